@@ -35,7 +35,7 @@
 #include "common/topics.h"
 
 enum {
-	MESSAGE_VERSION = 3,
+	MESSAGE_VERSION = 4,
 	MESSAGE_CHANNEL_FD = 3,
 	MESSAGE_BOARD_FD = 4,
 	MESSAGE_LOCK_FD = 5,
@@ -148,6 +148,8 @@ struct message_connection {
 	int64_t frame_started_ns;	/* CLOCK_MONOTONIC when the first byte of the half-read frame came; 0 = none */
 	int64_t active_ns;		/* CLOCK_MONOTONIC when bytes last came or left: idle_timeout counts from there; 0 = fresh */
 	int64_t held_until_ns;		/* CLOCK_MONOTONIC: the bytes begin with a FETCH that was held until then; 0 = none */
+	int32_t closing_wanted;		/* 1: the client asked for a closing frame (codec.h); else 0 */
+	int32_t last_executed;		/* correlation id for that frame */
 };
 
 /* Do its numbers agree with one another and with the message they came in? The group and what time it is are not looked at. */
