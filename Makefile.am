@@ -830,3 +830,8 @@ tests_bench_LDADD = liblogbroker.la
 tests_bench_LDFLAGS = $(AM_LDFLAGS) -static
 tests_bench_start_SOURCES = tests/bench_start.c tests/wire.h tests/wire.c
 tests_bench_start_LDADD = libstorage.a libbase.a
+
+include $(top_srcdir)/tests/storage.am
+include $(top_srcdir)/tests/service.am
+include $(top_srcdir)/tests/reading.am
+include $(top_srcdir)/tests/input.am

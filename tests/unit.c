@@ -97,6 +97,13 @@ __wrap__mark_point(const char *file, int line)
 	__real__mark_point(file, line);
 }
 
+void
+unit_skip(const char *reason)
+{
+	printf("SKIPPED %s: %s\n", tcase_name(), reason);
+	fflush(stdout);
+}
+
 int
 unit_run(Suite *suite)
 {

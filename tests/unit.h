@@ -26,6 +26,9 @@ int unit_sample(void);
 /* Descriptors that are open in this process. */
 int unit_open_descriptors(void);
 
+/* Reports that the running test cannot run on this machine; the caller returns next. ./runtests counts it as skipped. */
+void unit_skip(const char *reason);
+
 /* Runs a suite, frees it; returns the exit status. Prints the seed when something has failed. */
 int unit_run(Suite *suite);
 
