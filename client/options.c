@@ -217,6 +217,14 @@ set_offsets(struct options *options, const char *value)
 }
 
 static const char *
+set_retry(struct options *options, const char *value)
+{
+	(void)value;
+	options->retry = true;
+	return NULL;
+}
+
+static const char *
 set_from(struct options *options, const char *value)
 {
 	if (strcmp(value, "checkpoint") == 0) {
@@ -396,6 +404,7 @@ static const struct option option_table[] = {
 	{ "--batch-records", "N", VERB_PRODUCE, set_batch_records, "at most N records in a request" },
 	{ "--linger", "TIME", VERB_PRODUCE, set_linger, "how long a record may wait for others to go with it [5ms]" },
 	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, "print partition and offset of each acknowledged record" },
+	{ "--retry", NULL, VERB_PRODUCE, set_retry, "after a broker crash, send unanswered records again: at least once" },
 	{ "-f", NULL, VERB_TAIL, set_following, "go on with what comes, for ever" },
 	{ "-n", "N", VERB_TAIL, set_last, "begin with the last N records of each partition [10]" },
 	{ "--from", "WHERE", VERB_RANGED, set_from,

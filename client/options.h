@@ -32,6 +32,7 @@ struct options {
 	int32_t batch_records;
 	int linger_ms;
 	bool offsets;
+	bool retry;			/* send records again whose outcome is unknown */
 
 	/* produce and the readers */
 	enum framing framing;
