@@ -139,7 +139,7 @@ liblogbroker_la_SOURCES += \
 	client/lib/outcome.h client/lib/outcome.c client/lib/producer.h client/lib/producer.c client/lib/producer_state.h \
 	client/lib/sender.h client/lib/sender.c client/lib/topic.c
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) $(library_flags)
-liblogbroker_la_LDFLAGS = $(AM_LDFLAGS) -no-undefined -version-info 0:0:0 \
+liblogbroker_la_LDFLAGS = $(AM_LDFLAGS) -no-undefined -version-info 1:0:1 \
 	-Wl,--version-script=$(srcdir)/client/lib/liblogbroker.map
 liblogbroker_la_DEPENDENCIES = client/lib/liblogbroker.map
 liblogbroker_event_la_SOURCES = client/lib/logbroker-event.h client/lib/event.c

@@ -14,8 +14,9 @@ version_supported(int16_t api_key, int16_t api_version)
 	case CODEC_PRODUCE:
 		return api_version == 1;
 	case CODEC_FETCH:
-	case CODEC_METADATA:
 		return api_version == 1 || api_version == 2;
+	case CODEC_METADATA:
+		return api_version >= 1 && api_version <= 3;
 	default:
 		return false;
 	}
@@ -179,7 +180,7 @@ codec_route(const uint8_t *data, size_t available, struct codec_name *topic, int
 }
 
 static uint8_t *
-put_head(uint8_t *to, size_t body_bytes, int32_t correlation_id, enum codec_error error)
+put_head(uint8_t *to, size_t body_bytes, int32_t correlation_id, int error)
 {
 	to = bytes_put_i32(to, (int32_t)(6 + body_bytes));
 	to = bytes_put_i32(to, correlation_id);
@@ -190,6 +191,12 @@ uint8_t *
 codec_put_error(uint8_t *to, int32_t correlation_id, enum codec_error error)
 {
 	return put_head(to, 0, correlation_id, error);
+}
+
+uint8_t *
+codec_put_closing(uint8_t *to, int32_t last_executed, enum codec_closing reason)
+{
+	return put_head(to, 0, last_executed, reason);
 }
 
 uint8_t *
@@ -226,6 +233,12 @@ codec_put_fetch_request(uint8_t *to, const struct codec_request *request)
 	return bytes_put_i32(to, request->min_bytes);
 }
 
+int64_t
+codec_produce_payload_max(int64_t max_frame_bytes, size_t name_length)
+{
+	return max_frame_bytes - (CODEC_REQUEST_HEADER_BYTES + 2 + (int64_t)name_length + 4 + 1 + 4 + 4);
+}
+
 size_t
 codec_metadata_head_bytes(void)
 {
@@ -235,9 +248,9 @@ codec_metadata_head_bytes(void)
 size_t
 codec_metadata_topic_bytes(int16_t version, size_t name_length, int32_t partition_count)
 {
-	size_t partition_bytes = version >= 2 ? 24 : 20;
+	size_t partition_bytes = 20 + (version >= 2 ? 4 : 0) + (version >= 3 ? 9 : 0);
 
-	return 2 + name_length + (version >= 2 ? 1 : 0) + 4 + (size_t)partition_count * partition_bytes;
+	return 2 + name_length + (version >= 2 ? 1 : 0) + (version >= 3 ? 4 : 0) + 4 + (size_t)partition_count * partition_bytes;
 }
 
 uint8_t *
@@ -249,22 +262,28 @@ codec_put_metadata_head(uint8_t *to, int32_t correlation_id, size_t whole_bytes,
 
 uint8_t *
 codec_put_metadata_topic(uint8_t *to, int16_t version, const char *name, size_t name_length, int8_t record_format,
-    int32_t partition_count)
+    int32_t max_record_bytes, int32_t partition_count)
 {
 	to = bytes_put_u16(to, (uint16_t)name_length);
 	memcpy(to, name, name_length);
 	to += name_length;
 	if (version >= 2)
 		*to++ = (uint8_t)record_format;
+	if (version >= 3)
+		to = bytes_put_i32(to, max_record_bytes);
 	return bytes_put_i32(to, partition_count);
 }
 
 uint8_t *
-codec_put_metadata_partition(uint8_t *to, int16_t version, int32_t partition, int64_t log_start,
-    int64_t high_watermark, int32_t group)
+codec_put_metadata_partition(uint8_t *to, int16_t version, const struct codec_partition *partition)
 {
-	to = bytes_put_i32(to, partition);
-	to = bytes_put_i64(to, log_start);
-	to = bytes_put_i64(to, high_watermark);
-	return version >= 2 ? bytes_put_i32(to, group) : to;
+	to = bytes_put_i32(to, partition->number);
+	to = bytes_put_i64(to, partition->log_start);
+	to = bytes_put_i64(to, partition->high_watermark);
+	if (version >= 2)
+		to = bytes_put_i32(to, partition->group);
+	if (version < 3)
+		return to;
+	*to++ = (uint8_t)partition->status;
+	return bytes_put_i64(to, partition->durable_end);
 }

@@ -15,8 +15,10 @@
  *
  *   METADATA     int32 topicCount | topicCount x ( u16 nameLength | name )          0 topics = all
  *   answer       int32 topicCount | topicCount x ( u16 nameLength | name | [v2: int8 recordFormat] |
- *                int32 partitionCount | partitionCount x ( int32 partition | int64 logStartOffset |
- *                int64 highWatermark | [v2: int32 group] ) )
+ *                [v3: int32 maxRecordBytes] | int32 partitionCount | partitionCount x ( int32 partition |
+ *                int64 logStartOffset | int64 highWatermark | [v2: int32 group] | [v3: int8 status | int64 durableEnd] ) )
+ *
+ *   closing      int32 length = 6 | int32 correlationId of the last request executed | int16 reason, negative
  *
  * An answer with an error code other than 0 ends behind it. "Frame" below is what stands behind the length word.
  *
@@ -32,6 +34,8 @@
  *    how large; the same request again would give the same.
  *  - METADATA v2 adds what a topic's records look like (recordFormat: 0 plain, 1 crc32c) and each partition's worker. One
  *    unknown name refuses all; one partition that was never opened is STORAGE_FAILURE for its topic.
+ *  - METADATA v3 reports such a partition as closed instead, with offsets of -1. It also asks for the closing frame, which
+ *    the broker sends after its last answer when it ends the connection in order.
  */
 #ifndef COMMON_CODEC_H
 #define COMMON_CODEC_H
@@ -57,6 +61,18 @@ enum codec_error {
 	CODEC_ERROR_COUNT
 };
 
+enum codec_status {
+	CODEC_OPEN = 0,
+	CODEC_READ_ONLY = 1,
+	CODEC_CLOSED = 2,
+};
+
+/* The reason in a closing frame. It takes the place of an answer's error code. */
+enum codec_closing {
+	CODEC_CLOSING = -1,		/* send the later requests again on a new connection */
+	CODEC_CLOSING_BAD_LENGTH = -2,	/* the same, except for the first of them: its length was refused */
+};
+
 enum codec_ack {
 	CODEC_ACK_NONE = 0,
 	CODEC_ACK_WRITTEN = 1,
@@ -70,6 +86,8 @@ enum {
 	/* Topic and partition of any request stand within this many bytes, the length word included. */
 	CODEC_ROUTE_MAX_BYTES = 4 + 8 + 2 + CODEC_TOPIC_NAME_MAX + 4,
 	CODEC_ERROR_ANSWER_BYTES = 4 + 6,
+	CODEC_CLOSING_BYTES = 4 + 6,
+	CODEC_CLOSING_GRACE_MS = 200,		/* how long a stopping broker waits for a silent client to close */
 	CODEC_PRODUCE_ANSWER_BYTES = 4 + 6 + 16,
 	CODEC_FETCH_ANSWER_HEADER_BYTES = 4 + 6 + 12,
 	CODEC_FETCH_REQUEST_MAX_BYTES = CODEC_ROUTE_MAX_BYTES + 8 + 4 + 4 + 4,
@@ -132,6 +150,7 @@ enum codec_route codec_route(const uint8_t *data, size_t available, struct codec
 /* Answers: each writes its bytes, the length word included, at `to` and returns the byte behind. */
 uint8_t *codec_put_error(uint8_t *to, int32_t correlation_id, enum codec_error error);
 uint8_t *codec_put_produce_answer(uint8_t *to, int32_t correlation_id, int64_t base_offset, int64_t log_end_offset);
+uint8_t *codec_put_closing(uint8_t *to, int32_t last_executed, enum codec_closing reason);
 /* The payload of `payload_bytes` follows by other means. */
 uint8_t *codec_put_fetch_answer(uint8_t *to, int32_t correlation_id, int64_t high_watermark, int32_t payload_bytes);
 
@@ -141,14 +160,22 @@ uint8_t *codec_put_fetch_answer(uint8_t *to, int32_t correlation_id, int64_t hig
  */
 uint8_t *codec_put_fetch_request(uint8_t *to, const struct codec_request *request);
 
+struct codec_partition {
+	int32_t number, group;
+	enum codec_status status;
+	int64_t log_start, high_watermark, durable_end;
+};
+
+/* The largest payload of a single record in a PRODUCE whose `length` is at most max_frame_bytes. */
+int64_t codec_produce_payload_max(int64_t max_frame_bytes, size_t name_length);
+
 /* METADATA answers are built in pieces; `length` of the whole is what codec_metadata_*_bytes add up to. */
 size_t codec_metadata_head_bytes(void);
 size_t codec_metadata_topic_bytes(int16_t version, size_t name_length, int32_t partition_count);
 uint8_t *codec_put_metadata_head(uint8_t *to, int32_t correlation_id, size_t whole_bytes, int32_t topic_count);
 uint8_t *codec_put_metadata_topic(uint8_t *to, int16_t version, const char *name, size_t name_length,
-    int8_t record_format, int32_t partition_count);
-uint8_t *codec_put_metadata_partition(uint8_t *to, int16_t version, int32_t partition, int64_t log_start,
-    int64_t high_watermark, int32_t group);
+    int8_t record_format, int32_t max_record_bytes, int32_t partition_count);
+uint8_t *codec_put_metadata_partition(uint8_t *to, int16_t version, const struct codec_partition *partition);
 
 /* ---- What both ends of the wire know. It stands here whole: the client library links none of the above. ---- */
 

@@ -16,8 +16,15 @@ struct connection {
 	int memfd;				/* -1 = none */
 };
 
+/* Sends the closing frame if the client asked for one, and ends the sending side. Idempotent. */
+void connection_shut_down(const struct connection *connection);
+
+/* Blocks until a client that got a closing frame has closed its side, or until the deadline. Only for a broker that stops. */
+void connection_await_end(const struct connection *connection, int64_t deadline_ns);
+
 /*
- * Closes its descriptors. It may have been served before: what the client has sent is read off first, since closing a
+ * Shuts it down and closes its descriptors.
+ * It may have been served before: what the client has sent is read off first, since closing a
  * socket with unread bytes is a reset, which can destroy answers that are still on their way.
  */
 void connection_close(const struct connection *connection);

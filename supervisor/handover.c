@@ -161,7 +161,11 @@ handover_returned(struct handover *handover, const struct connection *connection
 	struct child *child;
 
 	if (handover->stopping) {
-		drop(handover, connection, "the broker stops");
+		/* Parked ones are closed together at the exit, so that the loop waits for none of them. */
+		if (connection->message.closing_wanted)
+			park(handover, connection);
+		else
+			drop(handover, connection, "the broker stops");
 		return;
 	}
 	child = crew_child(handover->crew, connection->message.group);

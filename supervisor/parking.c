@@ -198,8 +198,14 @@ parking_take(struct parking *parking, int32_t group,
 void
 parking_close_all(struct parking *parking)
 {
-	while (parking->first != NULL)
+	int64_t deadline_ns = clock_now_ns() + CODEC_CLOSING_GRACE_MS * (int64_t)CLOCK_NS_PER_MS;
+
+	for (const struct entry *entry = parking->first; entry != NULL; entry = entry->next)
+		connection_shut_down(&entry->connection);
+	while (parking->first != NULL) {
+		connection_await_end(&parking->first->connection, deadline_ns);
 		drop(parking, parking->first);
+	}
 }
 
 const struct parking_counts *

@@ -38,7 +38,7 @@ int parking_put(struct parking *parking, const struct connection *connection);
 void parking_take(struct parking *parking, int32_t group,
     void (*taken)(void *context, const struct connection *connection), void *context);
 
-/* Closes all, gently. */
+/* Closes all, gently. May block for CODEC_CLOSING_GRACE_MS. */
 void parking_close_all(struct parking *parking);
 
 const struct parking_counts *parking_counts(const struct parking *parking);

@@ -203,7 +203,7 @@ answer_metadata(struct fake *fake, const struct request *request, struct wire_by
 	size_t begin;
 
 	fake->metadatas++;
-	if (request->version == 2 && fake->faults.only_v1) {
+	if (request->version > (fake->faults.only_v1 ? 1 : fake->faults.only_v2 ? 2 : 3)) {
 		put_error(out, fake, request->id, WIRE_UNSUPPORTED_VERSION);
 		return;
 	}
@@ -215,15 +215,21 @@ answer_metadata(struct fake *fake, const struct request *request, struct wire_by
 	begin = begin_answer(out, fake, request->id, 0);
 	wire_put_i32(out, 1);
 	wire_put_name(out, "t");
-	if (request->version == 2)
+	if (request->version >= 2)
 		wire_put_i8(out, fake->crc);
+	if (request->version >= 3)
+		wire_put_i32(out, WIRE_PAYLOAD_MAX - 8);
 	wire_put_i32(out, fake->partition_count);
 	for (int i = 0; i < fake->partition_count; i++) {
 		wire_put_i32(out, i);
 		wire_put_i64(out, fake->partitions[i].start);
 		wire_put_i64(out, fake->partitions[i].end);
-		if (request->version == 2)
+		if (request->version >= 2)
 			wire_put_i32(out, i % (fake->faults.groups > 0 ? fake->faults.groups : 2));
+		if (request->version >= 3) {
+			wire_put_i8(out, 0);
+			wire_put_i64(out, fake->partitions[i].end);
+		}
 	}
 	end_answer(out, begin);
 }

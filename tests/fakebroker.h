@@ -17,6 +17,7 @@ enum { FAKE_PARTITIONS_MAX = 8, FAKE_RECORDS_MAX = 200000, FAKE_CONNECTIONS_MAX 
 /* All zero: a good broker. Set before the tool is started. */
 struct fake_faults {
 	bool only_v1;			/* METADATA v2 and FETCH v2 are UNSUPPORTED_VERSION */
+	bool only_v2;			/* METADATA v3 is UNSUPPORTED_VERSION */
 	bool mute;			/* takes requests, never answers */
 	bool dribble;			/* answers byte by byte */
 	int32_t id_shift;		/* added to every correlation id */

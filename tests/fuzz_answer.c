@@ -61,13 +61,15 @@ static void
 check_topic(const struct lb_topic_metadata *topic, int16_t version)
 {
 	require(lb_topic_name_valid(topic->name) && topic->partition_count >= 1);
-	require(topic->record_format == LB_CRC32C || (version == 2 && topic->record_format == LB_PLAIN));
+	require(topic->record_format == LB_CRC32C || (version >= 2 && topic->record_format == LB_PLAIN));
 	for (int32_t i = 0; i < topic->partition_count; i++) {
 		const struct lb_partition_metadata *partition = &topic->partitions[i];
+		int64_t least = lb_metadata_status(topic, i) == LB_PARTITION_CLOSED ? -1 : 0;
 
-		require(partition->partition == i && partition->log_start_offset >= 0);
+		require(partition->partition == i && partition->log_start_offset >= least);
+		require(version == 3 ? lb_metadata_durable_end(topic, i) >= least : lb_metadata_durable_end(topic, i) == -1);
 		require(partition->log_start_offset <= partition->high_watermark);
-		require(version == 2 ? partition->group >= 0 : partition->group == -1);
+		require(version >= 2 ? partition->group >= 0 : partition->group == -1);
 	}
 }
 
@@ -102,6 +104,7 @@ check_bodies(enum lb_record_format format, int16_t version, const struct lb_answ
 		walk_and_cut(format, fetched.payload, fetched.payload_bytes);
 	}
 	check_metadata(version, answer);
+	check_metadata(3, answer);
 }
 
 int

@@ -496,7 +496,7 @@ START_TEST(keys_and_versions)
 {
 	for (int key = -1; key <= 20; key++)
 		for (int version = -1; version <= 4; version++) {
-			bool known = (key == 1 && version == 1) || ((key == 2 || key == 3) && (version == 1 || version == 2));
+			bool known = key >= 1 && key <= 3 && version >= 1 && version <= key;	/* API n has n versions */
 			struct codec_request request;
 
 			/* A body that is corrupt for all of them: the version is looked at first. */
@@ -705,8 +705,8 @@ answer_golden(const struct codec_request *request, enum codec_error error, int64
 		size_t bytes = codec_metadata_head_bytes() + codec_metadata_topic_bytes(request->api_version, 1, 1);
 
 		p = codec_put_metadata_head(to, request->correlation_id, bytes, 1);
-		p = codec_put_metadata_topic(p, request->api_version, "t", 1, RECORD_CRC32C, 1);
-		p = codec_put_metadata_partition(p, request->api_version, 0, 0, end, 0);
+		p = codec_put_metadata_topic(p, request->api_version, "t", 1, RECORD_CRC32C, 0, 1);
+		p = codec_put_metadata_partition(p, request->api_version, &(struct codec_partition){ .high_watermark = end });
 		ck_assert_uint_eq(p - to, bytes);
 		return bytes;
 	}

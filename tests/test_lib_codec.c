@@ -147,11 +147,11 @@ put_metadata_again(uint8_t *to, int16_t version, const struct lb_answer *answer)
 	for (int32_t t = 0; t < metadata->topic_count; t++) {
 		const struct lb_topic_metadata *topic = &metadata->topics[t];
 
-		end = codec_put_metadata_topic(end, version, topic->name, strlen(topic->name), (int8_t)topic->record_format,
+		end = codec_put_metadata_topic(end, version, topic->name, strlen(topic->name), (int8_t)topic->record_format, 0,
 		    topic->partition_count);
 		for (int32_t p = 0; p < topic->partition_count; p++)
-			end = codec_put_metadata_partition(end, version, topic->partitions[p].partition,
-			    topic->partitions[p].log_start_offset, topic->partitions[p].high_watermark, topic->partitions[p].group);
+			end = codec_put_metadata_partition(end, version, &(struct codec_partition){ topic->partitions[p].partition,
+			    topic->partitions[p].group, CODEC_OPEN, topic->partitions[p].log_start_offset, topic->partitions[p].high_watermark, 0 });
 	}
 	lb_metadata_free(metadata);
 	ck_assert_uint_eq(end - to, bytes);
@@ -410,7 +410,7 @@ START_TEST(what_metadata_does_not_allow)
 
 	ck_assert_uint_eq(lb_encode_metadata(NULL, 0, 2, 1, good, 2), 16 + 2 * 3);
 	ck_assert_uint_eq(lb_encode_metadata(NULL, 0, 0, 1, good, 2), 0);
-	ck_assert_uint_eq(lb_encode_metadata(NULL, 0, 3, 1, good, 2), 0);
+	ck_assert_uint_eq(lb_encode_metadata(NULL, 0, 4, 1, good, 2), 0);
 	ck_assert_uint_eq(lb_encode_metadata(NULL, 0, 2, 1, wrong, 2), 0);
 	ck_assert_uint_eq(lb_encode_metadata(NULL, 0, 2, 1, none, 2), 0);
 }
@@ -648,8 +648,8 @@ put_topic(int16_t version, const char *name, int8_t format, int32_t count)
 static void
 put_partition(int16_t version, struct partition partition)
 {
-	body_end = codec_put_metadata_partition(body_end, version, partition.number, partition.log_start,
-	    partition.high_watermark, partition.group);
+	body_end = codec_put_metadata_partition(body_end, version, &(struct codec_partition){ partition.number,
+	    partition.group, CODEC_OPEN, partition.log_start, partition.high_watermark, 0 });
 }
 
 /* Three topics, of which no name is a beginning of all others. */
@@ -747,7 +747,7 @@ START_TEST(every_truncation_of_metadata)
 	/* The other version's layout, and versions that there are not. */
 	ck_assert_int_eq(metadata_of((int16_t)(3 - version), bytes), LB_BAD_ANSWER);
 	ck_assert_int_eq(metadata_of(0, bytes), LB_INVALID_ARGUMENT);
-	ck_assert_int_eq(metadata_of(3, bytes), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(metadata_of(4, bytes), LB_INVALID_ARGUMENT);
 }
 END_TEST
 
@@ -841,9 +841,10 @@ START_TEST(large_metadata)
 	struct lb_metadata *metadata;
 	char name[16];
 
-	end = codec_put_metadata_topic(end, 2, "large", 5, 1, PARTITIONS);
+	end = codec_put_metadata_topic(end, 2, "large", 5, 1, 0, PARTITIONS);
 	for (int32_t i = 0; i < PARTITIONS; i++)
-		end = codec_put_metadata_partition(end, 2, i, i, 2 * (int64_t)i, i % 7);
+		end = codec_put_metadata_partition(end, 2, &(struct codec_partition){ i,
+		    i % 7, CODEC_OPEN, i, 2 * (int64_t)i, 0 });
 	ck_assert_uint_eq(end - large, bytes);
 	ck_assert_int_eq(lb_decode_metadata(&metadata, 2, &answer), LB_OK);
 	ck_assert_int_eq(metadata->topics[0].partitions[PARTITIONS - 1].high_watermark, 2 * (PARTITIONS - 1));
@@ -851,8 +852,9 @@ START_TEST(large_metadata)
 	end = bytes_put_i32(large, TOPICS - 1);
 	for (int32_t i = 1; i < TOPICS; i++) {
 		snprintf(name, sizeof(name), "t%05d", (int)i);
-		end = codec_put_metadata_topic(end, 2, name, 6, 0, 1);
-		end = codec_put_metadata_partition(end, 2, 0, i, i, 0);
+		end = codec_put_metadata_topic(end, 2, name, 6, 0, 0, 1);
+		end = codec_put_metadata_partition(end, 2, &(struct codec_partition){ 0,
+		    0, CODEC_OPEN, i, i, 0 });
 	}
 	answer.body_bytes = (size_t)(end - large);
 	ck_assert_int_eq(lb_decode_metadata(&metadata, 2, &answer), LB_OK);

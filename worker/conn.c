@@ -60,6 +60,12 @@ conn_abort(struct conn *conn)
 	conn_schedule(conn);
 }
 
+void
+conn_promise_closing(struct conn *conn)
+{
+	conn->closing = CODEC_CLOSING;
+}
+
 struct output *
 conn_output(struct conn *conn)
 {

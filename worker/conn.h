@@ -79,6 +79,9 @@ void conn_answer(struct worker *worker, struct reply *reply, enum codec_error er
 void conn_put_error(struct conn *conn, int32_t correlation_id, enum codec_error error);
 void conn_count(struct worker *worker, enum board_api api, enum codec_error error);
 
+/* The client gets a closing frame when the broker ends this connection in order, in whichever process. */
+void conn_promise_closing(struct conn *conn);
+
 /* No memory for what this connection needs: it is closed in this turn. */
 void conn_abort(struct conn *conn);
 

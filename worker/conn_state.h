@@ -70,6 +70,10 @@ struct conn {
 	bool edge;			/* something has happened to the socket since look_for_end */
 	uint64_t read_turn;		/* in which the socket was read last: once a turn */
 	uint64_t frames;		/* executed here */
+	enum codec_closing closing;	/* the reason for its closing frame; 0 = the client asked for none */
+	bool closing_queued;		/* that frame is in the output, or has left */
+	int32_t last_executed;		/* correlation id */
+	int32_t before_last_executed;	/* becomes the last again when a held FETCH is handed on */
 
 	uint8_t *kept;			/* received and not executed: from kept_head to kept_tail */
 	size_t kept_head, kept_tail, kept_capacity;

@@ -35,7 +35,11 @@ time_out(struct conn *conn, const char *what)
 {
 	board_add(&conn_worker(conn)->counters->connections_timed_out, 1);
 	conn_blame(conn, what);
-	conn_abort(conn);
+	/* A producer that paused in the middle of a frame can go on after the closing frame. */
+	if (conn->closing != 0 && conn->stalled_ns == 0)
+		conn_begin_finish(conn);
+	else
+		conn_abort(conn);
 }
 
 /* Bytes that the peer's kernel has not taken over yet. */
@@ -121,10 +125,29 @@ on_timer(evutil_socket_t fd, short what, void *argument)
 
 /* ---- Sending ---- */
 
+static void
+queue_closing(struct conn *conn)
+{
+	uint8_t *to = output_reserve(&conn->output, CODEC_CLOSING_BYTES);
+
+	if (to == NULL) {
+		conn_abort(conn);
+		return;
+	}
+	codec_put_closing(to, conn->last_executed, conn->closing);
+	output_put(&conn->output, CODEC_CLOSING_BYTES);
+	conn->closing_queued = true;
+	conn_schedule_flush(conn);
+}
+
 /* Everything owed has been sent. */
 static void
 begin_discard(struct conn *conn)
 {
+	if (conn->closing != 0 && !conn->closing_queued && !conn->gone) {
+		queue_closing(conn);
+		return;
+	}
 	if (conn->ended || conn->gone) {
 		conn_abort(conn);
 		return;
@@ -492,6 +515,7 @@ take_out_of_hold(struct conn *conn)
 	uint8_t request[CODEC_FETCH_REQUEST_MAX_BYTES];
 	uint8_t *end = fetch_write_again(&conn->hold, request, &conn->held_until_ns);
 
+	conn->last_executed = conn->before_last_executed;
 	if (intake_put_back(conn, request, (size_t)(end - request)) != 0)
 		conn_abort(conn);
 }
@@ -540,6 +564,8 @@ connections_take(struct connections *set, const struct message_connection *messa
 	conn->spill_chunk_bytes = SPILL_FIRST_BYTES;
 	conn->frame_started_ns = message->frame_started_ns;
 	conn->held_until_ns = message->held_until_ns;
+	conn->closing = message->closing_wanted ? CODEC_CLOSING : 0;
+	conn->last_executed = message->last_executed;
 	conn->active_ns = message->active_ns != 0 ? message->active_ns : clock_now_ns();
 	event_assign(&conn->io, set->base, socket_fd, EV_READ | EV_CLOSED | EV_ET | EV_PERSIST, on_io, conn);
 	event_assign(&conn->writable, set->base, socket_fd, EV_WRITE | EV_ET, on_writable, conn);
@@ -591,11 +617,21 @@ unacknowledged(const struct conn *conn)
 	return unacknowledged_bytes(conn) > 0;
 }
 
+/* A client sends until it has read the closing frame. Closing the socket before that would reset the connection. */
+static bool
+is_closing(const struct conn *conn)
+{
+	return conn->closing != 0 &&
+	    (!conn->closing_queued || clock_now_ns() - conn->active_ns < CODEC_CLOSING_GRACE_MS * (int64_t)CLOCK_NS_PER_MS);
+}
+
 static bool
 unfinished(const struct conn *conn)
 {
 	if (conn->dead)
 		return false;
+	if (is_closing(conn))
+		return true;
 	/* One that returns to the supervisor takes what is not acknowledged along, in its socket. */
 	if (conn->set->returning && conn->phase == SERVING)
 		return true;

@@ -27,6 +27,7 @@ enum {
 	OUTPUT_MAX_SLICES = 16,
 	REPLIES_MAX = 4096,		/* owed on one connection; then it waits until they have been given */
 	FOREIGN_REPORT_S = 60,
+	CORRELATION_ID_AT = 8,		/* in a request, counted from its length word */
 };
 
 /* HTTP, TLS or PROXY bytes announce an impossible length. */
@@ -56,6 +57,8 @@ refuse_length(struct conn *conn, const uint8_t *p)
 	    (int64_t)FOREIGN_REPORT_S * CLOCK_NS_PER_S, more))
 		log_info("a client that speaks %s was closed: this port speaks the broker's own protocol%s",
 		    names[kind], more);
+	if (conn->closing != 0)
+		conn->closing = CODEC_CLOSING_BAD_LENGTH;
 	conn_begin_finish(conn);
 }
 
@@ -100,6 +103,8 @@ execute_one(struct conn *conn, const uint8_t *p, size_t left)
 	}
 	switch (dispatch_execute(worker, conn, p + CODEC_LENGTH_BYTES, (size_t)length, &group)) {
 	case DISPATCH_EXECUTED:
+		conn->before_last_executed = conn->last_executed;
+		conn->last_executed = length < CODEC_REQUEST_HEADER_BYTES ? 0 : bytes_get_i32(p + CORRELATION_ID_AT);
 		return CODEC_LENGTH_BYTES + (size_t)length;
 	case DISPATCH_ELSEWHERE:
 		must_move(conn, group);
@@ -403,6 +408,8 @@ intake_discard(struct conn *conn)
 	if (!conn->readable)
 		return;
 	n = recv(conn->fd, conn->set->area, sizeof(conn->set->area), MSG_DONTWAIT);
+	if (n > 0)
+		conn->active_ns = conn_worker(conn)->now_ns;
 	if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
 		conn->dead = true;
 	else if (n < 0)

@@ -3,8 +3,10 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/board.h"
+#include "common/record.h"
 #include "common/topics.h"
 
 /* Marks the topics that are asked for, so that they come sorted and once. Returns false when one is unknown. */
@@ -40,17 +42,42 @@ all_known(const struct worker *worker, const struct topic *topic)
 	return true;
 }
 
+static struct codec_partition
+describe_partition(const struct worker *worker, const struct topic *topic, int32_t number)
+{
+	const struct board_partition *slot = slot_of(worker, topic, number);
+	struct codec_partition partition = { number, topics_group(&worker->topics, topic, number), CODEC_CLOSED, -1, -1, -1 };
+	int32_t state;
+
+	if (atomic_load_explicit(&slot->opened, memory_order_acquire) == 0)
+		return partition;
+	state = atomic_load_explicit(&slot->state, memory_order_acquire);
+	if (state != BOARD_CLOSED)
+		partition.status = state == BOARD_FAILED ? CODEC_READ_ONLY : CODEC_OPEN;
+	board_read(slot, &partition.log_start, &partition.high_watermark, &partition.durable_end);
+	return partition;
+}
+
+/* A record must fit into a request, a segment and a FETCH answer. */
+static int32_t
+max_record_bytes(const struct worker *worker, const struct topic *topic)
+{
+	enum record_format format = (enum record_format)topic->log.record_format;
+	int64_t in_request = codec_produce_payload_max(worker->max_frame_bytes, strlen(topic->name));
+	int64_t in_segment = topic->log.segment_bytes - (int64_t)record_header_bytes(format);
+
+	return (int32_t)MAX(0, MIN(MIN(in_request, in_segment), record_max_payload(format)));
+}
+
 static uint8_t *
 put_topic(uint8_t *to, const struct worker *worker, int16_t version, const struct topic *topic)
 {
 	to = codec_put_metadata_topic(to, version, topic->name, strlen(topic->name), (int8_t)topic->log.record_format,
-	    topic->partition_count);
+	    max_record_bytes(worker, topic), topic->partition_count);
 	for (int32_t p = 0; p < topic->partition_count; p++) {
-		int64_t log_start, high_watermark, durable_end;
+		struct codec_partition partition = describe_partition(worker, topic, p);
 
-		board_read(slot_of(worker, topic, p), &log_start, &high_watermark, &durable_end);
-		to = codec_put_metadata_partition(to, version, p, log_start, high_watermark,
-		    topics_group(&worker->topics, topic, p));
+		to = codec_put_metadata_partition(to, version, &partition);
 	}
 	return to;
 }
@@ -65,12 +92,13 @@ measure(const struct worker *worker, int16_t version, const bool *asked, size_t 
 
 		if (!asked[i])
 			continue;
-		if (!all_known(worker, topic))
+		if (version < 3 && !all_known(worker, topic))
 			return CODEC_STORAGE_FAILURE;
 		*bytes += codec_metadata_topic_bytes(version, strlen(topic->name), topic->partition_count);
 		++*count;
 	}
-	return CODEC_NONE;
+	/* The settings guarantee only that version 2 fits into a frame. */
+	return *bytes - CODEC_LENGTH_BYTES > CODEC_ANSWER_MAX_BYTES ? CODEC_UNSUPPORTED_VERSION : CODEC_NONE;
 }
 
 /* Returns the error to answer with; on CODEC_NONE the answer stands in the output. */
@@ -112,6 +140,8 @@ metadata_execute(struct worker *worker, struct conn *conn, struct codec_request 
 	}
 	error = answer(worker, conn, request, asked);
 	free(asked);
+	if (request->api_version >= 3 && error != CODEC_UNSUPPORTED_VERSION)
+		conn_promise_closing(conn);
 	if (error != CODEC_NONE)
 		conn_put_error(conn, request->correlation_id, error);
 	conn_count(worker, BOARD_METADATA, error);

@@ -114,8 +114,8 @@ on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *
 	settle(call, error);
 }
 
-enum lb_code
-lb_connection_metadata(struct lb_connection *connection, const char *const *topics, size_t topic_count,
+static enum lb_code
+call_metadata(struct lb_connection *connection, int16_t newest, const char *const *topics, size_t topic_count,
     struct lb_metadata **metadata, struct lb_error *error)
 {
 	struct call call = { .connection = connection, .error = error, .result = metadata };
@@ -124,6 +124,20 @@ lb_connection_metadata(struct lb_connection *connection, const char *const *topi
 	*metadata = NULL;
 	if (lb_source_busy(&connection->source))
 		return refuse_inside_callback(connection, error);
-	code = lb_request_metadata(connection, topics, topic_count, true, on_metadata, &call, error);
+	code = lb_request_metadata(connection, newest, topics, topic_count, true, on_metadata, &call, error);
 	return code != LB_OK ? code : await(&call);
+}
+
+enum lb_code
+lb_connection_metadata(struct lb_connection *connection, const char *const *topics, size_t topic_count,
+    struct lb_metadata **metadata, struct lb_error *error)
+{
+	return call_metadata(connection, 2, topics, topic_count, metadata, error);
+}
+
+enum lb_code
+lb_connection_describe(struct lb_connection *connection, const char *const *topics, size_t topic_count,
+    struct lb_metadata **metadata, struct lb_error *error)
+{
+	return call_metadata(connection, 3, topics, topic_count, metadata, error);
 }

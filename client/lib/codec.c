@@ -16,7 +16,7 @@ enum {
 	FRAME_BYTES = LB_LENGTH_BYTES + CODEC_REQUEST_HEADER_BYTES,
 	VERSION_AT = LB_LENGTH_BYTES + 2,
 	ANSWER_HEADER_BYTES = CODEC_ERROR_ANSWER_BYTES - CODEC_LENGTH_BYTES,
-	METADATA_VERSION_MAX = 2,
+	METADATA_VERSION_MAX = 3,
 };
 
 _Static_assert((int)LB_TOPIC_NAME_MAX == (int)CODEC_TOPIC_NAME_MAX, "the longest name of a topic");
@@ -94,13 +94,14 @@ produce_bytes(const char *topic, int32_t partition, enum lb_ack ack, const struc
 {
 	size_t bytes;
 
-	if (!lb_topic_name_valid(topic) || partition < 0 || record_count < 1)
+	if (!lb_topic_name_valid(topic) || partition < 0 || records == NULL || record_count < 1)
 		return 0;
 	if (ack != LB_ACK_NONE && ack != LB_ACK_WRITTEN && ack != LB_ACK_FORCED)
 		return 0;
 	bytes = lb_produce_head_bytes(strlen(topic));
 	for (size_t i = 0; i < record_count; i++) {
-		if (records[i].bytes < 1 || !grow(&bytes, LB_LENGTH_BYTES) || !grow(&bytes, records[i].bytes))
+		if (records[i].data == NULL || records[i].bytes < 1 || !grow(&bytes, LB_LENGTH_BYTES) ||
+		    !grow(&bytes, records[i].bytes))
 			return 0;
 	}
 	return bytes;
@@ -167,7 +168,7 @@ lb_encode_metadata(void *to, size_t capacity_bytes, int16_t version, int32_t cor
 	size_t bytes = FRAME_BYTES + 4;
 	uint8_t *next;
 
-	if (version < 1 || version > METADATA_VERSION_MAX)
+	if (version < 1 || version > METADATA_VERSION_MAX || (topics == NULL && topic_count > 0))
 		return 0;
 	for (size_t i = 0; i < topic_count; i++) {
 		if (!lb_topic_name_valid(topics[i]) || !grow(&bytes, 2 + strlen(topics[i])))
@@ -209,6 +210,20 @@ lb_decode_answer(struct lb_answer *answer, const void *from, size_t bytes)
 	return LB_LENGTH_BYTES + (int64_t)length;
 }
 
+bool
+lb_decode_closing(struct lb_closing *closing, const void *from, size_t bytes)
+{
+	struct bytes_reader r = { from, bytes, false };
+	int32_t length = bytes_take_i32(&r);
+	int32_t last_executed = bytes_take_i32(&r);
+	int16_t reason = bytes_take_i16(&r);
+
+	if (r.bad || length != ANSWER_HEADER_BYTES || reason >= 0)
+		return false;
+	*closing = (struct lb_closing){ last_executed, reason == CODEC_CLOSING_BAD_LENGTH };
+	return true;
+}
+
 static struct bytes_reader
 read_body(const struct lb_answer *answer)
 {
@@ -245,13 +260,25 @@ lb_decode_fetched(struct lb_fetched *fetched, const struct lb_answer *answer)
 /* ---- METADATA ---- */
 
 /*
- * All of it in one block: the head, the partitions of all topics, the topics, the names. A first pass over the answer checks
+ * All of it in one block: the head, the topics, the partitions and details of each topic, the names.
+ * A first pass over the answer checks
  * it and counts; only then is memory taken, and a second pass, which cannot fail, fills it in.
  */
 struct metadata_block {
 	struct lb_metadata metadata;
-	struct lb_partition_metadata partitions[];
+	_Alignas(int64_t) struct lb_topic_metadata topics[];
 };
+
+/* The fields of version 3. The public structures cannot grow, so these follow each topic's array of partitions. */
+struct topic_details {
+	int32_t max_record_bytes;
+	struct partition_details {
+		int64_t durable_end;
+		enum lb_partition_status status;
+	} partitions[];
+};
+
+enum { PARTITION_BLOCK_BYTES = sizeof(struct lb_partition_metadata) + sizeof(struct partition_details) };
 
 struct metadata_size {
 	size_t topics, partitions, name_bytes;
@@ -265,6 +292,7 @@ struct name_view {
 struct topic_head {
 	struct name_view name;
 	int8_t record_format;
+	int32_t max_record_bytes;
 	int32_t partition_count;
 };
 
@@ -276,6 +304,7 @@ take_topic_head(struct bytes_reader *r, int16_t version)
 	head.name.length = bytes_take_u16(r);
 	head.name.bytes = (const char *)bytes_take(r, head.name.length);
 	head.record_format = version >= 2 ? bytes_take_i8(r) : LB_CRC32C;
+	head.max_record_bytes = version >= 3 ? bytes_take_i32(r) : -1;
 	head.partition_count = bytes_take_i32(r);
 	return head;
 }
@@ -292,17 +321,29 @@ take_partition(struct bytes_reader *r, int16_t version)
 	return partition;
 }
 
+static struct partition_details
+take_details(struct bytes_reader *r, int16_t version)
+{
+	int status = version >= 3 ? bytes_take_i8(r) : CODEC_OPEN;
+	int64_t durable_end = version >= 3 ? bytes_take_i64(r) : -1;
+
+	/* A status of a later broker counts as closed. */
+	if (status != CODEC_OPEN && status != CODEC_READ_ONLY)
+		status = CODEC_CLOSED;
+	return (struct partition_details){ durable_end, (enum lb_partition_status)status };
+}
+
 static size_t
 partition_bytes(int16_t version)
 {
-	return version >= 2 ? 4 + 8 + 8 + 4 : 4 + 8 + 8;
+	return 4 + 8 + 8 + (version >= 2 ? 4 : 0) + (version >= 3 ? 1 + 8 : 0);
 }
 
 /* The least a topic can take: a name of one character, one partition. */
 static size_t
 topic_min_bytes(int16_t version)
 {
-	return 2 + 1 + (version >= 2 ? 1 : 0) + 4 + partition_bytes(version);
+	return 2 + 1 + (version >= 2 ? 1 : 0) + (version >= 3 ? 4 : 0) + 4 + partition_bytes(version);
 }
 
 /* Byte order, as the broker sorts: not the locale's. */
@@ -319,15 +360,20 @@ static bool
 check_topic_head(const struct topic_head *head, size_t left_bytes, int16_t version, const struct name_view *previous)
 {
 	return codec_topic_name_valid(head->name.bytes, head->name.length) && name_follows(&head->name, previous) &&
-	    (head->record_format == LB_PLAIN || head->record_format == LB_CRC32C) &&
+	    (head->record_format == LB_PLAIN || head->record_format == LB_CRC32C) && (version < 3 || head->max_record_bytes >= 0) &&
 	    head->partition_count >= 1 && (size_t)head->partition_count <= left_bytes / partition_bytes(version);
 }
 
 static bool
-check_partition(const struct lb_partition_metadata *partition, int32_t number, int16_t version)
+check_partition(struct bytes_reader *r, int32_t number, int16_t version)
 {
-	return partition->partition == number && partition->log_start_offset >= 0 &&
-	    partition->high_watermark >= partition->log_start_offset && (version < 2 || partition->group >= 0);
+	struct lb_partition_metadata partition = take_partition(r, version);
+	struct partition_details details = take_details(r, version);
+	int64_t least = details.status == LB_PARTITION_CLOSED ? -1 : 0;
+
+	return partition.partition == number && partition.log_start_offset >= least &&
+	    partition.high_watermark >= partition.log_start_offset && (version < 2 || partition.group >= 0) &&
+	    (version < 3 || details.durable_end >= least);
 }
 
 static bool
@@ -338,9 +384,7 @@ check_topic(struct bytes_reader *r, int16_t version, struct name_view *previous,
 	if (r->bad || !check_topic_head(&head, r->left, version, previous))
 		return false;
 	for (int32_t i = 0; i < head.partition_count; i++) {
-		struct lb_partition_metadata partition = take_partition(r, version);
-
-		if (!check_partition(&partition, i, version))
+		if (!check_partition(r, i, version))
 			return false;
 	}
 	*previous = head.name;
@@ -368,21 +412,25 @@ check_metadata(struct bytes_reader r, int16_t version, struct metadata_size *siz
 static void
 fill_in(struct metadata_block *block, struct bytes_reader r, int16_t version, const struct metadata_size *size)
 {
-	struct lb_partition_metadata *partition = block->partitions;
-	struct lb_topic_metadata *topics = (struct lb_topic_metadata *)(partition + size->partitions);
-	char *name = (char *)(topics + size->topics);
+	struct lb_partition_metadata *partitions = (struct lb_partition_metadata *)(block->topics + size->topics);
+	char *name = (char *)partitions + size->topics * sizeof(struct topic_details) + size->partitions * PARTITION_BLOCK_BYTES;
 
-	block->metadata = (struct lb_metadata){ version, bytes_take_i32(&r), topics };
+	block->metadata = (struct lb_metadata){ version, bytes_take_i32(&r), block->topics };
 	for (size_t i = 0; i < size->topics; i++) {
 		struct topic_head head = take_topic_head(&r, version);
+		struct topic_details *details = (struct topic_details *)(partitions + head.partition_count);
 
-		topics[i] = (struct lb_topic_metadata){ name, (enum lb_record_format)head.record_format, head.partition_count,
-		    partition };
+		block->topics[i] = (struct lb_topic_metadata){ name, (enum lb_record_format)head.record_format,
+		    head.partition_count, partitions };
 		memcpy(name, head.name.bytes, head.name.length);
 		name[head.name.length] = '\0';
 		name += head.name.length + 1;
-		for (int32_t n = 0; n < head.partition_count; n++)
-			*partition++ = take_partition(&r, version);
+		details->max_record_bytes = head.max_record_bytes;
+		for (int32_t n = 0; n < head.partition_count; n++) {
+			partitions[n] = take_partition(&r, version);
+			details->partitions[n] = take_details(&r, version);
+		}
+		partitions = (struct lb_partition_metadata *)(details->partitions + head.partition_count);
 	}
 }
 
@@ -398,8 +446,8 @@ lb_decode_metadata(struct lb_metadata **metadata, int16_t version, const struct 
 		return LB_INVALID_ARGUMENT;
 	if (!check_metadata(r, version, &size))
 		return LB_BAD_ANSWER;
-	block = malloc(sizeof(*block) + size.partitions * sizeof(block->partitions[0]) +
-	    size.topics * sizeof(struct lb_topic_metadata) + size.name_bytes);
+	block = malloc(sizeof(*block) + size.topics * (sizeof(block->topics[0]) + sizeof(struct topic_details)) +
+	    size.partitions * PARTITION_BLOCK_BYTES + size.name_bytes);
 	if (block == NULL)
 		return LB_NO_MEMORY;
 	fill_in(block, r, version, &size);
@@ -424,6 +472,38 @@ const struct lb_topic_metadata *
 lb_metadata_find(const struct lb_metadata *metadata, const char *topic)
 {
 	return bsearch(topic, metadata->topics, (size_t)metadata->topic_count, sizeof(metadata->topics[0]), compare_name);
+}
+
+static const struct topic_details *
+details_of(const struct lb_topic_metadata *topic)
+{
+	return (const struct topic_details *)(topic->partitions + topic->partition_count);
+}
+
+static struct partition_details
+partition_details_of(const struct lb_topic_metadata *topic, int32_t partition)
+{
+	if (topic == NULL || partition < 0 || partition >= topic->partition_count)
+		return (struct partition_details){ -1, LB_PARTITION_CLOSED };
+	return details_of(topic)->partitions[partition];
+}
+
+enum lb_partition_status
+lb_metadata_status(const struct lb_topic_metadata *topic, int32_t partition)
+{
+	return partition_details_of(topic, partition).status;
+}
+
+int64_t
+lb_metadata_durable_end(const struct lb_topic_metadata *topic, int32_t partition)
+{
+	return partition_details_of(topic, partition).durable_end;
+}
+
+int32_t
+lb_metadata_max_record_bytes(const struct lb_topic_metadata *topic)
+{
+	return topic == NULL ? -1 : details_of(topic)->max_record_bytes;
 }
 
 /* ---- answers held against their requests ---- */

@@ -3,6 +3,7 @@
  */
 #include "client/lib/connection.h"
 
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include <errno.h>
@@ -79,7 +80,7 @@ connection_new(const char *address, const struct lb_connection_options *options)
 	lb_source_init(&connection->source, &connection_kind);
 	connection->timeout_ms = options->timeout_ms;
 	connection->memory_bytes = options->memory_bytes;
-	connection->metadata_version = 2;
+	connection->metadata_version = 3;
 	connection->fd = connection->retired_fd = -1;
 	connection->earliest_ns = INT64_MAX;
 	lb_operation_init_queue(&connection->unsent);
@@ -142,6 +143,12 @@ lb_connection_is_open(const struct lb_connection *connection)
 	return connection->state == CONNECTION_OPEN;
 }
 
+bool
+lb_connection_expects_closing(const struct lb_connection *connection)
+{
+	return connection->closing_asked && connection->metadata_version >= 3;
+}
+
 /* ---- turns ---- */
 
 /* The operation at *link has run out of time. Returns the link to go on from. */
@@ -191,12 +198,29 @@ expire_queue(struct operation_queue *queue, struct lb_connection *connection, in
 }
 
 static void
+extend_deadlines(struct operation_queue *queue, int64_t by_ns, int64_t now_ns)
+{
+	for (struct operation *o = queue->first; o != NULL; o = o->next)
+		o->deadline_ns = MIN(o->deadline_ns + by_ns, now_ns + o->timeout_ms * (int64_t)CLOCK_NS_PER_MS);
+}
+
+static void
 expire(struct lb_connection *connection)
 {
-	int64_t now_ns;
+	int64_t now_ns, since_last_turn_ns;
 
-	if (connection->earliest_ns == INT64_MAX || (now_ns = clock_now_ns()) < connection->earliest_ns)
+	if (connection->earliest_ns == INT64_MAX)
 		return;
+	now_ns = clock_now_ns();
+	since_last_turn_ns = now_ns - connection->turned_ns;
+	connection->turned_ns = now_ns;
+	if (now_ns < connection->earliest_ns)
+		return;
+	/* This turn is late and found the socket ready: the time passed in the caller, not at the broker. */
+	if (connection->transferred) {
+		extend_deadlines(&connection->unanswered, since_last_turn_ns, now_ns);
+		extend_deadlines(&connection->unsent, since_last_turn_ns, now_ns);
+	}
 	connection->earliest_ns = INT64_MAX;
 	expire_queue(&connection->unanswered, connection, now_ns);
 	expire_queue(&connection->unsent, connection, now_ns);
@@ -209,6 +233,7 @@ expire(struct lb_connection *connection)
 void
 lb_connection_turn(struct lb_connection *connection)
 {
+	connection->transferred = false;
 	lb_connecting_forget_retired(connection);
 	if (connection->state == CONNECTION_CONNECTING)
 		lb_connecting_process(connection);
@@ -303,11 +328,12 @@ abandon(struct operation_queue *queue, const struct lb_error *failure)
 {
 	while (queue->first != NULL) {
 		struct operation *operation = lb_operation_take_first(queue);
-		bool unknown = operation->whole && operation->kind == LB_FRAME_PRODUCE;
+		bool unknown = operation->whole && operation->kind != LB_FRAME_QUESTION;
+		int code = operation->too_large ? LB_RECORD_TOO_LARGE : failure->code;
 		char text[LB_ERROR_TEXT_BYTES + 64];
 
 		snprintf(text, sizeof(text), "%s%s", failure->text, unknown ? "; its records are in the log, or not" : "");
-		lb_operation_fail(operation, unknown ? LB_OUTCOME_UNKNOWN : failure->code, text);
+		lb_operation_fail(operation, unknown ? LB_OUTCOME_UNKNOWN : code, text);
 		lb_operation_release(operation);
 	}
 }

@@ -12,7 +12,7 @@
  * LB_CLOSED; a PRODUCE that left whole is LB_OUTCOME_UNKNOWN. When a deadline passes: LB_TIMED_OUT, and the frame is
  * taken out of the queue if not a byte of it has left; a PRODUCE of which a byte has left is LB_OUTCOME_UNKNOWN,
  * since the rest follows. So LB_OUTCOME_UNKNOWN is the one code (but an answer's own) with which a PRODUCE may have
- * been executed.
+ * been executed. After a closing frame nothing is unknown: requests that the broker did not execute are LB_LOST.
  */
 #ifndef CLIENT_LIB_CONNECTION_H
 #define CLIENT_LIB_CONNECTION_H
@@ -22,6 +22,7 @@
 enum lb_frame_kind {
 	LB_FRAME_PRODUCE,
 	LB_FRAME_UNANSWERED,	/* PRODUCE with LB_ACK_NONE: completes, with answer NULL, when it has left whole */
+	LB_FRAME_UNCONFIRMED,	/* the same, but only when a later answer or the closing frame shows that it was executed */
 	LB_FRAME_QUESTION,	/* FETCH, METADATA: nothing happens by them, so LB_LOST when the connection ends */
 };
 
@@ -53,6 +54,8 @@ void lb_connection_reject(struct lb_connection *connection, const char *what);
 /* NULL while the connection can be used, or is being opened. */
 const struct lb_error *lb_connection_failure(const struct lb_connection *connection);
 bool lb_connection_is_open(const struct lb_connection *connection);
+/* After an answer to lb_connection_submit_describe: will the broker send a closing frame? */
+bool lb_connection_expects_closing(const struct lb_connection *connection);
 
 /*
  * Ends our side when everything has left; the broker executes what it got whole and closes, upon which the connection

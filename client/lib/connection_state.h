@@ -20,7 +20,8 @@ struct operation {
 	enum lb_frame_kind kind;
 	uint8_t *frame;
 	size_t frame_bytes;
-	bool whole;		/* has left whole */
+	bool whole;		/* has left whole, so the broker may have executed it */
+	bool too_large;		/* the closing frame has refused it */
 	bool again;		/* set by done: not over, the frame is to be sent once more */
 	int32_t id;
 	int timeout_ms;
@@ -63,7 +64,8 @@ struct lb_connection {
 	bool finishing;			/* nothing more is accepted; our side ends when all has left */
 	bool rejected;			/* lb_connection_reject, with the text: */
 	const char *rejection;
-	int16_t metadata_version;	/* 1 once the broker has refused 2 */
+	int16_t metadata_version;	/* the newest that the broker has not refused */
+	bool closing_asked;		/* a METADATA of version 3 was submitted */
 
 	int fd;				/* stays open, but shut down, until the memory goes: see lb_connection_end */
 	int retired_fd;			/* of the address before, for watchers that still hold it */
@@ -76,6 +78,8 @@ struct lb_connection {
 
 	int32_t next_id;
 	int64_t earliest_ns;		/* no deadline is earlier; INT64_MAX: there is none */
+	int64_t turned_ns;		/* the end of the last turn that had a deadline */
+	bool transferred;		/* bytes came or left in this turn */
 	struct operation_queue unsent;	/* the first has sent_bytes outside already */
 	size_t sent_bytes;
 	struct operation_queue left;	/* LB_FRAME_UNANSWERED, sent, not completed yet */
@@ -146,7 +150,8 @@ enum lb_code lb_request_produce(struct lb_connection *connection, const char *to
     struct lb_error *error);
 enum lb_code lb_request_fetch(struct lb_connection *connection, const struct lb_fetch *fetch, bool unlimited,
     lb_fetched_cb *done, void *context, struct lb_error *error);
-enum lb_code lb_request_metadata(struct lb_connection *connection, const char *const *topics, size_t topic_count,
+/* `newest`: the version to try first. */
+enum lb_code lb_request_metadata(struct lb_connection *connection, int16_t newest, const char *const *topics, size_t topic_count,
     bool unlimited, lb_metadata_cb *done, void *context, struct lb_error *error);
 
 #endif

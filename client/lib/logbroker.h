@@ -116,7 +116,7 @@ size_t lb_encode_produce(void *to, size_t capacity_bytes, int32_t correlation_id
 /* version 1 has no wait: max_wait_ms and min_bytes must be 0 then. */
 size_t lb_encode_fetch(void *to, size_t capacity_bytes, int16_t version, int32_t correlation_id, const char *topic,
     int32_t partition, int64_t fetch_offset, int32_t max_bytes, int32_t max_wait_ms, int32_t min_bytes);
-/* topic_count 0: all topics. version 1 or 2. */
+/* topic_count 0: all topics. version 1 to 3; 3 also asks for the closing frame (lb_decode_closing). */
 size_t lb_encode_metadata(void *to, size_t capacity_bytes, int16_t version, int32_t correlation_id,
     const char *const *topics, size_t topic_count);
 
@@ -134,6 +134,15 @@ struct lb_answer {
  * a body behind an error code).
  */
 int64_t lb_decode_answer(struct lb_answer *answer, const void *from, size_t bytes);
+
+/* The last frame of a connection on which METADATA version 3 was answered, when the broker ends it in order. */
+struct lb_closing {
+	int32_t last_executed;	/* correlation id; later requests were not executed and may be sent again */
+	bool next_too_large;	/* except for the first of them, which exceeds the broker's max_frame_bytes */
+};
+
+/* True when a closing frame begins here. Call it where lb_decode_answer returns -1. */
+bool lb_decode_closing(struct lb_closing *closing, const void *from, size_t bytes);
 
 struct lb_produced {
 	int64_t base_offset;	/* of the request's first record; -1 with LB_ACK_NONE */
@@ -162,14 +171,14 @@ struct lb_topic_metadata {
 
 /* Sorted by name. One block of memory: lb_metadata_free. */
 struct lb_metadata {
-	int16_t version;	/* 1 or 2: what the broker knew */
+	int16_t version;	/* of the answer: 1 to 3 */
 	int32_t topic_count;
 	const struct lb_topic_metadata *topics;
 };
 
 /*
  * The body of an answer without error. LB_OK, LB_BAD_ANSWER; metadata also LB_NO_MEMORY, LB_INVALID_ARGUMENT (a version other than
- * 1 and 2: the one that was asked for) and *metadata NULL then. Views point into the answer.
+ * 1 to 3: the one that was asked for) and *metadata NULL then. Views point into the answer.
  */
 enum lb_code lb_decode_produced(struct lb_produced *produced, const struct lb_answer *answer);
 enum lb_code lb_decode_fetched(struct lb_fetched *fetched, const struct lb_answer *answer);
@@ -177,6 +186,22 @@ enum lb_code lb_decode_metadata(struct lb_metadata **metadata, int16_t version, 
 void lb_metadata_free(struct lb_metadata *metadata);
 /* NULL: not in it. */
 const struct lb_topic_metadata *lb_metadata_find(const struct lb_metadata *metadata, const char *topic);
+
+enum lb_partition_status {
+	LB_PARTITION_OPEN = 0,
+	LB_PARTITION_READ_ONLY = 1,	/* a flush has failed: readable up to the durable end until the broker reopens it */
+	LB_PARTITION_CLOSED = 2,	/* cannot be read or written; its offsets are the last known ones, or -1 */
+};
+
+/*
+ * What version 3 adds. `topic` comes from a struct lb_metadata. For an older version the results are LB_PARTITION_OPEN and -1;
+ * for a partition that does not exist, LB_PARTITION_CLOSED and -1.
+ */
+enum lb_partition_status lb_metadata_status(const struct lb_topic_metadata *topic, int32_t partition);
+/* Records below this offset are on the disk. */
+int64_t lb_metadata_durable_end(const struct lb_topic_metadata *topic, int32_t partition);
+/* The largest payload that the broker accepts for this topic. */
+int32_t lb_metadata_max_record_bytes(const struct lb_topic_metadata *topic);
 
 struct lb_record {
 	int64_t offset;
@@ -300,6 +325,16 @@ enum lb_code lb_connection_submit_produce(struct lb_connection *connection, cons
 enum lb_code lb_connection_submit_fetch(struct lb_connection *connection, const struct lb_fetch *fetch, lb_fetched_cb *done,
     void *context, struct lb_error *error);
 enum lb_code lb_connection_submit_metadata(struct lb_connection *connection, const char *const *topics, size_t topic_count,
+    lb_metadata_cb *done, void *context, struct lb_error *error);
+
+/*
+ * Like the two metadata calls, but in version 3 where the broker has it. A closed partition does not fail the call: see
+ * lb_metadata_status. After such an answer, a PRODUCE that a stopping broker did not execute fails with LB_LOST instead of
+ * LB_OUTCOME_UNKNOWN, so it can be sent again.
+ */
+enum lb_code lb_connection_describe(struct lb_connection *connection, const char *const *topics, size_t topic_count,
+    struct lb_metadata **metadata, struct lb_error *error);
+enum lb_code lb_connection_submit_describe(struct lb_connection *connection, const char *const *topics, size_t topic_count,
     lb_metadata_cb *done, void *context, struct lb_error *error);
 
 /* ---- producer ---- */

@@ -32,11 +32,11 @@ refuse_produce(const char *topic, int32_t partition, enum lb_ack ack, const stru
 	if (ack != LB_ACK_NONE && ack != LB_ACK_WRITTEN && ack != LB_ACK_FORCED)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
 		    "topic %s, partition %d: ack is %d; see enum lb_ack", topic, partition, (int)ack);
-	if (record_count < 1)
+	if (records == NULL || record_count < 1)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
 		    "topic %s, partition %d: a PRODUCE needs at least one record", topic, partition);
 	for (size_t i = 0; i < record_count; i++) {
-		if (records[i].bytes < 1)
+		if (records[i].data == NULL || records[i].bytes < 1)
 			return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
 			    "topic %s, partition %d: record %zu has no bytes; empty records do not exist", topic, partition, i);
 	}
@@ -63,6 +63,8 @@ refuse_fetch(const struct lb_fetch *fetch, struct lb_error *error)
 static enum lb_code
 refuse_metadata(const char *const *topics, size_t topic_count, struct lb_error *error)
 {
+	if (topics == NULL)
+		return lb_error_no_topic(error, NULL);
 	for (size_t i = 0; i < topic_count; i++) {
 		if (!lb_topic_name_valid(topics[i]))
 			return lb_error_no_topic(error, topics[i]);
@@ -214,13 +216,17 @@ enum lb_code
 lb_request_fetch(struct lb_connection *connection, const struct lb_fetch *fetch, bool unlimited, lb_fetched_cb *done,
     void *context, struct lb_error *error)
 {
-	/* Brokers that know only version 1 are asked in it as far as it goes. */
-	int16_t version = fetch->max_wait_ms == 0 && fetch->min_bytes == 0 ? 1 : 2;
-	size_t bytes = lb_encode_fetch(NULL, 0, version, 0, fetch->topic, fetch->partition, fetch->offset, fetch->max_bytes,
-	    fetch->max_wait_ms, fetch->min_bytes);
 	struct operation *operation;
 	enum lb_code code;
+	int16_t version;
+	size_t bytes;
 
+	if (fetch == NULL)
+		return lb_error_no_topic(error, NULL);
+	/* Brokers that know only version 1 are asked in it as far as it goes. */
+	version = fetch->max_wait_ms == 0 && fetch->min_bytes == 0 ? 1 : 2;
+	bytes = lb_encode_fetch(NULL, 0, version, 0, fetch->topic, fetch->partition, fetch->offset, fetch->max_bytes,
+	    fetch->max_wait_ms, fetch->min_bytes);
 	if (bytes == 0)
 		return refuse_fetch(fetch, error);
 	if ((code = begin(connection, bytes, unlimited, &operation, error)) != LB_OK)
@@ -248,13 +254,13 @@ lb_connection_submit_fetch(struct lb_connection *connection, const struct lb_fet
 
 static void finish_metadata(void *context, const struct lb_answer *answer, const struct lb_error *error);
 
-/* Version 1 has the same body, so the frame goes once more, behind what has been submitted meanwhile. */
+/* All versions have the same body, so the frame goes once more, behind what has been submitted meanwhile. */
 static void
-ask_again_as_v1(struct operation *operation)
+ask_again_as(struct operation *operation, int16_t version)
 {
-	operation->connection->metadata_version = 1;
+	operation->connection->metadata_version = version;
 	operation->connection->public_outstanding++;
-	bytes_put_i16(operation->frame + REQUEST_VERSION_AT, 1);
+	bytes_put_i16(operation->frame + REQUEST_VERSION_AT, version);
 	operation->done = finish_metadata;
 	operation->again = true;
 }
@@ -268,8 +274,8 @@ finish_metadata(void *context, const struct lb_answer *answer, const struct lb_e
 	struct lb_error own;
 	enum lb_code code = LB_OK;
 
-	if (error == NULL && answer->error_code == LB_UNSUPPORTED_VERSION && version == 2) {
-		ask_again_as_v1(operation);
+	if (error == NULL && answer->error_code == LB_UNSUPPORTED_VERSION && version > 1) {
+		ask_again_as(operation, (int16_t)(version - 1));
 		return;
 	}
 	if (error == NULL && answer->error_code != 0) {
@@ -287,10 +293,10 @@ finish_metadata(void *context, const struct lb_answer *answer, const struct lb_e
 }
 
 enum lb_code
-lb_request_metadata(struct lb_connection *connection, const char *const *topics, size_t topic_count, bool unlimited,
-    lb_metadata_cb *done, void *context, struct lb_error *error)
+lb_request_metadata(struct lb_connection *connection, int16_t newest, const char *const *topics, size_t topic_count,
+    bool unlimited, lb_metadata_cb *done, void *context, struct lb_error *error)
 {
-	int16_t version = connection->metadata_version;
+	int16_t version = newest < connection->metadata_version ? newest : connection->metadata_version;
 	size_t bytes = lb_encode_metadata(NULL, 0, version, 0, topics, topic_count);
 	struct operation *operation;
 	enum lb_code code;
@@ -301,6 +307,7 @@ lb_request_metadata(struct lb_connection *connection, const char *const *topics,
 		return code;
 	lb_encode_metadata(operation->frame, bytes, version, 0, topics, topic_count);
 	operation->user.metadata = done;
+	connection->closing_asked |= version >= 3;
 	return submit(operation, LB_FRAME_QUESTION, finish_metadata, context, error);
 }
 
@@ -310,5 +317,14 @@ lb_connection_submit_metadata(struct lb_connection *connection, const char *cons
 {
 	if (done == NULL)
 		return refuse_no_callback(error);
-	return lb_request_metadata(connection, topics, topic_count, false, done, context, error);
+	return lb_request_metadata(connection, 2, topics, topic_count, false, done, context, error);
+}
+
+enum lb_code
+lb_connection_submit_describe(struct lb_connection *connection, const char *const *topics, size_t topic_count,
+    lb_metadata_cb *done, void *context, struct lb_error *error)
+{
+	if (done == NULL)
+		return refuse_no_callback(error);
+	return lb_request_metadata(connection, 3, topics, topic_count, false, done, context, error);
 }

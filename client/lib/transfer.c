@@ -39,6 +39,7 @@ collect(const struct lb_connection *connection, struct iovec *pieces, size_t *by
 static void
 advance(struct lb_connection *connection, size_t bytes)
 {
+	connection->transferred = true;
 	connection->sent_bytes += bytes;
 	while (connection->unsent.first != NULL && connection->sent_bytes >= connection->unsent.first->frame_bytes) {
 		struct operation *operation = lb_operation_take_first(&connection->unsent);
@@ -131,6 +132,53 @@ give_out(struct lb_connection *connection, const struct lb_answer *answer)
 	}
 }
 
+/* The broker has executed the request with this id, and so every PRODUCE with ack none up to it. */
+static void
+confirm_through(struct lb_connection *connection, int32_t id)
+{
+	const struct operation *last = connection->unanswered.first;
+	size_t count = 0;
+
+	for (; last != NULL && last->kind == LB_FRAME_UNCONFIRMED && last->id != id; last = last->next)
+		count++;
+	if (last == NULL || last->id != id)
+		return;
+	for (count += last->kind == LB_FRAME_UNCONFIRMED; count > 0; count--)
+		lb_operation_append(&connection->left, lb_operation_take_first(&connection->unanswered));
+	lb_operation_complete_left(connection);
+}
+
+static void
+mark_unexecuted(struct operation_queue *queue, const struct lb_closing *closing)
+{
+	for (struct operation *o = queue->first; o != NULL; o = o->next) {
+		/* Ids count up and wrap at INT32_MAX. */
+		uint32_t distance = ((uint32_t)o->id - (uint32_t)closing->last_executed) & INT32_MAX;
+
+		if (distance > 0 && distance < INT32_MAX / 2)
+			o->whole = false;
+		o->too_large = closing->next_too_large && distance == 1;
+	}
+}
+
+/* The input does not begin with an answer: it is the closing frame, or not this protocol. */
+static void
+take_last_frame(struct lb_connection *connection)
+{
+	const struct connection_input *input = &connection->input;
+	struct lb_closing closing;
+
+	if (!connection->closing_asked || !lb_decode_closing(&closing, input->bytes + input->start, input->end - input->start)) {
+		lb_connection_end(connection, LB_BAD_ANSWER, "what came is no answer of this protocol; is it a logbroker's port?");
+		return;
+	}
+	confirm_through(connection, closing.last_executed);
+	mark_unexecuted(&connection->unanswered, &closing);
+	mark_unexecuted(&connection->unsent, &closing);
+	lb_connection_end(connection, LB_LOST, "the broker closed the connection%s",
+	    closing.next_too_large ? ": a request exceeds its max_frame_bytes" : "");
+}
+
 void
 lb_transfer_dispatch(struct lb_connection *connection)
 {
@@ -141,9 +189,11 @@ lb_transfer_dispatch(struct lb_connection *connection)
 		int64_t bytes = lb_decode_answer(&answer, input->bytes + input->start, input->end - input->start);
 
 		if (bytes < 0)
-			lb_connection_end(connection, LB_BAD_ANSWER,
-			    "what came is no answer of this protocol; is it a logbroker's port?");
-		if (bytes <= 0 || !check_order(connection, &answer, bytes))
+			take_last_frame(connection);
+		if (bytes <= 0)
+			return;
+		confirm_through(connection, answer.correlation_id);
+		if (!check_order(connection, &answer, bytes))
 			return;
 		input->answer_bytes = (size_t)bytes;
 		give_out(connection, &answer);
@@ -225,6 +275,7 @@ read_some(struct lb_connection *connection)
 		lb_connection_lost(connection, got == 0 ? "the broker closed the connection" : strerror(errno));
 		return false;
 	}
+	connection->transferred = true;
 	input->end += (size_t)got;
 	lb_transfer_dispatch(connection);
 	return (size_t)got == room;
