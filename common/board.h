@@ -19,7 +19,7 @@
 
 #include "common/codec.h"
 
-enum { BOARD_VERSION = 4 };
+enum { BOARD_VERSION = 5 };
 
 typedef _Atomic int64_t board_counter;
 
@@ -61,12 +61,20 @@ enum board_wakeup { BOARD_WAKEUP_DATA, BOARD_WAKEUP_TIMEOUT, BOARD_WAKEUP_STOP, 
 enum board_operation { BOARD_OPEN_LOG, BOARD_READ, BOARD_WRITE, BOARD_FORCE, BOARD_ROLL, BOARD_RETENTION,
 	BOARD_OPERATION_COUNT };
 
+enum board_data_dir {
+	BOARD_DATA_IN_PLACE,
+	BOARD_DATA_MOVED,	/* data_dir no longer names the directory in use */
+	BOARD_DATA_UNLOCKED,	/* its lock file was removed or replaced */
+};
+
 struct board_worker {
 	/* Gauges: cleared by the supervisor when the worker has died. */
 	_Alignas(64) board_counter heartbeat_ns;	/* CLOCK_MONOTONIC of the loop's last turn, at least one a second */
 	board_counter fetch_held;
 	board_counter buffered_bytes;
 	board_counter recovered_bytes;	/* of segment files, read whole or from a recovery point on, by this process so far */
+	/* Kept when the worker dies. */
+	board_counter data_dir;		/* enum board_data_dir; only worker 0 sets it */
 	/* Counters. */
 	board_counter connections_closed;	/* ended in this worker, for whatever reason */
 	board_counter connections_overflowed;	/* of them: because buffer_bytes was reached */

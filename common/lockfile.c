@@ -58,13 +58,25 @@ lockfile_lock(int fd)
 }
 
 /* The name may have been given to another file between open and flock. */
-bool
-lockfile_is_named(int fd, const char *path)
+static bool
+is_named_at(int fd, int directory, const char *path)
 {
 	struct stat held, named;
 
-	return fstat(fd, &held) == 0 && lstat(path, &named) == 0 && S_ISREG(held.st_mode) &&
+	return fstat(fd, &held) == 0 && fstatat(directory, path, &named, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(held.st_mode) &&
 	    held.st_dev == named.st_dev && held.st_ino == named.st_ino;
+}
+
+bool
+lockfile_is_named(int fd, const char *path)
+{
+	return is_named_at(fd, AT_FDCWD, path);
+}
+
+bool
+lockfile_is_in(int fd, int directory)
+{
+	return is_named_at(fd, directory, "lock");
 }
 
 static int

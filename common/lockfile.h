@@ -32,6 +32,8 @@ int lockfile_lock(int fd);
 
 /* Is the open file a regular one, and still the one of that path? A lock on another is worthless. */
 bool lockfile_is_named(int fd, const char *path);
+/* The same check for the lock file of an open data directory. */
+bool lockfile_is_in(int fd, int directory);
 
 /* Writes this process's pid into the first line: it is the supervisor, or a tool. Returns 0, or -1 with errno. */
 int lockfile_sign(int fd);

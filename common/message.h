@@ -4,8 +4,8 @@
  * the length, copies the struct to a local, then acts. A malformed message is a bug: a worker that receives one
  * exits, the supervisor kills the sender and treats it as a crash.
  *
- * A worker starts with three descriptors and nothing else but 0, 1 and 2: its channel, its own board, the data
- * directory's lock. Then:
+ * A worker starts with four descriptors and nothing else but 0, 1 and 2: its channel, its own board, the data
+ * directory's lock, the locked data directory. Then:
  *
  *   worker      HELLO
  *   supervisor  SETUP, TOPIC x topic_count (by name), BOARD x group_count
@@ -39,6 +39,7 @@ enum {
 	MESSAGE_CHANNEL_FD = 3,
 	MESSAGE_BOARD_FD = 4,
 	MESSAGE_LOCK_FD = 5,
+	MESSAGE_DATA_FD = 6,
 	MESSAGE_INLINE_MAX_BYTES = 16 * 1024,
 	MESSAGE_PATH_BYTES = 4096,
 	MESSAGE_ENDS_MAX = 900,		/* in one message, of at most 64 KiB */
@@ -78,7 +79,7 @@ struct message_setup {
 	int64_t request_timeout_ms;
 	int64_t idle_timeout_ms;	/* 0 = off */
 	int64_t drain_timeout_ms;
-	char data_dir[MESSAGE_PATH_BYTES];	/* absolute, terminated */
+	char data_dir[MESSAGE_PATH_BYTES];	/* absolute, terminated; only to check that it still names MESSAGE_DATA_FD */
 };
 
 /* supervisor -> worker, in the order of names. Nothing follows, no descriptor. See struct topic. */

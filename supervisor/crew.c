@@ -171,7 +171,7 @@ on_changed(void *context, struct child *child)
 
 struct crew *
 crew_new(struct event_base *base, const struct setup *setup, const char *program, struct reserve *reserve,
-    int lock, const struct crew_hooks *hooks)
+    const struct lock *lock, const struct crew_hooks *hooks)
 {
 	struct crew *crew = calloc(1, sizeof(*crew));
 	size_t count = (size_t)setup->topics->group_count;

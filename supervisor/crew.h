@@ -20,9 +20,9 @@ struct crew_hooks {
 	void (*stopped)(void *context);	/* once, after crew_stop: no worker runs any more */
 };
 
-/* `setup`, `program` and `reserve` are borrowed, and the descriptor of the lock. NULL with errno. */
+/* `setup`, `program`, `reserve` and `lock` are borrowed. NULL with errno. */
 struct crew *crew_new(struct event_base *base, const struct setup *setup, const char *program, struct reserve *reserve,
-    int lock, const struct crew_hooks *hooks);
+    const struct lock *lock, const struct crew_hooks *hooks);
 void crew_free(struct crew *crew);
 
 void crew_begin(struct crew *crew);

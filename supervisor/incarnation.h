@@ -12,6 +12,7 @@
 
 #include "supervisor/connection.h"
 #include "supervisor/ends.h"
+#include "supervisor/lock.h"
 #include "supervisor/report.h"
 #include "supervisor/reserve.h"
 #include "supervisor/restart.h"
@@ -30,7 +31,7 @@ struct incarnation_site {
 	struct event_base *base;
 	const struct setup *setup;
 	const char *program;
-	int lock;			/* descriptor */
+	const struct lock *lock;
 	struct reserve *reserve;
 };
 

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -39,6 +40,18 @@ force_name(const char *data_dir)
 	return result;
 }
 
+/* Falls back to the resolved path when a relative one cannot be made absolute. */
+static void
+keep_configured_path(struct lock *lock, const char *data_dir)
+{
+	char start[PATH_MAX] = "";
+	bool relative = data_dir[0] != '/';
+
+	if ((relative && getcwd(start, sizeof(start)) == NULL) ||
+	    snprintf(lock->configured, PATH_MAX, "%s%s%s", start, relative ? "/" : "", data_dir) >= PATH_MAX)
+		memcpy(lock->configured, lock->data_dir, PATH_MAX);
+}
+
 static int
 make_directory(struct lock *lock, const char *data_dir)
 {
@@ -53,6 +66,7 @@ make_directory(struct lock *lock, const char *data_dir)
 		log_error("cannot use the data directory %s: %s", data_dir, strerror(errno));
 		return -1;
 	}
+	keep_configured_path(lock, data_dir);
 	return force_name(lock->data_dir);
 }
 
@@ -75,6 +89,22 @@ write_own_line(const struct lock *lock)
 {
 	if (ftruncate(lock->descriptor, 0) != 0 || lockfile_sign(lock->descriptor) != 0)
 		log_warning("cannot write the pid into %s/lock: %s", lock->data_dir, strerror(errno));
+}
+
+/* Opens the directory of the locked file `fd`. Returns 0, or -1 after an error line. */
+static int
+open_locked_directory(struct lock *lock, int fd)
+{
+	lock->directory = open(lock->data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (lock->directory < 0) {
+		log_error("cannot open the data directory %s: %s", lock->data_dir, strerror(errno));
+		return -1;
+	}
+	if (lockfile_is_in(fd, lock->directory))
+		return 0;
+	log_error("cannot use %s/lock as lock: it is not a regular file, or was replaced just now", lock->data_dir);
+	close(lock->directory);
+	return -1;
 }
 
 enum lock_result
@@ -101,8 +131,7 @@ lock_take(struct lock *lock, const char *data_dir)
 		close(fd);
 		return result;
 	}
-	if (!lockfile_is_named(fd, path)) {
-		log_error("cannot use %s as lock: it is not a regular file, or was replaced just now", path);
+	if (open_locked_directory(lock, fd) != 0) {
 		close(fd);
 		return LOCK_FAILED;
 	}
@@ -114,7 +143,9 @@ lock_take(struct lock *lock, const char *data_dir)
 void
 lock_free(struct lock *lock)
 {
-	if (lock->descriptor >= 0)
-		close(lock->descriptor);
+	if (lock->descriptor < 0)
+		return;
+	close(lock->directory);
+	close(lock->descriptor);
 	lock->descriptor = -1;
 }

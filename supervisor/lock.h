@@ -9,7 +9,9 @@
 
 struct lock {
 	int descriptor;		/* -1: not held */
+	int directory;		/* descriptor of the locked directory, while the lock is held */
 	char data_dir[PATH_MAX];	/* absolute */
+	char configured[PATH_MAX];	/* absolute too, but with its symbolic links: the path that the next start opens */
 };
 
 enum lock_result {

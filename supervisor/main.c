@@ -260,7 +260,7 @@ prepare_workers(struct broker *broker)
 	}
 	if (boards_create(&broker->boards, &broker->topics) != 0)
 		return fail("boards (shared memory)");
-	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.data_dir,
+	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.configured,
 		broker->settings.log_level, 0 };
 	return 0;
 }
@@ -534,8 +534,7 @@ assemble(struct broker *broker)
 	if (broker->parking == NULL)
 		return fail("parking");
 	broker->handover = handover_new(broker->parking, settings->max_connections);
-	broker->crew = crew_new(broker->base, &broker->setup, broker->program, &broker->reserve, broker->lock.descriptor,
-	    &hooks);
+	broker->crew = crew_new(broker->base, &broker->setup, broker->program, &broker->reserve, &broker->lock, &hooks);
 	if (broker->handover == NULL || broker->crew == NULL)
 		return fail("workers");
 	handover_set_crew(broker->handover, broker->crew);

@@ -491,6 +491,17 @@ partition_health(struct page *page, int *count, const struct pages_view *view, c
 	}
 }
 
+static void
+data_dir_health(struct page *page, int *count, const struct pages_view *view)
+{
+	int64_t found = board_get(&view->workers[0].board->worker->data_dir);
+
+	if (found == BOARD_DATA_MOVED)
+		reason(page, count, "data_dir: no longer names the data directory in use; put it back before the next start");
+	else if (found == BOARD_DATA_UNLOCKED)
+		reason(page, count, "data_dir: the lock file was removed or replaced; restart the broker");
+}
+
 int
 pages_check(const struct pages_view *view, int64_t since_ns, struct evbuffer *to)
 {
@@ -498,6 +509,7 @@ pages_check(const struct pages_view *view, int64_t since_ns, struct evbuffer *to
 	char line[LINE_BYTES];
 	int count = 0;
 
+	data_dir_health(&page, &count, view);
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		worker_health(&page, &count, view, i, since_ns);
 	for (int32_t i = 0; i < view->topics->count; i++)

@@ -13,8 +13,8 @@
 #include "supervisor/process.h"
 
 enum {
-	HANDED = 3,		/* channel, board, lock */
-	FIRST_FREE = MESSAGE_LOCK_FD + 1,
+	HANDED = 4,		/* channel, board, lock, data directory */
+	FIRST_FREE = MESSAGE_DATA_FD + 1,
 	EXIT_NO_EXEC = 127,
 };
 
@@ -64,7 +64,7 @@ close_others(const int *kept)
 static int
 arrange_descriptors(const int *handed)
 {
-	static const int places[HANDED] = { MESSAGE_CHANNEL_FD, MESSAGE_BOARD_FD, MESSAGE_LOCK_FD };
+	static const int places[HANDED] = { MESSAGE_CHANNEL_FD, MESSAGE_BOARD_FD, MESSAGE_LOCK_FD, MESSAGE_DATA_FD };
 	int moved[HANDED];
 	int null;
 
@@ -101,9 +101,9 @@ become_worker(const char *program, const int *handed)
 }
 
 pid_t
-spawn_worker(const char *program, int channel, int board, int lock)
+spawn_worker(const char *program, int channel, int board, int lock, int data)
 {
-	const int handed[HANDED] = { channel, board, lock };
+	const int handed[HANDED] = { channel, board, lock, data };
 	sigset_t all, before;
 	pid_t pid;
 	int error;

@@ -15,10 +15,10 @@
 int spawn_find_program(const char *libexec_dir, char *path, size_t size);
 
 /*
- * Starts `program`. The three descriptors become MESSAGE_CHANNEL_FD, MESSAGE_BOARD_FD and MESSAGE_LOCK_FD there, 0 is
+ * Starts `program`. The four descriptors become MESSAGE_CHANNEL_FD to MESSAGE_DATA_FD there, 0 is
  * /dev/null, 1 and 2 are this process's; they stay the caller's here. Returns the pid, or -1 with errno. A failing
  * exec is a line on stderr and exit status 127.
  */
-pid_t spawn_worker(const char *program, int channel, int board, int lock);
+pid_t spawn_worker(const char *program, int channel, int board, int lock, int data);
 
 #endif

@@ -25,6 +25,7 @@
 #include "worker/inbox.h"
 #include "worker/jobs.h"
 #include "worker/lane.h"
+#include "worker/location.h"
 #include "worker/opening.h"
 #include "worker/produce.h"
 #include "worker/retain.h"
@@ -57,6 +58,7 @@ struct process {
 	struct event channel_readable, channel_writable, channel_retry;
 	struct event jobs_readable, terminate, heartbeat;
 	struct deadline flush, retain;
+	struct location location;
 	bool channel_broken;
 	enum drain drain;
 	int64_t stop_deadline_ns;	/* 0 = neither stopping nor released */
@@ -209,8 +211,10 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 		board_set(&p->worker.counters->heartbeat_ns, p->worker.now_ns);
 	board_set(&p->worker.counters->recovered_bytes, direct_bytes_read());
 	opening_due(&p->worker);
-	if (p->stop_deadline_ns == 0)
-		produce_upkeep_due(&p->worker);
+	if (p->stop_deadline_ns != 0)
+		return;
+	produce_upkeep_due(&p->worker);
+	location_check(&p->location, &p->worker);
 }
 
 static void
@@ -424,9 +428,7 @@ set_up(struct process *p)
 	inbox_set_up(p->channel, worker);
 	worker->flush_deadline_ns = INT64_MAX;
 	worker->retain_deadline_ns = INT64_MAX;
-	worker->data_fd = open(worker->data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (worker->data_fd < 0)
-		log_fatal(1, "%s: %s", worker->data_dir, strerror(errno));
+	worker->data_fd = MESSAGE_DATA_FD;
 	p->base = new_base();
 	worker->jobs = jobs_new();
 	if (worker->jobs == NULL)

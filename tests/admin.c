@@ -1,0 +1,38 @@
+/* See admin.h. */
+#include "admin.h"
+
+#include <libgen.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "procs.h"
+#include "wire.h"
+
+void
+admin_run(const struct broker *broker, const char *command)
+{
+	static const char script[] = "PATH=$1:$PATH; export LOGBROKER_CONTROL=$2/control.sock; cd \"$2\"; eval \"$3\"";
+	char tool[BROKER_PATH_BYTES], *output;
+	int status;
+
+	broker_build_path("logbroker", tool, sizeof(tool));
+	status = procs_run((const char *[]){ "sh", "-ec", script, "sh", dirname(tool), broker->directory, command, NULL },
+	    &output, ADMIN_WAIT_MS);
+	ck_assert_msg(status == 0, "'%s' exited with %d: %.2000s", command, status, output);
+	free(output);
+}
+
+void
+admin_wait_page(const struct broker *broker, const char *path, const char *text)
+{
+	int64_t until_ms = wire_now_ms() + ADMIN_WAIT_MS;
+	char *page;
+
+	while ((page = broker_http_get(broker, path, NULL)) == NULL || strstr(page, text) == NULL) {
+		ck_assert_msg(wire_now_ms() < until_ms, "no '%s' in %s: %.2000s", text, path, page != NULL ? page : "");
+		free(page);
+		usleep(50000);
+	}
+	free(page);
+}

@@ -1,0 +1,15 @@
+/* What an administrator does with a test's broker. Each function fails the test when it does not succeed. */
+#ifndef TESTS_ADMIN_H
+#define TESTS_ADMIN_H
+
+#include "broker.h"
+
+enum { ADMIN_WAIT_MS = 30000 };
+
+/* Runs a shell command in the broker's directory. The programs under test are in PATH and use its control socket. */
+void admin_run(const struct broker *broker, const char *command);
+
+/* Waits until the HTTP page contains `text`. */
+void admin_wait_page(const struct broker *broker, const char *path, const char *text);
+
+#endif
