@@ -89,6 +89,8 @@ struct board_worker {
 	board_counter truncated_bytes;		/* cut by recovery */
 	struct board_histogram request_duration[BOARD_API_COUNT];
 	struct board_histogram fsync_duration;
+	/* Both clocks at the supervisor's start; constant. A new worker detects steps of the wall clock against them. */
+	board_counter created_ns, created_wall_ms;
 };
 
 struct board {

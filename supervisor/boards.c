@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+
 static int
 create_one(struct boards *boards, int32_t group, int32_t slot_count)
 {
@@ -15,7 +17,11 @@ create_one(struct boards *boards, int32_t group, int32_t slot_count)
 		return -1;
 	boards->descriptors[group] = fd;
 	/* Written by the supervisor only while the worker is dead: its gauges are cleared. */
-	return board_map(&boards->maps[group], fd, slot_count, true);
+	if (board_map(&boards->maps[group], fd, slot_count, true) != 0)
+		return -1;
+	board_set(&boards->maps[group].worker->created_ns, clock_now_ns());
+	board_set(&boards->maps[group].worker->created_wall_ms, clock_wall_ms());
+	return 0;
 }
 
 int
