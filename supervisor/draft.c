@@ -234,7 +234,7 @@ static const struct draft_key *
 find_key(enum draft_place place, const char *name)
 {
 	for (int k = 0; k < KEY_COUNT; k++) {
-		if (belongs(&keys[k], place) && strcmp(keys[k].name, name) == 0)
+		if (belongs(&keys[k], place) && strcasecmp(keys[k].name, name) == 0)
 			return &keys[k];
 	}
 	return NULL;
@@ -245,7 +245,7 @@ static enum draft_place
 home_of_key(const char *name)
 {
 	for (int k = 0; k < KEY_COUNT; k++) {
-		if (strcmp(keys[k].name, name) == 0)
+		if (strcasecmp(keys[k].name, name) == 0)
 			return keys[k].place;
 	}
 	return NOWHERE;
@@ -302,11 +302,11 @@ close_section(struct draft *d)
 static void
 unknown_section(struct draft *d, int line, const char *name)
 {
-	const char *best = NULL, *start = name + strspn(name, " \t");
+	const char *best = NULL;
 	char meant[INIFILE_NAME_MAX + 1];
 	int distance = 0;
 
-	snprintf(meant, sizeof(meant), "%.*s", (int)strcspn(start, " \t"), start);
+	snprintf(meant, sizeof(meant), "%.*s", (int)strcspn(name, " \t"), name);
 	for (int p = IN_BROKER; p <= IN_LOG; p++)
 		draft_suggest(meant, place_names[p], &best, &distance);
 	if (best != NULL)
@@ -340,7 +340,7 @@ open_topic_section(struct draft *d, int line, const char *name)
 static const char *
 topic_of_section(const char *name)
 {
-	if (strncmp(name, "topic", 5) != 0 || (name[5] != ' ' && name[5] != '\t' && name[5] != '\0'))
+	if (strncasecmp(name, "topic", 5) != 0 || (name[5] != ' ' && name[5] != '\t' && name[5] != '\0'))
 		return NULL;
 	return name + 5 + strspn(name + 5, " \t");
 }
@@ -349,7 +349,7 @@ static enum draft_place
 place_of_section(const char *name)
 {
 	for (int p = IN_BROKER; p <= IN_LOG; p++) {
-		if (strcmp(name, place_names[p]) == 0)
+		if (strcasecmp(name, place_names[p]) == 0)
 			return (enum draft_place)p;
 	}
 	return topic_of_section(name) != NULL ? IN_TOPIC : NOWHERE;
@@ -454,6 +454,7 @@ static void
 take_key(struct draft *d, int line, const struct draft_key *key, struct draft_value *value, const char *text)
 {
 	struct draft_value repeated = { 0 };
+	char normal[32];
 
 	if (value->line != 0) {
 		draft_complain(d, line, "key '%s' is repeated (the first is in line %d; remove one)", key->name,
@@ -464,7 +465,7 @@ take_key(struct draft *d, int line, const struct draft_key *key, struct draft_va
 	value->wrong = check_value(d, line, key->name, &key->rule, text, &value->number) < 0;
 	if (value->wrong || value == &repeated)
 		return;
-	value->text = copy_text(d, text);
+	value->text = copy_text(d, value_normalize(&key->rule, text, value->number, normal, sizeof(normal)));
 }
 
 /* Where the open section keeps its values; NULL when it has none. */
@@ -540,14 +541,18 @@ static int
 read_file(struct draft *d)
 {
 	FILE *file = open_file(d->path);
+	const char *encoding = NULL;
 	int result = -1, error;
 
 	if (file != NULL)
-		result = inifile_read(file, &handler, d);
+		result = inifile_read(file, &handler, d, &encoding);
 	error = errno;
 	if (file != NULL)
 		fclose(file);
-	if (result < 0)
+	if (encoding != NULL)
+		draft_complain(d, DRAFT_WHOLE_FILE, "the file is in %s (save it as UTF-8, or use 'iconv -f %s -t UTF-8')",
+		    encoding, encoding);
+	else if (result < 0)
 		draft_complain(d, DRAFT_WHOLE_FILE, "cannot be read: %s",
 		    error == ENODEV ? "Not a file" : strerror(error));
 	else

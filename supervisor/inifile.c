@@ -12,16 +12,15 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/types.h>
+
+#include "common/signature.h"
 
 struct reader {
-	FILE *file;
 	const struct inifile_handler *handler;
 	void *user;
-	char *text;	/* getline's */
-	size_t room;
+	char *next, *end;	/* the text that is left */
+	char line_end;
 	int line;
-	int error;	/* errno, when reading failed */
 	char name[INIFILE_NAME_MAX + 1];	/* of the entry that inih is looking at */
 };
 
@@ -61,13 +60,54 @@ strip_end(char *text, size_t length)
 
 /* A blank and a `mark` behind it, as they stand in front of a comment; or NULL. */
 static char *
-find_behind_blank(char *text, char mark)
+find_behind_blank(const char *text, char mark)
 {
-	for (char *p = text; *p != '\0'; p++) {
-		if (is_blank(p[0]) && p[1] == mark)
-			return p;
+	for (char *p = strchr(text, mark); p != NULL; p = strchr(p + 1, mark)) {
+		if (p > text && is_blank(p[-1]))
+			return p - 1;
 	}
 	return NULL;
+}
+
+/* Returns NULL unless the value begins with a quote that is closed. */
+static char *
+find_closing_quote(const char *value)
+{
+	return *value == '"' || *value == '\'' ? strchr(value + 1, *value) : NULL;
+}
+
+/* Returns 1 if the whole value is in quotes, else 0: the number of bytes to drop at each end. */
+static size_t
+count_quotes(const char *value)
+{
+	const char *closing = find_closing_quote(value);
+
+	return closing != NULL && closing[1] == '\0';
+}
+
+/* Quotes protect " #" but not " ;", because that would change the meaning of existing files. */
+static void
+strip_comment(char *text)
+{
+	char *comment = find_behind_blank(text, ';'), *equals, *closing = NULL;
+
+	if (comment != NULL)
+		*comment = '\0';
+	comment = find_behind_blank(text, '#');
+	equals = strchr(text, '=');
+	if (comment != NULL && equals != NULL && equals < comment)
+		closing = find_closing_quote(skip_blanks(equals + 1));
+	if (closing != NULL)
+		comment = find_behind_blank(closing, '#');
+	strip_end(text, comment != NULL ? (size_t)(comment - text) : strlen(text));
+}
+
+const char *
+inifile_quote_for(const char *value)
+{
+	if (strcspn(value, " \t;#") > 0 && !is_blank(value[strlen(value) - 1]) && find_behind_blank(value, '#') == NULL)
+		return "";
+	return strchr(value, '"') == NULL ? "\"" : "'";
 }
 
 /* The first control character, tab apart; 0 when there is none. */
@@ -85,7 +125,7 @@ static void
 take_section(struct reader *r, char *text, char *to, size_t room)
 {
 	char *end = strchr(text, ']');
-	const char *name = text + 1;
+	char *name = skip_blanks(text + 1);
 
 	snprintf(to, room, "[s]\n");
 	if (end == NULL) {
@@ -98,7 +138,7 @@ take_section(struct reader *r, char *text, char *to, size_t room)
 		wrong(r, NULL, "a section's name of %td bytes is too long (at most %d)", end - name, INIFILE_NAME_MAX);
 		name = NULL;
 	} else {
-		*end = '\0';
+		strip_end(name, (size_t)(end - name));
 		if (end[1] != '\0')
 			wrong(r, NULL, "text behind ']' (only a comment may stand there, begun by ' ;')");
 	}
@@ -109,6 +149,7 @@ static void
 take_entry(struct reader *r, char *text, char *to, size_t room)
 {
 	char *equals = strchr(text, '='), *colon = strchr(text, ':'), *value;
+	size_t length;
 
 	if (colon != NULL && (equals == NULL || colon < equals)) {
 		wrong(r, NULL, "':' instead of '=' (write 'key = value')");
@@ -120,17 +161,15 @@ take_entry(struct reader *r, char *text, char *to, size_t room)
 	}
 	strip_end(text, (size_t)(equals - text));
 	value = skip_blanks(equals + 1);
+	length = strlen(value) - 2 * count_quotes(value);
 	if (text[0] == '\0')
 		wrong(r, NULL, "no key before '=' (write 'key = value')");
 	else if (strlen(text) > INIFILE_NAME_MAX)
 		wrong(r, NULL, "a key of %zu bytes is too long (at most %d)", strlen(text), INIFILE_NAME_MAX);
-	else if (find_behind_blank(equals + 1, '#') != NULL)
-		wrong(r, text, "%s: '#' begins no comment behind a value (only ' ;' does)", text);
 	else if (*value == ';' || *value == '#')
-		wrong(r, text, "%s: '%c' begins no comment here, and no value (only ' ;' begins a comment)", text, *value);
-	else if (strlen(value) > INIFILE_VALUE_MAX)
-		wrong(r, text, "%s: a value of %zu bytes is too long (at most %d)", text, strlen(value),
-		    INIFILE_VALUE_MAX);
+		wrong(r, text, "%s: '%c' begins no comment here, and no value (a comment needs a blank before it)", text, *value);
+	else if (length > INIFILE_VALUE_MAX)
+		wrong(r, text, "%s: a value of %zu bytes is too long (at most %d)", text, length, INIFILE_VALUE_MAX);
 	else {
 		strcpy(r->name, text);
 		/* No blank behind '=': inih would take "= ;x" for a comment, which "=;x" is not. */
@@ -138,28 +177,16 @@ take_entry(struct reader *r, char *text, char *to, size_t room)
 	}
 }
 
-/* Takes the line's end off: LF, CR LF, or at the end of the file nothing. */
-static void
-strip_newline(char *text, size_t *length)
-{
-	if (*length > 0 && text[*length - 1] == '\n')
-		text[--*length] = '\0';
-	if (*length > 0 && text[*length - 1] == '\r')
-		text[--*length] = '\0';
-}
-
 /* Tells what the line is and writes its stand-in. */
 static void
 take_line(struct reader *r, char *text, size_t length, char *to, size_t room)
 {
-	char *body, *comment;
+	char *body;
 	unsigned char control;
 
-	if (r->line == 1 && strncmp(text, "\xef\xbb\xbf", 3) == 0) {
-		text += 3;
-		length -= 3;
-	}
-	strip_newline(text, &length);
+	while (length > 0 && (text[length - 1] == '\r' || text[length - 1] == '\n'))
+		length--;
+	text[length] = '\0';
 	if (strlen(text) != length) {
 		wrong(r, NULL, "a NUL byte in this line (the file is text)");
 		return;
@@ -167,15 +194,10 @@ take_line(struct reader *r, char *text, size_t length, char *to, size_t room)
 	body = skip_blanks(text);
 	if (*body == '\0' || *body == ';' || *body == '#')
 		return;
-	comment = find_behind_blank(body, ';');
-	if (comment != NULL)
-		*comment = '\0';
-	strip_end(body, strlen(body));
+	strip_comment(body);
 	control = find_control(body);
 	if (control != 0)
 		wrong(r, NULL, "a control character, 0x%02x, in this line (the file is text)", control);
-	else if (body != text)
-		wrong(r, NULL, "this line is indented (take the blanks at its beginning away)");
 	else if (*body == '[')
 		take_section(r, body, to, room);
 	else
@@ -187,18 +209,15 @@ static char *
 read_line(char *to, int room, void *stream)
 {
 	struct reader *r = stream;
-	ssize_t length;
+	char *text = r->next, *end;
 
-	errno = 0;
-	length = getline(&r->text, &r->room, r->file);
-	if (length < 0) {
-		if (ferror(r->file) || !feof(r->file))
-			r->error = errno != 0 ? errno : EIO;
+	if (text == r->end)
 		return NULL;
-	}
+	end = memchr(text, r->line_end, (size_t)(r->end - text));
+	r->next = end != NULL ? end + 1 : r->end;
 	r->line++;
 	snprintf(to, (size_t)room, "\n");
-	take_line(r, r->text, (size_t)length, to, (size_t)room);
+	take_line(r, text, (size_t)(r->next - text), to, (size_t)room);
 	return to;
 }
 
@@ -207,22 +226,60 @@ static int
 take_value(void *user, const char *section, const char *name, const char *value)
 {
 	struct reader *r = user;
+	char bare[INIFILE_VALUE_MAX + 1];
+	size_t quotes;
 
 	(void)section;
-	if (name != NULL)
-		r->handler->entry(r->user, r->line, r->name, value);
+	if (name == NULL)
+		return 1;
+	quotes = count_quotes(value);
+	snprintf(bare, sizeof(bare), "%.*s", (int)(strlen(value) - 2 * quotes), value + quotes);
+	r->handler->entry(r->user, r->line, r->name, bare);
 	return 1;
 }
 
-int
-inifile_read(FILE *file, const struct inifile_handler *handler, void *user)
+/* Reads the whole file into *text, with one spare byte at the end. Returns 0 or an errno; the caller frees *text either way. */
+static int
+load_text(FILE *file, char **text, size_t *size)
 {
-	struct reader r = { .file = file, .handler = handler, .user = user };
-	int result = ini_parse_stream(read_line, &r, take_value, &r);
+	for (size_t room = BUFSIZ; ; room *= 2) {
+		char *grown = realloc(*text, room);
 
-	free(r.text);
-	if (r.error == 0 && result != 0)
-		r.error = result == -2 ? ENOMEM : EIO;
-	errno = r.error;
-	return r.error == 0 ? 0 : -1;
+		if (grown == NULL)
+			return ENOMEM;
+		*text = grown;
+		*size += fread(grown + *size, 1, room - *size, file);
+		if (*size < room)
+			return ferror(file) ? errno : 0;
+	}
+}
+
+/* Returns 0 or an errno. */
+static int
+parse_text(struct reader *r, char *text, size_t size)
+{
+	int result;
+
+	r->next = text + signature_bom_bytes(text, size);
+	r->end = text + size;
+	/* Where LF separates the lines, a comment may contain CR. */
+	r->line_end = size > 0 && memchr(text, '\n', size - 1) != NULL ? '\n' : '\r';
+	result = ini_parse_stream(read_line, r, take_value, r);
+	return result == 0 ? 0 : result == -2 ? ENOMEM : EIO;
+}
+
+int
+inifile_read(FILE *file, const struct inifile_handler *handler, void *user, const char **encoding)
+{
+	struct reader r = { .handler = handler, .user = user };
+	char *text = NULL;
+	size_t size = 0;
+	int error = load_text(file, &text, &size);
+
+	*encoding = signature_wide_encoding(text, size);
+	if (error == 0)
+		error = *encoding != NULL ? EILSEQ : parse_text(&r, text, size);
+	free(text);
+	errno = error;
+	return error == 0 ? 0 : -1;
 }

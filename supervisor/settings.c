@@ -481,9 +481,10 @@ print_key(const struct draft *d, FILE *to, const struct draft_key *key, const st
     const char *fallback)
 {
 	const char *text = value->line != 0 ? value->text : fallback;
-	int width = (int)(strlen(key->name) + 3 + strlen(text));
+	const char *quote = inifile_quote_for(text);
+	int width = fprintf(to, "%s = %s%s%s", key->name, quote, text, quote);
 
-	fprintf(to, "%s = %s%*s ; ", key->name, text, width < 40 ? 40 - width : 0, "");
+	fprintf(to, "%*s ; ", width < 40 ? 40 - width : 0, "");
 	if (value->line != 0)
 		fprintf(to, "%s:%d", d->path, value->line);
 	else

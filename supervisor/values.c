@@ -10,6 +10,8 @@
 #include <strings.h>
 #include <sys/un.h>
 
+#include "common/units.h"
+
 _Static_assert(VALUE_SOCKET_PATH_MAX == sizeof(((struct sockaddr_un *)0)->sun_path) - 1, "a path and its NUL");
 
 struct unit {
@@ -17,7 +19,7 @@ struct unit {
 	int64_t factor;
 };
 
-/* From small to large. */
+/* The units for printing, from small to large. */
 static const struct unit size_units[] = {
 	{ "B", 1 },
 	{ "KiB", INT64_C(1) << 10 },
@@ -75,15 +77,6 @@ take_digits(const char **text, int64_t *number)
 	return true;
 }
 
-/* Once it has reached INT64_MAX a number stays there: too large for every rule, and never a small one by wrapping. */
-static int64_t
-scale(int64_t number, int64_t factor)
-{
-	int64_t scaled;
-
-	return __builtin_mul_overflow(number, factor, &scaled) ? INT64_MAX : scaled;
-}
-
 static const char *
 check_range(const struct value_rule *rule, int64_t number)
 {
@@ -101,31 +94,14 @@ parse_count(const struct value_rule *rule, const char *text, int64_t *number)
 static const char *
 parse_size(const struct value_rule *rule, const char *text, int64_t *number)
 {
-	const struct unit *unit = size_units;
-
-	if (!take_digits(&text, number))
-		return "is not a size";
-	if (*text != '\0')
-		unit = find_unit(size_units, text);
-	if (unit == NULL)
-		return "is not a size";
-	*number = scale(*number, unit->factor);
-	return check_range(rule, *number);
+	return units_parse_size(text, number) != 0 ? "is not a size" : check_range(rule, *number);
 }
 
 static const char *
 parse_time(const struct value_rule *rule, const char *text, int64_t *number)
 {
-	const struct unit *unit;
-
-	if (!take_digits(&text, number))
-		return "is not a time";
-	if (*text == '\0')
-		return "has no unit";
-	unit = find_unit(time_units, text);
-	if (unit == NULL)
-		return strcmp(text, "m") == 0 ? "is not a time, minutes are written min" : "is not a time";
-	*number = scale(*number, unit->factor);
+	if (units_parse_time(text, UNITS_REQUIRED, number) != 0)
+		return take_digits(&text, number) && *text == '\0' ? "has no unit" : "is not a time";
 	if (rule->kind == VALUE_TIME_MS && *number != INT64_MAX) {
 		if (*number % 1000 != 0)
 			return "is not a whole number of milliseconds";
@@ -142,7 +118,7 @@ parse_choice(const struct value_rule *rule, const char *text, int64_t *number)
 
 	for (*number = 0; ; ++*number, word += length + 1) {
 		length = strcspn(word, "|");
-		if (length == strlen(text) && strncmp(word, text, length) == 0)
+		if (length == strlen(text) && strncasecmp(word, text, length) == 0)
 			return NULL;
 		if (word[length] == '\0')
 			return "is not known";
@@ -157,7 +133,7 @@ check_path(const struct value_rule *rule, const char *text)
 	if (length == 0)
 		return "is no path";
 	if (length > 1 && (text[0] == '"' || text[0] == '\'') && text[length - 1] == text[0])
-		return "is in quotes (a value stands without)";
+		return "has too many quotes";
 	if (rule->kind == VALUE_SOCKET_PATH && length > VALUE_SOCKET_PATH_MAX)
 		return "is too long for a Unix socket";
 	return NULL;
@@ -181,6 +157,15 @@ parse_addresses(const struct value_rule *rule, const char *text, int64_t *number
 	return *number == 0 ? fail(error, "names no address", text, strlen(text)) : NULL;
 }
 
+/* Is the text the rule's word for 0, such as "off"? A path keeps its case: "OFF" names a file. */
+static bool
+is_zero_word(const struct value_rule *rule, const char *text)
+{
+	if (rule->kind == VALUE_CHOICE || rule->words == NULL)
+		return false;
+	return (rule->kind == VALUE_SOCKET_PATH ? strcmp(text, rule->words) : strcasecmp(text, rule->words)) == 0;
+}
+
 int
 value_parse(const struct value_rule *rule, const char *text, int64_t *number, struct value_error *error)
 {
@@ -188,7 +173,7 @@ value_parse(const struct value_rule *rule, const char *text, int64_t *number, st
 
 	*number = 0;
 	fail(error, NULL, text, strlen(text));
-	if (rule->kind != VALUE_CHOICE && rule->words != NULL && strcmp(text, rule->words) == 0)
+	if (is_zero_word(rule, text))
 		return 0;
 	switch (rule->kind) {
 	case VALUE_COUNT:
@@ -233,7 +218,11 @@ print_scaled(const struct unit *units, int64_t number, char *to, size_t room)
 void
 value_print_size(int64_t bytes, char *to, size_t room)
 {
-	print_scaled(size_units, bytes, to, room);
+	/* 10GB is easier to recognize as 10000000000B than as 9765625KiB. */
+	if (bytes % 1000000 == 0 && bytes % (1 << 20) != 0)
+		snprintf(to, room, "%lldB", (long long)bytes);
+	else
+		print_scaled(size_units, bytes, to, room);
 }
 
 static void
@@ -252,13 +241,26 @@ value_print(const struct value_rule *rule, int64_t number, char *to, size_t room
 	else if (number == 0 && rule->words != NULL)
 		snprintf(to, room, "%s", rule->words);
 	else if (rule->kind == VALUE_SIZE)
-		print_scaled(size_units, number, to, room);
+		value_print_size(number, to, room);
 	else if (rule->kind == VALUE_TIME_US)
 		print_scaled(time_units, number, to, room);
 	else if (rule->kind == VALUE_TIME_MS)
 		print_scaled(time_units, number * 1000, to, room);
 	else
 		snprintf(to, room, "%lld", (long long)number);
+}
+
+const char *
+value_normalize(const struct value_rule *rule, const char *text, int64_t number, char *to, size_t room)
+{
+	const char *unit = text + strspn(text, "0123456789");
+	bool has_units = rule->kind == VALUE_SIZE || rule->kind == VALUE_TIME_US || rule->kind == VALUE_TIME_MS;
+	bool is_basic = *unit == '\0' || find_unit(size_units, unit) != NULL || find_unit(time_units, unit) != NULL;
+
+	if (rule->kind != VALUE_CHOICE && !is_zero_word(rule, text) && (!has_units || is_basic))
+		return text;
+	value_print(rule, number, to, room);
+	return to;
 }
 
 static void

@@ -11,8 +11,8 @@
 
 enum value_kind {
 	VALUE_COUNT,		/* an integer */
-	VALUE_SIZE,		/* bytes: an integer, or one with B, KiB, MiB, GiB, TiB */
-	VALUE_TIME_US,		/* an integer with us, ms, s, min, h, d; in microseconds */
+	VALUE_SIZE,		/* bytes; see common/units.h */
+	VALUE_TIME_US,		/* a time with a unit, in microseconds */
 	VALUE_TIME_MS,		/* the same in milliseconds, no finer */
 	VALUE_CHOICE,		/* one of `words`; the number is its place among them */
 	VALUE_PATH,		/* not empty */
@@ -45,6 +45,12 @@ void value_allowed(const struct value_rule *rule, char *to);
 
 /* Writes a number as one would write it for that rule, "1500ms", "off", "crc32c"; not of addresses and paths. */
 void value_print(const struct value_rule *rule, int64_t number, char *to, size_t room);
+
+/*
+ * Returns a parsed value in the notation that leaves no doubt: "1.5G" as "1536MiB", "MAPPED" as "mapped". The result is `text`
+ * if that needs no change, else `to`.
+ */
+const char *value_normalize(const struct value_rule *rule, const char *text, int64_t number, char *to, size_t room);
 
 /* Writes a number of bytes in its largest whole unit ("512MiB"). */
 void value_print_size(int64_t bytes, char *to, size_t room);

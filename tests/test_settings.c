@@ -295,9 +295,8 @@ END_TEST
 START_TEST(key_mistyped)
 {
 	const struct key_row *row = &rows[_i];
-	static const char *const bad[] = { "foobar", "-1", "+1", "0x10", "1e3", "1.5", "1_000", "OFF", "on", "1 0",
-	    "10 KiB",
-	    "10kib", "10KB", "10M", "1S", "1 s", "1sec", "ms", "KiB" };
+	static const char *const bad[] = { "foobar", "-1", "+1", "0x10", "1e3", "1.5", "1_000", "on", "1 0",
+	    "10 Kbit", "1,5KiB", "1 s s", "1 month", "ms", "KiB" };
 
 	if (row->mistyped[0] == '\0')
 		return;		/* any text is a path */
@@ -346,16 +345,6 @@ START_TEST(key_overflow)
 			free(value);
 		}
 	}
-}
-END_TEST
-
-START_TEST(minutes_have_three_letters)
-{
-	expect_errors("[broker]\nidle_timeout = 5m\nrequest_timeout = 5m\n" TOPIC_T,
-	    FILE_NAME ":2: idle_timeout: '5m' is not a time, minutes are written min (allowed: off, or a time from 1ms to 365d in "
-	    "us ms s min h d)\n"
-	    FILE_NAME ":3: request_timeout: '5m' is not a time, minutes are written min (allowed: a time from 1ms to 1d in us "
-	    "ms s min h d)\n");
 }
 END_TEST
 
@@ -977,7 +966,7 @@ START_TEST(default_control_fits)
 	expect_taken(config);
 	free(config);
 	free(dir);
-	expect_error_with("[broker]\ndata_dir = \"/var/lib/x\"\n" TOPIC_T, 2, "is in quotes");
+	expect_error_with("[broker]\ndata_dir = \"'/var/lib/x'\"\n" TOPIC_T, 2, "has too many quotes");
 }
 END_TEST
 
@@ -1063,15 +1052,11 @@ START_TEST(control_characters)
 }
 END_TEST
 
-#define INDENTED "this line is indented (take the blanks at its beginning away)\n"
-
 /* inih takes each of them for more of the value above. */
 START_TEST(indentation)
 {
-	expect_errors("[broker]\nworkers = 1\n  log_level = debug\n\t[topics]\nt = 1\n[topics]\nt = 1\n",
-	    FILE_NAME ":3: " INDENTED FILE_NAME ":4: " INDENTED
-	    FILE_NAME ":5: unknown key 't' in [broker] (broker.ini(5) tells all of them)\n");
-	expect_errors(TOPIC_T " u = 1\n v = 1\n", FILE_NAME ":3: " INDENTED FILE_NAME ":4: " INDENTED);
+	expect_taken("[broker]\nworkers = 1\n  log_level = debug\n\t[topics]\nt = 1\n");
+	expect_errors(TOPIC_T " 2\n", FILE_NAME ":3: no '=' in this line (write 'key = value')\n");
 	expect_taken("[topics]\n   \n\t; comment\n  # comment\nt = 1\n \t \n");
 }
 END_TEST
@@ -1083,7 +1068,7 @@ START_TEST(text_behind_section)
 
 	expect_errors("[topics] t = 1\nu = 1\n", expected);
 	expect_errors("[topics];comment\nu = 1\n", expected);
-	expect_errors("[topics] # comment\nu = 1\n", expected);
+	expect_errors("[topics]# comment\nu = 1\n", expected);
 	expect_errors("[topics]]\nu = 1\n", expected);
 	expect_taken("[topics] ; comment\nu = 1\n");
 	expect_taken("[topics]   \nu = 1\n");
@@ -1099,8 +1084,8 @@ START_TEST(broken_sections)
 	    FILE_NAME ":3: section [topic] without a topic (write [topic NAME])\n");
 	expect_errors(TOPIC_T "[topic  ]\ngroup = 0\n",
 	    FILE_NAME ":3: section [topic] without a topic (write [topic NAME])\n");
-	expect_errors(TOPIC_T "[ log ]\nx = 0\n", FILE_NAME ":3: unknown section [ log ] (did you mean [log]?)\n");
-	expect_errors(TOPIC_T "[Log]\nx = 0\n", FILE_NAME ":3: unknown section [Log] (did you mean [log]?)\n");
+	expect_errors(TOPIC_T "[ log t ]\nx = 0\n", FILE_NAME ":3: unknown section [log t] (did you mean [log]?)\n");
+	expect_errors(TOPIC_T "[Logs]\nx = 0\n", FILE_NAME ":3: unknown section [Logs] (did you mean [log]?)\n");
 	expect_errors(TOPIC_T "[topict]\nx = 0\n", FILE_NAME ":3: unknown section [topict] (did you mean [topics]?)\n");
 	expect_errors(TOPIC_T "[storage]\nx = 0\n",
 	    FILE_NAME ":3: unknown section [storage] (there are [broker], [topics], [log] and [topic NAME])\n");
@@ -1126,16 +1111,14 @@ START_TEST(comments_behind_values)
 	struct settings s;
 
 	expect_errors("[broker]\nworkers = 2 # two\ndata_dir = /x #1\ncontrol = # off\nlog_level =#debug\n" TOPIC_T,
-	    FILE_NAME ":2: workers: '#' begins no comment behind a value (only ' ;' does)\n"
-	    FILE_NAME ":3: data_dir: '#' begins no comment behind a value (only ' ;' does)\n"
-	    FILE_NAME ":4: control: '#' begins no comment behind a value (only ' ;' does)\n"
-	    FILE_NAME ":5: log_level: '#' begins no comment here, and no value (only ' ;' begins a comment)\n");
+	    FILE_NAME ":4: control: no value (allowed: off, or a path of at most 107 bytes)\n"
+	    FILE_NAME ":5: log_level: '#' begins no comment here, and no value (a comment needs a blank before it)\n");
 	expect_errors("[broker]\nhttp =;off\n" TOPIC_T,
-	    FILE_NAME ":2: http: ';' begins no comment here, and no value (only ' ;' begins a comment)\n");
+	    FILE_NAME ":2: http: ';' begins no comment here, and no value (a comment needs a blank before it)\n");
 	/* A key whose line was refused for its comment counts as given. */
-	expect_errors("[topics]\nt = 1 # one\n[topic t]\ngroup = 3\n[broker]\nworkers = 4 # four\n",
-	    FILE_NAME ":2: t: '#' begins no comment behind a value (only ' ;' does)\n"
-	    FILE_NAME ":6: workers: '#' begins no comment behind a value (only ' ;' does)\n");
+	expect_errors("[topics]\nt =# one\n[topic t]\ngroup = 3\n[broker]\nworkers =# four\n",
+	    FILE_NAME ":2: t: '#' begins no comment here, and no value (a comment needs a blank before it)\n"
+	    FILE_NAME ":6: workers: '#' begins no comment here, and no value (a comment needs a blank before it)\n");
 	read_config("[broker]\ndata_dir = /a;b#c\t; comment ; and more # here\n" TOPIC_T, &s);
 	ck_assert_str_eq(s.data_dir, "/a;b#c");
 	settings_free(&s);
@@ -1207,9 +1190,9 @@ START_TEST(topic_without_partitions)
 	expect_errors("[topics]\norders = 1\n[topic ordres]\nflush_records = 1\n[topic foo]\nflush_records = 1\n",
 	    FILE_NAME ":3: [topic ordres]: no such topic in [topics] (did you mean 'orders'?)\n"
 	    FILE_NAME ":5: [topic foo]: no such topic in [topics] (add 'foo = partitions' there)\n");
-	expect_errors(TOPIC_T "[topic a b]\ngroup = 0\n[topic t ]\ngroup = 0\n",
+	expect_errors(TOPIC_T "[topic a b]\ngroup = 0\n[topic t!]\ngroup = 0\n",
 	    FILE_NAME ":3: [topic a b]: 'a b' is not a topic's name (write [topic NAME])\n"
-	    FILE_NAME ":5: [topic t ]: 't ' is not a topic's name (write [topic NAME])\n");
+	    FILE_NAME ":5: [topic t!]: 't!' is not a topic's name (write [topic NAME])\n");
 }
 END_TEST
 
@@ -1270,8 +1253,8 @@ START_TEST(bug_I1_unknown_key)
 {
 	expect_errors("[topics]\norders = 3\n\n[log]\nrentention_bytes = 4GiB\n",
 	    FILE_NAME ":5: unknown key 'rentention_bytes' in [log] (did you mean 'retention_bytes'?)\n");
-	expect_errors("[broker]\nLISTEN = a:1\nlog_levl = info\nfrobnicate = 1\n" TOPIC_T "[topic t]\ngruop = 0\n",
-	    FILE_NAME ":2: unknown key 'LISTEN' in [broker] (did you mean 'listen'?)\n"
+	expect_errors("[broker]\nLISSEN = a:1\nlog_levl = info\nfrobnicate = 1\n" TOPIC_T "[topic t]\ngruop = 0\n",
+	    FILE_NAME ":2: unknown key 'LISSEN' in [broker] (did you mean 'listen'?)\n"
 	    FILE_NAME ":3: unknown key 'log_levl' in [broker] (did you mean 'log_level'?)\n"
 	    FILE_NAME ":4: unknown key 'frobnicate' in [broker] (broker.ini(5) tells all of them)\n"
 	    FILE_NAME ":8: unknown key 'gruop' in [topic t] (did you mean 'group'?)\n");
@@ -1280,9 +1263,9 @@ END_TEST
 
 START_TEST(bug_I1_unknown_section)
 {
-	expect_errors("[brokers]\nworkers = 1\n" TOPIC_T "[Topics]\nu = 1\n",
+	expect_errors("[brokers]\nworkers = 1\n" TOPIC_T "[Topix]\nu = 1\n",
 	    FILE_NAME ":1: unknown section [brokers] (did you mean [broker]?)\n"
-	    FILE_NAME ":5: unknown section [Topics] (did you mean [topics]?)\n");
+	    FILE_NAME ":5: unknown section [Topix] (did you mean [topics]?)\n");
 }
 END_TEST
 
@@ -1745,7 +1728,6 @@ settings_suite(void)
 	tcase_add_loop_test(keys, key_mistyped, 0, ROW_COUNT);
 	tcase_add_loop_test(keys, key_overflow, 0, ROW_COUNT);
 	tcase_add_test(keys, milliseconds_are_whole);
-	tcase_add_test(keys, minutes_have_three_letters);
 	tcase_add_loop_test(keys, key_empty, 0, ROW_COUNT);
 	tcase_add_loop_test(keys, key_repeated, 0, ROW_COUNT);
 	tcase_add_loop_test(keys, key_in_wrong_section, 0, ROW_COUNT);

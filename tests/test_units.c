@@ -77,6 +77,7 @@ main(void)
 	Suite *suite = suite_create("units");
 	TCase *tests = tcase_create("units");
 
+	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, a_size_is_read_as_bytes_or_refused);
 	tcase_add_test(tests, a_time_is_read_as_microseconds_or_refused);
 	tcase_add_test(tests, only_a_single_number_takes_the_default_unit);

@@ -1,0 +1,16 @@
+/* Recognizes a file's encoding or compression by its first bytes, so that a message can name it. Converts nothing. */
+#ifndef COMMON_SIGNATURE_H
+#define COMMON_SIGNATURE_H
+
+#include <stddef.h>
+
+/* Returns the length of a leading UTF-8 byte order mark, or 0. */
+size_t signature_bom_bytes(const void *start, size_t size);
+
+/* Returns iconv's name for text in UTF-16 or UTF-32, else NULL. Without a byte order mark, the text must begin with ASCII. */
+const char *signature_wide_encoding(const void *start, size_t size);
+
+/* Returns the command that decompresses the data ("zcat"), or NULL if it is not compressed. */
+const char *signature_decompressor(const void *start, size_t size);
+
+#endif
