@@ -173,6 +173,7 @@ draft_tell(struct draft *d, FILE *errors)
 	}
 	if (d->no_memory)
 		fprintf(errors, "%s: out of memory\n", d->path);
+	errno = d->no_memory ? ENOMEM : d->read_error != 0 ? d->read_error : EINVAL;
 	return d->complaint_count == 0 && !d->no_memory ? 0 : -1;
 }
 
@@ -527,7 +528,7 @@ open_file(const char *path)
 		return NULL;
 	if (fstat(fd, &st) == 0 && !S_ISREG(st.st_mode) && !S_ISFIFO(st.st_mode)) {
 		close(fd);
-		errno = S_ISDIR(st.st_mode) ? EISDIR : ENODEV;
+		errno = S_ISDIR(st.st_mode) ? EISDIR : EINVAL;
 		return NULL;
 	}
 	file = fdopen(fd, "r");
@@ -549,12 +550,14 @@ read_file(struct draft *d)
 	error = errno;
 	if (file != NULL)
 		fclose(file);
+	if (result < 0 && encoding == NULL)
+		d->read_error = error;
 	if (encoding != NULL)
 		draft_complain(d, DRAFT_WHOLE_FILE, "the file is in %s (save it as UTF-8, or use 'iconv -f %s -t UTF-8')",
 		    encoding, encoding);
 	else if (result < 0)
 		draft_complain(d, DRAFT_WHOLE_FILE, "cannot be read: %s",
-		    error == ENODEV ? "Not a file" : strerror(error));
+		    error == EINVAL ? "Not a file" : strerror(error));
 	else
 		close_section(d);
 	return result;

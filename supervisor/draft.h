@@ -83,6 +83,7 @@ struct draft {
 	size_t complaint_count;
 	size_t complaint_room;
 	bool no_memory;
+	int read_error;		/* errno if the file could not be read, else 0 */
 
 	struct draft_value values[KEY_COUNT];	/* of [broker] and [log] */
 	struct draft_topic *topics;		/* in the order of lines */
@@ -121,7 +122,7 @@ const char *draft_text(const struct draft *d, enum draft_key_name name);
 enum { DRAFT_WHOLE_FILE = __INT_MAX__ };
 void draft_complain(struct draft *d, int line, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Writes every error kept, in the order of lines. Returns 0 when there is none, else -1. */
+/* Writes every error kept, in the order of lines. Returns 0 when there is none, else -1 with errno as in settings.h. */
 int draft_tell(struct draft *d, FILE *errors);
 
 /* Keeps `candidate` in *best (NULL at first) when it is so like `name` that it may be meant, more than all before. */

@@ -4,6 +4,7 @@
  */
 #include "supervisor/settings.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <stdlib.h>
@@ -443,6 +444,7 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 	if (result == 0 && fill(settings, &d) < 0) {
 		fprintf(errors, "%s: out of memory\n", path);
 		settings_free(settings);
+		errno = ENOMEM;
 		result = -1;
 	}
 	draft_free(&d);
@@ -564,6 +566,7 @@ settings_print(const char *path, FILE *to, FILE *errors)
 
 	if (result == 0 && fill(&settings, &d) < 0) {
 		fprintf(errors, "%s: out of memory\n", path);
+		errno = ENOMEM;
 		result = -1;
 	}
 	if (result == 0) {

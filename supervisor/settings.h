@@ -1,6 +1,8 @@
 /*
  * broker.ini as a struct. The text is read in this module (and the line reader below it) only; everything after it
  * sees what stands here, checked: no combination in it is invalid.
+ *
+ * After -1, errno is EINVAL for a mistake in the configuration; otherwise it is the error that prevented reading.
  */
 #ifndef SUPERVISOR_SETTINGS_H
 #define SUPERVISOR_SETTINGS_H

@@ -199,12 +199,14 @@ int
 settings_check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings)
 {
 	struct strays strays = { 0 };
-	int result = 0;
+	int error = 0;
 	size_t first = 0;
 
 	if (look_around(settings, &strays) < 0) {
-		fprintf(errors, "%s: data_dir: '%s' cannot be read: %s\n", path, settings->data_dir, strerror(errno));
+		error = errno;
+		fprintf(errors, "%s: data_dir: '%s' cannot be read: %s\n", path, settings->data_dir, strerror(error));
 		free(strays.list);
+		errno = error;
 		return -1;
 	}
 	if (strays.count > 0)
@@ -212,10 +214,11 @@ settings_check_data(const struct settings *settings, const char *path, FILE *err
 	for (size_t i = 0; i < strays.count; i++) {
 		if (i + 1 < strays.count && strcmp(strays.list[i].topic, strays.list[i + 1].topic) == 0)
 			continue;
-		if (tell_topic(settings, path, &strays.list[i], i + 1 - first, errors, warnings) < 0)
-			result = -1;
+		if (tell_topic(settings, path, &strays.list[i], i + 1 - first, errors, warnings) < 0 && error != EINVAL)
+			error = strays.list[i].unreadable != 0 ? strays.list[i].unreadable : EINVAL;
 		first = i + 1;
 	}
 	free(strays.list);
-	return result;
+	errno = error;
+	return error == 0 ? 0 : -1;
 }
