@@ -451,6 +451,38 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 	return result;
 }
 
+/* `topic` is NULL for [log]. */
+static void
+warn_of_retention(const struct log_settings *log, const char *topic, const char *path, FILE *warnings)
+{
+	char segment[32], retention[32];
+
+	if (log->retention_bytes == 0 || log->segment_bytes <= log->retention_bytes)
+		return;
+	value_print_size(log->segment_bytes, segment, sizeof(segment));
+	value_print_size(log->retention_bytes, retention, sizeof(retention));
+	fprintf(warnings, "%s: [%s%s]: segment_bytes (%s) exceeds retention_bytes (%s); retention never removes the active "
+	    "segment, so a partition can grow to %s (lower segment_bytes)\n", path, topic != NULL ? "topic " : "log",
+	    topic != NULL ? topic : "", segment, retention, segment);
+}
+
+void
+settings_warn(const struct settings *settings, const char *path, FILE *warnings)
+{
+	bool inherited = false;
+
+	for (int32_t i = 0; i < settings->topic_count; i++) {
+		const struct log_settings *log = &settings->topics[i].log;
+
+		if (log->segment_bytes == settings->log.segment_bytes && log->retention_bytes == settings->log.retention_bytes)
+			inherited = true;
+		else
+			warn_of_retention(log, settings->topics[i].name, path, warnings);
+	}
+	if (inherited)
+		warn_of_retention(&settings->log, NULL, path, warnings);
+}
+
 static void
 free_address(struct settings_address *address)
 {

@@ -64,6 +64,9 @@ int settings_read(const char *path, struct settings *settings, FILE *errors);
  */
 int settings_check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings);
 
+/* Writes one line for each valid combination of values that is unlikely to be intended. Does not touch the disk. */
+void settings_warn(const struct settings *settings, const char *path, FILE *warnings);
+
 /* The effective configuration as a broker.ini that reads back to the same, with where each value came from
  * ("; default", "; broker.ini:17") behind it. */
 int settings_print(const char *path, FILE *to, FILE *errors);
