@@ -1,10 +1,6 @@
 /*
  * `logbroker consume`, `replay`, `follow` and `tail`: a subscription, with different defaults, whose batches go to standard
- * output.
- *
- * With a checkpoint the positions at which reading begins are kept at once, and the one behind a batch once its records have been
- * written: the file is saved when a second has passed since the last time, and at the end. Who is killed gets what was not saved
- * again: at least once.
+ * output or to the command of --exec. progress.c keeps the checkpoint.
  */
 #include <sys/resource.h>
 
@@ -15,19 +11,20 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/checkpoint.h"
+#include "client/command.h"
 #include "client/framing.h"
 #include "client/options.h"
 #include "client/output.h"
+#include "client/progress.h"
 #include "client/text.h"
 #include "client/tool.h"
 #include "common/clock.h"
 
 enum {
-	CONSUME_SAVE_MS = 1000,
+	CONSUME_WRITE_BYTES = 64 * 1024,	/* limits what is still written after a signal */
+	CONSUME_POLL_MS = 250,		/* limits how much of a suspension (Ctrl-Z) counts as waiting */
 	CONSUME_ASKED_MS = 10000,	/* for so long the library asks a broker again that cannot read its files */
 	CONSUME_GRACE_MS = 500,		/* for the subscription's own reason, due at the same time: it tells more */
-	CONSUME_FAILED = -1,		/* of the handler: the position stays */
 };
 
 struct consume {
@@ -35,12 +32,13 @@ struct consume {
 	char topic[LB_TOPIC_NAME_MAX + 1];
 	int32_t only;			/* the partition that was named, or -1 */
 	struct lb_subscription *subscription;
-	struct checkpoint checkpoint;
-	bool moved;			/* there are positions that are not saved */
-	int64_t save_due_ns;		/* when moved */
-	int64_t progress_ns;		/* when the last batch came */
+	struct progress progress;
+	struct rlimit descriptors;	/* the limit that we were started with */
+	bool starting;			/* the next position from the subscription is a partition's start */
+	int result;			/* enum tool_exit of a failure on our side */
+	int64_t waited_ns;		/* for the broker, since the last batch */
 	int64_t left;			/* records that may still be delivered */
-	int64_t written;
+	int64_t written;		/* records in the output; with --exec, in this batch */
 	bool wait_said;
 	bool stopped;			/* the subscription has; `failure` tells why, with code 0 at its good end */
 	struct lb_error failure;
@@ -124,35 +122,79 @@ say_wait(struct consume *consume, const struct lb_batch *batch)
 }
 
 static void
-note_moved(struct consume *consume)
+put_bracket(struct consume *consume, const char *bracket)
 {
-	consume->progress_ns = clock_now_ns();
-	if (consume->moved || consume->options->checkpoint == NULL)
-		return;
-	consume->moved = true;
-	consume->save_due_ns = consume->progress_ns + CONSUME_SAVE_MS * (int64_t)CLOCK_NS_PER_MS;
+	if (consume->options->output == OPTIONS_OUTPUT_JSON)
+		output_put(&consume->output, bracket, strlen(bracket));
 }
 
-/* The subscription's handler. What could not be written is not counted as read. */
+/* Returns false if a signal or a failure ended the batch early. A signal takes effect between two records. */
+static bool
+write_batch(struct consume *consume, const struct lb_batch *batch)
+{
+	struct lb_record record = { 0 };
+
+	while (consume->left > 0 && lb_batch_next(batch, &record)) {
+		if (tool_stopped())
+			return false;
+		put_record(consume, batch, &record);
+		consume->left--;
+		consume->written++;
+		if (progress_add(&consume->progress, batch->partition, &record) != 0) {
+			consume->result = TOOL_INTERNAL;
+			return false;
+		}
+		if (consume->output.used >= CONSUME_WRITE_BYTES && output_flush(&consume->output) != 0)
+			return false;
+	}
+	return output_flush(&consume->output) == 0;
+}
+
+/* Returns true if the command has processed the batch. */
+static bool
+exec_batch(struct consume *consume, const struct lb_batch *batch)
+{
+	struct output *output = &consume->output;
+	bool whole;
+
+	output->fd = command_open_input();
+	if (output->fd < 0) {
+		consume->result = TOOL_INTERNAL;
+		return false;
+	}
+	consume->written = 0;
+	put_bracket(consume, "[");
+	whole = write_batch(consume, batch);
+	put_bracket(consume, "]\n");
+	whole = output_flush(output) == 0 && whole;
+	if (whole)
+		consume->result = command_run(consume->options->exec, output->fd, batch, consume->written, &consume->descriptors);
+	close(output->fd);
+	output->fd = -1;
+	if (whole && consume->result == TOOL_DONE)
+		return true;
+	progress_discard(&consume->progress);
+	return false;
+}
+
+/* The subscription's handler. */
 static int
 deliver(void *context, const struct lb_batch *batch)
 {
 	struct consume *consume = context;
-	struct lb_record record = { 0 };
+	bool exec = consume->options->exec != NULL;
 
+	consume->starting = false;
+	consume->waited_ns = 0;
 	say_skipped(batch);
-	while (consume->left > 0 && lb_batch_next(batch, &record)) {
-		put_record(consume, batch, &record);
-		consume->left--;
-		consume->written++;
+	if (!(exec ? exec_batch(consume, batch) : write_batch(consume, batch)))
+		return -1;
+	if (progress_update(&consume->progress, exec) != 0) {
+		consume->result = TOOL_INTERNAL;
+		return -1;
 	}
-	if (output_flush(&consume->output) != 0)
-		return CONSUME_FAILED;
-	note_moved(consume);
-	if (consume->left == 0) {
+	if (consume->left == 0)
 		lb_subscription_pause(consume->subscription, true);
-		lb_subscription_seek(consume->subscription, batch->partition, record.offset + 1, NULL);
-	}
 	say_wait(consume, batch);
 	return 0;
 }
@@ -169,59 +211,32 @@ note_stop(void *context, const struct lb_error *error)
 
 /* ---- checkpoints ---- */
 
-/*
- * Asked when the partitions' ends are known, so from now on each has a position. A follower that is killed ahead of the first
- * record must not begin at another end.
- */
 static int64_t
 load_position(void *context, const char *topic, int32_t partition)
 {
 	struct consume *consume = context;
 
 	(void)topic;
-	consume->moved = true;
-	consume->save_due_ns = clock_now_ns();
-	return consume->options->from == OPTIONS_FROM_CHECKPOINT ? checkpoint_get(&consume->checkpoint, partition) : -1;
-}
-
-/* Positions are taken from the subscription when the file is saved: see save. */
-static int
-accept_position(void *context, const char *topic, int32_t partition, int64_t next_offset)
-{
-	(void)context;
-	(void)topic;
-	(void)partition;
-	(void)next_offset;
-	return 0;
+	consume->starting = true;
+	if (consume->options->from != OPTIONS_FROM_CHECKPOINT)
+		return -1;
+	return checkpoint_get(&consume->progress.checkpoint, partition);
 }
 
 /*
- * All positions are kept, also of partitions from which nothing has come yet: a follower that began at their ends begins
- * there again.
+ * Keeps a partition's start, so that a follower that is killed before its first record begins there again. Ignores the
+ * position after a batch, whose records may still be in the pipe.
  */
 static int
-save(struct consume *consume)
+keep_start(void *context, const char *topic, int32_t partition, int64_t next_offset)
 {
-	int32_t partition = consume->only < 0 ? 0 : consume->only;
-	int64_t next;
+	struct consume *consume = context;
 
-	while ((next = lb_subscription_position(consume->subscription, partition)) >= 0) {
-		if (checkpoint_set(&consume->checkpoint, partition, next) != 0)
-			return -1;
-		if (consume->only >= 0)
-			break;
-		partition++;
-	}
-	consume->moved = false;
-	return checkpoint_save(&consume->checkpoint);
-}
-
-static int
-open_checkpoint(struct consume *consume)
-{
-	if (consume->options->checkpoint == NULL)
-		return TOOL_DONE;
-	return checkpoint_open(&consume->checkpoint, consume->options->checkpoint, consume->topic);
+	(void)topic;
+	if (!consume->starting || progress_start(&consume->progress, partition, next_offset) == 0)
+		return 0;
+	consume->result = TOOL_INTERNAL;
+	return -1;
 }
 
 /* ---- the subscription ---- */
@@ -234,7 +249,7 @@ start_of(const struct consume *consume)
 
 	/* A partition that a checkpoint does not know has been added to its topic since: nothing of it has been read. */
 	if (from == OPTIONS_FROM_CHECKPOINT)
-		from = checkpoint_is_empty(&consume->checkpoint) ? options->from_unkept : OPTIONS_FROM_EARLIEST;
+		from = checkpoint_is_empty(&consume->progress.checkpoint) ? options->from_unkept : OPTIONS_FROM_EARLIEST;
 	switch (from) {
 	case OPTIONS_FROM_LATEST:
 		return LB_START_LATEST;
@@ -267,8 +282,7 @@ subscription_options(struct consume *consume)
 	how.max_bytes = options->max_bytes;
 	how.timeout_ms = options->timeout_ms;
 	how.give_up_ms = options->timeout_ms;
-	if (options->checkpoint != NULL)
-		how.checkpoints = (struct lb_checkpoints){ load_position, accept_position, consume };
+	how.checkpoints = (struct lb_checkpoints){ load_position, keep_start, consume };
 	how.handler = deliver;
 	how.stopped = note_stop;
 	how.context = consume;
@@ -277,14 +291,10 @@ subscription_options(struct consume *consume)
 
 /* A connection for each partition takes a descriptor; what the system allows without asking is taken. */
 static void
-raise_descriptor_limit(void)
+raise_descriptor_limit(struct rlimit *before)
 {
-	struct rlimit limit;
-
-	if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-		return;
-	limit.rlim_cur = limit.rlim_max;
-	setrlimit(RLIMIT_NOFILE, &limit);
+	if (getrlimit(RLIMIT_NOFILE, before) == 0)
+		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ before->rlim_max, before->rlim_max });
 }
 
 /* ---- the loop ---- */
@@ -303,13 +313,12 @@ earlier(int a_ms, int b_ms)
 	return a_ms < 0 || (b_ms >= 0 && b_ms < a_ms) ? b_ms : a_ms;
 }
 
-/* A replay reads what is there, so it has nothing to wait for: INT64_MAX for the others. */
-static int64_t
-progress_due_ns(const struct consume *consume)
+/* Only a replay can stall: the other readers wait for new records. */
+static bool
+has_stalled(const struct consume *consume)
 {
-	if (consume->options->to != OPTIONS_TO_END)
-		return INT64_MAX;
-	return consume->progress_ns + (consume->options->timeout_ms + CONSUME_GRACE_MS) * (int64_t)CLOCK_NS_PER_MS;
+	return consume->options->to == OPTIONS_TO_END &&
+	    consume->waited_ns / CLOCK_NS_PER_MS >= consume->options->timeout_ms + CONSUME_GRACE_MS;
 }
 
 /* Waits for something to process, or an end. Returns false when it is an end. */
@@ -319,16 +328,19 @@ wait_for_event(struct consume *consume)
 	struct lb_wants wants = lb_source_wants(lb_subscription_source(consume->subscription));
 	struct pollfd fds[] = {
 		{ .fd = wants.fd, .events = wants.events },
-		{ .fd = STDOUT_FILENO },	/* its reader's end is told without being asked for */
+		{ .fd = consume->output.fd },	/* its reader's end is told without being asked for */
 		{ .fd = tool_stop_fd(), .events = POLLIN },
 	};
 	int timeout_ms = wants.timeout_ms;
+	int64_t began_ns = clock_now_ns(), waited_ns, longest_ns = CONSUME_POLL_MS * (int64_t)CLOCK_NS_PER_MS;
 
-	if (consume->moved)
-		timeout_ms = earlier(timeout_ms, ms_until(consume->save_due_ns));
+	if (consume->progress.due_ns != INT64_MAX)
+		timeout_ms = earlier(timeout_ms, ms_until(consume->progress.due_ns));
 	if (consume->options->to == OPTIONS_TO_END)
-		timeout_ms = earlier(timeout_ms, ms_until(progress_due_ns(consume)));
+		timeout_ms = earlier(timeout_ms, CONSUME_POLL_MS);
 	poll(fds, 3, timeout_ms);
+	waited_ns = clock_now_ns() - began_ns;
+	consume->waited_ns += waited_ns < longest_ns ? waited_ns : longest_ns;
 	return fds[2].revents == 0 && (fds[1].revents & (POLLERR | POLLHUP)) == 0;
 }
 
@@ -344,16 +356,16 @@ turn(struct consume *consume)
 {
 	while (!is_over(consume) && wait_for_event(consume)) {
 		lb_source_process(lb_subscription_source(consume->subscription));
-		if (!is_over(consume) && clock_now_ns() >= progress_due_ns(consume)) {
+		if (!is_over(consume) && has_stalled(consume)) {
 			tool_say("%s: no progress in %d ms, ahead of the end as it was at the start%s", consume->topic,
 			    consume->options->timeout_ms, consume->options->timeout_ms > CONSUME_ASKED_MS ? ""
 			    : "; whether the broker cannot read its files is told with --timeout 15s");
 			return TOOL_TIMEOUT;
 		}
-		if (consume->moved && clock_now_ns() >= consume->save_due_ns && save(consume) != 0)
+		if (!is_over(consume) && progress_update(&consume->progress, false) != 0)
 			return TOOL_INTERNAL;
 	}
-	return TOOL_DONE;
+	return consume->result;
 }
 
 /* A signal is the good end of what has no other one; elsewhere it comes too early. */
@@ -361,8 +373,12 @@ static int
 judge_stop(const struct consume *consume)
 {
 	const struct options *options = consume->options;
-	bool reached = is_over(consume) && !consume->output.closed;
+	bool reached = is_over(consume) && consume->failure.code == LB_OK && !consume->output.closed;
 
+	if (consume->output.abandoned) {
+		tool_say("%s: the reader of standard output has stalled; its last record may be incomplete", consume->topic);
+		return TOOL_PARTLY;
+	}
 	if (reached || !tool_stopped() || (options->to == OPTIONS_TO_NEVER && options->count == INT64_MAX))
 		return TOOL_DONE;
 	tool_say("%s: stopped ahead of the end that was asked for", consume->topic);
@@ -386,7 +402,8 @@ judge(struct consume *consume, int result)
 {
 	if (consume->output.failed)
 		return TOOL_INTERNAL;
-	if (result == TOOL_DONE && consume->failure.code != LB_OK && !consume->output.closed)
+	if (result == TOOL_DONE && consume->failure.code != LB_OK && consume->failure.code != LB_HANDLER_FAILED &&
+	    !consume->output.closed)
 		return judge_failure(consume);
 	return result == TOOL_DONE ? judge_stop(consume) : result;
 }
@@ -396,43 +413,40 @@ run(struct consume *consume)
 {
 	struct lb_subscription_options how = subscription_options(consume);
 	struct lb_error error;
-	bool array = consume->options->output == OPTIONS_OUTPUT_JSON;
 	int result;
 
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
 		return tool_not_opened(consume->options, &error);
-	consume->progress_ns = clock_now_ns();
-	if (array)
-		output_put(&consume->output, "[", 1);
+	if (consume->options->exec == NULL)
+		put_bracket(consume, "[");
 	result = turn(consume);
-	if (array)
-		output_put(&consume->output, "]\n", 2);
+	if (consume->options->exec == NULL)
+		put_bracket(consume, "]\n");
 	output_flush(&consume->output);
 	result = judge(consume, result);
-	if (consume->options->checkpoint != NULL && save(consume) != 0)
-		result = TOOL_INTERNAL;
 	lb_subscription_free(consume->subscription);
-	return result;
+	return progress_finish(&consume->progress) == 0 ? result : TOOL_INTERNAL;
 }
 
 int
 verb_consume(const struct options *options)
 {
-	struct consume consume = { .options = options, .left = options->count, .checkpoint.fd = -1 };
+	struct consume consume = { .options = options, .left = options->count };
 	int result = read_operand(&consume, options->operands[0]);
 
-	if (result == TOOL_DONE)
-		result = open_checkpoint(&consume);
-	if (result == TOOL_DONE && output_open(&consume.output, STDOUT_FILENO) != 0)
+	if (result != TOOL_DONE)
+		return result;
+	result = progress_open(&consume.progress, options->checkpoint, consume.topic, &consume.output);
+	if (result == TOOL_DONE && output_open(&consume.output, options->exec == NULL ? STDOUT_FILENO : -1) != 0)
 		result = TOOL_INTERNAL;
 	if (result != TOOL_DONE)
 		goto end;
-	raise_descriptor_limit();
+	raise_descriptor_limit(&consume.descriptors);
 	if (tool_catch_stop() != 0)
 		tool_say("signals cannot be caught: %s", strerror(errno));
 	result = run(&consume);
 end:
 	output_free(&consume.output);
-	checkpoint_close(&consume.checkpoint);
+	progress_close(&consume.progress);
 	return result;
 }

@@ -288,6 +288,13 @@ set_checkpoint(struct options *options, const char *value)
 }
 
 static const char *
+set_exec(struct options *options, const char *value)
+{
+	options->exec = value;
+	return value[strspn(value, " \t\n")] == '\0' ? "must be a shell command" : NULL;
+}
+
+static const char *
 set_max_bytes(struct options *options, const char *value)
 {
 	static const struct unit units[] = { { "B", 1 }, { "KiB", 1024 }, { "MiB", 1024 * 1024 } };
@@ -415,6 +422,7 @@ static const struct option option_table[] = {
 	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, "keep the position in FILE; without --from, begin there" },
 	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, "keep the position in FILE; it does not begin there" },
 	{ "--checkpoint", "FILE", VERB_TOPICS, set_checkpoint, "list the position that is kept in FILE, and the lag" },
+	{ "--exec", "COMMAND", VERB_READERS, set_exec, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
 	{ "--max-bytes", "SIZE", VERB_READERS, set_max_bytes, "bytes to ask for at a time [1MiB]" },
 	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap,
 	    "fail, earliest or latest: when the wanted offset is gone [fail]" },

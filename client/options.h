@@ -40,6 +40,7 @@ struct options {
 
 	/* consume, replay, follow, tail; topics has the checkpoint */
 	const char *checkpoint;		/* a file; NULL: not given */
+	const char *exec;		/* a shell command for each batch; NULL: not given */
 	enum options_from from;
 	bool from_given;
 	enum options_from from_unkept;	/* with FROM_CHECKPOINT, when nothing is kept: EARLIEST or LATEST */

@@ -3,7 +3,10 @@
  */
 #include "client/output.h"
 
+#include <sys/ioctl.h>
+
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
 #include <stdarg.h>
@@ -17,7 +20,6 @@
 enum {
 	OUTPUT_BUFFER_BYTES = 256 * 1024,
 	OUTPUT_LINE_BYTES = 512,
-	OUTPUT_PATIENCE_MS = 1000,	/* for a reader, once we are asked to end */
 };
 
 int
@@ -46,18 +48,40 @@ note_failure(struct output *output, int error)
 		return;
 	}
 	output->failed = true;
-	tool_say("cannot write to standard output: %s", strerror(error));
+	tool_say("cannot write to %s: %s", output->fd == STDOUT_FILENO ? "standard output" : "the command's input",
+	    strerror(error));
+}
+
+int
+output_unread_bytes(const struct output *output)
+{
+	int bytes = 0;
+
+	return fcntl(output->fd, F_GETPIPE_SZ) > 0 && ioctl(output->fd, FIONREAD, &bytes) == 0 ? bytes : 0;
+}
+
+/* Enlarges a full pipe, so that the last record fits without waiting for the reader. Otherwise waits. False: still full. */
+static bool
+make_writable(const struct output *output)
+{
+	struct pollfd writable = { .fd = output->fd, .events = POLLOUT };
+	int ready, pipe_bytes = fcntl(output->fd, F_GETPIPE_SZ);
+
+	if (pipe_bytes > 0 && pipe_bytes <= INT_MAX / 2 && poll(&writable, 1, 0) <= 0)
+		fcntl(output->fd, F_SETPIPE_SZ, pipe_bytes * 2);
+	do
+		ready = poll(&writable, 1, OUTPUT_PATIENCE_MS);
+	while (ready < 0 && errno == EINTR);
+	return ready > 0;
 }
 
 /* Bytes to write now; once we are asked to end, only as many as do not wait, and 0 for a reader who has stopped reading. */
 static size_t
 next_write(const struct output *output)
 {
-	struct pollfd writable = { .fd = output->fd, .events = POLLOUT };
-
 	if (!tool_stopped())
 		return output->used;
-	if (poll(&writable, 1, OUTPUT_PATIENCE_MS) <= 0)
+	if (!make_writable(output))
 		return 0;
 	return output->used < PIPE_BUF ? output->used : PIPE_BUF;
 }
@@ -81,7 +105,8 @@ output_flush(struct output *output)
 		ssize_t n = bytes == 0 ? 0 : write(output->fd, from, bytes);
 
 		if (n >= 0) {
-			output->closed = bytes == 0;
+			output->closed = output->abandoned = bytes == 0;
+			output->written_bytes += n;
 			from += n;
 			output->used -= (size_t)n;
 		} else if (errno == EAGAIN) {

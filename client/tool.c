@@ -15,7 +15,7 @@
 #include "common/clock.h"
 
 static int stop_fd = -1;
-static volatile sig_atomic_t stop_wanted;
+static volatile sig_atomic_t stop_wanted, child_pid;
 static _Atomic int64_t stop_since_ns;
 
 void
@@ -95,6 +95,8 @@ on_stop(int signal_number)
 	const uint64_t one = 1;
 
 	if (stop_wanted && clock_now_ns() - stop_since_ns >= CLOCK_NS_PER_S) {
+		if (child_pid > 0)
+			kill(child_pid, signal_number);
 		signal(signal_number, SIG_DFL);
 		raise(signal_number);	/* comes when this returns */
 		return;
@@ -130,6 +132,12 @@ bool
 tool_stopped(void)
 {
 	return stop_wanted != 0;
+}
+
+void
+tool_set_child(pid_t pid)
+{
+	child_pid = pid;
 }
 
 struct lb_connection *

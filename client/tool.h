@@ -4,6 +4,8 @@
 #ifndef CLIENT_TOOL_H
 #define CLIENT_TOOL_H
 
+#include <sys/types.h>
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -22,6 +24,7 @@ enum tool_exit {
 	TOOL_PARTLY = 7,
 	TOOL_RANGE = 8,
 	TOOL_BUSY = 9,
+	TOOL_COMMAND = 10,
 };
 
 /* "logbroker: text" and a newline on stderr, in one write. */
@@ -42,6 +45,8 @@ int tool_not_opened(const struct options *options, const struct lb_error *error)
 int tool_catch_stop(void);
 int tool_stop_fd(void);		/* -1 until tool_catch_stop */
 bool tool_stopped(void);
+/* The second signal also goes to this process; 0: to none. */
+void tool_set_child(pid_t pid);
 
 /* A connection to the user's broker, being opened; NULL when that failed, which has been said, with the code in *exit_code. */
 struct lb_connection *tool_connect(const struct options *options, int *exit_code);
