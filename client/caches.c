@@ -66,7 +66,8 @@ make_loss(struct look *look, const struct index_point *point)
 static void
 judge_short(struct look *look, const struct index_point *point, int fd)
 {
-	if (look->torn_bytes > 0 && index_point_fits(point, fd, look->file_bytes))
+	/* A read error does not disprove the index, so it must not allow a cut. */
+	if (look->torn_bytes > 0 && index_point_fits(point, fd, look->file_bytes) != 0)
 		make_damage(look);
 	else if (look->marks_right > 0)
 		make_loss(look, point);

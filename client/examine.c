@@ -344,7 +344,9 @@ find_empty_behind(struct examiner *x, int fd, const struct caches_index *index, 
 
 		if (base <= look->base)
 			continue;
-		if (evidence_follows(&segment, look->file_bytes, sealed_end, indexed_end, base, &is) == -1 && errno == ENOMEM)
+		/* After a read error the segment may be a sealed one, which repair must not cut. */
+		if (evidence_follows(&segment, look->file_bytes, sealed_end, indexed_end, base, &is) == -1
+		    && (errno == ENOMEM || look->torn_bytes > 0))
 			return -1;
 		if (is)
 			*next = base;

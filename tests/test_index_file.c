@@ -474,7 +474,7 @@ static bool
 fits(void)
 {
 	int fd = open(log_path, O_RDONLY | O_CLOEXEC);
-	bool does = index_point_fits(&file.point, fd, segment_file_bytes(fd));
+	bool does = index_point_fits(&file.point, fd, segment_file_bytes(fd)) == 1;
 
 	close(fd);
 	return does;
@@ -538,8 +538,8 @@ START_TEST(a_last_record_of_a_few_bytes)
 	ck_assert_int_eq(point.last_position, 10);
 	ck_assert_mem_eq(point.last_bytes, batch + 10, 5);
 	ck_assert_mem_eq(point.last_bytes + 5, "\0\0\0", 3);
-	ck_assert(index_point_fits(&point, fd, 20));
-	ck_assert(index_point_fits(&point, fd, 15));
+	ck_assert_int_eq(index_point_fits(&point, fd, 20), 1);
+	ck_assert_int_eq(index_point_fits(&point, fd, 15), 1);
 	ck_assert_int_eq(index_file_append(dir_fd, 0, RECORD_PLAIN, &file, &point, &mark, 1), 0);
 	ck_assert_int_eq(read_file(), 0);
 	close(fd);

@@ -16,6 +16,7 @@
 
 #include "worker/segment.h"
 #include "worker/syscalls.h"
+#include "worker/unwritten.h"
 
 enum {
 	ALIGN_BYTES = 64 * 1024,
@@ -78,6 +79,17 @@ stretch(size_t ahead, size_t wanted)
 	return (bytes + ALIGN_BYTES - 1) / ALIGN_BYTES * ALIGN_BYTES;
 }
 
+static ssize_t
+read_uninterrupted(int fd, uint8_t *to, size_t bytes, int64_t position)
+{
+	ssize_t n;
+
+	do
+		n = syscalls.pread(fd, to, bytes, position);
+	while (n == -1 && errno == EINTR);
+	return n;
+}
+
 /*
  * One read by way of `bounce`. Returns the bytes of it that are of use: 0 at the end of the file; or -1 with errno: a read
  * that is short elsewhere, and without use, must not be taken for that end, behind which a log is cut.
@@ -87,11 +99,15 @@ read_some(int fd, uint8_t *bounce, uint8_t *to, size_t bytes, int64_t position)
 {
 	int64_t from = position - position % ALIGN_BYTES;
 	size_t ahead = (size_t)(position - from);
-	ssize_t n;
+	size_t size = stretch(ahead, bytes);
+	ssize_t n = read_uninterrupted(fd, bounce, size, from);
+	int64_t unwritten = n == -1 && errno == EIO ? unwritten_find(fd, from, from + (int64_t)size) : -1;
 
-	do
-		n = syscalls.pread(fd, bounce, stretch(ahead, bytes), from);
-	while (n == -1 && errno == EINTR);
+	if (unwritten != -1) {
+		if (unwritten <= position)
+			return 0;
+		n = read_uninterrupted(fd, bounce, (size_t)(unwritten - from), from);
+	}
 	if (n == -1)
 		return -1;
 	if ((size_t)n <= ahead) {

@@ -22,7 +22,8 @@ bool direct_has_disk(int fd);
 
 /*
  * Reads until `bytes` are there or the file ends, by any descriptor: of direct_open's, or another. Position, length and
- * memory need no alignment. Returns the number read, or -1 with errno.
+ * memory need no alignment. Returns the number read, or -1 with errno. For a descriptor of direct_open, the file also
+ * ends at an unreadable block that never reached the disk (unwritten.h).
  */
 ssize_t direct_read(int fd, void *to, size_t bytes, int64_t position);
 

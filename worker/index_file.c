@@ -263,15 +263,21 @@ remembered_bytes(const struct index_point *point)
 	return bytes < INDEX_LAST_BYTES ? (size_t)bytes : INDEX_LAST_BYTES;
 }
 
-bool
+int
 index_point_fits(const struct index_point *point, int segment_fd, int64_t file_bytes)
 {
 	uint8_t found[INDEX_LAST_BYTES];
 	size_t bytes = remembered_bytes(point);
+	ssize_t n;
 
-	return point->position <= file_bytes
-	    && direct_read(segment_fd, found, bytes, point->last_position) == (ssize_t)bytes
-	    && memcmp(found, point->last_bytes, bytes) == 0;
+	if (point->position > file_bytes)
+		return 0;
+	n = direct_read(segment_fd, found, bytes, point->last_position);
+	if (n == (ssize_t)bytes)
+		return memcmp(found, point->last_bytes, bytes) == 0;
+	if (n != -1)
+		errno = EIO;
+	return -1;
 }
 
 int
@@ -302,15 +308,19 @@ static void
 judge(struct index_taken *taken, struct segment *segment, int read_fd, int64_t file_bytes, int64_t limit)
 {
 	const struct index_point *point = &taken->file.point;
+	int fits = point->end <= limit ? index_point_fits(point, read_fd, file_bytes) : 0;
 
-	if (point->end <= limit && index_point_fits(point, read_fd, file_bytes)) {
+	if (fits == 1) {
 		segment->end = point->end;
 		segment->bytes = point->position;
 		/* What lies between the last mark and here is not looked at: whoever reads on from here does not walk over it. */
 		segment->index.due_position = point->position;
 		return;
 	}
-	taken->wrong = "it does not fit its segment";
+	if (fits == -1)
+		taken->segment_error = errno;
+	else
+		taken->wrong = "it does not fit its segment";
 	taken->forced_end = point->end;
 	taken->file = (struct index_file){ 0 };
 	index_cut(&segment->index, 0);

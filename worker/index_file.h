@@ -69,6 +69,7 @@ struct index_taken {
 	struct index_file file;	/* zeroed: there is none, or it is not believed */
 	const char *wrong;	/* why it is not believed; NULL: it is, or there is none, or nobody knows: */
 	int unread;		/* errno of reading it; 0 = it could be */
+	int segment_error;	/* errno of reading the segment to check the index; 0 = none */
 	int64_t forced_end;	/* with sums that are right, but of another segment or a longer one: its end. Else 0 */
 	int64_t stray_bytes;	/* behind what is believed */
 };
@@ -81,8 +82,8 @@ struct index_taken {
 int index_file_take(struct index_taken *taken, int dir_fd, struct segment *segment, int read_fd, int64_t file_bytes,
     int64_t limit);
 
-/* Does the point fit the segment's file of `file_bytes` bytes? */
-bool index_point_fits(const struct index_point *point, int segment_fd, int64_t file_bytes);
+/* Does the point fit the segment's file of `file_bytes` bytes? Returns 1 or 0, or -1 with the errno of a failed read. */
+int index_point_fits(const struct index_point *point, int segment_fd, int64_t file_bytes);
 
 /*
  * Fills in the point's last record, looking for it from `from` on, where a record ahead of the point's end begins. Returns

@@ -47,6 +47,7 @@
 #include "worker/scan.h"
 #include "worker/stop_marker.h"
 #include "worker/syscalls.h"
+#include "worker/unwritten.h"
 
 enum {
 	RENEWED_BYTES = 1024 * 1024,	/* at once */
@@ -206,6 +207,11 @@ scan_tail(struct recovery *r, struct tail *tail, bool indexed)
 	if (tail->file_bytes == -1
 	    || (indexed && index_file_take(&tail->index, r->dir_fd, segment, tail->read_fd, tail->file_bytes, INT64_MAX) == -1))
 		return -1;
+	/* Without the recovery point, damage in flushed records would be cut like a torn write. */
+	if (tail->index.segment_error != 0) {
+		errno = tail->index.segment_error;
+		return -1;
+	}
 	tail->scan = (struct scan){ .records = segment->end - segment->base, .position = segment->bytes,
 		.verdict = RECORD_END };
 	tail->as_left = was_left(r, segment);
@@ -587,6 +593,16 @@ forget_index(struct recovery *r)
 
 /* ---- cut ---- */
 
+static void
+report_unwritten(const struct recovery *r)
+{
+	int64_t position = r->known->from_disk ? unwritten_find(r->active->fd, r->active->bytes, INT64_MAX) : -1;
+
+	if (position != -1)
+		log_warning("%s/%020" PRId64 ".log: the data at position %" PRId64 " never reached the disk, so the log ends at "
+		    "offset %" PRId64 ". Check the disk", r->name, r->active->base, position, r->active->end);
+}
+
 /*
  * Is what stands behind the end one write that was interrupted, in which nobody can miss anything? A record that was not
  * written to its end; or one that was stored through a mapping but for its length, which comes last. When nothing but the
@@ -916,6 +932,7 @@ change(struct recovery *r, const struct tail *tail)
 		return -1;
 	if (forget_index(r) == -1)
 		return -1;
+	report_unwritten(r);
 	if (r->active == tail->segment && (cut_tail(r, tail) == -1 || renew_tail(r, tail) == -1))
 		return -1;
 	if (settle_size(r) == -1)

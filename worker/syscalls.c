@@ -3,7 +3,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
@@ -40,6 +43,12 @@ kernel_pread_nowait(int fd, void *to, size_t size, off_t position)
 	return n == -1 && errno == EOPNOTSUPP ? pread(fd, to, size, position) : n;
 }
 
+static int
+kernel_fiemap(int fd, struct fiemap *map)
+{
+	return ioctl(fd, FS_IOC_FIEMAP, map);
+}
+
 struct syscalls syscalls = {
 	.open = kernel_open,
 	.fstat = fstat,
@@ -64,4 +73,5 @@ struct syscalls syscalls = {
 	.mincore = mincore,
 	.pread_nowait = kernel_pread_nowait,
 	.fadvise = posix_fadvise,
+	.fiemap = kernel_fiemap,
 };

@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
+struct fiemap;
+
 struct syscalls {
 	int (*open)(int dir_fd, const char *name, int flags, mode_t mode);	/* openat */
 	int (*fstat)(int fd, struct stat *st);
@@ -35,6 +37,7 @@ struct syscalls {
 	int (*mincore)(void *address, size_t size, unsigned char *pages);
 	ssize_t (*pread_nowait)(int fd, void *to, size_t size, off_t position);	/* EAGAIN: not in memory any more */
 	int (*fadvise)(int fd, off_t position, off_t size, int advice);		/* posix_fadvise */
+	int (*fiemap)(int fd, struct fiemap *map);				/* FS_IOC_FIEMAP */
 };
 
 /* The table in use: the kernel's calls, unless a test has put others there. */
