@@ -137,7 +137,7 @@ liblogbroker_la_SOURCES += \
 	client/lib/accumulator.h client/lib/accumulator.c client/lib/bundle.h client/lib/bundle.c \
 	client/lib/groups.h client/lib/groups.c client/lib/link.h client/lib/link.c \
 	client/lib/outcome.h client/lib/outcome.c client/lib/producer.h client/lib/producer.c client/lib/producer_state.h \
-	client/lib/sender.h client/lib/sender.c client/lib/topic.c
+	client/lib/sender.h client/lib/sender.c client/lib/stopwatch.h client/lib/topic.c
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) $(library_flags)
 liblogbroker_la_LDFLAGS = $(AM_LDFLAGS) -no-undefined -version-info 1:0:1 \
 	-Wl,--version-script=$(srcdir)/client/lib/liblogbroker.map

@@ -4,6 +4,7 @@
  * The library batches and sends; each record's callback tells what became of it. The first one that was not acknowledged ends
  * the work: after a refusal what has been handed over is still sent and accounted for; when an outcome is unknown, or something
  * could not be sent, the producer is freed inside that very callback, so that nothing is sent over a new connection.
+ * A clean restart of the broker is no failure: the library sends again what was not executed. With --retry, a crash is none either.
  */
 #include <sys/stat.h>
 
@@ -20,9 +21,11 @@
 #include "client/output.h"
 #include "client/tool.h"
 #include "client/underway.h"
+#include "common/clock.h"
 
 enum {
 	PRODUCE_TURN_BYTES = 64 * 1024,			/* of input between two looks at the connection */
+	PRODUCE_RETRY_MS = 100,				/* between two attempts to reach the broker at the start */
 	PRODUCE_IN_FLIGHT = 32,				/* requests on a connection */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
@@ -49,6 +52,7 @@ struct produce {
 	bool ended;			/* the input, to its end */
 	int64_t accepted, acknowledged, refused, unknown, not_sent;
 	int64_t first_unknown;
+	uint64_t retried;		/* records that may be doubled, as reported so far */
 	struct refusal refusal;
 	struct lb_error failure;	/* the first thing that was not acknowledged */
 };
@@ -112,12 +116,25 @@ note_refusal(struct produce *produce, const struct underway_record *record, int3
 	}
 }
 
+static void
+say_retried(struct produce *produce)
+{
+	uint64_t retried = produce->producer == NULL ? 0 : lb_producer_retried(produce->producer);
+
+	if (retried <= produce->retried)
+		return;
+	tool_say("%s: connection lost, sending again; %" PRIu64 " record%s may be doubled so far", produce->topic_name, retried,
+	    retried == 1 ? "" : "s");
+	produce->retried = retried;
+}
+
 /* Nothing more is to be sent; what is outstanding completes inside this call. */
 static void
 give_up(struct produce *produce)
 {
 	struct lb_producer *producer = produce->producer;
 
+	say_retried(produce);
 	produce->producer = NULL;
 	lb_producer_free(producer);
 }
@@ -166,6 +183,7 @@ process(struct produce *produce)
 	if (produce->producer != NULL)
 		lb_source_process(lb_producer_source(produce->producer));
 	say_refusal(produce);
+	say_retried(produce);
 }
 
 /* Waits for one of the two descriptors (-1: none), or for something to process, and processes it. */
@@ -447,6 +465,8 @@ say_totals(const struct produce *produce)
 	if (produce->unknown > 0)
 		tool_say("the first without an answer is input record %" PRId64 "; what became of it is unknown",
 		    produce->first_unknown);
+	if (produce->unknown > 0 && !produce->options->retry)
+		tool_say("--retry sends such records again, at the risk of doubling them");
 }
 
 /* What the end of it all means, by the rules of the exit codes. */
@@ -467,6 +487,33 @@ judge(struct produce *produce)
 	return code < 0 && delivered ? TOOL_PARTLY : result;
 }
 
+/* Waits up to the timeout for a broker that is still opening its logs; with --retry, also for one that is not there. */
+static enum lb_code
+reach_topic(struct produce *produce, struct lb_error *error)
+{
+	int64_t deadline_ns = clock_now_ns() + produce->options->timeout_ms * (int64_t)CLOCK_NS_PER_MS;
+	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
+
+	for (bool first = true;; first = false) {
+		enum lb_code code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
+		bool passing = code == LB_TIMED_OUT || (produce->options->retry && (code == LB_CANNOT_CONNECT || code == LB_LOST));
+
+		if (!passing || clock_now_ns() >= deadline_ns || tool_stopped())
+			return code;
+		if (first)
+			tool_say("waiting for the broker: %s", error->text);
+		poll(&stop, 1, PRODUCE_RETRY_MS);
+	}
+}
+
+static void
+name_closed_partitions(const struct produce *produce)
+{
+	for (int32_t i = 0; i < lb_topic_partition_count(produce->topic); i++)
+		if (lb_topic_partition_status(produce->topic, i) != LB_PARTITION_OPEN)
+			tool_say("partition %s/%d takes no writes; the broker's log says why", produce->topic_name, i);
+}
+
 static int
 open_topic(struct produce *produce)
 {
@@ -480,13 +527,16 @@ open_topic(struct produce *produce)
 	how.linger_ms = options->linger_ms;
 	how.in_flight = PRODUCE_IN_FLIGHT;
 	how.memory_bytes = PRODUCE_MEMORY_BYTES;
+	how.at_least_once = options->retry;
 	how.delivery_timeout_ms = options->timeout_ms;
 	if (lb_producer_open(&produce->producer, options->address, &how, &error) != LB_OK ||
-	    lb_topic_open(&produce->topic, produce->producer, produce->topic_name, &error) != LB_OK)
+	    reach_topic(produce, &error) != LB_OK)
 		return tool_not_opened(options, &error);
 	count = lb_topic_partition_count(produce->topic);
 	produce->fixed_partition = options->key == NULL ? options->partition :
 	    lb_partition_of_key(options->key, strlen(options->key), count);
+	if (produce->fixed_partition < 0)
+		name_closed_partitions(produce);
 	if (produce->fixed_partition < count)
 		return TOOL_DONE;
 	tool_say("%s: topic %s has %d partitions, none with number %d", lb_code_name(LB_UNKNOWN_TOPIC_OR_PARTITION),

@@ -164,7 +164,7 @@ begin_answer(struct wire_bytes *out, const struct fake *fake, int32_t id, int er
 	size_t begin = out->length;
 
 	wire_put_i32(out, 0);
-	wire_put_i32(out, (int32_t)(id + fake->faults.id_shift));
+	wire_put_i32(out, id == 0 && fake->faults.greets ? 0 : (int32_t)(id + fake->faults.id_shift));
 	wire_put_i16(out, error);
 	return begin;
 }
@@ -345,7 +345,7 @@ answer(struct fake *fake, int peer, struct request *request, struct wire_bytes *
 
 	if (fake->faults.mute)
 		return true;
-	if (fake->faults.raw != NULL) {
+	if (fake->faults.raw != NULL && !(request->id == 0 && fake->faults.greets)) {
 		wire_put(out, fake->faults.raw, fake->faults.raw_bytes);
 		return false;
 	}
@@ -418,11 +418,11 @@ read_frame(int fd, struct wire_bytes *frame)
 }
 
 static void
-wait_while_stalled(struct fake *fake)
+wait_while_stalled(struct fake *fake, bool first)
 {
 	pthread_mutex_lock(&fake->mutex);
 	while ((fake->faults.stalled || (fake->faults.stall_at > 0 && fake->produces >= fake->faults.stall_at)) &&
-	    !fake->stopping)
+	    !fake->stopping && !(first && fake->faults.greets))
 		pthread_cond_wait(&fake->news, &fake->mutex);
 	pthread_mutex_unlock(&fake->mutex);
 }
@@ -437,7 +437,7 @@ serve(struct fake *fake, int peer, int fd)
 		struct request request;
 		bool go_on;
 
-		wait_while_stalled(fake);
+		wait_while_stalled(fake, frame.length == 0);
 		if (!good || !read_frame(fd, &frame))
 			break;
 		request = (struct request){ .api = wire_get_i16(frame.data), .version = wire_get_i16(frame.data + 2),

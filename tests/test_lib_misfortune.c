@@ -21,7 +21,7 @@
 #include "fakebroker.h"
 #include "subscribing.h"
 
-enum { PARTITIONS = 3, RECORDS = 20, SETTLE_TURNS = 20, NEVER = 0, MANY = 340000 };
+enum { PARTITIONS = 3, RECORDS = 20, SETTLE_TURNS = 20, NEVER = 0, MANY = 250000 };
 
 static struct fake fake;
 static struct lb_error error;
@@ -464,12 +464,14 @@ put_absurd_metadata(struct wire_bytes *out)
 	wire_put_i32(out, 1);
 	wire_put_name(out, "t");
 	wire_put_i8(out, 1);
+	wire_put_i32(out, 1000);
 	wire_put_i32(out, MANY);
 	for (int i = 0; i < MANY; i++) {
 		wire_put_i32(out, i);
 		wire_put_i64(out, 0);
 		wire_put_i64(out, 0);
 		wire_put_i32(out, i);
+		wire_put_zeros(out, 1 + 8);
 	}
 	wire_set_i32(out->data, (int64_t)out->length - 4);
 }

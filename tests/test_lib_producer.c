@@ -654,7 +654,7 @@ START_TEST(C09_lost_while_bundles_leave)
 
 	options.in_flight = 64;
 	start(1, &options);
-	fake_change(&fake, &(struct fake_faults){ .stalled = true });
+	fake_change(&fake, &(struct fake_faults){ .stalled = true, .greets = true });
 	for (int i = 0; i < 60; i++)
 		send_one(0, i, 512 * 1024);
 	let_it_be_noticed();
@@ -715,13 +715,14 @@ END_TEST
 
 START_TEST(C09_bad_answer_is_unknown)
 {
-	static const uint8_t short_body[] = { 0, 0, 0, 10, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4 };
+	static const uint8_t short_body[] = { 0, 0, 0, 10, 0, 0, 0, 1, 0, 0, 1, 2, 3, 4 };
 	static const uint8_t noise[] = "HTTP/1.1 400 Bad Request\r\n\r\n";
 	struct lb_producer_options options = options_with(1, 0);
 	struct fake_faults faults[3] = { { .raw = short_body, .raw_bytes = sizeof short_body },
 		{ .raw = noise, .raw_bytes = sizeof noise }, { .id_shift = 1 } };
 
 	start(1, &options);
+	faults[_i].greets = true;
 	fake_change(&fake, &faults[_i]);
 	send_one(0, 0, 10);
 	wait_told(1);
@@ -1163,7 +1164,7 @@ START_TEST(producer_flush_that_only_begins)
 	struct lb_producer_options options = options_with(1000, 29000);
 
 	start(1, &options);
-	fake_change(&fake, &(struct fake_faults){ .stalled = true });
+	fake_change(&fake, &(struct fake_faults){ .stalled = true, .greets = true });
 	for (int i = 0; i < 10; i++)
 		send_one(0, i, 10);
 	ck_assert_int_eq(lb_producer_flush(producer, 0, &error), LB_TIMED_OUT);

@@ -37,6 +37,7 @@ struct lb_bundle {
 	struct lb_partition *partition;
 	uint64_t number;		/* of all bundles of the producer, in the order in which they were begun */
 	int64_t begun_ns;
+	int64_t expires_ns;		/* on the producer's stopwatch */
 	size_t charged_bytes;		/* of the producer's memory_bytes */
 	bool open;			/* takes records; stands in the accumulator */
 	bool in_flight;			/* a connection has the frame: its memory must stay */

@@ -82,7 +82,7 @@ meaning(int code)
 	case LB_OFFSET_OUT_OF_RANGE:
 		return "the log has no such offset; METADATA tells what it has";
 	case LB_RECORD_TOO_LARGE:
-		return "a record is larger than a segment or an answer can hold; send smaller ones";
+		return "a record is larger than a segment or an answer can hold, or exceeds max_frame_bytes; send smaller ones";
 	case LB_UNSUPPORTED_VERSION:
 		return "the broker does not know this request in this version; it may be older than this library";
 	case LB_CORRUPT_REQUEST:

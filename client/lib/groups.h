@@ -11,7 +11,7 @@
  * for its link.
  */
 void lb_groups_take(struct lb_topic *topic, const struct lb_topic_metadata *metadata);
-/* Asks for the groups of all topics: after a loss the broker may have come back with other workers. */
-void lb_groups_ask(struct lb_producer *producer, struct lb_connection *connection);
+/* Submits METADATA of the topic on the link's connection, and applies the answer. Returns false when it cannot submit. */
+bool lb_groups_ask(struct lb_link *link, const struct lb_topic *topic);
 
 #endif

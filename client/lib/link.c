@@ -48,6 +48,7 @@ lb_link_drop(struct lb_link *link)
 	link->connection = NULL;
 	link->opened = false;
 	link->silent = false;
+	link->ask_next = NULL;
 	lb_watch_end(&link->watch);
 	lb_connection_free(connection);
 }
@@ -55,7 +56,6 @@ lb_link_drop(struct lb_link *link)
 static void
 lose(struct lb_link *link, int64_t now_ns)
 {
-	link->was_lost = true;
 	lb_backoff_failed(&link->backoff, now_ns);
 	lb_link_drop(link);
 }
@@ -83,12 +83,32 @@ static void
 begin_to_connect(struct lb_link *link, int64_t now_ns)
 {
 	if (lb_connection_open(&link->connection, link->producer->address, NULL, &link->failure) == LB_OK) {
+		/* This asks for the closing frame. Also, a restarted broker may have other groups. */
+		for (const struct lb_topic *topic = link->producer->topics; topic != NULL; topic = topic->next)
+			lb_groups_ask(link, topic);
 		/* It may have failed already, with nothing to wait for. */
 		lb_link_process(link, now_ns);
+		if (link->connection != NULL && link->asking == 0)
+			lb_link_give_up(link, now_ns);
 		return;
 	}
 	link->connection = NULL;
 	lb_backoff_failed(&link->backoff, now_ns);
+}
+
+enum lb_frame_kind
+lb_link_frame_kind(const struct lb_link *link)
+{
+	if (link->producer->options.ack != LB_ACK_NONE)
+		return LB_FRAME_PRODUCE;
+	return lb_connection_expects_closing(link->connection) ? LB_FRAME_UNCONFIRMED : LB_FRAME_UNANSWERED;
+}
+
+/* Requests with ack none never wait for a round trip: only memory_bytes limits the unconfirmed ones. */
+static bool
+has_room(const struct lb_link *link)
+{
+	return link->in_flight < link->producer->options.in_flight || lb_link_frame_kind(link) == LB_FRAME_UNCONFIRMED;
 }
 
 bool
@@ -96,12 +116,7 @@ lb_link_usable(struct lb_link *link, int64_t now_ns)
 {
 	if (link->connection == NULL && now_ns >= link->backoff.due_ns)
 		begin_to_connect(link, now_ns);
-	if (link->connection == NULL || link->silent || !lb_connection_is_open(link->connection))
-		return false;
-	if (!link->opened && link->was_lost)
-		lb_groups_ask(link->producer, link->connection);
-	link->opened = true;
-	return true;
+	return link->opened && !link->silent && has_room(link);
 }
 
 void
@@ -118,7 +133,7 @@ lb_link_timeout_ms(const struct lb_link *link, int64_t now_ns)
 
 	if (link->connection == NULL)
 		return waiting ? lb_wait_ms(link->backoff.due_ns, now_ns) : -1;
-	if (waiting && link->opened && !link->silent && link->in_flight < link->producer->options.in_flight)
+	if ((waiting && link->opened && !link->silent && has_room(link)) || (link->ask_next != NULL && link->asking == 0))
 		return MEMORY_RETRY_MS;
 	return lb_source_wants(lb_connection_source(link->connection)).timeout_ms;
 }

@@ -11,6 +11,8 @@
 struct lb_link *lb_link_of_group(struct lb_producer *producer, int32_t group);
 /* Can a frame be submitted now? Begins to connect where there is no connection and it is time. */
 bool lb_link_usable(struct lb_link *link, int64_t now_ns);
+/* How a PRODUCE is submitted on a usable link. */
+enum lb_frame_kind lb_link_frame_kind(const struct lb_link *link);
 /* Lets the connection work, and notices its end: all that it had has come back then. */
 void lb_link_process(struct lb_link *link, int64_t now_ns);
 /* Ends a connection that answers no more. */

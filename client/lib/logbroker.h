@@ -28,8 +28,8 @@
  * Pointers that a callback is given are valid until it returns. A synchronous call inside a callback of the same object
  * (or of one it was made from) is refused with LB_INVALID_ARGUMENT.
  *
- * Struct sizes may grow in later versions; symbol versions keep programs that were linked before working. Take options from
- * their lb_*_defaults function, so that fields which are new to you have their defaults. Pointers in options are copied at opening.
+ * Structures keep their size; later versions add functions. Take options from their lb_*_defaults function.
+ * Pointers in options are copied at opening.
  */
 #ifndef LOGBROKER_H
 #define LOGBROKER_H
@@ -343,6 +343,7 @@ enum lb_code lb_connection_submit_describe(struct lb_connection *connection, con
  * Records go into one accumulator per partition and leave it as one PRODUCE when batch_records or batch_bytes are
  * reached, linger_ms after the first of them, or at a flush. Batches of one partition are sent in the order of their
  * records; several are in flight. Lost connections are opened again, with back-off, while there is something to send.
+ * A clean restart of the broker loses and doubles nothing, with any ack, if it ends within delivery_timeout_ms.
  *
  * What becomes of a record:
  *   - acknowledged: it has its offset, and what options.ack promises holds;
@@ -366,7 +367,8 @@ struct lb_producer_options {
 	int in_flight;			/* 8 requests per connection */
 	size_t memory_bytes;		/* 64 MiB: records accepted and not completed, with what is kept for their callbacks and requests; above
 					 * it LB_WOULD_BLOCK (one is always accepted) */
-	int delivery_timeout_ms;	/* 30000: from accepting a record to its completion at the latest; above linger_ms */
+	int delivery_timeout_ms;	/* 30000: from accepting a record to its completion, without time spent in the caller;
+					 * above linger_ms */
 	bool at_least_once;		/* false */
 };
 
@@ -387,6 +389,8 @@ struct lb_totals {
 };
 
 void lb_producer_totals(const struct lb_producer *producer, struct lb_totals *totals);
+/* Records that at_least_once has queued again so far. At most that many are in the log more than once. */
+uint64_t lb_producer_retried(const struct lb_producer *producer);
 
 /*
  * Sends what the accumulator holds, without its linger, and waits until all that was accepted before has completed and was told.
@@ -397,7 +401,7 @@ enum lb_code lb_producer_flush(struct lb_producer *producer, int timeout_ms, str
  * Flushes, completes what is outstanding at the deadline (LB_OUTCOME_UNKNOWN or LB_TIMED_OUT), and frees producer and topics.
  * LB_OK: everything ever accepted was acknowledged; otherwise the first thing that was not, and *totals (NULL allowed) tells how much.
  * LB_INVALID_ARGUMENT (inside a callback of the producer, or a negative timeout_ms) alone frees nothing: the producer is as it was, and
- * yours to close or free yet. Inside a callback only lb_producer_free ends it.
+ * yours to close or free yet. Inside a callback only lb_producer_free ends it. A NULL producer is LB_OK.
  */
 enum lb_code lb_producer_close(struct lb_producer *producer, int timeout_ms, struct lb_totals *totals, struct lb_error *error);
 /* At once: what is outstanding completes with LB_OUTCOME_UNKNOWN if it was sent, else LB_CLOSED. Topics go with it. NULL is allowed. */
@@ -410,6 +414,8 @@ void lb_producer_free(struct lb_producer *producer);
 enum lb_code lb_topic_open(struct lb_topic **topic, struct lb_producer *producer, const char *name, struct lb_error *error);
 const char *lb_topic_name(const struct lb_topic *topic);
 int32_t lb_topic_partition_count(const struct lb_topic *topic);
+/* As the broker reported it last. Round robin skips partitions that are not open; a key or a number still goes there. */
+enum lb_partition_status lb_topic_partition_status(const struct lb_topic *topic, int32_t partition);
 
 struct lb_receipt {
 	const char *topic;

@@ -105,6 +105,7 @@ lb_producer_work(struct lb_producer *producer)
 {
 	int64_t now_ns = clock_now_ns();
 
+	lb_stopwatch_turn(&producer->stopwatch, now_ns);
 	process_links(producer, now_ns);
 	lb_sender_expire(producer, now_ns);
 	send_due(producer, now_ns);
@@ -122,10 +123,13 @@ process(struct lb_source *source)
 	struct lb_producer *producer = producer_of(source);
 
 	lb_producer_work(producer);
+	lb_stopwatch_turn(&producer->stopwatch, clock_now_ns());
 	lb_outcome_tell(producer);
+	if (lb_source_gone(source))
+		return;
+	lb_stopwatch_skip(&producer->stopwatch, clock_now_ns());
 	/* What the callbacks have sent. */
-	if (!lb_source_gone(source))
-		send_due(producer, clock_now_ns());
+	send_due(producer, clock_now_ns());
 }
 
 static struct lb_wants
@@ -141,8 +145,7 @@ wants(const struct lb_source *source)
 		return wants;
 	}
 	if (oldest != NULL)
-		wants.timeout_ms = lb_wait_ms(oldest->begun_ns +
-		    (int64_t)producer->options.delivery_timeout_ms * CLOCK_NS_PER_MS, now_ns);
+		wants.timeout_ms = lb_wait_ms(lb_stopwatch_due_ns(&producer->stopwatch, oldest->expires_ns), now_ns);
 	if (due_ns != INT64_MAX)
 		wants.timeout_ms = lb_wait_sooner_ms(wants.timeout_ms, lb_wait_ms(due_ns, now_ns));
 	for (const struct lb_link *link = producer->links; link != NULL; link = link->next)
@@ -198,6 +201,7 @@ lb_producer_open(struct lb_producer **opened, const char *address, const struct 
 		return lb_error_set(error, LB_NO_MEMORY, NULL, -1, -1, "no memory for a producer");
 	lb_source_init(&producer->source, &kind);
 	producer->options = given;
+	producer->stopwatch = lb_stopwatch_new(given.delivery_timeout_ms);
 	TAILQ_INIT(&producer->by_age);
 	TAILQ_INIT(&producer->settled);
 	TAILQ_INIT(&producer->telling);
@@ -227,6 +231,12 @@ void
 lb_producer_totals(const struct lb_producer *producer, struct lb_totals *totals)
 {
 	*totals = producer->totals;
+}
+
+uint64_t
+lb_producer_retried(const struct lb_producer *producer)
+{
+	return producer->retried;
 }
 
 /* Completes what is outstanding: unknown where a connection has sent it, else with `code`. */
@@ -310,6 +320,8 @@ outstanding(const struct lb_totals *totals)
 static enum lb_code
 check_wait(const struct lb_producer *producer, const char *what, int timeout_ms, struct lb_error *error)
 {
+	if (producer == NULL)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "%s: the producer is NULL", what);
 	if (timeout_ms < 0)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "timeout_ms is %d: %s does not wait for ever",
 		    timeout_ms, what);
@@ -352,8 +364,9 @@ static void
 finish_links(struct lb_producer *producer, int64_t deadline_ns)
 {
 	for (struct lb_link *link = producer->links; link != NULL; link = link->next) {
-		if (link->connection != NULL)
-			lb_connection_finish(link->connection);
+		if (!link->opened)
+			continue;
+		lb_connection_finish(link->connection);
 		while (link->connection != NULL && !lb_source_gone(&producer->source) && wait_turn(producer, deadline_ns))
 			continue;
 	}
@@ -363,9 +376,14 @@ enum lb_code
 lb_producer_close(struct lb_producer *producer, int timeout_ms, struct lb_totals *totals, struct lb_error *error)
 {
 	int64_t deadline_ns = clock_now_ns() + (int64_t)timeout_ms * CLOCK_NS_PER_MS;
-	enum lb_code code = check_wait(producer, "close", timeout_ms, error);
+	enum lb_code code;
 
-	if (code != LB_OK)
+	if (producer == NULL) {
+		if (totals != NULL)
+			*totals = (struct lb_totals){ 0 };
+		return LB_OK;
+	}
+	if ((code = check_wait(producer, "close", timeout_ms, error)) != LB_OK)
 		return code;
 	producer->closing = true;
 	lb_source_enter(&producer->source);

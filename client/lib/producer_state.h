@@ -22,11 +22,13 @@
 #include "client/lib/pool.h"
 #include "client/lib/bundle.h"
 #include "client/lib/source.h"
+#include "client/lib/stopwatch.h"
 #include "client/lib/watch.h"
 
 struct lb_partition {
 	struct lb_topic *topic;
 	int32_t number;
+	enum lb_partition_status status;	/* as METADATA said last */
 	struct lb_bundle_list bundles;	/* not settled, in the order of their records; the last may be open */
 	struct lb_bundle *unsent;	/* the first of them that no connection has; NULL: none */
 	int32_t in_flight;		/* bundles that a connection has, settled ones included */
@@ -44,6 +46,9 @@ struct lb_topic {
 	struct lb_topic *next;
 	char name[LB_TOPIC_NAME_MAX + 1];
 	size_t head_bytes;		/* of its bundles' frames */
+	size_t max_record_bytes;	/* as METADATA said last */
+	int32_t open_count;		/* partitions with LB_PARTITION_OPEN */
+	int64_t refresh_ns;		/* when to ask for METADATA again; INT64_MAX: no need */
 	int32_t next_partition;		/* round robin */
 	int32_t partition_count;
 	struct lb_partition partitions[];
@@ -54,9 +59,10 @@ struct lb_link {
 	struct lb_link *next;
 	int32_t group;			/* -1: of a broker that does not tell */
 	struct lb_connection *connection;	/* NULL: there is none */
-	bool opened;			/* it was seen open */
+	bool opened;			/* the broker has answered its first METADATA requests: PRODUCE may follow */
+	int asking;			/* METADATA requests that are outstanding on it */
+	struct lb_topic *ask_next;	/* the topic to ask for after those; NULL: none */
 	bool silent;			/* the time of a bundle in flight has passed, and no answer has come since: nothing more is sent */
-	bool was_lost;			/* an earlier one was: groups may have changed */
 	struct lb_watch watch;
 	int in_flight;			/* bundles that the connection has */
 	int given_up;			/* of these: settled, since their time has passed */
@@ -77,7 +83,9 @@ struct lb_producer {
 	struct lb_bundle_list by_age;		/* all that are not settled: deadlines are in this order, too */
 	struct lb_bundle_list settled;		/* to be told in the next turn */
 	struct lb_bundle_list telling;		/* in this one */
+	struct lb_stopwatch stopwatch;
 	uint64_t bundles_begun;
+	uint64_t retried;		/* see lb_producer_retried */
 	size_t held_bytes;		/* charged for records that have not completed */
 	struct lb_bundle_list unused;
 	struct lb_pool pool;

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "client/lib/codec.h"
+#include "client/lib/groups.h"
 #include "client/lib/link.h"
 #include "client/lib/outcome.h"
 #include "common/clock.h"
@@ -59,6 +60,14 @@ lb_sender_close(struct lb_bundle *bundle)
 
 /* ---- answers ---- */
 
+/* The partition's status or the topic's limit may have changed: ask for METADATA soon. */
+static void
+take_refusal(struct lb_bundle *bundle, int code)
+{
+	bundle->partition->topic->refresh_ns = 0;
+	lb_outcome_refused(bundle, code);
+}
+
 static void
 take_answer(struct lb_bundle *bundle, const struct lb_answer *answer)
 {
@@ -67,7 +76,7 @@ take_answer(struct lb_bundle *bundle, const struct lb_answer *answer)
 	if (answer == NULL) {
 		lb_outcome_acknowledged(bundle, -1);
 	} else if (answer->error_code != 0) {
-		lb_outcome_refused(bundle, answer->error_code);
+		take_refusal(bundle, answer->error_code);
 	} else if (lb_read_produced(&produced, answer, bundle->frame) == LB_OK) {
 		lb_outcome_acknowledged(bundle, produced.base_offset);
 	} else {
@@ -80,13 +89,19 @@ static void
 come_back(struct lb_bundle *bundle, const struct lb_error *error)
 {
 	struct lb_partition *partition = bundle->partition;
-	const struct lb_producer *producer = partition->topic->producer;
+	struct lb_producer *producer = partition->topic->producer;
 	bool sent = error->code == LB_OUTCOME_UNKNOWN;
 
 	if (sent && !producer->options.at_least_once) {
-		lb_outcome_failed(bundle, LB_OUTCOME_UNKNOWN, error->text);
+		/* Ack none promises no more than that it was sent. */
+		if (producer->options.ack == LB_ACK_NONE)
+			lb_outcome_acknowledged(bundle, -1);
+		else
+			lb_outcome_failed(bundle, LB_OUTCOME_UNKNOWN, error->text);
 		return;
 	}
+	if (sent && !bundle->maybe_sent)
+		producer->retried += (uint64_t)bundle->record_count;
 	bundle->maybe_sent |= sent;
 	if (partition->unsent == NULL || bundle->number < partition->unsent->number)
 		partition->unsent = bundle;
@@ -112,6 +127,8 @@ on_answer(void *context, const struct lb_answer *answer, const struct lb_error *
 			lb_outcome_recycle(link->producer, bundle);
 	} else if (error == NULL) {
 		take_answer(bundle, answer);
+	} else if (error->code == LB_RECORD_TOO_LARGE) {
+		take_refusal(bundle, error->code);
 	} else {
 		come_back(bundle, error);
 	}
@@ -122,16 +139,19 @@ on_answer(void *context, const struct lb_answer *answer, const struct lb_error *
 
 /* The partition whose turn it is sends a bundle and stands at the end again. */
 static bool
-send_next(struct lb_link *link)
+send_next(struct lb_link *link, int64_t now_ns)
 {
 	struct lb_partition *partition = TAILQ_FIRST(&link->ready);
 	struct lb_bundle *bundle = partition->unsent;
-	enum lb_frame_kind kind = link->producer->options.ack == LB_ACK_NONE ? LB_FRAME_UNANSWERED : LB_FRAME_PRODUCE;
+	enum lb_frame_kind kind = lb_link_frame_kind(link);
 
 	/* Its time is ours to watch: an answer that is late is known for one. */
 	if (lb_connection_submit_frame(link->connection, kind, bundle->frame, bundle->frame_bytes, INT_MAX, on_answer, bundle,
 	    NULL) != LB_OK)
 		return false;
+	/* The answer to METADATA confirms the requests with ack none before it. */
+	if (kind == LB_FRAME_UNCONFIRMED || now_ns >= partition->topic->refresh_ns)
+		link->ask_next = partition->topic;
 	bundle->in_flight = true;
 	partition->in_flight++;
 	link->in_flight++;
@@ -146,9 +166,12 @@ send_some(struct lb_link *link, int64_t now_ns)
 {
 	bool any = false;
 
-	while (!TAILQ_EMPTY(&link->ready) && link->in_flight < link->producer->options.in_flight &&
-	    lb_link_usable(link, now_ns) && send_next(link))
+	while (!TAILQ_EMPTY(&link->ready) && lb_link_usable(link, now_ns) && send_next(link, now_ns))
 		any = true;
+	if (link->ask_next != NULL && link->asking == 0 && lb_groups_ask(link, link->ask_next)) {
+		link->ask_next = NULL;
+		any = true;
+	}
 	return any;
 }
 
@@ -188,10 +211,10 @@ give_up(struct lb_bundle *bundle)
 void
 lb_sender_expire(struct lb_producer *producer, int64_t now_ns)
 {
-	int64_t timeout_ns = (int64_t)producer->options.delivery_timeout_ms * CLOCK_NS_PER_MS;
+	int64_t waited_ns = lb_stopwatch_read(&producer->stopwatch, now_ns);
 	struct lb_bundle *bundle;
 
-	while ((bundle = TAILQ_FIRST(&producer->by_age)) != NULL && now_ns - bundle->begun_ns >= timeout_ns)
+	while ((bundle = TAILQ_FIRST(&producer->by_age)) != NULL && waited_ns >= bundle->expires_ns)
 		give_up(bundle);
 	for (struct lb_link *link = producer->links; link != NULL; link = link->next) {
 		if (link->silent && link->given_up == link->in_flight)

@@ -15,6 +15,12 @@
 #include "client/lib/sender.h"
 #include "common/clock.h"
 
+static enum lb_code
+refuse_null(const char *argument, struct lb_error *error)
+{
+	return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "%s is NULL", argument);
+}
+
 /* ---- handles ---- */
 
 static struct lb_topic *
@@ -40,7 +46,7 @@ ask(const struct lb_producer *producer, const char *name, struct lb_metadata **m
 	code = lb_connection_open(&connection, producer->address, &how, error);
 	if (code != LB_OK)
 		return code;
-	code = lb_connection_metadata(connection, &name, 1, metadata, error);
+	code = lb_connection_describe(connection, &name, 1, metadata, error);
 	lb_connection_free(connection);
 	return code;
 }
@@ -84,6 +90,8 @@ lb_topic_open(struct lb_topic **opened, struct lb_producer *producer, const char
 	enum lb_code code;
 
 	*opened = NULL;
+	if (producer == NULL)
+		return refuse_null("the producer", error);
 	if (!lb_topic_name_valid(name))
 		return lb_error_no_topic(error, name);
 	if (producer->closing)
@@ -117,7 +125,24 @@ lb_topic_partition_count(const struct lb_topic *topic)
 	return topic->partition_count;
 }
 
+enum lb_partition_status
+lb_topic_partition_status(const struct lb_topic *topic, int32_t partition)
+{
+	return partition >= 0 && partition < topic->partition_count ? topic->partitions[partition].status : LB_PARTITION_CLOSED;
+}
+
 /* ---- limits ---- */
+
+/*
+ * The broker refuses a request as a whole. Several records therefore share one only while together they are no larger than
+ * the largest record: an oversized one travels alone, and no batch exceeds the broker's max_frame_bytes.
+ */
+static bool
+may_join(const struct lb_topic *topic, const struct lb_bundle *bundle, size_t bytes)
+{
+	return lb_accumulator_has_room(&topic->producer->accumulator, bundle, topic->head_bytes, bytes) &&
+	    bundle->frame_bytes - topic->head_bytes + bytes <= topic->max_record_bytes;
+}
 
 /* Bytes of records, with their lengths, that a frame of the topic has room for. */
 static size_t
@@ -186,6 +211,10 @@ begin_bundle(struct lb_partition *partition, size_t expected_bytes)
 	bundle->partition = partition;
 	bundle->number = ++producer->bundles_begun;
 	bundle->begun_ns = clock_now_ns();
+	if (TAILQ_EMPTY(&producer->by_age))
+		lb_stopwatch_turn(&producer->stopwatch, bundle->begun_ns);
+	bundle->expires_ns = lb_stopwatch_read(&producer->stopwatch, bundle->begun_ns) +
+	    producer->options.delivery_timeout_ms * (int64_t)CLOCK_NS_PER_MS;
 	bundle->charged_bytes = 0;
 	bundle->open = bundle->in_flight = bundle->maybe_sent = bundle->settled = bundle->delivered = false;
 	TAILQ_INSERT_TAIL(&partition->bundles, bundle, of_partition);
@@ -276,7 +305,7 @@ send_one(struct lb_partition *partition, const void *payload, size_t bytes, lb_r
 	struct lb_accumulator *accumulator = &topic->producer->accumulator;
 	struct lb_bundle *bundle = open_bundle(partition), *left = NULL;
 	size_t cost = LB_LENGTH_BYTES + bytes + (done != NULL ? sizeof(struct lb_receiver) : 0);
-	bool begin = bundle == NULL || !lb_accumulator_has_room(accumulator, bundle, topic->head_bytes, bytes);
+	bool begin = bundle == NULL || !may_join(topic, bundle, bytes);
 	bool full;
 	enum lb_code code;
 
@@ -307,12 +336,6 @@ send_one(struct lb_partition *partition, const void *payload, size_t bytes, lb_r
 	return LB_OK;
 }
 
-static struct lb_partition *
-next_in_turn(struct lb_topic *topic)
-{
-	return &topic->partitions[topic->next_partition];
-}
-
 /* Only what was accepted takes a turn: the records stay even. */
 static void
 take_turn(struct lb_topic *topic)
@@ -321,12 +344,23 @@ take_turn(struct lb_topic *topic)
 		topic->next_partition = 0;
 }
 
+/* Skips partitions that take no writes, unless all are like that. */
+static struct lb_partition *
+next_in_turn(struct lb_topic *topic)
+{
+	while (topic->partitions[topic->next_partition].status != LB_PARTITION_OPEN && topic->open_count > 0)
+		take_turn(topic);
+	return &topic->partitions[topic->next_partition];
+}
+
 enum lb_code
 lb_topic_send(struct lb_topic *topic, const void *key, size_t key_bytes, const void *payload, size_t bytes,
     lb_receipt_cb *done, void *context, struct lb_error *error)
 {
 	enum lb_code code;
 
+	if (topic == NULL)
+		return refuse_null("the topic", error);
 	if (key != NULL)
 		return send_one(&topic->partitions[lb_partition_of_key(key, key_bytes, topic->partition_count)], payload, bytes,
 		    done, context, error);
@@ -347,6 +381,8 @@ enum lb_code
 lb_topic_send_to(struct lb_topic *topic, int32_t partition, const void *payload, size_t bytes, lb_receipt_cb *done,
     void *context, struct lb_error *error)
 {
+	if (topic == NULL)
+		return refuse_null("the topic", error);
 	if (partition < 0 || partition >= topic->partition_count)
 		return no_partition(topic, partition, error);
 	return send_one(&topic->partitions[partition], payload, bytes, done, context, error);
@@ -430,6 +466,8 @@ lb_topic_send_batch(struct lb_topic *topic, int32_t partition, const struct lb_p
 {
 	enum lb_code code;
 
+	if (topic == NULL || (records == NULL && record_count > 0))
+		return refuse_null(topic == NULL ? "the topic" : "the array of records", error);
 	if (partition != LB_ANY_PARTITION && (partition < 0 || partition >= topic->partition_count))
 		return no_partition(topic, partition, error);
 	if (partition != LB_ANY_PARTITION)
