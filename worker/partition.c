@@ -22,6 +22,7 @@
 #include "worker/recovery.h"
 #include "worker/roll.h"
 #include "worker/segment.h"
+#include "worker/steps.h"
 #include "worker/stop_marker.h"
 #include "worker/syscalls.h"
 
@@ -68,7 +69,7 @@ add_sealed(struct partition *p, int64_t base, int64_t bytes)
 static int64_t
 monotonic_ns(int64_t ms)
 {
-	int64_t age_ms = clock_wall_ms() - (ms < 0 ? 0 : ms);
+	int64_t age_ms = steps_age_ms(ms);
 
 	if (age_ms < 0)
 		age_ms = 0;
@@ -120,19 +121,19 @@ note_index(struct partition *p, int error)
 static void
 report_future(const char *name, const struct listing *listing)
 {
-	int64_t now_ms = clock_wall_ms(), latest_ms = now_ms;
+	int64_t latest_ms = 0;
 	size_t count = 0;
 
 	for (size_t i = 0; i < listing->count; i++) {
-		int64_t ms = listing->segments[i].last_append_ms;
+		int64_t ms = -steps_age_ms(listing->segments[i].last_append_ms);
 
-		count += ms > now_ms + CLOCK_SLACK_MS;
+		count += ms > CLOCK_SLACK_MS;
 		latest_ms = ms > latest_ms ? ms : latest_ms;
 	}
 	if (count > 0)
 		log_warning("%s: %zu segment%s written in the future, by up to %" PRId64 " s: the age of such a segment counts from "
 		    "now. Look after the machine's clock", name, count, count == 1 ? " was" : "s were",
-		    (latest_ms - now_ms) / 1000);
+		    latest_ms / 1000);
 }
 
 /* The segments as recovery has found them, those taken out again that had been taken out before. */

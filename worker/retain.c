@@ -8,6 +8,7 @@
 #include "worker/opening.h"
 #include "worker/produce.h"
 #include "worker/retention.h"
+#include "worker/steps.h"
 
 enum {
 	JOBS_AT_ONCE_MAX = 2,
@@ -172,4 +173,50 @@ retain_rolled(struct lane *lane)
 		return;
 	check(lane);
 	remove_files(lane);
+}
+
+/* ---- Steps of the wall clock ---- */
+
+struct saving {
+	struct job job;
+	const struct worker *worker;	/* NULL: the job is not running */
+};
+
+void
+retain_load_clock(const struct worker *worker)
+{
+	/* All workers use the same board: its time also identifies the supervisor's run. */
+	const struct board_worker *first = worker->boards[0].worker;
+
+	steps_load(worker->data_fd, board_get(&first->created_ns), board_get(&first->created_wall_ms));
+}
+
+void
+retain_save_clock(const struct worker *worker)
+{
+	if (steps_check())
+		steps_save(worker->data_fd, worker->number);
+}
+
+static void
+run_saving(struct job *job)
+{
+	retain_save_clock(((struct saving *)job)->worker);
+}
+
+static void
+finish_saving(struct job *job)
+{
+	((struct saving *)job)->worker = NULL;
+}
+
+void
+retain_watch_clock(struct worker *worker)
+{
+	static struct saving saving;
+
+	if (!steps_check() || saving.worker != NULL || worker->stopping || worker->leaving)
+		return;
+	saving = (struct saving){ .job = { .run = run_saving, .done = finish_saving }, .worker = worker };
+	jobs_submit(worker->jobs, &saving.job);
 }

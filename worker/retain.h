@@ -19,4 +19,13 @@ void retain_rolled(struct lane *lane);
 /* Looks at every lane that is due, begins jobs and rolls by age, and finds the next deadline. */
 void retain_due(struct worker *worker);
 
+/* Loads the steps of the wall clock (steps.h). Call it before any log is opened. Blocking. */
+void retain_load_clock(const struct worker *worker);
+
+/* Starts a job that saves a new step of the wall clock, if there is one. Call it every second. */
+void retain_watch_clock(struct worker *worker);
+
+/* Saves a last step before the worker exits. No job may be running. Blocking. */
+void retain_save_clock(const struct worker *worker);
+
 #endif

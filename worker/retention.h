@@ -5,7 +5,7 @@
  * stays; when its first record has reached the age, it is time for a roll.
  *
  * Ages are counted on CLOCK_MONOTONIC, from what the wall clock said when the log was opened: that somebody sets the
- * clock meanwhile makes no record older or younger.
+ * clock meanwhile makes no record older or younger. steps.h carries such a step over to later workers and starts.
  *
  * What a reader is just being sent outlives its file's name: the partition keeps a reference of its own until nobody else
  * has one, and then the job closes the file, since that is when the file system gives its blocks back.

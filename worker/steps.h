@@ -1,0 +1,35 @@
+/*
+ * Steps of the wall clock that a running broker saw. Append times on disk are readings of the wall clock, and stay as
+ * they were written. The steps translate them to the present clock, so that a step ages no record but downtime does.
+ *
+ * All workers see the same steps and share one file in the data directory. It exists only after a step.
+ *
+ *   clock.steps   8 bytes "lbsteps1" | int64 run | int64 skew, ms | steps x ( int64 from, ms | int64 to, ms ) | CRC-32C
+ *
+ * Integers are big-endian. The skew is the wall clock minus the monotonic clock after the last step. It counts only
+ * within the same run of the supervisor.
+ *
+ * The state belongs to the process. After steps_load, any thread may call these functions.
+ */
+#ifndef WORKER_STEPS_H
+#define WORKER_STEPS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Reads the file and starts to watch the clock. The times are both clocks at the supervisor's start. Blocking. */
+void steps_load(int data_fd, int64_t started_ns, int64_t started_wall_ms);
+
+/*
+ * Returns the age of a stored append time; negative if it is in the future. After a step backward, one reading can mean
+ * several moments: the result is then the smallest age.
+ */
+int64_t steps_age_ms(int64_t stored_ms);
+
+/* Checks the clock for a new step. Returns true if the file lacks a step. */
+bool steps_check(void);
+
+/* Replaces the file durably; logs a failure. Blocking; one call at a time. `worker` names the temporary file. */
+void steps_save(int data_fd, int worker);
+
+#endif
