@@ -16,6 +16,7 @@
 
 #include "client/json.h"
 #include "common/bytes.h"
+#include "common/signature.h"
 
 enum {
 	FRAMING_BUFFER_BYTES = 512 * 1024,
@@ -28,13 +29,17 @@ struct framing_reader {
 	enum framing framing;
 	int fd;
 	bool ended;
+	bool any_record;
 	uint8_t *buffer;
 	size_t max_bytes;
 	size_t piece_max_bytes;	/* of what one record may be in the input, without a length ahead of it or a delimiter behind */
 	size_t capacity, start, end;
 	size_t scanned;		/* bytes from start on that are known to hold no delimiter */
 	int64_t position;	/* of `start` in the input */
-	char problem[160];
+	struct json_splitter splitter;
+	int64_t line;		/* jsonl: the line at `start`, from 1; 0 for other framings */
+	char advice[128];	/* from the input's signature; empty if it has none */
+	char problem[256];
 };
 
 static const uint8_t newline = '\n', nul = '\0';
@@ -80,10 +85,17 @@ framing_close(struct framing_reader *reader)
 	free(reader);
 }
 
+/* The advice goes out once: with the first record, or in place of the error that prevents one. */
+static const char *
+pending_advice(const struct framing_reader *reader)
+{
+	return reader->any_record || reader->advice[0] == '\0' ? NULL : reader->advice;
+}
+
 const char *
 framing_problem(const struct framing_reader *reader)
 {
-	return reader->problem;
+	return pending_advice(reader) != NULL ? reader->advice : reader->problem;
 }
 
 static enum framing_result bad(struct framing_reader *reader, const char *format, ...)
@@ -92,10 +104,13 @@ static enum framing_result bad(struct framing_reader *reader, const char *format
 static enum framing_result
 bad(struct framing_reader *reader, const char *format, ...)
 {
+	int prefix = 0;
 	va_list arguments;
 
+	if (reader->line > 0)
+		prefix = snprintf(reader->problem, sizeof(reader->problem), "line %lld: ", (long long)reader->line);
 	va_start(arguments, format);
-	vsnprintf(reader->problem, sizeof(reader->problem), format, arguments);
+	vsnprintf(reader->problem + prefix, sizeof(reader->problem) - (size_t)prefix, format, arguments);
 	va_end(arguments);
 	return FRAMING_BAD;
 }
@@ -132,6 +147,20 @@ make_room(struct framing_reader *reader)
 	return true;
 }
 
+/* Looks at the input's first bytes. With the framing none, a compressed file is a reasonable record. */
+static void
+check_signature(struct framing_reader *reader)
+{
+	const char *command = signature_decompressor(reader->buffer, reader->end);
+	const char *encoding = signature_wide_encoding(reader->buffer, reader->end);
+
+	if (command != NULL && reader->framing != FRAMING_NONE)
+		snprintf(reader->advice, sizeof(reader->advice), "the input looks compressed (pipe it through %s)", command);
+	else if (encoding != NULL && (reader->framing == FRAMING_LINES || reader->framing == FRAMING_JSONL))
+		snprintf(reader->advice, sizeof(reader->advice),
+		    "the input looks like %s (pipe it through 'iconv -f %s -t UTF-8')", encoding, encoding);
+}
+
 /* One read; FRAMING_RECORD stands for "more bytes are there". */
 static enum framing_result
 fill(struct framing_reader *reader)
@@ -155,7 +184,17 @@ fill(struct framing_reader *reader)
 		    (long long)(reader->position + (int64_t)(reader->end - reader->start)), strerror(errno));
 	reader->ended = n == 0;
 	reader->end += (size_t)n;
+	if (reader->position == 0)
+		check_signature(reader);
 	return n == 0 ? FRAMING_END : FRAMING_RECORD;
+}
+
+static void
+advance(struct framing_reader *reader, size_t bytes)
+{
+	reader->start += bytes;
+	reader->position += (int64_t)bytes;
+	reader->scanned = 0;
 }
 
 /* Hands out `size` bytes that stand `ahead` bytes behind start, and goes `whole` bytes on. */
@@ -166,9 +205,9 @@ hand_out(struct framing_reader *reader, struct framing_record *record, size_t ah
 	record->size = size;
 	record->position = reader->position;
 	record->unterminated = false;
-	reader->start += whole;
-	reader->position += (int64_t)whole;
-	reader->scanned = 0;
+	record->warning = pending_advice(reader);
+	reader->any_record = true;
+	advance(reader, whole);
 	return FRAMING_RECORD;
 }
 
@@ -219,22 +258,60 @@ next_delimited(struct framing_reader *reader, struct framing_record *record, con
 }
 
 static enum framing_result
-next_jsonl(struct framing_reader *reader, struct framing_record *record)
+decode_json(struct framing_reader *reader, struct framing_record *record, size_t size)
 {
-	size_t size, at;
-	bool terminated;
-	enum framing_result result = find_piece(reader, newline, &size, &terminated);
-	const char *problem;
+	uint8_t *text = reader->buffer + reader->start;
+	size_t at;
+	const char *problem = json_read_record(text, size, &record->payload, &record->size, &at);
 
-	if (result != FRAMING_RECORD)
-		return result;
-	problem = json_read_record(reader->buffer + reader->start, size, &record->payload, &record->size, &at);
 	if (problem != NULL)
-		return bad(reader, "%s, at byte %lld", problem, (long long)(reader->position + (int64_t)at));
+		return bad(reader, "%s, at byte %lld%s", problem, (long long)(reader->position + (int64_t)at),
+		    json_is_foreign(problem) ? " (to send each line as it is, leave out --framing jsonl)" : "");
 	if (record->size > reader->max_bytes)
 		return too_large(reader);
-	return hand_out(reader, record, (size_t)(record->payload - reader->buffer) - reader->start, record->size,
-	    size + terminated);
+	return hand_out(reader, record, (size_t)(record->payload - text), record->size, size);
+}
+
+/* Reads more of an incomplete piece. FRAMING_RECORD stands for "split again". */
+static enum framing_result
+fill_json(struct framing_reader *reader)
+{
+	enum framing_result result;
+
+	if (reader->end - reader->start > reader->piece_max_bytes)
+		return too_large(reader);
+	if (reader->ended && reader->splitter.place != JSON_OUTSIDE_ARRAY)
+		return bad(reader, "the input ends before the array's ]; it may be cut off");
+	if (reader->ended)
+		return FRAMING_END;
+	result = fill(reader);
+	return result == FRAMING_END ? FRAMING_RECORD : result;
+}
+
+static enum framing_result
+next_jsonl(struct framing_reader *reader, struct framing_record *record)
+{
+	struct json_splitter *splitter = &reader->splitter;
+	enum framing_result result = FRAMING_RECORD;
+	size_t size;
+
+	while (result == FRAMING_RECORD) {
+		if (splitter->scanned == 0)
+			reader->line = splitter->line_ends + 1;
+		switch (json_split(splitter, reader->buffer + reader->start, reader->end - reader->start, reader->ended, &size)) {
+		case JSON_RECORD:
+			return decode_json(reader, record, size);
+		case JSON_NO_COMMA:
+			return bad(reader, "a comma or ] is missing, at byte %lld", (long long)reader->position);
+		case JSON_FILLER:
+			advance(reader, size);
+			break;
+		case JSON_INCOMPLETE:
+			result = fill_json(reader);
+			break;
+		}
+	}
+	return result;
 }
 
 static enum framing_result

@@ -5,6 +5,7 @@
  *   nul     record 0x00 record 0x00 ...       the same with NUL bytes
  *   len32   int32 big-endian length | record | int32 length | record ...
  *   none    record                            each input is one record as a whole; written one after the other
+ *   jsonl   {"payload":...} '\n' ...          see json.h
  *
  * Empty records do not exist, so with lines and nul an empty piece travels as a record that is the delimiter alone,
  * and such a record is written as the delimiter alone. A record that contains the delimiter (from a producer with
@@ -40,6 +41,7 @@ struct framing_record {
 	size_t size;
 	int64_t position;	/* of its first byte, the framing included, in the input */
 	bool unterminated;	/* lines, nul: the input's last piece, without its delimiter */
+	const char *warning;	/* with the first record, if the input looks compressed or like UTF-16; else NULL */
 };
 
 struct framing_reader;

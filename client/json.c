@@ -1,5 +1,5 @@
 /*
- * Reading one line of JSON (RFC 8259), strictly. Strings are decoded where they stand: no escape is shorter than what
+ * Reading JSON (RFC 8259), strictly. Strings are decoded where they stand: no escape is shorter than what
  * it means.
  */
 #include "client/json.h"
@@ -8,8 +8,13 @@
 #include <string.h>
 
 #include "client/text.h"
+#include "common/signature.h"
 
 enum { DEPTH_MAX = 64 };	/* of arrays and objects in one another */
+
+static const char no_object[] = "a record is a JSON object";
+static const char no_payload[] = "the object has neither payload nor payload_base64";
+static const char no_string[] = "the payload has another type: a string is missing";
 
 struct json {
 	uint8_t *begin, *next, *end;
@@ -297,14 +302,15 @@ take_member(struct json *json, struct string *payload)
 		return skip_value(json, 1);
 	if (payload->bytes != NULL)
 		return fail(json, "a second payload");
-	skip_blanks(json);
+	if (peek(json) != '"')
+		return fail(json, no_string);
 	return plain ? take_string(json, payload) : take_base64(json, payload);
 }
 
 static bool
 take_record(struct json *json, struct string *payload)
 {
-	if (!take(json, '{', "a record is a JSON object"))
+	if (!take(json, '{', no_object))
 		return false;
 	if (peek(json) != '}') {
 		do {
@@ -318,7 +324,7 @@ take_record(struct json *json, struct string *payload)
 		return fail(json, "something behind the object");
 	json->next = json->begin;
 	if (payload->bytes == NULL)
-		return fail(json, "the object has neither payload nor payload_base64");
+		return fail(json, no_payload);
 	return payload->size > 0 || fail(json, "the payload is empty, and empty records do not exist");
 }
 
@@ -339,4 +345,97 @@ json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *p
 	*payload = found.bytes;
 	*payload_bytes = found.size;
 	return json.problem;
+}
+
+bool
+json_is_foreign(const char *problem)
+{
+	return problem == no_object || problem == no_payload || problem == no_string;
+}
+
+/*
+ * Splitting. A malformed record ends as early as possible, so that its error does not wait for more input.
+ */
+
+static bool
+is_line_end(uint8_t byte)
+{
+	return byte == '\n' || byte == '\r';
+}
+
+static enum json_piece
+scan_record(struct json_splitter *s, uint8_t byte)
+{
+	uint8_t previous = s->last;
+
+	if (is_line_end(byte) && (s->in_string || s->depth <= 0))
+		return JSON_RECORD;
+	if (s->in_string) {
+		s->in_string = s->escaped || byte != '"';
+		s->escaped = !s->escaped && byte == '\\';
+		return JSON_INCOMPLETE;
+	}
+	if (is_blank(byte))
+		return JSON_INCOMPLETE;
+	s->last = byte;
+	s->in_string = byte == '"';
+	s->depth += (byte == '{' || byte == '[') - (byte == '}' || byte == ']');
+	/* No value can begin here: the line before was cut off. */
+	if (byte == '{' && previous != 0 && strchr(":,[", previous) == NULL)
+		return JSON_RECORD;
+	return byte == 0 || (s->depth <= 0 && s->place != JSON_OUTSIDE_ARRAY) ? JSON_RECORD : JSON_INCOMPLETE;
+}
+
+static enum json_piece
+scan_between_records(struct json_splitter *s, uint8_t byte)
+{
+	if (is_blank(byte))
+		return is_line_end(byte) ? JSON_FILLER : JSON_INCOMPLETE;
+	if (byte == '[' && s->place == JSON_OUTSIDE_ARRAY)
+		s->place = JSON_ARRAY_OPENED;
+	else if (byte == ']' && (s->place == JSON_ARRAY_OPENED || s->place == JSON_AFTER_ELEMENT))
+		s->place = JSON_OUTSIDE_ARRAY;
+	else if (byte == ',' && s->place == JSON_AFTER_ELEMENT)
+		s->place = JSON_AFTER_COMMA;
+	else
+		return s->place == JSON_AFTER_ELEMENT ? JSON_NO_COMMA : scan_record(s, byte);
+	return JSON_FILLER;
+}
+
+/* Skips the bytes of a string that change no state. They are most of the input. */
+static size_t
+skip_plain(const uint8_t *text, size_t at, size_t bytes)
+{
+	while (at < bytes && text[at] >= ' ' && text[at] != '"' && text[at] != '\\')
+		at++;
+	return at;
+}
+
+enum json_piece
+json_split(struct json_splitter *s, const uint8_t *text, size_t bytes, bool ended, size_t *piece_bytes)
+{
+	size_t bom_bytes = signature_bom_bytes(text, bytes), at = bom_bytes > 0 ? bom_bytes : s->scanned;
+	enum json_piece piece = bom_bytes > 0 ? JSON_FILLER : JSON_INCOMPLETE;
+
+	while (piece == JSON_INCOMPLETE && at < bytes) {
+		uint8_t byte = text[at++];
+
+		piece = s->last == 0 ? scan_between_records(s, byte) : scan_record(s, byte);
+		if (piece == JSON_RECORD && is_line_end(byte)) {
+			at--;	/* the line end is the next piece */
+			break;
+		}
+		s->line_ends += byte == '\r' || (byte == '\n' && !s->after_cr);
+		s->after_cr = byte == '\r';
+		if (s->in_string && !s->escaped)
+			at = skip_plain(text, at, bytes);
+	}
+	*piece_bytes = s->scanned = at;
+	if (piece == JSON_INCOMPLETE && ended && s->last != 0)
+		piece = JSON_RECORD;
+	if (piece == JSON_RECORD && s->place != JSON_OUTSIDE_ARRAY)
+		s->place = JSON_AFTER_ELEMENT;
+	if (piece != JSON_INCOMPLETE)
+		*s = (struct json_splitter){ .place = s->place, .line_ends = s->line_ends, .after_cr = s->after_cr };
+	return piece;
 }

@@ -1,10 +1,12 @@
 /*
  * A record as a line of JSON, the way `consume --framing jsonl` and `dump -o jsonl --payload` write it: an object that has
  * "payload", a string, or "payload_base64". What else is in it must be JSON and is not looked at.
+ * The splitter finds such objects in a stream, where they may span lines and be elements of arrays.
  */
 #ifndef CLIENT_JSON_H
 #define CLIENT_JSON_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -13,5 +15,35 @@
  * Returns NULL, or what is wrong and, in *at, with which byte of the line.
  */
 const char *json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, size_t *at);
+
+/* Does this result of json_read_record mean that the input is not made of records, as with ordinary JSON Lines? */
+bool json_is_foreign(const char *problem);
+
+enum json_place { JSON_OUTSIDE_ARRAY, JSON_ARRAY_OPENED, JSON_AFTER_ELEMENT, JSON_AFTER_COMMA };
+
+enum json_piece {
+	JSON_INCOMPLETE,	/* more input is needed */
+	JSON_FILLER,		/* blanks, a byte order mark, or an array's bracket or comma */
+	JSON_RECORD,		/* for json_read_record, which also reports what is wrong with it */
+	JSON_NO_COMMA,		/* an array's element is followed by neither ',' nor ']' */
+};
+
+/* All zero at the start of the input. */
+struct json_splitter {
+	enum json_place place;
+	int64_t line_ends;	/* seen so far */
+	bool after_cr;
+	/* The current piece: */
+	size_t scanned;
+	int depth;		/* of brackets */
+	uint8_t last;		/* the last byte outside strings that is not blank; 0 if none */
+	bool in_string, escaped;
+};
+
+/*
+ * Finds the piece that begins at `text`, and sets *piece_bytes. After JSON_INCOMPLETE, call again with the same text and
+ * more bytes; each byte is scanned once. `ended` says that no more will come.
+ */
+enum json_piece json_split(struct json_splitter *splitter, const uint8_t *text, size_t bytes, bool ended, size_t *piece_bytes);
 
 #endif

@@ -388,8 +388,8 @@ END_TEST
 static const struct {
 	const char *line, *problem;
 } json_problems[] = {
-	{ "", "a record is a JSON object, at byte 16" },
-	{ "[]", "a record is a JSON object, at byte 16" },
+	{ "x", "a record is a JSON object, at byte 16" },
+	{ "[[]]", "a record is a JSON object, at byte 17" },
 	{ "{}", "neither payload nor payload_base64" },
 	{ "{\"payload\":\"\"}", "empty" },
 	{ "{\"payload\":1}", "a string is missing, at byte 27" },
