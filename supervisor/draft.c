@@ -165,11 +165,13 @@ draft_tell(struct draft *d, FILE *errors)
 		qsort(d->complaints, d->complaint_count, sizeof(*d->complaints), compare_complaints);
 	for (size_t i = 0; i < d->complaint_count; i++) {
 		const struct draft_complaint *c = &d->complaints[i];
+		/* Text copied from a web page has these, and they look like blanks. */
+		const char *note = strstr(c->text, "\xc2\xa0") != NULL ? "; replace the no-break space (U+00A0) with a blank" : "";
 
 		if (c->line == DRAFT_WHOLE_FILE)
 			fprintf(errors, "%s: %s\n", d->path, c->text);
 		else
-			fprintf(errors, "%s:%d: %s\n", d->path, c->line, c->text);
+			fprintf(errors, "%s:%d: %s%s\n", d->path, c->line, c->text, note);
 	}
 	if (d->no_memory)
 		fprintf(errors, "%s: out of memory\n", d->path);

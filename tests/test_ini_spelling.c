@@ -100,6 +100,7 @@ static const struct {
 	{ BYTES("\xff\xfe\0\0;\0\0\0"), "the file is in UTF-32 " },
 	{ BYTES("[topics]\r\rt = x\r"), ":3: t: 'x' is not a number" },
 	{ BYTES(LOG "write_mode = file\nWRITE_MODE = file\n"), ":5: key 'write_mode' is repeated" },
+	{ BYTES(LOG "retention_bytes = 10\xc2\xa0GB\n"), "no-break space" },
 };
 
 START_TEST(one_message_names_the_cause)
