@@ -117,7 +117,7 @@ feed_watchdog(struct service *service, const struct state *state)
 {
 	int64_t half_ns = service->notify->watchdog_ns / 2;
 
-	if (half_ns == 0 || state->silent > 0)
+	if (half_ns == 0)
 		return;
 	if (service->fed_ns != 0 && state->now_ns - service->fed_ns + service->interval_ns <= half_ns)
 		return;

@@ -1,6 +1,6 @@
 /*
- * What the service manager is told in the course of time, unasked: how things stand, when that has changed; that all is
- * alive, as its watchdog wants to hear; that a start that takes long advances. Looks at workers and boards, and believes
+ * What the service manager is told in the course of time, unasked: how things stand, when that has changed; that the
+ * supervisor is alive, as its watchdog wants to hear; that a start that takes long advances. Looks at workers and boards, and believes
  * of these that they change.
  */
 #ifndef SUPERVISOR_SERVICE_H

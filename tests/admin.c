@@ -2,6 +2,7 @@
 #include "admin.h"
 
 #include <libgen.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -35,4 +36,15 @@ admin_wait_page(const struct broker *broker, const char *path, const char *text)
 		usleep(50000);
 	}
 	free(page);
+}
+
+const char *const *
+admin_stall_environment(void)
+{
+	static char preload[BROKER_PATH_BYTES + 32];
+	static const char *const environment[] = { preload, NULL };
+	const char *self = procs_self();
+
+	snprintf(preload, sizeof(preload), "LD_PRELOAD=%.*s/stall.so", (int)(strrchr(self, '/') - self), self);
+	return environment;
 }

@@ -12,4 +12,7 @@ void admin_run(const struct broker *broker, const char *command);
 /* Waits until the HTTP page contains `text`. */
 void admin_wait_page(const struct broker *broker, const char *path, const char *text);
 
+/* The environment for a broker with tests/stall_preload.c. */
+const char *const *admin_stall_environment(void);
+
 #endif

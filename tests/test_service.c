@@ -428,8 +428,8 @@ START_TEST(bug_H7_a_long_start_asks_for_more_time)
 }
 END_TEST
 
-/* Between the status that tells of a silent worker and the one that no longer does, the watchdog goes hungry. */
-START_TEST(the_watchdog_is_fed_while_all_workers_live)
+/* The supervisor deals with a silent worker itself; a restart of the whole service would not help. */
+START_TEST(the_watchdog_is_fed_while_a_worker_is_silent)
 {
 	int silent, alive, fd;
 	pid_t worker;
@@ -444,15 +444,12 @@ START_TEST(the_watchdog_is_fed_while_all_workers_live)
 	worker = broker.workers[0];
 	broker_freeze(worker);
 	silent = manager_wait("without a sign of life: 1", 0);
-	/* Long enough to be fed several times. What is not there is not waited for in vain: it is the order that counts. */
-	usleep(1000000);
+	manager_wait("WATCHDOG=1", silent);
 	kill(worker, SIGCONT);
 	alive = manager_wait("STATUS=2 of 2 workers serving", silent + 1);
 	while (strstr(manager.told[alive], "sign of life") != NULL)
 		alive = manager_wait("STATUS=", alive + 1);
-	/* On a machine that is slow beyond measure it is killed for that meanwhile, and the other one lives. */
-	if (broker_count_log(&broker, "; killing it") == 0)
-		ck_assert_int_eq(manager_count("WATCHDOG=1", silent, alive), 0);
+	ck_assert_int_gt(manager_count("WATCHDOG=1", silent, manager_wait("STATUS=", silent + 1)), 0);
 	manager_wait("WATCHDOG=1", alive);
 	close(fd);
 	finish();
@@ -758,7 +755,7 @@ suite(void)
 	tcase_add_test(tc, bug_H7_a_stop_takes_what_the_workers_were_told);
 	tcase_add_test(tc, bug_H7_nobody_to_tell);
 	tcase_add_test(tc, bug_H7_a_long_start_asks_for_more_time);
-	tcase_add_test(tc, the_watchdog_is_fed_while_all_workers_live);
+	tcase_add_test(tc, the_watchdog_is_fed_while_a_worker_is_silent);
 	tcase_add_test(tc, the_watchdog_of_another_process_is_not_fed);
 	tcase_add_test(tc, sockets_for_another_process_are_not_ours);
 	tcase_add_test(tc, sockets_with_names_stand_in_for_their_purposes);

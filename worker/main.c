@@ -56,7 +56,7 @@ struct process {
 	struct event_base *base;
 	struct channel *channel;
 	struct event channel_readable, channel_writable, channel_retry;
-	struct event jobs_readable, terminate, heartbeat;
+	struct event jobs_readable, terminate, abort, heartbeat;
 	struct deadline flush, retain;
 	struct location location;
 	bool channel_broken;
@@ -197,6 +197,19 @@ on_terminate(evutil_socket_t number, short what, void *argument)
 		begin_stop(p);
 	else if (p->drain == DRAIN_NONE && !p->worker.stopping)
 		inbox_say_replace(p->channel);
+}
+
+/*
+ * systemd's watchdog sends SIGABRT to every process of the unit. The worker's own abort() is still a crash: it raises the
+ * signal again, with the default action, when the handler returns.
+ */
+static void
+on_abort(evutil_socket_t number, short what, void *argument)
+{
+	(void)number;
+	(void)what;
+	log_warning("received SIGABRT: flushing and exiting");
+	begin_stop(argument);
 }
 
 static void
@@ -382,11 +395,12 @@ assign_events(struct process *p)
 	evtimer_assign(&p->channel_retry, p->base, on_channel_retry, p);
 	event_assign(&p->jobs_readable, p->base, jobs_fd(p->worker.jobs), EV_READ | EV_PERSIST, on_jobs, p);
 	evsignal_assign(&p->terminate, p->base, SIGTERM, on_terminate, p);
+	evsignal_assign(&p->abort, p->base, SIGABRT, on_abort, p);
 	event_assign(&p->heartbeat, p->base, -1, EV_PERSIST, on_heartbeat, p);
 	evtimer_assign(&p->flush.timer, p->base, on_flush, p);
 	evtimer_assign(&p->retain.timer, p->base, on_retain, p);
 	if (event_add(&p->channel_readable, NULL) != 0 || event_add(&p->jobs_readable, NULL) != 0
-	    || event_add(&p->terminate, NULL) != 0)
+	    || event_add(&p->terminate, NULL) != 0 || event_add(&p->abort, NULL) != 0)
 		return -1;
 	return event_add(&p->heartbeat, &second);
 }
@@ -457,6 +471,7 @@ hold_signals(void)
 
 	sigemptyset(&late);
 	sigaddset(&late, SIGTERM);
+	sigaddset(&late, SIGABRT);
 	sigprocmask(SIG_BLOCK, &late, NULL);
 }
 
