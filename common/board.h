@@ -70,6 +70,8 @@ enum board_data_dir {
 struct board_worker {
 	/* Gauges: cleared by the supervisor when the worker has died. */
 	_Alignas(64) board_counter heartbeat_ns;	/* CLOCK_MONOTONIC of the loop's last turn, at least one a second */
+	board_counter disk_call_ns;	/* when the loop began a call that can wait for the disk; 0 outside of one */
+	board_counter slow_job_ns;	/* time of the loop's last check, if that found a slow job; else 0 */
 	board_counter fetch_held;
 	board_counter buffered_bytes;
 	board_counter recovered_bytes;	/* of segment files, read whole or from a recovery point on, by this process so far */

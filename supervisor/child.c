@@ -21,6 +21,8 @@
 
 enum { WHY_BYTES = 256, DEATH_BYTES = 64 };
 
+static const int64_t HELLO_LIMIT_NS = RESTART_HELLO_MS * (int64_t)CLOCK_NS_PER_MS;
+
 struct child {
 	const struct child_shared *shared;
 	struct incarnation_hooks hooks;
@@ -58,6 +60,21 @@ arm(struct event *timer, int64_t at_ns)
 	}
 	wait = clock_until(at_ns);
 	evtimer_add(timer, &wait);
+}
+
+/*
+ * Arms `timer` again and returns true unless the timeout of `process` (may be NULL) is due. The loop's timers can be early,
+ * and the `limit_ns` start again after a wait for the disk.
+ */
+static bool
+postpone_timeout(struct event *timer, struct incarnation *process, int64_t due_ns, int64_t limit_ns)
+{
+	if (process != NULL)
+		due_ns = stall_deadline_ns(incarnation_stall(process), due_ns, limit_ns);
+	if (clock_now_ns() >= due_ns)
+		return false;
+	arm(timer, due_ns);
+	return true;
 }
 
 static int64_t
@@ -305,10 +322,9 @@ on_timer(evutil_socket_t fd, short what, void *context)
 
 	(void)fd;
 	(void)what;
-	if (clock_now_ns() < child->restart.timer_ns) {	/* the loop's timers can be early */
-		arm(child->timer, child->restart.timer_ns);
+	if (postpone_timeout(child->timer, child->current, child->restart.timer_ns,
+	    child->restart.state == RESTART_STOPPING ? child->restart.stop_limit_ns : HELLO_LIMIT_NS))
 		return;
-	}
 	if (child->restart.state == RESTART_STARTING || child->restart.state == RESTART_PREPARING) {
 		log_error("worker %d: pid %ld has not said %s within %d s; killing it", (int)child->number,
 		    (long)incarnation_pid(child->current), late_word(child->current), RESTART_HELLO_MS / 1000);
@@ -413,15 +429,15 @@ static void
 on_replace_timer(evutil_socket_t fd, short what, void *context)
 {
 	struct child *child = context;
+	bool draining = child->replace.state == REPLACE_DRAINING;
 	char why[WHY_BYTES];
 
 	(void)fd;
 	(void)what;
-	if (clock_now_ns() < child->replace.timer_ns) {
-		arm(child->replace_timer, child->replace.timer_ns);
+	if (postpone_timeout(child->replace_timer, draining ? child->current : child->replacement, child->replace.timer_ns,
+	    draining ? child->replace.drain_limit_ns : HELLO_LIMIT_NS))
 		return;
-	}
-	if (child->replace.state != REPLACE_DRAINING) {
+	if (!draining) {
 		snprintf(why, sizeof(why), "its replacement has not said %s within %d s", late_word(child->replacement),
 		    RESTART_HELLO_MS / 1000);
 		note_why(child, why);
@@ -440,10 +456,8 @@ on_old_timer(evutil_socket_t fd, short what, void *context)
 	(void)what;
 	if (child->old == NULL)
 		return;
-	if (clock_now_ns() < child->old_limit_ns) {
-		arm(child->old_timer, child->old_limit_ns);
+	if (postpone_timeout(child->old_timer, child->old, child->old_limit_ns, grace_ns(incarnation_drain_timeout_ms(child->old))))
 		return;
-	}
 	log_error("worker %d: pid %ld, which was replaced, has not finished within drain_timeout and %d s more; killing it",
 	    (int)child->number, (long)incarnation_pid(child->old), RESTART_GRACE_MS / 1000);
 	incarnation_kill(child->old, RESTART_BY_KILL);
@@ -737,6 +751,28 @@ child_hung(struct child *child)
 	if (child_has_loop(child))
 		incarnation_kill(child->current, RESTART_BY_HANG);
 	step(child, RESTART_HUNG);
+}
+
+void
+child_watch_disk(struct child *child, int64_t now_ns)
+{
+	struct incarnation *const all[] = { child->current, child->replacement, child->old };
+
+	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
+		bool owns_board;
+
+		if (all[i] == NULL || incarnation_is_reaped(all[i]))
+			continue;
+		owns_board = all[i] == child->current && incarnation_started(all[i]);
+		stall_watch(incarnation_stall(all[i]), child->number, incarnation_pid(all[i]),
+		    owns_board ? board_of(child)->worker : NULL, now_ns);
+	}
+}
+
+struct stall
+child_stall(const struct child *child)
+{
+	return child_pid(child) == 0 ? (struct stall){ 0 } : *incarnation_stall(child->current);
 }
 
 int

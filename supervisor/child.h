@@ -55,6 +55,10 @@ void child_stop(struct child *child);
 int64_t child_stop_limit_ns(const struct child *child);
 /* It gives no sign of life: it is killed, and restarted, when its loop should turn. */
 void child_hung(struct child *child);
+/* Checks which of its processes wait for the disk; that postpones their timeouts. Call once a second. */
+void child_watch_disk(struct child *child, int64_t now_ns);
+/* The waits of the process that has the logs; all zero when none runs. */
+struct stall child_stall(const struct child *child);
 
 /*
  * Begins to replace its process, which must serve. Returns 0: `replaced` follows, later; or -1 with errno: EBUSY (one is

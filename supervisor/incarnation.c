@@ -33,6 +33,7 @@ struct incarnation {
 	int blame;			/* enum restart_reason why it is to be killed; -1 */
 	bool said_hello, prepared, started, served, draining, released;	/* has it said or been told so? */
 	bool wishes;
+	struct stall stall;
 	bool stopping;			/* it was told STOP, and nothing more can be sent to it */
 
 	struct channel *channel;
@@ -665,6 +666,12 @@ pid_t
 incarnation_pid(const struct incarnation *incarnation)
 {
 	return incarnation->pid;
+}
+
+struct stall *
+incarnation_stall(struct incarnation *incarnation)
+{
+	return &incarnation->stall;
 }
 
 bool

@@ -17,6 +17,7 @@
 #include "supervisor/reserve.h"
 #include "supervisor/restart.h"
 #include "supervisor/setup.h"
+#include "supervisor/stall.h"
 
 struct event_base;
 struct incarnation;
@@ -76,6 +77,7 @@ void incarnation_reaped(struct incarnation *incarnation, int wait_status);
 /* ---- what is known of it ---- */
 
 pid_t incarnation_pid(const struct incarnation *incarnation);
+struct stall *incarnation_stall(struct incarnation *incarnation);
 bool incarnation_is_reaped(const struct incarnation *incarnation);
 /* Why it had to be replaced: a reason given before its death, or what waitpid said. */
 enum restart_reason incarnation_reason(const struct incarnation *incarnation);

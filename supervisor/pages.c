@@ -352,6 +352,11 @@ put_workers(struct page *page, const struct pages_view *view)
 		snprintf(labels, sizeof(labels), "worker=\"%d\"", (int)i);
 		sample(page, "worker_up", labels, view->workers[i].state == RESTART_SERVING);
 	}
+	head(page, "worker_waiting_for_disk", "gauge", "1 while the worker waits for a stalled disk.");
+	for (int32_t i = 0; i < view->topics->group_count; i++) {
+		snprintf(labels, sizeof(labels), "worker=\"%d\"", (int)i);
+		sample(page, "worker_waiting_for_disk", labels, view->workers[i].waiting_for_disk);
+	}
 	head(page, "worker_restarts_total", "counter", "Restarts of the worker, by reason.");
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		for (int reason = 0; reason < RESTART_REASON_COUNT; reason++) {
@@ -458,7 +463,9 @@ worker_health(struct page *page, int *count, const struct pages_view *view, int3
 	int64_t silence_s = pages_heartbeat_age_ns(view, number) / CLOCK_NS_PER_S;
 	bool missed = !is_alive(view, number, since_ns) && silence_s >= PAGES_MISSED_S;
 
-	if (worker->failing)
+	if (worker->waiting_for_disk)
+		reason(page, count, "worker %d: waiting for the disk (%s)", (int)number, restart_state_name(worker->state));
+	else if (worker->failing)
 		reason(page, count, "worker %d: failing, died %d times in a row (%s)", (int)number, worker->failures,
 		    restart_state_name(worker->state));
 	else if (worker->state != RESTART_SERVING && !takes_over(view, worker))

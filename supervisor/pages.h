@@ -19,6 +19,7 @@ struct rates;
 struct pages_worker {
 	enum restart_state state;
 	bool failing;
+	bool waiting_for_disk;
 	int failures;		/* in a row */
 	const int64_t *restarts;	/* RESTART_REASON_COUNT of them */
 	const struct board *board;

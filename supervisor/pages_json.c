@@ -131,6 +131,7 @@ put_worker(struct page *page, const struct pages_view *view, int32_t number)
 	put_requests(page, board);
 	put_number(page, "fetched_bytes", board_get(&board->fetched_bytes));
 	put_number(page, "fsync_failures", board_get(&board->fsync_failures));
+	put_truth(page, "waiting_for_disk", worker->waiting_for_disk);
 	page_put(page, "}", 1);
 }
 

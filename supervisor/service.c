@@ -29,6 +29,7 @@ struct service {
 struct state {
 	int64_t now_ns;
 	int32_t serving, silent;	/* workers; the silent ones are among the serving ones */
+	int32_t stalled;		/* workers that wait for the disk */
 	int32_t open, failed, partitions;
 	int64_t seen;			/* partitions that have been tried */
 	int64_t recovered_bytes;
@@ -67,10 +68,11 @@ look(const struct service *service)
 	for (int32_t i = 0; i < crew_count(service->crew); i++) {
 		const struct child *child = crew_child(service->crew, i);
 		const struct board *board = &service->boards->maps[i];
-		bool serving = child_serving(child);
+		bool serving = child_serving(child), stalled = child_stall(child).reported;
 
 		state.serving += serving;
-		state.silent += serving && silent(board, state.now_ns);
+		state.stalled += stalled;
+		state.silent += serving && !stalled && silent(board, state.now_ns);
 		add_partitions(&state, board, !serving && child_restart(child)->state != RESTART_OPENING);
 		state.recovered_bytes += board_get(&board->worker->recovered_bytes);
 	}
@@ -90,6 +92,8 @@ describe(const struct service *service, const struct state *state, char *text)
 	    " partitions open, %" PRId32 " failed, %" PRId64 " connection%s", stage, state->serving,
 	    crew_count(service->crew), state->open, state->partitions, state->failed, connections,
 	    connections == 1 ? "" : "s");
+	if (state->stalled > 0)
+		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; waiting for the disk: %" PRId32, state->stalled);
 	if (state->silent > 0)
 		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; without a sign of life: %" PRId32, state->silent);
 	if (!crew_ready(service->crew) && state->recovered_bytes >= MIB)

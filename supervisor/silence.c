@@ -41,9 +41,13 @@ look_at(struct silence *silence, int32_t number, int64_t now_ns)
 	int64_t heartbeat_ns = board_get(&silence->boards->maps[number].worker->heartbeat_ns);
 	int64_t silent_s;
 
+	child_watch_disk(child, now_ns);
 	/* One that is about to end has cleared it. */
 	if (!child_has_loop(child) || heartbeat_ns <= 0)
 		return;
+	/* Waiting for the disk counts as a heartbeat. */
+	if (child_stall(child).seen_ns > heartbeat_ns)
+		heartbeat_ns = child_stall(child).seen_ns;
 	silent_s = heartbeat_ns < now_ns ? (now_ns - heartbeat_ns) / CLOCK_NS_PER_S : 0;
 	say(silence, child, silent_s);
 	if (silent_s < SILENCE_KILLED_AFTER_S || now_ns < silence->lenient_until_ns)

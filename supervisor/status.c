@@ -83,6 +83,7 @@ collect_worker(const struct status *status, int32_t number)
 	status->workers[number] = (struct pages_worker){
 		.state = restart->state,
 		.failing = restart_failing(restart),
+		.waiting_for_disk = child_stall(child).reported,
 		.failures = restart->failures,
 		.restarts = child_restarts(child),
 		.board = &status->boards->maps[number],

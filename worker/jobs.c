@@ -10,6 +10,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/log.h"
 
 struct list {
@@ -25,6 +26,8 @@ struct jobs {
 	size_t reads_running;
 	struct list finished;
 	size_t idle_threads;
+	int64_t begun_ns[JOBS_THREADS_MAX];	/* of each thread's job; INT64_MAX: idle */
+	size_t begun_count;
 	bool ending;
 	int event_fd;
 	size_t outstanding;		/* the loop's own count */
@@ -68,6 +71,19 @@ jobs_outstanding(const struct jobs *jobs)
 	return jobs->outstanding;
 }
 
+int64_t
+jobs_running_since_ns(struct jobs *jobs)
+{
+	int64_t since_ns = INT64_MAX;
+
+	pthread_mutex_lock(&jobs->mutex);
+	for (size_t i = 0; i < jobs->begun_count; i++)
+		if (jobs->begun_ns[i] < since_ns)
+			since_ns = jobs->begun_ns[i];
+	pthread_mutex_unlock(&jobs->mutex);
+	return since_ns;
+}
+
 static void
 tell_loop(struct jobs *jobs)
 {
@@ -91,12 +107,15 @@ static void *
 serve(void *argument)
 {
 	struct jobs *jobs = argument;
+	int64_t *begun_ns;
 
 	pthread_mutex_lock(&jobs->mutex);
+	begun_ns = &jobs->begun_ns[jobs->begun_count++];
 	for (;;) {
 		struct job *job;
 		bool is_read;
 
+		*begun_ns = INT64_MAX;
 		jobs->idle_threads++;
 		while (runnable(jobs) == 0 && !jobs->ending)
 			pthread_cond_wait(&jobs->work, &jobs->mutex);
@@ -106,6 +125,7 @@ serve(void *argument)
 		is_read = jobs->waiting.count == 0;
 		job = list_pop(is_read ? &jobs->reads : &jobs->waiting);
 		jobs->reads_running += is_read;
+		*begun_ns = clock_now_ns();
 		pthread_mutex_unlock(&jobs->mutex);
 		job->run(job);
 		pthread_mutex_lock(&jobs->mutex);

@@ -6,6 +6,7 @@
 #define WORKER_JOBS_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 struct job {
 	void (*run)(struct job *job);	/* on a thread */
@@ -40,6 +41,9 @@ void jobs_collect(struct jobs *jobs);
 
 /* Jobs submitted whose `done` has not been called. Loop thread only. */
 size_t jobs_outstanding(const struct jobs *jobs);
+
+/* When the oldest running job began, on CLOCK_MONOTONIC; INT64_MAX when none runs. */
+int64_t jobs_running_since_ns(struct jobs *jobs);
 
 /* Ends the threads. No job may be outstanding. */
 void jobs_free(struct jobs *jobs);

@@ -34,6 +34,8 @@
 enum {
 	HEARTBEAT_S = 1,
 	STOP_LOOK_MS = 2,
+	SLOW_JOB_S = 2,
+	LATE_ANSWER_S = 1,	/* a stop always leaves this long to send the answers that waited for its flush */
 	DESCRIPTORS = 16384,	/* that the kernel's table has room for at once: in 128 KiB */
 };
 
@@ -213,6 +215,14 @@ on_abort(evutil_socket_t number, short what, void *argument)
 }
 
 static void
+publish_slow_job(struct worker *worker)
+{
+	bool slow = jobs_running_since_ns(worker->jobs) <= worker->now_ns - SLOW_JOB_S * (int64_t)CLOCK_NS_PER_S;
+
+	board_set(&worker->counters->slow_job_ns, slow ? worker->now_ns : 0);
+}
+
+static void
 on_heartbeat(evutil_socket_t fd, short what, void *argument)
 {
 	struct process *p = argument;
@@ -223,6 +233,7 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 	if (!p->worker.stopping)
 		board_set(&p->worker.counters->heartbeat_ns, p->worker.now_ns);
 	board_set(&p->worker.counters->recovered_bytes, direct_bytes_read());
+	publish_slow_job(&p->worker);
 	opening_due(&p->worker);
 	if (p->stop_deadline_ns != 0)
 		return;
@@ -275,8 +286,11 @@ release(struct process *p)
 {
 	struct worker *worker = &p->worker;
 	struct message_end *ends = calloc((size_t)worker->lane_count + 1, sizeof(*ends));
-	int32_t count = ends == NULL ? 0 : lane_release_all(worker, ends);
+	int32_t count;
 
+	worker_begin_disk_call(worker);
+	count = ends == NULL ? 0 : lane_release_all(worker, ends);
+	worker_end_disk_call(worker);
 	if (board_detach(&worker->boards[worker->number]) != 0)
 		log_fatal(1, "no memory to let go of the board");
 	inbox_say_released(p->channel, ends, count);
@@ -322,6 +336,7 @@ name_unfinished(const struct process *p)
 static bool
 stopped(struct process *p)
 {
+	int64_t answered_by_ns = p->worker.now_ns + LATE_ANSWER_S * (int64_t)CLOCK_NS_PER_S;
 	bool forced, answered;
 
 	if (p->stop_deadline_ns == 0)
@@ -329,6 +344,8 @@ stopped(struct process *p)
 	p->worker.overdue = clock_now_ns() >= p->stop_deadline_ns;
 	/* Of released logs only when the broker stops: should nobody have taken them over, nobody else forces them. */
 	forced = (p->drain == DRAIN_RELEASED && !p->worker.stopping) || produce_force_all(&p->worker);
+	if (!forced && p->stop_deadline_ns < answered_by_ns)
+		p->stop_deadline_ns = answered_by_ns;
 	forced = forced && jobs_outstanding(p->worker.jobs) == 0;
 	answered = connections_unfinished(p->worker.connections) == 0 && (channel_queued(p->channel) == 0 || p->channel_broken);
 	if (forced && !answered && p->worker.overdue)
@@ -460,7 +477,9 @@ set_up(struct process *p)
 	/* The board and the logs are this process's now. */
 	board_clear_gauges(&worker->boards[worker->number]);
 	board_set(&worker->counters->heartbeat_ns, clock_now_ns());
+	worker_begin_disk_call(worker);
 	opening_begin_all(worker, logs_opened, p);
+	worker_end_disk_call(worker);
 }
 
 /* With the event loop its handlers go, and what comes then must not kill a process that ends in order. */
@@ -483,9 +502,11 @@ shut_down(struct process *p)
 	hold_signals();
 	jobs_free(worker->jobs);
 	connections_free(worker->connections);
+	worker_begin_disk_call(worker);
 	if (p->drain != DRAIN_RELEASED)
 		lane_leave_all(worker);
 	lane_free_all(worker);
+	worker_end_disk_call(worker);
 	event_base_free(p->base);
 	for (int32_t group = 0; group < worker->topics.group_count; group++)
 		board_unmap(&worker->boards[group]);

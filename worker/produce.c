@@ -576,6 +576,7 @@ append_fitting(struct lane *lane)
 	int64_t room = partition_room(lane->log);
 	int64_t bytes = 0, records = 0;
 	size_t batches = 0;
+	int result;
 
 	for (struct reply *r = lane->to_write.first; r != NULL; r = r->next) {
 		if (bytes + (int64_t)r->staged_bytes > room)
@@ -584,7 +585,10 @@ append_fitting(struct lane *lane)
 		records += r->record_count;
 		batches++;
 	}
-	if (partition_append(lane->log, lane->staged + lane->staged_head, (size_t)bytes, (int32_t)records) == 0) {
+	worker_begin_disk_call(lane->worker);
+	result = partition_append(lane->log, lane->staged + lane->staged_head, (size_t)bytes, (int32_t)records);
+	worker_end_disk_call(lane->worker);
+	if (result == 0) {
 		written(lane, batches, records, bytes);
 		return;
 	}

@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "common/board.h"
+#include "common/clock.h"
 #include "common/log.h"
 #include "common/message.h"
 #include "common/topics.h"
@@ -46,6 +47,7 @@ struct worker {
 	int32_t lane_count;
 
 	int64_t now_ns;			/* CLOCK_MONOTONIC, fresh at each step of a turn */
+	int64_t resumed_ns;		/* when the loop last came back from a long wait for the disk; 0 = never */
 	int64_t buffered_bytes;		/* received parts of frames, and unsent answers */
 	int64_t staged_bytes;		/* appends on their way to the files, of all lanes */
 	int64_t stalled_at_bytes;	/* producers wait until less is staged; 0 = none waits */
@@ -63,5 +65,22 @@ struct worker {
 	int32_t retain_first;		/* the lane that is looked at first */
 	int32_t retiring;		/* jobs under way that remove files */
 };
+
+/* The loop calls these two around work that can wait for the disk, so that the wait is not taken for a hang. */
+static inline void
+worker_begin_disk_call(struct worker *worker)
+{
+	board_set(&worker->counters->disk_call_ns, clock_now_ns());
+}
+
+static inline void
+worker_end_disk_call(struct worker *worker)
+{
+	int64_t now_ns = clock_now_ns();
+
+	if (now_ns - board_get(&worker->counters->disk_call_ns) >= CLOCK_NS_PER_S)
+		worker->resumed_ns = now_ns;
+	board_set(&worker->counters->disk_call_ns, 0);
+}
 
 #endif
