@@ -235,6 +235,7 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 	board_set(&p->worker.counters->recovered_bytes, direct_bytes_read());
 	publish_slow_job(&p->worker);
 	opening_due(&p->worker);
+	retain_watch_clock(&p->worker);
 	if (p->stop_deadline_ns != 0)
 		return;
 	produce_upkeep_due(&p->worker);
@@ -478,6 +479,7 @@ set_up(struct process *p)
 	board_clear_gauges(&worker->boards[worker->number]);
 	board_set(&worker->counters->heartbeat_ns, clock_now_ns());
 	worker_begin_disk_call(worker);
+	retain_load_clock(worker);
 	opening_begin_all(worker, logs_opened, p);
 	worker_end_disk_call(worker);
 }
@@ -505,6 +507,8 @@ shut_down(struct process *p)
 	worker_begin_disk_call(worker);
 	if (p->drain != DRAIN_RELEASED)
 		lane_leave_all(worker);
+	if (worker->stopping)
+		retain_save_clock(worker);
 	lane_free_all(worker);
 	worker_end_disk_call(worker);
 	event_base_free(p->base);
