@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "client/tool.h"
-#include "common/clock.h"
 #include "common/record.h"
+#include "common/units.h"
 
 enum {
 	LINGER_MAX_MS = 60000,
@@ -48,29 +48,6 @@ read_whole_number(const char *text, int64_t max, int64_t *number)
 	return read_number(text, strlen(text), max, number);
 }
 
-struct unit {
-	const char *name;
-	int64_t factor;
-};
-
-/* A number and one of the units, of which the first stands when none is written. Returns 0, or -1. */
-static int
-read_with_unit(const char *text, const struct unit *units, size_t count, int64_t *value)
-{
-	size_t digits = strspn(text, "0123456789");
-	const char *name = text[digits] == '\0' ? units[0].name : text + digits;
-
-	for (size_t i = 0; i < count; i++) {
-		if (strcmp(name, units[i].name) != 0)
-			continue;
-		if (read_number(text, digits, INT64_MAX / 4 / units[i].factor, value) != 0)
-			return -1;
-		*value *= units[i].factor;
-		return 0;
-	}
-	return -1;
-}
-
 /* The place of `word` among the words, which end with NULL; -1 when it is none of them. */
 static int
 find_word(const char *const *words, const char *word)
@@ -90,48 +67,31 @@ set_address(struct options *options, const char *value)
 	return NULL;
 }
 
-/* A time in whole milliseconds, rounded up; a number without a unit has the first one. Returns 0, or -1. */
+/* Parses a time and rounds it up to milliseconds. Returns 0, or -1. */
 static int
-read_time(const char *value, const struct unit *units, size_t count, int *ms)
+read_time(const char *value, enum units_default bare, int *ms)
 {
-	int64_t ns;
+	int64_t us;
 
-	if (read_with_unit(value, units, count, &ns) != 0 || ns > INT32_MAX / 4 * (int64_t)CLOCK_NS_PER_MS)
+	if (units_parse_time(value, bare, &us) != 0 || us > INT32_MAX / 4 * (int64_t)UNITS_MILLISECONDS)
 		return -1;
-	*ms = (int)((ns + CLOCK_NS_PER_MS - 1) / CLOCK_NS_PER_MS);
+	*ms = (int)((us + UNITS_MILLISECONDS - 1) / UNITS_MILLISECONDS);
 	return 0;
 }
 
 static const char *
 set_timeout(struct options *options, const char *value)
 {
-	static const struct unit units[] = {
-		{ "s", CLOCK_NS_PER_S },
-		{ "us", CLOCK_NS_PER_US },
-		{ "ms", CLOCK_NS_PER_MS },
-		{ "min", 60 * (int64_t)CLOCK_NS_PER_S },
-		{ "h", 3600 * (int64_t)CLOCK_NS_PER_S },
-		{ "d", 86400 * (int64_t)CLOCK_NS_PER_S },
-	};
-
-	if (read_time(value, units, sizeof(units) / sizeof(units[0]), &options->timeout_ms) != 0 || options->timeout_ms == 0)
-		return "must be a time above 0, up to 6 days: a number of seconds, or a number with us, ms, s, min, h or d";
+	if (read_time(value, UNITS_SECONDS, &options->timeout_ms) != 0 || options->timeout_ms == 0)
+		return "must be a time above 0, up to 6 days, such as 30 (seconds), 500ms or 1h30min";
 	return NULL;
 }
 
 static const char *
 set_linger(struct options *options, const char *value)
 {
-	static const struct unit units[] = {
-		{ "ms", CLOCK_NS_PER_MS },
-		{ "us", CLOCK_NS_PER_US },
-		{ "s", CLOCK_NS_PER_S },
-		{ "min", 60 * (int64_t)CLOCK_NS_PER_S },
-	};
-
-	if (read_time(value, units, sizeof(units) / sizeof(units[0]), &options->linger_ms) != 0 ||
-	    options->linger_ms > LINGER_MAX_MS)
-		return "must be a time up to 1min: a number of milliseconds, or a number with us, ms, s or min";
+	if (read_time(value, UNITS_MILLISECONDS, &options->linger_ms) != 0 || options->linger_ms > LINGER_MAX_MS)
+		return "must be a time up to 1min, such as 5 (milliseconds) or 0.5s";
 	return NULL;
 }
 
@@ -267,8 +227,8 @@ set_count(struct options *options, const char *value)
 static const char *
 set_last(struct options *options, const char *value)
 {
-	if (read_whole_number(value, INT64_MAX - 1, &options->from_number) != 0 || options->from_number == 0)
-		return "must be a number of records, 1 or more";
+	if (read_whole_number(value, INT64_MAX - 1, &options->from_number) != 0)
+		return "must be a number of records, 0 or more";
 	return NULL;
 }
 
@@ -297,12 +257,10 @@ set_exec(struct options *options, const char *value)
 static const char *
 set_max_bytes(struct options *options, const char *value)
 {
-	static const struct unit units[] = { { "B", 1 }, { "KiB", 1024 }, { "MiB", 1024 * 1024 } };
 	int64_t bytes;
 
-	if (read_with_unit(value, units, sizeof(units) / sizeof(units[0]), &bytes) != 0 || bytes == 0 ||
-	    bytes > LB_FETCH_MAX_BYTES)
-		return "must be 1 to 8388590 bytes; B, KiB and MiB are units";
+	if (units_parse_size(value, &bytes) != 0 || bytes == 0 || bytes > LB_FETCH_MAX_BYTES)
+		return "must be a size of 1 to 8388590 bytes, such as 4096, 64K or 1.5MiB";
 	options->max_bytes = (int32_t)bytes;
 	return NULL;
 }

@@ -125,7 +125,7 @@ static const struct {
 	{ "consume -o jsonl --framing nul t", "no --framing" },
 	{ "consume -o json --framing jsonl t", "choose one" },
 	{ "consume -f t", "no option '-f'" },
-	{ "tail -n 0 t", "-n '0'" },
+	{ "tail -n x t", "-n 'x'" },
 	{ "tail --from 1 t", "no option '--from'" },
 	{ "tail --to 1 t", "no option '--to'" },
 	{ "tail", "usage" },
