@@ -73,13 +73,28 @@ checkpoint_is_empty(const struct checkpoint *checkpoint)
 
 /* ---- reading ---- */
 
-static int
-say_wrong(const struct checkpoint *checkpoint, int line, const char *what)
+struct line {
+	int number;
+	char text[LINE_BYTES];
+};
+
+/* Names a mistake that an editor does not show, if the line has one. */
+static const char *
+guess_cause(const char *line)
 {
-	if (line > 0)
-		tool_say("%s:%d: %s; this is no checkpoint of logbroker(1), or a damaged one", checkpoint->path, line, what);
-	else
-		tool_say("%s: %s", checkpoint->path, what);
+	for (const char *c = line; *c != '\0'; c++) {
+		if (*c == '\t' || (*c == ' ' && (c == line || c[1] == ' ' || c[1] == '\0')))
+			return "the line has a tab or an extra space: remove it, and leave one space between words";
+		if (*c < ' ' || *c > '~')
+			return "the line has a character that is not printable ASCII, such as a no-break space: type it again";
+	}
+	return "this is no checkpoint of logbroker(1), or a damaged one";
+}
+
+static int
+say_wrong(const struct checkpoint *checkpoint, const struct line *line, const char *what)
+{
+	tool_say("%s:%d: %s; %s", checkpoint->path, line->number, what, guess_cause(line->text));
 	return TOOL_USAGE;
 }
 
@@ -98,24 +113,25 @@ take_number(const char **text, char end, int64_t max, int64_t *number)
 }
 
 static int
-take_position(struct checkpoint *checkpoint, int number, const char *text)
+take_position(struct checkpoint *checkpoint, const struct line *line)
 {
+	const char *text = line->text + strlen("partition ");
 	int64_t partition, next;
 
 	if (!take_number(&text, ' ', PARTITION_MAX, &partition) || !take_number(&text, '\0', INT64_MAX - 1, &next))
-		return say_wrong(checkpoint, number, "a partition's number and an offset must stand here");
+		return say_wrong(checkpoint, line, "a partition's number and an offset must stand here");
 	if (checkpoint_get(checkpoint, (int32_t)partition) >= 0)
-		return say_wrong(checkpoint, number, "a second position of one partition");
+		return say_wrong(checkpoint, line, "a second position of one partition");
 	return checkpoint_set(checkpoint, (int32_t)partition, next) == 0 ? TOOL_DONE : TOOL_INTERNAL;
 }
 
 static int
-take_topic(struct checkpoint *checkpoint, int number, const char *line, const char *wanted)
+take_topic(struct checkpoint *checkpoint, const struct line *line, const char *wanted)
 {
-	const char *name = line + strlen("topic ");
+	const char *name = line->text + strlen("topic ");
 
-	if (strncmp(line, "topic ", strlen("topic ")) != 0 || !lb_topic_name_valid(name))
-		return say_wrong(checkpoint, number, "a topic must stand here");
+	if (strncmp(line->text, "topic ", strlen("topic ")) != 0 || !lb_topic_name_valid(name))
+		return say_wrong(checkpoint, line, "a topic must stand here");
 	if (wanted != NULL && strcmp(wanted, name) != 0) {
 		tool_say("%s is a checkpoint of the topic %s, not of %s", checkpoint->path, name, wanted);
 		return TOOL_USAGE;
@@ -126,20 +142,20 @@ take_topic(struct checkpoint *checkpoint, int number, const char *line, const ch
 
 /* One line without its newline. */
 static int
-take_line(struct checkpoint *checkpoint, int number, const char *line, const char *topic, bool *ended)
+take_line(struct checkpoint *checkpoint, const struct line *line, const char *topic, bool *ended)
 {
 	if (*ended)
-		return say_wrong(checkpoint, number, "something behind the end");
-	if (number == 1)
-		return strcmp(line, first_line) == 0 ? TOOL_DONE : say_wrong(checkpoint, number, "not 'logbroker checkpoint 1'");
-	if (number == 2)
-		return take_topic(checkpoint, number, line, topic);
-	*ended = strcmp(line, "end") == 0;
+		return say_wrong(checkpoint, line, "something behind the end");
+	if (line->number == 1)
+		return strcmp(line->text, first_line) == 0 ? TOOL_DONE : say_wrong(checkpoint, line, "not 'logbroker checkpoint 1'");
+	if (line->number == 2)
+		return take_topic(checkpoint, line, topic);
+	*ended = strcmp(line->text, "end") == 0;
 	if (*ended)
 		return TOOL_DONE;
-	if (strncmp(line, "partition ", strlen("partition ")) != 0)
-		return say_wrong(checkpoint, number, "'partition' or 'end' must stand here");
-	return take_position(checkpoint, number, line + strlen("partition "));
+	if (strncmp(line->text, "partition ", strlen("partition ")) != 0)
+		return say_wrong(checkpoint, line, "'partition' or 'end' must stand here");
+	return take_position(checkpoint, line);
 }
 
 /* A directory, or what may not be read, is the user's mistake. */
@@ -152,26 +168,63 @@ cannot_read(const struct checkpoint *checkpoint)
 	return error == EIO ? TOOL_INTERNAL : TOOL_USAGE;
 }
 
+/* Like fgets, but CRLF and CR end a line too, and become LF. */
+static bool
+read_line(FILE *file, char line[LINE_BYTES])
+{
+	size_t length = 0;
+	int c = 0;
+
+	while (c != '\n' && length < LINE_BYTES - 1 && (c = getc(file)) != EOF) {
+		if (c == '\r' && (c = getc(file)) != '\n') {
+			ungetc(c, file);
+			c = '\n';
+		}
+		line[length++] = (char)c;
+	}
+	memset(line + length, 0, LINE_BYTES - length);
+	return length > 0;
+}
+
+/* Removes a UTF-8 byte order mark from the first line. Returns false for UTF-16 and UTF-32, with or without one. */
+static bool
+accept_encoding(char line[LINE_BYTES])
+{
+	static const char wide[][5] = { "\xff\xfel\0", "\xfe\xff\0l", "l\0o\0", "\0l\0o", "\xff\xfe\0\0", "\0\0\xfe\xff" };
+
+	for (size_t i = 0; i < sizeof(wide) / sizeof(wide[0]); i++)
+		if (memcmp(line, wide[i], 4) == 0)
+			return false;
+	if (memcmp(line, "\xef\xbb\xbf", 3) == 0)
+		memmove(line, line + 3, LINE_BYTES - 3);
+	return true;
+}
+
 static int
 take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
 {
-	char line[LINE_BYTES];
+	struct line line = { 0 };
 	bool ended = false;
-	int number = 0, result = TOOL_DONE;
+	int result = TOOL_DONE;
 
-	while (result == TOOL_DONE && fgets(line, sizeof(line), file) != NULL) {
-		size_t length = strcspn(line, "\n");
+	while (result == TOOL_DONE && read_line(file, line.text)) {
+		char *newline;
 
-		number++;
-		if (line[length] != '\n')
-			return say_wrong(checkpoint, number, "a line that is too long, or without its newline");
-		line[length] = '\0';
-		result = take_line(checkpoint, number, line, topic, &ended);
+		if (++line.number == 1 && !accept_encoding(line.text)) {
+			tool_say("%s: the file is in UTF-16 or UTF-32; save it as UTF-8", checkpoint->path);
+			return TOOL_USAGE;
+		}
+		newline = strchr(line.text, '\n');
+		if (newline == NULL)
+			return say_wrong(checkpoint, &line, "a line that is too long, or without its newline");
+		*newline = '\0';
+		if (line.number <= 2 || line.text[strspn(line.text, " \t")] != '\0')
+			result = take_line(checkpoint, &line, topic, &ended);
 	}
 	if (ferror(file))
 		return cannot_read(checkpoint);
 	if (result == TOOL_DONE && !ended)
-		return say_wrong(checkpoint, number + 1, "the end is missing");
+		return say_wrong(checkpoint, &(struct line){ .number = line.number + 1 }, "the end is missing");
 	return result;
 }
 
@@ -262,6 +315,19 @@ open_locked(const char *path, int flags, int how)
 	}
 }
 
+/* Gives a new file the checkpoint's mode and owner, as far as our rights and the file system allow. */
+static void
+copy_permissions(int fd, const struct checkpoint *checkpoint)
+{
+	struct stat old;
+
+	if (checkpoint->fd < 0 || fstat(checkpoint->fd, &old) != 0)
+		return;
+	if (fchown(fd, old.st_uid, old.st_gid) != 0 && fchown(fd, (uid_t)-1, old.st_gid) != 0)
+		old.st_mode &= ~(mode_t)S_IRWXG | (old.st_mode & S_IRWXO) << 3;	/* our group gains no rights */
+	fchmod(fd, (old.st_mode & ACCESSPERMS) | S_IRUSR | S_IWUSR);
+}
+
 static int
 write_all(int fd, const struct checkpoint *checkpoint)
 {
@@ -274,6 +340,7 @@ write_all(int fd, const struct checkpoint *checkpoint)
 			close(copy);
 		return -1;
 	}
+	copy_permissions(fd, checkpoint);
 	fprintf(file, "%s\ntopic %s\n", first_line, checkpoint->topic);
 	for (int32_t i = 0; i < checkpoint->count; i++)
 		if (checkpoint->next[i] >= 0)
@@ -372,7 +439,10 @@ checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *top
 	int result = TOOL_DONE;
 
 	init(checkpoint, path, topic);
-	checkpoint->fd = open_locked(path, O_RDONLY, LOCK_EX | LOCK_NB);
+	/* NFS locks only a descriptor that is open for writing. Elsewhere a read-only file works too. */
+	checkpoint->fd = open_locked(path, O_RDWR, LOCK_EX | LOCK_NB);
+	if (checkpoint->fd < 0 && (errno == EACCES || errno == EROFS))
+		checkpoint->fd = open_locked(path, O_RDONLY, LOCK_EX | LOCK_NB);
 	if (checkpoint->fd < 0 && errno == EWOULDBLOCK)
 		return busy(checkpoint);
 	if (checkpoint->fd < 0 && errno != ENOENT)
