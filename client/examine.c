@@ -344,9 +344,7 @@ find_empty_behind(struct examiner *x, int fd, const struct caches_index *index, 
 
 		if (base <= look->base)
 			continue;
-		/* After a read error the segment may be a sealed one, which repair must not cut. */
-		if (evidence_follows(&segment, look->file_bytes, sealed_end, indexed_end, base, &is) == -1
-		    && (errno == ENOMEM || look->torn_bytes > 0))
+		if (evidence_follows(&segment, look->file_bytes, sealed_end, indexed_end, base, &is) == -1 && errno == ENOMEM)
 			return -1;
 		if (is)
 			*next = base;
