@@ -16,7 +16,7 @@ caches_read_index(struct caches_index *index, int dir_fd, int64_t base, enum rec
 	if (errno == ENOMEM)
 		return -1;
 	index->unread = errno != EBADMSG;
-	index->wrong = index->unread ? "its index cannot be read" : "its index is damaged, or of another log";
+	index->wrong = index->unread ? "its index cannot be read" : "its index is incomplete, or of another log";
 	return 0;
 }
 
@@ -130,7 +130,7 @@ caches_read_list(struct sealed_list *list, int dir_fd, const struct listing *lis
 		if (errno == ENOMEM)
 			return -1;
 		if (errno == EBADMSG)
-			snprintf(text, CACHES_TEXT_BYTES, "it is damaged, or no such list");
+			snprintf(text, CACHES_TEXT_BYTES, "it is incomplete, or not a list of segments");
 		return 0;
 	}
 	if (listing->count > 0)

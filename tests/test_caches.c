@@ -484,7 +484,7 @@ START_TEST(bug_A6_random_bytes_in_place_of_indexes)
 			logkit_write_file(path, garbage, size);
 		}
 		/* The active one's is seen at start, the others when they are read. */
-		open_with_line("00000000000000000036.index: it is damaged, or no index of this log", "stored anew");
+		open_with_line("00000000000000000036.index: it is incomplete, or not an index of this log", "stored anew");
 		logkit_catch_lines();
 		logkit_expect(&kit, 0, 40, 100);
 		lines = logkit_caught_lines();
@@ -777,7 +777,7 @@ START_TEST(bug_A6_a_list_that_is_missing_or_damaged_is_made_anew)
 	for (size_t kept = 0; kept < bytes; kept += 3 * (size_t)unit_sample()) {
 		logkit_write_file(path, whole, kept);
 		if (kept < 16)
-			open_with_line("t-0/sealed.list: it is damaged", "made anew");
+			open_with_line("t-0/sealed.list: it is incomplete", "made anew");
 		else
 			open_with_line("t-0/sealed.list: it lacks", "of 4 sealed segments");
 		expect_list(0, 36);
@@ -788,12 +788,12 @@ START_TEST(bug_A6_a_list_that_is_missing_or_damaged_is_made_anew)
 	expect_list(0, 36);
 	logkit_close(&kit);
 	logkit_truncate(path, (int64_t)bytes + 100);
-	open_with_line("t-0/sealed.list: its last 100 bytes are damaged", "anew");
+	open_with_line("t-0/sealed.list: its last 100 bytes are incomplete", "anew");
 	logkit_close(&kit);
 	for (size_t i = 0; i < bytes; i++)
 		whole[i] = (uint8_t)(i * 7 + 1);
 	logkit_write_file(path, whole, bytes);
-	open_with_line("t-0/sealed.list: it is damaged", "made anew");
+	open_with_line("t-0/sealed.list: it is incomplete", "made anew");
 	expect_list(0, 36);
 	logkit_close(&kit);
 	open_silently();

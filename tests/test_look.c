@@ -931,7 +931,7 @@ START_TEST(a_wrong_list_of_sealed_segments_is_a_note)
 	expect_told(0, NULL);
 	logkit_write_file(path, "garbage", 7);
 	examine();
-	expect_told(1, (const char *const[]){ "wrong_list sealed.list: it is damaged, or no such list" });
+	expect_told(1, (const char *const[]){ "wrong_list sealed.list: it is incomplete, or not a list of segments" });
 	close(dir_fd);
 	logkit_end(&kit);
 }

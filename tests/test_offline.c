@@ -766,7 +766,7 @@ START_TEST(repair_removes_an_index_only_when_it_is_wrong)
 	write_file(index, "no index", 8);
 	tool("repair $");
 	expect_code(0);
-	expect_in(run.out, "note: $/t-0/00000000000000000000.index: its index is damaged, or of another log; ");
+	expect_in(run.out, "note: $/t-0/00000000000000000000.index: its index is incomplete, or of another log; ");
 	ck_assert_int_eq(access(path_of(index), F_OK), 0);
 	tool("repair --apply $");
 	expect_code(0);

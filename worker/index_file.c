@@ -338,8 +338,9 @@ index_file_take(struct index_taken *taken, int dir_fd, struct segment *segment, 
 	}
 	if (errno == ENOMEM || errno == EMFILE || errno == ENFILE)
 		return -1;
-	if (errno == EBADMSG)
-		taken->wrong = "it is damaged, or no index of this log";
+	taken->torn = errno == EBADMSG;
+	if (taken->torn)
+		taken->wrong = "it is incomplete, or not an index of this log";
 	else if (errno != ENOENT)
 		taken->unread = errno;
 	return 0;

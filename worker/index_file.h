@@ -69,6 +69,7 @@ struct index_taken {
 	struct index_file file;	/* zeroed: there is none, or it is not believed */
 	const char *wrong;	/* why it is not believed; NULL: it is, or there is none, or nobody knows: */
 	int unread;		/* errno of reading it; 0 = it could be */
+	bool torn;		/* `wrong` is what an ordinary power cut leaves: no valid chunk */
 	int segment_error;	/* errno of reading the segment to check the index; 0 = none */
 	int64_t forced_end;	/* with sums that are right, but of another segment or a longer one: its end. Else 0 */
 	int64_t stray_bytes;	/* behind what is believed */

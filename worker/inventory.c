@@ -11,6 +11,9 @@
 #include "worker/index_file.h"
 #include "worker/scan.h"
 
+/* The list is not flushed, so an ordinary power cut can tear it. */
+static const char torn[] = "it is incomplete, or not a list of segments";
+
 /* ---- reading ---- */
 
 /* The listing's entry of that base, or NULL. */
@@ -111,7 +114,7 @@ inventory_read(struct inventory *inventory)
 		if (errno == ENOMEM)
 			return -1;
 		if (errno != ENOENT)
-			inventory->wrong = errno == EBADMSG ? "it is damaged, or no such list" : strerror(errno);
+			inventory->wrong = errno == EBADMSG ? torn : strerror(errno);
 	}
 	inventory_drop_foreign(inventory);
 	if (inventory->listing->count > 0)
@@ -292,12 +295,13 @@ static void
 report_list(const struct inventory *inventory, size_t sealed)
 {
 	if (inventory->wrong != NULL)
-		log_warning("%s/" SEALED_LIST_NAME ": %s; it is made anew from the directory", inventory->name, inventory->wrong);
+		(inventory->wrong == torn ? log_info : log_warning)("%s/" SEALED_LIST_NAME ": %s; it is made anew from the directory",
+		    inventory->name, inventory->wrong);
 	else if (inventory->lacking > 0)
 		log_info("%s/" SEALED_LIST_NAME ": it lacks %zu of %zu sealed segments, which are taken from the directory",
 		    inventory->name, inventory->lacking, sealed);
 	else if (inventory->stray_bytes > 0)
-		log_info("%s/" SEALED_LIST_NAME ": its last %" PRId64 " bytes are damaged; it is made anew", inventory->name,
+		log_info("%s/" SEALED_LIST_NAME ": its last %" PRId64 " bytes are incomplete; it is made anew", inventory->name,
 		    inventory->stray_bytes);
 }
 

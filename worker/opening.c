@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "worker/retain.h"
@@ -25,7 +26,8 @@ struct openings {
 	struct worker *worker;
 	void (*done)(void *context, int32_t opened, int32_t failed);
 	void *context;
-	int32_t outstanding, opened, failed;
+	int32_t outstanding, opened, failed, created;
+	const struct lane *first_created;
 };
 
 /* ---- Letting go of a log ---- */
@@ -175,12 +177,35 @@ not_opened(const struct opening *o)
 
 /* ---- The jobs ---- */
 
+static void
+report_created(const struct lane *first, int32_t count)
+{
+	char more[LOG_MORE_BYTES] = "";
+
+	if (count > 1)
+		snprintf(more, sizeof(more), " and %d more", count - 1);
+	log_info("created partition %s%s in %s; offsets begin at 0. If you expected records there, check that its file system "
+	    "is mounted", first->name, more, first->worker->data_dir);
+}
+
+/* A worker's start logs one line for all partitions that it creates. */
+static void
+note_created(struct openings *all, const struct lane *lane)
+{
+	if (all == NULL)
+		report_created(lane, 1);
+	else if (all->created++ == 0 || lane < all->first_created)
+		all->first_created = lane;
+}
+
 /* One of them has ended, or the beginning of them. */
 static void
 count_down(struct openings *all)
 {
 	if (--all->outstanding > 0)
 		return;
+	if (all->created > 0)
+		report_created(all->first_created, all->created);
 	stop_marker_free(&all->worker->left);
 	free(all->worker->handed);
 	all->worker->handed = NULL;
@@ -214,6 +239,8 @@ opening_done(struct job *job)
 
 	o->lane->opening = false;
 	board_add(&o->lane->worker->counters->truncated_bytes, o->opened.truncated_bytes);
+	if (o->opened.created)
+		note_created(o->all, o->lane);
 	if (open)
 		opened(o);
 	else

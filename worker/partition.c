@@ -376,6 +376,7 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 		report_less(name, opened->partition, known->stopped);
 	}
 	opened->truncated_bytes = recovery.truncated_bytes;
+	opened->created = recovery.created;
 	opened->failed = recovery.failed;
 	opened->short_of = opened->short_of || recovery.short_of;
 	inventory_free(&inventory);

@@ -51,6 +51,7 @@ struct partition_opened {
 	 * do with it but to read that, until the log can be opened. */
 	struct partition *partition;
 	int64_t truncated_bytes;		/* what recovery has cut */
+	bool created;				/* there was no log: a new one begins at offset 0 */
 	/* When it could not be opened: a force has failed, or the disk could not be read or written past the page cache. To be
 	 * opened again later, as `failed`. */
 	bool failed;

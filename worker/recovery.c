@@ -567,10 +567,10 @@ report_index(const struct recovery *r)
 		    "are lost, or files were replaced by older ones. The index is removed and stored anew", r->name, file,
 		    r->index.forced_end, r->active->end);
 	else if (r->index.wrong != NULL)
-		log_warning("%s/%s: %s; the whole segment was read instead, and the index is stored anew", r->name, file,
-		    r->index.wrong);
+		(r->index.torn ? log_info : log_warning)("%s/%s: %s; the whole segment was read instead, and the index is stored anew",
+		    r->name, file, r->index.wrong);
 	else if (r->index.stray_bytes > 0)
-		log_info("%s/%s: its last %" PRId64 " bytes are damaged: the segment was read from offset %" PRId64 " on instead",
+		log_info("%s/%s: its last %" PRId64 " bytes are incomplete: the segment was read from offset %" PRId64 " on instead",
 		    r->name, file, r->index.stray_bytes, r->index.file.point.end);
 }
 
@@ -918,6 +918,7 @@ create_active(struct recovery *r)
 	if (syscalls.fdatasync(r->active->fd) == -1 || roll_publish_segment(r->dir_fd, base) == -1
 	    || listing_add(r->listing, base) == -1)
 		return refuse_disk(r, base, "create");
+	r->created = base == 0;
 	/* The next start finds it there. */
 	inventory_drop_foreign(r->inventory);
 	return 0;
@@ -962,7 +963,7 @@ recovery_run(struct recovery *recovery)
 	recovery->index = (struct index_taken){ 0 };
 	recovery->index_error = 0;
 	recovery->truncated_bytes = 0;
-	recovery->failed = recovery->short_of = false;
+	recovery->created = recovery->failed = recovery->short_of = false;
 	if (look(recovery, &tail) == 0 && check_released(recovery) == 0)
 		done = change(recovery, &tail);
 	else if (recovery->failed && recovery->known->published_end >= 0)

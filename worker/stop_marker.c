@@ -153,8 +153,7 @@ read_marker(struct stop_marker *marker, int data_fd, const char *name)
 		return;
 	}
 	if (errno == EBADMSG)
-		log_warning("%s is not what a worker leaves when it stops (damaged, or of another version): the logs are read instead",
-		    name);
+		log_info("%s is incomplete, or of another version: the logs are read instead", name);
 	else if (errno != ENOENT)
 		log_warning("%s: cannot read it: %s; the logs are read instead", name, strerror(errno));
 	free(bytes);
