@@ -583,6 +583,16 @@ tests_test_lib_broker_LDADD = tests/libkit.a liblogbroker.la $(CHECK_LIBS)
 tests_test_lib_broker_LDFLAGS = $(AM_LDFLAGS) -static
 endif
 
+# Restarts of the broker under its clients.
+if HAVE_CHECK
+check_PROGRAMS += tests/test_closing tests/test_lib_riding
+tests_test_closing_LDADD = tests/libkit.a $(CHECK_LIBS)
+tests_test_lib_riding_LDADD = tests/libkit.a liblogbroker.la $(CHECK_LIBS)
+tests_test_lib_riding_LDFLAGS = $(AM_LDFLAGS) -static
+endif
+TESTS += tests/pipeline.sh
+EXTRA_DIST += tests/compat.sh tests/pipeline.sh tests/shell.sh
+
 # As a service manager sees it.
 if HAVE_CHECK
 check_PROGRAMS += tests/test_service
@@ -705,7 +715,7 @@ SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' HEADER_FLAGS='$(CPPFLAGS) $(
 	NM='$(NM)' READELF='$(READELF)' PKG_CONFIG='$(PKG_CONFIG)' LIBDIR='$(libdir)' \
 	EXAMPLESDIR='$(examplesdir)' MANDIR='$(mandir)' VERSION='$(VERSION)' \
 	UNITDIR='$(systemdsystemunitdir)' SYSUSERSDIR='$(sysusersdir)' SBINDIR='$(sbindir)' BINDIR='$(bindir)' \
-	PKGLIBEXECDIR='$(pkglibexecdir)' SYSCONFDIR='$(sysconfdir)' INCLUDEDIR='$(includedir)' DATADIR='$(datadir)' $(SHELL)
+	PKGLIBEXECDIR='$(pkglibexecdir)' SYSCONFDIR='$(sysconfdir)' INCLUDEDIR='$(includedir)' DATADIR='$(datadir)' bash
 
 # The service. Its unit names directories, which are known to make alone.
 EXTRA_DIST += etc/logbroker.service.in

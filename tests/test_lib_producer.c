@@ -422,7 +422,7 @@ START_TEST(producer_partitions_take_turns_on_a_connection)
 	fake_start(&fake, 3, true);
 	fake.faults.groups = 1;
 	open_producer(&options);
-	fake_change(&fake, &(struct fake_faults){ .groups = 1, .stalled = true });
+	fake_change(&fake, &(struct fake_faults){ .groups = 1, .stalled = true, .greets = true });
 	for (int i = 0; i < 100; i++)
 		send_one(0, i, 10);
 	send_one(2, 100, 10);

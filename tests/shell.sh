@@ -1,0 +1,75 @@
+# shellcheck shell=bash
+# Sourced by the shell tests that run a broker. They start in the build directory; each check runs in a directory of its own.
+
+build=${LOGBROKER_BUILD:-$PWD}
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+checks=0
+failures=0
+export LC_ALL=C LOGBROKER_CONTROL=control.sock
+PATH=$build:$PATH
+
+# check FUNCTION [ARGUMENT...]: one test. Its first failing command fails it.
+check() {
+	local directory=$scratch/$((checks += 1)) status
+	mkdir "$directory"
+	(
+		set -eEo pipefail
+		trap 'echo "line $LINENO failed: $BASH_COMMAND"' ERR
+		trap 'jobs -p | xargs -r kill -KILL 2>/dev/null || :' EXIT
+		cd "$directory"
+		"$@"
+	)
+	status=$?
+	if [ $status -ne 0 ]; then
+		tail -n 10 "$directory"/*.err
+		echo "$0:1:F:shell:$*:0: failed"
+		failures=$((failures + 1))
+	fi
+	rm -rf "$directory"
+}
+
+# Prints the sums as Check does.
+finish() {
+	echo "$((100 * (checks - failures) / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
+	[ $failures -eq 0 ]
+}
+
+# await COMMAND...: repeats it until it succeeds, for two minutes at most.
+await() {
+	local deadline=$((SECONDS + 120))
+	until "$@"; do
+		[ $SECONDS -lt $deadline ] || return 1
+		sleep 0.01
+	done
+}
+
+# Starts $supervisor (default: this build's) with $topics (default: t in four partitions). The first start takes a
+# free port. Later starts keep it, which is safe on a loopback address that no other test uses.
+start_broker() {
+	address=${address:-127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256)):0}
+	printf '[broker]\nlisten = %s\nhttp = off\ncontrol = %s\ndata_dir = %s\nworkers = 2\n[topics]\n%s\n' \
+	    "$address" "$PWD/control.sock" "$PWD/data" "${topics:-t = 4}" >broker.ini
+	: >broker.err
+	"${supervisor:-logsupervisor}" -f broker.ini 2>>broker.err 3>&- &
+	broker=$!
+	await grep -q '^ready:' broker.err
+	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
+	export LOGBROKER_ADDR=$address
+}
+
+# signal_broker SIGNAL: to the supervisor and its workers at once, as systemd sends it.
+signal_broker() {
+	local workers
+	mapfile -t workers < <(pgrep -P "$broker")
+	kill "-$1" "$broker" "${workers[@]}" 2>/dev/null || :
+}
+
+stop_broker() {
+	signal_broker TERM
+	wait "$broker"
+}
+
+kill_broker() {
+	{ signal_broker KILL; wait "$broker" || :; } 2>/dev/null
+}
