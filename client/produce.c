@@ -323,6 +323,8 @@ send_records(struct produce *produce, const char *input, int fd, struct framing_
 
 		switch (framing_next(reader, &record)) {
 		case FRAMING_RECORD:
+			if (record.warning != NULL)
+				tool_say("%s: %s; sending it unchanged", input, record.warning);
 			if (record.unterminated)
 				note_unterminated(produce, input);
 			take_record(produce, input, &record);
