@@ -738,7 +738,7 @@ uninstall-local:
 	if cmp -s $(srcdir)/etc/broker.ini "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; then \
 	  rm -f "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; rmdir "$(DESTDIR)$(sysconfdir)/logbroker" || :; fi
 
-EXTRA_DIST += COPYING README quickstart runtests .ci/run tests/coverage.sh tests/packages.sh tests/corpus
+EXTRA_DIST += COPYING README quickstart runtests .ci/run .clang-tidy tests/lint.sh tests/lint-exempt tests/coverage.sh tests/packages.sh tests/corpus
 
 # For ./runtests, which runs some programs in other ways, too: under valgrind (but not test_storage_faults, a minute and
 # a half, nor test_life, as long, nor test_look, half a million looks, nor test_board, whose reader watches a writer while
