@@ -5,6 +5,7 @@
 #ifndef COMMON_BYTES_H
 #define COMMON_BYTES_H
 
+#include <endian.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -16,7 +17,7 @@ bytes_get_u16(const uint8_t *p)
 	uint16_t v;
 
 	memcpy(&v, p, sizeof(v));
-	return __builtin_bswap16(v);
+	return be16toh(v);
 }
 
 static inline int16_t
@@ -31,7 +32,7 @@ bytes_get_u32(const uint8_t *p)
 	uint32_t v;
 
 	memcpy(&v, p, sizeof(v));
-	return __builtin_bswap32(v);
+	return be32toh(v);
 }
 
 static inline int32_t
@@ -46,14 +47,14 @@ bytes_get_i64(const uint8_t *p)
 	uint64_t v;
 
 	memcpy(&v, p, sizeof(v));
-	return (int64_t)__builtin_bswap64(v);
+	return (int64_t)be64toh(v);
 }
 
 /* The put functions return the byte behind what they wrote. */
 static inline uint8_t *
 bytes_put_u16(uint8_t *p, uint16_t v)
 {
-	v = __builtin_bswap16(v);
+	v = htobe16(v);
 	memcpy(p, &v, sizeof(v));
 	return p + sizeof(v);
 }
@@ -67,7 +68,7 @@ bytes_put_i16(uint8_t *p, int16_t v)
 static inline uint8_t *
 bytes_put_u32(uint8_t *p, uint32_t v)
 {
-	v = __builtin_bswap32(v);
+	v = htobe32(v);
 	memcpy(p, &v, sizeof(v));
 	return p + sizeof(v);
 }
@@ -81,7 +82,7 @@ bytes_put_i32(uint8_t *p, int32_t v)
 static inline uint8_t *
 bytes_put_i64(uint8_t *p, int64_t v)
 {
-	uint64_t u = __builtin_bswap64((uint64_t)v);
+	uint64_t u = htobe64((uint64_t)v);
 
 	memcpy(p, &u, sizeof(u));
 	return p + sizeof(u);

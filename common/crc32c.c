@@ -4,6 +4,7 @@
  */
 #include "common/crc32c.h"
 
+#include <endian.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <string.h>
@@ -41,7 +42,7 @@ update_by_table(uint32_t c, const uint8_t *p, size_t size)
 		uint64_t v;
 
 		memcpy(&v, p, sizeof(v));
-		v ^= c;
+		v = le64toh(v) ^ c;
 		c = 0;
 		for (int row = 7; row >= 0; row--, v >>= 8)
 			c ^= table[row][v & 0xFF];
