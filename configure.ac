@@ -1,4 +1,4 @@
-AC_PREREQ([2.71])
+AC_PREREQ([2.69])
 AC_INIT([logbroker], [0.1.0])
 AC_CONFIG_SRCDIR([common/message.h])
 AC_CONFIG_AUX_DIR([build-aux])
@@ -28,10 +28,27 @@ WARNINGS="-Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wwrit
 AS_IF([test "x$enable_werror" = xyes], [WARNINGS="$WARNINGS -Werror"])
 AC_SUBST([WARNINGS])
 
+AC_MSG_CHECKING([for C11, glibc 2.34 and the headers of Linux 5.11])
+saved_CFLAGS=$CFLAGS
+CFLAGS="-std=c11 -D_GNU_SOURCE $CFLAGS"
+AC_LINK_IFELSE([AC_LANG_PROGRAM([[
+#include <linux/fiemap.h>
+#include <stdatomic.h>
+#include <unistd.h>
+]], [[return close_range(3, 3, CLOSE_RANGE_CLOEXEC);]])],
+  [AC_MSG_RESULT([yes])],
+  [AC_MSG_RESULT([no])
+   AC_MSG_ERROR([logbroker needs a C11 compiler, glibc 2.34 and the headers of Linux 5.11, or later versions
+(Debian 12, Ubuntu 22.04, RHEL 9); config.log shows which is missing])])
+CFLAGS=$saved_CFLAGS
+
+m4_ifndef([PKG_PROG_PKG_CONFIG], [m4_fatal([install pkg-config, then run autoreconf again])])
 PKG_PROG_PKG_CONFIG
-PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1])
+AS_IF([test -z "$PKG_CONFIG$EVENT_LIBS"], [AC_MSG_ERROR([pkg-config is missing (Debian: pkg-config; RHEL: pkgconf-pkg-config)])])
+PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1], [],
+  [AC_MSG_ERROR([libevent 2.1 or later is missing (Debian: libevent-dev; RHEL: libevent-devel)])])
 PKG_CHECK_MODULES([EVENT_CORE], [libevent_core >= 2.1])
-PKG_CHECK_MODULES([INIH], [inih])
+PKG_CHECK_MODULES([INIH], [inih], [], [AC_MSG_ERROR([inih is missing (Debian: libinih-dev; RHEL: inih-devel)])])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 dnl What Check does at each assertion is done in tests/unit.c.
 CHECK_LIBS="$CHECK_LIBS -Wl,--wrap=_mark_point"

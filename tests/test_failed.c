@@ -15,6 +15,7 @@
 #include "tests/logkit.h"
 #include "tests/sickdisk.h"
 #include "tests/unit.h"
+#include "worker/compat.h"
 #include "worker/direct.h"
 #include "worker/segment.h"
 #include "worker/syscalls.h"
@@ -178,7 +179,7 @@ __wrap_statx(int dir_fd, const char *name, int flags, unsigned mask, struct stat
 
 	if (through_the_cache) {
 		st->stx_mask |= STATX_DIOALIGN;
-		st->stx_dio_offset_align = 0;
+		COMPAT_DIO_OFFSET_ALIGN(st) = 0;
 	}
 	return done;
 }

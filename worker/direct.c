@@ -14,6 +14,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "worker/compat.h"
 #include "worker/segment.h"
 #include "worker/syscalls.h"
 #include "worker/unwritten.h"
@@ -32,7 +33,7 @@ told_impossible(int fd)
 	struct statx stx;
 
 	return statx(fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &stx) == 0 && (stx.stx_mask & STATX_DIOALIGN) != 0
-	    && stx.stx_dio_offset_align == 0;
+	    && COMPAT_DIO_OFFSET_ALIGN(&stx) == 0;
 }
 
 /* Some find out only when they are to read. */

@@ -6,6 +6,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "worker/compat.h"
 #include "worker/segment.h"
 #include "worker/store.h"
 #include "worker/syscalls.h"
