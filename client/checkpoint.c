@@ -8,6 +8,9 @@
  *
  * OFFSET is the next one to read. Each line ends with a newline, and words are separated by one blank.
  *
+ * FILE.fingerprints has lines of "PARTITION OFFSET LENGTH CRC" in decimal. It is replaced before the checkpoint and covers both
+ * the old and the new positions, so that a crash between the two leaves no position without its fingerprint.
+ *
  * The lock is an flock on the file itself. Saving renames a new file over it, which is locked ahead of that: the name never
  * stands for a file that is not locked. Who gets the lock on a file that has lost its name meanwhile begins again. Of two that
  * make the first file at a time, the one comes too late that finds the new file locked, or already in its place.
@@ -37,28 +40,38 @@ static const char first_line[] = "logbroker checkpoint 1";
 int64_t
 checkpoint_get(const struct checkpoint *checkpoint, int32_t partition)
 {
-	return partition < checkpoint->count ? checkpoint->next[partition] : -1;
+	return partition < checkpoint->count ? checkpoint->positions[partition].next : -1;
 }
 
 int
 checkpoint_set(struct checkpoint *checkpoint, int32_t partition, int64_t next)
 {
 	int32_t count = checkpoint->count;
-	int64_t *grown;
+	struct checkpoint_position *grown;
 
 	if (partition >= count) {
 		count = partition < 16 ? 16 : partition * 2 + 1;
-		grown = reallocarray(checkpoint->next, (size_t)count, sizeof(*grown));
+		grown = reallocarray(checkpoint->positions, (size_t)count, sizeof(*grown));
 		if (grown == NULL) {
 			tool_say("out of memory");
 			return -1;
 		}
 		for (int32_t i = checkpoint->count; i < count; i++)
-			grown[i] = -1;
-		checkpoint->next = grown;
+			grown[i] = (struct checkpoint_position){ .next = -1 };
+		checkpoint->positions = grown;
 		checkpoint->count = count;
 	}
-	checkpoint->next[partition] = next;
+	checkpoint->positions[partition].next = next;
+	checkpoint->positions[partition].last.bytes = 0;
+	return 0;
+}
+
+int
+checkpoint_set_after(struct checkpoint *checkpoint, int32_t partition, const struct lb_fingerprint *last)
+{
+	if (checkpoint_set(checkpoint, partition, last->offset + 1) != 0)
+		return -1;
+	checkpoint->positions[partition].last = *last;
 	return 0;
 }
 
@@ -66,7 +79,7 @@ bool
 checkpoint_is_empty(const struct checkpoint *checkpoint)
 {
 	for (int32_t i = 0; i < checkpoint->count; i++)
-		if (checkpoint->next[i] >= 0)
+		if (checkpoint->positions[i].next >= 0)
 			return false;
 	return true;
 }
@@ -271,6 +284,53 @@ checkpoint_read(struct checkpoint *checkpoint, const char *path, const char *top
 	return result;
 }
 
+/* Returns false, with errno, if the name is too long. */
+static bool
+name_beside(char name[PATH_MAX], const struct checkpoint *checkpoint, const char *ending)
+{
+	if (snprintf(name, PATH_MAX, "%s%s", checkpoint->path, ending) < PATH_MAX)
+		return true;
+	errno = ENAMETOOLONG;
+	return false;
+}
+
+/* Ignores a fingerprint that belongs to another position. Returns false if the line is malformed. */
+static bool
+take_fingerprint(struct checkpoint *checkpoint, const char *text)
+{
+	int64_t partition, offset, bytes, crc;
+
+	if (!take_number(&text, ' ', PARTITION_MAX, &partition) || !take_number(&text, ' ', INT64_MAX - 1, &offset) ||
+	    !take_number(&text, ' ', LB_FETCH_MAX_BYTES, &bytes) || !take_number(&text, '\n', UINT32_MAX, &crc))
+		return false;
+	if (checkpoint_get(checkpoint, (int32_t)partition) == offset + 1)
+		checkpoint->positions[partition].last = (struct lb_fingerprint){ offset, (uint32_t)bytes, (uint32_t)crc };
+	return true;
+}
+
+/* Returns an enum tool_exit. */
+static int
+read_fingerprints(struct checkpoint *checkpoint)
+{
+	char name[PATH_MAX], line[LINE_BYTES];
+	FILE *file = name_beside(name, checkpoint, ".fingerprints") ? fopen(name, "re") : NULL;
+	const char *problem = NULL;
+
+	if (file == NULL && errno == ENOENT)
+		return TOOL_DONE;
+	while (file != NULL && problem == NULL && read_line(file, line))
+		if (!accept_encoding(line) || !take_fingerprint(checkpoint, line))
+			problem = "the file is damaged";
+	if (file == NULL || ferror(file))
+		problem = strerror(errno);
+	if (file != NULL)
+		fclose(file);
+	if (problem == NULL)
+		return TOOL_DONE;
+	tool_say("%s: %s; remove it to go on without checking that the log is the same", name, problem);
+	return TOOL_USAGE;
+}
+
 /* ---- locking and saving ---- */
 
 static bool
@@ -328,8 +388,37 @@ copy_permissions(int fd, const struct checkpoint *checkpoint)
 	fchmod(fd, (old.st_mode & ACCESSPERMS) | S_IRUSR | S_IWUSR);
 }
 
+static void
+print_positions(FILE *file, const struct checkpoint *checkpoint)
+{
+	fprintf(file, "%s\ntopic %s\n", first_line, checkpoint->topic);
+	for (int32_t i = 0; i < checkpoint->count; i++)
+		if (checkpoint->positions[i].next >= 0)
+			fprintf(file, "partition %d %" PRId64 "\n", i, checkpoint->positions[i].next);
+	fprintf(file, "end\n");
+}
+
+static void
+print_fingerprint(FILE *file, int32_t partition, const struct lb_fingerprint *record)
+{
+	if (record->bytes > 0)
+		fprintf(file, "%d %" PRId64 " %" PRIu32 " %" PRIu32 "\n", partition, record->offset, record->bytes, record->crc);
+}
+
+static void
+print_fingerprints(FILE *file, const struct checkpoint *checkpoint)
+{
+	for (int32_t i = 0; i < checkpoint->count; i++) {
+		const struct checkpoint_position *position = &checkpoint->positions[i];
+
+		if (position->saved.offset + 1 != position->next)
+			print_fingerprint(file, i, &position->saved);
+		print_fingerprint(file, i, &position->last);
+	}
+}
+
 static int
-write_all(int fd, const struct checkpoint *checkpoint)
+write_all(int fd, const struct checkpoint *checkpoint, void (*print)(FILE *, const struct checkpoint *))
 {
 	FILE *file;
 	int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
@@ -341,13 +430,30 @@ write_all(int fd, const struct checkpoint *checkpoint)
 		return -1;
 	}
 	copy_permissions(fd, checkpoint);
-	fprintf(file, "%s\ntopic %s\n", first_line, checkpoint->topic);
-	for (int32_t i = 0; i < checkpoint->count; i++)
-		if (checkpoint->next[i] >= 0)
-			fprintf(file, "partition %d %" PRId64 "\n", i, checkpoint->next[i]);
-	fprintf(file, "end\n");
+	print(file, checkpoint);
 	good = fflush(file) == 0 && fsync(fd) == 0;
 	return fclose(file) == 0 && good ? 0 : -1;
+}
+
+/* Replaces the file, or removes it if no position has a fingerprint. Returns 0, or -1 with errno. */
+static int
+save_fingerprints(const struct checkpoint *checkpoint)
+{
+	char name[PATH_MAX], temporary[PATH_MAX];
+	bool any = false;
+	int fd, result;
+
+	if (!name_beside(name, checkpoint, ".fingerprints") || !name_beside(temporary, checkpoint, ".fingerprints.new"))
+		return -1;
+	for (int32_t i = 0; i < checkpoint->count; i++)
+		any |= checkpoint->positions[i].last.bytes > 0;
+	if (!any)
+		return unlink(name) == 0 || errno == ENOENT ? 0 : -1;
+	fd = open(temporary, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return -1;
+	result = write_all(fd, checkpoint, print_fingerprints);
+	return close(fd) == 0 && result == 0 ? rename(temporary, name) : -1;
 }
 
 static int
@@ -383,17 +489,16 @@ replace(const struct checkpoint *checkpoint)
 	char beside[PATH_MAX];
 	int fd, error;
 
-	if (snprintf(beside, sizeof(beside), "%s.new", checkpoint->path) >= PATH_MAX) {
-		errno = ENAMETOOLONG;
+	if (!name_beside(beside, checkpoint, ".new"))
 		return -1;
-	}
 	/* Who has the file's lock waits for one that is late, and will see it. */
 	fd = open_locked(beside, O_RDWR | O_CREAT, checkpoint->fd >= 0 ? LOCK_EX : LOCK_EX | LOCK_NB);
 	if (fd < 0)
 		return -1;
 	if (is_late(checkpoint))
 		errno = EWOULDBLOCK;
-	else if (write_all(fd, checkpoint) == 0 && rename(beside, checkpoint->path) == 0 && force_directory_of(beside) == 0)
+	else if (write_all(fd, checkpoint, print_positions) == 0 && save_fingerprints(checkpoint) == 0 &&
+	    rename(beside, checkpoint->path) == 0 && force_directory_of(beside) == 0)
 		return fd;
 	error = errno;
 	unlink(beside);
@@ -424,6 +529,8 @@ keep(struct checkpoint *checkpoint)
 	if (checkpoint->fd >= 0)
 		close(checkpoint->fd);
 	checkpoint->fd = fd;
+	for (int32_t i = 0; i < checkpoint->count; i++)
+		checkpoint->positions[i].saved = checkpoint->positions[i].last;
 	return TOOL_DONE;
 }
 
@@ -449,16 +556,18 @@ checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *top
 		return cannot_read(checkpoint);
 	if (checkpoint->fd >= 0)
 		result = read_from(checkpoint, checkpoint->fd, topic);
+	if (checkpoint->fd >= 0 && result == TOOL_DONE)
+		result = read_fingerprints(checkpoint);
 	return result == TOOL_DONE ? keep(checkpoint) : result;
 }
 
 void
 checkpoint_close(struct checkpoint *checkpoint)
 {
-	free(checkpoint->next);
+	free(checkpoint->positions);
 	if (checkpoint->fd >= 0)
 		close(checkpoint->fd);
-	checkpoint->next = NULL;
+	checkpoint->positions = NULL;
 	checkpoint->count = 0;
 	checkpoint->fd = -1;
 }

@@ -11,11 +11,17 @@
 
 #include <logbroker.h>
 
+struct checkpoint_position {
+	int64_t next;			/* the next offset to read; -1: none is kept */
+	struct lb_fingerprint last;	/* of the record before it, if known */
+	struct lb_fingerprint saved;	/* the same for the position in the file */
+};
+
 struct checkpoint {
 	const char *path;
 	int fd;			/* the file's, locked; -1: only read */
 	char topic[LB_TOPIC_NAME_MAX + 1];
-	int64_t *next;		/* by partition: the next offset to read; -1: none is kept */
+	struct checkpoint_position *positions;	/* by partition */
 	int32_t count;		/* of them */
 };
 
@@ -32,6 +38,8 @@ void checkpoint_close(struct checkpoint *checkpoint);
 int64_t checkpoint_get(const struct checkpoint *checkpoint, int32_t partition);
 /* Returns 0, or -1 (out of memory, said). */
 int checkpoint_set(struct checkpoint *checkpoint, int32_t partition, int64_t next);
+/* Like checkpoint_set, to the offset after a record that was read. */
+int checkpoint_set_after(struct checkpoint *checkpoint, int32_t partition, const struct lb_fingerprint *last);
 /* Does it keep any position? */
 bool checkpoint_is_empty(const struct checkpoint *checkpoint);
 /* Returns 0, or -1, having said why. */

@@ -18,6 +18,7 @@
 #include "client/progress.h"
 #include "client/text.h"
 #include "client/tool.h"
+#include "client/waiting.h"
 #include "common/clock.h"
 
 enum {
@@ -33,6 +34,7 @@ struct consume {
 	int32_t only;			/* the partition that was named, or -1 */
 	struct lb_subscription *subscription;
 	struct progress progress;
+	struct waiting waiting;
 	struct rlimit descriptors;	/* the limit that we were started with */
 	bool starting;			/* the next position from the subscription is a partition's start */
 	int result;			/* enum tool_exit of a failure on our side */
@@ -215,12 +217,14 @@ static int64_t
 load_position(void *context, const char *topic, int32_t partition)
 {
 	struct consume *consume = context;
+	const struct checkpoint *checkpoint = &consume->progress.checkpoint;
+	int64_t next = consume->options->from == OPTIONS_FROM_CHECKPOINT ? checkpoint_get(checkpoint, partition) : -1;
 
 	(void)topic;
-	consume->starting = true;
-	if (consume->options->from != OPTIONS_FROM_CHECKPOINT)
-		return -1;
-	return checkpoint_get(&consume->progress.checkpoint, partition);
+	consume->starting = consume->waiting.answered = true;
+	if (next >= 0)
+		lb_subscription_expect(consume->subscription, partition, &checkpoint->positions[partition].last, NULL);
+	return next;
 }
 
 /*
@@ -336,7 +340,7 @@ wait_for_event(struct consume *consume)
 
 	if (consume->progress.due_ns != INT64_MAX)
 		timeout_ms = earlier(timeout_ms, ms_until(consume->progress.due_ns));
-	if (consume->options->to == OPTIONS_TO_END)
+	if (consume->options->to == OPTIONS_TO_END || !consume->waiting.answered)
 		timeout_ms = earlier(timeout_ms, CONSUME_POLL_MS);
 	poll(fds, 3, timeout_ms);
 	waited_ns = clock_now_ns() - began_ns;
@@ -350,19 +354,32 @@ is_over(const struct consume *consume)
 	return consume->stopped || consume->left == 0;
 }
 
+static int
+report_stall(const struct consume *consume)
+{
+	int timeout_ms = consume->options->timeout_ms;
+	struct lb_error cause;
+
+	if (lb_subscription_waiting(consume->subscription, 0, &cause) != LB_OK)
+		tool_say("%s: no progress in %d ms; last error: %s", consume->topic, timeout_ms, cause.text);
+	else
+		tool_say("%s: no progress in %d ms, ahead of the end as it was at the start%s", consume->topic, timeout_ms,
+		    timeout_ms > CONSUME_ASKED_MS ? "" : "; whether the broker cannot read its files is told with --timeout 15s");
+	return TOOL_TIMEOUT;
+}
+
 /* Returns TOOL_DONE at any good end. */
 static int
 turn(struct consume *consume)
 {
 	while (!is_over(consume) && wait_for_event(consume)) {
 		lb_source_process(lb_subscription_source(consume->subscription));
-		if (!is_over(consume) && has_stalled(consume)) {
-			tool_say("%s: no progress in %d ms, ahead of the end as it was at the start%s", consume->topic,
-			    consume->options->timeout_ms, consume->options->timeout_ms > CONSUME_ASKED_MS ? ""
-			    : "; whether the broker cannot read its files is told with --timeout 15s");
-			return TOOL_TIMEOUT;
-		}
-		if (!is_over(consume) && progress_update(&consume->progress, false) != 0)
+		if (is_over(consume))
+			break;
+		if (has_stalled(consume))
+			return report_stall(consume);
+		waiting_report(&consume->waiting, consume->subscription, consume->options, consume->waited_ns);
+		if (progress_update(&consume->progress, false) != 0)
 			return TOOL_INTERNAL;
 	}
 	return consume->result;
@@ -379,8 +396,10 @@ judge_stop(const struct consume *consume)
 		tool_say("%s: the reader of standard output has stalled; its last record may be incomplete", consume->topic);
 		return TOOL_PARTLY;
 	}
-	if (reached || !tool_stopped() || (options->to == OPTIONS_TO_NEVER && options->count == INT64_MAX))
+	if (reached || !tool_stopped())
 		return TOOL_DONE;
+	if (options->to == OPTIONS_TO_NEVER && options->count == INT64_MAX)
+		return waiting_report_unread(consume->subscription) ? TOOL_REFUSED : TOOL_DONE;
 	tool_say("%s: stopped ahead of the end that was asked for", consume->topic);
 	return TOOL_PARTLY;
 }
@@ -392,6 +411,9 @@ judge_failure(const struct consume *consume)
 	const struct lb_error *failure = &consume->failure;
 	int result = tool_failed(failure);
 
+	if (failure->code == LB_OFFSET_OUT_OF_RANGE && consume->options->from == OPTIONS_FROM_CHECKPOINT)
+		tool_say("%s does not fit this log: check the broker's address and data, or run once with %s/%d --from earliest",
+		    consume->options->checkpoint, consume->topic, failure->partition);
 	if (failure->code == LB_LOST && lb_subscription_position(consume->subscription, failure->partition) >= 0)
 		return TOOL_TIMEOUT;
 	return result;

@@ -15,7 +15,7 @@ enum { SAVE_INTERVAL_NS = CLOCK_NS_PER_S, PIPE_CHECK_MS = 10 };
 struct pending_record {
 	int64_t end_bytes;	/* where it ends in the output */
 	int32_t partition;
-	int64_t offset;
+	struct lb_fingerprint fingerprint;
 };
 
 int
@@ -60,7 +60,7 @@ progress_add(struct progress *progress, int32_t partition, const struct lb_recor
 		progress->pending = grown;
 		progress->capacity = capacity;
 	}
-	progress->pending[progress->count++] = (struct pending_record){ end_bytes, partition, record->offset };
+	progress->pending[progress->count++] = (struct pending_record){ end_bytes, partition, lb_record_fingerprint(record) };
 	if (progress->due_ns == INT64_MAX)
 		progress->due_ns = clock_now_ns() + SAVE_INTERVAL_NS;
 	return 0;
@@ -81,7 +81,7 @@ move_positions(struct progress *progress, int unread_bytes)
 	size_t n;
 
 	for (n = 0; n < progress->count && pending[n].end_bytes <= read_bytes; n++)
-		if (checkpoint_set(&progress->checkpoint, pending[n].partition, pending[n].offset + 1) != 0)
+		if (checkpoint_set_after(&progress->checkpoint, pending[n].partition, &pending[n].fingerprint) != 0)
 			return -1;
 	if (n > 0) {
 		progress->unsaved = true;

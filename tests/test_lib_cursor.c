@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/lib/cursor.h"
+#include "common/bytes.h"
 #include "common/crc32c.h"
 #include "tests/unit.h"
 
@@ -14,7 +15,8 @@ static const int64_t MS = 1000000, S = 1000000000;
 static struct lb_subscription_options options;
 static struct lb_cursor cursor;
 static struct lb_batch batch;
-static uint8_t payload[65536];
+static uint8_t body[12 + 65536];	/* of a FETCH answer: watermark, length, records */
+static uint8_t *const payload = body + 12;
 static size_t payload_bytes;
 static int64_t now;
 
@@ -75,6 +77,7 @@ fetched(int64_t high_watermark)
 {
 	struct lb_fetched answer = { high_watermark, payload, payload_bytes };
 
+	bytes_put_i32(payload - 4, (int32_t)payload_bytes);
 	ck_assert_int_eq(lb_cursor_wants(&cursor), LB_ASK_FETCH);
 	lb_cursor_fetched(&cursor, &answer, now, &batch);
 }
@@ -540,6 +543,42 @@ START_TEST(late_answers_are_ignored)
 }
 END_TEST
 
+START_TEST(a_closed_partition_is_retried_while_others_are_read)
+{
+	place(0, 100);
+	cursor.closed = cursor.patient = true;
+	for (int i = 0; i < 60; i++, now += S)
+		lb_cursor_refused(&cursor, LB_STORAGE_FAILURE, now);
+	expect(LB_CURSOR_FETCHING, 0);
+	cursor.patient = false;
+	lb_cursor_refused(&cursor, LB_STORAGE_FAILURE, now);
+	expect_failed(LB_STORAGE_FAILURE, 0);
+}
+END_TEST
+
+/* The record was removed by retention (0), is damaged (1), or cannot be read (2). */
+START_TEST(a_last_record_that_cannot_be_compared_stops_nothing)
+{
+	place(0, 100);
+	put_records(1, 20);
+	fetched(100);
+	cursor.doubted = true;
+	ck_assert(lb_cursor_compares(&cursor));
+	if (_i == 0) {
+		lb_cursor_refused(&cursor, LB_OFFSET_OUT_OF_RANGE, now);
+		find(1, 100);
+	} else if (_i == 1) {
+		payload[10] ^= 1;
+		fetched(100);
+	} else {
+		lb_cursor_refused(&cursor, LB_STORAGE_FAILURE, now);
+		lb_cursor_refused(&cursor, LB_STORAGE_FAILURE, now + 10 * S);
+	}
+	ck_assert(!lb_cursor_compares(&cursor));
+	expect(LB_CURSOR_FETCHING, 1);
+}
+END_TEST
+
 /* ---- batches ---------------------------------------------------------------------------------------------------- */
 
 START_TEST(a_batch_is_walked_again_and_again)
@@ -629,6 +668,8 @@ suite(void)
 	tcase_add_test(tc, records_above_the_watermark_are_no_answer);
 	tcase_add_test(tc, late_answers_are_ignored);
 	tcase_add_test(tc, a_batch_is_walked_again_and_again);
+	tcase_add_test(tc, a_closed_partition_is_retried_while_others_are_read);
+	tcase_add_loop_test(tc, a_last_record_that_cannot_be_compared_stops_nothing, 0, 3);
 	tcase_add_test(tc, backoff_doubles_up_to_five_seconds);
 	tcase_add_test(tc, backoff_differs_between_clients);
 	suite_add_tcase(s, tc);

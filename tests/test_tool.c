@@ -1506,10 +1506,12 @@ make_kept(void)
 static void
 remove_kept(void)
 {
-	char beside[sizeof kept + 8];
+	char beside[sizeof kept + 16];
 
 	snprintf(beside, sizeof beside, "%s.new", kept);
 	unlink(kept);
+	unlink(beside);
+	snprintf(beside, sizeof beside, "%s.fingerprints", kept);
 	unlink(beside);
 }
 

@@ -7,8 +7,8 @@
 #include <stdio.h>
 
 #include "client/lib/error.h"
-#include "common/bytes.h"
 #include "common/clock.h"
+#include "common/record.h"
 
 static const int64_t SICK_NS = INT64_C(10) * CLOCK_NS_PER_S;	/* a failed partition of the broker comes back, damage does not */
 /* Behind an empty answer that did not wait: a broker of version 1, or a max_wait_ms of 0. */
@@ -35,15 +35,39 @@ lb_cursor_wants(const struct lb_cursor *cursor)
 	return cursor->state == LB_CURSOR_UNPLACED || cursor->state == LB_CURSOR_MISPLACED ? LB_ASK_METADATA : LB_ASK_NOTHING;
 }
 
+bool
+lb_cursor_compares(const struct lb_cursor *cursor)
+{
+	return cursor->doubted && cursor->last.bytes > 0 && cursor->last.offset == cursor->next_offset - 1;
+}
+
+bool
+lb_cursor_waits(const struct lb_cursor *cursor)
+{
+	return lb_cursor_wants(cursor) != LB_ASK_NOTHING && cursor->error.code == LB_STORAGE_FAILURE;
+}
+
+/* Of a request that carries the record. */
+static size_t
+needed_bytes(const struct lb_cursor *cursor, size_t record_bytes)
+{
+	return record_header_bytes((enum record_format)cursor->record_format) + record_bytes;
+}
+
 /* What is known to be there is not waited for: the end of a replay is seldom min_bytes away. */
 void
 lb_cursor_fetch(const struct lb_cursor *cursor, struct lb_fetch *fetch)
 {
-	bool waits = cursor->fetch_version >= 2 && cursor->high_watermark < cursor->stop_offset;
+	bool waits = cursor->fetch_version >= 2 && cursor->high_watermark < cursor->stop_offset && !lb_cursor_waits(cursor);
 
 	*fetch = (struct lb_fetch){ .topic = cursor->topic, .partition = cursor->partition, .offset = cursor->next_offset,
 		.max_bytes = cursor->max_bytes, .max_wait_ms = waits ? cursor->options->max_wait_ms : 0,
 		.min_bytes = waits ? cursor->options->min_bytes : 0 };
+	if (lb_cursor_compares(cursor)) {
+		fetch->offset = cursor->last.offset;
+		fetch->max_bytes = (int32_t)needed_bytes(cursor, cursor->last.bytes);
+		fetch->max_wait_ms = fetch->min_bytes = 0;
+	}
 }
 
 void
@@ -63,18 +87,29 @@ fail(struct lb_cursor *cursor, int code, const char *why)
 	cursor->state = LB_CURSOR_FAILED;
 }
 
-/* The broker's last word. */
 static void
-fail_refused(struct lb_cursor *cursor, enum lb_question asked, int code)
+describe_refusal(struct lb_cursor *cursor, enum lb_question asked, int code, const char *for_long)
 {
-	const char *for_long = code == LB_STORAGE_FAILURE ? " (for 10 s now)" : "";
 	char place[64] = "", reason[LB_ERROR_TEXT_BYTES / 2];
 
+	if (code == LB_STORAGE_FAILURE && cursor->closed) {
+		lb_error_set(&cursor->error, code, cursor->topic, cursor->partition, cursor->next_offset,
+		    "%s/%d is closed at %.130s and cannot be read (%s); the broker's log says why", cursor->topic,
+		    (int)cursor->partition, cursor->address, lb_code_name(code));
+		return;
+	}
 	if (asked == LB_ASK_FETCH)
 		snprintf(place, sizeof(place), "/%d at offset %" PRId64, (int)cursor->partition, cursor->next_offset);
 	lb_error_explain(reason, sizeof(reason), cursor->address, code);
 	lb_error_set(&cursor->error, code, cursor->topic, cursor->partition, cursor->next_offset, "%s of %s%s: %s%s",
 	    asked == LB_ASK_FETCH ? "FETCH" : "METADATA", cursor->topic, place, reason, for_long);
+}
+
+/* The broker's last word. */
+static void
+fail_refused(struct lb_cursor *cursor, enum lb_question asked, int code)
+{
+	describe_refusal(cursor, asked, code, code == LB_STORAGE_FAILURE ? " (for 10 s now)" : "");
 	cursor->state = LB_CURSOR_FAILED;
 }
 
@@ -93,12 +128,19 @@ try_again(struct lb_cursor *cursor, int64_t now_ns)
 	return true;
 }
 
+static void
+end_retries(struct lb_cursor *cursor)
+{
+	lb_backoff_worked(&cursor->sick);
+	cursor->error.code = LB_OK;
+}
+
 /* Goes on there, unless that is the stop. */
 static void
 go_on_from(struct lb_cursor *cursor, int64_t offset)
 {
 	cursor->next_offset = offset;
-	cursor->state = offset >= cursor->stop_offset ? LB_CURSOR_ENDED : LB_CURSOR_FETCHING;
+	cursor->state = offset >= cursor->stop_offset && !lb_cursor_compares(cursor) ? LB_CURSOR_ENDED : LB_CURSOR_FETCHING;
 }
 
 /* ---- METADATA ---- */
@@ -139,6 +181,8 @@ static bool
 settle(struct lb_cursor *cursor, const struct lb_partition_metadata *found)
 {
 	cursor->high_watermark = found->high_watermark;
+	if (cursor->last.offset < found->log_start_offset)
+		cursor->last.bytes = 0;
 	if (cursor->next_offset > found->high_watermark) {
 		fail_above(cursor);
 		return false;
@@ -176,7 +220,8 @@ lb_cursor_place(struct lb_cursor *cursor, const struct lb_partition_metadata *fo
     int64_t kept_offset, int64_t now_ns)
 {
 	cursor->not_before_ns = now_ns;
-	lb_backoff_worked(&cursor->sick);
+	cursor->doubted = true;
+	end_retries(cursor);
 	if (cursor->options->stop == LB_STOP_AT_WATERMARK)
 		cursor->stop_offset = found->high_watermark;
 	else if (cursor->options->stop == LB_STOP_AT_OFFSET)
@@ -193,26 +238,12 @@ lb_cursor_found(struct lb_cursor *cursor, const struct lb_partition_metadata *fo
 	if (cursor->state != LB_CURSOR_MISPLACED || !settle(cursor, found))
 		return;
 	/* The log has grown up to the position meanwhile; or the broker contradicts itself, for which it does not get for ever. */
-	cursor->state = LB_CURSOR_FETCHING;
+	go_on_from(cursor, cursor->next_offset);
 	if (!try_again(cursor, now_ns))
 		fail(cursor, LB_OFFSET_OUT_OF_RANGE, "the broker refuses it, although its METADATA has it in the log");
 }
 
 /* ---- FETCH ---- */
-
-/* common/record.h has the drawing. */
-static size_t
-header_bytes_of(enum lb_record_format format)
-{
-	return format == LB_PLAIN ? 4 : 8;
-}
-
-/* Of a request that carries the record. */
-static size_t
-needed_bytes(const struct lb_cursor *cursor, size_t record_bytes)
-{
-	return header_bytes_of(cursor->record_format) + record_bytes;
-}
 
 /* The first record is larger than the request: asks with as much as it needs, if that is allowed. */
 static void
@@ -278,10 +309,11 @@ move_behind(struct lb_cursor *cursor, struct lb_batch *batch)
  * included, as far as its length has come.
  */
 static enum lb_walk_result
-count_records(const struct lb_cursor *cursor, const struct lb_fetched *fetched, struct lb_batch *batch, struct lb_record *record,
+count_records(struct lb_cursor *cursor, const struct lb_fetched *fetched, struct lb_batch *batch, struct lb_record *record,
     size_t *largest_bytes)
 {
 	enum lb_walk_result result = LB_WALK_END;
+	struct lb_record last = { 0 };
 	struct lb_walk walk;
 
 	*largest_bytes = 0;
@@ -294,8 +326,34 @@ count_records(const struct lb_cursor *cursor, const struct lb_fetched *fetched, 
 			break;
 		batch->record_count++;
 		batch->next_offset++;
+		last = *record;
 	}
+	if (batch->record_count > 0)
+		cursor->last = lb_record_fingerprint(&last);
 	return result;
+}
+
+/* A damaged record proves nothing about the log's identity, so reading goes on after it. */
+static void
+compare_last(struct lb_cursor *cursor, const struct lb_fetched *fetched)
+{
+	struct lb_fingerprint found;
+	struct lb_record record;
+	struct lb_walk walk;
+	bool damaged;
+
+	lb_walk_begin(&walk, cursor->record_format, cursor->last.offset, fetched->payload, fetched->payload_bytes);
+	damaged = lb_walk_next(&walk, &record) == LB_WALK_CORRUPT;
+	found = lb_record_fingerprint(&record);
+	cursor->doubted = false;
+	cursor->high_watermark = fetched->high_watermark;
+	if (cursor->next_offset > cursor->high_watermark)
+		fail_above(cursor);
+	else if (damaged || (found.bytes == cursor->last.bytes && found.crc == cursor->last.crc))
+		go_on_from(cursor, cursor->next_offset);
+	else
+		fail(cursor, LB_OFFSET_OUT_OF_RANGE, "this is not the log that the position was taken from: the last record "
+		    "read is different now; the log was replaced, restored or lost its end");
 }
 
 void
@@ -310,6 +368,10 @@ lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, in
 		.records = fetched->payload, .record_format = cursor->record_format };
 	if (cursor->state != LB_CURSOR_FETCHING)
 		return;
+	if (lb_cursor_compares(cursor)) {
+		compare_last(cursor, fetched);
+		return;
+	}
 	result = count_records(cursor, fetched, batch, &record, &largest_bytes);
 	if (fetched->high_watermark < batch->next_offset) {
 		batch->record_count = 0;
@@ -317,8 +379,8 @@ lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, in
 		return;
 	}
 	batch->lag = batch->high_watermark - batch->next_offset;
-	lb_backoff_worked(&cursor->sick);
-	cursor->loose = false;
+	end_retries(cursor);
+	cursor->loose = cursor->closed = cursor->doubted = false;
 	cursor->high_watermark = fetched->high_watermark;
 	if (batch->record_count > 0) {
 		move_behind(cursor, batch);
@@ -342,6 +404,25 @@ lb_cursor_not_kept(struct lb_cursor *cursor, const struct lb_batch *batch)
 
 /* ---- the rest ---- */
 
+/* Plans the next attempt after STORAGE_FAILURE. False: there is none. */
+static bool
+retry_storage(struct lb_cursor *cursor, enum lb_question asked, int64_t now_ns)
+{
+	describe_refusal(cursor, asked, LB_STORAGE_FAILURE, "");
+	if (try_again(cursor, now_ns))
+		return true;
+	if (cursor->closed) {
+		cursor->not_before_ns = now_ns + CLOCK_NS_PER_S;
+		return cursor->patient;
+	}
+	if (!lb_cursor_compares(cursor))
+		return false;
+	/* Perhaps only the last record is unreadable. */
+	cursor->last.bytes = 0;
+	go_on_from(cursor, cursor->next_offset);
+	return true;
+}
+
 void
 lb_cursor_refused(struct lb_cursor *cursor, int code, int64_t now_ns)
 {
@@ -349,7 +430,7 @@ lb_cursor_refused(struct lb_cursor *cursor, int code, int64_t now_ns)
 
 	if (asked == LB_ASK_NOTHING)
 		return;
-	if (code == LB_STORAGE_FAILURE && try_again(cursor, now_ns))
+	if (code == LB_STORAGE_FAILURE && retry_storage(cursor, asked, now_ns))
 		return;
 	if (code == LB_OFFSET_OUT_OF_RANGE && asked == LB_ASK_FETCH)
 		cursor->state = LB_CURSOR_MISPLACED;
@@ -373,24 +454,7 @@ lb_cursor_seek(struct lb_cursor *cursor, int64_t offset)
 	cursor->idle_ns = 0;
 	cursor->not_before_ns = 0;
 	cursor->max_bytes = cursor->options->max_bytes;
-	lb_backoff_worked(&cursor->sick);
+	cursor->last.bytes = 0;
+	end_retries(cursor);
 	go_on_from(cursor, offset);
-}
-
-/* ---- batches ---- */
-
-/* Its records have been verified when it was made. */
-bool
-lb_batch_next(const struct lb_batch *batch, struct lb_record *record)
-{
-	size_t header_bytes = header_bytes_of(batch->record_format);
-	int64_t offset = record->data == NULL ? batch->base_offset : record->offset + 1;
-	const uint8_t *at = record->data == NULL ? batch->records : (const uint8_t *)record->data + record->bytes;
-
-	if (offset >= batch->next_offset)
-		return false;
-	record->offset = offset;
-	record->bytes = (size_t)bytes_get_i32(at);
-	record->data = at + header_bytes;
-	return true;
 }

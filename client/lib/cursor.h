@@ -45,7 +45,11 @@ struct lb_cursor {
 	int64_t idle_ns;	/* the pause behind an empty answer that came at once; 0 = the last was not empty */
 	struct lb_backoff sick;	/* while the broker refuses what may heal */
 	int64_t sick_since_ns;
-	struct lb_error error;	/* FAILED */
+	bool closed;		/* according to the last METADATA */
+	bool patient;		/* other partitions are being read: retry without limit while this one is closed */
+	struct lb_fingerprint last;	/* of the last record fetched */
+	bool doubted;		/* the log may have been replaced since then */
+	struct lb_error error;	/* FAILED, or the STORAGE_FAILURE that is being retried */
 };
 
 /* The options, the address and the topic's name stay the caller's. partition -1: not known yet. */
@@ -54,6 +58,10 @@ void lb_cursor_init(struct lb_cursor *cursor, const struct lb_subscription_optio
 
 enum lb_question lb_cursor_wants(const struct lb_cursor *cursor);
 void lb_cursor_fetch(const struct lb_cursor *cursor, struct lb_fetch *fetch);
+/* True if the next FETCH only reads the last record again, to compare it with its fingerprint. */
+bool lb_cursor_compares(const struct lb_cursor *cursor);
+/* True while the cursor retries after STORAGE_FAILURE. */
+bool lb_cursor_waits(const struct lb_cursor *cursor);
 
 /*
  * UNPLACED only: METADATA has said where the log begins and ends. kept_offset: a checkpoint's, which goes before the start;

@@ -465,6 +465,9 @@ enum lb_code lb_topic_send_batch(struct lb_topic *topic, int32_t partition, cons
  * partition fails for good, or the handler does, the subscription stops as a whole; the other partitions keep their positions.
  * lb_subscription_seek makes it go on, for example behind a damaged record.
  *
+ * A closed partition is retried for as long as others are being read; lb_subscription_waiting names it. After a reconnect the last
+ * record is fetched again: if it differs, the log is a different one, and the subscription stops with LB_OFFSET_OUT_OF_RANGE.
+ *
  * Of all partitions means also of those that the topic gets later: they are found when the connection to the first is opened again (a
  * broker learns of them by a restart) and read from their beginning; a replay leaves them out.
  * A broker that does not hold requests (version 1, or max_wait_ms 0) is asked for news every 10 ms at first, then more and more seldom,
@@ -505,7 +508,10 @@ struct lb_batch {
 	enum lb_record_format record_format;
 };
 
-/* The records of a batch, in order: begin with a record that is all zero ({0}); false: that was the last. Sums have been verified. */
+/*
+ * The records of a batch that a subscription delivered, in order; false after the last. A record that is all zero ({0}), or left
+ * over from an earlier batch, starts at the first. Checksums have been verified.
+ */
 bool lb_batch_next(const struct lb_batch *batch, struct lb_record *record);
 
 /* Positions, kept by the application (a file, a database). Next offset to read; load: -1 = none kept, -2 = failed. save: 0, or -1 = failed. */
@@ -558,8 +564,9 @@ struct lb_source *lb_subscription_source(struct lb_subscription *subscription);
 
 /*
  * Without a handler: the next batch, waited for at most timeout_ms. It is valid until the next call on the subscription; the next
- * lb_subscription_next says that it was handled (its position is saved then). LB_TIMED_OUT: nothing came. LB_ENDED:
- * everything up to the stop was delivered. Otherwise what it has stopped with, each time until a seek.
+ * lb_subscription_next says that it was handled (its position is saved then). LB_TIMED_OUT: nothing came; its text has the
+ * error of lb_subscription_waiting, if any.
+ * LB_ENDED: everything up to the stop was delivered. Otherwise what it has stopped with, each time until a seek.
  */
 enum lb_code lb_subscription_next(struct lb_subscription *subscription, int timeout_ms, const struct lb_batch **batch,
     struct lb_error *error);
@@ -579,6 +586,26 @@ int64_t lb_subscription_position(const struct lb_subscription *subscription, int
  * handlers that pass records on to something slow.
  */
 void lb_subscription_pause(struct lb_subscription *subscription, bool paused);
+/*
+ * Reports what the subscription is retrying: the last error of the n-th partition (from 0) that cannot be read now, such as
+ * LB_CANNOT_CONNECT, or LB_STORAGE_FAILURE for a closed partition. LB_OK: no more partitions are waiting.
+ */
+enum lb_code lb_subscription_waiting(const struct lb_subscription *subscription, size_t n, struct lb_error *error);
+
+/* Identifies a record. Store that of the last record handled with a position, to notice a different log later. */
+struct lb_fingerprint {
+	int64_t offset;
+	uint32_t bytes;		/* of the payload; 0: no fingerprint */
+	uint32_t crc;		/* CRC-32C of the payload */
+};
+
+struct lb_fingerprint lb_record_fingerprint(const struct lb_record *record);
+/*
+ * Call it inside checkpoints.load. If last->offset is the position - 1 and the log has another record there, the subscription
+ * stops with LB_OFFSET_OUT_OF_RANGE and delivers nothing from that partition.
+ */
+enum lb_code lb_subscription_expect(struct lb_subscription *subscription, int32_t partition, const struct lb_fingerprint *last,
+    struct lb_error *error);
 
 #ifdef __cplusplus
 }

@@ -22,6 +22,7 @@ lb_placing_add(struct lb_subscription *subscription, int32_t partition)
 	if (reader == NULL)
 		return NULL;
 	lb_reader_init(reader, &subscription->setting, partition, subscription->reader_count == 0);
+	reader->start = subscription->placed ? LB_START_EARLIEST : subscription->options.start;
 	subscription->readers[subscription->reader_count++] = reader;
 	return reader;
 }
@@ -97,23 +98,36 @@ save_start(const struct lb_subscription *subscription, struct lb_reader *reader)
 		fail_saving(reader);
 }
 
+/* Returns true if the partition's ends are known. Otherwise the reader waits, and asks for METADATA itself. */
+static bool
+check_ends(struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
+{
+	if (cursor->partition >= topic->partition_count)
+		return false;
+	cursor->closed = lb_metadata_status(topic, cursor->partition) == LB_PARTITION_CLOSED;
+	if (topic->partitions[cursor->partition].high_watermark >= 0)
+		return true;
+	if (!lb_cursor_waits(cursor))
+		lb_cursor_refused(cursor, LB_STORAGE_FAILURE, clock_now_ns());
+	return false;
+}
+
 /* The readers that have no place yet get one. */
 static void
-place(struct lb_subscription *subscription, const struct lb_metadata *metadata, const struct lb_topic_metadata *topic,
-    enum lb_start start)
+place(struct lb_subscription *subscription, const struct lb_metadata *metadata, const struct lb_topic_metadata *topic)
 {
 	for (size_t i = 0; i < subscription->reader_count; i++) {
 		struct lb_reader *reader = subscription->readers[i];
 		int64_t kept_offset;
 
-		if (reader->cursor.state != LB_CURSOR_UNPLACED)
+		if (reader->cursor.state != LB_CURSOR_UNPLACED || !check_ends(&reader->cursor, topic))
 			continue;
 		reader->cursor.record_format = topic->record_format;
-		reader->cursor.fetch_version = metadata->version;
+		reader->cursor.fetch_version = metadata->version > 1 ? 2 : 1;
 		kept_offset = load(subscription, reader);
 		if (lb_source_gone(&subscription->source))
 			return;
-		lb_cursor_place(&reader->cursor, &topic->partitions[reader->cursor.partition], start,
+		lb_cursor_place(&reader->cursor, &topic->partitions[reader->cursor.partition], reader->start,
 		    kept_offset >= 0 ? kept_offset : -1, clock_now_ns());
 		if (kept_offset < -1)
 			fail_loading(reader);
@@ -183,20 +197,20 @@ take_topic(struct lb_subscription *subscription, const struct lb_metadata *metad
 		if (!has_partitions(subscription, topic) || !add_readers(subscription, topic, 0))
 			return;
 		subscription->placed = true;
-		place(subscription, metadata, topic, subscription->options.start);
 	} else if (all && (size_t)topic->partition_count > subscription->reader_count) {
-		if (add_readers(subscription, topic, subscription->reader_count))
-			place(subscription, metadata, topic, LB_START_EARLIEST);
+		if (!add_readers(subscription, topic, subscription->reader_count))
+			return;
 	}
+	place(subscription, metadata, topic);
 }
 
 void
-lb_placing_take(struct lb_subscription *subscription)
+lb_placing_take(struct lb_subscription *subscription, struct lb_reader *reader)
 {
-	struct lb_metadata *metadata = subscription->readers[0]->metadata;
+	struct lb_metadata *metadata = reader->metadata;
 	const struct lb_topic_metadata *topic = lb_metadata_find(metadata, subscription->setting.topic);
 
-	subscription->readers[0]->metadata = NULL;
+	reader->metadata = NULL;
 	take_topic(subscription, metadata, topic);
 	lb_metadata_free(metadata);
 }

@@ -3,6 +3,8 @@
  */
 #include "client/lib/reader.h"
 
+#include <sys/param.h>
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -73,10 +75,11 @@ wait_for_next_try(struct lb_reader *reader, const struct lb_error *error, int64_
 {
 	int64_t give_up_ns = (int64_t)reader->setting->options->give_up_ms * CLOCK_NS_PER_MS;
 
+	reader->trouble = *error;
+	reader->trouble.partition = reader->cursor.partition;
+	snprintf(reader->trouble.topic, sizeof(error->topic), "%s", reader->cursor.topic);
 	if (is_final(error->code) || (give_up_ns >= 0 && now_ns - reader->down_since_ns >= give_up_ns)) {
-		lb_cursor_fail(&reader->cursor, error);
-		reader->cursor.error.partition = reader->cursor.partition;
-		snprintf(reader->cursor.error.topic, sizeof(error->topic), "%s", reader->cursor.topic);
+		lb_cursor_fail(&reader->cursor, &reader->trouble);
 		return;
 	}
 	lb_backoff_failed(&reader->backoff, now_ns);
@@ -109,6 +112,9 @@ lb_reader_connect(struct lb_reader *reader, int64_t now_ns, struct lb_error *err
 	options.timeout_ms = reader->setting->options->timeout_ms;
 	if (reader->backoff.wait_ns == 0)
 		reader->down_since_ns = now_ns;
+	else	/* a late attempt is the caller's delay */
+		reader->down_since_ns += now_ns - MAX(reader->backoff.due_ns, reader->down_since_ns);
+	reader->cursor.doubted = true;
 	reader->opened_ns = now_ns;
 	reader->answered = false;
 	reader->look = reader->first && reader->cursor.state != LB_CURSOR_UNPLACED ? LB_LOOK_NOW : LB_LOOK_NO;
@@ -147,8 +153,10 @@ note_answer(struct lb_reader *reader, const struct lb_error *error)
 	if (reader->connection == NULL)
 		return false;
 	reader->asked = LB_ASK_NOTHING;
-	if (error == NULL || error->code > 0)
+	if (error == NULL || error->code > 0) {
+		reader->trouble.code = LB_OK;
 		return true;
+	}
 	reader->refusal = *error;
 	return false;
 }
@@ -181,37 +189,45 @@ static void
 on_fetched(void *context, const struct lb_answer *answer, const struct lb_error *error)
 {
 	struct lb_reader *reader = context;
+	bool compared = lb_cursor_compares(&reader->cursor);
 	struct lb_fetched fetched;
 	struct lb_batch batch;
 
 	if (!note_answer(reader, error))
 		return;
-	note_service(reader);
-	if (reader->look == LB_LOOK_LATER)
+	if (reader->look == LB_LOOK_LATER || answer->error_code == LB_STORAGE_FAILURE)
 		reader->look = LB_LOOK_NOW;
 	if (answer->error_code != 0) {
+		note_service(reader);
 		lb_cursor_refused(&reader->cursor, answer->error_code, clock_now_ns());
+		reader->cursor.doubted = true;	/* a partition that reopens may give offsets again */
 		return;
 	}
 	if (lb_read_fetched(&fetched, answer, reader->frame) != LB_OK) {
 		lb_connection_reject(reader->connection, "its answer to a FETCH is malformed");
 		return;
 	}
+	/* A comparison alone is no progress while there are records to fetch. */
+	if (!compared || fetched.high_watermark == reader->cursor.next_offset)
+		note_service(reader);
 	lb_cursor_fetched(&reader->cursor, &fetched, reader->asked_ns, &batch);
 	if (batch.record_count > 0)
 		keep_batch(reader, &batch);
 }
 
-/* METADATA of a partition whose FETCH was out of range. */
+/* Passes on what METADATA says about the reader's own partition. */
 static void
-find_again(struct lb_reader *reader, const struct lb_metadata *metadata)
+note_partition(struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
 {
-	const struct lb_topic_metadata *topic = lb_metadata_find(metadata, reader->setting->topic);
+	bool exists = cursor->partition < topic->partition_count;
 
-	if (reader->cursor.partition < topic->partition_count)
-		lb_cursor_found(&reader->cursor, &topic->partitions[reader->cursor.partition], clock_now_ns());
+	cursor->closed = exists && lb_metadata_status(topic, cursor->partition) == LB_PARTITION_CLOSED;
+	if (lb_cursor_wants(cursor) != LB_ASK_METADATA)
+		return;
+	if (!exists || topic->partitions[cursor->partition].high_watermark < 0)
+		lb_cursor_refused(cursor, exists ? LB_STORAGE_FAILURE : LB_UNKNOWN_TOPIC_OR_PARTITION, clock_now_ns());
 	else
-		lb_cursor_refused(&reader->cursor, LB_UNKNOWN_TOPIC_OR_PARTITION, clock_now_ns());
+		lb_cursor_found(cursor, &topic->partitions[cursor->partition], clock_now_ns());
 }
 
 static void
@@ -232,9 +248,9 @@ on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *
 		lb_cursor_refused(&reader->cursor, error->code, clock_now_ns());
 	if (metadata == NULL)
 		return;
-	if (reader->cursor.state == LB_CURSOR_MISPLACED)
-		find_again(reader, metadata);
-	if (!reader->first) {
+	if (reader->cursor.partition >= 0)
+		note_partition(&reader->cursor, lb_metadata_find(metadata, reader->setting->topic));
+	if (!reader->first && reader->cursor.state != LB_CURSOR_UNPLACED) {
 		lb_metadata_free(metadata);
 		return;
 	}
@@ -279,12 +295,15 @@ ask(struct lb_reader *reader, int64_t now_ns)
 	struct lb_error error;
 	enum lb_code code;
 
+	/* A late retry is the caller's delay. */
+	if (reader->cursor.sick.wait_ns > 0 && reader->asked_ns < reader->cursor.not_before_ns)
+		reader->cursor.sick_since_ns += now_ns - reader->cursor.not_before_ns;
 	reader->asked = question(reader);
 	reader->asked_ns = now_ns;
 	if (reader->asked == LB_ASK_FETCH)
 		code = submit_fetch(reader, &error);
 	else
-		code = lb_connection_submit_metadata(reader->connection, &reader->setting->topic, 1, on_metadata, reader, &error);
+		code = lb_connection_submit_describe(reader->connection, &reader->setting->topic, 1, on_metadata, reader, &error);
 	if (code != LB_OK) {
 		lose(reader, &error, now_ns);
 		return;
@@ -337,6 +356,31 @@ lb_reader_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns)
 	if (may_ask_now(reader, INT64_MAX))
 		return earlier(due_ns, reader->cursor.not_before_ns);
 	return due_ns;
+}
+
+/* The pause between two attempts counts as planned, so that a caller who is mostly away still reaches the limits. */
+void
+lb_reader_excuse(struct lb_reader *reader, int64_t away_ns, int64_t now_ns)
+{
+	if (reader->connection != NULL)
+		reader->down_since_ns = MIN(reader->down_since_ns + away_ns, now_ns);
+	if (reader->asked != LB_ASK_NOTHING)
+		reader->cursor.sick_since_ns = MIN(reader->cursor.sick_since_ns + away_ns, now_ns);
+}
+
+/* An open connection may stay without an answer for long, since the broker holds a FETCH. */
+const struct lb_error *
+lb_reader_trouble(const struct lb_reader *reader)
+{
+	bool connected = reader->connection != NULL && lb_connection_is_open(reader->connection);
+
+	if (lb_cursor_wants(&reader->cursor) == LB_ASK_NOTHING)
+		return NULL;
+	if (lb_cursor_waits(&reader->cursor) && (connected || reader->trouble.code == LB_OK))
+		return &reader->cursor.error;
+	if (reader->trouble.code == LB_TIMED_OUT || (reader->trouble.code != LB_OK && !connected))
+		return &reader->trouble;
+	return NULL;
 }
 
 /* ---- batches ---- */

@@ -34,7 +34,10 @@ struct lb_reader_batch {
 	struct lb_reader_block block;
 };
 
-/* METADATA ahead of the next FETCH, to see whether the topic has more partitions: only the first reader does. */
+/*
+ * METADATA ahead of the next FETCH, to see whether the topic has more partitions: only the first reader does.
+ * Any reader does after STORAGE_FAILURE, to see whether its partition is closed.
+ */
 enum lb_reader_look { LB_LOOK_NO, LB_LOOK_NOW, LB_LOOK_LATER };
 
 struct lb_reader {
@@ -42,6 +45,7 @@ struct lb_reader {
 	struct lb_cursor cursor;	/* its partition is -1 until the subscription has been placed */
 	struct lb_metadata *metadata;	/* with the topic in it: the subscription's to look at, and to free; NULL = none came */
 	bool first;
+	enum lb_start start;		/* where it begins without a checkpoint */
 	enum lb_reader_look look;
 	/* the connection */
 	struct lb_connection *connection;	/* NULL while there is none */
@@ -51,6 +55,7 @@ struct lb_reader {
 	int64_t opened_ns;
 	int64_t down_since_ns;		/* while it does not work: since then */
 	struct lb_backoff backoff;
+	struct lb_error trouble;	/* why the last connection failed; code LB_OK = the broker has answered since */
 	/* the question that is out */
 	enum lb_question asked;
 	int64_t asked_ns;
@@ -77,6 +82,10 @@ void lb_reader_process(struct lb_reader *reader);
 void lb_reader_work(struct lb_reader *reader, bool may_ask, int64_t now_ns);
 /* When one of the two has something to do although nothing happens; INT64_MAX = never. */
 int64_t lb_reader_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns);
+/* The caller kept the subscription from working for away_ns: that time counts toward no limit. */
+void lb_reader_excuse(struct lb_reader *reader, int64_t away_ns, int64_t now_ns);
+/* The error that the reader is retrying after, or NULL. */
+const struct lb_error *lb_reader_trouble(const struct lb_reader *reader);
 
 /* The batch that is next to be handled; NULL = none is there. */
 const struct lb_batch *lb_reader_batch(const struct lb_reader *reader);

@@ -85,13 +85,39 @@ work(struct lb_subscription *subscription)
 		lb_reader_work(subscription->readers[i], may_ask(subscription), now_ns);
 }
 
+/* A closed partition stops the subscription only when no other one is left to read. */
+static void
+set_patience(struct lb_subscription *subscription)
+{
+	bool reading = false;
+
+	for (size_t i = 0; i < subscription->reader_count && !reading; i++) {
+		const struct lb_reader *reader = subscription->readers[i];
+
+		reading = reader->batch_count > 0 || (!reader->cursor.closed && reader->cursor.state != LB_CURSOR_ENDED);
+	}
+	for (size_t i = 0; i < subscription->reader_count; i++)
+		subscription->readers[i]->cursor.patient = reading;
+}
+
+static void
+excuse_caller(struct lb_subscription *subscription)
+{
+	int64_t now_ns = clock_now_ns();
+
+	for (size_t i = 0; i < subscription->reader_count; i++)
+		lb_reader_excuse(subscription->readers[i], now_ns - subscription->left_ns, now_ns);
+}
+
 /* All that does not wait. What was asked for first of all is METADATA: with it the partitions get their places. */
 static void
 turn(struct lb_subscription *subscription)
 {
+	set_patience(subscription);
 	read_and_write(subscription);
-	if (subscription->readers[0]->metadata != NULL)
-		lb_placing_take(subscription);
+	for (size_t i = 0; i < subscription->reader_count && !lb_source_gone(&subscription->source); i++)
+		if (subscription->readers[i]->metadata != NULL)
+			lb_placing_take(subscription, subscription->readers[i]);
 	if (!lb_source_gone(&subscription->source))
 		work(subscription);
 }
@@ -102,11 +128,13 @@ process(struct lb_source *source)
 	struct lb_subscription *subscription = (struct lb_subscription *)source;
 
 	turn(subscription);
+	subscription->left_ns = clock_now_ns();
 	/* As many as there are partitions: each gets its turn before sockets are looked at again. */
 	for (size_t i = subscription->reader_count; i > 0; i--) {
 		if (lb_source_gone(source) || !may_deliver(subscription) || !lb_turns_deliver(subscription))
-			return;
+			break;
 	}
+	excuse_caller(subscription);
 }
 
 static void
@@ -132,10 +160,16 @@ static const struct lb_source_kind subscription_kind = { wants, process, release
 struct lb_source *
 lb_subscription_source(struct lb_subscription *subscription)
 {
-	return &subscription->source;
+	return subscription != NULL ? &subscription->source : NULL;
 }
 
 /* ---- opening ---- */
+
+static enum lb_code
+refuse_null(const char *function, struct lb_error *error)
+{
+	return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "%s: a required argument is NULL", function);
+}
 
 static const char *
 wrong_partitions(const struct lb_subscription_options *options)
@@ -227,6 +261,8 @@ lb_subscription_open(struct lb_subscription **subscription, const char *address,
 	const char *wrong;
 	enum lb_code code;
 
+	if (subscription == NULL)
+		return refuse_null(__func__, error);
 	*subscription = NULL;
 	if (options == NULL)
 		options = &defaults;
@@ -245,6 +281,7 @@ lb_subscription_open(struct lb_subscription **subscription, const char *address,
 		release(&new->source);
 		return code;
 	}
+	new->left_ns = clock_now_ns();
 	*subscription = new;
 	return LB_OK;
 }
@@ -265,7 +302,7 @@ lb_subscription_free(struct lb_subscription *subscription)
 static struct lb_reader *
 find_reader(const struct lb_subscription *subscription, int32_t partition)
 {
-	for (size_t i = 0; subscription->placed && i < subscription->reader_count; i++)
+	for (size_t i = 0; subscription != NULL && subscription->placed && i < subscription->reader_count; i++)
 		if (subscription->readers[i]->cursor.partition == partition)
 			return subscription->readers[i];
 	return NULL;
@@ -283,9 +320,16 @@ enum lb_code
 lb_subscription_seek(struct lb_subscription *subscription, int32_t partition, int64_t offset, struct lb_error *error)
 {
 	struct lb_reader *reader = find_reader(subscription, partition);
-	const char *topic = subscription->setting.topic;
-	bool known = subscription->placed && (reader == NULL || reader->cursor.state != LB_CURSOR_UNPLACED);
+	const char *topic;
+	bool known;
 
+	if (subscription == NULL)
+		return refuse_null(__func__, error);
+	topic = subscription->setting.topic;
+	known = subscription->placed && (reader == NULL || reader->cursor.next_offset >= 0);
+	if (!known && reader != NULL && reader->cursor.closed)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, offset,
+		    "%s/%d: cannot seek before the broker has opened the partition", topic, (int)partition);
 	if (offset < 0)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, offset, "%s/%d: cannot seek to offset %" PRId64,
 		    topic, (int)partition, offset);
@@ -301,11 +345,55 @@ lb_subscription_seek(struct lb_subscription *subscription, int32_t partition, in
 void
 lb_subscription_pause(struct lb_subscription *subscription, bool paused)
 {
+	if (subscription == NULL)
+		return;
 	subscription->paused = paused;
 	lb_source_changed(&subscription->source);
 }
 
+enum lb_code
+lb_subscription_expect(struct lb_subscription *subscription, int32_t partition, const struct lb_fingerprint *last,
+    struct lb_error *error)
+{
+	struct lb_reader *reader = find_reader(subscription, partition);
+
+	if (subscription == NULL || last == NULL)
+		return refuse_null(__func__, error);
+	if (reader == NULL || reader->cursor.state != LB_CURSOR_UNPLACED || last->bytes > LB_FETCH_MAX_BYTES)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, partition, -1,
+		    "%s: call it inside checkpoints.load, with a result of lb_record_fingerprint", __func__);
+	reader->cursor.last = *last;
+	return LB_OK;
+}
+
+enum lb_code
+lb_subscription_waiting(const struct lb_subscription *subscription, size_t n, struct lb_error *error)
+{
+	for (size_t i = 0; subscription != NULL && i < subscription->reader_count; i++) {
+		const struct lb_error *trouble = lb_reader_trouble(subscription->readers[i]);
+
+		if (trouble == NULL || n-- > 0)
+			continue;
+		if (error != NULL)
+			*error = *trouble;
+		return (enum lb_code)trouble->code;
+	}
+	return LB_OK;
+}
+
 /* ---- lb_subscription_next ---- */
+
+static enum lb_code
+report_timeout(const struct lb_subscription *subscription, struct lb_error *error)
+{
+	const char *topic = subscription->setting.topic;
+	struct lb_error cause;
+
+	if (lb_subscription_waiting(subscription, 0, &cause) == LB_OK)
+		return lb_error_set(error, LB_TIMED_OUT, topic, -1, -1, "%s: nothing came in time", topic);
+	return lb_error_set(error, LB_TIMED_OUT, topic, cause.partition, -1, "%s: nothing came in time; last error: %s", topic,
+	    cause.text);
+}
 
 /* What there is at this moment; LB_TIMED_OUT: nothing. */
 static enum lb_code
@@ -320,8 +408,7 @@ take_next(struct lb_subscription *subscription, const struct lb_batch **batch, s
 	if (*batch != NULL)
 		return LB_OK;
 	if (!subscription->stopped)
-		return lb_error_set(error, LB_TIMED_OUT, subscription->setting.topic, -1, -1, "%s: nothing came in time",
-		    subscription->setting.topic);
+		return report_timeout(subscription, error);
 	if (error != NULL)
 		*error = subscription->error;
 	return (enum lb_code)subscription->error.code;
@@ -335,15 +422,20 @@ lb_subscription_next(struct lb_subscription *subscription, int timeout_ms, const
 	enum lb_code code;
 	int left_ms;
 
-	*batch = NULL;
+	if (batch != NULL)
+		*batch = NULL;
+	if (subscription == NULL || batch == NULL)
+		return refuse_null(__func__, error);
 	if (lb_source_busy(&subscription->source) || subscription->options.handler != NULL)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1,
 		    "lb_subscription_next: not with a handler, nor inside a callback");
 	lb_source_enter(&subscription->source);
 	lb_turns_handled(subscription);
+	excuse_caller(subscription);
 	while ((code = take_next(subscription, batch, error)) == LB_TIMED_OUT && !subscription->stopped &&
 	    (left_ms = lb_wait_ms(deadline_ns, clock_now_ns())) > 0)
 		lb_wait_for(&subscription->source, left_ms);
+	subscription->left_ns = clock_now_ns();
 	lb_source_leave(&subscription->source);
 	return code;
 }

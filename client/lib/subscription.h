@@ -18,6 +18,7 @@ struct lb_subscription {
 	bool paused;
 	bool stopped;
 	struct lb_error error;		/* what it has stopped with: LB_ENDED = at the end */
+	int64_t left_ns;		/* when the application last got control */
 	size_t turn;			/* the reader that is looked at first */
 	struct lb_reader *out;		/* its first batch is with the application; NULL = none is */
 };
@@ -26,8 +27,8 @@ struct lb_subscription {
 
 /* One more reader; NULL: no memory. */
 struct lb_reader *lb_placing_add(struct lb_subscription *subscription, int32_t partition);
-/* The first reader has METADATA: what follows. May call back, and be freed in it. */
-void lb_placing_take(struct lb_subscription *subscription);
+/* A reader has METADATA: what follows. May call back, and be freed in it. */
+void lb_placing_take(struct lb_subscription *subscription, struct lb_reader *reader);
 
 /* ---- turns.c ---- */
 

@@ -3,6 +3,7 @@
  */
 #include <inttypes.h>
 
+#include "client/lib/batch.h"
 #include "client/lib/error.h"
 #include "client/lib/subscription.h"
 #include "common/clock.h"
@@ -80,6 +81,7 @@ lb_turns_take(struct lb_subscription *subscription)
 	}
 	subscription->turn = index + 1;
 	subscription->out = reader;
+	lb_batch_rewind(lb_reader_batch(reader));
 	return lb_reader_batch(reader);
 }
 

@@ -1,0 +1,67 @@
+/*
+ * The records of a batch: see batch.h.
+ */
+#include "client/lib/batch.h"
+
+#include "common/bytes.h"
+#include "common/crc32c.h"
+#include "common/record.h"
+
+/* The bytes before the records. */
+struct prefix {
+	uint8_t begun;			/* overwrites a byte of the watermark, which is already decoded */
+	uint8_t payload_bytes[4];	/* as the broker sent it */
+};
+
+static struct prefix *
+find_prefix(const struct lb_batch *batch)
+{
+	return (struct prefix *)batch->records - 1;
+}
+
+void
+lb_batch_rewind(const struct lb_batch *batch)
+{
+	find_prefix(batch)->begun = false;
+}
+
+/* Buffers and offsets are both reused, so only `begun` can tell a record of the previous delivery from one of this. */
+static bool
+has_record(const struct lb_batch *batch, const struct lb_record *record)
+{
+	const struct prefix *prefix = find_prefix(batch);
+
+	return prefix->begun && record->offset >= batch->base_offset && record->offset < batch->next_offset &&
+	    (uintptr_t)record->data - (uintptr_t)batch->records < (uintptr_t)bytes_get_i32(prefix->payload_bytes);
+}
+
+/* The cursor has verified the records. */
+bool
+lb_batch_next(const struct lb_batch *batch, struct lb_record *record)
+{
+	const uint8_t *at;
+
+	if (batch == NULL || batch->record_count == 0 || record == NULL)
+		return false;
+	if (has_record(batch, record)) {
+		if (record->offset + 1 == batch->next_offset)
+			return false;
+		at = (const uint8_t *)record->data + record->bytes;
+		record->offset++;
+	} else {
+		find_prefix(batch)->begun = true;
+		at = batch->records;
+		record->offset = batch->base_offset;
+	}
+	record->bytes = (size_t)bytes_get_i32(at);
+	record->data = at + record_header_bytes((enum record_format)batch->record_format);
+	return true;
+}
+
+struct lb_fingerprint
+lb_record_fingerprint(const struct lb_record *record)
+{
+	if (record == NULL || record->data == NULL)
+		return (struct lb_fingerprint){ 0 };
+	return (struct lb_fingerprint){ record->offset, (uint32_t)record->bytes, crc32c(record->data, record->bytes) };
+}
