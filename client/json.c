@@ -310,6 +310,8 @@ take_member(struct json *json, struct string *payload)
 static bool
 take_record(struct json *json, struct string *payload)
 {
+	if (peek(json) == ']' || peek(json) == ',')
+		return fail(json, "a stray comma or ]");
 	if (!take(json, '{', no_object))
 		return false;
 	if (peek(json) != '}') {

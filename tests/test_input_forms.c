@@ -78,6 +78,7 @@ static const struct {
 	{ PRETTY "\n" PRETTY "\n", "p|p|$" },
 	{ "[{\"payload\":\"}\\\"],{\\\\\"}]", "}\"],{\\|$" },
 	{ "[" A ",\n" B, "a|b|$line 2: the input ends before the array's ]; it may be cut off" },
+	{ "[" A ",]", "a|line 1: a stray comma or ], at byte 17" },
 	{ "[" A "\n" B "]", "a|line 2: a comma or ] is missing, at byte 17" },
 	{ "{\"payload\":\"a\"\n" B "\n", "line 1: a comma or } is missing, at byte 15" },
 	{ PRETTY "\r\n\r\n{\"payload\":\"a\r\n", "p|line 8: the string does not end, at byte 61" },
