@@ -50,6 +50,12 @@ log_enabled(enum log_level level)
 	return (int)level <= current_level;
 }
 
+bool
+log_is_journal(void)
+{
+	return to_journal;
+}
+
 static size_t
 put_prefix(char *line, size_t size, enum log_level level)
 {
@@ -95,6 +101,16 @@ write_line(enum log_level level, const char *format, va_list arguments)
 	while (write(STDERR_FILENO, line, length) < 0 && errno == EINTR)
 		;
 	errno = saved_errno;
+}
+
+void
+log_at(enum log_level level, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	write_line(level, format, arguments);
+	va_end(arguments);
 }
 
 void

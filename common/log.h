@@ -19,7 +19,9 @@ enum log_level {
 /* `who` ("supervisor", "worker 0") stands in each line; it is copied. Lines above `level` are dropped. */
 void log_open(const char *who, enum log_level level);
 bool log_enabled(enum log_level level);
+bool log_is_journal(void);
 
+void log_at(enum log_level level, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void log_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void log_warning(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void log_info(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -15,6 +15,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "supervisor/boards.h"
+#include "supervisor/config.h"
 #include "supervisor/control.h"
 #include "supervisor/crew.h"
 #include "supervisor/endpoint.h"
@@ -42,7 +43,6 @@
 
 enum {
 	EXIT_HELD = 75,		/* the data directory, by another broker */
-	EXIT_CONFIG = 78,
 	DIRECTORY_UMASK = 0027,	/* files 0640, directories 0750, whatever was inherited */
 	SIGNALS = 4,
 	CONNECTIONS_MIN = 8,	/* when descriptors allow fewer (and fewer than asked for), it is not worth starting */
@@ -90,54 +90,13 @@ fail(const char *what)
 	return EXIT_FAILURE;
 }
 
-static void
-log_warnings(char *lines)
-{
-	char *rest = NULL;
-
-	for (char *line = strtok_r(lines, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
-		log_warning("%s", line);
-}
-
-/* Errors of the configuration have a form of their own; its warnings are log lines like others, but for -t. */
-static int
-check_data(const struct broker *broker, const struct options *options)
-{
-	char *lines = NULL;
-	size_t length;
-	FILE *warnings;
-	int result;
-
-	if (options->check)
-		return settings_check_data(&broker->settings, options->config, stderr, stderr) == 0 ? 0 : EXIT_CONFIG;
-	warnings = open_memstream(&lines, &length);
-	if (warnings == NULL)
-		return fail("warnings");
-	result = settings_check_data(&broker->settings, options->config, stderr, warnings);
-	/* Without memory glibc may close it well and leave nothing. */
-	if (fclose(warnings) == 0 && lines != NULL)
-		log_warnings(lines);
-	else
-		log_warning("no memory for the warnings about the configuration: see logsupervisor -t");
-	free(lines);
-	return result == 0 ? 0 : EXIT_CONFIG;
-}
-
 static int
 load(struct broker *broker, const struct options *options)
 {
-	int status;
+	int status = config_load(options, &broker->settings);
 
-	if (settings_read(options->config, &broker->settings, stderr) != 0) {
-		memset(&broker->settings, 0, sizeof(broker->settings));
-		return EXIT_CONFIG;
-	}
-	if (options->verbose)
-		broker->settings.log_level = LOG_DEBUG;
-	log_open("supervisor", (enum log_level)broker->settings.log_level);
 	broker->reload.path = options->config;
 	broker->reload.verbose = options->verbose;
-	status = check_data(broker, options);
 	if (status == 0 && placement_build(&broker->settings, &broker->topics) != 0)
 		status = fail("placement of partitions");
 	return status;
@@ -456,7 +415,6 @@ catch_signals(struct broker *broker)
 		{ SIGTERM, on_terminate }, { SIGINT, on_terminate }, { SIGHUP, on_hangup }, { SIGCHLD, on_child },
 	};
 
-	signal(SIGPIPE, SIG_IGN);
 	for (int i = 0; i < SIGNALS; i++) {
 		broker->signals[i] = evsignal_new(broker->base, wanted[i].number, wanted[i].caught, broker);
 		if (broker->signals[i] == NULL || evsignal_add(broker->signals[i], NULL) != 0)
@@ -675,7 +633,9 @@ main(int argc, char **argv)
 	if (options.check)
 		return check_only(&options);
 	if (options.print)
-		return settings_print(options.config, stdout, stderr) == 0 ? EXIT_SUCCESS : EXIT_CONFIG;
+		return config_print(&options);
+	/* Before the first log line: the reader of stderr may be gone already. */
+	signal(SIGPIPE, SIG_IGN);
 	status = load(&broker, &options);
 	if (status == 0)
 		status = set_up(&broker);

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/log.h"
+
 static const char usage[] =
     "usage: logsupervisor [-tTv] -f broker.ini\n"
     "       logsupervisor -h | --version\n";
@@ -26,7 +28,10 @@ static const char help[] =
 static int
 complain(const char *what)
 {
-	fprintf(stderr, "logsupervisor: %s\n%s", what, usage);
+	if (log_is_journal())
+		log_error("command line: %s; check ExecStart= of the unit", what);
+	else
+		fprintf(stderr, "logsupervisor: %s\n%s", what, usage);
 	return OPTIONS_EXIT_USAGE;
 }
 
@@ -63,6 +68,8 @@ options_parse(struct options *options, int argc, char **argv)
 			printf("logsupervisor (logbroker) %s\n", PACKAGE_VERSION);
 			return OPTIONS_EXIT_OK;
 		default:	/* getopt has said which */
+			if (log_is_journal())
+				return complain("an option is unknown or lacks its value");
 			fputs(usage, stderr);
 			return OPTIONS_EXIT_USAGE;
 		}

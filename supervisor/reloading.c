@@ -27,17 +27,14 @@ struct reloading {
 
 /* Whole lines only are written between two calls. */
 static void
-log_report(struct reloading *reloading, bool wrong)
+log_report(struct reloading *reloading, enum log_level level)
 {
 	fflush(reloading->report);
 	while (reloading->logged < reloading->length) {
 		const char *line = reloading->text + reloading->logged;
 		size_t length = strcspn(line, "\n");
 
-		if (wrong)
-			log_error("reload: %.*s", (int)length, line);
-		else
-			log_info("reload: %.*s", (int)length, line);
+		log_at(level, "reload: %.*s", (int)length, line);
 		reloading->logged += length + 1;
 	}
 }
@@ -78,7 +75,7 @@ fail_worker(struct reloading *reloading, int32_t worker, const char *why)
 	reloading->next = crew_count(reloading->crew);
 	fprintf(reloading->report, "worker %d: not restarted: %s; workers that run go on with the settings they have, until they "
 	    "are restarted\n", (int)worker, why);
-	log_report(reloading, true);
+	log_report(reloading, LOG_ERROR);
 }
 
 static void
@@ -90,11 +87,11 @@ on_restarted(void *context, const struct orders_step *steps, int32_t count, bool
 	if (ok && steps->pause_ns == -1) {
 		fprintf(reloading->report, "worker %d: restarted with the new settings, but one of its processes died meanwhile: "
 		    "clients were cut\n", (int)steps->worker);
-		log_report(reloading, false);
+		log_report(reloading, LOG_INFO);
 	} else if (ok) {
 		fprintf(reloading->report, "worker %d: restarted with the new settings, its clients waited %.1f ms\n",
 		    (int)steps->worker, (double)steps->pause_ns / CLOCK_NS_PER_MS);
-		log_report(reloading, false);
+		log_report(reloading, LOG_INFO);
 	} else {
 		fail_worker(reloading, steps->worker, steps->why);
 	}
@@ -114,7 +111,7 @@ restart(struct reloading *reloading, int32_t worker)
 	reloading->ok = false;
 	fprintf(reloading->report, "worker %d: does not serve yet, and goes on with the settings it was started with: reload again "
 	    "when it does\n", (int)worker);
-	log_report(reloading, true);
+	log_report(reloading, LOG_ERROR);
 	return false;
 }
 
@@ -176,11 +173,14 @@ reloading_start(struct reloading *reloading, reloading_done *done, void *context
 	if (reloading->hooks.begun != NULL)
 		reloading->hooks.begun(reloading->hooks.context);
 	reloading->ok = reload_apply(reloading->reload, reloading->report, &changes) == 0;
-	log_report(reloading, !reloading->ok);
-	if (reloading->ok)
-		go_on(reloading);
-	else
+	log_report(reloading, reloading->ok ? LOG_INFO : LOG_ERROR);
+	if (!reloading->ok) {
 		finish(reloading);
+		return 0;
+	}
+	settings_warn(reloading->reload->settings, reloading->reload->path, reloading->report);
+	log_report(reloading, LOG_WARNING);
+	go_on(reloading);
 	return 0;
 }
 
