@@ -7,6 +7,7 @@
 #include <sysexits.h>
 
 #include "common/log.h"
+#include "supervisor/sandbox.h"
 
 /* Lines for the log, or for plain stderr. */
 struct messages {
@@ -55,6 +56,21 @@ status_for_file(int error)
 }
 
 static int
+check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings)
+{
+	const char *advice;
+	int status;
+
+	if (settings_check_data(settings, path, errors, warnings) == 0)
+		return 0;
+	status = status_for(errno);
+	advice = sandbox_advice(settings->data_dir, errno);
+	if (*advice != '\0')
+		fprintf(errors, "%s: data_dir is not accessible%s\n", path, advice);
+	return status;
+}
+
+static int
 read_and_check(const struct options *options, struct settings *settings, FILE *errors, FILE *warnings)
 {
 	if (settings_read(options->config, settings, errors) != 0) {
@@ -65,7 +81,7 @@ read_and_check(const struct options *options, struct settings *settings, FILE *e
 		settings->log_level = LOG_DEBUG;
 	log_open("supervisor", (enum log_level)settings->log_level);
 	settings_warn(settings, options->config, warnings);
-	return settings_check_data(settings, options->config, errors, warnings) == 0 ? 0 : status_for(errno);
+	return check_data(settings, options->config, errors, warnings);
 }
 
 /* Errors keep the form "file:line: text", except in the journal, where they need a priority. */

@@ -1,6 +1,5 @@
 /*
- * Loads broker.ini for a start, -t or -T. Decides where its errors and warnings go, and the exit status. Knows no key but
- * log_level.
+ * Loads broker.ini for a start, -t or -T. Decides where its errors and warnings go, and the exit status.
  */
 #ifndef SUPERVISOR_CONFIG_H
 #define SUPERVISOR_CONFIG_H

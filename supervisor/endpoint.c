@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "supervisor/sandbox.h"
 
 enum {
 	KEEPALIVE_IDLE_S = 60,
@@ -265,6 +266,7 @@ open_unix(struct endpoints *endpoints, const char *path, mode_t mode)
 	endpoint->path = strdup(path);
 	if (endpoint->path == NULL || asprintf(&endpoint->text, "unix:%s", path) < 0)
 		goto fail;
+	sandbox_warn_private(path, "other programs cannot reach this socket; put it in /run/logbroker");
 	lock = lock_directory(path);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0 || bind_unix(fd, &name, mode, endpoint) != 0)
@@ -277,7 +279,7 @@ open_unix(struct endpoints *endpoints, const char *path, mode_t mode)
 fail:
 	log_error("cannot listen on unix:%s: %s%s", path, strerror(errno),
 	    errno == EEXIST ? " and is not a socket: remove it, or choose another path" :
-	    errno == EADDRINUSE ? " (another program listens there)" : "");
+	    errno == EADDRINUSE ? " (another program listens there)" : sandbox_advice(path, errno));
 	if (lock >= 0)
 		close(lock);
 	if (fd >= 0)

@@ -11,6 +11,7 @@
 
 #include "common/lockfile.h"
 #include "common/log.h"
+#include "supervisor/sandbox.h"
 
 /*
  * Forces the name of the data directory, at each start: it may have been made just before a crash of an earlier one, and
@@ -55,11 +56,12 @@ keep_configured_path(struct lock *lock, const char *data_dir)
 static int
 make_directory(struct lock *lock, const char *data_dir)
 {
+	sandbox_warn_private(data_dir, "systemd deletes all records when the service stops; set data_dir = /var/lib/logbroker");
 	if (mkdir(data_dir, 0750) == 0)
 		log_info("created the data directory %s", data_dir);
 	else if (errno != EEXIST) {
-		log_error("cannot create the data directory %s: %s%s", data_dir, strerror(errno),
-		    errno == ENOENT ? " (its parent must exist)" : "");
+		log_error("cannot create the data directory %s: %s%s%s", data_dir, strerror(errno),
+		    errno == ENOENT ? " (its parent must exist)" : "", sandbox_advice(data_dir, errno));
 		return -1;
 	}
 	if (realpath(data_dir, lock->data_dir) == NULL) {
@@ -118,7 +120,7 @@ lock_take(struct lock *lock, const char *data_dir)
 		return LOCK_FAILED;
 	fd = lockfile_open(lock->data_dir, O_RDWR | O_CREAT, path);
 	if (fd < 0) {
-		log_error("cannot open %s/lock: %s", lock->data_dir, strerror(errno));
+		log_error("cannot open %s/lock: %s%s", lock->data_dir, strerror(errno), sandbox_advice(lock->data_dir, errno));
 		return LOCK_FAILED;
 	}
 	if (lockfile_lock(fd) != 0) {

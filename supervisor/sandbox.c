@@ -1,0 +1,74 @@
+/* Names the setting of the unit that hides or protects a path; see sandbox.h. */
+#include "supervisor/sandbox.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/log.h"
+
+static bool
+is_within(const char *path, const char *directory)
+{
+	size_t length = strlen(directory);
+
+	return strncmp(path, directory, length) == 0 && (path[length] == '/' || path[length] == '\0');
+}
+
+const char *
+sandbox_advice(const char *path, int error)
+{
+	bool in_home = is_within(path, "/home") || is_within(path, "/root") || is_within(path, "/run/user");
+
+	if (in_home && (error == EACCES || error == ENOENT || error == EROFS))
+		return "; under systemd, ProtectHome= hides this path: choose another one";
+	if (error == EROFS)
+		return "; under systemd, create the directory and add it to ReadWritePaths= (systemctl edit logbroker)";
+	return "";
+}
+
+/* Resolves the longest part of `path` that exists into `resolved`, of PATH_MAX bytes. */
+static bool
+resolve_existing(const char *path, char *resolved)
+{
+	char copy[PATH_MAX];
+
+	snprintf(copy, sizeof(copy), "%s", path);
+	for (char *part = copy; realpath(part, resolved) == NULL; part = dirname(part))
+		if (strcmp(part, ".") == 0 || strspn(part, "/") == strlen(part))
+			return false;
+	return true;
+}
+
+/* PrivateTmp= mounts a part of a directory "systemd-private-...". The innermost, latest mount of the path decides. */
+static bool
+is_private(const char *resolved)
+{
+	FILE *mounts = fopen("/proc/self/mountinfo", "re");
+	char root[4096], point[4096];
+	size_t longest = 0;
+	bool found = false;
+
+	if (mounts == NULL)
+		return false;
+	while (fscanf(mounts, "%*s %*s %*s %4095s %4095s%*[^\n]", root, point) == 2) {
+		if (!is_within(resolved, point) || strlen(point) < longest)
+			continue;
+		longest = strlen(point);
+		found = strstr(root, "/systemd-private-") != NULL;
+	}
+	fclose(mounts);
+	return found;
+}
+
+void
+sandbox_warn_private(const char *path, const char *consequence)
+{
+	char resolved[PATH_MAX];
+
+	if (resolve_existing(path, resolved) && is_private(resolved))
+		log_warning("%s is in the service's private /tmp (PrivateTmp=): %s", path, consequence);
+}

@@ -1,0 +1,11 @@
+/* Explains what the sandbox of the systemd unit does to a path in broker.ini. For the start only: it looks up paths. */
+#ifndef SUPERVISOR_SANDBOX_H
+#define SUPERVISOR_SANDBOX_H
+
+/* Returns advice to append to the message that `path` could not be used, or "". Keeps errno. */
+const char *sandbox_advice(const char *path, int error);
+
+/* Logs a warning with `consequence` when `path`, which need not exist, is in the unit's private /tmp or /var/tmp. */
+void sandbox_warn_private(const char *path, const char *consequence);
+
+#endif
