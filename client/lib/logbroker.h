@@ -13,7 +13,8 @@
  *
  * Threads and signals. The library has no threads and touches no signals (it sends with MSG_NOSIGNAL). An object, with all
  * that was made from it, may be used by one thread at a time; different objects are independent. After a fork(2) they
- * are one of the two processes' alone: the other neither uses nor frees them.
+ * are one of the two processes' alone: the other neither uses nor frees them. The threaded producer is the exception to
+ * this paragraph and to the one on callbacks: see its section.
  *
  * Time. Milliseconds; deadlines are kept on CLOCK_MONOTONIC. No call waits for ever. Resolving a host's name is the one wait
  * that is not ours: getaddrinfo(3) has time-outs of its own (give a number, or a path, where that matters).
@@ -451,6 +452,44 @@ enum lb_code lb_topic_send_to(struct lb_topic *topic, int32_t partition, const v
  */
 enum lb_code lb_topic_send_batch(struct lb_topic *topic, int32_t partition, const struct lb_payload *records,
     size_t record_count, lb_receipt_cb *done, void *context, struct lb_error *error);
+
+/* ---- threaded producer ---- */
+
+/*
+ * A producer for one topic that has its own thread, for programs without an event loop. Options, outcomes and order are the
+ * producer's. Any number of threads may call it at once, but close and free must follow the last call of every other thread.
+ * Do not call it from a signal handler, and do not cancel a thread inside a call.
+ *
+ * Callbacks run one at a time in the producer's thread, possibly before the send has returned. They may send (which then never
+ * waits), read the totals and free the producer; flush and close return LB_INVALID_ARGUMENT there. A slow callback delays
+ * delivery. The thread blocks asynchronous signals and sleeps while there is no work.
+ *
+ * After fork(2) the producer belongs to the parent. In the child, calls return LB_INVALID_ARGUMENT and free does nothing.
+ */
+struct lb_threaded;
+
+/*
+ * Does not contact the broker, which may start later. Records wait up to delivery_timeout_ms for the topic's metadata, and
+ * up to that long again for their delivery. options NULL: the defaults.
+ */
+enum lb_code lb_threaded_open(struct lb_threaded **threaded, const char *address, const char *topic,
+    const struct lb_producer_options *options, struct lb_error *error);
+
+/*
+ * Like lb_topic_send and lb_topic_send_to. When memory_bytes is used up, they wait up to timeout_ms (0: not at all) and then
+ * return LB_WOULD_BLOCK. An unknown topic or partition is the record's outcome, not the call's result. receipt->partition is
+ * LB_ANY_PARTITION for a record that failed before it was assigned to one.
+ */
+enum lb_code lb_threaded_send(struct lb_threaded *threaded, const void *key, size_t key_bytes, const void *payload,
+    size_t bytes, int timeout_ms, lb_receipt_cb *done, void *context, struct lb_error *error);
+enum lb_code lb_threaded_send_to(struct lb_threaded *threaded, int32_t partition, const void *payload, size_t bytes,
+    int timeout_ms, lb_receipt_cb *done, void *context, struct lb_error *error);
+
+/* Like their lb_producer_ namesakes. Close and free accept NULL; they end the thread, so they wait for a running callback. */
+enum lb_code lb_threaded_flush(struct lb_threaded *threaded, int timeout_ms, struct lb_error *error);
+void lb_threaded_totals(struct lb_threaded *threaded, struct lb_totals *totals);
+enum lb_code lb_threaded_close(struct lb_threaded *threaded, int timeout_ms, struct lb_totals *totals, struct lb_error *error);
+void lb_threaded_free(struct lb_threaded *threaded);
 
 /* ---- subscription ---- */
 
