@@ -500,9 +500,6 @@ assemble(struct broker *broker)
 	broker->silence = silence_new(broker->base, broker->crew, &broker->boards);
 	if (broker->listener == NULL || broker->silence == NULL)
 		return fail("listener");
-	broker->service = service_new(broker->base, &broker->notify, broker->crew, broker->handover, &broker->boards);
-	if (broker->service == NULL)
-		return fail("notification");
 	broker->orders = orders_new(broker->crew, &orders_hooks);
 	if (broker->orders == NULL)
 		return fail("orders");
@@ -510,9 +507,13 @@ assemble(struct broker *broker)
 	    &reloading_hooks);
 	if (broker->reloading == NULL)
 		return fail("reload");
+	broker->service = service_new(broker->base, &broker->notify, broker->crew, broker->handover, &broker->boards,
+	    reloading_pending(broker->reloading));
+	if (broker->service == NULL)
+		return fail("notification");
 	broker->status = (struct status){ .crew = broker->crew, .handover = broker->handover, .parking = broker->parking,
 		.listener = broker->listener, .topics = &broker->topics, .boards = &broker->boards,
-		.data_descriptor = broker->lock.descriptor };
+		.pending = reloading_pending(broker->reloading), .data_descriptor = broker->lock.descriptor };
 	broker->calls = control_new(broker->base, broker->orders, broker->reloading, &broker->status);
 	if (broker->calls == NULL)
 		return fail("control");

@@ -12,7 +12,7 @@
 #include "common/log.h"
 #include "supervisor/systemd.h"
 
-enum { TEXT_BYTES = 512 };
+enum { TEXT_BYTES = 1024 };
 
 /* ---- the environment ---- */
 

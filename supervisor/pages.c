@@ -367,6 +367,20 @@ put_workers(struct page *page, const struct pages_view *view)
 }
 
 static void
+put_pending_keys(struct page *page, const struct pending *pending)
+{
+	char labels[LABELS_BYTES];
+
+	head(page, "restart_pending_key", "gauge", "1 for each key of broker.ini that needs that restart.");
+	if (pending->named == 0)
+		sample(page, "restart_pending_key", "key=\"\"", 0);
+	for (int i = 0; i < pending->named; i++) {
+		snprintf(labels, sizeof(labels), "key=\"%s\"", pending->keys[i]);
+		sample(page, "restart_pending_key", labels, 1);
+	}
+}
+
+static void
 put_supervisor(struct page *page, const struct pages_view *view)
 {
 	char labels[LABELS_BYTES], *to = labels;
@@ -386,6 +400,9 @@ put_supervisor(struct page *page, const struct pages_view *view)
 		single(page, "data_free_bytes", "gauge", "Free space of the data directory's file system.",
 		    view->data_free_bytes);
 	single(page, "ready", "gauge", "1 once connections are accepted.", view->ready && !view->stopping);
+	single(page, "restart_pending", "gauge", "1 while changes in broker.ini need a restart of the service.",
+	    view->pending.count > 0);
+	put_pending_keys(page, &view->pending);
 	head(page, "build_info", "gauge", "1; the version is in the label.");
 	memcpy(to, "version=\"", 9);
 	to = escape(to + 9, view->version);

@@ -182,6 +182,18 @@ put_partitions(struct page *page, const struct pages_view *view)
 
 /* ---- the whole ---- */
 
+static void
+put_pending(struct page *page, const struct pending *pending)
+{
+	put_name(page, "restart_pending");
+	page_put(page, "[", 1);
+	for (int i = 0; i < pending->named; i++) {
+		page_put_text(page, i > 0 ? "," : "");
+		page_put_json(page, pending->keys[i]);
+	}
+	page_put(page, "]", 1);
+}
+
 int
 pages_status_json(const struct pages_view *view, struct evbuffer *to)
 {
@@ -202,6 +214,7 @@ pages_status_json(const struct pages_view *view, struct evbuffer *to)
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		put_worker(&page, view, i);
 	page_put(&page, "]", 1);
+	put_pending(&page, &view->pending);
 	put_partitions(&page, view);
 	page_put(&page, "}\n", 2);
 	return page_end(&page);

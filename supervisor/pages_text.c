@@ -154,6 +154,17 @@ put_disk(struct tables *tables)
 		    (double)(tables->rates->now->at_ns - tables->rates->before->at_ns) / CLOCK_NS_PER_S);
 }
 
+/* Conditions that need an operator although health is green. */
+static void
+put_notices(struct tables *tables)
+{
+	const struct pages_view *view = tables->view;
+	char keys[PENDING_TEXT_BYTES];
+
+	if (view->pending.count > 0)
+		page_print(&tables->page, "NOTICE       %s\n", pending_describe(&view->pending, keys));
+}
+
 /* What /healthz says, when that is not "ok". */
 static void
 put_health(struct tables *tables)
@@ -315,6 +326,7 @@ pages_status_text(const struct pages_view *view, const struct rates *rates, stru
 	if (rates != NULL)
 		put_traffic(&tables);
 	put_disk(&tables);
+	put_notices(&tables);
 	put_health(&tables);
 	put_workers(&tables);
 	put_partitions(&tables);

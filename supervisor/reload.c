@@ -81,7 +81,7 @@ print_value(const struct settings *settings, int name, char *to)
 
 /* Counts a change and returns what becomes of it, in words. */
 static const char *
-count_change(struct reload_changes *changes, enum draft_change change)
+count_change(struct reload_changes *changes, enum draft_change change, const char *section, const char *key)
 {
 	switch (change) {
 	case CHANGES_AT_ONCE:
@@ -91,7 +91,7 @@ count_change(struct reload_changes *changes, enum draft_change change)
 		changes->with_workers++;
 		return "applied by restarting the workers";
 	default:
-		changes->with_service++;
+		pending_add(&changes->with_service, section, key);
 		return "needs a restart of the service";
 	}
 }
@@ -111,7 +111,8 @@ compare_broker(const struct comparison *c)
 		print_value(c->fresh, k, after);
 		if (strcmp(before, after) == 0)
 			continue;
-		fprintf(c->report, "%s: %s -> %s (%s)\n", key->name, before, after, count_change(c->changes, key->change));
+		fprintf(c->report, "%s: %s -> %s (%s)\n", key->name, before, after,
+		    count_change(c->changes, key->change, "", key->name));
 		if (key->change != CHANGES_WITH_SERVICE)
 			copy_number(used, c->fresh, key);
 	}
@@ -135,11 +136,12 @@ tell_log(const struct comparison *c, const char *section, const struct draft_key
 	value_print(&key->rule, get_number(before, key), texts[0], TEXT_BYTES);
 	value_print(&key->rule, get_number(after, key), texts[1], TEXT_BYTES);
 	fprintf(c->report, "%s %s: %s -> %s (%s)\n", section, key->name, texts[0], texts[1],
-	    count_change(c->changes, key->change));
+	    count_change(c->changes, key->change, section, key->name));
 }
 
 static void
-compare_group(const struct comparison *c, const struct settings_topic *before, const struct settings_topic *after)
+compare_group(const struct comparison *c, const char *section, const struct settings_topic *before,
+    const struct settings_topic *after)
 {
 	char texts[2][TEXT_BYTES] = { "spread over the workers", "spread over the workers" };
 
@@ -149,8 +151,8 @@ compare_group(const struct comparison *c, const struct settings_topic *before, c
 		snprintf(texts[0], TEXT_BYTES, "%" PRId32, before->group);
 	if (after->group >= 0)
 		snprintf(texts[1], TEXT_BYTES, "%" PRId32, after->group);
-	fprintf(c->report, "[topic %s] group: %s -> %s (%s)\n", before->name, texts[0], texts[1],
-	    count_change(c->changes, draft_key(KEY_GROUP)->change));
+	fprintf(c->report, "%s group: %s -> %s (%s)\n", section, texts[0], texts[1],
+	    count_change(c->changes, draft_key(KEY_GROUP)->change, section, "group"));
 }
 
 /* `before` is a topic in force, and place `i` is its place in both lists. */
@@ -162,9 +164,9 @@ compare_topic(const struct comparison *c, int32_t i, const struct settings_topic
 
 	if (before->partition_count != after->partition_count)
 		fprintf(c->report, "[topics] %s: %" PRId32 " -> %" PRId32 " (%s)\n", before->name, before->partition_count,
-		    after->partition_count, count_change(c->changes, CHANGES_WITH_SERVICE));
-	compare_group(c, before, after);
+		    after->partition_count, count_change(c->changes, CHANGES_WITH_SERVICE, "[topics]", before->name));
 	snprintf(section, sizeof(section), "[topic %s]", before->name);
+	compare_group(c, section, before, after);
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct draft_key *key = draft_key(k);
 
@@ -184,10 +186,10 @@ tell_come_or_gone(const struct comparison *c, const struct settings_topic *befor
 {
 	if (before == NULL)
 		fprintf(c->report, "[topics] %s: not there -> %" PRId32 " (%s)\n", after->name, after->partition_count,
-		    count_change(c->changes, CHANGES_WITH_SERVICE));
+		    count_change(c->changes, CHANGES_WITH_SERVICE, "[topics]", after->name));
 	else
 		fprintf(c->report, "[topics] %s: %" PRId32 " -> not there (%s)\n", before->name, before->partition_count,
-		    count_change(c->changes, CHANGES_WITH_SERVICE));
+		    count_change(c->changes, CHANGES_WITH_SERVICE, "[topics]", before->name));
 }
 
 /* Both lists are sorted by name. */
@@ -299,7 +301,7 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	compare_topics(&c);
 	take_log(&c);
 	settings_free(&fresh);
-	if (changes->at_once + changes->with_workers + changes->with_service == 0)
+	if (changes->at_once + changes->with_workers + changes->with_service.count == 0)
 		fprintf(report, "nothing has changed\n");
 	reload->setup->log_level = reload->settings->log_level;
 	if (changes->with_workers > 0)

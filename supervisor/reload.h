@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "common/topics.h"
+#include "supervisor/pending.h"
 #include "supervisor/settings.h"
 #include "supervisor/setup.h"
 
@@ -30,7 +31,7 @@ struct reload {
 struct reload_changes {
 	int at_once;		/* in force now */
 	int with_workers;	/* in force for every worker that is started from now on; those that run are child_outdated */
-	int with_service;	/* not applied */
+	struct pending with_service;	/* not applied */
 };
 
 /*

@@ -21,6 +21,7 @@ struct reloading {
 	size_t length;
 	size_t logged;		/* bytes of the text that are in the log */
 	int32_t next;		/* the worker to look at next */
+	struct pending pending;
 	bool ok;
 	bool asked;		/* one more run behind this one */
 };
@@ -157,6 +158,7 @@ int
 reloading_start(struct reloading *reloading, reloading_done *done, void *context)
 {
 	struct reload_changes changes;
+	char keys[PENDING_TEXT_BYTES];
 
 	if (is_busy(reloading) || crew_stopping(reloading->crew) || !crew_ready(reloading->crew)) {
 		errno = is_busy(reloading) ? EBUSY : crew_stopping(reloading->crew) ? ESHUTDOWN : EINPROGRESS;
@@ -178,10 +180,19 @@ reloading_start(struct reloading *reloading, reloading_done *done, void *context
 		finish(reloading);
 		return 0;
 	}
+	reloading->pending = changes.with_service;
+	if (reloading->pending.count > 0)
+		log_warning("%s; restart the service to apply them", pending_describe(&reloading->pending, keys));
 	settings_warn(reloading->reload->settings, reloading->reload->path, reloading->report);
 	log_report(reloading, LOG_WARNING);
 	go_on(reloading);
 	return 0;
+}
+
+const struct pending *
+reloading_pending(const struct reloading *reloading)
+{
+	return &reloading->pending;
 }
 
 void

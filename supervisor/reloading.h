@@ -47,4 +47,7 @@ void reloading_ask(struct reloading *reloading);
 /* No order is under way now, or the broker is ready: what has been asked meanwhile begins. */
 void reloading_orders_idle(struct reloading *reloading);
 
+/* The keys that the last valid broker.ini changed and that need a restart. Each reload updates the result in place. */
+const struct pending *reloading_pending(const struct reloading *reloading);
+
 #endif

@@ -10,7 +10,7 @@
 
 #include "common/clock.h"
 
-enum { STATUS_BYTES = 256, MIB = 1024 * 1024 };
+enum { STATUS_BYTES = 384 + PENDING_TEXT_BYTES, MIB = 1024 * 1024 };
 
 struct service {
 	struct event *timer;
@@ -18,6 +18,7 @@ struct service {
 	const struct crew *crew;
 	const struct handover *handover;
 	const struct boards *boards;
+	const struct pending *pending;
 	int64_t interval_ns;		/* between two looks */
 	int64_t fed_ns;			/* the watchdog; 0 = not yet */
 	int64_t told_ns;		/* the status */
@@ -86,6 +87,7 @@ describe(const struct service *service, const struct state *state, char *text)
 {
 	const char *stage = crew_stopping(service->crew) ? "stopping: " : crew_ready(service->crew) ? "" : "starting: ";
 	int64_t connections = handover_connections(service->handover);
+	char keys[PENDING_TEXT_BYTES];
 	int n;
 
 	n = snprintf(text, STATUS_BYTES, "%s%" PRId32 " of %" PRId32 " workers serving, %" PRId32 " of %" PRId32
@@ -96,6 +98,8 @@ describe(const struct service *service, const struct state *state, char *text)
 		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; waiting for the disk: %" PRId32, state->stalled);
 	if (state->silent > 0)
 		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; without a sign of life: %" PRId32, state->silent);
+	if (service->pending->count > 0)
+		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; %s", pending_describe(service->pending, keys));
 	if (!crew_ready(service->crew) && state->recovered_bytes >= MIB)
 		snprintf(text + n, STATUS_BYTES - (size_t)n, "; %" PRId64 " MiB of logs read",
 		    state->recovered_bytes / MIB);
@@ -180,7 +184,7 @@ interval_for(const struct notify *notify)
 
 struct service *
 service_new(struct event_base *base, struct notify *notify, const struct crew *crew, const struct handover *handover,
-    const struct boards *boards)
+    const struct boards *boards, const struct pending *pending)
 {
 	struct service *service = calloc(1, sizeof(*service));
 	struct timeval interval;
@@ -191,6 +195,7 @@ service_new(struct event_base *base, struct notify *notify, const struct crew *c
 	service->crew = crew;
 	service->handover = handover;
 	service->boards = boards;
+	service->pending = pending;
 	service->interval_ns = interval_for(notify);
 	interval = (struct timeval){ service->interval_ns / CLOCK_NS_PER_S,
 		service->interval_ns % CLOCK_NS_PER_S / CLOCK_NS_PER_US };

@@ -10,6 +10,7 @@
 #include "supervisor/crew.h"
 #include "supervisor/handover.h"
 #include "supervisor/notify.h"
+#include "supervisor/pending.h"
 
 struct event_base;
 struct service;
@@ -21,7 +22,7 @@ enum {
 
 /* All borrowed. Nobody to tell: it never looks. NULL with errno. */
 struct service *service_new(struct event_base *base, struct notify *notify, const struct crew *crew,
-    const struct handover *handover, const struct boards *boards);
+    const struct handover *handover, const struct boards *boards, const struct pending *pending);
 void service_free(struct service *service);
 
 /* Tells how things stand now. */

@@ -18,6 +18,7 @@ struct status {
 	const struct listener *listener;
 	const struct topics *topics;
 	const struct boards *boards;
+	const struct pending *pending;
 	int data_descriptor;		/* of a file in the data directory */
 	/* the module's own */
 	struct pages_worker *workers;

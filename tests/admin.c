@@ -2,9 +2,12 @@
 #include "admin.h"
 
 #include <libgen.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "procs.h"
@@ -36,6 +39,36 @@ admin_wait_page(const struct broker *broker, const char *path, const char *text)
 		usleep(50000);
 	}
 	free(page);
+}
+
+int
+admin_start_unit(struct broker *broker)
+{
+	static char variable[BROKER_PATH_BYTES];
+	static const char *const environment[] = { variable, NULL };
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	int manager = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+	ck_assert_int_ge(manager, 0);
+	snprintf(address.sun_path, sizeof(address.sun_path), "%.100s/notify", broker->directory);
+	ck_assert_int_eq(bind(manager, (struct sockaddr *)&address, sizeof(address)), 0);
+	snprintf(variable, sizeof(variable), "NOTIFY_SOCKET=%s", address.sun_path);
+	broker->config.environment = environment;
+	broker_restart(broker, NULL);
+	return manager;
+}
+
+void
+admin_wait_unit(int manager, const char *text)
+{
+	struct pollfd readable = { .fd = manager, .events = POLLIN };
+	char line[1024] = "";
+
+	while (strstr(line, text) == NULL) {
+		ck_assert_msg(poll(&readable, 1, ADMIN_WAIT_MS) == 1, "no notification with '%s' after: %s", text, line);
+		memset(line, 0, sizeof(line));
+		ck_assert_int_gt(read(manager, line, sizeof(line) - 1), 0);
+	}
 }
 
 const char *const *

@@ -12,6 +12,11 @@ void admin_run(const struct broker *broker, const char *command);
 /* Waits until the HTTP page contains `text`. */
 void admin_wait_page(const struct broker *broker, const char *path, const char *text);
 
+/* Starts a prepared broker with a NOTIFY_SOCKET in its directory. Returns the service manager's end. */
+int admin_start_unit(struct broker *broker);
+/* Reads notifications until one contains `text`. */
+void admin_wait_unit(int manager, const char *text);
+
 /* The environment for a broker with tests/stall_preload.c. */
 const char *const *admin_stall_environment(void);
 

@@ -77,7 +77,7 @@ expect(const char *text, int at_once, int with_workers, int with_service)
 	ck_assert_str_eq(report, text);
 	ck_assert_int_eq(changes.at_once, at_once);
 	ck_assert_int_eq(changes.with_workers, with_workers);
-	ck_assert_int_eq(changes.with_service, with_service);
+	ck_assert_int_eq(changes.with_service.count, with_service);
 }
 
 static void
