@@ -16,6 +16,10 @@ const int64_t board_bucket_us[BOARD_BUCKETS - 1] = {
 	50, 100, 200, 500, 1000, 2000, 5000, 10000, 20000, 50000, 100000, 200000, 500000, 1000000, 5000000,
 };
 
+const char *const board_shortage_names[BOARD_SHORTAGE_COUNT] = {
+	"none", "space", "inodes", "quota", "file_size", "descriptors", "memory", "device",
+};
+
 static size_t
 size_for(int32_t slot_count)
 {
@@ -115,6 +119,14 @@ board_read(const struct board_partition *slot, int64_t *log_start, int64_t *high
 	*log_start = atomic_load_explicit(&slot->log_start, memory_order_acquire);
 	*durable_end = atomic_load_explicit(&slot->durable_end, memory_order_acquire);
 	*high_watermark = atomic_load_explicit(&slot->high_watermark, memory_order_acquire);
+}
+
+enum board_shortage
+board_shortage(const struct board_partition *slot)
+{
+	int64_t shortage = board_get(&slot->shortage);
+
+	return shortage >= 0 && shortage < BOARD_SHORTAGE_COUNT ? (enum board_shortage)shortage : BOARD_NO_SHORTAGE;
 }
 
 void

@@ -30,6 +30,11 @@ enum board_partition_state {
 	BOARD_FAILED = 3,	/* a force has failed, or its file was cut: takes no writes, readable up to durable_end, opened anew until that works */
 };
 
+/* The resource whose lack makes a partition refuse writes. */
+enum board_shortage { BOARD_NO_SHORTAGE, BOARD_SPACE, BOARD_INODES, BOARD_QUOTA, BOARD_FILE_SIZE, BOARD_DESCRIPTORS,
+	BOARD_MEMORY, BOARD_DEVICE, BOARD_SHORTAGE_COUNT };
+extern const char *const board_shortage_names[BOARD_SHORTAGE_COUNT];
+
 struct board_partition {
 	_Alignas(64) board_counter log_start;
 	board_counter high_watermark;
@@ -44,6 +49,8 @@ struct board_partition {
 	board_counter size_bytes;	/* bytes of records */
 	board_counter segments;
 	board_counter unsynced_bytes;
+	board_counter shortage;		/* enum board_shortage */
+	board_counter shortage_limit;	/* it is over when more bytes or inodes than this are free */
 };
 
 /* A histogram of durations: bucket i counts what took at most board_bucket_us[i]; the last one all the rest. */
@@ -146,6 +153,9 @@ board_get(const board_counter *counter)
 {
 	return atomic_load_explicit(counter, memory_order_relaxed);
 }
+
+/* Always a valid value, whatever the slot holds. */
+enum board_shortage board_shortage(const struct board_partition *slot);
 
 void board_observe(struct board_histogram *histogram, int64_t duration_ns);
 

@@ -340,6 +340,28 @@ put_partitions(struct page *page, const struct pages_view *view)
 	single(page, "unsynced_bytes", "gauge", "Bytes written and not yet forced.", (int64_t)unsynced);
 }
 
+void
+pages_count_shortages(const struct pages_view *view, int64_t *counts)
+{
+	for (int32_t group = 0; group < view->topics->group_count; group++)
+		for (int32_t slot = 0; slot < view->topics->slot_counts[group]; slot++)
+			counts[board_shortage(&view->workers[group].board->slots[slot])]++;
+}
+
+static void
+put_shortages(struct page *page, const struct pages_view *view)
+{
+	int64_t counts[BOARD_SHORTAGE_COUNT] = { 0 };
+	char labels[LABELS_BYTES];
+
+	pages_count_shortages(view, counts);
+	head(page, "writes_refused", "gauge", "Partitions that refuse writes, by the resource that ran out.");
+	for (int i = BOARD_NO_SHORTAGE + 1; i < BOARD_SHORTAGE_COUNT; i++) {
+		snprintf(labels, sizeof(labels), "resource=\"%s\"", board_shortage_names[i]);
+		sample(page, "writes_refused", labels, counts[i]);
+	}
+}
+
 /* ---- the supervisor's own ---- */
 
 static void
@@ -418,6 +440,7 @@ pages_metrics(const struct pages_view *view, struct evbuffer *to)
 	put_supervisor(&page, view);
 	put_worker_sums(&page, view);
 	put_partitions(&page, view);
+	put_shortages(&page, view);
 	return page_end(&page);
 }
 

@@ -85,6 +85,9 @@ int64_t pages_heartbeat_age_ns(const struct pages_view *view, int32_t number);
 /* "open", "closed", ...; of a partition's board. */
 const char *pages_partition_state(const struct board_partition *slot);
 
+/* Adds the number of partitions with each shortage to `counts`, of BOARD_SHORTAGE_COUNT. */
+void pages_count_shortages(const struct pages_view *view, int64_t *counts);
+
 /* /readyz: 200 "ready", or 503 and why not. */
 int pages_ready(const struct pages_view *view, struct evbuffer *to);
 

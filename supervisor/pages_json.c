@@ -144,6 +144,7 @@ put_partition(struct page *page, const struct pages_view *view, const struct top
 	const struct board_partition *slot =
 	    &view->workers[group].board->slots[topics_slot(view->topics, topic, partition)];
 	bool known = atomic_load_explicit(&slot->opened, memory_order_acquire) != 0;
+	enum board_shortage shortage = board_shortage(slot);
 	int64_t log_start, high_watermark, durable_end;
 
 	board_read(slot, &log_start, &high_watermark, &durable_end);
@@ -160,6 +161,11 @@ put_partition(struct page *page, const struct pages_view *view, const struct top
 	put_number(page, "unsynced_bytes", board_get(&slot->unsynced_bytes));
 	put_number(page, "produced_records", board_get(&slot->produced_records));
 	put_number(page, "produced_bytes", board_get(&slot->produced_bytes));
+	put_name(page, "writes_refused");
+	if (shortage != BOARD_NO_SHORTAGE)
+		page_put_json(page, board_shortage_names[shortage]);
+	else
+		page_put_text(page, "null");
 	page_put(page, "}", 1);
 }
 

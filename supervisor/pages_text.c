@@ -154,13 +154,29 @@ put_disk(struct tables *tables)
 		    (double)(tables->rates->now->at_ns - tables->rates->before->at_ns) / CLOCK_NS_PER_S);
 }
 
+static const char *const shortage_texts[BOARD_SHORTAGE_COUNT] = {
+	[BOARD_SPACE] = "no space left in data_dir; free some, or lower retention_bytes and segment_bytes",
+	[BOARD_INODES] = "no inodes left in data_dir; see df -i",
+	[BOARD_QUOTA] = "the disk quota is used up; raise it",
+	[BOARD_FILE_SIZE] = "the file size limit is reached; raise LimitFSIZE= or lower segment_bytes",
+	[BOARD_DESCRIPTORS] = "no descriptors left; raise LimitNOFILE=",
+	[BOARD_MEMORY] = "no memory left; raise the limit or lower buffer_bytes",
+	[BOARD_DEVICE] = "the device or file system returns an error; see the log",
+};
+
 /* Conditions that need an operator although health is green. */
 static void
 put_notices(struct tables *tables)
 {
 	const struct pages_view *view = tables->view;
+	int64_t counts[BOARD_SHORTAGE_COUNT] = { 0 };
 	char keys[PENDING_TEXT_BYTES];
 
+	pages_count_shortages(view, counts);
+	for (int i = BOARD_NO_SHORTAGE + 1; i < BOARD_SHORTAGE_COUNT; i++)
+		if (counts[i] > 0)
+			page_print(&tables->page, "NOTICE       writes refused in %lld partition%s: %s\n", (long long)counts[i],
+			    counts[i] == 1 ? "" : "s", shortage_texts[i]);
 	if (view->pending.count > 0)
 		page_print(&tables->page, "NOTICE       %s\n", pending_describe(&view->pending, keys));
 }

@@ -32,6 +32,7 @@ struct state {
 	int32_t serving, silent;	/* workers; the silent ones are among the serving ones */
 	int32_t stalled;		/* workers that wait for the disk */
 	int32_t open, failed, partitions;
+	enum board_shortage shortage;	/* of the first partition that has one */
 	int64_t seen;			/* partitions that have been tried */
 	int64_t recovered_bytes;
 };
@@ -58,6 +59,8 @@ add_partitions(struct state *state, const struct board *board, bool away)
 		state->seen += is != BOARD_NEVER_OPENED;
 		state->open += is == BOARD_OPEN && !away;
 		state->failed += is == BOARD_CLOSED || is == BOARD_FAILED;
+		if (state->shortage == BOARD_NO_SHORTAGE)
+			state->shortage = board_shortage(&board->slots[i]);
 	}
 }
 
@@ -98,6 +101,8 @@ describe(const struct service *service, const struct state *state, char *text)
 		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; waiting for the disk: %" PRId32, state->stalled);
 	if (state->silent > 0)
 		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; without a sign of life: %" PRId32, state->silent);
+	if (state->shortage != BOARD_NO_SHORTAGE)
+		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; writes refused: %s", board_shortage_names[state->shortage]);
 	if (service->pending->count > 0)
 		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; %s", pending_describe(service->pending, keys));
 	if (!crew_ready(service->crew) && state->recovered_bytes >= MIB)

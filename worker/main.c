@@ -29,6 +29,7 @@
 #include "worker/opening.h"
 #include "worker/produce.h"
 #include "worker/retain.h"
+#include "worker/shortage.h"
 #include "worker/worker.h"
 
 enum {
@@ -239,6 +240,7 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 	if (p->stop_deadline_ns != 0)
 		return;
 	produce_upkeep_due(&p->worker);
+	shortage_check(&p->worker);
 	location_check(&p->location, &p->worker);
 }
 

@@ -11,6 +11,7 @@
 #include "worker/fetch.h"
 #include "worker/opening.h"
 #include "worker/retain.h"
+#include "worker/shortage.h"
 
 enum {
 	ROLL_AGAIN_NS = CLOCK_NS_PER_S,		/* a roll by age that has failed is tried again so soon */
@@ -155,6 +156,8 @@ produce_execute(struct conn *conn, struct lane *lane, const struct codec_request
 		if (!room_to_stage(lane, bytes))
 			return false;
 		to = stage_reserve(lane, bytes);
+		if (to == NULL)
+			shortage_note(lane, ENOMEM);
 	}
 	reply = conn_add_reply(conn, request, BOARD_PRODUCE);
 	if (reply == NULL) {
@@ -213,6 +216,14 @@ refuse_staged(struct lane *lane, size_t batches)
 }
 
 static void
+refuse_for_error(struct lane *lane, size_t batches, int error)
+{
+	if (lane->to_write.first != NULL && !partition_failed(lane->log))
+		shortage_note(lane, error);
+	refuse_staged(lane, batches);
+}
+
+static void
 answer_forced(struct lane *lane)
 {
 	int64_t durable_end = partition_durable_end(lane->log);
@@ -265,6 +276,7 @@ written(struct lane *lane, size_t batches, int64_t records, int64_t bytes)
 	bool wanted = false;
 
 	lane_publish(lane);
+	shortage_clear(lane);
 	count_produced(lane, records, bytes);
 	while (batches-- > 0) {
 		struct reply *reply = unstage(lane);
@@ -340,7 +352,7 @@ static void
 refuse_all(struct lane *lane, int error)
 {
 	lane_report(lane, BOARD_WRITE, error, CANNOT_WRITE);
-	refuse_staged(lane, SIZE_MAX);
+	refuse_for_error(lane, SIZE_MAX, error);
 }
 
 static void
@@ -493,9 +505,9 @@ roll_failed(struct lane *lane, bool with_batch, int error)
 	    "again with the next record)");
 	lane->roll_again_ns = lane->worker->now_ns + ROLL_AGAIN_NS;
 	if (with_batch)
-		refuse_staged(lane, 1);
+		refuse_for_error(lane, 1, error);
 	else if (first != NULL && partition_fit(lane->log, (int64_t)first->staged_bytes) == PARTITION_ROLL)
-		refuse_staged(lane, SIZE_MAX);
+		refuse_for_error(lane, SIZE_MAX, error);
 }
 
 static void
@@ -576,7 +588,7 @@ append_fitting(struct lane *lane)
 	int64_t room = partition_room(lane->log);
 	int64_t bytes = 0, records = 0;
 	size_t batches = 0;
-	int result;
+	int result, error;
 
 	for (struct reply *r = lane->to_write.first; r != NULL; r = r->next) {
 		if (bytes + (int64_t)r->staged_bytes > room)
@@ -587,6 +599,7 @@ append_fitting(struct lane *lane)
 	}
 	worker_begin_disk_call(lane->worker);
 	result = partition_append(lane->log, lane->staged + lane->staged_head, (size_t)bytes, (int32_t)records);
+	error = errno;
 	worker_end_disk_call(lane->worker);
 	if (result == 0) {
 		written(lane, batches, records, bytes);
@@ -597,8 +610,8 @@ append_fitting(struct lane *lane)
 		fail(lane);
 		return;
 	}
-	lane_report(lane, BOARD_WRITE, errno, CANNOT_WRITE);
-	refuse_staged(lane, batches);
+	lane_report(lane, BOARD_WRITE, error, CANNOT_WRITE);
+	refuse_for_error(lane, batches, error);
 }
 
 /*
