@@ -81,7 +81,8 @@ START_TEST(a_batch_delivered_again_from_the_same_buffer_starts_over)
 	while (lb_subscription_seek(subscription, 0, 0, NULL) != LB_OK)
 		lb_source_poll(lb_subscription_source(subscription), DEADLINE_MS);
 	for (int round = 0; round < 2; round++) {
-		for (count = -1; count < 0;)
+		count = -1;
+		while (count < 0)
 			lb_source_poll(lb_subscription_source(subscription), DEADLINE_MS);
 		ck_assert_int_eq(count, 3);
 		ck_assert_int_eq(lb_subscription_seek(subscription, 1, 3, NULL), LB_OK);
