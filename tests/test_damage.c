@@ -330,10 +330,10 @@ static const struct row rows[] = {
 	    .says = { "README does not belong", "link does not belong", "777.log does not belong" } },
 
 	{ "sealed index missing", sealed_index_missing, .end = END },
-	{ "sealed index wrong", sealed_index_wrong, .end = END, .tells = S18 ".index: it is damaged" },
+	{ "sealed index wrong", sealed_index_wrong, .end = END, .tells = S18 ".index: it is incomplete" },
 	{ "active index missing", active_index_missing, .end = END },
-	{ "active index wrong", active_index_wrong, .end = END, .says = { S36 ".index: it is damaged" } },
-	{ "list wrong", list_wrong, .end = END, .says = { "sealed.list: it is damaged" } },
+	{ "active index wrong", active_index_wrong, .end = END, .says = { S36 ".index: it is incomplete" } },
+	{ "list wrong", list_wrong, .end = END, .says = { "sealed.list: it is incomplete" } },
 };
 enum { ROWS = sizeof(rows) / sizeof(rows[0]) };
 
