@@ -42,6 +42,39 @@ close_output(struct output *output)
 	return result;
 }
 
+/* A partition that the broker has never opened has no offsets. */
+static bool
+has_offsets(const struct lb_partition_metadata *partition)
+{
+	return partition->high_watermark >= 0;
+}
+
+static const char *
+status_name(enum lb_partition_status status)
+{
+	return status == LB_PARTITION_OPEN ? "open" : status == LB_PARTITION_READ_ONLY ? "read-only" : "closed";
+}
+
+/* Names each partition that is not open on stderr. Returns LB_STORAGE_FAILURE if one has no offsets, as version 2 does. */
+static enum lb_code
+report_unhealthy(const struct lb_metadata *metadata)
+{
+	enum lb_code code = LB_OK;
+
+	for (int32_t i = 0; i < metadata->topic_count; i++) {
+		const struct lb_topic_metadata *topic = &metadata->topics[i];
+
+		for (int32_t p = 0; p < topic->partition_count; p++) {
+			if (lb_metadata_status(topic, p) != LB_PARTITION_OPEN)
+				tool_say("METADATA of %s: partition %d is %s; the broker's log names it and says why",
+				    topic->name, p, status_name(lb_metadata_status(topic, p)));
+			if (!has_offsets(&topic->partitions[p]))
+				code = LB_STORAGE_FAILURE;
+		}
+	}
+	return code;
+}
+
 /* ---- what is printed of a partition ---- */
 
 /* Is a position of it kept? */
@@ -62,10 +95,12 @@ print_position(struct topics *topics, const struct lb_topic_metadata *topic,
 
 	if (topics->options->checkpoint == NULL)
 		return;
-	if (position_of(topics, topic, partition, &position))
+	if (!position_of(topics, topic, partition, &position))
+		output_print(&topics->output, " %12s %12s", "-", "-");
+	else if (has_offsets(partition))
 		output_print(&topics->output, " %12" PRId64 " %12" PRId64, position, partition->high_watermark - position);
 	else
-		output_print(&topics->output, " %12s %12s", "-", "-");
+		output_print(&topics->output, " %12" PRId64 " %12s", position, "-");
 }
 
 static void
@@ -74,9 +109,12 @@ print_row(struct topics *topics, const struct lb_topic_metadata *topic, const st
 {
 	struct output *output = &topics->output;
 
-	output_print(output, "%-*s %9d %12" PRId64 " %12" PRId64 " %12" PRId64 " ", width, topic->name,
-	    partition->partition, partition->log_start_offset, partition->high_watermark,
-	    partition->high_watermark - partition->log_start_offset);
+	output_print(output, "%-*s %9d ", width, topic->name, partition->partition);
+	if (has_offsets(partition))
+		output_print(output, "%12" PRId64 " %12" PRId64 " %12" PRId64 " ", partition->log_start_offset,
+		    partition->high_watermark, partition->high_watermark - partition->log_start_offset);
+	else
+		output_print(output, "%12s %12s %12s ", "-", "-", "-");
 	if (partition->group >= 0)
 		output_print(output, "%5d", partition->group);
 	else
@@ -91,16 +129,26 @@ print_members(struct topics *topics, const struct lb_topic_metadata *topic,
     const struct lb_partition_metadata *partition)
 {
 	struct output *output = &topics->output;
-	int64_t position;
+	enum lb_partition_status status = lb_metadata_status(topic, partition->partition);
+	int64_t position, durable_end = lb_metadata_durable_end(topic, partition->partition);
 
-	output_print(output, "\"partition\":%d,\"start\":%" PRId64 ",\"watermark\":%" PRId64 ",\"records\":%" PRId64,
-	    partition->partition, partition->log_start_offset, partition->high_watermark,
-	    partition->high_watermark - partition->log_start_offset);
+	output_print(output, "\"partition\":%d", partition->partition);
+	if (has_offsets(partition))
+		output_print(output, ",\"start\":%" PRId64 ",\"watermark\":%" PRId64 ",\"records\":%" PRId64,
+		    partition->log_start_offset, partition->high_watermark,
+		    partition->high_watermark - partition->log_start_offset);
 	if (partition->group >= 0)
 		output_print(output, ",\"group\":%d", partition->group);
-	if (position_of(topics, topic, partition, &position))
-		output_print(output, ",\"position\":%" PRId64 ",\"lag\":%" PRId64, position,
-		    partition->high_watermark - position);
+	/* An older broker reports neither. */
+	if (durable_end >= 0 || status != LB_PARTITION_OPEN)
+		output_print(output, ",\"status\":\"%s\"", status_name(status));
+	if (durable_end >= 0)
+		output_print(output, ",\"durable_end\":%" PRId64, durable_end);
+	if (!position_of(topics, topic, partition, &position))
+		return;
+	output_print(output, ",\"position\":%" PRId64, position);
+	if (has_offsets(partition))
+		output_print(output, ",\"lag\":%" PRId64, partition->high_watermark - position);
 }
 
 /* ---- topics ---- */
@@ -273,11 +321,13 @@ ask(struct topics *topics)
 	}
 	do {
 		struct lb_error error;
-		enum lb_code code = lb_connection_metadata(topics->connection, topics->names + topics->answer_count,
+		enum lb_code code = lb_connection_describe(topics->connection, topics->names + topics->answer_count,
 		    topics->count == 0 ? 0 : 1, &topics->answers[topics->answer_count], &error);
 
 		if (code != LB_OK)
 			result = tool_failed(&error);
+		else if (report_unhealthy(topics->answers[topics->answer_count]) != LB_OK)
+			result = TOOL_REFUSED;
 		topics->answer_count++;
 		if ((int)code < 0)
 			break;
@@ -334,18 +384,20 @@ print_ping(struct output *output, const struct options *options, const struct lb
 	if (options->output != OPTIONS_OUTPUT_TEXT) {
 		output_print(output, "{\"address\":");
 		text_put_json(output, options->address, strlen(options->address));
-		output_print(output, ",\"ms\":%.3f,", ms);
+		output_print(output, ",\"ms\":%.3f", ms);
 		if (metadata != NULL)
-			output_print(output, "\"topics\":%d,\"partitions\":%d}\n", metadata->topic_count, partitions);
-		else
-			output_print(output, "\"error\":\"%s\"}\n", lb_code_name(refusal->code));
+			output_print(output, ",\"topics\":%d,\"partitions\":%d", metadata->topic_count, partitions);
+		if (refusal->code != LB_OK)
+			output_print(output, ",\"error\":\"%s\"", lb_code_name(refusal->code));
+		output_print(output, "}\n");
 		return;
 	}
-	output_print(output, "%s: %.3f ms, ", options->address, ms);
+	output_print(output, "%s: %.3f ms", options->address, ms);
 	if (metadata != NULL)
-		output_print(output, "topics=%d partitions=%d\n", metadata->topic_count, partitions);
-	else
-		output_print(output, "METADATA answered with %s\n", lb_code_name(refusal->code));
+		output_print(output, ", topics=%d partitions=%d", metadata->topic_count, partitions);
+	if (refusal->code != LB_OK)
+		output_print(output, ", METADATA answered with %s", lb_code_name(refusal->code));
+	output_print(output, "\n");
 }
 
 /* An answer that refuses is a sign of life, too. */
@@ -361,11 +413,13 @@ verb_ping(const struct options *options)
 
 	if (connection == NULL)
 		return result;
-	lb_connection_metadata(connection, NULL, 0, &metadata, &error);
+	lb_connection_describe(connection, NULL, 0, &metadata, &error);
 	result = metadata == NULL ? tool_failed(&error) : TOOL_DONE;
 	if (metadata != NULL || error.code > 0) {
 		double ms = (double)(clock_now_ns() - began_ns) / CLOCK_NS_PER_MS;
 
+		if (metadata != NULL)
+			error.code = report_unhealthy(metadata);
 		result = TOOL_INTERNAL;
 		if (output_open(&output, STDOUT_FILENO) == 0) {
 			print_ping(&output, options, metadata, &error, ms);

@@ -345,7 +345,8 @@ answer(struct fake *fake, int peer, struct request *request, struct wire_bytes *
 
 	if (fake->faults.mute)
 		return true;
-	if (fake->faults.raw != NULL && !(request->id == 0 && fake->faults.greets)) {
+	if (fake->faults.raw != NULL && !(request->id == 0 && fake->faults.greets) &&
+	    !(request->version == 3 && fake->faults.only_v2)) {
 		wire_put(out, fake->faults.raw, fake->faults.raw_bytes);
 		return false;
 	}

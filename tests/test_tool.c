@@ -1159,6 +1159,7 @@ static const struct {
 START_TEST(exit_1_bytes_that_are_no_answer_do_no_harm)
 {
 	fake_start(&fake, 1, true);
+	fake.faults.only_v2 = true;
 	fake.faults.raw = raw_answers[_i].bytes;
 	fake.faults.raw_bytes = raw_answers[_i].size;
 	run_tool(&run, fake.address, "topics t", "", 0);
@@ -1177,6 +1178,7 @@ START_TEST(exit_1_metadata_answer_cut_anywhere_inside_its_frame)
 	memcpy(whole, good, 46);
 	whole[3] = (uint8_t)_i;
 	fake_start(&fake, 1, true);
+	fake.faults.only_v2 = true;
 	fake.faults.raw = whole;
 	fake.faults.raw_bytes = 4 + (size_t)_i;
 	run_tool(&run, fake.address, "topics t", "", 0);
@@ -1441,6 +1443,7 @@ START_TEST(topics_and_ping_in_json)
 	fake_start(&fake, 2, false);
 	append_numbers(1, 0, 5);
 	fake.partitions[1].start = 2;
+	fake.faults.only_v2 = true;	/* test_tool_listing.c covers version 3 */
 	good_run("topics -o json t", "");
 	expect_out("{\"topics\":[{\"topic\":\"t\",\"record_format\":\"plain\",\"partitions\":["
 	    "{\"partition\":0,\"start\":0,\"watermark\":0,\"records\":0,\"group\":0},\n"
@@ -1746,6 +1749,7 @@ START_TEST(topics_lists_the_lag_of_a_checkpoint)
 	    "t             0            0           10           10     0            7            3\n"
 	    "t             1            0            4            4     1            4            0\n"
 	    "t             2            0            0            0     0            -            -\n");
+	fake.faults.only_v2 = true;	/* test_tool_listing.c covers version 3 */
 	good_run(with_kept("topics -o jsonl --checkpoint %s t"), "");
 	ck_assert_ptr_nonnull(strstr(run.out, "\"partition\":0,\"start\":0,\"watermark\":10,\"records\":10,\"group\":0,"
 	    "\"position\":7,\"lag\":3}\n"));
