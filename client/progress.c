@@ -3,9 +3,11 @@
  */
 #include "client/progress.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/tool.h"
 #include "common/clock.h"
@@ -91,6 +93,19 @@ move_positions(struct progress *progress, int unread_bytes)
 	return 0;
 }
 
+/* Flushes an output file first: after a power cut the checkpoint must not count records that the file has lost. */
+static int
+save_positions(struct progress *progress)
+{
+	const struct output *output = progress->output;
+
+	if (output->fd >= 0 && output->written_bytes > 0 && fdatasync(output->fd) != 0 && errno != EINVAL) {
+		tool_say("cannot flush standard output: %s; %s keeps its positions", strerror(errno), progress->checkpoint.path);
+		progress->flush_failed = true;
+	}
+	return progress->flush_failed ? -1 : checkpoint_save(&progress->checkpoint);
+}
+
 int
 progress_update(struct progress *progress, bool at_once)
 {
@@ -98,7 +113,7 @@ progress_update(struct progress *progress, bool at_once)
 		return -1;
 	if (!at_once && clock_now_ns() < progress->due_ns)
 		return 0;
-	if (progress->unsaved && checkpoint_save(&progress->checkpoint) != 0)
+	if (progress->unsaved && save_positions(progress) != 0)
 		return -1;
 	progress->unsaved = false;
 	progress->due_ns = progress->count > 0 ? clock_now_ns() + SAVE_INTERVAL_NS : INT64_MAX;

@@ -32,6 +32,11 @@ static const struct script scripts[] = {
 	    "ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 LD_PRELOAD=$build/tests/nfs_preload.so \\\n"
 	    "  logbroker consume --checkpoint cp t 2>&1",
 	    "3\n", NULL },
+	{ "output that cannot be flushed does not count as read",
+	    "seq 3 | logbroker produce t\n"
+	    "NFS_FULL=1 ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 LD_PRELOAD=$build/tests/nfs_preload.so \\\n"
+	    "  logbroker consume --checkpoint cp t >out; echo exit $?; positions",
+	    "exit 1\n0\n", "cannot flush standard output" },
 };
 
 int
