@@ -21,7 +21,7 @@ static const struct {
 	{ LB_UNKNOWN_TOPIC_OR_PARTITION,
 	    "answered UNKNOWN_TOPIC_OR_PARTITION: the broker has no such topic or partition; its configuration names them" },
 	{ LB_RECORD_TOO_LARGE,
-	    "answered RECORD_TOO_LARGE: a record is larger than a segment or an answer can hold; send smaller ones" },
+	    "answered RECORD_TOO_LARGE: a record is larger than a segment or an answer can hold, or exceeds max_frame_bytes; send smaller ones" },
 	{ LB_UNSUPPORTED_VERSION, "answered UNSUPPORTED_VERSION: the broker does not know this request in this version; "
 	    "it may be older than this library" },
 	{ LB_CORRUPT_REQUEST, "answered CORRUPT_REQUEST: the broker could not read the request, a fault of its or of this "
