@@ -5,6 +5,7 @@
 
 #include "admin.h"
 #include "common/clock.h"
+#include "procs.h"
 #include "supervisor/stall.h"
 #include "wire.h"
 
@@ -106,6 +107,37 @@ START_TEST(a_worker_that_waits_for_the_disk_is_reported_and_continues)
 }
 END_TEST
 
+enum { HALF_BYTES = 10 };
+
+/* The rest of the request arrives in time, but the worker reads it only after request_timeout. */
+START_TEST(a_stall_does_not_time_out_a_half_read_request)
+{
+	static struct broker broker;
+	struct wire_bytes request = { 0 };
+	int half, writer;
+
+	broker_start(&broker, &(struct broker_config){ .broker = "request_timeout = 2s\n",
+	    .environment = admin_stall_environment() });
+	admin_run(&broker, "touch write.sleep");
+	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, "x", 1);
+	writer = wire_connect_unix(broker.unix_path);
+	half = wire_connect_unix(broker.unix_path);
+	ck_assert_int_eq(wire_send(half, request.data, HALF_BYTES), 0);
+	ck_assert(procs_wait_read(half, ADMIN_WAIT_MS));
+	ck_assert_int_eq(wire_send(writer, request.data, request.length), 0);
+	admin_run(&broker, "until [ -d stalled ]; do sleep 0.02; done");
+	ck_assert_int_eq(wire_send(half, request.data + HALF_BYTES, request.length - HALF_BYTES), 0);
+	ck_assert(wire_silent(half, 2100));
+	admin_run(&broker, "rm write.sleep");
+	ck_assert_int_eq(wire_expect(half, 1), WIRE_OK);
+	wire_bytes_free(&request);
+	close(half);
+	close(writer);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
 static const struct {
 	bool spins, in_disk_call, waits;
 } loops[] = {
@@ -143,6 +175,7 @@ main(void)
 	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, a_worker_that_waits_for_the_disk_is_reported_and_continues);
 	tcase_add_loop_test(tests, a_spinning_or_deadlocked_loop_does_not_wait_for_the_disk, 0, sizeof(loops) / sizeof(loops[0]));
+	tcase_add_test(tests, a_stall_does_not_time_out_a_half_read_request);
 	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

@@ -111,6 +111,9 @@ on_timer(evutil_socket_t fd, short what, void *argument)
 	}
 	if (conn_is_held(conn) && now_ns >= conn->hold.deadline_ns)
 		fetch_wake(&conn->hold, BOARD_WAKEUP_TIMEOUT);
+	/* The worker read nothing while it waited for the disk, so the frame's time starts again. */
+	if (conn->frame_started_ns != 0 && conn->frame_started_ns < conn_worker(conn)->resumed_ns)
+		conn->frame_started_ns = conn_worker(conn)->resumed_ns;
 	if (conn->frame_started_ns != 0 && now_ns >= conn->frame_started_ns + timeout_ns)
 		time_out(conn, "its frame was not complete within request_timeout");
 	else if (is_stalled(conn, now_ns))
