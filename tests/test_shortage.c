@@ -76,6 +76,21 @@ START_TEST(a_full_disk_is_shown_until_room_is_made)
 }
 END_TEST
 
+START_TEST(a_partition_that_cannot_be_created_names_the_resource)
+{
+	if (!procs_may_mount()) {
+		unit_skip("cannot mount");
+		return;
+	}
+	broker_prepare(&broker, NULL);
+	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m,nr_inodes=2 small data");
+	broker_restart(&broker, NULL);
+	expect_shortage("inodes");
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
 static const struct {
 	const char *strace, *resource;
 } errors[] = {
@@ -116,6 +131,7 @@ main(void)
 	tcase_set_timeout(tests, 120);
 	tcase_add_loop_test(tests, a_full_disk_is_shown_until_room_is_made, 0, sizeof(disks) / sizeof(disks[0]));
 	tcase_add_loop_test(tests, other_shortages_are_shown_until_a_write_succeeds, 0, sizeof(errors) / sizeof(errors[0]));
+	tcase_add_test(tests, a_partition_that_cannot_be_created_names_the_resource);
 	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "worker/retain.h"
+#include "worker/shortage.h"
 
 enum { REPORT_INTERVAL_S = 60 };
 
@@ -93,6 +94,8 @@ take_place(struct lane *lane)
 		commit_written(&lane->commit, partition_log_end(lane->log), true, lane->worker->now_ns);
 	lane->visible_bytes = partition_visible_bytes(lane->log);
 	lane_publish(lane);
+	if (atomic_load_explicit(&lane->slot->state, memory_order_acquire) == BOARD_CLOSED)
+		shortage_clear(lane);
 	atomic_store_explicit(&lane->slot->state, BOARD_OPEN, memory_order_release);
 	atomic_store_explicit(&lane->slot->opened, 1, memory_order_release);
 	atomic_store_explicit(&lane->slot->forcing, 0, memory_order_release);
@@ -161,6 +164,7 @@ not_opened(const struct opening *o)
 		backoff_failed(&lane->backoff, lane->worker->now_ns);
 		report_not_yet(lane, "has failed, and its log cannot be opened again", o->opened.why);
 	} else if (o->opened.short_of) {
+		shortage_note(lane, o->opened.short_of);
 		backoff_failed(&lane->backoff, lane->worker->now_ns);
 		report_not_yet(lane, "its log cannot be opened", o->opened.why);
 	} else {

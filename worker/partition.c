@@ -259,7 +259,7 @@ make_partition(const struct recovery *r, bool done, struct partition_opened *ope
 	if (opened->partition == NULL) {
 		segment_drop(r->active);
 		close(r->dir_fd);
-		opened->short_of = true;
+		opened->short_of = ENOMEM;
 		snprintf(opened->why, sizeof(opened->why), "out of memory");
 		return;
 	}
@@ -355,7 +355,7 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 
 	*opened = (struct partition_opened){ 0 };
 	if (dir_fd == -1 || take_inventory(&inventory, dir_fd) == -1) {
-		opened->short_of = recovery_is_shortage(errno);
+		opened->short_of = recovery_is_shortage(errno) ? errno : 0;
 		snprintf(opened->why, sizeof(opened->why), "cannot open its directory: %s", strerror(errno));
 		if (dir_fd != -1)
 			close(dir_fd);
@@ -378,7 +378,8 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 	opened->truncated_bytes = recovery.truncated_bytes;
 	opened->created = recovery.created;
 	opened->failed = recovery.failed;
-	opened->short_of = opened->short_of || recovery.short_of;
+	if (opened->short_of == 0)
+		opened->short_of = recovery.short_of;
 	inventory_free(&inventory);
 	listing_free(&listing);
 }

@@ -56,7 +56,7 @@ struct partition_opened {
 	 * opened again later, as `failed`. */
 	bool failed;
 	/* Or memory, descriptors or room on the disk were out: to be opened again later, as before. */
-	bool short_of;
+	int short_of;	/* the errno, or 0 */
 	char why[PARTITION_WHY_BYTES];		/* when it could not be opened: what is wrong, where, what to do */
 };
 

@@ -87,7 +87,8 @@ recovery_is_shortage(int error)
 static int
 refuse_errno(struct recovery *r, int64_t base, const char *what)
 {
-	r->short_of = r->short_of || recovery_is_shortage(errno);
+	if (recovery_is_shortage(errno))
+		r->short_of = errno;
 	return refuse(r, "%s/%020" PRId64 ".log: cannot %s: %s%s", r->name, base, what, strerror(errno),
 	    r->failed || r->known->failed || r->short_of ? ""
 	    : "; the log stays closed until this is repaired and the broker is restarted");
@@ -963,7 +964,8 @@ recovery_run(struct recovery *recovery)
 	recovery->index = (struct index_taken){ 0 };
 	recovery->index_error = 0;
 	recovery->truncated_bytes = 0;
-	recovery->created = recovery->failed = recovery->short_of = false;
+	recovery->created = recovery->failed = false;
+	recovery->short_of = 0;
 	if (look(recovery, &tail) == 0 && check_released(recovery) == 0)
 		done = change(recovery, &tail);
 	else if (recovery->failed && recovery->known->published_end >= 0)

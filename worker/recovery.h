@@ -43,7 +43,8 @@ struct recovery {
 	struct index_taken index;	/* of the active segment; its file ends in the recovery point, mostly at the end */
 	int index_error;		/* errno of storing that point; 0 = done */
 	int64_t truncated_bytes;
-	bool created, failed, short_of;	/* as in struct partition_opened */
+	bool created, failed;		/* as in struct partition_opened */
+	int short_of;			/* likewise */
 };
 
 /* Is that errno one of memory, descriptors or room on the disk that are out? */
