@@ -674,7 +674,7 @@ START_TEST(A18_refusals_carry_the_id)
 		wire_put_produce_one(&frame, id + 100, "foreign", 0, WIRE_WRITTEN, "x", 1);
 		wire_begin(&frame, 77, 1, id + 200);
 		wire_end(&frame, frame.length - 12);
-		wire_put_metadata(&frame, id + 300, 3, NULL);
+		wire_put_metadata(&frame, id + 300, 4, NULL);
 		send_frame(fd, &frame);
 		ck_assert_int_eq(wire_expect(fd, id), WIRE_UNKNOWN_TOPIC_OR_PARTITION);
 		ck_assert_int_eq(wire_expect(fd, id + 100), WIRE_UNKNOWN_TOPIC_OR_PARTITION);
