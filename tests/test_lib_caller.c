@@ -138,6 +138,18 @@ START_TEST(time_in_the_caller_does_not_count_toward_giving_up)
 }
 END_TEST
 
+START_TEST(a_batch_that_the_caller_made_is_read)
+{
+	static const char records[] = "\0\0\0\1x\0\0\0\2yz";
+	const struct lb_batch own = { .record_count = 2, .next_offset = 2, .records = records, .record_format = LB_PLAIN };
+	struct lb_record each = { 0 };
+
+	ck_assert(lb_batch_next(&own, &each) && each.bytes == 1);
+	ck_assert(lb_batch_next(&own, &each) && each.bytes == 2);
+	ck_assert(!lb_batch_next(&own, &each));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -148,6 +160,7 @@ main(void)
 	tcase_add_checked_fixture(tcase, set_up, tear_down);
 	tcase_add_loop_test(tcase, a_stale_record_starts_at_the_first_record, 2, 4);
 	tcase_add_test(tcase, a_batch_delivered_again_from_the_same_buffer_starts_over);
+	tcase_add_test(tcase, a_batch_that_the_caller_made_is_read);
 	tcase_add_test(tcase, null_arguments_are_refused);
 	tcase_add_loop_test(tcase, a_timeout_carries_the_last_error, 0, 2);
 	tcase_add_loop_test(tcase, time_in_the_caller_does_not_count_toward_giving_up, 0, 2);

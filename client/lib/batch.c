@@ -7,32 +7,25 @@
 #include "common/crc32c.h"
 #include "common/record.h"
 
-/* The bytes before the records. */
-struct prefix {
-	uint8_t begun;			/* overwrites a byte of the watermark, which is already decoded */
-	uint8_t payload_bytes[4];	/* as the broker sent it */
-};
-
-static struct prefix *
-find_prefix(const struct lb_batch *batch)
-{
-	return (struct prefix *)batch->records - 1;
-}
+/* The records of the batch that this thread received last, until its first record is read. struct lb_batch cannot grow. */
+static _Thread_local const void *unread_records;
 
 void
 lb_batch_rewind(const struct lb_batch *batch)
 {
-	find_prefix(batch)->begun = false;
+	unread_records = batch->records;
 }
 
-/* Buffers and offsets are both reused, so only `begun` can tell a record of the previous delivery from one of this. */
+/* Buffers and offsets are both reused, so a record of the previous delivery can look like one of this. */
 static bool
 has_record(const struct lb_batch *batch, const struct lb_record *record)
 {
-	const struct prefix *prefix = find_prefix(batch);
-
-	return prefix->begun && record->offset >= batch->base_offset && record->offset < batch->next_offset &&
-	    (uintptr_t)record->data - (uintptr_t)batch->records < (uintptr_t)bytes_get_i32(prefix->payload_bytes);
+	if (batch->records == unread_records) {
+		unread_records = NULL;
+		return false;
+	}
+	return record->offset >= batch->base_offset && record->offset < batch->next_offset &&
+	    (uintptr_t)record->data - (uintptr_t)batch->records < LB_FRAME_MAX_BYTES;
 }
 
 /* The cursor has verified the records. */
@@ -49,7 +42,6 @@ lb_batch_next(const struct lb_batch *batch, struct lb_record *record)
 		at = (const uint8_t *)record->data + record->bytes;
 		record->offset++;
 	} else {
-		find_prefix(batch)->begun = true;
 		at = batch->records;
 		record->offset = batch->base_offset;
 	}

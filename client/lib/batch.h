@@ -1,7 +1,4 @@
-/*
- * Iteration over a batch. struct lb_batch cannot grow, so the iteration keeps its state in the header of the FETCH answer,
- * directly before the records.
- */
+/* Iteration over a batch. It never writes to the batch, which callers may copy or share between threads. */
 #ifndef CLIENT_LIB_BATCH_H
 #define CLIENT_LIB_BATCH_H
 
