@@ -26,6 +26,7 @@
 enum {
 	PRODUCE_TURN_BYTES = 64 * 1024,			/* of input between two looks at the connection */
 	PRODUCE_RETRY_MS = 100,				/* between two attempts to reach the broker at the start */
+	PRODUCE_ABSENT_MS = 2000,			/* covers an ordinary restart */
 	PRODUCE_IN_FLIGHT = 32,				/* requests on a connection */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
@@ -489,18 +490,20 @@ judge(struct produce *produce)
 	return code < 0 && delivered ? TOOL_PARTLY : result;
 }
 
-/* Waits up to the timeout for a broker that is still opening its logs; with --retry, also for one that is not there. */
+/* Waits up to the timeout for a broker that is starting. Without --retry, one that is not there gets only a short time. */
 static enum lb_code
 reach_topic(struct produce *produce, struct lb_error *error)
 {
-	int64_t deadline_ns = clock_now_ns() + produce->options->timeout_ms * (int64_t)CLOCK_NS_PER_MS;
+	int64_t began_ns = clock_now_ns();
 	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
 
 	for (bool first = true;; first = false) {
 		enum lb_code code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
-		bool passing = code == LB_TIMED_OUT || (produce->options->retry && (code == LB_CANNOT_CONNECT || code == LB_LOST));
+		int64_t waited_ms = (clock_now_ns() - began_ns) / CLOCK_NS_PER_MS;
+		bool absent = code == LB_CANNOT_CONNECT || code == LB_LOST;
+		bool passing = code == LB_TIMED_OUT || (absent && (produce->options->retry || waited_ms < PRODUCE_ABSENT_MS));
 
-		if (!passing || clock_now_ns() >= deadline_ns || tool_stopped())
+		if (!passing || waited_ms >= produce->options->timeout_ms || tool_stopped())
 			return code;
 		if (first)
 			tool_say("waiting for the broker: %s", error->text);

@@ -177,6 +177,51 @@ START_TEST(time_in_the_caller_causes_no_timeout)
 }
 END_TEST
 
+static void
+note_sent(void *context, const struct lb_receipt *receipt, const struct lb_error *error)
+{
+	(void)receipt;
+	*(bool *)context = error == NULL || error->code == LB_OUTCOME_UNKNOWN;
+}
+
+/* Several attempts, because a busy machine may miss the short wait for the broker's first answer. */
+START_TEST(a_record_leaves_in_the_call_that_connects)
+{
+	bool sent = false;
+
+	broker_start(&broker, &(struct broker_config){ 0 });
+	for (int attempt = 0; !sent; attempt++) {
+		ck_assert_int_lt(attempt, 200);
+		open_producer(LB_ACK_WRITTEN, WIRE_DEADLINE_MS);
+		ck_assert_int_eq(lb_topic_send_batch(topic, 0, &(struct lb_payload){ "a", 1 }, 1, note_sent, &sent, NULL), LB_OK);
+		lb_producer_free(producer);
+	}
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
+START_TEST(produce_that_starts_during_a_restart_waits)
+{
+	struct run run = { 0 };
+	char first;
+
+	broker_prepare(&broker, &(struct broker_config){ 0 });
+	snprintf(address, sizeof(address), "unix:%s", broker.unix_path);
+	run_start(&run, address, "produce t", run_file("a\n", 2));
+	while (pread(run.errors, &first, 1, 0) < 1)
+		usleep(1000);
+	kill(run.pid, SIGSTOP);		/* so that a slow start cannot use up its time */
+	broker_restart(&broker, NULL);
+	kill(run.pid, SIGCONT);
+	run_end(&run);
+	ck_assert_msg(run.code == 0, "%s", run.err);
+	run_free(&run);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
 START_TEST(null_arguments_are_refused)
 {
 	struct lb_payload no_data = { NULL, 1 };
@@ -218,6 +263,8 @@ main(void)
 	tcase_add_loop_test(tcase, only_the_oversized_record_is_refused, 0, 2);
 	tcase_add_test(tcase, round_robin_skips_a_closed_partition_until_it_is_back);
 	tcase_add_test(tcase, time_in_the_caller_causes_no_timeout);
+	tcase_add_test(tcase, a_record_leaves_in_the_call_that_connects);
+	tcase_add_test(tcase, produce_that_starts_during_a_restart_waits);
 	tcase_add_test(tcase, null_arguments_are_refused);
 	suite_add_tcase(suite, tcase);
 	return broker_main(suite);

@@ -14,6 +14,7 @@
 
 enum {
 	MEMORY_RETRY_MS = 10,	/* what could be sent and was not had no memory for its operation */
+	LOCAL_ANSWER_MS = 10,
 	GROUPS_MAX = 1024,	/* as many as a broker can have; if one tells of more, they share connections, which is no error */
 };
 
@@ -79,6 +80,23 @@ lb_link_process(struct lb_link *link, int64_t now_ns)
 	lose(link, now_ns);
 }
 
+/*
+ * A broker on this machine accepts at once and answers in microseconds. Waiting for that lets the first records leave in the
+ * call that connects, which programs rely on that call the library only now and then.
+ */
+static void
+await_local_broker(struct lb_link *link, int64_t now_ns)
+{
+	int64_t deadline_ns = clock_now_ns() + LOCAL_ANSWER_MS * (int64_t)CLOCK_NS_PER_MS;
+	int left_ms;
+
+	while (link->connection != NULL && lb_connection_is_open(link->connection) && link->asking > 0 &&
+	    (left_ms = lb_wait_ms(deadline_ns, clock_now_ns())) > 0) {
+		lb_wait_for(lb_connection_source(link->connection), left_ms);
+		lb_link_process(link, now_ns);
+	}
+}
+
 static void
 begin_to_connect(struct lb_link *link, int64_t now_ns)
 {
@@ -88,7 +106,8 @@ begin_to_connect(struct lb_link *link, int64_t now_ns)
 			lb_groups_ask(link, topic);
 		/* It may have failed already, with nothing to wait for. */
 		lb_link_process(link, now_ns);
-		if (link->connection != NULL && link->asking == 0)
+		await_local_broker(link, now_ns);
+		if (link->connection != NULL && link->asking == 0 && !link->opened)
 			lb_link_give_up(link, now_ns);
 		return;
 	}
@@ -116,7 +135,8 @@ lb_link_usable(struct lb_link *link, int64_t now_ns)
 {
 	if (link->connection == NULL && now_ns >= link->backoff.due_ns)
 		begin_to_connect(link, now_ns);
-	return link->opened && !link->silent && has_room(link);
+	/* The first answers may have moved all its partitions to other links. */
+	return link->opened && !link->silent && has_room(link) && !TAILQ_EMPTY(&link->ready);
 }
 
 void

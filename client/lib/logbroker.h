@@ -431,7 +431,8 @@ typedef void lb_receipt_cb(void *context, const struct lb_receipt *receipt, cons
 enum { LB_ANY_PARTITION = -1 };
 
 /*
- * Sending accepts, or refuses with an error, and never waits (but for a host's name, where a full batch opens a connection). A full
+ * Sending accepts, or refuses with an error, and never waits (but where a full batch opens a connection: for a host's name, and
+ * up to 10 ms for the first answer of a broker on this machine). A full
  * batch goes to the connection at once; what comes of it is told by the next processing. Also inside callbacks, except while
  * the producer is being closed or freed (LB_CLOSED).
  *
