@@ -122,6 +122,18 @@ START_TEST(other_shortages_are_shown_until_a_write_succeeds)
 }
 END_TEST
 
+START_TEST(lowered_limits_free_the_active_segment_without_an_append)
+{
+	broker_start(&broker, &(struct broker_config){ .log = "segment_bytes = 1GiB\n" });
+	broker.workers_may_die = true;
+	admin_run(&broker, "seq 50000 | LOGBROKER_ADDR=unix:$PWD/sock logbroker produce t && "
+	    "sed -i 's/= 1GiB/= 64KiB\\nretention_bytes = 128KiB/' broker.ini && logbroker reload");
+	ck_assert(broker_wait_log(&broker, "retention removes 1 segment", ADMIN_WAIT_MS));
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -132,6 +144,7 @@ main(void)
 	tcase_add_loop_test(tests, a_full_disk_is_shown_until_room_is_made, 0, sizeof(disks) / sizeof(disks[0]));
 	tcase_add_loop_test(tests, other_shortages_are_shown_until_a_write_succeeds, 0, sizeof(errors) / sizeof(errors[0]));
 	tcase_add_test(tests, a_partition_that_cannot_be_created_names_the_resource);
+	tcase_add_test(tests, lowered_limits_free_the_active_segment_without_an_append);
 	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

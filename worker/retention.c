@@ -38,6 +38,10 @@ partition_roll_due_ns(const struct partition *p)
 
 	if (p->settings.retention_age_ms > 0 && (age_ms == 0 || p->settings.retention_age_ms < age_ms))
 		age_ms = p->settings.retention_age_ms;
+	/* The limits were lowered, perhaps to free a full disk, where no append would come to cause the roll. */
+	if (!p->failed && p->settings.retention_bytes > 0 && p->active->bytes > p->settings.retention_bytes &&
+	    p->active->bytes > p->settings.segment_bytes)
+		return 0;
 	if (age_ms == 0 || p->failed || p->active->bytes == 0)
 		return INT64_MAX;
 	return p->first_append_ns + age_ms * CLOCK_NS_PER_MS;

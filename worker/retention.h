@@ -21,7 +21,7 @@
 
 struct partition_retire;
 
-/* When the active segment must be sealed for its age, on CLOCK_MONOTONIC; INT64_MAX when it need not. */
+/* When the active segment must be sealed for its age or for lowered limits, on CLOCK_MONOTONIC; INT64_MAX when it need not. */
 int64_t partition_roll_due_ns(const struct partition *partition);
 
 /*
