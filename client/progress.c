@@ -130,8 +130,11 @@ progress_finish(struct progress *progress)
 	    poll(&reader_gone, 1, PIPE_CHECK_MS) <= 0) {
 		stalled_ms = unread_bytes == before_bytes ? stalled_ms + PIPE_CHECK_MS : 0;
 		before_bytes = unread_bytes;
-		if (stalled_ms >= OUTPUT_PATIENCE_MS)	/* the reader may be waiting for our exit */
+		if (stalled_ms >= OUTPUT_PATIENCE_MS) {	/* the reader may be waiting for our exit */
+			tool_say("%d bytes are still in the pipe and now count as read; --exec saves only what was processed",
+			    unread_bytes);
 			return move_positions(progress, 0) == 0 ? progress_update(progress, true) : -1;
+		}
 		if (progress_update(progress, false) != 0)
 			return -1;
 	}

@@ -422,7 +422,7 @@ verb_ping(const struct options *options)
 			error.code = report_unhealthy(metadata);
 		result = TOOL_INTERNAL;
 		if (output_open(&output, STDOUT_FILENO) == 0) {
-			print_ping(&output, options, metadata, &error, ms);
+			print_ping(&output, options, error.code == LB_OK ? metadata : NULL, &error, ms);
 			result = close_output(&output);
 		}
 	}

@@ -40,8 +40,8 @@ static const struct {
 	    "{\"partition\":1,\"group\":0,\"status\":\"closed\"}]" },
 	{ "topics -o jsonl --checkpoint /dev/stdin", "logbroker checkpoint 1\ntopic t\npartition 1 7\nend\n", 3,
 	    "\"status\":\"closed\",\"position\":7}\n" },
-	{ "ping", "", 0, " ms, topics=2 partitions=3, METADATA answered with STORAGE_FAILURE\n" },
-	{ "ping -o json", "", 0, ",\"topics\":2,\"partitions\":3,\"error\":\"STORAGE_FAILURE\"}\n" },
+	{ "ping", "", 0, " ms, METADATA answered with STORAGE_FAILURE\n" },
+	{ "ping -o json", "", 0, ",\"error\":\"STORAGE_FAILURE\"}\n" },
 };
 
 START_TEST(healthy_partitions_are_listed_and_the_closed_one_is_named)
