@@ -50,7 +50,7 @@ PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1], [],
 PKG_CHECK_MODULES([EVENT_CORE], [libevent_core >= 2.1])
 PKG_CHECK_MODULES([INIH], [inih], [], [AC_MSG_ERROR([inih is missing (Debian: libinih-dev; RHEL: inih-devel)])])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
-dnl What Check does at each assertion is done in tests/unit.c.
+dnl What Check does at each assertion is done in tests/kit/unit.c.
 CHECK_LIBS="$CHECK_LIBS -Wl,--wrap=_mark_point"
 AM_CONDITIONAL([HAVE_CHECK], [test $have_check = yes])
 AS_IF([test $have_check = no],

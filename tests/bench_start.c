@@ -29,7 +29,7 @@
 #include <unistd.h>
 
 #include "common/record.h"
-#include "tests/wire.h"
+#include "tests/kit/wire.h"
 #include "worker/partition.h"
 
 enum { RECORD_BYTES = 1000, BATCH_RECORDS = 500, PATH_BYTES = 4096, IN_FLIGHT = 8, SETTLED_S = 7 };

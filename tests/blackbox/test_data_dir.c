@@ -1,0 +1,85 @@
+/* The data directory is moved, replaced or mounted over while the broker runs. */
+#include <unistd.h>
+
+#include "tests/kit/admin.h"
+#include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
+#include "tests/kit/wire.h"
+
+static const struct {
+	const char *before, *change, *reason, *undo;
+	bool mounts;
+} changes[] = {
+	{ "", "mv data old; cp -a old data", "data_dir: no longer names", "rm -r data; mv old data", false },
+	{ "", "mount -t tmpfs late data", "data_dir: no longer names", "umount -l data", true },
+	{ "mkdir a b; ln -s a data", "ln -sfn b data", "data_dir: no longer names", "ln -sfn a data", false },
+	{ "", "mv data/lock .", "data_dir: the lock file was removed", "mv lock data", false },
+};
+
+enum { CHANGES = sizeof(changes) / sizeof(changes[0]) };
+
+static void
+produce_at(const struct broker *broker, int64_t offset)
+{
+	int fd = wire_connect_tcp(broker->port);
+	int64_t base = -1;
+
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "x", 1, &base), WIRE_OK);
+	ck_assert_int_eq(base, offset);
+	close(fd);
+}
+
+static void
+start_and_change(struct broker *broker, int row)
+{
+	broker_prepare(broker, NULL);
+	admin_run(broker, changes[row].before);
+	broker_restart(broker, NULL);
+	broker->workers_may_die = true;
+	produce_at(broker, 0);
+	admin_run(broker, changes[row].change);
+	admin_run(broker, "logbroker restart-worker 0");
+	produce_at(broker, 1);
+}
+
+/* One broker per row, side by side: a broker checks its path once a second. */
+START_TEST(records_stay_in_the_locked_directory_and_health_is_red_until_it_is_back)
+{
+	static struct broker brokers[CHANGES];
+	bool may_mount = procs_may_mount();
+	int rows[CHANGES], count = 0;
+
+	for (int i = 0; i < CHANGES; i++)
+		if (may_mount || !changes[i].mounts)
+			rows[count++] = i;
+	for (int i = 0; i < count; i++)
+		start_and_change(&brokers[i], rows[i]);
+	for (int i = 0; i < count; i++) {
+		admin_wait_page(&brokers[i], "/healthz", changes[rows[i]].reason);
+		ck_assert_int_ge(broker_count_log(&brokers[i], " error worker 0: "), 1);
+		admin_run(&brokers[i], changes[rows[i]].undo);
+	}
+	for (int i = 0; i < count; i++) {
+		admin_wait_page(&brokers[i], "/healthz", "ok\n");
+		broker_stop(&brokers[i]);
+		broker_restart(&brokers[i], NULL);
+		produce_at(&brokers[i], 2);
+		broker_stop(&brokers[i]);
+		broker_end(&brokers[i]);
+	}
+	if (!may_mount)
+		unit_skip("cannot mount");
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("data_dir");
+	TCase *tests = tcase_create("data_dir");
+
+	tcase_set_timeout(tests, 120);
+	tcase_add_test(tests, records_stay_in_the_locked_directory_and_health_is_red_until_it_is_back);
+	suite_add_tcase(suite, tests);
+	return broker_main(suite);
+}

@@ -1,0 +1,181 @@
+/* A worker that waits for the disk is reported and continues; one that hangs is restarted. */
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tests/kit/admin.h"
+#include "common/clock.h"
+#include "tests/kit/procs.h"
+#include "supervisor/stall.h"
+#include "tests/kit/wire.h"
+
+/* What the broker is made to do while the disk stalls. */
+enum action { SERVE, REPLACE, STOP, RESTART };
+
+static const struct scene {
+	const char *stall;	/* see stall_preload.c */
+	enum action action;
+	const char *health;
+} scenes[] = {
+	{ "touch write.sleep", SERVE, "worker 0: waiting for the disk (serving)" },
+	{ "touch flush.sleep", SERVE, "worker 0: waiting for the disk (serving)" },
+	{ "touch write.block", REPLACE, "worker 0: waiting for the disk (serving)" },
+	{ "touch flush.sleep", REPLACE, "worker 0: waiting for the disk (serving)" },
+	{ "touch write.sleep", STOP, "worker 0: waiting for the disk (stopping)" },
+	{ "touch flush.block", STOP, "worker 0: waiting for the disk (stopping)" },
+	{ "touch write.block", RESTART, "worker 0: waiting for the disk (taking its settings)" },
+	{ "touch flush.sleep", RESTART, "worker 0: waiting for the disk (opening its logs)" },
+};
+
+enum { SCENES = sizeof(scenes) / sizeof(scenes[0]) };
+
+/* Returns a connection whose request 1 waits for the disk. */
+static int
+begin_scene(struct broker *broker, const struct scene *scene)
+{
+	struct wire_bytes request = { 0 };
+	int fd;
+
+	broker_start(broker, &(struct broker_config){ .broker = "drain_timeout = 3s\n",
+	    .environment = admin_stall_environment() });
+	broker->workers_may_die = scene->action != SERVE;
+	fd = wire_connect_tcp(broker->port);
+	admin_run(broker, scene->stall);
+	wire_put_produce_one(&request, 1, "t", 0, WIRE_FORCED, "x", 1);
+	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
+	wire_bytes_free(&request);
+	admin_run(broker, "until [ -d stalled ]; do sleep 0.02; done");
+	if (scene->action == REPLACE)
+		admin_run(broker, "sed -i '1a max_fetch_wait = 7s' broker.ini");
+	if (scene->action == RESTART)
+		kill(broker->workers[0], SIGKILL);
+	else if (scene->action != SERVE)
+		kill(broker->pid, scene->action == STOP ? SIGTERM : SIGHUP);
+	return fd;
+}
+
+static void
+end_scene(struct broker *broker, const struct scene *scene, int fd)
+{
+	if (scene->action != RESTART)
+		ck_assert_int_eq(wire_expect(fd, 1), WIRE_OK);
+	close(fd);
+	if (scene->action == REPLACE)
+		ck_assert(broker_wait_log(broker, "restarted with the new settings, its clients waited", ADMIN_WAIT_MS));
+	if (scene->action == STOP) {
+		ck_assert_int_eq(broker_wait_exit(broker, ADMIN_WAIT_MS), 0);
+	} else {
+		admin_wait_page(broker, "/healthz", "ok\n");
+		broker_stop(broker);
+	}
+	ck_assert_int_eq(broker_count_log(broker, "killing it"), 0);
+	broker_end(broker);
+}
+
+/* A worker is stopped in the middle of a write. When it is killed, the timeouts of all earlier scenes have passed. */
+static void
+expect_stopped_worker_killed(void)
+{
+	static struct broker broker;
+	int fd = begin_scene(&broker, &scenes[0]);
+
+	broker_freeze(broker.workers[0]);
+	ck_assert(broker_wait_log(&broker, "killing it", ADMIN_WAIT_MS));
+	close(fd);
+	broker_kill(&broker);
+	broker_end(&broker);
+}
+
+/* One broker per scene, side by side: each takes more than 10 s. */
+START_TEST(a_worker_that_waits_for_the_disk_is_reported_and_continues)
+{
+	static struct broker brokers[SCENES];
+	int fds[SCENES];
+
+	for (int i = 0; i < SCENES; i++)
+		fds[i] = begin_scene(&brokers[i], &scenes[i]);
+	expect_stopped_worker_killed();
+	for (int i = 0; i < SCENES; i++) {
+		admin_wait_page(&brokers[i], "/healthz", scenes[i].health);
+		admin_wait_page(&brokers[i], "/metrics", "logbroker_worker_waiting_for_disk{worker=\"0\"} 1\n");
+		admin_wait_page(&brokers[i], "/status.json", "\"waiting_for_disk\":true");
+		ck_assert_int_ge(broker_count_log(&brokers[i], "is waiting for the disk"), 1);
+		admin_run(&brokers[i], "rm -f write.* flush.*");
+	}
+	for (int i = 0; i < SCENES; i++)
+		end_scene(&brokers[i], &scenes[i], fds[i]);
+}
+END_TEST
+
+enum { HALF_BYTES = 10 };
+
+/* The rest of the request arrives in time, but the worker reads it only after request_timeout. */
+START_TEST(a_stall_does_not_time_out_a_half_read_request)
+{
+	static struct broker broker;
+	struct wire_bytes request = { 0 };
+	int half, writer;
+
+	broker_start(&broker, &(struct broker_config){ .broker = "request_timeout = 2s\n",
+	    .environment = admin_stall_environment() });
+	admin_run(&broker, "touch write.sleep");
+	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, "x", 1);
+	writer = wire_connect_unix(broker.unix_path);
+	half = wire_connect_unix(broker.unix_path);
+	ck_assert_int_eq(wire_send(half, request.data, HALF_BYTES), 0);
+	ck_assert(procs_wait_read(half, ADMIN_WAIT_MS));
+	ck_assert_int_eq(wire_send(writer, request.data, request.length), 0);
+	admin_run(&broker, "until [ -d stalled ]; do sleep 0.02; done");
+	ck_assert_int_eq(wire_send(half, request.data + HALF_BYTES, request.length - HALF_BYTES), 0);
+	ck_assert(wire_silent(half, 2100));
+	admin_run(&broker, "rm write.sleep");
+	ck_assert_int_eq(wire_expect(half, 1), WIRE_OK);
+	wire_bytes_free(&request);
+	close(half);
+	close(writer);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
+static const struct {
+	bool spins, in_disk_call, waits;
+} loops[] = {
+	{ .spins = true, .in_disk_call = true, .waits = false },
+	{ .spins = false, .in_disk_call = false, .waits = false },
+	{ .spins = false, .in_disk_call = true, .waits = true },
+};
+
+START_TEST(a_spinning_or_deadlocked_loop_does_not_wait_for_the_disk)
+{
+	struct board_worker board = { .disk_call_ns = loops[_i].in_disk_call };
+	int64_t until_ms = wire_now_ms() + ADMIN_WAIT_MS;
+	pid_t pid = fork();
+	int in_a_row = 0;
+
+	ck_assert_int_ge(pid, 0);
+	if (pid == 0)
+		for (;;)
+			if (!loops[_i].spins)
+				pause();
+	for (; in_a_row < 20 && wire_now_ms() < until_ms; usleep(1000))
+		in_a_row = stall_probe(pid, &board, clock_now_ns()) == loops[_i].waits ? in_a_row + 1 : 0;
+	kill(pid, SIGKILL);
+	waitpid(pid, NULL, 0);
+	ck_assert_int_eq(in_a_row, 20);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("stall");
+	TCase *tests = tcase_create("stall");
+
+	tcase_set_timeout(tests, 120);
+	tcase_add_test(tests, a_worker_that_waits_for_the_disk_is_reported_and_continues);
+	tcase_add_loop_test(tests, a_spinning_or_deadlocked_loop_does_not_wait_for_the_disk, 0, sizeof(loops) / sizeof(loops[0]));
+	tcase_add_test(tests, a_stall_does_not_time_out_a_half_read_request);
+	suite_add_tcase(suite, tests);
+	return broker_main(suite);
+}

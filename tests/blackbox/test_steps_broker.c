@@ -1,0 +1,150 @@
+/* Retention in a real broker whose wall clock steps. */
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tests/kit/broker.h"
+#include "tests/kit/procs.h"
+#include "tests/kit/wire.h"
+
+enum { SOON_MS = 20000, DAY_S = 86400, PAYLOAD_BYTES = 20000 };
+
+static struct broker broker;
+static char clock_path[BROKER_PATH_BYTES + 16];
+static int64_t clock_offset_s;
+
+static void
+start_broker(void)
+{
+	static char preload[BROKER_PATH_BYTES + 16];
+	static const char *const environment[] = { preload, "WALLCLOCK_FILE=clock", NULL };
+	char library[BROKER_PATH_BYTES];
+
+	broker_build_path("tests/faults/wallclock.so", library, sizeof(library));
+	snprintf(preload, sizeof(preload), "LD_PRELOAD=%s", library);
+	broker_prepare(&broker, &(struct broker_config){ .environment = environment,
+		.log = "segment_bytes = 64KiB\nretention_age = 7d\n" });
+	snprintf(clock_path, sizeof(clock_path), "%s/clock", broker.directory);
+	clock_offset_s = 0;
+	procs_write_file(clock_path, &clock_offset_s, sizeof(clock_offset_s));
+	broker_restart(&broker, NULL);
+	broker.workers_may_die = true;
+}
+
+static void
+step_clock(int64_t days)
+{
+	clock_offset_s += days * DAY_S;
+	procs_patch_file(clock_path, 0, &clock_offset_s, sizeof(clock_offset_s));
+}
+
+/* Appends records, three to a segment. The active file gets the time that a real step would give it. */
+static void
+produce(int count)
+{
+	static const char payload[PAYLOAD_BYTES] = "x";
+	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT }, { .tv_sec = time(NULL) + clock_offset_s } };
+	char path[BROKER_PATH_BYTES];
+	int fd = wire_connect_tcp(broker.port);
+	int64_t offset = 0;
+
+	for (int i = 0; i < count; i++)
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, payload, sizeof(payload), &offset), 0);
+	ck_assert_int_eq(wire_log_start(fd, "t", 0), 0);
+	close(fd);
+	/* The file does not exist if the broker has sealed a segment for its age. */
+	broker_partition_path(&broker, "t", 0, offset / 3 * 3, path, sizeof(path));
+	ck_assert_int_eq(utimensat(AT_FDCWD, path, times, 0), 0);
+}
+
+static void
+signal_worker(int number)
+{
+	pid_t worker = broker_worker_of(&broker, "t", 0);
+
+	ck_assert_int_gt(worker, 0);
+	kill(worker, number);
+	ck_assert(broker_wait_gone(worker, SOON_MS));
+	ck_assert_int_gt(broker_wait_worker_of(&broker, "t", 0, worker, SOON_MS), 0);
+}
+
+static void
+replace_worker(void)
+{
+	signal_worker(SIGTERM);
+}
+
+static void
+kill_worker(void)
+{
+	signal_worker(SIGKILL);
+}
+
+static void
+restart_broker(void)
+{
+	broker_stop(&broker);
+	broker_restart(&broker, NULL);
+}
+
+static bool
+file_exists(void *path)
+{
+	return access(path, F_OK) == 0;
+}
+
+static void
+kill_broker(void)
+{
+	char path[BROKER_PATH_BYTES + 16];
+
+	snprintf(path, sizeof(path), "%s/clock.steps", broker.data_dir);
+	ck_assert(broker_wait(file_exists, path, SOON_MS));
+	broker_kill(&broker);
+	broker_restart(&broker, NULL);
+}
+
+static bool
+log_is_empty(void *fd)
+{
+	return wire_log_start(*(int *)fd, "t", 0) == wire_high_watermark(*(int *)fd, "t", 0);
+}
+
+static void (*const events[])(void) = { replace_worker, kill_worker, restart_broker, kill_broker };
+
+START_TEST(a_step_ages_no_record_and_downtime_does)
+{
+	int fd;
+
+	start_broker();
+	produce(4);
+	step_clock(_i % 2 == 0 ? 30 : -30);
+	for (int i = 0; i < 2; i++) {
+		events[_i / 2]();
+		produce(3);
+	}
+	broker_stop(&broker);
+	step_clock(8);
+	broker_restart(&broker, NULL);
+	fd = wire_connect_tcp(broker.port);
+	ck_assert(broker_wait(log_is_empty, &fd, SOON_MS));
+	close(fd);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("steps_broker");
+	TCase *tests = tcase_create("steps_broker");
+
+	tcase_set_timeout(tests, 120);
+	tcase_add_loop_test(tests, a_step_ages_no_record_and_downtime_does, 0, 2 * (sizeof(events) / sizeof(events[0])));
+	suite_add_tcase(suite, tests);
+	return broker_main(suite);
+}

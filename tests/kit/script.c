@@ -1,0 +1,96 @@
+/*
+ * Shell command lines as tests: see script.h.
+ */
+#include "tests/kit/script.h"
+
+#include <sys/socket.h>
+
+#include <libgen.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/kit/broker.h"
+#include "tests/kit/runtool.h"
+#include "tests/kit/unit.h"
+
+/* The shell's standard input is a socket, on which `broker` sends its order and waits for the answer. */
+static const char functions[] =
+    "await() { n=0; until \"$@\" 2>/dev/null; do\n"
+    "  [ $((n += 1)) -lt 1500 ] || { echo \"timed out: $*\"; return 1; }; sleep 0.02; done; }\n"
+    "positions() { sed -n 's/^partition [0-9]* //p' cp; }\n"
+    "broker() { printf %s \"$1\" >&0; read -r answer; }\n";
+
+static const struct script *all_scripts;
+static struct broker broker;
+
+static void
+write_script(const char *path, const char *text)
+{
+	char tool[BROKER_PATH_BYTES], absolute[PATH_MAX];
+	FILE *file = fopen(path, "we");
+
+	ck_assert_ptr_nonnull(file);
+	broker_build_path("logbroker", tool, sizeof(tool));
+	ck_assert_ptr_nonnull(realpath(tool, absolute));
+	fprintf(file, "build='%s'; PATH=$build:$PATH; export LOGBROKER_ADDR='unix:%s'; cd '%s' || exit\n%s%s\n",
+	    dirname(absolute), broker.unix_path, broker.directory, functions, text);
+	ck_assert_int_eq(fclose(file), 0);
+}
+
+static void
+serve_orders(int fd)
+{
+	char order[8];
+	ssize_t n;
+
+	while ((n = read(fd, order, sizeof(order) - 1)) > 0) {
+		order[n] = '\0';
+		if (strcmp(order, "stop") == 0)
+			broker_stop(&broker);
+		else
+			broker_restart(&broker, NULL);
+		ck_assert_int_eq(write(fd, "\n", 1), 1);
+	}
+}
+
+START_TEST(script_prints_what_is_expected)
+{
+	const struct script *script = &all_scripts[_i];
+	char path[BROKER_PATH_BYTES + 16];
+	struct run run = { 0 };
+	int ends[2];
+
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\nt2 = 2\n", .workers = 1 });
+	snprintf(path, sizeof(path), "%s/script", broker.directory);
+	write_script(path, script->text);
+	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+	run_start_program(&run, "/bin/sh", path, ends[1], -1);
+	close(ends[1]);
+	serve_orders(ends[0]);
+	close(ends[0]);
+	run_end(&run);
+	ck_assert_msg(strcmp(run.out, script->output) == 0 && (script->message == NULL || strstr(run.err, script->message) != NULL),
+	    "stdout:\n%.500s\nstderr:\n%.1500s", run.out, run.err);
+	run_free(&run);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
+int
+script_main(const char *suite_name, const struct script *scripts, size_t count)
+{
+	Suite *suite = suite_create(suite_name);
+
+	all_scripts = scripts;
+	for (int i = 0; i < (int)count; i++) {
+		TCase *tcase = tcase_create(scripts[i].name);
+
+		tcase_set_timeout(tcase, 2 * UNIT_TIMEOUT_S);
+		tcase_add_loop_test(tcase, script_prints_what_is_expected, i, i + 1);
+		suite_add_tcase(suite, tcase);
+	}
+	return broker_main(suite);
+}

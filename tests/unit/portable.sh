@@ -1,0 +1,55 @@
+#!/bin/sh
+# Builds for other systems: a big-endian processor, and the headers and autoconf of RHEL 9 (Ubuntu 22.04 has newer ones).
+# CC, HEADER_FLAGS and srcdir come from the makefile. Ends with a summary line like Check's.
+set -u
+cd "${srcdir:-.}" || exit 1
+work=$(mktemp -d) || exit 1
+trap 'rm -rf "$work"' EXIT
+checks=0
+failures=0
+
+a_big_endian_build_uses_the_same_bytes() {
+	s390x-linux-gnu-gcc -std=c11 -D_GNU_SOURCE -I. -static -pthread -o "$work/byte_order" \
+	    tests/unit/byte_order.c common/crc32c.c common/record.c && qemu-s390x "$work/byte_order"
+}
+
+# Hides what Linux 5.14 and glibc 2.34 lack, and compiles each file that mentions it.
+the_sources_compile_with_older_headers() {
+	cat >"$work/older.h" <<-EOF
+		#include <sys/mman.h>
+		#include <sys/stat.h>
+		#undef MADV_POPULATE_READ
+		#undef MADV_POPULATE_WRITE
+		#undef STATX_DIOALIGN
+		#pragma GCC poison stx_dio_mem_align stx_dio_offset_align
+	EOF
+	# shellcheck disable=SC2086 # CC and HEADER_FLAGS may be several words.
+	grep -rlE --include='*.c' 'MADV_POPULATE|STATX_|stx_' client common supervisor tests worker |
+	    xargs ${CC:-cc} -std=c11 -D_GNU_SOURCE -I. -Iclient/lib ${HEADER_FLAGS:-} -include "$work/older.h" -fsyntax-only
+}
+
+autoconf_2_69_generates_configure() {
+	cp configure.ac aclocal.m4 "$work" && (cd "$work" && autoconf2.69 -W none && sh -n configure)
+}
+
+# run_test NAME TOOL...
+run_test() {
+	name=$1
+	shift
+	for tool; do
+		command -v "$tool" >/dev/null && continue
+		echo "SKIPPED $name: $tool is not installed"
+		return
+	done
+	checks=$((checks + 1))
+	"$name" && return
+	echo "tests/unit/portable.sh:1:F:portable:$name:0: failed"
+	failures=$((failures + 1))
+}
+
+echo "Running suite(s): portable"
+run_test a_big_endian_build_uses_the_same_bytes s390x-linux-gnu-gcc qemu-s390x
+run_test the_sources_compile_with_older_headers
+run_test autoconf_2_69_generates_configure autoconf2.69
+echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
+[ $failures -eq 0 ]

@@ -1,0 +1,169 @@
+/*
+ * A subscription whose caller is slow, reuses a record, passes NULL, or asks why nothing arrives.
+ */
+#include <logbroker.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/kit/fakebroker.h"
+#include "tests/kit/unit.h"
+
+enum { DEADLINE_MS = 30000, GIVE_UP_MS = 500 };
+
+static struct fake fake;
+static struct lb_subscription *subscription;
+static const struct lb_batch *batch;
+static struct lb_error error;
+
+/* Two partitions with the records a, b, c and d, e, f. */
+static void
+set_up(void)
+{
+	fake_start(&fake, 2, true);
+	for (int i = 0; i < 6; i++)
+		fake_append(&fake, i / 3, &"abcdef"[i], 1);
+	ck_assert_int_eq(lb_subscription_open(&subscription, fake.address, "t", NULL, NULL), LB_OK);
+}
+
+static void
+tear_down(void)
+{
+	lb_subscription_free(subscription);
+	fake_stop(&fake);
+}
+
+static void
+await_timeout_with(const char *text)
+{
+	do
+		ck_assert_int_eq(lb_subscription_next(subscription, 5, &batch, &error), LB_TIMED_OUT);
+	while (strstr(error.text, text) == NULL);
+}
+
+/* The seek makes offsets and buffers repeat. _i records are taken from each batch. */
+START_TEST(a_stale_record_starts_at_the_first_record)
+{
+	struct lb_record record = { 0 };
+
+	for (int round = 0; round < 20; round++) {
+		ck_assert_int_eq(lb_subscription_next(subscription, DEADLINE_MS, &batch, NULL), LB_OK);
+		for (int i = 0; i < _i; i++) {
+			ck_assert(lb_batch_next(batch, &record));
+			ck_assert_int_eq(record.offset, i);
+			ck_assert_int_eq(*(const uint8_t *)record.data, 'a' + 3 * batch->partition + i);
+		}
+		ck_assert_int_eq(lb_subscription_seek(subscription, batch->partition, 0, NULL), LB_OK);
+	}
+}
+END_TEST
+
+static int
+refuse_batch(void *context, const struct lb_batch *delivered)
+{
+	static struct lb_record record;
+	int *count = context;
+
+	for (*count = 0; lb_batch_next(delivered, &record);)
+		++*count;
+	return -1;
+}
+
+START_TEST(a_batch_delivered_again_from_the_same_buffer_starts_over)
+{
+	struct lb_subscription_options options = lb_subscription_defaults();
+	int count;
+
+	options.handler = refuse_batch;
+	options.context = &count;
+	options.start = LB_START_LATEST;
+	lb_subscription_free(subscription);
+	ck_assert_int_eq(lb_subscription_open(&subscription, fake.address, "t", &options, NULL), LB_OK);
+	while (lb_subscription_seek(subscription, 0, 0, NULL) != LB_OK)
+		lb_source_poll(lb_subscription_source(subscription), DEADLINE_MS);
+	for (int round = 0; round < 2; round++) {
+		count = -1;
+		while (count < 0)
+			lb_source_poll(lb_subscription_source(subscription), DEADLINE_MS);
+		ck_assert_int_eq(count, 3);
+		ck_assert_int_eq(lb_subscription_seek(subscription, 1, 3, NULL), LB_OK);
+	}
+}
+END_TEST
+
+START_TEST(null_arguments_are_refused)
+{
+	ck_assert_int_eq(lb_subscription_open(NULL, fake.address, "t", NULL, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_subscription_next(NULL, 0, &batch, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_subscription_next(subscription, 0, NULL, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_subscription_seek(NULL, 0, 0, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_subscription_expect(subscription, 0, NULL, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_subscription_waiting(NULL, 0, NULL), LB_OK);
+	ck_assert_int_eq(lb_subscription_position(NULL, 0), -1);
+	ck_assert_ptr_null(lb_subscription_source(NULL));
+	ck_assert(!lb_batch_next(NULL, &(struct lb_record){ 0 }));
+	lb_subscription_pause(NULL, true);
+}
+END_TEST
+
+static const struct {
+	struct fake_faults faults;
+	const char *text;
+} causes[] = {
+	{ { .fetch_error = WIRE_STORAGE_FAILURE }, "STORAGE_FAILURE" },
+	{ { .cut_fetches = 1000 }, "closed the connection" },
+};
+
+START_TEST(a_timeout_carries_the_last_error)
+{
+	fake_change(&fake, &causes[_i].faults);
+	await_timeout_with(causes[_i].text);
+}
+END_TEST
+
+/* The caller is away while the first connection attempt fails (0), or before the second one (1). */
+START_TEST(time_in_the_caller_does_not_count_toward_giving_up)
+{
+	struct lb_subscription_options options = lb_subscription_defaults();
+
+	options.give_up_ms = GIVE_UP_MS;
+	fake_change(&fake, &(struct fake_faults){ .raw = "", .raw_bytes = 1 });
+	lb_subscription_free(subscription);
+	ck_assert_int_eq(lb_subscription_open(&subscription, fake.address, "t", &options, NULL), LB_OK);
+	if (_i == 1)
+		ck_assert_int_eq(lb_subscription_next(subscription, 20, &batch, NULL), LB_TIMED_OUT);
+	usleep((GIVE_UP_MS + 50) * 1000);
+	ck_assert_int_eq(lb_subscription_next(subscription, 20, &batch, NULL), LB_TIMED_OUT);
+	fake_change(&fake, &(struct fake_faults){ 0 });
+	ck_assert_int_eq(lb_subscription_next(subscription, DEADLINE_MS, &batch, NULL), LB_OK);
+}
+END_TEST
+
+START_TEST(a_batch_that_the_caller_made_is_read)
+{
+	static const char records[] = "\0\0\0\1x\0\0\0\2yz";
+	const struct lb_batch own = { .record_count = 2, .next_offset = 2, .records = records, .record_format = LB_PLAIN };
+	struct lb_record each = { 0 };
+
+	ck_assert(lb_batch_next(&own, &each) && each.bytes == 1);
+	ck_assert(lb_batch_next(&own, &each) && each.bytes == 2);
+	ck_assert(!lb_batch_next(&own, &each));
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("lib_caller");
+	TCase *tcase = tcase_create("lib_caller");
+
+	tcase_set_timeout(tcase, UNIT_TIMEOUT_S);
+	tcase_add_checked_fixture(tcase, set_up, tear_down);
+	tcase_add_loop_test(tcase, a_stale_record_starts_at_the_first_record, 2, 4);
+	tcase_add_test(tcase, a_batch_delivered_again_from_the_same_buffer_starts_over);
+	tcase_add_test(tcase, a_batch_that_the_caller_made_is_read);
+	tcase_add_test(tcase, null_arguments_are_refused);
+	tcase_add_loop_test(tcase, a_timeout_carries_the_last_error, 0, 2);
+	tcase_add_loop_test(tcase, time_in_the_caller_does_not_count_toward_giving_up, 0, 2);
+	suite_add_tcase(suite, tcase);
+	return unit_run(suite);
+}
