@@ -264,20 +264,20 @@ endif
 
 # The tool, a user of the library like others: by its public header alone.
 logbroker_SOURCES = \
-	client/checkpoint.h client/checkpoint.c client/consume.c client/framing.h client/framing.c client/json.h \
-	client/json.c client/logbroker.c client/options.h client/options.c client/output.h client/output.c \
-	client/produce.c client/tool.h client/tool.c client/topics.c client/underway.h client/underway.c
+	client/tool/checkpoint.h client/tool/checkpoint.c client/tool/consume.c client/tool/framing.h client/tool/framing.c client/tool/json.h \
+	client/tool/json.c client/tool/logbroker.c client/tool/options.h client/tool/options.c client/tool/output.h client/tool/output.c \
+	client/tool/produce.c client/tool/tool.h client/tool/tool.c client/tool/topics.c client/tool/underway.h client/tool/underway.c
 logbroker_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/client/lib
 logbroker_LDFLAGS = $(AM_LDFLAGS) -static
 logbroker_LDADD = liboffline.a libstorage.a libcommon.a liblogbroker.la libbase.a
 # Its verbs on files, with the worker's storage; without what talks, for the tests of what they find.
 noinst_LIBRARIES += liboffline.a
 liboffline_a_SOURCES = \
-	client/caches.h client/caches.c client/examine.h client/examine.c client/finding.h client/finding.c client/look.h client/look.c
+	client/offline/caches.h client/offline/caches.c client/offline/examine.h client/offline/examine.c client/offline/finding.h client/offline/finding.c client/offline/look.h client/offline/look.c
 logbroker_SOURCES += \
-	client/control.h client/control.c client/operate.c \
-	client/dump.c client/offline.h client/offline.c client/repair.c client/report.h client/report.c client/text.h \
-	client/text.c client/verify.c
+	client/tool/control.h client/tool/control.c client/tool/operate.c \
+	client/offline/dump.c client/offline/offline.h client/offline/offline.c client/offline/repair.c client/offline/report.h client/offline/report.c client/tool/text.h \
+	client/tool/text.c client/offline/verify.c
 dist_man_MANS += man/logbroker.1
 dist_man_MANS += man/logbroker-protocol.7
 EXTRA_DIST += tests/vectors/crc32c.tsv tests/vectors/frames.tsv tests/vectors/partitioner-fnv1a.tsv
@@ -287,13 +287,13 @@ EXTRA_DIST += tests/vectors/crc32c.tsv tests/vectors/frames.tsv tests/vectors/pa
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/test_checkpoint tests/unit/test_framing tests/blackbox/test_tool_broker
 tests_unit_test_checkpoint_SOURCES = \
-	tests/unit/test_checkpoint.c client/checkpoint.h client/checkpoint.c client/tool.h client/tool.c
+	tests/unit/test_checkpoint.c client/tool/checkpoint.h client/tool/checkpoint.c client/tool/tool.h client/tool/tool.c
 tests_unit_test_checkpoint_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/client/lib $(CHECK_CFLAGS)
 tests_unit_test_checkpoint_LDFLAGS = $(AM_LDFLAGS) -static
 tests_unit_test_checkpoint_LDADD = tests/kit/libkit.a liblogbroker.la libbase.a $(CHECK_LIBS)
 tests_unit_test_framing_SOURCES = \
-	tests/unit/test_framing.c client/framing.h client/framing.c client/json.h client/json.c client/output.h \
-	client/output.c client/text.h client/text.c client/tool.h client/tool.c
+	tests/unit/test_framing.c client/tool/framing.h client/tool/framing.c client/tool/json.h client/tool/json.c client/tool/output.h \
+	client/tool/output.c client/tool/text.h client/tool/text.c client/tool/tool.h client/tool/tool.c
 tests_unit_test_framing_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/client/lib $(CHECK_CFLAGS)
 tests_unit_test_framing_LDFLAGS = $(AM_LDFLAGS) -static
 tests_unit_test_framing_LDADD = tests/kit/libkit.a liblogbroker.la libbase.a $(CHECK_LIBS)

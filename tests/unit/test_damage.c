@@ -61,7 +61,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/examine.h"
+#include "client/offline/examine.h"
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"

@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/examine.h"
-#include "client/look.h"
+#include "client/offline/examine.h"
+#include "client/offline/look.h"
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/examine.h"
+#include "client/offline/examine.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/direct.h"

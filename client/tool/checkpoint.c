@@ -1,0 +1,573 @@
+/*
+ * Checkpoint files: text, so that a person may read one and move a position.
+ *
+ *   logbroker checkpoint 1
+ *   topic NAME
+ *   partition NUMBER OFFSET        one for each partition of which a position is kept, ascending
+ *   end
+ *
+ * OFFSET is the next one to read. Each line ends with a newline, and words are separated by one blank.
+ *
+ * FILE.fingerprints has lines of "PARTITION OFFSET LENGTH CRC" in decimal. It is replaced before the checkpoint and covers both
+ * the old and the new positions, so that a crash between the two leaves no position without its fingerprint.
+ *
+ * The lock is an flock on the file itself. Saving renames a new file over it, which is locked ahead of that: the name never
+ * stands for a file that is not locked. Who gets the lock on a file that has lost its name meanwhile begins again. Of two that
+ * make the first file at a time, the one comes too late that finds the new file locked, or already in its place.
+ */
+#include "client/tool/checkpoint.h"
+
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/tool/tool.h"
+
+enum { PARTITION_MAX = 99998, LINE_BYTES = 320 };
+
+static const char first_line[] = "logbroker checkpoint 1";
+
+/* ---- positions ---- */
+
+int64_t
+checkpoint_get(const struct checkpoint *checkpoint, int32_t partition)
+{
+	return partition < checkpoint->count ? checkpoint->positions[partition].next : -1;
+}
+
+int
+checkpoint_set(struct checkpoint *checkpoint, int32_t partition, int64_t next)
+{
+	int32_t count = checkpoint->count;
+	struct checkpoint_position *grown;
+
+	if (partition >= count) {
+		count = partition < 16 ? 16 : partition * 2 + 1;
+		grown = reallocarray(checkpoint->positions, (size_t)count, sizeof(*grown));
+		if (grown == NULL) {
+			tool_say("out of memory");
+			return -1;
+		}
+		for (int32_t i = checkpoint->count; i < count; i++)
+			grown[i] = (struct checkpoint_position){ .next = -1 };
+		checkpoint->positions = grown;
+		checkpoint->count = count;
+	}
+	checkpoint->positions[partition].next = next;
+	checkpoint->positions[partition].last.bytes = 0;
+	return 0;
+}
+
+int
+checkpoint_set_after(struct checkpoint *checkpoint, int32_t partition, const struct lb_fingerprint *last)
+{
+	if (checkpoint_set(checkpoint, partition, last->offset + 1) != 0)
+		return -1;
+	checkpoint->positions[partition].last = *last;
+	return 0;
+}
+
+bool
+checkpoint_is_empty(const struct checkpoint *checkpoint)
+{
+	for (int32_t i = 0; i < checkpoint->count; i++)
+		if (checkpoint->positions[i].next >= 0)
+			return false;
+	return true;
+}
+
+/* ---- reading ---- */
+
+struct line {
+	int number;
+	char text[LINE_BYTES];
+};
+
+/* Names a mistake that an editor does not show, if the line has one. */
+static const char *
+guess_cause(const char *line)
+{
+	for (const char *c = line; *c != '\0'; c++) {
+		if (*c == '\t' || (*c == ' ' && (c == line || c[1] == ' ' || c[1] == '\0')))
+			return "the line has a tab or an extra space: remove it, and leave one space between words";
+		if (*c < ' ' || *c > '~')
+			return "the line has a character that is not printable ASCII, such as a no-break space: type it again";
+	}
+	return "this is no checkpoint of logbroker(1), or a damaged one";
+}
+
+static int
+say_wrong(const struct checkpoint *checkpoint, const struct line *line, const char *what)
+{
+	tool_say("%s:%d: %s; %s", checkpoint->path, line->number, what, guess_cause(line->text));
+	return TOOL_USAGE;
+}
+
+/* Digits up to `end`, which is what *text stands behind afterwards. False: there are none, or too large a number. */
+static bool
+take_number(const char **text, char end, int64_t max, int64_t *number)
+{
+	char *behind;
+
+	errno = 0;
+	*number = strtoll(*text, &behind, 10);
+	if ((*text)[0] < '0' || (*text)[0] > '9' || errno != 0 || *number > max || *behind != end)
+		return false;
+	*text = end == '\0' ? behind : behind + 1;
+	return true;
+}
+
+static int
+take_position(struct checkpoint *checkpoint, const struct line *line)
+{
+	const char *text = line->text + strlen("partition ");
+	int64_t partition, next;
+
+	if (!take_number(&text, ' ', PARTITION_MAX, &partition) || !take_number(&text, '\0', INT64_MAX - 1, &next))
+		return say_wrong(checkpoint, line, "a partition's number and an offset must stand here");
+	if (checkpoint_get(checkpoint, (int32_t)partition) >= 0)
+		return say_wrong(checkpoint, line, "a second position of one partition");
+	return checkpoint_set(checkpoint, (int32_t)partition, next) == 0 ? TOOL_DONE : TOOL_INTERNAL;
+}
+
+static int
+take_topic(struct checkpoint *checkpoint, const struct line *line, const char *wanted)
+{
+	const char *name = line->text + strlen("topic ");
+
+	if (strncmp(line->text, "topic ", strlen("topic ")) != 0 || !lb_topic_name_valid(name))
+		return say_wrong(checkpoint, line, "a topic must stand here");
+	if (wanted != NULL && strcmp(wanted, name) != 0) {
+		tool_say("%s is a checkpoint of the topic %s, not of %s", checkpoint->path, name, wanted);
+		return TOOL_USAGE;
+	}
+	memcpy(checkpoint->topic, name, strlen(name) + 1);
+	return TOOL_DONE;
+}
+
+/* One line without its newline. */
+static int
+take_line(struct checkpoint *checkpoint, const struct line *line, const char *topic, bool *ended)
+{
+	if (*ended)
+		return say_wrong(checkpoint, line, "something behind the end");
+	if (line->number == 1)
+		return strcmp(line->text, first_line) == 0 ? TOOL_DONE : say_wrong(checkpoint, line, "not 'logbroker checkpoint 1'");
+	if (line->number == 2)
+		return take_topic(checkpoint, line, topic);
+	*ended = strcmp(line->text, "end") == 0;
+	if (*ended)
+		return TOOL_DONE;
+	if (strncmp(line->text, "partition ", strlen("partition ")) != 0)
+		return say_wrong(checkpoint, line, "'partition' or 'end' must stand here");
+	return take_position(checkpoint, line);
+}
+
+/* A directory, or what may not be read, is the user's mistake. */
+static int
+cannot_read(const struct checkpoint *checkpoint)
+{
+	int error = errno;
+
+	tool_say("%s: %s", checkpoint->path, strerror(error));
+	return error == EIO ? TOOL_INTERNAL : TOOL_USAGE;
+}
+
+/* Like fgets, but CRLF and CR end a line too, and become LF. */
+static bool
+read_line(FILE *file, char line[LINE_BYTES])
+{
+	size_t length = 0;
+	int c = 0;
+
+	while (c != '\n' && length < LINE_BYTES - 1 && (c = getc(file)) != EOF) {
+		if (c == '\r' && (c = getc(file)) != '\n') {
+			ungetc(c, file);
+			c = '\n';
+		}
+		line[length++] = (char)c;
+	}
+	memset(line + length, 0, LINE_BYTES - length);
+	return length > 0;
+}
+
+/* Removes a UTF-8 byte order mark from the first line. Returns false for UTF-16 and UTF-32, with or without one. */
+static bool
+accept_encoding(char line[LINE_BYTES])
+{
+	static const char wide[][5] = { "\xff\xfel\0", "\xfe\xff\0l", "l\0o\0", "\0l\0o", "\xff\xfe\0\0", "\0\0\xfe\xff" };
+
+	for (size_t i = 0; i < sizeof(wide) / sizeof(wide[0]); i++)
+		if (memcmp(line, wide[i], 4) == 0)
+			return false;
+	if (memcmp(line, "\xef\xbb\xbf", 3) == 0)
+		memmove(line, line + 3, LINE_BYTES - 3);
+	return true;
+}
+
+static int
+take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
+{
+	struct line line = { 0 };
+	bool ended = false;
+	int result = TOOL_DONE;
+
+	while (result == TOOL_DONE && read_line(file, line.text)) {
+		char *newline;
+
+		if (++line.number == 1 && !accept_encoding(line.text)) {
+			tool_say("%s: the file is in UTF-16 or UTF-32; save it as UTF-8", checkpoint->path);
+			return TOOL_USAGE;
+		}
+		newline = strchr(line.text, '\n');
+		if (newline == NULL)
+			return say_wrong(checkpoint, &line, "a line that is too long, or without its newline");
+		*newline = '\0';
+		if (line.number <= 2 || line.text[strspn(line.text, " \t")] != '\0')
+			result = take_line(checkpoint, &line, topic, &ended);
+	}
+	if (ferror(file))
+		return cannot_read(checkpoint);
+	if (result == TOOL_DONE && !ended)
+		return say_wrong(checkpoint, &(struct line){ .number = line.number + 1 }, "the end is missing");
+	return result;
+}
+
+/* `fd` stays the caller's. */
+static int
+read_from(struct checkpoint *checkpoint, int fd, const char *topic)
+{
+	int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	FILE *file = copy < 0 ? NULL : fdopen(copy, "r");
+	int result;
+
+	if (file == NULL) {
+		tool_say("%s: %s", checkpoint->path, strerror(errno));
+		if (copy >= 0)
+			close(copy);
+		return TOOL_INTERNAL;
+	}
+	result = take_lines(checkpoint, file, topic);
+	fclose(file);
+	return result;
+}
+
+static void
+init(struct checkpoint *checkpoint, const char *path, const char *topic)
+{
+	*checkpoint = (struct checkpoint){ .path = path, .fd = -1 };
+	if (topic != NULL)
+		snprintf(checkpoint->topic, sizeof(checkpoint->topic), "%s", topic);
+}
+
+int
+checkpoint_read(struct checkpoint *checkpoint, const char *path, const char *topic)
+{
+	int fd, result;
+
+	init(checkpoint, path, topic);
+	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+	if (fd < 0 && errno == ENOENT && topic != NULL)
+		return TOOL_DONE;
+	if (fd < 0)
+		return cannot_read(checkpoint);
+	result = read_from(checkpoint, fd, topic);
+	close(fd);
+	return result;
+}
+
+/* Returns false, with errno, if the name is too long. */
+static bool
+name_beside(char name[PATH_MAX], const struct checkpoint *checkpoint, const char *ending)
+{
+	if (snprintf(name, PATH_MAX, "%s%s", checkpoint->path, ending) < PATH_MAX)
+		return true;
+	errno = ENAMETOOLONG;
+	return false;
+}
+
+/* Ignores a fingerprint that belongs to another position. Returns false if the line is malformed. */
+static bool
+take_fingerprint(struct checkpoint *checkpoint, const char *text)
+{
+	int64_t partition, offset, bytes, crc;
+
+	if (!take_number(&text, ' ', PARTITION_MAX, &partition) || !take_number(&text, ' ', INT64_MAX - 1, &offset) ||
+	    !take_number(&text, ' ', LB_FETCH_MAX_BYTES, &bytes) || !take_number(&text, '\n', UINT32_MAX, &crc))
+		return false;
+	if (checkpoint_get(checkpoint, (int32_t)partition) == offset + 1)
+		checkpoint->positions[partition].last = (struct lb_fingerprint){ offset, (uint32_t)bytes, (uint32_t)crc };
+	return true;
+}
+
+/* Returns an enum tool_exit. */
+static int
+read_fingerprints(struct checkpoint *checkpoint)
+{
+	char name[PATH_MAX], line[LINE_BYTES];
+	FILE *file = name_beside(name, checkpoint, ".fingerprints") ? fopen(name, "re") : NULL;
+	const char *problem = NULL;
+
+	if (file == NULL && errno == ENOENT)
+		return TOOL_DONE;
+	while (file != NULL && problem == NULL && read_line(file, line))
+		if (!accept_encoding(line) || !take_fingerprint(checkpoint, line))
+			problem = "the file is damaged";
+	if (file == NULL || ferror(file))
+		problem = strerror(errno);
+	if (file != NULL)
+		fclose(file);
+	if (problem == NULL)
+		return TOOL_DONE;
+	tool_say("%s: %s; remove it to go on without checking that the log is the same", name, problem);
+	return TOOL_USAGE;
+}
+
+/* ---- locking and saving ---- */
+
+static bool
+is_named(int fd, const char *path)
+{
+	struct stat open_one, named;
+
+	return fstat(fd, &open_one) == 0 && stat(path, &named) == 0 && open_one.st_ino == named.st_ino &&
+	    open_one.st_dev == named.st_dev;
+}
+
+static int
+lock(int fd, int how)
+{
+	int result;
+
+	do
+		result = flock(fd, how);
+	while (result != 0 && errno == EINTR);
+	return result;
+}
+
+/* Opens what is at `path` and locks it, `how` as flock has it. -1 with errno; EWOULDBLOCK: somebody else has it. */
+static int
+open_locked(const char *path, int flags, int how)
+{
+	for (;;) {
+		int fd = open(path, flags | O_CLOEXEC | O_NONBLOCK, 0666);
+		int error;
+
+		if (fd < 0)
+			return -1;
+		if (lock(fd, how) != 0) {
+			error = errno;
+			close(fd);
+			errno = error;
+			return -1;
+		}
+		if (is_named(fd, path))
+			return fd;
+		close(fd);
+	}
+}
+
+/* Gives a new file the checkpoint's mode and owner, as far as our rights and the file system allow. */
+static void
+copy_permissions(int fd, const struct checkpoint *checkpoint)
+{
+	struct stat old;
+
+	if (checkpoint->fd < 0 || fstat(checkpoint->fd, &old) != 0)
+		return;
+	if (fchown(fd, old.st_uid, old.st_gid) != 0 && fchown(fd, (uid_t)-1, old.st_gid) != 0)
+		old.st_mode &= ~(mode_t)S_IRWXG | (old.st_mode & S_IRWXO) << 3;	/* our group gains no rights */
+	fchmod(fd, (old.st_mode & ACCESSPERMS) | S_IRUSR | S_IWUSR);
+}
+
+static void
+print_positions(FILE *file, const struct checkpoint *checkpoint)
+{
+	fprintf(file, "%s\ntopic %s\n", first_line, checkpoint->topic);
+	for (int32_t i = 0; i < checkpoint->count; i++)
+		if (checkpoint->positions[i].next >= 0)
+			fprintf(file, "partition %d %" PRId64 "\n", i, checkpoint->positions[i].next);
+	fprintf(file, "end\n");
+}
+
+static void
+print_fingerprint(FILE *file, int32_t partition, const struct lb_fingerprint *record)
+{
+	if (record->bytes > 0)
+		fprintf(file, "%d %" PRId64 " %" PRIu32 " %" PRIu32 "\n", partition, record->offset, record->bytes, record->crc);
+}
+
+static void
+print_fingerprints(FILE *file, const struct checkpoint *checkpoint)
+{
+	for (int32_t i = 0; i < checkpoint->count; i++) {
+		const struct checkpoint_position *position = &checkpoint->positions[i];
+
+		if (position->saved.offset + 1 != position->next)
+			print_fingerprint(file, i, &position->saved);
+		print_fingerprint(file, i, &position->last);
+	}
+}
+
+static int
+write_all(int fd, const struct checkpoint *checkpoint, void (*print)(FILE *, const struct checkpoint *))
+{
+	FILE *file;
+	int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	bool good;
+
+	if (copy < 0 || ftruncate(fd, 0) != 0 || (file = fdopen(copy, "w")) == NULL) {
+		if (copy >= 0)
+			close(copy);
+		return -1;
+	}
+	copy_permissions(fd, checkpoint);
+	print(file, checkpoint);
+	good = fflush(file) == 0 && fsync(fd) == 0;
+	return fclose(file) == 0 && good ? 0 : -1;
+}
+
+/* Replaces the file, or removes it if no position has a fingerprint. Returns 0, or -1 with errno. */
+static int
+save_fingerprints(const struct checkpoint *checkpoint)
+{
+	char name[PATH_MAX], temporary[PATH_MAX];
+	bool any = false;
+	int fd, result;
+
+	if (!name_beside(name, checkpoint, ".fingerprints") || !name_beside(temporary, checkpoint, ".fingerprints.new"))
+		return -1;
+	for (int32_t i = 0; i < checkpoint->count; i++)
+		any |= checkpoint->positions[i].last.bytes > 0;
+	if (!any)
+		return unlink(name) == 0 || errno == ENOENT ? 0 : -1;
+	fd = open(temporary, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return -1;
+	result = write_all(fd, checkpoint, print_fingerprints);
+	return close(fd) == 0 && result == 0 ? rename(temporary, name) : -1;
+}
+
+static int
+force_directory_of(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+	char directory[PATH_MAX];
+	int fd, result;
+
+	if (slash == NULL)
+		snprintf(directory, sizeof(directory), ".");
+	else
+		snprintf(directory, sizeof(directory), "%.*s", slash == path ? 1 : (int)(slash - path), path);
+	fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return -1;
+	result = fsync(fd);
+	close(fd);
+	return result;
+}
+
+/* Has somebody else made the file that we did not find? Asked with the lock on the new one, so it cannot come later. */
+static bool
+is_late(const struct checkpoint *checkpoint)
+{
+	return checkpoint->fd < 0 && access(checkpoint->path, F_OK) == 0;
+}
+
+/* The new file, locked and renamed over the old one; -1 with errno, EWOULDBLOCK: somebody else does that. */
+static int
+replace(const struct checkpoint *checkpoint)
+{
+	char beside[PATH_MAX];
+	int fd, error;
+
+	if (!name_beside(beside, checkpoint, ".new"))
+		return -1;
+	/* Who has the file's lock waits for one that is late, and will see it. */
+	fd = open_locked(beside, O_RDWR | O_CREAT, checkpoint->fd >= 0 ? LOCK_EX : LOCK_EX | LOCK_NB);
+	if (fd < 0)
+		return -1;
+	if (is_late(checkpoint))
+		errno = EWOULDBLOCK;
+	else if (write_all(fd, checkpoint, print_positions) == 0 && save_fingerprints(checkpoint) == 0 &&
+	    rename(beside, checkpoint->path) == 0 && force_directory_of(beside) == 0)
+		return fd;
+	error = errno;
+	unlink(beside);
+	close(fd);
+	errno = error;
+	return -1;
+}
+
+static int
+busy(const struct checkpoint *checkpoint)
+{
+	tool_say("%s: another logbroker reads with this checkpoint", checkpoint->path);
+	return TOOL_BUSY;
+}
+
+/* Returns an enum tool_exit. */
+static int
+keep(struct checkpoint *checkpoint)
+{
+	int fd = replace(checkpoint);
+
+	if (fd < 0 && errno == EWOULDBLOCK)
+		return busy(checkpoint);
+	if (fd < 0) {
+		tool_say("%s: the position cannot be kept: %s", checkpoint->path, strerror(errno));
+		return TOOL_INTERNAL;
+	}
+	if (checkpoint->fd >= 0)
+		close(checkpoint->fd);
+	checkpoint->fd = fd;
+	for (int32_t i = 0; i < checkpoint->count; i++)
+		checkpoint->positions[i].saved = checkpoint->positions[i].last;
+	return TOOL_DONE;
+}
+
+int
+checkpoint_save(struct checkpoint *checkpoint)
+{
+	return keep(checkpoint) == TOOL_DONE ? 0 : -1;
+}
+
+int
+checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *topic)
+{
+	int result = TOOL_DONE;
+
+	init(checkpoint, path, topic);
+	/* NFS locks only a descriptor that is open for writing. Elsewhere a read-only file works too. */
+	checkpoint->fd = open_locked(path, O_RDWR, LOCK_EX | LOCK_NB);
+	if (checkpoint->fd < 0 && (errno == EACCES || errno == EROFS))
+		checkpoint->fd = open_locked(path, O_RDONLY, LOCK_EX | LOCK_NB);
+	if (checkpoint->fd < 0 && errno == EWOULDBLOCK)
+		return busy(checkpoint);
+	if (checkpoint->fd < 0 && errno != ENOENT)
+		return cannot_read(checkpoint);
+	if (checkpoint->fd >= 0)
+		result = read_from(checkpoint, checkpoint->fd, topic);
+	if (checkpoint->fd >= 0 && result == TOOL_DONE)
+		result = read_fingerprints(checkpoint);
+	return result == TOOL_DONE ? keep(checkpoint) : result;
+}
+
+void
+checkpoint_close(struct checkpoint *checkpoint)
+{
+	free(checkpoint->positions);
+	if (checkpoint->fd >= 0)
+		close(checkpoint->fd);
+	checkpoint->positions = NULL;
+	checkpoint->count = 0;
+	checkpoint->fd = -1;
+}

@@ -1,0 +1,474 @@
+/*
+ * `logbroker consume`, `replay`, `follow` and `tail`: a subscription, with different defaults, whose batches go to standard
+ * output or to the command of --exec. progress.c keeps the checkpoint.
+ */
+#include <sys/resource.h>
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/tool/command.h"
+#include "client/tool/framing.h"
+#include "client/tool/options.h"
+#include "client/tool/output.h"
+#include "client/tool/progress.h"
+#include "client/tool/text.h"
+#include "client/tool/tool.h"
+#include "client/tool/waiting.h"
+#include "common/clock.h"
+
+enum {
+	CONSUME_WRITE_BYTES = 64 * 1024,	/* limits what is still written after a signal */
+	CONSUME_POLL_MS = 250,		/* limits how much of a suspension (Ctrl-Z) counts as waiting */
+	CONSUME_ASKED_MS = 10000,	/* for so long the library asks a broker again that cannot read its files */
+	CONSUME_GRACE_MS = 500,		/* for the subscription's own reason, due at the same time: it tells more */
+};
+
+struct consume {
+	const struct options *options;
+	char topic[LB_TOPIC_NAME_MAX + 1];
+	int32_t only;			/* the partition that was named, or -1 */
+	struct lb_subscription *subscription;
+	struct progress progress;
+	struct waiting waiting;
+	struct rlimit descriptors;	/* the limit that we were started with */
+	bool starting;			/* the next position from the subscription is a partition's start */
+	int result;			/* enum tool_exit of a failure on our side */
+	int64_t waited_ns;		/* for the broker, since the last batch */
+	int64_t left;			/* records that may still be delivered */
+	int64_t written;		/* records in the output; with --exec, in this batch */
+	bool wait_said;
+	bool stopped;			/* the subscription has; `failure` tells why, with code 0 at its good end */
+	struct lb_error failure;
+	struct output output;
+};
+
+/* TOPIC or TOPIC/PARTITION. */
+static int
+read_operand(struct consume *consume, const char *operand)
+{
+	const char *slash = strchr(operand, '/');
+	size_t length = slash == NULL ? strlen(operand) : (size_t)(slash - operand);
+	char *end;
+
+	consume->only = -1;
+	if (length < sizeof(consume->topic))
+		memcpy(consume->topic, operand, length);
+	if (!lb_topic_name_valid(consume->topic)) {
+		tool_say("'%s': the topic's name must have 1 to 249 characters out of A-Z a-z 0-9 . _ -", operand);
+		return TOOL_USAGE;
+	}
+	if (slash == NULL)
+		return TOOL_DONE;
+	consume->only = (int32_t)strtol(slash + 1, &end, 10);
+	if (slash[1] >= '0' && slash[1] <= '9' && *end == '\0' && end - slash <= 6)
+		return TOOL_DONE;
+	tool_say("'%s': behind the slash the partition's number must stand", operand);
+	return TOOL_USAGE;
+}
+
+/* ---- a batch ---- */
+
+static void
+put_json(struct consume *consume, const struct lb_batch *batch, const struct lb_record *record)
+{
+	struct output *output = &consume->output;
+	bool array = consume->options->output == OPTIONS_OUTPUT_JSON;
+
+	if (array && consume->written > 0)
+		output_put(output, ",\n", 2);
+	output_print(output, "{\"topic\":\"%s\",\"partition\":%d,\"offset\":%" PRId64 ",", batch->topic, batch->partition,
+	    record->offset);
+	text_put_payload(output, record->data, record->bytes);
+	output_put(output, array ? "}" : "}\n", array ? 1 : 2);
+}
+
+static void
+put_record(struct consume *consume, const struct lb_batch *batch, const struct lb_record *record)
+{
+	struct output *output = &consume->output;
+	uint8_t *to;
+
+	if (consume->options->output != OPTIONS_OUTPUT_TEXT) {
+		put_json(consume, batch, record);
+		return;
+	}
+	to = output_room(output, record->bytes + FRAMING_OVERHEAD_BYTES);
+	if (to != NULL)
+		output_advance(output, (size_t)(framing_put(to, consume->options->framing, record->data, record->bytes) - to));
+}
+
+static void
+say_skipped(const struct lb_batch *batch)
+{
+	if (batch->skipped > 0)
+		tool_say("%s/%d: skipped %" PRId64 " records; going on at offset %" PRId64, batch->topic, batch->partition,
+		    batch->skipped, batch->base_offset);
+}
+
+/* A person who has mistyped --to should see why nothing more comes. */
+static void
+say_wait(struct consume *consume, const struct lb_batch *batch)
+{
+	const struct options *options = consume->options;
+
+	if (options->to != OPTIONS_TO_OFFSET || batch->lag > 0 || batch->next_offset >= options->to_offset || consume->wait_said)
+		return;
+	consume->wait_said = true;
+	tool_say("%s/%d ends at offset %" PRId64 ", --to is %" PRId64 ": waiting for what comes", batch->topic,
+	    batch->partition, batch->high_watermark, options->to_offset);
+}
+
+static void
+put_bracket(struct consume *consume, const char *bracket)
+{
+	if (consume->options->output == OPTIONS_OUTPUT_JSON)
+		output_put(&consume->output, bracket, strlen(bracket));
+}
+
+/* Returns false if a signal or a failure ended the batch early. A signal takes effect between two records. */
+static bool
+write_batch(struct consume *consume, const struct lb_batch *batch)
+{
+	struct lb_record record = { 0 };
+
+	while (consume->left > 0 && lb_batch_next(batch, &record)) {
+		if (tool_stopped())
+			return false;
+		put_record(consume, batch, &record);
+		consume->left--;
+		consume->written++;
+		if (progress_add(&consume->progress, batch->partition, &record) != 0) {
+			consume->result = TOOL_INTERNAL;
+			return false;
+		}
+		if (consume->output.used >= CONSUME_WRITE_BYTES && output_flush(&consume->output) != 0)
+			return false;
+	}
+	return output_flush(&consume->output) == 0;
+}
+
+/* Returns true if the command has processed the batch. */
+static bool
+exec_batch(struct consume *consume, const struct lb_batch *batch)
+{
+	struct output *output = &consume->output;
+	bool whole;
+
+	output->fd = command_open_input();
+	if (output->fd < 0) {
+		consume->result = TOOL_INTERNAL;
+		return false;
+	}
+	consume->written = 0;
+	put_bracket(consume, "[");
+	whole = write_batch(consume, batch);
+	put_bracket(consume, "]\n");
+	whole = output_flush(output) == 0 && whole;
+	if (whole)
+		consume->result = command_run(consume->options->exec, output->fd, batch, consume->written, &consume->descriptors);
+	close(output->fd);
+	output->fd = -1;
+	if (whole && consume->result == TOOL_DONE)
+		return true;
+	progress_discard(&consume->progress);
+	return false;
+}
+
+/* The subscription's handler. */
+static int
+deliver(void *context, const struct lb_batch *batch)
+{
+	struct consume *consume = context;
+	bool exec = consume->options->exec != NULL;
+
+	consume->starting = false;
+	consume->waited_ns = 0;
+	say_skipped(batch);
+	if (!(exec ? exec_batch(consume, batch) : write_batch(consume, batch)))
+		return -1;
+	if (progress_update(&consume->progress, exec) != 0) {
+		consume->result = TOOL_INTERNAL;
+		return -1;
+	}
+	if (consume->left == 0)
+		lb_subscription_pause(consume->subscription, true);
+	say_wait(consume, batch);
+	return 0;
+}
+
+static void
+note_stop(void *context, const struct lb_error *error)
+{
+	struct consume *consume = context;
+
+	consume->stopped = true;
+	if (error != NULL)
+		consume->failure = *error;
+}
+
+/* ---- checkpoints ---- */
+
+static int64_t
+load_position(void *context, const char *topic, int32_t partition)
+{
+	struct consume *consume = context;
+	const struct checkpoint *checkpoint = &consume->progress.checkpoint;
+	int64_t next = consume->options->from == OPTIONS_FROM_CHECKPOINT ? checkpoint_get(checkpoint, partition) : -1;
+
+	(void)topic;
+	consume->starting = consume->waiting.answered = true;
+	if (next >= 0)
+		lb_subscription_expect(consume->subscription, partition, &checkpoint->positions[partition].last, NULL);
+	return next;
+}
+
+/*
+ * Keeps a partition's start, so that a follower that is killed before its first record begins there again. Ignores the
+ * position after a batch, whose records may still be in the pipe.
+ */
+static int
+keep_start(void *context, const char *topic, int32_t partition, int64_t next_offset)
+{
+	struct consume *consume = context;
+
+	(void)topic;
+	if (!consume->starting || progress_start(&consume->progress, partition, next_offset) == 0)
+		return 0;
+	consume->result = TOOL_INTERNAL;
+	return -1;
+}
+
+/* ---- the subscription ---- */
+
+static enum lb_start
+start_of(const struct consume *consume)
+{
+	const struct options *options = consume->options;
+	enum options_from from = options->from;
+
+	/* A partition that a checkpoint does not know has been added to its topic since: nothing of it has been read. */
+	if (from == OPTIONS_FROM_CHECKPOINT)
+		from = checkpoint_is_empty(&consume->progress.checkpoint) ? options->from_unkept : OPTIONS_FROM_EARLIEST;
+	switch (from) {
+	case OPTIONS_FROM_LATEST:
+		return LB_START_LATEST;
+	case OPTIONS_FROM_OFFSET:
+		return LB_START_OFFSET;
+	case OPTIONS_FROM_LAST:
+		return LB_START_BEFORE_END;
+	default:
+		return LB_START_EARLIEST;
+	}
+}
+
+static struct lb_subscription_options
+subscription_options(struct consume *consume)
+{
+	static const enum lb_stop stops[] = { [OPTIONS_TO_END] = LB_STOP_AT_WATERMARK,
+		[OPTIONS_TO_OFFSET] = LB_STOP_AT_OFFSET, [OPTIONS_TO_NEVER] = LB_STOP_NEVER };
+	const struct options *options = consume->options;
+	struct lb_subscription_options how = lb_subscription_defaults();
+
+	how.start = start_of(consume);
+	how.start_offset = options->from_number;
+	how.stop = stops[options->to];
+	how.stop_offset = options->to_offset;
+	how.on_gap = options->on_gap;
+	if (consume->only >= 0) {
+		how.partitions = &consume->only;
+		how.partition_count = 1;
+	}
+	how.max_bytes = options->max_bytes;
+	how.timeout_ms = options->timeout_ms;
+	how.give_up_ms = options->timeout_ms;
+	how.checkpoints = (struct lb_checkpoints){ load_position, keep_start, consume };
+	how.handler = deliver;
+	how.stopped = note_stop;
+	how.context = consume;
+	return how;
+}
+
+/* A connection for each partition takes a descriptor; what the system allows without asking is taken. */
+static void
+raise_descriptor_limit(struct rlimit *before)
+{
+	if (getrlimit(RLIMIT_NOFILE, before) == 0)
+		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ before->rlim_max, before->rlim_max });
+}
+
+/* ---- the loop ---- */
+
+static int
+ms_until(int64_t due_ns)
+{
+	int64_t left_ns = due_ns - clock_now_ns();
+
+	return left_ns < 0 ? 0 : (int)(left_ns / CLOCK_NS_PER_MS) + 1;
+}
+
+static int
+earlier(int a_ms, int b_ms)
+{
+	return a_ms < 0 || (b_ms >= 0 && b_ms < a_ms) ? b_ms : a_ms;
+}
+
+/* Only a replay can stall: the other readers wait for new records. */
+static bool
+has_stalled(const struct consume *consume)
+{
+	return consume->options->to == OPTIONS_TO_END &&
+	    consume->waited_ns / CLOCK_NS_PER_MS >= consume->options->timeout_ms + CONSUME_GRACE_MS;
+}
+
+/* Waits for something to process, or an end. Returns false when it is an end. */
+static bool
+wait_for_event(struct consume *consume)
+{
+	struct lb_wants wants = lb_source_wants(lb_subscription_source(consume->subscription));
+	struct pollfd fds[] = {
+		{ .fd = wants.fd, .events = wants.events },
+		{ .fd = consume->output.fd },	/* its reader's end is told without being asked for */
+		{ .fd = tool_stop_fd(), .events = POLLIN },
+	};
+	int timeout_ms = wants.timeout_ms;
+	int64_t began_ns = clock_now_ns(), waited_ns, longest_ns = CONSUME_POLL_MS * (int64_t)CLOCK_NS_PER_MS;
+
+	if (consume->progress.due_ns != INT64_MAX)
+		timeout_ms = earlier(timeout_ms, ms_until(consume->progress.due_ns));
+	if (consume->options->to == OPTIONS_TO_END || !consume->waiting.answered)
+		timeout_ms = earlier(timeout_ms, CONSUME_POLL_MS);
+	poll(fds, 3, timeout_ms);
+	waited_ns = clock_now_ns() - began_ns;
+	consume->waited_ns += waited_ns < longest_ns ? waited_ns : longest_ns;
+	return fds[2].revents == 0 && (fds[1].revents & (POLLERR | POLLHUP)) == 0;
+}
+
+static bool
+is_over(const struct consume *consume)
+{
+	return consume->stopped || consume->left == 0;
+}
+
+static int
+report_stall(const struct consume *consume)
+{
+	int timeout_ms = consume->options->timeout_ms;
+	struct lb_error cause;
+
+	if (lb_subscription_waiting(consume->subscription, 0, &cause) != LB_OK)
+		tool_say("%s: no progress in %d ms; last error: %s", consume->topic, timeout_ms, cause.text);
+	else
+		tool_say("%s: no progress in %d ms, ahead of the end as it was at the start%s", consume->topic, timeout_ms,
+		    timeout_ms > CONSUME_ASKED_MS ? "" : "; whether the broker cannot read its files is told with --timeout 15s");
+	return TOOL_TIMEOUT;
+}
+
+/* Returns TOOL_DONE at any good end. */
+static int
+turn(struct consume *consume)
+{
+	while (!is_over(consume) && wait_for_event(consume)) {
+		lb_source_process(lb_subscription_source(consume->subscription));
+		if (is_over(consume))
+			break;
+		if (has_stalled(consume))
+			return report_stall(consume);
+		waiting_report(&consume->waiting, consume->subscription, consume->options, consume->waited_ns);
+		if (progress_update(&consume->progress, false) != 0)
+			return TOOL_INTERNAL;
+	}
+	return consume->result;
+}
+
+/* A signal is the good end of what has no other one; elsewhere it comes too early. */
+static int
+judge_stop(const struct consume *consume)
+{
+	const struct options *options = consume->options;
+	bool reached = is_over(consume) && consume->failure.code == LB_OK && !consume->output.closed;
+
+	if (consume->output.abandoned) {
+		tool_say("%s: the reader of standard output has stalled; its last record may be incomplete", consume->topic);
+		return TOOL_PARTLY;
+	}
+	if (reached || !tool_stopped())
+		return TOOL_DONE;
+	if (options->to == OPTIONS_TO_NEVER && options->count == INT64_MAX)
+		return waiting_report_unread(consume->subscription) ? TOOL_REFUSED : TOOL_DONE;
+	tool_say("%s: stopped ahead of the end that was asked for", consume->topic);
+	return TOOL_PARTLY;
+}
+
+/* Connections that came about and broke, for as long as we wait for anything, are a time-out. */
+static int
+judge_failure(const struct consume *consume)
+{
+	const struct lb_error *failure = &consume->failure;
+	int result = tool_failed(failure);
+
+	if (failure->code == LB_OFFSET_OUT_OF_RANGE && consume->options->from == OPTIONS_FROM_CHECKPOINT)
+		tool_say("%s does not fit this log: check the broker's address and data, or run once with %s/%d --from earliest",
+		    consume->options->checkpoint, consume->topic, failure->partition);
+	if (failure->code == LB_LOST && lb_subscription_position(consume->subscription, failure->partition) >= 0)
+		return TOOL_TIMEOUT;
+	return result;
+}
+
+static int
+judge(struct consume *consume, int result)
+{
+	if (consume->output.failed)
+		return TOOL_INTERNAL;
+	if (result == TOOL_DONE && consume->failure.code != LB_OK && consume->failure.code != LB_HANDLER_FAILED &&
+	    !consume->output.closed)
+		return judge_failure(consume);
+	return result == TOOL_DONE ? judge_stop(consume) : result;
+}
+
+static int
+run(struct consume *consume)
+{
+	struct lb_subscription_options how = subscription_options(consume);
+	struct lb_error error;
+	int result;
+
+	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
+		return tool_not_opened(consume->options, &error);
+	if (consume->options->exec == NULL)
+		put_bracket(consume, "[");
+	result = turn(consume);
+	if (consume->options->exec == NULL)
+		put_bracket(consume, "]\n");
+	output_flush(&consume->output);
+	result = judge(consume, result);
+	lb_subscription_free(consume->subscription);
+	return progress_finish(&consume->progress) == 0 ? result : TOOL_INTERNAL;
+}
+
+int
+verb_consume(const struct options *options)
+{
+	struct consume consume = { .options = options, .left = options->count };
+	int result = read_operand(&consume, options->operands[0]);
+
+	if (result != TOOL_DONE)
+		return result;
+	result = progress_open(&consume.progress, options->checkpoint, consume.topic, &consume.output);
+	if (result == TOOL_DONE && output_open(&consume.output, options->exec == NULL ? STDOUT_FILENO : -1) != 0)
+		result = TOOL_INTERNAL;
+	if (result != TOOL_DONE)
+		goto end;
+	raise_descriptor_limit(&consume.descriptors);
+	if (tool_catch_stop() != 0)
+		tool_say("signals cannot be caught: %s", strerror(errno));
+	result = run(&consume);
+end:
+	output_free(&consume.output);
+	progress_close(&consume.progress);
+	return result;
+}

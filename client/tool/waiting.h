@@ -1,0 +1,21 @@
+/*
+ * Tells the user what a subscription is waiting for: once per outage, and once per partition that cannot be read.
+ */
+#ifndef CLIENT_WAITING_H
+#define CLIENT_WAITING_H
+
+#include "client/tool/options.h"
+
+struct waiting {
+	bool answered;		/* the broker has answered at least once; the caller sets it too */
+	bool outage_reported;
+	size_t unreadable;	/* partitions that were reported */
+};
+
+/* Reports what is new. waited_ns: how long the caller has waited for the broker. */
+void waiting_report(struct waiting *waiting, const struct lb_subscription *subscription, const struct options *options,
+    int64_t waited_ns);
+/* Names the partitions that still cannot be read. Returns true if there are any. */
+bool waiting_report_unread(const struct lb_subscription *subscription);
+
+#endif
