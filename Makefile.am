@@ -22,27 +22,27 @@ libcommon_a_SOURCES = \
 	common/lockfile.h common/lockfile.c common/message.h common/message.c common/topics.h common/topics.c
 
 libstorage_a_SOURCES = \
-	worker/cut.h worker/cut.c worker/direct.h worker/direct.c worker/evidence.h worker/evidence.c \
-	worker/index.h worker/index.c \
-	worker/listing.h worker/listing.c worker/lookup.c worker/partition.h worker/partition.c worker/partition_state.h \
-	worker/piece.h worker/piece.c worker/recovery.h worker/recovery.c worker/retention.h worker/retention.c \
-	worker/roll.h worker/roll.c worker/scan.h worker/scan.c worker/segment.h worker/segment.c worker/slice.h worker/slice.c \
-	worker/syscalls.h worker/syscalls.c worker/residency.h worker/residency.c \
-	worker/mapping.h worker/mapping.c worker/store.h worker/store.c \
-	worker/upkeep.c
+	worker/recovery/cut.h worker/recovery/cut.c worker/storage/direct.h worker/storage/direct.c worker/recovery/evidence.h worker/recovery/evidence.c \
+	worker/storage/index.h worker/storage/index.c \
+	worker/recovery/listing.h worker/recovery/listing.c worker/storage/lookup.c worker/storage/partition.h worker/storage/partition.c worker/storage/partition_state.h \
+	worker/storage/piece.h worker/storage/piece.c worker/recovery/recovery.h worker/recovery/recovery.c worker/storage/retention.h worker/storage/retention.c \
+	worker/storage/roll.h worker/storage/roll.c worker/storage/scan.h worker/storage/scan.c worker/storage/segment.h worker/storage/segment.c worker/storage/slice.h worker/storage/slice.c \
+	worker/storage/syscalls.h worker/storage/syscalls.c worker/storage/residency.h worker/storage/residency.c \
+	worker/storage/mapping.h worker/storage/mapping.c worker/storage/store.h worker/storage/store.c \
+	worker/storage/upkeep.c
 # Its caches.
 libstorage_a_SOURCES += \
-	worker/index_file.h worker/index_file.c worker/inventory.h worker/inventory.c \
-	worker/sealed_list.h worker/sealed_list.c worker/stop_marker.h worker/stop_marker.c
+	worker/storage/index_file.h worker/storage/index_file.c worker/recovery/inventory.h worker/recovery/inventory.c \
+	worker/storage/sealed_list.h worker/storage/sealed_list.c worker/recovery/stop_marker.h worker/recovery/stop_marker.c
 # For the offline tools.
-libstorage_a_SOURCES += worker/walk.h worker/walk.c
+libstorage_a_SOURCES += worker/recovery/walk.h worker/recovery/walk.c
 
 logworker_SOURCES = \
-	worker/backoff.h worker/backoff.c worker/opening.h worker/opening.c worker/commit.h worker/commit.c worker/conn.h worker/conn.c worker/conn_state.h worker/connections.h \
-	worker/connections.c worker/dispatch.h worker/dispatch.c worker/fetch.h worker/fetch.c worker/hold.h worker/hold.c \
-	worker/inbox.h worker/inbox.c worker/intake.h worker/intake.c worker/jobs.h worker/jobs.c worker/lane.h worker/lane.c \
-	worker/main.c worker/metadata.h worker/metadata.c worker/move.h worker/move.c worker/output.h worker/output.c \
-	worker/produce.h worker/produce.c worker/retain.h worker/retain.c worker/worker.h
+	worker/requests/backoff.h worker/requests/backoff.c worker/requests/opening.h worker/requests/opening.c worker/requests/commit.h worker/requests/commit.c worker/loop/conn.h worker/loop/conn.c worker/loop/conn_state.h worker/loop/connections.h \
+	worker/loop/connections.c worker/requests/dispatch.h worker/requests/dispatch.c worker/requests/fetch.h worker/requests/fetch.c worker/requests/hold.h worker/requests/hold.c \
+	worker/inbox.h worker/inbox.c worker/loop/intake.h worker/loop/intake.c worker/loop/jobs.h worker/loop/jobs.c worker/requests/lane.h worker/requests/lane.c \
+	worker/main.c worker/requests/metadata.h worker/requests/metadata.c worker/loop/move.h worker/loop/move.c worker/loop/output.h worker/loop/output.c \
+	worker/requests/produce.h worker/requests/produce.c worker/requests/retain.h worker/requests/retain.c worker/worker.h
 logworker_CPPFLAGS = $(AM_CPPFLAGS) $(EVENT_CFLAGS)
 # For tests/faults/powercut_preload.c, which records what goes by way of it.
 logworker_LDFLAGS = $(AM_LDFLAGS) -Wl,--export-dynamic-symbol=syscalls
@@ -453,7 +453,7 @@ if HAVE_CHECK
 check_PROGRAMS += tests/unit/test_backoff tests/unit/test_board tests/unit/test_channel tests/unit/test_codec tests/unit/test_commit tests/unit/test_crc32c \
 	tests/unit/test_fetch tests/unit/test_hold tests/unit/test_jobs tests/unit/test_opening tests/unit/test_output tests/unit/test_produce tests/unit/test_record \
 	tests/unit/test_topics
-tests_unit_test_backoff_SOURCES = tests/unit/test_backoff.c worker/backoff.h worker/backoff.c
+tests_unit_test_backoff_SOURCES = tests/unit/test_backoff.c worker/requests/backoff.h worker/requests/backoff.c
 tests_unit_test_backoff_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_backoff_LDADD = tests/kit/libkit.a $(CHECK_LIBS)
 tests_unit_test_board_SOURCES = tests/unit/test_board.c
@@ -465,34 +465,34 @@ tests_unit_test_channel_LDADD = tests/kit/libkit.a libcommon.a $(CHECK_LIBS)
 tests_unit_test_codec_SOURCES = tests/unit/test_codec.c
 tests_unit_test_codec_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_codec_LDADD = tests/kit/libkit.a libcommon.a libbase.a $(CHECK_LIBS)
-tests_unit_test_commit_SOURCES = tests/unit/test_commit.c worker/commit.h worker/commit.c
+tests_unit_test_commit_SOURCES = tests/unit/test_commit.c worker/requests/commit.h worker/requests/commit.c
 tests_unit_test_commit_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_commit_LDADD = tests/kit/libkit.a $(CHECK_LIBS)
 tests_unit_test_crc32c_SOURCES = tests/unit/test_crc32c.c
 tests_unit_test_crc32c_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_crc32c_LDADD = tests/kit/libkit.a libbase.a $(CHECK_LIBS)
 tests_unit_test_fetch_SOURCES = \
-	tests/unit/test_fetch.c worker/fetch.h worker/fetch.c worker/hold.h worker/hold.c worker/output.h worker/output.c
+	tests/unit/test_fetch.c worker/requests/fetch.h worker/requests/fetch.c worker/requests/hold.h worker/requests/hold.c worker/loop/output.h worker/loop/output.c
 tests_unit_test_fetch_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_fetch_LDADD = tests/kit/libkit.a libstorage.a libcommon.a libbase.a $(CHECK_LIBS)
 tests_unit_test_opening_SOURCES = \
-	tests/unit/test_opening.c worker/backoff.h worker/backoff.c worker/commit.h worker/commit.c worker/lane.h \
-	worker/lane.c worker/opening.h worker/opening.c
+	tests/unit/test_opening.c worker/requests/backoff.h worker/requests/backoff.c worker/requests/commit.h worker/requests/commit.c worker/requests/lane.h \
+	worker/requests/lane.c worker/requests/opening.h worker/requests/opening.c
 tests_unit_test_opening_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_opening_LDADD = tests/kit/libkit.a libstorage.a libcommon.a libbase.a $(CHECK_LIBS)
-tests_unit_test_hold_SOURCES = tests/unit/test_hold.c worker/hold.h worker/hold.c
+tests_unit_test_hold_SOURCES = tests/unit/test_hold.c worker/requests/hold.h worker/requests/hold.c
 tests_unit_test_hold_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_hold_LDADD = tests/kit/libkit.a $(CHECK_LIBS)
-tests_unit_test_jobs_SOURCES = tests/unit/test_jobs.c worker/jobs.h worker/jobs.c
+tests_unit_test_jobs_SOURCES = tests/unit/test_jobs.c worker/loop/jobs.h worker/loop/jobs.c
 tests_unit_test_jobs_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_jobs_LDADD = tests/kit/libkit.a libbase.a $(CHECK_LIBS)
-tests_unit_test_output_SOURCES = tests/unit/test_output.c worker/output.h worker/output.c
+tests_unit_test_output_SOURCES = tests/unit/test_output.c worker/loop/output.h worker/loop/output.c
 tests_unit_test_output_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_output_LDADD = tests/kit/libkit.a libstorage.a libbase.a $(CHECK_LIBS)
 tests_unit_test_produce_SOURCES = \
-	tests/unit/test_produce.c worker/backoff.h worker/backoff.c worker/commit.h worker/commit.c worker/fetch.h \
-	worker/fetch.c worker/hold.h worker/hold.c worker/lane.h worker/lane.c worker/output.h worker/output.c \
-	worker/produce.h worker/produce.c worker/retain.h worker/retain.c
+	tests/unit/test_produce.c worker/requests/backoff.h worker/requests/backoff.c worker/requests/commit.h worker/requests/commit.c worker/requests/fetch.h \
+	worker/requests/fetch.c worker/requests/hold.h worker/requests/hold.c worker/requests/lane.h worker/requests/lane.c worker/loop/output.h worker/loop/output.c \
+	worker/requests/produce.h worker/requests/produce.c worker/requests/retain.h worker/requests/retain.c
 tests_unit_test_produce_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 # Memory that is out, which no system call tells.
 tests_unit_test_produce_LDFLAGS = -Wl,--wrap=partition_roll_begin,--wrap=malloc,--wrap=calloc,--wrap=realloc
@@ -763,9 +763,9 @@ covering_programs = tests/faults/test_storage_faults tests/faults/test_life test
 	tests/unit/test_recovery tests/unit/test_retention tests/unit/test_upkeep tests/unit/test_failed tests/unit/test_mapped tests/unit/test_backoff \
 	tests/unit/test_opening tests/unit/test_index_file tests/unit/test_sealed_list tests/unit/test_stop_marker tests/unit/test_commit \
 	tests/unit/test_produce tests/unit/test_hold tests/unit/test_fetch tests/unit/test_jobs
-covered_sources = worker/partition.c worker/segment.c worker/roll.c worker/recovery.c worker/cut.c worker/commit.c \
-	worker/produce.c worker/lane.c worker/opening.c worker/direct.c worker/store.c worker/mapping.c worker/index_file.c \
-	worker/sealed_list.c worker/stop_marker.c worker/retention.c worker/upkeep.c
+covered_sources = worker/storage/partition.c worker/storage/segment.c worker/storage/roll.c worker/recovery/recovery.c worker/recovery/cut.c worker/requests/commit.c \
+	worker/requests/produce.c worker/requests/lane.c worker/requests/opening.c worker/storage/direct.c worker/storage/store.c worker/storage/mapping.c worker/storage/index_file.c \
+	worker/storage/sealed_list.c worker/recovery/stop_marker.c worker/storage/retention.c worker/storage/upkeep.c
 list-unit:
 	@echo $(unit_programs)
 list-threaded:

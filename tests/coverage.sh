@@ -1,7 +1,7 @@
 #!/bin/sh
 # coverage.sh BUILD FILE...: what programs built with gcc --coverage below BUILD have gone through of these source files, lines
 # and branches, all objects of a file together: a table, and every branch that was never taken. Needs gcov alone. A file is named
-# with the last folder of its path (worker/roll.c).
+# with the last folder of its path (worker/storage/roll.c).
 set -u
 build=$1
 shift

@@ -11,7 +11,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/message.h"
-#include "worker/connections.h"
+#include "worker/loop/connections.h"
 
 static void
 say(struct channel *channel, uint32_t type, const void *payload, size_t size)

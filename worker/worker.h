@@ -18,8 +18,8 @@
 #include "common/log.h"
 #include "common/message.h"
 #include "common/topics.h"
-#include "worker/jobs.h"
-#include "worker/stop_marker.h"
+#include "worker/loop/jobs.h"
+#include "worker/recovery/stop_marker.h"
 
 struct connections;
 struct lane;

@@ -10,10 +10,10 @@
 #include <stdint.h>
 
 #include "client/offline/look.h"
-#include "worker/index.h"
-#include "worker/index_file.h"
-#include "worker/listing.h"
-#include "worker/sealed_list.h"
+#include "worker/storage/index.h"
+#include "worker/storage/index_file.h"
+#include "worker/recovery/listing.h"
+#include "worker/storage/sealed_list.h"
 
 /* A segment's index. */
 struct caches_index {

@@ -16,9 +16,9 @@
 #include "client/tool/text.h"
 #include "client/tool/tool.h"
 #include "common/bytes.h"
-#include "worker/listing.h"
-#include "worker/segment.h"
-#include "worker/walk.h"
+#include "worker/recovery/listing.h"
+#include "worker/storage/segment.h"
+#include "worker/recovery/walk.h"
 
 struct dump {
 	const struct options *options;

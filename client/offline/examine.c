@@ -10,12 +10,12 @@
 #include <unistd.h>
 
 #include "client/offline/caches.h"
-#include "worker/evidence.h"
-#include "worker/listing.h"
-#include "worker/scan.h"
-#include "worker/sealed_list.h"
-#include "worker/segment.h"
-#include "worker/walk.h"
+#include "worker/recovery/evidence.h"
+#include "worker/recovery/listing.h"
+#include "worker/storage/scan.h"
+#include "worker/storage/sealed_list.h"
+#include "worker/storage/segment.h"
+#include "worker/recovery/walk.h"
 
 enum {
 	LOOKS_MAX = 20,		/* at one segment: what is different each time is at work, not damaged */

@@ -6,8 +6,8 @@
 
 #include <string.h>
 
-#include "worker/segment.h"
-#include "worker/walk.h"
+#include "worker/storage/segment.h"
+#include "worker/recovery/walk.h"
 
 enum { PROGRESS_BYTES = 4 * 1024 * 1024 };
 

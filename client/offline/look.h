@@ -10,7 +10,7 @@
 
 #include "client/offline/finding.h"
 #include "common/record.h"
-#include "worker/index.h"
+#include "worker/storage/index.h"
 
 enum { LOOK_FINDINGS_MAX = 64 };	/* of one segment that are told one by one */
 

@@ -14,7 +14,7 @@
 #include "common/codec.h"
 #include "common/lockfile.h"
 #include "common/topics.h"
-#include "worker/segment.h"
+#include "worker/storage/segment.h"
 
 /* Does a directory of that name hold a partition? Stores its number. */
 static bool

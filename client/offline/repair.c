@@ -12,10 +12,10 @@
 #include "client/tool/options.h"
 #include "client/offline/report.h"
 #include "client/tool/tool.h"
-#include "worker/cut.h"
-#include "worker/index_file.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
+#include "worker/recovery/cut.h"
+#include "worker/storage/index_file.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 static bool
 cannot(const struct offline_log *log, const char *file, const char *what)

@@ -18,7 +18,7 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/wire.h"
-#include "worker/jobs.h"
+#include "worker/loop/jobs.h"
 
 enum {
 	PATH_BYTES = BROKER_PATH_BYTES * 2,

@@ -9,7 +9,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "worker/syscalls.h"
+#include "worker/storage/syscalls.h"
 
 enum { LENGTH_BYTES = 4 };
 

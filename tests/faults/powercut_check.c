@@ -18,9 +18,9 @@
 #include "tests/faults/powercut_recorder.h"
 #include "tests/faults/powercut_states.h"
 #include "tests/kit/wire.h"
-#include "worker/segment.h"
-#include "worker/stop_marker.h"
-#include "worker/syscalls.h"
+#include "worker/storage/segment.h"
+#include "worker/recovery/stop_marker.h"
+#include "worker/storage/syscalls.h"
 
 enum { CUT_RECOVERIES = 4, STATES_OF_EVENT = 11, ANY_RECORD = -2, NEW_RECORD_MAX = 64 * 1024 };
 

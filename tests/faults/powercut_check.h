@@ -22,7 +22,7 @@
 
 #include "tests/faults/powercut_image.h"
 #include "tests/faults/powercut_ledger.h"
-#include "worker/partition.h"
+#include "worker/storage/partition.h"
 
 enum { CHECK_WHY_BYTES = 1024, CHECK_PATH_BYTES = 512 };
 

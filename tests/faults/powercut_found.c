@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "tests/faults/powercut_image.h"
-#include "worker/segment.h"
+#include "worker/storage/segment.h"
 
 enum { PATH_BYTES = 512, COPY_MAX = 128 * 1024 };
 

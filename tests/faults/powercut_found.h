@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "worker/partition.h"
+#include "worker/storage/partition.h"
 
 enum { FOUND_COPIES_MAX = 16, FOUND_WHY_BYTES = 256 };
 

@@ -11,7 +11,7 @@
 #include <sys/types.h>
 
 #include "tests/faults/powercut_events.h"
-#include "worker/syscalls.h"
+#include "worker/storage/syscalls.h"
 
 /*
  * Begins with a START. `root` is an absolute path without symbolic links, to a directory that is there. The sink gets whole

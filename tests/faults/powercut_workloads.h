@@ -11,7 +11,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/faults/powercut_ledger.h"
-#include "worker/partition.h"
+#include "worker/storage/partition.h"
 
 enum { WORKLOAD_REQUESTS_MAX = 4096 };
 

@@ -20,8 +20,8 @@
 #include "tests/kit/allocations.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/retention.h"
-#include "worker/stop_marker.h"
+#include "worker/storage/retention.h"
+#include "worker/recovery/stop_marker.h"
 
 enum { RECORD_BYTES = 100, SEGMENT_BYTES = 1000, OFFSETS_MAX = 256, TRIES_MAX = 32, CRASHED = 77 };
 

@@ -17,10 +17,10 @@
 #include "common/record.h"
 #include "tests/fuzz/fuzz_files.h"
 #include "tests/fuzz/fuzz_target.h"
-#include "worker/partition.h"
-#include "worker/sealed_list.h"
-#include "worker/segment.h"
-#include "worker/stop_marker.h"
+#include "worker/storage/partition.h"
+#include "worker/storage/sealed_list.h"
+#include "worker/storage/segment.h"
+#include "worker/recovery/stop_marker.h"
 
 enum { HEAD_BYTES = 3, FILE_HEAD_BYTES = 4, FILES_MAX = 32, NAME_BYTES = 64 };
 enum { CRC32C_BIT = 1, MAPPED_BIT = 2, OTHER_MODE_BIT = 4, FROM_DISK_BIT = 8, FAILED_BIT = 16, PUBLISHED_BIT = 1,

@@ -13,7 +13,7 @@
 #include "common/message.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "tests/fuzz/packets.h"
-#include "worker/connections.h"
+#include "worker/loop/connections.h"
 #include "worker/inbox.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

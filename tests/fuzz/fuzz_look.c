@@ -7,7 +7,7 @@
 
 #include "client/offline/look.h"
 #include "tests/fuzz/fuzz_target.h"
-#include "worker/scan.h"
+#include "worker/storage/scan.h"
 
 static int fd = -1;
 

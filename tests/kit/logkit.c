@@ -16,12 +16,12 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "worker/scan.h"
-#include "worker/index_file.h"
-#include "worker/sealed_list.h"
-#include "worker/segment.h"
-#include "worker/store.h"
-#include "worker/syscalls.h"
+#include "worker/storage/scan.h"
+#include "worker/storage/index_file.h"
+#include "worker/storage/sealed_list.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/store.h"
+#include "worker/storage/syscalls.h"
 
 /* ---- faults ---- */
 

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "worker/syscalls.h"
+#include "worker/storage/syscalls.h"
 
 enum { FILES_MAX = 512, BLOCKS = SICKDISK_FILE_BYTES / SICKDISK_BLOCK_BYTES, DIRECT_ALIGN_BYTES = 4096 };
 

@@ -3,7 +3,7 @@
 
 #include "common/clock.h"
 #include "tests/kit/unit.h"
-#include "worker/backoff.h"
+#include "worker/requests/backoff.h"
 
 static const int64_t S = CLOCK_NS_PER_S;
 static int64_t now;

@@ -16,11 +16,11 @@
 #include "common/clock.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/index_file.h"
-#include "worker/retention.h"
-#include "worker/sealed_list.h"
-#include "worker/segment.h"
-#include "worker/stop_marker.h"
+#include "worker/storage/index_file.h"
+#include "worker/storage/retention.h"
+#include "worker/storage/sealed_list.h"
+#include "worker/storage/segment.h"
+#include "worker/recovery/stop_marker.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2, MIB = 1024 * 1024 };

@@ -1,6 +1,6 @@
 /* Group commit with a clock of the test's own: every rule by which a barrier begins, and whom it covers. */
 #include "tests/kit/unit.h"
-#include "worker/commit.h"
+#include "worker/requests/commit.h"
 
 enum { INTERVAL = 1000, T0 = 5000 };
 

@@ -65,7 +65,7 @@
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/listing.h"
+#include "worker/recovery/listing.h"
 
 enum {
 	FORMATS = 2,

@@ -15,10 +15,10 @@
 #include "tests/kit/logkit.h"
 #include "tests/kit/sickdisk.h"
 #include "tests/kit/unit.h"
-#include "worker/compat.h"
-#include "worker/direct.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
+#include "worker/storage/compat.h"
+#include "worker/storage/direct.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2, RECORD_BYTES = 700 };	/* more than a block */

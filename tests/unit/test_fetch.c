@@ -9,8 +9,8 @@
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/fetch.h"
-#include "worker/opening.h"
+#include "worker/requests/fetch.h"
+#include "worker/requests/opening.h"
 
 enum { RECORD_BYTES = 108, PAYLOAD_BYTES = 100, SEGMENT_BYTES = 1080 };
 

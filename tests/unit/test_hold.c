@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "tests/kit/unit.h"
-#include "worker/hold.h"
+#include "worker/requests/hold.h"
 
 enum { HOLDS = 200 };
 

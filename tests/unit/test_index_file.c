@@ -18,8 +18,8 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/index_file.h"
-#include "worker/segment.h"
+#include "worker/storage/index_file.h"
+#include "worker/storage/segment.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2, PAYLOAD = 100, PER_MARK = 10, HEADER_BYTES = 28, HEAD_BYTES = 52, MARK_BYTES = 16, SUM_BYTES = 4 };

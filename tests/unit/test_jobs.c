@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "tests/kit/unit.h"
-#include "worker/jobs.h"
+#include "worker/loop/jobs.h"
 
 enum { MANY = 2000 };
 

@@ -16,10 +16,10 @@
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/index_file.h"
-#include "worker/sealed_list.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
+#include "worker/storage/index_file.h"
+#include "worker/storage/sealed_list.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 enum { SIZE = 56, WHOLE = SIZE + 8 };
 

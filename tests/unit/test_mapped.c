@@ -18,9 +18,9 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/segment.h"
-#include "worker/store.h"
-#include "worker/syscalls.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/store.h"
+#include "worker/storage/syscalls.h"
 
 enum { KIB = 1024, MIB = 1024 * 1024, FORMATS = 2 };
 

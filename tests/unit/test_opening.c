@@ -11,9 +11,9 @@
 
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/opening.h"
-#include "worker/retain.h"
-#include "worker/syscalls.h"
+#include "worker/requests/opening.h"
+#include "worker/requests/retain.h"
+#include "worker/storage/syscalls.h"
 
 enum { RECORDS = 5, SIZE = 100, RECORD_BYTES = 8 + SIZE };
 

@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "tests/kit/unit.h"
-#include "worker/output.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
+#include "worker/loop/output.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 enum { FILE_BYTES = 8 * 1024 * 1024, MODEL_BYTES = 64 * 1024 * 1024, NO_LIMIT = 1 << 30 };
 

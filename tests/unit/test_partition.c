@@ -12,9 +12,9 @@
 
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/segment.h"
-#include "worker/stop_marker.h"
-#include "worker/syscalls.h"
+#include "worker/storage/segment.h"
+#include "worker/recovery/stop_marker.h"
+#include "worker/storage/syscalls.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2 };

@@ -10,11 +10,11 @@
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/fetch.h"
-#include "worker/opening.h"
-#include "worker/produce.h"
-#include "worker/retain.h"
-#include "worker/stop_marker.h"
+#include "worker/requests/fetch.h"
+#include "worker/requests/opening.h"
+#include "worker/requests/produce.h"
+#include "worker/requests/retain.h"
+#include "worker/recovery/stop_marker.h"
 
 enum { PAYLOAD_BYTES = 100, RECORD_BYTES = 8 + PAYLOAD_BYTES, SEGMENT_BYTES = 20 * RECORD_BYTES, JOBS_MAX = 16 };
 

@@ -17,11 +17,11 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/cut.h"
-#include "worker/listing.h"
-#include "worker/scan.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
+#include "worker/recovery/cut.h"
+#include "worker/recovery/listing.h"
+#include "worker/storage/scan.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2 };

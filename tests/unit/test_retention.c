@@ -17,9 +17,9 @@
 #include "common/clock.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/retention.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
+#include "worker/storage/retention.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2, SEGMENT = 1000, PAYLOAD = 92, DEEP = 1000 };

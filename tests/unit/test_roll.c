@@ -12,9 +12,9 @@
 
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/roll.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
+#include "worker/storage/roll.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2 };

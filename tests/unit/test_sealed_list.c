@@ -19,8 +19,8 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/sealed_list.h"
-#include "worker/syscalls.h"
+#include "worker/storage/sealed_list.h"
+#include "worker/storage/syscalls.h"
 
 enum { HEADER_BYTES = 16, ENTRY_BYTES = 36, PER_SEGMENT = 100 };
 

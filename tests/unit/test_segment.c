@@ -10,10 +10,10 @@
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/index.h"
-#include "worker/scan.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
+#include "worker/storage/index.h"
+#include "worker/storage/scan.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2 };

@@ -11,7 +11,7 @@
 
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/segment.h"
+#include "worker/storage/segment.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2 };

@@ -5,7 +5,7 @@
 #include "common/clock.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/steps.h"
+#include "worker/storage/steps.h"
 
 enum { DAY_MS = 86400000 };
 

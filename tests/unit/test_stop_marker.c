@@ -17,7 +17,7 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/stop_marker.h"
+#include "worker/recovery/stop_marker.h"
 
 enum { WORKERS = 4, ENTRIES = 20 };
 

@@ -10,8 +10,8 @@
 #include "client/offline/examine.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/direct.h"
-#include "worker/syscalls.h"
+#include "worker/storage/direct.h"
+#include "worker/storage/syscalls.h"
 
 enum { BLOCK_BYTES = 4096, RECORD_BYTES = 1536, RECORDS = 60 };
 

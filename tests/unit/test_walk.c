@@ -13,9 +13,9 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/segment.h"
-#include "worker/syscalls.h"
-#include "worker/walk.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
+#include "worker/recovery/walk.h"
 
 enum { STEPS_MAX = 4096, HEADER = 8 };
 

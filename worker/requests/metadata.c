@@ -1,0 +1,148 @@
+#include "worker/requests/metadata.h"
+
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/board.h"
+#include "common/record.h"
+#include "common/topics.h"
+
+/* Marks the topics that are asked for, so that they come sorted and once. Returns false when one is unknown. */
+static bool
+mark(const struct topics *topics, struct codec_request *request, bool *asked)
+{
+	if (request->topic_count == 0)
+		memset(asked, true, (size_t)topics->count * sizeof(*asked));
+	for (int32_t i = 0; i < request->topic_count; i++) {
+		const struct topic *topic = topics_find(topics, codec_next_name(request));
+
+		if (topic == NULL)
+			return false;
+		asked[topic - topics->list] = true;
+	}
+	return true;
+}
+
+static const struct board_partition *
+slot_of(const struct worker *worker, const struct topic *topic, int32_t partition)
+{
+	int32_t group = topics_group(&worker->topics, topic, partition);
+
+	return &worker->boards[group].slots[topics_slot(&worker->topics, topic, partition)];
+}
+
+static bool
+all_known(const struct worker *worker, const struct topic *topic)
+{
+	for (int32_t p = 0; p < topic->partition_count; p++)
+		if (atomic_load_explicit(&slot_of(worker, topic, p)->opened, memory_order_acquire) == 0)
+			return false;
+	return true;
+}
+
+static struct codec_partition
+describe_partition(const struct worker *worker, const struct topic *topic, int32_t number)
+{
+	const struct board_partition *slot = slot_of(worker, topic, number);
+	struct codec_partition partition = { number, topics_group(&worker->topics, topic, number), CODEC_CLOSED, -1, -1, -1 };
+	int32_t state;
+
+	if (atomic_load_explicit(&slot->opened, memory_order_acquire) == 0)
+		return partition;
+	state = atomic_load_explicit(&slot->state, memory_order_acquire);
+	if (state != BOARD_CLOSED)
+		partition.status = state == BOARD_FAILED ? CODEC_READ_ONLY : CODEC_OPEN;
+	board_read(slot, &partition.log_start, &partition.high_watermark, &partition.durable_end);
+	return partition;
+}
+
+/* A record must fit into a request, a segment and a FETCH answer. */
+static int32_t
+max_record_bytes(const struct worker *worker, const struct topic *topic)
+{
+	enum record_format format = (enum record_format)topic->log.record_format;
+	int64_t in_request = codec_produce_payload_max(worker->max_frame_bytes, strlen(topic->name));
+	int64_t in_segment = topic->log.segment_bytes - (int64_t)record_header_bytes(format);
+
+	return (int32_t)MAX(0, MIN(MIN(in_request, in_segment), record_max_payload(format)));
+}
+
+static uint8_t *
+put_topic(uint8_t *to, const struct worker *worker, int16_t version, const struct topic *topic)
+{
+	to = codec_put_metadata_topic(to, version, topic->name, strlen(topic->name), (int8_t)topic->log.record_format,
+	    max_record_bytes(worker, topic), topic->partition_count);
+	for (int32_t p = 0; p < topic->partition_count; p++) {
+		struct codec_partition partition = describe_partition(worker, topic, p);
+
+		to = codec_put_metadata_partition(to, version, &partition);
+	}
+	return to;
+}
+
+static enum codec_error
+measure(const struct worker *worker, int16_t version, const bool *asked, size_t *bytes, int32_t *count)
+{
+	*bytes = codec_metadata_head_bytes();
+	*count = 0;
+	for (int32_t i = 0; i < worker->topics.count; i++) {
+		const struct topic *topic = &worker->topics.list[i];
+
+		if (!asked[i])
+			continue;
+		if (version < 3 && !all_known(worker, topic))
+			return CODEC_STORAGE_FAILURE;
+		*bytes += codec_metadata_topic_bytes(version, strlen(topic->name), topic->partition_count);
+		++*count;
+	}
+	/* The settings guarantee only that version 2 fits into a frame. */
+	return *bytes - CODEC_LENGTH_BYTES > CODEC_ANSWER_MAX_BYTES ? CODEC_UNSUPPORTED_VERSION : CODEC_NONE;
+}
+
+/* Returns the error to answer with; on CODEC_NONE the answer stands in the output. */
+static enum codec_error
+answer(struct worker *worker, struct conn *conn, struct codec_request *request, bool *asked)
+{
+	enum codec_error error;
+	int32_t count;
+	size_t bytes;
+	uint8_t *to;
+
+	if (!mark(&worker->topics, request, asked))
+		return CODEC_UNKNOWN_TOPIC_OR_PARTITION;
+	error = measure(worker, request->api_version, asked, &bytes, &count);
+	if (error != CODEC_NONE)
+		return error;
+	to = output_reserve(conn_output(conn), bytes);
+	if (to == NULL) {
+		conn_abort(conn);
+		return CODEC_NONE;
+	}
+	to = codec_put_metadata_head(to, request->correlation_id, bytes, count);
+	for (int32_t i = 0; i < worker->topics.count; i++)
+		if (asked[i])
+			to = put_topic(to, worker, request->api_version, &worker->topics.list[i]);
+	output_put(conn_output(conn), bytes);
+	return CODEC_NONE;
+}
+
+void
+metadata_execute(struct worker *worker, struct conn *conn, struct codec_request *request)
+{
+	bool *asked = calloc((size_t)worker->topics.count, sizeof(*asked));
+	enum codec_error error;
+
+	if (asked == NULL) {
+		conn_abort(conn);
+		return;
+	}
+	error = answer(worker, conn, request, asked);
+	free(asked);
+	if (request->api_version >= 3 && error != CODEC_UNSUPPORTED_VERSION)
+		conn_promise_closing(conn);
+	if (error != CODEC_NONE)
+		conn_put_error(conn, request->correlation_id, error);
+	conn_count(worker, BOARD_METADATA, error);
+}

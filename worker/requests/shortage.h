@@ -1,0 +1,19 @@
+/*
+ * Publishes on the board that a partition refuses writes, and which resource ran out. Only a report: the next write is always
+ * tried. Loop thread only.
+ */
+#ifndef WORKER_SHORTAGE_H
+#define WORKER_SHORTAGE_H
+
+#include "worker/requests/lane.h"
+
+/* The lane refuses writes because of `error`. Call it while the refused records are still staged. */
+void shortage_note(struct lane *lane, int error);
+
+/* The lane takes writes. */
+void shortage_clear(struct lane *lane);
+
+/* Ends the shortages of space and inodes that are over, so that they clear without a producer. Call once a second. */
+void shortage_check(struct worker *worker);
+
+#endif
