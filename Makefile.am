@@ -51,29 +51,29 @@ logworker_LDADD = libstorage.a libcommon.a libbase.a $(EVENT_LIBS)
 # broker.ini as a struct: the only place that reads configuration text, and the only one that needs inih.
 noinst_LIBRARIES += libsettings.a
 libsettings_a_SOURCES = \
-	supervisor/draft.h supervisor/draft.c supervisor/inifile.h supervisor/inifile.c supervisor/settings.h \
-	supervisor/settings.c supervisor/settings_data.c supervisor/values.h supervisor/values.c
+	supervisor/config/draft.h supervisor/config/draft.c supervisor/config/inifile.h supervisor/config/inifile.c supervisor/config/settings.h \
+	supervisor/config/settings.c supervisor/config/settings_data.c supervisor/config/values.h supervisor/config/values.c
 libsettings_a_CPPFLAGS = $(AM_CPPFLAGS) $(INIH_CFLAGS)
 
 # Everything of the supervisor but its main, so that tests can link single modules.
 noinst_LIBRARIES += libsupervisor.a
 libsupervisor_a_SOURCES = \
-	supervisor/pages_json.c supervisor/pages_text.c supervisor/rates.h supervisor/rates.c \
-	supervisor/boards.h supervisor/boards.c supervisor/child.h supervisor/child.c \
-	supervisor/control.h supervisor/control.c supervisor/orders.h supervisor/orders.c supervisor/page.h supervisor/page.c \
-	supervisor/connection.h supervisor/connection.c supervisor/crew.h supervisor/crew.c \
-	supervisor/ends.h supervisor/ends.c supervisor/endpoint.h supervisor/endpoint.c supervisor/handover.h \
-	supervisor/handover.c supervisor/http.h supervisor/http.c supervisor/incarnation.h supervisor/incarnation.c \
-	supervisor/listener.h supervisor/listener.c supervisor/lock.h supervisor/lock.c \
-	supervisor/notify.h supervisor/notify.c supervisor/service.h supervisor/service.c \
-	supervisor/options.h supervisor/options.c supervisor/pages.h supervisor/pages.c supervisor/parking.h \
-	supervisor/parking.c supervisor/placement.h supervisor/placement.c supervisor/process.h supervisor/process.c \
-	supervisor/reload.h supervisor/reload.c supervisor/reloading.h supervisor/reloading.c \
-	supervisor/replace.h supervisor/replace.c supervisor/report.h supervisor/report.c supervisor/reserve.h \
-	supervisor/reserve.c supervisor/restart.h supervisor/restart.c supervisor/setup.h supervisor/setup.c \
-	supervisor/silence.h supervisor/silence.c supervisor/spare.h supervisor/spare.c \
-	supervisor/spawn.h supervisor/spawn.c \
-	supervisor/status.h supervisor/status.c supervisor/systemd.h supervisor/systemd.c
+	supervisor/status/pages_json.c supervisor/status/pages_text.c supervisor/status/rates.h supervisor/status/rates.c \
+	supervisor/workers/boards.h supervisor/workers/boards.c supervisor/workers/child.h supervisor/workers/child.c \
+	supervisor/status/control.h supervisor/status/control.c supervisor/workers/orders.h supervisor/workers/orders.c supervisor/status/page.h supervisor/status/page.c \
+	supervisor/clients/connection.h supervisor/clients/connection.c supervisor/workers/crew.h supervisor/workers/crew.c \
+	supervisor/workers/ends.h supervisor/workers/ends.c supervisor/clients/endpoint.h supervisor/clients/endpoint.c supervisor/clients/handover.h \
+	supervisor/clients/handover.c supervisor/status/http.h supervisor/status/http.c supervisor/workers/incarnation.h supervisor/workers/incarnation.c \
+	supervisor/clients/listener.h supervisor/clients/listener.c supervisor/lock.h supervisor/lock.c \
+	supervisor/status/notify.h supervisor/status/notify.c supervisor/status/service.h supervisor/status/service.c \
+	supervisor/options.h supervisor/options.c supervisor/status/pages.h supervisor/status/pages.c supervisor/clients/parking.h \
+	supervisor/clients/parking.c supervisor/config/placement.h supervisor/config/placement.c supervisor/process.h supervisor/process.c \
+	supervisor/config/reload.h supervisor/config/reload.c supervisor/config/reloading.h supervisor/config/reloading.c \
+	supervisor/workers/replace.h supervisor/workers/replace.c supervisor/workers/report.h supervisor/workers/report.c supervisor/reserve.h \
+	supervisor/reserve.c supervisor/workers/restart.h supervisor/workers/restart.c supervisor/workers/setup.h supervisor/workers/setup.c \
+	supervisor/workers/silence.h supervisor/workers/silence.c supervisor/spare.h supervisor/spare.c \
+	supervisor/workers/spawn.h supervisor/workers/spawn.c \
+	supervisor/status/status.h supervisor/status/status.c supervisor/status/systemd.h supervisor/status/systemd.c
 libsupervisor_a_CPPFLAGS = $(AM_CPPFLAGS) $(EVENT_CFLAGS)
 
 logsupervisor_SOURCES = supervisor/main.c
@@ -341,8 +341,8 @@ tests_unit_test_reload_SOURCES = tests/unit/test_reload.c
 tests_unit_test_reload_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_reload_LDADD = tests/kit/libkit.a libsupervisor.a libsettings.a libcommon.a libbase.a $(INIH_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/test_orders tests/blackbox/test_operate
-tests_unit_test_orders_SOURCES = tests/unit/test_orders.c supervisor/orders.h supervisor/orders.c \
-	supervisor/replace.h supervisor/replace.c
+tests_unit_test_orders_SOURCES = tests/unit/test_orders.c supervisor/workers/orders.h supervisor/workers/orders.c \
+	supervisor/workers/replace.h supervisor/workers/replace.c
 tests_unit_test_orders_CPPFLAGS = $(AM_CPPFLAGS) $(CHECK_CFLAGS)
 tests_unit_test_orders_LDADD = tests/kit/libkit.a libbase.a $(CHECK_LIBS)
 tests_blackbox_test_operate_SOURCES = tests/blackbox/test_operate.c

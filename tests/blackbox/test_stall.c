@@ -6,7 +6,7 @@
 #include "tests/kit/admin.h"
 #include "common/clock.h"
 #include "tests/kit/procs.h"
-#include "supervisor/stall.h"
+#include "supervisor/workers/stall.h"
 #include "tests/kit/wire.h"
 
 /* What the broker is made to do while the disk stalls. */

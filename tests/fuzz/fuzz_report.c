@@ -9,8 +9,8 @@
 
 #include "common/board.h"
 #include "common/clock.h"
-#include "supervisor/ends.h"
-#include "supervisor/report.h"
+#include "supervisor/workers/ends.h"
+#include "supervisor/workers/report.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "tests/fuzz/packets.h"
 

@@ -1,5 +1,5 @@
 /* Orders, against a crew that is played here. */
-#include "supervisor/orders.h"
+#include "supervisor/workers/orders.h"
 
 #include <check.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* Pages rendered from boards filled by hand. */
-#include "supervisor/pages.h"
+#include "supervisor/status/pages.h"
 
 #include <check.h>
 #include <event2/buffer.h>
@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "supervisor/page.h"
-#include "supervisor/rates.h"
+#include "supervisor/status/page.h"
+#include "supervisor/status/rates.h"
 #include "tests/kit/unit.h"
 
 enum { GROUPS = 2 };

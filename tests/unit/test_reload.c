@@ -2,7 +2,7 @@
  * A changed broker.ini against the settings in force: each key's class, what is told, what is taken over and what is not.
  * In a directory of its own, which each test begins with the file `first`.
  */
-#include "supervisor/reload.h"
+#include "supervisor/config/reload.h"
 
 #include <check.h>
 #include <errno.h>
@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "supervisor/draft.h"
-#include "supervisor/placement.h"
+#include "supervisor/config/draft.h"
+#include "supervisor/config/placement.h"
 #include "tests/kit/unit.h"
 
 #define FILE_NAME "broker.ini"

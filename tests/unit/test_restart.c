@@ -1,11 +1,11 @@
 /* The tables of restarts and of planned replacements, cell by cell, and their numbers, with a clock that the test turns. */
-#include "supervisor/restart.h"
+#include "supervisor/workers/restart.h"
 
 #include <check.h>
 #include <signal.h>
 #include <stdlib.h>
 
-#include "supervisor/replace.h"
+#include "supervisor/workers/replace.h"
 #include "tests/kit/unit.h"
 
 #define MS INT64_C(1000000)

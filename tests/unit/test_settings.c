@@ -3,7 +3,7 @@
  * silently for something else. Runs in a directory of its own; compares man/broker.ini.5 and etc/broker.ini (found by
  * $srcdir, else in the directory it was started in) with what the program knows.
  */
-#include "supervisor/settings.h"
+#include "supervisor/config/settings.h"
 
 #include <check.h>
 #include <dirent.h>
@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "supervisor/draft.h"
+#include "supervisor/config/draft.h"
 #include "tests/kit/unit.h"
 
 #define FILE_NAME "broker.ini"

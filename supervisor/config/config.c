@@ -1,0 +1,106 @@
+/* Loads broker.ini and reports its errors and warnings; see config.h. */
+#include "supervisor/config/config.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sysexits.h>
+
+#include "common/log.h"
+#include "supervisor/sandbox.h"
+
+/* Lines for the log, or for plain stderr. */
+struct messages {
+	FILE *stream;
+	char *text;
+	size_t length;
+};
+
+static void
+open_messages(struct messages *messages, bool for_log)
+{
+	*messages = (struct messages){ 0 };
+	if (for_log)
+		messages->stream = open_memstream(&messages->text, &messages->length);
+	if (messages->stream == NULL)
+		messages->stream = stderr;
+}
+
+static void
+close_messages(struct messages *messages, enum log_level level)
+{
+	char *rest = NULL;
+
+	if (messages->stream == stderr)
+		return;
+	/* Without memory, glibc's fclose can succeed and leave no text. */
+	if (fclose(messages->stream) != 0 || messages->text == NULL)
+		log_at(level, "no memory for the messages about the configuration: see logsupervisor -t");
+	else
+		for (char *line = strtok_r(messages->text, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
+			log_at(level, "%s", line);
+	free(messages->text);
+}
+
+/* systemd never retries EX_CONFIG, so it is only for a mistake in the file or a path that cannot be right. */
+static int
+status_for(int error)
+{
+	return error == EINVAL || error == ENOTDIR || error == ELOOP || error == ENAMETOOLONG ? EX_CONFIG : EXIT_FAILURE;
+}
+
+static int
+status_for_file(int error)
+{
+	return error == ENOENT || error == EACCES || error == EISDIR ? EX_CONFIG : status_for(error);
+}
+
+static int
+check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings)
+{
+	const char *advice;
+	int status;
+
+	if (settings_check_data(settings, path, errors, warnings) == 0)
+		return 0;
+	status = status_for(errno);
+	advice = sandbox_advice(settings->data_dir, errno);
+	if (*advice != '\0')
+		fprintf(errors, "%s: data_dir is not accessible%s\n", path, advice);
+	return status;
+}
+
+static int
+read_and_check(const struct options *options, struct settings *settings, FILE *errors, FILE *warnings)
+{
+	if (settings_read(options->config, settings, errors) != 0) {
+		memset(settings, 0, sizeof(*settings));
+		return status_for_file(errno);
+	}
+	if (options->verbose)
+		settings->log_level = LOG_DEBUG;
+	log_open("supervisor", (enum log_level)settings->log_level);
+	settings_warn(settings, options->config, warnings);
+	return check_data(settings, options->config, errors, warnings);
+}
+
+/* Errors keep the form "file:line: text", except in the journal, where they need a priority. */
+int
+config_load(const struct options *options, struct settings *settings)
+{
+	struct messages errors, warnings;
+	int status;
+
+	open_messages(&errors, log_is_journal());
+	open_messages(&warnings, log_is_journal() || !options->check);
+	status = read_and_check(options, settings, errors.stream, warnings.stream);
+	close_messages(&errors, LOG_ERROR);
+	close_messages(&warnings, LOG_WARNING);
+	return status;
+}
+
+int
+config_print(const struct options *options)
+{
+	return settings_print(options->config, stdout, stderr) == 0 ? EXIT_SUCCESS : status_for_file(errno);
+}
