@@ -46,7 +46,7 @@ is_named_by_others() {
 }
 
 is_distributed() {
-	grep -q "^dist_man_MANS.*man/${1##*/}" "$srcdir/Makefile.am"
+	grep -q "/${1##*/}" "$srcdir/man/Makefile.inc"
 }
 
 echo "Running suite(s): manual"

@@ -34,13 +34,13 @@ compile() {
 link() {
 	objects=
 	for object in $3; do
-		short=${object##*-}
-		[ "$object" != "${object#worker/}" ] && [ -e "$1/$short" ] || objects="$objects $object"
+		[ -e "$1/src/${object%.o}.c" ] || objects="$objects $object"
 	done
-	for object in "$1"/*.o; do
-		[ -e "$object" ] || continue
-		# What is the worker's alone the tester does not have.
-		[ "$2" != logworker ] && [ -e "worker/logworker-${object##*/}" ] || objects="$objects $object"
+	for file in $(cd "$1/src" && find . -name '*.c'); do
+		case $2:$file in
+		logworker:* | *:./worker/storage/* | *:./worker/recovery/* | *:./common/*)
+			objects="$objects $1/$(basename "$file" .c).o" ;;
+		esac
 	done
 	${CC:-cc} -pthread -Wl,--export-dynamic-symbol=syscalls -o "$1/$2" $objects $4
 }

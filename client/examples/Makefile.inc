@@ -1,0 +1,13 @@
+# Installed as sources. make check builds them as a user would: with the public headers and the compiler's default C.
+examplesdir = $(docdir)/examples
+dist_examples_DATA = %D%/produce.c %D%/follow.c %D%/relay.c
+test_helpers += %D%/produce %D%/follow %D%/relay
+%C%_produce_CPPFLAGS = -I$(top_srcdir)/client/lib $(EVENT_CORE_CFLAGS)
+%C%_produce_CFLAGS = $(WARNINGS)
+%C%_produce_LDADD = liblogbroker.la
+%C%_follow_CPPFLAGS = -I$(top_srcdir)/client/lib $(EVENT_CORE_CFLAGS)
+%C%_follow_CFLAGS = $(WARNINGS)
+%C%_follow_LDADD = liblogbroker.la
+%C%_relay_CPPFLAGS = -I$(top_srcdir)/client/lib $(EVENT_CORE_CFLAGS)
+%C%_relay_CFLAGS = $(WARNINGS)
+%C%_relay_LDADD = liblogbroker-event.la liblogbroker.la $(EVENT_CORE_LIBS)

@@ -1,0 +1,1 @@
+dist_man_MANS = %D%/broker.ini.5 %D%/liblogbroker.3 %D%/logbroker-protocol.7 %D%/logbroker.1 %D%/logsupervisor.8

@@ -1,0 +1,74 @@
+# A test program is its own .c file, linked with LDADD. The folders add to these three lists.
+suites =
+test_scripts =
+test_helpers =
+
+LDADD = tests/kit/libkit.a libworker.a liboffline.a libsupervisor.a libstorage.a liblogbroker-event.la liblogbroker.la \
+	libcommon.a $(EVENT_LIBS) $(INIH_LIBS) $(CHECK_LIBS)
+check_PROGRAMS = $(test_helpers)
+TESTS =
+if HAVE_CHECK
+check_PROGRAMS += $(suites) $(replay_programs)
+TESTS += $(suites) $(replay_programs)
+endif
+TESTS += $(test_scripts)
+EXTRA_DIST += $(test_scripts) %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
+
+# Tests mostly wait, so six at a time keep two processors busy. By default they try a fifth of their large tables.
+AM_MAKEFLAGS = -j6
+AM_TESTS_ENVIRONMENT = LOGBROKER_TEST_SAMPLE="$${LOGBROKER_TEST_SAMPLE:-5}"; export LOGBROKER_TEST_SAMPLE;
+TEST_EXTENSIONS = .sh
+SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' HEADER_FLAGS='$(CPPFLAGS) $(EVENT_CFLAGS) $(INIH_CFLAGS)' MAKE='$(MAKE)' \
+	NM='$(NM)' READELF='$(READELF)' PKG_CONFIG='$(PKG_CONFIG)' LIBDIR='$(libdir)' \
+	EXAMPLESDIR='$(examplesdir)' MANDIR='$(mandir)' VERSION='$(VERSION)' \
+	UNITDIR='$(systemdsystemunitdir)' SYSUSERSDIR='$(sysusersdir)' SBINDIR='$(sbindir)' BINDIR='$(bindir)' \
+	PKGLIBEXECDIR='$(pkglibexecdir)' SYSCONFDIR='$(sysconfdir)' INCLUDEDIR='$(includedir)' DATADIR='$(datadir)' bash
+
+# Benchmarks, run by hand.
+noinst_PROGRAMS = %D%/bench %D%/bench_start
+%C%_bench_LDADD = liblogbroker.la
+%C%_bench_start_SOURCES = %D%/bench_start.c %D%/kit/wire.c
+%C%_bench_start_LDADD = libstorage.a libcommon.a
+
+# Lists for ./runtests. Under valgrind, slowest first. Left out: test_look and tests/faults (too slow), test_board (needs
+# threads that run at the same time), test_mapped (raises SIGBUS).
+unit_programs = \
+	%D%/unit/test_caches %D%/unit/test_topics %D%/unit/test_partition %D%/unit/test_damage %D%/unit/test_walk \
+	%D%/unit/test_checkpoint %D%/unit/test_framing %D%/unit/test_settings %D%/unit/test_segment %D%/unit/test_slice \
+	%D%/unit/test_roll %D%/unit/test_recovery %D%/unit/test_retention %D%/unit/test_upkeep %D%/unit/test_failed \
+	%D%/unit/test_backoff %D%/unit/test_opening %D%/unit/test_index_file %D%/unit/test_sealed_list \
+	%D%/unit/test_stop_marker %D%/unit/test_channel %D%/unit/test_codec %D%/unit/test_commit %D%/unit/test_crc32c \
+	%D%/unit/test_fetch %D%/unit/test_hold %D%/unit/test_jobs %D%/unit/test_lib_accumulator %D%/unit/test_lib_codec \
+	%D%/unit/test_lib_connecting %D%/unit/test_lib_connection %D%/unit/test_lib_cursor %D%/unit/test_lib_event \
+	%D%/unit/test_lib_promises %D%/unit/test_lock %D%/unit/test_orders %D%/unit/test_output %D%/unit/test_pages \
+	%D%/unit/test_placement %D%/faults/test_powercut_model %D%/unit/test_produce %D%/unit/test_record \
+	%D%/unit/test_reload %D%/unit/test_restart %D%/unit/test_units %D%/unit/test_input_forms %D%/unit/test_steps \
+	%D%/unit/test_unwritten
+# With ThreadSanitizer.
+threaded_programs = \
+	%D%/blackbox/test_scenarios %D%/blackbox/test_retention_broker %D%/unit/test_board %D%/unit/test_jobs \
+	%D%/unit/test_sealed_list %D%/blackbox/test_lib_threaded
+# For the coverage of the storage.
+covering_programs = \
+	%D%/faults/test_storage_faults %D%/faults/test_life %D%/faults/test_powercut %D%/faults/test_order \
+	%D%/unit/test_partition %D%/unit/test_damage %D%/unit/test_caches %D%/unit/test_topics %D%/unit/test_segment \
+	%D%/unit/test_slice %D%/unit/test_roll %D%/unit/test_recovery %D%/unit/test_retention %D%/unit/test_upkeep \
+	%D%/unit/test_failed %D%/unit/test_mapped %D%/unit/test_backoff %D%/unit/test_opening %D%/unit/test_index_file \
+	%D%/unit/test_sealed_list %D%/unit/test_stop_marker %D%/unit/test_commit %D%/unit/test_produce \
+	%D%/unit/test_hold %D%/unit/test_fetch %D%/unit/test_jobs %D%/unit/test_unwritten
+covered_sources = \
+	worker/storage/partition.c worker/storage/segment.c worker/storage/roll.c worker/recovery/recovery.c \
+	worker/recovery/cut.c worker/requests/commit.c worker/requests/produce.c worker/requests/lane.c \
+	worker/requests/opening.c worker/storage/direct.c worker/storage/store.c worker/storage/mapping.c \
+	worker/storage/index_file.c worker/storage/sealed_list.c worker/recovery/stop_marker.c \
+	worker/storage/retention.c worker/storage/upkeep.c
+list-unit:
+	@echo $(unit_programs)
+list-threaded:
+	@echo $(threaded_programs)
+list-fuzz:
+	@echo $(fuzz_programs)
+list-covering:
+	@echo $(covering_programs)
+list-covered:
+	@echo $(covered_sources)

@@ -1,0 +1,66 @@
+# Power cuts, failing disks and failing system calls.
+powercut_sources = \
+	%D%/powercut_events.h %D%/powercut_events.c %D%/powercut_image.h %D%/powercut_image.c %D%/powercut_ledger.h \
+	%D%/powercut_ledger.c %D%/powercut_model.h %D%/powercut_model.c %D%/powercut_recorder.h %D%/powercut_recorder.c \
+	%D%/powercut_states.h %D%/powercut_states.c
+suites += \
+	%D%/test_storage_faults %D%/test_life %D%/test_device %D%/test_powercut %D%/test_powercut_model %D%/test_faults \
+	%D%/test_order %D%/test_disks
+%C%_test_storage_faults_SOURCES = %D%/test_storage_faults.c tests/kit/allocations.h tests/kit/allocations.c
+%C%_test_life_SOURCES = %D%/test_life.c tests/kit/allocations.h tests/kit/allocations.c
+%C%_test_powercut_SOURCES = \
+	%D%/test_powercut.c $(powercut_sources) %D%/powercut_campaign.h %D%/powercut_campaign.c %D%/powercut_check.h \
+	%D%/powercut_check.c %D%/powercut_found.h %D%/powercut_found.c %D%/powercut_workloads.h %D%/powercut_workloads.c
+%C%_test_powercut_model_SOURCES = %D%/test_powercut_model.c $(powercut_sources)
+%C%_test_faults_SOURCES = %D%/test_faults.c %D%/faults.h
+%C%_test_order_SOURCES = %D%/test_order.c %D%/order_check.h %D%/order_check.c %D%/order_trace.h %D%/order_trace.c
+
+# Libraries for LD_PRELOAD, built as programs. -XCClinker passes -shared by libtool to the compiler.
+test_helpers += \
+	%D%/slowsync.so %D%/wallclock.so %D%/coldread.so %D%/powercut.so %D%/faults.so %D%/order.so %D%/badsync.so \
+	%D%/nfs_preload.so %D%/stall.so
+%C%_slowsync_so_SOURCES = %D%/slowsync.c
+%C%_slowsync_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_slowsync_so_LDFLAGS = -XCClinker -shared
+%C%_slowsync_so_LDADD =
+%C%_wallclock_so_SOURCES = %D%/wallclock.c
+%C%_wallclock_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_wallclock_so_LDFLAGS = -XCClinker -shared
+%C%_wallclock_so_LDADD =
+%C%_coldread_so_SOURCES = %D%/coldread.c
+%C%_coldread_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_coldread_so_LDFLAGS = -XCClinker -shared
+%C%_coldread_so_LDADD =
+%C%_powercut_so_SOURCES = %D%/powercut_preload.c %D%/powercut_events.h %D%/powercut_recorder.h %D%/powercut_recorder.c
+%C%_powercut_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_powercut_so_LDFLAGS = -XCClinker -shared
+%C%_powercut_so_LDADD =
+%C%_faults_so_SOURCES = %D%/faults_preload.c %D%/faults.h
+%C%_faults_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_faults_so_LDFLAGS = -XCClinker -shared
+%C%_faults_so_LDADD =
+%C%_order_so_SOURCES = %D%/order_preload.c
+%C%_order_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_order_so_LDFLAGS = -XCClinker -shared
+%C%_order_so_LDADD =
+%C%_badsync_so_SOURCES = %D%/badsync.c
+%C%_badsync_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_badsync_so_LDFLAGS = -XCClinker -shared
+%C%_badsync_so_LDADD =
+%C%_nfs_preload_so_SOURCES = %D%/nfs_preload.c
+%C%_nfs_preload_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_nfs_preload_so_LDFLAGS = -XCClinker -shared
+%C%_nfs_preload_so_LDADD =
+%C%_stall_so_SOURCES = %D%/stall_preload.c
+%C%_stall_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_stall_so_LDFLAGS = -XCClinker -shared
+%C%_stall_so_LDADD =
+
+# Checks that the power-cut tester notices planted mistakes. Too slow for make check.
+mutants: logworker logsupervisor %D%/test_powercut %D%/powercut.so
+	@srcdir='$(srcdir)' CC='$(CC)' HEADER_FLAGS='$(CPPFLAGS) $(EVENT_CFLAGS)' \
+	  WORKER_OBJECTS='$(logworker_OBJECTS)' WORKER_LIBS='$(logworker_LDADD) $(LIBS)' \
+	  TESTER_OBJECTS='$(%C%_test_powercut_OBJECTS)' TESTER_LIBS='tests/kit/libkit.a libstorage.a libcommon.a $(CHECK_LIBS)' \
+	  $(SHELL) $(srcdir)/%D%/mutants.sh $(MUTANTS)
+.PHONY: mutants
+EXTRA_DIST += %D%/mutants.sh %D%/mutants

@@ -1,0 +1,30 @@
+# Tests of single modules. A program replaces a module by defining its functions.
+suites += \
+	%D%/test_look %D%/test_partition %D%/test_lib_codec %D%/test_lib_connection %D%/test_lib_promises \
+	%D%/test_lib_connecting %D%/test_lib_event %D%/test_lib_allocations %D%/test_lib_cursor %D%/test_lib_accumulator \
+	%D%/test_checkpoint %D%/test_framing %D%/test_settings %D%/test_restart %D%/test_placement %D%/test_pages \
+	%D%/test_lock %D%/test_reload %D%/test_orders %D%/test_segment %D%/test_slice %D%/test_roll %D%/test_recovery \
+	%D%/test_retention %D%/test_upkeep %D%/test_failed %D%/test_mapped %D%/test_damage %D%/test_index_file \
+	%D%/test_sealed_list %D%/test_stop_marker %D%/test_caches %D%/test_walk %D%/test_backoff %D%/test_board \
+	%D%/test_channel %D%/test_codec %D%/test_commit %D%/test_crc32c %D%/test_fetch %D%/test_hold %D%/test_jobs \
+	%D%/test_opening %D%/test_output %D%/test_produce %D%/test_record %D%/test_topics %D%/test_lib_caller \
+	%D%/test_units %D%/test_input_forms %D%/test_unwritten %D%/test_steps
+%C%_test_lib_connecting_SOURCES = %D%/test_lib_connecting.c tests/kit/resolver.h tests/kit/resolver.c
+%C%_test_lib_event_SOURCES = %D%/test_lib_event.c tests/kit/resolver.h tests/kit/resolver.c
+%C%_test_lib_allocations_SOURCES = %D%/test_lib_allocations.c tests/kit/allocations.h tests/kit/allocations.c
+%C%_test_checkpoint_SOURCES = \
+	%D%/test_checkpoint.c client/tool/checkpoint.h client/tool/checkpoint.c client/tool/tool.h client/tool/tool.c
+%C%_test_framing_SOURCES = \
+	%D%/test_framing.c client/tool/framing.h client/tool/framing.c client/tool/json.h client/tool/json.c \
+	client/tool/output.h client/tool/output.c client/tool/text.h client/tool/text.c client/tool/tool.h \
+	client/tool/tool.c
+%C%_test_roll_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=calloc
+%C%_test_failed_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=statx
+%C%_test_produce_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=partition_roll_begin,--wrap=malloc,--wrap=calloc,--wrap=realloc
+%C%_test_input_forms_SOURCES = \
+	%D%/test_input_forms.c client/tool/framing.c client/tool/json.c client/tool/output.c client/tool/text.c \
+	client/tool/tool.c
+%C%_test_steps_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns -Wl,--wrap=clock_wall_ms
+
+test_scripts += %D%/headers.sh %D%/portable.sh
+EXTRA_DIST += %D%/byte_order.c

@@ -1,0 +1,3 @@
+# The wiring of a worker.
+libworker_a_SOURCES += %D%/inbox.c %D%/inbox.h %D%/worker.h
+logworker_SOURCES = %D%/main.c
