@@ -22,7 +22,7 @@ check() {
 	)
 	status=$?
 	if [ $status -ne 0 ]; then
-		tail -n 10 "$directory"/*.err
+		tail -n 10 "$directory"/*.err 2>/dev/null
 		echo "$0:1:F:shell:$*:0: failed"
 		failures=$((failures + 1))
 	fi

@@ -1,0 +1,60 @@
+#!/bin/bash
+# Checks the rules of the tree that HACKING describes. Runs in the build directory.
+#
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+# shellcheck source=tests/kit/shell.sh
+. "$(dirname "$0")/../kit/shell.sh"
+top=$(cd "$(dirname "$0")/../.." && pwd)
+
+# What each folder may include besides itself and common/, as a regular expression.
+declare -A may_include=(
+	[common]='common/'
+	[supervisor]='supervisor/|event2/'
+	[supervisor/config]='ini.h'
+	[supervisor/workers]='supervisor/config/settings.h|event2/'
+	[supervisor/clients]='supervisor/(workers/|config/settings.h)|event2/'
+	[supervisor/status]='supervisor/(config|workers|clients)/|event2/'
+	[worker]='worker/|event2/'
+	[worker/storage]='common/'
+	[worker/recovery]='worker/storage/'
+	[worker/requests]='worker/(storage|recovery)/'
+	[worker/loop]='worker/(requests/|storage/slice.h)|event2/'
+	[client/lib]='logbroker|event2/'
+	[client/tool]='logbroker.h'
+	[client/offline]='worker/(storage|recovery)/|client/tool/(options|output|text|tool).h'
+	[client/examples]='logbroker|event2/'
+)
+
+# Prints its input, and fails if there is any.
+expect_nothing() {
+	awk '{ print } END { exit NR > 0 }'
+}
+
+folder_keeps_its_rules() {
+	cd "$top"
+	awk -F '["<>]' -v allowed="^(common/|$1/|${may_include[$1]})" \
+	    '/^#include ("|<(event2|ini\.h|logbroker))/ && $2 !~ allowed { print FILENAME " may not include " $2 }' "$1"/*.[ch] |
+	    expect_nothing
+	[ "$(find "$1" -maxdepth 1 -name '*.c' | wc -l)" -le 30 ]
+}
+
+# modules_form_no_circle FOLDER...: tsort names the objects that use each other's symbols.
+modules_form_no_circle() {
+	local source
+	cd "$build"
+	for source in $(cd "$top" && find "$@" -name '*.c'); do
+		source=${source%.c}
+		find "${source%/*}" -maxdepth 1 \( -name "${source##*/}.o" -o -name "*-${source##*/}.o" \)
+	done | xargs "${NM:-nm}" -APg |
+	    awk '$3 == "U" { used[$1 " " $2] } $3 ~ /[TDBR]/ { home[$2] = $1 }
+		END { for (use in used) { split(use, part); if (part[2] in home) print part[1], home[part[2]] } }' | tsort >/dev/null
+}
+
+for folder in $(cd "$top" && find common supervisor worker client -name '*.c' -printf '%h\n' | sort -u); do
+	check folder_keeps_its_rules "$folder"
+done
+for program in supervisor worker client; do
+	check modules_form_no_circle common $program
+done
+finish
