@@ -6,6 +6,8 @@
 set -u
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$(dirname "$0")/../kit/skip.sh"
 
 release_commit=8d33f30
 release=$build/../release
@@ -62,8 +64,9 @@ released_examples_run_with_the_new_shared_library() {
 }
 
 if ! git -C "$top" cat-file -e $release_commit; then
-	echo "SKIPPED compat: no git history"
-	exit 0
+	skip "no git history" compat
+	finish
+	exit
 fi
 [ -e "$release/built" ] || build_release || exit 1
 check tool_works_with_broker "$release" "$build"

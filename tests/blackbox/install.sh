@@ -4,6 +4,7 @@
 # makefile. Ends with a line like Check's own, so that its sums include this.
 set -u
 srcdir=${srcdir:-.}
+. "$srcdir/tests/kit/skip.sh"
 checks=0
 failures=0
 tree=$(mktemp -d "$PWD/install.XXXXXX") || exit 1
@@ -190,15 +191,16 @@ uses_allowed_families_only() {
 
 echo "Running suite(s): install"
 expect as_listed as_listed
-if command -v mandoc >/dev/null && command -v man >/dev/null; then
-	for page in "$srcdir"/man/*.[1-8]; do
+for page in "$srcdir"/man/*.[1-8]; do
+	if command -v mandoc >/dev/null && command -v man >/dev/null; then
 		expect "manual_${page##*/}" manual_is_clean "$page"
-	done
-else
-	echo "no mandoc or no man: the manuals were not looked at"
-fi
+	else
+		skip "no mandoc or no man" "manual_${page##*/}"
+	fi
+done
 if [ "$UNITDIR" = no ]; then
-	echo "configured without a unit: it was not looked at"
+	skip "configured without a unit" unit_names_what_is_installed unit_is_valid unit_is_hardened \
+	    uses_allowed_calls_only uses_allowed_families_only
 else
 	expect unit_names_what_is_installed unit_names_what_is_installed
 	if command -v systemd-analyze >/dev/null; then
@@ -209,10 +211,10 @@ else
 			expect uses_allowed_calls_only uses_allowed_calls_only
 			expect uses_allowed_families_only uses_allowed_families_only
 		else
-			echo "skipped: uses_allowed_calls_only: no strace here, or a build with a sanitizer"
+			skip "no strace, or a sanitizer build" uses_allowed_calls_only uses_allowed_families_only
 		fi
 	else
-		echo "skipped: unit_is_valid, unit_is_hardened, uses_allowed_calls_only: no systemd-analyze here"
+		skip "no systemd-analyze" unit_is_valid unit_is_hardened uses_allowed_calls_only uses_allowed_families_only
 	fi
 fi
 expect own_configuration_stays own_configuration_stays

@@ -4,6 +4,7 @@
 # MAKE, NM, READELF, PKG_CONFIG, LIBDIR, EXAMPLESDIR, MANDIR and VERSION come from the makefile. Ends with a line like Check's own, so that its sums include this.
 set -u
 srcdir=${srcdir:-.}
+. "$srcdir/tests/kit/skip.sh"
 checks=0
 failures=0
 tree=$(mktemp -d "$PWD/library.XXXXXX") || exit 1
@@ -156,7 +157,7 @@ expect manual_has_the_options manual_has_the_options
 if command -v mandoc >/dev/null && command -v man >/dev/null; then
 	expect manual_is_clean manual_is_clean
 else
-	echo "no mandoc or no man: the manual was not looked at"
+	skip "no mandoc or no man" manual_is_clean
 fi
 
 cat >"$tree/plain.c" <<'C'
@@ -205,7 +206,7 @@ if printf 'int main() { return 0; }\n' | $cxx ${CFLAGS:-} -x c++ - -o "$tree/pro
 		expect "cxx_event_$linking" program event liblogbroker-event $linking $cxx -x c++ -std=c++11
 	done
 else
-	echo "no C++ compiler: the headers were not tried with one"
+	skip "no C++ compiler" cxx_shared cxx_event_shared cxx_static cxx_event_static
 fi
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
 [ $failures -eq 0 ]

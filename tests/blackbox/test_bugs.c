@@ -20,6 +20,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { GROWTH_KIB = 10 * 1024, PATH_BYTES = BROKER_PATH_BYTES * 2 };
@@ -231,8 +232,8 @@ length_is_bad(const char *log, bool crc)
 			expect_log(fd, "t", p, 3, crc, &expected);
 			expect_caught_up(fd, "t", p, 3);
 		}
-		for (int w = 0; w < 2 && !broker_is_asan(); w++)
-			ck_assert_int_lt(broker_rss_kib(broker.workers[w]), rss + GROWTH_KIB);
+		for (int w = 0; w < 2; w++)
+			broker_expect_rss_below(broker.workers[w], rss + GROWTH_KIB);
 		close(fd);
 		broker_kill(&broker);
 	}
@@ -552,7 +553,11 @@ check_growth(const struct sizes *before, long limit_kib)
 {
 	struct sizes now = sizes_now();
 
-	for (int i = 0; i < 3 && !broker_is_asan(); i++)
+	if (broker_is_asan()) {
+		unit_skip("AddressSanitizer keeps freed memory: growth is not checked");
+		return;
+	}
+	for (int i = 0; i < 3; i++)
 		ck_assert_msg(now.rss[i] < before->rss[i] + limit_kib, "process %d has grown from %ld to %ld KiB", i, before->rss[i],
 		    now.rss[i]);
 }
@@ -853,7 +858,7 @@ START_TEST(bug_K1_answer_leaves_behind_the_barrier)
 	int fd, answers = 0;
 
 	if (!procs_may_trace()) {
-		procs_skipped("bug_K1_answer_leaves_behind_the_barrier", "no strace that may attach here");
+		unit_skip("cannot attach strace");
 		return;
 	}
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = "flush_interval = 1h\n" });
@@ -931,7 +936,7 @@ START_TEST(bug_K2_nobody_waits_for_a_slow_barrier)
 	long operations = 0;
 
 	if (!procs_may_trace()) {
-		procs_skipped("bug_K2_nobody_waits_for_a_slow_barrier", "no strace that may attach here");
+		unit_skip("cannot attach strace");
 		return;
 	}
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\nu = 1\n", .workers = 1,
@@ -1075,7 +1080,7 @@ START_TEST(bug_B3_failed_barrier)
 	pid_t victim;
 
 	if (!procs_may_trace()) {
-		procs_skipped("bug_B3_failed_barrier", "no strace that may attach here");
+		unit_skip("cannot attach strace");
 		return;
 	}
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n" });
@@ -1221,7 +1226,7 @@ START_TEST(bug_B2_B7_bug_B9_full_disk)
 	char *zeros = calloc(1, 1024 * 1024);
 
 	if (!procs_may_mount()) {
-		procs_skipped("bug_B2_B7_bug_B9_full_disk", "this user cannot mount here");
+		unit_skip("cannot mount");
 		free(zeros);
 		return;
 	}
@@ -1230,7 +1235,7 @@ START_TEST(bug_B2_B7_bug_B9_full_disk)
 	ck_assert_int_eq(mkdir(broker.data_dir, 0750), 0);
 	ck_assert_int_eq(mkdir(path, 0750), 0);
 	if (mount("none", path, "tmpfs", 0, "size=4m,mode=0750") < 0) {
-		procs_skipped("bug_B2_B7_bug_B9_full_disk", "no tmpfs can be mounted here");
+		unit_skip("cannot mount a tmpfs");
 		broker_end(&broker);
 		free(zeros);
 		return;

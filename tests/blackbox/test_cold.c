@@ -17,6 +17,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 #include "worker/loop/jobs.h"
 
@@ -310,7 +311,7 @@ START_TEST(bug_E2_a_cold_read_stops_nobody_else)
 	if (_i == SEGMENTS)
 		restart();
 	if (!(_i == ANSWERS ? evict_all_but_the_first_page() : evict_old())) {
-		procs_skipped("bug_E2_a_cold_read_stops_nobody_else", "this file system has no disk");
+		unit_skip("this file system has no disk");
 		finish();
 		return;
 	}
@@ -380,7 +381,7 @@ START_TEST(bug_E2_readers_and_files_may_go_meanwhile)
 
 	start(NULL, NULL);
 	if (!evict_all_but_the_first_page()) {
-		procs_skipped("bug_E2_readers_and_files_may_go_meanwhile", "this file system has no disk");
+		unit_skip("this file system has no disk");
 		finish();
 		return;
 	}
@@ -417,7 +418,7 @@ START_TEST(B07_a_stop_while_a_read_is_under_way)
 
 	start(NULL, NULL);
 	if (!evict_all_but_the_first_page()) {
-		procs_skipped("B07_a_stop_while_a_read_is_under_way", "this file system has no disk");
+		unit_skip("this file system has no disk");
 		finish();
 		return;
 	}
@@ -445,7 +446,7 @@ START_TEST(bug_E2_a_client_that_waits_for_the_disk_is_not_stalled)
 
 	start("request_timeout = 1s\n", NULL);
 	if (!evict_all_but_the_first_page()) {
-		procs_skipped("bug_E2_a_client_that_waits_for_the_disk_is_not_stalled", "this file system has no disk");
+		unit_skip("this file system has no disk");
 		finish();
 		return;
 	}

@@ -16,6 +16,7 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { LINES_MAX = 64, PARTITIONS_MAX = 16 };
@@ -501,7 +502,7 @@ START_TEST(C04_follow_forces_output_and_position_in_order)
 	size_t length;
 
 	if (!broker_have_strace()) {
-		procs_skipped("C04_follow_forces_output_and_position_in_order", "no strace here");
+		unit_skip("no strace");
 		return;
 	}
 	procs_traced_to_the_end();

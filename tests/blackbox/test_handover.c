@@ -18,6 +18,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum {
@@ -891,7 +892,7 @@ START_TEST(D04_a_kill_for_every_hundred_moves)
 	printf("D04_a_kill_for_every_hundred_moves: %.0f moves, %d kills, %d connections cut; the supervisor's memory %ld, then "
 	    "%ld KiB\n", moves, killer.kills, cuts, rss, broker_rss_kib(broker.pid));
 	ck_assert_int_gt(killer.kills, 0);
-	ck_assert(broker_is_asan() || broker_rss_kib(broker.pid) < rss + 1024);
+	broker_expect_rss_below(broker.pid, rss + 1024);
 	free_clients(clients, CLIENTS_MAX);
 	broker_stop(&broker);
 	broker_end(&broker);
@@ -1091,7 +1092,7 @@ START_TEST(D01_moves_with_more_than_16_kib_unexecuted)
 		procs_untrace(&tracer);
 		ck_assert_msg(procs_count_lines(tracer.path, "memfd_create", NULL) > 0, "no memfd was needed");
 	} else {
-		procs_skipped("D01_moves_with_more_than_16_kib_unexecuted", "no strace that may attach here: whether by memfd was not seen");
+		unit_skip("cannot attach strace: whether by memfd was not seen");
 	}
 	close(fd);
 	wire_bytes_free(&burst);
@@ -1160,7 +1161,7 @@ END_TEST
  * while connections pile up in its channel, and `more` than the limit allows want to go there.
  */
 static int
-pile_up(int **fds, int *resident, struct baseline *baseline, int limit_above, int more, const char *test)
+pile_up(int **fds, int *resident, struct baseline *baseline, int limit_above, int more)
 {
 	struct procs_tracer tracer;
 	bool traced = procs_may_trace();
@@ -1176,7 +1177,7 @@ pile_up(int **fds, int *resident, struct baseline *baseline, int limit_above, in
 	if (traced)
 		procs_trace(&tracer, &broker, broker.pid, "-e trace=sendmsg");
 	else
-		procs_skipped(test, "no strace that may attach here: ETOOMANYREFS was not seen");
+		unit_skip("cannot attach strace: ETOOMANYREFS was not seen");
 	broker_freeze(victim);
 	procs_set_fd_limit(broker.pid, limit);
 	for (int i = 0; i < count; i++)
@@ -1214,12 +1215,12 @@ START_TEST(D09_too_many_descriptors_in_flight)
 	int *fds, count, resident;
 
 	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
-		procs_skipped("D09_too_many_descriptors_in_flight", why);
+		unit_skip(why);
 		return;
 	}
 	baseline = take_baseline();
 	learn_groups();
-	count = pile_up(&fds, &resident, &baseline, 20, 12, "D09_too_many_descriptors_in_flight");
+	count = pile_up(&fds, &resident, &baseline, 20, 12);
 	all_are_answered(fds, count, resident);
 	procs_set_fd_limit(broker.pid, 0);
 	close_all(fds, count);
@@ -1237,12 +1238,12 @@ START_TEST(D09_too_many_descriptors_in_flight_and_a_full_table)
 	int *fds, count, resident;
 
 	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
-		procs_skipped("D09_too_many_descriptors_in_flight_and_a_full_table", why);
+		unit_skip(why);
 		return;
 	}
 	baseline = take_baseline();
 	learn_groups();
-	count = pile_up(&fds, &resident, &baseline, 4, 80, "D09_too_many_descriptors_in_flight_and_a_full_table");
+	count = pile_up(&fds, &resident, &baseline, 4, 80);
 	procs_set_fd_limit(broker.pid, 0);
 	all_are_answered(fds, count, resident);
 	close_all(fds, count);
@@ -1260,7 +1261,7 @@ START_TEST(D09_table_of_a_worker_is_full)
 	pid_t pid;
 
 	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
-		procs_skipped("D09_table_of_a_worker_is_full", why);
+		unit_skip(why);
 		return;
 	}
 	baseline = take_baseline();
@@ -1297,7 +1298,7 @@ START_TEST(D09_moves_go_on_with_a_full_table)
 	int limit, newcomer;
 
 	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
-		procs_skipped("D09_moves_go_on_with_a_full_table", why);
+		unit_skip(why);
 		return;
 	}
 	baseline = take_baseline();

@@ -14,6 +14,7 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/subscribing.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 static struct broker broker;
@@ -362,7 +363,7 @@ START_TEST(C05_a_handler_a_hundred_thousand_records_behind)
 	subscribing_until(&by, BEHIND);
 	ck_assert_int_ge(by.batches, BEHIND * (BEHIND_BYTES + 8) / 100000);
 	ck_assert_int_eq(by.next[0], BEHIND);
-	ck_assert_msg(broker_is_asan() || broker_rss_kib(getpid()) - rss_kib < 2048, "%ld KiB more", broker_rss_kib(getpid()) - rss_kib);
+	broker_expect_rss_below(getpid(), rss_kib + 2048);
 	subscribing_close(&by);
 	close(fd);
 	finish();
@@ -426,7 +427,7 @@ START_TEST(a_running_subscription_allocates_nothing)
 	}
 	ck_assert_uint_eq(allocations_count(), allocations);
 	if (!allocations_are_counted())
-		printf("a_running_subscription_allocates_nothing: skipped, a sanitizer allocates here\n");
+		unit_skip("a sanitizer replaces malloc");
 	lb_subscription_free(subscription);
 	close(fd);
 	finish();

@@ -20,6 +20,7 @@
 #include "client/lib/logbroker.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/subscribing.h"
+#include "tests/kit/unit.h"
 
 enum { PARTITIONS = 3, RECORDS = 20, SETTLE_TURNS = 20, NEVER = 0, MANY = 250000 };
 
@@ -165,7 +166,7 @@ START_TEST(a_producer_has_bad_luck)
 	unsigned long n = 0, count;
 
 	if (misfortune->begin == begin_no_memory && !allocations_are_counted()) {
-		printf("a_producer_has_bad_luck: skipped, a sanitizer allocates here\n");
+		unit_skip("a sanitizer replaces malloc");
 		return;
 	}
 	do {
@@ -277,7 +278,7 @@ START_TEST(a_subscription_has_bad_luck)
 	unsigned long n = 0, count;
 
 	if (memory && !allocations_are_counted()) {
-		printf("a_subscription_has_bad_luck: skipped, a sanitizer allocates here\n");
+		unit_skip("a sanitizer replaces malloc");
 		return;
 	}
 	do {
@@ -370,6 +371,8 @@ START_TEST(a_topic_grows_without_memory)
 		ck_assert_msg(delivered.records == PARTITIONS, "%lu: %ld records, %s", n, delivered.records, delivered.end.text);
 		ck_assert_msg(fake.metadatas < 3 * PARTITIONS, "%lu: asked for METADATA %d times", n, fake.metadatas);
 	} while (allocations_are_counted() && count >= n);
+	if (!allocations_are_counted())
+		unit_skip("a sanitizer replaces malloc");
 }
 END_TEST
 

@@ -13,6 +13,7 @@
 #include "tests/kit/allocations.h"
 #include "tests/kit/broker.h"
 #include "client/lib/logbroker.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { PARTITIONS = 3, RESTARTS = 20, NUMBERS_MAX = 2000000, PATIENCE_MS = 60000 };
@@ -444,7 +445,7 @@ START_TEST(producer_that_runs_allocates_nothing)
 	run_rounds(100);
 	allocations_watch(false);
 	if (!allocations_are_counted())
-		printf("producer_that_runs_allocates_nothing: skipped, a sanitizer allocates here\n");
+		unit_skip("a sanitizer replaces malloc");
 	ck_assert_uint_eq(allocations_count(), 0);
 	ck_assert_int_eq(failures, 0);
 	ck_assert_int_eq(receipts, 120 * (2400 + 1));

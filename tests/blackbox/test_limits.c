@@ -19,6 +19,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { SOON_MS = 30000, TOPIC_HOLD_MS = 60000 };
@@ -253,7 +254,7 @@ START_TEST(bug_G1_the_system_is_out_of_files)
 	int fds[20];
 
 	if (!broker_have_strace()) {
-		procs_skipped("bug_G1_the_system_is_out_of_files", "no strace that may trace here");
+		unit_skip("no strace");
 		return;
 	}
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1,
@@ -419,7 +420,7 @@ START_TEST(bug_G3_a_link_that_is_cut)
 	int found = 0;
 
 	if (!begin_far_side(&far)) {
-		procs_skipped("bug_G3_a_link_that_is_cut", "no network namespaces here");
+		unit_skip("no network namespaces here");
 		return;
 	}
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = "listen = 127.0.0.1:0, 10.99.0.1:9092\n" });

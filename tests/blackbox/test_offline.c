@@ -17,6 +17,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/runtool.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { PATH_BYTES = BROKER_PATH_BYTES * 2 };
@@ -633,8 +634,10 @@ START_TEST(repair_by_root_leaves_the_broker_its_files)
 {
 	struct stat st;
 
-	if (geteuid() != 0)
+	if (geteuid() != 0) {
+		unit_skip("not root");
 		return;
+	}
 	make_log(true);
 	cut(LAST, 40);
 	ck_assert_int_eq(chown(path_of(LAST), 4711, 4712), 0);

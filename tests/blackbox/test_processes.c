@@ -25,6 +25,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { LATE_MS = 30000 };	/* what does not come by then does not come */
@@ -593,8 +594,7 @@ START_TEST(bug_H2_one_worker_killed_many_times)
 	ck_assert(procs_wait_fd_count(broker.pid, descriptors, 30000));
 	ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), 2);
 	ck_assert_int_eq(procs_zombies(broker.pid), 0);
-	ck_assert_msg(broker_is_asan() || broker_rss_kib(broker.pid) < rss + 1024, "the supervisor has grown from %ld to %ld KiB",
-	    rss, broker_rss_kib(broker.pid));
+	broker_expect_rss_below(broker.pid, rss + 1024);
 	ck_assert_int_eq(broker_worker_of(&broker, "t", here), other);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "worker=\"1\",reason=\"killed\"", rounds, 30000));
 	close(fd);
@@ -677,7 +677,7 @@ START_TEST(bug_H6_signals_reach_only_whom_they_are_for)
 		ck_assert(!share_a_file(broker.pid, victim, "eventpoll"));
 		ck_assert(!share_a_file(other, victim, "eventpoll"));
 	} else {
-		procs_skipped("bug_H6_signals_reach_only_whom_they_are_for", "no kcmp here: shared epoll sets were not looked for");
+		unit_skip("no kcmp here: shared epoll sets were not looked for");
 	}
 	resident = connect_tcp();
 	produce(resident, "t", here, WIRE_WRITTEN, "x");
@@ -859,7 +859,7 @@ START_TEST(D05_a_worker_that_gets_no_memory)
 	int resident, fd;
 
 	if (broker_is_asan()) {
-		procs_skipped("D05_a_worker_that_gets_no_memory", "with AddressSanitizer memory cannot be limited");
+		unit_skip("with AddressSanitizer memory cannot be limited");
 		return;
 	}
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
@@ -1065,7 +1065,7 @@ START_TEST(D06_supervisor_killed_behind_a_release)
 	int slow, fd;
 
 	if (!procs_may_trace()) {
-		procs_skipped("D06_supervisor_killed_behind_a_release", "no strace that may attach here");
+		unit_skip("cannot attach strace");
 		return;
 	}
 	procs_traced_to_the_end();
@@ -1130,7 +1130,7 @@ START_TEST(D06_supervisor_killed_workers_answer_and_force)
 		ck_assert_msg(procs_count_lines(tracers[i].path, "sync(", "= 0") > 0, "worker %d has forced nothing", i);
 	}
 	if (!traced)
-		procs_skipped("D06_supervisor_killed_workers_answer_and_force", "no strace that may attach here: barriers were not seen");
+		unit_skip("cannot attach strace: barriers were not seen");
 	wire_bytes_free(&request);
 	broker_end(&broker);
 }
@@ -1178,7 +1178,7 @@ START_TEST(D07_stop_answers_what_is_executed_and_held)
 		procs_trace(&tracer, &broker, broker_worker_of(&broker, "t", 0),
 		    "-e trace=fdatasync -e inject=fdatasync:delay_enter=700000");
 	else
-		procs_skipped("D07_stop_answers_what_is_executed_and_held", "no strace that may attach here: barriers were not slowed");
+		unit_skip("cannot attach strace: barriers were not slowed");
 	idle = connect_tcp();
 	produce(idle, "t", 1, WIRE_WRITTEN, "x");
 	for (int i = 0; i < HELD; i++) {
@@ -1235,7 +1235,7 @@ START_TEST(D07_stop_forces_the_logs)
 	int fd;
 
 	if (!procs_may_trace()) {
-		procs_skipped("D07_stop_forces_the_logs", "no strace that may attach here");
+		unit_skip("cannot attach strace");
 		return;
 	}
 	procs_traced_to_the_end();
@@ -1300,7 +1300,7 @@ START_TEST(D08_silent_half_frames_and_never_reading)
 	struct wire_bytes fetches = { 0 }, half = { 0 };
 	char *payload = calloc(1, BIG);
 	int silent[EACH], halves[EACH], deaf[EACH], fd;
-	long rss[3], grown[3];
+	long rss[3];
 	pid_t pids[3];
 	int64_t began;
 
@@ -1332,10 +1332,8 @@ START_TEST(D08_silent_half_frames_and_never_reading)
 		produce(fd, "t", 1, WIRE_WRITTEN, "served");
 		expect_record(fd, "t", 1, before, "served");
 		ck_assert_int_lt(wire_now_ms() - began, 20000);
-		for (int i = 0; i < 3; i++) {
-			grown[i] = broker_rss_kib(pids[i]) - rss[i];
-			ck_assert_msg(broker_is_asan() || grown[i] < 40 * 1024, "process %d has grown by %ld KiB", i, grown[i]);
-		}
+		for (int i = 0; i < 3; i++)
+			broker_expect_rss_below(pids[i], rss[i] + 40 * 1024);
 	}
 	ck_assert_int_ge(wire_now_ms() - began, 2000);
 	for (int i = 0; i < EACH; i++) {
@@ -1374,7 +1372,7 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 	const char *why;
 
 	if (!procs_start_unprivileged(&broker, &config, &why)) {
-		procs_skipped("D09_out_of_descriptors_after_the_start", why);
+		unit_skip(why);
 		return;
 	}
 	for (int i = 0; i < 4; i++) {
@@ -1409,7 +1407,7 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 		refused = procs_count_lines(tracer.path, "accept4", "EMFILE");
 		ck_assert_msg(refused <= elapsed / 100 + 2, "%ld tries in %lld ms", refused, (long long)elapsed);
 	} else {
-		procs_skipped("D09_out_of_descriptors_after_the_start", "no strace that may attach here: the pauses were not counted");
+		unit_skip("cannot attach strace: the pauses were not counted");
 	}
 	ck_assert_msg(broker_cpu_ms(broker.pid) - cpu_ms < (wire_now_ms() - began) * 9 / 10, "it spins");
 	ck_assert_int_le(broker_count_log(&broker, "cannot accept"), 2);

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 static struct broker broker;
@@ -905,7 +906,7 @@ START_TEST(bug_I5_names_make_no_path)
 	expect_name(name, 65535, WIRE_CORRUPT_REQUEST);
 	finish();
 	if (!traced) {
-		printf("bug_I5: strace is not available, paths not checked\n");
+		unit_skip("no strace: paths are not checked");
 		return;
 	}
 	ck_assert_int_gt(broker_count_strace(&broker, "t-0", NULL), 0);

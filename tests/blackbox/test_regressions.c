@@ -20,6 +20,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum {
@@ -618,7 +619,7 @@ pause_reading(int client)
 		usleep(10000);
 	if (wire_now_ms() < began + STALL_TIMEOUT_MS * 9 / 10)
 		return true;
-	procs_skipped("pauses_of_a_reader_do_not_add_up", "this machine is too busy");
+	unit_skip("this machine is too busy");
 	return false;
 }
 

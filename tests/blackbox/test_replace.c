@@ -16,6 +16,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum {
@@ -412,6 +413,8 @@ START_TEST(D03_large_answer_is_sent_to_its_end)
 	if (traced)
 		procs_trace(&tracer, &broker, pid,
 		    "-e trace=pwrite64,pwritev,fdatasync,fsync,ftruncate,fallocate,unlinkat,renameat,renameat2");
+	else
+		unit_skip("cannot attach strace, or a sanitizer build: the old worker's writes are not checked");
 	other = connect_to();
 	ck_assert_int_eq(wire_produce_one(other, "t", 0, WIRE_FORCED, "between", 7, NULL), 0);
 	ck_assert_msg(kill(pid, 0) == 0, "the old worker ended before its answer was read");

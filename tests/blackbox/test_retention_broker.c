@@ -23,6 +23,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum {
@@ -173,9 +174,9 @@ data_on_tmpfs(const char *options)
 }
 
 static void
-skip_without_tmpfs(const char *test)
+skip_without_tmpfs(void)
 {
-	procs_skipped(test, "no tmpfs can be mounted here");
+	unit_skip("cannot mount a tmpfs");
 	broker_end(&broker);
 }
 
@@ -504,7 +505,7 @@ START_TEST(bug_C3_files_and_room_come_back)
 	snprintf(log, sizeof log, "write_mode = %s\nsegment_bytes = 12MiB\nretention_bytes = 1\n", modes[_i]);
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = log });
 	if (!data_on_tmpfs("size=200m,mode=0750")) {
-		skip_without_tmpfs("bug_C3_files_and_room_come_back");
+		skip_without_tmpfs();
 		return;
 	}
 	broker_launch(&broker);
@@ -1005,7 +1006,7 @@ START_TEST(a_file_that_cannot_be_unlinked_is_tried_again)
 	int fd;
 
 	if (!broker_have_strace()) {
-		procs_skipped("a_file_that_cannot_be_unlinked_is_tried_again", "no strace here");
+		unit_skip("no strace");
 		return;
 	}
 	broker_start(&broker, &config);
@@ -1048,7 +1049,7 @@ START_TEST(a_roll_by_age_that_fails_refuses_nobody)
 
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = "segment_age = 1s\n" });
 	if (!data_on_tmpfs("nr_inodes=100,mode=0750")) {
-		skip_without_tmpfs("a_roll_by_age_that_fails_refuses_nobody");
+		skip_without_tmpfs();
 		return;
 	}
 	broker_launch(&broker);
@@ -1092,7 +1093,7 @@ START_TEST(retention_brings_a_full_disk_back_to_life)
 	    modes[_i]);
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = log });
 	if (!data_on_tmpfs("size=6m,mode=0750")) {
-		skip_without_tmpfs("retention_brings_a_full_disk_back_to_life");
+		skip_without_tmpfs();
 		return;
 	}
 	broker_launch(&broker);

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { LONG_WAIT_MS = 60000 };	/* of holds that something must end */
@@ -316,7 +317,7 @@ END_TEST
 START_TEST(A09_forced_at_once_counted_by_strace)
 {
 	if (!broker_have_strace()) {
-		printf("A09: strace is not available\n");
+		unit_skip("no strace");
 		return;
 	}
 	force_at_once(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n",

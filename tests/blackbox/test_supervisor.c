@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { SOON_MS = 20000 };
@@ -697,8 +698,10 @@ START_TEST(settings_that_cannot_be_sent)
 	char options[2048];
 	size_t used;
 
-	if (!broker_have_strace())
+	if (!broker_have_strace()) {
+		unit_skip("no strace");
 		return;
+	}
 	/* No board can be opened for reading, whatever its descriptor's number is. */
 	used = (size_t)snprintf(options, sizeof(options), "-e trace=openat -e inject=openat:error=EACCES");
 	for (int i = 3; i < 40; i++)
@@ -1062,7 +1065,7 @@ START_TEST(D03_many_replacements_leak_nothing)
 	ck_assert(children_become(&broker, 2));
 	for (int64_t until = wire_now_ms() + SOON_MS; broker_fd_count(broker.pid) > descriptors; usleep(10000))
 		ck_assert_int_lt(wire_now_ms(), until);
-	ck_assert(broker_is_asan() || broker_rss_kib(broker.pid) - rss_kib < 2048);	/* its quarantine keeps what is freed */
+	broker_expect_rss_below(broker.pid, rss_kib + 2048);
 	for (int i = 0; i < CLIENTS; i++)
 		close(fds[i]);
 	ck_assert(metric_becomes(&broker, "logbroker_connections", NULL, 0));
@@ -1188,7 +1191,9 @@ START_TEST(bug_H2_three_hundred_deaths_leak_nothing)
 		ck_assert(metric_becomes(&broker, "logbroker_worker_up", NULL, WORKERS));
 	}
 	ck_assert_int_le(broker_fd_count(broker.pid), descriptors + 2);	/* an HTTP client more or less */
-	if (!broker_is_asan())	/* it keeps freed memory on purpose */
+	if (broker_is_asan())
+		unit_skip("AddressSanitizer keeps freed memory: growth is not checked");
+	else
 		ck_assert_int_lt(broker_rss_kib(broker.pid), rss_kib + 2048);
 	ck_assert(no_zombies(broker.pid));
 	stop(&broker);
@@ -1851,8 +1856,10 @@ START_TEST(a_socket_file_that_is_being_made_is_not_stale)
 	char lines[BROKER_PATH_BYTES + 32];
 	int fd;
 
-	if (!broker_have_strace())
+	if (!broker_have_strace()) {
+		unit_skip("no strace");
 		return;
+	}
 	config.strace = "-e trace=listen -e inject=listen:delay_enter=400000";
 	launch(&broker, &config, "serve");
 	while (access(broker.unix_path, F_OK) != 0)
@@ -1989,8 +1996,10 @@ START_TEST(the_data_directory_is_forced_by_name)
 	struct broker broker;
 	char parent[BROKER_PATH_BYTES + 8];
 
-	if (!broker_have_strace())
+	if (!broker_have_strace()) {
+		unit_skip("no strace");
 		return;
+	}
 	config.strace = "-y -e trace=fsync";
 	start(&broker, &config, "serve");
 	snprintf(parent, sizeof(parent), "<%s>", broker.directory);

@@ -88,7 +88,7 @@ run() {
 is_noticed() {
 	for scale in 1 2 4 8 8 8 8 8 8 8 8 8; do
 		if run "$1" "$2" $scale; then
-			! grep -a ': skipped: ' "$1/said" || return 0
+			! grep -a '^SKIPPED ' "$1/said" || return 0
 			continue
 		fi
 		why=$(grep -aoE '(power is cut behind|: event [0-9]+: ).*' "$1/said" | head -n 1)
@@ -150,6 +150,7 @@ for patch in $patches; do
 	checks=$((checks + 1))
 	if [ "$(cat "$tree/$name.status")" = 0 ]; then
 		echo "$name: $(paste -sd ';' "$tree/$name.said")"
+		sed -n "s/^SKIPPED [^:]*/SKIPPED $name/p" "$tree/$name.said" | head -n 1
 		continue
 	fi
 	sed 's/^/	/' "$tree/$name.said"

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { PRODUCERS_MAX = 8, KIB = 1024, BATCH_MAX = 40, LARGE_BATCH = 100, LARGEST_BATCH = 200 };
@@ -460,7 +461,7 @@ run_failing(struct recording *recording)
 		await_recovery(&producers);
 		producers.refused = 0;
 	} else {
-		procs_skipped("K_power_cut: failing: the force that fails", "no reads past the page cache below TMPDIR");
+		unit_skip("no O_DIRECT below TMPDIR");
 	}
 	produce_rounds(&producers, 4, 1, WIRE_WRITTEN, 5);
 	produce_rounds(&producers, 4, 1, WIRE_FORCED, 5);

@@ -16,6 +16,7 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/device.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { SIZE = DEVICE_BLOCK_BYTES - 8, RECORDS_MAX = 1000, SOON_MS = 20000, BACK_MS = 90000, MIB = 1024 * 1024 };
@@ -153,7 +154,7 @@ begin(const char *log, int records)
 	broker.workers_may_die = true;
 	ck_assert_int_eq(mkdir(broker.data_dir, 0750), 0);
 	if (!device_begin(&device, broker.directory, broker.data_dir, &why)) {
-		procs_skipped("bug_B3 on a disk that loses what it took", why);
+		unit_skip(why);
 		broker_end(&broker);
 		return false;
 	}

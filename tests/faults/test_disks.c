@@ -17,6 +17,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { PATH_BYTES = BROKER_PATH_BYTES * 2, SOON_MS = 20000, MODES = 2, KIB = 1024, MIB = 1024 * 1024 };
@@ -102,19 +103,19 @@ expect_ledger(int fd, const struct ledger *ledger)
 
 /* A broker in that mode whose data stand on a tmpfs of that size, prepared and not started. False: not possible here. */
 static bool
-prepare_small(const char *test, int mode, const char *topics, const char *log, const char *mount_options)
+prepare_small(int mode, const char *topics, const char *log, const char *mount_options)
 {
 	static char lines[256];
 
 	if (!procs_may_mount()) {
-		procs_skipped(test, "this user cannot mount here");
+		unit_skip("cannot mount");
 		return false;
 	}
 	snprintf(lines, sizeof lines, "%swrite_mode = %s\n", log, modes[mode]);
 	broker_prepare(&broker, &(struct broker_config){ .topics = topics, .log = lines });
 	ck_assert_int_eq(mkdir(broker.data_dir, 0750), 0);
 	if (mount("none", broker.data_dir, "tmpfs", 0, mount_options) < 0) {
-		procs_skipped(test, "no tmpfs can be mounted here");
+		unit_skip("cannot mount a tmpfs");
 		broker_end(&broker);
 		return false;
 	}
@@ -166,7 +167,7 @@ START_TEST(bug_A9_a_full_disk_cuts_a_write)
 	char ballast[PATH_BYTES];
 	int fd;
 
-	if (!prepare_small("bug_A9_a_full_disk_cuts_a_write", _i % MODES, "t = 1\n", _i / MODES == 0 ?
+	if (!prepare_small(_i % MODES, "t = 1\n", _i / MODES == 0 ?
 	    "segment_bytes = 300KiB\nflush_interval = 10ms\n" : "segment_bytes = 300KiB\nvisibility = durable\n",
 	    "size=2m,mode=0750"))
 		return;
@@ -230,7 +231,7 @@ START_TEST(bug_B12_full_disk_then_killed)
 	char ballast[ROUNDS][PATH_BYTES];
 	int fd;
 
-	if (!prepare_small("bug_B12_full_disk_then_killed", _i, "t = 6\n", "segment_bytes = 20KiB\nflush_interval = 5ms\n",
+	if (!prepare_small(_i, "t = 6\n", "segment_bytes = 20KiB\nflush_interval = 5ms\n",
 	    "size=4m,mode=0750"))
 		return;
 	for (int p = 0; p < PARTITIONS; p++)
@@ -271,7 +272,7 @@ START_TEST(bug_B7_started_on_a_full_disk)
 	char ballast[PATH_BYTES];
 	int fd;
 
-	if (!prepare_small("bug_B7_started_on_a_full_disk", _i, "t = 6\n", "segment_bytes = 100KiB\nflush_interval = 5ms\n",
+	if (!prepare_small(_i, "t = 6\n", "segment_bytes = 100KiB\nflush_interval = 5ms\n",
 	    "size=3m,mode=0750"))
 		return;
 	for (int p = 0; p < PARTITIONS; p++)
@@ -377,7 +378,7 @@ START_TEST(bug_A17_the_directory_is_forced_before_the_answer)
 	int fd, answers = 0, renames = 0;
 
 	if (!procs_may_trace()) {
-		procs_skipped("bug_A17_the_directory_is_forced_before_the_answer", "no strace that may attach here");
+		unit_skip("cannot attach strace");
 		return;
 	}
 	snprintf(log, sizeof log, "segment_bytes = 1KiB\nflush_interval = 1h\nwrite_mode = %s\n", modes[_i]);

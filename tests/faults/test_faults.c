@@ -305,10 +305,10 @@ END_TEST
 /* ---- allocations ---- */
 
 static bool
-is_skipped(const char *test)
+is_skipped(void)
 {
 	if (broker_is_asan())
-		printf("%s: skipped, a sanitizer allocates here\n", test);
+		unit_skip("a sanitizer replaces malloc");
 	return broker_is_asan();
 }
 
@@ -316,7 +316,7 @@ START_TEST(K_any_allocation_of_a_worker_fails)
 {
 	int n = 1;
 
-	if (is_skipped("any_allocation_of_a_worker_fails"))
+	if (is_skipped())
 		return;
 	prepare();
 	while (live((struct faults){ .kind = FAULTS_MEMORY, .at = n, .program = "logworker" }, true, PARTITIONS))
@@ -381,7 +381,7 @@ START_TEST(K_any_allocation_of_the_supervisor_fails)
 {
 	int n = 1;
 
-	if (is_skipped("any_allocation_of_the_supervisor_fails"))
+	if (is_skipped())
 		return;
 	prepare();
 	while (live_without(n))

@@ -572,7 +572,7 @@ START_TEST(A21_K_any_allocation_of_a_life_fails)
 	unsigned long n = 1 + (unsigned long)(_i % every);
 
 	if (!allocations_are_counted()) {
-		printf("any_allocation_of_a_life_fails: skipped, a sanitizer allocates here\n");
+		unit_skip("a sanitizer replaces malloc");
 		return;
 	}
 	for (; hit; n += (unsigned long)every) {

@@ -13,6 +13,7 @@
 #include "tests/kit/broker.h"
 #include "tests/faults/order_check.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 enum { PRODUCERS = 6, DEPTH = 3, ROUNDS = 12, BATCH_MAX = 8, PAYLOAD_MAX = 200, LARGE_BYTES = 3000, LARGE_BATCH = 4 };
@@ -172,7 +173,7 @@ START_TEST(bug_K1_no_answer_leaves_before_all_of_it_is_forced)
 	char log[256];
 
 	if (!broker_have_strace()) {
-		procs_skipped("bug_K1_no_answer_leaves_before_all_of_it_is_forced", "no strace that may trace here");
+		unit_skip("no strace");
 		return;
 	}
 	broker_build_path("tests/faults/order.so", preload + 11, sizeof(preload) - 11);

@@ -231,7 +231,7 @@ START_TEST(opening_with_any_allocation_failing)
 	bool hit = true;
 
 	if (!allocations_are_counted()) {
-		printf("opening_with_any_allocation_failing: skipped, a sanitizer allocates here\n");
+		unit_skip("a sanitizer replaces malloc");
 		return;
 	}
 	for (unsigned long n = (unsigned long)first_call(_i); hit; n += (unsigned long)every) {

@@ -23,6 +23,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 static char root[BROKER_PATH_BYTES];
@@ -927,6 +928,15 @@ broker_rss_kib(pid_t pid)
 		return -1;
 	at = strstr(text, "VmRSS:");
 	return at != NULL ? strtol(at + 6, NULL, 10) : -1;
+}
+
+void
+broker_expect_rss_below(pid_t pid, long limit_kib)
+{
+	if (broker_is_asan())
+		unit_skip("AddressSanitizer keeps freed memory: growth is not checked");
+	else
+		ck_assert_int_lt(broker_rss_kib(pid), limit_kib);
 }
 
 int64_t

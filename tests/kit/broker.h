@@ -137,6 +137,8 @@ int broker_fd_count_of(pid_t pid, const char *text);
 pid_t broker_fork_holder(void);
 void broker_end_holder(pid_t pid);
 long broker_rss_kib(pid_t pid);
+/* Asserts that the resident memory is below the limit. Under AddressSanitizer it reports a skip instead. */
+void broker_expect_rss_below(pid_t pid, long limit_kib);
 int64_t broker_cpu_ms(pid_t pid);		/* user + system time so far */
 /* Polls `met` every few ms until it is true. Returns its last value. */
 bool broker_wait(bool (*met)(void *), void *with, int deadline_ms);

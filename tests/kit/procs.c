@@ -99,13 +99,6 @@ procs_self(void)
 	return path;
 }
 
-void
-procs_skipped(const char *test, const char *why)
-{
-	printf("%s: skipped: %s\n", test, why);
-	fflush(stdout);
-}
-
 /* ---- brokers in special circumstances ------------------------------------------------------------------------ */
 
 bool

@@ -18,8 +18,6 @@
 int procs_run(const char *const *argv, char **text, int deadline_ms);
 /* This test program's own path: as a wrapper it puts the process in some state and executes the rest of its arguments. */
 const char *procs_self(void);
-/* "bug_X: skipped: no strace here" on stdout, where a reader of the test's log finds it. */
-void procs_skipped(const char *test, const char *why);
 
 /* ---- brokers in special circumstances ------------------------------------------------------------------------ */
 

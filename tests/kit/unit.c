@@ -100,6 +100,11 @@ __wrap__mark_point(const char *file, int line)
 void
 unit_skip(const char *reason)
 {
+	static const char *reported;
+
+	if (reported == tcase_name())
+		return;
+	reported = tcase_name();
 	printf("SKIPPED %s: %s\n", tcase_name(), reason);
 	fflush(stdout);
 }

@@ -26,7 +26,7 @@ int unit_sample(void);
 /* Descriptors that are open in this process. */
 int unit_open_descriptors(void);
 
-/* Reports that the running test cannot run on this machine; the caller returns next. ./runtests counts it as skipped. */
+/* Reports that the running test or a part of it cannot run here. Prints one line per test, which ./runtests counts. */
 void unit_skip(const char *reason);
 
 /* Runs a suite, frees it; returns the exit status. Prints the seed when something has failed. */
