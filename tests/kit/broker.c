@@ -137,7 +137,7 @@ broker_source_path(const char *name, char *path, size_t size)
 		if (access(path, F_OK) == 0)
 			return;
 	}
-	snprintf(path, size, "%.*s%s", (int)(strlen(__FILE__) - strlen("broker.c")), __FILE__, name);
+	snprintf(path, size, "%.*s%s", (int)(strlen(__FILE__) - strlen("kit/broker.c")), __FILE__, name);
 	if (access(path, F_OK) == 0)
 		return;
 	snprintf(relative, sizeof relative, "tests/%s", name);
