@@ -31,13 +31,13 @@
 #include "supervisor/process.h"
 #include "supervisor/config/reload.h"
 #include "supervisor/config/reloading.h"
-#include "supervisor/reserve.h"
+#include "supervisor/workers/reserve.h"
 #include "supervisor/status/service.h"
 #include "supervisor/config/settings.h"
 #include "supervisor/workers/setup.h"
 #include "supervisor/workers/silence.h"
 #include "supervisor/workers/spawn.h"
-#include "supervisor/spare.h"
+#include "supervisor/status/spare.h"
 #include "supervisor/status/status.h"
 #include "supervisor/status/systemd.h"
 
@@ -219,8 +219,7 @@ prepare_workers(struct broker *broker)
 	}
 	if (boards_create(&broker->boards, &broker->topics) != 0)
 		return fail("boards (shared memory)");
-	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.configured,
-		broker->settings.log_level, 0 };
+	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.configured, 0 };
 	return 0;
 }
 
@@ -479,7 +478,7 @@ assemble(struct broker *broker)
 
 	broker->reload.settings = &broker->settings;
 	broker->reload.topics = &broker->topics;
-	broker->reload.setup = &broker->setup;
+	broker->reload.generation = &broker->setup.generation;
 	broker->reload.applied = on_applied;
 	broker->reload.context = broker;
 	event_set_log_callback(on_library_line);
@@ -492,7 +491,8 @@ assemble(struct broker *broker)
 	if (broker->parking == NULL)
 		return fail("parking");
 	broker->handover = handover_new(broker->parking, settings->max_connections);
-	broker->crew = crew_new(broker->base, &broker->setup, broker->program, &broker->reserve, &broker->lock, &hooks);
+	broker->crew = crew_new(&(struct incarnation_site){ broker->base, &broker->setup, broker->program,
+	    broker->lock.descriptor, broker->lock.directory, &broker->reserve }, &hooks);
 	if (broker->handover == NULL || broker->crew == NULL)
 		return fail("workers");
 	handover_set_crew(broker->handover, broker->crew);
@@ -623,7 +623,7 @@ main(int argc, char **argv)
 	struct options options;
 	int status;
 
-	process_reset_signals();
+	spawn_reset_signals();
 	if (process_open_standard_descriptors() != 0)
 		return EXIT_FAILURE;
 	umask(DIRECTORY_UMASK);

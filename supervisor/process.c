@@ -2,7 +2,6 @@
 #include "supervisor/process.h"
 
 #include <fcntl.h>
-#include <signal.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -13,17 +12,6 @@ enum {
 	DESCRIPTORS_PER_PARTITION = 2,	/* the worker's: directory and active segment */
 	SEALED_PER_PARTITION = 16,	/* the worker's, as long as there are some to spare: sealed segments that are read */
 };
-
-void
-process_reset_signals(void)
-{
-	sigset_t none;
-
-	for (int number = 1; number < NSIG; number++)
-		signal(number, SIG_DFL);	/* refused for SIGKILL, SIGSTOP and libc's own, which is right */
-	sigemptyset(&none);
-	sigprocmask(SIG_SETMASK, &none, NULL);
-}
 
 void
 process_close_from(int first)

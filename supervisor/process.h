@@ -1,14 +1,11 @@
 /*
- * What a process inherits and must put in order before it does anything else: signals, descriptors, their limit. Knows
+ * What a process inherits and must put in order before it does anything else: descriptors and their limit. Knows
  * nothing of brokers.
  */
 #ifndef SUPERVISOR_PROCESS_H
 #define SUPERVISOR_PROCESS_H
 
 #include <stdint.h>
-
-/* Every signal gets its default disposition, none stays blocked: whatever the parent had set. */
-void process_reset_signals(void);
 
 /* Closes what the parent has left open, from descriptor `first` on. */
 void process_close_from(int first);

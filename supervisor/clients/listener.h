@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "supervisor/clients/endpoint.h"
-#include "supervisor/reserve.h"
+#include "supervisor/workers/reserve.h"
 
 struct event_base;
 struct listener;

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-#include "supervisor/clients/connection.h"
+#include "supervisor/workers/connection.h"
 
 struct event_base;
 struct parking;

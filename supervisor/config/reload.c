@@ -303,9 +303,8 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	settings_free(&fresh);
 	if (changes->at_once + changes->with_workers + changes->with_service.count == 0)
 		fprintf(report, "nothing has changed\n");
-	reload->setup->log_level = reload->settings->log_level;
 	if (changes->with_workers > 0)
-		reload->setup->generation++;
+		++*reload->generation;
 	if (reload->applied != NULL && changes->at_once + changes->with_workers > 0)
 		reload->applied(reload->context);
 	return 0;

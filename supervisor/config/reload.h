@@ -1,7 +1,7 @@
 /*
  * broker.ini once more, while the broker runs: read and checked as at the start, compared key by key with what is in
  * force, and put in force as far as that is possible. Topics, partitions, workers, groups and record formats stay as they
- * are until the service is restarted. Knows settings and what new workers are told; restarts nobody itself.
+ * are until the service is restarted. Knows settings; restarts nobody itself.
  */
 #ifndef SUPERVISOR_RELOAD_H
 #define SUPERVISOR_RELOAD_H
@@ -13,7 +13,6 @@
 #include "common/topics.h"
 #include "supervisor/config/pending.h"
 #include "supervisor/config/settings.h"
-#include "supervisor/workers/setup.h"
 
 /* All borrowed. */
 struct reload {
@@ -22,7 +21,7 @@ struct reload {
 	int64_t connections_allowed;	/* what max_connections is lowered to: the limit of descriptors; INT64_MAX: none */
 	struct settings *settings;	/* in force: changes are written here */
 	struct topics *topics;		/* built from them: what they say of logs is written here too */
-	struct setup *setup;		/* points to both; its generation grows when workers are to be told something else */
+	int64_t *generation;		/* grows when a setting of the workers changes */
 	void (*applied)(void *context);	/* something else is in force: for whoever keeps copies of settings. NULL: nobody */
 	void *context;
 };

@@ -23,7 +23,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "supervisor/spare.h"
+#include "supervisor/status/spare.h"
 
 enum { PAGES_MAX = 16, NUMBER_DIGITS = 9 };
 

@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "supervisor/clients/connection.h"
+#include "supervisor/workers/connection.h"
 #include "supervisor/workers/incarnation.h"
 #include "supervisor/workers/replace.h"
 #include "supervisor/workers/restart.h"

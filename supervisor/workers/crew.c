@@ -170,18 +170,16 @@ on_changed(void *context, struct child *child)
 }
 
 struct crew *
-crew_new(struct event_base *base, const struct setup *setup, const char *program, struct reserve *reserve,
-    const struct lock *lock, const struct crew_hooks *hooks)
+crew_new(const struct incarnation_site *site, const struct crew_hooks *hooks)
 {
 	struct crew *crew = calloc(1, sizeof(*crew));
-	size_t count = (size_t)setup->topics->group_count;
+	size_t count = (size_t)site->setup->topics->group_count;
 
 	if (crew == NULL)
 		return NULL;
 	crew->hooks = *hooks;
 	crew->replacing = NOBODY;
-	crew->shared = (struct child_shared){ { base, setup, program, lock, reserve }, crew, on_returned, on_changed,
-		on_replaced };
+	crew->shared = (struct child_shared){ *site, crew, on_returned, on_changed, on_replaced };
 	crew->children = calloc(count, sizeof(*crew->children));
 	crew->serving = calloc(count, sizeof(*crew->serving));
 	crew->requests = calloc(count, sizeof(*crew->requests));

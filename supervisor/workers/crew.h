@@ -20,9 +20,8 @@ struct crew_hooks {
 	void (*stopped)(void *context);	/* once, after crew_stop: no worker runs any more */
 };
 
-/* `setup`, `program`, `reserve` and `lock` are borrowed. NULL with errno. */
-struct crew *crew_new(struct event_base *base, const struct setup *setup, const char *program, struct reserve *reserve,
-    const struct lock *lock, const struct crew_hooks *hooks);
+/* Copies `site` and `hooks`. NULL with errno. */
+struct crew *crew_new(const struct incarnation_site *site, const struct crew_hooks *hooks);
 void crew_free(struct crew *crew);
 
 void crew_begin(struct crew *crew);

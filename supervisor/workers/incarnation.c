@@ -526,7 +526,7 @@ incarnation_start(const struct incarnation_site *site, const struct incarnation_
 	incarnation->drain_timeout_ms = site->setup->settings->drain_timeout_ms;
 	if (make_channel(incarnation) == 0) {
 		incarnation->pid = spawn_worker(site->program, incarnation->far_end, site->setup->boards->descriptors[number],
-		    site->lock->descriptor, site->lock->directory);
+		    site->lock, site->directory);
 		if (incarnation->pid > 0) {
 			log_debug("worker %d: pid %ld started", (int)number, (long)incarnation->pid);
 			return incarnation;

@@ -10,11 +10,10 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "supervisor/clients/connection.h"
+#include "supervisor/workers/connection.h"
 #include "supervisor/workers/ends.h"
-#include "supervisor/lock.h"
 #include "supervisor/workers/report.h"
-#include "supervisor/reserve.h"
+#include "supervisor/workers/reserve.h"
 #include "supervisor/workers/restart.h"
 #include "supervisor/workers/setup.h"
 #include "supervisor/workers/stall.h"
@@ -32,7 +31,7 @@ struct incarnation_site {
 	struct event_base *base;
 	const struct setup *setup;
 	const char *program;
-	const struct lock *lock;
+	int lock, directory;	/* descriptors of the lock file and the data directory */
 	struct reserve *reserve;
 };
 

@@ -10,7 +10,7 @@
 
 #include "common/channel.h"
 #include "common/message.h"
-#include "supervisor/clients/connection.h"
+#include "supervisor/workers/connection.h"
 
 enum report_kind {
 	REPORT_HELLO,

@@ -32,7 +32,7 @@ queue_settings(const struct setup *setup, int32_t worker, struct channel *channe
 	message.worker = worker;
 	message.group_count = setup->topics->group_count;
 	message.topic_count = setup->topics->count;
-	message.log_level = setup->log_level;
+	message.log_level = settings->log_level;
 	message.max_frame_bytes = settings->max_frame_bytes;
 	message.buffer_bytes = settings->buffer_bytes;
 	message.max_fetch_wait_ms = settings->max_fetch_wait_ms;

@@ -18,7 +18,6 @@ struct setup {
 	const struct topics *topics;
 	const struct boards *boards;
 	const char *data_dir;		/* absolute */
-	int32_t log_level;
 	int64_t generation;		/* of what is told: grows when a reload changes it */
 };
 

@@ -10,13 +10,23 @@
 
 #include "common/log.h"
 #include "common/message.h"
-#include "supervisor/process.h"
 
 enum {
 	HANDED = 4,		/* channel, board, lock, data directory */
 	FIRST_FREE = MESSAGE_DATA_FD + 1,
 	EXIT_NO_EXEC = 127,
 };
+
+void
+spawn_reset_signals(void)
+{
+	sigset_t none;
+
+	for (int number = 1; number < NSIG; number++)
+		signal(number, SIG_DFL);	/* refused for SIGKILL, SIGSTOP and libc's own, which is right */
+	sigemptyset(&none);
+	sigprocmask(SIG_SETMASK, &none, NULL);
+}
 
 int
 spawn_find_program(const char *libexec_dir, char *path, size_t size)
@@ -93,7 +103,7 @@ become_worker(const char *program, const int *handed)
 
 	if (arrange_descriptors(handed) == 0) {
 		/* Signals have been blocked up to here: none of them may run a handler of the supervisor's. */
-		process_reset_signals();
+		spawn_reset_signals();
 		execv(program, arguments);
 	}
 	log_error("cannot start %s: %s", program, strerror(errno));

@@ -21,4 +21,7 @@ int spawn_find_program(const char *libexec_dir, char *path, size_t size);
  */
 pid_t spawn_worker(const char *program, int channel, int board, int lock, int data);
 
+/* Every signal gets its default disposition, none stays blocked: whatever the parent had set. */
+void spawn_reset_signals(void);
+
 #endif

@@ -26,7 +26,7 @@ static const char first[] =
 static char directory[] = "/tmp/test_reload.XXXXXX";
 static struct settings settings;
 static struct topics topics;
-static struct setup setup;
+static int64_t generation;
 static struct reload reload;
 static struct reload_changes changes;
 static char *report;
@@ -86,8 +86,8 @@ begin(void)
 	write_file(first);
 	ck_assert_int_eq(settings_read(FILE_NAME, &settings, stderr), 0);
 	ck_assert_int_eq(placement_build(&settings, &topics), 0);
-	setup = (struct setup){ .settings = &settings, .topics = &topics, .log_level = settings.log_level };
-	reload = (struct reload){ FILE_NAME, false, INT64_MAX, &settings, &topics, &setup, NULL, NULL };
+	generation = 0;
+	reload = (struct reload){ FILE_NAME, false, INT64_MAX, &settings, &topics, &generation, NULL, NULL };
 }
 
 static void
@@ -111,7 +111,7 @@ END_TEST
 START_TEST(nothing_has_changed)
 {
 	expect("nothing has changed\n", 0, 0, 0);
-	ck_assert_int_eq(setup.generation, 0);
+	ck_assert_int_eq(generation, 0);
 	write_changed("workers = 2", "workers = 2\nmax_connections = 10000 ; the default");
 	expect("nothing has changed\n", 0, 0, 0);
 }
@@ -122,7 +122,7 @@ START_TEST(what_is_the_supervisors_own_is_applied)
 	write_changed("workers = 2", "workers = 2\nmax_connections = 7");
 	expect("max_connections: 10000 -> 7 (applied)\n", 1, 0, 0);
 	ck_assert_int_eq(settings.max_connections, 7);
-	ck_assert_int_eq(setup.generation, 0);
+	ck_assert_int_eq(generation, 0);
 	expect("nothing has changed\n", 0, 0, 0);
 }
 END_TEST
@@ -135,8 +135,8 @@ START_TEST(what_workers_are_told_is_applied_by_restarting_them)
 	    "log_level: info -> warning (applied by restarting the workers)\n", 0, 3, 0);
 	ck_assert_int_eq(settings.idle_timeout_ms, 90000);
 	ck_assert_int_eq(settings.max_frame_bytes, 1024 * 1024);
-	ck_assert_int_eq(setup.log_level, LOG_WARNING);
-	ck_assert_int_eq(setup.generation, 1);
+	ck_assert_int_eq(settings.log_level, LOG_WARNING);
+	ck_assert_int_eq(generation, 1);
 }
 END_TEST
 
@@ -200,7 +200,7 @@ START_TEST(topics_never_change)
 	ck_assert_str_eq(settings.topics[0].name, "a");
 	ck_assert_int_eq(topics.list[1].partition_count, 1);
 	ck_assert_int_eq(topics.list[1].log.record_format, RECORD_CRC32C);
-	ck_assert_int_eq(setup.generation, 0);
+	ck_assert_int_eq(generation, 0);
 }
 END_TEST
 
@@ -211,7 +211,7 @@ START_TEST(an_error_applies_nothing)
 	ck_assert_str_eq(report, FILE_NAME ":8: unknown key 'rention' in [broker] (broker.ini(5) tells all of them)\n"
 	    FILE_NAME ":9: log_level: 'loud' is not known (allowed: error|warning|info|debug)\n");
 	ck_assert_int_eq(settings.max_connections, 10000);
-	ck_assert_int_eq(setup.generation, 0);
+	ck_assert_int_eq(generation, 0);
 	unlink(FILE_NAME);
 	ck_assert_int_eq(apply(), -1);
 	ck_assert_str_eq(report, FILE_NAME ": cannot be read: No such file or directory\n");
@@ -269,10 +269,10 @@ END_TEST
 START_TEST(verbose_stays_in_force)
 {
 	reload.verbose = true;
-	settings.log_level = setup.log_level = LOG_DEBUG;
+	settings.log_level = LOG_DEBUG;
 	write_changed("workers = 2", "workers = 2\nlog_level = error");
 	expect("nothing has changed\n", 0, 0, 0);
-	ck_assert_int_eq(setup.log_level, LOG_DEBUG);
+	ck_assert_int_eq(settings.log_level, LOG_DEBUG);
 }
 END_TEST
 

@@ -1,5 +1,5 @@
 /* The end of a connection in the supervisor; see connection.h. */
-#include "supervisor/clients/connection.h"
+#include "supervisor/workers/connection.h"
 
 #include <errno.h>
 #include <poll.h>

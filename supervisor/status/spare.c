@@ -1,5 +1,5 @@
 /* See spare.h. Given back to malloc when something is needed, below its threshold for mappings of their own. */
-#include "supervisor/spare.h"
+#include "supervisor/status/spare.h"
 
 #include <stdlib.h>
 
