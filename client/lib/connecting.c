@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "client/lib/connection_state.h"
+#include "client/lib/error.h"
 #include "common/clock.h"
 
 enum { CONNECTING_BACKLOG_RETRY_MS = 10 };	/* a Unix socket's full backlog is told by EAGAIN, not by waiting */
@@ -126,19 +127,19 @@ advice(int error)
 	return "is the broker running, and is this its address?";
 }
 
-void
-lb_connecting_begin(struct lb_connection *connection)
+enum lb_code
+lb_connecting_begin(struct lb_connection *connection, struct lb_error *cause)
 {
 	size_t count = connection->addresses.count;
 	int error;
 
 	while (connection->next_address < count) {
 		if (attempt(connection))
-			return;
+			return LB_OK;
 	}
 	error = connection->connect_errno;
-	lb_connection_end(connection, LB_CANNOT_CONNECT, "cannot connect%s: %s; %s", count > 1 ? " to any of its addresses" : "",
-	    error == ETIMEDOUT ? "no answer in time" : strerror(error), advice(error));
+	return lb_error_set(cause, LB_CANNOT_CONNECT, NULL, -1, -1, "cannot connect%s: %s; %s",
+	    count > 1 ? " to any of its addresses" : "", error == ETIMEDOUT ? "no answer in time" : strerror(error), advice(error));
 }
 
 /* A connect that has begun: returns false when it has failed. */
@@ -159,8 +160,8 @@ look(struct lb_connection *connection)
 	return false;
 }
 
-void
-lb_connecting_process(struct lb_connection *connection)
+enum lb_code
+lb_connecting_process(struct lb_connection *connection, struct lb_error *cause)
 {
 	int64_t now_ns = clock_now_ns();
 	bool hope = true;
@@ -173,6 +174,5 @@ lb_connecting_process(struct lb_connection *connection)
 		connection->connect_errno = ETIMEDOUT;
 		hope = false;
 	}
-	if (!hope)
-		lb_connecting_begin(connection);
+	return hope ? LB_OK : lb_connecting_begin(connection, cause);
 }

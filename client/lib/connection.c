@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +19,12 @@
 #include "common/bytes.h"
 #include "common/clock.h"
 
-enum { CONNECTION_ID_AT = 8 };	/* where the correlation id stands in a request */
+enum {
+	CONNECTION_ID_AT = 8,		/* where the correlation id stands in a request */
+	CONNECTION_CALLS_MAX = 16,	/* reads and writes in one turn: others want theirs */
+};
+
+static void end_connection(struct lb_connection *connection, int code, const char *reason);
 
 static struct lb_wants
 source_wants(const struct lb_source *source)
@@ -103,6 +107,7 @@ lb_connection_open(struct lb_connection **connection, const char *address, const
 	struct lb_connection_options defaults = lb_connection_defaults();
 	struct lb_address_list addresses;
 	struct lb_connection *new;
+	struct lb_error cause;
 	enum lb_code code;
 
 	*connection = NULL;
@@ -120,7 +125,8 @@ lb_connection_open(struct lb_connection **connection, const char *address, const
 	}
 	new->addresses = addresses;
 	new->connect_deadline_ns = clock_now_ns() + new->timeout_ms * (int64_t)CLOCK_NS_PER_MS;
-	lb_connecting_begin(new);
+	if (lb_connecting_begin(new, &cause) != LB_OK)
+		end_connection(new, cause.code, cause.text);
 	*connection = new;
 	return LB_OK;
 }
@@ -226,6 +232,71 @@ expire(struct lb_connection *connection)
 	expire_queue(&connection->unsent, connection, now_ns);
 }
 
+static void
+dispatch_answers(struct lb_connection *connection)
+{
+	struct lb_error cause;
+
+	if (lb_transfer_dispatch(connection, &cause) != LB_OK)
+		end_connection(connection, cause.code, cause.text);
+}
+
+/* The socket has ended or failed. An answer that arrived before still counts. */
+static void
+lose_connection(struct lb_connection *connection, const char *reason)
+{
+	if (connection->state != CONNECTION_OPEN)
+		return;
+	if (connection->sent_bytes > 0) {
+		lb_operation_append(&connection->unanswered, lb_operation_take_first(&connection->unsent));
+		connection->sent_bytes = 0;
+	}
+	dispatch_answers(connection);
+	if (connection->state != CONNECTION_OPEN)
+		return;
+	if (connection->finishing && connection->unsent.first == NULL)
+		end_connection(connection, LB_CLOSED, "closed as was asked for");
+	else
+		end_connection(connection, LB_LOST, reason);
+}
+
+static void
+receive_answers(struct lb_connection *connection)
+{
+	enum transfer_result result = TRANSFER_MORE;
+
+	for (int n = 0; n < CONNECTION_CALLS_MAX && result == TRANSFER_MORE && connection->state == CONNECTION_OPEN; n++) {
+		result = lb_transfer_receive(connection);
+		if (result == TRANSFER_NO_MEMORY)
+			end_connection(connection, LB_NO_MEMORY, "out of memory for its answers");
+		else if (result == TRANSFER_EOF || result == TRANSFER_ERRNO)
+			lose_connection(connection, result == TRANSFER_EOF ? "the broker closed the connection" : strerror(errno));
+		else
+			dispatch_answers(connection);
+	}
+}
+
+static void
+send_requests(struct lb_connection *connection)
+{
+	enum transfer_result result = TRANSFER_MORE;
+
+	for (int n = 0; n < CONNECTION_CALLS_MAX && result == TRANSFER_MORE && connection->state == CONNECTION_OPEN; n++)
+		result = connection->unsent.first != NULL ? lb_transfer_send(connection) : TRANSFER_WAIT;
+	if (result == TRANSFER_ERRNO) {
+		const char *reason = strerror(errno);
+
+		/* The broker may have said why it closed. */
+		receive_answers(connection);
+		lose_connection(connection, reason);
+		return;
+	}
+	/* An early answer waits until its request is sent completely. */
+	dispatch_answers(connection);
+	if (connection->state == CONNECTION_OPEN && connection->finishing && connection->unsent.first == NULL)
+		shutdown(connection->fd, SHUT_WR);
+}
+
 /*
  * Receives before it sends: a frame that would go to a broker that has closed already has then certainly not been
  * executed.
@@ -233,14 +304,14 @@ expire(struct lb_connection *connection)
 void
 lb_connection_turn(struct lb_connection *connection)
 {
+	struct lb_error cause;
+
 	connection->transferred = false;
 	lb_connecting_forget_retired(connection);
-	if (connection->state == CONNECTION_CONNECTING)
-		lb_connecting_process(connection);
-	if (connection->state == CONNECTION_OPEN)
-		lb_transfer_receive(connection);
-	if (connection->state == CONNECTION_OPEN)
-		lb_transfer_send(connection);
+	if (connection->state == CONNECTION_CONNECTING && lb_connecting_process(connection, &cause) != LB_OK)
+		end_connection(connection, cause.code, cause.text);
+	receive_answers(connection);
+	send_requests(connection);
 	expire(connection);
 }
 
@@ -351,15 +422,9 @@ complete_outstanding(struct lb_connection *connection)
  * The descriptor is shut down, and closed with the connection's memory only: otherwise a connection that is opened
  * inside one of these callbacks would get the same number before this one's watcher has let go of it.
  */
-void
-lb_connection_end(struct lb_connection *connection, int code, const char *format, ...)
+static void
+end_connection(struct lb_connection *connection, int code, const char *reason)
 {
-	char reason[LB_ERROR_TEXT_BYTES / 2];
-	va_list arguments;
-
-	va_start(arguments, format);
-	vsnprintf(reason, sizeof(reason), format, arguments);
-	va_end(arguments);
 	lb_error_set(&connection->failure, code, NULL, -1, -1, "%.200s: %s", connection->address, reason);
 	connection->state = CONNECTION_ENDED;
 	if (connection->fd >= 0)
@@ -368,27 +433,8 @@ lb_connection_end(struct lb_connection *connection, int code, const char *format
 }
 
 void
-lb_connection_lost(struct lb_connection *connection, const char *reason)
-{
-	if (connection->state != CONNECTION_OPEN)
-		return;
-	if (connection->sent_bytes > 0) {
-		lb_operation_append(&connection->unanswered, lb_operation_take_first(&connection->unsent));
-		connection->sent_bytes = 0;
-	}
-	lb_transfer_dispatch(connection);
-	if (connection->state != CONNECTION_OPEN)
-		return;
-	if (connection->finishing && connection->unsent.first == NULL)
-		lb_connection_end(connection, LB_CLOSED, "closed as was asked for");
-	else
-		lb_connection_end(connection, LB_LOST, "%s", reason);
-}
-
-void
 lb_connection_reject(struct lb_connection *connection, const char *what)
 {
-	connection->rejected = true;
 	connection->rejection = what;
 }
 
@@ -409,7 +455,7 @@ lb_connection_free(struct lb_connection *connection)
 	connection->freed = true;
 	lb_source_enter(&connection->source);
 	if (connection->state != CONNECTION_ENDED)
-		lb_connection_end(connection, LB_CLOSED, "the connection was freed");
+		end_connection(connection, LB_CLOSED, "the connection was freed");
 	else
 		complete_outstanding(connection);
 	lb_source_free(&connection->source);

@@ -1,7 +1,7 @@
 /*
  * What the files of the connection share: connection.c (its life), connecting.c (until it is open), transfer.c (bytes
  * out and in, answers to operations), operation.c (the queue's entries and how they complete), requests.c and calls.c
- * (the public calls).
+ * (the public calls). Only connection.c ends a connection: connecting.c and transfer.c return what happened.
  */
 #ifndef CLIENT_LIB_CONNECTION_STATE_H
 #define CLIENT_LIB_CONNECTION_STATE_H
@@ -62,12 +62,11 @@ struct lb_connection {
 	struct lb_error failure;	/* of an ended one */
 	bool freed;			/* lb_connection_free has begun */
 	bool finishing;			/* nothing more is accepted; our side ends when all has left */
-	bool rejected;			/* lb_connection_reject, with the text: */
-	const char *rejection;
+	const char *rejection;		/* from lb_connection_reject; NULL: none */
 	int16_t metadata_version;	/* the newest that the broker has not refused */
 	bool closing_asked;		/* a METADATA of version 3 was submitted */
 
-	int fd;				/* stays open, but shut down, until the memory goes: see lb_connection_end */
+	int fd;				/* stays open, but shut down, until the memory goes: see end_connection */
 	int retired_fd;			/* of the address before, for watchers that still hold it */
 	struct lb_address_list addresses;
 	size_t next_address;
@@ -96,11 +95,6 @@ struct lb_connection {
 
 /* ---- connection.c ---- */
 
-/* Ends the connection with that reason: everything outstanding completes. */
-void lb_connection_end(struct lb_connection *connection, int code, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-/* The same, the socket having ended or failed: an answer that came ahead of the end still counts. */
-void lb_connection_lost(struct lb_connection *connection, const char *reason);
 /* Why an ended connection takes nothing any more. */
 enum lb_code lb_connection_refuse(const struct lb_connection *connection, struct lb_error *error);
 /* Takes an operation that is filled in: LB_OK, or it is still the caller's. */
@@ -111,18 +105,20 @@ struct lb_wants lb_connection_wants(const struct lb_connection *connection);
 
 /* ---- connecting.c ---- */
 
-/* Goes to the next address that does not refuse at once; none is left: the connection has ended. */
-void lb_connecting_begin(struct lb_connection *connection);
-void lb_connecting_process(struct lb_connection *connection);
+/* Both return LB_CANNOT_CONNECT and fill in *cause when the last address has failed. */
+enum lb_code lb_connecting_begin(struct lb_connection *connection, struct lb_error *cause);
+enum lb_code lb_connecting_process(struct lb_connection *connection, struct lb_error *cause);
 void lb_connecting_forget_retired(struct lb_connection *connection);
 
 /* ---- transfer.c ---- */
 
-/* Takes what has come, and gives it out. */
-void lb_transfer_receive(struct lb_connection *connection);
-void lb_transfer_send(struct lb_connection *connection);
-/* Gives out the answers that are whole. */
-void lb_transfer_dispatch(struct lb_connection *connection);
+enum transfer_result { TRANSFER_MORE, TRANSFER_WAIT, TRANSFER_EOF, TRANSFER_ERRNO, TRANSFER_NO_MEMORY };
+
+/* Each makes at most one system call. */
+enum transfer_result lb_transfer_receive(struct lb_connection *connection);
+enum transfer_result lb_transfer_send(struct lb_connection *connection);
+/* Passes complete answers to their operations. Any result but LB_OK means that the connection must end; *cause says why. */
+enum lb_code lb_transfer_dispatch(struct lb_connection *connection, struct lb_error *cause);
 
 /* ---- operation.c ---- */
 

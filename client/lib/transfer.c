@@ -11,12 +11,12 @@
 #include <string.h>
 
 #include "client/lib/connection_state.h"
+#include "client/lib/error.h"
 
 enum {
 	TRANSFER_INPUT_FIRST_BYTES = 16 * 1024,
 	TRANSFER_INPUT_MAX_BYTES = 4 + LB_FRAME_MAX_BYTES,
 	TRANSFER_FRAMES_MAX = 64,	/* to one sendmsg */
-	TRANSFER_CALLS_MAX = 16,	/* reads and writes in one turn: others want theirs */
 };
 
 /* ---- out ---- */
@@ -51,9 +51,8 @@ advance(struct lb_connection *connection, size_t bytes)
 	}
 }
 
-/* Returns 1: go on; 0: not now; -1: the socket has failed, with errno. */
-static int
-send_some(struct lb_connection *connection)
+enum transfer_result
+lb_transfer_send(struct lb_connection *connection)
 {
 	struct iovec pieces[TRANSFER_FRAMES_MAX];
 	size_t bytes;
@@ -61,32 +60,11 @@ send_some(struct lb_connection *connection)
 	ssize_t sent = sendmsg(connection->fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
 
 	if (sent < 0)
-		return errno == EINTR ? 1 : errno == EAGAIN ? 0 : -1;
+		return errno == EINTR ? TRANSFER_MORE : errno == EAGAIN ? TRANSFER_WAIT : TRANSFER_ERRNO;
 	advance(connection, (size_t)sent);
 	/* After all bytes have been accounted for: a callback may end the connection, which asks what has left. */
 	lb_operation_complete_left(connection);
-	return (size_t)sent == bytes;
-}
-
-/* What has been answered before all of it was sent is over once it has been. */
-void
-lb_transfer_send(struct lb_connection *connection)
-{
-	int result = 1;
-
-	for (int calls = 0; calls < TRANSFER_CALLS_MAX && result > 0; calls++)
-		result = connection->state == CONNECTION_OPEN && connection->unsent.first != NULL ? send_some(connection) : 0;
-	if (result < 0) {
-		const char *reason = strerror(errno);
-
-		/* The broker may have said why it closed. */
-		lb_transfer_receive(connection);
-		lb_connection_lost(connection, reason);
-		return;
-	}
-	lb_transfer_dispatch(connection);
-	if (connection->state == CONNECTION_OPEN && connection->finishing && connection->unsent.first == NULL)
-		shutdown(connection->fd, SHUT_WR);
+	return (size_t)sent == bytes ? TRANSFER_MORE : TRANSFER_WAIT;
 }
 
 /* ---- in ---- */
@@ -98,24 +76,25 @@ is_early(const struct lb_connection *connection)
 	return connection->unanswered.first == NULL && connection->sent_bytes > 0;
 }
 
-static bool
-check_order(struct lb_connection *connection, const struct lb_answer *answer, int64_t bytes)
+static enum lb_code
+refuse_answer(struct lb_error *cause, const char *what)
+{
+	return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1, "%s; is it a logbroker's port?", what);
+}
+
+static enum lb_code
+check_order(struct lb_connection *connection, const struct lb_answer *answer, int64_t bytes, struct lb_error *cause)
 {
 	bool early = is_early(connection);
 	struct operation *due = early ? connection->unsent.first : connection->unanswered.first;
 
 	if (due == NULL || due->kind == LB_FRAME_UNANSWERED ||
-	    (early && (size_t)bytes < connection->input.end - connection->input.start)) {
-		lb_connection_end(connection, LB_BAD_ANSWER,
-		    "an answer came that nobody asked for; is it a logbroker's port?");
-		return false;
-	}
-	if (due->id != answer->correlation_id) {
-		lb_connection_end(connection, LB_BAD_ANSWER, "an answer to request %" PRId32 " came where the one to %" PRId32
+	    (early && (size_t)bytes < connection->input.end - connection->input.start))
+		return refuse_answer(cause, "an answer came that nobody asked for");
+	if (due->id != answer->correlation_id)
+		return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1, "an answer to request %" PRId32 " came where the one to %" PRId32
 		    " was due; is it a logbroker's port?", answer->correlation_id, due->id);
-		return false;
-	}
-	return !early;
+	return LB_OK;
 }
 
 static void
@@ -162,25 +141,23 @@ mark_unexecuted(struct operation_queue *queue, const struct lb_closing *closing)
 }
 
 /* The input does not begin with an answer: it is the closing frame, or not this protocol. */
-static void
-take_last_frame(struct lb_connection *connection)
+static enum lb_code
+take_last_frame(struct lb_connection *connection, struct lb_error *cause)
 {
 	const struct connection_input *input = &connection->input;
 	struct lb_closing closing;
 
-	if (!connection->closing_asked || !lb_decode_closing(&closing, input->bytes + input->start, input->end - input->start)) {
-		lb_connection_end(connection, LB_BAD_ANSWER, "what came is no answer of this protocol; is it a logbroker's port?");
-		return;
-	}
+	if (!connection->closing_asked || !lb_decode_closing(&closing, input->bytes + input->start, input->end - input->start))
+		return refuse_answer(cause, "what came is no answer of this protocol");
 	confirm_through(connection, closing.last_executed);
 	mark_unexecuted(&connection->unanswered, &closing);
 	mark_unexecuted(&connection->unsent, &closing);
-	lb_connection_end(connection, LB_LOST, "the broker closed the connection%s",
+	return lb_error_set(cause, LB_LOST, NULL, -1, -1, "the broker closed the connection%s",
 	    closing.next_too_large ? ": a request exceeds its max_frame_bytes" : "");
 }
 
-void
-lb_transfer_dispatch(struct lb_connection *connection)
+enum lb_code
+lb_transfer_dispatch(struct lb_connection *connection, struct lb_error *cause)
 {
 	struct connection_input *input = &connection->input;
 
@@ -188,20 +165,21 @@ lb_transfer_dispatch(struct lb_connection *connection)
 		struct lb_answer answer;
 		int64_t bytes = lb_decode_answer(&answer, input->bytes + input->start, input->end - input->start);
 
-		if (bytes < 0)
-			take_last_frame(connection);
 		if (bytes <= 0)
-			return;
+			return bytes < 0 ? take_last_frame(connection, cause) : LB_OK;
 		confirm_through(connection, answer.correlation_id);
-		if (!check_order(connection, &answer, bytes))
-			return;
+		if (check_order(connection, &answer, bytes, cause) != LB_OK)
+			return LB_BAD_ANSWER;
+		if (is_early(connection))
+			break;
 		input->answer_bytes = (size_t)bytes;
 		give_out(connection, &answer);
 		input->start += input->answer_bytes;
 		input->answer_bytes = 0;
-		if (connection->rejected && connection->state == CONNECTION_OPEN)
-			lb_connection_end(connection, LB_BAD_ANSWER, "%s; is it a logbroker's port?", connection->rejection);
+		if (connection->rejection != NULL && connection->state == CONNECTION_OPEN)
+			return refuse_answer(cause, connection->rejection);
 	}
+	return LB_OK;
 }
 
 void *
@@ -255,37 +233,22 @@ make_room(struct connection_input *input)
 	return true;
 }
 
-/* Returns true when there may be more. */
-static bool
-read_some(struct lb_connection *connection)
+enum transfer_result
+lb_transfer_receive(struct lb_connection *connection)
 {
 	struct connection_input *input = &connection->input;
 	size_t room;
 	ssize_t got;
 
-	if (!make_room(input)) {
-		lb_connection_end(connection, LB_NO_MEMORY, "out of memory for its answers");
-		return false;
-	}
+	if (!make_room(input))
+		return TRANSFER_NO_MEMORY;
 	room = input->capacity - input->end;
 	got = recv(connection->fd, input->bytes + input->end, room, MSG_DONTWAIT);
-	if (got < 0 && (errno == EINTR || errno == EAGAIN))
-		return errno == EINTR;
-	if (got <= 0) {
-		lb_connection_lost(connection, got == 0 ? "the broker closed the connection" : strerror(errno));
-		return false;
-	}
+	if (got < 0)
+		return errno == EINTR ? TRANSFER_MORE : errno == EAGAIN ? TRANSFER_WAIT : TRANSFER_ERRNO;
+	if (got == 0)
+		return TRANSFER_EOF;
 	connection->transferred = true;
 	input->end += (size_t)got;
-	lb_transfer_dispatch(connection);
-	return (size_t)got == room;
-}
-
-void
-lb_transfer_receive(struct lb_connection *connection)
-{
-	for (int reads = 0; reads < TRANSFER_CALLS_MAX && connection->state == CONNECTION_OPEN; reads++) {
-		if (!read_some(connection))
-			return;
-	}
+	return (size_t)got == room ? TRANSFER_MORE : TRANSFER_WAIT;
 }
