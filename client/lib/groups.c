@@ -3,11 +3,68 @@
  */
 #include "client/lib/groups.h"
 
-#include "client/lib/link.h"
-#include "client/lib/sender.h"
+#include <stdlib.h>
+
 #include "common/clock.h"
 
-enum { REFRESH_NS = CLOCK_NS_PER_S };	/* between two requests for a topic with a partition that is not open */
+enum {
+	REFRESH_NS = CLOCK_NS_PER_S,	/* between two requests for a topic with a partition that is not open */
+	GROUPS_MAX = 1024,	/* as many as a broker can have; if one tells of more, they share connections, which is no error */
+};
+
+struct lb_link *
+lb_groups_link(struct lb_producer *producer, int32_t group)
+{
+	struct lb_link *link;
+
+	group = group < GROUPS_MAX ? group : group % GROUPS_MAX;
+	for (link = producer->links; link != NULL; link = link->next) {
+		if (link->group == group)
+			return link;
+	}
+	link = calloc(1, sizeof(*link));
+	if (link == NULL)
+		return NULL;
+	link->producer = producer;
+	link->group = group;
+	lb_watch_init(&link->watch, producer->epoll_fd);
+	TAILQ_INIT(&link->ready);
+	lb_backoff_init(&link->backoff, (uint64_t)clock_now_ns() ^ (uint64_t)(uintptr_t)link);
+	link->next = producer->links;
+	producer->links = link;
+	return link;
+}
+
+static bool
+has_something(const struct lb_partition *partition)
+{
+	return partition->unsent != NULL && !partition->unsent->open;
+}
+
+void
+lb_groups_unschedule(struct lb_partition *partition)
+{
+	if (partition->ready)
+		TAILQ_REMOVE(&partition->link->ready, partition, by_turn);
+	partition->ready = false;
+}
+
+void
+lb_groups_schedule(struct lb_partition *partition)
+{
+	if (partition->link != partition->home) {
+		lb_groups_unschedule(partition);
+		if (partition->in_flight > 0)
+			return;
+		partition->link = partition->home;
+	}
+	if (!has_something(partition)) {
+		lb_groups_unschedule(partition);
+	} else if (!partition->ready) {
+		TAILQ_INSERT_TAIL(&partition->link->ready, partition, by_turn);
+		partition->ready = true;
+	}
+}
 
 void
 lb_groups_take(struct lb_topic *topic, const struct lb_topic_metadata *metadata)
@@ -22,12 +79,12 @@ lb_groups_take(struct lb_topic *topic, const struct lb_topic_metadata *metadata)
 	}
 	topic->refresh_ns = topic->open_count < topic->partition_count ? clock_now_ns() + REFRESH_NS : INT64_MAX;
 	for (int32_t i = 0; i < topic->partition_count && i < metadata->partition_count; i++) {
-		struct lb_link *link = lb_link_of_group(topic->producer, metadata->partitions[i].group);
+		struct lb_link *link = lb_groups_link(topic->producer, metadata->partitions[i].group);
 
 		if (link == NULL)
 			continue;
 		topic->partitions[i].home = link;
-		lb_sender_update(&topic->partitions[i]);
+		lb_groups_schedule(&topic->partitions[i]);
 	}
 }
 

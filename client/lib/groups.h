@@ -1,11 +1,16 @@
 /*
- * Which worker of the broker has which partition: METADATA, applied to a topic's partitions.
+ * Assigns partitions to links by the groups in METADATA, and queues them there. Opens no connection and sends no records.
  */
 #ifndef CLIENT_LIB_GROUPS_H
 #define CLIENT_LIB_GROUPS_H
 
 #include "client/lib/producer_state.h"
 
+/* The group's link, made if need be; it connects when something is to be sent. NULL: no memory. */
+struct lb_link *lb_groups_link(struct lb_producer *producer, int32_t group);
+/* Queues the partition on its link if it can send, else dequeues it. Call it when its bundles or its home change. */
+void lb_groups_schedule(struct lb_partition *partition);
+void lb_groups_unschedule(struct lb_partition *partition);
 /*
  * Each partition is at home where METADATA says. One that is not in it stays where it was, and so does one without memory
  * for its link.

@@ -4,7 +4,6 @@
 #include "client/lib/link.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "client/lib/error.h"
@@ -15,31 +14,7 @@
 enum {
 	MEMORY_RETRY_MS = 10,	/* what could be sent and was not had no memory for its operation */
 	LOCAL_ANSWER_MS = 10,
-	GROUPS_MAX = 1024,	/* as many as a broker can have; if one tells of more, they share connections, which is no error */
 };
-
-struct lb_link *
-lb_link_of_group(struct lb_producer *producer, int32_t group)
-{
-	struct lb_link *link;
-
-	group = group < GROUPS_MAX ? group : group % GROUPS_MAX;
-	for (link = producer->links; link != NULL; link = link->next) {
-		if (link->group == group)
-			return link;
-	}
-	link = calloc(1, sizeof(*link));
-	if (link == NULL)
-		return NULL;
-	link->producer = producer;
-	link->group = group;
-	lb_watch_init(&link->watch, producer->epoll_fd);
-	TAILQ_INIT(&link->ready);
-	lb_backoff_init(&link->backoff, (uint64_t)clock_now_ns() ^ (uint64_t)(uintptr_t)link);
-	link->next = producer->links;
-	producer->links = link;
-	return link;
-}
 
 void
 lb_link_drop(struct lb_link *link)

@@ -7,8 +7,6 @@
 
 #include "client/lib/producer_state.h"
 
-/* The group's link, made if need be; it connects when something is to be sent. NULL: no memory. */
-struct lb_link *lb_link_of_group(struct lb_producer *producer, int32_t group);
 /* Can a frame be submitted now? Begins to connect where there is no connection and it is time. */
 bool lb_link_usable(struct lb_link *link, int64_t now_ns);
 /* How a PRODUCE is submitted on a usable link. */

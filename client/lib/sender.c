@@ -15,37 +15,6 @@
 #include "client/lib/outcome.h"
 #include "common/clock.h"
 
-static bool
-has_something(const struct lb_partition *partition)
-{
-	return partition->unsent != NULL && !partition->unsent->open;
-}
-
-static void
-leave_turn(struct lb_partition *partition)
-{
-	if (partition->ready)
-		TAILQ_REMOVE(&partition->link->ready, partition, by_turn);
-	partition->ready = false;
-}
-
-void
-lb_sender_update(struct lb_partition *partition)
-{
-	if (partition->link != partition->home) {
-		leave_turn(partition);
-		if (partition->in_flight > 0)
-			return;
-		partition->link = partition->home;
-	}
-	if (!has_something(partition)) {
-		leave_turn(partition);
-	} else if (!partition->ready) {
-		TAILQ_INSERT_TAIL(&partition->link->ready, partition, by_turn);
-		partition->ready = true;
-	}
-}
-
 void
 lb_sender_close(struct lb_bundle *bundle)
 {
@@ -55,7 +24,7 @@ lb_sender_close(struct lb_bundle *bundle)
 	lb_accumulator_close(&producer->accumulator, bundle);
 	lb_bundle_seal(bundle, partition->topic->name, partition->number, producer->options.ack);
 	partition->expected_bytes = bundle->frame_bytes;
-	lb_sender_update(partition);
+	lb_groups_schedule(partition);
 }
 
 /* ---- answers ---- */
@@ -132,7 +101,7 @@ on_answer(void *context, const struct lb_answer *answer, const struct lb_error *
 	} else {
 		come_back(bundle, error);
 	}
-	lb_sender_update(partition);
+	lb_groups_schedule(partition);
 }
 
 /* ---- sending ---- */
@@ -156,8 +125,8 @@ send_next(struct lb_link *link, int64_t now_ns)
 	partition->in_flight++;
 	link->in_flight++;
 	partition->unsent = TAILQ_NEXT(bundle, of_partition);
-	leave_turn(partition);
-	lb_sender_update(partition);
+	lb_groups_unschedule(partition);
+	lb_groups_schedule(partition);
 	return true;
 }
 
@@ -205,7 +174,7 @@ give_up(struct lb_bundle *bundle)
 		lb_outcome_failed(bundle, LB_CANNOT_CONNECT, link->failure.text);
 	else
 		lb_outcome_failed(bundle, LB_TIMED_OUT, reason);
-	lb_sender_update(partition);
+	lb_groups_schedule(partition);
 }
 
 void

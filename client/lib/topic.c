@@ -8,7 +8,6 @@
 #include "client/lib/codec.h"
 #include "client/lib/error.h"
 #include "client/lib/groups.h"
-#include "client/lib/link.h"
 #include "client/lib/outcome.h"
 #include "client/lib/producer.h"
 #include "client/lib/producer_state.h"
@@ -57,7 +56,7 @@ make_topic(struct lb_producer *producer, const struct lb_topic_metadata *metadat
 {
 	size_t count = (size_t)metadata->partition_count;
 	struct lb_topic *topic = calloc(1, sizeof(*topic) + count * sizeof(topic->partitions[0]));
-	struct lb_link *first = lb_link_of_group(producer, metadata->partitions[0].group);
+	struct lb_link *first = lb_groups_link(producer, metadata->partitions[0].group);
 
 	if (topic == NULL || first == NULL) {
 		free(topic);
@@ -455,7 +454,7 @@ send_together(struct lb_partition *partition, const struct lb_payload *records, 
 			lb_sender_close(left);
 		lb_bundle_seal(bundle, topic->name, partition->number, topic->producer->options.ack);
 	}
-	lb_sender_update(partition);
+	lb_groups_schedule(partition);
 	after_send(topic->producer, true);
 	return LB_OK;
 }
