@@ -8,8 +8,8 @@ liblogbroker_la_SOURCES = \
 	%D%/groups.h %D%/link.c %D%/link.h %D%/logbroker.h %D%/namespace.h %D%/operation.c %D%/outcome.c %D%/outcome.h \
 	%D%/placing.c %D%/pool.c %D%/pool.h %D%/producer.c %D%/producer.h %D%/producer_state.h %D%/reader.c %D%/reader.h \
 	%D%/requests.c %D%/sender.c %D%/sender.h %D%/source.c %D%/source.h %D%/stopwatch.h %D%/subscription.c \
-	%D%/subscription.h %D%/threaded.c %D%/threaded.h %D%/threaded_loop.c %D%/topic.c %D%/transfer.c %D%/turns.c \
-	%D%/wait.c %D%/wait.h %D%/watch.c %D%/watch.h common/bytes.h common/clock.c common/clock.h common/crc32c.c \
+	%D%/subscription.h %D%/threaded.c %D%/threaded_loop.c %D%/threaded_loop.h %D%/topic.c %D%/transfer.c %D%/turns.c \
+	%D%/watch.c %D%/watch.h common/bytes.h common/clock.c common/clock.h common/crc32c.c \
 	common/crc32c.h common/record.c common/record.h
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) -include $(top_srcdir)/%D%/namespace.h
 liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 1:0:1 \

@@ -5,7 +5,6 @@
  */
 #include "client/lib/connection_state.h"
 #include "client/lib/error.h"
-#include "client/lib/wait.h"
 
 struct call {
 	struct lb_connection *connection;

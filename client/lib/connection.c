@@ -15,7 +15,6 @@
 
 #include "client/lib/connection_state.h"
 #include "client/lib/error.h"
-#include "client/lib/wait.h"
 #include "common/bytes.h"
 #include "common/clock.h"
 

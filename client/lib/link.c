@@ -8,7 +8,6 @@
 
 #include "client/lib/error.h"
 #include "client/lib/groups.h"
-#include "client/lib/wait.h"
 #include "common/clock.h"
 
 enum {

@@ -18,7 +18,6 @@
 #include "client/lib/link.h"
 #include "client/lib/outcome.h"
 #include "client/lib/sender.h"
-#include "client/lib/wait.h"
 #include "common/clock.h"
 
 enum {

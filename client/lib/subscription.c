@@ -14,7 +14,6 @@
 
 #include "client/lib/address.h"
 #include "client/lib/error.h"
-#include "client/lib/wait.h"
 #include "common/clock.h"
 
 enum { EVENTS = 64 };

@@ -1,6 +1,4 @@
-/* The threaded producer's public functions. They run in the callers' threads; see threaded.h. */
-#include "client/lib/threaded.h"
-
+/* The threaded producer's public functions. They run in the callers' threads; see threaded_loop.h. */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -9,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/lib/error.h"
+#include "client/lib/threaded_loop.h"
 #include "common/clock.h"
 
 static int64_t

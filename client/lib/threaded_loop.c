@@ -2,13 +2,14 @@
  * The threaded producer's thread: opens the topic, passes queued records to an ordinary producer and reports their outcomes.
  * Any callback may stop it; after that, `producer` and `probe` are NULL and the queue stays empty.
  */
+#include "client/lib/threaded_loop.h"
+
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 
 #include "client/lib/error.h"
-#include "client/lib/threaded.h"
-#include "client/lib/wait.h"
+#include "client/lib/source.h"
 #include "common/clock.h"
 
 static void

@@ -2,8 +2,8 @@
  * The threaded producer's state. threaded.c runs in the callers' threads and only queues records. threaded_loop.c runs in the
  * producer's thread, which alone uses the ordinary producer. The mutex is never held during network I/O or a callback.
  */
-#ifndef CLIENT_LIB_THREADED_H
-#define CLIENT_LIB_THREADED_H
+#ifndef CLIENT_LIB_THREADED_LOOP_H
+#define CLIENT_LIB_THREADED_LOOP_H
 
 #include <pthread.h>
 #include <sys/queue.h>
