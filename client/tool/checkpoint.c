@@ -30,6 +30,7 @@
 #include <unistd.h>
 
 #include "client/tool/tool.h"
+#include "common/signature.h"
 
 enum { PARTITION_MAX = 99998, LINE_BYTES = 320 };
 
@@ -203,14 +204,10 @@ read_line(FILE *file, char line[LINE_BYTES])
 static bool
 accept_encoding(char line[LINE_BYTES])
 {
-	static const char wide[][5] = { "\xff\xfel\0", "\xfe\xff\0l", "l\0o\0", "\0l\0o", "\xff\xfe\0\0", "\0\0\xfe\xff" };
+	size_t bom = signature_bom_bytes(line, LINE_BYTES);
 
-	for (size_t i = 0; i < sizeof(wide) / sizeof(wide[0]); i++)
-		if (memcmp(line, wide[i], 4) == 0)
-			return false;
-	if (memcmp(line, "\xef\xbb\xbf", 3) == 0)
-		memmove(line, line + 3, LINE_BYTES - 3);
-	return true;
+	memmove(line, line + bom, LINE_BYTES - bom);
+	return signature_wide_encoding(line, LINE_BYTES) == NULL;
 }
 
 static int
