@@ -28,16 +28,6 @@ static char path[LOGKIT_PATH_BYTES];
 
 /* ---- reads past the cache ---- */
 
-static int
-open_direct(void)
-{
-	int dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int fd = direct_open(dir_fd, 0);
-
-	close(dir_fd);
-	return fd;
-}
-
 /* A file of `bytes` random bytes as segment 0; returns them, or NULL where nothing can be read past the cache. */
 static uint8_t *
 begin_direct(size_t bytes, int *fd)
@@ -52,7 +42,7 @@ begin_direct(size_t bytes, int *fd)
 	logkit_close(&kit);
 	logkit_segment_path(&kit, 0, path);
 	logkit_write_file(path, content, bytes);
-	*fd = open_direct();
+	*fd = direct_open(AT_FDCWD, path);
 	if (*fd != -1)
 		return content;
 	ck_assert_int_eq(errno, EOPNOTSUPP);
@@ -156,10 +146,10 @@ START_TEST(a_short_direct_read_is_no_end)
 	close(fd);
 	/* Found out at the first read only. */
 	logkit_set_fault((struct logkit_fault){ .call = CALL_PREAD, .at = 1, .error = EINVAL });
-	ck_assert_int_eq(open_direct(), -1);
+	ck_assert_int_eq(direct_open(AT_FDCWD, path), -1);
 	ck_assert_int_eq(errno, EOPNOTSUPP);
 	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = EINVAL });
-	ck_assert_int_eq(open_direct(), -1);
+	ck_assert_int_eq(direct_open(AT_FDCWD, path), -1);
 	ck_assert_int_eq(errno, EOPNOTSUPP);
 	logkit_clear_fault();
 	free(content);
@@ -196,7 +186,7 @@ START_TEST(a_file_system_that_takes_the_flag_and_reads_its_cache)
 	close(fd);
 	free(content);
 	through_the_cache = true;
-	fd = open_direct();
+	fd = direct_open(AT_FDCWD, path);
 	through_the_cache = false;
 	ck_assert_int_eq(fd, -1);
 	ck_assert_int_eq(errno, EOPNOTSUPP);

@@ -69,10 +69,8 @@ fake_fiemap(int fd, struct fiemap *map)
 static bool
 has_direct_reads(void)
 {
-	int dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int fd = direct_open(dir_fd, 0);
+	int fd = direct_open(AT_FDCWD, path);
 
-	close(dir_fd);
 	return fd != -1 && close(fd) == 0;
 }
 

@@ -162,11 +162,13 @@ check_format(struct recovery *r, struct tail *tail, size_t last)
 static int
 open_to_read(struct recovery *r, int64_t base, int fd)
 {
+	char file[SEGMENT_NAME_BYTES];
 	int direct_fd;
 
 	if (!r->known->from_disk)
 		return fd;
-	direct_fd = direct_open(r->dir_fd, base);
+	segment_name(file, base);
+	direct_fd = direct_open(r->dir_fd, file);
 	if (direct_fd != -1)
 		return direct_fd;
 	if (errno != EOPNOTSUPP)

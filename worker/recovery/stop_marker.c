@@ -13,7 +13,7 @@
 #include "common/bytes.h"
 #include "common/crc32c.h"
 #include "common/log.h"
-#include "worker/storage/segment.h"
+#include "worker/storage/file.h"
 #include "worker/storage/syscalls.h"
 
 enum {

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "worker/storage/compat.h"
-#include "worker/storage/segment.h"
+#include "worker/storage/file.h"
 #include "worker/storage/syscalls.h"
 #include "worker/storage/unwritten.h"
 
@@ -46,9 +46,9 @@ first_read_impossible(int fd)
 }
 
 int
-direct_open(int dir_fd, int64_t base)
+direct_open(int dir_fd, const char *name)
 {
-	int fd = segment_open_file(dir_fd, base, O_RDONLY | O_DIRECT);
+	int fd = segment_open_regular(dir_fd, name, O_RDONLY | O_DIRECT);
 
 	if (fd == -1) {
 		errno = errno == EINVAL ? EOPNOTSUPP : errno;

@@ -11,11 +11,11 @@
 #include <sys/types.h>
 
 /*
- * Opens the segment file of that base for reading past the page cache. Pages of it that are dirty are written back by the
+ * Opens a regular file for reading past the page cache. Pages of it that are dirty are written back by the
  * reads themselves, and a read fails when that does. Returns the descriptor, or -1 with errno; EOPNOTSUPP: this file
  * system reads nothing, or not this file, past its cache.
  */
-int direct_open(int dir_fd, int64_t base);
+int direct_open(int dir_fd, const char *name);
 
 /* Is there a disk behind the file? Not on a file system in memory: what its cache shows is all there is. */
 bool direct_has_disk(int fd);

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "worker/storage/compat.h"
-#include "worker/storage/segment.h"
+#include "worker/storage/file.h"
 #include "worker/storage/store.h"
 #include "worker/storage/syscalls.h"
 

@@ -90,13 +90,6 @@ open_directory(int data_fd, const char *name)
 	return syscalls.open(data_fd, name, flags, 0);
 }
 
-/* Wraps beyond the year 2262, which is of no consequence: it is only compared. */
-static int64_t
-modified_ns(const struct stat *st)
-{
-	return (int64_t)((uint64_t)st->st_mtim.tv_sec * CLOCK_NS_PER_S + (uint64_t)st->st_mtim.tv_nsec);
-}
-
 void
 partition_note_cache(struct partition *p, const char *file, int error)
 {
@@ -319,7 +312,7 @@ is_as_left(const struct inventory *inventory, const struct stop_state *stopped)
 		return false;
 	segment_name(file, stopped->base);
 	return fstatat(inventory->dir_fd, file, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size == stopped->file_bytes
-	    && modified_ns(&st) == stopped->modified_ns;
+	    && file_modified_ns(&st) == stopped->modified_ns;
 }
 
 /* What is known, given what stands in the directory. */
@@ -393,7 +386,7 @@ tell_state(const struct partition *p, struct stop_state *state)
 	if (syscalls.fstat(active->fd, &st) == -1)
 		return -1;
 	*state = (struct stop_state){ .base = active->base, .end = active->end, .position = active->bytes,
-		.file_bytes = st.st_size, .modified_ns = modified_ns(&st) };
+		.file_bytes = st.st_size, .modified_ns = file_modified_ns(&st) };
 	return 0;
 }
 

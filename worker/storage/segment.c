@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "worker/storage/direct.h"
@@ -99,136 +98,12 @@ segment_is_shared(const struct segment *segment)
 }
 
 int
-segment_open_regular(int dir_fd, const char *name, int flags)
-{
-	struct stat st;
-	int fd, error = 0;
-
-	/* O_NONBLOCK: a pipe put there since the listing must not hold us up. It means nothing to a regular file. */
-	fd = syscalls.open(dir_fd, name, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0);
-	if (fd == -1)
-		return -1;
-	if (syscalls.fstat(fd, &st) == -1)
-		error = errno;
-	else if (!S_ISREG(st.st_mode))
-		error = EIO;
-	if (error == 0)
-		return fd;
-	close(fd);
-	errno = error;
-	return -1;
-}
-
-int
 segment_open_file(int dir_fd, int64_t base, int flags)
 {
 	char name[SEGMENT_NAME_BYTES];
 
 	segment_name(name, base);
 	return segment_open_regular(dir_fd, name, flags);
-}
-
-int
-segment_create_file(int dir_fd, const char *name)
-{
-	int flags = O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW;
-	int fd = syscalls.open(dir_fd, name, flags, SEGMENT_FILE_MODE);
-
-	if (fd == -1 && errno == EEXIST && syscalls.unlink(dir_fd, name) == 0)
-		fd = syscalls.open(dir_fd, name, flags, SEGMENT_FILE_MODE);
-	if (fd == -1)
-		return -1;
-	if (syscalls.fchmod(fd, SEGMENT_FILE_MODE) == -1) {
-		int error = errno;
-
-		close(fd);
-		syscalls.unlink(dir_fd, name);
-		errno = error;
-		return -1;
-	}
-	return fd;
-}
-
-int64_t
-segment_file_bytes(int fd)
-{
-	struct stat st;
-
-	return syscalls.fstat(fd, &st) == -1 ? -1 : (int64_t)st.st_size;
-}
-
-int64_t
-segment_whole_bytes(int fd, int64_t bytes)
-{
-	struct stat st;
-
-	if (syscalls.fstat(fd, &st) == -1)
-		return -1;
-	if (st.st_nlink > 0 && (int64_t)st.st_size >= bytes)
-		return (int64_t)st.st_size;
-	errno = EIO;
-	return -1;
-}
-
-int64_t
-segment_behind_hole(int fd, int64_t position, int64_t file_bytes)
-{
-	off_t data = lseek(fd, position, SEEK_DATA);
-
-	if (data == -1)
-		return errno == ENXIO ? file_bytes : position;
-	return data;
-}
-
-int
-segment_write(int fd, const void *from, size_t bytes, int64_t position)
-{
-	const uint8_t *p = from;
-
-	while (bytes > 0) {
-		ssize_t n = syscalls.pwrite(fd, p, bytes, position);
-
-		if (n == -1 && errno == EINTR)
-			continue;
-		if (n <= 0) {
-			errno = n == 0 ? EIO : errno;
-			return -1;
-		}
-		p += n;
-		bytes -= (size_t)n;
-		position += n;
-	}
-	return 0;
-}
-
-ssize_t
-segment_read(int fd, void *to, size_t bytes, int64_t position)
-{
-	size_t got = 0;
-
-	while (got < bytes) {
-		ssize_t n = syscalls.pread(fd, (uint8_t *)to + got, bytes - got, position + (int64_t)got);
-
-		if (n == -1 && errno == EINTR)
-			continue;
-		if (n == -1)
-			return -1;
-		if (n == 0)
-			break;
-		got += (size_t)n;
-	}
-	return (ssize_t)got;
-}
-
-int
-segment_truncate(int fd, int64_t bytes)
-{
-	int done;
-
-	do
-		done = syscalls.ftruncate(fd, bytes);
-	while (done == -1 && errno == EINTR);
-	return done;
 }
 
 /* Notes the batch in the index as if it were written, and checks that it is what the caller says. */
@@ -292,16 +167,6 @@ read_in_memory(struct residency *residency, int fd, void *to, size_t bytes, int6
 		return n;
 	errno = EAGAIN;
 	return -1;
-}
-
-int
-segment_cut(int fd, int64_t bytes)
-{
-	int64_t file_bytes = segment_whole_bytes(fd, bytes);
-
-	if (file_bytes == -1)
-		return -1;
-	return file_bytes == bytes ? 0 : segment_truncate(fd, bytes);
 }
 
 /* The length word at `position`, which only grows, all of it before `end`; or NULL with errno (EBADMSG: the file ends inside). */

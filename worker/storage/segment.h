@@ -1,6 +1,6 @@
 /*
  * One segment file: its descriptor, how far it is readable, its sparse index, and the reference count that keeps
- * them while a partition, a job or a slice needs them. Owns names of segment files, whole reads and writes, and the
+ * them while a partition, a job or a slice needs them. Owns names of segment files and the
  * walk over records' lengths; does not know which segment is active, what stands before or behind it, or why.
  *
  * The reference count may be changed by any thread. The rest belongs to the partition's owner (or to the job that is
@@ -13,10 +13,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <sys/types.h>
 
 #include "common/bytes.h"
 #include "common/record.h"
+#include "worker/storage/file.h"
 #include "worker/storage/index.h"
 #include "worker/storage/residency.h"
 
@@ -37,7 +37,6 @@ struct segment {
 
 enum {
 	SEGMENT_NAME_BYTES = 48,
-	SEGMENT_FILE_MODE = 0640,
 	SEGMENT_BASE_DIGITS = 20,
 };
 
@@ -57,39 +56,8 @@ void segment_drop(struct segment *segment);
 /* Has anybody else a reference? When not, what they did with theirs is seen, and only the caller could give out a new one. */
 bool segment_is_shared(const struct segment *segment);
 
-/* Opens a file of that name, which must be a regular one. Returns the descriptor, or -1 with errno (EIO: it is not). */
-int segment_open_regular(int dir_fd, const char *name, int flags);
-
 /* Opens the segment file of that base, which must be a regular file. Returns the descriptor, or -1 with errno. */
 int segment_open_file(int dir_fd, int64_t base, int flags);
-
-/* Creates a file with mode 0640 for writing, in place of a left-over of that name. Returns its descriptor, or -1. */
-int segment_create_file(int dir_fd, const char *name);
-
-/* Size of an open file, or -1 with errno. */
-int64_t segment_file_bytes(int fd);
-
-/* The first place from `position` on that is not in a hole of the file: what is preallocated can be a terabyte. */
-int64_t segment_behind_hole(int fd, int64_t position, int64_t file_bytes);
-
-/* Writes all of it, in several calls if need be. Returns 0, or -1 with errno: an unknown part is then written. */
-int segment_write(int fd, const void *from, size_t bytes, int64_t position);
-
-/* Reads until `bytes` are there or the file ends. Returns the number read, or -1 with errno. */
-ssize_t segment_read(int fd, void *to, size_t bytes, int64_t position);
-
-/* Cuts (or extends) the file. Returns 0, or -1 with errno. */
-int segment_truncate(int fd, int64_t bytes);
-
-/*
- * Size of an open segment with that many bytes of records, or -1 with errno: EIO, it ends before, or has no name any more, since
- * somebody else has cut, removed or replaced it under our hands. A short one is left so: to extend it would turn what is lost into
- * zeros.
- */
-int64_t segment_whole_bytes(int fd, int64_t bytes);
-
-/* Cuts what stands behind `bytes`. Returns 0, or -1 with errno, as above. */
-int segment_cut(int fd, int64_t bytes);
 
 /* The record's bytes with its header, from its first 4 bytes; 0 when no record can have that length. */
 static inline size_t
