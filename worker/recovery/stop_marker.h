@@ -17,14 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* How the active segment was left. */
-struct stop_state {
-	int64_t base;
-	int64_t end;
-	int64_t position;
-	int64_t file_bytes;
-	int64_t modified_ns;
-};
+#include "worker/storage/partition.h"
 
 struct stop_entry {
 	const char *name;		/* of the partition's directory */

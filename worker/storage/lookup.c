@@ -13,13 +13,11 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "worker/storage/index_file.h"
-#include "worker/storage/partition_state.h"
+#include "worker/storage/segments.h"
 
 enum {
 	/* So long a segment that could not be loaded, for want of memory or descriptors, or read is not tried again. */
 	LOAD_RETRY_NS = 100 * CLOCK_NS_PER_MS,
-	/* A log may have tens of thousands of segments; so many of the sealed ones stay open, the last read ones. */
-	LOADED_MAX = 16,
 	SHORTAGE_REPORT_S = 10,
 };
 
@@ -41,24 +39,6 @@ leaves_room(int fd, bool within_max)
 }
 
 /* ---- find ---- */
-
-struct sealed *
-partition_find_sealed(const struct partition *p, int64_t offset)
-{
-	size_t low = 0, high = p->sealed_count;
-
-	if (offset >= p->active->base || p->sealed_count == 0 || offset < p->sealed[0].base)
-		return NULL;
-	while (high - low > 1) {
-		size_t middle = low + (high - low) / 2;
-
-		if (p->sealed[middle].base <= offset)
-			low = middle;
-		else
-			high = middle;
-	}
-	return &p->sealed[low];
-}
 
 /* Offset of the first record behind a sealed segment. */
 static int64_t
@@ -169,41 +149,6 @@ partition_slice(const struct partition_place *place, int64_t max_bytes, struct s
 		return;
 	segment_hold(place->segment);
 	*slice = (struct slice){ .segment = place->segment, .position = place->position, .bytes = bytes };
-}
-
-/*
- * Closes the loaded segment that has not been read for longest; not the one that has just been `added`. One that is being
- * sent stays: that takes no more files than are open anyway, and should it be unlinked meanwhile, it is known here who has
- * to close it. Returns false when there is none.
- */
-static bool
-unload_one(struct partition *p, const struct sealed *added)
-{
-	struct sealed *oldest = NULL;
-
-	for (size_t i = 0; i < p->sealed_count; i++) {
-		struct sealed *sealed = &p->sealed[i];
-
-		if (sealed->segment != NULL && sealed != added && !segment_is_shared(sealed->segment)
-		    && (oldest == NULL || sealed->used < oldest->used))
-			oldest = sealed;
-	}
-	if (oldest == NULL)
-		return false;
-	segment_drop(oldest->segment);
-	oldest->segment = NULL;
-	p->loaded_count--;
-	return true;
-}
-
-void
-partition_keep_loaded(struct partition *p, struct sealed *sealed, struct segment *segment)
-{
-	sealed->segment = segment;
-	sealed->used = ++p->reads;
-	p->loaded_count++;
-	while (p->loaded_count > LOADED_MAX && unload_one(p, sealed))
-		continue;
 }
 
 /* ---- load ---- */

@@ -1,12 +1,7 @@
-/*
- * A partition's log, see partition.h. Here is what the owning thread does: the list of segments, append, and both ends of
- * barriers and rolls. What waits for the disk is in recovery.c (open) and roll.c, and in the small run function here; looking
- * up records is lookup.c's, looking after the active segment upkeep.c's.
- */
+/* A running log, see partition.h: its ends, append, flush, and the owning thread's part of a roll. */
 #include "worker/storage/partition.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,79 +11,12 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "worker/recovery/inventory.h"
-#include "worker/recovery/listing.h"
-#include "worker/storage/partition_state.h"
-#include "worker/recovery/recovery.h"
 #include "worker/storage/roll.h"
-#include "worker/storage/segment.h"
-#include "worker/storage/steps.h"
-#include "worker/recovery/stop_marker.h"
+#include "worker/storage/sealed_list.h"
+#include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
 
-enum { DIRECTORY_MODE = 0750 };
-
-enum { CLOCK_SLACK_MS = 1000 };	/* a clock that is kept by the network may be set back a little at any time */
-
-/* Two hundred years in nanoseconds are still an int64_t; retention_age has at most one hundred. */
-static const int64_t AGE_MAX_MS = INT64_C(200) * 365 * 86400 * 1000;
-
-/* ---- open and close ---- */
-
-/* Makes room for `more` further sealed segments. Returns 0, or -1 with errno ENOMEM. */
-static int
-reserve_sealed(struct partition *p, size_t more)
-{
-	size_t wanted = p->sealed_count + more;
-	struct sealed *grown;
-
-	if (wanted <= p->sealed_capacity)
-		return 0;
-	if (wanted < p->sealed_capacity * 2)
-		wanted = p->sealed_capacity * 2;
-	grown = realloc(p->sealed, wanted * sizeof(*grown));
-	if (grown == NULL)
-		return -1;
-	p->sealed = grown;
-	p->sealed_capacity = wanted;
-	return 0;
-}
-
-/* Adds a sealed segment behind the others. Room has been reserved. The times are not set. */
-static struct sealed *
-add_sealed(struct partition *p, int64_t base, int64_t bytes)
-{
-	struct sealed *sealed = &p->sealed[p->sealed_count++];
-
-	*sealed = (struct sealed){ .base = base, .bytes = bytes, .bytes_before = p->bytes_before_active };
-	p->bytes_before_active += bytes;
-	return sealed;
-}
-
-/* When was that by CLOCK_MONOTONIC? A time in the future is now, one longer ago than anybody keeps records is that. */
-static int64_t
-monotonic_ns(int64_t ms)
-{
-	int64_t age_ms = steps_age_ms(ms);
-
-	if (age_ms < 0)
-		age_ms = 0;
-	return clock_now_ns() - (age_ms < AGE_MAX_MS ? age_ms : AGE_MAX_MS) * CLOCK_NS_PER_MS;
-}
-
-static int
-open_directory(int data_fd, const char *name)
-{
-	int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
-	int fd = syscalls.open(data_fd, name, flags, 0);
-
-	if (fd != -1 || errno != ENOENT)
-		return fd;
-	/* Before it is opened: under a strict umask its owner could not do that either. */
-	if (syscalls.mkdir(data_fd, name, DIRECTORY_MODE) == -1 || fchmodat(data_fd, name, DIRECTORY_MODE, 0) == -1)
-		return -1;
-	return syscalls.open(data_fd, name, flags, 0);
-}
+/* ---- caches and close ---- */
 
 void
 partition_note_cache(struct partition *p, const char *file, int error)
@@ -100,281 +28,13 @@ partition_note_cache(struct partition *p, const char *file, int error)
 	p->cache_reported = true;
 }
 
-/* The same of the active segment's index. */
-static void
-note_index(struct partition *p, int error)
+void
+partition_note_index(struct partition *p, int error)
 {
 	char file[SEGMENT_NAME_BYTES];
 
 	index_file_name(file, p->active->base);
 	partition_note_cache(p, file, error);
-}
-
-/* Times in the future make segments look younger than they are: said once, of all of them. */
-static void
-report_future(const char *name, const struct listing *listing)
-{
-	int64_t latest_ms = 0;
-	size_t count = 0;
-
-	for (size_t i = 0; i < listing->count; i++) {
-		int64_t ms = -steps_age_ms(listing->segments[i].last_append_ms);
-
-		count += ms > CLOCK_SLACK_MS;
-		latest_ms = ms > latest_ms ? ms : latest_ms;
-	}
-	if (count > 0)
-		log_warning("%s: %zu segment%s written in the future, by up to %" PRId64 " s: the age of such a segment counts from "
-		    "now. Look after the machine's clock", name, count, count == 1 ? " was" : "s were",
-		    latest_ms / 1000);
-}
-
-/* The segments as recovery has found them, those taken out again that had been taken out before. */
-static int
-take_listing(struct partition *p, const struct listing *listing, int64_t log_start)
-{
-	size_t sealed_count = listing->count - 1;
-
-	if (reserve_sealed(p, sealed_count) == -1)
-		return -1;
-	for (size_t i = 0; i < sealed_count; i++) {
-		const struct listing_segment *segment = &listing->segments[i];
-		struct sealed *sealed = add_sealed(p, segment->base, segment->bytes);
-
-		sealed->last_append_ms = segment->last_append_ms;
-		sealed->last_append_ns = monotonic_ns(segment->last_append_ms);
-	}
-	return partition_retire_below(p, log_start);
-}
-
-static void
-take_active(struct partition *p, const struct recovery *r)
-{
-	p->active = r->active;
-	p->durable_end = p->active->end;
-	p->durable_position = p->active->bytes;
-	p->first_append_ms = r->first_append_ms;
-	p->first_append_ns = monotonic_ns(p->first_append_ms);
-	p->last_append_ms = r->last_append_ms;
-	p->last_append_ns = monotonic_ns(p->last_append_ms);
-	p->stored = r->index.file;
-}
-
-/* The log as recovery has found it. Takes over dir_fd and the active segment; NULL with neither when memory is out. */
-static struct partition *
-new_partition(const struct recovery *r)
-{
-	struct partition *p = calloc(1, sizeof(*p));
-
-	if (p == NULL)
-		return NULL;
-	p->settings = *r->settings;
-	take_active(p, r);
-	p->name = strdup(r->name);
-	if (p->name == NULL || take_listing(p, r->listing, r->known->log_start) == -1) {
-		free(p->name);
-		free(p->sealed);
-		free(p);
-		return NULL;
-	}
-	p->dir_fd = r->dir_fd;
-	report_future(p->name, r->listing);
-	note_index(p, r->index_error);
-	return p;
-}
-
-/* Of the active segment only what lies below `offset` is known to be forced. Returns 0, or -1 with errno. */
-static int
-force_ends_at(struct partition *p, int64_t offset)
-{
-	struct segment *active = p->active;
-	struct index_mark at;
-
-	p->durable_end = offset > active->base ? offset : active->base;
-	at = segment_mark(active, p->durable_end);
-	if (segment_seek(active, active->bytes, p->durable_end, &at) == -1)
-		return -1;
-	p->durable_position = at.position;
-	return 0;
-}
-
-/*
- * Nobody has been told that the log is forced up to a sealed segment's end: a roll has failed there, and could not be
- * undone. That segment is the last one then, up to where it is known to be forced. Returns 0, or -1 with errno.
- */
-static int
-end_in_sealed(struct partition *p, int64_t offset)
-{
-	const struct sealed *sealed = partition_find_sealed(p, offset);
-	struct segment *segment;
-	int fd;
-
-	if (sealed == NULL)
-		return 0;
-	fd = segment_open_file(p->dir_fd, sealed->base, O_RDONLY);
-	if (fd == -1)
-		return -1;
-	segment = segment_new(fd, sealed->base, p->settings.record_format, p->settings.index_interval_bytes);
-	if (segment == NULL) {
-		close(fd);
-		errno = ENOMEM;
-		return -1;
-	}
-	segment_drop(p->active);
-	p->active = segment;
-	p->bytes_before_active = sealed->bytes_before;
-	p->sealed_count = (size_t)(sealed - p->sealed);
-	return segment_walk(segment, sealed->bytes, offset);
-}
-
-/* A log that could not be opened, to be read as far as it is known to be forced. Returns 0, or -1. */
-static int
-end_at_forced(struct partition *p, const struct partition_known *known)
-{
-	p->failed = true;
-	p->failed_end = known->shown_end;
-	if (end_in_sealed(p, known->published_end) == -1)
-		return -1;
-	p->active->cut_position = 0;
-	if (force_ends_at(p, known->published_end) == -1)
-		return -1;
-	p->active->cut_position = p->durable_position;
-	return 0;
-}
-
-/* Takes over the directory and what recovery has left in it; `done`: it came to its end. */
-static void
-make_partition(const struct recovery *r, bool done, struct partition_opened *opened)
-{
-	int placed = 0;
-
-	opened->partition = new_partition(r);
-	if (opened->partition == NULL) {
-		segment_drop(r->active);
-		close(r->dir_fd);
-		opened->short_of = ENOMEM;
-		snprintf(opened->why, sizeof(opened->why), "out of memory");
-		return;
-	}
-	if (!done)
-		placed = end_at_forced(opened->partition, r->known);
-	else if (r->known->released && r->as_left)
-		placed = force_ends_at(opened->partition, r->known->durable_end);
-	if (placed == 0)
-		return;
-	if (done)
-		snprintf(opened->why, sizeof(opened->why), "cannot read it: %s", strerror(errno));
-	partition_close(opened->partition);
-	opened->partition = NULL;
-}
-
-static int
-take_inventory(struct inventory *inventory, int dir_fd)
-{
-	inventory->dir_fd = dir_fd;
-	if (listing_read(inventory->listing, dir_fd, inventory->name) == -1)
-		return -1;
-	if (inventory_read(inventory) == 0)
-		return 0;
-	listing_free(inventory->listing);
-	errno = ENOMEM;
-	return -1;
-}
-
-/* The log is open, unless memory was out. */
-static void
-settle_inventory(struct inventory *inventory, struct partition *p)
-{
-	if (p == NULL)
-		return;
-	inventory_report(inventory);
-	partition_note_cache(p, SEALED_LIST_NAME, inventory_store(inventory) == -1 ? errno : 0);
-}
-
-/* What has been removed as a whole leaves nothing that tells of it but the marker of the stop before. */
-static void
-report_less(const char *name, const struct partition *p, const struct stop_state *left)
-{
-	if (p != NULL && left != NULL && left->end > p->active->end)
-		log_warning("%s: the log ended at offset %" PRId64 " when its worker stopped, and ends at %" PRId64 " now: records are lost, or "
-		    "its directory was removed or replaced by an older one", name, left->end, p->active->end);
-}
-
-/* Is the active file still as a clean stop has left it? */
-static bool
-is_as_left(const struct inventory *inventory, const struct stop_state *stopped)
-{
-	const struct listing *listing = inventory->listing;
-	char file[SEGMENT_NAME_BYTES];
-	struct stat st;
-
-	if (stopped == NULL || listing->count == 0 || listing->segments[listing->count - 1].base != stopped->base)
-		return false;
-	segment_name(file, stopped->base);
-	return fstatat(inventory->dir_fd, file, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size == stopped->file_bytes
-	    && file_modified_ns(&st) == stopped->modified_ns;
-}
-
-/* What is known, given what stands in the directory. */
-static struct partition_known
-what_counts(const struct partition_known *known, const struct inventory *inventory)
-{
-	struct partition_known counts = *known;
-
-	if (!known->failed && is_as_left(inventory, known->stopped))
-		counts.from_disk = false;
-	else
-		counts.stopped = NULL;
-	if (counts.released && counts.stopped == NULL) {
-		log_warning("%s: is not as the worker before this one has left it: it is recovered", inventory->name);
-		counts.released = false;
-	}
-	return counts;
-}
-
-void
-partition_open(int data_fd, const char *name, const struct partition_settings *settings,
-    const struct partition_known *known, struct partition_opened *opened)
-{
-	struct listing listing;
-	struct inventory inventory = { .name = name, .format = settings->record_format, .listing = &listing };
-	struct partition_settings bounded = *settings;
-	struct partition_known counts;
-	struct recovery recovery = { .data_fd = data_fd, .name = name, .settings = &bounded,
-		.known = &counts, .listing = &listing, .inventory = &inventory, .left = known->stopped,
-		.why = opened->why };
-	int dir_fd = open_directory(data_fd, name);
-	int done;
-
-	*opened = (struct partition_opened){ 0 };
-	if (dir_fd == -1 || take_inventory(&inventory, dir_fd) == -1) {
-		opened->short_of = recovery_is_shortage(errno) ? errno : 0;
-		snprintf(opened->why, sizeof(opened->why), "cannot open its directory: %s", strerror(errno));
-		if (dir_fd != -1)
-			close(dir_fd);
-		return;
-	}
-	recovery.dir_fd = dir_fd;
-	/* A mark takes 16 bytes of memory for each open segment, and as much on the disk. */
-	if (bounded.index_interval_bytes < bounded.segment_bytes / PARTITION_MARKS_MAX)
-		bounded.index_interval_bytes = bounded.segment_bytes / PARTITION_MARKS_MAX;
-	counts = what_counts(known, &inventory);
-	done = recovery_run(&recovery);
-	if (recovery.active != NULL)
-		make_partition(&recovery, done == 0, opened);
-	else
-		close(dir_fd);
-	if (done == 0) {
-		settle_inventory(&inventory, opened->partition);
-		report_less(name, opened->partition, known->stopped);
-	}
-	opened->truncated_bytes = recovery.truncated_bytes;
-	opened->created = recovery.created;
-	opened->failed = recovery.failed;
-	if (opened->short_of == 0)
-		opened->short_of = recovery.short_of;
-	inventory_free(&inventory);
-	listing_free(&listing);
 }
 
 static int
@@ -403,7 +63,7 @@ partition_leave(struct partition *p, struct stop_state *state)
 		return -1;
 	}
 	if (active->bytes > p->stored.point.position && index_file_store_all(p->dir_fd, active, &p->stored, &point) == -1) {
-		note_index(p, errno);
+		partition_note_index(p, errno);
 		return -1;
 	}
 	return tell_state(p, state);
@@ -583,6 +243,17 @@ partition_fit(const struct partition *p, int64_t bytes)
 	return bytes <= partition_room(p) ? PARTITION_FITS : PARTITION_AHEAD;
 }
 
+void
+partition_retire_mapping(struct partition *p)
+{
+	/* One that is replaced before an upkeep has come: rare, and small. */
+	if (p->ahead.bytes != NULL) {
+		mapping_close(&p->behind);
+		p->behind = p->ahead;
+	}
+	p->ahead = (struct mapping){ 0 };
+}
+
 /* Something was appended to the active segment, now. */
 static void
 note_append(struct partition *p, bool first)
@@ -699,7 +370,7 @@ partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, 
 	roll->first_append_ms = p->first_append_ms;
 	roll->last_append_ms = p->last_append_ms;
 	if (roll_plan(p->settings.record_format, p->settings.segment_bytes, p->active->end, records, bytes, count,
-	    &roll->parts, &roll->part_count) == -1 || reserve_sealed(p, roll->part_count) == -1) {
+	    &roll->parts, &roll->part_count) == -1 || partition_reserve_sealed(p, roll->part_count) == -1) {
 		int error = errno;
 
 		roll_free(roll);
@@ -723,7 +394,7 @@ note_last_append(const struct partition *p, struct sealed *sealed)
 static void
 seal_active(struct partition *p)
 {
-	struct sealed *sealed = add_sealed(p, p->active->base, p->active->bytes);
+	struct sealed *sealed = partition_add_sealed(p, p->active->base, p->active->bytes);
 
 	note_last_append(p, sealed);
 	sealed->reported = p->active_reported;
@@ -739,13 +410,13 @@ take_over(struct partition *p, struct partition_roll *roll)
 		segment_drop(p->active);
 	else
 		seal_active(p);
-	note_index(p, roll->index_error);
+	partition_note_index(p, roll->index_error);
 	partition_note_cache(p, SEALED_LIST_NAME, roll->list_error);
 	p->stored = roll->stored;
 	/* What the batch has brought, if there is one. */
 	note_append(p, true);
 	for (size_t i = 0; i + 1 < roll->part_count; i++)
-		note_last_append(p, add_sealed(p, roll->parts[i].base, (int64_t)roll->parts[i].bytes));
+		note_last_append(p, partition_add_sealed(p, roll->parts[i].base, (int64_t)roll->parts[i].bytes));
 	p->active = roll->next;
 	roll->next = NULL;
 	p->durable_end = p->active->end;

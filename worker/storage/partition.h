@@ -31,7 +31,15 @@
 
 struct partition;
 struct segment;
-struct stop_state;
+
+/* How the active segment was left. */
+struct stop_state {
+	int64_t base;
+	int64_t end;
+	int64_t position;
+	int64_t file_bytes;
+	int64_t modified_ns;
+};
 
 struct partition_settings {
 	enum record_format record_format;

@@ -1,6 +1,6 @@
 /*
- * The inside of a partition, shared by the files that are its parts and by nobody else: partition.c (open, ends, append,
- * barrier, roll), lookup.c (find, load), retention.c and upkeep.c.
+ * The inside of a partition, shared by the files that are its parts and by nobody else: partition.c (ends, append,
+ * barrier, roll), segments.c, lookup.c (find, load), retention.c, upkeep.c and recovery/open.c.
  */
 #ifndef WORKER_PARTITION_STATE_H
 #define WORKER_PARTITION_STATE_H
@@ -76,6 +76,8 @@ struct partition {
 
 /* A cache could not be written (errno; 0: it has been): the log works without it, so that is told once. */
 void partition_note_cache(struct partition *p, const char *file, int error);
+/* The same of the active segment's index. */
+void partition_note_index(struct partition *p, int error);
 
 /* A force has failed with errno: nothing tells what is on disk now, and a later success would not tell either. */
 void partition_fail(struct partition *p);
@@ -95,21 +97,6 @@ partition_segment_room(const struct partition *p)
 
 /* What is mapped is not written through any more. */
 void partition_retire_mapping(struct partition *p);
-
-/* The sealed segment that would hold the offset; NULL: it is ahead of all of them, or in the active one. */
-struct sealed *partition_find_sealed(const struct partition *p, int64_t offset);
-
-/* The segment is open and indexed from now on; takes over the reference. A few stay so, the last read ones, and those in use. */
-void partition_keep_loaded(struct partition *p, struct sealed *sealed, struct segment *segment);
-
-/* The segment is out of the log: closes it, on a thread, when nobody reads it any more. Takes over the reference. */
-void partition_linger(struct partition *p, struct segment *segment);
-
-/* The segment is out of the log; its files, whichever are there, are removed by the next job. */
-void partition_doom_again(struct partition *p, int64_t base);
-
-/* The log starts at `log_start` at least: what lies below is out of it. Returns 0, or -1 with errno ENOMEM. */
-int partition_retire_below(struct partition *p, int64_t log_start);
 
 /* Position in the active segment up to which it is read. */
 static inline int64_t

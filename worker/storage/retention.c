@@ -9,8 +9,8 @@
 
 #include "common/clock.h"
 #include "worker/storage/index_file.h"
-#include "worker/storage/partition_state.h"
 #include "worker/storage/sealed_list.h"
+#include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
 
 enum { RETIRE_MAX = 256 };	/* files of one job, however quick the disk is */
@@ -61,32 +61,6 @@ expired(const struct partition *p, const struct sealed *sealed, int64_t bytes, i
 
 /* ---- out of the log ---- */
 
-/* Makes room for `more` further doomed ones. Returns 0, or -1 with errno ENOMEM. */
-static int
-reserve_doomed(struct partition *p, size_t more)
-{
-	size_t wanted = p->doomed_count + more;
-	int64_t *grown;
-
-	if (wanted <= p->doomed_capacity)
-		return 0;
-	if (wanted < p->doomed_capacity * 2)
-		wanted = p->doomed_capacity * 2;
-	grown = realloc(p->doomed, wanted * sizeof(*grown));
-	if (grown == NULL)
-		return -1;
-	p->doomed = grown;
-	p->doomed_capacity = wanted;
-	return 0;
-}
-
-void
-partition_linger(struct partition *p, struct segment *segment)
-{
-	segment->next = p->lingering;
-	p->lingering = segment;
-}
-
 /* Leaves *segment to be closed by a job of p's if somebody reads it. */
 static void
 linger_if_shared(struct partition *p, struct segment **segment)
@@ -111,33 +85,6 @@ partition_take_lingering(struct partition *p, struct partition *from)
 	linger_if_shared(p, &from->active);
 }
 
-static int
-doom(struct partition *p, size_t count)
-{
-	if (reserve_doomed(p, count) == -1)
-		return -1;
-	for (size_t i = 0; i < count; i++) {
-		struct sealed *sealed = &p->sealed[i];
-
-		p->doomed[p->doomed_count++] = sealed->base;
-		p->retired_bytes += sealed->bytes;
-		if (sealed->segment != NULL) {
-			partition_linger(p, sealed->segment);
-			p->loaded_count--;
-		}
-	}
-	p->sealed_count -= count;
-	memmove(p->sealed, p->sealed + count, p->sealed_count * sizeof(*p->sealed));
-	return 0;
-}
-
-void
-partition_doom_again(struct partition *p, int64_t base)
-{
-	if (reserve_doomed(p, 1) == 0)
-		p->doomed[p->doomed_count++] = base;
-}
-
 int64_t
 partition_retire(struct partition *p, int64_t now_ns)
 {
@@ -146,21 +93,9 @@ partition_retire(struct partition *p, int64_t now_ns)
 
 	while (!p->failed && count < p->sealed_count && expired(p, &p->sealed[count], bytes, now_ns))
 		bytes -= p->sealed[count++].bytes;
-	if (count > 0 && doom(p, count) == -1)
+	if (count > 0 && partition_doom(p, count) == -1)
 		return -1;
 	return (int64_t)count;
-}
-
-int
-partition_retire_below(struct partition *p, int64_t log_start)
-{
-	size_t count = 0;
-
-	while (count < p->sealed_count
-	    && (count + 1 < p->sealed_count ? p->sealed[count + 1].base : p->active->base) <= log_start)
-		count++;
-	p->least_start = log_start < p->active->end ? log_start : p->active->end;
-	return count > 0 ? doom(p, count) : 0;
 }
 
 static bool

@@ -209,17 +209,6 @@ harmless(int error)
 	    error == EINTR || error == EAGAIN || error == ENOMEM;
 }
 
-void
-partition_retire_mapping(struct partition *p)
-{
-	/* One that is replaced before an upkeep has come: rare, and small. */
-	if (p->ahead.bytes != NULL) {
-		mapping_close(&p->behind);
-		p->behind = p->ahead;
-	}
-	p->ahead = (struct mapping){ 0 };
-}
-
 static void
 take_room(struct partition *p, struct partition_upkeep *upkeep)
 {

@@ -1,0 +1,34 @@
+/* A partition's sealed segments: adds, finds and retires them, and keeps the last read ones open. Owning thread only. */
+#ifndef WORKER_SEGMENTS_H
+#define WORKER_SEGMENTS_H
+
+#include "worker/storage/partition_state.h"
+
+/* A log may have tens of thousands of segments; so many of the sealed ones stay open, the last read ones. */
+enum { LOADED_MAX = 16 };
+
+/* Makes room for `more` further sealed segments. Returns 0, or -1 with errno ENOMEM. */
+int partition_reserve_sealed(struct partition *p, size_t more);
+
+/* Adds a sealed segment behind the others. Room has been reserved. The times are not set. */
+struct sealed *partition_add_sealed(struct partition *p, int64_t base, int64_t bytes);
+
+/* The sealed segment that would hold the offset; NULL: it is ahead of all of them, or in the active one. */
+struct sealed *partition_find_sealed(const struct partition *p, int64_t offset);
+
+/* The segment is open and indexed from now on; takes over the reference. A few stay so, the last read ones, and those in use. */
+void partition_keep_loaded(struct partition *p, struct sealed *sealed, struct segment *segment);
+
+/* The segment is out of the log: closes it, on a thread, when nobody reads it any more. Takes over the reference. */
+void partition_linger(struct partition *p, struct segment *segment);
+
+/* The segment is out of the log; its files, whichever are there, are removed by the next job. */
+void partition_doom_again(struct partition *p, int64_t base);
+
+/* The log starts at `log_start` at least: what lies below is out of it. Returns 0, or -1 with errno ENOMEM. */
+int partition_retire_below(struct partition *p, int64_t log_start);
+
+/* Takes the `count` oldest segments out of the log and queues their files for removal. Returns 0, or -1 with errno ENOMEM. */
+int partition_doom(struct partition *p, size_t count);
+
+#endif
