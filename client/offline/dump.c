@@ -364,15 +364,6 @@ next_with_content(const struct listing *listing, size_t at)
 }
 
 static void
-ignore_entry(void *with, enum listing_kind kind, const char *entry, const char *why)
-{
-	(void)with;
-	(void)kind;
-	(void)entry;
-	(void)why;
-}
-
-static void
 dump_log(struct dump *dump, const struct offline *offline, const struct offline_log *log)
 {
 	int64_t from = dump->options->from == OPTIONS_FROM_OFFSET ? dump->options->from_number : 0;
@@ -380,7 +371,7 @@ dump_log(struct dump *dump, const struct offline *offline, const struct offline_
 	struct listing listing;
 
 	if (examine_format(&e) == -1
-	    || listing_read_noting(&listing, log->dir_fd, ignore_entry, NULL) == -1) {
+	    || listing_read_noting(&listing, log->dir_fd, listing_ignore, NULL) == -1) {
 		tool_say("%s: cannot be read: %s", log->path, strerror(errno));
 		fail(dump, TOOL_INTERNAL);
 		return;

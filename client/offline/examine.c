@@ -89,15 +89,6 @@ note_entry(void *with, enum listing_kind kind, const char *entry, const char *wh
 	tell(x, &finding, entry);
 }
 
-static void
-ignore_entry(void *with, enum listing_kind kind, const char *entry, const char *why)
-{
-	(void)with;
-	(void)kind;
-	(void)entry;
-	(void)why;
-}
-
 /* ---- the directory ---- */
 
 /* No log gets as far as offsets that a file of this size could lead beyond. */
@@ -155,7 +146,7 @@ read_directory(struct examiner *x, bool first_time)
 {
 	struct listing listing;
 
-	if (listing_read_noting(&listing, x->e->dir_fd, first_time ? note_entry : ignore_entry, x) == -1)
+	if (listing_read_noting(&listing, x->e->dir_fd, first_time ? note_entry : listing_ignore, x) == -1)
 		return -1;
 	listing_free(&x->listing);
 	x->listing = listing;

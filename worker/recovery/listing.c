@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "worker/storage/array.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/sealed_list.h"
 #include "worker/storage/syscalls.h"
@@ -34,23 +35,6 @@ listing_report_foreign(const char *directory, const char *entry, const char *why
 	    directory, entry, why);
 }
 
-/* Makes room for one more in an array. Returns 0, or -1 with errno ENOMEM. */
-static int
-reserve(void **array, size_t *capacity, size_t count, size_t size)
-{
-	size_t wanted = *capacity == 0 ? 16 : *capacity * 2;
-	void *grown;
-
-	if (count < *capacity)
-		return 0;
-	grown = realloc(*array, wanted * size);
-	if (grown == NULL)
-		return -1;
-	*array = grown;
-	*capacity = wanted;
-	return 0;
-}
-
 /* Of a file's last change, by the wall clock. What a file system may say of the far future stays a number. */
 static int64_t
 modified_ms(const struct stat *st)
@@ -65,11 +49,8 @@ modified_ms(const struct stat *st)
 static int
 add_segment(struct listing *listing, int64_t base, const struct stat *st)
 {
-	void *array = listing->segments;
-
-	if (reserve(&array, &listing->capacity, listing->count, sizeof(*listing->segments)) == -1)
+	if (array_reserve(&listing->segments, &listing->capacity, listing->count + 1, sizeof(*listing->segments)) == -1)
 		return -1;
-	listing->segments = array;
 	listing->segments[listing->count++] = (struct listing_segment){ .base = base, .bytes = st->st_size,
 		.last_append_ms = modified_ms(st) };
 	return 0;
@@ -78,11 +59,9 @@ add_segment(struct listing *listing, int64_t base, const struct stat *st)
 static int
 add_leftover(struct listing *listing, const char *name)
 {
-	void *array = listing->leftovers;
-
-	if (reserve(&array, &listing->leftover_capacity, listing->leftover_count, sizeof(*listing->leftovers)) == -1)
+	if (array_reserve(&listing->leftovers, &listing->leftover_capacity, listing->leftover_count + 1,
+	    sizeof(*listing->leftovers)) == -1)
 		return -1;
-	listing->leftovers = array;
 	strcpy(listing->leftovers[listing->leftover_count++], name);
 	return 0;
 }
@@ -90,11 +69,8 @@ add_leftover(struct listing *listing, const char *name)
 static int
 add_index(struct listing *listing, int64_t base)
 {
-	void *array = listing->indexes;
-
-	if (reserve(&array, &listing->index_capacity, listing->index_count, sizeof(*listing->indexes)) == -1)
+	if (array_reserve(&listing->indexes, &listing->index_capacity, listing->index_count + 1, sizeof(*listing->indexes)) == -1)
 		return -1;
-	listing->indexes = array;
 	listing->indexes[listing->index_count++] = base;
 	return 0;
 }
@@ -287,4 +263,13 @@ listing_remove(struct listing *listing, size_t at)
 	listing->count--;
 	memmove(&listing->segments[at], &listing->segments[at + 1],
 	    (listing->count - at) * sizeof(*listing->segments));
+}
+
+void
+listing_ignore(void *with, enum listing_kind kind, const char *entry, const char *why)
+{
+	(void)with;
+	(void)kind;
+	(void)entry;
+	(void)why;
 }

@@ -52,6 +52,7 @@ enum listing_kind {
 
 /* Hears of each of them, in no order; `why` an entry is foreign, else NULL. */
 typedef void listing_note(void *with, enum listing_kind kind, const char *entry, const char *why);
+listing_note listing_ignore;
 
 /* The same, with everything that is no segment told to `note` instead of the log. */
 int listing_read_noting(struct listing *listing, int dir_fd, listing_note *note, void *with);

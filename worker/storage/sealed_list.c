@@ -10,6 +10,7 @@
 
 #include "common/bytes.h"
 #include "common/crc32c.h"
+#include "worker/storage/array.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
 
@@ -20,7 +21,6 @@ enum {
 	ENTRY_BYTES = 36,
 	SUMMED_BYTES = 32,	/* of an entry */
 	READ_ENTRIES = 1024,
-	FIRST_CAPACITY = 16,
 	SMALLEST_RECORD_BYTES = 5,
 };
 
@@ -64,15 +64,8 @@ sealed_list_add(struct sealed_list *list, const struct sealed_entry *entry)
 	/* The log has been cut back or begun anew since those were sealed. */
 	while (list->count > 0 && list->entries[list->count - 1].end > entry->base)
 		list->count--;
-	if (list->count == list->capacity) {
-		size_t capacity = list->capacity == 0 ? FIRST_CAPACITY : list->capacity * 2;
-		struct sealed_entry *grown = realloc(list->entries, capacity * sizeof(*grown));
-
-		if (grown == NULL)
-			return -1;
-		list->entries = grown;
-		list->capacity = capacity;
-	}
+	if (array_reserve(&list->entries, &list->capacity, list->count + 1, sizeof(*entry)) == -1)
+		return -1;
 	list->entries[list->count++] = *entry;
 	return 0;
 }

@@ -1,25 +1,14 @@
 /* The list of sealed segments, see segments.h. */
 #include "worker/storage/segments.h"
 
-#include <stdlib.h>
 #include <string.h>
+
+#include "worker/storage/array.h"
 
 int
 partition_reserve_sealed(struct partition *p, size_t more)
 {
-	size_t wanted = p->sealed_count + more;
-	struct sealed *grown;
-
-	if (wanted <= p->sealed_capacity)
-		return 0;
-	if (wanted < p->sealed_capacity * 2)
-		wanted = p->sealed_capacity * 2;
-	grown = realloc(p->sealed, wanted * sizeof(*grown));
-	if (grown == NULL)
-		return -1;
-	p->sealed = grown;
-	p->sealed_capacity = wanted;
-	return 0;
+	return array_reserve(&p->sealed, &p->sealed_capacity, p->sealed_count + more, sizeof(*p->sealed));
 }
 
 struct sealed *
@@ -89,19 +78,7 @@ partition_keep_loaded(struct partition *p, struct sealed *sealed, struct segment
 static int
 reserve_doomed(struct partition *p, size_t more)
 {
-	size_t wanted = p->doomed_count + more;
-	int64_t *grown;
-
-	if (wanted <= p->doomed_capacity)
-		return 0;
-	if (wanted < p->doomed_capacity * 2)
-		wanted = p->doomed_capacity * 2;
-	grown = realloc(p->doomed, wanted * sizeof(*grown));
-	if (grown == NULL)
-		return -1;
-	p->doomed = grown;
-	p->doomed_capacity = wanted;
-	return 0;
+	return array_reserve(&p->doomed, &p->doomed_capacity, p->doomed_count + more, sizeof(*p->doomed));
 }
 
 void
