@@ -127,6 +127,26 @@ START_TEST(upkeep_beside_a_failing_barrier)
 }
 END_TEST
 
+/* A replacement worker can get a durable end that lies before the stored recovery point. */
+START_TEST(the_recovery_point_never_moves_back)
+{
+	struct partition_upkeep upkeep;
+	struct stop_state state;
+
+	logkit_begin(&kit, RECORD_CRC32C, 1 << 20);
+	logkit_open(&kit);
+	logkit_append(&kit, 10, 100);
+	logkit_reopen(&kit);
+	ck_assert_int_eq(partition_release(kit.p, &state), 0);
+	logkit_close(&kit);
+	kit.known = (struct partition_known){ .published_end = 10, .stopped = &state, .released = true, .durable_end = 5 };
+	logkit_open(&kit);
+	partition_ask_point(kit.p);
+	ck_assert(!partition_upkeep_begin(kit.p, 0, 0, &upkeep));
+	logkit_end(&kit);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -134,6 +154,7 @@ main(void)
 	TCase *tests = tcase_create("upkeep");
 
 	tcase_set_timeout(tests, 60);
+	tcase_add_test(tests, the_recovery_point_never_moves_back);
 	suite_add_tcase(suite, tests);
 	tcase_add_test(tests, write_back_begins_every_8_mib);
 	tcase_add_test(tests, what_a_barrier_has_forced_needs_no_write_back);

@@ -99,7 +99,7 @@ plan_point(struct partition *p, int64_t now_ns, struct partition_upkeep *upkeep)
 	int64_t fresh_bytes = p->durable_position - p->stored.point.position;
 	size_t count;
 
-	if (fresh_bytes == 0 || (fresh_bytes < POINT_BYTES && now_ns - p->stored_ns < POINT_NS))
+	if (fresh_bytes <= 0 || (fresh_bytes < POINT_BYTES && now_ns - p->stored_ns < POINT_NS))
 		return;
 	p->stored_ns = now_ns;
 	count = index_count_below(index, p->durable_end) - p->stored.marks;
