@@ -874,3 +874,21 @@ logkit_caught_lines(void)
 	fputs(lines, stderr);
 	return lines;
 }
+
+char *
+logkit_open_with_lines(struct logkit *kit)
+{
+	logkit_catch_lines();
+	logkit_open(kit);
+	return logkit_caught_lines();
+}
+
+int
+logkit_count_lines(const char *lines)
+{
+	int count = 0;
+
+	for (; *lines != '\0'; lines++)
+		count += *lines == '\n';
+	return count;
+}

@@ -88,6 +88,9 @@ int logkit_open_descriptors(void);
 /* Log lines: from here on stderr goes to a file; returns what was written since, which the caller frees. */
 void logkit_catch_lines(void);
 char *logkit_caught_lines(void);
+/* Opens the log and returns the lines that this logged. The caller frees them. */
+char *logkit_open_with_lines(struct logkit *kit);
+int logkit_count_lines(const char *lines);
 
 /* Faults. */
 enum logkit_call { CALL_OPEN, CALL_FSTAT, CALL_MKDIR, CALL_FCHMOD, CALL_PREAD, CALL_PWRITE, CALL_FTRUNCATE, CALL_FALLOCATE,

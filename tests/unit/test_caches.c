@@ -26,6 +26,7 @@ static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
 enum { FORMATS = 2, MIB = 1024 * 1024 };
 
 static struct logkit kit;
+static char first_path[LOGKIT_PATH_BYTES];	/* of the segment that make_log writes */
 
 static int64_t
 header(void)
@@ -63,33 +64,14 @@ stored_end(int64_t base)
 	return stored(base).point.end;
 }
 
-/* Of a log that is open: what a process that is killed leaves. */
-static void
-kill_and_open(void)
-{
-	logkit_reopen(&kit);
-}
-
-static int
-count_lines(const char *lines)
-{
-	int count = 0;
-
-	for (; *lines != '\0'; lines++)
-		count += *lines == '\n';
-	return count;
-}
-
 /* Opens; there must be one line, with these texts in it. */
 static void
 open_with_line(const char *text, const char *and_text)
 {
 	char *lines;
 
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
-	ck_assert_msg(count_lines(lines) == 1 && strstr(lines, text) != NULL && strstr(lines, and_text) != NULL, "%s", lines);
+	lines = logkit_open_with_lines(&kit);
+	ck_assert_msg(logkit_count_lines(lines) == 1 && strstr(lines, text) != NULL && strstr(lines, and_text) != NULL, "%s", lines);
 	free(lines);
 }
 
@@ -98,9 +80,7 @@ open_silently(void)
 {
 	char *lines;
 
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_str_eq(lines, "");
 	free(lines);
 }
@@ -118,6 +98,7 @@ make_log(enum record_format format, int forced, int more)
 	if (more > 0)
 		ck_assert_int_eq(logkit_try_append(&kit, more, 100), 0);
 	logkit_close(&kit);
+	logkit_segment_path(&kit, 0, first_path);
 }
 
 /* ---- when points are stored ---- */
@@ -215,7 +196,7 @@ START_TEST(every_segment_of_a_large_batch_has_its_index)
 	logkit_set_fault((struct logkit_fault){ .aim = LOGKIT_AT_CACHES });
 	logkit_expect(&kit, 0, partition_log_end(kit.p), 100);
 	ck_assert_int_eq(logkit_calls(CALL_PWRITE), 0);
-	kill_and_open();
+	logkit_reopen(&kit);
 	logkit_expect(&kit, 0, partition_log_end(kit.p), 100);
 	logkit_end(&kit);
 }
@@ -225,42 +206,34 @@ END_TEST
 
 START_TEST(bug_A19_damage_behind_the_recovery_point_is_cut)
 {
-	char path[LOGKIT_PATH_BYTES];
-
 	make_log(RECORD_CRC32C, 1000, 100);
-	logkit_segment_path(&kit, 0, path);
-	logkit_flip(path, 1050 * 108 + 50);
+	logkit_flip(first_path, 1050 * 108 + 50);
 	open_with_line("cutting 5400 bytes", "offset 1050");
 	ck_assert_int_eq(partition_log_end(kit.p), 1050);
-	ck_assert_int_eq(logkit_file_bytes(path), 1050 * 108);
+	ck_assert_int_eq(logkit_file_bytes(first_path), 1050 * 108);
 	logkit_expect(&kit, 0, 1050, 100);
 	ck_assert_int_eq(stored_end(0), 1050);
 	logkit_append(&kit, 10, 100);
-	kill_and_open();
+	logkit_reopen(&kit);
 	logkit_expect(&kit, 0, 1060, 100);
 	logkit_end(&kit);
 }
 END_TEST
 
-/* `_i`: at which record; in its length or in its payload. */
+/* `_i`: at which record; in its payload or in its length. The next test covers the length of record 999. */
 START_TEST(bug_A19_damage_ahead_of_the_recovery_point_stays)
 {
 	int64_t records[] = { 0, 1, 37, 500, 998, 999 };
 	int64_t bad = records[_i / 2];
-	bool in_length = _i % 2 == 0;
-	char path[LOGKIT_PATH_BYTES];
+	bool in_length = _i % 2 == 1;
 	char *lines;
 
-	/* The length of the last record ahead of the point is what the point is known by: see below. */
-	if (in_length && bad == 999)
-		return;
 	make_log(RECORD_CRC32C, 1000, 100);
-	logkit_segment_path(&kit, 0, path);
-	logkit_flip(path, bad * 108 + (in_length ? 0 : 50));
+	logkit_flip(first_path, bad * 108 + (in_length ? 0 : 50));
 	open_silently();
 	ck_assert_int_eq(partition_log_end(kit.p), 1100);
 	ck_assert_int_eq(kit.opened.truncated_bytes, 0);
-	ck_assert_int_eq(logkit_file_bytes(path), 1100 * 108);
+	ck_assert_int_eq(logkit_file_bytes(first_path), 1100 * 108);
 	ck_assert_int_eq(logkit_count_files(&kit, ""), 1);
 	logkit_expect(&kit, 0, bad, 100);
 	logkit_append(&kit, 10, 100);
@@ -271,13 +244,13 @@ START_TEST(bug_A19_damage_ahead_of_the_recovery_point_stays)
 		logkit_expect_broken(&kit, bad, bad + 1);
 		logkit_expect_broken(&kit, bad, bad + 1);
 		lines = logkit_caught_lines();
-		ck_assert_int_eq(count_lines(lines), 1);
+		ck_assert_int_eq(logkit_count_lines(lines), 1);
 		ck_assert_ptr_nonnull(strstr(lines, "t-0/00000000000000000000.log: damaged at position"));
 		free(lines);
 	}
-	kill_and_open();
+	logkit_reopen(&kit);
 	ck_assert_int_eq(partition_log_end(kit.p), 1110);
-	ck_assert_int_eq(logkit_file_bytes(path), 1110 * 108);
+	ck_assert_int_eq(logkit_file_bytes(first_path), 1110 * 108);
 	logkit_end(&kit);
 }
 END_TEST
@@ -285,19 +258,14 @@ END_TEST
 /* The point is recognised by the last record ahead of it. Without it, it might be the point of another log. */
 START_TEST(a_point_whose_last_record_has_another_header_is_not_believed)
 {
-	char path[LOGKIT_PATH_BYTES];
-
 	make_log(formats[_i], 1000, 100);
-	logkit_segment_path(&kit, 0, path);
-	logkit_flip(path, 999 * (100 + header()));
-	logkit_catch_lines();
-	logkit_open(&kit);
-	free(logkit_caught_lines());
+	logkit_flip(first_path, 999 * (100 + header()));
+	free(logkit_open_with_lines(&kit));
 	ck_assert_int_eq(partition_log_end(kit.p), 999);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
 	ck_assert_int_eq(stored_end(0), 999);
 	logkit_append(&kit, 1, 100);
-	kill_and_open();
+	logkit_reopen(&kit);
 	logkit_expect(&kit, 0, 1000, 100);
 	logkit_end(&kit);
 }
@@ -328,9 +296,9 @@ START_TEST(a_start_stores_what_it_has_recovered)
 	open_silently();
 	ck_assert_int_eq(stored_end(0), 30);
 	logkit_append(&kit, 5, 100);
-	kill_and_open();
+	logkit_reopen(&kit);
 	ck_assert_int_eq(stored_end(0), 35);
-	kill_and_open();
+	logkit_reopen(&kit);
 	ck_assert_uint_eq(stored(0).chunks, 3);
 	logkit_expect(&kit, 0, 35, 100);
 	logkit_end(&kit);
@@ -340,13 +308,11 @@ END_TEST
 START_TEST(bug_A2_a_file_shorter_than_its_recovery_point)
 {
 	for (int64_t lost = 0; lost < 300; lost += unit_sample()) {
-		char path[LOGKIT_PATH_BYTES];
 		int64_t bytes, end;
 
 		make_log(formats[_i], 100, 0);
-		logkit_segment_path(&kit, 0, path);
-		bytes = logkit_file_bytes(path) - lost;
-		logkit_truncate(path, bytes);
+		bytes = logkit_file_bytes(first_path) - lost;
+		logkit_truncate(first_path, bytes);
 		end = bytes / (100 + header());
 		logkit_catch_lines();
 		logkit_open(&kit);
@@ -363,7 +329,7 @@ START_TEST(bug_A2_a_file_shorter_than_its_recovery_point)
 		ck_assert_int_eq(partition_log_end(kit.p), end);
 		ck_assert_int_eq(stored_end(0), end);
 		logkit_append(&kit, 3, 100);
-		kill_and_open();
+		logkit_reopen(&kit);
 		logkit_expect(&kit, 0, end + 3, 100);
 		logkit_end(&kit);
 	}
@@ -373,11 +339,8 @@ END_TEST
 /* It could come to fit again: so it is gone, durably, before anything is cut or appended. */
 START_TEST(a_wrong_index_is_removed_before_the_cut)
 {
-	char path[LOGKIT_PATH_BYTES];
-
 	make_log(RECORD_CRC32C, 100, 0);
-	logkit_segment_path(&kit, 0, path);
-	logkit_truncate(path, 99 * 108 + 50);
+	logkit_truncate(first_path, 99 * 108 + 50);
 	logkit_trace_caches();
 	logkit_open(&kit);
 	ck_assert_ptr_eq(strstr(logkit_trace(), "unlink 00000000000000000000.index;fsync t-0;"
@@ -388,19 +351,16 @@ END_TEST
 
 START_TEST(a_wrong_index_that_cannot_be_removed_closes_the_log)
 {
-	char path[LOGKIT_PATH_BYTES];
-
 	for (int call = CALL_FSYNC; call <= CALL_UNLINK; call++) {
 		if (call != CALL_FSYNC && call != CALL_UNLINK)
 			continue;
 		make_log(RECORD_CRC32C, 100, 0);
-		logkit_segment_path(&kit, 0, path);
-		logkit_truncate(path, 99 * 108 + 50);
+		logkit_truncate(first_path, 99 * 108 + 50);
 		logkit_set_fault((struct logkit_fault){ .call = call, .at = 1, .error = EIO, .sticky = true,
 		    .aim = LOGKIT_AT_ALL });
 		logkit_refused(&kit);
 		logkit_clear_fault();
-		ck_assert_int_eq(logkit_file_bytes(path), 99 * 108 + 50);
+		ck_assert_int_eq(logkit_file_bytes(first_path), 99 * 108 + 50);
 		logkit_open(&kit);
 		logkit_expect(&kit, 0, 99, 100);
 		logkit_end(&kit);
@@ -476,7 +436,7 @@ START_TEST(bug_A6_random_bytes_in_place_of_indexes)
 		logkit_begin(&kit, formats[round % FORMATS], 1000);
 		logkit_open(&kit);
 		logkit_append(&kit, 40, 100);
-		kill_and_open();
+		logkit_reopen(&kit);
 		logkit_close(&kit);
 		for (int64_t base = 0; base <= 36; base += 9) {
 			index_path(base, path);
@@ -488,7 +448,7 @@ START_TEST(bug_A6_random_bytes_in_place_of_indexes)
 		logkit_catch_lines();
 		logkit_expect(&kit, 0, 40, 100);
 		lines = logkit_caught_lines();
-		ck_assert_int_eq(count_lines(lines), 4);
+		ck_assert_int_eq(logkit_count_lines(lines), 4);
 		free(lines);
 		for (int64_t base = 0; base <= 36; base += 9)
 			ck_assert_int_eq(stored_end(base), base == 36 ? 40 : base + 9);
@@ -527,9 +487,7 @@ START_TEST(an_index_cut_or_zeroed_at_any_byte)
 			logkit_write_file(path, whole, i);
 			if (zeros == 1)
 				logkit_truncate(path, (int64_t)bytes);
-			logkit_catch_lines();
-			logkit_open(&kit);
-			free(logkit_caught_lines());
+			free(logkit_open_with_lines(&kit));
 			ck_assert_int_eq(partition_log_end(kit.p), 300);
 			ck_assert_int_eq(stored_end(0), 300);
 			logkit_expect(&kit, 299, 300, 100);
@@ -1036,9 +994,7 @@ START_TEST(a_marker_is_not_believed_of_a_log_that_was_changed)
 	/* A torn write of a process that was killed. */
 	logkit_change(path, bytes, "\0\0\0\x20", 4);
 	logkit_set_fault((struct logkit_fault){ 0 });
-	logkit_catch_lines();
-	logkit_open(&kit);
-	free(logkit_caught_lines());
+	free(logkit_open_with_lines(&kit));
 	ck_assert_int_eq(kit.opened.truncated_bytes, 4);
 	ck_assert_int_gt(logkit_calls(CALL_FDATASYNC), 0);
 	logkit_expect(&kit, 0, 100, 100);
@@ -1047,26 +1003,20 @@ START_TEST(a_marker_is_not_believed_of_a_log_that_was_changed)
 	logkit_truncate(path, bytes - 1);
 	logkit_truncate(path, bytes);
 	logkit_set_fault((struct logkit_fault){ 0 });
-	logkit_catch_lines();
-	logkit_open(&kit);
-	free(logkit_caught_lines());
+	free(logkit_open_with_lines(&kit));
 	ck_assert_int_gt(logkit_calls(CALL_FDATASYNC), 0);
 	logkit_expect(&kit, 0, 99, 100);
 	/* The time is, but not the size: longer and shorter. */
 	leave();
 	logkit_change(path, bytes, "\0\0\0\x20", 4);
 	set_time(path, left.modified_ns);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	free(logkit_caught_lines());
+	free(logkit_open_with_lines(&kit));
 	ck_assert_int_eq(kit.opened.truncated_bytes, 4);
 	ck_assert_int_eq(logkit_file_bytes(path), bytes);
 	leave();
 	logkit_truncate(path, bytes - 1000);
 	set_time(path, left.modified_ns);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	free(logkit_caught_lines());
+	free(logkit_open_with_lines(&kit));
 	logkit_expect(&kit, 0, 90, 100);
 	ck_assert_int_le(partition_log_end(kit.p), 91);
 	logkit_end(&kit);
@@ -1094,7 +1044,7 @@ START_TEST(a_marker_needs_the_recovery_point)
 	logkit_catch_lines();
 	ck_assert_int_eq(partition_leave(kit.p, &left), -1);
 	lines = logkit_caught_lines();
-	ck_assert_int_eq(count_lines(lines), 1);
+	ck_assert_int_eq(logkit_count_lines(lines), 1);
 	free(lines);
 	logkit_end(&kit);
 }
@@ -1215,9 +1165,7 @@ START_TEST(D03_a_released_log_that_has_changed_is_recovered)
 	logkit_segment_path(&kit, 0, path);
 	logkit_flip(path, 99 * 108 + 50);
 	kit.known.published_end = 0;
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "not as the worker before this one has left it"));
 	free(lines);
 	ck_assert_int_eq(partition_log_end(kit.p), 99);
@@ -1389,9 +1337,7 @@ START_TEST(D03_a_released_log_whose_list_knows_of_more)
 	dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	ck_assert_int_eq(sealed_list_append(dir_fd, &sealed, 1), 0);
 	close(dir_fd);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "00000000000000000010.log is missing, the log's last segment"));
 	free(lines);
 	ck_assert_int_eq(partition_segments(kit.p), 2);
@@ -1431,9 +1377,7 @@ START_TEST(a_marker_of_a_log_that_was_removed)
 	ck_assert_int_eq(unlink(path), 0);
 	logkit_remove_index(&kit, 0);
 	logkit_remove_list(&kit);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "t-0: the log ended at offset 5 when its worker stopped, and ends at 0 now"));
 	free(lines);
 	ck_assert_int_eq(partition_log_end(kit.p), 0);
@@ -1483,9 +1427,7 @@ START_TEST(bug_A13_a_lone_segment_that_is_missing)
 	logkit_remove_list(&kit);
 	logkit_segment_path(&kit, base, path);
 	ck_assert_int_eq(unlink(path), 0);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, ".log is missing, the log's last segment"));
 	free(lines);
 	kit.known.stopped = NULL;
@@ -1516,9 +1458,7 @@ START_TEST(an_index_that_cannot_be_read_is_not_passed_over)
 	logkit_segment_path(&kit, 0, path);
 	/* Nothing is to be cut: all of the log is read instead. */
 	logkit_set_fault(fault);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "00000000000000000000.index: cannot be read: Input/output error"));
 	free(lines);
 	ck_assert(logkit_fault_hit());
@@ -1536,9 +1476,7 @@ START_TEST(an_index_that_cannot_be_read_is_not_passed_over)
 	ck_assert_ptr_nonnull(strstr(why, "00000000000000000000.index: cannot be read: Input/output error"));
 	logkit_clear_fault();
 	ck_assert_int_eq(stored_end(0), 20);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	free(logkit_caught_lines());
+	free(logkit_open_with_lines(&kit));
 	ck_assert_int_eq(kit.opened.truncated_bytes, 4);
 	logkit_expect(&kit, 0, 20, 100);
 	logkit_end(&kit);
@@ -1645,7 +1583,7 @@ START_TEST(bug_B2_a_list_that_cannot_be_told_stops_no_retention)
 	logkit_catch_lines();
 	retire_all();
 	lines = logkit_caught_lines();
-	ck_assert_msg(count_lines(lines) == 1 && strstr(lines, "t-0/sealed.list: cannot be written") != NULL, "%s", lines);
+	ck_assert_msg(logkit_count_lines(lines) == 1 && strstr(lines, "t-0/sealed.list: cannot be written") != NULL, "%s", lines);
 	free(lines);
 	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
 	ck_assert_int_eq(rmdir(path), 0);
@@ -1765,7 +1703,7 @@ add_tests(TCase *tests)
 	tcase_add_test(tests, the_order_of_a_point);
 	tcase_add_loop_test(tests, every_segment_of_a_large_batch_has_its_index, 0, FORMATS);
 	tcase_add_test(tests, bug_A19_damage_behind_the_recovery_point_is_cut);
-	tcase_add_loop_test(tests, bug_A19_damage_ahead_of_the_recovery_point_stays, 0, 12);
+	tcase_add_loop_test(tests, bug_A19_damage_ahead_of_the_recovery_point_stays, 0, 11);
 	tcase_add_loop_test(tests, a_point_whose_last_record_has_another_header_is_not_believed, 0, FORMATS);
 	tcase_add_loop_test(tests, recovery_starts_at_the_point, 0, FORMATS);
 	tcase_add_loop_test(tests, a_start_stores_what_it_has_recovered, 0, FORMATS);

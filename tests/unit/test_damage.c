@@ -361,16 +361,6 @@ expect_readable(const struct row *row)
 	}
 }
 
-static int
-count_lines(const char *lines)
-{
-	int count = 0;
-
-	for (; *lines != '\0'; lines++)
-		count += *lines == '\n';
-	return count;
-}
-
 static void
 expect_said(const struct row *row, const char *lines)
 {
@@ -378,7 +368,7 @@ expect_said(const struct row *row, const char *lines)
 
 	for (; said < LINES && row->says[said] != NULL; said++)
 		ck_assert_msg(strstr(lines, row->says[said]) != NULL, "%s: no '%s' in\n%s", row->name, row->says[said], lines);
-	ck_assert_msg(count_lines(lines) == said, "%s: other lines than %d in\n%s", row->name, said, lines);
+	ck_assert_msg(logkit_count_lines(lines) == said, "%s: other lines than %d in\n%s", row->name, said, lines);
 }
 
 static bool
@@ -470,9 +460,7 @@ START_TEST(bug_A6_every_damage_has_its_answer)
 	sizes_of(sizes);
 	found = verify();
 	for (int round = 0; round < 3; round++) {
-		logkit_catch_lines();
-		logkit_open(&kit);
-		lines = logkit_caught_lines();
+		lines = logkit_open_with_lines(&kit);
 		if (round == 0) {
 			expect_said(row, lines);
 			ck_assert_msg(found > 0 || strstr(lines, " error ") == NULL, "%s: verify finds nothing of\n%s", row->name,
@@ -522,7 +510,7 @@ START_TEST(a_sealed_segment_that_cannot_be_opened_or_read)
 	for (int64_t i = 18; i < 27; i++)
 		ck_assert_int_eq(logkit_find(&kit, i, &place), PARTITION_BROKEN);
 	lines = logkit_caught_lines();
-	ck_assert_int_ge(count_lines(lines), 1);
+	ck_assert_int_ge(logkit_count_lines(lines), 1);
 	ck_assert_ptr_nonnull(strstr(lines, "t-0/" S18));
 	free(lines);
 	logkit_clear_fault();

@@ -46,7 +46,7 @@ begin_direct(size_t bytes, int *fd)
 	if (*fd != -1)
 		return content;
 	ck_assert_int_eq(errno, EOPNOTSUPP);
-	printf("no reads past the page cache below TMPDIR: skipped\n");
+	unit_skip("no O_DIRECT below TMPDIR");
 	free(content);
 	logkit_end(&kit);
 	return NULL;
@@ -177,10 +177,9 @@ __wrap_statx(int dir_fd, const char *name, int flags, unsigned mask, struct stat
 /* As ext4 does with data=journal. */
 START_TEST(a_file_system_that_takes_the_flag_and_reads_its_cache)
 {
-	uint8_t *content;
 	int fd;
+	uint8_t *content = begin_direct(100, &fd);
 
-	content = begin_direct(100, &fd);
 	if (content == NULL)
 		return;
 	close(fd);
@@ -203,7 +202,7 @@ begin_sick(enum record_format format, int64_t segment_bytes, bool mapped)
 	logkit_begin(&kit, format, segment_bytes);
 	kit.settings.mapped = mapped;
 	if (!sickdisk_begin(unit_seed())) {
-		printf("no reads past the page cache below TMPDIR: skipped\n");
+		unit_skip("no O_DIRECT below TMPDIR");
 		logkit_end(&kit);
 		return false;
 	}
@@ -486,10 +485,9 @@ END_TEST
 /* More than is written at once: three pieces, beside what tries the disk and what wipes the last block. */
 START_TEST(much_that_no_force_has_confirmed_is_written_again)
 {
-	uint8_t *content;
 	int fd;
+	uint8_t *content = begin_direct(100, &fd);
 
-	content = begin_direct(100, &fd);
 	if (content == NULL)
 		return;
 	close(fd);
@@ -671,7 +669,7 @@ START_TEST(without_direct_reads_a_failed_log_is_only_read)
 	if (!begin_sick(RECORD_CRC32C, 1 << 16, false))
 		return;
 	if (!direct_has_disk(kit.data_fd)) {
-		printf("the files of this test are on no disk: skipped\n");
+		unit_skip("TMPDIR is not on a disk");
 		end_sick();
 		return;
 	}
@@ -689,12 +687,14 @@ END_TEST
 
 START_TEST(in_memory_there_is_nothing_behind_the_cache)
 {
-	if (access("/dev/shm", W_OK) != 0)
+	if (access("/dev/shm", W_OK) != 0) {
+		unit_skip("/dev/shm is not writable");
 		return;
+	}
 	setenv("TMPDIR", "/dev/shm", 1);
 	logkit_begin(&kit, RECORD_CRC32C, 1 << 16);
 	if (direct_has_disk(kit.data_fd)) {
-		printf("/dev/shm is no tmpfs: skipped\n");
+		unit_skip("/dev/shm is not a tmpfs");
 		logkit_end(&kit);
 		return;
 	}

@@ -596,7 +596,7 @@ START_TEST(a_failed_write_leaves_what_was_there)
 
 			begin(formats[at % FORMATS], 0);
 			point = point_at(60);
-			fds = logkit_open_descriptors();
+			fds = unit_open_descriptors();
 			if (_i > 0)
 				append(0, 30);
 			if (_i == 2)
@@ -619,7 +619,7 @@ START_TEST(a_failed_write_leaves_what_was_there)
 			}
 			expect_read(60);
 			ck_assert_int_eq(logkit_count_files(&kit, ".tmp"), 0);
-			ck_assert_int_eq(logkit_open_descriptors(), fds);
+			ck_assert_int_eq(unit_open_descriptors(), fds);
 			end();
 			if (!hit)
 				break;
@@ -745,7 +745,7 @@ all_heads(size_t *bytes)
 static bool
 try_anew(const uint8_t *whole, size_t bytes, const struct index_file *before, int call, int at)
 {
-	int fds = logkit_open_descriptors();
+	int fds = unit_open_descriptors();
 	int error = 0;
 	bool hit;
 
@@ -764,7 +764,7 @@ try_anew(const uint8_t *whole, size_t bytes, const struct index_file *before, in
 	ck_assert(error == ESTALE ? file.bytes == 0 : file.bytes == file_read.bytes && file.sum == file_read.sum);
 	ck_assert(!hit || error == ESTALE || error == ENOSPC);
 	ck_assert_int_eq(logkit_count_files(&kit, ".tmp"), 0);
-	ck_assert_int_eq(logkit_open_descriptors(), fds);
+	ck_assert_int_eq(unit_open_descriptors(), fds);
 	return hit;
 }
 

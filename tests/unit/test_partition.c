@@ -312,7 +312,7 @@ START_TEST(a_failed_barrier_never_becomes_a_success)
 	int fds;
 
 	logkit_begin(&kit, RECORD_CRC32C, 1000);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	logkit_open(&kit);
 	logkit_append(&kit, 15, 100);
 	ck_assert_int_eq(logkit_barrier(&kit), 0);
@@ -340,7 +340,7 @@ START_TEST(a_failed_barrier_never_becomes_a_success)
 	slice_release(&slice);
 	logkit_expect_broken(&kit, 15, 18);
 	logkit_close(&kit);
-	ck_assert_int_eq(logkit_open_descriptors(), fds);
+	ck_assert_int_eq(unit_open_descriptors(), fds);
 	logkit_end(&kit);
 }
 END_TEST
@@ -559,9 +559,7 @@ START_TEST(a_missing_segment_is_a_hole_and_told_at_start)
 	logkit_segment_path(&kit, 0, path);
 	logkit_truncate(path, 20);
 	logkit_remove_list(&kit);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "t-0/00000000000000000000.log: its 20 bytes cannot hold the records up to "
 	    "offset 18"));
 	free(lines);
@@ -649,13 +647,13 @@ START_TEST(many_segments_are_not_all_kept_open)
 
 	logkit_begin(&kit, RECORD_CRC32C, 1024);
 	logkit_open(&kit);
-	before = logkit_open_descriptors();
+	before = unit_open_descriptors();
 	logkit_append(&kit, RECORDS, SIZE);
 	ck_assert_int_ge(partition_segments(kit.p), RECORDS / 2);
-	ck_assert_int_le(logkit_open_descriptors() - before, OPEN_AT_MOST);
+	ck_assert_int_le(unit_open_descriptors() - before, OPEN_AT_MOST);
 	for (int round = 0; round < 2; round++) {
 		logkit_expect(&kit, 0, RECORDS, SIZE);
-		ck_assert_int_le(logkit_open_descriptors() - before, OPEN_AT_MOST);
+		ck_assert_int_le(unit_open_descriptors() - before, OPEN_AT_MOST);
 	}
 	logkit_end(&kit);
 }
@@ -668,14 +666,14 @@ START_TEST(two_loads_of_one_segment)
 
 	four_segments(RECORD_CRC32C);
 	logkit_open(&kit);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	first = partition_load_begin(kit.p, 10);
 	second = partition_load_begin(kit.p, 17);
 	partition_load_run(first);
 	partition_load_run(second);
 	ck_assert_int_eq(partition_load_finish(kit.p, second), 0);
 	ck_assert_int_eq(partition_load_finish(kit.p, first), 0);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 1);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 1);
 	ck_assert_ptr_null(partition_load_begin(kit.p, 37));
 	ck_assert_int_eq(errno, EIO);
 	ck_assert_ptr_null(partition_load_begin(kit.p, -1));
@@ -790,7 +788,7 @@ START_TEST(slices_outlive_the_log)
 	int fds;
 
 	four_segments(RECORD_CRC32C);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	logkit_open(&kit);
 	ck_assert_int_eq(logkit_find(&kit, 10, &place), PARTITION_FOUND);
 	partition_slice(&place, 216, &slice);
@@ -799,10 +797,10 @@ START_TEST(slices_outlive_the_log)
 	logkit_close(&kit);
 	logkit_read_slice(&slice, bytes);
 	logkit_read_slice(&active, bytes);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 2);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 2);
 	slice_release(&slice);
 	slice_release(&active);
-	ck_assert_int_eq(logkit_open_descriptors(), fds);
+	ck_assert_int_eq(unit_open_descriptors(), fds);
 	logkit_end(&kit);
 }
 END_TEST

@@ -161,8 +161,10 @@ START_TEST(a_copy_that_root_makes_is_the_owners)
 	char copy[LOGKIT_PATH_BYTES];
 	struct stat st;
 
-	if (geteuid() != 0)
+	if (geteuid() != 0) {
+		unit_skip("needs root");
 		return;
+	}
 	make_log(RECORD_CRC32C, 6, 64);
 	ck_assert_int_eq(chown(path, 4711, 4712), 0);
 	logkit_flip(path, 2 * 72 + 20);
@@ -181,8 +183,10 @@ START_TEST(a_copy_that_cannot_be_given_away)
 	char name[SEGMENT_NAME_BYTES];
 	int dir_fd, fd;
 
-	if (geteuid() != 0)
+	if (geteuid() != 0) {
+		unit_skip("needs root");
 		return;
+	}
 	make_log(RECORD_CRC32C, 6, 64);
 	dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -741,9 +745,7 @@ START_TEST(bug_A8_foreign_entries_are_reported_once_and_left_alone)
 	make_log(formats[_i % FORMATS], _i / FORMATS == 0 ? 10 : 0, 64);
 	put_foreign();
 	files = logkit_count_files(&kit, "");
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_int_eq(count_lines(lines), NAMES);
 	for (size_t i = 0; i < NAMES; i++) {
 		char wanted[128];
@@ -777,9 +779,7 @@ START_TEST(our_own_leftovers)
 	logkit_write_file(name, "a copy", 6);
 	logkit_file_path(&kit, "00000000000000000000.cut.17", name);
 	logkit_write_file(name, "a copy", 6);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_str_eq(lines, "");
 	free(lines);
 	ck_assert_int_eq(logkit_count_files(&kit, ".tmp"), 0);

@@ -374,7 +374,7 @@ START_TEST(A12_a_reader_gets_every_byte_of_an_unlinked_segment)
 	reopen_keeping(1, 0);
 	whole = logkit_batch(RECORD_CRC32C, 0, 10, PAYLOAD, &bytes);
 	got = malloc(bytes);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	ck_assert_int_eq(logkit_find(&kit, 4, &place), PARTITION_FOUND);
 	partition_slice(&place, 1000, &slice);
 	ck_assert_int_eq(slice.bytes, 600);
@@ -386,11 +386,11 @@ START_TEST(A12_a_reader_gets_every_byte_of_an_unlinked_segment)
 	ck_assert_int_eq(slice_check(&slice), 0);
 	logkit_read_slice(&slice, got);
 	ck_assert(memcmp(got, whole + 400, 600) == 0);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 1);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 1);
 	slice_release(&slice);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 1);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 1);
 	run_jobs();
-	ck_assert_int_eq(logkit_open_descriptors(), fds);
+	ck_assert_int_eq(unit_open_descriptors(), fds);
 	ck_assert(!partition_retiring(kit.p));
 	free(whole);
 	free(got);
@@ -404,13 +404,13 @@ START_TEST(bug_C3_open_segments_are_closed_by_the_job)
 
 	begin(8, 5);
 	reopen_keeping(1, 0);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	logkit_expect(&kit, 0, 75, PAYLOAD);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 7);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 7);
 	ck_assert_int_eq(retire_at(clock_now_ns()), 7);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 7);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 7);
 	run_jobs();
-	ck_assert_int_eq(logkit_open_descriptors(), fds);
+	ck_assert_int_eq(unit_open_descriptors(), fds);
 	/* As many as before can be open again. */
 	logkit_append(&kit, 200, PAYLOAD);
 	logkit_expect(&kit, 70, 275, PAYLOAD);
@@ -428,21 +428,21 @@ START_TEST(bug_C3_one_that_is_sent_is_closed_by_the_job_after_others_were_read)
 
 	begin(SEGMENTS, 5);
 	reopen_keeping(1, 0);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	for (int i = 0; i < SENT; i++) {
 		ck_assert_int_eq(logkit_find(&kit, 10 * i, &place), PARTITION_FOUND);
 		partition_slice(&place, 100, &slices[i]);
 	}
 	logkit_expect(&kit, 0, 10 * (SEGMENTS - 1), PAYLOAD);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + SENT + 1);
+	ck_assert_int_eq(unit_open_descriptors(), fds + SENT + 1);
 	ck_assert_int_eq(retire_at(clock_now_ns()), SEGMENTS - 1);
 	run_jobs();
-	ck_assert_int_eq(logkit_open_descriptors(), fds + SENT);
+	ck_assert_int_eq(unit_open_descriptors(), fds + SENT);
 	for (int i = 0; i < SENT; i++)
 		slice_release(&slices[i]);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + SENT);
+	ck_assert_int_eq(unit_open_descriptors(), fds + SENT);
 	run_jobs();
-	ck_assert_int_eq(logkit_open_descriptors(), fds);
+	ck_assert_int_eq(unit_open_descriptors(), fds);
 	logkit_end(&kit);
 }
 END_TEST
@@ -461,7 +461,7 @@ START_TEST(bug_C3_what_is_sent_of_a_log_that_was_replaced_is_closed_by_the_job)
 
 	begin(3, 5);
 	reopen_keeping(1, 0);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	for (int i = 0; i < 2; i++) {
 		ck_assert_int_eq(logkit_find(&kit, 20 * i + 1, &place), PARTITION_FOUND);
 		partition_slice(&place, 100, &slices[i]);
@@ -480,9 +480,9 @@ START_TEST(bug_C3_what_is_sent_of_a_log_that_was_replaced_is_closed_by_the_job)
 		logkit_read_slice(&slices[i], got);
 		slice_release(&slices[i]);
 	}
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 2);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 2);
 	run_jobs();
-	ck_assert_int_eq(logkit_open_descriptors(), fds);
+	ck_assert_int_eq(unit_open_descriptors(), fds);
 	ck_assert(!partition_retiring(kit.p));
 	logkit_end(&kit);
 }
@@ -498,16 +498,16 @@ START_TEST(closing_a_log_whose_old_segments_are_read)
 
 	begin(3, 5);
 	reopen_keeping(1, 0);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	ck_assert_int_eq(logkit_find(&kit, 4, &place), PARTITION_FOUND);
 	partition_slice(&place, 100, &slice);
 	ck_assert_int_eq(logkit_find(&kit, 14, &place), PARTITION_FOUND);
 	ck_assert_int_eq(retire_at(clock_now_ns()), 2);
 	logkit_close(&kit);
-	ck_assert_int_eq(logkit_open_descriptors(), fds - 1);
+	ck_assert_int_eq(unit_open_descriptors(), fds - 1);
 	logkit_read_slice(&slice, got);
 	slice_release(&slice);
-	ck_assert_int_eq(logkit_open_descriptors(), fds - 2);
+	ck_assert_int_eq(unit_open_descriptors(), fds - 2);
 	logkit_open(&kit);
 	ck_assert_int_eq(partition_log_start(kit.p), 0);
 	logkit_end(&kit);
@@ -524,7 +524,7 @@ START_TEST(a_load_of_a_segment_that_goes_meanwhile)
 
 		begin(3, 5);
 		reopen_keeping(1, 0);
-		fds = logkit_open_descriptors();
+		fds = unit_open_descriptors();
 		ck_assert_int_eq(partition_find(kit.p, 13, &place), PARTITION_COLD);
 		load = partition_load_begin(kit.p, 13);
 		if (when == 2)
@@ -538,7 +538,7 @@ START_TEST(a_load_of_a_segment_that_goes_meanwhile)
 		expect_out_of_range(13, 14);
 		ck_assert(partition_retiring(kit.p) == (when != 1));
 		run_jobs();
-		ck_assert_int_eq(logkit_open_descriptors(), fds);
+		ck_assert_int_eq(unit_open_descriptors(), fds);
 		ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
 		logkit_end(&kit);
 	}
@@ -592,9 +592,7 @@ START_TEST(a_load_that_ends_behind_a_removal_hides_no_note)
 	run_jobs();
 	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
 	logkit_close(&kit);
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_str_eq(lines, "");
 	free(lines);
 	logkit_end(&kit);
@@ -897,7 +895,7 @@ START_TEST(ten_thousand_segments_go_in_bounded_jobs)
 	logkit_begin(&kit, RECORD_PLAIN, 64);
 	kit.settings.retention_bytes = 1;
 	logkit_open(&kit);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	batch = logkit_batch(RECORD_PLAIN, 0, 10000, 60, &bytes);
 	ck_assert_int_eq(logkit_roll(&kit, batch, bytes, 10000), 0);
 	free(batch);
@@ -912,7 +910,7 @@ START_TEST(ten_thousand_segments_go_in_bounded_jobs)
 		most = now - before > most && jobs > 0 ? now - before : most;
 		before = now;
 		jobs++;
-		ck_assert_int_eq(logkit_open_descriptors(), fds);
+		ck_assert_int_eq(unit_open_descriptors(), fds);
 	}
 	ck_assert_int_ge(jobs, 10);
 	ck_assert_int_le(most, 1000);

@@ -71,7 +71,7 @@ START_TEST(A21_a_record_that_no_segment_holds_is_refused)
 
 	logkit_begin(&kit, formats[_i], 1000);
 	logkit_open(&kit);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	batch = logkit_batch(formats[_i], 0, 3, 1000, &bytes);
 	ck_assert_ptr_null(partition_roll_begin(kit.p, batch, bytes, 3));
 	ck_assert_int_eq(errno, EINVAL);
@@ -89,7 +89,7 @@ START_TEST(A21_a_record_that_no_segment_holds_is_refused)
 	ck_assert_int_eq(logkit_try_append(&kit, 3, 1000 - record_header_bytes(formats[_i])), 0);
 	ck_assert_int_eq(partition_segments(kit.p), 3);
 	logkit_expect(&kit, 0, 3, 1000 - record_header_bytes(formats[_i]));
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 2);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 2);
 	logkit_end(&kit);
 }
 END_TEST
@@ -122,11 +122,11 @@ START_TEST(A21_thousands_of_segments_at_once_need_few_descriptors)
 
 	logkit_begin(&kit, RECORD_PLAIN, 64);
 	logkit_open(&kit);
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	batch = logkit_batch(RECORD_PLAIN, 0, 2000, 40, &bytes);
 	roll = partition_roll_begin(kit.p, batch, bytes, 2000);
 	partition_roll_run(roll);
-	ck_assert_int_eq(logkit_open_descriptors(), fds + 1);
+	ck_assert_int_eq(unit_open_descriptors(), fds + 1);
 	ck_assert_int_eq(partition_roll_finish(kit.p, roll), 0);
 	free(batch);
 	ck_assert_int_eq(partition_segments(kit.p), 2000);
@@ -242,7 +242,7 @@ START_TEST(A21_any_failure_leaves_nothing_of_it)
 			bool hit;
 
 			logkit_begin(&kit, formats[at % FORMATS], 1000);
-			fds = logkit_open_descriptors();
+			fds = unit_open_descriptors();
 			logkit_open(&kit);
 			logkit_append(&kit, before, 100);
 			ck_assert_int_eq(logkit_barrier(&kit), 0);
@@ -268,7 +268,7 @@ START_TEST(A21_any_failure_leaves_nothing_of_it)
 			logkit_append(&kit, 20, 100);
 			logkit_expect(&kit, 0, partition_log_end(kit.p), 100);
 			logkit_close(&kit);
-			ck_assert_int_eq(logkit_open_descriptors(), fds);
+			ck_assert_int_eq(unit_open_descriptors(), fds);
 			logkit_end(&kit);
 			if (!hit)
 				break;

@@ -444,7 +444,7 @@ START_TEST(a_failed_write_leaves_what_was_there)
 			bool hit;
 
 			begin();
-			fds = logkit_open_descriptors();
+			fds = unit_open_descriptors();
 			if (_i != 1)
 				append(0, 3);
 			if (_i == 3)
@@ -465,7 +465,7 @@ START_TEST(a_failed_write_leaves_what_was_there)
 			}
 			expect_read(0, 6);
 			ck_assert_int_eq(logkit_count_files(&kit, ".tmp"), 0);
-			ck_assert_int_eq(logkit_open_descriptors(), fds);
+			ck_assert_int_eq(unit_open_descriptors(), fds);
 			end();
 			if (!hit)
 				break;

@@ -247,7 +247,7 @@ START_TEST(an_unlinked_segment_stays_readable)
 	logkit_open(&kit);
 	logkit_append(&kit, 20, 100);
 	connect_tcp();
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	logkit_reopen(&kit);
 	slice = cut_slice(2, 216);
 	logkit_segment_path(&kit, 0, path);
@@ -257,7 +257,7 @@ START_TEST(an_unlinked_segment_stays_readable)
 	receive(wire, 216);
 	slice_release(&slice);
 	/* The log had its directory, its active segment and what was active before the reopening: all are closed. */
-	ck_assert_int_eq(logkit_open_descriptors(), fds - 4);
+	ck_assert_int_eq(unit_open_descriptors(), fds - 4);
 	disconnect();
 	logkit_end(&kit);
 }
@@ -274,7 +274,7 @@ evict(const struct slice *slice)
 		if (slice_bytes_in_memory(slice) == 0)
 			return true;
 	}
-	printf("skipped: this file system has no disk\n");
+	unit_skip("TMPDIR is not on a disk");
 	return false;
 }
 

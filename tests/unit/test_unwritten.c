@@ -130,9 +130,7 @@ START_TEST(the_log_ends_before_an_unwritten_block)
 	inject_fault(UNWRITTEN, losses[row].block);
 	kit.known.published_end = losses[row].durable_end;
 	kit.known.failed = losses[row].durable_end != -1;
-	logkit_catch_lines();
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
+	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "never reached the disk"));
 	free(lines);
 	ck_assert_int_eq(partition_log_end(kit.p), end);
