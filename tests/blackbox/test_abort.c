@@ -4,9 +4,7 @@
 #include <unistd.h>
 
 #include "tests/kit/admin.h"
-#include "tests/kit/wire.h"
-
-static struct broker broker;
+#include "tests/kit/session.h"
 
 /* Returns a connection that has written one record, which is not flushed. */
 static int
@@ -15,9 +13,8 @@ start_broker(void)
 	int fd;
 
 	ck_assert_int_eq(setrlimit(RLIMIT_CORE, &(struct rlimit){ 0, 0 }), 0);
-	broker_start(&broker, &(struct broker_config){ .log = "flush_interval = off\n",
+	fd = session_open(&(struct broker_config){ .log = "flush_interval = off\n",
 	    .environment = admin_stall_environment() });
-	fd = wire_connect_tcp(broker.port);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), WIRE_OK);
 	return fd;
 }
@@ -50,8 +47,7 @@ START_TEST(abort_in_the_loop_or_in_a_job_is_a_crash)
 	admin_run(&broker, "rm ./*.abort");
 	admin_wait_page(&broker, "/healthz", "ok\n");
 	broker.workers_may_die = true;
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -59,11 +55,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("abort");
-	TCase *tests = tcase_create("abort");
+	TCase *tests = unit_add_case(suite, "abort", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, workers_flush_and_exit_when_the_watchdog_fires);
 	tcase_add_loop_test(tests, abort_in_the_loop_or_in_a_job_is_a_crash, 0, sizeof(aborts) / sizeof(aborts[0]));
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

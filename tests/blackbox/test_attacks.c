@@ -8,20 +8,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { SOON_MS = 20000, STORAGE_FAILURE = 6 };
-
-static struct broker broker;
-
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
-}
 
 static int
 connect_http(void)
@@ -57,7 +46,7 @@ START_TEST(D09_http_without_descriptors)
 	page = broker_http_get(&broker, "/healthz", &status);
 	ck_assert_int_eq(status, 200);
 	free(page);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -77,7 +66,7 @@ START_TEST(killed_and_started_again_at_once)
 		ck_assert_int_eq(broker_wait_exit(&broker, SOON_MS), 128 + SIGKILL);
 		broker_restart(&broker, NULL);
 	}
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -87,8 +76,7 @@ START_TEST(a_file_that_may_grow_no_more)
 	static uint8_t payload[20000];
 	int fd, error, refused = 0;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .wrapper = "prlimit --fsize=65536" });
-	fd = wire_connect_tcp(broker.port);
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .wrapper = "prlimit --fsize=65536" });
 	for (int i = 0; i < 8; i++) {
 		error = wire_produce_one(fd, "t", 0, WIRE_WRITTEN, payload, sizeof payload, NULL);
 		ck_assert(error == 0 || error == STORAGE_FAILURE);
@@ -98,7 +86,7 @@ START_TEST(a_file_that_may_grow_no_more)
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "x", 1, NULL), 0);
 	close(fd);
 	/* The same workers as at the start: broker_stop looks. */
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -109,8 +97,7 @@ START_TEST(a_segment_truncated_from_outside)
 	char path[BROKER_PATH_BYTES];
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
-	fd = wire_connect_tcp(broker.port);
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int i = 0; i < 4; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "0123456789", 10, NULL), 0);
 	broker_partition_path(&broker, "t", 0, 0, path, sizeof path);
@@ -139,9 +126,8 @@ START_TEST(a_segment_truncated_from_outside_and_written_to)
 	char path[BROKER_PATH_BYTES];
 	int fd, status = 0;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n",
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n",
 		.log = _i == 0 ? "write_mode = file\n" : "write_mode = mapped\nsegment_bytes = 1MiB\n" });
-	fd = wire_connect_tcp(broker.port);
 	for (int i = 0; i < 4; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "0123456789", 10, NULL), 0);
 	broker_partition_path(&broker, "t", 0, 0, path, sizeof path);
@@ -168,8 +154,7 @@ START_TEST(bug_B9_damage_is_told_by_one_line)
 	char path[BROKER_PATH_BYTES];
 	int fd, file;
 
-	broker_start(&broker, &(struct broker_config){ .log = "segment_bytes = 1KiB\n" });
-	fd = wire_connect_tcp(broker.port);
+	fd = session_open(&(struct broker_config){ .log = "segment_bytes = 1KiB\n" });
 	for (int i = 0; i < 100; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "0123456789012345678901", 22, NULL), 0);
 	close(fd);
@@ -178,37 +163,27 @@ START_TEST(bug_B9_damage_is_told_by_one_line)
 	file = open(path, O_RDWR);
 	ck_assert_int_eq(pwrite(file, "\xFF", 1, 300), 1);
 	close(file);
-	broker_restart(&broker, NULL);
-	fd = wire_connect_tcp(broker.port);
+	fd = session_reopen(NULL);
 	for (int i = 0; i < 5; i++)
 		ck_assert_int_eq(wire_fetch(fd, "t", 0, 20, 1000, 0, 0, &fetched), STORAGE_FAILURE);
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_storage_errors_total", "op=\"read\"", 5, SOON_MS));
 	ck_assert_int_eq(broker_count_log(&broker, ": damaged at position "), 1);
 	ck_assert_int_eq(broker_count_log(&broker, " error "), 1);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *all = suite_create("attacks");
-	TCase *attacks = tcase_create("attacks");
+	TCase *attacks = unit_add_case(all, "attacks", 120.0);
 
-	tcase_set_timeout(attacks, 120.0);
-	suite_add_tcase(all, attacks);
 	tcase_add_test(attacks, D09_http_without_descriptors);
 	tcase_add_test(attacks, killed_and_started_again_at_once);
 	tcase_add_test(attacks, a_file_that_may_grow_no_more);
 	tcase_add_test(attacks, a_segment_truncated_from_outside);
 	tcase_add_loop_test(attacks, a_segment_truncated_from_outside_and_written_to, 0, 2);
 	tcase_add_test(attacks, bug_B9_damage_is_told_by_one_line);
-	return all;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(all);
 }

@@ -18,30 +18,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { GROWTH_KIB = 10 * 1024, PATH_BYTES = BROKER_PATH_BYTES * 2 };
-
-static struct broker broker;
-
-static int
-connect_tcp(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
-}
-
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
-}
 
 static void
 fill(uint8_t *payload, int64_t seed, size_t size)
@@ -136,8 +115,7 @@ tear_at_every_byte(const char *log, bool crc)
 	int fd;
 
 	snprintf(topics, sizeof topics, "t = %d\n", (int)partitions);
-	broker_start(&broker, &(struct broker_config){ .topics = topics, .log = log });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = topics, .log = log });
 	for (int32_t p = 0; p < partitions; p++)
 		for (int i = 0; i < 3; i++)
 			ck_assert_int_eq(produce_seeded(fd, "t", p, WIRE_WRITTEN, i, TORN_PAYLOAD), 0);
@@ -152,8 +130,7 @@ tear_at_every_byte(const char *log, bool crc)
 		put_stored(&expected, crc, i, TORN_PAYLOAD);
 	for (int round = 0; round < 2; round++) {
 		/* At the second start the survivors of the first must not bring anything back. */
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		if (round == 0) {
 			for (int32_t p = 0; p < record; p++) {
 				expect_log(fd, "t", p, 2, crc, &expected);
@@ -203,8 +180,7 @@ length_is_bad(const char *log, bool crc)
 	long rss;
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 6\n", .log = log });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 6\n", .log = log });
 	for (int32_t p = 0; p < BAD_LENGTHS; p++)
 		for (int i = 0; i < 4; i++)
 			ck_assert_int_eq(produce_seeded(fd, "t", p, WIRE_WRITTEN, i, 100), 0);
@@ -219,8 +195,7 @@ length_is_bad(const char *log, bool crc)
 	for (int i = 0; i < 2; i++)
 		put_stored(&expected, crc, i, 100);
 	for (int round = 0; round < 2; round++) {
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		for (int32_t p = 0; p < BAD_LENGTHS && round == 0; p++) {
 			expect_log(fd, "t", p, 2, crc, &expected);
 			expect_caught_up(fd, "t", p, 2);
@@ -261,8 +236,7 @@ START_TEST(bug_A8_foreign_entries)
 	struct stat status;
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n" });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\n" });
 	for (int i = 0; i < 3; i++)
 		ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_WRITTEN, i, 100), 0);
 	close(fd);
@@ -280,8 +254,7 @@ START_TEST(bug_A8_foreign_entries)
 	snprintf(entry, sizeof entry, "%s/stranger-0", broker.data_dir);
 	ck_assert_int_eq(mkdir(entry, 0755), 0);
 	for (int round = 0; round < 2; round++) {
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 3 + round);
 		ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 9, 100), 0);
 		close(fd);
@@ -313,8 +286,7 @@ START_TEST(bug_A13_flipped_byte_in_a_sealed_segment)
 	int count, fd;
 	uint8_t byte = 0xff;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = logs[_i] });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\n", .log = logs[_i] });
 	for (int i = 0; i < RECORDS; i++)
 		ck_assert_int_eq(produce_seeded(fd, "t", 0, (i + 2) % 3, i, SIZE), 0);
 	close(fd);
@@ -333,8 +305,7 @@ START_TEST(bug_A13_flipped_byte_in_a_sealed_segment)
 			procs_patch_file(path, (BAD - bases[i]) * (SIZE + 8) + 8 + 50, &byte, 1);
 		}
 	}
-	broker_restart(&broker, NULL);
-	fd = connect_tcp();
+	fd = session_reopen(NULL);
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), RECORDS);
 	ck_assert_int_eq(wire_log_start(fd, "t", 0), 0);
 	for (int i = 0; i < RECORDS; i++) {
@@ -360,7 +331,7 @@ START_TEST(bug_A13_flipped_byte_in_a_sealed_segment)
 		segment_path("t", 0, bases[i], path);
 		ck_assert_int_eq(procs_file_size(path), sizes[i]);
 	}
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -389,7 +360,7 @@ START_TEST(bug_A19_flipped_bit_that_no_recovery_point_covers)
 
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = modes[_i].larger_segments });
 	broker.workers_may_die = true;
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int i = 0; i < RECORDS; i++)
 		ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, i, SIZE), 0);
 	for (int i = 0; i < BAD; i++)
@@ -406,21 +377,20 @@ START_TEST(bug_A19_flipped_bit_that_no_recovery_point_covers)
 	remove_index("t", 0);
 	kill(broker.pid, SIGCONT);
 	ck_assert(broker_wait_log(&broker, "stays closed: the log on disk ends at offset 4, but 10 had been published", 30000));
-	fd = connect_tcp();
+	fd = session_connect();
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 0, SIZE), WIRE_STORAGE_FAILURE);
 	ck_assert_int_eq(produce_seeded(fd, "t", 1, WIRE_FORCED, 0, SIZE), 0);
 	ck_assert_int_ge(procs_file_size(path), RECORDS * (SIZE + 8));
 	close(fd);
 	broker_kill(&broker);
-	broker_restart(&broker, NULL);
-	fd = connect_tcp();
+	fd = session_reopen(NULL);
 	expect_log(fd, "t", 0, BAD, true, &expected);
 	ck_assert_int_eq(broker_count_log(&broker, "Records may be lost; what is cut was copied to t-0/"), 1);
 	strcpy(strrchr(path, '.'), ".cut");
 	ck_assert_int_eq(procs_file_size(path), (RECORDS - BAD) * (SIZE + 8));
 	close(fd);
 	wire_bytes_free(&expected);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -433,8 +403,7 @@ START_TEST(bug_A21_last_record_torn_at_a_page_boundary)
 	char path[PATH_BYTES];
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 12\n" });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 12\n" });
 	for (int32_t p = 0; p < PARTITIONS; p++) {
 		ck_assert_int_eq(produce_seeded(fd, "t", p, WIRE_WRITTEN, 0, (size_t)(PAGE - 8 - before_page[p])), 0);
 		ck_assert_int_eq(produce_seeded(fd, "t", p, WIRE_WRITTEN, 1, SIZE), 0);
@@ -446,8 +415,7 @@ START_TEST(bug_A21_last_record_torn_at_a_page_boundary)
 		procs_patch_file(path, PAGE, zeros, (size_t)(SIZE + 8 - before_page[p]));
 	}
 	for (int round = 0; round < 2; round++) {
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		for (int32_t p = 0; p < PARTITIONS; p++) {
 			struct wire_bytes expected = { 0 };
 
@@ -478,7 +446,7 @@ START_TEST(bug_A20_killed_and_started_again_and_again)
 
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = modes[_i].small_segments });
 	for (int round = 0; round < rounds; round++) {
-		int fd = connect_tcp();
+		int fd = session_connect();
 
 		for (int32_t p = 0; p < 2; p++)
 			for (int i = 1 + (int)(wire_random(&random) % 3); i > 0; i--) {
@@ -490,15 +458,14 @@ START_TEST(bug_A20_killed_and_started_again_and_again)
 			}
 		close(fd);
 		broker_kill(&broker);
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		for (int32_t p = 0; p < 2; p++)
 			expect_log(fd, "t", p, next[p], true, &expected[p]);
 		close(fd);
 	}
 	for (int32_t p = 0; p < 2; p++)
 		wire_bytes_free(&expected[p]);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -511,8 +478,7 @@ START_TEST(bug_E1_record_larger_than_max_bytes)
 	struct wire_bytes stored = { 0 };
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n" });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\n" });
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_WRITTEN, 1, SIZE), 0);
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_WRITTEN, 2, 10), 0);
 	put_stored(&stored, true, 1, SIZE);
@@ -531,7 +497,7 @@ START_TEST(bug_E1_record_larger_than_max_bytes)
 	}
 	close(fd);
 	wire_bytes_free(&stored);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -571,12 +537,11 @@ START_TEST(bug_F1_length_that_is_believed)
 	int fds[CROWD], healthy;
 	uint8_t word[4];
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
-	healthy = connect_tcp();
+	healthy = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	ck_assert_int_eq(produce_seeded(healthy, "t", 0, WIRE_WRITTEN, 1, 10), 0);
 	before = sizes_now();
 	for (int i = 0; i < CROWD; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		wire_set_i32(word, lengths[i % 5]);
 		ck_assert_int_eq(wire_send(fds[i], word, i % 3 == 0 ? 3 : 4), 0);
 		if (i % 3 == 0)
@@ -590,7 +555,7 @@ START_TEST(bug_F1_length_that_is_believed)
 	for (int i = 0; i < CROWD; i++)
 		close(fds[i]);
 	close(healthy);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -602,8 +567,7 @@ START_TEST(bug_F1_large_frames_that_never_come)
 	int fds[CROWD], healthy;
 	int64_t began;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 1s\n" });
-	healthy = connect_tcp();
+	healthy = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 1s\n" });
 	ck_assert_int_eq(produce_seeded(healthy, "t", 0, WIRE_WRITTEN, 1, 10), 0);
 	before = sizes_now();
 	wire_begin(&head, WIRE_PRODUCE, 1, 1);
@@ -616,7 +580,7 @@ START_TEST(bug_F1_large_frames_that_never_come)
 	wire_set_i32(head.data, 8 * 1024 * 1024);
 	began = wire_now_ms();
 	for (int i = 0; i < CROWD; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		ck_assert_int_eq(wire_send(fds[i], head.data, head.length), 0);
 	}
 	for (int i = 0; i < CROWD; i++) {
@@ -632,7 +596,7 @@ START_TEST(bug_F1_large_frames_that_never_come)
 	ck_assert_int_eq(produce_seeded(healthy, "t", 0, WIRE_WRITTEN, 1, 10), 0);
 	close(healthy);
 	wire_bytes_free(&head);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -670,14 +634,13 @@ START_TEST(bug_F3_foreign_protocols)
 	long lines;
 	int healthy;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
-	healthy = connect_tcp();
+	healthy = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	ck_assert_int_eq(produce_seeded(healthy, "t", 0, WIRE_WRITTEN, 1, 10), 0);
 	before = sizes_now();
 	lines = broker_count_log(&broker, "worker");
 	for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++) {
 		for (int i = 0; i < 20; i++) {
-			int fd = connect_tcp();
+			int fd = session_connect();
 
 			ck_assert_int_eq(wire_send(fd, kinds[k].bytes, kinds[k].length), 0);
 			ck_assert_msg(wire_ended_orderly(fd, 30000), "%s: not closed", kinds[k].name);
@@ -692,7 +655,7 @@ START_TEST(bug_F3_foreign_protocols)
 	ck_assert_int_le(broker_count_log(&broker, "worker") - lines, 3 * 2);
 	close(healthy);
 	free(zeros);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -709,7 +672,7 @@ START_TEST(bug_F3_kafka_clients)
 		wire_put_name(&request, "rdkafka");
 		wire_put(&request, "\0\x08librdka\x06" "2.3.0\0", 16);
 		wire_end(&request, start);
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		ck_assert_int_eq(wire_ask(fds[i], &request, NULL), WIRE_UNSUPPORTED_VERSION);
 		ck_assert_int_eq(wire_ask(fds[i], &request, NULL), WIRE_UNSUPPORTED_VERSION);
 		ck_assert_int_eq(produce_seeded(fds[i], "t", i % 2, WIRE_WRITTEN, 1, 10), 0);
@@ -718,7 +681,7 @@ START_TEST(bug_F3_kafka_clients)
 	check_lines("Kafka", "Kafka");
 	for (int i = 0; i < 20; i++)
 		close(fds[i]);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -753,8 +716,7 @@ START_TEST(bug_G4_pipelines_that_are_never_read)
 	size_t sent[PIPELINES];
 
 	/* Until they are read. */
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 10min\n" });
-	healthy = connect_tcp();
+	healthy = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 10min\n" });
 	ck_assert_int_eq(produce_seeded(healthy, "t", 0, WIRE_WRITTEN, 1, 1000), 0);
 	/* Answers from files and from memory, and from memory alone. */
 	for (int i = 0; i < requests; i++) {
@@ -766,7 +728,7 @@ START_TEST(bug_G4_pipelines_that_are_never_read)
 	}
 	before = sizes_now();
 	for (int i = 0; i < PIPELINES; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		ck_assert_int_eq(setsockopt(fds[i], SOL_SOCKET, SO_SNDBUF, &small, sizeof small), 0);
 		sent[i] = send_what_goes(fds[i], pipelines[i % 2].data, pipelines[i % 2].length);
 		ck_assert_int_eq(produce_seeded(healthy, "t", i % 2, WIRE_WRITTEN, 1, 10), 0);
@@ -800,7 +762,7 @@ START_TEST(bug_G4_pipelines_that_are_never_read)
 	close(healthy);
 	wire_bytes_free(&pipelines[0]);
 	wire_bytes_free(&pipelines[1]);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -810,8 +772,7 @@ START_TEST(bug_G6_reset_in_the_middle_of_a_body)
 	int descriptors[3], healthy;
 	pid_t pids[3];
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
-	healthy = connect_tcp();
+	healthy = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int i = 0; i < 4; i++)
 		ck_assert_int_eq(produce_seeded(healthy, "t", i % 2, WIRE_WRITTEN, i, 1024 * 1024), 0);
 	ck_assert_int_gt(procs_owner_of(&broker, healthy, 30000), 0);
@@ -823,7 +784,7 @@ START_TEST(bug_G6_reset_in_the_middle_of_a_body)
 	for (int i = 0; i < rounds; i++) {
 		struct wire_bytes request = { 0 };
 		char piece[1024];
-		int fd = i % 4 == 3 ? wire_connect_unix(broker.unix_path) : connect_tcp();
+		int fd = i % 4 == 3 ? wire_connect_unix(broker.unix_path) : session_connect();
 
 		wire_put_fetch_v1(&request, i, "t", i % 2, 0, 1024 * 1024 + 8);
 		ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
@@ -838,7 +799,7 @@ START_TEST(bug_G6_reset_in_the_middle_of_a_body)
 		ck_assert(procs_wait_fd_count(pids[i], descriptors[i], 30000));
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 1, 30000));
 	close(healthy);
-	finish();	/* which asserts that the workers are the same */
+	session_end();	/* which asserts that the workers are the same */
 }
 END_TEST
 
@@ -861,8 +822,7 @@ START_TEST(bug_K1_answer_leaves_behind_the_barrier)
 		unit_skip("cannot attach strace");
 		return;
 	}
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = "flush_interval = 1h\n" });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\n", .log = "flush_interval = 1h\n" });
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 0, 100), 0);
 	procs_trace(&tracer, &broker, broker.workers[0], "-e trace=pwrite64,pwritev,pwritev2,write,fdatasync,fsync,sendto,sendmsg");
 	for (int i = 0; i < REQUESTS; i++)
@@ -886,8 +846,7 @@ START_TEST(bug_K1_answer_leaves_behind_the_barrier)
 	}
 	ck_assert_int_eq(answers, REQUESTS);
 	free(text);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -906,10 +865,9 @@ START_TEST(bug_K1_flush_keys_force_what_nobody_waits_for)
 	static const int acks[] = { WIRE_WRITTEN, WIRE_NONE };
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "age = 1\nmany = 1\nnever = 1\n", .log = modes[_i].small_segments,
+	fd = session_open(&(struct broker_config){ .topics = "age = 1\nmany = 1\nnever = 1\n", .log = modes[_i].small_segments,
 		.sections = "[topic age]\nflush_interval = 50ms\n[topic many]\nflush_interval = off\nflush_records = 5\n"
 		    "[topic never]\nflush_interval = off\n" });
-	fd = connect_tcp();
 	for (int i = 0; i < 4; i++) {
 		ck_assert_int_eq(produce_seeded(fd, "never", 0, acks[i % 2], i, 100), 0);
 		ck_assert_int_eq(produce_seeded(fd, "many", 0, acks[i % 2], i, 100), 0);
@@ -920,8 +878,7 @@ START_TEST(bug_K1_flush_keys_force_what_nobody_waits_for)
 	ck_assert_int_eq(produce_seeded(fd, "many", 0, WIRE_WRITTEN, 4, 100), 0);
 	ck_assert(wait_durable("many", 5));
 	ck_assert(wait_durable("never", 0));
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -939,11 +896,10 @@ START_TEST(bug_K2_nobody_waits_for_a_slow_barrier)
 		unit_skip("cannot attach strace");
 		return;
 	}
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\nu = 1\n", .workers = 1,
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\nu = 1\n", .workers = 1,
 		.log = modes[_i].rarely_forced });
-	fd = connect_tcp();
 	for (int i = 0; i < CALLERS; i++) {
-		callers[i] = connect_tcp();
+		callers[i] = session_connect();
 		ck_assert_int_eq(produce_seeded(callers[i], "t", 0, WIRE_WRITTEN, 1, 100), 0);
 	}
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 1, 100), 0);
@@ -983,7 +939,7 @@ START_TEST(bug_K2_nobody_waits_for_a_slow_barrier)
 		close(callers[i]);
 	close(fd);
 	wire_bytes_free(&request);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -997,7 +953,7 @@ START_TEST(bug_K4_group_commit)
 
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = "flush_interval = 1h\n" });
 	for (int i = 0; i < PRODUCERS; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		ck_assert_int_eq(produce_seeded(fds[i], "t", 0, WIRE_WRITTEN, i, 10), 0);
 	}
 	before = broker_metric(&broker, count_name, NULL);
@@ -1022,7 +978,7 @@ START_TEST(bug_K4_group_commit)
 	for (int i = 0; i < PRODUCERS; i++)
 		close(fds[i]);
 	wire_bytes_free(&request);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1085,7 +1041,7 @@ START_TEST(bug_B3_failed_barrier)
 	}
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n" });
 	broker.workers_may_die = true;
-	fd = connect_tcp();
+	fd = session_connect();
 	neighbour = partition_with_group(fd, wire_group(fd, "t", 0), 0);
 	elsewhere = partition_with_group(fd, 1 - wire_group(fd, "t", 0), 0);
 	victim = broker_worker_of(&broker, "t", 0);
@@ -1097,10 +1053,10 @@ START_TEST(bug_B3_failed_barrier)
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_WRITTEN, 2, 10), 0);
 	ck_assert_int_eq(produce_seeded(fd, "t", neighbour, WIRE_WRITTEN, 0, 10), 0);
 	for (int i = 0; i < CALLERS; i++) {
-		callers[i] = connect_tcp();
+		callers[i] = session_connect();
 		ck_assert_int_eq(produce_seeded(callers[i], "t", neighbour, WIRE_WRITTEN, 1, 10), 0);
 	}
-	held = connect_tcp();
+	held = session_connect();
 	wire_put_fetch(&request, 77, "t", 0, 3, 1000000, 60000, 100000);
 	ck_assert_int_eq(wire_send(held, request.data, request.length), 0);
 	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, 1, 30000));
@@ -1159,7 +1115,7 @@ START_TEST(bug_B3_failed_barrier)
 	ck_assert_int_gt(broker_wait_worker_of(&broker, "t", 0, victim, 30000), 0);
 	procs_untrace(&tracer);
 	close(fd);
-	fd = connect_tcp();
+	fd = session_connect();
 	ck_assert_int_eq(produce_seeded(fd, "t", neighbour, WIRE_FORCED, 3, 10), 0);
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 3, 10), 0);
 	expect_stored(fd, &stored);
@@ -1169,9 +1125,8 @@ START_TEST(bug_B3_failed_barrier)
 		close(callers[i]);
 	close(held);
 	close(fd);
-	broker_stop(&broker);
-	broker_restart(&broker, NULL);
-	fd = connect_tcp();
+	session_restart();
+	fd = session_connect();
 	ck_assert_int_ge(wire_high_watermark(fd, "t", 0), 4);
 	expect_stored(fd, &stored);
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 3, 10), 0);
@@ -1179,7 +1134,7 @@ START_TEST(bug_B3_failed_barrier)
 	close(fd);
 	wire_bytes_free(&request);
 	wire_bytes_free(&stored);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1242,9 +1197,8 @@ START_TEST(bug_B2_B7_bug_B9_full_disk)
 	}
 	snprintf(ballast, sizeof ballast, "%s/ballast", path);
 	procs_write_file(ballast, zeros, 1024 * 1024);
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
-	fd = connect_tcp();
+	session_launch();
+	fd = session_connect();
 	neighbour = partition_with_group(fd, wire_group(fd, "t", 0), 0);
 	elsewhere = partition_with_group(fd, 1 - wire_group(fd, "t", 0), 0);
 	while ((code = produce_seeded(fd, "t", 0, count % 4 ? WIRE_WRITTEN : WIRE_FORCED, count, SIZE)) == 0) {
@@ -1287,24 +1241,22 @@ START_TEST(bug_B2_B7_bug_B9_full_disk)
 		ck_assert_int_eq(kill(broker.workers[w], 0), 0);
 	close(fd);
 	broker_kill(&broker);
-	broker_restart(&broker, NULL);
-	fd = connect_tcp();
+	fd = session_reopen(NULL);
 	expect_log(fd, "t", 0, count, true, &stored);
-	close(fd);
-	finish();
+	session_close(fd);
 	ck_assert_int_eq(umount2(path, MNT_DETACH), 0);
 	wire_bytes_free(&stored);
 	free(zeros);
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("bugs");
-	TCase *tc = tcase_create("bugs"), *kills = tcase_create("kills");
+	TCase *tc = unit_add_case(s, "bugs", 100 + 40 * broker_scale());
+	TCase *kills = unit_add_case(s, "kills", 100 + 40 * broker_scale());
 
-	tcase_set_timeout(tc, 100 + 40 * broker_scale());
 	tcase_add_test(tc, bug_A2_last_segment_cut_at_every_byte);
 	tcase_add_test(tc, bug_A2_last_segment_cut_at_every_byte_plain);
 	tcase_add_test(tc, bug_A5_impossible_length);
@@ -1326,16 +1278,7 @@ suite(void)
 	tcase_add_loop_test(tc, bug_K1_flush_keys_force_what_nobody_waits_for, 0, MODES);
 	tcase_add_loop_test(tc, bug_K2_nobody_waits_for_a_slow_barrier, 0, MODES);
 	tcase_add_test(tc, bug_K4_group_commit);
-	suite_add_tcase(s, tc);
 	/* Two hundred rounds with LOGBROKER_TEST_SCALE=17. */
-	tcase_set_timeout(kills, 100 + 40 * broker_scale());
 	tcase_add_loop_test(kills, bug_A20_killed_and_started_again_and_again, 0, MODES);
-	suite_add_tcase(s, kills);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

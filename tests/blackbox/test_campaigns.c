@@ -11,11 +11,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
 #include "tests/kit/crowd.h"
 #include "tests/kit/ledger.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum {
 	WORKERS = 3,
@@ -26,7 +24,6 @@ enum {
 	SLOW_RECORD_BYTES = 99000,
 };
 
-static struct broker broker;
 static struct ledger *ledger;
 static struct crowd *crowd;
 static uint64_t seed;
@@ -85,8 +82,7 @@ check_log(bool all, const char *when)
 
 	for (int32_t partition = 0; partition < PARTITIONS; partition++)
 		known[partition] = ledger_end(ledger, partition);
-	fd = wire_connect_tcp(broker.port);
-	ck_assert_int_ge(fd, 0);
+	fd = session_connect();
 	for (int32_t partition = 0; partition < PARTITIONS; partition++) {
 		int64_t end = wire_high_watermark(fd, "c", partition);
 		int64_t from = all || verified[partition] < LOOK_BACK ? 0 : verified[partition] - LOOK_BACK;
@@ -217,8 +213,7 @@ end(const char *test, bool all)
 	    "%d", broker_fd_count(broker.pid), descriptors);
 	ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), WORKERS);
 	ck_assert_int_eq(procs_zombies(broker.pid), 0);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 	ledger_free(ledger);
 	for (int32_t group = 0; group < WORKERS; group++)
 		wire_bytes_free(&slow[group]);
@@ -577,37 +572,25 @@ START_TEST(D06_all_killed_under_a_crowd_durable)
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("campaigns");
-	TCase *restarts = tcase_create("restarts");
-	TCase *kills = tcase_create("kills"), *supervisor = tcase_create("supervisor"), *all = tcase_create("all");
+	TCase *restarts = unit_add_case(s, "restarts", 120 + 60 * broker_scale());
+	TCase *kills = unit_add_case(s, "kills", 120 + 60 * broker_scale());
+	TCase *supervisor = unit_add_case(s, "supervisor", 120 + 60 * broker_scale());
+	TCase *all = unit_add_case(s, "all", 120 + 60 * broker_scale());
 
-	tcase_set_timeout(restarts, 120 + 60 * broker_scale());
 	tcase_add_test(restarts, D03_workers_replaced_under_a_crowd);
 	tcase_add_test(restarts, D03_workers_replaced_under_a_crowd_mapped);
 	tcase_add_test(restarts, D03_workers_replaced_under_a_crowd_durable);
 	tcase_add_test(restarts, bug_H13_maintenance_without_losing_a_client);
-	suite_add_tcase(s, restarts);
-	tcase_set_timeout(kills, 120 + 60 * broker_scale());
 	tcase_add_test(kills, D04_workers_killed_under_a_crowd);
 	tcase_add_test(kills, D04_workers_killed_under_a_crowd_mapped);
 	tcase_add_test(kills, D04_workers_killed_under_a_crowd_durable);
-	suite_add_tcase(s, kills);
-	tcase_set_timeout(supervisor, 120 + 60 * broker_scale());
 	tcase_add_test(supervisor, D06_supervisor_killed_under_a_crowd);
-	suite_add_tcase(s, supervisor);
-	tcase_set_timeout(all, 120 + 60 * broker_scale());
 	tcase_add_test(all, D06_all_killed_under_a_crowd);
 	tcase_add_test(all, D06_all_killed_under_a_crowd_mapped);
 	tcase_add_test(all, D06_all_killed_under_a_crowd_durable);
-	suite_add_tcase(s, all);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

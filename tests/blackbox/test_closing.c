@@ -4,19 +4,15 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
-static struct broker broker;
 static struct wire_bytes out;
 static int fd;
 
 static void
 send_out(void)
 {
-	ck_assert_int_eq(wire_send(fd, out.data, out.length), 0);
-	wire_bytes_free(&out);
+	session_send(fd, &out);
 }
 
 static void
@@ -69,8 +65,7 @@ START_TEST(version_3_reports_status_and_durable_end)
 	broker_stop(&broker);
 	broker_partition_path(&broker, "t", 1, -1, path, sizeof(path));
 	ck_assert_int_eq(symlink("/dev/null", path), 0);
-	broker_restart(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 1MiB\nflush_interval = 1h\n" });
-	fd = wire_connect_tcp(broker.port);
+	fd = session_reopen(&(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 1MiB\nflush_interval = 1h\n" });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "a", 1, NULL), WIRE_OK);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "b", 1, NULL), WIRE_OK);
 	wire_put_metadata(&out, 6, 2, "t");
@@ -80,9 +75,7 @@ START_TEST(version_3_reports_status_and_durable_end)
 	expect_bytes("00000058" "00000007" "0000" "00000001" "000174" "01" "000ffff8" "00000002"
 	    "00000000" "0000000000000000" "0000000000000002" "00000000" "00" "0000000000000001"
 	    "00000001" "ffffffffffffffff" "ffffffffffffffff" "00000001" "02" "ffffffffffffffff");
-	close(fd);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_close(fd);
 }
 END_TEST
 
@@ -169,15 +162,13 @@ int
 main(void)
 {
 	Suite *suite = suite_create("closing");
-	TCase *tcase = tcase_create("closing");
+	TCase *tcase = unit_add_case(suite, "closing", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tcase, UNIT_TIMEOUT_S);
 	tcase_add_test(tcase, version_3_reports_status_and_durable_end);
 	tcase_add_loop_test(tcase, older_versions_get_no_frame, 1, 3);
 	tcase_add_test(tcase, the_frame_names_the_last_request_after_moves_and_with_ack_none);
 	tcase_add_test(tcase, a_held_fetch_is_answered_before_the_frame);
 	tcase_add_test(tcase, the_supervisor_sends_the_frame_for_a_connection_without_a_worker);
 	tcase_add_loop_test(tcase, timeouts_and_bad_lengths_end_with_the_frame, 0, sizeof(other_ends) / sizeof(other_ends[0]));
-	suite_add_tcase(suite, tcase);
 	return broker_main(suite);
 }

@@ -15,10 +15,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 #include "worker/loop/jobs.h"
 
 enum {
@@ -32,7 +29,6 @@ enum {
 	STALE_US = 20000,		/* what the broker has just seen in memory it believes in for some milliseconds */
 };
 
-static struct broker broker;
 static char control_path[PATH_BYTES], report_path[PATH_BYTES];
 static uint8_t *old_log;	/* the records of "old" as they stand on disk */
 
@@ -70,15 +66,6 @@ expect_no_wait_in_the_loop(void)
 	ck_assert_int_eq(reports("loop"), 0);
 }
 
-static int
-dial(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
-}
-
 /* A record as it stands on disk; crc32c is the default. */
 static void
 make_record(uint8_t *record, uint64_t random)
@@ -94,7 +81,7 @@ make_record(uint8_t *record, uint64_t random)
 static void
 fill_old(void)
 {
-	int fd = dial();
+	int fd = session_connect();
 
 	old_log = malloc((size_t)RECORDS * RECORD_BYTES);
 	for (int i = 0; i < RECORDS; i += BATCH) {
@@ -204,24 +191,15 @@ start(const char *settings, const char *log)
 	snprintf(report_path, sizeof report_path, "%s/coldread.report", broker.directory);
 	snprintf(control, sizeof control, "COLDREAD_FILE=%s", control_path);
 	snprintf(report, sizeof report, "COLDREAD_REPORT=%s", report_path);
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	fill_old();
 }
 
 static void
 finish(void)
 {
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 	free(old_log);
-}
-
-static void
-restart(void)
-{
-	broker_stop(&broker);
-	broker_restart(&broker, NULL);
 }
 
 static void
@@ -230,8 +208,7 @@ send_fetch(int fd, int32_t id, int64_t offset, int32_t max_bytes)
 	struct wire_bytes request = { 0 };
 
 	wire_put_fetch(&request, id, "old", 0, offset, max_bytes, 0, 0);
-	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
-	wire_bytes_free(&request);
+	session_send(fd, &request);
 }
 
 /* An answer with the bytes of "old" from that offset on. */
@@ -257,7 +234,7 @@ static bool
 evict_all_but_the_first_page(void)
 {
 	char path[PATH_BYTES], byte;
-	int fd = dial();
+	int fd = session_connect();
 
 	send_fetch(fd, 1, 0, RECORD_BYTES);
 	expect_fetched(fd, 1, 0);
@@ -276,7 +253,7 @@ evict_all_but_the_first_page(void)
 static void
 hot_goes_on(void)
 {
-	int producer = dial(), reader = dial();
+	int producer = session_connect(), reader = session_connect();
 	int64_t end = wire_high_watermark(producer, "hot", 0);
 
 	for (int32_t i = 0; i < 200; i++) {
@@ -309,7 +286,7 @@ START_TEST(bug_E2_a_cold_read_stops_nobody_else)
 
 	start(NULL, NULL);
 	if (_i == SEGMENTS)
-		restart();
+		session_restart();
 	if (!(_i == ANSWERS ? evict_all_but_the_first_page() : evict_old())) {
 		unit_skip("this file system has no disk");
 		finish();
@@ -319,7 +296,7 @@ START_TEST(bug_E2_a_cold_read_stops_nobody_else)
 	for (int i = 0; i < READERS; i++) {
 		if (_i == ANSWERS)
 			offsets[i] = 0;
-		readers[i] = dial();
+		readers[i] = session_connect();
 		send_fetch(readers[i], i, offsets[i], WIRE_PAYLOAD_MAX);
 	}
 	/* One place at a time is looked for; of answers more are wanted than are read at once. */
@@ -345,8 +322,8 @@ START_TEST(bug_E2_cold_bytes_are_the_same)
 	int fd;
 
 	start(NULL, _i == 1 ? "write_mode = mapped\n" : NULL);
-	restart();
-	fd = dial();
+	session_restart();
+	fd = session_connect();
 	for (int i = 0; i < 4; i++) {
 		struct wire_bytes log = { 0 };
 
@@ -387,11 +364,11 @@ START_TEST(bug_E2_readers_and_files_may_go_meanwhile)
 	}
 	warm_first_page();
 	let_reads("hold");
-	ends = dial();
+	ends = session_connect();
 	send_fetch(ends, 1, 0, WIRE_PAYLOAD_MAX);
-	resets = dial();
+	resets = session_connect();
 	send_fetch(resets, 1, 0, WIRE_PAYLOAD_MAX);
-	stays = dial();
+	stays = session_connect();
 	send_fetch(stays, 1, 0, WIRE_PAYLOAD_MAX);
 	wait_held(3);
 	ck_assert_int_eq(shutdown(ends, SHUT_WR), 0);
@@ -424,7 +401,7 @@ START_TEST(B07_a_stop_while_a_read_is_under_way)
 	}
 	warm_first_page();
 	let_reads("hold");
-	fd = dial();
+	fd = session_connect();
 	send_fetch(fd, 1, 0, WIRE_PAYLOAD_MAX);
 	wait_held(1);
 	ck_assert_int_eq(kill(broker.pid, SIGTERM), 0);
@@ -451,11 +428,11 @@ START_TEST(bug_E2_a_client_that_waits_for_the_disk_is_not_stalled)
 		return;
 	}
 	let_reads("hold");
-	fd = dial();
+	fd = session_connect();
 	send_fetch(fd, 1, 0, WIRE_PAYLOAD_MAX);
 	wait_held(1);
 	for (int i = 0; i < 2; i++) {
-		int half = dial();
+		int half = session_connect();
 
 		ck_assert_int_eq(wire_send(half, "\0\0\1", 3), 0);
 		ck_assert(wire_ended(half, SOON_MS));
@@ -473,10 +450,8 @@ static Suite *
 suite(void)
 {
 	Suite *all = suite_create("cold");
-	TCase *cold = tcase_create("cold");
+	TCase *cold = unit_add_case(all, "cold", 120.0 * broker_scale());
 
-	tcase_set_timeout(cold, 120.0 * broker_scale());
-	suite_add_tcase(all, cold);
 	tcase_add_loop_test(cold, bug_E2_a_cold_read_stops_nobody_else, 0, KINDS);
 	tcase_add_loop_test(cold, bug_E2_cold_bytes_are_the_same, 0, 2);
 	tcase_add_test(cold, bug_E2_readers_and_files_may_go_meanwhile);

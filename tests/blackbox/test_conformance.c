@@ -8,12 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
+#include "tests/kit/session.h"
 
 enum { WORDS_MAX = 16, DEADLINE_MS = 60000 };
-
-static struct broker broker;
 
 static void
 start(const struct broker_config *config)
@@ -23,13 +20,6 @@ start(const struct broker_config *config)
 	broker_start(&broker, config);
 	snprintf(address, sizeof address, "127.0.0.1:%d", broker.port);
 	setenv("BOOBLIK_BROKER", address, 1);
-}
-
-static void
-end(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
 }
 
 /* Runs it with words that are separated by single blanks ("''" is an empty one). Its exit code; the text is the caller's. */
@@ -78,7 +68,7 @@ START_TEST(conformance_metadata)
 	expect("baseOffset=0\nlogEndOffset=2\n", "produce three 1 written 61,62");
 	expect("partition=0 0 0\npartition=1 0 2\npartition=2 0 0\n", "metadata three");
 	expect("error=UNKNOWN_TOPIC_OR_PARTITION\n", "metadata absent");
-	end();
+	session_end();
 }
 END_TEST
 
@@ -101,7 +91,7 @@ START_TEST(conformance_produce_with_each_ack)
 	expect("", "produce t 0 none 01,02");
 	ck_assert(broker_wait(has_arrived, (void *)(uintptr_t)"partition=0 0 6\n", DEADLINE_MS));
 	expect("highWatermark=6\nrecord=00\nrecord=ff\nrecord=0a\nrecord=deadbeef\nrecord=01\nrecord=02\n", "fetch t 0 0 1000");
-	end();
+	session_end();
 }
 END_TEST
 
@@ -121,7 +111,7 @@ START_TEST(conformance_refusals)
 	/* Refused in silence. */
 	expect("", "produce t 2 none 61");
 	expect("partition=0 0 0\npartition=1 0 0\n", "metadata t");
-	end();
+	session_end();
 }
 END_TEST
 
@@ -148,7 +138,7 @@ START_TEST(A14_A15_conformance_fetch)
 	start(&(struct broker_config){ .topics = "crc = 1\nplain = 1\n", .sections = "[topic plain]\nrecord_format = plain\n" });
 	fetch_of_sizes("crc", 8);
 	fetch_of_sizes("plain", 4);
-	end();
+	session_end();
 }
 END_TEST
 
@@ -195,7 +185,7 @@ START_TEST(C06_conformance_keys_go_where_the_golden_vectors_say)
 	ck_assert_int_eq(vectors, 11);
 	/* The key only chooses: what is there is the payload. */
 	expect("highWatermark=1\nrecord=6b757365722d31\n", "fetch t64 52 0 1000");
-	end();
+	session_end();
 }
 END_TEST
 
@@ -221,7 +211,7 @@ START_TEST(conformance_what_cannot_be_carried_out)
 	expect_failure(64, "odd", "produce t 0 written 616");
 	expect_failure(64, "hexadecimal", "produce t 0 written 6g");
 	expect_failure(64, "number", "fetch t 0 0 2147483648");
-	end();
+	session_end();
 	/* The broker is gone: it says with whom it wanted to talk. */
 	expect_failure(1, getenv("BOOBLIK_BROKER"), "metadata t");
 }
@@ -231,9 +221,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("conformance");
-	TCase *tcase = tcase_create("conformance");
+	TCase *tcase = unit_add_case(suite, "conformance", 300);
 
-	tcase_set_timeout(tcase, 300);
 	tcase_add_test(tcase, conformance_capabilities_need_no_broker);
 	tcase_add_test(tcase, conformance_metadata);
 	tcase_add_test(tcase, conformance_produce_with_each_ack);
@@ -241,6 +230,5 @@ main(void)
 	tcase_add_test(tcase, A14_A15_conformance_fetch);
 	tcase_add_test(tcase, C06_conformance_keys_go_where_the_golden_vectors_say);
 	tcase_add_test(tcase, conformance_what_cannot_be_carried_out);
-	suite_add_tcase(suite, tcase);
 	return broker_main(suite);
 }

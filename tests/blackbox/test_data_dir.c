@@ -76,10 +76,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("data_dir");
-	TCase *tests = tcase_create("data_dir");
+	TCase *tests = unit_add_case(suite, "data_dir", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, records_stay_in_the_locked_directory_and_health_is_red_until_it_is_back);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

@@ -13,15 +13,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { LINES_MAX = 64, PARTITIONS_MAX = 16 };
 
-static struct broker broker;
 static struct run run;
 static char address[BROKER_PATH_BYTES + 8];
 static char positions[BROKER_PATH_BYTES + 16];	/* follow's directory */
@@ -60,8 +56,7 @@ finish(void)
 {
 	close(fd);
 	run_free(&run);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 
 static void
@@ -765,22 +760,14 @@ START_TEST(examples_tell_their_usage)
 }
 END_TEST
 
-static TCase *
-add_case(Suite *s, const char *name)
-{
-	TCase *tc = tcase_create(name);
-
-	tcase_set_timeout(tc, 120);
-	suite_add_tcase(s, tc);
-	return tc;
-}
-
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("examples");
-	TCase *produce = add_case(s, "produce"), *follow = add_case(s, "follow"), *relay = add_case(s, "relay");
-	TCase *all = add_case(s, "all");
+	TCase *produce = unit_add_case(s, "produce", 120);
+	TCase *follow = unit_add_case(s, "follow", 120);
+	TCase *relay = unit_add_case(s, "relay", 120);
+	TCase *all = unit_add_case(s, "all", 120);
 
 	tcase_add_test(produce, C06_produce_sends_each_line_to_its_keys_golden_partition);
 	tcase_add_test(produce, C08_produce_sends_a_line_while_it_waits_for_the_next);
@@ -799,11 +786,5 @@ suite(void)
 	tcase_add_test(relay, A18_relay_says_what_is_not_there);
 	tcase_add_test(all, C09_examples_without_a_broker_say_so);
 	tcase_add_test(all, examples_tell_their_usage);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

@@ -16,10 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum {
 	WORKERS = 3,
@@ -32,7 +29,6 @@ enum {
 	HEAD_BYTES = 16,	/* of a payload: client, sequence, size */
 };
 
-static struct broker broker;
 static int32_t workers = WORKERS, partitions = PARTITIONS;	/* as they run */
 static int32_t group_of[PARTITIONS_MAX];
 
@@ -118,7 +114,6 @@ shared_maps(pid_t pid)
 	snprintf(path, sizeof path, "/proc/%d/maps", (int)pid);
 	return (int)procs_count_lines(path, "/memfd:", NULL);
 }
-
 
 /* Right behind the start: nobody has been connected yet. */
 static struct baseline
@@ -660,8 +655,7 @@ run_clients(const char *test, int requests, int batch_max, int large_every)
 	    0.8 * CLIENTS * requests, 5000), "only %.0f hand-overs", handoffs);
 	check_baseline(&baseline);
 	free_clients(clients, CLIENTS);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 
 START_TEST(D01_group_changes_every_time_one_by_one)
@@ -745,8 +739,7 @@ START_TEST(D04_group_changes_while_workers_are_killed)
 	check_log(clients, CLIENTS, false);
 	check_baseline(&baseline);
 	free_clients(clients, CLIENTS);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -779,8 +772,7 @@ START_TEST(D03_group_changes_while_workers_are_replaced)
 	check_log(clients, CLIENTS, true);
 	check_baseline(&baseline);
 	free_clients(clients, CLIENTS);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -894,8 +886,7 @@ START_TEST(D04_a_kill_for_every_hundred_moves)
 	ck_assert_int_gt(killer.kills, 0);
 	broker_expect_rss_below(broker.pid, rss + 1024);
 	free_clients(clients, CLIENTS_MAX);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -923,8 +914,7 @@ connect_into(int *fds, int count, int32_t group, int others)
 	pid_t pid = worker_of_group(group);
 
 	for (int i = 0; i < count; i++) {
-		fds[i] = wire_connect_tcp(broker.port);
-		ck_assert_int_ge(fds[i], 0);
+		fds[i] = session_connect();
 		ck_assert_int_eq(wire_produce_one(fds[i], "h", partition_in(group), WIRE_WRITTEN, "here", 4, NULL), 0);
 	}
 	/* And its channel. */
@@ -937,8 +927,7 @@ send_produce(int fd, int32_t id, int32_t group)
 	struct wire_bytes request = { 0 };
 
 	wire_put_produce_one(&request, id, "h", partition_in(group), WIRE_WRITTEN, &id, sizeof id);
-	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
-	wire_bytes_free(&request);
+	session_send(fd, &request);
 }
 
 static void
@@ -950,18 +939,10 @@ expect_answer(int fd, int32_t id)
 }
 
 static void
-close_all(int *fds, int count)
-{
-	for (int i = 0; i < count; i++)
-		close(fds[i]);
-}
-
-static void
 finish(const struct baseline *baseline)
 {
 	check_baseline(baseline);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 
 /* Connections that stand unread in the channel of a worker when it dies are not its own yet: they go to the next one. */
@@ -994,7 +975,7 @@ START_TEST(D04_worker_killed_with_connections_in_its_channel)
 		for (int i = 0; i < MANY; i++)
 			expect_answer(fds[i], 1000 + i);
 		ck_assert_int_eq(wire_high_watermark(witness, "h", partition_in(1)), before + MANY);
-		close_all(fds, MANY);
+		session_disconnect(fds, MANY);
 		ck_assert_int_gt(broker_wait_worker_of(&broker, "h", partition_in(1), victim, 30000), 0);
 		ck_assert_int_eq(wire_produce_one(witness, "h", partition_in(1), WIRE_FORCED, "back", 4, NULL), 0);
 	}
@@ -1037,7 +1018,7 @@ START_TEST(D04_worker_killed_behind_what_it_gave_back)
 
 			ck_assert_msg(code == 0, "pipeline: answer %d: %d", i, code);
 		}
-		close_all(fds, MANY);
+		session_disconnect(fds, MANY);
 		ck_assert_int_gt(broker_wait_worker_of(&broker, "h", partition_in(1), victim, 30000), 0);
 	}
 	wire_bytes_free(&pipeline);
@@ -1147,7 +1128,7 @@ START_TEST(D01_half_frames_travel)
 			wire_fetched_free(&fetched);
 		}
 	}
-	close_all(fds, 2);
+	session_disconnect(fds, 2);
 	free(payload);
 	wire_bytes_free(&frame);
 	finish(&baseline);
@@ -1223,7 +1204,7 @@ START_TEST(D09_too_many_descriptors_in_flight)
 	count = pile_up(&fds, &resident, &baseline, 20, 12);
 	all_are_answered(fds, count, resident);
 	procs_set_fd_limit(broker.pid, 0);
-	close_all(fds, count);
+	session_disconnect(fds, count);
 	close(resident);
 	free(fds);
 	finish(&baseline);
@@ -1246,7 +1227,7 @@ START_TEST(D09_too_many_descriptors_in_flight_and_a_full_table)
 	count = pile_up(&fds, &resident, &baseline, 4, 80);
 	procs_set_fd_limit(broker.pid, 0);
 	all_are_answered(fds, count, resident);
-	close_all(fds, count);
+	session_disconnect(fds, count);
 	close(resident);
 	free(fds);
 	finish(&baseline);
@@ -1282,8 +1263,8 @@ START_TEST(D09_table_of_a_worker_is_full)
 	procs_set_fd_limit(pid, 0);
 	for (int i = 0; i < MANY; i++)
 		expect_answer(fds[i], i);
-	close_all(fds, MANY);
-	close_all(residents, 4);
+	session_disconnect(fds, MANY);
+	session_disconnect(residents, 4);
 	finish(&baseline);
 }
 END_TEST
@@ -1323,18 +1304,16 @@ START_TEST(D09_moves_go_on_with_a_full_table)
 	close(newcomer);
 	check_baseline(&baseline);
 	free_clients(clients, CLIENTS);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("handover");
-	TCase *tc = tcase_create("handover");
+	TCase *tc = unit_add_case(s, "handover", 120 * broker_scale());
 
-	tcase_set_timeout(tc, 120 * broker_scale());
 	tcase_add_test(tc, D01_group_changes_every_time_one_by_one);
 	tcase_add_test(tc, D01_group_changes_every_time_pipelined);
 	tcase_add_test(tc, D01_group_changes_every_time_large_frames);
@@ -1348,21 +1327,10 @@ suite(void)
 	tcase_add_test(tc, D09_too_many_descriptors_in_flight_and_a_full_table);
 	tcase_add_test(tc, D09_table_of_a_worker_is_full);
 	tcase_add_test(tc, D09_moves_go_on_with_a_full_table);
-	suite_add_tcase(s, tc);
-	tc = tcase_create("mapped");
-	tcase_set_timeout(tc, 120 * broker_scale());
+	tc = unit_add_case(s, "mapped", 120 * broker_scale());
 	tcase_add_checked_fixture(tc, broker_use_mapped, NULL);
 	tcase_add_test(tc, D03_group_changes_while_workers_are_replaced);
-	suite_add_tcase(s, tc);
-	tc = tcase_create("kills");
-	tcase_set_timeout(tc, 120 * broker_scale());
+	tc = unit_add_case(s, "kills", 120 * broker_scale());
 	tcase_add_test(tc, D04_a_kill_for_every_hundred_moves);
-	suite_add_tcase(s, tc);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

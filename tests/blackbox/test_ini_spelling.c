@@ -6,6 +6,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/runtool.h"
+#include "tests/kit/unit.h"
 
 #define ROWS(table) ((int)(sizeof(table) / sizeof((table)[0])))
 #define BYTES(text) text, sizeof(text) - 1
@@ -116,12 +117,10 @@ int
 main(void)
 {
 	Suite *suite = suite_create("ini_spelling");
-	TCase *tests = tcase_create("ini_spelling");
+	TCase *tests = unit_add_case(suite, "ini_spelling", 60);
 
-	tcase_set_timeout(tests, 60);
 	tcase_add_loop_test(tests, the_meaning_of_a_spelling_is_printed_and_reads_back, 0, ROWS(spellings));
 	tcase_add_loop_test(tests, a_file_for_the_first_release_keeps_its_meaning, 0, ROWS(unchanged));
 	tcase_add_loop_test(tests, one_message_names_the_cause, 0, ROWS(refused));
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

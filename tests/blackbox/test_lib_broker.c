@@ -7,12 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/kit/broker.h"
+#include "tests/kit/session.h"
 #include "client/lib/logbroker.h"
 
 enum { PATIENCE_MS = 240000 };
 
-static struct broker broker;
 static char address[64];
 
 static void
@@ -20,13 +19,6 @@ start(const struct broker_config *config)
 {
 	broker_start(&broker, config);
 	snprintf(address, sizeof address, "127.0.0.1:%d", broker.port);
-}
-
-static void
-end(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
 }
 
 static struct lb_connection *
@@ -171,7 +163,7 @@ START_TEST(A16_fifty_calls_in_flight_on_one_connection)
 		lb_source_poll(lb_connection_source(connection), PATIENCE_MS);
 	lb_connection_free(connection);
 	ck_assert_int_eq(fifty.next, FIFTY);
-	end();
+	session_end();
 }
 END_TEST
 
@@ -368,7 +360,7 @@ START_TEST(bug_J6_pipelined_calls_get_their_own_answers)
 	}
 	for (int p = 0; p < PARTITIONS; p++)
 		free(owners[p]);
-	end();
+	session_end();
 }
 END_TEST
 
@@ -376,11 +368,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_broker");
-	TCase *tcase = tcase_create("lib_broker");
+	TCase *tcase = unit_add_case(suite, "lib_broker", 300);
 
-	tcase_set_timeout(tcase, 300);
 	tcase_add_test(tcase, A16_fifty_calls_in_flight_on_one_connection);
 	tcase_add_test(tcase, bug_J6_pipelined_calls_get_their_own_answers);
-	suite_add_tcase(suite, tcase);
 	return broker_main(suite);
 }

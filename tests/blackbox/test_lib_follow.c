@@ -11,13 +11,9 @@
 #include <unistd.h>
 
 #include "tests/kit/allocations.h"
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
+#include "tests/kit/session.h"
 #include "tests/kit/subscribing.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
 
-static struct broker broker;
 static char address[BROKER_PATH_BYTES + 8];
 
 /* By Unix socket, whose path outlives restarts. */
@@ -26,13 +22,6 @@ start(const struct broker_config *config)
 {
 	broker_start(&broker, config);
 	snprintf(address, sizeof address, "unix:%s", broker.unix_path);
-}
-
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
 }
 
 static int
@@ -93,8 +82,7 @@ START_TEST(C01_subscribe_by_name_from_earliest)
 		ck_assert_int_eq(by.first[partition], 0);
 	ck_assert_int_eq(by.error.code, LB_OK);
 	subscribing_close(&by);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -114,8 +102,7 @@ START_TEST(C01_plain_records)
 	ck_assert_int_eq(subscribing_until_stop(&by), LB_ENDED);
 	ck_assert_int_eq(by.records, 120);
 	subscribing_close(&by);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -168,8 +155,7 @@ START_TEST(C01_in_libevents_loop)
 	event_base_dispatch(base);
 	ck_assert_int_eq(looped.records, 101);
 	event_base_free(base);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -196,8 +182,7 @@ START_TEST(C02_earliest_behind_retention)
 		subscribing_close(&by);
 	}
 	ck_assert_int_gt(by.first[0], 0);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -234,8 +219,7 @@ START_TEST(bug_J3_behind_the_log_start)
 		}
 		subscribing_close(&by);
 	}
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -326,8 +310,7 @@ START_TEST(bug_J2_C03_replay_of_a_topic_that_is_written_to)
 		subscribing_close(&by);
 	}
 	end_writing(&writer);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -365,8 +348,7 @@ START_TEST(C05_a_handler_a_hundred_thousand_records_behind)
 	ck_assert_int_eq(by.next[0], BEHIND);
 	broker_expect_rss_below(getpid(), rss_kib + 2048);
 	subscribing_close(&by);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -429,8 +411,7 @@ START_TEST(a_running_subscription_allocates_nothing)
 	if (!allocations_are_counted())
 		unit_skip("a sanitizer replaces malloc");
 	lb_subscription_free(subscription);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -578,7 +559,7 @@ START_TEST(bug_G7_C09_a_broker_restarted_again_and_again)
 	catch_up(followers);
 	for (int i = 0; i < FOLLOWERS; i++)
 		subscribing_close(&followers[i].by);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -607,8 +588,7 @@ START_TEST(A14_requests_end_inside_records)
 		by.next[0] = -1;
 		by.largest_max_bytes = 0;
 	}
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -648,8 +628,7 @@ START_TEST(bug_E1_A15_a_record_larger_than_max_bytes)
 	ck_assert_int_eq(by.last.max_bytes, 300008);
 	subscribing_close(&by);
 	ck_assert(broker_metric(&broker, "logbroker_requests_total", "api=\"fetch\"") <= requests + 3);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -678,18 +657,17 @@ START_TEST(bug_J1_C10_a_byte_flipped_on_disk)
 	ck_assert_int_eq(subscribing_until_stop(&by), LB_ENDED);
 	ck_assert_int_eq(by.records, 99);
 	subscribing_close(&by);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("lib_follow");
-	TCase *tc = tcase_create("follow"), *restarts = tcase_create("restarts");
+	TCase *tc = unit_add_case(s, "follow", 120);
+	TCase *restarts = unit_add_case(s, "restarts", 60 + 10 * broker_scale());
 
-	tcase_set_timeout(tc, 120);
 	tcase_add_loop_test(tc, C01_subscribe_by_name_from_earliest, 0, 2);
 	tcase_add_loop_test(tc, C01_plain_records, 0, 2);
 	tcase_add_test(tc, C01_in_libevents_loop);
@@ -701,15 +679,6 @@ suite(void)
 	tcase_add_loop_test(tc, A14_requests_end_inside_records, 0, 2);
 	tcase_add_loop_test(tc, bug_E1_A15_a_record_larger_than_max_bytes, 0, 2);
 	tcase_add_loop_test(tc, bug_J1_C10_a_byte_flipped_on_disk, 0, 2);
-	suite_add_tcase(s, tc);
-	tcase_set_timeout(restarts, 60 + 10 * broker_scale());
 	tcase_add_test(restarts, bug_G7_C09_a_broker_restarted_again_and_again);
-	suite_add_tcase(s, restarts);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

@@ -499,27 +499,18 @@ START_TEST(a_topic_of_very_many_groups_is_opened)
 }
 END_TEST
 
-static Suite *
-misfortune_suite(void)
+int
+main(void)
 {
 	Suite *suite = suite_create("lib_misfortune");
-	TCase *luck = tcase_create("luck"), *others = tcase_create("others");
+	TCase *luck = unit_add_case(suite, "luck", 300);
+	TCase *others = unit_add_case(suite, "others", 120);
 
-	tcase_set_timeout(luck, 300);
 	tcase_add_loop_test(luck, a_producer_has_bad_luck, 0, MISFORTUNES);
 	tcase_add_loop_test(luck, a_subscription_has_bad_luck, 0, 2 * MISFORTUNES);
-	suite_add_tcase(suite, luck);
-	tcase_set_timeout(others, 120);
 	tcase_add_test(others, a_topic_grows_without_memory);
 	tcase_add_test(others, a_child_holds_a_producers_lost_connection);
 	tcase_add_test(others, a_child_holds_a_subscriptions_lost_connections);
 	tcase_add_test(others, a_topic_of_very_many_groups_is_opened);
-	suite_add_tcase(suite, others);
-	return suite;
-}
-
-int
-main(void)
-{
-	return broker_main(misfortune_suite());
+	return broker_main(suite);
 }

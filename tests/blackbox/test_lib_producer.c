@@ -13,6 +13,7 @@
 #include "tests/kit/broker.h"
 #include "client/lib/logbroker.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/unit.h"
 
 enum { TOLD_MAX = 200000, PATIENCE_MS = 60000 };
 
@@ -1382,12 +1383,10 @@ main(void)
 	Suite *suite = suite_create("lib_producer");
 
 	for (size_t i = 0; i < COUNT(groups); i++) {
-		TCase *tcase = tcase_create(names[i]);
+		TCase *tcase = unit_add_case(suite, names[i], 120);
 
-		tcase_set_timeout(tcase, 120);
 		tcase_add_checked_fixture(tcase, reset, NULL);
 		groups[i](tcase);
-		suite_add_tcase(suite, tcase);
 	}
 	return broker_main(suite);
 }

@@ -11,14 +11,11 @@
 #include <unistd.h>
 
 #include "tests/kit/allocations.h"
-#include "tests/kit/broker.h"
 #include "client/lib/logbroker.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { PARTITIONS = 3, RESTARTS = 20, NUMBERS_MAX = 2000000, PATIENCE_MS = 60000 };
 
-static struct broker broker;
 static char address[BROKER_PATH_BYTES + 8];
 static struct lb_producer *producer;
 static struct lb_topic *topic;
@@ -33,13 +30,6 @@ start(const struct lb_producer_options *options)
 	ck_assert_msg(lb_producer_open(&producer, address, options, &error) == LB_OK, "%s", error.text);
 	ck_assert_msg(lb_topic_open(&topic, producer, "t", &error) == LB_OK, "%s", error.text);
 	ck_assert_int_eq(lb_topic_partition_count(topic), PARTITIONS);
-}
-
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
 }
 
 static void
@@ -86,7 +76,7 @@ START_TEST(C06_round_robin_is_even)
 	for (int i = 0; i < PARTITIONS; i++)
 		ck_assert_int_ge(counts[i], 3);
 	close_producer(NULL);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -137,7 +127,7 @@ START_TEST(C06_keys_as_in_the_golden_vectors)
 	fclose(vectors);
 	ck_assert_int_ge(keys, 5);
 	close_producer(NULL);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -171,7 +161,7 @@ START_TEST(C07_batch_is_contiguous_and_told)
 	wire_bytes_free(&log);
 	close_producer(&totals);
 	ck_assert_uint_eq(totals.acknowledged, 51);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -191,7 +181,7 @@ START_TEST(C08_lone_record_with_a_real_broker)
 	ck_assert_int_ge(wire_now_ms() - begun, 99);
 	ck_assert_int_eq(told.code, LB_OK);
 	close_producer(NULL);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -214,8 +204,7 @@ START_TEST(producer_acks_of_all_kinds_arrive)
 	for (int i = 0; i < PARTITIONS; i++)
 		records += wire_high_watermark(fd, "t", i);
 	ck_assert_int_eq(records, 3000);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -358,7 +347,7 @@ START_TEST(C09_broker_restarted_twenty_times_under_load)
 		else
 			ck_assert_int_eq(load.times_seen[i], 0);
 	}
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -378,7 +367,7 @@ START_TEST(C09_at_least_once_under_restarts)
 		else	/* a worker that is just being started or stopped may refuse */
 			ck_assert_int_gt(load.codes[i], 0);
 	}
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -397,7 +386,7 @@ START_TEST(C09_unix_socket_that_refuses_at_once)
 		lb_source_poll(lb_producer_source(producer), PATIENCE_MS);
 	ck_assert_int_eq(told.code, LB_OK);
 	close_producer(NULL);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -450,7 +439,7 @@ START_TEST(producer_that_runs_allocates_nothing)
 	ck_assert_int_eq(failures, 0);
 	ck_assert_int_eq(receipts, 120 * (2400 + 1));
 	close_producer(NULL);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -458,9 +447,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_producer_broker");
-	TCase *tcase = tcase_create("broker");
+	TCase *tcase = unit_add_case(suite, "broker", 300);
 
-	tcase_set_timeout(tcase, 300);
 	tcase_add_test(tcase, C06_round_robin_is_even);
 	tcase_add_test(tcase, C06_keys_as_in_the_golden_vectors);
 	tcase_add_test(tcase, C07_batch_is_contiguous_and_told);
@@ -470,6 +458,5 @@ main(void)
 	tcase_add_test(tcase, C09_at_least_once_under_restarts);
 	tcase_add_test(tcase, C09_unix_socket_that_refuses_at_once);
 	tcase_add_test(tcase, producer_that_runs_allocates_nothing);
-	suite_add_tcase(suite, tcase);
 	return broker_main(suite);
 }

@@ -5,14 +5,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
 #include "client/lib/logbroker.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/runtool.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
-static struct broker broker;
 static struct lb_producer *producer;
 static struct lb_topic *topic;
 static struct lb_totals totals;
@@ -53,9 +50,7 @@ finish(enum lb_code code, int32_t count)
 	for (int32_t i = 0; wire_next_record(log.data, log.length, &position, true, &record, NULL); i++)
 		ck_assert_mem_eq(record.payload, &i, sizeof(i));
 	wire_bytes_free(&log);
-	close(fd);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_close(fd);
 }
 
 /* The worker finds requests in the socket and the order to stop at the same time. */
@@ -196,8 +191,7 @@ START_TEST(a_record_leaves_in_the_call_that_connects)
 		ck_assert_int_eq(lb_topic_send_batch(topic, 0, &(struct lb_payload){ "a", 1 }, 1, note_sent, &sent, NULL), LB_OK);
 		lb_producer_free(producer);
 	}
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -217,8 +211,7 @@ START_TEST(produce_that_starts_during_a_restart_waits)
 	run_end(&run);
 	ck_assert_msg(run.code == 0, "%s", run.err);
 	run_free(&run);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -255,9 +248,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_riding");
-	TCase *tcase = tcase_create("riding");
+	TCase *tcase = unit_add_case(suite, "riding", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tcase, UNIT_TIMEOUT_S);
 	tcase_add_loop_test(tcase, requests_in_flight_at_a_stop_arrive_once, LB_ACK_NONE, LB_ACK_FORCED + 1);
 	tcase_add_loop_test(tcase, after_a_crash_only_retry_sends_again, 0, sizeof(crashes) / sizeof(crashes[0]));
 	tcase_add_loop_test(tcase, only_the_oversized_record_is_refused, 0, 2);
@@ -266,6 +258,5 @@ main(void)
 	tcase_add_test(tcase, a_record_leaves_in_the_call_that_connects);
 	tcase_add_test(tcase, produce_that_starts_during_a_restart_waits);
 	tcase_add_test(tcase, null_arguments_are_refused);
-	suite_add_tcase(suite, tcase);
 	return broker_main(suite);
 }

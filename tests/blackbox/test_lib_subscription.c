@@ -15,6 +15,7 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/subscribing.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 static struct fake fake;
@@ -1347,13 +1348,12 @@ START_TEST(seeks_that_cannot_be)
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("lib_subscription");
-	TCase *tc = tcase_create("subscription");
+	TCase *tc = unit_add_case(s, "subscription", 120);
 
-	tcase_set_timeout(tc, 120);
 	tcase_add_loop_test(tc, C01_both_formats_and_dribbled, 0, 2);
 	tcase_add_loop_test(tc, C01_a_broker_of_version_1, 0, 2);
 	tcase_add_loop_test(tc, C02_retention_between_metadata_and_fetch, 0, 2);
@@ -1401,12 +1401,5 @@ suite(void)
 	tcase_add_test(tc, quiet_while_a_fork_has_its_sockets);
 	tcase_add_test(tc, arguments_are_looked_at);
 	tcase_add_test(tc, seeks_that_cannot_be);
-	suite_add_tcase(s, tc);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

@@ -9,6 +9,7 @@
 
 #include "tests/kit/broker.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/unit.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -265,9 +266,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_texts");
-	TCase *tcase = tcase_create("texts");
+	TCase *tcase = unit_add_case(suite, "texts", 60);
 
-	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, refusals_of_a_produce_read_the_same_in_both_layers);
 	tcase_add_test(tcase, refusals_of_a_fetch_read_the_same_in_both_layers);
 	tcase_add_test(tcase, refusals_of_a_topic_read_the_same_in_all_layers);
@@ -276,6 +276,5 @@ main(void)
 	tcase_add_test(tcase, malformed_addresses_are_refused_at_opening);
 	tcase_add_test(tcase, impossible_topics_read_the_same_in_all_layers);
 	tcase_add_test(tcase, refused_close_leaves_the_producer);
-	suite_add_tcase(suite, tcase);
 	return broker_main(suite);
 }

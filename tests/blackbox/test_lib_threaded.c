@@ -347,9 +347,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_threaded");
-	TCase *tests = tcase_create("lib_threaded");
+	TCase *tests = unit_add_case(suite, "lib_threaded", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_test(tests, a_record_is_delivered_without_another_call_and_the_thread_then_sleeps);
 	tcase_add_test(tests, records_of_several_threads_arrive_once_and_in_order);
@@ -362,6 +361,5 @@ main(void)
 	tcase_add_test(tests, signals_are_blocked_in_the_thread_only);
 	tcase_add_test(tests, a_forked_child_is_refused_and_leaves_the_parent_alone);
 	tcase_add_test(tests, invalid_arguments_are_refused_at_once);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

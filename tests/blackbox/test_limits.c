@@ -17,30 +17,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { SOON_MS = 30000, TOPIC_HOLD_MS = 60000 };
-
-static struct broker broker;
-
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
-}
-
-static int
-connect_tcp(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
-}
 
 static void
 produce(int fd, int32_t partition)
@@ -53,11 +32,10 @@ static int
 hold(int32_t partition, int64_t offset, double held)
 {
 	struct wire_bytes request = { 0 };
-	int fd = connect_tcp();
+	int fd = session_connect();
 
 	wire_put_fetch(&request, 1, "t", partition, offset, 1000, TOPIC_HOLD_MS, 1);
-	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
-	wire_bytes_free(&request);
+	session_send(fd, &request);
 	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, held, SOON_MS));
 	return fd;
 }
@@ -80,7 +58,7 @@ talk(struct talker *talker, int32_t partition, int64_t idle_ms)
 		talker->fd = 0;
 	}
 	if (talker->fd == 0)
-		talker->fd = connect_tcp();
+		talker->fd = session_connect();
 	produce(talker->fd, partition);
 	talker->spoke_ms = wire_now_ms();
 }
@@ -102,10 +80,10 @@ START_TEST(D08_idle_connections_are_closed_in_order)
 	held = hold(0, 1, 1);
 	began = wire_now_ms();
 	for (int i = 0; i < EACH; i++) {
-		fresh[i] = i % 2 ? wire_connect_unix(broker.unix_path) : connect_tcp();
-		served[i] = connect_tcp();
+		fresh[i] = i % 2 ? wire_connect_unix(broker.unix_path) : session_connect();
+		served[i] = session_connect();
 		produce(served[i], 1);
-		moved[i] = connect_tcp();
+		moved[i] = session_connect();
 		produce(moved[i], 1);
 		ck_assert_int_eq(wire_high_watermark(moved[i], "t", 0), 1);
 		talk(&busy, 1, IDLE_MS);
@@ -132,7 +110,7 @@ START_TEST(D08_idle_connections_are_closed_in_order)
 	close(held);
 	close(busy.fd);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, SOON_MS));
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -151,7 +129,7 @@ START_TEST(D08_a_connection_that_speaks_is_never_idle)
 	if (!talker.held_up)
 		ck_assert_int_eq((int)broker_metric(&broker, "logbroker_connections_idle_total", NULL), 0);
 	close(talker.fd);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -181,11 +159,11 @@ START_TEST(bug_G1_a_limit_of_64_descriptors_at_the_start)
 	pids[0] = broker.pid;
 	pids[1] = broker.workers[0];
 	for (int i = 0; i < PLACES; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		produce(fds[i], 0);
 	}
 	for (int i = PLACES; i < ALL; i++)
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 	for (int i = PLACES; i < ALL; i++) {
 		ck_assert(wire_ended(fds[i], SOON_MS));
 		close(fds[i]);
@@ -199,12 +177,12 @@ START_TEST(bug_G1_a_limit_of_64_descriptors_at_the_start)
 		close(fds[i]);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, SOON_MS));
 	for (int i = 0; i < PLACES; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		produce(fds[i], 0);
 	}
 	for (int i = 0; i < PLACES; i++)
 		close(fds[i]);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -219,13 +197,13 @@ START_TEST(bug_G1_two_hundred_connections_and_64_descriptors)
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1 });
 	pids[0] = broker.pid;
 	pids[1] = broker.workers[0];
-	resident = connect_tcp();
+	resident = session_connect();
 	produce(resident, 0);
 	for (int i = 0; i < 2; i++)
 		procs_set_fd_limit(pids[i], 64);
 	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, "new", 3);
 	for (int i = 0; i < ALL; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		ck_assert_int_eq(wire_send(fds[i], request.data, request.length), 0);
 	}
 	expect_calm(pids, 2);
@@ -244,7 +222,7 @@ START_TEST(bug_G1_two_hundred_connections_and_64_descriptors)
 	ck_assert_int_le(broker_count_log(&broker, "cannot accept connections"), 2);
 	wire_bytes_free(&request);
 	close(resident);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -260,7 +238,7 @@ START_TEST(bug_G1_the_system_is_out_of_files)
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1,
 	    .strace = "-e trace=accept4 -e inject=accept4:error=ENFILE:when=1..3" });
 	for (int i = 0; i < 20; i++)
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 	for (int i = 0; i < 20; i++) {
 		produce(fds[i], 0);
 		close(fds[i]);
@@ -268,7 +246,7 @@ START_TEST(bug_G1_the_system_is_out_of_files)
 	ck_assert(broker_wait_log(&broker, "cannot accept connections: Too many open files in system; paused", SOON_MS));
 	ck_assert_int_eq(broker_count_log(&broker, "cannot accept connections"), 1);
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_accept_pauses_total", NULL, 3, SOON_MS));
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -308,7 +286,7 @@ START_TEST(bug_G3_connections_are_kept_alive)
 
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
 	for (int i = 0; i < COUNT; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		if (i % 2)
 			produce(fds[i], i / 2 % 2);
 	}
@@ -316,7 +294,7 @@ START_TEST(bug_G3_connections_are_kept_alive)
 	ck_assert(broker_wait(all_kept_alive, &expected, SOON_MS));
 	for (int i = 0; i < COUNT; i++)
 		close(fds[i]);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -434,7 +412,7 @@ START_TEST(bug_G3_a_link_that_is_cut)
 	close(far.orders);
 	ck_assert_int_eq(waitpid(far.pid, NULL, 0), far.pid);
 	close(far.news);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -523,7 +501,7 @@ START_TEST(bug_G1_no_descriptors_for_a_replacement)
 	expect_not_replaced(fd, "worker 0: no process can be started: no descriptors are free (raise");
 	ck_assert(broker_wait_log(&broker, "worker 0: cannot be replaced: no process can be started: no descriptors", SOON_MS));
 	procs_set_fd_limit(broker.pid, 0);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -533,15 +511,13 @@ START_TEST(bug_G1_no_threads_for_a_replacement)
 	char command[128];
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1 });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\n", .workers = 1 });
 	produce(fd, 0);
 	snprintf(command, sizeof command, "prlimit --pid %d --stack=%lld:", (int)broker.pid, 200LL << 40);
 	ck_assert_int_eq(system(command), 0);
 	expect_not_replaced(connect_control(), "worker 0: not replaced: its replacement ");
 	produce(fd, 0);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -549,7 +525,7 @@ static void
 fill_segments(int count, size_t record_bytes)
 {
 	char *record = calloc(1, record_bytes);
-	int fd = connect_tcp();
+	int fd = session_connect();
 
 	ck_assert_ptr_nonnull(record);
 	for (int i = 0; i < count; i++)
@@ -579,14 +555,14 @@ START_TEST(bug_G1_readers_that_do_not_read_leave_descriptors)
 	wire_bytes_free(&requests);
 	/* All have been executed, and what does not go into the sockets stays where it is. */
 	ck_assert(broker_wait_metric(&broker, "logbroker_requests_total", "api=\"fetch\"", READERS * EACH, SOON_MS));
-	newcomer = connect_tcp();
+	newcomer = session_connect();
 	ck_assert_int_eq(wire_high_watermark(newcomer, "t", 0), READERS * EACH + 1);
 	fill_segments(2, 60000);
 	ck_assert_int_le(broker_count_log(&broker, "cannot be opened: Too many open files"), 2);
 	for (int i = 0; i < READERS; i++)
 		close(fds[i]);
 	close(newcomer);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -620,24 +596,22 @@ START_TEST(bug_H17_a_hangup_once_a_second)
 		ck_assert_msg(loads[i].failed == WIRE_OK, "client %d: %d", i, loads[i].failed);
 		expected[i % H17_PARTITIONS] += loads[i].produced;
 	}
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int32_t p = 0; p < H17_PARTITIONS; p++) {
 		ck_assert_int_eq(wire_high_watermark(fd, "t", p), expected[p]);
 		ck_assert_int_eq(wire_read_log(fd, "t", p, 0, expected[p], 1 << 20, true, &log), expected[p]);
 	}
 	wire_bytes_free(&log);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("limits");
-	TCase *tc = tcase_create("limits");
+	TCase *tc = unit_add_case(s, "limits", 120 + 10 * broker_scale());
 
-	tcase_set_timeout(tc, 120 + 10 * broker_scale());
 	tcase_add_test(tc, D08_idle_connections_are_closed_in_order);
 	tcase_add_test(tc, D08_a_connection_that_speaks_is_never_idle);
 	tcase_add_test(tc, bug_G1_a_limit_of_64_descriptors_at_the_start);
@@ -649,12 +623,5 @@ suite(void)
 	tcase_add_test(tc, bug_G3_connections_are_kept_alive);
 	tcase_add_test(tc, bug_G3_a_link_that_is_cut);
 	tcase_add_test(tc, bug_H17_a_hangup_once_a_second);
-	suite_add_tcase(s, tc);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

@@ -15,14 +15,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
 #include "tests/kit/runtool.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { PATH_BYTES = BROKER_PATH_BYTES * 2 };
 
-static struct broker broker;
 static struct run run;
 
 /* ---- logs by hand ------------------------------------------------------------------------------------------- */
@@ -754,8 +751,7 @@ START_TEST(repair_removes_an_index_only_when_it_is_wrong)
 	struct wire_bytes stored;
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .workers = 1 });
-	fd = wire_connect_tcp(broker.port);
+	fd = session_open(&(struct broker_config){ .workers = 1 });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "first", 5, NULL), 0);
 	close(fd);
 	broker_stop(&broker);
@@ -896,21 +892,19 @@ START_TEST(a_broker_that_was_killed_leaves_no_damage)
 		expect_code(0);
 		broker_restart(&broker, NULL);
 		ck_assert_int_eq(broker_count_log(&broker, "cutting"), 0);
-		broker_stop(&broker);
-		broker_end(&broker);
+		session_end();
 	}
 	run_free(&run);
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *suite = suite_create("offline");
-	TCase *tests = tcase_create("offline"), *live = tcase_create("live");
+	TCase *tests = unit_add_case(suite, "offline", 120);
+	TCase *live = unit_add_case(suite, "live", 300 * broker_scale());
 
-	suite_add_tcase(suite, tests);
-	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, verify_of_a_good_log);
 	tcase_add_test(tests, verify_of_a_plain_log);
 	tcase_add_test(tests, verify_of_a_damaged_log);
@@ -933,15 +927,7 @@ suite(void)
 	tcase_add_test(tests, what_was_cut_can_be_shown_and_sent_again);
 	tcase_add_loop_test(tests, a_broker_goes_on_where_repair_has_cut, 0, 2);
 	tcase_add_test(tests, repair_removes_an_index_only_when_it_is_wrong);
-	suite_add_tcase(suite, live);
-	tcase_set_timeout(live, 300 * broker_scale());
 	tcase_add_loop_test(live, a_broker_at_work_is_never_a_false_alarm, 0, 4);
 	tcase_add_loop_test(live, a_broker_that_was_killed_leaves_no_damage, 0, 4);
-	return suite;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(suite);
 }

@@ -13,14 +13,11 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { TIMEOUT_S = 120, SOON_MS = 30000, HTTP_CLIENTS_MAX = 16 };
 
-static struct broker broker;
 static struct procs_gate gate;
 static struct run run;
 
@@ -35,8 +32,7 @@ set_up(void)
 static void
 start(void)
 {
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	broker.workers_may_die = true;	/* they are replaced */
 }
 
@@ -82,8 +78,7 @@ static void
 stop(void)
 {
 	run_free(&run);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 
 static void
@@ -825,16 +820,14 @@ END_TEST
 static TCase *
 add_case(Suite *s, const char *name)
 {
-	TCase *tcase = tcase_create(name);
+	TCase *tcase = unit_add_case(s, name, TIMEOUT_S);
 
-	tcase_set_timeout(tcase, TIMEOUT_S);
 	tcase_add_checked_fixture(tcase, set_up, NULL);
-	suite_add_tcase(s, tcase);
 	return tcase;
 }
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("operate");
 	TCase *tcase;
@@ -876,11 +869,5 @@ suite(void)
 	tcase_add_test(tcase, clients_that_say_nothing);
 	tcase_add_test(tcase, an_order_keeps_its_place);
 	tcase_add_test(tcase, checks_that_wait);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

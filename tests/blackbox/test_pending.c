@@ -2,8 +2,7 @@
 #include <unistd.h>
 
 #include "tests/kit/admin.h"
-
-static struct broker broker;
+#include "tests/kit/session.h"
 
 START_TEST(a_pending_restart_is_shown_until_the_change_is_taken_back)
 {
@@ -24,8 +23,7 @@ START_TEST(a_pending_restart_is_shown_until_the_change_is_taken_back)
 	admin_run(&broker, "cp first broker.ini; logbroker reload");
 	admin_wait_page(&broker, "/status.json", "\"restart_pending\":[]");
 	admin_wait_page(&broker, "/metrics", "\nlogbroker_restart_pending 0\n");
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 	close(manager);
 }
 END_TEST
@@ -35,8 +33,7 @@ START_TEST(keys_that_do_not_fit_the_line_are_counted)
 	broker_start(&broker, NULL);
 	admin_run(&broker, "seq -f 'u%0199g = 1' 40 >>broker.ini; logbroker reload");
 	admin_wait_page(&broker, "/status", "02 and 38 more\n");
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -44,11 +41,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("pending");
-	TCase *tests = tcase_create("pending");
+	TCase *tests = unit_add_case(suite, "pending", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, a_pending_restart_is_shown_until_the_change_is_taken_back);
 	tcase_add_test(tests, keys_that_do_not_fit_the_line_are_counted);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

@@ -23,30 +23,16 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { LATE_MS = 30000 };	/* what does not come by then does not come */
-
-static struct broker broker;
-
-static int
-connect_tcp(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
-}
 
 static int32_t
 partition_in(const char *topic, int32_t group)
 {
 	struct wire_topics topics;
 	int32_t found = -1;
-	int fd = connect_tcp();
+	int fd = session_connect();
 
 	ck_assert_int_eq(wire_metadata(fd, 2, topic, &topics), 0);
 	for (size_t i = 0; i < topics.count && found < 0; i++)
@@ -81,13 +67,6 @@ expect_record(int fd, const char *topic, int32_t partition, int64_t offset, cons
 	wire_fetched_free(&fetched);
 }
 
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
-}
-
 static pid_t
 wait_back(const char *topic, int32_t partition, pid_t but)
 {
@@ -104,8 +83,8 @@ START_TEST(D01_owned_by_the_worker_of_its_partition)
 	int fds[2];
 
 	broker_start(&broker, &(struct broker_config){ .workers = 3, .topics = "a = 4\nb = 5\n" });
-	fds[0] = connect_tcp();
-	fds[1] = connect_tcp();
+	fds[0] = session_connect();
+	fds[1] = session_connect();
 	for (int round = 0; round < 2; round++)
 		for (int32_t partition = 0; partition < 9; partition++) {
 			const char *topic = partition < 4 ? "a" : "b";
@@ -118,7 +97,7 @@ START_TEST(D01_owned_by_the_worker_of_its_partition)
 		}
 	close(fds[0]);
 	close(fds[1]);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -161,7 +140,7 @@ START_TEST(D01_accepted_by_the_supervisor_only)
 		/* Without clients, the channel is the only socket a worker has. */
 		ck_assert_int_eq(broker_fd_count_of(pids[i], "socket:"), 1);
 	}
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -223,8 +202,7 @@ START_TEST(D01_every_partition_in_turn_pipelined)
 	size_t answers = 0, position = 0;
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .workers = 3, .topics = "a = 9\n" });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .workers = 3, .topics = "a = 9\n" });
 	for (int i = 0; i < count; i++) {
 		put_turn(&out, i, count, next, &turns[i]);
 		answers += turns[i].kind != WIRE_NONE;
@@ -243,7 +221,7 @@ START_TEST(D01_every_partition_in_turn_pipelined)
 	wire_bytes_free(&out);
 	wire_bytes_free(&in);
 	free(turns);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -302,7 +280,7 @@ static void
 check_load(const struct load *load)
 {
 	struct wire_bytes log = { 0 };
-	int fd = connect_tcp();
+	int fd = session_connect();
 	int64_t end = wire_high_watermark(fd, "t", load->partition);
 	int64_t *at = calloc((size_t)end + 1, sizeof *at);
 	struct wire_record record;
@@ -342,7 +320,7 @@ START_TEST(D04_worker_killed_under_load)
 		loads[i].partition = partition_in("t", i);
 		loads[i].may_be_cut = i == 1;
 	}
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int i = 0; i < 2; i++)
 		ck_assert_int_eq(pthread_create(&loads[i].thread, NULL, run_load, &loads[i]), 0);
 	for (int i = 0; i < KILLS; i++) {
@@ -359,7 +337,7 @@ START_TEST(D04_worker_killed_under_load)
 		while (wire_produce_one(fd, "t", loads[1].partition, WIRE_WRITTEN, "12345678", 8, NULL) != 0) {
 			ck_assert_int_lt(wire_now_ms() - began, 20000);
 			close(fd);
-			fd = connect_tcp();
+			fd = session_connect();
 		}
 		down_ms[i] = wire_now_ms() - began;
 	}
@@ -376,8 +354,7 @@ START_TEST(D04_worker_killed_under_load)
 	    (long long)down_ms[KILLS / 2], (long long)down_ms[KILLS - 1], loads[1].cuts);
 	ck_assert_int_lt(down_ms[KILLS / 2], 1000);
 	ck_assert(broker_metric(&broker, "logbroker_worker_restarts_total", "reason=\"killed\"") >= KILLS);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -394,12 +371,11 @@ start_with_absent_worker(const char *broker_lines, int32_t *here, int32_t *there
 
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = broker_lines });
 	procs_gate_set_up(&gate, &broker);
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	broker.workers_may_die = true;
 	*here = partition_in("t", 0);
 	*there = partition_in("t", 1);
-	fd = connect_tcp();
+	fd = session_connect();
 	produce(fd, "t", *here, WIRE_WRITTEN, "before");
 	produce(fd, "t", *there, WIRE_WRITTEN, "before");
 	close(fd);
@@ -413,12 +389,11 @@ static int
 park(int32_t partition, bool by_unix)
 {
 	struct wire_bytes request = { 0 };
-	int fd = by_unix ? wire_connect_unix(broker.unix_path) : connect_tcp();
+	int fd = by_unix ? wire_connect_unix(broker.unix_path) : session_connect();
 
 	ck_assert_int_ge(fd, 0);
 	wire_put_produce_one(&request, 7, "t", partition, WIRE_WRITTEN, "parked", 6);
-	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
-	wire_bytes_free(&request);
+	session_send(fd, &request);
 	return fd;
 }
 
@@ -428,7 +403,7 @@ START_TEST(D04_metadata_while_a_worker_is_away)
 	int fd;
 
 	start_with_absent_worker(NULL, &here, &there);
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int i = 0; i < 200; i++) {
 		ck_assert_int_eq(wire_high_watermark(fd, "t", there), 1);
 		produce(fd, "t", here, WIRE_FORCED, "during");
@@ -438,8 +413,7 @@ START_TEST(D04_metadata_while_a_worker_is_away)
 	procs_gate_open(&gate);
 	produce(fd, "t", there, WIRE_FORCED, "after");
 	ck_assert_int_eq(wire_high_watermark(fd, "t", there), 2);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -467,10 +441,10 @@ START_TEST(parked_connections_are_served_when_the_worker_is_back)
 	for (int i = 0; i < PARKED; i++)
 		close(fds[i]);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_parked", NULL, 0, 30000));
-	mover = connect_tcp();
+	mover = session_connect();
 	ck_assert_int_eq(wire_high_watermark(mover, "t", there), 1 + PARKED);
 	close(mover);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -484,7 +458,7 @@ START_TEST(parked_with_all_workers_away_and_fresh)
 	kill(broker_worker_of(&broker, "t", here), SIGKILL);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_up", "worker=\"0\"", 0, 30000));
 	for (int i = 0; i < PARKED; i++)
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_parked", NULL, PARKED, 30000));
 	procs_gate_open(&gate);
 	wire_put_metadata(&request, 3, 1, "t");
@@ -493,7 +467,7 @@ START_TEST(parked_with_all_workers_away_and_fresh)
 		close(fds[i]);
 	}
 	wire_bytes_free(&request);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -504,7 +478,7 @@ START_TEST(parked_connections_time_out)
 	int64_t began;
 
 	start_with_absent_worker("request_timeout = 1s\n", &here, &there);
-	resident = connect_tcp();
+	resident = session_connect();
 	produce(resident, "t", here, WIRE_WRITTEN, "x");
 	began = wire_now_ms();
 	for (int i = 0; i < PARKED; i++)
@@ -522,7 +496,7 @@ START_TEST(parked_connections_time_out)
 	produce(resident, "t", there, WIRE_WRITTEN, "x");
 	ck_assert_int_eq(wire_high_watermark(resident, "t", there), 2);
 	close(resident);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -532,7 +506,7 @@ START_TEST(parked_peers_that_vanish_are_dropped)
 	int fds[PARKED], baseline, fd;
 
 	start_with_absent_worker(NULL, &here, &there);
-	fd = connect_tcp();
+	fd = session_connect();
 	produce(fd, "t", here, WIRE_WRITTEN, "x");
 	ck_assert_int_gt(procs_owner_of(&broker, fd, 30000), 0);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_parked", NULL, 0, 30000));
@@ -552,8 +526,7 @@ START_TEST(parked_peers_that_vanish_are_dropped)
 	procs_gate_open(&gate);
 	produce(fd, "t", there, WIRE_WRITTEN, "x");
 	ck_assert_int_eq(wire_high_watermark(fd, "t", there), 2);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -573,14 +546,14 @@ START_TEST(bug_H2_one_worker_killed_many_times)
 	here = partition_in("t", 0);
 	there = partition_in("t", 1);
 	other = broker_worker_of(&broker, "t", here);
-	fd = connect_tcp();
+	fd = session_connect();
 	produce(fd, "t", here, WIRE_WRITTEN, "x");
 	ck_assert_int_gt(procs_owner_of(&broker, fd, 30000), 0);
 	descriptors = broker_fd_count(broker.pid);
 	rss = broker_rss_kib(broker.pid);
 	for (int i = 0; i < rounds; i++) {
 		pid_t victim = wait_back("t", there, 0);
-		int visitor = connect_tcp();
+		int visitor = session_connect();
 
 		/* One that dies before it has served is something else. */
 		produce(visitor, "t", there, WIRE_WRITTEN, "x");
@@ -590,15 +563,14 @@ START_TEST(bug_H2_one_worker_killed_many_times)
 		produce(fd, "t", here, WIRE_WRITTEN, "x");
 	}
 	/* The next client brings back what the supervisor holds in reserve. */
-	close(connect_tcp());
+	close(session_connect());
 	ck_assert(procs_wait_fd_count(broker.pid, descriptors, 30000));
 	ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), 2);
 	ck_assert_int_eq(procs_zombies(broker.pid), 0);
 	broker_expect_rss_below(broker.pid, rss + 1024);
 	ck_assert_int_eq(broker_worker_of(&broker, "t", here), other);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "worker=\"1\",reason=\"killed\"", rounds, 30000));
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -611,7 +583,7 @@ START_TEST(bug_H3_all_workers_killed_at_once)
 	broker.workers_may_die = true;
 	for (int i = 0; i < rounds; i++) {
 		int64_t until = wire_now_ms() + 30000;
-		int fd = connect_tcp();
+		int fd = session_connect();
 
 		ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), 4);
 		for (int32_t partition = 0; partition < 4; partition++)
@@ -624,7 +596,7 @@ START_TEST(bug_H3_all_workers_killed_at_once)
 			ck_assert(procs_wait_dead(pids[w], 30000));
 		kill(broker.pid, SIGCONT);
 		close(fd);
-		fd = connect_tcp();
+		fd = session_connect();
 		for (int32_t partition = 0; partition < 4; partition++)
 			ck_assert_int_eq(wire_high_watermark(fd, "t", partition), i + 1);
 		for (int32_t partition = 0; partition < 4; partition++)
@@ -634,7 +606,7 @@ START_TEST(bug_H3_all_workers_killed_at_once)
 		ck_assert_int_eq(broker_workers(&broker, now, BROKER_WORKERS_MAX), 4);
 		close(fd);
 	}
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -679,9 +651,9 @@ START_TEST(bug_H6_signals_reach_only_whom_they_are_for)
 	} else {
 		unit_skip("no kcmp here: shared epoll sets were not looked for");
 	}
-	resident = connect_tcp();
+	resident = session_connect();
 	produce(resident, "t", here, WIRE_WRITTEN, "x");
-	fd = connect_tcp();
+	fd = session_connect();
 	produce(fd, "t", there, WIRE_WRITTEN, "x");
 	/* It is replaced, and its client stays. */
 	kill(victim, SIGTERM);
@@ -700,7 +672,7 @@ START_TEST(bug_H6_signals_reach_only_whom_they_are_for)
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "worker=\"0\"", 0, 30000));
 	close(fd);
 	close(resident);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -731,7 +703,7 @@ START_TEST(inherited_signal_dispositions_and_mask)
 	ck_assert_uint_ne(normal[0].caught & 1ull << (SIGTERM - 1), 0);
 	ck_assert_uint_ne(normal[0].caught & 1ull << (SIGCHLD - 1), 0);
 	ck_assert_uint_ne(normal[1].caught & 1ull << (SIGTERM - 1), 0);
-	finish();
+	session_end();
 	snprintf(wrapper, sizeof wrapper, "%s --deaf", procs_self());
 	broker_start(&broker, &(struct broker_config){ .wrapper = wrapper });
 	inherited[0] = masks_of(broker.pid);
@@ -749,10 +721,9 @@ START_TEST(inherited_signal_dispositions_and_mask)
 	victim = broker.workers[0];
 	kill(victim, SIGKILL);
 	wait_back("t", 0, victim);
-	fd = connect_tcp();
+	fd = session_connect();
 	produce(fd, "t", 0, WIRE_FORCED, "x");
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -818,7 +789,7 @@ START_TEST(D03_an_idle_worker_does_not_wait_for_its_heartbeat)
 	for (int i = 1; i <= STARTS && fast < ENOUGH; i++)
 		slow += ms_until_next(wait_back("t", 0, 0), SIGKILL, "worker 0: serving ", (int)lines + i) >= SLOW_START_MS;
 	ck_assert_msg(fast >= ENOUGH || slow > STARTS / 2, "%d of %d were fast, and %d of %d starts slow", fast, TRIES, slow, STARTS);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -866,7 +837,7 @@ START_TEST(D05_a_worker_that_gets_no_memory)
 	broker.workers_may_die = true;
 	here = partition_in("t", 0);
 	there = partition_in("t", 1);
-	resident = connect_tcp();
+	resident = session_connect();
 	produce(resident, "t", there, WIRE_WRITTEN, "before");
 	produce(resident, "t", here, WIRE_WRITTEN, "before");
 	ck_assert_int_eq(prlimit(broker.pid, RLIMIT_AS, NULL, &before), 0);
@@ -878,13 +849,12 @@ START_TEST(D05_a_worker_that_gets_no_memory)
 	produce(resident, "t", here, WIRE_FORCED, "meanwhile");
 	expect_record(resident, "t", here, 1, "meanwhile");
 	ck_assert_int_eq(prlimit(broker.pid, RLIMIT_AS, &before, NULL), 0);
-	fd = connect_tcp();
+	fd = session_connect();
 	expect_record(fd, "t", there, 0, "before");
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_up", NULL, 2, LATE_MS));
 	expect_health(200, "ok");
 	close(resident);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -898,8 +868,7 @@ START_TEST(D06_supervisor_killed_second_refused_until_workers_are_gone)
 	pid_t frozen, other;
 	int fd;
 
-	broker_start(&broker, &config);
-	fd = connect_tcp();
+	fd = session_open(&config);
 	produce(fd, "t", 0, WIRE_WRITTEN, "zero");
 	produce(fd, "t", 1, WIRE_WRITTEN, "one");
 	frozen = broker_worker_of(&broker, "t", 0);
@@ -989,7 +958,7 @@ START_TEST(D06_supervisor_killed_while_a_replaced_worker_finishes)
 	slow = begin_slow_answer();
 	kill(old, SIGTERM);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "reason=\"requested\"", 1, LATE_MS));
-	fd = connect_tcp();
+	fd = session_connect();
 	produce(fd, "t", 0, WIRE_WRITTEN, "new");
 	ck_assert_int_eq(broker_workers(&broker, pids, 3), 2);
 	if (pids[0] == old)
@@ -1028,7 +997,7 @@ START_TEST(D06_supervisor_killed_during_a_drain)
 
 	procs_start_with_badsync(&broker, &config);
 	broker.workers_may_die = true;
-	fd = connect_tcp();
+	fd = session_connect();
 	produce(fd, "t", 0, WIRE_FORCED, "before");
 	procs_let_barriers(&broker, "hold");
 	wire_put_produce_one(&request, 7, "t", 0, WIRE_FORCED, "meanwhile", 9);
@@ -1046,12 +1015,10 @@ START_TEST(D06_supervisor_killed_during_a_drain)
 	ck_assert_int_eq(broker_wait_exit(&broker, LATE_MS), 128 + SIGKILL);
 	close(fd);
 	wire_bytes_free(&request);
-	broker_restart(&broker, NULL);
-	fd = connect_tcp();
+	fd = session_reopen(NULL);
 	expect_record(fd, "t", 0, 1, "meanwhile");
 	ck_assert_int_eq(broker_count_log(&broker, "is recovered"), 0);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1073,7 +1040,7 @@ START_TEST(D06_supervisor_killed_behind_a_release)
 	broker.workers_may_die = true;
 	old = broker.workers[0];
 	slow = begin_slow_answer();
-	fd = connect_tcp();
+	fd = session_connect();
 	procs_let_barriers(&broker, "hold");
 	kill(old, SIGTERM);
 	ck_assert(broker_wait_log(&broker, "draining: a replacement is ready", LATE_MS));
@@ -1104,10 +1071,10 @@ START_TEST(D06_supervisor_killed_workers_answer_and_force)
 	procs_traced_to_the_end();
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = 1h\n" });
 	for (int i = 0; i < 2; i++) {
-		writers[i] = connect_tcp();
+		writers[i] = session_connect();
 		produce(writers[i], "t", i, WIRE_WRITTEN, "x");
 	}
-	held = connect_tcp();
+	held = session_connect();
 	wire_put_fetch(&request, 9, "t", 0, 1, 1000, 60000, 1);
 	ck_assert_int_eq(wire_send(held, request.data, request.length), 0);
 	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, 1, 30000));
@@ -1148,14 +1115,13 @@ START_TEST(D06_start_after_everything_was_killed)
 		produce(fd, "t", 1, WIRE_WRITTEN, "one");
 		broker_kill(&broker);
 		close(fd);
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		expect_record(fd, "t", 0, round, "zero");
 		expect_record(fd, "t", 1, round, "one");
 		ck_assert_int_eq(wire_high_watermark(fd, "t", 0), round + 1);
 		close(fd);
 	}
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1179,17 +1145,17 @@ START_TEST(D07_stop_answers_what_is_executed_and_held)
 		    "-e trace=fdatasync -e inject=fdatasync:delay_enter=700000");
 	else
 		unit_skip("cannot attach strace: barriers were not slowed");
-	idle = connect_tcp();
+	idle = session_connect();
 	produce(idle, "t", 1, WIRE_WRITTEN, "x");
 	for (int i = 0; i < HELD; i++) {
-		held[i] = connect_tcp();
+		held[i] = session_connect();
 		request.length = 0;
 		wire_put_fetch(&request, 100 + i, "t", i % 2, i % 2, 1000, 60000, 1);
 		ck_assert_int_eq(wire_send(held[i], request.data, request.length), 0);
 	}
 	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, HELD, 30000));
 	for (int i = 0; i < FORCED; i++) {
-		forced[i] = connect_tcp();
+		forced[i] = session_connect();
 		request.length = 0;
 		wire_put_produce_one(&request, i, "t", 0, WIRE_FORCED, "forced", 6);
 		ck_assert_int_eq(wire_send(forced[i], request.data, request.length), 0);
@@ -1221,11 +1187,10 @@ START_TEST(D07_stop_answers_what_is_executed_and_held)
 		close(held[i]);
 	close(idle);
 	wire_bytes_free(&request);
-	broker_restart(&broker, NULL);
-	idle = connect_tcp();
+	idle = session_reopen(NULL);
 	ck_assert_int_eq(wire_high_watermark(idle, "t", 0), FORCED);
 	close(idle);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1239,8 +1204,7 @@ START_TEST(D07_stop_forces_the_logs)
 		return;
 	}
 	procs_traced_to_the_end();
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n" });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n" });
 	for (int32_t partition = 0; partition < 4; partition++)
 		produce(fd, "t", partition, WIRE_WRITTEN, "x");
 	for (int i = 0; i < 2; i++)
@@ -1270,15 +1234,14 @@ START_TEST(D07_stop_within_the_deadline)
 	int fd, half;
 	int64_t took;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1s\n" });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1s\n" });
 	for (int i = 0; i < 4; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, payload, 2000000, NULL), 0);
 	for (int i = 0; i < 40; i++)
 		wire_put_fetch(&request, i, "t", 0, 0, 8000000, 0, 0);
 	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_fetched_bytes_total", NULL, 100000, 30000));
-	half = connect_tcp();
+	half = session_connect();
 	ck_assert_int_eq(wire_send(half, request.data, 20), 0);
 	took = broker_stop(&broker);
 	printf("D07_stop_within_the_deadline: %lld ms\n", (long long)took);
@@ -1304,8 +1267,7 @@ START_TEST(D08_silent_half_frames_and_never_reading)
 	pid_t pids[3];
 	int64_t began;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 2s\n" });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 2s\n" });
 	for (int i = 0; i < 8; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", i % 2, WIRE_WRITTEN, payload, BIG, NULL), 0);
 	pids[0] = broker.pid;
@@ -1319,10 +1281,10 @@ START_TEST(D08_silent_half_frames_and_never_reading)
 	wire_put_produce_one(&half, 1, "t", 1, WIRE_WRITTEN, payload, BIG);
 	began = wire_now_ms();
 	for (int i = 0; i < EACH; i++) {
-		silent[i] = connect_tcp();
-		halves[i] = connect_tcp();
+		silent[i] = session_connect();
+		halves[i] = session_connect();
 		ck_assert_int_eq(wire_send(halves[i], half.data, i % 2 ? 50000 : 3), 0);
-		deaf[i] = connect_tcp();
+		deaf[i] = session_connect();
 		ck_assert_int_eq(wire_send(deaf[i], fetches.data, fetches.length), 0);
 	}
 	/* Others are served, as long as it takes. */
@@ -1354,7 +1316,7 @@ START_TEST(D08_silent_half_frames_and_never_reading)
 	free(payload);
 	wire_bytes_free(&fetches);
 	wire_bytes_free(&half);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1376,7 +1338,7 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 		return;
 	}
 	for (int i = 0; i < 4; i++) {
-		residents[i] = connect_tcp();
+		residents[i] = session_connect();
 		produce(residents[i], "t", 0, WIRE_WRITTEN, "x");
 		ck_assert_int_gt(procs_owner_of(&broker, residents[i], 30000), 0);
 	}
@@ -1388,7 +1350,7 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 	began = wire_now_ms();
 	cpu_ms = broker_cpu_ms(broker.pid);
 	for (int i = 0; i < NEWCOMERS; i++) {
-		newcomers[i] = i % 2 ? wire_connect_unix(broker.unix_path) : connect_tcp();
+		newcomers[i] = i % 2 ? wire_connect_unix(broker.unix_path) : session_connect();
 		ck_assert_int_ge(newcomers[i], 0);
 		ck_assert_int_eq(wire_send(newcomers[i], request.data, request.length), 0);
 	}
@@ -1421,7 +1383,7 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 	for (int i = 0; i < 4; i++)
 		close(residents[i]);
 	wire_bytes_free(&request);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1431,11 +1393,11 @@ START_TEST(max_connections_one_more_is_closed_and_counted)
 
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = "max_connections = 10\n" });
 	for (int i = 0; i < 10; i++) {
-		fds[i] = connect_tcp();
+		fds[i] = session_connect();
 		produce(fds[i], "t", i % 2, WIRE_WRITTEN, "x");
 	}
 	for (int i = 0; i < 5; i++) {
-		more = i % 2 ? wire_connect_unix(broker.unix_path) : connect_tcp();
+		more = i % 2 ? wire_connect_unix(broker.unix_path) : session_connect();
 		ck_assert(wire_ended(more, 30000));
 		close(more);
 	}
@@ -1445,11 +1407,11 @@ START_TEST(max_connections_one_more_is_closed_and_counted)
 		produce(fds[i], "t", (i + 1) % 2, WIRE_WRITTEN, "x");
 	close(fds[3]);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 9, 30000));
-	fds[3] = connect_tcp();
+	fds[3] = session_connect();
 	produce(fds[3], "t", 0, WIRE_WRITTEN, "x");
 	for (int i = 0; i < 10; i++)
 		close(fds[i]);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1462,8 +1424,7 @@ START_TEST(bug_H11_two_on_one_data_directory)
 	char pid_text[32];
 	int fd;
 
-	broker_start(&broker, &config);
-	fd = connect_tcp();
+	fd = session_open(&config);
 	config.data_dir = broker.data_dir;
 	broker_prepare(&second, &config);
 	ck_assert_int_eq(broker_start_fails(&second, NULL), 75);
@@ -1510,7 +1471,7 @@ START_TEST(bug_H10_stale_lock_file)
 	memset(text, 0xa5, sizeof text);
 	procs_write_file(path, text, sizeof text);
 	broker_restart(&broker, NULL);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1625,8 +1586,7 @@ START_TEST(bug_I2_check_touches_nothing)
 	ck_assert_int_eq(stat(broker.unix_path, &status), -1);
 	ck_assert_int_eq(stat(broker.control_path, &status), -1);
 	/* Nor does it disturb the broker that runs with that configuration. */
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	{
 		char path[BROKER_PATH_BYTES + 16];
 
@@ -1639,8 +1599,8 @@ START_TEST(bug_I2_check_touches_nothing)
 		free(after);
 	}
 	ck_assert_int_eq(stat(broker.unix_path, &status), 0);
-	close(connect_tcp());
-	finish();
+	close(session_connect());
+	session_end();
 }
 END_TEST
 
@@ -1667,7 +1627,7 @@ START_TEST(address_that_is_taken)
 	close(fd);
 	broker_restart(&broker, NULL);
 	ck_assert_int_eq(broker.http_port, ntohs(address.sin_port));
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1694,8 +1654,7 @@ START_TEST(unix_socket_stale_is_replaced)
 	broker_prepare(&broker, NULL);
 	leave_socket(broker.unix_path);
 	leave_socket(broker.control_path);
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	fd = wire_connect_unix(broker.unix_path);
 	ck_assert_int_ge(fd, 0);
 	produce(fd, "t", 0, WIRE_FORCED, "x");
@@ -1744,8 +1703,7 @@ START_TEST(several_addresses)
 	broker_prepare(&broker, NULL);
 	snprintf(lines, sizeof lines, "listen = 127.0.0.1:0 127.0.0.2:0, unix:%s, unix:%s2\n", broker.unix_path,
 	    broker.unix_path);
-	broker_restart(&broker, &(struct broker_config){ .broker = lines });
-	fd = wire_connect_tcp(broker.port);
+	fd = session_reopen(&(struct broker_config){ .broker = lines });
 	produce(fd, "t", 0, WIRE_FORCED, "x");
 	close(fd);
 	snprintf(lines, sizeof lines, "%s2", broker.unix_path);
@@ -1763,7 +1721,7 @@ START_TEST(several_addresses)
 		produce(fd, "t", 0, WIRE_FORCED, "x");
 		close(fd);
 	}
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1779,13 +1737,13 @@ START_TEST(ready_line)
 	ck_assert_msg(regexec(&pattern, broker.text, 0, NULL, 0) == 0, "no line like %s in\n%s", format, broker.text);
 	ck_assert_int_eq(broker_count_log(&broker, "ready: listen="), 1);
 	regfree(&pattern);
-	finish();
+	session_end();
 	/* Without http and control. */
 	broker_prepare(&broker, &(struct broker_config){ .broker = "http = off\ncontrol = off\n" });
 	broker_launch(&broker);
 	ck_assert(broker_wait_log(&broker, "http=off control=off workers=1 partitions=1 pid=", BROKER_START_MS));
 	broker_wait_ready(&broker);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1828,8 +1786,7 @@ START_TEST(modes_of_files_whatever_the_umask)
 		int fd;
 
 		snprintf(wrapper, sizeof wrapper, "%s --umask %s", procs_self(), masks[i]);
-		broker_start(&broker, &(struct broker_config){ .wrapper = wrapper });
-		fd = connect_tcp();
+		fd = session_open(&(struct broker_config){ .wrapper = wrapper });
 		produce(fd, "t", 0, WIRE_FORCED, "x");
 		close(fd);
 		ck_assert_int_eq(stat(broker.data_dir, &status), 0);
@@ -1842,7 +1799,7 @@ START_TEST(modes_of_files_whatever_the_umask)
 		ck_assert_int_eq(status.st_mode & 07777, 0640);
 		ck_assert_int_eq(stat(broker.control_path, &status), 0);
 		ck_assert_int_eq(status.st_mode & 07777, 0660);
-		finish();
+		session_end();
 	}
 }
 END_TEST
@@ -1894,7 +1851,7 @@ START_TEST(pages_fixed_names_are_there_and_start_at_0)
 	page = broker_http_get(&broker, "/nothing", &status);
 	ck_assert_int_eq(status, 404);
 	free(page);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -1907,7 +1864,7 @@ START_TEST(pages_count_what_happens)
 	broker_start(&broker, &(struct broker_config){ .topics = "a = 2\n" });
 	here = partition_in("a", 0);
 	there = partition_in("a", 1);
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int i = 0; i < 5; i++) {
 		produce(fd, "a", here, WIRE_FORCED, "1234567");
 		produce(fd, "a", there, WIRE_WRITTEN, "123");
@@ -1936,8 +1893,7 @@ START_TEST(pages_count_what_happens)
 		wait_back("a", there, victim);
 	}
 	ck_assert(broker_wait_metric(&broker, "logbroker_produced_records_total", NULL, 10, 30000));
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1958,8 +1914,7 @@ START_TEST(pages_over_the_control_socket)
 		length += (size_t)got;
 	text[length] = '\0';
 	ck_assert_msg(strncmp(text, "HTTP/1.", 7) == 0 && atoi(text + 9) == 200, "%s", text);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -2007,9 +1962,8 @@ static Suite *
 suite(void)
 {
 	Suite *s = suite_create("processes");
-	TCase *tc = tcase_create("processes");
+	TCase *tc = unit_add_case(s, "processes", 100 + 40 * broker_scale());
 
-	tcase_set_timeout(tc, 100 + 40 * broker_scale());
 	tcase_add_test(tc, D01_owned_by_the_worker_of_its_partition);
 	tcase_add_test(tc, D01_accepted_by_the_supervisor_only);
 	tcase_add_test(tc, D01_every_partition_in_turn_pipelined);
@@ -2054,7 +2008,6 @@ suite(void)
 	tcase_add_test(tc, pages_fixed_names_are_there_and_start_at_0);
 	tcase_add_test(tc, pages_count_what_happens);
 	tcase_add_test(tc, pages_over_the_control_socket);
-	suite_add_tcase(s, tc);
 	return s;
 }
 

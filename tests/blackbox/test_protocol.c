@@ -13,28 +13,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
-static struct broker broker;
 static int fd;	/* the socket of the test */
-
-static void
-start(const struct broker_config *config)
-{
-	broker_start(&broker, config);
-	fd = wire_connect_tcp(broker.port);
-	ck_assert_int_ge(fd, 0);
-}
-
-static void
-finish(void)
-{
-	close(fd);
-	broker_stop(&broker);
-	broker_end(&broker);
-}
 
 static int64_t
 watermark(const char *topic, int32_t partition)
@@ -136,9 +117,9 @@ run_dialogue(int socket_fd)
 
 START_TEST(frames_tsv_dialogue)
 {
-	start(NULL);
+	fd = session_open(NULL);
 	run_dialogue(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -146,12 +127,12 @@ START_TEST(frames_tsv_dialogue_over_a_unix_socket)
 {
 	int other;
 
-	start(NULL);
+	fd = session_open(NULL);
 	other = wire_connect_unix(broker.unix_path);
 	ck_assert_int_ge(other, 0);
 	run_dialogue(other);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -162,7 +143,7 @@ START_TEST(frames_tsv_dialogue_pipelined)
 	struct wire_bytes all_answers = { 0 };
 	size_t count = read_vectors(exchanges);
 
-	start(NULL);
+	fd = session_open(NULL);
 	for (size_t i = 0; i < count; i++) {
 		wire_put(&all_requests, exchanges[i].request.data, exchanges[i].request.length);
 		wire_put(&all_answers, exchanges[i].answer.data, exchanges[i].answer.length);
@@ -172,7 +153,7 @@ START_TEST(frames_tsv_dialogue_pipelined)
 	wire_bytes_free(&all_requests);
 	wire_bytes_free(&all_answers);
 	free_vectors(exchanges, count);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -190,7 +171,7 @@ start_table(void)
 {
 	struct wire_record two[2] = { { "first", 5 }, { "second", 6 } };
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	ck_assert_int_eq(wire_produce(fd, "o", 0, WIRE_WRITTEN, two, 2, NULL, NULL), 0);
 	ck_assert_int_eq(wire_produce(fd, "o", 1, WIRE_WRITTEN, two, 2, NULL, NULL), 0);
 }
@@ -202,7 +183,7 @@ finish_table(void)
 	ck_assert_int_eq(watermark("o", 1), 2);
 	ck_assert_int_eq(watermark("o", 2), 0);
 	ck_assert_int_eq(watermark("t", 0), 0);
-	finish();
+	session_close(fd);
 }
 
 /* Replaces the number of `width` bytes at `place` (from the frame's first byte). */
@@ -403,7 +384,7 @@ START_TEST(produce_boundaries_that_are_good)
 	int64_t base;
 	int64_t end;
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	for (int32_t partition = 0; partition < 3; partition++)
 		for (int ack = WIRE_WRITTEN; ack <= WIRE_FORCED; ack++) {
 			struct wire_record three[3] = { { "x", 1 }, { "yy", 2 }, { "\0\0\0\0\0\0\0\0", 8 } };
@@ -412,7 +393,7 @@ START_TEST(produce_boundaries_that_are_good)
 			ck_assert_int_eq(base, (ack - 1) * 3);
 			ck_assert_int_eq(end, base + 3);
 		}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -426,7 +407,7 @@ START_TEST(counts_as_large_as_a_frame_allows)
 	int32_t count = (WIRE_FRAME_MAX - 8 - 3 - 4 - 1 - 4) / 5;
 	int names = (WIRE_FRAME_MAX - 8 - 4) / 3;
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	at = wire_begin(&frame, WIRE_PRODUCE, 1, 1);
 	wire_put_name(&frame, "t");
 	wire_put_i32(&frame, 0);
@@ -464,7 +445,7 @@ START_TEST(counts_as_large_as_a_frame_allows)
 	wire_set_i32(frame.data + AT_TOPIC_COUNT, names + 1);
 	ck_assert_int_eq(wire_ask(fd, &frame, NULL), WIRE_CORRUPT_REQUEST);
 	wire_bytes_free(&frame);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -570,7 +551,7 @@ START_TEST(order_of_checks)
 	struct broker_config config = table_config;
 
 	config.log = "segment_bytes = 1KiB\n";
-	start(&config);
+	fd = session_open(&config);
 
 	/* Key and version before anything in the body, the ack byte of NONE included. */
 	build_produce(&frame, -1);
@@ -627,7 +608,7 @@ START_TEST(order_of_checks)
 
 	for (int32_t partition = 0; partition < 3; partition++)
 		ck_assert_int_eq(watermark("o", partition), 0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -636,7 +617,7 @@ START_TEST(requests_of_kafka_are_unsupported)
 	/* apiKey, apiVersion of ApiVersions, Metadata, Produce, Fetch, ListOffsets as today's clients send them. */
 	static const int requests[][2] = { { 18, 3 }, { 3, 9 }, { 0, 9 }, { 1, 12 }, { 2, 7 }, { 60, 0 } };
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
 		struct wire_bytes frame = { 0 };
 
@@ -646,7 +627,7 @@ START_TEST(requests_of_kafka_are_unsupported)
 		wire_end(&frame, 0);
 		expect(&frame, WIRE_UNSUPPORTED_VERSION, "apiKey", requests[i][0]);
 	}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -679,7 +660,7 @@ START_TEST(bug_F9_ack_none_is_silent)
 	struct wire_fetched fetched;
 
 	config.log = "segment_bytes = 1KiB\n";
-	start(&config);
+	fd = session_open(&config);
 
 	wire_put_produce_one(&frame, 1, "o", 0, WIRE_NONE, "good", 4);
 	expect_silence(&frame, "good", 0);
@@ -762,7 +743,7 @@ START_TEST(bug_F9_ack_none_is_silent)
 	ck_assert_mem_eq(fetched.payload + 8, "good", 4);
 	wire_fetched_free(&fetched);
 	wire_bytes_free(&whole);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -771,7 +752,7 @@ START_TEST(silent_refusals_are_counted)
 	struct wire_bytes frames = { 0 };
 	double before;
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	ck_assert_int_eq(watermark("t", 0), 0);
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_requests_total", NULL, 1, 5000));
 	before = broker_metric(&broker, "logbroker_requests_total", NULL);
@@ -784,7 +765,7 @@ START_TEST(silent_refusals_are_counted)
 	ck_assert_int_eq(wire_expect(fd, 2), 0);
 	ck_assert(broker_wait_metric(&broker, "logbroker_requests_total", NULL, before + 21, 5000));
 	wire_bytes_free(&frames);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -843,7 +824,7 @@ START_TEST(topic_names)
 	memset(longest, 'n', sizeof longest);
 	memset(name, 'n', sizeof name);
 	snprintf(topics, sizeof topics, "t = 2\n%.249s = 2\n", longest);
-	start(&(struct broker_config){ .topics = topics });
+	fd = session_open(&(struct broker_config){ .topics = topics });
 
 	for (int byte = 0; byte < 256; byte++) {
 		char inside[3] = { 'a', (char)byte, 'b' };
@@ -879,7 +860,7 @@ START_TEST(topic_names)
 	longest[248] = 'N';
 	expect_name(longest, 249, WIRE_UNKNOWN_TOPIC_OR_PARTITION);
 	ck_assert_int_eq(watermark("t", 0), 0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -889,7 +870,7 @@ START_TEST(bug_I5_names_make_no_path)
 	char name[65536];
 	bool traced = broker_have_strace();
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .strace = traced ? "-e trace=%file" : NULL });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .strace = traced ? "-e trace=%file" : NULL });
 	expect_name("../../etc/x", 11, WIRE_CORRUPT_REQUEST);
 	expect_name("/etc/x", 6, WIRE_CORRUPT_REQUEST);
 	expect_name("xyzzy/../t", 10, WIRE_CORRUPT_REQUEST);
@@ -904,7 +885,7 @@ START_TEST(bug_I5_names_make_no_path)
 	memset(name, 'q', sizeof name);
 	memcpy(name, "plugh", 5);
 	expect_name(name, 65535, WIRE_CORRUPT_REQUEST);
-	finish();
+	session_close(fd);
 	if (!traced) {
 		unit_skip("no strace: paths are not checked");
 		return;
@@ -929,7 +910,7 @@ START_TEST(metadata_is_sorted_and_complete)
 		{ "a", 3 }, { "a-", 1 }, { "a.", 1 }, { "a0", 1 }, { "aa", 12 }, { "zz", 2 } };
 	enum { TOPICS = sizeof sorted / sizeof *sorted };
 
-	start(&many_config);
+	fd = session_open(&many_config);
 	ck_assert_int_eq(broker.partition_count, 24);
 	for (int version = 1; version <= 2; version++) {
 		struct wire_topics topics;
@@ -958,7 +939,7 @@ START_TEST(metadata_is_sorted_and_complete)
 			}
 		wire_topics_free(&topics);
 	}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1002,7 +983,7 @@ START_TEST(metadata_of_named_topics)
 	static const char *const unknown[] = { "B", "nosuch", "b" };
 	struct wire_bytes frame = { 0 };
 
-	start(&many_config);
+	fd = session_open(&many_config);
 	for (int version = 1; version <= 2; version++) {
 		expect_topics(version, backwards, forwards);
 		expect_topics(version, twice, once);
@@ -1019,7 +1000,7 @@ START_TEST(metadata_of_named_topics)
 	}
 	wire_put_metadata(&frame, 6, 1, "b");
 	expect(&frame, WIRE_UNKNOWN_TOPIC_OR_PARTITION, "b", 0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1030,7 +1011,7 @@ START_TEST(impossible_lengths_close_behind_the_answers)
 	static const int64_t lengths[] = { 0, -1, WIRE_FRAME_MAX + 1, INT32_MAX, INT32_MIN, -2, 0x47455420 };
 	int baseline;
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	ck_assert_int_eq(watermark("t", 0), 0);
 	baseline = broker_fd_count(broker.workers[0]) + broker_fd_count(broker.workers[1]);
 	for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
@@ -1063,7 +1044,7 @@ START_TEST(impossible_lengths_close_behind_the_answers)
 		usleep(10000);
 	}
 	ck_assert_int_le(broker_fd_count(broker.workers[0]) + broker_fd_count(broker.workers[1]), baseline);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1090,7 +1071,7 @@ START_TEST(max_frame_bytes_is_the_limit)
 
 		/* plain: the largest payload of the default frame is 8,388,584, above crc32c's limit and below plain's */
 		snprintf(lines, sizeof lines, "max_frame_bytes = %d\n", max);
-		start(&(struct broker_config){ .broker = lines, .topics = "t = 2\n", .log = "record_format = plain\n" });
+		fd = session_open(&(struct broker_config){ .broker = lines, .topics = "t = 2\n", .log = "record_format = plain\n" });
 		put_produce_of_length(&frame, "t", max - 1);
 		expect(&frame, 0, "length", max - 1);
 		put_produce_of_length(&frame, "t", max);
@@ -1103,7 +1084,7 @@ START_TEST(max_frame_bytes_is_the_limit)
 		close(fd);
 		fd = wire_connect_tcp(broker.port);
 		ck_assert_int_eq(watermark("t", 0), 2);
-		finish();
+		session_close(fd);
 	}
 }
 END_TEST
@@ -1220,7 +1201,7 @@ answers_before(const struct dialogue *dialogue, size_t length)
 static void
 start_dialogue(struct dialogue *dialogue)
 {
-	start(&table_config);
+	fd = session_open(&table_config);
 	make_dialogue(dialogue);
 	ck_assert_int_eq(answers_before(dialogue, dialogue->bytes.length), dialogue->answers);
 }
@@ -1231,7 +1212,7 @@ finish_dialogue(struct dialogue *dialogue)
 	for (int32_t partition = 0; partition < 3; partition++)
 		ck_assert_int_eq(watermark("o", partition), dialogue->next[partition]);
 	wire_bytes_free(&dialogue->bytes);
-	finish();
+	session_close(fd);
 }
 
 START_TEST(bug_F7_every_split_point)
@@ -1334,7 +1315,7 @@ START_TEST(bug_F7_stops_in_mid_frame)
 	int other;
 	int64_t began;
 
-	start(&(struct broker_config){ .topics = "o = 2\n", .broker = "request_timeout = 300ms\n" });
+	fd = session_open(&(struct broker_config){ .topics = "o = 2\n", .broker = "request_timeout = 300ms\n" });
 	other = wire_connect_tcp(broker.port);
 	wire_put_produce_one(&frame, 1, "o", 1, WIRE_WRITTEN, "never whole", 11);
 	began = wire_now_ms();
@@ -1346,7 +1327,7 @@ START_TEST(bug_F7_stops_in_mid_frame)
 	close(other);
 	ck_assert_int_eq(watermark("o", 1), 10);
 	wire_bytes_free(&frame);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1360,7 +1341,7 @@ START_TEST(large_frames_in_pieces)
 
 	for (size_t i = 0; i < size; i++)
 		payload[i] = (uint8_t)wire_random(&random);
-	start(&(struct broker_config){ .topics = "o = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "o = 2\n" });
 	for (int round = 0; round < 12 * broker_scale(); round++) {
 		int32_t partition = round % 2;
 		size_t length = 1 + wire_random(&random) % size;
@@ -1388,7 +1369,7 @@ START_TEST(large_frames_in_pieces)
 		next[partition]++;
 	}
 	free(payload);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1401,7 +1382,7 @@ START_TEST(half_close_answers_what_is_complete)
 	struct wire_fetched fetched;
 	int other;
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	other = wire_connect_tcp(broker.port);
 	wire_put_produce_one(&frames, 1, "o", 0, WIRE_FORCED, "a", 1);
 	wire_put_metadata(&frames, 2, 1, "o");
@@ -1434,7 +1415,7 @@ START_TEST(half_close_answers_what_is_complete)
 	close(other);
 	ck_assert_int_eq(watermark("o", 2), 1);
 	wire_bytes_free(&frames);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1442,7 +1423,7 @@ START_TEST(half_close_of_an_idle_connection)
 {
 	struct wire_bytes frame = { 0 };
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	for (int sent = 0; sent < 20; sent++) {
 		int other = wire_connect_tcp(broker.port);
 
@@ -1456,7 +1437,7 @@ START_TEST(half_close_of_an_idle_connection)
 		close(other);
 	}
 	wire_bytes_free(&frame);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1467,7 +1448,7 @@ START_TEST(bug_E9_outside_the_log)
 	static const struct value offsets[] = { RANGE(INT64_MAX), RANGE(6), RANGE(7), GOOD(5), GOOD(4), GOOD(0), CORRUPT(-1),
 		CORRUPT(INT64_MIN), RANGE(1LL << 62), CORRUPT(-(1LL << 62)), END };
 
-	start(&table_config);
+	fd = session_open(&table_config);
 	for (int i = 0; i < 5; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "o", 1, WIRE_WRITTEN, "x", 1, NULL), 0);
 	/* An empty log: 0 is caught up, anything else out of range. With and without a wait. */
@@ -1488,7 +1469,7 @@ START_TEST(bug_E9_outside_the_log)
 		ck_assert_int_eq(wire_fetch(fd, "o", 2, 0, 100, 0, 1, &fetched), 0);
 		ck_assert_uint_eq(fetched.length, 0);
 	}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1513,7 +1494,7 @@ large_log(const char *log_lines)
 	struct wire_bytes got = { 0 };
 	uint64_t random = 12;
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .log = log_lines });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = log_lines });
 	for (int i = 0; i < RECORDS; i++) {
 		for (size_t b = 0; b < SIZE; b++)
 			payload[b] = (uint8_t)wire_random(&random);
@@ -1541,7 +1522,7 @@ large_log(const char *log_lines)
 	wire_bytes_free(&got);
 	wire_bytes_free(&expected);
 	free(payload);
-	finish();
+	session_close(fd);
 }
 
 START_TEST(bug_E12_no_frame_above_8_mib)
@@ -1580,7 +1561,7 @@ tiny_fetches(bool crc, int64_t segment_bytes)
 
 	snprintf(lines, sizeof lines, "segment_bytes = %lld\nrecord_format = %s\n", (long long)segment_bytes,
 	    crc ? "crc32c" : "plain");
-	start(&(struct broker_config){ .topics = "t = 2\n", .log = lines });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = lines });
 	for (int i = 0; i < RECORDS; i++) {
 		size_t length = 1 + wire_random(&random) % 200;
 		size_t to_page = 4096 - expected.length % 4096;
@@ -1629,7 +1610,7 @@ tiny_fetches(bool crc, int64_t segment_bytes)
 	wire_bytes_free(&answers);
 	wire_bytes_free(&requests);
 	wire_bytes_free(&expected);
-	finish();
+	session_close(fd);
 }
 
 START_TEST(bug_E7_tiny_fetches_at_every_offset)
@@ -1659,7 +1640,7 @@ START_TEST(records_that_no_segment_holds)
 	char payload[2000];
 
 	memset(payload, 'r', sizeof payload);
-	start(&(struct broker_config){ .topics = "crc = 2\nplain = 2\n", .log = "segment_bytes = 1KiB\n",
+	fd = session_open(&(struct broker_config){ .topics = "crc = 2\nplain = 2\n", .log = "segment_bytes = 1KiB\n",
 	    .sections = "[topic plain]\nrecord_format = plain\n" });
 	for (int i = 0; i < 2; i++) {
 		struct wire_record three[3] = { { payload, 5 }, { payload, limits[i].max + 1 }, { payload, 5 } };
@@ -1690,7 +1671,7 @@ START_TEST(records_that_no_segment_holds)
 			wire_fetched_free(&fetched);
 		}
 	}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1704,7 +1685,7 @@ START_TEST(records_that_no_answer_carries)
 
 	for (size_t i = 0; i < size; i++)
 		payload[i] = (uint8_t)wire_random(&random);
-	start(&(struct broker_config){ .topics = "crc = 2\nplain = 2\n", .broker = "max_frame_bytes = 16MiB\n",
+	fd = session_open(&(struct broker_config){ .topics = "crc = 2\nplain = 2\n", .broker = "max_frame_bytes = 16MiB\n",
 	    .sections = "[topic plain]\nrecord_format = plain\n" });
 	for (int i = 0; i < 2; i++) {
 		struct wire_record two[2] = { { payload, 5 }, { payload, limits[i].max + 1 } };
@@ -1733,7 +1714,7 @@ START_TEST(records_that_no_answer_carries)
 		ck_assert_int_eq(watermark(limits[i].topic, 1), 2);
 	}
 	free(payload);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1742,12 +1723,12 @@ START_TEST(largest_record_in_a_default_frame)
 {
 	uint8_t *payload = calloc(1, 8388583);
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, payload, 8388583, NULL), WIRE_RECORD_TOO_LARGE);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, payload, 8388582, NULL), 0);
 	ck_assert_int_eq(watermark("t", 1), 1);
 	free(payload);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1780,21 +1761,16 @@ START_TEST(wire_crc32c_golden)
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *all = suite_create("protocol");
-	TCase *dialogue = tcase_create("dialogue");
-	TCase *refusals = tcase_create("refusals");
-	TCase *names = tcase_create("names");
-	TCase *frames = tcase_create("frames");
-	TCase *sizes = tcase_create("sizes");
-	TCase *cases[] = { dialogue, refusals, names, frames, sizes };
+	TCase *dialogue = unit_add_case(all, "dialogue", 60.0 * broker_scale());
+	TCase *refusals = unit_add_case(all, "refusals", 60.0 * broker_scale());
+	TCase *names = unit_add_case(all, "names", 60.0 * broker_scale());
+	TCase *frames = unit_add_case(all, "frames", 60.0 * broker_scale());
+	TCase *sizes = unit_add_case(all, "sizes", 60.0 * broker_scale());
 
-	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-		tcase_set_timeout(cases[i], 60.0 * broker_scale());
-		suite_add_tcase(all, cases[i]);
-	}
 	tcase_add_test(dialogue, wire_crc32c_golden);
 	tcase_add_test(dialogue, frames_tsv_dialogue);
 	tcase_add_test(dialogue, frames_tsv_dialogue_over_a_unix_socket);
@@ -1837,11 +1813,5 @@ suite(void)
 	tcase_add_test(sizes, records_that_no_segment_holds);
 	tcase_add_test(sizes, records_that_no_answer_carries);
 	tcase_add_test(sizes, largest_record_in_a_default_frame);
-	return all;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(all);
 }

@@ -15,13 +15,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { PIECE = 256 * 1024, SOURCE_MAX = 16 * 1024 * 1024, KILLS = 3, COMMAND_BYTES = BROKER_PATH_BYTES * 4 };
-
-static struct broker broker;
 
 static int64_t
 file_bytes(void)
@@ -218,8 +214,7 @@ there_and_back(const char *test, const char *framing, bool binary)
 	snprintf(path, sizeof path, "%s/file", broker.directory);
 	make_file(path, binary, seed);
 	mb = (double)making.bytes / 1e6;
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	tool_path(tool);
 	snprintf(command, sizeof command, "%s produce -b 127.0.0.1:%d --framing %s -p 0 t %s", tool, broker.port, framing, path);
 	began = wire_now_ms();
@@ -248,21 +243,13 @@ START_TEST(file_of_programs_as_len32)
 }
 END_TEST
 
-static Suite *
-suite(void)
-{
-	Suite *s = suite_create("quickfile");
-	TCase *tc = tcase_create("quickfile");
-
-	tcase_set_timeout(tc, 120 + (double)file_bytes() / 1e6);
-	tcase_add_test(tc, file_of_text_as_lines);
-	tcase_add_test(tc, file_of_programs_as_len32);
-	suite_add_tcase(s, tc);
-	return s;
-}
-
 int
 main(void)
 {
-	return broker_main(suite());
+	Suite *s = suite_create("quickfile");
+	TCase *tc = unit_add_case(s, "quickfile", 120 + (double)file_bytes() / 1e6);
+
+	tcase_add_test(tc, file_of_text_as_lines);
+	tcase_add_test(tc, file_of_programs_as_len32);
+	return broker_main(s);
 }

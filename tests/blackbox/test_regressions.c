@@ -18,10 +18,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum {
 	SOON_MS = 10000,	/* for what happens at once unless the machine is very busy */
@@ -32,32 +29,7 @@ enum {
 	NARROW_BYTES = 64 * 1024,
 };
 
-static struct broker broker;
 static int fd;	/* the socket of the test */
-
-static int
-connect_broker(void)
-{
-	int socket_fd = wire_connect_tcp(broker.port);
-
-	ck_assert_msg(socket_fd >= 0, "connect: %s", strerror(errno));
-	return socket_fd;
-}
-
-static void
-start(const struct broker_config *config)
-{
-	broker_start(&broker, config);
-	fd = connect_broker();
-}
-
-static void
-finish(void)
-{
-	close(fd);
-	broker_stop(&broker);
-	broker_end(&broker);
-}
 
 /* ---- badsync.so ---------------------------------------------------------------------------------------------- */
 
@@ -65,17 +37,10 @@ static void
 start_with_badsync(struct broker_config config)
 {
 	procs_start_with_badsync(&broker, &config);
-	fd = connect_broker();
+	fd = session_connect();
 }
 
 /* ---- requests, connections ----------------------------------------------------------------------------------- */
-
-static void
-send_frame(int socket_fd, struct wire_bytes *frame)
-{
-	ck_assert_int_eq(wire_send(socket_fd, frame->data, frame->length), 0);
-	wire_bytes_free(frame);
-}
 
 /* The connection lives in the worker of that partition, which has answered it. */
 static void
@@ -90,7 +55,7 @@ settle(int socket_fd, const char *topic, int32_t partition)
 static int
 connect_settled(const char *topic, int32_t partition)
 {
-	int socket_fd = connect_broker();
+	int socket_fd = session_connect();
 
 	settle(socket_fd, topic, partition);
 	return socket_fd;
@@ -109,13 +74,6 @@ connect_narrow(int size)
 	ck_assert_int_eq(connect(socket_fd, (struct sockaddr *)&to, sizeof to), 0);
 	settle(socket_fd, "t", 0);
 	return socket_fd;
-}
-
-static void
-close_all(const int *fds, int count)
-{
-	for (int i = 0; i < count; i++)
-		close(fds[i]);
 }
 
 static void
@@ -233,7 +191,7 @@ half_close(bool forced)
 	put_big_fetches(&frames, PIPELINED);
 	if (forced)
 		wire_put_produce_one(&frames, PIPELINED, "t", 0, WIRE_FORCED, "forced", 6);
-	send_frame(client, &frames);
+	session_send(client, &frames);
 	ck_assert_int_eq(shutdown(client, SHUT_WR), 0);
 	wait_output_blocked(client);
 	expect_big_answers(client, PIPELINED);
@@ -250,7 +208,7 @@ START_TEST(half_closed_with_blocked_output)
 	int descriptors, client;
 	pid_t worker;
 
-	start(NULL);
+	fd = session_open(NULL);
 	produce_zeros(fd, "t", 0, BIG_BYTES);
 	close(fd);
 	worker = worker_of_t0();
@@ -261,14 +219,14 @@ START_TEST(half_closed_with_blocked_output)
 	/* The end, then a reset behind it. */
 	client = connect_narrow(NARROW_BYTES);
 	put_big_fetches(&frames, PIPELINED);
-	send_frame(client, &frames);
+	session_send(client, &frames);
 	ck_assert_int_eq(shutdown(client, SHUT_WR), 0);
 	wait_output_blocked(client);
 	wire_close_reset(client);
 	expect_nothing_left(worker, descriptors);
 	expect_idle(worker);
-	fd = connect_broker();
-	finish();
+	fd = session_connect();
+	session_close(fd);
 }
 END_TEST
 
@@ -357,7 +315,7 @@ START_TEST(reset_right_behind_data)
 	int descriptors[2];
 	pid_t workers[2];
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 10min\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 10min\n" });
 	produce_zeros(fd, "t", 0, BIG_BYTES);
 	close(fd);
 	workers[0] = worker_of_t0();
@@ -373,8 +331,8 @@ START_TEST(reset_right_behind_data)
 	}
 	expect_nothing_left(workers[0], descriptors[0]);
 	expect_idle(workers[0]);
-	fd = connect_broker();
-	finish();
+	fd = session_connect();
+	session_close(fd);
 }
 END_TEST
 
@@ -386,7 +344,7 @@ START_TEST(reset_under_back_pressure)
 	int clients[GREEDY], descriptors;
 	pid_t worker;
 
-	start(NULL);
+	fd = session_open(NULL);
 	produce_zeros(fd, "t", 0, BIG_BYTES);
 	close(fd);
 	worker = worker_of_t0();
@@ -397,7 +355,7 @@ START_TEST(reset_under_back_pressure)
 
 		clients[i] = connect_narrow(NARROW_BYTES);
 		put_big_fetches(&frames, GREEDY_FETCHES);
-		send_frame(clients[i], &frames);
+		session_send(clients[i], &frames);
 	}
 	for (int i = 0; i < GREEDY; i++)
 		wait_output_blocked(clients[i]);
@@ -405,8 +363,8 @@ START_TEST(reset_under_back_pressure)
 		wire_close_reset(clients[i]);
 	expect_nothing_left(worker, descriptors);
 	expect_idle(worker);
-	fd = connect_broker();
-	finish();
+	fd = session_connect();
+	session_close(fd);
 }
 END_TEST
 
@@ -424,7 +382,7 @@ START_TEST(stalled_producer_is_woken)
 	int other;
 	pid_t worker;
 
-	start(&(struct broker_config){ .log = "flush_interval = off\n" });
+	fd = session_open(&(struct broker_config){ .log = "flush_interval = off\n" });
 	settle(fd, "t", 0);
 	other = connect_settled("t", 0);
 	worker = worker_of_t0();
@@ -450,7 +408,7 @@ START_TEST(stalled_producer_is_woken)
 	wire_bytes_free(&small);
 	wire_bytes_free(&large);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -484,7 +442,7 @@ end_frames(int *fds, const char *topic, size_t bytes)
 		wire_send(fds[i], frame.data + frame.length / 2, frame.length - frame.length / 2);
 		ck_assert_msg(wire_expect(fds[i], 1) == 0, "a half frame was cut, although little was buffered");
 	}
-	close_all(fds, INNOCENTS);
+	session_disconnect(fds, INNOCENTS);
 	wire_bytes_free(&frame);
 }
 
@@ -504,7 +462,7 @@ START_TEST(idle_connections_buffer_nothing)
 {
 	int large[ONCE_LARGE], innocents[INNOCENTS];
 
-	start(&(struct broker_config){ .broker = "max_frame_bytes = 1MiB\nbuffer_bytes = 4MiB\n" });
+	fd = session_open(&(struct broker_config){ .broker = "max_frame_bytes = 1MiB\nbuffer_bytes = 4MiB\n" });
 	for (int i = 0; i < ONCE_LARGE; i++) {
 		large[i] = connect_settled("t", 0);
 		produce_zeros(large[i], "t", 0, 1000000);
@@ -517,8 +475,8 @@ START_TEST(idle_connections_buffer_nothing)
 	end_frames(innocents, "t", INNOCENT_BYTES);
 	for (int i = 0; i < ONCE_LARGE; i++)
 		produce_zeros(large[i], "t", 0, 1);
-	close_all(large, ONCE_LARGE);
-	finish();
+	session_disconnect(large, ONCE_LARGE);
+	session_close(fd);
 }
 END_TEST
 
@@ -533,7 +491,7 @@ START_TEST(staged_batches_cost_no_connection)
 	    .broker = "max_frame_bytes = 64KiB\nbuffer_bytes = 256KiB\n",
 	    .log = "segment_bytes = 64KiB\nflush_interval = off\n" });
 	for (int i = 0; i < ROLLING; i++) {
-		rolling[i] = connect_broker();
+		rolling[i] = session_connect();
 		produce_zeros(rolling[i], "t", i, ROLLING_BATCH);
 	}
 	procs_let_barriers(&broker, "hold");
@@ -541,7 +499,7 @@ START_TEST(staged_batches_cost_no_connection)
 		struct wire_bytes frame = { 0 };
 
 		put_written(&frame, 2, "t", i, ROLLING_BATCH);
-		send_frame(rolling[i], &frame);
+		session_send(rolling[i], &frame);
 		wait_read(rolling[i]);
 	}
 	begin_frames(innocents, "free", 20000);
@@ -552,8 +510,8 @@ START_TEST(staged_batches_cost_no_connection)
 	procs_let_barriers(&broker, "work");
 	for (int i = 0; i < ROLLING; i++)
 		ck_assert_int_eq(wire_expect(rolling[i], 2), 0);
-	close_all(rolling, ROLLING);
-	finish();
+	session_disconnect(rolling, ROLLING);
+	session_close(fd);
 }
 END_TEST
 
@@ -575,7 +533,7 @@ START_TEST(buffer_bytes_reaches_held_connections)
 	int limit = MIB, closed, answered = 0;
 	pid_t worker;
 
-	start(&(struct broker_config){ .broker = "max_frame_bytes = 256KiB\nbuffer_bytes = 1MiB\n" });
+	fd = session_open(&(struct broker_config){ .broker = "max_frame_bytes = 256KiB\nbuffer_bytes = 1MiB\n" });
 	worker = worker_of_t0();
 	wire_put_fetch(&frames, 7, "t", 0, 0, MIB, 60000, 1);
 	put_written(&frames, 8, "t", 0, 200000);
@@ -597,9 +555,9 @@ START_TEST(buffer_bytes_reaches_held_connections)
 		if (wire_expect(clients[i], 7) == 0)
 			answered++;
 	ck_assert_int_eq(answered, HOLDERS - closed);
-	close_all(clients, HOLDERS);
+	session_disconnect(clients, HOLDERS);
 	wire_bytes_free(&frames);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -669,12 +627,12 @@ START_TEST(pauses_of_a_reader_do_not_add_up)
 	struct wire_bytes frames = { 0 }, answers = { 0 };
 	int client, wide = MIB;
 
-	start(&(struct broker_config){ .broker = "request_timeout = 2s\n" });
+	fd = session_open(&(struct broker_config){ .broker = "request_timeout = 2s\n" });
 	produce_zeros(fd, "t", 0, PAYLOAD);
 	for (int i = 0; i < LARGEST_FETCHES; i++)
 		wire_put_fetch_v1(&frames, i, "t", 0, 0, WIRE_PAYLOAD_MAX);
 	client = connect_narrow(VERY_NARROW_BYTES);
-	send_frame(client, &frames);
+	session_send(client, &frames);
 	if (pause_reading(client)) {
 		unsigned first = sent_to_us(client);
 
@@ -692,7 +650,7 @@ START_TEST(pauses_of_a_reader_do_not_add_up)
 	}
 	wire_bytes_free(&answers);
 	close(client);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -715,7 +673,7 @@ START_TEST(complete_frames_wait_for_a_slow_barrier)
 	put_written(&frames[1], 2, "t", 1, 10);		/* in another worker */
 	put_written(&frames[2], 2, "t", 1, 100000);
 	for (int i = 0; i < SLOW_FRAMES; i++)
-		send_frame(clients[i], &frames[i]);
+		session_send(clients[i], &frames[i]);
 	for (int i = 0; i < SLOW_FRAMES; i++)
 		ck_assert_msg(wire_silent(clients[i], 2 * SHORT_TIMEOUT_MS), "client %d has an answer or was cut", i);
 	procs_let_barriers(&broker, "work");
@@ -723,8 +681,8 @@ START_TEST(complete_frames_wait_for_a_slow_barrier)
 		ck_assert_int_eq(wire_expect(clients[i], 1), 0);
 		ck_assert_int_eq(wire_expect(clients[i], 2), 0);
 	}
-	close_all(clients, SLOW_FRAMES);
-	finish();
+	session_disconnect(clients, SLOW_FRAMES);
+	session_close(fd);
 }
 END_TEST
 
@@ -733,7 +691,7 @@ END_TEST
 static int
 produce_word(const char *topic, int32_t partition, int ack)
 {
-	int client = connect_broker();
+	int client = session_connect();
 	int error = wire_produce_one(client, topic, partition, ack, "word", 4, NULL);
 
 	close(client);
@@ -766,7 +724,7 @@ static bool
 first_can_be_read(void *unused)
 {
 	struct wire_fetched fetched = { 0 };
-	int client = connect_broker();
+	int client = session_connect();
 	int error = wire_fetch(client, "t", 0, 0, 1000, 0, 0, &fetched);
 
 	(void)unused;
@@ -811,7 +769,7 @@ START_TEST(failed_force_in_recovery_is_no_force)
 	ck_assert(broker_wait(takes_words, NULL, BACK_MS));
 	ck_assert(broker_wait_metric(&broker, "logbroker_partition_failed", "partition=\"0\"", 0, SOON_MS));
 	ck_assert_int_eq(produce_word("t", 1, WIRE_FORCED), 0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -862,7 +820,7 @@ START_TEST(a_worker_dies_or_stops_while_it_opens_a_failed_log)
 	ck_assert(!is_being_opened(NULL));
 	broker_restart(&broker, NULL);
 	ck_assert_int_eq(produce_word("t", 0, WIRE_FORCED), 0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -880,7 +838,7 @@ START_TEST(bug_K1_K2_a_failed_log_is_opened_again)
 	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .workers = 1, .log = "flush_interval = off\n" });
 	ck_assert_int_eq(produce_word("t", 0, WIRE_FORCED), 0);
 	fail_and_begin_to_open();
-	client = connect_broker();
+	client = session_connect();
 	for (int i = 0; i < PAIRS; i++) {
 		ck_assert_int_eq(wire_produce_one(client, "t", 1, WIRE_WRITTEN, "word", 4, NULL), 0);
 		ck_assert_int_eq(wire_fetch(client, "t", 0, 0, 12, 0, 0, &fetched), 0);
@@ -892,12 +850,12 @@ START_TEST(bug_K1_K2_a_failed_log_is_opened_again)
 	ck_assert(broker_wait(takes_words, NULL, BACK_MS));
 	procs_let_barriers(&broker, "hold");
 	wire_put_produce_one(&frame, 1, "t", 0, WIRE_FORCED, "word", 4);
-	send_frame(client, &frame);
+	session_send(client, &frame);
 	ck_assert(wire_silent(client, 300));
 	procs_let_barriers(&broker, "work");
 	ck_assert_int_eq(wire_expect(client, 1), 0);
 	close(client);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -917,7 +875,7 @@ static void
 queue_connections(int *fds)
 {
 	for (int i = 0; i < QUEUED; i++)
-		fds[i] = connect_broker();
+		fds[i] = session_connect();
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 1 + QUEUED, SOON_MS));
 }
 
@@ -930,11 +888,11 @@ START_TEST(full_worker_stops)
 	int queued[QUEUED];
 
 	procs_traced_to_the_end();
-	start(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1s\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1s\n" });
 	settle(fd, "t", 0);
 	fill_descriptors(worker_of_t0());
 	wire_put_fetch(&frame, 7, "t", 0, 0, MIB, 60000, 1);
-	send_frame(fd, &frame);
+	session_send(fd, &frame);
 	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, 1, SOON_MS));
 	queue_connections(queued);
 	ck_assert_int_lt(broker_stop(&broker), 5000);
@@ -945,7 +903,7 @@ START_TEST(full_worker_stops)
 	ck_assert_int_eq(wire_parse_fetched(&answer, &fetched), 0);
 	ck_assert_uint_eq(fetched.length, 0);
 	wire_answer_free(&answer);
-	close_all(queued, QUEUED);
+	session_disconnect(queued, QUEUED);
 	close(fd);
 	broker_end(&broker);
 }
@@ -957,7 +915,7 @@ START_TEST(full_worker_ends_with_its_supervisor)
 	pid_t worker;
 
 	procs_traced_to_the_end();
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	settle(fd, "t", 0);
 	worker = worker_of_t0();
 	fill_descriptors(worker);
@@ -965,13 +923,12 @@ START_TEST(full_worker_ends_with_its_supervisor)
 	kill(broker.pid, SIGKILL);
 	ck_assert_msg(broker_wait_gone(worker, SOON_MS), "the worker does not notice that its supervisor is gone");
 	ck_assert_int_eq(broker_wait_exit(&broker, SOON_MS), 128 + SIGKILL);
-	close_all(queued, QUEUED);
+	session_disconnect(queued, QUEUED);
 	close(fd);
 	/* Nothing holds the lock. */
-	broker_restart(&broker, NULL);
-	fd = connect_broker();
+	fd = session_reopen(NULL);
 	settle(fd, "t", 0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -982,7 +939,7 @@ START_TEST(moves_when_there_is_a_descriptor)
 	struct wire_bytes frame = { 0 };
 	pid_t worker;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	settle(fd, "t", 0);
 	worker = worker_of_t0();
 	put_written(&frame, 5, "t", 1, BYTES);
@@ -997,7 +954,7 @@ START_TEST(moves_when_there_is_a_descriptor)
 	ck_assert_int_eq(wire_expect(fd, 5), 0);
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 1), 1);
 	wire_bytes_free(&frame);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1045,7 +1002,7 @@ START_TEST(cold_readers_take_turns)
 	int greedy, modest;
 	pid_t worker;
 
-	start(&(struct broker_config){ .log = "segment_bytes = 1KiB\n" });
+	fd = session_open(&(struct broker_config){ .log = "segment_bytes = 1KiB\n" });
 	for (int i = 0; i < COLD_SEGMENTS; i++)
 		produce_zeros(fd, "t", 0, COLD_RECORD_BYTES);
 	greedy = connect_settled("t", 0);
@@ -1053,15 +1010,15 @@ START_TEST(cold_readers_take_turns)
 	worker = broker_worker_of(&broker, "t", 0);
 	broker_freeze_worker(&broker, worker);
 	put_cold_fetches(&frames, COLD_FETCHES);
-	send_frame(greedy, &frames);
+	session_send(greedy, &frames);
 	wire_put_fetch_v1(&frames, 7, "t", 0, GREEDY_SEGMENTS, 1);
-	send_frame(modest, &frames);
+	session_send(modest, &frames);
 	broker_thaw_worker(&broker, worker);
 	ck_assert_int_lt(answers_until_other(greedy, modest), FAIR_FETCHES);
 	ck_assert_int_eq(wire_expect(modest, 7), 0);
 	close(greedy);
 	close(modest);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1076,27 +1033,27 @@ START_TEST(D03_a_slow_reader_keeps_nobody_waiting)
 	int stalled, held;
 	pid_t worker;
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1min\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1min\n" });
 	broker.workers_may_die = true;
 	produce_zeros(fd, "t", 0, BIG_BYTES);
 	worker = worker_of_t0();
 	stalled = connect_narrow(NARROW_BYTES);
 	put_big_fetches(&frames, PIPELINED);
-	send_frame(stalled, &frames);
+	session_send(stalled, &frames);
 	wait_output_blocked(stalled);
 	held = connect_settled("t", 0);
 	wire_put_fetch(&frames, 7, "t", 0, 1, MIB, 60000, 1);
-	send_frame(held, &frames);
+	session_send(held, &frames);
 	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, 1, SOON_MS));
 	kill(worker, SIGTERM);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "reason=\"requested\"", 1, SOON_MS));
 	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, 1, SOON_MS));
 	for (int i = 0; i < FRESH; i++) {
 		struct wire_answer answer;
-		int fresh = connect_broker();
+		int fresh = session_connect();
 
 		wire_put_metadata(&frames, i, 2, NULL);
-		send_frame(fresh, &frames);
+		session_send(fresh, &frames);
 		ck_assert_msg(wire_read_answer(fresh, &answer, SOON_MS) == 0, "fresh client %d waits for a worker that ends", i);
 		ck_assert_int_eq(answer.error, 0);
 		wire_answer_free(&answer);
@@ -1110,7 +1067,7 @@ START_TEST(D03_a_slow_reader_keeps_nobody_waiting)
 	ck_assert_int_eq(wire_high_watermark(stalled, "t", 0), 2);
 	close(stalled);
 	close(held);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1126,7 +1083,7 @@ START_TEST(a_slow_disk_does_not_outlast_drain_timeout)
 	produce_zeros(fd, "t", 0, BIG_BYTES);
 	procs_let_barriers(&broker, "cold");
 	put_big_fetches(&frames, PIPELINED);
-	send_frame(fd, &frames);
+	session_send(fd, &frames);
 	ck_assert_int_gt(wire_receive(fd, (uint8_t[1]){ 0 }, 1, SOON_MS), 0);
 	ck_assert_int_lt(broker_stop(&broker), 5000);
 	ck_assert_int_eq(broker_count_log(&broker, "has not stopped"), 0);
@@ -1135,19 +1092,14 @@ START_TEST(a_slow_disk_does_not_outlast_drain_timeout)
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *all = suite_create("regressions");
-	TCase *ends = tcase_create("ends of connections");
-	TCase *limits = tcase_create("limits and waiting");
-	TCase *processes = tcase_create("processes");
-	TCase *cases[] = { ends, limits, processes };
+	TCase *ends = unit_add_case(all, "ends of connections", 120.0);
+	TCase *limits = unit_add_case(all, "limits and waiting", 120.0);
+	TCase *processes = unit_add_case(all, "processes", 120.0);
 
-	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-		tcase_set_timeout(cases[i], 120.0);
-		suite_add_tcase(all, cases[i]);
-	}
 	tcase_add_test(ends, half_closed_with_blocked_output);
 	tcase_add_test(ends, reset_right_behind_data);
 	tcase_add_test(ends, reset_under_back_pressure);
@@ -1166,11 +1118,5 @@ suite(void)
 	tcase_add_test(processes, moves_when_there_is_a_descriptor);
 	tcase_add_test(processes, D03_a_slow_reader_keeps_nobody_waiting);
 	tcase_add_test(processes, a_slow_disk_does_not_outlast_drain_timeout);
-	return all;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(all);
 }

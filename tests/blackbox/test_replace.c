@@ -14,10 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum {
 	CHANGE_MS = 30000,
@@ -26,8 +23,6 @@ enum {
 	RECORD_BYTES = 1000 * 1000,
 	FRAME_BYTES = 3 * 1000 * 1000,
 };
-
-static struct broker broker;
 
 /* One worker: the owner of everything is replaced. */
 static void
@@ -77,15 +72,6 @@ replace(pid_t pid)
 	ck_assert_msg(broker_wait(has_served, &change, CHANGE_MS), "pid %d has not been replaced", (int)pid);
 }
 
-static int
-connect_to(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
-}
-
 static void
 produce(int fd, const char *text, int64_t offset)
 {
@@ -101,8 +87,7 @@ send_fetch(int fd, int32_t id, int64_t offset, int32_t max_wait_ms, int32_t min_
 	struct wire_bytes request = { 0 };
 
 	wire_put_fetch(&request, id, "t", 0, offset, WIRE_PAYLOAD_MAX, max_wait_ms, min_bytes);
-	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
-	wire_bytes_free(&request);
+	session_send(fd, &request);
 }
 
 /* The answer to a FETCH: its error code, with the records in it counted. */
@@ -156,8 +141,8 @@ finish_half_frame(size_t payload_bytes, size_t first_bytes)
 
 	start(NULL, NULL);
 	memset(payload, 'h', payload_bytes);
-	fd = connect_to();
-	other = connect_to();
+	fd = session_connect();
+	other = session_connect();
 	produce(fd, "before", 0);
 	wire_put_produce_one(&request, 7, "t", 0, WIRE_FORCED, payload, payload_bytes);
 	ck_assert_int_eq(wire_send(fd, request.data, first_bytes), 0);
@@ -195,7 +180,7 @@ START_TEST(D03_half_a_frame_travels_twice)
 	int fd;
 
 	start(NULL, NULL);
-	fd = connect_to();
+	fd = session_connect();
 	memset(payload, 'h', FRAME_BYTES);
 	wire_put_produce_one(&request, 7, "t", 0, WIRE_WRITTEN, payload, FRAME_BYTES);
 	for (size_t at = 0, part = request.length / 3 + 1; at < request.length; at += part) {
@@ -229,8 +214,8 @@ START_TEST(D03_held_fetch_gets_data_that_comes_behind_the_change)
 	long records = 0;
 
 	start(NULL, NULL);
-	fd = connect_to();
-	other = connect_to();
+	fd = session_connect();
+	other = session_connect();
 	produce(fd, texts[0], 0);
 	send_fetch(fd, 5, 1, 30000, 1);
 	wait_held(1);
@@ -256,7 +241,7 @@ START_TEST(D03_held_fetch_ends_when_it_was_to_end)
 	int fd;
 
 	start(NULL, NULL);
-	fd = connect_to();
+	fd = session_connect();
 	produce(fd, "before", 0);
 	began_ms = wire_now_ms();
 	send_fetch(fd, 5, 1, WAIT_MS, 1);
@@ -283,7 +268,7 @@ START_TEST(D03_held_fetch_is_told_of_retention_behind_the_change)
 	int fd;
 
 	start(NULL, "retention_age = 1s\nretention_check_interval = 20ms\n");
-	fd = connect_to();
+	fd = session_connect();
 	produce(fd, "old", 0);
 	send_fetch(fd, 5, 0, 30000, 1000000);
 	ck_assert(procs_wait_read(fd, CHANGE_MS));
@@ -306,8 +291,8 @@ hold_with_requests_behind(size_t payload_bytes)
 	int fd, other;
 
 	start(NULL, NULL);
-	fd = connect_to();
-	other = connect_to();
+	fd = session_connect();
+	other = session_connect();
 	memset(payload, 'b', payload_bytes);
 	wire_put_fetch(&requests, 1, "t", 0, 0, 100000, 30000, 1);
 	wire_put_produce_one(&requests, 2, "t", 0, WIRE_FORCED, payload, payload_bytes);
@@ -348,7 +333,7 @@ static int
 begin_large_answer(const struct wire_bytes *behind)
 {
 	uint8_t *payload = calloc(1, RECORD_BYTES);
-	int small = 16 * 1024, filler = connect_to(), fd = connect_to();
+	int small = 16 * 1024, filler = session_connect(), fd = session_connect();
 	uint8_t some[1000];
 
 	memset(payload, 'l', RECORD_BYTES);
@@ -415,7 +400,7 @@ START_TEST(D03_large_answer_is_sent_to_its_end)
 		    "-e trace=pwrite64,pwritev,fdatasync,fsync,ftruncate,fallocate,unlinkat,renameat,renameat2");
 	else
 		unit_skip("cannot attach strace, or a sanitizer build: the old worker's writes are not checked");
-	other = connect_to();
+	other = session_connect();
 	ck_assert_int_eq(wire_produce_one(other, "t", 0, WIRE_FORCED, "between", 7, NULL), 0);
 	ck_assert_msg(kill(pid, 0) == 0, "the old worker ended before its answer was read");
 	open_window(fd);
@@ -499,7 +484,7 @@ START_TEST(D03_reader_that_does_not_read_is_cut_at_drain_timeout)
 	int fd, other;
 
 	start("drain_timeout = 1s\n", NULL);
-	other = connect_to();
+	other = session_connect();
 	fd = begin_large_answer(NULL);
 	pid = owner();
 	replace(pid);
@@ -530,11 +515,11 @@ START_TEST(D03_what_the_supervisor_does_not_take_is_cut_at_drain_timeout)
 	procs_start_with_badsync(&broker, &config);
 	broker.workers_may_die = true;
 	pid = owner();
-	other = connect_to();
+	other = session_connect();
 	produce(other, "to be forced", 0);
 	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, payload, sizeof payload);
 	for (int i = 0; i < CLIENTS; i++) {
-		fds[i] = connect_to();
+		fds[i] = session_connect();
 		ck_assert_int_eq(wire_send(fds[i], request.data, KEPT_BYTES), 0);
 		ck_assert(procs_wait_read(fds[i], CHANGE_MS));
 	}
@@ -548,7 +533,7 @@ START_TEST(D03_what_the_supervisor_does_not_take_is_cut_at_drain_timeout)
 	ck_assert_int_eq(kill(broker.pid, SIGCONT), 0);
 	ck_assert(broker_wait_gone(pid, CHANGE_MS));
 	close(other);
-	other = connect_to();
+	other = session_connect();
 	produce(other, "goes on", 2);
 	for (int i = 0; i < CLIENTS; i++)
 		close(fds[i]);
@@ -730,7 +715,7 @@ START_TEST(D03_pipelined_producers_and_newcomers_do_not_notice)
 	ck_assert_msg(newcomer.wrong[0] == '\0', "newcomer: %s", newcomer.wrong);
 	printf("D03_pipelined_producers_and_newcomers_do_not_notice: %d changes, %lld newcomers\n", changes,
 	    (long long)newcomer.bases[0]);
-	fd = connect_to();
+	fd = session_connect();
 	check_records(fd, producers);
 	close(fd);
 	stop();
@@ -771,7 +756,7 @@ START_TEST(D03_what_is_not_forced_is_the_replacements)
 
 	broker_start(&broker, &config);
 	broker.workers_may_die = true;
-	fd = connect_to();
+	fd = session_connect();
 	for (int64_t i = 0; i < 20; i++) {
 		produce(fd, "some record", i);
 		if (i % 4 != 3)
@@ -790,7 +775,6 @@ END_TEST
 static void
 add_tests(TCase *tc)
 {
-	tcase_set_timeout(tc, 120 * broker_scale());
 	tcase_add_test(tc, D03_half_a_frame_travels_inline);
 	tcase_add_test(tc, D03_half_a_frame_travels_in_a_memfd);
 	tcase_add_test(tc, D03_half_a_frame_travels_twice);
@@ -807,26 +791,19 @@ add_tests(TCase *tc)
 	tcase_add_test(tc, D03_what_is_not_forced_is_the_replacements);
 }
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("replace");
-	TCase *tc = tcase_create("file"), *mapped = tcase_create("mapped");
+	TCase *tc = unit_add_case(s, "file", 120 * broker_scale());
+	TCase *mapped = unit_add_case(s, "mapped", 120 * broker_scale());
 
 	add_tests(tc);
 	tcase_add_test(tc, D03_the_replacement_has_room_for_a_crowd);
 	/* It takes its time, and knows nothing of files. */
 	tcase_add_test(tc, D03_half_a_frame_behind_a_slow_answer_is_not_overdue);
 	tcase_add_test(tc, D03_what_the_supervisor_does_not_take_is_cut_at_drain_timeout);
-	suite_add_tcase(s, tc);
 	tcase_add_checked_fixture(mapped, broker_use_mapped, NULL);
 	add_tests(mapped);
-	suite_add_tcase(s, mapped);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

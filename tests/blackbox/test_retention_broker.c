@@ -21,10 +21,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum {
 	SOON_MS = 20000,
@@ -38,8 +35,6 @@ enum {
 
 static const char *const modes[] = { "file", "mapped" };
 enum { MODES = sizeof(modes) / sizeof(modes[0]) };
-
-static struct broker broker;
 
 /* ---- records: their bytes follow from partition and offset ------------------------------------------------------- */
 
@@ -146,15 +141,6 @@ expect_rest(int fd, int32_t partition, int64_t to)
 
 /* ---- the broker -------------------------------------------------------------------------------------------------- */
 
-static int
-connect_tcp(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
-}
-
 /* One topic "t"; `log` is more of [log]. */
 static void
 start(const char *mode, const char *topics, const char *log)
@@ -206,13 +192,6 @@ set_clock(int64_t off_by_s)
 		procs_patch_file(path, 0, &off_by_s, sizeof off_by_s);
 	else
 		procs_write_file(path, &off_by_s, sizeof off_by_s);
-}
-
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
 }
 
 static int
@@ -331,15 +310,14 @@ struct slow_reader {
 static struct slow_reader
 ask_and_stall(int32_t partition, int64_t offset)
 {
-	struct slow_reader reader = { connect_tcp(), partition, offset };
+	struct slow_reader reader = { session_connect(), partition, offset };
 	struct wire_bytes request = { 0 };
 	int small = 65536;
 	uint8_t first[14];
 
 	setsockopt(reader.fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof small);
 	wire_put_fetch(&request, 1, "t", partition, offset, MAX_FETCH, 0, 0);
-	ck_assert_int_eq(wire_send(reader.fd, request.data, request.length), 0);
-	wire_bytes_free(&request);
+	session_send(reader.fd, &request);
 	/* It is being answered: its length is announced. */
 	for (size_t got = 0; got == 0;) {
 		long n = recv(reader.fd, first, sizeof first, MSG_PEEK);
@@ -380,7 +358,7 @@ START_TEST(A12_retention_to_one_byte)
 	int fd;
 
 	start(modes[_i], "t = 1\n", "segment_bytes = 12MiB\nretention_bytes = 1\nretention_check_interval = 50ms\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	worker = broker_worker_of(&broker, "t", 0);
 	end = produce(fd, 0, 0, 12000);
 	reader = ask_and_stall(0, 0);
@@ -398,8 +376,7 @@ START_TEST(A12_retention_to_one_byte)
 		ck_assert_int_eq(wire_fetch(fd, "t", 0, offset, 1000, 0, 0, &(struct wire_fetched){ 0 }), OUT_OF_RANGE);
 	expect_log(fd, 0, active, end);
 	close(reader.fd);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -411,7 +388,7 @@ START_TEST(bug_C1_a_reader_that_falls_out_of_the_log_is_told)
 	int fd, told = 0;
 
 	start(modes[_i], "t = 1\n", "segment_bytes = 12MiB\nretention_bytes = 20MiB\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	end = produce(fd, 0, 0, 13000);
 	reader = ask_and_stall(0, 0);
 	end = produce(fd, 0, end, 40000);
@@ -433,8 +410,7 @@ START_TEST(bug_C1_a_reader_that_falls_out_of_the_log_is_told)
 	}
 	ck_assert_int_eq(told, 1);
 	close(reader.fd);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -446,8 +422,8 @@ START_TEST(B06_bug_C11_held_where_retention_passes)
 	int fd, held;
 
 	start(modes[_i], "t = 1\n", "segment_bytes = 64KiB\nretention_bytes = 1\n");
-	fd = connect_tcp();
-	held = connect_tcp();
+	fd = session_connect();
+	held = session_connect();
 	end = produce(fd, 0, 0, 16);
 	wire_put_fetch(&request, 7, "t", 0, end, MAX_FETCH, 60000, MAX_FETCH);
 	ck_assert_int_eq(wire_send(held, request.data, request.length), 0);
@@ -466,8 +442,7 @@ START_TEST(B06_bug_C11_held_where_retention_passes)
 	ck_assert_int_ge(wire_high_watermark(held, "t", 0), 200);
 	wire_bytes_free(&request);
 	close(held);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -508,9 +483,8 @@ START_TEST(bug_C3_files_and_room_come_back)
 		skip_without_tmpfs();
 		return;
 	}
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
-	fd = connect_tcp();
+	session_launch();
+	fd = session_connect();
 	for (int i = 0; i < READERS; i++) {
 		end = produce(fd, 0, end, 10000);
 		readers[i] = ask_and_stall(0, wire_log_start(fd, "t", 0));
@@ -528,8 +502,7 @@ START_TEST(bug_C3_files_and_room_come_back)
 	expect_nothing_left();
 	ck_assert(broker_wait(room_is_back, &(struct room){ broker.data_dir, 13.0 * MIB }, SOON_MS));
 	expect_log(fd, 0, wire_log_start(fd, "t", 0), end);
-	close(fd);
-	finish();
+	session_close(fd);
 	ck_assert_int_eq(umount2(broker.data_dir, MNT_DETACH), 0);
 }
 END_TEST
@@ -540,7 +513,7 @@ START_TEST(bug_C9_exactly_the_active_segment_remains)
 	int fd;
 
 	start(modes[_i], "t = 2\n", "segment_bytes = 64KiB\nretention_bytes = 1\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int i = 0; i < 10; i++) {
 		int64_t log_start;
 
@@ -559,8 +532,7 @@ START_TEST(bug_C9_exactly_the_active_segment_remains)
 	ck_assert(broker_wait_metric(&broker, "logbroker_partition_log_start_offset", "partition=\"1\"", (double)start_before, SOON_MS));
 	/* The neighbour keeps its one segment. */
 	ck_assert_int_eq(segment_count(0), 1);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -572,7 +544,7 @@ START_TEST(bug_B9_the_log_tells_of_all_that_was_removed)
 	int fd;
 
 	start(modes[0], "t = 1\n", "segment_bytes = 64KiB\nretention_bytes = 1\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int i = 0; i < 10; i++)
 		end = produce(fd, 0, end, 200);
 	wait_files(0, 1);
@@ -589,8 +561,7 @@ START_TEST(bug_B9_the_log_tells_of_all_that_was_removed)
 	ck_assert_int_eq(bytes, log_start * RECORD);
 	ck_assert_int_le(broker_count_log(&broker, "retention removes"), 4);
 	free(lines);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -601,13 +572,12 @@ START_TEST(nothing_goes_without_being_asked)
 	int fd;
 
 	start(modes[_i], "t = 1\n", "segment_bytes = 64KiB\nretention_check_interval = 1ms\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	end = produce(fd, 0, 0, 2000);
 	ck_assert_int_gt(segment_count(0), 20);
 	ck_assert_int_eq(wire_log_start(fd, "t", 0), 0);
 	expect_log(fd, 0, 0, end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -620,7 +590,7 @@ START_TEST(bug_C5_age_goes_on_through_many_rolls)
 	int fd;
 
 	start(modes[_i], "t = 1\n", "segment_bytes = 256KiB\nretention_age = 1s\nretention_check_interval = 20ms\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	while (raised < 20) {
 		int64_t log_start;
 		int files;
@@ -641,8 +611,7 @@ START_TEST(bug_C5_age_goes_on_through_many_rolls)
 	/* Every one of them went by its own age: at the end even the last record. */
 	wait_log_start(fd, 0, end);
 	wait_files(0, 1);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -653,7 +622,7 @@ START_TEST(bug_A18_bug_C9_an_idle_topic_ends_empty_and_keeps_its_numbers)
 	int fd;
 
 	start(modes[_i], "t = 1\n", "segment_bytes = 64KiB\nretention_age = 1s\nretention_check_interval = 20ms\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	end = produce(fd, 0, 0, 500);
 	wait_log_start(fd, 0, end);
 	wait_files(0, 1);
@@ -665,8 +634,7 @@ START_TEST(bug_A18_bug_C9_an_idle_topic_ends_empty_and_keeps_its_numbers)
 			broker_kill(&broker);
 		else
 			broker_stop(&broker);
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		ck_assert_int_eq(wire_log_start(fd, "t", 0), end);
 		ck_assert_int_eq(wire_high_watermark(fd, "t", 0), end);
 		ck_assert_int_eq(segment_count(0), 1);
@@ -674,8 +642,7 @@ START_TEST(bug_A18_bug_C9_an_idle_topic_ends_empty_and_keeps_its_numbers)
 	}
 	ck_assert_int_eq(produce(fd, 0, end, BATCH), end + BATCH);
 	expect_log(fd, 0, end, end + BATCH);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -685,7 +652,7 @@ START_TEST(a_segment_is_sealed_at_its_age)
 	int fd;
 
 	start(modes[_i], "t = 2\n", "segment_age = 1s\nvisibility = durable\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	began = wire_now_ms();
 	end = produce(fd, 0, 0, BATCH);
 	while (segment_count(0) == 1) {
@@ -702,8 +669,7 @@ START_TEST(a_segment_is_sealed_at_its_age)
 	ck_assert_int_ge(wire_now_ms() - began, 3000);
 	ck_assert_int_eq(wire_log_start(fd, "t", 0), 0);
 	expect_log(fd, 0, 0, end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -713,9 +679,8 @@ START_TEST(bug_C5_each_topic_keeps_what_it_is_told)
 	uint8_t payload[PAYLOAD] = { 1 };
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\nu = 1\n", .log = "segment_bytes = 16KiB\n"
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\nu = 1\n", .log = "segment_bytes = 16KiB\n"
 		"retention_bytes = 1\n", .sections = "[topic u]\nretention_bytes = 64KiB\n" });
-	fd = connect_tcp();
 	end = produce(fd, 0, 0, 160);
 	for (int i = 0; i < 160; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "u", 0, WIRE_WRITTEN, payload, sizeof payload, NULL), 0);
@@ -725,8 +690,7 @@ START_TEST(bug_C5_each_topic_keeps_what_it_is_told)
 	ck_assert_int_lt(wire_log_start(fd, "u", 0), 120);
 	ck_assert_int_ge(broker_segments(&broker, "u", 0, bases, SEGMENTS_MAX), 3);
 	expect_log(fd, 0, wire_log_start(fd, "t", 0), end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -738,8 +702,7 @@ start_with_clock(const char *log)
 {
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = log, .environment = preloads(0) });
 	set_clock(0);
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 }
 
 START_TEST(bug_C7_a_wall_clock_that_is_set)
@@ -751,7 +714,7 @@ START_TEST(bug_C7_a_wall_clock_that_is_set)
 	int fd;
 
 	start_with_clock("segment_bytes = 64KiB\nretention_age = 10min\nretention_check_interval = 5ms\nsegment_age = 10min\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	worker = broker_worker_of(&broker, "t", 0);
 	for (size_t i = 0; i < sizeof steps_s / sizeof steps_s[0]; i++) {
 		int64_t cpu_ms;
@@ -773,8 +736,7 @@ START_TEST(bug_C7_a_wall_clock_that_is_set)
 		ck_assert_int_eq(wire_log_start(fd, "t", 0), 0);
 	}
 	expect_log(fd, 0, 0, end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -786,19 +748,17 @@ START_TEST(bug_C7_set_while_the_broker_is_down)
 	int fd;
 
 	start_with_clock("segment_bytes = 64KiB\n");
-	fd = connect_tcp();
+	fd = session_connect();
 	end = produce(fd, 0, 0, 300);
 	close(fd);
 	broker_stop(&broker);
 	/* Back: the records are of the future, which is said; they age from now on. */
 	set_clock(-7200);
-	broker_restart(&broker, &config);
-	fd = connect_tcp();
+	fd = session_reopen(&config);
 	ck_assert(broker_wait_log(&broker, "t-0: ", SOON_MS));
 	ck_assert_int_eq(broker_count_log(&broker, "written in the future"), 1);
 	wait_log_start(fd, 0, end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -857,9 +817,8 @@ START_TEST(bug_E11_neither_end_ever_goes_back)
 	    "retention_check_interval = 1ms\n", modes[_i]);
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = log });
 	data_on_tmpfs("mode=0750");
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
-	fd = connect_tcp();
+	session_launch();
+	fd = session_connect();
 	broker.workers_may_die = true;
 	for (int i = 0; i < 2; i++)
 		pthread_create(&watches[i].thread, NULL, watch_metadata, &watches[i]);
@@ -871,7 +830,7 @@ START_TEST(bug_E11_neither_end_ever_goes_back)
 			kill(victim, SIGKILL);
 			ck_assert_int_gt(broker_wait_worker_of(&broker, "t", 0, victim, SOON_MS), 0);
 			close(fd);
-			fd = connect_tcp();
+			fd = session_connect();
 			end = wire_high_watermark(fd, "t", 0);
 		}
 	}
@@ -883,8 +842,7 @@ START_TEST(bug_E11_neither_end_ever_goes_back)
 		ck_assert_int_gt(watches[i].start, 0);
 	}
 	expect_rest(fd, 0, end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -934,10 +892,9 @@ START_TEST(a_worker_killed_while_it_unlinks)
 	int fd;
 
 	set_clock(-86400);
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	broker.workers_may_die = true;
-	fd = connect_tcp();
+	fd = session_connect();
 	pthread_create(&watch.thread, NULL, watch_metadata, &watch);
 	/* At once, however long the files take. */
 	wait_log_start(fd, 0, end - 20);
@@ -949,7 +906,7 @@ START_TEST(a_worker_killed_while_it_unlinks)
 	ck_assert_int_gt(segment_count(0), 1);
 	ck_assert_int_gt(broker_wait_worker_of(&broker, "t", 0, victim, SOON_MS), 0);
 	close(fd);
-	fd = connect_tcp();
+	fd = session_connect();
 	ck_assert_int_ge(wire_log_start(fd, "t", 0), log_start);
 	ck_assert_int_eq(wire_fetch(fd, "t", 0, log_start - 1, 1000, 0, 0, &(struct wire_fetched){ 0 }), OUT_OF_RANGE);
 	wait_files(0, 1);
@@ -960,8 +917,7 @@ START_TEST(a_worker_killed_while_it_unlinks)
 	ck_assert_int_ge(watch.start, log_start);
 	expect_rest(fd, 0, end);
 	expect_nothing_left();
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -973,9 +929,8 @@ START_TEST(a_stop_while_ten_thousand_files_go)
 	int64_t end = prepare_many(&config, 5000, 1), took;
 	int fd;
 
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
-	fd = connect_tcp();
+	session_launch();
+	fd = session_connect();
 	for (int32_t p = 0; p < 2; p++)
 		ck_assert_int_eq(wire_log_start(fd, "t", p), end - 1);
 	close(fd);
@@ -988,11 +943,10 @@ START_TEST(a_stop_while_ten_thousand_files_go)
 	broker_restart(&broker, &config);
 	wait_files(0, 1);
 	wait_files(1, 1);
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int32_t p = 0; p < 2; p++)
 		expect_log(fd, p, wire_log_start(fd, "t", p), end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1009,15 +963,13 @@ START_TEST(a_file_that_cannot_be_unlinked_is_tried_again)
 		unit_skip("no strace");
 		return;
 	}
-	broker_start(&broker, &config);
-	fd = connect_tcp();
+	fd = session_open(&config);
 	end = produce(fd, 0, 0, 1000);
 	ck_assert(broker_wait_log(&broker, "partition t-0: cannot remove the oldest segment file", SOON_MS));
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_storage_errors_total", "op=\"retention\"", 1, SOON_MS));
 	wait_files(0, 1);
 	expect_log(fd, 0, wire_log_start(fd, "t", 0), end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1052,9 +1004,8 @@ START_TEST(a_roll_by_age_that_fails_refuses_nobody)
 		skip_without_tmpfs();
 		return;
 	}
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
-	fd = connect_tcp();
+	session_launch();
+	fd = session_connect();
 	take_all_inodes(true);
 	began = wire_now_ms();
 	do {
@@ -1075,8 +1026,7 @@ START_TEST(a_roll_by_age_that_fails_refuses_nobody)
 		ck_assert_int_lt(wire_now_ms() - began, SOON_MS);
 	}
 	expect_log(fd, 0, 0, end);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1096,9 +1046,8 @@ START_TEST(retention_brings_a_full_disk_back_to_life)
 		skip_without_tmpfs();
 		return;
 	}
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
-	fd = connect_tcp();
+	session_launch();
+	fd = session_connect();
 	end = produce(fd, 0, 0, 3000);
 	snprintf(ballast, sizeof ballast, "%s/ballast", broker.data_dir);
 	to = open(ballast, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -1118,8 +1067,7 @@ START_TEST(retention_brings_a_full_disk_back_to_life)
 	end += BATCH;
 	ck_assert_int_gt(wire_log_start(fd, "t", 0), 0);
 	expect_rest(fd, 0, end);
-	close(fd);
-	finish();
+	session_close(fd);
 	ck_assert_int_eq(umount2(broker.data_dir, MNT_DETACH), 0);
 }
 END_TEST
@@ -1162,7 +1110,7 @@ static void
 follow_slowly(struct producer *producer)
 {
 	int64_t offset = 0, read = 0;
-	int fd = connect_tcp(), told = 0;
+	int fd = session_connect(), told = 0;
 
 	while (offset < producer->end || producer->end < producer->records) {
 		struct wire_fetched fetched;
@@ -1242,7 +1190,7 @@ START_TEST(file_behind_a_slow_reader)
 		ck_assert_int_eq(producers[p].failed, 0);
 	}
 	expect_nothing_left();
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int p = 0; p < PARTITIONS; p++) {
 		ends[p] = wire_high_watermark(fd, "t", p);
 		ck_assert_int_eq(ends[p], producers[p].end);
@@ -1260,13 +1208,13 @@ START_TEST(file_behind_a_slow_reader)
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("retention in a broker");
-	TCase *tc = tcase_create("retention"), *file = tcase_create("file");
+	TCase *tc = unit_add_case(s, "retention", 120 * broker_scale());
+	TCase *file = unit_add_case(s, "file", 120 + (double)long_records() * RECORD / 1e6);
 
-	tcase_set_timeout(tc, 120 * broker_scale());
 	tcase_add_loop_test(tc, A12_retention_to_one_byte, 0, MODES);
 	tcase_add_loop_test(tc, bug_C1_a_reader_that_falls_out_of_the_log_is_told, 0, MODES);
 	tcase_add_loop_test(tc, B06_bug_C11_held_where_retention_passes, 0, MODES);
@@ -1286,15 +1234,6 @@ suite(void)
 	tcase_add_test(tc, a_stop_while_ten_thousand_files_go);
 	tcase_add_test(tc, a_file_that_cannot_be_unlinked_is_tried_again);
 	tcase_add_loop_test(tc, retention_brings_a_full_disk_back_to_life, 0, MODES);
-	suite_add_tcase(s, tc);
-	tcase_set_timeout(file, 120 + (double)long_records() * RECORD / 1e6);
 	tcase_add_loop_test(file, file_behind_a_slow_reader, 0, MODES);
-	suite_add_tcase(s, file);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

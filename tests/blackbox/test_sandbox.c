@@ -55,11 +55,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("sandbox");
-	TCase *tests = tcase_create("sandbox");
+	TCase *tests = unit_add_case(suite, "sandbox", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_loop_test(tests, the_start_names_the_setting_of_the_unit, 0, sizeof(paths) / sizeof(paths[0]));
 	tcase_add_test(tests, a_hidden_home_directory_names_protect_home);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

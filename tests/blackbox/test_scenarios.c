@@ -20,45 +20,11 @@
 #include <linux/sockios.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { LONG_WAIT_MS = 60000 };	/* of holds that something must end */
 
-static struct broker broker;
 static int fd;	/* the socket of the test */
-
-static int
-connect_broker(void)
-{
-	int socket_fd = wire_connect_tcp(broker.port);
-
-	ck_assert_msg(socket_fd >= 0, "connect: %s", strerror(errno));
-	return socket_fd;
-}
-
-static void
-start(const struct broker_config *config)
-{
-	broker_start(&broker, config);
-	fd = connect_broker();
-}
-
-static void
-finish(void)
-{
-	close(fd);
-	broker_stop(&broker);
-	broker_end(&broker);
-}
-
-static void
-send_frame(int socket_fd, struct wire_bytes *frame)
-{
-	ck_assert_int_eq(wire_send(socket_fd, frame->data, frame->length), 0);
-	wire_bytes_free(frame);
-}
 
 /* Sends a FETCH v2 that asks for 1 MiB and for one byte at least. */
 static void
@@ -67,7 +33,7 @@ send_hold(int socket_fd, int32_t id, const char *topic, int32_t partition, int64
 	struct wire_bytes frame = { 0 };
 
 	wire_put_fetch(&frame, id, topic, partition, offset, 1 << 20, wait_ms, 1);
-	send_frame(socket_fd, &frame);
+	session_send(socket_fd, &frame);
 }
 
 /* Reads the answer of a FETCH with that id and error 0. */
@@ -110,7 +76,7 @@ START_TEST(A07_offsets_of_a_batch)
 	struct wire_record records[1000];
 	int64_t next[3] = { 0, 0, 0 };
 
-	start(&(struct broker_config){ .topics = "t = 3\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 3\n" });
 	for (size_t round = 0; round < sizeof sizes / sizeof *sizes; round++)
 		for (int32_t partition = 0; partition < 3; partition++) {
 			char payloads[1000][16];
@@ -139,7 +105,7 @@ START_TEST(A07_offsets_of_a_batch)
 			wire_fetched_free(&fetched);
 			next[partition] = end;
 		}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -155,7 +121,7 @@ static void *
 run_producer(void *arg)
 {
 	struct producer *producer = arg;
-	int socket_fd = connect_broker();
+	int socket_fd = session_connect();
 
 	for (int b = 0; b < BATCHES; b++) {
 		char payloads[BATCH][48];
@@ -180,7 +146,7 @@ START_TEST(A08_concurrent_producers)
 	struct wire_record record;
 	size_t position = 0;
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 32KiB\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 32KiB\n" });
 	for (int i = 0; i < PRODUCERS; i++) {
 		producers[i].number = i;
 		ck_assert_int_eq(pthread_create(&producers[i].thread, NULL, run_producer, &producers[i]), 0);
@@ -205,7 +171,7 @@ START_TEST(A08_concurrent_producers)
 		ck_assert_mem_eq(record.payload, expected[i], record.length);
 	}
 	wire_bytes_free(&log);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -220,7 +186,7 @@ connect_forcers(int *fds)
 	for (int i = 0; i < FORCERS; i++) {
 		struct wire_fetched fetched;
 
-		fds[i] = connect_broker();
+		fds[i] = session_connect();
 		ck_assert_int_eq(wire_fetch(fds[i], "t", 0, 0, 1, 0, 0, &fetched), 0);
 		wire_fetched_free(&fetched);
 	}
@@ -232,7 +198,7 @@ send_forced(int socket_fd, int32_t id)
 	struct wire_bytes frame = { 0 };
 
 	wire_put_produce_one(&frame, id, "t", 0, WIRE_FORCED, "forced", 6);
-	send_frame(socket_fd, &frame);
+	session_send(socket_fd, &frame);
 }
 
 /* True when the peer's kernel has everything that was sent. */
@@ -263,13 +229,6 @@ expect_forced(int *fds)
 }
 
 static void
-close_all(int *fds, int count)
-{
-	for (int i = 0; i < count; i++)
-		close(fds[i]);
-}
-
-static void
 force_at_once(const struct broker_config *config)
 {
 	int fds[FORCERS];
@@ -278,7 +237,7 @@ force_at_once(const struct broker_config *config)
 	double count;
 	long traced_before = 0;
 
-	start(config);
+	fd = session_open(config);
 	connect_forcers(fds);
 	worker = broker_wait_worker_of(&broker, "t", 0, 0, 30000);
 	ck_assert_int_gt(worker, 0);
@@ -298,14 +257,14 @@ force_at_once(const struct broker_config *config)
 	ck_assert_double_ge(count, 1);
 	ck_assert_double_le(count, BARRIERS_MAX);
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), FORCERS);
-	close_all(fds, FORCERS);
+	session_disconnect(fds, FORCERS);
 	if (config->strace != NULL) {
 		long traced = broker_count_strace(&broker, "sync(", "/t-0/") - traced_before;
 
 		ck_assert_int_ge(traced, 1);
 		ck_assert_int_le(traced, BARRIERS_MAX);
 	}
-	finish();
+	session_close(fd);
 }
 
 START_TEST(A09_forced_at_once_share_barriers)
@@ -334,7 +293,7 @@ start_slow(void)
 	static const char *const environment[] = { preload, "SLOWSYNC_US=5000", NULL };
 
 	broker_build_path("tests/faults/slowsync.so", preload + 11, sizeof preload - 11);
-	start(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n", .environment = environment });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n", .environment = environment });
 }
 
 /*
@@ -369,8 +328,8 @@ START_TEST(A09_forced_one_by_one_with_a_slow_barrier)
 	ck_assert_double_lt(count, FORCERS / 2);
 	/* Never two at once. */
 	ck_assert_double_le(count, 2 + (double)(answered - began) / SLOW_MS);
-	close_all(fds, FORCERS);
-	finish();
+	session_disconnect(fds, FORCERS);
+	session_close(fd);
 }
 END_TEST
 
@@ -402,7 +361,7 @@ START_TEST(A09_forced_on_one_connection_share_barriers)
 	ck_assert_double_le(count, BARRIERS_MAX);
 	wire_bytes_free(&frames);
 	wire_bytes_free(&answers);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -414,8 +373,8 @@ START_TEST(A09_a_barrier_stops_nobody_else)
 	int other;
 
 	broker_build_path("tests/faults/slowsync.so", preload + 11, sizeof preload - 11);
-	start(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n", .environment = environment });
-	other = connect_broker();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n", .environment = environment });
+	other = session_connect();
 	ck_assert_int_eq(wire_high_watermark(other, "t", 0), 0);
 	send_forced(fd, 7);
 	for (int i = 0; i < 20; i++) {
@@ -430,7 +389,7 @@ START_TEST(A09_a_barrier_stops_nobody_else)
 	ck_assert(wire_silent(fd, 0));
 	ck_assert_int_eq(wire_expect(fd, 7), 0);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -445,7 +404,7 @@ three_segments(bool kill_it)
 	int64_t bases[10];
 	int64_t base;
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 1KiB\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 1KiB\n" });
 	for (int i = 0; i < 12; i++) {
 		memset(payload, 'a' + i, sizeof payload);
 		ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, payload, sizeof payload, &base), 0);
@@ -462,8 +421,7 @@ three_segments(bool kill_it)
 			broker_kill(&broker);
 		else
 			broker_stop(&broker);
-		broker_restart(&broker, NULL);
-		fd = connect_broker();
+		fd = session_reopen(NULL);
 		ck_assert_int_eq(wire_log_start(fd, "t", 1), 0);
 		ck_assert_int_eq(wire_high_watermark(fd, "t", 1), 12 + round);
 		after.length = 0;
@@ -476,7 +434,7 @@ three_segments(bool kill_it)
 	}
 	wire_bytes_free(&before);
 	wire_bytes_free(&after);
-	finish();
+	session_close(fd);
 }
 
 START_TEST(A10_three_segments_after_a_restart)
@@ -495,7 +453,7 @@ START_TEST(A13_beyond_and_at_the_high_watermark)
 {
 	struct wire_fetched fetched;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int64_t end = 0; end < 3; end++) {
 		for (int32_t wait = 0; wait <= LONG_WAIT_MS; wait += LONG_WAIT_MS) {
 			ck_assert_int_eq(wire_fetch(fd, "t", 1, end + 1, 100, wait, 0, &fetched), WIRE_OFFSET_OUT_OF_RANGE);
@@ -506,7 +464,7 @@ START_TEST(A13_beyond_and_at_the_high_watermark)
 		ck_assert_int_eq(fetched.high_watermark, end);
 		ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "x", 1, NULL), 0);
 	}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -517,7 +475,7 @@ START_TEST(A14_cut_at_the_byte)
 	char payload[300];
 	int32_t largest = 8 + 150;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int i = 0; i < 100; i++) {
 		memset(payload, i, sizeof payload);
 		ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, payload, 51 + (size_t)i, NULL), 0);
@@ -541,7 +499,7 @@ START_TEST(A14_cut_at_the_byte)
 	}
 	wire_bytes_free(&log);
 	wire_bytes_free(&again);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -552,7 +510,7 @@ START_TEST(A15_record_larger_than_max_bytes)
 	struct wire_fetched fetched;
 
 	memset(payload, 'L', sizeof payload);
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "small", 5, NULL), 0);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, payload, sizeof payload, NULL), 0);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "small", 5, NULL), 0);
@@ -567,7 +525,7 @@ START_TEST(A15_record_larger_than_max_bytes)
 	ck_assert_int_eq(wire_fetch(fd, "t", 1, 1, 10008, 0, 0, &fetched), 0);
 	ck_assert_int_eq(wire_count_records(fetched.payload, fetched.length, true), 1);
 	wire_fetched_free(&fetched);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -576,7 +534,7 @@ START_TEST(A16_fifty_calls_in_flight)
 	enum { CALLS = 50 };
 	uint64_t random = broker_seed("A16");
 
-	start(&(struct broker_config){ .topics = "t = 3\nu = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 3\nu = 2\n" });
 	for (int round = 0; round < 20 * broker_scale(); round++) {
 		struct wire_bytes frames = { 0 };
 		struct wire_bytes answers = { 0 };
@@ -620,7 +578,7 @@ START_TEST(A16_fifty_calls_in_flight)
 		wire_bytes_free(&frames);
 		wire_bytes_free(&answers);
 	}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -629,7 +587,7 @@ START_TEST(A17_partitions_know_nothing_of_one_another)
 	static const char *const topics[] = { "first", "second" };
 	char payload[32];
 
-	start(&(struct broker_config){ .topics = "first = 3\nsecond = 3\n" });
+	fd = session_open(&(struct broker_config){ .topics = "first = 3\nsecond = 3\n" });
 	for (int t = 0; t < 2; t++)
 		for (int32_t p = 0; p < 3; p++) {
 			ck_assert_int_eq(wire_high_watermark(fd, topics[t], p), 0);
@@ -661,7 +619,7 @@ START_TEST(A17_partitions_know_nothing_of_one_another)
 			}
 			wire_bytes_free(&log);
 		}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -669,21 +627,21 @@ START_TEST(A18_refusals_carry_the_id)
 {
 	struct wire_bytes frame = { 0 };
 
-	start(&(struct broker_config){ .topics = "t = 3\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 3\n" });
 	for (int32_t id = -3; id < 3; id++) {
 		wire_put_produce_one(&frame, id, "t", 3, WIRE_WRITTEN, "x", 1);
 		wire_put_produce_one(&frame, id + 100, "foreign", 0, WIRE_WRITTEN, "x", 1);
 		wire_begin(&frame, 77, 1, id + 200);
 		wire_end(&frame, frame.length - 12);
 		wire_put_metadata(&frame, id + 300, 4, NULL);
-		send_frame(fd, &frame);
+		session_send(fd, &frame);
 		ck_assert_int_eq(wire_expect(fd, id), WIRE_UNKNOWN_TOPIC_OR_PARTITION);
 		ck_assert_int_eq(wire_expect(fd, id + 100), WIRE_UNKNOWN_TOPIC_OR_PARTITION);
 		ck_assert_int_eq(wire_expect(fd, id + 200), WIRE_UNSUPPORTED_VERSION);
 		ck_assert_int_eq(wire_expect(fd, id + 300), WIRE_UNSUPPORTED_VERSION);
 	}
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 2), 0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -786,7 +744,7 @@ reconnect(const struct model *model)
 		int code;
 
 		close(fd);
-		fd = connect_broker();
+		fd = session_connect();
 		code = wire_fetch(fd, model->topic, model->partition, 0, 1, 0, 0, &fetched);
 		wire_fetched_free(&fetched);
 		if (code == 0)
@@ -867,7 +825,7 @@ START_TEST(A20_reopened_in_the_other_write_mode)
 	uint64_t random = broker_seed("A20_reopened_in_the_other_write_mode");
 	pid_t worker;
 
-	start(&mapped);
+	fd = session_open(&mapped);
 	broker.workers_may_die = true;
 	append_batches(&model, 40, &random);
 	worker = broker_wait_worker_of(&broker, "t", 0, 0, 30000);
@@ -890,7 +848,7 @@ START_TEST(A20_reopened_in_the_other_write_mode)
 	model_compare(&model, &random, true);
 	ck_assert_int_gt(broker_segments(&broker, "t", 0, NULL, 0), 3);
 	wire_bytes_free(&model.log);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -908,7 +866,7 @@ START_TEST(A22_acknowledged_bytes_never_change)
 	uint64_t random = broker_seed("A22");
 	int rounds = 12 * broker_scale(), mode = 0;
 
-	start(&modes_of_a22[0]);
+	fd = session_open(&modes_of_a22[0]);
 	broker.workers_may_die = true;
 	for (int round = 0; round < rounds; round++) {
 		struct model *victim = &models[wire_random(&random) % MODELS];
@@ -929,8 +887,7 @@ START_TEST(A22_acknowledged_bytes_never_change)
 		case 0:
 			close(fd);
 			broker_stop(&broker);
-			broker_restart(&broker, &modes_of_a22[++mode % 2]);
-			fd = connect_broker();
+			fd = session_reopen(&modes_of_a22[++mode % 2]);
 			batch.count = 0;
 			break;
 		case 1:
@@ -962,7 +919,7 @@ START_TEST(A22_acknowledged_bytes_never_change)
 	printf("A22: %zu segments of t-0\n", (size_t)broker_segments(&broker, "t", 0, NULL, 0));
 	for (int i = 0; i < MODELS; i++)
 		wire_bytes_free(&models[i].log);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -973,19 +930,19 @@ START_TEST(B01_caught_up_is_held_and_counted)
 	struct wire_fetched fetched;
 	int other;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	expect_held(0);
 	send_hold(fd, 1, "t", 1, 0, LONG_WAIT_MS);
 	expect_held(1);
 	for (int i = 0; i < 10; i++) {
-		other = connect_broker();
+		other = session_connect();
 		send_hold(other, 1, "t", i % 2, 0, LONG_WAIT_MS);
 		close(other);
 	}
 	/* Those whose clients went away are not counted any more. */
 	expect_held(1);
 	ck_assert(wire_silent(fd, 200));
-	other = connect_broker();
+	other = session_connect();
 	ck_assert_int_eq(wire_produce_one(other, "t", 1, WIRE_WRITTEN, "x", 1, NULL), 0);
 	read_fetched(fd, 1, &fetched);
 	expect_one_record(&fetched, "x", 1);
@@ -997,7 +954,7 @@ START_TEST(B01_caught_up_is_held_and_counted)
 	ck_assert_uint_eq(fetched.length, 0);
 	expect_held(0);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1007,8 +964,8 @@ START_TEST(B02_a_batch_during_the_hold)
 	struct wire_fetched fetched;
 	int other;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
-	other = connect_broker();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
+	other = session_connect();
 	for (int ack = WIRE_NONE; ack <= WIRE_FORCED; ack++) {
 		int64_t before = wire_high_watermark(other, "t", 1);
 		int64_t began = wire_now_ms();
@@ -1023,7 +980,7 @@ START_TEST(B02_a_batch_during_the_hold)
 		wire_fetched_free(&fetched);
 	}
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1037,10 +994,10 @@ START_TEST(B02_min_bytes_across_segments)
 	int other;
 
 	memset(payload, 'm', sizeof payload);
-	start(&(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 1KiB\n" });
-	other = connect_broker();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 1KiB\n" });
+	other = session_connect();
 	wire_put_fetch(&frame, 1, "t", 1, 0, 1 << 20, LONG_WAIT_MS, 3000);
-	send_frame(fd, &frame);
+	session_send(fd, &frame);
 	expect_held(1);
 	for (int i = 0; i < 5; i++)
 		ck_assert_int_eq(wire_produce_one(other, "t", 1, WIRE_WRITTEN, payload, sizeof payload, NULL), 0);
@@ -1052,7 +1009,7 @@ START_TEST(B02_min_bytes_across_segments)
 	ck_assert_uint_ge(fetched.length, 508);
 	wire_fetched_free(&fetched);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1064,8 +1021,8 @@ START_TEST(B02_min_bytes_to_the_byte)
 	int64_t began = wire_now_ms();
 	int other;
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .sections = "[topic t]\nrecord_format = plain\n" });
-	other = connect_broker();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .sections = "[topic t]\nrecord_format = plain\n" });
+	other = session_connect();
 	for (int32_t length = 1; length < 20; length++) {
 		int32_t partition = length % 2;
 		char payload[20];
@@ -1075,7 +1032,7 @@ START_TEST(B02_min_bytes_to_the_byte)
 		end = wire_high_watermark(other, "t", partition);
 		wire_put_fetch(&frame, 1, "t", partition, end, 1000, LONG_WAIT_MS, 4 + length);
 		wire_put_fetch(&frame, 2, "t", partition, end, 1000, LONG_WAIT_MS, 4 + length + 1);
-		send_frame(fd, &frame);
+		session_send(fd, &frame);
 		expect_held(1);
 		ck_assert_int_eq(wire_produce_one(other, "t", partition, WIRE_WRITTEN, payload, (size_t)length, NULL), 0);
 		read_fetched(fd, 1, &fetched);
@@ -1089,13 +1046,13 @@ START_TEST(B02_min_bytes_to_the_byte)
 		wire_fetched_free(&fetched);
 		/* Both are there by now: no wait at all. */
 		wire_put_fetch(&frame, 3, "t", partition, end, 1000, LONG_WAIT_MS, 4 + length + 5);
-		send_frame(fd, &frame);
+		session_send(fd, &frame);
 		read_fetched(fd, 3, &fetched);
 		wire_fetched_free(&fetched);
 	}
 	ck_assert_int_lt(wire_now_ms() - began, LONG_WAIT_MS);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1130,8 +1087,8 @@ static void *
 race(void *arg)
 {
 	struct racer *racer = arg;
-	int socket_fd = connect_broker();
-	int appender = connect_broker();
+	int socket_fd = session_connect();
+	int appender = session_connect();
 
 	for (int round = 0; round < racer->rounds && wire_now_ms() < racer->until_ms; round++) {
 		struct wire_bytes hold = { 0 };
@@ -1145,13 +1102,13 @@ race(void *arg)
 		wire_put_fetch(&hold, round, racer->topic, partition, offset, 1000, LONG_WAIT_MS, 1);
 		wire_put_produce_one(&append, round, racer->topic, partition, racer->ack, &round, sizeof round);
 		if (wire_random(&racer->random) % 8 == 0) {
-			send_frame(appender, &append);
+			session_send(appender, &append);
 			busy_wait_us(wire_random(&racer->random) % 30);
-			send_frame(socket_fd, &hold);
+			session_send(socket_fd, &hold);
 		} else {
-			send_frame(socket_fd, &hold);
+			session_send(socket_fd, &hold);
 			busy_wait_us(wire_random(&racer->random) % 100);
-			send_frame(appender, &append);
+			session_send(appender, &append);
 		}
 		/* When the append came first, the offset is there already: also fine, but never an error or an empty answer. */
 		read_fetched(socket_fd, round, &fetched);
@@ -1174,7 +1131,7 @@ START_TEST(B03_no_wake_up_is_lost)
 	int rounds = 9000 * broker_scale();
 	uint64_t seed = broker_seed("B03");
 
-	start(&(struct broker_config){ .topics = "a = 2\nb = 2\nc = 2\n", .log = "segment_bytes = 16KiB\n" });
+	fd = session_open(&(struct broker_config){ .topics = "a = 2\nb = 2\nc = 2\n", .log = "segment_bytes = 16KiB\n" });
 	for (int i = 0; i < 3; i++) {
 		racers[i].rounds = racers[i].ack == WIRE_FORCED ? rounds / 4 : rounds;
 		racers[i].until_ms = wire_now_ms() + (int64_t)RACE_MS * broker_scale();
@@ -1184,7 +1141,7 @@ START_TEST(B03_no_wake_up_is_lost)
 	for (int i = 0; i < 3; i++)
 		pthread_join(racers[i].thread, NULL);
 	expect_held(0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1195,7 +1152,7 @@ START_TEST(B04_nothing_comes)
 	struct wire_fetched fetched;
 	int64_t began;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "x", 1, NULL), 0);
 	for (int32_t partition = 0; partition < 2; partition++) {
 		began = wire_now_us();
@@ -1214,7 +1171,7 @@ START_TEST(B04_nothing_comes)
 	ck_assert_int_ge(wire_now_us() - began, 100000);
 	ck_assert_uint_eq(fetched.length, 9);
 	wire_fetched_free(&fetched);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1229,11 +1186,11 @@ START_TEST(B04_never_early_under_load)
 	struct wire_bytes load = { 0 };
 	struct wire_bytes answers = { 0 };
 
-	start(&(struct broker_config){ .topics = "t = 2\nload = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\nload = 2\n" });
 	for (int i = 0; i < 20; i++)
 		wire_put_produce_one(&load, i, "load", i % 2, WIRE_WRITTEN, large, sizeof large);
 	for (int i = 0; i < HOLDERS; i++)
-		fds[i] = connect_broker();
+		fds[i] = session_connect();
 	for (int i = 0; i < HOLDERS; i++) {
 		began[i] = wire_now_us();
 		send_hold(fds[i], i, "t", i % 2, 0, 1 + i * 7);
@@ -1244,10 +1201,10 @@ START_TEST(B04_never_early_under_load)
 		ck_assert_int_ge(wire_now_us() - began[i], (1 + i * 7) * 1000);
 		ck_assert_uint_eq(fetched.length, 0);
 	}
-	close_all(fds, HOLDERS);
+	session_disconnect(fds, HOLDERS);
 	wire_bytes_free(&load);
 	wire_bytes_free(&answers);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1256,12 +1213,12 @@ START_TEST(B04_max_fetch_wait_clamps)
 	struct wire_fetched fetched;
 	int64_t began;
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .broker = "max_fetch_wait = 200ms\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "max_fetch_wait = 200ms\n" });
 	began = wire_now_us();
 	ck_assert_int_eq(wire_fetch(fd, "t", 1, 0, 100, INT32_MAX, 1, &fetched), 0);
 	ck_assert_int_ge(wire_now_us() - began, 200000);
 	ck_assert_uint_eq(fetched.length, 0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1269,13 +1226,13 @@ START_TEST(B05_min_bytes_above_max_bytes)
 {
 	struct wire_fetched fetched;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int i = 0; i < 3; i++) {
 		ck_assert_int_eq(wire_fetch(fd, "t", 1, 0, 10, LONG_WAIT_MS, 11, &fetched), WIRE_CORRUPT_REQUEST);
 		ck_assert_int_eq(wire_fetch(fd, "t", 1, 0, 10, 0, 10, &fetched), 0);
 	}
 	expect_held(0);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1286,7 +1243,7 @@ START_TEST(B07_stop_during_a_hold)
 	struct wire_fetched fetched;
 	int over_unix;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	over_unix = wire_connect_unix(broker.unix_path);
 	ck_assert_int_ge(over_unix, 0);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "before", 6, NULL), 0);
@@ -1307,15 +1264,15 @@ START_TEST(B07_stop_during_a_hold)
 	/* The client asks again at the same offset: what comes is the next record, once. */
 	broker_restart(&broker, NULL);
 	close(fd);
-	fd = connect_broker();
+	fd = session_connect();
 	send_hold(fd, 7, "t", 1, 1, LONG_WAIT_MS);
-	over_unix = connect_broker();
+	over_unix = session_connect();
 	ck_assert_int_eq(wire_produce_one(over_unix, "t", 1, WIRE_WRITTEN, "after", 5, NULL), 0);
 	read_fetched(fd, 7, &fetched);
 	expect_one_record(&fetched, "after", 5);
 	wire_fetched_free(&fetched);
 	close(over_unix);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1325,16 +1282,15 @@ START_TEST(B07_kill_during_a_hold)
 	int producer;
 	int64_t next = 0;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int round = 0; round < 3; round++) {
 		send_hold(fd, 5, "t", 1, next, LONG_WAIT_MS);
 		expect_held(1);
 		broker_kill(&broker);
 		ck_assert(wire_ended(fd, 30000));
 		close(fd);
-		broker_restart(&broker, NULL);
-		fd = connect_broker();
-		producer = connect_broker();
+		fd = session_reopen(NULL);
+		producer = session_connect();
 		send_hold(fd, 6, "t", 1, next, LONG_WAIT_MS);
 		expect_held(1);
 		ck_assert_int_eq(wire_produce_one(producer, "t", 1, WIRE_WRITTEN, &round, sizeof round, NULL), 0);
@@ -1344,7 +1300,7 @@ START_TEST(B07_kill_during_a_hold)
 		close(producer);
 		next++;
 	}
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1385,7 +1341,7 @@ cable_lay(struct cable *cable)
 	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
 	ck_assert_int_eq(pipe2(cable->cut, O_CLOEXEC), 0);
 	cable->ends[0] = pair[0];
-	cable->ends[1] = connect_broker();
+	cable->ends[1] = session_connect();
 	ck_assert_int_eq(pthread_create(&cable->thread, NULL, run_cable, cable), 0);
 	return pair[1];
 }
@@ -1411,7 +1367,7 @@ START_TEST(B08_the_network_is_cut_during_a_hold)
 	int64_t produced = 0;
 	int64_t seen[ROUNDS * 20] = { 0 };
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int round = 0; round < ROUNDS; round++) {
 		struct cable cable;
 		int client = cable_lay(&cable);
@@ -1447,7 +1403,7 @@ START_TEST(B08_the_network_is_cut_during_a_hold)
 	}
 	expect_held(0);
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 1), produced);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1460,14 +1416,14 @@ START_TEST(B09_a_hold_delays_its_connection_only)
 	int other;
 	int64_t base;
 
-	start(&(struct broker_config){ .topics = "t = 2\nu = 2\n" });
-	other = connect_broker();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\nu = 2\n" });
+	other = session_connect();
 	for (int32_t behind = 0; behind < 2; behind++) {
 		/* Behind the hold: a PRODUCE to the same and to the other worker. */
 		send_hold(fd, 1, "t", 0, 0, 500);
 		wire_put_produce_one(&frame, 2, "u", behind, WIRE_WRITTEN, "behind", 6);
 		wire_put_metadata(&frame, 3, 1, NULL);
-		send_frame(fd, &frame);
+		session_send(fd, &frame);
 		expect_held(1);
 		for (int i = 0; i < 20; i++)
 			ck_assert_int_eq(wire_produce_one(other, "t", 1, WIRE_WRITTEN, "no delay", 8, NULL), 0);
@@ -1482,14 +1438,14 @@ START_TEST(B09_a_hold_delays_its_connection_only)
 	/* A PRODUCE behind the hold of its own partition does not end it: it is executed afterwards. */
 	send_hold(fd, 4, "t", 0, 0, 300);
 	wire_put_produce_one(&frame, 5, "t", 0, WIRE_WRITTEN, "own", 3);
-	send_frame(fd, &frame);
+	session_send(fd, &frame);
 	read_fetched(fd, 4, &fetched);
 	ck_assert_uint_eq(fetched.length, 0);
 	ck_assert_int_eq(wire_expect(fd, 5), 0);
 	/* And one from elsewhere does. */
 	send_hold(fd, 6, "t", 0, 1, LONG_WAIT_MS);
 	wire_put_produce_one(&frame, 7, "t", 1, WIRE_FORCED, "later", 5);
-	send_frame(fd, &frame);
+	session_send(fd, &frame);
 	expect_held(1);
 	ck_assert_int_eq(wire_produce_one(other, "t", 0, WIRE_WRITTEN, "wakes", 5, &base), 0);
 	ck_assert_int_eq(base, 1);
@@ -1498,7 +1454,7 @@ START_TEST(B09_a_hold_delays_its_connection_only)
 	wire_fetched_free(&fetched);
 	ck_assert_int_eq(wire_expect(fd, 7), 0);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1511,10 +1467,10 @@ START_TEST(D02_metadata_from_any_worker)
 	int64_t next[4] = { 0, 0, 0, 0 };
 	uint64_t random = broker_seed("D02");
 
-	start(&(struct broker_config){ .topics = "t = 4\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 4\n" });
 	/* One connection in each worker, and two that move. */
 	for (int i = 0; i < SOCKETS; i++)
-		fds[i] = i % 2 == 0 ? connect_broker() : wire_connect_unix(broker.unix_path);
+		fds[i] = i % 2 == 0 ? session_connect() : wire_connect_unix(broker.unix_path);
 	for (int round = 0; round < 500 * broker_scale(); round++) {
 		int32_t partition = (int32_t)(wire_random(&random) % 4);
 		int producer = (int)(wire_random(&random) % SOCKETS);
@@ -1536,8 +1492,8 @@ START_TEST(D02_metadata_from_any_worker)
 			wire_topics_free(&topics);
 		}
 	}
-	close_all(fds, SOCKETS);
-	finish();
+	session_disconnect(fds, SOCKETS);
+	session_close(fd);
 }
 END_TEST
 
@@ -1548,8 +1504,8 @@ START_TEST(bug_D1_a_produce_wakes_the_hold)
 	struct wire_fetched fetched;
 	int other;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
-	other = connect_broker();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
+	other = session_connect();
 	send_hold(fd, 1, "t", 1, 0, 30000);
 	ck_assert(wire_silent(fd, 200));
 	ck_assert_int_eq(wire_produce_one(other, "t", 1, WIRE_WRITTEN, "woken", 5, NULL), 0);
@@ -1558,7 +1514,7 @@ START_TEST(bug_D1_a_produce_wakes_the_hold)
 	expect_one_record(&fetched, "woken", 5);
 	wire_fetched_free(&fetched);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1567,7 +1523,7 @@ START_TEST(bug_D2_a_caught_up_consumer_does_not_loop)
 	int64_t until;
 	int requests = 0;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	until = wire_now_ms() + 2000;
 	do {
 		struct wire_fetched fetched;
@@ -1577,7 +1533,7 @@ START_TEST(bug_D2_a_caught_up_consumer_does_not_loop)
 		requests++;
 	} while (wire_now_ms() < until);
 	ck_assert_int_le(requests, 11);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1615,15 +1571,15 @@ START_TEST(bug_D5_clients_vanish_from_their_holds)
 	int baseline;
 	int64_t cpu;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int i = 0; i < STAY; i++) {
-		stay[i] = connect_broker();
+		stay[i] = session_connect();
 		send_hold(stay[i], i, "t", i % 2, 0, LONG_WAIT_MS);
 	}
 	expect_held(STAY);
 	baseline = descriptors_of_all();
 	for (int i = 0; i < HOLDS; i++) {
-		fds[i] = connect_broker();
+		fds[i] = session_connect();
 		send_hold(fds[i], i, "t", i % 2, 0, LONG_WAIT_MS);
 	}
 	expect_held(HOLDS + STAY);
@@ -1644,8 +1600,8 @@ START_TEST(bug_D5_clients_vanish_from_their_holds)
 	for (int i = 0; i < STAY; i++)
 		ck_assert_int_eq(wire_expect(stay[i], i), 0);
 	expect_held(0);
-	close_all(stay, STAY);
-	finish();
+	session_disconnect(stay, STAY);
+	session_close(fd);
 }
 END_TEST
 
@@ -1657,13 +1613,13 @@ START_TEST(bug_D7_a_hold_delays_nobody_else)
 	int fds[HOLDS];
 	int other;
 
-	start(&(struct broker_config){ .topics = "t = 2\nu = 2\n" });
-	other = connect_broker();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\nu = 2\n" });
+	other = session_connect();
 	for (int i = 0; i < HOLDS; i++) {
-		fds[i] = connect_broker();
+		fds[i] = session_connect();
 		send_hold(fds[i], i, "t", 1, 0, LONG_WAIT_MS);
 		wire_put_produce_one(&frame, 1000 + i, "u", i % 2, WIRE_WRITTEN, "behind", 6);
-		send_frame(fds[i], &frame);
+		session_send(fds[i], &frame);
 	}
 	expect_held(HOLDS);
 	/* The same worker, the other partitions. */
@@ -1681,9 +1637,9 @@ START_TEST(bug_D7_a_hold_delays_nobody_else)
 		ck_assert_int_eq(wire_expect(fds[i], 1000 + i), 0);
 	}
 	ck_assert_int_eq(wire_high_watermark(other, "u", 0) + wire_high_watermark(other, "u", 1), 250 + HOLDS);
-	close_all(fds, HOLDS);
+	session_disconnect(fds, HOLDS);
 	close(other);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1693,12 +1649,12 @@ START_TEST(bug_D8_stop_with_many_holds)
 	int fds[HOLDS];
 	int64_t began;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int32_t p = 0; p < 2; p++)
 		for (int i = 0; i < 3; i++)
 			ck_assert_int_eq(wire_produce_one(fd, "t", p, WIRE_WRITTEN, "x", 1, NULL), 0);
 	for (int i = 0; i < HOLDS; i++) {
-		fds[i] = connect_broker();
+		fds[i] = session_connect();
 		send_hold(fds[i], i, "t", i % 2, 3, LONG_WAIT_MS);
 	}
 	expect_held(HOLDS);
@@ -1715,7 +1671,7 @@ START_TEST(bug_D8_stop_with_many_holds)
 	/* The clients have not closed: a process that stops does not wait for that. drain_timeout is 10 s. */
 	ck_assert_int_eq(broker_wait_exit(&broker, BROKER_STOP_MS), 0);
 	ck_assert_int_lt(wire_now_ms() - began, 10000);
-	close_all(fds, HOLDS);
+	session_disconnect(fds, HOLDS);
 	close(fd);
 	broker_end(&broker);
 }
@@ -1737,7 +1693,7 @@ START_TEST(bug_A11_many_tiny_records)
 	int64_t base;
 	int64_t end;
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .log = logs[_i] });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = logs[_i] });
 	for (int i = 0; i < TINY; i++) {
 		payloads[i] = (uint8_t)(i * 7);
 		records[i].payload = &payloads[i];
@@ -1765,7 +1721,7 @@ START_TEST(bug_A11_many_tiny_records)
 	wire_bytes_free(&frames);
 	wire_bytes_free(&answers);
 	wire_bytes_free(&log);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1783,20 +1739,20 @@ START_TEST(bug_E4_a_slow_reader_gets_every_byte)
 	int64_t cpu;
 	int32_t length;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	for (int i = 0; i < RECORDS; i++) {
 		for (size_t b = 0; b < SIZE; b++)
 			payload[b] = (uint8_t)wire_random(&random);
 		ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, payload, SIZE, NULL), 0);
 	}
 	ck_assert_int_eq(wire_read_log(fd, "t", 1, 0, RECORDS, 8 << 20, true, &log), RECORDS);
-	slow = connect_broker();
+	slow = session_connect();
 	setsockopt(slow, SOL_SOCKET, SO_RCVBUF, &small, sizeof small);
 	ck_assert_int_eq(wire_high_watermark(slow, "t", 1), RECORDS);
 	wire_put_fetch(&frame, 1, "t", 1, 0, 8 << 20, 0, 0);
 	began = wire_now_ms();
 	cpu = cpu_of_all();
-	send_frame(slow, &frame);
+	session_send(slow, &frame);
 	/* Nothing is read at first: that is no reason to spin. Then a few KiB at a time. */
 	usleep(300000);
 	for (size_t want = 4 + log.length + 18; got.length < want;) {
@@ -1817,7 +1773,7 @@ START_TEST(bug_E4_a_slow_reader_gets_every_byte)
 	close(slow);
 	wire_bytes_free(&got);
 	wire_bytes_free(&log);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1837,16 +1793,16 @@ START_TEST(bug_E4_slow_is_not_stalled)
 	int64_t began;
 	size_t want = 4 + 18 + RECORDS * (SIZE + 8);
 
-	start(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 2500ms\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 2500ms\n" });
 	for (int i = 0; i < RECORDS; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, payload, SIZE, NULL), 0);
-	slow = connect_broker();
-	stalled = connect_broker();
+	slow = session_connect();
+	stalled = session_connect();
 	setsockopt(slow, SOL_SOCKET, SO_RCVBUF, &small, sizeof small);
 	setsockopt(stalled, SOL_SOCKET, SO_RCVBUF, &small, sizeof small);
 	wire_put_fetch(&frame, 1, "t", 1, 0, 8388590, 0, 0);
 	ck_assert_int_eq(wire_send(slow, frame.data, frame.length), 0);
-	send_frame(stalled, &frame);
+	session_send(stalled, &frame);
 	began = wire_now_ms();
 	/* Three times the timeout at 400 KB/s, then the rest at once. On a busy machine we come to no read for a second. */
 	while (got.length < want) {
@@ -1872,7 +1828,7 @@ START_TEST(bug_E4_slow_is_not_stalled)
 	close(slow);
 	close(stalled);
 	wire_bytes_free(&got);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1885,7 +1841,7 @@ START_TEST(bug_B9_refusals_do_not_flood_the_log)
 	struct stat after;
 	long lines;
 
-	start(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 1), 0);
 	lines = broker_count_log(&broker, " ");
 	ck_assert_int_eq(stat(broker.log_path, &before), 0);
@@ -1898,7 +1854,7 @@ START_TEST(bug_B9_refusals_do_not_flood_the_log)
 	}
 	ck_assert_uint_eq(wire_exchange(fd, frames.data, frames.length, REQUESTS, &answers, WIRE_DEADLINE_MS), REQUESTS);
 	for (int i = 0; i < 100; i++) {
-		int other = connect_broker();
+		int other = session_connect();
 
 		wire_send(other, "GET / HTTP/1.0\r\n\r\n", 18);
 		ck_assert(wire_ended(other, 30000));
@@ -1910,7 +1866,7 @@ START_TEST(bug_B9_refusals_do_not_flood_the_log)
 	ck_assert_int_lt(broker_count_log(&broker, " ") - lines, 200);
 	wire_bytes_free(&frames);
 	wire_bytes_free(&answers);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -1935,20 +1891,15 @@ add_append_tests(TCase *append)
 	tcase_add_test(append, A18_refusals_carry_the_id);
 }
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *all = suite_create("scenarios");
-	TCase *append = tcase_create("append and fetch");
-	TCase *mapped = tcase_create("append and fetch, mapped");
-	TCase *hold = tcase_create("long fetch");
-	TCase *bugs = tcase_create("bug reports");
-	TCase *cases[] = { append, mapped, hold, bugs };
+	TCase *append = unit_add_case(all, "append and fetch", 120.0 * broker_scale());
+	TCase *mapped = unit_add_case(all, "append and fetch, mapped", 120.0 * broker_scale());
+	TCase *hold = unit_add_case(all, "long fetch", 120.0 * broker_scale());
+	TCase *bugs = unit_add_case(all, "bug reports", 120.0 * broker_scale());
 
-	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-		tcase_set_timeout(cases[i], 120.0 * broker_scale());
-		suite_add_tcase(all, cases[i]);
-	}
 	add_append_tests(append);
 	tcase_add_test(append, A20_reopened_in_the_other_write_mode);
 	tcase_add_test(append, A22_acknowledged_bytes_never_change);
@@ -1979,11 +1930,5 @@ suite(void)
 	tcase_add_test(bugs, bug_D8_stop_with_many_holds);
 	tcase_add_test(bugs, bug_E4_a_slow_reader_gets_every_byte);
 	tcase_add_test(bugs, bug_E4_slow_is_not_stalled);
-	return all;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(all);
 }

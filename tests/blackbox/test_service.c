@@ -18,20 +18,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { SOON_MS = 30000, TOLD_MAX = 512, ENVIRONMENT_MAX = 8 };
-
-static struct broker broker;
-
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
-}
 
 /* ---- a service manager that listens ------------------------------------------------------------------------------- */
 
@@ -291,7 +280,7 @@ START_TEST(bug_H7_a_reload_that_fails_is_told)
 	ck_assert(broker_wait_log(&broker, "reload: worker 0: not restarted: its replacement exited (status 3)", SOON_MS));
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	ck_assert_int_eq(memcmp(workers, broker.workers, sizeof workers), 0);
-	finish();
+	session_end();
 	manager_close();
 }
 END_TEST
@@ -332,7 +321,7 @@ START_TEST(bug_H7_a_reload_is_no_readiness)
 	manager_wait("READY=1", manager_wait("RELOADING=1", ready + 1) + 1);
 	ck_assert(broker_wait_log(&broker, "reload: max_fetch_wait: 1min -> 7s (applied by restarting the workers)", SOON_MS));
 	broker.workers_may_die = true;
-	finish();
+	session_end();
 	manager_close();
 }
 END_TEST
@@ -423,7 +412,7 @@ START_TEST(bug_H7_a_long_start_asks_for_more_time)
 	ck_assert_int_ge(manager_count("STATUS=starting: 0 of 1 workers serving", 0, ready), 1);
 	procs_let_barriers(&broker, "work");
 	broker_wait_ready(&broker);
-	finish();
+	session_end();
 	manager_close();
 }
 END_TEST
@@ -451,8 +440,7 @@ START_TEST(the_watchdog_is_fed_while_a_worker_is_silent)
 		alive = manager_wait("STATUS=", alive + 1);
 	ck_assert_int_gt(manager_count("WATCHDOG=1", silent, manager_wait("STATUS=", silent + 1)), 0);
 	manager_wait("WATCHDOG=1", alive);
-	close(fd);
-	finish();
+	session_close(fd);
 	manager_close();
 }
 END_TEST
@@ -497,14 +485,13 @@ START_TEST(sockets_for_another_process_are_not_ours)
 
 	broker_prepare(&broker, NULL);
 	broker.config.wrapper = passing("listening", "-", "other");
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	fd = wire_connect_unix(broker.unix_path);	/* as configured */
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), 0);
 	close(fd);
 	snprintf(path, sizeof path, "%s/passed", broker.directory);
 	ck_assert_int_eq(wire_connect_unix(path), -1);	/* nobody has it open any more */
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -516,8 +503,7 @@ START_TEST(sockets_with_names_stand_in_for_their_purposes)
 
 	broker_prepare(&broker, NULL);
 	broker.config.wrapper = passing("listening", "control", "self");
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	snprintf(path, sizeof path, "%s/passed", broker.directory);
 	ck_assert_int_eq(broker_count_log(&broker, "/passed workers="), 1);
 	ck_assert_int_eq(access(broker.control_path, F_OK), -1);
@@ -528,7 +514,7 @@ START_TEST(sockets_with_names_stand_in_for_their_purposes)
 	ck_assert_int_eq(strncmp(text, "HTTP/1.", 7), 0);
 	close(fd);
 	expect_answers_for_all_partitions(1);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -585,7 +571,7 @@ START_TEST(workers_without_a_supervisor_end_by_a_stop_signal_too)
 		ck_assert(broker_wait_gone(broker.workers[i], SOON_MS));
 	ck_assert_int_eq(broker_wait_exit(&broker, SOON_MS), 128 + SIGKILL);
 	broker_restart(&broker, NULL);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -691,8 +677,7 @@ START_TEST(bug_H11_of_many_starts_at_once_exactly_one_wins)
 		kill_winner(&starts[winner]);
 	}
 	broker_restart(&broker, NULL);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -743,11 +728,10 @@ static Suite *
 suite(void)
 {
 	Suite *s = suite_create("service");
-	TCase *tc = tcase_create("telling"), *stopping = tcase_create("stopping"), *starts = tcase_create("starts");
+	TCase *tc = unit_add_case(s, "telling", 120);
+	TCase *stopping = unit_add_case(s, "stopping", 120);
+	TCase *starts = unit_add_case(s, "starts", 180);
 
-	tcase_set_timeout(tc, 120);
-	tcase_set_timeout(stopping, 120);
-	tcase_set_timeout(starts, 180);
 	tcase_add_loop_test(tc, bug_H7_ready_is_told_once_by_the_supervisor, 0, 2);
 	tcase_add_test(tc, bug_H7_reloads_are_told);
 	tcase_add_test(tc, bug_H7_a_reload_that_fails_is_told);
@@ -763,9 +747,6 @@ suite(void)
 	tcase_add_loop_test(stopping, a_stop_signal_to_all_processes_is_a_stop, 0, 2);
 	tcase_add_test(stopping, workers_without_a_supervisor_end_by_a_stop_signal_too);
 	tcase_add_test(starts, bug_H11_of_many_starts_at_once_exactly_one_wins);
-	suite_add_tcase(s, tc);
-	suite_add_tcase(s, stopping);
-	suite_add_tcase(s, starts);
 	return s;
 }
 

@@ -3,11 +3,7 @@
 #include <unistd.h>
 
 #include "tests/kit/admin.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
-
-static struct broker broker;
+#include "tests/kit/session.h"
 
 static int
 produce_record(int fd)
@@ -40,8 +36,7 @@ static void
 expect_cleared_and_stop(void)
 {
 	admin_wait_page(&broker, "/status.json", "\"writes_refused\":null");
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 
 static const struct {
@@ -86,8 +81,7 @@ START_TEST(a_partition_that_cannot_be_created_names_the_resource)
 	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m,nr_inodes=2 small data");
 	broker_restart(&broker, NULL);
 	expect_shortage("inodes");
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -110,8 +104,7 @@ START_TEST(other_shortages_are_shown_until_a_write_succeeds)
 		unit_skip("cannot attach strace");
 		return;
 	}
-	broker_start(&broker, &(struct broker_config){ .log = "segment_bytes = 64KiB\n" });
-	fd = wire_connect_tcp(broker.port);
+	fd = session_open(&(struct broker_config){ .log = "segment_bytes = 64KiB\n" });
 	procs_trace(&tracer, &broker, broker.workers[0], errors[_i].strace);
 	produce_until_refused(fd);
 	procs_untrace(&tracer);
@@ -129,8 +122,7 @@ START_TEST(lowered_limits_free_the_active_segment_without_an_append)
 	admin_run(&broker, "seq 50000 | LOGBROKER_ADDR=unix:$PWD/sock logbroker produce t && "
 	    "sed -i 's/= 1GiB/= 64KiB\\nretention_bytes = 128KiB/' broker.ini && logbroker reload");
 	ck_assert(broker_wait_log(&broker, "retention removes 1 segment", ADMIN_WAIT_MS));
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -138,13 +130,11 @@ int
 main(void)
 {
 	Suite *suite = suite_create("shortage");
-	TCase *tests = tcase_create("shortage");
+	TCase *tests = unit_add_case(suite, "shortage", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_loop_test(tests, a_full_disk_is_shown_until_room_is_made, 0, sizeof(disks) / sizeof(disks[0]));
 	tcase_add_loop_test(tests, other_shortages_are_shown_until_a_write_succeeds, 0, sizeof(errors) / sizeof(errors[0]));
 	tcase_add_test(tests, a_partition_that_cannot_be_created_names_the_resource);
 	tcase_add_test(tests, lowered_limits_free_the_active_segment_without_an_append);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "tests/kit/procs.h"
 #include "supervisor/workers/stall.h"
+#include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
 /* What the broker is made to do while the disk stalls. */
@@ -170,12 +171,10 @@ int
 main(void)
 {
 	Suite *suite = suite_create("stall");
-	TCase *tests = tcase_create("stall");
+	TCase *tests = unit_add_case(suite, "stall", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, a_worker_that_waits_for_the_disk_is_reported_and_continues);
 	tcase_add_loop_test(tests, a_spinning_or_deadlocked_loop_does_not_wait_for_the_disk, 0, sizeof(loops) / sizeof(loops[0]));
 	tcase_add_test(tests, a_stall_does_not_time_out_a_half_read_request);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

@@ -2,9 +2,7 @@
 #include <stdio.h>
 
 #include "tests/kit/admin.h"
-#include "tests/kit/unit.h"
-
-static struct broker broker;
+#include "tests/kit/session.h"
 
 static const struct {
 	const char *path, *call, *error;
@@ -72,12 +70,10 @@ int
 main(void)
 {
 	Suite *suite = suite_create("start_errors");
-	TCase *tests = tcase_create("start_errors");
+	TCase *tests = unit_add_case(suite, "start_errors", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_loop_test(tests, exit_78_is_only_for_mistakes_in_the_configuration, 0, sizeof(faults) / sizeof(faults[0]));
 	tcase_add_loop_test(tests, a_typo_is_one_error_in_the_journal, 0, sizeof(typos) / sizeof(typos[0]));
 	tcase_add_test(tests, the_broker_runs_on_when_the_reader_of_its_log_is_gone);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

@@ -2,25 +2,19 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/wire.h"
-
-static struct broker broker;
+#include "tests/kit/session.h"
 
 START_TEST(created_partitions_are_logged_in_one_line)
 {
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 12\n", .workers = 1 });
 	ck_assert_int_eq(broker_count_log(&broker, "created partition t-0 and 11 more"), 1);
 	ck_assert_int_eq(broker_count_log(&broker, "created partition"), 1);
-	broker_stop(&broker);
-	broker_restart(&broker, NULL);
+	session_restart();
 	ck_assert_int_eq(broker_count_log(&broker, "created partition"), 0);
 	broker_stop(&broker);
 	broker_restart(&broker, &(struct broker_config){ .topics = "t = 13\n", .workers = 1 });
 	ck_assert_int_eq(broker_count_log(&broker, "created partition t-12 in "), 1);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -44,24 +38,21 @@ START_TEST(a_torn_cache_is_info_and_not_damage)
 	int64_t offset;
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .log = "segment_bytes = 64KiB\n" });
-	fd = wire_connect_tcp(broker.port);
+	fd = session_open(&(struct broker_config){ .log = "segment_bytes = 64KiB\n" });
 	for (int i = 0; i < 2; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, payload, sizeof(payload), &offset), 0);
 	close(fd);
 	broker_stop(&broker);
 	snprintf(path, sizeof(path), "%s/%s", broker.data_dir, tears[_i].file);
 	ck_assert_int_eq(truncate(path, procs_file_size(path) + tears[_i].added_bytes), 0);
-	broker_restart(&broker, NULL);
-	fd = wire_connect_tcp(broker.port);
+	fd = session_reopen(NULL);
 	ck_assert_int_eq(wire_fetch(fd, "t", 0, 0, 100, 0, 0, &fetched), 0);
 	wire_fetched_free(&fetched);
 	close(fd);
 	ck_assert_int_eq(broker_count_log(&broker, tears[_i].file), 1);
 	ck_assert_int_eq(broker_count_log(&broker, "damaged"), 0);
 	ck_assert_int_eq(broker_count_log(&broker, " warning worker"), 0);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -69,11 +60,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("start_lines");
-	TCase *tests = tcase_create("start_lines");
+	TCase *tests = unit_add_case(suite, "start_lines", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, created_partitions_are_logged_in_one_line);
 	tcase_add_loop_test(tests, a_torn_cache_is_info_and_not_damage, 0, sizeof(tears) / sizeof(tears[0]));
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

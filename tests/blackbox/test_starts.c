@@ -14,25 +14,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { PATH_BYTES = BROKER_PATH_BYTES * 2, SOON_MS = 20000, PAYLOAD = 100, FILES_MAX = 256 };
 
 static const char *const modes[] = { "file", "mapped" };
 enum { MODES = sizeof modes / sizeof modes[0] };
-
-static struct broker broker;
-
-static int
-connect_tcp(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
-}
 
 /* The bytes of a record follow from its partition and offset. */
 static void
@@ -48,7 +35,7 @@ fill(int32_t partition, int64_t offset, uint8_t *payload)
 static void
 produce(int32_t partition, int64_t from, int64_t to)
 {
-	int fd = connect_tcp();
+	int fd = session_connect();
 
 	for (int64_t i = from; i < to; i++) {
 		uint8_t payload[PAYLOAD];
@@ -68,7 +55,7 @@ expect_records(int32_t partition, int64_t from, int64_t to)
 	struct wire_bytes log = { 0 };
 	struct wire_record record;
 	size_t position = 0;
-	int fd = connect_tcp();
+	int fd = session_connect();
 	bool good;
 
 	ck_assert_int_eq(wire_log_start(fd, "t", partition), from);
@@ -197,8 +184,7 @@ START_TEST(bug_A6_random_bytes_in_every_file_but_segments)
 		expect_records(p, 0, 300);
 	ck_assert_int_eq(broker_count_log(&broker, " warning worker"), 0);
 	ck_assert_int_eq(broker_count_log(&broker, " error "), 0);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -222,8 +208,7 @@ START_TEST(a_start_without_any_cache)
 	}
 	ck_assert_int_eq(broker_count_log(&broker, " warning worker"), 0);
 	ck_assert_int_eq(broker_count_log(&broker, " error "), 0);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -298,8 +283,7 @@ START_TEST(a_marker_is_gone_when_the_broker_runs)
 	ck_assert_int_eq(count_files(".stopped"), 0);
 	broker_restart(&broker, NULL);
 	expect_records(0, 0, 110);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -330,8 +314,7 @@ START_TEST(caches_from_another_time)
 	ck_assert_int_eq(truncate(path, 50), 0);
 	broker_restart(&broker, NULL);
 	expect_records(0, 0, bases[broker_segments(&broker, "t", 0, bases, 64) - 1]);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -363,8 +346,7 @@ START_TEST(another_number_of_workers_and_back)
 			expect_records(p, 0, end);
 	}
 	ck_assert_int_eq(broker_count_log(&broker, " error "), 0);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -383,8 +365,7 @@ START_TEST(a_worker_that_is_replaced)
 		expect_records(0, 0, round * 50 + 50);
 	}
 	ck_assert_int_eq(count_files(".stopped"), 0);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -414,7 +395,7 @@ START_TEST(bug_A18_killed_with_an_empty_active_segment)
 	produce(0, 0, 20);
 	ck_assert(broker_wait(is_empty_and_rolled, NULL, SOON_MS));
 	start = retention ? 20 : 0;
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int i = 0; i < SOON_MS / 10 && wire_log_start(fd, "t", 0) != start; i++)
 		usleep(10000);
 	close(fd);
@@ -427,19 +408,16 @@ START_TEST(bug_A18_killed_with_an_empty_active_segment)
 	/* Retention gives these no more than a second. */
 	if (!retention)
 		expect_records(0, start, 25);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
-static Suite *
-starts_suite(void)
+int
+main(void)
 {
 	Suite *suite = suite_create("starts");
-	TCase *tc = tcase_create("starts");
+	TCase *tc = unit_add_case(suite, "starts", 120);
 
-	tcase_set_timeout(tc, 120);
-	suite_add_tcase(suite, tc);
 	tcase_add_loop_test(tc, bug_A6_random_bytes_in_every_file_but_segments, 0, 2 * MODES);
 	tcase_add_loop_test(tc, a_start_without_any_cache, 0, 2 * MODES);
 	tcase_add_loop_test(tc, caches_that_cannot_be_written, 0, MODES);
@@ -448,11 +426,5 @@ starts_suite(void)
 	tcase_add_loop_test(tc, another_number_of_workers_and_back, 0, MODES);
 	tcase_add_loop_test(tc, a_worker_that_is_replaced, 0, MODES);
 	tcase_add_loop_test(tc, bug_A18_killed_with_an_empty_active_segment, 0, 2 * MODES);
-	return suite;
-}
-
-int
-main(void)
-{
-	return broker_main(starts_suite());
+	return broker_main(suite);
 }

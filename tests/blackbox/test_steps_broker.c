@@ -6,13 +6,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { SOON_MS = 20000, DAY_S = 86400, PAYLOAD_BYTES = 20000 };
 
-static struct broker broker;
 static char clock_path[BROKER_PATH_BYTES + 16];
 static int64_t clock_offset_s;
 
@@ -83,13 +80,6 @@ kill_worker(void)
 	signal_worker(SIGKILL);
 }
 
-static void
-restart_broker(void)
-{
-	broker_stop(&broker);
-	broker_restart(&broker, NULL);
-}
-
 static bool
 file_exists(void *path)
 {
@@ -113,7 +103,7 @@ log_is_empty(void *fd)
 	return wire_log_start(*(int *)fd, "t", 0) == wire_high_watermark(*(int *)fd, "t", 0);
 }
 
-static void (*const events[])(void) = { replace_worker, kill_worker, restart_broker, kill_broker };
+static void (*const events[])(void) = { replace_worker, kill_worker, session_restart, kill_broker };
 
 START_TEST(a_step_ages_no_record_and_downtime_does)
 {
@@ -128,12 +118,9 @@ START_TEST(a_step_ages_no_record_and_downtime_does)
 	}
 	broker_stop(&broker);
 	step_clock(8);
-	broker_restart(&broker, NULL);
-	fd = wire_connect_tcp(broker.port);
+	fd = session_reopen(NULL);
 	ck_assert(broker_wait(log_is_empty, &fd, SOON_MS));
-	close(fd);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_close(fd);
 }
 END_TEST
 
@@ -141,10 +128,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("steps_broker");
-	TCase *tests = tcase_create("steps_broker");
+	TCase *tests = unit_add_case(suite, "steps_broker", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_loop_test(tests, a_step_ages_no_record_and_downtime_does, 0, 2 * (sizeof(events) / sizeof(events[0])));
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

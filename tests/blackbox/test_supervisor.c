@@ -1191,10 +1191,7 @@ START_TEST(bug_H2_three_hundred_deaths_leak_nothing)
 		ck_assert(metric_becomes(&broker, "logbroker_worker_up", NULL, WORKERS));
 	}
 	ck_assert_int_le(broker_fd_count(broker.pid), descriptors + 2);	/* an HTTP client more or less */
-	if (broker_is_asan())
-		unit_skip("AddressSanitizer keeps freed memory: growth is not checked");
-	else
-		ck_assert_int_lt(broker_rss_kib(broker.pid), rss_kib + 2048);
+	broker_expect_rss_below(broker.pid, rss_kib + 2048);
 	ck_assert(no_zombies(broker.pid));
 	stop(&broker);
 }
@@ -2274,14 +2271,13 @@ START_TEST(http_after_a_thousand_clients_without_a_word)
 }
 END_TEST
 
-static Suite *
-make_suite(void)
+int
+main(void)
 {
 	Suite *suite = suite_create("supervisor");
-	TCase *tcase = tcase_create("supervisor");
+	TCase *tcase = unit_add_case(suite, "supervisor", 120);
 
 	tcase_add_unchecked_fixture(tcase, install_programs, remove_programs);
-	tcase_set_timeout(tcase, 120);
 	tcase_add_test(tcase, D01_connections_go_where_they_are_sent);
 	tcase_add_test(tcase, fresh_connections_go_round);
 	tcase_add_test(tcase, a_connection_waits_for_its_worker);
@@ -2350,12 +2346,5 @@ make_suite(void)
 	tcase_add_test(tcase, http_answers_what_it_should);
 	tcase_add_test(tcase, http_is_not_taken_hostage);
 	tcase_add_test(tcase, http_after_a_thousand_clients_without_a_word);
-	suite_add_tcase(suite, tcase);
-	return suite;
-}
-
-int
-main(void)
-{
-	return broker_main(make_suite());
+	return broker_main(suite);
 }

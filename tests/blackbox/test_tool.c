@@ -18,6 +18,7 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/runtool.h"
+#include "tests/kit/unit.h"
 
 static struct fake fake;
 static struct run run;
@@ -2119,12 +2120,10 @@ main(void)
 	Suite *suite = suite_create("tool");
 
 	for (size_t i = 0; i < COUNT(groups); i++) {
-		TCase *tcase = tcase_create(names[i]);
+		TCase *tcase = unit_add_case(suite, names[i], 120);
 
-		tcase_set_timeout(tcase, 120);
 		tcase_add_checked_fixture(tcase, NULL, free_run);
 		groups[i](tcase);
-		suite_add_tcase(suite, tcase);
 	}
 	return broker_main(suite);
 }

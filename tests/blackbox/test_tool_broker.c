@@ -11,11 +11,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
 #include "tests/kit/runtool.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
-static struct broker broker;
 static struct run run;
 static char address[64];
 
@@ -30,8 +28,7 @@ static void
 end(void)
 {
 	run_free(&run);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 
 static void
@@ -194,8 +191,7 @@ START_TEST(real_broker_partition_that_cannot_be_opened)
 	file = fopen(path, "w");
 	ck_assert_ptr_nonnull(file);
 	fclose(file);
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	snprintf(address, sizeof address, "127.0.0.1:%d", broker.port);
 	run_tool(&run, address, "topics bad good", "", 0);
 	ck_assert_int_eq(run.code, 3);
@@ -469,9 +465,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("tool_broker");
-	TCase *tcase = tcase_create("tool_broker");
+	TCase *tcase = unit_add_case(suite, "tool_broker", 300);
 
-	tcase_set_timeout(tcase, 300);
 	tcase_add_loop_test(tcase, real_broker_gives_lines_back_byte_for_byte, 0, 2);
 	tcase_add_test(tcase, real_broker_gives_binary_records_back_byte_for_byte);
 	tcase_add_test(tcase, real_broker_keeps_every_record_of_all_partitions_and_acks);
@@ -485,6 +480,5 @@ main(void)
 	tcase_add_test(tcase, real_broker_gives_binary_records_back_through_jsonl);
 	tcase_add_test(tcase, exit_7_real_broker_goes_away_under_produce);
 	tcase_add_test(tcase, C04_real_broker_readers_with_a_checkpoint_are_killed_and_lose_nothing);
-	suite_add_tcase(suite, tcase);
 	return broker_main(suite);
 }

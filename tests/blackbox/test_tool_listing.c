@@ -3,11 +3,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
+#include "tests/kit/session.h"
 
-static struct broker broker;
 static struct run run;
 
 static void
@@ -63,8 +61,7 @@ START_TEST(healthy_partitions_are_listed_and_the_closed_one_is_named)
 	}
 	run_command("topics u", "", 0);
 	ck_assert_str_eq(run.err, "");
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -92,11 +89,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("tool_listing");
-	TCase *tests = tcase_create("tool_listing");
+	TCase *tests = unit_add_case(suite, "tool_listing", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, healthy_partitions_are_listed_and_the_closed_one_is_named);
 	tcase_add_test(tests, a_partition_whose_flush_failed_is_named_and_the_exit_code_is_0);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

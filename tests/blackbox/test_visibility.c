@@ -9,13 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { SOON_MS = 20000, RECORD_BYTES = 8 + 1, STORAGE_FAILURE = 6, OUT_OF_RANGE = 2 };
-
-static struct broker broker;
 
 static void
 start(void)
@@ -25,26 +21,12 @@ start(void)
 }
 
 static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
-}
-
-static void
-send_request(int fd, struct wire_bytes *request)
-{
-	ck_assert_int_eq(wire_send(fd, request->data, request->length), 0);
-	wire_bytes_free(request);
-}
-
-static void
 send_produce(int fd, int32_t id, int ack)
 {
 	struct wire_bytes request = { 0 };
 
 	wire_put_produce_one(&request, id, "t", 0, ack, "x", 1);
-	send_request(fd, &request);
+	session_send(fd, &request);
 }
 
 static int64_t
@@ -98,7 +80,7 @@ START_TEST(D02_visible_and_acknowledged_behind_the_barrier)
 		struct wire_bytes request = { 0 };
 
 		wire_put_fetch(&request, 7, "t", 0, 0, 100, 50000, 1);
-		send_request(held, &request);
+		session_send(held, &request);
 	}
 	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, 1, SOON_MS));
 	procs_let_barriers(&broker, "work");
@@ -118,7 +100,7 @@ START_TEST(D02_visible_and_acknowledged_behind_the_barrier)
 	close(producer);
 	close(reader);
 	close(held);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -142,7 +124,7 @@ START_TEST(B03_durable_no_wake_up_is_lost)
 	}
 	close(producer);
 	close(reader);
-	finish();
+	session_end();
 }
 END_TEST
 
@@ -175,31 +157,21 @@ START_TEST(a_failed_barrier_shows_nothing)
 	ck_assert(broker_wait(takes_records, &fd, SOON_MS));
 	ck_assert_int_ge(watermark(fd), 2);
 	ck_assert_int_eq(broker_count_log(&broker, "is open again with less"), 0);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
-
-static Suite *
-suite(void)
-{
-	Suite *all = suite_create("visibility");
-	TCase *durable = tcase_create("durable"), *mapped = tcase_create("mapped");
-
-	tcase_set_timeout(durable, 120.0 * broker_scale());
-	suite_add_tcase(all, durable);
-	tcase_add_loop_test(durable, D02_visible_and_acknowledged_behind_the_barrier, WIRE_NONE, WIRE_FORCED + 1);
-	tcase_add_test(durable, B03_durable_no_wake_up_is_lost);
-	tcase_add_test(durable, a_failed_barrier_shows_nothing);
-	tcase_set_timeout(mapped, 120);
-	tcase_add_checked_fixture(mapped, broker_use_mapped, NULL);
-	tcase_add_test(mapped, a_failed_barrier_shows_nothing);
-	suite_add_tcase(all, mapped);
-	return all;
-}
 
 int
 main(void)
 {
-	return broker_main(suite());
+	Suite *all = suite_create("visibility");
+	TCase *durable = unit_add_case(all, "durable", 120.0 * broker_scale());
+	TCase *mapped = unit_add_case(all, "mapped", 120);
+
+	tcase_add_loop_test(durable, D02_visible_and_acknowledged_behind_the_barrier, WIRE_NONE, WIRE_FORCED + 1);
+	tcase_add_test(durable, B03_durable_no_wake_up_is_lost);
+	tcase_add_test(durable, a_failed_barrier_shows_nothing);
+	tcase_add_checked_fixture(mapped, broker_use_mapped, NULL);
+	tcase_add_test(mapped, a_failed_barrier_shows_nothing);
+	return broker_main(all);
 }

@@ -2,12 +2,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/kit/broker.h"
 #include "tests/kit/runtool.h"
+#include "tests/kit/session.h"
 
 #define EXCEEDS "segment_bytes (512MiB) exceeds retention_bytes (1MiB)"
 
-static struct broker broker;
 static struct run run;
 static char command[2 * BROKER_PATH_BYTES];
 
@@ -49,8 +48,7 @@ START_TEST(start_and_reload_warn_of_a_segment_above_the_retention_limit)
 	run_tool(&run, NULL, command, "", 0);
 	ck_assert_int_eq(run.code, 0);
 	ck_assert_ptr_nonnull(strstr(run.out, EXCEEDS));
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -66,8 +64,7 @@ START_TEST(produce_names_zcat_and_sends_compressed_input_unchanged)
 	ck_assert_ptr_nonnull(strstr(run.err, "zcat"));
 	run_tool(&run, address, "consume t", "", 0);
 	ck_assert_str_eq(run.out, input);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -75,13 +72,11 @@ int
 main(void)
 {
 	Suite *suite = suite_create("warnings");
-	TCase *tests = tcase_create("warnings");
+	TCase *tests = unit_add_case(suite, "warnings", 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_loop_test(tests, a_check_warns_once_of_a_segment_above_the_retention_limit, 0,
 	    sizeof(limits) / sizeof(limits[0]));
 	tcase_add_test(tests, start_and_reload_warn_of_a_segment_above_the_retention_limit);
 	tcase_add_test(tests, produce_names_zcat_and_sends_compressed_input_unchanged);
-	suite_add_tcase(suite, tests);
 	return broker_main(suite);
 }

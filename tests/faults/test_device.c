@@ -13,15 +13,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
 #include "tests/kit/device.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { SIZE = DEVICE_BLOCK_BYTES - 8, RECORDS_MAX = 1000, SOON_MS = 20000, BACK_MS = 90000, MIB = 1024 * 1024 };
 
-static struct broker broker;
 static struct device device;
 static int64_t seeds[RECORDS_MAX];	/* by offset: what was acknowledged there, last; -1 = nothing, or it may be lost */
 static int64_t next_seed;
@@ -78,15 +74,6 @@ expect_forced(int fd)
 		ck_assert_msg(memcmp(record.payload, payload, SIZE) == 0, "record %" PRId64, i);
 	}
 	wire_bytes_free(&log);
-}
-
-static int
-connect_broker(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
 }
 
 /* ---- what the broker says ------------------------------------------------------------------------------------- */
@@ -158,9 +145,8 @@ begin(const char *log, int records)
 		broker_end(&broker);
 		return false;
 	}
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
-	fd = connect_broker();
+	session_launch();
+	fd = session_connect();
 	for (int i = 0; i < records; i++)
 		ck_assert_int_eq(produce(fd, WIRE_FORCED), 0);
 	close(fd);
@@ -238,12 +224,9 @@ expect_healthy(int fd)
 	close(fd);
 	broker_stop(&broker);
 	device_remount(&device);
-	broker_restart(&broker, NULL);
-	fd = connect_broker();
+	fd = session_reopen(NULL);
 	expect_forced(fd);
-	close(fd);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_close(fd);
 	device_end(&device);
 }
 
@@ -265,7 +248,7 @@ START_TEST(bug_B3_a_disk_that_loses_what_it_took)
 
 	if (!begin(logs[_i], BEFORE))
 		return;
-	fd = connect_broker();
+	fd = session_connect();
 	produce_until_red(fd);
 	high_watermark = wire_high_watermark(fd, "t", 0);
 	/* Tried, and no better. */
@@ -284,7 +267,7 @@ START_TEST(bug_B3_a_worker_killed_with_such_a_disk)
 
 	if (!begin(logs[_i], BEFORE))
 		return;
-	fd = connect_broker();
+	fd = session_connect();
 	victim = broker_worker_of(&broker, "t", 0);
 	produce_until_red(fd);
 	high_watermark = wire_high_watermark(fd, "t", 0);
@@ -293,7 +276,7 @@ START_TEST(bug_B3_a_worker_killed_with_such_a_disk)
 		victim = broker_wait_worker_of(&broker, "t", 0, victim, SOON_MS);
 		ck_assert_int_gt(victim, 0);
 		close(fd);
-		fd = connect_broker();
+		fd = session_connect();
 		expect_red(fd, high_watermark);
 	}
 	expect_back(fd, high_watermark, _i >= MAPPED);
@@ -309,7 +292,7 @@ START_TEST(bug_B3_a_broker_started_anew_with_such_a_disk)
 
 	if (!begin(logs[_i], BEFORE))
 		return;
-	fd = connect_broker();
+	fd = session_connect();
 	produce_until_red(fd);
 	close(fd);
 	if (_i % 2 == 0)
@@ -321,8 +304,7 @@ START_TEST(bug_B3_a_broker_started_anew_with_such_a_disk)
 	 * opened, which may need a block, depends on what had reached it before; if not, it is when there is room. That comes at
 	 * once: each try without it makes the next one later.
 	 */
-	broker_restart(&broker, NULL);
-	fd = connect_broker();
+	fd = session_reopen(NULL);
 	if (!is_readable(&fd)) {
 		ck_assert_int_ge(broker_count_log(&broker, "its log cannot be opened again yet"), 1);
 		device_make_room(&device);
@@ -352,7 +334,7 @@ START_TEST(bug_B3_a_worker_killed_while_its_barrier_fails)
 
 	if (!begin(logs[0], BEFORE))
 		return;
-	fd = connect_broker();
+	fd = session_connect();
 	victim = broker_worker_of(&broker, "t", 0);
 	device_fill(&device);
 	procs_let_barriers(&broker, "hold");
@@ -374,7 +356,7 @@ START_TEST(bug_B3_a_worker_killed_while_its_barrier_fails)
 	kill(broker.pid, SIGCONT);
 	ck_assert_int_gt(broker_wait_worker_of(&broker, "t", 0, victim, SOON_MS), 0);
 	close(fd);
-	fd = connect_broker();
+	fd = session_connect();
 	expect_forced(fd);
 	expect_back(fd, high_watermark, false);
 	expect_healthy(fd);
@@ -382,23 +364,15 @@ START_TEST(bug_B3_a_worker_killed_while_its_barrier_fails)
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("device");
-	TCase *tc = tcase_create("device");
+	TCase *tc = unit_add_case(s, "device", 240);
 
-	tcase_set_timeout(tc, 240);
 	tcase_add_loop_test(tc, bug_B3_a_disk_that_loses_what_it_took, 0, LOGS);
 	tcase_add_loop_test(tc, bug_B3_a_worker_killed_with_such_a_disk, 0, LOGS);
 	tcase_add_loop_test(tc, bug_B3_a_broker_started_anew_with_such_a_disk, 0, LOGS);
 	tcase_add_test(tc, bug_B3_a_worker_killed_while_its_barrier_fails);
-	suite_add_tcase(s, tc);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

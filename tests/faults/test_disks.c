@@ -15,32 +15,11 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
-#include "tests/kit/procs.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { PATH_BYTES = BROKER_PATH_BYTES * 2, SOON_MS = 20000, MODES = 2, KIB = 1024, MIB = 1024 * 1024 };
 
 static const char *const modes[MODES] = { "file", "mapped" };
-
-static struct broker broker;
-
-static int
-connect_tcp(void)
-{
-	int fd = wire_connect_tcp(broker.port);
-
-	ck_assert_int_ge(fd, 0);
-	return fd;
-}
-
-static void
-finish(void)
-{
-	broker_stop(&broker);
-	broker_end(&broker);
-}
 
 /* ---- a ledger of what was acknowledged ---------------------------------------------------------------------------- */
 
@@ -123,16 +102,9 @@ prepare_small(int mode, const char *topics, const char *log, const char *mount_o
 }
 
 static void
-start_small(void)
-{
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
-}
-
-static void
 finish_small(void)
 {
-	finish();
+	session_end();
 	ck_assert_int_eq(umount2(broker.data_dir, MNT_DETACH), 0);
 }
 
@@ -172,8 +144,8 @@ START_TEST(bug_A9_a_full_disk_cuts_a_write)
 	    "size=2m,mode=0750"))
 		return;
 	put_ballast(ballast, 0, MIB);
-	start_small();
-	fd = connect_tcp();
+	session_launch();
+	fd = session_connect();
 	while (produce_batch(fd, &ledger, WIRE_WRITTEN, 3001) == 0)
 		ck_assert_int_lt(ledger.next, 1000);
 	for (int i = 0; i < 20; i++)
@@ -191,8 +163,7 @@ START_TEST(bug_A9_a_full_disk_cuts_a_write)
 	for (int round = 0; round < 2; round++) {
 		close(fd);
 		broker_kill(&broker);
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		expect_ledger(fd, &ledger);
 		ck_assert_int_eq(produce_batch(fd, &ledger, WIRE_FORCED, 99), 0);
 	}
@@ -238,9 +209,9 @@ START_TEST(bug_B12_full_disk_then_killed)
 		ledgers[p].partition = p;
 	for (int round = 0; round < ROUNDS; round++)
 		put_ballast(ballast[round], round, MIB / 2);
-	start_small();
+	session_launch();
 	for (int round = 0; round < ROUNDS; round++) {
-		fd = connect_tcp();
+		fd = session_connect();
 		fill_disk(fd, ledgers);
 		for (int p = 0; p < PARTITIONS; p++)
 			expect_ledger(fd, &ledgers[p]);
@@ -251,8 +222,7 @@ START_TEST(bug_B12_full_disk_then_killed)
 		broker_kill(&broker);
 		if (round % 2 == 1)
 			ck_assert_int_eq(unlink(ballast[round]), 0);
-		broker_restart(&broker, NULL);
-		fd = connect_tcp();
+		fd = session_reopen(NULL);
 		for (int p = 0; p < PARTITIONS; p++) {
 			expect_ledger(fd, &ledgers[p]);
 			ck_assert_int_eq(produce_batch(fd, &ledgers[p], WIRE_FORCED, 50), 0);
@@ -278,13 +248,12 @@ START_TEST(bug_B7_started_on_a_full_disk)
 	for (int p = 0; p < PARTITIONS; p++)
 		ledgers[p].partition = p;
 	put_ballast(ballast, 0, MIB);
-	start_small();
-	fd = connect_tcp();
+	session_launch();
+	fd = session_connect();
 	fill_disk(fd, ledgers);
 	close(fd);
 	broker_kill(&broker);
-	broker_restart(&broker, NULL);
-	fd = connect_tcp();
+	fd = session_reopen(NULL);
 	for (int p = 0; p < PARTITIONS; p++)
 		expect_ledger(fd, &ledgers[p]);
 	ck_assert_int_eq(unlink(ballast), 0);
@@ -346,20 +315,18 @@ START_TEST(bug_B6_empty_partitions_take_no_room)
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 200\n", .log = log });
 	ck_assert_int_eq(mkdir(broker.data_dir, 0750), 0);
 	before = free_bytes();
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
+	session_launch();
 	ck_assert_int_lt(disk_bytes(broker.data_dir), 8 * MIB);
 	/* Others write on this disk, too; so much at once is only somebody who takes 512 MiB for each. */
 	ck_assert_int_lt(before - free_bytes(), INT64_C(10) * 1024 * MIB);
 	/* The first record does not take it either. */
-	fd = connect_tcp();
+	fd = session_connect();
 	for (int p = 0; p < EMPTY; p++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", p, WIRE_WRITTEN, "x", 1, NULL), 0);
 	ck_assert_int_lt(disk_bytes(broker.data_dir), 48 * MIB);
 	broker_partition_path(&broker, "t", 7, 0, path, sizeof path);
 	ck_assert_int_eq(procs_file_size(path), _i == 0 ? 9 : 512 * MIB);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
@@ -382,8 +349,7 @@ START_TEST(bug_A17_the_directory_is_forced_before_the_answer)
 		return;
 	}
 	snprintf(log, sizeof log, "segment_bytes = 1KiB\nflush_interval = 1h\nwrite_mode = %s\n", modes[_i]);
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = log });
-	fd = connect_tcp();
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\n", .log = log });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "x", 1, NULL), 0);
 	procs_trace(&tracer, &broker, broker.workers[0], "-y -e trace=renameat,renameat2,fsync,sendto");
 	for (int i = 0; i < REQUESTS; i++) {
@@ -413,29 +379,20 @@ START_TEST(bug_A17_the_directory_is_forced_before_the_answer)
 	ck_assert_int_eq(answers, REQUESTS);
 	ck_assert_int_ge(renames, REQUESTS / 3 - 1);
 	free(text);
-	close(fd);
-	finish();
+	session_close(fd);
 }
 END_TEST
 
-static Suite *
-suite(void)
+int
+main(void)
 {
 	Suite *s = suite_create("disks");
-	TCase *tc = tcase_create("disks");
+	TCase *tc = unit_add_case(s, "disks", 120);
 
-	tcase_set_timeout(tc, 120);
 	tcase_add_loop_test(tc, bug_A9_a_full_disk_cuts_a_write, 0, 2 * MODES);
 	tcase_add_loop_test(tc, bug_A17_the_directory_is_forced_before_the_answer, 0, MODES);
 	tcase_add_loop_test(tc, bug_B6_empty_partitions_take_no_room, 0, MODES);
 	tcase_add_loop_test(tc, bug_B7_started_on_a_full_disk, 0, MODES);
 	tcase_add_loop_test(tc, bug_B12_full_disk_then_killed, 0, MODES);
-	suite_add_tcase(s, tc);
-	return s;
-}
-
-int
-main(void)
-{
-	return broker_main(suite());
+	return broker_main(s);
 }

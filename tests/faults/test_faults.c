@@ -15,16 +15,13 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
 #include "tests/faults/faults.h"
 #include "tests/kit/ledger.h"
-#include "tests/kit/unit.h"
-#include "tests/kit/wire.h"
+#include "tests/kit/session.h"
 
 enum { PARTITIONS = 2, ROUNDS = 4, RECORD_BYTES = 600, BATCH_MAX = 12, FETCH_BYTES = 1 << 20, WAITERS = 12, HELD_MS = 50,
 	TIMEOUT_S = 600 };
 
-static struct broker broker;
 static struct faults *faults;
 static struct ledger *ledger;
 static int fd = -1;
@@ -97,13 +94,6 @@ static void
 disarm(void)
 {
 	atomic_store(&faults->kind, FAULTS_NONE);
-}
-
-static void
-start(void)
-{
-	broker_launch(&broker);
-	broker_wait_ready(&broker);
 }
 
 static void
@@ -237,7 +227,7 @@ expect_well(void)
 	disarm();
 	if (broker_count_log(&broker, "stays closed") > 0) {
 		stop();
-		start();
+		session_launch();
 	}
 	ck_assert_msg(broker_wait(all_take, NULL, BROKER_START_MS), "fault %d: it does not heal", faults->at);
 	for (int32_t i = 0; i < PARTITIONS; i++)
@@ -256,14 +246,14 @@ live(struct faults fault, bool may_be_lost, int32_t may_refuse)
 	bool hit;
 
 	arm(fault);
-	start();
+	session_launch();
 	talk(may_be_lost, may_refuse);
 	hit = was_hit();
 	if (!hit) {
 		stop();
 		hit = was_hit();
 		disarm();
-		start();
+		session_launch();
 	}
 	expect_well();
 	stop();
@@ -394,12 +384,10 @@ END_TEST
 static TCase *
 add_case(Suite *suite, const char *name, bool mapped)
 {
-	TCase *tests = tcase_create(name);
+	TCase *tests = unit_add_case(suite, name, TIMEOUT_S);
 
-	tcase_set_timeout(tests, TIMEOUT_S);
 	if (mapped)
 		tcase_add_checked_fixture(tests, broker_use_mapped, NULL);
-	suite_add_tcase(suite, tests);
 	return tests;
 }
 

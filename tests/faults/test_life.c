@@ -656,15 +656,13 @@ prepare(void)
 static void
 add_tests(Suite *suite, const char *name, void (*mode)(void))
 {
-	TCase *tests = tcase_create(name);
+	TCase *tests = unit_add_case(suite, name, 120);
 
-	tcase_set_timeout(tests, 120);
 	tcase_add_checked_fixture(tests, mode, NULL);
 	tcase_add_checked_fixture(tests, prepare, NULL);
 	tcase_add_loop_test(tests, A21_K_any_call_of_a_life_fails, 0, WHAT_FAILS);
 	tcase_add_loop_test(tests, A21_K_any_allocation_of_a_life_fails, 0, 3);
 	tcase_add_loop_test(tests, A21_K_a_process_ends_at_any_call_of_a_life, 0, FORMATS);
-	suite_add_tcase(suite, tests);
 }
 
 int

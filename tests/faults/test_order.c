@@ -193,20 +193,12 @@ START_TEST(bug_K1_no_answer_leaves_before_all_of_it_is_forced)
 }
 END_TEST
 
-static Suite *
-suite(void)
-{
-	Suite *s = suite_create("order");
-	TCase *tc = tcase_create("order");
-
-	tcase_set_timeout(tc, 120);
-	tcase_add_loop_test(tc, bug_K1_no_answer_leaves_before_all_of_it_is_forced, 0, MODES);
-	suite_add_tcase(s, tc);
-	return s;
-}
-
 int
 main(void)
 {
-	return broker_main(suite());
+	Suite *s = suite_create("order");
+	TCase *tc = unit_add_case(s, "order", 120);
+
+	tcase_add_loop_test(tc, bug_K1_no_answer_leaves_before_all_of_it_is_forced, 0, MODES);
+	return broker_main(s);
 }

@@ -71,11 +71,9 @@ powercut_suite(void)
 	Suite *suite = suite_create("power cut");
 
 	for (int workload = 0; workload < WORKLOAD_COUNT; workload++) {
-		TCase *tests = tcase_create(workload_name(workload));
+		TCase *tests = unit_add_case(suite, workload_name(workload), TIMEOUT_S);
 
-		tcase_set_timeout(tests, TIMEOUT_S);
 		add_modes(tests, workload);
-		suite_add_tcase(suite, tests);
 	}
 	return suite;
 }

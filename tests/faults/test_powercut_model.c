@@ -827,8 +827,8 @@ START_TEST(K_recorder_does_not_pass_over_what_it_cannot_tell)
 }
 END_TEST
 
-static Suite *
-model_suite(void)
+int
+main(void)
 {
 	Suite *suite = suite_create("power cut model");
 	TCase *files = tcase_create("model"), *rest = tcase_create("ledger and recorder");
@@ -863,11 +863,5 @@ model_suite(void)
 	tcase_add_test(rest, K_recorder_tells_of_what_lies_below_its_root_alone);
 	tcase_add_test(rest, K_recorder_does_not_pass_over_what_it_cannot_tell);
 	suite_add_tcase(suite, rest);
-	return suite;
-}
-
-int
-main(void)
-{
-	return unit_run(model_suite());
+	return unit_run(suite);
 }

@@ -389,18 +389,15 @@ int
 main(void)
 {
 	Suite *suite = suite_create("storage faults");
-	TCase *file = tcase_create("file"), *mapped = tcase_create("mapped");
+	TCase *file = unit_add_case(suite, "file", 120);
+	TCase *mapped = unit_add_case(suite, "mapped", 120);
 
 	/* Thousands of logs, with reads that go to the disk: one in memory will do. */
 	if (access("/dev/shm", W_OK) == 0)
 		setenv("TMPDIR", "/dev/shm", 0);
 	every = 1 + 4 * (unit_sample() - 1);
-	tcase_set_timeout(file, 120);
-	tcase_set_timeout(mapped, 120);
 	tcase_add_checked_fixture(file, logkit_file_mode, NULL);
 	tcase_add_checked_fixture(mapped, logkit_mapped_mode, NULL);
-	suite_add_tcase(suite, file);
-	suite_add_tcase(suite, mapped);
 	add_tests(file);
 	add_tests(mapped);
 	return unit_run(suite);

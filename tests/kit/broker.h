@@ -5,7 +5,7 @@
  * Whatever goes wrong in here fails the test (ck_abort), with the broker's last log lines on stderr. Check runs each test
  * in a process group of its own and kills what is left of it; broker_main removes the directories of all tests.
  *
- *	int main(void) { return broker_main(suite()); }
+ * A test with one broker uses it through session.h.
  *
  * Environment: LOGBROKER_BUILD (where the programs are; otherwise the test program's directory and the ones above it),
  * LOGBROKER_TEST_SCALE (loops are that much longer; 1), LOGBROKER_TEST_KEEP (leave the directories), LOGBROKER_TEST_SEED,

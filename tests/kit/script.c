@@ -11,9 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/kit/broker.h"
 #include "tests/kit/runtool.h"
-#include "tests/kit/unit.h"
+#include "tests/kit/session.h"
 
 /* The shell's standard input is a socket, on which `broker` sends its order and waits for the answer. */
 static const char functions[] =
@@ -23,7 +22,6 @@ static const char functions[] =
     "broker() { printf %s \"$1\" >&0; read -r answer; }\n";
 
 static const struct script *all_scripts;
-static struct broker broker;
 
 static void
 write_script(const char *path, const char *text)
@@ -74,8 +72,7 @@ START_TEST(script_prints_what_is_expected)
 	ck_assert_msg(strcmp(run.out, script->output) == 0 && (script->message == NULL || strstr(run.err, script->message) != NULL),
 	    "stdout:\n%.500s\nstderr:\n%.1500s", run.out, run.err);
 	run_free(&run);
-	broker_stop(&broker);
-	broker_end(&broker);
+	session_end();
 }
 END_TEST
 
@@ -86,11 +83,9 @@ script_main(const char *suite_name, const struct script *scripts, size_t count)
 
 	all_scripts = scripts;
 	for (int i = 0; i < (int)count; i++) {
-		TCase *tcase = tcase_create(scripts[i].name);
+		TCase *tcase = unit_add_case(suite, scripts[i].name, 2 * UNIT_TIMEOUT_S);
 
-		tcase_set_timeout(tcase, 2 * UNIT_TIMEOUT_S);
 		tcase_add_loop_test(tcase, script_prints_what_is_expected, i, i + 1);
-		suite_add_tcase(suite, tcase);
 	}
 	return broker_main(suite);
 }

@@ -109,6 +109,16 @@ unit_skip(const char *reason)
 	fflush(stdout);
 }
 
+TCase *
+unit_add_case(Suite *suite, const char *name, double timeout_s)
+{
+	TCase *tcase = tcase_create(name);
+
+	tcase_set_timeout(tcase, timeout_s);
+	suite_add_tcase(suite, tcase);
+	return tcase;
+}
+
 int
 unit_run(Suite *suite)
 {

@@ -29,6 +29,9 @@ int unit_open_descriptors(void);
 /* Reports that the running test or a part of it cannot run here. Prints one line per test, which ./runtests counts. */
 void unit_skip(const char *reason);
 
+/* Adds a test case to the suite. The timeout applies to each of its tests. */
+TCase *unit_add_case(Suite *suite, const char *name, double timeout_s);
+
 /* Runs a suite, frees it; returns the exit status. Prints the seed when something has failed. */
 int unit_run(Suite *suite);
 
