@@ -575,10 +575,7 @@ pause_reading(int client)
 	wait_output_blocked(client);
 	while (wire_now_ms() < began + PAUSE_MS)
 		usleep(10000);
-	if (wire_now_ms() < began + STALL_TIMEOUT_MS * 9 / 10)
-		return true;
-	unit_skip("this machine is too busy");
-	return false;
+	return wire_now_ms() < began + STALL_TIMEOUT_MS * 9 / 10;
 }
 
 /* Reads on until so many bytes, from the first one on, are there. */
@@ -620,12 +617,15 @@ sent_to_us(int client)
  * flush: whoever has read something has a whole request_timeout again. Two pauses, each most of it, with megabytes read at
  * full speed between them. In the second one no less is under way than in the first (so the receive buffer is small at
  * first), and only what was read meanwhile tells them from one long pause.
+ * Returns false if a pause was too long to prove anything.
  */
-START_TEST(pauses_of_a_reader_do_not_add_up)
+static bool
+read_with_two_pauses(void)
 {
 	enum { PAYLOAD = 8 * MIB - 1000, ANSWER = 4 + 4 + 2 + 8 + 4 + 8 + PAYLOAD };	/* one record */
 	struct wire_bytes frames = { 0 }, answers = { 0 };
 	int client, wide = MIB;
+	bool checked = false;
 
 	fd = session_open(&(struct broker_config){ .broker = "request_timeout = 2s\n" });
 	produce_zeros(fd, "t", 0, PAYLOAD);
@@ -646,11 +646,21 @@ START_TEST(pauses_of_a_reader_do_not_add_up)
 		if (pause_reading(client)) {
 			read_on(client, &answers, (size_t)LARGEST_FETCHES * ANSWER);
 			ck_assert(wire_silent(client, 0));
+			checked = true;
 		}
 	}
 	wire_bytes_free(&answers);
 	close(client);
 	session_close(fd);
+	return checked;
+}
+
+START_TEST(pauses_of_a_reader_do_not_add_up)
+{
+	for (int attempt = 0; attempt < 5; attempt++)
+		if (read_with_two_pauses())
+			return;
+	unit_skip("this machine is too busy");
 }
 END_TEST
 
