@@ -24,12 +24,13 @@
 #include "worker/storage/direct.h"
 #include "worker/inbox.h"
 #include "worker/loop/jobs.h"
+#include "worker/requests/drain.h"
 #include "worker/requests/lane.h"
 #include "worker/requests/location.h"
 #include "worker/requests/opening.h"
-#include "worker/requests/produce.h"
 #include "worker/requests/retain.h"
 #include "worker/requests/shortage.h"
+#include "worker/requests/step.h"
 #include "worker/worker.h"
 
 enum {
@@ -46,14 +47,6 @@ struct deadline {
 	int64_t armed_ns;	/* for which one; 0 = not armed */
 };
 
-/* How far the logs are handed to a replacement; see message.h. */
-enum drain {
-	DRAIN_NONE,
-	DRAIN_FORCING,		/* it still serves: a pass of forcing, so that little is left for the pause */
-	DRAIN_FINISHING,	/* the pause has begun: nothing is read any more, what was begun comes to its end */
-	DRAIN_RELEASED,		/* neither files nor board are written any more; connections go back */
-};
-
 struct process {
 	struct worker worker;
 	struct event_base *base;
@@ -63,8 +56,6 @@ struct process {
 	struct deadline flush, retain;
 	struct location location;
 	bool channel_broken;
-	enum drain drain;
-	int64_t stop_deadline_ns;	/* 0 = neither stopping nor released */
 };
 
 /* ---- Events ---- */
@@ -75,7 +66,7 @@ begin_end(struct process *p)
 {
 	struct timeval soon = { 0, STOP_LOOK_MS * 1000 };
 
-	p->stop_deadline_ns = clock_now_ns() + p->worker.drain_timeout_ns;
+	p->worker.stop_deadline_ns = clock_now_ns() + p->worker.drain_timeout_ns;
 	event_del(&p->heartbeat);
 	event_add(&p->heartbeat, &soon);
 }
@@ -83,12 +74,11 @@ begin_end(struct process *p)
 static void
 begin_stop(struct process *p)
 {
-	if (p->worker.stopping)
+	if (worker_stopping(&p->worker))
 		return;
 	log_info("stopping");
 	begin_end(p);
-	p->worker.stopping = true;
-	p->worker.draining = p->drain == DRAIN_RELEASED;
+	p->worker.state = p->worker.state == WORKER_RELEASED ? WORKER_STOPPING_RELEASED : WORKER_STOPPING;
 	p->worker.now_ns = clock_now_ns();
 	connections_stop(p->worker.connections);
 	event_del(&p->channel_readable);
@@ -99,12 +89,11 @@ begin_stop(struct process *p)
 static void
 begin_drain(struct process *p)
 {
-	if (p->drain != DRAIN_NONE || p->worker.stopping)
+	if (p->worker.state != WORKER_SERVING)
 		return;
 	log_debug("draining: a replacement is ready");
-	p->drain = DRAIN_FORCING;
 	p->worker.now_ns = clock_now_ns();
-	produce_begin_pass(&p->worker);
+	drain_begin_pass(&p->worker);
 }
 
 static void
@@ -174,7 +163,7 @@ on_channel_retry(evutil_socket_t fd, short what, void *argument)
 
 	(void)fd;
 	(void)what;
-	if (!p->worker.stopping)
+	if (!worker_stopping(&p->worker))
 		event_add(&p->channel_readable, NULL);
 }
 
@@ -187,6 +176,7 @@ on_jobs(evutil_socket_t fd, short what, void *argument)
 	(void)what;
 	p->worker.now_ns = clock_now_ns();
 	jobs_collect(p->worker.jobs);
+	step_woken(&p->worker);
 }
 
 static void
@@ -198,7 +188,7 @@ on_terminate(evutil_socket_t number, short what, void *argument)
 	(void)what;
 	if (p->channel_broken)
 		begin_stop(p);
-	else if (p->drain == DRAIN_NONE && !p->worker.stopping)
+	else if (p->worker.state == WORKER_SERVING)
 		inbox_say_replace(p->channel);
 }
 
@@ -231,15 +221,15 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 	(void)fd;
 	(void)what;
 	p->worker.now_ns = clock_now_ns();
-	if (!p->worker.stopping)
+	if (!worker_stopping(&p->worker))
 		board_set(&p->worker.counters->heartbeat_ns, p->worker.now_ns);
 	board_set(&p->worker.counters->recovered_bytes, direct_bytes_read());
 	publish_slow_job(&p->worker);
-	opening_due(&p->worker);
+	step_all(&p->worker, JOB(OPEN));
 	retain_watch_clock(&p->worker);
-	if (p->stop_deadline_ns != 0)
+	if (p->worker.stop_deadline_ns != 0)
 		return;
-	produce_upkeep_due(&p->worker);
+	step_all(&p->worker, JOB(AGE_ROLL) | JOB(FLUSH) | JOB(IDLE_UPKEEP));
 	shortage_check(&p->worker);
 	location_check(&p->location, &p->worker);
 }
@@ -253,7 +243,7 @@ on_flush(evutil_socket_t fd, short what, void *argument)
 	(void)what;
 	p->flush.armed_ns = 0;
 	p->worker.now_ns = clock_now_ns();
-	produce_flush_due(&p->worker);
+	step_flush_timer(&p->worker);
 }
 
 static void
@@ -265,7 +255,7 @@ on_retain(evutil_socket_t fd, short what, void *argument)
 	(void)what;
 	p->retain.armed_ns = 0;
 	p->worker.now_ns = clock_now_ns();
-	retain_due(&p->worker);
+	step_retention_timer(&p->worker);
 }
 
 /* ---- The loop ---- */
@@ -298,7 +288,7 @@ release(struct process *p)
 		log_fatal(1, "no memory to let go of the board");
 	inbox_say_released(p->channel, ends, count);
 	free(ends);
-	p->drain = DRAIN_RELEASED;
+	worker->state = WORKER_RELEASED;
 	begin_end(p);
 	connections_return(worker->connections);
 }
@@ -309,14 +299,12 @@ advance_drain(struct process *p)
 {
 	struct worker *worker = &p->worker;
 
-	if (worker->stopping)
+	if (worker_stopping(worker))
 		return false;
 	worker->now_ns = clock_now_ns();
-	if (p->drain == DRAIN_FORCING && produce_force_pass(worker)) {
-		worker->draining = true;
-		p->drain = DRAIN_FINISHING;
-	}
-	if (p->drain != DRAIN_FINISHING || !produce_finished(worker))
+	if (worker->state == WORKER_LEAVING && drain_force_pass(worker))
+		worker->state = WORKER_DRAINING;
+	if (worker->state != WORKER_DRAINING || !drain_finished(worker))
 		return false;
 	release(p);
 	return true;
@@ -340,20 +328,20 @@ static bool
 stopped(struct process *p)
 {
 	int64_t answered_by_ns = p->worker.now_ns + LATE_ANSWER_S * (int64_t)CLOCK_NS_PER_S;
-	bool forced, answered;
+	bool overdue, forced, answered;
 
-	if (p->stop_deadline_ns == 0)
+	if (p->worker.stop_deadline_ns == 0)
 		return false;
-	p->worker.overdue = clock_now_ns() >= p->stop_deadline_ns;
+	overdue = clock_now_ns() >= p->worker.stop_deadline_ns;
 	/* Of released logs only when the broker stops: should nobody have taken them over, nobody else forces them. */
-	forced = (p->drain == DRAIN_RELEASED && !p->worker.stopping) || produce_force_all(&p->worker);
-	if (!forced && p->stop_deadline_ns < answered_by_ns)
-		p->stop_deadline_ns = answered_by_ns;
+	forced = p->worker.state == WORKER_RELEASED || drain_force_all(&p->worker);
+	if (!forced && p->worker.stop_deadline_ns < answered_by_ns)
+		p->worker.stop_deadline_ns = answered_by_ns;
 	forced = forced && jobs_outstanding(p->worker.jobs) == 0;
 	answered = connections_unfinished(p->worker.connections) == 0 && (channel_queued(p->channel) == 0 || p->channel_broken);
-	if (forced && !answered && p->worker.overdue)
+	if (forced && !answered && overdue)
 		name_unfinished(p);
-	return forced && (answered || p->worker.overdue);
+	return forced && (answered || overdue);
 }
 
 static void
@@ -363,7 +351,7 @@ run(struct process *p)
 
 	while (!stopped(p)) {
 		event_base_loop(p->base, more ? EVLOOP_ONCE | EVLOOP_NONBLOCK : EVLOOP_ONCE);
-		more = connections_turn(p->worker.connections, produce_write_all);
+		more = connections_turn(p->worker.connections);
 		more = advance_drain(p) || more;
 		flush_channel(p);
 		arm(&p->flush, p->worker.flush_deadline_ns);
@@ -382,11 +370,11 @@ logs_opened(void *context, int32_t opened, int32_t failed)
 		log_info("serving %d partition%s", opened, opened == 1 ? "" : "s");
 	else
 		log_warning("serving %d partition%s, %d could not be opened", opened, opened == 1 ? "" : "s", failed);
-	if (p->worker.stopping)
+	if (worker_stopping(&p->worker))
 		return;
 	inbox_say_serving(p->channel, opened, failed);
 	/* What the worker before this one has left unforced. */
-	produce_flush_due(&p->worker);
+	step_flush_timer(&p->worker);
 }
 
 static struct event_base *
@@ -507,9 +495,9 @@ shut_down(struct process *p)
 	jobs_free(worker->jobs);
 	connections_free(worker->connections);
 	worker_begin_disk_call(worker);
-	if (p->drain != DRAIN_RELEASED)
+	if (worker->state == WORKER_STOPPING)
 		lane_leave_all(worker);
-	if (worker->stopping)
+	if (worker_stopping(worker))
 		retain_save_clock(worker);
 	lane_free_all(worker);
 	worker_end_disk_call(worker);

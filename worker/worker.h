@@ -3,7 +3,7 @@
  * in this turn of the loop. One thread owns it all. Knows no libevent, so that requests can be executed in a test.
  *
  * A turn: the loop hands each ready connection to intake, which executes every complete frame that is there;
- * appends are gathered per lane meanwhile; then produce_write_all writes each lane once and answers; then what has been
+ * appends are gathered per lane meanwhile; then step_woken writes each lane once and answers; then what has been
  * answered is worked on again, and at last everything is sent.
  */
 #ifndef WORKER_WORKER_H
@@ -23,6 +23,16 @@
 
 struct connections;
 struct lane;
+
+/* A replacement takes the worker through the first four states (common/message.h). A stop can begin in any of them. */
+enum worker_state {
+	WORKER_SERVING,
+	WORKER_LEAVING,		/* still serves, and flushes so that little is left for the pause */
+	WORKER_DRAINING,	/* the pause: from here on no request is executed; running jobs finish */
+	WORKER_RELEASED,	/* the replacement owns logs and board; connections return to the supervisor */
+	WORKER_STOPPING,	/* flushes, sends the last answers and exits */
+	WORKER_STOPPING_RELEASED,
+};
 
 struct worker {
 	int32_t number;			/* and that of its group */
@@ -51,20 +61,24 @@ struct worker {
 	int64_t buffered_bytes;		/* received parts of frames, and unsent answers */
 	int64_t staged_bytes;		/* appends on their way to the files, of all lanes */
 	int64_t stalled_at_bytes;	/* producers wait until less is staged; 0 = none waits */
-	bool stopping;			/* no frame is read or executed any more, nothing is held */
-	bool draining;			/* no frame is read or executed any more, and no job begun that nobody waits for */
-	bool leaving;			/* a replacement is ready: it removes files, seals by age and opens again, not this one any more */
-	bool overdue;			/* either of them, and drain_timeout is over: nothing more is read for anybody */
 
+	enum worker_state state;
+	int64_t stop_deadline_ns;	/* when drain_timeout ends; 0 = neither stopping nor released */
 	int64_t points_until_ns;	/* leaving: recovery points that cannot be stored by then are not waited for */
 
-	struct lane *dirty;		/* have gathered appends */
+	struct lane *woken;		/* see lane_wake */
 	struct log_limit foreign_limit;	/* unknown requests: a line a minute */
 	int64_t flush_deadline_ns;	/* when the next flush_interval ends; INT64_MAX = nothing unforced */
 	int64_t retain_deadline_ns;	/* when retention, or a roll by age, is due next; INT64_MAX = never */
-	int32_t retain_first;		/* the lane that is looked at first */
+	int32_t first_lane;		/* the lane that is looked at first */
 	int32_t retiring;		/* jobs under way that remove files */
 };
+
+static inline bool
+worker_stopping(const struct worker *worker)
+{
+	return worker->state >= WORKER_STOPPING;
+}
 
 /* The loop calls these two around work that can wait for the disk, so that the wait is not taken for a hang. */
 static inline void

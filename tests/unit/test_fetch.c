@@ -10,7 +10,6 @@
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/requests/fetch.h"
-#include "worker/requests/opening.h"
 
 enum { RECORD_BYTES = 108, PAYLOAD_BYTES = 100, SEGMENT_BYTES = 1080 };
 
@@ -122,13 +121,6 @@ lane_report(struct lane *of, enum board_operation operation, int error, const ch
 	board_add(&of->worker->counters->storage_errors[operation], 1);
 }
 
-void
-opening_job_ended(struct lane *of)
-{
-	ck_assert_ptr_eq(of, &lane);
-	ck_assert_ptr_null(of->load);
-}
-
 /* ---- The set-up ---- */
 
 static void
@@ -180,6 +172,7 @@ run_job(void)
 	job->run(job);
 	submitted = NULL;
 	job->done(job);
+	ck_assert_uint_eq(lane.woken_for, JOB(SWAP));
 }
 
 static bool
@@ -297,7 +290,7 @@ START_TEST(nobody_waits_for_a_client_that_has_ended_or_a_worker_that_stops)
 	conns[0].ending = true;
 	ck_assert(fetch(&conns[0], 0, 10, 1000, 0));
 	expect_answer(&conns[0], 0, 0, 0);
-	worker.stopping = true;
+	worker.state = WORKER_STOPPING;
 	ck_assert(fetch(&conns[1], 0, 10, 1000, 0));
 	expect_answer(&conns[1], 0, 0, 0);
 }

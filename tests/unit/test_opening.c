@@ -230,7 +230,7 @@ START_TEST(less_than_was_published_stays_closed)
 	ck_assert_int_eq(slot.forcing, 0);
 	ck_assert_int_eq(count_lines("partition t-0: stays closed: the log on disk ends at offset 5, but 7 had been published"), 1);
 	worker.now_ns += 1000 * S;
-	opening_due(&worker);
+	opening_start_due(&lane);
 	ck_assert_ptr_null(submitted);
 	end();
 }
@@ -302,7 +302,7 @@ fail_open_log(void)
 	ck_assert_int_eq(logkit_barrier(&kit), -1);
 	kit.p = NULL;
 	slot.state = BOARD_FAILED;
-	opening_log_failed(&lane);
+	backoff_failed(&lane.backoff, worker.now_ns);
 }
 
 /* It is tried so many seconds from now, and not before. */
@@ -310,13 +310,13 @@ static void
 expect_try(int64_t wait_s)
 {
 	worker.now_ns += wait_s * S - 1;
-	opening_due(&worker);
+	opening_start_due(&lane);
 	ck_assert_ptr_null(submitted);
 	worker.now_ns++;
-	opening_due(&worker);
+	opening_start_due(&lane);
 	ck_assert_ptr_nonnull(submitted);
 	/* And not twice. */
-	opening_due(&worker);
+	opening_start_due(&lane);
 	ck_assert_ptr_null(submitted->next);
 	run_jobs();
 }
@@ -348,7 +348,7 @@ START_TEST(a_failed_log_is_opened_again_until_it_works)
 	ck_assert_int_eq(lane.commit.durable_end, RECORDS + 2);
 	ck_assert_int_eq(retained, 2);
 	worker.now_ns += 1000 * S;
-	opening_due(&worker);
+	opening_start_due(&lane);
 	ck_assert_ptr_null(submitted);
 	end();
 }
@@ -368,13 +368,13 @@ START_TEST(the_failed_log_stays_while_its_jobs_are_under_way)
 	lane.retire = _i == 2 ? (void *)&lane : NULL;
 	worker.now_ns += 2 * S;
 	/* These touch what recovery changes. */
-	opening_due(&worker);
+	opening_start_due(&lane);
 	ck_assert_int_eq(submitted != NULL, _i >= 3);
 	lane.upkeep_running = lane.commit.running = false;
 	lane.retire = NULL;
 	/* A load only reads. */
 	lane.load = _i < 4 ? (void *)&lane : NULL;
-	opening_due(&worker);
+	opening_start_due(&lane);
 	ck_assert_ptr_nonnull(submitted);
 	/* Nor does one that closes what readers have let go of meanwhile. */
 	lane.retire = _i == 4 ? (void *)&lane : NULL;
@@ -383,7 +383,7 @@ START_TEST(the_failed_log_stays_while_its_jobs_are_under_way)
 	expect_board(BOARD_FAILED, RECORDS + 2, RECORDS);
 	lane.load = NULL;
 	lane.retire = NULL;
-	opening_job_ended(&lane);
+	opening_swap(&lane);
 	ck_assert_ptr_ne(lane.log, failed);
 	expect_board(BOARD_OPEN, RECORDS + 2, RECORDS + 2);
 	end();
@@ -462,10 +462,9 @@ START_TEST(a_worker_that_stops_tries_nothing)
 {
 	begin();
 	fail_open_log();
-	worker.stopping = _i == 0;
-	worker.leaving = _i == 1;
+	worker.state = _i == 0 ? WORKER_STOPPING : WORKER_LEAVING;
 	worker.now_ns += 1000 * S;
-	opening_due(&worker);
+	opening_start_due(&lane);
 	ck_assert_ptr_null(submitted);
 	logkit_clear_fault();
 	end();

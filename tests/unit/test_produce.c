@@ -10,10 +10,11 @@
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
+#include "worker/requests/drain.h"
 #include "worker/requests/fetch.h"
-#include "worker/requests/opening.h"
 #include "worker/requests/produce.h"
 #include "worker/requests/retain.h"
+#include "worker/requests/step.h"
 #include "worker/recovery/stop_marker.h"
 
 enum { PAYLOAD_BYTES = 100, RECORD_BYTES = 8 + PAYLOAD_BYTES, SEGMENT_BYTES = 20 * RECORD_BYTES, JOBS_MAX = 16 };
@@ -175,18 +176,6 @@ jobs_submit_read(struct jobs *jobs, struct job *job)
 	jobs_submit(jobs, job);
 }
 
-void
-opening_log_failed(struct lane *of)
-{
-	ck_assert_ptr_eq(of, &lane);
-}
-
-void
-opening_job_ended(struct lane *of)
-{
-	ck_assert_ptr_eq(of, &lane);
-}
-
 struct partition_roll *__real_partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, int32_t count);
 struct partition_roll *__wrap_partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, int32_t count);
 
@@ -341,6 +330,7 @@ collect(void)
 		take_out(ran, &ran_count, 0);
 		job->done(job);
 	}
+	step_woken(&worker);
 }
 
 static void
@@ -370,7 +360,7 @@ turn(void)
 	for (size_t i = 0; i < CONNS; i++)
 		if (conns[i].state == RESUMED)
 			fetch(&conns[i]);
-	produce_write_all(&worker);
+	step_woken(&worker);
 }
 
 static void
@@ -418,7 +408,7 @@ expect_nobody_forgotten(void)
 	}
 	ck_assert_int_eq(lane.visible_bytes, partition_visible_bytes(lane.log));
 	/* Producers neither. */
-	if (waiting_count + ran_count == 0 && !lane.dirty)
+	if (waiting_count + ran_count == 0 && lane.woken_for == 0)
 		ck_assert_int_eq(outstanding, 0);
 }
 
@@ -465,8 +455,8 @@ act(uint32_t *random)
 		break;
 	case 10:
 		worker.now_ns += S;
-		produce_upkeep_due(&worker);
-		retain_due(&worker);
+		step_all(&worker, JOB(AGE_ROLL) | JOB(FLUSH) | JOB(IDLE_UPKEEP));
+		step_retention_timer(&worker);
 		logkit_set_memory(unit_random(random) % 2 == 0 ? LOGKIT_WARM : LOGKIT_COLD);
 		break;
 	default:
@@ -535,7 +525,7 @@ begin_both(void)
 {
 	open_with_much_unforced();
 	produce(1, CODEC_ACK_FORCED);
-	produce_write_all(&worker);
+	step_woken(&worker);
 	ck_assert_uint_eq(waiting_count, 2);
 	ck_assert_ptr_eq(waiting[0], &lane.job);
 	ck_assert_ptr_eq(waiting[1], &lane.upkeep_job);
@@ -559,6 +549,7 @@ START_TEST(a_barrier_that_fails_beside_an_upkeep_is_told_once)
 	expect_one_failure(1);
 	run_all();
 	expect_one_failure(1);
+	ck_assert_int_eq(count_lines(strerror(EIO)), 1);
 }
 END_TEST
 
@@ -571,6 +562,7 @@ START_TEST(an_upkeep_that_fails_beside_a_barrier_is_told_once)
 	expect_one_failure(0);
 	run_all();
 	expect_one_failure(0);
+	ck_assert_int_eq(count_lines(strerror(EIO)), 1);
 }
 END_TEST
 
@@ -584,10 +576,10 @@ refuse_in_part(bool cut)
 	produce(1, CODEC_ACK_WRITTEN);
 	run_all();
 	produce(1, CODEC_ACK_FORCED);
-	produce_write_all(&worker);
+	step_woken(&worker);
 	logkit_set_fault((struct logkit_fault){ .call = call, .at = cut ? 1 : 2, .error = ENOSPC, .sticky = true });
 	produce(4, CODEC_ACK_WRITTEN);
-	produce_write_all(&worker);
+	step_woken(&worker);
 	ck_assert_int_eq(refused, 1);
 	logkit_set_fault((struct logkit_fault){ .call = CALL_FTRUNCATE, .at = 1, .error = cut ? 0 : EIO });
 }
@@ -598,7 +590,7 @@ START_TEST(bug_A9_a_batch_waits_until_what_was_refused_is_cut_off_durably)
 	refuse_in_part(true);
 	produce(1, CODEC_ACK_WRITTEN);
 	for (int barriers = 2; barriers > 0; barriers--) {
-		produce_write_all(&worker);
+		step_woken(&worker);
 		ck_assert_int_eq(produced, 2 - (barriers == 2));
 		ck_assert_ptr_eq(waiting[0], &lane.job);
 		run_job(0);
@@ -645,7 +637,7 @@ START_TEST(a_roll_that_cannot_begin_says_why)
 		lane.log_limits[BOARD_ROLL] = (struct log_limit){ 0 };
 		roll_error = EPROTO;
 		produce(batches[i], CODEC_ACK_WRITTEN);
-		produce_write_all(&worker);
+		step_woken(&worker);
 		ck_assert_int_eq(refused, (int64_t)i + 1);
 		ck_assert_int_eq(count_lines(strerror(EPROTO)), 1);
 	}
@@ -680,7 +672,7 @@ START_TEST(a_roll_by_age_that_cannot_begin_is_tried_again)
 	worker.retain_deadline_ns = INT64_MAX;
 	roll_error = ENOMEM;
 	produce(1, CODEC_ACK_WRITTEN);
-	produce_roll_due(&lane);
+	step(&lane, JOB(AGE_ROLL));
 	ck_assert_int_eq(board_get(&counters.storage_errors[BOARD_ROLL]), 1);
 	ck_assert_uint_eq(waiting_count, 0);
 	ck_assert_int_eq(worker.retain_deadline_ns, worker.now_ns + S);
@@ -689,7 +681,7 @@ START_TEST(a_roll_by_age_that_cannot_begin_is_tried_again)
 	ck_assert_int_eq(produced, 2);
 	ck_assert_int_eq(partition_segments(lane.log), 1);
 	worker.now_ns += S;
-	retain_due(&worker);
+	step_retention_timer(&worker);
 	run_all();
 	ck_assert_int_eq(partition_segments(lane.log), 2);
 }
@@ -774,7 +766,7 @@ START_TEST(a_roll_by_age_that_fails_refuses_nobody)
 	produce(1, CODEC_ACK_WRITTEN);
 	run_all();
 	worker.now_ns = clock_now_ns() + 2 * S;
-	produce_roll_due(&lane);
+	step(&lane, JOB(AGE_ROLL));
 	ck_assert_ptr_nonnull(lane.roll);
 	for (int i = 0; i < _i; i++)
 		produce(1, CODEC_ACK_WRITTEN);
@@ -913,9 +905,9 @@ START_TEST(a_closed_log_begins_nothing)
 	worker.now_ns = clock_now_ns() + 2 * S;
 	log = lane.log;
 	lane.log = NULL;
-	produce_flush_due(&worker);
-	produce_upkeep_due(&worker);
-	ck_assert(produce_force_all(&worker));
+	step_flush_timer(&worker);
+	step_all(&worker, JOB(AGE_ROLL) | JOB(FLUSH) | JOB(IDLE_UPKEEP));
+	ck_assert(drain_force_all(&worker));
 	ck_assert_uint_eq(waiting_count, 0);
 	lane.log = log;
 }
@@ -930,12 +922,11 @@ START_TEST(a_worker_that_goes_rolls_nothing_for_its_age)
 	produce(1, CODEC_ACK_WRITTEN);
 	run_all();
 	worker.now_ns = clock_now_ns() + 2 * S;
-	worker.stopping = _i == 0;
-	worker.leaving = _i == 1;
-	produce_roll_due(&lane);
+	worker.state = _i == 0 ? WORKER_STOPPING : WORKER_LEAVING;
+	step(&lane, JOB(AGE_ROLL));
 	ck_assert_uint_eq(waiting_count, 0);
-	worker.stopping = worker.leaving = false;
-	produce_roll_due(&lane);
+	worker.state = WORKER_SERVING;
+	step(&lane, JOB(AGE_ROLL));
 	ck_assert_uint_eq(waiting_count, 1);
 	run_all();
 }
@@ -945,13 +936,13 @@ START_TEST(D03_what_nobody_waits_for_is_the_next_workers_to_force)
 {
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 	lane.commit.flush_records = 1;
-	worker.draining = true;
+	worker.state = WORKER_DRAINING;
 	produce(1, CODEC_ACK_WRITTEN);
-	produce_write_all(&worker);
-	produce_flush_due(&worker);
+	step_woken(&worker);
+	step_flush_timer(&worker);
 	ck_assert_uint_eq(waiting_count, 0);
 	produce(1, CODEC_ACK_FORCED);
-	produce_write_all(&worker);
+	step_woken(&worker);
 	ck_assert_uint_eq(waiting_count, 1);
 	run_all();
 	ck_assert_int_eq(partition_durable_end(lane.log), 2);
@@ -985,24 +976,24 @@ START_TEST(D03_what_may_take_long_comes_to_its_end_first)
 
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 	produce(1, CODEC_ACK_WRITTEN);
-	ck_assert(!produce_finished(&worker));
-	produce_write_all(&worker);
-	produce_begin_pass(&worker);
+	ck_assert(!drain_finished(&worker));
+	step_woken(&worker);
+	drain_begin_pass(&worker);
 	put_under_way(what);
-	ck_assert_int_eq(produce_finished(&worker), !what->waits);
-	ck_assert_int_eq(produce_force_pass(&worker), what->closed);
+	ck_assert_int_eq(drain_finished(&worker), !what->waits);
+	ck_assert_int_eq(drain_force_pass(&worker), what->closed);
 	ck_assert_uint_eq(waiting_count, what->waits || what->closed ? 0 : 1);
-	ck_assert_int_eq(produce_finished(&worker), what->closed);
+	ck_assert_int_eq(drain_finished(&worker), what->closed);
 	put_under_way(&(struct under_way){ .waits = false });
 	/* It is forced, then the point is stored. */
-	while (!produce_force_pass(&worker)) {
+	while (!drain_force_pass(&worker)) {
 		run_job(0);
 		collect();
 		turns++;
 	}
 	ck_assert_int_eq(turns, what->closed ? 0 : 2);
 	ck_assert_int_eq(partition_durable_end(lane.log), what->closed ? 0 : 1);
-	ck_assert(produce_finished(&worker));
+	ck_assert(drain_finished(&worker));
 }
 END_TEST
 
@@ -1011,14 +1002,14 @@ START_TEST(D03_a_failed_log_holds_nobody_up)
 {
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 	produce(1, CODEC_ACK_FORCED);
-	produce_write_all(&worker);
+	step_woken(&worker);
 	fail_force(CALL_FDATASYNC);
 	run_all();
 	ck_assert(partition_failed(lane.log));
-	produce_begin_pass(&worker);
-	ck_assert(produce_force_pass(&worker));
-	ck_assert(produce_finished(&worker));
-	ck_assert(produce_force_all(&worker));
+	drain_begin_pass(&worker);
+	ck_assert(drain_force_pass(&worker));
+	ck_assert(drain_finished(&worker));
+	ck_assert(drain_force_all(&worker));
 	ck_assert_uint_eq(waiting_count, 0);
 }
 END_TEST
@@ -1027,11 +1018,11 @@ END_TEST
 START_TEST(D03_a_pass_ends_in_time_under_a_load)
 {
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
-	produce_begin_pass(&worker);
+	drain_begin_pass(&worker);
 	lane.upkeep_running = true;
-	ck_assert(!produce_force_pass(&worker) && !produce_finished(&worker));
+	ck_assert(!drain_force_pass(&worker) && !drain_finished(&worker));
 	worker.now_ns += S;
-	ck_assert(produce_force_pass(&worker));
+	ck_assert(drain_force_pass(&worker));
 	lane.upkeep_running = false;
 }
 END_TEST
@@ -1095,15 +1086,15 @@ END_TEST
 START_TEST(D03_a_worker_that_leaves_removes_nothing)
 {
 	open_lane(LOG_VISIBLE_WRITTEN, SEGMENT_BYTES, 0);
-	worker.leaving = true;
+	worker.state = WORKER_LEAVING;
 	produce(60, CODEC_ACK_WRITTEN);
 	run_all();
 	ck_assert_int_eq(partition_segments(lane.log), 3);
 	retain_opened(&lane);
-	retain_due(&worker);
+	step_retention_timer(&worker);
 	ck_assert_uint_eq(waiting_count, 0);
 	ck_assert_int_eq(partition_log_start(lane.log), 0);
-	worker.leaving = false;
+	worker.state = WORKER_SERVING;
 	retain_opened(&lane);
 	ck_assert_uint_eq(waiting_count, 1);
 	run_all();

@@ -14,6 +14,7 @@
 #include "common/log.h"
 #include "worker/loop/conn_state.h"
 #include "worker/requests/fetch.h"
+#include "worker/requests/step.h"
 #include "worker/loop/intake.h"
 #include "worker/loop/move.h"
 
@@ -182,7 +183,7 @@ drained(struct conn *conn)
 	if (conn->phase == FINISHING && !conn_owes(conn))
 		begin_discard(conn);
 	else if (conn->phase == SERVING && conn->blocked == BLOCKED_MOVE && conn->retry_ns == 0 && !conn_owes(conn) &&
-	    !conn_worker(conn)->stopping)
+	    !worker_stopping(conn_worker(conn)))
 		move_out(conn);
 	else if (conn->blocked == BLOCKED_OUTPUT)
 		conn_schedule(conn);
@@ -232,7 +233,7 @@ read_ahead(struct conn *conn, bool cold)
 	struct conn_read *reading;
 	struct slice_read read;
 
-	if (conn_worker(conn)->overdue) {
+	if (conn_worker(conn)->stop_deadline_ns != 0 && conn_worker(conn)->now_ns >= conn_worker(conn)->stop_deadline_ns) {
 		if (!cold)
 			return;
 		conn_blame(conn, "drain_timeout is over, and the rest of its answer is not in memory");
@@ -318,7 +319,7 @@ work(struct conn *conn)
 		intake_look_for_end(conn);
 	if (conn_is_held(conn) && conn->ending)
 		fetch_wake(&conn->hold, BOARD_WAKEUP_END);
-	if (conn->phase == SERVING && !conn_worker(conn)->stopping && !conn_worker(conn)->draining && !conn->dead)
+	if (conn->phase == SERVING && conn_worker(conn)->state < WORKER_DRAINING && !conn->dead)
 		intake_serve(conn);
 	else if (conn->phase == DISCARDING)
 		intake_discard(conn);
@@ -427,7 +428,7 @@ flush_next_bulk(struct connections *set)
 }
 
 bool
-connections_turn(struct connections *set, void (*write_appends)(struct worker *worker))
+connections_turn(struct connections *set)
 {
 	struct conn *conn;
 
@@ -441,7 +442,7 @@ connections_turn(struct connections *set, void (*write_appends)(struct worker *w
 		set->worker->now_ns = clock_now_ns();
 		work_on_ready(set);
 		set->worker->now_ns = clock_now_ns();
-		write_appends(set->worker);
+		step_woken(set->worker);
 		if (TAILQ_EMPTY(&set->ready))
 			break;
 	}
@@ -553,7 +554,7 @@ void
 connections_take(struct connections *set, const struct message_connection *message, const uint8_t *inline_bytes, int socket_fd,
     int spill_fd)
 {
-	struct conn *conn = set->worker->stopping ? NULL : calloc(1, sizeof(*conn));
+	struct conn *conn = worker_stopping(set->worker) ? NULL : calloc(1, sizeof(*conn));
 
 	if (conn == NULL) {
 		refuse_connection(set, socket_fd, spill_fd);

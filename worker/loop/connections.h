@@ -28,9 +28,9 @@ void connections_take(struct connections *set, const struct message_connection *
 
 /*
  * The body of a turn: works on every ready connection until nothing is ready or some rounds are over, with
- * `write_appends` called between the rounds; then sends. Returns true when there is more to do at once.
+ * step_woken called between the rounds; then sends. Returns true when there is more to do at once.
  */
-bool connections_turn(struct connections *set, void (*write_appends)(struct worker *worker));
+bool connections_turn(struct connections *set);
 
 /* Stopping: no connection reads or executes any more, what is held is answered at once. */
 void connections_stop(struct connections *set);

@@ -84,7 +84,7 @@ execute_fetch(struct conn *conn, struct lane *lane, const struct codec_request *
 {
 	if (conn_owes(conn))
 		return DISPATCH_WHEN_ANSWERED;
-	if (lane->dirty && !conn_deferred(conn))
+	if (lane->woken_for != 0 && !conn_deferred(conn))
 		return DISPATCH_BEHIND_APPENDS;
 	return fetch_execute(conn, lane, request) ? DISPATCH_EXECUTED : DISPATCH_LATER;
 }

@@ -4,8 +4,6 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "worker/requests/opening.h"
-
 /* What to send, or the error to send instead. A cold segment is none of both: see fetch_execute. */
 struct outcome {
 	enum codec_error error;
@@ -119,20 +117,18 @@ hold(struct conn *conn, struct lane *lane, const struct codec_request *request, 
 static void
 run_load(struct job *job)
 {
-	struct lane *lane = (struct lane *)((char *)job - offsetof(struct lane, load_job));
-
-	partition_load_run(lane->load);
+	partition_load_run(LANE_OF(job, load_job)->load);
 }
 
 static void
 load_done(struct job *job)
 {
-	struct lane *lane = (struct lane *)((char *)job - offsetof(struct lane, load_job));
+	struct lane *lane = LANE_OF(job, load_job);
 
 	if (partition_load_finish(lane->log, lane->load) != 0)
 		lane_count_error(lane, BOARD_READ);
 	lane->load = NULL;
-	opening_job_ended(lane);
+	lane_wake(lane, JOB(SWAP));
 	conn_resume_all(lane->worker->connections);
 	fetch_wake_due(lane);
 }
@@ -141,14 +137,14 @@ load_done(struct job *job)
 static enum codec_error
 load(struct lane *lane, int64_t offset)
 {
-	if (lane->load != NULL)
+	if (!rules_may_start(lane, JOB_LOAD))
 		return CODEC_NONE;
+	lane->load_stores_nothing = !rules_may_start(lane, JOB_INDEX);
 	lane->load = partition_load_begin(lane->log, offset);
 	if (lane->load == NULL) {
 		lane_report(lane, BOARD_READ, errno, "cannot open a sealed segment");
 		return CODEC_STORAGE_FAILURE;
 	}
-	lane->load_stores_nothing = lane->worker->leaving;
 	if (lane->load_stores_nothing)
 		partition_load_store_nothing(lane->load);
 	lane->load_job = (struct job){ run_load, load_done, NULL };
@@ -160,7 +156,7 @@ bool
 fetch_execute(struct conn *conn, struct lane *lane, const struct codec_request *request)
 {
 	struct outcome o = look(lane, request->fetch_offset);
-	bool may_wait = request->max_wait_ms > 0 && !conn_ending(conn) && !lane->worker->stopping;
+	bool may_wait = request->max_wait_ms > 0 && !conn_ending(conn) && !worker_stopping(lane->worker);
 
 	if (conn_held_until_ns(conn) != 0 && conn_held_until_ns(conn) <= clock_now_ns())
 		may_wait = false;
@@ -262,6 +258,16 @@ void
 fetch_wake_due(struct lane *lane)
 {
 	answer_chain(hold_take_due(&lane->holds), lane, BOARD_WAKEUP_DATA);
+}
+
+void
+fetch_wake_visible(struct lane *lane)
+{
+	int64_t bytes = partition_visible_bytes(lane->log);
+
+	hold_appended(&lane->holds, bytes - lane->visible_bytes);
+	lane->visible_bytes = bytes;
+	fetch_wake_due(lane);
 }
 
 void

@@ -1,4 +1,4 @@
-/* FETCH: range check, place, slice; or into the hold until there is something to send. */
+/* FETCH: range check, place, slice; a long FETCH waits in a hold (hold.h) until there is enough to send. */
 #ifndef WORKER_FETCH_H
 #define WORKER_FETCH_H
 
@@ -16,6 +16,8 @@ bool fetch_execute(struct conn *conn, struct lane *lane, const struct codec_requ
 
 /* Answers the readers for whom enough has been appended. */
 void fetch_wake_due(struct lane *lane);
+/* The same, after counting the bytes that have become visible. */
+void fetch_wake_visible(struct lane *lane);
 
 /* Answers the readers that are held below an offset: the log begins there now. */
 void fetch_wake_below(struct lane *lane, int64_t offset);

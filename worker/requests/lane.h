@@ -17,6 +17,7 @@
 #include "worker/loop/conn.h"
 #include "worker/requests/hold.h"
 #include "worker/loop/jobs.h"
+#include "worker/requests/rules.h"
 #include "worker/storage/partition.h"
 #include "worker/storage/retention.h"
 #include "worker/worker.h"
@@ -39,6 +40,8 @@ struct lane {
 	char name[TOPICS_DIRECTORY_BYTES];	/* "<topic>-<partition>" */
 	struct partition *log;			/* NULL: closed; it may have failed */
 	struct board_partition *slot;
+	unsigned woken_for;			/* jobs that the next step checks; 0 = not in worker->woken */
+	struct lane *next_woken;
 
 	/* Opening the log, see opening.h. */
 	bool opening;			/* a job is under way */
@@ -47,8 +50,6 @@ struct lane {
 	struct log_limit opening_limit;
 
 	/* Appends on their way to the file. */
-	struct lane *next_dirty;
-	bool dirty;
 	uint8_t *staged;		/* records as they stand on disk, whole batches */
 	size_t staged_head, staged_tail, staged_capacity;
 	struct reply_queue to_write;	/* a reply for each staged batch */
@@ -62,7 +63,7 @@ struct lane {
 	uint8_t *roll_batch;		/* the batch larger than a segment that the roll carries, or NULL */
 	int64_t roll_again_ns;		/* no roll by age before: the last one has failed */
 
-	enum lane_passage passage;	/* see produce_force_pass */
+	enum lane_passage passage;	/* see drain.h */
 	int64_t passage_end;
 
 	/* Looking after the active segment: beside barriers, never beside a roll. */
@@ -88,6 +89,40 @@ struct lane {
 
 	struct log_limit log_limits[BOARD_OPERATION_COUNT];	/* what goes wrong with this partition */
 };
+
+#define LANE_OF(pointer, member) ((struct lane *)((char *)(pointer) - offsetof(struct lane, member)))
+
+static inline enum record_format
+lane_format(const struct lane *lane)
+{
+	return (enum record_format)lane->topic->log.record_format;
+}
+
+static inline bool
+lane_writable(const struct lane *lane)
+{
+	return lane->log != NULL && !partition_failed(lane->log);
+}
+
+/* Queues the lane for step_woken. `jobs`: the JOB() bits of what may be due now. */
+static inline void
+lane_wake(struct lane *lane, unsigned jobs)
+{
+	if (lane->woken_for == 0) {
+		lane->next_woken = lane->worker->woken;
+		lane->worker->woken = lane;
+	}
+	lane->woken_for |= jobs;
+}
+
+/* Answers a PRODUCE that has left the lane's queues. */
+static inline void
+lane_answer(struct lane *lane, struct reply *reply, enum codec_error error)
+{
+	reply->queued = false;
+	reply->high_watermark = partition_visible_end(lane->log);
+	conn_answer(lane->worker, reply, error);
+}
 
 /* Makes the lanes of this worker's group, all closed. Returns 0, or -1 with errno ENOMEM. */
 int lane_create_all(struct worker *worker);

@@ -65,21 +65,13 @@ close_log(struct worker *worker, struct partition *log)
 
 /* ---- A log that is open ---- */
 
-/* Of the jobs that the lane's log still has, these touch what recovery changes. */
-static bool
-has_writing_jobs(const struct lane *lane)
-{
-	return lane->commit.running || lane->upkeep_running || lane->retire != NULL;
-}
-
-/* The log that has been opened takes its place, when no job is under way that would come back to the other one. */
-static void
-take_place(struct lane *lane)
+void
+opening_swap(struct lane *lane)
 {
 	const struct log_settings *settings = &lane->topic->log;
 	struct partition *failed = lane->log;
 
-	if (lane->opened == NULL || has_writing_jobs(lane) || lane->load != NULL)
+	if (lane->opened == NULL || !rules_may_start(lane, JOB_SWAP))
 		return;
 	lane->log = lane->opened;
 	lane->opened = NULL;
@@ -100,6 +92,7 @@ take_place(struct lane *lane)
 	atomic_store_explicit(&lane->slot->opened, 1, memory_order_release);
 	atomic_store_explicit(&lane->slot->forcing, 0, memory_order_release);
 	retain_opened(lane);
+	lane_wake(lane, JOB(AGE_ROLL));
 }
 
 /* What the log has lost that the board still shows; with it the watermark falls. Returns the bytes of it. */
@@ -136,7 +129,7 @@ opened(const struct opening *o)
 		board_add(&lane->worker->counters->truncated_bytes, lost_bytes - o->opened.truncated_bytes);
 	lane->opened = o->opened.partition;
 	backoff_worked(&lane->backoff, lane->worker->now_ns);
-	take_place(lane);
+	opening_swap(lane);
 }
 
 /* ---- A log that is not ---- */
@@ -341,28 +334,10 @@ opening_begin_all(struct worker *worker, void (*done)(void *context, int32_t ope
 }
 
 void
-opening_log_failed(struct lane *lane)
+opening_start_due(struct lane *lane)
 {
-	backoff_failed(&lane->backoff, lane->worker->now_ns);
-}
-
-void
-opening_due(struct worker *worker)
-{
-	if (worker->stopping || worker->leaving)
+	if (!backoff_due(&lane->backoff, lane->worker->now_ns) || !rules_may_start(lane, JOB_OPEN))
 		return;
-	for (int32_t i = 0; i < worker->lane_count; i++) {
-		struct lane *lane = &worker->lanes[i];
-
-		if (lane->opening || has_writing_jobs(lane) || !backoff_due(&lane->backoff, worker->now_ns))
-			continue;
-		backoff_begun(&lane->backoff);
-		begin(lane, NULL);
-	}
-}
-
-void
-opening_job_ended(struct lane *lane)
-{
-	take_place(lane);
+	backoff_begun(&lane->backoff);
+	begin(lane, NULL);
 }

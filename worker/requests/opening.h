@@ -23,13 +23,10 @@
 /* Opens every lane's log by jobs; `done` is called in the loop when each has been opened or given up for now. */
 void opening_begin_all(struct worker *worker, void (*done)(void *context, int32_t opened, int32_t failed), void *context);
 
-/* A lane's log has failed: it will be opened anew. Told again this changes nothing. */
-void opening_log_failed(struct lane *lane);
+/* Starts another attempt if the lane's backoff is over and the rules allow it. */
+void opening_start_due(struct lane *lane);
 
-/* Begins what is due; called every second or so. */
-void opening_due(struct worker *worker);
-
-/* A job of a lane's log has ended, a load or a removal: the one that has been opened may have waited for that. */
-void opening_job_ended(struct lane *lane);
+/* Puts a recovered log in place of the failed one, if there is one and the rules allow it. */
+void opening_swap(struct lane *lane);
 
 #endif

@@ -5,8 +5,6 @@
 #include <stddef.h>
 
 #include "worker/requests/fetch.h"
-#include "worker/requests/opening.h"
-#include "worker/requests/produce.h"
 #include "worker/storage/retention.h"
 #include "worker/storage/steps.h"
 
@@ -25,9 +23,8 @@ keeps_all(const struct lane *lane)
 
 /* ---- Raising the log start ---- */
 
-/* Another look at this time, unless that is now: what is due and was not begun waits for a job under way, whose end looks. */
-static void
-expect(struct worker *worker, int64_t deadline_ns)
+void
+retain_expect(struct worker *worker, int64_t deadline_ns)
 {
 	if (deadline_ns > worker->now_ns && deadline_ns < worker->retain_deadline_ns)
 		worker->retain_deadline_ns = deadline_ns;
@@ -40,7 +37,7 @@ tell_removed(struct lane *lane)
 	if (lane->removed_segments == 0)
 		return;
 	if (lane->removed_told_ns > lane->worker->now_ns) {
-		expect(lane->worker, lane->removed_told_ns);
+		retain_expect(lane->worker, lane->removed_told_ns);
 		return;
 	}
 	log_info("partition %s: retention removes %" PRId64 " segment%s with %" PRId64 " bytes: the log begins at offset %" PRId64
@@ -78,22 +75,16 @@ check(struct lane *lane)
 
 /* ---- Removing files ---- */
 
-static struct lane *
-lane_of(struct job *job)
-{
-	return (struct lane *)((char *)job - offsetof(struct lane, retire_job));
-}
-
 static void
 run_retire(struct job *job)
 {
-	partition_retire_run(lane_of(job)->retire);
+	partition_retire_run(LANE_OF(job, retire_job)->retire);
 }
 
 static void
 retire_done(struct job *job)
 {
-	struct lane *lane = lane_of(job);
+	struct lane *lane = LANE_OF(job, retire_job);
 	struct worker *worker = lane->worker;
 	int64_t again_ns = worker->now_ns + LOOK_AGAIN_NS;
 	bool force_failed;
@@ -107,10 +98,10 @@ retire_done(struct job *job)
 		    : "cannot remove the oldest segment file, which retention has taken out of the log (it is tried again)");
 	}
 	lane->retire = NULL;
-	opening_job_ended(lane);
+	lane_wake(lane, JOB(SWAP));
 	/* The next one's turn. */
-	worker->retain_first = (int32_t)(lane - worker->lanes) + 1;
-	retain_due(worker);
+	worker->first_lane = (int32_t)(lane - worker->lanes) + 1;
+	worker->retain_deadline_ns = worker->now_ns;
 }
 
 /* Begins a job when there is something to remove and a place for it. */
@@ -119,7 +110,7 @@ remove_files(struct lane *lane)
 {
 	struct worker *worker = lane->worker;
 
-	if (lane->retire != NULL || worker->retiring >= JOBS_AT_ONCE_MAX || lane->remove_ns > worker->now_ns ||
+	if (!rules_may_start(lane, JOB_RETIRE) || worker->retiring >= JOBS_AT_ONCE_MAX || lane->remove_ns > worker->now_ns ||
 	    !partition_retiring(lane->log))
 		return;
 	lane->retire = partition_retire_begin(lane->log);
@@ -134,42 +125,33 @@ remove_files(struct lane *lane)
 
 /* ---- When ---- */
 
-static void
-look(struct lane *lane)
+void
+retain_start_due(struct lane *lane)
 {
-	if (lane->log == NULL || lane->worker->stopping || lane->worker->leaving)
+	if (lane->worker->state != WORKER_SERVING)
 		return;
 	if (!keeps_all(lane)) {
 		if (lane->check_ns <= lane->worker->now_ns)
 			check(lane);
-		expect(lane->worker, lane->check_ns);
+		retain_expect(lane->worker, lane->check_ns);
 		tell_removed(lane);
 	}
 	remove_files(lane);
 	if (partition_retiring(lane->log))
-		expect(lane->worker, lane->remove_ns);
-	produce_roll_due(lane);
-}
-
-void
-retain_due(struct worker *worker)
-{
-	worker->retain_deadline_ns = INT64_MAX;
-	for (int32_t i = 0; i < worker->lane_count; i++)
-		look(&worker->lanes[(worker->retain_first + i) % worker->lane_count]);
+		retain_expect(lane->worker, lane->remove_ns);
 }
 
 void
 retain_opened(struct lane *lane)
 {
 	lane->check_ns = lane->remove_ns = lane->worker->now_ns;
-	look(lane);
+	retain_start_due(lane);
 }
 
 void
 retain_rolled(struct lane *lane)
 {
-	if (keeps_all(lane) || lane->worker->stopping || lane->worker->leaving)
+	if (keeps_all(lane) || lane->worker->state != WORKER_SERVING)
 		return;
 	check(lane);
 	remove_files(lane);
@@ -215,7 +197,7 @@ retain_watch_clock(struct worker *worker)
 {
 	static struct saving saving;
 
-	if (!steps_check() || saving.worker != NULL || worker->stopping || worker->leaving)
+	if (!steps_check() || saving.worker != NULL || worker->state != WORKER_SERVING)
 		return;
 	saving = (struct saving){ .job = { .run = run_saving, .done = finish_saving }, .worker = worker };
 	jobs_submit(worker->jobs, &saving.job);

@@ -16,8 +16,11 @@ void retain_opened(struct lane *lane);
 /* Another segment has been sealed. */
 void retain_rolled(struct lane *lane);
 
-/* Looks at every lane that is due, begins jobs and rolls by age, and finds the next deadline. */
-void retain_due(struct worker *worker);
+/* Raises the log start and starts removing files, if that is due. Sets the retention timer. The lane has a log. */
+void retain_start_due(struct lane *lane);
+
+/* Makes the retention timer fire by `deadline_ns`. Ignores a past deadline: that work waits for the end of a running job. */
+void retain_expect(struct worker *worker, int64_t deadline_ns);
 
 /* Loads the steps of the wall clock (steps.h). Call it before any log is opened. Blocking. */
 void retain_load_clock(const struct worker *worker);

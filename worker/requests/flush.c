@@ -1,0 +1,99 @@
+#include "worker/requests/flush.h"
+
+#include <stdatomic.h>
+
+#include "worker/requests/fetch.h"
+#include "worker/requests/stage.h"
+
+static void
+answer_forced(struct lane *lane)
+{
+	int64_t durable_end = partition_durable_end(lane->log);
+
+	while (lane->to_force.first != NULL && lane->to_force.first->end_offset <= durable_end)
+		lane_answer(lane, reply_queue_pop(&lane->to_force), CODEC_NONE);
+}
+
+void
+flush_fail_partition(struct lane *lane)
+{
+	struct reply *reply;
+
+	atomic_store_explicit(&lane->slot->state, BOARD_FAILED, memory_order_release);
+	board_set(&lane->slot->unsynced_bytes, 0);
+	answer_forced(lane);
+	while ((reply = reply_queue_pop(&lane->to_force)) != NULL)
+		lane_answer(lane, reply, CODEC_STORAGE_FAILURE);
+	stage_refuse(lane, SIZE_MAX);
+	stage_release(lane);
+	fetch_wake_all(lane, BOARD_WAKEUP_FAILURE);
+	backoff_failed(&lane->backoff, lane->worker->now_ns);
+}
+
+/* If this process dies during the flush, `forcing` makes the next one distrust the page cache. */
+void
+flush_begun(struct lane *lane)
+{
+	commit_begun(&lane->commit);
+	atomic_store_explicit(&lane->slot->forcing, 1, memory_order_release);
+}
+
+void
+flush_ended(struct lane *lane)
+{
+	commit_ended(&lane->commit, partition_durable_end(lane->log));
+	if (partition_failed(lane->log)) {
+		flush_fail_partition(lane);
+		return;
+	}
+	atomic_store_explicit(&lane->slot->forcing, 0, memory_order_release);
+	lane_publish(lane);
+	answer_forced(lane);
+	fetch_wake_visible(lane);
+	lane_wake(lane, JOBS_OF_WRITING);
+}
+
+static void
+run_barrier(struct job *job)
+{
+	partition_barrier_run(&LANE_OF(job, job)->barrier);
+}
+
+static void
+barrier_done(struct job *job)
+{
+	struct lane *lane = LANE_OF(job, job);
+	struct board_worker *counters = lane->worker->counters;
+
+	if (partition_barrier_finish(lane->log, &lane->barrier) == 0) {
+		board_observe(&counters->fsync_duration, lane->barrier.duration_ns);
+		if (lane->barrier.cut_error != 0)
+			stage_refuse_write(lane, SIZE_MAX, lane->barrier.cut_error);
+	} else if (lane->barrier.error != 0) {
+		board_add(&counters->fsync_failures, 1);
+		lane_count_error(lane, BOARD_FORCE);
+	}
+	flush_ended(lane);
+}
+
+void
+flush_start(struct lane *lane)
+{
+	if (!rules_may_start(lane, JOB_FLUSH))
+		return;
+	partition_barrier_begin(lane->log, &lane->barrier);
+	flush_begun(lane);
+	lane->job = (struct job){ run_barrier, barrier_done, NULL };
+	jobs_submit(lane->worker->jobs, &lane->job);
+}
+
+void
+flush_start_due(struct lane *lane)
+{
+	if (!lane_writable(lane) || !rules_may_start(lane, lane->to_force.first != NULL ? JOB_FLUSH : JOB_IDLE_FLUSH))
+		return;
+	if (commit_due(&lane->commit, lane->worker->now_ns))
+		flush_start(lane);
+	else if (commit_deadline_ns(&lane->commit) < lane->worker->flush_deadline_ns)
+		lane->worker->flush_deadline_ns = commit_deadline_ns(&lane->commit);
+}

@@ -1,0 +1,23 @@
+/* The flush job, the replies that wait for it, and what happens when it fails. commit.h decides when one is due. */
+#ifndef WORKER_FLUSH_H
+#define WORKER_FLUSH_H
+
+#include "worker/requests/lane.h"
+
+/* Starts a flush of everything written, if the rules allow it. */
+void flush_start(struct lane *lane);
+
+/* Starts a flush if one is due; otherwise sets the worker's flush deadline. */
+void flush_start_due(struct lane *lane);
+
+/* Call these around every job that flushes the log. A roll is one. */
+void flush_begun(struct lane *lane);
+void flush_ended(struct lane *lane);
+
+/*
+ * The log has failed, and storage has logged why. Refuses every batch after the durable end, wakes all readers and schedules
+ * a recovery (opening.h). A flush is never retried: it could report success for pages that the kernel has dropped.
+ */
+void flush_fail_partition(struct lane *lane);
+
+#endif

@@ -1,0 +1,27 @@
+/* The stage: a partition's encoded batches that are not written yet, and their replies. */
+#ifndef WORKER_STAGE_H
+#define WORKER_STAGE_H
+
+#include "worker/requests/lane.h"
+
+static inline size_t
+stage_bytes(const struct lane *lane)
+{
+	return lane->staged_tail - lane->staged_head;
+}
+
+/* Returns room for `size` bytes at the tail, or NULL without memory. */
+uint8_t *stage_reserve(struct lane *lane, size_t size);
+void stage_release(struct lane *lane);
+
+/* Removes the first batch. The caller owns its reply. */
+struct reply *stage_pop(struct lane *lane);
+
+/* Answers the first `batches` batches (SIZE_MAX: all) with STORAGE_FAILURE. */
+void stage_refuse(struct lane *lane, size_t batches);
+/* Also publishes the shortage that the errno `error` means. */
+void stage_refuse_for_error(struct lane *lane, size_t batches, int error);
+/* Also logs and counts a failed write. */
+void stage_refuse_write(struct lane *lane, size_t batches, int error);
+
+#endif

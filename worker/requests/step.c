@@ -1,0 +1,103 @@
+#include "worker/requests/step.h"
+
+#include "worker/requests/append.h"
+#include "worker/requests/flush.h"
+#include "worker/requests/opening.h"
+#include "worker/requests/retain.h"
+#include "worker/requests/rolling.h"
+#include "worker/requests/stage.h"
+#include "worker/requests/tending.h"
+
+/* Writes the staged batches, or starts the job that the first one must wait for. */
+static void
+write_lane(struct lane *lane)
+{
+	while (lane->to_write.first != NULL) {
+		enum partition_fit fit;
+
+		if (!rules_may_start(lane, JOB_APPEND))
+			return;
+		if (partition_failed(lane->log)) {
+			stage_refuse(lane, SIZE_MAX);
+			break;
+		}
+		fit = partition_fit(lane->log, (int64_t)lane->to_write.first->staged_bytes);
+		switch (fit) {
+		case PARTITION_FITS:
+			append_staged(lane);
+			break;
+		case PARTITION_UNCUT:
+			flush_start(lane);
+			return;
+		case PARTITION_AHEAD:
+			tending_start(lane, (int64_t)stage_bytes(lane));
+			return;
+		case PARTITION_ROLL:
+		case PARTITION_ALONE:
+			if (!rules_may_start(lane, JOB_ROLL))
+				return;
+			rolling_start(lane, fit == PARTITION_ALONE);
+		}
+	}
+	stage_release(lane);
+}
+
+/* A roll comes before a flush because it includes one. Upkeep yields to a waiting batch or roll, or it could starve them. */
+void
+step(struct lane *lane, unsigned jobs)
+{
+	if (jobs & JOB(OPEN))
+		opening_start_due(lane);
+	if (jobs & JOB(SWAP))
+		opening_swap(lane);
+	if (lane->log == NULL)
+		return;
+	if (jobs & JOB(RETIRE))
+		retain_start_due(lane);
+	if (jobs & JOB(APPEND))
+		write_lane(lane);
+	if (jobs & JOB(AGE_ROLL))
+		rolling_start_due(lane);
+	if (jobs & JOB(FLUSH))
+		flush_start_due(lane);
+	if ((jobs & JOB(IDLE_UPKEEP)) && lane->to_write.first == NULL && rolling_due_ns(lane) > lane->worker->now_ns)
+		tending_start(lane, 0);
+}
+
+void
+step_all(struct worker *worker, unsigned jobs)
+{
+	for (int32_t i = 0; i < worker->lane_count; i++)
+		step(&worker->lanes[(worker->first_lane + i) % worker->lane_count], jobs);
+}
+
+void
+step_woken(struct worker *worker)
+{
+	while (worker->woken != NULL) {
+		struct lane *lane = worker->woken;
+		unsigned jobs = lane->woken_for;
+
+		worker->woken = lane->next_woken;
+		lane->woken_for = 0;
+		step(lane, jobs);
+	}
+	if (worker->staged_bytes < worker->stalled_at_bytes) {
+		worker->stalled_at_bytes = 0;
+		conn_resume_all(worker->connections);
+	}
+}
+
+void
+step_flush_timer(struct worker *worker)
+{
+	worker->flush_deadline_ns = INT64_MAX;
+	step_all(worker, JOB(FLUSH));
+}
+
+void
+step_retention_timer(struct worker *worker)
+{
+	worker->retain_deadline_ns = INT64_MAX;
+	step_all(worker, JOB(RETIRE) | JOB(AGE_ROLL));
+}
