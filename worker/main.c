@@ -338,7 +338,7 @@ stopped(struct process *p)
 	if (!forced && p->worker.stop_deadline_ns < answered_by_ns)
 		p->worker.stop_deadline_ns = answered_by_ns;
 	forced = forced && jobs_outstanding(p->worker.jobs) == 0;
-	answered = connections_unfinished(p->worker.connections) == 0 && (channel_queued(p->channel) == 0 || p->channel_broken);
+	answered = connections_finished(p->worker.connections) && (channel_queued(p->channel) == 0 || p->channel_broken);
 	if (forced && !answered && overdue)
 		name_unfinished(p);
 	return forced && (answered || overdue);

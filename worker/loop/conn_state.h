@@ -88,6 +88,7 @@ struct conn {
 	int64_t stalled_ns;		/* since then nothing of the output has gone; 0 = not stalled */
 	int stalled_bytes;		/* that the peer's kernel had not taken then */
 	int64_t discard_until_ns;
+	bool delivered;			/* DISCARDING, and the peer's kernel has all answers */
 	int64_t retry_ns;		/* when to try again to move; 0 = now or never */
 	struct reply *first_reply, *last_reply;
 	int32_t reply_count;

@@ -609,16 +609,19 @@ connections_stop(struct connections *set)
 	}
 }
 
-/* What a TCP peer's kernel has not acknowledged yet could still be destroyed by our end. */
+/* Closing could destroy what a TCP peer has not acknowledged. Nothing is sent after the shutdown, so then a "no" is final. */
 static bool
-unacknowledged(const struct conn *conn)
+unacknowledged(struct conn *conn)
 {
 	int domain = 0;
 	socklen_t size = sizeof(domain);
 
-	if (conn->gone || getsockopt(conn->fd, SOL_SOCKET, SO_DOMAIN, &domain, &size) != 0 || domain == AF_UNIX)
+	if (conn->gone || conn->delivered)
 		return false;
-	return unacknowledged_bytes(conn) > 0;
+	if (unacknowledged_bytes(conn) > 0 && getsockopt(conn->fd, SOL_SOCKET, SO_DOMAIN, &domain, &size) == 0 && domain != AF_UNIX)
+		return true;
+	conn->delivered = conn->phase == DISCARDING;
+	return false;
 }
 
 /* A client sends until it has read the closing frame. Closing the socket before that would reset the connection. */
@@ -630,7 +633,7 @@ is_closing(const struct conn *conn)
 }
 
 static bool
-unfinished(const struct conn *conn)
+unfinished(struct conn *conn)
 {
 	if (conn->dead)
 		return false;
@@ -642,16 +645,15 @@ unfinished(const struct conn *conn)
 	return conn_owes(conn) || !output_empty(&conn->output) || unacknowledged(conn);
 }
 
-size_t
-connections_unfinished(struct connections *set)
+bool
+connections_finished(struct connections *set)
 {
 	struct conn *conn;
-	size_t count = 0;
 
 	TAILQ_FOREACH(conn, &set->all, all)
 		if (unfinished(conn))
-			count++;
-	return count;
+			return false;
+	return true;
 }
 
 /* "127.0.0.1:4711", or what else there is to say. */
@@ -676,10 +678,12 @@ name_peer(const struct conn *conn, char *text, size_t size)
 void
 connections_name_unfinished(struct connections *set)
 {
-	size_t count = 0, left = connections_unfinished(set);
+	size_t count = 0, left = 0;
 	struct conn *conn;
 	char peer[96];
 
+	TAILQ_FOREACH(conn, &set->all, all)
+		left += unfinished(conn);
 	if (left > 0)
 		log_warning("drain_timeout is over: %zu connection%s cut that had not read their answers", left, left == 1 ? " is" : "s are");
 	TAILQ_FOREACH(conn, &set->all, all) {

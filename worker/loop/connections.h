@@ -41,10 +41,10 @@ void connections_stop(struct connections *set);
  */
 void connections_return(struct connections *set);
 
-/* Connections that still owe an answer, or whose answers their peers' kernels have not all acknowledged. */
-size_t connections_unfinished(struct connections *set);
+/* True if no connection owes an answer and the peers' kernels have acknowledged all answers. */
+bool connections_finished(struct connections *set);
 
-/* A line for each of them, up to some: they are about to be cut. */
+/* Logs the unfinished connections before they are cut. */
 void connections_name_unfinished(struct connections *set);
 
 #endif
