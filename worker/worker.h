@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/board.h"
 #include "common/clock.h"
@@ -23,6 +24,8 @@
 
 struct connections;
 struct lane;
+
+TAILQ_HEAD(client_list, client);
 
 /* A replacement takes the worker through the first four states (common/message.h). A stop can begin in any of them. */
 enum worker_state {
@@ -66,6 +69,10 @@ struct worker {
 	int64_t stop_deadline_ns;	/* when drain_timeout ends; 0 = neither stopping nor released */
 	int64_t points_until_ns;	/* leaving: recovery points that cannot be stored by then are not waited for */
 
+	struct client_list ready;	/* to be worked on in this turn */
+	struct client_list later;	/* see client_put_off */
+	struct reply *free_replies;
+	size_t free_reply_count;
 	struct lane *woken;		/* see lane_wake */
 	struct log_limit foreign_limit;	/* unknown requests: a line a minute */
 	int64_t flush_deadline_ns;	/* when the next flush_interval ends; INT64_MAX = nothing unforced */

@@ -16,10 +16,7 @@ enum { RECORD_BYTES = 108, PAYLOAD_BYTES = 100, SEGMENT_BYTES = 1080 };
 /* ---- Fakes ---- */
 
 struct conn {
-	struct output output;
-	struct hold hold;
-	int64_t held_until_ns;
-	bool ending;
+	struct client client;
 	int scheduled;
 	int errors;
 	enum codec_error last_error;
@@ -35,67 +32,41 @@ static struct conn conns[3];
 static struct job *submitted;
 static int resumed;
 
-struct output *
-conn_output(struct conn *conn)
-{
-	return &conn->output;
-}
-
-struct hold *
-conn_hold(struct conn *conn)
-{
-	return &conn->hold;
-}
-
-bool
-conn_ending(const struct conn *conn)
-{
-	return conn->ending;
-}
-
-int64_t
-conn_held_until_ns(const struct conn *conn)
-{
-	return conn->held_until_ns;
-}
-
 void
-conn_held(struct conn *conn)
+client_schedule(struct client *client)
 {
-	ck_assert_ptr_eq(conn->hold.lane, &lane);
-}
+	struct conn *conn = (struct conn *)client;
 
-void
-conn_schedule(struct conn *conn)
-{
 	conn->scheduled++;
 }
 
 void
-conn_abort(struct conn *conn)
+client_abort(struct client *client)
 {
-	(void)conn;
+	(void)client;
 	ck_abort_msg("no connection is to be given up here");
 }
 
 void
-conn_put_error(struct conn *conn, int32_t correlation_id, enum codec_error error)
+client_put_error(struct client *client, int32_t correlation_id, enum codec_error error)
 {
+	struct conn *conn = (struct conn *)client;
+
 	(void)correlation_id;
 	conn->errors++;
 	conn->last_error = error;
 }
 
 void
-conn_count(struct worker *of, enum board_api api, enum codec_error error)
+client_count(struct worker *of, enum board_api api, enum codec_error error)
 {
 	board_add(&of->counters->requests[api][error], 1);
 }
 
 void
-conn_resume_all(struct connections *set)
+client_resume_all(struct worker *of)
 {
-	(void)set;
+	(void)of;
 	resumed++;
 }
 
@@ -140,7 +111,7 @@ static void
 end(void)
 {
 	for (size_t i = 0; i < sizeof(conns) / sizeof(conns[0]); i++)
-		output_clear(&conns[i].output);
+		output_clear(&conns[i].client.output);
 	ck_assert_ptr_null(submitted);
 	logkit_end(&kit);
 }
@@ -151,7 +122,7 @@ fetch(struct conn *conn, int64_t offset, int32_t max_bytes, int32_t wait_ms, int
 	struct codec_request request = { .api_key = CODEC_FETCH, .api_version = 2, .correlation_id = 7,
 		.fetch_offset = offset, .max_bytes = max_bytes, .max_wait_ms = wait_ms, .min_bytes = min_bytes };
 
-	return fetch_execute(conn, &lane, &request);
+	return fetch_execute(&conn->client, &lane, &request);
 }
 
 /* Appends as produce does: counted for the holds, then those that are due are woken. */
@@ -178,31 +149,31 @@ run_job(void)
 static bool
 held(const struct conn *conn)
 {
-	return conn->hold.lane != NULL;
+	return conn->client.hold.lane != NULL;
 }
 
 /* The connection has one answer: its header, and a slice of that many bytes at that position (0 bytes: none). */
 static void
 expect_answer(struct conn *conn, int64_t high_watermark, int64_t position, int32_t bytes)
 {
-	const uint8_t *p = conn->output.bytes + conn->output.head;
+	const uint8_t *p = conn->client.output.bytes + conn->client.output.head;
 	const struct slice *slice;
 
 	ck_assert(!held(conn));
 	ck_assert_int_eq(conn->errors, 0);
-	ck_assert_uint_eq(output_bytes(&conn->output), CODEC_FETCH_ANSWER_HEADER_BYTES);
+	ck_assert_uint_eq(output_bytes(&conn->client.output), CODEC_FETCH_ANSWER_HEADER_BYTES);
 	ck_assert_int_eq(bytes_get_i32(p), 18 + bytes);
 	ck_assert_int_eq(bytes_get_i32(p + 4), 7);
 	ck_assert_int_eq(bytes_get_i16(p + 8), 0);
 	ck_assert_int_eq(bytes_get_i64(p + 10), high_watermark);
 	ck_assert_int_eq(bytes_get_i32(p + 18), bytes);
-	ck_assert_uint_eq(output_slices(&conn->output), bytes > 0 ? 1 : 0);
+	ck_assert_uint_eq(output_slices(&conn->client.output), bytes > 0 ? 1 : 0);
 	if (bytes > 0) {
-		slice = &conn->output.slices[conn->output.slice_head].slice;
+		slice = &conn->client.output.slices[conn->client.output.slice_head].slice;
 		ck_assert_int_eq(slice->position, position);
 		ck_assert_int_eq(slice->bytes, bytes);
 	}
-	output_clear(&conn->output);
+	output_clear(&conn->client.output);
 }
 
 static void
@@ -211,7 +182,7 @@ expect_error(struct conn *conn, enum codec_error error)
 	ck_assert(!held(conn));
 	ck_assert_int_eq(conn->errors, 1);
 	ck_assert_int_eq(conn->last_error, error);
-	ck_assert(output_empty(&conn->output));
+	ck_assert(output_empty(&conn->client.output));
 	conn->errors = 0;
 }
 
@@ -287,7 +258,7 @@ END_TEST
 
 START_TEST(nobody_waits_for_a_client_that_has_ended_or_a_worker_that_stops)
 {
-	conns[0].ending = true;
+	conns[0].client.ending = true;
 	ck_assert(fetch(&conns[0], 0, 10, 1000, 0));
 	expect_answer(&conns[0], 0, 0, 0);
 	worker.state = WORKER_STOPPING;
@@ -302,7 +273,7 @@ START_TEST(held_until_a_byte_is_there)
 {
 	ck_assert(fetch(&conns[0], 0, 1000, 1000, 0));
 	ck_assert(held(&conns[0]));
-	ck_assert(output_empty(&conns[0].output));
+	ck_assert(output_empty(&conns[0].client.output));
 	ck_assert_int_eq(board_get(&counters.fetch_held), 1);
 	append(1);
 	ck_assert_int_eq(conns[0].scheduled, 1);
@@ -329,9 +300,9 @@ START_TEST(a_wait_is_clamped_and_never_shorter_than_asked)
 	int64_t before = clock_now_ns();
 
 	ck_assert(fetch(&conns[0], 0, 10, 1000, 0));
-	ck_assert_int_ge(conns[0].hold.deadline_ns, before + INT64_C(1000) * CLOCK_NS_PER_MS);
+	ck_assert_int_ge(conns[0].client.hold.deadline_ns, before + INT64_C(1000) * CLOCK_NS_PER_MS);
 	ck_assert(fetch(&conns[1], 0, 10, INT32_MAX, 0));
-	ck_assert_int_le(conns[1].hold.deadline_ns, clock_now_ns() + worker.max_fetch_wait_ns);
+	ck_assert_int_le(conns[1].client.hold.deadline_ns, clock_now_ns() + worker.max_fetch_wait_ns);
 	fetch_wake_all(&lane, BOARD_WAKEUP_STOP);
 	expect_answer(&conns[0], 0, 0, 0);
 	expect_answer(&conns[1], 0, 0, 0);
@@ -350,8 +321,8 @@ START_TEST(D03_a_hold_goes_on_in_another_worker)
 	memcpy(topic.name, "t", 2);
 	append(2);
 	ck_assert(fetch(&conns[0], 1, 1000, 5000, 500));
-	deadline_ns = conns[0].hold.deadline_ns;
-	behind = fetch_write_again(&conns[0].hold, bytes, &until_ns);
+	deadline_ns = conns[0].client.hold.deadline_ns;
+	behind = fetch_write_again(&conns[0].client.hold, bytes, &until_ns);
 	ck_assert(!held(&conns[0]));
 	ck_assert_int_eq(board_get(&counters.fetch_held), 0);
 	ck_assert_int_eq(until_ns, deadline_ns);
@@ -365,13 +336,13 @@ START_TEST(D03_a_hold_goes_on_in_another_worker)
 	ck_assert_int_eq(again.fetch_offset, 1);
 	ck_assert_int_eq(again.max_bytes, 1000);
 	ck_assert_int_eq(again.min_bytes, 500);
-	conns[1].held_until_ns = until_ns;
-	ck_assert(fetch_execute(&conns[1], &lane, &again));
+	conns[1].client.held_until_ns = until_ns;
+	ck_assert(fetch_execute(&conns[1].client, &lane, &again));
 	ck_assert(held(&conns[1]));
-	ck_assert_int_eq(conns[1].hold.deadline_ns, deadline_ns);
+	ck_assert_int_eq(conns[1].client.hold.deadline_ns, deadline_ns);
 	/* Or it has been over on the way. */
-	conns[2].held_until_ns = clock_now_ns();
-	ck_assert(fetch_execute(&conns[2], &lane, &again));
+	conns[2].client.held_until_ns = clock_now_ns();
+	ck_assert(fetch_execute(&conns[2].client, &lane, &again));
 	expect_answer(&conns[2], 2, RECORD_BYTES, RECORD_BYTES);
 	append(4);
 	expect_answer(&conns[1], 6, RECORD_BYTES, 5 * RECORD_BYTES);
@@ -384,7 +355,7 @@ START_TEST(over_with_what_is_there_by_then)
 	ck_assert(fetch(&conns[0], 0, 100000, 1000, 10 * RECORD_BYTES));
 	append(2);
 	ck_assert(held(&conns[0]));
-	fetch_wake(&conns[0].hold, BOARD_WAKEUP_TIMEOUT);
+	fetch_wake(&conns[0].client.hold, BOARD_WAKEUP_TIMEOUT);
 	expect_answer(&conns[0], 3, 0, 3 * RECORD_BYTES);
 	ck_assert_int_eq(board_get(&counters.fetch_held), 0);
 }
@@ -430,7 +401,7 @@ START_TEST(a_cold_segment_is_opened_first)
 	ck_assert(!fetch(&conns[0], 3, 1000000, 0, 0));
 	/* One at a time, whoever asks. */
 	ck_assert(!fetch(&conns[1], 12, 1000000, 0, 0));
-	ck_assert(output_empty(&conns[0].output));
+	ck_assert(output_empty(&conns[0].client.output));
 	run_job();
 	ck_assert_int_eq(resumed, 1);
 	ck_assert(fetch(&conns[0], 3, 1000000, 0, 0));
@@ -495,8 +466,8 @@ START_TEST(a_hold_that_waits_for_a_segment_ends_with_its_bytes)
 	append(10);
 	hold_in_front_of_a_large_batch(&conns[0], 1);
 	/* Its time-out would find nothing new, again and again. */
-	ck_assert_int_eq(conns[0].hold.deadline_ns, INT64_MAX);
-	fetch_wake(&conns[0].hold, BOARD_WAKEUP_END);
+	ck_assert_int_eq(conns[0].client.hold.deadline_ns, INT64_MAX);
+	fetch_wake(&conns[0].client.hold, BOARD_WAKEUP_END);
 	ck_assert(held(&conns[0]));
 	run_job();
 	expect_answer(&conns[0], 35, 0, 10 * RECORD_BYTES);
@@ -515,11 +486,11 @@ START_TEST(a_hold_whose_time_is_over_gets_what_must_be_loaded)
 		int64_t end = partition_log_end(kit.p);
 
 		hold_in_front_of_a_large_batch(&conns[0], 100000);
-		ck_assert_int_ne(conns[0].hold.deadline_ns, INT64_MAX);
+		ck_assert_int_ne(conns[0].client.hold.deadline_ns, INT64_MAX);
 		ck_assert_ptr_null(submitted);
-		fetch_wake(&conns[0].hold, causes[i]);
+		fetch_wake(&conns[0].client.hold, causes[i]);
 		ck_assert(held(&conns[0]));
-		ck_assert_int_eq(conns[0].hold.deadline_ns, INT64_MAX);
+		ck_assert_int_eq(conns[0].client.hold.deadline_ns, INT64_MAX);
 		run_job();
 		expect_answer(&conns[0], end + 25, 0, 10 * RECORD_BYTES);
 		ck_assert_int_eq(board_get(&counters.fetch_held), 0);
@@ -532,10 +503,10 @@ START_TEST(B07_a_stop_while_a_hold_waits_for_a_segment)
 {
 	append(10);
 	hold_in_front_of_a_large_batch(&conns[0], 1);
-	fetch_wake(&conns[0].hold, BOARD_WAKEUP_STOP);
+	fetch_wake(&conns[0].client.hold, BOARD_WAKEUP_STOP);
 	expect_answer(&conns[0], 35, 0, 0);
 	run_job();
-	ck_assert(output_empty(&conns[0].output));
+	ck_assert(output_empty(&conns[0].client.output));
 	ck_assert_int_eq(board_get(&counters.fetch_held), 0);
 }
 END_TEST
@@ -545,7 +516,7 @@ START_TEST(a_hold_whose_segment_cannot_be_opened)
 {
 	append(10);
 	hold_in_front_of_a_large_batch(&conns[0], 100000);
-	fetch_wake(&conns[0].hold, BOARD_WAKEUP_TIMEOUT);
+	fetch_wake(&conns[0].client.hold, BOARD_WAKEUP_TIMEOUT);
 	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = EMFILE });
 	run_job();
 	expect_error(&conns[0], CODEC_STORAGE_FAILURE);
@@ -578,7 +549,7 @@ START_TEST(bug_C11_held_below_the_new_log_start)
 	/* Exactly at it there is nothing to be told. */
 	ck_assert(held(&conns[2]));
 	append(1);
-	fetch_wake(&conns[2].hold, BOARD_WAKEUP_TIMEOUT);
+	fetch_wake(&conns[2].client.hold, BOARD_WAKEUP_TIMEOUT);
 	expect_answer(&conns[2], 6, 0, RECORD_BYTES);
 	ck_assert_int_eq(board_get(&counters.fetch_held), 0);
 }

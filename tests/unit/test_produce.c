@@ -26,8 +26,7 @@ static const int64_t S = CLOCK_NS_PER_S;
 enum conn_state { IDLE, HELD, PUT_OFF, RESUMED };
 
 struct conn {
-	struct output output;
-	struct hold hold;
+	struct client client;
 	struct codec_request request;
 	enum conn_state state;
 	bool over;	/* its wait was ended from outside */
@@ -51,43 +50,11 @@ static bool no_reply;
 
 enum { CONNS = sizeof(conns) / sizeof(conns[0]), MIB = 1024 * 1024 };
 
-struct output *
-conn_output(struct conn *conn)
-{
-	return &conn->output;
-}
-
-struct hold *
-conn_hold(struct conn *conn)
-{
-	return &conn->hold;
-}
-
-bool
-conn_ending(const struct conn *conn)
-{
-	(void)conn;
-	return false;
-}
-
-int64_t
-conn_held_until_ns(const struct conn *conn)
-{
-	(void)conn;
-	return 0;
-}
-
-void
-conn_held(struct conn *conn)
-{
-	(void)conn;
-}
-
 /* An answer: with data whenever there are any, and unless its time was over not before there are enough. */
 static void
 expect_data(const struct conn *conn)
 {
-	const uint8_t *p = conn->output.bytes + conn->output.head;
+	const uint8_t *p = conn->client.output.bytes + conn->client.output.head;
 	int64_t records = bytes_get_i64(p + 10) - conn->request.fetch_offset;
 
 	ck_assert(records > 0 || conn->over);
@@ -97,50 +64,52 @@ expect_data(const struct conn *conn)
 }
 
 void
-conn_schedule(struct conn *conn)
+client_schedule(struct client *client)
 {
-	ck_assert(conn->hold.lane == NULL);
-	if (!output_empty(&conn->output))
+	struct conn *conn = (struct conn *)client;
+
+	ck_assert(conn->client.hold.lane == NULL);
+	if (!output_empty(&conn->client.output))
 		expect_data(conn);
-	output_clear(&conn->output);
+	output_clear(&conn->client.output);
 	conn->state = IDLE;
 }
 
 void
-conn_abort(struct conn *conn)
+client_abort(struct client *client)
 {
-	ck_assert_msg(conn == &producer && no_reply, "no connection is to be given up here");
+	ck_assert_msg(client == &producer.client && no_reply, "no connection is to be given up here");
 	given_up++;
 }
 
 void
-conn_put_error(struct conn *conn, int32_t correlation_id, enum codec_error error)
+client_put_error(struct client *client, int32_t correlation_id, enum codec_error error)
 {
-	(void)conn;
+	(void)client;
 	(void)correlation_id;
 	ck_assert(error == CODEC_OFFSET_OUT_OF_RANGE || partition_failed(lane.log));
 }
 
 void
-conn_count(struct worker *of, enum board_api api, enum codec_error error)
+client_count(struct worker *of, enum board_api api, enum codec_error error)
 {
 	board_add(&of->counters->requests[api][error], 1);
 }
 
 struct reply *
-conn_add_reply(struct conn *conn, const struct codec_request *request, enum board_api api)
+client_add_reply(struct client *client, const struct codec_request *request, enum board_api api)
 {
 	struct reply *reply = no_reply ? NULL : calloc(1, sizeof(*reply));
 
 	if (reply == NULL)
 		return NULL;
-	*reply = (struct reply){ .conn = conn, .ack = request->ack, .api = api, .record_count = request->record_count };
+	*reply = (struct reply){ .client = client, .ack = request->ack, .api = api, .record_count = request->record_count };
 	outstanding++;
 	return reply;
 }
 
 void
-conn_answer(struct worker *of, struct reply *reply, enum codec_error error)
+client_answer(struct worker *of, struct reply *reply, enum codec_error error)
 {
 	(void)of;
 	outstanding--;
@@ -154,9 +123,9 @@ conn_answer(struct worker *of, struct reply *reply, enum codec_error error)
 }
 
 void
-conn_resume_all(struct connections *set)
+client_resume_all(struct worker *of)
 {
-	(void)set;
+	(void)of;
 	for (size_t i = 0; i < CONNS; i++)
 		if (conns[i].state == PUT_OFF)
 			conns[i].state = RESUMED;
@@ -293,7 +262,7 @@ offer(int count, int32_t size, enum codec_ack ack)
 		bytes_put_u32(p, (uint32_t)size);
 		memset(p + 4, 'x', (size_t)size);
 	}
-	return produce_execute(&producer, &lane, &request);
+	return produce_execute(&producer.client, &lane, &request);
 }
 
 static void
@@ -337,12 +306,12 @@ static void
 fetch(struct conn *conn)
 {
 	conn->over = false;
-	if (!fetch_execute(conn, &lane, &conn->request)) {
+	if (!fetch_execute(&conn->client, &lane, &conn->request)) {
 		conn->state = PUT_OFF;
 		return;
 	}
-	conn->state = conn->hold.lane != NULL ? HELD : IDLE;
-	output_clear(&conn->output);
+	conn->state = conn->client.hold.lane != NULL ? HELD : IDLE;
+	output_clear(&conn->client.output);
 }
 
 static void
@@ -399,7 +368,7 @@ expect_nobody_forgotten(void)
 		const struct conn *conn = &conns[i];
 		int64_t wanted = conn->request.min_bytes > 0 ? conn->request.min_bytes : 1;
 
-		ck_assert_int_eq(conn->state == HELD, conn->hold.lane != NULL);
+		ck_assert_int_eq(conn->state == HELD, conn->client.hold.lane != NULL);
 		if (conn->state == IDLE || conn->state == RESUMED || lane.load != NULL)
 			continue;
 		ck_assert_int_eq(conn->state, HELD);
@@ -462,7 +431,7 @@ act(uint32_t *random)
 	default:
 		if (conn->state == HELD && unit_random(random) % 4 == 0) {
 			conn->over = true;
-			fetch_wake(&conn->hold, BOARD_WAKEUP_TIMEOUT);
+			fetch_wake(&conn->client.hold, BOARD_WAKEUP_TIMEOUT);
 		}
 	}
 }

@@ -1,10 +1,6 @@
 /*
- * A client's connection inside this worker: bytes to frames, answers to bytes, in order; and its life: half frames and
- * stalled answers have deadlines, the client's end and the broker's own are orderly, and a connection whose next
- * request belongs to another group is given away with everything that has been read and not executed.
- *
- * Knows no topics and no records: what a frame means is dispatch's business. This is what those who execute requests
- * see of it; the inside is in conn_state.h.
+ * The inside of a connection, shared by the files that are its parts and by nobody else: conn.c (its state, its deadlines,
+ * its end), intake.c (bytes to executed frames), move.c (to another worker) and connections.c (events, turns, sending).
  */
 #ifndef WORKER_CONN_H
 #define WORKER_CONN_H
@@ -12,77 +8,146 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
-#include "common/codec.h"
-#include "common/message.h"
-#include "worker/requests/hold.h"
-#include "worker/loop/output.h"
-#include "worker/worker.h"
+#include <event2/event.h>
+#include <event2/event_struct.h>
 
-struct connections;
+#include "common/log.h"
+#include "worker/requests/client.h"
 
-/*
- * A PRODUCE on its way, or any answer that stands behind one: answers leave in the order of the requests. Belongs to
- * its connection until answered; when that has gone before, to the lane whose queue it stands in.
- */
-struct reply {
-	struct reply *next_in_conn;
-	struct reply *next;		/* in the lane's queue; or free */
-	struct conn *conn;		/* NULL: it has gone, nobody will be answered */
-	int32_t correlation_id;
-	int8_t ack;			/* enum codec_ack */
-	enum board_api api;
-	bool silent;
-	bool queued;			/* in a lane's queue */
-	bool answered;
-	enum codec_error error;
-	int32_t record_count;
-	size_t staged_bytes;		/* of its records as they go to disk */
-	int64_t end_offset;
-	int64_t high_watermark;
-	int64_t started_ns;
+enum { CONN_AREA_BYTES = 512 * 1024 };	/* one read of one connection */
+
+enum { FOREIGN_HTTP, FOREIGN_TLS, FOREIGN_PROXY, FOREIGN_KINDS };
+
+enum phase {
+	SERVING,
+	FINISHING,	/* executes nothing more; sends what it owes, then shuts down writing */
+	DISCARDING,	/* reads and drops until the peer closes, so that no reset destroys answers on their way */
 };
 
-/* Offers again what dispatch has put off: a segment has been opened, a lane has room. Whoever has waited longest goes first,
- * and goes on only behind the others. */
-void conn_resume_all(struct connections *set);
+enum blocked {
+	NOT_BLOCKED,
+	BLOCKED_ANSWERS,	/* until nothing is owed */
+	BLOCKED_OUTPUT,		/* until the output has room */
+	BLOCKED_MOVE,		/* until nothing is owed and all is sent; then it goes to the group move_to */
+	BLOCKED_LATER,		/* until client_resume_all */
+};
 
-/* Has something to do in this turn (again). */
-void conn_schedule(struct conn *conn);
+/* A read on behalf of a connection, which may be gone when it has run. */
+struct conn_read {
+	struct job job;
+	struct conn *conn;	/* NULL: it has gone */
+	struct slice_read read;
+};
 
-/* Where an answer goes when conn_owes is false; whoever puts it there outside conn_work also calls conn_schedule. */
-struct output *conn_output(struct conn *conn);
+struct conn {
+	struct client client;		/* first, so that a client can be cast to its connection */
+	struct connections *set;
+	TAILQ_ENTRY(conn) all;
+	TAILQ_ENTRY(conn) again;
+	TAILQ_ENTRY(conn) unsent;
+	TAILQ_ENTRY(conn) bulk;
+	bool is_again, is_unsent, is_bulk;
 
-/* Is there a request whose answer is not in the output yet? */
-bool conn_owes(const struct conn *conn);
+	int fd;
+	struct event io;		/* EV_READ | EV_CLOSED, edge-triggered */
+	struct event writable;		/* EV_WRITE, while the output is blocked */
+	struct event timer;
+	int64_t timer_ns;		/* when it fires at the latest; 0 = not armed */
 
-/* The client will send no more: whoever would wait on its behalf must not. */
-bool conn_ending(const struct conn *conn);
+	enum phase phase;
+	enum blocked blocked;
+	int32_t move_to;		/* with BLOCKED_MOVE: the group that the next request belongs to */
+	bool readable;
+	bool ended;			/* everything the client sent has been read */
+	bool resumed;			/* others have been put off, too: after one frame it is their turn */
+	bool edge;			/* something has happened to the socket since look_for_end */
+	uint64_t read_turn;		/* in which the socket was read last: once a turn */
+	uint64_t frames;		/* executed here */
+	bool closing_queued;		/* that frame is in the output, or has left */
+	int32_t last_executed;		/* correlation id */
+	int32_t before_last_executed;	/* becomes the last again when a held FETCH is handed on */
 
-/* Has the frame that is offered been put off behind gathered appends already? Once is enough. */
-bool conn_deferred(const struct conn *conn);
+	uint8_t *kept;			/* received and not executed: from kept_head to kept_tail */
+	size_t kept_head, kept_tail, kept_capacity;
+	int spill_fd;			/* what came with the connection and is read before the socket; -1 = none */
+	int64_t spill_position, spill_end;
+	size_t spill_chunk_bytes;
+	int64_t frame_started_ns;	/* 0 = no half frame that the client could complete */
+	int64_t active_ns;		/* when bytes last came or left: of an idle one idle_timeout counts from there */
 
-/* The frame that is offered is a FETCH that was held elsewhere until this instant, CLOCK_MONOTONIC; 0 = it was not. */
-int64_t conn_held_until_ns(const struct conn *conn);
+	struct conn_read *reading;	/* what a thread reads from a file to be sent; NULL = nothing */
+	int64_t stalled_ns;		/* since then nothing of the output has gone; 0 = not stalled */
+	int stalled_bytes;		/* that the peer's kernel had not taken then */
+	int64_t discard_until_ns;
+	bool delivered;			/* DISCARDING, and the peer's kernel has all answers */
+	int64_t retry_ns;		/* when to try again to move; 0 = now or never */
+	int64_t buffered_bytes;		/* as counted in the worker's */
+};
 
-struct hold *conn_hold(struct conn *conn);
-/* Arms the time-out of the hold that has been added. */
-void conn_held(struct conn *conn);
+TAILQ_HEAD(conn_list, conn);
 
-/* Appends a reply for this request behind those that are owed. NULL: no memory. */
-struct reply *conn_add_reply(struct conn *conn, const struct codec_request *request, enum board_api api);
+struct connections {
+	struct worker *worker;
+	struct event_base *base;
+	struct channel *channel;
+	uint64_t turn;
+	struct conn_list all;
+	struct conn_list again;		/* in the next one: their sockets have more */
+	struct conn_list unsent;	/* have something to send */
+	struct conn_list bulk;		/* have much to send: one of them a turn */
+	struct log_limit fault_limit;	/* what clients do wrong, at debug */
+	struct log_limit cut_limit;
+	struct log_limit foreign_limits[FOREIGN_KINDS];
+	bool returning;			/* every connection goes back to the supervisor, at once or when its answers have left */
+	uint8_t area[CONN_AREA_BYTES];
+};
 
-/* The answer is known; it leaves when those before it have. Frees the reply if its connection has gone. */
-void conn_answer(struct worker *worker, struct reply *reply, enum codec_error error);
+static inline struct worker *
+conn_worker(const struct conn *conn)
+{
+	return conn->client.worker;
+}
 
-/* For answers that go straight to the output: an error, and the counting of any. */
-void conn_put_error(struct conn *conn, int32_t correlation_id, enum codec_error error);
-void conn_count(struct worker *worker, enum board_api api, enum codec_error error);
+static inline bool
+conn_is_held(const struct conn *conn)
+{
+	return conn->client.hold.lane != NULL;
+}
 
-/* The client gets a closing frame when the broker ends this connection in order, in whichever process. */
-void conn_promise_closing(struct conn *conn);
+static inline size_t
+conn_kept_bytes(const struct conn *conn)
+{
+	return conn->kept_tail - conn->kept_head;
+}
 
-/* No memory for what this connection needs: it is closed in this turn. */
-void conn_abort(struct conn *conn);
+/* In the next turn: its socket has more. */
+void conn_schedule_again(struct conn *conn);
+
+/* Its output is to be sent at the end of this turn. */
+void conn_schedule_flush(struct conn *conn);
+
+/* Gives back the buffer of what was received; the memfd. */
+void conn_drop_kept(struct conn *conn);
+void conn_close_spill(struct conn *conn);
+
+/* Counts what it holds in memory into the worker's buffered_bytes. */
+void conn_account(struct conn *conn);
+
+/* Sees to it that the timer fires when the next of its deadlines is over, or earlier. */
+void conn_arm_timer(struct conn *conn);
+
+/* Does it wait for nothing but the client's next request? */
+bool conn_is_idle(const struct conn *conn);
+
+/* It executes nothing more; when all that is owed has been sent it is shut down. */
+void conn_begin_finish(struct conn *conn);
+
+/* What the client did wrong, or what was done about it: a debug line, not too often. */
+void conn_blame(struct conn *conn, const char *what);
+
+/* Closes and frees it. Only where nobody up the stack holds it. */
+void conn_destroy(struct conn *conn);
 
 #endif

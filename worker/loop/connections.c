@@ -12,7 +12,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "worker/loop/conn_state.h"
+#include "worker/loop/conn.h"
 #include "worker/requests/fetch.h"
 #include "worker/requests/step.h"
 #include "worker/loop/intake.h"
@@ -37,10 +37,10 @@ time_out(struct conn *conn, const char *what)
 	board_add(&conn_worker(conn)->counters->connections_timed_out, 1);
 	conn_blame(conn, what);
 	/* A producer that paused in the middle of a frame can go on after the closing frame. */
-	if (conn->closing != 0 && conn->stalled_ns == 0)
+	if (conn->client.closing != 0 && conn->stalled_ns == 0)
 		conn_begin_finish(conn);
 	else
-		conn_abort(conn);
+		client_abort(&conn->client);
 }
 
 /* Bytes that the peer's kernel has not taken over yet. */
@@ -110,8 +110,8 @@ on_timer(evutil_socket_t fd, short what, void *argument)
 		conn->retry_ns = 0;
 		conn_schedule_flush(conn);
 	}
-	if (conn_is_held(conn) && now_ns >= conn->hold.deadline_ns)
-		fetch_wake(&conn->hold, BOARD_WAKEUP_TIMEOUT);
+	if (conn_is_held(conn) && now_ns >= conn->client.hold.deadline_ns)
+		fetch_wake(&conn->client.hold, BOARD_WAKEUP_TIMEOUT);
 	/* The worker read nothing while it waited for the disk, so the frame's time starts again. */
 	if (conn->frame_started_ns != 0 && conn->frame_started_ns < conn_worker(conn)->resumed_ns)
 		conn->frame_started_ns = conn_worker(conn)->resumed_ns;
@@ -122,7 +122,7 @@ on_timer(evutil_socket_t fd, short what, void *argument)
 	else if (is_idle_too_long(conn, now_ns))
 		end_idle(conn);
 	else if (conn->phase == DISCARDING && now_ns >= conn->discard_until_ns)
-		conn_abort(conn);
+		client_abort(&conn->client);
 	else
 		conn_arm_timer(conn);
 }
@@ -132,14 +132,14 @@ on_timer(evutil_socket_t fd, short what, void *argument)
 static void
 queue_closing(struct conn *conn)
 {
-	uint8_t *to = output_reserve(&conn->output, CODEC_CLOSING_BYTES);
+	uint8_t *to = output_reserve(&conn->client.output, CODEC_CLOSING_BYTES);
 
 	if (to == NULL) {
-		conn_abort(conn);
+		client_abort(&conn->client);
 		return;
 	}
-	codec_put_closing(to, conn->last_executed, conn->closing);
-	output_put(&conn->output, CODEC_CLOSING_BYTES);
+	codec_put_closing(to, conn->last_executed, conn->client.closing);
+	output_put(&conn->client.output, CODEC_CLOSING_BYTES);
 	conn->closing_queued = true;
 	conn_schedule_flush(conn);
 }
@@ -148,12 +148,12 @@ queue_closing(struct conn *conn)
 static void
 begin_discard(struct conn *conn)
 {
-	if (conn->closing != 0 && !conn->closing_queued && !conn->gone) {
+	if (conn->client.closing != 0 && !conn->closing_queued && !conn->client.gone) {
 		queue_closing(conn);
 		return;
 	}
-	if (conn->ended || conn->gone) {
-		conn_abort(conn);
+	if (conn->ended || conn->client.gone) {
+		client_abort(&conn->client);
 		return;
 	}
 	shutdown(conn->fd, SHUT_WR);
@@ -161,7 +161,7 @@ begin_discard(struct conn *conn)
 	conn->discard_until_ns = clock_now_ns() + conn_worker(conn)->request_timeout_ns;
 	conn->readable = true;
 	conn_arm_timer(conn);
-	conn_schedule(conn);
+	client_schedule(&conn->client);
 }
 
 static void
@@ -180,13 +180,13 @@ drained(struct conn *conn)
 {
 	conn->stalled_ns = 0;
 	conn_arm_timer(conn);
-	if (conn->phase == FINISHING && !conn_owes(conn))
+	if (conn->phase == FINISHING && !client_owes(&conn->client))
 		begin_discard(conn);
-	else if (conn->phase == SERVING && conn->blocked == BLOCKED_MOVE && conn->retry_ns == 0 && !conn_owes(conn) &&
+	else if (conn->phase == SERVING && conn->blocked == BLOCKED_MOVE && conn->retry_ns == 0 && !client_owes(&conn->client) &&
 	    !worker_stopping(conn_worker(conn)))
 		move_out(conn);
 	else if (conn->blocked == BLOCKED_OUTPUT)
-		conn_schedule(conn);
+		client_schedule(&conn->client);
 }
 
 /* A file ended, or could not be read, inside what had been announced; the storage has said which. */
@@ -218,8 +218,8 @@ read_done(struct job *job)
 
 	if (conn != NULL) {
 		conn->reading = NULL;
-		output_read_done(&conn->output, &reading->read);
-		if (!output_empty(&conn->output))
+		output_read_done(&conn->client.output, &reading->read);
+		if (!output_empty(&conn->client.output))
 			conn_schedule_flush(conn);
 	}
 	slice_read_end(&reading->read);
@@ -237,15 +237,15 @@ read_ahead(struct conn *conn, bool cold)
 		if (!cold)
 			return;
 		conn_blame(conn, "drain_timeout is over, and the rest of its answer is not in memory");
-		conn_abort(conn);
+		client_abort(&conn->client);
 		return;
 	}
-	if (conn->reading != NULL || !output_next_read(&conn->output, cold, &read))
+	if (conn->reading != NULL || !output_next_read(&conn->client.output, cold, &read))
 		return;
 	reading = malloc(sizeof(*reading));
 	if (reading == NULL) {
 		slice_read_end(&read);
-		conn_abort(conn);
+		client_abort(&conn->client);
 		return;
 	}
 	*reading = (struct conn_read){ .job = { run_read, read_done, NULL }, .conn = conn, .read = read };
@@ -263,15 +263,15 @@ schedule_bulk(struct conn *conn)
 static void
 flush(struct conn *conn, size_t budget)
 {
-	uint64_t sent = conn->output.sent;
-	int64_t slice_bytes_sent = conn->output.slice_bytes_sent;
+	uint64_t sent = conn->client.output.sent;
+	int64_t slice_bytes_sent = conn->client.output.slice_bytes_sent;
 	enum output_state state;
 	bool progressed;
 
 	read_ahead(conn, false);
-	state = output_flush(&conn->output, conn->fd, budget);
-	progressed = sent != conn->output.sent || slice_bytes_sent != conn->output.slice_bytes_sent;
-	board_add(&conn_worker(conn)->counters->fetched_bytes, conn->output.slice_bytes_sent - slice_bytes_sent);
+	state = output_flush(&conn->client.output, conn->fd, budget);
+	progressed = sent != conn->client.output.sent || slice_bytes_sent != conn->client.output.slice_bytes_sent;
+	board_add(&conn_worker(conn)->counters->fetched_bytes, conn->client.output.slice_bytes_sent - slice_bytes_sent);
 	if (progressed) {
 		conn->stalled_ns = 0;
 		conn->active_ns = conn_worker(conn)->now_ns;
@@ -288,15 +288,15 @@ flush(struct conn *conn, size_t budget)
 		break;
 	case OUTPUT_GONE:
 		/* What it has sent is still executed; reading on tells when that is all. */
-		conn->gone = true;
+		conn->client.gone = true;
 		conn->readable = !conn->ended;
-		output_clear(&conn->output);
+		output_clear(&conn->client.output);
 		drained(conn);
-		conn_schedule(conn);
+		client_schedule(&conn->client);
 		break;
 	case OUTPUT_CUT:
 		tell_cut(conn);
-		conn->dead = true;
+		conn->client.dead = true;
 		break;
 	case OUTPUT_COLD:
 		/* It is not the peer that lets us wait. */
@@ -305,7 +305,7 @@ flush(struct conn *conn, size_t budget)
 		break;
 	}
 	if (conn->blocked == BLOCKED_OUTPUT && progressed)
-		conn_schedule(conn);
+		client_schedule(&conn->client);
 	conn_account(conn);
 }
 
@@ -314,18 +314,18 @@ flush(struct conn *conn, size_t budget)
 static void
 work(struct conn *conn)
 {
-	conn_settle(conn);
+	client_settle(&conn->client);
 	if (conn_is_held(conn) && conn->edge)
 		intake_look_for_end(conn);
-	if (conn_is_held(conn) && conn->ending)
-		fetch_wake(&conn->hold, BOARD_WAKEUP_END);
-	if (conn->phase == SERVING && conn_worker(conn)->state < WORKER_DRAINING && !conn->dead)
+	if (conn_is_held(conn) && conn->client.ending)
+		fetch_wake(&conn->client.hold, BOARD_WAKEUP_END);
+	if (conn->phase == SERVING && conn_worker(conn)->state < WORKER_DRAINING && !conn->client.dead)
 		intake_serve(conn);
 	else if (conn->phase == DISCARDING)
 		intake_discard(conn);
-	if (conn->gone)
-		output_clear(&conn->output);
-	if (!output_empty(&conn->output) || conn->phase == FINISHING || conn->blocked == BLOCKED_OUTPUT ||
+	if (conn->client.gone)
+		output_clear(&conn->client.output);
+	if (!output_empty(&conn->client.output) || conn->phase == FINISHING || conn->blocked == BLOCKED_OUTPUT ||
 	    conn->blocked == BLOCKED_MOVE)
 		conn_schedule_flush(conn);
 	conn_account(conn);
@@ -342,21 +342,21 @@ choose_victim(struct connections *set)
 	int64_t oldest_ns = INT64_MAX;
 
 	TAILQ_FOREACH(conn, &set->all, all)
-		if (!conn->dead && conn->frame_started_ns != 0 && conn->frame_started_ns < oldest_ns) {
+		if (!conn->client.dead && conn->frame_started_ns != 0 && conn->frame_started_ns < oldest_ns) {
 			oldest_ns = conn->frame_started_ns;
 			victim = conn;
 		}
 	if (victim != NULL)
 		return victim;
 	TAILQ_FOREACH(conn, &set->all, all)
-		if (!conn->dead && conn->stalled_ns != 0 && conn->stalled_ns < oldest_ns) {
+		if (!conn->client.dead && conn->stalled_ns != 0 && conn->stalled_ns < oldest_ns) {
 			oldest_ns = conn->stalled_ns;
 			victim = conn;
 		}
 	if (victim != NULL)
 		return victim;
 	TAILQ_FOREACH(conn, &set->all, all)
-		if (!conn->dead && (victim == NULL || conn->buffered_bytes > victim->buffered_bytes))
+		if (!conn->client.dead && (victim == NULL || conn->buffered_bytes > victim->buffered_bytes))
 			victim = conn;
 	return victim;
 }
@@ -381,16 +381,16 @@ keep_within_buffer_bytes(struct connections *set)
 static void
 work_on_ready(struct connections *set)
 {
-	struct conn_list ready = TAILQ_HEAD_INITIALIZER(ready);
+	struct client_list ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct conn *conn;
 
-	TAILQ_CONCAT(&ready, &set->ready, ready);
-	while ((conn = TAILQ_FIRST(&ready)) != NULL) {
-		TAILQ_REMOVE(&ready, conn, ready);
-		conn->is_ready = false;
-		if (!conn->dead)
+	TAILQ_CONCAT(&ready, &set->worker->ready, ready);
+	while ((conn = (struct conn *)TAILQ_FIRST(&ready)) != NULL) {
+		TAILQ_REMOVE(&ready, &conn->client, ready);
+		conn->client.is_ready = false;
+		if (!conn->client.dead)
 			work(conn);
-		if (conn->dead)
+		if (conn->client.dead)
 			conn_destroy(conn);
 	}
 }
@@ -405,9 +405,9 @@ flush_unsent(struct connections *set)
 	while ((conn = TAILQ_FIRST(&unsent)) != NULL) {
 		TAILQ_REMOVE(&unsent, conn, unsent);
 		conn->is_unsent = false;
-		if (!conn->dead)
+		if (!conn->client.dead)
 			flush(conn, FLUSH_BYTES);
-		if (conn->dead)
+		if (conn->client.dead)
 			conn_destroy(conn);
 	}
 }
@@ -421,9 +421,9 @@ flush_next_bulk(struct connections *set)
 		return;
 	TAILQ_REMOVE(&set->bulk, conn, bulk);
 	conn->is_bulk = false;
-	if (!conn->dead)
+	if (!conn->client.dead)
 		flush(conn, FLUSH_BULK_BYTES);
-	if (conn->dead)
+	if (conn->client.dead)
 		conn_destroy(conn);
 }
 
@@ -436,20 +436,20 @@ connections_turn(struct connections *set)
 	while ((conn = TAILQ_FIRST(&set->again)) != NULL) {
 		TAILQ_REMOVE(&set->again, conn, again);
 		conn->is_again = false;
-		conn_schedule(conn);
+		client_schedule(&conn->client);
 	}
 	for (int round = 0; round < ROUNDS; round++) {
 		set->worker->now_ns = clock_now_ns();
 		work_on_ready(set);
 		set->worker->now_ns = clock_now_ns();
 		step_woken(set->worker);
-		if (TAILQ_EMPTY(&set->ready))
+		if (TAILQ_EMPTY(&set->worker->ready))
 			break;
 	}
 	flush_unsent(set);
 	flush_next_bulk(set);
 	keep_within_buffer_bytes(set);
-	return !TAILQ_EMPTY(&set->ready) || !TAILQ_EMPTY(&set->again) || !TAILQ_EMPTY(&set->unsent) ||
+	return !TAILQ_EMPTY(&set->worker->ready) || !TAILQ_EMPTY(&set->again) || !TAILQ_EMPTY(&set->unsent) ||
 	    !TAILQ_EMPTY(&set->bulk);
 }
 
@@ -462,11 +462,11 @@ on_io(evutil_socket_t fd, short what, void *argument)
 
 	(void)fd;
 	if ((what & EV_CLOSED) != 0)
-		conn->ending = true;
+		conn->client.ending = true;
 	/* Adding interest in writing reports the end again; it has been read. */
 	conn->readable = !conn->ended;
 	conn->edge = true;
-	conn_schedule(conn);
+	client_schedule(&conn->client);
 }
 
 static void
@@ -490,10 +490,10 @@ connections_new(struct worker *worker, struct event_base *base, struct channel *
 	set->base = base;
 	set->channel = channel;
 	TAILQ_INIT(&set->all);
-	TAILQ_INIT(&set->ready);
+	TAILQ_INIT(&worker->ready);
 	TAILQ_INIT(&set->again);
 	TAILQ_INIT(&set->unsent);
-	TAILQ_INIT(&set->later);
+	TAILQ_INIT(&worker->later);
 	TAILQ_INIT(&set->bulk);
 	return set;
 }
@@ -503,10 +503,10 @@ connections_free(struct connections *set)
 {
 	while (!TAILQ_EMPTY(&set->all))
 		conn_destroy(TAILQ_FIRST(&set->all));
-	while (set->free_replies != NULL) {
-		struct reply *reply = set->free_replies;
+	while (set->worker->free_replies != NULL) {
+		struct reply *reply = set->worker->free_replies;
 
-		set->free_replies = reply->next;
+		set->worker->free_replies = reply->next;
 		free(reply);
 	}
 	free(set);
@@ -517,11 +517,11 @@ static void
 take_out_of_hold(struct conn *conn)
 {
 	uint8_t request[CODEC_FETCH_REQUEST_MAX_BYTES];
-	uint8_t *end = fetch_write_again(&conn->hold, request, &conn->held_until_ns);
+	uint8_t *end = fetch_write_again(&conn->client.hold, request, &conn->client.held_until_ns);
 
 	conn->last_executed = conn->before_last_executed;
 	if (intake_put_back(conn, request, (size_t)(end - request)) != 0)
-		conn_abort(conn);
+		client_abort(&conn->client);
 }
 
 /* It goes to whoever takes this worker's place, as soon as what is owed on it has been sent; unless it was to go elsewhere. */
@@ -531,13 +531,13 @@ send_back(struct conn *conn)
 	if (conn_is_held(conn))
 		take_out_of_hold(conn);
 	/* While it waits for its answers to leave, nothing more of a half frame is read. */
-	if (conn_owes(conn) || !output_empty(&conn->output))
+	if (client_owes(&conn->client) || !output_empty(&conn->client.output))
 		conn->frame_started_ns = 0;
 	if (conn->blocked != BLOCKED_MOVE)
 		conn->move_to = conn_worker(conn)->number;
-	conn_take_from_later(conn);
+	client_take_from_later(&conn->client);
 	conn->blocked = BLOCKED_MOVE;
-	conn_settle(conn);
+	client_settle(&conn->client);
 	conn_schedule_flush(conn);
 }
 
@@ -561,14 +561,15 @@ connections_take(struct connections *set, const struct message_connection *messa
 		return;
 	}
 	conn->set = set;
+	conn->client.worker = set->worker;
 	conn->fd = socket_fd;
 	conn->spill_fd = spill_fd;
 	conn->spill_position = message->spilled_position;
 	conn->spill_end = message->spilled_end;
 	conn->spill_chunk_bytes = SPILL_FIRST_BYTES;
 	conn->frame_started_ns = message->frame_started_ns;
-	conn->held_until_ns = message->held_until_ns;
-	conn->closing = message->closing_wanted ? CODEC_CLOSING : 0;
+	conn->client.held_until_ns = message->held_until_ns;
+	conn->client.closing = message->closing_wanted ? CODEC_CLOSING : 0;
 	conn->last_executed = message->last_executed;
 	conn->active_ns = message->active_ns != 0 ? message->active_ns : clock_now_ns();
 	event_assign(&conn->io, set->base, socket_fd, EV_READ | EV_CLOSED | EV_ET | EV_PERSIST, on_io, conn);
@@ -579,10 +580,10 @@ connections_take(struct connections *set, const struct message_connection *messa
 		intake_keep(conn, inline_bytes, (size_t)message->inline_bytes);
 	/* What has arrived before the descriptor was watched brings an edge of its own when it is added. */
 	if (event_add(&conn->io, NULL) != 0)
-		conn->dead = true;
+		conn->client.dead = true;
 	else if (set->returning)
 		send_back(conn);
-	conn_schedule(conn);
+	client_schedule(&conn->client);
 }
 
 void
@@ -592,7 +593,7 @@ connections_return(struct connections *set)
 
 	set->returning = true;
 	TAILQ_FOREACH(conn, &set->all, all)
-		if (conn->phase == SERVING && !conn->dead)
+		if (conn->phase == SERVING && !conn->client.dead)
 			send_back(conn);
 }
 
@@ -603,7 +604,7 @@ connections_stop(struct connections *set)
 
 	TAILQ_FOREACH(conn, &set->all, all) {
 		if (conn_is_held(conn))
-			fetch_wake(&conn->hold, BOARD_WAKEUP_STOP);
+			fetch_wake(&conn->client.hold, BOARD_WAKEUP_STOP);
 		if (conn->phase == SERVING)
 			conn_begin_finish(conn);
 	}
@@ -616,7 +617,7 @@ unacknowledged(struct conn *conn)
 	int domain = 0;
 	socklen_t size = sizeof(domain);
 
-	if (conn->gone || conn->delivered)
+	if (conn->client.gone || conn->delivered)
 		return false;
 	if (unacknowledged_bytes(conn) > 0 && getsockopt(conn->fd, SOL_SOCKET, SO_DOMAIN, &domain, &size) == 0 && domain != AF_UNIX)
 		return true;
@@ -628,21 +629,21 @@ unacknowledged(struct conn *conn)
 static bool
 is_closing(const struct conn *conn)
 {
-	return conn->closing != 0 &&
+	return conn->client.closing != 0 &&
 	    (!conn->closing_queued || clock_now_ns() - conn->active_ns < CODEC_CLOSING_GRACE_MS * (int64_t)CLOCK_NS_PER_MS);
 }
 
 static bool
 unfinished(struct conn *conn)
 {
-	if (conn->dead)
+	if (conn->client.dead)
 		return false;
 	if (is_closing(conn))
 		return true;
 	/* One that returns to the supervisor takes what is not acknowledged along, in its socket. */
 	if (conn->set->returning && conn->phase == SERVING)
 		return true;
-	return conn_owes(conn) || !output_empty(&conn->output) || unacknowledged(conn);
+	return client_owes(&conn->client) || !output_empty(&conn->client.output) || unacknowledged(conn);
 }
 
 bool
@@ -691,7 +692,7 @@ connections_name_unfinished(struct connections *set)
 			continue;
 		name_peer(conn, peer, sizeof(peer));
 		log_warning("cut: %s, %zu bytes of its answers in memory and %zu parts of files unsent", peer,
-		    output_bytes(&conn->output), (size_t)output_slices(&conn->output));
+		    output_bytes(&conn->client.output), (size_t)output_slices(&conn->client.output));
 		count++;
 	}
 }

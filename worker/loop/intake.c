@@ -18,7 +18,7 @@
 #include "common/bytes.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "worker/loop/conn_state.h"
+#include "worker/loop/conn.h"
 #include "worker/requests/dispatch.h"
 
 enum {
@@ -57,8 +57,8 @@ refuse_length(struct conn *conn, const uint8_t *p)
 	    (int64_t)FOREIGN_REPORT_S * CLOCK_NS_PER_S, more))
 		log_info("a client that speaks %s was closed: this port speaks the broker's own protocol%s",
 		    names[kind], more);
-	if (conn->closing != 0)
-		conn->closing = CODEC_CLOSING_BAD_LENGTH;
+	if (conn->client.closing != 0)
+		conn->client.closing = CODEC_CLOSING_BAD_LENGTH;
 	conn_begin_finish(conn);
 }
 
@@ -68,11 +68,11 @@ refuse_length(struct conn *conn, const uint8_t *p)
 static bool
 may_execute(struct conn *conn)
 {
-	if (conn->reply_count >= REPLIES_MAX)
+	if (conn->client.reply_count >= REPLIES_MAX)
 		conn->blocked = BLOCKED_ANSWERS;
-	else if (output_bytes(&conn->output) >= OUTPUT_MAX_BYTES || output_slices(&conn->output) >= OUTPUT_MAX_SLICES)
+	else if (output_bytes(&conn->client.output) >= OUTPUT_MAX_BYTES || output_slices(&conn->client.output) >= OUTPUT_MAX_SLICES)
 		conn->blocked = BLOCKED_OUTPUT;
-	return conn->blocked == NOT_BLOCKED && !conn_is_held(conn) && conn->phase == SERVING && !conn->dead;
+	return conn->blocked == NOT_BLOCKED && !conn_is_held(conn) && conn->phase == SERVING && !conn->client.dead;
 }
 
 static void
@@ -101,7 +101,7 @@ execute_one(struct conn *conn, const uint8_t *p, size_t left)
 			must_move(conn, group);
 		return 0;
 	}
-	switch (dispatch_execute(worker, conn, p + CODEC_LENGTH_BYTES, (size_t)length, &group)) {
+	switch (dispatch_execute(worker, &conn->client, p + CODEC_LENGTH_BYTES, (size_t)length, &group)) {
 	case DISPATCH_EXECUTED:
 		conn->before_last_executed = conn->last_executed;
 		conn->last_executed = length < CODEC_REQUEST_HEADER_BYTES ? 0 : bytes_get_i32(p + CORRELATION_ID_AT);
@@ -110,14 +110,15 @@ execute_one(struct conn *conn, const uint8_t *p, size_t left)
 		must_move(conn, group);
 		return 0;
 	case DISPATCH_BEHIND_APPENDS:
-		conn->deferred = true;
-		conn_schedule(conn);
+		conn->client.deferred = true;
+		client_schedule(&conn->client);
 		return 0;
 	case DISPATCH_WHEN_ANSWERED:
 		conn->blocked = BLOCKED_ANSWERS;
 		return 0;
 	default:
-		conn_put_off(conn);
+		conn->blocked = BLOCKED_LATER;
+		client_put_off(&conn->client);
 		return 0;
 	}
 }
@@ -135,12 +136,12 @@ execute(struct conn *conn, const uint8_t *bytes, size_t size)
 			break;
 		used += n;
 		conn->frames++;
-		conn->deferred = false;
-		conn->held_until_ns = 0;
-		conn_settle(conn);
+		conn->client.deferred = false;
+		conn->client.held_until_ns = 0;
+		client_settle(&conn->client);
 		if (conn->resumed) {
 			conn->resumed = false;
-			conn_schedule(conn);
+			client_schedule(&conn->client);
 			break;
 		}
 	}
@@ -191,7 +192,7 @@ intake_keep(struct conn *conn, const uint8_t *bytes, size_t size)
 	if (size == 0)
 		return;
 	if (grow_kept(conn, size) != 0) {
-		conn_abort(conn);
+		client_abort(&conn->client);
 		return;
 	}
 	memcpy(conn->kept, bytes, size);
@@ -239,7 +240,7 @@ read_spill(struct conn *conn, uint8_t *to, size_t size)
 	if (n <= 0) {
 		log_error("connection closed: its memfd ends at %lld before %lld: a bug of another worker",
 		    (long long)conn->spill_position, (long long)conn->spill_end);
-		conn_abort(conn);
+		client_abort(&conn->client);
 		return -1;
 	}
 	conn->spill_position += n;
@@ -255,17 +256,17 @@ read_socket(struct conn *conn, uint8_t *to, size_t size)
 
 	conn->read_turn = conn->set->turn;
 	if (n == 0) {
-		conn->ended = conn->ending = true;
+		conn->ended = conn->client.ending = true;
 		conn->readable = false;
 	} else if (n < 0 && errno == EAGAIN) {
 		conn->readable = false;
 	} else if (n < 0 && errno != EINTR) {
-		conn->ended = conn->ending = conn->gone = true;
+		conn->ended = conn->client.ending = conn->client.gone = true;
 		conn->readable = false;
-		output_clear(&conn->output);
+		output_clear(&conn->client.output);
 	} else if (n > 0 && (size_t)n < size) {
 		/* A short read means that it was all: the next byte brings a new edge. The end brings one, too. */
-		conn->readable = conn->ending;
+		conn->readable = conn->client.ending;
 	}
 	if (n > 0)
 		conn->active_ns = conn_worker(conn)->now_ns;
@@ -294,7 +295,7 @@ read_and_execute(struct conn *conn)
 
 	if (rest > CONN_AREA_BYTES / 2) {
 		if (grow_kept(conn, conn->kept_tail - conn->kept_head + CONN_AREA_BYTES / 4) != 0) {
-			conn_abort(conn);
+			client_abort(&conn->client);
 			return false;
 		}
 		n = read_more(conn, conn->kept + conn->kept_tail, conn->kept_capacity - conn->kept_tail);
@@ -324,7 +325,7 @@ watch_half_frame(struct conn *conn, bool executed)
 	bool half = size > 0 && (size < CODEC_LENGTH_BYTES ||
 	    size - CODEC_LENGTH_BYTES < bytes_get_u32(conn->kept + conn->kept_head));
 	bool waits_for_us = conn_is_held(conn) || (conn->blocked != NOT_BLOCKED &&
-	    (conn->blocked != BLOCKED_MOVE || conn_owes(conn)));
+	    (conn->blocked != BLOCKED_MOVE || client_owes(&conn->client)));
 
 	if (executed || waits_for_us || !half)
 		conn->frame_started_ns = 0;
@@ -336,10 +337,14 @@ watch_half_frame(struct conn *conn, bool executed)
 static void
 unblock(struct conn *conn)
 {
-	if (conn->blocked == BLOCKED_ANSWERS && !conn_owes(conn))
+	if (conn->blocked == BLOCKED_LATER && !conn->client.is_later) {
 		conn->blocked = NOT_BLOCKED;
-	if (conn->blocked == BLOCKED_OUTPUT && output_bytes(&conn->output) < OUTPUT_MAX_BYTES &&
-	    output_slices(&conn->output) < OUTPUT_MAX_SLICES)
+		conn->resumed = true;
+	}
+	if (conn->blocked == BLOCKED_ANSWERS && !client_owes(&conn->client))
+		conn->blocked = NOT_BLOCKED;
+	if (conn->blocked == BLOCKED_OUTPUT && output_bytes(&conn->client.output) < OUTPUT_MAX_BYTES &&
+	    output_slices(&conn->client.output) < OUTPUT_MAX_SLICES)
 		conn->blocked = NOT_BLOCKED;
 }
 
@@ -350,8 +355,8 @@ intake_look_for_end(struct conn *conn)
 	struct pollfd p = { .fd = conn->fd, .events = POLLRDHUP };
 
 	conn->edge = false;
-	if (!conn->ending && poll(&p, 1, 0) > 0 && (p.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0)
-		conn->ending = true;
+	if (!conn->client.ending && poll(&p, 1, 0) > 0 && (p.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0)
+		conn->client.ending = true;
 }
 
 /*
@@ -361,9 +366,9 @@ intake_look_for_end(struct conn *conn)
 static void
 watch_socket(struct conn *conn)
 {
-	if (!conn->readable && conn->edge && !conn_owes(conn) && output_empty(&conn->output)) {
+	if (!conn->readable && conn->edge && !client_owes(&conn->client) && output_empty(&conn->client.output)) {
 		intake_look_for_end(conn);
-		conn->readable = conn->ending;
+		conn->readable = conn->client.ending;
 	}
 	if (conn->readable)
 		conn_schedule_again(conn);
@@ -379,9 +384,9 @@ intake_serve(struct conn *conn)
 		return;
 	execute_kept(conn);
 	/* One that has been scheduled goes on in the next round, behind the appends of this one. */
-	while (!conn->is_ready && may_execute(conn) && read_and_execute(conn))
+	while (!conn->client.is_ready && may_execute(conn) && read_and_execute(conn))
 		;
-	if (conn->phase != SERVING || conn->dead)
+	if (conn->phase != SERVING || conn->client.dead)
 		return;
 	if (conn_kept_bytes(conn) == 0)
 		conn_drop_kept(conn);
@@ -389,12 +394,12 @@ intake_serve(struct conn *conn)
 	/* A reset in one edge with this FETCH brings no event of its own. */
 	if (conn_is_held(conn) && conn->edge) {
 		intake_look_for_end(conn);
-		if (conn->ending)
-			conn_schedule(conn);
+		if (conn->client.ending)
+			client_schedule(&conn->client);
 	}
 	if (!may_execute(conn))
 		return;
-	if (conn->ended && !conn_owes(conn))
+	if (conn->ended && !client_owes(&conn->client))
 		conn_begin_finish(conn);
 	else if (!conn->ended)
 		watch_socket(conn);
@@ -411,7 +416,7 @@ intake_discard(struct conn *conn)
 	if (n > 0)
 		conn->active_ns = conn_worker(conn)->now_ns;
 	if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
-		conn->dead = true;
+		conn->client.dead = true;
 	else if (n < 0)
 		conn->readable = false;
 	else

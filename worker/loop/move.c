@@ -9,7 +9,7 @@
 #include "common/channel.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "worker/loop/conn_state.h"
+#include "worker/loop/conn.h"
 
 static int
 spill(struct conn *conn, struct message_connection *message)
@@ -74,8 +74,8 @@ move_out(struct conn *conn)
 {
 	struct connections *set = conn->set;
 	struct message_connection head = { .group = conn->move_to, .frame_started_ns = conn->frame_started_ns,
-		.active_ns = conn->active_ns, .held_until_ns = conn->held_until_ns,
-		.closing_wanted = conn->closing != 0, .last_executed = conn->last_executed };
+		.active_ns = conn->active_ns, .held_until_ns = conn->client.held_until_ns,
+		.closing_wanted = conn->client.closing != 0, .last_executed = conn->last_executed };
 	uint8_t payload[sizeof(head) + MESSAGE_INLINE_MAX_BYTES];
 	struct channel_message message = { .type = MESSAGE_CONNECTION, .payload = payload };
 	int spill_fd;
@@ -92,7 +92,7 @@ move_out(struct conn *conn)
 	message.descriptors[message.descriptor_count++] = conn->fd;
 	if (spill_fd >= 0)
 		message.descriptors[message.descriptor_count++] = spill_fd;
-	conn->dead = true;
+	conn->client.dead = true;
 	if (channel_queue(set->channel, &message) != 0) {
 		if (spill_fd >= 0 && spill_fd != conn->spill_fd)
 			close(spill_fd);

@@ -50,14 +50,14 @@ api_of(const struct codec_request *request)
 }
 
 static enum dispatch_result
-refuse(struct worker *worker, struct conn *conn, const struct codec_request *request, enum codec_error error)
+refuse(struct worker *worker, struct client *client, const struct codec_request *request, enum codec_error error)
 {
-	struct reply *reply = conn_add_reply(conn, request, api_of(request));
+	struct reply *reply = client_add_reply(client, request, api_of(request));
 
 	if (reply == NULL)
-		conn_abort(conn);
+		client_abort(client);
 	else
-		conn_answer(worker, reply, error);
+		client_answer(worker, reply, error);
 	return DISPATCH_EXECUTED;
 }
 
@@ -73,49 +73,49 @@ tell_unsupported(struct worker *worker, const struct codec_request *request)
 }
 
 static enum dispatch_result
-execute_produce(struct conn *conn, struct lane *lane, const struct codec_request *request)
+execute_produce(struct client *client, struct lane *lane, const struct codec_request *request)
 {
-	return produce_execute(conn, lane, request) ? DISPATCH_EXECUTED : DISPATCH_LATER;
+	return produce_execute(client, lane, request) ? DISPATCH_EXECUTED : DISPATCH_LATER;
 }
 
 /* A FETCH sees what was acknowledged before it on its connection: it waits until nothing is owed. */
 static enum dispatch_result
-execute_fetch(struct conn *conn, struct lane *lane, const struct codec_request *request)
+execute_fetch(struct client *client, struct lane *lane, const struct codec_request *request)
 {
-	if (conn_owes(conn))
+	if (client_owes(client))
 		return DISPATCH_WHEN_ANSWERED;
-	if (lane->woken_for != 0 && !conn_deferred(conn))
+	if (lane->woken_for != 0 && !client->deferred)
 		return DISPATCH_BEHIND_APPENDS;
-	return fetch_execute(conn, lane, request) ? DISPATCH_EXECUTED : DISPATCH_LATER;
+	return fetch_execute(client, lane, request) ? DISPATCH_EXECUTED : DISPATCH_LATER;
 }
 
 static enum dispatch_result
-execute_metadata(struct worker *worker, struct conn *conn, struct codec_request *request)
+execute_metadata(struct worker *worker, struct client *client, struct codec_request *request)
 {
-	if (conn_owes(conn))
+	if (client_owes(client))
 		return DISPATCH_WHEN_ANSWERED;
-	metadata_execute(worker, conn, request);
+	metadata_execute(worker, client, request);
 	return DISPATCH_EXECUTED;
 }
 
 static enum dispatch_result
-execute_on_partition(struct worker *worker, struct conn *conn, const struct codec_request *request, int32_t *group)
+execute_on_partition(struct worker *worker, struct client *client, const struct codec_request *request, int32_t *group)
 {
 	const struct topic *topic = find(worker, request->topic, request->partition);
 	struct lane *lane;
 
 	if (topic == NULL)
-		return refuse(worker, conn, request, CODEC_UNKNOWN_TOPIC_OR_PARTITION);
+		return refuse(worker, client, request, CODEC_UNKNOWN_TOPIC_OR_PARTITION);
 	*group = topics_group(&worker->topics, topic, request->partition);
 	if (*group != worker->number)
 		return DISPATCH_ELSEWHERE;
 	lane = &worker->lanes[topics_slot(&worker->topics, topic, request->partition)];
-	return request->api_key == CODEC_PRODUCE ? execute_produce(conn, lane, request)
-	                                         : execute_fetch(conn, lane, request);
+	return request->api_key == CODEC_PRODUCE ? execute_produce(client, lane, request)
+	                                         : execute_fetch(client, lane, request);
 }
 
 enum dispatch_result
-dispatch_execute(struct worker *worker, struct conn *conn, const uint8_t *frame, size_t bytes, int32_t *group)
+dispatch_execute(struct worker *worker, struct client *client, const uint8_t *frame, size_t bytes, int32_t *group)
 {
 	struct codec_request request;
 	enum codec_error error = codec_parse_request(frame, bytes, &request);
@@ -123,8 +123,8 @@ dispatch_execute(struct worker *worker, struct conn *conn, const uint8_t *frame,
 	if (error == CODEC_UNSUPPORTED_VERSION)
 		tell_unsupported(worker, &request);
 	if (error != CODEC_NONE)
-		return refuse(worker, conn, &request, error);
+		return refuse(worker, client, &request, error);
 	if (request.api_key == CODEC_METADATA)
-		return execute_metadata(worker, conn, &request);
-	return execute_on_partition(worker, conn, &request, group);
+		return execute_metadata(worker, client, &request);
+	return execute_on_partition(worker, client, &request, group);
 }

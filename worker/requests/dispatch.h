@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "worker/loop/conn.h"
+#include "worker/requests/client.h"
 
 /*
  * The group other than this worker's that must execute the request whose length word begins at `data` and which is not
@@ -19,11 +19,11 @@ enum dispatch_result {
 	DISPATCH_ELSEWHERE,	/* *group must execute it */
 	DISPATCH_BEHIND_APPENDS,	/* offer it again in the next round: reads run after the appends gathered before */
 	DISPATCH_WHEN_ANSWERED,	/* offer it again when nothing is owed on the connection */
-	DISPATCH_LATER,		/* offer it again after conn_resume_all */
+	DISPATCH_LATER,		/* offer it again after client_resume_all */
 };
 
 /* Executes a whole frame (without its length word). */
-enum dispatch_result dispatch_execute(struct worker *worker, struct conn *conn, const uint8_t *frame, size_t bytes,
+enum dispatch_result dispatch_execute(struct worker *worker, struct client *client, const uint8_t *frame, size_t bytes,
     int32_t *group);
 
 #endif

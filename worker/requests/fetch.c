@@ -44,17 +44,17 @@ look(struct lane *lane, int64_t offset)
 }
 
 static void
-put_error(struct conn *conn, struct lane *lane, int32_t correlation_id, enum codec_error error)
+put_error(struct client *client, struct lane *lane, int32_t correlation_id, enum codec_error error)
 {
-	conn_put_error(conn, correlation_id, error);
-	conn_count(lane->worker, BOARD_FETCH, error);
+	client_put_error(client, correlation_id, error);
+	client_count(lane->worker, BOARD_FETCH, error);
 }
 
 static void
-put_data(struct conn *conn, struct lane *lane, int32_t correlation_id, int32_t max_bytes,
+put_data(struct client *client, struct lane *lane, int32_t correlation_id, int32_t max_bytes,
     const struct partition_place *place)
 {
-	struct output *output = conn_output(conn);
+	struct output *output = &client->output;
 	struct slice slice = { .segment = NULL };
 	int64_t limit = max_bytes < CODEC_FETCH_PAYLOAD_MAX ? max_bytes : CODEC_FETCH_PAYLOAD_MAX;
 	uint8_t *to;
@@ -64,23 +64,23 @@ put_data(struct conn *conn, struct lane *lane, int32_t correlation_id, int32_t m
 	if (slice.bytes > 0 && slice_check(&slice) != 0) {
 		lane_report(lane, BOARD_READ, errno, "a segment file is shorter than its log: was it truncated from outside?");
 		slice_release(&slice);
-		put_error(conn, lane, correlation_id, CODEC_STORAGE_FAILURE);
+		put_error(client, lane, correlation_id, CODEC_STORAGE_FAILURE);
 		return;
 	}
 	to = output_reserve(output, CODEC_FETCH_ANSWER_HEADER_BYTES);
 	if (to == NULL) {
 		slice_release(&slice);
-		conn_abort(conn);
+		client_abort(client);
 		return;
 	}
 	codec_put_fetch_answer(to, correlation_id, partition_visible_end(lane->log), (int32_t)slice.bytes);
 	output_put(output, CODEC_FETCH_ANSWER_HEADER_BYTES);
 	if (slice.bytes > 0 && output_put_slice(output, &slice) != 0) {
 		slice_release(&slice);
-		conn_abort(conn);
+		client_abort(client);
 		return;
 	}
-	conn_count(lane->worker, BOARD_FETCH, CODEC_NONE);
+	client_count(lane->worker, BOARD_FETCH, CODEC_NONE);
 }
 
 /* How many bytes must be there until a waiting reader is answered. */
@@ -93,16 +93,16 @@ enough(const struct codec_request *request)
 }
 
 static void
-hold(struct conn *conn, struct lane *lane, const struct codec_request *request, int64_t missing_bytes)
+hold(struct client *client, struct lane *lane, const struct codec_request *request, int64_t missing_bytes)
 {
 	struct worker *worker = lane->worker;
-	struct hold *h = conn_hold(conn);
+	struct hold *h = &client->hold;
 	int64_t wait_ns = (int64_t)request->max_wait_ms * CLOCK_NS_PER_MS;
-	int64_t held_until_ns = conn_held_until_ns(conn);
+	int64_t held_until_ns = client->held_until_ns;
 
 	if (wait_ns > worker->max_fetch_wait_ns)
 		wait_ns = worker->max_fetch_wait_ns;
-	h->conn = conn;
+	h->client = client;
 	h->correlation_id = request->correlation_id;
 	h->max_bytes = request->max_bytes;
 	h->min_bytes = request->min_bytes;
@@ -111,7 +111,6 @@ hold(struct conn *conn, struct lane *lane, const struct codec_request *request, 
 	h->deadline_ns = held_until_ns != 0 ? held_until_ns : clock_now_ns() + wait_ns;
 	hold_add(&lane->holds, h, lane, missing_bytes);
 	board_add(&worker->counters->fetch_held, 1);
-	conn_held(conn);
 }
 
 static void
@@ -129,7 +128,7 @@ load_done(struct job *job)
 		lane_count_error(lane, BOARD_READ);
 	lane->load = NULL;
 	lane_wake(lane, JOB(SWAP));
-	conn_resume_all(lane->worker->connections);
+	client_resume_all(lane->worker);
 	fetch_wake_due(lane);
 }
 
@@ -153,12 +152,12 @@ load(struct lane *lane, int64_t offset)
 }
 
 bool
-fetch_execute(struct conn *conn, struct lane *lane, const struct codec_request *request)
+fetch_execute(struct client *client, struct lane *lane, const struct codec_request *request)
 {
 	struct outcome o = look(lane, request->fetch_offset);
-	bool may_wait = request->max_wait_ms > 0 && !conn_ending(conn) && !worker_stopping(lane->worker);
+	bool may_wait = request->max_wait_ms > 0 && !client->ending && !worker_stopping(lane->worker);
 
-	if (conn_held_until_ns(conn) != 0 && conn_held_until_ns(conn) <= clock_now_ns())
+	if (client->held_until_ns != 0 && client->held_until_ns <= clock_now_ns())
 		may_wait = false;
 	/* Where a log has failed nothing comes that could be waited for: what can be read of it is all. */
 	if (o.error == CODEC_NONE && partition_failed(lane->log))
@@ -169,11 +168,11 @@ fetch_execute(struct conn *conn, struct lane *lane, const struct codec_request *
 			return false;
 	}
 	if (o.error != CODEC_NONE)
-		put_error(conn, lane, request->correlation_id, o.error);
+		put_error(client, lane, request->correlation_id, o.error);
 	else if (may_wait && o.place.bytes_behind < enough(request))
-		hold(conn, lane, request, enough(request) - o.place.bytes_behind);
+		hold(client, lane, request, enough(request) - o.place.bytes_behind);
 	else
-		put_data(conn, lane, request->correlation_id, request->max_bytes, &o.place);
+		put_data(client, lane, request->correlation_id, request->max_bytes, &o.place);
 	return true;
 }
 
@@ -209,10 +208,10 @@ answer(struct hold *h, struct lane *lane, enum board_wakeup cause)
 	if (o.cold)
 		memset(&o.place, 0, sizeof(o.place));
 	if (o.error != CODEC_NONE)
-		put_error(h->conn, lane, h->correlation_id, o.error);
+		put_error(h->client, lane, h->correlation_id, o.error);
 	else
-		put_data(h->conn, lane, h->correlation_id, h->max_bytes, &o.place);
-	conn_schedule(h->conn);
+		put_data(h->client, lane, h->correlation_id, h->max_bytes, &o.place);
+	client_schedule(h->client);
 }
 
 void

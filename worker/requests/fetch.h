@@ -12,7 +12,7 @@
  * Nothing is owed on the connection. Returns false when the frame must be executed again later: its segment is being
  * opened (the connection is scheduled then). Otherwise it has been answered, or is held.
  */
-bool fetch_execute(struct conn *conn, struct lane *lane, const struct codec_request *request);
+bool fetch_execute(struct client *client, struct lane *lane, const struct codec_request *request);
 
 /* Answers the readers for whom enough has been appended. */
 void fetch_wake_due(struct lane *lane);

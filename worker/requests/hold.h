@@ -9,11 +9,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct conn;
+struct client;
 struct lane;
 
 struct hold {
-	struct conn *conn;
+	struct client *client;
 	struct lane *lane;		/* NULL = not held */
 	struct hold *next, **previous;
 	int32_t correlation_id;

@@ -14,7 +14,7 @@
 #include "common/message.h"
 #include "worker/requests/backoff.h"
 #include "worker/requests/commit.h"
-#include "worker/loop/conn.h"
+#include "worker/requests/client.h"
 #include "worker/requests/hold.h"
 #include "worker/loop/jobs.h"
 #include "worker/requests/rules.h"
@@ -121,7 +121,7 @@ lane_answer(struct lane *lane, struct reply *reply, enum codec_error error)
 {
 	reply->queued = false;
 	reply->high_watermark = partition_visible_end(lane->log);
-	conn_answer(lane->worker, reply, error);
+	client_answer(lane->worker, reply, error);
 }
 
 /* Makes the lanes of this worker's group, all closed. Returns 0, or -1 with errno ENOMEM. */

@@ -103,7 +103,7 @@ measure(const struct worker *worker, int16_t version, const bool *asked, size_t 
 
 /* Returns the error to answer with; on CODEC_NONE the answer stands in the output. */
 static enum codec_error
-answer(struct worker *worker, struct conn *conn, struct codec_request *request, bool *asked)
+answer(struct worker *worker, struct client *client, struct codec_request *request, bool *asked)
 {
 	enum codec_error error;
 	int32_t count;
@@ -115,34 +115,34 @@ answer(struct worker *worker, struct conn *conn, struct codec_request *request, 
 	error = measure(worker, request->api_version, asked, &bytes, &count);
 	if (error != CODEC_NONE)
 		return error;
-	to = output_reserve(conn_output(conn), bytes);
+	to = output_reserve(&client->output, bytes);
 	if (to == NULL) {
-		conn_abort(conn);
+		client_abort(client);
 		return CODEC_NONE;
 	}
 	to = codec_put_metadata_head(to, request->correlation_id, bytes, count);
 	for (int32_t i = 0; i < worker->topics.count; i++)
 		if (asked[i])
 			to = put_topic(to, worker, request->api_version, &worker->topics.list[i]);
-	output_put(conn_output(conn), bytes);
+	output_put(&client->output, bytes);
 	return CODEC_NONE;
 }
 
 void
-metadata_execute(struct worker *worker, struct conn *conn, struct codec_request *request)
+metadata_execute(struct worker *worker, struct client *client, struct codec_request *request)
 {
 	bool *asked = calloc((size_t)worker->topics.count, sizeof(*asked));
 	enum codec_error error;
 
 	if (asked == NULL) {
-		conn_abort(conn);
+		client_abort(client);
 		return;
 	}
-	error = answer(worker, conn, request, asked);
+	error = answer(worker, client, request, asked);
 	free(asked);
 	if (request->api_version >= 3 && error != CODEC_UNSUPPORTED_VERSION)
-		conn_promise_closing(conn);
+		client->closing = CODEC_CLOSING;
 	if (error != CODEC_NONE)
-		conn_put_error(conn, request->correlation_id, error);
-	conn_count(worker, BOARD_METADATA, error);
+		client_put_error(client, request->correlation_id, error);
+	client_count(worker, BOARD_METADATA, error);
 }

@@ -3,9 +3,9 @@
 #define WORKER_METADATA_H
 
 #include "common/codec.h"
-#include "worker/loop/conn.h"
+#include "worker/requests/client.h"
 
 /* Nothing is owed on the connection. The request has been parsed without error. */
-void metadata_execute(struct worker *worker, struct conn *conn, struct codec_request *request);
+void metadata_execute(struct worker *worker, struct client *client, struct codec_request *request);
 
 #endif

@@ -66,7 +66,7 @@ room_to_stage(struct lane *lane, size_t bytes)
 }
 
 bool
-produce_execute(struct conn *conn, struct lane *lane, const struct codec_request *request)
+produce_execute(struct client *client, struct lane *lane, const struct codec_request *request)
 {
 	size_t bytes = encoded_bytes(lane, request);
 	bool refused = too_large(lane, request);
@@ -80,13 +80,13 @@ produce_execute(struct conn *conn, struct lane *lane, const struct codec_request
 		if (to == NULL)
 			shortage_note(lane, ENOMEM);
 	}
-	reply = conn_add_reply(conn, request, BOARD_PRODUCE);
+	reply = client_add_reply(client, request, BOARD_PRODUCE);
 	if (reply == NULL) {
-		conn_abort(conn);
+		client_abort(client);
 		return true;
 	}
 	if (to == NULL) {
-		conn_answer(lane->worker, reply, refused ? CODEC_RECORD_TOO_LARGE : CODEC_STORAGE_FAILURE);
+		client_answer(lane->worker, reply, refused ? CODEC_RECORD_TOO_LARGE : CODEC_STORAGE_FAILURE);
 		return true;
 	}
 	encode(to, lane_format(lane), request);

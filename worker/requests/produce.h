@@ -6,6 +6,6 @@
 #include "worker/requests/lane.h"
 
 /* Returns false if the stage is full: execute the frame again when the connection is scheduled. The request is valid. */
-bool produce_execute(struct conn *conn, struct lane *lane, const struct codec_request *request);
+bool produce_execute(struct client *client, struct lane *lane, const struct codec_request *request);
 
 #endif

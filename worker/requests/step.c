@@ -84,7 +84,7 @@ step_woken(struct worker *worker)
 	}
 	if (worker->staged_bytes < worker->stalled_at_bytes) {
 		worker->stalled_at_bytes = 0;
-		conn_resume_all(worker->connections);
+		client_resume_all(worker);
 	}
 }
 

@@ -1,0 +1,198 @@
+#include "worker/requests/client.h"
+
+#include <stdlib.h>
+
+enum { FREE_REPLIES_MAX = 16384 };	/* kept for the next requests */
+
+void
+client_schedule(struct client *client)
+{
+	if (client->is_ready)
+		return;
+	client->is_ready = true;
+	TAILQ_INSERT_TAIL(&client->worker->ready, client, ready);
+}
+
+void
+client_put_off(struct client *client)
+{
+	client->is_later = true;
+	TAILQ_INSERT_TAIL(&client->worker->later, client, later);
+}
+
+void
+client_take_from_later(struct client *client)
+{
+	if (!client->is_later)
+		return;
+	client->is_later = false;
+	TAILQ_REMOVE(&client->worker->later, client, later);
+}
+
+void
+client_resume_all(struct worker *worker)
+{
+	struct client *client;
+
+	while ((client = TAILQ_FIRST(&worker->later)) != NULL) {
+		client_take_from_later(client);
+		client_schedule(client);
+	}
+}
+
+void
+client_abort(struct client *client)
+{
+	client->dead = true;
+	client_schedule(client);
+}
+
+static struct reply *
+take_free_reply(struct worker *worker)
+{
+	struct reply *reply = worker->free_replies;
+
+	if (reply == NULL)
+		return malloc(sizeof(*reply));
+	worker->free_replies = reply->next;
+	worker->free_reply_count--;
+	return reply;
+}
+
+static void
+free_reply(struct worker *worker, struct reply *reply)
+{
+	if (worker->free_reply_count >= FREE_REPLIES_MAX) {
+		free(reply);
+		return;
+	}
+	reply->next = worker->free_replies;
+	worker->free_replies = reply;
+	worker->free_reply_count++;
+}
+
+struct reply *
+client_add_reply(struct client *client, const struct codec_request *request, enum board_api api)
+{
+	struct reply *reply = take_free_reply(client->worker);
+
+	if (reply == NULL)
+		return NULL;
+	*reply = (struct reply){
+		.client = client,
+		.correlation_id = request->correlation_id,
+		.ack = request->ack,
+		.api = api,
+		.silent = request->silent,
+		.record_count = request->record_count,
+		.started_ns = client->worker->now_ns,
+	};
+	if (client->last_reply == NULL)
+		client->first_reply = reply;
+	else
+		client->last_reply->next_of_client = reply;
+	client->last_reply = reply;
+	client->reply_count++;
+	return reply;
+}
+
+void
+client_count(struct worker *worker, enum board_api api, enum codec_error error)
+{
+	board_add(&worker->counters->requests[api][error], 1);
+	if (api != BOARD_PRODUCE)
+		board_observe(&worker->counters->request_duration[api], clock_now_ns() - worker->now_ns);
+}
+
+void
+client_answer(struct worker *worker, struct reply *reply, enum codec_error error)
+{
+	client_count(worker, reply->api, error);
+	if (reply->api == BOARD_PRODUCE)
+		board_observe(&worker->counters->request_duration[BOARD_PRODUCE], worker->now_ns - reply->started_ns);
+	reply->error = error;
+	reply->answered = true;
+	if (reply->client == NULL)
+		free_reply(worker, reply);
+	else if (reply->client->first_reply == reply)
+		client_schedule(reply->client);
+}
+
+void
+client_put_error(struct client *client, int32_t correlation_id, enum codec_error error)
+{
+	uint8_t *to = output_reserve(&client->output, CODEC_ERROR_ANSWER_BYTES);
+
+	if (to == NULL) {
+		client_abort(client);
+		return;
+	}
+	codec_put_error(to, correlation_id, error);
+	output_put(&client->output, CODEC_ERROR_ANSWER_BYTES);
+}
+
+static void
+put_reply(struct client *client, const struct reply *reply)
+{
+	uint8_t *to;
+
+	if (reply->silent || client->gone)
+		return;
+	if (reply->error != CODEC_NONE) {
+		client_put_error(client, reply->correlation_id, reply->error);
+		return;
+	}
+	to = output_reserve(&client->output, CODEC_PRODUCE_ANSWER_BYTES);
+	if (to == NULL) {
+		client_abort(client);
+		return;
+	}
+	codec_put_produce_answer(to, reply->correlation_id, reply->end_offset - reply->record_count,
+	    reply->high_watermark);
+	output_put(&client->output, CODEC_PRODUCE_ANSWER_BYTES);
+}
+
+static struct reply *
+pop_reply(struct client *client)
+{
+	struct reply *reply = client->first_reply;
+
+	client->first_reply = reply->next_of_client;
+	if (client->first_reply == NULL)
+		client->last_reply = NULL;
+	client->reply_count--;
+	return reply;
+}
+
+void
+client_settle(struct client *client)
+{
+	while (client->first_reply != NULL && client->first_reply->answered) {
+		struct reply *reply = pop_reply(client);
+
+		put_reply(client, reply);
+		free_reply(client->worker, reply);
+	}
+}
+
+void
+client_clear(struct client *client)
+{
+	struct worker *worker = client->worker;
+
+	if (client->hold.lane != NULL) {
+		hold_remove(&client->hold);
+		board_add(&worker->counters->fetch_held, -1);
+	}
+	while (client->first_reply != NULL) {
+		struct reply *reply = pop_reply(client);
+
+		reply->client = NULL;
+		if (!reply->queued)
+			free_reply(worker, reply);
+	}
+	output_clear(&client->output);
+	if (client->is_ready)
+		TAILQ_REMOVE(&worker->ready, client, ready);
+	client_take_from_later(client);
+}

@@ -1,0 +1,85 @@
+/*
+ * The part of a connection that requests use: its replies in request order, its output and its held FETCH. Knows no sockets
+ * and no events. The loop embeds one in each connection and works on those in worker->ready.
+ */
+#ifndef WORKER_CLIENT_H
+#define WORKER_CLIENT_H
+
+#include "common/codec.h"
+#include "worker/requests/hold.h"
+#include "worker/loop/output.h"
+#include "worker/worker.h"
+
+/*
+ * A PRODUCE on its way, or any answer that stands behind one: answers leave in the order of the requests. Belongs to
+ * its connection until answered; when that has gone before, to the lane whose queue it stands in.
+ */
+struct reply {
+	struct reply *next_of_client;
+	struct reply *next;		/* in the lane's queue; or free */
+	struct client *client;		/* NULL: it has gone, nobody will be answered */
+	int32_t correlation_id;
+	int8_t ack;			/* enum codec_ack */
+	enum board_api api;
+	bool silent;
+	bool queued;			/* in a lane's queue */
+	bool answered;
+	enum codec_error error;
+	int32_t record_count;
+	size_t staged_bytes;		/* of its records as they go to disk */
+	int64_t end_offset;
+	int64_t high_watermark;
+	int64_t started_ns;
+};
+
+struct client {
+	struct worker *worker;
+	TAILQ_ENTRY(client) ready, later;
+	bool is_ready, is_later;
+	bool ending;			/* it will send no more, so its FETCH must not wait */
+	bool gone;			/* it takes no more answers */
+	bool dead;			/* closed in this turn */
+	bool deferred;			/* its next frame has already waited for one round of appends */
+	enum codec_closing closing;	/* the reason for its closing frame; 0 = it asked for none */
+	struct reply *first_reply, *last_reply;
+	int32_t reply_count;
+	struct output output;		/* write here directly only while client_owes is false */
+	struct hold hold;
+	int64_t held_until_ns;		/* its next frame is a FETCH that another worker held, with this deadline; or 0 */
+};
+
+/* Is there a request whose answer is not in the output yet? */
+static inline bool
+client_owes(const struct client *client)
+{
+	return client->first_reply != NULL;
+}
+
+/* Queues the connection for processing in this loop turn. */
+void client_schedule(struct client *client);
+
+/* Has the connection closed in this turn. */
+void client_abort(struct client *client);
+
+/* Clients that are put off wait for a segment or for room on a stage. client_resume_all schedules them, oldest first. */
+void client_put_off(struct client *client);
+void client_take_from_later(struct client *client);
+void client_resume_all(struct worker *worker);
+
+/* Appends a reply for this request behind those that are owed. NULL: no memory. */
+struct reply *client_add_reply(struct client *client, const struct codec_request *request, enum board_api api);
+
+/* The answer is known; it leaves when those before it have. Frees the reply if its connection has gone. */
+void client_answer(struct worker *worker, struct reply *reply, enum codec_error error);
+
+/* For answers that go straight to the output: an error, and the counting of any. */
+void client_put_error(struct client *client, int32_t correlation_id, enum codec_error error);
+void client_count(struct worker *worker, enum board_api api, enum codec_error error);
+
+/* Moves the answers that are due into the output. */
+void client_settle(struct client *client);
+
+/* The connection ends: drops its hold, replies and output, and removes it from the worker's lists. */
+void client_clear(struct client *client);
+
+#endif
