@@ -26,7 +26,9 @@ go_on_with_pass(struct lane *lane)
 		return;
 	if (!lane_writable(lane)) {
 		lane->passage = LANE_PASSED;
-	} else if (lane->passage == LANE_FORCED_TO && lane->commit.durable_end < lane->passage_end) {
+		return;
+	}
+	if (lane->passage == LANE_FORCED_TO && lane->commit.durable_end < lane->passage_end) {
 		flush_start(lane);
 	} else if (lane->passage == LANE_FORCED_TO && rules_may_start(lane, JOB_IDLE_UPKEEP)) {
 		partition_ask_point(lane->log);
