@@ -35,7 +35,6 @@
 #include "supervisor/status/service.h"
 #include "supervisor/config/settings.h"
 #include "supervisor/workers/setup.h"
-#include "supervisor/workers/silence.h"
 #include "supervisor/workers/spawn.h"
 #include "supervisor/status/spare.h"
 #include "supervisor/status/status.h"
@@ -70,7 +69,6 @@ struct broker {
 	struct handover *handover;
 	struct crew *crew;
 	struct listener *listener;
-	struct silence *silence;
 	struct notify notify;
 	struct service *service;
 	struct status status;
@@ -497,8 +495,7 @@ assemble(struct broker *broker)
 		return fail("workers");
 	handover_set_crew(broker->handover, broker->crew);
 	broker->listener = listener_new(broker->base, &broker->listen, &broker->reserve, on_accepted, broker);
-	broker->silence = silence_new(broker->base, broker->crew, &broker->boards);
-	if (broker->listener == NULL || broker->silence == NULL)
+	if (broker->listener == NULL)
 		return fail("listener");
 	broker->orders = orders_new(broker->crew, &orders_hooks);
 	if (broker->orders == NULL)
@@ -569,7 +566,6 @@ tear_down(struct broker *broker)
 		http_free(broker->servers[i]);
 	status_free(&broker->status);
 	listener_free(broker->listener);
-	silence_free(broker->silence);
 	service_free(broker->service);
 	notify_free(&broker->notify);
 	crew_free(broker->crew);

@@ -39,15 +39,6 @@ struct state {
 
 /* ---- looking ---- */
 
-/* One that is about to end has cleared its heartbeat. */
-static bool
-silent(const struct board *board, int64_t now_ns)
-{
-	int64_t heartbeat_ns = board_get(&board->worker->heartbeat_ns);
-
-	return heartbeat_ns > 0 && heartbeat_ns < now_ns - SERVICE_SILENT_S * (int64_t)CLOCK_NS_PER_S;
-}
-
 /* While its worker is away, a partition is as it was left on the board, and not open. */
 static void
 add_partitions(struct state *state, const struct board *board, bool away)
@@ -76,7 +67,8 @@ look(const struct service *service)
 
 		state.serving += serving;
 		state.stalled += stalled;
-		state.silent += serving && !stalled && silent(board, state.now_ns);
+		state.silent += serving && !stalled &&
+		    heartbeat_judge(board_get(&board->worker->heartbeat_ns), state.now_ns) >= HEARTBEAT_SILENT;
 		add_partitions(&state, board, !serving && child_restart(child)->state != RESTART_OPENING);
 		state.recovered_bytes += board_get(&board->worker->recovered_bytes);
 	}

@@ -16,7 +16,6 @@ struct event_base;
 struct service;
 
 enum {
-	SERVICE_SILENT_S = 5,		/* a serving worker whose loop has not turned for so long is not alive */
 	SERVICE_EXTEND_S = 60,		/* what a start that advances asks for, from then on */
 };
 

@@ -39,6 +39,7 @@ struct child {
 	int64_t old_closed;			/* connections that the old one had closed when it released the logs */
 	int64_t ended;				/* connections that ended with processes, on no board */
 	char why[WHY_BYTES];			/* the replacement cannot be; "" = no reason yet */
+	pid_t silent_pid;			/* the process that the log reports as silent; 0 = none */
 	bool unclean;
 	int64_t restarts[RESTART_REASON_COUNT];
 	struct child_restart_told last;
@@ -745,16 +746,36 @@ child_stop_limit_ns(const struct child *child)
 	return old_ns > child->restart.stop_limit_ns ? old_ns : child->restart.stop_limit_ns;
 }
 
-void
-child_hung(struct child *child)
+static void
+watch_heartbeat(struct child *child, int64_t now_ns, bool may_kill)
 {
-	if (child_has_loop(child))
-		incarnation_kill(child->current, RESTART_BY_HANG);
+	int64_t beat_ns = board_get(&board_of(child)->worker->heartbeat_ns);
+	pid_t pid = child_pid(child);
+	enum heartbeat_verdict verdict;
+	long long age_s;
+
+	if (pid == 0 || beat_ns <= 0)
+		return;
+	/* Waiting for the disk counts as a heartbeat. */
+	if (child_stall(child).seen_ns > beat_ns)
+		beat_ns = child_stall(child).seen_ns;
+	verdict = heartbeat_judge(beat_ns, now_ns);
+	age_s = heartbeat_age_ns(beat_ns, now_ns) / CLOCK_NS_PER_S;
+	if (verdict >= HEARTBEAT_SILENT && child->silent_pid != pid)
+		log_warning("worker %d (pid %ld) has given no sign of life for %lld s; it will be restarted after %d s",
+		    (int)child->number, (long)pid, age_s, HEARTBEAT_HUNG_S);
+	else if (verdict < HEARTBEAT_SILENT && child->silent_pid == pid)
+		log_warning("worker %d (pid %ld) gives signs of life again", (int)child->number, (long)pid);
+	child->silent_pid = verdict >= HEARTBEAT_SILENT ? pid : 0;
+	if (verdict != HEARTBEAT_HUNG || !may_kill)
+		return;
+	log_error("worker %d (pid %ld) has given no sign of life for %lld s; killing it", (int)child->number, (long)pid, age_s);
+	incarnation_kill(child->current, RESTART_BY_HANG);
 	step(child, RESTART_HUNG);
 }
 
 void
-child_watch_disk(struct child *child, int64_t now_ns)
+child_watch(struct child *child, int64_t now_ns, bool may_kill)
 {
 	struct incarnation *const all[] = { child->current, child->replacement, child->old };
 
@@ -767,6 +788,9 @@ child_watch_disk(struct child *child, int64_t now_ns)
 		stall_watch(incarnation_stall(all[i]), child->number, incarnation_pid(all[i]),
 		    owns_board ? board_of(child)->worker : NULL, now_ns);
 	}
+	/* Threads open the logs, so the loop runs in both states. */
+	if (child->restart.state == RESTART_SERVING || child->restart.state == RESTART_OPENING)
+		watch_heartbeat(child, now_ns, may_kill);
 }
 
 struct stall
@@ -878,12 +902,6 @@ child_serving(const struct child *child)
 }
 
 bool
-child_has_loop(const struct child *child)
-{
-	return (child->restart.state == RESTART_SERVING || child->restart.state == RESTART_OPENING) && child_pid(child) != 0;
-}
-
-bool
 child_taking_over(const struct child *child)
 {
 	return child->replace.state == REPLACE_SUCCEEDING && child->restart.failures == 0 && !child_serving(child);
@@ -902,7 +920,7 @@ child_behind(const struct child *child)
 
 	if (child->current != NULL && (incarnation_behind(child->current) || incarnation_draining(child->current)))
 		return true;
-	return heartbeat_ns <= 0 || heartbeat_ns < clock_now_ns() - CHILD_SILENT_S * (int64_t)CLOCK_NS_PER_S;
+	return heartbeat_judge(heartbeat_ns, clock_now_ns()) != HEARTBEAT_FRESH;
 }
 
 int

@@ -11,13 +11,12 @@
 #include <sys/types.h>
 
 #include "supervisor/workers/connection.h"
+#include "supervisor/workers/heartbeat.h"
 #include "supervisor/workers/incarnation.h"
 #include "supervisor/workers/replace.h"
 #include "supervisor/workers/restart.h"
 
 struct child;
-
-enum { CHILD_SILENT_S = 2 };	/* without a heartbeat, of which there is one a second */
 
 /* What all children share; borrowed. */
 struct child_shared {
@@ -53,10 +52,11 @@ bool child_reaped(struct child *child, pid_t pid, int wait_status);
 void child_stop(struct child *child);
 /* What that takes at most: each process has the time that it was told, whatever the settings say by now. */
 int64_t child_stop_limit_ns(const struct child *child);
-/* It gives no sign of life: it is killed, and restarted, when its loop should turn. */
-void child_hung(struct child *child);
-/* Checks which of its processes wait for the disk; that postpones their timeouts. Call once a second. */
-void child_watch_disk(struct child *child, int64_t now_ns);
+/*
+ * Call once a second. Postpones the timeouts of processes that wait for the disk, logs missed heartbeats, and if `may_kill`
+ * kills and restarts a worker that hangs.
+ */
+void child_watch(struct child *child, int64_t now_ns, bool may_kill);
 /* The waits of the process that has the logs; all zero when none runs. */
 struct stall child_stall(const struct child *child);
 
@@ -85,8 +85,6 @@ bool child_stopped(const struct child *child);
 
 /* May it be given connections now? */
 bool child_serving(const struct child *child);
-/* Should its loop turn, and its heartbeat be fresh? It serves, or opens its logs, which is done beside the loop. */
-bool child_has_loop(const struct child *child);
 /* It does not serve for a moment only: the process that has been prepared for it is taking over. */
 bool child_taking_over(const struct child *child);
 /* Since when it takes over logs that have been released to it, on CLOCK_MONOTONIC; 0 when it does not. */

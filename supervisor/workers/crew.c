@@ -2,10 +2,12 @@
 #include "supervisor/workers/crew.h"
 
 #include <errno.h>
+#include <event2/event.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 
+#include "common/clock.h"
 #include "common/log.h"
 
 enum { NOBODY = -1 };
@@ -23,6 +25,8 @@ struct crew {
 	int32_t count;
 	struct child **children;
 	bool *serving;		/* as the hook was told */
+	struct event *watch;	/* once a second */
+	int64_t watched_ns, grace_until_ns;
 	struct request *requests;	/* by worker */
 	int32_t replacing;	/* whose replacement is under way; NOBODY */
 };
@@ -169,6 +173,23 @@ on_changed(void *context, struct child *child)
 	}
 }
 
+static void
+on_watch(evutil_socket_t fd, short what, void *context)
+{
+	struct crew *crew = context;
+	int64_t now_ns = clock_now_ns();
+
+	(void)fd;
+	(void)what;
+	/* If the supervisor was paused, the whole machine may have been: give the workers time to resume. */
+	if (now_ns - crew->watched_ns > HEARTBEAT_PAUSE_S * (int64_t)CLOCK_NS_PER_S)
+		crew->grace_until_ns = now_ns + HEARTBEAT_GRACE_S * (int64_t)CLOCK_NS_PER_S;
+	else
+		for (int32_t i = 0; i < crew->count; i++)
+			child_watch(crew->children[i], now_ns, now_ns >= crew->grace_until_ns);
+	crew->watched_ns = now_ns;
+}
+
 struct crew *
 crew_new(const struct incarnation_site *site, const struct crew_hooks *hooks)
 {
@@ -190,7 +211,9 @@ crew_new(const struct incarnation_site *site, const struct crew_hooks *hooks)
 		if (crew->children[crew->count] == NULL)
 			goto fail;
 	}
-	return crew;
+	crew->watch = event_new(site->base, -1, EV_PERSIST, on_watch, crew);
+	if (crew->watch != NULL && event_add(crew->watch, &(struct timeval){ .tv_sec = 1 }) == 0)
+		return crew;
 fail:
 	crew_free(crew);
 	errno = ENOMEM;
@@ -204,6 +227,8 @@ crew_free(struct crew *crew)
 		return;
 	for (int32_t i = 0; i < crew->count; i++)
 		child_free(crew->children[i]);
+	if (crew->watch != NULL)
+		event_free(crew->watch);
 	free(crew->children);
 	free(crew->serving);
 	free(crew->requests);

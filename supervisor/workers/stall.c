@@ -10,11 +10,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "supervisor/workers/heartbeat.h"
 
-enum {
-	RECENT_MS = 2000,	/* two heartbeats, or two probes */
-	REPORT_MS = 1500,	/* the third probe: 4 to 5 s into the wait, before the worker counts as silent */
-};
+enum { REPORT_MS = 1500 };	/* the third probe: 4 to 5 s into the wait, before the worker counts as silent */
 
 struct threads {
 	bool blocked;		/* any thread sleeps uninterruptibly */
@@ -66,10 +64,11 @@ read_threads(pid_t pid)
 	return threads;
 }
 
+/* Probes and hints come once a second, like heartbeats. */
 static bool
 is_recent(int64_t at_ns, int64_t now_ns)
 {
-	return at_ns > 0 && at_ns > now_ns - RECENT_MS * (int64_t)CLOCK_NS_PER_MS;
+	return heartbeat_judge(at_ns, now_ns) == HEARTBEAT_FRESH;
 }
 
 static bool
