@@ -61,7 +61,7 @@ struct broker {
 	char program[PATH_MAX];
 	struct setup setup;
 	struct reload reload;
-	struct reloading *reloading;
+	struct reloading reloading;
 
 	struct event_base *base;
 	struct event *signals[SIGNALS];
@@ -264,25 +264,23 @@ on_orders_idle(void *context)
 {
 	struct broker *broker = context;
 
-	reloading_orders_idle(broker->reloading);
+	reloading_resume(&broker->reloading);
 }
 
 static void
-on_reload_begun(void *context)
+on_changed(void *context)
 {
 	struct broker *broker = context;
 
-	notify_reloading(&broker->notify);
+	orders_advance(broker->orders);
 }
 
-/* Whatever has become of it; a stop has been told already. */
 static void
-on_reload_ended(void *context)
+on_replaced(void *context, const char *why, int64_t pause_ns)
 {
 	struct broker *broker = context;
 
-	if (!broker->stopping)
-		notify_ready(&broker->notify);
+	orders_note_replaced(broker->orders, why, pause_ns);
 }
 
 static void
@@ -348,7 +346,7 @@ on_ready(void *context)
 	if (listener_start(broker->listener) == 0) {
 		print_ready(broker);
 		notify_ready(&broker->notify);
-		reloading_orders_idle(broker->reloading);
+		reloading_resume(&broker->reloading);
 		service_look(broker->service);
 		return;
 	}
@@ -389,7 +387,7 @@ on_hangup(evutil_socket_t number, short what, void *context)
 	(void)number;
 	(void)what;
 	if (!broker->stopping)
-		reloading_ask(broker->reloading);
+		reloading_ask(&broker->reloading);
 }
 
 static void
@@ -469,9 +467,7 @@ new_base(void)
 static int
 assemble(struct broker *broker)
 {
-	const struct crew_hooks hooks = { broker, on_returned, on_serving, on_ready, on_stopped };
-	const struct orders_hooks orders_hooks = { broker, on_orders_idle };
-	const struct reloading_hooks reloading_hooks = { broker, on_reload_begun, on_reload_ended };
+	const struct crew_hooks hooks = { broker, on_returned, on_serving, on_ready, on_stopped, on_changed, on_replaced };
 	const struct settings *settings = &broker->settings;
 
 	broker->reload.settings = &broker->settings;
@@ -497,21 +493,19 @@ assemble(struct broker *broker)
 	broker->listener = listener_new(broker->base, &broker->listen, &broker->reserve, on_accepted, broker);
 	if (broker->listener == NULL)
 		return fail("listener");
-	broker->orders = orders_new(broker->crew, &orders_hooks);
+	broker->orders = orders_new(broker->crew, on_orders_idle, broker);
 	if (broker->orders == NULL)
 		return fail("orders");
-	broker->reloading = reloading_new(&broker->reload, broker->orders, broker->crew,
-	    &reloading_hooks);
-	if (broker->reloading == NULL)
-		return fail("reload");
+	broker->reloading = (struct reloading){ .reload = &broker->reload, .orders = broker->orders, .crew = broker->crew,
+		.notify = &broker->notify };
 	broker->service = service_new(broker->base, &broker->notify, broker->crew, broker->handover, &broker->boards,
-	    reloading_pending(broker->reloading));
+	    &broker->reloading.pending);
 	if (broker->service == NULL)
 		return fail("notification");
 	broker->status = (struct status){ .crew = broker->crew, .handover = broker->handover, .parking = broker->parking,
 		.listener = broker->listener, .topics = &broker->topics, .boards = &broker->boards,
-		.pending = reloading_pending(broker->reloading), .data_descriptor = broker->lock.descriptor };
-	broker->calls = control_new(broker->base, broker->orders, broker->reloading, &broker->status);
+		.pending = &broker->reloading.pending, .data_descriptor = broker->lock.descriptor };
+	broker->calls = control_new(broker->base, broker->orders, &broker->reloading, &broker->status);
 	if (broker->calls == NULL)
 		return fail("control");
 	if (status_init(&broker->status) != 0 || serve_pages(broker, &broker->web, NULL) != 0 ||
@@ -569,7 +563,6 @@ tear_down(struct broker *broker)
 	service_free(broker->service);
 	notify_free(&broker->notify);
 	crew_free(broker->crew);
-	reloading_free(broker->reloading);
 	handover_free(broker->handover);
 	parking_free(broker->parking);
 	for (int i = 0; i < SIGNALS; i++)

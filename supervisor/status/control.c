@@ -79,6 +79,7 @@ put_step_text(struct page *page, const struct orders_step *step)
 			page_print(page, "worker %d: replaced, its clients waited %.1f ms\n", (int)step->worker,
 			    milliseconds(step->pause_ns));
 		break;
+	case ORDERS_SKIPPED:
 	case ORDERS_FAILED:
 		page_print(page, "worker %d: not replaced: %s\n", (int)step->worker, step->why);
 		break;
@@ -102,23 +103,26 @@ put_step_json(struct page *page, const struct orders_step *step)
 		return;
 	}
 	page_put_text(page, ",\"why\":");
-	page_put_json(page, step->outcome == ORDERS_FAILED ? step->why : "not tried");
+	page_put_json(page, step->why);
 	page_put_text(page, "}");
 }
 
 static void
-on_restarted(void *context, const struct orders_step *steps, int32_t count, bool ok)
+on_progress(void *context, const struct orders_progress *progress, const struct orders_step *step)
 {
 	struct http_request *request = context;
-	struct page page = { .to = evbuffer_new() };
-	bool json = http_wants_json(request);
+	struct page page = { 0 };
+	bool json = http_wants_json(request), ok = progress->ok;
 
+	if (step != NULL)
+		return;
+	page.to = evbuffer_new();
 	if (json)
 		page_print(&page, "{\"done\":%s,\"workers\":[", ok ? "true" : "false");
-	for (int32_t i = 0; i < count; i++) {
+	for (int32_t i = 0; i < progress->count; i++) {
 		if (json && i > 0)
 			page_put_text(&page, ",");
-		(json ? put_step_json : put_step_text)(&page, &steps[i]);
+		(json ? put_step_json : put_step_text)(&page, &progress->steps[i]);
 	}
 	if (json)
 		page_put_text(&page, "]}\n");
@@ -133,7 +137,7 @@ status_of(int error)
 	return error == EBUSY ? BUSY : error == EINVAL ? NOT_FOUND : UNAVAILABLE;
 }
 
-/* Called with errno of the refusal. */
+/* Called with errno of the refusal. `worker` is -1 unless the order names one. */
 static void
 refuse_restart(const struct control *control, struct http_request *request, int32_t worker)
 {
@@ -142,7 +146,7 @@ refuse_restart(const struct control *control, struct http_request *request, int3
 
 	if (orders_busy(control->orders, under_way))
 		snprintf(why, sizeof(why), "busy: %s", under_way);
-	else if (worker == ORDERS_ALL)
+	else if (worker < 0)
 		snprintf(why, sizeof(why), "%s", replace_refusal(error));
 	else
 		snprintf(why, sizeof(why), "worker %d: %s", (int)worker, replace_refusal(error));
@@ -154,7 +158,7 @@ restart_one(void *context, struct http_request *request, int64_t number)
 {
 	const struct control *control = context;
 
-	if (orders_restart(control->orders, (int32_t)number, on_restarted, request) != 0)
+	if (orders_start(control->orders, ORDERS_ONE, (int32_t)number, on_progress, request) != 0)
 		refuse_restart(control, request, (int32_t)number);
 }
 
@@ -164,8 +168,8 @@ restart_all(void *context, struct http_request *request, int64_t number)
 	const struct control *control = context;
 
 	(void)number;
-	if (orders_restart(control->orders, ORDERS_ALL, on_restarted, request) != 0)
-		refuse_restart(control, request, ORDERS_ALL);
+	if (orders_start(control->orders, ORDERS_ALL, 0, on_progress, request) != 0)
+		refuse_restart(control, request, -1);
 }
 
 static void
@@ -207,7 +211,7 @@ reload(void *context, struct http_request *request, int64_t number)
 
 	(void)number;
 	if (reloading_start(control->reloading, on_reloaded, request) != 0)
-		refuse_restart(control, request, ORDERS_ALL);
+		refuse_restart(control, request, -1);
 }
 
 /* ---- checks ---- */

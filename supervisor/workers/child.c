@@ -343,7 +343,7 @@ done(struct child *child)
 
 	log_info("worker %d: replaced, pid %ld serves after a pause of %lld us", (int)child->number,
 	    (long)incarnation_pid(child->current), (long long)(pause_ns / CLOCK_NS_PER_US));
-	child->shared->replaced(child->shared->context, child, NULL, child->last.reason == RESTART_BY_REQUEST ? pause_ns : -1);
+	child->shared->replaced(child->shared->context, NULL, child->last.reason == RESTART_BY_REQUEST ? pause_ns : -1);
 }
 
 static void
@@ -355,7 +355,7 @@ give_up(struct child *child)
 	snprintf(why, sizeof(why), "%s", child->why);
 	log_warning("worker %d: cannot be replaced: %s%s", (int)child->number, why,
 	    child_serving(child) ? "; the old process goes on" : "");
-	child->shared->replaced(child->shared->context, child, why, -1);
+	child->shared->replaced(child->shared->context, why, -1);
 }
 
 /* Told or not, what happens next comes from the current process. */

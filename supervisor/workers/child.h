@@ -29,7 +29,7 @@ struct child_shared {
 	void (*changed)(void *context, struct child *child);
 	/* A replacement has come to its end. why NULL: the new process serves, `pause_ns` after the logs had nobody;
 	 * -1: one of the processes died meanwhile, and clients' connections with it. */
-	void (*replaced)(void *context, struct child *child, const char *why, int64_t pause_ns);
+	void (*replaced)(void *context, const char *why, int64_t pause_ns);
 };
 
 /* The last time that another process took the group's logs over. */

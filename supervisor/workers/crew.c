@@ -4,19 +4,9 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 
 #include "common/clock.h"
-#include "common/log.h"
-
-enum { NOBODY = -1 };
-
-/* Somebody wants a worker replaced, and has not been answered. */
-struct request {
-	crew_replaced *replaced;	/* NULL: nobody does */
-	void *context;
-};
 
 struct crew {
 	struct child_shared shared;
@@ -27,8 +17,6 @@ struct crew {
 	bool *serving;		/* as the hook was told */
 	struct event *watch;	/* once a second */
 	int64_t watched_ns, grace_until_ns;
-	struct request *requests;	/* by worker */
-	int32_t replacing;	/* whose replacement is under way; NOBODY */
 };
 
 static bool
@@ -64,95 +52,12 @@ on_returned(void *context, const struct connection *connection)
 	crew->hooks.returned(crew->hooks.context, connection);
 }
 
-/* ---- replacements ---- */
-
 static void
-answer(struct crew *crew, int32_t number, const char *why, int64_t pause_ns)
-{
-	struct request request = crew->requests[number];
-
-	crew->requests[number] = (struct request){ NULL, NULL };
-	if (request.replaced != NULL)
-		request.replaced(request.context, number, why, pause_ns);
-}
-
-static int
-begin_replacing(struct crew *crew, int32_t number)
-{
-	int error;
-
-	child_take_wish(crew->children[number]);
-	if (child_replace(crew->children[number]) == 0) {
-		crew->replacing = number;
-		return 0;
-	}
-	error = errno;
-	log_warning("worker %d: cannot be replaced: %s", (int)number, replace_refusal(error));
-	errno = error;
-	return -1;
-}
-
-/* In turn, so that one that asks again and again holds up nobody. */
-static int32_t
-next_to_replace(const struct crew *crew, int32_t last)
-{
-	for (int32_t i = 1; i <= crew->count; i++) {
-		int32_t number = (last + i) % crew->count;
-		const struct child *child = crew->children[number];
-
-		if (crew->requests[number].replaced != NULL || (child_wishes(child) && child_serving(child)))
-			return number;
-	}
-	return NOBODY;
-}
-
-static void
-replace_next(struct crew *crew, int32_t last)
-{
-	while (crew->replacing == NOBODY && !crew->stopping) {
-		int32_t number = next_to_replace(crew, last);
-
-		if (number == NOBODY || begin_replacing(crew, number) == 0)
-			return;
-		answer(crew, number, replace_refusal(errno), -1);
-	}
-}
-
-static void
-on_replaced(void *context, struct child *child, const char *why, int64_t pause_ns)
+on_replaced(void *context, const char *why, int64_t pause_ns)
 {
 	struct crew *crew = context;
-	int32_t number = child_number(child);
 
-	/* Whoever has asked for the same meanwhile has had his answer; another process has not asked. */
-	if (why != NULL)
-		child_take_wish(child);
-	crew->replacing = NOBODY;
-	answer(crew, number, why, pause_ns);
-	replace_next(crew, number);
-}
-
-int
-crew_replace(struct crew *crew, int32_t worker, crew_replaced *replaced, void *context)
-{
-	int error = 0;
-
-	if (worker < 0 || worker >= crew->count)
-		error = EINVAL;
-	else if (crew->stopping)
-		error = ESHUTDOWN;
-	else if (crew->replacing == worker || crew->requests[worker].replaced != NULL)
-		error = EBUSY;
-	else if (!child_serving(crew->children[worker]))
-		error = ENOTCONN;
-	else if (crew->replacing == NOBODY && begin_replacing(crew, worker) != 0)
-		error = errno;
-	if (error != 0) {
-		errno = error;
-		return -1;
-	}
-	crew->requests[worker] = (struct request){ replaced, context };
-	return 0;
+	crew->hooks.replaced(crew->hooks.context, why, pause_ns);
 }
 
 static void
@@ -160,8 +65,7 @@ on_changed(void *context, struct child *child)
 {
 	struct crew *crew = context;
 
-	if (child_wishes(child))
-		replace_next(crew, child_number(child));
+	crew->hooks.changed(crew->hooks.context);
 	note_serving(crew, child_number(child), child_serving(child));
 	if (!crew->ready && !crew->stopping && all_children(crew, settled)) {
 		crew->ready = true;
@@ -199,12 +103,10 @@ crew_new(const struct incarnation_site *site, const struct crew_hooks *hooks)
 	if (crew == NULL)
 		return NULL;
 	crew->hooks = *hooks;
-	crew->replacing = NOBODY;
 	crew->shared = (struct child_shared){ *site, crew, on_returned, on_changed, on_replaced };
 	crew->children = calloc(count, sizeof(*crew->children));
 	crew->serving = calloc(count, sizeof(*crew->serving));
-	crew->requests = calloc(count, sizeof(*crew->requests));
-	if (crew->children == NULL || crew->serving == NULL || crew->requests == NULL)
+	if (crew->children == NULL || crew->serving == NULL)
 		goto fail;
 	for (; crew->count < (int32_t)count; crew->count++) {
 		crew->children[crew->count] = child_new(&crew->shared, crew->count);
@@ -231,7 +133,6 @@ crew_free(struct crew *crew)
 		event_free(crew->watch);
 	free(crew->children);
 	free(crew->serving);
-	free(crew->requests);
 	free(crew);
 }
 
@@ -260,9 +161,6 @@ void
 crew_stop(struct crew *crew)
 {
 	crew->stopping = true;
-	for (int32_t i = 0; i < crew->count; i++)
-		if (i != crew->replacing)
-			answer(crew, i, "the broker stops", -1);
 	for (int32_t i = 0; i < crew->count; i++)
 		child_stop(crew->children[i]);
 }

@@ -1,50 +1,57 @@
 /*
- * An operator's order to replace workers: one at a time, worker after worker, and what has become of each. An order that has
- * begun is carried out whether anybody still waits for it or not. Knows nothing of who gives orders.
+ * The queue of planned replacements. One worker is replaced at a time, because an order names it or because it asks for it.
+ * There is at most one order, and it continues when its client goes away. Knows neither HTTP nor broker.ini.
  */
 #ifndef SUPERVISOR_ORDERS_H
 #define SUPERVISOR_ORDERS_H
-
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
 #include "supervisor/workers/crew.h"
 
 struct orders;
 
-enum { ORDERS_ALL = -1, ORDERS_WHY_BYTES = 200, ORDERS_TEXT_BYTES = 96 };
+enum { ORDERS_WHY_BYTES = 200, ORDERS_TEXT_BYTES = 96 };
 
-enum orders_outcome { ORDERS_NOT_TRIED, ORDERS_REPLACED, ORDERS_FAILED };
+enum orders_reason {
+	ORDERS_ONE,	/* restart one worker */
+	ORDERS_ALL,	/* restart every worker */
+	ORDERS_RELOAD,	/* restart the workers that have old settings */
+};
+
+enum orders_outcome { ORDERS_NOT_TRIED, ORDERS_REPLACED, ORDERS_SKIPPED, ORDERS_FAILED };
 
 struct orders_step {
 	int32_t worker;
 	enum orders_outcome outcome;
-	char why[ORDERS_WHY_BYTES];	/* with ORDERS_FAILED */
-	int64_t pause_ns;		/* with ORDERS_REPLACED: how long its clients waited; -1: some were cut */
+	char why[ORDERS_WHY_BYTES];	/* unless replaced */
+	int64_t pause_ns;		/* if replaced: how long clients waited; -1: some lost their connection */
 };
 
-/* ok: all were replaced. `steps` is for the call. */
-typedef void orders_done(void *context, const struct orders_step *steps, int32_t count, bool ok);
-
-struct orders_hooks {
-	void *context;
-	void (*idle)(void *context);	/* an order has ended, and its giver has been told. NULL: nobody asks */
+struct orders_progress {
+	const struct orders_step *steps;
+	int32_t count;
+	bool ok;	/* no worker has failed or was skipped */
 };
 
-/* NULL with errno ENOMEM. `crew` is borrowed. */
-struct orders *orders_new(struct crew *crew, const struct orders_hooks *hooks);
-/* An order under way gets its answer. NULL is allowed. */
+/* Called after each step, then once with `step` NULL when the order has ended. */
+typedef void orders_callback(void *context, const struct orders_progress *progress, const struct orders_step *step);
+
+/* Borrows `crew`. Calls `idle` after the last callback of each order; it may start the next. NULL with errno ENOMEM. */
+struct orders *orders_new(struct crew *crew, void (*idle)(void *context), void *context);
+/* Fails a running order. NULL is allowed. */
 void orders_free(struct orders *orders);
 
 /*
- * Replaces one worker, or with ORDERS_ALL all in turn: one that does not serve is passed over; one whose replacement fails
- * ends it, since what the first one does not survive should not be tried on the others. Returns 0: `done` is called once,
- * perhaps at once; or -1 with errno: EBUSY (an order is under way), ENOMEM, or why crew_replace has refused that one.
+ * Starts an order; `worker` is for ORDERS_ONE. The other orders skip a worker that is not serving. A failed replacement ends
+ * the order, because the remaining ones would fail too. Returns 0, possibly after the callbacks; or -1 with errno EBUSY,
+ * ESHUTDOWN, or for ORDERS_ONE also EINVAL (no such worker) or an error of child_replace.
  */
-int orders_restart(struct orders *orders, int32_t worker, orders_done *done, void *context);
+int orders_start(struct orders *orders, enum orders_reason reason, int32_t worker, orders_callback *callback, void *context);
 
-/* Is one under way? If so, `text` of ORDERS_TEXT_BYTES (may be NULL) tells which. */
+/* Is an order running? If so, describes it in `text` (ORDERS_TEXT_BYTES, or NULL). */
 bool orders_busy(const struct orders *orders, char *text);
+
+/* For the crew's hooks `changed` and `replaced`. Both start the next replacement if one is due. */
+void orders_advance(struct orders *orders);
+void orders_note_replaced(struct orders *orders, const char *why, int64_t pause_ns);
 
 #endif

@@ -1,80 +1,72 @@
-/* Orders, against a crew that is played here. */
+/* The queue of planned replacements, with a fake crew. */
 #include "supervisor/workers/orders.h"
 
-#include <check.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "tests/kit/unit.h"
 
 enum { WORKERS = 4 };
 
-/* What crew.h promises, as far as orders use it. */
-struct crew {
-	bool stopping;
-	int refusals[WORKERS];		/* errno, or 0 */
-	int asked[WORKERS];
-	int32_t under_way;		/* -1: none */
-	crew_replaced *replaced;
-	void *context;
-};
+static struct child {
+	char state;	/* '.' has old settings, 'n' has new ones, 'd' is down, 'x' cannot fork */
+	bool wishes;
+} children[WORKERS];
 
-static struct crew crew;
 static struct orders *orders;
-static struct orders_step told[WORKERS];
-static int32_t told_count;
-static int answers, idles;
-static bool told_ok;
+static struct child *running;
+static bool stopping;
+static char trace[64];
+static int answers, idles, reported;
+
+int32_t crew_count(const struct crew *crew) { (void)crew; return WORKERS; }
+bool crew_stopping(const struct crew *crew) { (void)crew; return stopping; }
+struct child *crew_child(const struct crew *crew, int32_t number) { (void)crew; return &children[number]; }
+bool child_serving(const struct child *child) { return child->state != 'd'; }
+bool child_outdated(const struct child *child) { return child->state != 'n'; }
+bool child_wishes(const struct child *child) { return child->wishes; }
+bool child_take_wish(struct child *child) { child->wishes = false; return true; }
+
+static void
+add_trace(long letter)
+{
+	trace[strlen(trace)] = (char)letter;
+}
 
 int
-crew_replace(struct crew *of, int32_t worker, crew_replaced *replaced, void *context)
+child_replace(struct child *child)
 {
-	if (worker < 0 || worker >= WORKERS) {
-		errno = EINVAL;
+	ck_assert_ptr_null(running);
+	errno = EMFILE;
+	if (child->state == 'x')
 		return -1;
-	}
-	of->asked[worker]++;
-	if (of->refusals[worker] != 0) {
-		errno = of->refusals[worker];
-		return -1;
-	}
-	ck_assert_int_eq(of->under_way, -1);
-	of->under_way = worker;
-	of->replaced = replaced;
-	of->context = context;
+	running = child;
+	add_trace('0' + (child - children));
 	return 0;
 }
 
-int32_t
-crew_count(const struct crew *of)
-{
-	(void)of;
-	return WORKERS;
-}
-
-bool
-crew_stopping(const struct crew *of)
-{
-	return of->stopping;
-}
-
 static void
-end_replacement(int32_t worker, const char *why)
+on_progress(void *context, const struct orders_progress *progress, const struct orders_step *step)
 {
-	ck_assert_int_eq(crew.under_way, worker);
-	crew.under_way = -1;
-	crew.replaced(crew.context, worker, why, (worker + 1) * 1000);
-}
+	ck_assert_ptr_eq(context, trace);
+	ck_assert(orders_busy(orders, NULL) == (step != NULL));
+	if (step != NULL) {
+		char state = children[step->worker].state;
+		int error = state == 'd' ? ENOTCONN : state == 'x' ? EMFILE : stopping ? ESHUTDOWN : EBUSY;
 
-static void
-on_done(void *context, const struct orders_step *steps, int32_t count, bool ok)
-{
-	ck_assert_ptr_eq(context, &crew);
-	ck_assert(!orders_busy(orders, NULL));	/* the next one may be given in here */
-	memcpy(told, steps, (size_t)count * sizeof(*steps));
-	told_count = count;
-	told_ok = ok;
+		if (step->outcome == ORDERS_REPLACED)
+			ck_assert_int_eq(step->pause_ns, 1000 + step->worker);
+		else
+			ck_assert_str_eq(step->why, error == EBUSY && running == NULL ? "died" : replace_refusal(error));
+		reported++;
+		return;
+	}
+	for (int32_t i = 0; i < progress->count; i++) {
+		add_trace("_rsf"[progress->steps[i].outcome]);
+		reported -= progress->steps[i].outcome != ORDERS_NOT_TRIED;
+	}
+	ck_assert_int_eq(reported, 0);
+	add_trace(progress->ok ? '.' : '!');
 	answers++;
 }
 
@@ -82,187 +74,75 @@ static void
 on_idle(void *context)
 {
 	ck_assert_ptr_eq(context, &idles);
-	ck_assert(!orders_busy(orders, NULL));
-	idles++;
+	ck_assert_int_eq(++idles, answers);
 }
 
 static void
-set_up(void)
+play_event(char event)
 {
-	const struct orders_hooks hooks = { &idles, on_idle };
+	if (event == '+' || event == '-') {
+		int64_t pause_ns = 1000 + (running - children);
 
-	crew = (struct crew){ .under_way = -1 };
+		running = NULL;
+		add_trace(event);
+		orders_note_replaced(orders, event == '+' ? NULL : "died", pause_ns);
+	} else if (event == 'S') {
+		stopping = true;
+		orders_advance(orders);
+	} else if (event >= 'a') {
+		children[event - 'a'].wishes = true;
+		orders_advance(orders);
+	} else {
+		enum orders_reason reason = event == 'A' ? ORDERS_ALL : event == 'R' ? ORDERS_RELOAD : ORDERS_ONE;
+
+		if (orders_start(orders, reason, event - '0', on_progress, trace) != 0)
+			add_trace(errno == EBUSY ? 'B' : errno == EINVAL ? 'I' : errno == ENOTCONN ? 'D' :
+			    errno == EMFILE ? 'X' : errno == ESHUTDOWN ? 'S' : '?');
+	}
+}
+
+/*
+ * Events: a digit, A(ll) and R(eload) are orders; a to d: worker 0 to 3 asks; + and - end a replacement; S stops the broker.
+ * Trace: a digit begins a replacement; a capital is a refusal. An answer has r(eplaced), s(kipped), f(ailed) or _ for each
+ * step, then '.' for success or '!'.
+ */
+static const struct {
+	const char *name, *workers, *events, *trace;
+} rows[] = {
+	{ "one worker is replaced", "....", "2+", "2+r." },
+	{ "a failure is reported", "....", "0-", "0-f!" },
+	{ "a refusal comes at once", ".dx.", "124a0S3A", "DXI0BSS" },
+	{ "one order runs at a time", "....", "01AR+1+", "0BBB+r.1+r." },
+	{ "all are replaced in turn", ".n..", "A++++", "0+1+2+3+rrrr." },
+	{ "a failure ends the order", "....", "A+-", "0+1-rf__!" },
+	{ "workers that cannot begin are skipped", "d..x", "A++", "1+2+srrs!" },
+	{ "the order ends at once if all are down", "dddd", "A", "ssss!" },
+	{ "a stop skips the rest", "....", "A+S+", "0+1+rrss!" },
+	{ "a stop fails a waiting order at once", "....", "a1S-", "0f!-" },
+	{ "freeing the queue answers the order", "....", "A+S", "0+1rsss!" },
+	{ "a reload replaces only outdated workers", "n.n.", "R++", "1+3+_r_r." },
+	{ "a reload ends when a fork fails", "d.x.", "R+", "1+srf_!" },
+	{ "workers and orders take turns", "....", "bba3++++", "1+3+r.0+1+" },
+	{ "one replacement serves order and worker", "....", "ab1++", "0+1+r." },
+	{ "a waiting order can fail to begin", ".x..", "a1c++", "0+f!2+" },
+	{ "a failure drops a repeated request", "....", "aa-", "0-" },
+	{ "a worker that is down must wait", "d...", "a", "" },
+};
+
+START_TEST(replacements_run_one_at_a_time)
+{
+	memset(trace, 0, sizeof(trace));
+	running = NULL;
+	stopping = false;
 	answers = idles = 0;
-	orders = orders_new(&crew, &hooks);
-	ck_assert_ptr_nonnull(orders);
-}
-
-static void
-tear_down(void)
-{
+	for (int i = 0; i < WORKERS; i++)
+		children[i] = (struct child){ rows[_i].workers[i], false };
+	orders = orders_new(NULL, on_idle, &idles);
+	for (const char *event = rows[_i].events; *event != '\0'; event++)
+		play_event(*event);
+	ck_assert_int_eq(idles, answers);
 	orders_free(orders);
-}
-
-static void
-expect_step(int32_t at, int32_t worker, enum orders_outcome outcome)
-{
-	ck_assert_int_lt(at, told_count);
-	ck_assert_int_eq(told[at].worker, worker);
-	ck_assert_int_eq(told[at].outcome, outcome);
-}
-
-START_TEST(one_worker)
-{
-	char text[ORDERS_TEXT_BYTES];
-
-	ck_assert(!orders_busy(orders, text));
-	ck_assert_int_eq(orders_restart(orders, 2, on_done, &crew), 0);
-	ck_assert(orders_busy(orders, text));
-	ck_assert_ptr_nonnull(strstr(text, "worker 2 is being replaced (1 of 1)"));
-	ck_assert_int_eq(answers, 0);
-	end_replacement(2, NULL);
-	ck_assert_int_eq(answers, 1);
-	ck_assert_int_eq(idles, 1);
-	ck_assert(told_ok);
-	expect_step(0, 2, ORDERS_REPLACED);
-	ck_assert_int_eq(told[0].pause_ns, 3000);
-	ck_assert_int_eq(told_count, 1);
-}
-END_TEST
-
-START_TEST(one_worker_that_cannot_be_replaced)
-{
-	ck_assert_int_eq(orders_restart(orders, 0, on_done, &crew), 0);
-	end_replacement(0, "its replacement has died");
-	ck_assert(!told_ok);
-	expect_step(0, 0, ORDERS_FAILED);
-	ck_assert_str_eq(told[0].why, "its replacement has died");
-}
-END_TEST
-
-/* What crew_replace refuses is told at once, and nothing is under way. */
-START_TEST(refusals)
-{
-	static const int errors[] = { EBUSY, ENOTCONN, EMFILE };
-
-	for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
-		crew.refusals[1] = errors[i];
-		ck_assert_int_eq(orders_restart(orders, 1, on_done, &crew), -1);
-		ck_assert_int_eq(errno, errors[i]);
-	}
-	ck_assert_int_eq(orders_restart(orders, WORKERS, on_done, &crew), -1);
-	ck_assert_int_eq(errno, EINVAL);
-	crew.stopping = true;
-	ck_assert_int_eq(orders_restart(orders, 0, on_done, &crew), -1);
-	ck_assert_int_eq(errno, ESHUTDOWN);
-	ck_assert_int_eq(answers, 0);
-	ck_assert(!orders_busy(orders, NULL));
-}
-END_TEST
-
-START_TEST(one_order_at_a_time)
-{
-	ck_assert_int_eq(orders_restart(orders, 0, on_done, &crew), 0);
-	ck_assert_int_eq(orders_restart(orders, 1, on_done, &crew), -1);
-	ck_assert_int_eq(errno, EBUSY);
-	ck_assert_int_eq(orders_restart(orders, ORDERS_ALL, on_done, &crew), -1);
-	ck_assert_int_eq(errno, EBUSY);
-	end_replacement(0, NULL);
-	ck_assert_int_eq(orders_restart(orders, 1, on_done, &crew), 0);
-	end_replacement(1, NULL);
-	ck_assert_int_eq(answers, 2);
-}
-END_TEST
-
-START_TEST(all_in_turn)
-{
-	ck_assert_int_eq(orders_restart(orders, ORDERS_ALL, on_done, &crew), 0);
-	for (int32_t i = 0; i < WORKERS; i++) {
-		ck_assert_int_eq(answers, 0);
-		end_replacement(i, NULL);
-	}
-	ck_assert_int_eq(answers, 1);
-	ck_assert(told_ok);
-	for (int32_t i = 0; i < WORKERS; i++)
-		expect_step(i, i, ORDERS_REPLACED);
-}
-END_TEST
-
-/* What the first one does not survive is not tried on the others. */
-START_TEST(all_end_with_the_first_that_fails)
-{
-	ck_assert_int_eq(orders_restart(orders, ORDERS_ALL, on_done, &crew), 0);
-	end_replacement(0, NULL);
-	end_replacement(1, "no");
-	ck_assert_int_eq(answers, 1);
-	ck_assert(!told_ok);
-	expect_step(0, 0, ORDERS_REPLACED);
-	expect_step(1, 1, ORDERS_FAILED);
-	expect_step(2, 2, ORDERS_NOT_TRIED);
-	expect_step(3, 3, ORDERS_NOT_TRIED);
-	ck_assert_int_eq(crew.asked[2] + crew.asked[3], 0);
-}
-END_TEST
-
-/* One that is away is passed over. */
-START_TEST(all_but_those_that_do_not_serve)
-{
-	crew.refusals[0] = crew.refusals[3] = ENOTCONN;
-	ck_assert_int_eq(orders_restart(orders, ORDERS_ALL, on_done, &crew), 0);
-	end_replacement(1, NULL);
-	end_replacement(2, NULL);
-	ck_assert_int_eq(answers, 1);
-	ck_assert(!told_ok);
-	expect_step(0, 0, ORDERS_FAILED);
-	ck_assert_str_eq(told[0].why, replace_refusal(ENOTCONN));
-	expect_step(1, 1, ORDERS_REPLACED);
-	expect_step(2, 2, ORDERS_REPLACED);
-	expect_step(3, 3, ORDERS_FAILED);
-}
-END_TEST
-
-START_TEST(all_when_none_serves)
-{
-	for (int i = 0; i < WORKERS; i++)
-		crew.refusals[i] = ENOTCONN;
-	ck_assert_int_eq(orders_restart(orders, ORDERS_ALL, on_done, &crew), 0);
-	ck_assert_int_eq(answers, 1);
-	ck_assert_int_eq(idles, 1);
-	ck_assert(!told_ok);
-}
-END_TEST
-
-/* A stop in the middle: the crew answers what it had begun, and refuses the rest. */
-START_TEST(the_broker_stops_meanwhile)
-{
-	ck_assert_int_eq(orders_restart(orders, ORDERS_ALL, on_done, &crew), 0);
-	end_replacement(0, NULL);
-	crew.stopping = true;
-	for (int i = 0; i < WORKERS; i++)
-		crew.refusals[i] = ESHUTDOWN;
-	end_replacement(1, NULL);
-	ck_assert_int_eq(answers, 1);
-	ck_assert(!told_ok);
-	expect_step(1, 1, ORDERS_REPLACED);
-	expect_step(2, 2, ORDERS_FAILED);
-}
-END_TEST
-
-/* Whoever waits is told, even if the crew never answers. */
-START_TEST(freed_in_the_middle)
-{
-	const struct orders_hooks none = { NULL, NULL };
-	struct orders *others = orders_new(&crew, &none);
-
-	ck_assert_ptr_nonnull(others);
-	ck_assert_int_eq(orders_restart(others, ORDERS_ALL, on_done, &crew), 0);
-	end_replacement(0, NULL);
-	orders_free(others);
-	ck_assert_int_eq(answers, 1);
-	ck_assert(!told_ok);
-	expect_step(0, 0, ORDERS_REPLACED);
-	expect_step(1, 1, ORDERS_FAILED);
-	expect_step(3, 3, ORDERS_FAILED);
+	ck_assert_msg(strcmp(trace, rows[_i].trace) == 0, "%s: got %s", rows[_i].name, trace);
 }
 END_TEST
 
@@ -272,17 +152,7 @@ main(void)
 	Suite *suite = suite_create("orders");
 	TCase *tcase = tcase_create("orders");
 
-	tcase_add_checked_fixture(tcase, set_up, tear_down);
-	tcase_add_test(tcase, one_worker);
-	tcase_add_test(tcase, one_worker_that_cannot_be_replaced);
-	tcase_add_test(tcase, refusals);
-	tcase_add_test(tcase, one_order_at_a_time);
-	tcase_add_test(tcase, all_in_turn);
-	tcase_add_test(tcase, all_end_with_the_first_that_fails);
-	tcase_add_test(tcase, all_but_those_that_do_not_serve);
-	tcase_add_test(tcase, all_when_none_serves);
-	tcase_add_test(tcase, the_broker_stops_meanwhile);
-	tcase_add_test(tcase, freed_in_the_middle);
+	tcase_add_loop_test(tcase, replacements_run_one_at_a_time, 0, sizeof(rows) / sizeof(rows[0]));
 	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }
