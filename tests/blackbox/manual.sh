@@ -7,6 +7,8 @@ checks=0
 failures=0
 LC_ALL=C
 export LC_ALL
+# shellcheck source=tests/kit/skip.sh
+. "$srcdir/tests/kit/skip.sh"
 
 # expect NAME COMMAND...: one check; what the command says is shown when it fails.
 expect() {
@@ -49,15 +51,39 @@ is_distributed() {
 	grep -q "/${1##*/}" "$srcdir/man/Makefile.inc"
 }
 
+# Prints the string literals of the broker, one per line, without comments. Adjacent literals are joined.
+source_strings() {
+	find "$srcdir/common" "$srcdir/supervisor" "$srcdir/worker" -name '*.c' -exec \
+	    sed -zE 's,/\*([^*]|\*+[^*/])*\*+/,,g; s/"\n[[:space:]]*"//g' {} + | grep -aoE '"([^"\\]|\\.)*"'
+}
+
+# Each item under DIAGNOSTICS quotes one or more phrases, and each phrase is part of a message.
+phrases_are_in_the_source() {
+	items=$(sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh /p' "$1" | grep '^\.It ') && strings=$(source_strings) || return
+	{
+		echo "$items" | sed '/"/d; s/^/no quoted phrase: /'
+		echo "$items" | grep -o '"[^"]*"' | tr -d '"' | while read -r phrase; do
+			case $strings in
+			*"$phrase"*) ;;
+			*) echo "no message in the source contains '$phrase'" ;;
+			esac
+		done
+	} | awk '{ print } END { exit NR > 0 }'
+}
+
 echo "Running suite(s): manual"
 command -v mandoc >/dev/null && command -v man >/dev/null && have=yes || have=no
 for page in "$srcdir"/man/*.[1-9]; do
 	file=${page##*/}
-	[ $have = no ] || expect "$file is_clean" is_clean "$page"
+	if [ "$have" = yes ]; then
+		expect "$file is_clean" is_clean "$page"
+	else
+		skip "no mandoc or no man" "$file is_clean"
+	fi
 	expect "$file references_exist" references_exist "$page"
 	expect "$file is_named_by_others" is_named_by_others "$page"
 	expect "$file is_distributed" is_distributed "$page"
 done
-[ $have = yes ] || echo "no mandoc or no man: the pages were not looked at"
+expect phrases_are_in_the_source phrases_are_in_the_source "$srcdir/man/logbroker-operations.7"
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
 [ $failures -eq 0 ]

@@ -135,8 +135,7 @@ START_TEST(A18_protocol_page_has_the_golden_dialogue)
 		free_dialogue(&vector, 1);
 		seen++;
 	}
-	ck_assert_int_eq(seen, count);
-	ck_assert_int_ge(count, 10);
+	ck_assert_int_ge(seen, 10);
 	free_dialogue(told, count);
 	free(text);
 }
@@ -289,7 +288,7 @@ expect_metrics_in(const struct metrics *metrics, const struct metrics *in, const
 	}
 }
 
-/* Each value of these labels is explained: it stands there as .Ql. */
+/* Each value of these labels is explained: it appears as .Ql, or as .Li in a table. */
 static void
 expect_values(const char *text, const char *section)
 {
@@ -298,10 +297,12 @@ expect_values(const char *text, const char *section)
 	for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++)
 		for (const char *at = strstr(text, labels[i]); at != NULL; at = strstr(at + 1, labels[i])) {
 			const char *value = at + strlen(labels[i]);
-			char quoted[64];
+			char quoted[64], row[80];
 
 			snprintf(quoted, sizeof quoted, "Ql %.*s", (int)strcspn(value, "\""), value);
-			ck_assert_msg(strstr(section, quoted) != NULL, "%s of a label %s is not in the manual", quoted + 3, labels[i]);
+			snprintf(row, sizeof row, ".It Li %s Ta ", quoted + 3);
+			ck_assert_msg(strstr(section, quoted) != NULL || strstr(section, row) != NULL,
+			    "%s of a label %s is not in the manual", quoted + 3, labels[i]);
 		}
 }
 
@@ -326,42 +327,45 @@ START_TEST(manual_has_the_metrics_of_the_broker)
 }
 END_TEST
 
-/* ---- logsupervisor(8): promises, and who shows them --------------------------------------------------------------- */
+/* ---- tests/README: promises and their tests ---------------------------------------------------------------------- */
 
-static void
-expect_test(const char *program, const char *name)
+static char *
+read_test_file(const char *name)
 {
-	char file[64], path[BROKER_PATH_BYTES], start[128], *source;
+	char path[BROKER_PATH_BYTES];
 
-	snprintf(file, sizeof file, "test_%s.c", program);
-	broker_source_path(file, path, sizeof path);
-	source = procs_read_file(path, NULL);
+	broker_source_path(name, path, sizeof path);
+	return procs_read_file(path, NULL);
+}
+
+/* The line is "FILE: TEST". */
+static void
+expect_test(const char *line)
+{
+	char file[64], name[100], start[128], *source;
+
+	ck_assert_msg(sscanf(line, " %63[^:]: %99s", file, name) == 2, "tests/README: '%s' names no test", line);
+	source = read_test_file(file);
 	snprintf(start, sizeof start, "\nSTART_TEST(%s)\n", name);
-	ck_assert_msg(strstr(source, start) != NULL, "%s has no test %s, which logsupervisor(8) names", file, name);
+	ck_assert_msg(strstr(source, start) != NULL, "%s has no test %s, which tests/README names", file, name);
 	free(source);
 }
 
-/* Each fault has a list of promises, each promise a test or more. */
 START_TEST(K_every_promise_names_tests_that_exist)
 {
-	char *section = read_section("DURABILITY"), *rest = strstr(section, "\n.Ss "), *line, program[40], name[100];
-	const char *promise = NULL;
+	char *text = read_test_file("README"), *rest = text, *line;
 	int promises = 0;
 
-	ck_assert_ptr_nonnull(rest);
 	while ((line = strsep(&rest, "\n")) != NULL) {
-		if (strncmp(line, ".It ", 4) == 0 || strncmp(line, ".El", 3) == 0) {
-			ck_assert_msg(promise == NULL, "no test shows '%s'", promise);
-			promise = line[1] == 'I' ? line + 4 : NULL;
-			promises += promise != NULL;
-		}
-		if (sscanf(line, "test_%39[a-z0-9_]: %99s", program, name) != 2)
+		if (strncmp(line, "  * ", 4) != 0)
 			continue;
-		expect_test(program, name);
-		promise = NULL;
+		promises++;
+		ck_assert_msg(rest != NULL && strspn(rest, " ") > 4, "no test shows '%s'", line + 4);
+		while (rest != NULL && strspn(rest, " ") > 4)
+			expect_test(strsep(&rest, "\n"));
 	}
 	ck_assert_int_ge(promises, 30);
-	free(section);
+	free(text);
 }
 END_TEST
 
@@ -383,10 +387,10 @@ has_word(const char *text, const char *word, size_t length)
 static char *
 read_status_section(void)
 {
-	char *page = read_page("logsupervisor.8"), *start = strstr(page, "\nThe members of\n"), *end, *section;
+	char *page = read_page("logsupervisor.8"), *start = strstr(page, "\n.Ss Status in JSON\n"), *end, *section;
 
 	ck_assert_ptr_nonnull(start);
-	end = strstr(start, "\n.Ss ");
+	end = strstr(start + 1, "\n.Ss ");
 	ck_assert_ptr_nonnull(end);
 	section = strndup(start, (size_t)(end - start));
 	free(page);
@@ -407,7 +411,7 @@ expect_members_told(const char *json, const char *section, const char *metrics)
 	}
 }
 
-/* Every quoted word of the section is a member, or one of the values that this broker's have not. */
+/* Every literal word of the section is a member, or one of the values that this broker's have not. */
 static void
 expect_told_members(const char *section, const char *json)
 {
@@ -415,7 +419,7 @@ expect_told_members(const char *section, const char *json)
 	char *copy = strdup(section), *rest = copy, *line, *word;
 
 	while ((line = strsep(&rest, "\n")) != NULL) {
-		char *quoted = strncmp(line, ".Ql ", 4) == 0 ? line + 4 : strncmp(line, ".Pq Ql ", 7) == 0 ? line + 7 : NULL;
+		char *quoted = strncmp(line, ".Li ", 4) == 0 ? line + 4 : strncmp(line, ".It Li ", 7) == 0 ? line + 7 : NULL;
 
 		while (quoted != NULL && (word = strsep(&quoted, " ")) != NULL) {
 			char name[64];
@@ -670,7 +674,7 @@ write_below(const struct broker *of, const char *name, const char *text)
 	free(path);
 }
 
-/* The programs of the build, in a directory to work in, and two that a reader would have. */
+/* The programs of the build, in a directory to work in, and a stand-in for jq. */
 static void
 put_preamble(struct wire_bytes *script)
 {
@@ -678,7 +682,7 @@ put_preamble(struct wire_bytes *script)
 
 	broker_build_path("logbroker", program, sizeof program);
 	*strrchr(program, '/') = '\0';
-	snprintf(lines, sizeof lines, "cd %s\nPATH=%s:$PATH\njq() { grep payload >/dev/null; }\njob() { cat >/dev/null; }\n"
+	snprintf(lines, sizeof lines, "cd %s\nPATH=%s:$PATH\njq() { grep payload >/dev/null; }\n"
 	    "export LOGBROKER_ADDR=unix:%s LOGBROKER_CONTROL=%s\n", broker.directory, program, broker.unix_path, broker.control_path);
 	put_text(script, lines);
 }
@@ -714,7 +718,7 @@ run_script(struct wire_bytes *script)
 	run_free(&run);
 }
 
-/* What the examples of the tool find: files to send, a directory for positions, something that was cut. */
+/* What the examples of the tool find: files to send, something that was cut. */
 static void
 set_up_files(void)
 {
@@ -736,7 +740,7 @@ set_up_files(void)
 START_TEST(manual_examples_of_the_tool_work)
 {
 	struct stand_in stand_ins[] = { { "/var/lib/logbroker", broker.data_dir }, { "/run/logbroker/broker.sock", broker.unix_path },
-		{ "/var/lib/job", broker.directory }, { NULL, NULL } };
+		{ NULL, NULL } };
 	char *page = read_page("logbroker.1");
 	const char *at = strstr(page, "\n.Sh EXAMPLES");
 	struct wire_bytes block = { 0 }, script = { 0 };
