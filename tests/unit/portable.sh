@@ -36,12 +36,12 @@ autoconf_2_69_generates_configure() {
 run_test() {
 	name=$1
 	shift
+	checks=$((checks + 1))
 	for tool; do
 		command -v "$tool" >/dev/null && continue
 		echo "SKIPPED $name: $tool is not installed"
 		return
 	done
-	checks=$((checks + 1))
 	"$name" && return
 	echo "tests/unit/portable.sh:1:F:portable:$name:0: failed"
 	failures=$((failures + 1))

@@ -101,7 +101,7 @@ START_TEST(a_running_connection_allocates_nothing)
 	ck_assert_int_eq(accepted, 2 * ROUNDS * (PIPELINE + PIPELINE / 4));
 	ck_assert_int_eq(failed, 0);
 	if (!allocations_are_counted())
-		printf("a_running_connection_allocates_nothing: skipped, a sanitizer allocates here\n");
+		unit_skip("a sanitizer replaces malloc");
 	ck_assert_uint_eq(allocations_count(), 0);
 	allocations_watch(true);
 	lb_connection_free(connection);
@@ -215,7 +215,7 @@ START_TEST(an_allocation_that_fails_is_told)
 	unsigned long n = 0;
 
 	if (!allocations_are_counted()) {
-		printf("an_allocation_that_fails_is_told: skipped, a sanitizer allocates here\n");
+		unit_skip("a sanitizer replaces malloc");
 		return;
 	}
 	peer_listen(&peer);

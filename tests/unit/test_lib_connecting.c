@@ -157,7 +157,7 @@ START_TEST(an_ipv6_address_stands_in_brackets)
 	int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 
 	if (fd < 0 || bind(fd, (struct sockaddr *)&in6, length) != 0) {
-		printf("an_ipv6_address_stands_in_brackets: skipped, there is no ::1 here\n");
+		unit_skip("no IPv6 loopback address");
 		return;
 	}
 	ck_assert_int_eq(listen(fd, 16), 0);
