@@ -12,7 +12,7 @@ check_PROGRAMS += $(suites) $(replay_programs)
 TESTS += $(suites) $(replay_programs)
 endif
 TESTS += $(test_scripts)
-EXTRA_DIST += $(test_scripts) %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
+EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
 
 # Tests mostly wait, so six at a time keep two processors busy. By default they try a fifth of their large tables.
 AM_MAKEFLAGS = -j6
