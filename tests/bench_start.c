@@ -30,7 +30,7 @@
 
 #include "common/record.h"
 #include "tests/kit/wire.h"
-#include "worker/storage/partition.h"
+#include "worker/recovery/open.h"
 
 enum { RECORD_BYTES = 1000, BATCH_RECORDS = 500, PATH_BYTES = 4096, IN_FLIGHT = 8, SETTLED_S = 7 };
 

@@ -19,6 +19,7 @@
 #include "tests/faults/powercut_states.h"
 #include "tests/kit/wire.h"
 #include "worker/storage/segment.h"
+#include "worker/recovery/open.h"
 #include "worker/recovery/stop_marker.h"
 #include "worker/storage/syscalls.h"
 

@@ -17,7 +17,7 @@
 #include "common/record.h"
 #include "tests/fuzz/fuzz_files.h"
 #include "tests/fuzz/fuzz_target.h"
-#include "worker/storage/partition.h"
+#include "worker/recovery/open.h"
 #include "worker/storage/sealed_list.h"
 #include "worker/storage/segment.h"
 #include "worker/recovery/stop_marker.h"

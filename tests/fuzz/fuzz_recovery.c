@@ -7,7 +7,7 @@
 
 #include "tests/fuzz/fuzz_files.h"
 #include "tests/fuzz/fuzz_target.h"
-#include "worker/storage/partition.h"
+#include "worker/recovery/open.h"
 
 static int root_fd = -1, log_fd;
 

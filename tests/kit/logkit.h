@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "worker/storage/partition.h"
+#include "worker/recovery/open.h"
 
 enum { LOGKIT_PATH_BYTES = 512 };
 

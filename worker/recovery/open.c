@@ -1,4 +1,6 @@
-/* Opens a log: reads its directory, runs recovery and builds the partition from the result. */
+/* Opens a log, see open.h. */
+#include "worker/recovery/open.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

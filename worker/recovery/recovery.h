@@ -16,7 +16,7 @@
 #include "worker/storage/index_file.h"
 #include "worker/recovery/inventory.h"
 #include "worker/recovery/listing.h"
-#include "worker/storage/partition.h"
+#include "worker/recovery/open.h"
 #include "worker/storage/segment.h"
 
 struct recovery {

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "worker/recovery/open.h"
 #include "worker/requests/retain.h"
 #include "worker/requests/shortage.h"
 
