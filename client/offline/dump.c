@@ -407,8 +407,7 @@ decide_format(const struct dump *dump, const struct offline *offline, const stru
 	if (result == 0 && !told)
 		result = examine_file_format(file->fd, dump->options->format, &file->format, &told);
 	if (result == 0 && !told) {
-		tool_say("%s: nothing in it tells that it holds records; --format crc32c or --format plain says so",
-		    offline->path);
+		tool_say("%s: cannot detect the record format; use --format crc32c or --format plain", offline->path);
 		return TOOL_USAGE;
 	}
 	if (result == -1)
@@ -424,7 +423,7 @@ dump_file(struct dump *dump, const struct offline *offline, const struct offline
 
 	snprintf(file.path, sizeof(file.path), "%s", offline->path);
 	if (dump->options->from == OPTIONS_FROM_OFFSET) {
-		tool_say("%s: nothing tells the offsets of the records in it: --from is of no use here", file.path);
+		tool_say("%s: the offsets of its records are unknown; omit --from", file.path);
 		fail(dump, TOOL_USAGE);
 		return;
 	}

@@ -183,8 +183,8 @@ open_directory(struct offline *offline)
 	else if (has_partitions_name(offline->path))
 		offline->kind = OFFLINE_PARTITION;
 	else
-		return cannot_use(offline->path, "neither a data directory nor a partition's: no segment is in it, no "
-		    "directory of a partition with one, and no lock");
+		return cannot_use(offline->path, "neither a data directory nor a partition directory: found no segment "
+		    "and no lock file");
 	return TOOL_DONE;
 }
 
@@ -376,7 +376,7 @@ cannot_lock(const struct offline_log *log, int which, const char *path)
 		return TOOL_INTERNAL;
 	}
 	lockfile_holders(log->lock_fds[which], names, sizeof(names));
-	tool_say("%s: a broker is at work here%s%s; stop it first", path, names[0] == '\0' ? "" : ": pid ", names);
+	tool_say("%s: a broker is running here%s%s; stop it first", path, names[0] == '\0' ? "" : ": pid ", names);
 	return TOOL_BUSY;
 }
 
@@ -406,7 +406,7 @@ take_lock(struct offline_log *log, int which)
 	if (log->lock_fds[which] == -1 || lockfile_lock(log->lock_fds[which]) == -1)
 		return cannot_lock(log, which, path);
 	if (!lockfile_is_named(log->lock_fds[which], path)) {
-		tool_say("%s is no regular file, or was replaced just now", path);
+		tool_say("%s is not a regular file, or was just replaced", path);
 		return TOOL_INTERNAL;
 	}
 	sign_lock(log->lock_fds[which]);

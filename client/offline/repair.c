@@ -43,17 +43,18 @@ cut(const struct offline_log *log, int fd, const struct look *last, const char *
 	int64_t end = last->prefix_bytes + last->torn_bytes;
 
 	if (segment_file_bytes(fd) != last->file_bytes) {
-		tool_say("%s/%s: changed while it was looked at: another process writes here", log->path, file);
+		tool_say("%s/%s: changed during the repair; stop the process that writes to it and try again", log->path,
+		    file);
 		return false;
 	}
 	if (cut_copy_aside(log->dir_fd, fd, last->base, last->prefix_bytes, end, copy) == -1)
-		return cannot(log, file, "copy aside what is to be cut from it");
+		return cannot(log, file, "save a copy of its damaged end");
 	if (remove_wrong_index(log->dir_fd, last) == -1)
 		return cannot(log, file, "remove its index");
 	if (segment_truncate(fd, last->prefix_bytes) == -1)
 		return cannot(log, file, "cut it");
 	if (syscalls.fdatasync(fd) == -1)
-		return cannot(log, file, "force the cut to disk");
+		return cannot(log, file, "flush it after the cut");
 	return true;
 }
 
@@ -75,7 +76,7 @@ static bool
 knows_format(const struct offline_log *log, const struct examine *e)
 {
 	if (!e->format_told)
-		tool_say("%s: nothing in it tells that this is a log; --format crc32c or --format plain says so",
+		tool_say("%s: cannot detect the record format; if this is a log, use --format crc32c or --format plain",
 		    log->path);
 	return e->format_told;
 }
@@ -113,7 +114,7 @@ keep_brokers_away(const struct options *options, struct offline_log *log)
 	if (!offline_is_running(log))
 		return TOOL_DONE;
 	offline_name_holders(log, names, sizeof(names));
-	tool_say("%s: a broker is at work here%s%s; stop it first", log->path, names[0] == '\0' ? "" : ": pid ", names);
+	tool_say("%s: a broker is running here%s%s; stop it first", log->path, names[0] == '\0' ? "" : ": pid ", names);
 	return TOOL_BUSY;
 }
 

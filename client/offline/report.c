@@ -300,8 +300,7 @@ work_on_path(struct report *report, const struct options *options, const char *p
 	int result = offline_open(&offline, path);
 
 	if (result == TOOL_DONE && offline.kind == OFFLINE_FILE) {
-		tool_say("%s: not the name of a segment (20 digits and .log); logbroker dump shows what is in it",
-		    path);
+		tool_say("%s: not the name of a segment (20 digits and .log); use logbroker dump to read it", path);
 		result = TOOL_USAGE;
 	}
 	report_failure(report, result);

@@ -134,10 +134,10 @@ START_TEST(a_segment_truncated_from_outside_and_written_to)
 	ck_assert_int_eq(truncate(path, 2 * 18), 0);
 	for (int i = 0; i < 3; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "0123456789", 10, NULL), STORAGE_FAILURE);
-	ck_assert(broker_wait_log(&broker, "was cut to 36 bytes from outside; its records reach to position 72", SOON_MS));
+	ck_assert(broker_wait_log(&broker, "was cut to 36 bytes from outside; it held 72 bytes", SOON_MS));
 	ck_assert(broker_wait_metric(&broker, "logbroker_partition_failed", "partition=\"0\"", 1, SOON_MS));
 	ck_assert_int_eq(broker_count_log(&broker, "goes on by itself"), 0);
-	ck_assert(broker_wait_log(&broker, "records that were acknowledged are gone", SOON_MS));
+	ck_assert(broker_wait_log(&broker, "acknowledged records are lost", SOON_MS));
 	free(broker_http_get(&broker, "/healthz", &status));
 	ck_assert_int_eq(status, 503);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "x", 1, NULL), 0);

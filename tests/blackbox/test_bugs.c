@@ -385,7 +385,7 @@ START_TEST(bug_A19_flipped_bit_that_no_recovery_point_covers)
 	broker_kill(&broker);
 	fd = session_reopen(NULL);
 	expect_log(fd, "t", 0, BAD, true, &expected);
-	ck_assert_int_eq(broker_count_log(&broker, "Records may be lost; what is cut was copied to t-0/"), 1);
+	ck_assert_int_eq(broker_count_log(&broker, "Records may be lost; the cut bytes were copied to t-0/"), 1);
 	strcpy(strrchr(path, '.'), ".cut");
 	ck_assert_int_eq(procs_file_size(path), (RECORDS - BAD) * (SIZE + 8));
 	close(fd);

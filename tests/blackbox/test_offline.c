@@ -336,11 +336,11 @@ static const struct {
 } usages[] = {
 	{ "verify /no/such/path", 2, "/no/such/path: No such file" },
 	{ "verify /dev/null", 2, "neither a directory nor a regular file" },
-	{ "verify $/none", 2, "neither a data directory nor a partition's" },
+	{ "verify $/none", 2, "neither a data directory nor a partition directory" },
 	{ "verify $/README", 2, "not the name of a segment" },
 	{ "repair $/README", 2, "not the name of a segment" },
-	{ "dump $/README", 2, "nothing in it tells that it holds records" },
-	{ "dump --from 3 $/README", 2, "--from is of no use" },
+	{ "dump $/README", 2, "cannot detect the record format" },
+	{ "dump --from 3 $/README", 2, "omit --from" },
 	{ "verify $/fifo", 2, "neither a directory nor a regular file" },
 	{ "dump $/t-0/00000000000000000003.log/x", 2, "Not a directory" },
 	{ "verify", 2, "usage" },
@@ -411,7 +411,7 @@ START_TEST(exit_9_repair_stays_away_from_a_broker)
 	for (int i = 0; i < 2; i++) {
 		tool(i == 0 ? "repair $" : "repair --apply $/t-0");
 		expect_code(9);
-		expect_in(run.err, i == 0 ? "$/t-0: a broker is at work here" : "$/lock: a broker is at work here");
+		expect_in(run.err, i == 0 ? "$/t-0: a broker is running here" : "$/lock: a broker is running here");
 		expect_file(LAST, &before);
 	}
 	tool("verify $");
@@ -673,7 +673,7 @@ START_TEST(repair_cuts_nothing_off_what_may_be_no_log)
 	write_file(LAST, text, sizeof text - 1);
 	before = read_file(LAST);
 	tool("repair --apply $/t-0");
-	expect_in(run.err, "nothing in it tells that this is a log; --format");
+	expect_in(run.err, "if this is a log, use --format");
 	expect_file(LAST, &before);
 	tool("repair --format crc32c --apply $/t-0");
 	expect_code(0);

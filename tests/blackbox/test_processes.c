@@ -1017,7 +1017,7 @@ START_TEST(D06_supervisor_killed_during_a_drain)
 	wire_bytes_free(&request);
 	fd = session_reopen(NULL);
 	expect_record(fd, "t", 0, 1, "meanwhile");
-	ck_assert_int_eq(broker_count_log(&broker, "is recovered"), 0);
+	ck_assert_int_eq(broker_count_log(&broker, "running recovery"), 0);
 	session_close(fd);
 }
 END_TEST

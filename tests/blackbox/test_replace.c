@@ -39,7 +39,7 @@ stop(void)
 {
 	broker_stop(&broker);
 	ck_assert_int_eq(broker_count_log(&broker, "killing it"), 0);
-	ck_assert_int_eq(broker_count_log(&broker, "is recovered"), 0);
+	ck_assert_int_eq(broker_count_log(&broker, "running recovery"), 0);
 	broker_end(&broker);
 }
 

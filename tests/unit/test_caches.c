@@ -320,7 +320,7 @@ START_TEST(bug_A2_a_file_shorter_than_its_recovery_point)
 			char *lines = logkit_caught_lines();
 			char wanted[128];
 
-			snprintf(wanted, sizeof(wanted), "forced to disk up to offset 100, but ends at %" PRId64, end);
+			snprintf(wanted, sizeof(wanted), "flushed up to offset 100, but ends at %" PRId64, end);
 			ck_assert_msg(strstr(lines, wanted) != NULL, "%s in %s", wanted, lines);
 			free(lines);
 		} else {
@@ -394,7 +394,7 @@ START_TEST(an_index_of_another_log)
 		/* The same records, longer: it is its own. */
 		open_silently();
 	} else {
-		open_with_line("00000000000000000000.index: it does not fit", "stored anew");
+		open_with_line("00000000000000000000.index: it does not fit", "is rebuilt");
 	}
 	if (_i / FORMATS > 0)
 		logkit_expect(&kit, 0, 1500, (size_t)sizes[_i / FORMATS]);
@@ -444,7 +444,7 @@ START_TEST(bug_A6_random_bytes_in_place_of_indexes)
 			logkit_write_file(path, garbage, size);
 		}
 		/* The active one's is seen at start, the others when they are read. */
-		open_with_line("00000000000000000036.index: it is incomplete, or not an index of this log", "stored anew");
+		open_with_line("00000000000000000036.index: it is incomplete, or not an index of this log", "is rebuilt");
 		logkit_catch_lines();
 		logkit_expect(&kit, 0, 40, 100);
 		lines = logkit_caught_lines();
@@ -735,23 +735,23 @@ START_TEST(bug_A6_a_list_that_is_missing_or_damaged_is_made_anew)
 	for (size_t kept = 0; kept < bytes; kept += 3 * (size_t)unit_sample()) {
 		logkit_write_file(path, whole, kept);
 		if (kept < 16)
-			open_with_line("t-0/sealed.list: it is incomplete", "made anew");
+			open_with_line("t-0/sealed.list: it is incomplete", "rebuilding it");
 		else
 			open_with_line("t-0/sealed.list: it lacks", "of 4 sealed segments");
 		expect_list(0, 36);
 		logkit_close(&kit);
 	}
 	ck_assert_int_eq(unlink(path), 0);
-	open_with_line("t-0/sealed.list: it lacks 4 of 4", "taken from the directory");
+	open_with_line("t-0/sealed.list: it lacks 4 of 4", "adding them from the directory");
 	expect_list(0, 36);
 	logkit_close(&kit);
 	logkit_truncate(path, (int64_t)bytes + 100);
-	open_with_line("t-0/sealed.list: its last 100 bytes are incomplete", "anew");
+	open_with_line("t-0/sealed.list: its last 100 bytes are incomplete", "rebuilding it");
 	logkit_close(&kit);
 	for (size_t i = 0; i < bytes; i++)
 		whole[i] = (uint8_t)(i * 7 + 1);
 	logkit_write_file(path, whole, bytes);
-	open_with_line("t-0/sealed.list: it is incomplete", "made anew");
+	open_with_line("t-0/sealed.list: it is incomplete", "rebuilding it");
 	expect_list(0, 36);
 	logkit_close(&kit);
 	open_silently();
@@ -910,7 +910,7 @@ START_TEST(bug_A6_a_damaged_list_misses_nothing_that_retention_has_removed)
 	logkit_close(&kit);
 	logkit_file_path(&kit, SEALED_LIST_NAME, path);
 	logkit_flip(path, 16 + 36 + 5);
-	open_with_line("t-0/sealed.list: it lacks 2 of 2 sealed segments", "taken from the directory");
+	open_with_line("t-0/sealed.list: it lacks 2 of 2 sealed segments", "adding them from the directory");
 	logkit_close(&kit);
 	open_silently();
 	logkit_expect(&kit, 18, 40, 100);
@@ -1166,7 +1166,7 @@ START_TEST(D03_a_released_log_that_has_changed_is_recovered)
 	logkit_flip(path, 99 * 108 + 50);
 	kit.known.published_end = 0;
 	lines = logkit_open_with_lines(&kit);
-	ck_assert_ptr_nonnull(strstr(lines, "not as the worker before this one has left it"));
+	ck_assert_ptr_nonnull(strstr(lines, "changed after the previous worker released it"));
 	free(lines);
 	ck_assert_int_eq(partition_log_end(kit.p), 99);
 	ck_assert_int_eq(partition_durable_end(kit.p), 99);
@@ -1200,7 +1200,7 @@ START_TEST(D03_a_released_log_that_ends_elsewhere_stays_closed)
 	*told += _i / FORMATS % 2 == 0 ? -1 : 1;
 	logkit_trace_begin();
 	logkit_set_fault((struct logkit_fault){ 0 });
-	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "another process writes here"));
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "any other process that writes"));
 	ck_assert_str_eq(logkit_trace(), "");
 	ck_assert(!kit.opened.failed);
 	ck_assert_int_eq(logkit_file_bytes(path), bytes);

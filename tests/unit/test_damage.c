@@ -291,12 +291,12 @@ static const struct row rows[] = {
 	{ "sealed emptied", sealed_emptied, .end = END, .broken = { 18, 27 },
 	    .says = { NOT_OURS(S18), MISSING(S18, "18", "26") }, .tells = S9 ".log: damaged" },
 	{ "active cut", active_cut, .end = ACTIVE + 2,
-	    .says = { "forced to disk up to offset 40, but ends at 38", "cutting 50 bytes" } },
+	    .says = { "flushed up to offset 40, but ends at 38", "cutting 50 bytes" } },
 	{ "active cut, none", active_cut, NO_CACHES, .end = ACTIVE + 2, .says = { "cutting 50 bytes", LACKS } },
 
-	{ "sealed grown", sealed_grown, .end = END, .says = { S18 ".log: it has " }, .tells = S18 ".log: 7 bytes stand behind" },
+	{ "sealed grown", sealed_grown, .end = END, .says = { S18 ".log: it has " }, .tells = S18 ".log: ignoring 7 extra bytes" },
 	{ "sealed grown, none", sealed_grown, NO_CACHES, .end = END, .says = { LACKS },
-	    .tells = S18 ".log: 7 bytes stand behind" },
+	    .tells = S18 ".log: ignoring 7 extra bytes" },
 	{ "active grown", active_grown, .end = END, .says = { S36 ".log: cutting 8 bytes" }, .cut = 1 },
 	{ "active zeros", active_zeros, .end = END },
 

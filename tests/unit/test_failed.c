@@ -379,7 +379,7 @@ START_TEST(less_than_was_forced_stays_closed_and_untouched)
 	know(7, true);
 	for (int i = 0; i < 3; i++) {
 		before = logkit_read_file(path, &bytes);
-		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "ends at offset 5, but 7 had been forced to disk"));
+		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "ends at offset 5, but 7 had been flushed"));
 		after = logkit_read_file(path, &bytes);
 		if (!kit.settings.mapped)
 			ck_assert_uint_eq(bytes, 10 * (record_header_bytes(kit.settings.record_format) + RECORD_BYTES));
@@ -528,7 +528,7 @@ START_TEST(a_log_that_is_cut_while_it_is_renewed)
 	know(5, true);
 	below_open = syscalls.open;
 	syscalls.open = cutting_open;
-	ck_assert_ptr_nonnull(strstr(refused_but_readable(5, RECORD_BYTES), "cannot write once more"));
+	ck_assert_ptr_nonnull(strstr(refused_but_readable(5, RECORD_BYTES), "cannot rewrite"));
 	syscalls.open = below_open;
 	logkit_open(&kit);
 	ck_assert_int_eq(partition_log_end(kit.p), 7);
@@ -600,7 +600,7 @@ START_TEST(bug_B3_what_is_written_once_more_is_what_was_found)
 	real_pread = syscalls.pread;
 	syscalls.unlink = unlink_tried;
 	syscalls.pread = pread_once_from_the_cache;
-	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "cannot write once more"));
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "cannot rewrite"));
 	ck_assert(kit.opened.failed);
 	logkit_open(&kit);
 	syscalls.unlink = real_unlink;

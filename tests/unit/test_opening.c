@@ -277,7 +277,7 @@ START_TEST(less_than_was_forced_is_not_used)
 	expect_board(_i == 0 ? BOARD_CLOSED : BOARD_FAILED, RECORDS + 2, RECORDS + 1);
 	/* What the next process needs to know. */
 	ck_assert_int_eq(slot.forcing, _i == 0);
-	ck_assert_int_eq(count_lines("the log on disk ends at offset 5, but 6 had been forced to disk"), 1);
+	ck_assert_int_eq(count_lines("the log on disk ends at offset 5, but 6 had been flushed"), 1);
 	end();
 }
 END_TEST

@@ -964,7 +964,7 @@ START_TEST(a_segment_that_was_removed_takes_nothing)
 	logkit_catch_lines();
 	ck_assert_int_eq((_i & 2) ? logkit_roll(&kit, NULL, 0, 0) : logkit_try_append(&kit, 1, 100), -1);
 	lines = logkit_caught_lines();
-	ck_assert_ptr_nonnull(strstr(lines, "was removed or replaced from outside; its records reach to position 540"));
+	ck_assert_ptr_nonnull(strstr(lines, "was removed or replaced from outside; it held 540 bytes"));
 	free(lines);
 	ck_assert(partition_failed(kit.p));
 	ck_assert_int_eq(partition_durable_end(kit.p), 5);
@@ -974,7 +974,7 @@ START_TEST(a_segment_that_was_removed_takes_nothing)
 	if (_i & 1)
 		logkit_open(&kit);
 	else
-		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "records that were acknowledged are gone"));
+		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "acknowledged records are lost"));
 	logkit_end(&kit);
 }
 END_TEST

@@ -1206,7 +1206,7 @@ START_TEST(bug_B12_a_full_disk_keeps_a_log_closed_only_as_long_as_it_is_full)
 	}
 	logkit_set_fault((struct logkit_fault){ .call = calls[_i], .at = 1, .error = ENOSPC });
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "No space left on device"));
-	ck_assert_ptr_null(strstr(kit.opened.why, "stays closed until"));
+	ck_assert_ptr_null(strstr(kit.opened.why, "fix this and restart"));
 	ck_assert(kit.opened.short_of);
 	logkit_clear_fault();
 	logkit_open(&kit);

@@ -82,7 +82,8 @@ inventory_drop_foreign(struct inventory *inventory)
 			continue;
 		}
 		segment_name(file, listing->segments[i].base);
-		listing_report_foreign(inventory->name, file, "its offsets are those of a segment ahead of it: a copy, or a wrong name");
+		listing_report_foreign(inventory->name, file, "an earlier segment has the same offsets: a copy, or a "
+		    "wrong name");
 		listing_remove(listing, i);
 	}
 }
@@ -148,8 +149,8 @@ report_missing(const struct inventory *inventory)
 		    || sealed_list_retired(&inventory->list, entry))
 			continue;
 		segment_name(file, entry->base);
-		log_error("%s/%s is missing: offsets %" PRId64 " to %" PRId64 " cannot be read. Restore the file from a copy and "
-		    "restart the broker", inventory->name, file, entry->base, entry->end - 1);
+		log_error("%s/%s is missing: offsets %" PRId64 " to %" PRId64 " cannot be read. Restore the file from a "
+		    "backup and restart the broker", inventory->name, file, entry->base, entry->end - 1);
 	}
 }
 
@@ -163,15 +164,15 @@ report_changed(const struct inventory *inventory, const struct listing_segment *
 
 	segment_name(file, segment->base);
 	if (entry->bytes != segment->bytes)
-		log_error("%s/%s: it has %" PRId64 " bytes, but was sealed with %" PRId64 ": it is damaged, and left as it is. "
-		    "Restore the file from a copy and restart the broker", inventory->name, file, segment->bytes, entry->bytes);
+		log_error("%s/%s: it has %" PRId64 " bytes, but was sealed with %" PRId64 ": it is damaged. Restore the "
+		    "file from a backup and restart the broker", inventory->name, file, segment->bytes, entry->bytes);
 	else if (entry->end < next && sealed_list_find(&inventory->list, entry->end) == NULL)
-		log_error("%s/%s: it ends at offset %" PRId64 ", but the next segment begins at %" PRId64 ": what lies between "
-		    "is missing and cannot be read. Restore the files from a copy and restart the broker", inventory->name, file,
+		log_error("%s/%s: it ends at offset %" PRId64 ", but the next segment begins at %" PRId64 ": the offsets "
+		    "between are missing. Restore the files from a backup and restart the broker", inventory->name, file,
 		    entry->end, next);
 	else if (entry->end > next)
-		log_error("%s/%s: it ends at offset %" PRId64 ", but the next segment begins at %" PRId64 ": they overlap. Both are "
-		    "left as they are; compare the directory with a copy", inventory->name, file, entry->end, next);
+		log_error("%s/%s: it ends at offset %" PRId64 ", but the next segment begins at %" PRId64 ": they "
+		    "overlap. Compare the directory with a backup", inventory->name, file, entry->end, next);
 }
 
 /* Without an entry sizes and names alone show some damage. */
@@ -183,13 +184,12 @@ report_unlikely(const struct inventory *inventory, const struct listing_segment 
 
 	segment_name(file, segment->base);
 	if (records > bytes / smallest)
-		log_error("%s/%s: its %" PRId64 " bytes cannot hold the records up to offset %" PRId64 ", where the "
-		    "next segment begins: a segment is missing or cut short, reading the gap gives an error. "
-		    "Restore the files from a copy and restart the broker", inventory->name, file, bytes, next);
+		log_error("%s/%s: its %" PRId64 " bytes cannot hold the records up to offset %" PRId64 ", where the next "
+		    "segment begins: a segment is missing or cut short. Restore the files from a backup and restart the "
+		    "broker", inventory->name, file, bytes, next);
 	else if (records < (bytes + RECORD_MAX_BYTES - 1) / RECORD_MAX_BYTES)
-		log_error("%s/%s: its %" PRId64 " bytes reach beyond offset %" PRId64 ", where the next "
-		    "segment begins: they overlap. Both are left as they are; compare the directory with a copy",
-		    inventory->name, file, bytes, next);
+		log_error("%s/%s: its %" PRId64 " bytes reach beyond offset %" PRId64 ", where the next segment begins: "
+		    "they overlap. Compare the directory with a backup", inventory->name, file, bytes, next);
 }
 
 /* Is there nothing behind that position of the segment? */
@@ -222,8 +222,8 @@ find_gap(struct inventory *inventory, const struct listing_segment *segment)
 	    && stored.point.end < segment[1].base && ends_at(inventory, segment, stored.point.position)) {
 		inventory->gap_at = stored.point.end;
 		segment_name(file, segment->base);
-		log_error("%s/%s: it ends at offset %" PRId64 ", but the next segment begins at %" PRId64 ": what lies between is "
-		    "missing and cannot be read. Restore the files from a copy and restart the broker", inventory->name, file,
+		log_error("%s/%s: it ends at offset %" PRId64 ", but the next segment begins at %" PRId64 ": the offsets "
+		    "between are missing. Restore the files from a backup and restart the broker", inventory->name, file,
 		    inventory->gap_at, segment[1].base);
 	}
 	index_free(&index);
@@ -295,14 +295,14 @@ static void
 report_list(const struct inventory *inventory, size_t sealed)
 {
 	if (inventory->wrong != NULL)
-		(inventory->wrong == torn ? log_info : log_warning)("%s/" SEALED_LIST_NAME ": %s; it is made anew from the directory",
-		    inventory->name, inventory->wrong);
+		(inventory->wrong == torn ? log_info : log_warning)("%s/" SEALED_LIST_NAME ": %s; rebuilding it from the "
+		    "directory", inventory->name, inventory->wrong);
 	else if (inventory->lacking > 0)
-		log_info("%s/" SEALED_LIST_NAME ": it lacks %zu of %zu sealed segments, which are taken from the directory",
+		log_info("%s/" SEALED_LIST_NAME ": it lacks %zu of %zu sealed segments; adding them from the directory",
 		    inventory->name, inventory->lacking, sealed);
 	else if (inventory->stray_bytes > 0)
-		log_info("%s/" SEALED_LIST_NAME ": its last %" PRId64 " bytes are incomplete; it is made anew", inventory->name,
-		    inventory->stray_bytes);
+		log_info("%s/" SEALED_LIST_NAME ": its last %" PRId64 " bytes are incomplete; rebuilding it",
+		    inventory->name, inventory->stray_bytes);
 }
 
 int

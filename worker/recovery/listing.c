@@ -31,8 +31,7 @@ is_cut(const char *suffix)
 void
 listing_report_foreign(const char *directory, const char *entry, const char *why)
 {
-	log_warning("%s/%s does not belong to this log (%s): it is ignored and left alone; move it elsewhere",
-	    directory, entry, why);
+	log_warning("%s/%s does not belong to this log (%s): it is ignored; move it elsewhere", directory, entry, why);
 }
 
 /* Of a file's last change, by the wall clock. What a file system may say of the far future stays a number. */

@@ -61,8 +61,8 @@ report_future(const char *name, const struct listing *listing)
 		latest_ms = ms > latest_ms ? ms : latest_ms;
 	}
 	if (count > 0)
-		log_warning("%s: %zu segment%s written in the future, by up to %" PRId64 " s: the age of such a segment counts from "
-		    "now. Look after the machine's clock", name, count, count == 1 ? " was" : "s were",
+		log_warning("%s: %zu segment%s written in the future, by up to %" PRId64 " s: retention counts the age "
+		    "from now. Check the system clock", name, count, count == 1 ? " was" : "s were",
 		    latest_ms / 1000);
 }
 
@@ -233,8 +233,9 @@ static void
 report_less(const char *name, const struct partition *p, const struct stop_state *left)
 {
 	if (p != NULL && left != NULL && left->end > p->active->end)
-		log_warning("%s: the log ended at offset %" PRId64 " when its worker stopped, and ends at %" PRId64 " now: records are lost, or "
-		    "its directory was removed or replaced by an older one", name, left->end, p->active->end);
+		log_warning("%s: the log ended at offset %" PRId64 " when its worker stopped, and ends at %" PRId64
+		    " now: records are lost, or its directory was removed or replaced by an older one. Check the "
+		    "consumers' offsets", name, left->end, p->active->end);
 }
 
 /* Is the active file still as a clean stop has left it? */
@@ -263,7 +264,7 @@ what_counts(const struct partition_known *known, const struct inventory *invento
 	else
 		counts.stopped = NULL;
 	if (counts.released && counts.stopped == NULL) {
-		log_warning("%s: is not as the worker before this one has left it: it is recovered", inventory->name);
+		log_warning("%s: the log changed after the previous worker released it; running recovery", inventory->name);
 		counts.released = false;
 	}
 	return counts;

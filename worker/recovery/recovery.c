@@ -91,7 +91,7 @@ refuse_errno(struct recovery *r, int64_t base, const char *what)
 		r->short_of = errno;
 	return refuse(r, "%s/%020" PRId64 ".log: cannot %s: %s%s", r->name, base, what, strerror(errno),
 	    r->failed || r->known->failed || r->short_of ? ""
-	    : "; the log stays closed until this is repaired and the broker is restarted");
+	    : "; fix this and restart the broker");
 }
 
 /* Reading or writing has failed with errno. Where that went to the disk itself, it is tried again, later. */
@@ -108,7 +108,7 @@ static int
 refuse_force(struct recovery *r, int64_t base, const char *what)
 {
 	r->failed = true;
-	return refuse(r, "%s/%020" PRId64 ".log: cannot force %s to disk: %s", r->name, base, what, strerror(errno));
+	return refuse(r, "%s/%020" PRId64 ".log: cannot flush %s: %s", r->name, base, what, strerror(errno));
 }
 
 /* ---- look ---- */
@@ -177,8 +177,8 @@ open_to_read(struct recovery *r, int64_t base, int fd)
 	if (!r->known->failed || !direct_has_disk(fd))
 		return fd;
 	r->failed = true;
-	return refuse(r, "%s/%020" PRId64 ".log: its file system cannot read past the page cache, which shows what the disk may "
-	    "not have: stop the broker, unmount the file system and mount it again, or restart the machine", r->name, base);
+	return refuse(r, "%s/%020" PRId64 ".log: cannot check what reached the disk, because the file system lacks "
+	    "O_DIRECT. Stop the broker, unmount the file system and mount it again, or restart the machine", r->name, base);
 }
 
 static void
@@ -266,7 +266,8 @@ drop_foreign(struct recovery *r, size_t at)
 	char name[SEGMENT_NAME_BYTES];
 
 	segment_name(name, r->listing->segments[at].base);
-	listing_report_foreign(r->name, name, "it is empty, and the log does not end there: foreign, or a segment that has lost its content");
+	listing_report_foreign(r->name, name, "it is empty and not at the log end: a stray file, or a segment that has "
+	    "lost its content");
 	listing_remove(r->listing, at);
 }
 
@@ -341,10 +342,10 @@ check_published(struct recovery *r, int64_t end)
 {
 	if (end >= r->known->published_end)
 		return 0;
-	return refuse(r, "the log on disk ends at offset %" PRId64 ", but %" PRId64 " had been %s: records "
-	    "that were acknowledged are gone. Nothing was changed. Restore the directory from a copy; or stop and "
-	    "start the whole broker to go on with what is there", end, r->known->published_end,
-	    r->known->from_disk ? "forced to disk" : "published");
+	return refuse(r, "the log on disk ends at offset %" PRId64 ", but %" PRId64 " had been %s: acknowledged records "
+	    "are lost. Nothing was changed. Restore the directory from a backup; or stop and start the whole broker to "
+	    "accept the loss", end, r->known->published_end,
+	    r->known->from_disk ? "flushed" : "published");
 }
 
 static void
@@ -353,9 +354,9 @@ report_damaged_seal(const struct recovery *r, const struct tail *tail)
 	char file[SEGMENT_NAME_BYTES];
 
 	segment_name(file, tail->segment->base);
-	log_error("%s/%s: damaged at position %" PRId64 ", offset %" PRId64 " (%s), in a sealed segment: it is left as it "
-	    "is. Restore the file from a copy and restart the broker", r->name, file, tail->segment->bytes,
-	    tail->segment->end, record_verdict_text(tail->scan.verdict));
+	log_error("%s/%s: damaged at position %" PRId64 ", offset %" PRId64 " (%s), in a sealed segment. Restore the file "
+	    "from a backup and restart the broker", r->name, file, tail->segment->bytes, tail->segment->end,
+	    record_verdict_text(tail->scan.verdict));
 }
 
 /* Has the segment no content: no bytes, or nothing but zeros? -1 with `why` when that cannot be told. */
@@ -399,8 +400,8 @@ open_empty(struct recovery *r)
 	close_tail(&tail);
 	if (empty != 0)
 		return empty == 1 ? 0 : -1;
-	return refuse(r, "%s/%020" PRId64 ".log: changed while it was being opened: another process writes here",
-	    r->name, listed->base);
+	return refuse(r, "%s/%020" PRId64 ".log: changed while it was being opened; stop the process that writes to it "
+	    "and restart the broker", r->name, listed->base);
 }
 
 /*
@@ -415,9 +416,9 @@ replace_active(struct recovery *r)
 	r->new_base = lost_end(r, r->next_base);
 	segment_name(file, r->next_base);
 	segment_name(made, r->new_base);
-	log_error("%s/%s is missing, the log's last segment: records from offset %" PRId64 " on are lost, and the log goes on at "
-	    "offset %" PRId64 ". To get them back, stop the broker, restore the file, and remove %s, which is made now, unless "
-	    "something was appended to it", r->name, file, r->next_base, r->new_base, made);
+	log_error("%s/%s is missing, the log's last segment: records from offset %" PRId64 " on are lost, and the log "
+	    "goes on at offset %" PRId64 ". To get them back, stop the broker, restore the file, and remove the new %s if "
+	    "it still has no records", r->name, file, r->next_base, r->new_base, made);
 	return 0;
 }
 
@@ -514,10 +515,10 @@ check_released(struct recovery *r)
 
 	if (!r->known->released || r->as_left || r->active == NULL)
 		return 0;
-	return refuse(r, "%s/%020" PRId64 ".log: the worker before this one has released the log with its end at offset %" PRId64
-	    ", position %" PRId64 ", but it ends at offset %" PRId64 ", position %" PRId64 ": one of them is wrong, or another process "
-	    "writes here. Nothing was changed. Look for who has the file open; then restart this partition's worker, and the log is "
-	    "recovered as after a crash", r->name, r->active->base, told->end, told->position, r->active->end, r->active->bytes);
+	return refuse(r, "%s/%020" PRId64 ".log: the previous worker released the log at offset %" PRId64 ", position "
+	    "%" PRId64 ", but it ends at offset %" PRId64 ", position %" PRId64 ". Nothing was changed. Stop any other "
+	    "process that writes to the file, then restart the partition's worker", r->name, r->active->base, told->end,
+	    told->position, r->active->end, r->active->bytes);
 }
 
 /* ---- try ---- */
@@ -547,14 +548,14 @@ try_disk(struct recovery *r, int64_t base)
 	segment_temporary_name(name, base);
 	fd = segment_create_file(r->dir_fd, name);
 	if (fd == -1)
-		return refuse_disk(r, base, "make a file beside it");
+		return refuse_disk(r, base, "create a test file in its directory");
 	if (write_something(fd) == -1)
 		error = errno;
 	close(fd);
 	if (syscalls.unlink(r->dir_fd, name) == -1 && error == 0)
 		error = errno;
 	errno = error;
-	return error == 0 ? 0 : refuse_disk(r, base, "write a file beside it");
+	return error == 0 ? 0 : refuse_disk(r, base, "write a test file in its directory");
 }
 
 /* ---- forget ---- */
@@ -566,12 +567,12 @@ report_index(const struct recovery *r)
 
 	index_file_name(file, r->active->base);
 	if (r->index.forced_end > r->active->end)
-		log_warning("%s/%s: the log had been forced to disk up to offset %" PRId64 ", but ends at %" PRId64 " now: records "
-		    "are lost, or files were replaced by older ones. The index is removed and stored anew", r->name, file,
-		    r->index.forced_end, r->active->end);
+		log_warning("%s/%s: the log had been flushed up to offset %" PRId64 ", but ends at %" PRId64 " now: "
+		    "records are lost, or files were replaced by older ones. Rebuilding the index; check the consumers' "
+		    "offsets", r->name, file, r->index.forced_end, r->active->end);
 	else if (r->index.wrong != NULL)
-		(r->index.torn ? log_info : log_warning)("%s/%s: %s; the whole segment was read instead, and the index is stored anew",
-		    r->name, file, r->index.wrong);
+		(r->index.torn ? log_info : log_warning)("%s/%s: %s; the whole segment was read instead, and the index is "
+		    "rebuilt", r->name, file, r->index.wrong);
 	else if (r->index.stray_bytes > 0)
 		log_info("%s/%s: its last %" PRId64 " bytes are incomplete: the segment was read from offset %" PRId64 " on instead",
 		    r->name, file, r->index.stray_bytes, r->index.file.point.end);
@@ -588,7 +589,7 @@ forget_index(struct recovery *r)
 	if (r->index.wrong == NULL)
 		return 0;
 	if (index_file_remove(r->dir_fd, r->active->base) == -1)
-		return refuse_disk(r, r->active->base, "remove the index that does not fit");
+		return refuse_disk(r, r->active->base, "remove its invalid index");
 	if (syscalls.fsync(r->dir_fd) == -1)
 		return refuse_force(r, r->active->base, "the directory");
 	return 0;
@@ -647,9 +648,9 @@ save_and_report(struct recovery *r, const struct tail *tail, int64_t content_end
 		return 0;
 	}
 	if (cut_copy_aside(r->dir_fd, tail->read_fd, base, position, content_end, name) == -1)
-		return refuse_disk(r, base, "copy aside what must be cut from");
-	log_warning("%s/%s: cutting %" PRId64 " bytes from position %" PRId64 ", offset %" PRId64 " on: %s stands there. "
-	    "Records may be lost; what is cut was copied to %s/%s", r->name, file, r->truncated_bytes, position,
+		return refuse_disk(r, base, "save a copy of its damaged end");
+	log_warning("%s/%s: cutting %" PRId64 " bytes from position %" PRId64 ", offset %" PRId64 " on: found %s. "
+	    "Records may be lost; the cut bytes were copied to %s/%s", r->name, file, r->truncated_bytes, position,
 	    tail->segment->end, record_verdict_text(tail->scan.verdict), r->name, name);
 	return 0;
 }
@@ -663,8 +664,8 @@ report_unread(const struct recovery *r)
 	if (r->index.unread == 0)
 		return;
 	index_file_name(file, r->active->base);
-	log_warning("%s/%s: cannot be read: %s; the whole segment was read instead, and the index is stored anew", r->name, file,
-	    strerror(r->index.unread));
+	log_warning("%s/%s: cannot be read: %s; the whole segment was read instead, and the index is rebuilt", r->name,
+	    file, strerror(r->index.unread));
 }
 
 /* What is to be cut may have been forced: the index that could tell is there, and must not be passed over. */
@@ -674,9 +675,9 @@ refuse_unread(struct recovery *r, const struct tail *tail)
 	char file[SEGMENT_NAME_BYTES];
 
 	index_file_name(file, tail->segment->base);
-	return refuse(r, "%s/%s: cannot be read: %s; and it alone tells whether what is damaged in its segment, from position %"
-	    PRId64 " on, had been forced to disk. Nothing was changed. Make it readable and restart the broker; or remove it, and "
-	    "the log is cut there", r->name, file, strerror(r->index.unread), tail->scan.position);
+	return refuse(r, "%s/%s: cannot be read: %s; recovery needs it to judge the damage from position %" PRId64 " on. "
+	    "Nothing was changed. Make it readable, or remove it to cut the log there; then restart the broker", r->name,
+	    file, strerror(r->index.unread), tail->scan.position);
 }
 
 /*
@@ -808,7 +809,7 @@ renew_tail(struct recovery *r, const struct tail *tail)
 	if (done == 0 && r->known->failed)
 		done = wipe_behind(tail->segment);
 	if (done == -1)
-		refuse_disk(r, tail->segment->base, "write once more what no force has confirmed of it");
+		refuse_disk(r, tail->segment->base, "rewrite its unflushed records");
 	free(bytes);
 	return done;
 }
@@ -837,7 +838,7 @@ remove_leftovers(const struct recovery *r)
 		if (is_needed(r, name))
 			continue;
 		if (syscalls.unlink(r->dir_fd, name) == -1 && errno != ENOENT)
-			log_warning("%s/%s: cannot remove this left-over: %s; it does no harm", r->name, name,
+			log_warning("%s/%s: cannot remove this leftover file: %s; it is ignored", r->name, name,
 			    strerror(errno));
 	}
 }
@@ -854,7 +855,7 @@ settle_size(struct recovery *r)
 	bool mapped = r->settings->mapped;
 
 	if (file_bytes == -1)
-		return refuse_disk(r, r->active->base, "look at");
+		return refuse_disk(r, r->active->base, "stat");
 	if (file_bytes > bytes && (!mapped || r->known->from_disk)) {
 		if (segment_truncate(r->active->fd, bytes) == -1)
 			return refuse_disk(r, r->active->base, "cut");
@@ -881,7 +882,7 @@ force_all(struct recovery *r)
 		return refuse_force(r, base, "the directory");
 	/* The directory itself may be new, from us or from a start that got no further. Nothing was appended then. */
 	if (empty && syscalls.fsync(r->data_fd) == -1)
-		return refuse_force(r, base, "the directory above");
+		return refuse_force(r, base, "the data directory");
 	return 0;
 }
 

@@ -153,9 +153,9 @@ read_marker(struct stop_marker *marker, int data_fd, const char *name)
 		return;
 	}
 	if (errno == EBADMSG)
-		log_info("%s is incomplete, or of another version: the logs are read instead", name);
+		log_info("%s is incomplete, or of another version: scanning the logs instead", name);
 	else if (errno != ENOENT)
-		log_warning("%s: cannot read it: %s; the logs are read instead", name, strerror(errno));
+		log_warning("%s: cannot read it: %s; scanning the logs instead", name, strerror(errno));
 	free(bytes);
 	stop_marker_free(marker);
 }
@@ -185,7 +185,7 @@ remove_marker(int data_fd, const char *name)
 		return 0;
 	error = errno;
 	if (error != ENOENT)
-		log_warning("%s: cannot remove it: %s; what it says is not believed. Remove it by hand", name, strerror(error));
+		log_warning("%s: cannot remove it: %s; it is ignored. Remove it by hand", name, strerror(error));
 	errno = error;
 	return -1;
 }
@@ -227,7 +227,7 @@ stop_marker_take(struct stop_marker *marker, int data_fd, int worker, int worker
 	removed = remove_stale(data_fd, worker_count) || removed;
 	if (removed && syscalls.fsync(data_fd) == -1) {
 		/* It could come back, and speak of logs that have been written meanwhile: their times will tell. */
-		log_warning("cannot force the data directory to disk: %s; the logs are read instead of believing %s",
+		log_warning("cannot flush the data directory: %s; ignoring %s and scanning the logs. Check the disk",
 		    strerror(errno), name);
 		stop_marker_free(marker);
 	}

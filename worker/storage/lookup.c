@@ -62,8 +62,8 @@ damaged(const struct partition *p, const struct segment *segment, struct index_m
 
 	segment_name(file, segment->base);
 	if (!*reported)
-		log_error("%s/%s: damaged at position %" PRId64 " (no record can stand there): offsets %" PRId64 " to %" PRId64
-		    " cannot be read, those on both sides can. Restore the file from a copy and restart the broker", p->name, file,
+		log_error("%s/%s: damaged at position %" PRId64 " (invalid record length): offsets %" PRId64 " to "
+		    "%" PRId64 " cannot be read. Restore the file from a backup and restart the broker", p->name, file,
 		    at.position, at.offset, segment_next_mark(segment, at.offset).offset - 1);
 	*reported = true;
 	return broken(EBADMSG);
@@ -303,20 +303,20 @@ static void
 report_damage(const struct partition *p, struct sealed *sealed, const struct partition_load *load)
 {
 	const struct segment *segment = load->segment;
-	const char *what = load->damage == 0 ? "the file ends, a segment behind it may be missing"
-	    : load->damage == EBADMSG ? "no record can stand there" : strerror(load->damage);
+	const char *what = load->damage == 0 ? "the file ends; the next segment may be missing"
+	    : load->damage == EBADMSG ? "invalid record length" : strerror(load->damage);
 	char file[SEGMENT_NAME_BYTES];
 
 	segment_name(file, load->base);
 	if (sealed->reported)
 		return;
 	if (segment->end < load->limit)
-		log_error("%s/%s: damaged at position %" PRId64 " (%s): offsets %" PRId64 " to %" PRId64 " cannot be read, all "
-		    "others can. Restore the file from a copy and restart the broker", p->name, file, segment->bytes, what,
+		log_error("%s/%s: damaged at position %" PRId64 " (%s): offsets %" PRId64 " to %" PRId64 " cannot be "
+		    "read. Restore the file from a backup and restart the broker", p->name, file, segment->bytes, what,
 		    segment->end, load->limit - 1);
 	else if (segment->bytes < load->file_bytes)
-		log_error("%s/%s: %" PRId64 " bytes stand behind position %" PRId64 ", where the next segment begins (offset %"
-		    PRId64 "): they are not read. Compare the directory with a copy", p->name, file,
+		log_error("%s/%s: ignoring %" PRId64 " extra bytes after position %" PRId64 "; the next segment begins at "
+		    "offset %" PRId64 ". Compare the directory with a backup", p->name, file,
 		    load->file_bytes - segment->bytes, segment->bytes, load->limit);
 	else
 		return;
@@ -334,7 +334,7 @@ report_index(struct partition *p, const struct partition_load *load)
 	if (load->taken.wrong != NULL)
 		(load->taken.torn ? log_info : log_warning)("%s/%s: %s; the segment was read instead%s",
 		    p->name, file, load->taken.wrong,
-		    load->segment->end < load->limit || load->store_error != 0 ? "" : ", and the index is stored anew");
+		    load->segment->end < load->limit || load->store_error != 0 ? "" : ", and the index is rebuilt");
 	partition_note_cache(p, file, load->store_error);
 }
 
@@ -347,13 +347,13 @@ report_unopened(struct partition *p, struct sealed *sealed, int error)
 	segment_name(file, sealed->base);
 	if (error == EMFILE || error == ENFILE || error == ENOMEM) {
 		if (log_limit_pass(&p->shortage_limit, SHORTAGE_REPORT_S * (int64_t)CLOCK_NS_PER_S, more))
-			log_error("%s/%s: cannot be opened: %s; reading from it gives an error until it can%s", p->name, file,
-			    strerror(error), more);
+			log_error("%s/%s: cannot be opened: %s; fetches from it fail for now. Check memory and the "
+			    "open-file limit%s", p->name, file, strerror(error), more);
 		return;
 	}
 	if (!sealed->reported)
-		log_error("%s/%s: cannot be opened: %s; reading from it gives an error until it can", p->name, file,
-		    strerror(error));
+		log_error("%s/%s: cannot be opened: %s; fetches from it fail. Check the file and its permissions", p->name,
+		    file, strerror(error));
 	sealed->reported = true;
 }
 

@@ -23,8 +23,8 @@ partition_note_cache(struct partition *p, const char *file, int error)
 {
 	if (error == 0 || p->cache_reported)
 		return;
-	log_warning("%s/%s: cannot be written: %s; the log works without such files, but the next start takes longer", p->name,
-	    file, strerror(error));
+	log_warning("%s/%s: cannot be written: %s; no record is affected, but the next start takes longer. Check free "
+	    "space and permissions", p->name, file, strerror(error));
 	p->cache_reported = true;
 }
 
@@ -187,9 +187,8 @@ partition_fail(struct partition *p)
 	if (p->failed)
 		return;
 	segment_name(file, p->active->base);
-	log_error("%s/%s: forcing it to disk failed: %s. Look after the disk. The partition takes no records and can be read up "
-	    "to offset %" PRId64 " until its log has been read from the disk again, which is tried from now on", p->name, file,
-	    strerror(error), p->durable_end);
+	log_error("%s/%s: forcing it to disk failed: %s. The partition is read-only, up to offset %" PRId64 ", until the "
+	    "worker has reopened it. Check the disk", p->name, file, strerror(error), p->durable_end);
 	end_at_durable(p);
 	errno = error;
 }
@@ -208,9 +207,8 @@ partition_fail_if_cut(struct partition *p)
 	if (st.st_nlink > 0)
 		snprintf(what, sizeof(what), "cut to %" PRId64 " bytes", (int64_t)st.st_size);
 	segment_name(file, p->active->base);
-	log_error("%s/%s: was %s from outside; its records reach to position %" PRId64 ". The partition takes no records until its "
-	    "log has been read from the disk again, which is tried from now on: look for who has done that", p->name, file, what,
-	    p->active->bytes);
+	log_error("%s/%s: was %s from outside; it held %" PRId64 " bytes of records. The partition refuses writes until "
+	    "the worker has reopened it. Find out what changed the file", p->name, file, what, p->active->bytes);
 	end_at_durable(p);
 	errno = error;
 }
