@@ -23,6 +23,7 @@
 
 struct follower {
 	int positions_fd;	/* the directory */
+	size_t waiting;		/* partitions that could not be read at the last check */
 	int stopped;
 	int failed;
 };
@@ -120,6 +121,18 @@ on_stopped(void *context, const struct lb_error *error)
 	follower->failed = error != NULL;
 }
 
+/* The library retries silently. Without this report, a closed partition or an absent broker looks like an idle topic. */
+static void
+report_waiting(struct follower *follower, const struct lb_subscription *subscription)
+{
+	struct lb_error cause;
+	bool more = lb_subscription_waiting(subscription, follower->waiting, &cause) != LB_OK;
+
+	for (follower->waiting = 0; lb_subscription_waiting(subscription, follower->waiting, &cause) != LB_OK; follower->waiting++)
+		if (more)
+			fprintf(stderr, "retrying: %s\n", cause.text);
+}
+
 static int
 follow(struct follower *follower, const char *address, const char *topic, enum lb_stop stop)
 {
@@ -137,8 +150,10 @@ follow(struct follower *follower, const char *address, const char *topic, enum l
 		fprintf(stderr, "%s\n", error.text);
 		return 1;
 	}
-	while (!follower->stopped)
+	while (!follower->stopped) {
+		report_waiting(follower, subscription);
 		lb_source_poll(lb_subscription_source(subscription), 60000);
+	}
 	lb_subscription_free(subscription);
 	return follower->failed;
 }

@@ -738,7 +738,10 @@ START_TEST(C09_examples_without_a_broker_say_so)
 	expect_refusal(broker.unix_path);
 	begin_follow("t", "");
 	run_end(&run);
-	expect_refusal(broker.unix_path);
+	ck_assert_int_eq(run.code, 1);
+	ck_assert_uint_eq(run.out_bytes, 0);
+	ck_assert_msg(strncmp(run.err, "retrying: ", 10) == 0 && strstr(run.err + 1, "retrying") == NULL, "%s", run.err);
+	ck_assert_ptr_nonnull(strstr(strchr(run.err, '\n'), broker.unix_path));
 	run_free(&run);
 }
 END_TEST
