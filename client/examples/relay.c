@@ -155,7 +155,7 @@ main(int argc, char **argv)
 	}
 	relay.base = event_base_new();
 	if (relay.base == NULL) {
-		fprintf(stderr, "libevent does not work here\n");
+		fprintf(stderr, "cannot create the event loop\n");
 		return 1;
 	}
 	relay.interrupt = evsignal_new(relay.base, SIGINT, on_signal, &relay);

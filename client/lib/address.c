@@ -62,7 +62,7 @@ split(const char *text, struct address_parts *parts)
 		host++;
 		length -= 2;
 	} else if (memchr(host, ':', length) != NULL) {
-		return "an IPv6 address must stand in brackets, [v6]:port";
+		return "an IPv6 address needs brackets: [v6]:port";
 	}
 	if (length == 0 || length >= ADDRESS_HOST_BYTES)
 		return "the host must have 1 to 255 characters";
@@ -147,10 +147,10 @@ parse(const char *text, struct address_parts *parts, struct lb_error *error)
 
 	if (text == NULL)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1,
-		    "a broker's address is missing; write host:port, [v6]:port or unix:/path");
+		    "the broker address is missing; write host:port, [v6]:port or unix:/path");
 	problem = unix_path(text) != NULL ? unix_problem(unix_path(text)) : split(text, parts);
 	if (problem != NULL)
-		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "\"%.200s\" is no broker's address: %s", text,
+		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "\"%.200s\" is not a broker address: %s", text,
 		    problem);
 	return LB_OK;
 }

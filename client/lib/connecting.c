@@ -123,7 +123,7 @@ static const char *
 advice(int error)
 {
 	if (error == EMFILE || error == ENFILE)
-		return "close descriptors, or raise the limit of them";
+		return "close descriptors, or raise the limit (ulimit -n)";
 	return "is the broker running, and is this its address?";
 }
 

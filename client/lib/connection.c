@@ -171,8 +171,8 @@ expire_one(struct operation_queue *queue, struct operation **link)
 		if (*link == NULL)
 			queue->end = link;
 	}
-	snprintf(reason, sizeof(reason), "%.200s did not %s within %d ms%s", connection->address, begun ? "answer" : "take it",
-	    operation->timeout_ms, unknown ? "; its records are in the log, or will be, or not" : "");
+	snprintf(reason, sizeof(reason), "%.200s did not %s within %d ms%s", connection->address, begun ? "answer" : "accept the request",
+	    operation->timeout_ms, unknown ? "; the records may or may not reach the log" : "");
 	lb_operation_fail(operation, unknown ? LB_OUTCOME_UNKNOWN : LB_TIMED_OUT, reason);
 	if (begun)
 		return &operation->next;
@@ -254,7 +254,7 @@ lose_connection(struct lb_connection *connection, const char *reason)
 	if (connection->state != CONNECTION_OPEN)
 		return;
 	if (connection->finishing && connection->unsent.first == NULL)
-		end_connection(connection, LB_CLOSED, "closed as was asked for");
+		end_connection(connection, LB_CLOSED, "closed on request");
 	else
 		end_connection(connection, LB_LOST, reason);
 }
@@ -402,7 +402,7 @@ abandon(struct operation_queue *queue, const struct lb_error *failure)
 		int code = operation->too_large ? LB_RECORD_TOO_LARGE : failure->code;
 		char text[LB_ERROR_TEXT_BYTES + 64];
 
-		snprintf(text, sizeof(text), "%s%s", failure->text, unknown ? "; its records are in the log, or not" : "");
+		snprintf(text, sizeof(text), "%s%s", failure->text, unknown ? "; the records may or may not be in the log" : "");
 		lb_operation_fail(operation, unknown ? LB_OUTCOME_UNKNOWN : code, text);
 		lb_operation_release(operation);
 	}

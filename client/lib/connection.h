@@ -28,6 +28,8 @@ enum lb_frame_kind {
 
 /* error NULL: the answer, whose error_code may be set; it is valid until the callback returns. */
 typedef void lb_answer_cb(void *context, const struct lb_answer *answer, const struct lb_error *error);
+/* The text of that error without its prefix, such as "PRODUCE to t/0: ". */
+const char *lb_operation_reason(const struct lb_error *error);
 
 /*
  * Submits a whole frame (lb_encode_*), whose correlation id is written into it here. The frame stays the caller's,

@@ -171,8 +171,8 @@ fail_above(struct lb_cursor *cursor)
 {
 	char why[LB_ERROR_TEXT_BYTES / 2];
 
-	snprintf(why, sizeof(why), "the position is above the high watermark, which is %" PRId64 " at %.130s: it is another "
-	    "log's, or the log has lost its end", cursor->high_watermark, cursor->address);
+	snprintf(why, sizeof(why), "the position is above the high watermark, which is %" PRId64 " at %.130s: it is from "
+	    "another log, or the log lost its end", cursor->high_watermark, cursor->address);
 	fail(cursor, LB_OFFSET_OUT_OF_RANGE, why);
 }
 
@@ -240,7 +240,7 @@ lb_cursor_found(struct lb_cursor *cursor, const struct lb_partition_metadata *fo
 	/* The log has grown up to the position meanwhile; or the broker contradicts itself, for which it does not get for ever. */
 	go_on_from(cursor, cursor->next_offset);
 	if (!try_again(cursor, now_ns))
-		fail(cursor, LB_OFFSET_OUT_OF_RANGE, "the broker refuses it, although its METADATA has it in the log");
+		fail(cursor, LB_OFFSET_OUT_OF_RANGE, "the broker refuses this offset, although METADATA reports it in range");
 }
 
 /* ---- FETCH ---- */
@@ -254,7 +254,7 @@ grow(struct lb_cursor *cursor, const struct lb_record *record, size_t payload_by
 
 	if (record->bytes > 0 && needed <= (size_t)cursor->max_bytes) {
 		fail(cursor, LB_CORRUPT_RECORD, payload_bytes < (size_t)cursor->max_bytes ?
-		    "the record's length is more than the log has" : "the record has not come whole, although it fits the request");
+		    "the record extends past the end of the log" : "the record arrived incomplete, although it fits the request");
 		return;
 	}
 	if (record->bytes == 0 && needed > limit)
@@ -264,7 +264,7 @@ grow(struct lb_cursor *cursor, const struct lb_record *record, size_t payload_by
 		return;
 	}
 	lb_error_set(&cursor->error, LB_RECORD_EXCEEDS_MAX_BYTES, cursor->topic, cursor->partition, cursor->next_offset,
-	    "%s/%d at offset %" PRId64 ": the record, of %zu bytes, is larger than a request of at most %zu carries",
+	    "%s/%d at offset %" PRId64 ": the record of %zu bytes does not fit the FETCH limit of %zu bytes",
 	    cursor->topic, (int)cursor->partition, cursor->next_offset, record->bytes, limit);
 	cursor->error.record_bytes = (int64_t)record->bytes;
 	cursor->state = LB_CURSOR_FAILED;
@@ -389,7 +389,7 @@ lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, in
 		pause_idle(cursor, asked_ns);
 	}
 	if (result == LB_WALK_CORRUPT)
-		fail(cursor, LB_CORRUPT_RECORD, "the record's length is impossible, or its sum does not fit");
+		fail(cursor, LB_CORRUPT_RECORD, "the record has an invalid length or checksum");
 	else if (result == LB_WALK_EXCEEDS)
 		grow(cursor, &record, fetched->payload_bytes);
 }

@@ -68,7 +68,7 @@ lb_error_no_topic(struct lb_error *error, const char *topic)
 	if (topic == NULL)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "a topic is missing");
 	return lb_error_set(error, LB_INVALID_ARGUMENT, topic, -1, -1,
-	    "\"%.260s\" is no topic: a name has 1 to %d characters out of A-Z a-z 0-9 . _ - and is neither . nor ..", topic,
+	    "\"%.260s\" is not a topic name: a name has 1 to %d characters from A-Z a-z 0-9 . _ - and is neither . nor ..", topic,
 	    LB_TOPIC_NAME_MAX);
 }
 
@@ -78,15 +78,15 @@ meaning(int code)
 {
 	switch (code) {
 	case LB_UNKNOWN_TOPIC_OR_PARTITION:
-		return "the broker has no such topic or partition; its configuration names them";
+		return "unknown topic or partition; add it to broker.ini and restart the broker";
 	case LB_OFFSET_OUT_OF_RANGE:
-		return "the log has no such offset; METADATA tells what it has";
+		return "the log has no such offset; METADATA reports the valid range";
 	case LB_RECORD_TOO_LARGE:
 		return "a record is larger than a segment or an answer can hold, or exceeds max_frame_bytes; send smaller ones";
 	case LB_UNSUPPORTED_VERSION:
 		return "the broker does not know this request in this version; it may be older than this library";
 	case LB_CORRUPT_REQUEST:
-		return "the broker could not read the request, a fault of its or of this library: report it";
+		return "the broker could not parse the request; report this as a bug";
 	case LB_STORAGE_FAILURE:
 		return "the broker could not write or read its files; its log says why";
 	default:

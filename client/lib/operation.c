@@ -144,6 +144,14 @@ lb_operation_describe(const struct operation *operation, int code, const char *r
 	snprintf(error->text + used, sizeof(error->text) - used, ": %s", reason);
 }
 
+const char *
+lb_operation_reason(const struct lb_error *error)
+{
+	const char *end = strstr(error->text, ": ");	/* a topic name has no colon */
+
+	return end != NULL ? end + 2 : error->text;
+}
+
 void
 lb_operation_fail(struct operation *operation, int code, const char *reason)
 {

@@ -43,7 +43,7 @@ fail_unknown(struct lb_subscription *subscription, int32_t partition, int32_t pa
 {
 	char why[LB_ERROR_TEXT_BYTES / 2];
 
-	snprintf(why, sizeof(why), "the topic has no such partition at %.130s, but 0 to %d (%s)", subscription->setting.address,
+	snprintf(why, sizeof(why), "no such partition at %.130s; the topic's highest partition is %d (%s)", subscription->setting.address,
 	    (int)partition_count - 1, lb_code_name(LB_UNKNOWN_TOPIC_OR_PARTITION));
 	fail(subscription, LB_UNKNOWN_TOPIC_OR_PARTITION, partition, why);
 }

@@ -212,7 +212,7 @@ lb_producer_open(struct lb_producer **opened, const char *address, const struct 
 	producer->address = strdup(address);
 	producer->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (producer->address == NULL || producer->epoll_fd < 0) {
-		lb_error_set(error, LB_NO_MEMORY, NULL, -1, -1, "cannot make a producer: %s", strerror(errno));
+		lb_error_set(error, LB_NO_MEMORY, NULL, -1, -1, "cannot create a producer: %s", strerror(errno));
 		release(&producer->source);
 		return LB_NO_MEMORY;
 	}
@@ -322,10 +322,10 @@ check_wait(const struct lb_producer *producer, const char *what, int timeout_ms,
 	if (producer == NULL)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "%s: the producer is NULL", what);
 	if (timeout_ms < 0)
-		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "timeout_ms is %d: %s does not wait for ever",
+		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "timeout_ms is %d: %s needs a timeout of 0 or more",
 		    timeout_ms, what);
 	if (lb_source_busy(&producer->source))
-		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "%s inside a callback of the producer", what);
+		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "%s is not allowed inside a callback of the producer", what);
 	return LB_OK;
 }
 
@@ -334,7 +334,7 @@ tell_outstanding(const struct lb_producer *producer, int timeout_ms, struct lb_e
 {
 	unsigned long long count = outstanding(&producer->totals);
 
-	return lb_error_set(error, LB_TIMED_OUT, NULL, -1, -1, "%.200s: %llu record%s outstanding after %d ms, and will be sent on",
+	return lb_error_set(error, LB_TIMED_OUT, NULL, -1, -1, "%.200s: %llu record%s outstanding after %d ms; delivery continues",
 	    producer->address, count, count == 1 ? " is" : "s are", timeout_ms);
 }
 

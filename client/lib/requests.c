@@ -38,7 +38,7 @@ refuse_produce(const char *topic, int32_t partition, enum lb_ack ack, const stru
 	for (size_t i = 0; i < record_count; i++) {
 		if (records[i].data == NULL || records[i].bytes < 1)
 			return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
-			    "topic %s, partition %d: record %zu has no bytes; empty records do not exist", topic, partition, i);
+			    "topic %s, partition %d: record %zu has no bytes; empty records are not allowed", topic, partition, i);
 	}
 	return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
 	    "topic %s, partition %d: %zu records make a frame above %d bytes; send them as several requests", topic, partition,
@@ -156,9 +156,9 @@ finish_produce(void *context, const struct lb_answer *answer, const struct lb_er
 		error = &own;
 	} else if (error == NULL && answer != NULL && lb_read_produced(&produced, answer, operation->frame) != LB_OK) {
 		lb_connection_reject(operation->connection,
-		    "an answer to a PRODUCE has not the size of one, or impossible offsets");
+		    "an answer to a PRODUCE has a wrong size or invalid offsets");
 		lb_operation_describe(operation, LB_OUTCOME_UNKNOWN,
-		    "its answer cannot be read; its records are in the log, or not", &own);
+		    "its answer cannot be read; the records may or may not be in the log", &own);
 		error = &own;
 	}
 	operation->user.produced(operation->user_context, error == NULL ? &produced : NULL, error);
@@ -205,8 +205,8 @@ finish_fetch(void *context, const struct lb_answer *answer, const struct lb_erro
 		error = &own;
 	} else if (error == NULL && lb_read_fetched(&fetched, answer, operation->frame) != LB_OK) {
 		lb_connection_reject(operation->connection,
-		    "an answer to a FETCH has other lengths than one, or more than was asked for");
-		lb_operation_describe(operation, LB_BAD_ANSWER, "its answer cannot be read; is it a logbroker's port?", &own);
+		    "an answer to a FETCH has invalid lengths or exceeds max_bytes");
+		lb_operation_describe(operation, LB_BAD_ANSWER, "its answer cannot be read; is this a logbroker port?", &own);
 		error = &own;
 	}
 	operation->user.fetched(operation->user_context, error == NULL ? &fetched : NULL, error);
@@ -284,9 +284,9 @@ finish_metadata(void *context, const struct lb_answer *answer, const struct lb_e
 	} else if (error == NULL && (code = lb_read_metadata(&metadata, answer, operation->frame)) != LB_OK) {
 		if (code == LB_BAD_ANSWER)
 			lb_connection_reject(operation->connection,
-			    "an answer to a METADATA has counts or lengths that cannot be, or lacks a topic");
+			    "an answer to a METADATA has invalid counts or lengths, or lacks a topic");
 		lb_operation_describe(operation, code, code == LB_NO_MEMORY ? "out of memory for its answer" :
-		    "its answer cannot be read; is it a logbroker's port?", &own);
+		    "its answer cannot be read; is this a logbroker port?", &own);
 		error = &own;
 	}
 	operation->user.metadata(operation->user_context, error == NULL ? metadata : NULL, error);

@@ -49,8 +49,8 @@ take_answer(struct lb_bundle *bundle, const struct lb_answer *answer)
 	} else if (lb_read_produced(&produced, answer, bundle->frame) == LB_OK) {
 		lb_outcome_acknowledged(bundle, produced.base_offset);
 	} else {
-		lb_connection_reject(bundle->partition->link->connection, "an answer that is none to a PRODUCE");
-		lb_outcome_failed(bundle, LB_OUTCOME_UNKNOWN, "its answer is none to a PRODUCE");
+		lb_connection_reject(bundle->partition->link->connection, "an answer to a PRODUCE is malformed");
+		lb_outcome_failed(bundle, LB_OUTCOME_UNKNOWN, "the answer is malformed");
 	}
 }
 
@@ -66,7 +66,7 @@ come_back(struct lb_bundle *bundle, const struct lb_error *error)
 		if (producer->options.ack == LB_ACK_NONE)
 			lb_outcome_acknowledged(bundle, -1);
 		else
-			lb_outcome_failed(bundle, LB_OUTCOME_UNKNOWN, error->text);
+			lb_outcome_failed(bundle, LB_OUTCOME_UNKNOWN, lb_operation_reason(error));
 		return;
 	}
 	if (sent && !bundle->maybe_sent)

@@ -180,7 +180,7 @@ wrong_partitions(const struct lb_subscription_options *options)
 			return "partitions: a number is negative";
 		for (size_t j = 0; j < i; j++)
 			if (options->partitions[i] == options->partitions[j])
-				return "partitions: a number is there twice";
+				return "partitions: a number is listed twice";
 	}
 	return NULL;
 }
@@ -389,8 +389,8 @@ report_timeout(const struct lb_subscription *subscription, struct lb_error *erro
 	struct lb_error cause;
 
 	if (lb_subscription_waiting(subscription, 0, &cause) == LB_OK)
-		return lb_error_set(error, LB_TIMED_OUT, topic, -1, -1, "%s: nothing came in time", topic);
-	return lb_error_set(error, LB_TIMED_OUT, topic, cause.partition, -1, "%s: nothing came in time; last error: %s", topic,
+		return lb_error_set(error, LB_TIMED_OUT, topic, -1, -1, "%s: no records arrived in time", topic);
+	return lb_error_set(error, LB_TIMED_OUT, topic, cause.partition, -1, "%s: no records arrived in time; last error: %s", topic,
 	    cause.text);
 }
 
@@ -427,7 +427,7 @@ lb_subscription_next(struct lb_subscription *subscription, int timeout_ms, const
 		return refuse_null(__func__, error);
 	if (lb_source_busy(&subscription->source) || subscription->options.handler != NULL)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1,
-		    "lb_subscription_next: not with a handler, nor inside a callback");
+		    "lb_subscription_next: not allowed with a handler or inside a callback");
 	lb_source_enter(&subscription->source);
 	lb_turns_handled(subscription);
 	excuse_caller(subscription);

@@ -99,7 +99,7 @@ lb_topic_open(struct lb_topic **opened, struct lb_producer *producer, const char
 	if (*opened != NULL)
 		return LB_OK;
 	if (lb_source_busy(&producer->source))
-		return lb_error_set(error, LB_INVALID_ARGUMENT, name, -1, -1, "opening %s inside a callback of the producer", name);
+		return lb_error_set(error, LB_INVALID_ARGUMENT, name, -1, -1, "opening %s is not allowed inside a callback of the producer", name);
 	code = ask(producer, name, &metadata, error);
 	if (code != LB_OK)
 		return code;
@@ -154,7 +154,7 @@ static enum lb_code
 too_large(const struct lb_partition *partition, struct lb_error *error)
 {
 	return lb_error_set(error, LB_INVALID_ARGUMENT, partition->topic->name, partition->number, -1,
-	    "%s/%d: more than a frame has room for, which is %zu bytes, 4 ahead of each record included", partition->topic->name,
+	    "%s/%d: too large for a frame; the limit is %zu bytes, including 4 per record", partition->topic->name,
 	    partition->number, room_of_frame(partition->topic));
 }
 
@@ -162,7 +162,7 @@ static enum lb_code
 empty_record(const struct lb_partition *partition, struct lb_error *error)
 {
 	return lb_error_set(error, LB_INVALID_ARGUMENT, partition->topic->name, partition->number, -1,
-	    "%s/%d: an empty record, and these do not exist", partition->topic->name, partition->number);
+	    "%s/%d: empty records are not allowed", partition->topic->name, partition->number);
 }
 
 /* LB_OK: so much more may be held. A producer that holds nothing accepts whatever comes. */
@@ -372,7 +372,7 @@ lb_topic_send(struct lb_topic *topic, const void *key, size_t key_bytes, const v
 static enum lb_code
 no_partition(const struct lb_topic *topic, int32_t partition, struct lb_error *error)
 {
-	return lb_error_set(error, LB_INVALID_ARGUMENT, topic->name, partition, -1, "%s has no partition %d, but 0 to %d", topic->name,
+	return lb_error_set(error, LB_INVALID_ARGUMENT, topic->name, partition, -1, "%s has no partition %d; its highest partition is %d", topic->name,
 	    partition, topic->partition_count - 1);
 }
 

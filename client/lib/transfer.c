@@ -79,7 +79,7 @@ is_early(const struct lb_connection *connection)
 static enum lb_code
 refuse_answer(struct lb_error *cause, const char *what)
 {
-	return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1, "%s; is it a logbroker's port?", what);
+	return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1, "%s; is this a logbroker port?", what);
 }
 
 static enum lb_code
@@ -90,10 +90,10 @@ check_order(struct lb_connection *connection, const struct lb_answer *answer, in
 
 	if (due == NULL || due->kind == LB_FRAME_UNANSWERED ||
 	    (early && (size_t)bytes < connection->input.end - connection->input.start))
-		return refuse_answer(cause, "an answer came that nobody asked for");
+		return refuse_answer(cause, "received an answer without a request");
 	if (due->id != answer->correlation_id)
-		return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1, "an answer to request %" PRId32 " came where the one to %" PRId32
-		    " was due; is it a logbroker's port?", answer->correlation_id, due->id);
+		return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1, "received the answer to request %" PRId32 " instead of %" PRId32
+		    "; is this a logbroker port?", answer->correlation_id, due->id);
 	return LB_OK;
 }
 
@@ -148,7 +148,7 @@ take_last_frame(struct lb_connection *connection, struct lb_error *cause)
 	struct lb_closing closing;
 
 	if (!connection->closing_asked || !lb_decode_closing(&closing, input->bytes + input->start, input->end - input->start))
-		return refuse_answer(cause, "what came is no answer of this protocol");
+		return refuse_answer(cause, "received data that is not a valid answer");
 	confirm_through(connection, closing.last_executed);
 	mark_unexecuted(&connection->unanswered, &closing);
 	mark_unexecuted(&connection->unsent, &closing);

@@ -115,7 +115,7 @@ lb_turns_handled(struct lb_subscription *subscription)
 	if (checkpoints->save != NULL &&
 	    checkpoints->save(checkpoints->context, subscription->setting.topic, reader->cursor.partition, next_offset) != 0) {
 		if (!lb_source_gone(&subscription->source))
-			handling_failed(subscription, "the checkpoint could not be saved behind");
+			handling_failed(subscription, "the checkpoint could not be saved after");
 		return;
 	}
 	if (lb_source_gone(&subscription->source))
@@ -137,7 +137,7 @@ lb_turns_deliver(struct lb_subscription *subscription)
 	if (lb_source_gone(&subscription->source))
 		return true;
 	if (failed != 0)
-		handling_failed(subscription, "the handler refuses");
+		handling_failed(subscription, "the handler failed on");
 	else
 		lb_turns_handled(subscription);
 	return true;

@@ -102,7 +102,7 @@ guess_cause(const char *line)
 		if (*c < ' ' || *c > '~')
 			return "the line has a character that is not printable ASCII, such as a no-break space: type it again";
 	}
-	return "this is no checkpoint of logbroker(1), or a damaged one";
+	return "the file is damaged or is not a logbroker checkpoint";
 }
 
 static int
@@ -133,9 +133,9 @@ take_position(struct checkpoint *checkpoint, const struct line *line)
 	int64_t partition, next;
 
 	if (!take_number(&text, ' ', PARTITION_MAX, &partition) || !take_number(&text, '\0', INT64_MAX - 1, &next))
-		return say_wrong(checkpoint, line, "a partition's number and an offset must stand here");
+		return say_wrong(checkpoint, line, "expected a partition number and an offset");
 	if (checkpoint_get(checkpoint, (int32_t)partition) >= 0)
-		return say_wrong(checkpoint, line, "a second position of one partition");
+		return say_wrong(checkpoint, line, "the partition is listed twice");
 	return checkpoint_set(checkpoint, (int32_t)partition, next) == 0 ? TOOL_DONE : TOOL_INTERNAL;
 }
 
@@ -145,7 +145,7 @@ take_topic(struct checkpoint *checkpoint, const struct line *line, const char *w
 	const char *name = line->text + strlen("topic ");
 
 	if (strncmp(line->text, "topic ", strlen("topic ")) != 0 || !lb_topic_name_valid(name))
-		return say_wrong(checkpoint, line, "a topic must stand here");
+		return say_wrong(checkpoint, line, "expected 'topic NAME'");
 	if (wanted != NULL && strcmp(wanted, name) != 0) {
 		tool_say("%s is a checkpoint of the topic %s, not of %s", checkpoint->path, name, wanted);
 		return TOOL_USAGE;
@@ -159,7 +159,7 @@ static int
 take_line(struct checkpoint *checkpoint, const struct line *line, const char *topic, bool *ended)
 {
 	if (*ended)
-		return say_wrong(checkpoint, line, "something behind the end");
+		return say_wrong(checkpoint, line, "unexpected text after 'end'");
 	if (line->number == 1)
 		return strcmp(line->text, first_line) == 0 ? TOOL_DONE : say_wrong(checkpoint, line, "not 'logbroker checkpoint 1'");
 	if (line->number == 2)
@@ -168,7 +168,7 @@ take_line(struct checkpoint *checkpoint, const struct line *line, const char *to
 	if (*ended)
 		return TOOL_DONE;
 	if (strncmp(line->text, "partition ", strlen("partition ")) != 0)
-		return say_wrong(checkpoint, line, "'partition' or 'end' must stand here");
+		return say_wrong(checkpoint, line, "expected 'partition' or 'end'");
 	return take_position(checkpoint, line);
 }
 
@@ -225,8 +225,12 @@ take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
 			return TOOL_USAGE;
 		}
 		newline = strchr(line.text, '\n');
+		if (newline == NULL && feof(file) && strcmp(line.text, "end") == 0) {
+			tool_say("%s:%d: the final newline is missing; add one after 'end'", checkpoint->path, line.number);
+			return TOOL_USAGE;
+		}
 		if (newline == NULL)
-			return say_wrong(checkpoint, &line, "a line that is too long, or without its newline");
+			return say_wrong(checkpoint, &line, "the line is incomplete, too long or not text");
 		*newline = '\0';
 		if (line.number <= 2 || line.text[strspn(line.text, " \t")] != '\0')
 			result = take_line(checkpoint, &line, topic, &ended);
@@ -234,7 +238,7 @@ take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
 	if (ferror(file))
 		return cannot_read(checkpoint);
 	if (result == TOOL_DONE && !ended)
-		return say_wrong(checkpoint, &(struct line){ .number = line.number + 1 }, "the end is missing");
+		return say_wrong(checkpoint, &(struct line){ .number = line.number + 1 }, "the line 'end' is missing");
 	return result;
 }
 
@@ -507,7 +511,7 @@ replace(const struct checkpoint *checkpoint)
 static int
 busy(const struct checkpoint *checkpoint)
 {
-	tool_say("%s: another logbroker reads with this checkpoint", checkpoint->path);
+	tool_say("%s: another logbroker is using this checkpoint; stop it or use another file", checkpoint->path);
 	return TOOL_BUSY;
 }
 
@@ -520,7 +524,7 @@ keep(struct checkpoint *checkpoint)
 	if (fd < 0 && errno == EWOULDBLOCK)
 		return busy(checkpoint);
 	if (fd < 0) {
-		tool_say("%s: the position cannot be kept: %s", checkpoint->path, strerror(errno));
+		tool_say("%s: cannot save the checkpoint: %s", checkpoint->path, strerror(errno));
 		return TOOL_INTERNAL;
 	}
 	if (checkpoint->fd >= 0)

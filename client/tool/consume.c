@@ -59,7 +59,7 @@ read_operand(struct consume *consume, const char *operand)
 	if (length < sizeof(consume->topic))
 		memcpy(consume->topic, operand, length);
 	if (!lb_topic_name_valid(consume->topic)) {
-		tool_say("'%s': the topic's name must have 1 to 249 characters out of A-Z a-z 0-9 . _ -", operand);
+		tool_say("'%s': a topic name has 1 to 249 characters from A-Z a-z 0-9 . _ -", operand);
 		return TOOL_USAGE;
 	}
 	if (slash == NULL)
@@ -67,7 +67,7 @@ read_operand(struct consume *consume, const char *operand)
 	consume->only = (int32_t)strtol(slash + 1, &end, 10);
 	if (slash[1] >= '0' && slash[1] <= '9' && *end == '\0' && end - slash <= 6)
 		return TOOL_DONE;
-	tool_say("'%s': behind the slash the partition's number must stand", operand);
+	tool_say("'%s': expected a partition number after the slash", operand);
 	return TOOL_USAGE;
 }
 
@@ -106,8 +106,8 @@ static void
 say_skipped(const struct lb_batch *batch)
 {
 	if (batch->skipped > 0)
-		tool_say("%s/%d: skipped %" PRId64 " records; going on at offset %" PRId64, batch->topic, batch->partition,
-		    batch->skipped, batch->base_offset);
+		tool_say("%s/%d: skipped %" PRId64 " record%s; going on at offset %" PRId64, batch->topic, batch->partition,
+		    batch->skipped, tool_plural(batch->skipped), batch->base_offset);
 }
 
 /* A person who has mistyped --to should see why nothing more comes. */
@@ -119,7 +119,7 @@ say_wait(struct consume *consume, const struct lb_batch *batch)
 	if (options->to != OPTIONS_TO_OFFSET || batch->lag > 0 || batch->next_offset >= options->to_offset || consume->wait_said)
 		return;
 	consume->wait_said = true;
-	tool_say("%s/%d ends at offset %" PRId64 ", --to is %" PRId64 ": waiting for what comes", batch->topic,
+	tool_say("%s/%d ends at offset %" PRId64 ", --to is %" PRId64 ": waiting for more records", batch->topic,
 	    batch->partition, batch->high_watermark, options->to_offset);
 }
 
@@ -363,8 +363,8 @@ report_stall(const struct consume *consume)
 	if (lb_subscription_waiting(consume->subscription, 0, &cause) != LB_OK)
 		tool_say("%s: no progress in %d ms; last error: %s", consume->topic, timeout_ms, cause.text);
 	else
-		tool_say("%s: no progress in %d ms, ahead of the end as it was at the start%s", consume->topic, timeout_ms,
-		    timeout_ms > CONSUME_ASKED_MS ? "" : "; whether the broker cannot read its files is told with --timeout 15s");
+		tool_say("%s: no progress in %d ms; the topic was not read to the end%s", consume->topic, timeout_ms,
+		    timeout_ms > CONSUME_ASKED_MS ? "" : "; use --timeout 15s to see whether the broker has a storage failure");
 	return TOOL_TIMEOUT;
 }
 
@@ -400,7 +400,7 @@ judge_stop(const struct consume *consume)
 		return TOOL_DONE;
 	if (options->to == OPTIONS_TO_NEVER && options->count == INT64_MAX)
 		return waiting_report_unread(consume->subscription) ? TOOL_REFUSED : TOOL_DONE;
-	tool_say("%s: stopped ahead of the end that was asked for", consume->topic);
+	tool_say("%s: interrupted before all requested records were read", consume->topic);
 	return TOOL_PARTLY;
 }
 
@@ -409,7 +409,7 @@ static int
 judge_failure(const struct consume *consume)
 {
 	const struct lb_error *failure = &consume->failure;
-	int result = tool_failed(failure);
+	int result = tool_failed(consume->options, failure);
 
 	if (failure->code == LB_OFFSET_OUT_OF_RANGE && consume->options->from == OPTIONS_FROM_CHECKPOINT)
 		tool_say("%s does not fit this log: check the broker's address and data, or run once with %s/%d --from earliest",
@@ -465,7 +465,7 @@ verb_consume(const struct options *options)
 		goto end;
 	raise_descriptor_limit(&consume.descriptors);
 	if (tool_catch_stop() != 0)
-		tool_say("signals cannot be caught: %s", strerror(errno));
+		tool_say("cannot catch signals: %s", strerror(errno));
 	result = run(&consume);
 end:
 	output_free(&consume.output);

@@ -24,11 +24,11 @@ cannot_connect(const struct options *options, int error)
 	const char *remedy = "";
 
 	if (error == EAGAIN || error == EINPROGRESS || error == ETIMEDOUT) {
-		tool_say("%s: no connection within the time of --timeout: the broker hangs", options->control);
+		tool_say("%s: no connection within --timeout; the broker is not responding", options->control);
 		return TOOL_TIMEOUT;
 	}
 	if (error == ENOENT)
-		remedy = "; is a broker running? Its ready line says control=PATH, which is named by --control or LOGBROKER_CONTROL";
+		remedy = "; is a broker running? Set --control or LOGBROKER_CONTROL to the control=PATH of its ready line";
 	else if (error == ECONNREFUSED)
 		remedy = ": no broker is running there";
 	else if (error == EACCES || error == EPERM)
@@ -60,7 +60,7 @@ connect_to(const struct options *options, int *fd)
 	memcpy(name.sun_path, options->control, length + 1);
 	*fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (*fd < 0) {
-		tool_say("cannot make a socket: %s", strerror(errno));
+		tool_say("cannot create a socket: %s", strerror(errno));
 		return TOOL_INTERNAL;
 	}
 	limit_connecting(*fd, options->timeout_ms);
@@ -76,8 +76,8 @@ connect_to(const struct options *options, int *fd)
 static int
 late(const struct options *options)
 {
-	tool_say("%s: no answer within the time of --timeout: the broker hangs, or what it was asked takes longer "
-	    "(and goes on)", options->control);
+	tool_say("%s: no answer within --timeout; the broker is not responding, "
+	    "or is still working on the request", options->control);
 	return TOOL_TIMEOUT;
 }
 
@@ -85,7 +85,7 @@ static int
 lost(const struct options *options)
 {
 	tool_say("%s: the connection has ended without an answer: %s", options->control,
-	    errno == 0 ? "the broker stops, is busy with other clients, or has another control socket" : strerror(errno));
+	    errno == 0 ? "the broker is stopping, is busy with other clients, or has another control socket" : strerror(errno));
 	return TOOL_UNREACHABLE;
 }
 
@@ -194,7 +194,7 @@ control_ask(const struct options *options, const char *method, const char *path,
 		result = receive(options, fd, answer, &used);
 	close(fd);
 	if (result == TOOL_DONE && !tool_stopped() && parse(answer, used) != 0) {
-		tool_say("%s: what answers there is cut short or no HTTP; is it a broker's control socket?", options->control);
+		tool_say("%s: the answer is incomplete or not HTTP; is this a broker's control socket?", options->control);
 		result = TOOL_INTERNAL;
 	}
 	if (result != TOOL_DONE)

@@ -362,7 +362,7 @@ next_whole(struct framing_reader *reader, struct framing_record *record)
 	if (reader->end > reader->start)
 		return hand_out(reader, record, 0, reader->end - reader->start, reader->end - reader->start);
 	/* The second call of an input that held something ends it; an empty one cannot be a record. */
-	return reader->position > 0 ? FRAMING_END : bad(reader, "the input is empty, and empty records do not exist");
+	return reader->position > 0 ? FRAMING_END : bad(reader, "the input is empty; empty records are not allowed");
 }
 
 enum framing_result

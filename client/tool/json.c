@@ -165,7 +165,7 @@ take_string(struct json *json, struct string *string)
 		}
 		json->next++;
 		if ((to = take_escape(json, to)) == NULL)
-			return fail(json, "not an escape of JSON");
+			return fail(json, "invalid JSON escape");
 	}
 	if (json->next == json->end)
 		return fail(json, "the string does not end");
@@ -234,7 +234,7 @@ skip_members(struct json *json, int depth, bool named, uint8_t closing)
 
 	json->next++;
 	if (depth == DEPTH_MAX)
-		return fail(json, "too deep");
+		return fail(json, "the nesting is too deep");
 	if (peek(json) == closing)
 		return take(json, closing, "");
 	do {
@@ -323,11 +323,11 @@ take_record(struct json *json, struct string *payload)
 	if (!take(json, '}', "a comma or } is missing"))
 		return false;
 	if (peek(json) != 0 || json->next < json->end)
-		return fail(json, "something behind the object");
+		return fail(json, "unexpected text after the object");
 	json->next = json->begin;
 	if (payload->bytes == NULL)
 		return fail(json, no_payload);
-	return payload->size > 0 || fail(json, "the payload is empty, and empty records do not exist");
+	return payload->size > 0 || fail(json, "the payload is empty; empty records are not allowed");
 }
 
 const char *

@@ -18,7 +18,7 @@ static const struct verb verbs[] = {
 	    "  logbroker produce --framing none -k thumb images cat.jpg dog.jpg\n"
 	    "  logbroker consume -o jsonl events/0 | logbroker produce --framing jsonl -p 0 copy\n",
 	    VERB_PRODUCE, 1, INT32_MAX, verb_produce },
-	{ "consume", "TOPIC[/PARTITION]", "write records to standard output: all that are there, then end",
+	{ "consume", "TOPIC[/PARTITION]", "write the existing records to standard output and exit",
 	    "  logbroker consume events/0 > copy.txt\n"
 	    "  logbroker consume --from -10 events/0\n"
 	    "  logbroker consume --from 1000 --to 2000 -o jsonl events/0\n"
@@ -27,7 +27,7 @@ static const struct verb verbs[] = {
 	{ "replay", "TOPIC[/PARTITION]", "the same as consume",
 	    "  logbroker replay --framing len32 events/0 > copy.len32\n",
 	    VERB_REPLAY, 1, 1, verb_consume },
-	{ "follow", "TOPIC[/PARTITION]", "write records to standard output as they come, for ever",
+	{ "follow", "TOPIC[/PARTITION]", "write records to standard output as they arrive",
 	    "  logbroker follow events | grep ERROR\n"
 	    "  logbroker follow --from earliest -n 1 events\n"
 	    "  logbroker follow --checkpoint /var/lib/job/events --exec ./job events\n",
@@ -36,38 +36,38 @@ static const struct verb verbs[] = {
 	    "  logbroker tail events\n"
 	    "  logbroker tail -n 100 -f events/0\n",
 	    VERB_TAIL, 1, 1, verb_consume },
-	{ "topics", "[TOPIC...]", "list partitions with their ends",
+	{ "topics", "[TOPIC...]", "list partitions and their offsets",
 	    "  logbroker topics\n"
 	    "  logbroker topics -o json events orders\n"
 	    "  logbroker topics --checkpoint /var/lib/job/events\n",
 	    VERB_TOPICS, 0, INT32_MAX, verb_topics },
-	{ "ping", "", "ask the broker for a sign of life, and say how long it took",
+	{ "ping", "", "check that the broker answers, and print the response time",
 	    "  logbroker -b unix:/run/logbroker/broker.sock --timeout 2s ping\n",
 	    VERB_PING, 0, 0, verb_ping },
-	{ "dump", "PATH...", "show the records of segment files, partitions' directories or data directories",
+	{ "dump", "PATH...", "show the records of segment files, partition directories or data directories",
 	    "  logbroker dump /var/lib/logbroker/events-0\n"
 	    "  logbroker dump --payload --from 1000 -n 10 /var/lib/logbroker/events-0\n"
 	    "  logbroker dump --framing len32 saved.cut | logbroker produce --framing len32 events\n",
 	    VERB_DUMP, 1, INT32_MAX, verb_dump },
-	{ "verify", "PATH...", "check every record of segment files, partitions' directories or data directories",
+	{ "verify", "PATH...", "check every record of segment files, partition directories or data directories",
 	    "  logbroker verify /var/lib/logbroker\n"
 	    "  logbroker verify -o json /var/lib/logbroker/events-0\n",
 	    VERB_VERIFY, 1, INT32_MAX, verb_verify },
-	{ "repair", "PATH...", "show what a broker's start would cut off the ends of logs, or do it",
+	{ "repair", "PATH...", "show what recovery would cut from the end of each log; --apply cuts it",
 	    "  logbroker repair /var/lib/logbroker\n"
 	    "  logbroker repair --apply /var/lib/logbroker/events-0\n",
 	    VERB_REPAIR, 1, INT32_MAX, verb_repair },
-	{ "status", "", "show how a broker is: its clients, workers, partitions, disk",
+	{ "status", "", "show the broker's clients, workers, partitions and disk",
 	    "  logbroker status\n"
 	    "  logbroker --control /run/logbroker/control.sock status --watch\n"
 	    "  logbroker status -o json | jq '.workers[] | select(.state != \"serving\")'\n"
 	    "  logbroker status --check --timeout 10s\n",
 	    VERB_STATUS, 0, 0, verb_status },
-	{ "restart-worker", "N | --all", "replace workers by new processes, unnoticed by clients",
+	{ "restart-worker", "N | --all", "replace worker processes without disconnecting clients",
 	    "  logbroker restart-worker 0\n"
 	    "  logbroker restart-worker --all\n",
 	    VERB_RESTART_WORKER, 0, 1, verb_restart_worker },
-	{ "reload", "", "have broker.ini read again, and say what became of it",
+	{ "reload", "", "reload broker.ini and report the result",
 	    "  logsupervisor -t -f /etc/logbroker/broker.ini && logbroker reload\n",
 	    VERB_RELOAD, 0, 0, verb_reload },
 	{ .name = "bench" },
@@ -82,10 +82,10 @@ print_program_help(void)
 		if (verb->run != NULL)
 			printf("  %-14s %-17s %s\n", verb->name, verb->operands, verb->summary);
 	}
-	printf("\nOptions of every verb (-b: of those that talk to a broker, --control: status, restart-worker and\n"
-	    "reload, --timeout: of both):\n");
+	printf("\nCommon options (status, restart-worker and reload use --control instead of -b;\n"
+	    "dump, verify and repair take neither, and no --timeout):\n");
 	options_print(NULL);
-	printf("\nlogbroker VERB -h tells about one verb, man logbroker about everything.\n");
+	printf("\nSee logbroker VERB -h for one verb, and man logbroker for the manual.\n");
 }
 
 static void

@@ -113,7 +113,7 @@ set_partition(struct options *options, const char *value)
 	int64_t number;
 
 	if (read_whole_number(value, 99998, &number) != 0)
-		return "must be a partition's number, 0 to 99998";
+		return "must be a partition number, 0 to 99998";
 	options->partition = (int32_t)number;
 	return NULL;
 }
@@ -364,13 +364,13 @@ static const struct option option_table[] = {
 	{ "-p", "N", VERB_PRODUCE, set_partition, "all records go to partition N" },
 	{ "-k", "KEY", VERB_PRODUCE, set_key, "all records go to the partition of KEY" },
 	{ "--key-delim", "STRING", VERB_PRODUCE, set_key_delimiter,
-	    "what stands before STRING in a record is its key, and is not sent" },
+	    "use the text before STRING as the record's key; the key is not sent" },
 	{ "-a", "ACK", VERB_PRODUCE, set_ack, "none, written or forced [written]" },
 	{ "--batch-records", "N", VERB_PRODUCE, set_batch_records, "at most N records in a request" },
-	{ "--linger", "TIME", VERB_PRODUCE, set_linger, "how long a record may wait for others to go with it [5ms]" },
+	{ "--linger", "TIME", VERB_PRODUCE, set_linger, "wait up to TIME to fill a batch [5ms]" },
 	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, "print partition and offset of each acknowledged record" },
 	{ "--retry", NULL, VERB_PRODUCE, set_retry, "after a broker crash, send unanswered records again: at least once" },
-	{ "-f", NULL, VERB_TAIL, set_following, "go on with what comes, for ever" },
+	{ "-f", NULL, VERB_TAIL, set_following, "keep waiting for new records" },
 	{ "-n", "N", VERB_TAIL, set_last, "begin with the last N records of each partition [10]" },
 	{ "--from", "WHERE", VERB_RANGED, set_from,
 	    "earliest, latest, checkpoint, an offset, or -N: the last N [earliest; follow: latest]" },
@@ -378,8 +378,8 @@ static const struct option option_table[] = {
 	{ "--from", "OFFSET", VERB_DUMP, set_from_offset, "begin with the record at OFFSET" },
 	{ "-n", "MAX", VERB_RANGED | VERB_DUMP, set_count, "stop after MAX records" },
 	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, "keep the position in FILE; without --from, begin there" },
-	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, "keep the position in FILE; it does not begin there" },
-	{ "--checkpoint", "FILE", VERB_TOPICS, set_checkpoint, "list the position that is kept in FILE, and the lag" },
+	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, "save the position in FILE, but do not start from it" },
+	{ "--checkpoint", "FILE", VERB_TOPICS, set_checkpoint, "show the positions saved in FILE, and the lag" },
 	{ "--exec", "COMMAND", VERB_READERS, set_exec, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
 	{ "--max-bytes", "SIZE", VERB_READERS, set_max_bytes, "bytes to ask for at a time [1MiB]" },
 	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap,
@@ -388,14 +388,14 @@ static const struct option option_table[] = {
 	{ "--payload", NULL, VERB_DUMP, set_payload, "show the payloads too" },
 	{ "--framing", "FRAMING", VERB_DUMP, set_dump_framing,
 	    "write the payloads and nothing else: lines, nul, len32 or none" },
-	{ "--format", "FORMAT", VERB_OFFLINE, set_format, "crc32c or plain: what the records are [what the log tells]" },
-	{ "--apply", NULL, VERB_REPAIR, set_apply, "do it; otherwise the plan is shown and nothing changed" },
-	{ "--watch", NULL, VERB_STATUS, set_watch, "every 2 seconds, with what has happened since, until a signal" },
-	{ "--check", NULL, VERB_STATUS, set_check, "say ok, or what is wrong and end with 3: for monitoring" },
+	{ "--format", "FORMAT", VERB_OFFLINE, set_format, "record format: crc32c or plain [detected from the log]" },
+	{ "--apply", NULL, VERB_REPAIR, set_apply, "change the files; without it, only show the plan" },
+	{ "--watch", NULL, VERB_STATUS, set_watch, "refresh every 2 seconds, with rates, until interrupted" },
+	{ "--check", NULL, VERB_STATUS, set_check, "for monitoring: print ok, or print the problem and exit with 3" },
 	{ "--all", NULL, VERB_RESTART_WORKER, set_all, "all workers, one after the other" },
 	{ "-b", "ADDR", VERB_ONLINE, set_address, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
 	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS, set_timeout, "give up after TIME without progress [30s]" },
-	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, "give up waiting after TIME; what was begun goes on [2min]" },
+	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, "stop waiting after TIME; the broker continues the operation [2min]" },
 	{ "-o", "FORMAT", VERB_ALL, set_output, "text, json or jsonl [text]" },
 	{ "--control", "PATH", VERB_CONTROL, set_control,
 	    "the broker's control socket [/run/logbroker/control.sock]" },
@@ -493,7 +493,7 @@ read_option(char **argv, int argc, int *i, const struct verb *verb, struct optio
 	if (option == NULL || (verb != NULL && (option->verbs & verb->bit) == 0) ||
 	    (verb == NULL && !is_for_all(option))) {
 		tool_say("%s%sthere is no option '%s'%s", verb != NULL ? verb->name : "", verb != NULL ? ": " : "",
-		    argv[*i], verb != NULL || option == NULL ? "" : " ahead of the verb; write it behind");
+		    argv[*i], verb != NULL || option == NULL ? "" : " before the verb; put it after the verb");
 		return OPTIONS_WRONG;
 	}
 	if (option->argument == NULL && attached != NULL) {
@@ -594,29 +594,29 @@ find_contradiction(const struct verb *verb, const struct options *options)
 	if (placements > 1)
 		return "only one of -p, -k and --key-delim can choose the partition";
 	if (options->offsets && options->ack == LB_ACK_NONE)
-		return "--offsets needs answers, and with -a none there are none";
+		return "--offsets needs answers from the broker; use -a written or -a forced";
 	if (options->linger_ms >= (options->timeout_ms != 0 ? options->timeout_ms : TIMEOUT_MS))
-		return "--linger must be less than --timeout, within which a record is sent or never";
+		return "--linger must be less than --timeout";
 	if (verb->bit == VERB_PRODUCE && !text && !options->offsets)
-		return "of produce, -o is about what --offsets prints; --framing jsonl reads records in JSON";
+		return "with produce, -o needs --offsets; to read JSON records, use --framing jsonl";
 	if (offline && (options->address != NULL || options->timeout_ms != 0))
-		return "-b and --timeout are of no use to a verb that reads files";
+		return "-b and --timeout do not apply to a verb that reads files";
 	if (options->control != NULL && (verb->bit & VERB_CONTROL) == 0)
-		return "--control is for status, restart-worker and reload alone";
+		return "--control is for status, restart-worker and reload only";
 	if ((verb->bit & VERB_CONTROL) != 0 && options->address != NULL)
 		return "this verb talks to the broker's control socket: --control PATH instead of -b";
 	if (options->watch && options->check)
-		return "--watch goes on and --check is asked once; choose one";
+		return "--watch and --check cannot be combined; choose one";
 	if (verb->bit == VERB_RESTART_WORKER && options->all == (options->operand_count > 0))
 		return "restart-worker needs the number of one worker, or --all";
 	if (offline && options->framed && (options->payload || !text))
-		return "with --framing nothing but payloads is written: no --payload, no -o";
+		return "--framing writes only payloads; leave out --payload and -o";
 	if (reader && options->framed && !text && options->framing != FRAMING_JSONL)
-		return "with -o json and -o jsonl records are JSON: no --framing";
+		return "-o json and -o jsonl write records as JSON; leave out --framing";
 	if (reader && options->framing == FRAMING_JSONL && options->output == OPTIONS_OUTPUT_JSON)
-		return "--framing jsonl and -o json are two forms; choose one";
+		return "--framing jsonl and -o json cannot be combined; choose one";
 	if (options->from == OPTIONS_FROM_CHECKPOINT && options->checkpoint == NULL)
-		return "--from checkpoint needs to know the file: --checkpoint FILE";
+		return "--from checkpoint needs --checkpoint FILE";
 	return NULL;
 }
 
@@ -628,7 +628,7 @@ check_together(const struct verb *verb, const struct options *options)
 	if (contradiction != NULL)
 		tool_say("%s", contradiction);
 	else if (options->operand_count < verb->operands_min || options->operand_count > verb->operands_max)
-		tool_say("usage: logbroker %s [options]%s%s (logbroker %s -h tells more)", verb->name,
+		tool_say("usage: logbroker %s [options]%s%s (see logbroker %s -h)", verb->name,
 		    verb->operands[0] != '\0' ? " " : "", verb->operands, verb->name);
 	else
 		return OPTIONS_RUN;

@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -90,12 +91,19 @@ static void
 say_refusal(struct produce *produce)
 {
 	const struct refusal *refusal = &produce->refusal;
+	char last[32] = "", largest[96] = "";
 
-	if (refusal->code != LB_OK)
-		tool_say("%s: topic %s partition %d: %" PRId64 " records refused, input records %" PRId64 " to %" PRId64
-		    "; the largest is record %" PRId64 " with %zu bytes%s", lb_code_name(refusal->code), produce->topic_name,
-		    refusal->partition, refusal->count, refusal->first, refusal->last, refusal->largest_number,
-		    refusal->largest, refusal->code == LB_STORAGE_FAILURE ? "; the broker's log says why" : "");
+	if (refusal->code == LB_OK)
+		return;
+	if (refusal->count > 1)
+		snprintf(last, sizeof(last), " to %" PRId64, refusal->last);
+	if (refusal->code == LB_RECORD_TOO_LARGE)
+		snprintf(largest, sizeof(largest), "; the largest is record %" PRId64 " with %zu bytes", refusal->largest_number,
+		    refusal->largest);
+	tool_say("%s: topic %s partition %d: %" PRId64 " record%s refused, input record%s %" PRId64 "%s%s",
+	    lb_code_name(refusal->code), produce->topic_name, refusal->partition, refusal->count, tool_plural(refusal->count),
+	    tool_plural(refusal->count), refusal->first, last,
+	    refusal->code == LB_STORAGE_FAILURE ? "; the disk may be full or failing; the broker's log says why" : largest);
 	produce->refusal.code = LB_OK;
 }
 
@@ -240,13 +248,13 @@ say_bad_record(struct produce *produce, const char *input, const struct framing_
 
 	produce->input_bad = true;
 	if (has_key)
-		tool_say("%s: record %" PRId64 " at byte %" PRId64 " has no bytes behind its key", input,
+		tool_say("%s: record %" PRId64 " at byte %" PRId64 " is empty after its key", input,
 		    produce->record_number, record->position);
 	else
 		tool_say("%s: record %" PRId64 " at byte %" PRId64 " has no key: --key-delim '%s' is not in it%s", input,
 		    produce->record_number, record->position, delimiter,
 		    strchr(delimiter, '\\') == NULL ? "" :
-		    " (a backslash is a character like others; a tab is $'\\t' in most shells)");
+		    " (backslash escapes are not interpreted; a tab is $'\\t' in most shells)");
 }
 
 static enum lb_code
@@ -313,7 +321,7 @@ note_unterminated(const struct produce *produce, const char *input)
 	if (produce->options->framing == FRAMING_LINES)
 		tool_say("%s: the last line has no newline; it will come back with one", input);
 	else
-		tool_say("%s: the last record has no NUL byte behind it; it will come back with one", input);
+		tool_say("%s: the last record has no final NUL byte; it will come back with one", input);
 }
 
 static void
@@ -459,14 +467,15 @@ say_totals(const struct produce *produce)
 	int64_t not_sent = produce->not_sent + produce->record_number - produce->accepted;
 
 	if (produce->options->ack == LB_ACK_NONE) {
-		tool_say("%" PRId64 " records were sent, of which with -a none nobody knows what became, %" PRId64
-		    " read and not sent", produce->acknowledged + produce->unknown, not_sent);
+		tool_say("%" PRId64 " record%s sent without acknowledgement (-a none), %" PRId64 " read and not sent",
+		    produce->acknowledged + produce->unknown, tool_plural(produce->acknowledged + produce->unknown), not_sent);
 		return;
 	}
-	tool_say("%" PRId64 " records acknowledged, %" PRId64 " refused, %" PRId64 " sent without an answer, "
-	    "%" PRId64 " read and not sent", produce->acknowledged, produce->refused, produce->unknown, not_sent);
+	tool_say("%" PRId64 " record%s acknowledged, %" PRId64 " refused, %" PRId64 " sent without an answer, "
+	    "%" PRId64 " read and not sent", produce->acknowledged, tool_plural(produce->acknowledged), produce->refused,
+	    produce->unknown, not_sent);
 	if (produce->unknown > 0)
-		tool_say("the first without an answer is input record %" PRId64 "; what became of it is unknown",
+		tool_say("the first without an answer is input record %" PRId64 "; it may or may not be in the log",
 		    produce->first_unknown);
 	if (produce->unknown > 0 && !produce->options->retry)
 		tool_say("--retry sends such records again, at the risk of doubling them");
@@ -482,8 +491,8 @@ judge(struct produce *produce)
 	if (code == LB_OK && produce->ended)
 		return TOOL_DONE;
 	if (code == LB_OK && !produce->input_bad)
-		tool_say("%s: stopped ahead of the end of the input", produce->topic_name);
-	result = code < 0 ? tool_failed(&produce->failure) : tool_exit_code(code);
+		tool_say("%s: interrupted before the end of the input", produce->topic_name);
+	result = code < 0 ? tool_failed(produce->options, &produce->failure) : tool_exit_code(code);
 	say_totals(produce);
 	if (code == LB_OK)
 		return delivered || !produce->input_bad ? TOOL_PARTLY : TOOL_USAGE;
@@ -544,8 +553,8 @@ open_topic(struct produce *produce)
 		name_closed_partitions(produce);
 	if (produce->fixed_partition < count)
 		return TOOL_DONE;
-	tool_say("%s: topic %s has %d partitions, none with number %d", lb_code_name(LB_UNKNOWN_TOPIC_OR_PARTITION),
-	    produce->topic_name, count, produce->fixed_partition);
+	tool_say("%s: topic %s has no partition %d; its highest partition is %d", lb_code_name(LB_UNKNOWN_TOPIC_OR_PARTITION),
+	    produce->topic_name, produce->fixed_partition, count - 1);
 	return TOOL_REFUSED;
 }
 
@@ -580,7 +589,7 @@ verb_produce(const struct options *options)
 	if ((result = check_inputs(options)) != TOOL_DONE)
 		return result;
 	if (tool_catch_stop() != 0)
-		tool_say("signals cannot be caught: %s", strerror(errno));
+		tool_say("cannot catch signals: %s", strerror(errno));
 	produce.underway = underway_new(&produce);
 	if (produce.underway == NULL)
 		tool_say("out of memory");

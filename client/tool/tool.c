@@ -36,6 +36,12 @@ tool_say(const char *format, ...)
 		return;		/* nobody is left to be told */
 }
 
+const char *
+tool_plural(int64_t count)
+{
+	return count == 1 ? "" : "s";
+}
+
 int
 tool_exit_code(int code)
 {
@@ -61,18 +67,48 @@ tool_exit_code(int code)
 	}
 }
 
+/* Lists the broker's topics if `topic` is not among them. Returns false if it has reported nothing. */
+static bool
+report_unknown_topic(const struct options *options, const char *topic)
+{
+	enum { LISTED_MAX = 10, ASK_MS = 2000 };
+	struct lb_connection_options how = lb_connection_defaults();
+	struct lb_connection *connection;
+	struct lb_metadata *all = NULL;
+	char known[4 * LB_TOPIC_NAME_MAX] = "none";
+	int listed = 0, used = 0;
+	bool unknown;
+
+	how.timeout_ms = options->timeout_ms < ASK_MS ? options->timeout_ms : ASK_MS;
+	if (lb_connection_open(&connection, options->address, &how, NULL) == LB_OK)
+		lb_connection_describe(connection, NULL, 0, &all, NULL);
+	lb_connection_free(connection);
+	unknown = all != NULL && lb_metadata_find(all, topic) == NULL;
+	if (unknown) {
+		for (; listed < all->topic_count && listed < LISTED_MAX && used < LB_TOPIC_NAME_MAX; listed++)
+			used += snprintf(known + used, sizeof(known) - (size_t)used, "%s%s", listed > 0 ? ", " : "",
+			    all->topics[listed].name);
+		tool_say("%s: unknown topic '%s' at %s (known: %s%s); to add it, edit [topics] in broker.ini and restart the broker",
+		    lb_code_name(LB_UNKNOWN_TOPIC_OR_PARTITION), topic, options->address, known,
+		    listed < all->topic_count ? ", ...; see logbroker topics" : "");
+	}
+	lb_metadata_free(all);
+	return unknown;
+}
+
 int
-tool_failed(const struct lb_error *error)
+tool_failed(const struct options *options, const struct lb_error *error)
 {
 	bool named = error->code < 0 || strstr(error->text, lb_code_name(error->code)) != NULL;
 
+	if (error->code == LB_UNKNOWN_TOPIC_OR_PARTITION && error->topic[0] != '\0' && report_unknown_topic(options, error->topic))
+		return TOOL_REFUSED;
 	tool_say("%s%s%s", error->text, named ? "" : ": ", named ? "" : lb_code_name(error->code));
 	if (error->code == LB_STORAGE_FAILURE)
-		tool_say("a partition%s cannot be opened, read or written; the broker's log names it and says why",
-		    error->topic[0] != '\0' ? " of it" : "");
+		tool_say("a partition cannot be opened, read or written; the broker's log names it and says why");
 	if (error->code == LB_CORRUPT_RECORD && error->offset >= 0)
-		tool_say("what stands behind it is read with %s/%d --from %" PRId64 "; logbroker verify, at the broker, tells how "
-		    "much is damaged", error->topic, (int)error->partition, error->offset + 1);
+		tool_say("to skip this record, read %s/%d --from %" PRId64 "; to list all damage, run logbroker verify "
+		    "on the data directory", error->topic, (int)error->partition, error->offset + 1);
 	return tool_exit_code(error->code);
 }
 
@@ -80,7 +116,7 @@ int
 tool_not_opened(const struct options *options, const struct lb_error *error)
 {
 	if (error->code != LB_INVALID_ARGUMENT || !options->address_inherited)
-		return tool_failed(error);
+		return tool_failed(options, error);
 	tool_say("LOGBROKER_ADDR in the environment: %s", error->text);
 	return TOOL_USAGE;
 }
@@ -162,8 +198,8 @@ tool_topic_valid(const char *name, const char *partition_hint)
 	if (lb_topic_name_valid(name))
 		return true;
 	if (slash != NULL && slash > name)
-		tool_say("'%s' is not a topic's name: %s", name, partition_hint);
+		tool_say("'%s' is not a topic name: %s", name, partition_hint);
 	else
-		tool_say("'%s' cannot be a topic's name: 1 to 249 characters out of A-Z a-z 0-9 . _ -", name);
+		tool_say("'%s' is not a topic name: use 1 to 249 characters from A-Z a-z 0-9 . _ -", name);
 	return false;
 }

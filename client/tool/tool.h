@@ -29,12 +29,13 @@ enum tool_exit {
 
 /* "logbroker: text" and a newline on stderr, in one write. */
 void tool_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
+const char *tool_plural(int64_t count);	/* "s", or "" for 1 */
 
 /* The exit code of what failed with an enum lb_code, or a broker's error, and has nothing else to tell. */
 int tool_exit_code(int code);
 
-/* Says what has failed, and returns the exit code. */
-int tool_failed(const struct lb_error *error);
+/* Says what has failed, and returns the exit code. For an unknown topic, it asks the broker for the known ones. */
+int tool_failed(const struct options *options, const struct lb_error *error);
 /* The same of what could not be opened at the user's address: a malformed one that nobody has typed just now is told with where it stands. */
 int tool_not_opened(const struct options *options, const struct lb_error *error);
 

@@ -279,7 +279,7 @@ check_names(const struct topics *topics)
 	}
 	if (found)
 		return TOOL_DONE;
-	tool_say("%s is a checkpoint of the topic %s, which is not among those that are named",
+	tool_say("%s is a checkpoint of the topic %s, which is not on the command line",
 	    topics->options->checkpoint, topics->checkpoint.topic);
 	return TOOL_USAGE;
 }
@@ -325,7 +325,7 @@ ask(struct topics *topics)
 		    topics->count == 0 ? 0 : 1, &topics->answers[topics->answer_count], &error);
 
 		if (code != LB_OK)
-			result = tool_failed(&error);
+			result = tool_failed(topics->options, &error);
 		else if (report_unhealthy(topics->answers[topics->answer_count]) != LB_OK)
 			result = TOOL_REFUSED;
 		topics->answer_count++;
@@ -414,7 +414,7 @@ verb_ping(const struct options *options)
 	if (connection == NULL)
 		return result;
 	lb_connection_describe(connection, NULL, 0, &metadata, &error);
-	result = metadata == NULL ? tool_failed(&error) : TOOL_DONE;
+	result = metadata == NULL ? tool_failed(options, &error) : TOOL_DONE;
 	if (metadata != NULL || error.code > 0) {
 		double ms = (double)(clock_now_ns() - began_ns) / CLOCK_NS_PER_MS;
 

@@ -7,7 +7,7 @@ suites += \
 	%D%/test_limits %D%/test_campaigns %D%/test_cold %D%/test_conformance %D%/test_lib_broker %D%/test_closing \
 	%D%/test_lib_riding %D%/test_service %D%/test_starts %D%/test_attacks %D%/test_regressions %D%/test_visibility \
 	%D%/test_manual %D%/test_read_exec %D%/test_read_pipe %D%/test_tool_values %D%/test_checkpoint_files \
-	%D%/test_read_other_log %D%/test_read_waiting %D%/test_lib_threaded %D%/test_ini_spelling %D%/test_tool_listing \
+	%D%/test_read_other_log %D%/test_read_waiting %D%/test_lib_threaded %D%/test_ini_spelling %D%/test_tool_listing %D%/test_tool_messages \
 	%D%/test_warnings %D%/test_data_dir %D%/test_abort %D%/test_stall %D%/test_start_errors %D%/test_sandbox \
 	%D%/test_pending %D%/test_shortage %D%/test_start_lines %D%/test_steps_broker
 %C%_test_lib_follow_SOURCES = %D%/test_lib_follow.c tests/kit/allocations.h tests/kit/allocations.c

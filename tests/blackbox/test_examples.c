@@ -483,7 +483,7 @@ START_TEST(C04_follow_saves_no_position_of_what_it_could_not_write)
 	run_end(&run);
 	ck_assert_int_eq(run.code, 1);
 	ck_assert_ptr_nonnull(strstr(run.err, "No space left on device"));
-	ck_assert_ptr_nonnull(strstr(run.err, "t/0: the handler refuses the batch at offset 0"));
+	ck_assert_ptr_nonnull(strstr(run.err, "t/0: the handler failed on the batch at offset 0"));
 	expect_position(0, "0\n");
 	finish();
 }

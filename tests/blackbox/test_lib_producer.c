@@ -66,6 +66,7 @@ on_receipt(void *context, const struct lb_receipt *receipt, const struct lb_erro
 		.partition = receipt->partition, .base_offset = receipt->base_offset, .record_count = receipt->record_count };
 	ck_assert(failure == NULL || receipt->base_offset == -1);
 	ck_assert(failure == NULL || strstr(failure->text, "t/") != NULL);
+	ck_assert(failure == NULL || strstr(failure->text + 1, "PRODUCE to") == NULL);
 	told_records += receipt->record_count;
 	/* What is told has been counted. */
 	totals = totals_now();

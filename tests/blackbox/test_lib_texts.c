@@ -20,13 +20,12 @@ static const struct {
 	const char *said;	/* behind the address */
 } refusals[] = {
 	{ LB_UNKNOWN_TOPIC_OR_PARTITION,
-	    "answered UNKNOWN_TOPIC_OR_PARTITION: the broker has no such topic or partition; its configuration names them" },
+	    "answered UNKNOWN_TOPIC_OR_PARTITION: unknown topic or partition; add it to broker.ini and restart the broker" },
 	{ LB_RECORD_TOO_LARGE,
 	    "answered RECORD_TOO_LARGE: a record is larger than a segment or an answer can hold, or exceeds max_frame_bytes; send smaller ones" },
 	{ LB_UNSUPPORTED_VERSION, "answered UNSUPPORTED_VERSION: the broker does not know this request in this version; "
 	    "it may be older than this library" },
-	{ LB_CORRUPT_REQUEST, "answered CORRUPT_REQUEST: the broker could not read the request, a fault of its or of this "
-	    "library: report it" },
+	{ LB_CORRUPT_REQUEST, "answered CORRUPT_REQUEST: the broker could not parse the request; report this as a bug" },
 	{ LB_STORAGE_FAILURE, "answered STORAGE_FAILURE: the broker could not write or read its files; its log says why" },
 	{ 77, "answered error 77: this library does not know that error; it may be older than the broker" },
 };
@@ -163,14 +162,14 @@ START_TEST(positions_outside_the_log_say_what_the_log_has)
 	start();
 	fake_append(&fake, 0, "x", 1);
 	ck_assert_int_eq(subscribe("t", 5, 0), LB_OFFSET_OUT_OF_RANGE);
-	snprintf(text, sizeof(text), "t/0 at offset 5: the position is above the high watermark, which is 1 at %s: it is "
-	    "another log's, or the log has lost its end (OFFSET_OUT_OF_RANGE)", fake.address);
+	snprintf(text, sizeof(text), "t/0 at offset 5: the position is above the high watermark, which is 1 at %s: it is from "
+	    "another log, or the log lost its end (OFFSET_OUT_OF_RANGE)", fake.address);
 	ck_assert_str_eq(error.text, text);
 	fake_change(&fake, &(struct fake_faults){ .raise_start = 1 });
 	ck_assert_int_eq(subscribe("t", 0, 0), LB_GAP);
 	ck_assert_str_eq(error.text, "t/0 at offset 0: 1 record is gone, the log starts at 1");
 	ck_assert_int_eq(subscribe("t", 0, 7), LB_UNKNOWN_TOPIC_OR_PARTITION);
-	snprintf(text, sizeof(text), "t/7: the topic has no such partition at %s, but 0 to 1 (UNKNOWN_TOPIC_OR_PARTITION)",
+	snprintf(text, sizeof(text), "t/7: no such partition at %s; the topic's highest partition is 1 (UNKNOWN_TOPIC_OR_PARTITION)",
 	    fake.address);
 	ck_assert_str_eq(error.text, text);
 	end();
@@ -218,17 +217,17 @@ expect_no_address(const char *address, const char *text)
 START_TEST(malformed_addresses_are_refused_at_opening)
 {
 	expect_no_address("localhost",
-	    "\"localhost\" is no broker's address: a port is missing; write host:port, [v6]:port or unix:/path");
-	expect_no_address("localhost:0", "\"localhost:0\" is no broker's address: the port must be a number from 1 to 65535");
-	expect_no_address("unix:there", "\"unix:there\" is no broker's address: a Unix socket needs an absolute path, unix:/path");
-	expect_no_address(NULL, "a broker's address is missing; write host:port, [v6]:port or unix:/path");
+	    "\"localhost\" is not a broker address: a port is missing; write host:port, [v6]:port or unix:/path");
+	expect_no_address("localhost:0", "\"localhost:0\" is not a broker address: the port must be a number from 1 to 65535");
+	expect_no_address("unix:there", "\"unix:there\" is not a broker address: a Unix socket needs an absolute path, unix:/path");
+	expect_no_address(NULL, "the broker address is missing; write host:port, [v6]:port or unix:/path");
 }
 END_TEST
 
 START_TEST(impossible_topics_read_the_same_in_all_layers)
 {
 	static const char *const said[][2] = {
-		{ "a/b", "\"a/b\" is no topic: a name has 1 to 249 characters out of A-Z a-z 0-9 . _ - and is neither . nor .." },
+		{ "a/b", "\"a/b\" is not a topic name: a name has 1 to 249 characters from A-Z a-z 0-9 . _ - and is neither . nor .." },
 		{ NULL, "a topic is missing" },
 	};
 	struct lb_subscription *subscription;

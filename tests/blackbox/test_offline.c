@@ -346,10 +346,10 @@ static const struct {
 	{ "verify", 2, "usage" },
 	{ "verify --apply $", 2, "no option '--apply'" },
 	{ "verify -b 127.0.0.1:1 $", 2, "no option '-b'" },
-	{ "-b 127.0.0.1:1 verify $", 2, "of no use" },
+	{ "-b 127.0.0.1:1 verify $", 2, "do not apply" },
 	{ "verify --format json $", 2, "--format 'json'" },
 	{ "dump --from latest $", 2, "--from 'latest'" },
-	{ "dump --payload --framing lines $", 2, "no --payload" },
+	{ "dump --payload --framing lines $", 2, "leave out --payload" },
 	{ "verify /no/such/path $/t-0", 2, "No such file" },
 };
 enum { USAGES = sizeof usages / sizeof usages[0] };

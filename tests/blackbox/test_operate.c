@@ -584,7 +584,7 @@ START_TEST(a_client_that_gives_up_waiting)
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	procs_gate_close(&gate);
 	tool("restart-worker 0 --timeout 500ms", 5);
-	expect_said("goes on");
+	expect_said("still working");
 	procs_gate_open(&gate);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "reason=\"requested\"", 1, SOON_MS));
 	stop();

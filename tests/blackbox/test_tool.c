@@ -85,10 +85,10 @@ static const struct {
 	{ "consume", "usage" },
 	{ "consume a b", "usage" },
 	{ "ping x", "usage: logbroker ping [options] (" },
-	{ "consume a/b", "partition's number" },
-	{ "consume a/", "partition's number" },
-	{ "consume a/1x", "partition's number" },
-	{ "consume a/-1", "partition's number" },
+	{ "consume a/b", "partition number" },
+	{ "consume a/", "partition number" },
+	{ "consume a/1x", "partition number" },
+	{ "consume a/-1", "partition number" },
 	{ "consume ..", "topic" },
 	{ "produce ../../etc/x", "topic" },
 	{ "topics a/b", "topic" },
@@ -97,7 +97,7 @@ static const struct {
 	{ "produce /0", "1 to 249 characters" },
 	{ "produce --from 1 t", "no option '--from'" },
 	{ "consume -a none t", "no option '-a'" },
-	{ "-p 1 produce t", "write it behind" },
+	{ "-p 1 produce t", "put it after the verb" },
 	{ "produce -p", "needs a value" },
 	{ "produce -p x t", "-p 'x'" },
 	{ "produce -p -1 t", "-p '-1'" },
@@ -123,7 +123,7 @@ static const struct {
 	{ "consume --on-gap skip t", "--on-gap 'skip'" },
 	{ "consume --from checkpoint t", "--checkpoint FILE" },
 	{ "consume --checkpoint= t", "must be a file" },
-	{ "consume -o jsonl --framing nul t", "no --framing" },
+	{ "consume -o jsonl --framing nul t", "leave out --framing" },
 	{ "consume -o json --framing jsonl t", "choose one" },
 	{ "consume -f t", "no option '-f'" },
 	{ "tail -n x t", "-n 'x'" },
@@ -134,7 +134,7 @@ static const struct {
 	{ "produce --linger -1 t", "--linger '-1'" },
 	{ "produce --linger 30s t", "less than --timeout" },
 	{ "produce --linger 20ms --timeout 20ms t", "less than --timeout" },
-	{ "produce -o json t", "what --offsets prints" },
+	{ "produce -o json t", "-o needs --offsets" },
 	{ "ping --checkpoint f", "no option '--checkpoint'" },
 	{ "dump --framing jsonl f", "--framing 'jsonl'" },
 	{ "topics --checkpoint /no/such/file", "No such file" },
@@ -175,11 +175,11 @@ START_TEST(exit_2_bad_address_in_the_environment_is_told)
 	for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
 		run_tool(&run, "nowhere", commands[i], "x\n", 2);
 		expect_code(2);
-		expect_said("LOGBROKER_ADDR in the environment: \"nowhere\" is no broker's address: a port is missing");
+		expect_said("LOGBROKER_ADDR in the environment: \"nowhere\" is not a broker address: a port is missing");
 	}
 	run_tool(&run, "nowhere", "-b elsewhere ping", "", 0);
 	expect_code(2);
-	expect_said("logbroker: \"elsewhere\" is no broker's address");
+	expect_said("logbroker: \"elsewhere\" is not a broker address");
 }
 END_TEST
 
@@ -381,8 +381,8 @@ START_TEST(exit_3_topics_lists_what_it_can)
 	fake_start(&fake, 1, true);
 	run_tool(&run, fake.address, "topics u t v t", "", 0);
 	expect_code(3);
-	expect_said("METADATA of u: ");
-	expect_said("METADATA of v: ");
+	expect_said("unknown topic 'u'");
+	expect_said("unknown topic 'v'");
 	expect_said("UNKNOWN_TOPIC_OR_PARTITION");
 	expect_out("TOPIC PARTITION        START    WATERMARK      RECORDS GROUP\n"
 	    "t             0            0            0            0     0\n");
@@ -422,7 +422,7 @@ START_TEST(exit_3_unknown_topic_and_partition_are_named)
 {
 	static const char *const commands[] = { "topics u", "consume u", "follow u/0", "produce u", "consume t/2",
 		"produce -p 2 t" };
-	static const char *const said[] = { "METADATA of u: ", "u: ", "u: ", "METADATA of u: ", "t/2: ", "topic t has 2 partitions" };
+	static const char *const said[] = { "topic 'u'", "topic 'u'", "topic 'u'", "topic 'u'", "t/2: ", "t has no partition 2" };
 
 	fake_start(&fake, 2, true);
 	run_tool(&run, fake.address, commands[_i], "x\n", 2);
@@ -613,12 +613,12 @@ START_TEST(produce_record_without_key_is_told_with_its_place)
 	expect_code(7);
 	expect_said("record 2 at byte 4 has no key");
 	expect_said("--key-delim ':' is not in it\n");
-	expect_said("1 records acknowledged");
+	expect_said("1 record acknowledged");
 	run_tool(&run, fake.address, "produce --key-delim : t", "none\n", 5);
 	expect_code(2);
 	run_tool(&run, fake.address, "produce --key-delim \\t t", "a\tb\n", 4);
 	expect_code(2);
-	expect_said("--key-delim '\\t' is not in it (a backslash");
+	expect_said("--key-delim '\\t' is not in it (backslash");
 	fake_stop(&fake);
 }
 END_TEST
@@ -674,8 +674,7 @@ START_TEST(exit_3_produce_refusal_names_error_topic_partition_and_records)
 	run_tool(&run, fake.address, "produce -p 1 --batch-records 2 t", "a\nb\ncc\nd\n", 9);
 	expect_code(3);
 	expect_said("STORAGE_FAILURE: topic t partition 1: 2 records refused, input records 3 to 4");
-	expect_said(" bytes; the broker's log says why\n");
-	expect_said("record 3 with 2 bytes");
+	expect_said(" to 4; the disk may be full or failing; the broker's log says why\n");
 	expect_said("2 records acknowledged, 2 refused");
 	ck_assert_int_eq(fake.partitions[1].end, 2);
 	ck_assert_int_eq(fake.produces, 2);	/* and not a third time */
@@ -728,7 +727,7 @@ START_TEST(exit_7_connection_lost_while_the_input_pauses)
 	waitid(P_PID, (id_t)run.pid, &(siginfo_t){ 0 }, WEXITED | WNOWAIT);	/* by itself: its input is still open */
 	run_end(&run);
 	expect_code(7);
-	expect_said("1 records acknowledged");
+	expect_said("1 record acknowledged");
 	expect_said("input record 2");
 	fake_stop(&fake);
 }
@@ -796,7 +795,7 @@ START_TEST(consume_to_an_offset_that_is_not_there_yet_waits_for_it)
 	run_end(&run);
 	expect_code(0);
 	expect_out("0\n1\n2\n3\n");
-	ck_assert_str_eq(run.err, "logbroker: t/0 ends at offset 2, --to is 4: waiting for what comes\n");
+	ck_assert_str_eq(run.err, "logbroker: t/0 ends at offset 2, --to is 4: waiting for more records\n");
 	fake_stop(&fake);
 }
 END_TEST
@@ -817,7 +816,7 @@ START_TEST(exit_7_a_signal_comes_before_the_end_that_was_asked_for)
 	kill(run.pid, SIGTERM);
 	run_end(&run);
 	expect_code(stopped[_i].code);
-	ck_assert_int_eq(strstr(run.err, "stopped ahead of the end") != NULL, stopped[_i].code == 7);
+	ck_assert_int_eq(strstr(run.err, "interrupted before") != NULL, stopped[_i].code == 7);
 	expect_out("0\n1\n");
 	fake_stop(&fake);
 }
@@ -847,7 +846,7 @@ START_TEST(bug_J1_exit_6_damaged_record_is_reported_after_the_good_ones)
 	expect_out("0\n1\n2\n");
 	expect_said("t/1 at offset 3: ");
 	expect_said("CORRUPT_RECORD");
-	expect_said("what stands behind it is read with t/1 --from 4; ");
+	expect_said("to skip this record, read t/1 --from 4; ");
 	run_tool(&run, fake.address, "consume --from 4 t/1", "", 0);
 	expect_code(0);
 	expect_out("4\n5\n6\n7\n8\n9\n");
@@ -963,7 +962,7 @@ START_TEST(exit_5_log_that_shrank_is_reported)
 	expect_code(5);
 	expect_out("0\n1\n2\n3\n");
 	expect_said("no progress in 400 ms");
-	expect_said("is told with --timeout 15s");
+	expect_said("use --timeout 15s");
 	ck_assert_int_lt(fake.fetches, 12);
 	fake_stop(&fake);
 }
@@ -1104,7 +1103,7 @@ START_TEST(exit_1_wrong_correlation_id_is_never_believed)
 	fake.faults.id_shift = 1;
 	run_tool(&run, fake.address, _i == 0 ? "topics" : "consume t", "", 0);
 	expect_code(1);
-	expect_said("an answer to request 1 came where the one to 0 was due");
+	expect_said("received the answer to request 1 instead of 0");
 	expect_out("");
 	fake_stop(&fake);
 }
@@ -1416,7 +1415,7 @@ START_TEST(produce_bad_jsonl_input_is_told_with_its_place)
 	run_tool(&run, fake.address, "produce --framing jsonl t", input, sizeof input - 1);
 	expect_code(7);
 	expect_said("neither payload nor payload_base64, at byte 16");
-	expect_said("1 records acknowledged");
+	expect_said("1 record acknowledged");
 	ck_assert_int_eq(fake.partitions[0].end, 1);
 	fake_stop(&fake);
 }
@@ -1700,7 +1699,7 @@ START_TEST(exit_2_checkpoint_of_another_topic_or_no_checkpoint_at_all)
 		write_kept("hello\n");
 		run_tool(&run, "127.0.0.1:1", with_kept(commands[i]), "", 0);
 		expect_code(2);
-		expect_said(":1: not 'logbroker checkpoint 1'; this is no checkpoint");
+		expect_said(":1: not 'logbroker checkpoint 1'; the file is damaged");
 	}
 }
 END_TEST
@@ -1714,7 +1713,7 @@ START_TEST(exit_9_checkpoint_that_another_one_reads_with)
 
 	run_tool(&second, fake.address, with_kept("consume --checkpoint %s t"), "", 0);
 	ck_assert_int_eq(second.code, 9);
-	ck_assert_ptr_nonnull(strstr(second.err, "another logbroker reads with this checkpoint"));
+	ck_assert_ptr_nonnull(strstr(second.err, "another logbroker is using this checkpoint; stop it or use another file"));
 	run_free(&second);
 	kill(run.pid, SIGTERM);
 	run_end(&run);
@@ -1954,7 +1953,7 @@ START_TEST(exit_7_a_signal_ends_produce_with_what_was_read)
 	waitid(P_PID, (id_t)run.pid, &(siginfo_t){ 0 }, WEXITED | WNOWAIT);
 	run_end(&run);
 	expect_code(7);
-	expect_said("stopped ahead of the end of the input");
+	expect_said("interrupted before the end of the input");
 	expect_said("2 records acknowledged, 0 refused, 0 sent without an answer, 0 read and not sent");
 	ck_assert_int_eq(fake.partitions[0].end, 2);
 	fake_stop(&fake);

@@ -170,6 +170,7 @@ START_TEST(real_broker_refusals_become_exit_codes)
 	char *large = calloc(1, 5000);
 
 	run_tool(&run, address, "produce -p 0 --framing none t", large, 5000);
+	ck_assert_ptr_nonnull(strstr(run.err, "the largest is record 1 with 5000 bytes"));
 	ck_assert_int_eq(run.code, 3);
 	ck_assert_ptr_nonnull(strstr(run.err, "RECORD_TOO_LARGE: topic t partition 0"));
 	run_tool(&run, address, "consume --from 5 t/0", "", 0);

@@ -111,26 +111,26 @@ static const struct {
 	size_t bytes;
 	const char *said;
 } wrong[] = {
-	{ "", 0, ":1: the end is missing" },
+	{ "", 0, ":1: the line 'end' is missing" },
 	{ "\n", 1, ":1: not 'logbroker checkpoint 1'" },
 	{ "logbroker checkpoint 2\n", 23, ":1: not" },
-	{ "\177ELF\2\1\1\0\0\0\0\n", 12, ":1: a line that is too long, or without its newline" },
+	{ "\177ELF\2\1\1\0\0\0\0\n", 12, ":1: the line is incomplete, too long or not text" },
 	{ "logbroker checkpoint 1\ntopic u\nend\n", 35, "is a checkpoint of the topic u, not of t" },
-	{ "logbroker checkpoint 1\ntopic a/b\nend\n", 37, ":2: a topic must stand here" },
-	{ "logbroker checkpoint 1\nend\n", 27, ":2: a topic must stand here" },
-	{ HEAD, sizeof HEAD - 1, ":3: the end is missing" },
-	{ HEAD "partition 0 5\n", sizeof HEAD + 13, ":4: the end is missing" },
-	{ HEAD "partition 0 5\nend", sizeof HEAD + 16, ":4: a line that is too long, or without its newline" },
-	{ HEAD "partition 0 5\nend\nx\n", sizeof HEAD + 19, ":5: something behind the end" },
-	{ HEAD "partition 0 5\npartition 0 6\nend\n", sizeof HEAD + 31, ":4: a second position" },
-	{ HEAD "partition 0\nend\n", sizeof HEAD + 15, ":3: a partition's number and an offset" },
-	{ HEAD "partition  0 5\nend\n", sizeof HEAD + 18, ":3: a partition's number and an offset" },
-	{ HEAD "partition 0 -5\nend\n", sizeof HEAD + 18, ":3: a partition's number and an offset" },
-	{ HEAD "partition 0 5 \nend\n", sizeof HEAD + 18, ":3: a partition's number and an offset" },
-	{ HEAD "partition 99999 5\nend\n", sizeof HEAD + 21, ":3: a partition's number and an offset" },
-	{ HEAD "partition 0 9223372036854775807\nend\n", sizeof HEAD + 35, ":3: a partition's number and an offset" },
-	{ HEAD "partition 0 99999999999999999999\nend\n", sizeof HEAD + 36, ":3: a partition's number and an offset" },
-	{ HEAD "offset 5\nend\n", sizeof HEAD + 12, ":3: 'partition' or 'end' must stand here" },
+	{ "logbroker checkpoint 1\ntopic a/b\nend\n", 37, ":2: expected 'topic NAME'" },
+	{ "logbroker checkpoint 1\nend\n", 27, ":2: expected 'topic NAME'" },
+	{ HEAD, sizeof HEAD - 1, ":3: the line 'end' is missing" },
+	{ HEAD "partition 0 5\n", sizeof HEAD + 13, ":4: the line 'end' is missing" },
+	{ HEAD "partition 0 5\nend", sizeof HEAD + 16, ":4: the final newline is missing" },
+	{ HEAD "partition 0 5\nend\nx\n", sizeof HEAD + 19, ":5: unexpected text after 'end'" },
+	{ HEAD "partition 0 5\npartition 0 6\nend\n", sizeof HEAD + 31, ":4: the partition is listed twice" },
+	{ HEAD "partition 0\nend\n", sizeof HEAD + 15, ":3: expected a partition number and an offset" },
+	{ HEAD "partition  0 5\nend\n", sizeof HEAD + 18, ":3: expected a partition number and an offset" },
+	{ HEAD "partition 0 -5\nend\n", sizeof HEAD + 18, ":3: expected a partition number and an offset" },
+	{ HEAD "partition 0 5 \nend\n", sizeof HEAD + 18, ":3: expected a partition number and an offset" },
+	{ HEAD "partition 99999 5\nend\n", sizeof HEAD + 21, ":3: expected a partition number and an offset" },
+	{ HEAD "partition 0 9223372036854775807\nend\n", sizeof HEAD + 35, ":3: expected a partition number and an offset" },
+	{ HEAD "partition 0 99999999999999999999\nend\n", sizeof HEAD + 36, ":3: expected a partition number and an offset" },
+	{ HEAD "offset 5\nend\n", sizeof HEAD + 12, ":3: expected 'partition' or 'end'" },
 };
 
 START_TEST(checkpoint_that_is_none_is_told_with_its_line_and_left_alone)
@@ -192,7 +192,7 @@ START_TEST(exit_9_checkpoint_has_one_reader_at_a_time)
 	ck_assert_int_eq(checkpoint_open(&first, path, "t"), TOOL_DONE);
 	ck_assert_int_eq(checkpoint_open(&second, path, "t"), TOOL_BUSY);
 	checkpoint_close(&second);
-	expect_said("another logbroker reads with this checkpoint");
+	expect_said("another logbroker is using this checkpoint; stop it or use another file");
 	for (int i = 0; i < 3; i++) {	/* the lock goes over to each new file */
 		ck_assert_int_eq(checkpoint_save(&first), 0);
 		ck_assert_int_eq(checkpoint_open(&second, path, "t"), TOOL_BUSY);
@@ -215,7 +215,7 @@ START_TEST(exit_9_checkpoint_that_another_reader_is_just_making)
 	ck_assert_int_eq(flock(fd, LOCK_EX | LOCK_NB), 0);
 	ck_assert_int_eq(checkpoint_open(&checkpoint, path, "t"), TOOL_BUSY);
 	checkpoint_close(&checkpoint);
-	expect_said("another logbroker reads with this checkpoint");
+	expect_said("another logbroker is using this checkpoint; stop it or use another file");
 	ck_assert_int_eq(access(path, F_OK), -1);
 	close(fd);
 	ck_assert_int_eq(checkpoint_open(&checkpoint, path, "t"), TOOL_DONE);
@@ -234,7 +234,7 @@ START_TEST(exit_9_checkpoint_that_another_reader_has_made_meanwhile)
 	ck_assert_int_eq(checkpoint_save(&first), 0);
 	ck_assert_int_eq(checkpoint_save(&late), -1);
 	checkpoint_close(&late);
-	expect_said("another logbroker reads with this checkpoint");
+	expect_said("another logbroker is using this checkpoint; stop it or use another file");
 	ck_assert_int_eq(access(beside, F_OK), -1);
 	ck_assert_int_eq(checkpoint_save(&first), 0);
 	checkpoint_close(&first);
@@ -249,7 +249,7 @@ START_TEST(checkpoint_that_cannot_be_kept_is_told_at_the_start)
 	ck_assert_int_eq(mkdir(beside, 0700), 0);	/* also where the tests run as root */
 	ck_assert_int_eq(checkpoint_open(&checkpoint, path, "t"), TOOL_INTERNAL);
 	checkpoint_close(&checkpoint);
-	expect_said("the position cannot be kept: Is a directory");
+	expect_said("cannot save the checkpoint: Is a directory");
 	rmdir(beside);
 	ck_assert_int_eq(checkpoint_open(&checkpoint, "/no/such/directory/position", "t"), TOOL_INTERNAL);
 	checkpoint_close(&checkpoint);
