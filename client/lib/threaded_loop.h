@@ -44,8 +44,8 @@ struct lb_threaded {
 	char topic_name[LB_TOPIC_NAME_MAX + 1];
 	struct lb_producer_options options;
 	pid_t pid;
-	pthread_t thread;
 	int wake_fd;			/* eventfd */
+	pthread_t thread;
 
 	/* Under the mutex. */
 	pthread_mutex_t mutex;
@@ -64,9 +64,9 @@ struct lb_threaded {
 	struct lb_backoff backoff;	/* of probes */
 	struct lb_error obstacle;	/* why the topic is not open; code 0: no attempt has failed */
 	struct lb_pending_queue queue;	/* records that the producer has not taken yet */
-	bool producer_full;
 	uint64_t handed_number, flushed_number;
 	struct lb_error first_failure;
+	bool producer_full;
 	bool detached;			/* freed inside a callback: the thread releases the memory */
 };
 
