@@ -1,3 +1,3 @@
 # The wiring of a worker.
-libworker_a_SOURCES += %D%/inbox.c %D%/inbox.h %D%/worker.h
+libworker_a_SOURCES += %D%/inbox.c %D%/inbox.h
 logworker_SOURCES = %D%/main.c

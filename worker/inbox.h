@@ -6,7 +6,7 @@
 #define WORKER_INBOX_H
 
 #include "common/channel.h"
-#include "worker/worker.h"
+#include "worker/requests/worker.h"
 
 /*
  * Says HELLO and takes the settings, the topics and the boards. Blocks; the supervisor watches the time. Exits on anything

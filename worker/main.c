@@ -23,7 +23,7 @@
 #include "worker/loop/connections.h"
 #include "worker/storage/direct.h"
 #include "worker/inbox.h"
-#include "worker/loop/jobs.h"
+#include "worker/requests/jobs.h"
 #include "worker/requests/drain.h"
 #include "worker/requests/lane.h"
 #include "worker/requests/location.h"
@@ -31,7 +31,7 @@
 #include "worker/requests/retain.h"
 #include "worker/requests/shortage.h"
 #include "worker/requests/step.h"
-#include "worker/worker.h"
+#include "worker/requests/worker.h"
 
 enum {
 	HEARTBEAT_S = 1,

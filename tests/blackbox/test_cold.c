@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "tests/kit/session.h"
-#include "worker/loop/jobs.h"
+#include "worker/requests/jobs.h"
 
 enum {
 	PATH_BYTES = BROKER_PATH_BYTES * 2,

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "tests/kit/unit.h"
-#include "worker/loop/jobs.h"
+#include "worker/requests/jobs.h"
 
 enum { MANY = 2000 };
 

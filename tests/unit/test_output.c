@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "tests/kit/unit.h"
-#include "worker/loop/output.h"
+#include "worker/requests/output.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
 

@@ -1,4 +1,3 @@
 # Connections and the event loop.
 libworker_a_SOURCES += \
-	%D%/conn.c %D%/conn.h %D%/connections.c %D%/connections.h %D%/intake.c %D%/intake.h %D%/jobs.c %D%/jobs.h \
-	%D%/move.c %D%/move.h %D%/output.c %D%/output.h
+	%D%/conn.c %D%/conn.h %D%/connections.c %D%/connections.h %D%/intake.c %D%/intake.h %D%/move.c %D%/move.h

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "common/message.h"
-#include "worker/worker.h"
+#include "worker/requests/worker.h"
 
 struct channel;
 struct connections;

@@ -7,8 +7,8 @@
 
 #include "common/codec.h"
 #include "worker/requests/hold.h"
-#include "worker/loop/output.h"
-#include "worker/worker.h"
+#include "worker/requests/output.h"
+#include "worker/requests/worker.h"
 
 /*
  * A PRODUCE on its way, or any answer that stands behind one: answers leave in the order of the requests. Belongs to

@@ -16,11 +16,11 @@
 #include "worker/requests/commit.h"
 #include "worker/requests/client.h"
 #include "worker/requests/hold.h"
-#include "worker/loop/jobs.h"
+#include "worker/requests/jobs.h"
 #include "worker/requests/rules.h"
 #include "worker/storage/partition.h"
 #include "worker/storage/retention.h"
-#include "worker/worker.h"
+#include "worker/requests/worker.h"
 
 struct reply_queue {
 	struct reply *first, *last;

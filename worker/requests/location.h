@@ -5,7 +5,7 @@
 #ifndef WORKER_LOCATION_H
 #define WORKER_LOCATION_H
 
-#include "worker/worker.h"
+#include "worker/requests/worker.h"
 
 /* Zero-initialise. */
 struct location {

@@ -19,7 +19,7 @@
 #include "common/log.h"
 #include "common/message.h"
 #include "common/topics.h"
-#include "worker/loop/jobs.h"
+#include "worker/requests/jobs.h"
 #include "worker/recovery/stop_marker.h"
 
 struct connections;

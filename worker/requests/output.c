@@ -1,4 +1,4 @@
-#include "worker/loop/output.h"
+#include "worker/requests/output.h"
 
 #include <errno.h>
 #include <stdlib.h>

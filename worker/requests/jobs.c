@@ -1,5 +1,5 @@
 /* Two queues, a few threads and an eventfd; see jobs.h. */
-#include "worker/loop/jobs.h"
+#include "worker/requests/jobs.h"
 
 #include <errno.h>
 #include <pthread.h>
