@@ -26,7 +26,7 @@ say(struct channel *channel, uint32_t type, const void *payload, size_t size)
 _Noreturn static void
 broken(uint32_t type)
 {
-	log_fatal(1, "the supervisor sent a malformed or unexpected message (type %u): a bug; the worker exits", type);
+	log_fatal(1, "the supervisor sent a malformed or unexpected message (type %u); exiting. Please report this bug", type);
 }
 
 /* Waits for a message; `type` is what should come. */
@@ -41,14 +41,14 @@ await(struct channel *channel, uint32_t type, struct channel_message *message)
 			return;
 		case CHANNEL_NOTHING:
 			if (poll(&p, 1, -1) < 0 && errno != EINTR)
-				log_fatal(1, "poll: %s", strerror(errno));
+				log_fatal(1, "cannot wait for the supervisor: %s", strerror(errno));
 			break;
 		case CHANNEL_NO_ROOM:
 			log_fatal(1, "no free descriptors at the start of a worker: raise RLIMIT_NOFILE");
 		case CHANNEL_LOST:
 			broken(type);
 		case CHANNEL_END:
-			log_fatal(1, "the supervisor has gone during the handshake");
+			log_fatal(1, "the supervisor exited during the handshake");
 		case CHANNEL_MALFORMED:
 			broken(type);
 		}
@@ -162,7 +162,7 @@ take_board(struct channel *channel, struct worker *worker, int32_t group)
 		broken(MESSAGE_BOARD);
 	if (board_map(&worker->boards[group], own ? MESSAGE_BOARD_FD : message.descriptors[0],
 	    worker->topics.slot_counts[group], own) != 0)
-		log_fatal(1, "cannot map the board of group %d: %s", group, strerror(errno));
+		log_fatal(1, "cannot map the shared counters of group %d: %s", group, strerror(errno));
 	close(message.descriptors[0]);
 }
 

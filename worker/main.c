@@ -285,7 +285,7 @@ release(struct process *p)
 	count = ends == NULL ? 0 : lane_release_all(worker, ends);
 	worker_end_disk_call(worker);
 	if (board_detach(&worker->boards[worker->number]) != 0)
-		log_fatal(1, "no memory to let go of the board");
+		log_fatal(1, "no memory to detach the shared counters");
 	inbox_say_released(p->channel, ends, count);
 	free(ends);
 	worker->state = WORKER_RELEASED;
@@ -318,8 +318,8 @@ name_unfinished(const struct process *p)
 
 	connections_name_unfinished(p->worker.connections);
 	if (waiting > 0)
-		log_warning("drain_timeout is over: the supervisor takes nothing, and %zu connection%s cut that %s given back to it",
-		    waiting, waiting == 1 ? " is" : "s are", waiting == 1 ? "was" : "were");
+		log_warning("drain_timeout is over: the supervisor is not responding; closing %zu connection%s queued for it",
+		    waiting, waiting == 1 ? "" : "s");
 }
 
 /* Answers have left and been acknowledged, connections given away have gone, or the time for both is over; and
@@ -418,7 +418,7 @@ static void
 sign_lock(const struct worker *worker)
 {
 	if (lockfile_sign_worker(MESSAGE_LOCK_FD, worker->number) != 0)
-		log_warning("cannot write the lock file: %s; another supervisor could not name this process", strerror(errno));
+		log_warning("cannot write the lock file: %s; it will not list this worker's pid", strerror(errno));
 }
 
 /*
@@ -446,7 +446,7 @@ set_up(struct process *p)
 	enlarge_descriptor_table();
 	p->channel = channel_new(MESSAGE_CHANNEL_FD);
 	if (p->channel == NULL)
-		log_fatal(1, "no memory");
+		log_fatal(1, "no memory for the channel to the supervisor");
 	inbox_set_up(p->channel, worker);
 	worker->flush_deadline_ns = INT64_MAX;
 	worker->retain_deadline_ns = INT64_MAX;
@@ -454,7 +454,7 @@ set_up(struct process *p)
 	p->base = new_base();
 	worker->jobs = jobs_new();
 	if (worker->jobs == NULL)
-		log_fatal(1, "cannot start a thread for disk work: %s; raise the limit on processes, or that on memory",
+		log_fatal(1, "cannot start a thread for disk work: %s; raise the limit on processes or memory",
 		    strerror(errno));
 	if (p->base == NULL)
 		log_fatal(1, "cannot set up the event loop: %s", strerror(errno));

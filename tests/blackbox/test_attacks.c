@@ -136,8 +136,8 @@ START_TEST(a_segment_truncated_from_outside_and_written_to)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "0123456789", 10, NULL), STORAGE_FAILURE);
 	ck_assert(broker_wait_log(&broker, "was cut to 36 bytes from outside; it held 72 bytes", SOON_MS));
 	ck_assert(broker_wait_metric(&broker, "logbroker_partition_failed", "partition=\"0\"", 1, SOON_MS));
-	ck_assert_int_eq(broker_count_log(&broker, "goes on by itself"), 0);
 	ck_assert(broker_wait_log(&broker, "acknowledged records are lost", SOON_MS));
+	ck_assert_int_eq(broker_count_log(&broker, "until the disk accepts writes again"), 0);
 	free(broker_http_get(&broker, "/healthz", &status));
 	ck_assert_int_eq(status, 503);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "x", 1, NULL), 0);

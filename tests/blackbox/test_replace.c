@@ -529,7 +529,7 @@ START_TEST(D03_what_the_supervisor_does_not_take_is_cut_at_drain_timeout)
 	ck_assert(broker_wait_log(&broker, "draining: a replacement is ready", CHANGE_MS));
 	broker_freeze(broker.pid);
 	procs_let_barriers(&broker, "work");
-	ck_assert(broker_wait_log(&broker, "drain_timeout is over: the supervisor takes nothing, and ", CHANGE_MS));
+	ck_assert(broker_wait_log(&broker, "drain_timeout is over: the supervisor is not responding; closing ", CHANGE_MS));
 	ck_assert_int_eq(kill(broker.pid, SIGCONT), 0);
 	ck_assert(broker_wait_gone(pid, CHANGE_MS));
 	close(other);

@@ -78,20 +78,6 @@ jobs_submit_read(struct jobs *jobs, struct job *job)
 	submitted = job;
 }
 
-void
-lane_count_error(struct lane *of, enum board_operation operation)
-{
-	board_add(&of->worker->counters->storage_errors[operation], 1);
-}
-
-void
-lane_report(struct lane *of, enum board_operation operation, int error, const char *what)
-{
-	(void)error;
-	(void)what;
-	board_add(&of->worker->counters->storage_errors[operation], 1);
-}
-
 /* ---- The set-up ---- */
 
 static void

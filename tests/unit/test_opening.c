@@ -261,7 +261,7 @@ START_TEST(after_a_force_that_failed_without_a_loss)
 	board(BOARD_FAILED, RECORDS - 1, RECORDS - 2, false);
 	start();
 	expect_board(BOARD_OPEN, RECORDS, RECORDS);
-	ck_assert_int_eq(count_lines("is open again: its log was read from the disk, and nothing of it is lost"), 1);
+	ck_assert_int_eq(count_lines("is open again: its log was read from the disk, and nothing is lost"), 1);
 	ck_assert_int_eq(board_get(&counters.truncated_bytes), 0);
 	end();
 }

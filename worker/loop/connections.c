@@ -90,7 +90,7 @@ static void
 end_idle(struct conn *conn)
 {
 	board_add(&conn_worker(conn)->counters->connections_idle, 1);
-	conn_blame(conn, "nothing was asked for idle_timeout");
+	conn_blame(conn, "no request within idle_timeout");
 	conn_begin_finish(conn);
 }
 
@@ -118,7 +118,7 @@ on_timer(evutil_socket_t fd, short what, void *argument)
 	if (conn->frame_started_ns != 0 && now_ns >= conn->frame_started_ns + timeout_ns)
 		time_out(conn, "its frame was not complete within request_timeout");
 	else if (is_stalled(conn, now_ns))
-		time_out(conn, "nothing of its answer was read for request_timeout");
+		time_out(conn, "the client read nothing within request_timeout");
 	else if (is_idle_too_long(conn, now_ns))
 		end_idle(conn);
 	else if (conn->phase == DISCARDING && now_ns >= conn->discard_until_ns)
@@ -198,8 +198,8 @@ tell_cut(struct conn *conn)
 
 	board_add(&set->worker->counters->storage_errors[BOARD_READ], 1);
 	if (log_limit_pass(&set->cut_limit, (int64_t)REPORT_S * CLOCK_NS_PER_S, more))
-		log_error("a connection was closed in the middle of an answer: what had been announced could not be read from "
-		    "the segment file%s", more);
+		log_error("closed a connection in the middle of an answer: cannot read the segment file; "
+		    "check the disk and run logbroker verify%s", more);
 }
 
 /* ---- Reading what is to be sent and not in memory ---- */
@@ -372,7 +372,7 @@ keep_within_buffer_bytes(struct connections *set)
 		if (victim == NULL)
 			break;
 		board_add(&worker->counters->connections_overflowed, 1);
-		conn_blame(victim, "buffer_bytes is reached, and its half frame or unread answer is the oldest");
+		conn_blame(victim, "buffer_bytes is reached, and it has the oldest incomplete frame or unread answer");
 		conn_destroy(victim);
 	}
 	board_set(&worker->counters->buffered_bytes, worker->buffered_bytes);
@@ -686,12 +686,12 @@ connections_name_unfinished(struct connections *set)
 	TAILQ_FOREACH(conn, &set->all, all)
 		left += unfinished(conn);
 	if (left > 0)
-		log_warning("drain_timeout is over: %zu connection%s cut that had not read their answers", left, left == 1 ? " is" : "s are");
+		log_warning("drain_timeout is over: closing %zu connection%s with unread answers", left, left == 1 ? "" : "s");
 	TAILQ_FOREACH(conn, &set->all, all) {
 		if (!unfinished(conn) || count == NAMED_MAX)
 			continue;
 		name_peer(conn, peer, sizeof(peer));
-		log_warning("cut: %s, %zu bytes of its answers in memory and %zu parts of files unsent", peer,
+		log_warning("cut: %s, with %zu buffered bytes and %zu file ranges unsent", peer,
 		    output_bytes(&conn->client.output), (size_t)output_slices(&conn->client.output));
 		count++;
 	}

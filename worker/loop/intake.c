@@ -52,7 +52,7 @@ refuse_length(struct conn *conn, const uint8_t *p)
 	int kind = foreign_kind(p);
 	char more[LOG_MORE_BYTES];
 
-	conn_blame(conn, "a frame's length is not from 1 to max_frame_bytes");
+	conn_blame(conn, "frame length is not between 1 and max_frame_bytes");
 	if (kind != FOREIGN_KINDS && log_limit_pass(&conn->set->foreign_limits[kind],
 	    (int64_t)FOREIGN_REPORT_S * CLOCK_NS_PER_S, more))
 		log_info("a client that speaks %s was closed: this port speaks the broker's own protocol%s",
@@ -238,7 +238,7 @@ read_spill(struct conn *conn, uint8_t *to, size_t size)
 		size = (size_t)left;
 	n = pread(conn->spill_fd, to, size, conn->spill_position);
 	if (n <= 0) {
-		log_error("connection closed: its memfd ends at %lld before %lld: a bug of another worker",
+		log_error("connection closed: its handed-over input ends at byte %lld of %lld; please report this bug",
 		    (long long)conn->spill_position, (long long)conn->spill_end);
 		client_abort(&conn->client);
 		return -1;

@@ -38,7 +38,7 @@ look(struct lane *lane, int64_t offset)
 		if (errno == EBADMSG)
 			lane_count_error(lane, BOARD_READ);
 		else
-			lane_report(lane, BOARD_READ, errno, "cannot read the log");
+			lane_report(lane, BOARD_READ, errno, "cannot read the log", "check the disk and the limit on open files");
 	}
 	return o;
 }
@@ -62,7 +62,7 @@ put_data(struct client *client, struct lane *lane, int32_t correlation_id, int32
 	if (place->bytes_in_segment > 0)
 		partition_slice(place, limit, &slice);
 	if (slice.bytes > 0 && slice_check(&slice) != 0) {
-		lane_report(lane, BOARD_READ, errno, "a segment file is shorter than its log: was it truncated from outside?");
+		lane_report(lane, BOARD_READ, errno, "a segment file was truncated from outside", "run logbroker verify");
 		slice_release(&slice);
 		put_error(client, lane, correlation_id, CODEC_STORAGE_FAILURE);
 		return;
@@ -141,7 +141,7 @@ load(struct lane *lane, int64_t offset)
 	lane->load_stores_nothing = !rules_may_start(lane, JOB_INDEX);
 	lane->load = partition_load_begin(lane->log, offset);
 	if (lane->load == NULL) {
-		lane_report(lane, BOARD_READ, errno, "cannot open a sealed segment");
+		lane_report(lane, BOARD_READ, errno, "cannot open a sealed segment", "the next FETCH tries again");
 		return CODEC_STORAGE_FAILURE;
 	}
 	if (lane->load_stores_nothing)

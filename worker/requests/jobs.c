@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -91,7 +92,7 @@ tell_loop(struct jobs *jobs)
 
 	/* It can only fail when the counter is full, and then the loop has been told. */
 	if (write(jobs->event_fd, &one, sizeof(one)) < 0 && errno != EAGAIN)
-		log_fatal(1, "eventfd: cannot wake the loop: error %d", errno);
+		log_fatal(1, "cannot signal a finished disk job: %s", strerror(errno));
 }
 
 /* How many of the waiting jobs may begin now? */
@@ -212,7 +213,7 @@ jobs_collect(struct jobs *jobs)
 	uint64_t ignored;
 
 	if (read(jobs->event_fd, &ignored, sizeof(ignored)) < 0 && errno != EAGAIN)
-		log_fatal(1, "eventfd: cannot read: error %d", errno);
+		log_fatal(1, "cannot collect finished disk jobs: %s", strerror(errno));
 	pthread_mutex_lock(&jobs->mutex);
 	finished = jobs->finished;
 	jobs->finished = (struct list){ NULL, NULL, 0 };

@@ -76,7 +76,7 @@ lane_leave_all(struct worker *worker)
 		entries[count++].name = lane->name;
 	}
 	if (entries == NULL || stop_marker_leave(worker->data_fd, worker->number, entries, count) != 0)
-		log_warning("cannot leave word of this stop in the data directory: %s; the next start takes longer", strerror(errno));
+		log_warning("cannot write the clean-stop marker in data_dir: %s; the next start takes longer", strerror(errno));
 	free(entries);
 }
 
@@ -130,11 +130,11 @@ lane_count_error(struct lane *lane, enum board_operation operation)
 }
 
 void
-lane_report(struct lane *lane, enum board_operation operation, int error, const char *what)
+lane_report(struct lane *lane, enum board_operation operation, int error, const char *what, const char *advice)
 {
 	char more[LOG_MORE_BYTES];
 
 	lane_count_error(lane, operation);
 	if (log_limit_pass(&lane->log_limits[operation], (int64_t)REPORT_INTERVAL_S * CLOCK_NS_PER_S, more))
-		log_error("partition %s: %s: %s%s", lane->name, what, strerror(error), more);
+		log_error("partition %s: %s: %s; %s%s", lane->name, what, strerror(error), advice, more);
 }

@@ -144,7 +144,7 @@ void lane_publish(struct lane *lane);
 void lane_count_error(struct lane *lane, enum board_operation operation);
 
 /* Counts an error of storage and says what it means for the operator, one line a while per partition. */
-void lane_report(struct lane *lane, enum board_operation operation, int error, const char *what);
+void lane_report(struct lane *lane, enum board_operation operation, int error, const char *what, const char *advice);
 
 void reply_queue_append(struct reply_queue *queue, struct reply *reply);
 struct reply *reply_queue_pop(struct reply_queue *queue);

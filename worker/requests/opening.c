@@ -109,12 +109,12 @@ tell_loss(const struct opening *o)
 	board_read(lane->slot, &log_start, &high_watermark, &durable_end);
 	if (end >= high_watermark) {
 		if (o->known.failed)
-			log_info("partition %s: is open again: its log was read from the disk, and nothing of it is lost", lane->name);
+			log_info("partition %s: is open again: its log was read from the disk, and nothing is lost", lane->name);
 		return 0;
 	}
 	log_error("partition %s: is open again with less: its log was read from the disk and ends at offset %" PRId64 ". Lost: %"
-	    PRId64 " record%s, up to offset %" PRId64 ", written but never forced. These offsets are given out again: set consumers "
-	    "that stand behind offset %" PRId64 " back to it", lane->name, end, high_watermark - end,
+	    PRId64 " record%s, up to offset %" PRId64 ", written but never flushed. These offsets will be reused: reset consumers "
+	    "that are past offset %" PRId64 " to that offset", lane->name, end, high_watermark - end,
 	    high_watermark - end == 1 ? "" : "s", high_watermark - 1, end);
 	return board_get(&lane->slot->size_bytes) - partition_size_bytes(o->opened.partition);
 }
@@ -141,7 +141,7 @@ report_not_yet(struct lane *lane, const char *what, const char *why)
 	char more[LOG_MORE_BYTES];
 
 	if (log_limit_pass(&lane->opening_limit, (int64_t)REPORT_INTERVAL_S * CLOCK_NS_PER_S, more))
-		log_error("partition %s: %s yet: %s; it is tried in %" PRId64 " s%s", lane->name, what, why,
+		log_error("partition %s: %s yet: %s; retrying in %" PRId64 " s%s", lane->name, what, why,
 		    lane->backoff.wait_ns / CLOCK_NS_PER_S, more);
 }
 

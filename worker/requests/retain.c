@@ -68,7 +68,7 @@ check(struct lane *lane)
 	/* On the same beat as all others of that interval: one wake-up for all. */
 	lane->check_ns = (lane->worker->now_ns / interval_ns + 1) * interval_ns;
 	if (segments == -1)
-		lane_report(lane, BOARD_RETENTION, errno, "cannot look for segments to remove");
+		lane_report(lane, BOARD_RETENTION, errno, "cannot look for segments to remove", "retention will retry");
 	else if (segments > 0)
 		raised(lane, segments, bytes - partition_size_bytes(lane->log));
 }
@@ -92,10 +92,9 @@ retire_done(struct job *job)
 	worker->retiring--;
 	if (partition_retire_finish(lane->log, lane->retire, &force_failed) != 0) {
 		lane->remove_ns = lane->check_ns > again_ns ? lane->check_ns : again_ns;
-		lane_report(lane, BOARD_RETENTION, errno, force_failed
-		    ? "forcing the directory to disk failed while segments were removed: no more of them are until the broker is "
-		      "restarted; look after the disk"
-		    : "cannot remove the oldest segment file, which retention has taken out of the log (it is tried again)");
+		lane_report(lane, BOARD_RETENTION, errno,
+		    force_failed ? "cannot flush its directory" : "cannot remove the oldest segment file",
+		    force_failed ? "retention is suspended: check the disk, then restart the broker" : "retention will retry");
 	}
 	lane->retire = NULL;
 	lane_wake(lane, JOB(SWAP));

@@ -27,8 +27,8 @@ roll_failed(struct lane *lane, bool with_batch, int error)
 		board_add(&lane->worker->counters->fsync_failures, 1);
 		lane_count_error(lane, BOARD_ROLL);
 	} else {
-		lane_report(lane, BOARD_ROLL, error, "cannot begin a new segment (what waited for it is refused; it is tried "
-		    "again with the next record)");
+		lane_report(lane, BOARD_ROLL, error, "cannot begin a new segment",
+		    "waiting records are refused, and the next write tries again");
 	}
 	lane->roll_again_ns = lane->worker->now_ns + ROLL_AGAIN_NS;
 	if (with_batch)

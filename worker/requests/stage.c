@@ -66,7 +66,6 @@ stage_refuse_for_error(struct lane *lane, size_t batches, int error)
 void
 stage_refuse_write(struct lane *lane, size_t batches, int error)
 {
-	lane_report(lane, BOARD_WRITE, error, "cannot write (the records are refused; writing goes on by itself when the disk takes "
-	    "it again)");
+	lane_report(lane, BOARD_WRITE, error, "cannot write", "records are refused until the disk accepts writes again");
 	stage_refuse_for_error(lane, batches, error);
 }
