@@ -11,7 +11,7 @@
 
 #include "common/lockfile.h"
 #include "common/log.h"
-#include "supervisor/sandbox.h"
+#include "supervisor/clients/sandbox.h"
 
 /*
  * Forces the name of the data directory, at each start: it may have been made just before a crash of an earlier one, and

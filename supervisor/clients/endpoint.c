@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "supervisor/sandbox.h"
+#include "supervisor/clients/sandbox.h"
 
 enum {
 	KEEPALIVE_IDLE_S = 60,

@@ -1,5 +1,5 @@
 /* Loads broker.ini and reports its errors and warnings; see config.h. */
-#include "supervisor/config/config.h"
+#include "supervisor/config.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include <sysexits.h>
 
 #include "common/log.h"
-#include "supervisor/sandbox.h"
+#include "supervisor/clients/sandbox.h"
 
 /* Lines for the log, or for plain stderr. */
 struct messages {
