@@ -33,7 +33,7 @@ force_name(const char *data_dir)
 	if (result != 0 && parent >= 0 && (errno == EINVAL || errno == EROFS))
 		result = 0;
 	if (result != 0)
-		log_error("cannot force the name of the data directory %s to the disk: %s", data_dir, strerror(errno));
+		log_error("cannot fsync the parent of the data directory %s: %s", data_dir, strerror(errno));
 	if (parent >= 0)
 		close(parent);
 	if (directory >= 0)
@@ -81,7 +81,7 @@ report_holder(const struct lock *lock, int fd)
 		log_error("the data directory %s is in use by another broker: pid %s still running; stop it, or wait until its "
 		    "workers have finished", lock->data_dir, names);
 	else
-		log_error("the data directory %s is in use: some process holds %s/lock and its pid is not in there (fuser "
+		log_error("the data directory %s is in use: an unknown process holds %s/lock (fuser "
 		    "-v %s/lock names it)", lock->data_dir, lock->data_dir, lock->data_dir);
 }
 

@@ -112,13 +112,13 @@ check_descriptors(struct broker *broker)
 	if (settings->max_connections <= allowed)
 		return 0;
 	if (allowed < CONNECTIONS_MIN && allowed < settings->max_connections) {
-		log_error("cannot start: the limit of descriptors is %lld; the supervisor with %d worker%s and up to %d "
-		    "partition%s in one of them keeps %lld, and each connection may need two (raise LimitNOFILE or ulimit -n)",
+		log_error("cannot start: the descriptor limit is %lld; %d worker%s with up to %d "
+		    "partition%s each would need %lld, plus two per connection (raise LimitNOFILE or ulimit -n)",
 		    (long long)limit, (int)settings->workers, settings->workers == 1 ? "" : "s", (int)largest,
 		    largest == 1 ? "" : "s", (long long)process_descriptors_kept(settings->workers, largest));
 		return EXIT_FAILURE;
 	}
-	log_warning("max_connections is lowered from %lld to %lld: the limit of descriptors is %lld, and a connection may need "
+	log_warning("max_connections is lowered from %lld to %lld: the descriptor limit is %lld, and a connection may need "
 	    "two (raise LimitNOFILE or ulimit -n)", (long long)settings->max_connections, (long long)allowed,
 	    (long long)limit);
 	settings->max_connections = allowed;
@@ -131,7 +131,7 @@ announce(const struct broker *broker)
 	const struct settings *settings = &broker->settings;
 
 	if (settings->workers < settings->workers_asked)
-		log_info("%d worker%s instead of %d: there are no more partitions", (int)settings->workers,
+		log_info("%d worker%s instead of %d: each worker needs a partition", (int)settings->workers,
 		    settings->workers == 1 ? "" : "s", (int)settings->workers_asked);
 	if (geteuid() == 0)
 		log_warning("running as root: the broker needs no privileges, give it a user of its own");
@@ -212,7 +212,8 @@ static int
 prepare_workers(struct broker *broker)
 {
 	if (spawn_find_program(LIBEXECDIR, broker->program, sizeof(broker->program)) != 0) {
-		log_error("cannot start: no worker program beside this one, and %s: %s", broker->program, strerror(errno));
+		log_error("cannot start: no logworker next to logsupervisor or at %s: %s; install it", broker->program,
+		    strerror(errno));
 		return EXIT_FAILURE;
 	}
 	if (boards_create(&broker->boards, &broker->topics) != 0)

@@ -23,7 +23,7 @@ static const char help[] =
     "  --version  the version\n"
     "\n"
     "It is ready when the line \"ready: listen=... http=... control=... workers=N partitions=N pid=N\"\n"
-    "has come on stderr. See logsupervisor(8).\n";
+    "appears on stderr. See logsupervisor(8).\n";
 
 static int
 complain(const char *what)
@@ -75,7 +75,7 @@ options_parse(struct options *options, int argc, char **argv)
 		}
 	}
 	if (optind < argc)
-		return complain("it takes no arguments");
+		return complain("unexpected argument; name the configuration with -f FILE");
 	if (options->config == NULL)
 		return complain("-f FILE is missing");
 	return OPTIONS_GO_ON;

@@ -132,9 +132,9 @@ complain(const char *text, int error)
 	if (error == EADDRINUSE)
 		remedy = " (another program listens there: ss -ltnp names it)";
 	else if (error == EADDRNOTAVAIL)
-		remedy = " (no interface of this machine has it)";
+		remedy = " (no local interface has this address)";
 	else if (error == EACCES)
-		remedy = " (this user may not)";
+		remedy = " (ports below 1024 need privileges: choose a higher port)";
 	log_error("cannot listen on %s: %s%s", text, strerror(error), remedy);
 }
 

@@ -74,7 +74,7 @@ drop(struct handover *handover, const struct connection *connection, const char 
 	connection_close(connection);
 	handover->counts.dropped++;
 	if (!handover->stopping && log_limit_pass(&handover->dropped_limit, 60 * (int64_t)CLOCK_NS_PER_S, more))
-		log_error("a client's connection is closed: %s%s", why, more);
+		log_error("closed a client connection: %s%s", why, more);
 }
 
 static void
@@ -151,7 +151,7 @@ handover_fresh(struct handover *handover, int descriptor)
 	handover->counts.refused++;
 	close(descriptor);
 	if (log_limit_pass(&handover->refused_limit, 60 * (int64_t)CLOCK_NS_PER_S, more))
-		log_warning("max_connections = %lld are there: one more is closed%s",
+		log_warning("max_connections = %lld reached: refused a client; raise it in broker.ini and reload%s",
 		    (long long)handover->max_connections, more);
 }
 
@@ -165,7 +165,7 @@ handover_returned(struct handover *handover, const struct connection *connection
 		if (connection->message.closing_wanted)
 			park(handover, connection);
 		else
-			drop(handover, connection, "the broker stops");
+			drop(handover, connection, "the broker is stopping");
 		return;
 	}
 	child = crew_child(handover->crew, connection->message.group);

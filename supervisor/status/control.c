@@ -45,7 +45,7 @@ answer_page(struct http_request *request, int status, struct page *page)
 	const char *type = http_wants_json(request) ? "application/json" : "text/plain; charset=utf-8";
 
 	if (page->to == NULL || page_end(page) != 0)
-		http_answer_text(request, status == DONE ? status : UNAVAILABLE, "no memory for more");
+		http_answer_text(request, status == DONE ? status : UNAVAILABLE, "no memory for the reply");
 	else
 		http_answer(request, status, type, page->to);
 	if (page->to != NULL)

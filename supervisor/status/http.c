@@ -328,7 +328,7 @@ begin_call(struct http *http, struct evhttp_request *request, const struct http_
 		call->begin(http->offer.calls_context, &client->call, number);
 		return;
 	}
-	send_text(request, HTTP_SERVUNAVAIL, "no place");	/* cannot be: see on_new_client */
+	send_text(request, HTTP_SERVUNAVAIL, "too many requests");	/* cannot be: see on_new_client */
 }
 
 static void
@@ -348,11 +348,11 @@ on_request(struct evhttp_request *request, void *context)
 	else if (call != NULL && command == (call->post ? EVHTTP_REQ_POST : EVHTTP_REQ_GET))
 		begin_call(http, request, call, number);
 	else if (call != NULL)
-		refuse_method(request, call->post ? "POST" : "GET", call->post ? "this is done by POST" : "this is asked by GET");
+		refuse_method(request, call->post ? "POST" : "GET", call->post ? "use POST" : "use GET");
 	else if (!reading && page != NULL)
 		refuse_method(request, "GET, HEAD", "this page can only be read");
 	else if (!reading)
-		refuse_method(request, "GET, HEAD", "nothing can be changed here; the control socket is for that");
+		refuse_method(request, "GET, HEAD", "this address is read-only; use the control socket");
 	else
 		show(http, request, page);
 }

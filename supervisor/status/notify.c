@@ -41,7 +41,7 @@ read_watchdog(struct notify *notify)
 	if (systemd_watchdog_us(&us) == 0)
 		notify->watchdog_ns = us * CLOCK_NS_PER_US;
 	else
-		log_warning("WATCHDOG_USEC is not a number of microseconds: the service manager's watchdog is not served");
+		log_warning("WATCHDOG_USEC is not a number of microseconds; watchdog notifications are off");
 }
 
 void
@@ -53,13 +53,12 @@ notify_init(struct notify *notify)
 	if (name == NULL)
 		return;
 	if (read_address(notify, name) != 0) {
-		log_warning("NOTIFY_SOCKET names no Unix socket, neither by an absolute path nor by '@' and a name: the service "
-		    "manager is told nothing");
+		log_warning("NOTIFY_SOCKET names no Unix socket (expected /path or @name); notifications are off");
 		return;
 	}
 	notify->descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (notify->descriptor < 0)
-		log_warning("no socket to notify the service manager: %s", strerror(errno));
+		log_warning("cannot create a socket to notify the service manager: %s", strerror(errno));
 	else
 		read_watchdog(notify);
 }
@@ -92,7 +91,7 @@ send_text(struct notify *notify, const char *text)
 	    notify->address_length) == (ssize_t)length)
 		return true;
 	if (errno != EAGAIN && errno != EINTR && !notify->warned) {
-		log_warning("the service manager cannot be notified: %s; it is tried again, and not said again", strerror(errno));
+		log_warning("the service manager cannot be notified: %s; retrying silently", strerror(errno));
 		notify->warned = true;
 	}
 	return false;

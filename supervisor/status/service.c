@@ -92,7 +92,7 @@ describe(const struct service *service, const struct state *state, char *text)
 	if (state->stalled > 0)
 		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; waiting for the disk: %" PRId32, state->stalled);
 	if (state->silent > 0)
-		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; without a sign of life: %" PRId32, state->silent);
+		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; not responding: %" PRId32, state->silent);
 	if (state->shortage != BOARD_NO_SHORTAGE)
 		n += snprintf(text + n, STATUS_BYTES - (size_t)n, "; writes refused: %s", board_shortage_names[state->shortage]);
 	if (service->pending->count > 0)

@@ -327,7 +327,7 @@ on_timer(evutil_socket_t fd, short what, void *context)
 	    child->restart.state == RESTART_STOPPING ? child->restart.stop_limit_ns : HELLO_LIMIT_NS))
 		return;
 	if (child->restart.state == RESTART_STARTING || child->restart.state == RESTART_PREPARING) {
-		log_error("worker %d: pid %ld has not said %s within %d s; killing it", (int)child->number,
+		log_error("worker %d: pid %ld has not sent %s within %d s; killing it", (int)child->number,
 		    (long)incarnation_pid(child->current), late_word(child->current), RESTART_HELLO_MS / 1000);
 		incarnation_kill(child->current, RESTART_BY_HANDSHAKE);
 	}
@@ -354,7 +354,7 @@ give_up(struct child *child)
 	note_why(child, "the broker stops");
 	snprintf(why, sizeof(why), "%s", child->why);
 	log_warning("worker %d: cannot be replaced: %s%s", (int)child->number, why,
-	    child_serving(child) ? "; the old process goes on" : "");
+	    child_serving(child) ? "; the old process keeps serving" : "");
 	child->shared->replaced(child->shared->context, why, -1);
 }
 
@@ -555,7 +555,7 @@ log_death(const struct child *child, const struct incarnation *dead)
 
 	describe_death(incarnation_wait_status(dead), death);
 	if (restart->state == RESTART_STOPPED && child->unclean)
-		log_error("worker %d: pid %ld %s instead of stopping in order", (int)child->number, pid, death);
+		log_error("worker %d: pid %ld %s instead of stopping cleanly", (int)child->number, pid, death);
 	else if (restart->state == RESTART_STOPPED)
 		log_debug("worker %d: pid %ld %s", (int)child->number, pid, death);
 	else if (restart->state == RESTART_STARTING)
@@ -564,7 +564,7 @@ log_death(const struct child *child, const struct incarnation *dead)
 		log_error("worker %d: %s %s, %d time%s in a row%s; next try in %lld ms (was pid %ld)", (int)child->number, death,
 		    incarnation_served(dead) ? "too often" : "before it served", restart->failures,
 		    restart->failures == 1 ? "" : "s",
-		    restart_failing(restart) ? ": failing, what it said before should tell why" : "",
+		    restart_failing(restart) ? ": failing, see its earlier log lines" : "",
 		    (long long)(restart->wait_ns / CLOCK_NS_PER_MS), pid);
 }
 
@@ -612,7 +612,7 @@ bury_replacement(struct child *child)
 	describe_death(incarnation_wait_status(dead), death);
 	snprintf(why, sizeof(why), "its replacement %s before it was used (what it said is in the log)", death);
 	if (child->replace.state == REPLACE_DRAINING)
-		log_warning("worker %d: %s (was pid %ld); another one follows when the logs are released", (int)child->number,
+		log_warning("worker %d: %s (was pid %ld); another one starts when the logs are released", (int)child->number,
 		    why, (long)incarnation_pid(dead));
 	note_why(child, why);
 	incarnation_free(dead);
@@ -632,8 +632,8 @@ bury_old(struct child *child)
 	if (incarnation_wait_status(dead) == 0)
 		log_debug("worker %d: pid %ld, which was replaced, has finished", (int)child->number, (long)incarnation_pid(dead));
 	else
-		log_error("worker %d: pid %ld, which was replaced, %s before it had finished: clients that waited for an answer "
-		    "are cut", (int)child->number, (long)incarnation_pid(dead), death);
+		log_error("worker %d: pid %ld, which was replaced, %s before it had finished: clients that waited for a reply "
+		    "were disconnected", (int)child->number, (long)incarnation_pid(dead), death);
 	incarnation_free(dead);
 	look_whether_free(child);
 }
@@ -762,14 +762,14 @@ watch_heartbeat(struct child *child, int64_t now_ns, bool may_kill)
 	verdict = heartbeat_judge(beat_ns, now_ns);
 	age_s = heartbeat_age_ns(beat_ns, now_ns) / CLOCK_NS_PER_S;
 	if (verdict >= HEARTBEAT_SILENT && child->silent_pid != pid)
-		log_warning("worker %d (pid %ld) has given no sign of life for %lld s; it will be restarted after %d s",
+		log_warning("worker %d (pid %ld) is not responding (%lld s); it will be restarted after %d s",
 		    (int)child->number, (long)pid, age_s, HEARTBEAT_HUNG_S);
 	else if (verdict < HEARTBEAT_SILENT && child->silent_pid == pid)
-		log_warning("worker %d (pid %ld) gives signs of life again", (int)child->number, (long)pid);
+		log_warning("worker %d (pid %ld) is responding again", (int)child->number, (long)pid);
 	child->silent_pid = verdict >= HEARTBEAT_SILENT ? pid : 0;
 	if (verdict != HEARTBEAT_HUNG || !may_kill)
 		return;
-	log_error("worker %d (pid %ld) has given no sign of life for %lld s; killing it", (int)child->number, (long)pid, age_s);
+	log_error("worker %d (pid %ld) is not responding (%lld s); killing it", (int)child->number, (long)pid, age_s);
 	incarnation_kill(child->current, RESTART_BY_HANG);
 	step(child, RESTART_HUNG);
 }

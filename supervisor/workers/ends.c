@@ -46,7 +46,7 @@ const char *
 ends_release(struct ends *ends, int32_t count)
 {
 	if (count != ends->count)
-		return "RELEASED with another number of partitions than ENDS told of";
+		return "RELEASED and ENDS differ in the number of partitions";
 	ends->released = true;
 	return NULL;
 }

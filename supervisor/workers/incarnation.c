@@ -117,7 +117,7 @@ set_up_failed(struct incarnation *incarnation, int error)
 
 	if (error == EMFILE || error == ENFILE || error == ENOMEM) {
 		if (log_limit_pass(&incarnation->set_up_limit, 60 * (int64_t)CLOCK_NS_PER_S, more))
-			log_warning("worker %d: cannot be sent its settings: %s; tried again every %d ms%s",
+			log_warning("worker %d: cannot send its settings: %s; retrying every %d ms%s",
 			    (int)incarnation->number, strerror(error), CHANNEL_RETRY_MS, more);
 		retry_later(incarnation);
 		return;
@@ -182,7 +182,7 @@ incarnation_tell_start(struct incarnation *incarnation, const struct ends *ends)
 
 	if (ends_queue(ends, incarnation->channel) != 0 ||
 	    tell(incarnation, MESSAGE_START, &start, sizeof(start)) != 0) {
-		refuse(incarnation, RESTART_BY_SPAWN, "no memory to tell it to start");
+		refuse(incarnation, RESTART_BY_SPAWN, "no memory to send START");
 		return;
 	}
 	incarnation->started = true;
@@ -297,7 +297,7 @@ out_of_turn(const struct incarnation *incarnation, enum report_kind kind)
 	case REPORT_REPLACE:
 		return incarnation->started ? NULL : "REPLACE before START";
 	case REPORT_ENDS:
-		return release_out_of_turn(incarnation, "ENDS without DRAIN", "ENDS behind RELEASED");
+		return release_out_of_turn(incarnation, "ENDS without DRAIN", "ENDS after RELEASED");
 	case REPORT_RELEASED:
 		return release_out_of_turn(incarnation, "RELEASED without DRAIN", "a second RELEASED");
 	}
@@ -389,8 +389,8 @@ receive(const struct incarnation *incarnation, struct channel *channel, struct c
 static void
 tell_lost(const struct incarnation *incarnation)
 {
-	log_warning("worker %d: a client's connection that it gave back or had not taken yet was lost: no descriptors were free; "
-	    "raise RLIMIT_NOFILE", (int)incarnation->number);
+	log_warning("worker %d: lost a client connection during handover: no free descriptors; "
+	    "raise LimitNOFILE or ulimit -n", (int)incarnation->number);
 }
 
 /*
@@ -568,7 +568,7 @@ take_back_unread(struct incarnation *incarnation)
 	if (incarnation->unread == NULL)
 		incarnation->unread = channel_new(incarnation->far_end);
 	if (incarnation->unread == NULL) {
-		log_error("worker %d: no memory to take back the connections that it had not taken yet: they are closed",
+		log_error("worker %d: no memory to recover its queued connections; closing them",
 		    (int)incarnation->number);
 		return true;
 	}

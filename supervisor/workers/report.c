@@ -75,7 +75,7 @@ read_ends(const struct channel_message *message, int32_t slots, struct report *r
 	report->ends_count = head.count;
 	for (int32_t i = 0; i < head.count; i++)
 		if (!end_valid(&report->ends[i], slots))
-			return malformed(error, "ENDS that no log of its can have");
+			return malformed(error, "ENDS with an invalid log end");
 	return 0;
 }
 

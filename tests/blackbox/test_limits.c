@@ -172,7 +172,7 @@ START_TEST(bug_G1_a_limit_of_64_descriptors_at_the_start)
 	for (int i = 0; i < PLACES; i++)
 		produce(fds[i], 0);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_refused_total", NULL, ALL - PLACES, SOON_MS));
-	ck_assert_int_le(broker_count_log(&broker, "max_connections = 7 are there"), 2);
+	ck_assert_int_le(broker_count_log(&broker, "max_connections = 7 reached"), 2);
 	for (int i = 0; i < PLACES; i++)
 		close(fds[i]);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, SOON_MS));

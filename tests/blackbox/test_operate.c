@@ -739,7 +739,7 @@ START_TEST(http_takes_no_orders)
 		const char *answer = ask_raw(wire_connect_tcp(broker.http_port), requests[i], strlen(requests[i]));
 
 		ck_assert_msg(strstr(answer, " 405 ") != NULL, "%s", answer);
-		ck_assert_ptr_nonnull(strstr(answer, "the control socket is for that"));
+		ck_assert_ptr_nonnull(strstr(answer, "use the control socket"));
 	}
 	ck_assert_ptr_nonnull(strstr(ask_raw(wire_connect_tcp(broker.http_port), "GET /check HTTP/1.1\r\nHost: x\r\n\r\n", 32), " 404 "));
 	ck_assert_double_eq(restarts(NULL), 0);

@@ -432,11 +432,11 @@ START_TEST(the_watchdog_is_fed_while_a_worker_is_silent)
 	manager_wait("0 failed, 1 connection", manager_wait("WATCHDOG=1", manager_wait("READY=1", 0)));
 	worker = broker.workers[0];
 	broker_freeze(worker);
-	silent = manager_wait("without a sign of life: 1", 0);
+	silent = manager_wait("not responding: 1", 0);
 	manager_wait("WATCHDOG=1", silent);
 	kill(worker, SIGCONT);
 	alive = manager_wait("STATUS=2 of 2 workers serving", silent + 1);
-	while (strstr(manager.told[alive], "sign of life") != NULL)
+	while (strstr(manager.told[alive], "not responding") != NULL)
 		alive = manager_wait("STATUS=", alive + 1);
 	ck_assert_int_gt(manager_count("WATCHDOG=1", silent, manager_wait("STATUS=", silent + 1)), 0);
 	manager_wait("WATCHDOG=1", alive);

@@ -356,11 +356,11 @@ START_TEST(a_silent_worker_that_comes_back_is_left_alone)
 	fd = connect_to(&broker);
 	ck_assert_int_eq(who_serves(fd, "g1i", &pid), 1);
 	broker_freeze(pid);
-	snprintf(said, sizeof(said), "worker 1 (pid %d) has given no sign of life for ", (int)pid);
+	snprintf(said, sizeof(said), "worker 1 (pid %d) is not responding (", (int)pid);
 	ck_assert(broker_wait_log(&broker, said, SOON_MS));
 	kill(pid, SIGCONT);
-	ck_assert(broker_wait_log(&broker, "gives signs of life again", SOON_MS));
-	ck_assert_int_eq(broker_count_log(&broker, "sign of life for"), 1);
+	ck_assert(broker_wait_log(&broker, "is responding again", SOON_MS));
+	ck_assert_int_eq(broker_count_log(&broker, "is not responding"), 1);
 	ck_assert_int_eq(who_serves(fd, "i", NULL), 1);
 	close(fd);
 	stop(&broker);
@@ -381,7 +381,7 @@ START_TEST(bug_L1_a_worker_that_is_stopped_is_seen_and_then_killed)
 	ck_assert_int_eq(who_serves(fd, "g1i", &pid), 1);
 	ck_assert_int_eq(who_serves(neighbour, "g0i", NULL), 0);
 	broker_freeze(pid);
-	ck_assert(broker_wait_log(&broker, "has given no sign of life for", SOON_MS));
+	ck_assert(broker_wait_log(&broker, "is not responding", SOON_MS));
 	body = broker_http_get(&broker, "/healthz", &status);
 	ck_assert_ptr_nonnull(body);
 	ck_assert_int_eq(status, 503);
@@ -389,7 +389,7 @@ START_TEST(bug_L1_a_worker_that_is_stopped_is_seen_and_then_killed)
 	free(body);
 	ck_assert_int_eq(who_serves(neighbour, "i", NULL), 0);
 	send_text(neighbour, "g1i");	/* waits for it */
-	snprintf(said, sizeof(said), "worker 1 (pid %d) has given no sign of life for 1", (int)pid);
+	snprintf(said, sizeof(said), "worker 1 (pid %d) is not responding (1", (int)pid);
 	ck_assert(broker_wait_log(&broker, said, SOON_MS));
 	ck_assert_int_eq(broker_count_log(&broker, "; killing it"), 1);
 	read_identity(neighbour, &status, &next);
@@ -574,7 +574,7 @@ static const struct {
 	{ "exit", "exited", "exited (status 1) before it served" },
 	{ "kill", "killed", "died (signal 9) before it served" },
 	{ "dieopening", "exited", "exited (status 4) before it served" },
-	{ "silent", "handshake", "has not said HELLO within 10 s" },
+	{ "silent", "handshake", "has not sent HELLO within 10 s" },
 };
 
 /* Each way to fail at the start, once; the second try serves. */
@@ -813,7 +813,7 @@ static const struct {
 	{ "early", "PREPARED before its settings" },
 	{ "badprepared", "malformed PREPARED" },
 	{ "unstarted", "SERVING before START" },
-	{ "exit", "exited (status 1) before it was used (what it said is in the log); the old process goes on" },
+	{ "exit", "exited (status 1) before it was used (what it said is in the log); the old process keeps serving" },
 	{ "kill", "died (signal 9) before it was used" },
 	{ "diepreparing", "exited (status 5) before it was used" },
 	{ "unprepared", "has not said PREPARED within 10 s" },
@@ -831,7 +831,7 @@ START_TEST(D03_a_replacement_that_fails_leaves_the_old_one)
 	fd = connect_to(&broker);
 	who_serves(fd, "i", &pid);
 	send_text(fd, "r");
-	ck_assert(broker_wait_log(&broker, "; the old process goes on", SOON_MS));
+	ck_assert(broker_wait_log(&broker, "; the old process keeps serving", SOON_MS));
 	ck_assert(broker_wait_log(&broker, bad_replacements[_i].why, SOON_MS));
 	ck_assert(broker_count_log(&broker, "worker 0: cannot be replaced: its replacement ") == 1);
 	who_serves(fd, "i", &same);
@@ -851,10 +851,10 @@ END_TEST
 static const struct {
 	const char *way, *reason, *said;
 } bad_drains[] = {
-	{ "df", "protocol", "ENDS that no log of its can have" },
+	{ "df", "protocol", "ENDS with an invalid log end" },
 	{ "dt", "protocol", "ENDS of a partition for the second time" },
 	{ "dm", "protocol", "malformed ENDS" },
-	{ "dn", "protocol", "RELEASED with another number" },
+	{ "dn", "protocol", "RELEASED and ENDS differ" },
 	{ "dx", "exited", "exited (status 7), restarting" },
 	{ "ds", "handshake", "has not released its logs within" },
 };
@@ -1243,8 +1243,8 @@ START_TEST(a_start_needs_descriptors)
 
 	config.wrapper = "prlimit --nofile=70";
 	ck_assert_int_eq(broker_start_fails(&broker, &config), 1);
-	ck_assert_int_eq(broker_count_log(&broker, "cannot start: the limit of descriptors is 70; the supervisor with 2 "
-	    "workers and up to 2 partitions in one of them keeps 42"), 1);
+	ck_assert_int_eq(broker_count_log(&broker, "cannot start: the descriptor limit is 70; 2 "
+	    "workers with up to 2 partitions each would need 42"), 1);
 	ck_assert_int_eq(broker_count_log(&broker, "LimitNOFILE"), 1);
 	broker_end(&broker);
 	config.wrapper = "prlimit --nofile=76";
@@ -1456,7 +1456,7 @@ START_TEST(a_worker_that_stops_badly_while_it_opens_its_logs)
 	ck_assert(broker_wait_log(&broker, "fake worker: opening", SOON_MS));
 	kill(broker.pid, SIGTERM);
 	ck_assert_int_eq(broker_wait_exit(&broker, SOON_MS), 1);
-	ck_assert_int_eq(broker_count_log(&broker, "instead of stopping in order"), 1);
+	ck_assert_int_eq(broker_count_log(&broker, "instead of stopping cleanly"), 1);
 	broker_end(&broker);
 }
 END_TEST
