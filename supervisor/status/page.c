@@ -36,8 +36,8 @@ page_put_text(struct page *page, const char *text)
 	page_put(page, text, strlen(text));
 }
 
-static size_t
-number_to_text(int64_t value, char *to)
+size_t
+page_format_number(int64_t value, char *to)
 {
 	char digits[PAGE_NUMBER_BYTES];
 	uint64_t rest = value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
@@ -56,9 +56,9 @@ number_to_text(int64_t value, char *to)
 void
 page_put_number(struct page *page, int64_t value)
 {
-	char text[PAGE_NUMBER_BYTES];
-
-	page_put(page, text, number_to_text(value, text));
+	if (PAGE_NUMBER_BYTES > PAGE_BLOCK_BYTES - page->used)
+		flush(page);
+	page->used += page_format_number(value, page->block + page->used);
 }
 
 void

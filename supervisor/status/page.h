@@ -32,6 +32,9 @@ void page_put_number(struct page *page, int64_t value);
 /* Cut at PAGE_LINE_BYTES. */
 void page_print(struct page *page, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* Writes less than PAGE_NUMBER_BYTES and no NUL; returns the length. Faster than printf. */
+size_t page_format_number(int64_t value, char *to);
+
 /* A JSON string with its quotes: control characters as escapes, bytes that are no UTF-8 as U+FFFD. */
 void page_put_json(struct page *page, const char *text);
 

@@ -5,14 +5,17 @@
 
 #include "common/clock.h"
 #include "common/codec.h"
+#include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
 
-/* ---- members of objects; each begins with a comma ---- */
+/* ---- members of objects; put_name writes the commas ---- */
 
 static void
 put_name(struct page *page, const char *name)
 {
-	page_put(page, ",\"", 2);
+	bool first = page->block[page->used - 1] == '{';	/* the last byte put is always in the block */
+
+	page_put(page, first ? "\"" : ",\"", first ? 1 : 2);
 	page_put_text(page, name);
 	page_put(page, "\":", 2);
 }
@@ -59,18 +62,25 @@ put_string(struct page *page, const char *name, const char *value)
 	page_put_json(page, value);
 }
 
+static void
+put_counters(struct page *page, const struct counter *counter, const void *base)
+{
+	for (int64_t value; counter->source != COUNTERS_END; counter++) {
+		bool known = counters_get(counter, base, &value);
+
+		if (counter->json != NULL)
+			put_number_or_null(page, counter->json, value, known);
+	}
+}
+
 /* ---- workers ---- */
 
 static void
 put_restarts(struct page *page, const struct pages_worker *worker)
 {
-	put_name(page, "restarts");
-	for (int reason = 0; reason < RESTART_REASON_COUNT; reason++) {
-		page_put(page, reason == 0 ? "{" : ",", 1);
-		page_put_json(page, restart_reason_name((enum restart_reason)reason));
-		page_put(page, ":", 1);
-		page_put_number(page, worker->restarts[reason]);
-	}
+	page_put_text(page, ",\"restarts\":{");
+	for (enum restart_reason reason = 0; reason < RESTART_REASON_COUNT; reason++)
+		put_number(page, restart_reason_name(reason), worker->restarts[reason]);
 	page_put(page, "}", 1);
 	put_name(page, "last_restart");
 	if (!worker->restarted) {
@@ -98,12 +108,10 @@ refused(const struct board_worker *worker, int api)
 static void
 put_requests(struct page *page, const struct board_worker *worker)
 {
-	static const char *const names[BOARD_API_COUNT] = { "produce", "fetch", "metadata", "other" };
-
 	put_name(page, "requests");
 	for (int api = 0; api < BOARD_API_COUNT; api++) {
 		page_put(page, api == 0 ? "{" : ",", 1);
-		page_print(page, "\"%s\":{\"done\":%lld,\"refused\":%lld}", names[api],
+		page_print(page, "\"%s\":{\"done\":%lld,\"refused\":%lld}", counters_api_names[api],
 		    (long long)board_get(&worker->requests[api][CODEC_NONE]), (long long)refused(worker, api));
 	}
 	page_put(page, "}", 1);
@@ -125,12 +133,10 @@ put_worker(struct page *page, const struct pages_view *view, int32_t number)
 	put_truth(page, "old_program", worker->old_program);
 	put_seconds(page, "heartbeat_age_seconds", age_ns, age_ns >= 0);
 	put_number(page, "connections", worker->connections);
-	put_number(page, "fetch_held", board_get(&board->fetch_held));
-	put_number(page, "buffered_bytes", board_get(&board->buffered_bytes));
+	put_counters(page, counters_load, board);
 	put_restarts(page, worker);
 	put_requests(page, board);
-	put_number(page, "fetched_bytes", board_get(&board->fetched_bytes));
-	put_number(page, "fsync_failures", board_get(&board->fsync_failures));
+	put_counters(page, counters_work, board);
 	put_truth(page, "waiting_for_disk", worker->waiting_for_disk);
 	page_put(page, "}", 1);
 }
@@ -140,27 +146,17 @@ put_worker(struct page *page, const struct pages_view *view, int32_t number)
 static void
 put_partition(struct page *page, const struct pages_view *view, const struct topic *topic, int32_t partition)
 {
-	int32_t group = topics_group(view->topics, topic, partition);
-	const struct board_partition *slot =
-	    &view->workers[group].board->slots[topics_slot(view->topics, topic, partition)];
-	bool known = atomic_load_explicit(&slot->opened, memory_order_acquire) != 0;
-	enum board_shortage shortage = board_shortage(slot);
-	int64_t log_start, high_watermark, durable_end;
+	struct counters_slot slot;
+	enum board_shortage shortage;
 
-	board_read(slot, &log_start, &high_watermark, &durable_end);
+	counters_read_slot(view, topic, partition, &slot);
+	shortage = board_shortage(slot.board);
 	page_put_text(page, "{\"topic\":");
 	page_put_json(page, topic->name);
 	put_number(page, "partition", partition);
-	put_number(page, "group", group);
-	put_string(page, "state", pages_partition_state(slot));
-	put_number_or_null(page, "log_start", log_start, known);
-	put_number_or_null(page, "high_watermark", high_watermark, known);
-	put_number_or_null(page, "durable_end", durable_end, known);
-	put_number(page, "size_bytes", board_get(&slot->size_bytes));
-	put_number(page, "segments", board_get(&slot->segments));
-	put_number(page, "unsynced_bytes", board_get(&slot->unsynced_bytes));
-	put_number(page, "produced_records", board_get(&slot->produced_records));
-	put_number(page, "produced_bytes", board_get(&slot->produced_bytes));
+	put_number(page, "group", slot.group);
+	put_string(page, "state", pages_partition_state(slot.board));
+	put_counters(page, counters_partition, &slot);
 	put_name(page, "writes_refused");
 	if (shortage != BOARD_NO_SHORTAGE)
 		page_put_json(page, board_shortage_names[shortage]);
@@ -212,11 +208,9 @@ pages_status_json(const struct pages_view *view, struct evbuffer *to)
 	put_truth(&page, "ready", view->ready && !view->stopping);
 	put_truth(&page, "stopping", view->stopping);
 	put_number_or_null(&page, "data_free_bytes", view->data_free_bytes, view->data_free_bytes >= 0);
-	page_print(&page, ",\"connections\":{\"open\":%lld,\"parked\":%lld,\"accepted\":%lld,\"refused\":%lld}",
-	    (long long)view->connections, (long long)view->connections_parked, (long long)view->connections_accepted,
-	    (long long)view->connections_refused);
-	put_name(&page, "workers");
-	page_put(&page, "[", 1);
+	page_put_text(&page, ",\"connections\":{");
+	put_counters(&page, counters_clients, view);
+	page_put_text(&page, "},\"workers\":[");
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		put_worker(&page, view, i);
 	page_put(&page, "]", 1);

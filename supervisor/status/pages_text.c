@@ -5,8 +5,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
+#include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
 #include "supervisor/status/rates.h"
 
@@ -16,7 +18,6 @@ struct tables {
 	struct page page;
 	const struct pages_view *view;
 	const struct rates *rates;	/* NULL: none */
-	struct { int64_t size_bytes, unsynced_bytes, held, fsync_failures; } sums;
 };
 
 /* ---- cells; each fills `to` of CELL_BYTES (size: half of that) and returns it ---- */
@@ -77,31 +78,30 @@ byte_rate(const struct tables *tables, char *to, int64_t now, int64_t before)
 	return to;
 }
 
-/* ---- the broker ---- */
-
-/* Boards are not believed: sums may overflow, and must not trap. */
+/* Prints a cell for each counter that has a column, or the headings if `base` is NULL. */
 static void
-add(int64_t *sum, const board_counter *counter)
+put_columns(struct page *page, const struct counter *counter, const void *base)
 {
-	*sum = (int64_t)((uint64_t)*sum + (uint64_t)board_get(counter));
-}
+	static const char blanks[] = "                ";	/* more than the widest column */
+	char cell[CELL_BYTES];
 
-static void
-sum_up(struct tables *tables)
-{
-	const struct pages_view *view = tables->view;
+	for (int64_t value; counter->source != COUNTERS_END; counter++) {
+		const char *text = cell;
 
-	for (int32_t group = 0; group < view->topics->group_count; group++) {
-		const struct board *board = view->workers[group].board;
-
-		for (int32_t slot = 0; slot < view->topics->slot_counts[group]; slot++) {
-			add(&tables->sums.size_bytes, &board->slots[slot].size_bytes);
-			add(&tables->sums.unsynced_bytes, &board->slots[slot].unsynced_bytes);
-		}
-		add(&tables->sums.held, &board->worker->fetch_held);
-		add(&tables->sums.fsync_failures, &board->worker->fsync_failures);
+		if (counter->column == NULL)
+			continue;
+		if (base == NULL || !counters_get(counter, base, &value))
+			text = base == NULL ? counter->column : "-";
+		else if (counter->is_size)
+			size(cell, (double)value);
+		else
+			cell[page_format_number(value, cell)] = '\0';
+		page_put(page, blanks, (size_t)MAX(counter->width - (int)strlen(text), 0) + 1);
+		page_put_text(page, text);
 	}
 }
+
+/* ---- the broker ---- */
 
 static void
 put_head(struct tables *tables)
@@ -129,11 +129,13 @@ put_traffic(struct tables *tables)
 	    size(bytes, (double)now->produced_bytes), rate(tables, per_second, now->produced_records, before->produced_records),
 	    byte_rate(tables, bytes_per_second, now->produced_bytes, before->produced_bytes));
 	page_print(&tables->page, "fetched      %s%s; %lld requests wait for records\n", size(bytes, (double)now->fetched_bytes),
-	    byte_rate(tables, bytes_per_second, now->fetched_bytes, before->fetched_bytes), (long long)tables->sums.held);
+	    byte_rate(tables, bytes_per_second, now->fetched_bytes, before->fetched_bytes),
+	    (long long)counters_sum_workers(tables->view, OF_WORKER(fetch_held)));
 	page_print(&tables->page, "requests     %lld%s\n", (long long)now->requests,
 	    rate(tables, per_second, now->requests, before->requests));
 	page_print(&tables->page, "barriers     %lld, %lld failed%s", (long long)now->barriers,
-	    (long long)tables->sums.fsync_failures, rate(tables, per_second, now->barriers, before->barriers));
+	    (long long)counters_sum_workers(tables->view, OF_WORKER(fsync_failures)),
+	    rate(tables, per_second, now->barriers, before->barriers));
 	if (have_rates(tables) && now->barriers > before->barriers)
 		page_print(&tables->page, ", %.2f ms each",
 		    ((double)now->barriers_ns - (double)before->barriers_ns) / (double)(now->barriers - before->barriers) / 1e6);
@@ -148,7 +150,8 @@ put_disk(struct tables *tables)
 	if (tables->view->data_free_bytes >= 0)
 		size(free_bytes, (double)tables->view->data_free_bytes);
 	page_print(&tables->page, "disk         %s free, %s of records, %s not forced yet\n", free_bytes,
-	    size(records, (double)tables->sums.size_bytes), size(unsynced, (double)tables->sums.unsynced_bytes));
+	    size(records, (double)counters_sum_partitions(tables->view, OF_PARTITION(size_bytes))),
+	    size(unsynced, (double)counters_sum_partitions(tables->view, OF_PARTITION(unsynced_bytes))));
 	if (have_rates(tables))
 		page_print(&tables->page, "             (per second: over the last %.1f s)\n",
 		    (double)(tables->rates->now->at_ns - tables->rates->before->at_ns) / CLOCK_NS_PER_S);
@@ -245,9 +248,8 @@ static void
 put_worker(struct tables *tables, int32_t number)
 {
 	const struct pages_worker *worker = &tables->view->workers[number];
-	const struct board_worker *board = worker->board->worker;
 	int64_t age_ns = pages_heartbeat_age_ns(tables->view, number);
-	char pid[CELL_BYTES] = "-", beat[CELL_BYTES] = "-", buffered[CELL_BYTES], restarts[RESTARTS_BYTES];
+	char pid[CELL_BYTES] = "-", beat[CELL_BYTES] = "-", restarts[RESTARTS_BYTES];
 	const char *state = worker->failing ? "failing" : worker->state == RESTART_SERVING &&
 	    worker->replacement != REPLACE_NONE ? "being replaced" : restart_state_name(worker->state);
 
@@ -256,9 +258,9 @@ put_worker(struct tables *tables, int32_t number)
 	if (age_ns >= 0)
 		snprintf(beat, sizeof(beat), "%.1fs", (double)age_ns / CLOCK_NS_PER_S);
 	restarts_text(worker, restarts, sizeof(restarts));
-	page_print(&tables->page, "%6d %-20s %8s %6s %11lld %8lld %10s  %s", (int)number, state, pid, beat,
-	    (long long)worker->connections, (long long)board_get(&board->fetch_held),
-	    size(buffered, (double)board_get(&board->buffered_bytes)), restarts);
+	page_print(&tables->page, "%6d %-20s %8s %6s %11lld", (int)number, state, pid, beat, (long long)worker->connections);
+	put_columns(&tables->page, counters_load, worker->board->worker);
+	page_print(&tables->page, "  %s", restarts);
 	put_last_restart(tables, worker);
 	put_outdated(tables, worker);
 	page_put_text(&tables->page, "\n");
@@ -267,8 +269,9 @@ put_worker(struct tables *tables, int32_t number)
 static void
 put_workers(struct tables *tables)
 {
-	page_print(&tables->page, "\n%6s %-20s %8s %6s %11s %8s %10s  %s\n", "WORKER", "STATE", "PID", "BEAT", "CONNECTIONS", "HELD",
-	    "BUFFERED", "RESTARTS");
+	page_print(&tables->page, "\n%6s %-20s %8s %6s %11s", "WORKER", "STATE", "PID", "BEAT", "CONNECTIONS");
+	put_columns(&tables->page, counters_load, NULL);
+	page_put_text(&tables->page, "  RESTARTS\n");
 	for (int32_t i = 0; i < tables->view->topics->group_count; i++)
 		put_worker(tables, i);
 }
@@ -292,42 +295,25 @@ put_partition_rates(struct tables *tables, int64_t index)
 }
 
 static void
-put_partition(struct tables *tables, const struct topic *topic, int32_t partition, int width)
-{
-	const struct pages_view *view = tables->view;
-	int32_t group = topics_group(view->topics, topic, partition);
-	const struct board_partition *slot =
-	    &view->workers[group].board->slots[topics_slot(view->topics, topic, partition)];
-	int64_t log_start, high_watermark, durable_end;
-	char records[CELL_BYTES], unsynced[CELL_BYTES];
-
-	page_print(&tables->page, "%-*s %9d %6d %-10s", width, topic->name, (int)partition, (int)group,
-	    pages_partition_state(slot));
-	board_read(slot, &log_start, &high_watermark, &durable_end);
-	if (atomic_load_explicit(&slot->opened, memory_order_acquire) != 0)
-		page_print(&tables->page, " %12lld %12lld %12lld", (long long)log_start, (long long)high_watermark,
-		    (long long)durable_end);
-	else
-		page_print(&tables->page, " %12s %12s %12s", "-", "-", "-");
-	page_print(&tables->page, " %10s %8lld %10s", size(records, (double)board_get(&slot->size_bytes)),
-	    (long long)board_get(&slot->segments), size(unsynced, (double)board_get(&slot->unsynced_bytes)));
-}
-
-static void
 put_partitions(struct tables *tables)
 {
 	const struct topics *topics = tables->view->topics;
 	int width = (int)strlen("TOPIC");
+	struct counters_slot slot;
 	int64_t index = 0;
 
 	for (int32_t i = 0; i < topics->count; i++)
 		if ((int)strlen(topics->list[i].name) > width)
 			width = (int)strlen(topics->list[i].name);
-	page_print(&tables->page, "\n%-*s %9s %6s %-10s %12s %12s %12s %10s %8s %10s %10s %12s\n", width, "TOPIC", "PARTITION",
-	    "GROUP", "STATE", "START", "WATERMARK", "DURABLE", "SIZE", "SEGMENTS", "UNSYNCED", "RECORDS/S", "BYTES/S");
+	page_print(&tables->page, "\n%-*s %9s %6s %-10s", width, "TOPIC", "PARTITION", "GROUP", "STATE");
+	put_columns(&tables->page, counters_partition, NULL);
+	page_print(&tables->page, " %10s %12s\n", "RECORDS/S", "BYTES/S");
 	for (int32_t i = 0; i < topics->count; i++)
 		for (int32_t k = 0; k < topics->list[i].partition_count; k++) {
-			put_partition(tables, &topics->list[i], k, width);
+			counters_read_slot(tables->view, &topics->list[i], k, &slot);
+			page_print(&tables->page, "%-*s %9d %6d %-10s", width, topics->list[i].name, (int)k, (int)slot.group,
+			    pages_partition_state(slot.board));
+			put_columns(&tables->page, counters_partition, &slot);
 			put_partition_rates(tables, index++);
 		}
 }
@@ -337,7 +323,6 @@ pages_status_text(const struct pages_view *view, const struct rates *rates, stru
 {
 	struct tables tables = { .page.to = to, .view = view, .rates = rates };
 
-	sum_up(&tables);
 	put_head(&tables);
 	if (rates != NULL)
 		put_traffic(&tables);

@@ -1,0 +1,129 @@
+/* The table of counters; see counters.h. Metric names, labels and JSON keys are public: never change one. */
+#include "supervisor/status/counters.h"
+
+#define VIEW(member) COUNTERS_PLAIN, .offset = offsetof(struct pages_view, member)
+#define WORKER(member) COUNTERS_WORKER, .offset = OF_WORKER(member)
+#define PARTITION(member) COUNTERS_PARTITION, .offset = OF_PARTITION(member)
+#define OFFSET(member) COUNTERS_OFFSET, .offset = offsetof(struct counters_slot, member)
+
+const struct counter counters_clients[] = {
+	{ VIEW(connections), "connections", .help = "Open client connections.", .json = "open" },
+	{ VIEW(connections_parked), "connections_parked", .help = "Open connections that wait for a worker.", .json = "parked" },
+	{ VIEW(connections_accepted), "connections_accepted_total", .help = "Connections accepted.", .json = "accepted" },
+	{ VIEW(connections_refused), "connections_refused_total", .json = "refused",
+	    .help = "Connections accepted and closed at once because max_connections was reached." },
+	{ VIEW(parked_timed_out), "connections_dropped_total", "reason=\"worker_away\"",
+	    .help = "Connections that ended in the supervisor, by reason." },
+	{ VIEW(parked_hung_up), "connections_dropped_total", .label = "reason=\"peer_gone\"" },
+	{ VIEW(dropped), "connections_dropped_total", .label = "reason=\"other\"" },
+	{ VIEW(accept_pauses), "accept_pauses_total", .help = "Times accepting paused for 100 ms for lack of file descriptors." },
+	{ 0 },
+};
+
+const struct counter counters_load[] = {
+	{ WORKER(fetch_held), "fetch_held", .json = "fetch_held", .column = "HELD", 8,
+	    .help = "FETCH requests that wait for records." },
+	{ WORKER(buffered_bytes), "buffered_bytes", .json = "buffered_bytes", .column = "BUFFERED", 10, .is_size = true,
+	    .help = "Bytes of incomplete requests and unsent replies in the workers' memory." },
+	{ 0 },
+};
+
+const struct counter counters_work[] = {
+	{ WORKER(handoffs), "connection_handoffs_total", .help = "Connections moved to another worker." },
+	{ WORKER(connections_overflowed), "connections_overflowed_total",
+	    .help = "Connections closed because buffer_bytes was reached." },
+	{ WORKER(connections_timed_out), "connections_timed_out_total", .help = "Connections closed after request_timeout." },
+	{ WORKER(connections_idle), "connections_idle_total", .help = "Connections closed after idle_timeout." },
+	{ WORKER(fetch_wakeups[BOARD_WAKEUP_DATA]), "fetch_wakeups_total", "cause=\"data\"",
+	    .help = "FETCH requests that stopped waiting, by cause." },
+	{ WORKER(fetch_wakeups[BOARD_WAKEUP_TIMEOUT]), "fetch_wakeups_total", .label = "cause=\"timeout\"" },
+	{ WORKER(fetch_wakeups[BOARD_WAKEUP_STOP]), "fetch_wakeups_total", .label = "cause=\"stop\"" },
+	{ WORKER(fetch_wakeups[BOARD_WAKEUP_END]), "fetch_wakeups_total", .label = "cause=\"end\"" },
+	{ WORKER(fetch_wakeups[BOARD_WAKEUP_FAILURE]), "fetch_wakeups_total", .label = "cause=\"failure\"" },
+	{ WORKER(fetch_wakeups[BOARD_WAKEUP_RETENTION]), "fetch_wakeups_total", .label = "cause=\"retention\"" },
+	{ WORKER(fetched_bytes), "fetched_bytes_total", "path=\"sendfile\"", .json = "fetched_bytes",
+	    .help = "Bytes of records sent, by path." },
+	{ WORKER(fsync_failures), "fsync_failures_total", .help = "Failed flushes.", .json = "fsync_failures" },
+	{ WORKER(storage_errors[BOARD_OPEN_LOG]), "storage_errors_total", "op=\"open\"",
+	    .help = "Failed operations on logs, by operation." },
+	{ WORKER(storage_errors[BOARD_READ]), "storage_errors_total", .label = "op=\"read\"" },
+	{ WORKER(storage_errors[BOARD_WRITE]), "storage_errors_total", .label = "op=\"write\"" },
+	{ WORKER(storage_errors[BOARD_FORCE]), "storage_errors_total", .label = "op=\"force\"" },
+	{ WORKER(storage_errors[BOARD_ROLL]), "storage_errors_total", .label = "op=\"roll\"" },
+	{ WORKER(storage_errors[BOARD_RETENTION]), "storage_errors_total", .label = "op=\"retention\"" },
+	{ WORKER(truncated_bytes), "recovery_truncated_bytes_total", .help = "Bytes that recovery cut from the ends of logs." },
+	{ 0 },
+};
+_Static_assert(BOARD_WAKEUP_COUNT == 6 && BOARD_OPERATION_COUNT == 6, "each cause and operation needs a row above");
+
+const struct counter counters_partition[] = {
+	{ OFFSET(log_start), "partition_log_start_offset", .json = "log_start", .column = "START", 12,
+	    .help = "Offset of the first readable record." },
+	{ OFFSET(high_watermark), "partition_high_watermark", .json = "high_watermark", .column = "WATERMARK", 12,
+	    .help = "Offset after the last readable record." },
+	{ OFFSET(durable_end), "partition_durable_offset", .json = "durable_end", .column = "DURABLE", 12,
+	    .help = "Offset after the last flushed record." },
+	{ PARTITION(size_bytes), "partition_size_bytes", .json = "size_bytes", .column = "SIZE", 10, .is_size = true,
+	    .help = "Bytes of records." },
+	{ PARTITION(segments), "partition_segments", .help = "Segment files.", .json = "segments", .column = "SEGMENTS", 8 },
+	{ PARTITION(unsynced_bytes), .json = "unsynced_bytes", .column = "UNSYNCED", 10, .is_size = true },
+	{ COUNTERS_PLAIN, offsetof(struct counters_slot, failed), "partition_failed",
+	    .help = "1 while the partition is closed, or refuses writes after a failed flush. A full disk does not count." },
+	{ PARTITION(produced_records), "produced_records_total", .help = "Records appended.", .json = "produced_records" },
+	{ PARTITION(produced_bytes), "produced_bytes_total", .help = "Bytes of payload appended.", .json = "produced_bytes" },
+	{ 0 },
+};
+
+const char *const counters_api_names[BOARD_API_COUNT] = { "produce", "fetch", "metadata", "other" };
+
+static int64_t
+read_board(const void *base, size_t offset)
+{
+	return board_get((const board_counter *)((const char *)base + offset));
+}
+
+bool
+counters_get(const struct counter *counter, const void *base, int64_t *value)
+{
+	const struct counters_slot *slot = base;
+
+	if (counter->source == COUNTERS_WORKER)
+		*value = read_board(base, counter->offset);
+	else if (counter->source == COUNTERS_PARTITION)
+		*value = read_board(slot->board, counter->offset);
+	else
+		*value = *(const int64_t *)((const char *)base + counter->offset);
+	return counter->source != COUNTERS_OFFSET || slot->opened;
+}
+
+void
+counters_read_slot(const struct pages_view *view, const struct topic *topic, int32_t partition, struct counters_slot *slot)
+{
+	slot->group = topics_group(view->topics, topic, partition);
+	slot->board = &view->workers[slot->group].board->slots[topics_slot(view->topics, topic, partition)];
+	slot->state = atomic_load_explicit(&slot->board->state, memory_order_acquire);
+	slot->opened = atomic_load_explicit(&slot->board->opened, memory_order_acquire) != 0;
+	slot->failed = slot->state == BOARD_CLOSED || slot->state == BOARD_FAILED;
+	board_read(slot->board, &slot->log_start, &slot->high_watermark, &slot->durable_end);
+}
+
+int64_t
+counters_sum_workers(const struct pages_view *view, size_t offset)
+{
+	uint64_t sum = 0;
+
+	for (int32_t group = 0; group < view->topics->group_count; group++)
+		sum += (uint64_t)read_board(view->workers[group].board->worker, offset);
+	return (int64_t)sum;
+}
+
+int64_t
+counters_sum_partitions(const struct pages_view *view, size_t offset)
+{
+	uint64_t sum = 0;
+
+	for (int32_t group = 0; group < view->topics->group_count; group++)
+		for (int32_t slot = 0; slot < view->topics->slot_counts[group]; slot++)
+			sum += (uint64_t)read_board(&view->workers[group].board->slots[slot], offset);
+	return (int64_t)sum;
+}
