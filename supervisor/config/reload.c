@@ -1,4 +1,4 @@
-/* From a new broker.ini to the settings in force; see reload.h. The table of keys, in draft.c, tells what a key needs. */
+/* From a new broker.ini to the settings in force; see reload.h. The table of keys, in defaults.c, tells what a key needs. */
 #include "supervisor/config/reload.h"
 
 #include <inttypes.h>
@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/log.h"
-#include "supervisor/config/draft.h"
+#include "supervisor/config/defaults.h"
 
 enum { TEXT_BYTES = 512 };	/* of a value: none is longer than INIFILE_VALUE_MAX, or a path in a data_dir of such a length */
 
@@ -20,25 +20,17 @@ struct comparison {
 /* ---- values ---- */
 
 static int64_t
-get_number(const void *base, const struct draft_key *key)
+get_number(const void *base, const struct key *key)
 {
 	int64_t number = 0;
 	int32_t small = 0;
 
-	if (key->store == INTO_INT64) {
+	if (key->size == sizeof(number)) {
 		memcpy(&number, (const char *)base + key->offset, sizeof(number));
 		return number;
 	}
 	memcpy(&small, (const char *)base + key->offset, sizeof(small));
 	return small;
-}
-
-static void
-copy_number(void *to, const void *from, const struct draft_key *key)
-{
-	size_t size = key->store == INTO_INT64 ? sizeof(int64_t) : sizeof(int32_t);
-
-	memcpy((char *)to + key->offset, (const char *)from + key->offset, size);
 }
 
 static void
@@ -53,7 +45,7 @@ print_listen(const struct settings *settings, char *to)
 static void
 print_value(const struct settings *settings, int name, char *to)
 {
-	const struct draft_key *key = draft_key(name);
+	const struct key *key = defaults_key(name);
 
 	switch (name) {
 	case KEY_LISTEN:
@@ -81,7 +73,7 @@ print_value(const struct settings *settings, int name, char *to)
 
 /* Counts a change and returns what becomes of it, in words. */
 static const char *
-count_change(struct reload_changes *changes, enum draft_change change, const char *section, const char *key)
+count_change(struct reload_changes *changes, enum key_change change, const char *section, const char *key)
 {
 	switch (change) {
 	case CHANGES_AT_ONCE:
@@ -103,7 +95,7 @@ compare_broker(const struct comparison *c)
 	char before[TEXT_BYTES], after[TEXT_BYTES];
 
 	for (int k = 0; k < KEY_COUNT; k++) {
-		const struct draft_key *key = draft_key(k);
+		const struct key *key = defaults_key(k);
 
 		if (key->place != IN_BROKER)
 			continue;
@@ -114,13 +106,13 @@ compare_broker(const struct comparison *c)
 		fprintf(c->report, "%s: %s -> %s (%s)\n", key->name, before, after,
 		    count_change(c->changes, key->change, "", key->name));
 		if (key->change != CHANGES_WITH_SERVICE)
-			copy_number(used, c->fresh, key);
+			defaults_copy(used, c->fresh, key);
 	}
 }
 
 /* A topic whose value changes as that of [log] does is told with it: nobody wants a line for each of a thousand topics. */
 static bool
-told_with_log(const struct comparison *c, const struct draft_key *key, const struct settings_topic *before,
+told_with_log(const struct comparison *c, const struct key *key, const struct settings_topic *before,
     const struct settings_topic *after)
 {
 	return get_number(&before->log, key) == get_number(&c->reload->settings->log, key) &&
@@ -128,7 +120,7 @@ told_with_log(const struct comparison *c, const struct draft_key *key, const str
 }
 
 static void
-tell_log(const struct comparison *c, const char *section, const struct draft_key *key, const struct log_settings *before,
+tell_log(const struct comparison *c, const char *section, const struct key *key, const struct log_settings *before,
     const struct log_settings *after)
 {
 	char texts[2][TEXT_BYTES];
@@ -152,7 +144,7 @@ compare_group(const struct comparison *c, const char *section, const struct sett
 	if (after->group >= 0)
 		snprintf(texts[1], TEXT_BYTES, "%" PRId32, after->group);
 	fprintf(c->report, "%s group: %s -> %s (%s)\n", section, texts[0], texts[1],
-	    count_change(c->changes, draft_key(KEY_GROUP)->change, section, "group"));
+	    count_change(c->changes, defaults_key(KEY_GROUP)->change, section, "group"));
 }
 
 /* `before` is a topic in force, and place `i` is its place in both lists. */
@@ -168,15 +160,15 @@ compare_topic(const struct comparison *c, int32_t i, const struct settings_topic
 	snprintf(section, sizeof(section), "[topic %s]", before->name);
 	compare_group(c, section, before, after);
 	for (int k = 0; k < KEY_COUNT; k++) {
-		const struct draft_key *key = draft_key(k);
+		const struct key *key = defaults_key(k);
 
 		if (key->place != IN_LOG || get_number(&before->log, key) == get_number(&after->log, key))
 			continue;
 		if (!told_with_log(c, key, before, after))
 			tell_log(c, section, key, &before->log, &after->log);
 		if (key->change != CHANGES_WITH_SERVICE) {
-			copy_number(&before->log, &after->log, key);
-			copy_number(&c->reload->topics->list[i].log, &after->log, key);
+			defaults_copy(&before->log, &after->log, key);
+			defaults_copy(&c->reload->topics->list[i].log, &after->log, key);
 		}
 	}
 }
@@ -217,7 +209,7 @@ static void
 compare_log(const struct comparison *c)
 {
 	for (int k = 0; k < KEY_COUNT; k++) {
-		const struct draft_key *key = draft_key(k);
+		const struct key *key = defaults_key(k);
 
 		if (key->place == IN_LOG && get_number(&c->reload->settings->log, key) != get_number(&c->fresh->log, key))
 			tell_log(c, "[log]", key, &c->reload->settings->log, &c->fresh->log);
@@ -229,10 +221,10 @@ static void
 take_log(const struct comparison *c)
 {
 	for (int k = 0; k < KEY_COUNT; k++) {
-		const struct draft_key *key = draft_key(k);
+		const struct key *key = defaults_key(k);
 
 		if (key->place == IN_LOG && key->change != CHANGES_WITH_SERVICE)
-			copy_number(&c->reload->settings->log, &c->fresh->log, key);
+			defaults_copy(&c->reload->settings->log, &c->fresh->log, key);
 	}
 }
 

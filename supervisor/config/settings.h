@@ -20,12 +20,20 @@ struct settings_address {
 	char *path;		/* NULL for TCP */
 };
 
+/* Where a value came from when the file was read. A reload does not update it. */
+struct settings_source {
+	int line;		/* 0 = not in the file */
+	char *text;		/* as -T prints it; NULL if the value is invalid or there is none */
+};
+
 struct settings_topic {
 	char name[CODEC_TOPIC_NAME_MAX + 1];
 	int32_t partition_count;
 	int32_t group;			/* -1 = spread over the workers */
 	int line;			/* of [topics], where it is named */
 	struct log_settings log;	/* effective: [topic NAME], else [log], else the default */
+	int section_line;		/* of [topic NAME] */
+	struct settings_source *sources;	/* one per key; NULL without [topic NAME] */
 };
 
 struct settings {
@@ -47,6 +55,7 @@ struct settings {
 	struct log_settings log;	/* [log], else the defaults: what topics get that say nothing else */
 	struct settings_topic *topics;	/* sorted by name in byte order */
 	int32_t topic_count;
+	struct settings_source *sources;	/* one per key in defaults.c; owns the texts of control and data_dir */
 };
 
 /*

@@ -1,10 +1,8 @@
 /*
- * Owns the notation of values: integers, sizes, times, words, addresses. Knows no key and no file.
+ * Owns the notation of values: integers, sizes, times, words, paths. Knows no key and no file.
  */
 #include "supervisor/config/values.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -38,17 +36,6 @@ static const struct unit time_units[] = {
 	{ "d", INT64_C(86400) * 1000000 },
 	{ NULL, 0 },
 };
-
-static const char separators[] = ", \t";
-
-static const char *
-fail(struct value_error *error, const char *what, const char *part, size_t part_length)
-{
-	error->what = what;
-	error->part = part;
-	error->part_length = part_length;
-	return what;
-}
 
 static const struct unit *
 find_unit(const struct unit *units, const char *name)
@@ -139,24 +126,6 @@ check_path(const struct value_rule *rule, const char *text)
 	return NULL;
 }
 
-static const char *
-parse_addresses(const struct value_rule *rule, const char *text, int64_t *number, struct value_error *error)
-{
-	struct value_address address;
-	const char *rest = text;
-	int result;
-
-	for (*number = 0; (result = value_next_address(&rest, &address, error)) > 0; ++*number) {
-		if (rule->kind == VALUE_ADDRESS && address.path != NULL)
-			return fail(error, "is not host:port", address.text, address.length);
-		if (rule->kind == VALUE_ADDRESS && *number > 0)
-			return fail(error, "is more than one address", text, strlen(text));
-	}
-	if (result < 0)
-		return error->what;
-	return *number == 0 ? fail(error, "names no address", text, strlen(text)) : NULL;
-}
-
 /* Is the text the rule's word for 0, such as "off"? A path keeps its case: "OFF" names a file. */
 static bool
 is_zero_word(const struct value_rule *rule, const char *text)
@@ -166,40 +135,28 @@ is_zero_word(const struct value_rule *rule, const char *text)
 	return (rule->kind == VALUE_SOCKET_PATH ? strcmp(text, rule->words) : strcasecmp(text, rule->words)) == 0;
 }
 
-int
-value_parse(const struct value_rule *rule, const char *text, int64_t *number, struct value_error *error)
+const char *
+value_parse(const struct value_rule *rule, const char *text, int64_t *number)
 {
-	const char *what = NULL;
-
-	*number = 0;
-	fail(error, NULL, text, strlen(text));
-	if (is_zero_word(rule, text))
-		return 0;
+	*number = !is_zero_word(rule, text);
+	if (*number == 0)
+		return NULL;
 	switch (rule->kind) {
 	case VALUE_COUNT:
-		what = parse_count(rule, text, number);
-		break;
+		return parse_count(rule, text, number);
 	case VALUE_SIZE:
-		what = parse_size(rule, text, number);
-		break;
+		return parse_size(rule, text, number);
 	case VALUE_TIME_US:
 	case VALUE_TIME_MS:
-		what = parse_time(rule, text, number);
-		break;
+		return parse_time(rule, text, number);
 	case VALUE_CHOICE:
-		what = parse_choice(rule, text, number);
-		break;
+		return parse_choice(rule, text, number);
 	case VALUE_PATH:
 	case VALUE_SOCKET_PATH:
-		what = check_path(rule, text);
-		break;
-	case VALUE_ADDRESS:
-	case VALUE_ADDRESSES:
-		what = parse_addresses(rule, text, number, error);
-		break;
+		return check_path(rule, text);
+	default:
+		return NULL;
 	}
-	error->what = what;
-	return what == NULL ? 0 : -1;
 }
 
 /* The largest unit of which `number` is a whole multiple. */
@@ -315,148 +272,4 @@ value_allowed(const struct value_rule *rule, char *to)
 		snprintf(to, room, "host:port, [v6]:port and unix:/path, with commas or blanks between them");
 		break;
 	}
-}
-
-static const char *
-parse_port(const char *text, size_t length, int *port)
-{
-	*port = 0;
-	if (length == 0)
-		return "names no port";
-	for (size_t i = 0; i < length; i++) {
-		if (text[i] < '0' || text[i] > '9')
-			return "has a port that is not a number";
-		*port = *port * 10 + (text[i] - '0');
-		if (*port > 65535)
-			return "has a port above 65535";
-	}
-	return NULL;
-}
-
-/* An IPv6 address as text, where a zone ("%eth0") may stand behind it. */
-static bool
-is_v6(const char *text, size_t length)
-{
-	const char *zone = memchr(text, '%', length);
-	char copy[INET6_ADDRSTRLEN];
-	struct in6_addr v6;
-
-	if (zone != NULL) {
-		if (zone + 1 == text + length)
-			return false;
-		length = (size_t)(zone - text);
-	}
-	if (length >= sizeof(copy))
-		return false;
-	memcpy(copy, text, length);
-	copy[length] = '\0';
-	return inet_pton(AF_INET6, copy, &v6) == 1;
-}
-
-/* A host's name, or an IPv4 address: what has only digits and dots must be one (inet_aton's "127.1" is not taken). */
-static const char *
-check_host(const char *text, size_t length)
-{
-	char copy[256];
-	struct in_addr v4;
-
-	if (length == 0)
-		return "names no host (0.0.0.0 is every IPv4 address, [::] every IPv6 address)";
-	if (length >= sizeof(copy))
-		return "has a host name that is too long";
-	memcpy(copy, text, length);
-	copy[length] = '\0';
-	if (strchr(copy, ':') != NULL)
-		return "has more than one ':' (an IPv6 address stands in brackets: [::1]:9092)";
-	if (strspn(copy, "0123456789.") == length)
-		return inet_pton(AF_INET, copy, &v4) == 1 ? NULL : "is not an IPv4 address";
-	if (strspn(copy, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-_") != length)
-		return "has a host name with other characters than A-Z a-z 0-9 . - _";
-	return NULL;
-}
-
-static const char *
-parse_v6(struct value_address *a)
-{
-	const char *end = memchr(a->text, ']', a->length), *behind = a->text + a->length;
-
-	if (end == NULL || end + 1 == behind || end[1] != ':')
-		return "is not [v6]:port";
-	a->host = a->text + 1;
-	a->host_length = (size_t)(end - a->host);
-	if (!is_v6(a->host, a->host_length))
-		return "is not an IPv6 address";
-	return parse_port(end + 2, (size_t)(behind - end - 2), &a->port);
-}
-
-static const char *
-parse_unix(struct value_address *a)
-{
-	size_t length = a->length - strlen("unix:");
-
-	if (length == 0)
-		return "names no path";
-	a->path = a->text + strlen("unix:");
-	return length > VALUE_SOCKET_PATH_MAX ? "is too long for a Unix socket (its path has at most 107 bytes)" : NULL;
-}
-
-static const char *
-parse_host_port(struct value_address *a)
-{
-	const char *colon = memrchr(a->text, ':', a->length), *what;
-
-	if (colon == NULL)
-		return "names no port";
-	a->host = a->text;
-	a->host_length = (size_t)(colon - a->text);
-	what = check_host(a->host, a->host_length);
-	return what != NULL ? what : parse_port(colon + 1, (size_t)(a->text + a->length - colon - 1), &a->port);
-}
-
-int
-value_next_address(const char **rest, struct value_address *address, struct value_error *error)
-{
-	struct value_address a = { .text = *rest + strspn(*rest, separators) };
-	const char *what;
-
-	a.length = strcspn(a.text, separators);
-	*rest = a.text + a.length;
-	if (a.length == 0)
-		return 0;
-	if (strncmp(a.text, "unix:", 5) == 0)
-		what = parse_unix(&a);
-	else if (a.text[0] == '[')
-		what = parse_v6(&a);
-	else
-		what = parse_host_port(&a);
-	*address = a;
-	if (what != NULL)
-		fail(error, what, a.text, a.length);
-	return what == NULL ? 1 : -1;
-}
-
-/* The same host in other words: "::1" and "0:0:0:0:0:0:0:1". */
-static bool
-same_v6(const struct value_address *a, const struct value_address *b)
-{
-	char copies[2][INET6_ADDRSTRLEN];
-	struct in6_addr v6[2];
-
-	if (a->host_length >= sizeof(copies[0]) || b->host_length >= sizeof(copies[1]))
-		return false;
-	snprintf(copies[0], sizeof(copies[0]), "%.*s", (int)a->host_length, a->host);
-	snprintf(copies[1], sizeof(copies[1]), "%.*s", (int)b->host_length, b->host);
-	return inet_pton(AF_INET6, copies[0], &v6[0]) == 1 && inet_pton(AF_INET6, copies[1], &v6[1]) == 1 &&
-	    memcmp(&v6[0], &v6[1], sizeof(v6[0])) == 0;
-}
-
-bool
-value_same_address(const struct value_address *a, const struct value_address *b)
-{
-	if (a->path != NULL || b->path != NULL)
-		return a->path != NULL && b->path != NULL && a->length == b->length &&
-		    memcmp(a->text, b->text, a->length) == 0;
-	if (a->port != b->port || a->port == 0)
-		return false;
-	return (a->host_length == b->host_length && strncasecmp(a->host, b->host, a->host_length) == 0) || same_v6(a, b);
 }

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "supervisor/config/draft.h"
+#include "supervisor/config/defaults.h"
 #include "supervisor/config/placement.h"
 #include "tests/kit/unit.h"
 
@@ -103,8 +103,8 @@ end(void)
 START_TEST(every_key_has_a_class)
 {
 	for (int k = 0; k < KEY_COUNT; k++)
-		ck_assert_msg(draft_key(k)->change >= CHANGES_AT_ONCE && draft_key(k)->change <= CHANGES_WITH_SERVICE, "%s",
-		    draft_key(k)->name);
+		ck_assert_msg(defaults_key(k)->change >= CHANGES_AT_ONCE && defaults_key(k)->change <= CHANGES_WITH_SERVICE, "%s",
+		    defaults_key(k)->name);
 }
 END_TEST
 

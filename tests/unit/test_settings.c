@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "supervisor/config/draft.h"
+#include "supervisor/config/defaults.h"
 #include "tests/kit/unit.h"
 
 #define FILE_NAME "broker.ini"
@@ -530,7 +530,7 @@ START_TEST(manual_tells_what_a_change_takes)
 	starts[CHANGES_WITH_SERVICE + 1] = strstr(starts[CHANGES_WITH_SERVICE], "\n.El\n");
 	ck_assert_ptr_nonnull(starts[CHANGES_WITH_SERVICE + 1]);
 	for (int k = 0; k < KEY_COUNT; k++) {
-		const struct draft_key *key = draft_key(k);
+		const struct key *key = defaults_key(k);
 		char *line = format_text("\n.Ic %s ", key->name), *found = strstr(starts[CHANGES_AT_ONCE], line);
 
 		ck_assert_msg(found != NULL && found >= starts[key->change] && found < starts[key->change + 1], "%s", key->name);
