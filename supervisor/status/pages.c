@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
+#include "supervisor/workers/heartbeat.h"
 
 enum { LINE_BYTES = 512 };
 
@@ -53,11 +54,7 @@ reason(struct page *page, int *count, const char *format, ...)
 int64_t
 pages_heartbeat_age_ns(const struct pages_view *view, int32_t number)
 {
-	int64_t heartbeat_ns = board_get(&view->workers[number].board->worker->heartbeat_ns);
-
-	if (heartbeat_ns <= 0)
-		return -1;
-	return heartbeat_ns < view->now_ns ? view->now_ns - heartbeat_ns : 0;
+	return heartbeat_age_ns(board_get(&view->workers[number].board->worker->heartbeat_ns), view->now_ns);
 }
 
 static bool
@@ -89,8 +86,8 @@ static void
 worker_health(struct page *page, int *count, const struct pages_view *view, int32_t number, int64_t since_ns)
 {
 	const struct pages_worker *worker = &view->workers[number];
-	int64_t silence_s = pages_heartbeat_age_ns(view, number) / CLOCK_NS_PER_S;
-	bool missed = !is_alive(view, number, since_ns) && silence_s >= PAGES_MISSED_S;
+	int64_t beat_ns = board_get(&worker->board->worker->heartbeat_ns);
+	int64_t silence_s = heartbeat_age_ns(beat_ns, view->now_ns) / CLOCK_NS_PER_S;
 
 	if (worker->waiting_for_disk)
 		reason(page, count, "worker %d: waiting for the disk (%s)", (int)number, restart_state_name(worker->state));
@@ -99,7 +96,7 @@ worker_health(struct page *page, int *count, const struct pages_view *view, int3
 		    restart_state_name(worker->state));
 	else if (worker->state != RESTART_SERVING && !takes_over(view, worker))
 		reason(page, count, "worker %d: down (%s)", (int)number, restart_state_name(worker->state));
-	else if (silence_s >= PAGES_SILENT_S || missed)
+	else if (heartbeat_judge(beat_ns, view->now_ns) >= (is_alive(view, number, since_ns) ? HEARTBEAT_SILENT : HEARTBEAT_LATE))
 		reason(page, count, "worker %d: gives no sign of life for %lld s", (int)number, (long long)silence_s);
 }
 

@@ -55,8 +55,6 @@ struct pages_view {
 };
 
 enum {
-	PAGES_MISSED_S = 2,		/* after that, one that should have given a sign of life has not */
-	PAGES_SILENT_S = 5,		/* a serving worker whose loop has not turned for so long is reported */
 	PAGES_TAKEOVER_S = 5,		/* a planned restart takes milliseconds: it is reported when clients wait for longer */
 	PAGES_REASONS_MAX = 100,	/* lines of reasons in /healthz; then their number */
 };
