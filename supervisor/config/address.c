@@ -54,11 +54,11 @@ parse_host_port(char *text, struct settings_address *address)
 	if (*text == '\0')
 		return "names no host (0.0.0.0 is every IPv4 address, [::] every IPv6 address)";
 	if (strchr(text, ':') != NULL)
-		return "has more than one ':' (an IPv6 address stands in brackets: [::1]:9092)";
+		return "has more than one ':' (put an IPv6 address in brackets: [::1]:9092)";
 	if (text[strspn(text, "0123456789.")] == '\0' && inet_pton(AF_INET, text, &v4) != 1)
 		return "is not an IPv4 address";
 	if (text[strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-_")] != '\0')
-		return "has a host name with other characters than A-Z a-z 0-9 . - _";
+		return "has a host name with characters other than A-Z a-z 0-9 . - _";
 	return parse_port(colon + 1, address);
 }
 

@@ -135,12 +135,12 @@ take_section(struct reader *r, char *text, char *to, size_t room)
 		wrong(r, NULL, "a section without a name (write '[NAME]')");
 		name = NULL;
 	} else if (end - name > INIFILE_NAME_MAX) {
-		wrong(r, NULL, "a section's name of %td bytes is too long (at most %d)", end - name, INIFILE_NAME_MAX);
+		wrong(r, NULL, "a section name of %td bytes is too long (at most %d)", end - name, INIFILE_NAME_MAX);
 		name = NULL;
 	} else {
 		strip_end(name, (size_t)(end - name));
 		if (end[1] != '\0')
-			wrong(r, NULL, "text behind ']' (only a comment may stand there, begun by ' ;')");
+			wrong(r, NULL, "text after ']' (remove it, or start a comment with ' ;')");
 	}
 	r->handler->section(r->user, r->line, name);
 }
@@ -167,7 +167,7 @@ take_entry(struct reader *r, char *text, char *to, size_t room)
 	else if (strlen(text) > INIFILE_NAME_MAX)
 		wrong(r, NULL, "a key of %zu bytes is too long (at most %d)", strlen(text), INIFILE_NAME_MAX);
 	else if (*value == ';' || *value == '#')
-		wrong(r, text, "%s: '%c' begins no comment here, and no value (a comment needs a blank before it)", text, *value);
+		wrong(r, text, "%s: '%c' cannot start a value (quote the value; a comment needs a blank before it)", text, *value);
 	else if (length > INIFILE_VALUE_MAX)
 		wrong(r, text, "%s: a value of %zu bytes is too long (at most %d)", text, length, INIFILE_VALUE_MAX);
 	else {
@@ -188,7 +188,7 @@ take_line(struct reader *r, char *text, size_t length, char *to, size_t room)
 		length--;
 	text[length] = '\0';
 	if (strlen(text) != length) {
-		wrong(r, NULL, "a NUL byte in this line (the file is text)");
+		wrong(r, NULL, "a NUL byte in this line (remove it)");
 		return;
 	}
 	body = skip_blanks(text);
@@ -197,7 +197,7 @@ take_line(struct reader *r, char *text, size_t length, char *to, size_t room)
 	strip_comment(body);
 	control = find_control(body);
 	if (control != 0)
-		wrong(r, NULL, "a control character, 0x%02x, in this line (the file is text)", control);
+		wrong(r, NULL, "a control character, 0x%02x, in this line (remove it)", control);
 	else if (*body == '[')
 		take_section(r, body, to, room);
 	else

@@ -129,7 +129,7 @@ take_key(struct parser *p, int line, int k, const char *text)
 	struct value value = { 0 };
 
 	if (first != 0)
-		problems_add(p->problems, line, "key '%s' is repeated (the first is in line %d; remove one)", key->name, first);
+		problems_add(p->problems, line, "key '%s' is repeated (the first is on line %d; remove one)", key->name, first);
 	else
 		find_source(p, k)->line = line;
 	if (parse_value(p, line, key->name, &key->rule, text, &value) && first == 0)
@@ -162,8 +162,8 @@ check_metadata_size(struct parser *p, const struct settings_topic *topic)
 		return;
 	p->metadata_bytes += codec_metadata_topic_bytes(2, strlen(topic->name), topic->partition_count);
 	if (p->metadata_bytes > CODEC_ANSWER_MAX_BYTES)
-		problems_add(p->problems, topic->line, "with the %d partitions of topic '%s' a METADATA answer for all topics is "
-		    "longer than the %d bytes that clients take (fewer topics or partitions, about %d in all)",
+		problems_add(p->problems, topic->line, "with the %d partitions of topic '%s' a METADATA reply for all topics is "
+		    "longer than the %d bytes that clients accept (use fewer partitions, at most about %d in all)",
 		    topic->partition_count, topic->name, CODEC_ANSWER_MAX_BYTES, CODEC_ANSWER_MAX_BYTES / 24);
 }
 
@@ -175,7 +175,7 @@ take_topic(struct parser *p, int line, const char *name, const char *text)
 	struct value count = { 0 };
 
 	if (!codec_topic_name_valid(name, strlen(name)))
-		problems_add(p->problems, line, "'%s' is not a topic's name (1 to %d characters out of A-Z a-z 0-9 . _ -, "
+		problems_add(p->problems, line, "'%s' is not a valid topic name (1 to %d characters from A-Z a-z 0-9 . _ -, "
 		    "and neither '.' nor '..')", name, CODEC_TOPIC_NAME_MAX);
 	if (!parse_value(p, line, name, &rule, text, &count))
 		count.number = 1;
@@ -208,7 +208,7 @@ report_unknown_topic(struct parser *p, int line, const char *name)
 	for (int32_t i = 0; i < p->settings->topic_count && p->settings->topic_count <= SUGGESTION_TOPICS_MAX; i++)
 		best = problems_suggest(name, p->settings->topics[i].name, best);
 	if (!codec_topic_name_valid(name, strlen(name)))
-		problems_add(p->problems, line, "[topic %s]: '%s' is not a topic's name (write [topic NAME])", name, name);
+		problems_add(p->problems, line, "[topic %s]: '%s' is not a valid topic name (write [topic NAME])", name, name);
 	else if (best != NULL)
 		problems_add(p->problems, line, "[topic %s]: no such topic in [topics] (did you mean '%s'?)", name, best);
 	else
@@ -225,7 +225,7 @@ join_section(struct parser *p, struct settings_topic *section)
 	if (topic == NULL)
 		report_unknown_topic(p, section->line, section->name);
 	else if (topic->sources != NULL)
-		problems_add(p->problems, section->line, "section [topic %s] is repeated (the first is in line %d; make them one)",
+		problems_add(p->problems, section->line, "section [topic %s] is repeated (the first is on line %d; merge them)",
 		    section->name, topic->section_line);
 	else {
 		for (int k = 0; k < KEY_COUNT; k++)
@@ -249,7 +249,7 @@ finish_topics(struct parser *p)
 		if (compare_names(first, topic) != 0)
 			first = topic;
 		if (first != topic)
-			problems_add(p->problems, topic->line, "topic '%s' is repeated (the first is in line %d; remove one)",
+			problems_add(p->problems, topic->line, "topic '%s' is repeated (the first is on line %d; remove one)",
 			    first->name, first->line);
 	}
 	for (int32_t i = 0; i < p->section_count; i++)
@@ -304,9 +304,9 @@ take_section(void *user, int line, const char *name)
 	else if (p->place == NOWHERE && best != NULL)
 		problems_add(p->problems, line, "unknown section [%s] (did you mean [%s]?)", name, best);
 	else if (p->place == NOWHERE)
-		problems_add(p->problems, line, "unknown section [%s] (there are [broker], [topics], [log] and [topic NAME])", name);
+		problems_add(p->problems, line, "unknown section [%s] (allowed: [broker], [topics], [log] and [topic NAME])", name);
 	else if (p->first_lines[p->place] != 0)
-		problems_add(p->problems, line, "section [%s] is repeated (the first is in line %d; make them one)", name,
+		problems_add(p->problems, line, "section [%s] is repeated (the first is on line %d; merge them)", name,
 		    p->first_lines[p->place]);
 	else
 		p->first_lines[p->place] = line;
@@ -339,11 +339,11 @@ report_unknown_key(struct parser *p, int line, const char *name, const char *hom
 		if (fits_section(p, k))
 			best = problems_suggest(name, defaults_key(k)->name, best);
 	if (home != NULL)
-		problems_add(p->problems, line, "unknown key '%s' in [%s] (it belongs into [%s])", name, p->place_name, home);
+		problems_add(p->problems, line, "unknown key '%s' in [%s] (move it to [%s])", name, p->place_name, home);
 	else if (best != NULL)
 		problems_add(p->problems, line, "unknown key '%s' in [%s] (did you mean '%s'?)", name, p->place_name, best);
 	else
-		problems_add(p->problems, line, "unknown key '%s' in [%s] (broker.ini(5) tells all of them)", name, p->place_name);
+		problems_add(p->problems, line, "unknown key '%s' in [%s] (broker.ini(5) lists the keys)", name, p->place_name);
 }
 
 static void
@@ -355,7 +355,7 @@ take_entry(void *user, int line, const char *name, const char *text)
 
 	p->place_empty = false;
 	if (p->place_line == 0)
-		problems_add(p->problems, line, "key '%s' stands before the first section (write [%s] above it)", name,
+		problems_add(p->problems, line, "key '%s' comes before the first section (write [%s] above it)", name,
 		    home != NULL ? home : "broker");
 	else if (p->place == IN_TOPICS)
 		take_topic(p, line, name, text);

@@ -20,7 +20,7 @@ check_buffer(const struct settings *settings, struct problems *problems)
 	value_print_size(settings->max_frame_bytes, texts[1], sizeof(texts[1]));
 	value_print_size(4 * settings->max_frame_bytes, texts[2], sizeof(texts[2]));
 	problems_add(problems, buffer->line != 0 ? buffer->line : frame->line,
-	    "buffer_bytes: %s%s is less than four frames of max_frame_bytes, %s%s (allowed: from %s)", texts[0],
+	    "buffer_bytes: %s%s is less than four frames of max_frame_bytes, %s%s (raise it to at least %s)", texts[0],
 	    buffer->line != 0 ? "" : ", the default,", texts[1], frame->line != 0 ? "" : ", the default", texts[2]);
 }
 
@@ -54,7 +54,7 @@ derive_workers(struct settings *settings, struct problems *problems)
 
 		if (topic->group >= asked)
 			problems_add(problems, topic->sources[KEY_GROUP].line,
-			    "group: '%d' is not below workers, which is %d%s (allowed: 0 to %d, or workers from %d on)",
+			    "group: '%d' is not below workers, which is %d%s (allowed: 0 to %d, or raise workers to %d)",
 			    topic->group, asked, automatic ? ", the number of processors" : "", asked - 1, topic->group + 1);
 	}
 }
@@ -69,7 +69,7 @@ derive_control(struct settings *settings, struct problems *problems)
 	settings->control = source->text = problems_check_memory(problems, defaults_find_control(settings->data_dir));
 	if (settings->control != NULL && strlen(settings->control) > VALUE_SOCKET_PATH_MAX)
 		problems_add(problems, settings->sources[KEY_DATA_DIR].line,
-		    "data_dir: '%s', where the control socket goes by default, is too long for a Unix socket "
+		    "data_dir: '%s', the default control socket, is too long for a Unix socket "
 		    "(set control to a path of at most %d bytes, or to off)", settings->control, VALUE_SOCKET_PATH_MAX);
 }
 
@@ -91,14 +91,14 @@ check_addresses(const struct settings *settings, struct problems *problems)
 		const struct settings_address *address = &settings->listen[i];
 
 		if (is_among(address, settings->listen, i))
-			problems_add(problems, line, "listen: '%s' is there twice (remove one)", address->text);
+			problems_add(problems, line, "listen: '%s' is listed twice (remove one)", address->text);
 		if (address->path != NULL && settings->control != NULL && strcmp(settings->control, address->path) == 0)
 			problems_add(problems, settings->sources[KEY_CONTROL].line,
-			    "control: '%s' is in listen too (take another path)", settings->control);
+			    "control: '%s' is also in listen (use another path)", settings->control);
 	}
 	if (settings->http.text != NULL && is_among(&settings->http, settings->listen, settings->listen_count))
 		problems_add(problems, http_line != 0 ? http_line : line,
-		    "http: '%s' is there twice, it is in listen too (remove one)", settings->http.text);
+		    "http: '%s' is also in listen (use another port)", settings->http.text);
 }
 
 int

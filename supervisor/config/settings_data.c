@@ -180,7 +180,7 @@ tell_topic(const struct settings *settings, const char *path, const struct stray
 
 	if (topic == NULL) {
 		fprintf(warnings, "topic '%s' is on disk (%zu partition%s, the last in %s/%s-%d) and not in [topics] of %s: "
-		    "left alone (add it there to serve it)\n", highest->topic, count, count == 1 ? "" : "s", data_dir,
+		    "ignored (add it there to serve it)\n", highest->topic, count, count == 1 ? "" : "s", data_dir,
 		    highest->topic, highest->partition, path);
 		return 0;
 	}
@@ -189,8 +189,8 @@ tell_topic(const struct settings *settings, const char *path, const struct stray
 	if (highest->unreadable != 0)
 		fprintf(errors, "cannot be read: %s ", strerror(highest->unreadable));
 	else
-		fprintf(errors, "is there ");
-	fprintf(errors, "(set it to %d or more, or move the directories from %s-%d on away)\n", highest->partition + 1,
+		fprintf(errors, "exists ");
+	fprintf(errors, "(set it to %d or more, or move %s-%d and higher out of data_dir)\n", highest->partition + 1,
 	    topic->name, topic->partition_count);
 	return -1;
 }

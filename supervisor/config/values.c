@@ -85,10 +85,22 @@ parse_size(const struct value_rule *rule, const char *text, int64_t *number)
 }
 
 static const char *
+explain_time(const char *text)
+{
+	const char *unit = text + strspn(text, "0123456789. \t");
+
+	if (text[strspn(text, "0123456789")] == '\0')
+		return "has no unit";
+	if (unit > text && (strcmp(unit, "M") == 0 || strncasecmp(unit, "mo", 2) == 0 || strncasecmp(unit, "y", 1) == 0))
+		return "is not a time; write a minute as 1min, a month as 30d, a year as 365d";
+	return "is not a time";
+}
+
+static const char *
 parse_time(const struct value_rule *rule, const char *text, int64_t *number)
 {
 	if (units_parse_time(text, UNITS_REQUIRED, number) != 0)
-		return take_digits(&text, number) && *text == '\0' ? "has no unit" : "is not a time";
+		return explain_time(text);
 	if (rule->kind == VALUE_TIME_MS && *number != INT64_MAX) {
 		if (*number % 1000 != 0)
 			return "is not a whole number of milliseconds";
@@ -220,24 +232,14 @@ value_normalize(const struct value_rule *rule, const char *text, int64_t number,
 	return to;
 }
 
-static void
-allowed_range(const struct value_rule *rule, const struct unit *units, int64_t factor, const char *what, char *to,
-    size_t room)
-{
-	char min[32], max[32];
-
-	print_scaled(units, rule->min * factor, min, sizeof(min));
-	print_scaled(units, rule->max * factor, max, sizeof(max));
-	snprintf(to, room, "a %s from %s to %s in", what, min, max);
-	for (; units->name != NULL; units++)
-		snprintf(to + strlen(to), room - strlen(to), " %s", units->name);
-}
-
 void
 value_allowed(const struct value_rule *rule, char *to)
 {
 	size_t room = VALUE_ALLOWED_BYTES, length;
+	char min[32], max[32];
 
+	value_print(rule, rule->min, min, sizeof(min));
+	value_print(rule, rule->max, max, sizeof(max));
 	if (rule->words != NULL) {
 		snprintf(to, room, rule->kind == VALUE_CHOICE ? "%s" : "%s, or ", rule->words);
 		length = strlen(to);
@@ -246,16 +248,14 @@ value_allowed(const struct value_rule *rule, char *to)
 	}
 	switch (rule->kind) {
 	case VALUE_COUNT:
-		snprintf(to, room, "a number from %lld to %lld", (long long)rule->min, (long long)rule->max);
+		snprintf(to, room, "a number from %s to %s", min, max);
 		break;
 	case VALUE_SIZE:
-		allowed_range(rule, size_units, 1, "size", to, room);
+		snprintf(to, room, "a size from %s to %s in B KiB MiB GiB TiB kB MB GB TB", min, max);
 		break;
 	case VALUE_TIME_US:
-		allowed_range(rule, time_units, 1, "time", to, room);
-		break;
 	case VALUE_TIME_MS:
-		allowed_range(rule, time_units, 1000, "time", to, room);
+		snprintf(to, room, "a time from %s to %s in us ms s min h d w", min, max);
 		break;
 	case VALUE_CHOICE:
 		break;

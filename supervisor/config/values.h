@@ -32,7 +32,7 @@ enum { VALUE_SOCKET_PATH_MAX = 107, VALUE_ALLOWED_BYTES = 200 };
 /* Returns NULL, or what is wrong ("has no unit"). The number of a path or an address is 1; address.c checks addresses. */
 const char *value_parse(const struct value_rule *rule, const char *text, int64_t *number);
 
-/* Writes what the rule allows, "off, or a time from 1ms to 1d in us ms s min h d", into a buffer of
+/* Writes what the rule allows, "off, or a time from 1ms to 1d in us ms s min h d w", into a buffer of
  * VALUE_ALLOWED_BYTES. */
 void value_allowed(const struct value_rule *rule, char *to);
 

@@ -112,7 +112,7 @@ put_head(struct tables *tables)
 	page_print(&tables->page, "logbroker %s, pid %lld, up %s, %s\n", view->version, (long long)view->pid,
 	    duration(up, (view->now_ns - view->started_ns) / CLOCK_NS_PER_S),
 	    view->stopping ? "stopping" : view->ready ? "ready" : "starting: the workers open their logs");
-	page_print(&tables->page, "connections  %lld open, %lld of them wait for a worker; %lld have come, %lld were refused\n",
+	page_print(&tables->page, "connections  %lld open, %lld waiting for a worker; %lld accepted, %lld refused\n",
 	    (long long)view->connections, (long long)view->connections_parked, (long long)view->connections_accepted,
 	    (long long)view->connections_refused);
 }
@@ -128,12 +128,12 @@ put_traffic(struct tables *tables)
 	page_print(&tables->page, "produced     %lld records, %s%s%s\n", (long long)now->produced_records,
 	    size(bytes, (double)now->produced_bytes), rate(tables, per_second, now->produced_records, before->produced_records),
 	    byte_rate(tables, bytes_per_second, now->produced_bytes, before->produced_bytes));
-	page_print(&tables->page, "fetched      %s%s; %lld requests wait for records\n", size(bytes, (double)now->fetched_bytes),
+	page_print(&tables->page, "fetched      %s%s; %lld requests waiting for records\n", size(bytes, (double)now->fetched_bytes),
 	    byte_rate(tables, bytes_per_second, now->fetched_bytes, before->fetched_bytes),
 	    (long long)counters_sum_workers(tables->view, OF_WORKER(fetch_held)));
 	page_print(&tables->page, "requests     %lld%s\n", (long long)now->requests,
 	    rate(tables, per_second, now->requests, before->requests));
-	page_print(&tables->page, "barriers     %lld, %lld failed%s", (long long)now->barriers,
+	page_print(&tables->page, "flushes      %lld, %lld failed%s", (long long)now->barriers,
 	    (long long)counters_sum_workers(tables->view, OF_WORKER(fsync_failures)),
 	    rate(tables, per_second, now->barriers, before->barriers));
 	if (have_rates(tables) && now->barriers > before->barriers)
@@ -149,11 +149,11 @@ put_disk(struct tables *tables)
 
 	if (tables->view->data_free_bytes >= 0)
 		size(free_bytes, (double)tables->view->data_free_bytes);
-	page_print(&tables->page, "disk         %s free, %s of records, %s not forced yet\n", free_bytes,
+	page_print(&tables->page, "disk         %s free, %s of records, %s not yet flushed\n", free_bytes,
 	    size(records, (double)counters_sum_partitions(tables->view, OF_PARTITION(size_bytes))),
 	    size(unsynced, (double)counters_sum_partitions(tables->view, OF_PARTITION(unsynced_bytes))));
 	if (have_rates(tables))
-		page_print(&tables->page, "             (per second: over the last %.1f s)\n",
+		page_print(&tables->page, "             (rates over the last %.1f s)\n",
 		    (double)(tables->rates->now->at_ns - tables->rates->before->at_ns) / CLOCK_NS_PER_S);
 }
 
@@ -231,7 +231,7 @@ put_last_restart(struct tables *tables, const struct pages_worker *worker)
 	page_print(&tables->page, "; last %s %s ago", restart_reason_name(worker->last_reason),
 	    duration(ago, ago_ms > 0 ? ago_ms / 1000 : 0));
 	if (worker->last_pause_ns >= 0)
-		page_print(&tables->page, ", away for %.1f ms", (double)worker->last_pause_ns / CLOCK_NS_PER_MS);
+		page_print(&tables->page, ", paused for %.1f ms", (double)worker->last_pause_ns / CLOCK_NS_PER_MS);
 }
 
 /* What a planned restart would change. */

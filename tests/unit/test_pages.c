@@ -528,7 +528,7 @@ START_TEST(status_tables)
 	ck_assert_int_eq(rates_take(&rates, &topics, list, view.now_ns), 0);
 	page = render_text(&rates);
 	assert_holds(page, "produced     500 records, 4.0 MiB; 250.0/s, 2.0 MiB/s\n");
-	assert_holds(page, "barriers     10, 0 failed; 5.0/s, 1.50 ms each\n");
+	assert_holds(page, "flushes      10, 0 failed; 5.0/s, 1.50 ms each\n");
 	assert_holds(page, "over the last 2.0 s)\n");
 	assert_holds(page, "      250.0      2.0 MiB\n");
 	free(page);

@@ -208,7 +208,7 @@ START_TEST(an_error_applies_nothing)
 {
 	write_changed("workers = 2", "workers = 2\nmax_connections = 7\nrention = 1\nlog_level = loud");
 	ck_assert_int_eq(apply(), -1);
-	ck_assert_str_eq(report, FILE_NAME ":8: unknown key 'rention' in [broker] (broker.ini(5) tells all of them)\n"
+	ck_assert_str_eq(report, FILE_NAME ":8: unknown key 'rention' in [broker] (broker.ini(5) lists the keys)\n"
 	    FILE_NAME ":9: log_level: 'loud' is not known (allowed: error|warning|info|debug)\n");
 	ck_assert_int_eq(settings.max_connections, 10000);
 	ck_assert_int_eq(generation, 0);

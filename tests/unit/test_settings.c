@@ -193,39 +193,39 @@ static const struct key_row rows[] = {
 	    "names no port", "", "" },
 	{ "broker", "max_connections", "10000", "a number from 1 to 1000000", "1", "1000000", "0", "1000001", COUNT,
 	    "", "" },
-	{ "broker", "max_frame_bytes", "8MiB", "a size from 1KiB to 1GiB in B KiB MiB GiB TiB", "1024", "1073741824B",
+	{ "broker", "max_frame_bytes", "8MiB", "a size from 1KiB to 1GiB in B KiB MiB GiB TiB kB MB GB TB", "1024", "1073741824B",
 	    "1023", "1073741825", SIZE, "", "buffer_bytes = 4GiB\n" },
-	{ "broker", "buffer_bytes", "256MiB", "a size from 4KiB to 1TiB in B KiB MiB GiB TiB", "4096", "1024GiB",
+	{ "broker", "buffer_bytes", "256MiB", "a size from 4KiB to 1TiB in B KiB MiB GiB TiB kB MB GB TB", "4096", "1024GiB",
 	    "4095",
 	    "1099511627777", SIZE, "", "max_frame_bytes = 1KiB\n" },
-	{ "broker", "max_fetch_wait", "60s", "a time from 1ms to 1d in us ms s min h d", "1000us", "24h", "0ms",
+	{ "broker", "max_fetch_wait", "60s", "a time from 1ms to 1d in us ms s min h d w", "1000us", "24h", "0ms",
 	    "86400001ms", TIME, "", "" },
-	{ "broker", "request_timeout", "30s", "a time from 1ms to 1d in us ms s min h d", "1ms", "1440min", "0s",
+	{ "broker", "request_timeout", "30s", "a time from 1ms to 1d in us ms s min h d w", "1ms", "1440min", "0s",
 	    "86400001ms", TIME, "", "" },
-	{ "broker", "idle_timeout", "off", "off, or a time from 1ms to 365d in us ms s min h d", "1ms", "365d", "0ms",
+	{ "broker", "idle_timeout", "off", "off, or a time from 1ms to 365d in us ms s min h d w", "1ms", "365d", "0ms",
 	    "31536001s", TIME, "", "" },
-	{ "broker", "drain_timeout", "10s", "a time from 1ms to 1d in us ms s min h d", "1ms", "1d", "0d", "86400001ms",
+	{ "broker", "drain_timeout", "10s", "a time from 1ms to 1d in us ms s min h d w", "1ms", "1d", "0d", "86400001ms",
 	    TIME, "", "" },
 	{ "broker", "log_level", "info", "error|warning|info|debug", "error", "debug", "", "", WORD, "", "" },
 	{ "log", "write_mode", "file", "file|mapped", "mapped", "mapped", "", "", WORD, "", "" },
 	{ "log", "record_format", "crc32c", "plain|crc32c", "plain", "crc32c", "", "", WORD, "", "" },
-	{ "log", "segment_bytes", "512MiB", "a size from 1KiB to 1TiB in B KiB MiB GiB TiB", "1KiB", "1TiB", "1023B",
+	{ "log", "segment_bytes", "512MiB", "a size from 1KiB to 1TiB in B KiB MiB GiB TiB kB MB GB TB", "1KiB", "1TiB", "1023B",
 	    "1099511627777B", SIZE, "", "" },
-	{ "log", "segment_age", "off", "off, or a time from 1s to 36500d in us ms s min h d", "1s", "36500d", "999ms",
+	{ "log", "segment_age", "off", "off, or a time from 1s to 36500d in us ms s min h d w", "1s", "36500d", "999ms",
 	    "36501d", TIME, "", "" },
-	{ "log", "index_interval_bytes", "4KiB", "a size from 64B to 1GiB in B KiB MiB GiB TiB", "64", "1GiB", "63",
+	{ "log", "index_interval_bytes", "4KiB", "a size from 64B to 1GiB in B KiB MiB GiB TiB kB MB GB TB", "64", "1GiB", "63",
 	    "1073741825", SIZE, "", "" },
-	{ "log", "flush_interval", "1s", "off, or a time from 1ms to 1d in us ms s min h d", "1ms", "1d", "999us",
+	{ "log", "flush_interval", "1s", "off, or a time from 1ms to 1d in us ms s min h d w", "1ms", "1d", "999us",
 	    "86400000001us", TIME, "", "" },
 	{ "log", "flush_records", "off", "off, or a number from 1 to 2147483647", "1", "2147483647", "0", "2147483648",
 	    COUNT, "", "" },
 	{ "log", "visibility", "written", "written|durable", "durable", "durable", "", "", WORD, "", "" },
-	{ "log", "retention_bytes", "off", "off, or a size from 1B to 1048576TiB in B KiB MiB GiB TiB", "1",
+	{ "log", "retention_bytes", "off", "off, or a size from 1B to 1048576TiB in B KiB MiB GiB TiB kB MB GB TB", "1",
 	    "1048576TiB",
 	    "0", "1048577TiB", SIZE, "", "" },
-	{ "log", "retention_age", "off", "off, or a time from 1s to 36500d in us ms s min h d", "1s", "36500d", "999ms",
+	{ "log", "retention_age", "off", "off, or a time from 1s to 36500d in us ms s min h d w", "1s", "36500d", "999ms",
 	    "36501d", TIME, "", "" },
-	{ "log", "retention_check_interval", "30s", "a time from 1ms to 1d in us ms s min h d", "1ms", "1d", "0ms",
+	{ "log", "retention_check_interval", "30s", "a time from 1ms to 1d in us ms s min h d w", "1ms", "1d", "0ms",
 	    "86400001ms", TIME, "", "" },
 	{ "topic t", "group", "", "a number from 0 to 1023", "0", "1023", "", "1024", COUNT,
 	    "[broker]\nworkers = 1024\n", "" },
@@ -296,7 +296,7 @@ START_TEST(key_mistyped)
 {
 	const struct key_row *row = &rows[_i];
 	static const char *const bad[] = { "foobar", "-1", "+1", "0x10", "1e3", "1.5", "1_000", "on", "1 0",
-	    "10 Kbit", "1,5KiB", "1 s s", "1 month", "ms", "KiB" };
+	    "10 Kbit", "1,5KiB", "1 s s", "1 fortnight", "ms", "KiB" };
 
 	if (row->mistyped[0] == '\0')
 		return;		/* any text is a path */
@@ -348,6 +348,15 @@ START_TEST(key_overflow)
 }
 END_TEST
 
+START_TEST(months_and_years_get_a_hint)
+{
+	expect_error_with("[log]\nretention_age = 1M\n" TOPIC_T, 2, "a month as 30d");
+	expect_error_with("[log]\nretention_age = 1 month\n" TOPIC_T, 2, "a month as 30d");
+	expect_error_with("[log]\nretention_age = 1y\n" TOPIC_T, 2, "a year as 365d");
+	expect_error_with("[log]\nretention_age = yes\n" TOPIC_T, 2, "is not a time (allowed");
+}
+END_TEST
+
 /* What counts milliseconds takes no finer time, and does not round one. */
 START_TEST(milliseconds_are_whole)
 {
@@ -355,7 +364,7 @@ START_TEST(milliseconds_are_whole)
 	    "1500us\n",
 	    FILE_NAME ":2: request_timeout: '1500us' is not a whole number of milliseconds (allowed: a time from 1ms "
 	    "to 1d in "
-	    "us ms s min h d)\n");
+	    "us ms s min h d w)\n");
 }
 END_TEST
 
@@ -385,7 +394,7 @@ START_TEST(key_repeated)
 	int line;
 
 	config = config_of(row, twice, &line);
-	expected = format_text(FILE_NAME ":%d: key '%s' is repeated (the first is in line %d; remove one)\n", line + 1,
+	expected = format_text(FILE_NAME ":%d: key '%s' is repeated (the first is on line %d; remove one)\n", line + 1,
 	    row->name, line);
 	expect_errors(config, expected);
 	free(config);
@@ -403,7 +412,7 @@ START_TEST(key_in_wrong_section)
 	for (size_t s = 0; s < 3; s++) {
 		size_t home = strcmp(row->section, "broker") == 0 ? 0 : strcmp(row->section, "log") == 0 ? 1 : 2;
 		char *config = format_text(TOPIC_T "[%s]\n%s = %s\n", sections[s], row->name, row->least);
-		char *what = format_text("unknown key '%s' in [%s] (it belongs into [%s])", row->name, sections[s],
+		char *what = format_text("unknown key '%s' in [%s] (move it to [%s])", row->name, sections[s],
 		    homes[home]);
 
 		if (s != home && !(home == 1 && s == 2))
@@ -761,7 +770,7 @@ START_TEST(workers_and_groups)
 		settings_free(&s);
 	}
 	expect_errors("[broker]\nworkers = 2\n[topics]\na = 5\n[topic a]\ngroup = 2\n",
-	    FILE_NAME ":6: group: '2' is not below workers, which is 2 (allowed: 0 to 1, or workers from 3 on)\n");
+	    FILE_NAME ":6: group: '2' is not below workers, which is 2 (allowed: 0 to 1, or raise workers to 3)\n");
 	expect_error_with("[topics]\na = 5\n[topic a]\ngroup = 1023\n", 4, ", the number of processors");
 }
 END_TEST
@@ -771,12 +780,12 @@ START_TEST(buffer_holds_four_frames)
 	expect_taken("[broker]\nmax_frame_bytes = 64MiB\n" TOPIC_T);
 	expect_errors("[broker]\nmax_frame_bytes = 67108865\n" TOPIC_T,
 	    FILE_NAME ":2: buffer_bytes: 256MiB, the default, is less than four frames of max_frame_bytes, 67108865B "
-	    "(allowed: from 268435460B)\n");
+	    "(raise it to at least 268435460B)\n");
 	expect_errors("[broker]\nbuffer_bytes = 33554431\n" TOPIC_T,
 	    FILE_NAME ":2: buffer_bytes: 33554431B is less than four frames of max_frame_bytes, 8MiB, the default "
-	    "(allowed: from 32MiB)\n");
+	    "(raise it to at least 32MiB)\n");
 	expect_taken("[broker]\nbuffer_bytes = 32MiB\n" TOPIC_T);
-	expect_error_with("[broker]\nmax_frame_bytes = 2KiB\nbuffer_bytes = 8191\n" TOPIC_T, 3, "(allowed: from 8KiB)");
+	expect_error_with("[broker]\nmax_frame_bytes = 2KiB\nbuffer_bytes = 8191\n" TOPIC_T, 3, "(raise it to at least 8KiB)");
 	expect_taken("[broker]\nmax_frame_bytes = 2KiB\nbuffer_bytes = 8KiB\n" TOPIC_T);
 }
 END_TEST
@@ -790,12 +799,12 @@ START_TEST(metadata_fits_an_answer)
 	expect_taken(config);	/* 8,388,608 bytes */
 	free(config);
 	config = format_text("%ssixteen-letters. = 49526\n", start);
-	expect_error_with(config, 5, "a METADATA answer for all topics is longer than the 8388608 bytes");
+	expect_error_with(config, 5, "a METADATA reply for all topics is longer than the 8388608 bytes");
 	free(config);
 	config = format_text("%sd = 49527\ne = 1\n", start);
 	expect_errors(config,
-	    FILE_NAME ":5: with the 49527 partitions of topic 'd' a METADATA answer for all topics is "
-	    "longer than the 8388608 bytes that clients take (fewer topics or partitions, about 349525 in all)\n");
+	    FILE_NAME ":5: with the 49527 partitions of topic 'd' a METADATA reply for all topics is "
+	    "longer than the 8388608 bytes that clients accept (use fewer partitions, at most about 349525 in all)\n");
 	free(config);
 }
 END_TEST
@@ -898,12 +907,12 @@ START_TEST(listen_addresses)
 		    "is not an IPv6 address" },
 		{ "127.1:1", "is not an IPv4 address" }, { "256.0.0.1:1", "is not an IPv4 address" },
 		    { "1.2.3.4.5:1", "IPv4" },
-		{ "h/x:1", "other characters" }, { "tcp://h:1", "has more than one ':'" }, { "*:1",
-		    "other characters" },
+		{ "h/x:1", "characters other than" }, { "tcp://h:1", "has more than one ':'" }, { "*:1",
+		    "characters other than" },
 		{ "off", "names no port" }, { "unix:", "names no path" }, { "good:1,bad", "'bad' names no port" },
-		{ "h:1,H:1", "'H:1' is there twice" }, { "h:1,i:1,h:1", "'h:1' is there twice" },
-		{ "[::1]:5,[0:0:0:0:0:0:0:1]:5", "is there twice" }, { "unix:/a unix:/a", "'unix:/a' is there twice" },
-		{ "h:1,h:01", "is there twice" }, { "h:9092;x", "not a number" },
+		{ "h:1,H:1", "'H:1' is listed twice" }, { "h:1,i:1,h:1", "'h:1' is listed twice" },
+		{ "[::1]:5,[0:0:0:0:0:0:0:1]:5", "is listed twice" }, { "unix:/a unix:/a", "'unix:/a' is listed twice" },
+		{ "h:1,h:01", "is listed twice" }, { "h:9092;x", "not a number" },
 	};
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
@@ -918,8 +927,8 @@ START_TEST(http_address)
 	    "off, or one host:port or [v6]:port)\n");
 	expect_error_with("[broker]\nhttp = unix:/x\n" TOPIC_T, 2, "http: 'unix:/x' is not host:port");
 	expect_error_with("[broker]\nlisten = a:1 b:2\nhttp = b:2\n" TOPIC_T, 3,
-	    "http: 'b:2' is there twice, it is in listen too");
-	expect_error_with("[broker]\nlisten = 127.0.0.1:9093\n" TOPIC_T, 2, "http: '127.0.0.1:9093' is there twice");
+	    "http: 'b:2' is also in listen");
+	expect_error_with("[broker]\nlisten = 127.0.0.1:9093\n" TOPIC_T, 2, "http: '127.0.0.1:9093' is also in listen");
 	expect_taken("[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\n" TOPIC_T);
 }
 END_TEST
@@ -940,7 +949,7 @@ START_TEST(socket_paths_fit)
 	config = format_text("[broker]\ncontrol = %sp\n" TOPIC_T, path);
 	expect_error_with(config, 2, "is too long for a Unix socket (allowed: off, or a path of at most 107 bytes)");
 	free(config);
-	expect_error_with("[broker]\nlisten = unix:/x\ncontrol = /x\n" TOPIC_T, 3, "control: '/x' is in listen too");
+	expect_error_with("[broker]\nlisten = unix:/x\ncontrol = /x\n" TOPIC_T, 3, "control: '/x' is also in listen");
 	expect_taken("[broker]\nlisten = unix:/x\ncontrol = /xy\n" TOPIC_T);
 	free(path);
 }
@@ -995,7 +1004,7 @@ START_TEST(long_lines)
 	free(config);
 	config = format_text(TOPIC_T "%s = 1\n[%s]\n", comment, comment);
 	expect_errors(config, FILE_NAME ":3: a key of 5000 bytes is too long (at most 255)\n" FILE_NAME
-	    ":4: a section's name of 5000 bytes is too long (at most 255)\n");
+	    ":4: a section name of 5000 bytes is too long (at most 255)\n");
 	free(config);
 	free(longest);
 	free(comment);
@@ -1019,7 +1028,7 @@ START_TEST(long_topic_names)
 	settings_free(&s);
 	free(config);
 	config = format_text("[topics]\n%sn = 1\n", name);
-	expect_error_with(config, 2, "is not a topic's name (1 to 249 characters");
+	expect_error_with(config, 2, "is not a valid topic name (1 to 249 characters");
 	free(config);
 	free(name);
 	free(other);
@@ -1033,10 +1042,10 @@ START_TEST(nul_bytes)
 {
 	char *errors = errors_of_bytes(nul_line, sizeof(nul_line) - 1);
 
-	ck_assert_str_eq(errors, FILE_NAME ":2: a NUL byte in this line (the file is text)\n");
+	ck_assert_str_eq(errors, FILE_NAME ":2: a NUL byte in this line (remove it)\n");
 	free(errors);
 	errors = errors_of_bytes(nul_comment, sizeof(nul_comment) - 1);
-	ck_assert_str_eq(errors, FILE_NAME ":1: a NUL byte in this line (the file is text)\n");
+	ck_assert_str_eq(errors, FILE_NAME ":1: a NUL byte in this line (remove it)\n");
 	free(errors);
 }
 END_TEST
@@ -1044,10 +1053,10 @@ END_TEST
 START_TEST(control_characters)
 {
 	expect_errors("[broker]\nworkers = 1\rlisten = h:1\n" TOPIC_T,
-	    FILE_NAME ":2: a control character, 0x0d, in this line (the file is text)\n");
+	    FILE_NAME ":2: a control character, 0x0d, in this line (remove it)\n");
 	expect_errors("[broker]\ndata_dir = /x\033[2J\n" TOPIC_T,
-	    FILE_NAME ":2: a control character, 0x1b, in this line (the file is text)\n");
-	expect_errors("\f\n" TOPIC_T, FILE_NAME ":1: a control character, 0x0c, in this line (the file is text)\n");
+	    FILE_NAME ":2: a control character, 0x1b, in this line (remove it)\n");
+	expect_errors("\f\n" TOPIC_T, FILE_NAME ":1: a control character, 0x0c, in this line (remove it)\n");
 	expect_taken("; \a\r tolerated here\n" TOPIC_T);
 }
 END_TEST
@@ -1063,7 +1072,7 @@ END_TEST
 
 START_TEST(text_behind_section)
 {
-	static const char what[] = "text behind ']' (only a comment may stand there, begun by ' ;')\n";
+	static const char what[] = "text after ']' (remove it, or start a comment with ' ;')\n";
 	char *expected = format_text(FILE_NAME ":1: %s", what);
 
 	expect_errors("[topics] t = 1\nu = 1\n", expected);
@@ -1088,7 +1097,7 @@ START_TEST(broken_sections)
 	expect_errors(TOPIC_T "[Logs]\nx = 0\n", FILE_NAME ":3: unknown section [Logs] (did you mean [log]?)\n");
 	expect_errors(TOPIC_T "[topict]\nx = 0\n", FILE_NAME ":3: unknown section [topict] (did you mean [topics]?)\n");
 	expect_errors(TOPIC_T "[storage]\nx = 0\n",
-	    FILE_NAME ":3: unknown section [storage] (there are [broker], [topics], [log] and [topic NAME])\n");
+	    FILE_NAME ":3: unknown section [storage] (allowed: [broker], [topics], [log] and [topic NAME])\n");
 }
 END_TEST
 
@@ -1112,13 +1121,13 @@ START_TEST(comments_behind_values)
 
 	expect_errors("[broker]\nworkers = 2 # two\ndata_dir = /x #1\ncontrol = # off\nlog_level =#debug\n" TOPIC_T,
 	    FILE_NAME ":4: control: no value (allowed: off, or a path of at most 107 bytes)\n"
-	    FILE_NAME ":5: log_level: '#' begins no comment here, and no value (a comment needs a blank before it)\n");
+	    FILE_NAME ":5: log_level: '#' cannot start a value (quote the value; a comment needs a blank before it)\n");
 	expect_errors("[broker]\nhttp =;off\n" TOPIC_T,
-	    FILE_NAME ":2: http: ';' begins no comment here, and no value (a comment needs a blank before it)\n");
+	    FILE_NAME ":2: http: ';' cannot start a value (quote the value; a comment needs a blank before it)\n");
 	/* A key whose line was refused for its comment counts as given. */
 	expect_errors("[topics]\nt =# one\n[topic t]\ngroup = 3\n[broker]\nworkers =# four\n",
-	    FILE_NAME ":2: t: '#' begins no comment here, and no value (a comment needs a blank before it)\n"
-	    FILE_NAME ":6: workers: '#' begins no comment here, and no value (a comment needs a blank before it)\n");
+	    FILE_NAME ":2: t: '#' cannot start a value (quote the value; a comment needs a blank before it)\n"
+	    FILE_NAME ":6: workers: '#' cannot start a value (quote the value; a comment needs a blank before it)\n");
 	read_config("[broker]\ndata_dir = /a;b#c\t; comment ; and more # here\n" TOPIC_T, &s);
 	ck_assert_str_eq(s.data_dir, "/a;b#c");
 	settings_free(&s);
@@ -1133,15 +1142,15 @@ START_TEST(sections_empty_or_repeated)
 	    "it)\n");
 	expect_errors("[topics]\n", FILE_NAME ":1: section [topics] is empty (add a line 'NAME = partitions')\n");
 	expect_errors("[log]\nflush_records = 5\n" TOPIC_T "[log]\nflush_interval = 5\n[topics]\nu = 2\n",
-	    FILE_NAME ":5: section [log] is repeated (the first is in line 1; make them one)\n"
+	    FILE_NAME ":5: section [log] is repeated (the first is on line 1; merge them)\n"
 	    FILE_NAME ":6: flush_interval: '5' has no unit (allowed: off, or a time from 1ms to 1d in us ms s min h "
-	    "d)\n"
-	    FILE_NAME ":7: section [topics] is repeated (the first is in line 3; make them one)\n");
+	    "d w)\n"
+	    FILE_NAME ":7: section [topics] is repeated (the first is on line 3; merge them)\n");
 	expect_errors(TOPIC_T "[topic t]\nflush_records = 5\n[topic t]\nflush_records = 6\n",
-	    FILE_NAME ":5: section [topic t] is repeated (the first is in line 3; make them one)\n");
+	    FILE_NAME ":5: section [topic t] is repeated (the first is on line 3; merge them)\n");
 	expect_errors("[topics]\nt = 1\nu = 1\nt = 1\nt = 2\n",
-	    FILE_NAME ":4: topic 't' is repeated (the first is in line 2; remove one)\n"
-	    FILE_NAME ":5: topic 't' is repeated (the first is in line 2; remove one)\n");
+	    FILE_NAME ":4: topic 't' is repeated (the first is on line 2; remove one)\n"
+	    FILE_NAME ":5: topic 't' is repeated (the first is on line 2; remove one)\n");
 }
 END_TEST
 
@@ -1171,7 +1180,7 @@ START_TEST(topics_missing)
 	expect_errors("; nothing\n\n", expected);
 	expect_errors("[broker]\nworkers = 1\n[topic t]\ngroup = 0\n", expected);
 	expect_errors("workers = 1\n",
-	    FILE_NAME ":1: key 'workers' stands before the first section (write [broker] above it)\n"
+	    FILE_NAME ":1: key 'workers' comes before the first section (write [broker] above it)\n"
 	    FILE_NAME ": no topics (add a section [topics] with a line 'NAME = partitions')\n");
 }
 END_TEST
@@ -1191,8 +1200,8 @@ START_TEST(topic_without_partitions)
 	    FILE_NAME ":3: [topic ordres]: no such topic in [topics] (did you mean 'orders'?)\n"
 	    FILE_NAME ":5: [topic foo]: no such topic in [topics] (add 'foo = partitions' there)\n");
 	expect_errors(TOPIC_T "[topic a b]\ngroup = 0\n[topic t!]\ngroup = 0\n",
-	    FILE_NAME ":3: [topic a b]: 'a b' is not a topic's name (write [topic NAME])\n"
-	    FILE_NAME ":5: [topic t!]: 't!' is not a topic's name (write [topic NAME])\n");
+	    FILE_NAME ":3: [topic a b]: 'a b' is not a valid topic name (write [topic NAME])\n"
+	    FILE_NAME ":5: [topic t!]: 't!' is not a valid topic name (write [topic NAME])\n");
 }
 END_TEST
 
@@ -1256,7 +1265,7 @@ START_TEST(bug_I1_unknown_key)
 	expect_errors("[broker]\nLISSEN = a:1\nlog_levl = info\nfrobnicate = 1\n" TOPIC_T "[topic t]\ngruop = 0\n",
 	    FILE_NAME ":2: unknown key 'LISSEN' in [broker] (did you mean 'listen'?)\n"
 	    FILE_NAME ":3: unknown key 'log_levl' in [broker] (did you mean 'log_level'?)\n"
-	    FILE_NAME ":4: unknown key 'frobnicate' in [broker] (broker.ini(5) tells all of them)\n"
+	    FILE_NAME ":4: unknown key 'frobnicate' in [broker] (broker.ini(5) lists the keys)\n"
 	    FILE_NAME ":8: unknown key 'gruop' in [topic t] (did you mean 'group'?)\n");
 }
 END_TEST
@@ -1284,13 +1293,13 @@ START_TEST(bug_I2_all_errors_in_one_run)
 	expect_errors("[topic nobody]\ngroup = 9\n[log]\nretention_age = 7\n[broker]\nbuffer_bytes = 4KiB\nhttp = x\n"
 	    "[topics]\na = 1\n../b = 2\na = 3\n[topic a]\n",
 	    FILE_NAME ":1: [topic nobody]: no such topic in [topics] (add 'nobody = partitions' there)\n"
-	    FILE_NAME ":4: retention_age: '7' has no unit (allowed: off, or a time from 1s to 36500d in us ms s min h d)\n"
+	    FILE_NAME ":4: retention_age: '7' has no unit (allowed: off, or a time from 1s to 36500d in us ms s min h d w)\n"
 	    FILE_NAME ":6: buffer_bytes: 4KiB is less than four frames of max_frame_bytes, 8MiB, the default "
-	    "(allowed: from 32MiB)\n"
+	    "(raise it to at least 32MiB)\n"
 	    FILE_NAME ":7: http: 'x' names no port (allowed: off, or one host:port or [v6]:port)\n"
-	    FILE_NAME ":10: '../b' is not a topic's name (1 to 249 characters out of A-Z a-z 0-9 . _ -, and neither "
+	    FILE_NAME ":10: '../b' is not a valid topic name (1 to 249 characters from A-Z a-z 0-9 . _ -, and neither "
 	    "'.' nor '..')\n"
-	    FILE_NAME ":11: topic 'a' is repeated (the first is in line 9; remove one)\n"
+	    FILE_NAME ":11: topic 'a' is repeated (the first is on line 9; remove one)\n"
 	    FILE_NAME ":12: section [topic a] is empty (remove it)\n");
 }
 END_TEST
@@ -1352,7 +1361,7 @@ START_TEST(bug_I5_topic_names)
 
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		config = format_text("[topics]\n%s = 1\n", bad[i]);
-		expect_error_with(config, 2, "is not a topic's name");
+		expect_error_with(config, 2, "is not a valid topic name");
 		free(config);
 	}
 	expect_taken("[topics]\n... = 1\n.a = 1\n-rf = 1\n_ = 1\n");
@@ -1548,18 +1557,18 @@ START_TEST(data_directory)
 	write_bytes("data/a-24", "", 0);
 	expect_data("a = 12\n", "", "");
 	expect_data("b = 1\na = 9\n",
-	    FILE_NAME ":5: a: fewer partitions than on disk, 9 are configured and data/a-11 is there "
-	    "(set it to 12 or more, or move the directories from a-9 on away)\n", "");
+	    FILE_NAME ":5: a: fewer partitions than on disk, 9 are configured and data/a-11 exists "
+	    "(set it to 12 or more, or move a-9 and higher out of data_dir)\n", "");
 	make_partition("old-0", SEGMENT);
 	make_partition("a-1-0", SEGMENT);
 	make_partition("old-1", SEGMENT);
 	expect_data("a = 11\n",
-	    FILE_NAME ":4: a: fewer partitions than on disk, 11 are configured and data/a-11 is there "
-	    "(set it to 12 or more, or move the directories from a-11 on away)\n",
+	    FILE_NAME ":4: a: fewer partitions than on disk, 11 are configured and data/a-11 exists "
+	    "(set it to 12 or more, or move a-11 and higher out of data_dir)\n",
 	    "topic 'a-1' is on disk (1 partition, the last in data/a-1-0) and not in [topics] of " FILE_NAME
-	    ": left alone (add it there to serve it)\n"
+	    ": ignored (add it there to serve it)\n"
 	    "topic 'old' is on disk (2 partitions, the last in data/old-1) and not in [topics] of " FILE_NAME
-	    ": left alone (add it there to serve it)\n");
+	    ": ignored (add it there to serve it)\n");
 }
 END_TEST
 
@@ -1572,10 +1581,10 @@ START_TEST(data_directory_errors_in_order)
 	make_partition("a-5", SEGMENT);
 	make_partition("z-1", SEGMENT);
 	expect_data("z = 1\na = 5\n",
-	    FILE_NAME ":4: z: fewer partitions than on disk, 1 are configured and data/z-1 is there "
-	    "(set it to 2 or more, or move the directories from z-1 on away)\n"
-	    FILE_NAME ":5: a: fewer partitions than on disk, 5 are configured and data/a-5 is there "
-	    "(set it to 6 or more, or move the directories from a-5 on away)\n", "");
+	    FILE_NAME ":4: z: fewer partitions than on disk, 1 are configured and data/z-1 exists "
+	    "(set it to 2 or more, or move z-1 and higher out of data_dir)\n"
+	    FILE_NAME ":5: a: fewer partitions than on disk, 5 are configured and data/a-5 exists "
+	    "(set it to 6 or more, or move a-5 and higher out of data_dir)\n", "");
 }
 END_TEST
 
@@ -1596,7 +1605,7 @@ START_TEST(data_directory_unreadable)
 		ck_assert_int_eq(seteuid(65534), 0);
 	expect_data("a = 1\n",
 	    FILE_NAME ":4: a: fewer partitions than on disk, 1 are configured and data/a-3 cannot be read: "
-	    "Permission denied (set it to 4 or more, or move the directories from a-1 on away)\n", "");
+	    "Permission denied (set it to 4 or more, or move a-1 and higher out of data_dir)\n", "");
 	ck_assert_int_eq(seteuid(user), 0);
 	ck_assert_int_eq(chmod("data/a-3", 0755), 0);
 }
@@ -1728,6 +1737,7 @@ settings_suite(void)
 	tcase_add_loop_test(keys, key_mistyped, 0, ROW_COUNT);
 	tcase_add_loop_test(keys, key_overflow, 0, ROW_COUNT);
 	tcase_add_test(keys, milliseconds_are_whole);
+	tcase_add_test(keys, months_and_years_get_a_hint);
 	tcase_add_loop_test(keys, key_empty, 0, ROW_COUNT);
 	tcase_add_loop_test(keys, key_repeated, 0, ROW_COUNT);
 	tcase_add_loop_test(keys, key_in_wrong_section, 0, ROW_COUNT);
