@@ -373,7 +373,7 @@ END_TEST
 enum { SMALL_BATCH = 500000, LARGE_BATCH = 7900000, TAIL = 1000 };	/* together more than is staged */
 
 /*
- * room_to_stage and produce_write_all: a batch for which there is no room behind what was staged in the same turn. With
+ * room_to_stage and step_woken: a batch for which there is no room behind what was staged in the same turn. With
  * flush_interval = off nothing else wakes its producer.
  */
 START_TEST(stalled_producer_is_woken)

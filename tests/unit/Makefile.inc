@@ -26,5 +26,5 @@ suites += \
 	client/tool/tool.c
 %C%_test_steps_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns -Wl,--wrap=clock_wall_ms
 
-test_scripts += %D%/headers.sh %D%/portable.sh
+test_scripts += %D%/headers.sh %D%/layers.sh %D%/portable.sh
 EXTRA_DIST += %D%/byte_order.c
