@@ -26,7 +26,7 @@ libworker_a_SOURCES =
 libsupervisor_a_SOURCES =
 liboffline_a_SOURCES =
 
-EXTRA_DIST = COPYING README quickstart runtests .ci/run .clang-tidy etc/broker.ini
+EXTRA_DIST = COPYING HACKING README quickstart runtests .ci/run .clang-tidy etc/broker.ini
 
 include common/Makefile.inc
 include supervisor/Makefile.inc
