@@ -471,9 +471,9 @@ say_totals(const struct produce *produce)
 		    produce->acknowledged + produce->unknown, tool_plural(produce->acknowledged + produce->unknown), not_sent);
 		return;
 	}
-	tool_say("%" PRId64 " record%s acknowledged, %" PRId64 " refused, %" PRId64 " sent without an answer, "
-	    "%" PRId64 " read and not sent", produce->acknowledged, tool_plural(produce->acknowledged), produce->refused,
-	    produce->unknown, not_sent);
+	/* Scripts read this line to resume, so its form is fixed. */
+	tool_say("%" PRId64 " records acknowledged, %" PRId64 " refused, %" PRId64 " sent without an answer, "
+	    "%" PRId64 " read and not sent", produce->acknowledged, produce->refused, produce->unknown, not_sent);
 	if (produce->unknown > 0)
 		tool_say("the first without an answer is input record %" PRId64 "; it may or may not be in the log",
 		    produce->first_unknown);

@@ -73,7 +73,7 @@ put_step_text(struct page *page, const struct orders_step *step)
 	switch (step->outcome) {
 	case ORDERS_REPLACED:
 		if (step->pause_ns == -1)
-			page_print(page, "worker %d: replaced, but one of its processes died meanwhile: clients were cut\n",
+			page_print(page, "worker %d: replaced, but the old or new process died and its clients were disconnected\n",
 			    (int)step->worker);
 		else
 			page_print(page, "worker %d: replaced, its clients waited %.1f ms\n", (int)step->worker,

@@ -54,7 +54,7 @@ on_progress(void *context, const struct orders_progress *progress, const struct 
 		fprintf(to, "not restarted: %s; workers that run go on with the settings they have, until they are restarted\n",
 		    step->why);
 	else if (step->pause_ns == -1)
-		fputs("restarted with the new settings, but one of its processes died meanwhile: clients were cut\n", to);
+		fputs("restarted with the new settings, but the old or new process died and its clients were disconnected\n", to);
 	else
 		fprintf(to, "restarted with the new settings, its clients waited %.1f ms\n",
 		    (double)step->pause_ns / CLOCK_NS_PER_MS);

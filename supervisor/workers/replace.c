@@ -164,7 +164,7 @@ replace_refusal(int error)
 	case EBUSY:
 		return "it is being replaced already";
 	case ENOTCONN:
-		return "it does not serve now, and is started again by itself";
+		return "not running; the supervisor is already restarting it";
 	case ESHUTDOWN:
 		return "the broker stops";
 	case EINPROGRESS:

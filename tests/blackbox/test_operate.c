@@ -516,7 +516,7 @@ START_TEST(exit_3_a_worker_that_is_away)
 	kill(worker, SIGKILL);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_up", "worker=\"0\"", 0, SOON_MS));
 	tool("restart-worker 0", 3);
-	expect_said("worker 0: it does not serve now, and is started again by itself");
+	expect_said("worker 0: not running; the supervisor is already restarting it");
 	procs_gate_open(&gate);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_up", "worker=\"0\"", 1, SOON_MS));
 	stop();

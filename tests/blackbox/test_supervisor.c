@@ -1652,7 +1652,7 @@ START_TEST(D03_an_order_tells_that_the_old_one_died)
 	who_serves(fd, "i", &pid);
 	give_order(&broker, "/workers/0/restart", "", answer, sizeof(answer));
 	ck_assert_ptr_nonnull(strstr(answer, " 200 "));
-	ck_assert_ptr_nonnull(strstr(answer, "worker 0: replaced, but one of its processes died meanwhile: clients were cut\n"));
+	ck_assert_ptr_nonnull(strstr(answer, "worker 0: replaced, but the old or new process died and its clients were disconnected\n"));
 	close(fd);
 	fd = connect_to(&broker);
 	send_text(fd, "g0dx");

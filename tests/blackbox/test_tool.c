@@ -613,7 +613,7 @@ START_TEST(produce_record_without_key_is_told_with_its_place)
 	expect_code(7);
 	expect_said("record 2 at byte 4 has no key");
 	expect_said("--key-delim ':' is not in it\n");
-	expect_said("1 record acknowledged");
+	expect_said("1 records acknowledged");
 	run_tool(&run, fake.address, "produce --key-delim : t", "none\n", 5);
 	expect_code(2);
 	run_tool(&run, fake.address, "produce --key-delim \\t t", "a\tb\n", 4);
@@ -727,7 +727,7 @@ START_TEST(exit_7_connection_lost_while_the_input_pauses)
 	waitid(P_PID, (id_t)run.pid, &(siginfo_t){ 0 }, WEXITED | WNOWAIT);	/* by itself: its input is still open */
 	run_end(&run);
 	expect_code(7);
-	expect_said("1 record acknowledged");
+	expect_said("1 records acknowledged");
 	expect_said("input record 2");
 	fake_stop(&fake);
 }
@@ -1415,7 +1415,7 @@ START_TEST(produce_bad_jsonl_input_is_told_with_its_place)
 	run_tool(&run, fake.address, "produce --framing jsonl t", input, sizeof input - 1);
 	expect_code(7);
 	expect_said("neither payload nor payload_base64, at byte 16");
-	expect_said("1 record acknowledged");
+	expect_said("1 records acknowledged");
 	ck_assert_int_eq(fake.partitions[0].end, 1);
 	fake_stop(&fake);
 }

@@ -25,7 +25,7 @@ roll_failed(struct lane *lane, bool with_batch, int error)
 
 	if (partition_failed(lane->log)) {
 		board_add(&lane->worker->counters->fsync_failures, 1);
-		lane_count_error(lane, BOARD_ROLL);
+		lane_report(lane, BOARD_ROLL, error, "cannot begin a new segment", "check the disk");
 	} else {
 		lane_report(lane, BOARD_ROLL, error, "cannot begin a new segment",
 		    "waiting records are refused, and the next write tries again");
