@@ -41,12 +41,13 @@ folder_keeps_its_rules() {
 
 # modules_form_no_circle FOLDER...: tsort names the objects that use each other's symbols.
 modules_form_no_circle() {
-	local source
+	local source nm
+	read -ra nm <<<"${NM:-nm}"	# libtool adds an option for another format
 	cd "$build"
 	for source in $(cd "$top" && find "$@" -name '*.c'); do
 		source=${source%.c}
 		find "${source%/*}" -maxdepth 1 \( -name "${source##*/}.o" -o -name "*-${source##*/}.o" \)
-	done | xargs "${NM:-nm}" -APg |
+	done | xargs "${nm[0]}" -APg |
 	    awk '$3 == "U" { used[$1 " " $2] } $3 ~ /[TDBR]/ { home[$2] = $1 }
 		END { for (use in used) { split(use, part); if (part[2] in home) print part[1], home[part[2]] } }' | tsort >/dev/null
 }
