@@ -1665,7 +1665,7 @@ START_TEST(D03_an_order_tells_that_the_old_one_died)
 	who_serves(fd, "i", &pid);
 	edit(&broker, "1a max_fetch_wait = 7s");
 	give_order(&broker, "/reload", "", answer, sizeof(answer));
-	ck_assert_ptr_nonnull(strstr(answer, "worker 0: restarted with the new settings, but one of its processes died"));
+	ck_assert_ptr_nonnull(strstr(answer, "worker 0: restarted with the new settings, but the old or new process died"));
 	ck_assert_ptr_nonnull(strstr(answer, "worker 1: restarted with the new settings, its clients waited "));
 	close(fd);
 	stop(&broker);
