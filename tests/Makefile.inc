@@ -36,7 +36,7 @@ unit_programs = \
 	%D%/unit/test_caches %D%/unit/test_topics %D%/unit/test_partition %D%/unit/test_damage %D%/unit/test_walk \
 	%D%/unit/test_checkpoint %D%/unit/test_framing %D%/unit/test_settings %D%/unit/test_segment %D%/unit/test_slice \
 	%D%/unit/test_roll %D%/unit/test_recovery %D%/unit/test_retention %D%/unit/test_upkeep %D%/unit/test_failed \
-	%D%/unit/test_backoff %D%/unit/test_opening %D%/unit/test_index_file %D%/unit/test_sealed_list \
+	%D%/unit/test_backoff %D%/unit/test_opening %D%/unit/test_index_file %D%/unit/test_survey %D%/unit/test_conversion %D%/unit/test_manifest \
 	%D%/unit/test_stop_marker %D%/unit/test_channel %D%/unit/test_codec %D%/unit/test_commit %D%/unit/test_crc32c \
 	%D%/unit/test_fetch %D%/unit/test_hold %D%/unit/test_jobs %D%/unit/test_lib_accumulator %D%/unit/test_lib_codec \
 	%D%/unit/test_lib_connecting %D%/unit/test_lib_connection %D%/unit/test_lib_cursor %D%/unit/test_lib_event \
@@ -47,14 +47,15 @@ unit_programs = \
 # With ThreadSanitizer.
 threaded_programs = \
 	%D%/blackbox/test_scenarios %D%/blackbox/test_retention_broker %D%/unit/test_board %D%/unit/test_jobs \
-	%D%/unit/test_sealed_list %D%/blackbox/test_lib_threaded
+	%D%/unit/test_manifest %D%/blackbox/test_lib_threaded
 # For the coverage of the storage.
 covering_programs = \
 	%D%/faults/test_storage_faults %D%/faults/test_life %D%/faults/test_powercut %D%/faults/test_order \
 	%D%/unit/test_partition %D%/unit/test_damage %D%/unit/test_caches %D%/unit/test_topics %D%/unit/test_segment \
 	%D%/unit/test_slice %D%/unit/test_roll %D%/unit/test_recovery %D%/unit/test_retention %D%/unit/test_upkeep \
 	%D%/unit/test_failed %D%/unit/test_mapped %D%/unit/test_backoff %D%/unit/test_opening %D%/unit/test_index_file \
-	%D%/unit/test_sealed_list %D%/unit/test_stop_marker %D%/unit/test_commit %D%/unit/test_produce \
+	%D%/unit/test_survey %D%/unit/test_conversion \
+	%D%/unit/test_manifest %D%/unit/test_stop_marker %D%/unit/test_commit %D%/unit/test_produce \
 	%D%/unit/test_hold %D%/unit/test_fetch %D%/unit/test_jobs %D%/unit/test_unwritten
 covered_sources = \
 	worker/requests/append.c worker/requests/drain.c worker/requests/flush.c worker/requests/rolling.c \
@@ -62,7 +63,7 @@ covered_sources = \
 	worker/storage/partition.c worker/storage/segment.c worker/storage/roll.c worker/recovery/recovery.c \
 	worker/recovery/cut.c worker/requests/commit.c worker/requests/produce.c worker/requests/lane.c \
 	worker/requests/opening.c worker/storage/direct.c worker/storage/store.c worker/storage/mapping.c \
-	worker/storage/index_file.c worker/storage/sealed_list.c worker/recovery/stop_marker.c \
+	worker/storage/index_file.c worker/storage/manifest.c worker/recovery/stop_marker.c \
 	worker/storage/retention.c worker/storage/upkeep.c
 list-unit:
 	@echo $(unit_programs)

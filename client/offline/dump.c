@@ -16,7 +16,6 @@
 #include "client/tool/text.h"
 #include "client/tool/tool.h"
 #include "common/bytes.h"
-#include "worker/recovery/listing.h"
 #include "worker/storage/segment.h"
 #include "worker/recovery/walk.h"
 
@@ -276,12 +275,10 @@ pass_bad(struct dump *dump, struct file *file, const struct walk_step *step)
 static int
 meet_bad(struct dump *dump, struct file *file, const struct walk_step *step)
 {
-	bool zeros = step->last && step->verdict == RECORD_END && step->content_end == step->position;
-
-	if (file->log == NULL || file->next != -1)
-		return zeros && file->log == NULL ? 0 : pass_bad(dump, file, step) == 0 ? 1 : -1;
-	if (zeros)
+	if (walk_is_padding(step) && (file->offset == -1 || file->offset >= file->next))
 		return 0;
+	if (file->log == NULL || file->next != -1)
+		return pass_bad(dump, file, step) == 0 ? 1 : -1;
 	if (judge_last(file) == -1)
 		return -1;
 	if (file->corrupt)
@@ -335,9 +332,10 @@ show_file(struct dump *dump, struct file *file)
 
 /* One that has gone since it was listed is retention's. */
 static void
-dump_segment(struct dump *dump, const struct offline_log *log, enum record_format format, int64_t base, int64_t next)
+dump_segment(struct dump *dump, const struct offline_log *log, enum record_format format, int64_t base, int64_t next,
+    bool listed)
 {
-	struct file file = { .format = format, .offset = base, .next = next, .log = log, .base = base };
+	struct file file = { .format = format, .offset = base, .next = next, .log = listed ? log : NULL, .base = base };
 	char name[SEGMENT_NAME_BYTES];
 
 	segment_name(name, base);
@@ -354,37 +352,29 @@ dump_segment(struct dump *dump, const struct offline_log *log, enum record_forma
 	close(file.fd);
 }
 
-static int64_t
-next_with_content(const struct listing *listing, size_t at)
-{
-	for (size_t i = at + 1; i < listing->count; i++)
-		if (listing->segments[i].bytes > 0)
-			return listing->segments[i].base;
-	return -1;
-}
-
 static void
 dump_log(struct dump *dump, const struct offline *offline, const struct offline_log *log)
 {
 	int64_t from = dump->options->from == OPTIONS_FROM_OFFSET ? dump->options->from_number : 0;
 	struct examine e = examination_of(log, dump->options->format);
-	struct listing listing;
+	struct survey survey;
 
-	if (examine_format(&e) == -1
-	    || listing_read_noting(&listing, log->dir_fd, listing_ignore, NULL) == -1) {
+	if (examine_survey(&e, &survey) == -1) {
 		tool_say("%s: cannot be read: %s", log->path, strerror(errno));
 		fail(dump, TOOL_INTERNAL);
 		return;
 	}
-	for (size_t i = 0; i < listing.count && !is_over(dump); i++) {
-		const struct listing_segment *segment = &listing.segments[i];
-		int64_t next = next_with_content(&listing, i);
+	for (size_t i = 0; i < survey.listing.count && !is_over(dump); i++) {
+		const struct manifest *manifest = &survey.manifest;
+		int64_t base = survey.listing.segments[i].base;
+		size_t at = manifest_seek(manifest, base);
+		bool listed = base >= manifest->log_start && manifest_base_at(manifest, at) == base;
+		int64_t end = listed && at < manifest->count ? manifest->sealed[at].end : -1;
 
-		if (segment->bytes > 0 && (offline->base == -1 || offline->base == segment->base)
-		    && (next == -1 || next > from))
-			dump_segment(dump, log, e.record_format, segment->base, next);
+		if ((offline->base == -1 ? listed : offline->base == base) && (end == -1 || end > from))
+			dump_segment(dump, log, e.record_format, base, end, listed);
 	}
-	listing_free(&listing);
+	survey_free(&survey);
 }
 
 /* ---- other files ---- */
@@ -399,8 +389,11 @@ decide_format(const struct dump *dump, const struct offline *offline, const stru
 
 	if (segment_parse_base(slash == NULL ? offline->path : slash + 1) != -1) {
 		struct examine e = examination_of(log, dump->options->format);
+		struct survey survey;
 
-		result = examine_format(&e);
+		result = examine_survey(&e, &survey);
+		if (result == 0)
+			survey_free(&survey);
 		file->format = e.record_format;
 		told = e.format_told;
 	}

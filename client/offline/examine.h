@@ -1,11 +1,8 @@
 /*
- * Examining a log: all segments of a partition's directory, each by itself and by what must stand behind it. Reads
- * only.
+ * Checks the records of every segment that a log's manifest lists. Reads only.
  *
- * A broker may be at work on the log meanwhile: its last segment grows and may end in a write that is under way, rolls
- * and retention let files come and go, a restarted worker cuts what was never whole. So what a look at a segment finds
- * is believed only when the directory, read again, still has that segment with the same one behind it, and another
- * look finds the same; in the last segment of a running broker several times, with pauses.
+ * A broker may append, roll, remove and cut meanwhile. So a finding counts only if a second look, with a new survey, confirms
+ * it. The active segment of a running broker needs several looks, with pauses.
  */
 #ifndef CLIENT_EXAMINE_H
 #define CLIENT_EXAMINE_H
@@ -16,6 +13,7 @@
 #include "client/offline/finding.h"
 #include "client/offline/look.h"
 #include "common/record.h"
+#include "worker/recovery/survey.h"
 
 enum { EXAMINE_PAUSE_MS = 30 };
 
@@ -37,19 +35,23 @@ struct examine {
 	int64_t segments, records, bytes;	/* of good records */
 	int64_t first, end;		/* offsets of the first record and behind the last one; -1 = nobody can say */
 	int64_t findings[FINDING_CORRUPTION + 1];	/* how many, by weight */
+	bool misplaced;			/* a file with a wrong name may hold records that seem lost */
 	struct look last;		/* of the log's last segment; base -1: not looked at */
 };
 
 /* Returns 0, or -1 with errno: the directory cannot be read, memory is out. */
 int examine_log(struct examine *e);
 
-/*
- * What the log's records are: sets e->record_format and e->format_told. It is e->format when that is not -1, else what the log
- * tells; where nothing tells, crc32c is assumed. Returns 0, or -1 with errno.
- */
-int examine_format(struct examine *e);
+/* Counts a finding about the segment `base` and passes it to e->found. */
+void examine_report(struct examine *e, struct finding *finding, int64_t base);
 
-/* The same for a file that may be no segment; `format` may be -1. */
+/*
+ * Surveys the log, and sets e->record_format and e->format_told. The format is e->format, else the log's own, else crc32c.
+ * Returns 0, or -1 with errno and nothing to free.
+ */
+int examine_survey(struct examine *e, struct survey *survey);
+
+/* Detects the format of a file that may not be a segment; `format` may be -1. */
 int examine_file_format(int fd, int format, enum record_format *record_format, bool *told);
 
 #endif

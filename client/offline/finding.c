@@ -67,9 +67,9 @@ say_missing(const struct finding *f, char *to)
 static void
 say_gone(const struct finding *f, char *to)
 {
-	say(to, "it is not there any more: ");
+	say(to, "the segment is missing: ");
 	say_records(f, to);
-	say(to, " from offset %" PRId64 " on missing", f->offset);
+	say(to, " from offset %" PRId64, f->offset);
 }
 
 static void
@@ -82,8 +82,7 @@ say_overlap(const struct finding *f, char *to)
 static void
 say_misnamed(const struct finding *f, char *to)
 {
-	say(to, "by the segments around it its first record has offset %" PRId64 ": it should be %020" PRId64 ".log",
-	    f->offset, f->offset);
+	say(to, "not in the manifest, but it has the size of the missing %020" PRId64 ".log", f->offset);
 }
 
 static void
@@ -126,31 +125,21 @@ say_being_written(const struct finding *f, char *to)
 }
 
 static void
-say_format_assumed(const struct finding *f, char *to)
+say_accepted(const struct finding *f, char *to)
 {
-	(void)f;
-	say(to, "nothing in it tells the format of its records: crc32c is assumed");
+	say(to, "offsets %" PRId64 " to %" PRId64 " are lost; repair has accepted the loss", f->offset, f->other - 1);
 }
 
 static void
-say_empty(const struct finding *f, char *to)
+say_continued(const struct finding *f, char *to)
 {
-	(void)f;
-	say(to, "empty, or zeros alone, and the log does not end there: foreign, or a segment that has lost its "
-	    "content");
+	say(to, "created; the log continues at offset %" PRId64 ", the highest end that its files record", f->offset);
 }
 
 static void
 say_foreign(const struct finding *f, char *to)
 {
 	say(to, "does not belong to this log: %s", f->why);
-}
-
-static void
-say_leftover(const struct finding *f, char *to)
-{
-	(void)f;
-	say(to, "left over from work that was interrupted, or of a segment that is missing");
 }
 
 static void
@@ -162,8 +151,8 @@ say_cut_copy(const struct finding *f, char *to)
 static void
 say_lost(const struct finding *f, char *to)
 {
-	say(to, "position %" PRId64 ", offset %" PRId64 ": its records end here, but up to offset %" PRId64 " they had "
-	    "been forced to disk, as its index says: ", f->position, f->offset, f->other);
+	say(to, "position %" PRId64 ", offset %" PRId64 ": the records end here, but were flushed up to offset %" PRId64
+	    ": ", f->position, f->offset, f->other);
 	say_records(f, to);
 	say(to, " lost");
 }
@@ -176,7 +165,9 @@ say_wrong_cache(const struct finding *f, char *to)
 
 static const char restore[] =
     "restore the file from a copy; until then the broker serves what it can reach around this place";
-static const char store_anew[] = "the broker does not believe it, and stores it anew";
+static const char store_anew[] = "the broker rebuilds it";
+static const char restore_or_accept[] =
+    "stop the broker, then restore the file from a backup or accept the loss with logbroker repair --apply";
 static const char move_away[] = "the broker ignores it; move it elsewhere";
 
 static const struct {
@@ -184,39 +175,66 @@ static const struct {
 	enum finding_weight weight;
 	void (*say)(const struct finding *f, char *to);
 	const char *remedy;
+	const char *text;	/* used if `say` is NULL */
 } kinds[FINDING_KINDS] = {
-	[FINDING_BAD_RECORD] = { "bad_record", FINDING_CORRUPTION, say_bad_record, restore },
-	[FINDING_UNREADABLE] = { "unreadable", FINDING_CORRUPTION, say_unreadable, restore },
-	[FINDING_MISSING] = { "missing_records", FINDING_CORRUPTION, say_missing,
-	    "restore the segment that is missing or cut short from a copy; until then reading the gap gives an error" },
-	[FINDING_GONE] = { "missing_records", FINDING_CORRUPTION, say_gone,
-	    "stop the broker and restore the file from a copy" },
+	[FINDING_BAD_RECORD] = { "bad_record", FINDING_CORRUPTION, say_bad_record, restore, NULL },
+	[FINDING_UNREADABLE] = { "unreadable", FINDING_CORRUPTION, say_unreadable, restore, NULL },
+	[FINDING_MISSING] = { "missing_records", FINDING_CORRUPTION, say_missing, restore_or_accept, NULL },
+	[FINDING_GONE] = { "missing_records", FINDING_CORRUPTION, say_gone, restore_or_accept, NULL },
+	[FINDING_BEYOND] = { "missing_records", FINDING_CORRUPTION, NULL, "move it elsewhere, or restore the segments before it",
+	    "not in the manifest and beyond the log end, so the partition stays closed" },
+	[FINDING_INSIDE] = { "overlap", FINDING_CORRUPTION, NULL, move_away,
+	    "not in the manifest, and its offset belongs to another segment" },
 	[FINDING_OVERLAP] = { "overlap", FINDING_CORRUPTION, say_overlap,
-	    "compare it and the next segment with a copy" },
+	    "compare it and the next segment with a copy", NULL },
 	[FINDING_MISNAMED] = { "misnamed", FINDING_CORRUPTION, say_misnamed,
-	    "stop the broker, rename it, verify again" },
+	    "stop the broker, rename it, verify again", NULL },
 	[FINDING_DOUBLED] = { "doubled", FINDING_CORRUPTION, say_doubled,
-	    "stop the broker, move it elsewhere, verify again" },
+	    "stop the broker, move it elsewhere, verify again", NULL },
 	[FINDING_SURPLUS] = { "surplus_bytes", FINDING_CORRUPTION, say_surplus,
-	    "restore the file from a copy; or stop the broker and cut it there (truncate -s POSITION FILE)" },
-	[FINDING_LOST] = { "lost_records", FINDING_CORRUPTION, say_lost,
-	    "restore the segment from a copy that has them; the broker's next start goes on with what is there" },
-	[FINDING_MORE] = { "more", FINDING_CORRUPTION, say_more, restore },
+	    "restore the file from a copy; or stop the broker and cut it there (truncate -s POSITION FILE)", NULL },
+	[FINDING_LOST] = { "lost_records", FINDING_CORRUPTION, say_lost, restore_or_accept, NULL },
+	[FINDING_MORE] = { "more", FINDING_CORRUPTION, say_more, restore, NULL },
 	[FINDING_CANNOT_OPEN] = { "cannot_open", FINDING_FAILURE, say_cannot_open,
-	    "run this as the broker's user or as root" },
-	[FINDING_TORN] = { "torn_tail", FINDING_NOTE, say_torn, "the broker removes them at its start" },
-	[FINDING_BEING_WRITTEN] = { "being_written", FINDING_NOTE, say_being_written, "" },
-	[FINDING_FORMAT_ASSUMED] = { "format_assumed", FINDING_NOTE, say_format_assumed, "--format says what it is" },
-	[FINDING_EMPTY] = { "empty_segment", FINDING_NOTE, say_empty, move_away },
-	[FINDING_FOREIGN] = { "foreign", FINDING_NOTE, say_foreign, move_away },
-	[FINDING_LEFTOVER] = { "leftover", FINDING_NOTE, say_leftover, "the broker removes it by itself" },
+	    "run this as the broker's user or as root", NULL },
+	[FINDING_TORN] = { "torn_tail", FINDING_NOTE, say_torn, "the broker removes them at its start", NULL },
+	[FINDING_BEING_WRITTEN] = { "being_written", FINDING_NOTE, say_being_written, "", NULL },
+	[FINDING_FORMAT_ASSUMED] = { "format_assumed", FINDING_NOTE, NULL, "set it with --format",
+	    "the record format is unknown: crc32c is assumed" },
+	[FINDING_EMPTY] = { "empty_segment", FINDING_NOTE, NULL, move_away, "empty, and not in the manifest" },
+	[FINDING_FOREIGN] = { "foreign", FINDING_NOTE, say_foreign, move_away, NULL },
+	[FINDING_LEFTOVER] = { "leftover", FINDING_NOTE, NULL, "leave it to the broker",
+	    "left over from interrupted work or from a missing segment" },
 	[FINDING_CUT_COPY] = { "cut_copy", FINDING_NOTE, say_cut_copy,
-	    "logbroker dump shows them; they are yours to delete" },
-	[FINDING_WRONG_INDEX] = { "wrong_index", FINDING_NOTE, say_wrong_cache, store_anew },
+	    "logbroker dump shows them; they are yours to delete", NULL },
+	[FINDING_WRONG_INDEX] = { "wrong_index", FINDING_NOTE, say_wrong_cache, store_anew, NULL },
 	[FINDING_UNREADABLE_INDEX] = { "unreadable_index", FINDING_NOTE, say_wrong_cache, "make it readable: a broker that cannot "
-	    "read it either reads the segment instead, but keeps a log closed from whose end something is to be cut" },
-	[FINDING_WRONG_LIST] = { "wrong_list", FINDING_NOTE, say_wrong_cache, store_anew },
+	    "read it either reads the segment instead, but keeps a log closed from whose end something is to be cut", NULL },
+	[FINDING_WRONG_LIST] = { "wrong_list", FINDING_NOTE, NULL, store_anew, "the manifest is damaged" },
+	[FINDING_RESIZED] = { "wrong_list", FINDING_NOTE, NULL, "compare it with a backup",
+	    "its records are valid, but the manifest lists another size" },
+	[FINDING_ACCEPTED] = { "accepted_loss", FINDING_NOTE, say_accepted, "consumers skip them with --from", NULL },
+	[FINDING_CONTINUED] = { "continued", FINDING_NOTE, say_continued, "rewind any consumer that has read further", NULL },
 };
+
+struct finding
+finding_new(enum finding_kind kind)
+{
+	return (struct finding){ .kind = kind, .name = "", .position = -1, .offset = -1, .bytes = -1, .records = -1, .other = -1 };
+}
+
+struct finding
+finding_of_range(enum finding_kind kind, int64_t from, int64_t to)
+{
+	struct finding finding = finding_new(kind);
+
+	finding.offset = from;
+	if (to > from) {
+		finding.records = to - from;
+		finding.other = to;
+	}
+	return finding;
+}
 
 const char *
 finding_name(enum finding_kind kind)
@@ -242,7 +260,10 @@ void
 finding_text(const struct finding *finding, char *to)
 {
 	to[0] = '\0';
-	kinds[finding->kind].say(finding, to);
+	if (kinds[finding->kind].say == NULL)
+		say(to, "%s", kinds[finding->kind].text);
+	else
+		kinds[finding->kind].say(finding, to);
 }
 
 const char *

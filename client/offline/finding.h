@@ -15,7 +15,9 @@ enum finding_kind {
 	FINDING_UNREADABLE,
 	FINDING_MISSING,
 	FINDING_GONE,		/* records, with a whole segment that the log is known to have had */
+	FINDING_BEYOND,		/* an unlisted segment beyond the log end */
 	FINDING_OVERLAP,
+	FINDING_INSIDE,		/* an unlisted segment among the offsets of a listed one */
 	FINDING_MISNAMED,
 	FINDING_DOUBLED,
 	FINDING_SURPLUS,
@@ -34,6 +36,9 @@ enum finding_kind {
 	FINDING_WRONG_INDEX,
 	FINDING_UNREADABLE_INDEX,
 	FINDING_WRONG_LIST,
+	FINDING_RESIZED,	/* a sealed segment has all its records, but not its size */
+	FINDING_ACCEPTED,	/* a gap that repair has recorded */
+	FINDING_CONTINUED,	/* repair has created an active segment */
 	FINDING_KINDS,
 };
 
@@ -55,6 +60,11 @@ struct finding {
 	int error;
 	const char *why;	/* an entry is foreign, or a cache not believed */
 };
+
+/* Returns a finding whose numbers are unknown. */
+struct finding finding_new(enum finding_kind kind);
+/* Returns a finding about the offsets from `from` to before `to`. An empty range has an unknown number of records. */
+struct finding finding_of_range(enum finding_kind kind, int64_t from, int64_t to);
 
 /* "bad_record": for programs, for good. */
 const char *finding_name(enum finding_kind kind);

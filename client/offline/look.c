@@ -42,8 +42,8 @@ look_add(struct look *look, enum finding_kind kind)
 		look->count++;
 	else
 		look->more++;
-	*finding = (struct finding){ .kind = kind, .name = "", .position = -1, .offset = -1, .bytes = -1, .records = -1,
-		.other = -1, .last = is_last(look) };
+	*finding = finding_new(kind);
+	finding->last = is_last(look);
 	return finding;
 }
 
@@ -142,15 +142,17 @@ static void
 finish_sealed(struct state *state)
 {
 	struct look *look = state->look;
+	/* Zeros in the place of records are damage. */
+	bool padded = walk_is_padding(&state->tail) && (state->gaps > 0 || state->offset >= look->next);
 	int64_t lost;
 
-	if (state->tail.kind == WALK_BAD) {
+	if (state->tail.kind == WALK_BAD && !padded) {
 		if (state->gaps == 0 && state->offset == look->next)
 			note_surplus(state);
 		else
 			note_damage(state, &state->tail);
 	}
-	end_prefix(state, look->file_bytes);
+	end_prefix(state, padded ? state->tail.position : look->file_bytes);
 	look->end = look->next;
 	lost = look->next - look->base - look->records - state->single;
 	if (state->gaps > 0 && lost >= 0)
@@ -216,10 +218,8 @@ compare_marks(struct state *state, int64_t position)
 		return;
 	while (state->mark < state->marks->count && state->marks->marks[state->mark].offset <= state->offset) {
 		const struct index_mark *mark = &state->marks->marks[state->mark++];
-		bool right = mark->offset == state->offset && mark->position == position;
 
-		look->marks_right += right && position > 0;
-		look->marks_wrong += !right;
+		look->marks_wrong += mark->offset != state->offset || mark->position != position;
 	}
 }
 

@@ -17,7 +17,7 @@ enum { LOOK_FINDINGS_MAX = 64 };	/* of one segment that are told one by one */
 struct look {
 	/* What is looked at. */
 	int64_t base;
-	int64_t next;		/* base of the segment behind it; -1 = it is the last one, whose end may be torn */
+	int64_t next;		/* end offset of a sealed segment; -1 for the active one, whose end may be torn */
 
 	/* What is there. */
 	int64_t file_bytes;
@@ -36,9 +36,7 @@ struct look {
 	int64_t torn_bytes;
 	enum record_verdict torn_verdict;
 
-	/* Of the marks that were given: those that lead to a record with their offset, the first record's aside, and
-	 * others ahead of the first damage. */
-	int64_t marks_right, marks_wrong;
+	int64_t marks_wrong;	/* index marks before the first damage that do not point to their record */
 
 	/* What is worth a note: of kind FINDING_KINDS when nothing is. */
 	struct finding note;

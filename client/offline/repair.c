@@ -1,6 +1,6 @@
 /*
- * `logbroker repair`: cuts a torn tail off a log's last segment, as the broker's start would, and copies aside what it
- * cuts. Without --apply only its plan is shown. Whatever else is wrong is told, and left as it is.
+ * `logbroker repair`: cuts a torn tail off the active segment, as the broker's start would, and accepts the loss of missing
+ * and shortened segments. Without --apply it changes nothing. It only reports other damage.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "client/offline/examine.h"
+#include "client/offline/loss.h"
 #include "client/offline/offline.h"
 #include "client/tool/options.h"
 #include "client/offline/report.h"
@@ -81,6 +82,33 @@ knows_format(const struct offline_log *log, const struct examine *e)
 	return e->format_told;
 }
 
+static bool
+may_accept(const struct offline_log *log, const struct examine *e, const struct survey *survey)
+{
+	if (e->misplaced)
+		tool_say("%s: the loss is not accepted, because a misplaced file may hold the records; rename or move that file "
+		    "and try again", log->path);
+	else if (e->record_format != survey->manifest.format)
+		tool_say("%s: the loss is not accepted, because the log has another record format; omit --format", log->path);
+	else
+		return knows_format(log, e);
+	return false;
+}
+
+static void
+accept_losses(const struct offline_log *log, struct examine *e)
+{
+	struct survey survey = { 0 };
+
+	if (examine_survey(e, &survey) == -1
+	    || (loss_exists(e, &survey) && may_accept(log, e, &survey) && loss_accept(e, &survey) == -1)) {
+		tool_say("%s: cannot record the loss: %s; check the disk and the permissions, and try again", log->path,
+		    strerror(errno));
+		e->findings[FINDING_FAILURE]++;
+	}
+	survey_free(&survey);
+}
+
 /* What is to be done is done, or planned. */
 static void
 finish_log(struct report *report, const struct options *options, struct offline_log *log, struct examine *e)
@@ -140,6 +168,8 @@ repair_log(struct report *report, const struct options *options, const struct of
 		tool_say("%s: cannot be read: %s", log->path, strerror(errno));
 		e.findings[FINDING_FAILURE]++;
 		e.last.base = -1;
+	} else if (options->apply) {
+		accept_losses(log, &e);
 	}
 	finish_log(report, options, log, &e);
 }

@@ -53,7 +53,7 @@ static const struct verb verbs[] = {
 	    "  logbroker verify /var/lib/logbroker\n"
 	    "  logbroker verify -o json /var/lib/logbroker/events-0\n",
 	    VERB_VERIFY, 1, INT32_MAX, verb_verify },
-	{ "repair", "PATH...", "show what recovery would cut from the end of each log; --apply cuts it",
+	{ "repair", "PATH...", "show torn ends and lost segments; --apply cuts the ends and accepts the losses",
 	    "  logbroker repair /var/lib/logbroker\n"
 	    "  logbroker repair --apply /var/lib/logbroker/events-0\n",
 	    VERB_REPAIR, 1, INT32_MAX, verb_repair },

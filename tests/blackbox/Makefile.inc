@@ -8,7 +8,7 @@ suites += \
 	%D%/test_lib_riding %D%/test_service %D%/test_starts %D%/test_attacks %D%/test_regressions %D%/test_visibility \
 	%D%/test_manual %D%/test_read_exec %D%/test_read_pipe %D%/test_tool_values %D%/test_checkpoint_files \
 	%D%/test_read_other_log %D%/test_read_waiting %D%/test_lib_threaded %D%/test_ini_spelling %D%/test_tool_listing %D%/test_tool_messages \
-	%D%/test_warnings %D%/test_data_dir %D%/test_abort %D%/test_stall %D%/test_start_errors %D%/test_sandbox \
+	%D%/test_warnings %D%/test_data_dir %D%/test_abort %D%/test_manifest_files %D%/test_stall %D%/test_start_errors %D%/test_sandbox \
 	%D%/test_pending %D%/test_shortage %D%/test_start_lines %D%/test_steps_broker
 %C%_test_lib_follow_SOURCES = %D%/test_lib_follow.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_producer_broker_SOURCES = %D%/test_lib_producer_broker.c tests/kit/allocations.h tests/kit/allocations.c
@@ -18,7 +18,7 @@ test_helpers += %D%/conformance %D%/fake_worker
 %C%_conformance_LDADD = liblogbroker.la
 %C%_fake_worker_LDADD = libcommon.a
 
-test_scripts += %D%/pipeline.sh %D%/manual.sh %D%/library.sh %D%/install.sh
+test_scripts += %D%/pipeline.sh %D%/old_data.sh %D%/manual.sh %D%/library.sh %D%/install.sh
 EXTRA_DIST += %D%/compat.sh
 # Both install, and libtool relinks for that in the build directory: one at a time.
 %D%/install.log: %D%/library.log

@@ -48,6 +48,44 @@ data_and_checkpoints_survive_upgrade_and_downgrade() {
 	done
 }
 
+has_at_most_segments() {
+	[ "$(find data -name '*.log' | wc -l)" -le "$1" ]
+}
+
+# append_and_retain PROGRAMS RECORDS SEGMENTS: starts a broker, appends, and waits until retention has left so many segments.
+# A segment holds four records. Every record is its offset.
+append_and_retain() {
+	local topics
+	printf -v topics 't = 1\n[log]\nwrite_mode = %s\nsegment_bytes = 4KiB\nretention_check_interval = 20ms\nretention_bytes = %s' \
+	    "$mode" $(($3 * 4032))
+	supervisor=$1/logsupervisor start_broker
+	for _ in $(seq $(($2 / 4))); do
+		seq -f %01000g "$end" $((end + 3)) | logbroker produce -a forced t
+		end=$((end + 4))
+	done
+	await has_at_most_segments "$3"
+	start=$((end - 4 * $3 > start ? end - 4 * $3 : start))
+	logbroker consume t/0 | cmp - <(seq -f %01000g "$start" $((end - 1)))
+	logbroker consume --from "$start" -n 1 t/0 | cmp - <(seq -f %01000g "$start" "$start")
+	logbroker status --check
+	awk '$2 == "error" { print; exit 1 }' broker.err
+}
+
+# upgrade_keeps_what_the_release_did MODE RECORDS SEGMENTS STOP: the release runs between starts of this build, twice.
+upgrade_keeps_what_the_release_did() {
+	local mode=$1 start=0 end=0
+	for _ in 1 2; do
+		append_and_retain "$build" 32 6
+		"$4"
+		append_and_retain "$release" "$2" "$3"
+		"$4"
+		logbroker verify data
+		append_and_retain "$build" 4 100
+		stop_broker
+		logbroker verify data
+	done
+}
+
 released_examples_run_with_the_new_shared_library() {
 	for example in produce follow relay; do
 		cc -I"$release/client/lib" "$release/client/examples/$example.c" -o $example -L"$release/.libs" -llogbroker-event \
@@ -72,5 +110,10 @@ fi
 check tool_works_with_broker "$release" "$build"
 check tool_works_with_broker "$build" "$release"
 check data_and_checkpoints_survive_upgrade_and_downgrade
+check upgrade_keeps_what_the_release_did file 12 100 stop_broker # rolls
+check upgrade_keeps_what_the_release_did file 0 3 stop_broker # retention
+check upgrade_keeps_what_the_release_did mapped 8 5 kill_broker # both
+check upgrade_keeps_what_the_release_did file 32 3 kill_broker # no segment of the manifest is left
+check upgrade_keeps_what_the_release_did mapped 32 3 stop_broker
 check released_examples_run_with_the_new_shared_library
 finish

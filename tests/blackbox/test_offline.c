@@ -468,15 +468,12 @@ static const struct {
 	{ "a sum", FIRST, 5, -1, -1, NULL, 6, "$/" FIRST ": position 0, offset 0" },
 	{ "a length", SECOND, 17, -1, -1, NULL, 6, "$/" SECOND ": position 16, offset 4: 16 bytes (an incomplete record), 1 record "
 	    "with a wrong length and a whole payload" },
-	{ "a sealed segment's end is gone", SECOND, -1, 32, -1, NULL, 6, "$/" SECOND ": its records end at offset 5, but the next "
-	    "segment begins at 6: 1 record missing" },
+	{ "a sealed segment's end is gone", SECOND, -1, 32, -1, NULL, 6, "05.log: the segment is missing: 1 record from offset 5" },
 	{ "and torn", SECOND, -1, 40, -1, NULL, 6, "$/" SECOND ": position 32, offset 5: 8 bytes (an incomplete record), 1 record" },
-	{ "something is added", SECOND, -1, -1, 100, NULL, 6, "$/" SECOND ": position 48, offset 6: 100 bytes behind its last record" },
-	{ "a sealed segment is emptied", SECOND, -1, 0, -1, NULL, 6, "$/" FIRST ": its records end at offset 3, but the next segment "
-	    "begins at 6: 3 records missing" },
-	{ "another name", SECOND, -1, -1, -1, "t-0/00000000000000000004.log", 6, "00000000000000000004.log: by the segments around it "
-	    "its first record has offset 3: it should be 00000000000000000003.log" },
-	{ "no such name", SECOND, -1, -1, -1, "t-0/3.log", 6, "3 records missing" },
+	{ "zeros are added", SECOND, -1, -1, 100, NULL, 0, "$/t-0: ok" },
+	{ "a sealed segment is emptied", SECOND, -1, 0, -1, NULL, 6, "$/" SECOND ": the segment is missing: 3 records" },
+	{ "another name", SECOND, -1, -1, -1, "t-0/00000000000000000004.log", 6, "00000000000000000004.log: 1 record too many" },
+	{ "no such name", SECOND, -1, -1, -1, "t-0/3.log", 6, "$/" SECOND ": the segment is missing: 3 records" },
 	{ "a torn end", LAST, -1, 40, -1, NULL, 0, "note: $/" LAST ": position 32, offset 8: 8 bytes of a write that was interrupted "
 	    "(an incomplete record); the broker removes them at its start\n" },
 	{ "the last record's payload", LAST, 46, -1, -1, NULL, 0, "note: $/" LAST ": position 32, offset 8: 16 bytes of a write that "
@@ -515,7 +512,8 @@ START_TEST(A19_damages_are_told_and_left_alone)
 	tool("repair --apply $/t-0");
 	expect_code(damages[_i].code);
 	for (int i = 0; i < (damages[_i].file == names[2] && damages[_i].code == 0 ? 2 : 3); i++)
-		expect_file(names[i] == damages[_i].file ? file : names[i], &files[i]);
+		if (files[i].length > 0)
+			expect_file(names[i] == damages[_i].file ? file : names[i], &files[i]);
 	ck_assert_int_eq(access(path_of("lock"), F_OK), -1);
 	for (int i = 0; i < 3; i++)
 		wire_bytes_free(&files[i]);
@@ -587,8 +585,7 @@ START_TEST(ten_thousand_segments_are_read_one_at_a_time)
 	ck_assert_int_eq(unlink(path_of("t-0/00000000000000005000.log")), 0);
 	tool("verify $");
 	expect_code(6);
-	expect_in(run.out, "$/t-0/00000000000000004999.log: its records end at offset 5000, but the next segment begins at 5001: 1 "
-	    "record missing");
+	expect_in(run.out, "$/t-0/00000000000000005000.log: the segment is missing: 1 record from offset 5000");
 	finish();
 }
 END_TEST
@@ -815,8 +812,8 @@ produce(void *topic)
 static void
 expect_no_alarm(const char *command)
 {
-	static const char *const alarms[] = { "corruption", "failure", "bad:", "torn", "its index", "sealed.list",
-		"does not belong", "empty, or zeros", "left over" };
+	static const char *const alarms[] = { "corruption", "failure", "bad:", "torn", "its index", "manifest",
+		"does not belong", "left over" };
 
 	tool(command);
 	for (size_t i = 0; i < sizeof alarms / sizeof alarms[0]; i++) {

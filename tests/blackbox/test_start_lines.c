@@ -25,8 +25,8 @@ static const struct {
 	{ "t-0/00000000000000000000.index", -1 },
 	{ "t-0/00000000000000000001.index", -1 },
 	{ "t-0/00000000000000000001.index", 20 },
-	{ "t-0/sealed.list", -40 },
-	{ "t-0/sealed.list", 20 },
+	{ "t-0/manifest", -40 },
+	{ "t-0/manifest", 20 },
 	{ "worker-0.stopped", -1 },
 };
 

@@ -155,9 +155,9 @@ START_TEST(bug_A6_random_bytes_in_every_file_but_segments)
 		broker_kill(&broker);
 	else
 		broker_stop(&broker);
-	caches = count_files(".index") + count_files("sealed.list") + count_files(".stopped");
+	caches = count_files(".index") + count_files("manifest") + count_files(".stopped");
 	ck_assert_int_eq(count_files(".stopped"), killed ? 0 : 2);
-	ck_assert_int_eq(count_files("sealed.list"), 3);
+	ck_assert_int_eq(count_files("manifest"), 3);
 	ck_assert_int_ge(caches, 15);
 	for (int i = 0; i < file_count; i++) {
 		static uint8_t garbage[10000];
@@ -172,7 +172,7 @@ START_TEST(bug_A6_random_bytes_in_every_file_but_segments)
 		expect_records(p, 0, 200);
 	/* One line for each, those of sealed segments when somebody reads them. */
 	for (int i = 0; i < file_count; i++)
-		if (ends_in(files[i], ".index") || ends_in(files[i], "sealed.list") || ends_in(files[i], ".stopped"))
+		if (ends_in(files[i], ".index") || ends_in(files[i], "manifest") || ends_in(files[i], ".stopped"))
 			ck_assert_msg(broker_count_log(&broker, name_of(files[i])) == 1, "%ld lines about %s",
 			    broker_count_log(&broker, name_of(files[i])), files[i]);
 	for (int32_t p = 0; p < 3; p++)
@@ -225,8 +225,6 @@ START_TEST(caches_that_cannot_be_written)
 	for (int i = 0; i < file_count; i++)
 		ck_assert_int_eq(unlink(files[i]), 0);
 	snprintf(path, sizeof path, "%s/00000000000000000000.index", directory);
-	ck_assert_int_eq(mkdir(path, 0700), 0);
-	snprintf(path, sizeof path, "%s/sealed.list", directory);
 	ck_assert_int_eq(mkdir(path, 0700), 0);
 	snprintf(path, sizeof path, "%s/worker-0.stopped", broker.data_dir);
 	ck_assert_int_eq(mkdir(path, 0700), 0);
@@ -313,7 +311,7 @@ START_TEST(caches_from_another_time)
 	broker_partition_path(&broker, "t", 0, bases[broker_segments(&broker, "t", 0, bases, 64) - 1], path, sizeof path);
 	ck_assert_int_eq(truncate(path, 50), 0);
 	broker_restart(&broker, NULL);
-	expect_records(0, 0, bases[broker_segments(&broker, "t", 0, bases, 64) - 1]);
+	ck_assert_int_eq(broker_count_log(&broker, "stays closed"), 1);
 	session_end();
 }
 END_TEST

@@ -6,7 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BASE_DIGITS = 20 };
+#include "worker/storage/manifest.h"
+
+enum { BASE_DIGITS = 20, LOG_START_POSITION = 32, NEXT_BASE_POSITION = 32 };
+
+/* A manifest lists the segments with from <= base < to. */
+struct listed {
+	int64_t from, to;
+};
 
 /* A file or directory below the data directory, or that itself, that the broker has made. */
 struct file {
@@ -21,6 +28,8 @@ struct file {
 	int64_t count;
 	size_t end;		/* behind the last record */
 	int64_t forced;		/* so many of them */
+	bool manifest;		/* also under its temporary name */
+	struct listed listed;	/* manifest: as flushed. Directory: by its durable manifest */
 };
 
 /* A file mapped for writing. */
@@ -51,6 +60,7 @@ struct peer {
 struct force {
 	struct file *file;
 	int64_t count;
+	struct listed listed;
 	char directory[ORDER_PATH_BYTES];
 };
 
@@ -149,6 +159,7 @@ set_path(struct check *check, struct file *file, const char *path, long line)
 	file->named_line = line;
 	file->named = false;
 	file->segment = strlen(name) > BASE_DIGITS && strncmp(name + BASE_DIGITS, ".log", 4) == 0;
+	file->manifest = strcmp(name, MANIFEST_NAME) == 0 || strcmp(name, MANIFEST_TEMPORARY_NAME) == 0;
 	file->base = strtoll(name, NULL, 10);
 	file->header = file->segment && topic_letter(path) == check->config->plain ? 4 : 8;
 }
@@ -162,7 +173,7 @@ remove_file(struct check *check, const char *path)
 	if (file == NULL)
 		return;
 	file->path[0] = '\0';
-	file->segment = false;
+	file->segment = file->manifest = false;
 }
 
 /* It got this name now, if it did not have it. */
@@ -181,18 +192,67 @@ make_file(struct check *check, const char *path)
 	return check->files[check->file_count++] = file;
 }
 
+static struct file *
+find_parent(const struct check *check, const struct file *file)
+{
+	char parent[ORDER_PATH_BYTES];
+
+	snprintf(parent, sizeof(parent), "%s", file->path);
+	*strrchr(parent, '/') = '\0';
+	return find_file(check, parent);
+}
+
 /* Is its name forced, and are those of all directories above it that the broker has made? */
 static bool
 name_stands(const struct check *check, const struct file *file)
 {
-	char parent[ORDER_PATH_BYTES];
-
 	if (!file->named)
 		return false;
-	snprintf(parent, sizeof(parent), "%s", file->path);
-	*strrchr(parent, '/') = '\0';
-	file = find_file(check, parent);
+	file = find_parent(check, file);
 	return file == NULL || name_stands(check, file);
+}
+
+/* ---- the manifest ---- */
+
+static struct listed
+read_listed(const struct file *file)
+{
+	struct listed listed = { 0 };
+	int64_t active_base;
+
+	if (file == NULL || !file->manifest || file->image.length < MANIFEST_HEADER_BYTES)
+		return listed;
+	active_base = listed.from = wire_get_i64(file->image.data + LOG_START_POSITION);
+	for (size_t at = MANIFEST_HEADER_BYTES; at + MANIFEST_ENTRY_BYTES <= file->image.length; at += MANIFEST_ENTRY_BYTES)
+		active_base = wire_get_i64(file->image.data + at + NEXT_BASE_POSITION);
+	listed.to = active_base + 1;
+	return listed;
+}
+
+static void
+note_durable_manifests(struct check *check)
+{
+	for (size_t i = 0; i < check->file_count; i++) {
+		const struct file *file = check->files[i];
+
+		if (file->manifest && file->named && strcmp(base_name(file->path), MANIFEST_NAME) == 0)
+			find_parent(check, file)->listed = file->listed;
+	}
+}
+
+static bool
+is_listed(const struct check *check, const struct file *segment)
+{
+	return segment->base < find_parent(check, segment)->listed.to;
+}
+
+static void
+check_unlink(struct check *check, const char *path)
+{
+	const struct file *file = find_file(check, path);
+
+	if (file != NULL && file->segment && is_listed(check, file) && file->base >= find_parent(check, file)->listed.from)
+		wrong(check, "%s is unlinked, but the flushed manifest still lists it", path);
 }
 
 /* ---- what is written ---- */
@@ -214,14 +274,15 @@ find_records(struct file *file)
 static void
 write_into(struct check *check, struct file *file, const uint8_t *bytes, size_t size, size_t position)
 {
-	if (!file->segment)
+	if (!file->segment && !file->manifest)
 		return;
 	if (position < file->end)
 		wrong(check, "%s is written at %zu, below its end", file->path, position);
 	if (position + size > file->image.length)
 		wire_put_zeros(&file->image, position + size - file->image.length);
 	memcpy(file->image.data + position, bytes, size);
-	find_records(file);
+	if (file->segment)
+		find_records(file);
 }
 
 static void
@@ -341,10 +402,12 @@ end_name(struct check *check, const struct order_call *call)
 	} else {
 		take_path(&at, path);
 	}
-	if (order_call_is(call, "unlinkat"))
+	if (order_call_is(call, "unlinkat")) {
+		check_unlink(check, path);
 		remove_file(check, path);
-	else if (!order_call_is(call, "openat") || strstr(at, "O_CREAT") != NULL)
+	} else if (!order_call_is(call, "openat") || strstr(at, "O_CREAT") != NULL) {
 		make_file(check, path);
+	}
 }
 
 static void
@@ -370,6 +433,11 @@ begin_force(struct check *check, const struct order_call *call, struct force *fo
 	order_descriptor(&at, force->directory);
 	force->file = find_file(check, force->directory);
 	force->count = force->file != NULL ? force->file->count : 0;
+	force->listed = read_listed(force->file);
+	if (check->config->blind == ORDER_BLIND_TO_MANIFEST_ENTRIES)
+		force->listed.to = force->listed.from + 1;
+	if (check->config->blind == ORDER_BLIND_TO_THE_LOG_START)
+		force->listed.from = 0;
 }
 
 static bool
@@ -379,11 +447,13 @@ is_blind(const struct check *check, const struct force *force)
 
 	switch (check->config->blind) {
 	case ORDER_SEES_ALL:
+	case ORDER_BLIND_TO_MANIFEST_ENTRIES:
+	case ORDER_BLIND_TO_THE_LOG_START:
 		return false;
 	case ORDER_BLIND_TO_FILES:
 		return force->file != NULL && force->file->segment;
 	case ORDER_BLIND_TO_DIRECTORIES:
-		return force->file == NULL || !force->file->segment;
+		return force->file == NULL || (!force->file->segment && !force->file->manifest);
 	case ORDER_BLIND_TO_THE_DATA_DIRECTORY:
 		return data;
 	}
@@ -402,6 +472,9 @@ end_force(struct check *check, const struct order_call *call, const struct force
 	for (size_t i = 0; i < check->file_count; i++)
 		if (check->files[i]->named_line < call->begin && stands_in(check->files[i], force->directory))
 			check->files[i]->named = true;
+	if (force->file != NULL && force->file->manifest)
+		force->file->listed = force->listed;
+	note_durable_manifests(check);
 }
 
 /* The file of the log in that directory with the least base from `least` on. */
@@ -427,7 +500,7 @@ forced_end(const struct check *check, const char *directory)
 	const struct file *file = next_segment(check, directory, 0);
 	int64_t end = file != NULL ? file->base : 0;
 
-	while (file != NULL && file->base == end && name_stands(check, file)) {
+	while (file != NULL && file->base == end && name_stands(check, file) && is_listed(check, file)) {
 		end += file->forced;
 		if (file->forced < file->count)
 			break;
@@ -556,7 +629,7 @@ check_produced(struct check *check, const struct request *request, const char *d
 		check->found->durable_answers++;
 	if (end < base + request->count)
 		wrong(check, "the answer to request %d leaves, which promises records %lld to %lld of %s, but only those below "
-		    "%lld are forced in files whose names are", request->id, (long long)base,
+		    "%lld are forced in listed files whose names are", request->id, (long long)base,
 		    (long long)(base + request->count - 1), directory, (long long)end);
 	if (durable && wire_get_i64(body + 8) > end)
 		wrong(check, "the answer to request %d tells of records below %lld of %s, but only those below %lld are forced",
@@ -646,7 +719,7 @@ begin_sendfile(struct check *check, const struct order_call *call)
 	forced_bytes = file->forced == file->count ? file->end : file->starts[file->forced];
 	if (topic_letter(path) == check->config->durable) {
 		check->found->durable_slices++;
-		if (position + (size_t)call->result > forced_bytes || !name_stands(check, file))
+		if (position + (size_t)call->result > forced_bytes || !name_stands(check, file) || !is_listed(check, file))
 			wrong(check, "%zu bytes of %s from %zu on are sent, but it is forced up to %zu only", (size_t)call->result,
 			    path, position, forced_bytes);
 	}

@@ -4,6 +4,9 @@
  * by a force of the directory that began after the name was there; and of a topic with `visibility = durable` nothing leaves
  * that has not been forced.
  *
+ * The manifest counts too. A flushed manifest with a flushed name must list a segment before its records are promised, and
+ * must start after a segment before that is unlinked.
+ *
  * Which answer belongs to which records is found in the bytes: requests and answers of each socket, and what was written into
  * each file where. What is answered must stand in the file.
  */
@@ -15,7 +18,8 @@
 #include "tests/faults/order_trace.h"
 
 /* To see that the check bites: forces that are taken for none. */
-enum order_blind { ORDER_SEES_ALL, ORDER_BLIND_TO_FILES, ORDER_BLIND_TO_DIRECTORIES, ORDER_BLIND_TO_THE_DATA_DIRECTORY };
+enum order_blind { ORDER_SEES_ALL, ORDER_BLIND_TO_FILES, ORDER_BLIND_TO_DIRECTORIES, ORDER_BLIND_TO_THE_DATA_DIRECTORY,
+	ORDER_BLIND_TO_MANIFEST_ENTRIES, ORDER_BLIND_TO_THE_LOG_START };
 
 struct order_config {
 	const char *data_dir;

@@ -328,6 +328,7 @@ campaign_run(const struct campaign_settings *settings, const struct recording *r
 		run_pass(&campaign, &states, stride);
 	campaign.result.events = (long)campaign.log.count;
 	campaign.result.recoveries = check_recoveries(campaign.check);
+	campaign.result.conversions = check_conversions(campaign.check);
 	check_end(campaign.check);
 	image_free(&campaign.image);
 	powercut_log_free(&campaign.log);

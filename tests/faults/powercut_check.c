@@ -14,7 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/faults/format1.h"
 #include "tests/faults/powercut_found.h"
+#include "tests/faults/powercut_manifest.h"
 #include "tests/faults/powercut_recorder.h"
 #include "tests/faults/powercut_states.h"
 #include "tests/kit/wire.h"
@@ -23,7 +25,7 @@
 #include "worker/recovery/stop_marker.h"
 #include "worker/storage/syscalls.h"
 
-enum { CUT_RECOVERIES = 4, STATES_OF_EVENT = 11, ANY_RECORD = -2, NEW_RECORD_MAX = 64 * 1024 };
+enum { CUT_RECOVERIES = 4, CONVERT_EVERY = 4, STATES_OF_EVENT = 11, ANY_RECORD = -2, NEW_RECORD_MAX = 64 * 1024 };
 
 static const char NAME[] = "t-0", DATA[] = "data";
 
@@ -33,7 +35,8 @@ struct check {
 	struct syscalls kernel, plain, recording;
 	struct found first, second, third;	/* recoveries of one state, one after the other */
 	struct image image;	/* of a recovery that was cut off */
-	long recoveries;
+	struct image format1;	/* a state to convert */
+	long recoveries, conversions;
 };
 
 __attribute__((format(printf, 2, 3))) static int
@@ -145,6 +148,7 @@ check_end(struct check *check)
 	image_remove(check->state_path);
 	image_remove(check->again_path);
 	image_free(&check->image);
+	image_free(&check->format1);
 	found_free(&check->first);
 	found_free(&check->second);
 	found_free(&check->third);
@@ -166,6 +170,12 @@ long
 check_recoveries(const struct check *check)
 {
 	return check->recoveries;
+}
+
+long
+check_conversions(const struct check *check)
+{
+	return check->conversions;
 }
 
 /* ---- opening ---- */
@@ -279,6 +289,14 @@ judge(const struct check *check, const struct ledger *ledger, const struct found
 		return wrong(why, "the log starts at %" PRId64 ", and only what lies below %" PRId64 " had been retired",
 		    found->start, ledger_start(ledger));
 	return judge_records(ledger, found, told_end(check, ledger, found), why);
+}
+
+static int
+judge_manifest(const struct image *image, const char *root, int64_t durable_end, char *why)
+{
+	const char *fault = powercut_manifest_judge(image, root, durable_end);
+
+	return fault == NULL ? 0 : wrong(why, "%s", fault);
 }
 
 /* ---- nothing comes back ---- */
@@ -398,8 +416,11 @@ recover(struct check *check, const char *root, struct found *found, struct parti
 {
 	struct partition_opened opened;
 	char path[CHECK_PATH_BYTES];
+	uint64_t identity = powercut_manifest_identity(root);
 	int done = open_log(check, root, &opened, why);
 
+	if (done == 0 && identity != 0 && powercut_manifest_identity(root) != identity)
+		done = wrong(why, "recovery has changed the identity of the log");
 	snprintf(path, sizeof(path), "%.400s/%s/%s", root, DATA, NAME);
 	if (done == 0)
 		done = found_read(found, opened.partition, check->settings.partition.record_format, path, why);
@@ -432,7 +453,8 @@ check_twice(struct check *check, const struct image *image, const struct ledger 
 {
 	struct partition *p = NULL;
 
-	if (recover(check, check->state_path, &check->first, &p, why) == -1)
+	if (judge_manifest(image, check->state_path, promised_end(ledger), why) == -1
+	    || recover(check, check->state_path, &check->first, &p, why) == -1)
 		return -1;
 	if (judge(check, ledger, &check->first, why) == -1) {
 		partition_close(p);
@@ -447,6 +469,7 @@ struct again {
 	struct check *check;
 	struct model *model;
 	const struct ledger *ledger;
+	bool finished;		/* the power fails after the recovery */
 	uint64_t skip;		/* so many states are not tried */
 	const uint8_t *record;	/* that was appended behind the recovery */
 	size_t bytes;
@@ -502,7 +525,9 @@ check_again(const struct state *state, void *context)
 	model_image(again->model, state->fates, state->seed, state->garbage, &check->image);
 	image_write(&check->image, check->again_path);
 	check->recoveries++;
-	done = recover(check, check->again_path, &check->second, &p, why);
+	done = judge_manifest(&check->image, check->again_path, again->finished ? check->first.end : 0, why);
+	if (done == 0)
+		done = recover(check, check->again_path, &check->second, &p, why);
 	if (done == 0)
 		done = judge_again(again, why);
 	if (done == 0 && check->second.end == partition_log_end(p))
@@ -574,6 +599,7 @@ cut_recovery(struct check *check, const struct image *image, const struct ledger
 		/* At the last one most is at stake: nothing forces what was appended. */
 		if (i + 1 < log.count && wire_random(&seed) % log.count >= CUT_RECOVERIES)
 			continue;
+		again.finished = i + 1 == log.count;
 		again.skip = wire_random(&seed) % STATES_OF_EVENT;
 		done = states_visit(&states, again.model, check_again, &again);
 	}
@@ -581,6 +607,29 @@ cut_recovery(struct check *check, const struct image *image, const struct ledger
 	if (done != -1 || log.memory != NULL)
 		powercut_log_free(&log);
 	return done == -1 ? -1 : 0;
+}
+
+/* Turns the state into format 1 and cuts the power during its conversion. check->first holds the log of the unchanged state. */
+static int
+cut_conversion(struct check *check, const struct image *image, const struct ledger *ledger, uint64_t seed, char *why)
+{
+	enum format1_kind kind = (enum format1_kind)(wire_random(&seed) % FORMAT1_KINDS);
+	int64_t start = check->first.start, end = check->first.end;
+	long before = check->recoveries;
+	char path[CHECK_PATH_BYTES], reason[CHECK_WHY_BYTES];
+	int done;
+
+	snprintf(path, sizeof(path), "%.400s/%s/%s", check->state_path, DATA, NAME);
+	image_write(image, check->state_path);
+	format1_make(path, kind);
+	image_read(&check->format1, check->state_path);
+	done = cut_recovery(check, &check->format1, ledger, seed, reason);
+	check->conversions += check->recoveries - before;
+	/* In format 1, a segment belongs to the log until retention has unlinked it. */
+	if (done == 0 && (check->first.start > start || check->first.end != end))
+		done = wrong(reason, "the log had offsets %" PRId64 " to %" PRId64 ", and now has %" PRId64 " to %" PRId64, start,
+		    end, check->first.start, check->first.end);
+	return done == 0 ? 0 : wrong(why, "converted from format1_kind %d: %.900s", (int)kind, reason);
 }
 
 /* After a power cut nothing is damaged. */
@@ -606,6 +655,8 @@ check_state(struct check *check, const struct image *image, const struct ledger 
 	done = check_twice(check, image, ledger, why);
 	if (done == 0 && deep)
 		done = cut_recovery(check, image, ledger, seed, why);
+	if (done == 0 && deep && wire_random(&seed) % CONVERT_EVERY == 0)
+		done = cut_conversion(check, image, ledger, seed, why);
 	if (done == 0)
 		done = judge_lines(why);
 	syscalls = check->kernel;

@@ -13,6 +13,8 @@
  *   what is missing at its front has been retired, and nothing is taken for damage
  *   a recovery that is cut off, or what is appended behind it, changes nothing else of what the next one finds, and what it has
  *   copied aside is not lost
+ *   the manifest lists every segment with durable records (powercut_manifest.h), and the log keeps its identity
+ *   the same files in format 1 (format1.h) convert to the same log, also if the power fails during the conversion
  */
 #ifndef TESTS_POWERCUT_CHECK_H
 #define TESTS_POWERCUT_CHECK_H
@@ -46,5 +48,7 @@ int check_state(struct check *check, const struct image *image, const struct led
 char *check_lines(void);
 /* How many states there have been of cut off recoveries. */
 long check_recoveries(const struct check *check);
+/* How many of these were states of a conversion. */
+long check_conversions(const struct check *check);
 
 #endif

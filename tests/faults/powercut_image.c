@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/kit/logkit.h"
+
 void *
 image_grown(void *array, size_t count, size_t *capacity, size_t size)
 {
@@ -144,6 +146,40 @@ image_write(const struct image *image, const char *root)
 		else
 			write_file(path, &image->entries[i]);
 	}
+}
+
+/* The context of read_entry; nftw passes none. */
+static struct {
+	struct image *image;
+	size_t root_length;
+} reading;
+
+static int
+read_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+	struct image_entry *entry;
+	size_t size;
+
+	if (ftw->level == 0)
+		return 0;
+	entry = image_add(reading.image, path + reading.root_length + 1);
+	entry->directory = type == FTW_D;
+	if (entry->directory)
+		return 0;
+	entry->bytes = logkit_read_file(path, &size);
+	entry->owned = true;
+	entry->size = st->st_size;
+	entry->hash = image_hash_bytes(entry->bytes, size);
+	return 0;
+}
+
+void
+image_read(struct image *image, const char *root)
+{
+	image_clear(image);
+	reading.image = image;
+	reading.root_length = strlen(root);
+	ck_assert_int_eq(nftw(root, read_entry, 16, FTW_PHYS), 0);
 }
 
 /* What is compared, since nftw hands nothing on. */

@@ -43,6 +43,8 @@ uint64_t image_hash(const struct image *image);
 
 /* Makes it anew as `root`, which is then all there is. */
 void image_write(const struct image *image, const char *root);
+/* Replaces the image by the tree at `root`. */
+void image_read(struct image *image, const char *root);
 /* Removes a tree, whatever it is. */
 void image_remove(const char *root);
 /* Is the tree at `root` the same? Otherwise says where not. */

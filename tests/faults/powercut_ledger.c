@@ -8,8 +8,9 @@
 #include <string.h>
 
 #include "tests/kit/wire.h"
+#include "worker/storage/manifest.h"
 
-enum { BASE_DIGITS = 20, ANSWER_HEAD_BYTES = 10, WHY_BYTES = 256, USUAL_PAYLOAD = 120 };
+enum { BASE_DIGITS = 20, ANSWER_HEAD_BYTES = 10, WHY_BYTES = 256, USUAL_PAYLOAD = 120, LOG_START_POSITION = 32 };
 
 /* A record in the tree. */
 struct node {
@@ -270,6 +271,17 @@ note_names(struct ledger *ledger, const struct model *model)
 		ledger->start = lowest;
 }
 
+/* Retention takes effect when it overwrites the manifest's header. */
+static void
+note_header(struct ledger *ledger, const struct model *model, const struct powercut_event *event)
+{
+	if (event->kind != POWERCUT_WRITE || event->position != 0 || event->bytes != MANIFEST_HEADER_BYTES
+	    || strcmp(model_file_name(model, model_file_of(model, event)), MANIFEST_NAME) != 0)
+		return;
+	if (wire_get_i64(event->data + LOG_START_POSITION) > ledger->start)
+		ledger->start = wire_get_i64(event->data + LOG_START_POSITION);
+}
+
 /* ---- answers ---- */
 
 /* The records that a request is told to have appended are those that it had. */
@@ -399,6 +411,7 @@ ledger_note(struct ledger *ledger, const struct model *model, const struct power
 	case POWERCUT_RESIZE:
 	case POWERCUT_ZERO:
 		note_bytes(ledger, model, event);
+		note_header(ledger, model, event);
 		break;
 	case POWERCUT_UNLINK:
 		note_names(ledger, model);

@@ -237,6 +237,31 @@ run_retention(struct recording *recording)
 	disconnect_producers(&producers);
 }
 
+static ino_t
+manifest_inode(const struct recording *recording)
+{
+	char path[BROKER_PATH_BYTES];
+	struct stat st;
+
+	snprintf(path, sizeof(path), "%.400s/data/t-0/manifest", recording->root);
+	ck_assert_int_eq(stat(path, &st), 0);
+	return st.st_ino;
+}
+
+/* Rolls until retention has replaced the manifest by a shorter one, then appends to that. */
+static void
+run_rewrite(struct recording *recording)
+{
+	struct producers producers;
+	ino_t first = manifest_inode(recording);
+
+	connect_producers(recording, &producers, 1);
+	while (manifest_inode(recording) == first)
+		produce_rounds(&producers, 1, 1, WIRE_FORCED, LARGE_BATCH);
+	produce_rounds(&producers, 4, 1, WIRE_FORCED, BATCH_MAX);
+	disconnect_producers(&producers);
+}
+
 /* ---- a disk that is full ---- */
 
 static void
@@ -477,6 +502,7 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "large", run_large, 4 * KIB, false, "off", "" },
 	{ "mixed", run_mixed, 8 * KIB, false, "off", "flush_records = 20\n" },
 	{ "retention", run_retention, 4 * KIB, false, "off", "retention_bytes = 12KiB\nretention_check_interval = 20ms\n" },
+	{ "rewrite", run_rewrite, 4 * KIB, false, "off", "retention_bytes = 8KiB\nretention_check_interval = 20ms\n" },
 	{ "full", run_full, 8 * KIB, false, "off", "" },
 	{ "restart", run_restart, 64 * KIB, false, "off", "" },
 	{ "replace", run_replace, 16 * KIB, false, "off", "" },

@@ -31,7 +31,7 @@ struct recording {
 	uint64_t seed;
 };
 
-enum { WORKLOAD_COUNT = 12 };
+enum { WORKLOAD_COUNT = 13 };
 
 const char *workload_name(int number);
 

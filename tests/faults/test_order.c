@@ -157,7 +157,7 @@ expect_order(const struct order_trace *trace, const struct broker *broker, long 
 	ck_assert_int_gt(found.durable_answers, 0);
 	ck_assert_int_gt(found.durable_slices, 0);
 	ck_assert(mapped ? found.stores > forced / 2 : found.stores == 0);
-	for (config.blind = ORDER_BLIND_TO_FILES; config.blind <= ORDER_BLIND_TO_THE_DATA_DIRECTORY; config.blind++) {
+	for (config.blind = ORDER_BLIND_TO_FILES; config.blind <= ORDER_BLIND_TO_THE_LOG_START; config.blind++) {
 		order_check(trace, &config, &found);
 		ck_assert_msg(found.wrong > 0, "nothing is wrong without forces of sort %d", config.blind);
 	}

@@ -3,7 +3,7 @@
  * the ways in which a disk may, and recovered (powercut_check.h says what must hold then). A test is one life of a broker in
  * one mode, with names lost in one of two ways.
  *
- * Of each 250 states are tried, 20,000 in all: times LOGBROKER_TEST_SCALE (50: a million). With LOGBROKER_TEST_SAMPLE one of
+ * Of each 250 states are tried, about 25,000 in all: times LOGBROKER_TEST_SCALE (50: a million). With LOGBROKER_TEST_SAMPLE one of
  * so many, in half of the modes. LOGBROKER_TEST_SEED: of all that is left to chance, but not of the broker's own timing. A
  * failure keeps its events. LOGBROKER_POWERCUT_MODE: one of the eight alone, as tests/faults/mutants.sh asks for it.
  */
@@ -38,9 +38,9 @@ run(int workload, int mode)
 	settings.states = (long)STATES * broker_scale() / unit_sample();
 	workload_record(workload, mapped, format, settings.seed, &recording);
 	result = campaign_run(&settings, &recording);
-	printf("%s, %s: %ld events, %ld distinct states, %ld checked, %ld recoveries cut off\n", name,
+	printf("%s, %s: %ld events, %ld distinct states, %ld checked, %ld recoveries cut off (%ld conversions)\n", name,
 	    settings.profile == STATES_STRICT ? "strict" : "ordered", result.events, result.distinct, result.states,
-	    result.recoveries);
+	    result.recoveries, result.conversions);
 	ck_assert_int_gt(result.distinct, 20);
 }
 

@@ -13,9 +13,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/faults/format1.h"
 #include "tests/kit/allocations.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
+#include "worker/storage/manifest.h"
 
 static struct logkit kit;
 static int every;	/* by unit_sample; of samples a fourth, this table is the largest */
@@ -137,14 +139,6 @@ torn_behind_the_recovery_point(void)
 }
 
 static int64_t
-shorter_than_the_recovery_point(void)
-{
-	segments_of(30);
-	segments_of(0);
-	return tear(2);
-}
-
-static int64_t
 a_damaged_index(void)
 {
 	char path[LOGKIT_PATH_BYTES];
@@ -158,13 +152,60 @@ a_damaged_index(void)
 	return 30;
 }
 
+static int64_t
+a_damaged_manifest(void)
+{
+	char path[LOGKIT_PATH_BYTES];
+
+	segments_of(30);
+	logkit_file_path(&kit, MANIFEST_NAME, path);
+	logkit_flip(path, MANIFEST_HEADER_BYTES + 10);
+	return 30;
+}
+
+static int64_t
+torn_in_format1(void)
+{
+	segments_of(30);
+	format1_make(kit.path, FORMAT1_LISTED);
+	return tear(2);
+}
+
+static int64_t
+bare_and_padded(void)
+{
+	char path[LOGKIT_PATH_BYTES];
+
+	segments_of(30);
+	format1_make(kit.path, FORMAT1_BARE);
+	logkit_segment_path(&kit, 9, path);
+	logkit_truncate(path, 1000);
+	return 30;
+}
+
+static int64_t
+downgraded(void)
+{
+	segments_of(30);
+	format1_make(kit.path, FORMAT1_DOWNGRADED);
+	return 30;
+}
+
 static int64_t (*const directories[])(void) = { nothing_there, all_is_well, torn_record, damage_and_leftovers,
-	empty_active, a_single_torn_record, torn_behind_the_recovery_point, shorter_than_the_recovery_point, a_damaged_index };
+	empty_active, a_single_torn_record, torn_behind_the_recovery_point, a_damaged_index, a_damaged_manifest,
+	torn_in_format1, bare_and_padded, downgraded };
 enum { DIRECTORIES = sizeof(directories) / sizeof(directories[0]) };
 
 /* What is known ahead of it: nothing; and, of the first six, that a force may have failed; that one has. `_i`: format,
  * directory, and this. */
 enum { KNOWN_MORE_OF = 6, CASES = 2 * (DIRECTORIES + 2 * KNOWN_MORE_OF) };
+
+/* The last four directories differ from the others only until they are open. */
+static bool
+rebuilds_manifest(int number)
+{
+	return number / 2 >= DIRECTORIES - 4 && number / 2 < DIRECTORIES;
+}
 
 static int64_t
 begin_case(int number)
@@ -184,6 +225,8 @@ expect_recovered(int64_t end)
 {
 	ck_assert_int_eq(partition_log_end(kit.p), end);
 	logkit_expect(&kit, 0, end, 100);
+	ck_assert_int_eq(logkit_count_files(&kit, MANIFEST_NAME), 1);
+	ck_assert_int_eq(logkit_count_files(&kit, SEALED_LIST_NAME), 0);
 	ck_assert_int_eq(logkit_count_files(&kit, ".tmp"), 0);
 	/* Copied aside once, however often it was tried. */
 	ck_assert_int_le(logkit_count_files(&kit, ".cut.2"), 1);
@@ -275,7 +318,8 @@ START_TEST(opening_with_all_calls_failing_from_one_on)
 		logkit_clear_fault();
 		ck_assert(kit.opened.partition != NULL || hit);
 		refused += kit.opened.partition == NULL;
-		opened += kit.opened.partition != NULL;
+		/* A conversion may fail to unlink sealed.list, but not to flush the directory afterwards. */
+		opened += kit.opened.partition != NULL && logkit_count_files(&kit, SEALED_LIST_NAME) == 0;
 		/* From one call on it is opened. */
 		ck_assert(kit.opened.partition != NULL || opened == 0);
 		partition_close(kit.opened.partition);
@@ -287,6 +331,25 @@ START_TEST(opening_with_all_calls_failing_from_one_on)
 			break;
 	}
 	ck_assert_int_gt(refused, every == 1 ? 5 : -1);
+}
+END_TEST
+
+/* A failing call must not hide that flushed records are missing, neither now nor at the next start. */
+START_TEST(a_log_shorter_than_its_recovery_point_stays_closed_with_any_call_failing)
+{
+	bool hit = true;
+
+	logkit_begin(&kit, _i, 1000);
+	segments_of(30);
+	segments_of(0);
+	tear(2);
+	for (int at = 1; hit; at++) {
+		logkit_set_fault((struct logkit_fault){ .call = LOGKIT_ANY, .at = at, .error = EIO, .aim = LOGKIT_AT_ALL });
+		logkit_refused(&kit);
+		hit = logkit_fault_hit();
+		logkit_clear_fault();
+	}
+	logkit_end(&kit);
 }
 END_TEST
 
@@ -369,7 +432,7 @@ START_TEST(a_crash_at_any_call)
 		ck_assert_int_eq(partition_log_end(kit.p), end + 12);
 		logkit_expect(&kit, 0, end + 12, 100);
 		logkit_end(&kit);
-		if (status == 0)
+		if (status == 0 || (rebuilds_manifest(_i) && progress->begun > progress->done))
 			break;
 	}
 	munmap(progress, sizeof(*progress));
@@ -382,6 +445,7 @@ add_tests(TCase *tests)
 	tcase_add_loop_test(tests, opening_with_any_call_failing, 0, CASES);
 	tcase_add_loop_test(tests, opening_with_any_allocation_failing, 0, CASES);
 	tcase_add_loop_test(tests, opening_with_all_calls_failing_from_one_on, 0, CASES);
+	tcase_add_loop_test(tests, a_log_shorter_than_its_recovery_point_stays_closed_with_any_call_failing, 0, 2);
 	tcase_add_loop_test(tests, a_crash_at_any_call, 0, CASES);
 }
 

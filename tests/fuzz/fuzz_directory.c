@@ -5,7 +5,7 @@
  *
  *   bytes   byte: 1 = crc32c, 2 = mapped, 4 = in the other mode next time, 8 = read from the disk, 16 = a force has failed
  *           byte: the end that was published, when the next bit says so | byte: 1 = that, 2 = visibility durable,
- *           4 = nothing is appended
+ *           4 = nothing is appended, 8 = the manifest gets valid checksums
  *           then for each file a byte for its name, one for its offset or kind, uint16 length, and its content
  */
 #include <fcntl.h>
@@ -14,17 +14,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/bytes.h"
+#include "common/crc32c.h"
 #include "common/record.h"
 #include "tests/fuzz/fuzz_files.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "worker/recovery/open.h"
-#include "worker/storage/sealed_list.h"
+#include "worker/storage/manifest.h"
 #include "worker/storage/segment.h"
 #include "worker/recovery/stop_marker.h"
 
 enum { HEAD_BYTES = 3, FILE_HEAD_BYTES = 4, FILES_MAX = 32, NAME_BYTES = 64 };
 enum { CRC32C_BIT = 1, MAPPED_BIT = 2, OTHER_MODE_BIT = 4, FROM_DISK_BIT = 8, FAILED_BIT = 16, PUBLISHED_BIT = 1,
-	DURABLE_BIT = 2, NO_APPEND_BIT = 4 };
+	DURABLE_BIT = 2, NO_APPEND_BIT = 4, SUMS_BIT = 8 };
 enum { MODIFIED_S = 1000000000 };	/* every file, so that a marker can be right about it */
 
 /* Beside the log's directory. */
@@ -40,8 +42,9 @@ static int
 name_file(uint8_t which, int64_t offset, char *name)
 {
 	static const char *const endings[] = { ".log", ".index", ".log.tmp", ".index.tmp", ".cut", ".cut.2", ".cut.tmp", ".LOG" };
-	static const char *const others[] = { "sealed.list", "sealed.list.tmp", "foreign", marker_name };
-	unsigned n = which % 12;
+	static const char *const others[] = { "sealed.list", "sealed.list.tmp", "foreign", marker_name, MANIFEST_NAME,
+		MANIFEST_TEMPORARY_NAME };
+	unsigned n = which % 14;
 
 	if (n < 8)
 		snprintf(name, NAME_BYTES, "%020lld%s", (long long)offset, endings[n]);
@@ -85,6 +88,24 @@ put_files(const uint8_t *data, size_t size)
 	}
 }
 
+/* Lets mutated numbers pass the checksums. */
+static void
+correct_manifest_sums(void)
+{
+	int fd = openat(log_fd, MANIFEST_NAME, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+	uint8_t part[MANIFEST_ENTRY_BYTES];
+	size_t size = MANIFEST_HEADER_BYTES;
+
+	if (fd == -1)
+		return;
+	for (off_t at = 0; pread(fd, part, size, at) == (ssize_t)size; size = MANIFEST_ENTRY_BYTES) {
+		bytes_put_u32(part + size - 4, crc32c(part, size - 4));
+		require(pwrite(fd, part, size, at) == (ssize_t)size);
+		at += (off_t)size;
+	}
+	close(fd);
+}
+
 /* ---- the log ---- */
 
 static void
@@ -98,9 +119,9 @@ load(struct partition *p, int64_t offset)
 	partition_load_finish(p, job);
 }
 
-/* A record that is found has a possible length. False when it is broken; *last: its file ends with it. */
+/* A record that is found has a possible length. False when it is broken. */
 static bool
-read_record(struct partition *p, enum record_format format, int64_t offset, bool *last)
+read_record(struct partition *p, enum record_format format, int64_t offset)
 {
 	struct partition_place place;
 	struct slice slice;
@@ -119,42 +140,8 @@ read_record(struct partition *p, enum record_format format, int64_t offset, bool
 	require(pread(slice.segment->fd, header, header_bytes, slice.position) == (ssize_t)header_bytes);
 	bytes = segment_record_bytes(format, header);
 	require(bytes > header_bytes);
-	*last = slice.position + (int64_t)bytes == segment_file_bytes(slice.segment->fd);
 	slice_release(&slice);
 	return true;
-}
-
-/* Does the list say that no offset below is free? */
-static bool
-is_noted(int64_t end)
-{
-	struct sealed_list list;
-	bool noted;
-
-	if (sealed_list_read(log_fd, &list, NULL) == -1)
-		return end == 0;
-	noted = sealed_list_end(&list) >= end;
-	sealed_list_free(&list);
-	return noted;
-}
-
-/*
- * A last segment of which nothing is left, and the one ahead of it does not end there: unless the list could take the numbers of
- * that one, a start that finds it so takes it for one that is not of this log, where the start that has cut it has gone on behind.
- */
-static bool
-is_doubtful(const struct partition_opened *opened, enum record_format format)
-{
-	struct partition *p = opened->partition;
-	int64_t end = partition_log_end(p);
-	struct partition_place place;
-	bool last;
-
-	if (opened->truncated_bytes == 0 || partition_find(p, end, &place) != PARTITION_FOUND || place.segment->base != end)
-		return false;
-	if (end == partition_log_start(p))
-		return !is_noted(end);
-	return !read_record(p, format, end - 1, &last) || !last;
 }
 
 /* One more record, if there is room for it without a roll. Returns how many there are more. */
@@ -165,7 +152,6 @@ append_one(struct partition *p, enum record_format format)
 	size_t bytes = (size_t)(record_put(record, format, (const uint8_t *)"x", 1) - record);
 	struct partition_barrier barrier;
 	int64_t end = partition_log_end(p);
-	bool last;
 
 	if (partition_failed(p) || partition_fit(p, (int64_t)bytes) != PARTITION_FITS ||
 	    partition_append(p, record, bytes, 1) == -1)
@@ -174,17 +160,16 @@ append_one(struct partition *p, enum record_format format)
 	partition_barrier_begin(p, &barrier);
 	partition_barrier_run(&barrier);
 	require(partition_barrier_finish(p, &barrier) == 0 && partition_durable_end(p) == end + 1);
-	require(read_record(p, format, end, &last));
+	require(read_record(p, format, end));
 	return 1;
 }
 
-/* Returns the end that it has then, -1 when it stays closed, -2 when nobody knows what the next start makes of it. */
+/* Returns the end that it has then, -1 when it stays closed. */
 static int64_t
 open_once(const struct partition_settings *settings, const struct partition_known *known, int64_t *start)
 {
 	struct partition_opened opened;
 	int64_t end, first;
-	bool last;
 
 	partition_open(root_fd, "t-0", settings, known, &opened);
 	if (opened.partition == NULL) {
@@ -195,11 +180,9 @@ open_once(const struct partition_settings *settings, const struct partition_know
 	end = partition_log_end(opened.partition);
 	require(first >= 0 && end >= first && partition_durable_end(opened.partition) <= end);
 	require(opened.why[0] != '\0' || end >= known->published_end || known->from_disk);
-	for (int64_t offset = first; offset < partition_visible_end(opened.partition) && offset < first + 64; offset++)
-		read_record(opened.partition, settings->record_format, offset, &last);
-	if (is_doubtful(&opened, settings->record_format))
-		end = -2;
-	else if (appends)
+	for (int64_t offset = first; offset < partition_visible_end(opened.partition) && offset - first < 64; offset++)
+		read_record(opened.partition, settings->record_format, offset);
+	if (appends)
 		end += append_one(opened.partition, settings->record_format);
 	partition_close(opened.partition);
 	return end;
@@ -226,16 +209,17 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		known.published_end = known.shown_end = data[1];
 	appends = (data[2] & NO_APPEND_BIT) == 0;
 	put_files(data + HEAD_BYTES, size - HEAD_BYTES);
+	if (data[2] & SUMS_BIT)
+		correct_manifest_sums();
 	stop_marker_take(&marker, root_fd, 0, 1);
 	known.stopped = stop_marker_find(&marker, "t-0");
 	first = open_once(&settings, &known, &start);
 	/* A marker of ours is right about a file that is still so; this one may lie. */
-	if (first != -2 && known.stopped == NULL && known.published_end == -1 && !known.from_disk) {
+	if (known.stopped == NULL && known.published_end == -1 && !known.from_disk) {
 		if (data[0] & OTHER_MODE_BIT)
 			settings.mapped = !settings.mapped;
 		second = open_once(&settings, &known, &next_start);
-		/* Files that only the damaged part of a list told to be foreign are taken for the log's when it has been made anew. */
-		require(first == -1 ? second == -1 : second >= first && second <= first + 1 && next_start <= start);
+		require(first == -1 ? second == -1 : second >= first && second <= first + 1 && next_start == start);
 	}
 	stop_marker_free(&marker);
 	/* One that is no file has not been taken. */

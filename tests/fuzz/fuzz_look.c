@@ -37,9 +37,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	require(look.prefix_bytes == scan.position && look.prefix_end == 100 + scan.records);
 	require(look.bytes <= look.file_bytes && look.file_bytes == (int64_t)size - 1);
 	require(look.prefix_bytes + look.torn_bytes <= look.file_bytes);
-	/* Sealed, it has its records and no other byte, or there is something to tell. */
+	/* A sealed segment has no finding exactly if it holds its records and then only zeros. */
 	if (next != -1)
-		require((look.count == 0) == (look.bytes == look.file_bytes && look.records == next - 100));
+		require((look.count == 0) == (scan.records == next - 100
+		    && scan_content_end(fd, scan.position, look.file_bytes) == scan.position));
 	require(look_at(&again, fd, format, 100, next, NULL, NULL) == 0 && look_alike(&look, &again));
 	return 0;
 }

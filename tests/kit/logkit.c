@@ -18,7 +18,8 @@
 #include "common/clock.h"
 #include "worker/storage/scan.h"
 #include "worker/storage/index_file.h"
-#include "worker/storage/sealed_list.h"
+#include "worker/storage/manifest.h"
+#include "worker/storage/retention.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/store.h"
 #include "worker/storage/syscalls.h"
@@ -64,8 +65,7 @@ ends_in(const char *name, const char *ending)
 static bool
 is_cache(const char *name)
 {
-	return ends_in(name, ".index") || ends_in(name, ".index.tmp") || ends_in(name, ".stopped")
-	    || strncmp(name, "sealed.list", 11) == 0;
+	return ends_in(name, ".index") || ends_in(name, ".index.tmp") || ends_in(name, ".stopped");
 }
 
 /* Only segments are mapped. */
@@ -734,11 +734,11 @@ logkit_remove_index(const struct logkit *kit, int64_t base)
 }
 
 void
-logkit_remove_list(const struct logkit *kit)
+logkit_remove_manifest(const struct logkit *kit)
 {
 	char path[LOGKIT_PATH_BYTES];
 
-	logkit_file_path(kit, SEALED_LIST_NAME, path);
+	logkit_file_path(kit, MANIFEST_NAME, path);
 	unlink(path);
 }
 
@@ -827,6 +827,8 @@ logkit_count_files(const struct logkit *kit, const char *ending)
 
 	ck_assert_ptr_nonnull(dir);
 	while ((entry = readdir(dir)) != NULL) {
+		if (*ending == '\0' && strcmp(entry->d_name, MANIFEST_NAME) == 0)
+			continue;
 		if (entry->d_name[0] != '.' && ends_in(entry->d_name, ending) && (*ending != '\0' || !is_cache(entry->d_name)))
 			count++;
 	}
@@ -891,4 +893,46 @@ logkit_count_lines(const char *lines)
 	for (; *lines != '\0'; lines++)
 		count += *lines == '\n';
 	return count;
+}
+
+/* ---- a log of several segments ---- */
+
+void
+logkit_make_segments(struct logkit *kit, enum record_format format)
+{
+	logkit_begin(kit, format, 1000);
+	logkit_open(kit);
+	logkit_append(kit, 40, 100);
+	logkit_reopen(kit);
+	logkit_close(kit);
+}
+
+void
+logkit_expect_start(struct logkit *kit, const char *line, int64_t start, int64_t end)
+{
+	char *lines;
+
+	logkit_catch_lines();
+	logkit_reopen(kit);
+	ck_assert_int_eq(partition_log_start(kit->p), start);
+	ck_assert_int_eq(partition_log_end(kit->p), end);
+	logkit_expect(kit, start, end, 100);
+	lines = logkit_caught_lines();
+	ck_assert_msg(line == NULL ? *lines == '\0' : logkit_count_lines(lines) == 1 && strstr(lines, line) != NULL, "%s", lines);
+	free(lines);
+}
+
+int
+logkit_retire(struct logkit *kit)
+{
+	struct partition_retire *retire;
+	bool flush_failed;
+
+	partition_retire(kit->p, clock_now_ns());
+	while ((retire = partition_retire_begin(kit->p)) != NULL) {
+		partition_retire_run(retire);
+		if (partition_retire_finish(kit->p, retire, &flush_failed) == -1)
+			return -1;
+	}
+	return 0;
 }

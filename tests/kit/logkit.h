@@ -71,7 +71,7 @@ void logkit_expect_broken(struct logkit *kit, int64_t from, int64_t to);
 void logkit_file_path(const struct logkit *kit, const char *name, char *to);
 /* What is stored of a segment is not to be believed of other content. */
 void logkit_remove_index(const struct logkit *kit, int64_t base);
-void logkit_remove_list(const struct logkit *kit);
+void logkit_remove_manifest(const struct logkit *kit);
 void logkit_segment_path(const struct logkit *kit, int64_t base, char *to);
 int64_t logkit_file_bytes(const char *path);	/* -1: there is none */
 /* The active segment's file has nothing behind `end`: in file mode its size tells, in mapped mode zeros may follow. */
@@ -81,7 +81,7 @@ void logkit_write_file(const char *path, const void *from, size_t bytes);
 void logkit_change(const char *path, int64_t position, const void *from, size_t bytes);
 void logkit_flip(const char *path, int64_t position);
 void logkit_truncate(const char *path, int64_t bytes);
-/* With an empty ending: all but caches. */
+/* With an empty ending: all but caches and the manifest. */
 int logkit_count_files(const struct logkit *kit, const char *ending);
 int logkit_open_descriptors(void);
 
@@ -91,6 +91,13 @@ char *logkit_caught_lines(void);
 /* Opens the log and returns the lines that this logged. The caller frees them. */
 char *logkit_open_with_lines(struct logkit *kit);
 int logkit_count_lines(const char *lines);
+
+/* Begins a closed log with 40 flushed records of 100 bytes, in the segments 0, 9, 18, 27 and 36. */
+void logkit_make_segments(struct logkit *kit, enum record_format format);
+/* Reopens and reads a log of such records. Expects one log line that contains `line`, or none if it is NULL. */
+void logkit_expect_start(struct logkit *kit, const char *line, int64_t start, int64_t end);
+/* Runs retention to its end. Returns 0, or -1 with errno. */
+int logkit_retire(struct logkit *kit);
 
 /* Faults. */
 enum logkit_call { CALL_OPEN, CALL_FSTAT, CALL_MKDIR, CALL_FCHMOD, CALL_PREAD, CALL_PWRITE, CALL_FTRUNCATE, CALL_FALLOCATE,

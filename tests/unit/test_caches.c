@@ -1,5 +1,5 @@
 /*
- * Stored indexes and the list of sealed segments at work: when they are written, what recovery and lookup make of them, of
+ * Stored indexes at work: when they are written, what recovery and lookup make of them, of
  * missing, damaged, foreign and stale ones; and that a log works on when none can be written.
  */
 #include <check.h>
@@ -18,12 +18,11 @@
 #include "tests/kit/unit.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/retention.h"
-#include "worker/storage/sealed_list.h"
 #include "worker/storage/segment.h"
 #include "worker/recovery/stop_marker.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
-enum { FORMATS = 2, MIB = 1024 * 1024 };
+enum { FORMATS = 2, MIB = 1024 * 1024, MANIFEST_READS = 2 };
 
 static struct logkit kit;
 static char first_path[LOGKIT_PATH_BYTES];	/* of the segment that make_log writes */
@@ -171,8 +170,8 @@ START_TEST(the_order_of_a_point)
 	logkit_trace_caches();
 	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 	ck_assert_str_eq(logkit_trace(), "force 00000000000000000000.log;create 00000000000000000004.log.tmp;"
-	    "force 00000000000000000004.log.tmp;rename 00000000000000000004.log;fsync t-0;write 00000000000000000000.index;"
-	    "create sealed.list.tmp;write sealed.list.tmp;rename sealed.list;");
+	    "force 00000000000000000004.log.tmp;rename 00000000000000000004.log;fsync t-0;write manifest;force manifest;"
+	    "write 00000000000000000000.index;");
 	ck_assert_int_eq(stored_end(0), 4);
 	ck_assert_int_eq(stored(4).bytes, 0);
 	logkit_end(&kit);
@@ -260,6 +259,8 @@ START_TEST(a_point_whose_last_record_has_another_header_is_not_believed)
 {
 	make_log(formats[_i], 1000, 100);
 	logkit_flip(first_path, 999 * (100 + header()));
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "ends at offset 999, but had been flushed up to offset 1000"));
+	logkit_remove_index(&kit, 0);
 	free(logkit_open_with_lines(&kit));
 	ck_assert_int_eq(partition_log_end(kit.p), 999);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
@@ -280,7 +281,7 @@ START_TEST(recovery_starts_at_the_point)
 	logkit_set_fault((struct logkit_fault){ 0 });
 	open_silently();
 	reads = logkit_calls(CALL_PREAD);
-	ck_assert_int_le(reads, 4);
+	ck_assert_int_le(reads, 4 + MANIFEST_READS);
 	logkit_expect(&kit, 99990, 100010, 100);
 	logkit_expect(&kit, 0, 100, 100);
 	logkit_append(&kit, 10, 100);
@@ -307,40 +308,38 @@ END_TEST
 
 START_TEST(bug_A2_a_file_shorter_than_its_recovery_point)
 {
-	for (int64_t lost = 0; lost < 300; lost += unit_sample()) {
-		int64_t bytes, end;
-
-		make_log(formats[_i], 100, 0);
-		bytes = logkit_file_bytes(first_path) - lost;
-		logkit_truncate(first_path, bytes);
-		end = bytes / (100 + header());
-		logkit_catch_lines();
-		logkit_open(&kit);
-		if (lost > 0) {
-			char *lines = logkit_caught_lines();
-			char wanted[128];
-
-			snprintf(wanted, sizeof(wanted), "flushed up to offset 100, but ends at %" PRId64, end);
-			ck_assert_msg(strstr(lines, wanted) != NULL, "%s in %s", wanted, lines);
-			free(lines);
-		} else {
-			free(logkit_caught_lines());
-		}
-		ck_assert_int_eq(partition_log_end(kit.p), end);
-		ck_assert_int_eq(stored_end(0), end);
-		logkit_append(&kit, 3, 100);
-		logkit_reopen(&kit);
-		logkit_expect(&kit, 0, end + 3, 100);
-		logkit_end(&kit);
+	make_log(formats[_i], 100, 0);
+	logkit_trace_caches();
+	for (int64_t lost = 1; lost < 300; lost += unit_sample()) {
+		logkit_truncate(first_path, 100 * (100 + header()) - lost);
+		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "but had been flushed up to offset 100"));
 	}
+	ck_assert_str_eq(logkit_trace(), "");
+	logkit_end(&kit);
 }
 END_TEST
+
+/* 99 records and a torn one, with an index of 10 other records. */
+static void
+make_log_with_wrong_index(void)
+{
+	size_t bytes;
+	uint8_t *records = logkit_batch(RECORD_CRC32C, 0, 100, 100, &bytes);
+
+	logkit_begin(&kit, RECORD_CRC32C, 1 << 24);
+	logkit_open(&kit);
+	logkit_append(&kit, 10, 50);
+	logkit_reopen(&kit);
+	logkit_close(&kit);
+	logkit_segment_path(&kit, 0, first_path);
+	logkit_write_file(first_path, records, 99 * 108 + 50);
+	free(records);
+}
 
 /* It could come to fit again: so it is gone, durably, before anything is cut or appended. */
 START_TEST(a_wrong_index_is_removed_before_the_cut)
 {
-	make_log(RECORD_CRC32C, 100, 0);
-	logkit_truncate(first_path, 99 * 108 + 50);
+	make_log_with_wrong_index();
 	logkit_trace_caches();
 	logkit_open(&kit);
 	ck_assert_ptr_eq(strstr(logkit_trace(), "unlink 00000000000000000000.index;fsync t-0;"
@@ -354,8 +353,7 @@ START_TEST(a_wrong_index_that_cannot_be_removed_closes_the_log)
 	for (int call = CALL_FSYNC; call <= CALL_UNLINK; call++) {
 		if (call != CALL_FSYNC && call != CALL_UNLINK)
 			continue;
-		make_log(RECORD_CRC32C, 100, 0);
-		logkit_truncate(first_path, 99 * 108 + 50);
+		make_log_with_wrong_index();
 		logkit_set_fault((struct logkit_fault){ .call = call, .at = 1, .error = EIO, .sticky = true,
 		    .aim = LOGKIT_AT_ALL });
 		logkit_refused(&kit);
@@ -668,262 +666,6 @@ START_TEST(an_index_whose_segment_was_replaced)
 }
 END_TEST
 
-/* ---- the list of sealed segments ---- */
-
-static void
-read_list(struct sealed_list *list)
-{
-	int dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-	ck_assert_int_eq(sealed_list_read(dir_fd, list, NULL), 0);
-	close(dir_fd);
-}
-
-/* The list has exactly the segments of nine records from `from` to `to`. */
-static void
-expect_list(int64_t from, int64_t to)
-{
-	struct sealed_list list;
-	size_t at = 0;
-
-	read_list(&list);
-	for (int64_t base = from; base < to; base += 9, at++) {
-		ck_assert_uint_lt(at, list.count);
-		ck_assert_int_eq(list.entries[at].base, base);
-		ck_assert_int_eq(list.entries[at].end, base + 9);
-		ck_assert_int_eq(list.entries[at].bytes, 9 * (100 + header()));
-		ck_assert_int_le(list.entries[at].last_append_ms, clock_wall_ms());
-		ck_assert_int_ge(list.entries[at].last_append_ms, clock_wall_ms() - 600000);
-	}
-	ck_assert_uint_eq(list.count, at);
-	sealed_list_free(&list);
-}
-
-static void
-make_segments(enum record_format format, int records)
-{
-	logkit_begin(&kit, format, 1000);
-	logkit_open(&kit);
-	logkit_append(&kit, records, 100);
-}
-
-START_TEST(every_sealed_segment_is_listed)
-{
-	make_segments(formats[_i], 40);
-	expect_list(0, 36);
-	ck_assert_int_eq(logkit_try_append(&kit, 5, 100), 0);
-	/* Rolls, and then goes into segments of its own. */
-	ck_assert_int_eq(logkit_try_append(&kit, 27, 100), 0);
-	expect_list(0, 63);
-	logkit_close(&kit);
-	open_silently();
-	expect_list(0, 63);
-	logkit_end(&kit);
-}
-END_TEST
-
-START_TEST(bug_A6_a_list_that_is_missing_or_damaged_is_made_anew)
-{
-	char path[LOGKIT_PATH_BYTES];
-	uint8_t *whole;
-	size_t bytes;
-
-	make_segments(formats[_i], 40);
-	logkit_close(&kit);
-	logkit_file_path(&kit, SEALED_LIST_NAME, path);
-	whole = logkit_read_file(path, &bytes);
-	for (size_t kept = 0; kept < bytes; kept += 3 * (size_t)unit_sample()) {
-		logkit_write_file(path, whole, kept);
-		if (kept < 16)
-			open_with_line("t-0/sealed.list: it is incomplete", "rebuilding it");
-		else
-			open_with_line("t-0/sealed.list: it lacks", "of 4 sealed segments");
-		expect_list(0, 36);
-		logkit_close(&kit);
-	}
-	ck_assert_int_eq(unlink(path), 0);
-	open_with_line("t-0/sealed.list: it lacks 4 of 4", "adding them from the directory");
-	expect_list(0, 36);
-	logkit_close(&kit);
-	logkit_truncate(path, (int64_t)bytes + 100);
-	open_with_line("t-0/sealed.list: its last 100 bytes are incomplete", "rebuilding it");
-	logkit_close(&kit);
-	for (size_t i = 0; i < bytes; i++)
-		whole[i] = (uint8_t)(i * 7 + 1);
-	logkit_write_file(path, whole, bytes);
-	open_with_line("t-0/sealed.list: it is incomplete", "rebuilding it");
-	expect_list(0, 36);
-	logkit_close(&kit);
-	open_silently();
-	logkit_expect(&kit, 0, 40, 100);
-	free(whole);
-	logkit_end(&kit);
-}
-END_TEST
-
-/* A directory that was copied has new times; the records are as old as they were. */
-START_TEST(the_list_knows_when_a_segment_was_written)
-{
-	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, { .tv_sec = time(NULL) - 1000000 } };
-	char path[LOGKIT_PATH_BYTES];
-
-	make_segments(RECORD_CRC32C, 40);
-	logkit_close(&kit);
-	for (int64_t base = 0; base < 36; base += 9) {
-		logkit_segment_path(&kit, base, path);
-		ck_assert_int_eq(utimensat(AT_FDCWD, path, times, 0), 0);
-	}
-	kit.settings.retention_age_ms = 600000;
-	open_silently();
-	ck_assert_int_eq(partition_retire(kit.p, clock_now_ns()), 0);
-	logkit_close(&kit);
-	logkit_remove_list(&kit);
-	logkit_open(&kit);
-	ck_assert_int_eq(partition_retire(kit.p, clock_now_ns()), 4);
-	logkit_end(&kit);
-}
-END_TEST
-
-static void
-retire_all(void)
-{
-	struct partition_retire *retire;
-	bool force_failed;
-
-	partition_retire(kit.p, clock_now_ns());
-	while ((retire = partition_retire_begin(kit.p)) != NULL) {
-		partition_retire_run(retire);
-		ck_assert_int_eq(partition_retire_finish(kit.p, retire, &force_failed), 0);
-	}
-}
-
-/*
- * Two segments are missing, and the list with them, which a start makes anew from what is left: they can be put back all the same.
- * `_i`: without indexes, too.
- */
-START_TEST(bug_A6_what_was_missing_when_the_list_was_made_can_be_put_back)
-{
-	char paths[2][LOGKIT_PATH_BYTES];
-	uint8_t *bytes[2];
-	size_t sizes[2];
-
-	make_segments(RECORD_CRC32C, 40);
-	logkit_close(&kit);
-	for (int i = 0; i < 2; i++) {
-		logkit_segment_path(&kit, 9 * (i + 1), paths[i]);
-		bytes[i] = logkit_read_file(paths[i], &sizes[i]);
-		ck_assert_int_eq(unlink(paths[i]), 0);
-	}
-	logkit_remove_list(&kit);
-	for (int64_t base = 0; _i == 1 && base < 40; base += 9)
-		logkit_remove_index(&kit, base);
-	logkit_open(&kit);
-	logkit_expect_broken(&kit, 9, 27);
-	logkit_close(&kit);
-	for (int i = 0; i < 2; i++) {
-		logkit_write_file(paths[i], bytes[i], sizes[i]);
-		free(bytes[i]);
-	}
-	for (int start = 0; start < 3; start++) {
-		logkit_open(&kit);
-		logkit_expect(&kit, 0, 40, 100);
-		logkit_close(&kit);
-	}
-	open_silently();
-	logkit_end(&kit);
-}
-END_TEST
-
-/* What retention has removed is not missed, also when it is not configured any more; and the list does not grow for ever. */
-START_TEST(what_retention_removes_leaves_the_list)
-{
-	char path[LOGKIT_PATH_BYTES];
-
-	make_segments(RECORD_CRC32C, 1);
-	kit.settings.retention_bytes = 1;
-	logkit_reopen(&kit);
-	for (int i = 0; i < 200; i++) {
-		logkit_append(&kit, 9, 100);
-		retire_all();
-	}
-	logkit_file_path(&kit, SEALED_LIST_NAME, path);
-	ck_assert_int_lt(logkit_file_bytes(path), 100 * 36);
-	ck_assert_int_eq(logkit_count_files(&kit, ".index"), 0);
-	kit.settings.retention_bytes = 0;
-	logkit_close(&kit);
-	open_silently();
-	ck_assert_int_eq(partition_log_start(kit.p), 1800);
-	logkit_append(&kit, 20, 100);
-	logkit_close(&kit);
-	open_silently();
-	logkit_expect(&kit, 1800, 1821, 100);
-	/* But what somebody else removes is. */
-	logkit_close(&kit);
-	logkit_segment_path(&kit, 1800, path);
-	ck_assert_int_eq(unlink(path), 0);
-	open_with_line("t-0/00000000000000001800.log is missing: offsets 1800 to 1808 cannot be read", "Restore");
-	ck_assert_int_eq(partition_log_start(kit.p), 1809);
-	logkit_end(&kit);
-}
-END_TEST
-
-/* Also a list that has been written anew when nothing sealed was left: the active segment is lost, and nothing else. */
-START_TEST(bug_A13_a_list_without_segments_tells_where_the_log_ended)
-{
-	char path[LOGKIT_PATH_BYTES];
-	int64_t bytes, end;
-
-	make_segments(RECORD_CRC32C, 1);
-	kit.settings.retention_bytes = 1;
-	logkit_reopen(&kit);
-	logkit_file_path(&kit, SEALED_LIST_NAME, path);
-	do {
-		bytes = logkit_file_bytes(path);
-		logkit_append(&kit, 9, 100);
-		retire_all();
-	} while (logkit_file_bytes(path) > bytes);
-	end = partition_log_start(kit.p);
-	logkit_close(&kit);
-	logkit_segment_path(&kit, end, path);
-	ck_assert_int_eq(unlink(path), 0);
-	logkit_remove_index(&kit, end);
-	for (int start = 0; start < 2; start++) {
-		logkit_open(&kit);
-		ck_assert_int_eq(partition_log_start(kit.p), end);
-		ck_assert_int_eq(partition_log_end(kit.p), end);
-		logkit_close(&kit);
-	}
-	logkit_end(&kit);
-}
-END_TEST
-
-/* Where damage to the list may hide what retention has noted there, it does not speak of what is gone from the front. */
-START_TEST(bug_A6_a_damaged_list_misses_nothing_that_retention_has_removed)
-{
-	char path[LOGKIT_PATH_BYTES];
-
-	make_segments(RECORD_CRC32C, 40);
-	kit.settings.retention_bytes = 25 * 108;
-	logkit_reopen(&kit);
-	retire_all();
-	ck_assert_int_eq(partition_log_start(kit.p), 18);
-	logkit_close(&kit);
-	logkit_file_path(&kit, SEALED_LIST_NAME, path);
-	logkit_flip(path, 16 + 36 + 5);
-	open_with_line("t-0/sealed.list: it lacks 2 of 2 sealed segments", "adding them from the directory");
-	logkit_close(&kit);
-	open_silently();
-	logkit_expect(&kit, 18, 40, 100);
-	expect_list(18, 36);
-	/* From here on it does. */
-	logkit_close(&kit);
-	logkit_segment_path(&kit, 18, path);
-	ck_assert_int_eq(unlink(path), 0);
-	open_with_line("t-0/00000000000000000018.log is missing: offsets 18 to 26 cannot be read", "Restore");
-	logkit_end(&kit);
-}
-END_TEST
-
 /* ---- a clean stop ---- */
 
 static struct stop_state left;
@@ -953,7 +695,7 @@ START_TEST(what_a_clean_stop_has_left_is_neither_read_nor_forced)
 	open_silently();
 	ck_assert_str_eq(logkit_trace(), "");
 	/* The last record ahead of the recovery point. */
-	ck_assert_int_le(logkit_calls(CALL_PREAD), 1);
+	ck_assert_int_le(logkit_calls(CALL_PREAD), 1 + MANIFEST_READS);
 	ck_assert_int_eq(partition_log_end(kit.p), records);
 	ck_assert_int_eq(partition_durable_end(kit.p), records);
 	logkit_expect(&kit, 0, records, 100);
@@ -1016,9 +758,7 @@ START_TEST(a_marker_is_not_believed_of_a_log_that_was_changed)
 	leave();
 	logkit_truncate(path, bytes - 1000);
 	set_time(path, left.modified_ns);
-	free(logkit_open_with_lines(&kit));
-	logkit_expect(&kit, 0, 90, 100);
-	ck_assert_int_le(partition_log_end(kit.p), 91);
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "ends at offset 90"));
 	logkit_end(&kit);
 }
 END_TEST
@@ -1287,66 +1027,6 @@ START_TEST(a_marker_of_an_earlier_life)
 }
 END_TEST
 
-/* Nor does it tell where the last segment ended that has gone since. */
-START_TEST(a_marker_of_an_earlier_life_does_not_tell_of_a_lost_segment)
-{
-	struct stop_state old;
-	char path[LOGKIT_PATH_BYTES], *lines;
-
-	logkit_begin(&kit, formats[_i], 1000);
-	logkit_open(&kit);
-	logkit_append(&kit, 20, 100);
-	leave();
-	old = left;
-	logkit_open(&kit);
-	logkit_append(&kit, 20, 100);
-	leave();
-	logkit_segment_path(&kit, left.base, path);
-	ck_assert_int_eq(unlink(path), 0);
-	/* Its own marker does. */
-	logkit_catch_lines();
-	logkit_remove_index(&kit, left.base);
-	logkit_open(&kit);
-	ck_assert_int_eq(partition_log_end(kit.p), 40);
-	logkit_close(&kit);
-	logkit_segment_path(&kit, 40, path);
-	ck_assert_int_eq(unlink(path), 0);
-	kit.known.stopped = &old;
-	logkit_open(&kit);
-	lines = logkit_caught_lines();
-	ck_assert_int_eq(partition_log_end(kit.p), left.base);
-	ck_assert_ptr_nonnull(strstr(lines, "is missing, the log's last segment"));
-	free(lines);
-	logkit_end(&kit);
-}
-END_TEST
-
-/* The list says of a released segment that it was sealed: what came behind it is lost, whatever was released. */
-START_TEST(D03_a_released_log_whose_list_knows_of_more)
-{
-	struct sealed_entry sealed = { .end = 10, .last_append_ms = 1 };
-	char *lines;
-	int dir_fd;
-
-	logkit_begin(&kit, RECORD_CRC32C, 100000);
-	logkit_open(&kit);
-	logkit_append(&kit, 10, 100);
-	ck_assert_int_eq(logkit_barrier(&kit), 0);
-	sealed.bytes = partition_size_bytes(kit.p);
-	release();
-	dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	ck_assert_int_eq(sealed_list_append(dir_fd, &sealed, 1), 0);
-	close(dir_fd);
-	lines = logkit_open_with_lines(&kit);
-	ck_assert_ptr_nonnull(strstr(lines, "00000000000000000010.log is missing, the log's last segment"));
-	free(lines);
-	ck_assert_int_eq(partition_segments(kit.p), 2);
-	logkit_append(&kit, 2, 100);
-	logkit_expect(&kit, 0, 12, 100);
-	logkit_end(&kit);
-}
-END_TEST
-
 /* `_i`: what there is not enough of. That passes: nothing is decided without the index meanwhile. */
 START_TEST(an_index_that_there_is_no_room_for_closes_the_log)
 {
@@ -1376,68 +1056,13 @@ START_TEST(a_marker_of_a_log_that_was_removed)
 	logkit_segment_path(&kit, 0, path);
 	ck_assert_int_eq(unlink(path), 0);
 	logkit_remove_index(&kit, 0);
-	logkit_remove_list(&kit);
+	logkit_remove_manifest(&kit);
 	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "t-0: the log ended at offset 5 when its worker stopped, and ends at 0 now"));
 	free(lines);
 	ck_assert_int_eq(partition_log_end(kit.p), 0);
 	logkit_append(&kit, 5, 100);
 	logkit_expect(&kit, 0, 5, 100);
-	logkit_end(&kit);
-}
-END_TEST
-
-/* Records, and a stop behind them; one that is not the last is forgotten. */
-static void
-append_and_leave(int count, bool last)
-{
-	logkit_open(&kit);
-	logkit_append(&kit, count, 100);
-	leave();
-	if (!last)
-		kit.known.stopped = NULL;
-}
-
-/*
- * But for its index: then the log's only segment is missing, and what was in it is missed. `_i`: format; without a marker, with it,
- * with an older one; the ones ahead of it have been removed, and so has the list.
- */
-START_TEST(bug_A13_a_lone_segment_that_is_missing)
-{
-	int marker = _i / FORMATS % 3, base = _i / FORMATS / 3 * 9, end = base + 5;
-	char path[LOGKIT_PATH_BYTES], *lines;
-
-	logkit_begin(&kit, formats[_i % FORMATS], 1000);
-	append_and_leave(base + 2, marker == 2);
-	if (base > 0) {
-		logkit_segment_path(&kit, 0, path);
-		ck_assert_int_eq(unlink(path), 0);
-		logkit_remove_index(&kit, 0);
-		logkit_remove_list(&kit);
-	}
-	if (marker == 2) {
-		struct stop_state old = left;
-
-		append_and_leave(3, false);
-		left = old;
-		kit.known.stopped = &left;
-	} else {
-		append_and_leave(3, marker == 1);
-	}
-	logkit_remove_list(&kit);
-	logkit_segment_path(&kit, base, path);
-	ck_assert_int_eq(unlink(path), 0);
-	lines = logkit_open_with_lines(&kit);
-	ck_assert_ptr_nonnull(strstr(lines, ".log is missing, the log's last segment"));
-	free(lines);
-	kit.known.stopped = NULL;
-	for (int start = 0; start < 3; start++) {
-		ck_assert_int_eq(partition_log_start(kit.p), end);
-		ck_assert_int_eq(partition_log_end(kit.p), end);
-		logkit_reopen(&kit);
-	}
-	logkit_append(&kit, 2, 100);
-	logkit_expect(&kit, end, end + 2, 100);
 	logkit_end(&kit);
 }
 END_TEST
@@ -1563,28 +1188,6 @@ START_TEST(bug_B2_an_index_that_cannot_be_removed_stops_no_retention)
 	retire = partition_retire_begin(kit.p);
 	partition_retire_run(retire);
 	ck_assert_int_eq(partition_retire_finish(kit.p, retire, &force_failed), 0);
-	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
-	ck_assert_int_eq(rmdir(path), 0);
-	logkit_end(&kit);
-}
-END_TEST
-
-/* Nor does a list that can neither be written nor removed. */
-START_TEST(bug_B2_a_list_that_cannot_be_told_stops_no_retention)
-{
-	char path[LOGKIT_PATH_BYTES], *lines;
-
-	make_segments(RECORD_CRC32C, 40);
-	kit.settings.retention_bytes = 1;
-	logkit_reopen(&kit);
-	logkit_file_path(&kit, SEALED_LIST_NAME, path);
-	ck_assert_int_eq(unlink(path), 0);
-	ck_assert_int_eq(mkdir(path, 0700), 0);
-	logkit_catch_lines();
-	retire_all();
-	lines = logkit_caught_lines();
-	ck_assert_msg(logkit_count_lines(lines) == 1 && strstr(lines, "t-0/sealed.list: cannot be written") != NULL, "%s", lines);
-	free(lines);
 	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
 	ck_assert_int_eq(rmdir(path), 0);
 	logkit_end(&kit);
@@ -1721,16 +1324,8 @@ add_tests(TCase *tests)
 	tcase_add_loop_test(tests, a_missing_index_is_stored_anew, 0, FORMATS);
 	tcase_add_test(tests, an_index_whose_segment_was_replaced);
 	tcase_add_test(tests, bug_B2_an_index_that_cannot_be_removed_stops_no_retention);
-	tcase_add_test(tests, bug_B2_a_list_that_cannot_be_told_stops_no_retention);
 	tcase_add_test(tests, an_index_that_goes_while_the_log_is_open);
 	tcase_add_test(tests, an_index_that_has_gone_is_stored_anew_by_a_stop);
-	tcase_add_loop_test(tests, every_sealed_segment_is_listed, 0, FORMATS);
-	tcase_add_loop_test(tests, bug_A6_a_list_that_is_missing_or_damaged_is_made_anew, 0, FORMATS);
-	tcase_add_test(tests, the_list_knows_when_a_segment_was_written);
-	tcase_add_loop_test(tests, bug_A6_what_was_missing_when_the_list_was_made_can_be_put_back, 0, 2);
-	tcase_add_test(tests, what_retention_removes_leaves_the_list);
-	tcase_add_test(tests, bug_A13_a_list_without_segments_tells_where_the_log_ended);
-	tcase_add_test(tests, bug_A6_a_damaged_list_misses_nothing_that_retention_has_removed);
 	tcase_add_loop_test(tests, what_a_clean_stop_has_left_is_neither_read_nor_forced, 0, 4 * FORMATS);
 	tcase_add_loop_test(tests, a_marker_is_not_believed_of_a_log_that_was_changed, 0, FORMATS);
 	tcase_add_loop_test(tests, a_marker_needs_the_recovery_point, 0, FORMATS);
@@ -1745,9 +1340,6 @@ add_tests(TCase *tests)
 	tcase_add_loop_test(tests, a_log_that_was_cut_is_not_left, 0, 4);
 	tcase_add_loop_test(tests, a_marker_of_an_earlier_life, 0, FORMATS);
 	tcase_add_loop_test(tests, a_marker_of_a_log_that_was_removed, 0, FORMATS);
-	tcase_add_loop_test(tests, bug_A13_a_lone_segment_that_is_missing, 0, 6 * FORMATS);
-	tcase_add_loop_test(tests, a_marker_of_an_earlier_life_does_not_tell_of_a_lost_segment, 0, FORMATS);
-	tcase_add_test(tests, D03_a_released_log_whose_list_knows_of_more);
 	tcase_add_loop_test(tests, an_index_that_there_is_no_room_for_closes_the_log, 0, 3);
 	tcase_add_loop_test(tests, an_index_that_cannot_be_read_is_not_passed_over, 0, FORMATS);
 	tcase_add_test(tests, a_segment_has_a_million_marks_at_most);

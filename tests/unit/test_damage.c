@@ -1,55 +1,6 @@
 /*
- * What becomes of a log when files in its directory are missing, cut, grown, foreign, doubled, misnamed or cannot be
- * read: the answer for each, with all caches, without the list of sealed segments ("no list"), and without any ("none").
- * In all cases the log opens, unless something else is said; nothing is cut or renumbered, and no sealed file changes.
- * `logbroker verify`, which reads everything, finds all that the start calls an error, and more.
- *
- *   damage                         what start says                       what is readable, where the log goes on
- *   ------                         ---------------                       ---------------------------------------
- *   first segment missing          it is missing, with its offsets;      from the next one on, where the log starts
- *                                  no list: nothing, it could be
- *                                  retention's work
- *   middle or last sealed one      it is missing, with its offsets;      all others; its offsets give an error
- *   missing                        no list: told when it is read
- *   active one missing             it is missing, and where the log      all others; its offsets give an error; the log
- *                                  goes on                               goes on where its index says that it ended;
- *                                                                        no index: at its base
- *   active one missing, none       nothing: nobody knows of it           all others; the log goes on at its base
- *   sealed one cut or emptied      its bytes, and those that it was      what is left of it, and all others
- *                                  sealed with; no list: told when it
- *                                  is read
- *   active one cut ahead of its    how far it had been forced, and       what is left of it; the log goes on there
- *   recovery point                 where it ends
- *   sealed one grown               its bytes, and those that it was      everything; what was added is not read
- *                                  sealed with; no list: told when it
- *                                  is read
- *   active one grown by garbage    what is cut, and where it is copied   everything
- *   active one grown by zeros      nothing: zeros are no content         everything
- *   sealed one's bytes changed,    nothing                               everything as it is; of a length that cannot be
- *   same size                                                            the records up to the next mark give an error
- *   sealed one replaced by         nothing; told when it is read         all others; its offsets give an error
- *   garbage of its size
- *   a foreign file, or a copy of   it does not belong to this log        everything
- *   another segment, among the
- *   offsets of a sealed one; an
- *   empty one behind the end; a
- *   name that no segment has
- *   the same, no list              nothing; or that both overlap         ahead of it all, behind it what is in it: names
- *                                                                        are all that tells whose records these are
- *   a copy behind the log's end    where the log ends, and the copy      all; the gap gives an error; the log goes on
- *                                  begins                                behind the copy: it might be all that is left
- *   sealed one under another name  that name does not belong to this     all others; its offsets give an error
- *                                  log; its own is missing
- *   active one under a later name  what lies between is missing          all; the gap gives an error; the log goes on
- *   no regular file in its place   that it is not of this log; it is     all others; its offsets give an error
- *                                  missing
- *   sealed one cannot be opened    nothing; told when it is read         all others; its offsets give an error as long
- *   or read
- *   active one cannot be opened    the partition stays closed, and why   nothing
- *   or read
- *   any cache missing              nothing, or that the list is made     everything
- *                                  anew
- *   any cache damaged              which, and that it is made anew       everything
+ * Opens logs whose files are missing, cut, grown, foreign or unreadable: with all other files, without the manifest, and as
+ * bare segments. No record is renumbered, no sealed file changes, and verify finds whatever the start calls an error.
  */
 #include <check.h>
 #include <errno.h>
@@ -66,6 +17,7 @@
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/recovery/listing.h"
+#include "worker/storage/syscalls.h"
 
 enum {
 	FORMATS = 2,
@@ -77,7 +29,7 @@ enum {
 	LINES = 3,
 };
 
-enum caches { ALL, NO_LIST, NO_INDEXES, NO_CACHES };
+enum caches { ALL, NO_MANIFEST, NO_INDEXES, NO_CACHES };
 
 static struct logkit kit;
 
@@ -228,7 +180,7 @@ static void sealed_index_missing(void) { change_file("00000000000000000018.index
 static void sealed_index_wrong(void) { change_file("00000000000000000018.index", "garbage of some length"); }
 static void active_index_missing(void) { change_file("00000000000000000036.index", NULL); }
 static void active_index_wrong(void) { change_file("00000000000000000036.index", "garbage of some length"); }
-static void list_wrong(void) { change_file("sealed.list", "garbage of some length"); }
+static void manifest_wrong(void) { change_file("manifest", "garbage of some length"); }
 
 /* ---- the table ---- */
 
@@ -241,6 +193,7 @@ struct row {
 	int64_t wrong[2];		/* offsets that give other records */
 	const char *says[LINES];	/* at start, each in a line of its own, and no other line */
 	const char *tells;		/* when everything is read; NULL: nothing */
+	const char *closed;		/* why the log does not open; NULL: it opens */
 	int cut;			/* copies of what was cut */
 	int64_t interval_bytes;		/* of the index's marks; 0 = one in each segment */
 };
@@ -248,7 +201,7 @@ struct row {
 /* Texts of lines. */
 #define MISSING(base, from, to) base ".log is missing: offsets " from " to " to " cannot be read"
 #define NOT_OURS(base) base ".log does not belong to this log"
-#define LACKS "sealed.list: it lacks"
+#define BUILT "manifest: there was none"
 #define S0 "00000000000000000000"
 #define S9 "00000000000000000009"
 #define S18 "00000000000000000018"
@@ -257,52 +210,41 @@ struct row {
 
 static const struct row rows[] = {
 	{ "nothing", nothing, .end = END },
-	{ "nothing, no list", nothing, NO_LIST, .end = END, .says = { LACKS " 4 of 4" } },
-	{ "nothing, none", nothing, NO_CACHES, .end = END, .says = { LACKS " 4 of 4" } },
+	{ "nothing, no manifest", nothing, NO_MANIFEST, .end = END, .says = { BUILT } },
+	{ "nothing, none", nothing, NO_CACHES, .end = END, .says = { BUILT } },
 
-	{ "first missing", first_missing, .start = 9, .end = END, .says = { MISSING(S0, "0", "8") } },
-	{ "first missing, no list", first_missing, NO_LIST, .start = 9, .end = END, .says = { LACKS " 3 of 3" } },
-	{ "first emptied", first_emptied, .start = 9, .end = END, .says = { NOT_OURS(S0), MISSING(S0, "0", "8") } },
-	{ "middle missing", middle_missing, .end = END, .broken = { 9, 18 }, .says = { MISSING(S9, "9", "17") },
-	    .tells = S0 ".log: damaged" },
-	{ "middle missing, no list", middle_missing, NO_LIST, .end = END, .broken = { 9, 18 }, .says = { LACKS " 3 of 3" },
-	    .tells = S0 ".log: damaged" },
-	{ "last sealed missing", last_sealed_missing, .end = END, .broken = { 27, 36 }, .says = { MISSING(S27, "27", "35") },
-	    .tells = S18 ".log: damaged" },
+	{ "first missing", first_missing, .end = END, .broken = { 0, 9 }, .says = { MISSING(S0, "0", "8") } },
+	{ "first missing, no manifest", first_missing, NO_MANIFEST, .start = 9, .end = END, .says = { BUILT } },
+	{ "first emptied", first_emptied, .end = END, .broken = { 0, 9 }, .says = { S0 ".log: it has 0" }, .tells = S0 ".log" },
+	{ "middle missing", middle_missing, .end = END, .broken = { 9, 18 }, .says = { MISSING(S9, "9", "17") } },
+	{ "middle missing, no manifest", middle_missing, NO_MANIFEST, .end = END, .broken = { 9, 18 },
+	    .says = { BUILT, MISSING(S9, "9", "17") } },
+	{ "last sealed missing", last_sealed_missing, .end = END, .broken = { 27, 36 }, .says = { MISSING(S27, "27", "35") } },
 	{ "last sealed missing, none", last_sealed_missing, NO_CACHES, .end = END, .broken = { 27, 36 },
-	    .says = { LACKS " 3 of 3" }, .tells = S18 ".log: damaged" },
-	{ "active missing", active_missing, .end = END, .broken = { ACTIVE, END }, .says = { S36 ".log is missing, the log's "
-	    "last segment: records from offset 36 on are lost, and the log goes on at offset 40",
-	    S27 ".log: it ends at offset 36, but the next segment begins at 40" }, .tells = S27 ".log: damaged" },
-	{ "active missing and an empty one", active_missing_and_an_empty_one, .end = END, .broken = { ACTIVE, END },
-	    .says = { S36 ".log is missing", NOT_OURS("00000000000000000045"),
-	    S27 ".log: it ends at offset 36, but the next segment begins at 40" }, .tells = S27 ".log: damaged" },
-	{ "active missing, no list", active_missing, NO_LIST, .end = END, .broken = { ACTIVE, END },
-	    .says = { S36 ".log is missing", LACKS " 4 of 4", S27 ".log: it ends at offset 36, but the next segment begins at 40" },
-	    .tells = S27 ".log: damaged" },
-	{ "active missing, no indexes", active_missing, NO_INDEXES, .end = ACTIVE, .says = { S36 ".log is missing, the log's last "
-	    "segment: records from offset 36 on are lost, and the log goes on at offset 36" } },
-	{ "active missing, none", active_missing, NO_CACHES, .end = ACTIVE, .says = { LACKS " 3 of 3" } },
+	    .says = { BUILT, MISSING(S27, "27", "35") } },
+	{ "active missing", active_missing, .closed = S36 ".log is missing" },
+	{ "active missing and an empty one", active_missing_and_an_empty_one, .closed = S36 ".log is missing" },
+	{ "active missing, no manifest", active_missing, NO_MANIFEST, .closed = S36 ".log is missing" },
+	{ "active missing, no indexes", active_missing, NO_INDEXES, .closed = S36 ".log is missing" },
+	{ "active missing, none", active_missing, NO_CACHES, .end = ACTIVE, .says = { BUILT } },
 
 	{ "sealed cut", sealed_cut, .end = END, .broken = { 21, 27 }, .says = { S18 ".log: it has " }, .tells = S18 ".log" },
-	{ "sealed cut, none", sealed_cut, NO_CACHES, .end = END, .broken = { 21, 27 }, .says = { LACKS }, .tells = S18 ".log" },
+	{ "sealed cut, none", sealed_cut, NO_CACHES, .end = END, .broken = { 21, 27 }, .says = { BUILT }, .tells = S18 ".log" },
 	{ "sealed cut between records", sealed_cut_between_records, .end = END, .broken = { 21, 27 },
 	    .says = { S18 ".log: it has " }, .tells = S18 ".log" },
-	{ "sealed emptied", sealed_emptied, .end = END, .broken = { 18, 27 },
-	    .says = { NOT_OURS(S18), MISSING(S18, "18", "26") }, .tells = S9 ".log: damaged" },
-	{ "active cut", active_cut, .end = ACTIVE + 2,
-	    .says = { "flushed up to offset 40, but ends at 38", "cutting 50 bytes" } },
-	{ "active cut, none", active_cut, NO_CACHES, .end = ACTIVE + 2, .says = { "cutting 50 bytes", LACKS } },
+	{ "sealed emptied", sealed_emptied, .end = END, .broken = { 18, 27 }, .says = { S18 ".log: it has 0" }, .tells = S18 ".log" },
+	{ "active cut", active_cut, .closed = "logbroker repair --apply" },
+	{ "active cut, none", active_cut, NO_CACHES, .end = ACTIVE + 2, .says = { "cutting 50 bytes", BUILT } },
 
 	{ "sealed grown", sealed_grown, .end = END, .says = { S18 ".log: it has " }, .tells = S18 ".log: ignoring 7 extra bytes" },
-	{ "sealed grown, none", sealed_grown, NO_CACHES, .end = END, .says = { LACKS },
+	{ "sealed grown, none", sealed_grown, NO_CACHES, .end = END, .says = { BUILT },
 	    .tells = S18 ".log: ignoring 7 extra bytes" },
 	{ "active grown", active_grown, .end = END, .says = { S36 ".log: cutting 8 bytes" }, .cut = 1 },
 	{ "active zeros", active_zeros, .end = END },
 
 	{ "payload changed", payload_changed, .end = END, .wrong = { 21, 22 } },
 	{ "length changed", length_changed, .end = END, .broken = { 21, 27 }, .tells = S18 ".log: damaged at position 3" },
-	{ "length changed, none", length_changed, NO_CACHES, .end = END, .broken = { 21, 27 }, .says = { LACKS },
+	{ "length changed, none", length_changed, NO_CACHES, .end = END, .broken = { 21, 27 }, .says = { BUILT },
 	    .tells = S18 ".log: damaged at position 3" },
 	{ "length changed, many marks", length_changed, .end = END, .broken = { 21, 22 },
 	    .tells = S18 ".log: damaged at position 3", .interval_bytes = 64 },
@@ -313,19 +255,17 @@ static const struct row rows[] = {
 	{ "sealed garbage", sealed_garbage, .end = END, .broken = { 18, 27 }, .tells = S18 ".log: damaged at position 0" },
 
 	{ "foreign between", foreign_between, .end = END, .says = { "22.log does not belong" } },
-	{ "foreign between, no list", foreign_between, NO_LIST, .end = END, .broken = { 22, 27 }, .says = { LACKS },
+	{ "foreign between, no manifest", foreign_between, NO_MANIFEST, .end = END, .broken = { 22, 27 }, .says = { BUILT },
 	    .tells = "22.log: damaged at position 0" },
 	{ "copy between", copy_between, .end = END, .says = { "22.log does not belong" } },
-	{ "copy between, none", copy_between, NO_CACHES, .end = END, .wrong = { 22, 27 }, .says = { LACKS },
+	{ "copy between, none", copy_between, NO_CACHES, .end = END, .wrong = { 22, 27 }, .says = { BUILT },
 	    .tells = S18 ".log" },
-	{ "copy behind", copy_behind, .end = 59, .broken = { END, 50 }, .wrong = { 50, 59 }, .says = { LACKS " 1 of 5",
-	    S36 ".log: it ends at offset 40, but the next segment begins at 50" }, .tells = S36 ".log: damaged" },
+	{ "copy behind", copy_behind, .closed = "50.log begins beyond the log end" },
 	{ "sealed misnamed", sealed_misnamed, .end = END, .broken = { 18, 27 },
-	    .says = { "19.log does not belong", MISSING(S18, "18", "26") }, .tells = S9 ".log: damaged" },
-	{ "active misnamed", active_misnamed, .end = END + 2, .broken = { 36, 38 }, .wrong = { 38, END + 2 },
-	    .says = { S27 ".log: it ends at offset 36, but the next segment begins at 38" }, .tells = S27 ".log: damaged" },
+	    .says = { "19.log does not belong", MISSING(S18, "18", "26") } },
+	{ "active misnamed", active_misnamed, .closed = S36 ".log is missing" },
 	{ "no regular file", no_regular_file, .end = END, .broken = { 18, 27 },
-	    .says = { NOT_OURS(S18), MISSING(S18, "18", "26") }, .tells = S9 ".log: damaged" },
+	    .says = { NOT_OURS(S18), MISSING(S18, "18", "26") } },
 	{ "foreign entries", foreign_entries, .end = END,
 	    .says = { "README does not belong", "link does not belong", "777.log does not belong" } },
 
@@ -333,7 +273,7 @@ static const struct row rows[] = {
 	{ "sealed index wrong", sealed_index_wrong, .end = END, .tells = S18 ".index: it is incomplete" },
 	{ "active index missing", active_index_missing, .end = END },
 	{ "active index wrong", active_index_wrong, .end = END, .says = { S36 ".index: it is incomplete" } },
-	{ "list wrong", list_wrong, .end = END, .says = { "sealed.list: it is incomplete" } },
+	{ "manifest wrong", manifest_wrong, .end = END, .says = { "manifest: it is damaged" } },
 };
 enum { ROWS = sizeof(rows) / sizeof(rows[0]) };
 
@@ -425,8 +365,8 @@ expect_same_sizes(const struct row *row, const int64_t *before)
 static void
 remove_caches(enum caches caches)
 {
-	if (caches == NO_LIST || caches == NO_CACHES)
-		logkit_remove_list(&kit);
+	if (caches == NO_MANIFEST || caches == NO_CACHES)
+		logkit_remove_manifest(&kit);
 	if (caches == NO_INDEXES || caches == NO_CACHES)
 		for (int64_t base = 0; base < END; base++)
 			logkit_remove_index(&kit, base);
@@ -460,6 +400,11 @@ START_TEST(bug_A6_every_damage_has_its_answer)
 	sizes_of(sizes);
 	found = verify();
 	for (int round = 0; round < 3; round++) {
+		if (row->closed != NULL) {
+			ck_assert_msg(strstr(logkit_refused(&kit), row->closed) != NULL && found > 0, "%s", row->name);
+			expect_same_sizes(row, sizes);
+			continue;
+		}
 		lines = logkit_open_with_lines(&kit);
 		if (round == 0) {
 			expect_said(row, lines);
@@ -523,36 +468,45 @@ START_TEST(a_sealed_segment_that_cannot_be_opened_or_read)
 }
 END_TEST
 
+static ssize_t (*working_pread)(int, void *, size_t, off_t);
+
+static ssize_t
+read_only_manifest(int fd, void *to, size_t size, off_t position)
+{
+	if (segment_file_bytes(fd) == manifest_bytes(4))
+		return working_pread(fd, to, size, position);
+	errno = EIO;
+	return -1;
+}
+
 START_TEST(an_active_segment_that_cannot_be_opened_or_read)
 {
 	const char *why;
 
 	make_log(RECORD_CRC32C, 0);
-	logkit_set_fault((struct logkit_fault){ .call = CALL_PREAD, .at = 1, .error = EIO, .sticky = true });
+	working_pread = syscalls.pread;
+	syscalls.pread = read_only_manifest;
 	why = logkit_refused(&kit);
 	ck_assert_ptr_nonnull(strstr(why, S36 ".log: cannot read: Input/output error"));
-	logkit_clear_fault();
+	syscalls.pread = working_pread;
 	logkit_open(&kit);
 	logkit_expect(&kit, 0, END, SIZE);
 	logkit_end(&kit);
 }
 END_TEST
 
-/* `_i`: it is missing, or emptied. Its records had been published: that they are gone is not passed over. */
 START_TEST(an_active_segment_that_lacks_what_was_published)
 {
 	int64_t sizes[ACTIVE];
 
 	make_log(RECORD_CRC32C, 0);
-	if (_i == 0)
-		active_missing();
-	else
-		cut_segment(ACTIVE, 0);
+	cut_segment(ACTIVE, 0);
+	logkit_remove_index(&kit, ACTIVE);
 	sizes_of(sizes);
 	kit.known.published_end = ACTIVE + 1;
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "the log on disk ends at offset 36, but 37 had been published"));
 	expect_same_sizes(&rows[0], sizes);
-	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 4 + _i);
+	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 5);
 	kit.known.published_end = ACTIVE;
 	logkit_open(&kit);
 	logkit_expect(&kit, 0, ACTIVE, SIZE);
@@ -566,7 +520,7 @@ add_tests(TCase *tests)
 	tcase_add_loop_test(tests, bug_A6_every_damage_has_its_answer, 0, ROWS * FORMATS);
 	tcase_add_loop_test(tests, a_sealed_segment_that_cannot_be_opened_or_read, 0, 3);
 	tcase_add_test(tests, an_active_segment_that_cannot_be_opened_or_read);
-	tcase_add_loop_test(tests, an_active_segment_that_lacks_what_was_published, 0, 2);
+	tcase_add_test(tests, an_active_segment_that_lacks_what_was_published);
 }
 
 int

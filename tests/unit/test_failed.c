@@ -499,7 +499,7 @@ START_TEST(much_that_no_force_has_confirmed_is_written_again)
 	know(0, true);
 	logkit_set_fault((struct logkit_fault){ 0 });
 	logkit_open(&kit);
-	ck_assert_int_eq(logkit_calls(CALL_PWRITE), 5);
+	ck_assert_int_eq(logkit_calls(CALL_PWRITE), 5 + 1);	/* and the manifest */
 	ck_assert_int_eq(partition_log_end(kit.p), 25);
 	logkit_expect(&kit, 0, 25, 100000);
 	logkit_end(&kit);
@@ -623,7 +623,8 @@ START_TEST(the_directory_gets_something_to_force)
 	ck_assert_str_eq(logkit_trace(), "create 00000000000000000000.log.tmp;write 00000000000000000000.log.tmp;"
 	    "force 00000000000000000000.log.tmp;unlink 00000000000000000000.log.tmp;truncate 00000000000000000000.log;"
 	    "force 00000000000000000000.log;write 00000000000000000000.log;truncate 00000000000000000000.log;"
-	    "force 00000000000000000000.log;fsync t-0;");
+	    "force 00000000000000000000.log;fsync t-0;"
+	    "create manifest.tmp;write manifest.tmp;force manifest.tmp;rename manifest;fsync t-0;");
 	end_sick();
 }
 END_TEST
@@ -704,9 +705,9 @@ START_TEST(in_memory_there_is_nothing_behind_the_cache)
 	ck_assert_int_eq(logkit_barrier(&kit), -1);
 	logkit_close(&kit);
 	know(0, true);
-	/* `_i`: with and without direct reads, which some kernels have there. The third call opens the file for them. */
+	/* `_i`: with and without direct reads, which some kernels have there. The fifth call opens the file for them. */
 	if (_i == 1)
-		logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 4, .error = EINVAL });
+		logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 5, .error = EINVAL });
 	logkit_open(&kit);
 	ck_assert(_i == 0 || logkit_fault_hit());
 	ck_assert_int_eq(partition_log_end(kit.p), 5);

@@ -17,7 +17,7 @@
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/storage/index_file.h"
-#include "worker/storage/sealed_list.h"
+#include "worker/storage/manifest.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
 
@@ -172,7 +172,7 @@ START_TEST(behind_a_stretch_of_unknown_length_offsets_come_from_the_end)
 }
 END_TEST
 
-START_TEST(bytes_behind_the_last_record_of_a_sealed_segment_are_told)
+START_TEST(only_zeros_may_follow_the_last_record_of_a_sealed_segment)
 {
 	size_t bytes;
 	uint8_t *batch = five(&bytes);
@@ -180,9 +180,9 @@ START_TEST(bytes_behind_the_last_record_of_a_sealed_segment_are_told)
 	struct look found;
 
 	memcpy(more, batch, bytes);
-	found = look(more, bytes + 100, 100, 105);
-	ck_assert_int_eq(found.count, 1);
-	expect(&found.found[0], FINDING_SURPLUS, (int64_t)bytes, 105, -1);
+	for (size_t zeros = 1; zeros <= 100; zeros++)
+		ck_assert_int_eq(look(more, bytes + zeros, 100, 105).count, 0);
+	ck_assert_int_eq(look(more, bytes + 100, 100, 106).count, 1);
 	memset(more + bytes, 0x77, 100);
 	found = look(more, bytes + 100, 100, 105);
 	expect(&found.found[0], FINDING_SURPLUS, (int64_t)bytes, 105, -1);
@@ -409,8 +409,13 @@ static void
 retire_below(int64_t log_start)
 {
 	int dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY);
+	struct examine e = { .dir_fd = dir_fd, .format = -1 };
+	struct survey survey;
 
-	ck_assert_int_eq(sealed_list_note_start(dir_fd, log_start), 0);
+	ck_assert_int_eq(examine_survey(&e, &survey), 0);
+	survey.manifest.log_start = log_start;
+	ck_assert_int_eq(manifest_write(dir_fd, &survey.manifest), 0);
+	survey_free(&survey);
 	close(dir_fd);
 	for (int64_t base = 0; base < log_start; base += 6) {
 		char path[LOGKIT_PATH_BYTES];
@@ -499,8 +504,7 @@ START_TEST(a_missing_segment_is_told)
 	make_log(RECORD_CRC32C);
 	remove_segment(6);
 	examine();
-	expect_told(1, (const char *const[]){ "missing_records 00000000000000000000.log: its records end at offset 6, but the "
-	    "next segment begins at 12: 6 records missing" });
+	expect_told(1, (const char *const[]){ "missing_records 00000000000000000006.log: the segment is missing: 6 records" });
 	/* What retention takes is missed by nobody. */
 	retire_below(12);
 	ck_assert_int_eq(examine().first, 12);
@@ -509,7 +513,6 @@ START_TEST(a_missing_segment_is_told)
 }
 END_TEST
 
-/* It had a name before the list knew of the one ahead of it; and its own index tells how far it went, also behind a start. */
 START_TEST(a_missing_last_segment_is_told)
 {
 	char path[LOGKIT_PATH_BYTES];
@@ -520,15 +523,9 @@ START_TEST(a_missing_last_segment_is_told)
 	logkit_segment_path(&kit, 18, path);
 	ck_assert_int_eq(unlink(path), 0);
 	examine();
-	expect_told(2, (const char *const[]){ "leftover 00000000000000000018.index", "missing_records 00000000000000000018.log: it is "
-	    "not there any more: 6 records from offset 18 on missing" });
-	logkit_open(&kit);
-	logkit_close(&kit);
-	examine();
-	expect_told(2, (const char *const[]){ "leftover 00000000000000000018.index", "missing_records 00000000000000000012.log: its "
-	    "records end at offset 18, but the next segment begins at 24: 6 records missing" });
-	remove_segment(24);
-	logkit_remove_list(&kit);
+	expect_told(2, (const char *const[]){ "leftover 00000000000000000018.index", "missing_records 00000000000000000018.log: the "
+	    "segment is missing: 6 records from offset 18" });
+	logkit_remove_manifest(&kit);
 	ck_assert_int_eq(examine().findings[FINDING_CORRUPTION], 1);
 	remove_index(18);
 	ck_assert_int_eq(examine().findings[FINDING_CORRUPTION], 0);
@@ -536,21 +533,20 @@ START_TEST(a_missing_last_segment_is_told)
 	make_log(RECORD_CRC32C);
 	remove_segment(18);
 	examine();
-	expect_told(1, (const char *const[]){ "missing_records 00000000000000000018.log: it is not there any more: an unknown number "
-	    "of records from offset 18 on missing" });
+	expect_told(1, (const char *const[]){ "missing_records 00000000000000000018.log: the segment is missing: an unknown number "
+	    "of records from offset 18" });
 	logkit_end(&kit);
 }
 END_TEST
 
 /* `_i`: the wrong name lies above or below the right one. */
-START_TEST(a_wrong_name_is_one_finding)
+START_TEST(a_renamed_segment_is_recognized)
 {
 	make_log(RECORD_CRC32C);
 	rename_segment(6, _i == 0 ? 8 : 3);
 	examine();
-	expect_told(1, (const char *const[]){ _i == 0
-	    ? "misnamed 00000000000000000008.log: by the segments around it its first record has offset 6"
-	    : "misnamed 00000000000000000003.log: by the segments around it its first record has offset 6" });
+	expect_told(2, (const char *const[]){ "misnamed ", "missing_records 00000000000000000006.log" });
+	ck_assert_ptr_nonnull(strstr(told[0], "the missing 00000000000000000006.log"));
 	logkit_end(&kit);
 }
 END_TEST
@@ -575,6 +571,9 @@ START_TEST(segments_that_overlap_are_told)
 	make_log(RECORD_CRC32C);
 	copy_segment(0, 9);
 	examine();
+	expect_told(1, (const char *const[]){ "overlap 00000000000000000009.log: not in the manifest" });
+	logkit_remove_manifest(&kit);
+	examine();
 	expect_told(2, (const char *const[]){ "overlap 00000000000000000006.log: 3 records too many: the next segment begins at "
 	    "offset 9", "overlap 00000000000000000009.log: 3 records too many" });
 	logkit_end(&kit);
@@ -592,41 +591,14 @@ START_TEST(the_end_of_a_segment_before_an_empty_one_is_no_torn_end)
 	logkit_close(&kit);
 	logkit_segment_path(&kit, 18, path);
 	logkit_flip(path, 5 * WHOLE + 20);
-	ck_assert_int_eq(examine().last.base, -1);
+	ck_assert_int_eq(examine().last.base, 24);
 	expect_told(1, (const char *const[]){ "bad_record 00000000000000000018.log: position 320, offset 23: 64 bytes" });
 	logkit_end(&kit);
 }
 END_TEST
 
-/* As recovery has it, too. */
-START_TEST(bug_A13_where_all_is_empty_the_list_tells_where_the_log_is)
-{
-	const char *gone = "missing_records 00000000000000000000.log: it is not there any more: 6 records from offset 0 on",
-	    *empty = "empty_segment 00000000000000000000.log";
-	char path[LOGKIT_PATH_BYTES];
-	struct examine e;
-
-	logkit_begin(&kit, RECORD_CRC32C, 6 * WHOLE);
-	logkit_open(&kit);
-	logkit_append(&kit, 6, SIZE);
-	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
-	logkit_close(&kit);
-	logkit_segment_path(&kit, 0, path);
-	logkit_truncate(path, 0);
-	e = examine();
-	ck_assert_int_eq(e.first, 6);
-	ck_assert_int_eq(e.end, 6);
-	expect_told(3, (const char *const[]){ "wrong_list sealed.list: it knows 00000000000000000000.log", gone, empty });
-	remove_segment(6);
-	e = examine();
-	ck_assert_int_eq(e.segments, 0);
-	expect_told(2, (const char *const[]){ gone, empty });
-	logkit_end(&kit);
-}
-END_TEST
-
 /* The second of two sealed segments is emptied or gone, the active one empty or gone. */
-START_TEST(bug_A13_what_the_list_knows_of_a_lost_last_segment_is_told)
+START_TEST(a_lost_last_sealed_segment_is_reported)
 {
 	char path[LOGKIT_PATH_BYTES];
 	int missing = 0;
@@ -667,29 +639,8 @@ START_TEST(bug_A13_what_an_index_knows_of_a_lost_lone_segment_is_told)
 	logkit_segment_path(&kit, 0, path);
 	ck_assert_int_eq(unlink(path), 0);
 	ck_assert_int_eq(examine().segments, 0);
-	expect_told(2, (const char *const[]){ "leftover 00000000000000000000.index", "missing_records 00000000000000000000.log: it is "
-	    "not there any more: 6 records from offset 0 on missing" });
-	logkit_end(&kit);
-}
-END_TEST
-
-/* What was the last segment is followed by two that came and went, and by one of which the list does not know yet. */
-START_TEST(a_running_log_has_not_lost_what_it_has_left_behind)
-{
-	make_log(RECORD_CRC32C);
-	logkit_open(&kit);
-	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
-	logkit_close(&kit);
-	remove_segment(12);
-	remove_segment(18);
-	rename_segment(24, 30);
-	broker_runs = true;
-	examine();
-	expect_told(0, NULL);
-	broker_runs = false;
-	examine();
-	expect_told(2, (const char *const[]){ "missing_records 00000000000000000012.log: it is not there any more: ",
-	    "empty_segment 00000000000000000030.log" });
+	expect_told(2, (const char *const[]){ "leftover 00000000000000000000.index", "missing_records 00000000000000000000.log: the "
+	    "segment is missing: 6 records from offset 0" });
 	logkit_end(&kit);
 }
 END_TEST
@@ -712,7 +663,7 @@ START_TEST(bug_A8_what_is_foreign_is_named)
 	logkit_write_file(path, "0123456789abcdef", 16);
 	examine();
 	ck_assert_int_eq(told_count, 3);
-	ck_assert_ptr_nonnull(strstr(told[1], "foreign 09223372036854775800.log"));
+	ck_assert_ptr_nonnull(strstr(told[2], "09223372036854775800.log"));
 	logkit_end(&kit);
 }
 END_TEST
@@ -746,6 +697,7 @@ START_TEST(the_format_is_told_by_any_sum_that_fits)
 	logkit_close(&kit);
 	logkit_segment_path(&kit, 0, path);
 	logkit_flip(path, 9);
+	logkit_remove_manifest(&kit);
 	e = examine();
 	ck_assert(e.format_told);
 	ck_assert_int_eq(e.record_format, RECORD_CRC32C);
@@ -804,16 +756,12 @@ START_TEST(what_had_been_forced_is_not_torn)
 	logkit_flip(path, 49 * WHOLE + 30);
 	logkit_truncate(path, 50 * WHOLE - 1);
 	examine();
-	expect_told(1, (const char *const[]){ "lost_records 00000000000000000200.log: position 3136, offset 249: its records end "
-	    "here, but up to offset 250 they had been forced to disk, as its index says: 1 record lost" });
+	expect_told(1, (const char *const[]){ "lost_records 00000000000000000200.log: position 3136, offset 249: the records end "
+	    "here, but were flushed up to offset 250: 1 record lost" });
 	logkit_truncate(path, 15 * WHOLE);
 	examine();
-	expect_told(1, (const char *const[]){ "lost_records 00000000000000000200.log: position 960, offset 215: its records end "
-	    "here, but up to offset 250 they had been forced to disk, as its index says: 35 records lost" });
-	/* Not a mark is left that could tell that this is an index of this segment. */
-	logkit_truncate(path, 9 * WHOLE);
-	examine();
-	expect_told(1, (const char *const[]){ "wrong_index 00000000000000000200.index: its index does not fit it" });
+	expect_told(1, (const char *const[]){ "lost_records 00000000000000000200.log: position 960, offset 215: the records end "
+	    "here, but were flushed up to offset 250: 35 records lost" });
 	logkit_end(&kit);
 }
 END_TEST
@@ -898,45 +846,6 @@ START_TEST(an_index_that_cannot_be_read_is_a_note_of_its_own)
 }
 END_TEST
 
-START_TEST(a_wrong_list_of_sealed_segments_is_a_note)
-{
-	struct sealed_entry entries[2] = { { 0, 100, 100 * WHOLE, 5 }, { 100, 200, 100 * WHOLE, 6 } };
-	struct sealed_list list = { .entries = entries, .count = 2 };
-	char path[LOGKIT_PATH_BYTES];
-	int dir_fd;
-
-	make_stopped_log();
-	dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY);
-	ck_assert_int_eq(sealed_list_write(dir_fd, &list), 0);
-	examine();
-	expect_told(0, NULL);
-	entries[1].bytes++;
-	ck_assert_int_eq(sealed_list_write(dir_fd, &list), 0);
-	examine();
-	expect_told(1, (const char *const[]){ "wrong_list sealed.list: it knows 00000000000000000100.log with 6401 bytes, not 6400" });
-	entries[1].bytes--;
-	ck_assert_int_eq(sealed_list_write(dir_fd, &list), 0);
-	remove_segment(0);
-	examine();
-	expect_told(1, (const char *const[]){ "missing_records 00000000000000000000.log: it is not there any more: 100 records from "
-	    "offset 0 on missing" });
-	/* Retention has noted that it takes it. */
-	ck_assert_int_eq(sealed_list_note_start(dir_fd, 100), 0);
-	examine();
-	expect_told(0, NULL);
-	/* Which damage may hide. */
-	logkit_file_path(&kit, SEALED_LIST_NAME, path);
-	logkit_flip(path, 16 + 36 + 5);
-	examine();
-	expect_told(0, NULL);
-	logkit_write_file(path, "garbage", 7);
-	examine();
-	expect_told(1, (const char *const[]){ "wrong_list sealed.list: it is incomplete, or not a list of segments" });
-	close(dir_fd);
-	logkit_end(&kit);
-}
-END_TEST
-
 /* ---- a disk that refuses, files that cannot be opened ---- */
 
 static int64_t refused_from;
@@ -979,16 +888,20 @@ START_TEST(a_place_that_the_disk_refuses_is_told_and_passed)
 }
 END_TEST
 
+static int
+refuse_first_segment(int dir_fd, const char *name, int flags, mode_t mode)
+{
+	errno = EACCES;
+	return strcmp(name, "00000000000000000000.log") == 0 ? -1 : openat(dir_fd, name, flags, mode);
+}
+
 START_TEST(a_segment_that_cannot_be_opened_is_a_failure)
 {
 	struct examine e;
 
 	make_log(RECORD_CRC32C);
-	/* The listing, the last segment, evidence of a sealed one, and then the first look at the first one. */
-	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 4, .error = EACCES });
+	syscalls.open = refuse_first_segment;
 	e = examine();
-	ck_assert(logkit_fault_hit());
-	logkit_clear_fault();
 	ck_assert_int_eq(e.findings[FINDING_FAILURE], 1);
 	ck_assert_int_eq(e.findings[FINDING_CORRUPTION], 0);
 	expect_told(1, (const char *const[]){ "cannot_open 00000000000000000000.log: cannot be opened: Permission denied" });
@@ -1157,6 +1070,10 @@ START_TEST(what_a_broker_does_meanwhile_is_no_damage)
 		make_log(RECORD_CRC32C);
 		logkit_segment_path(&kit, 18, path);
 		logkit_truncate(path, 6 * WHOLE - 30);
+		/* Only a roll that is not in the manifest yet can be undone. */
+		logkit_file_path(&kit, MANIFEST_NAME, path);
+		if (meanwhile == undo_roll)
+			logkit_truncate(path, manifest_bytes(2));
 		reads = at;
 		syscalls.pread = pread_and_go_on;
 		examine();
@@ -1211,7 +1128,7 @@ main(void)
 	tcase_add_test(tests, a_whole_segment_has_nothing_to_tell);
 	tcase_add_test(tests, counts_that_do_not_fit_the_next_segment_are_told);
 	tcase_add_test(tests, behind_a_stretch_of_unknown_length_offsets_come_from_the_end);
-	tcase_add_test(tests, bytes_behind_the_last_record_of_a_sealed_segment_are_told);
+	tcase_add_test(tests, only_zeros_may_follow_the_last_record_of_a_sealed_segment);
 	tcase_add_loop_test(tests, A11_a_torn_end_is_no_damage, 0, ENDS);
 	tcase_add_test(tests, an_append_that_was_never_published_is_no_damage);
 	tcase_add_test(tests, A19_a_flipped_byte_with_good_records_behind_is_damage_in_the_last_segment_too);
@@ -1220,14 +1137,12 @@ main(void)
 	tcase_add_loop_test(tests, zeros_that_a_mapping_writes_to_are_no_damage, 0, 2);
 	tcase_add_test(tests, a_missing_segment_is_told);
 	tcase_add_test(tests, a_missing_last_segment_is_told);
-	tcase_add_loop_test(tests, a_wrong_name_is_one_finding, 0, 2);
+	tcase_add_loop_test(tests, a_renamed_segment_is_recognized, 0, 2);
 	tcase_add_test(tests, a_copy_under_another_name_is_told);
 	tcase_add_test(tests, segments_that_overlap_are_told);
 	tcase_add_test(tests, the_end_of_a_segment_before_an_empty_one_is_no_torn_end);
-	tcase_add_loop_test(tests, bug_A13_what_the_list_knows_of_a_lost_last_segment_is_told, 0, 4);
+	tcase_add_loop_test(tests, a_lost_last_sealed_segment_is_reported, 0, 4);
 	tcase_add_loop_test(tests, bug_A13_what_an_index_knows_of_a_lost_lone_segment_is_told, 0, 2);
-	tcase_add_test(tests, bug_A13_where_all_is_empty_the_list_tells_where_the_log_is);
-	tcase_add_test(tests, a_running_log_has_not_lost_what_it_has_left_behind);
 	tcase_add_test(tests, bug_A8_what_is_foreign_is_named);
 	tcase_add_test(tests, without_sums_lengths_and_counts_are_checked);
 	tcase_add_test(tests, the_format_is_told_by_any_sum_that_fits);
@@ -1235,7 +1150,6 @@ main(void)
 	tcase_add_test(tests, what_to_do_depends_on_what_had_been_forced);
 	tcase_add_test(tests, bug_A6_wrong_indexes_are_notes);
 	tcase_add_test(tests, an_index_that_cannot_be_read_is_a_note_of_its_own);
-	tcase_add_test(tests, a_wrong_list_of_sealed_segments_is_a_note);
 	tcase_add_test(tests, a_place_that_the_disk_refuses_is_told_and_passed);
 	tcase_add_test(tests, a_segment_that_cannot_be_opened_is_a_failure);
 	tcase_add_loop_test(tests, any_call_that_fails_is_no_damage, 0, 4);

@@ -140,6 +140,7 @@ START_TEST(a_batch_is_refused_that_is_not_what_is_said)
 
 	logkit_begin(&kit, formats[_i], 1000);
 	logkit_open(&kit);
+	logkit_set_fault((struct logkit_fault){ 0 });
 	batch = logkit_batch(formats[_i], 0, 3, 20, &bytes);
 	ck_assert_int_eq(logkit_upkeep(&kit, (int64_t)bytes), 0);
 	ck_assert_int_eq(partition_append(kit.p, batch, bytes, 2), -1);
@@ -558,10 +559,9 @@ START_TEST(a_missing_segment_is_a_hole_and_told_at_start)
 	ck_assert_int_eq(unlink(path), 0);
 	logkit_segment_path(&kit, 0, path);
 	logkit_truncate(path, 20);
-	logkit_remove_list(&kit);
 	lines = logkit_open_with_lines(&kit);
-	ck_assert_ptr_nonnull(strstr(lines, "t-0/00000000000000000000.log: its 20 bytes cannot hold the records up to "
-	    "offset 18"));
+	ck_assert_ptr_nonnull(strstr(lines, "t-0/00000000000000000000.log: it has 20 bytes"));
+	ck_assert_ptr_nonnull(strstr(lines, "t-0/00000000000000000009.log is missing"));
 	free(lines);
 	ck_assert_int_eq(partition_log_start(kit.p), 0);
 	logkit_expect_broken(&kit, 0, 18);
@@ -600,7 +600,7 @@ START_TEST(overlapping_segments_are_left_alone_and_both_readable)
 	logkit_segment_path(&kit, 12, path);
 	logkit_write_file(path, batch, bytes);
 	free(batch);
-	logkit_remove_list(&kit);
+	logkit_remove_manifest(&kit);
 	logkit_open(&kit);
 	logkit_catch_lines();
 	logkit_expect(&kit, 0, 36, 100);
@@ -974,7 +974,7 @@ START_TEST(a_segment_that_was_removed_takes_nothing)
 	if (_i & 1)
 		logkit_open(&kit);
 	else
-		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "acknowledged records are lost"));
+		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "is missing, the log's active segment"));
 	logkit_end(&kit);
 }
 END_TEST

@@ -78,6 +78,8 @@ START_TEST(A11_last_record_torn_at_every_byte)
 		/* The only record, torn just so that it is a whole one in plain: see the test of that name. */
 		if (records == 1 && header() == 8 && kept == record - 4)
 			continue;
+		if (records == 1)
+			logkit_remove_manifest(&kit);
 		expect_recovered(whole, bytes - record + kept, records - 1, 64);
 		/* The first three bytes of this length are zeros: no content. */
 		ck_assert_int_eq(kit.opened.truncated_bytes, kept < 4 ? 0 : (int64_t)kept);
@@ -106,6 +108,7 @@ START_TEST(A11_only_record_torn_where_a_sector_begins)
 	whole = logkit_read_file(path, &bytes);
 	whole[511] |= 1;
 	memset(whole + 512, 0, 4);
+	logkit_remove_manifest(&kit);
 	expect_recovered(whole, bytes, 0, 508);
 	ck_assert_int_eq(kit.opened.truncated_bytes, 516);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
@@ -127,6 +130,7 @@ START_TEST(A11_only_record_torn_but_for_its_last_bytes)
 	make_log(RECORD_CRC32C, 1, PAYLOAD);
 	torn[3] = PAYLOAD;
 	torn[KEPT_FROM] = torn[KEPT_FROM + 1] = 0xEE;
+	logkit_remove_manifest(&kit);
 	expect_recovered(torn, SEGMENT_BYTES, 0, PAYLOAD);
 	ck_assert_int_eq(kit.opened.truncated_bytes, KEPT_FROM + 2);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
@@ -445,7 +449,7 @@ START_TEST(recovered_is_forced_in_order)
 	snprintf(expected, sizeof(expected), "create 00000000000000000000.cut.tmp;write 00000000000000000000.cut.tmp;"
 	    "force 00000000000000000000.cut.tmp;rename 00000000000000000000.cut;fsync t-0;"
 	    "truncate 00000000000000000000.log;force 00000000000000000000.log;%s"
-	    "force 00000000000000000000.log;fsync t-0;", extended());
+	    "force 00000000000000000000.log;fsync t-0;force manifest;", extended());
 	logkit_trace_begin();
 	logkit_open(&kit);
 	ck_assert_str_eq(logkit_trace(), expected);
@@ -465,19 +469,20 @@ START_TEST(a_new_log_is_forced_up_to_the_directory_above)
 	logkit_open(&kit);
 	snprintf(expected, sizeof(expected), "mkdir t-0;create 00000000000000000000.log.tmp;"
 	    "force 00000000000000000000.log.tmp;rename 00000000000000000000.log;%sforce 00000000000000000000.log;"
-	    "fsync t-0;fsync %s;", extended(), data);
+	    "fsync t-0;fsync %s;create manifest.tmp;write manifest.tmp;force manifest.tmp;rename manifest;fsync t-0;",
+	    extended(), data);
 	ck_assert_str_eq(logkit_trace(), expected);
 	/* Still empty: an earlier start may have ended before it forced that. */
 	logkit_close(&kit);
 	logkit_trace_begin();
 	logkit_open(&kit);
-	snprintf(expected, sizeof(expected), "force 00000000000000000000.log;fsync t-0;fsync %s;", data);
+	snprintf(expected, sizeof(expected), "force 00000000000000000000.log;fsync t-0;fsync %s;force manifest;", data);
 	ck_assert_str_eq(logkit_trace(), expected);
 	logkit_append(&kit, 1, 10);
 	logkit_close(&kit);
 	logkit_trace_begin();
 	logkit_open(&kit);
-	ck_assert_str_eq(logkit_trace(), "force 00000000000000000000.log;fsync t-0;");
+	ck_assert_str_eq(logkit_trace(), "force 00000000000000000000.log;fsync t-0;force manifest;");
 	logkit_end(&kit);
 }
 END_TEST
@@ -514,6 +519,7 @@ START_TEST(a_log_shorter_than_published_stays_closed)
 	kit.known.published_end = 6;
 	logkit_open(&kit);
 	logkit_close(&kit);
+	logkit_remove_index(&kit, 0);
 	logkit_truncate(path, (int64_t)bytes - 3);
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "the log on disk ends at offset 5, but 6 had been "
 	    "published"));
@@ -529,6 +535,7 @@ START_TEST(a_log_shorter_than_published_stays_closed)
 	ck_assert_int_eq(unlink(path), 0);
 	logkit_refused(&kit);
 	logkit_remove_index(&kit, 0);
+	logkit_remove_manifest(&kit);
 	ck_assert_int_eq(rmdir(kit.path), 0);
 	logkit_refused(&kit);
 	kit.known.published_end = 0;
@@ -546,7 +553,7 @@ other(enum record_format format)
 	return format == RECORD_PLAIN ? RECORD_CRC32C : RECORD_PLAIN;
 }
 
-/* Opens with the other format, which must be refused, and nothing may have changed. */
+/* Opens with the other format, which must be refused with and without a manifest, and nothing may have changed. */
 static void
 expect_other_format(void)
 {
@@ -559,6 +566,8 @@ expect_other_format(void)
 	before = logkit_read_file(path, &bytes);
 	kit.settings.record_format = other(ours);
 	logkit_trace_begin();
+	logkit_refused(&kit);
+	logkit_remove_manifest(&kit);
 	why = logkit_refused(&kit);
 	ck_assert_ptr_nonnull(strstr(why, "plain"));
 	ck_assert_ptr_nonnull(strstr(why, "crc32c"));
@@ -662,6 +671,7 @@ START_TEST(a_sum_that_a_client_made_up_does_not_close_a_plain_log)
 	p = record_put(p, RECORD_PLAIN, payload, 64);
 	p = record_put(p, RECORD_PLAIN, payload, 30);
 	bytes_put_u32(batch + 4, crc32c(batch + 8, 64));
+	logkit_remove_manifest(&kit);
 	logkit_write_file(path, batch, (size_t)(p - batch));
 	logkit_open(&kit);
 	ck_assert_int_eq(partition_log_end(kit.p), 3);
@@ -677,6 +687,7 @@ START_TEST(a_damaged_first_record_is_not_the_other_format)
 
 	make_log(RECORD_CRC32C, 5, 64);
 	whole = logkit_read_file(path, &bytes);
+	logkit_remove_manifest(&kit);
 	whole[20] ^= 1;
 	expect_recovered(whole, bytes, 0, 64);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
@@ -792,23 +803,23 @@ END_TEST
 
 /* ---- empty segments ---- */
 
-/* As the log's write mode leaves it. */
+/* As the log's write mode leaves it; a stray file has no bytes. */
 static void
-put_empty(int64_t base)
+put_empty(int64_t base, bool stray)
 {
 	char name[LOGKIT_PATH_BYTES];
 
 	logkit_segment_path(&kit, base, name);
 	logkit_write_file(name, "", 0);
-	if (kit.settings.mapped)
+	if (kit.settings.mapped && !stray)
 		logkit_truncate(name, kit.settings.segment_bytes);
 }
 
 START_TEST(an_empty_segment_at_the_end_is_the_active_one)
 {
 	make_log(formats[_i], 10, 64);
-	put_empty(10);
-	put_empty(11);
+	put_empty(10, false);
+	put_empty(11, true);
 	logkit_segment_path(&kit, 3, path);
 	logkit_write_file(path, "", 0);
 	logkit_open(&kit);
@@ -829,7 +840,8 @@ START_TEST(a_lone_empty_segment_is_a_log_that_ends_there)
 {
 	make_log(RECORD_CRC32C, 0, 0);
 	ck_assert_int_eq(unlink(path), 0);
-	put_empty(500);
+	logkit_remove_manifest(&kit);
+	put_empty(500, false);
 	logkit_open(&kit);
 	ck_assert_int_eq(partition_log_start(kit.p), 500);
 	ck_assert_int_eq(partition_log_end(kit.p), 500);
@@ -841,67 +853,14 @@ START_TEST(a_lone_empty_segment_is_a_log_that_ends_there)
 }
 END_TEST
 
-/* Another process writes the record to the empty segment at the last moment before it is opened. */
-static uint8_t *late_record;
-static int late_opens;		/* before it does */
-static int (*below_open)(int dir_fd, const char *name, int flags, mode_t mode);
-
-static int
-late_open(int dir_fd, const char *name, int flags, mode_t mode)
-{
-	if (strcmp(name, "00000000000000000010.log") == 0 && late_opens-- == 0)
-		logkit_change(path, 0, late_record, 72);
-	return below_open(dir_fd, name, flags, mode);
-}
-
-START_TEST(an_empty_segment_that_is_written_meanwhile_is_refused)
-{
-	size_t bytes;
-
-	make_log(RECORD_CRC32C, 10, 64);
-	late_record = logkit_read_file(path, &bytes);
-	put_empty(10);
-	logkit_segment_path(&kit, 10, path);
-	/* In mapped mode it is a file of zeros, which are read first. */
-	late_opens = kit.settings.mapped ? 1 : 0;
-	below_open = syscalls.open;
-	syscalls.open = late_open;
-	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "0010.log: changed while it was being opened"));
-	syscalls.open = below_open;
-	logkit_open(&kit);
-	ck_assert_int_eq(partition_log_end(kit.p), 11);
-	free(late_record);
-	logkit_end(&kit);
-}
-END_TEST
-
-START_TEST(of_several_empty_segments_the_watermark_chooses)
-{
-	make_log(RECORD_CRC32C, 0, 0);
-	put_empty(500);
-	put_empty(900);
-	logkit_open(&kit);
-	ck_assert_int_eq(partition_log_end(kit.p), 0);
-	logkit_close(&kit);
-	kit.known.published_end = 500;
-	logkit_open(&kit);
-	ck_assert_int_eq(partition_log_start(kit.p), 500);
-	ck_assert_int_eq(partition_log_end(kit.p), 500);
-	logkit_close(&kit);
-	kit.known.published_end = 901;
-	logkit_refused(&kit);
-	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 3);
-	logkit_end(&kit);
-}
-END_TEST
-
 /* The last segment was just sealed, the active one is empty, and a byte of the sealed one flips (length or payload). */
 START_TEST(bug_A13_damage_in_the_segment_before_an_empty_active_one)
 {
 	bool in_length = _i == 0;
 
 	make_log(RECORD_CRC32C, 10, 64);
-	put_empty(10);
+	put_empty(10, false);
+	logkit_remove_manifest(&kit);
 	logkit_flip(path, 4 * 72 + (in_length ? 0 : 30));
 	logkit_open(&kit);
 	ck_assert_int_eq(partition_log_end(kit.p), 10);
@@ -924,8 +883,8 @@ START_TEST(a_torn_segment_with_an_empty_one_too_far_behind_is_cut)
 	uint8_t *whole;
 
 	make_log(formats[_i], 10, 64);
-	put_empty(11);
-	put_empty(500);
+	put_empty(11, true);
+	put_empty(500, true);
 	whole = logkit_read_file(path, &bytes);
 	/* One byte is left of record 9: 11 cannot be where it ends. */
 	expect_recovered(whole, 9 * ((size_t)header() + 64) + 5, 9, 64);
@@ -939,7 +898,7 @@ END_TEST
 START_TEST(a_damaged_last_record_with_an_empty_segment_behind_a_gap)
 {
 	make_log(RECORD_CRC32C, 10, 64);
-	put_empty(12);
+	put_empty(12, true);
 	logkit_flip(path, 9 * 72 + 30);
 	logkit_open(&kit);
 	ck_assert_int_eq(partition_log_end(kit.p), 9);
@@ -974,7 +933,7 @@ expect_starts(int64_t first, int64_t broken, int64_t end)
 
 /*
  * A sealed segment is cut short, and nothing of the last one is valid, or nothing has been written into it yet: the start goes on
- * at its offset. So does the next one, although no record leads there; the list knows.
+ * at its offset. So does the next one, although no record leads there; the manifest knows.
  */
 START_TEST(bug_A13_an_emptied_last_segment_behind_damage_stays_the_active_one)
 {
@@ -993,7 +952,7 @@ START_TEST(bug_A13_an_emptied_last_segment_behind_damage_stays_the_active_one)
 }
 END_TEST
 
-/* Segments of 14 records were sealed, the last one is at `path`, and an empty one follows; the list knows. */
+/* Segments of 14 records were sealed, the last one is at `path`, and an empty one follows; the manifest knows. */
 static void
 make_sealed_and_empty(int count)
 {
@@ -1005,149 +964,20 @@ make_sealed_and_empty(int count)
 	logkit_segment_path(&kit, count - 14, path);
 }
 
-static void
-lose(const char *file, bool gone)
-{
-	if (gone)
-		ck_assert_int_eq(unlink(file), 0);
-	else
-		logkit_truncate(file, 0);
-}
-
-/* Of all that was written nothing is left: what the list knows is not given out again. */
-START_TEST(bug_A13_offsets_that_the_list_knows_are_not_given_out_again)
-{
-	char last[LOGKIT_PATH_BYTES];
-
-	make_sealed_and_empty(14);
-	logkit_segment_path(&kit, 14, last);
-	lose(path, _i & 1);
-	lose(last, _i & 2);
-	expect_starts(14, 14, 14);
-}
-END_TEST
-
-/* The second of two sealed segments is emptied or gone, the active one empty or gone: the list knows where it began. */
-START_TEST(bug_A13_offsets_of_a_lost_last_segment_are_not_given_out_again)
-{
-	char last[LOGKIT_PATH_BYTES];
-
-	make_sealed_and_empty(28);
-	logkit_segment_path(&kit, 28, last);
-	lose(path, _i & 1);
-	lose(last, _i & 2);
-	expect_starts(0, 14, 28);
-}
-END_TEST
-
 /*
- * The last sealed segment is emptied, cut short or overwritten, the active one is empty, and the list has lost its last entry, or
- * is gone: the segment's index knows where it was sealed. `_i`: which list; which damage.
+ * The last sealed segment is emptied, cut short or overwritten, the active one is empty, and the manifest may be
+ * gone: the segment's index knows where it was sealed. `_i`: with the manifest or not; which damage.
  */
 START_TEST(bug_A13_an_index_knows_where_a_damaged_last_segment_was_sealed)
 {
-	char list[LOGKIT_PATH_BYTES];
-
 	make_sealed_and_empty(28);
-	logkit_file_path(&kit, "sealed.list", list);
 	if (_i % 2 == 0)
-		ck_assert_int_eq(unlink(list), 0);
-	else
-		logkit_truncate(list, logkit_file_bytes(list) - 36);
+		logkit_remove_manifest(&kit);
 	if (_i / 2 == 2)
 		logkit_write_file(path, "\xff\xff\xff\xff garbage", 12);
 	else
 		logkit_truncate(path, _i / 2 == 1 ? 3 * 72 + 5 : 0);
 	expect_starts(0, _i / 2 == 1 ? 17 : 14, 28);
-}
-END_TEST
-
-/* Two segments behind the last one that is there are gone, and the list with them: their indexes tell where the log ended. */
-START_TEST(bug_A13_indexes_of_lost_segments_tell_where_the_log_ended)
-{
-	logkit_begin(&kit, RECORD_CRC32C, 1024);
-	logkit_open(&kit);
-	logkit_append(&kit, 30, 64);
-	logkit_reopen(&kit);
-	logkit_close(&kit);
-	logkit_remove_list(&kit);
-	for (int64_t base = 14; base <= 28; base += 14) {
-		logkit_segment_path(&kit, base, path);
-		ck_assert_int_eq(unlink(path), 0);
-	}
-	/* This one tells nothing, and could come to fit. */
-	logkit_file_path(&kit, "00000000000000000042.index", path);
-	logkit_write_file(path, "an orphan", 9);
-	for (int start = 0; start < 3; start++) {
-		logkit_open(&kit);
-		ck_assert_int_eq(partition_log_end(kit.p), 30);
-		ck_assert_int_eq(logkit_count_files(&kit, ".index"), 3);
-		logkit_expect_broken(&kit, 14, 30);
-		logkit_close(&kit);
-	}
-	/* What has told that goes when the log itself does. */
-	logkit_open(&kit);
-	logkit_append(&kit, 1, 64);
-	logkit_reopen(&kit);
-	logkit_reopen(&kit);
-	ck_assert_int_eq(partition_log_end(kit.p), 31);
-	ck_assert_int_eq(logkit_count_files(&kit, ".index"), 2);
-	logkit_end(&kit);
-}
-END_TEST
-
-/*
- * The active segment is gone, and a file stands among the offsets of the sealed one: with the segment that is made now the list
- * tells that it is foreign, at the first start as at all others. `_i`: the sealed one is whole; it is empty.
- */
-START_TEST(bug_A13_a_file_among_sealed_offsets_is_foreign_at_once)
-{
-	char among[LOGKIT_PATH_BYTES], last[LOGKIT_PATH_BYTES];
-
-	make_sealed_and_empty(14);
-	logkit_segment_path(&kit, 9, among);
-	logkit_segment_path(&kit, 14, last);
-	ck_assert_int_eq(unlink(last), 0);
-	logkit_write_file(among, "\xff\xff\xff\xff garbage", 12);
-	if (_i == 1)
-		logkit_truncate(path, 0);
-	for (int start = 0; start < 3; start++) {
-		logkit_open(&kit);
-		ck_assert_int_eq(partition_log_start(kit.p), _i == 0 ? 0 : 14);
-		ck_assert_int_eq(partition_log_end(kit.p), 14 + start);
-		logkit_expect(&kit, _i == 0 ? 0 : 14, 14 + start, 64);
-		logkit_append(&kit, 1, 64);
-		ck_assert_int_eq(logkit_file_bytes(among), 12);
-		logkit_close(&kit);
-	}
-	logkit_end(&kit);
-}
-END_TEST
-
-/* Nothing is left of list and sealed segment, and nothing valid of the last one: where one start goes on so do the others. */
-START_TEST(bug_A13_a_start_without_a_list_notes_where_the_log_begins)
-{
-	static const uint8_t zeros[36];
-	char last[LOGKIT_PATH_BYTES], list[LOGKIT_PATH_BYTES];
-
-	make_sealed_and_empty(14);
-	logkit_segment_path(&kit, 14, last);
-	logkit_file_path(&kit, "sealed.list", list);
-	logkit_truncate(path, 0);
-	logkit_write_file(last, "\xff\xff\xff\xff garbage", 12);
-	if (_i == 0)
-		ck_assert_int_eq(unlink(list), 0);
-	else if (_i == 1)
-		logkit_write_file(list, "garbage", 7);
-	else
-		/* Its header, and nothing behind that. */
-		logkit_change(list, 16, zeros, sizeof(zeros));
-	for (int start = 0; start < 3; start++) {
-		logkit_open(&kit);
-		ck_assert_int_eq(partition_log_end(kit.p), 14);
-		logkit_close(&kit);
-	}
-	logkit_end(&kit);
 }
 END_TEST
 
@@ -1159,6 +989,7 @@ START_TEST(an_empty_segment_ahead_tells_no_format)
 	make_log(RECORD_CRC32C, 1, 64);
 	whole = logkit_read_file(path, &bytes);
 	logkit_truncate(path, 0);
+	logkit_remove_manifest(&kit);
 	logkit_segment_path(&kit, 5, path);
 	logkit_write_file(path, whole, 40);
 	free(whole);
@@ -1184,7 +1015,9 @@ START_TEST(what_cannot_be_opened_says_why)
 	logkit_append(&kit, 1, 10);
 	logkit_close(&kit);
 	logkit_segment_path(&kit, 0, name);
-	logkit_set_fault((struct logkit_fault){ .call = CALL_PREAD, .at = 1, .error = EIO, .sticky = true });
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PREAD, .at = 1, .error = EIO });
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "cannot read t-0/manifest"));
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PREAD, .at = 3, .error = EIO, .sticky = true });
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "t-0/00000000000000000000.log: cannot read: "
 	    "Input/output error"));
 	logkit_clear_fault();
@@ -1287,18 +1120,11 @@ add_tests(TCase *tests)
 	tcase_add_test(tests, our_own_leftovers);
 	tcase_add_loop_test(tests, an_empty_segment_at_the_end_is_the_active_one, 0, FORMATS);
 	tcase_add_test(tests, a_lone_empty_segment_is_a_log_that_ends_there);
-	tcase_add_test(tests, an_empty_segment_that_is_written_meanwhile_is_refused);
-	tcase_add_test(tests, of_several_empty_segments_the_watermark_chooses);
 	tcase_add_loop_test(tests, bug_A13_damage_in_the_segment_before_an_empty_active_one, 0, 2);
 	tcase_add_loop_test(tests, a_torn_segment_with_an_empty_one_too_far_behind_is_cut, 0, FORMATS);
 	tcase_add_test(tests, a_damaged_last_record_with_an_empty_segment_behind_a_gap);
 	tcase_add_loop_test(tests, bug_A13_an_emptied_last_segment_behind_damage_stays_the_active_one, 0, 4);
-	tcase_add_loop_test(tests, bug_A13_offsets_that_the_list_knows_are_not_given_out_again, 0, 4);
-	tcase_add_loop_test(tests, bug_A13_offsets_of_a_lost_last_segment_are_not_given_out_again, 0, 4);
 	tcase_add_loop_test(tests, bug_A13_an_index_knows_where_a_damaged_last_segment_was_sealed, 0, 6);
-	tcase_add_test(tests, bug_A13_indexes_of_lost_segments_tell_where_the_log_ended);
-	tcase_add_loop_test(tests, bug_A13_a_file_among_sealed_offsets_is_foreign_at_once, 0, 2);
-	tcase_add_loop_test(tests, bug_A13_a_start_without_a_list_notes_where_the_log_begins, 0, 3);
 	tcase_add_test(tests, an_empty_segment_ahead_tells_no_format);
 	tcase_add_test(tests, what_cannot_be_opened_says_why);
 	tcase_add_loop_test(tests, bug_B12_a_full_disk_keeps_a_log_closed_only_as_long_as_it_is_full, 0, 3);

@@ -106,7 +106,7 @@ set_age(int64_t base, int64_t seconds)
 
 	logkit_segment_path(&kit, base, path);
 	ck_assert_int_eq(utimensat(AT_FDCWD, path, times, 0), 0);
-	logkit_remove_list(&kit);
+	logkit_remove_manifest(&kit);
 }
 
 /* ---- which ---- */
@@ -314,7 +314,8 @@ START_TEST(oldest_first_one_at_a_time_and_the_directory_forced)
 	ck_assert_int_eq(retire_at(clock_now_ns()), 3);
 	logkit_trace_begin();
 	run_jobs();
-	ck_assert_str_eq(logkit_trace(), "unlink 00000000000000000000.log;fsync t-0;unlink 00000000000000000010.log;fsync t-0;"
+	ck_assert_str_eq(logkit_trace(), "write manifest;force manifest;"
+	    "unlink 00000000000000000000.log;fsync t-0;unlink 00000000000000000010.log;fsync t-0;"
 	    "unlink 00000000000000000020.log;fsync t-0;");
 	logkit_end(&kit);
 }
@@ -804,7 +805,8 @@ static size_t copy_bytes[8];
 START_TEST(a_power_cut_at_any_step_leaves_no_gap)
 {
 	for (int at = 1;; at++) {
-		int forced = at < 3 ? 0 : (at - 2) / 2, unlinked = at < 2 ? 0 : (at - 1) / 2, status;
+		/* Call 5 writes the log start to the manifest, and call 7 is the first unlink. */
+		int forced = at < 7 ? 0 : (at - 7) / 2, unlinked = at < 7 ? 0 : (at - 6) / 2, start = at > 5 ? 50 : 0, status;
 		pid_t child;
 		char path[LOGKIT_PATH_BYTES];
 
@@ -838,9 +840,9 @@ START_TEST(a_power_cut_at_any_step_leaves_no_gap)
 				logkit_write_file(path, copies[first], copy_bytes[first]);
 			}
 			logkit_open(&kit);
-			ck_assert_int_eq(partition_log_start(kit.p), 10 * first);
+			ck_assert_int_eq(partition_log_start(kit.p), start);
 			ck_assert_int_eq(partition_log_end(kit.p), 55);
-			logkit_expect(&kit, 10 * first, 55, PAYLOAD);
+			logkit_expect(&kit, start, 55, PAYLOAD);
 			logkit_close(&kit);
 			if (back > 0)
 				unlink(path);

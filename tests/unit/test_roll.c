@@ -150,17 +150,17 @@ START_TEST(A21_order_of_a_roll)
 	logkit_trace_begin();
 	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 	expect_trace("force 00000000000000000000.log;create 00000000000000000005.log.tmp;"
-	    "force 00000000000000000005.log.tmp;rename 00000000000000000005.log;fsync t-0;",
+	    "force 00000000000000000005.log.tmp;rename 00000000000000000005.log;fsync t-0;write manifest;force manifest;",
 	    "truncate 00000000000000000000.log;force 00000000000000000000.log;create 00000000000000000005.log.tmp;"
 	    "truncate 00000000000000000005.log.tmp;force 00000000000000000005.log.tmp;"
-	    "rename 00000000000000000005.log;fsync t-0;");
+	    "rename 00000000000000000005.log;fsync t-0;write manifest;force manifest;");
 	ck_assert_int_eq(partition_durable_end(kit.p), 5);
 	logkit_end(&kit);
 }
 END_TEST
 
 #define RENAMES "rename 00000000000000000005.log;fsync t-0;rename 00000000000000000014.log;fsync t-0;" \
-	"rename 00000000000000000023.log;fsync t-0;"
+	"rename 00000000000000000023.log;fsync t-0;write manifest;force manifest;"
 
 START_TEST(A21_order_of_a_batch_larger_than_a_segment)
 {
@@ -254,9 +254,9 @@ START_TEST(A21_any_failure_leaves_nothing_of_it)
 			ck_assert_msg(done == (hit && call != CALL_PREAD ? -1 : 0), "%s %d", logkit_call_name(call), at);
 			logkit_clear_fault();
 			if (done == -1) {
-				/* One failure can be undone, unless it was a force of what was there or of the names; or a roll
-				 * cannot tell whether all of what was there still is. */
-				bool fatal = call == CALL_FSYNC || (call == CALL_FDATASYNC && at == 1)
+				/* One failure can be undone, unless it was a force of what was there, of the names or of the
+				 * manifest; or a roll cannot tell whether all of what was there still is. */
+				bool fatal = call == CALL_FSYNC || (call == CALL_FDATASYNC && (at == 1 || at == (_i < 2 ? 3 : 6)))
 				    || (call == CALL_FSTAT && at == 1 && _i > 0);
 
 				ck_assert_msg(partition_failed(kit.p) == fatal, "%s %d", logkit_call_name(call), at);

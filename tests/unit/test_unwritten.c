@@ -214,7 +214,7 @@ START_TEST(a_passing_read_error_does_not_let_repair_cut)
 	if (_i == 1) {
 		ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 		logkit_remove_index(&kit, 0);
-		logkit_remove_list(&kit);
+		logkit_remove_manifest(&kit);
 	}
 	logkit_segment_path(&kit, 0, path);
 	logkit_flip(path, 50);

@@ -10,10 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/log.h"
 #include "worker/storage/array.h"
 #include "worker/storage/index_file.h"
-#include "worker/storage/sealed_list.h"
+#include "worker/storage/manifest.h"
 #include "worker/storage/syscalls.h"
 
 /* Is it ".cut" or ".cut.N"? */
@@ -26,12 +25,6 @@ is_cut(const char *suffix)
 	if (*suffix == '\0')
 		return true;
 	return *suffix == '.' && suffix[1] != '\0' && suffix[1 + strspn(suffix + 1, "0123456789")] == '\0';
-}
-
-void
-listing_report_foreign(const char *directory, const char *entry, const char *why)
-{
-	log_warning("%s/%s does not belong to this log (%s): it is ignored; move it elsewhere", directory, entry, why);
 }
 
 /* Of a file's last change, by the wall clock. What a file system may say of the far future stays a number. */
@@ -92,7 +85,7 @@ static bool
 is_temporary(const char *name, const char *suffix)
 {
 	return strcmp(suffix, ".log.tmp") == 0 || strcmp(suffix, ".index.tmp") == 0 || strcmp(suffix, ".cut.tmp") == 0
-	    || strcmp(name, SEALED_LIST_TEMPORARY_NAME) == 0;
+	    || strcmp(name, MANIFEST_TEMPORARY_NAME) == 0 || strcmp(name, SEALED_LIST_NAME ".tmp") == 0;
 }
 
 /* One entry of the directory. Returns 0, or -1 with errno. */
@@ -122,7 +115,7 @@ add_entry(struct listing *listing, int dir_fd, const struct listener *listener, 
 		return find_leftover(listing, listener, name);
 	} else if (is_cut(suffix)) {
 		listener->note(listener->with, LISTING_CUT, name, NULL);
-	} else {
+	} else if (strcmp(name, MANIFEST_NAME) != 0) {
 		listener->note(listener->with, LISTING_FOREIGN, name, "no segment has such a name");
 	}
 	return 0;
@@ -226,19 +219,6 @@ listing_read_noting(struct listing *listing, int dir_fd, listing_note *note, voi
 	return 0;
 }
 
-static void
-log_foreign(void *with, enum listing_kind kind, const char *entry, const char *why)
-{
-	if (kind == LISTING_FOREIGN)
-		listing_report_foreign(with, entry, why);
-}
-
-int
-listing_read(struct listing *listing, int dir_fd, const char *name)
-{
-	return listing_read_noting(listing, dir_fd, log_foreign, (void *)(uintptr_t)name);
-}
-
 void
 listing_free(struct listing *listing)
 {
@@ -248,20 +228,18 @@ listing_free(struct listing *listing)
 	*listing = (struct listing){ 0 };
 }
 
-int
-listing_add(struct listing *listing, int64_t base)
+size_t
+listing_seek(const struct listing *listing, int64_t base)
 {
-	const struct stat nothing = { 0 };
-
-	return add_segment(listing, base, &nothing);
+	return array_seek(listing->segments, listing->count, sizeof(*listing->segments), base);
 }
 
-void
-listing_remove(struct listing *listing, size_t at)
+const struct listing_segment *
+listing_find(const struct listing *listing, int64_t base)
 {
-	listing->count--;
-	memmove(&listing->segments[at], &listing->segments[at + 1],
-	    (listing->count - at) * sizeof(*listing->segments));
+	size_t at = listing_seek(listing, base);
+
+	return at < listing->count && listing->segments[at].base == base ? &listing->segments[at] : NULL;
 }
 
 void

@@ -4,9 +4,9 @@
  *
  *   <20 digits>.log          a segment (a regular file)
  *   <20 digits>.index        ours: a segment's index; without its segment a left-over
- *   sealed.list              ours: what is known of the sealed segments
+ *   manifest, sealed.list    ours: see manifest.h
  *   <20 digits>.log.tmp      ours: a segment that a crash has kept from its name
- *   <20 digits>.index.tmp    ours: such an index, and sealed.list.tmp
+ *   <20 digits>.index.tmp    ours: such an index, manifest.tmp and sealed.list.tmp
  *   <20 digits>.cut[.N]      ours: what recovery has copied aside; not looked at again
  *   <20 digits>.cut.tmp      ours: such a copy that a crash has interrupted
  *   anything else            foreign: reported once, ignored, left alone
@@ -40,9 +40,6 @@ struct listing {
 	bool has_list;
 };
 
-/* Reads the directory; `name` is its name for log lines. Returns 0, or -1 with errno and nothing to free. */
-int listing_read(struct listing *listing, int dir_fd, const char *name);
-
 /* What an entry is that is no segment. */
 enum listing_kind {
 	LISTING_FOREIGN,
@@ -54,18 +51,15 @@ enum listing_kind {
 typedef void listing_note(void *with, enum listing_kind kind, const char *entry, const char *why);
 listing_note listing_ignore;
 
-/* The same, with everything that is no segment told to `note` instead of the log. */
+/* Reads the directory. Returns 0, or -1 with errno and nothing to free. */
 int listing_read_noting(struct listing *listing, int dir_fd, listing_note *note, void *with);
 
 void listing_free(struct listing *listing);
 
-/* Adds a segment without content behind the others: it has been made. Returns 0, or -1 with errno ENOMEM. */
-int listing_add(struct listing *listing, int64_t base);
+/* Returns the index of the first segment whose base is at least `base`, or the count. */
+size_t listing_seek(const struct listing *listing, int64_t base);
 
-/* Takes a segment out: it turned out not to belong to this log. */
-void listing_remove(struct listing *listing, size_t at);
-
-/* Reports an entry as foreign: one line with its name and why. */
-void listing_report_foreign(const char *directory, const char *entry, const char *why);
+/* Returns the segment with that base, or NULL. */
+const struct listing_segment *listing_find(const struct listing *listing, int64_t base);
 
 #endif

@@ -49,39 +49,41 @@ open_directory(int data_fd, const char *name)
 
 /* Times in the future make segments look younger than they are: said once, of all of them. */
 static void
-report_future(const char *name, const struct listing *listing)
+report_future(const struct partition *p)
 {
 	int64_t latest_ms = 0;
 	size_t count = 0;
 
-	for (size_t i = 0; i < listing->count; i++) {
-		int64_t ms = -steps_age_ms(listing->segments[i].last_append_ms);
+	for (size_t i = 0; i <= p->sealed_count; i++) {
+		int64_t ms = -steps_age_ms(i < p->sealed_count ? p->sealed[i].last_append_ms : p->last_append_ms);
 
 		count += ms > CLOCK_SLACK_MS;
 		latest_ms = ms > latest_ms ? ms : latest_ms;
 	}
 	if (count > 0)
 		log_warning("%s: %zu segment%s written in the future, by up to %" PRId64 " s: retention counts the age "
-		    "from now. Check the system clock", name, count, count == 1 ? " was" : "s were",
+		    "from now. Check the system clock", p->name, count, count == 1 ? " was" : "s were",
 		    latest_ms / 1000);
 }
 
-/* The segments as recovery has found them, those taken out again that had been taken out before. */
+/* Takes the sealed segments, and queues those below the log start for removal. A missing one keeps its range. */
 static int
-take_listing(struct partition *p, const struct listing *listing, int64_t log_start)
+take_sealed(struct partition *p, const struct survey *survey, int64_t published_start)
 {
-	size_t sealed_count = listing->count - 1;
+	const struct manifest *manifest = &survey->manifest;
 
-	if (partition_reserve_sealed(p, sealed_count) == -1)
+	if (partition_reserve_sealed(p, manifest->count) == -1)
 		return -1;
-	for (size_t i = 0; i < sealed_count; i++) {
-		const struct listing_segment *segment = &listing->segments[i];
-		struct sealed *sealed = partition_add_sealed(p, segment->base, segment->bytes);
+	for (size_t i = 0; i < manifest->count; i++) {
+		const struct manifest_entry *entry = &manifest->sealed[i];
+		const struct listing_segment *file = listing_find(&survey->listing, entry->base);
+		struct sealed *sealed = partition_add_sealed(p, entry->base, file == NULL ? 0 : file->bytes);
 
-		sealed->last_append_ms = segment->last_append_ms;
-		sealed->last_append_ns = monotonic_ns(segment->last_append_ms);
+		sealed->last_append_ms = entry->last_append_ms;
+		sealed->last_append_ns = monotonic_ns(entry->last_append_ms);
+		sealed->reported = survey->sealed[i] == SURVEY_MISSING;
 	}
-	return partition_retire_below(p, log_start);
+	return partition_retire_below(p, published_start > manifest->log_start ? published_start : manifest->log_start);
 }
 
 static void
@@ -108,14 +110,15 @@ new_partition(const struct recovery *r)
 	p->settings = *r->settings;
 	take_active(p, r);
 	p->name = strdup(r->name);
-	if (p->name == NULL || take_listing(p, r->listing, r->known->log_start) == -1) {
+	if (p->name == NULL || take_sealed(p, r->survey, r->known->log_start) == -1) {
 		free(p->name);
 		free(p->sealed);
 		free(p);
 		return NULL;
 	}
 	p->dir_fd = r->dir_fd;
-	report_future(p->name, r->listing);
+	manifest_writer_init(&p->manifest, &r->survey->manifest, r->survey->file_bytes);
+	report_future(p);
 	partition_note_index(p, r->index_error);
 	return p;
 }
@@ -205,27 +208,54 @@ make_partition(const struct recovery *r, bool done, struct partition_opened *ope
 	opened->partition = NULL;
 }
 
-static int
-take_inventory(struct inventory *inventory, int dir_fd)
+static void
+report_foreign(void *name, enum listing_kind kind, const char *entry, const char *why)
 {
-	inventory->dir_fd = dir_fd;
-	if (listing_read(inventory->listing, dir_fd, inventory->name) == -1)
-		return -1;
-	if (inventory_read(inventory) == 0)
-		return 0;
-	listing_free(inventory->listing);
-	errno = ENOMEM;
-	return -1;
+	if (kind == LISTING_FOREIGN)
+		log_warning("%s/%s does not belong to this log (%s): it is ignored; move it elsewhere", (const char *)name, entry, why);
 }
 
-/* The log is open, unless memory was out. */
-static void
-settle_inventory(struct inventory *inventory, struct partition *p)
+/* Opens the directory and surveys it. Returns its descriptor, or -1 with the reason in `opened`. */
+static int
+open_and_survey(const struct recovery *r, struct partition_opened *opened)
 {
-	if (p == NULL)
-		return;
-	inventory_report(inventory);
-	partition_note_cache(p, SEALED_LIST_NAME, inventory_store(inventory) == -1 ? errno : 0);
+	const struct survey_options options = { .format = r->settings->record_format, .starting = true, .note = report_foreign,
+		.with = (void *)(uintptr_t)r->name };
+	int dir_fd = open_directory(r->data_fd, r->name);
+
+	if (dir_fd != -1 && survey_take(r->survey, dir_fd, &options) == 0)
+		return dir_fd;
+	opened->short_of = file_is_shortage(errno) ? errno : 0;
+	opened->failed = dir_fd != -1 && errno == EIO && r->known->from_disk;
+	if (dir_fd == -1)
+		snprintf(opened->why, sizeof(opened->why), "cannot open its directory: %s", strerror(errno));
+	else if (errno == ENOTSUP)
+		snprintf(opened->why, sizeof(opened->why), "%s/" MANIFEST_NAME " is from a later version; run that version", r->name);
+	else
+		snprintf(opened->why, sizeof(opened->why), "cannot read %s/" MANIFEST_NAME " or the files beside it: %s. Check the "
+		    "disk and the permissions", r->name, strerror(errno));
+	return dir_fd == -1 ? -1 : file_close(dir_fd, -1);
+}
+
+static void
+report_survey(const char *name, const struct survey *survey)
+{
+	if (survey->state == MANIFEST_DAMAGED)
+		log_warning("%s/" MANIFEST_NAME ": it is damaged; rebuilt it from the segments. Check the disk", name);
+	else if (survey->state != MANIFEST_CURRENT && survey->verdict != SURVEY_NEW)
+		log_info("%s/" MANIFEST_NAME ": %s; built it from the directory", name,
+		    survey->state == MANIFEST_ABSENT ? "there was none" : "it was out of date");
+	for (size_t i = 0; i < survey->manifest.count; i++) {
+		const struct manifest_entry *entry = &survey->manifest.sealed[i];
+
+		if (survey->sealed[i] == SURVEY_MISSING)
+			log_error("%s/%020" PRId64 ".log is missing: offsets %" PRId64 " to %" PRId64 " cannot be read. Restore the "
+			    "file from a backup and restart the broker", name, entry->base, entry->base, entry->end - 1);
+		else if (survey->sealed[i] == SURVEY_RESIZED)
+			log_error("%s/%020" PRId64 ".log: it has %" PRId64 " bytes, but was sealed with %" PRId64 ": it is damaged "
+			    "(offsets %" PRId64 " to %" PRId64 "). Restore the file from a backup and restart the broker", name,
+			    entry->base, listing_find(&survey->listing, entry->base)->bytes, entry->bytes, entry->base, entry->end - 1);
+	}
 }
 
 /* What has been removed as a whole leaves nothing that tells of it but the marker of the stop before. */
@@ -240,31 +270,30 @@ report_less(const char *name, const struct partition *p, const struct stop_state
 
 /* Is the active file still as a clean stop has left it? */
 static bool
-is_as_left(const struct inventory *inventory, const struct stop_state *stopped)
+is_as_left(const struct recovery *r, const struct stop_state *stopped)
 {
-	const struct listing *listing = inventory->listing;
 	char file[SEGMENT_NAME_BYTES];
 	struct stat st;
 
-	if (stopped == NULL || listing->count == 0 || listing->segments[listing->count - 1].base != stopped->base)
+	if (stopped == NULL || r->survey->manifest.active_base != stopped->base)
 		return false;
 	segment_name(file, stopped->base);
-	return fstatat(inventory->dir_fd, file, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size == stopped->file_bytes
+	return fstatat(r->dir_fd, file, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size == stopped->file_bytes
 	    && file_modified_ns(&st) == stopped->modified_ns;
 }
 
 /* What is known, given what stands in the directory. */
 static struct partition_known
-what_counts(const struct partition_known *known, const struct inventory *inventory)
+what_counts(const struct partition_known *known, const struct recovery *r)
 {
 	struct partition_known counts = *known;
 
-	if (!known->failed && is_as_left(inventory, known->stopped))
+	if (!known->failed && is_as_left(r, known->stopped))
 		counts.from_disk = false;
 	else
 		counts.stopped = NULL;
 	if (counts.released && counts.stopped == NULL) {
-		log_warning("%s: the log changed after the previous worker released it; running recovery", inventory->name);
+		log_warning("%s: the log changed after the previous worker released it; running recovery", r->name);
 		counts.released = false;
 	}
 	return counts;
@@ -274,43 +303,34 @@ void
 partition_open(int data_fd, const char *name, const struct partition_settings *settings,
     const struct partition_known *known, struct partition_opened *opened)
 {
-	struct listing listing;
-	struct inventory inventory = { .name = name, .format = settings->record_format, .listing = &listing };
+	struct survey survey;
 	struct partition_settings bounded = *settings;
-	struct partition_known counts;
-	struct recovery recovery = { .data_fd = data_fd, .name = name, .settings = &bounded,
-		.known = &counts, .listing = &listing, .inventory = &inventory, .left = known->stopped,
-		.why = opened->why };
-	int dir_fd = open_directory(data_fd, name);
+	struct partition_known counts = *known;
+	struct recovery recovery = { .data_fd = data_fd, .name = name, .settings = &bounded, .known = &counts,
+		.survey = &survey, .why = opened->why };
 	int done;
 
 	*opened = (struct partition_opened){ 0 };
-	if (dir_fd == -1 || take_inventory(&inventory, dir_fd) == -1) {
-		opened->short_of = recovery_is_shortage(errno) ? errno : 0;
-		snprintf(opened->why, sizeof(opened->why), "cannot open its directory: %s", strerror(errno));
-		if (dir_fd != -1)
-			close(dir_fd);
+	recovery.dir_fd = open_and_survey(&recovery, opened);
+	if (recovery.dir_fd == -1)
 		return;
-	}
-	recovery.dir_fd = dir_fd;
 	/* A mark takes 16 bytes of memory for each open segment, and as much on the disk. */
 	if (bounded.index_interval_bytes < bounded.segment_bytes / PARTITION_MARKS_MAX)
 		bounded.index_interval_bytes = bounded.segment_bytes / PARTITION_MARKS_MAX;
-	counts = what_counts(known, &inventory);
+	counts = what_counts(known, &recovery);
 	done = recovery_run(&recovery);
+	if (done == 0)
+		report_survey(name, &survey);
 	if (recovery.active != NULL)
 		make_partition(&recovery, done == 0, opened);
 	else
-		close(dir_fd);
-	if (done == 0) {
-		settle_inventory(&inventory, opened->partition);
+		close(recovery.dir_fd);
+	if (done == 0)
 		report_less(name, opened->partition, known->stopped);
-	}
 	opened->truncated_bytes = recovery.truncated_bytes;
 	opened->created = recovery.created;
 	opened->failed = recovery.failed;
 	if (opened->short_of == 0)
 		opened->short_of = recovery.short_of;
-	inventory_free(&inventory);
-	listing_free(&listing);
+	survey_free(&survey);
 }

@@ -1,14 +1,14 @@
 /*
  * Recovery of a partition's log, see recovery.h. The order:
  *
- *   look      the last segment that holds anything is scanned; format, empty segments and watermark are judged; where the
+ *   look      the active segment is scanned; the survey's verdict, format and watermark are judged; where the
  *             disk does not let itself be read, as the cache shows it, for readers only
  *   try       after a failed force: a new file is written, forced and removed
  *   forget    an index that does not fit is removed, and that is forced
  *   cut       what stands behind the end is copied aside and that is forced; then the file is cut and forced
  *   renew     where the page cache is in doubt: what no force has confirmed is written as the disk has it
  *   settle    the active segment gets the size that its write mode wants, left-overs go, segment and names are forced;
- *             then the recovery point is stored
+ *             then the manifest is written or flushed, and the recovery point is stored
  *
  * The scan begins at the recovery point when there is one that fits. Behind it a bad record is a torn write and is cut.
  * Ahead of it everything had been forced: what is bad there is damage, which is not looked for and never cut.
@@ -42,12 +42,14 @@
 #include "common/log.h"
 #include "worker/recovery/cut.h"
 #include "worker/storage/direct.h"
-#include "worker/recovery/evidence.h"
 #include "worker/storage/roll.h"
 #include "worker/storage/scan.h"
 #include "worker/recovery/stop_marker.h"
 #include "worker/storage/syscalls.h"
 #include "worker/storage/unwritten.h"
+
+#define RESTORE_OR_REPAIR "Nothing was changed. Stop the broker; then restore the file from a backup, or accept the loss with " \
+	"'logbroker repair --apply' on the partition's directory"
 
 enum {
 	RENEWED_BYTES = 1024 * 1024,	/* at once */
@@ -55,7 +57,7 @@ enum {
 	PAGE_BYTES = 4096,		/* the most that may lie on the disk behind the end of a file, in its last block */
 };
 
-/* What the last segment that holds anything was found to be. */
+/* What the active segment was found to be. */
 struct tail {
 	struct segment *segment;
 	int read_fd;		/* for reading it: past the page cache, or the segment's own */
@@ -63,7 +65,6 @@ struct tail {
 	struct scan scan;
 	struct index_taken index;
 	bool as_left;		/* by a clean stop: there is nothing behind its end, and everything is forced */
-	bool doubtful;		/* it might be a log in the other format, too short to tell */
 };
 
 __attribute__((format(printf, 2, 3))) static int
@@ -77,17 +78,11 @@ refuse(struct recovery *r, const char *format, ...)
 	return -1;
 }
 
-bool
-recovery_is_shortage(int error)
-{
-	return error == ENOMEM || error == EMFILE || error == ENFILE || error == ENOSPC || error == EDQUOT;
-}
-
 /* A step failed with errno: at which file, doing what. Of a log that has failed before everything is tried again. */
 static int
 refuse_errno(struct recovery *r, int64_t base, const char *what)
 {
-	if (recovery_is_shortage(errno))
+	if (file_is_shortage(errno))
 		r->short_of = errno;
 	return refuse(r, "%s/%020" PRId64 ".log: cannot %s: %s%s", r->name, base, what, strerror(errno),
 	    r->failed || r->known->failed || r->short_of ? ""
@@ -113,49 +108,24 @@ refuse_force(struct recovery *r, int64_t base, const char *what)
 
 /* ---- look ---- */
 
-/* Does the last segment speak for the configured format by itself, so that no other evidence is needed? */
 static int
-speaks_for_itself(const struct recovery *r, const struct tail *tail, bool *speaks)
+check_survey(struct recovery *r)
 {
-	enum record_verdict first;
+	const struct survey *survey = r->survey;
+	const char *found = record_format_name(survey->manifest.format);
 
-	*speaks = tail->scan.records > 0;
-	/* An index of this format that fits says that the log has been written in it. */
-	if (tail->index.file.bytes > 0)
-		return 0;
-	if (r->settings->record_format == RECORD_CRC32C)
-		return 0;
-	if (scan_first(tail->read_fd, RECORD_CRC32C, tail->file_bytes, &first) == -1)
-		return -1;
-	*speaks = tail->scan.position == tail->file_bytes && first != RECORD_VALID;
+	if (survey->manifest.format != r->settings->record_format)
+		return refuse(r, "its records are %s, but record_format = %s is configured for this topic; nothing was "
+		    "changed. Set record_format = %s for it again, or move the directory away to begin a new log",
+		    found, record_format_name(r->settings->record_format), found);
+	if (survey->verdict == SURVEY_ACTIVE_MISSING)
+		return refuse(r, "%s/%020" PRId64 ".log is missing, the log's active segment. " RESTORE_OR_REPAIR, r->name,
+		    survey->manifest.active_base);
+	if (survey->verdict == SURVEY_BEYOND_END)
+		return refuse(r, "%s/%020" PRId64 ".log begins beyond the log end, and the manifest does not list it. Nothing was "
+		    "changed. Move the file away, or restore the segments before it; then restart the broker", r->name,
+		    survey->beyond_base);
 	return 0;
-}
-
-/* Refuses a log whose records make sense in the other format only. `last` is the listing's entry of the tail. */
-static int
-check_format(struct recovery *r, struct tail *tail, size_t last)
-{
-	enum record_format configured = r->settings->record_format;
-	enum evidence evidence = EVIDENCE_NONE;
-	enum record_format found;
-	bool speaks;
-
-	if (speaks_for_itself(r, tail, &speaks) == -1)
-		return refuse_disk(r, tail->segment->base, "read");
-	if (speaks)
-		return 0;
-	for (size_t i = last; i-- > 0 && evidence == EVIDENCE_NONE;)
-		evidence = evidence_of_sealed(r->dir_fd, r->listing->segments[i].base);
-	if (evidence == EVIDENCE_NONE
-	    && evidence_of_file(tail->read_fd, tail->file_bytes, false, &evidence) == -1)
-		return refuse_disk(r, tail->segment->base, "read");
-	tail->doubtful = evidence == EVIDENCE_DOUBT && configured == RECORD_CRC32C;
-	found = evidence == EVIDENCE_PLAIN ? RECORD_PLAIN : RECORD_CRC32C;
-	if (evidence == EVIDENCE_NONE || evidence == EVIDENCE_DOUBT || found == configured)
-		return 0;
-	return refuse(r, "its records are %s, but record_format = %s is configured for this topic; nothing was "
-	    "changed. Set record_format = %s for it again, or move the directory away to begin a new log",
-	    record_format_name(found), record_format_name(configured), record_format_name(found));
 }
 
 /* By which descriptor is the segment `base`, open as `fd`, to be read? Returns it, or -1 with the reason in `why`. */
@@ -260,83 +230,6 @@ fail:
 	return -1;
 }
 
-static void
-drop_foreign(struct recovery *r, size_t at)
-{
-	char name[SEGMENT_NAME_BYTES];
-
-	segment_name(name, r->listing->segments[at].base);
-	listing_report_foreign(r->name, name, "it is empty and not at the log end: a stray file, or a segment that has "
-	    "lost its content");
-	listing_remove(r->listing, at);
-}
-
-/* Where did the active segment `base` end, which is not there any more? The clean stop may tell, or its index. */
-static int64_t
-lost_end(const struct recovery *r, int64_t base)
-{
-	int64_t end = index_file_end(r->dir_fd, base, r->settings->record_format);
-
-	/* A marker can be an old one: the index is then of later. */
-	return r->left != NULL && r->left->base == base && r->left->end > end ? r->left->end : end;
-}
-
-/* Had there been a segment behind the last one that is there? The list says so, or what an orphan is left of. */
-static bool
-is_overtaken(const struct recovery *r, const struct tail *tail)
-{
-	const struct segment *segment = tail->segment;
-
-	return sealed_list_end(&r->inventory->list) > segment->end
-	    || sealed_list_holds(&r->inventory->list, segment->base, segment->end, tail->file_bytes)
-	    || (segment->bytes == tail->file_bytes && lost_end(r, segment->end) > segment->end);
-}
-
-/*
- * Sorts out the empty segments: of those behind entry `last`, the tail's, one can be the active segment, which then is
- * the last in the listing; all others are foreign. Returns 0, or -1 with `why`.
- */
-static int
-settle_empty(struct recovery *r, const struct tail *tail, size_t last)
-{
-	const struct segment view = { .fd = tail->read_fd, .format = tail->segment->format, .end = tail->segment->end,
-		.bytes = tail->segment->bytes };
-	int64_t sealed_end = sealed_list_end(&r->inventory->list), indexed_end = -1;
-	struct listing *listing = r->listing;
-	size_t active = last;
-
-	r->next_base = sealed_end > view.end ? sealed_end : view.end;
-	if (last + 1 < listing->count)
-		indexed_end = is_overtaken(r, tail) ? lost_end(r, r->next_base) : tail->index.forced_end;
-	for (size_t i = listing->count; i-- > last + 1 && active == last;) {
-		bool ours;
-
-		if (evidence_follows(&view, tail->file_bytes, sealed_end, indexed_end, listing->segments[i].base, &ours) == -1)
-			return refuse_disk(r, tail->segment->base, "read");
-		if (ours)
-			active = i;
-	}
-	for (size_t i = listing->count; i-- > 0;)
-		if ((i > last || listing->segments[i].bytes == 0) && i != active)
-			drop_foreign(r, i);
-	return 0;
-}
-
-/* There are only empty segments: the log is the first that begins at `least` or behind it, the others are foreign. */
-static void
-settle_only_empty(struct recovery *r, int64_t least)
-{
-	struct listing *listing = r->listing;
-	size_t chosen = listing->count;
-
-	for (size_t i = listing->count; i-- > 0;)
-		if (listing->segments[i].base >= least)
-			chosen = i;
-	for (size_t i = listing->count; i-- > 0;)
-		if (i != chosen)
-			drop_foreign(r, i);
-}
-
 static int
 check_published(struct recovery *r, int64_t end)
 {
@@ -349,33 +242,6 @@ check_published(struct recovery *r, int64_t end)
 }
 
 static void
-report_damaged_seal(const struct recovery *r, const struct tail *tail)
-{
-	char file[SEGMENT_NAME_BYTES];
-
-	segment_name(file, tail->segment->base);
-	log_error("%s/%s: damaged at position %" PRId64 ", offset %" PRId64 " (%s), in a sealed segment. Restore the file "
-	    "from a backup and restart the broker", r->name, file, tail->segment->bytes, tail->segment->end,
-	    record_verdict_text(tail->scan.verdict));
-}
-
-/* Has the segment no content: no bytes, or nothing but zeros? -1 with `why` when that cannot be told. */
-static int
-is_empty(struct recovery *r, const struct tail *tail)
-{
-	int64_t content_end;
-
-	if (tail->scan.records > 0)
-		return 0;
-	if (tail->as_left)
-		return 1;
-	content_end = scan_content_end(tail->read_fd, 0, tail->file_bytes);
-	if (content_end == -1)
-		return refuse_disk(r, tail->segment->base, "read");
-	return content_end == 0;
-}
-
-static void
 take_active(struct recovery *r, const struct tail *tail)
 {
 	segment_hold(tail->segment);
@@ -384,103 +250,30 @@ take_active(struct recovery *r, const struct tail *tail)
 	r->as_left = tail->as_left;
 }
 
-/* Opens the last segment, which is empty, as the active one. */
-static int
-open_empty(struct recovery *r)
+static const struct listing_segment *
+find_active_file(const struct recovery *r)
 {
-	const struct listing_segment *listed = &r->listing->segments[r->listing->count - 1];
-	struct tail tail;
-	int empty;
-
-	if (read_tail(r, &tail, listed) == -1)
-		return -1;
-	empty = is_empty(r, &tail);
-	if (empty == 1)
-		take_active(r, &tail);
-	close_tail(&tail);
-	if (empty != 0)
-		return empty == 1 ? 0 : -1;
-	return refuse(r, "%s/%020" PRId64 ".log: changed while it was being opened; stop the process that writes to it "
-	    "and restart the broker", r->name, listed->base);
+	return listing_find(&r->survey->listing, r->survey->manifest.active_base);
 }
 
-/*
- * The last segment that is there had been sealed, so there was one behind it. To go on in its place would give its offsets
- * to other records; so the log goes on where it is known to have ended, behind a gap.
- */
-static int
-replace_active(struct recovery *r)
-{
-	char file[SEGMENT_NAME_BYTES], made[SEGMENT_NAME_BYTES];
-
-	r->new_base = lost_end(r, r->next_base);
-	segment_name(file, r->next_base);
-	segment_name(made, r->new_base);
-	log_error("%s/%s is missing, the log's last segment: records from offset %" PRId64 " on are lost, and the log "
-	    "goes on at offset %" PRId64 ". To get them back, stop the broker, restore the file, and remove the new %s if "
-	    "it still has no records", r->name, file, r->next_base, r->new_base, made);
-	return 0;
-}
-
-/* Nothing has any content. What the list knows was there, or an index, and its offsets are not given out again. */
-static int
-look_at_empty(struct recovery *r)
-{
-	const struct listing *listing = r->listing;
-	int64_t least = sealed_list_end(&r->inventory->list);
-
-	if (check_published(r, listing->count == 0 ? 0 : listing->segments[listing->count - 1].base) == -1)
-		return -1;
-	settle_only_empty(r, least > r->known->published_end ? least : r->known->published_end);
-	if (listing->count > 0)
-		return open_empty(r);
-	r->next_base = least > 0 || listing->index_count == 0 ? least : listing->indexes[0];
-	/* Where all of it has been removed, with what is kept beside the segments, the log is a new one. */
-	return r->next_base > 0 || index_file_end(r->dir_fd, 0, r->settings->record_format) > 0 ? replace_active(r) : 0;
-}
-
-static int
-look_at_tail(struct recovery *r, struct tail *tail, size_t last)
-{
-	int64_t active_base;
-
-	if (check_format(r, tail, last) == -1 || settle_empty(r, tail, last) == -1)
-		return -1;
-	active_base = r->listing->segments[r->listing->count - 1].base;
-	if (active_base == tail->segment->base) {
-		if (check_published(r, tail->segment->end) == -1)
-			return -1;
-		if (is_overtaken(r, tail))
-			return replace_active(r);
-		take_active(r, tail);
-		return 0;
-	}
-	/* The tail is sealed, whatever its bytes are. */
-	if (check_published(r, active_base) == -1)
-		return -1;
-	if (tail->segment->bytes != tail->file_bytes)
-		report_damaged_seal(r, tail);
-	return open_empty(r);
-}
-
-/* Finds the active segment; with none the log is empty and new. The tail, if there is one, is the caller's to close. */
+/* Finds the end of the active segment; a new log has none. The caller closes the tail. */
 static int
 look(struct recovery *r, struct tail *tail)
 {
-	for (size_t last = r->listing->count; last > 0; last--) {
-		int empty = r->listing->segments[last - 1].bytes == 0;
-
-		if (empty)
-			continue;
-		if (read_tail(r, tail, &r->listing->segments[last - 1]) == -1)
-			return -1;
-		empty = is_empty(r, tail);
-		if (empty != 1)
-			return empty == 0 ? look_at_tail(r, tail, last - 1) : -1;
-		close_tail(tail);
-		tail->segment = NULL;
-	}
-	return look_at_empty(r);
+	if (check_survey(r) == -1)
+		return -1;
+	if (r->survey->verdict == SURVEY_NEW)
+		return check_published(r, 0);
+	if (read_tail(r, tail, find_active_file(r)) == -1)
+		return -1;
+	if (tail->segment->end < tail->index.forced_end)
+		return refuse(r, "%s/%020" PRId64 ".log ends at offset %" PRId64 ", but had been flushed up to offset %" PRId64
+		    ": acknowledged records are lost. " RESTORE_OR_REPAIR, r->name, tail->segment->base, tail->segment->end,
+		    tail->index.forced_end);
+	if (check_published(r, tail->segment->end) == -1)
+		return -1;
+	take_active(r, tail);
+	return 0;
 }
 
 /*
@@ -566,11 +359,7 @@ report_index(const struct recovery *r)
 	char file[SEGMENT_NAME_BYTES];
 
 	index_file_name(file, r->active->base);
-	if (r->index.forced_end > r->active->end)
-		log_warning("%s/%s: the log had been flushed up to offset %" PRId64 ", but ends at %" PRId64 " now: "
-		    "records are lost, or files were replaced by older ones. Rebuilding the index; check the consumers' "
-		    "offsets", r->name, file, r->index.forced_end, r->active->end);
-	else if (r->index.wrong != NULL)
+	if (r->index.wrong != NULL)
 		(r->index.torn ? log_info : log_warning)("%s/%s: %s; the whole segment was read instead, and the index is "
 		    "rebuilt", r->name, file, r->index.wrong);
 	else if (r->index.stray_bytes > 0)
@@ -621,7 +410,7 @@ is_interrupted(const struct recovery *r, const struct tail *tail, int64_t conten
 
 	/* That is not what a log looks like that is too short to tell: there a length has been written. */
 	*is = verdict == RECORD_END && process_died;
-	if (*is || tail->doubtful || (verdict != RECORD_INCOMPLETE && !(verdict == RECORD_END && summed)))
+	if (*is || r->survey->doubtful || (verdict != RECORD_INCOMPLETE && !(verdict == RECORD_END && summed)))
 		return 0;
 	/* A damaged length can hide good records. Only their sums can tell, so in plain they are not found. */
 	if (summed && scan_holds_record(tail->read_fd, tail->scan.position, content_end, &holds) == -1)
@@ -816,28 +605,23 @@ renew_tail(struct recovery *r, const struct tail *tail)
 
 /* ---- settle ---- */
 
-/*
- * An index of a segment that is missing stays as long as nothing has been appended behind it: it may be all that tells why the log
- * goes on there. (One that lies ahead could come to fit.)
- */
+/* Without the manifest, only the index of a lost segment shows that an empty one after the gap belongs to the log. */
 static bool
-is_needed(const struct recovery *r, const char *leftover)
+bridges_gap(const struct recovery *r, const char *name)
 {
-	int64_t base = segment_parse_base(leftover);
+	int64_t base = segment_parse_base(name);
 
-	return base != -1 && strcmp(leftover + SEGMENT_BASE_DIGITS, ".index") == 0 && base < r->active->base
-	    && r->active->bytes == 0;
+	return r->active->bytes == 0 && base >= r->survey->manifest.log_start && base < r->active->base
+	    && strcmp(name + SEGMENT_BASE_DIGITS, ".index") == 0;
 }
 
 static void
 remove_leftovers(const struct recovery *r)
 {
-	for (size_t i = 0; i < r->listing->leftover_count; i++) {
-		const char *name = r->listing->leftovers[i];
+	for (size_t i = 0; i < r->survey->listing.leftover_count; i++) {
+		const char *name = r->survey->listing.leftovers[i];
 
-		if (is_needed(r, name))
-			continue;
-		if (syscalls.unlink(r->dir_fd, name) == -1 && errno != ENOENT)
+		if (!bridges_gap(r, name) && syscalls.unlink(r->dir_fd, name) == -1 && errno != ENOENT)
 			log_warning("%s/%s: cannot remove this leftover file: %s; it is ignored", r->name, name,
 			    strerror(errno));
 	}
@@ -874,7 +658,7 @@ static int
 force_all(struct recovery *r)
 {
 	int64_t base = r->active->base;
-	bool empty = r->listing->count <= 1 && r->active->bytes == 0;
+	bool empty = r->survey->manifest.count == 0 && r->active->bytes == 0;
 
 	if (syscalls.fdatasync(r->active->fd) == -1)
 		return refuse_force(r, base, "the log");
@@ -907,31 +691,63 @@ date_active(struct recovery *r)
 
 	if (r->active->bytes == 0)
 		return;
-	r->last_append_ms = whole ? file->point.last_append_ms : r->listing->segments[r->listing->count - 1].last_append_ms;
+	r->last_append_ms = whole ? file->point.last_append_ms : find_active_file(r)->last_append_ms;
 	r->first_append_ms = file->bytes > 0 ? file->point.first_append_ms : r->last_append_ms;
 }
 
 static int
 create_active(struct recovery *r)
 {
-	int64_t base = r->new_base;
+	r->active = roll_create_segment(r->dir_fd, 0, r->settings->record_format, r->settings->index_interval_bytes);
+	if (r->active == NULL || syscalls.fdatasync(r->active->fd) == -1 || roll_publish_segment(r->dir_fd, 0) == -1)
+		return refuse_disk(r, 0, "create");
+	r->created = true;
+	return 0;
+}
 
-	r->active = roll_create_segment(r->dir_fd, base, r->settings->record_format, r->settings->index_interval_bytes);
-	if (r->active == NULL)
-		return refuse_disk(r, base, "create");
-	if (syscalls.fdatasync(r->active->fd) == -1 || roll_publish_segment(r->dir_fd, base) == -1
-	    || listing_add(r->listing, base) == -1)
-		return refuse_disk(r, base, "create");
-	r->created = base == 0;
-	/* The next start finds it there. */
-	inventory_drop_foreign(r->inventory);
+static int
+refuse_manifest(struct recovery *r, const char *what)
+{
+	if (file_is_shortage(errno) && !file_is_disk_full(errno))
+		r->short_of = errno;
+	else
+		r->failed = true;
+	return refuse(r, "%s/" MANIFEST_NAME ": cannot %s: %s. Check the disk and the permissions", r->name, what, strerror(errno));
+}
+
+/* A worker may have died between a change and its flush. */
+static int
+flush_manifest(struct recovery *r)
+{
+	int fd = segment_open_regular(r->dir_fd, MANIFEST_NAME, O_RDONLY);
+
+	return fd == -1 || file_close(fd, syscalls.fdatasync(fd)) == -1 ? refuse_manifest(r, "flush") : 0;
+}
+
+/* Runs when the segments and their names are durable. After a failed flush, only a new file is sure to reach the disk. */
+static int
+settle_manifest(struct recovery *r)
+{
+	struct survey *survey = r->survey;
+	bool may_have_failed = r->known->failed || (r->known->from_disk && r->known->published_end >= 0);
+
+	if (survey->state == MANIFEST_CURRENT && !may_have_failed)
+		return r->as_left ? 0 : flush_manifest(r);
+	survey->file_bytes = manifest_bytes(survey->manifest.count);
+	if (manifest_write(r->dir_fd, &survey->manifest) == 0)
+		return 0;
+	if (!file_is_disk_full(errno))
+		return refuse_manifest(r, "write");
+	log_warning("%s/" MANIFEST_NAME ": cannot be written: %s; the log opens, and the next roll or removal of a segment tries "
+	    "again. Free disk space", r->name, strerror(errno));
+	survey->file_bytes = -1;
 	return 0;
 }
 
 static int
 change(struct recovery *r, const struct tail *tail)
 {
-	if (r->known->failed && try_disk(r, r->active == NULL ? r->new_base : r->active->base) == -1)
+	if (r->known->failed && try_disk(r, r->survey->manifest.active_base) == -1)
 		return -1;
 	if (r->active == NULL && create_active(r) == -1)
 		return -1;
@@ -944,14 +760,16 @@ change(struct recovery *r, const struct tail *tail)
 		return -1;
 	report_unread(r);
 	remove_leftovers(r);
-	return r->as_left ? 0 : force_all(r);
+	if (!r->as_left && force_all(r) == -1)
+		return -1;
+	return settle_manifest(r);
 }
 
 /* What has been found, before or while changing it failed, or by the cache alone, holds all that is known to be forced. */
 static bool
 may_be_read(const struct recovery *r)
 {
-	return r->active != NULL && r->listing->count > 0 && r->known->from_disk && r->known->published_end >= 0;
+	return r->active != NULL && (r->survey->verdict != SURVEY_NEW || r->created) && r->known->from_disk && r->known->published_end >= 0;
 }
 
 int
@@ -961,8 +779,6 @@ recovery_run(struct recovery *recovery)
 	int done = -1;
 
 	recovery->active = NULL;
-	recovery->new_base = 0;
-	recovery->next_base = 0;
 	recovery->as_left = false;
 	recovery->index = (struct index_taken){ 0 };
 	recovery->index_error = 0;

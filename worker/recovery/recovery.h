@@ -1,6 +1,6 @@
 /*
- * Recovery: what the log in a directory is, after whatever has happened to it. Decides which segment is the active
- * one and where the log ends, refuses a log that is not what the settings and the published watermark say, and only
+ * Recovery: what the log in a directory is, after whatever has happened to it. Acts on the survey's verdict,
+ * finds where the log ends, refuses a log that is not what the settings and the published watermark say, and only
  * then changes anything: removes, durably, what stands behind the end. Owns that order; knows nothing of a running
  * partition.
  *
@@ -14,9 +14,8 @@
 #include <stdint.h>
 
 #include "worker/storage/index_file.h"
-#include "worker/recovery/inventory.h"
-#include "worker/recovery/listing.h"
 #include "worker/recovery/open.h"
+#include "worker/recovery/survey.h"
 #include "worker/storage/segment.h"
 
 struct recovery {
@@ -26,13 +25,9 @@ struct recovery {
 	const char *name;		/* of the directory, for log lines */
 	const struct partition_settings *settings;
 	const struct partition_known *known;
-	struct listing *listing;	/* afterwards: the segments of the log, the active one last */
-	struct inventory *inventory;	/* of that listing */
-	const struct stop_state *left;	/* how a clean stop has left the log, whatever has become of it; or NULL */
+	struct survey *survey;		/* afterwards its file_bytes is -1 if the disk was too full for the manifest */
 	char *why;			/* PARTITION_WHY_BYTES */
 
-	int64_t new_base;		/* its own: where the active segment begins, when it has to be created */
-	int64_t next_base;		/* its own: the segment behind the last one that holds anything, which may be missing */
 	bool as_left;			/* its own: the active segment is just as a clean stop, or a release, has left it */
 
 	/* Results. */
@@ -46,9 +41,6 @@ struct recovery {
 	bool created, failed;		/* as in struct partition_opened */
 	int short_of;			/* likewise */
 };
-
-/* Is that errno one of memory, descriptors or room on the disk that are out? */
-bool recovery_is_shortage(int error);
 
 /* Returns 0, or -1 with the reason in `why`; the log is then closed, and untouched unless a step of the cut failed. */
 int recovery_run(struct recovery *recovery);

@@ -397,3 +397,9 @@ walk_next(struct walk *walk, struct walk_step *step)
 		step->error = walk->refused;
 	return pass_bad(walk, step, bytes);
 }
+
+bool
+walk_is_padding(const struct walk_step *step)
+{
+	return step->kind == WALK_BAD && step->last && step->content_end == step->position;
+}

@@ -54,4 +54,7 @@ void walk_close(struct walk *walk);
 /* Returns 0, or -1 with errno ENOMEM. */
 int walk_next(struct walk *walk, struct walk_step *step);
 
+/* Returns true if only zeros follow, from the step to the end of the file. */
+bool walk_is_padding(const struct walk_step *step);
+
 #endif

@@ -2,7 +2,8 @@
 libstorage_a_SOURCES += \
 	%D%/array.h %D%/compat.h %D%/direct.c %D%/direct.h %D%/file.c %D%/file.h %D%/index.c %D%/index.h \
 	%D%/index_file.c %D%/index_file.h %D%/lookup.c %D%/mapping.c %D%/mapping.h %D%/partition.c %D%/partition.h \
+	%D%/manifest.c %D%/manifest.h %D%/manifest_writer.c %D%/manifest_writer.h \
 	%D%/partition_state.h %D%/piece.c %D%/piece.h %D%/residency.c %D%/residency.h %D%/retention.c %D%/retention.h \
-	%D%/roll.c %D%/roll.h %D%/scan.c %D%/scan.h %D%/sealed_list.c %D%/sealed_list.h %D%/segment.c %D%/segment.h \
+	%D%/roll.c %D%/roll.h %D%/scan.c %D%/scan.h %D%/segment.c %D%/segment.h \
 	%D%/segments.c %D%/segments.h %D%/slice.c %D%/slice.h %D%/steps.c %D%/steps.h %D%/store.c %D%/store.h \
 	%D%/syscalls.c %D%/syscalls.h %D%/unwritten.c %D%/unwritten.h %D%/upkeep.c

@@ -2,6 +2,7 @@
 #ifndef WORKER_ARRAY_H
 #define WORKER_ARRAY_H
 
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,6 +26,25 @@ array_reserve(void *items_address, size_t *capacity, size_t count, size_t item_b
 	memcpy(items_address, &items, sizeof(items));
 	*capacity = count;
 	return 0;
+}
+
+/* The items are sorted by their first member, an int64_t. Returns the index of the first that has at least `key`, or `count`. */
+static inline size_t
+array_seek(const void *items, size_t count, size_t item_bytes, int64_t key)
+{
+	size_t low = 0;
+
+	while (low < count) {
+		size_t middle = low + (count - low) / 2;
+		int64_t found;
+
+		memcpy(&found, (const char *)items + middle * item_bytes, sizeof(found));
+		if (found < key)
+			low = middle + 1;
+		else
+			count = middle;
+	}
+	return low;
 }
 
 #endif

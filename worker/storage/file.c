@@ -148,3 +148,12 @@ file_modified_ns(const struct stat *st)
 {
 	return (int64_t)((uint64_t)st->st_mtim.tv_sec * CLOCK_NS_PER_S + (uint64_t)st->st_mtim.tv_nsec);
 }
+
+void
+file_copy_owner(int fd, int model_fd)
+{
+	struct stat st;
+
+	if (fstat(model_fd, &st) == 0 && st.st_uid != geteuid() && fchown(fd, st.st_uid, st.st_gid) == -1)
+		return;
+}

@@ -2,9 +2,12 @@
 #ifndef WORKER_FILE_H
 #define WORKER_FILE_H
 
+#include <errno.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/types.h>
+#include <unistd.h>
 
 enum { SEGMENT_FILE_MODE = 0640 };
 
@@ -40,5 +43,32 @@ int64_t segment_whole_bytes(int fd, int64_t bytes);
 int segment_cut(int fd, int64_t bytes);
 
 int64_t file_modified_ns(const struct stat *st);
+
+/* Gives a file that root has created to the owner of `model_fd`, so that the broker can use it. Other users keep theirs. */
+void file_copy_owner(int fd, int model_fd);
+
+/* Closes the file, keeps errno and returns `result`. */
+static inline int
+file_close(int fd, int result)
+{
+	int error = errno;
+
+	close(fd);
+	errno = error;
+	return result;
+}
+
+static inline bool
+file_is_disk_full(int error)
+{
+	return error == ENOSPC || error == EDQUOT;
+}
+
+/* Returns true if the errno means a lack of memory, descriptors or disk space. */
+static inline bool
+file_is_shortage(int error)
+{
+	return error == ENOMEM || error == EMFILE || error == ENFILE || file_is_disk_full(error);
+}
 
 #endif

@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "worker/storage/index_file.h"
+#include "worker/storage/scan.h"
 #include "worker/storage/segments.h"
 
 enum {
@@ -271,6 +272,10 @@ open_and_walk(struct partition_load *load)
 		return -1;
 	}
 	if (segment_walk(load->segment, load->file_bytes, load->limit) == 0) {
+		/* Zeros after the last record are unused space. */
+		if (load->segment->bytes < load->file_bytes
+		    && scan_content_end(load->segment->fd, load->segment->bytes, load->file_bytes) == load->segment->bytes)
+			load->file_bytes = load->segment->bytes;
 		if (!load->stores_nothing)
 			store_index(load);
 	} else if (errno == ENOMEM) {

@@ -12,7 +12,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "worker/storage/roll.h"
-#include "worker/storage/sealed_list.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
 
@@ -102,6 +101,7 @@ partition_close(struct partition *p)
 		segment_drop(segment);
 	}
 	free(p->doomed);
+	manifest_writer_free(&p->manifest);
 	mapping_close(&p->ahead);
 	mapping_close(&p->behind);
 	close(p->dir_fd);
@@ -361,6 +361,7 @@ partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, 
 	segment_hold(p->active);
 	roll->active = p->active;
 	roll->dir_fd = p->dir_fd;
+	roll->manifest = &p->manifest;
 	roll->index_interval_bytes = p->settings.index_interval_bytes;
 	roll->full_bytes = p->settings.mapped ? p->settings.segment_bytes : 0;
 	roll->replaces = p->active->bytes == 0;
@@ -409,7 +410,6 @@ take_over(struct partition *p, struct partition_roll *roll)
 	else
 		seal_active(p);
 	partition_note_index(p, roll->index_error);
-	partition_note_cache(p, SEALED_LIST_NAME, roll->list_error);
 	p->stored = roll->stored;
 	/* What the batch has brought, if there is one. */
 	note_append(p, true);

@@ -5,7 +5,7 @@
  *   <data_dir>/<topic>-<partition>/00000000000000000000.log      records back to back from byte 0, nothing else
  *                                  00000000000000004711.log      named by the offset of its first record
  *                                  00000000000000004711.index    its stored index: index_file.h
- *                                  sealed.list                   what is known of all but the last: sealed_list.h
+ *                                  manifest                      which of these files belong to the log: manifest.h
  *
  * One owner: all functions are called by the thread that owns the partition, except the *_run functions, which
  * are the parts that wait for a disk. They belong on other threads and touch nothing but their own job. At most one

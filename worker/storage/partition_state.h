@@ -11,6 +11,7 @@
 
 #include "common/log.h"
 #include "worker/storage/index_file.h"
+#include "worker/storage/manifest_writer.h"
 #include "worker/storage/partition.h"
 #include "worker/storage/segment.h"
 
@@ -41,6 +42,7 @@ struct partition {
 	int dir_fd;
 	char *name;
 	struct partition_settings settings;
+	struct manifest_writer manifest;	/* for the jobs only */
 	struct sealed *sealed;		/* by base */
 	size_t sealed_count;
 	size_t sealed_capacity;

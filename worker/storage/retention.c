@@ -9,7 +9,6 @@
 
 #include "common/clock.h"
 #include "worker/storage/index_file.h"
-#include "worker/storage/sealed_list.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
 
@@ -19,13 +18,12 @@ struct partition_retire {
 	int dir_fd;
 	int64_t bases[RETIRE_MAX];	/* oldest first; one that was doomed again may stand anywhere */
 	size_t count;
-	size_t sealed_count;		/* segments that stay */
-	int64_t log_start;		/* where the first of them begins, or the active one */
+	struct manifest_writer *manifest;
+	int64_t log_start;		/* base of the first segment that stays */
 	struct segment *closing;	/* by next; each with its last reference */
 
 	size_t done;		/* of them are unlinked, and the directory is forced behind each */
 	int error;		/* errno of what came next; 0 = none */
-	int note_error;		/* errno of noting it; 0 = none */
 	bool force_failed;
 };
 
@@ -141,7 +139,7 @@ partition_retire_begin(struct partition *p)
 	if (retire == NULL)
 		return NULL;
 	retire->dir_fd = p->dir_fd;
-	retire->sealed_count = p->sealed_count;
+	retire->manifest = &p->manifest;
 	retire->log_start = p->sealed_count > 0 ? p->sealed[0].base : p->active->base;
 	retire->closing = take_unused(p);
 	if (may_unlink(p))
@@ -174,19 +172,6 @@ unlink_one(struct partition_retire *retire, int dir_fd, int64_t base)
 	return -1;
 }
 
-/*
- * What is missing from the front of a log is then known to have been removed. Should that fail the next start may miss it; but
- * no disk fills up for a list.
- */
-static void
-note_start(struct partition_retire *retire, int dir_fd)
-{
-	if (sealed_list_note_start(dir_fd, retire->log_start) == -1)
-		retire->note_error = errno;
-	else
-		sealed_list_trim(dir_fd, retire->sealed_count);
-}
-
 static int
 unlink_all(struct partition_retire *retire)
 {
@@ -197,13 +182,16 @@ unlink_all(struct partition_retire *retire)
 
 	if (dir_fd == -1)
 		return -1;
-	note_start(retire, dir_fd);
+	if (manifest_writer_raise(retire->manifest, dir_fd, retire->log_start) == -1)
+		error = errno;
 	while (error == 0 && retire->done < retire->count && (retire->done == 0 || clock_now_ns() < deadline_ns)) {
 		if (unlink_one(retire, dir_fd, retire->bases[retire->done]) == -1)
 			error = errno;
 		else
 			retire->done++;
 	}
+	if (error == 0)
+		manifest_writer_forget(retire->manifest, dir_fd, retire->bases[retire->done - 1] + 1);
 	close(dir_fd);
 	errno = error;
 	return error == 0 ? 0 : -1;
@@ -233,7 +221,6 @@ partition_retire_finish(struct partition *p, struct partition_retire *retire, bo
 	if (retire->force_failed)
 		p->unlinks_unsure = true;
 	*force_failed = retire->force_failed;
-	partition_note_cache(p, SEALED_LIST_NAME, retire->note_error);
 	free(retire);
 	errno = error;
 	return error == 0 ? 0 : -1;

@@ -1,8 +1,8 @@
 /*
  * Retention: which sealed segments the settings do not keep any longer, and getting rid of their files. Owns the order:
- * first the log start is raised over them, by the owner; then a job unlinks them, the oldest first, one at a time, and
- * forces the directory after each, so that a gap in the middle of a log can only be damage. The active segment always
- * stays; when its first record has reached the age, it is time for a roll.
+ * first the log start is raised over them, by the owner; then a job flushes it to the manifest, unlinks them from the
+ * oldest on, and flushes the directory after each, so that a gap in the middle of a log can only be damage. The active
+ * segment always stays; when its first record has reached the age, it is time for a roll.
  *
  * Ages are counted on CLOCK_MONOTONIC, from what the wall clock said when the log was opened: that somebody sets the
  * clock meanwhile makes no record older or younger. steps.h carries such a step over to later workers and starts.

@@ -16,7 +16,6 @@
 #include "common/clock.h"
 
 #include "worker/storage/partition.h"
-#include "worker/storage/sealed_list.h"
 #include "worker/storage/syscalls.h"
 
 /* Gives a part as many of the whole records at its start as fit a segment. Returns 0, or -1 with errno EINVAL. */
@@ -345,12 +344,14 @@ store_indexes(struct partition_roll *roll)
 			roll->index_error = errno;
 }
 
+/* ---- list ---- */
+
 /* The active segment, and all parts but the last one. */
 static int
-store_list(struct partition_roll *roll)
+append_to_manifest(struct partition_roll *roll, enum manifest_failure *failure)
 {
 	const struct segment *active = roll->active;
-	struct sealed_entry *entries = malloc(roll->part_count * sizeof(*entries));
+	struct manifest_entry *entries = malloc(roll->part_count * sizeof(*entries));
 	int64_t now_ms = clock_wall_ms();
 	size_t count = 0;
 	int done = 0;
@@ -358,24 +359,35 @@ store_list(struct partition_roll *roll)
 	if (entries == NULL)
 		return -1;
 	if (!roll->replaces)
-		entries[count++] = (struct sealed_entry){ active->base, active->end, active->bytes, roll->last_append_ms };
+		entries[count++] = (struct manifest_entry){ active->base, active->end, active->bytes, roll->last_append_ms };
 	for (size_t i = 0; i + 1 < roll->part_count; i++) {
 		const struct roll_part *part = &roll->parts[i];
 
-		entries[count++] = (struct sealed_entry){ part->base, part->base + part->count, (int64_t)part->bytes, now_ms };
+		entries[count++] = (struct manifest_entry){ part->base, part->base + part->count, (int64_t)part->bytes, now_ms };
 	}
 	if (count > 0)
-		done = sealed_list_append(roll->dir_fd, entries, count);
+		done = manifest_writer_seal(roll->manifest, roll->dir_fd, entries, count, failure);
 	free(entries);
 	return done;
+}
+
+static int
+list_parts(struct partition_roll *roll)
+{
+	enum manifest_failure failure = MANIFEST_UNCHANGED;
+
+	if (append_to_manifest(roll, &failure) == 0)
+		return 0;
+	roll->lost = failure != MANIFEST_UNCHANGED;
+	failed(roll);
+	undo_parts(roll, failure == MANIFEST_UNKNOWN ? 0 : roll->part_count);
+	return -1;
 }
 
 void
 partition_roll_run(struct partition_roll *roll)
 {
-	if (seal_active(roll) == -1 || write_parts(roll) == -1 || publish_parts(roll) == -1)
+	if (seal_active(roll) == -1 || write_parts(roll) == -1 || publish_parts(roll) == -1 || list_parts(roll) == -1)
 		return;
 	store_indexes(roll);
-	if (store_list(roll) == -1)
-		roll->list_error = errno;
 }

@@ -6,7 +6,8 @@
  *   seal       active: trim to its exact length, force
  *   write      each new segment: create under a temporary name, write, force; the last one gets its full size
  *   publish    each new segment in order: rename, force the directory
- *   store      the index of each segment that has records, and the list of the sealed ones: caches, so that this may fail
+ *   list       append the sealed segments to the manifest, flush it
+ *   store      the index of each segment that has records: a cache, so that this may fail
  *
  * Nothing of the batch has a name before all of it is on disk. The directory is forced between two renames, since a
  * power cut may keep any subset of names that are not forced, and a hole must never come from that.
@@ -19,6 +20,7 @@
 #include <stdint.h>
 
 #include "worker/storage/index_file.h"
+#include "worker/storage/manifest_writer.h"
 #include "worker/storage/mapping.h"
 #include "worker/storage/segment.h"
 
@@ -33,6 +35,7 @@ struct roll_part {
 struct partition_roll {
 	/* What is to be done: set by the owner. */
 	int dir_fd;
+	struct manifest_writer *manifest;
 	struct segment *active;	/* a reference of the job's own */
 	int64_t index_interval_bytes;
 	int64_t full_bytes;	/* size of the new active segment's file, if its records need less; 0 = what they need */
@@ -50,7 +53,6 @@ struct partition_roll {
 	bool lost;		/* what is on disk is not known any more: the partition has failed */
 	bool trimmed;		/* the active file has its exact length */
 	int index_error;	/* errno of the first index that could not be stored, which does no harm; 0 = all are */
-	int list_error;		/* and of the list of sealed segments */
 	/* Without error the new active segment. With an error NULL, or the empty file that stands in the active one's
 	 * place since an undone batch had taken its name. */
 	struct segment *next;

@@ -1,0 +1,238 @@
+/* How rolls and retention change the manifest, and what a start makes of a torn or damaged one. */
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/bytes.h"
+#include "common/crc32c.h"
+#include "tests/kit/logkit.h"
+#include "tests/kit/unit.h"
+#include "worker/storage/manifest_writer.h"
+#include "worker/storage/syscalls.h"
+
+enum { CHANGES = 300 };
+
+static struct logkit kit;
+static char path[LOGKIT_PATH_BYTES];
+static int dir_fd;
+static struct syscalls kernel;
+
+static void
+set_up(void)
+{
+	kernel = syscalls;
+	logkit_make_segments(&kit, RECORD_CRC32C);
+	kit.settings.retention_bytes = 1;
+	logkit_file_path(&kit, MANIFEST_NAME, path);
+	dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+static void
+tear_down(void)
+{
+	close(dir_fd);
+	logkit_end(&kit);
+	syscalls = kernel;
+}
+
+static struct manifest
+read_current(void)
+{
+	struct manifest manifest;
+	enum manifest_state state;
+
+	ck_assert_int_eq(manifest_read(dir_fd, &manifest, &state), 0);
+	ck_assert_int_eq(state, MANIFEST_CURRENT);
+	return manifest;
+}
+
+START_TEST(a_flipped_bit_loses_nothing)
+{
+	for (int64_t at = 0; at < manifest_bytes(4); at += unit_sample()) {
+		logkit_flip(path, at);
+		logkit_expect_start(&kit, at < manifest_bytes(3) ? "manifest: it is damaged" : "out of date", 0, 40);
+	}
+	logkit_expect_start(&kit, NULL, 0, 40);
+}
+END_TEST
+
+/* A large batch appends three entries with one write. The file ends inside them, or a part of them is missing. */
+START_TEST(a_torn_append_is_no_damage_and_keeps_the_identity)
+{
+	static const uint8_t none[MANIFEST_IDENTITY_BYTES];
+	struct manifest before = read_current(), after;
+	uint8_t *whole;
+	size_t bytes;
+
+	logkit_open(&kit);
+	ck_assert_int_eq(logkit_try_append(&kit, 20, 100), 0);
+	whole = logkit_read_file(path, &bytes);
+	ck_assert_int_eq(bytes, manifest_bytes(7));
+	for (int64_t at = manifest_bytes(4); at < (int64_t)bytes; at += INT64_C(4) * unit_sample()) {
+		logkit_write_file(path, whole, (size_t)at);
+		logkit_expect_start(&kit, "out of date", 0, 60);
+		logkit_write_file(path, whole, bytes);
+		logkit_flip(path, at);
+		logkit_expect_start(&kit, "out of date", 0, 60);
+	}
+	after = read_current();
+	ck_assert_mem_ne(before.identity, none, sizeof(none));
+	ck_assert_mem_eq(before.identity, after.identity, sizeof(none));
+	manifest_free(&before);
+	manifest_free(&after);
+	free(whole);
+}
+END_TEST
+
+START_TEST(a_manifest_of_a_later_version_closes_the_log)
+{
+	size_t bytes;
+	uint8_t *whole = logkit_read_file(path, &bytes);
+
+	bytes_put_u32(whole + 8, 3);
+	bytes_put_u32(whole + MANIFEST_HEADER_BYTES - 4, crc32c(whole, MANIFEST_HEADER_BYTES - 4));
+	logkit_write_file(path, whole, bytes);
+	free(whole);
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "from a later version"));
+}
+END_TEST
+
+START_TEST(the_log_start_is_raised_in_place_before_the_first_unlink)
+{
+	logkit_open(&kit);
+	logkit_trace_begin();
+	logkit_set_fault((struct logkit_fault){ .call = CALL_UNLINK, .at = 1, .error = EIO });
+	ck_assert_int_eq(logkit_retire(&kit), -1);
+	ck_assert_str_eq(logkit_trace(), "write manifest;force manifest;");
+	ck_assert_int_eq(logkit_file_bytes(path), manifest_bytes(4));
+	kit.settings.retention_bytes = 0;
+	logkit_expect_start(&kit, NULL, 36, 40);
+	ck_assert_int_eq(logkit_retire(&kit), 0);
+	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
+}
+END_TEST
+
+/* A file system that copies on write can refuse even an overwrite. */
+START_TEST(only_a_full_disk_lets_retention_go_on_without_the_manifest)
+{
+	logkit_open(&kit);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_FDATASYNC, .at = 1, .error = _i == 0 ? ENOSPC : EIO });
+	ck_assert_int_eq(logkit_retire(&kit), _i == 0 ? 0 : -1);
+	ck_assert_int_eq(logkit_count_files(&kit, ".log"), _i == 0 ? 1 : 5);
+	ck_assert_int_eq(logkit_retire(&kit), 0);
+	logkit_expect_start(&kit, NULL, 36, 40);
+}
+END_TEST
+
+START_TEST(the_manifest_of_a_short_log_stays_within_one_block)
+{
+	logkit_open(&kit);
+	for (int i = 0; i < 100; i++) {
+		ck_assert_int_eq(logkit_try_append(&kit, 9, 100), 0);
+		ck_assert_int_le(logkit_file_bytes(path), 4096);
+		ck_assert_int_eq(logkit_retire(&kit), 0);
+	}
+	logkit_expect_start(&kit, NULL, 931, 940);
+}
+END_TEST
+
+static const struct {
+	struct logkit_fault fault;
+	bool fails_partition;
+	int segments;
+} failed_appends[] = {
+	{ { .call = CALL_PWRITE, .at = 1, .error = ENOSPC }, false, 5 },
+	{ { .call = CALL_FDATASYNC, .at = 3, .error = EIO }, true, 5 },
+	{ { .call = CALL_FDATASYNC, .at = 3, .error = EIO, .sticky = true }, true, 6 },
+};
+
+START_TEST(a_failed_roll_keeps_its_segment_while_the_manifest_may_list_it)
+{
+	logkit_open(&kit);
+	logkit_set_fault(failed_appends[_i].fault);
+	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), -1);
+	logkit_clear_fault();
+	ck_assert_int_eq(partition_failed(kit.p), failed_appends[_i].fails_partition);
+	ck_assert_int_eq(logkit_count_files(&kit, ".log"), failed_appends[_i].segments);
+	logkit_expect_start(&kit, failed_appends[_i].segments == 5 ? NULL : "out of date", 0, 40);
+}
+END_TEST
+
+START_TEST(a_roll_replaces_a_manifest_that_was_removed)
+{
+	logkit_open(&kit);
+	logkit_remove_manifest(&kit);
+	logkit_append(&kit, 10, 100);
+	logkit_expect_start(&kit, NULL, 0, 50);
+}
+END_TEST
+
+static int
+skip_flush(int fd)
+{
+	(void)fd;
+	return 0;
+}
+
+static void *
+raise_often(void *writer)
+{
+	for (int64_t start = 37; start <= 36 + CHANGES; start++) {
+		manifest_writer_raise(writer, dir_fd, start);
+		manifest_writer_forget(writer, dir_fd, start);
+	}
+	return NULL;
+}
+
+static void
+seal_often(struct manifest_writer *writer, int64_t from)
+{
+	enum manifest_failure failure;
+
+	for (int64_t base = from; base < from + CHANGES; base++)
+		ck_assert_int_eq(manifest_writer_seal(writer, dir_fd, &(struct manifest_entry){ base, base + 1, 9, 0 }, 1, &failure), 0);
+}
+
+START_TEST(rolls_and_retention_may_run_at_the_same_time)
+{
+	struct manifest manifest = read_current();
+	struct manifest_writer writer;
+	pthread_t thread;
+
+	syscalls = kernel;
+	syscalls.fsync = syscalls.fdatasync = skip_flush;
+	manifest_writer_init(&writer, &manifest, -1);
+	seal_often(&writer, 36);
+	ck_assert_int_eq(pthread_create(&thread, NULL, raise_often, &writer), 0);
+	seal_often(&writer, 36 + CHANGES);
+	pthread_join(thread, NULL);
+	manifest_writer_free(&writer);
+	manifest = read_current();
+	ck_assert_int_eq(manifest.log_start, 36 + CHANGES);
+	ck_assert_int_eq(manifest.active_base, 36 + 2 * CHANGES);
+	manifest_free(&manifest);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("manifest");
+	TCase *tests = unit_add_case(suite, "manifest", UNIT_TIMEOUT_S);
+
+	tcase_add_checked_fixture(tests, set_up, tear_down);
+	tcase_add_test(tests, a_flipped_bit_loses_nothing);
+	tcase_add_test(tests, a_torn_append_is_no_damage_and_keeps_the_identity);
+	tcase_add_test(tests, a_manifest_of_a_later_version_closes_the_log);
+	tcase_add_test(tests, the_log_start_is_raised_in_place_before_the_first_unlink);
+	tcase_add_loop_test(tests, only_a_full_disk_lets_retention_go_on_without_the_manifest, 0, 2);
+	tcase_add_test(tests, the_manifest_of_a_short_log_stays_within_one_block);
+	tcase_add_loop_test(tests, a_failed_roll_keeps_its_segment_while_the_manifest_may_list_it, 0,
+	    sizeof(failed_appends) / sizeof(failed_appends[0]));
+	tcase_add_test(tests, a_roll_replaces_a_manifest_that_was_removed);
+	tcase_add_test(tests, rolls_and_retention_may_run_at_the_same_time);
+	return unit_run(suite);
+}
