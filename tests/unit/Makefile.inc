@@ -27,5 +27,8 @@ suites += \
 	client/tool/tool.c
 %C%_test_steps_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns -Wl,--wrap=clock_wall_ms
 
+suites += %D%/test_search
+%C%_test_search_LDFLAGS = $(%C%_test_steps_LDFLAGS)
+
 test_scripts += %D%/headers.sh %D%/layers.sh %D%/portable.sh
 EXTRA_DIST += %D%/byte_order.c

@@ -6,4 +6,5 @@ libstorage_a_SOURCES += \
 	%D%/partition_state.h %D%/piece.c %D%/piece.h %D%/residency.c %D%/residency.h %D%/retention.c %D%/retention.h \
 	%D%/roll.c %D%/roll.h %D%/scan.c %D%/scan.h %D%/segment.c %D%/segment.h \
 	%D%/segments.c %D%/segments.h %D%/slice.c %D%/slice.h %D%/steps.c %D%/steps.h %D%/store.c %D%/store.h \
-	%D%/syscalls.c %D%/syscalls.h %D%/unwritten.c %D%/unwritten.h %D%/upkeep.c
+	%D%/syscalls.c %D%/syscalls.h %D%/unwritten.c %D%/unwritten.h %D%/upkeep.c \
+	%D%/search.c %D%/search.h %D%/times.c %D%/times.h

@@ -15,6 +15,7 @@ void
 index_free(struct index *index)
 {
 	free(index->marks);
+	times_free(&index->times);
 	index_init(index, index->interval_bytes);
 }
 

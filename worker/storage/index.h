@@ -9,6 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "worker/storage/times.h"
+
 struct index_mark {
 	int64_t offset;
 	int64_t position;
@@ -20,6 +22,7 @@ struct index {
 	struct index_mark *marks;
 	size_t count;
 	size_t capacity;
+	struct times times;	/* of recent appends; older ones are only in the index file */
 };
 
 /* An empty index; the interval is at least 1. */

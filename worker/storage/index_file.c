@@ -7,9 +7,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/bytes.h"
+#include "common/clock.h"
 #include "common/crc32c.h"
 #include "worker/storage/direct.h"
 #include "worker/storage/segment.h"
@@ -22,11 +24,14 @@ enum {
 	HEAD_BYTES = 52,	/* of a chunk, ahead of its marks */
 	MARK_BYTES = 16,
 	SUM_BYTES = 4,
+	COUNT_BYTES = 4,
+	RANGE_BYTES = 32 + SUM_BYTES,
 	SMALLEST_RECORD_BYTES = 5,
 	/* A slow log adds a chunk with hardly a mark every few seconds: so much more than the marks the heads may take. */
 	HEADS_MAX_BYTES = 64 * 1024,
 };
 
+static const uint32_t HAS_TIMES = UINT32_C(1) << 31;
 static const char magic[] = "lbindex\n";
 
 _Static_assert(sizeof(magic) == MAGIC_BYTES + 1, "eight bytes");
@@ -59,6 +64,12 @@ put_header(uint8_t *to, int64_t base, enum record_format format)
 	return sum;
 }
 
+static int64_t
+get_chunk_bytes(int64_t count, int64_t time_count)
+{
+	return HEAD_BYTES + (count + time_count) * MARK_BYTES + (time_count > 0 ? COUNT_BYTES + RANGE_BYTES : 0) + SUM_BYTES;
+}
+
 /* ---- reading ---- */
 
 /* An open file while it is read. */
@@ -68,6 +79,7 @@ struct reading {
 	enum record_format format;
 	int64_t file_bytes;
 	uint8_t *chunk;		/* the sum before it, head, marks, sum */
+	struct times *times;	/* receives the time marks; NULL: they are not wanted */
 };
 
 /* All `bytes` of them. Returns 0, or -1 with errno: EBADMSG, the file ends inside. */
@@ -97,6 +109,7 @@ read_header(struct reading *r, struct index_file *file)
 static void
 get_point(struct index_point *point, const uint8_t *head)
 {
+	point->times = NULL;
 	point->end = bytes_get_i64(head + 4);
 	point->position = bytes_get_i64(head + 12);
 	point->last_position = bytes_get_i64(head + 20);
@@ -147,11 +160,31 @@ add_marks(struct index *index, const uint8_t *p, size_t count)
 	return 0;
 }
 
-/* Makes room for a chunk of so many marks, which are not more than the file has bytes for. */
-static int
-reserve_chunk(struct reading *r, size_t count)
+static struct times_range
+get_range(const uint8_t *p)
 {
-	uint8_t *grown = realloc(r->chunk, SUM_BYTES + HEAD_BYTES + count * MARK_BYTES + SUM_BYTES);
+	return (struct times_range){ bytes_get_i64(p + 8), bytes_get_i64(p + 16), bytes_get_i64(p + 24) };
+}
+
+/* Takes the `count` time marks and the range of the chunk after *file. Returns 0, or -1 with errno ENOMEM. */
+static int
+take_times(struct reading *r, struct index_file *file, const struct index_point *point, const uint8_t *p, size_t count)
+{
+	if (count == 0) {
+		times_extend_range(&file->range, -1);
+		return r->times == NULL ? 0 : times_add(r->times, file->point.end, times_estimate(point->last_append_ms));
+	}
+	file->range = get_range(p + count * MARK_BYTES);
+	for (size_t i = 0; r->times != NULL && i < count; i++, p += MARK_BYTES)
+		if (times_add(r->times, bytes_get_i64(p), bytes_get_i64(p + 8)) == -1)
+			return -1;
+	return 0;
+}
+
+static int
+reserve_chunk(struct reading *r, size_t bytes)
+{
+	uint8_t *grown = realloc(r->chunk, SUM_BYTES + bytes);
 
 	if (grown == NULL)
 		return -1;
@@ -163,35 +196,40 @@ reserve_chunk(struct reading *r, size_t count)
 static int
 read_chunk(struct reading *r, struct index *index, struct index_file *file)
 {
-	int64_t rest = r->file_bytes - file->bytes - HEAD_BYTES - SUM_BYTES;
+	enum { FIRST_BYTES = HEAD_BYTES + COUNT_BYTES };
+	int64_t rest = r->file_bytes - file->bytes, bytes;
 	struct index_point point;
-	uint8_t *head, *sum;
-	size_t count;
+	uint8_t *head, *marks, *sum;
+	uint32_t count, time_count;
 
-	if (rest < 0)
+	if (rest < FIRST_BYTES)
 		goto none;
-	if (reserve_chunk(r, 0) == -1 || read_whole(r->fd, r->chunk + SUM_BYTES, HEAD_BYTES, file->bytes) == -1)
+	if (reserve_chunk(r, FIRST_BYTES) == -1 || read_whole(r->fd, r->chunk + SUM_BYTES, FIRST_BYTES, file->bytes) == -1)
 		return -1;
 	count = bytes_get_u32(r->chunk + SUM_BYTES);
+	time_count = count & HAS_TIMES ? bytes_get_u32(r->chunk + SUM_BYTES + HEAD_BYTES) : 0;
+	count &= ~HAS_TIMES;
+	bytes = get_chunk_bytes(count, time_count);
 	get_point(&point, r->chunk + SUM_BYTES);
-	if ((int64_t)count > rest / MARK_BYTES || !follows(r->format, &file->point, &point))
+	if (bytes > rest || !follows(r->format, &file->point, &point))
 		goto none;
-	if (reserve_chunk(r, count) == -1)
+	if (reserve_chunk(r, (size_t)bytes) == -1)
 		return -1;
 	head = r->chunk + SUM_BYTES;
-	sum = head + HEAD_BYTES + count * MARK_BYTES;
-	if (read_whole(r->fd, head + HEAD_BYTES, count * MARK_BYTES + SUM_BYTES, file->bytes + HEAD_BYTES) == -1)
+	marks = head + (time_count > 0 ? FIRST_BYTES : HEAD_BYTES);
+	sum = head + bytes - SUM_BYTES;
+	if (read_whole(r->fd, head + HEAD_BYTES, (size_t)bytes - HEAD_BYTES, file->bytes + HEAD_BYTES) == -1)
 		return -1;
 	bytes_put_u32(r->chunk, file->sum);
 	if (crc32c(r->chunk, (size_t)(sum - r->chunk)) != bytes_get_u32(sum)
-	    || !marks_make_sense(head + HEAD_BYTES, count, &file->point, &point))
+	    || !marks_make_sense(marks, count, &file->point, &point))
 		goto none;
-	if (add_marks(index, head + HEAD_BYTES, count) == -1)
+	if (add_marks(index, marks, count) == -1 || take_times(r, file, &point, marks + (size_t)count * MARK_BYTES, time_count) == -1)
 		return -1;
 	file->point = point;
 	file->marks += count;
 	file->chunks++;
-	file->bytes += sum + SUM_BYTES - head;
+	file->bytes += bytes;
 	file->sum = bytes_get_u32(sum);
 	return 0;
 none:
@@ -210,11 +248,11 @@ read_all(struct reading *r, struct index *index, struct index_file *file)
 	return errno == EBADMSG && file->chunks > 0 ? 0 : -1;
 }
 
-int
-index_file_read(int dir_fd, int64_t base, enum record_format format, struct index *index, struct index_file *file,
-    int64_t *stray_bytes)
+static int
+read_file(int dir_fd, int64_t base, enum record_format format, struct index *index, struct index_file *file,
+    int64_t *stray_bytes, struct times *times)
 {
-	struct reading r = { .base = base, .format = format };
+	struct reading r = { .base = base, .format = format, .times = times };
 	char name[SEGMENT_NAME_BYTES];
 	int error = 0;
 
@@ -250,6 +288,49 @@ index_file_end(int dir_fd, int64_t base, enum record_format format)
 	}
 	index_free(&index);
 	return base;
+}
+
+int
+index_file_read(int dir_fd, int64_t base, enum record_format format, struct index *index, struct index_file *file,
+    int64_t *stray_bytes)
+{
+	return read_file(dir_fd, base, format, index, file, stray_bytes, NULL);
+}
+
+int64_t
+index_file_read_times(int dir_fd, int64_t base, enum record_format format, struct times *times)
+{
+	struct index_file file;
+	struct index index;
+	int error;
+
+	index_init(&index, 1);
+	error = read_file(dir_fd, base, format, &index, &file, NULL, times) == -1 ? errno : 0;
+	index_free(&index);
+	errno = error;
+	return error == 0 ? file.point.end : -1;
+}
+
+bool
+index_file_read_range(int dir_fd, int64_t base, int64_t end, struct times_range *range)
+{
+	char name[SEGMENT_NAME_BYTES];
+	uint8_t bytes[RANGE_BYTES];
+	int64_t position;
+	bool valid;
+	int fd;
+
+	index_file_name(name, base);
+	fd = segment_open_regular(dir_fd, name, O_RDONLY);
+	if (fd == -1)
+		return false;
+	position = segment_file_bytes(fd) - SUM_BYTES - RANGE_BYTES;
+	valid = position > 0 && read_whole(fd, bytes, RANGE_BYTES, position) == 0 && bytes_get_i64(bytes) == end
+	    && crc32c(bytes, RANGE_BYTES - SUM_BYTES) == bytes_get_u32(bytes + RANGE_BYTES - SUM_BYTES);
+	close(fd);
+	if (valid)
+		*range = get_range(bytes);
+	return valid;
 }
 
 /* ---- points ---- */
@@ -353,16 +434,56 @@ struct encoded {
 	uint8_t *memory;	/* header and chunk */
 	const uint8_t *from;
 	size_t bytes;
+	struct times times;	/* that go into it */
 };
+
+static void
+free_encoded(struct encoded *encoded)
+{
+	free(encoded->memory);
+	times_free(&encoded->times);
+}
+
+/* Adds the time marks of the records between the file's end and the point. Returns 0, or -1 with errno ENOMEM. */
+static int
+gather_times(struct times *times, int64_t base, const struct index_file *file, const struct index_point *point)
+{
+	int64_t now_ms = clock_wall_ms();
+
+	if (point->times != NULL)
+		return times_copy(times, point->times, MAX(file->point.end, base), point->end, MAX(now_ms, point->last_append_ms));
+	times->count = 0;
+	return 0;
+}
+
+/* Writes the time marks and the range, which it extends. Returns the next byte. */
+static uint8_t *
+put_times(uint8_t *to, const struct times *times, int64_t end, struct times_range *range)
+{
+	uint8_t *p;
+
+	if (times->count == 0) {
+		times_extend_range(range, -1);
+		return to;
+	}
+	for (size_t i = 0; i < times->count; i++) {
+		to = bytes_put_i64(bytes_put_i64(to, times->marks[i].offset), times->marks[i].ms);
+		times_extend_range(range, times->marks[i].ms);
+	}
+	p = bytes_put_i64(bytes_put_i64(to, end), range->earliest_ms);
+	p = bytes_put_i64(bytes_put_i64(p, range->latest_ms), range->last_ms);
+	return bytes_put_u32(p, crc32c(to, RANGE_BYTES - SUM_BYTES));
+}
 
 /* Encodes what follows on *file, which moves behind it. Returns 0, or -1 with errno ENOMEM. */
 static int
 encode(struct encoded *encoded, int64_t base, enum record_format format, struct index_file *file,
     const struct index_point *point, const struct index_mark *marks, size_t count)
 {
+	uint32_t time_count = (uint32_t)encoded->times.count;
 	uint8_t *p, *chunk;
 
-	encoded->memory = malloc(HEADER_BYTES + HEAD_BYTES + count * MARK_BYTES + SUM_BYTES);
+	encoded->memory = malloc(HEADER_BYTES + (size_t)get_chunk_bytes((int64_t)count, time_count));
 	if (encoded->memory == NULL)
 		return -1;
 	chunk = encoded->memory + HEADER_BYTES;
@@ -370,21 +491,25 @@ encode(struct encoded *encoded, int64_t base, enum record_format format, struct 
 	/* The header ends in its sum: what stands ahead of the chunk is the sum before it, also where it is not written. */
 	if (file->bytes > 0)
 		bytes_put_u32(chunk - SUM_BYTES, file->sum);
-	p = bytes_put_u32(chunk, (uint32_t)count);
+	p = bytes_put_u32(chunk, (uint32_t)count | (time_count > 0 ? HAS_TIMES : 0));
 	p = bytes_put_i64(p, point->end);
 	p = bytes_put_i64(p, point->position);
 	p = bytes_put_i64(p, point->last_position);
 	memcpy(p, point->last_bytes, INDEX_LAST_BYTES);
 	p = bytes_put_i64(p + INDEX_LAST_BYTES, point->first_append_ms);
 	p = bytes_put_i64(p, point->last_append_ms);
+	if (time_count > 0)
+		p = bytes_put_u32(p, time_count);
 	for (size_t i = 0; i < count; i++)
 		p = bytes_put_i64(bytes_put_i64(p, marks[i].offset), marks[i].position);
+	p = put_times(p, &encoded->times, point->end, &file->range);
 	file->sum = crc32c(chunk - SUM_BYTES, (size_t)(p - chunk) + SUM_BYTES);
 	p = bytes_put_u32(p, file->sum);
 	encoded->from = file->bytes > 0 ? chunk : encoded->memory;
 	encoded->bytes = (size_t)(p - encoded->from);
 	file->bytes += (int64_t)encoded->bytes;
 	file->point = *point;
+	file->point.times = NULL;
 	file->marks += count;
 	file->chunks++;
 	return 0;
@@ -454,17 +579,18 @@ write_anew(int dir_fd, int64_t base, enum record_format format, struct index_fil
 	int error = 0;
 
 	index_init(&index, 1);
-	if (index_file_read(dir_fd, base, format, &index, &old, NULL) == -1 || old.bytes != file->bytes
+	if (read_file(dir_fd, base, format, &index, &old, NULL, &encoded.times) == -1 || old.bytes != file->bytes
 	    || old.sum != file->sum)
 		error = ESTALE;
 	for (size_t i = 0; error == 0 && i < count; i++)
 		error = index_add(&index, marks[i].offset, marks[i].position) == -1 ? ENOMEM : 0;
-	if (error == 0 && (encode(&encoded, base, format, &fresh, point, index.marks, index.count) == -1
+	if (error == 0 && (gather_times(&encoded.times, base, file, point) == -1
+	    || encode(&encoded, base, format, &fresh, point, index.marks, index.count) == -1
 	    || write_first(dir_fd, base, &encoded) == -1))
 		error = errno;
 	if (error == 0)
 		*file = fresh;
-	free(encoded.memory);
+	free_encoded(&encoded);
 	index_free(&index);
 	errno = error;
 	return error == 0 ? 0 : -1;
@@ -475,13 +601,12 @@ write_chunk(int dir_fd, int64_t base, enum record_format format, struct index_fi
     const struct index_point *point, const struct index_mark *marks, size_t count)
 {
 	struct index_file longer = *file;
-	struct encoded encoded;
-	int done;
+	struct encoded encoded = { .memory = NULL };
+	int done = -1;
 
-	if (encode(&encoded, base, format, &longer, point, marks, count) == -1)
-		return -1;
-	done = file->bytes == 0 ? write_first(dir_fd, base, &encoded) : write_next(dir_fd, base, &encoded, file->bytes);
-	free(encoded.memory);
+	if (gather_times(&encoded.times, base, file, point) == 0 && encode(&encoded, base, format, &longer, point, marks, count) == 0)
+		done = file->bytes == 0 ? write_first(dir_fd, base, &encoded) : write_next(dir_fd, base, &encoded, file->bytes);
+	free_encoded(&encoded);
 	if (done == 0)
 		*file = longer;
 	return done;
@@ -516,7 +641,7 @@ index_file_store(int dir_fd, const struct segment *segment, struct index_file *f
 }
 
 int
-index_file_store_all(int dir_fd, const struct segment *segment, struct index_file *file, struct index_point *point)
+index_file_rebuild(int dir_fd, const struct segment *segment, struct index_file *file, struct index_point *point)
 {
 	const struct index *index = &segment->index;
 	size_t count = index_count_below(index, point->end);
@@ -526,6 +651,13 @@ index_file_store_all(int dir_fd, const struct segment *segment, struct index_fil
 	if (errno != ESTALE)
 		return -1;
 	return index_file_store(dir_fd, segment, file, point, index->marks, count);
+}
+
+int
+index_file_store_all(int dir_fd, const struct segment *segment, struct index_file *file, struct index_point *point)
+{
+	point->times = &segment->index.times;
+	return index_file_rebuild(dir_fd, segment, file, point);
 }
 
 int

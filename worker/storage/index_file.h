@@ -12,6 +12,15 @@
  *            the first 8 bytes of that record, zeros behind its end | int64 first append, ms | int64 last append, ms |
  *            marks x ( int64 offset | int64 position ) | int32 sum of the sum before this chunk and of these
  *
+ * If the top bit of its number of marks is set, a chunk also has time marks (times.h), which a rebuild cannot restore.
+ * Version 0.1 takes such a chunk for a torn end and reads the segment instead.
+ *
+ *   before the marks   int32 number of time marks
+ *   after the marks    time marks x ( int64 offset | int64 ms ) | range
+ *   range              int64 end offset | int64 earliest | int64 latest | int64 last | int32 sum of these
+ *
+ * The range covers all chunks so far, so that a search can skip a segment after one small read.
+ *
  * The sums are CRC-32C. That the last record stands where the chunk says, with the same length and sum, tells an index of
  * this log from a left-over of another one.
  */
@@ -37,12 +46,14 @@ struct index_point {
 	uint8_t last_bytes[INDEX_LAST_BYTES];
 	int64_t first_append_ms;	/* to this segment, by the wall clock */
 	int64_t last_append_ms;
+	const struct times *times;	/* only for writing: the source of its time marks; NULL = none */
 };
 
 /* A file as it is known to be: where its next chunk goes. Zeroed: there is none, and the next chunk begins a new one. */
 struct index_file {
 	struct index_point point;	/* what its last chunk says */
 	size_t marks;			/* in all chunks */
+	struct times_range range;	/* of all chunks */
 	size_t chunks;
 	int64_t bytes;			/* up to the end of the last chunk */
 	uint32_t sum;			/* of that */
@@ -63,6 +74,12 @@ int index_file_read(int dir_fd, int64_t base, enum record_format format, struct 
 /* Up to which offset the log had been forced, by the index of the segment `base`, which may be gone, and of those that follow it;
  * `base` when nothing tells. */
 int64_t index_file_end(int dir_fd, int64_t base, enum record_format format);
+
+/* Adds the time marks of the file's valid prefix to `times`. Returns their end offset, or -1 as index_file_read does. */
+int64_t index_file_read_times(int dir_fd, int64_t base, enum record_format format, struct times *times);
+
+/* Returns true if the file ends with the range of the records up to `end`. */
+bool index_file_read_range(int dir_fd, int64_t base, int64_t end, struct times_range *range);
 
 /* What an index file was found to be worth. */
 struct index_taken {
@@ -110,6 +127,9 @@ int index_file_store(int dir_fd, const struct segment *segment, struct index_fil
 
 /* The same with the segment's own marks, of which it chooses: also those of a file that has been begun anew. */
 int index_file_store_all(int dir_fd, const struct segment *segment, struct index_file *file, struct index_point *point);
+
+/* Like index_file_store_all, but for a sealed segment whose time marks are lost. */
+int index_file_rebuild(int dir_fd, const struct segment *segment, struct index_file *file, struct index_point *point);
 
 /* Removes the file; the directory is not forced. Returns 0 also when there is none, or -1 with errno. */
 int index_file_remove(int dir_fd, int64_t base);

@@ -258,7 +258,7 @@ store_index(struct partition_load *load)
 	if (file->bytes > 0)
 		point.first_append_ms = file->point.first_append_ms;
 	if (segment->end == load->limit && segment->bytes == load->file_bytes && segment->bytes > file->point.position
-	    && index_file_store_all(load->dir_fd, segment, file, &point) == -1)
+	    && index_file_rebuild(load->dir_fd, segment, file, &point) == -1)
 		load->store_error = errno;
 }
 

@@ -292,6 +292,7 @@ partition_append(struct partition *p, const uint8_t *records, size_t bytes, int3
 	}
 	if (segment_append(p->active, p->settings.mapped ? &p->ahead : NULL, records, bytes, count) == 0) {
 		note_append(p, p->active->bytes == (int64_t)bytes);
+		times_note(&p->active->index.times, p->active->end - count, p->last_append_ms);
 		return 0;
 	}
 	error = errno;

@@ -149,6 +149,7 @@ struct partition_upkeep {
 	struct index_point point;	/* the recovery point that is to be stored, */
 	struct index_mark *marks;	/* with these marks that its file does not have yet; NULL = nothing */
 	size_t mark_count;
+	struct times times;		/* and these time marks */
 	struct index_file stored;	/* that file */
 	int store_error;		/* errno, 0 = done */
 	int dir_fd;

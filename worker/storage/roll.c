@@ -325,6 +325,8 @@ store_part(struct partition_roll *roll, const struct roll_part *part, struct ind
 		return 0;
 	point.last_append_ms = point.first_append_ms;
 	index_init(&index, roll->index_interval_bytes);
+	times_note(&index.times, part->base, point.last_append_ms);
+	point.times = &index.times;
 	if (index_part(part, format, &index, &point) == -1
 	    || index_file_append(roll->dir_fd, part->base, format, file, &point, index.marks, index.count) == -1)
 		error = errno;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/bytes.h"
@@ -21,6 +22,7 @@
 enum {
 	STEPS_MAX = 64,
 	STEP_MIN_MS = 1000,	/* smaller steps add up until they exceed this */
+	NOTICE_MAX_MS = 10000,	/* a worker notices a step within this time, or is killed for its missed heartbeats */
 	READING_MAX_MS = 100,
 	REPORT_INTERVAL_S = 60,
 	MAGIC_BYTES = 8,
@@ -136,6 +138,23 @@ steps_age_ms(int64_t stored_ms)
 	age_ms = now_ms - translate_time(stored_ms < 0 ? 0 : stored_ms, now_ms);
 	pthread_mutex_unlock(&lock);
 	return age_ms;
+}
+
+void
+steps_widen(int64_t *earliest_ms, int64_t *latest_ms)
+{
+	/* Unrecorded steps can move the clock from one side of the tolerance to the other. */
+	*earliest_ms = MAX(*earliest_ms, 0) - 2 * STEP_MIN_MS;
+	*latest_ms = MIN(*latest_ms, INT64_MAX / 2) + 2 * STEP_MIN_MS;
+	pthread_mutex_lock(&lock);
+	read_clock();
+	for (size_t i = 0; i < steps.count; i++)
+		if (get_shift_ms(i) < 0 && steps.list[i].from_ms >= *earliest_ms)
+			*earliest_ms = MIN(*earliest_ms, steps.list[i].to_ms - NOTICE_MAX_MS);
+	for (size_t i = steps.count; i-- > 0;)
+		if (get_shift_ms(i) < 0 && steps.list[i].to_ms - NOTICE_MAX_MS <= *latest_ms)
+			*latest_ms = MAX(*latest_ms, steps.list[i].from_ms + STEP_MIN_MS);
+	pthread_mutex_unlock(&lock);
 }
 
 /* Returns 0, or -1 with errno EBADMSG. */

@@ -26,6 +26,9 @@ void steps_load(int data_fd, int64_t started_ns, int64_t started_wall_ms);
  */
 int64_t steps_age_ms(int64_t stored_ms);
 
+/* Takes an earlier and a later reading of the clock, and widens them to all that it may have read in between. */
+void steps_widen(int64_t *earliest_ms, int64_t *latest_ms);
+
 /* Checks the clock for a new step. Returns true if the file lacks a step. */
 bool steps_check(void);
 

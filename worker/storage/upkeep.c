@@ -114,6 +114,15 @@ plan_point(struct partition *p, int64_t now_ns, struct partition_upkeep *upkeep)
 	upkeep->dir_fd = p->dir_fd;
 }
 
+/* Copies the time marks for a planned point. Without memory its records are stored as undated. */
+static void
+plan_times(const struct times *times, struct partition_upkeep *upkeep)
+{
+	if (upkeep->marks != NULL && times->count > 0
+	    && times_copy(&upkeep->times, times, times->marks[0].offset, INT64_MAX, 0) == -1)
+		times_free(&upkeep->times);
+}
+
 bool
 partition_upkeep_begin(struct partition *p, int64_t room_bytes, int64_t now_ns, struct partition_upkeep *upkeep)
 {
@@ -125,6 +134,7 @@ partition_upkeep_begin(struct partition *p, int64_t room_bytes, int64_t now_ns, 
 	if (room_bytes == 0) {
 		plan_write_back(p, upkeep);
 		plan_point(p, now_ns, upkeep);
+		plan_times(&p->active->index.times, upkeep);
 	}
 	if (upkeep->write_back_bytes == 0 && !upkeep->make_room && upkeep->marks == NULL)
 		return false;
@@ -181,6 +191,7 @@ partition_upkeep_run(struct partition_upkeep *upkeep)
 	if (upkeep->write_back_bytes > 0 && syscalls.sync_file_range(upkeep->segment->fd, upkeep->write_back_position,
 	    upkeep->write_back_bytes, SYNC_FILE_RANGE_WRITE) == -1)
 		upkeep->write_back_error = errno;
+	upkeep->point.times = &upkeep->times;
 	if (upkeep->marks != NULL && index_file_store(upkeep->dir_fd, upkeep->segment, &upkeep->stored, &upkeep->point,
 	    upkeep->marks, upkeep->mark_count) == -1)
 		upkeep->store_error = errno;
@@ -194,6 +205,8 @@ finish_point(struct partition *p, struct partition_upkeep *upkeep)
 	/* ESTALE: somebody has removed it, and the next point begins it anew. */
 	partition_note_index(p, upkeep->store_error == ESTALE ? 0 : upkeep->store_error);
 	p->stored = upkeep->stored;
+	times_drop_below(&upkeep->segment->index.times, p->stored.point.end);
+	times_free(&upkeep->times);
 	free(upkeep->marks);
 	upkeep->marks = NULL;
 }

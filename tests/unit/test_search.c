@@ -1,0 +1,295 @@
+/* The search by time against an oracle that knows the time of every record. The clocks are simulated. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "tests/kit/logkit.h"
+#include "tests/kit/unit.h"
+#include "worker/storage/partition_state.h"
+#include "worker/storage/retention.h"
+#include "worker/storage/search.h"
+#include "worker/storage/steps.h"
+
+enum { EVENTS = 400, RECORDS_MAX = EVENTS * 50, PAYLOAD_BYTES = 192, SEGMENT_BYTES = 4096, HOUR_MS = 3600000 };
+
+static struct logkit kit;
+static int64_t now_ns, wall_ms, appended_ms[RECORDS_MAX];
+static uint32_t seed;
+
+int64_t fake_now_ns(void) __asm__("__wrap_clock_now_ns");
+int64_t fake_wall_ms(void) __asm__("__wrap_clock_wall_ms");
+
+int64_t
+fake_now_ns(void)
+{
+	return now_ns;
+}
+
+int64_t
+fake_wall_ms(void)
+{
+	return wall_ms;
+}
+
+static int64_t
+pick_below(int64_t limit)
+{
+	return unit_random(&seed) % limit;
+}
+
+static void
+pass_time(int64_t ms)
+{
+	wall_ms += ms;
+	now_ns += ms * CLOCK_NS_PER_MS;
+}
+
+static void
+open_log(int64_t segment_bytes)
+{
+	wall_ms = INT64_C(1700000000000);
+	logkit_begin(&kit, RECORD_CRC32C, segment_bytes);
+	kit.settings.retention_bytes = 8 * segment_bytes;
+	logkit_catch_lines();
+	steps_load(kit.data_fd, ++now_ns, wall_ms);
+	logkit_open(&kit);
+}
+
+static void
+close_log(void)
+{
+	free(logkit_caught_lines());
+	logkit_end(&kit);
+}
+
+static void
+append_records(int count)
+{
+	for (int i = 0; i < count; i++)
+		appended_ms[partition_log_end(kit.p) + i] = wall_ms;
+	ck_assert_int_eq(logkit_try_append(&kit, count, PAYLOAD_BYTES), 0);
+}
+
+/* Gives the active file the modification time that the simulated clock would. */
+static void
+date_active_file(void)
+{
+	const struct timespec moment = { .tv_sec = appended_ms[partition_log_end(kit.p) - 1] / 1000 };
+
+	ck_assert_int_eq(futimens(kit.p->active->fd, (struct timespec[]){ moment, moment }), 0);
+}
+
+/* s: clean stop    w: worker replacement    k: crash */
+static void
+restart_log(char how)
+{
+	struct stop_state state;
+
+	date_active_file();
+	if (how == 's')
+		ck_assert(logkit_barrier(&kit) == 0 && partition_leave(kit.p, &state) == 0);
+	if (how == 'w')
+		ck_assert_int_eq(partition_release(kit.p, &state), 0);
+	kit.known.stopped = how == 'k' ? NULL : &state;
+	kit.known.released = how == 'w';
+	kit.known.durable_end = partition_durable_end(kit.p);
+	logkit_reopen(&kit);
+	kit.known.stopped = NULL;
+}
+
+static void
+run_retention(void)
+{
+	struct partition_retire *retire;
+	bool failed;
+
+	ck_assert_int_ge(partition_retire(kit.p, now_ns), 0);
+	if ((retire = partition_retire_begin(kit.p)) == NULL)
+		return;
+	partition_retire_run(retire);
+	ck_assert_int_eq(partition_retire_finish(kit.p, retire, &failed), 0);
+}
+
+static int64_t
+pick_offset(void)
+{
+	return partition_log_start(kit.p) + pick_below(partition_log_end(kit.p) - partition_log_start(kit.p));
+}
+
+static void
+remove_an_index(void)
+{
+	size_t i = (size_t)pick_below((int64_t)kit.p->sealed_count + 1);
+
+	ck_assert_int_eq(index_file_remove(kit.p->dir_fd, i < kit.p->sealed_count ? kit.p->sealed[i].base : kit.p->active->base), 0);
+}
+
+/*
+ * a: append    b: a batch larger than a segment    t, T: time passes    c: the clock steps    f: flush    u: upkeep
+ * r: retention    x: an index is lost    l: a read, which rebuilds it    others: see restart_log
+ */
+static void
+play_event(char event)
+{
+	if (event == 'a' || event == 'b')
+		append_records(event == 'a' ? 1 + (int)pick_below(3) : 45);
+	else if (event == 't' || event == 'T')
+		pass_time(pick_below(event == 't' ? 1500 : HOUR_MS));
+	else if (event == 'c')
+		wall_ms += (pick_below(2) ? 1 : -1) * pick_below(pick_below(2) ? 5000 : 24 * HOUR_MS);
+	else if (event == 'f')
+		ck_assert_int_eq(logkit_barrier(&kit), 0);
+	else if (event == 'u')
+		ck_assert_int_eq(logkit_upkeep_at(&kit, 0, now_ns), 0);
+	else if (event == 'r')
+		run_retention();
+	else if (event == 'x')
+		remove_an_index();
+	else if (event == 'l')
+		ck_assert_int_eq(logkit_find(&kit, pick_offset(), &(struct partition_place){ 0 }), PARTITION_FOUND);
+	else
+		restart_log(event);
+	steps_check();
+}
+
+static struct search_bounds
+ask_oracle(int64_t since_ms, int64_t until_ms)
+{
+	struct search_bounds exact = { partition_log_end(kit.p), partition_log_start(kit.p) };
+
+	for (int64_t offset = exact.upper; offset < partition_log_end(kit.p); offset++) {
+		if (appended_ms[offset] >= since_ms)
+			exact.lower = MIN(exact.lower, offset);
+		if (appended_ms[offset] <= until_ms)
+			exact.upper = offset + 1;
+	}
+	return exact;
+}
+
+/* The bounds miss no record, and include none that is more than excess_ms away. */
+static void
+check_search(int64_t time_ms, int64_t excess_ms)
+{
+	struct search_bounds least = ask_oracle(time_ms, time_ms), most = ask_oracle(time_ms - excess_ms, time_ms + excess_ms), found;
+	struct search *search = search_begin(kit.p, time_ms);
+
+	search_run(search);
+	ck_assert_int_eq(search_finish(search, &found), 0);
+	ck_assert_msg(most.lower <= found.lower && found.lower <= least.lower && least.upper <= found.upper &&
+	    found.upper <= most.upper, "found %" PRId64 " to %" PRId64 ", exact is %" PRId64 " to %" PRId64, found.lower,
+	    found.upper, least.lower, least.upper);
+}
+
+static const struct {
+	const char *events;
+	int64_t excess_ms;
+} mixes[] = {
+	{ "aaaaaaaabttttttTffuurlsc", 999 },
+	{ "aaaaaaaabttttttTffuurlswkx", INT64_MAX / 2 },
+	{ "aaaaaaaabttttttTffuurlswkxc", INT64_MAX / 2 },
+};
+
+START_TEST(bounds_enclose_the_time_in_a_random_history)
+{
+	const char *events = mixes[_i % 3].events;
+
+	seed = unit_seed() + (uint32_t)_i;
+	if (seed % 2 == 1)
+		logkit_mapped_mode();
+	open_log(SEGMENT_BYTES);
+	append_records(1);
+	for (int i = 0; i < EVENTS; i++) {
+		play_event(events[pick_below((int64_t)strlen(events))]);
+		check_search(appended_ms[pick_offset()], mixes[_i % 3].excess_ms);
+		check_search(appended_ms[pick_offset()] + pick_below(4000) - 2000, mixes[_i % 3].excess_ms);
+	}
+	close_log();
+	logkit_file_mode();
+}
+END_TEST
+
+START_TEST(lost_marks_widen_only_the_bounds_near_them)
+{
+	open_log(SEGMENT_BYTES);
+	for (int i = 0; i < 100; i++) {
+		append_records(1);
+		pass_time(HOUR_MS);
+		if (i == 45)
+			play_event("kw"[_i]);
+	}
+	logkit_remove_index(&kit, 0);
+	for (int i = 20; i < 100; i++)
+		check_search(appended_ms[i], i >= 39 && i <= 46 ? 6 * HOUR_MS : 0);
+	close_log();
+}
+END_TEST
+
+START_TEST(a_slow_log_keeps_its_marks_on_disk_and_not_in_memory)
+{
+	open_log(1 << 20);
+	for (int i = 0; i < 1400; i++) {
+		append_records(1);
+		pass_time(6000);
+		play_event('f');
+		play_event('u');
+	}
+	ck_assert_uint_lt(kit.p->stored.chunks, 200);
+	ck_assert_uint_eq(kit.p->active->index.times.count, 1);
+	for (int i = 0; i < 1400; i += 99)
+		check_search(appended_ms[i], 0);
+	close_log();
+}
+END_TEST
+
+START_TEST(an_index_without_time_marks_is_continued)
+{
+	struct index_point point = { .end = 2, .position = 2 * (PAYLOAD_BYTES + 8) };
+
+	open_log(SEGMENT_BYTES);
+	append_records(2);
+	point.first_append_ms = point.last_append_ms = wall_ms;
+	ck_assert_int_eq(index_file_rebuild(kit.p->dir_fd, kit.p->active, &kit.p->stored, &point), 0);
+	pass_time(HOUR_MS);
+	restart_log('k');
+	append_records(2);
+	restart_log('s');
+	ck_assert_uint_eq(kit.p->stored.chunks, 2);
+	check_search(appended_ms[0], 0);
+	check_search(appended_ms[2], 0);
+	close_log();
+}
+END_TEST
+
+START_TEST(a_search_without_descriptors_fails)
+{
+	struct search *search;
+
+	open_log(SEGMENT_BYTES);
+	append_records(45);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = EMFILE, .sticky = true, .aim = LOGKIT_AT_ALL });
+	search = search_begin(kit.p, wall_ms);
+	ck_assert(!logkit_fault_hit());
+	search_run(search);
+	ck_assert_int_eq(search_finish(search, &(struct search_bounds){ 0 }), EMFILE);
+	logkit_clear_fault();
+	close_log();
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("search");
+	TCase *tests = unit_add_case(suite, "search", UNIT_TIMEOUT_S);
+
+	tcase_add_loop_test(tests, bounds_enclose_the_time_in_a_random_history, 0, MAX(6 / unit_sample(), 3));
+	tcase_add_loop_test(tests, lost_marks_widen_only_the_bounds_near_them, 0, 2);
+	tcase_add_test(tests, a_slow_log_keeps_its_marks_on_disk_and_not_in_memory);
+	tcase_add_test(tests, an_index_without_time_marks_is_continued);
+	tcase_add_test(tests, a_search_without_descriptors_fails);
+	return unit_run(suite);
+}
