@@ -12,6 +12,7 @@ version_supported(int16_t api_key, int16_t api_version)
 {
 	switch (api_key) {
 	case CODEC_PRODUCE:
+	case CODEC_FIND:
 		return api_version == 1;
 	case CODEC_FETCH:
 		return api_version == 1 || api_version == 2;
@@ -86,6 +87,15 @@ parse_fetch(struct bytes_reader *r, struct codec_request *request)
 }
 
 static void
+parse_find(struct bytes_reader *r, struct codec_request *request)
+{
+	take_topic_and_partition(r, request);
+	request->time_ms = bytes_take_i64(r);
+	if (request->time_ms < 0)
+		r->bad = true;
+}
+
+static void
 parse_metadata(struct bytes_reader *r, struct codec_request *request)
 {
 	request->topic_count = bytes_take_i32(r);
@@ -132,6 +142,8 @@ codec_parse_request(const uint8_t *frame, size_t bytes, struct codec_request *re
 		parse_produce(&r, request);
 	} else if (request->api_key == CODEC_FETCH) {
 		parse_fetch(&r, request);
+	} else if (request->api_key == CODEC_FIND) {
+		parse_find(&r, request);
 	} else {
 		parse_metadata(&r, request);
 	}
@@ -205,6 +217,13 @@ codec_put_produce_answer(uint8_t *to, int32_t correlation_id, int64_t base_offse
 	to = put_head(to, 16, correlation_id, CODEC_NONE);
 	to = bytes_put_i64(to, base_offset);
 	return bytes_put_i64(to, log_end_offset);
+}
+
+uint8_t *
+codec_put_find_answer(uint8_t *to, int32_t correlation_id, int64_t lower, int64_t upper)
+{
+	to = put_head(to, 16, correlation_id, CODEC_NONE);
+	return bytes_put_i64(bytes_put_i64(to, lower), upper);
 }
 
 uint8_t *

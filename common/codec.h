@@ -18,6 +18,9 @@
  *                [v3: int32 maxRecordBytes] | int32 partitionCount | partitionCount x ( int32 partition |
  *                int64 logStartOffset | int64 highWatermark | [v2: int32 group] | [v3: int8 status | int64 durableEnd] ) )
  *
+ *   FIND v1      u16 nameLength | name | int32 partition | int64 timeMillis
+ *   answer       int64 lower | int64 upper
+ *
  *   closing      int32 length = 6 | int32 correlationId of the last request executed | int16 reason, negative
  *
  * An answer with an error code other than 0 ends behind it. "Frame" below is what stands behind the length word.
@@ -48,6 +51,7 @@ enum codec_api {
 	CODEC_PRODUCE = 1,
 	CODEC_FETCH = 2,
 	CODEC_METADATA = 3,
+	CODEC_FIND = 4,
 };
 
 enum codec_error {
@@ -89,6 +93,7 @@ enum {
 	CODEC_CLOSING_BYTES = 4 + 6,
 	CODEC_CLOSING_GRACE_MS = 200,		/* how long a stopping broker waits for a silent client to close */
 	CODEC_PRODUCE_ANSWER_BYTES = 4 + 6 + 16,
+	CODEC_FIND_ANSWER_BYTES = 4 + 6 + 16,
 	CODEC_FETCH_ANSWER_HEADER_BYTES = 4 + 6 + 12,
 	CODEC_FETCH_REQUEST_MAX_BYTES = CODEC_ROUTE_MAX_BYTES + 8 + 4 + 4 + 4,
 	CODEC_ANSWER_MAX_BYTES = 8 * 1024 * 1024,	/* the largest `length` that every client accepts */
@@ -107,8 +112,8 @@ struct codec_request {
 	int32_t correlation_id;	/* 0 when the header is not whole */
 	bool silent;		/* PRODUCE with ack NONE: no answer ever, a refusal neither */
 
-	struct codec_name topic;	/* PRODUCE, FETCH */
-	int32_t partition;		/* PRODUCE, FETCH */
+	struct codec_name topic;	/* PRODUCE, FETCH, FIND */
+	int32_t partition;		/* PRODUCE, FETCH, FIND */
 
 	int8_t ack;			/* PRODUCE: enum codec_ack */
 	int32_t record_count;		/* PRODUCE */
@@ -120,6 +125,8 @@ struct codec_request {
 	int32_t max_bytes;		/* FETCH */
 	int32_t max_wait_ms;		/* FETCH v2, else 0 */
 	int32_t min_bytes;		/* FETCH v2, else 0 */
+
+	int64_t time_ms;		/* FIND: since 1970, not negative */
 
 	int32_t topic_count;		/* METADATA: 0 = all */
 	const uint8_t *names;		/* METADATA: what codec_next_name reads next */
@@ -150,6 +157,7 @@ enum codec_route codec_route(const uint8_t *data, size_t available, struct codec
 /* Answers: each writes its bytes, the length word included, at `to` and returns the byte behind. */
 uint8_t *codec_put_error(uint8_t *to, int32_t correlation_id, enum codec_error error);
 uint8_t *codec_put_produce_answer(uint8_t *to, int32_t correlation_id, int64_t base_offset, int64_t log_end_offset);
+uint8_t *codec_put_find_answer(uint8_t *to, int32_t correlation_id, int64_t lower, int64_t upper);
 uint8_t *codec_put_closing(uint8_t *to, int32_t last_executed, enum codec_closing reason);
 /* The payload of `payload_bytes` follows by other means. */
 uint8_t *codec_put_fetch_answer(uint8_t *to, int32_t correlation_id, int64_t high_watermark, int32_t payload_bytes);

@@ -64,5 +64,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		walk_records(&request);
 	else if (request.api_key == CODEC_METADATA)
 		walk_names(&request);
+	else if (request.api_key == CODEC_FIND)
+		require(size == 22 + request.topic.length && request.time_ms >= 0 && request.time_ms == bytes_get_i64(data + size - 8));
 	return 0;
 }

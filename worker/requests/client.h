@@ -46,6 +46,8 @@ struct client {
 	struct output output;		/* write here directly only while client_owes is false */
 	struct hold hold;
 	int64_t held_until_ns;		/* its next frame is a FETCH that another worker held, with this deadline; or 0 */
+	uint64_t search_number;		/* its next frame is a FIND that has started this search of its lane; or 0 */
+	int64_t search_since_ns;	/* when that FIND arrived; or 0 */
 };
 
 /* Is there a request whose answer is not in the output yet? */

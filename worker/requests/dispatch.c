@@ -4,6 +4,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "worker/requests/fetch.h"
+#include "worker/requests/find.h"
 #include "worker/requests/lane.h"
 #include "worker/requests/metadata.h"
 #include "worker/requests/produce.h"
@@ -44,6 +45,8 @@ api_of(const struct codec_request *request)
 		return BOARD_FETCH;
 	case CODEC_METADATA:
 		return BOARD_METADATA;
+	case CODEC_FIND:
+		return BOARD_FIND;
 	default:
 		return BOARD_OTHER;
 	}
@@ -90,6 +93,14 @@ execute_fetch(struct client *client, struct lane *lane, const struct codec_reque
 }
 
 static enum dispatch_result
+execute_find(struct client *client, struct lane *lane, const struct codec_request *request)
+{
+	if (client_owes(client))
+		return DISPATCH_WHEN_ANSWERED;
+	return find_execute(client, lane, request) ? DISPATCH_EXECUTED : DISPATCH_LATER;
+}
+
+static enum dispatch_result
 execute_metadata(struct worker *worker, struct client *client, struct codec_request *request)
 {
 	if (client_owes(client))
@@ -110,6 +121,8 @@ execute_on_partition(struct worker *worker, struct client *client, const struct 
 	if (*group != worker->number)
 		return DISPATCH_ELSEWHERE;
 	lane = &worker->lanes[topics_slot(&worker->topics, topic, request->partition)];
+	if (request->api_key == CODEC_FIND)
+		return execute_find(client, lane, request);
 	return request->api_key == CODEC_PRODUCE ? execute_produce(client, lane, request)
 	                                         : execute_fetch(client, lane, request);
 }

@@ -14,6 +14,7 @@
 #include "common/message.h"
 #include "worker/requests/backoff.h"
 #include "worker/requests/commit.h"
+#include "worker/requests/find.h"
 #include "worker/requests/client.h"
 #include "worker/requests/hold.h"
 #include "worker/requests/jobs.h"
@@ -84,6 +85,7 @@ struct lane {
 	struct holds holds;
 	int64_t visible_bytes;		/* of the log, as its waiting readers know */
 	struct job load_job;
+	struct find find;
 	struct partition_load *load;	/* NULL: none is under way */
 	bool load_stores_nothing;	/* and so the log can be another's while it runs */
 

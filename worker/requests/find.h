@@ -1,0 +1,24 @@
+/* FIND: the offsets that enclose a time. Each request runs its own search on a thread, one per partition at a time. */
+#ifndef WORKER_FIND_H
+#define WORKER_FIND_H
+
+#include "common/codec.h"
+#include "worker/requests/jobs.h"
+#include "worker/storage/search.h"
+
+struct client;
+struct lane;
+
+/* A lane's searches. Zero-initialise. */
+struct find {
+	struct job job;
+	struct search *search;		/* NULL: none is running */
+	uint64_t finished;		/* number of searches; the result is that of the last one */
+	struct search_bounds bounds;
+	int error;
+};
+
+/* Nothing is owed on the connection. Returns false if the frame must be executed again when the client is resumed. */
+bool find_execute(struct client *client, struct lane *lane, const struct codec_request *request);
+
+#endif
