@@ -105,6 +105,29 @@ lb_connection_fetch(struct lb_connection *connection, const struct lb_fetch *fet
 }
 
 static void
+on_found(void *context, const struct lb_found *found, const struct lb_error *error)
+{
+	struct call *call = context;
+
+	if (found != NULL)
+		*(struct lb_found *)call->result = *found;
+	settle(call, error);
+}
+
+enum lb_code
+lb_connection_find(struct lb_connection *connection, const char *topic, int32_t partition, int64_t time_ms,
+    struct lb_found *found, struct lb_error *error)
+{
+	struct call call = { .connection = connection, .error = error, .result = found };
+	enum lb_code code;
+
+	if (lb_source_busy(&connection->source))
+		return refuse_inside_callback(connection, error);
+	code = lb_request_find(connection, topic, partition, time_ms, true, on_found, &call, error);
+	return code != LB_OK ? code : await(&call);
+}
+
+static void
 on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct call *call = context;

@@ -183,6 +183,22 @@ lb_encode_metadata(void *to, size_t capacity_bytes, int16_t version, int32_t cor
 	return bytes;
 }
 
+size_t
+lb_encode_find(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition, int64_t time_ms)
+{
+	size_t bytes;
+	uint8_t *next;
+
+	if (!lb_topic_name_valid(topic) || partition < 0 || time_ms < 0)
+		return 0;
+	bytes = FRAME_BYTES + 2 + strlen(topic) + 4 + 8;
+	if (bytes > capacity_bytes)
+		return bytes;
+	next = put_name(put_header(to, bytes, CODEC_FIND, 1, correlation_id), topic);
+	bytes_put_i64(bytes_put_i32(next, partition), time_ms);
+	return bytes;
+}
+
 /* ---- answers ---- */
 
 int64_t
@@ -254,6 +270,19 @@ lb_decode_fetched(struct lb_fetched *fetched, const struct lb_answer *answer)
 	if (r.bad || high_watermark < 0 || payload_bytes < 0 || (size_t)payload_bytes != r.left)
 		return LB_BAD_ANSWER;
 	*fetched = (struct lb_fetched){ high_watermark, r.next, r.left };
+	return LB_OK;
+}
+
+enum lb_code
+lb_decode_found(struct lb_found *found, const struct lb_answer *answer)
+{
+	struct bytes_reader r = read_body(answer);
+	int64_t lower = bytes_take_i64(&r);
+	int64_t upper = bytes_take_i64(&r);
+
+	if (r.bad || r.left != 0 || lower < 0 || upper < lower)
+		return LB_BAD_ANSWER;
+	*found = (struct lb_found){ lower, upper };
 	return LB_OK;
 }
 

@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "client/lib/error.h"
 #include "common/clock.h"
@@ -15,6 +16,7 @@ static const int64_t SICK_NS = INT64_C(10) * CLOCK_NS_PER_S;	/* a failed partiti
 static const int64_t IDLE_FIRST_NS = INT64_C(10) * CLOCK_NS_PER_MS;
 static const int64_t IDLE_LONGEST_NS = INT64_C(500) * CLOCK_NS_PER_MS;
 
+enum { CLOCK_SKEW_MS = 500 };		/* the broker's clock may lag by this much at an end time */
 enum { GUESSED_RECORD_BYTES = 64 };	/* when not even its length has arrived */
 
 void
@@ -23,7 +25,8 @@ lb_cursor_init(struct lb_cursor *cursor, const struct lb_subscription_options *o
 {
 	*cursor = (struct lb_cursor){ .options = options, .address = address, .topic = topic, .partition = partition,
 		.fetch_version = 2, .record_format = LB_CRC32C, .next_offset = -1, .stop_offset = INT64_MAX, .high_watermark = -1,
-		.max_bytes = options->max_bytes };
+		.max_bytes = options->max_bytes, .since_ms = -1, .until_ms = -1, .since_offset = -1, .until_offset = -1,
+		.left_ms = INT64_MAX };
 	lb_backoff_init(&cursor->sick, seed);
 }
 
@@ -31,7 +34,11 @@ enum lb_question
 lb_cursor_wants(const struct lb_cursor *cursor)
 {
 	if (cursor->state == LB_CURSOR_FETCHING)
-		return LB_ASK_FETCH;
+		return cursor->left_ms > 0 ? LB_ASK_FETCH : LB_ASK_FIND;
+	/* Also with only an end time, so that an older broker fails at the start. */
+	if (cursor->state == LB_CURSOR_UNPLACED && cursor->partition >= 0 && cursor->since_offset < 0 &&
+	    (cursor->since_ms >= 0 || cursor->until_ms >= 0))
+		return LB_ASK_FIND;
 	return cursor->state == LB_CURSOR_UNPLACED || cursor->state == LB_CURSOR_MISPLACED ? LB_ASK_METADATA : LB_ASK_NOTHING;
 }
 
@@ -61,7 +68,7 @@ lb_cursor_fetch(const struct lb_cursor *cursor, struct lb_fetch *fetch)
 	bool waits = cursor->fetch_version >= 2 && cursor->high_watermark < cursor->stop_offset && !lb_cursor_waits(cursor);
 
 	*fetch = (struct lb_fetch){ .topic = cursor->topic, .partition = cursor->partition, .offset = cursor->next_offset,
-		.max_bytes = cursor->max_bytes, .max_wait_ms = waits ? cursor->options->max_wait_ms : 0,
+		.max_bytes = cursor->max_bytes, .max_wait_ms = waits ? (int32_t)MIN(cursor->options->max_wait_ms, cursor->left_ms) : 0,
 		.min_bytes = waits ? cursor->options->min_bytes : 0 };
 	if (lb_cursor_compares(cursor)) {
 		fetch->offset = cursor->last.offset;
@@ -100,9 +107,15 @@ describe_refusal(struct lb_cursor *cursor, enum lb_question asked, int code, con
 	}
 	if (asked == LB_ASK_FETCH)
 		snprintf(place, sizeof(place), "/%d at offset %" PRId64, (int)cursor->partition, cursor->next_offset);
-	lb_error_explain(reason, sizeof(reason), cursor->address, code);
+	else if (asked == LB_ASK_FIND)
+		snprintf(place, sizeof(place), "/%d", (int)cursor->partition);
+	if (asked == LB_ASK_FIND && code == LB_UNSUPPORTED_VERSION)
+		snprintf(reason, sizeof(reason), "the broker at %.130s is too old to read by time (%s); upgrade it, or use offsets",
+		    cursor->address, lb_code_name(code));
+	else
+		lb_error_explain(reason, sizeof(reason), cursor->address, code);
 	lb_error_set(&cursor->error, code, cursor->topic, cursor->partition, cursor->next_offset, "%s of %s%s: %s%s",
-	    asked == LB_ASK_FETCH ? "FETCH" : "METADATA", cursor->topic, place, reason, for_long);
+	    asked == LB_ASK_FETCH ? "FETCH" : asked == LB_ASK_FIND ? "FIND" : "METADATA", cursor->topic, place, reason, for_long);
 }
 
 /* The broker's last word. */
@@ -141,6 +154,40 @@ go_on_from(struct lb_cursor *cursor, int64_t offset)
 {
 	cursor->next_offset = offset;
 	cursor->state = offset >= cursor->stop_offset && !lb_cursor_compares(cursor) ? LB_CURSOR_ENDED : LB_CURSOR_FETCHING;
+}
+
+/* ---- FIND ---- */
+
+void
+lb_cursor_set_clock(struct lb_cursor *cursor, int64_t wall_ms)
+{
+	if (cursor->until_offset < 0)
+		cursor->left_ms = MIN(cursor->until_ms, INT64_MAX / 2) + CLOCK_SKEW_MS - wall_ms;
+}
+
+int64_t
+lb_cursor_find_ms(const struct lb_cursor *cursor)
+{
+	return cursor->state == LB_CURSOR_UNPLACED ? MAX(cursor->since_ms, 0) : cursor->until_ms;
+}
+
+void
+lb_cursor_take_bounds(struct lb_cursor *cursor, const struct lb_found *found)
+{
+	if (lb_cursor_wants(cursor) != LB_ASK_FIND)
+		return;
+	end_retries(cursor);
+	if (cursor->state == LB_CURSOR_UNPLACED) {
+		cursor->since_offset = found->lower;
+		return;
+	}
+	cursor->left_ms = INT64_MAX;
+	cursor->until_offset = found->upper;
+	cursor->stop_offset = MIN(cursor->stop_offset, found->upper);
+	cursor->high_watermark = MAX(cursor->high_watermark, found->upper);
+	/* An unreported gap may reach the new stop, so it is judged again. */
+	go_on_from(cursor, cursor->next_offset - cursor->skipped);
+	cursor->skipped = 0;
 }
 
 /* ---- METADATA ---- */
@@ -201,6 +248,8 @@ start_offset(const struct lb_cursor *cursor, const struct lb_partition_metadata 
 {
 	int64_t offset = cursor->options->start_offset;
 
+	if (cursor->since_ms >= 0)
+		return MIN(cursor->since_offset, found->high_watermark);
 	switch (start) {
 	case LB_START_LATEST:
 		return found->high_watermark;
@@ -226,7 +275,7 @@ lb_cursor_place(struct lb_cursor *cursor, const struct lb_partition_metadata *fo
 		cursor->stop_offset = found->high_watermark;
 	else if (cursor->options->stop == LB_STOP_AT_OFFSET)
 		cursor->stop_offset = cursor->options->stop_offset;
-	cursor->loose = kept_offset < 0 && (start == LB_START_EARLIEST || start == LB_START_BEFORE_END);
+	cursor->loose = kept_offset < 0 && (cursor->since_ms >= 0 || start == LB_START_EARLIEST || start == LB_START_BEFORE_END);
 	cursor->next_offset = kept_offset >= 0 ? kept_offset : start_offset(cursor, found, start);
 	if (settle(cursor, found))
 		go_on_from(cursor, cursor->next_offset);

@@ -15,6 +15,8 @@
  *   ENDED      | -                          | -                         | -
  *   FAILED     | -                          | -                         | -
  *
+ * With times, UNPLACED begins with a FIND, and FETCHING asks another one when the end time has passed.
+ *
  * A seek leads from everywhere but UNPLACED to FETCHING (ENDED behind the stop). "-": an answer to a question of before; ignored.
  */
 #ifndef CLIENT_LIB_CURSOR_H
@@ -25,7 +27,7 @@
 
 enum lb_cursor_state { LB_CURSOR_UNPLACED, LB_CURSOR_FETCHING, LB_CURSOR_MISPLACED, LB_CURSOR_ENDED, LB_CURSOR_FAILED };
 
-enum lb_question { LB_ASK_NOTHING, LB_ASK_METADATA, LB_ASK_FETCH };
+enum lb_question { LB_ASK_NOTHING, LB_ASK_METADATA, LB_ASK_FETCH, LB_ASK_FIND };
 
 struct lb_cursor {
 	const struct lb_subscription_options *options;
@@ -38,6 +40,10 @@ struct lb_cursor {
 	int64_t next_offset;	/* to ask for; -1 = UNPLACED */
 	int64_t stop_offset;	/* INT64_MAX = never */
 	int64_t high_watermark;	/* the last that was told; -1 = none */
+	int64_t since_ms, until_ms;	/* -1 = none */
+	int64_t since_offset;	/* from the first FIND; -1 = not answered yet */
+	int64_t until_offset;	/* from the second; likewise */
+	int64_t left_ms;	/* until the second is due; INT64_MAX = never */
 	int64_t skipped;	/* records passed over, which the next batch tells */
 	bool loose;		/* the start is the log start, and nothing has been read yet: it moves with the log start */
 	int32_t max_bytes;	/* of the next FETCH */
@@ -58,6 +64,11 @@ void lb_cursor_init(struct lb_cursor *cursor, const struct lb_subscription_optio
 
 enum lb_question lb_cursor_wants(const struct lb_cursor *cursor);
 void lb_cursor_fetch(const struct lb_cursor *cursor, struct lb_fetch *fetch);
+/* Passes the wall clock to a cursor that has an end time. No question may be out. */
+void lb_cursor_set_clock(struct lb_cursor *cursor, int64_t wall_ms);
+/* The time that the next FIND asks for, and its answer. */
+int64_t lb_cursor_find_ms(const struct lb_cursor *cursor);
+void lb_cursor_take_bounds(struct lb_cursor *cursor, const struct lb_found *found);
 /* True if the next FETCH only reads the last record again, to compare it with its fingerprint. */
 bool lb_cursor_compares(const struct lb_cursor *cursor);
 /* True while the cursor retries after STORAGE_FAILURE. */

@@ -120,6 +120,9 @@ size_t lb_encode_fetch(void *to, size_t capacity_bytes, int16_t version, int32_t
 /* topic_count 0: all topics. version 1 to 3; 3 also asks for the closing frame (lb_decode_closing). */
 size_t lb_encode_metadata(void *to, size_t capacity_bytes, int16_t version, int32_t correlation_id,
     const char *const *topics, size_t topic_count);
+/* time_ms: since 1970, not negative. */
+size_t lb_encode_find(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition,
+    int64_t time_ms);
 
 /* An answer; body points into what it was read from. error_code other than 0: no body. */
 struct lb_answer {
@@ -156,6 +159,12 @@ struct lb_fetched {
 	size_t payload_bytes;
 };
 
+/* Two offsets that enclose a time. Start reading at the lower one, or stop before the upper one, to miss no record. */
+struct lb_found {
+	int64_t lower;		/* records below it were appended before the time */
+	int64_t upper;		/* records from here up to the high watermark were appended after it */
+};
+
 struct lb_partition_metadata {
 	int32_t partition;
 	int32_t group;		/* the worker that owns it; -1 from a broker that knows only METADATA v1 */
@@ -183,6 +192,7 @@ struct lb_metadata {
  */
 enum lb_code lb_decode_produced(struct lb_produced *produced, const struct lb_answer *answer);
 enum lb_code lb_decode_fetched(struct lb_fetched *fetched, const struct lb_answer *answer);
+enum lb_code lb_decode_found(struct lb_found *found, const struct lb_answer *answer);
 enum lb_code lb_decode_metadata(struct lb_metadata **metadata, int16_t version, const struct lb_answer *answer);
 void lb_metadata_free(struct lb_metadata *metadata);
 /* NULL: not in it. */
@@ -337,6 +347,14 @@ enum lb_code lb_connection_describe(struct lb_connection *connection, const char
     struct lb_metadata **metadata, struct lb_error *error);
 enum lb_code lb_connection_submit_describe(struct lb_connection *connection, const char *const *topics, size_t topic_count,
     lb_metadata_cb *done, void *context, struct lb_error *error);
+
+/* Finds the offsets around time_ms (since 1970, by the broker's clock). An older broker gives LB_UNSUPPORTED_VERSION. */
+typedef void lb_found_cb(void *context, const struct lb_found *found, const struct lb_error *error);
+
+enum lb_code lb_connection_find(struct lb_connection *connection, const char *topic, int32_t partition, int64_t time_ms,
+    struct lb_found *found, struct lb_error *error);
+enum lb_code lb_connection_submit_find(struct lb_connection *connection, const char *topic, int32_t partition, int64_t time_ms,
+    lb_found_cb *done, void *context, struct lb_error *error);
 
 /* ---- producer ---- */
 
@@ -601,6 +619,16 @@ enum lb_code lb_subscription_open(struct lb_subscription **subscription, const c
 /* NULL is allowed. A batch that is with the handler, or out by lb_subscription_next, is not saved. */
 void lb_subscription_free(struct lb_subscription *subscription);
 struct lb_source *lb_subscription_source(struct lb_subscription *subscription);
+
+/*
+ * Reads the records appended from since_ms to until_ms (since 1970; -1: no limit), and up to a second more at each end.
+ * Call it directly after lb_subscription_open. since_ms replaces options.start, so a checkpoint takes precedence; if it
+ * is in the future, reading starts at the high watermark. A partition ends at until_ms or at options.stop, whichever comes
+ * first. This machine's clock decides when until_ms has passed. An older broker stops the subscription with
+ * LB_UNSUPPORTED_VERSION.
+ */
+enum lb_code lb_subscription_set_times(struct lb_subscription *subscription, int64_t since_ms, int64_t until_ms,
+    struct lb_error *error);
 
 /*
  * Without a handler: the next batch, waited for at most timeout_ms. It is valid until the next call on the subscription; the next

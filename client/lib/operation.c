@@ -119,8 +119,9 @@ describe_records(const uint8_t *body, int16_t key, struct lb_error *error)
 	const uint8_t *partition = copy_topic(error, body);
 
 	error->partition = bytes_get_i32(partition);
-	if (key == CODEC_PRODUCE) {
-		snprintf(error->text, sizeof(error->text), "PRODUCE to %s/%d", error->topic, error->partition);
+	if (key != CODEC_FETCH) {
+		snprintf(error->text, sizeof(error->text), "%s %s/%d", key == CODEC_FIND ? "FIND in" : "PRODUCE to",
+		    error->topic, error->partition);
 		return;
 	}
 	error->offset = bytes_get_i64(partition + 4);

@@ -24,6 +24,8 @@ lb_placing_add(struct lb_subscription *subscription, int32_t partition)
 	lb_reader_init(reader, &subscription->setting, partition, subscription->reader_count == 0);
 	reader->start = subscription->placed ? LB_START_EARLIEST : subscription->options.start;
 	subscription->readers[subscription->reader_count++] = reader;
+	reader->cursor.since_ms = subscription->readers[0]->cursor.since_ms;
+	reader->cursor.until_ms = subscription->readers[0]->cursor.until_ms;
 	return reader;
 }
 
@@ -120,7 +122,8 @@ place(struct lb_subscription *subscription, const struct lb_metadata *metadata, 
 		struct lb_reader *reader = subscription->readers[i];
 		int64_t kept_offset;
 
-		if (reader->cursor.state != LB_CURSOR_UNPLACED || !check_ends(&reader->cursor, topic))
+		if (reader->cursor.state != LB_CURSOR_UNPLACED || !check_ends(&reader->cursor, topic) ||
+		    lb_cursor_wants(&reader->cursor) == LB_ASK_FIND)
 			continue;
 		reader->cursor.record_format = topic->record_format;
 		reader->cursor.fetch_version = metadata->version > 1 ? 2 : 1;

@@ -215,6 +215,23 @@ on_fetched(void *context, const struct lb_answer *answer, const struct lb_error 
 		keep_batch(reader, &batch);
 }
 
+static void
+on_found(void *context, const struct lb_found *found, const struct lb_error *error)
+{
+	struct lb_reader *reader = context;
+
+	if (!note_answer(reader, error))
+		return;
+	note_service(reader);
+	if (error == NULL) {
+		lb_cursor_take_bounds(&reader->cursor, found);
+		return;
+	}
+	if (error->code == LB_STORAGE_FAILURE)
+		reader->look = LB_LOOK_NOW;
+	lb_cursor_refused(&reader->cursor, error->code, clock_now_ns());
+}
+
 /* Passes on what METADATA says about the reader's own partition. */
 static void
 note_partition(struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
@@ -266,7 +283,7 @@ question(const struct lb_reader *reader)
 {
 	enum lb_question wanted = lb_cursor_wants(&reader->cursor);
 
-	return wanted == LB_ASK_FETCH && reader->look == LB_LOOK_NOW ? LB_ASK_METADATA : wanted;
+	return wanted != LB_ASK_NOTHING && reader->look == LB_LOOK_NOW ? LB_ASK_METADATA : wanted;
 }
 
 static bool
@@ -298,10 +315,15 @@ ask(struct lb_reader *reader, int64_t now_ns)
 	/* A late retry is the caller's delay. */
 	if (reader->cursor.sick.wait_ns > 0 && reader->asked_ns < reader->cursor.not_before_ns)
 		reader->cursor.sick_since_ns += now_ns - reader->cursor.not_before_ns;
+	if (reader->cursor.until_ms >= 0)
+		lb_cursor_set_clock(&reader->cursor, clock_wall_ms());
 	reader->asked = question(reader);
 	reader->asked_ns = now_ns;
 	if (reader->asked == LB_ASK_FETCH)
 		code = submit_fetch(reader, &error);
+	else if (reader->asked == LB_ASK_FIND)
+		code = lb_connection_submit_find(reader->connection, reader->setting->topic, reader->cursor.partition,
+		    lb_cursor_find_ms(&reader->cursor), on_found, reader, &error);
 	else
 		code = lb_connection_submit_describe(reader->connection, &reader->setting->topic, 1, on_metadata, reader, &error);
 	if (code != LB_OK) {

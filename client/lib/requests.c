@@ -250,6 +250,56 @@ lb_connection_submit_fetch(struct lb_connection *connection, const struct lb_fet
 	return lb_request_fetch(connection, fetch, false, done, context, error);
 }
 
+/* ---- FIND ---- */
+
+static void
+finish_find(void *context, const struct lb_answer *answer, const struct lb_error *error)
+{
+	struct operation *operation = context;
+	struct lb_found found;
+	struct lb_error own;
+
+	if (error == NULL && answer->error_code != 0) {
+		explain_answer(operation, answer, &own);
+		error = &own;
+	} else if (error == NULL && lb_decode_found(&found, answer) != LB_OK) {
+		lb_connection_reject(operation->connection, "an answer to a FIND has a wrong size or invalid offsets");
+		lb_operation_describe(operation, LB_BAD_ANSWER, "its answer cannot be read; is this a logbroker port?", &own);
+		error = &own;
+	}
+	operation->user.found(operation->user_context, error == NULL ? &found : NULL, error);
+}
+
+enum lb_code
+lb_request_find(struct lb_connection *connection, const char *topic, int32_t partition, int64_t time_ms, bool unlimited,
+    lb_found_cb *done, void *context, struct lb_error *error)
+{
+	size_t bytes = lb_encode_find(NULL, 0, 0, topic, partition, time_ms);
+	struct operation *operation;
+	enum lb_code code;
+
+	if (!lb_topic_name_valid(topic))
+		return lb_error_no_topic(error, topic);
+	if (bytes == 0)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
+		    "topic %s: a FIND with partition %d and time_ms %lld; both must be at least 0", topic, partition,
+		    (long long)time_ms);
+	if ((code = begin(connection, bytes, unlimited, &operation, error)) != LB_OK)
+		return code;
+	lb_encode_find(operation->frame, bytes, 0, topic, partition, time_ms);
+	operation->user.found = done;
+	return submit(operation, LB_FRAME_QUESTION, finish_find, context, error);
+}
+
+enum lb_code
+lb_connection_submit_find(struct lb_connection *connection, const char *topic, int32_t partition, int64_t time_ms,
+    lb_found_cb *done, void *context, struct lb_error *error)
+{
+	if (done == NULL)
+		return refuse_no_callback(error);
+	return lb_request_find(connection, topic, partition, time_ms, false, done, context, error);
+}
+
 /* ---- METADATA ---- */
 
 static void finish_metadata(void *context, const struct lb_answer *answer, const struct lb_error *error);

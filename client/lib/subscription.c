@@ -351,6 +351,23 @@ lb_subscription_pause(struct lb_subscription *subscription, bool paused)
 }
 
 enum lb_code
+lb_subscription_set_times(struct lb_subscription *subscription, int64_t since_ms, int64_t until_ms, struct lb_error *error)
+{
+	if (subscription == NULL)
+		return refuse_null(__func__, error);
+	if (subscription->placed)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, -1, -1,
+		    "%s: call it directly after lb_subscription_open", __func__);
+	if (since_ms < -1 || until_ms < -1 || (until_ms >= 0 && until_ms < since_ms))
+		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, -1, -1,
+		    "%s: the times must be at least -1, and until_ms not before since_ms", __func__);
+	/* Later readers copy them from the first. */
+	subscription->readers[0]->cursor.since_ms = since_ms;
+	subscription->readers[0]->cursor.until_ms = until_ms;
+	return LB_OK;
+}
+
+enum lb_code
 lb_subscription_expect(struct lb_subscription *subscription, int32_t partition, const struct lb_fingerprint *last,
     struct lb_error *error)
 {

@@ -96,7 +96,10 @@ check_bodies(enum lb_record_format format, int16_t version, const struct lb_answ
 {
 	struct lb_produced produced;
 	struct lb_fetched fetched;
+	struct lb_found found;
 
+	if (lb_decode_found(&found, answer) == LB_OK)
+		require(answer->body_bytes == 16 && found.lower >= 0 && found.upper >= found.lower);
 	if (lb_decode_produced(&produced, answer) == LB_OK)
 		require(produced.base_offset >= 0 && produced.log_end_offset > produced.base_offset);
 	if (lb_decode_fetched(&fetched, answer) == LB_OK) {
