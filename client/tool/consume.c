@@ -398,7 +398,7 @@ judge_stop(const struct consume *consume)
 	}
 	if (reached || !tool_stopped())
 		return TOOL_DONE;
-	if (options->to == OPTIONS_TO_NEVER && options->count == INT64_MAX)
+	if (options->to == OPTIONS_TO_NEVER && options->count == INT64_MAX && options->until_ms < 0)
 		return waiting_report_unread(consume->subscription) ? TOOL_REFUSED : TOOL_DONE;
 	tool_say("%s: interrupted before all requested records were read", consume->topic);
 	return TOOL_PARTLY;
@@ -430,6 +430,19 @@ judge(struct consume *consume, int result)
 	return result == TOOL_DONE ? judge_stop(consume) : result;
 }
 
+/* options.c has checked the times. */
+static void
+set_times(const struct consume *consume)
+{
+	const struct options *options = consume->options;
+
+	if (options->since_ms >= 0 && !checkpoint_is_empty(&consume->progress.checkpoint))
+		tool_say("resuming from %s; --since applies only to partitions without a position there", options->checkpoint);
+	else if (options->since_ms > options->now_ms)
+		tool_say("--since is in the future; starting at the end of %s", consume->topic);
+	lb_subscription_set_times(consume->subscription, options->since_ms, options->until_ms, NULL);
+}
+
 static int
 run(struct consume *consume)
 {
@@ -439,6 +452,7 @@ run(struct consume *consume)
 
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
 		return tool_not_opened(consume->options, &error);
+	set_times(consume);
 	if (consume->options->exec == NULL)
 		put_bracket(consume, "[");
 	result = turn(consume);

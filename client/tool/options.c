@@ -8,7 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/tool/moment.h"
 #include "client/tool/tool.h"
+#include "common/clock.h"
 #include "common/record.h"
 #include "common/units.h"
 
@@ -22,6 +24,7 @@ enum {
 };
 
 static const char not_supported[] = "not supported in this version";
+static const char not_a_moment[] = "must be a time such as 10m (ago), 14:05, '2026-01-31 14:05' or 2026-01-31T14:05:00Z";
 
 /* Digits only, so that no sign, blank or "0x" slips through. Returns 0, or -1. */
 static int
@@ -217,6 +220,20 @@ set_to(struct options *options, const char *value)
 }
 
 static const char *
+set_since(struct options *options, const char *value)
+{
+	options->since_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
+	return options->since_ms < 0 ? not_a_moment : NULL;
+}
+
+static const char *
+set_until(struct options *options, const char *value)
+{
+	options->until_ms = moment_parse(value, options->now_ms, MOMENT_LATER);
+	return options->until_ms < 0 ? not_a_moment : NULL;
+}
+
+static const char *
 set_count(struct options *options, const char *value)
 {
 	if (read_whole_number(value, INT64_MAX - 1, &options->count) != 0 || options->count == 0)
@@ -375,6 +392,8 @@ static const struct option option_table[] = {
 	{ "--from", "WHERE", VERB_RANGED, set_from,
 	    "earliest, latest, checkpoint, an offset, or -N: the last N [earliest; follow: latest]" },
 	{ "--to", "WHERE", VERB_RANGED, set_to, "end (as it is at the start), never, or an offset [end; follow: never]" },
+	{ "--since", "WHEN", VERB_RANGED, set_since, "begin at a time: 10m (ago), 14:05, '2026-01-31 14:05' or ISO 8601" },
+	{ "--until", "WHEN", VERB_RANGED, set_until, "stop at a time; follow waits for it" },
 	{ "--from", "OFFSET", VERB_DUMP, set_from_offset, "begin with the record at OFFSET" },
 	{ "-n", "MAX", VERB_RANGED | VERB_DUMP, set_count, "stop after MAX records" },
 	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, "keep the position in FILE; without --from, begin there" },
@@ -523,6 +542,9 @@ set_defaults(struct options *options)
 		.from = OPTIONS_FROM_EARLIEST,
 		.from_unkept = OPTIONS_FROM_EARLIEST,
 		.to = OPTIONS_TO_END,
+		.since_ms = -1,
+		.until_ms = -1,
+		.now_ms = clock_wall_ms(),
 		.count = INT64_MAX,
 		.max_bytes = 1024 * 1024,
 		.on_gap = LB_GAP_FAIL,
@@ -615,6 +637,10 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return "-o json and -o jsonl write records as JSON; leave out --framing";
 	if (reader && options->framing == FRAMING_JSONL && options->output == OPTIONS_OUTPUT_JSON)
 		return "--framing jsonl and -o json cannot be combined; choose one";
+	if (options->since_ms >= 0 && options->from_given && options->from != OPTIONS_FROM_CHECKPOINT)
+		return "--since and --from cannot be combined; choose one";
+	if (options->until_ms >= 0 && options->until_ms < options->since_ms)
+		return "--until is before --since; 10m means ten minutes ago, and 14:05 means today";
 	if (options->from == OPTIONS_FROM_CHECKPOINT && options->checkpoint == NULL)
 		return "--from checkpoint needs --checkpoint FILE";
 	return NULL;

@@ -47,6 +47,8 @@ struct options {
 	int64_t from_number;		/* with FROM_OFFSET and FROM_LAST, not negative */
 	enum options_to to;
 	int64_t to_offset;		/* with TO_OFFSET */
+	int64_t since_ms, until_ms;	/* since 1970; -1: not given */
+	int64_t now_ms;			/* what both are relative to */
 	int64_t count;			/* records at most; INT64_MAX: not given */
 	int32_t max_bytes;
 	enum lb_gap on_gap;

@@ -350,6 +350,10 @@ answer(struct fake *fake, int peer, struct request *request, struct wire_bytes *
 		wire_put(out, fake->faults.raw, fake->faults.raw_bytes);
 		return false;
 	}
+	if (request->api > WIRE_METADATA) {
+		put_error(out, fake, request->id, WIRE_UNSUPPORTED_VERSION);
+		return true;
+	}
 	if (request->api == WIRE_METADATA) {
 		answer_metadata(fake, request, out);
 		return true;

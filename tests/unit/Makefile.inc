@@ -29,6 +29,8 @@ suites += \
 
 suites += %D%/test_search
 %C%_test_search_LDFLAGS = $(%C%_test_steps_LDFLAGS)
+suites += %D%/test_moment
+%C%_test_moment_SOURCES = %D%/test_moment.c client/tool/moment.c
 
 test_scripts += %D%/headers.sh %D%/layers.sh %D%/portable.sh
 EXTRA_DIST += %D%/byte_order.c

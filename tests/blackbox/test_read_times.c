@@ -1,0 +1,199 @@
+/* FIND, and reading by time with the library and the tool. The broker's clock is faked. */
+#include <logbroker.h>
+#include <signal.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "tests/kit/admin.h"
+#include "tests/kit/fakebroker.h"
+#include "tests/kit/runtool.h"
+#include "tests/kit/session.h"
+#include "tests/kit/subscribing.h"
+
+enum { HOUR_S = 3600, MINUTE_MS = 60000 };
+
+static char address[64];
+static struct run run;
+
+static void
+set_clock_back(int64_t hours)
+{
+	procs_patch_file("clock", 0, &(int64_t){ -hours * HOUR_S }, sizeof(int64_t));
+}
+
+static void
+produce_to_both(char payload)
+{
+	int fd = session_connect();
+
+	for (int partition = 0; partition < 2; partition++)
+		ck_assert_int_eq(wire_produce_one(fd, "t", partition, WIRE_WRITTEN, &payload, 1, NULL), WIRE_OK);
+	close(fd);
+}
+
+/* Each of two partitions gets the records "3", "2" and "1", so many hours ago. */
+static void
+start_broker(void)
+{
+	static char preload[BROKER_PATH_BYTES + 16];
+	static const char *const environment[] = { preload, "WALLCLOCK_FILE=clock", NULL };
+	char library[BROKER_PATH_BYTES];
+
+	broker_build_path("tests/faults/wallclock.so", library, sizeof(library));
+	snprintf(preload, sizeof(preload), "LD_PRELOAD=%s", library);
+	broker_prepare(&broker, &(struct broker_config){ .environment = environment, .topics = "t = 2\n" });
+	ck_assert_int_eq(chdir(broker.directory), 0);
+	procs_write_file("clock", &(int64_t){ -3 * HOUR_S }, sizeof(int64_t));
+	broker_restart(&broker, NULL);
+	snprintf(address, sizeof(address), "127.0.0.1:%d", broker.port);
+	for (int hours = 3; hours > 0; hours--) {
+		produce_to_both((char)('0' + hours));
+		set_clock_back(hours - 1);
+	}
+}
+
+static void
+check_command(const char *command, int code, const char *out, const char *err)
+{
+	run_tool(&run, address, command, "", 0);
+	ck_assert_msg(run.code == code && strcmp(run.out, out) == 0 && strstr(run.err, err) != NULL, "%s: exit %d, '%s', '%s'",
+	    command, run.code, run.out, run.err);
+}
+
+START_TEST(the_tool_reads_a_period)
+{
+	start_broker();
+	check_command("consume t --since 90m", 0, "1\n1\n", "");
+	check_command("consume t --until 150m", 0, "3\n3\n", "");
+	check_command("follow t --since 150m --until 90m", 0, "2\n2\n", "");
+	check_command("consume t/1 --since 1999-01-01 --until 2999-01-01", 0, "3\n2\n1\n", "");
+	check_command("consume t/1 --from 1 --to 2 --until 1m", 0, "2\n", "");
+	check_command("consume t --until 4h", 0, "", "");
+	check_command("consume t --since 2999-01-01", 0, "", "in the future");
+	check_command("consume t --since 10", 2, "", "such as 10m");
+	check_command("consume t --since 1h --from 0", 2, "", "choose one");
+	check_command("consume t --since 1h --until 2h", 2, "", "--until is before --since");
+	check_command("consume t --since 150m --until 90m --checkpoint kept", 0, "2\n2\n", "");
+	check_command("consume t --until 150m --checkpoint kept", 0, "", "");
+	check_command("consume t --since 1m --checkpoint kept", 0, "1\n1\n", "resuming from kept");
+	session_end();
+}
+END_TEST
+
+START_TEST(a_follower_goes_on_before_its_end_time)
+{
+	start_broker();
+	run_start(&run, address, "follow t --since 90m --until 2999-01-01", -1);
+	ck_assert(run_wait_output(&run, 4));
+	produce_to_both('0');
+	ck_assert(run_wait_output(&run, 8));
+	kill(run.pid, SIGTERM);
+	run_end(&run);
+	ck_assert_int_eq(run.code, 7);
+	session_end();
+}
+END_TEST
+
+START_TEST(an_idle_subscription_ends_at_its_time)
+{
+	struct subscribing by;
+	int64_t until_ms;
+
+	start_broker();
+	subscribing_init(&by, true);
+	by.options.max_wait_ms = 2 * SUBSCRIBING_DEADLINE_MS;
+	subscribing_open(&by, address, "t");
+	until_ms = clock_wall_ms() + 300;
+	ck_assert_int_eq(lb_subscription_set_times(by.subscription, 2, 1, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_subscription_set_times(by.subscription, -1, until_ms, NULL), LB_OK);
+	ck_assert_int_eq(subscribing_until_stop(&by), LB_ENDED);
+	ck_assert_int_ge(clock_wall_ms(), until_ms);
+	ck_assert_int_eq(by.records, 6);
+	ck_assert_int_eq(lb_subscription_set_times(by.subscription, -1, -1, NULL), LB_INVALID_ARGUMENT);
+	subscribing_close(&by);
+	session_end();
+}
+END_TEST
+
+static void
+send_find(int fd, int32_t partition, int64_t time_ms)
+{
+	struct wire_bytes frame = { 0 };
+
+	wire_put(&frame, "\0\0\0\27" "\0\4" "\0\1" "\0\0\0\7" "\0\1t", 15);
+	wire_put_i32(&frame, partition);
+	wire_put_i64(&frame, time_ms);
+	session_send(fd, &frame);
+}
+
+START_TEST(concurrent_requests_get_their_own_answers_across_a_replacement)
+{
+	enum { CLIENTS = 4, REQUESTS = CLIENTS * 100 };
+	uint8_t answer[26];
+	int fds[CLIENTS];
+
+	start_broker();
+	broker.workers_may_die = true;
+	session_restart();
+	for (int i = 0; i < CLIENTS; i++)
+		fds[i] = session_connect();
+	for (int i = 0; i < REQUESTS; i++)
+		send_find(fds[i % CLIENTS], i / 50 % 2, clock_wall_ms() - (150 - i % 3 * 60) * MINUTE_MS);
+	admin_run(&broker, "logbroker restart-worker --all >/dev/null");
+	for (int i = 0; i < REQUESTS; i++) {
+		ck_assert_int_eq(wire_receive(fds[i % CLIENTS], answer, sizeof(answer), ADMIN_WAIT_MS), sizeof(answer));
+		ck_assert(wire_get_i64(answer + 10) == i % 3 + 1 && wire_get_i64(answer + 18) == i % 3 + 1);
+	}
+	send_find(fds[0], 0, -1);
+	ck_assert_int_eq(wire_expect(fds[0], 7), WIRE_CORRUPT_REQUEST);
+	ck_assert(broker_wait_metric(&broker, "logbroker_requests_total", "api=\"find\"", REQUESTS + 1, ADMIN_WAIT_MS));
+	session_disconnect(fds, CLIENTS);
+	session_end();
+}
+END_TEST
+
+START_TEST(a_connection_finds_offsets)
+{
+	struct lb_connection *connection;
+	struct lb_error error;
+	struct lb_found found;
+
+	start_broker();
+	ck_assert_int_eq(lb_connection_open(&connection, address, NULL, NULL), LB_OK);
+	ck_assert_int_eq(lb_connection_find(connection, "t", 1, INT64_MAX, &found, NULL), LB_OK);
+	ck_assert(found.lower == 3 && found.upper == 3);
+	ck_assert_int_eq(lb_connection_find(connection, "t", 1, -1, &found, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_connection_find(connection, "t", 2, 0, &found, &error), LB_UNKNOWN_TOPIC_OR_PARTITION);
+	ck_assert_ptr_nonnull(strstr(error.text, "FIND in t/2: "));
+	lb_connection_free(connection);
+	session_end();
+}
+END_TEST
+
+START_TEST(an_older_broker_fails_at_the_start)
+{
+	static struct fake fake;
+
+	fake_start(&fake, 1, true);
+	snprintf(address, sizeof(address), "%s", fake.address);
+	check_command("consume t --since 1h", 3, "", "too old to read by time");
+	check_command("follow t --until 2999-01-01", 3, "", "too old to read by time");
+	fake_stop(&fake);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("read_times");
+	TCase *tests = unit_add_case(suite, "times", 120);
+
+	tcase_add_test(tests, the_tool_reads_a_period);
+	tcase_add_test(tests, a_follower_goes_on_before_its_end_time);
+	tcase_add_test(tests, an_idle_subscription_ends_at_its_time);
+	tcase_add_test(tests, concurrent_requests_get_their_own_answers_across_a_replacement);
+	tcase_add_test(tests, a_connection_finds_offsets);
+	tcase_add_test(tests, an_older_broker_fails_at_the_start);
+	return broker_main(suite);
+}

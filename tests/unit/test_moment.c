@@ -1,0 +1,68 @@
+/* The values of --since and --until, in Central European Time at 00:30 on 1 February 2026. */
+#include <stdlib.h>
+#include <time.h>
+
+#include "client/tool/moment.h"
+#include "tests/kit/unit.h"
+
+static const int64_t NOW_MS = INT64_C(1769902200000);
+
+static const struct {
+	const char *text, *utc;
+	int ms, later_by_s;
+} valid[] = {
+	{ "now", "2026-01-31 23:30:00", 0, 0 },
+	{ "10m", "2026-01-31 23:20:00", 0, 0 },
+	{ "1h30min", "2026-01-31 22:00:00", 0, 0 },
+	{ "99999d", "1970-01-01 00:00:00", 0, 0 },
+	{ "14:05", "2026-02-01 13:05:00", 0, 0 },
+	{ "0:05", "2026-01-31 23:05:00", 0, 0 },
+	{ "14:05:09", "2026-02-01 13:05:09", 0, 0 },
+	{ "2024-02-29", "2024-02-28 23:00:00", 0, 0 },
+	{ "2026-01-31 14:05", "2026-01-31 13:05:00", 0, 0 },
+	{ "2026-07-31T14:05", "2026-07-31 12:05:00", 0, 0 },
+	{ "2026-03-29 02:30", "2026-03-29 00:30:00", 0, 3600 },
+	{ "2026-03-29 03:00", "2026-03-29 01:00:00", 0, 0 },
+	{ "2026-10-25 01:59", "2026-10-24 23:59:00", 0, 0 },
+	{ "2026-10-25 02:30", "2026-10-25 00:30:00", 0, 3600 },
+	{ "2026-01-31T14:05Z", "2026-01-31 14:05:00", 0, 0 },
+	{ "2026-01-31T14:05:09.5+05:30", "2026-01-31 08:35:09", 500, 0 },
+	{ "2026-01-31 14:05:09,123456 -0330", "2026-01-31 17:35:09", 123, 0 },
+	{ "2026-01-31T14:05-08", "2026-01-31 22:05:00", 0, 0 },
+	{ "1969-01-01", "1970-01-01 00:00:00", 0, 0 },
+};
+
+static const char *const invalid[] = { "", "10", "2026", "-10m", "24:00", "14:60", "14:5", "14:05:", "14:05:09.", "14:05Z",
+	"2026-02-29", "2026-00-10", "2026-13-01", "2026-01-00", "2026-01-31T", "2026-01-31Z", "2026-01-31 14", "2026-01-31 14:05 CET",
+	"2026-01-31T14:05+1", "2026-01-31T14:05+01:", "2026-01-31T14:05Zx" };
+
+START_TEST(a_time_has_its_meaning)
+{
+	int64_t ms = moment_parse(valid[_i].text, NOW_MS, MOMENT_EARLIER);
+	char utc[32];
+
+	strftime(utc, sizeof(utc), "%F %T", gmtime(&(time_t){ ms / 1000 }));
+	ck_assert_str_eq(utc, valid[_i].utc);
+	ck_assert_int_eq(ms - ms / 1000 * 1000, valid[_i].ms);
+	ck_assert_int_eq(moment_parse(valid[_i].text, NOW_MS, MOMENT_LATER), ms + valid[_i].later_by_s * 1000);
+}
+END_TEST
+
+START_TEST(other_text_is_refused)
+{
+	for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
+		ck_assert_msg(moment_parse(invalid[i], NOW_MS, MOMENT_EARLIER) == -1, "'%s' is accepted", invalid[i]);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("moment");
+	TCase *tests = unit_add_case(suite, "moment", UNIT_TIMEOUT_S);
+
+	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
+	tcase_add_loop_test(tests, a_time_has_its_meaning, 0, sizeof(valid) / sizeof(valid[0]));
+	tcase_add_test(tests, other_text_is_refused);
+	return unit_run(suite);
+}
