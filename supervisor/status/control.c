@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "supervisor/status/page.h"
 #include "supervisor/status/pages.h"
+#include "supervisor/status/paths.h"
 #include "supervisor/status/status.h"
 
 /* Somebody waits for a sign of life of every worker. */
@@ -309,6 +310,15 @@ begin_check(void *context, struct http_request *request, int64_t number)
 	on_look(-1, 0, control);
 }
 
+static void
+report_paths(void *context, struct http_request *request, int64_t number)
+{
+	const struct control *control = context;
+
+	(void)number;
+	paths_answer(control->status, control->reloading->reload->path, request);
+}
+
 /* ---- the whole ---- */
 
 struct control *
@@ -347,6 +357,7 @@ control_calls(void)
 		{ "/workers/restart", true, restart_all },
 		{ "/reload", true, reload },
 		{ "/check", false, begin_check },
+		{ "/paths", false, report_paths },
 		{ NULL, false, NULL },
 	};
 

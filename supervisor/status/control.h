@@ -32,6 +32,8 @@ void control_free(struct control *control);
  *   GET /check                                     what /healthz says, as soon as each serving worker's loop has turned
  *                                                  once more; or when CONTROL_CHECK_MS (or ?within_ms=N) are over, or
  *                                                  something else is wrong
+ *
+ *   GET /paths                                     see paths.h
  */
 const struct http_call *control_calls(void);
 

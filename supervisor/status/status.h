@@ -19,7 +19,8 @@ struct status {
 	const struct topics *topics;
 	const struct boards *boards;
 	const struct pending *pending;
-	int data_descriptor;		/* of a file in the data directory */
+	const char *data_dir;		/* absolute */
+	int data_descriptor;		/* of the lock file in the data directory */
 	/* the module's own */
 	struct pages_worker *workers;
 	const struct board **board_list;

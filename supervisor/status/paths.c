@@ -1,0 +1,62 @@
+/* See paths.h. logsupervisor(8) describes the lines. */
+#include "supervisor/status/paths.h"
+
+#include <event2/buffer.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "supervisor/status/counters.h"
+#include "supervisor/status/page.h"
+
+/* Leaves out a path that is unknown or does not fit on one line. */
+static void
+put_path(struct page *page, const char *key, const char *path)
+{
+	if (path == NULL || strchr(path, '\n') != NULL)
+		return;
+	page_print(page, "%s ", key);
+	page_put_text(page, path);
+	page_put_text(page, "\n");
+}
+
+static void
+put_topic(struct page *page, const struct pages_view *view, const struct topic *topic)
+{
+	for (int32_t i = 0; i < topic->partition_count; i++) {
+		struct counters_slot slot;
+
+		counters_read_slot(view, topic, i, &slot);
+		if (slot.state != BOARD_OPEN && slot.state != BOARD_FAILED)
+			slot.log_start = slot.durable_end = -1;
+		page_print(page, "log %s-%d %" PRId64 " %" PRId64 "\n", topic->name, (int)i, slot.log_start, slot.durable_end);
+	}
+}
+
+void
+paths_answer(struct status *status, const char *config, struct http_request *request)
+{
+	struct page page = { .to = evbuffer_new() };
+	struct pages_view view;
+	char absolute[PATH_MAX];
+	struct stat lock;
+
+	if (page.to == NULL) {
+		http_answer_text(request, 503, "no memory");
+		return;
+	}
+	status_collect(status, &view);
+	put_path(&page, "config", realpath(config, absolute));
+	put_path(&page, "data_dir", status->data_dir);
+	if (fstat(status->data_descriptor, &lock) == 0)
+		page_print(&page, "lock_inode %ju\n", (uintmax_t)lock.st_ino);
+	for (int32_t i = 0; i < view.topics->count; i++)
+		put_topic(&page, &view, &view.topics->list[i]);
+	if (page_end(&page) == 0)
+		http_answer(request, 200, "text/plain; charset=utf-8", page.to);
+	else
+		http_answer_text(request, 503, "no memory");
+	evbuffer_free(page.to);
+}
