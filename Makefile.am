@@ -42,6 +42,7 @@ include worker/loop/Makefile.inc
 include client/lib/Makefile.inc
 include client/tool/Makefile.inc
 include client/offline/Makefile.inc
+include client/backup/Makefile.inc
 include man/Makefile.inc
 include tests/Makefile.inc
 include client/examples/Makefile.inc

@@ -123,6 +123,13 @@ crc32c(const void *data, size_t size)
 }
 
 uint32_t
+crc32c_extend(uint32_t sum, const void *data, size_t size)
+{
+	pthread_once(&once, prepare);
+	return ~(have_instruction ? update_by_instruction : update_by_table)(~sum, data, size);
+}
+
+uint32_t
 crc32c_copy(void *to, const void *from, size_t size)
 {
 	pthread_once(&once, prepare);

@@ -11,6 +11,9 @@
 /* The sum of `size` bytes. Any thread. */
 uint32_t crc32c(const void *data, size_t size);
 
+/* The sum of earlier bytes, whose sum is `sum` (0 for none), followed by these. Any thread. */
+uint32_t crc32c_extend(uint32_t sum, const void *data, size_t size);
+
 /* Copies `size` bytes and returns their sum: one pass over the data. The areas must not overlap. Any thread. */
 uint32_t crc32c_copy(void *to, const void *from, size_t size);
 

@@ -120,7 +120,9 @@ lock_take(struct lock *lock, const char *data_dir)
 		return LOCK_FAILED;
 	fd = lockfile_open(lock->data_dir, O_RDWR | O_CREAT, path);
 	if (fd < 0) {
-		log_error("cannot open %s/lock: %s%s", lock->data_dir, strerror(errno), sandbox_advice(lock->data_dir, errno));
+		log_error("cannot open %s/lock: %s%s", lock->data_dir, strerror(errno), errno == EISDIR ?
+		    "; logbroker restore has not finished here; if it was interrupted, empty the directory and restore again" :
+		    sandbox_advice(lock->data_dir, errno));
 		return LOCK_FAILED;
 	}
 	if (lockfile_lock(fd) != 0) {

@@ -70,6 +70,12 @@ static const struct verb verbs[] = {
 	{ "reload", "", "reload broker.ini and report the result",
 	    "  logsupervisor -t -f /etc/logbroker/broker.ini && logbroker reload\n",
 	    VERB_RELOAD, 0, 0, verb_reload },
+	{ "backup", "DEST", "copy a running broker's logs and broker.ini, or update the copy",
+	    "  logbroker backup /backup/logbroker\n",
+	    VERB_BACKUP, 1, 1, verb_backup },
+	{ "restore", "DEST DATA_DIR", "verify a backup and copy it into an empty data directory",
+	    "  logbroker restore /backup/logbroker /var/lib/logbroker\n",
+	    VERB_RESTORE, 2, 2, verb_restore },
 	{ .name = "bench" },
 	{ .name = NULL },
 };
@@ -82,8 +88,8 @@ print_program_help(void)
 		if (verb->run != NULL)
 			printf("  %-14s %-17s %s\n", verb->name, verb->operands, verb->summary);
 	}
-	printf("\nCommon options (status, restart-worker and reload use --control instead of -b;\n"
-	    "dump, verify and repair take neither, and no --timeout):\n");
+	printf("\nCommon options (backup, status, restart-worker and reload use --control instead of -b;\n"
+	    "dump, verify, repair and restore take neither, and no --timeout):\n");
 	options_print(NULL);
 	printf("\nSee logbroker VERB -h for one verb, and man logbroker for the manual.\n");
 }

@@ -413,7 +413,7 @@ static const struct option option_table[] = {
 	{ "--check", NULL, VERB_STATUS, set_check, "for monitoring: print ok, or print the problem and exit with 3" },
 	{ "--all", NULL, VERB_RESTART_WORKER, set_all, "all workers, one after the other" },
 	{ "-b", "ADDR", VERB_ONLINE, set_address, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
-	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS, set_timeout, "give up after TIME without progress [30s]" },
+	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_BACKUP, set_timeout, "give up after TIME without progress [30s]" },
 	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, "stop waiting after TIME; the broker continues the operation [2min]" },
 	{ "-o", "FORMAT", VERB_ALL, set_output, "text, json or jsonl [text]" },
 	{ "--control", "PATH", VERB_CONTROL, set_control,
@@ -610,7 +610,7 @@ static const char *
 find_contradiction(const struct verb *verb, const struct options *options)
 {
 	int placements = (options->partition >= 0) + (options->key != NULL) + (options->key_delimiter != NULL);
-	bool offline = (verb->bit & VERB_OFFLINE) != 0, reader = (verb->bit & VERB_READERS) != 0;
+	bool offline = (verb->bit & (VERB_OFFLINE | VERB_RESTORE)) != 0, reader = (verb->bit & VERB_READERS) != 0;
 	bool text = options->output == OPTIONS_OUTPUT_TEXT;
 
 	if (placements > 1)
@@ -624,7 +624,7 @@ find_contradiction(const struct verb *verb, const struct options *options)
 	if (offline && (options->address != NULL || options->timeout_ms != 0))
 		return "-b and --timeout do not apply to a verb that reads files";
 	if (options->control != NULL && (verb->bit & VERB_CONTROL) == 0)
-		return "--control is for status, restart-worker and reload only";
+		return "--control is for backup, status, restart-worker and reload only";
 	if ((verb->bit & VERB_CONTROL) != 0 && options->address != NULL)
 		return "this verb talks to the broker's control socket: --control PATH instead of -b";
 	if (options->watch && options->check)

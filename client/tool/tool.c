@@ -17,6 +17,35 @@
 static int stop_fd = -1;
 static volatile sig_atomic_t stop_wanted, child_pid;
 static _Atomic int64_t stop_since_ns;
+static bool progress_shown;
+
+void
+tool_show_progress(const char *format, ...)
+{
+	static int64_t due_ns;
+	int64_t now_ns = clock_now_ns();
+	char line[68];	/* with the prefix, it fits 80 columns */
+	va_list arguments;
+
+	if (now_ns < due_ns)
+		return;
+	due_ns = now_ns + CLOCK_NS_PER_S / 4;
+	va_start(arguments, format);
+	vsnprintf(line, sizeof(line), format, arguments);
+	va_end(arguments);
+	progress_shown = isatty(STDERR_FILENO);
+	if (progress_shown)
+		fprintf(stderr, "\r\033[Klogbroker: %s", line);
+}
+
+void
+tool_clear_progress(void)
+{
+	if (!progress_shown)
+		return;
+	fputs("\r\033[K", stderr);
+	progress_shown = false;
+}
 
 void
 tool_say(const char *format, ...)
@@ -32,6 +61,7 @@ tool_say(const char *format, ...)
 	va_end(arguments);
 	used += (size_t)n < room ? n : (int)room - 1;
 	line[used++] = '\n';
+	tool_clear_progress();
 	if (write(STDERR_FILENO, line, (size_t)used) < 0)
 		return;		/* nobody is left to be told */
 }

@@ -29,6 +29,9 @@ enum tool_exit {
 
 /* "logbroker: text" and a newline on stderr, in one write. */
 void tool_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Shows a line on stderr if that is a terminal, a few times a second at most. The next line or message replaces it. */
+void tool_show_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void tool_clear_progress(void);
 const char *tool_plural(int64_t count);	/* "s", or "" for 1 */
 
 /* The exit code of what failed with an enum lb_code, or a broker's error, and has nothing else to tell. */
@@ -66,5 +69,7 @@ int verb_repair(const struct options *options);
 int verb_status(const struct options *options);
 int verb_restart_worker(const struct options *options);
 int verb_reload(const struct options *options);
+int verb_backup(const struct options *options);
+int verb_restore(const struct options *options);
 
 #endif

@@ -14,6 +14,9 @@ suites += \
 %C%_test_lib_producer_broker_SOURCES = %D%/test_lib_producer_broker.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_misfortune_SOURCES = %D%/test_lib_misfortune.c tests/kit/allocations.h tests/kit/allocations.c
 
+suites += %D%/test_backup %D%/test_backup_system %D%/test_restore
+EXTRA_DIST += %D%/backup_script.h
+
 test_helpers += %D%/conformance %D%/fake_worker
 %C%_conformance_LDADD = liblogbroker.la
 %C%_fake_worker_LDADD = libcommon.a

@@ -47,6 +47,8 @@ serve_orders(int fd)
 		order[n] = '\0';
 		if (strcmp(order, "stop") == 0)
 			broker_stop(&broker);
+		else if (strcmp(order, "reloads") == 0)
+			broker.workers_may_die = true;
 		else
 			broker_restart(&broker, NULL);
 		ck_assert_int_eq(write(fd, "\n", 1), 1);

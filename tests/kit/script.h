@@ -5,6 +5,7 @@
  *   await COMMAND...   repeats the command until it succeeds
  *   positions          prints the offsets in the checkpoint file "cp", one per line
  *   broker stop|start  stops or starts the broker, whose logs are in "data"
+ *   broker reloads     announces that the script will replace the worker
  */
 #ifndef TESTS_SCRIPT_H
 #define TESTS_SCRIPT_H

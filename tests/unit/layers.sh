@@ -23,6 +23,7 @@ declare -A may_include=(
 	[client/lib]='logbroker|event2/'
 	[client/tool]='logbroker.h'
 	[client/offline]='worker/(storage|recovery)/|client/tool/(options|output|text|tool).h'
+	[client/backup]='worker/storage/|client/tool/(control|options|output|tool).h'
 	[client/examples]='logbroker|event2/'
 )
 

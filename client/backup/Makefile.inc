@@ -1,0 +1,4 @@
+# backup and restore.
+logbroker_SOURCES += \
+	%D%/backup.c %D%/catalog.c %D%/catalog.h %D%/copy.c %D%/copy.h %D%/destination.c %D%/destination.h %D%/folder.c \
+	%D%/folder.h %D%/restore.c %D%/snapshot.c %D%/snapshot.h %D%/summary.c %D%/summary.h

@@ -1,0 +1,26 @@
+/* Copies and sums the bytes of one file, and shows progress on a terminal. Results are reported, and are an enum tool_exit. */
+#ifndef CLIENT_COPY_H
+#define CLIENT_COPY_H
+
+#include <stdint.h>
+
+#include "client/backup/folder.h"
+
+struct copy {
+	const struct folder *folder;	/* of the source, for messages */
+	const char *name;
+	int fd;
+	int64_t position;		/* how far the source was read */
+	uint32_t sum;			/* of the bytes before it */
+};
+
+/* Reads on up to the position `end`. TOOL_CORRUPTION: the source is shorter or unreadable. */
+int copy_read(struct copy *copy, int64_t end);
+
+/*
+ * The same, and writes the bytes at the same positions of the file `name`, which then ends at `end`. From position 0, it
+ * creates the file. Does not flush. TOOL_INTERNAL: writing failed.
+ */
+int copy_write(struct copy *copy, int64_t end, const struct folder *to, const char *name, int64_t modified_ns);
+
+#endif

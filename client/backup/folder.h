@@ -1,0 +1,28 @@
+/* An open directory, with its path for messages. Functions that return int report their errors and return an enum tool_exit. */
+#ifndef CLIENT_FOLDER_H
+#define CLIENT_FOLDER_H
+
+#include <dirent.h>
+#include <limits.h>
+
+enum { FOLDER_MODE = 0750 };
+
+struct folder {
+	int fd;		/* -1: not open */
+	char path[PATH_MAX];
+};
+
+/* `parent` may be NULL. `flags` may have O_CREAT and O_NOFOLLOW. */
+int folder_open(struct folder *folder, const struct folder *parent, const char *name, int flags);
+void folder_close(struct folder *folder);
+
+/* Reports "cannot ACTION PATH/NAME" with errno. */
+int folder_fail(const struct folder *folder, const char *action, const char *name);
+
+/* Opens a subdirectory or "." for readdir, without following a link. Returns NULL with errno. */
+DIR *folder_list(const struct folder *folder, const char *name);
+
+/* Fails with "PATH is not empty" and `advice` if there is any entry besides lost+found and `allowed`. */
+int folder_expect_empty(const struct folder *folder, const char *allowed, const char *advice);
+
+#endif

@@ -1,0 +1,78 @@
+/* What a backup copies, and what it refuses to replace. */
+#include "tests/blackbox/backup_script.h"
+
+static const struct script scripts[] = {
+	{ "later runs copy only new records, also after a restore", SMALL_SEGMENTS
+	    "put 1 25; try lb backup b; put 26 27; try lb backup b; try lb backup b\n"
+	    "switch b; holds 1 27; put 28 30; lb backup -o jsonl b; head -1 out; lb restore -o json b r; tr -cd '[{}]\\n' <out",
+	    "t/0: start 0, end 25, 2500 bytes copied\nexit 0\nt/0: start 0, end 27, 200 bytes copied\nexit 0\n"
+	    "t/0: start 0, end 27, 0 bytes copied\nexit 0\nok\n"
+	    "{\"topic\":\"t\",\"partition\":0,\"log_start\":0,\"log_end\":30,\"copied_bytes\":300}\n[{}{}{}]\n",
+	    NULL },
+	{ "records that are not durable and unused space stay out", SETUP
+	    "configure 'flush_interval = off' 'write_mode = mapped'; put 1 3; echo later | logbroker produce t\n"
+	    "try lb backup b",
+	    "t/0: start 0, end 3, 300 bytes copied\nexit 0\n", NULL },
+	{ "retention that overtakes the copy moves the start", SMALL_SEGMENTS
+	    "put 1 45; echo 'retention_bytes = 2000' >>broker.ini\n"
+	    "try at \"write $first\" 'logbroker reload; while [ -e data/t-0/*20.log ]; do sleep 0.02; done' backup b\n"
+	    "ls b/t-0 | grep -c log; switch b; holds 31 45",
+	    "t/0: start 30, end 45, 2500 bytes copied\nexit 0\n2\nok\n",
+	    "t-0: retention overtook the copy; the backup starts at offset 30 instead of 0" },
+	{ "another broker's backup stays unchanged", SETUP
+	    "put 1 3; lb backup b; cp -a b saved; broker stop; rm -r data; broker start; put 1 5\n"
+	    "try lb backup b; diff -r b saved",
+	    "exit 8\n", "b holds another broker's backup" },
+	{ "a new log replaces the copy only on request", SETUP
+	    "put 1 3; lb backup b; broker stop; rm -r data/t-0; broker start; put 1 5\n"
+	    "try lb backup b; rm -r b/t-0; try lb backup b",
+	    "t/0: start 0, end 3, 0 bytes copied\nexit 8\nt/0: start 0, end 5, 500 bytes copied\nexit 0\n",
+	    "remove b/t-0 to give up the old copy" },
+	{ "a log that was set back does not replace newer records", SMALL_SEGMENTS
+	    "put 1 3; lb backup a; put 4 5; lb backup b; put 6 15; lb backup c; switch a; try lb backup b\n"
+	    "put 104 105; try lb backup b; put 106 107; try lb backup b\n"
+	    "switch b; put 6 15; try lb backup c; holds 1 15",
+	    "t/0: start 0, end 5, 0 bytes copied\nexit 8\nt/0: start 0, end 5, 0 bytes copied\nexit 8\n"
+	    "t/0: start 0, end 5, 0 bytes copied\nexit 8\nt/0: start 0, end 15, 0 bytes copied\nexit 8\nok\n",
+	    "does not continue its backup" },
+	{ "a missing segment keeps the previous copy while other logs go on", SMALL_SEGMENTS
+	    "put 1 15; lb backup b; rm data/t-0/$first; echo x | logbroker produce -a forced -p 0 t2\n"
+	    "try lb backup b; switch b; holds 1 15; logbroker consume t2",
+	    "t/0: start 0, end 15, 0 bytes copied\nexit 6\nok\nx\n", "00.log is missing; run logbroker verify" },
+	{ "a closed partition is reported by backup and restore", SETUP
+	    "put 1 3; lb backup b; broker stop; rm data/t-0/$first; broker start\n"
+	    "try lb backup b; try lb backup new; try lb restore new r",
+	    "t/0: start 0, end 3, 0 bytes copied\nexit 7\nexit 7\nexit 7\n", "t-0 is not in the backup" },
+	{ "a lost broker.ini keeps its copy", SETUP
+	    "lb backup b; mv broker.ini saved; lb backup b; echo exit $?; lb restore b r; cmp saved r/broker.ini 2>&1",
+	    "exit 7\n", "broker.ini was not copied" },
+	{ "other files are never touched", SETUP
+	    "mkdir d; touch d/mine; try lb backup d; ls d; try lb backup data\n"
+	    "lb backup b; touch b/notes.1; lb backup b; ls b/notes.1 b/t-0/manifest*",
+	    "exit 2\nmine\nexit 2\nb/notes.1\nb/t-0/manifest.2\n", "d is not empty and is not a backup" },
+	{ "another directory at the path of the data is refused", SETUP
+	    "mv data moved; cp -a moved data; try lb backup b; rm -r data; mv moved data",
+	    "exit 1\n", "cannot reach the broker's files" },
+	{ "a running backup excludes other runs", SETUP
+	    "at 'syncfs *' 'logbroker backup b; echo $? >codes; logbroker restore b r; echo $? >>codes' backup b\n"
+	    "echo $?; cat codes",
+	    "0\n9\n9\n", "b is in use by another backup or restore" },
+	{ "a failure or a kill at any call leaves a valid backup", SMALL_SEGMENTS
+	    "put 1 15; lb backup old; configure 'retention_bytes = 2000'; put 16 25; await test ! -e data/t-0/$first\n"
+	    "cp -a old b; rm calls; lb backup b; cut -d' ' -f1 calls | uniq | xargs\n"
+	    "for n in $(seq 1 ${LOGBROKER_TEST_SAMPLE:-1} $(wc -l <calls)) $(wc -l <calls); do for how in false \"$die\"; do\n"
+	    "  rm -rf b r; cp -a old b; at $n \"$how\" backup b && echo unnoticed; try lb restore b r\n"
+	    "done; done | sort -u",
+	    "write syncfs fsync rename fsync unlink\nexit 0\nt/0: start 0, end 15, 1500 bytes copied\n"
+	    "t/0: start 10, end 25, 1500 bytes copied\n",
+	    "b still holds the previous one" },
+	{ "a killed first run is no backup and can be repeated", SETUP
+	    "put 1 3; at \"write $first\" \"$die\" backup b; try lb restore b r; try lb backup b",
+	    "exit 2\nt/0: start 0, end 3, 300 bytes copied\nexit 0\n", "b holds no finished backup" },
+};
+
+int
+main(void)
+{
+	return script_main("backup", scripts, sizeof(scripts) / sizeof(scripts[0]));
+}
