@@ -42,7 +42,7 @@ unit_programs = \
 	%D%/unit/test_lib_connecting %D%/unit/test_lib_connection %D%/unit/test_lib_cursor %D%/unit/test_lib_event \
 	%D%/unit/test_lib_promises %D%/unit/test_lock %D%/unit/test_orders %D%/unit/test_output %D%/unit/test_pages \
 	%D%/unit/test_placement %D%/faults/test_powercut_model %D%/unit/test_produce %D%/unit/test_record \
-	%D%/unit/test_reload %D%/unit/test_restart %D%/unit/test_units %D%/unit/test_input_forms %D%/unit/test_steps \
+	%D%/unit/test_reload %D%/unit/test_restart %D%/unit/test_units %D%/unit/test_input_forms %D%/unit/test_search %D%/unit/test_steps \
 	%D%/unit/test_unwritten
 # With ThreadSanitizer.
 threaded_programs = \
