@@ -186,6 +186,12 @@ manifest_write_entries(int fd, const struct manifest *manifest, size_t from, int
 	return write_entries(fd, manifest, from, position, true);
 }
 
+int
+manifest_write_whole(int fd, const struct manifest *manifest, size_t from)
+{
+	return manifest_write_header(fd, manifest) == -1 ? -1 : write_entries(fd, manifest, from, MANIFEST_HEADER_BYTES, false);
+}
+
 static int
 write_temporary(int dir_fd, const struct manifest *manifest)
 {
@@ -194,7 +200,7 @@ write_temporary(int dir_fd, const struct manifest *manifest)
 	if (fd == -1)
 		return -1;
 	file_copy_owner(fd, dir_fd);
-	if (manifest_write_header(fd, manifest) == -1 || write_entries(fd, manifest, 0, MANIFEST_HEADER_BYTES, false) == -1)
+	if (manifest_write_whole(fd, manifest, 0) == -1)
 		return file_close(fd, -1);
 	return file_close(fd, syscalls.fdatasync(fd));
 }

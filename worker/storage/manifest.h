@@ -83,7 +83,10 @@ int64_t manifest_base_at(const struct manifest *manifest, size_t at);
  */
 int manifest_write(int dir_fd, struct manifest *manifest);
 
-/* Write the header, or the entries from index `from` on, to the open file without a flush. Return 0, or -1 with errno. */
+/* Writes the header and the entries from index `from` on to an empty file, without a flush. Returns 0, or -1 with errno. */
+int manifest_write_whole(int fd, const struct manifest *manifest, size_t from);
+
+/* Overwrite the header, or add the entries from index `from` on as one append, without a flush. Return 0, or -1 with errno. */
 int manifest_write_header(int fd, const struct manifest *manifest);
 int manifest_write_entries(int fd, const struct manifest *manifest, size_t from, int64_t position);
 
