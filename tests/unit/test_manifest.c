@@ -217,6 +217,25 @@ START_TEST(rolls_and_retention_may_run_at_the_same_time)
 }
 END_TEST
 
+START_TEST(damage_in_a_copy_is_not_taken_for_a_torn_append)
+{
+	struct manifest manifest = read_current();
+	int fd = open(path, O_WRONLY | O_TRUNC | O_CLOEXEC);
+
+	manifest.log_start = 9;
+	ck_assert_int_eq(manifest_write_whole(fd, &manifest, 1), 0);
+	close(fd);
+	manifest_free(&manifest);
+	ck_assert_int_eq(logkit_file_bytes(path), manifest_bytes(3));
+	logkit_segment_path(&kit, 0, path);
+	ck_assert_int_eq(unlink(path), 0);
+	logkit_remove_index(&kit, 0);
+	logkit_file_path(&kit, MANIFEST_NAME, path);
+	logkit_flip(path, manifest_bytes(1));
+	logkit_expect_start(&kit, "manifest: it is damaged", 9, 40);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -234,5 +253,6 @@ main(void)
 	    sizeof(failed_appends) / sizeof(failed_appends[0]));
 	tcase_add_test(tests, a_roll_replaces_a_manifest_that_was_removed);
 	tcase_add_test(tests, rolls_and_retention_may_run_at_the_same_time);
+	tcase_add_test(tests, damage_in_a_copy_is_not_taken_for_a_torn_append);
 	return unit_run(suite);
 }
