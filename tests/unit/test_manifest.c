@@ -92,7 +92,7 @@ START_TEST(a_manifest_of_a_later_version_closes_the_log)
 	size_t bytes;
 	uint8_t *whole = logkit_read_file(path, &bytes);
 
-	bytes_put_u32(whole + 8, 3);
+	bytes_put_u32(whole + (_i == 0 ? 8 : 12), 3);	/* the version, or the record format */
 	bytes_put_u32(whole + MANIFEST_HEADER_BYTES - 4, crc32c(whole, MANIFEST_HEADER_BYTES - 4));
 	logkit_write_file(path, whole, bytes);
 	free(whole);
@@ -245,7 +245,7 @@ main(void)
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_test(tests, a_flipped_bit_loses_nothing);
 	tcase_add_test(tests, a_torn_append_is_no_damage_and_keeps_the_identity);
-	tcase_add_test(tests, a_manifest_of_a_later_version_closes_the_log);
+	tcase_add_loop_test(tests, a_manifest_of_a_later_version_closes_the_log, 0, 2);
 	tcase_add_test(tests, the_log_start_is_raised_in_place_before_the_first_unlink);
 	tcase_add_loop_test(tests, only_a_full_disk_lets_retention_go_on_without_the_manifest, 0, 2);
 	tcase_add_test(tests, the_manifest_of_a_short_log_stays_within_one_block);

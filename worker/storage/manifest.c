@@ -61,11 +61,11 @@ read_header(int fd, struct manifest *manifest)
 
 	if (n != MANIFEST_HEADER_BYTES || memcmp(p, magic, sizeof(magic)) != 0 || !has_valid_sum(p, sizeof(p)))
 		return n == -1 ? -1 : 0;
-	if (bytes_get_u32(p + 8) != FORMAT_VERSION) {
+	if (bytes_get_u32(p + 8) != FORMAT_VERSION || bytes_get_u32(p + 12) > RECORD_CRC32C) {
 		errno = ENOTSUP;
 		return -1;
 	}
-	if (bytes_get_u32(p + 12) > RECORD_CRC32C || bytes_get_i64(p + 32) < 0)
+	if (bytes_get_i64(p + 32) < 0)
 		return 0;
 	manifest->format = (enum record_format)bytes_get_u32(p + 12);
 	memcpy(manifest->identity, p + 16, MANIFEST_IDENTITY_BYTES);

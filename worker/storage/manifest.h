@@ -8,6 +8,9 @@
  *   entry      int64 base | int64 end | int64 bytes | int64 last append, ms | int64 base of the next segment |
  *              int32 1 if one write appended this entry and the previous one, else 0 | checksum
  *
+ * Every version keeps the 44-byte header and its checksum, so that a reader can distinguish a later version or record format
+ * from damage.
+ *
  * Each entry is a sealed segment. The last entry names the active segment; without entries, the log start does.
  *
  * A roll appends entries after the new segments and their names are durable, and flushes them before it ends. So the
