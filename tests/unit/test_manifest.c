@@ -236,6 +236,28 @@ START_TEST(damage_in_a_copy_is_not_taken_for_a_torn_append)
 }
 END_TEST
 
+/* It fails before or after its rename. */
+START_TEST(a_failed_compaction_keeps_the_manifest)
+{
+	struct manifest manifest = read_current();
+	struct manifest_writer writer;
+
+	manifest_writer_init(&writer, &manifest, manifest_bytes(4));
+	seal_often(&writer, 36);
+	ck_assert_int_eq(manifest_writer_raise(&writer, dir_fd, CHANGES), 0);
+	logkit_set_fault((struct logkit_fault){ .call = _i == 0 ? CALL_RENAME : CALL_FSYNC, .at = 1, .error = ENOSPC, .sticky = _i == 0 });
+	manifest_writer_forget(&writer, dir_fd, CHANGES);
+	ck_assert(logkit_fault_hit());
+	ck_assert_int_eq(manifest_writer_raise(&writer, dir_fd, CHANGES + 1), 0);
+	seal_often(&writer, 36 + CHANGES);
+	manifest = read_current();
+	ck_assert_int_eq(manifest.log_start, CHANGES + 1);
+	ck_assert_mem_eq(manifest.identity, writer.manifest.identity, MANIFEST_IDENTITY_BYTES);
+	manifest_writer_free(&writer);
+	manifest_free(&manifest);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -254,5 +276,6 @@ main(void)
 	tcase_add_test(tests, a_roll_replaces_a_manifest_that_was_removed);
 	tcase_add_test(tests, rolls_and_retention_may_run_at_the_same_time);
 	tcase_add_test(tests, damage_in_a_copy_is_not_taken_for_a_torn_append);
+	tcase_add_loop_test(tests, a_failed_compaction_keeps_the_manifest, 0, 2);
 	return unit_run(suite);
 }
