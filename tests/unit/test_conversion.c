@@ -183,6 +183,21 @@ START_TEST(an_empty_log_may_change_its_format)
 }
 END_TEST
 
+START_TEST(a_restart_finishes_a_conversion_that_had_no_room)
+{
+	char *lines;
+
+	logkit_remove_manifest(&kit);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC, .sticky = true });
+	lines = logkit_open_with_lines(&kit);
+	ck_assert_ptr_nonnull(strstr(lines, "logbroker restart-worker --all"));
+	free(lines);
+	logkit_clear_fault();
+	logkit_reopen(&kit);
+	ck_assert_int_eq(logkit_count_files(&kit, MANIFEST_NAME), 1);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -200,5 +215,6 @@ main(void)
 	    sizeof(interludes) / sizeof(interludes[0]));
 	tcase_add_test(tests, an_empty_log_may_change_its_format);
 	tcase_add_test(tests, the_list_shows_that_a_sealed_segment_was_cut);
+	tcase_add_test(tests, a_restart_finishes_a_conversion_that_had_no_room);
 	return unit_run(suite);
 }

@@ -738,8 +738,8 @@ settle_manifest(struct recovery *r)
 		return 0;
 	if (!file_is_disk_full(errno))
 		return refuse_manifest(r, "write");
-	log_warning("%s/" MANIFEST_NAME ": cannot be written: %s; the log opens, and the next roll or removal of a segment tries "
-	    "again. Free disk space", r->name, strerror(errno));
+	log_warning("%s/" MANIFEST_NAME ": cannot be written: %s; the log opens, but backups may skip it until the next roll or "
+	    "removal of a segment. Free disk space, then run 'logbroker restart-worker --all'", r->name, strerror(errno));
 	survey->file_bytes = -1;
 	return 0;
 }
