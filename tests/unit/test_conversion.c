@@ -149,7 +149,11 @@ END_TEST
 /* The log after the older version has run. */
 static const struct {
 	int start, end;
-} interludes[] = { { 0, 40 }, { 0, 70 }, { 18, 40 }, { 36, 40 }, { 18, 70 }, { 54, 70 } };
+	bool has_list;
+} interludes[] = {
+	{ 0, 40, true }, { 0, 70, true }, { 18, 40, true }, { 36, 40, true }, { 18, 70, true }, { 54, 70, true },
+	{ 45, 70, false }, { 63, 70, false }, { 54, 54, false },
+};
 
 START_TEST(an_older_version_may_roll_and_remove_segments)
 {
@@ -161,11 +165,14 @@ START_TEST(an_older_version_may_roll_and_remove_segments)
 	stale = logkit_read_file(path, &bytes);
 	logkit_open(&kit);
 	logkit_append(&kit, end - 40, 100);
+	if (start == end)
+		ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 	logkit_write_file(path, stale, bytes);
 	free(stale);
 	remove_segments(0, start);
-	put_list(end - end % 9, 972);
-	logkit_expect_start(&kit, "out of date", start, end);
+	if (interludes[_i].has_list)
+		put_list(end - end % 9, 972);
+	logkit_expect_start(&kit, interludes[_i].has_list ? "out of date" : "none of its segments exists", start, end);
 	logkit_expect_start(&kit, NULL, start, end);
 }
 END_TEST

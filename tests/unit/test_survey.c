@@ -191,6 +191,15 @@ START_TEST(a_running_broker_causes_no_finding)
 }
 END_TEST
 
+START_TEST(a_file_inside_the_lost_active_segment_does_not_open_the_log)
+{
+	for (int base = 0; base < 40; base += 9)
+		put_segment(base, REMOVED);
+	put_segment(38, 4);
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "0036.log is missing"));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -207,5 +216,6 @@ main(void)
 	tcase_add_test(tests, zeros_after_a_sealed_segment_are_no_damage);
 	tcase_add_loop_test(tests, a_running_broker_causes_no_finding, 0, 2);
 	tcase_add_test(tests, files_that_were_damaged_before_the_conversion_can_be_restored);
+	tcase_add_test(tests, a_file_inside_the_lost_active_segment_does_not_open_the_log);
 	return unit_run(suite);
 }

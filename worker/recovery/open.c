@@ -242,6 +242,10 @@ report_survey(const char *name, const struct survey *survey)
 {
 	if (survey->state == MANIFEST_DAMAGED)
 		log_warning("%s/" MANIFEST_NAME ": it is damaged; rebuilt it from the segments. Check the disk", name);
+	else if (survey->overtaken)
+		log_warning("%s/" MANIFEST_NAME ": none of its segments exists; rebuilt it from the later ones, and the log starts at "
+		    "offset %" PRId64 ". Unless an older version's retention removed them, restore the directory from a backup", name,
+		    survey->manifest.log_start);
 	else if (survey->state != MANIFEST_CURRENT && survey->verdict != SURVEY_NEW)
 		log_info("%s/" MANIFEST_NAME ": %s; built it from the directory", name,
 		    survey->state == MANIFEST_ABSENT ? "there was none" : "it was out of date");

@@ -22,7 +22,8 @@ choose_format(struct survey *s, int dir_fd, const struct manifest *stored, const
 
 	s->format_known = known;
 	*format = known ? stored->format : options->format;
-	if (known && !s->listing.has_list && (stored->log_start < stored->active_base || *format == options->format))
+	if (known && !s->listing.has_list && !s->overtaken &&
+	    (stored->log_start < stored->active_base || *format == options->format))
 		return 0;
 	if (format_detect(dir_fd, &s->listing, *format, &found) == -1)
 		return -1;
@@ -110,12 +111,28 @@ judge_active(struct survey *s, int dir_fd, bool starting)
 	return fd == -1 ? -1 : file_close(fd, check_recovery_point(s, dir_fd, fd));
 }
 
+/*
+ * On a full disk, format 1 removes sealed.list, so only the segments show that its retention has passed the manifest.
+ * A file that begins below the active segment's recovery point is no later segment.
+ */
+static bool
+is_overtaken(const struct survey *s, int dir_fd, const struct manifest *stored)
+{
+	size_t at = listing_seek(&s->listing, stored->log_start);
+	int64_t first = at < s->listing.count ? s->listing.segments[at].base : -1;
+
+	return s->state == MANIFEST_CURRENT && !s->listing.has_list && first > stored->active_base &&
+	    first >= index_file_end(dir_fd, stored->active_base, stored->format);
+}
+
 static int
 judge_files(struct survey *s, int dir_fd, const struct manifest *stored, const struct survey_options *options)
 {
-	struct chain chain = { .dir_fd = dir_fd, .listing = &s->listing, .stored = stored, .result = &s->manifest,
-		.trusted = s->state == MANIFEST_CURRENT && !s->listing.has_list };
+	struct chain chain = { .dir_fd = dir_fd, .listing = &s->listing, .stored = stored, .result = &s->manifest };
 
+	s->overtaken = is_overtaken(s, dir_fd, stored);
+	chain.downgraded = s->listing.has_list || s->overtaken;
+	chain.trusted = s->state == MANIFEST_CURRENT && !chain.downgraded;
 	memcpy(s->manifest.identity, stored->identity, MANIFEST_IDENTITY_BYTES);
 	if (choose_format(s, dir_fd, stored, options) == -1 || chain_follow(&chain) == -1)
 		return -1;
