@@ -258,6 +258,28 @@ START_TEST(a_failed_compaction_keeps_the_manifest)
 }
 END_TEST
 
+START_TEST(an_accepted_gap_is_reported_once_and_blames_no_file)
+{
+	struct manifest manifest = read_current();
+	char *lines;
+
+	manifest.count--;
+	ck_assert_int_eq(manifest_write(dir_fd, &manifest), 0);
+	manifest_free(&manifest);
+	logkit_segment_path(&kit, 27, path);
+	ck_assert_int_eq(unlink(path), 0);
+	logkit_open(&kit);
+	logkit_catch_lines();
+	logkit_expect(&kit, 0, 27, 100);
+	logkit_expect_broken(&kit, 27, 36);
+	logkit_expect(&kit, 36, 40, 100);
+	lines = logkit_caught_lines();
+	ck_assert_int_eq(logkit_count_lines(lines), 1);
+	ck_assert_ptr_nonnull(strstr(lines, "t-0: offsets 27 to 35 are lost (accepted by repair); continue with --from 36"));
+	free(lines);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -277,5 +299,6 @@ main(void)
 	tcase_add_test(tests, rolls_and_retention_may_run_at_the_same_time);
 	tcase_add_test(tests, damage_in_a_copy_is_not_taken_for_a_torn_append);
 	tcase_add_loop_test(tests, a_failed_compaction_keeps_the_manifest, 0, 2);
+	tcase_add_test(tests, an_accepted_gap_is_reported_once_and_blames_no_file);
 	return unit_run(suite);
 }

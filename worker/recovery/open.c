@@ -82,6 +82,8 @@ take_sealed(struct partition *p, const struct survey *survey, int64_t published_
 		sealed->last_append_ms = entry->last_append_ms;
 		sealed->last_append_ns = monotonic_ns(entry->last_append_ms);
 		sealed->reported = survey->sealed[i] == SURVEY_MISSING;
+		if (survey->sealed[i] == SURVEY_INTACT && entry->end < manifest_base_at(manifest, i + 1))
+			sealed->gap_base = entry->end;
 	}
 	return partition_retire_below(p, published_start > manifest->log_start ? published_start : manifest->log_start);
 }
@@ -253,11 +255,11 @@ report_survey(const char *name, const struct survey *survey)
 		const struct manifest_entry *entry = &survey->manifest.sealed[i];
 
 		if (survey->sealed[i] == SURVEY_MISSING)
-			log_error("%s/%020" PRId64 ".log is missing: offsets %" PRId64 " to %" PRId64 " cannot be read. Restore the "
-			    "file from a backup and restart the broker", name, entry->base, entry->base, entry->end - 1);
+			log_error("%s/%020" PRId64 ".log is missing: offsets %" PRId64 " to %" PRId64 " cannot be read. "
+			    RECOVERY_ADVICE, name, entry->base, entry->base, entry->end - 1);
 		else if (survey->sealed[i] == SURVEY_RESIZED)
 			log_error("%s/%020" PRId64 ".log: it has %" PRId64 " bytes, but was sealed with %" PRId64 ": it is damaged "
-			    "(offsets %" PRId64 " to %" PRId64 "). Restore the file from a backup and restart the broker", name,
+			    "(offsets %" PRId64 " to %" PRId64 "). " RECOVERY_ADVICE, name,
 			    entry->base, listing_find(&survey->listing, entry->base)->bytes, entry->bytes, entry->base, entry->end - 1);
 	}
 }

@@ -48,8 +48,7 @@
 #include "worker/storage/syscalls.h"
 #include "worker/storage/unwritten.h"
 
-#define RESTORE_OR_REPAIR "Nothing was changed. Stop the broker; then restore the file from a backup, or accept the loss with " \
-	"'logbroker repair --apply' on the partition's directory"
+#define RESTORE_OR_REPAIR "Nothing was changed. " RECOVERY_ADVICE
 
 enum {
 	RENEWED_BYTES = 1024 * 1024,	/* at once */

@@ -18,6 +18,9 @@
 #include "worker/recovery/survey.h"
 #include "worker/storage/segment.h"
 
+#define RECOVERY_ADVICE "Stop the broker; then restore the file from a backup, or accept the loss with " \
+	"'logbroker repair --apply' on the partition's directory"
+
 struct recovery {
 	/* Set by the caller. */
 	int data_fd;			/* the directory above */

@@ -119,6 +119,18 @@ find_in_active(struct partition *p, int64_t offset, struct partition_place *plac
 	return find_in(p, active, partition_visible_position(p), p->bytes_before_active, offset, &p->active_reported, place);
 }
 
+static enum partition_found
+report_gap(const struct partition *p, struct sealed *sealed)
+{
+	int64_t next = next_base(p, sealed);
+
+	if (!sealed->gap_reported)
+		log_warning("%s: offsets %" PRId64 " to %" PRId64 " are lost (accepted by repair); continue with --from %" PRId64,
+		    p->name, sealed->gap_base, next - 1, next);
+	sealed->gap_reported = true;
+	return broken(EBADMSG);
+}
+
 enum partition_found
 partition_find(struct partition *p, int64_t offset, struct partition_place *place)
 {
@@ -129,6 +141,8 @@ partition_find(struct partition *p, int64_t offset, struct partition_place *plac
 	sealed = partition_find_sealed(p, offset);
 	if (sealed == NULL)
 		return find_in_active(p, offset, place);
+	if (sealed->gap_base != 0 && offset >= sealed->gap_base)
+		return report_gap(p, sealed);
 	if (sealed->segment == NULL) {
 		if (sealed->load_error != 0 && clock_now_ns() < sealed->load_again_ns)
 			return broken(EBADMSG);
@@ -157,7 +171,7 @@ partition_slice(const struct partition_place *place, int64_t max_bytes, struct s
 struct partition_load {
 	int dir_fd;
 	int64_t base;
-	int64_t limit;		/* base of the next segment */
+	int64_t limit;		/* base of the next segment, or of a gap before it */
 	enum record_format format;
 	int64_t index_interval_bytes;
 	int64_t last_append_ms;
@@ -212,7 +226,7 @@ partition_load_begin(struct partition *p, int64_t offset)
 	load->opens = true;
 	load->within_max = p->loaded_count < LOADED_MAX;
 	load->base = sealed->base;
-	load->limit = next_base(p, sealed);
+	load->limit = sealed->gap_base != 0 ? sealed->gap_base : next_base(p, sealed);
 	load->last_append_ms = sealed->last_append_ms;
 	return load;
 }

@@ -26,6 +26,8 @@ struct sealed {
 	uint64_t used;		/* when it was last read, as a count of reads */
 	int load_error;		/* errno of the last load, 0 = none or done */
 	int64_t load_again_ns;	/* with an error: not before this */
+	int64_t gap_base;	/* repair has accepted the loss of the offsets from here to the next segment; 0 = none */
+	bool gap_reported;
 	bool reported;		/* its damage has been logged */
 };
 
