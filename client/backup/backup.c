@@ -2,7 +2,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -55,6 +57,34 @@ ask_broker(struct backup *backup, const struct options *options)
 	return result;
 }
 
+/* The last component of `path` need not exist. */
+static bool
+is_inside(const char *path, const char *directory)
+{
+	char copy[PATH_MAX], inner[PATH_MAX], outer[PATH_MAX];
+	size_t length;
+
+	snprintf(copy, sizeof(copy), "%s", path);
+	if (realpath(directory, outer) == NULL || (realpath(path, inner) == NULL && realpath(dirname(copy), inner) == NULL))
+		return false;
+	length = strlen(outer);
+	return strncmp(inner, outer, length) == 0 && (inner[length] == '/' || inner[length] == '\0');
+}
+
+/* Asks the broker separately, so that a refused destination is never created. */
+static int
+check_destination(const struct options *options)
+{
+	struct backup probe = { 0 };
+	int result = ask_broker(&probe, options);
+
+	catalog_free(&probe.next);
+	if (result != TOOL_DONE || !is_inside(options->operands[0], probe.data_dir))
+		return result;
+	tool_say("%s is inside the data directory %s; choose a destination outside it", options->operands[0], probe.data_dir);
+	return TOOL_USAGE;
+}
+
 static int
 open_data(struct backup *backup)
 {
@@ -93,8 +123,8 @@ check_origin(const struct backup *backup)
 		has_logs = true;
 	}
 	if (has_logs)
-		tool_say("%s holds another broker's backup: none of its logs is readable in %s; choose another directory",
-		    backup->destination.path, backup->data.path);
+		tool_say("%s holds another broker's backup, or the logs in %s were repaired or their manifests rebuilt or lost; "
+		    "keep it, and back up to a new directory", backup->destination.path, backup->data.path);
 	return has_logs ? TOOL_RANGE : TOOL_DONE;
 }
 
@@ -184,9 +214,11 @@ update_destination(struct backup *backup)
 int
 verb_backup(const struct options *options)
 {
-	struct backup backup = { .data.fd = -1 };
-	int result = destination_open(&backup.destination, options->operands[0], true, &backup.previous);
+	struct backup backup = { .data.fd = -1, .destination.fd = -1 };
+	int result = check_destination(options);
 
+	if (result == TOOL_DONE)
+		result = destination_open(&backup.destination, options->operands[0], true, &backup.previous);
 	if (result == TOOL_DONE)
 		result = ask_broker(&backup, options);
 	if (result == TOOL_DONE)

@@ -128,6 +128,10 @@ open_data(struct restore *restore, const char *path)
 
 	folder_close(&restore->data);
 	result = folder_open(&restore->data, NULL, path, O_CREAT);
+	if (result == TOOL_DONE && faccessat(restore->data.fd, STAGE_NAME "/", F_OK, 0) == 0) {
+		tool_say("%s holds an unfinished restore; unless that is still running, empty the directory and try again", path);
+		return TOOL_USAGE;
+	}
 	return result == TOOL_DONE ? folder_expect_empty(&restore->data, "", empty_advice) : result;
 }
 

@@ -12,6 +12,7 @@
 #include "client/tool/tool.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/manifest.h"
+#include "worker/storage/scan.h"
 #include "worker/storage/segment.h"
 
 enum { OVERTAKEN = -1 };	/* a result: retention has removed the segment */
@@ -66,15 +67,18 @@ report_unreadable(const struct snapshot *s, const char *name)
 		folder_fail(&s->from, "read", name);
 		return TOOL_PARTLY;
 	}
-	tool_say("%s/%s is %s; run logbroker verify %s", s->from.path, name, errno == ENOENT ? "missing" : "damaged", s->from.path);
+	if (errno == ENOENT && strcmp(name, MANIFEST_NAME) == 0)
+		tool_say("%s/%s is missing; check the free disk space, then run logbroker restart-worker --all", s->from.path, name);
+	else
+		tool_say("%s/%s is %s; run logbroker verify %s", s->from.path, name, errno == ENOENT ? "missing" : "damaged", s->from.path);
 	return TOOL_CORRUPTION;
 }
 
 static int
 report_difference(const struct snapshot *s, const char *name)
 {
-	tool_say("%s/%s does not continue its backup: the log was replaced, restored or damaged; back up to a new directory, or "
-	    "remove %s to give up the old copy", s->from.path, name, s->to.path);
+	tool_say("%s/%s does not continue its backup: the log was replaced, restored, repaired or damaged, or its manifest was "
+	    "rebuilt; back up to a new directory, or remove %s to give up the old copy", s->from.path, name, s->to.path);
 	return TOOL_RANGE;
 }
 
@@ -192,6 +196,8 @@ take_sealed(struct snapshot *s, const struct manifest_entry *entry)
 	if (result != TOOL_DONE || (result = open_segment(s, entry->base, &copy, &file)) != TOOL_DONE)
 		return result;
 	errno = EBADMSG;
+	if (file.bytes > entry->bytes && entry->bytes > 0)
+		file.bytes = scan_content_end(copy.fd, entry->bytes, file.bytes);	/* extra zeros are unused space */
 	result = file.bytes == entry->bytes ? update_file(s, &copy, &file) : report_unreadable(s, file.name);
 	close(copy.fd);
 	return result;
@@ -253,7 +259,7 @@ write_manifest(struct snapshot *s, struct manifest manifest, size_t first)
 	if (fd == -1)
 		return folder_fail(&s->to, "create", stored);
 	s->dir->start = manifest.log_start = manifest_base_at(&manifest, first);
-	result = manifest_write_header(fd, &manifest) == 0 ? manifest_write_entries(fd, &manifest, first, MANIFEST_HEADER_BYTES) : -1;
+	result = manifest_write_whole(fd, &manifest, first);
 	if (close(fd) == -1 || result == -1 || open_source(&copy, &file) == -1)
 		return folder_fail(&s->to, "write", stored);
 	result = copy_read(&copy, file.bytes);

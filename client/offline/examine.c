@@ -22,6 +22,8 @@ static void
 report_file(struct examine *e, struct finding *finding, const char *name)
 {
 	finding->name = name;
+	finding->in_backup = e->in_backup;
+	finding->repairing = e->repairing;
 	e->findings[finding_weight(finding->kind)]++;
 	e->misplaced |= finding->kind == FINDING_MISNAMED || finding->kind == FINDING_OVERLAP || finding->kind == FINDING_BEYOND;
 	e->found(e->found_with, finding);
@@ -154,6 +156,7 @@ add_lost_end(struct look *look, int64_t flushed_end)
 	finding->offset = look->prefix_end;
 	finding->bytes = look->torn_bytes;
 	finding->other = flushed_end;
+	finding->at_least = true;
 	finding->records = look->count == 1 ? flushed_end - look->prefix_end : -1;
 	look->torn_bytes = 0;
 	look->note.kind = FINDING_KINDS;
@@ -275,9 +278,12 @@ examine_segment(struct examine *e, struct survey *survey, int64_t base)
 	if (outcome == MISSING)
 		finding = finding_of_range(FINDING_GONE, base, sealed ? manifest->sealed[at].end : survey->flushed_end);
 	if (outcome != CHECKED) {
+		finding.at_least = !sealed;
 		examine_report(e, &finding, base);
 		return 0;
 	}
+	if (sealed && look.count > 0 && look.file_bytes < manifest->sealed[at].bytes)
+		look.found[look.count - 1].shortened = look.found[look.count - 1].kind == FINDING_BAD_RECORD;
 	count_segment(e, &look);
 	report_look(e, &look);
 	if (sealed && survey->sealed[at] == SURVEY_RESIZED && look.count == 0) {
@@ -335,7 +341,7 @@ examine_log(struct examine *e)
 	e->first = e->end = e->last.base = -1;
 	e->misplaced = false;
 	memset(e->findings, 0, sizeof(e->findings));
-	if (take_survey(e, &survey, e->only == -1 ? note_entry : NULL) == -1)
+	if (take_survey(e, &survey, e->only == -1 && !e->in_backup ? note_entry : NULL) == -1)
 		return -1;
 	if (survey.state == MANIFEST_DAMAGED && e->only == -1)
 		report_file(e, &damaged, MANIFEST_NAME);

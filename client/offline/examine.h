@@ -22,6 +22,8 @@ struct examine {
 	int dir_fd;
 	int format;			/* enum record_format; -1 = the log tells it */
 	int64_t only;			/* base of the one segment that is looked at; -1 = all of them */
+	bool in_backup;			/* the log is part of a backup */
+	bool repairing;			/* the caller is repair --apply */
 	int pause_ms;			/* between looks at what a broker is at work on: EXAMINE_PAUSE_MS */
 	bool (*running)(void *with);	/* is a broker at work on the log, now? */
 	void *running_with;

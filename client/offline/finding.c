@@ -25,7 +25,7 @@ say_records(const struct finding *f, char *to)
 	if (f->records == -1)
 		say(to, "an unknown number of records");
 	else
-		say(to, "%" PRId64 " record%s", f->records, f->records == 1 ? "" : "s");
+		say(to, "%s%" PRId64 " record%s", f->at_least ? "at least " : "", f->records, f->records == 1 ? "" : "s");
 }
 
 static void
@@ -271,6 +271,10 @@ finding_remedy(const struct finding *finding)
 {
 	if (finding->kind == FINDING_CANNOT_OPEN && finding->error != EACCES && finding->error != EPERM)
 		return "";
+	if (finding->in_backup && finding->kind != FINDING_CANNOT_OPEN)
+		return "this is a backup; to test it, run logbroker restore and verify the result";
+	if (finding->shortened || kinds[finding->kind].remedy == restore_or_accept)
+		return finding->repairing ? "only a backup can bring these records back" : restore_or_accept;
 	if (finding->last && kinds[finding->kind].remedy == restore)
 		return "restore the file from a copy before the broker starts again: it cuts the log here, and copies aside "
 		    "what it cuts";

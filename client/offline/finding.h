@@ -57,6 +57,9 @@ struct finding {
 	enum record_verdict verdict;
 	bool length_only;	/* the payload of the record is good */
 	bool last;		/* of the last segment, which the broker's next start cuts there */
+	bool at_least;		/* `records` comes from the recovery point, and more may have followed it */
+	bool shortened;		/* at the end of a sealed segment that has lost bytes */
+	bool in_backup, repairing;	/* see struct examine */
 	int error;
 	const char *why;	/* an entry is foreign, or a cache not believed */
 };

@@ -2,6 +2,7 @@
 #include "client/offline/loss.h"
 
 #include <fcntl.h>
+#include <string.h>
 
 #include "client/offline/caches.h"
 #include "worker/recovery/cut.h"
@@ -174,6 +175,8 @@ loss_accept(struct examine *e, const struct survey *survey)
 	struct manifest result = survey->manifest;
 	int done = 0;
 
+	/* With the old identity, a backup would take a raised log start for retention and remove the only copy. */
+	memset(result.identity, 0, sizeof(result.identity));
 	result.sealed = NULL;
 	result.count = result.capacity = 0;
 	if ((active && check_index(e->dir_fd, survey) == -1) || list_remains(e, survey, count, &result) == -1 ||

@@ -301,6 +301,7 @@ offline_open_log(const struct offline *offline, size_t at, struct offline_log *l
 	}
 	snprintf(log->path, sizeof(log->path), "%s", path);
 	find_data_dirs(path, log);
+	log->in_backup = faccessat(log->dir_fd, "../backup.list", F_OK, 0) == 0;
 	return TOOL_DONE;
 }
 

@@ -29,6 +29,7 @@ struct offline {
 struct offline_log {
 	char path[PATH_MAX];
 	int dir_fd;
+	bool in_backup;
 	char data_dirs[2][PATH_MAX];	/* where the lock may be: a partition's directory may be a link. "" unused */
 	int lock_fds[2];	/* -1: not taken */
 	bool lock_made[2];	/* there was none: it goes when the log is closed */

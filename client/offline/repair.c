@@ -99,9 +99,14 @@ static void
 accept_losses(const struct offline_log *log, struct examine *e)
 {
 	struct survey survey = { 0 };
+	int done = examine_survey(e, &survey);
 
-	if (examine_survey(e, &survey) == -1
-	    || (loss_exists(e, &survey) && may_accept(log, e, &survey) && loss_accept(e, &survey) == -1)) {
+	if (done == 0 && loss_exists(e, &survey) && may_accept(log, e, &survey)) {
+		done = loss_accept(e, &survey);
+		if (done == 0)
+			tool_say("%s: the loss was accepted; keep any backup of this log, and back up to a new directory", log->path);
+	}
+	if (done == -1) {
 		tool_say("%s: cannot record the loss: %s; check the disk and the permissions, and try again", log->path,
 		    strerror(errno));
 		e->findings[FINDING_FAILURE]++;
@@ -133,10 +138,14 @@ finish_log(struct report *report, const struct options *options, struct offline_
 }
 
 static int
-keep_brokers_away(const struct options *options, struct offline_log *log)
+claim_log(const struct options *options, struct offline_log *log)
 {
 	char names[256];
 
+	if (log->in_backup) {
+		tool_say("%s is part of a backup (it is beside backup.list); run logbroker restore, then repair the result", log->path);
+		return TOOL_USAGE;
+	}
 	if (options->apply)
 		return offline_lock(log);
 	if (!offline_is_running(log))
@@ -157,11 +166,11 @@ static void
 repair_log(struct report *report, const struct options *options, const struct offline *offline, struct offline_log *log)
 {
 	struct examine e = { .dir_fd = log->dir_fd, .format = options->format, .only = offline->base, .running = nobody,
-		.found = report_finding, .found_with = report, .progress = { report_progress, report } };
-	int away = keep_brokers_away(options, log);
+		.repairing = options->apply, .found = report_finding, .found_with = report, .progress = { report_progress, report } };
+	int claimed = claim_log(options, log);
 
-	report_failure(report, away);
-	if (away != TOOL_DONE)
+	report_failure(report, claimed);
+	if (claimed != TOOL_DONE)
 		return;
 	report_log_begin(report, log);
 	if (examine_log(&e) == -1) {

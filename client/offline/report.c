@@ -191,7 +191,7 @@ put_log_text(struct report *report, const struct examine *e, bool running)
 		output_print(output, ", %s", record_format_name(e->record_format));
 	if (e->format_told && e->record_format == RECORD_PLAIN)
 		put_text(output, " (no sums: only lengths could be checked)");
-	output_print(output, "%s\n", running ? ", a broker is at work" : "");
+	output_print(output, "%s\n", running ? ", a broker is running" : "");
 }
 
 static void

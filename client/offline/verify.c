@@ -15,6 +15,7 @@ static void
 verify_log(struct report *report, const struct options *options, const struct offline *offline, struct offline_log *log)
 {
 	struct examine e = { .dir_fd = log->dir_fd, .format = options->format, .only = offline->base,
+		.in_backup = log->in_backup,
 		.pause_ms = EXAMINE_PAUSE_MS, .running = offline_is_running, .running_with = log,
 		.found = report_finding, .found_with = report, .progress = { report_progress, report } };
 

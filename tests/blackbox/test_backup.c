@@ -50,6 +50,17 @@ static const struct script scripts[] = {
 	    "mkdir d; touch d/mine; try lb backup d; ls d; try lb backup data\n"
 	    "lb backup b; touch b/notes.1; lb backup b; ls b/notes.1 b/t-0/manifest*",
 	    "exit 2\nmine\nexit 2\nb/notes.1\nb/t-0/manifest.2\n", "d is not empty and is not a backup" },
+	{ "a destination inside the data directory is not created", SETUP
+	    "ln -s data link; for d in data/b link/t-0/b/ data2; do lb backup $d; echo $?; done; find data -name b",
+	    "2\n2\n0\n", "data/b is inside the data directory" },
+	{ "only zeros may follow the records of a sealed segment", SMALL_SEGMENTS
+	    "put 1 15; truncate -s 2000 data/t-0/$first; try lb backup b; echo x >>data/t-0/$first; try lb backup c\n"
+	    "switch b; holds 1 15",
+	    "t/0: start 0, end 15, 1500 bytes copied\nexit 0\nexit 6\nok\n", "00.log is damaged" },
+	{ "damage in a restored manifest does not look like a torn append", SMALL_SEGMENTS
+	    "put 1 35; lb backup b; lb restore b r; printf x | dd of=r/t-0/manifest bs=1 seek=93 conv=notrunc\n"
+	    "logbroker verify r >&2",
+	    "", "the manifest is damaged" },
 	{ "another directory at the path of the data is refused", SETUP
 	    "mv data moved; cp -a moved data; try lb backup b; rm -r data; mv moved data",
 	    "exit 1\n", "cannot reach the broker's files" },

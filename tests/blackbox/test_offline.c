@@ -417,7 +417,7 @@ START_TEST(exit_9_repair_stays_away_from_a_broker)
 	tool("verify $");
 	expect_code(0);
 	expect_in(run.out, ": 8 bytes that are just being written\n");
-	expect_in(run.out, "a broker is at work\n");
+	expect_in(run.out, "a broker is running\n");
 	close(fd);
 	wire_bytes_free(&before);
 	finish();
@@ -851,7 +851,7 @@ START_TEST(a_broker_at_work_is_never_a_false_alarm)
 		if (worker > 0)
 			kill(worker, SIGKILL);
 		expect_no_alarm("verify $");
-		expect_in(run.out, "a broker is at work\n");
+		expect_in(run.out, "a broker is running\n");
 		expect_no_alarm(i % 2 == 0 ? "dump $/t-0" : "dump --framing len32 $");
 		while (produced == before)
 			usleep(1000);

@@ -524,7 +524,7 @@ START_TEST(a_missing_last_segment_is_told)
 	ck_assert_int_eq(unlink(path), 0);
 	examine();
 	expect_told(2, (const char *const[]){ "leftover 00000000000000000018.index", "missing_records 00000000000000000018.log: the "
-	    "segment is missing: 6 records from offset 18" });
+	    "segment is missing: at least 6 records from offset 18" });
 	logkit_remove_manifest(&kit);
 	ck_assert_int_eq(examine().findings[FINDING_CORRUPTION], 1);
 	remove_index(18);
@@ -640,7 +640,7 @@ START_TEST(bug_A13_what_an_index_knows_of_a_lost_lone_segment_is_told)
 	ck_assert_int_eq(unlink(path), 0);
 	ck_assert_int_eq(examine().segments, 0);
 	expect_told(2, (const char *const[]){ "leftover 00000000000000000000.index", "missing_records 00000000000000000000.log: the "
-	    "segment is missing: 6 records from offset 0" });
+	    "segment is missing: at least 6 records from offset 0" });
 	logkit_end(&kit);
 }
 END_TEST
@@ -757,11 +757,11 @@ START_TEST(what_had_been_forced_is_not_torn)
 	logkit_truncate(path, 50 * WHOLE - 1);
 	examine();
 	expect_told(1, (const char *const[]){ "lost_records 00000000000000000200.log: position 3136, offset 249: the records end "
-	    "here, but were flushed up to offset 250: 1 record lost" });
+	    "here, but were flushed up to offset 250: at least 1 record lost" });
 	logkit_truncate(path, 15 * WHOLE);
 	examine();
 	expect_told(1, (const char *const[]){ "lost_records 00000000000000000200.log: position 960, offset 215: the records end "
-	    "here, but were flushed up to offset 250: 35 records lost" });
+	    "here, but were flushed up to offset 250: at least 35 records lost" });
 	logkit_end(&kit);
 }
 END_TEST
