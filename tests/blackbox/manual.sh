@@ -53,7 +53,7 @@ is_distributed() {
 
 # Prints the string literals of the broker, one per line, without comments. Adjacent literals are joined.
 source_strings() {
-	find "$srcdir/common" "$srcdir/supervisor" "$srcdir/worker" -name '*.c' -exec \
+	find "$srcdir/common" "$srcdir/supervisor" "$srcdir/worker" -name '*.[ch]' -exec \
 	    sed -zE 's,/\*([^*]|\*+[^*/])*\*+/,,g; s/"\n[[:space:]]*"//g' {} + | grep -aoE '"([^"\\]|\\.)*"'
 }
 
