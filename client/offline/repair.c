@@ -2,8 +2,10 @@
  * `logbroker repair`: cuts a torn tail off the active segment, as the broker's start would, and accepts the loss of missing
  * and shortened segments. Without --apply it changes nothing. It only reports other damage.
  */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -14,6 +16,7 @@
 #include "client/offline/report.h"
 #include "client/tool/tool.h"
 #include "worker/recovery/cut.h"
+#include "worker/recovery/stop_marker.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
@@ -95,6 +98,35 @@ may_accept(const struct offline_log *log, const struct examine *e, const struct 
 	return false;
 }
 
+static bool
+is_same_log(int data_fd, const char *name, int dir_fd)
+{
+	struct stat a, b;
+
+	return fstatat(data_fd, name, &a, 0) == 0 && fstat(dir_fd, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
+}
+
+/* Raises *end to the log's end in the clean-stop markers of `data_dir`. */
+static void
+raise_to_clean_stop(const char *data_dir, int dir_fd, int64_t *end)
+{
+	DIR *dir = opendir(data_dir);
+
+	if (dir == NULL)
+		return;
+	for (const struct dirent *file; (file = readdir(dir)) != NULL;) {
+		struct stop_marker marker = { 0 };
+
+		if (fnmatch("worker-*.stopped", file->d_name, 0) == 0)
+			stop_marker_read(&marker, dirfd(dir), file->d_name);
+		for (size_t i = 0; i < marker.count; i++)
+			if (marker.entries[i].state.end > *end && is_same_log(dirfd(dir), marker.entries[i].name, dir_fd))
+				*end = marker.entries[i].state.end;
+		stop_marker_free(&marker);
+	}
+	closedir(dir);
+}
+
 static void
 accept_losses(const struct offline_log *log, struct examine *e)
 {
@@ -102,6 +134,8 @@ accept_losses(const struct offline_log *log, struct examine *e)
 	int done = examine_survey(e, &survey);
 
 	if (done == 0 && loss_exists(e, &survey) && may_accept(log, e, &survey)) {
+		for (int i = 0; i < 2; i++)
+			raise_to_clean_stop(log->data_dirs[i], log->dir_fd, &survey.flushed_end);
 		done = loss_accept(e, &survey);
 		if (done == 0)
 			tool_say("%s: the loss was accepted; keep any backup of this log, and back up to a new directory", log->path);

@@ -16,6 +16,10 @@ static const struct script scripts[] = {
 	    "for verb in verify 'repair --apply'; do try lb $verb data; grep -c 'repair --apply' out; done\n"
 	    "grep -o 'at least 5 records' out; broker start",
 	    "exit 6\n2\nexit 6\n0\nat least 5 records\n", "the loss was accepted" },
+	{ "the clean-stop marker keeps the offsets of a segment without an index", SMALL_SEGMENTS
+	    "put 1 15; seq 20 | logbroker produce -p 0 t2; broker stop; rm data/t-0/*10.*\n"
+	    "(cd data/t-0; logbroker repair --apply . >&2); broker start; put 16 16; try lb backup b",
+	    "t/0: start 0, end 16, 1100 bytes copied\nexit 0\n", "offsets 10 to 14 are lost" },
 };
 
 int

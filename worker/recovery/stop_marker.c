@@ -142,8 +142,8 @@ parse(struct stop_marker *marker, const uint8_t *bytes, size_t size)
 	return 0;
 }
 
-static void
-read_marker(struct stop_marker *marker, int data_fd, const char *name)
+void
+stop_marker_read(struct stop_marker *marker, int data_fd, const char *name)
 {
 	size_t size;
 	uint8_t *bytes = read_file(data_fd, name, &size);
@@ -219,7 +219,7 @@ stop_marker_take(struct stop_marker *marker, int data_fd, int worker, int worker
 
 	*marker = (struct stop_marker){ 0 };
 	marker_name(name, worker);
-	read_marker(marker, data_fd, name);
+	stop_marker_read(marker, data_fd, name);
 	removed = remove_marker(data_fd, name) == 0;
 	/* It would speak of these logs after they have been written to. */
 	if (!removed && errno != ENOENT)

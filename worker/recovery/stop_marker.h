@@ -38,6 +38,9 @@ struct stop_marker {
 void stop_marker_take(struct stop_marker *marker, int data_fd, int worker, int worker_count);
 void stop_marker_free(struct stop_marker *marker);
 
+/* Reads the file `name` into an empty marker and leaves the file in place. After an error, the marker has no entries. */
+void stop_marker_read(struct stop_marker *marker, int data_fd, const char *name);
+
 /* How that log was left; NULL: nobody knows. */
 const struct stop_state *stop_marker_find(const struct stop_marker *marker, const char *name);
 
