@@ -158,7 +158,7 @@ static const struct {
 START_TEST(an_older_version_may_roll_and_remove_segments)
 {
 	int start = interludes[_i].start, end = interludes[_i].end;
-	uint8_t *stale;
+	uint8_t *stale, *rebuilt;
 	size_t bytes;
 
 	logkit_file_path(&kit, MANIFEST_NAME, path);
@@ -168,11 +168,15 @@ START_TEST(an_older_version_may_roll_and_remove_segments)
 	if (start == end)
 		ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 	logkit_write_file(path, stale, bytes);
-	free(stale);
 	remove_segments(0, start);
 	if (interludes[_i].has_list)
 		put_list(end - end % 9, 972);
 	logkit_expect_start(&kit, interludes[_i].has_list ? "out of date" : "none of its segments exists", start, end);
+	logkit_file_path(&kit, MANIFEST_NAME, path);
+	rebuilt = logkit_read_file(path, &bytes);
+	ck_assert_msg((memcmp(rebuilt + 16, stale + 16, 16) == 0) == interludes[_i].has_list, "the identity in the header");
+	free(rebuilt);
+	free(stale);
 	logkit_expect_start(&kit, NULL, start, end);
 }
 END_TEST

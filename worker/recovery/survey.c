@@ -133,7 +133,9 @@ judge_files(struct survey *s, int dir_fd, const struct manifest *stored, const s
 	s->overtaken = is_overtaken(s, dir_fd, stored);
 	chain.downgraded = s->listing.has_list || s->overtaken;
 	chain.trusted = s->state == MANIFEST_CURRENT && !chain.downgraded;
-	memcpy(s->manifest.identity, stored->identity, MANIFEST_IDENTITY_BYTES);
+	/* Its old segments may be lost instead of retired. A new identity keeps a backup from removing its copies. */
+	if (!s->overtaken)
+		memcpy(s->manifest.identity, stored->identity, MANIFEST_IDENTITY_BYTES);
 	if (choose_format(s, dir_fd, stored, options) == -1 || chain_follow(&chain) == -1)
 		return -1;
 	if (s->state == MANIFEST_CURRENT && !(chain.trusted && is_same_log(stored, &s->manifest)))
