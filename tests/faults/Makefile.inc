@@ -14,7 +14,8 @@ suites += \
 	%D%/powercut_manifest.h %D%/powercut_manifest.c %D%/format1.h %D%/format1.c
 %C%_test_powercut_model_SOURCES = %D%/test_powercut_model.c $(powercut_sources)
 %C%_test_faults_SOURCES = %D%/test_faults.c %D%/faults.h
-%C%_test_order_SOURCES = %D%/test_order.c %D%/order_check.h %D%/order_check.c %D%/order_trace.h %D%/order_trace.c
+%C%_test_order_SOURCES = %D%/test_order.c %D%/order_check.h %D%/order_check.c %D%/order_trace.h %D%/order_trace.c \
+	%D%/format1.h %D%/format1.c
 
 # Libraries for LD_PRELOAD, built as programs. -XCClinker passes -shared by libtool to the compiler.
 test_helpers += \

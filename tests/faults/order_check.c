@@ -1,11 +1,13 @@
 /* See order_check.h. */
 #include "tests/faults/order_check.h"
 
+#include <glob.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "worker/recovery/sealed_list.h"
 #include "worker/storage/manifest.h"
 
 enum { BASE_DIGITS = 20, LOG_START_POSITION = 32, NEXT_BASE_POSITION = 32 };
@@ -253,6 +255,11 @@ check_unlink(struct check *check, const char *path)
 
 	if (file != NULL && file->segment && is_listed(check, file) && file->base >= find_parent(check, file)->listed.from)
 		wrong(check, "%s is unlinked, but the flushed manifest still lists it", path);
+	if (file == NULL || strcmp(base_name(path), SEALED_LIST_NAME) != 0)
+		return;
+	check->found->conversions++;
+	if (find_parent(check, file)->listed.to == 0)
+		wrong(check, "%s is unlinked before a manifest is durable", path);
 }
 
 /* ---- what is written ---- */
@@ -383,6 +390,8 @@ end_rename(struct check *check, const struct order_call *call)
 		return;
 	remove_file(check, to);
 	set_path(check, file, to, check->line);
+	if (file->manifest && file->listed.to == 0)
+		wrong(check, "%s gets its name before it is flushed", to);
 }
 
 /* What a process that was killed in the middle has removed of a log, or not, is not needed any more. */
@@ -726,6 +735,54 @@ begin_sendfile(struct check *check, const struct order_call *call)
 	send_bytes(check, socket, file->image.data + position, (size_t)call->result);
 }
 
+/* ---- files that are older than the trace ---- */
+
+static void
+load_file(struct check *check, struct file *file, const char *copy)
+{
+	FILE *in = fopen(copy, "re");
+	uint8_t bytes[4096];
+	size_t count;
+
+	if (in == NULL)
+		abort();
+	while ((count = fread(bytes, 1, sizeof(bytes), in)) > 0)
+		write_into(check, file, bytes, count, file->image.length);
+	fclose(in);
+}
+
+/* Only a roll proves that a segment is durable. The last one's records and name may exist in the page cache alone. */
+static void
+load_earlier_files(struct check *check)
+{
+	char path[ORDER_PATH_BYTES];
+	struct file *previous = NULL;
+	glob_t copies;
+
+	snprintf(path, sizeof(path), "%s/*/*", check->config->earlier_copy);
+	if (glob(path, 0, NULL, &copies) != 0)
+		abort();
+	for (size_t i = 0; i < copies.gl_pathc; i++) {
+		struct file *file;
+
+		snprintf(path, sizeof(path), "%s%s", check->config->data_dir, copies.gl_pathv[i] + strlen(check->config->earlier_copy));
+		file = make_file(check, path);
+		if (file == NULL)
+			abort();
+		load_file(check, file, copies.gl_pathv[i]);
+		*strrchr(path, '/') = '\0';
+		make_file(check, path)->named = true;
+		if (!file->segment)
+			continue;
+		if (previous != NULL && stands_in(previous, path)) {
+			previous->forced = previous->count;
+			previous->named = true;
+		}
+		previous = file;
+	}
+	globfree(&copies);
+}
+
 /* ---- all of it ---- */
 
 static void
@@ -798,6 +855,8 @@ order_check(const struct order_trace *trace, const struct order_config *config, 
 	check.forces = calloc(trace->count + 1, sizeof(*check.forces));
 	if (check.forces == NULL)
 		abort();
+	if (config->earlier_copy != NULL)
+		load_earlier_files(&check);
 	for (check.line = 1; check.line <= trace->line_count; check.line++) {
 		int32_t at = trace->by_line[check.line];
 

@@ -5,7 +5,7 @@
  * that has not been forced.
  *
  * The manifest counts too. A flushed manifest with a flushed name must list a segment before its records are promised, and
- * must start after a segment before that is unlinked.
+ * must start after a segment before that is unlinked. A conversion unlinks sealed.list only when the manifest is durable.
  *
  * Which answer belongs to which records is found in the bytes: requests and answers of each socket, and what was written into
  * each file where. What is answered must stand in the file.
@@ -23,6 +23,7 @@ enum order_blind { ORDER_SEES_ALL, ORDER_BLIND_TO_FILES, ORDER_BLIND_TO_DIRECTOR
 
 struct order_config {
 	const char *data_dir;
+	const char *earlier_copy;	/* a copy of data_dir from before the trace; NULL if it was empty */
 	char plain;		/* topics whose name begins so have records without a sum, */
 	char durable;		/* and these visibility = durable */
 	enum order_blind blind;
@@ -36,6 +37,7 @@ struct order_found {
 	long durable_slices;	/* pieces of a file that were sent */
 	long forces;
 	long stores;		/* into mappings */
+	long conversions;	/* of a sealed.list */
 	long wrong;
 	char why[ORDER_WHY_BYTES];	/* the first wrong one */
 };

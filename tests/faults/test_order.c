@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/faults/format1.h"
 #include "tests/faults/order_check.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/unit.h"
@@ -144,9 +145,9 @@ run_all(struct producers *producers)
 }
 
 static void
-expect_order(const struct order_trace *trace, const struct broker *broker, long forced, bool mapped)
+expect_order(const struct order_trace *trace, const struct broker *broker, long forced, bool mapped, const char *earlier_copy)
 {
-	struct order_config config = { .data_dir = broker->data_dir, .plain = 'p', .durable = 'd' };
+	struct order_config config = { .data_dir = broker->data_dir, .earlier_copy = earlier_copy, .plain = 'p', .durable = 'd' };
 	struct order_found found;
 
 	order_check(trace, &config, &found);
@@ -157,20 +158,47 @@ expect_order(const struct order_trace *trace, const struct broker *broker, long 
 	ck_assert_int_gt(found.durable_answers, 0);
 	ck_assert_int_gt(found.durable_slices, 0);
 	ck_assert(mapped ? found.stores > forced / 2 : found.stores == 0);
+	ck_assert_int_eq(found.conversions, earlier_copy == NULL ? 0 : LOGS - LOGS / FORMAT1_KINDS);
 	for (config.blind = ORDER_BLIND_TO_FILES; config.blind <= ORDER_BLIND_TO_THE_LOG_START; config.blind++) {
+		if (earlier_copy != NULL && config.blind == ORDER_BLIND_TO_THE_DATA_DIRECTORY)
+			continue;
 		order_check(trace, &config, &found);
 		ck_assert_msg(found.wrong > 0, "nothing is wrong without forces of sort %d", config.blind);
 	}
 }
 
-START_TEST(bug_K1_no_answer_leaves_before_all_of_it_is_forced)
+/* Leaves each kind of old directory, as after SIGKILL, and a copy of them. */
+static void
+write_old_logs(struct producers *producers, struct broker_config config, const char *copy)
+{
+	struct broker *broker = producers->broker;
+	char path[BROKER_PATH_BYTES], command[3 * BROKER_PATH_BYTES];
+
+	config.strace = NULL;
+	broker_restart(broker, &config);
+	connect_all(producers);
+	run_rounds(producers);
+	close_all(producers);
+	producers->forced = 0;
+	broker_kill(broker);
+	for (int i = 0; i < LOGS; i++) {
+		broker_partition_path(broker, logs[i].topic, logs[i].partition, -1, path, sizeof(path));
+		format1_make(path, i % FORMAT1_KINDS);
+	}
+	snprintf(command, sizeof(command), "cp -r '%s' '%s'", broker->data_dir, copy);
+	ck_assert_int_eq(system(command), 0);
+}
+
+static void
+prove_order(int mode, bool converting)
 {
 	static char preload[BROKER_PATH_BYTES + 16] = "LD_PRELOAD=";
 	const char *environment[] = { preload, NULL };
 	struct broker broker = { 0 };
 	struct producers producers = { .broker = &broker, .seed = broker_seed("bug_K1_order") };
 	struct order_trace trace;
-	char log[256];
+	struct broker_config config;
+	char log[256], copy[BROKER_PATH_BYTES + 8];
 
 	if (!broker_have_strace()) {
 		unit_skip("no strace");
@@ -178,18 +206,34 @@ START_TEST(bug_K1_no_answer_leaves_before_all_of_it_is_forced)
 	}
 	broker_build_path("tests/faults/order.so", preload + 11, sizeof(preload) - 11);
 	snprintf(log, sizeof log, "write_mode = %s\nsegment_bytes = 8KiB\nindex_interval_bytes = 1024\nflush_interval = 50ms\n"
-	    "retention_bytes = 24KiB\nretention_check_interval = 20ms\n", modes[_i]);
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 3\nd = 2\np = 1\n", .workers = 2, .log = log,
+	    "retention_bytes = 24KiB\nretention_check_interval = 20ms\n", modes[mode]);
+	config = (struct broker_config){ .topics = "t = 3\nd = 2\np = 1\n", .workers = 2, .log = log,
 		.sections = "[topic d]\nvisibility = durable\n[topic p]\nrecord_format = plain\n", .environment = environment,
 		.strace = "-y -xx -ttt -s 100000 --seccomp-bpf -e trace=clone,clone3,openat,mkdir,mkdirat,renameat,renameat2,unlinkat,"
-		    "pwrite64,ftruncate,mmap,fdatasync,fsync,recvfrom,sendto,sendfile -e inject=fdatasync:delay_exit=1000" });
+		    "pwrite64,ftruncate,mmap,fdatasync,fsync,recvfrom,sendto,sendfile -e inject=fdatasync:delay_exit=1000" };
+	broker_prepare(&broker, &config);
+	snprintf(copy, sizeof(copy), "%s/earlier", broker.directory);
+	if (converting)
+		write_old_logs(&producers, config, copy);
+	broker_restart(&broker, &config);
 	broker.workers_may_die = true;
 	run_all(&producers);
 	broker_stop(&broker);
 	ck_assert(order_trace_read(&trace, broker.strace_path));
-	expect_order(&trace, &broker, producers.forced, _i == 1);
+	expect_order(&trace, &broker, producers.forced, mode == 1, converting ? copy : NULL);
 	order_trace_free(&trace);
 	broker_end(&broker);
+}
+
+START_TEST(bug_K1_no_answer_leaves_before_all_of_it_is_forced)
+{
+	prove_order(_i, false);
+}
+END_TEST
+
+START_TEST(converted_logs_are_durable_before_anything_depends_on_them)
+{
+	prove_order(_i, true);
 }
 END_TEST
 
@@ -200,5 +244,6 @@ main(void)
 	TCase *tc = unit_add_case(s, "order", 120);
 
 	tcase_add_loop_test(tc, bug_K1_no_answer_leaves_before_all_of_it_is_forced, 0, MODES);
+	tcase_add_loop_test(tc, converted_logs_are_durable_before_anything_depends_on_them, 0, MODES);
 	return broker_main(s);
 }
