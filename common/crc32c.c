@@ -1,23 +1,31 @@
 /*
- * CRC-32C two ways: by the processor's instruction (SSE4.2 on x86-64, chosen once at the first call) and by an
- * eight-row table. One pass over memory; the copying form exists because an append needs both.
+ * CRC-32C by the processor's instructions (x86-64, arm64), or by a table. The first call chooses.
+ *
+ * An instruction takes up to three cycles, but one can start in each cycle. So long data is summed as three interleaved
+ * streams. A short record is one stream, and the processor overlaps it with the next records.
  */
 #include "common/crc32c.h"
 
 #include <endian.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <string.h>
-
+#include <sys/auxv.h>
 
 enum { POLYNOMIAL_REFLECTED = 0x82F63B78 };
 
+struct method {
+	uint32_t (*extend)(uint32_t sum, const uint8_t *from, size_t size);
+	uint32_t (*copy)(uint8_t *to, const uint8_t *from, size_t size);
+};
+
+/* ---- by table ---- */
+
 static uint32_t table[8][256];
-static bool have_instruction;
-static pthread_once_t once = PTHREAD_ONCE_INIT;
 
 static void
-prepare(void)
+fill_table(void)
 {
 	for (uint32_t i = 0; i < 256; i++) {
 		uint32_t c = i;
@@ -29,15 +37,13 @@ prepare(void)
 	for (uint32_t i = 0; i < 256; i++)
 		for (int row = 1; row < 8; row++)
 			table[row][i] = (table[row - 1][i] >> 8) ^ table[0][table[row - 1][i] & 0xFF];
-#if defined(__x86_64__)
-	__builtin_cpu_init();
-	have_instruction = __builtin_cpu_supports("sse4.2");
-#endif
 }
 
 static uint32_t
-update_by_table(uint32_t c, const uint8_t *p, size_t size)
+extend_by_table(uint32_t sum, const uint8_t *p, size_t size)
 {
+	uint32_t c = ~sum;
+
 	for (; size >= 8; size -= 8, p += 8) {
 		uint64_t v;
 
@@ -49,92 +55,223 @@ update_by_table(uint32_t c, const uint8_t *p, size_t size)
 	}
 	while (size-- > 0)
 		c = (c >> 8) ^ table[0][(c ^ *p++) & 0xFF];
-	return c;
+	return ~c;
 }
+
+static uint32_t
+copy_by_table(uint8_t *to, const uint8_t *from, size_t size)
+{
+	memcpy(to, from, size);
+	return extend_by_table(0, from, size);
+}
+
+static const struct method by_table = { extend_by_table, copy_by_table };
+
+/* ---- by instruction ---- */
 
 #if defined(__x86_64__)
+typedef uint64_t crc_register;
+#define TARGET __attribute__((target("sse4.2")))
+#define HAS_INSTRUCTIONS() (__builtin_cpu_init(), __builtin_cpu_supports("sse4.2"))
+#define INSTRUCTION(x86, arm_clang, arm_gcc) __builtin_ia32_crc32##x86
+#elif defined(__aarch64__)
+typedef uint32_t crc_register;
+#define HAS_INSTRUCTIONS() (getauxval(AT_HWCAP) & HWCAP_CRC32)
+#if defined(__clang__)
+#define TARGET __attribute__((target("crc")))
+#define INSTRUCTION(x86, arm_clang, arm_gcc) __builtin_arm_crc32c##arm_clang
+#else
+#define TARGET __attribute__((target("+crc")))
+#define INSTRUCTION(x86, arm_clang, arm_gcc) __builtin_aarch64_crc32c##arm_gcc
+#endif
+#endif
 
-__attribute__((target("sse4.2"))) static uint32_t
-update_by_instruction(uint32_t c, const uint8_t *p, size_t size)
+#if defined(TARGET)
+
+/* In these functions `copies` and `width` are constants, so their conditions cost nothing. */
+#define INLINE TARGET __attribute__((always_inline)) static inline
+
+enum { STREAM_BYTES = 128, BLOCK_BYTES = 3 * STREAM_BYTES };
+
+struct pass {
+	const uint8_t *from;
+	uint8_t *to;
+	bool copies;
+};
+
+/* What STREAM_BYTES zeros turn each byte of the register into. */
+static uint32_t shifts[4][256];
+
+INLINE crc_register
+add_word(crc_register c, struct pass pass, size_t at, size_t width)
 {
-	uint64_t wide = c;
+	uint64_t word = 0;
 
-	for (; size >= 8; size -= 8, p += 8) {
-		uint64_t v;
-
-		memcpy(&v, p, sizeof(v));
-		wide = __builtin_ia32_crc32di(wide, v);
-	}
-	c = (uint32_t)wide;
-	while (size-- > 0)
-		c = __builtin_ia32_crc32qi(c, *p++);
-	return c;
+	memcpy(&word, pass.from + at, width);
+	if (pass.copies)
+		memcpy(pass.to + at, &word, width);
+	word = le64toh(word);
+	if (width == 8)
+		return INSTRUCTION(di, d, x)(c, word);
+	if (width == 4)
+		return INSTRUCTION(si, w, w)((uint32_t)c, (uint32_t)word);
+	if (width == 2)
+		return INSTRUCTION(hi, h, h)((uint32_t)c, (uint16_t)word);
+	return INSTRUCTION(qi, b, b)((uint32_t)c, (uint8_t)word);
 }
 
-__attribute__((target("sse4.2"))) static uint32_t
-copy_by_instruction(uint32_t c, uint8_t *to, const uint8_t *from, size_t size)
+INLINE crc_register
+add_two_words(crc_register c, struct pass pass, size_t at)
 {
-	uint64_t wide = c;
+	return add_word(add_word(c, pass, at, 8), pass, at + 8, 8);
+}
 
-	for (; size >= 8; size -= 8, from += 8, to += 8) {
-		uint64_t v;
+INLINE uint32_t
+extend_short(uint32_t sum, struct pass pass, size_t size)
+{
+	crc_register c = ~sum;
+	size_t at = 0;
 
-		memcpy(&v, from, sizeof(v));
-		memcpy(to, &v, sizeof(v));
-		wide = __builtin_ia32_crc32di(wide, v);
+	for (; at < (size & ~31UL); at += 32)
+		c = add_two_words(add_two_words(c, pass, at), pass, at + 16);
+	if (size & 16)
+		c = add_two_words(c, pass, at);
+	if (size & 8)
+		c = add_word(c, pass, size & ~15UL, 8);
+	if (size & 4)
+		c = add_word(c, pass, size & ~7UL, 4);
+	if (size & 2)
+		c = add_word(c, pass, size & ~3UL, 2);
+	if (size & 1)
+		c = add_word(c, pass, size - 1, 1);
+	return ~(uint32_t)c;
+}
+
+INLINE uint32_t
+join_stream(uint32_t c, crc_register stream)
+{
+	return shifts[0][c & 0xFF] ^ shifts[1][(c >> 8) & 0xFF] ^ shifts[2][(c >> 16) & 0xFF] ^ shifts[3][c >> 24] ^ (uint32_t)stream;
+}
+
+/* Each stream starts at zero, so that a block does not wait for the previous one. */
+INLINE uint32_t
+add_block(uint32_t c, struct pass pass, size_t start)
+{
+	struct pass block = { .from = pass.from + start };
+	crc_register first = 0, second = 0, third = 0;
+
+#pragma GCC unroll 8
+	for (size_t at = 0; at < STREAM_BYTES; at += 16) {
+		first = add_two_words(first, block, at);
+		second = add_two_words(second, block, at + STREAM_BYTES);
+		third = add_two_words(third, block, at + 2UL * STREAM_BYTES);
+		if (pass.copies)
+			memcpy(pass.to + start + 3 * at, block.from + 3 * at, 3UL * 16);
 	}
-	c = (uint32_t)wide;
-	while (size-- > 0) {
-		c = __builtin_ia32_crc32qi(c, *from);
-		*to++ = *from++;
-	}
-	return c;
+	return join_stream(join_stream(join_stream(c, first), second), third);
+}
+
+/* Copies unless `to` is NULL. A separate function, so that short records do not pay for its registers. */
+TARGET __attribute__((noinline)) static uint32_t
+extend_long(uint32_t sum, uint8_t *to, const uint8_t *from, size_t size)
+{
+	uint32_t c = ~sum;
+	size_t at = 0;
+
+	for (; size - at >= BLOCK_BYTES; at += BLOCK_BYTES)
+		c = to != NULL ? add_block(c, (struct pass){ from, to, true }, at) : add_block(c, (struct pass){ .from = from }, at);
+	if (to != NULL)
+		return extend_short(~c, (struct pass){ from + at, to + at, true }, size - at);
+	return extend_short(~c, (struct pass){ .from = from + at }, size - at);
+}
+
+TARGET static uint32_t
+extend_by_instruction(uint32_t sum, const uint8_t *from, size_t size)
+{
+	return size < BLOCK_BYTES ? extend_short(sum, (struct pass){ .from = from }, size) : extend_long(sum, NULL, from, size);
+}
+
+TARGET static uint32_t
+copy_by_instruction(uint8_t *to, const uint8_t *from, size_t size)
+{
+	return size < BLOCK_BYTES ? extend_short(0, (struct pass){ from, to, true }, size) : extend_long(0, to, from, size);
+}
+
+static const struct method *
+prepare_best_method(void)
+{
+	static const struct method by_instruction = { extend_by_instruction, copy_by_instruction };
+	static const uint8_t zeros[STREAM_BYTES];
+
+	if (!HAS_INSTRUCTIONS())
+		return &by_table;
+	for (int row = 0; row < 4; row++)
+		for (uint32_t i = 0; i < 256; i++)
+			shifts[row][i] = ~extend_by_instruction(~(i << (8 * row)), zeros, sizeof(zeros));
+	return &by_instruction;
 }
 
 #else
 
-static uint32_t
-update_by_instruction(uint32_t c, const uint8_t *p, size_t size)
+static const struct method *
+prepare_best_method(void)
 {
-	return update_by_table(c, p, size);
-}
-
-static uint32_t
-copy_by_instruction(uint32_t c, uint8_t *to, const uint8_t *from, size_t size)
-{
-	memcpy(to, from, size);
-	return update_by_table(c, from, size);
+	return &by_table;
 }
 
 #endif
 
+/* ---- the choice ---- */
+
+static uint32_t extend_first(uint32_t sum, const uint8_t *from, size_t size);
+static uint32_t copy_first(uint8_t *to, const uint8_t *from, size_t size);
+
+static const struct method undecided = { extend_first, copy_first };
+static const struct method *_Atomic chosen = &undecided;
+static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+static void
+choose_method(void)
+{
+	fill_table();
+	atomic_store(&chosen, prepare_best_method());
+}
+
+static uint32_t
+extend_first(uint32_t sum, const uint8_t *from, size_t size)
+{
+	pthread_once(&once, choose_method);
+	return crc32c_extend(sum, from, size);
+}
+
+static uint32_t
+copy_first(uint8_t *to, const uint8_t *from, size_t size)
+{
+	pthread_once(&once, choose_method);
+	return crc32c_copy(to, from, size);
+}
+
 uint32_t
 crc32c_by_table(const void *data, size_t size)
 {
-	pthread_once(&once, prepare);
-	return ~update_by_table(~0U, data, size);
+	pthread_once(&once, choose_method);
+	return extend_by_table(0, data, size);
 }
 
 uint32_t
 crc32c(const void *data, size_t size)
 {
-	pthread_once(&once, prepare);
-	return ~(have_instruction ? update_by_instruction : update_by_table)(~0U, data, size);
+	return atomic_load(&chosen)->extend(0, data, size);
 }
 
 uint32_t
 crc32c_extend(uint32_t sum, const void *data, size_t size)
 {
-	pthread_once(&once, prepare);
-	return ~(have_instruction ? update_by_instruction : update_by_table)(~sum, data, size);
+	return atomic_load(&chosen)->extend(sum, data, size);
 }
 
 uint32_t
 crc32c_copy(void *to, const void *from, size_t size)
 {
-	pthread_once(&once, prepare);
-	if (have_instruction)
-		return ~copy_by_instruction(~0U, to, from, size);
-	memcpy(to, from, size);
-	return ~update_by_table(~0U, from, size);
+	return atomic_load(&chosen)->copy(to, from, size);
 }
