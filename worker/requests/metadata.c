@@ -25,6 +25,15 @@ mark(const struct topics *topics, struct codec_request *request, bool *asked)
 	return true;
 }
 
+/* Returns the first marked topic at or after `from`, or -1. */
+static int32_t
+find_asked(const struct worker *worker, const bool *asked, int32_t from)
+{
+	const bool *found = memchr(asked + from, true, (size_t)(worker->topics.count - from));
+
+	return found == NULL ? -1 : (int32_t)(found - asked);
+}
+
 static const struct board_partition *
 slot_of(const struct worker *worker, const struct topic *topic, int32_t partition)
 {
@@ -87,11 +96,9 @@ measure(const struct worker *worker, int16_t version, const bool *asked, size_t 
 {
 	*bytes = codec_metadata_head_bytes();
 	*count = 0;
-	for (int32_t i = 0; i < worker->topics.count; i++) {
+	for (int32_t i = find_asked(worker, asked, 0); i >= 0; i = find_asked(worker, asked, i + 1)) {
 		const struct topic *topic = &worker->topics.list[i];
 
-		if (!asked[i])
-			continue;
 		if (version < 3 && !all_known(worker, topic))
 			return CODEC_STORAGE_FAILURE;
 		*bytes += codec_metadata_topic_bytes(version, strlen(topic->name), topic->partition_count);
@@ -121,9 +128,8 @@ answer(struct worker *worker, struct client *client, struct codec_request *reque
 		return CODEC_NONE;
 	}
 	to = codec_put_metadata_head(to, request->correlation_id, bytes, count);
-	for (int32_t i = 0; i < worker->topics.count; i++)
-		if (asked[i])
-			to = put_topic(to, worker, request->api_version, &worker->topics.list[i]);
+	for (int32_t i = find_asked(worker, asked, 0); i >= 0; i = find_asked(worker, asked, i + 1))
+		to = put_topic(to, worker, request->api_version, &worker->topics.list[i]);
 	output_put(&client->output, bytes);
 	return CODEC_NONE;
 }
