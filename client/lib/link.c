@@ -4,6 +4,7 @@
 #include "client/lib/link.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <string.h>
 
 #include "client/lib/error.h"
@@ -97,11 +98,12 @@ lb_link_frame_kind(const struct lb_link *link)
 	return lb_connection_expects_closing(link->connection) ? LB_FRAME_UNCONFIRMED : LB_FRAME_UNANSWERED;
 }
 
-/* Requests with ack none never wait for a round trip: only memory_bytes limits the unconfirmed ones. */
+/* Requests with ack none never wait for a round trip: they wait only while the socket is full. */
 static bool
 has_room(const struct lb_link *link)
 {
-	return link->in_flight < link->producer->options.in_flight || lb_link_frame_kind(link) == LB_FRAME_UNCONFIRMED;
+	return link->in_flight < link->producer->options.in_flight ||
+	    (lb_link_frame_kind(link) == LB_FRAME_UNCONFIRMED && (link->watch.events & POLLOUT) == 0);
 }
 
 bool

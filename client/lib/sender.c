@@ -15,14 +15,16 @@
 #include "client/lib/outcome.h"
 #include "common/clock.h"
 
+enum { BUNDLES_AT_ONCE = 64 };	/* between two checks whether the socket is full */
+
 void
 lb_sender_close(struct lb_bundle *bundle)
 {
 	struct lb_partition *partition = bundle->partition;
 	struct lb_producer *producer = partition->topic->producer;
 
-	lb_accumulator_close(&producer->accumulator, bundle);
-	lb_bundle_seal(bundle, partition->topic->name, partition->number, producer->options.ack);
+	if (bundle->open)
+		lb_accumulator_close(&producer->accumulator, bundle);
 	partition->expected_bytes = bundle->frame_bytes;
 	lb_groups_schedule(partition);
 }
@@ -114,6 +116,10 @@ send_next(struct lb_link *link, int64_t now_ns)
 	struct lb_bundle *bundle = partition->unsent;
 	enum lb_frame_kind kind = lb_link_frame_kind(link);
 
+	if (!bundle->sealed) {
+		lb_bundle_seal(bundle, partition->topic->name, partition->number, link->producer->options.ack);
+		partition->expected_bytes = bundle->frame_bytes;
+	}
 	/* Its time is ours to watch: an answer that is late is known for one. */
 	if (lb_connection_submit_frame(link->connection, kind, bundle->frame, bundle->frame_bytes, INT_MAX, on_answer, bundle,
 	    NULL) != LB_OK)
@@ -133,15 +139,15 @@ send_next(struct lb_link *link, int64_t now_ns)
 static bool
 send_some(struct lb_link *link, int64_t now_ns)
 {
-	bool any = false;
+	int count = 0;
 
-	while (!TAILQ_EMPTY(&link->ready) && lb_link_usable(link, now_ns) && send_next(link, now_ns))
-		any = true;
+	while (count < BUNDLES_AT_ONCE && !TAILQ_EMPTY(&link->ready) && lb_link_usable(link, now_ns) && send_next(link, now_ns))
+		count++;
 	if (link->ask_next != NULL && link->asking == 0 && lb_groups_ask(link, link->ask_next)) {
 		link->ask_next = NULL;
-		any = true;
+		count++;
 	}
-	return any;
+	return count > 0;
 }
 
 void

@@ -7,7 +7,7 @@
 
 #include "client/lib/producer_state.h"
 
-/* The open bundle is complete: it takes no more records and can be sent. */
+/* Ends the linger: the bundle can be sent. Records may join it until its link has room for it. */
 void lb_sender_close(struct lb_bundle *bundle);
 /* Sends what may be sent on the link now. */
 void lb_sender_send(struct lb_link *link, int64_t now_ns);

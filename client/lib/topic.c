@@ -247,12 +247,22 @@ charge(struct lb_bundle *bundle, size_t bytes, size_t record_count)
 	producer->totals.accepted += record_count;
 }
 
+/*
+ * Returns the bundle that takes the partition's next record, or NULL. After its linger, a bundle grows while it waits for
+ * its link. Its records share one deadline, so it grows only in the first sixteenth of the delivery timeout.
+ */
 static struct lb_bundle *
-open_bundle(const struct lb_partition *partition)
+growing_bundle(const struct lb_partition *partition)
 {
+	const struct lb_producer *producer = partition->topic->producer;
 	struct lb_bundle *last = TAILQ_LAST(&partition->bundles, lb_bundle_list);
+	int64_t needed_ns = producer->options.delivery_timeout_ms * (int64_t)(CLOCK_NS_PER_MS / 16 * 15);
 
-	return last != NULL && last->open ? last : NULL;
+	if (last == NULL || last->open)
+		return last;
+	if (last->sealed || lb_accumulator_is_full(&producer->accumulator, last, partition->topic->head_bytes))
+		return NULL;
+	return last->expires_ns - producer->stopwatch.counted_ns >= needed_ns ? last : NULL;
 }
 
 /* A complete bundle leaves at once where it can; anything else changes at most when the next turn is due. */
@@ -302,7 +312,7 @@ send_one(struct lb_partition *partition, const void *payload, size_t bytes, lb_r
 {
 	struct lb_topic *topic = partition->topic;
 	struct lb_accumulator *accumulator = &topic->producer->accumulator;
-	struct lb_bundle *bundle = open_bundle(partition), *left = NULL;
+	struct lb_bundle *bundle = growing_bundle(partition), *left = NULL;
 	size_t cost = LB_LENGTH_BYTES + bytes + (done != NULL ? sizeof(struct lb_receiver) : 0);
 	bool begin = bundle == NULL || !may_join(topic, bundle, bytes);
 	bool full;
@@ -433,7 +443,7 @@ send_together(struct lb_partition *partition, const struct lb_payload *records, 
     void *context, struct lb_error *error)
 {
 	struct lb_topic *topic = partition->topic;
-	struct lb_bundle *left = open_bundle(partition), *bundle;
+	struct lb_bundle *left = growing_bundle(partition), *bundle;
 	size_t frame_bytes = frame_of(partition, records, record_count, error);
 	size_t cost = frame_bytes - topic->head_bytes + sizeof(*bundle) + sizeof(struct lb_receiver);
 	enum lb_code code;
