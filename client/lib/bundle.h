@@ -46,9 +46,10 @@ struct lb_bundle {
 	bool settled;			/* the outcome is known; stands in the list of those to be told until told */
 	bool delivered;			/* has been told */
 
-	/* The outcome. error.code 0: acknowledged. */
+	/* The outcome. */
+	int code;			/* LB_OK: acknowledged */
 	int64_t base_offset;		/* -1: none */
-	struct lb_error error;
+	char *reason;			/* of a failure, until it is reported; NULL: no memory for it */
 
 	TAILQ_ENTRY(lb_bundle) of_partition;
 	TAILQ_ENTRY(lb_bundle) by_age;

@@ -5,6 +5,8 @@
 #include "client/lib/outcome.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "client/lib/error.h"
 
@@ -27,7 +29,8 @@ settle(struct lb_bundle *bundle)
 void
 lb_outcome_acknowledged(struct lb_bundle *bundle, int64_t base_offset)
 {
-	bundle->error.code = LB_OK;
+	bundle->code = LB_OK;
+	bundle->reason = NULL;
 	bundle->base_offset = base_offset;
 	settle(bundle);
 }
@@ -35,12 +38,24 @@ lb_outcome_acknowledged(struct lb_bundle *bundle, int64_t base_offset)
 static void
 fail(struct lb_bundle *bundle, int code, const char *what)
 {
+	bundle->code = code;
+	bundle->reason = strdup(what);
+	bundle->base_offset = -1;
+	settle(bundle);
+}
+
+/* Fills in *error and returns it, or returns NULL for an acknowledged bundle. */
+static const struct lb_error *
+describe_failure(const struct lb_bundle *bundle, struct lb_error *error)
+{
 	const struct lb_partition *partition = bundle->partition;
 
-	bundle->base_offset = -1;
-	lb_error_set(&bundle->error, code, partition->topic->name, partition->number, -1, "PRODUCE to %s/%d, %d record%s: %s",
-	    partition->topic->name, partition->number, bundle->record_count, bundle->record_count == 1 ? "" : "s", what);
-	settle(bundle);
+	if (bundle->code == LB_OK)
+		return NULL;
+	lb_error_set(error, bundle->code, partition->topic->name, partition->number, -1, "PRODUCE to %s/%d, %d record%s: %s",
+	    partition->topic->name, partition->number, bundle->record_count, bundle->record_count == 1 ? "" : "s",
+	    bundle->reason != NULL ? bundle->reason : lb_code_name(bundle->code));
+	return error;
 }
 
 void
@@ -75,14 +90,14 @@ total_of(struct lb_totals *totals, int code)
 static void
 count(struct lb_producer *producer, struct lb_bundle *bundle)
 {
-	*total_of(&producer->totals, bundle->error.code) += (uint64_t)bundle->record_count;
+	*total_of(&producer->totals, bundle->code) += (uint64_t)bundle->record_count;
 	producer->held_bytes -= bundle->charged_bytes;
-	if (bundle->error.code != LB_OK && producer->first_failure.code == LB_OK)
-		producer->first_failure = bundle->error;
+	if (producer->first_failure.code == LB_OK)
+		describe_failure(bundle, &producer->first_failure);
 }
 
 static void
-tell_next(struct lb_bundle *bundle)
+tell_next(struct lb_bundle *bundle, const struct lb_error *failure)
 {
 	size_t n = bundle->told++;
 	struct lb_receiver receiver = bundle->receivers[n];
@@ -94,17 +109,20 @@ tell_next(struct lb_bundle *bundle)
 	};
 
 	if (receiver.done != NULL)
-		receiver.done(receiver.context, &receipt, bundle->error.code == LB_OK ? NULL : &bundle->error);
+		receiver.done(receiver.context, &receipt, failure);
 }
 
 /* false: a callback has freed the producer, which has told the rest, of this bundle, too. */
 static bool
 tell(struct lb_producer *producer, struct lb_bundle *bundle)
 {
+	struct lb_error error;
+	const struct lb_error *failure = describe_failure(bundle, &error);
+
 	if (bundle->told == 0)
 		count(producer, bundle);
 	while (bundle->told < lb_bundle_receivers(bundle)) {
-		tell_next(bundle);
+		tell_next(bundle, failure);
 		if (lb_source_gone(&producer->source))
 			return false;
 	}
@@ -121,6 +139,7 @@ lb_outcome_tell(struct lb_producer *producer)
 		if (!tell(producer, bundle))
 			return;
 		TAILQ_REMOVE(&producer->telling, bundle, queue);
+		free(bundle->reason);
 		bundle->delivered = true;
 		if (!bundle->in_flight)
 			lb_outcome_recycle(producer, bundle);

@@ -37,11 +37,11 @@ lb_pool_take(struct lb_pool *pool, size_t bytes)
 	if (block != NULL) {
 		pool->unused[size] = block->next;
 		pool->unused_bytes -= size_bytes(size);
-		return block;
+	} else if ((block = malloc(sizeof(*block) + size_bytes(size))) == NULL) {
+		return NULL;
 	}
-	block = malloc(sizeof(*block) + size_bytes(size));
-	if (block != NULL)
-		block->size = size;
+	block->size = size;
+	pool->taken_bytes += size_bytes(size);
 	return block;
 }
 
@@ -54,6 +54,7 @@ lb_block_bytes(struct lb_block *block)
 void
 lb_pool_give(struct lb_pool *pool, struct lb_block *block)
 {
+	pool->taken_bytes -= size_bytes(block->size);
 	if (pool->unused_bytes + size_bytes(block->size) > pool->unused_max_bytes) {
 		free(block);
 		return;

@@ -15,6 +15,7 @@ struct lb_block;
 struct lb_pool {
 	struct lb_block *unused[LB_POOL_SIZES];
 	size_t unused_bytes, unused_max_bytes;
+	size_t taken_bytes;
 };
 
 void lb_pool_init(struct lb_pool *pool, size_t unused_max_bytes);

@@ -294,7 +294,9 @@ static struct lb_bundle *
 begin_with(struct lb_partition *partition, const void *payload, size_t bytes, lb_receipt_cb *done, void *context)
 {
 	struct lb_producer *producer = partition->topic->producer;
-	struct lb_bundle *bundle = begin_bundle(partition, partition->expected_bytes);
+	/* Room that is reserved on a guess is not charged, so it needs a limit of its own. */
+	bool may_guess = producer->pool.taken_bytes / 2 < producer->options.memory_bytes;
+	struct lb_bundle *bundle = begin_bundle(partition, may_guess ? partition->expected_bytes : 0);
 
 	if (bundle == NULL)
 		return NULL;
