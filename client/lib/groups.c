@@ -3,7 +3,10 @@
  */
 #include "client/lib/groups.h"
 
+#include <search.h>
+#include <stddef.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/clock.h"
 
@@ -11,6 +14,44 @@ enum {
 	REFRESH_NS = CLOCK_NS_PER_S,	/* between two requests for a topic with a partition that is not open */
 	GROUPS_MAX = 1024,	/* as many as a broker can have; if one tells of more, they share connections, which is no error */
 };
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return strcmp(a, b);
+}
+
+bool
+lb_groups_add_topic(struct lb_topic *topic)
+{
+	struct lb_producer *producer = topic->producer;
+
+	if (tsearch(topic->name, &producer->topic_names, compare_names) == NULL)
+		return false;
+	topic->next = producer->topics;
+	producer->topics = topic;
+	return true;
+}
+
+struct lb_topic *
+lb_groups_find_topic(const struct lb_producer *producer, const char *name)
+{
+	char **found = tfind(name, &producer->topic_names, compare_names);
+
+	return found == NULL ? NULL : (void *)(*found - offsetof(struct lb_topic, name));
+}
+
+void
+lb_groups_free_topics(struct lb_producer *producer)
+{
+	while (producer->topics != NULL) {
+		struct lb_topic *topic = producer->topics;
+
+		producer->topics = topic->next;
+		tdelete(topic->name, &producer->topic_names, compare_names);
+		free(topic);
+	}
+}
 
 struct lb_link *
 lb_groups_link(struct lb_producer *producer, int32_t group)
@@ -79,9 +120,10 @@ lb_groups_take(struct lb_topic *topic, const struct lb_topic_metadata *metadata)
 	}
 	topic->refresh_ns = topic->open_count < topic->partition_count ? clock_now_ns() + REFRESH_NS : INT64_MAX;
 	for (int32_t i = 0; i < topic->partition_count && i < metadata->partition_count; i++) {
-		struct lb_link *link = lb_groups_link(topic->producer, metadata->partitions[i].group);
+		int32_t group = metadata->partitions[i].group;
+		struct lb_link *link;
 
-		if (link == NULL)
+		if (group == topic->partitions[i].home->group || (link = lb_groups_link(topic->producer, group)) == NULL)
 			continue;
 		topic->partitions[i].home = link;
 		lb_groups_schedule(&topic->partitions[i]);
@@ -102,11 +144,11 @@ on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *
 	link->opened |= link->asking == 0;
 	if (error != NULL)
 		return;
-	for (struct lb_topic *topic = link->producer->topics; topic != NULL; topic = topic->next) {
-		const struct lb_topic_metadata *found = lb_metadata_find(metadata, topic->name);
+	for (int32_t i = 0; i < metadata->topic_count; i++) {
+		struct lb_topic *topic = lb_groups_find_topic(link->producer, metadata->topics[i].name);
 
-		if (found != NULL)
-			lb_groups_take(topic, found);
+		if (topic != NULL)
+			lb_groups_take(topic, &metadata->topics[i]);
 	}
 	lb_metadata_free(metadata);
 }

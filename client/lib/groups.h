@@ -6,6 +6,11 @@
 
 #include "client/lib/producer_state.h"
 
+/* Gives the topic to its producer. Returns false without memory. */
+bool lb_groups_add_topic(struct lb_topic *topic);
+/* Returns NULL if the producer has not opened the topic. */
+struct lb_topic *lb_groups_find_topic(const struct lb_producer *producer, const char *name);
+void lb_groups_free_topics(struct lb_producer *producer);
 /* The group's link, made if need be; it connects when something is to be sent. NULL: no memory. */
 struct lb_link *lb_groups_link(struct lb_producer *producer, int32_t group);
 /* Queues the partition on its link if it can send, else dequeues it. Call it when its bundles or its home change. */

@@ -13,7 +13,7 @@
 
 enum {
 	MEMORY_RETRY_MS = 10,	/* what could be sent and was not had no memory for its operation */
-	LOCAL_ANSWER_MS = 10,
+	LOCAL_ANSWER_MS = 10,	/* for all links of a turn together */
 };
 
 void
@@ -62,14 +62,25 @@ lb_link_process(struct lb_link *link, int64_t now_ns)
 static void
 await_local_broker(struct lb_link *link, int64_t now_ns)
 {
-	int64_t deadline_ns = clock_now_ns() + LOCAL_ANSWER_MS * (int64_t)CLOCK_NS_PER_MS;
+	struct lb_producer *producer = link->producer;
 	int left_ms;
 
+	if (producer->await_until_ns == 0)
+		producer->await_until_ns = clock_now_ns() + LOCAL_ANSWER_MS * (int64_t)CLOCK_NS_PER_MS;
 	while (link->connection != NULL && lb_connection_is_open(link->connection) && link->asking > 0 &&
-	    (left_ms = lb_wait_ms(deadline_ns, clock_now_ns())) > 0) {
+	    (left_ms = lb_wait_ms(producer->await_until_ns, clock_now_ns())) > 0) {
 		lb_wait_for(lb_connection_source(link->connection), left_ms);
 		lb_link_process(link, now_ns);
 	}
+}
+
+static bool
+serves_topic(const struct lb_link *link, const struct lb_topic *topic)
+{
+	for (int32_t i = 0; i < topic->partition_count; i++)
+		if (topic->partitions[i].home == link)
+			return true;
+	return false;
 }
 
 static void
@@ -78,7 +89,8 @@ begin_to_connect(struct lb_link *link, int64_t now_ns)
 	if (lb_connection_open(&link->connection, link->producer->address, NULL, &link->failure) == LB_OK) {
 		/* This asks for the closing frame. Also, a restarted broker may have other groups. */
 		for (const struct lb_topic *topic = link->producer->topics; topic != NULL; topic = topic->next)
-			lb_groups_ask(link, topic);
+			if (serves_topic(link, topic))
+				lb_groups_ask(link, topic);
 		/* It may have failed already, with nothing to wait for. */
 		lb_link_process(link, now_ns);
 		await_local_broker(link, now_ns);

@@ -15,6 +15,7 @@
 #include "client/lib/address.h"
 #include "client/lib/codec.h"
 #include "client/lib/error.h"
+#include "client/lib/groups.h"
 #include "client/lib/link.h"
 #include "client/lib/outcome.h"
 #include "client/lib/sender.h"
@@ -105,6 +106,7 @@ lb_producer_work(struct lb_producer *producer)
 	int64_t now_ns = clock_now_ns();
 
 	lb_stopwatch_turn(&producer->stopwatch, now_ns);
+	producer->await_until_ns = 0;
 	process_links(producer, now_ns);
 	lb_sender_expire(producer, now_ns);
 	send_due(producer, now_ns);
@@ -160,12 +162,7 @@ release(struct lb_source *source)
 	struct lb_producer *producer = producer_of(source);
 	struct lb_bundle *bundle;
 
-	while (producer->topics != NULL) {
-		struct lb_topic *topic = producer->topics;
-
-		producer->topics = topic->next;
-		free(topic);
-	}
+	lb_groups_free_topics(producer);
 	while (producer->links != NULL) {
 		struct lb_link *link = producer->links;
 

@@ -79,11 +79,13 @@ struct lb_producer {
 	bool closing;			/* nothing more is accepted */
 	struct lb_link *links;
 	struct lb_topic *topics;
+	void *topic_names;		/* a tsearch(3) tree of the topics' `name` fields */
 	struct lb_accumulator accumulator;
 	struct lb_bundle_list by_age;		/* all that are not settled: deadlines are in this order, too */
 	struct lb_bundle_list settled;		/* to be told in the next turn */
 	struct lb_bundle_list telling;		/* in this one */
 	struct lb_stopwatch stopwatch;
+	int64_t await_until_ns;		/* when this turn stops waiting for new connections; 0: it has not waited */
 	uint64_t bundles_begun;
 	uint64_t retried;		/* see lb_producer_retried */
 	size_t held_bytes;		/* charged for records that have not completed */

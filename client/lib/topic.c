@@ -22,16 +22,6 @@ refuse_null(const char *argument, struct lb_error *error)
 
 /* ---- handles ---- */
 
-static struct lb_topic *
-find_topic(const struct lb_producer *producer, const char *name)
-{
-	struct lb_topic *topic = producer->topics;
-
-	while (topic != NULL && strcmp(topic->name, name) != 0)
-		topic = topic->next;
-	return topic;
-}
-
 /* On a connection of its own: what is under way on the others goes on undisturbed. */
 static enum lb_code
 ask(const struct lb_producer *producer, const char *name, struct lb_metadata **metadata, struct lb_error *error)
@@ -75,9 +65,11 @@ make_topic(struct lb_producer *producer, const struct lb_topic_metadata *metadat
 		partition->link = first;
 		TAILQ_INIT(&partition->bundles);
 	}
+	if (!lb_groups_add_topic(topic)) {
+		free(topic);
+		return NULL;
+	}
 	lb_groups_take(topic, metadata);
-	topic->next = producer->topics;
-	producer->topics = topic;
 	return topic;
 }
 
@@ -95,7 +87,7 @@ lb_topic_open(struct lb_topic **opened, struct lb_producer *producer, const char
 		return lb_error_no_topic(error, name);
 	if (producer->closing)
 		return lb_error_set(error, LB_CLOSED, name, -1, -1, "the producer is being closed");
-	*opened = find_topic(producer, name);
+	*opened = lb_groups_find_topic(producer, name);
 	if (*opened != NULL)
 		return LB_OK;
 	if (lb_source_busy(&producer->source))
