@@ -38,7 +38,6 @@ lb_bundle_begin(struct lb_bundle *bundle, struct lb_pool *pool, size_t head_byte
 	bundle->receivers = NULL;
 	bundle->receiver_capacity = 0;
 	bundle->together = false;
-	bundle->sealed = false;
 	bundle->told = 0;
 	return true;
 }
@@ -128,7 +127,6 @@ void
 lb_bundle_seal(struct lb_bundle *bundle, const char *topic, int32_t partition, enum lb_ack ack)
 {
 	lb_put_produce_head(bundle->frame, bundle->frame_bytes, 0, topic, partition, ack, bundle->record_count);
-	bundle->sealed = true;
 }
 
 void

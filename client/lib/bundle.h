@@ -40,7 +40,6 @@ struct lb_bundle {
 	int64_t expires_ns;		/* on the producer's stopwatch */
 	size_t charged_bytes;		/* of the producer's memory_bytes */
 	bool open;			/* lingers in the accumulator, and cannot be sent yet */
-	bool sealed;			/* has its head, and takes no more records */
 	bool in_flight;			/* a connection has the frame: its memory must stay */
 	bool maybe_sent;		/* by a connection that was lost: at_least_once */
 	bool settled;			/* the outcome is known; stands in the list of those to be told until told */

@@ -119,6 +119,12 @@ has_room(const struct lb_link *link)
 }
 
 bool
+lb_link_is_full(const struct lb_link *link)
+{
+	return link->opened && !has_room(link);
+}
+
+bool
 lb_link_usable(struct lb_link *link, int64_t now_ns)
 {
 	if (link->connection == NULL && now_ns >= link->backoff.due_ns)

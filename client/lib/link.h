@@ -9,6 +9,8 @@
 
 /* Can a frame be submitted now? Begins to connect where there is no connection and it is time. */
 bool lb_link_usable(struct lb_link *link, int64_t now_ns);
+/* Is the link connected, with as many requests in flight as it may have? */
+bool lb_link_is_full(const struct lb_link *link);
 /* How a PRODUCE is submitted on a usable link. */
 enum lb_frame_kind lb_link_frame_kind(const struct lb_link *link);
 /* Lets the connection work, and notices its end: all that it had has come back then. */

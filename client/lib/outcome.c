@@ -18,6 +18,8 @@ settle(struct lb_bundle *bundle)
 
 	if (bundle->open)
 		lb_accumulator_close(&producer->accumulator, bundle);
+	if (partition->growing == bundle)
+		partition->growing = NULL;
 	if (partition->unsent == bundle)
 		partition->unsent = TAILQ_NEXT(bundle, of_partition);
 	TAILQ_REMOVE(&partition->bundles, bundle, of_partition);

@@ -31,6 +31,7 @@ struct lb_partition {
 	enum lb_partition_status status;	/* as METADATA said last */
 	struct lb_bundle_list bundles;	/* not settled, in the order of their records; the last may be open */
 	struct lb_bundle *unsent;	/* the first of them that no connection has; NULL: none */
+	struct lb_bundle *growing;	/* the last of them, until it is full or sent; else NULL */
 	int32_t in_flight;		/* bundles that a connection has, settled ones included */
 	size_t expected_bytes;		/* of the next frame: what the last one had */
 	struct lb_link *home;		/* of its group, as METADATA said last */

@@ -116,10 +116,11 @@ send_next(struct lb_link *link, int64_t now_ns)
 	struct lb_bundle *bundle = partition->unsent;
 	enum lb_frame_kind kind = lb_link_frame_kind(link);
 
-	if (!bundle->sealed) {
-		lb_bundle_seal(bundle, partition->topic->name, partition->number, link->producer->options.ack);
+	if (partition->growing == bundle) {
+		partition->growing = NULL;
 		partition->expected_bytes = bundle->frame_bytes;
 	}
+	lb_bundle_seal(bundle, partition->topic->name, partition->number, link->producer->options.ack);
 	/* Its time is ours to watch: an answer that is late is known for one. */
 	if (lb_connection_submit_frame(link->connection, kind, bundle->frame, bundle->frame_bytes, INT_MAX, on_answer, bundle,
 	    NULL) != LB_OK)

@@ -8,11 +8,14 @@
 #include "client/lib/codec.h"
 #include "client/lib/error.h"
 #include "client/lib/groups.h"
+#include "client/lib/link.h"
 #include "client/lib/outcome.h"
 #include "client/lib/producer.h"
 #include "client/lib/producer_state.h"
 #include "client/lib/sender.h"
 #include "common/clock.h"
+
+enum { ROUND_TRIP_NS = 20000 };	/* sends check a full link for answers at most this often */
 
 static enum lb_code
 refuse_null(const char *argument, struct lb_error *error)
@@ -247,21 +250,21 @@ static struct lb_bundle *
 growing_bundle(const struct lb_partition *partition)
 {
 	const struct lb_producer *producer = partition->topic->producer;
-	struct lb_bundle *last = TAILQ_LAST(&partition->bundles, lb_bundle_list);
+	struct lb_bundle *last = partition->growing;
 	int64_t needed_ns = producer->options.delivery_timeout_ms * (int64_t)(CLOCK_NS_PER_MS / 16 * 15);
 
 	if (last == NULL || last->open)
 		return last;
-	if (last->sealed || lb_accumulator_is_full(&producer->accumulator, last, partition->topic->head_bytes))
-		return NULL;
 	return last->expires_ns - producer->stopwatch.counted_ns >= needed_ns ? last : NULL;
 }
 
 /* A complete bundle leaves at once where it can; anything else changes at most when the next turn is due. */
 static void
-after_send(struct lb_producer *producer, bool complete)
+after_send(const struct lb_partition *partition, bool complete)
 {
-	if (complete)
+	struct lb_producer *producer = partition->topic->producer;
+
+	if (complete && (!lb_link_is_full(partition->link) || clock_now_ns() - producer->stopwatch.turn_ns >= ROUND_TRIP_NS))
 		lb_producer_work(producer);
 	lb_source_changed(&producer->source);
 }
@@ -332,10 +335,11 @@ send_one(struct lb_partition *partition, const void *payload, size_t bytes, lb_r
 	if (left != NULL)
 		lb_sender_close(left);
 	full = lb_accumulator_is_full(accumulator, bundle, topic->head_bytes);
+	partition->growing = full ? NULL : bundle;
 	if (full)
 		lb_sender_close(bundle);
 	if (begin || full)
-		after_send(topic->producer, left != NULL || full);
+		after_send(partition, left != NULL || full);
 	return LB_OK;
 }
 
@@ -456,10 +460,10 @@ send_together(struct lb_partition *partition, const struct lb_payload *records, 
 	} else {
 		if (left != NULL)
 			lb_sender_close(left);
-		lb_bundle_seal(bundle, topic->name, partition->number, topic->producer->options.ack);
+		partition->growing = NULL;
 	}
 	lb_groups_schedule(partition);
-	after_send(topic->producer, true);
+	after_send(partition, true);
 	return LB_OK;
 }
 
