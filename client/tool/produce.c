@@ -59,6 +59,9 @@ struct produce {
 	struct lb_error failure;	/* the first thing that was not acknowledged */
 };
 
+/* For take_receipt. Reading this from each record's context would cost a cache miss per record. */
+static struct produce *running;
+
 /* Is there any sense in reading on? */
 static bool
 going(const struct produce *produce)
@@ -171,7 +174,7 @@ static void
 take_receipt(void *context, const struct lb_receipt *receipt, const struct lb_error *error)
 {
 	struct underway_record *record = context;
-	struct produce *produce = record->owner;
+	struct produce *produce = running;
 
 	if (error != NULL) {
 		note_failure(produce, record, receipt->partition, error);
@@ -590,7 +593,8 @@ verb_produce(const struct options *options)
 		return result;
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", strerror(errno));
-	produce.underway = underway_new(&produce);
+	running = &produce;
+	produce.underway = underway_new();
 	if (produce.underway == NULL)
 		tool_say("out of memory");
 	if (produce.underway != NULL && output_open(&produce.offsets, STDOUT_FILENO) == 0)
@@ -600,5 +604,6 @@ verb_produce(const struct options *options)
 	lb_producer_free(produce.producer);
 	output_free(&produce.offsets);
 	underway_free(produce.underway);
+	running = NULL;
 	return result;
 }

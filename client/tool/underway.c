@@ -1,4 +1,4 @@
-/* Places for records under way: a table, and a list of those that have been given back. */
+/* Places for records under way: a table, and a stack of those that have been given back. */
 #include "client/tool/underway.h"
 
 #include <stdlib.h>
@@ -6,20 +6,16 @@
 enum { UNDERWAY_RECORDS = 256 * 1024 };
 
 struct underway {
-	void *owner;
-	struct underway_record *free;
+	size_t free_count;
 	size_t used;			/* places that were ever taken: the others' memory has not been touched */
 	struct underway_record records[UNDERWAY_RECORDS];
+	uint32_t free[UNDERWAY_RECORDS];	/* indexes of records; a linked list would miss the cache at each step */
 };
 
 struct underway *
-underway_new(void *owner)
+underway_new(void)
 {
-	struct underway *underway = calloc(1, sizeof(*underway));
-
-	if (underway != NULL)
-		underway->owner = owner;
-	return underway;
+	return calloc(1, sizeof(struct underway));
 }
 
 void
@@ -31,21 +27,20 @@ underway_free(struct underway *underway)
 struct underway_record *
 underway_take(struct underway *underway, int64_t number, size_t bytes)
 {
-	struct underway_record *record = underway->free;
+	struct underway_record *record;
 
-	if (record != NULL)
-		underway->free = record->next_free;
+	if (underway->free_count > 0)
+		record = &underway->records[underway->free[--underway->free_count]];
 	else if (underway->used < UNDERWAY_RECORDS)
 		record = &underway->records[underway->used++];
 	else
 		return NULL;
-	*record = (struct underway_record){ .owner = underway->owner, .number = number, .bytes = bytes };
+	*record = (struct underway_record){ .number = number, .bytes = bytes };
 	return record;
 }
 
 void
 underway_give_back(struct underway *underway, struct underway_record *record)
 {
-	record->next_free = underway->free;
-	underway->free = record;
+	underway->free[underway->free_count++] = (uint32_t)(record - underway->records);
 }

@@ -11,14 +11,12 @@
 struct underway;
 
 struct underway_record {
-	void *owner;		/* as underway_new got it */
 	int64_t number;
 	size_t bytes;
-	struct underway_record *next_free;
 };
 
 /* NULL: out of memory. */
-struct underway *underway_new(void *owner);
+struct underway *underway_new(void);
 void underway_free(struct underway *underway);
 
 /* A place for a record; NULL: all are taken. It stays where it is until it is given back. */
