@@ -68,6 +68,22 @@ is_cache(const char *name)
 	return ends_in(name, ".index") || ends_in(name, ".index.tmp") || ends_in(name, ".stopped");
 }
 
+/* The last file whose name was looked up. An open resets it, because inode numbers are reused. */
+static _Thread_local struct { ino_t inode; bool is_cache; } last_file;
+
+static bool
+is_cache_fd(int fd)
+{
+	struct stat st;
+
+	if (fstat(fd, &st) == -1)
+		return false;
+	if (st.st_ino != last_file.inode)
+		last_file.is_cache = is_cache(name_of(fd));
+	last_file.inode = st.st_ino;
+	return last_file.is_cache;
+}
+
 /* Only segments are mapped. */
 static const char MAPPED[] = "a mapping";
 
@@ -75,7 +91,7 @@ static const char MAPPED[] = "a mapping";
 static bool
 aimed_at(const char *name, int fd)
 {
-	return fault.aim == LOGKIT_AT_ALL || is_cache(name == NULL ? name_of(fd) : name) == (fault.aim == LOGKIT_AT_CACHES);
+	return fault.aim == LOGKIT_AT_ALL || (name == NULL ? is_cache_fd(fd) : is_cache(name)) == (fault.aim == LOGKIT_AT_CACHES);
 }
 
 /* Counts a call; returns the errno it must fail with, LOGKIT_SHORT, LOGKIT_EXIT, or 0. */
@@ -133,6 +149,7 @@ test_open(int dir_fd, const char *name, int flags, mode_t mode)
 		return fail_with(error);
 	if ((flags & O_CREAT) != 0)
 		note("create", name);
+	last_file.inode = 0;
 	return openat(dir_fd, name, flags, mode);
 }
 
