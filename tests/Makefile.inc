@@ -66,11 +66,10 @@ covered_sources = \
 	worker/storage/index_file.c worker/storage/manifest.c worker/recovery/stop_marker.c \
 	worker/storage/retention.c worker/storage/upkeep.c
 # For distcheck: the tests that read distributed files.
-dist_tests = $(test_scripts) $(replay_programs) %D%/blackbox/test_conformance %D%/blackbox/test_examples \
+dist_tests = %D%/blackbox/old_data.sh %D%/blackbox/manual.sh %D%/blackbox/library.sh %D%/blackbox/install.sh \
+	$(replay_programs) %D%/blackbox/test_conformance %D%/blackbox/test_examples \
 	%D%/blackbox/test_manual %D%/blackbox/test_protocol %D%/unit/test_codec %D%/unit/test_crc32c \
 	%D%/unit/test_lib_codec %D%/unit/test_settings
-list-dist:
-	@echo $(dist_tests)
 list-unit:
 	@echo $(unit_programs)
 list-threaded:
