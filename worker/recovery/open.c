@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "worker/recovery/recovery.h"
+#include "worker/recovery/replay.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/steps.h"
 #include "worker/storage/syscalls.h"
@@ -92,13 +93,25 @@ static void
 take_active(struct partition *p, const struct recovery *r)
 {
 	p->active = r->active;
-	p->durable_end = p->active->end;
-	p->durable_position = p->active->bytes;
+	partition_note_flushed(p, p->active->end, p->active->bytes);
 	p->first_append_ms = r->first_append_ms;
 	p->first_append_ns = monotonic_ns(p->first_append_ms);
 	p->last_append_ms = r->last_append_ms;
 	p->last_append_ns = monotonic_ns(p->last_append_ms);
 	p->stored = r->index.file;
+}
+
+/*
+ * Replay needs a stored identity, and checksums to distinguish newer records from the garbage of a power cut. A log on another
+ * file system must not depend on the journal's disk.
+ */
+static bool
+may_journal(const struct recovery *r)
+{
+	struct stat own, data;
+
+	return r->settings->record_format == RECORD_CRC32C && r->survey->file_bytes != -1 && fstat(r->dir_fd, &own) == 0 &&
+	    fstat(r->data_fd, &data) == 0 && own.st_dev == data.st_dev;
 }
 
 /* The log as recovery has found it. Takes over dir_fd and the active segment; NULL with neither when memory is out. */
@@ -119,6 +132,7 @@ new_partition(const struct recovery *r)
 		return NULL;
 	}
 	p->dir_fd = r->dir_fd;
+	p->may_journal = may_journal(r);
 	manifest_writer_init(&p->manifest, &r->survey->manifest, r->survey->file_bytes);
 	report_future(p);
 	partition_note_index(p, r->index_error);
@@ -136,7 +150,7 @@ force_ends_at(struct partition *p, int64_t offset)
 	at = segment_mark(active, p->durable_end);
 	if (segment_seek(active, active->bytes, p->durable_end, &at) == -1)
 		return -1;
-	p->durable_position = at.position;
+	partition_note_flushed(p, p->durable_end, at.position);
 	return 0;
 }
 
@@ -305,6 +319,56 @@ what_counts(const struct partition_known *known, const struct recovery *r)
 	return counts;
 }
 
+/* Returns 0, or -1 with the reason in `r`. Recovery itself reports a missing segment. */
+static int
+replay_run(struct recovery *r, struct partition_known *known, const struct journal_entry *run, const char *file)
+{
+	const struct replay_options options = { known->from_disk, known->failed, known->published_end };
+
+	switch (replay_apply(r->data_fd, run, &options)) {
+	case REPLAY_ERROR:
+		r->failed = true;
+		snprintf(r->why, PARTITION_WHY_BYTES, "%s/%020" PRId64 ".log: cannot restore its records from %s: %s. Check the "
+		    "disk and the permissions", r->name, run->base, file, strerror(errno));
+		return -1;
+	case REPLAY_GAP:
+		snprintf(r->why, PARTITION_WHY_BYTES, "%s/%020" PRId64 ".log ends before offset %" PRId64 ", where %s continues it: "
+		    "acknowledged records are lost. " RECOVERY_ADVICE, r->name, run->base, run->offset, file);
+		return -1;
+	case REPLAY_FOREIGN:
+		log_warning("%s: ignoring offsets %" PRId64 " to %" PRId64 " in %s: the log was replaced, or has continued without "
+		    "them. Check the consumers' offsets", r->name, run->offset, run->end_offset - 1, file);
+		return 0;
+	case REPLAY_NEEDED:
+		log_info("%s: restored offsets %" PRId64 " to %" PRId64 " from %s", r->name, run->offset, run->end_offset - 1, file);
+		known->stopped = NULL;
+		return 0;
+	default:
+		return 0;
+	}
+}
+
+/* Runs before the survey, which must see the restored records. A released log depends on no journal. */
+static int
+replay_journals(struct recovery *r, struct partition_known *known)
+{
+	const struct journal_set *set = known->journals;
+	const struct journal_run *run = NULL;
+
+	if (set == NULL || known->released)
+		return 0;
+	if (set->error != 0) {
+		r->short_of = set->error;
+		snprintf(r->why, PARTITION_WHY_BYTES, "cannot read '%s' in data_dir, which may hold acknowledged records: %s",
+		    set->unread, set->error == ENOTSUP ? "it is from a later version; run that version" : strerror(set->error));
+		return -1;
+	}
+	while ((run = journal_set_next(set, r->name, run)) != NULL)
+		if (replay_run(r, known, &run->entry, set->files[run->file].name) == -1)
+			return -1;
+	return 0;
+}
+
 void
 partition_open(int data_fd, const char *name, const struct partition_settings *settings,
     const struct partition_known *known, struct partition_opened *opened)
@@ -317,14 +381,19 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 	int done;
 
 	*opened = (struct partition_opened){ 0 };
+	done = replay_journals(&recovery, &counts);
 	recovery.dir_fd = open_and_survey(&recovery, opened);
+	opened->failed = opened->failed || recovery.failed;
 	if (recovery.dir_fd == -1)
 		return;
 	/* A mark takes 16 bytes of memory for each open segment, and as much on the disk. */
 	if (bounded.index_interval_bytes < bounded.segment_bytes / PARTITION_MARKS_MAX)
 		bounded.index_interval_bytes = bounded.segment_bytes / PARTITION_MARKS_MAX;
-	counts = what_counts(known, &recovery);
-	done = recovery_run(&recovery);
+	counts = what_counts(&counts, &recovery);
+	if (done == 0)
+		done = recovery_run(&recovery);
+	else if (recovery.failed && counts.from_disk && counts.published_end >= 0)
+		recovery_look_for_readers(&recovery);
 	if (done == 0)
 		report_survey(name, &survey);
 	if (recovery.active != NULL)

@@ -4,6 +4,8 @@
 
 #include "worker/storage/partition.h"
 
+struct journal_set;
+
 enum { PARTITION_WHY_BYTES = 512 };
 
 struct partition_opened {
@@ -44,6 +46,7 @@ struct partition_known {
 	 * does not end there although the file is still so, it stays closed. */
 	bool released;
 	int64_t durable_end;		/* as published, like published_end; counts with released alone */
+	const struct journal_set *journals;	/* to replay first; NULL = none */
 };
 
 /*

@@ -279,8 +279,8 @@ look(struct recovery *r, struct tail *tail)
  * The disk could not be read: it may do no more than tell, once and to whoever reads first, of what it has lost. What is
  * known to be forced the cache shows as it is, so that can be read meanwhile; nothing else comes of this.
  */
-static void
-look_for_readers(struct recovery *r)
+void
+recovery_look_for_readers(struct recovery *r)
 {
 	struct partition_known cached = *r->known;
 	char why[PARTITION_WHY_BYTES];
@@ -787,7 +787,7 @@ recovery_run(struct recovery *recovery)
 	if (look(recovery, &tail) == 0 && check_released(recovery) == 0)
 		done = change(recovery, &tail);
 	else if (recovery->failed && recovery->known->published_end >= 0)
-		look_for_readers(recovery);
+		recovery_look_for_readers(recovery);
 	close_tail(&tail);
 	if (done == 0) {
 		date_active(recovery);

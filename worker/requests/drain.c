@@ -28,7 +28,7 @@ go_on_with_pass(struct lane *lane)
 		lane->passage = LANE_PASSED;
 		return;
 	}
-	if (lane->passage == LANE_FORCED_TO && lane->commit.durable_end < lane->passage_end) {
+	if (lane->passage == LANE_FORCED_TO && partition_flushed_end(lane->log) < lane->passage_end) {
 		flush_start(lane);
 	} else if (lane->passage == LANE_FORCED_TO && rules_may_start(lane, JOB_IDLE_UPKEEP)) {
 		partition_ask_point(lane->log);
@@ -45,7 +45,7 @@ go_on_with_pass(struct lane *lane)
 bool
 drain_force_pass(struct worker *worker)
 {
-	bool passed = true;
+	bool passed = journaling_finish(worker);
 
 	for (int32_t i = 0; i < worker->lane_count; i++) {
 		go_on_with_pass(&worker->lanes[i]);
@@ -66,14 +66,14 @@ drain_finished(const struct worker *worker)
 bool
 drain_force_all(struct worker *worker)
 {
-	bool finished = true;
+	bool finished = journaling_finish(worker);
 
 	for (int32_t i = 0; i < worker->lane_count; i++) {
 		struct lane *lane = &worker->lanes[i];
 
 		if (!lane_writable(lane))
 			continue;
-		if (lane->commit.written_end > lane->commit.durable_end)
+		if (lane->commit.written_end > partition_flushed_end(lane->log))
 			flush_start(lane);
 		if (lane->commit.running || lane->upkeep_running)
 			finished = false;

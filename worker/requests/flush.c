@@ -81,6 +81,9 @@ flush_start(struct lane *lane)
 {
 	if (!rules_may_start(lane, JOB_FLUSH))
 		return;
+	/* A lane whose flushes are small and awaited, or that is in the journal, will probably use the journal next. */
+	partition_keep_tail(lane->log, (lane->to_force.first != NULL || lane_needs_journal(lane)) &&
+	    partition_unforced_bytes(lane->log) <= JOURNAL_RECORDS_MAX_BYTES);
 	partition_barrier_begin(lane->log, &lane->barrier);
 	flush_begun(lane);
 	lane->job = (struct job){ run_barrier, barrier_done, NULL };

@@ -4,7 +4,7 @@
 
 #include "worker/requests/lane.h"
 
-/* Starts a flush of everything written, if the rules allow it. */
+/* Starts a flush of everything written to the segment, if the rules allow it. */
 void flush_start(struct lane *lane);
 
 /* Starts a flush if one is due; otherwise sets the worker's flush deadline. */

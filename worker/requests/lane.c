@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "worker/recovery/replay.h"
 #include "worker/storage/syscalls.h"
 
 enum { REPORT_INTERVAL_S = 10 };
@@ -45,6 +46,16 @@ create(struct worker *worker, const struct topic *topic, int32_t partition)
 	topics_directory(topic, partition, lane->name);
 }
 
+/* All workers of a broker derive the same id from the time of its start. */
+static void
+set_journal_owner(struct worker *worker)
+{
+	const struct board_worker *first = worker->boards[0].worker;
+
+	worker->journaling.owner = (struct journal_owner){ .worker = worker->number,
+		.broker_id = (uint64_t)board_get(&first->created_wall_ms) << 24 ^ (uint64_t)board_get(&first->created_ns) };
+}
+
 int
 lane_create_all(struct worker *worker)
 {
@@ -54,6 +65,7 @@ lane_create_all(struct worker *worker)
 	worker->lanes = calloc((size_t)worker->lane_count + 1, sizeof(*worker->lanes));
 	if (worker->lanes == NULL)
 		return -1;
+	set_journal_owner(worker);
 	for (int32_t t = 0; t < topics->count; t++)
 		for (int32_t p = 0; p < topics->list[t].partition_count; p++)
 			if (topics_group(topics, &topics->list[t], p) == worker->number)
@@ -78,6 +90,9 @@ lane_leave_all(struct worker *worker)
 	if (entries == NULL || stop_marker_leave(worker->data_fd, worker->number, entries, count) != 0)
 		log_warning("cannot write the clean-stop marker in data_dir: %s; the next start takes longer", strerror(errno));
 	free(entries);
+	journal_set_free(&worker->inherited);
+	if (journal_set_read(&worker->inherited, worker->data_fd, &worker->journaling.owner) == 0)
+		replay_sweep(worker->data_fd, &worker->inherited, true);
 }
 
 int32_t
@@ -105,6 +120,8 @@ lane_free_all(struct worker *worker)
 		partition_close(worker->lanes[i].opened);
 		free(worker->lanes[i].staged);
 	}
+	journal_close(&worker->journaling.file);
+	journal_set_free(&worker->inherited);
 	free(worker->lanes);
 	worker->lanes = NULL;
 	worker->lane_count = 0;

@@ -21,6 +21,7 @@
 #include "worker/requests/rules.h"
 #include "worker/storage/partition.h"
 #include "worker/storage/retention.h"
+#include "worker/storage/tail.h"
 #include "worker/requests/worker.h"
 
 struct reply_queue {
@@ -46,6 +47,7 @@ struct lane {
 
 	/* Opening the log, see opening.h. */
 	bool opening;			/* a job is under way */
+	bool was_open;			/* in this process, so it needs no inherited journal */
 	struct partition *opened;	/* not NULL: takes the place of the failed `log` when that has no job under way */
 	struct backoff backoff;
 	struct log_limit opening_limit;
@@ -60,6 +62,7 @@ struct lane {
 	struct reply_queue to_force;	/* by end offset */
 	struct job job;
 	struct partition_barrier barrier;
+	struct journaling_lane journal;
 	struct partition_roll *roll;	/* NULL: the job under way, if any, is the barrier */
 	uint8_t *roll_batch;		/* the batch larger than a segment that the roll carries, or NULL */
 	int64_t roll_again_ns;		/* no roll by age before: the last one has failed */
@@ -104,6 +107,13 @@ static inline bool
 lane_writable(const struct lane *lane)
 {
 	return lane->log != NULL && !partition_failed(lane->log);
+}
+
+/* Returns true if this worker's journal has records that are not flushed in the lane's segment. */
+static inline bool
+lane_needs_journal(const struct lane *lane)
+{
+	return lane->log != NULL && lane->journal.entry.end_offset > partition_flushed_end(lane->log);
 }
 
 /* Queues the lane for step_woken. `jobs`: the JOB() bits of what may be due now. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "worker/recovery/open.h"
+#include "worker/recovery/replay.h"
 #include "worker/requests/retain.h"
 #include "worker/requests/shortage.h"
 
@@ -21,6 +22,8 @@ struct opening {
 	struct stop_state released;	/* with known.released */
 	struct partition_opened opened;
 	bool was_forcing;
+	const char *own_journal;	/* the name of this worker's journal, if the log needs it */
+	struct journal_set journals;	/* that one, or a borrowed copy of worker->inherited */
 	struct openings *all;		/* NULL: again, after a failure */
 };
 
@@ -76,6 +79,7 @@ opening_swap(struct lane *lane)
 		return;
 	lane->log = lane->opened;
 	lane->opened = NULL;
+	lane->journal.entry = (struct journal_entry){ 0 };
 	if (failed != NULL) {
 		partition_take_lingering(lane->log, failed);
 		close_log(lane->worker, failed);
@@ -129,6 +133,7 @@ opened(const struct opening *o)
 	if (lost_bytes > o->opened.truncated_bytes)
 		board_add(&lane->worker->counters->truncated_bytes, lost_bytes - o->opened.truncated_bytes);
 	lane->opened = o->opened.partition;
+	lane->was_open = true;
 	backoff_worked(&lane->backoff, lane->worker->now_ns);
 	opening_swap(lane);
 }
@@ -173,6 +178,35 @@ not_opened(const struct opening *o)
 		close_log(lane->worker, o->opened.partition);
 }
 
+/* ---- Journals of earlier workers ---- */
+
+static void
+read_journals(struct worker *worker)
+{
+	const struct journal_set *set = &worker->inherited;
+
+	worker->inherited_ns = worker->now_ns;
+	journal_set_read(&worker->inherited, worker->data_fd, &worker->journaling.owner);
+	for (size_t i = 0; i < set->file_count; i++) {
+		if (set->files[i].damage_position == -1)
+			continue;
+		board_add(&worker->counters->storage_errors[BOARD_OPEN_LOG], 1);
+		log_error("%s in data_dir is damaged at position %" PRId64 "; using its intact parts. After a power cut, records "
+		    "acknowledged in the last seconds may be lost. Check the disk and the consumers' offsets", set->files[i].name,
+		    set->files[i].damage_position);
+	}
+}
+
+static void
+sweep_journals(struct worker *worker, bool all_open)
+{
+	worker_begin_disk_call(worker);
+	replay_sweep(worker->data_fd, &worker->inherited, false);
+	worker_end_disk_call(worker);
+	if (all_open)
+		journal_set_free(&worker->inherited);
+}
+
 /* ---- The jobs ---- */
 
 static void
@@ -204,6 +238,7 @@ count_down(struct openings *all)
 		return;
 	if (all->created > 0)
 		report_created(all->first_created, all->created);
+	sweep_journals(all->worker, all->failed == 0);
 	stop_marker_free(&all->worker->left);
 	free(all->worker->handed);
 	all->worker->handed = NULL;
@@ -226,7 +261,12 @@ run_opening(struct job *job)
 {
 	struct opening *o = (struct opening *)job;
 
+	if (o->own_journal != NULL)
+		journal_set_read_file(&o->journals, o->data_fd, o->own_journal);
+	o->known.journals = &o->journals;
 	partition_open(o->data_fd, o->lane->name, &o->settings, &o->known, &o->opened);
+	if (o->own_journal != NULL)
+		journal_set_free(&o->journals);
 }
 
 static void
@@ -307,6 +347,10 @@ begin(struct lane *lane, struct openings *all)
 		.retention_age_ms = settings->retention_age_ms,
 	};
 	o->known = known_of(lane);
+	if (lane_needs_journal(lane))
+		o->own_journal = lane->worker->journaling.file.name;
+	else if (!lane->was_open)
+		o->journals = lane->worker->inherited;
 	if (all != NULL)
 		know_released(o);
 	o->was_forcing = atomic_exchange_explicit(&lane->slot->forcing, 1, memory_order_acq_rel) != 0;
@@ -327,6 +371,7 @@ opening_begin_all(struct worker *worker, void (*done)(void *context, int32_t ope
 	/* Before any log is opened, and with that written: what it says is true of the logs as they are. */
 	if (worker->handed == NULL)
 		stop_marker_take(&worker->left, worker->data_fd, worker->number, worker->topics.group_count);
+	read_journals(worker);
 	/* One more than there are lanes: the result is told when all have been begun, and also when there is none. */
 	all->outstanding = worker->lane_count + 1;
 	for (int32_t i = 0; i < worker->lane_count; i++)
@@ -340,5 +385,10 @@ opening_start_due(struct lane *lane)
 	if (!backoff_due(&lane->backoff, lane->worker->now_ns) || !rules_may_start(lane, JOB_OPEN))
 		return;
 	backoff_begun(&lane->backoff);
+	if (lane->worker->inherited.error != 0 && lane->worker->inherited_ns != lane->worker->now_ns) {
+		worker_begin_disk_call(lane->worker);
+		read_journals(lane->worker);
+		worker_end_disk_call(lane->worker);
+	}
 	begin(lane, NULL);
 }

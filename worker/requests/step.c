@@ -59,7 +59,7 @@ step(struct lane *lane, unsigned jobs)
 	if (jobs & JOB(AGE_ROLL))
 		rolling_start_due(lane);
 	if (jobs & JOB(FLUSH))
-		flush_start_due(lane);
+		journaling_flush_due(lane);
 	if ((jobs & JOB(IDLE_UPKEEP)) && lane->to_write.first == NULL && rolling_due_ns(lane) > lane->worker->now_ns)
 		tending_start(lane, 0);
 }
@@ -82,6 +82,7 @@ step_woken(struct worker *worker)
 		lane->woken_for = 0;
 		step(lane, jobs);
 	}
+	journaling_step(worker);
 	if (worker->staged_bytes < worker->stalled_at_bytes) {
 		worker->stalled_at_bytes = 0;
 		client_resume_all(worker);

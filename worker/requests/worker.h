@@ -20,6 +20,8 @@
 #include "common/message.h"
 #include "common/topics.h"
 #include "worker/requests/jobs.h"
+#include "worker/requests/journaling.h"
+#include "worker/recovery/journal_set.h"
 #include "worker/recovery/stop_marker.h"
 
 struct connections;
@@ -58,6 +60,9 @@ struct worker {
 	struct message_end *handed;	/* by slot, as the predecessor that lives has released them; NULL = it has not. As long */
 	struct lane *lanes;		/* by slot */
 	int32_t lane_count;
+	struct journaling journaling;
+	struct journal_set inherited;	/* journals of earlier workers; kept if a log did not open at the start */
+	int64_t inherited_ns;		/* when they were last read */
 
 	int64_t now_ns;			/* CLOCK_MONOTONIC, fresh at each step of a turn */
 	int64_t resumed_ns;		/* when the loop last came back from a long wait for the disk; 0 = never */

@@ -14,6 +14,7 @@
 #include "worker/storage/roll.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
+#include "worker/storage/tail.h"
 
 /* ---- caches and close ---- */
 
@@ -57,7 +58,7 @@ partition_leave(struct partition *p, struct stop_state *state)
 		.last_append_ms = p->last_append_ms };
 
 	partition_fail_if_cut(p);
-	if (p->failed || p->uncut || p->durable_end != active->end) {
+	if (p->failed || p->uncut || p->flushed_end != active->end) {
 		errno = EBUSY;
 		return -1;
 	}
@@ -73,7 +74,7 @@ int
 partition_release(struct partition *p, struct stop_state *state)
 {
 	partition_fail_if_cut(p);
-	if (p->failed || p->uncut || p->unlinks_unsure) {
+	if (p->failed || p->uncut || p->unlinks_unsure || p->flushed_end != p->durable_end) {
 		errno = EBUSY;
 		return -1;
 	}
@@ -101,6 +102,7 @@ partition_close(struct partition *p)
 		segment_drop(segment);
 	}
 	free(p->doomed);
+	free(p->tail);
 	manifest_writer_free(&p->manifest);
 	mapping_close(&p->ahead);
 	mapping_close(&p->behind);
@@ -293,6 +295,7 @@ partition_append(struct partition *p, const uint8_t *records, size_t bytes, int3
 	if (segment_append(p->active, p->settings.mapped ? &p->ahead : NULL, records, bytes, count) == 0) {
 		note_append(p, p->active->bytes == (int64_t)bytes);
 		times_note(&p->active->index.times, p->active->end - count, p->last_append_ms);
+		partition_extend_tail(p, records, bytes);
 		return 0;
 	}
 	error = errno;
@@ -336,8 +339,7 @@ partition_barrier_finish(struct partition *p, struct partition_barrier *barrier)
 		errno = barrier->error != 0 ? barrier->error : EIO;
 		return -1;
 	}
-	p->durable_end = barrier->end_offset;
-	p->durable_position = barrier->end_position;
+	partition_note_flushed(p, barrier->end_offset, barrier->end_position);
 	if (barrier->cut && barrier->cut_error == 0)
 		p->uncut = false;
 	if (barrier->cut_error != 0)
@@ -418,8 +420,8 @@ take_over(struct partition *p, struct partition_roll *roll)
 		note_last_append(p, partition_add_sealed(p, roll->parts[i].base, (int64_t)roll->parts[i].bytes));
 	p->active = roll->next;
 	roll->next = NULL;
-	p->durable_end = p->active->end;
-	p->durable_position = p->active->bytes;
+	partition_note_flushed(p, p->active->end, p->active->bytes);
+	partition_keep_tail(p, p->keeps_tail);
 	p->write_back_position = 0;
 }
 

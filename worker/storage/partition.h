@@ -14,6 +14,7 @@
  * one job of retention.h, may run beside all of them.
  *
  * "log end" is the offset behind the last written record; "durable end" the one that a successful force has reached;
+ * "flushed end" the same without the help of the journal (tail.h);
  * "visible end" the one up to which it is read: the log end, or with durable_only the durable end.
  * All files but the active one, and all files' names, are always forced.
  */

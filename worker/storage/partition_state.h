@@ -55,6 +55,12 @@ struct partition {
 	int64_t bytes_before_active;
 	int64_t durable_end;		/* always within the active segment, as is its position */
 	int64_t durable_position;
+	int64_t flushed_end;		/* in the segment itself; from here to the durable end, only the journal is flushed */
+	int64_t flushed_position;
+	uint8_t *tail;			/* a copy of the last appends, see tail.h */
+	size_t tail_bytes, tail_capacity;
+	bool keeps_tail;
+	bool may_journal;
 	int64_t write_back_position;	/* in the active segment: before it, write-back has been begun */
 	struct mapping ahead;		/* what of the active segment can be written through; nothing before its first append */
 	struct mapping behind;		/* what that was before, until the next upkeep unmaps it */
@@ -101,6 +107,13 @@ partition_segment_room(const struct partition *p)
 
 /* What is mapped is not written through any more. */
 void partition_retire_mapping(struct partition *p);
+
+static inline void
+partition_note_flushed(struct partition *p, int64_t end, int64_t position)
+{
+	p->durable_end = p->flushed_end = end;
+	p->durable_position = p->flushed_position = position;
+}
 
 /* Position in the active segment up to which it is read. */
 static inline int64_t

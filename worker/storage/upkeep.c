@@ -34,7 +34,7 @@ static const int64_t POINT_NS = INT64_C(5) * CLOCK_NS_PER_S;
 static void
 plan_write_back(const struct partition *p, struct partition_upkeep *upkeep)
 {
-	int64_t from = p->write_back_position > p->durable_position ? p->write_back_position : p->durable_position;
+	int64_t from = p->write_back_position > p->flushed_position ? p->write_back_position : p->flushed_position;
 	int64_t to = p->ahead.bytes == NULL ? p->active->bytes : p->ahead.position;
 
 	to -= to % UNIT_BYTES;
@@ -89,27 +89,27 @@ plan_room(struct partition *p, int64_t room_bytes, struct partition_upkeep *upke
 }
 
 /*
- * The recovery point follows the durable end: by so many bytes, which recovery reads in a hundredth of a second, or by so
+ * The recovery point follows the flushed end: by so many bytes, which recovery reads in a hundredth of a second, or by so
  * much time, in which what a barrier has reached could still be taken for torn.
  */
 static void
 plan_point(struct partition *p, int64_t now_ns, struct partition_upkeep *upkeep)
 {
 	const struct index *index = &p->active->index;
-	int64_t fresh_bytes = p->durable_position - p->stored.point.position;
+	int64_t fresh_bytes = p->flushed_position - p->stored.point.position;
 	size_t count;
 
 	if (fresh_bytes <= 0 || (fresh_bytes < POINT_BYTES && now_ns - p->stored_ns < POINT_NS))
 		return;
 	p->stored_ns = now_ns;
-	count = index_count_below(index, p->durable_end) - p->stored.marks;
+	count = index_count_below(index, p->flushed_end) - p->stored.marks;
 	upkeep->marks = malloc((count + 1) * sizeof(*upkeep->marks));
 	if (upkeep->marks == NULL)
 		return;
 	memcpy(upkeep->marks, index->marks + p->stored.marks, count * sizeof(*upkeep->marks));
 	upkeep->mark_count = count;
 	upkeep->stored = p->stored;
-	upkeep->point = (struct index_point){ .end = p->durable_end, .position = p->durable_position,
+	upkeep->point = (struct index_point){ .end = p->flushed_end, .position = p->flushed_position,
 		.first_append_ms = p->first_append_ms, .last_append_ms = p->last_append_ms };
 	upkeep->dir_fd = p->dir_fd;
 }

@@ -1,0 +1,195 @@
+/* A broker's journal through stops, replacements, crashes and a failing disk. */
+#include <fcntl.h>
+#include <glob.h>
+#include <unistd.h>
+
+#include "tests/kit/admin.h"
+#include "tests/kit/session.h"
+#include "worker/recovery/replay.h"
+
+enum { TOPICS = 2, TEXT_BYTES = 2 * BROKER_PATH_BYTES };
+
+static const char *const topics[TOPICS] = { "a", "b" };
+static struct broker_config config = { .topics = "a = 1\nb = 1\n", .log = "segment_bytes = 256KiB\n", .workers = 1 };
+static int64_t end;	/* of each log */
+static int fd;
+
+static size_t
+count_files(const char *pattern)
+{
+	char path[TEXT_BYTES];
+	glob_t found = { 0 };
+	size_t count;
+
+	snprintf(path, sizeof(path), "%s/%s", broker.data_dir, pattern);
+	count = glob(path, 0, NULL, &found) == 0 ? found.gl_pathc : 0;
+	globfree(&found);
+	return count;
+}
+
+/* Returns the number of logs whose last records are in a journal. `lose`: cuts them off the segments, like a power cut. */
+static int
+visit_journaled(bool lose)
+{
+	int data_fd = open(broker.data_dir, O_RDONLY | O_CLOEXEC), count = 0;
+	struct journal_set set;
+	char path[TEXT_BYTES];
+
+	ck_assert_int_eq(journal_set_read(&set, data_fd, NULL), 0);
+	for (size_t i = 0; i < set.run_count; i++) {
+		const struct journal_entry *run = &set.runs[i].entry;
+
+		if (run->end_offset < end || replay_judge(data_fd, run) != REPLAY_PRESENT)
+			continue;
+		snprintf(path, sizeof(path), "%s/%s/%020lld.log", broker.data_dir, run->name, (long long)run->base);
+		ck_assert(!lose || truncate(path, run->position) == 0);
+		count++;
+	}
+	journal_set_free(&set);
+	close(data_fd);
+	return count;
+}
+
+static void
+produce_round(void)
+{
+	for (int i = 0; i < TOPICS; i++)
+		ck_assert_int_eq(wire_produce_one(fd, topics[i], 0, WIRE_FORCED, &end, sizeof(end), NULL), WIRE_OK);
+	end++;
+}
+
+/* Returns with the worker frozen, so that the entries stay. */
+static void
+produce_until_journaled(void)
+{
+	for (;;) {
+		do
+			produce_round();
+		while (count_files("*.journal") == 0);
+		broker_freeze_worker(&broker, broker.workers[0]);
+		if (visit_journaled(false) == TOPICS)
+			return;
+		broker_thaw_worker(&broker, broker.workers[0]);
+	}
+}
+
+static void
+start_journaled(void)
+{
+	fd = session_open(&config);
+	broker.workers_may_die = true;
+	produce_until_journaled();
+}
+
+static void
+cut_power(void)
+{
+	broker_kill(&broker);
+	close(fd);
+	ck_assert_int_eq(visit_journaled(true), TOPICS);
+}
+
+/* Every test ends with all records, and without a journal after the stop. */
+static void
+check_and_stop(void)
+{
+	struct wire_bytes log = { 0 };
+
+	for (int i = 0; i < TOPICS; i++)
+		ck_assert_int_eq(wire_read_log(fd, topics[i], 0, 0, end, 1 << 20, true, &log), end);
+	wire_bytes_free(&log);
+	close(fd);
+	broker_stop(&broker);
+	ck_assert_uint_eq(count_files("*.journal"), 0);
+	broker_end(&broker);
+}
+
+START_TEST(a_full_journal_is_used_again)
+{
+	config.log = "segment_bytes = 32KiB\n";
+	start_journaled();
+	broker_thaw_worker(&broker, broker.workers[0]);
+	for (int i = 0; i < JOURNAL_MIN_BYTES / JOURNAL_BLOCK_BYTES; i++)
+		produce_round();
+	produce_until_journaled();
+	broker_thaw_worker(&broker, broker.workers[0]);
+	check_and_stop();
+}
+END_TEST
+
+START_TEST(a_replacement_inherits_no_journal)
+{
+	start_journaled();
+	broker_thaw_worker(&broker, broker.workers[0]);
+	admin_run(&broker, "logbroker restart-worker 0");
+	ck_assert_uint_eq(count_files("*.journal"), 0);
+	check_and_stop();
+}
+END_TEST
+
+START_TEST(records_survive_a_change_of_workers)
+{
+	start_journaled();
+	cut_power();
+	config.workers = 2;
+	fd = session_reopen(&config);
+	ck_assert_uint_eq(count_files("*.journal"), 0);
+	check_and_stop();
+}
+END_TEST
+
+START_TEST(the_journal_waits_for_a_topic_that_is_not_configured)
+{
+	start_journaled();
+	cut_power();
+	broker_restart(&broker, &(struct broker_config){ .topics = "a = 1\n" });
+	broker_stop(&broker);
+	ck_assert_int_eq(broker_count_log(&broker, "holds acknowledged records of partition b-0"), 1);
+	fd = session_reopen(&config);
+	check_and_stop();
+}
+END_TEST
+
+START_TEST(a_damaged_journal_is_named_and_kept)
+{
+	start_journaled();
+	cut_power();
+	admin_run(&broker, "printf damage | dd of=$(ls data/*.journal) conv=notrunc status=none");
+	fd = session_reopen(&config);
+	ck_assert_int_eq(broker_count_log(&broker, ".journal in data_dir is damaged at position 0"), 1);
+	ck_assert_uint_eq(count_files("*.journal.damaged"), 1);
+	check_and_stop();
+}
+END_TEST
+
+START_TEST(a_failed_log_is_reopened_from_the_journal)
+{
+	procs_start_with_badsync(&broker, &config);
+	fd = session_connect();
+	produce_until_journaled();
+	procs_let_barriers(&broker, "fail");
+	broker_thaw_worker(&broker, broker.workers[0]);
+	for (int i = 0; i < TOPICS; i++)
+		ck_assert_int_eq(wire_produce_one(fd, topics[i], 0, WIRE_FORCED, "x", 1, NULL), WIRE_STORAGE_FAILURE);
+	ck_assert_int_eq(visit_journaled(true), TOPICS);
+	procs_let_barriers(&broker, "work");
+	ck_assert(broker_wait_log(&broker, "a-0: is open again", ADMIN_WAIT_MS));
+	ck_assert(broker_wait_log(&broker, "b-0: is open again", ADMIN_WAIT_MS));
+	check_and_stop();
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("journal_life");
+	TCase *tests = unit_add_case(suite, "journal", UNIT_TIMEOUT_S);
+
+	tcase_add_test(tests, a_full_journal_is_used_again);
+	tcase_add_test(tests, a_replacement_inherits_no_journal);
+	tcase_add_test(tests, records_survive_a_change_of_workers);
+	tcase_add_test(tests, the_journal_waits_for_a_topic_that_is_not_configured);
+	tcase_add_test(tests, a_damaged_journal_is_named_and_kept);
+	tcase_add_test(tests, a_failed_log_is_reopened_from_the_journal);
+	return broker_main(suite);
+}

@@ -1,0 +1,277 @@
+/* Reads journals, see journal_set.h. */
+#include "worker/recovery/journal_set.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdio.h>
+
+#include "common/bytes.h"
+#include "common/crc32c.h"
+#include "worker/storage/array.h"
+#include "worker/storage/direct.h"
+#include "worker/storage/file.h"
+#include "worker/storage/syscalls.h"
+
+/* Positions in the header and in a frame. */
+enum { SUM_BYTES = 4, VERSION_AT = 12, GENERATION_AT = 16, FILE_BYTES_AT = 24, FRAME_GENERATION_AT = 8 };
+
+static bool
+has_valid_sum(const uint8_t *p, size_t bytes)
+{
+	return bytes_get_u32(p) == crc32c(p + SUM_BYTES, bytes - SUM_BYTES);
+}
+
+static void
+note_damage(struct journal_set *set, size_t position)
+{
+	struct journal_file *file = &set->files[set->file_count - 1];
+
+	if (file->damage_position == -1)
+		file->damage_position = (int64_t)position;
+}
+
+static bool
+take_entry(struct bytes_reader *r, struct journal_entry *entry)
+{
+	size_t name_bytes = bytes_take_u16(r);
+	const char *name = (const char *)bytes_take(r, name_bytes);
+	const uint8_t *identity = bytes_take(r, MANIFEST_IDENTITY_BYTES);
+
+	entry->name = name;
+	entry->format = bytes_take_i8(r) == RECORD_PLAIN ? RECORD_PLAIN : RECORD_CRC32C;
+	entry->continues = bytes_take_i8(r) != 0;
+	entry->base = bytes_take_i64(r);
+	entry->offset = bytes_take_i64(r);
+	entry->end_offset = bytes_take_i64(r);
+	entry->position = bytes_take_i64(r);
+	entry->bytes = (uint32_t)bytes_take_i32(r);
+	entry->records = bytes_take(r, entry->bytes);
+	if (r->bad || strnlen(name, name_bytes) + 1 != name_bytes || fnmatch("*-[0-9]*", name, FNM_PATHNAME) != 0)
+		return false;
+	memcpy(entry->identity, identity, MANIFEST_IDENTITY_BYTES);
+	return entry->base >= 0 && entry->offset >= entry->base && entry->end_offset > entry->offset && entry->bytes > 0 &&
+	    entry->position >= 0 && entry->position < INT64_MAX / 2;
+}
+
+/* Adds each entry as a run of its own. */
+static int
+take_frame(struct journal_set *set, const uint8_t *frame, size_t bytes, size_t position)
+{
+	struct bytes_reader r = { .next = frame + JOURNAL_FRAME_HEADER_BYTES, .left = bytes - JOURNAL_FRAME_HEADER_BYTES };
+	struct journal_run run = { .file = set->file_count - 1 };
+
+	while (r.left > 0) {
+		if (!take_entry(&r, &run.entry)) {
+			note_damage(set, position);
+			break;
+		}
+		if (array_reserve(&set->runs, &set->run_capacity, set->run_count + 1, sizeof(run)) == -1)
+			return -1;
+		set->runs[set->run_count++] = run;
+	}
+	return 0;
+}
+
+/* A frame is written after the flush of the previous one. So bad blocks before a valid frame are damage. */
+static int
+take_frames(struct journal_set *set, const uint8_t *image, size_t size, int64_t generation)
+{
+	size_t expected = JOURNAL_BLOCK_BYTES;
+
+	for (size_t at = expected; at + JOURNAL_FRAME_HEADER_BYTES <= size; at += JOURNAL_BLOCK_BYTES) {
+		size_t bytes = bytes_get_u32(image + at + SUM_BYTES);
+
+		if (at < expected || bytes_get_i64(image + at + FRAME_GENERATION_AT) != generation ||
+		    bytes < JOURNAL_FRAME_HEADER_BYTES || bytes > size - at || !has_valid_sum(image + at, bytes))
+			continue;
+		if (at > expected)
+			note_damage(set, expected);
+		if (take_frame(set, image + at, bytes, at) == -1)
+			return -1;
+		expected = at + bytes + -bytes % JOURNAL_BLOCK_BYTES;
+	}
+	return 0;
+}
+
+static int
+take_image(struct journal_set *set, const uint8_t *image, size_t size)
+{
+	if (size < JOURNAL_BLOCK_BYTES + JOURNAL_FRAME_HEADER_BYTES) {
+		note_damage(set, size);
+		return 0;
+	}
+	if (!has_valid_sum(image, JOURNAL_HEADER_BYTES) || memcmp(image + SUM_BYTES, JOURNAL_MAGIC, strlen(JOURNAL_MAGIC)) != 0) {
+		note_damage(set, 0);
+		return take_frames(set, image, size, bytes_get_i64(image + JOURNAL_BLOCK_BYTES + FRAME_GENERATION_AT));
+	}
+	if (bytes_get_i32(image + VERSION_AT) != JOURNAL_VERSION) {
+		errno = ENOTSUP;
+		return -1;
+	}
+	if (bytes_get_i64(image + FILE_BYTES_AT) > (int64_t)size)
+		note_damage(set, size);
+	return take_frames(set, image, size, bytes_get_i64(image + GENERATION_AT));
+}
+
+static int
+compare_runs(const void *left, const void *right)
+{
+	const struct journal_entry *a = left, *b = right;
+	int by_name = strcmp(a->name, b->name);
+
+	if (by_name != 0)
+		return by_name;
+	if (a->base != b->base)
+		return a->base < b->base ? -1 : 1;
+	return (a->position > b->position) - (a->position < b->position);
+}
+
+static void
+sort_runs(struct journal_set *set, size_t from)
+{
+	if (set->run_count > from)
+		qsort(set->runs + from, set->run_count - from, sizeof(*set->runs), compare_runs);
+}
+
+/* Joins the runs from index `from` on, drops obsolete ones, and moves names and records to `content`. */
+static void
+join_runs(struct journal_set *set, size_t from, uint8_t *content)
+{
+	size_t count = from;
+
+	sort_runs(set, from);
+	for (size_t i = from; i < set->run_count; i++) {
+		const struct journal_entry entry = set->runs[i].entry;
+		struct journal_entry *run = count > from ? &set->runs[count - 1].entry : NULL;
+		bool same_log = run != NULL && strcmp(run->name, entry.name) == 0;
+
+		if (same_log && entry.continues && entry.base == run->base && entry.position == run->position + (int64_t)run->bytes) {
+			run->bytes += entry.bytes;
+			run->end_offset = entry.end_offset;
+		} else {
+			if (!same_log || entry.continues)
+				run = &set->runs[count++].entry;
+			*run = entry;
+			run->name = (const char *)content;
+			run->records = content = mempcpy(content, entry.name, strlen(entry.name) + 1);
+		}
+		content = mempcpy(content, entry.records, entry.bytes);
+	}
+	set->run_count = count;
+}
+
+static int
+take_file(struct journal_set *set, int fd, struct journal_file *file)
+{
+	size_t from = set->run_count;
+	uint8_t *image = malloc(JOURNAL_MAX_BYTES);
+	ssize_t size = image == NULL ? -1 : direct_read(fd, image, JOURNAL_MAX_BYTES, 0);
+
+	if (size != -1 && take_image(set, image, (size_t)size) == 0 && (file->content = malloc((size_t)size + 1)) != NULL)
+		join_runs(set, from, file->content);
+	free(image);
+	return file->content == NULL ? -1 : 0;
+}
+
+static int
+add_file(struct journal_set *set, int data_fd, const char *name)
+{
+	struct journal_file *file;
+	int fd;
+
+	if (array_reserve(&set->files, &set->file_capacity, set->file_count + 1, sizeof(*file)) == -1)
+		return -1;
+	file = &set->files[set->file_count++];
+	*file = (struct journal_file){ .damage_position = -1 };
+	snprintf(file->name, sizeof(file->name), "%.*s", JOURNAL_NAME_BYTES - 1, name);
+	if (fnmatch("*.tmp", name, 0) == 0)
+		return 0;
+	fd = direct_open(data_fd, name);
+	if (fd == -1 && errno == EOPNOTSUPP)
+		fd = segment_open_regular(data_fd, name, O_RDONLY);
+	/* Another worker may have found it obsolete. */
+	if (fd == -1)
+		return errno == ENOENT ? 0 : -1;
+	return file_close(fd, take_file(set, fd, file));
+}
+
+static int
+fail_reading(struct journal_set *set, const char *name)
+{
+	int error = errno;
+
+	journal_set_free(set);
+	set->error = error;
+	snprintf(set->unread, sizeof(set->unread), "%.*s", JOURNAL_NAME_BYTES - 1, name);
+	return -1;
+}
+
+static bool
+is_wanted(const char *name, const struct journal_owner *reader)
+{
+	char *rest;
+
+	if (fnmatch("worker-*.journal", name, 0) != 0 && fnmatch("worker-*.journal.tmp", name, 0) != 0)
+		return false;
+	return reader == NULL || strtol(name + strlen("worker-"), &rest, 10) == reader->worker ||
+	    strtoull(rest + 1, NULL, 16) != reader->broker_id;
+}
+
+int
+journal_set_read(struct journal_set *set, int data_fd, const struct journal_owner *reader)
+{
+	int fd = syscalls.open(data_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0), done = 0;
+	DIR *dir = fd == -1 ? NULL : fdopendir(fd);
+	const struct dirent *file;
+
+	*set = (struct journal_set){ 0 };
+	if (dir == NULL) {
+		fail_reading(set, ".");
+		return fd == -1 ? -1 : file_close(fd, -1);
+	}
+	while (done == 0 && (errno = 0, file = readdir(dir)) != NULL)
+		if (is_wanted(file->d_name, reader) && add_file(set, data_fd, file->d_name) == -1)
+			done = fail_reading(set, file->d_name);
+	if (done == 0 && errno != 0)
+		done = fail_reading(set, ".");
+	closedir(dir);
+	sort_runs(set, 0);
+	return done;
+}
+
+int
+journal_set_read_file(struct journal_set *set, int data_fd, const char *name)
+{
+	*set = (struct journal_set){ 0 };
+	return add_file(set, data_fd, name) == -1 ? fail_reading(set, name) : 0;
+}
+
+void
+journal_set_free(struct journal_set *set)
+{
+	for (size_t i = 0; i < set->file_count; i++)
+		free(set->files[i].content);
+	free(set->files);
+	free(set->runs);
+	*set = (struct journal_set){ 0 };
+}
+
+static int
+compare_name(const void *name, const void *run)
+{
+	return strcmp(name, ((const struct journal_run *)run)->entry.name);
+}
+
+const struct journal_run *
+journal_set_next(const struct journal_set *set, const char *name, const struct journal_run *previous)
+{
+	const struct journal_run *run;
+
+	if (previous != NULL)
+		return previous + 1 < set->runs + set->run_count && compare_name(name, previous + 1) == 0 ? previous + 1 : NULL;
+	run = set->run_count == 0 ? NULL : bsearch(name, set->runs, set->run_count, sizeof(*run), compare_name);
+	while (run != NULL && run > set->runs && compare_name(name, run - 1) == 0)
+		run--;
+	return run;
+}

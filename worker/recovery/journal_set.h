@@ -1,0 +1,43 @@
+/* Reads journals (storage/journal.h) into memory and sorts their records by log. Changes nothing and logs nothing. */
+#ifndef WORKER_JOURNAL_SET_H
+#define WORKER_JOURNAL_SET_H
+
+#include "worker/storage/journal.h"
+
+struct journal_file {
+	char name[JOURNAL_NAME_BYTES];
+	int64_t damage_position;	/* -1 = none. A bad last frame is a torn write, not damage */
+	uint8_t *content;		/* the names and records of its runs */
+};
+
+/* Adjacent entries of a log, joined. A file has one run for each log, unless damage splits it. */
+struct journal_run {
+	struct journal_entry entry;
+	size_t file;			/* index in `files` */
+};
+
+/* Zeroed: empty. */
+struct journal_set {
+	struct journal_file *files;
+	size_t file_count, file_capacity;
+	struct journal_run *runs;	/* by name, base and position */
+	size_t run_count, run_capacity;
+	int error;			/* errno of a failed read; the set is then empty. ENOTSUP: from a later version */
+	char unread[JOURNAL_NAME_BYTES];	/* with an error: the file, or "." */
+};
+
+/*
+ * Reads the journals of a data directory. With a `reader`, leaves out those of the other workers of its broker. A journal that
+ * a worker writes meanwhile may look damaged. Returns 0, or -1 with set->error.
+ */
+int journal_set_read(struct journal_set *set, int data_fd, const struct journal_owner *reader);
+
+/* The same for one file. */
+int journal_set_read_file(struct journal_set *set, int data_fd, const char *name);
+
+void journal_set_free(struct journal_set *set);
+
+/* Returns the first run of the log `name`, or the one after `previous`; NULL if there is none. */
+const struct journal_run *journal_set_next(const struct journal_set *set, const char *name, const struct journal_run *previous);
+
+#endif

@@ -1,0 +1,225 @@
+/* Replays journals, see replay.h. */
+#include "worker/recovery/replay.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/log.h"
+#include "worker/recovery/survey.h"
+#include "worker/storage/direct.h"
+#include "worker/storage/index_file.h"
+#include "worker/storage/scan.h"
+#include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
+
+/* LOOK_AT_LOG reads no records, so REPLAY_NEEDED then means "perhaps". */
+enum depth { LOOK_AT_LOG, LOOK_AT_RECORDS, WRITE_RECORDS };
+
+struct replay {
+	const struct journal_entry *run;
+	const struct replay_options *options;
+	int dir_fd;
+	int read_fd;		/* of the segment */
+	int64_t checked_position;	/* its records are valid up to here; at first its recovery point */
+};
+
+static const struct replay_options FROM_CACHE = { .published_end = -1 };
+
+/* A log whose manifest is lost has no identity, but still needs its records. */
+static bool
+is_same_log(const struct survey *survey, const struct journal_entry *run)
+{
+	static const uint8_t none[MANIFEST_IDENTITY_BYTES];
+	const uint8_t *identity = survey->manifest.identity;
+
+	return survey->verdict != SURVEY_NEW && (survey->manifest.format == run->format || survey->state != MANIFEST_CURRENT) &&
+	    (memcmp(identity, run->identity, sizeof(none)) == 0 || memcmp(identity, none, sizeof(none)) == 0);
+}
+
+static enum replay_verdict
+judge_directory(const struct replay *r)
+{
+	const struct survey_options options = { .format = r->run->format, .keep_format = true, .starting = true };
+	enum replay_verdict verdict = REPLAY_NEEDED;
+	struct survey survey;
+
+	if (survey_take(&survey, r->dir_fd, &options) == -1)
+		return REPLAY_ERROR;
+	if (survey.manifest.active_base >= r->run->end_offset)
+		verdict = REPLAY_OBSOLETE;
+	else if (!is_same_log(&survey, r->run))
+		verdict = REPLAY_FOREIGN;
+	else if (survey.verdict == SURVEY_ACTIVE_MISSING)
+		verdict = REPLAY_NO_SEGMENT;
+	if (verdict == REPLAY_NEEDED && survey.manifest.active_base != r->run->base)
+		verdict = REPLAY_FOREIGN;
+	survey_free(&survey);
+	return verdict;
+}
+
+static enum replay_verdict
+judge_log(struct replay *r)
+{
+	struct index_file stored;
+	struct index index;
+	int done;
+
+	index_init(&index, 1);
+	done = index_file_read(r->dir_fd, r->run->base, r->run->format, &index, &stored, NULL);
+	index_free(&index);
+	if (done == -1 && file_is_shortage(errno))
+		return REPLAY_ERROR;
+	r->checked_position = stored.point.position;
+	if (r->checked_position > r->run->position)
+		return stored.point.end >= r->run->end_offset ? REPLAY_OBSOLETE : REPLAY_FOREIGN;
+	return judge_directory(r);
+}
+
+/*
+ * A valid record that differs from the run is newer: a version without journals has written it. Damage before the run counts even
+ * if the run is present: recovery would cut the log there, and the run could later reappear among new records.
+ */
+static enum replay_verdict
+compare_records(const struct replay *r, const uint8_t *found, int64_t found_bytes)
+{
+	const struct journal_entry *run = r->run;
+	bool present = (size_t)found_bytes == run->bytes && memcmp(found, run->records, run->bytes) == 0;
+	struct scan scan = { .position = r->checked_position };
+	int64_t file_bytes = present ? run->position : segment_file_bytes(r->read_fd);
+
+	if (file_bytes == -1)
+		return REPLAY_ERROR;
+	if (file_bytes < run->position)
+		return REPLAY_GAP;
+	if (scan_records_on(r->read_fd, run->format, run->base, file_bytes, NULL, &scan) == -1)
+		return REPLAY_ERROR;
+	if (scan.position < run->position)
+		return REPLAY_GAP;
+	if (present)
+		return REPLAY_PRESENT;
+	if (found_bytes > scan.position - run->position)
+		found_bytes = scan.position - run->position;
+	return memcmp(found, run->records, (size_t)found_bytes) == 0 ? REPLAY_NEEDED : REPLAY_FOREIGN;
+}
+
+static enum replay_verdict
+judge_records(const struct replay *r)
+{
+	const struct journal_entry *run = r->run;
+	uint8_t *found = malloc(run->bytes);
+	ssize_t n = found == NULL ? -1 : direct_read(r->read_fd, found, run->bytes, run->position);
+	enum replay_verdict verdict = n == -1 ? REPLAY_ERROR : compare_records(r, found, n);
+
+	free(found);
+	return verdict;
+}
+
+/*
+ * Writes and flushes the run, and reads it back. After a failed flush, a file system may not store an overwrite of the lost
+ * blocks. So they are cut off first; if durable records may follow them, they are dropped from the page cache.
+ */
+static int
+write_run(const struct replay *r, bool lost)
+{
+	const struct journal_entry *run = r->run;
+	bool cut = lost && r->options->failed && r->options->published_end >= 0 && r->options->published_end <= run->end_offset;
+	int fd = segment_open_file(r->dir_fd, run->base, O_RDWR);
+	enum replay_verdict verdict;
+
+	if (fd == -1)
+		return -1;
+	if (lost && !cut)
+		syscalls.fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+	if ((cut && segment_truncate(fd, run->position) == -1) || segment_write(fd, run->records, run->bytes, run->position) == -1 ||
+	    syscalls.fdatasync(fd) == -1)
+		return file_close(fd, -1);
+	verdict = judge_records(r);
+	if (verdict != REPLAY_ERROR)
+		errno = EIO;
+	return file_close(fd, verdict == REPLAY_PRESENT ? 0 : -1);
+}
+
+static enum replay_verdict
+visit_segment(struct replay *r, enum depth depth)
+{
+	bool from_disk = r->options->from_disk;
+	char name[SEGMENT_NAME_BYTES];
+	enum replay_verdict verdict;
+
+	segment_name(name, r->run->base);
+	if (!from_disk || ((r->read_fd = direct_open(r->dir_fd, name)) == -1 && errno == EOPNOTSUPP))
+		r->read_fd = segment_open_regular(r->dir_fd, name, O_RDONLY);
+	if (r->read_fd == -1)
+		return REPLAY_ERROR;
+	verdict = judge_records(r);
+	r->checked_position = r->run->position;
+	/* After a failed flush, even the disk may show bytes that it will not keep. */
+	if (depth == WRITE_RECORDS && (verdict == REPLAY_NEEDED || (verdict == REPLAY_PRESENT && from_disk)) &&
+	    write_run(r, verdict == REPLAY_NEEDED) == -1)
+		verdict = REPLAY_ERROR;
+	return file_close(r->read_fd, verdict);
+}
+
+static enum replay_verdict
+visit_log(int data_fd, const struct journal_entry *run, const struct replay_options *options, enum depth depth)
+{
+	struct replay r = { .run = run, .options = options };
+	enum replay_verdict verdict;
+
+	r.dir_fd = syscalls.open(data_fd, run->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+	/* The sweep keeps the records of a missing directory, which may come back. */
+	if (r.dir_fd == -1)
+		return errno == ENOENT && depth != LOOK_AT_LOG ? REPLAY_FOREIGN : REPLAY_ERROR;
+	verdict = judge_log(&r);
+	if (verdict == REPLAY_NEEDED && depth != LOOK_AT_LOG)
+		verdict = visit_segment(&r, depth);
+	return file_close(r.dir_fd, verdict);
+}
+
+enum replay_verdict
+replay_judge(int data_fd, const struct journal_entry *run)
+{
+	return visit_log(data_fd, run, &FROM_CACHE, LOOK_AT_RECORDS);
+}
+
+enum replay_verdict
+replay_apply(int data_fd, const struct journal_entry *run, const struct replay_options *options)
+{
+	return visit_log(data_fd, run, options, WRITE_RECORDS);
+}
+
+/* Returns the name of a log that may still need the file, or NULL. */
+static const char *
+find_dependent_log(int data_fd, const struct journal_set *set, size_t file)
+{
+	for (size_t i = 0; i < set->run_count; i++) {
+		enum replay_verdict verdict;
+
+		if (set->runs[i].file != file)
+			continue;
+		verdict = visit_log(data_fd, &set->runs[i].entry, &FROM_CACHE, LOOK_AT_LOG);
+		if (verdict != REPLAY_OBSOLETE && verdict != REPLAY_FOREIGN)
+			return set->runs[i].entry.name;
+	}
+	return NULL;
+}
+
+void
+replay_sweep(int data_fd, const struct journal_set *set, bool report)
+{
+	for (size_t i = 0; i < set->file_count; i++) {
+		const char *name = set->files[i].name, *log = find_dependent_log(data_fd, set, i);
+		char damaged[JOURNAL_NAME_BYTES + sizeof(".damaged")];
+
+		snprintf(damaged, sizeof(damaged), "%s.damaged", name);
+		if (log == NULL && set->files[i].damage_position == -1)
+			journal_remove(data_fd, name);
+		else if (log == NULL)
+			syscalls.rename(data_fd, name, damaged);
+		else if (report)
+			log_warning("%s stays in data_dir: it holds acknowledged records of partition %s. To release it, start the "
+			    "broker once with that partition open", name, log);
+	}
+}

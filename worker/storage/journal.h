@@ -1,0 +1,83 @@
+/*
+ * A worker's journal makes small appends to many logs durable with one flush. It holds copies of bytes that are written to
+ * active segments but not flushed there. This module owns the format and writes it; recovery/journal_set.h reads it.
+ *
+ *   <data_dir>/worker-<N>.<broker id>.<random>.journal    header | frame | frame | ...    each padded to whole blocks
+ *
+ *   header   checksum | 8 bytes "lbjourn\n" | int32 version 1 | int64 generation | int64 bytes of the file
+ *   frame    checksum | int32 bytes of the frame, without padding | int64 generation | entry | entry | ...
+ *   entry    uint16 bytes of the name | name of the log's directory, with its NUL | 16 bytes identity | int8 record format |
+ *            int8 continues | int64 base | int64 offset | int64 end offset | int64 position | int32 bytes | records
+ *
+ * Integers are big-endian. A checksum is the CRC-32C of the rest of its header or frame.
+ *
+ * The file is filled with zeros under its name plus ".tmp", so that later flushes change no metadata. A frame is one write and
+ * one flush, and shares no block with another frame. Only frames of the header's generation count. The generation is random,
+ * so a record cannot imitate a frame.
+ */
+#ifndef WORKER_JOURNAL_H
+#define WORKER_JOURNAL_H
+
+#include "worker/storage/manifest.h"
+
+#define JOURNAL_MAGIC "lbjourn\n"
+
+enum {
+	JOURNAL_VERSION = 1,
+	JOURNAL_NAME_BYTES = 80,
+	JOURNAL_BLOCK_BYTES = 4096,
+	JOURNAL_HEADER_BYTES = 32,
+	JOURNAL_FRAME_HEADER_BYTES = 16,
+	JOURNAL_RECORDS_MAX_BYTES = 32 * 1024,	/* of an entry; writing more twice costs more than it saves */
+	JOURNAL_MIN_BYTES = 64 * 1024,
+	JOURNAL_MAX_BYTES = 8 * 1024 * 1024,
+};
+
+struct journal_owner {
+	uint64_t broker_id;	/* changes with each start of the supervisor */
+	int32_t worker;
+};
+
+/* Whole records of one segment. */
+struct journal_entry {
+	const char *name;
+	uint8_t identity[MANIFEST_IDENTITY_BYTES];
+	enum record_format format;
+	bool continues;		/* false: the segment is flushed up to `position`, so earlier entries are obsolete */
+	int64_t base;
+	int64_t offset, end_offset;
+	int64_t position;
+	size_t bytes;
+	const uint8_t *records;
+};
+
+/* One thread at a time may use it. All functions but journal_add wait for the disk. */
+struct journal {
+	char name[JOURNAL_NAME_BYTES];
+	int fd;
+	int64_t file_bytes;
+	int64_t generation;
+	int64_t position;	/* of the next frame */
+	uint8_t *frame;		/* NULL: no file is open */
+	size_t frame_bytes;
+};
+
+/* Durably creates an empty journal; `file_bytes` is a multiple of JOURNAL_MIN_BYTES. Returns 0, or -1 with errno and no file. */
+int journal_create(struct journal *journal, int data_fd, const struct journal_owner *owner, int64_t file_bytes);
+
+/* Copies the entry into the next frame. Returns false if the frame or the file has no room for it. */
+bool journal_add(struct journal *journal, const struct journal_entry *entry);
+
+/* Writes and flushes that frame. Returns 0, or -1 with errno: then nothing more may be written to the file. */
+int journal_commit(struct journal *journal);
+
+/* Durably drops all entries. Their segments must be flushed. Fails like journal_commit. */
+int journal_reset(struct journal *journal);
+
+/* Keeps the file. Idempotent. */
+void journal_close(struct journal *journal);
+
+/* Durably removes a journal whose segments are flushed. Logs a failure, which endangers no record. */
+void journal_remove(int data_fd, const char *name);
+
+#endif

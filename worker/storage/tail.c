@@ -1,0 +1,58 @@
+/* The records after the durable end, see tail.h. */
+#include "worker/storage/tail.h"
+
+#include "worker/storage/array.h"
+#include "worker/storage/partition_state.h"
+
+void
+partition_keep_tail(struct partition *p, bool keep)
+{
+	free(p->tail);
+	p->tail = NULL;
+	p->tail_bytes = p->tail_capacity = 0;
+	p->keeps_tail = keep && p->may_journal;
+}
+
+void
+partition_extend_tail(struct partition *p, const uint8_t *records, size_t bytes)
+{
+	size_t total = p->tail_bytes + bytes;
+
+	if (!p->keeps_tail)
+		return;
+	if (total > JOURNAL_RECORDS_MAX_BYTES || array_reserve(&p->tail, &p->tail_capacity, total, 1) == -1) {
+		partition_keep_tail(p, false);
+		return;
+	}
+	memcpy(p->tail + p->tail_bytes, records, bytes);
+	p->tail_bytes = total;
+}
+
+bool
+partition_journal_begin(const struct partition *p, struct journal_entry *entry)
+{
+	size_t bytes = (size_t)(p->active->bytes - p->durable_position);
+
+	if (p->failed || p->uncut || bytes == 0 || bytes != p->tail_bytes)
+		return false;
+	*entry = (struct journal_entry){ .name = p->name, .format = p->settings.record_format,
+		.continues = p->flushed_end < p->durable_end, .base = p->active->base, .offset = p->durable_end,
+		.end_offset = p->active->end, .position = p->durable_position, .bytes = bytes, .records = p->tail };
+	memcpy(entry->identity, p->manifest.manifest.identity, MANIFEST_IDENTITY_BYTES);
+	return true;
+}
+
+void
+partition_journal_finish(struct partition *p, const struct journal_entry *entry)
+{
+	if (p->failed)
+		return;
+	p->durable_end = entry->end_offset;
+	p->durable_position = entry->position + (int64_t)entry->bytes;
+}
+
+int64_t
+partition_flushed_end(const struct partition *p)
+{
+	return p->flushed_end;
+}

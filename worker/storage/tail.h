@@ -1,0 +1,30 @@
+/*
+ * A log's side of the journal: a copy of the records after the durable end. They are not read back from the segment, because
+ * after a failed write-back the page cache may show zeros there. Only for the thread that owns the partition.
+ */
+#ifndef WORKER_TAIL_H
+#define WORKER_TAIL_H
+
+#include "worker/storage/journal.h"
+
+struct partition;
+
+/* Drops the copy. `keep`: copies later appends, until they exceed JOURNAL_RECORDS_MAX_BYTES. */
+void partition_keep_tail(struct partition *partition, bool keep);
+
+/* Call after each successful append. */
+void partition_extend_tail(struct partition *partition, const uint8_t *records, size_t bytes);
+
+/*
+ * Describes all records after the durable end. The entry borrows the copy until the next of the calls above. Returns false if
+ * only a flush of the segment can make them durable. No flush or roll may run between this call and finish.
+ */
+bool partition_journal_begin(const struct partition *partition, struct journal_entry *entry);
+
+/* The journal has flushed the entry: moves the durable end, unless the partition has failed meanwhile. */
+void partition_journal_finish(struct partition *partition, const struct journal_entry *entry);
+
+/* The end of what is flushed in the segment. Records from here to the durable end depend on the journal. */
+int64_t partition_flushed_end(const struct partition *partition);
+
+#endif
