@@ -109,6 +109,7 @@ serve(void *argument)
 {
 	struct jobs *jobs = argument;
 	int64_t *begun_ns;
+	bool must_tell = false;
 
 	pthread_mutex_lock(&jobs->mutex);
 	begun_ns = &jobs->begun_ns[jobs->begun_count++];
@@ -118,6 +119,12 @@ serve(void *argument)
 
 		*begun_ns = INT64_MAX;
 		jobs->idle_threads++;
+		/* Without the mutex, which the loop needs as soon as it wakes. */
+		if (must_tell) {
+			pthread_mutex_unlock(&jobs->mutex);
+			tell_loop(jobs);
+			pthread_mutex_lock(&jobs->mutex);
+		}
 		while (runnable(jobs) == 0 && !jobs->ending)
 			pthread_cond_wait(&jobs->work, &jobs->mutex);
 		jobs->idle_threads--;
@@ -132,7 +139,7 @@ serve(void *argument)
 		pthread_mutex_lock(&jobs->mutex);
 		jobs->reads_running -= is_read;
 		list_append(&jobs->finished, job);
-		tell_loop(jobs);
+		must_tell = jobs->finished.count == 1;
 	}
 	pthread_mutex_unlock(&jobs->mutex);
 	return NULL;
@@ -186,8 +193,8 @@ submit(struct jobs *jobs, struct list *list, struct job *job)
 	pthread_mutex_lock(&jobs->mutex);
 	list_append(list, job);
 	needs_thread = runnable(jobs) > jobs->idle_threads;
-	pthread_cond_signal(&jobs->work);
 	pthread_mutex_unlock(&jobs->mutex);
+	pthread_cond_signal(&jobs->work);
 	jobs->outstanding++;
 	/* One that cannot be started is missed, not needed: there is always the first. */
 	if (needs_thread && jobs->thread_count < JOBS_THREADS_MAX)
