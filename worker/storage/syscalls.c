@@ -21,6 +21,22 @@ kernel_open(int dir_fd, const char *name, int flags, mode_t mode)
 	return openat(dir_fd, name, flags, mode);
 }
 
+/*
+ * Asks for no times. Since Linux 6.13, a query of the times gives the next write a fine-grained one. Each append would then
+ * dirty the inodes of its segment and of the journal, which can cost a second disk write per flush.
+ */
+static int
+kernel_fstat(int fd, struct stat *st)
+{
+	const unsigned wanted = STATX_TYPE | STATX_NLINK | STATX_SIZE;
+	struct statx stx;
+
+	if (statx(fd, "", AT_EMPTY_PATH, wanted, &stx) == -1 || (stx.stx_mask & wanted) != wanted)
+		return fstat(fd, st);
+	*st = (struct stat){ .st_mode = stx.stx_mode, .st_nlink = stx.stx_nlink, .st_size = (off_t)stx.stx_size };
+	return 0;
+}
+
 static int
 kernel_rename(int dir_fd, const char *from, const char *to)
 {
@@ -51,7 +67,7 @@ kernel_fiemap(int fd, struct fiemap *map)
 
 struct syscalls syscalls = {
 	.open = kernel_open,
-	.fstat = fstat,
+	.fstat = kernel_fstat,
 	.mkdir = mkdirat,
 	.fchmod = fchmod,
 	.pread = pread,
