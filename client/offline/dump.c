@@ -226,6 +226,7 @@ judge_last(struct file *file)
 	if (file->judged)
 		return 0;
 	file->judged = true;
+	journaled_find(&e.journaled, file->log);
 	return examine_log(&e);
 }
 
@@ -353,6 +354,20 @@ dump_segment(struct dump *dump, const struct offline_log *log, enum record_forma
 }
 
 static void
+report_journaled(struct dump *dump, const struct offline_log *log)
+{
+	char text[FINDING_TEXT_BYTES];
+	struct journaled journaled;
+
+	journaled_find(&journaled, log);
+	for (int i = 0; i < journaled.count; i++) {
+		finding_text(&journaled.findings[i], text);
+		tool_say("%s: the output may be incomplete: %s; %s", log->path, text, finding_remedy(&journaled.findings[i]));
+		fail(dump, TOOL_INTERNAL);
+	}
+}
+
+static void
 dump_log(struct dump *dump, const struct offline *offline, const struct offline_log *log)
 {
 	int64_t from = dump->options->from == OPTIONS_FROM_OFFSET ? dump->options->from_number : 0;
@@ -374,6 +389,8 @@ dump_log(struct dump *dump, const struct offline *offline, const struct offline_
 		if ((offline->base == -1 ? listed : offline->base == base) && (end == -1 || end > from))
 			dump_segment(dump, log, e.record_format, base, end, listed);
 	}
+	if (!is_over(dump) && (offline->base == -1 || offline->base == survey.manifest.active_base))
+		report_journaled(dump, log);
 	survey_free(&survey);
 }
 

@@ -95,6 +95,10 @@ take_survey(struct examine *e, struct survey *survey, listing_note *note)
 
 	if (survey_take(survey, e->dir_fd, &options) == -1)
 		return -1;
+	if (e->journaled.lost_end > survey->flushed_end) {
+		survey->flushed_end = e->journaled.lost_end;
+		survey->verdict = survey->verdict == SURVEY_OPEN ? SURVEY_ACTIVE_SHORT : survey->verdict;
+	}
 	e->record_format = e->format == -1 ? survey->manifest.format : options.format;
 	e->format_told = e->format != -1 || survey->format_known;
 	if (!e->format_told && (fd = segment_open_file(e->dir_fd, survey->manifest.active_base, O_RDONLY)) != -1)
@@ -162,6 +166,25 @@ add_lost_end(struct look *look, int64_t flushed_end)
 	look->note.kind = FINDING_KINDS;
 }
 
+/* Invalid bytes that a journal will overwrite are neither damage nor a torn tail. */
+static void
+drop_journaled(struct look *look, const struct journaled *journaled)
+{
+	int kept = 0;
+
+	for (int i = 0; i < look->count; i++) {
+		const struct finding *found = &look->found[i];
+
+		if (found->kind != FINDING_BAD_RECORD || found->position < journaled->from || found->position >= journaled->to)
+			look->found[kept++] = *found;
+	}
+	look->count = kept;
+	if (kept == 0)
+		look->more = 0;
+	if (look->prefix_bytes < journaled->to)
+		look->torn_bytes = 0;
+}
+
 static enum outcome
 look_once(const struct examine *e, const struct survey *survey, int64_t base, struct look *look)
 {
@@ -177,6 +200,8 @@ look_once(const struct examine *e, const struct survey *survey, int64_t base, st
 	fd = segment_open_file(e->dir_fd, base, O_RDONLY);
 	if (fd == -1 || file_close(fd, look_with_index(e, fd, base, active ? -1 : manifest->sealed[at].end, look)) == -1)
 		return errno == ENOMEM ? FAILED : UNOPENED;
+	if (active)
+		drop_journaled(look, &e->journaled);
 	if (active && survey->verdict == SURVEY_ACTIVE_SHORT)
 		add_lost_end(look, survey->flushed_end);
 	return CHECKED;
@@ -341,6 +366,8 @@ examine_log(struct examine *e)
 	e->first = e->end = e->last.base = -1;
 	e->misplaced = false;
 	memset(e->findings, 0, sizeof(e->findings));
+	for (int i = 0; i < e->journaled.count; i++)
+		report_file(e, &e->journaled.findings[i], "");
 	if (take_survey(e, &survey, e->only == -1 && !e->in_backup ? note_entry : NULL) == -1)
 		return -1;
 	if (survey.state == MANIFEST_DAMAGED && e->only == -1)

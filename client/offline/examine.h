@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "client/offline/finding.h"
+#include "client/offline/journaled.h"
 #include "client/offline/look.h"
 #include "common/record.h"
 #include "worker/recovery/survey.h"
@@ -30,6 +31,7 @@ struct examine {
 	void (*found)(void *with, const struct finding *finding);
 	void *found_with;
 	struct look_progress progress;	/* read: NULL = nobody asks */
+	struct journaled journaled;
 
 	/* Results. */
 	enum record_format record_format;

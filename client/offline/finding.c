@@ -163,6 +163,25 @@ say_wrong_cache(const struct finding *f, char *to)
 	say(to, "%s", f->why);
 }
 
+static void
+say_bad_journal(const struct finding *f, char *to)
+{
+	say(to, "%s in the data directory is damaged, so this log may lack its last records", f->why);
+}
+
+static void
+say_journal_failed(const struct finding *f, char *to)
+{
+	say(to, "cannot read or replay %s in the data directory: %s", f->why, strerror(f->error));
+}
+
+static void
+say_journaled(const struct finding *f, char *to)
+{
+	say(to, "offsets %" PRId64 " to %" PRId64 " %s %s", f->offset, f->other - 1,
+	    f->kind == FINDING_REPLAYED ? "were restored from" : "must be restored from", f->why);
+}
+
 static const char restore[] =
     "restore the file from a copy; until then the broker serves what it can reach around this place";
 static const char store_anew[] = "the broker rebuilds it";
@@ -194,9 +213,12 @@ static const struct {
 	[FINDING_SURPLUS] = { "surplus_bytes", FINDING_CORRUPTION, say_surplus,
 	    "restore the file from a copy; or stop the broker and cut it there (truncate -s POSITION FILE)", NULL },
 	[FINDING_LOST] = { "lost_records", FINDING_CORRUPTION, say_lost, restore_or_accept, NULL },
+	[FINDING_BAD_JOURNAL] = { "bad_journal", FINDING_CORRUPTION, say_bad_journal,
+	    "check the disk; the next start restores the valid records", NULL },
 	[FINDING_MORE] = { "more", FINDING_CORRUPTION, say_more, restore, NULL },
 	[FINDING_CANNOT_OPEN] = { "cannot_open", FINDING_FAILURE, say_cannot_open,
 	    "run this as the broker's user or as root", NULL },
+	[FINDING_JOURNAL_FAILED] = { "cannot_open", FINDING_FAILURE, say_journal_failed, "check the disk and the permissions", NULL },
 	[FINDING_TORN] = { "torn_tail", FINDING_NOTE, say_torn, "the broker removes them at its start", NULL },
 	[FINDING_BEING_WRITTEN] = { "being_written", FINDING_NOTE, say_being_written, "", NULL },
 	[FINDING_FORMAT_ASSUMED] = { "format_assumed", FINDING_NOTE, NULL, "set it with --format",
@@ -215,6 +237,10 @@ static const struct {
 	    "its records are valid, but the manifest lists another size" },
 	[FINDING_ACCEPTED] = { "accepted_loss", FINDING_NOTE, say_accepted, "consumers skip them with --from", NULL },
 	[FINDING_CONTINUED] = { "continued", FINDING_NOTE, say_continued, "rewind any consumer that has read further", NULL },
+	[FINDING_JOURNALED] = { "journaled", FINDING_NOTE, say_journaled, "start the broker, or run logbroker repair --apply", NULL },
+	[FINDING_REPLAYED] = { "replayed", FINDING_NOTE, say_journaled, "", NULL },
+	[FINDING_STRANDED] = { "journaled", FINDING_NOTE, say_journaled,
+	    "that needs the records before them; without those, logbroker repair --apply saves them in a .cut file", NULL },
 };
 
 struct finding

@@ -22,9 +22,11 @@ enum finding_kind {
 	FINDING_DOUBLED,
 	FINDING_SURPLUS,
 	FINDING_LOST,		/* records that had been forced to disk, as the segment's index says */
+	FINDING_BAD_JOURNAL,
 	FINDING_MORE,		/* more of it in one segment than are told one by one */
 	/* Nobody can say. */
 	FINDING_CANNOT_OPEN,
+	FINDING_JOURNAL_FAILED,
 	/* Nothing is wrong, but worth a line. */
 	FINDING_TORN,
 	FINDING_BEING_WRITTEN,
@@ -39,6 +41,9 @@ enum finding_kind {
 	FINDING_RESIZED,	/* a sealed segment has all its records, but not its size */
 	FINDING_ACCEPTED,	/* a gap that repair has recorded */
 	FINDING_CONTINUED,	/* repair has created an active segment */
+	FINDING_JOURNALED,	/* the segment lacks records that a journal holds */
+	FINDING_REPLAYED,	/* repair has restored them */
+	FINDING_STRANDED,	/* they follow lost records, so they cannot be restored */
 	FINDING_KINDS,
 };
 
@@ -61,7 +66,7 @@ struct finding {
 	bool shortened;		/* at the end of a sealed segment that has lost bytes */
 	bool in_backup, repairing;	/* see struct examine */
 	int error;
-	const char *why;	/* an entry is foreign, or a cache not believed */
+	const char *why;	/* an entry is foreign, or a cache not believed; or a journal's name */
 };
 
 /* Returns a finding whose numbers are unknown. */

@@ -1,6 +1,6 @@
 /*
- * `logbroker repair`: cuts a torn tail off the active segment, as the broker's start would, and accepts the loss of missing
- * and shortened segments. Without --apply it changes nothing. It only reports other damage.
+ * `logbroker repair`: replays journals and cuts a torn tail off the active segment, as the broker's start would, and accepts the
+ * loss of missing and shortened segments. Without --apply it changes nothing. It only reports other damage.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -206,10 +206,13 @@ repair_log(struct report *report, const struct options *options, const struct of
 	report_failure(report, claimed);
 	if (claimed != TOOL_DONE)
 		return;
+	(options->apply ? journaled_restore : journaled_find)(&e.journaled, log);
 	report_log_begin(report, log);
 	if (examine_log(&e) == -1) {
 		tool_say("%s: cannot be read: %s", log->path, strerror(errno));
 		e.findings[FINDING_FAILURE]++;
+		e.last.base = -1;
+	} else if (e.journaled.failed) {
 		e.last.base = -1;
 	} else if (options->apply) {
 		accept_losses(log, &e);

@@ -19,6 +19,7 @@ verify_log(struct report *report, const struct options *options, const struct of
 		.pause_ms = EXAMINE_PAUSE_MS, .running = offline_is_running, .running_with = log,
 		.found = report_finding, .found_with = report, .progress = { report_progress, report } };
 
+	journaled_find(&e.journaled, log);
 	report_log_begin(report, log);
 	if (examine_log(&e) == -1) {
 		tool_say("%s: cannot be read: %s", log->path, strerror(errno));
