@@ -5,13 +5,13 @@ powercut_sources = \
 	%D%/powercut_states.h %D%/powercut_states.c
 suites += \
 	%D%/test_storage_faults %D%/test_life %D%/test_device %D%/test_powercut %D%/test_powercut_model %D%/test_faults \
-	%D%/test_order %D%/test_disks
+	%D%/test_order %D%/test_disks %D%/test_journal_files
 %C%_test_storage_faults_SOURCES = %D%/test_storage_faults.c %D%/format1.h %D%/format1.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_life_SOURCES = %D%/test_life.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_powercut_SOURCES = \
 	%D%/test_powercut.c $(powercut_sources) %D%/powercut_campaign.h %D%/powercut_campaign.c %D%/powercut_check.h \
 	%D%/powercut_check.c %D%/powercut_found.h %D%/powercut_found.c %D%/powercut_workloads.h %D%/powercut_workloads.c \
-	%D%/powercut_manifest.h %D%/powercut_manifest.c %D%/format1.h %D%/format1.c
+	%D%/powercut_journal.h %D%/powercut_journal.c %D%/powercut_manifest.h %D%/powercut_manifest.c %D%/format1.h %D%/format1.c
 %C%_test_powercut_model_SOURCES = %D%/test_powercut_model.c $(powercut_sources)
 %C%_test_faults_SOURCES = %D%/test_faults.c %D%/faults.h
 %C%_test_order_SOURCES = %D%/test_order.c %D%/order_check.h %D%/order_check.c %D%/order_trace.h %D%/order_trace.c \

@@ -8,9 +8,14 @@
 #include <string.h>
 
 #include "worker/recovery/sealed_list.h"
+#include "worker/storage/journal.h"
 #include "worker/storage/manifest.h"
 
 enum { BASE_DIGITS = 20, LOG_START_POSITION = 32, NEXT_BASE_POSITION = 32 };
+
+/* Positions in a journal's header, in a frame, and in an entry after its name. */
+enum { HEADER_GENERATION = 16, FRAME_BYTES = 4, FRAME_GENERATION = 8 };
+enum { ENTRY_CONTINUES = 17, ENTRY_BASE = 18, ENTRY_OFFSET = 26, ENTRY_END = 34, ENTRY_POSITION = 42, ENTRY_BYTES = 50, ENTRY_RECORDS = 54 };
 
 /* A manifest lists the segments with from <= base < to. */
 struct listed {
@@ -30,6 +35,12 @@ struct file {
 	int64_t count;
 	size_t end;		/* behind the last record */
 	int64_t forced;		/* so many of them */
+	int64_t journaled;	/* so many are durable with the help of `holder` */
+	const struct file *holder;
+	bool journal;
+	int64_t generation;	/* journal: of its flushed header */
+	size_t next_frame;	/* journal: position after its flushed frames */
+	long written_line;
 	bool manifest;		/* also under its temporary name */
 	struct listed listed;	/* manifest: as flushed. Directory: by its durable manifest */
 };
@@ -162,6 +173,7 @@ set_path(struct check *check, struct file *file, const char *path, long line)
 	file->named = false;
 	file->segment = strlen(name) > BASE_DIGITS && strncmp(name + BASE_DIGITS, ".log", 4) == 0;
 	file->manifest = strcmp(name, MANIFEST_NAME) == 0 || strcmp(name, MANIFEST_TEMPORARY_NAME) == 0;
+	file->journal = strstr(name, ".journal") != NULL;
 	file->base = strtoll(name, NULL, 10);
 	file->header = file->segment && topic_letter(path) == check->config->plain ? 4 : 8;
 }
@@ -214,6 +226,71 @@ name_stands(const struct check *check, const struct file *file)
 	return file == NULL || name_stands(check, file);
 }
 
+/* ---- journals ---- */
+
+static int64_t
+count_durable(const struct file *segment)
+{
+	return segment->journaled > segment->forced ? segment->journaled : segment->forced;
+}
+
+static size_t
+position_of(const struct file *segment, int64_t record)
+{
+	return record >= segment->count ? segment->end : segment->starts[record];
+}
+
+static void
+check_unneeded(struct check *check, const struct file *journal)
+{
+	for (size_t i = 0; i < check->file_count; i++)
+		if (check->files[i]->holder == journal && check->files[i]->journaled > check->files[i]->forced)
+			wrong(check, "%s loses its frames before %s is flushed", journal->path, check->files[i]->path);
+}
+
+/* Returns the next entry. */
+static const uint8_t *
+take_entry(struct check *check, const struct file *journal, const uint8_t *entry)
+{
+	const uint8_t *fields = entry + 2 + wire_get_i16(entry);
+	int64_t base = wire_get_i64(fields + ENTRY_BASE);
+	int64_t from = wire_get_i64(fields + ENTRY_OFFSET) - base, to = wire_get_i64(fields + ENTRY_END) - base;
+	size_t position = (size_t)wire_get_i64(fields + ENTRY_POSITION), bytes = (size_t)wire_get_i32(fields + ENTRY_BYTES);
+	char path[ORDER_PATH_BYTES];
+	struct file *segment;
+
+	snprintf(path, sizeof(path), "%s/%s/%020lld.log", check->config->data_dir, (const char *)entry + 2, (long long)base);
+	segment = find_file(check, path);
+	if (segment == NULL || to > segment->count || position != position_of(segment, from) ||
+	    position + bytes != position_of(segment, to) || memcmp(segment->image.data + position, fields + ENTRY_RECORDS, bytes) != 0) {
+		wrong(check, "%s has other records than %s", journal->path, path);
+	} else if (from <= segment->forced || (fields[ENTRY_CONTINUES] && segment->holder == journal && from == segment->journaled)) {
+		segment->journaled = to;
+		segment->holder = journal;
+	}
+	return fields + ENTRY_RECORDS + bytes;
+}
+
+/* All that was written to the journal is flushed. */
+static void
+take_frames(struct check *check, struct file *journal)
+{
+	if (journal->generation != wire_get_i64(journal->image.data + HEADER_GENERATION)) {
+		journal->generation = wire_get_i64(journal->image.data + HEADER_GENERATION);
+		journal->next_frame = JOURNAL_BLOCK_BYTES;
+	}
+	while (journal->next_frame < journal->image.length && name_stands(check, journal)) {
+		const uint8_t *frame = journal->image.data + journal->next_frame;
+		size_t bytes = (size_t)wire_get_i32(frame + FRAME_BYTES);
+
+		if (bytes == 0 || wire_get_i64(frame + FRAME_GENERATION) != journal->generation)
+			return;
+		for (const uint8_t *entry = frame + JOURNAL_FRAME_HEADER_BYTES; entry < frame + bytes;)
+			entry = take_entry(check, journal, entry);
+		journal->next_frame += (bytes + JOURNAL_BLOCK_BYTES - 1) / JOURNAL_BLOCK_BYTES * JOURNAL_BLOCK_BYTES;
+	}
+}
+
 /* ---- the manifest ---- */
 
 static struct listed
@@ -253,6 +330,8 @@ check_unlink(struct check *check, const char *path)
 {
 	const struct file *file = find_file(check, path);
 
+	if (file != NULL && file->journal)
+		check_unneeded(check, file);
 	if (file != NULL && file->segment && is_listed(check, file) && file->base >= find_parent(check, file)->listed.from)
 		wrong(check, "%s is unlinked, but the flushed manifest still lists it", path);
 	if (file == NULL || strcmp(base_name(path), SEALED_LIST_NAME) != 0)
@@ -281,8 +360,11 @@ find_records(struct file *file)
 static void
 write_into(struct check *check, struct file *file, const uint8_t *bytes, size_t size, size_t position)
 {
-	if (!file->segment && !file->manifest)
+	if (!file->segment && !file->manifest && !file->journal)
 		return;
+	file->written_line = check->line;
+	if (position < file->next_frame)
+		check_unneeded(check, file);
 	if (position < file->end)
 		wrong(check, "%s is written at %zu, below its end", file->path, position);
 	if (position + size > file->image.length)
@@ -461,8 +543,10 @@ is_blind(const struct check *check, const struct force *force)
 		return false;
 	case ORDER_BLIND_TO_FILES:
 		return force->file != NULL && force->file->segment;
+	case ORDER_BLIND_TO_JOURNALS:
+		return force->file != NULL && force->file->journal;
 	case ORDER_BLIND_TO_DIRECTORIES:
-		return force->file == NULL || (!force->file->segment && !force->file->manifest);
+		return force->file == NULL || (!force->file->segment && !force->file->manifest && !force->file->journal);
 	case ORDER_BLIND_TO_THE_DATA_DIRECTORY:
 		return data;
 	}
@@ -483,6 +567,8 @@ end_force(struct check *check, const struct order_call *call, const struct force
 			check->files[i]->named = true;
 	if (force->file != NULL && force->file->manifest)
 		force->file->listed = force->listed;
+	if (force->file != NULL && force->file->journal && force->file->written_line < call->begin)
+		take_frames(check, force->file);
 	note_durable_manifests(check);
 }
 
@@ -510,7 +596,7 @@ forced_end(const struct check *check, const char *directory)
 	int64_t end = file != NULL ? file->base : 0;
 
 	while (file != NULL && file->base == end && name_stands(check, file) && is_listed(check, file)) {
-		end += file->forced;
+		end += count_durable(file);
 		if (file->forced < file->count)
 			break;
 		file = next_segment(check, directory, file->base + 1);
@@ -725,7 +811,7 @@ begin_sendfile(struct check *check, const struct order_call *call)
 		wire_bytes_free(&none);
 		return;
 	}
-	forced_bytes = file->forced == file->count ? file->end : file->starts[file->forced];
+	forced_bytes = position_of(file, count_durable(file));
 	if (topic_letter(path) == check->config->durable) {
 		check->found->durable_slices++;
 		if (position + (size_t)call->result > forced_bytes || !name_stands(check, file) || !is_listed(check, file))

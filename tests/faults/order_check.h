@@ -7,6 +7,9 @@
  * The manifest counts too. A flushed manifest with a flushed name must list a segment before its records are promised, and
  * must start after a segment before that is unlinked. A conversion unlinks sealed.list only when the manifest is durable.
  *
+ * A flushed frame of a journal with a flushed name and header also makes records durable, if it has their bytes and continues
+ * the durable ones. The journal must not be overwritten, reset or removed before their segment is flushed.
+ *
  * Which answer belongs to which records is found in the bytes: requests and answers of each socket, and what was written into
  * each file where. What is answered must stand in the file.
  */
@@ -19,7 +22,7 @@
 
 /* To see that the check bites: forces that are taken for none. */
 enum order_blind { ORDER_SEES_ALL, ORDER_BLIND_TO_FILES, ORDER_BLIND_TO_DIRECTORIES, ORDER_BLIND_TO_THE_DATA_DIRECTORY,
-	ORDER_BLIND_TO_MANIFEST_ENTRIES, ORDER_BLIND_TO_THE_LOG_START };
+	ORDER_BLIND_TO_JOURNALS, ORDER_BLIND_TO_MANIFEST_ENTRIES, ORDER_BLIND_TO_THE_LOG_START };
 
 struct order_config {
 	const char *data_dir;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "tests/faults/powercut_check.h"
+#include "tests/faults/powercut_journal.h"
 #include "tests/kit/wire.h"
 
 enum {
@@ -19,6 +20,7 @@ enum {
 	SUBSETS_OF_MOST = 12,		/* up to these */
 	STATES_OF_EVENT = 14,		/* about, without subsets */
 	PASSES_MAX = 64,
+	AFTER_JOURNAL = 12,		/* events after the removal of a journal that are still cut */
 };
 
 /* Hashes that have been met. */
@@ -38,6 +40,7 @@ struct campaign {
 	struct seen trees, cases;	/* states; and states with what was promised of them */
 	struct campaign_result result;
 	size_t event;		/* the last one that has been applied */
+	size_t focus_end, focus_count;	/* see is_in_focus */
 	const char *kind;	/* of the state that is checked */
 	char why[CHECK_WHY_BYTES];
 };
@@ -105,6 +108,14 @@ build(struct campaign *campaign, const struct state *state)
 	return image_hash(&campaign->image) == hash ? hash : ~hash;
 }
 
+/* A small sample continues until it has a state that depends on the journal. */
+static bool
+has_enough(const struct campaign *campaign)
+{
+	return campaign->result.distinct >= campaign->settings->states &&
+	    (!campaign->recording->journaled || check_replays(campaign->check) > 0);
+}
+
 static int
 try_state(const struct state *state, void *context)
 {
@@ -112,7 +123,7 @@ try_state(const struct state *state, void *context)
 	uint64_t hash;
 	bool deep;
 
-	if (campaign->result.distinct >= campaign->settings->states)
+	if (has_enough(campaign))
 		return 1;
 	hash = build(campaign, state);
 	if (!is_new(&campaign->cases, with_promises(campaign, hash)))
@@ -211,6 +222,7 @@ begin_pass(struct campaign *campaign, uint64_t seed)
 		.durable = recording->settings.durable_only, .directory = "data/t-0", .requests = recording->requests,
 		.request_count = recording->request_count };
 
+	campaign->focus_end = 0;
 	campaign->model = model_new(seed);
 	campaign->ledger = ledger_new(&settings);
 }
@@ -257,13 +269,27 @@ judge_recording(struct campaign *campaign)
 	report_event(campaign);
 }
 
+/* A journal's workload spends no states on the flushes that precede the journal. Call it after each event. */
+static bool
+is_in_focus(struct campaign *campaign)
+{
+	if (!campaign->recording->journaled)
+		return true;
+	model_image_applied(campaign->model, &campaign->image);
+	if (powercut_journal_exists(&campaign->image))
+		campaign->focus_end = campaign->event + AFTER_JOURNAL;
+	return campaign->event < campaign->focus_end;
+}
+
 /* Once through all of it. */
 static void
 rehearse(struct campaign *campaign)
 {
 	begin_pass(campaign, 0);
-	for (size_t i = 0; i < campaign->log.count; i++)
+	for (size_t i = 0; i < campaign->log.count; i++) {
 		apply(campaign, i);
+		campaign->focus_count += is_in_focus(campaign);
+	}
 	judge_recording(campaign);
 	end_pass(campaign);
 }
@@ -295,7 +321,7 @@ run_pass(struct campaign *campaign, struct states *states, uint64_t stride)
 	begin_pass(campaign, wire_random(&states->seed));
 	for (size_t i = 0; i < campaign->log.count && done == 0; i++) {
 		apply(campaign, i);
-		if (!matters(campaign->log.events[i]) || wire_random(&states->seed) % stride != 0)
+		if (!is_in_focus(campaign) || !matters(campaign->log.events[i]) || wire_random(&states->seed) % stride != 0)
 			continue;
 		states->subsets_of = subsets_of(states, campaign->settings->states);
 		done = states_visit(states, campaign->model, try_state, campaign);
@@ -322,13 +348,14 @@ campaign_run(const struct campaign_settings *settings, const struct recording *r
 	ck_assert_int_eq(mkdir(work_path, 0700), 0);
 	running = &campaign;
 	campaign.check = check_begin(&check);
-	stride = campaign.log.count * STATES_OF_EVENT / (uint64_t)settings->states + 1;
 	rehearse(&campaign);
-	for (int pass = 0; pass < PASSES_MAX && campaign.result.distinct < settings->states; pass++)
+	stride = campaign.focus_count * STATES_OF_EVENT / (uint64_t)settings->states + 1;
+	for (int pass = 0; pass < PASSES_MAX && !has_enough(&campaign); pass++)
 		run_pass(&campaign, &states, stride);
 	campaign.result.events = (long)campaign.log.count;
 	campaign.result.recoveries = check_recoveries(campaign.check);
 	campaign.result.conversions = check_conversions(campaign.check);
+	campaign.result.replays = check_replays(campaign.check);
 	check_end(campaign.check);
 	image_free(&campaign.image);
 	powercut_log_free(&campaign.log);

@@ -16,6 +16,7 @@
 
 #include "tests/faults/format1.h"
 #include "tests/faults/powercut_found.h"
+#include "tests/faults/powercut_journal.h"
 #include "tests/faults/powercut_manifest.h"
 #include "tests/faults/powercut_recorder.h"
 #include "tests/faults/powercut_states.h"
@@ -36,7 +37,7 @@ struct check {
 	struct found first, second, third;	/* recoveries of one state, one after the other */
 	struct image image;	/* of a recovery that was cut off */
 	struct image format1;	/* a state to convert */
-	long recoveries, conversions;
+	long recoveries, conversions, replays;
 };
 
 __attribute__((format(printf, 2, 3))) static int
@@ -178,6 +179,12 @@ check_conversions(const struct check *check)
 	return check->conversions;
 }
 
+long
+check_replays(const struct check *check)
+{
+	return check->replays;
+}
+
 /* ---- opening ---- */
 
 /*
@@ -224,7 +231,7 @@ open_log(struct check *check, const char *root, struct partition_opened *opened,
 	known.stopped = stop_marker_find(&marker, NAME);
 	if (known.stopped != NULL)
 		keep_times(data_fd, known.stopped);
-	partition_open(data_fd, NAME, &check->settings.partition, &known, opened);
+	powercut_journal_open(data_fd, NAME, &check->settings.partition, known, opened);
 	stop_marker_free(&marker);
 	close(data_fd);
 	if (opened->partition == NULL)
@@ -319,7 +326,7 @@ find_end(const struct image *image, const struct found *found, int64_t *position
 	for (size_t i = 0; i < image->count; i++) {
 		const char *name = strrchr(image->entries[i].path, '/');
 
-		if (name == NULL || strcmp(name + strcspn(name, "."), ".log") != 0)
+		if (name == NULL || strcmp(name + strcspn(name, "."), ".log") != 0 || strstr(image->entries[i].path, NAME) == NULL)
 			continue;
 		base = segment_parse_base(name + 1);
 		if (base < found->start || base > found->end || base < last_base)
@@ -448,6 +455,21 @@ append_and_recover(struct check *check, const char *root, struct partition *p, c
 	return done == 0 ? compare_again(before, after, record, bytes, why) : -1;
 }
 
+/* Returns true if the active segment lacked the last promised record before recovery. */
+static bool
+needed_replay(const struct image *image, const struct ledger *ledger, const struct found *found)
+{
+	int64_t position = 0, last = promised_end(ledger) - 1;
+	const struct image_entry *segment = find_end(image, found, &position);
+	const struct ledger_record *record;
+
+	if (segment == NULL || last < found->start)
+		return false;
+	record = ledger_record(ledger, ledger_at(ledger, last));
+	position -= (int64_t)(found->size - found->ends[last - found->start] + record->size);
+	return position >= 0 && !survives(segment, record, position);
+}
+
 static int
 check_twice(struct check *check, const struct image *image, const struct ledger *ledger, char *why)
 {
@@ -460,6 +482,7 @@ check_twice(struct check *check, const struct image *image, const struct ledger 
 		partition_close(p);
 		return -1;
 	}
+	check->replays += needed_replay(image, ledger, &check->first);
 	return append_and_recover(check, check->state_path, p, image, ledger, &check->first, &check->second, why);
 }
 
@@ -655,7 +678,8 @@ check_state(struct check *check, const struct image *image, const struct ledger 
 	done = check_twice(check, image, ledger, why);
 	if (done == 0 && deep)
 		done = cut_recovery(check, image, ledger, seed, why);
-	if (done == 0 && deep && wire_random(&seed) % CONVERT_EVERY == 0)
+	/* Format 1 has no journals. */
+	if (done == 0 && deep && !powercut_journal_exists(image) && wire_random(&seed) % CONVERT_EVERY == 0)
 		done = cut_conversion(check, image, ledger, seed, why);
 	if (done == 0)
 		done = judge_lines(why);

@@ -50,5 +50,7 @@ char *check_lines(void);
 long check_recoveries(const struct check *check);
 /* How many of these were states of a conversion. */
 long check_conversions(const struct check *check);
+/* How many states had promised records only in a journal. */
+long check_replays(const struct check *check);
 
 #endif

@@ -35,7 +35,7 @@ enum powercut_kind {
 	POWERCUT_KINDS
 };
 
-enum { POWERCUT_NAME_BYTES = 48 };	/* the longest name, with its zero */
+enum { POWERCUT_NAME_BYTES = 64 };	/* the longest name, with its zero */
 
 struct powercut_event {
 	uint32_t kind;

@@ -238,9 +238,11 @@ note_bytes(struct ledger *ledger, const struct model *model, const struct powerc
 	int file = model_file_of(model, event);
 	int64_t base = base_of(model_file_name(model, file)), size, end;
 	const uint8_t *bytes = model_bytes(model, file, &size);
+	char path[IMAGE_PATH_BYTES];
 	struct view *view;
 
-	if (base == -1)
+	snprintf(path, sizeof(path), "%s/%s", ledger->settings.directory, model_file_name(model, file));
+	if (base == -1 || model_find(model, path) != file)
 		return;
 	view = view_of(ledger, file, base);
 	end = end_of_change(view, event);

@@ -36,7 +36,7 @@ has_segment_between(const struct image *image, int64_t above, int64_t below)
 		const char *name = strrchr(image->entries[i].path, '/');
 		int64_t base;
 
-		if (name == NULL || strcmp(name + strcspn(name, "."), ".log") != 0)
+		if (name == NULL || strcmp(name + strcspn(name, "."), ".log") != 0 || strstr(image->entries[i].path, "t-0") == NULL)
 			continue;
 		base = segment_parse_base(name + 1);
 		if (base > above && base < below)

@@ -681,7 +681,7 @@ put_file(struct model *model, const char *above, const struct name *name, const 
 	struct image_entry *entry;
 	char path[IMAGE_PATH_BYTES];
 
-	snprintf(path, sizeof(path), "%s%s%.40s", above, above[0] == '\0' ? "" : "/", name->name);
+	snprintf(path, sizeof(path), "%s%s%.63s", above, above[0] == '\0' ? "" : "/", name->name);
 	entry = image_add(image, path);
 	entry->directory = file->directory;
 	if (file->directory)
@@ -724,7 +724,7 @@ put_applied(const struct model *model, const struct file *directory, const char 
 		struct image_entry *entry;
 		char path[IMAGE_PATH_BYTES];
 
-		snprintf(path, sizeof(path), "%s%s%.40s", above, above[0] == '\0' ? "" : "/", name->name);
+		snprintf(path, sizeof(path), "%s%s%.63s", above, above[0] == '\0' ? "" : "/", name->name);
 		entry = image_add(image, path);
 		entry->directory = file->directory;
 		entry->bytes = file->applied.bytes;

@@ -455,7 +455,9 @@ take_time(void)
 static bool
 must_fail(const char *path)
 {
-	return fail_file != NULL && strstr(last_of(path), ".log") != NULL
+	char ending[16] = "";
+
+	return fail_file != NULL && readlink(fail_file, ending, sizeof(ending) - 1) > 0 && strstr(last_of(path), ending) != NULL
 	    && syscall(SYS_unlinkat, AT_FDCWD, fail_file, 0) == 0;
 }
 

@@ -2,6 +2,7 @@
 #include "tests/faults/powercut_workloads.h"
 
 #include <fcntl.h>
+#include <glob.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -443,12 +444,17 @@ may_be_read_past_the_cache(const char *path)
 }
 
 static void
-fail_next_force(const struct recording *recording)
+fail_next_force(const struct recording *recording, const char *ending)
 {
-	FILE *file = fopen(recording->fail_path, "w");
+	ck_assert_int_eq(symlink(ending, recording->fail_path), 0);
+}
 
-	ck_assert_ptr_nonnull(file);
-	fclose(file);
+static bool
+has_failed(const struct recording *recording)
+{
+	struct stat st;
+
+	return lstat(recording->fail_path, &st) == -1;
 }
 
 /* Until the log has been read from the disk again, which the broker tries from a second on. */
@@ -478,11 +484,11 @@ run_failing(struct recording *recording)
 	produce_rounds(&producers, 3, 1, WIRE_FORCED, 5);
 	produce_rounds(&producers, 3, 1, WIRE_WRITTEN, BATCH_MAX / 2);
 	if (may_be_read_past_the_cache(recording->log_path)) {
-		fail_next_force(recording);
+		fail_next_force(recording, ".log");
 		produce(&producers, 0, WIRE_WRITTEN, BATCH_MAX / 2);
 		produce(&producers, 1, WIRE_FORCED, 3);
 		await_answers(&producers);
-		ck_assert_int_ne(access(recording->fail_path, F_OK), 0);
+		ck_assert(has_failed(recording));
 		await_recovery(&producers);
 		producers.refused = 0;
 	} else {
@@ -490,6 +496,122 @@ run_failing(struct recording *recording)
 	}
 	produce_rounds(&producers, 4, 1, WIRE_WRITTEN, 5);
 	produce_rounds(&producers, 4, 1, WIRE_FORCED, 5);
+	disconnect_producers(&producers);
+}
+
+/* ---- the journal ---- */
+
+static bool
+has_journal(const struct recording *recording)
+{
+	char pattern[BROKER_PATH_BYTES + 16];
+	glob_t found;
+	int result;
+
+	snprintf(pattern, sizeof(pattern), "%s/*.journal", recording->broker.data_dir);
+	result = glob(pattern, 0, NULL, &found);
+	globfree(&found);
+	return result == 0;
+}
+
+static void
+produce_until_journal(struct producers *producers)
+{
+	while (!has_journal(producers->recording))
+		produce_rounds(producers, 1, 1, WIRE_FORCED, 1);
+}
+
+/* The log u-0 shares frames with t-0. Its offsets stay lower, because the event of a publication names no log. */
+static void
+produce_with_neighbour(struct producers *producers, int rounds)
+{
+	int fd = wire_connect_tcp(producers->recording->broker.port);
+
+	for (int round = 0; round < rounds; round++) {
+		struct wire_bytes request = { 0 };
+		struct wire_answer answer;
+
+		produce(producers, 0, WIRE_FORCED, 1 + chance(producers->recording, round % 8 == 7 ? BATCH_MAX : 3));
+		wire_put_produce_one(&request, producers->recording->request_count++, "u", 0, WIRE_FORCED, "neighbour", 9);
+		ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
+		wire_bytes_free(&request);
+		ck_assert_int_eq(wire_read_answer(fd, &answer, WIRE_DEADLINE_MS), 0);
+		wire_answer_free(&answer);
+		produce(producers, 0, round % 2 == 0 ? WIRE_WRITTEN : WIRE_FORCED, 1);
+		await_answers(producers);
+	}
+	close(fd);
+}
+
+/* Fills the journal several times, while segments roll. */
+static void
+run_journal(struct recording *recording)
+{
+	struct producers producers;
+
+	connect_producers(recording, &producers, 1);
+	produce_until_journal(&producers);
+	produce_with_neighbour(&producers, 24);
+	disconnect_producers(&producers);
+	run_shared(recording);
+}
+
+/* Time passes, so the journal is emptied by its age, and recovery points are stored. */
+static void
+run_journal_aging(struct recording *recording)
+{
+	run_journal(recording);
+}
+
+/* A killed broker leaves its journal to two workers. Then a worker with a journal is replaced. */
+static void
+run_journal_restart(struct recording *recording)
+{
+	struct broker_config config = recording->broker.config;
+	struct producers producers;
+
+	connect_producers(recording, &producers, 1);
+	produce_until_journal(&producers);
+	produce_with_neighbour(&producers, 4);
+	disconnect_producers(&producers);
+	kill_broker(recording);
+	config.workers = 2;
+	broker_restart(&recording->broker, &config);
+	recording->broker.workers_may_die = true;
+	connect_producers(recording, &producers, 2);
+	produce_until_journal(&producers);
+	produce_rounds(&producers, 4, 1, WIRE_FORCED, 3);
+	replace_worker(&producers, broker_worker_of(&recording->broker, "t", 0));
+	disconnect_producers(&producers);
+}
+
+static void
+produce_until_failure(struct producers *producers, const char *ending)
+{
+	producers->refused = 0;
+	produce_until_journal(producers);
+	produce_rounds(producers, 6, 1, WIRE_FORCED, 5);
+	fail_next_force(producers->recording, ending);
+	while (!has_failed(producers->recording)) {
+		produce(producers, 0, WIRE_FORCED, 3);
+		await_answers(producers);
+	}
+	await_recovery(producers);
+}
+
+/* First the flush of a segment fails, so that only the journal has its records. Then the journal's own flush fails. */
+static void
+run_journal_failing(struct recording *recording)
+{
+	struct producers producers;
+
+	connect_producers(recording, &producers, 1);
+	if (may_be_read_past_the_cache(recording->log_path))
+		produce_until_failure(&producers, ".log");
+	else
+		unit_skip("no O_DIRECT below TMPDIR");
+	produce_until_failure(&producers, ".journal");
+	produce_rounds(&producers, 6, 1, WIRE_FORCED, 5);
 	disconnect_producers(&producers);
 }
 
@@ -507,6 +629,10 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "restart", run_restart, 64 * KIB, false, "off", "" },
 	{ "replace", run_replace, 16 * KIB, false, "off", "" },
 	{ "failing", run_failing, 64 * KIB, false, "off", "" },
+	{ "journal", run_journal, 24 * KIB, false, "off", "" },
+	{ "journal aging", run_journal_aging, 16 * KIB, true, "off", "visibility = durable\n" },
+	{ "journal restart", run_journal_restart, 32 * KIB, false, "off", "" },
+	{ "journal failing", run_journal_failing, 32 * KIB, false, "off", "" },
 };
 
 const char *
@@ -551,9 +677,11 @@ prepare(struct recording *recording, const struct workload *workload, const stru
 	set_environment(2, "POWERCUT_LOG", recording->log_path);
 	set_environment(3, "POWERCUT_ROOM", recording->room_path);
 	set_environment(4, "POWERCUT_FAIL", recording->fail_path);
-	set_environment(5, "POWERCUT_FORCE_US", "1000");
+	set_environment(5, "POWERCUT_FORCE_US", recording->journaled ? "200" : "1000");
 	/* By which each process has a time of its own: not where connections go from one to another. */
 	set_environment(6, "POWERCUT_PACE", workload->run == run_replace ? "0" : "20");
+	if (recording->journaled)
+		set_environment(6, "POWERCUT_PACE", workload->run == run_journal_aging ? "60" : "0");
 }
 
 void
@@ -565,6 +693,9 @@ workload_record(int number, bool mapped, enum record_format format, uint64_t see
 
 	memset(recording, 0, sizeof(*recording));
 	recording->seed = seed;
+	recording->journaled = number > WORKLOAD_FAILING;
+	if (recording->journaled)
+		config.topics = "t = 1\nu = 1\n";
 	recording->settings = (struct partition_settings){ .record_format = format, .segment_bytes = workload->segment_bytes,
 		.index_interval_bytes = 1024, .mapped = mapped, .durable_only = workload->durable };
 	snprintf(log, sizeof(log),

@@ -29,9 +29,11 @@ struct recording {
 	int32_t request_count;
 	int64_t told_end;	/* up to there its clients were answered with FORCED, or like it */
 	uint64_t seed;
+	bool journaled;		/* the workload is about the journal */
 };
 
-enum { WORKLOAD_COUNT = 13 };
+/* The workloads after WORKLOAD_FAILING are about the journal. */
+enum { WORKLOAD_FAILING = 12, WORKLOAD_COUNT = 17 };
 
 const char *workload_name(int number);
 

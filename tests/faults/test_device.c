@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/kit/admin.h"
 #include "tests/kit/device.h"
 #include "tests/kit/session.h"
 
@@ -239,7 +240,7 @@ static const char *const logs[] = {
 	"flush_interval = 1h\nwrite_mode = mapped\nsegment_bytes = 16MiB\n",
 	"flush_interval = 1h\nwrite_mode = mapped\nsegment_bytes = 64KiB\n",
 };
-enum { LOGS = 4, MAPPED = 2, BEFORE = 46 };
+enum { LOGS = 4, MAPPED = 2, BEFORE = 46, BEFORE_JOURNALED = 100 };
 
 START_TEST(bug_B3_a_disk_that_loses_what_it_took)
 {
@@ -280,6 +281,29 @@ START_TEST(bug_B3_a_worker_killed_with_such_a_disk)
 		expect_red(fd, high_watermark);
 	}
 	expect_back(fd, high_watermark, _i >= MAPPED);
+	expect_healthy(fd);
+}
+END_TEST
+
+/* The journal's blocks exist, so it keeps acknowledging records that the segment cannot store. Run 1 kills the broker. */
+START_TEST(journaled_records_stay_readable_and_outlive_such_a_disk)
+{
+	int fd;
+
+	if (!begin("flush_interval = 1h\nsegment_bytes = 256KiB\n", BEFORE_JOURNALED))
+		return;
+	admin_run(&broker, "until test -e data/*.journal; do sleep 0.02; done");
+	fd = session_connect();
+	produce_until_red(fd);
+	expect_forced(fd);
+	ck_assert(_i == 1 || broker_wait_log(&broker, "its log cannot be opened again yet", SOON_MS));
+	expect_forced(fd);
+	close(fd);
+	if (_i == 1)
+		broker_kill(&broker);
+	device_make_room(&device);
+	fd = _i == 1 ? session_reopen(NULL) : session_connect();
+	ck_assert(broker_wait(is_green, NULL, BACK_MS));
 	expect_healthy(fd);
 }
 END_TEST
@@ -374,5 +398,7 @@ main(void)
 	tcase_add_loop_test(tc, bug_B3_a_worker_killed_with_such_a_disk, 0, LOGS);
 	tcase_add_loop_test(tc, bug_B3_a_broker_started_anew_with_such_a_disk, 0, LOGS);
 	tcase_add_test(tc, bug_B3_a_worker_killed_while_its_barrier_fails);
+	tc = unit_add_case(s, "journal", 240);
+	tcase_add_loop_test(tc, journaled_records_stay_readable_and_outlive_such_a_disk, 0, 2);
 	return broker_main(s);
 }

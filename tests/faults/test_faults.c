@@ -20,7 +20,7 @@
 #include "tests/kit/session.h"
 
 enum { PARTITIONS = 2, ROUNDS = 4, RECORD_BYTES = 600, BATCH_MAX = 12, FETCH_BYTES = 1 << 20, WAITERS = 12, HELD_MS = 50,
-	TIMEOUT_S = 600 };
+	JOURNAL_REQUESTS = 100 /* enough to create a journal and fill it */, TIMEOUT_S = 600 };
 
 static struct faults *faults;
 static struct ledger *ledger;
@@ -183,6 +183,11 @@ talk(bool may_be_lost, int32_t may_refuse)
 		    || (code == WIRE_STORAGE_FAILURE && (partition == may_refuse || may_refuse == PARTITIONS)),
 		    "fault %d: partition %d is answered %d", faults->at, (int)partition, code);
 	}
+	for (int i = 0; strcmp(faults->path, ".journal") == 0 && i < JOURNAL_REQUESTS; i++) {
+		int code = produce(i % PARTITIONS, WIRE_FORCED, 1);
+
+		ck_assert_msg(code == WIRE_OK || (code == WIRE_LOST && may_be_lost), "fault %d: answer %d", faults->at, code);
+	}
 	if (atomic_load(&faults->kind) == FAULTS_MEMORY)
 		wait_for_news();
 }
@@ -288,6 +293,20 @@ START_TEST(K_any_call_of_one_partition_fails)
 			break;
 	}
 	ck_assert_int_gt(fault.at, 30);
+	finish();
+}
+END_TEST
+
+/* The worker is killed, or the call fails. A failing journal refuses no request. */
+START_TEST(any_call_on_the_journal_may_fail)
+{
+	struct faults fault = { .kind = _i == 0 ? FAULTS_KILL : FAULTS_CALL, .at = 1, .error = EIO, .program = "logworker",
+		.path = ".journal" };
+
+	prepare();
+	while (live(fault, fault.kind == FAULTS_KILL, -1))
+		fault.at += stride(5);
+	ck_assert_int_gt(fault.at, 1);
 	finish();
 }
 END_TEST
@@ -400,6 +419,7 @@ faults_suite(void)
 	tcase_add_test(add_case(suite, "kills, mapped", true), K_a_worker_killed_at_any_call);
 	tcase_add_test(add_case(suite, "calls", false), K_any_call_of_one_partition_fails);
 	tcase_add_test(add_case(suite, "calls, mapped", true), K_any_call_of_one_partition_fails);
+	tcase_add_loop_test(add_case(suite, "journal", false), any_call_on_the_journal_may_fail, 0, 2);
 	tcase_add_test(add_case(suite, "worker's memory", false), K_any_allocation_of_a_worker_fails);
 	tcase_add_test(add_case(suite, "supervisor's memory", false), K_any_allocation_of_the_supervisor_fails);
 	return suite;

@@ -123,6 +123,14 @@ run_rounds(struct producers *producers)
 	close(reader);
 }
 
+/* A worker creates its journal after 64 small flushes. */
+static void
+start_journal(struct producers *producers, int32_t partition)
+{
+	for (int i = 0; i < 80; i++, producers->forced++)
+		ck_assert_int_eq(wire_produce_one(producers->fds[partition], "t", partition, WIRE_FORCED, "x", 1, NULL), WIRE_OK);
+}
+
 /* The same clients go on while one worker hands over; then another one dies while nobody waits for it. */
 static void
 run_all(struct producers *producers)
@@ -131,6 +139,8 @@ run_all(struct producers *producers)
 	pid_t first = broker_worker_of(broker, "t", 0), other;
 
 	connect_all(producers);
+	start_journal(producers, 0);
+	start_journal(producers, 1);
 	run_rounds(producers);
 	ck_assert_int_eq(kill(first, SIGTERM), 0);
 	run_rounds(producers);

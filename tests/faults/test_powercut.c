@@ -38,10 +38,11 @@ run(int workload, int mode)
 	settings.states = (long)STATES * broker_scale() / unit_sample();
 	workload_record(workload, mapped, format, settings.seed, &recording);
 	result = campaign_run(&settings, &recording);
-	printf("%s, %s: %ld events, %ld distinct states, %ld checked, %ld recoveries cut off (%ld conversions)\n", name,
-	    settings.profile == STATES_STRICT ? "strict" : "ordered", result.events, result.distinct, result.states,
-	    result.recoveries, result.conversions);
+	printf("%s, %s: %ld events, %ld distinct states, %ld checked, %ld recoveries cut off (%ld conversions), %ld need replay\n",
+	    name, settings.profile == STATES_STRICT ? "strict" : "ordered", result.events, result.distinct, result.states,
+	    result.recoveries, result.conversions, result.replays);
 	ck_assert_int_gt(result.distinct, 20);
+	ck_assert_msg(!recording.journaled || result.replays > 0, "no state depends on the journal");
 }
 
 /* Half of them are half of each. */
@@ -53,15 +54,22 @@ START_TEST(K_power_cut)
 }
 END_TEST
 
+/* Plain logs use no journal. To save time, a journal's workload tries ordered names only in a longer campaign. */
+static bool
+is_wanted(int workload, int mode)
+{
+	return workload <= WORKLOAD_FAILING || ((mode & 2) == 0 && (mode < 4 || broker_scale() > 1));
+}
+
 static void
 add_modes(TCase *tests, int workload)
 {
 	const char *only = getenv("LOGBROKER_POWERCUT_MODE");
-	/* The last one waits for seconds. */
-	int sampled = workload == WORKLOAD_COUNT - 1 ? MODES / 4 : MODES / 2;
+	/* A failed flush waits for seconds. */
+	int sampled = workload == WORKLOAD_FAILING ? MODES / 4 : MODES / 2;
 
 	for (int i = 0; i < (unit_sample() > 1 ? sampled : MODES); i++)
-		if (only == NULL || atoi(only) == modes[i])
+		if (only == NULL ? is_wanted(workload, modes[i]) : atoi(only) == modes[i])
 			tcase_add_loop_test(tests, K_power_cut, workload * MODES + i, workload * MODES + i + 1);
 }
 

@@ -1,0 +1,18 @@
+/* What the power-cut tester knows about journals. */
+#ifndef TESTS_POWERCUT_JOURNAL_H
+#define TESTS_POWERCUT_JOURNAL_H
+
+#include "tests/faults/powercut_image.h"
+#include "worker/recovery/open.h"
+
+/* Also counts one that is being created. */
+bool powercut_journal_exists(const struct image *image);
+
+/*
+ * partition_open with the journals of the data directory. Another worker starts first, opens the log u-0 and removes the
+ * journals that it finds obsolete, as after a change of `workers`.
+ */
+void powercut_journal_open(int data_fd, const char *name, const struct partition_settings *settings, struct partition_known known,
+    struct partition_opened *opened);
+
+#endif
