@@ -1,10 +1,10 @@
 # fuzz_NAME needs libFuzzer. replay_NAME runs the same code on the files in corpus/, in every make check.
 fuzz_programs = \
 	%D%/fuzz_request %D%/fuzz_settings %D%/fuzz_recovery %D%/fuzz_look %D%/fuzz_answer %D%/fuzz_directory \
-	%D%/fuzz_report %D%/fuzz_inbox
+	%D%/fuzz_report %D%/fuzz_inbox %D%/fuzz_journal
 replay_programs = \
 	%D%/replay_request %D%/replay_settings %D%/replay_recovery %D%/replay_look %D%/replay_answer \
-	%D%/replay_directory %D%/replay_report %D%/replay_inbox
+	%D%/replay_directory %D%/replay_report %D%/replay_inbox %D%/replay_journal
 EXTRA_PROGRAMS = $(fuzz_programs)
 EXTRA_DIST += %D%/corpus
 
@@ -19,6 +19,10 @@ EXTRA_DIST += %D%/corpus
 %C%_fuzz_recovery_SOURCES = %D%/fuzz_target.h %D%/fuzz_recovery.c %D%/fuzz_files.h %D%/fuzz_files.c
 %C%_fuzz_recovery_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 %C%_replay_recovery_SOURCES = %D%/replay.c $(%C%_fuzz_recovery_SOURCES)
+
+%C%_fuzz_journal_SOURCES = %D%/fuzz_target.h %D%/fuzz_journal.c %D%/fuzz_files.h %D%/fuzz_files.c
+%C%_fuzz_journal_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+%C%_replay_journal_SOURCES = %D%/replay.c $(%C%_fuzz_journal_SOURCES)
 
 %C%_fuzz_look_SOURCES = %D%/fuzz_target.h %D%/fuzz_look.c
 %C%_fuzz_look_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
