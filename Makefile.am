@@ -43,6 +43,7 @@ include client/lib/Makefile.inc
 include client/tool/Makefile.inc
 include client/offline/Makefile.inc
 include client/backup/Makefile.inc
+include client/bench/Makefile.inc
 include man/Makefile.inc
 include tests/Makefile.inc
 include client/examples/Makefile.inc

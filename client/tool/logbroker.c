@@ -76,7 +76,12 @@ static const struct verb verbs[] = {
 	{ "restore", "DEST DATA_DIR", "verify a backup and copy it into an empty data directory",
 	    "  logbroker restore /backup/logbroker /var/lib/logbroker\n",
 	    VERB_RESTORE, 2, 2, verb_restore },
-	{ .name = "bench" },
+	{ "bench", "MODE TOPIC", "measure produce, fetch or e2e (end to end); test records stay in TOPIC",
+	    "  logbroker bench produce scratch\n"
+	    "  logbroker bench produce -a forced --connections 64 --batch-records 1 --in-flight 1 scratch\n"
+	    "  logbroker bench fetch scratch\n"
+	    "  logbroker bench e2e --rate 10000 --duration 1min -o json scratch\n",
+	    VERB_BENCH, 2, 2, verb_bench },
 	{ .name = NULL },
 };
 
@@ -84,10 +89,8 @@ static void
 print_program_help(void)
 {
 	printf("usage: logbroker [options] VERB ...\n\n");
-	for (const struct verb *verb = verbs; verb->name != NULL; verb++) {
-		if (verb->run != NULL)
-			printf("  %-14s %-17s %s\n", verb->name, verb->operands, verb->summary);
-	}
+	for (const struct verb *verb = verbs; verb->name != NULL; verb++)
+		printf("  %-14s %-17s %s\n", verb->name, verb->operands, verb->summary);
 	printf("\nCommon options (backup, status, restart-worker and reload use --control instead of -b;\n"
 	    "dump, verify, repair and restore take neither, and no --timeout):\n");
 	options_print(NULL);

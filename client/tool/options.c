@@ -1,6 +1,5 @@
 /*
- * The command line. An option of interfaces.md that this version does not have yet stands in the table without a
- * setter: it is refused by name and never ignored.
+ * The command line.
  */
 #include "client/tool/options.h"
 
@@ -23,7 +22,6 @@ enum {
 	BATCH_RECORDS_MAX = 1000000,
 };
 
-static const char not_supported[] = "not supported in this version";
 static const char not_a_moment[] = "must be a time such as 10m (ago), 14:05, '2026-01-31 14:05' or 2026-01-31T14:05:00Z";
 
 /* Digits only, so that no sign, blank or "0x" slips through. Returns 0, or -1. */
@@ -49,6 +47,18 @@ static int
 read_whole_number(const char *text, int64_t max, int64_t *number)
 {
 	return read_number(text, strlen(text), max, number);
+}
+
+/* Reads a number from 1 to max. */
+static bool
+read_positive(const char *text, int32_t max, int32_t *result)
+{
+	int64_t number;
+
+	if (read_whole_number(text, max, &number) != 0 || number == 0)
+		return false;
+	*result = (int32_t)number;
+	return true;
 }
 
 /* The place of `word` among the words, which end with NULL; -1 when it is none of them. */
@@ -145,6 +155,7 @@ set_ack(struct options *options, const char *value)
 	if (ack < 0)
 		return "must be none, written or forced";
 	options->ack = (enum lb_ack)ack;
+	options->ack_given = true;
 	return NULL;
 }
 
@@ -163,11 +174,43 @@ set_framing(struct options *options, const char *value)
 static const char *
 set_batch_records(struct options *options, const char *value)
 {
-	int64_t number;
+	return read_positive(value, BATCH_RECORDS_MAX, &options->batch_records) ? NULL : "must be a number of records, 1 to 1000000";
+}
 
-	if (read_whole_number(value, BATCH_RECORDS_MAX, &number) != 0 || number == 0)
-		return "must be a number of records, 1 to 1000000";
-	options->batch_records = (int32_t)number;
+static const char *
+set_connections(struct options *options, const char *value)
+{
+	return read_positive(value, 100000, &options->connections) ? NULL : "must be a number, 1 to 100000";
+}
+
+static const char *
+set_in_flight(struct options *options, const char *value)
+{
+	return read_positive(value, 100000, &options->in_flight) ? NULL : "must be a number of requests, 1 to 100000";
+}
+
+static const char *
+set_rate(struct options *options, const char *value)
+{
+	return read_positive(value, 1000000000, &options->rate) ? NULL : "must be a number of records per second, 1 to 1000000000";
+}
+
+static const char *
+set_duration(struct options *options, const char *value)
+{
+	if (read_time(value, UNITS_SECONDS, &options->duration_ms) != 0 || options->duration_ms == 0)
+		return "must be a time above 0, up to 6 days, such as 10 (seconds), 500ms or 1min";
+	return NULL;
+}
+
+static const char *
+set_record_size(struct options *options, const char *value)
+{
+	int64_t bytes;
+
+	if (units_parse_size(value, &bytes) != 0 || bytes == 0 || bytes >= LB_FRAME_MAX_BYTES)
+		return "must be a size above 0 and below 8MiB, such as 100, 4K or 1MiB";
+	options->record_bytes = (int32_t)bytes;
 	return NULL;
 }
 
@@ -373,7 +416,7 @@ struct option {
 	const char *name;	/* with its dashes; one letter behind one dash, a word behind two */
 	const char *argument;	/* NULL: takes none */
 	unsigned verbs;
-	const char *(*set)(struct options *options, const char *value);		/* NULL: not in this version */
+	const char *(*set)(struct options *options, const char *value);		/* NULL: read_option handles it */
 	const char *help;
 };
 
@@ -382,11 +425,18 @@ static const struct option option_table[] = {
 	{ "-k", "KEY", VERB_PRODUCE, set_key, "all records go to the partition of KEY" },
 	{ "--key-delim", "STRING", VERB_PRODUCE, set_key_delimiter,
 	    "use the text before STRING as the record's key; the key is not sent" },
-	{ "-a", "ACK", VERB_PRODUCE, set_ack, "none, written or forced [written]" },
+	{ "-a", "ACK", VERB_PRODUCE | VERB_BENCH, set_ack, "none, written or forced [written]" },
 	{ "--batch-records", "N", VERB_PRODUCE, set_batch_records, "at most N records in a request" },
 	{ "--linger", "TIME", VERB_PRODUCE, set_linger, "wait up to TIME to fill a batch [5ms]" },
 	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, "print partition and offset of each acknowledged record" },
 	{ "--retry", NULL, VERB_PRODUCE, set_retry, "after a broker crash, send unanswered records again: at least once" },
+	{ "--record-size", "SIZE", VERB_BENCH, set_record_size, "bytes in a record [100]" },
+	{ "--batch-records", "N", VERB_BENCH, set_batch_records, "records in a request [up to 100; with a rate: 1]" },
+	{ "--in-flight", "N", VERB_BENCH, set_in_flight, "unanswered requests per connection [up to 8; with a rate: 128]" },
+	{ "--rate", "N", VERB_BENCH, set_rate, "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
+	{ "--connections", "N", VERB_BENCH, set_connections, "producing connections [one per worker]; fetch: readers [1]" },
+	{ "-p", "N", VERB_BENCH, set_partition, "use only partition N [all]" },
+	{ "--duration", "TIME", VERB_BENCH, set_duration, "stop after TIME [5s; with -n: no limit]" },
 	{ "-f", NULL, VERB_TAIL, set_following, "keep waiting for new records" },
 	{ "-n", "N", VERB_TAIL, set_last, "begin with the last N records of each partition [10]" },
 	{ "--from", "WHERE", VERB_RANGED, set_from,
@@ -395,12 +445,12 @@ static const struct option option_table[] = {
 	{ "--since", "WHEN", VERB_RANGED, set_since, "begin at a time: 10m (ago), 14:05, '2026-01-31 14:05' or ISO 8601" },
 	{ "--until", "WHEN", VERB_RANGED, set_until, "stop at a time; follow waits for it" },
 	{ "--from", "OFFSET", VERB_DUMP, set_from_offset, "begin with the record at OFFSET" },
-	{ "-n", "MAX", VERB_RANGED | VERB_DUMP, set_count, "stop after MAX records" },
+	{ "-n", "MAX", VERB_RANGED | VERB_DUMP | VERB_BENCH, set_count, "stop after MAX records" },
 	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, "keep the position in FILE; without --from, begin there" },
 	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, "save the position in FILE, but do not start from it" },
 	{ "--checkpoint", "FILE", VERB_TOPICS, set_checkpoint, "show the positions saved in FILE, and the lag" },
 	{ "--exec", "COMMAND", VERB_READERS, set_exec, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
-	{ "--max-bytes", "SIZE", VERB_READERS, set_max_bytes, "bytes to ask for at a time [1MiB]" },
+	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, "bytes to ask for at a time [1MiB]" },
 	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap,
 	    "fail, earliest or latest: when the wanted offset is gone [fail]" },
 	{ "--framing", "FRAMING", VERB_PRODUCE | VERB_READERS, set_framing, "lines, nul, len32, jsonl or none [lines]" },
@@ -479,22 +529,17 @@ choose_verb(const struct verb *verbs, const char *name, const struct verb **verb
 	*verb = find_verb(verbs, name);
 	if (*verb == NULL)
 		tool_say("there is no verb '%s'; logbroker -h lists them", name);
-	else if ((*verb)->run == NULL)
-		tool_say("%s: %s", name, not_supported);
-	return *verb == NULL || (*verb)->run == NULL ? OPTIONS_WRONG : OPTIONS_RUN;
+	return *verb == NULL ? OPTIONS_WRONG : OPTIONS_RUN;
 }
 
 static enum options_wish
 apply_option(const struct option *option, const char *value, struct options *options)
 {
-	const char *problem = option->set == NULL ? not_supported : option->set(options, value);
+	const char *problem = option->set(options, value);
 
 	if (problem == NULL)
 		return OPTIONS_RUN;
-	if (problem == not_supported && option->set == NULL)
-		tool_say("%s: %s", option->name, problem);
-	else
-		tool_say("%s '%s': %s", option->name, value, problem);
+	tool_say("%s '%s': %s", option->name, value, problem);
 	return OPTIONS_WRONG;
 }
 
@@ -520,11 +565,11 @@ read_option(char **argv, int argc, int *i, const struct verb *verb, struct optio
 		return OPTIONS_WRONG;
 	}
 	if (option->argument != NULL && attached == NULL) {
-		if (*i + 1 == argc && option->set != NULL) {
+		if (*i + 1 == argc) {
 			tool_say("%s needs a value: %s %s", option->name, option->name, option->argument);
 			return OPTIONS_WRONG;
 		}
-		attached = *i + 1 < argc ? argv[++*i] : "";
+		attached = argv[++*i];
 	}
 	return apply_option(option, attached, options);
 }
@@ -563,6 +608,8 @@ set_verb_defaults(const struct verb *verb, struct options *options)
 		options->from = OPTIONS_FROM_LAST;
 		options->from_number = TAIL_RECORDS;
 	}
+	if (verb->bit == VERB_BENCH)
+		options->batch_records = options->max_bytes = 0;
 }
 
 static void

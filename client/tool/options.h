@@ -29,6 +29,7 @@ struct options {
 	const char *key;		/* NULL: not given */
 	const char *key_delimiter;	/* NULL: not given, else not empty */
 	enum lb_ack ack;
+	bool ack_given;
 	int32_t batch_records;
 	int linger_ms;
 	bool offsets;
@@ -53,6 +54,13 @@ struct options {
 	int32_t max_bytes;
 	enum lb_gap on_gap;
 
+	/* bench, which also has partition, ack, batch_records, count and max_bytes; 0: not given */
+	int32_t record_bytes;
+	int32_t connections;
+	int32_t in_flight;
+	int32_t rate;			/* records per second */
+	int32_t duration_ms;
+
 	/* dump, verify, repair */
 	int format;			/* enum record_format; -1: not given */
 	bool payload;
@@ -69,7 +77,7 @@ struct options {
 
 struct verb {
 	const char *name;
-	const char *operands;	/* "TOPIC [FILE...]"; NULL: this version does not have the verb */
+	const char *operands;	/* "TOPIC [FILE...]" */
 	const char *summary;
 	const char *examples;
 	unsigned bit;		/* in the option table's sets of verbs */
@@ -80,9 +88,10 @@ struct verb {
 enum { VERB_PRODUCE = 1, VERB_CONSUME = 2, VERB_REPLAY = 4, VERB_FOLLOW = 8, VERB_TOPICS = 16, VERB_PING = 32,
 	VERB_DUMP = 64, VERB_VERIFY = 128, VERB_REPAIR = 256, VERB_TAIL = 512,
 	VERB_STATUS = 1024, VERB_RESTART_WORKER = 2048, VERB_RELOAD = 4096, VERB_BACKUP = 8192, VERB_RESTORE = 16384,
+	VERB_BENCH = 32768,
 	VERB_RANGED = VERB_CONSUME | VERB_REPLAY | VERB_FOLLOW,		/* readers with --from and --to */
 	VERB_READERS = VERB_RANGED | VERB_TAIL,
-	VERB_ONLINE = VERB_PRODUCE | VERB_READERS | VERB_TOPICS | VERB_PING,	/* those that talk to a broker's port */
+	VERB_ONLINE = VERB_PRODUCE | VERB_READERS | VERB_TOPICS | VERB_PING | VERB_BENCH,	/* those that talk to a broker's port */
 	VERB_ORDERS = VERB_RESTART_WORKER | VERB_RELOAD,
 	VERB_CONTROL = VERB_STATUS | VERB_ORDERS | VERB_BACKUP,		/* those that talk to its control socket */
 	VERB_OFFLINE = VERB_DUMP | VERB_VERIFY | VERB_REPAIR, VERB_ALL = VERB_ONLINE | VERB_CONTROL | VERB_OFFLINE | VERB_RESTORE };

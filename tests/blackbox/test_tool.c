@@ -158,16 +158,6 @@ START_TEST(exit_2_wrong_usage_is_told)
 }
 END_TEST
 
-static const char *const not_built[] = { "bench produce", "bench -h" };
-
-START_TEST(exit_2_what_is_not_built_is_refused_by_name)
-{
-	run_tool(&run, NULL, not_built[_i], "", 0);
-	expect_code(2);
-	expect_said("not supported in this version");
-}
-END_TEST
-
 START_TEST(exit_2_bad_address_in_the_environment_is_told)
 {
 	static const char *const commands[] = { "ping", "topics", "consume t", "follow t/0", "produce t" };
@@ -186,7 +176,7 @@ END_TEST
 START_TEST(help_of_every_verb_has_synopsis_and_examples)
 {
 	static const char *const verbs[] = { "produce", "consume", "replay", "follow", "tail", "topics",
-		"ping", "dump", "verify", "repair" };
+		"ping", "bench", "dump", "verify", "repair" };
 
 	run_tool(&run, NULL, "-h", "", 0);
 	expect_code(0);
@@ -227,7 +217,7 @@ static void
 options_of_program(char *set, size_t size)
 {
 	static const char *const helps[] = { "produce -h", "consume -h", "replay -h", "follow -h", "tail -h", "topics -h",
-		"ping -h", "dump -h", "verify -h", "repair -h", "status -h", "restart-worker -h", "reload -h" };
+		"ping -h", "bench -h", "dump -h", "verify -h", "repair -h", "status -h", "restart-worker -h", "reload -h" };
 
 	for (size_t i = 0; i < sizeof helps / sizeof helps[0]; i++) {
 		struct run help = { 0 };
@@ -1990,7 +1980,6 @@ static void
 add_command_line(TCase *tcase)
 {
 	ADD_LOOP(exit_2_wrong_usage_is_told, COUNT(wrong_usage));
-	ADD_LOOP(exit_2_what_is_not_built_is_refused_by_name, COUNT(not_built));
 	ADD(exit_2_bad_address_in_the_environment_is_told);
 	ADD(help_of_every_verb_has_synopsis_and_examples);
 	ADD(manual_has_exactly_the_options_that_the_program_knows);

@@ -24,6 +24,7 @@ declare -A may_include=(
 	[client/tool]='logbroker.h'
 	[client/offline]='worker/(storage|recovery)/|client/tool/(options|output|text|tool).h'
 	[client/backup]='worker/storage/|client/tool/(control|options|output|tool).h'
+	[client/bench]='logbroker.h|client/tool/(options|output|tool).h'
 	[client/examples]='logbroker|event2/'
 )
 

@@ -1,0 +1,64 @@
+/*
+ * logbroker bench against a real broker. No test depends on the machine's speed.
+ */
+#include "tests/kit/script.h"
+
+#define FUNCTIONS \
+	"bench() { logbroker bench -o json \"$@\" >out; echo exit $?; }\n" \
+	"field() { for key; do sed \"s/.*\\\"$key\\\":\\([^,]*\\).*/\\1/\" out; done | xargs; }\n" \
+	"holds() { awk \"BEGIN { if (!($1)) print \\\"false: $1\\\" }\"; }\n" \
+	"ends() { logbroker topics \"$@\" | awk 'NR > 1 { print $4 }' | xargs; }\n" \
+	"written() { [ \"$(ends t)\" -gt \"$1\" ]; }\n" \
+	"refused() { text=$1; shift; logbroker bench \"$@\" 2>err; printf '%s ' $?; grep -qe \"$text\" err || cat err; }\n"
+
+static const struct script scripts[] = {
+	{ "produce writes what it counts, and only where it is asked to", FUNCTIONS
+	    "bench produce -n 35 --batch-records 10 --record-size 3 t2; field records bytes complete; ends\n"
+	    "bench produce -n 100 --batch-records 1 --connections 20 -a forced -p 1 t2; ends; logbroker tail -n 1 t2/0\n"
+	    "bench produce -n 2 --record-size 1MiB -a none t; field bytes batch_records; ends t",
+	    "exit 0\n35 105 true\n0 20 15\nexit 0\n0 20 115\nabc\nexit 0\n2097152 1\n2\n", "they stay in the topic" },
+	{ "a run ends after its duration", FUNCTIONS
+	    "bench produce --duration 20ms --batch-records 1 t; holds \"$(field records) == $(ends t) && $(field seconds) >= 0.02\"\n"
+	    "echo a | logbroker produce t; bench fetch --duration 20ms t; holds \"$(field seconds) >= 0.02\"",
+	    "exit 0\nexit 0\n", NULL },
+	{ "fetch repeats the log and prints a histogram", FUNCTIONS
+	    "echo abc | logbroker produce -p 1 t2; bench fetch -n 9 --connections 2 t2; field records bytes\n"
+	    "echo a | logbroker produce -p 0 t2; bench fetch -n 4 -p 0 t2; field bytes; ends\n"
+	    "logbroker bench fetch -n 1 -p 0 t2 | grep -c -e '^total  *1 record,' -e ' p99.9 ' -e ' 1 100.0% |#'",
+	    "exit 0\n9 27\nexit 0\n4\n0 1 1\n3\n", NULL },
+	{ "a rate holds for all connections together", FUNCTIONS
+	    "bench e2e --rate 500 -n 25 --connections 3 --batch-records 2 --record-size 10 t2\n"
+	    "field records unsent_records foreign_records; holds \"$(field seconds) >= 0.05\"",
+	    "exit 0\n25 0 0\n", NULL },
+	/* Counted from sending, these latencies could not add up to more than the run. */
+	{ "latency counts from the scheduled time", FUNCTIONS
+	    "for mode in produce e2e; do bench $mode --rate 1000000000 -n 1000 --in-flight 1 t\n"
+	    "holds \"$(field p90_ms) > 12 * $(field seconds) && $(field max_ms) < 1000 * $(field seconds) + 1\"; done",
+	    "exit 0\nexit 0\n", NULL },
+	{ "a rate that is not reached is reported", FUNCTIONS
+	    "bench produce --rate 1000000000 --duration 10ms t; echo $(($(field unsent_records) + $(ends t)))",
+	    "exit 0\n10000000\n", "the rate was not reached" },
+	{ "e2e ignores another run, and a signal prints the result", FUNCTIONS
+	    "logbroker bench e2e --rate 100 --duration 1h -o json t >first & await written 0\n"
+	    "overlaps() { logbroker bench e2e -n 30 -o json t >out 2>err && grep -q 'from other producers' err; }\n"
+	    "await overlaps; field records; kill -INT $!; wait $!; echo exit $?; mv first out; field complete",
+	    "30\nexit 7\nfalse\n", "interrupted" },
+	{ "a broker that goes away ends the run with a result", FUNCTIONS
+	    "for mode in produce e2e; do n=$(ends t); bench $mode --rate 100 --duration 1h t &\n"
+	    "await written $n; broker stop; wait; field complete; refused 'cannot connect' $mode t; broker start; done",
+	    "exit 7\nfalse\n4 exit 7\nfalse\n4 ", NULL },
+	{ "a run that cannot work is refused before it writes", FUNCTIONS
+	    "refused 'unknown topic' produce nope; refused 'no partition 2' e2e -p 2 t2\n"
+	    "refused 'records of up to' produce --record-size 8388600 t; refused 'no records to fetch' fetch t\n"
+	    "refused 'produce, fetch or e2e' read t; refused 'for produce and e2e' fetch -a written t\n"
+	    "refused 'at least 10' e2e --record-size 9 t; refused 'per second' produce --rate 0 t\n"
+	    "refused '8 MiB' produce --batch-records 100000 t; refused '1 GiB' produce --record-size 1M --connections 2000 t\n"
+	    "ulimit -n 64; refused 'open files' produce --connections 100 t; ends",
+	    "3 3 3 2 2 2 2 2 2 2 2 0 0 0\n", NULL },
+};
+
+int
+main(void)
+{
+	return script_main("bench_verb", scripts, sizeof(scripts) / sizeof(scripts[0]));
+}
