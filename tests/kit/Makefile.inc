@@ -8,4 +8,4 @@ endif
 	%D%/peer.c %D%/peer.h %D%/procs.c %D%/procs.h %D%/runtool.c %D%/runtool.h %D%/script.c %D%/script.h \
 	%D%/session.c %D%/session.h \
 	%D%/sickdisk.c %D%/sickdisk.h %D%/subscribing.c %D%/subscribing.h %D%/unit.c %D%/unit.h %D%/wire.c %D%/wire.h
-EXTRA_DIST += %D%/shell.sh %D%/skip.sh
+EXTRA_DIST += %D%/kafka.sh %D%/shell.sh %D%/skip.sh
