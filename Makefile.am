@@ -52,6 +52,7 @@ include tests/faults/Makefile.inc
 include tests/blackbox/Makefile.inc
 include tests/unit/Makefile.inc
 include tests/fuzz/Makefile.inc
+include tests/bench/Makefile.inc
 
 # The service. Its unit names directories, which are known to make alone.
 EXTRA_DIST += etc/logbroker.service.in

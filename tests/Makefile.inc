@@ -24,12 +24,6 @@ SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' HEADER_FLAGS='$(CPPFLAGS) $(
 	UNITDIR='$(systemdsystemunitdir)' SYSUSERSDIR='$(sysusersdir)' SBINDIR='$(sbindir)' BINDIR='$(bindir)' \
 	PKGLIBEXECDIR='$(pkglibexecdir)' SYSCONFDIR='$(sysconfdir)' INCLUDEDIR='$(includedir)' DATADIR='$(datadir)' bash
 
-# Benchmarks, run by hand.
-noinst_PROGRAMS = %D%/bench %D%/bench_start
-%C%_bench_LDADD = liblogbroker.la
-%C%_bench_start_SOURCES = %D%/bench_start.c %D%/kit/wire.c
-%C%_bench_start_LDADD = libstorage.a libcommon.a
-
 # Lists for ./runtests. Under valgrind, slowest first. Left out: test_look and tests/faults (too slow), test_board (needs
 # threads that run at the same time), test_mapped (raises SIGBUS).
 unit_programs = \

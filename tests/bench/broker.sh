@@ -1,0 +1,144 @@
+# shellcheck shell=bash
+# The broker of a row, its clients, and what they use of the machine.
+# shellcheck source=tests/bench/method.sh
+. "$(dirname "$0")/method.sh"
+
+export LOGBROKER_CONTROL=control.sock
+
+# configure PARTITIONS [KEY=VALUE...]: two workers, the topic t and settings for [log]. The topic "near" shares the worker
+# of t/0, and "far" has the other one. Retention bounds the disk space.
+configure() {
+	printf '%s\n' '[broker]' listen=127.0.0.1:0 http=off control=control.sock data_dir=data "workers=${workers:-2}" \
+	    max_connections=11000 max_fetch_wait=1h '[topics]' "t=$1" near=1 far=1 '[topic near]' group=0 \
+	    '[topic far]' "group=$((${workers:-2} - 1))" '[log]' "retention_bytes=$((4096 * 1024 / $1))KiB" "${@:2}" >broker.ini
+	[ "$1" -gt 1 ] || printf '%s\n' '[topic t]' group=0 >>broker.ini
+}
+
+# Sets broker to the supervisor's pid, port, and start_us to the time that the start took.
+start_broker() {
+	local line='' log began=${EPOCHREALTIME/./}
+	[ -p broker.pipe ] || mkfifo broker.pipe
+	logsupervisor -f broker.ini 2>broker.pipe &
+	broker=$!
+	exec {log}<broker.pipe
+	until [[ $line =~ ^ready:\ listen=127.0.0.1:([0-9]+) ]]; do
+		read -r -u "$log" line || fail "the broker did not start: $(tail -n 5 broker.log)"
+		echo "$line" >>broker.log
+	done
+	# shellcheck disable=SC2034 # for the rows
+	start_us=$((${EPOCHREALTIME/./} - began))
+	port=${BASH_REMATCH[1]}
+	export LOGBROKER_ADDR=127.0.0.1:$port
+	cat <&"$log" >>broker.log &
+	log_reader=$!
+	exec {log}<&-
+}
+
+stop_cleanly() {
+	kill "$broker"
+	wait "$broker"
+	wait "$log_reader"
+}
+
+# Ends the broker and removes its data, so that its write-back cannot slow down the next side.
+discard_broker() {
+	kill_tree "$broker"
+	wait "$log_reader"
+	rm -rf data
+	sync .
+}
+
+# fresh PARTITIONS[,KEY=VALUE...] COMMAND...: runs the command against a new broker.
+fresh() {
+	# shellcheck disable=SC2086 # one word for each setting
+	configure ${1//,/ }
+	start_broker
+	"${@:2}"
+	discard_broker
+}
+
+# reused PARTITIONS COMMAND...: like fresh, but the data stays for the next round. Creating and removing thousands of
+# partitions takes longer than the measurement.
+reused() {
+	mkdir -p "$1"
+	cd "$1" || return
+	configure "$1"
+	start_broker
+	"${@:2}"
+	stop_cleanly
+	cd ..
+}
+
+# bench ARGUMENT...: runs `logbroker bench`, and prints its figures and two derived ones.
+bench() {
+	logbroker bench "$@" -o json >bench.json 2>bench.log || fail "logbroker bench $*: $(cat bench.log)"
+	tr ',:' '\n ' <bench.json | tr -d '"{}' | awk '{ print; value[$1] = $2 } END {
+		print "log_bytes_per_s", value["bytes_per_s"] + 8 * value["records_per_s"]
+		print "client_ns", value["client_cpu_seconds"] * 1e9 / value["records"]
+	}'
+}
+
+# produce ACK CONNECTIONS IN_FLIGHT BATCH_RECORDS RECORD_BYTES [OPTION...]
+produce() {
+	bench produce t --duration "${ms}ms" -a "$1" --connections "$2" --in-flight "$3" --batch-records "$4" --record-size "$5" "${@:6}"
+}
+
+# forced PRODUCERS: each waits for one record at a time.
+forced() {
+	produce forced "$1" 1 1 128
+}
+
+subscribe() {
+	bench fetch t --duration "${ms}ms"
+}
+
+# fill RECORDS: appends records of 100 bytes to t, and flushes them.
+fill() {
+	bench produce t -n "$1" --batch-records 1000 >/dev/null
+	sync data/t-*/*.log
+}
+
+# start_load PATTERN COMMAND...: starts a neighbour and waits for a matching line of its output.
+start_load() {
+	: >load.log
+	"${@:2}" >>load.log 2>&1 &
+	load=$!
+	await_line $load load.log "$1"
+}
+
+stop_load() {
+	[ -d "/proc/$load" ] || fail "the background load ended early: $(tail -n 5 load.log)"
+	kill_tree "$load"
+}
+
+# Prints 10000, or fewer if the descriptor limit does not allow that many partitions or connections.
+largest_count() {
+	local count=$((($(ulimit -n) - 400) / 2))
+	echo $((count < 10000 ? count : 10000))
+}
+
+# sum_broker FILE COLUMN [PATTERN]: adds up a column of /proc/PID/FILE over the supervisor and its workers.
+sum_broker() {
+	local pid
+	for pid in $broker $(pgrep -P "$broker"); do
+		# shellcheck disable=SC2086 # FILE may have a wildcard
+		cat /proc/$pid/$1
+	done | awk -v column="$2" -v pattern="${3:-.}" '$0 ~ pattern { sum += $column } END { printf "%.0f\n", sum }'
+}
+
+broker_kib() {
+	sum_broker smaps_rollup 2 ^Pss:
+}
+
+broker_cpu_ns() {
+	sum_broker 'task/*/schedstat' 1
+}
+
+# timed COMMAND...: prints its time and peak memory instead of its output.
+timed() {
+	local began=${EPOCHREALTIME/./}
+	need time
+	command time -f 'client_kib %M' -o timed.out "$@" >/dev/null 2>timed.log || fail "$*: $(cat timed.log)"
+	echo "elapsed_us $((${EPOCHREALTIME/./} - began))"
+	cat timed.out
+}

@@ -1,0 +1,308 @@
+#!/bin/bash
+# make bench: the broker beside its baselines and goals. Runs in the build directory.
+#
+# shellcheck disable=SC2317 # run_rows and alternate call the functions
+# shellcheck source=tests/bench/broker.sh
+. "$(dirname "$0")/broker.sh"
+# shellcheck source=tests/bench/sizing.sh
+. "$(dirname "$0")/sizing.sh"
+top=$(realpath "$(dirname "$0")/../..")
+
+# raw COMMAND [ARGUMENT]: a client of the probe.
+raw() {
+	probe "$1" "$ms" "$port" "${@:2}"
+}
+
+# holding FETCHES COMMAND...
+holding() {
+	start_load ready probe hold "$port" "$1"
+	"${@:2}"
+	stop_load
+}
+
+row_P1() {
+	alternate "probe bare-write $ms 100 100 0" 'fresh 1 raw produce' 'fresh 1 holding 1000 raw produce'
+	title 'PRODUCE, 100 B x 100, written, 64 in flight'
+	figure records_per_s Mrec/s 1e6
+	show 1 'bare pwrite'
+	show 2 broker 1 '>=0.9x'
+	show 3 'with 1,000 held FETCHes' 1 '>=0.9x'
+}
+
+produce_by_library() {
+	./producer "$seconds" "$LOGBROKER_ADDR"
+}
+
+row_P2() {
+	# shellcheck disable=SC2086 # CC and CFLAGS have several words
+	${CC:-cc} ${CFLAGS:--O2} -pthread -I"$top/client/lib" -o producer "$top/tests/bench/producer.c" "$build/.libs/liblogbroker.a"
+	alternate 'fresh 1 raw produce' 'fresh 1 produce_by_library'
+	title 'small batches through the library, written, 64 in flight'
+	figure records_per_s Mrec/s 1e6
+	show 1 'socket, 100 B x 100'
+	show 2 'lb_producer, 100 B x 10' 1 '>=0.85x'
+}
+
+# start_filled PARTITIONS RECORDS [KEY=VALUE...]
+start_filled() {
+	configure "$1" "${@:3}"
+	start_broker
+	fill "$2"
+}
+
+row_P3() {
+	start_filled 1 100000
+	alternate "probe bare-sendfile $ms" 'raw fetch'
+	title 'FETCH of a cached MiB, 2 in flight'
+	figure log_bytes_per_s GB/s 1e9
+	show 1 'bare sendfile'
+	show 2 broker 1 '>=0.87x'
+}
+
+row_P3b() {
+	start_filled 1 2000000
+	alternate "probe bare-sendfile $ms" subscribe
+	title 'a subscription reads 2 M cached records of 100 B, with checksums'
+	figure log_bytes_per_s GB/s 1e9
+	show 1 'bare sendfile'
+	show 2 subscription 1 '>=0.7x'
+	figure client_ns ns
+	show 2 'client CPU per record'
+}
+
+row_P4() {
+	need_disk
+	alternate "probe bare-forced $ms" 'fresh 1 forced 1' 'fresh 1 forced 64'
+	title 'PRODUCE, 128 B x 1, forced, 1 in flight per producer'
+	figure records_per_s krec/s 1e3
+	show 1 'bare round trip + flush'
+	show 2 '1 producer' 1 '>=1.1x'
+	show 3 '64 producers' 1 '>=30x'
+}
+
+row_P4b() {
+	need_disk
+	alternate 'fresh 1 forced 64' 'fresh 64 forced 64'
+	title '64 producers, 128 B x 1, forced, 1 in flight each'
+	figure records_per_s krec/s 1e3
+	show 1 '1 partition'
+	show 2 '64 partitions' 1 '>=0.7x'
+}
+
+row_P4c() {
+	need_disk
+	alternate "probe bare-write $ms 1000 250 1" "probe bare-write $ms 1000 250 32" 'fresh 1 produce forced 32 1 250 1000'
+	title '32 producers, 1,000 B x 250, forced, 1 in flight each'
+	figure records_per_s MB/s 1e3
+	show 1 'bare, flush per batch'
+	show 3 broker 1
+	show 2 'bare, flush per 32'
+	show 3 broker 2 '>=1.1x'
+}
+
+# follow TOPIC
+follow() {
+	bench e2e "$1" --duration "${ms}ms" --rate 10000
+}
+
+# show_latencies BASELINE_LABEL LABEL P50_GOAL P99_GOAL
+show_latencies() {
+	figure p50_ms ms
+	show 1 "p50, $1"
+	show 2 "p50, $2" 1 "$3"
+	figure p99_ms ms
+	show 1 "p99, $1"
+	show 2 "p99, $2" 1 "$4"
+}
+
+row_P5() {
+	alternate "probe bare-relay $ms" 'fresh 1 follow t'
+	title 'producer to follower, 100 B x 1, written, 10,000 records/s'
+	show_latencies 'bare relay' broker '<=1.3x' '<=1.3x'
+}
+
+watch_idle() {
+	local before
+	before=$(broker_cpu_ns)
+	sleep "$seconds"
+	echo "cpu_us_per_s $((($(broker_cpu_ns) - before) / ms))"
+	echo "broker_kib $(broker_kib)"
+}
+
+# watch_held FETCHES
+watch_held() {
+	local before
+	before=$(broker_kib)
+	holding "$1" watch_idle >held
+	awk -v before="$before" -v count="$1" '{ print } $1 == "broker_kib" { print "each_kib", ($2 - before) / count }' held
+}
+
+row_P6() {
+	alternate 'fresh 1 watch_idle' "fresh 1 watch_held $(largest_count)"
+	title "$(largest_count) connections with a held FETCH"
+	figure broker_kib MiB 1024
+	show 1 'memory without them'
+	show 2 'memory with them' 1
+	figure each_kib KiB
+	show 2 'memory for each' '' '<=4'
+	figure cpu_us_per_s ms/s 1e3
+	show 1 'CPU without them'
+	show 2 'CPU with them' 1 '<=1'
+}
+
+# The replaying client has a low priority, because it would normally run on another machine.
+follow_beside_replay() {
+	start_load ready nice -n 19 probe replay "$port"
+	follow "$1"
+	stop_load
+}
+
+row_P7() {
+	need_disk
+	start_filled 1 5000000 segment_bytes=128MiB
+	alternate 'follow_beside_replay far' 'follow_beside_replay near'
+	title 'P5 while a client replays 540 MB from the disk'
+	show_latencies 'other worker' 'same worker' '' '<=2x'
+}
+
+# time_start DIRECTORY
+time_start() {
+	cd "$1" || return
+	start_broker
+	echo "elapsed_us $start_us"
+	stop_cleanly
+	cd ..
+}
+
+# make_segments DIRECTORY COUNT: copies a segment of 100 records. The first start builds the manifest.
+make_segments() {
+	mkdir -p "$1/data/t-0"
+	cp broker.ini "$1"
+	seq -f "$1/data/t-0/%020.0f.log" 0 100 $(($2 * 100 - 1)) |
+	    xargs -n 500 sh -c 'head -c 10800 data/t-0/*.log | tee "$@"' sh >/dev/null
+	sync -f "$1"
+	time_start "$1" >/dev/null
+}
+
+# time_recovery RECORDS: of 1 KiB with their headers. The second line of the lock file has the pid of worker 0.
+time_recovery() {
+	bench produce t -n "$1" --record-size 1016 >/dev/null
+	probe recover "$port" "$(awk 'NR == 2 { print $1 }' data/lock)"
+}
+
+row_P8() {
+	need_disk
+	start_filled 1 100
+	stop_cleanly
+	make_segments one 1
+	make_segments many 10000
+	rm -r data
+	alternate 'time_start '{one,many} 'fresh 1,flush_interval=off time_recovery '{1,131072}
+	title 'start after a clean stop; first answer after SIGKILL to a worker'
+	figure elapsed_us ms 1e3
+	show 1 'start, 1 segment'
+	show 2 'start, 10,000 segments' 1 '<=50'
+	show 3 'kill, 1 KiB unflushed'
+	show 4 'kill, 128 MiB unflushed' 3 '<=125'
+}
+
+# wait_beside COMMAND...: runs the command during the load. `logbroker bench` prints a notice when its load starts.
+wait_beside() {
+	local client
+	rm -f bench.log
+	ms=$((ms > 1000 ? ms : 1000)) produce written 1000 128 1 100 --rate 10000 &
+	client=$!
+	await_line $client bench.log .
+	sleep 0.2
+	"$@" >command.log 2>&1 || fail "$*: $(cat command.log)"
+	[ ! -s bench.json ] || fail "the load ended before '$*' did; raise BENCH_SECONDS"
+	wait $client
+}
+
+row_P9() {
+	alternate 'fresh 1 wait_beside '{true,'logbroker restart-worker 0'}
+	title 'longest wait of 1,000 connections, 100 B x 1, written, 10,000/s'
+	figure max_ms ms
+	show 1 'without a restart'
+	show 2 'with restart-worker' 1 '<=2x'
+}
+
+weigh_sleepers() {
+	local broker
+	start_load ready sh -c 'sleep 60 & sleep 60 & echo ready; wait'
+	broker=$load
+	echo "broker_kib $(broker_kib)"
+	stop_load
+}
+
+row_P10() {
+	alternate weigh_sleepers 'fresh 1 watch_idle'
+	title 'memory of an idle broker'
+	figure broker_kib MiB 1024
+	show 1 '3 sleeping processes'
+	show 2 'supervisor, 2 workers' 1 '<=2.5'
+}
+
+# The measurement lasts at least 1.5 s, so that it includes a periodic flush.
+follow_beside_bulk() {
+	start_load . logbroker bench produce t --duration 1h --in-flight 64
+	ms=$((ms > 1500 ? ms : 1500)) follow "$1"
+	stop_load
+}
+
+row_P11() {
+	need_disk
+	alternate 'fresh 1 follow_beside_bulk '{far,near}
+	title 'P5 beside the load of P1 on another topic'
+	show_latencies 'other worker' 'same worker' '<=3x' '<=3x'
+}
+
+# make_lines COUNT: JSON lines of 100 bytes.
+make_lines() {
+	seq 1000000 $((999999 + $1)) |
+	    sed 's|^|{"level":"info","message":"the request was answered from the cache","path":"/orders/7","id":|; s/$/}/' >lines
+	sync lines
+}
+
+row_P12() {
+	make_lines "${BENCH_RECORDS:-3000000}"
+	alternate 'reused '{1,1000}' timed logbroker produce t ../lines'
+	title "logbroker produce, $(wc -l <lines) lines of 100 B, written"
+	figure elapsed_us s 1e6
+	show 1 '1 partition'
+	show 2 '1,000 partitions' 1 '<=2x'
+}
+
+row_P13() {
+	start_filled 150 3000000
+	alternate 'timed logbroker consume '{t/0,t}
+	title 'peak memory of logbroker consume, 2 MB of backlog per partition'
+	figure client_kib MiB 1024
+	show 1 '1 partition'
+	show 2 '150 partitions' 1 '<=64'
+}
+
+row_P14() {
+	alternate 'fresh 3 raw alternate '{2,1}
+	title 'a connection alternates partitions, 100 B x 1, written, 1 in flight'
+	figure records_per_s krec/s 1e3
+	show 1 'same worker'
+	show 2 'two workers' 1 '>=0.7x'
+}
+
+row_P15() {
+	configure 1
+	start_broker
+	make_lines 2000000
+	timed logbroker produce -a forced t lines >/dev/null
+	alternate 'timed logbroker consume t -o '{text,jsonl}
+	title 'logbroker consume, 2 M JSON lines of 100 B, to /dev/null'
+	figure elapsed_us ms 1e3
+	show 1 'plain lines'
+	show 2 '-o jsonl' 1 '<=2x'
+}
+
+read -ra rows <<<"${BENCH_ROWS:-P1 P2 P3 P3b P4 P4b P4c P5 P6 P7 P8 P9 P10 P11 P12 P13 P14 P15}"
+check_settings "${rows[@]}"
+make_scratch
+run_rows "${rows[@]}"

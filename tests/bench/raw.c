@@ -1,0 +1,187 @@
+/* Clients that send prebuilt frames on plain sockets. They use the topic "t" unless noted. */
+#include "tests/bench/probe.h"
+
+#include <err.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { RECORD_BYTES = 100, BATCH_RECORDS = 100, IN_FLIGHT = 64, ACK_BYTES = 26, HOLD_MS = 3600 * 1000 };
+enum { ERROR_AT = 8, PAYLOAD_LENGTH_AT = 18 };	/* positions in an answer */
+
+static const uint8_t *
+check_answer(const uint8_t *frame)
+{
+	if (wire_get_i16(frame + ERROR_AT) != WIRE_OK)
+		errx(1, "the broker answered with error %d; see logbroker-protocol(7)", wire_get_i16(frame + ERROR_AT));
+	return frame;
+}
+
+static const uint8_t *
+ask_broker(int fd, const struct wire_bytes *request)
+{
+	io_send(fd, request->data, request->length);
+	return check_answer(io_receive_frame(fd));
+}
+
+static struct wire_bytes
+build_produce(long partition, size_t count)
+{
+	struct wire_record records[BATCH_RECORDS];
+	struct wire_bytes request = { 0 };
+	uint8_t payload[RECORD_BYTES];
+
+	memset(payload, 'x', sizeof(payload));
+	for (size_t i = 0; i < count; i++)
+		records[i] = (struct wire_record){ payload, sizeof(payload) };
+	wire_put_produce(&request, 1, "t", (int32_t)partition, WIRE_WRITTEN, records, count);
+	return request;
+}
+
+/* Reads the acknowledgements that have arrived, at least one, and returns their number. */
+static int
+receive_acks(int fd)
+{
+	uint8_t acks[IN_FLIGHT * ACK_BYTES];
+	ssize_t bytes = read(fd, acks, sizeof(acks));
+	int count = 0;
+
+	if (bytes <= 0)
+		errx(1, "the connection was lost");
+	for (ssize_t at = 0; at < bytes; at += ACK_BYTES, count++) {
+		/* An error is shorter than an acknowledgement, so check it before waiting for the rest. */
+		for (; bytes < at + ERROR_AT + 2; bytes++)
+			io_receive(fd, acks + bytes, 1);
+		check_answer(acks + at);
+	}
+	io_receive(fd, acks, (size_t)(count * ACK_BYTES - bytes));
+	return count;
+}
+
+void
+raw_produce(const long *arguments)
+{
+	struct wire_bytes request = build_produce(0, BATCH_RECORDS);
+	int fd = io_connect(arguments[1]);
+	int64_t start_us = wire_now_us(), sent = 0, answered = 0;
+
+	while (wire_now_us() - start_us < arguments[0] * 1000) {
+		for (; sent - answered < IN_FLIGHT; sent++)
+			io_send(fd, request.data, request.length);
+		answered += receive_acks(fd);
+	}
+	while (answered < sent)
+		answered += receive_acks(fd);
+	io_print_rate("records_per_s", answered * BATCH_RECORDS, start_us);
+	wire_bytes_free(&request);
+}
+
+/* Reads the log's first MiB repeatedly, with two requests in flight. */
+void
+raw_fetch(const long *arguments)
+{
+	struct wire_bytes request = { 0 };
+	int fd = io_connect(arguments[1]);
+	int64_t start_us = wire_now_us(), bytes = 0;
+
+	wire_put_fetch(&request, 1, "t", 0, 0, FETCH_BYTES, 0, 0);
+	io_send(fd, request.data, request.length);
+	while (wire_now_us() - start_us < arguments[0] * 1000)
+		bytes += wire_get_i32(ask_broker(fd, &request) + PAYLOAD_LENGTH_AT);
+	io_print_rate("log_bytes_per_s", bytes, start_us);
+	wire_bytes_free(&request);
+}
+
+/* Sends one record at a time, to partition 0 and another partition in turn. */
+void
+raw_alternate(const long *arguments)
+{
+	struct wire_bytes requests[] = { build_produce(0, 1), build_produce(arguments[2], 1) };
+	int fd = io_connect(arguments[1]);
+	int64_t start_us, records = 0;
+
+	for (start_us = wire_now_us(); wire_now_us() - start_us < arguments[0] * 1000; records++)
+		ask_broker(fd, &requests[records % 2]);
+	io_print_rate("records_per_s", records, start_us);
+	wire_bytes_free(&requests[0]);
+	wire_bytes_free(&requests[1]);
+}
+
+/* Holds a FETCH of the empty topic "near" on each connection. Prints "ready", then waits for a signal. */
+void
+raw_hold(const long *arguments)
+{
+	struct wire_bytes requests = { 0 };
+
+	/* The answer to the first FETCH shows that the connection has reached its worker. */
+	wire_put_fetch(&requests, 1, "near", 0, 0, FETCH_BYTES, 0, 0);
+	wire_put_fetch(&requests, 2, "near", 0, 0, FETCH_BYTES, HOLD_MS, 1);
+	for (long i = 0; i < arguments[1]; i++) {
+		int fd = io_connect(arguments[0]);
+		struct linger reset = { .l_onoff = 1 };	/* leave no ports in TIME_WAIT for the next round */
+
+		setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+		ask_broker(fd, &requests);
+	}
+	wire_bytes_free(&requests);
+	puts("ready");
+	pause();
+}
+
+static void
+evict_segments(const char *pattern)
+{
+	glob_t found;
+
+	if (glob(pattern, 0, NULL, &found) != 0)
+		errx(1, "no file matches %s", pattern);
+	for (char **path = found.gl_pathv; *path != NULL; path++) {
+		int fd = open(*path, O_RDONLY);
+
+		if (fd == -1 || fsync(fd) != 0 || posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED) != 0)
+			err(1, "evict %s", *path);
+		close(fd);
+	}
+	globfree(&found);
+}
+
+/* Reads a log of 100-byte records until a signal arrives. Before each pass it evicts the log and prints "ready". */
+void
+raw_replay(const long *arguments)
+{
+	struct wire_bytes request = { 0 };
+	int fd = io_connect(arguments[0]);
+
+	for (;;) {
+		evict_segments("data/t-0/*.log");
+		puts("ready");
+		for (int64_t offset = 0, records = 1; records > 0; offset += records) {
+			request.length = 0;
+			wire_put_fetch(&request, 1, "t", 0, offset, FETCH_BYTES, 0, 0);
+			records = wire_get_i32(ask_broker(fd, &request) + PAYLOAD_LENGTH_AT) / (RECORD_BYTES + RECORD_HEADER_BYTES);
+		}
+	}
+}
+
+/* Kills a worker, and measures the time until its replacement answers a FETCH at the old end of the log. */
+void
+raw_recover(const long *arguments)
+{
+	struct wire_bytes request = { 0 };
+	pid_t worker = (pid_t)arguments[1];
+	int64_t start_us;
+
+	wire_put_fetch(&request, 1, "t", 0, wire_high_watermark(io_connect(arguments[0]), "t", 0), 1, 0, 0);
+	start_us = wire_now_us();
+	if (worker <= 1 || kill(worker, SIGKILL) != 0)
+		errx(1, "cannot kill the worker with pid %d", worker);
+	while (kill(worker, 0) == 0)
+		usleep(200);
+	ask_broker(io_connect(arguments[0]), &request);
+	printf("elapsed_us %ld\n", (long)(wire_now_us() - start_us));
+	wire_bytes_free(&request);
+}
