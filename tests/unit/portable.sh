@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds for other systems: a big-endian processor, and the headers and autoconf of RHEL 9 (Ubuntu 22.04 has newer ones).
+# Builds for other systems: arm64, a big-endian processor, and the headers and autoconf of RHEL 9 (Ubuntu 22.04 has newer ones).
 # CC, HEADER_FLAGS and srcdir come from the makefile. Ends with a summary line like Check's.
 set -u
 cd "${srcdir:-.}" || exit 1
@@ -11,6 +11,22 @@ failures=0
 a_big_endian_build_uses_the_same_bytes() {
 	s390x-linux-gnu-gcc -std=c11 -D_GNU_SOURCE -I. -static -pthread -o "$work/byte_order" \
 	    tests/unit/byte_order.c common/crc32c.c common/record.c && qemu-s390x "$work/byte_order"
+}
+
+build_checksums() {
+	"$1" -std=c11 -D_GNU_SOURCE -I. -O1 -Wall -Wextra -Werror -static -pthread -o "$work/checksums" \
+	    tests/unit/checksums.c common/crc32c.c
+}
+
+# The emulator's log shows that the instructions were chosen.
+arm64_checksums_match_the_table() {
+	build_checksums aarch64-linux-gnu-gcc && qemu-aarch64 -d in_asm -D "$work/executed" "$work/checksums" &&
+	    grep -q extend_long "$work/executed"
+}
+
+x86_64_checksums_match_the_table_with_and_without_sse4_2() {
+	build_checksums x86_64-linux-gnu-gcc && qemu-x86_64 -cpu Nehalem -d in_asm -D "$work/executed" "$work/checksums" &&
+	    grep -q extend_long "$work/executed" && qemu-x86_64 -cpu qemu64 "$work/checksums"
 }
 
 # Hides what Linux 5.14 and glibc 2.34 lack, and compiles each file that mentions it.
@@ -49,6 +65,8 @@ run_test() {
 
 echo "Running suite(s): portable"
 run_test a_big_endian_build_uses_the_same_bytes s390x-linux-gnu-gcc qemu-s390x
+run_test arm64_checksums_match_the_table aarch64-linux-gnu-gcc qemu-aarch64
+run_test x86_64_checksums_match_the_table_with_and_without_sse4_2 x86_64-linux-gnu-gcc qemu-x86_64
 run_test the_sources_compile_with_older_headers
 run_test autoconf_2_69_generates_configure autoconf2.69
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
