@@ -8,7 +8,9 @@
 #include <sys/param.h>
 
 #include "client/lib/error.h"
+#include "common/bytes.h"
 #include "common/clock.h"
+#include "common/crc32c.h"
 #include "common/record.h"
 
 static const int64_t SICK_NS = INT64_C(10) * CLOCK_NS_PER_S;	/* a failed partition of the broker comes back, damage does not */
@@ -361,24 +363,32 @@ static enum lb_walk_result
 count_records(struct lb_cursor *cursor, const struct lb_fetched *fetched, struct lb_batch *batch, struct lb_record *record,
     size_t *largest_bytes)
 {
-	enum lb_walk_result result = LB_WALK_END;
-	struct lb_record last = { 0 };
-	struct lb_walk walk;
+	const uint8_t *at = fetched->payload;
+	size_t header = needed_bytes(cursor, 0), left = fetched->payload_bytes, last_bytes = 0, largest = 0;
+	int64_t offset = cursor->next_offset;
+	enum lb_walk_result result;
+	struct lb_walk rest;
 
-	*largest_bytes = 0;
-	lb_walk_begin(&walk, cursor->record_format, cursor->next_offset, fetched->payload, fetched->payload_bytes);
-	while (batch->next_offset < cursor->stop_offset) {
-		result = lb_walk_next(&walk, record);
-		if (record->bytes > *largest_bytes)
-			*largest_bytes = record->bytes;
-		if (result != LB_WALK_RECORD)
+	for (; offset < cursor->stop_offset && left > header; offset++) {
+		size_t bytes = bytes_get_u32(at);
+
+		if (bytes == 0 || bytes > left - header ||
+		    (cursor->record_format == LB_CRC32C && crc32c(at + header, bytes) != bytes_get_u32(at + 4)))
 			break;
-		batch->record_count++;
-		batch->next_offset++;
-		last = *record;
+		at += header + bytes;
+		left -= header + bytes;
+		last_bytes = bytes;
+		largest = MAX(largest, bytes);
 	}
+	batch->record_count = (size_t)(offset - cursor->next_offset);
+	batch->next_offset = offset;
 	if (batch->record_count > 0)
-		cursor->last = lb_record_fingerprint(&last);
+		cursor->last = (struct lb_fingerprint){ offset - 1, (uint32_t)last_bytes, cursor->record_format == LB_CRC32C ?
+			bytes_get_u32(at - last_bytes - 4) : crc32c(at - last_bytes, last_bytes) };
+	lb_walk_begin(&rest, cursor->record_format, offset, at, offset < cursor->stop_offset ? left : 0);
+	rest.any = batch->record_count > 0;
+	result = lb_walk_next(&rest, record);
+	*largest_bytes = MAX(largest, record->bytes);
 	return result;
 }
 
