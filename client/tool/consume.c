@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -45,6 +46,8 @@ struct consume {
 	bool stopped;			/* the subscription has; `failure` tells why, with code 0 at its good end */
 	struct lb_error failure;
 	struct output output;
+	char json_head[LB_TOPIC_NAME_MAX + 80];	/* a record's JSON up to the last two digits of its offset */
+	size_t json_head_bytes;
 };
 
 /* TOPIC or TOPIC/PARTITION. */
@@ -73,6 +76,27 @@ read_operand(struct consume *consume, const char *operand)
 
 /* ---- a batch ---- */
 
+/* A hundred consecutive records share one call of snprintf. */
+static void
+put_json_head(struct consume *consume, const struct lb_batch *batch, int64_t offset)
+{
+	int low = (int)(offset % 100);
+	uint8_t *room = output_room(&consume->output, sizeof(consume->json_head)), *to;
+
+	if (room == NULL)
+		return;
+	/* A precision of 0 prints no digit for 0. */
+	if (offset == batch->base_offset || low == 0)
+		consume->json_head_bytes = (size_t)snprintf(consume->json_head, sizeof(consume->json_head),
+		    "{\"topic\":\"%s\",\"partition\":%d,\"offset\":%.0" PRId64, batch->topic, batch->partition, offset / 100);
+	to = mempcpy(room, consume->json_head, consume->json_head_bytes);
+	if (offset >= 10)
+		*to++ = (uint8_t)('0' + low / 10);
+	*to++ = (uint8_t)('0' + low % 10);
+	*to++ = ',';
+	output_advance(&consume->output, (size_t)(to - room));
+}
+
 static void
 put_json(struct consume *consume, const struct lb_batch *batch, const struct lb_record *record)
 {
@@ -81,10 +105,12 @@ put_json(struct consume *consume, const struct lb_batch *batch, const struct lb_
 
 	if (array && consume->written > 0)
 		output_put(output, ",\n", 2);
-	output_print(output, "{\"topic\":\"%s\",\"partition\":%d,\"offset\":%" PRId64 ",", batch->topic, batch->partition,
-	    record->offset);
+	put_json_head(consume, batch, record->offset);
 	text_put_payload(output, record->data, record->bytes);
-	output_put(output, array ? "}" : "}\n", array ? 1 : 2);
+	if (array)
+		output_put(output, "}", 1);
+	else
+		output_put(output, "}\n", 2);
 }
 
 static void

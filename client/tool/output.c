@@ -120,7 +120,7 @@ output_flush(struct output *output)
 }
 
 uint8_t *
-output_room(struct output *output, size_t bytes)
+output_make_room(struct output *output, size_t bytes)
 {
 	uint8_t *grown;
 
@@ -136,23 +136,6 @@ output_room(struct output *output, size_t bytes)
 		output->capacity = bytes;
 	}
 	return output->buffer + output->used;
-}
-
-void
-output_advance(struct output *output, size_t bytes)
-{
-	output->used += bytes;
-}
-
-void
-output_put(struct output *output, const void *bytes, size_t size)
-{
-	uint8_t *room = output_room(output, size);
-
-	if (room == NULL || size == 0)
-		return;
-	memcpy(room, bytes, size);
-	output_advance(output, size);
 }
 
 void

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 enum { OUTPUT_PATIENCE_MS = 5000 };	/* for a stalled reader, before we exit */
 
@@ -25,11 +26,33 @@ struct output {
 int output_open(struct output *output, int fd);
 void output_free(struct output *output);
 
-/* Room for `bytes` bytes; what is written there counts after output_advance. NULL: out of memory (said). */
-uint8_t *output_room(struct output *output, size_t bytes);
-void output_advance(struct output *output, size_t bytes);
+/* The part of output_room that flushes or enlarges the buffer. */
+uint8_t *output_make_room(struct output *output, size_t bytes);
 
-void output_put(struct output *output, const void *bytes, size_t size);
+/* Room for `bytes` bytes; what is written there counts after output_advance. NULL: out of memory (said). */
+static inline uint8_t *
+output_room(struct output *output, size_t bytes)
+{
+	return output->capacity - output->used >= bytes ? output->buffer + output->used : output_make_room(output, bytes);
+}
+
+static inline void
+output_advance(struct output *output, size_t bytes)
+{
+	output->used += bytes;
+}
+
+static inline void
+output_put(struct output *output, const void *bytes, size_t size)
+{
+	uint8_t *room = output_room(output, size);
+
+	if (room == NULL || size == 0)
+		return;
+	memcpy(room, bytes, size);
+	output_advance(output, size);
+}
+
 void output_print(struct output *output, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Returns 0, or -1 when nothing that is put can arrive any more (closed or failed). */

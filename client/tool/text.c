@@ -1,6 +1,7 @@
 /* Bytes as text. */
 #include "client/tool/text.h"
 
+#include <endian.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -9,6 +10,7 @@
 enum {
 	STRETCH = 4096,		/* bytes that are turned at a time */
 	ESCAPE_MAX = 8,		/* what one of them becomes at most */
+	CHUNK = 16,		/* bytes that are tested at once */
 	BASE64_STRETCH = 4095,	/* a multiple of three */
 };
 
@@ -32,7 +34,7 @@ text_utf8_bytes(const uint8_t *bytes, size_t size)
 	size_t i = skip_ascii(bytes, size), length;
 
 	for (; i < size; i += length) {
-		length = utf8_length(bytes + i, size - i);
+		length = bytes[i] < 0x80 ? 1 : utf8_length(bytes + i, size - i);
 		if (length == 0)
 			break;
 	}
@@ -49,7 +51,7 @@ is_control(const uint8_t *p, size_t length)
 static size_t
 escape_for_terminal(char *to, const uint8_t *p, size_t length)
 {
-	static const char names[] = { ['\n'] = 'n', ['\t'] = 't', ['\r'] = 'r', ['\\'] = '\\', ['"'] = '"' };
+	static const char names[] = { ['\n'] = 'n', ['\t'] = 't', ['\r'] = 'r' };
 	size_t used = 0;
 
 	if (length == 1 && p[0] < sizeof(names) && names[p[0]] != '\0')
@@ -68,22 +70,64 @@ escape_for_json(char *to, const uint8_t *p, size_t length)
 {
 	if (length == 0)
 		return (size_t)sprintf(to, UTF8_REPLACEMENT);
-	if (length == 1 && (p[0] == '"' || p[0] == '\\'))
-		return (size_t)sprintf(to, "\\%c", p[0]);
-	if (is_control(p, length))
-		return (size_t)sprintf(to, "\\u%04x", length == 1 ? p[0] : p[1]);
+	if (is_control(p, length)) {
+		static const char hex[] = "0123456789abcdef";
+		const char escape[] = { '\\', 'u', '0', '0', hex[p[length - 1] >> 4], hex[p[length - 1] & 0xF] };
+
+		memcpy(to, escape, sizeof(escape));
+		return sizeof(escape);
+	}
 	memcpy(to, p, length);
 	return length;
 }
 
-/* How many of the first bytes stand for themselves in any text. */
-static size_t
-plain_run(const uint8_t *bytes, size_t size)
+/* Copies eight bytes, with a backslash before each that is set in `marks`. Overwrites up to seven bytes after them. */
+static inline char *
+copy_marked(char *to, uint64_t word, uint64_t marks)
 {
+	memcpy(to, &word, sizeof(word));
+	for (marks = le64toh(marks) & UINT64_C(0x0101010101010101); marks != 0; marks &= marks - 1) {
+		unsigned bit = (unsigned)__builtin_ctzll(marks);
+		uint64_t rest = htole64(le64toh(word) >> bit);
+
+		to[bit / 8] = '\\';
+		memcpy(++to + bit / 8, &rest, sizeof(rest));
+	}
+	return to + sizeof(word);
+}
+
+/* Copies the leading printable ASCII, with a backslash before quotes and backslashes. Advances *out; returns the bytes read. */
+static size_t
+copy_printable(char **out, const uint8_t *bytes, size_t size)
+{
+	typedef int8_t chunk_bytes __attribute__((vector_size(CHUNK)));
+	typedef uint64_t chunk_words __attribute__((vector_size(CHUNK)));
+	char *to = *out;
 	size_t i = 0;
 
-	while (i < size && bytes[i] >= ' ' && bytes[i] < 0x7F && bytes[i] != '"' && bytes[i] != '\\')
-		i++;
+	for (chunk_bytes chunk; size - i >= CHUNK; i += CHUNK) {
+		chunk_words unprintable, marks, either;
+
+		memcpy(&chunk, bytes + i, CHUNK);
+		unprintable = (chunk_words)((chunk < ' ') | (chunk == 0x7F));
+		marks = (chunk_words)((chunk == '"') | (chunk == '\\'));
+		either = unprintable | marks;
+		if ((either[0] | either[1]) == 0) {
+			memcpy(to, &chunk, CHUNK);
+			to += CHUNK;
+			continue;
+		}
+		if ((unprintable[0] | unprintable[1]) != 0)
+			break;
+		to = copy_marked(to, ((chunk_words)chunk)[0], marks[0]);
+		to = copy_marked(to, ((chunk_words)chunk)[1], marks[1]);
+	}
+	for (uint8_t byte; i < size && (byte = bytes[i]) >= ' ' && byte < 0x7F; i++) {
+		*to = '\\';
+		to += byte == '"' || byte == '\\';
+		*to++ = (char)byte;
+	}
+	*out = to;
 	return i;
 }
 
@@ -92,24 +136,23 @@ put(struct output *output, const uint8_t *bytes, size_t size,
     size_t (*escape)(char *to, const uint8_t *p, size_t length))
 {
 	for (size_t i = 0; i < size;) {
-		size_t end = size - i < STRETCH ? size : i + STRETCH, used = 0;
-		char *room = (char *)output_room(output, (STRETCH + 4) * ESCAPE_MAX);
+		size_t end = size - i < STRETCH ? size : i + STRETCH;
+		char *room = (char *)output_room(output, (STRETCH + 4) * ESCAPE_MAX), *to = room;
 
 		if (room == NULL)
 			return;
 		while (i < end) {
-			size_t plain = plain_run(bytes + i, end - i), length;
+			size_t length;
 
-			memcpy(room + used, bytes + i, plain);
-			used += plain;
-			i += plain;
+			if (bytes[i] < 0x7F)
+				i += copy_printable(&to, bytes + i, end - i);
 			if (i == end)
 				break;
 			length = utf8_length(bytes + i, size - i);
-			used += escape(room + used, bytes + i, length);
+			to += escape(to, bytes + i, length);
 			i += length == 0 ? 1 : length;
 		}
-		output_advance(output, used);
+		output_advance(output, (size_t)(to - room));
 	}
 }
 
@@ -163,13 +206,25 @@ put_base64(struct output *output, const uint8_t *bytes, size_t size)
 void
 text_put_payload(struct output *output, const uint8_t *payload, size_t size)
 {
-	if (text_utf8_bytes(payload, size) == size) {
-		output_print(output, "\"payload\":");
-		text_put_json(output, payload, size);
+	static const char text[] = "\"payload\":\"", base64[] = "\"payload_base64\":\"";
+	char *room = (char *)output_room(output, sizeof(text) + 2 * STRETCH + CHUNK), *to;
+	size_t done;
+
+	if (room == NULL)
 		return;
+	/* Printable ASCII needs no separate test for UTF-8. The copy counts only if the rest passes that test. */
+	memcpy(room, text, sizeof(text));
+	to = room + sizeof(text) - 1;
+	done = copy_printable(&to, payload, size < STRETCH ? size : STRETCH);
+	if (done == size) {
+		output_advance(output, (size_t)(to - room));
+	} else if (text_utf8_bytes(payload + done, size - done) == size - done) {
+		output_advance(output, (size_t)(to - room));
+		put(output, payload + done, size - done, escape_for_json);
+	} else {
+		output_put(output, base64, sizeof(base64) - 1);
+		put_base64(output, payload, size);
 	}
-	output_print(output, "\"payload_base64\":\"");
-	put_base64(output, payload, size);
 	output_put(output, "\"", 1);
 }
 
