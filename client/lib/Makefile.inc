@@ -10,7 +10,7 @@ liblogbroker_la_SOURCES = \
 	%D%/requests.c %D%/sender.c %D%/sender.h %D%/source.c %D%/source.h %D%/stopwatch.h %D%/subscription.c \
 	%D%/subscription.h %D%/threaded.c %D%/threaded_loop.c %D%/threaded_loop.h %D%/topic.c %D%/transfer.c %D%/turns.c \
 	%D%/watch.c %D%/watch.h common/bytes.h common/clock.c common/clock.h common/crc32c.c \
-	common/crc32c.h common/record.c common/record.h
+	common/crc32c.h common/record.c common/record.h %D%/budget.h %D%/timers.h
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) -include $(top_srcdir)/%D%/namespace.h
 liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 1:0:1 \
 	-Wl,--version-script=$(srcdir)/%D%/liblogbroker.map

@@ -46,6 +46,8 @@ enum lb_code lb_connection_submit_frame(struct lb_connection *connection, enum l
  * into from now on.
  */
 void *lb_connection_take_answer(struct lb_connection *connection, void *spare, size_t spare_bytes, size_t *taken_bytes);
+/* Outside of callbacks: the connection takes over this result of malloc(3), and receives into it unless a frame has begun. */
+void lb_connection_give_buffer(struct lb_connection *connection, void *memory, size_t bytes);
 
 /*
  * Inside an lb_answer_cb: the answer is not one to what was asked. When the callback has returned the connection

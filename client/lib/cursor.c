@@ -28,7 +28,7 @@ lb_cursor_init(struct lb_cursor *cursor, const struct lb_subscription_options *o
 	*cursor = (struct lb_cursor){ .options = options, .address = address, .topic = topic, .partition = partition,
 		.fetch_version = 2, .record_format = LB_CRC32C, .next_offset = -1, .stop_offset = INT64_MAX, .high_watermark = -1,
 		.max_bytes = options->max_bytes, .since_ms = -1, .until_ms = -1, .since_offset = -1, .until_offset = -1,
-		.left_ms = INT64_MAX };
+		.left_ms = INT64_MAX, .room_bytes = INT32_MAX };
 	lb_backoff_init(&cursor->sick, seed);
 }
 
@@ -63,6 +63,29 @@ needed_bytes(const struct lb_cursor *cursor, size_t record_bytes)
 	return record_header_bytes((enum record_format)cursor->record_format) + record_bytes;
 }
 
+static int32_t
+request_bytes(const struct lb_cursor *cursor)
+{
+	return MIN(cursor->max_bytes, cursor->room_bytes);
+}
+
+size_t
+lb_cursor_least_bytes(const struct lb_cursor *cursor)
+{
+	return lb_cursor_compares(cursor) ? needed_bytes(cursor, cursor->last.bytes) : (size_t)cursor->first_bytes;
+}
+
+size_t
+lb_cursor_backlog_bytes(const struct lb_cursor *cursor)
+{
+	int64_t end = MIN(cursor->high_watermark, cursor->stop_offset);
+	int64_t record_bytes = (int64_t)needed_bytes(cursor, MAX(cursor->last.bytes, GUESSED_RECORD_BYTES));
+
+	if (lb_cursor_compares(cursor) || end <= cursor->next_offset)
+		return 0;
+	return (size_t)MIN(MIN(end - cursor->next_offset, INT32_MAX) * record_bytes, INT32_MAX);
+}
+
 /* What is known to be there is not waited for: the end of a replay is seldom min_bytes away. */
 void
 lb_cursor_fetch(const struct lb_cursor *cursor, struct lb_fetch *fetch)
@@ -70,8 +93,8 @@ lb_cursor_fetch(const struct lb_cursor *cursor, struct lb_fetch *fetch)
 	bool waits = cursor->fetch_version >= 2 && cursor->high_watermark < cursor->stop_offset && !lb_cursor_waits(cursor);
 
 	*fetch = (struct lb_fetch){ .topic = cursor->topic, .partition = cursor->partition, .offset = cursor->next_offset,
-		.max_bytes = cursor->max_bytes, .max_wait_ms = waits ? (int32_t)MIN(cursor->options->max_wait_ms, cursor->left_ms) : 0,
-		.min_bytes = waits ? cursor->options->min_bytes : 0 };
+		.max_bytes = request_bytes(cursor), .max_wait_ms = waits ? (int32_t)MIN(cursor->options->max_wait_ms, cursor->left_ms) : 0,
+		.min_bytes = waits ? MIN(cursor->options->min_bytes, cursor->room_bytes) : 0 };
 	if (lb_cursor_compares(cursor)) {
 		fetch->offset = cursor->last.offset;
 		fetch->max_bytes = (int32_t)needed_bytes(cursor, cursor->last.bytes);
@@ -301,17 +324,18 @@ static void
 grow(struct lb_cursor *cursor, const struct lb_record *record, size_t payload_bytes)
 {
 	size_t needed = record->bytes > 0 ? needed_bytes(cursor, record->bytes) : GUESSED_RECORD_BYTES;
-	size_t limit = (size_t)cursor->options->max_bytes_limit;
+	size_t limit = (size_t)cursor->options->max_bytes_limit, asked = (size_t)request_bytes(cursor);
 
-	if (record->bytes > 0 && needed <= (size_t)cursor->max_bytes) {
-		fail(cursor, LB_CORRUPT_RECORD, payload_bytes < (size_t)cursor->max_bytes ?
+	if (record->bytes > 0 && needed <= asked) {
+		fail(cursor, LB_CORRUPT_RECORD, payload_bytes < asked ?
 		    "the record extends past the end of the log" : "the record arrived incomplete, although it fits the request");
 		return;
 	}
 	if (record->bytes == 0 && needed > limit)
 		needed = limit;
-	if (needed <= limit && needed > (size_t)cursor->max_bytes) {
-		cursor->max_bytes = (int32_t)needed;
+	if (needed <= limit && needed > asked) {
+		cursor->first_bytes = (int32_t)needed;
+		cursor->max_bytes = MAX(cursor->max_bytes, cursor->first_bytes);
 		return;
 	}
 	lb_error_set(&cursor->error, LB_RECORD_EXCEEDS_MAX_BYTES, cursor->topic, cursor->partition, cursor->next_offset,
@@ -423,7 +447,7 @@ lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, in
 	size_t largest_bytes;
 
 	*batch = (struct lb_batch){ .topic = cursor->topic, .partition = cursor->partition, .base_offset = cursor->next_offset,
-		.next_offset = cursor->next_offset, .high_watermark = fetched->high_watermark, .max_bytes = cursor->max_bytes,
+		.next_offset = cursor->next_offset, .high_watermark = fetched->high_watermark, .max_bytes = request_bytes(cursor),
 		.records = fetched->payload, .record_format = cursor->record_format };
 	if (cursor->state != LB_CURSOR_FETCHING)
 		return;
@@ -437,6 +461,7 @@ lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, in
 		fail(cursor, LB_BAD_ANSWER, "the answer's records, or the position, are above its high watermark");
 		return;
 	}
+	cursor->first_bytes = 0;
 	batch->lag = batch->high_watermark - batch->next_offset;
 	end_retries(cursor);
 	cursor->loose = cursor->closed = cursor->doubted = false;
@@ -513,6 +538,7 @@ lb_cursor_seek(struct lb_cursor *cursor, int64_t offset)
 	cursor->idle_ns = 0;
 	cursor->not_before_ns = 0;
 	cursor->max_bytes = cursor->options->max_bytes;
+	cursor->first_bytes = 0;
 	cursor->last.bytes = 0;
 	end_retries(cursor);
 	go_on_from(cursor, offset);

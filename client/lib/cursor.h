@@ -46,7 +46,9 @@ struct lb_cursor {
 	int64_t left_ms;	/* until the second is due; INT64_MAX = never */
 	int64_t skipped;	/* records passed over, which the next batch tells */
 	bool loose;		/* the start is the log start, and nothing has been read yet: it moves with the log start */
-	int32_t max_bytes;	/* of the next FETCH */
+	int32_t max_bytes;	/* of the next FETCH, if there is room */
+	int32_t room_bytes;	/* what the memory budget allows for it */
+	int32_t first_bytes;	/* what its first record needs; 0 = unknown */
 	int64_t not_before_ns;	/* of the next question */
 	int64_t idle_ns;	/* the pause behind an empty answer that came at once; 0 = the last was not empty */
 	struct lb_backoff sick;	/* while the broker refuses what may heal */
@@ -64,6 +66,9 @@ void lb_cursor_init(struct lb_cursor *cursor, const struct lb_subscription_optio
 
 enum lb_question lb_cursor_wants(const struct lb_cursor *cursor);
 void lb_cursor_fetch(const struct lb_cursor *cursor, struct lb_fetch *fetch);
+/* The room that the next FETCH needs to make progress (0 = unknown), and an estimate of the bytes that are there for it. */
+size_t lb_cursor_least_bytes(const struct lb_cursor *cursor);
+size_t lb_cursor_backlog_bytes(const struct lb_cursor *cursor);
 /* Passes the wall clock to a cursor that has an end time. No question may be out. */
 void lb_cursor_set_clock(struct lb_cursor *cursor, int64_t wall_ms);
 /* The time that the next FIND asks for, and its answer. */

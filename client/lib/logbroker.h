@@ -515,8 +515,8 @@ void lb_threaded_free(struct lb_threaded *threaded);
 /*
  * Reads all partitions of a topic, or some, each over a connection of its own. Order holds within a partition; partitions
  * with something to deliver take turns. The position is yours: every batch names it, the broker keeps none.
- * While a batch waits to be handled its partition has asked for one more at most: memory is bounded by three answers per partition, the
- * third being the room that the next one is received into.
+ * While a batch waits to be handled its partition has asked for one more at most. All partitions share one memory budget: see
+ * lb_subscription_set_memory.
  *
  * A lost connection is opened again, with back-off, and goes on from the position (also from a start at latest: that is resolved once).
  * A broker that answers STORAGE_FAILURE is asked again for 10 s: a failed partition comes back, damage does not. When a
@@ -629,6 +629,13 @@ struct lb_source *lb_subscription_source(struct lb_subscription *subscription);
  */
 enum lb_code lb_subscription_set_times(struct lb_subscription *subscription, int64_t since_ms, int64_t until_ms,
     struct lb_error *error);
+
+/*
+ * Limits the memory for the answers of all partitions together: 64 MiB by default, at least 64 KiB. Call it directly after
+ * lb_subscription_open. Requests may then be smaller than options.max_bytes and wait for less than options.min_bytes. A record
+ * larger than half the budget still arrives, and exceeds the budget by the difference.
+ */
+enum lb_code lb_subscription_set_memory(struct lb_subscription *subscription, size_t memory_bytes, struct lb_error *error);
 
 /*
  * Without a handler: the next batch, waited for at most timeout_ms. It is valid until the next call on the subscription; the next

@@ -9,21 +9,40 @@
 #include "client/lib/subscription.h"
 #include "common/clock.h"
 
+enum { METADATA_TOPIC_BYTES = 320, METADATA_PARTITION_BYTES = 48 };	/* upper bounds */
+
+static bool
+grow_tables(struct lb_subscription *subscription)
+{
+	size_t capacity = 2 * subscription->reader_capacity + 1;
+	struct lb_reader **readers = realloc(subscription->readers, capacity * sizeof(struct lb_reader *));
+	struct lb_timer **slots;
+
+	if (readers == NULL)
+		return false;
+	subscription->readers = readers;
+	slots = realloc(subscription->setting.timers.slots, (capacity + 1) * sizeof(struct lb_timer *));
+	if (slots == NULL)
+		return false;
+	subscription->setting.timers.slots = slots;
+	subscription->reader_capacity = capacity;
+	return true;
+}
+
 struct lb_reader *
 lb_placing_add(struct lb_subscription *subscription, int32_t partition)
 {
-	struct lb_reader **grown = realloc(subscription->readers, (subscription->reader_count + 1) * sizeof(*grown));
 	struct lb_reader *reader;
 
-	if (grown == NULL)
+	if (subscription->reader_count == subscription->reader_capacity && !grow_tables(subscription))
 		return NULL;
-	subscription->readers = grown;
 	reader = malloc(sizeof(*reader));
 	if (reader == NULL)
 		return NULL;
 	lb_reader_init(reader, &subscription->setting, partition, subscription->reader_count == 0);
 	reader->start = subscription->placed ? LB_START_EARLIEST : subscription->options.start;
 	subscription->readers[subscription->reader_count++] = reader;
+	lb_budget_divide(&subscription->setting.budget, subscription->reader_count);
 	reader->cursor.since_ms = subscription->readers[0]->cursor.since_ms;
 	reader->cursor.until_ms = subscription->readers[0]->cursor.until_ms;
 	return reader;
@@ -38,6 +57,7 @@ fail(struct lb_subscription *subscription, int code, int32_t partition, const ch
 
 	lb_error_set(&error, code, topic, partition, -1, "%s/%d: %s", topic, (int)partition, why);
 	lb_cursor_fail(&subscription->readers[0]->cursor, &error);
+	lb_reader_set_queued(subscription->readers[0], LB_QUEUE_DUE, true);
 }
 
 static void
@@ -122,6 +142,8 @@ place(struct lb_subscription *subscription, const struct lb_metadata *metadata, 
 		struct lb_reader *reader = subscription->readers[i];
 		int64_t kept_offset;
 
+		if (reader->cursor.state == LB_CURSOR_UNPLACED)
+			lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
 		if (reader->cursor.state != LB_CURSOR_UNPLACED || !check_ends(&reader->cursor, topic) ||
 		    lb_cursor_wants(&reader->cursor) == LB_ASK_FIND)
 			continue;
@@ -214,6 +236,7 @@ lb_placing_take(struct lb_subscription *subscription, struct lb_reader *reader)
 	const struct lb_topic_metadata *topic = lb_metadata_find(metadata, subscription->setting.topic);
 
 	reader->metadata = NULL;
+	subscription->setting.metadata_bytes = METADATA_TOPIC_BYTES + (size_t)topic->partition_count * METADATA_PARTITION_BYTES;
 	take_topic(subscription, metadata, topic);
 	lb_metadata_free(metadata);
 }

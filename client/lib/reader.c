@@ -17,19 +17,69 @@
 /* A connection that lasted so long without an answer (to a FETCH that was held) was one. */
 static const int64_t LASTED_NS = CLOCK_NS_PER_S;
 
+/* More than the header of a FETCH answer, so that no answer fills its buffer. Holds any FIND answer or closing frame. */
+enum { HEADER_BYTES = 64 };
+
 void
-lb_reader_init(struct lb_reader *reader, const struct lb_reader_setting *setting, int32_t partition, bool first)
+lb_reader_init(struct lb_reader *reader, struct lb_reader_setting *setting, int32_t partition, bool first)
 {
 	int64_t now_ns = clock_now_ns();
 	uint64_t seed = (uint64_t)now_ns ^ (uint64_t)(uintptr_t)reader;
 
-	*reader = (struct lb_reader){ .setting = setting, .first = first, .down_since_ns = now_ns };
+	*reader = (struct lb_reader){ .setting = setting, .first = first, .down_since_ns = now_ns, .excused_ns = setting->away_ns };
 	lb_watch_init(&reader->watch, setting->epoll_fd);
 	lb_cursor_init(&reader->cursor, setting->options, setting->address, setting->topic, partition, seed);
 	lb_backoff_init(&reader->backoff, ~seed);
 }
 
+/* ---- queues and time ---- */
+
+void
+lb_reader_set_queued(struct lb_reader *reader, enum lb_reader_queue queue, bool queued)
+{
+	struct lb_reader_list *list = &reader->setting->queues[queue];
+
+	if (queued && !reader->queued[queue])
+		TAILQ_INSERT_TAIL(list, reader, links[queue]);
+	else if (!queued && reader->queued[queue])
+		TAILQ_REMOVE(list, reader, links[queue]);
+	reader->queued[queue] = queued;
+}
+
+static void
+update_queues(struct lb_reader *reader)
+{
+	bool has_batch = reader->batch_count > 0, ended = reader->cursor.state == LB_CURSOR_ENDED;
+
+	lb_reader_set_queued(reader, LB_QUEUE_DELIVERABLE, has_batch || reader->cursor.state == LB_CURSOR_FAILED);
+	lb_reader_set_queued(reader, LB_QUEUE_UNFINISHED, has_batch || !ended);
+	lb_reader_set_queued(reader, LB_QUEUE_READING, has_batch || (!ended && !reader->cursor.closed));
+	lb_reader_set_queued(reader, LB_QUEUE_TROUBLED, lb_reader_trouble(reader) != NULL);
+}
+
+/*
+ * The caller's time counts toward no limit. The pause between two attempts counts as planned, so that a caller who is
+ * mostly away still reaches the limits.
+ */
+static void
+excuse_caller(struct lb_reader *reader, int64_t now_ns)
+{
+	int64_t away_ns = reader->setting->away_ns - reader->excused_ns;
+
+	reader->excused_ns += away_ns;
+	if (reader->connection != NULL)
+		reader->down_since_ns = MIN(reader->down_since_ns + away_ns, now_ns);
+	if (reader->asked != LB_ASK_NOTHING)
+		reader->cursor.sick_since_ns = MIN(reader->cursor.sick_since_ns + away_ns, now_ns);
+}
+
 /* ---- the connection ---- */
+
+static void
+return_buffer(struct lb_reader *reader, struct lb_buffer *buffer)
+{
+	lb_budget_return(&reader->setting->budget, &reader->spares, buffer);
+}
 
 /* Without a place in the epoll set nothing would be noticed: the connection is given up. */
 static void
@@ -50,6 +100,7 @@ lb_reader_close(struct lb_reader *reader)
 	reader->refusal.code = LB_OK;
 	lb_watch_end(&reader->watch);
 	lb_connection_free(connection);
+	return_buffer(reader, &reader->buffer);
 }
 
 void
@@ -58,9 +109,8 @@ lb_reader_free(struct lb_reader *reader)
 	lb_reader_close(reader);
 	lb_metadata_free(reader->metadata);
 	for (unsigned i = 0; i < reader->batch_count; i++)
-		free(reader->batches[i].block.memory);
-	for (unsigned i = 0; i < reader->spare_count; i++)
-		free(reader->spares[i].memory);
+		free(reader->batches[i].buffer.memory);
+	lb_budget_free_spares(&reader->spares);
 }
 
 /* What no other try would change. */
@@ -130,16 +180,22 @@ lb_reader_connect(struct lb_reader *reader, int64_t now_ns, struct lb_error *err
 }
 
 void
-lb_reader_process(struct lb_reader *reader)
+lb_reader_process(struct lb_reader *reader, int64_t now_ns)
 {
 	struct lb_source *source;
 
+	excuse_caller(reader, now_ns);
+	/* A closed partition stops the subscription only when no other one is left to read. */
+	reader->cursor.patient = !TAILQ_EMPTY(&reader->setting->queues[LB_QUEUE_READING]);
 	if (reader->connection == NULL)
 		return;
 	source = lb_connection_source(reader->connection);
 	if (!reader->ready && lb_source_wants(source).timeout_ms != 0)
 		return;
 	reader->ready = false;
+	/* Otherwise each idle connection would allocate a buffer of the usual size. */
+	if (reader->asked == LB_ASK_NOTHING)
+		lb_connection_give_buffer(reader->connection, malloc(HEADER_BYTES), HEADER_BYTES);
 	lb_source_process(source);
 	follow(reader);
 }
@@ -154,6 +210,7 @@ note_answer(struct lb_reader *reader, const struct lb_error *error)
 		return false;
 	reader->asked = LB_ASK_NOTHING;
 	if (error == NULL || error->code > 0) {
+		reader->buffer.memory = lb_connection_take_answer(reader->connection, NULL, 0, &reader->buffer.bytes);
 		reader->trouble.code = LB_OK;
 		return true;
 	}
@@ -172,17 +229,13 @@ note_service(struct lb_reader *reader)
 static void
 keep_batch(struct lb_reader *reader, const struct lb_batch *batch)
 {
-	struct lb_reader_batch *kept = &reader->batches[reader->batch_count++];
-	struct lb_reader_block spare = { NULL, 0 };
-
-	if (reader->spare_count > 0)
-		spare = reader->spares[--reader->spare_count];
-	kept->batch = *batch;
-	kept->block.memory = lb_connection_take_answer(reader->connection, spare.memory, spare.bytes, &kept->block.bytes);
-	if (kept->block.memory == NULL) {
-		reader->batch_count--;
+	if (reader->buffer.memory == NULL) {
 		lb_cursor_not_kept(&reader->cursor, batch);
+		return;
 	}
+	reader->batches[reader->batch_count++] = (struct lb_reader_batch){ *batch, reader->buffer };
+	reader->setting->budget.answered_bytes += reader->buffer.loan_bytes;
+	reader->buffer = (struct lb_buffer){ 0 };
 }
 
 static void
@@ -293,6 +346,41 @@ may_ask_now(const struct lb_reader *reader, int64_t now_ns)
 	    now_ns >= reader->cursor.not_before_ns;
 }
 
+/* The size of the buffer for the next answer. */
+static size_t
+plan_buffer(const struct lb_reader *reader)
+{
+	const struct lb_budget *budget = &reader->setting->budget;
+	size_t least = HEADER_BYTES + lb_cursor_least_bytes(&reader->cursor), most = HEADER_BYTES + (size_t)reader->cursor.max_bytes;
+	bool borrows = least > budget->share_bytes ||
+	    (!budget->stalled && HEADER_BYTES + lb_cursor_backlog_bytes(&reader->cursor) > budget->share_bytes);
+
+	if (question(reader) != LB_ASK_FETCH)
+		return HEADER_BYTES + (question(reader) == LB_ASK_METADATA ? reader->setting->metadata_bytes : 0);
+	return MAX(least, MIN(most, borrows ? budget->half_bytes / 2 : budget->share_bytes));
+}
+
+static bool
+lacks_memory(struct lb_reader *reader)
+{
+	const struct lb_budget *budget = &reader->setting->budget;
+	const struct lb_reader *first = TAILQ_FIRST(&reader->setting->queues[LB_QUEUE_BORROWING]);
+
+	reader->wanted_bytes = plan_buffer(reader);
+	return reader->wanted_bytes > budget->share_bytes &&
+	    ((first != NULL && first != reader) || !lb_budget_can_lend(budget, reader->wanted_bytes));
+}
+
+/* If the allocation fails, the connection tries its own and reports the failure. */
+static void
+provide_buffer(struct lb_reader *reader)
+{
+	reader->buffer = lb_budget_take(&reader->setting->budget, &reader->spares, reader->wanted_bytes);
+	reader->cursor.room_bytes = (int32_t)(reader->wanted_bytes - HEADER_BYTES);
+	lb_connection_give_buffer(reader->connection, reader->buffer.memory, reader->buffer.bytes);
+	reader->buffer.memory = NULL;
+}
+
 static enum lb_code
 submit_fetch(struct lb_reader *reader, struct lb_error *error)
 {
@@ -300,6 +388,8 @@ submit_fetch(struct lb_reader *reader, struct lb_error *error)
 	size_t bytes;
 
 	lb_cursor_fetch(&reader->cursor, &fetch);
+	if (reader->buffer.loan_bytes > 0)
+		fetch.max_wait_ms = fetch.min_bytes = 0;
 	bytes = lb_encode_fetch(reader->frame, sizeof(reader->frame), reader->cursor.fetch_version, 0, fetch.topic,
 	    fetch.partition, fetch.offset, fetch.max_bytes, fetch.max_wait_ms, fetch.min_bytes);
 	return lb_connection_submit_frame(reader->connection, LB_FRAME_QUESTION, reader->frame, bytes,
@@ -315,8 +405,7 @@ ask(struct lb_reader *reader, int64_t now_ns)
 	/* A late retry is the caller's delay. */
 	if (reader->cursor.sick.wait_ns > 0 && reader->asked_ns < reader->cursor.not_before_ns)
 		reader->cursor.sick_since_ns += now_ns - reader->cursor.not_before_ns;
-	if (reader->cursor.until_ms >= 0)
-		lb_cursor_set_clock(&reader->cursor, clock_wall_ms());
+	provide_buffer(reader);
 	reader->asked = question(reader);
 	reader->asked_ns = now_ns;
 	if (reader->asked == LB_ASK_FETCH)
@@ -335,21 +424,22 @@ ask(struct lb_reader *reader, int64_t now_ns)
 	follow(reader);
 }
 
-void
-lb_reader_work(struct lb_reader *reader, bool may_ask, int64_t now_ns)
+/* Returns false if the question must wait for a loan. The first connection waits with it, so a replay needs fewer at once. */
+static bool
+connect_and_ask(struct lb_reader *reader, int64_t now_ns)
 {
-	if (reader->connection != NULL && reader->refusal.code != LB_OK)
-		lose(reader, &reader->refusal, now_ns);
-	else if (reader->connection != NULL && lb_connection_failure(reader->connection) != NULL)
-		lose(reader, lb_connection_failure(reader->connection), now_ns);
-	if (reader->cursor.state == LB_CURSOR_ENDED)
-		lb_reader_close(reader);
-	if (!may_ask || question(reader) == LB_ASK_NOTHING)
-		return;
+	if (reader->opened_ns == 0 && lacks_memory(reader))
+		return false;
 	if (reader->connection == NULL && now_ns >= reader->backoff.due_ns)
 		lb_reader_connect(reader, now_ns, NULL);
-	if (reader->connection != NULL && may_ask_now(reader, now_ns))
-		ask(reader, now_ns);
+	if (reader->connection == NULL || !may_ask_now(reader, now_ns))
+		return true;
+	if (reader->cursor.until_ms >= 0)
+		lb_cursor_set_clock(&reader->cursor, clock_wall_ms());
+	if (lacks_memory(reader))
+		return false;
+	ask(reader, now_ns);
+	return true;
 }
 
 static int64_t
@@ -358,8 +448,9 @@ earlier(int64_t a, int64_t b)
 	return a < b ? a : b;
 }
 
-int64_t
-lb_reader_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns)
+/* When the reader has something to do although nothing happens; INT64_MAX = never. */
+static int64_t
+next_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns)
 {
 	int64_t due_ns = INT64_MAX;
 
@@ -380,14 +471,53 @@ lb_reader_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns)
 	return due_ns;
 }
 
-/* The pause between two attempts counts as planned, so that a caller who is mostly away still reaches the limits. */
 void
-lb_reader_excuse(struct lb_reader *reader, int64_t away_ns, int64_t now_ns)
+lb_reader_work(struct lb_reader *reader, bool may_ask, int64_t now_ns)
 {
-	if (reader->connection != NULL)
-		reader->down_since_ns = MIN(reader->down_since_ns + away_ns, now_ns);
-	if (reader->asked != LB_ASK_NOTHING)
-		reader->cursor.sick_since_ns = MIN(reader->cursor.sick_since_ns + away_ns, now_ns);
+	bool borrowing;
+
+	excuse_caller(reader, now_ns);
+	if (reader->asked == LB_ASK_NOTHING)
+		return_buffer(reader, &reader->buffer);
+	if (reader->connection != NULL && reader->refusal.code != LB_OK)
+		lose(reader, &reader->refusal, now_ns);
+	else if (reader->connection != NULL && lb_connection_failure(reader->connection) != NULL)
+		lose(reader, lb_connection_failure(reader->connection), now_ns);
+	if (reader->cursor.state == LB_CURSOR_ENDED) {
+		lb_reader_close(reader);
+		lb_budget_free_spares(&reader->spares);
+	}
+	borrowing = may_ask && question(reader) != LB_ASK_NOTHING && !connect_and_ask(reader, now_ns);
+	if (may_ask)
+		lb_reader_set_queued(reader, LB_QUEUE_BORROWING, borrowing);
+	lb_reader_set_queued(reader, LB_QUEUE_POSTPONED, !may_ask);
+	update_queues(reader);
+	lb_timers_set(&reader->setting->timers, &reader->timer, next_due_ns(reader, may_ask && !borrowing, now_ns));
+}
+
+int64_t
+lb_reader_borrowers_due_ns(const struct lb_reader_setting *setting)
+{
+	const struct lb_reader *first = TAILQ_FIRST(&setting->queues[LB_QUEUE_BORROWING]);
+
+	if (first == NULL)
+		return INT64_MAX;
+	return lb_budget_can_lend(&setting->budget, first->wanted_bytes) ? 0 : lb_budget_stall_ns(&setting->budget);
+}
+
+void
+lb_reader_serve_borrowers(struct lb_reader_setting *setting, int64_t now_ns)
+{
+	struct lb_reader *reader;
+	int64_t due_ns;
+
+	while ((due_ns = lb_reader_borrowers_due_ns(setting)) == 0)
+		lb_reader_work(TAILQ_FIRST(&setting->queues[LB_QUEUE_BORROWING]), true, now_ns);
+	if (now_ns < due_ns)
+		return;
+	setting->budget.stalled = true;
+	TAILQ_FOREACH(reader, &setting->queues[LB_QUEUE_BORROWING], links[LB_QUEUE_BORROWING])
+		lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
 }
 
 /* An open connection may stay without an answer for long, since the broker holds a FETCH. */
@@ -413,11 +543,11 @@ lb_reader_batch(const struct lb_reader *reader)
 	return reader->batch_count > 0 ? &reader->batches[0].batch : NULL;
 }
 
-/* A block is only allocated while there is no spare one, so there are never more than fit. */
 static void
-give_back(struct lb_reader *reader, const struct lb_reader_batch *batch)
+give_back(struct lb_reader *reader, struct lb_reader_batch *batch)
 {
-	reader->spares[reader->spare_count++] = batch->block;
+	reader->setting->budget.answered_bytes -= batch->buffer.loan_bytes;
+	return_buffer(reader, &batch->buffer);
 }
 
 void
@@ -428,6 +558,7 @@ lb_reader_handled(struct lb_reader *reader)
 	if (reader->batch_count > 0)
 		reader->batches[0] = reader->batches[1];
 	reader->replaced = false;
+	update_queues(reader);
 }
 
 /* A question that is out may be held by the broker for long, and holds up what is behind it: a new connection does not wait. */
@@ -436,6 +567,7 @@ lb_reader_seek(struct lb_reader *reader, int64_t offset, bool batch_out)
 {
 	unsigned stay = batch_out ? 1 : 0;
 
+	excuse_caller(reader, clock_now_ns());
 	while (reader->batch_count > stay)
 		give_back(reader, &reader->batches[--reader->batch_count]);
 	reader->replaced = batch_out;
@@ -445,6 +577,8 @@ lb_reader_seek(struct lb_reader *reader, int64_t offset, bool batch_out)
 	if (reader->cursor.state == LB_CURSOR_FAILED)
 		reader->down_since_ns = clock_now_ns();
 	lb_cursor_seek(&reader->cursor, offset);
+	update_queues(reader);
+	lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
 }
 
 /* Ahead of a gap that no batch has told yet: who keeps the position now, and begins there again, is told. */

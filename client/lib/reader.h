@@ -5,14 +5,30 @@
 #ifndef CLIENT_LIB_READER_H
 #define CLIENT_LIB_READER_H
 
+#include <sys/queue.h>
+
 #include "client/lib/backoff.h"
+#include "client/lib/budget.h"
 #include "client/lib/connection.h"
 #include "client/lib/cursor.h"
+#include "client/lib/timers.h"
 #include "client/lib/watch.h"
 
 enum {
 	LB_READER_BATCHES = 2,		/* one to be handled, one ahead */
 	LB_READER_FRAME_BYTES = 4 + 8 + 2 + LB_TOPIC_NAME_MAX + 4 + 8 + 4 + 8,
+};
+
+/* With these queues, the work of a turn depends on the readers that have something to do, not on all. */
+enum lb_reader_queue {
+	LB_QUEUE_DUE,		/* to be processed in the next turn */
+	LB_QUEUE_POSTPONED,	/* due when the subscription may ask again */
+	LB_QUEUE_BORROWING,	/* waiting for a loan of memory */
+	LB_QUEUE_DELIVERABLE,	/* with a batch or a failure for the application */
+	LB_QUEUE_UNFINISHED,	/* with a batch, or not at the end */
+	LB_QUEUE_READING,	/* the same, without those that wait for a closed partition */
+	LB_QUEUE_TROUBLED,	/* retrying after an error */
+	LB_QUEUES,
 };
 
 /* What the readers of a subscription have in common. */
@@ -21,17 +37,17 @@ struct lb_reader_setting {
 	const char *topic;
 	const struct lb_subscription_options *options;
 	int epoll_fd;		/* where each has the descriptor of its connection, with itself as data */
-};
-
-struct lb_reader_block {
-	void *memory;
-	size_t bytes;
+	struct lb_budget budget;
+	size_t metadata_bytes;	/* enough for the topic's METADATA */
+	struct lb_timers timers;
+	TAILQ_HEAD(lb_reader_list, lb_reader) queues[LB_QUEUES];
+	int64_t away_ns;	/* all the time that the caller kept the subscription from working */
 };
 
 /* A batch, and the block of memory that its records stand in. */
 struct lb_reader_batch {
 	struct lb_batch batch;
-	struct lb_reader_block block;
+	struct lb_buffer buffer;
 };
 
 /*
@@ -41,7 +57,11 @@ struct lb_reader_batch {
 enum lb_reader_look { LB_LOOK_NO, LB_LOOK_NOW, LB_LOOK_LATER };
 
 struct lb_reader {
-	const struct lb_reader_setting *setting;
+	struct lb_timer timer;		/* first: the one is cast to the other */
+	TAILQ_ENTRY(lb_reader) links[LB_QUEUES];
+	bool queued[LB_QUEUES];
+	int64_t excused_ns;		/* the part of setting->away_ns that it has accounted for */
+	struct lb_reader_setting *setting;
 	struct lb_cursor cursor;	/* its partition is -1 until the subscription has been placed */
 	struct lb_metadata *metadata;	/* with the topic in it: the subscription's to look at, and to free; NULL = none came */
 	bool first;
@@ -59,17 +79,18 @@ struct lb_reader {
 	/* the question that is out */
 	enum lb_question asked;
 	int64_t asked_ns;
+	struct lb_buffer buffer;	/* for its answer */
+	size_t wanted_bytes;		/* the loan that it waits for */
 	uint8_t frame[LB_READER_FRAME_BYTES];
 	struct lb_error refusal;	/* why the connection is given up; code LB_OK = it is not */
 	/* what has come */
 	struct lb_reader_batch batches[LB_READER_BATCHES];
 	unsigned batch_count;
 	bool replaced;			/* a seek has taken the place of batches[0]'s next offset */
-	struct lb_reader_block spares[LB_READER_BATCHES];	/* for answers to come */
-	unsigned spare_count;
+	struct lb_buffer spares;	/* its unused shares */
 };
 
-void lb_reader_init(struct lb_reader *reader, const struct lb_reader_setting *setting, int32_t partition, bool first);
+void lb_reader_init(struct lb_reader *reader, struct lb_reader_setting *setting, int32_t partition, bool first);
 /* Closes the connection. Batches stay until lb_reader_free. */
 void lb_reader_close(struct lb_reader *reader);
 void lb_reader_free(struct lb_reader *reader);
@@ -77,13 +98,14 @@ void lb_reader_free(struct lb_reader *reader);
 /* Opens the connection. LB_OK, or what makes the address wrong for good; else it is tried again. */
 enum lb_code lb_reader_connect(struct lb_reader *reader, int64_t now_ns, struct lb_error *error);
 /* Reads and writes, where that can be done without waiting. */
-void lb_reader_process(struct lb_reader *reader);
-/* What follows: gives up what was lost; opens and asks, if that is wanted. */
+void lb_reader_process(struct lb_reader *reader, int64_t now_ns);
+/* What follows: gives up what was lost; opens and asks, if that is wanted. Updates the timer and the queues. */
 void lb_reader_work(struct lb_reader *reader, bool may_ask, int64_t now_ns);
-/* When one of the two has something to do although nothing happens; INT64_MAX = never. */
-int64_t lb_reader_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns);
-/* The caller kept the subscription from working for away_ns: that time counts toward no limit. */
-void lb_reader_excuse(struct lb_reader *reader, int64_t away_ns, int64_t now_ns);
+/* Appends the reader to a queue, or removes it. Idempotent. */
+void lb_reader_set_queued(struct lb_reader *reader, enum lb_reader_queue queue, bool queued);
+/* Lets the readers that wait for a loan ask, as far as the budget allows; and when to call that next. */
+void lb_reader_serve_borrowers(struct lb_reader_setting *setting, int64_t now_ns);
+int64_t lb_reader_borrowers_due_ns(const struct lb_reader_setting *setting);
 /* The error that the reader is retrying after, or NULL. */
 const struct lb_error *lb_reader_trouble(const struct lb_reader *reader);
 

@@ -41,84 +41,77 @@ may_ask(const struct lb_subscription *subscription)
 	return !subscription->paused && !subscription->stopped;
 }
 
+static int64_t
+next_turn_ns(const struct lb_subscription *subscription)
+{
+	const struct lb_reader_setting *setting = &subscription->setting;
+	int64_t due_ns = lb_timers_due_ns(&setting->timers);
+
+	if (!TAILQ_EMPTY(&setting->queues[LB_QUEUE_DUE]) || (may_deliver(subscription) && lb_turns_any(subscription)))
+		return 0;
+	if (!may_ask(subscription))
+		return due_ns;
+	return TAILQ_EMPTY(&setting->queues[LB_QUEUE_POSTPONED]) ? MIN(due_ns, lb_reader_borrowers_due_ns(setting)) : 0;
+}
+
 static struct lb_wants
 wants(const struct lb_source *source)
 {
 	const struct lb_subscription *subscription = (const struct lb_subscription *)source;
 	struct lb_wants wanted = { .fd = subscription->setting.epoll_fd, .events = POLLIN, .timeout_ms = -1 };
-	int64_t now_ns = clock_now_ns(), due_ns = INT64_MAX;
+	int64_t due_ns = next_turn_ns(subscription);
 
-	if (may_deliver(subscription) && lb_turns_any(subscription)) {
-		wanted.timeout_ms = 0;
-		return wanted;
-	}
-	for (size_t i = 0; i < subscription->reader_count; i++) {
-		int64_t reader_due_ns = lb_reader_due_ns(subscription->readers[i], may_ask(subscription), now_ns);
-
-		if (reader_due_ns < due_ns)
-			due_ns = reader_due_ns;
-	}
 	if (due_ns < INT64_MAX)
-		wanted.timeout_ms = lb_wait_ms(due_ns, now_ns);
+		wanted.timeout_ms = lb_wait_ms(due_ns, clock_now_ns());
 	return wanted;
 }
 
 static void
-read_and_write(struct lb_subscription *subscription)
+collect_due_readers(struct lb_subscription *subscription, int64_t now_ns)
 {
+	struct lb_reader_setting *setting = &subscription->setting;
 	struct epoll_event events[EVENTS];
-	int count = epoll_wait(subscription->setting.epoll_fd, events, EVENTS, 0);
+	int count = epoll_wait(setting->epoll_fd, events, EVENTS, 0);
+	struct lb_reader *reader;
 
-	for (int i = 0; i < count; i++)
-		((struct lb_reader *)events[i].data.ptr)->ready = true;
-	for (size_t i = 0; i < subscription->reader_count; i++)
-		lb_reader_process(subscription->readers[i]);
-}
-
-static void
-work(struct lb_subscription *subscription)
-{
-	int64_t now_ns = clock_now_ns();
-
-	for (size_t i = 0; i < subscription->reader_count; i++)
-		lb_reader_work(subscription->readers[i], may_ask(subscription), now_ns);
-}
-
-/* A closed partition stops the subscription only when no other one is left to read. */
-static void
-set_patience(struct lb_subscription *subscription)
-{
-	bool reading = false;
-
-	for (size_t i = 0; i < subscription->reader_count && !reading; i++) {
-		const struct lb_reader *reader = subscription->readers[i];
-
-		reading = reader->batch_count > 0 || (!reader->cursor.closed && reader->cursor.state != LB_CURSOR_ENDED);
+	for (int i = 0; i < count; i++) {
+		reader = events[i].data.ptr;
+		reader->ready = true;
+		lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
 	}
-	for (size_t i = 0; i < subscription->reader_count; i++)
-		subscription->readers[i]->cursor.patient = reading;
-}
-
-static void
-excuse_caller(struct lb_subscription *subscription)
-{
-	int64_t now_ns = clock_now_ns();
-
-	for (size_t i = 0; i < subscription->reader_count; i++)
-		lb_reader_excuse(subscription->readers[i], now_ns - subscription->left_ns, now_ns);
+	while (lb_timers_due_ns(&setting->timers) <= now_ns) {
+		reader = (struct lb_reader *)setting->timers.slots[1];
+		lb_timers_set(&setting->timers, &reader->timer, INT64_MAX);
+		lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
+	}
+	if (may_ask(subscription))
+		TAILQ_FOREACH(reader, &setting->queues[LB_QUEUE_POSTPONED], links[LB_QUEUE_POSTPONED])
+			lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
 }
 
 /* All that does not wait. What was asked for first of all is METADATA: with it the partitions get their places. */
 static void
 turn(struct lb_subscription *subscription)
 {
-	set_patience(subscription);
-	read_and_write(subscription);
-	for (size_t i = 0; i < subscription->reader_count && !lb_source_gone(&subscription->source); i++)
-		if (subscription->readers[i]->metadata != NULL)
-			lb_placing_take(subscription, subscription->readers[i]);
-	if (!lb_source_gone(&subscription->source))
-		work(subscription);
+	struct lb_reader_list *due = &subscription->setting.queues[LB_QUEUE_DUE];
+	int64_t now_ns = clock_now_ns();
+	struct lb_reader *reader;
+
+	collect_due_readers(subscription, now_ns);
+	TAILQ_FOREACH(reader, due, links[LB_QUEUE_DUE]) {
+		lb_reader_process(reader, now_ns);
+		if (reader->metadata != NULL)
+			lb_placing_take(subscription, reader);
+		if (lb_source_gone(&subscription->source))
+			return;
+	}
+	now_ns = clock_now_ns();
+	while ((reader = TAILQ_FIRST(due)) != NULL) {
+		lb_reader_set_queued(reader, LB_QUEUE_DUE, false);
+		lb_reader_work(reader, may_ask(subscription), now_ns);
+	}
+	if (may_ask(subscription))
+		lb_reader_serve_borrowers(&subscription->setting, now_ns);
 }
 
 static void
@@ -133,7 +126,7 @@ process(struct lb_source *source)
 		if (lb_source_gone(source) || !may_deliver(subscription) || !lb_turns_deliver(subscription))
 			break;
 	}
-	excuse_caller(subscription);
+	lb_turns_resume(subscription);
 }
 
 static void
@@ -146,6 +139,8 @@ release(struct lb_source *source)
 		free(subscription->readers[i]);
 	}
 	free(subscription->readers);
+	free(subscription->setting.timers.slots);
+	lb_budget_free_spares(&subscription->setting.budget.spares);
 	if (subscription->setting.epoll_fd >= 0)
 		close(subscription->setting.epoll_fd);
 	free((void *)subscription->setting.address);
@@ -223,8 +218,10 @@ copy_options(struct lb_subscription *subscription, const char *address, const ch
 	subscription->options.max_bytes = clamp_bytes(options->max_bytes);
 	subscription->options.max_bytes_limit = clamp_bytes(options->max_bytes_limit);
 	subscription->options.min_bytes = clamp_bytes(options->min_bytes);
-	subscription->setting = (struct lb_reader_setting){ strdup(address), strdup(topic), &subscription->options,
-		epoll_create1(EPOLL_CLOEXEC) };
+	subscription->setting = (struct lb_reader_setting){ .address = strdup(address), .topic = strdup(topic),
+		.options = &subscription->options, .epoll_fd = epoll_create1(EPOLL_CLOEXEC), .budget.half_bytes = LB_BUDGET_DEFAULT_BYTES / 2 };
+	for (int queue = 0; queue < LB_QUEUES; queue++)
+		TAILQ_INIT(&subscription->setting.queues[queue]);
 	if (subscription->setting.address == NULL || subscription->setting.topic == NULL || subscription->setting.epoll_fd < 0)
 		return -1;
 	if (bytes == 0)
@@ -280,6 +277,7 @@ lb_subscription_open(struct lb_subscription **subscription, const char *address,
 		release(&new->source);
 		return code;
 	}
+	lb_reader_set_queued(new->readers[0], LB_QUEUE_DUE, true);
 	new->left_ns = clock_now_ns();
 	*subscription = new;
 	return LB_OK;
@@ -301,8 +299,12 @@ lb_subscription_free(struct lb_subscription *subscription)
 static struct lb_reader *
 find_reader(const struct lb_subscription *subscription, int32_t partition)
 {
-	for (size_t i = 0; subscription != NULL && subscription->placed && i < subscription->reader_count; i++)
-		if (subscription->readers[i]->cursor.partition == partition)
+	if (subscription == NULL || !subscription->placed || partition < 0)
+		return NULL;
+	if (subscription->options.partitions == NULL)
+		return (size_t)partition < subscription->reader_count ? subscription->readers[partition] : NULL;
+	for (size_t i = 0; i < subscription->reader_count; i++)
+		if (subscription->options.partitions[i] == partition)
 			return subscription->readers[i];
 	return NULL;
 }
@@ -368,6 +370,19 @@ lb_subscription_set_times(struct lb_subscription *subscription, int64_t since_ms
 }
 
 enum lb_code
+lb_subscription_set_memory(struct lb_subscription *subscription, size_t memory_bytes, struct lb_error *error)
+{
+	if (subscription == NULL)
+		return refuse_null(__func__, error);
+	if (subscription->placed || memory_bytes < LB_BUDGET_MIN_BYTES)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, -1, -1,
+		    "%s: call it directly after lb_subscription_open, with at least %d bytes", __func__, LB_BUDGET_MIN_BYTES);
+	subscription->setting.budget.half_bytes = memory_bytes / 2;
+	lb_budget_divide(&subscription->setting.budget, subscription->reader_count);
+	return LB_OK;
+}
+
+enum lb_code
 lb_subscription_expect(struct lb_subscription *subscription, int32_t partition, const struct lb_fingerprint *last,
     struct lb_error *error)
 {
@@ -385,8 +400,12 @@ lb_subscription_expect(struct lb_subscription *subscription, int32_t partition, 
 enum lb_code
 lb_subscription_waiting(const struct lb_subscription *subscription, size_t n, struct lb_error *error)
 {
-	for (size_t i = 0; subscription != NULL && i < subscription->reader_count; i++) {
-		const struct lb_error *trouble = lb_reader_trouble(subscription->readers[i]);
+	const struct lb_reader *reader;
+
+	if (subscription == NULL)
+		return LB_OK;
+	TAILQ_FOREACH(reader, &subscription->setting.queues[LB_QUEUE_TROUBLED], links[LB_QUEUE_TROUBLED]) {
+		const struct lb_error *trouble = lb_reader_trouble(reader);
 
 		if (trouble == NULL || n-- > 0)
 			continue;
@@ -447,7 +466,7 @@ lb_subscription_next(struct lb_subscription *subscription, int timeout_ms, const
 		    "lb_subscription_next: not allowed with a handler or inside a callback");
 	lb_source_enter(&subscription->source);
 	lb_turns_handled(subscription);
-	excuse_caller(subscription);
+	lb_turns_resume(subscription);
 	while ((code = take_next(subscription, batch, error)) == LB_TIMED_OUT && !subscription->stopped &&
 	    (left_ms = lb_wait_ms(deadline_ns, clock_now_ns())) > 0)
 		lb_wait_for(&subscription->source, left_ms);

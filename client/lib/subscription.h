@@ -13,13 +13,12 @@ struct lb_subscription {
 	struct lb_subscription_options options;
 	struct lb_reader_setting setting;
 	struct lb_reader **readers;	/* at least one, the first, which asks for METADATA */
-	size_t reader_count;
+	size_t reader_count, reader_capacity;
 	bool placed;			/* METADATA has said which partitions there are */
 	bool paused;
 	bool stopped;
 	struct lb_error error;		/* what it has stopped with: LB_ENDED = at the end */
 	int64_t left_ns;		/* when the application last got control */
-	size_t turn;			/* the reader that is looked at first */
 	struct lb_reader *out;		/* its first batch is with the application; NULL = none is */
 };
 
@@ -32,6 +31,8 @@ void lb_placing_take(struct lb_subscription *subscription, struct lb_reader *rea
 
 /* ---- turns.c ---- */
 
+/* The application had control since left_ns. Returns the time. */
+int64_t lb_turns_resume(struct lb_subscription *subscription);
 /* Is there something for the application: a batch, or a stop? */
 bool lb_turns_any(const struct lb_subscription *subscription);
 /* The next batch, which is out then; or NULL, and the subscription may have stopped. May call back, and be freed in it. */

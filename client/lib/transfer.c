@@ -194,16 +194,30 @@ lb_connection_take_answer(struct lb_connection *connection, void *spare, size_t 
 		free(spare);
 		spare = NULL;
 	}
-	if (spare == NULL) {
+	if (spare == NULL && rest > 0) {
 		spare_bytes = rest + TRANSFER_INPUT_FIRST_BYTES;
 		spare = malloc(spare_bytes);
 		if (spare == NULL)
 			return NULL;
 	}
-	memcpy(spare, input->bytes + behind, rest);
+	if (rest > 0)
+		memcpy(spare, input->bytes + behind, rest);
 	*taken_bytes = input->capacity;
-	*input = (struct connection_input){ .bytes = spare, .capacity = spare_bytes, .end = rest };
+	*input = (struct connection_input){ .bytes = spare, .capacity = spare != NULL ? spare_bytes : 0, .end = rest };
 	return taken;
+}
+
+void
+lb_connection_give_buffer(struct lb_connection *connection, void *memory, size_t bytes)
+{
+	struct connection_input *input = &connection->input;
+
+	if (memory == NULL || input->start < input->end) {
+		free(memory);
+		return;
+	}
+	free(input->bytes);
+	*input = (struct connection_input){ .bytes = memory, .capacity = bytes };
 }
 
 /* Room for an answer grows with what has come of it, never with what its length announces. */

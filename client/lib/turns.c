@@ -18,45 +18,26 @@ stop(struct lb_subscription *subscription, const struct lb_error *error)
 		subscription->options.stopped(subscription->options.context, error->code == LB_ENDED ? NULL : error);
 }
 
-static bool
-is_over(const struct lb_reader *reader)
+int64_t
+lb_turns_resume(struct lb_subscription *subscription)
 {
-	return reader->batch_count == 0 && reader->cursor.state == LB_CURSOR_ENDED;
-}
+	int64_t now_ns = clock_now_ns();
 
-static bool
-has_failed(const struct lb_reader *reader)
-{
-	return reader->batch_count == 0 && reader->cursor.state == LB_CURSOR_FAILED;
+	subscription->setting.away_ns += now_ns - subscription->left_ns;
+	subscription->left_ns = now_ns;
+	return now_ns;
 }
 
 static bool
 all_over(const struct lb_subscription *subscription)
 {
-	for (size_t i = 0; i < subscription->reader_count; i++)
-		if (!is_over(subscription->readers[i]))
-			return false;
-	return true;
-}
-
-/* Whose turn it is: the first, from the one behind the last on, that has a batch or has failed; NULL = none. */
-static struct lb_reader *
-next_in_turn(const struct lb_subscription *subscription, size_t *index)
-{
-	for (size_t i = 0; i < subscription->reader_count; i++) {
-		*index = (subscription->turn + i) % subscription->reader_count;
-		if (lb_reader_batch(subscription->readers[*index]) != NULL || has_failed(subscription->readers[*index]))
-			return subscription->readers[*index];
-	}
-	return NULL;
+	return subscription->placed && TAILQ_EMPTY(&subscription->setting.queues[LB_QUEUE_UNFINISHED]);
 }
 
 bool
 lb_turns_any(const struct lb_subscription *subscription)
 {
-	size_t index;
-
-	return next_in_turn(subscription, &index) != NULL || all_over(subscription);
+	return !TAILQ_EMPTY(&subscription->setting.queues[LB_QUEUE_DELIVERABLE]) || all_over(subscription);
 }
 
 const struct lb_batch *
@@ -64,10 +45,8 @@ lb_turns_take(struct lb_subscription *subscription)
 {
 	const char *topic = subscription->setting.topic;
 	struct lb_error error;
-	struct lb_reader *reader;
-	size_t index;
+	struct lb_reader *reader = TAILQ_FIRST(&subscription->setting.queues[LB_QUEUE_DELIVERABLE]);
 
-	reader = next_in_turn(subscription, &index);
 	if (reader == NULL) {
 		if (!all_over(subscription))
 			return NULL;
@@ -75,11 +54,13 @@ lb_turns_take(struct lb_subscription *subscription)
 		stop(subscription, &error);
 		return NULL;
 	}
-	if (has_failed(reader)) {
+	if (reader->batch_count == 0) {
 		stop(subscription, &reader->cursor.error);
 		return NULL;
 	}
-	subscription->turn = index + 1;
+	/* Its next batch comes after those of the others. */
+	lb_reader_set_queued(reader, LB_QUEUE_DELIVERABLE, false);
+	lb_reader_set_queued(reader, LB_QUEUE_DELIVERABLE, true);
 	subscription->out = reader;
 	lb_batch_rewind(lb_reader_batch(reader));
 	return lb_reader_batch(reader);
@@ -122,7 +103,9 @@ lb_turns_handled(struct lb_subscription *subscription)
 		return;
 	lb_reader_handled(reader);
 	subscription->out = NULL;
-	lb_reader_work(reader, !subscription->paused && !subscription->stopped, clock_now_ns());
+	lb_reader_work(reader, !subscription->paused && !subscription->stopped, lb_turns_resume(subscription));
+	if (!subscription->paused && !subscription->stopped)
+		lb_reader_serve_borrowers(&subscription->setting, subscription->left_ns);
 }
 
 bool

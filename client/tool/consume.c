@@ -479,6 +479,8 @@ run(struct consume *consume)
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
 		return tool_not_opened(consume->options, &error);
 	set_times(consume);
+	if (consume->options->memory_bytes > 0)
+		lb_subscription_set_memory(consume->subscription, consume->options->memory_bytes, NULL);
 	if (consume->options->exec == NULL)
 		put_bracket(consume, "[");
 	result = turn(consume);

@@ -315,6 +315,17 @@ set_exec(struct options *options, const char *value)
 }
 
 static const char *
+set_memory(struct options *options, const char *value)
+{
+	int64_t bytes;
+
+	if (units_parse_size(value, &bytes) != 0 || bytes < 64 * 1024 || (uint64_t)bytes > SIZE_MAX / 2)
+		return "must be a size of at least 64KiB, such as 16MiB";
+	options->memory_bytes = (size_t)bytes;
+	return NULL;
+}
+
+static const char *
 set_max_bytes(struct options *options, const char *value)
 {
 	int64_t bytes;
@@ -451,6 +462,7 @@ static const struct option option_table[] = {
 	{ "--checkpoint", "FILE", VERB_TOPICS, set_checkpoint, "show the positions saved in FILE, and the lag" },
 	{ "--exec", "COMMAND", VERB_READERS, set_exec, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
 	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, "bytes to ask for at a time [1MiB]" },
+	{ "--memory", "SIZE", VERB_READERS, set_memory, "for fetched records of all partitions [64MiB]" },
 	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap,
 	    "fail, earliest or latest: when the wanted offset is gone [fail]" },
 	{ "--framing", "FRAMING", VERB_PRODUCE | VERB_READERS, set_framing, "lines, nul, len32, jsonl or none [lines]" },
