@@ -99,6 +99,8 @@ static void
 parse_metadata(struct bytes_reader *r, struct codec_request *request)
 {
 	request->topic_count = bytes_take_i32(r);
+	if (request->topic_count == -1 && request->api_version >= 3)	/* asks for no topic */
+		return;
 	/* A name takes at least three bytes: its length and one character. */
 	if (request->topic_count < 0 || (size_t)request->topic_count > r->left / 3)
 		r->bad = true;

@@ -7,11 +7,13 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 
 enum {
 	REFRESH_NS = CLOCK_NS_PER_S,	/* between two requests for a topic with a partition that is not open */
+	REFRESH_PARTITION_NS = 20000,	/* the same with ack none, per partition: the answer grows with them */
 	GROUPS_MAX = 1024,	/* as many as a broker can have; if one tells of more, they share connections, which is no error */
 };
 
@@ -107,6 +109,15 @@ lb_groups_schedule(struct lb_partition *partition)
 	}
 }
 
+static int64_t
+next_refresh_ns(const struct lb_topic *topic)
+{
+	/* With ack none, no refusal reports that a partition has failed. */
+	if (topic->producer->options.ack == LB_ACK_NONE)
+		return clock_now_ns() + MIN((int64_t)topic->partition_count * REFRESH_PARTITION_NS, REFRESH_NS);
+	return topic->open_count < topic->partition_count ? clock_now_ns() + REFRESH_NS : INT64_MAX;
+}
+
 void
 lb_groups_take(struct lb_topic *topic, const struct lb_topic_metadata *metadata)
 {
@@ -118,7 +129,7 @@ lb_groups_take(struct lb_topic *topic, const struct lb_topic_metadata *metadata)
 		topic->partitions[i].status = lb_metadata_status(metadata, i);
 		topic->open_count += topic->partitions[i].status == LB_PARTITION_OPEN;
 	}
-	topic->refresh_ns = topic->open_count < topic->partition_count ? clock_now_ns() + REFRESH_NS : INT64_MAX;
+	topic->refresh_ns = next_refresh_ns(topic);
 	for (int32_t i = 0; i < topic->partition_count && i < metadata->partition_count; i++) {
 		int32_t group = metadata->partitions[i].group;
 		struct lb_link *link;

@@ -63,6 +63,7 @@ struct lb_link {
 	bool opened;			/* the broker has answered its first METADATA requests: PRODUCE may follow */
 	int asking;			/* METADATA requests that are outstanding on it */
 	struct lb_topic *ask_next;	/* the topic to ask for after those; NULL: none */
+	uint8_t confirmation[16];	/* the frame of a METADATA request for no topic */
 	bool silent;			/* the time of a bundle in flight has passed, and no answer has come since: nothing more is sent */
 	struct lb_watch watch;
 	int in_flight;			/* bundles that the connection has */

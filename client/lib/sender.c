@@ -13,6 +13,7 @@
 #include "client/lib/groups.h"
 #include "client/lib/link.h"
 #include "client/lib/outcome.h"
+#include "common/bytes.h"
 #include "common/clock.h"
 
 enum { BUNDLES_AT_ONCE = 64 };	/* between two checks whether the socket is full */
@@ -126,7 +127,7 @@ send_next(struct lb_link *link, int64_t now_ns)
 	    NULL) != LB_OK)
 		return false;
 	/* The answer to METADATA confirms the requests with ack none before it. */
-	if (kind == LB_FRAME_UNCONFIRMED || now_ns >= partition->topic->refresh_ns)
+	if (kind == LB_FRAME_UNCONFIRMED || (kind == LB_FRAME_PRODUCE && now_ns >= partition->topic->refresh_ns))
 		link->ask_next = partition->topic;
 	bundle->in_flight = true;
 	partition->in_flight++;
@@ -137,6 +138,34 @@ send_next(struct lb_link *link, int64_t now_ns)
 	return true;
 }
 
+/* The connection has already completed the requests before this one. */
+static void
+on_confirmation(void *context, const struct lb_answer *answer, const struct lb_error *error)
+{
+	struct lb_link *link = context;
+
+	(void)answer;
+	(void)error;
+	link->asking--;
+}
+
+/* Asks for no topic if the answer serves only as a confirmation. */
+static bool
+ask_metadata(struct lb_link *link, int64_t now_ns)
+{
+	size_t bytes = sizeof(link->confirmation);
+
+	if (now_ns >= link->ask_next->refresh_ns || lb_link_frame_kind(link) != LB_FRAME_UNCONFIRMED)
+		return lb_groups_ask(link, link->ask_next);
+	lb_encode_metadata(link->confirmation, bytes, 3, 0, NULL, 0);
+	bytes_put_i32(link->confirmation + bytes - sizeof(int32_t), -1);	/* topicCount */
+	if (lb_connection_submit_frame(link->connection, LB_FRAME_QUESTION, link->confirmation, bytes, INT_MAX, on_confirmation,
+	    link, NULL) != LB_OK)
+		return false;
+	link->asking++;
+	return true;
+}
+
 static bool
 send_some(struct lb_link *link, int64_t now_ns)
 {
@@ -144,7 +173,7 @@ send_some(struct lb_link *link, int64_t now_ns)
 
 	while (count < BUNDLES_AT_ONCE && !TAILQ_EMPTY(&link->ready) && lb_link_usable(link, now_ns) && send_next(link, now_ns))
 		count++;
-	if (link->ask_next != NULL && link->asking == 0 && lb_groups_ask(link, link->ask_next)) {
+	if (link->ask_next != NULL && link->asking == 0 && ask_metadata(link, now_ns)) {
 		link->ask_next = NULL;
 		count++;
 	}
