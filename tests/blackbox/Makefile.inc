@@ -2,7 +2,7 @@
 suites += \
 	%D%/test_supervisor %D%/test_tool %D%/test_retention_broker %D%/test_scenarios %D%/test_offline \
 	%D%/test_handover %D%/test_bugs %D%/test_protocol %D%/test_replace %D%/test_examples %D%/test_lib_subscription \
-	%D%/test_lib_follow %D%/test_lib_texts %D%/test_lib_producer %D%/test_lib_producer_broker \
+	%D%/test_lib_follow %D%/test_lib_texts %D%/test_lib_producer %D%/test_lib_producer_broker %D%/test_lib_growth \
 	%D%/test_lib_misfortune %D%/test_tool_broker %D%/test_operate %D%/test_processes %D%/test_quickfile \
 	%D%/test_limits %D%/test_campaigns %D%/test_cold %D%/test_conformance %D%/test_lib_broker %D%/test_closing \
 	%D%/test_lib_riding %D%/test_service %D%/test_starts %D%/test_attacks %D%/test_regressions %D%/test_visibility \
