@@ -13,6 +13,7 @@
 
 enum {
 	MEMORY_RETRY_MS = 10,	/* what could be sent and was not had no memory for its operation */
+	UNCONFIRMED_MANY = 256,	/* requests with ack none: the broker is behind */
 	LOCAL_ANSWER_MS = 10,	/* for all links of a turn together */
 };
 
@@ -110,12 +111,21 @@ lb_link_frame_kind(const struct lb_link *link)
 	return lb_connection_expects_closing(link->connection) ? LB_FRAME_UNCONFIRMED : LB_FRAME_UNANSWERED;
 }
 
-/* Requests with ack none never wait for a round trip: they wait only while the socket is full. */
+/* The socket would take thousands of tiny requests, and each costs the broker a write. */
+static bool
+should_grow_next(const struct lb_link *link)
+{
+	const struct lb_partition *next = TAILQ_FIRST(&link->ready);
+
+	return link->in_flight >= UNCONFIRMED_MANY && next != NULL && next->in_flight > 0 && next->unsent == next->growing;
+}
+
+/* The option in_flight does not limit requests with ack none. They wait only while the broker is behind. */
 static bool
 has_room(const struct lb_link *link)
 {
 	return link->in_flight < link->producer->options.in_flight ||
-	    (lb_link_frame_kind(link) == LB_FRAME_UNCONFIRMED && (link->watch.events & POLLOUT) == 0);
+	    (lb_link_frame_kind(link) == LB_FRAME_UNCONFIRMED && (link->watch.events & POLLOUT) == 0 && !should_grow_next(link));
 }
 
 bool

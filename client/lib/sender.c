@@ -16,8 +16,6 @@
 #include "common/bytes.h"
 #include "common/clock.h"
 
-enum { BUNDLES_AT_ONCE = 64 };	/* between two checks whether the socket is full */
-
 void
 lb_sender_close(struct lb_bundle *bundle)
 {
@@ -169,15 +167,15 @@ ask_metadata(struct lb_link *link, int64_t now_ns)
 static bool
 send_some(struct lb_link *link, int64_t now_ns)
 {
-	int count = 0;
+	bool any = false;
 
-	while (count < BUNDLES_AT_ONCE && !TAILQ_EMPTY(&link->ready) && lb_link_usable(link, now_ns) && send_next(link, now_ns))
-		count++;
+	while (!TAILQ_EMPTY(&link->ready) && lb_link_usable(link, now_ns) && send_next(link, now_ns))
+		any = true;
 	if (link->ask_next != NULL && link->asking == 0 && ask_metadata(link, now_ns)) {
 		link->ask_next = NULL;
-		count++;
+		any = true;
 	}
-	return count > 0;
+	return any;
 }
 
 void

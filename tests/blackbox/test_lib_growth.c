@@ -14,7 +14,7 @@ static void
 start_producer(const struct broker_config *config, enum lb_ack ack)
 {
 	struct lb_producer_options options = lb_producer_defaults();
-	char address[BROKER_PATH_BYTES + 8];
+	char address[32];
 
 	options.ack = ack;
 	options.linger_ms = 0;
@@ -22,7 +22,7 @@ start_producer(const struct broker_config *config, enum lb_ack ack)
 	options.memory_bytes = 100000;
 	options.delivery_timeout_ms = 1600 * 1000;
 	broker_start(&broker, config);
-	snprintf(address, sizeof(address), "unix:%s", broker.unix_path);
+	snprintf(address, sizeof(address), "127.0.0.1:%d", broker.port);
 	ck_assert_int_eq(lb_producer_open(&producer, address, &options, NULL), LB_OK);
 	ck_assert_int_eq(lb_topic_open(&topic, producer, "t", NULL), LB_OK);
 	ck_assert_int_eq(lb_topic_send_to(topic, 0, "x", 1, NULL, NULL, NULL), LB_OK);
@@ -66,6 +66,16 @@ START_TEST(a_waiting_batch_grows_for_a_sixteenth_of_the_timeout)
 	send_records(40, 1);
 	kill(broker.workers[0], SIGCONT);
 	close_and_expect_requests("produce", 2 + waits[_i].batches);
+}
+END_TEST
+
+START_TEST(batches_with_ack_none_grow_while_the_broker_is_behind)
+{
+	start_producer(&(struct broker_config){ 0 }, LB_ACK_NONE);
+	broker_freeze(broker.workers[0]);
+	send_records(400, 1);
+	kill(broker.workers[0], SIGCONT);
+	close_and_expect_requests("produce", 1 + 256 + 1);
 }
 END_TEST
 
@@ -116,6 +126,7 @@ main(void)
 	TCase *tcase = unit_add_case(suite, "growth", UNIT_TIMEOUT_S);
 
 	tcase_add_loop_test(tcase, a_waiting_batch_grows_for_a_sixteenth_of_the_timeout, 0, sizeof(waits) / sizeof(waits[0]));
+	tcase_add_test(tcase, batches_with_ack_none_grow_while_the_broker_is_behind);
 	tcase_add_test(tcase, small_batches_after_large_ones_reserve_limited_memory);
 	tcase_add_test(tcase, a_connection_asks_only_for_the_topics_of_its_group);
 	tcase_add_loop_test(tcase, a_confirmation_lists_the_partitions_only_when_that_is_due, 0, 2);
