@@ -36,6 +36,7 @@
 enum {
 	HEARTBEAT_S = 1,
 	STOP_LOOK_MS = 2,
+	IDLE_RETURN_SHARE = 20,	/* idle connections move slowly for the first 1/20 of drain_timeout */
 	SLOW_JOB_S = 2,
 	LATE_ANSWER_S = 1,	/* a stop always leaves this long to send the answers that waited for its flush */
 	DESCRIPTORS = 16384,	/* that the kernel's table has room for at once: in 128 KiB */
@@ -214,6 +215,14 @@ publish_slow_job(struct worker *worker)
 }
 
 static void
+return_idle(struct worker *worker)
+{
+	int64_t released_ns = worker->stop_deadline_ns - worker->drain_timeout_ns;
+
+	connections_return_idle(worker->connections, worker->now_ns - released_ns >= worker->drain_timeout_ns / IDLE_RETURN_SHARE);
+}
+
+static void
 on_heartbeat(evutil_socket_t fd, short what, void *argument)
 {
 	struct process *p = argument;
@@ -225,11 +234,12 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 		board_set(&p->worker.counters->heartbeat_ns, p->worker.now_ns);
 	board_set(&p->worker.counters->recovered_bytes, direct_bytes_read());
 	publish_slow_job(&p->worker);
-	step_all(&p->worker, JOB(OPEN));
 	retain_watch_clock(&p->worker);
+	if (p->worker.state == WORKER_RELEASED)
+		return_idle(&p->worker);
 	if (p->worker.stop_deadline_ns != 0)
 		return;
-	step_all(&p->worker, JOB(AGE_ROLL) | JOB(FLUSH) | JOB(IDLE_UPKEEP));
+	step_all(&p->worker, JOB(OPEN) | JOB(AGE_ROLL) | JOB(FLUSH) | JOB(IDLE_UPKEEP));
 	shortage_check(&p->worker);
 	location_check(&p->location, &p->worker);
 }

@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/channel.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "worker/loop/conn.h"
@@ -24,10 +25,18 @@ enum {
 	 * loop. So small answers stand behind little, however many clients replay a log. */
 	FLUSH_BYTES = 64 * 1024,
 	FLUSH_BULK_BYTES = 256 * 1024,
+	RETURNS_AT_ONCE = 16,		/* idle connections that can delay a busy one on its way to the replacement */
 	ROUNDS = 4,			/* of work in one turn */
 	REPORT_S = 10,
 	NAMED_MAX = 20,			/* connections that are cut, in the log */
 };
+
+/* The logs are released, and the connection has not begun its move to the replacement. */
+static bool
+is_left_behind(const struct conn *conn)
+{
+	return conn->set->returning && conn_is_idle(conn);
+}
 
 /* ---- Timers ---- */
 
@@ -119,6 +128,8 @@ on_timer(evutil_socket_t fd, short what, void *argument)
 		time_out(conn, "its frame was not complete within request_timeout");
 	else if (is_stalled(conn, now_ns))
 		time_out(conn, "the client read nothing within request_timeout");
+	else if (is_left_behind(conn))
+		client_schedule(&conn->client);
 	else if (is_idle_too_long(conn, now_ns))
 		end_idle(conn);
 	else if (conn->phase == DISCARDING && now_ns >= conn->discard_until_ns)
@@ -309,11 +320,44 @@ flush(struct conn *conn, size_t budget)
 	conn_account(conn);
 }
 
+/* ---- Returning to the supervisor ---- */
+
+/* A held request travels in front of what stands behind it. Without memory the connection ends here. */
+static void
+take_out_of_hold(struct conn *conn)
+{
+	uint8_t request[CODEC_FETCH_REQUEST_MAX_BYTES];
+	uint8_t *end = fetch_write_again(&conn->client.hold, request, &conn->client.held_until_ns);
+
+	conn->last_executed = conn->before_last_executed;
+	if (intake_put_back(conn, request, (size_t)(end - request)) != 0)
+		client_abort(&conn->client);
+}
+
+/* It goes to whoever takes this worker's place, as soon as what is owed on it has been sent; unless it was to go elsewhere. */
+static void
+send_back(struct conn *conn)
+{
+	if (conn_is_held(conn))
+		take_out_of_hold(conn);
+	/* While it waits for its answers to leave, nothing more of a half frame is read. */
+	if (client_owes(&conn->client) || !output_empty(&conn->client.output))
+		conn->frame_started_ns = 0;
+	if (conn->blocked != BLOCKED_MOVE)
+		conn->move_to = conn_worker(conn)->number;
+	client_take_from_later(&conn->client);
+	conn->blocked = BLOCKED_MOVE;
+	client_settle(&conn->client);
+	conn_schedule_flush(conn);
+}
+
 /* ---- Turns ---- */
 
 static void
 work(struct conn *conn)
 {
+	if (is_left_behind(conn))
+		send_back(conn);
 	client_settle(&conn->client);
 	if (conn_is_held(conn) && conn->edge)
 		intake_look_for_end(conn);
@@ -512,35 +556,6 @@ connections_free(struct connections *set)
 	free(set);
 }
 
-/* A held request travels in front of what stands behind it. Without memory the connection ends here. */
-static void
-take_out_of_hold(struct conn *conn)
-{
-	uint8_t request[CODEC_FETCH_REQUEST_MAX_BYTES];
-	uint8_t *end = fetch_write_again(&conn->client.hold, request, &conn->client.held_until_ns);
-
-	conn->last_executed = conn->before_last_executed;
-	if (intake_put_back(conn, request, (size_t)(end - request)) != 0)
-		client_abort(&conn->client);
-}
-
-/* It goes to whoever takes this worker's place, as soon as what is owed on it has been sent; unless it was to go elsewhere. */
-static void
-send_back(struct conn *conn)
-{
-	if (conn_is_held(conn))
-		take_out_of_hold(conn);
-	/* While it waits for its answers to leave, nothing more of a half frame is read. */
-	if (client_owes(&conn->client) || !output_empty(&conn->client.output))
-		conn->frame_started_ns = 0;
-	if (conn->blocked != BLOCKED_MOVE)
-		conn->move_to = conn_worker(conn)->number;
-	client_take_from_later(&conn->client);
-	conn->blocked = BLOCKED_MOVE;
-	client_settle(&conn->client);
-	conn_schedule_flush(conn);
-}
-
 static void
 refuse_connection(struct connections *set, int socket_fd, int spill_fd)
 {
@@ -593,8 +608,25 @@ connections_return(struct connections *set)
 
 	set->returning = true;
 	TAILQ_FOREACH(conn, &set->all, all)
-		if (conn->phase == SERVING && !conn->client.dead)
+		if (conn->phase == SERVING && !conn->client.dead && (conn->readable || !conn_is_idle(conn)))
 			send_back(conn);
+	connections_return_idle(set, false);
+}
+
+void
+connections_return_idle(struct connections *set, bool hurry)
+{
+	size_t moving = channel_queued(set->channel);
+	struct conn *conn;
+
+	TAILQ_FOREACH(conn, &set->all, all) {
+		if (!hurry && moving >= RETURNS_AT_ONCE)
+			break;
+		if (is_left_behind(conn)) {
+			send_back(conn);
+			moving++;
+		}
+	}
 }
 
 void

@@ -38,8 +38,12 @@ void connections_stop(struct connections *set);
 /*
  * The worker's logs are another's now: every connection goes back to the supervisor with what was read and not executed, held
  * requests included; at once, or when what is owed on it has been sent. So does whatever comes from now on.
+ * Idle connections stay until their next request or connections_return_idle, so that they do not delay the busy ones.
  */
 void connections_return(struct connections *set);
+
+/* Returns a few more idle connections, or with `hurry` all of them. */
+void connections_return_idle(struct connections *set, bool hurry);
 
 /* True if no connection owes an answer and the peers' kernels have acknowledged all answers. */
 bool connections_finished(struct connections *set);
