@@ -54,7 +54,7 @@ struct process {
 	struct channel *channel;
 	struct event channel_readable, channel_writable, channel_retry;
 	struct event jobs_readable, terminate, abort, heartbeat;
-	struct deadline flush, retain;
+	struct deadline alarms;
 	struct location location;
 	bool channel_broken;
 };
@@ -245,27 +245,15 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 }
 
 static void
-on_flush(evutil_socket_t fd, short what, void *argument)
+on_alarms(evutil_socket_t fd, short what, void *argument)
 {
 	struct process *p = argument;
 
 	(void)fd;
 	(void)what;
-	p->flush.armed_ns = 0;
+	p->alarms.armed_ns = 0;
 	p->worker.now_ns = clock_now_ns();
-	step_flush_timer(&p->worker);
-}
-
-static void
-on_retain(evutil_socket_t fd, short what, void *argument)
-{
-	struct process *p = argument;
-
-	(void)fd;
-	(void)what;
-	p->retain.armed_ns = 0;
-	p->worker.now_ns = clock_now_ns();
-	step_retention_timer(&p->worker);
+	step_alarms(&p->worker);
 }
 
 /* ---- The loop ---- */
@@ -364,8 +352,7 @@ run(struct process *p)
 		more = connections_turn(p->worker.connections);
 		more = advance_drain(p) || more;
 		flush_channel(p);
-		arm(&p->flush, p->worker.flush_deadline_ns);
-		arm(&p->retain, p->worker.retain_deadline_ns);
+		arm(&p->alarms, alarm_next_ns(&p->worker.alarms));
 	}
 }
 
@@ -384,7 +371,7 @@ logs_opened(void *context, int32_t opened, int32_t failed)
 		return;
 	inbox_say_serving(p->channel, opened, failed);
 	/* What the worker before this one has left unforced. */
-	step_flush_timer(&p->worker);
+	step_all(&p->worker, JOB(FLUSH));
 }
 
 static struct event_base *
@@ -415,8 +402,7 @@ assign_events(struct process *p)
 	evsignal_assign(&p->terminate, p->base, SIGTERM, on_terminate, p);
 	evsignal_assign(&p->abort, p->base, SIGABRT, on_abort, p);
 	event_assign(&p->heartbeat, p->base, -1, EV_PERSIST, on_heartbeat, p);
-	evtimer_assign(&p->flush.timer, p->base, on_flush, p);
-	evtimer_assign(&p->retain.timer, p->base, on_retain, p);
+	evtimer_assign(&p->alarms.timer, p->base, on_alarms, p);
 	if (event_add(&p->channel_readable, NULL) != 0 || event_add(&p->jobs_readable, NULL) != 0
 	    || event_add(&p->terminate, NULL) != 0 || event_add(&p->abort, NULL) != 0)
 		return -1;
@@ -458,8 +444,6 @@ set_up(struct process *p)
 	if (p->channel == NULL)
 		log_fatal(1, "no memory for the channel to the supervisor");
 	inbox_set_up(p->channel, worker);
-	worker->flush_deadline_ns = INT64_MAX;
-	worker->retain_deadline_ns = INT64_MAX;
 	worker->data_fd = MESSAGE_DATA_FD;
 	p->base = new_base();
 	worker->jobs = jobs_new();

@@ -20,7 +20,7 @@ suites += %D%/test_bench_verb
 suites += %D%/test_backup %D%/test_backup_repair %D%/test_backup_system %D%/test_restore
 EXTRA_DIST += %D%/backup_script.h
 
-suites += %D%/test_replace_idle
+suites += %D%/test_replace_idle %D%/test_retention_turns
 
 test_helpers += %D%/conformance %D%/fake_worker
 %C%_conformance_LDADD = liblogbroker.la

@@ -206,8 +206,7 @@ open_lane(enum log_visibility visibility, int64_t retention_bytes, int64_t segme
 	topic = (struct topic){ .log = { .record_format = RECORD_CRC32C, .segment_bytes = kit.settings.segment_bytes,
 		.visibility = visibility, .retention_bytes = retention_bytes, .retention_check_interval_ms = 1000 } };
 	worker = (struct worker){ .counters = &counters, .lanes = &lane, .lane_count = 1, .buffer_bytes = INT64_C(1) << 30,
-		.max_fetch_wait_ns = 60 * S, .now_ns = clock_now_ns(), .flush_deadline_ns = INT64_MAX,
-		.retain_deadline_ns = INT64_MAX };
+		.max_fetch_wait_ns = 60 * S, .now_ns = clock_now_ns() };
 	lane = (struct lane){ .worker = &worker, .topic = &topic, .log = kit.p, .slot = &slot, .name = "t-0" };
 	lane.visible_bytes = partition_visible_bytes(lane.log);
 	commit_init(&lane.commit, 0, 0, partition_log_end(lane.log));
@@ -425,7 +424,7 @@ act(uint32_t *random)
 	case 10:
 		worker.now_ns += S;
 		step_all(&worker, JOB(AGE_ROLL) | JOB(FLUSH) | JOB(IDLE_UPKEEP));
-		step_retention_timer(&worker);
+		step_all(&worker, JOB(RETIRE) | JOB(AGE_ROLL));
 		logkit_set_memory(unit_random(random) % 2 == 0 ? LOGKIT_WARM : LOGKIT_COLD);
 		break;
 	default:
@@ -638,19 +637,19 @@ START_TEST(a_roll_by_age_that_cannot_begin_is_tried_again)
 	produce(1, CODEC_ACK_WRITTEN);
 	run_all();
 	worker.now_ns = clock_now_ns() + 2 * S;
-	worker.retain_deadline_ns = INT64_MAX;
+	ck_assert_ptr_eq(alarm_take_due(&worker.alarms, worker.now_ns), &lane.alarm);
 	roll_error = ENOMEM;
 	produce(1, CODEC_ACK_WRITTEN);
 	step(&lane, JOB(AGE_ROLL));
 	ck_assert_int_eq(board_get(&counters.storage_errors[BOARD_ROLL]), 1);
 	ck_assert_uint_eq(waiting_count, 0);
-	ck_assert_int_eq(worker.retain_deadline_ns, worker.now_ns + S);
+	ck_assert_int_eq(alarm_next_ns(&worker.alarms), worker.now_ns + S);
 	run_all();
 	ck_assert_int_eq(refused, 0);
 	ck_assert_int_eq(produced, 2);
 	ck_assert_int_eq(partition_segments(lane.log), 1);
 	worker.now_ns += S;
-	step_retention_timer(&worker);
+	step_alarms(&worker);
 	run_all();
 	ck_assert_int_eq(partition_segments(lane.log), 2);
 }
@@ -874,7 +873,7 @@ START_TEST(a_closed_log_begins_nothing)
 	worker.now_ns = clock_now_ns() + 2 * S;
 	log = lane.log;
 	lane.log = NULL;
-	step_flush_timer(&worker);
+	step_all(&worker, JOB(FLUSH));
 	step_all(&worker, JOB(AGE_ROLL) | JOB(FLUSH) | JOB(IDLE_UPKEEP));
 	ck_assert(drain_force_all(&worker));
 	ck_assert_uint_eq(waiting_count, 0);
@@ -908,7 +907,7 @@ START_TEST(D03_what_nobody_waits_for_is_the_next_workers_to_force)
 	worker.state = WORKER_DRAINING;
 	produce(1, CODEC_ACK_WRITTEN);
 	step_woken(&worker);
-	step_flush_timer(&worker);
+	step_all(&worker, JOB(FLUSH));
 	ck_assert_uint_eq(waiting_count, 0);
 	produce(1, CODEC_ACK_FORCED);
 	step_woken(&worker);
@@ -1060,7 +1059,7 @@ START_TEST(D03_a_worker_that_leaves_removes_nothing)
 	run_all();
 	ck_assert_int_eq(partition_segments(lane.log), 3);
 	retain_opened(&lane);
-	step_retention_timer(&worker);
+	step_all(&worker, JOB(RETIRE) | JOB(AGE_ROLL));
 	ck_assert_uint_eq(waiting_count, 0);
 	ck_assert_int_eq(partition_log_start(lane.log), 0);
 	worker.state = WORKER_SERVING;

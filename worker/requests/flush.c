@@ -97,6 +97,6 @@ flush_start_due(struct lane *lane)
 		return;
 	if (commit_due(&lane->commit, lane->worker->now_ns))
 		flush_start(lane);
-	else if (commit_deadline_ns(&lane->commit) < lane->worker->flush_deadline_ns)
-		lane->worker->flush_deadline_ns = commit_deadline_ns(&lane->commit);
+	else
+		lane_wake_at(lane, commit_deadline_ns(&lane->commit));
 }

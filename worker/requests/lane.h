@@ -44,6 +44,7 @@ struct lane {
 	struct board_partition *slot;
 	unsigned woken_for;			/* jobs that the next step checks; 0 = not in worker->woken */
 	struct lane *next_woken;
+	struct alarm alarm;			/* see lane_wake_at */
 
 	/* Opening the log, see opening.h. */
 	bool opening;			/* a job is under way */
@@ -79,6 +80,7 @@ struct lane {
 	/* Retention. */
 	int64_t check_ns;		/* when it is looked for segments to remove */
 	int64_t remove_ns;		/* no file is removed before */
+	struct alarm retire_turn;	/* in worker->retire_queue */
 	struct job retire_job;
 	struct partition_retire *retire;	/* NULL: none is under way */
 	int64_t removed_segments, removed_bytes;	/* taken out of the log since that was last logged, */
@@ -125,6 +127,17 @@ lane_wake(struct lane *lane, unsigned jobs)
 		lane->worker->woken = lane;
 	}
 	lane->woken_for |= jobs;
+}
+
+/*
+ * Wakes the lane for its timed jobs at `due_ns` or earlier; each job then asks again for its own time. Ignores a past time:
+ * that work waits for the end of a running job.
+ */
+static inline void
+lane_wake_at(struct lane *lane, int64_t due_ns)
+{
+	if (due_ns > lane->worker->now_ns)
+		alarm_set(&lane->worker->alarms, &lane->alarm, due_ns);
 }
 
 /* Answers a PRODUCE that has left the lane's queues. */

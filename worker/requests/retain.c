@@ -23,13 +23,6 @@ keeps_all(const struct lane *lane)
 
 /* ---- Raising the log start ---- */
 
-void
-retain_expect(struct worker *worker, int64_t deadline_ns)
-{
-	if (deadline_ns > worker->now_ns && deadline_ns < worker->retain_deadline_ns)
-		worker->retain_deadline_ns = deadline_ns;
-}
-
 /* One line for all that was taken out of the log since the last one. */
 static void
 tell_removed(struct lane *lane)
@@ -37,7 +30,7 @@ tell_removed(struct lane *lane)
 	if (lane->removed_segments == 0)
 		return;
 	if (lane->removed_told_ns > lane->worker->now_ns) {
-		retain_expect(lane->worker, lane->removed_told_ns);
+		lane_wake_at(lane, lane->removed_told_ns);
 		return;
 	}
 	log_info("partition %s: retention removes %" PRId64 " segment%s with %" PRId64 " bytes: the log begins at offset %" PRId64
@@ -87,6 +80,7 @@ retire_done(struct job *job)
 	struct lane *lane = LANE_OF(job, retire_job);
 	struct worker *worker = lane->worker;
 	int64_t again_ns = worker->now_ns + LOOK_AGAIN_NS;
+	struct alarm *next;
 	bool force_failed;
 
 	worker->retiring--;
@@ -97,10 +91,9 @@ retire_done(struct job *job)
 		    force_failed ? "retention is suspended: check the disk, then restart the broker" : "retention will retry");
 	}
 	lane->retire = NULL;
-	lane_wake(lane, JOB(SWAP));
-	/* The next one's turn. */
-	worker->first_lane = (int32_t)(lane - worker->lanes) + 1;
-	worker->retain_deadline_ns = worker->now_ns;
+	lane_wake(lane, JOB(SWAP) | JOB(RETIRE));
+	while (worker->retiring < JOBS_AT_ONCE_MAX && (next = alarm_take_due(&worker->retire_queue, INT64_MAX)) != NULL)
+		retain_start_due(LANE_OF(next, retire_turn));
 }
 
 /* Begins a job when there is something to remove and a place for it. */
@@ -109,9 +102,12 @@ remove_files(struct lane *lane)
 {
 	struct worker *worker = lane->worker;
 
-	if (!rules_may_start(lane, JOB_RETIRE) || worker->retiring >= JOBS_AT_ONCE_MAX || lane->remove_ns > worker->now_ns ||
-	    !partition_retiring(lane->log))
+	if (!rules_may_start(lane, JOB_RETIRE) || lane->remove_ns > worker->now_ns || !partition_retiring(lane->log))
 		return;
+	if (worker->retiring >= JOBS_AT_ONCE_MAX) {
+		alarm_set(&worker->retire_queue, &lane->retire_turn, worker->now_ns);
+		return;
+	}
 	lane->retire = partition_retire_begin(lane->log);
 	if (lane->retire == NULL) {
 		lane->remove_ns = worker->now_ns + LOOK_AGAIN_NS;
@@ -132,12 +128,12 @@ retain_start_due(struct lane *lane)
 	if (!keeps_all(lane)) {
 		if (lane->check_ns <= lane->worker->now_ns)
 			check(lane);
-		retain_expect(lane->worker, lane->check_ns);
+		lane_wake_at(lane, lane->check_ns);
 		tell_removed(lane);
 	}
 	remove_files(lane);
 	if (partition_retiring(lane->log))
-		retain_expect(lane->worker, lane->remove_ns);
+		lane_wake_at(lane, lane->remove_ns);
 }
 
 void
@@ -153,7 +149,7 @@ retain_rolled(struct lane *lane)
 	if (keeps_all(lane) || lane->worker->state != WORKER_SERVING)
 		return;
 	check(lane);
-	remove_files(lane);
+	retain_start_due(lane);
 }
 
 /* ---- Steps of the wall clock ---- */

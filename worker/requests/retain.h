@@ -16,11 +16,8 @@ void retain_opened(struct lane *lane);
 /* Another segment has been sealed. */
 void retain_rolled(struct lane *lane);
 
-/* Raises the log start and starts removing files, if that is due. Sets the retention timer. The lane has a log. */
+/* Raises the log start and starts removing files, if that is due. Sets the lane's alarm. The lane has a log. */
 void retain_start_due(struct lane *lane);
-
-/* Makes the retention timer fire by `deadline_ns`. Ignores a past deadline: that work waits for the end of a running job. */
-void retain_expect(struct worker *worker, int64_t deadline_ns);
 
 /* Loads the steps of the wall clock (steps.h). Call it before any log is opened. Blocking. */
 void retain_load_clock(const struct worker *worker);

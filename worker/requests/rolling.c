@@ -104,5 +104,5 @@ rolling_start_due(struct lane *lane)
 {
 	if (rolling_due_ns(lane) <= lane->worker->now_ns && rules_may_start(lane, JOB_AGE_ROLL))
 		rolling_start(lane, false);
-	retain_expect(lane->worker, rolling_due_ns(lane));
+	lane_wake_at(lane, rolling_due_ns(lane));
 }

@@ -68,7 +68,7 @@ void
 step_all(struct worker *worker, unsigned jobs)
 {
 	for (int32_t i = 0; i < worker->lane_count; i++)
-		step(&worker->lanes[(worker->first_lane + i) % worker->lane_count], jobs);
+		step(&worker->lanes[i], jobs);
 }
 
 void
@@ -90,15 +90,10 @@ step_woken(struct worker *worker)
 }
 
 void
-step_flush_timer(struct worker *worker)
+step_alarms(struct worker *worker)
 {
-	worker->flush_deadline_ns = INT64_MAX;
-	step_all(worker, JOB(FLUSH));
-}
+	struct alarm *alarm;
 
-void
-step_retention_timer(struct worker *worker)
-{
-	worker->retain_deadline_ns = INT64_MAX;
-	step_all(worker, JOB(RETIRE) | JOB(AGE_ROLL));
+	while ((alarm = alarm_take_due(&worker->alarms, worker->now_ns)) != NULL)
+		step(LANE_OF(alarm, alarm), JOB(RETIRE) | JOB(AGE_ROLL) | JOB(FLUSH));
 }

@@ -13,8 +13,7 @@ void step_all(struct worker *worker, unsigned jobs);
 /* Steps every woken lane. Call it after each round of requests and after jobs_collect. */
 void step_woken(struct worker *worker);
 
-/* The worker's two timers. Each finds its next deadline. */
-void step_flush_timer(struct worker *worker);
-void step_retention_timer(struct worker *worker);
+/* Steps the lanes whose time from lane_wake_at is reached. */
+void step_alarms(struct worker *worker);
 
 #endif

@@ -19,6 +19,7 @@
 #include "common/log.h"
 #include "common/message.h"
 #include "common/topics.h"
+#include "worker/requests/alarm.h"
 #include "worker/requests/jobs.h"
 #include "worker/requests/journaling.h"
 #include "worker/recovery/journal_set.h"
@@ -80,9 +81,8 @@ struct worker {
 	size_t free_reply_count;
 	struct lane *woken;		/* see lane_wake */
 	struct log_limit foreign_limit;	/* unknown requests: a line a minute */
-	int64_t flush_deadline_ns;	/* when the next flush_interval ends; INT64_MAX = nothing unforced */
-	int64_t retain_deadline_ns;	/* when retention, or a roll by age, is due next; INT64_MAX = never */
-	int32_t first_lane;		/* the lane that is looked at first */
+	struct alarms alarms;		/* see lane_wake_at */
+	struct alarms retire_queue;	/* lanes that wait to remove files, by their time of arrival */
 	int32_t retiring;		/* jobs under way that remove files */
 };
 
