@@ -30,6 +30,7 @@
 #include "worker/requests/opening.h"
 #include "worker/requests/retain.h"
 #include "worker/requests/shortage.h"
+#include "worker/requests/stage.h"
 #include "worker/requests/step.h"
 #include "worker/requests/worker.h"
 
@@ -542,6 +543,7 @@ main(int argc, char **argv)
 	log_open("worker", LOG_INFO);
 	ignore_signals();
 	set_up(&process);
+	stage_prepare_heap();
 	run(&process);
 	log_info("stopped");
 	shut_down(&process);

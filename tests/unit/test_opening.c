@@ -32,6 +32,13 @@ static int (*below_open)(int dir_fd, const char *name, int flags, mode_t mode);
 
 /* ---- Fakes ---- */
 
+size_t
+jobs_outstanding(const struct jobs *jobs)
+{
+	(void)jobs;
+	return 0;
+}
+
 void
 jobs_submit(struct jobs *jobs, struct job *job)
 {

@@ -4,8 +4,10 @@
  * is said and refused when a job fails, or cannot begin.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
@@ -16,6 +18,7 @@
 #include "worker/requests/retain.h"
 #include "worker/requests/step.h"
 #include "worker/recovery/stop_marker.h"
+#include "worker/storage/scan.h"
 
 enum { PAYLOAD_BYTES = 100, RECORD_BYTES = 8 + PAYLOAD_BYTES, SEGMENT_BYTES = 20 * RECORD_BYTES, JOBS_MAX = 16 };
 
@@ -47,6 +50,7 @@ static enum codec_error last_refusal;
 static int roll_error;	/* errno: the next roll cannot begin */
 static bool no_memory;	/* for the next that is allocated */
 static bool no_reply;
+static bool threads_busy;	/* then every append runs in the loop */
 
 enum { CONNS = sizeof(conns) / sizeof(conns[0]), MIB = 1024 * 1024 };
 
@@ -129,6 +133,13 @@ client_resume_all(struct worker *of)
 	for (size_t i = 0; i < CONNS; i++)
 		if (conns[i].state == PUT_OFF)
 			conns[i].state = RESUMED;
+}
+
+size_t
+jobs_outstanding(const struct jobs *jobs)
+{
+	(void)jobs;
+	return threads_busy ? JOBS_THREADS_MAX : waiting_count + ran_count;
 }
 
 void
@@ -221,7 +232,7 @@ begin(void)
 	waiting_count = ran_count = 0;
 	produced = refused = outstanding = given_up = 0;
 	roll_error = 0;
-	no_memory = no_reply = false;
+	no_memory = no_reply = threads_busy = false;
 	logkit_begin(&kit, RECORD_CRC32C, SEGMENT_BYTES);
 	logkit_catch_lines();
 }
@@ -767,6 +778,142 @@ START_TEST(a_log_that_was_cut_refuses_from_then_on)
 }
 END_TEST
 
+/* ---- Appends on a thread ---- */
+
+enum { LARGE_COUNT = 10000 };
+
+/* Writes one record with `ack` and leaves the append of a large batch as the last waiting job. */
+static void
+begin_large_append(enum codec_ack ack)
+{
+	kit.settings.segment_bytes = 4 * MIB;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 3600 * 1000);
+	produce(1, ack);
+	turn();
+	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_uint_gt(waiting_count, 0);
+	ck_assert_ptr_eq(waiting[waiting_count - 1], &lane.append_job);
+}
+
+/* The first segment file holds exactly `count` valid records. */
+static void
+expect_records_in_file(int64_t count)
+{
+	char path[LOGKIT_PATH_BYTES];
+	struct scan scan;
+	int fd;
+
+	logkit_segment_path(&kit, 0, path);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	ck_assert_int_eq(segment_file_bytes(fd), count * RECORD_BYTES);
+	ck_assert_int_eq(scan_records(fd, RECORD_CRC32C, 0, count * RECORD_BYTES, NULL, &scan), 0);
+	ck_assert_int_eq(scan.records, count);
+	close(fd);
+}
+
+START_TEST(batches_gather_during_an_append_and_readers_wait_for_its_end)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	for (int i = 0; i < 5; i++)
+		produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	run_job(0);
+	turn();
+	ask(&conns[0], 1, 1);
+	ck_assert_int_eq(conns[0].state, HELD);
+	ck_assert_int_eq(produced, 1);
+	ck_assert(!drain_finished(&worker));
+	collect();
+	ck_assert_int_eq(conns[0].state, IDLE);
+	/* Two batches are being written, and three wait for the next segment. */
+	produce(1, CODEC_ACK_WRITTEN);
+	run_all();
+	ck_assert_int_eq(produced, 2 + 6 * LARGE_COUNT);
+	ck_assert_int_eq(worker.staged_bytes, 0);
+	expect_records_in_file(1 + 3 * LARGE_COUNT);
+}
+END_TEST
+
+START_TEST(a_failed_append_refuses_only_its_own_batches)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	produce(2, CODEC_ACK_WRITTEN);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
+	run_all();
+	ck_assert_int_eq(refused, 1);
+	expect_records_in_file(3);
+}
+END_TEST
+
+START_TEST(an_append_beside_a_failed_flush_is_cut_off_and_then_refused)
+{
+	begin_large_append(CODEC_ACK_FORCED);
+	produce(2, CODEC_ACK_WRITTEN);
+	fail_force(CALL_FDATASYNC);
+	run_job(0);
+	collect();
+	ck_assert_int_eq(refused, 1);
+	ck_assert(!rules_may_start(&lane, JOB_OPEN));
+	run_all();
+	ck_assert_int_eq(refused, 3);
+	expect_records_in_file(1);
+}
+END_TEST
+
+START_TEST(a_roll_by_age_waits_for_one_append_only)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	worker.now_ns += 7200 * S;
+	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_ptr_null(lane.roll);
+	run_job(0);
+	collect();
+	ck_assert_ptr_nonnull(lane.roll);
+	run_all();
+}
+END_TEST
+
+START_TEST(a_small_append_leaves_the_loop_during_write_back)
+{
+	begin_both();
+	run_job((size_t)_i);	/* the flush ends, or the upkeep */
+	collect();
+	produce(1, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_ptr_eq(waiting[waiting_count - 1], &lane.append_job);
+	run_all();
+	ck_assert_int_eq(produced, 2);
+}
+END_TEST
+
+START_TEST(a_medium_append_leaves_the_loop_only_beside_other_partitions)
+{
+	static const struct lane other;
+
+	kit.settings.segment_bytes = MIB;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	worker.last_appended = &other;
+	for (int i = 0; i < 2; i++) {
+		produce(LARGE_COUNT / 3, CODEC_ACK_WRITTEN);
+		turn();
+		ck_assert_uint_eq(waiting_count, i == 0);
+		run_all();
+	}
+}
+END_TEST
+
+START_TEST(write_back_starts_beside_an_append)
+{
+	open_with_much_unforced();
+	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_uint_eq(waiting_count, 2);
+	ck_assert(lane.upkeep_running);
+	run_all();
+}
+END_TEST
+
 /* ---- Staging ---- */
 
 /* So much is staged behind a roll; then producers wait until less is. */
@@ -774,6 +921,7 @@ START_TEST(producers_wait_behind_a_roll)
 {
 	int staged = 0;
 
+	threads_busy = true;
 	kit.settings.segment_bytes = 4 * MIB;
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 	/* These do not wait for the end of the turn, nor does the roll. */
@@ -802,6 +950,7 @@ END_TEST
 /* What is staged in the same turn is written first, when both are too much. */
 START_TEST(a_large_batch_makes_its_own_room)
 {
+	threads_busy = true;
 	kit.settings.segment_bytes = 64 * MIB;
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 	ck_assert(offer(1, MIB / 2, CODEC_ACK_WRITTEN));
@@ -843,6 +992,7 @@ START_TEST(what_cannot_be_staged_is_refused_at_once)
 	ck_assert(offer(1, record_max_payload(RECORD_CRC32C) + 1, CODEC_ACK_WRITTEN));
 	ck_assert_int_eq(last_refusal, CODEC_RECORD_TOO_LARGE);
 	ck_assert_int_eq(refused, 2);
+	run_all();
 	no_memory = true;
 	ck_assert(offer(1, MIB, CODEC_ACK_WRITTEN));
 	ck_assert_int_eq(last_refusal, CODEC_STORAGE_FAILURE);
@@ -1091,6 +1241,13 @@ main(void)
 	tcase_add_test(file, a_roll_that_fails_with_a_batch_takes_no_other_with_it);
 	tcase_add_loop_test(file, a_roll_by_age_that_fails_refuses_nobody, 0, 2);
 	tcase_add_test(file, a_log_that_was_cut_refuses_from_then_on);
+	tcase_add_test(file, batches_gather_during_an_append_and_readers_wait_for_its_end);
+	tcase_add_test(file, a_failed_append_refuses_only_its_own_batches);
+	tcase_add_test(file, an_append_beside_a_failed_flush_is_cut_off_and_then_refused);
+	tcase_add_test(file, a_roll_by_age_waits_for_one_append_only);
+	tcase_add_loop_test(file, a_small_append_leaves_the_loop_during_write_back, 0, 2);
+	tcase_add_test(file, a_medium_append_leaves_the_loop_only_beside_other_partitions);
+	tcase_add_test(file, write_back_starts_beside_an_append);
 	tcase_add_test(file, producers_wait_behind_a_roll);
 	tcase_add_test(file, a_large_batch_makes_its_own_room);
 	tcase_add_test(file, producers_wait_for_memory_that_others_use);

@@ -7,6 +7,12 @@
 #include "worker/requests/shortage.h"
 #include "worker/requests/stage.h"
 
+enum {
+	LONG_WRITE_BYTES = 256 * 1024,	/* delays other partitions by 0.1 ms or more */
+	LONG_WRITE_ALONE_BYTES = 1024 * 1024,	/* the limit while no other partition is written */
+	LONG_FLUSH_BYTES = 1024 * 1024,
+};
+
 static void
 count_produced(struct lane *lane, int64_t records, int64_t bytes)
 {
@@ -50,31 +56,98 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 	fetch_wake_visible(lane);
 }
 
-void
-append_staged(struct lane *lane)
+static void
+begin_append(struct lane *lane)
 {
-	int64_t room = partition_room(lane->log);
-	int64_t bytes = 0, records = 0;
-	size_t batches = 0;
-	int result, error;
+	struct segment_append *append = &lane->append;
+	size_t room = (size_t)partition_room(lane->log);
 
-	for (struct reply *r = lane->to_write.first; r != NULL; r = r->next) {
-		if (bytes + (int64_t)r->staged_bytes > room)
-			break;
-		bytes += (int64_t)r->staged_bytes;
-		records += r->record_count;
-		batches++;
+	*append = (struct segment_append){ 0 };
+	for (struct reply *r = lane->to_write.first; r != NULL && append->bytes + r->staged_bytes <= room; r = r->next) {
+		append->bytes += r->staged_bytes;
+		append->count += r->record_count;
+		lane->append_batches++;
 	}
-	worker_begin_disk_call(lane->worker);
-	result = partition_append(lane->log, lane->staged + lane->staged_head, (size_t)bytes, (int32_t)records);
-	error = errno;
+	append->records = stage_lend(lane, append->bytes);
+	partition_append_begin(lane->log, append);
+}
+
+static void
+finish_append(struct lane *lane)
+{
+	size_t batches = lane->append_batches;
+	bool failed_meanwhile = partition_failed(lane->log);
+	int error = partition_append_finish(lane->log, &lane->append) == 0 ? 0 : errno;
+
 	worker_end_disk_call(lane->worker);
-	if (result == 0) {
-		append_assign_offsets(lane, batches, records, bytes);
+	lane->append_batches = 0;
+	if (error == 0) {
+		append_assign_offsets(lane, batches, lane->append.count, (int64_t)lane->append.bytes);
+	} else if (failed_meanwhile) {
+		stage_refuse(lane, SIZE_MAX);
 	} else if (partition_failed(lane->log)) {
 		lane_count_error(lane, BOARD_WRITE);
 		flush_fail_partition(lane);
 	} else {
 		stage_refuse_write(lane, batches, error);
 	}
+	stage_take_back(lane);
+}
+
+static void
+run_append(struct job *job)
+{
+	segment_append_run(&LANE_OF(job, append_job)->append);
+}
+
+static void
+append_done(struct job *job)
+{
+	struct lane *lane = LANE_OF(job, append_job);
+
+	worker_begin_disk_call(lane->worker);	/* a failed append truncates the file */
+	finish_append(lane);
+	lane_wake(lane, JOBS_OF_WRITING);
+}
+
+/*
+ * A small write costs less than the two wake-ups of a job. But any write can block during write-back of its file: ext4 holds
+ * the lock of the file's block map while the allocator reads a bitmap from the busy disk.
+ */
+static bool
+may_take_long(const struct lane *lane)
+{
+	size_t long_bytes = lane->worker->last_appended == lane ? LONG_WRITE_ALONE_BYTES : LONG_WRITE_BYTES;
+
+	return lane->append.bytes >= long_bytes || (lane->upkeep_running && lane->upkeep.write_back_bytes > 0) ||
+	    (lane->commit.running && partition_unforced_bytes(lane->log) >= LONG_FLUSH_BYTES);
+}
+
+/*
+ * An upkeep could replace a mapping under the thread. An append must not queue behind the flushes of other partitions. And a
+ * roll by age needs a moment without a running append.
+ */
+static bool
+may_use_thread(const struct lane *lane)
+{
+	return lane->append.mapping == NULL && jobs_outstanding(lane->worker->jobs) < JOBS_THREADS_MAX &&
+	    partition_roll_due_ns(lane->log) > lane->worker->now_ns;
+}
+
+void
+append_staged(struct lane *lane)
+{
+	bool on_thread;
+
+	begin_append(lane);
+	on_thread = may_take_long(lane) && may_use_thread(lane);
+	lane->worker->last_appended = lane;
+	if (on_thread) {
+		lane->append_job = (struct job){ run_append, append_done, NULL };
+		jobs_submit(lane->worker->jobs, &lane->append_job);
+		return;
+	}
+	worker_begin_disk_call(lane->worker);
+	segment_append_run(&lane->append);
+	finish_append(lane);
 }

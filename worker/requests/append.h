@@ -4,7 +4,10 @@
 
 #include "worker/requests/lane.h"
 
-/* One write of as many staged batches as fit the active segment. If it fails, these batches are refused. */
+/*
+ * One write of as many staged batches as fit the active segment; the first one must fit. If it fails, these batches are refused.
+ * A write that may take long runs on a thread and ends in a later turn.
+ */
 void append_staged(struct lane *lane);
 
 /*

@@ -22,6 +22,7 @@
 #include "worker/storage/partition.h"
 #include "worker/storage/retention.h"
 #include "worker/storage/tail.h"
+#include "worker/storage/segment.h"
 #include "worker/requests/worker.h"
 
 struct reply_queue {
@@ -57,6 +58,11 @@ struct lane {
 	uint8_t *staged;		/* records as they stand on disk, whole batches */
 	size_t staged_head, staged_tail, staged_capacity;
 	struct reply_queue to_write;	/* a reply for each staged batch */
+	uint8_t *lent;			/* the buffer that the running append reads, or NULL; see stage_lend */
+	size_t lent_bytes;
+	struct job append_job;
+	struct segment_append append;
+	size_t append_batches;		/* the first ones of to_write; 0 = no append is running */
 
 	/* Barriers and rolls: one at a time. */
 	struct commit commit;

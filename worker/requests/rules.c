@@ -13,20 +13,21 @@ static const struct {
 	int states;
 	unsigned excluded_by;
 } rules[] = {
-	[JOB_APPEND]      = { ALWAYS,          JOB(ROLL) },
+	[JOB_APPEND]      = { ALWAYS,          JOB(ROLL) | JOB(APPEND) },
 	[JOB_FLUSH]       = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) },
 	[JOB_IDLE_FLUSH]  = { UNLESS_DRAINING, JOB(ROLL) | JOB(FLUSH) },
-	[JOB_ROLL]        = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) },
-	[JOB_AGE_ROLL]    = { WHILE_SERVING,   JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) },
+	[JOB_ROLL]        = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(APPEND) },
+	[JOB_AGE_ROLL]    = { WHILE_SERVING,   JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(APPEND) },
 	[JOB_UPKEEP]      = { ALWAYS,          JOB(ROLL) | JOB(UPKEEP) },
 	[JOB_IDLE_UPKEEP] = { UNLESS_DRAINING, JOB(ROLL) | JOB(UPKEEP) },
 	[JOB_RETIRE]      = { WHILE_SERVING,   JOB(RETIRE) },
 	[JOB_LOAD]        = { ALWAYS,          JOB(LOAD) },
 	[JOB_INDEX]       = { WHILE_SERVING,   JOB(LOAD) },
-	[JOB_OPEN]        = { WHILE_SERVING,   JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(RETIRE) | JOB(OPEN) },
-	[JOB_SWAP]        = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(RETIRE) | JOB(LOAD) },
+	[JOB_OPEN]        = { WHILE_SERVING,   JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(RETIRE) | JOB(OPEN) | JOB(APPEND) },
+	[JOB_SWAP]        = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(RETIRE) | JOB(LOAD) | JOB(APPEND) },
 	[JOB_PASS]        = { ALWAYS,          JOB(RETIRE) | JOB(OPEN) | JOB(INDEX) },
-	[JOB_RELEASE]     = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(RETIRE) | JOB(OPEN) | JOB(INDEX) },
+	[JOB_RELEASE]     = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(RETIRE) | JOB(OPEN) | JOB(INDEX) |
+	    JOB(APPEND) },
 };
 
 static unsigned
@@ -34,6 +35,7 @@ find_running(const struct lane *lane)
 {
 	return (lane->roll != NULL ? JOB(ROLL) : 0) |
 	    (lane->roll == NULL && lane->commit.running ? JOB(FLUSH) : 0) |
+	    (lane->append_batches > 0 ? JOB(APPEND) : 0) |
 	    (lane->upkeep_running ? JOB(UPKEEP) : 0) |
 	    (lane->retire != NULL ? JOB(RETIRE) : 0) |
 	    (lane->load != NULL ? JOB(LOAD) : 0) |

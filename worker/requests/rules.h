@@ -7,7 +7,7 @@
 struct lane;
 
 enum lane_job {
-	JOB_APPEND,	/* write staged batches; runs in the loop */
+	JOB_APPEND,	/* write staged batches */
 	JOB_FLUSH,
 	JOB_IDLE_FLUSH,	/* a flush that no producer waits for; runs as FLUSH */
 	JOB_ROLL,

@@ -31,7 +31,7 @@ static enum board_shortage
 examine_full_disk(struct lane *lane)
 {
 	struct room room = measure_room(lane->worker);
-	int64_t needed_bytes = (int64_t)(lane->staged_tail - lane->staged_head) + MARGIN_BYTES;
+	int64_t needed_bytes = (int64_t)(lane->staged_tail - lane->staged_head + lane->lent_bytes) + MARGIN_BYTES;
 	bool inodes = room.inodes >= 0 && room.inodes < FEW_INODES && room.bytes > needed_bytes;
 
 	board_set(&lane->slot->shortage_limit, inodes ? room.inodes : room.bytes + needed_bytes);

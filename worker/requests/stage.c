@@ -5,37 +5,88 @@
 
 #include "worker/requests/shortage.h"
 
-enum { STAGED_FIRST_BYTES = 64 * 1024 };
+enum {
+	STAGED_FIRST_BYTES = 1024,	/* thousands of partitions may each stage one record in a turn */
+	STAGED_LARGE_BYTES = 1024 * 1024,	/* a smaller buffer grows faster, because each step may copy it */
+};
+
+/*
+ * glibc shrinks the heap when it has twice as much free as the largest block ever freed. Two alternating buffers pass that limit
+ * again and again, and their page faults cost a sixth of the worker's time. mallopt would fix the limit, also for larger frames.
+ */
+void
+stage_prepare_heap(void)
+{
+	void *volatile block = malloc((size_t)3 * STAGED_LARGE_BYTES);
+
+	free(block);
+}
+
+static void
+free_unless_lent(struct lane *lane)
+{
+	if (lane->staged != lane->lent)
+		free(lane->staged);
+}
+
+/* Moves the batches that are not lent into a new buffer with room for `size` more bytes. */
+static int
+replace_buffer(struct lane *lane, size_t size)
+{
+	size_t capacity = lane->staged_capacity == 0 ? STAGED_FIRST_BYTES : lane->staged_capacity;
+	size_t kept = lane->staged_tail - lane->staged_head;
+	bool grows = lane->staged_head == 0;	/* then nothing of it is lent */
+	uint8_t *bytes;
+
+	while (capacity - kept < size)
+		capacity *= capacity < STAGED_LARGE_BYTES ? 4 : 2;
+	bytes = realloc(grows ? lane->staged : NULL, capacity);
+	if (bytes == NULL)
+		return -1;
+	if (!grows) {
+		memcpy(bytes, lane->staged + lane->staged_head, kept);
+		free_unless_lent(lane);
+	}
+	lane->staged = bytes;
+	lane->staged_capacity = capacity;
+	lane->staged_head = 0;
+	lane->staged_tail = kept;
+	return 0;
+}
 
 uint8_t *
 stage_reserve(struct lane *lane, size_t size)
 {
-	size_t capacity = lane->staged_capacity == 0 ? STAGED_FIRST_BYTES : lane->staged_capacity;
-	uint8_t *bytes;
-
-	if (lane->staged_head > 0 && lane->staged_capacity - lane->staged_tail < size) {
-		memmove(lane->staged, lane->staged + lane->staged_head, stage_bytes(lane));
-		lane->staged_tail -= lane->staged_head;
-		lane->staged_head = 0;
-	}
-	while (capacity - lane->staged_tail < size)
-		capacity *= 2;
-	if (capacity != lane->staged_capacity) {
-		bytes = realloc(lane->staged, capacity);
-		if (bytes == NULL)
-			return NULL;
-		lane->staged = bytes;
-		lane->staged_capacity = capacity;
-	}
+	if ((lane->staged == lane->lent || lane->staged_capacity - lane->staged_tail < size) && replace_buffer(lane, size) == -1)
+		return NULL;
 	return lane->staged + lane->staged_tail;
 }
 
 void
 stage_release(struct lane *lane)
 {
-	free(lane->staged);
+	if (lane->to_write.first != NULL)
+		return;
+	free_unless_lent(lane);
 	lane->staged = NULL;
 	lane->staged_head = lane->staged_tail = lane->staged_capacity = 0;
+}
+
+const uint8_t *
+stage_lend(struct lane *lane, size_t bytes)
+{
+	lane->lent = lane->staged;
+	lane->lent_bytes = bytes;
+	lane->staged_head += bytes;
+	return lane->staged + lane->staged_head - bytes;
+}
+
+void
+stage_take_back(struct lane *lane)
+{
+	if (lane->lent != lane->staged)
+		free(lane->lent);
+	lane->lent = NULL;
 }
 
 struct reply *
@@ -43,7 +94,10 @@ stage_pop(struct lane *lane)
 {
 	struct reply *reply = reply_queue_pop(&lane->to_write);
 
-	lane->staged_head += reply->staged_bytes;
+	if (lane->lent_bytes > 0)
+		lane->lent_bytes -= reply->staged_bytes;
+	else
+		lane->staged_head += reply->staged_bytes;
 	lane->worker->staged_bytes -= (int64_t)reply->staged_bytes;
 	return reply;
 }
@@ -51,6 +105,8 @@ stage_pop(struct lane *lane)
 void
 stage_refuse(struct lane *lane, size_t batches)
 {
+	if (lane->append_batches > 0)
+		return;
 	while (batches-- > 0 && lane->to_write.first != NULL)
 		lane_answer(lane, stage_pop(lane), CODEC_STORAGE_FAILURE);
 }

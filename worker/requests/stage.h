@@ -7,17 +7,31 @@
 static inline size_t
 stage_bytes(const struct lane *lane)
 {
-	return lane->staged_tail - lane->staged_head;
+	return lane->staged_tail - lane->staged_head + lane->lent_bytes;
 }
+
+/* Call once at the start: makes malloc reuse the memory of large stages. */
+void stage_prepare_heap(void);
 
 /* Returns room for `size` bytes at the tail, or NULL without memory. */
 uint8_t *stage_reserve(struct lane *lane, size_t size);
+/* Frees the buffer if no batch is staged. */
 void stage_release(struct lane *lane);
+
+/*
+ * Returns the first `bytes` staged bytes for an append. They stay in place until stage_take_back; batches that arrive
+ * meanwhile go into another buffer. The caller removes the lent batches before stage_take_back.
+ */
+const uint8_t *stage_lend(struct lane *lane, size_t bytes);
+void stage_take_back(struct lane *lane);
 
 /* Removes the first batch. The caller owns its reply. */
 struct reply *stage_pop(struct lane *lane);
 
-/* Answers the first `batches` batches (SIZE_MAX: all) with STORAGE_FAILURE. */
+/*
+ * Answers the first `batches` batches (SIZE_MAX: all) with STORAGE_FAILURE. Does nothing while an append runs: if the partition
+ * has failed, the end of that append removes its records from the file and then refuses all batches.
+ */
 void stage_refuse(struct lane *lane, size_t batches);
 /* Also publishes the shortage that the errno `error` means. */
 void stage_refuse_for_error(struct lane *lane, size_t batches, int error);

@@ -42,6 +42,13 @@ write_lane(struct lane *lane)
 	stage_release(lane);
 }
 
+/* Batches that gather during an append do not count: under a steady load, write-back would never start. */
+static bool
+has_waiting_batch(const struct lane *lane)
+{
+	return lane->to_write.first != NULL && lane->append_batches == 0;
+}
+
 /* A roll comes before a flush because it includes one. Upkeep yields to a waiting batch or roll, or it could starve them. */
 void
 step(struct lane *lane, unsigned jobs)
@@ -60,7 +67,7 @@ step(struct lane *lane, unsigned jobs)
 		rolling_start_due(lane);
 	if (jobs & JOB(FLUSH))
 		journaling_flush_due(lane);
-	if ((jobs & JOB(IDLE_UPKEEP)) && lane->to_write.first == NULL && rolling_due_ns(lane) > lane->worker->now_ns)
+	if ((jobs & JOB(IDLE_UPKEEP)) && !has_waiting_batch(lane) && rolling_due_ns(lane) > lane->worker->now_ns)
 		tending_start(lane, 0);
 }
 

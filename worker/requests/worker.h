@@ -70,6 +70,7 @@ struct worker {
 	int64_t buffered_bytes;		/* received parts of frames, and unsent answers */
 	int64_t staged_bytes;		/* appends on their way to the files, of all lanes */
 	int64_t stalled_at_bytes;	/* producers wait until less is staged; 0 = none waits */
+	const struct lane *last_appended;	/* the lane whose append began last */
 
 	enum worker_state state;
 	int64_t stop_deadline_ns;	/* when drain_timeout ends; 0 = neither stopping nor released */

@@ -33,9 +33,18 @@ grow(struct index *index)
 }
 
 int
+index_reserve(struct index *index, size_t marks)
+{
+	while (index->capacity - index->count < marks)
+		if (grow(index) == -1)
+			return -1;
+	return 0;
+}
+
+int
 index_add(struct index *index, int64_t offset, int64_t position)
 {
-	if (index->count == index->capacity && grow(index) == -1)
+	if (index_reserve(index, 1) == -1)
 		return -1;
 	index->marks[index->count++] = (struct index_mark){ .offset = offset, .position = position };
 	index->due_position = position + index->interval_bytes;

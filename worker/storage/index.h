@@ -29,6 +29,9 @@ struct index {
 void index_init(struct index *index, int64_t interval_bytes);
 void index_free(struct index *index);
 
+/* Makes room, so that adding the next `marks` marks allocates nothing. Returns 0, or -1 with errno ENOMEM. */
+int index_reserve(struct index *index, size_t marks);
+
 /* Adds a mark. Returns 0, or -1 with errno ENOMEM and the index as it was. */
 int index_add(struct index *index, int64_t offset, int64_t position);
 

@@ -280,9 +280,30 @@ append_failed(struct partition *p)
 }
 
 int
+partition_append_finish(struct partition *p, const struct segment_append *append)
+{
+	if (!p->failed && segment_append_finish(append) == 0) {
+		note_append(p, p->active->bytes == (int64_t)append->bytes);
+		times_note(&p->active->index.times, p->active->end - append->count, p->last_append_ms);
+		partition_extend_tail(p, append->records, append->bytes);
+		return 0;
+	}
+	append_failed(p);
+	partition_fail_if_cut(p);
+	errno = append->error != 0 ? append->error : EIO;
+	return -1;
+}
+
+void
+partition_append_begin(struct partition *p, struct segment_append *append)
+{
+	segment_append_begin(p->active, p->settings.mapped ? &p->ahead : NULL, append);
+}
+
+int
 partition_append(struct partition *p, const uint8_t *records, size_t bytes, int32_t count)
 {
-	int error;
+	struct segment_append append = { .records = records, .bytes = bytes, .count = count };
 
 	if (p->failed) {
 		errno = EIO;
@@ -292,17 +313,9 @@ partition_append(struct partition *p, const uint8_t *records, size_t bytes, int3
 		errno = EINVAL;
 		return -1;
 	}
-	if (segment_append(p->active, p->settings.mapped ? &p->ahead : NULL, records, bytes, count) == 0) {
-		note_append(p, p->active->bytes == (int64_t)bytes);
-		times_note(&p->active->index.times, p->active->end - count, p->last_append_ms);
-		partition_extend_tail(p, records, bytes);
-		return 0;
-	}
-	error = errno;
-	append_failed(p);
-	partition_fail_if_cut(p);
-	errno = error;
-	return -1;
+	partition_append_begin(p, &append);
+	segment_append_run(&append);
+	return partition_append_finish(p, &append);
 }
 
 /* ---- barrier ---- */

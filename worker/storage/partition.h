@@ -32,6 +32,7 @@
 
 struct partition;
 struct segment;
+struct segment_append;
 
 /* How the active segment was left. */
 struct stop_state {
@@ -109,6 +110,13 @@ int64_t partition_room(const struct partition *partition);
  * way; a barrier may.
  */
 int partition_append(struct partition *partition, const uint8_t *records, size_t bytes, int32_t count);
+
+/*
+ * The same as a job around segment_append_run, for records that fit a partition that has not failed. A flush may run beside it,
+ * and so may an upkeep unless the log is mapped. If one of them fails the partition, finish cuts the records off again.
+ */
+void partition_append_begin(struct partition *partition, struct segment_append *append);
+int partition_append_finish(struct partition *partition, const struct segment_append *append);
 
 /* A job is a value owned by the caller: begin and finish by the owner, run by any thread in between. */
 struct partition_barrier {

@@ -14,6 +14,8 @@
 
 enum {
 	LENGTH_BYTES = 4,
+	PREFETCH_BYTES = 2048,
+	CACHE_LINE_BYTES = 64,
 	WALK_WINDOW_BYTES = 256 * 1024,
 	LOCATE_WINDOW_BYTES = 8 * 1024,		/* an index interval by default, and then some */
 };
@@ -108,18 +110,23 @@ segment_open_file(int dir_fd, int64_t base, int flags)
 
 /* Notes the batch in the index as if it were written, and checks that it is what the caller says. */
 static int
-note_batch(struct segment *segment, const uint8_t *p, size_t bytes, int64_t count)
+note_batch(const struct segment *segment, struct index *index, const uint8_t *p, size_t bytes, int64_t count)
 {
 	int64_t position = segment->bytes;
 
 	for (int64_t i = 0; i < count; i++) {
 		size_t n = bytes < LENGTH_BYTES ? 0 : segment_record_bytes(segment->format, p);
 
+		/* Each length depends on the one before, and another processor may have the records in its cache. */
+		if (bytes > PREFETCH_BYTES + CACHE_LINE_BYTES) {
+			__builtin_prefetch(p + PREFETCH_BYTES);
+			__builtin_prefetch(p + PREFETCH_BYTES + CACHE_LINE_BYTES);
+		}
 		if (n == 0 || n > bytes) {
 			errno = EINVAL;
 			return -1;
 		}
-		if (index_note(&segment->index, segment->end + i, position) == -1)
+		if (index_note(index, segment->end + i, position) == -1)
 			return -1;
 		p += n;
 		bytes -= n;
@@ -140,20 +147,52 @@ write_batch(const struct segment *segment, const struct mapping *mapping, const 
 	return segment_write(segment->fd, records, bytes, segment->bytes);
 }
 
+void
+segment_append_begin(struct segment *segment, const struct mapping *mapping, struct segment_append *append)
+{
+	int64_t marks = (int64_t)append->bytes / segment->index.interval_bytes + 1;
+
+	append->error = index_reserve(&segment->index, (size_t)(marks < append->count ? marks : append->count)) == 0 ? 0 : ENOMEM;
+	append->segment = segment;
+	append->mapping = mapping;
+	append->index = segment->index;
+}
+
+void
+segment_append_run(struct segment_append *append)
+{
+	if (append->error != 0)
+		return;
+	if (note_batch(append->segment, &append->index, append->records, append->bytes, append->count) == -1
+	    || write_batch(append->segment, append->mapping, append->records, append->bytes) == -1)
+		append->error = errno;
+}
+
+int
+segment_append_finish(const struct segment_append *append)
+{
+	struct segment *segment = append->segment;
+
+	if (append->error != 0) {
+		errno = append->error;
+		return -1;
+	}
+	segment->index.count = append->index.count;
+	segment->index.due_position = append->index.due_position;
+	segment->end += append->count;
+	segment->bytes += (int64_t)append->bytes;
+	return 0;
+}
+
 int
 segment_append(struct segment *segment, const struct mapping *mapping, const uint8_t *records, size_t bytes,
     int64_t count)
 {
-	size_t marks = segment->index.count;
+	struct segment_append append = { .records = records, .bytes = bytes, .count = count };
 
-	if (note_batch(segment, records, bytes, count) == -1
-	    || write_batch(segment, mapping, records, bytes) == -1) {
-		index_cut(&segment->index, marks);
-		return -1;
-	}
-	segment->end += count;
-	segment->bytes += (int64_t)bytes;
-	return 0;
+	segment_append_begin(segment, mapping, &append);
+	segment_append_run(&append);
+	return segment_append_finish(&append);
 }
 
 /* Reads what is in memory of these bytes. Returns their number, or -1: EAGAIN, not even a length. */

@@ -79,6 +79,24 @@ int segment_append(struct segment *segment, const struct mapping *mapping, const
     int64_t count);
 
 /*
+ * The three steps of segment_append. The owner calls begin and finish; any thread may call run. Readers see no change before
+ * finish. One append at a time.
+ */
+struct segment_append {
+	const uint8_t *records;	/* the caller sets these three; the records are borrowed until finish */
+	size_t bytes;
+	int64_t count;
+	struct segment *segment;
+	const struct mapping *mapping;
+	struct index index;	/* shares the segment's array: new marks go into its reserved, unused part */
+	int error;		/* errno, 0 = written */
+};
+
+void segment_append_begin(struct segment *segment, const struct mapping *mapping, struct segment_append *append);
+void segment_append_run(struct segment_append *append);
+int segment_append_finish(const struct segment_append *append);
+
+/*
  * Walks over the lengths from where the segment ends so far up to the record `limit` or the end of the file, which has
  * `file_bytes`, and moves end, bytes and index. The descriptor may be one of direct_open's. Returns 0 when it came to one
  * of the two; or -1 with errno: EBADMSG where no record can stand (an impossible length, one that leads out of the
