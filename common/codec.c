@@ -44,20 +44,24 @@ take_topic_and_partition(struct bytes_reader *r, struct codec_request *request)
 		r->bad = true;
 }
 
-static void
-check_records(struct bytes_reader *r, struct codec_request *request)
+enum codec_error
+codec_check_records(struct codec_request *request)
 {
-	request->records = r->next;
-	request->records_bytes = r->left;
-	request->largest_payload = 0;
-	for (int32_t i = 0; i < request->record_count && !r->bad; i++) {
-		int32_t size = bytes_take_i32(r);
+	const uint8_t *next = request->records;
+	size_t left = request->records_bytes;
 
-		if (size < 1)
-			r->bad = true;
-		else if (bytes_take(r, (size_t)size) != NULL && size > request->largest_payload)
-			request->largest_payload = size;
+	request->largest_payload = 0;
+	for (int32_t i = 0; i < request->record_count; i++) {
+		size_t size = codec_payload_bytes(next, left);
+
+		if (size == 0)
+			return CODEC_CORRUPT_REQUEST;
+		if (size > (size_t)request->largest_payload)
+			request->largest_payload = (int32_t)size;
+		next += CODEC_LENGTH_BYTES + size;
+		left -= CODEC_LENGTH_BYTES + size;
 	}
+	return left == 0 ? CODEC_NONE : CODEC_CORRUPT_REQUEST;
 }
 
 static void
@@ -69,8 +73,8 @@ parse_produce(struct bytes_reader *r, struct codec_request *request)
 	if (request->ack < CODEC_ACK_NONE || request->ack > CODEC_ACK_FORCED ||
 	    request->record_count < 1 || (size_t)request->record_count > r->left / 5)
 		r->bad = true;
-	if (!r->bad)
-		check_records(r, request);
+	request->records_bytes = r->left;
+	request->records = bytes_take(r, r->left);
 }
 
 static void
@@ -123,7 +127,7 @@ is_silent(const uint8_t *body, size_t bytes)
 }
 
 enum codec_error
-codec_parse_request(const uint8_t *frame, size_t bytes, struct codec_request *request)
+codec_parse_fields(const uint8_t *frame, size_t bytes, struct codec_request *request)
 {
 	struct bytes_reader r = { frame, bytes, false };
 
@@ -150,6 +154,14 @@ codec_parse_request(const uint8_t *frame, size_t bytes, struct codec_request *re
 		parse_metadata(&r, request);
 	}
 	return r.bad || r.left > 0 ? CODEC_CORRUPT_REQUEST : CODEC_NONE;
+}
+
+enum codec_error
+codec_parse_request(const uint8_t *frame, size_t bytes, struct codec_request *request)
+{
+	enum codec_error error = codec_parse_fields(frame, bytes, request);
+
+	return error == CODEC_NONE ? codec_check_records(request) : error;
 }
 
 struct codec_name

@@ -47,6 +47,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/bytes.h"
+
 enum codec_api {
 	CODEC_PRODUCE = 1,
 	CODEC_FETCH = 2,
@@ -117,8 +119,8 @@ struct codec_request {
 
 	int8_t ack;			/* PRODUCE: enum codec_ack */
 	int32_t record_count;		/* PRODUCE */
-	int32_t largest_payload;	/* PRODUCE */
-	const uint8_t *records;		/* PRODUCE: record_count x ( int32 payloadSize | payload ), checked */
+	int32_t largest_payload;	/* PRODUCE: set by codec_check_records */
+	const uint8_t *records;		/* PRODUCE: record_count x ( int32 payloadSize | payload ) */
 	size_t records_bytes;		/* PRODUCE */
 
 	int64_t fetch_offset;		/* FETCH */
@@ -137,6 +139,22 @@ struct codec_request {
  * correlation_id and silent are right in every case, the rest only with CODEC_NONE. Views point into the frame.
  */
 enum codec_error codec_parse_request(const uint8_t *frame, size_t bytes, struct codec_request *request);
+
+/*
+ * The two halves of codec_parse_request. A caller that walks over the records of a PRODUCE anyway skips the second half and uses
+ * codec_payload_bytes. Other requests have no records and pass the check.
+ */
+enum codec_error codec_parse_fields(const uint8_t *frame, size_t bytes, struct codec_request *request);
+enum codec_error codec_check_records(struct codec_request *request);
+
+/* The payload size of the PRODUCE record at `record`, with `left` bytes to the end of the frame; 0 if the record is malformed. */
+static inline size_t
+codec_payload_bytes(const uint8_t *record, size_t left)
+{
+	if (left < CODEC_LENGTH_BYTES || bytes_get_u32(record) > left - CODEC_LENGTH_BYTES)
+		return 0;
+	return bytes_get_u32(record);
+}
 
 /* The next of the names of a METADATA request that codec_parse_request has accepted; at most topic_count calls. */
 struct codec_name codec_next_name(struct codec_request *request);

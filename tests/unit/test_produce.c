@@ -980,6 +980,29 @@ START_TEST(producers_wait_for_memory_that_others_use)
 }
 END_TEST
 
+/* Each row claims two records in 12 bytes. */
+static const char *const malformed[] = {
+	"\0\0\0\4abcd\0\0\0\0",		/* an empty record */
+	"\0\0\0\2ab\0\0\0\3cd",		/* one byte is missing */
+	"\0\0\0\2ab\0\0\0\1cd",		/* one byte is left over */
+	"\0\0\0\5abcde\0\0\1",		/* an incomplete size */
+	"\0\0\0\2ab\377\377\377\377cd",	/* a negative size */
+};
+
+START_TEST(a_malformed_batch_leaves_nothing_between_its_neighbours)
+{
+	struct codec_request request = { .record_count = 2, .records = (const uint8_t *)malformed[_i], .records_bytes = 12 };
+
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	produce(1, CODEC_ACK_WRITTEN);
+	ck_assert(produce_execute(&producer.client, &lane, &request));
+	ck_assert_int_eq(last_refusal, CODEC_CORRUPT_REQUEST);
+	produce(1, CODEC_ACK_WRITTEN);
+	run_all();
+	expect_records_in_file(2);
+}
+END_TEST
+
 START_TEST(what_cannot_be_staged_is_refused_at_once)
 {
 	struct partition *log;
@@ -1251,6 +1274,8 @@ main(void)
 	tcase_add_test(file, producers_wait_behind_a_roll);
 	tcase_add_test(file, a_large_batch_makes_its_own_room);
 	tcase_add_test(file, producers_wait_for_memory_that_others_use);
+	tcase_add_loop_test(file, a_malformed_batch_leaves_nothing_between_its_neighbours, 0,
+	    sizeof(malformed) / sizeof(malformed[0]));
 	tcase_add_test(file, what_cannot_be_staged_is_refused_at_once);
 	tcase_add_test(file, a_closed_log_begins_nothing);
 	tcase_add_loop_test(file, a_worker_that_goes_rolls_nothing_for_its_age, 0, 2);

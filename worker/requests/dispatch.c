@@ -110,11 +110,13 @@ execute_metadata(struct worker *worker, struct client *client, struct codec_requ
 }
 
 static enum dispatch_result
-execute_on_partition(struct worker *worker, struct client *client, const struct codec_request *request, int32_t *group)
+execute_on_partition(struct worker *worker, struct client *client, struct codec_request *request, int32_t *group)
 {
 	const struct topic *topic = find(worker, request->topic, request->partition);
 	struct lane *lane;
 
+	if (topic == NULL && codec_check_records(request) != CODEC_NONE)
+		return refuse(worker, client, request, CODEC_CORRUPT_REQUEST);
 	if (topic == NULL)
 		return refuse(worker, client, request, CODEC_UNKNOWN_TOPIC_OR_PARTITION);
 	*group = topics_group(&worker->topics, topic, request->partition);
@@ -131,7 +133,7 @@ enum dispatch_result
 dispatch_execute(struct worker *worker, struct client *client, const uint8_t *frame, size_t bytes, int32_t *group)
 {
 	struct codec_request request;
-	enum codec_error error = codec_parse_request(frame, bytes, &request);
+	enum codec_error error = codec_parse_fields(frame, bytes, &request);
 
 	if (error == CODEC_UNSUPPORTED_VERSION)
 		tell_unsupported(worker, &request);

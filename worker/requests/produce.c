@@ -1,8 +1,10 @@
 #include "worker/requests/produce.h"
 
 #include <errno.h>
+#include <string.h>
 
 #include "common/bytes.h"
+#include "common/crc32c.h"
 #include "common/record.h"
 #include "worker/requests/shortage.h"
 #include "worker/requests/stage.h"
@@ -16,13 +18,20 @@ enum {
 /* A record that fits a segment fits an answer. */
 _Static_assert((int)RECORD_MAX_BYTES == (int)CODEC_FETCH_PAYLOAD_MAX, "the largest record and the largest answer");
 
-static bool
-too_large(const struct lane *lane, const struct codec_request *request)
+static size_t
+find_max_payload(const struct lane *lane)
 {
-	int64_t header = (int64_t)record_header_bytes(lane_format(lane));
+	int64_t bytes = lane->topic->log.segment_bytes < RECORD_MAX_BYTES ? lane->topic->log.segment_bytes : RECORD_MAX_BYTES;
 
-	return request->largest_payload > record_max_payload(lane_format(lane)) ||
-	    request->largest_payload + header > lane->topic->log.segment_bytes;
+	return (size_t)bytes - record_header_bytes(lane_format(lane));
+}
+
+static enum codec_error
+check_batch(const struct lane *lane, struct codec_request request)
+{
+	if (codec_check_records(&request) != CODEC_NONE)
+		return CODEC_CORRUPT_REQUEST;
+	return (size_t)request.largest_payload > find_max_payload(lane) ? CODEC_RECORD_TOO_LARGE : CODEC_NONE;
 }
 
 static size_t
@@ -33,18 +42,48 @@ encoded_bytes(const struct lane *lane, const struct codec_request *request)
 	return payload + (size_t)request->record_count * record_header_bytes(lane_format(lane));
 }
 
-/* Header, sum and payload of each record, as they will stand in the file: the one copy that an append makes. */
-static void
-encode(uint8_t *to, enum record_format format, const struct codec_request *request)
+/* Checks, copies and checksums the records in one walk. */
+static bool
+encode_with_sums(uint8_t *to, const struct codec_request *request, size_t max_payload)
 {
-	const uint8_t *from = request->records;
+	const uint8_t *from = request->records, *end = from + request->records_bytes;
 
-	for (int32_t i = 0; i < request->record_count; i++) {
-		size_t size = bytes_get_u32(from);
+	for (int32_t left = request->record_count; left > 0; left--) {
+		size_t size = codec_payload_bytes(from, (size_t)(end - from));
+		const uint8_t *payload;
 
-		to = record_put(to, format, from + 4, size);
-		from += 4 + size;
+		if (size == 0 || size > max_payload)
+			return false;
+		payload = from + CODEC_LENGTH_BYTES;
+		memcpy(to, from, CODEC_LENGTH_BYTES);
+		bytes_put_u32(to + CODEC_LENGTH_BYTES, crc32c_copy(to + RECORD_HEADER_MAX_BYTES, payload, size));
+		to += RECORD_HEADER_MAX_BYTES + size;
+		from = payload + size;
 	}
+	return from == end;
+}
+
+/* Returns false if a record is malformed or too large. Writes at most encoded_bytes() in either case. */
+static bool
+encode_batch(uint8_t *to, const struct lane *lane, const struct codec_request *request)
+{
+	if (lane_format(lane) == RECORD_CRC32C)
+		return encode_with_sums(to, request, find_max_payload(lane));
+	/* Plain records are the same in the frame and in the file. */
+	memcpy(to, request->records, request->records_bytes);
+	return check_batch(lane, *request) == CODEC_NONE;
+}
+
+/* Answers a batch that was not staged. A fault of the request takes precedence over one of the broker. */
+static void
+refuse_batch(struct lane *lane, struct reply *reply, const struct codec_request *request)
+{
+	enum codec_error error = check_batch(lane, *request);
+
+	if (error == CODEC_NONE && lane->log != NULL)
+		shortage_note(lane, ENOMEM);
+	stage_release(lane);
+	client_answer(lane->worker, reply, error == CODEC_NONE ? CODEC_STORAGE_FAILURE : error);
 }
 
 /*
@@ -69,27 +108,23 @@ bool
 produce_execute(struct client *client, struct lane *lane, const struct codec_request *request)
 {
 	size_t bytes = encoded_bytes(lane, request);
-	bool refused = too_large(lane, request);
 	struct reply *reply;
 	uint8_t *to = NULL;
 
-	if (!refused && lane->log != NULL) {
+	if (lane->log != NULL) {
 		if (!room_to_stage(lane, bytes))
 			return false;
 		to = stage_reserve(lane, bytes);
-		if (to == NULL)
-			shortage_note(lane, ENOMEM);
 	}
 	reply = client_add_reply(client, request, BOARD_PRODUCE);
 	if (reply == NULL) {
 		client_abort(client);
 		return true;
 	}
-	if (to == NULL) {
-		client_answer(lane->worker, reply, refused ? CODEC_RECORD_TOO_LARGE : CODEC_STORAGE_FAILURE);
+	if (to == NULL || !encode_batch(to, lane, request)) {
+		refuse_batch(lane, reply, request);
 		return true;
 	}
-	encode(to, lane_format(lane), request);
 	lane->staged_tail += bytes;
 	lane->worker->staged_bytes += (int64_t)bytes;
 	reply->staged_bytes = bytes;
