@@ -478,6 +478,19 @@ START_TEST(B03_in_any_order)
 }
 END_TEST
 
+START_TEST(a_woken_reader_finds_the_last_append_without_reading_the_file)
+{
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	produce(2, CODEC_ACK_WRITTEN);
+	turn();
+	ask(&conns[0], 2, 1);
+	logkit_set_memory(LOGKIT_COLD);
+	produce(1, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_int_eq(conns[0].state, IDLE);
+}
+END_TEST
+
 /* ---- Failures ---- */
 
 /* Somebody has produced, and a job is under way. */
@@ -1252,6 +1265,7 @@ main(void)
 	tcase_set_timeout(file, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(file, begin, end);
 	tcase_add_loop_test(file, B03_in_any_order, 0, (8 + unit_sample() - 1) / unit_sample());
+	tcase_add_test(file, a_woken_reader_finds_the_last_append_without_reading_the_file);
 	tcase_add_test(file, a_barrier_that_fails_beside_an_upkeep_is_told_once);
 	tcase_add_test(file, an_upkeep_that_fails_beside_a_barrier_is_told_once);
 	tcase_add_test(file, bug_A9_a_batch_waits_until_what_was_refused_is_cut_off_durably);

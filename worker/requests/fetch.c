@@ -12,7 +12,7 @@ struct outcome {
 };
 
 static struct outcome
-look(struct lane *lane, int64_t offset)
+look(struct lane *lane, int64_t offset, bool awaited)
 {
 	struct outcome o = { .error = CODEC_NONE };
 
@@ -24,7 +24,7 @@ look(struct lane *lane, int64_t offset)
 		o.error = CODEC_OFFSET_OUT_OF_RANGE;
 		return o;
 	}
-	switch (partition_find(lane->log, offset, &o.place)) {
+	switch (awaited ? partition_find_awaited(lane->log, offset, &o.place) : partition_find(lane->log, offset, &o.place)) {
 	case PARTITION_FOUND:
 		break;
 	case PARTITION_COLD:
@@ -154,7 +154,7 @@ load(struct lane *lane, int64_t offset)
 bool
 fetch_execute(struct client *client, struct lane *lane, const struct codec_request *request)
 {
-	struct outcome o = look(lane, request->fetch_offset);
+	struct outcome o = look(lane, request->fetch_offset, false);
 	bool may_wait = request->max_wait_ms > 0 && !client->ending && !worker_stopping(lane->worker);
 
 	if (client->held_until_ns != 0 && client->held_until_ns <= clock_now_ns())
@@ -194,7 +194,7 @@ static void
 answer(struct hold *h, struct lane *lane, enum board_wakeup cause)
 {
 	struct worker *worker = lane->worker;
-	struct outcome o = look(lane, h->offset);
+	struct outcome o = look(lane, h->offset, true);
 
 	if (o.cold && cause != BOARD_WAKEUP_STOP) {
 		o.error = load(lane, h->offset);

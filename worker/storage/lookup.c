@@ -154,6 +154,18 @@ partition_find(struct partition *p, int64_t offset, struct partition_place *plac
 	return find_in(p, sealed->segment, sealed->segment->bytes, sealed->bytes_before, offset, &sealed->reported, place);
 }
 
+enum partition_found
+partition_find_awaited(struct partition *p, int64_t offset, struct partition_place *place)
+{
+	struct index_mark at = p->active->appended;
+	int64_t bytes = partition_visible_position(p) - at.position;
+
+	if (offset != at.offset || at.position == 0 || bytes <= 0)
+		return partition_find(p, offset, place);
+	*place = (struct partition_place){ p->active, at.position, bytes, bytes };
+	return PARTITION_FOUND;
+}
+
 void
 partition_slice(const struct partition_place *place, int64_t max_bytes, struct slice *slice)
 {

@@ -222,6 +222,8 @@ enum partition_found {
  * no bytes behind it (in a failed partition everything from the durable end on is broken).
  */
 enum partition_found partition_find(struct partition *partition, int64_t offset, struct partition_place *place);
+/* The same for a reader that has waited for `offset`. It usually begins the last append; then the file is not read. */
+enum partition_found partition_find_awaited(struct partition *partition, int64_t offset, struct partition_place *place);
 
 /* The first at most `max_bytes` bytes from that place, within its segment, with a reference of their own. */
 void partition_slice(const struct partition_place *place, int64_t max_bytes, struct slice *slice);

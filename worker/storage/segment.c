@@ -179,6 +179,7 @@ segment_append_finish(const struct segment_append *append)
 	}
 	segment->index.count = append->index.count;
 	segment->index.due_position = append->index.due_position;
+	segment->appended = (struct index_mark){ .offset = segment->end, .position = segment->bytes };
 	segment->end += append->count;
 	segment->bytes += (int64_t)append->bytes;
 	return 0;

@@ -31,6 +31,7 @@ struct segment {
 	int64_t bytes;		/* position behind that record */
 	int64_t cut_position;	/* what stands behind may be cut and written anew, so it is not sent any more */
 	struct index index;
+	struct index_mark appended;	/* where the last append began; zeroed before the first */
 	struct residency residency;	/* for the owner's questions alone */
 	struct segment *next;	/* in a list of the owner's */
 };
