@@ -803,6 +803,7 @@ begin_large_append(enum codec_ack ack)
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 3600 * 1000);
 	produce(1, ack);
 	turn();
+	worker.last_appended = NULL;
 	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
 	turn();
 	ck_assert_uint_gt(waiting_count, 0);
@@ -828,8 +829,9 @@ expect_records_in_file(int64_t count)
 START_TEST(batches_gather_during_an_append_and_readers_wait_for_its_end)
 {
 	begin_large_append(CODEC_ACK_WRITTEN);
-	for (int i = 0; i < 5; i++)
-		produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	produce(LARGE_COUNT / 2, CODEC_ACK_WRITTEN);
+	produce(3 * LARGE_COUNT, CODEC_ACK_WRITTEN);
+	ck_assert(!offer(1, PAYLOAD_BYTES, CODEC_ACK_WRITTEN));
 	run_job(0);
 	turn();
 	ask(&conns[0], 1, 1);
@@ -838,12 +840,10 @@ START_TEST(batches_gather_during_an_append_and_readers_wait_for_its_end)
 	ck_assert(!drain_finished(&worker));
 	collect();
 	ck_assert_int_eq(conns[0].state, IDLE);
-	/* Two batches are being written, and three wait for the next segment. */
-	produce(1, CODEC_ACK_WRITTEN);
 	run_all();
-	ck_assert_int_eq(produced, 2 + 6 * LARGE_COUNT);
+	ck_assert_int_eq(produced, 1 + 9 * LARGE_COUNT / 2);
 	ck_assert_int_eq(worker.staged_bytes, 0);
-	expect_records_in_file(1 + 3 * LARGE_COUNT);
+	expect_records_in_file(1 + 3 * LARGE_COUNT / 2);
 }
 END_TEST
 
@@ -877,6 +877,7 @@ START_TEST(a_roll_by_age_waits_for_one_append_only)
 {
 	begin_large_append(CODEC_ACK_WRITTEN);
 	worker.now_ns += 7200 * S;
+	worker.last_appended = NULL;
 	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
 	turn();
 	ck_assert_ptr_null(lane.roll);
@@ -900,7 +901,7 @@ START_TEST(a_small_append_leaves_the_loop_during_write_back)
 }
 END_TEST
 
-START_TEST(a_medium_append_leaves_the_loop_only_beside_other_partitions)
+START_TEST(a_large_append_leaves_the_loop_only_beside_other_partitions)
 {
 	static const struct lane other;
 
@@ -1283,7 +1284,7 @@ main(void)
 	tcase_add_test(file, an_append_beside_a_failed_flush_is_cut_off_and_then_refused);
 	tcase_add_test(file, a_roll_by_age_waits_for_one_append_only);
 	tcase_add_loop_test(file, a_small_append_leaves_the_loop_during_write_back, 0, 2);
-	tcase_add_test(file, a_medium_append_leaves_the_loop_only_beside_other_partitions);
+	tcase_add_test(file, a_large_append_leaves_the_loop_only_beside_other_partitions);
 	tcase_add_test(file, write_back_starts_beside_an_append);
 	tcase_add_test(file, producers_wait_behind_a_roll);
 	tcase_add_test(file, a_large_batch_makes_its_own_room);

@@ -9,7 +9,6 @@
 
 enum {
 	LONG_WRITE_BYTES = 256 * 1024,	/* delays other partitions by 0.1 ms or more */
-	LONG_WRITE_ALONE_BYTES = 1024 * 1024,	/* the limit while no other partition is written */
 	LONG_FLUSH_BYTES = 1024 * 1024,
 };
 
@@ -108,18 +107,21 @@ append_done(struct job *job)
 	worker_begin_disk_call(lane->worker);	/* a failed append truncates the file */
 	finish_append(lane);
 	lane_wake(lane, JOBS_OF_WRITING);
+	/* Resume waiting producers even if other partitions have staged more meanwhile. */
+	if (lane->worker->stalled_at_bytes > 0)
+		lane->worker->stalled_at_bytes = INT64_MAX;
 }
 
 /*
- * A small write costs less than the two wake-ups of a job. But any write can block during write-back of its file: ext4 holds
- * the lock of the file's block map while the allocator reads a bitmap from the busy disk.
+ * A job costs two wake-ups and a cold cache, so a large write stays in the loop while no other partition is written. But any
+ * write can block during write-back of its file: ext4 holds the lock of the file's block map while it allocates blocks.
  */
 static bool
 may_take_long(const struct lane *lane)
 {
-	size_t long_bytes = lane->worker->last_appended == lane ? LONG_WRITE_ALONE_BYTES : LONG_WRITE_BYTES;
+	bool delays_others = lane->append.bytes >= LONG_WRITE_BYTES && lane->worker->last_appended != lane;
 
-	return lane->append.bytes >= long_bytes || (lane->upkeep_running && lane->upkeep.write_back_bytes > 0) ||
+	return delays_others || (lane->upkeep_running && lane->upkeep.write_back_bytes > 0) ||
 	    (lane->commit.running && partition_unforced_bytes(lane->log) >= LONG_FLUSH_BYTES);
 }
 

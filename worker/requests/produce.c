@@ -86,6 +86,13 @@ refuse_batch(struct lane *lane, struct reply *reply, const struct codec_request 
 	client_answer(lane->worker, reply, error == CODEC_NONE ? CODEC_STORAGE_FAILURE : error);
 }
 
+/* A larger write would leave the processor's cache, and the disk would be idle until it ends. */
+static bool
+is_next_append_full(const struct lane *lane)
+{
+	return lane->append_batches > 0 && stage_bytes(lane) - lane->lent_bytes >= STAGED_WRITE_BYTES;
+}
+
 /*
  * One batch is always taken. What is staged behind a roll is bounded, per lane and in all; then producers wait, until
  * less is staged than at that moment.
@@ -97,7 +104,7 @@ room_to_stage(struct lane *lane, size_t bytes)
 
 	if (stage_bytes(lane) + bytes > STAGED_MAX_BYTES)
 		step(lane, JOB(APPEND));
-	if (stage_bytes(lane) == 0 || (stage_bytes(lane) + bytes <= STAGED_MAX_BYTES &&
+	if (stage_bytes(lane) == 0 || (stage_bytes(lane) + bytes <= STAGED_MAX_BYTES && !is_next_append_full(lane) &&
 	    worker->staged_bytes + (int64_t)bytes <= worker->buffer_bytes))
 		return true;
 	worker->stalled_at_bytes = worker->staged_bytes;
