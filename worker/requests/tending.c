@@ -19,7 +19,7 @@ upkeep_done(struct job *job)
 	int error = partition_upkeep_finish(lane->log, &lane->upkeep) == 0 ? 0 : errno;
 
 	lane->upkeep_running = false;
-	/* Another job failed meanwhile and has refused all batches. */
+	/* Another job failed meanwhile and handles the staged batches. */
 	if (failed)
 		return;
 	if (partition_failed(lane->log)) {
