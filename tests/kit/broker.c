@@ -781,7 +781,8 @@ count_links(pid_t pid, const char *text)
 int
 broker_fd_count(pid_t pid)
 {
-	return count_links(pid, NULL);
+	/* A worker creates one journal under load and keeps it. A second one would be a leak. */
+	return count_links(pid, NULL) - (count_links(pid, ".journal") > 0);
 }
 
 int
