@@ -200,6 +200,11 @@ channel_flush(struct channel *channel)
 	return CHANNEL_IDLE;
 }
 
+/*
+ * The kernel installs as many descriptors as find room and silently drops the rest: a client would be gone. So the
+ * room is tried first; this process has one thread that receives, and what other threads open meanwhile is short-lived
+ * and few against the reserve that the descriptor limit keeps.
+ */
 static bool
 room_for_descriptors(int fd)
 {
@@ -231,9 +236,18 @@ take_descriptors(struct msghdr *packet, int *descriptors)
 	return count;
 }
 
-/* The kernel drops descriptors that find no room. With MSG_PEEK it installs copies, so the packet can be read again. */
+/* Only a message with descriptors needs room for them: to be told to stop, or that the other end is gone, needs none. */
+static bool
+next_has_descriptors(int fd)
+{
+	struct header header;
+	ssize_t n = recv(fd, &header, sizeof(header), MSG_PEEK | MSG_DONTWAIT);
+
+	return n == (ssize_t)sizeof(header) && header.descriptor_count > 0;
+}
+
 static ssize_t
-peek_packet(struct channel *channel, struct msghdr *packet, union control *control)
+receive_packet(struct channel *channel, struct msghdr *packet, union control *control)
 {
 	struct iovec part = { channel->buffer, sizeof(channel->buffer) };
 	ssize_t n;
@@ -241,64 +255,45 @@ peek_packet(struct channel *channel, struct msghdr *packet, union control *contr
 	do {
 		*packet = (struct msghdr){ .msg_iov = &part, .msg_iovlen = 1, .msg_control = control,
 			.msg_controllen = sizeof(*control) };
-		n = recvmsg(channel->fd, packet, MSG_PEEK | MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+		n = recvmsg(channel->fd, packet, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
 		/* ECONNRESET is reported once, ahead of packets that are still there. */
 	} while (n < 0 && (errno == EINTR || errno == ECONNRESET));
 	packet->msg_iov = NULL;
 	return n;
 }
 
-static bool
-remove_packet(int fd)
-{
-	struct msghdr nothing = { .msg_iov = NULL };
-
-	while (recvmsg(fd, &nothing, MSG_DONTWAIT) < 0)
-		if (errno != EINTR && errno != ECONNRESET)
-			return false;
-	return true;
-}
-
-/* Completes `message`, which has its descriptors, from the packet in the buffer. `flags` are those of recvmsg. */
-static enum channel_received
-parse_packet(const struct channel *channel, size_t bytes, int flags, struct channel_message *message)
-{
-	uint32_t count = (uint32_t)message->descriptor_count;
-	struct header header;
-
-	/* An empty packet looks like the end. */
-	if (bytes < sizeof(header))
-		return bytes == 0 && count == 0 ? CHANNEL_END : CHANNEL_MALFORMED;
-	memcpy(&header, channel->buffer, sizeof(header));
-	if ((flags & MSG_TRUNC) != 0 || bytes - sizeof(header) != header.size || header.descriptor_count > CHANNEL_DESCRIPTORS_MAX)
-		return CHANNEL_MALFORMED;
-	if ((flags & MSG_CTRUNC) != 0 && count < header.descriptor_count)
-		return room_for_descriptors(channel->fd) ? CHANNEL_LOST : CHANNEL_NO_ROOM;
-	if ((flags & MSG_CTRUNC) != 0 || count != header.descriptor_count)
-		return CHANNEL_MALFORMED;
-	message->type = header.type;
-	message->size = header.size;
-	message->payload = channel->buffer + sizeof(header);
-	return CHANNEL_MESSAGE;
-}
-
 enum channel_received
 channel_receive(struct channel *channel, struct channel_message *message)
 {
-	enum channel_received received;
 	union control control;
 	struct msghdr packet;
-	ssize_t n = peek_packet(channel, &packet, &control);
+	struct header header;
+	ssize_t n;
 
+	if (!room_for_descriptors(channel->fd) && next_has_descriptors(channel->fd))
+		return CHANNEL_NO_ROOM;
+	n = receive_packet(channel, &packet, &control);
 	if (n < 0 && (errno == ENOMEM || errno == ENOBUFS))
 		return CHANNEL_NO_ROOM;
 	if (n < 0)
 		return errno == EAGAIN ? CHANNEL_NOTHING : CHANNEL_END;
 	message->descriptor_count = take_descriptors(&packet, message->descriptors);
-	received = parse_packet(channel, (size_t)n, packet.msg_flags, message);
-	if (received != CHANNEL_NO_ROOM && !remove_packet(channel->fd))
-		received = CHANNEL_NO_ROOM;
-	if (received != CHANNEL_MESSAGE)
+	/* An empty packet looks like the end; what comes with it must not be lost all the same. */
+	if (n == 0 && message->descriptor_count == 0)
+		return CHANNEL_END;
+	memset(&header, 0, sizeof(header));
+	memcpy(&header, channel->buffer, (size_t)n < sizeof(header) ? (size_t)n : sizeof(header));
+	if ((packet.msg_flags & (MSG_TRUNC | MSG_CTRUNC)) != 0 || (size_t)n != sizeof(header) + header.size ||
+	    header.descriptor_count != (uint32_t)message->descriptor_count) {
+		bool lost = (packet.msg_flags & MSG_CTRUNC) != 0 && (size_t)n == sizeof(header) + header.size &&
+		    header.descriptor_count <= CHANNEL_DESCRIPTORS_MAX &&
+		    header.descriptor_count > (uint32_t)message->descriptor_count;
+
 		close_all(message->descriptors, (uint32_t)message->descriptor_count);
-	return received;
+		return lost ? CHANNEL_LOST : CHANNEL_MALFORMED;
+	}
+	message->type = header.type;
+	message->size = header.size;
+	message->payload = channel->buffer + sizeof(header);
+	return CHANNEL_MESSAGE;
 }

@@ -67,10 +67,10 @@ bool channel_unqueue(struct channel *channel, struct channel_message *message);
 enum channel_received {
 	CHANNEL_MESSAGE,	/* one message; its descriptors are the caller's */
 	CHANNEL_NOTHING,	/* none for now */
-	CHANNEL_NO_ROOM,	/* too few descriptors are free for the next message, which stays in the socket; try
-				   again by a timer of CHANNEL_RETRY_MS */
-	CHANNEL_LOST,		/* the kernel withheld a descriptor although there is room now. The others are closed, and a
-				   connection is lost; go on */
+	CHANNEL_NO_ROOM,	/* fewer than two descriptors are free in this process: nothing was received (the kernel
+				   would close a client silently); try again by a timer of CHANNEL_RETRY_MS */
+	CHANNEL_LOST,		/* the table was full after all: a message came without all of its descriptors. What came has
+				   been closed, a connection is lost; go on */
 	CHANNEL_END,		/* the other end is closed and everything it sent has been received */
 	CHANNEL_MALFORMED,	/* truncated data or descriptors, or no whole header: a bug at the other end. What came
 				   with it has been closed */

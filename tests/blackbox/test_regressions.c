@@ -889,7 +889,7 @@ queue_connections(int *fds)
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 1 + QUEUED, SOON_MS));
 }
 
-/* channel_receive: a message without a descriptor needs no room. inbox_receive: nor must it wait for room. */
+/* next_has_descriptors: a message without a descriptor needs no room. inbox_receive: nor must it wait for room. */
 START_TEST(full_worker_stops)
 {
 	struct wire_bytes frame = { 0 };
