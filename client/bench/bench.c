@@ -13,6 +13,7 @@
 #include "common/clock.h"
 
 enum { TICK_NS = CLOCK_NS_PER_S / 4 };	/* for the progress line and the timeout */
+enum { SHORT_LOG_MB = 100 };
 
 static int64_t
 read_cpu_ns(void)
@@ -81,6 +82,35 @@ measure_load(struct trial *trial, struct senders *senders)
 	tally_add_records(&trial->tally, trial->elapsed_ns, 0, 0);
 }
 
+static bool
+is_short_log_repeated(const struct trial *trial)
+{
+	const struct plan *plan = trial->plan;
+	const struct tally *tally = &trial->tally;
+	int64_t stored_records = 0;
+
+	for (int32_t i = 0; i < plan->partition_count; i++)
+		stored_records += plan->partitions[i].high_watermark - plan->partitions[i].log_start_offset;
+	return tally->records / plan->receivers > stored_records &&
+	    tally->bytes / tally->records * stored_records / 1000000 < SHORT_LOG_MB;
+}
+
+/* Names the conditions that make the figures easy to misread. */
+static void
+report_caveats(const struct trial *trial)
+{
+	const struct plan *plan = trial->plan;
+
+	if (plan->mode == PLAN_FETCH && is_short_log_repeated(trial))
+		tool_say("%s was read repeatedly, and each pass reconnects; for full speed, read a log of %d MB or more", plan->topic,
+		    SHORT_LOG_MB);
+	if (plan->senders > 0 && plan->senders < plan->group_count)
+		tool_say("moving connections between the workers of %s is slow; use --connections %d or more, or -p", plan->topic,
+		    plan->group_count);
+	if (plan->mode == PLAN_E2E && plan->options.ack == LB_ACK_FORCED)
+		tool_say("e2e latency includes the flush only with visibility = durable; bench produce -a forced always includes it");
+}
+
 /* Returns the exit code. */
 static int
 report_result(struct trial *trial)
@@ -98,6 +128,8 @@ report_result(struct trial *trial)
 	if (trial->foreign_records > 0)
 		tool_say("ignored %" PRId64 " record%s from other producers in %s; their load affects the figures", trial->foreign_records,
 		    tool_plural(trial->foreign_records), trial->plan->topic);
+	if (trial->tally.records > 0)
+		report_caveats(trial);
 	return trial->exit_code;
 }
 

@@ -48,6 +48,12 @@ divide(int64_t amount, int64_t by)
 	return (double)amount / (double)MAX(by, 1);
 }
 
+static int
+choose_decimals(double megabytes)
+{
+	return megabytes < 1 ? 3 : 1;
+}
+
 static void
 print_text_plan(struct output *output, const struct plan *plan)
 {
@@ -86,9 +92,10 @@ print_text(struct output *output, const struct trial *trial)
 	double seconds = divide(trial->elapsed_ns, CLOCK_NS_PER_S), megabytes = divide(tally->bytes, 1000000);
 
 	print_text_plan(output, trial->plan);
-	output_print(output, "total         %" PRId64 " record%s, %.1f MB in %.3f s%s\n", tally->records, tool_plural(tally->records),
-	    megabytes, seconds, trial->exit_code == TOOL_DONE ? "" : " (ended early)");
-	output_print(output, "throughput    %.0f records/s, %.1f MB/s\n", (double)tally->records / seconds, megabytes / seconds);
+	output_print(output, "total         %" PRId64 " record%s, %.*f MB in %.3f s%s\n", tally->records, tool_plural(tally->records),
+	    choose_decimals(megabytes), megabytes, seconds, trial->exit_code == TOOL_DONE ? "" : " (ended early)");
+	output_print(output, "throughput    %.0f records/s, %.*f MB/s\n", (double)tally->records / seconds,
+	    choose_decimals(megabytes / seconds), megabytes / seconds);
 	if (tally->whole_seconds > 0)
 		output_print(output, "worst second  %" PRId64 " records/s\n", tally->worst_second_records);
 	output_print(output, "client CPU    %.0f%% of one core\n", 100 * divide(trial->cpu_ns, trial->elapsed_ns));

@@ -35,6 +35,15 @@ static const struct script scripts[] = {
 	    "for mode in produce e2e; do bench $mode --rate 1000000000 -n 1000 --in-flight 1 t\n"
 	    "holds \"$(field p90_ms) > 12 * $(field seconds) && $(field max_ms) < 1000 * $(field seconds) + 1\"; done",
 	    "exit 0\nexit 0\n", NULL },
+	{ "figures that are easy to misread get a note", FUNCTIONS
+	    "notes() { logbroker bench \"$@\" 2>&1 >out | grep -o -e repeatedly -e 'connections 2' -e visibility || echo none; }\n"
+	    "notes produce -n 20 -a forced t; notes fetch -n 20 t; notes fetch -n 21 t\n"
+	    "broker stop; sed -i 's/^workers = 1/workers = 2/' broker.ini\n"
+	    "logsupervisor -f broker.ini 2>log & await grep -q ^ready: log\n"
+	    "notes produce -n 2 t2; notes produce -n 2 --connections 1 t2; notes e2e -n 1 t; notes e2e -n 1 -a forced t\n"
+	    "kill $!; wait; broker start",
+	    "none\nnone\nrepeatedly\nnone\nconnections 2\nnone\nvisibility\n", NULL },
+	{ "a few kilobytes are not rounded to zero", "logbroker bench produce -n 20 t | grep -o '[0-9.]* MB in'", "0.002 MB in\n", NULL },
 	{ "a rate that is not reached is reported", FUNCTIONS
 	    "bench produce --rate 1000000000 --duration 10ms t; echo $(($(field unsent_records) + $(ends t)))",
 	    "exit 0\n10000000\n", "the rate was not reached" },
