@@ -26,7 +26,7 @@
 #include "worker/recovery/stop_marker.h"
 #include "worker/storage/syscalls.h"
 
-enum { CUT_RECOVERIES = 4, CONVERT_EVERY = 4, STATES_OF_EVENT = 11, ANY_RECORD = -2, NEW_RECORD_MAX = 64 * 1024 };
+enum { CUT_RECOVERIES = 4, CONVERT_EVERY = 4, STATES_OF_EVENT = 11, ANY_RECORD = -2, NEW_RECORD_MAX = 512 * 1024 };
 
 static const char NAME[] = "t-0", DATA[] = "data";
 

@@ -14,7 +14,7 @@
 #include "tests/faults/powercut_image.h"
 #include "worker/storage/segment.h"
 
-enum { PATH_BYTES = 512, COPY_MAX = 128 * 1024 };
+enum { PATH_BYTES = 512, COPY_MAX = 512 * 1024 };
 
 __attribute__((format(printf, 2, 3))) static int
 failed(char *why, const char *format, ...)

@@ -61,7 +61,7 @@ ledger_payload(int32_t id, int record, uint8_t *to, size_t *size)
 	 */
 	*size = 1 + wire_random(&state) % (wire_random(&state) % 8 == 0 ? LEDGER_PAYLOAD_MAX : 120);
 	if (wire_random(&state) % 2 == 0 || id >= LEDGER_USUAL_FROM)
-		*size = USUAL_PAYLOAD;
+		*size = id >= LEDGER_LONG_FROM ? LEDGER_PAYLOAD_MAX : USUAL_PAYLOAD;
 	for (size_t i = 0; i < *size; i++)
 		to[i] = (uint8_t)wire_random(&state);
 	to[0] |= 1;

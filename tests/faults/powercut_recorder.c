@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MAPPINGS_MAX = 64, PAGE_BYTES = 4096 };
+enum { MAPPINGS_MAX = 64, PAGE_BYTES = 4096, SLOW_WRITE_BYTES = 256 * 1024 };
 
 /* A file's bytes in memory, writable and shared. */
 struct mapped {
@@ -296,6 +296,18 @@ recorder_unlinkat(int dir_fd, const char *name, int flags)
 
 /* ---- contents ---- */
 
+/* A disk takes its time, in which others write: POWERCUT_FORCE_US. */
+static void
+take_time(void)
+{
+	const char *text = getenv("POWERCUT_FORCE_US");
+	long us = text != NULL ? atol(text) : 0;
+	struct timespec left = { .tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000 };
+
+	while (us > 0 && nanosleep(&left, &left) == -1 && errno == EINTR)
+		;
+}
+
 ssize_t
 recorder_pwrite(int fd, const void *from, size_t size, off_t position)
 {
@@ -312,6 +324,8 @@ recorder_pwrite(int fd, const void *from, size_t size, off_t position)
 			return -1;
 		}
 	}
+	if (below && size >= SLOW_WRITE_BYTES)
+		take_time();
 	n = syscall(SYS_pwrite64, fd, from, size, position);
 	if (below && n > 0)
 		tell(&(struct powercut_event){ .kind = POWERCUT_WRITE, .file = inode_of(fd), .position = position }, from,
@@ -439,18 +453,6 @@ recorder_publish_durable(_Atomic int64_t *word, int64_t end)
 }
 
 /* ---- forces ---- */
-
-/* A disk takes its time, in which others write: POWERCUT_FORCE_US. */
-static void
-take_time(void)
-{
-	const char *text = getenv("POWERCUT_FORCE_US");
-	long us = text != NULL ? atol(text) : 0;
-	struct timespec left = { .tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000 };
-
-	while (us > 0 && nanosleep(&left, &left) == -1 && errno == EINTR)
-		;
-}
 
 static bool
 must_fail(const char *path)

@@ -125,6 +125,19 @@ produce_rounds(struct producers *producers, int rounds, int depth, int ack, int 
 	ck_assert_int_eq(producers->refused, 0);
 }
 
+static void
+produce_to_neighbour(struct recording *recording, int fd, int ack)
+{
+	struct wire_bytes request = { 0 };
+	struct wire_answer answer;
+
+	wire_put_produce_one(&request, recording->request_count++, "u", 0, ack, "neighbour", 9);
+	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
+	wire_bytes_free(&request);
+	ck_assert_int_eq(wire_read_answer(fd, &answer, WIRE_DEADLINE_MS), 0);
+	wire_answer_free(&answer);
+}
+
 /* ---- workloads ---- */
 
 static void
@@ -428,6 +441,50 @@ run_replace(struct recording *recording)
 	disconnect_producers(&producers);
 }
 
+/* ---- appends on a thread ---- */
+
+static bool
+has_appended_on_thread(const struct recording *recording)
+{
+	struct powercut_log log;
+	bool found = false;
+
+	ck_assert_int_eq(powercut_log_read(&log, recording->log_path), 0);
+	for (size_t i = 0; i < log.count && !found; i++) {
+		const struct powercut_event *event = log.events[i];
+
+		found = event->kind == POWERCUT_WRITE && event->thread != event->process &&
+		    event->bytes > LARGEST_BATCH * LEDGER_PAYLOAD_MAX;
+	}
+	powercut_log_free(&log);
+	return found;
+}
+
+/*
+ * A long write runs on a thread if another log was written last. Meanwhile the flush of the first record ends, the flush of the
+ * second begins, and a batch that needs a roll waits.
+ */
+static void
+run_thread(struct recording *recording)
+{
+	struct producers producers;
+
+	recording->request_count = LEDGER_LONG_FROM;
+	connect_producers(recording, &producers, 3);
+	produce_rounds(&producers, 1, 1, WIRE_FORCED, 1);
+	for (int i = 0; i < 2; i++) {
+		produce(&producers, i, WIRE_FORCED, 1);
+		produce(&producers, 2, WIRE_WRITTEN, 1);
+		await_answers_of(&producers, 2);
+	}
+	produce_to_neighbour(recording, producers.fds[2], WIRE_WRITTEN);
+	produce(&producers, 2, WIRE_FORCED, LARGEST_BATCH);
+	produce(&producers, 2, WIRE_FORCED, BATCH_MAX / 4);
+	await_answers(&producers);
+	ck_assert_int_eq(producers.refused, 0);
+	disconnect_producers(&producers);
+}
+
 /* ---- a force that fails ---- */
 
 /* Otherwise the broker cannot ask the disk what it has, and is not asked to. */
@@ -528,15 +585,8 @@ produce_with_neighbour(struct producers *producers, int rounds)
 	int fd = wire_connect_tcp(producers->recording->broker.port);
 
 	for (int round = 0; round < rounds; round++) {
-		struct wire_bytes request = { 0 };
-		struct wire_answer answer;
-
 		produce(producers, 0, WIRE_FORCED, 1 + chance(producers->recording, round % 8 == 7 ? BATCH_MAX : 3));
-		wire_put_produce_one(&request, producers->recording->request_count++, "u", 0, WIRE_FORCED, "neighbour", 9);
-		ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
-		wire_bytes_free(&request);
-		ck_assert_int_eq(wire_read_answer(fd, &answer, WIRE_DEADLINE_MS), 0);
-		wire_answer_free(&answer);
+		produce_to_neighbour(producers->recording, fd, WIRE_FORCED);
 		produce(producers, 0, round % 2 == 0 ? WIRE_WRITTEN : WIRE_FORCED, 1);
 		await_answers(producers);
 	}
@@ -628,6 +678,7 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "full", run_full, 8 * KIB, false, "off", "" },
 	{ "restart", run_restart, 64 * KIB, false, "off", "" },
 	{ "replace", run_replace, 16 * KIB, false, "off", "" },
+	{ "thread", run_thread, 292 * KIB, false, "off", "" },
 	{ "failing", run_failing, 64 * KIB, false, "off", "" },
 	{ "journal", run_journal, 24 * KIB, false, "off", "" },
 	{ "journal aging", run_journal_aging, 16 * KIB, true, "off", "visibility = durable\n" },
@@ -678,6 +729,8 @@ prepare(struct recording *recording, const struct workload *workload, const stru
 	set_environment(3, "POWERCUT_ROOM", recording->room_path);
 	set_environment(4, "POWERCUT_FAIL", recording->fail_path);
 	set_environment(5, "POWERCUT_FORCE_US", recording->journaled ? "200" : "1000");
+	if (workload->run == run_thread)
+		set_environment(5, "POWERCUT_FORCE_US", "5000");
 	/* By which each process has a time of its own: not where connections go from one to another. */
 	set_environment(6, "POWERCUT_PACE", workload->run == run_replace ? "0" : "20");
 	if (recording->journaled)
@@ -694,7 +747,7 @@ workload_record(int number, bool mapped, enum record_format format, uint64_t see
 	memset(recording, 0, sizeof(*recording));
 	recording->seed = seed;
 	recording->journaled = number > WORKLOAD_FAILING;
-	if (recording->journaled)
+	if (recording->journaled || number == WORKLOAD_THREAD)
 		config.topics = "t = 1\nu = 1\n";
 	recording->settings = (struct partition_settings){ .record_format = format, .segment_bytes = workload->segment_bytes,
 		.index_interval_bytes = 1024, .mapped = mapped, .durable_only = workload->durable };
@@ -707,4 +760,5 @@ workload_record(int number, bool mapped, enum record_format format, uint64_t see
 	workload->run(recording);
 	broker_stop(&recording->broker);
 	broker_end(&recording->broker);
+	ck_assert_msg(number != WORKLOAD_THREAD || mapped || has_appended_on_thread(recording), "no append ran on a thread");
 }

@@ -33,7 +33,7 @@ struct recording {
 };
 
 /* The workloads after WORKLOAD_FAILING are about the journal. */
-enum { WORKLOAD_FAILING = 12, WORKLOAD_COUNT = 17 };
+enum { WORKLOAD_THREAD = 12, WORKLOAD_FAILING, WORKLOAD_COUNT = 18 };
 
 const char *workload_name(int number);
 

@@ -58,6 +58,8 @@ END_TEST
 static bool
 is_wanted(int workload, int mode)
 {
+	if (workload == WORKLOAD_THREAD)	/* its states are large, and mapped logs append in the loop */
+		return mode == 0 || ((mode & 1) == 0 && broker_scale() > 1);
 	return workload <= WORKLOAD_FAILING || ((mode & 2) == 0 && (mode < 4 || broker_scale() > 1));
 }
 
