@@ -178,8 +178,10 @@ say_journal_failed(const struct finding *f, char *to)
 static void
 say_journaled(const struct finding *f, char *to)
 {
-	say(to, "offsets %" PRId64 " to %" PRId64 " %s %s", f->offset, f->other - 1,
-	    f->kind == FINDING_REPLAYED ? "were restored from" : "must be restored from", f->why);
+	const char *action = f->kind == FINDING_REPLAYED ? "were restored" : "must be restored";
+
+	say(to, "offsets %" PRId64 " to %" PRId64 " %s from %s", f->offset, f->other - 1,
+	    f->kind == FINDING_SAVED ? "were copied to a .cut file" : action, f->why);
 }
 
 static const char restore[] =
@@ -218,7 +220,8 @@ static const struct {
 	[FINDING_MORE] = { "more", FINDING_CORRUPTION, say_more, restore, NULL },
 	[FINDING_CANNOT_OPEN] = { "cannot_open", FINDING_FAILURE, say_cannot_open,
 	    "run this as the broker's user or as root", NULL },
-	[FINDING_JOURNAL_FAILED] = { "cannot_open", FINDING_FAILURE, say_journal_failed, "check the disk and the permissions", NULL },
+	[FINDING_JOURNAL_FAILED] = { "cannot_open", FINDING_FAILURE, say_journal_failed,
+	    "check free space, the disk and the permissions", NULL },
 	[FINDING_TORN] = { "torn_tail", FINDING_NOTE, say_torn, "the broker removes them at its start", NULL },
 	[FINDING_BEING_WRITTEN] = { "being_written", FINDING_NOTE, say_being_written, "", NULL },
 	[FINDING_FORMAT_ASSUMED] = { "format_assumed", FINDING_NOTE, NULL, "set it with --format",
@@ -241,6 +244,8 @@ static const struct {
 	[FINDING_REPLAYED] = { "replayed", FINDING_NOTE, say_journaled, "", NULL },
 	[FINDING_STRANDED] = { "journaled", FINDING_NOTE, say_journaled,
 	    "that needs the records before them; without those, logbroker repair --apply saves them in a .cut file", NULL },
+	[FINDING_SAVED] = { "journaled", FINDING_NOTE, say_journaled,
+	    "the log lacks these acknowledged records; read them with logbroker dump before you delete that file", NULL },
 };
 
 struct finding

@@ -44,6 +44,7 @@ enum finding_kind {
 	FINDING_JOURNALED,	/* the segment lacks records that a journal holds */
 	FINDING_REPLAYED,	/* repair has restored them */
 	FINDING_STRANDED,	/* they follow lost records, so they cannot be restored */
+	FINDING_SAVED,		/* repair has copied those into a .cut file */
 	FINDING_KINDS,
 };
 

@@ -76,7 +76,7 @@ note_run(struct journaled *journaled, const struct journal_entry *run, enum repl
 		journaled->from = run->position;
 		journaled->to = run->position + (int64_t)run->bytes;
 	} else if (verdict == REPLAY_GAP || verdict == REPLAY_NO_SEGMENT) {
-		kind = FINDING_STRANDED;
+		kind = restore ? FINDING_SAVED : FINDING_STRANDED;
 		journaled->lost_end = run->end_offset;
 	} else if (verdict != REPLAY_ERROR) {
 		return;

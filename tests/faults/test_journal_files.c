@@ -14,7 +14,7 @@ enum { PAYLOAD_BYTES = 92, RECORD_BYTES = 100, BASE = 9, FLUSHED = 11, END = 15 
 
 #define ACTIVE "t-0/00000000000000000009.log"
 #define CUT "truncate -s 250 " ACTIVE "; "
-#define SAVED "exits 6 verify .; says journaled; exits 6 repair --apply .; cmp t-0/*11.cut tail; "
+#define SAVED "exits 6 verify .; says journaled; exits 6 repair --apply .; says 'were copied'; cmp t-0/*11.cut tail; "
 
 static const struct {
 	const char *name;
