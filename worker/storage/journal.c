@@ -22,12 +22,6 @@ draw_random(int64_t *number)
 	return getrandom(number, sizeof(*number), GRND_NONBLOCK) == (ssize_t)sizeof(*number) ? 0 : -1;
 }
 
-static uint8_t *
-put_bytes(uint8_t *to, const void *from, size_t bytes)
-{
-	return (uint8_t *)memcpy(to, from, bytes) + bytes;
-}
-
 /* Adds checksum and padding to the first `bytes` of the buffer, then writes and flushes them. */
 static int
 write_blocks(struct journal *journal, size_t bytes)
@@ -46,7 +40,7 @@ write_blocks(struct journal *journal, size_t bytes)
 int
 journal_reset(struct journal *journal)
 {
-	uint8_t *p = put_bytes(journal->frame + SUM_BYTES, JOURNAL_MAGIC, strlen(JOURNAL_MAGIC));
+	uint8_t *p = mempcpy(journal->frame + SUM_BYTES, JOURNAL_MAGIC, strlen(JOURNAL_MAGIC));
 
 	if (segment_whole_bytes(journal->fd, journal->file_bytes) == -1 || draw_random(&journal->generation) == -1)
 		return -1;
@@ -103,15 +97,15 @@ journal_add(struct journal *journal, const struct journal_entry *entry)
 
 	if (frame_bytes > FRAME_MAX_BYTES || journal->position + (int64_t)frame_bytes > journal->file_bytes)
 		return false;
-	p = put_bytes(bytes_put_u16(p, (uint16_t)name_bytes), entry->name, name_bytes);
-	p = put_bytes(p, entry->identity, MANIFEST_IDENTITY_BYTES);
+	p = mempcpy(bytes_put_u16(p, (uint16_t)name_bytes), entry->name, name_bytes);
+	p = mempcpy(p, entry->identity, MANIFEST_IDENTITY_BYTES);
 	*p++ = (uint8_t)entry->format;
 	*p++ = entry->continues;
 	p = bytes_put_i64(p, entry->base);
 	p = bytes_put_i64(p, entry->offset);
 	p = bytes_put_i64(p, entry->end_offset);
 	p = bytes_put_i64(p, entry->position);
-	put_bytes(bytes_put_u32(p, (uint32_t)entry->bytes), entry->records, entry->bytes);
+	memcpy(bytes_put_u32(p, (uint32_t)entry->bytes), entry->records, entry->bytes);
 	journal->frame_bytes = frame_bytes;
 	return true;
 }
