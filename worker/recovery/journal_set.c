@@ -187,9 +187,7 @@ add_file(struct journal_set *set, int data_fd, const char *name)
 	snprintf(file->name, sizeof(file->name), "%.*s", JOURNAL_NAME_BYTES - 1, name);
 	if (fnmatch("*.tmp", name, 0) == 0)
 		return 0;
-	fd = direct_open(data_fd, name);
-	if (fd == -1 && errno == EOPNOTSUPP)
-		fd = segment_open_regular(data_fd, name, O_RDONLY);
+	fd = direct_open_or_cached(data_fd, name);
 	/* Another worker may have found it obsolete. */
 	if (fd == -1)
 		return errno == ENOENT ? 0 : -1;

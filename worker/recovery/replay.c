@@ -149,8 +149,7 @@ visit_segment(struct replay *r, enum depth depth)
 	enum replay_verdict verdict;
 
 	segment_name(name, r->run->base);
-	if (!from_disk || ((r->read_fd = direct_open(r->dir_fd, name)) == -1 && errno == EOPNOTSUPP))
-		r->read_fd = segment_open_regular(r->dir_fd, name, O_RDONLY);
+	r->read_fd = from_disk ? direct_open_or_cached(r->dir_fd, name) : segment_open_regular(r->dir_fd, name, O_RDONLY);
 	if (r->read_fd == -1)
 		return REPLAY_ERROR;
 	verdict = judge_records(r);

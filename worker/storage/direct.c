@@ -61,6 +61,14 @@ direct_open(int dir_fd, const char *name)
 	return -1;
 }
 
+int
+direct_open_or_cached(int dir_fd, const char *name)
+{
+	int fd = direct_open(dir_fd, name);
+
+	return fd == -1 && errno == EOPNOTSUPP ? segment_open_regular(dir_fd, name, O_RDONLY) : fd;
+}
+
 bool
 direct_has_disk(int fd)
 {

@@ -17,6 +17,9 @@
  */
 int direct_open(int dir_fd, const char *name);
 
+/* The same, but falls back to the page cache instead of failing with EOPNOTSUPP. */
+int direct_open_or_cached(int dir_fd, const char *name);
+
 /* Is there a disk behind the file? Not on a file system in memory: what its cache shows is all there is. */
 bool direct_has_disk(int fd);
 
