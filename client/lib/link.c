@@ -14,7 +14,7 @@
 enum {
 	MEMORY_RETRY_MS = 10,	/* what could be sent and was not had no memory for its operation */
 	UNCONFIRMED_MANY = 256,	/* requests with ack none: the broker is behind */
-	LOCAL_ANSWER_MS = 10,	/* for all links of a turn together */
+	LOCAL_ANSWER_MS = 10,	/* for all links that connect together */
 };
 
 void

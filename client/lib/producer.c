@@ -94,6 +94,7 @@ send_due(struct lb_producer *producer, int64_t now_ns)
 {
 	struct lb_bundle *bundle;
 
+	producer->await_until_ns = 0;
 	while ((bundle = lb_accumulator_due(&producer->accumulator, now_ns)) != NULL)
 		lb_sender_close(bundle);
 	for (struct lb_link *link = producer->links; link != NULL; link = link->next)
@@ -106,7 +107,6 @@ lb_producer_work(struct lb_producer *producer)
 	int64_t now_ns = clock_now_ns();
 
 	lb_stopwatch_turn(&producer->stopwatch, now_ns);
-	producer->await_until_ns = 0;
 	process_links(producer, now_ns);
 	lb_sender_expire(producer, now_ns);
 	send_due(producer, now_ns);

@@ -87,7 +87,7 @@ struct lb_producer {
 	struct lb_bundle_list settled;		/* to be told in the next turn */
 	struct lb_bundle_list telling;		/* in this one */
 	struct lb_stopwatch stopwatch;
-	int64_t await_until_ns;		/* when this turn stops waiting for new connections; 0: it has not waited */
+	int64_t await_until_ns;		/* when send_due stops waiting for new connections; 0: it has not waited */
 	uint64_t bundles_begun;
 	uint64_t retried;		/* see lb_producer_retried */
 	size_t held_bytes;		/* charged for records that have not completed */
