@@ -183,6 +183,12 @@ lb_encode_metadata(void *to, size_t capacity_bytes, int16_t version, int32_t cor
 	return bytes;
 }
 
+void
+lb_put_empty_metadata(uint8_t to[LB_EMPTY_METADATA_BYTES])
+{
+	bytes_put_i32(put_header(to, LB_EMPTY_METADATA_BYTES, CODEC_METADATA, 3, 0), -1);
+}
+
 size_t
 lb_encode_find(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition, int64_t time_ms)
 {

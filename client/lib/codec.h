@@ -16,6 +16,11 @@ size_t lb_produce_head_bytes(size_t topic_bytes);
 void lb_put_produce_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const char *topic, int32_t partition,
     enum lb_ack ack, int32_t record_count);
 
+enum { LB_EMPTY_METADATA_BYTES = 16 };
+
+/* Writes a METADATA request of version 3 that asks for no topic. */
+void lb_put_empty_metadata(uint8_t to[LB_EMPTY_METADATA_BYTES]);
+
 /*
  * As lb_decode_*, and LB_BAD_ANSWER also when the answer cannot be one to this request (`frame`, whole): fewer records than were
  * produced, a payload above max_bytes or behind the high watermark, a topic missing that was asked for.

@@ -17,6 +17,7 @@
 
 #include "client/lib/accumulator.h"
 #include "client/lib/backoff.h"
+#include "client/lib/codec.h"
 #include "client/lib/connection.h"
 #include "client/lib/logbroker.h"
 #include "client/lib/pool.h"
@@ -63,7 +64,7 @@ struct lb_link {
 	bool opened;			/* the broker has answered its first METADATA requests: PRODUCE may follow */
 	int asking;			/* METADATA requests that are outstanding on it */
 	struct lb_topic *ask_next;	/* the topic to ask for after those; NULL: none */
-	uint8_t confirmation[16];	/* the frame of a METADATA request for no topic */
+	uint8_t confirmation[LB_EMPTY_METADATA_BYTES];	/* the frame of a METADATA request for no topic */
 	bool silent;			/* the time of a bundle in flight has passed, and no answer has come since: nothing more is sent */
 	struct lb_watch watch;
 	int in_flight;			/* bundles that the connection has */

@@ -13,7 +13,6 @@
 #include "client/lib/groups.h"
 #include "client/lib/link.h"
 #include "client/lib/outcome.h"
-#include "common/bytes.h"
 #include "common/clock.h"
 
 void
@@ -155,8 +154,7 @@ ask_metadata(struct lb_link *link, int64_t now_ns)
 
 	if (now_ns >= link->ask_next->refresh_ns || lb_link_frame_kind(link) != LB_FRAME_UNCONFIRMED)
 		return lb_groups_ask(link, link->ask_next);
-	lb_encode_metadata(link->confirmation, bytes, 3, 0, NULL, 0);
-	bytes_put_i32(link->confirmation + bytes - sizeof(int32_t), -1);	/* topicCount */
+	lb_put_empty_metadata(link->confirmation);
 	if (lb_connection_submit_frame(link->connection, LB_FRAME_QUESTION, link->confirmation, bytes, INT_MAX, on_confirmation,
 	    link, NULL) != LB_OK)
 		return false;
