@@ -16,6 +16,7 @@
 #include "common/clock.h"
 
 enum { ROUND_TRIP_NS = 20000 };	/* sends check a full link for answers at most this often */
+enum { PREFETCH_TURNS = 4, CACHE_LINE_BYTES = 64 };
 
 static enum lb_code
 refuse_null(const char *argument, struct lb_error *error)
@@ -360,6 +361,29 @@ next_in_turn(struct lb_topic *topic)
 	return &topic->partitions[topic->next_partition];
 }
 
+/*
+ * Round robin over many partitions would miss the cache several times per record. Load the bundles of the coming turns,
+ * and later the places that they point to.
+ */
+static inline __attribute__((always_inline)) void	/* gcc drops a call to a function that only prefetches */
+prefetch_turns(const struct lb_topic *topic)
+{
+	const struct lb_bundle *near, *far;
+
+	if (topic->partition_count - topic->next_partition <= 2 * PREFETCH_TURNS)
+		return;
+	near = topic->partitions[topic->next_partition + PREFETCH_TURNS].growing;
+	far = topic->partitions[topic->next_partition + 2 * PREFETCH_TURNS].growing;
+	for (size_t at = 0; at <= 2 * CACHE_LINE_BYTES; at += CACHE_LINE_BYTES) {
+		if (far != NULL)
+			__builtin_prefetch((const char *)far + at, 1);
+		if (near != NULL && near->frame_bytes + at < near->capacity_bytes)
+			__builtin_prefetch(near->frame + near->frame_bytes + at, 1);
+	}
+	if (near != NULL && near->receivers != NULL)
+		__builtin_prefetch(near->receivers + near->record_count, 1);
+}
+
 enum lb_code
 lb_topic_send(struct lb_topic *topic, const void *key, size_t key_bytes, const void *payload, size_t bytes,
     lb_receipt_cb *done, void *context, struct lb_error *error)
@@ -371,6 +395,7 @@ lb_topic_send(struct lb_topic *topic, const void *key, size_t key_bytes, const v
 	if (key != NULL)
 		return send_one(&topic->partitions[lb_partition_of_key(key, key_bytes, topic->partition_count)], payload, bytes,
 		    done, context, error);
+	prefetch_turns(topic);
 	code = send_one(next_in_turn(topic), payload, bytes, done, context, error);
 	if (code == LB_OK)
 		take_turn(topic);
