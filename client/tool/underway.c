@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-enum { UNDERWAY_RECORDS = 256 * 1024 };
+enum { UNDERWAY_RECORDS = 256 * 1024, PREFETCH_PLACES = 8 };
 
 struct underway {
 	size_t free_count;
@@ -29,6 +29,9 @@ underway_take(struct underway *underway, int64_t number, size_t bytes)
 {
 	struct underway_record *record;
 
+	/* With many partitions, the places come back in scattered order. */
+	if (underway->free_count >= PREFETCH_PLACES)
+		__builtin_prefetch(&underway->records[underway->free[underway->free_count - PREFETCH_PLACES]], 1);
 	if (underway->free_count > 0)
 		record = &underway->records[underway->free[--underway->free_count]];
 	else if (underway->used < UNDERWAY_RECORDS)
