@@ -57,6 +57,7 @@ struct request {
 	int api, ack;
 	int32_t id, partition;
 	int32_t count;
+	int64_t fetch_offset;
 	char topic[256];
 	struct wire_bytes records;	/* as they came: length, payload, ... */
 };
@@ -638,6 +639,8 @@ take_request(struct peer *peer, const uint8_t *frame, const uint8_t *end)
 		request.partition = wire_get_i32(p);
 		p += 4;
 	}
+	if (request.api == WIRE_FETCH)
+		request.fetch_offset = wire_get_i64(p);
 	if (request.api == WIRE_PRODUCE) {
 		request.ack = *p;
 		request.count = wire_get_i32(p + 1);
@@ -732,6 +735,21 @@ check_produced(struct check *check, const struct request *request, const char *d
 	compare_records(check, directory, request, base);
 }
 
+/* Also covers records that are sent from memory, which begin_sendfile does not see. Zeros stand for a retired segment. */
+static void
+check_fetched(struct check *check, const struct request *request, const char *directory, const uint8_t *body)
+{
+	const uint8_t *records = body + 12;
+	int64_t bytes = wire_get_i32(body + 8), sent_end = request->fetch_offset, end = forced_end(check, directory);
+
+	for (int64_t at = 0; at + 4 <= bytes && wire_get_i32(records + at) > 0; at += 8 + wire_get_i32(records + at))
+		sent_end++;
+	check->found->durable_slices += bytes > 0;
+	if (wire_get_i64(body) > end || sent_end > end)
+		wrong(check, "a reader is told of records below %lld of %s and gets those below %lld, but only those below %lld "
+		    "are forced", (long long)wire_get_i64(body), directory, (long long)sent_end, (long long)end);
+}
+
 static void
 take_answer(struct check *check, struct peer *peer, const uint8_t *frame)
 {
@@ -747,10 +765,8 @@ take_answer(struct check *check, struct peer *peer, const uint8_t *frame)
 	snprintf(directory, sizeof(directory), "%.500s/%s-%d", check->config->data_dir, request->topic, request->partition);
 	if (wire_get_i16(frame + 4) == WIRE_OK && request->api == WIRE_PRODUCE)
 		check_produced(check, request, directory, body);
-	else if (wire_get_i16(frame + 4) == WIRE_OK && request->api == WIRE_FETCH &&
-	    request->topic[0] == check->config->durable && wire_get_i64(body) > forced_end(check, directory))
-		wrong(check, "a reader is told of records below %lld of %s, but only those below %lld are forced",
-		    (long long)wire_get_i64(body), directory, (long long)forced_end(check, directory));
+	else if (wire_get_i16(frame + 4) == WIRE_OK && request->api == WIRE_FETCH && request->topic[0] == check->config->durable)
+		check_fetched(check, request, directory, body);
 	wire_bytes_free(&request->records);
 }
 
@@ -813,7 +829,6 @@ begin_sendfile(struct check *check, const struct order_call *call)
 	}
 	forced_bytes = position_of(file, count_durable(file));
 	if (topic_letter(path) == check->config->durable) {
-		check->found->durable_slices++;
 		if (position + (size_t)call->result > forced_bytes || !name_stands(check, file) || !is_listed(check, file))
 			wrong(check, "%zu bytes of %s from %zu on are sent, but it is forced up to %zu only", (size_t)call->result,
 			    path, position, forced_bytes);

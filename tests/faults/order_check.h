@@ -37,7 +37,7 @@ enum { ORDER_WHY_BYTES = 1536 };
 struct order_found {
 	long forced_answers;	/* of PRODUCE, with ack FORCED */
 	long durable_answers;	/* with ack WRITTEN, where that is as much */
-	long durable_slices;	/* pieces of a file that were sent */
+	long durable_slices;	/* FETCH answers with records */
 	long forces;
 	long stores;		/* into mappings */
 	long conversions;	/* of a sealed.list */

@@ -285,7 +285,16 @@ START_TEST(bug_B3_a_worker_killed_with_such_a_disk)
 }
 END_TEST
 
-/* The journal's blocks exist, so it keeps acknowledging records that the segment cannot store. Run 1 kills the broker. */
+static void
+evict_segments(void)
+{
+	admin_run(&broker, "for f in data/t-0/*.log; do dd if=$f iflag=nocache count=0 status=none; done");
+}
+
+/*
+ * The journal's blocks exist, so it keeps acknowledging records that the segment cannot store. Run 0 kills the worker, run 1
+ * the broker.
+ */
 START_TEST(journaled_records_stay_readable_and_outlive_such_a_disk)
 {
 	int fd;
@@ -295,8 +304,19 @@ START_TEST(journaled_records_stay_readable_and_outlive_such_a_disk)
 	admin_run(&broker, "until test -e data/*.journal; do sleep 0.02; done");
 	fd = session_connect();
 	produce_until_red(fd);
+	evict_segments();
 	expect_forced(fd);
-	ck_assert(_i == 1 || broker_wait_log(&broker, "its log cannot be opened again yet", SOON_MS));
+	if (_i == 0) {
+		pid_t victim = broker_worker_of(&broker, "t", 0);
+
+		ck_assert(broker_wait_log(&broker, "its log cannot be opened again yet", SOON_MS));
+		expect_forced(fd);
+		close(fd);
+		kill(victim, SIGKILL);
+		ck_assert_int_gt(broker_wait_worker_of(&broker, "t", 0, victim, SOON_MS), 0);
+		fd = session_connect();
+	}
+	evict_segments();
 	expect_forced(fd);
 	close(fd);
 	if (_i == 1)

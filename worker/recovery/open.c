@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -148,7 +149,8 @@ force_ends_at(struct partition *p, int64_t offset)
 
 	p->durable_end = offset > active->base ? offset : active->base;
 	at = segment_mark(active, p->durable_end);
-	if (segment_seek(active, active->bytes, p->durable_end, &at) == -1)
+	if (!shadow_seek(&active->shadow, active->format, p->durable_end, &at) &&
+	    segment_seek(active, active->bytes, p->durable_end, &at) == -1)
 		return -1;
 	partition_note_flushed(p, p->durable_end, at.position);
 	return 0;
@@ -369,6 +371,48 @@ replay_journals(struct recovery *r, struct partition_known *known)
 	return 0;
 }
 
+/* Returns the run that holds the last durable record, or NULL. */
+static const struct journal_entry *
+find_last_run(const struct recovery *r)
+{
+	const struct manifest *manifest = &r->survey->manifest;
+	const struct journal_run *run = NULL;
+	int64_t end = r->known->published_end;
+
+	while ((run = journal_set_next(r->known->journals, r->name, run)) != NULL)
+		if (run->entry.base == manifest->active_base && run->entry.offset < end && end <= run->entry.end_offset &&
+		    memcmp(run->entry.identity, manifest->identity, MANIFEST_IDENTITY_BYTES) == 0)
+			return &run->entry;
+	return NULL;
+}
+
+/* Returns 0 if the active segment then has all durable records, or -1. A later recovery point makes the run obsolete. */
+static int
+shadow_run(const struct recovery *r, const struct journal_entry *run)
+{
+	const struct index_mark end = { run->end_offset, run->position + (int64_t)run->bytes };
+	struct segment *active = r->active;
+
+	if (r->index.file.point.position > run->position)
+		return active->end >= r->known->published_end ? 0 : -1;
+	active->end = MAX(active->end, end.offset);
+	active->bytes = MAX(active->bytes, end.position);
+	return shadow_add(&active->shadow, run->records, (struct index_mark){ run->offset, run->position }, end);
+}
+
+/* Replay has failed. Sets r->active for readers, with the journal's records as its shadow. */
+static void
+look_without_replay(struct recovery *r)
+{
+	const struct journal_entry *run = find_last_run(r);
+
+	recovery_look_for_readers(r, run == NULL ? r->known->published_end : run->offset);
+	if (r->active != NULL && run != NULL && shadow_run(r, run) == -1) {
+		segment_drop(r->active);
+		r->active = NULL;
+	}
+}
+
 void
 partition_open(int data_fd, const char *name, const struct partition_settings *settings,
     const struct partition_known *known, struct partition_opened *opened)
@@ -393,7 +437,7 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 	if (done == 0)
 		done = recovery_run(&recovery);
 	else if (recovery.failed && counts.from_disk && counts.published_end >= 0)
-		recovery_look_for_readers(&recovery);
+		look_without_replay(&recovery);
 	if (done == 0)
 		report_survey(name, &survey);
 	if (recovery.active != NULL)

@@ -280,7 +280,7 @@ look(struct recovery *r, struct tail *tail)
  * known to be forced the cache shows as it is, so that can be read meanwhile; nothing else comes of this.
  */
 void
-recovery_look_for_readers(struct recovery *r)
+recovery_look_for_readers(struct recovery *r, int64_t needed_end)
 {
 	struct partition_known cached = *r->known;
 	char why[PARTITION_WHY_BYTES];
@@ -289,11 +289,13 @@ recovery_look_for_readers(struct recovery *r)
 
 	cached.from_disk = false;
 	cached.failed = false;
+	cached.published_end = needed_end;
 	again.known = &cached;
 	again.why = why;
 	look(&again, &tail);
 	close_tail(&tail);
 	r->active = again.active;
+	r->index = again.index;
 }
 
 /*
@@ -787,7 +789,7 @@ recovery_run(struct recovery *recovery)
 	if (look(recovery, &tail) == 0 && check_released(recovery) == 0)
 		done = change(recovery, &tail);
 	else if (recovery->failed && recovery->known->published_end >= 0)
-		recovery_look_for_readers(recovery);
+		recovery_look_for_readers(recovery, recovery->known->published_end);
 	close_tail(&tail);
 	if (done == 0) {
 		date_active(recovery);

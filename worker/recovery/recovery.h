@@ -48,7 +48,10 @@ struct recovery {
 /* Returns 0, or -1 with the reason in `why`; the log is then closed, and untouched unless a step of the cut failed. */
 int recovery_run(struct recovery *recovery);
 
-/* Instead of recovery_run, for a log that cannot be recovered now: only sets `active`, for readers. Changes no file. */
-void recovery_look_for_readers(struct recovery *recovery);
+/*
+ * Instead of recovery_run, for a log that cannot be recovered now: sets `active` and `index`, for readers, if the records reach
+ * the offset `needed_end`. Changes no file.
+ */
+void recovery_look_for_readers(struct recovery *recovery, int64_t needed_end);
 
 #endif

@@ -119,6 +119,7 @@ judge_records(const struct replay *r)
 /*
  * Writes and flushes the run, and reads it back. After a failed flush, a file system may not store an overwrite of the lost
  * blocks. So they are cut off first; if durable records may follow them, they are dropped from the page cache.
+ * Readers are not affected: they get the run from the segment's shadow.
  */
 static int
 write_run(const struct replay *r, bool lost)

@@ -102,7 +102,6 @@ partition_close(struct partition *p)
 		segment_drop(segment);
 	}
 	free(p->doomed);
-	free(p->tail);
 	manifest_writer_free(&p->manifest);
 	mapping_close(&p->ahead);
 	mapping_close(&p->behind);
@@ -357,6 +356,7 @@ partition_barrier_finish(struct partition *p, struct partition_barrier *barrier)
 		p->uncut = false;
 	if (barrier->cut_error != 0)
 		partition_fail_if_cut(p);
+	shadow_drop_before(&p->active->shadow, (struct index_mark){ p->flushed_end, p->flushed_position });
 	return 0;
 }
 
@@ -414,6 +414,7 @@ seal_active(struct partition *p)
 	note_last_append(p, sealed);
 	sealed->reported = p->active_reported;
 	p->active_reported = false;
+	shadow_free(&p->active->shadow);
 	partition_keep_loaded(p, sealed, p->active);
 }
 

@@ -57,8 +57,7 @@ struct partition {
 	int64_t durable_position;
 	int64_t flushed_end;		/* in the segment itself; from here to the durable end, only the journal is flushed */
 	int64_t flushed_position;
-	uint8_t *tail;			/* a copy of the last appends, see tail.h */
-	size_t tail_bytes, tail_capacity;
+	size_t tail_bytes;		/* at the end of the active segment's shadow, see tail.h */
 	bool keeps_tail;
 	bool may_journal;
 	int64_t write_back_position;	/* in the active segment: before it, write-back has been begun */

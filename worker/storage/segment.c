@@ -90,6 +90,7 @@ segment_drop(struct segment *segment)
 	residency_end(&segment->residency);
 	close(segment->fd);
 	index_free(&segment->index);
+	shadow_free(&segment->shadow);
 	free(segment);
 }
 
@@ -282,10 +283,11 @@ struct index_mark
 segment_next_mark(const struct segment *segment, int64_t offset)
 {
 	size_t next = index_count_below(&segment->index, offset + 1);
+	struct index_mark mark = { .offset = segment->end, .position = segment->bytes }, shadow = segment->shadow.begin;
 
-	if (next == segment->index.count)
-		return (struct index_mark){ .offset = segment->end, .position = segment->bytes };
-	return segment->index.marks[next];
+	if (next < segment->index.count)
+		mark = segment->index.marks[next];
+	return offset < shadow.offset && shadow.offset < mark.offset ? shadow : mark;
 }
 
 /*
@@ -352,6 +354,8 @@ segment_locate(struct segment *segment, int64_t offset, struct index_mark *at)
 	const struct index_mark end = segment_next_mark(segment, offset);
 
 	*at = segment_mark(segment, offset);
+	if (offset < segment->shadow.end.offset && shadow_seek(&segment->shadow, segment->format, offset, at))
+		return 0;
 	return seek_between(segment, &window, &end, offset, at);
 }
 

@@ -19,6 +19,7 @@
 #include "worker/storage/file.h"
 #include "worker/storage/index.h"
 #include "worker/storage/residency.h"
+#include "worker/storage/shadow.h"
 
 struct mapping;
 
@@ -33,6 +34,7 @@ struct segment {
 	struct index index;
 	struct index_mark appended;	/* where the last append began; zeroed before the first */
 	struct residency residency;	/* for the owner's questions alone */
+	struct shadow shadow;	/* is read instead of the file */
 	struct segment *next;	/* in a list of the owner's */
 };
 
@@ -112,7 +114,8 @@ int segment_walk(struct segment *segment, int64_t file_bytes, int64_t limit);
  */
 int segment_locate(struct segment *segment, int64_t offset, struct index_mark *at);
 
-/* The last mark at or before that record, and the first one behind it, or the segment's end. */
+/* The last mark at or before that record, and the first one behind it, or the segment's end. The start of the shadow
+ * counts as a next mark, so that a walk in the file ends there. */
 struct index_mark segment_mark(const struct segment *segment, int64_t offset);
 struct index_mark segment_next_mark(const struct segment *segment, int64_t offset);
 

@@ -1,8 +1,10 @@
-/* Slices: from the page cache to a socket without a copy. */
+/* Slices: from the page cache to a socket without a copy, or from the segment's shadow. */
 #include "worker/storage/slice.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/param.h>
+#include <sys/socket.h>
 
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
@@ -12,11 +14,29 @@ enum {
 	READ_BYTES = 64 * 1024,		/* are read at once: on the stack, and in the processor's cache */
 };
 
+static int64_t
+count_shadowed(const struct slice *slice)
+{
+	return shadow_bytes_from(&slice->segment->shadow, slice->position);
+}
+
+/* Limits `bytes` to the next bytes that have one source: the shadow or the file. */
+static int64_t
+limit_to_source(const struct slice *slice, int64_t bytes)
+{
+	int64_t before = slice->segment->shadow.begin.position - slice->position;
+	int64_t limit = before > 0 ? before : count_shadowed(slice);
+
+	return limit > 0 ? MIN(bytes, limit) : bytes;
+}
+
 int64_t
 slice_bytes_in_memory(const struct slice *slice)
 {
-	int64_t wanted = slice->bytes < SLICE_SENDFILE_MAX_BYTES ? slice->bytes : SLICE_SENDFILE_MAX_BYTES;
+	int64_t wanted = limit_to_source(slice, MIN(slice->bytes, SLICE_SENDFILE_MAX_BYTES));
 
+	if (count_shadowed(slice) > 0)
+		return wanted;
 	return residency_bytes(&slice->segment->residency, slice->segment->fd, slice->position, wanted);
 }
 
@@ -35,11 +55,20 @@ next_bytes(const struct slice *slice, int64_t bytes)
 	return bytes > 0 ? (size_t)bytes : 0;
 }
 
+static ssize_t
+send_from_source(const struct slice *slice, int socket_fd, size_t bytes)
+{
+	off_t position = slice->position;
+
+	if (count_shadowed(slice) > 0)
+		return send(socket_fd, shadow_at(&slice->segment->shadow, position), bytes, MSG_NOSIGNAL);
+	return syscalls.sendfile(socket_fd, slice->segment->fd, &position, bytes);
+}
+
 ssize_t
 slice_send(struct slice *slice, int socket_fd, int64_t bytes)
 {
-	size_t wanted = next_bytes(slice, bytes);
-	off_t position = slice->position;
+	size_t wanted = next_bytes(slice, limit_to_source(slice, bytes));
 	ssize_t sent;
 
 	if (wanted == 0) {
@@ -47,7 +76,7 @@ slice_send(struct slice *slice, int socket_fd, int64_t bytes)
 		return -1;
 	}
 	do
-		sent = syscalls.sendfile(socket_fd, slice->segment->fd, &position, wanted);
+		sent = send_from_source(slice, socket_fd, wanted);
 	while (sent == -1 && errno == EINTR);
 	if (sent == 0) {
 		errno = EIO;
@@ -63,11 +92,15 @@ slice_send(struct slice *slice, int socket_fd, int64_t bytes)
 int
 slice_check(const struct slice *slice)
 {
-	int64_t file_bytes = segment_file_bytes(slice->segment->fd);
+	const struct segment *segment = slice->segment;
+	int64_t file_bytes = segment_file_bytes(segment->fd), end = slice->position + slice->bytes;
 
+	/* Replay may truncate the file of a failed log where the shadow begins. */
+	if (segment->cut_position <= segment->shadow.end.position)
+		end = MIN(end, segment->shadow.begin.position);
 	if (file_bytes == -1)
 		return -1;
-	if (slice->position + slice->bytes <= file_bytes)
+	if (end <= file_bytes)
 		return 0;
 	errno = EIO;
 	return -1;
@@ -89,7 +122,7 @@ slice_read_begin(const struct slice *slice, int64_t position, int64_t bytes, int
 	segment_hold(slice->segment);
 	*read = (struct slice_read){ .segment = slice->segment, .position = position,
 		.bytes = bytes < end - position ? bytes : end - position,
-		.awaited_position = slice->position, .awaited_bytes = awaited_bytes };
+		.awaited_position = slice->position, .awaited_bytes = limit_to_source(slice, awaited_bytes) };
 }
 
 void

@@ -24,7 +24,7 @@ enum { SLICE_SENDFILE_MAX_BYTES = 256 * 1024 };
 int64_t slice_bytes_in_memory(const struct slice *slice);
 
 /*
- * Sends the next bytes to a socket by sendfile, at most `bytes` and SLICE_SENDFILE_MAX_BYTES, and moves the slice on. Returns
+ * Sends the next bytes to a socket, at most `bytes` and SLICE_SENDFILE_MAX_BYTES, and moves the slice on. Returns
  * the number sent, or -1 with errno: EAGAIN, the socket's errors, or EIO when the file ends inside the slice (it was
  * truncated) or its log has failed and ends there: the promise cannot be kept, the connection must be closed. Not with an
  * empty slice, nor with 0 bytes.

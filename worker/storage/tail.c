@@ -1,31 +1,27 @@
 /* The records after the durable end, see tail.h. */
 #include "worker/storage/tail.h"
 
-#include "worker/storage/array.h"
+#include <string.h>
+
 #include "worker/storage/partition_state.h"
 
 void
 partition_keep_tail(struct partition *p, bool keep)
 {
-	free(p->tail);
-	p->tail = NULL;
-	p->tail_bytes = p->tail_capacity = 0;
+	p->tail_bytes = 0;
 	p->keeps_tail = keep && p->may_journal;
 }
 
 void
 partition_extend_tail(struct partition *p, const uint8_t *records, size_t bytes)
 {
-	size_t total = p->tail_bytes + bytes;
+	struct segment *active = p->active;
+	bool displaces_journaled = p->flushed_end < p->durable_end && active->shadow.end.offset != active->appended.offset;
 
-	if (!p->keeps_tail)
-		return;
-	if (total > JOURNAL_RECORDS_MAX_BYTES || array_reserve(&p->tail, &p->tail_capacity, total, 1) == -1) {
+	p->tail_bytes += bytes;
+	if (!p->keeps_tail || p->tail_bytes > JOURNAL_RECORDS_MAX_BYTES || displaces_journaled ||
+	    shadow_add(&active->shadow, records, active->appended, (struct index_mark){ active->end, active->bytes }) == -1)
 		partition_keep_tail(p, false);
-		return;
-	}
-	memcpy(p->tail + p->tail_bytes, records, bytes);
-	p->tail_bytes = total;
 }
 
 bool
@@ -37,7 +33,8 @@ partition_journal_begin(const struct partition *p, struct journal_entry *entry)
 		return false;
 	*entry = (struct journal_entry){ .name = p->name, .format = p->settings.record_format,
 		.continues = p->flushed_end < p->durable_end, .base = p->active->base, .offset = p->durable_end,
-		.end_offset = p->active->end, .position = p->durable_position, .bytes = bytes, .records = p->tail };
+		.end_offset = p->active->end, .position = p->durable_position, .bytes = bytes,
+		.records = shadow_at(&p->active->shadow, p->durable_position) };
 	memcpy(entry->identity, p->manifest.manifest.identity, MANIFEST_IDENTITY_BYTES);
 	return true;
 }

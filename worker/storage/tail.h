@@ -1,6 +1,6 @@
 /*
- * A log's side of the journal: a copy of the records after the durable end. They are not read back from the segment, because
- * after a failed write-back the page cache may show zeros there. Only for the thread that owns the partition.
+ * A log's side of the journal: the tail is the records for its next entry. They are in the segment's shadow (shadow.h) from
+ * their append until the segment is flushed. Only for the thread that owns the partition.
  */
 #ifndef WORKER_TAIL_H
 #define WORKER_TAIL_H
@@ -9,14 +9,14 @@
 
 struct partition;
 
-/* Drops the copy. `keep`: copies later appends, until they exceed JOURNAL_RECORDS_MAX_BYTES. */
+/* Begins an empty tail. `keep`: copies later appends, until they exceed JOURNAL_RECORDS_MAX_BYTES. */
 void partition_keep_tail(struct partition *partition, bool keep);
 
 /* Call after each successful append. */
 void partition_extend_tail(struct partition *partition, const uint8_t *records, size_t bytes);
 
 /*
- * Describes all records after the durable end. The entry borrows the copy until the next of the calls above. Returns false if
+ * Describes all records after the durable end. The entry borrows the shadow until the next append. Returns false if
  * only a flush of the segment can make them durable. No flush or roll may run between this call and finish.
  */
 bool partition_journal_begin(const struct partition *partition, struct journal_entry *entry);
