@@ -35,7 +35,7 @@ unit_programs = \
 	%D%/unit/test_fetch %D%/unit/test_hold %D%/unit/test_jobs %D%/unit/test_lib_accumulator %D%/unit/test_lib_codec \
 	%D%/unit/test_lib_connecting %D%/unit/test_lib_connection %D%/unit/test_lib_cursor %D%/unit/test_lib_event \
 	%D%/unit/test_lib_promises %D%/unit/test_lock %D%/unit/test_orders %D%/unit/test_output %D%/unit/test_pages \
-	%D%/unit/test_placement %D%/faults/test_powercut_model %D%/unit/test_produce %D%/unit/test_record \
+	%D%/unit/test_placement %D%/faults/test_powercut_model %D%/unit/test_produce %D%/unit/test_append %D%/unit/test_record \
 	%D%/unit/test_reload %D%/unit/test_restart %D%/unit/test_units %D%/unit/test_input_forms %D%/unit/test_search %D%/unit/test_steps \
 	%D%/unit/test_unwritten
 # With ThreadSanitizer.
@@ -49,7 +49,7 @@ covering_programs = \
 	%D%/unit/test_slice %D%/unit/test_roll %D%/unit/test_recovery %D%/unit/test_retention %D%/unit/test_upkeep \
 	%D%/unit/test_failed %D%/unit/test_mapped %D%/unit/test_backoff %D%/unit/test_opening %D%/unit/test_index_file \
 	%D%/unit/test_survey %D%/unit/test_conversion \
-	%D%/unit/test_manifest %D%/unit/test_stop_marker %D%/unit/test_commit %D%/unit/test_produce \
+	%D%/unit/test_manifest %D%/unit/test_stop_marker %D%/unit/test_commit %D%/unit/test_produce %D%/unit/test_append \
 	%D%/unit/test_hold %D%/unit/test_fetch %D%/unit/test_jobs %D%/unit/test_unwritten
 covered_sources = \
 	worker/requests/append.c worker/requests/drain.c worker/requests/flush.c worker/requests/rolling.c \

@@ -22,6 +22,9 @@ suites += %D%/test_lib_timers
 	client/tool/tool.c
 %C%_test_roll_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=calloc
 %C%_test_failed_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=statx
+suites += %D%/test_append
+%C%_test_append_SOURCES = %D%/test_append.c tests/kit/lanekit.h tests/kit/lanekit.c
+%C%_test_produce_SOURCES = %D%/test_produce.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_produce_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=partition_roll_begin,--wrap=malloc,--wrap=calloc,--wrap=realloc
 %C%_test_input_forms_SOURCES = \
 	%D%/test_input_forms.c client/tool/framing.c client/tool/json.c client/tool/output.c client/tool/text.c \

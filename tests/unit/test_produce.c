@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "common/bytes.h"
-#include "tests/kit/logkit.h"
+#include "tests/kit/lanekit.h"
 #include "tests/kit/unit.h"
 #include "worker/requests/drain.h"
 #include "worker/requests/fetch.h"
@@ -18,143 +18,11 @@
 #include "worker/requests/retain.h"
 #include "worker/requests/step.h"
 #include "worker/recovery/stop_marker.h"
-#include "worker/storage/scan.h"
-
-enum { PAYLOAD_BYTES = 100, RECORD_BYTES = 8 + PAYLOAD_BYTES, SEGMENT_BYTES = 20 * RECORD_BYTES, JOBS_MAX = 16 };
-
-static const int64_t S = CLOCK_NS_PER_S;
 
 /* ---- Fakes ---- */
 
-enum conn_state { IDLE, HELD, PUT_OFF, RESUMED };
-
-struct conn {
-	struct client client;
-	struct codec_request request;
-	enum conn_state state;
-	bool over;	/* its wait was ended from outside */
-};
-
-static struct logkit kit;
-static struct worker worker;
-static struct board_worker counters;
-static struct board_partition slot;
-static struct topic topic;
-static struct lane lane;
-static struct conn conns[6];
-static struct conn producer;
-static struct job *waiting[JOBS_MAX], *ran[JOBS_MAX];
-static size_t waiting_count, ran_count;
-static int64_t produced, refused, outstanding, given_up;
-static enum codec_error last_refusal;
 static int roll_error;	/* errno: the next roll cannot begin */
 static bool no_memory;	/* for the next that is allocated */
-static bool no_reply;
-static bool threads_busy;	/* then every append runs in the loop */
-
-enum { CONNS = sizeof(conns) / sizeof(conns[0]), MIB = 1024 * 1024 };
-
-/* An answer: with data whenever there are any, and unless its time was over not before there are enough. */
-static void
-expect_data(const struct conn *conn)
-{
-	const uint8_t *p = conn->client.output.bytes + conn->client.output.head;
-	int64_t records = bytes_get_i64(p + 10) - conn->request.fetch_offset;
-
-	ck_assert(records > 0 || conn->over);
-	ck_assert_int_eq(records > 0, bytes_get_i32(p + 18) > 0);
-	if (!conn->over)
-		ck_assert_int_ge(records * RECORD_BYTES, conn->request.min_bytes);
-}
-
-void
-client_schedule(struct client *client)
-{
-	struct conn *conn = (struct conn *)client;
-
-	ck_assert(conn->client.hold.lane == NULL);
-	if (!output_empty(&conn->client.output))
-		expect_data(conn);
-	output_clear(&conn->client.output);
-	conn->state = IDLE;
-}
-
-void
-client_abort(struct client *client)
-{
-	ck_assert_msg(client == &producer.client && no_reply, "no connection is to be given up here");
-	given_up++;
-}
-
-void
-client_put_error(struct client *client, int32_t correlation_id, enum codec_error error)
-{
-	(void)client;
-	(void)correlation_id;
-	ck_assert(error == CODEC_OFFSET_OUT_OF_RANGE || partition_failed(lane.log));
-}
-
-void
-client_count(struct worker *of, enum board_api api, enum codec_error error)
-{
-	board_add(&of->counters->requests[api][error], 1);
-}
-
-struct reply *
-client_add_reply(struct client *client, const struct codec_request *request, enum board_api api)
-{
-	struct reply *reply = no_reply ? NULL : calloc(1, sizeof(*reply));
-
-	if (reply == NULL)
-		return NULL;
-	*reply = (struct reply){ .client = client, .ack = request->ack, .api = api, .record_count = request->record_count };
-	outstanding++;
-	return reply;
-}
-
-void
-client_answer(struct worker *of, struct reply *reply, enum codec_error error)
-{
-	(void)of;
-	outstanding--;
-	if (error == CODEC_NONE) {
-		produced += reply->record_count;
-	} else {
-		refused++;
-		last_refusal = error;
-	}
-	free(reply);
-}
-
-void
-client_resume_all(struct worker *of)
-{
-	(void)of;
-	for (size_t i = 0; i < CONNS; i++)
-		if (conns[i].state == PUT_OFF)
-			conns[i].state = RESUMED;
-}
-
-size_t
-jobs_outstanding(const struct jobs *jobs)
-{
-	(void)jobs;
-	return threads_busy ? JOBS_THREADS_MAX : waiting_count + ran_count;
-}
-
-void
-jobs_submit(struct jobs *jobs, struct job *job)
-{
-	(void)jobs;
-	ck_assert_uint_lt(waiting_count, JOBS_MAX);
-	waiting[waiting_count++] = job;
-}
-
-void
-jobs_submit_read(struct jobs *jobs, struct job *job)
-{
-	jobs_submit(jobs, job);
-}
 
 struct partition_roll *__real_partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, int32_t count);
 struct partition_roll *__wrap_partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, int32_t count);
@@ -208,33 +76,11 @@ __wrap_realloc(void *old, size_t bytes)
 /* ---- The set-up ---- */
 
 static void
-open_lane(enum log_visibility visibility, int64_t retention_bytes, int64_t segment_age_ms)
-{
-	kit.settings.durable_only = visibility == LOG_VISIBLE_DURABLE;
-	kit.settings.retention_bytes = retention_bytes;
-	kit.settings.segment_age_ms = segment_age_ms;
-	logkit_open(&kit);
-	topic = (struct topic){ .log = { .record_format = RECORD_CRC32C, .segment_bytes = kit.settings.segment_bytes,
-		.visibility = visibility, .retention_bytes = retention_bytes, .retention_check_interval_ms = 1000 } };
-	worker = (struct worker){ .counters = &counters, .lanes = &lane, .lane_count = 1, .buffer_bytes = INT64_C(1) << 30,
-		.max_fetch_wait_ns = 60 * S, .now_ns = clock_now_ns() };
-	lane = (struct lane){ .worker = &worker, .topic = &topic, .log = kit.p, .slot = &slot, .name = "t-0" };
-	lane.visible_bytes = partition_visible_bytes(lane.log);
-	commit_init(&lane.commit, 0, 0, partition_log_end(lane.log));
-}
-
-static void
 begin(void)
 {
-	memset(&counters, 0, sizeof(counters));
-	memset(&slot, 0, sizeof(slot));
-	memset(conns, 0, sizeof(conns));
-	waiting_count = ran_count = 0;
-	produced = refused = outstanding = given_up = 0;
 	roll_error = 0;
-	no_memory = no_reply = threads_busy = false;
-	logkit_begin(&kit, RECORD_CRC32C, SEGMENT_BYTES);
-	logkit_catch_lines();
+	no_memory = false;
+	lanekit_begin();
 }
 
 static void
@@ -244,114 +90,7 @@ begin_mapped(void)
 	begin();
 }
 
-static void
-end(void)
-{
-	free(logkit_caught_lines());
-	ck_assert_uint_eq(waiting_count + ran_count, 0);
-	ck_assert_int_eq(outstanding, 0);
-	free(lane.staged);
-	logkit_end(&kit);
-}
-
 /* ---- What happens ---- */
-
-/* Records of that payload. False: the producer is to wait. */
-static bool
-offer(int count, int32_t size, enum codec_ack ack)
-{
-	static uint8_t records[8 * MIB];
-	size_t bytes = (size_t)count * (4 + (size_t)size);
-	struct codec_request request = { .api_key = CODEC_PRODUCE, .ack = (int8_t)ack, .record_count = count,
-		.largest_payload = size, .records = records, .records_bytes = bytes };
-
-	/* Where all is well nothing of Check's is called: it allocates. */
-	if (bytes > sizeof(records))
-		ck_abort();
-	for (uint8_t *p = records; p < records + bytes; p += 4 + size) {
-		bytes_put_u32(p, (uint32_t)size);
-		memset(p + 4, 'x', (size_t)size);
-	}
-	return produce_execute(&producer.client, &lane, &request);
-}
-
-static void
-produce(int count, enum codec_ack ack)
-{
-	ck_assert(offer(count, PAYLOAD_BYTES, ack));
-}
-
-static void
-take_out(struct job **jobs, size_t *count, size_t at)
-{
-	(*count)--;
-	memmove(jobs + at, jobs + at + 1, (*count - at) * sizeof(*jobs));
-}
-
-/* A thread has run a job that waited. */
-static void
-run_job(size_t at)
-{
-	struct job *job = waiting[at];
-
-	take_out(waiting, &waiting_count, at);
-	job->run(job);
-	ran[ran_count++] = job;
-}
-
-/* As jobs_collect: those that have run by now. */
-static void
-collect(void)
-{
-	for (size_t left = ran_count; left > 0; left--) {
-		struct job *job = ran[0];
-
-		take_out(ran, &ran_count, 0);
-		job->done(job);
-	}
-	step_woken(&worker);
-}
-
-static void
-fetch(struct conn *conn)
-{
-	conn->over = false;
-	if (!fetch_execute(&conn->client, &lane, &conn->request)) {
-		conn->state = PUT_OFF;
-		return;
-	}
-	conn->state = conn->client.hold.lane != NULL ? HELD : IDLE;
-	output_clear(&conn->client.output);
-}
-
-static void
-ask(struct conn *conn, int64_t offset, int32_t min_bytes)
-{
-	conn->request = (struct codec_request){ .api_key = CODEC_FETCH, .api_version = 2, .fetch_offset = offset,
-		.max_bytes = 1 << 20, .max_wait_ms = 60000, .min_bytes = min_bytes };
-	fetch(conn);
-}
-
-/* The end of a turn of the loop. */
-static void
-turn(void)
-{
-	for (size_t i = 0; i < CONNS; i++)
-		if (conns[i].state == RESUMED)
-			fetch(&conns[i]);
-	step_woken(&worker);
-}
-
-static void
-run_all(void)
-{
-	do {
-		while (waiting_count > 0)
-			run_job(0);
-		collect();
-		turn();
-	} while (waiting_count + ran_count > 0);
-}
 
 static long
 count_lines(const char *text)
@@ -492,36 +231,6 @@ START_TEST(a_woken_reader_finds_the_last_append_without_reading_the_file)
 END_TEST
 
 /* ---- Failures ---- */
-
-/* Somebody has produced, and a job is under way. */
-static void
-fail_force(enum logkit_call call)
-{
-	logkit_set_fault((struct logkit_fault){ .call = call, .at = 1, .error = EIO });
-}
-
-/* More than write-back waits for. */
-static void
-open_with_much_unforced(void)
-{
-	kit.settings.segment_bytes = INT64_C(64) << 20;
-	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
-	logkit_append(&kit, 9, 1 << 20);
-	lane.visible_bytes = partition_visible_bytes(lane.log);
-	commit_written(&lane.commit, partition_log_end(lane.log), false, worker.now_ns);
-}
-
-/* A barrier and an upkeep are under way, in this order. */
-static void
-begin_both(void)
-{
-	open_with_much_unforced();
-	produce(1, CODEC_ACK_FORCED);
-	step_woken(&worker);
-	ck_assert_uint_eq(waiting_count, 2);
-	ck_assert_ptr_eq(waiting[0], &lane.job);
-	ck_assert_ptr_eq(waiting[1], &lane.upkeep_job);
-}
 
 static void
 expect_one_failure(int64_t barriers)
@@ -791,143 +500,6 @@ START_TEST(a_log_that_was_cut_refuses_from_then_on)
 }
 END_TEST
 
-/* ---- Appends on a thread ---- */
-
-enum { LARGE_COUNT = 10000 };
-
-/* Writes one record with `ack` and leaves the append of a large batch as the last waiting job. */
-static void
-begin_large_append(enum codec_ack ack)
-{
-	kit.settings.segment_bytes = 4 * MIB;
-	open_lane(LOG_VISIBLE_WRITTEN, 0, 3600 * 1000);
-	produce(1, ack);
-	turn();
-	worker.last_appended = NULL;
-	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
-	turn();
-	ck_assert_uint_gt(waiting_count, 0);
-	ck_assert_ptr_eq(waiting[waiting_count - 1], &lane.append_job);
-}
-
-/* The first segment file holds exactly `count` valid records. */
-static void
-expect_records_in_file(int64_t count)
-{
-	char path[LOGKIT_PATH_BYTES];
-	struct scan scan;
-	int fd;
-
-	logkit_segment_path(&kit, 0, path);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	ck_assert_int_eq(segment_file_bytes(fd), count * RECORD_BYTES);
-	ck_assert_int_eq(scan_records(fd, RECORD_CRC32C, 0, count * RECORD_BYTES, NULL, &scan), 0);
-	ck_assert_int_eq(scan.records, count);
-	close(fd);
-}
-
-START_TEST(batches_gather_during_an_append_and_readers_wait_for_its_end)
-{
-	begin_large_append(CODEC_ACK_WRITTEN);
-	produce(LARGE_COUNT / 2, CODEC_ACK_WRITTEN);
-	produce(3 * LARGE_COUNT, CODEC_ACK_WRITTEN);
-	ck_assert(!offer(1, PAYLOAD_BYTES, CODEC_ACK_WRITTEN));
-	run_job(0);
-	turn();
-	ask(&conns[0], 1, 1);
-	ck_assert_int_eq(conns[0].state, HELD);
-	ck_assert_int_eq(produced, 1);
-	ck_assert(!drain_finished(&worker));
-	collect();
-	ck_assert_int_eq(conns[0].state, IDLE);
-	run_all();
-	ck_assert_int_eq(produced, 1 + 9 * LARGE_COUNT / 2);
-	ck_assert_int_eq(worker.staged_bytes, 0);
-	expect_records_in_file(1 + 3 * LARGE_COUNT / 2);
-}
-END_TEST
-
-START_TEST(a_failed_append_refuses_only_its_own_batches)
-{
-	begin_large_append(CODEC_ACK_WRITTEN);
-	produce(2, CODEC_ACK_WRITTEN);
-	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
-	run_all();
-	ck_assert_int_eq(refused, 1);
-	expect_records_in_file(3);
-}
-END_TEST
-
-START_TEST(an_append_beside_a_failed_flush_is_cut_off_and_then_refused)
-{
-	begin_large_append(CODEC_ACK_FORCED);
-	produce(2, CODEC_ACK_WRITTEN);
-	fail_force(CALL_FDATASYNC);
-	run_job(0);
-	collect();
-	ck_assert_int_eq(refused, 1);
-	ck_assert(!rules_may_start(&lane, JOB_OPEN));
-	run_all();
-	ck_assert_int_eq(refused, 3);
-	expect_records_in_file(1);
-}
-END_TEST
-
-START_TEST(a_roll_by_age_waits_for_one_append_only)
-{
-	begin_large_append(CODEC_ACK_WRITTEN);
-	worker.now_ns += 7200 * S;
-	worker.last_appended = NULL;
-	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
-	turn();
-	ck_assert_ptr_null(lane.roll);
-	run_job(0);
-	collect();
-	ck_assert_ptr_nonnull(lane.roll);
-	run_all();
-}
-END_TEST
-
-START_TEST(a_small_append_leaves_the_loop_during_write_back)
-{
-	begin_both();
-	run_job((size_t)_i);	/* the flush ends, or the upkeep */
-	collect();
-	produce(1, CODEC_ACK_WRITTEN);
-	turn();
-	ck_assert_ptr_eq(waiting[waiting_count - 1], &lane.append_job);
-	run_all();
-	ck_assert_int_eq(produced, 2);
-}
-END_TEST
-
-START_TEST(a_large_append_leaves_the_loop_only_beside_other_partitions)
-{
-	static const struct lane other;
-
-	kit.settings.segment_bytes = MIB;
-	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
-	worker.last_appended = &other;
-	for (int i = 0; i < 2; i++) {
-		produce(LARGE_COUNT / 3, CODEC_ACK_WRITTEN);
-		turn();
-		ck_assert_uint_eq(waiting_count, i == 0);
-		run_all();
-	}
-}
-END_TEST
-
-START_TEST(write_back_starts_beside_an_append)
-{
-	open_with_much_unforced();
-	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
-	turn();
-	ck_assert_uint_eq(waiting_count, 2);
-	ck_assert(lane.upkeep_running);
-	run_all();
-}
-END_TEST
-
 /* ---- Staging ---- */
 
 /* So much is staged behind a roll; then producers wait until less is. */
@@ -935,7 +507,7 @@ START_TEST(producers_wait_behind_a_roll)
 {
 	int staged = 0;
 
-	threads_busy = true;
+	busy_threads = JOBS_THREADS_MAX;
 	kit.settings.segment_bytes = 4 * MIB;
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 	/* These do not wait for the end of the turn, nor does the roll. */
@@ -964,7 +536,7 @@ END_TEST
 /* What is staged in the same turn is written first, when both are too much. */
 START_TEST(a_large_batch_makes_its_own_room)
 {
-	threads_busy = true;
+	busy_threads = JOBS_THREADS_MAX;
 	kit.settings.segment_bytes = 64 * MIB;
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 	ck_assert(offer(1, MIB / 2, CODEC_ACK_WRITTEN));
@@ -1264,7 +836,7 @@ main(void)
 	TCase *file = tcase_create("produce"), *mapped = tcase_create("produce, mapped");
 
 	tcase_set_timeout(file, UNIT_TIMEOUT_S);
-	tcase_add_checked_fixture(file, begin, end);
+	tcase_add_checked_fixture(file, begin, lanekit_end);
 	tcase_add_loop_test(file, B03_in_any_order, 0, (8 + unit_sample() - 1) / unit_sample());
 	tcase_add_test(file, a_woken_reader_finds_the_last_append_without_reading_the_file);
 	tcase_add_test(file, a_barrier_that_fails_beside_an_upkeep_is_told_once);
@@ -1279,13 +851,6 @@ main(void)
 	tcase_add_test(file, a_roll_that_fails_with_a_batch_takes_no_other_with_it);
 	tcase_add_loop_test(file, a_roll_by_age_that_fails_refuses_nobody, 0, 2);
 	tcase_add_test(file, a_log_that_was_cut_refuses_from_then_on);
-	tcase_add_test(file, batches_gather_during_an_append_and_readers_wait_for_its_end);
-	tcase_add_test(file, a_failed_append_refuses_only_its_own_batches);
-	tcase_add_test(file, an_append_beside_a_failed_flush_is_cut_off_and_then_refused);
-	tcase_add_test(file, a_roll_by_age_waits_for_one_append_only);
-	tcase_add_loop_test(file, a_small_append_leaves_the_loop_during_write_back, 0, 2);
-	tcase_add_test(file, a_large_append_leaves_the_loop_only_beside_other_partitions);
-	tcase_add_test(file, write_back_starts_beside_an_append);
 	tcase_add_test(file, producers_wait_behind_a_roll);
 	tcase_add_test(file, a_large_batch_makes_its_own_room);
 	tcase_add_test(file, producers_wait_for_memory_that_others_use);
@@ -1304,7 +869,7 @@ main(void)
 	tcase_add_test(file, D03_a_worker_that_leaves_removes_nothing);
 	suite_add_tcase(suite, file);
 	tcase_set_timeout(mapped, UNIT_TIMEOUT_S);
-	tcase_add_checked_fixture(mapped, begin_mapped, end);
+	tcase_add_checked_fixture(mapped, begin_mapped, lanekit_end);
 	tcase_add_loop_test(mapped, B03_in_any_order, 0, (8 + unit_sample() - 1) / unit_sample());
 	tcase_add_test(mapped, bug_A9_a_batch_waits_until_what_was_refused_is_cut_off_durably);
 	tcase_add_test(mapped, bug_A9_a_batch_is_refused_when_what_was_refused_cannot_be_cut_off);

@@ -1,0 +1,144 @@
+/* Appends of staged batches: when they use a thread, and what happens while they run. */
+#include <errno.h>
+
+#include "tests/kit/lanekit.h"
+#include "tests/kit/unit.h"
+#include "worker/requests/drain.h"
+
+enum { LARGE_COUNT = 10000 };
+
+/* Writes one record with `ack` and leaves the append of a large batch as the last waiting job. */
+static void
+begin_large_append(enum codec_ack ack)
+{
+	kit.settings.segment_bytes = INT64_C(4) * MIB;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, INT64_C(3600) * 1000);
+	produce(1, ack);
+	turn();
+	worker.last_appended = NULL;
+	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_uint_gt(waiting_count, 0);
+	ck_assert_ptr_eq(waiting[waiting_count - 1], &lane.append_job);
+}
+
+START_TEST(batches_gather_during_an_append_and_readers_wait_for_its_end)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	produce(LARGE_COUNT / 2, CODEC_ACK_WRITTEN);
+	produce(3 * LARGE_COUNT, CODEC_ACK_WRITTEN);
+	ck_assert(!offer(1, PAYLOAD_BYTES, CODEC_ACK_WRITTEN));
+	run_job(0);
+	turn();
+	ask(&conns[0], 1, 1);
+	ck_assert_int_eq(conns[0].state, HELD);
+	ck_assert_int_eq(produced, 1);
+	ck_assert(!drain_finished(&worker));
+	collect();
+	ck_assert_int_eq(conns[0].state, IDLE);
+	run_all();
+	ck_assert_int_eq(produced, 1 + 9 * LARGE_COUNT / 2);
+	ck_assert_int_eq(worker.staged_bytes, 0);
+	expect_records_in_file(1 + 3 * LARGE_COUNT / 2);
+}
+END_TEST
+
+START_TEST(a_failed_append_refuses_only_its_own_batches)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	produce(2, CODEC_ACK_WRITTEN);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
+	run_all();
+	ck_assert_int_eq(refused, 1);
+	expect_records_in_file(3);
+}
+END_TEST
+
+START_TEST(an_append_beside_a_failed_flush_is_cut_off_and_then_refused)
+{
+	begin_large_append(CODEC_ACK_FORCED);
+	produce(2, CODEC_ACK_WRITTEN);
+	fail_force(CALL_FDATASYNC);
+	run_job(0);
+	collect();
+	ck_assert_int_eq(refused, 1);
+	ck_assert(!rules_may_start(&lane, JOB_OPEN));
+	run_all();
+	ck_assert_int_eq(refused, 3);
+	expect_records_in_file(1);
+}
+END_TEST
+
+START_TEST(a_roll_by_age_waits_for_one_append_only)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	worker.now_ns += 7200 * S;
+	worker.last_appended = NULL;
+	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_ptr_null(lane.roll);
+	run_job(0);
+	collect();
+	ck_assert_ptr_nonnull(lane.roll);
+	run_all();
+}
+END_TEST
+
+START_TEST(a_small_append_leaves_the_loop_during_write_back)
+{
+	begin_both();
+	run_job((size_t)_i);	/* the flush ends, or the upkeep */
+	collect();
+	produce(1, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_ptr_eq(waiting[waiting_count - 1], &lane.append_job);
+	run_all();
+	ck_assert_int_eq(produced, 2);
+}
+END_TEST
+
+START_TEST(a_large_append_leaves_the_loop_only_beside_other_partitions)
+{
+	static const struct lane other;
+
+	kit.settings.segment_bytes = MIB;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	worker.last_appended = &other;
+	for (int i = 0; i < 2; i++) {
+		produce(LARGE_COUNT / 3, CODEC_ACK_WRITTEN);
+		turn();
+		ck_assert_uint_eq(waiting_count, i == 0);
+		run_all();
+	}
+}
+END_TEST
+
+START_TEST(write_back_starts_beside_an_append)
+{
+	open_with_much_unforced();
+	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_uint_eq(waiting_count, 2);
+	ck_assert(lane.upkeep_running);
+	run_all();
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("append");
+	TCase *file = tcase_create("append");
+
+	tcase_set_timeout(file, UNIT_TIMEOUT_S);
+	tcase_add_checked_fixture(file, lanekit_begin, lanekit_end);
+	tcase_add_test(file, batches_gather_during_an_append_and_readers_wait_for_its_end);
+	tcase_add_test(file, a_failed_append_refuses_only_its_own_batches);
+	tcase_add_test(file, an_append_beside_a_failed_flush_is_cut_off_and_then_refused);
+	tcase_add_test(file, a_roll_by_age_waits_for_one_append_only);
+	tcase_add_loop_test(file, a_small_append_leaves_the_loop_during_write_back, 0, 2);
+	tcase_add_test(file, a_large_append_leaves_the_loop_only_beside_other_partitions);
+	tcase_add_test(file, write_back_starts_beside_an_append);
+	suite_add_tcase(suite, file);
+	return unit_run(suite);
+}
