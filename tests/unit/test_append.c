@@ -124,6 +124,20 @@ START_TEST(write_back_starts_beside_an_append)
 }
 END_TEST
 
+START_TEST(a_stop_waits_for_a_running_append)
+{
+	begin_large_append(CODEC_ACK_FORCED);
+	run_job(0);
+	collect();
+	while (waiting_count > 1) {	/* the recovery point */
+		run_job(1);
+		collect();
+	}
+	ck_assert(!drain_force_all(&worker));
+	run_all();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -139,6 +153,7 @@ main(void)
 	tcase_add_loop_test(file, a_small_append_leaves_the_loop_during_write_back, 0, 2);
 	tcase_add_test(file, a_large_append_leaves_the_loop_only_beside_other_partitions);
 	tcase_add_test(file, write_back_starts_beside_an_append);
+	tcase_add_test(file, a_stop_waits_for_a_running_append);
 	suite_add_tcase(suite, file);
 	return unit_run(suite);
 }

@@ -75,7 +75,7 @@ drain_force_all(struct worker *worker)
 			continue;
 		if (lane->commit.written_end > partition_flushed_end(lane->log))
 			flush_start(lane);
-		if (lane->commit.running || lane->upkeep_running)
+		if (lane->commit.running || lane->upkeep_running || lane->append_batches > 0)
 			finished = false;
 	}
 	return finished;
