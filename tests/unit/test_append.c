@@ -138,6 +138,19 @@ START_TEST(a_stop_waits_for_a_running_append)
 }
 END_TEST
 
+START_TEST(the_end_of_an_append_resumes_producers_although_more_is_staged)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	produce(LARGE_COUNT, CODEC_ACK_WRITTEN);
+	ck_assert(!offer(1, PAYLOAD_BYTES, CODEC_ACK_WRITTEN));
+	conns[0].state = PUT_OFF;
+	worker.staged_bytes += INT64_C(8) * MIB;	/* by other partitions */
+	run_job(0);
+	collect();
+	ck_assert_int_eq(conns[0].state, RESUMED);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -154,6 +167,7 @@ main(void)
 	tcase_add_test(file, a_large_append_leaves_the_loop_only_beside_other_partitions);
 	tcase_add_test(file, write_back_starts_beside_an_append);
 	tcase_add_test(file, a_stop_waits_for_a_running_append);
+	tcase_add_test(file, the_end_of_an_append_resumes_producers_although_more_is_staged);
 	suite_add_tcase(suite, file);
 	return unit_run(suite);
 }

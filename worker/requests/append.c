@@ -109,7 +109,7 @@ append_done(struct job *job)
 	lane_wake(lane, JOBS_OF_WRITING);
 	/* Resume waiting producers even if other partitions have staged more meanwhile. */
 	if (lane->worker->stalled_at_bytes > 0)
-		lane->worker->stalled_at_bytes = INT64_MAX;
+		stage_resume_producers(lane->worker);
 }
 
 /*

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <sys/statvfs.h>
 
+#include "worker/requests/stage.h"
+
 enum {
 	MARGIN_BYTES = 64 * 1024,	/* cutting the remains of a failed write frees a few blocks, which ends no shortage */
 	FEW_INODES = 4,			/* a failed roll gives back the files that it could create */
@@ -31,7 +33,7 @@ static enum board_shortage
 examine_full_disk(struct lane *lane)
 {
 	struct room room = measure_room(lane->worker);
-	int64_t needed_bytes = (int64_t)(lane->staged_tail - lane->staged_head + lane->lent_bytes) + MARGIN_BYTES;
+	int64_t needed_bytes = (int64_t)stage_bytes(lane) + MARGIN_BYTES;
 	bool inodes = room.inodes >= 0 && room.inodes < FEW_INODES && room.bytes > needed_bytes;
 
 	board_set(&lane->slot->shortage_limit, inodes ? room.inodes : room.bytes + needed_bytes);

@@ -103,6 +103,13 @@ stage_pop(struct lane *lane)
 }
 
 void
+stage_resume_producers(struct worker *worker)
+{
+	worker->stalled_at_bytes = 0;
+	client_resume_all(worker);
+}
+
+void
 stage_refuse(struct lane *lane, size_t batches)
 {
 	if (lane->append_batches > 0)

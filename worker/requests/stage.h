@@ -28,6 +28,9 @@ void stage_take_back(struct lane *lane);
 /* Removes the first batch. The caller owns its reply. */
 struct reply *stage_pop(struct lane *lane);
 
+/* Schedules the producers that wait for room in a stage. */
+void stage_resume_producers(struct worker *worker);
+
 /*
  * Answers the first `batches` batches (SIZE_MAX: all) with STORAGE_FAILURE. Does nothing while an append runs: if the partition
  * has failed, the end of that append removes its records from the file and then refuses all batches.

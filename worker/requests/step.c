@@ -90,10 +90,8 @@ step_woken(struct worker *worker)
 		step(lane, jobs);
 	}
 	journaling_step(worker);
-	if (worker->staged_bytes < worker->stalled_at_bytes) {
-		worker->stalled_at_bytes = 0;
-		client_resume_all(worker);
-	}
+	if (worker->staged_bytes < worker->stalled_at_bytes)
+		stage_resume_producers(worker);
 }
 
 void
