@@ -4,6 +4,7 @@
 #include "tests/kit/lanekit.h"
 #include "tests/kit/unit.h"
 #include "worker/requests/drain.h"
+#include "worker/requests/flush.h"
 
 enum { LARGE_COUNT = 10000 };
 
@@ -151,6 +152,32 @@ START_TEST(the_end_of_an_append_resumes_producers_although_more_is_staged)
 }
 END_TEST
 
+START_TEST(a_small_append_leaves_the_loop_while_journaled_records_are_flushed)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	run_all();
+	partition_journal_finish(lane.log,
+	    &(struct journal_entry){ .end_offset = produced, .bytes = (size_t)produced * RECORD_BYTES });
+	flush_start(&lane);
+	produce(1, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_ptr_eq(waiting[waiting_count - 1], &lane.append_job);
+	run_all();
+}
+END_TEST
+
+START_TEST(an_append_does_not_take_the_last_thread)
+{
+	kit.settings.segment_bytes = MIB;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	busy_threads = JOBS_THREADS_MAX - 1 - (size_t)_i;
+	produce(LARGE_COUNT / 3, CODEC_ACK_WRITTEN);
+	turn();
+	ck_assert_uint_eq(waiting_count, (size_t)_i);
+	run_all();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -168,6 +195,8 @@ main(void)
 	tcase_add_test(file, write_back_starts_beside_an_append);
 	tcase_add_test(file, a_stop_waits_for_a_running_append);
 	tcase_add_test(file, the_end_of_an_append_resumes_producers_although_more_is_staged);
+	tcase_add_test(file, a_small_append_leaves_the_loop_while_journaled_records_are_flushed);
+	tcase_add_loop_test(file, an_append_does_not_take_the_last_thread, 0, 2);
 	suite_add_tcase(suite, file);
 	return unit_run(suite);
 }

@@ -122,17 +122,17 @@ may_take_long(const struct lane *lane)
 	bool delays_others = lane->append.bytes >= LONG_WRITE_BYTES && lane->worker->last_appended != lane;
 
 	return delays_others || (lane->upkeep_running && lane->upkeep.write_back_bytes > 0) ||
-	    (lane->commit.running && partition_unforced_bytes(lane->log) >= LONG_FLUSH_BYTES);
+	    (lane->barrier.segment != NULL && partition_unflushed_bytes(lane->log) >= LONG_FLUSH_BYTES);
 }
 
 /*
- * An upkeep could replace a mapping under the thread. An append must not queue behind the flushes of other partitions. And a
- * roll by age needs a moment without a running append.
+ * An upkeep could replace a mapping under the thread. An append must not wait for a thread, or take the last one from the
+ * journal. A roll by age needs a moment without a running append.
  */
 static bool
 may_use_thread(const struct lane *lane)
 {
-	return lane->append.mapping == NULL && jobs_outstanding(lane->worker->jobs) < JOBS_THREADS_MAX &&
+	return lane->append.mapping == NULL && jobs_outstanding(lane->worker->jobs) < JOBS_THREADS_MAX - 1 &&
 	    partition_roll_due_ns(lane->log) > lane->worker->now_ns;
 }
 

@@ -160,6 +160,12 @@ partition_unforced_bytes(const struct partition *p)
 }
 
 int64_t
+partition_unflushed_bytes(const struct partition *p)
+{
+	return p->active->bytes - p->flushed_position;
+}
+
+int64_t
 partition_segments(const struct partition *p)
 {
 	return (int64_t)p->sealed_count + 1;
