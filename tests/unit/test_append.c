@@ -1,10 +1,14 @@
-/* Appends of staged batches: when they use a thread, and what happens while they run. */
+/* Appends of staged batches: when they use a thread, what happens while they run, and their index marks. */
 #include <errno.h>
+#include <fcntl.h>
+#include <string.h>
 
 #include "tests/kit/lanekit.h"
 #include "tests/kit/unit.h"
 #include "worker/requests/drain.h"
 #include "worker/requests/flush.h"
+#include "worker/requests/produce.h"
+#include "worker/storage/partition_state.h"
 
 enum { LARGE_COUNT = 10000 };
 
@@ -178,6 +182,86 @@ START_TEST(an_append_does_not_take_the_last_thread)
 }
 END_TEST
 
+/* Compares the index of the active segment with one that is built from its file. */
+static void
+expect_index_of_file(void)
+{
+	const struct segment *active = lane.log->active;
+	struct segment *read = segment_new(fcntl(active->fd, F_DUPFD_CLOEXEC, 0), active->base, active->format,
+	    active->index.interval_bytes);
+
+	ck_assert_int_eq(segment_walk(read, active->bytes, INT64_MAX), 0);
+	ck_assert_uint_eq(active->index.count, read->index.count);
+	ck_assert(read->index.count == 0 ||
+	    memcmp(active->index.marks, read->index.marks, read->index.count * sizeof(struct index_mark)) == 0);
+	segment_drop(read);
+}
+
+START_TEST(the_index_is_exact_after_rolls_and_refused_batches)
+{
+	/* The second record is empty. */
+	static const uint8_t records[208] = { 0, 0, 0, 200 };
+	const struct codec_request malformed = { .record_count = 2, .records = records, .records_bytes = sizeof(records) };
+
+	kit.settings.segment_bytes = 16384;
+	kit.settings.index_interval_bytes = 256;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	for (int i = 1; i <= 150; i++) {
+		ck_assert(offer(1 + i % 9, 1 + i * 37 % 150, CODEC_ACK_WRITTEN));
+		if (i % 7 == 0)
+			ck_assert(produce_execute(&producer.client, &lane, &malformed));
+		if (i % 31 == 0)
+			logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
+		if (i % 3 == 0) {
+			run_all();
+			expect_index_of_file();
+		}
+	}
+	ck_assert_int_gt(partition_segments(lane.log), 2);
+}
+END_TEST
+
+START_TEST(the_index_is_exact_for_batches_that_gather_during_an_append)
+{
+	begin_large_append(CODEC_ACK_WRITTEN);
+	produce(200, CODEC_ACK_WRITTEN);
+	if (_i == 1)
+		logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
+	run_all();
+	expect_index_of_file();
+}
+END_TEST
+
+START_TEST(an_append_does_not_read_the_encoded_lengths_again)
+{
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	produce(1, CODEC_ACK_WRITTEN);
+	turn();
+	produce(2, CODEC_ACK_WRITTEN);
+	bytes_put_u32(lane.staged, 0);	/* a second walk would refuse this length */
+	run_all();
+	ck_assert_int_eq(produced, 3);
+}
+END_TEST
+
+/* Every record gets a mark, so the due position alone does not reveal the roll. */
+START_TEST(the_index_is_exact_when_a_roll_divides_the_stage)
+{
+	kit.settings.index_interval_bytes = RECORD_BYTES;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	produce(10, CODEC_ACK_WRITTEN);
+	produce(15, CODEC_ACK_WRITTEN);
+	turn();
+	if (_i == 1)	/* one record as large as the waiting batch */
+		ck_assert(offer(1, 14 * RECORD_BYTES + PAYLOAD_BYTES, CODEC_ACK_WRITTEN));
+	run_job(0);
+	collect();
+	ck_assert_int_eq(produced, 25);
+	expect_index_of_file();
+	run_all();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -197,6 +281,10 @@ main(void)
 	tcase_add_test(file, the_end_of_an_append_resumes_producers_although_more_is_staged);
 	tcase_add_test(file, a_small_append_leaves_the_loop_while_journaled_records_are_flushed);
 	tcase_add_loop_test(file, an_append_does_not_take_the_last_thread, 0, 2);
+	tcase_add_test(file, the_index_is_exact_after_rolls_and_refused_batches);
+	tcase_add_loop_test(file, the_index_is_exact_for_batches_that_gather_during_an_append, 0, 2);
+	tcase_add_test(file, an_append_does_not_read_the_encoded_lengths_again);
+	tcase_add_loop_test(file, the_index_is_exact_when_a_roll_divides_the_stage, 0, 2);
 	suite_add_tcase(suite, file);
 	return unit_run(suite);
 }

@@ -67,8 +67,12 @@ begin_append(struct lane *lane)
 		append->count += r->record_count;
 		lane->append_batches++;
 	}
+	/* Draft and stage end with the same batch, so equal sizes mean equal records. */
+	if (append->bytes == stage_bytes(lane) && append->bytes == (size_t)lane->draft.end.position)
+		append->draft = &lane->draft;
 	append->records = stage_lend(lane, append->bytes);
 	partition_append_begin(lane->log, append);
+	index_draft_restart(&lane->draft, &append->index, append->segment->bytes + (int64_t)append->bytes);
 }
 
 static void

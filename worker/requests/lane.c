@@ -119,6 +119,7 @@ lane_free_all(struct worker *worker)
 		partition_close(worker->lanes[i].log);
 		partition_close(worker->lanes[i].opened);
 		free(worker->lanes[i].staged);
+		index_draft_discard(&worker->lanes[i].draft);
 	}
 	journal_close(&worker->journaling.file);
 	journal_set_free(&worker->inherited);

@@ -42,36 +42,39 @@ encoded_bytes(const struct lane *lane, const struct codec_request *request)
 	return payload + (size_t)request->record_count * record_header_bytes(lane_format(lane));
 }
 
-/* Checks, copies and checksums the records in one walk. */
+/*
+ * Checks, copies, checksums and indexes the records in one walk. Returns false if a record is malformed or too large. Writes at
+ * most encoded_bytes() in either case.
+ */
 static bool
-encode_with_sums(uint8_t *to, const struct codec_request *request, size_t max_payload)
+encode_batch(uint8_t *to, struct lane *lane, const struct codec_request *request)
 {
 	const uint8_t *from = request->records, *end = from + request->records_bytes;
+	enum record_format format = lane_format(lane);
+	size_t max_payload = find_max_payload(lane);
+	struct index_mark at = lane->draft.end;
 
-	for (int32_t left = request->record_count; left > 0; left--) {
+	/* Plain records are the same in the frame and in the file. */
+	if (format == RECORD_PLAIN)
+		memcpy(to, from, request->records_bytes);
+	for (int64_t end_offset = at.offset + request->record_count; at.offset < end_offset; at.offset++) {
 		size_t size = codec_payload_bytes(from, (size_t)(end - from));
-		const uint8_t *payload;
 
 		if (size == 0 || size > max_payload)
 			return false;
-		payload = from + CODEC_LENGTH_BYTES;
-		memcpy(to, from, CODEC_LENGTH_BYTES);
-		bytes_put_u32(to + CODEC_LENGTH_BYTES, crc32c_copy(to + RECORD_HEADER_MAX_BYTES, payload, size));
-		to += RECORD_HEADER_MAX_BYTES + size;
-		from = payload + size;
+		if (at.position >= lane->draft.index.due_position)
+			index_draft_add(&lane->draft, at);
+		if (format == RECORD_CRC32C) {
+			memcpy(to, from, CODEC_LENGTH_BYTES);
+			bytes_put_u32(to + CODEC_LENGTH_BYTES,
+			    crc32c_copy(to + RECORD_HEADER_MAX_BYTES, from + CODEC_LENGTH_BYTES, size));
+			to += RECORD_HEADER_MAX_BYTES + size;
+		}
+		from += CODEC_LENGTH_BYTES + size;
+		at.position += (int64_t)(record_header_bytes(format) + size);
 	}
+	lane->draft.end = at;
 	return from == end;
-}
-
-/* Returns false if a record is malformed or too large. Writes at most encoded_bytes() in either case. */
-static bool
-encode_batch(uint8_t *to, const struct lane *lane, const struct codec_request *request)
-{
-	if (lane_format(lane) == RECORD_CRC32C)
-		return encode_with_sums(to, request, find_max_payload(lane));
-	/* Plain records are the same in the frame and in the file. */
-	memcpy(to, request->records, request->records_bytes);
-	return check_batch(lane, *request) == CODEC_NONE;
 }
 
 /* Answers a batch that was not staged. A fault of the request takes precedence over one of the broker. */
@@ -82,6 +85,7 @@ refuse_batch(struct lane *lane, struct reply *reply, const struct codec_request 
 
 	if (error == CODEC_NONE && lane->log != NULL)
 		shortage_note(lane, ENOMEM);
+	index_draft_discard(&lane->draft);
 	stage_release(lane);
 	client_answer(lane->worker, reply, error == CODEC_NONE ? CODEC_STORAGE_FAILURE : error);
 }

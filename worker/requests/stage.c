@@ -94,10 +94,12 @@ stage_pop(struct lane *lane)
 {
 	struct reply *reply = reply_queue_pop(&lane->to_write);
 
-	if (lane->lent_bytes > 0)
+	if (lane->lent_bytes > 0) {
 		lane->lent_bytes -= reply->staged_bytes;
-	else
+	} else {
 		lane->staged_head += reply->staged_bytes;
+		index_draft_discard(&lane->draft);
+	}
 	lane->worker->staged_bytes -= (int64_t)reply->staged_bytes;
 	return reply;
 }

@@ -90,3 +90,39 @@ index_nearest(const struct index *index, int64_t offset)
 	}
 	return index->marks[low];
 }
+
+void
+index_draft_discard(struct index_draft *draft)
+{
+	free(draft->index.marks);
+	*draft = (struct index_draft){ 0 };
+}
+
+void
+index_draft_restart(struct index_draft *draft, const struct index *index, int64_t position)
+{
+	index_draft_discard(draft);
+	draft->index.interval_bytes = index->interval_bytes;
+	draft->index.due_position = draft->first_due_position = index->due_position - position;
+}
+
+void
+index_draft_add(struct index_draft *draft, struct index_mark record)
+{
+	if (draft->index.interval_bytes == 0)
+		draft->index.due_position = INT64_MAX;
+	else if (index_add(&draft->index, record.offset, record.position) == -1)
+		index_draft_discard(draft);
+}
+
+bool
+index_draft_apply(const struct index_draft *draft, struct index *index, struct index_mark start)
+{
+	const struct index_mark *marks = draft->index.marks;
+
+	if (draft->index.interval_bytes != index->interval_bytes || start.position + draft->first_due_position != index->due_position)
+		return false;
+	for (size_t i = 0; i < draft->index.count; i++)
+		index_add(index, start.offset + marks[i].offset, start.position + marks[i].position);
+	return true;
+}

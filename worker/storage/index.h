@@ -6,6 +6,7 @@
 #ifndef WORKER_INDEX_H
 #define WORKER_INDEX_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -50,5 +51,30 @@ size_t index_count_below(const struct index *index, int64_t offset);
 
 /* The last mark at or before `offset`, which is not before the first one. The index is not empty. */
 struct index_mark index_nearest(const struct index *index, int64_t offset);
+
+/*
+ * The marks of the next append, noted while its records are encoded, so that the append need not read them again. Offsets and
+ * positions count from the start of that append. A zeroed draft keeps no marks and fits no index.
+ */
+struct index_draft {
+	struct index index;
+	int64_t first_due_position;
+	struct index_mark end;	/* after the noted records; the encoder advances it */
+};
+
+/* Frees the marks and zeroes the draft. */
+void index_draft_discard(struct index_draft *draft);
+
+/* Empties the draft, for records that will continue `index` at `position`. */
+void index_draft_restart(struct index_draft *draft, const struct index *index, int64_t position);
+
+/* Marks a record that begins at or after the draft's due position. Without memory, discards the draft. */
+void index_draft_add(struct index_draft *draft, struct index_mark record);
+
+/*
+ * Adds the draft's marks for records that begin at `start`; the caller has reserved the room. Returns false and adds nothing
+ * if index_note could choose other marks, as after a roll or a failed write.
+ */
+bool index_draft_apply(const struct index_draft *draft, struct index *index, struct index_mark start);
 
 #endif

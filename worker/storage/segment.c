@@ -14,8 +14,6 @@
 
 enum {
 	LENGTH_BYTES = 4,
-	PREFETCH_BYTES = 2048,
-	CACHE_LINE_BYTES = 64,
 	WALK_WINDOW_BYTES = 256 * 1024,
 	LOCATE_WINDOW_BYTES = 8 * 1024,		/* an index interval by default, and then some */
 };
@@ -118,11 +116,6 @@ note_batch(const struct segment *segment, struct index *index, const uint8_t *p,
 	for (int64_t i = 0; i < count; i++) {
 		size_t n = bytes < LENGTH_BYTES ? 0 : segment_record_bytes(segment->format, p);
 
-		/* Each length depends on the one before, and another processor may have the records in its cache. */
-		if (bytes > PREFETCH_BYTES + CACHE_LINE_BYTES) {
-			__builtin_prefetch(p + PREFETCH_BYTES);
-			__builtin_prefetch(p + PREFETCH_BYTES + CACHE_LINE_BYTES);
-		}
 		if (n == 0 || n > bytes) {
 			errno = EINVAL;
 			return -1;
@@ -152,20 +145,22 @@ void
 segment_append_begin(struct segment *segment, const struct mapping *mapping, struct segment_append *append)
 {
 	int64_t marks = (int64_t)append->bytes / segment->index.interval_bytes + 1;
+	struct index_mark start = { .offset = segment->end, .position = segment->bytes };
 
 	append->error = index_reserve(&segment->index, (size_t)(marks < append->count ? marks : append->count)) == 0 ? 0 : ENOMEM;
 	append->segment = segment;
 	append->mapping = mapping;
 	append->index = segment->index;
+	if (append->error != 0 || (append->draft != NULL && index_draft_apply(append->draft, &append->index, start)))
+		return;
+	if (note_batch(segment, &append->index, append->records, append->bytes, append->count) == -1)
+		append->error = errno;
 }
 
 void
 segment_append_run(struct segment_append *append)
 {
-	if (append->error != 0)
-		return;
-	if (note_batch(append->segment, &append->index, append->records, append->bytes, append->count) == -1
-	    || write_batch(append->segment, append->mapping, append->records, append->bytes) == -1)
+	if (append->error == 0 && write_batch(append->segment, append->mapping, append->records, append->bytes) == -1)
 		append->error = errno;
 }
 

@@ -86,9 +86,10 @@ int segment_append(struct segment *segment, const struct mapping *mapping, const
  * finish. One append at a time.
  */
 struct segment_append {
-	const uint8_t *records;	/* the caller sets these three; the records are borrowed until finish */
+	const uint8_t *records;	/* the caller sets these four; the records are borrowed until finish */
 	size_t bytes;
 	int64_t count;
+	const struct index_draft *draft;	/* of exactly these records, or NULL; only begin reads it */
 	struct segment *segment;
 	const struct mapping *mapping;
 	struct index index;	/* shares the segment's array: new marks go into its reserved, unused part */
