@@ -38,6 +38,7 @@ struct lb_bundle {
 	uint64_t number;		/* of all bundles of the producer, in the order in which they were begun */
 	int64_t begun_ns;
 	int64_t expires_ns;		/* on the producer's stopwatch */
+	int64_t grows_until_ns;		/* on the same stopwatch */
 	size_t charged_bytes;		/* of the producer's memory_bytes */
 	bool open;			/* lingers in the accumulator, and cannot be sent yet */
 	bool in_flight;			/* a connection has the frame: its memory must stay */

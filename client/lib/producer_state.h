@@ -84,7 +84,7 @@ struct lb_producer {
 	struct lb_topic *topics;
 	void *topic_names;		/* a tsearch(3) tree of the topics' `name` fields */
 	struct lb_accumulator accumulator;
-	struct lb_bundle_list by_age;		/* all that are not settled: deadlines are in this order, too */
+	struct lb_bundle_list by_age;		/* all that are not settled; none expires before an older one */
 	struct lb_bundle_list settled;		/* to be told in the next turn */
 	struct lb_bundle_list telling;		/* in this one */
 	struct lb_stopwatch stopwatch;

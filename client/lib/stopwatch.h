@@ -25,10 +25,17 @@ lb_stopwatch_new(int timeout_ms)
 	return (struct lb_stopwatch){ .tick_ns = MIN(timeout_ms / 16 + 1, 250) * (int64_t)CLOCK_NS_PER_MS };
 }
 
+/* The highest possible reading until the next turn. It needs no clock, so it is cheap enough for every record. */
+static inline int64_t
+lb_stopwatch_read_max(const struct lb_stopwatch *watch)
+{
+	return watch->counted_ns + 2 * watch->tick_ns;
+}
+
 static inline int64_t
 lb_stopwatch_read(const struct lb_stopwatch *watch, int64_t now_ns)
 {
-	return watch->counted_ns + MIN(now_ns - watch->turn_ns, 2 * watch->tick_ns);
+	return MIN(watch->counted_ns + now_ns - watch->turn_ns, lb_stopwatch_read_max(watch));
 }
 
 static inline void

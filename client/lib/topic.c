@@ -190,12 +190,19 @@ take_unused(struct lb_producer *producer)
 	return bundle;
 }
 
+static int64_t
+get_timeout_ns(const struct lb_producer *producer)
+{
+	return producer->options.delivery_timeout_ms * (int64_t)CLOCK_NS_PER_MS;
+}
+
 /* A bundle without records, the last of its partition. NULL: no memory. */
 static struct lb_bundle *
 begin_bundle(struct lb_partition *partition, size_t expected_bytes)
 {
 	struct lb_producer *producer = partition->topic->producer;
 	struct lb_bundle *bundle = take_unused(producer);
+	int64_t reading_ns;
 
 	if (bundle == NULL)
 		return NULL;
@@ -208,8 +215,9 @@ begin_bundle(struct lb_partition *partition, size_t expected_bytes)
 	bundle->begun_ns = clock_now_ns();
 	if (TAILQ_EMPTY(&producer->by_age))
 		lb_stopwatch_turn(&producer->stopwatch, bundle->begun_ns);
-	bundle->expires_ns = lb_stopwatch_read(&producer->stopwatch, bundle->begun_ns) +
-	    producer->options.delivery_timeout_ms * (int64_t)CLOCK_NS_PER_MS;
+	reading_ns = lb_stopwatch_read(&producer->stopwatch, bundle->begun_ns);
+	bundle->expires_ns = reading_ns + get_timeout_ns(producer);
+	bundle->grows_until_ns = reading_ns + get_timeout_ns(producer) / 16;
 	bundle->charged_bytes = 0;
 	bundle->open = bundle->in_flight = bundle->maybe_sent = bundle->settled = bundle->delivered = false;
 	TAILQ_INSERT_TAIL(&partition->bundles, bundle, of_partition);
@@ -245,18 +253,17 @@ charge(struct lb_bundle *bundle, size_t bytes, size_t record_count)
 
 /*
  * Returns the bundle that takes the partition's next record, or NULL. After its linger, a bundle grows while it waits for
- * its link. Its records share one deadline, so it grows only in the first sixteenth of the delivery timeout.
+ * its link. Each such record postpones the shared deadline, so it grows only in the first sixteenth of the delivery timeout.
  */
 static struct lb_bundle *
 growing_bundle(const struct lb_partition *partition)
 {
 	const struct lb_producer *producer = partition->topic->producer;
 	struct lb_bundle *last = partition->growing;
-	int64_t needed_ns = producer->options.delivery_timeout_ms * (int64_t)(CLOCK_NS_PER_MS / 16 * 15);
 
 	if (last == NULL || last->open)
 		return last;
-	return last->expires_ns - producer->stopwatch.counted_ns >= needed_ns ? last : NULL;
+	return producer->stopwatch.counted_ns <= last->grows_until_ns ? last : NULL;
 }
 
 /* A complete bundle leaves at once where it can; anything else changes at most when the next turn is due. */
@@ -333,6 +340,8 @@ send_one(struct lb_partition *partition, const void *payload, size_t bytes, lb_r
 	if (bundle == NULL)
 		return lb_error_set(error, LB_NO_MEMORY, topic->name, partition->number, -1, "no memory for a record of %zu bytes", bytes);
 	charge(bundle, cost, 1);
+	if (!bundle->open)
+		bundle->expires_ns = lb_stopwatch_read_max(&topic->producer->stopwatch) + get_timeout_ns(topic->producer);
 	if (left != NULL)
 		lb_sender_close(left);
 	full = lb_accumulator_is_full(accumulator, bundle, topic->head_bytes);

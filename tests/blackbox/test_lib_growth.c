@@ -69,6 +69,33 @@ START_TEST(a_waiting_batch_grows_for_a_sixteenth_of_the_timeout)
 }
 END_TEST
 
+/* Advances the producer's stopwatch, and returns the number of records that have timed out unsent. */
+static uint64_t
+pass_seconds(int64_t seconds)
+{
+	struct lb_totals totals;
+
+	producer->stopwatch.counted_ns += seconds * CLOCK_NS_PER_S;
+	lb_source_process(lb_producer_source(producer));
+	lb_producer_totals(producer, &totals);
+	return totals.not_sent;
+}
+
+START_TEST(a_record_that_joins_a_waiting_batch_gets_the_whole_timeout)
+{
+	start_producer(&(struct broker_config){ .workers = 1 }, LB_ACK_WRITTEN);
+	broker_freeze(broker.workers[0]);
+	send_records(2, 1);
+	pass_seconds(90);
+	send_records(1, 1);
+	ck_assert_uint_eq(pass_seconds(1595), 0);
+	ck_assert_uint_eq(pass_seconds(6), 2);
+	lb_producer_free(producer);
+	kill(broker.workers[0], SIGCONT);
+	session_end();
+}
+END_TEST
+
 START_TEST(batches_with_ack_none_grow_while_the_broker_is_behind)
 {
 	start_producer(&(struct broker_config){ 0 }, LB_ACK_NONE);
@@ -126,6 +153,7 @@ main(void)
 	TCase *tcase = unit_add_case(suite, "growth", UNIT_TIMEOUT_S);
 
 	tcase_add_loop_test(tcase, a_waiting_batch_grows_for_a_sixteenth_of_the_timeout, 0, sizeof(waits) / sizeof(waits[0]));
+	tcase_add_test(tcase, a_record_that_joins_a_waiting_batch_gets_the_whole_timeout);
 	tcase_add_test(tcase, batches_with_ack_none_grow_while_the_broker_is_behind);
 	tcase_add_test(tcase, small_batches_after_large_ones_reserve_limited_memory);
 	tcase_add_test(tcase, a_connection_asks_only_for_the_topics_of_its_group);
