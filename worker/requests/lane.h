@@ -87,7 +87,8 @@ struct lane {
 	/* Retention. */
 	int64_t check_ns;		/* when it is looked for segments to remove */
 	int64_t remove_ns;		/* no file is removed before */
-	struct alarm retire_turn;	/* in worker->retire_queue */
+	bool retire_queued;		/* in worker->retire_queue */
+	STAILQ_ENTRY(lane) retire_turn;
 	struct job retire_job;
 	struct partition_retire *retire;	/* NULL: none is under way */
 	int64_t removed_segments, removed_bytes;	/* taken out of the log since that was last logged, */

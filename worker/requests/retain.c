@@ -80,7 +80,7 @@ retire_done(struct job *job)
 	struct lane *lane = LANE_OF(job, retire_job);
 	struct worker *worker = lane->worker;
 	int64_t again_ns = worker->now_ns + LOOK_AGAIN_NS;
-	struct alarm *next;
+	struct lane *next;
 	bool force_failed;
 
 	worker->retiring--;
@@ -92,8 +92,11 @@ retire_done(struct job *job)
 	}
 	lane->retire = NULL;
 	lane_wake(lane, JOB(SWAP) | JOB(RETIRE));
-	while (worker->retiring < JOBS_AT_ONCE_MAX && (next = alarm_take_due(&worker->retire_queue, INT64_MAX)) != NULL)
-		retain_start_due(LANE_OF(next, retire_turn));
+	while (worker->retiring < JOBS_AT_ONCE_MAX && (next = STAILQ_FIRST(&worker->retire_queue)) != NULL) {
+		STAILQ_REMOVE_HEAD(&worker->retire_queue, retire_turn);
+		next->retire_queued = false;
+		retain_start_due(next);
+	}
 }
 
 /* Begins a job when there is something to remove and a place for it. */
@@ -105,7 +108,11 @@ remove_files(struct lane *lane)
 	if (!rules_may_start(lane, JOB_RETIRE) || lane->remove_ns > worker->now_ns || !partition_retiring(lane->log))
 		return;
 	if (worker->retiring >= JOBS_AT_ONCE_MAX) {
-		alarm_set(&worker->retire_queue, &lane->retire_turn, worker->now_ns);
+		if (STAILQ_EMPTY(&worker->retire_queue))
+			STAILQ_INIT(&worker->retire_queue);
+		if (!lane->retire_queued)
+			STAILQ_INSERT_TAIL(&worker->retire_queue, lane, retire_turn);
+		lane->retire_queued = true;
 		return;
 	}
 	lane->retire = partition_retire_begin(lane->log);

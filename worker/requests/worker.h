@@ -83,7 +83,7 @@ struct worker {
 	struct lane *woken;		/* see lane_wake */
 	struct log_limit foreign_limit;	/* unknown requests: a line a minute */
 	struct alarms alarms;		/* see lane_wake_at */
-	struct alarms retire_queue;	/* lanes that wait to remove files, by their time of arrival */
+	STAILQ_HEAD(, lane) retire_queue;	/* lanes that wait to remove files */
 	int32_t retiring;		/* jobs under way that remove files */
 };
 
