@@ -80,7 +80,7 @@ read_operand(struct consume *consume, const char *operand)
 static void
 put_json_head(struct consume *consume, const struct lb_batch *batch, int64_t offset)
 {
-	int low = (int)(offset % 100);
+	unsigned low = (unsigned)((uint64_t)offset % 100);
 	uint8_t *room = output_room(&consume->output, sizeof(consume->json_head)), *to;
 
 	if (room == NULL)

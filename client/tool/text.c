@@ -1,7 +1,6 @@
 /* Bytes as text. */
 #include "client/tool/text.h"
 
-#include <endian.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -81,47 +80,109 @@ escape_for_json(char *to, const uint8_t *p, size_t length)
 	return length;
 }
 
-/* Copies eight bytes, with a backslash before each that is set in `marks`. Overwrites up to seven bytes after them. */
-static inline char *
-copy_marked(char *to, uint64_t word, uint64_t marks)
-{
-	memcpy(to, &word, sizeof(word));
-	for (marks = le64toh(marks) & UINT64_C(0x0101010101010101); marks != 0; marks &= marks - 1) {
-		unsigned bit = (unsigned)__builtin_ctzll(marks);
-		uint64_t rest = htole64(le64toh(word) >> bit);
+typedef int8_t chunk_bytes __attribute__((vector_size(CHUNK)));
+typedef int8_t unaligned_chunk __attribute__((vector_size(CHUNK), aligned(1), may_alias));
+typedef uint64_t chunk_words __attribute__((vector_size(CHUNK)));
 
-		to[bit / 8] = '\\';
-		memcpy(++to + bit / 8, &rest, sizeof(rest));
+/* SHUFFLE picks bytes by index. COLLECT_BITS turns the result of a comparison into one bit per byte. */
+#if defined(__x86_64__)
+#include <tmmintrin.h>
+#define TARGET __attribute__((target("ssse3,popcnt")))
+#define HAS_SHUFFLE() (__builtin_cpu_supports("ssse3") && __builtin_cpu_supports("popcnt"))
+#define SHUFFLE(bytes, indexes) _mm_shuffle_epi8((__m128i)(bytes), (__m128i)(indexes))
+#define COLLECT_BITS(matches) ((unsigned)_mm_movemask_epi8((__m128i)(matches)))
+#elif defined(__AARCH64EL__)
+#include <arm_neon.h>
+#define TARGET
+#define HAS_SHUFFLE() true
+#define SHUFFLE(bytes, indexes) vqtbl1q_u8((uint8x16_t)(bytes), (uint8x16_t)(indexes))
+#define COLLECT_HALF(matches, half) ((unsigned)vaddv_u8(vcreate_u8(((chunk_words)(matches))[half] & 0x8040201008040201)))
+#define COLLECT_BITS(matches) (COLLECT_HALF(matches, 0) | COLLECT_HALF(matches, 1) << 8)
+#else
+#define TARGET
+#define HAS_SHUFFLE() false
+#define SHUFFLE(bytes, indexes) (bytes)
+#define COLLECT_BITS(matches) ((void)(matches), 0U)
+#endif
+
+/* For each set of marks on eight bytes, the index of each output byte. Index 8 is the backslash. */
+static int8_t expansions[256][CHUNK];
+
+__attribute__((constructor)) static void
+fill_expansions(void)
+{
+	for (int marks = 0; marks < 256; marks++)
+		for (int i = 0, used = 0; i < 8; i++) {
+			if (marks >> i & 1)
+				expansions[marks][used++] = 8;
+			expansions[marks][used++] = (int8_t)i;
+		}
+}
+
+static inline chunk_bytes
+load_chunk(const void *bytes)
+{
+	return *(const unaligned_chunk *)bytes;
+}
+
+/* Copies a chunk whose first `overlap` bytes are already in the output. Overwrites up to eight bytes after the copy. */
+TARGET static inline char *
+copy_chunk(char *to, chunk_bytes chunk, size_t overlap)
+{
+	unsigned marks = COLLECT_BITS((chunk == '"') | (chunk == '\\'));
+	chunk_words low = { ((chunk_words)chunk)[0], '\\' }, high = { ((chunk_words)chunk)[1], '\\' };
+
+	if (marks == 0) {
+		memcpy(to - overlap, &chunk, CHUNK);
+		return to - overlap + CHUNK;
 	}
-	return to + sizeof(word);
+	low = (chunk_words)SHUFFLE(low, load_chunk(expansions[marks & 0xFF]));
+	high = (chunk_words)SHUFFLE(high, load_chunk(expansions[marks >> 8]));
+	to -= overlap + (size_t)__builtin_popcount(marks & ((1U << overlap) - 1));
+	memcpy(to, &low, CHUNK);
+	memcpy(to + 8 + __builtin_popcount(marks & 0xFF), &high, CHUNK);
+	return to + CHUNK + __builtin_popcount(marks);
+}
+
+/* Adding 1 moves the printable bytes to the top of the signed range. */
+static inline bool
+is_printable(chunk_bytes chunk)
+{
+	typedef uint8_t unsigned_bytes __attribute__((vector_size(CHUNK)));
+
+	return COLLECT_BITS((chunk_bytes)((unsigned_bytes)chunk + 1) > ' ') == 0xFFFF;
+}
+
+/* Like copy_printable, but stops before the first chunk that is not all printable. CHUNK <= size. */
+TARGET static size_t
+copy_chunks(char **out, const uint8_t *bytes, size_t size)
+{
+	size_t last = size - CHUNK, i = 0;
+	chunk_bytes chunk = load_chunk(bytes);
+	char *to = *out;
+
+	for (; i < last && is_printable(chunk); i += CHUNK) {
+		/* Load first: a later load may have to wait for the addresses of the stores. */
+		chunk_bytes next = load_chunk(bytes + (i + CHUNK < last ? i + CHUNK : last));
+
+		to = copy_chunk(to, chunk, 0);
+		chunk = next;
+	}
+	if (is_printable(chunk)) {
+		to = copy_chunk(to, chunk, i - last);
+		i = size;
+	}
+	*out = to;
+	return i;
 }
 
 /* Copies the leading printable ASCII, with a backslash before quotes and backslashes. Advances *out; returns the bytes read. */
-static size_t
+static inline size_t
 copy_printable(char **out, const uint8_t *bytes, size_t size)
 {
-	typedef int8_t chunk_bytes __attribute__((vector_size(CHUNK)));
-	typedef uint64_t chunk_words __attribute__((vector_size(CHUNK)));
+	size_t i = size >= CHUNK && is_printable(load_chunk(bytes)) && HAS_SHUFFLE() ? copy_chunks(out, bytes, size) : 0;
 	char *to = *out;
-	size_t i = 0;
 
-	for (chunk_bytes chunk; size - i >= CHUNK; i += CHUNK) {
-		chunk_words unprintable, marks, either;
-
-		memcpy(&chunk, bytes + i, CHUNK);
-		unprintable = (chunk_words)((chunk < ' ') | (chunk == 0x7F));
-		marks = (chunk_words)((chunk == '"') | (chunk == '\\'));
-		either = unprintable | marks;
-		if ((either[0] | either[1]) == 0) {
-			memcpy(to, &chunk, CHUNK);
-			to += CHUNK;
-			continue;
-		}
-		if ((unprintable[0] | unprintable[1]) != 0)
-			break;
-		to = copy_marked(to, ((chunk_words)chunk)[0], marks[0]);
-		to = copy_marked(to, ((chunk_words)chunk)[1], marks[1]);
-	}
 	for (uint8_t byte; i < size && (byte = bytes[i]) >= ' ' && byte < 0x7F; i++) {
 		*to = '\\';
 		to += byte == '"' || byte == '\\';

@@ -40,4 +40,4 @@ suites += %D%/test_moment
 %C%_test_moment_SOURCES = %D%/test_moment.c client/tool/moment.c
 
 test_scripts += %D%/headers.sh %D%/layers.sh %D%/portable.sh
-EXTRA_DIST += %D%/byte_order.c %D%/checksums.c
+EXTRA_DIST += %D%/byte_order.c %D%/checksums.c %D%/escapes.c

@@ -29,6 +29,19 @@ x86_64_checksums_match_the_table_with_and_without_sse4_2() {
 	    grep -q extend_long "$work/executed" && qemu-x86_64 -cpu qemu64 "$work/checksums"
 }
 
+build_escapes() {
+	"$1" -std=c11 -D_GNU_SOURCE -I. -O1 -Wall -Wextra -Werror -static -o "$work/escapes" \
+	    tests/unit/escapes.c client/tool/text.c common/utf8.c
+}
+
+arm64_escapes_json() {
+	build_escapes aarch64-linux-gnu-gcc && qemu-aarch64 "$work/escapes"
+}
+
+x86_64_escapes_json_with_and_without_ssse3() {
+	build_escapes x86_64-linux-gnu-gcc && qemu-x86_64 -cpu Nehalem "$work/escapes" && qemu-x86_64 -cpu qemu64 "$work/escapes"
+}
+
 # Hides what Linux 5.14 and glibc 2.34 lack, and compiles each file that mentions it.
 the_sources_compile_with_older_headers() {
 	cat >"$work/older.h" <<-EOF
@@ -67,6 +80,8 @@ echo "Running suite(s): portable"
 run_test a_big_endian_build_uses_the_same_bytes s390x-linux-gnu-gcc qemu-s390x
 run_test arm64_checksums_match_the_table aarch64-linux-gnu-gcc qemu-aarch64
 run_test x86_64_checksums_match_the_table_with_and_without_sse4_2 x86_64-linux-gnu-gcc qemu-x86_64
+run_test arm64_escapes_json aarch64-linux-gnu-gcc qemu-aarch64
+run_test x86_64_escapes_json_with_and_without_ssse3 x86_64-linux-gnu-gcc qemu-x86_64
 run_test the_sources_compile_with_older_headers
 run_test autoconf_2_69_generates_configure autoconf2.69
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
