@@ -11,6 +11,10 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
+
+#include "common/bytes.h"
+#include "common/crc32c.h"
 
 enum record_format {
 	RECORD_PLAIN = 0,	/* the numbers travel in METADATA v2 */
@@ -53,7 +57,26 @@ enum record_verdict {
  * RECORD_WRONG_SUM and RECORD_INCOMPLETE stores the whole record's bytes (header and payload) in *bytes; where not
  * even the length word is whole (and not zero) the verdict is RECORD_INCOMPLETE with *bytes = 0. Any thread.
  */
-enum record_verdict record_check(enum record_format format, const uint8_t *p, size_t left, size_t *bytes);
+static inline enum record_verdict
+record_check(enum record_format format, const uint8_t *p, size_t left, size_t *bytes)
+{
+	size_t header = record_header_bytes(format), length;
+
+	*bytes = 0;
+	if (left < 4)
+		return left == 0 || memcmp(p, "\0\0\0", left) == 0 ? RECORD_END : RECORD_INCOMPLETE;
+	length = bytes_get_u32(p);
+	if (length == 0)
+		return RECORD_END;
+	if (length > (size_t)record_max_payload(format))
+		return RECORD_IMPOSSIBLE;
+	*bytes = header + length;
+	if (left < *bytes)
+		return RECORD_INCOMPLETE;
+	if (format == RECORD_CRC32C && crc32c(p + header, length) != bytes_get_u32(p + 4))
+		return RECORD_WRONG_SUM;
+	return RECORD_VALID;
+}
 
 /* For people: what stands in place of a valid record ("an impossible length"); the format's name in broker.ini. */
 const char *record_verdict_text(enum record_verdict verdict);

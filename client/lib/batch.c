@@ -45,7 +45,7 @@ lb_batch_next(const struct lb_batch *batch, struct lb_record *record)
 		at = batch->records;
 		record->offset = batch->base_offset;
 	}
-	record->bytes = (size_t)bytes_get_i32(at);
+	record->bytes = bytes_get_u32(at);
 	record->data = at + record_header_bytes((enum record_format)batch->record_format);
 	return true;
 }

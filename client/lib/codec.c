@@ -634,8 +634,8 @@ walk_ended(const struct lb_walk *walk, struct lb_record *record)
 	return walk->any ? LB_WALK_CUT : LB_WALK_EXCEEDS;
 }
 
-enum lb_walk_result
-lb_walk_next(struct lb_walk *walk, struct lb_record *record)
+__attribute__((always_inline)) static inline enum lb_walk_result
+walk_record(struct lb_walk *walk, struct lb_record *record)
 {
 	enum record_format format = walk->format == LB_CRC32C ? RECORD_CRC32C : RECORD_PLAIN;
 	enum record_verdict verdict;
@@ -660,4 +660,30 @@ lb_walk_next(struct lb_walk *walk, struct lb_record *record)
 	walk->offset++;
 	walk->any = true;
 	return LB_WALK_RECORD;
+}
+
+enum lb_walk_result
+lb_walk_next(struct lb_walk *walk, struct lb_record *record)
+{
+	return walk_record(walk, record);
+}
+
+enum lb_walk_result
+lb_verify_records(struct lb_verified *verified, enum lb_record_format format, const uint8_t *payload, size_t payload_bytes,
+    int64_t max_count)
+{
+	struct lb_walk walk = { payload + verified->bytes, payload_bytes - verified->bytes, verified->count, format,
+		verified->count > 0 };
+	enum lb_walk_result result = LB_WALK_END;
+	struct lb_record record = { 0 };
+
+	while (walk.offset < max_count && (result = walk_record(&walk, &record)) == LB_WALK_RECORD) {
+		verified->last_bytes = record.bytes;
+		if (record.bytes > verified->largest_bytes)
+			verified->largest_bytes = record.bytes;
+	}
+	verified->count = walk.offset;
+	verified->bytes = payload_bytes - walk.left_bytes;
+	verified->cut_bytes = result == LB_WALK_RECORD ? 0 : record.bytes;
+	return result;
 }

@@ -30,4 +30,19 @@ enum lb_code lb_read_fetched(struct lb_fetched *fetched, const struct lb_answer 
 /* In the frame's version. */
 enum lb_code lb_read_metadata(struct lb_metadata **metadata, const struct lb_answer *answer, const void *frame);
 
+/* The valid records at the start of a FETCH payload. All zero for a new payload. */
+struct lb_verified {
+	int64_t count;
+	size_t bytes;				/* with their headers */
+	size_t last_bytes, largest_bytes;	/* of one record, without its header */
+	size_t cut_bytes;			/* likewise, of the incomplete record after them; 0 = none, or unknown */
+};
+
+/*
+ * Extends *verified to at most max_count records, and returns the last result of the walk. The payload may grow and move
+ * between calls.
+ */
+enum lb_walk_result lb_verify_records(struct lb_verified *verified, enum lb_record_format format, const uint8_t *payload,
+    size_t payload_bytes, int64_t max_count);
+
 #endif

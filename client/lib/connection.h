@@ -48,6 +48,8 @@ enum lb_code lb_connection_submit_frame(struct lb_connection *connection, enum l
 void *lb_connection_take_answer(struct lb_connection *connection, void *spare, size_t spare_bytes, size_t *taken_bytes);
 /* Outside of callbacks: the connection takes over this result of malloc(3), and receives into it unless a frame has begun. */
 void lb_connection_give_buffer(struct lb_connection *connection, void *memory, size_t bytes);
+/* The part of the next answer that has arrived. Valid until the connection is processed again. */
+const uint8_t *lb_connection_peek(const struct lb_connection *connection, size_t *bytes);
 
 /*
  * Inside an lb_answer_cb: the answer is not one to what was asked. When the callback has returned the connection

@@ -20,6 +20,7 @@ static const int64_t IDLE_LONGEST_NS = INT64_C(500) * CLOCK_NS_PER_MS;
 
 enum { CLOCK_SKEW_MS = 500 };		/* the broker's clock may lag by this much at an end time */
 enum { GUESSED_RECORD_BYTES = 64 };	/* when not even its length has arrived */
+enum { FETCHED_HEAD_BYTES = LB_LENGTH_BYTES + LB_FRAME_MAX_BYTES - LB_FETCH_MAX_BYTES };
 
 void
 lb_cursor_init(struct lb_cursor *cursor, const struct lb_subscription_options *options, const char *address,
@@ -321,17 +322,17 @@ lb_cursor_found(struct lb_cursor *cursor, const struct lb_partition_metadata *fo
 
 /* The first record is larger than the request: asks with as much as it needs, if that is allowed. */
 static void
-grow(struct lb_cursor *cursor, const struct lb_record *record, size_t payload_bytes)
+grow(struct lb_cursor *cursor, size_t record_bytes, size_t payload_bytes)
 {
-	size_t needed = record->bytes > 0 ? needed_bytes(cursor, record->bytes) : GUESSED_RECORD_BYTES;
+	size_t needed = record_bytes > 0 ? needed_bytes(cursor, record_bytes) : GUESSED_RECORD_BYTES;
 	size_t limit = (size_t)cursor->options->max_bytes_limit, asked = (size_t)request_bytes(cursor);
 
-	if (record->bytes > 0 && needed <= asked) {
+	if (record_bytes > 0 && needed <= asked) {
 		fail(cursor, LB_CORRUPT_RECORD, payload_bytes < asked ?
 		    "the record extends past the end of the log" : "the record arrived incomplete, although it fits the request");
 		return;
 	}
-	if (record->bytes == 0 && needed > limit)
+	if (record_bytes == 0 && needed > limit)
 		needed = limit;
 	if (needed <= limit && needed > asked) {
 		cursor->first_bytes = (int32_t)needed;
@@ -340,8 +341,8 @@ grow(struct lb_cursor *cursor, const struct lb_record *record, size_t payload_by
 	}
 	lb_error_set(&cursor->error, LB_RECORD_EXCEEDS_MAX_BYTES, cursor->topic, cursor->partition, cursor->next_offset,
 	    "%s/%d at offset %" PRId64 ": the record of %zu bytes does not fit the FETCH limit of %zu bytes",
-	    cursor->topic, (int)cursor->partition, cursor->next_offset, record->bytes, limit);
-	cursor->error.record_bytes = (int64_t)record->bytes;
+	    cursor->topic, (int)cursor->partition, cursor->next_offset, record_bytes, limit);
+	cursor->error.record_bytes = (int64_t)record_bytes;
 	cursor->state = LB_CURSOR_FAILED;
 }
 
@@ -379,41 +380,26 @@ move_behind(struct lb_cursor *cursor, struct lb_batch *batch)
 	go_on_from(cursor, batch->next_offset);
 }
 
-/*
- * Walks over the records in front of the stop; returns what has ended that. largest_bytes: the largest record's, one that was cut
- * included, as far as its length has come.
- */
 static enum lb_walk_result
-count_records(struct lb_cursor *cursor, const struct lb_fetched *fetched, struct lb_batch *batch, struct lb_record *record,
-    size_t *largest_bytes)
+verify_records(struct lb_cursor *cursor, const uint8_t *payload, size_t bytes)
 {
-	const uint8_t *at = fetched->payload;
-	size_t header = needed_bytes(cursor, 0), left = fetched->payload_bytes, last_bytes = 0, largest = 0;
-	int64_t offset = cursor->next_offset;
-	enum lb_walk_result result;
-	struct lb_walk rest;
+	return lb_verify_records(&cursor->verified, cursor->record_format, payload, bytes, cursor->stop_offset - cursor->next_offset);
+}
 
-	for (; offset < cursor->stop_offset && left > header; offset++) {
-		size_t bytes = bytes_get_u32(at);
+void
+lb_cursor_preview(struct lb_cursor *cursor, const uint8_t *frame, size_t bytes)
+{
+	if (bytes > FETCHED_HEAD_BYTES + cursor->verified.bytes && !lb_cursor_compares(cursor))
+		verify_records(cursor, frame + FETCHED_HEAD_BYTES, bytes - FETCHED_HEAD_BYTES);
+}
 
-		if (bytes == 0 || bytes > left - header ||
-		    (cursor->record_format == LB_CRC32C && crc32c(at + header, bytes) != bytes_get_u32(at + 4)))
-			break;
-		at += header + bytes;
-		left -= header + bytes;
-		last_bytes = bytes;
-		largest = MAX(largest, bytes);
-	}
-	batch->record_count = (size_t)(offset - cursor->next_offset);
-	batch->next_offset = offset;
-	if (batch->record_count > 0)
-		cursor->last = (struct lb_fingerprint){ offset - 1, (uint32_t)last_bytes, cursor->record_format == LB_CRC32C ?
-			bytes_get_u32(at - last_bytes - 4) : crc32c(at - last_bytes, last_bytes) };
-	lb_walk_begin(&rest, cursor->record_format, offset, at, offset < cursor->stop_offset ? left : 0);
-	rest.any = batch->record_count > 0;
-	result = lb_walk_next(&rest, record);
-	*largest_bytes = MAX(largest, record->bytes);
-	return result;
+static void
+note_last_record(struct lb_cursor *cursor, const struct lb_batch *batch, const struct lb_verified *verified)
+{
+	const uint8_t *data = (const uint8_t *)batch->records + verified->bytes - verified->last_bytes;
+
+	cursor->last = (struct lb_fingerprint){ batch->next_offset - 1, (uint32_t)verified->last_bytes,
+		cursor->record_format == LB_CRC32C ? bytes_get_u32(data - 4) : crc32c(data, verified->last_bytes) };
 }
 
 /* A damaged record proves nothing about the log's identity, so reading goes on after it. */
@@ -443,8 +429,7 @@ void
 lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, int64_t asked_ns, struct lb_batch *batch)
 {
 	enum lb_walk_result result;
-	struct lb_record record;
-	size_t largest_bytes;
+	struct lb_verified verified;
 
 	*batch = (struct lb_batch){ .topic = cursor->topic, .partition = cursor->partition, .base_offset = cursor->next_offset,
 		.next_offset = cursor->next_offset, .high_watermark = fetched->high_watermark, .max_bytes = request_bytes(cursor),
@@ -455,7 +440,11 @@ lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, in
 		compare_last(cursor, fetched);
 		return;
 	}
-	result = count_records(cursor, fetched, batch, &record, &largest_bytes);
+	result = verify_records(cursor, fetched->payload, fetched->payload_bytes);
+	verified = cursor->verified;
+	cursor->verified = (struct lb_verified){ 0 };
+	batch->record_count = (size_t)verified.count;
+	batch->next_offset += verified.count;
 	if (fetched->high_watermark < batch->next_offset) {
 		batch->record_count = 0;
 		fail(cursor, LB_BAD_ANSWER, "the answer's records, or the position, are above its high watermark");
@@ -467,15 +456,16 @@ lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, in
 	cursor->loose = cursor->closed = cursor->doubted = false;
 	cursor->high_watermark = fetched->high_watermark;
 	if (batch->record_count > 0) {
+		note_last_record(cursor, batch, &verified);
 		move_behind(cursor, batch);
-		size_next(cursor, largest_bytes);
+		size_next(cursor, MAX(verified.largest_bytes, verified.cut_bytes));
 	} else if (result == LB_WALK_END) {
 		pause_idle(cursor, asked_ns);
 	}
 	if (result == LB_WALK_CORRUPT)
 		fail(cursor, LB_CORRUPT_RECORD, "the record has an invalid length or checksum");
 	else if (result == LB_WALK_EXCEEDS)
-		grow(cursor, &record, fetched->payload_bytes);
+		grow(cursor, verified.cut_bytes, fetched->payload_bytes);
 }
 
 void

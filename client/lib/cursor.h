@@ -23,6 +23,7 @@
 #define CLIENT_LIB_CURSOR_H
 
 #include "client/lib/backoff.h"
+#include "client/lib/codec.h"
 #include "client/lib/logbroker.h"
 
 enum lb_cursor_state { LB_CURSOR_UNPLACED, LB_CURSOR_FETCHING, LB_CURSOR_MISPLACED, LB_CURSOR_ENDED, LB_CURSOR_FAILED };
@@ -55,6 +56,7 @@ struct lb_cursor {
 	int64_t sick_since_ns;
 	bool closed;		/* according to the last METADATA */
 	bool patient;		/* other partitions are being read: retry without limit while this one is closed */
+	struct lb_verified verified;	/* of the answer that is arriving; the caller clears it with each request */
 	struct lb_fingerprint last;	/* of the last record fetched */
 	bool doubted;		/* the log may have been replaced since then */
 	struct lb_error error;	/* FAILED, or the STORAGE_FAILURE that is being retried */
@@ -87,6 +89,8 @@ void lb_cursor_place(struct lb_cursor *cursor, const struct lb_partition_metadat
     int64_t kept_offset, int64_t now_ns);
 /* MISPLACED: METADATA has said where the log begins and ends. */
 void lb_cursor_found(struct lb_cursor *cursor, const struct lb_partition_metadata *found, int64_t now_ns);
+/* Verifies the records in the first bytes of a FETCH answer while the broker sends the rest. Does not move the position. */
+void lb_cursor_preview(struct lb_cursor *cursor, const uint8_t *frame, size_t bytes);
 /* A FETCH that was asked at asked_ns has its answer. Fills in *batch, whose record_count may be 0: nothing to deliver. */
 void lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, int64_t asked_ns, struct lb_batch *batch);
 /* There is no memory to keep the batch of the last answer in: it was not fetched, and the cursor has failed. */

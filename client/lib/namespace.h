@@ -12,7 +12,6 @@
 #define crc32c_by_table lb_common_crc32c_by_table
 #define crc32c_copy lb_common_crc32c_copy
 #define crc32c_extend lb_common_crc32c_extend
-#define record_check lb_common_record_check
 #define record_format_name lb_common_record_format_name
 #define record_put lb_common_record_put
 #define record_verdict_text lb_common_record_verdict_text

@@ -198,6 +198,12 @@ lb_reader_process(struct lb_reader *reader, int64_t now_ns)
 		lb_connection_give_buffer(reader->connection, malloc(HEADER_BYTES), HEADER_BYTES);
 	lb_source_process(source);
 	follow(reader);
+	if (reader->asked == LB_ASK_FETCH) {
+		size_t bytes;
+		const uint8_t *frame = lb_connection_peek(reader->connection, &bytes);
+
+		lb_cursor_preview(&reader->cursor, frame, bytes);
+	}
 }
 
 /* ---- answers: called from inside the connection, so they only note ---- */
@@ -387,6 +393,7 @@ submit_fetch(struct lb_reader *reader, struct lb_error *error)
 	struct lb_fetch fetch;
 	size_t bytes;
 
+	reader->cursor.verified = (struct lb_verified){ 0 };
 	lb_cursor_fetch(&reader->cursor, &fetch);
 	if (reader->buffer.loan_bytes > 0)
 		fetch.max_wait_ms = fetch.min_bytes = 0;

@@ -220,6 +220,13 @@ lb_connection_give_buffer(struct lb_connection *connection, void *memory, size_t
 	*input = (struct connection_input){ .bytes = memory, .capacity = bytes };
 }
 
+const uint8_t *
+lb_connection_peek(const struct lb_connection *connection, size_t *bytes)
+{
+	*bytes = connection->input.end - connection->input.start;
+	return *bytes > 0 ? connection->input.bytes + connection->input.start : NULL;
+}
+
 /* Room for an answer grows with what has come of it, never with what its length announces. */
 static bool
 make_room(struct connection_input *input)

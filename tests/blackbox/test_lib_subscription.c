@@ -616,6 +616,25 @@ START_TEST(bug_E1_A15_larger_than_the_limit)
 }
 END_TEST
 
+/* The first answer breaks off after three records. The second has damage in the first of them. */
+START_TEST(a_repeated_answer_is_verified_from_its_start)
+{
+	begin(1, true, _i);
+	fake.faults.cut_fetches = 1;
+	fake.faults.cut_bytes = 22 + 3 * 38;
+	append(0, 8, 30);
+	open_it();
+	while (lb_subscription_waiting(by.subscription, 0, NULL) == LB_OK)
+		subscribing_for(&by, 0);
+	lock();
+	fake.partitions[0].log.data[8] ^= 1;
+	unlock();
+	ck_assert_int_eq(subscribing_until_stop(&by), LB_CORRUPT_RECORD);
+	ck_assert_int_eq(by.records, 0);
+	end();
+}
+END_TEST
+
 START_TEST(bug_J1_C10_a_damaged_record)
 {
 	begin(2, true, _i);
@@ -1378,6 +1397,7 @@ main(void)
 	tcase_add_loop_test(tc, A15_requests_grow_for_a_larger_record, 0, 2);
 	tcase_add_loop_test(tc, bug_E1_A15_larger_than_the_limit, 0, 2);
 	tcase_add_loop_test(tc, bug_J1_C10_a_damaged_record, 0, 2);
+	tcase_add_loop_test(tc, a_repeated_answer_is_verified_from_its_start, 0, 2);
 	tcase_add_loop_test(tc, C04_saved_after_the_handler, 0, 2);
 	tcase_add_test(tc, C04_a_handler_that_fails_gets_it_again);
 	tcase_add_loop_test(tc, C04_checkpoints_that_fail, 0, 2);

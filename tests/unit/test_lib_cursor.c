@@ -372,6 +372,31 @@ START_TEST(C10_good_records_before_a_damaged_one)
 }
 END_TEST
 
+/* In turn: five good records, a stop at the fourth, damage in the fourth. The answer moves after the preview. */
+START_TEST(an_answer_is_verified_in_pieces_of_any_size)
+{
+	enum { HEAD = 22, RECORD = 8 + 10 };
+	size_t good = _i == 0 ? 5 : 3;
+	uint8_t frame[HEAD + 5 * RECORD] = { 0 };
+
+	options.stop = _i == 1 ? LB_STOP_AT_OFFSET : LB_STOP_NEVER;
+	options.stop_offset = 3;
+	put_records(5, 10);
+	payload[3 * RECORD + 9] ^= _i == 2;
+	memcpy(frame + HEAD, payload, payload_bytes);
+	for (size_t arrived = 0; arrived < payload_bytes; arrived++) {
+		place(0, 5);
+		lb_cursor_preview(&cursor, frame, arrived);
+		lb_cursor_preview(&cursor, frame, HEAD + arrived);
+		ck_assert_uint_eq((size_t)cursor.verified.count, arrived / RECORD < good ? arrived / RECORD : good);
+		expect(LB_CURSOR_FETCHING, 0);
+		fetched(5);
+		expect(_i == 0 ? LB_CURSOR_FETCHING : _i == 1 ? LB_CURSOR_ENDED : LB_CURSOR_FAILED, (int64_t)good);
+		ck_assert_uint_eq(cursor.last.crc, crc32c(payload + good * RECORD - 10, 10));
+	}
+}
+END_TEST
+
 START_TEST(A14_only_whole_records)
 {
 	put_records(3, 20);
@@ -658,6 +683,7 @@ suite(void)
 	tcase_add_test(tc, other_refusals_are_final);
 	tcase_add_test(tc, version_1_is_asked_where_2_is_not_known);
 	tcase_add_test(tc, C10_good_records_before_a_damaged_one);
+	tcase_add_loop_test(tc, an_answer_is_verified_in_pieces_of_any_size, 0, 3);
 	tcase_add_test(tc, A14_only_whole_records);
 	tcase_add_test(tc, A15_grows_for_records_and_back);
 	tcase_add_test(tc, A15_grows_for_a_record_that_was_cut);
