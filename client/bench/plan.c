@@ -19,7 +19,6 @@ enum {
 	BUFFERS_MAX_BYTES = 1024 * MIB,
 	BUFFERS_DEFAULT_BYTES = 64 * MIB,	/* the default of --in-flight stays within this */
 	REQUEST_OVERHEAD_BYTES = 300,		/* a header with the longest topic name */
-	SUBSCRIPTION_BYTES = 64 * MIB,		/* the library's budget for answers */
 	SPARE_FILES = 16,
 };
 
@@ -164,7 +163,7 @@ check_buffers(const struct plan *plan)
 {
 	const struct options *options = &plan->options;
 	int64_t request_bytes = plan_count_request_bytes(options);
-	int64_t answers_bytes = MIN(3 * (int64_t)options->max_bytes * plan->partition_count, SUBSCRIPTION_BYTES);
+	int64_t answers_bytes = MIN(3 * (int64_t)options->max_bytes * plan->partition_count, LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES);
 
 	if (request_bytes > LB_FRAME_MAX_BYTES && options->batch_records > 1)
 		tool_say("a request would exceed 8 MiB; lower --batch-records or --record-size");

@@ -17,8 +17,6 @@
 #include "common/clock.h"
 
 enum {
-	LB_BUDGET_DEFAULT_BYTES = 64 * 1024 * 1024,
-	LB_BUDGET_MIN_BYTES = 64 * 1024,
 	LB_BUDGET_MIN_SHARE_BYTES = 256,
 	LB_BUDGET_STALL_MS = 100,
 };

@@ -630,6 +630,8 @@ struct lb_source *lb_subscription_source(struct lb_subscription *subscription);
 enum lb_code lb_subscription_set_times(struct lb_subscription *subscription, int64_t since_ms, int64_t until_ms,
     struct lb_error *error);
 
+enum { LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES = 64 * 1024 * 1024, LB_SUBSCRIPTION_MEMORY_MIN_BYTES = 64 * 1024 };
+
 /*
  * Limits the memory for the answers of all partitions together: 64 MiB by default, at least 64 KiB. Call it directly after
  * lb_subscription_open. Requests may then be smaller than options.max_bytes and wait for less than options.min_bytes. A record

@@ -449,12 +449,6 @@ connect_and_ask(struct lb_reader *reader, int64_t now_ns)
 	return true;
 }
 
-static int64_t
-earlier(int64_t a, int64_t b)
-{
-	return a < b ? a : b;
-}
-
 /* When the reader has something to do although nothing happens; INT64_MAX = never. */
 static int64_t
 next_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns)
@@ -474,7 +468,7 @@ next_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns)
 	if (reader->connection == NULL)
 		return reader->backoff.due_ns;
 	if (may_ask_now(reader, INT64_MAX))
-		return earlier(due_ns, reader->cursor.not_before_ns);
+		return MIN(due_ns, reader->cursor.not_before_ns);
 	return due_ns;
 }
 

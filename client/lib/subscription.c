@@ -219,7 +219,8 @@ copy_options(struct lb_subscription *subscription, const char *address, const ch
 	subscription->options.max_bytes_limit = clamp_bytes(options->max_bytes_limit);
 	subscription->options.min_bytes = clamp_bytes(options->min_bytes);
 	subscription->setting = (struct lb_reader_setting){ .address = strdup(address), .topic = strdup(topic),
-		.options = &subscription->options, .epoll_fd = epoll_create1(EPOLL_CLOEXEC), .budget.half_bytes = LB_BUDGET_DEFAULT_BYTES / 2 };
+		.options = &subscription->options, .epoll_fd = epoll_create1(EPOLL_CLOEXEC),
+		.budget.half_bytes = LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES / 2 };
 	for (int queue = 0; queue < LB_QUEUES; queue++)
 		TAILQ_INIT(&subscription->setting.queues[queue]);
 	if (subscription->setting.address == NULL || subscription->setting.topic == NULL || subscription->setting.epoll_fd < 0)
@@ -374,9 +375,10 @@ lb_subscription_set_memory(struct lb_subscription *subscription, size_t memory_b
 {
 	if (subscription == NULL)
 		return refuse_null(__func__, error);
-	if (subscription->placed || memory_bytes < LB_BUDGET_MIN_BYTES)
+	if (subscription->placed || memory_bytes < LB_SUBSCRIPTION_MEMORY_MIN_BYTES)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, -1, -1,
-		    "%s: call it directly after lb_subscription_open, with at least %d bytes", __func__, LB_BUDGET_MIN_BYTES);
+		    "%s: call it directly after lb_subscription_open, with at least %d bytes", __func__,
+		    LB_SUBSCRIPTION_MEMORY_MIN_BYTES);
 	subscription->setting.budget.half_bytes = memory_bytes / 2;
 	lb_budget_divide(&subscription->setting.budget, subscription->reader_count);
 	return LB_OK;

@@ -89,6 +89,7 @@ lb_turns_handled(struct lb_subscription *subscription)
 	const struct lb_checkpoints *checkpoints = &subscription->options.checkpoints;
 	struct lb_reader *reader = subscription->out;
 	int64_t next_offset;
+	bool may_ask;
 
 	if (reader == NULL)
 		return;
@@ -103,8 +104,9 @@ lb_turns_handled(struct lb_subscription *subscription)
 		return;
 	lb_reader_handled(reader);
 	subscription->out = NULL;
-	lb_reader_work(reader, !subscription->paused && !subscription->stopped, lb_turns_resume(subscription));
-	if (!subscription->paused && !subscription->stopped)
+	may_ask = !subscription->paused && !subscription->stopped;
+	lb_reader_work(reader, may_ask, lb_turns_resume(subscription));
+	if (may_ask)
 		lb_reader_serve_borrowers(&subscription->setting, subscription->left_ns);
 }
 

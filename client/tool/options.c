@@ -319,7 +319,7 @@ set_memory(struct options *options, const char *value)
 {
 	int64_t bytes;
 
-	if (units_parse_size(value, &bytes) != 0 || bytes < 64 * 1024 || (uint64_t)bytes > SIZE_MAX / 2)
+	if (units_parse_size(value, &bytes) != 0 || bytes < LB_SUBSCRIPTION_MEMORY_MIN_BYTES || (uint64_t)bytes > SIZE_MAX / 2)
 		return "must be a size of at least 64KiB, such as 16MiB";
 	options->memory_bytes = (size_t)bytes;
 	return NULL;
