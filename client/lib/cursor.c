@@ -82,7 +82,7 @@ lb_cursor_backlog_bytes(const struct lb_cursor *cursor)
 	int64_t end = MIN(cursor->high_watermark, cursor->stop_offset);
 	int64_t record_bytes = (int64_t)needed_bytes(cursor, MAX(cursor->last.bytes, GUESSED_RECORD_BYTES));
 
-	if (lb_cursor_compares(cursor) || end <= cursor->next_offset)
+	if (end <= cursor->next_offset)
 		return 0;
 	return (size_t)MIN(MIN(end - cursor->next_offset, INT32_MAX) * record_bytes, INT32_MAX);
 }

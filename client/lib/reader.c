@@ -352,6 +352,16 @@ may_ask_now(const struct lb_reader *reader, int64_t now_ns)
 	    now_ns >= reader->cursor.not_before_ns;
 }
 
+/* Before a partition borrows from the reserve, a request for only the record's length shows that its worker answers. */
+static bool
+must_probe(const struct lb_reader *reader, size_t bytes)
+{
+	const struct lb_budget *budget = &reader->setting->budget;
+
+	return budget->stalled_ns > 0 && bytes > budget->share_bytes && bytes <= lb_budget_reserve_bytes(budget) &&
+	    (!reader->answered || reader->asked_ns < budget->stalled_ns);
+}
+
 /* The size of the buffer for the next answer. */
 static size_t
 plan_buffer(const struct lb_reader *reader)
@@ -359,11 +369,15 @@ plan_buffer(const struct lb_reader *reader)
 	const struct lb_budget *budget = &reader->setting->budget;
 	size_t least = HEADER_BYTES + lb_cursor_least_bytes(&reader->cursor), most = HEADER_BYTES + (size_t)reader->cursor.max_bytes;
 	bool borrows = least > budget->share_bytes ||
-	    (!budget->stalled && HEADER_BYTES + lb_cursor_backlog_bytes(&reader->cursor) > budget->share_bytes);
+	    (budget->stalled_ns == 0 && HEADER_BYTES + lb_cursor_backlog_bytes(&reader->cursor) > budget->share_bytes);
 
 	if (question(reader) != LB_ASK_FETCH)
 		return HEADER_BYTES + (question(reader) == LB_ASK_METADATA ? reader->setting->metadata_bytes : 0);
-	return MAX(least, MIN(most, borrows ? budget->half_bytes / 2 : budget->share_bytes));
+	if (lb_cursor_compares(&reader->cursor))
+		return least;
+	if (must_probe(reader, least))
+		return HEADER_BYTES + LB_LENGTH_BYTES;
+	return MAX(least, MIN(most, MAX(budget->share_bytes, borrows ? lb_budget_reserve_bytes(budget) : 0)));
 }
 
 static bool
@@ -516,7 +530,7 @@ lb_reader_serve_borrowers(struct lb_reader_setting *setting, int64_t now_ns)
 		lb_reader_work(TAILQ_FIRST(&setting->queues[LB_QUEUE_BORROWING]), true, now_ns);
 	if (now_ns < due_ns)
 		return;
-	setting->budget.stalled = true;
+	setting->budget.stalled_ns = now_ns;
 	TAILQ_FOREACH(reader, &setting->queues[LB_QUEUE_BORROWING], links[LB_QUEUE_BORROWING])
 		lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
 }

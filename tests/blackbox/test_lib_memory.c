@@ -110,6 +110,7 @@ START_TEST(idle_partitions_leave_memory_for_a_large_record)
 }
 END_TEST
 
+/* With records that fit a share, and with larger ones. */
 START_TEST(a_hanging_worker_does_not_stop_the_other_partitions)
 {
 	pid_t worker;
@@ -117,7 +118,7 @@ START_TEST(a_hanging_worker_does_not_stop_the_other_partitions)
 	fill_partitions(0, 1, 500);
 	subscribe(true, 1);
 	subscribing_until(&by, PARTITIONS);
-	fill_partitions(0, 200, 500);
+	fill_partitions(0, 200, _i == 0 ? 500 : 3000);
 	for (int partition = 0; partition < PARTITIONS; partition++)
 		while (by.next[partition] < 2)
 			subscribing_until(&by, by.records + 1);
@@ -128,6 +129,7 @@ START_TEST(a_hanging_worker_does_not_stop_the_other_partitions)
 		subscribing_until(&by, by.records + 1);
 	broker_thaw_worker(&broker, worker);
 	subscribing_until(&by, PARTITIONS * 201);
+	ck_assert_uint_le(heap_peak, heap_before + BUDGET + STATE_BYTES);
 }
 END_TEST
 
@@ -141,6 +143,6 @@ main(void)
 	tcase_add_loop_test(tests, a_backlog_arrives_within_the_budget, 0, sizeof(backlogs) / sizeof(backlogs[0]));
 	tcase_add_test(tests, partitions_borrow_in_turn);
 	tcase_add_test(tests, idle_partitions_leave_memory_for_a_large_record);
-	tcase_add_test(tests, a_hanging_worker_does_not_stop_the_other_partitions);
+	tcase_add_loop_test(tests, a_hanging_worker_does_not_stop_the_other_partitions, 0, 2);
 	return broker_main(suite);
 }

@@ -36,6 +36,7 @@ suites += %D%/test_search
 %C%_test_search_LDFLAGS = $(%C%_test_steps_LDFLAGS)
 suites += %D%/test_bench_math
 %C%_test_bench_math_SOURCES = %D%/test_bench_math.c client/bench/plan.c client/bench/tally.c client/tool/tool.c
+suites += %D%/test_lib_loans
 suites += %D%/test_moment
 %C%_test_moment_SOURCES = %D%/test_moment.c client/tool/moment.c
 

@@ -1,0 +1,69 @@
+/* How much a partition borrows from a subscription's memory, and when the reserve is open. */
+#include "client/lib/reader.h"
+#include "tests/kit/unit.h"
+
+enum { HALF = 400000, RESERVE = HALF / 4, SHARE = 1000, RECORD = 5000, HEAD = 64 };
+
+static const struct {
+	uint32_t compared_bytes;
+	int32_t first_bytes;
+	int64_t stalled_ns, asked_ns;
+	bool answered;
+	size_t wanted_bytes;
+} plans[] = {
+	{ RECORD, 0, 0, 0, false, HEAD + 8 + RECORD },		/* a comparison */
+	{ 0, RECORD, 0, 1, true, RESERVE },			/* no stall */
+	{ 0, RECORD, 2, 1, true, HEAD + 4 },			/* no answer since the stall began */
+	{ 0, RECORD, 2, 3, false, HEAD + 4 },			/* none on this connection */
+	{ 0, RECORD, 2, 3, true, RESERVE },			/* the worker answers */
+	{ 0, 2 * RESERVE, 2, 1, true, HEAD + 2 * RESERVE },	/* too large for the reserve: keeps its turn */
+};
+
+START_TEST(a_partition_borrows_only_what_it_can_use)
+{
+	struct lb_subscription_options options = lb_subscription_defaults();
+	struct lb_timer *slots[2];
+	struct lb_reader_setting setting = { .options = &options, .timers.slots = slots,
+		.budget = { .half_bytes = HALF, .share_bytes = SHARE, .stalled_ns = plans[_i].stalled_ns } };
+	struct lb_reader reader;
+
+	for (int queue = 0; queue < LB_QUEUES; queue++)
+		TAILQ_INIT(&setting.queues[queue]);
+	lb_reader_init(&reader, &setting, 0, false);
+	reader.cursor.last = (struct lb_fingerprint){ .offset = 6, .bytes = plans[_i].compared_bytes };
+	reader.cursor.first_bytes = plans[_i].first_bytes;
+	reader.asked_ns = plans[_i].asked_ns;
+	reader.answered = plans[_i].answered;
+	reader.backoff.due_ns = INT64_MAX;	/* never connects */
+	lb_cursor_place(&reader.cursor, &(struct lb_partition_metadata){ .high_watermark = 1000 }, LB_START_EARLIEST, 7, 1);
+	lb_reader_work(&reader, true, 1);
+	ck_assert_uint_eq(reader.wanted_bytes, plans[_i].wanted_bytes);
+}
+END_TEST
+
+START_TEST(the_reserve_is_open_until_a_stalled_loan_returns)
+{
+	struct lb_budget budget = { .half_bytes = HALF, .share_bytes = SHARE };
+	struct lb_buffer shares = { 0 }, stalled = lb_budget_take(&budget, &shares, HALF - RESERVE), loan;
+
+	ck_assert(!lb_budget_can_lend(&budget, RECORD));
+	budget.stalled_ns = 1;
+	loan = lb_budget_take(&budget, &shares, RECORD);
+	lb_budget_return(&budget, &shares, &loan);
+	ck_assert_uint_eq(lb_budget_lendable_bytes(&budget), RESERVE);
+	lb_budget_return(&budget, &shares, &stalled);
+	ck_assert_uint_eq(lb_budget_lendable_bytes(&budget), HALF - RESERVE);
+	lb_budget_free_spares(&budget.spares);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("lib_loans");
+	TCase *tests = unit_add_case(suite, "loans", UNIT_TIMEOUT_S);
+
+	tcase_add_loop_test(tests, a_partition_borrows_only_what_it_can_use, 0, sizeof(plans) / sizeof(plans[0]));
+	tcase_add_test(tests, the_reserve_is_open_until_a_stalled_loan_returns);
+	return unit_run(suite);
+}
