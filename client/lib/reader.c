@@ -19,6 +19,8 @@ static const int64_t LASTED_NS = CLOCK_NS_PER_S;
 
 /* More than the header of a FETCH answer, so that no answer fills its buffer. Holds any FIND answer or closing frame. */
 enum { HEADER_BYTES = 64 };
+/* A probe is a FETCH for only the length of the next record. */
+enum { PROBE_BYTES = HEADER_BYTES + LB_LENGTH_BYTES };
 
 void
 lb_reader_init(struct lb_reader *reader, struct lb_reader_setting *setting, int32_t partition, bool first)
@@ -352,7 +354,7 @@ may_ask_now(const struct lb_reader *reader, int64_t now_ns)
 	    now_ns >= reader->cursor.not_before_ns;
 }
 
-/* Before a partition borrows from the reserve, a request for only the record's length shows that its worker answers. */
+/* Before a partition borrows from the reserve, a probe shows that its worker answers. */
 static bool
 must_probe(const struct lb_reader *reader, size_t bytes)
 {
@@ -376,7 +378,7 @@ plan_buffer(const struct lb_reader *reader)
 	if (lb_cursor_compares(&reader->cursor))
 		return least;
 	if (must_probe(reader, least))
-		return HEADER_BYTES + LB_LENGTH_BYTES;
+		return PROBE_BYTES;
 	return MAX(least, MIN(most, MAX(budget->share_bytes, borrows ? lb_budget_reserve_bytes(budget) : 0)));
 }
 
@@ -445,20 +447,22 @@ ask(struct lb_reader *reader, int64_t now_ns)
 	follow(reader);
 }
 
-/* Returns false if the question must wait for a loan. The first connection waits with it, so a replay needs fewer at once. */
+/* Returns false if the question must wait for a loan. */
 static bool
 connect_and_ask(struct lb_reader *reader, int64_t now_ns)
 {
-	if (reader->opened_ns == 0 && lacks_memory(reader))
-		return false;
 	if (reader->connection == NULL && now_ns >= reader->backoff.due_ns)
 		lb_reader_connect(reader, now_ns, NULL);
 	if (reader->connection == NULL || !may_ask_now(reader, now_ns))
 		return true;
 	if (reader->cursor.until_ms >= 0)
 		lb_cursor_set_clock(&reader->cursor, clock_wall_ms());
-	if (lacks_memory(reader))
-		return false;
+	if (lacks_memory(reader)) {
+		if (reader->asked_ns > 0 || question(reader) != LB_ASK_FETCH || lb_cursor_compares(&reader->cursor))
+			return false;
+		/* The first request moves the connection to its own worker. Until then, it depends on another one. */
+		reader->wanted_bytes = PROBE_BYTES;
+	}
 	ask(reader, now_ns);
 	return true;
 }

@@ -1,6 +1,7 @@
 /* A subscription keeps to its memory budget, and every partition makes progress within it. */
 #include <malloc.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "tests/kit/session.h"
 #include "tests/kit/subscribing.h"
@@ -133,6 +134,18 @@ START_TEST(a_hanging_worker_does_not_stop_the_other_partitions)
 }
 END_TEST
 
+/* A connection that is opened later could be given to a worker that hangs by then. */
+START_TEST(partitions_connect_before_they_get_a_loan)
+{
+	int descriptors = broker_fd_count(getpid());
+
+	fill_partitions(0, 200, 500);
+	subscribe(true, 1);
+	subscribing_until(&by, 1);
+	ck_assert_int_gt(broker_fd_count(getpid()), descriptors + PARTITIONS);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -144,5 +157,6 @@ main(void)
 	tcase_add_test(tests, partitions_borrow_in_turn);
 	tcase_add_test(tests, idle_partitions_leave_memory_for_a_large_record);
 	tcase_add_loop_test(tests, a_hanging_worker_does_not_stop_the_other_partitions, 0, 2);
+	tcase_add_test(tests, partitions_connect_before_they_get_a_loan);
 	return broker_main(suite);
 }

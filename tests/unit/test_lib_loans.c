@@ -1,5 +1,9 @@
 /* How much a partition borrows from a subscription's memory, and when the reserve is open. */
+#include <sys/epoll.h>
+#include <unistd.h>
+
 #include "client/lib/reader.h"
+#include "tests/kit/fakebroker.h"
 #include "tests/kit/unit.h"
 
 enum { HALF = 400000, RESERVE = HALF / 4, SHARE = 1000, RECORD = 5000, HEAD = 64 };
@@ -12,6 +16,7 @@ static const struct {
 	size_t wanted_bytes;
 } plans[] = {
 	{ RECORD, 0, 0, 0, false, HEAD + 8 + RECORD },		/* a comparison */
+	{ 0, 0, 0, 0, false, HEAD + 4 },			/* the first request does not wait */
 	{ 0, RECORD, 0, 1, true, RESERVE },			/* no stall */
 	{ 0, RECORD, 2, 1, true, HEAD + 4 },			/* no answer since the stall began */
 	{ 0, RECORD, 2, 3, false, HEAD + 4 },			/* none on this connection */
@@ -22,22 +27,28 @@ static const struct {
 START_TEST(a_partition_borrows_only_what_it_can_use)
 {
 	struct lb_subscription_options options = lb_subscription_defaults();
+	static struct fake fake;
 	struct lb_timer *slots[2];
 	struct lb_reader_setting setting = { .options = &options, .timers.slots = slots,
-		.budget = { .half_bytes = HALF, .share_bytes = SHARE, .stalled_ns = plans[_i].stalled_ns } };
+		.address = fake.address, .topic = "t", .epoll_fd = epoll_create1(0),
+		.budget = { .half_bytes = HALF, .share_bytes = SHARE, .lent_bytes = HALF, .stalled_ns = plans[_i].stalled_ns } };
 	struct lb_reader reader;
 
 	for (int queue = 0; queue < LB_QUEUES; queue++)
 		TAILQ_INIT(&setting.queues[queue]);
 	lb_reader_init(&reader, &setting, 0, false);
+	fake_start(&fake, 1, true);
+	ck_assert_int_eq(lb_reader_connect(&reader, 1, NULL), LB_OK);
 	reader.cursor.last = (struct lb_fingerprint){ .offset = 6, .bytes = plans[_i].compared_bytes };
 	reader.cursor.first_bytes = plans[_i].first_bytes;
 	reader.asked_ns = plans[_i].asked_ns;
 	reader.answered = plans[_i].answered;
-	reader.backoff.due_ns = INT64_MAX;	/* never connects */
 	lb_cursor_place(&reader.cursor, &(struct lb_partition_metadata){ .high_watermark = 1000 }, LB_START_EARLIEST, 7, 1);
 	lb_reader_work(&reader, true, 1);
 	ck_assert_uint_eq(reader.wanted_bytes, plans[_i].wanted_bytes);
+	lb_reader_free(&reader);
+	close(setting.epoll_fd);
+	fake_stop(&fake);
 }
 END_TEST
 
