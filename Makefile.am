@@ -26,7 +26,7 @@ libworker_a_SOURCES =
 libsupervisor_a_SOURCES =
 liboffline_a_SOURCES =
 
-EXTRA_DIST = COPYING HACKING README quickstart runtests .ci/run .clang-tidy etc/broker.ini
+EXTRA_DIST = COPYING HACKING README quickstart runtests .ci/run .clang-tidy
 
 include common/Makefile.inc
 include supervisor/Makefile.inc
@@ -44,6 +44,7 @@ include client/tool/Makefile.inc
 include client/offline/Makefile.inc
 include client/backup/Makefile.inc
 include client/bench/Makefile.inc
+include etc/Makefile.inc
 include man/Makefile.inc
 include tests/Makefile.inc
 include client/examples/Makefile.inc
@@ -53,24 +54,3 @@ include tests/blackbox/Makefile.inc
 include tests/unit/Makefile.inc
 include tests/fuzz/Makefile.inc
 include tests/bench/Makefile.inc
-
-# The service. Its unit names directories, which are known to make alone.
-EXTRA_DIST += etc/logbroker.service.in
-CLEANFILES = etc/logbroker.service
-etc/logbroker.service: etc/logbroker.service.in Makefile
-	$(AM_V_GEN)$(MKDIR_P) etc && $(SED) -e 's|[@]bindir[@]|$(bindir)|' -e 's|[@]sbindir[@]|$(sbindir)|' \
-	  -e 's|[@]sysconfdir[@]|$(sysconfdir)|' $(srcdir)/etc/logbroker.service.in >$@.tmp && mv $@.tmp $@
-sysusersdir = $(prefix)/lib/sysusers.d
-dist_sysusers_DATA = etc/sysusers.d/logbroker.conf
-if INSTALL_UNIT
-systemdsystemunit_DATA = etc/logbroker.service
-endif
-# The sample configuration, never over one that is there.
-install-data-local:
-	$(MKDIR_P) "$(DESTDIR)$(sysconfdir)/logbroker"
-	test -e "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini" || \
-	  $(INSTALL_DATA) $(srcdir)/etc/broker.ini "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"
-# make distcheck wants nothing left; a configuration that was changed stays.
-uninstall-local:
-	if cmp -s $(srcdir)/etc/broker.ini "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; then \
-	  rm -f "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; rmdir "$(DESTDIR)$(sysconfdir)/logbroker" || :; fi

@@ -1,0 +1,20 @@
+# The service. Its unit names directories, which are known to make alone.
+EXTRA_DIST += etc/broker.ini etc/logbroker.service.in
+CLEANFILES = etc/logbroker.service
+etc/logbroker.service: etc/logbroker.service.in Makefile
+	$(AM_V_GEN)$(MKDIR_P) etc && $(SED) -e 's|[@]bindir[@]|$(bindir)|' -e 's|[@]sbindir[@]|$(sbindir)|' \
+	  -e 's|[@]sysconfdir[@]|$(sysconfdir)|' $(srcdir)/etc/logbroker.service.in >$@.tmp && mv $@.tmp $@
+sysusersdir = $(prefix)/lib/sysusers.d
+dist_sysusers_DATA = etc/sysusers.d/logbroker.conf
+if INSTALL_UNIT
+systemdsystemunit_DATA = etc/logbroker.service
+endif
+# The sample configuration, never over one that is there.
+install-data-local:
+	$(MKDIR_P) "$(DESTDIR)$(sysconfdir)/logbroker"
+	test -e "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini" || \
+	  $(INSTALL_DATA) $(srcdir)/etc/broker.ini "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"
+# make distcheck wants nothing left; a configuration that was changed stays.
+uninstall-local:
+	if cmp -s $(srcdir)/etc/broker.ini "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; then \
+	  rm -f "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; rmdir "$(DESTDIR)$(sysconfdir)/logbroker" || :; fi
