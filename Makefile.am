@@ -45,6 +45,7 @@ include client/offline/Makefile.inc
 include client/backup/Makefile.inc
 include client/bench/Makefile.inc
 include etc/Makefile.inc
+include debian/Makefile.inc
 include man/Makefile.inc
 include tests/Makefile.inc
 include client/examples/Makefile.inc
