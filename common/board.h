@@ -19,7 +19,7 @@
 
 #include "common/codec.h"
 
-enum { BOARD_VERSION = 5 };
+enum { BOARD_VERSION = 6 };
 
 typedef _Atomic int64_t board_counter;
 
@@ -91,6 +91,7 @@ struct board_worker {
 	board_counter connections_idle;		/* of them: idle_timeout */
 	board_counter handoffs;			/* connections given back for another group */
 	board_counter requests[BOARD_API_COUNT][CODEC_ERROR_COUNT];
+	board_counter access_denied;
 	board_counter fetch_wakeups[BOARD_WAKEUP_COUNT];
 	board_counter fetched_bytes;		/* by sendfile */
 	board_counter fsync_failures;

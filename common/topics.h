@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/access.h"
 #include "common/codec.h"
 #include "common/record.h"
 
@@ -46,6 +47,7 @@ struct log_settings {
 	int64_t retention_bytes;	/* 0 = off */
 	int64_t retention_age_ms;	/* 0 = off */
 	int64_t retention_check_interval_ms;
+	struct access_list allow_read, allow_write;
 };
 
 struct topic {

@@ -199,6 +199,7 @@ open_sockets(struct broker *broker)
 		for (int i = 0; i < settings->listen_count; i++)
 			if (endpoints_open(&broker->listen, &settings->listen[i], ENDPOINT_LISTEN_MODE) != 0)
 				return EXIT_FAILURE;
+	endpoints_warn_exposed(&broker->listen, settings);
 	if (broker->web.count == 0 && settings->http.text != NULL &&
 	    endpoints_open(&broker->web, &settings->http, ENDPOINT_LISTEN_MODE) != 0)
 		return EXIT_FAILURE;

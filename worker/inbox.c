@@ -127,6 +127,7 @@ log_valid(const struct log_settings *log)
 	return (log->record_format == RECORD_PLAIN || log->record_format == RECORD_CRC32C) && log->flush_records >= 0 &&
 	    log->flush_interval_us >= 0 && log->flush_interval_us <= INT64_MAX / CLOCK_NS_PER_US && log->segment_bytes >= 1 &&
 	    log->index_interval_bytes >= 1 && log->retention_bytes >= 0 &&
+	    access_is_valid(&log->allow_read) && access_is_valid(&log->allow_write) &&
 	    durations_valid(durations_ms, sizeof(durations_ms) / sizeof(durations_ms[0]));
 }
 
@@ -145,6 +146,7 @@ take_topic(struct channel *channel, struct worker *worker)
 	topic.first_group = message.first_group;
 	topic.spread = message.spread != 0;
 	topic.log = message.log;
+	worker->has_access_rules |= topic.log.allow_read.restricted || topic.log.allow_write.restricted;
 	if (topics_add(&worker->topics, &topic) != 0)
 		broken(MESSAGE_TOPIC);
 }

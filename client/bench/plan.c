@@ -150,6 +150,10 @@ check_topic(const struct plan *plan, const struct lb_topic_metadata *topic)
 		    plan->options.partition < 0 ? "" : "this partition of ", plan->topic, plan->topic);
 		return TOOL_USAGE;
 	}
+	if (plan->senders > 0 && plan->max_record_bytes == 0) {
+		tool_say("%s: topic %s: this client is not in allow_write in broker.ini", lb_code_name(LB_ACCESS_DENIED), plan->topic);
+		return TOOL_REFUSED;
+	}
 	if (plan->senders > 0 && plan->options.record_bytes > plan->max_record_bytes) {
 		tool_say("%s accepts records of up to %d bytes; lower --record-size, or see max_frame_bytes and segment_bytes in broker.ini",
 		    plan->topic, plan->max_record_bytes);

@@ -170,13 +170,20 @@ make_probe(const struct plan *plan, const struct sender *sender)
 		.max_bytes = 1 };
 }
 
+/* These refusals also come from the sender's worker. A sender needs no right to read. */
+static bool
+is_probe_answer(int code)
+{
+	return code == LB_OFFSET_OUT_OF_RANGE || code == LB_ACCESS_DENIED;
+}
+
 static void
 on_probed(void *context, const struct lb_fetched *fetched, const struct lb_error *error)
 {
 	struct senders *senders = context;
 
 	senders->in_flight--;
-	if (fetched == NULL && error->code != LB_OFFSET_OUT_OF_RANGE)
+	if (fetched == NULL && !is_probe_answer(error->code))
 		trial_fail(senders->trial, error);
 }
 
@@ -217,7 +224,7 @@ connect_sender(struct senders *senders, int32_t index)
 		.window = trial_allocate(trial, (size_t)options->in_flight, sizeof(*sender->window)) };
 	probe = make_probe(trial->plan, sender);
 	if (lb_connection_open(&sender->connection, options->address, &how, &error) == LB_OK &&
-	    (lb_connection_fetch(sender->connection, &probe, &fetched, &error) == LB_OK || error.code == LB_OFFSET_OUT_OF_RANGE)) {
+	    (lb_connection_fetch(sender->connection, &probe, &fetched, &error) == LB_OK || is_probe_answer(error.code))) {
 		trial_add_source(trial, &sender->entry, lb_connection_source(sender->connection));
 		return;
 	}

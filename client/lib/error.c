@@ -89,6 +89,8 @@ meaning(int code)
 		return "the broker could not parse the request; report this as a bug";
 	case LB_STORAGE_FAILURE:
 		return "the broker could not write or read its files; its log says why";
+	case LB_ACCESS_DENIED:
+		return "the rules of the topic refuse this client; see allow_read and allow_write in broker.ini";
 	default:
 		return "this library does not know that error; it may be older than the broker";
 	}
@@ -97,7 +99,7 @@ meaning(int code)
 void
 lb_error_explain(char *text, size_t bytes, const char *address, int code)
 {
-	if (code >= LB_UNKNOWN_TOPIC_OR_PARTITION && code <= LB_STORAGE_FAILURE)
+	if (code >= LB_UNKNOWN_TOPIC_OR_PARTITION && code <= LB_ACCESS_DENIED)
 		snprintf(text, bytes, "%.130s answered %s: %s", address, lb_code_name(code), meaning(code));
 	else
 		snprintf(text, bytes, "%.130s answered error %d: %s", address, code, meaning(code));

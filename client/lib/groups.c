@@ -145,6 +145,7 @@ static void
 on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct lb_link *link = context;
+	struct lb_topic *topic;
 
 	link->asking--;
 	if (error != NULL && error->code < 0) {
@@ -153,11 +154,12 @@ on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *
 		return;
 	}
 	link->opened |= link->asking == 0;
+	if (error != NULL && error->code == LB_ACCESS_DENIED && (topic = lb_groups_find_topic(link->producer, error->topic)) != NULL)
+		topic->max_record_bytes = 0;
 	if (error != NULL)
 		return;
 	for (int32_t i = 0; i < metadata->topic_count; i++) {
-		struct lb_topic *topic = lb_groups_find_topic(link->producer, metadata->topics[i].name);
-
+		topic = lb_groups_find_topic(link->producer, metadata->topics[i].name);
 		if (topic != NULL)
 			lb_groups_take(topic, &metadata->topics[i]);
 	}

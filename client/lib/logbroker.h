@@ -57,6 +57,7 @@ enum lb_code {
 	LB_UNSUPPORTED_VERSION = 4,
 	LB_CORRUPT_REQUEST = 5,
 	LB_STORAGE_FAILURE = 6,
+	LB_ACCESS_DENIED = 7,
 	/* The library's own. */
 	LB_CANNOT_CONNECT = -1,		/* none of the address's places took the connection; nothing was sent */
 	LB_LOST = -2,			/* the connection ended; what was asked for did not happen */
@@ -211,7 +212,7 @@ enum lb_partition_status {
 enum lb_partition_status lb_metadata_status(const struct lb_topic_metadata *topic, int32_t partition);
 /* Records below this offset are on the disk. */
 int64_t lb_metadata_durable_end(const struct lb_topic_metadata *topic, int32_t partition);
-/* The largest payload that the broker accepts for this topic. */
+/* The largest payload that the broker accepts for this topic; 0 if this client may not write. */
 int32_t lb_metadata_max_record_bytes(const struct lb_topic_metadata *topic);
 
 struct lb_record {

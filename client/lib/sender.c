@@ -113,12 +113,18 @@ send_next(struct lb_link *link, int64_t now_ns)
 	struct lb_partition *partition = TAILQ_FIRST(&link->ready);
 	struct lb_bundle *bundle = partition->unsent;
 	enum lb_frame_kind kind = lb_link_frame_kind(link);
+	enum lb_ack ack = link->producer->options.ack;
 
+	/* The broker has reported that this client may not write. Ack none would hide the refusal. */
+	if (ack == LB_ACK_NONE && partition->topic->max_record_bytes == 0) {
+		ack = LB_ACK_WRITTEN;
+		kind = LB_FRAME_PRODUCE;
+	}
 	if (partition->growing == bundle) {
 		partition->growing = NULL;
 		partition->expected_bytes = bundle->frame_bytes;
 	}
-	lb_bundle_seal(bundle, partition->topic->name, partition->number, link->producer->options.ack);
+	lb_bundle_seal(bundle, partition->topic->name, partition->number, ack);
 	/* Its time is ours to watch: an answer that is late is known for one. */
 	if (lb_connection_submit_frame(link->connection, kind, bundle->frame, bundle->frame_bytes, INT_MAX, on_answer, bundle,
 	    NULL) != LB_OK)

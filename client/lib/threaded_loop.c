@@ -116,7 +116,8 @@ open_topic(struct lb_threaded *t)
 	if (t->obstacle.code == LB_OK && lb_topic_open(&t->topic, t->producer, name, &t->obstacle) == LB_OK)
 		return;
 	lb_backoff_failed(&t->backoff, clock_now_ns());
-	while (t->obstacle.code == LB_UNKNOWN_TOPIC_OR_PARTITION && !STAILQ_EMPTY(&t->queue))
+	while ((t->obstacle.code == LB_UNKNOWN_TOPIC_OR_PARTITION || t->obstacle.code == LB_ACCESS_DENIED) &&
+	    !STAILQ_EMPTY(&t->queue))
 		fail_first_queued(t, &t->obstacle);
 }
 

@@ -55,6 +55,7 @@ struct produce {
 	int64_t accepted, acknowledged, refused, unknown, not_sent;
 	int64_t first_unknown;
 	uint64_t retried;		/* records that may be doubled, as reported so far */
+	bool denied;		/* ACCESS_DENIED has been reported */
 	struct refusal refusal;
 	struct lb_error failure;	/* the first thing that was not acknowledged */
 };
@@ -116,6 +117,13 @@ note_refusal(struct produce *produce, const struct underway_record *record, int3
 	struct refusal *refusal = &produce->refusal;
 
 	produce->refused++;
+	/* The rules apply to the whole topic, so one line is enough. */
+	if (code == LB_ACCESS_DENIED) {
+		if (!produce->denied)
+			tool_say("%s: topic %s: this client is not in allow_write in broker.ini", lb_code_name(code), produce->topic_name);
+		produce->denied = true;
+		return;
+	}
 	if (refusal->code != code || refusal->partition != partition)
 		say_refusal(produce);
 	if (refusal->code == LB_OK)

@@ -329,6 +329,31 @@ endpoints_adopt(struct endpoints *endpoints, int descriptor)
 	return 0;
 }
 
+static bool
+is_local(const struct endpoint *endpoint)
+{
+	static const char *const prefixes[] = { "unix:", "127.", "[::1]", "[::ffff:127." };
+
+	for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++)
+		if (strncmp(endpoint->text, prefixes[i], strlen(prefixes[i])) == 0)
+			return true;
+	return false;
+}
+
+void
+endpoints_warn_exposed(const struct endpoints *endpoints, const struct settings *settings)
+{
+	const char *topic = settings_find_open_topic(settings);
+
+	for (int i = 0; topic != NULL && i < endpoints->count; i++) {
+		if (is_local(&endpoints->list[i]))
+			continue;
+		log_warning("any client that reaches %s can read and write topics without access rules, such as '%s'; "
+		    "set allow_read and allow_write in broker.ini", endpoints->list[i].text, topic);
+		return;
+	}
+}
+
 static void
 remove_own_file(const struct endpoint *endpoint)
 {

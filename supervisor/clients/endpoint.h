@@ -40,6 +40,9 @@ int endpoints_open(struct endpoints *endpoints, const struct settings_address *a
 /* Adds a listening stream socket that was passed in; it stays the caller's unless 0 is returned. */
 int endpoints_adopt(struct endpoints *endpoints, int descriptor);
 
+/* Logs one warning if other machines can reach a topic that has no access rules. */
+void endpoints_warn_exposed(const struct endpoints *endpoints, const struct settings *settings);
+
 /* Closes all, and removes the socket files that are still ours. */
 void endpoints_close(struct endpoints *endpoints);
 

@@ -58,6 +58,8 @@ static const struct key keys[] = {
 	    LOG(retention_age_ms) },
 	{ "retention_check_interval", "30s", { VALUE_TIME_MS, 1, DAY_MS, NULL }, CHANGES_WITH_WORKERS,
 	    LOG(retention_check_interval_ms) },
+	[KEY_ALLOW_READ] = { "allow_read", "all", { VALUE_ACCESS, 0, 0, NULL }, CHANGES_WITH_WORKERS, LOG(allow_read) },
+	[KEY_ALLOW_WRITE] = { "allow_write", "all", { VALUE_ACCESS, 0, 0, NULL }, CHANGES_WITH_WORKERS, LOG(allow_write) },
 };
 
 _Static_assert(sizeof(keys) / sizeof(keys[0]) == KEY_COUNT, "KEY_COUNT is the number of rows");

@@ -10,10 +10,10 @@ enum key_place { NOWHERE, IN_BROKER, IN_TOPICS, IN_LOG, IN_TOPIC };
 /* What must restart before a new value takes effect. */
 enum key_change { CHANGES_AT_ONCE = 1, CHANGES_WITH_WORKERS, CHANGES_WITH_SERVICE };
 
-/* The first rows of the table: the keys that code refers to. */
+/* The rows of the table that code refers to. */
 enum {
 	KEY_GROUP, KEY_LISTEN, KEY_DATA_DIR, KEY_WORKERS, KEY_CONTROL, KEY_HTTP, KEY_MAX_CONNECTIONS, KEY_MAX_FRAME_BYTES,
-	KEY_BUFFER_BYTES, KEY_COUNT = 25,
+	KEY_BUFFER_BYTES, KEY_ALLOW_READ = 25, KEY_ALLOW_WRITE, KEY_COUNT,
 };
 
 struct key {
@@ -22,7 +22,7 @@ struct key {
 	struct value_rule rule;
 	enum key_change change;
 	enum key_place place;
-	size_t offset, size;	/* of the number in its `base`; size is 0 for paths and addresses */
+	size_t offset, size;	/* of the value in its `base`; size is 0 for paths and addresses */
 };
 
 const struct key *defaults_key(int index);

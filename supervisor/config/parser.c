@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "supervisor/config/address.h"
+#include "supervisor/config/allow.h"
 #include "supervisor/config/defaults.h"
 #include "supervisor/config/inifile.h"
 
@@ -40,6 +41,7 @@ struct value {
 	int64_t number;
 	struct settings_address *addresses;
 	int address_count;
+	struct access_list access;
 };
 
 /* Returns NULL, or what is wrong. If a single address is wrong, *text then names that one. */
@@ -75,8 +77,10 @@ static bool
 parse_value(struct parser *p, int line, const char *name, const struct value_rule *rule, const char *text, struct value *value)
 {
 	const char *wrong = value_parse(rule, text, &value->number);
-	char allowed[VALUE_ALLOWED_BYTES];
+	char allowed[VALUE_ALLOWED_BYTES], word[ALLOW_TEXT_BYTES];
 
+	if (rule->kind == VALUE_ACCESS && (wrong = allow_parse(text, &value->access, word)) != NULL)
+		text = word;
 	if ((rule->kind == VALUE_ADDRESS || rule->kind == VALUE_ADDRESSES) && value->number != 0)
 		wrong = parse_addresses(p, rule->kind == VALUE_ADDRESS, &text, value);
 	if (wrong == NULL)
@@ -101,6 +105,7 @@ store_value(struct parser *p, int k, const char *text, struct value *value)
 {
 	const struct key *key = defaults_key(k);
 	struct settings *settings = p->settings;
+	struct log_settings *log = p->topic != NULL ? &p->topic->log : &settings->log;
 	char normal[32], *copy = strdup(value_normalize(&key->rule, text, value->number, normal, sizeof(normal)));
 
 	find_source(p, k)->text = problems_check_memory(p->problems, copy);
@@ -114,8 +119,12 @@ store_value(struct parser *p, int k, const char *text, struct value *value)
 		settings->data_dir = copy;
 	else if (k == KEY_CONTROL && value->number != 0)
 		settings->control = copy;
+	else if (k == KEY_ALLOW_READ)
+		log->allow_read = value->access;
+	else if (k == KEY_ALLOW_WRITE)
+		log->allow_write = value->access;
 	else if (key->place == IN_LOG)
-		defaults_store(p->topic != NULL ? &p->topic->log : &settings->log, key, value->number);
+		defaults_store(log, key, value->number);
 	else
 		defaults_store(key->place == IN_TOPIC ? (void *)p->topic : settings, key, value->number);
 }

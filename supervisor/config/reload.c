@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/log.h"
+#include "supervisor/config/allow.h"
 #include "supervisor/config/defaults.h"
 
 enum { TEXT_BYTES = 512 };	/* of a value: none is longer than INIFILE_VALUE_MAX, or a path in a data_dir of such a length */
@@ -31,6 +32,21 @@ get_number(const void *base, const struct key *key)
 	}
 	memcpy(&small, (const char *)base + key->offset, sizeof(small));
 	return small;
+}
+
+static bool
+is_same_value(const struct log_settings *a, const struct log_settings *b, const struct key *key)
+{
+	return memcmp((const char *)a + key->offset, (const char *)b + key->offset, key->size) == 0;
+}
+
+static void
+print_log_value(const struct log_settings *log, const struct key *key, char to[ALLOW_TEXT_BYTES])
+{
+	if (key->rule.kind == VALUE_ACCESS)
+		allow_print((const struct access_list *)((const char *)log + key->offset), to);
+	else
+		value_print(&key->rule, get_number(log, key), to, ALLOW_TEXT_BYTES);
 }
 
 static void
@@ -115,18 +131,17 @@ static bool
 told_with_log(const struct comparison *c, const struct key *key, const struct settings_topic *before,
     const struct settings_topic *after)
 {
-	return get_number(&before->log, key) == get_number(&c->reload->settings->log, key) &&
-	    get_number(&after->log, key) == get_number(&c->fresh->log, key);
+	return is_same_value(&before->log, &c->reload->settings->log, key) && is_same_value(&after->log, &c->fresh->log, key);
 }
 
 static void
 tell_log(const struct comparison *c, const char *section, const struct key *key, const struct log_settings *before,
     const struct log_settings *after)
 {
-	char texts[2][TEXT_BYTES];
+	char texts[2][ALLOW_TEXT_BYTES];
 
-	value_print(&key->rule, get_number(before, key), texts[0], TEXT_BYTES);
-	value_print(&key->rule, get_number(after, key), texts[1], TEXT_BYTES);
+	print_log_value(before, key, texts[0]);
+	print_log_value(after, key, texts[1]);
 	fprintf(c->report, "%s %s: %s -> %s (%s)\n", section, key->name, texts[0], texts[1],
 	    count_change(c->changes, key->change, section, key->name));
 }
@@ -162,7 +177,7 @@ compare_topic(const struct comparison *c, int32_t i, const struct settings_topic
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct key *key = defaults_key(k);
 
-		if (key->place != IN_LOG || get_number(&before->log, key) == get_number(&after->log, key))
+		if (key->place != IN_LOG || is_same_value(&before->log, &after->log, key))
 			continue;
 		if (!told_with_log(c, key, before, after))
 			tell_log(c, section, key, &before->log, &after->log);
@@ -211,7 +226,7 @@ compare_log(const struct comparison *c)
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct key *key = defaults_key(k);
 
-		if (key->place == IN_LOG && get_number(&c->reload->settings->log, key) != get_number(&c->fresh->log, key))
+		if (key->place == IN_LOG && !is_same_value(&c->reload->settings->log, &c->fresh->log, key))
 			tell_log(c, "[log]", key, &c->reload->settings->log, &c->fresh->log);
 	}
 }

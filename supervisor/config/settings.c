@@ -150,6 +150,21 @@ settings_warn(const struct settings *settings, const char *path, FILE *warnings)
 		warn_of_retention(&settings->log, NULL, path, warnings);
 }
 
+static bool
+has_rules(const struct settings_source *sources)
+{
+	return sources != NULL && (sources[KEY_ALLOW_READ].line != 0 || sources[KEY_ALLOW_WRITE].line != 0);
+}
+
+const char *
+settings_find_open_topic(const struct settings *settings)
+{
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		if (!has_rules(settings->sources) && !has_rules(settings->topics[i].sources))
+			return settings->topics[i].name;
+	return NULL;
+}
+
 void
 settings_free(struct settings *settings)
 {

@@ -60,8 +60,8 @@ struct settings {
 
 /*
  * Reads `path`. Returns 0 and fills *settings; or -1 after writing every error found, one a line as
- * "file:line: what is wrong (remedy)", to `errors` (then *settings needs no freeing). Touches nothing but that file,
- * but for one question: whether /run/logbroker can be written, which decides the default of `control`.
+ * "file:line: what is wrong (remedy)", to `errors` (then *settings needs no freeing). Also looks up the users and groups
+ * of access rules, and checks whether /run/logbroker can be written, which decides the default of `control`.
  */
 int settings_read(const char *path, struct settings *settings, FILE *errors);
 
@@ -75,6 +75,9 @@ int settings_check_data(const struct settings *settings, const char *path, FILE 
 
 /* Writes one line for each valid combination of values that is unlikely to be intended. Does not touch the disk. */
 void settings_warn(const struct settings *settings, const char *path, FILE *warnings);
+
+/* Returns the first topic for which the file sets neither allow_read nor allow_write, or NULL. */
+const char *settings_find_open_topic(const struct settings *settings);
 
 /* The effective configuration as a broker.ini that reads back to the same, with where each value came from
  * ("; default", "; broker.ini:17") behind it. */

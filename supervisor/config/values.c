@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <sys/un.h>
 
+#include "common/access.h"
 #include "common/units.h"
 
 _Static_assert(VALUE_SOCKET_PATH_MAX == sizeof(((struct sockaddr_un *)0)->sun_path) - 1, "a path and its NUL");
@@ -270,6 +271,9 @@ value_allowed(const struct value_rule *rule, char *to)
 		break;
 	case VALUE_ADDRESSES:
 		snprintf(to, room, "host:port, [v6]:port and unix:/path, with commas or blanks between them");
+		break;
+	case VALUE_ACCESS:
+		snprintf(to, room, "all, none, or up to %d of user:NAME, group:NAME, ADDRESS and ADDRESS/BITS", ACCESS_ENTRIES_MAX);
 		break;
 	}
 }

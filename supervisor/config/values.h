@@ -19,6 +19,7 @@ enum value_kind {
 	VALUE_SOCKET_PATH,	/* one that fits a Unix socket's address */
 	VALUE_ADDRESS,		/* one host:port or [v6]:port */
 	VALUE_ADDRESSES,	/* a list by commas or blanks, also of unix:/path */
+	VALUE_ACCESS,		/* an access list; allow.c checks it */
 };
 
 struct value_rule {

@@ -34,6 +34,7 @@ const struct counter counters_work[] = {
 	    .help = "Connections closed because buffer_bytes was reached." },
 	{ WORKER(connections_timed_out), "connections_timed_out_total", .help = "Connections closed after request_timeout." },
 	{ WORKER(connections_idle), "connections_idle_total", .help = "Connections closed after idle_timeout." },
+	{ WORKER(access_denied), "access_denied_total", .help = "Requests refused by allow_read or allow_write." },
 	{ WORKER(fetch_wakeups[BOARD_WAKEUP_DATA]), "fetch_wakeups_total", "cause=\"data\"",
 	    .help = "FETCH requests that stopped waiting, by cause." },
 	{ WORKER(fetch_wakeups[BOARD_WAKEUP_TIMEOUT]), "fetch_wakeups_total", .label = "cause=\"timeout\"" },

@@ -17,6 +17,7 @@ suites += \
 suites += %D%/test_lib_memory %D%/test_read_batches
 
 suites += %D%/test_bench_verb
+suites += %D%/test_access %D%/test_access_clients
 suites += %D%/test_backup %D%/test_backup_repair %D%/test_backup_system %D%/test_restore
 EXTRA_DIST += %D%/backup_script.h
 

@@ -34,7 +34,7 @@ is_clean() {
 references_exist() {
 	sed -n 's/^\.Xr \([^ ]*\) \([0-9]\).*/\1.\2/p' "$1" | sort -u | while read -r page; do
 		[ -e "$srcdir/man/$page" ] || case $page in
-		daemon.3 | jq.1 | timeout.1 | zcat.1) ;;
+		daemon.3 | jq.1 | socat.1 | timeout.1 | zcat.1) ;;
 		fork.2 | poll.2 | getaddrinfo.3 | systemd.1 | systemctl.1 | journalctl.1 | systemd.exec.5 | systemd.socket.5 | sysusers.d.5 | sd_notify.3) ;;
 		*) echo "$1 refers to $page, which is not there" ;;
 		esac

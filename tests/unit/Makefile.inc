@@ -31,7 +31,7 @@ suites += %D%/test_append
 	client/tool/tool.c
 %C%_test_steps_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns -Wl,--wrap=clock_wall_ms
 
-suites += %D%/test_alarm
+suites += %D%/test_alarm %D%/test_allow
 suites += %D%/test_search
 %C%_test_search_LDFLAGS = $(%C%_test_steps_LDFLAGS)
 suites += %D%/test_bench_math

@@ -685,7 +685,8 @@ START_TEST(error_names)
 	ck_assert_str_eq(codec_error_name(4), "UNSUPPORTED_VERSION");
 	ck_assert_str_eq(codec_error_name(5), "CORRUPT_REQUEST");
 	ck_assert_str_eq(codec_error_name(6), "STORAGE_FAILURE");
-	ck_assert_str_eq(codec_error_name(7), "UNKNOWN_ERROR");
+	ck_assert_str_eq(codec_error_name(7), "ACCESS_DENIED");
+	ck_assert_str_eq(codec_error_name(8), "UNKNOWN_ERROR");
 	ck_assert_str_eq(codec_error_name(-1), "UNKNOWN_ERROR");
 }
 END_TEST

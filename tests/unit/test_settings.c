@@ -227,6 +227,10 @@ static const struct key_row rows[] = {
 	    "36501d", TIME, "", "" },
 	{ "log", "retention_check_interval", "30s", "a time from 1ms to 1d in us ms s min h d w", "1ms", "1d", "0ms",
 	    "86400001ms", TIME, "", "" },
+	{ "log", "allow_read", "all", "all, none, or up to 16 of user:NAME, group:NAME, ADDRESS and ADDRESS/BITS", "none", "::/0",
+	    "", "", "is not a user, group or network", "", "" },
+	{ "log", "allow_write", "all", "all, none, or up to 16 of user:NAME, group:NAME, ADDRESS and ADDRESS/BITS", "none", "::/0",
+	    "", "", "is not a user, group or network", "", "" },
 	{ "topic t", "group", "", "a number from 0 to 1023", "0", "1023", "", "1024", COUNT,
 	    "[broker]\nworkers = 1024\n", "" },
 };
@@ -300,7 +304,7 @@ START_TEST(key_mistyped)
 
 	if (row->mistyped[0] == '\0')
 		return;		/* any text is a path */
-	if (takes_addresses(row)) {
+	if (takes_addresses(row) || strncmp(row->name, "allow_", 6) == 0) {
 		expect_value_refused(row, "foobar", row->mistyped);
 		return;
 	}

@@ -1,6 +1,7 @@
 /* All connections of a worker: their events, the turns of the loop, sending, stopping; see connections.h. */
 #include "worker/loop/connections.h"
 
+#include <errno.h>
 #include <linux/sockios.h>
 #include <netdb.h>
 #include <stdio.h>
@@ -565,6 +566,18 @@ refuse_connection(struct connections *set, int socket_fd, int spill_fd)
 	board_add(&set->worker->counters->connections_closed, 1);
 }
 
+static int
+identify_peer(struct conn *conn)
+{
+	char more[LOG_MORE_BYTES];
+
+	if (!conn_worker(conn)->has_access_rules || access_identify(conn->fd, &conn->client.peer) == 0)
+		return 0;
+	if (log_limit_pass(&conn->set->cut_limit, (int64_t)REPORT_S * CLOCK_NS_PER_S, more))
+		log_warning("closed a connection: cannot identify the client for the access rules: %s%s", strerror(errno), more);
+	return -1;
+}
+
 void
 connections_take(struct connections *set, const struct message_connection *message, const uint8_t *inline_bytes, int socket_fd,
     int spill_fd)
@@ -594,7 +607,7 @@ connections_take(struct connections *set, const struct message_connection *messa
 	if (message->inline_bytes > 0)
 		intake_keep(conn, inline_bytes, (size_t)message->inline_bytes);
 	/* What has arrived before the descriptor was watched brings an edge of its own when it is added. */
-	if (event_add(&conn->io, NULL) != 0)
+	if (event_add(&conn->io, NULL) != 0 || identify_peer(conn) != 0)
 		conn->client.dead = true;
 	else if (set->returning)
 		send_back(conn);

@@ -104,6 +104,18 @@ client_count(struct worker *worker, enum board_api api, enum codec_error error)
 		board_observe(&worker->counters->request_duration[api], clock_now_ns() - worker->now_ns);
 }
 
+enum codec_error
+client_deny(const struct client *client, const struct topic *topic, const char *key)
+{
+	char peer[ACCESS_TEXT_BYTES], more[LOG_MORE_BYTES];
+
+	board_add(&client->worker->counters->access_denied, 1);
+	if (log_limit_pass(&client->worker->denied_limit, 10LL * CLOCK_NS_PER_S, more))
+		log_info("access denied: %s is not in %s of topic '%s'%s", access_describe(&client->peer.self, peer), key,
+		    topic->name, more);
+	return CODEC_ACCESS_DENIED;
+}
+
 void
 client_answer(struct worker *worker, struct reply *reply, enum codec_error error)
 {
@@ -192,6 +204,7 @@ client_clear(struct client *client)
 			free_reply(worker, reply);
 	}
 	output_clear(&client->output);
+	access_free_peer(&client->peer);
 	if (client->is_ready)
 		TAILQ_REMOVE(&worker->ready, client, ready);
 	client_take_from_later(client);

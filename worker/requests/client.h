@@ -48,6 +48,7 @@ struct client {
 	int64_t held_until_ns;		/* its next frame is a FETCH that another worker held, with this deadline; or 0 */
 	uint64_t search_number;		/* its next frame is a FIND that has started this search of its lane; or 0 */
 	int64_t search_since_ns;	/* when that FIND arrived; or 0 */
+	struct access_peer peer;	/* zeroed unless the worker has access rules */
 };
 
 /* Is there a request whose answer is not in the output yet? */
@@ -77,6 +78,9 @@ void client_answer(struct worker *worker, struct reply *reply, enum codec_error 
 /* For answers that go straight to the output: an error, and the counting of any. */
 void client_put_error(struct client *client, int32_t correlation_id, enum codec_error error);
 void client_count(struct worker *worker, enum board_api api, enum codec_error error);
+
+/* Counts and logs a refusal by the rule `key` of the topic. Returns CODEC_ACCESS_DENIED. */
+enum codec_error client_deny(const struct client *client, const struct topic *topic, const char *key);
 
 /* Moves the answers that are due into the output. */
 void client_settle(struct client *client);

@@ -113,6 +113,7 @@ static enum dispatch_result
 execute_on_partition(struct worker *worker, struct client *client, struct codec_request *request, int32_t *group)
 {
 	const struct topic *topic = find(worker, request->topic, request->partition);
+	bool writes = request->api_key == CODEC_PRODUCE;
 	struct lane *lane;
 
 	if (topic == NULL && codec_check_records(request) != CODEC_NONE)
@@ -122,11 +123,12 @@ execute_on_partition(struct worker *worker, struct client *client, struct codec_
 	*group = topics_group(&worker->topics, topic, request->partition);
 	if (*group != worker->number)
 		return DISPATCH_ELSEWHERE;
+	if (!access_allows(writes ? &topic->log.allow_write : &topic->log.allow_read, &client->peer))
+		return refuse(worker, client, request, client_deny(client, topic, writes ? "allow_write" : "allow_read"));
 	lane = &worker->lanes[topics_slot(&worker->topics, topic, request->partition)];
 	if (request->api_key == CODEC_FIND)
 		return execute_find(client, lane, request);
-	return request->api_key == CODEC_PRODUCE ? execute_produce(client, lane, request)
-	                                         : execute_fetch(client, lane, request);
+	return writes ? execute_produce(client, lane, request) : execute_fetch(client, lane, request);
 }
 
 enum dispatch_result

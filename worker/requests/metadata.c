@@ -9,20 +9,30 @@
 #include "common/record.h"
 #include "common/topics.h"
 
-/* Marks the topics that are asked for, so that they come sorted and once. Returns false when one is unknown. */
+/* Producers need METADATA too, so either right is enough. */
 static bool
-mark(const struct topics *topics, struct codec_request *request, bool *asked)
+may_see(const struct client *client, const struct topic *topic)
+{
+	return access_allows(&topic->log.allow_read, &client->peer) || access_allows(&topic->log.allow_write, &client->peer);
+}
+
+/* Marks the topics that are asked for, so that they come sorted and once. */
+static enum codec_error
+mark(const struct topics *topics, const struct client *client, struct codec_request *request, bool *asked)
 {
 	if (request->topic_count == 0)
-		memset(asked, true, (size_t)topics->count * sizeof(*asked));
+		for (int32_t i = 0; i < topics->count; i++)
+			asked[i] = may_see(client, &topics->list[i]);
 	for (int32_t i = 0; i < request->topic_count; i++) {
 		const struct topic *topic = topics_find(topics, codec_next_name(request));
 
 		if (topic == NULL)
-			return false;
+			return CODEC_UNKNOWN_TOPIC_OR_PARTITION;
+		if (!may_see(client, topic))
+			return client_deny(client, topic, "allow_read or allow_write");
 		asked[topic - topics->list] = true;
 	}
-	return true;
+	return CODEC_NONE;
 }
 
 /* Returns the first marked topic at or after `from`, or -1. */
@@ -79,10 +89,13 @@ max_record_bytes(const struct worker *worker, const struct topic *topic)
 }
 
 static uint8_t *
-put_topic(uint8_t *to, const struct worker *worker, int16_t version, const struct topic *topic)
+put_topic(uint8_t *to, const struct client *client, int16_t version, const struct topic *topic)
 {
+	const struct worker *worker = client->worker;
+	bool may_write = access_allows(&topic->log.allow_write, &client->peer);
+
 	to = codec_put_metadata_topic(to, version, topic->name, strlen(topic->name), (int8_t)topic->log.record_format,
-	    max_record_bytes(worker, topic), topic->partition_count);
+	    may_write ? max_record_bytes(worker, topic) : 0, topic->partition_count);
 	for (int32_t p = 0; p < topic->partition_count; p++) {
 		struct codec_partition partition = describe_partition(worker, topic, p);
 
@@ -112,13 +125,13 @@ measure(const struct worker *worker, int16_t version, const bool *asked, size_t 
 static enum codec_error
 answer(struct worker *worker, struct client *client, struct codec_request *request, bool *asked)
 {
-	enum codec_error error;
+	enum codec_error error = mark(&worker->topics, client, request, asked);
 	int32_t count;
 	size_t bytes;
 	uint8_t *to;
 
-	if (!mark(&worker->topics, request, asked))
-		return CODEC_UNKNOWN_TOPIC_OR_PARTITION;
+	if (error != CODEC_NONE)
+		return error;
 	error = measure(worker, request->api_version, asked, &bytes, &count);
 	if (error != CODEC_NONE)
 		return error;
@@ -129,7 +142,7 @@ answer(struct worker *worker, struct client *client, struct codec_request *reque
 	}
 	to = codec_put_metadata_head(to, request->correlation_id, bytes, count);
 	for (int32_t i = find_asked(worker, asked, 0); i >= 0; i = find_asked(worker, asked, i + 1))
-		to = put_topic(to, worker, request->api_version, &worker->topics.list[i]);
+		to = put_topic(to, client, request->api_version, &worker->topics.list[i]);
 	output_put(&client->output, bytes);
 	return CODEC_NONE;
 }

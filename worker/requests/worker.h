@@ -52,6 +52,7 @@ struct worker {
 	int64_t request_timeout_ns;
 	int64_t idle_timeout_ns;	/* 0 = off */
 	int64_t drain_timeout_ns;
+	bool has_access_rules;
 	char *data_dir;
 	int data_fd;
 
@@ -82,6 +83,7 @@ struct worker {
 	size_t free_reply_count;
 	struct lane *woken;		/* see lane_wake */
 	struct log_limit foreign_limit;	/* unknown requests: a line a minute */
+	struct log_limit denied_limit;
 	struct alarms alarms;		/* see lane_wake_at */
 	STAILQ_HEAD(, lane) retire_queue;	/* lanes that wait to remove files */
 	int32_t retiring;		/* jobs under way that remove files */
