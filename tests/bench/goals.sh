@@ -29,6 +29,22 @@ row_P1() {
 	show 3 'with 1,000 held FETCHes' 1 '>=0.9x'
 }
 
+# The client matches the last entry of a full list.
+produce_with_rules() {
+	configure 1 "allow_write=$(echo 10.0.0.{1..15}) 127.0.0.1"
+	start_broker
+	raw produce
+	discard_broker
+}
+
+row_P1b() {
+	alternate 'fresh 1 raw produce' produce_with_rules
+	title 'P1 with access rules'
+	figure records_per_s Mrec/s 1e6
+	show 1 'no rules'
+	show 2 '16 entries' 1 '>=0.97x'
+}
+
 produce_by_library() {
 	./producer "$seconds" "$LOGBROKER_ADDR"
 }
@@ -302,7 +318,7 @@ row_P15() {
 	show 2 '-o jsonl' 1 '<=2x'
 }
 
-read -ra rows <<<"${BENCH_ROWS:-P1 P2 P3 P3b P4 P4b P4c P5 P6 P7 P8 P9 P10 P11 P12 P13 P14 P15}"
+read -ra rows <<<"${BENCH_ROWS:-P1 P1b P2 P3 P3b P4 P4b P4c P5 P6 P7 P8 P9 P10 P11 P12 P13 P14 P15}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"
