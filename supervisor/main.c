@@ -510,7 +510,7 @@ assemble(struct broker *broker)
 	broker->calls = control_new(broker->base, broker->orders, &broker->reloading, &broker->status);
 	if (broker->calls == NULL)
 		return fail("control");
-	if (status_init(&broker->status) != 0 || serve_pages(broker, &broker->web, NULL) != 0 ||
+	if (status_init(&broker->status, broker->base) != 0 || serve_pages(broker, &broker->web, NULL) != 0 ||
 	    serve_pages(broker, &broker->control, control_calls()) != 0)
 		return fail("HTTP");
 	return 0;

@@ -4,3 +4,13 @@ libsupervisor_a_SOURCES += %D%/counters.c %D%/counters.h %D%/pages_metrics.c \
 	%D%/pages.h %D%/pages_json.c %D%/pages_text.c %D%/rates.c %D%/rates.h %D%/reloading.c %D%/reloading.h \
 	%D%/service.c %D%/service.h %D%/spare.c %D%/spare.h %D%/status.c %D%/status.h %D%/systemd.c %D%/systemd.h \
 	%D%/paths.c %D%/paths.h
+
+# The live page. A new file also needs its name in live.h and a route in status.c.
+libsupervisor_a_SOURCES += %D%/history.c %D%/history.h %D%/live.h
+live_files = %D%/live/index.html %D%/live/style.css %D%/live/icon.svg %D%/live/api.js %D%/live/charts.js \
+	%D%/live/disk.js %D%/live/dom.js %D%/live/format.js %D%/live/health.js %D%/live/main.js %D%/live/tables.js
+nodist_libsupervisor_a_SOURCES = %D%/live.c
+MOSTLYCLEANFILES = %D%/live.c
+EXTRA_DIST += %D%/embed.sh $(live_files)
+%D%/live.c: %D%/embed.sh $(live_files)
+	$(AM_V_GEN)$(MKDIR_P) %D% && $(SHELL) $(srcdir)/%D%/embed.sh $(srcdir) $(live_files) >$@.tmp && mv $@.tmp $@

@@ -25,7 +25,7 @@
 #include "common/log.h"
 #include "supervisor/status/spare.h"
 
-enum { PAGES_MAX = 16, NUMBER_DIGITS = 9 };
+enum { NUMBER_DIGITS = 9 };
 
 /* A call that is not answered yet. evhttp's request stays ours until then, whether its connection lives or not. */
 struct http_request {
@@ -54,7 +54,7 @@ struct http {
 	struct event *sweep;		/* while there are clients, or the listener is disabled */
 	int count;
 	struct client clients[HTTP_CLIENTS_MAX];
-	struct cached cached[PAGES_MAX];
+	struct cached cached[HTTP_PAGES_MAX];
 	struct log_limit limit;
 };
 
@@ -195,6 +195,7 @@ send_whole(struct evhttp_request *request, int status, const char *content_type,
 	evhttp_add_header(headers, "Content-Type", content_type);
 	evhttp_add_header(headers, "Content-Length", length);
 	evhttp_add_header(headers, "Cache-Control", "no-store");
+	evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
 	evhttp_add_header(headers, "Connection", "close");
 	if (!head_only && evbuffer_add_buffer_reference(evhttp_request_get_output_buffer(request), body) != 0) {
 		evhttp_send_error(request, HTTP_SERVUNAVAIL, NULL);
@@ -303,12 +304,33 @@ refuse_method(struct evhttp_request *request, const char *allowed, const char *w
 	send_text(request, HTTP_BADMETHOD, why);
 }
 
+/* The policy allows only this server's own files: no inline code, no markup from strings, no frame around the page. */
+static void
+send_file(struct evhttp_request *request, const struct http_page *page)
+{
+	static const char policy[] = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+	    "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+	    "require-trusted-types-for 'script'";
+	struct evkeyvalq *headers = evhttp_request_get_output_headers(request);
+	struct evbuffer *body = evbuffer_new();
+
+	if (body == NULL || evbuffer_add(body, page->file, strlen(page->file)) != 0 ||
+	    evhttp_add_header(headers, "Content-Security-Policy", policy) != 0)
+		send_text(request, HTTP_SERVUNAVAIL, "no memory");
+	else
+		send_whole(request, HTTP_OK, page->content_type, body);
+	if (body != NULL)
+		evbuffer_free(body);
+}
+
 static void
 show(struct http *http, struct evhttp_request *request, const struct http_page *page)
 {
 	struct cached *cached = &http->cached[page - http->offer.pages];
 
-	if (render(http, page, cached) == 0)
+	if (page->file != NULL)
+		send_file(request, page);
+	else if (render(http, page, cached) == 0)
 		send_whole(request, cached->status, page->content_type, cached->body);
 	else
 		send_text(request, HTTP_SERVUNAVAIL, "no memory");
@@ -465,7 +487,7 @@ http_free(struct http *http)
 	for (int i = 0; i < HTTP_CLIENTS_MAX; i++)
 		if (http->clients[i].stream != NULL)
 			let_go(http, &http->clients[i]);
-	for (int i = 0; i < PAGES_MAX; i++)
+	for (int i = 0; i < HTTP_PAGES_MAX; i++)
 		if (http->cached[i].body != NULL)
 			evbuffer_free(http->cached[i].body);
 	if (http->sweep != NULL)

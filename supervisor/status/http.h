@@ -17,6 +17,7 @@ struct http_request;
 
 enum {
 	HTTP_CLIENTS_MAX = 16,		/* more wait in the kernel's queue */
+	HTTP_PAGES_MAX = 24,
 	HTTP_IDLE_S = 10,		/* without a byte in either direction: closed */
 	HTTP_LIFE_MS = 30 * 1000,	/* from accepting to the end; each connection carries one request */
 	HTTP_CROWDED_MS = 2 * 1000,	/* the same while all places are taken */
@@ -34,6 +35,7 @@ struct http_page {
 	const char *content_type;
 	/* Renders; returns the HTTP status, or -1 with errno. */
 	int (*render)(void *context, struct evbuffer *to);
+	const char *file;		/* instead of `render`: constant text for a browser */
 };
 
 struct http_call {

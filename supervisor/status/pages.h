@@ -45,7 +45,7 @@ struct pages_view {
 	int64_t started_ns;		/* CLOCK_MONOTONIC */
 	bool ready;
 	bool stopping;
-	int64_t data_free_bytes;	/* -1 = unknown */
+	int64_t data_free_bytes, data_total_bytes;	/* -1 = unknown */
 	int64_t connections, connections_parked, connections_accepted, connections_refused;
 	int64_t parked_timed_out, parked_hung_up, dropped;
 	int64_t accept_pauses;

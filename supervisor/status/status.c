@@ -2,6 +2,7 @@
 #include "supervisor/status/status.h"
 
 #include <event2/buffer.h>
+#include <event2/event.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,22 +11,39 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "supervisor/status/history.h"
+#include "supervisor/status/live.h"
 
 enum { DATA_INTERVAL_S = 1 };
 
-int
-status_init(struct status *status)
+static void
+on_sampler(evutil_socket_t fd, short what, void *context)
 {
+	struct status *status = context;
+	struct pages_view view;
+
+	(void)fd;
+	(void)what;
+	status_collect(status, &view);
+	history_add_sample(status->history, &view);
+}
+
+int
+status_init(struct status *status, struct event_base *base)
+{
+	const struct timeval step = { HISTORY_STEP_S, 0 };
 	size_t count = (size_t)status->topics->group_count;
 
 	status->started_ns = clock_now_ns();
 	status->workers = calloc(count, sizeof(*status->workers));
 	status->board_list = calloc(count, sizeof(*status->board_list));
-	if (status->workers == NULL || status->board_list == NULL)
+	status->history = history_new(status->topics, status->started_ns);
+	status->sampler = event_new(base, -1, EV_PERSIST, on_sampler, status);
+	if (status->workers == NULL || status->board_list == NULL || status->history == NULL || status->sampler == NULL)
 		return -1;
 	for (size_t i = 0; i < count; i++)
 		status->board_list[i] = &status->boards->maps[i];
-	return 0;
+	return event_add(status->sampler, &step);
 }
 
 void
@@ -36,25 +54,31 @@ status_free(struct status *status)
 	free(status->board_list);
 	status->board_list = NULL;
 	rates_free(&status->rates);
+	history_free(status->history);
+	status->history = NULL;
+	if (status->sampler != NULL)
+		event_free(status->sampler);
+	status->sampler = NULL;
 }
 
 /*
  * On an open descriptor there is no path to look up, and local file systems answer from memory: the disk is not waited
  * for. At most once a second all the same.
  */
-static int64_t
-data_free_bytes(struct status *status, int64_t now_ns)
+static void
+measure_disk(struct status *status, int64_t now_ns)
 {
 	struct statvfs fs;
 
 	if (status->data_asked_ns != 0 && now_ns - status->data_asked_ns < DATA_INTERVAL_S * (int64_t)CLOCK_NS_PER_S)
-		return status->data_free_bytes;
+		return;
 	status->data_asked_ns = now_ns;
+	status->data_free_bytes = status->data_total_bytes = -1;
 	if (fstatvfs(status->data_descriptor, &fs) != 0)
-		status->data_free_bytes = -1;
-	else
-		status->data_free_bytes = (int64_t)(fs.f_bavail * fs.f_frsize);
-	return status->data_free_bytes;
+		return;
+	status->data_free_bytes = (int64_t)(fs.f_bavail * fs.f_frsize);
+	/* Without the blocks reserved for root, as in the percentage of df. */
+	status->data_total_bytes = (int64_t)((fs.f_blocks - fs.f_bfree + fs.f_bavail) * fs.f_frsize);
 }
 
 /* The kernel's own word, in memory: no path is looked up. */
@@ -110,6 +134,7 @@ status_collect(struct status *status, struct pages_view *view)
 
 	for (int32_t i = 0; i < crew_count(status->crew); i++)
 		collect_worker(status, i);
+	measure_disk(status, now_ns);
 	*view = (struct pages_view){
 		.version = PACKAGE_VERSION,
 		.pid = getpid(),
@@ -118,7 +143,8 @@ status_collect(struct status *status, struct pages_view *view)
 		.started_ns = status->started_ns,
 		.ready = crew_ready(status->crew),
 		.stopping = crew_stopping(status->crew),
-		.data_free_bytes = data_free_bytes(status, now_ns),
+		.data_free_bytes = status->data_free_bytes,
+		.data_total_bytes = status->data_total_bytes,
 		.connections = handover_connections(status->handover),
 		.connections_parked = parking->waiting,
 		.connections_accepted = handover->accepted,
@@ -182,27 +208,41 @@ render_text(void *context, struct evbuffer *to)
 	return pages_status_text(&view, sampled ? &status->rates : NULL, to) == 0 ? 200 : -1;
 }
 
-/* Where the live page will be. */
 static int
-render_root(void *context, struct evbuffer *to)
+render_history(void *context, struct evbuffer *to)
 {
-	(void)context;
-	return evbuffer_add_printf(to, "the live page is not supported in this version; /status shows tables, /status.json, /metrics, "
-	    "/healthz and /readyz are for programs\n") < 0 ? -1 : 404;
+	struct status *status = context;
+	struct pages_view view;
+
+	status_collect(status, &view);
+	return history_render(status->history, &view, to) == 0 ? 200 : -1;
 }
 
 const struct http_page *
 status_pages(void)
 {
+	static const char script[] = "text/javascript; charset=utf-8";
 	static const struct http_page pages[] = {
-		{ "/", "text/plain; charset=utf-8", render_root },
-		{ "/metrics", "text/plain; version=0.0.4; charset=utf-8", render_metrics },
-		{ "/healthz", "text/plain; charset=utf-8", render_health },
-		{ "/readyz", "text/plain; charset=utf-8", render_ready },
-		{ "/status", "text/plain; charset=utf-8", render_text },
-		{ "/status.json", "application/json", render_json },
-		{ NULL, NULL, NULL },
+		{ "/metrics", "text/plain; version=0.0.4; charset=utf-8", .render = render_metrics },
+		{ "/healthz", "text/plain; charset=utf-8", .render = render_health },
+		{ "/readyz", "text/plain; charset=utf-8", .render = render_ready },
+		{ "/status", "text/plain; charset=utf-8", .render = render_text },
+		{ "/status.json", "application/json", .render = render_json },
+		{ "/history.json", "application/json", .render = render_history },
+		{ "/", "text/html; charset=utf-8", .file = live_index_html },
+		{ "/live/style.css", "text/css; charset=utf-8", .file = live_style_css },
+		{ "/live/icon.svg", "image/svg+xml", .file = live_icon_svg },
+		{ "/live/api.js", script, .file = live_api_js },
+		{ "/live/charts.js", script, .file = live_charts_js },
+		{ "/live/disk.js", script, .file = live_disk_js },
+		{ "/live/dom.js", script, .file = live_dom_js },
+		{ "/live/format.js", script, .file = live_format_js },
+		{ "/live/health.js", script, .file = live_health_js },
+		{ "/live/main.js", script, .file = live_main_js },
+		{ "/live/tables.js", script, .file = live_tables_js },
+		{ 0 },
 	};
+	_Static_assert(sizeof(pages) / sizeof(pages[0]) <= HTTP_PAGES_MAX, "raise HTTP_PAGES_MAX");
 
 	return pages;
 }

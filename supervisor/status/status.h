@@ -25,8 +25,10 @@ struct status {
 	struct pages_worker *workers;
 	const struct board **board_list;
 	struct rates rates;
+	struct history *history;
+	struct event *sampler;
 	int64_t started_ns;
-	int64_t data_free_bytes;
+	int64_t data_free_bytes, data_total_bytes;
 	int64_t data_asked_ns;
 };
 
@@ -36,8 +38,8 @@ const struct http_page *status_pages(void);
 /* What there is to show now; valid until the next call. */
 void status_collect(struct status *status, struct pages_view *view);
 
-/* Returns 0, or -1 with errno ENOMEM. */
-int status_init(struct status *status);
+/* Starts sampling the history. Returns 0, or -1 with errno ENOMEM. */
+int status_init(struct status *status, struct event_base *base);
 void status_free(struct status *status);
 
 #endif

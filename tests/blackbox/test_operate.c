@@ -177,8 +177,8 @@ START_TEST(status_is_on_http_too)
 	ck_assert_ptr_nonnull(strstr(page, "\nWORKER STATE "));
 	free(page);
 	page = broker_http_get(&broker, "/", &status);
-	ck_assert_int_eq(status, 404);
-	ck_assert_ptr_nonnull(strstr(page, "the live page is not supported in this version"));
+	ck_assert_int_eq(status, 200);
+	ck_assert_ptr_nonnull(strstr(page, "<title>logbroker</title>"));
 	free(page);
 	stop();
 }

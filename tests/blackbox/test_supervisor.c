@@ -2170,7 +2170,7 @@ START_TEST(http_answers_what_it_should)
 		{ "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n", "\r\n\r\nok\n" },
 		{ "GET http://x/readyz HTTP/1.1\r\nHost: x\r\n\r\n", "\r\n\r\nready\n" },
 		{ "GET /metrics?x=y HTTP/1.1\r\nHost: x\r\n\r\n", "logbroker_ready 1\n" },
-		{ "GET / HTTP/1.1\r\nHost: x\r\n\r\n", " 404 " },
+		{ "GET /none HTTP/1.1\r\nHost: x\r\n\r\n", " 404 " },
 		{ "GET /../../etc/passwd HTTP/1.1\r\nHost: x\r\n\r\n", " 404 " },
 		{ "GET /metrics%00 HTTP/1.1\r\nHost: x\r\n\r\n", " 404 " },
 		{ "POST /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc", " 405 " },

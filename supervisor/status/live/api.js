@@ -1,0 +1,70 @@
+// Reads the broker's routes; logsupervisor(8) describes their members. URLs are relative, so a proxy may add a prefix.
+
+/**
+ * @typedef {{worker: number, pid: ?number, state: string, failing: boolean, waiting_for_disk: boolean,
+ *     old_settings: boolean, old_program: boolean, heartbeat_age_seconds: ?number, connections: number,
+ *     restarts: Record<string, number>, last_restart: ?{reason: string, unix_seconds: number}}} Worker
+ * @typedef {{topic: string, partition: number, group: number, state: string, writes_refused: ?string, log_start: ?string,
+ *     high_watermark: ?string, size_bytes: number, segments: number, unsynced_bytes: number}} Partition
+ * @typedef {{version: string, uptime_seconds: number, ready: boolean, stopping: boolean, data_free_bytes: ?number,
+ *     connections: {open: number}, restart_pending: string[], workers: Worker[], partitions: Partition[]}} Status
+ * @typedef {{age_ms: number, duration_ms: number, produced_records: number, produced_bytes: number, fetched_bytes: number,
+ *     fsync_mean_us: ?number, fsync_p99_us: ?number, fetch_held: number, size_bytes: number, data_free_bytes: ?number}} Sample
+ * @typedef {{topic: string, segment_bytes: number, retention_bytes: number, retention_age_ms: number,
+ *     retention_check_interval_ms: number, written_bytes: number[]}} Topic
+ * @typedef {{unix_ms: number, data_total_bytes: ?number, written_ms: number, samples: Sample[], topics: Topic[]}} History
+ * @typedef {Partition & {settings: Topic | undefined, rate: number}} Log A partition with its write rate in bytes per second.
+ * @typedef {{status: Status, history: History, logs: Log[], problems: string[]}} Snapshot
+ */
+
+const HEADERS_TIMEOUT_MS = 4000;
+const BODY_TIMEOUT_MS = 30000;
+
+/**
+ * @param {string} url
+ * @param {number[]} statuses The expected HTTP statuses.
+ */
+async function fetchText(url, statuses = [200]) {
+	const controller = new AbortController();
+	const fail = () => {
+		throw new Error(controller.signal.aborted ? "The request timed out" : "The connection failed");
+	};
+	let timer = setTimeout(() => controller.abort(), HEADERS_TIMEOUT_MS);
+	try {
+		const response = await fetch(url, { signal: controller.signal }).catch(fail);
+		if (!statuses.includes(response.status))
+			throw new Error(`The answer for ${url} was HTTP ${response.status}`);
+		clearTimeout(timer);
+		timer = setTimeout(() => controller.abort(), BODY_TIMEOUT_MS);
+		return await response.text().catch(fail);
+	} finally {
+		clearTimeout(timer);
+	}
+}
+
+/**
+ * Offsets become strings, because a JavaScript number has only 53 bits.
+ * @param {string} url
+ */
+async function fetchJson(url) {
+	const text = await fetchText(url);
+	try {
+		return JSON.parse(text.replace(/("(?:log_start|high_watermark)":)(-?\d+)/g, '$1"$2"'));
+	} catch {
+		throw new Error(`The answer for ${url} was not JSON`);
+	}
+}
+
+/** @returns {Promise<Snapshot>} */
+export async function fetchSnapshot() {
+	/** @type {[Status, History, string]} */
+	const [status, history, health] =
+		await Promise.all([fetchJson("status.json"), fetchJson("history.json"), fetchText("healthz", [200, 503])]);
+	const topics = new Map(history.topics.map((topic) => [topic.topic, topic]));
+	const logs = status.partitions.map((partition) => {
+		const settings = topics.get(partition.topic);
+		const written = settings?.written_bytes[partition.partition] ?? 0;
+		return { ...partition, settings, rate: written / Math.max(1, history.written_ms / 1000) };
+	});
+	return { status, history, logs, problems: health === "ok\n" ? [] : health.trim().split("\n") };
+}

@@ -1,0 +1,71 @@
+// The broker's health in one sentence, with details below it.
+import { find, setChildren, setText } from "./dom.js";
+import * as format from "./format.js";
+
+/**
+ * @import {Snapshot} from "./api.js"
+ * @import {Forecast} from "./disk.js"
+ * @typedef {{tone: "good" | "warning" | "bad" | "lost", sentence: string, details: string[]}} Health
+ */
+
+const RECENT_S = 15 * 60;
+const DISK_WARNING_S = 24 * 3600;
+
+/**
+ * /healthz does not list refused writes.
+ * @param {Snapshot} snapshot
+ */
+function* listProblems({ problems, logs }) {
+	yield* problems.map((line) => line.replace(/^(\w+ \S+): (?=down|failing|waiting|closed|not opened)/, "$1 is "));
+	const refusing = logs.filter((log) => log.writes_refused);
+	const causes = [...new Set(refusing.map((log) => log.writes_refused))].join(", ");
+	if (refusing.length > 0)
+		yield `writes to ${format.count(refusing.length, "partition")} are refused (${causes})`;
+}
+
+/**
+ * @param {Snapshot} snapshot
+ * @param {Forecast} forecast
+ */
+function* listWarnings({ status, history }, forecast) {
+	if (forecast.seconds < DISK_WARNING_S)
+		yield forecast.seconds === 0 ? "the disk is full" : `the disk will be full in ${forecast.text}`;
+	for (const { worker, state, last_restart: last, old_settings: outdated } of status.workers) {
+		if (state === "serving" && last && last.reason !== "requested" && history.unix_ms / 1000 - last.unix_seconds < RECENT_S)
+			yield `worker ${worker} was restarted at ${format.clock(last.unix_seconds * 1000)} (${last.reason})`;
+		if (outdated)
+			yield `worker ${worker} has old settings`;
+	}
+	if (status.restart_pending.length > 0)
+		yield `changed settings need a restart: ${status.restart_pending.join(", ")}`;
+}
+
+/**
+ * @param {Snapshot} snapshot
+ * @param {Forecast} forecast
+ * @returns {Health}
+ */
+export function judgeHealth(snapshot, forecast) {
+	const { ready, stopping, uptime_seconds: uptime, workers, partitions } = snapshot.status;
+	const problems = [...listProblems(snapshot)];
+	const [first, ...details] = [...problems, ...listWarnings(snapshot, forecast)];
+	if (!ready)
+		return { tone: "warning", sentence: `The broker is ${stopping ? "stopping" : "starting"}.`, details: problems };
+	if (problems.length > 0)
+		return { tone: "bad", sentence: `Needs attention: ${first}.`, details };
+	if (first)
+		return { tone: "warning", sentence: `Serving, but ${first}.`, details };
+	if (uptime < RECENT_S)
+		details.push(`The broker started ${format.duration(uptime)} ago; the charts begin there.`);
+	const serving = `${format.count(workers.length, "worker")} ${workers.length === 1 ? "serves" : "serve"}`;
+	return { tone: "good", sentence: `Healthy: ${serving} ${format.count(partitions.length, "partition")}.`, details };
+}
+
+/** @param {Health} health */
+export function showHealth({ tone, sentence, details }) {
+	const label = { good: "Healthy", warning: "Warning", bad: "Needs attention", lost: "No connection" }[tone];
+	document.title = `${label} · logbroker ${location.host}`;
+	find("#health").className = `card ${tone}`;
+	setText(find("#sentence"), sentence);
+	setChildren(find("#details"), "li", details, setText);
+}
