@@ -14,6 +14,11 @@ endif
 TESTS += $(test_scripts)
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
 
+# The browser tests of the live page; ./runtests page runs them.
+EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %D%/page/eslint.config.js \
+	%D%/page/tools.sh %D%/page/run.sh %D%/page/broker.js %D%/page/browser.js %D%/page/forecast.test.js %D%/page/page.test.js \
+	supervisor/status/live/package.json
+
 # Tests mostly wait, so six at a time keep two processors busy. By default they try a fifth of their large tables.
 AM_MAKEFLAGS = -j6
 AM_TESTS_ENVIRONMENT = LOGBROKER_TEST_SAMPLE="$${LOGBROKER_TEST_SAMPLE:-5}"; export LOGBROKER_TEST_SAMPLE;

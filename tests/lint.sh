@@ -1,22 +1,45 @@
 #!/bin/bash
-# Runs clang-tidy (checks: .clang-tidy) on C files and shellcheck on scripts.
+# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, and shellcheck on shell files.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
+list_files() {
+	local file
+	find common client supervisor worker tests -name node_modules -prune -o \
+	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' \) -print
+	# Deeper folders of debian/ hold the output of a package build.
+	{ find etc -type f; printf '%s\n' debian/* debian/tests/*; } | while read -r file; do
+		[ -f "$file" ] || continue
+		if [[ $file == *.sh || $file == *.bash ]] || head -n 1 "$file" | grep -qE '^#(!.*[/ ](ba|da)?sh\b| shellcheck )'; then
+			echo "$file"
+		fi
+	done
+}
+
+# Both tools start slowly, so each gets all files at once. Tests are not type-checked.
+lint_javascript() {
+	local tools=tests/page/node_modules/.bin typed
+	tests/page/tools.sh && $tools/eslint -c tests/page/eslint.config.js --max-warnings 0 "$@" || return
+	mapfile -t typed < <(printf '%s\n' "$@" | grep -vE '(^|/)tests/')
+	[ ${#typed[@]} -eq 0 ] || $tools/tsc --allowJs --checkJs --strict --noEmit --skipLibCheck --target es2022 "${typed[@]}"
+}
+
 lint() {
 	case $1 in
-	*.sh) shellcheck -x "$1" ;;
-	*) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -I. -Iclient/lib ;;
+	JavaScript) lint_javascript "${javascript[@]}" ;;
+	*.[ch]) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -I. -Iclient/lib ;;
+	*) shellcheck -x "$1" ;;
 	esac
 }
 
 files=("$@")
 if [ $# -eq 0 ]; then
-	mapfile -t files < <(find common client supervisor worker tests -name '*.[ch]' -o -name '*.sh' |
-	    grep -vxFf tests/lint-exempt | sort)
+	mapfile -t files < <(list_files | grep -vxFf tests/lint-exempt | sort)
 fi
+mapfile -t javascript < <(printf '%s\n' "${files[@]}" | grep '\.js$')
+mapfile -t files < <(printf '%s\n' "${files[@]}" | sed 's/.*\.js$/JavaScript/' | sort -u)
 failures=0
 for file in "${files[@]}"; do
 	report=$(lint "$file" 2>&1) && continue

@@ -1,0 +1,75 @@
+// A real broker on loopback, in a directory of its own.
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import fs from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { promisify } from "node:util";
+
+export const build = process.env.LOGBROKER_BUILD;
+
+export class Broker {
+	http = "127.0.0.1:0";
+
+	/**
+	 * Starts a broker that ends with the test.
+	 * @param {import("node:test").TestContext} test
+	 * @param {string} topics The lines of [topics].
+	 */
+	static async create(test, topics) {
+		const broker = Object.assign(new Broker(), { topics, directory: await fs.mkdtemp(`${tmpdir()}/logbroker-page-`) });
+		test.after(async () => {
+			await broker.stop();
+			await fs.rm(broker.directory, { recursive: true });
+		});
+		await broker.install("logsupervisor");
+		await broker.install("logworker");
+		await broker.start();
+		return broker;
+	}
+
+	/**
+	 * The broker runs copies of the programs, so that a test can replace one.
+	 * @param {string} name
+	 */
+	async install(name, source = `${build}/${name}`) {
+		await promisify(execFile)("cp", [source, `${this.directory}/new`]);
+		await fs.rename(`${this.directory}/new`, `${this.directory}/${name}`);
+	}
+
+	/** A second start keeps the HTTP port. */
+	async start() {
+		const config = `${this.directory}/broker.ini`;
+		await fs.writeFile(config, ["[broker]", "listen = 127.0.0.1:0", `http = ${this.http}`, "control = off", "workers = 2",
+			`data_dir = ${this.directory}/data`, "[topics]", this.topics, ""].join("\n"));
+		this.process = spawn(`${this.directory}/logsupervisor`, ["-f", config], { stdio: ["ignore", "ignore", "pipe"] });
+		this.exited = once(this.process, "exit");
+		[, this.listen, this.http] = await new Promise((resolve, reject) => {
+			let log = "";
+			this.exited.then(() => reject(new Error(`the broker did not start:\n${log}`)), reject);
+			this.process.stderr.on("data", (text) => {
+				const ready = /ready: listen=(\S+) http=(\S+) /.exec(log += text);
+				if (ready)
+					resolve(ready);
+			});
+		});
+		this.url = `http://${this.http}/`;
+	}
+
+	async stop() {
+		this.process?.kill("SIGCONT");
+		this.process?.kill("SIGTERM");
+		await this.exited;
+	}
+
+	/**
+	 * @param {string} topic
+	 * @param {number} partition
+	 * @param {number} records
+	 */
+	async produce(topic, partition, records) {
+		const run = promisify(execFile)(`${build}/logbroker`,
+			["produce", "-b", this.listen, "-a", "forced", "-p", String(partition), topic]);
+		run.child.stdin.end("secret payload\n".repeat(records));
+		await run;
+	}
+}

@@ -1,0 +1,54 @@
+// Pages in headless Chromium. A script error, a CSP violation or a request outside the page's URL fails the test.
+import assert from "node:assert/strict";
+import { chromium } from "playwright-core";
+import { build } from "./broker.js";
+
+/** @import {Page} from "playwright-core" */
+
+export const PHONE = { viewport: { width: 360, height: 740 }, hasTouch: true, isMobile: true };
+export const browser = await chromium.launch({
+	executablePath: process.env.CHROMIUM,
+	args: ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+});
+
+/**
+ * @param {string} url
+ * @param {import("playwright-core").BrowserContextOptions} options
+ * @param {(page: Page) => Promise<void>} use
+ */
+export async function withPage(url, options, use) {
+	const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, ...options });
+	const faults = [];
+	page.setDefaultTimeout(60000);
+	page.on("pageerror", (error) => faults.push(error.message));
+	page.on("console", (message) => /Content.Security.Policy|Trusted|attribute/.test(message.text()) && faults.push(message.text()));
+	page.on("request", (request) => (request.url().startsWith(url) && request.method() === "GET") || faults.push(request.url()));
+	try {
+		await page.goto(url);
+		await page.locator("main").waitFor();
+		await use(page);
+	} finally {
+		await page.close();
+		assert.deepEqual(faults, []);
+	}
+}
+
+/**
+ * Waits until a matching element has the text.
+ * @param {Page} page
+ * @param {string} selector
+ * @param {string | RegExp} hasText
+ */
+export function see(page, selector, hasText) {
+	return page.locator(selector, { hasText }).first().waitFor();
+}
+
+/**
+ * Also checks that the page needs no horizontal scrolling.
+ * @param {Page} page
+ * @param {string} name
+ */
+export async function takeScreenshot(page, name) {
+	await page.screenshot({ path: `${build}/screenshots/${name}.png`, fullPage: true, caret: "initial" });
+	assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), page.viewportSize().width);
+}

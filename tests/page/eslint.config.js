@@ -1,0 +1,12 @@
+// For tests/lint.sh. Paths are relative to the top of the tree.
+import js from "@eslint/js";
+import globals from "globals";
+
+export default [
+	js.configs.recommended,
+	{
+		languageOptions: { globals: globals.browser },
+		rules: { eqeqeq: "error", "no-shadow": "error", "no-var": "error", "prefer-const": "error" },
+	},
+	{ files: ["tests/**/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
+];

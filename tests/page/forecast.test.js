@@ -1,0 +1,35 @@
+// The time until the disk is full, and the warning about it.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { forecastDisk } from "../../supervisor/status/live/disk.js";
+import { judgeHealth } from "../../supervisor/status/live/health.js";
+
+/** A log that grows by one byte per second. */
+const log = (settings = {}, size = 0) =>
+	({ rate: 1, size_bytes: size, settings: { segment_bytes: 100, retention_check_interval_ms: 0, ...settings } });
+
+/** @param {number[]} free The free bytes, minute by minute. */
+const sample = (...free) => free.map((bytes, i) => ({ age_ms: (free.length - i) * 60000, size_bytes: 0, data_free_bytes: bytes }));
+
+// 3,600 bytes are free.
+for (const [name, logs, history, expected] of [
+	["an idle broker fills nothing", [], {}, /^not filling.*Healthy/],
+	["a short history gives no estimate", [log()], { written_ms: 5000 }, /^measuring/],
+	["rates add up", [log(), log()], {}, /Serving, but the disk will be full in about 30 minutes/],
+	["retention by size ends the growth", [log({ retention_bytes: 3000 })], {}, /^limited.*nothing: about 60 minutes.*Healthy/],
+	["a log exceeds its limit by a segment", [log({ retention_bytes: 3550 })], {}, /^about 60 minutes/],
+	["a log at its limit takes no more", [log({ retention_bytes: 9000 }, 9100)], {}, /^limited/],
+	["retention by age ends the growth", [log({ retention_age_ms: 3e6 })], {}, /^limited/],
+	["retention by age can be too late", [log({ retention_age_ms: 4e6 })], {}, /^about 60 minutes/],
+	["a log without retention fills the rest", [log(), log({ retention_bytes: 500 })], {}, /^about 50 minutes/],
+	["other files that keep growing count", [], { samples: sample(3840, 3720, 3600) }, /^about 30 minutes/],
+	["one new file is no trend", [], { samples: sample(9000, 9000, 3600) }, /^not filling/],
+	["refused writes need attention", [{ ...log(), writes_refused: "space" }], {}, /^full now.*attention: writes to 1 partition/],
+]) {
+	test(name, () => {
+		const status = { ready: true, data_free_bytes: 3600, workers: [], partitions: logs, restart_pending: [] };
+		const snapshot = { status, logs, problems: [], history: { written_ms: 300000, samples: [], ...history } };
+		const forecast = forecastDisk(snapshot);
+		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast).sentence}`, expected);
+	});
+}

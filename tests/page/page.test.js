@@ -1,0 +1,155 @@
+// The live page against real brokers. A proxy supplies the values that a test cannot make a broker report.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { after, describe, it } from "node:test";
+import { Broker } from "./broker.js";
+import { PHONE, browser, see, takeScreenshot, withPage } from "./browser.js";
+
+const FIRST_ROW = "#partitions tbody tr:first-child";
+
+/**
+ * Serves the broker under a prefix, and returns that URL.
+ * @param {import("node:test").TestContext} test
+ * @param {Broker} broker
+ * @param {Record<string, (body: string) => string>} edits By route.
+ */
+async function startProxy(test, broker, edits) {
+	const server = createServer(async (request, response) => {
+		const route = request.url.slice("/prefix/".length);
+		try {
+			const answer = await fetch(broker.url + route);
+			const body = (edits[route] ?? String)(await answer.text());
+			response.writeHead(answer.status, { ...Object.fromEntries(answer.headers), "content-length": Buffer.byteLength(body) });
+			response.end(body);
+		} catch {
+			response.writeHead(502).end();
+		}
+	}).listen(0, "127.0.0.1");
+	test.after(() => server.close());
+	await once(server, "listening");
+	return `http://127.0.0.1:${server.address().port}/prefix/`;
+}
+
+/**
+ * Invents 15 minutes with a slow disk in their middle.
+ * @param {string} body
+ */
+function fillHistory(body) {
+	const samples = Array.from({ length: 180 }, (_, i) => {
+		const slow = i > 80 && i < 100;
+		const load = (slow ? 2 : 10 + 2 * Math.sin(i / 14) + Math.sin(i * i) / 2) * 5 * 2 ** 20;
+		return {
+			age_ms: (179 - i) * 5000, duration_ms: 5000, produced_records: load / 256, produced_bytes: load,
+			fetched_bytes: 3 * load, fsync_mean_us: (slow ? 9000 : 1500) + 200 * Math.sin(i * i),
+			fsync_p99_us: slow ? 20000 : 5000, fetch_held: slow ? 48 : 20 + i % 50 / 10 | 0, size_bytes: 0, data_free_bytes: null,
+		};
+	});
+	return JSON.stringify({ ...JSON.parse(body), written_ms: 240000, samples });
+}
+
+describe("the live page", { concurrency: true }, () => {
+	after(() => browser.close());
+
+	it("shows writes to 1 partition from before it was opened, and follows a stop and a restart", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		await broker.produce("events", 0, 1234);
+		await withPage(broker.url, {}, async (page) => {
+			await see(page, "#sentence", "Healthy: 1 worker serves 1 partition.");
+			await see(page, `${FIRST_ROW} td`, /^1234$/);
+			await see(page, "figure:first-child svg", "KiB/s");
+			assert.doesNotMatch(await page.content(), /secret|NaN|undefined/);
+			await broker.stop();
+			await see(page, "#health.lost", /No connection[^]*The values below are \d+ seconds? old/);
+			await takeScreenshot(page, "stopped");
+			broker.topics = "events = 2";
+			await broker.start();
+			await see(page, "#health.good", "2 workers serve 2 partitions");
+			assert.doesNotMatch(await page.textContent("figure svg"), /KiB/);
+		});
+	});
+
+	it("reports a frozen broker and recovers", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		await withPage(broker.url, {}, async (page) => {
+			broker.process.kill("SIGSTOP");
+			await see(page, "#health.lost", "timed out");
+			assert.match(await page.title(), /^No connection/);
+			broker.process.kill("SIGCONT");
+			await see(page, "#health.good", "Healthy");
+		});
+	});
+
+	it("names a dead worker and its partitions, then its restart", async (test) => {
+		const broker = await Broker.create(test, "events = 4");
+		const { workers } = await (await fetch(`${broker.url}status.json`)).json();
+		await withPage(broker.url, {}, async (page) => {
+			await broker.install("logworker", "/bin/false");
+			process.kill(workers[1].pid, "SIGKILL");
+			await see(page, "#health.bad", /worker 1 is (down|failing)/);
+			await see(page, FIRST_ROW, "worker down");
+			await broker.install("logworker");
+			await takeScreenshot(page, "dead-worker");
+			await see(page, "#health.warning", "worker 1 was restarted");
+			await see(page, "#workers tr", /serving1 killed/);
+		});
+	});
+
+	it("pages, filters and sorts 1,000 partitions, and keeps filter, order and focus in an update", async (test) => {
+		const broker = await Broker.create(test, "clicks = 900\norders = 100");
+		await broker.produce("orders", 70, 9);
+		await withPage(broker.url, {}, async (page) => {
+			await page.press("#next", "Enter");
+			await see(page, "#count", "26–50 of 1,000 partitions");
+			await see(page, FIRST_ROW, "clicks/25");
+			await page.fill("#filter", "(");
+			await see(page, "#count", "No partition matches");
+			await page.fill("#filter", "ORDERS open");
+			await page.press("th button:text('Watermark')", "Enter");
+			await see(page, FIRST_ROW, "orders/70");
+			await broker.produce("orders", 99, 10);
+			await see(page, FIRST_ROW, "orders/99");
+			await see(page, "#count", "1–25 of 100 partitions");
+			await see(page, "[aria-sort=descending] :focus", "Watermark");
+			await takeScreenshot(page, "partitions");
+			await page.keyboard.press("Space");
+			await see(page, FIRST_ROW, "orders/0");
+		});
+	});
+
+	it("works under a proxy's prefix, and shows values for mouse and keys", async (test) => {
+		const broker = await Broker.create(test, "clicks = 2\norders = 2");
+		await broker.produce("orders", 1, 5000);
+		await withPage(await startProxy(test, broker, { "history.json": fillHistory }), {}, async (page) => {
+			await takeScreenshot(page, "light");
+			await page.press(".plot", "Home");
+			await see(page, ".reading", "10 MiB/s 40,960 records/s");
+			await page.hover(".plot", { position: { x: 320, y: 50 } });
+			await see(page, ".reading", "99% within 20 ms");
+			await page.emulateMedia({ colorScheme: "dark" });
+			await takeScreenshot(page, "dark");
+			await broker.stop();
+			await see(page, "#health.lost", "HTTP 502");
+		});
+	});
+
+	it("fits a phone, shows values for a touch, and keeps markup as text and offsets exact", async (test) => {
+		const markup = "<b>bold</b><img src=x>&amp;";
+		const broker = await Broker.create(test, "events = 2");
+		const edits = { "history.json": fillHistory };
+		await withPage(await startProxy(test, broker, edits), PHONE, async (page) => {
+			await page.tap(".plot", { position: { x: 188, y: 50 } });
+			await see(page, ".reading", "2 MiB/s 8,192 records/s");
+			await takeScreenshot(page, "phone");
+			edits.healthz = () => `${markup}${"w".repeat(249)}\n${markup}\n`;
+			edits["status.json"] = (body) => body.replace(/"(version|topic|state)":"/g, (key) => key + markup)
+				.replace('"high_watermark":0', '"high_watermark":9223372036854775806')
+				.replace('"high_watermark":0', '"high_watermark":9223372036854775807');
+			for (const selector of ["#about", "#sentence", "#details", "#workers", FIRST_ROW])
+				await see(page, selector, markup);
+			await page.tap("th button:text('Watermark')");
+			await see(page, FIRST_ROW, "9223372036854775807");
+			await takeScreenshot(page, "markup");
+		});
+	});
+});
