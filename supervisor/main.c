@@ -18,6 +18,7 @@
 #include "supervisor/config.h"
 #include "supervisor/status/control.h"
 #include "supervisor/workers/crew.h"
+#include "supervisor/dev.h"
 #include "supervisor/clients/endpoint.h"
 #include "supervisor/clients/handover.h"
 #include "supervisor/status/http.h"
@@ -39,6 +40,7 @@
 #include "supervisor/status/spare.h"
 #include "supervisor/status/status.h"
 #include "supervisor/status/systemd.h"
+#include "supervisor/welcome.h"
 
 enum {
 	EXIT_HELD = 75,		/* the data directory, by another broker */
@@ -52,6 +54,7 @@ enum {
 static const char unix_prefix[] = "unix:";
 
 struct broker {
+	struct dev dev;
 	struct settings settings;
 	struct topics topics;
 	struct boards boards;
@@ -340,6 +343,12 @@ stop(struct broker *broker)
 	crew_stop(broker->crew);
 }
 
+static bool
+is_temporary(const struct broker *broker)
+{
+	return broker->dev.directory[0] != '\0';
+}
+
 static void
 on_ready(void *context)
 {
@@ -347,6 +356,8 @@ on_ready(void *context)
 
 	if (listener_start(broker->listener) == 0) {
 		print_ready(broker);
+		if (is_temporary(broker))
+			welcome_print(&broker->settings, broker->dev.directory, broker->listen.list[0].text, broker->web.list[0].text);
 		notify_ready(&broker->notify);
 		reloading_resume(&broker->reloading);
 		service_look(broker->service);
@@ -386,9 +397,9 @@ on_hangup(evutil_socket_t number, short what, void *context)
 {
 	struct broker *broker = context;
 
-	(void)number;
-	(void)what;
-	if (!broker->stopping)
+	if (is_temporary(broker))	/* its terminal was closed */
+		on_terminate(number, what, context);
+	else if (!broker->stopping)
 		reloading_ask(&broker->reloading);
 }
 
@@ -539,9 +550,9 @@ set_up(struct broker *broker)
 	return status;
 }
 
-/* With the event loop the handlers go, and what comes then must not change how this ends. */
+/* Outside the event loop these signals have no handlers. They must not change the exit status or prevent the clean-up. */
 static void
-hold_signals(void)
+mask_signals(int how)
 {
 	sigset_t late;
 
@@ -549,13 +560,13 @@ hold_signals(void)
 	sigaddset(&late, SIGTERM);
 	sigaddset(&late, SIGINT);
 	sigaddset(&late, SIGHUP);
-	sigprocmask(SIG_BLOCK, &late, NULL);
+	sigprocmask(how, &late, NULL);
 }
 
 static void
 tear_down(struct broker *broker)
 {
-	hold_signals();
+	mask_signals(SIG_BLOCK);
 	orders_free(broker->orders);
 	control_free(broker->calls);
 	for (int i = 0; i < broker->server_count; i++)
@@ -586,6 +597,7 @@ tear_down(struct broker *broker)
 static int
 run(struct broker *broker)
 {
+	mask_signals(SIG_UNBLOCK);
 	crew_begin(broker->crew);
 	event_base_dispatch(broker->base);
 	if (crew_unclean(broker->crew) || broker->failed)
@@ -628,11 +640,17 @@ main(int argc, char **argv)
 		return config_print(&options);
 	/* Before the first log line: the reader of stderr may be gone already. */
 	signal(SIGPIPE, SIG_IGN);
-	status = load(&broker, &options);
+	status = 0;
+	if (options.dev) {
+		mask_signals(SIG_BLOCK);
+		status = dev_begin(&broker.dev, &options);
+	}
+	if (status == 0)
+		status = load(&broker, &options);
 	if (status == 0)
 		status = set_up(&broker);
 	if (status == 0)
 		status = run(&broker);
 	tear_down(&broker);
-	return status;
+	return dev_end(&broker.dev) == 0 ? status : EXIT_FAILURE;
 }

@@ -9,6 +9,7 @@
 
 static const char usage[] =
     "usage: logsupervisor [-tTv] -f broker.ini\n"
+    "       logsupervisor [-v] --dev [TOPIC[=N]...]\n"
     "       logsupervisor -h | --version\n";
 
 static const char help[] =
@@ -16,6 +17,7 @@ static const char help[] =
     "Runs the broker in the foreground until SIGTERM or SIGINT.\n"
     "\n"
     "  -f FILE    the configuration, see broker.ini(5)\n"
+    "  --dev      run a temporary broker on loopback; each TOPIC has N partitions [events=1]\n"
     "  -t         check the configuration and exit: 0, or 78 with every error found\n"
     "  -T         print the effective configuration, with where each value came from\n"
     "  -v         log more (log_level = debug)\n"
@@ -38,8 +40,9 @@ complain(const char *what)
 int
 options_parse(struct options *options, int argc, char **argv)
 {
-	enum { OPTION_VERSION = 256 };
+	enum { OPTION_VERSION = 256, OPTION_DEV };
 	static const struct option names[] = {
+		{ "dev", no_argument, NULL, OPTION_DEV },
 		{ "help", no_argument, NULL, 'h' },
 		{ "version", no_argument, NULL, OPTION_VERSION },
 		{ NULL, 0, NULL, 0 },
@@ -61,6 +64,9 @@ options_parse(struct options *options, int argc, char **argv)
 		case 'v':
 			options->verbose = true;
 			break;
+		case OPTION_DEV:
+			options->dev = true;
+			break;
 		case 'h':
 			printf("%s%s", usage, help);
 			return OPTIONS_EXIT_OK;
@@ -74,6 +80,11 @@ options_parse(struct options *options, int argc, char **argv)
 			return OPTIONS_EXIT_USAGE;
 		}
 	}
+	options->topics = argv + optind;
+	if (options->dev && (options->config != NULL || options->check || options->print))
+		return complain("--dev takes no configuration file; leave out -f, -t and -T");
+	if (options->dev)
+		return OPTIONS_GO_ON;
 	if (optind < argc)
 		return complain("unexpected argument; name the configuration with -f FILE");
 	if (options->config == NULL)

@@ -15,6 +15,8 @@ struct options {
 	bool check;		/* -t */
 	bool print;		/* -T */
 	bool verbose;		/* -v */
+	bool dev;		/* --dev */
+	char *const *topics;	/* its TOPIC[=N] arguments, unchecked; ends with NULL */
 };
 
 /* Returns OPTIONS_GO_ON; or the status to exit with, after help or version on stdout, or what is wrong on stderr. */

@@ -16,6 +16,8 @@ suites += \
 %C%_test_lib_misfortune_SOURCES = %D%/test_lib_misfortune.c tests/kit/allocations.h tests/kit/allocations.c
 suites += %D%/test_lib_memory %D%/test_read_batches %D%/test_live
 
+test_scripts += %D%/dev.sh
+
 suites += %D%/test_bench_verb
 suites += %D%/test_access %D%/test_access_clients
 suites += %D%/test_backup %D%/test_backup_repair %D%/test_backup_system %D%/test_restore

@@ -1,0 +1,143 @@
+/* Creates and removes the files of --dev; see dev.h. */
+#include "supervisor/dev.h"
+
+#include <errno.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "common/topics.h"
+#include "supervisor/config/values.h"
+#include "supervisor/welcome.h"
+
+enum { OPEN_DIRECTORIES = 8 };
+
+/* Returns the N of TOPIC[=N], or 0 if it is invalid. */
+static long
+count_partitions(const char *argument)
+{
+	const char *equals = strchr(argument, '=');
+	long count;
+
+	if (equals == NULL)
+		return 1;
+	count = strtol(equals + 1, NULL, 10);
+	return equals[1 + strspn(equals + 1, "0123456789")] == '\0' && count <= TOPICS_PARTITIONS_MAX ? count : 0;
+}
+
+static const char *
+find_mistake(char *const *topics, int index)
+{
+	size_t length = strcspn(topics[index], "=");
+
+	if (!codec_topic_name_valid(topics[index], length))
+		return "a topic name has 1 to 249 characters from A-Z a-z 0-9 . _ - and is neither '.' nor '..'";
+	if (count_partitions(topics[index]) == 0)
+		return "the number of partitions must be 1 to 99999, as in orders=4";
+	for (int i = 0; i < index; i++)
+		if (strcspn(topics[i], "=") == length && memcmp(topics[i], topics[index], length) == 0)
+			return "the topic is named twice; remove one";
+	return NULL;
+}
+
+static int
+check_topics(char *const *topics)
+{
+	for (int i = 0; topics[i] != NULL; i++) {
+		const char *mistake = find_mistake(topics, i);
+
+		if (mistake == NULL)
+			continue;
+		fputs("logsupervisor: --dev '", stderr);
+		welcome_put_text(stderr, topics[i]);
+		fprintf(stderr, "': %s\n", mistake);
+		return -1;
+	}
+	return 0;
+}
+
+static int
+make_directory(struct dev *dev, const char *parent)
+{
+	char resolved[PATH_MAX], path[PATH_MAX];
+
+	if (realpath(parent, resolved) == NULL)
+		return -1;
+	errno = ENAMETOOLONG;
+	if (snprintf(path, sizeof(path), "%s/logbroker-dev.XXXXXX", resolved) >= PATH_MAX || mkdtemp(path) == NULL)
+		return -1;
+	memcpy(dev->directory, path, strlen(path) + 1);
+	return chdir(path);
+}
+
+/* A path that is too long for a socket, or needs quotes in broker.ini and the ready line, goes through /proc. */
+static void
+put_control(FILE *file, const char *directory)
+{
+	static const char name[] = "/control.sock";
+
+	if (welcome_is_plain(directory) && strlen(directory) + strlen(name) <= VALUE_SOCKET_PATH_MAX)
+		fprintf(file, "control = %s%s\n", directory, name);
+	else
+		fprintf(file, "control = /proc/%ld/cwd%s\n", (long)getpid(), name);
+}
+
+static int
+write_config(const struct dev *dev, const struct options *options)
+{
+	FILE *file = fopen(options->config, "wxe");
+	bool failed;
+
+	if (file == NULL)
+		return -1;
+	fputs("[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ndata_dir = data\nlog_level = warning\n", file);
+	put_control(file, dev->directory);
+	fputs("\n[topics]\n", file);
+	if (options->topics[0] == NULL)
+		fputs("events = 1\n", file);
+	for (char *const *topic = options->topics; *topic != NULL; topic++)
+		fprintf(file, "%.*s = %ld\n", (int)strcspn(*topic, "="), *topic, count_partitions(*topic));
+	failed = ferror(file) != 0;
+	return fclose(file) != 0 || failed ? -1 : 0;
+}
+
+int
+dev_begin(struct dev *dev, struct options *options)
+{
+	const char *parent = getenv("TMPDIR");
+
+	if (check_topics(options->topics) != 0)
+		return OPTIONS_EXIT_USAGE;
+	if (parent == NULL || parent[0] == '\0')
+		parent = "/tmp";
+	/* A socket from systemd could listen beyond loopback. */
+	unsetenv("LISTEN_PID");
+	options->config = "broker.ini";
+	if (make_directory(dev, parent) == 0 && write_config(dev, options) == 0)
+		return 0;
+	log_error("cannot create temporary files in %s: %s; set TMPDIR to a writable directory", parent, strerror(errno));
+	return EXIT_FAILURE;
+}
+
+static int
+remove_entry(const char *path, const struct stat *status, int type, struct FTW *place)
+{
+	(void)status;
+	(void)type;
+	(void)place;
+	return remove(path) == 0 || errno == ENOENT ? 0 : -1;
+}
+
+int
+dev_end(const struct dev *dev)
+{
+	if (dev->directory[0] == '\0')
+		return 0;
+	if (nftw(dev->directory, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) == 0 || errno == ENOENT)
+		return 0;
+	log_error("cannot remove %s: %s; remove it by hand", dev->directory, strerror(errno));
+	return -1;
+}

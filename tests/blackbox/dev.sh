@@ -1,0 +1,129 @@
+#!/bin/bash
+# logsupervisor --dev, as a user runs it.
+# shellcheck disable=SC2317,SC2016 # check calls the functions; "$" in single quotes is test data
+set -u
+# shellcheck source=tests/kit/shell.sh
+. "${srcdir:-.}/tests/kit/shell.sh"
+as=()
+
+# start_dev NAME [ARGUMENT...]: the output goes to NAME.out, and the data below ${tmp:-tmp}.
+start_dev() {
+	install -d -m 777 "${tmp:-tmp}"
+	TMPDIR=${tmp:-tmp} "${as[@]}" "${supervisor:-logsupervisor}" --dev "${@:2}" >"$1.out" 2>"$1.err" &
+	broker=$!
+	await grep -qs '^Ctrl-C' "$1.out"
+}
+
+# paste_commands NAME: runs the printed commands in another directory, without the build in PATH.
+paste_commands() {
+	"${as[@]}" env -C / PATH=/nonexistent /bin/sh -ec "$(grep '^  ' "$1.out")" >pasted
+	[ "$(grep -cx hello pasted)" = 1 ]
+	grep -q serving pasted
+}
+
+is_empty() {
+	[ -z "$(ls -A "$1")" ]
+}
+
+commands_work_and_a_signal_removes_the_data() {
+	local tmp=$2
+	start_dev a "${@:3}"
+	paste_commands a
+	signal_broker "$1"
+	wait "$broker"
+	is_empty "$tmp"
+}
+
+two_run_at_once_on_loopback_with_their_own_topics() {
+	local first
+	start_dev a orders=3 order
+	first=$broker
+	start_dev b
+	paste_commands a
+	grep -q 'produce orders$' a.out
+	grep -qE '^ready: listen=127.0.0.1:[0-9]+ http=127.0.0.1:[0-9]+ .* partitions=4 ' a.err
+	kill "$first"
+	wait "$first"
+	paste_commands b
+	grep -q '^events  *0 ' pasted
+	stop_broker
+}
+
+the_page_and_the_exported_variables_work() {
+	local answer
+	start_dev a
+	exec 3<>"/dev/tcp/127.0.0.1/$(sed -n 's|^Live page: http://127.0.0.1:\(.*\)/$|\1|p' a.out)"
+	printf 'GET /healthz HTTP/1.0\r\n\r\n' >&3
+	read -r answer <&3
+	[[ $answer == *' 200 '* ]]
+	LOGBROKER_ADDR=unix:/nonexistent sh -ec "$(grep '^  export' a.out); logbroker ping; logbroker reload" >/dev/null
+	stop_broker
+}
+
+the_removal_follows_no_link() {
+	mkdir mine
+	touch mine/file
+	start_dev a
+	ln -s "$PWD/mine" tmp/*/data
+	stop_broker
+	is_empty tmp
+	[ -e mine/file ]
+}
+
+# The copy is in /tmp, because TMPDIR may be private or mounted noexec.
+a_normal_user_runs_it_from_a_prefix_with_odd_characters() {
+	local tmp=$prefix/tmp supervisor=$prefix/sbin/logsupervisor
+	chmod 755 "$prefix"
+	install -Dt "$prefix/sbin" "$build"/log{supervisor,worker}
+	install -Dt "$prefix/bin" "$build/logbroker"
+	[ $EUID -ne 0 ] || as=(setpriv --reuid 65534 --regid 65534 --clear-groups)
+	start_dev a
+	paste_commands a
+	stop_broker
+	is_empty "$tmp"
+}
+
+closing_the_terminal_removes_the_data() {
+	mkdir tmp
+	mkfifo keys
+	TMPDIR=tmp SHELL=/bin/sh script -qc 'exec logsupervisor --dev' /dev/null <>keys >screen.err &
+	await grep -qs '^Ctrl-C' screen.err
+	{ kill -KILL $!; wait $! || :; } 2>/dev/null
+	await is_empty tmp
+}
+
+# is_refused STATUS MESSAGE ARGUMENT...
+is_refused() {
+	local status=0
+	mkdir tmp
+	TMPDIR=${tmp:-tmp} timeout 60 logsupervisor --dev "${@:3}" 2>a.err || status=$?
+	[ $status = "$1" ]
+	grep -qF -- "$2" a.err
+	is_empty tmp
+}
+
+echo "Running suite(s): dev"
+prefix=$(mktemp -d "/tmp/it's \$a prefix.XXXXXX")
+trap 'rm -rf "$scratch" "$prefix"' EXIT
+check commands_work_and_a_signal_removes_the_data INT 'with spaces ;#$x"'
+check commands_work_and_a_signal_removes_the_data HUP "$(printf %0150d 0)" "$(printf %0249d 0)"
+check commands_work_and_a_signal_removes_the_data TERM $'two\n  lines' -- -x=2
+check two_run_at_once_on_loopback_with_their_own_topics
+check the_page_and_the_exported_variables_work
+check the_removal_follows_no_link
+check a_normal_user_runs_it_from_a_prefix_with_odd_characters
+check closing_the_terminal_removes_the_data
+for topic in '' '=1' .. a/b 'a b' %s "$(printf %0250d 0)"; do
+	check is_refused 64 "'$topic': a topic name has" "$topic"
+done
+for count in '' 0 -1 1x 100000 18446744073709551617; do
+	check is_refused 64 "'a=$count': the number of partitions" "a=$count"
+done
+check is_refused 64 "'a=1?[log]?': the number" $'a=1\n[log]\e'
+check is_refused 64 "'a=2': the topic is named twice" a b a=2
+for option in -fx -t -T; do
+	check is_refused 64 'leave out -f, -t and -T' $option
+done
+check is_refused 78 'use fewer partitions' {a..e}=99999
+tmp=missing check is_refused 1 'set TMPDIR'
+finish
