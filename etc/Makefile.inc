@@ -1,3 +1,9 @@
+# Shell completion.
+bashcompletiondir = $(datadir)/bash-completion/completions
+dist_bashcompletion_DATA = etc/completion/bash/logbroker etc/completion/bash/logsupervisor
+zshcompletiondir = $(datadir)/zsh/site-functions
+dist_zshcompletion_DATA = etc/completion/zsh/_logbroker
+
 # The service. Its unit names directories, which are known to make alone.
 EXTRA_DIST += etc/broker.ini etc/logbroker.service.in
 CLEANFILES = etc/logbroker.service

@@ -5,8 +5,10 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "client/tool/complete.h"
 #include "client/tool/options.h"
 #include "client/tool/tool.h"
 
@@ -134,6 +136,10 @@ main(int argc, char **argv)
 
 	occupy_standard_descriptors();
 	signal(SIGPIPE, SIG_IGN);
+	if (argc > 2 && strcmp(argv[1], "--complete") == 0) {
+		complete_print(verbs, argv + 2);
+		return end_of_help();
+	}
 	switch (options_read(argc, argv, verbs, &verb, &options)) {
 	case OPTIONS_RUN:
 		return verb->run(&options);

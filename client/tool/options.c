@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/tool/moment.h"
+#include "client/tool/options_table.h"
 #include "client/tool/tool.h"
 #include "common/clock.h"
 #include "common/record.h"
@@ -71,7 +72,7 @@ find_word(const char *const *words, const char *word)
 	return -1;
 }
 
-/* Setters: each returns NULL, or what is wrong with the value ("must be ..."). */
+/* Setters: each returns NULL, or what is wrong with the value ("must be ..."). Completion takes keywords from that text. */
 
 static const char *
 set_address(struct options *options, const char *value)
@@ -422,15 +423,6 @@ set_all(struct options *options, const char *value)
 	return NULL;
 }
 
-/* Several options may have one name, for different verbs. */
-struct option {
-	const char *name;	/* with its dashes; one letter behind one dash, a word behind two */
-	const char *argument;	/* NULL: takes none */
-	unsigned verbs;
-	const char *(*set)(struct options *options, const char *value);		/* NULL: read_option handles it */
-	const char *help;
-};
-
 static const struct option option_table[] = {
 	{ "-p", "N", VERB_PRODUCE, set_partition, "all records go to partition N" },
 	{ "-k", "KEY", VERB_PRODUCE, set_key, "all records go to the partition of KEY" },
@@ -501,8 +493,8 @@ is_option(const struct option *option, const char *text, const char **attached)
 }
 
 /* That of the verb (NULL: any), or another verb's of that name. */
-static const struct option *
-find_option(const char *text, const struct verb *verb, const char **attached)
+const struct option *
+options_find(const char *text, const struct verb *verb, const char **attached)
 {
 	const struct option *found = NULL;
 
@@ -525,8 +517,8 @@ is_for_all(const struct option *option)
 	return (option->verbs & VERB_ONLINE) == VERB_ONLINE || (option->verbs & VERB_CONTROL) == VERB_CONTROL;
 }
 
-static const struct verb *
-find_verb(const struct verb *verbs, const char *name)
+const struct verb *
+options_find_verb(const struct verb *verbs, const char *name)
 {
 	for (const struct verb *verb = verbs; verb->name != NULL; verb++) {
 		if (strcmp(verb->name, name) == 0)
@@ -538,7 +530,7 @@ find_verb(const struct verb *verbs, const char *name)
 static enum options_wish
 choose_verb(const struct verb *verbs, const char *name, const struct verb **verb)
 {
-	*verb = find_verb(verbs, name);
+	*verb = options_find_verb(verbs, name);
 	if (*verb == NULL)
 		tool_say("there is no verb '%s'; logbroker -h lists them", name);
 	return *verb == NULL ? OPTIONS_WRONG : OPTIONS_RUN;
@@ -560,7 +552,7 @@ static enum options_wish
 read_option(char **argv, int argc, int *i, const struct verb *verb, struct options *options)
 {
 	const char *attached = NULL;
-	const struct option *option = find_option(argv[*i], verb, &attached);
+	const struct option *option = options_find(argv[*i], verb, &attached);
 
 	if (strcmp(argv[*i], "--help") == 0 || strcmp(argv[*i], "-h") == 0)
 		return OPTIONS_HELP;
@@ -624,8 +616,8 @@ set_verb_defaults(const struct verb *verb, struct options *options)
 		options->batch_records = options->max_bytes = 0;
 }
 
-static void
-choose_address(struct options *options)
+void
+options_choose_address(struct options *options)
 {
 	const char *variable = getenv("LOGBROKER_ADDR");
 
@@ -648,7 +640,7 @@ choose_control(struct options *options)
 static void
 complete(const struct verb *verb, struct options *options)
 {
-	choose_address(options);
+	options_choose_address(options);
 	choose_control(options);
 	if (options->timeout_ms == 0)
 		options->timeout_ms = (verb->bit & VERB_ORDERS) != 0 ? ORDER_TIMEOUT_MS : TIMEOUT_MS;
@@ -753,15 +745,21 @@ options_read(int argc, char **argv, const struct verb *verbs, const struct verb 
 	return wish;
 }
 
+const struct option *
+options_next(const struct verb *verb, const struct option *previous)
+{
+	for (const struct option *option = previous == NULL ? option_table : previous + 1; option < option_table + OPTION_COUNT; option++)
+		if (verb == NULL ? is_for_all(option) : (option->verbs & verb->bit) != 0)
+			return option;
+	return NULL;
+}
+
 void
 options_print(const struct verb *verb)
 {
-	for (size_t i = 0; i < OPTION_COUNT; i++) {
-		const struct option *option = &option_table[i];
+	for (const struct option *option = options_next(verb, NULL); option != NULL; option = options_next(verb, option)) {
 		char left[32];
 
-		if (option->help == NULL || (verb == NULL ? !is_for_all(option) : !(option->verbs & verb->bit)))
-			continue;
 		snprintf(left, sizeof(left), "%s%s%s", option->name, option->argument != NULL ? " " : "",
 		    option->argument != NULL ? option->argument : "");
 		printf("  %-22s %s\n", left, option->help);

@@ -16,7 +16,7 @@ suites += \
 %C%_test_lib_misfortune_SOURCES = %D%/test_lib_misfortune.c tests/kit/allocations.h tests/kit/allocations.c
 suites += %D%/test_lib_memory %D%/test_read_batches %D%/test_live
 
-test_scripts += %D%/dev.sh
+test_scripts += %D%/dev.sh %D%/completion.sh
 
 suites += %D%/test_bench_verb
 suites += %D%/test_access %D%/test_access_clients

@@ -44,6 +44,9 @@ wanted() {
 644 $LIBDIR/pkgconfig/liblogbroker-event.pc
 644 $LIBDIR/liblogbroker.a
 644 $LIBDIR/liblogbroker-event.a
+644 $DATADIR/bash-completion/completions/logbroker
+644 $DATADIR/bash-completion/completions/logsupervisor
+644 $DATADIR/zsh/site-functions/_logbroker
 644 $EXAMPLESDIR/produce.c
 644 $EXAMPLESDIR/follow.c
 644 $EXAMPLESDIR/relay.c

@@ -1,0 +1,220 @@
+/* Shell completion; see complete.h. */
+#include "client/tool/complete.h"
+
+#include <ctype.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+#include "client/tool/options_table.h"
+
+enum { BROKER_WAIT_US = 500000 };
+
+struct line {
+	struct options options;
+	const struct verb *verb;
+	const struct option *pending;	/* its value comes next */
+	bool only_operands;		/* after "--" */
+	const char *word;		/* at the cursor */
+	const char *stem;		/* the end of `word` that is completed: "ea" of "--from=ea" */
+};
+
+static bool
+begins_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+static void
+offer_word(const struct line *line, const char *word, const char *description)
+{
+	if (begins_with(word, line->stem))
+		printf("%.*s%s\t%s\n", (int)(line->stem - line->word), line->word, word, description);
+}
+
+static void
+offer_files(const struct line *line, const char *stem)
+{
+	printf(":files\t%.*s\n", (int)(stem - line->word), line->word);
+}
+
+static bool
+is_path(const char *placeholder)
+{
+	return begins_with(placeholder, "FILE") || begins_with(placeholder, "PATH") || begins_with(placeholder, "DEST") ||
+	    begins_with(placeholder, "DATA_DIR") || begins_with(placeholder, "COMMAND");
+}
+
+/* A setter's error message lists its keywords. Offer each word of the message that the setter accepts. */
+static void
+offer_keywords(const struct line *line)
+{
+	struct options scratch = { 0 };
+	const char *message = line->pending->set(&scratch, "?");
+	char word[32];
+	int length;
+
+	for (; message != NULL && sscanf(message, " %31[^ ,]%n", word, &length) == 1; message += length + (message[length] == ','))
+		if (islower((unsigned char)word[0]) && line->pending->set(&scratch, word) == NULL)
+			offer_word(line, word, "");
+}
+
+static void
+offer_values(const struct line *line)
+{
+	if (is_path(line->pending->argument))
+		offer_files(line, line->stem);
+	else if (strcmp(line->pending->argument, "ADDR") == 0 && begins_with(line->stem, "unix:"))
+		offer_files(line, line->stem + strlen("unix:"));
+	else
+		offer_keywords(line);
+}
+
+static void
+give_up(int number)
+{
+	(void)number;
+	_exit(0);
+}
+
+/* Returns NULL on failure. One timer covers the name look-up, the connection and the answer. */
+static struct lb_metadata *
+fetch_metadata(const char *address)
+{
+	struct lb_connection_options how = lb_connection_defaults();
+	struct lb_connection *connection;
+	struct lb_metadata *metadata = NULL;
+	struct lb_error error;
+
+	signal(SIGALRM, give_up);
+	setitimer(ITIMER_REAL, &(struct itimerval){ .it_value.tv_usec = BROKER_WAIT_US }, NULL);
+	if (lb_connection_open(&connection, address, &how, &error) == LB_OK) {
+		lb_connection_metadata(connection, NULL, 0, &metadata, &error);
+		lb_connection_free(connection);
+	}
+	signal(SIGALRM, SIG_IGN);
+	return metadata;
+}
+
+static void
+offer_topics(const struct line *line, bool partitions)
+{
+	struct lb_metadata *metadata = fetch_metadata(line->options.address);
+	char word[LB_TOPIC_NAME_MAX + sizeof("/-2147483648")];
+
+	for (int32_t i = 0; metadata != NULL && i < metadata->topic_count; i++) {
+		const struct lb_topic_metadata *topic = &metadata->topics[i];
+
+		/* bash inserts the name without quotes. */
+		if (!lb_topic_name_valid(topic->name))
+			continue;
+		offer_word(line, topic->name, "");
+		for (int32_t p = 0; partitions && p < topic->partition_count; p++) {
+			snprintf(word, sizeof(word), "%s/%d", topic->name, (int)p);
+			offer_word(line, word, "");
+		}
+	}
+	lb_metadata_free(metadata);
+}
+
+static void
+offer_options(const struct line *line)
+{
+	for (const struct option *option = options_next(line->verb, NULL); option != NULL; option = options_next(line->verb, option))
+		offer_word(line, option->name, option->help);
+}
+
+/* Follows the verb's synopsis, such as "TOPIC [FILE...]". Its last placeholder repeats. */
+static void
+offer_operands(const struct line *line)
+{
+	const char *placeholder = line->verb->operands;
+
+	for (int32_t i = 0; i < line->options.operand_count && strchr(placeholder, ' ') != NULL; i++)
+		placeholder = strchr(placeholder, ' ') + 1;
+	placeholder += placeholder[0] == '[';
+	if (line->options.operand_count >= line->verb->operands_max)
+		placeholder = "";
+	if (begins_with(placeholder, "TOPIC")) {
+		offer_topics(line, begins_with(placeholder, "TOPIC[/") && strchr(line->stem, '/') != NULL);
+	} else if (begins_with(placeholder, "MODE")) {
+		offer_word(line, "produce", "");
+		offer_word(line, "fetch", "");
+		offer_word(line, "e2e", "");
+	} else if (is_path(placeholder)) {
+		offer_files(line, line->stem);
+	} else if (!line->only_operands) {
+		offer_options(line);
+	}
+}
+
+/* Sets line->pending if the option takes a value. Returns the value if it is in the same word. */
+static const char *
+begin_option(struct line *line, const char *word)
+{
+	const char *attached = NULL;
+	const struct option *option = options_find(word, line->verb, &attached);
+
+	line->pending = option != NULL && option->argument != NULL ? option : NULL;
+	return line->pending != NULL ? attached : NULL;
+}
+
+/* Reads a word before the cursor. Returns false for an unknown verb; other mistakes are ignored. */
+static bool
+read_word(struct line *line, const struct verb *verbs, const char *word)
+{
+	const char *value = NULL;
+
+	if (line->pending != NULL) {
+		value = word;
+	} else if (!line->only_operands && word[0] == '-' && word[1] != '\0') {
+		line->only_operands = strcmp(word, "--") == 0;
+		value = begin_option(line, word);
+	} else if (line->verb == NULL) {
+		line->verb = options_find_verb(verbs, word);
+		return line->verb != NULL;
+	} else {
+		line->options.operand_count++;
+	}
+	if (value != NULL) {
+		line->pending->set(&line->options, value);
+		line->pending = NULL;
+	}
+	return true;
+}
+
+static void
+complete_option(struct line *line)
+{
+	const char *attached = begin_option(line, line->word);
+
+	if (attached == NULL) {
+		offer_options(line);
+		return;
+	}
+	line->stem = attached;
+	offer_values(line);
+}
+
+void
+complete_print(const struct verb *verbs, char *const *words)
+{
+	struct line line = { 0 };
+
+	for (; words[1] != NULL; words++)
+		if (!read_word(&line, verbs, *words))
+			return;
+	options_choose_address(&line.options);
+	line.word = line.stem = *words;
+	if (line.pending != NULL)
+		offer_values(&line);
+	else if (!line.only_operands && line.word[0] == '-')
+		complete_option(&line);
+	else if (line.verb != NULL)
+		offer_operands(&line);
+	else
+		for (const struct verb *verb = verbs; verb->name != NULL; verb++)
+			offer_word(&line, verb->name, verb->summary);
+}
