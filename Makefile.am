@@ -46,6 +46,7 @@ include client/backup/Makefile.inc
 include client/bench/Makefile.inc
 include etc/Makefile.inc
 include debian/Makefile.inc
+include client/shipper/Makefile.inc
 include man/Makefile.inc
 include tests/Makefile.inc
 include client/examples/Makefile.inc

@@ -33,3 +33,6 @@ test_scripts += %D%/pipeline.sh %D%/old_data.sh %D%/manual.sh %D%/library.sh %D%
 EXTRA_DIST += %D%/compat.sh
 # Both install, and libtool relinks for that in the build directory: one at a time.
 %D%/install.log: %D%/library.log
+
+test_scripts += %D%/shipper.sh
+EXTRA_DIST += %D%/shipper/journalctl

@@ -38,6 +38,7 @@ wanted() {
 755 $BINDIR/logbroker
 755 $SBINDIR/logsupervisor
 755 $PKGLIBEXECDIR/logworker
+755 $PKGLIBEXECDIR/logbroker-journal
 644 $INCLUDEDIR/logbroker.h
 644 $INCLUDEDIR/logbroker-event.h
 644 $LIBDIR/pkgconfig/liblogbroker.pc
@@ -54,6 +55,7 @@ wanted() {
 644 $SYSUSERSDIR/logbroker.conf
 LIST
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker.service"
+	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker-journal.service"
 	for page in "$srcdir"/man/*.[1-8]; do
 		echo "644 $MANDIR/man${page##*.}/${page##*/}"
 	done

@@ -25,6 +25,7 @@ declare -A may_include=(
 	[client/offline]='worker/(storage|recovery)/|client/tool/(options|output|text|tool).h'
 	[client/backup]='worker/storage/|client/tool/(control|options|output|tool).h'
 	[client/bench]='logbroker.h|client/tool/(options|output|tool).h'
+	[client/shipper]='logbroker.h'
 	[client/examples]='logbroker|event2/'
 )
 

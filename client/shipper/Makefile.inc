@@ -1,0 +1,12 @@
+pkglibexec_PROGRAMS += logbroker-journal
+logbroker_journal_SOURCES = %D%/entries.c %D%/entries.h %D%/main.c %D%/target.c %D%/target.h
+logbroker_journal_LDADD = liblogbroker.la
+
+EXTRA_DIST += etc/logbroker-journal.service.in
+CLEANFILES += etc/logbroker-journal.service
+etc/logbroker-journal.service: etc/logbroker-journal.service.in Makefile
+	$(AM_V_GEN)$(MKDIR_P) etc && $(SED) -e 's|[@]pkglibexecdir[@]|$(pkglibexecdir)|' \
+	  $(srcdir)/etc/logbroker-journal.service.in >$@.tmp && mv $@.tmp $@
+if INSTALL_UNIT
+systemdsystemunit_DATA += etc/logbroker-journal.service
+endif

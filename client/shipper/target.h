@@ -1,0 +1,36 @@
+/*
+ * The partition that receives the journal. A failure exits the program; the next run finds its position in the log.
+ * Only one request is in flight. Otherwise the broker could refuse one batch and append the next, which leaves a gap.
+ */
+#ifndef CLIENT_SHIPPER_TARGET_H
+#define CLIENT_SHIPPER_TARGET_H
+
+#include "client/shipper/entries.h"
+#include "logbroker.h"
+
+enum { TARGET_BATCH_RECORDS = 256 };
+
+struct target {
+	const char *topic;
+	int32_t partition;
+	struct lb_connection *connection;
+	enum lb_record_format format;
+	int64_t start, end;	/* offsets */
+	size_t max_record_bytes;
+	struct lb_payload batch[TARGET_BATCH_RECORDS];
+	size_t batch_records, batch_bytes;
+};
+
+/* The caller sets topic and partition, and zeroes the rest. */
+void target_open(struct target *target, const char *address);
+
+/* Copies the cursor of the last stored entry, or "" if the partition is empty. */
+void target_read_cursor(const struct target *target, char cursor[ENTRIES_CURSOR_BYTES]);
+
+/* Takes ownership of the entry. Sends the batch first if the entry does not fit. */
+void target_add_entry(struct target *target, char *entry);
+
+/* Returns after the acknowledgement. */
+void target_send_batch(struct target *target);
+
+#endif

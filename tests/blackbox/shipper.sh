@@ -1,0 +1,161 @@
+#!/bin/bash
+# logbroker-journal between a real broker and the real journalctl, on journal files that each check creates.
+#
+# shellcheck disable=SC2317 # check and await call the functions
+set -u
+# shellcheck source=tests/kit/shell.sh
+. "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$(dirname "$0")/../kit/skip.sh"
+
+PATH=$PATH:/lib/systemd
+topics='t = 2'
+mocks=$(realpath "$(dirname "$0")/shipper")
+
+# write_entries FIRST LAST [FIELD]: creates journal/FIRST.journal, as a boot of its own. Messages are numbers.
+write_entries() {
+	local n
+	mkdir -p journal
+	for ((n = $1; n <= $2; n++)); do
+		printf '__REALTIME_TIMESTAMP=17%014d\n__MONOTONIC_TIMESTAMP=%d\n_BOOT_ID=%032d\nMESSAGE=%d\n%s\n\n' \
+		    "$n" "$n" "$1" "$n" "${3:-EXTRA=x}"
+	done | systemd-journal-remote -o "$PWD/new.journal" - 2>remote.err
+	mv new.journal "journal/$1.journal"
+}
+
+start_shipper() {
+	logbroker-journal "$address" "${1:-t}" --directory=journal 2>shipper.err &
+	shipper=$!
+}
+
+# Also succeeds when the shipper has died, so that the caller fails at once.
+has_shipped() {
+	[[ $(logbroker tail -n 1 t) == *"\"MESSAGE\":\"$1\""* ]] || ! kill -0 "$shipper"
+}
+
+# ship_until MESSAGE [TARGET]
+ship_until() {
+	start_shipper "${2:-t}"
+	await has_shipped "$1"
+	kill "$shipper"
+	wait "$shipper" || :
+}
+
+fails_with() {
+	local status=0
+	wait "$shipper" || status=$?
+	[ $status -eq "$1" ] && grep -q "$2" shipper.err
+}
+
+messages_are() {
+	diff <(logbroker consume t/0 | jq -r .MESSAGE) <(printf '%s\n' "$@")
+}
+
+it_ships_all_boots_and_resumes_despite_false_cursors_and_foreign_records() {
+	start_broker
+	write_entries 1 300
+	write_entries 301 302 'X__CURSOR={"__CURSOR":"s=0"}'
+	ship_until 302
+	echo '{"MESSAGE":"foreign","X":"\"__CURSOR\":\"s=0\""}' | logbroker produce -p 0 t
+	write_entries 303 320
+	write_entries 321 321
+	ship_until 321
+	messages_are {1..302} foreign {303..321}
+	[ ! -s shipper.err ]
+	stop_broker
+}
+
+a_vacuumed_cursor_gives_a_warning_and_skips_no_remaining_entry() {
+	start_broker
+	write_entries 1 2
+	ship_until 2
+	rm journal/1.journal
+	write_entries 5 6
+	ship_until 6
+	messages_are 1 2 5 6
+	grep -q 'no longer in the journal' shipper.err
+	stop_broker
+}
+
+long_and_binary_fields_arrive_and_an_oversized_entry_leaves_a_placeholder() {
+	address=$'127.0.0.1:0\nmax_frame_bytes = 8KiB' # adds a line to [broker]
+	start_broker
+	write_entries 1 9 "EXTRA=$(printf %05000d 0)"
+	write_entries 10 10 "EXTRA=$(printf %09000d 0)"
+	ship_until 'entry exceeds the record limit' t/1
+	write_entries 11 11 $'EXTRA=\xff\x01'
+	ship_until 11 t/1
+	logbroker consume t/1 | jq -es 'length == 11 and (.[0].EXTRA | length) == 5000 and
+	    (.[9].LOGBROKER_OMITTED_BYTES | tonumber) > 9000 and .[10].EXTRA == [255, 1]' >/dev/null
+	stop_broker
+}
+
+# Entry 3 exceeds the file size limit; the entries after it would fit.
+a_refused_write_and_a_crash_leave_no_gap_and_no_duplicate() {
+	start_broker
+	write_entries 1 2
+	ship_until 2
+	pgrep -P "$broker" | xargs -n 1 prlimit --fsize=100000 --pid
+	write_entries 3 3 "EXTRA=$(printf %0300000d 0)"
+	write_entries 4 9
+	start_shipper
+	fails_with 1 STORAGE_FAILURE
+	kill_broker
+	start_shipper
+	fails_with 1 'CANNOT_CONNECT\|LOST'
+	start_broker
+	ship_until 9
+	messages_are {1..9}
+	stop_broker
+}
+
+it_follows_new_entries_and_reports_another_producer() {
+	start_broker
+	write_entries 1 1
+	start_shipper
+	await has_shipped 1
+	echo '{"MESSAGE":"foreign"}' | logbroker produce -p 0 t
+	write_entries 2 2
+	fails_with 1 'another producer'
+	messages_are 1 foreign 2
+	stop_broker
+}
+
+half_a_line_from_a_dying_journalctl_is_not_stored() {
+	start_broker
+	printf '{"__CURSOR":"s=1","MESSAGE":"1"}\n{"__CURSOR":"s=2","MESS' >output
+	PATH=$mocks:$PATH start_shipper
+	fails_with 1 'journalctl has exited'
+	[ "$(logbroker consume t)" = "$(head -n 1 output)" ]
+	stop_broker
+}
+
+unusable_targets_are_refused() {
+	local target status text
+	start_broker
+	echo order | logbroker produce -p 0 t
+	while read -r target status text; do
+		start_shipper "$target"
+		fails_with "$status" "$text"
+	done <<-ROWS
+		t 1 not journal entries
+		missing 1 missing/0 does not exist
+		t/2 1 t/2 does not exist
+		t/-1 64 usage
+		t/ 64 usage
+	ROWS
+	stop_broker
+}
+
+check unusable_targets_are_refused
+if hash journalctl systemd-journal-remote jq; then
+	check it_ships_all_boots_and_resumes_despite_false_cursors_and_foreign_records
+	check a_vacuumed_cursor_gives_a_warning_and_skips_no_remaining_entry
+	check long_and_binary_fields_arrive_and_an_oversized_entry_leaves_a_placeholder
+	check a_refused_write_and_a_crash_leave_no_gap_and_no_duplicate
+	check it_follows_new_entries_and_reports_another_producer
+	check half_a_line_from_a_dying_journalctl_is_not_stored
+else
+	skip "no journalctl, systemd-journal-remote or jq" shipping
+fi
+finish
