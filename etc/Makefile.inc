@@ -12,6 +12,7 @@ etc/logbroker.service: etc/logbroker.service.in Makefile
 	  -e 's|[@]sysconfdir[@]|$(sysconfdir)|' $(srcdir)/etc/logbroker.service.in >$@.tmp && mv $@.tmp $@
 sysusersdir = $(prefix)/lib/sysusers.d
 dist_sysusers_DATA = etc/sysusers.d/logbroker.conf
+dist_pkgdata_DATA = etc/prometheus-alerts.yml etc/grafana-dashboard.json
 if INSTALL_UNIT
 systemdsystemunit_DATA = etc/logbroker.service
 endif

@@ -13,6 +13,7 @@ TESTS += $(suites) $(replay_programs)
 endif
 TESTS += $(test_scripts)
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
+EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh
 
 # The browser tests of the live page; ./runtests page runs them.
 EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %D%/page/eslint.config.js \

@@ -53,6 +53,8 @@ wanted() {
 644 $EXAMPLESDIR/relay.c
 644 $SYSCONFDIR/logbroker/broker.ini
 644 $SYSUSERSDIR/logbroker.conf
+644 $DATADIR/logbroker/prometheus-alerts.yml
+644 $DATADIR/logbroker/grafana-dashboard.json
 LIST
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker.service"
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker-journal.service"

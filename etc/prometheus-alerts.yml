@@ -1,0 +1,127 @@
+# Prometheus alert rules for logbroker. See logbroker-operations(7), MONITORING, for the set-up and for each alert.
+# Name the scrape job "logbroker" and scrape at least once a minute. Page for "critical" only.
+groups:
+  - name: logbroker
+    rules:
+      # The delay covers a planned restart.
+      - alert: LogbrokerDown
+        expr: up{job="logbroker"} == 0 or logbroker_ready == 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: The broker at {{ $labels.instance }} is unreachable or not ready
+          description: Run "systemctl status logbroker" and read its journal.
+
+      - alert: LogbrokerNotMonitored
+        expr: absent(up{job="logbroker"})
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Prometheus has no target in the job logbroker
+          description: Check scrape_configs and service discovery.
+
+      - alert: LogbrokerWorkerDown
+        expr: logbroker_worker_up == 0 and on (job, instance) logbroker_ready == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Worker {{ $labels.worker }} of {{ $labels.instance }} is down
+          description: Its clients wait. Run "logbroker status" and read the journal.
+
+      # Three or more deaths; increase() extrapolates, so two count as a little more than 2.
+      - alert: LogbrokerWorkerFlapping
+        expr: sum without (reason) (increase(logbroker_worker_restarts_total{reason!="requested"}[15m])) > 2.9
+        labels:
+          severity: critical
+        annotations:
+          summary: Worker {{ $labels.worker }} of {{ $labels.instance }} dies repeatedly
+          description: Each death disconnects its clients. "logbroker status" shows the reasons.
+
+      # One alert per topic, because a failing disk affects many partitions at once.
+      - alert: LogbrokerPartitionClosed
+        expr: sum without (partition) (logbroker_partition_failed) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Topic {{ $labels.topic }} on {{ $labels.instance }} has closed or read-only partitions ({{ $value }})
+          description: '"logbroker status" names them, and the journal has the cause.'
+
+      - alert: LogbrokerWritesRefused
+        expr: logbroker_writes_refused > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The broker at {{ $labels.instance }} refuses writes ({{ $labels.resource }})
+          description: Run "logbroker status" and free the resource. Writing resumes without a restart.
+
+      - alert: LogbrokerDiskStalled
+        expr: max without (worker) (logbroker_worker_waiting_for_disk) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The disk of {{ $labels.instance }} does not respond
+          description: Run "journalctl -k" and check the device. A restart does not help.
+
+      # Retention makes free space a sawtooth, so compare its low points: the last 30 minutes with the day before them.
+      # 24 more such drops take 12 hours. The delay exceeds the window, so a single large write does not count.
+      - alert: LogbrokerDiskFilling
+        expr: |
+          min_over_time(logbroker_data_free_bytes[30m])
+            < 24 * (min_over_time(logbroker_data_free_bytes[1d] offset 30m) - min_over_time(logbroker_data_free_bytes[30m]))
+        for: 40m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} will be full within 12 hours ({{ $value | humanize1024 }}B free)
+          description: Enlarge the file system, or lower retention_bytes or retention_age and reload.
+
+      # Two segments of the default size.
+      - alert: LogbrokerDiskLow
+        expr: logbroker_data_free_bytes < 2^30
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free
+          description: Enlarge the file system, or lower retention_bytes or retention_age and reload.
+
+      - alert: LogbrokerSlowFsync
+        expr: histogram_quantile(0.99, rate(logbroker_fsync_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The 99th percentile of fsync on {{ $labels.instance }} is {{ $value | humanizeDuration }}
+          description: Producers with ack FORCED wait for it. Check the load and the health of the disk.
+
+      - alert: LogbrokerStorageErrors
+        expr: increase(logbroker_storage_errors_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A storage operation ({{ $labels.op }}) failed on {{ $labels.instance }}
+          description: Read the journal and run "logbroker verify" on the data directory.
+
+      - alert: LogbrokerConnectionsRefused
+        expr: increase(logbroker_connections_refused_total[5m]) > 0 or increase(logbroker_accept_pauses_total[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The broker at {{ $labels.instance }} cannot accept all connections
+          description: Look for a client that leaks connections, or raise max_connections and LimitNOFILE.
+
+      - alert: LogbrokerRestartPending
+        expr: logbroker_restart_pending == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: Changes in broker.ini on {{ $labels.instance }} need a restart
+          description: '"logbroker status" names the keys. Restart the service, or undo the changes and reload.'

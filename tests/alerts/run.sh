@@ -1,0 +1,129 @@
+#!/bin/bash
+# Tests the alert rules and the dashboard with promtool and against a broker's /metrics. Start it in the build directory.
+set -u
+top=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=tests/kit/shell.sh
+. "$top/tests/kit/shell.sh"
+rules=$top/etc/prometheus-alerts.yml
+dashboard=$top/etc/grafana-dashboard.json
+cases=$top/tests/alerts/cases.sh
+metrics=$scratch/metrics
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker
+PATH=$PATH:$cache
+
+# Installing Debian's package would start a server, so only unpack it. Private package lists replace missing or old ones.
+fetch_promtool() (
+	local apt=(apt-get -qq -o "Dir::State::Lists=$scratch/lists" -o "Dir::Cache=$scratch")
+	mkdir -p "$cache" "$scratch/lists/partial" && cd "$scratch" || exit
+	apt-get -qq download prometheus || { "${apt[@]}" update && "${apt[@]}" download prometheus; } || exit
+	dpkg-deb --fsys-tarfile prometheus_*.deb | tar x ./usr/bin/promtool &&
+	    mv usr/bin/promtool "$cache/promtool.$$" && mv "$cache/promtool.$$" "$cache/promtool"
+)
+
+# print_case SEVERITY ALERT MINUTES SENTENCE [SERIES VALUES]...: see cases.sh.
+print_case() {
+	local target='job="logbroker",instance="a"' minutes=$3 expected='' series
+	[ "$1" = none ] || expected="{labels: '{alertname=\"Logbroker$2\",severity=\"$1\"}', value: 1}"
+	cat <<-END
+	- interval: 1m
+	  promql_expr_test:
+	  - expr: 'count by (alertname, severity) (count_over_time(ALERTS{alertstate="firing"}[1d])) # $2: $4'
+	    eval_time: ${minutes}m
+	    exp_samples: [$expected]
+	  input_series:
+	END
+	shift 4
+	[ "$1" = up ] || set -- up "1x$minutes" "$@"
+	while [ $# -gt 0 ]; do
+		series=$1
+		[[ $series == *'{'* ]] || series+='{}'
+		echo "  - {series: '${series/\{/\{$target,}', values: '$2'}"
+		shift 2
+	done
+}
+
+pages() { print_case critical "$@"; }
+warns() { print_case warning "$@"; }
+quiet() { print_case none "$@"; }
+
+alerts_fire_only_for_their_faults() {
+	cp "$rules" rules.yml
+	printf 'rule_files: [rules.yml]\ntests:\n' >cases.yml
+	# shellcheck source=tests/alerts/cases.sh
+	. "$cases" >>cases.yml
+	promtool test rules cases.yml
+}
+
+each_alert_has_both_cases_and_a_manual_entry() {
+	sed -n 's/.*- alert: //p' "$rules" | sort >alerts
+	awk '/^(pages|warns) / { print "Logbroker" $2 }' "$cases" | sort -u | diff alerts -
+	awk '/^quiet / { print "Logbroker" $2 }' "$cases" | sort -u | diff alerts -
+	grep '^\.It' "$top/man/logbroker-operations.7" | grep -oE 'Logbroker\w+' | sort | diff alerts -
+}
+
+dashboard_queries_parse() {
+	jq '[.panels[].targets[].expr | gsub("\\$__rate_interval"; "1m")] | to_entries |
+	    {groups: [{name: "dashboard", rules: map({record: "query\(.key)", expr: .value})}]}' "$dashboard" >queries.yml
+	promtool check rules queries.yml
+}
+
+# Leaves $metrics for the later checks.
+broker_serves_valid_metrics() {
+	printf '[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ncontrol = %s\ndata_dir = %s\nworkers = 2\n[topics]\nt = 2\n' \
+	    "$PWD/control.sock" "$PWD/data" >broker.ini
+	logsupervisor -f broker.ini 2>broker.err &
+	broker=$!
+	await grep -qs '^ready:' broker.err
+	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
+	stop_broker
+	promtool check metrics <"$metrics"
+}
+
+# require PATTERN: a line of /metrics begins with it.
+require() {
+	grep -qE "^$1" "$metrics" || { echo "error: /metrics has no line that matches $1"; return 1; }
+}
+
+# Prints the labels in the groupings, annotations and legends of its input, except those that Prometheus adds.
+list_labels() {
+	grep -oP '\b(by|without|on|ignoring) *\(\K[^)]*|[$]labels\.\K\w+|\{\{ *\K\w+(?= *\}\})' |
+	    tr -s ', ' '\n' | grep -vxE 'job|instance'
+}
+
+# Reads one query per line, with its annotations or legend. Each label must belong to the query's first metric.
+require_names() {
+	local query selector matcher label selectors
+	while read -r query; do
+		mapfile -t selectors < <(grep -oP '\b(logbroker_\w+|up(?=\{))(\{.*?\})?' <<<"$query")
+		[ ${#selectors[@]} -gt 0 ] || { echo "error: no known metric in $query"; return 1; }
+		for selector in "${selectors[@]}"; do
+			[[ $selector == up* ]] || require "${selector%%\{*}[{ ]"
+			while read -r matcher; do
+				require "${selector%%\{*}[{](.*,)?${matcher/!=/=}"
+			done < <(grep -oP '\b(?!(job|instance)=)\w+ *[!=~]+ *".*?"' <<<"$selector" || :)
+		done
+		for label in $(list_labels <<<"$query" || :); do
+			require "${selectors[0]%%\{*}[{](.*,)?$label="
+		done
+	done
+}
+
+rules_use_only_real_names() {
+	awk '/- alert:/ { if (seen++) print "" } seen && !/^ *#/ { printf "%s", $0 } END { print "" }' "$rules" | require_names
+}
+
+dashboard_uses_only_real_names() {
+	jq -r '.panels[].targets[] | "\(.expr) \(.legendFormat)"' "$dashboard" | require_names
+}
+
+if ! command -v promtool >/dev/null && ! fetch_promtool; then
+	echo "error: cannot unpack promtool from Debian's package prometheus into $cache; put promtool on PATH" >&2
+	exit 1
+fi
+check alerts_fire_only_for_their_faults
+check each_alert_has_both_cases_and_a_manual_entry
+check dashboard_queries_parse
+check broker_serves_valid_metrics
+check rules_use_only_real_names
+check dashboard_uses_only_real_names
+finish
