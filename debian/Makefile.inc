@@ -1,6 +1,6 @@
 EXTRA_DIST += %D%/changelog %D%/control %D%/copyright %D%/liblogbroker-dev.install %D%/liblogbroker0.install \
 	%D%/liblogbroker0.symbols %D%/logbroker.docs %D%/logbroker.install %D%/logbroker.postrm %D%/logbroker.prerm \
-	%D%/not-installed %D%/rules %D%/source/format
+	%D%/not-installed %D%/rules %D%/source/format tests/packages/checks.sh tests/packages/run.sh
 
 # Builds the packages from the archive, in build-deb, and replaces the .deb files in the build directory.
 # The options and variables of this make must not reach the package build.

@@ -1,0 +1,139 @@
+#!/bin/bash
+# The checks of run.sh, which provides /tmp/source and /tmp/README. They build on each other, so the first failure ends the run.
+# No systemd runs here: tests/vm covers the start of the service and an upgrade under load.
+set -euo pipefail
+if [ $$ -ne 1 ]; then
+	echo "$0 installs and removes system files; start it with ./runtests packages" >&2
+	exit 64
+fi
+way=$1
+configuration=/etc/logbroker/broker.ini
+
+as_user() {
+	setpriv --reuid=nobody --regid=nogroup --clear-groups env PATH=/usr/bin "$@"
+}
+
+# read_commands TEXT: prints the first indented block after the line of README that contains TEXT.
+read_commands() {
+	awk -v text="$1" 'found && sub(/^    /, "") { print; seen = 1; next }
+	    seen { exit } index($0, text) { found = 1 } END { exit !seen }' /tmp/README
+}
+
+# Runs each line of the input as a normal user, or as root after "sudo". Skips what needs the network or systemd.
+run_commands() {
+	local line
+	while read -r line; do
+		case $way:$line in
+		*:'sudo apt install '[a-z]* | *:'sudo systemctl '* | archive:*'only in a git clone') ;;
+		*:'sudo '*) bash -c "${line//sudo /}" ;;
+		*) as_user bash -o pipefail -c "$line" ;;
+		esac </dev/null
+	done
+}
+
+# Starts the command of the installed unit, as its user.
+start_service() {
+	local command user unit=/lib/systemd/system/logbroker.service
+	read -ra command < <(sed -n 's/^ExecStart=//p' $unit)
+	user=$(sed -n 's/^User=//p' $unit)
+	install -d -o "$user" -g "$user" /var/lib/logbroker /run/logbroker
+	setpriv --reuid="$user" --regid="$user" --clear-groups "${command[@]}" &
+	broker=$!
+	timeout 60 sh -c 'until logbroker status --check >/dev/null 2>&1; do sleep 0.1; done'
+}
+
+stop_broker() {
+	kill "$broker"
+	wait "$broker"
+}
+
+a_normal_user_builds_packages_that_install() {
+	read_commands 'install the packages' | run_commands
+	cp build/*.deb /tmp
+}
+
+the_source_builds_and_installs() {
+	read_commands 'install from source' | CFLAGS=-O0 MAKEFLAGS=-j$(nproc) run_commands
+}
+
+the_five_commands_work_without_the_source() {
+	cd /tmp
+	rm -rf /tmp/source
+	start_service
+	[ "$(read_commands 'five commands' | wc -l)" -eq 5 ]
+	read_commands 'five commands' | run_commands | tee output
+	grep -qx hello output
+}
+
+the_broker_listens_only_on_loopback() {
+	[ "$(ss -Hltn | awk '{ print $4 }' | sort | xargs)" = '127.0.0.1:9092 127.0.0.1:9093' ]
+}
+
+an_installed_example_links_with_both_libraries() {
+	pkg-config --cflags --libs liblogbroker-event | xargs cc -o relay /usr/share/doc/logbroker/examples/relay.c
+	[ "$(ldd relay | grep -c 'liblogbroker.* => /')" -eq 2 ]
+}
+
+only_the_broker_is_enabled() {
+	[ "$(systemctl --root=/ is-enabled logbroker logbroker-journal | xargs)" = 'enabled disabled' ]
+}
+
+an_upgrade_keeps_records_and_configuration() {
+	stop_broker
+	mv /var/lib/logbroker '/var/lib/my records'
+	sed -i 's|^data_dir.*|Data_Dir = "/var/lib/my records" # moved|' $configuration
+	cp $configuration edited.ini
+	dpkg-deb -R logbroker_*.deb next
+	sed -i 's/^Version: .*/&+1/' next/DEBIAN/control
+	dpkg-deb -Znone -b next next.deb
+	dpkg -i next.deb
+	cmp $configuration edited.ini
+	only_the_broker_is_enabled
+	start_service
+	[ "$(logbroker consume events)" = hello ]
+}
+
+a_purge_keeps_the_records_and_names_their_directory() {
+	stop_broker
+	cp -a '/var/lib/my records' records
+	dpkg --remove logbroker
+	dpkg --purge logbroker liblogbroker-dev liblogbroker0 | tee output
+	grep -q 'kept the records in /var/lib/my records;' output
+	diff -r '/var/lib/my records' records
+	[ -z "$(find /etc /var/lib/misc -name '*logbroker*')" ]
+}
+
+a_broken_configuration_does_not_block_a_purge() {
+	dpkg -i next.deb
+	echo broken >$configuration
+	dpkg --purge logbroker | tee output
+	grep -q 'by default /var/lib/logbroker' output
+}
+
+lintian_has_no_complaint() {
+	as_user lintian --pedantic --fail-on error,warning,pedantic ./*logbroker*.deb
+}
+
+report() {
+	local failures=$(($? != 0))
+	[ $failures -eq 0 ] || echo "tests/packages/checks.sh:1:F:$way:$check:0: failed"
+	echo "$((100 - 100 * failures / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
+}
+
+plan=(the_five_commands_work_without_the_source the_broker_listens_only_on_loopback
+	an_installed_example_links_with_both_libraries)
+if [ "$way" = package ]; then
+	plan=(a_normal_user_builds_packages_that_install "${plan[@]}" only_the_broker_is_enabled
+		an_upgrade_keeps_records_and_configuration a_purge_keeps_the_records_and_names_their_directory
+		a_broken_configuration_does_not_block_a_purge lintian_has_no_complaint)
+else
+	plan=(the_source_builds_and_installs "${plan[@]}")
+fi
+cd /tmp/source
+checks=0
+trap report EXIT
+for check in "${plan[@]}"; do
+	echo "== $check"
+	checks=$((checks + 1))
+	"$check"
+done
