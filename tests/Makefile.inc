@@ -12,6 +12,7 @@ check_PROGRAMS += $(suites) $(replay_programs)
 TESTS += $(suites) $(replay_programs)
 endif
 TESTS += $(test_scripts)
+EXTRA_DIST += %D%/vm
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
 EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh
 

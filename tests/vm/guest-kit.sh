@@ -1,0 +1,39 @@
+# shellcheck shell=bash
+# Helpers for the tests in the guest. The agent ends a test at its first failing command.
+
+# await COMMAND...: repeats the command until it succeeds.
+await() {
+	local deadline=$((SECONDS + 90))
+	until "$@"; do
+		[ $SECONDS -lt $deadline ] || { echo "error: timeout while waiting for: $*"; return 1; }
+		sleep 0.5
+	done
+}
+
+# prints PATTERN COMMAND...: the command succeeds, and its output matches the regular expression.
+prints() {
+	local output
+	output=$("${@:2}" 2>&1) && [[ $output =~ $1 ]]
+}
+
+# expect PATTERN COMMAND...: like prints, but reports a mismatch.
+expect() {
+	local output
+	output=$("${@:2}" 2>&1) && [[ $output =~ $1 ]] && return
+	echo "error: expected success and '$1' from '${*:2}', got: $output"
+	return 1
+}
+
+# property NAME [UNIT]
+property() {
+	systemctl show --value -p "$1" "${2:-logbroker}"
+}
+
+# configure SECTION LINE: adds a line to a section of broker.ini.
+configure() {
+	sed -i "/^\[$1\]/a $2" /etc/logbroker/broker.ini
+}
+
+show_journal() {
+	journalctl -n 40 -u 'logbroker*'
+}

@@ -1,0 +1,93 @@
+#!/bin/bash
+# run.sh PACKAGE...: tests the packages of "make deb" under systemd, in an emulated Debian 12 guest without a network.
+#
+# The first run needs root: it makes the guest's image and keeps it in ~/.cache/logbroker. Remove that for a new one.
+# Each test builds on the previous ones, so the first failure ends the run. The guest's files are then kept.
+set -euo pipefail
+here=$(realpath "$(dirname "$0")")
+# shellcheck source=tests/vm/machine.sh
+. "$here/machine.sh"
+
+PATH=$PATH:/usr/sbin
+image=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker/vm-$(sha256sum <"$here/image.sh" | cut -c-12)
+checks=0
+
+# Copies a package as first-NAME.deb, and repacks it with a higher version as next-NAME.deb.
+add_package() {
+	local name
+	name=$(dpkg-deb -f "$1" Package)
+	[[ $name != *-dbgsym ]] || return 0
+	cp "$1" "$work/first-$name.deb"
+	dpkg-deb -R "$1" "$work/$name"
+	sed -i -E 's/^Version: .*/&+next/; s/\(= [^)]*/&+next/g' "$work/$name/DEBIAN/control"
+	dpkg-deb --root-owner-group -Znone -b "$work/$name" "$work/next-$name.deb" >/dev/null
+}
+
+# check COMMAND...: runs one test, and reports a failure in Check's format.
+check() {
+	checks=$((checks + 1))
+	echo "== $SECONDS s: $*"
+	"$@" && return
+	echo "$0:${BASH_LINENO[0]}:F:vm:$*:0: see above; the guest's files are in $work"
+	guest show_journal || true
+	echo "$((100 - 100 / checks))%: Checks: $checks, Failures: 1, Errors: 0"
+	exit 1
+}
+
+count_acks() {
+	grep -c "^$1" acks
+}
+
+kill_during_forced_writes() {
+	local partition deadline=$((SECONDS + 120))
+	guest start_forced_writes || return
+	for partition in 0 1 2 3; do
+		until [ "$(count_acks $partition)" -ge 500 ]; do
+			[ $SECONDS -lt $deadline ] || { echo "error: too few acknowledgements for forced/$partition"; return 1; }
+			sleep 0.2
+		done
+	done
+	machine_kill
+}
+
+: "${1:?usage: run.sh PACKAGE...}"
+[ -d "$image" ] || timeout 30m "$here/image.sh" "$image"
+work=$(mktemp -d -t logbroker-vm.XXXXXX)
+for package in "$@"; do
+	add_package "$package"
+done
+cd "$work"
+machine_create "$image" "$here"/agent.* "$here"/guest-*.sh ./*.deb
+trap machine_kill EXIT
+
+check machine_start
+check guest the_installed_service_runs_unprivileged_on_loopback
+check guest the_commands_of_the_readme_work
+check guest the_page_and_its_files_are_served
+check guest a_restart_adds_topics_and_a_unix_socket
+check guest access_rules_see_users_and_groups
+check guest the_journal_unit_ships_the_whole_journal
+check guest the_journal_unit_resumes_after_a_stop_and_a_kill
+check guest a_producer_continues_across_a_reload
+check guest a_producer_continues_across_a_restart
+check guest a_producer_continues_across_an_upgrade_that_keeps_broker_ini
+check guest the_watchdog_replaces_a_hung_supervisor
+check guest each_journal_entry_is_shipped_once
+
+check machine_reboot
+check guest the_last_boot_stopped_the_broker_cleanly
+check guest the_broker_is_healthy_and_has_its_records
+check guest each_journal_entry_is_shipped_once
+
+check kill_during_forced_writes
+check machine_start
+for partition in 0 1 2 3; do
+	check guest has_forced_records $partition "$(count_acks $partition)"
+done
+check guest the_broker_is_healthy_and_has_its_records
+check guest the_journal_unit_resumes_after_a_power_cut
+
+check guest purge_keeps_the_data_and_says_where
+check guest a_new_installation_serves_the_kept_data
+rm -rf "$work"
+echo "100%: Checks: $checks, Failures: 0, Errors: 0"
