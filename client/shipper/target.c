@@ -17,6 +17,8 @@ check_result(const struct target *target, enum lb_code code, const struct lb_err
 	if (code == LB_UNKNOWN_TOPIC_OR_PARTITION)
 		errx(EXIT_FAILURE, "%s/%d does not exist; add it to [topics] in broker.ini and restart the broker",
 		    target->topic, target->partition);
+	if (code == LB_LOST)
+		errx(EXIT_FAILURE, "%s; the next start resumes after the last stored entry", error->text);
 	if (code != LB_OK)
 		errx(EXIT_FAILURE, "%s: %s", lb_code_name(code), error->text);
 }

@@ -102,7 +102,7 @@ a_refused_write_and_a_crash_leave_no_gap_and_no_duplicate() {
 	fails_with 1 STORAGE_FAILURE
 	kill_broker
 	start_shipper
-	fails_with 1 'CANNOT_CONNECT\|LOST'
+	fails_with 1 'CANNOT_CONNECT\|the next start resumes'
 	start_broker
 	ship_until 9
 	messages_are {1..9}
