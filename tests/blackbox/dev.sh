@@ -53,7 +53,7 @@ the_page_and_the_exported_variables_work() {
 	local answer
 	start_dev a
 	exec 3<>"/dev/tcp/127.0.0.1/$(sed -n 's|^Live page: http://127.0.0.1:\(.*\)/$|\1|p' a.out)"
-	printf 'GET /healthz HTTP/1.0\r\n\r\n' >&3
+	printf 'GET / HTTP/1.0\r\n\r\n' >&3
 	read -r answer <&3
 	[[ $answer == *' 200 '* ]]
 	LOGBROKER_ADDR=unix:/nonexistent sh -ec "$(grep '^  export' a.out); logbroker ping; logbroker reload" >/dev/null
