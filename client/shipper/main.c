@@ -32,8 +32,8 @@ skip_stored_entry(struct target *target, FILE *entries, const char *cursor)
 		free(entry);
 		return;
 	}
-	warnx("%s/%d: the last stored entry is no longer in the journal; entries after it may be missing",
-	    target->topic, target->partition);
+	warnx("%s/%d: the last stored entry is no longer in the journal, or a filter excludes it; "
+	    "entries after it may be missing", target->topic, target->partition);
 	target_add_entry(target, entry);
 }
 

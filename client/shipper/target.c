@@ -28,6 +28,8 @@ take_metadata(struct target *target, const struct lb_topic_metadata *topic)
 {
 	if (topic == NULL || target->partition >= topic->partition_count)
 		return LB_UNKNOWN_TOPIC_OR_PARTITION;
+	if (lb_metadata_max_record_bytes(topic) == 0)
+		errx(EXIT_FAILURE, "ACCESS_DENIED: topic %s: this client is not in allow_write in broker.ini", target->topic);
 	if (lb_metadata_status(topic, target->partition) != LB_PARTITION_OPEN)
 		errx(EXIT_FAILURE, "%s/%d takes no writes; the broker's log says why", target->topic, target->partition);
 	target->format = topic->record_format;

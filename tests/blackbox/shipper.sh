@@ -130,6 +130,16 @@ half_a_line_from_a_dying_journalctl_is_not_stored() {
 	stop_broker
 }
 
+a_missing_write_right_stops_it_before_the_first_entry() {
+	start_broker
+	printf '[topic t]\nallow_write = none\n' >>broker.ini
+	logbroker reload >/dev/null
+	: >output
+	PATH=$mocks:$PATH start_shipper
+	fails_with 1 ACCESS_DENIED
+	stop_broker
+}
+
 unusable_targets_are_refused() {
 	local target status text
 	start_broker
@@ -147,6 +157,7 @@ unusable_targets_are_refused() {
 	stop_broker
 }
 
+check a_missing_write_right_stops_it_before_the_first_entry
 check unusable_targets_are_refused
 if hash journalctl systemd-journal-remote jq; then
 	check it_ships_all_boots_and_resumes_despite_false_cursors_and_foreign_records
