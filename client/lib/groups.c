@@ -115,7 +115,10 @@ next_refresh_ns(const struct lb_topic *topic)
 	/* With ack none, no refusal reports that a partition has failed. */
 	if (topic->producer->options.ack == LB_ACK_NONE)
 		return clock_now_ns() + MIN((int64_t)topic->partition_count * REFRESH_PARTITION_NS, REFRESH_NS);
-	return topic->open_count < topic->partition_count ? clock_now_ns() + REFRESH_NS : INT64_MAX;
+	/* A limit of 0 means that the client may not write. A reload can change that. */
+	if (topic->open_count < topic->partition_count || topic->max_record_bytes == 0)
+		return clock_now_ns() + REFRESH_NS;
+	return INT64_MAX;
 }
 
 void
