@@ -90,7 +90,7 @@ meaning(int code)
 	case LB_STORAGE_FAILURE:
 		return "the broker could not write or read its files; its log says why";
 	case LB_ACCESS_DENIED:
-		return "the rules of the topic refuse this client; see allow_read and allow_write in broker.ini";
+		return "see allow_read and allow_write in broker.ini; user: and group: match only on a Unix socket";
 	default:
 		return "this library does not know that error; it may be older than the broker";
 	}

@@ -120,7 +120,8 @@ note_refusal(struct produce *produce, const struct underway_record *record, int3
 	/* The rules apply to the whole topic, so one line is enough. */
 	if (code == LB_ACCESS_DENIED) {
 		if (!produce->denied)
-			tool_say("%s: topic %s: this client is not in allow_write in broker.ini", lb_code_name(code), produce->topic_name);
+			tool_say("%s: topic %s: this client is not in allow_write in broker.ini; "
+			    "user: and group: match only on a Unix socket", lb_code_name(code), produce->topic_name);
 		produce->denied = true;
 		return;
 	}

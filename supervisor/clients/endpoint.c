@@ -348,7 +348,7 @@ endpoints_warn_exposed(const struct endpoints *endpoints, const struct settings 
 	for (int i = 0; topic != NULL && i < endpoints->count; i++) {
 		if (is_local(&endpoints->list[i]))
 			continue;
-		log_warning("any client that reaches %s can read and write topics without access rules, such as '%s'; "
+		log_warning("any client that reaches %s can write topics without access rules for writing, such as '%s'; "
 		    "set allow_read and allow_write in broker.ini", endpoints->list[i].text, topic);
 		return;
 	}

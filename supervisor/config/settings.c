@@ -151,16 +151,16 @@ settings_warn(const struct settings *settings, const char *path, FILE *warnings)
 }
 
 static bool
-has_rules(const struct settings_source *sources)
+has_write_rule(const struct settings_source *sources)
 {
-	return sources != NULL && (sources[KEY_ALLOW_READ].line != 0 || sources[KEY_ALLOW_WRITE].line != 0);
+	return sources != NULL && sources[KEY_ALLOW_WRITE].line != 0;
 }
 
 const char *
 settings_find_open_topic(const struct settings *settings)
 {
 	for (int32_t i = 0; i < settings->topic_count; i++)
-		if (!has_rules(settings->sources) && !has_rules(settings->topics[i].sources))
+		if (!has_write_rule(settings->sources) && !has_write_rule(settings->topics[i].sources))
 			return settings->topics[i].name;
 	return NULL;
 }

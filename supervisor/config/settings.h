@@ -76,7 +76,7 @@ int settings_check_data(const struct settings *settings, const char *path, FILE 
 /* Writes one line for each valid combination of values that is unlikely to be intended. Does not touch the disk. */
 void settings_warn(const struct settings *settings, const char *path, FILE *warnings);
 
-/* Returns the first topic for which the file sets neither allow_read nor allow_write, or NULL. */
+/* Returns the first topic for which the file does not set allow_write, or NULL. */
 const char *settings_find_open_topic(const struct settings *settings);
 
 /* The effective configuration as a broker.ini that reads back to the same, with where each value came from

@@ -184,7 +184,8 @@ static const struct {
 } exposures[] = {
 	{ { .broker = "listen = 127.0.0.1:0\nhttp = off\n" }, 0 },
 	{ { .broker = EXPOSED }, 1 },
-	{ { .broker = EXPOSED, .log = "allow_read = all\n" }, 0 },
+	{ { .broker = EXPOSED, .log = "allow_write = all\n" }, 0 },
+	{ { .broker = EXPOSED, .log = "allow_read = none\n" }, 1 },
 	{ { .broker = EXPOSED, .sections = "[topic t]\nallow_write = none\n" }, 0 },
 	{ { .broker = EXPOSED, .sections = "[topic t]\nallow_write = none\n", .topics = "t = 1\nu = 1\n" }, 1 },
 };
