@@ -34,7 +34,7 @@ start_shell() {
 # tab_adds TYPED ADDED. Tries again, because a loaded machine can miss the time limit for topics.
 tab_adds() {
 	local line
-	for _ in {1..10}; do
+	for _ in {1..60}; do
 		printf '%s\t\024' "$1" >&4
 		IFS= read -r -t 120 line <&5 || break
 		[ "${line% }" != "$1$2" ] || return 0
