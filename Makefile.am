@@ -1,6 +1,6 @@
 # One non-recursive make. Each folder lists its files in its Makefile.inc. The programs land side by side in the build root,
 # where each finds the others.
-AM_CPPFLAGS = -D_GNU_SOURCE -I$(top_srcdir) -I$(top_srcdir)/client/lib $(EVENT_CFLAGS) $(INIH_CFLAGS) $(CHECK_CFLAGS)
+AM_CPPFLAGS = -D_GNU_SOURCE -I$(top_srcdir) -I$(top_srcdir)/client/lib $(EVENT_CFLAGS) $(INIH_CFLAGS) $(RDKAFKA_CFLAGS) $(CHECK_CFLAGS)
 AM_CFLAGS = -std=c11 -pthread $(WARNINGS)
 # To libtool, -static means: link our own libraries statically. Otherwise the programs in the build tree would be scripts.
 AM_LDFLAGS = -pthread -static
@@ -47,6 +47,9 @@ include client/bench/Makefile.inc
 include etc/Makefile.inc
 include debian/Makefile.inc
 include client/shipper/Makefile.inc
+include client/kafka/Makefile.inc
+include client/kafka/mirror/Makefile.inc
+include client/kafka/serve/Makefile.inc
 include man/Makefile.inc
 include tests/Makefile.inc
 include client/examples/Makefile.inc
@@ -56,3 +59,4 @@ include tests/blackbox/Makefile.inc
 include tests/unit/Makefile.inc
 include tests/fuzz/Makefile.inc
 include tests/bench/Makefile.inc
+include tests/kafka/Makefile.inc

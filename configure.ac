@@ -56,5 +56,16 @@ AM_CONDITIONAL([HAVE_CHECK], [test $have_check = yes])
 AS_IF([test $have_check = no],
   [AC_MSG_WARN([Check is missing: make check will run next to no test (Debian: check and libsubunit-dev)])])
 
+AC_ARG_WITH([kafka],
+  [AS_HELP_STRING([--with-kafka], [build logbroker-kafka @<:@if librdkafka is found@:>@])], [], [with_kafka=auto])
+AS_IF([test "x$with_kafka" != xno],
+  [PKG_CHECK_MODULES([RDKAFKA], [rdkafka >= 2.0.2], [with_kafka=yes],
+    [AS_IF([test "x$with_kafka" != xauto],
+       [AC_MSG_ERROR([--with-kafka needs librdkafka 2.0.2 or later (Debian: librdkafka-dev)])])
+     AC_MSG_NOTICE([logbroker-kafka is left out: it needs librdkafka 2.0.2 or later (Debian: librdkafka-dev)])
+     with_kafka=no])])
+AC_SUBST([with_kafka])
+AM_CONDITIONAL([HAVE_KAFKA], [test "x$with_kafka" = xyes])
+
 AC_CONFIG_FILES([Makefile client/lib/liblogbroker.pc client/lib/liblogbroker-event.pc])
 AC_OUTPUT

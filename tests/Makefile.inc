@@ -25,7 +25,8 @@ EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %
 AM_MAKEFLAGS = -j6
 AM_TESTS_ENVIRONMENT = LOGBROKER_TEST_SAMPLE="$${LOGBROKER_TEST_SAMPLE:-5}"; export LOGBROKER_TEST_SAMPLE;
 TEST_EXTENSIONS = .sh
-SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' HEADER_FLAGS='$(CPPFLAGS) $(EVENT_CFLAGS) $(INIH_CFLAGS)' MAKE='$(MAKE)' \
+SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' HEADER_FLAGS='$(CPPFLAGS) $(EVENT_CFLAGS) $(INIH_CFLAGS) $(RDKAFKA_CFLAGS)' \
+	MAKE='$(MAKE)' WITH_KAFKA='$(with_kafka)' \
 	NM='$(NM)' READELF='$(READELF)' PKG_CONFIG='$(PKG_CONFIG)' LIBDIR='$(libdir)' \
 	EXAMPLESDIR='$(examplesdir)' MANDIR='$(mandir)' VERSION='$(VERSION)' \
 	UNITDIR='$(systemdsystemunitdir)' SYSUSERSDIR='$(sysusersdir)' SBINDIR='$(sbindir)' BINDIR='$(bindir)' \

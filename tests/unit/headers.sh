@@ -10,6 +10,7 @@ echo "Running suite(s): headers"
 for header in $(find "$srcdir"/common "$srcdir"/worker "$srcdir"/supervisor "$srcdir"/client -name '*.h'); do
 	[ -e "$header" ] || continue
 	name=${header#"$srcdir"/}
+	case ${WITH_KAFKA:-yes}:$name in no:client/kafka/*) continue ;; esac
 	checks=$((checks + 1))
 	# Unquoted on purpose: both may be several words.
 	if ! printf '#include "%s"\n#include "%s"\n' "$name" "$name" |

@@ -26,6 +26,9 @@ declare -A may_include=(
 	[client/backup]='worker/storage/|client/tool/(control|options|output|tool).h'
 	[client/bench]='logbroker.h|client/tool/(options|output|tool).h'
 	[client/shipper]='logbroker.h'
+	[client/kafka]='librdkafka/'
+	[client/kafka/mirror]='client/kafka/[a-z]*[.]h|librdkafka/|logbroker.h'
+	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|supervisor/(config/|clients/endpoint.h)|event2/'
 	[client/examples]='logbroker|event2/'
 )
 
@@ -37,7 +40,7 @@ expect_nothing() {
 folder_keeps_its_rules() {
 	cd "$top"
 	awk -F '["<>]' -v allowed="^(common/|$1/|${may_include[$1]})" \
-	    '/^#include ("|<(event2|ini\.h|logbroker))/ && $2 !~ allowed { print FILENAME " may not include " $2 }' "$1"/*.[ch] |
+	    '/^#include ("|<(event2|ini\.h|logbroker|librdkafka))/ && $2 !~ allowed { print FILENAME " may not include " $2 }' "$1"/*.[ch] |
 	    expect_nothing
 	[ "$(find "$1" -maxdepth 1 -name '*.c' | wc -l)" -le 30 ]
 }

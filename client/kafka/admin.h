@@ -1,0 +1,39 @@
+/*
+ * Kafka's admin requests. librdkafka's mock cluster has none of them, so the tests link their own version of this module.
+ * The calls block, work on any handle and thread, and return 0, or -1 with `error`.
+ */
+#ifndef CLIENT_KAFKA_ADMIN_H
+#define CLIENT_KAFKA_ADMIN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "client/kafka/handle.h"
+
+struct kafka_topic {
+	int32_t partitions;
+	int32_t replicas;	/* the smallest count of any partition; Kafka caps min.insync.replicas at this */
+	bool compacted;
+	int64_t max_message_bytes;
+	int64_t min_insync_replicas;
+	int64_t flush_messages;
+	int64_t retention_ms;	/* -1: unlimited */
+	int64_t retention_bytes;
+};
+
+/* A missing topic fails with RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART. */
+int kafka_admin_describe_topic(rd_kafka_t *handle, const char *topic, struct kafka_topic *description, int timeout_ms,
+    struct kafka_error *error);
+
+/*
+ * Creates the topic with unlimited retention, no compaction and the cluster's default replica count, and waits until it can
+ * be described. `max_message_bytes` 0 keeps the cluster's limit. A topic that already exists is no error.
+ */
+int kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, int64_t max_message_bytes,
+    int timeout_ms, struct kafka_error *error);
+
+/* Raises the partition's start offset to `start`. */
+int kafka_admin_delete_records(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t start, int timeout_ms,
+    struct kafka_error *error);
+
+#endif

@@ -1,0 +1,41 @@
+/* The command line of logbroker-kafka, its verbs and its exit codes. */
+#ifndef CLIENT_KAFKA_OPTIONS_H
+#define CLIENT_KAFKA_OPTIONS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/* The numbers are those of logbroker(1). The units do not restart after USAGE, REFUSED, CORRUPTION and RANGE. */
+enum kafka_exit {
+	KAFKA_EXIT_DONE = 0,
+	KAFKA_EXIT_INTERNAL = 1,
+	KAFKA_EXIT_USAGE = 2,
+	KAFKA_EXIT_REFUSED = 3,
+	KAFKA_EXIT_UNREACHABLE = 4,
+	KAFKA_EXIT_TIMEOUT = 5,
+	KAFKA_EXIT_CORRUPTION = 6,
+	KAFKA_EXIT_PARTLY = 7,
+	KAFKA_EXIT_RANGE = 8,
+};
+
+struct kafka_options {
+	int (*verb)(const struct kafka_options *options);
+	const char *address;	/* the broker: -b, LOGBROKER_ADDR or the tool's default */
+	const char *config;	/* -f, or NULL */
+	const char *listen;	/* --listen, or NULL */
+	bool read_only;
+	int timeout_ms;		/* --timeout, for one query to Kafka or the broker */
+	char **topics;		/* valid and distinct; only serve may have none */
+	size_t topic_count;
+};
+
+/* Also opens the log and passes -F and -X to settings.h. Exits after --help, --version or a usage error. */
+void kafka_options_parse(struct kafka_options *options, int argc, char **argv);
+
+/* Each verb returns an enum kafka_exit. SIGPIPE is ignored; the verb handles the other signals. */
+int kafka_verb_mirror(const struct kafka_options *options);
+int kafka_verb_status(const struct kafka_options *options);
+int kafka_verb_verify(const struct kafka_options *options);
+int kafka_verb_serve(const struct kafka_options *options);
+
+#endif
