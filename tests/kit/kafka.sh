@@ -5,7 +5,10 @@
 #   kafka_start DIRECTORY N [KEY=VALUE...]     start N nodes with these broker settings; sets kafka_servers, kafka_pids
 #   kafka_topic NAME PARTITIONS [KEY=VALUE...] create a topic with a replica on every node
 #   kafka_tool CLASS ARGUMENT...               run a class of org.apache.kafka.tools
+#   kafka_kill NODE, kafka_restart NODE        kill a node (from 0); start it again on its data
 #   kafka_stop                                 kill the nodes; call it on exit, also after a failed start
+#
+# kafka_listener=NAME://ADDRESS gives a single node one more listener.
 
 kafka_version=4.4.0
 kafka_jars=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker/kafka-$kafka_version
@@ -13,6 +16,11 @@ kafka_jars=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker/kafka-$kafka_version
 kafka_java=(java -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:MaxInlineLevel=15
     -XX:-UsePerfData -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp "$kafka_jars/*")
 kafka_pids=()
+
+# Selects JVM options that start fast and run slower.
+kafka_prefer_fast_start() {
+	kafka_java=("${kafka_java[@]/UseG1GC/UseSerialGC}" -XX:TieredStopAtLevel=1)
+}
 
 kafka_pom() {
 	echo '<project><modelVersion>4.0.0</modelVersion>'
@@ -43,16 +51,21 @@ free_ports() {
 	done
 }
 
-# kafka_start_node DIRECTORY KEY=VALUE...: each node is both a broker and a controller.
-kafka_start_node() {
-	mkdir -p "$1" && : >"$1/log" || return
+# kafka_format_node DIRECTORY KEY=VALUE...: each node is both a broker and a controller.
+kafka_format_node() {
+	mkdir -p "$1" || return
 	printf '%s\n' process.roles=broker,controller controller.listener.names=CONTROLLER "log.dirs=$1/data" \
 	    offsets.topic.num.partitions=1 group.initial.rebalance.delay.ms=0 "${@:2}" >"$1/properties"
 	"${kafka_java[@]}" -XX:TieredStopAtLevel=1 kafka.tools.StorageTool format --ignore-formatted \
-	    -t bG9nYnJva2VyLWthZmthIQ -c "$1/properties" >/dev/null || return
-	"${kafka_java[@]}" -Xms1g -Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info kafka.Kafka "$1/properties" \
-	    >>"$1/log" 2>&1 &
-	kafka_pids+=($!)
+	    -t bG9nYnJva2VyLWthZmthIQ -c "$1/properties" >/dev/null
+}
+
+# kafka_launch_node NODE
+kafka_launch_node() {
+	: >"$kafka_directory/$1/log"
+	"${kafka_java[@]}" -Xms1g -Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info kafka.Kafka \
+	    "$kafka_directory/$1/properties" >>"$kafka_directory/$1/log" 2>&1 &
+	kafka_pids[$1]=$!
 }
 
 # kafka_await_node DIRECTORY PID
@@ -71,19 +84,32 @@ kafka_await_node() {
 kafka_start() {
 	local directory=$1 nodes=$2 node addresses voters=
 	mapfile -t addresses < <(free_ports $((2 * nodes)) | sed 's/^/127.0.0.1:/')
+	kafka_directory=$directory
 	kafka_servers=
 	for ((node = 0; node < nodes; node++)); do
 		kafka_servers+=${kafka_servers:+,}${addresses[node]}
 		voters+=${voters:+,}$node@${addresses[nodes + node]}
 	done
 	for ((node = 0; node < nodes; node++)); do
-		kafka_start_node "$directory/$node" "node.id=$node" "controller.quorum.voters=$voters" \
-		    "listeners=PLAINTEXT://${addresses[node]},CONTROLLER://${addresses[nodes + node]}" \
+		kafka_format_node "$directory/$node" "node.id=$node" "controller.quorum.voters=$voters" \
+		    "listeners=PLAINTEXT://${addresses[node]},CONTROLLER://${addresses[nodes + node]}${kafka_listener:+,$kafka_listener}" \
 		    "offsets.topic.replication.factor=$nodes" "default.replication.factor=$nodes" "${@:3}" || return
+		kafka_launch_node $node
 	done
 	for ((node = 0; node < nodes; node++)); do
 		kafka_await_node "$directory/$node" "${kafka_pids[node]}" || return
 	done
+}
+
+kafka_kill() {
+	kill -KILL "${kafka_pids[$1]}" || return
+	wait "${kafka_pids[$1]}" 2>/dev/null || :
+	unset "kafka_pids[$1]"
+}
+
+kafka_restart() {
+	kafka_launch_node "$1"
+	kafka_await_node "$kafka_directory/$1" "${kafka_pids[$1]}"
 }
 
 kafka_tool() {
