@@ -1,1 +1,11 @@
-EXTRA_DIST +=
+EXTRA_DIST += \
+	tests/kafka/real/failover.sh \
+	tests/kafka/real/kills.sh \
+	tests/kafka/real/kit.sh \
+	tests/kafka/real/mirror.sh \
+	tests/kafka/real/move.sh \
+	tests/kafka/real/protocol.sh \
+	tests/kafka/real/run.sh \
+	tests/kafka/real/security.sh \
+	tests/kafka/real/serve.sh \
+	tests/kafka/real/speed.sh

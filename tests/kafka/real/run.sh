@@ -1,0 +1,24 @@
+#!/bin/bash
+# run.sh [PART...]: tests logbroker-kafka against Apache Kafka on loopback. Needs Java 17, Maven, kcat, jq and openssl.
+# Each part is a script in this folder. Lines that begin with "kafka: " hold figures.
+#
+#   LOGBROKER_BUILD         the build directory (default: the current one)
+#   LOGBROKER_TEST_KAFKA    the address of a disposable node; mirror, move, serve and speed then start none
+set -u
+
+parts=(mirror move serve security protocol kills failover speed)
+[ $# -gt 0 ] || set -- "${parts[@]}"
+for part; do
+	if [[ " ${parts[*]} " != *" $part "* ]]; then
+		echo "$0: unknown part '$part' (known: ${parts[*]})" >&2
+		exit 64
+	fi
+done
+
+status=0
+for part; do
+	started=$SECONDS
+	"$(dirname "$0")/$part.sh" || status=1
+	echo "kafka: part $part took $((SECONDS - started)) s"
+done
+exit $status

@@ -1,0 +1,70 @@
+#!/bin/bash
+# SASL over TLS, with the settings from a file. No password may appear in a log, even with debugging on.
+#
+# shellcheck disable=SC2317,SC2119 # check and await call the functions; options are optional
+# shellcheck source=tests/kafka/real/kit.sh
+. "$(dirname "$0")/kit.sh"
+
+secret=secret-$RANDOM$RANDOM
+
+# The listener has its own loopback address, so its port cannot collide with the node's other ports.
+start_secure_node() {
+	local secure module=org.apache.kafka.common.security.plain.PlainLoginModule
+	secure=127.0.0.2:$(free_ports 1)
+	openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=127.0.0.2 -addext subjectAltName=IP:127.0.0.2 \
+	    -keyout "$scratch/key.pem" -out "$scratch/certificate.pem" 2>/dev/null || return
+	cat "$scratch/certificate.pem" >>"$scratch/key.pem"
+	kafka_listener=SASL_SSL://$secure kafka_start "$scratch/kafka" 1 sasl.enabled.mechanisms=PLAIN \
+	    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL \
+	    ssl.keystore.type=PEM "ssl.keystore.location=$scratch/key.pem" \
+	    "listener.name.sasl_ssl.plain.sasl.jaas.config=$module required user_test=\"$secret\";" || return
+	plain_servers=$kafka_servers
+	kafka_servers=$secure
+}
+
+# write_settings PASSWORD
+write_settings() {
+	printf '%s\n' security.protocol=SASL_SSL "ssl.ca.location=$scratch/certificate.pem" sasl.mechanism=PLAIN \
+	    sasl.username=test "sasl.password=$1" >kafka.conf
+}
+
+logs_hold_no_secret() {
+	! grep -F "$secret" ./*.err
+}
+
+all_verbs_work_and_log_no_password() {
+	local options=(-F kafka.conf -X debug=all)
+	write_settings "$secret"
+	new_topic 1
+	start_broker
+	seq 1000 | logbroker produce "$topic"
+	start_mirror "${options[@]}"
+	kafka_servers=$plain_servers await_mirror
+	run_verb status "${options[@]}" >status.err 2>&1
+	run_verb verify "${options[@]}" >verify.err 2>&1
+	stop_process "$mirror"
+	stop_broker
+	start_serve serve "${options[@]}" -f broker.ini
+	seq 1001 2000 | logbroker produce "$topic"
+	logbroker consume "$topic" | cmp - <(seq 2000)
+	stop_process "$serve"
+	logs_hold_no_secret
+}
+
+# a_wrong_password_is_reported_but_not_logged VERB [OPTION...]
+a_wrong_password_is_reported_but_not_logged() {
+	write_settings "wrong-$secret"
+	new_topic 1
+	start_broker
+	fails run_verb "$@" -F kafka.conf
+	grep -qi 'authentication failed' failure.err
+	logs_hold_no_secret
+	stop_broker
+}
+
+kafka_prefer_fast_start
+start_secure_node || exit
+check all_verbs_work_and_log_no_password
+check a_wrong_password_is_reported_but_not_logged mirror
+check a_wrong_password_is_reported_but_not_logged serve --listen 127.0.0.1:0
+finish
