@@ -1,22 +1,11 @@
-/* The command line of logbroker-kafka, its verbs and its exit codes. */
+/* The command line of logbroker-kafka and its verbs. */
 #ifndef CLIENT_KAFKA_OPTIONS_H
 #define CLIENT_KAFKA_OPTIONS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* The numbers are those of logbroker(1). The units do not restart after USAGE, REFUSED, CORRUPTION and RANGE. */
-enum kafka_exit {
-	KAFKA_EXIT_DONE = 0,
-	KAFKA_EXIT_INTERNAL = 1,
-	KAFKA_EXIT_USAGE = 2,
-	KAFKA_EXIT_REFUSED = 3,
-	KAFKA_EXIT_UNREACHABLE = 4,
-	KAFKA_EXIT_TIMEOUT = 5,
-	KAFKA_EXIT_CORRUPTION = 6,
-	KAFKA_EXIT_PARTLY = 7,
-	KAFKA_EXIT_RANGE = 8,
-};
+#include "client/kafka/exit.h"
 
 struct kafka_options {
 	int (*verb)(const struct kafka_options *options);

@@ -12,6 +12,8 @@ struct kafka_setting {
 void kafka_settings_read_file(const char *path);
 /* Takes KEY=VALUE, and overwrites the value in `argument` so that ps does not show it. */
 void kafka_settings_take_argument(char *argument);
+/* Reports a missing address and forbidden settings, before a verb begins its work. */
+void kafka_settings_check(void);
 
 /*
  * Returns a new configuration: `defaults`, then the user's settings, then `required`, which the user may not change.

@@ -1,3 +1,12 @@
+if HAVE_KAFKA
+test_helpers += %D%/mock %D%/logbroker-kafka
+endif
+%C%_mock_LDADD = $(RDKAFKA_LIBS)
+%C%_logbroker_kafka_SOURCES = $(kafka_sources) %D%/mock_admin.c
+%C%_logbroker_kafka_LDADD = $(kafka_libraries)
+%C%_logbroker_kafka_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=rd_kafka_query_watermark_offsets
+EXTRA_DIST += %D%/mock.sh
+
 include tests/kafka/mirror.inc
 include tests/kafka/serve.inc
 include tests/kafka/protocol.inc

@@ -1,0 +1,163 @@
+#include "client/kafka/handle.h"
+
+#include <ctype.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/kafka/exit.h"
+#include "client/kafka/secrets.h"
+#include "common/clock.h"
+#include "common/log.h"
+
+enum { SYSLOG_WARNING = 4, SYSLOG_DEBUG = 7 };
+enum { MESSAGE_KINDS = 61, REPEAT_SECONDS = 30 };
+
+/* Texts that differ only in their numbers share one limit, across all handles. */
+static bool
+pass_limit(const char *text, char *more)
+{
+	static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+	static struct log_limit limits[MESSAGE_KINDS];
+	unsigned hash = 0;
+	bool pass;
+
+	for (; *text != '\0'; text++)
+		if (isalpha((unsigned char)*text))
+			hash = hash * 31 + (unsigned char)*text;
+	pthread_mutex_lock(&mutex);
+	pass = log_limit_pass(&limits[hash % MESSAGE_KINDS], (int64_t)REPEAT_SECONDS * CLOCK_NS_PER_S, more);
+	pthread_mutex_unlock(&mutex);
+	return pass;
+}
+
+static void
+forward_log(const rd_kafka_t *handle, int level, const char *facility, const char *message)
+{
+	char text[1536], more[LOG_MORE_BYTES];
+	/* One list of settings serves producers and consumers, so each ignores a part of it. */
+	bool expected = strcmp(facility, "CONFWARN") == 0 &&
+	    (strstr(message, "will be ignored") != NULL || strstr(message, "is experimental") != NULL ||
+	    strstr(message, "is deprecated") != NULL);
+
+	(void)handle;
+	snprintf(text, sizeof(text), "%s", message);
+	kafka_secrets_hide(text);
+	if (level == SYSLOG_DEBUG)	/* only with the setting "debug" */
+		log_info("librdkafka: %s: %s", facility, text);
+	else if (level > SYSLOG_WARNING || expected)
+		log_debug("librdkafka: %s", text);
+	else if (pass_limit(text, more))
+		log_warning("librdkafka: %s%s", text, more);
+}
+
+rd_kafka_t *
+kafka_handle_open(rd_kafka_type_t type, rd_kafka_conf_t *conf)
+{
+	char reason[512];
+	rd_kafka_t *handle;
+
+	rd_kafka_conf_set_log_cb(conf, forward_log);
+	if ((handle = rd_kafka_new(type, conf, reason, sizeof(reason))) == NULL) {
+		log_error("cannot use the Kafka settings: %s", kafka_secrets_hide(reason));
+		rd_kafka_conf_destroy(conf);
+	}
+	return handle;
+}
+
+int64_t
+kafka_handle_get_number(rd_kafka_t *handle, const char *key)
+{
+	char value[32] = "";
+	size_t size = sizeof(value);
+
+	rd_kafka_conf_get(rd_kafka_conf(handle), key, value, &size);
+	return strtoll(value, NULL, 10);
+}
+
+static rd_kafka_resp_err_t
+count_partitions(const rd_kafka_metadata_topic_t *topic, int32_t *partitions, int32_t *replicas)
+{
+	*partitions = topic->partition_cnt;
+	*replicas = 0;
+	for (int i = 0; i < topic->partition_cnt; i++)
+		if (i == 0 || topic->partitions[i].replica_cnt < *replicas)
+			*replicas = topic->partitions[i].replica_cnt;
+	return topic->err == 0 && *partitions == 0 ? RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE : topic->err;
+}
+
+int
+kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t *partitions, int32_t *replicas, int timeout_ms,
+    struct kafka_error *error)
+{
+	rd_kafka_topic_t *reference = rd_kafka_topic_new(handle, topic, NULL);
+	const rd_kafka_metadata_t *metadata;
+	rd_kafka_resp_err_t code;
+
+	if (reference == NULL)
+		return kafka_error_set(error, rd_kafka_last_error(), "open", topic, NULL);
+	if ((code = rd_kafka_metadata(handle, 0, reference, &metadata, timeout_ms)) == 0) {
+		code = metadata->topic_cnt == 1 ? count_partitions(metadata->topics, partitions, replicas) : RD_KAFKA_RESP_ERR__BAD_MSG;
+		rd_kafka_metadata_destroy(metadata);
+	}
+	rd_kafka_topic_destroy(reference);
+	return code == 0 ? 0 : kafka_error_set(error, code, "look up", topic, NULL);
+}
+
+int
+kafka_handle_query_offsets(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *start, int64_t *end,
+    int timeout_ms, struct kafka_error *error)
+{
+	rd_kafka_resp_err_t code = rd_kafka_query_watermark_offsets(handle, topic, partition, start, end, timeout_ms);
+	char action[64];
+
+	if (code == 0)
+		return 0;
+	snprintf(action, sizeof(action), "get the offsets of partition %d of", partition);
+	return kafka_error_set(error, code, action, topic, NULL);
+}
+
+int
+kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char *action, const char *topic, const char *detail)
+{
+	const char *advice = "";
+	char reason[320];
+
+	if (code == RD_KAFKA_RESP_ERR__TRANSPORT || code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN)
+		advice = "; check that Kafka runs, and check bootstrap.servers and the TLS and SASL settings";
+	else if (code == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
+		advice = "; logbroker-kafka(8) lists the permissions that it needs";
+	snprintf(reason, sizeof(reason), "%s", detail != NULL && detail[0] != '\0' ? detail : rd_kafka_err2str(code));
+	snprintf(error->text, sizeof(error->text), "cannot %s Kafka topic '%s': %s%s", action, topic, kafka_secrets_hide(reason), advice);
+	error->code = code;
+	return -1;
+}
+
+int
+kafka_error_exit_code(rd_kafka_resp_err_t code)
+{
+	switch (code) {
+	case RD_KAFKA_RESP_ERR__AUTHENTICATION:
+	case RD_KAFKA_RESP_ERR__INVALID_ARG:
+	case RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC:
+	case RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE:
+	case RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED:
+	case RD_KAFKA_RESP_ERR_INVALID_CONFIG:
+	case RD_KAFKA_RESP_ERR_INVALID_PARTITIONS:
+	case RD_KAFKA_RESP_ERR_INVALID_RECORD:
+	case RD_KAFKA_RESP_ERR_INVALID_REQUEST:
+	case RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP:
+	case RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE:
+	case RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE:
+	case RD_KAFKA_RESP_ERR_POLICY_VIOLATION:
+	case RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE:
+	case RD_KAFKA_RESP_ERR_SASL_AUTHENTICATION_FAILED:
+	case RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED:
+	case RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION:
+	case RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART:
+	case RD_KAFKA_RESP_ERR_UNSUPPORTED_VERSION:
+		return KAFKA_EXIT_REFUSED;
+	default:
+		return KAFKA_EXIT_UNREACHABLE;
+	}
+}
