@@ -1,1 +1,2 @@
-test_scripts +=
+test_scripts += tests/kafka/mirror_copy.sh tests/kafka/mirror_retention.sh tests/kafka/mirror_stops.sh
+EXTRA_DIST += tests/kafka/mirror_kit.sh

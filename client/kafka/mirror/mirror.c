@@ -1,0 +1,198 @@
+/* The verb mirror. One thread fetches from the partitions in turn, while librdkafka's threads send to Kafka. */
+#include <inttypes.h>
+#include <signal.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "client/kafka/mirror/fill.h"
+#include "client/kafka/mirror/origin.h"
+#include "client/kafka/mirror/resume.h"
+#include "client/kafka/mirror/target.h"
+#include "common/clock.h"
+#include "common/log.h"
+
+/* The protocol cannot wait for the durable end, so an idle mirror sends one METADATA request per PAUSE_MS. */
+enum { PAUSE_MS = 100, RETRY_US = 250000, PATIENCE_MS = 10000 };
+
+struct copier {
+	struct mirror mirror;
+	struct writer writer;
+	struct fill fill;
+	size_t turn;	/* counts the partitions' turns */
+};
+
+static volatile sig_atomic_t copying, stopping;
+
+static void
+request_stop(int number)
+{
+	(void)number;
+	if (!copying)
+		_exit(KAFKA_EXIT_DONE);
+	stopping = 1;
+}
+
+static bool
+is_overdue(const struct mirror *mirror, int64_t since_ns)
+{
+	return (clock_now_ns() - since_ns) / CLOCK_NS_PER_MS > MIN(mirror->options->timeout_ms, PATIENCE_MS);
+}
+
+/* Warns once each time a partition stalls. */
+static int
+report_stall(struct mirror *mirror, struct pair *pair)
+{
+	const char *stall = NULL;
+
+	if (pair->target.queued > 0 && is_overdue(mirror, MAX(pair->target.busy_ns, pair->target.acknowledged_ns)))
+		stall = "Kafka does not acknowledge records";
+	else if (pair->origin.status == LB_PARTITION_CLOSED)
+		stall = "the partition is closed; see the broker's log";
+	else if (pair->origin.durable_end < pair->origin.end && is_overdue(mirror, pair->origin.flushed_ns))
+		stall = "the broker has not flushed its last records; set flush_interval in broker.ini";
+	if (stall != NULL && stall != pair->stall)
+		log_warning("%s/%d: waiting at offset %" PRId64 ": %s", pair->topic, pair->partition, pair->target.end, stall);
+	else if (stall == NULL && pair->stall != NULL)
+		log_info("%s/%d: continuing", pair->topic, pair->partition);
+	pair->stall = stall;
+	return 0;
+}
+
+/* Sends the records of one fetch. A damaged record ends the walk, and fails the next fetch. */
+static int
+copy_records(struct copier *copier, struct pair *pair, int64_t offset, int64_t end)
+{
+	struct lb_record record, last = { 0 };
+	struct lb_walk rest;
+	int code = origin_fetch(&copier->mirror, pair, offset, &record, &rest);
+
+	while (code == 0 && (code = origin_date(&copier->mirror, pair, record.offset)) == 0 &&
+	    (code = writer_send(&copier->writer, pair, &record, pair->origin.dated_ms)) == 0) {
+		last = record;
+		if (record.offset + 1 == end || lb_walk_next(&rest, &record) != LB_WALK_RECORD)
+			break;
+	}
+	if (last.data != NULL)
+		pair->last = lb_record_fingerprint(&last);
+	return code;
+}
+
+/* Gives the partitions turns for up to a second, or until none can send. The next call continues after the last sender. */
+static int
+copy_partitions(struct copier *copier)
+{
+	int64_t deadline_ns = clock_now_ns() + CLOCK_NS_PER_S;
+	int code = 0;
+
+	for (size_t idle = 0; idle < copier->mirror.count && code == 0 && !stopping;) {
+		struct pair *pair = &copier->mirror.pairs[copier->turn++ % copier->mirror.count];
+		int64_t offset = pair->target.end + pair->target.queued;
+		int64_t end = MIN(pair->origin.durable_end, offset + writer_get_allowance(&copier->writer, pair));
+
+		idle++;
+		if (offset >= end || pair->origin.status == LB_PARTITION_CLOSED || fill_is_needed(pair))
+			continue;
+		idle = 0;
+		if ((code = copy_records(copier, pair, offset, end)) == 0)
+			code = writer_poll(&copier->writer, 0);
+		if (clock_now_ns() > deadline_ns)
+			break;
+	}
+	return code;
+}
+
+static int
+copy_step(struct copier *copier)
+{
+	struct mirror *mirror = &copier->mirror;
+	int64_t fillers = copier->fill.sent;
+	int code;
+
+	if ((code = writer_poll(&copier->writer, 0)) != 0 ||
+	    (code = origin_describe(mirror)) != 0 ||
+	    (code = pairs_visit(mirror, report_stall)) != 0 ||
+	    (code = pairs_visit(mirror, resume_check_pair)) != 0 ||
+	    (code = copy_partitions(copier)) != 0 ||
+	    (code = fill_step(&copier->fill, mirror)) != 0)
+		return code;
+	return writer_poll(&copier->writer, copier->fill.sent > fillers ? 0 : PAUSE_MS);
+}
+
+static int
+prepare_copy(struct copier *copier)
+{
+	struct mirror *mirror = &copier->mirror;
+	int code;
+
+	if (copier->writer.handle == NULL && ((code = origin_describe(mirror)) != 0 ||
+	    (code = target_check_topics(mirror, true)) != 0 || (code = writer_open(&copier->writer, mirror, false)) != 0))
+		return code;
+	return resume_survey_kafka(mirror);
+}
+
+/* Repeats the step while the broker or Kafka is away. A single failure, such as an idle timeout, is not worth a warning. */
+static int
+retry_step(struct copier *copier, int (*step)(struct copier *))
+{
+	int64_t failures = 0;
+	int code;
+
+	while ((code = step(copier)) == KAFKA_EXIT_UNREACHABLE) {
+		if (stopping)
+			return 0;
+		if (++failures == 2)
+			log_warning("waiting: %s", copier->mirror.error);
+		if (failures >= 2)
+			usleep(RETRY_US);
+	}
+	if (code == 0 && failures >= 2)
+		log_info("continuing");
+	return code;
+}
+
+/* Delivers the queued records, also after a failure `code`. Logs and returns the outcome. */
+static int
+drain_writer(struct writer *writer, int code)
+{
+	int64_t began_ns = clock_now_ns();
+
+	while (writer->queued_bytes > 0 && writer->failure == 0) {
+		if (writer_poll(writer, PAUSE_MS) != 0) {
+			log_error("%s", writer->mirror->error);
+			return writer->failure;
+		}
+		if (writer->queued_bytes > 0 && (clock_now_ns() - began_ns) / CLOCK_NS_PER_MS > writer->mirror->options->timeout_ms) {
+			log_error("Kafka has not acknowledged the last records; the next start continues at Kafka's end");
+			return code != 0 ? code : KAFKA_EXIT_PARTLY;
+		}
+	}
+	return code;
+}
+
+int
+kafka_verb_mirror(const struct kafka_options *options)
+{
+	struct sigaction action = { .sa_handler = request_stop, .sa_flags = SA_RESTART };
+	struct copier copier = { .mirror.options = options };
+	int code;
+
+	sigaction(SIGTERM, &action, NULL);
+	sigaction(SIGINT, &action, NULL);
+	if ((code = target_open(&copier.mirror)) == 0 && (code = resume_lock_topics(&copier.mirror)) == 0 &&
+	    (code = retry_step(&copier, prepare_copy)) == 0) {
+		copying = 1;
+		rd_kafka_destroy(copier.mirror.consumer);
+		copier.mirror.consumer = NULL;
+		log_info("mirroring: partitions=%zu", copier.mirror.count);
+	}
+	while (code == 0 && !stopping)
+		code = retry_step(&copier, copy_step);
+	if (code != 0)
+		log_error("%s", copier.mirror.error);
+	code = drain_writer(&copier.writer, code);
+	code = drain_writer(&copier.fill.writer, code);
+	writer_close(&copier.writer);
+	writer_close(&copier.fill.writer);
+	pairs_free(&copier.mirror);
+	return code;
+}

@@ -1,0 +1,172 @@
+/* See origin.h. */
+#include "client/kafka/mirror/origin.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+
+enum { FETCH_BYTES = 1024 * 1024, RECORD_HEADER_BYTES = 8, UNREADABLE_S = 10 };
+
+static int
+fail_request(struct mirror *mirror, const struct lb_error *error)
+{
+	int code = KAFKA_EXIT_UNREACHABLE;
+
+	if (error->code == LB_UNKNOWN_TOPIC_OR_PARTITION || error->code == LB_ACCESS_DENIED || error->code == LB_UNSUPPORTED_VERSION)
+		code = KAFKA_EXIT_REFUSED;
+	else if (error->code == LB_INVALID_ARGUMENT)
+		code = KAFKA_EXIT_USAGE;
+	else if (error->code == LB_BAD_ANSWER)
+		code = KAFKA_EXIT_INTERNAL;
+	mirror->disconnected |= error->code < 0;
+	return pairs_fail(mirror, NULL, code, "%s", error->text);
+}
+
+/* The broker that answers next may have another log. */
+static void
+reset_connections(struct mirror *mirror)
+{
+	lb_connection_free(mirror->fetches);
+	lb_connection_free(mirror->queries);
+	mirror->fetches = mirror->queries = NULL;
+	mirror->disconnected = false;
+	for (size_t i = 0; i < mirror->count; i++)
+		mirror->pairs[i].compared = false;
+}
+
+static enum lb_code
+connect_once(const struct mirror *mirror, struct lb_connection **connection, struct lb_error *error)
+{
+	struct lb_connection_options options = lb_connection_defaults();
+
+	options.timeout_ms = mirror->options->timeout_ms;
+	return *connection != NULL ? LB_OK : lb_connection_open(connection, mirror->options->address, &options, error);
+}
+
+static void
+note_partition(struct pair *pair, const struct lb_topic_metadata *topic)
+{
+	int64_t end = topic->partitions[pair->partition].high_watermark;
+	int64_t durable_end = MIN(lb_metadata_durable_end(topic, pair->partition), end);
+
+	if (pair->origin.durable_end != durable_end || pair->origin.durable_end == pair->origin.end)
+		pair->origin.flushed_ns = clock_now_ns();
+	pair->origin.format = topic->record_format;
+	pair->origin.status = lb_metadata_status(topic, pair->partition);
+	pair->origin.start = topic->partitions[pair->partition].log_start_offset;
+	pair->origin.durable_end = durable_end;
+	pair->origin.end = end;
+}
+
+static int
+note_topics(struct mirror *mirror, const struct lb_metadata *metadata)
+{
+	if (metadata->version < 3)
+		return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "the broker at %s does not report which records are flushed "
+		    "(METADATA version 3); upgrade it first", mirror->options->address);
+	for (size_t i = 0, next = 0; i < mirror->options->topic_count; i++) {
+		const char *name = mirror->options->topics[i];
+		const struct lb_topic_metadata *topic = lb_metadata_find(metadata, name);
+
+		if (topic == NULL || topic->partition_count < 1)
+			return pairs_fail(mirror, NULL, KAFKA_EXIT_INTERNAL, "the broker's answer lacks topic '%s'", name);
+		if (next == mirror->count && pairs_add(mirror, name, topic->partition_count) != 0)
+			return KAFKA_EXIT_INTERNAL;
+		if (topic->partition_count != mirror->pairs[next].partition_count)
+			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "topic '%s' now has %d partitions in the broker; "
+			    "give it as many in Kafka and start again", name, topic->partition_count);
+		for (int32_t partition = 0; partition < topic->partition_count; partition++)
+			note_partition(&mirror->pairs[next++], topic);
+	}
+	return 0;
+}
+
+int
+origin_describe(struct mirror *mirror)
+{
+	const char *const *topics = (const char *const *)mirror->options->topics;
+	struct lb_metadata *metadata;
+	struct lb_error error;
+	int code;
+
+	if (mirror->disconnected)
+		reset_connections(mirror);
+	if (connect_once(mirror, &mirror->queries, &error) != LB_OK ||
+	    lb_connection_describe(mirror->queries, topics, mirror->options->topic_count, &metadata, &error) != LB_OK)
+		return fail_request(mirror, &error);
+	mirror->described_ms = clock_wall_ms();
+	code = note_topics(mirror, metadata);
+	lb_metadata_free(metadata);
+	return code;
+}
+
+/* A partition recovers from a failed flush, but a damaged segment stays unreadable. */
+static bool
+stays_unreadable(struct pair *pair)
+{
+	if (pair->origin.unreadable_ns == 0)
+		pair->origin.unreadable_ns = clock_now_ns();
+	return (clock_now_ns() - pair->origin.unreadable_ns) / CLOCK_NS_PER_S >= UNREADABLE_S;
+}
+
+int
+origin_fetch(struct mirror *mirror, struct pair *pair, int64_t offset, struct lb_record *first, struct lb_walk *rest)
+{
+	struct lb_fetch fetch = { .topic = pair->topic, .partition = pair->partition, .offset = offset, .max_bytes = FETCH_BYTES };
+	enum lb_walk_result result = LB_WALK_EXCEEDS;
+	struct lb_fetched fetched;
+	struct lb_error error;
+
+	for (int attempt = 0; attempt < 2 && result == LB_WALK_EXCEEDS; attempt++) {
+		if (connect_once(mirror, &mirror->fetches, &error) != LB_OK ||
+		    lb_connection_fetch(mirror->fetches, &fetch, &fetched, &error) != LB_OK) {
+			if (error.code == LB_STORAGE_FAILURE && stays_unreadable(pair))
+				break;
+			return fail_request(mirror, &error);
+		}
+		pair->origin.unreadable_ns = 0;
+		lb_walk_begin(rest, pair->origin.format, offset, fetched.payload, fetched.payload_bytes);
+		result = lb_walk_next(rest, first);
+		if (result == LB_WALK_RECORD)
+			return 0;
+		fetch.max_bytes = (int32_t)(first->bytes + RECORD_HEADER_BYTES);
+	}
+	return pairs_fail(mirror, pair, KAFKA_EXIT_CORRUPTION, "the broker's record at offset %" PRId64 " is damaged or missing; "
+	    "run 'logbroker verify' on its data directory", offset);
+}
+
+/* The precision falls with age, so that a log of any length needs only thousands of searches. */
+static int64_t
+get_precision_ms(const struct mirror *mirror, int64_t time_ms)
+{
+	return 1000 + MAX(mirror->described_ms - time_ms, 0) / 1000;
+}
+
+/* Records carry no time, so this searches with FIND: in growing steps from the previous result, then by bisection. */
+int
+origin_date(struct mirror *mirror, struct pair *pair, int64_t offset)
+{
+	int64_t early_ms = pair->origin.dated_ms, late_ms = mirror->described_ms, end = pair->origin.end;
+	struct lb_found found;
+	struct lb_error error;
+
+	if (offset < pair->origin.dated_end)
+		return 0;
+	for (int64_t step_ms = get_precision_ms(mirror, early_ms); late_ms - early_ms > get_precision_ms(mirror, early_ms);) {
+		int64_t time_ms = early_ms + MIN(step_ms, (late_ms - early_ms) / 2);
+
+		if (lb_connection_find(mirror->queries, pair->topic, pair->partition, time_ms, &found, &error) != LB_OK)
+			return fail_request(mirror, &error);
+		if (found.lower > offset) {
+			late_ms = time_ms;
+			end = MIN(found.lower, end);
+		} else {
+			step_ms = 2 * (time_ms - early_ms);
+			early_ms = time_ms;
+		}
+	}
+	pair->origin.dated_ms = late_ms;
+	pair->origin.dated_end = end;
+	return 0;
+}

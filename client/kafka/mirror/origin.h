@@ -1,0 +1,19 @@
+/* Blocking requests to the broker. After a failure, call origin_describe() first: it connects again. */
+#ifndef CLIENT_KAFKA_MIRROR_ORIGIN_H
+#define CLIENT_KAFKA_MIRROR_ORIGIN_H
+
+#include "client/kafka/mirror/pairs.h"
+
+/* Updates the offsets of all pairs. The first successful call creates the pairs. */
+int origin_describe(struct mirror *mirror);
+
+/* Fetches the record at `offset`, whatever its size. `rest` walks the records after it. Both last until the next fetch. */
+int origin_fetch(struct mirror *mirror, struct pair *pair, int64_t offset, struct lb_record *first, struct lb_walk *rest);
+
+/*
+ * Sets origin.dated_ms to a timestamp for the record. It is never before the append. If the broker has a time mark, it is
+ * late by at most 2 s plus a thousandth of the record's age. FIND in serve relies on both limits. Offsets must ascend.
+ */
+int origin_date(struct mirror *mirror, struct pair *pair, int64_t offset);
+
+#endif

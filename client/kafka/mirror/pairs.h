@@ -1,0 +1,65 @@
+/*
+ * The state of mirror, status and verify. A pair is a partition of the broker (the origin) and its copy in Kafka (the target).
+ *
+ * Functions in this folder return 0, or an enum kafka_exit with the reason in mirror.error. Only the verbs log that reason.
+ * KAFKA_EXIT_UNREACHABLE means that a retry may succeed.
+ */
+#ifndef CLIENT_KAFKA_MIRROR_PAIRS_H
+#define CLIENT_KAFKA_MIRROR_PAIRS_H
+
+#include "client/kafka/handle.h"
+#include "client/kafka/options.h"
+#include "client/lib/logbroker.h"
+
+struct pair {
+	const char *topic;
+	int32_t partition, partition_count;
+	struct {
+		enum lb_record_format format;
+		enum lb_partition_status status;
+		int64_t start, durable_end, end;
+		int64_t unreadable_ns;		/* the first of the current series of storage failures, or 0 */
+		int64_t dated_end, dated_ms;	/* records below this offset were appended before this time */
+		int64_t flushed_ns;		/* when the durable end last moved or equalled the end */
+	} origin;
+	struct {
+		int64_t start, end;		/* delivery reports advance the end */
+		int64_t filler_end;		/* all records from the start to here are fillers */
+		int64_t max_message_bytes;
+		int64_t queued, queued_bytes;	/* sent and not yet acknowledged */
+		int64_t busy_ns;		/* since when the queue has not been empty */
+		int64_t acknowledged_ns;	/* 0: never, for the current writer */
+	} target;
+	struct lb_fingerprint last;	/* of the last record that Kafka has or was sent */
+	bool compared;			/* `last` was checked on the current connection to the broker */
+	const char *stall;		/* the reason of the current warning, or NULL */
+};
+
+struct mirror {
+	const struct kafka_options *options;
+	struct pair *pairs;
+	size_t count;
+	struct lb_connection *fetches, *queries;	/* two, because any call invalidates the fetched records */
+	bool disconnected;
+	int64_t described_ms;				/* the wall clock after the last METADATA */
+	rd_kafka_t *consumer;
+	char error[1280];
+};
+
+/* Adds a topic's partitions. Pointers to pairs become invalid. */
+int pairs_add(struct mirror *mirror, const char *topic, int32_t partition_count);
+/* Calls `visit` for each pair, until one fails. */
+int pairs_visit(struct mirror *mirror, int (*visit)(struct mirror *, struct pair *));
+/* Also closes the connections. */
+void pairs_free(struct mirror *mirror);
+
+/* Fails if offsets alone show that Kafka cannot become a copy: it is longer, or retention has left a gap. */
+int pairs_check_offsets(struct mirror *mirror, const struct pair *pair);
+
+/* These set mirror.error and return the exit code. `pair` may be NULL. */
+int pairs_fail(struct mirror *mirror, const struct pair *pair, int code, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+int pairs_fail_kafka(struct mirror *mirror, const struct kafka_error *error);
+int pairs_fail_different(struct mirror *mirror, const struct pair *pair, int64_t offset);
+
+#endif

@@ -1,0 +1,116 @@
+/* See resume.h. */
+#include "client/kafka/mirror/resume.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "client/kafka/mirror/origin.h"
+#include "client/kafka/mirror/target.h"
+#include "common/log.h"
+
+enum { SETTLE_S = 1, LOCK_ATTEMPTS = 10, LOCK_PAUSE_US = 100000 };
+
+static uint32_t
+hash_text(const char *text)
+{
+	return lb_record_fingerprint(&(struct lb_record){ .data = text, .bytes = strlen(text) }).crc;
+}
+
+/* The lock is an abstract socket name, which needs no directory. A mirror that was just killed may hold it for a moment. */
+static int
+lock_topic(const char *servers, const char *topic)
+{
+	struct sockaddr_un name = { .sun_family = AF_UNIX };
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	snprintf(name.sun_path + 1, sizeof(name.sun_path) - 1, "logbroker-kafka/%08x/%08x/%.64s", hash_text(servers),
+	    hash_text(topic), topic);
+	for (int attempt = 0; fd != -1 && attempt < LOCK_ATTEMPTS; attempt++) {
+		if (bind(fd, (struct sockaddr *)&name, sizeof(name)) == 0)
+			return 0;
+		usleep(LOCK_PAUSE_US);
+	}
+	return -1;
+}
+
+int
+resume_lock_topics(struct mirror *mirror)
+{
+	char servers[1024] = "";
+
+	rd_kafka_conf_get(rd_kafka_conf(mirror->consumer), "bootstrap.servers", servers, &(size_t){ sizeof(servers) });
+	for (size_t i = 0; i < mirror->options->topic_count; i++)
+		if (lock_topic(servers, mirror->options->topics[i]) != 0)
+			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "cannot lock topic '%s': %s", mirror->options->topics[i],
+			    errno == EADDRINUSE ? "another mirror copies it to this Kafka; stop that one first" : strerror(errno));
+	return 0;
+}
+
+static int
+note_last(struct mirror *mirror, struct pair *pair, const rd_kafka_message_t *message, void *context)
+{
+	(void)context;
+	pair->last = lb_record_fingerprint(&(struct lb_record){ message->offset, message->payload, message->len });
+	return message->key == NULL ? 0 : pairs_fail_different(mirror, pair, message->offset);
+}
+
+/* Fillers can also precede copied records: a Kafka node that is killed soon after DeleteRecords forgets the new start. */
+static int
+read_both_ends(struct mirror *mirror, struct pair *pair)
+{
+	int64_t end = pair->target.end;
+	int code = target_find_fillers(mirror, pair, end);
+
+	pair->last = (struct lb_fingerprint){ 0 };
+	return code != 0 ? code : target_read(mirror, pair, MAX(end - 1, pair->target.filler_end), end, note_last, NULL);
+}
+
+int
+resume_survey_kafka(struct mirror *mirror)
+{
+	int code = pairs_visit(mirror, target_query_offsets);
+
+	if (code != 0 || (code = pairs_visit(mirror, read_both_ends)) != 0)
+		return code;
+	/* Requests of a killed mirror may still be on their way. */
+	sleep(SETTLE_S);
+	return pairs_visit(mirror, target_confirm_end);
+}
+
+static int
+compare_last(struct mirror *mirror, struct pair *pair)
+{
+	struct lb_record record;
+	struct lb_walk rest;
+	int code;
+
+	if (pair->last.bytes == 0 || pair->last.offset < pair->origin.start) {
+		if (pair->target.end > 0)
+			log_warning("%s/%d: no common record is left to compare; Kafka ends at offset %" PRId64 ", the broker "
+			    "starts at %" PRId64, pair->topic, pair->partition, pair->target.end, pair->origin.start);
+		return 0;
+	}
+	code = origin_fetch(mirror, pair, pair->last.offset, &record, &rest);
+	if (code == 0 && (record.bytes != pair->last.bytes || lb_record_fingerprint(&record).crc != pair->last.crc))
+		return pairs_fail_different(mirror, pair, record.offset);
+	return code;
+}
+
+int
+resume_check_pair(struct mirror *mirror, struct pair *pair)
+{
+	int code;
+
+	if (pair->origin.status == LB_PARTITION_CLOSED)
+		return 0;
+	code = pairs_check_offsets(mirror, pair);
+	if (code == 0 && !pair->compared)
+		code = compare_last(mirror, pair);
+	pair->compared = code == 0;
+	return code;
+}

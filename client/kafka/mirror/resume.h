@@ -1,0 +1,14 @@
+/* Finds where the copy continues, and checks that both sides hold the same log. There is no state file. */
+#ifndef CLIENT_KAFKA_MIRROR_RESUME_H
+#define CLIENT_KAFKA_MIRROR_RESUME_H
+
+#include "client/kafka/mirror/pairs.h"
+
+/* Excludes other mirrors of these topics with the same bootstrap.servers on this machine, until the process ends. */
+int resume_lock_topics(struct mirror *mirror);
+/* Reads the offsets, the fillers and the last record of each Kafka partition. Fails while an end still moves. */
+int resume_survey_kafka(struct mirror *mirror);
+/* Checks the offsets, and compares the last record once for each connection to the broker. */
+int resume_check_pair(struct mirror *mirror, struct pair *pair);
+
+#endif

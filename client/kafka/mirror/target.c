@@ -1,0 +1,164 @@
+/* See target.h. */
+#include "client/kafka/mirror/target.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "client/kafka/admin.h"
+#include "client/kafka/settings.h"
+#include "common/log.h"
+
+enum { CONFIRM_MS = 5000 };
+
+int
+target_open(struct mirror *mirror)
+{
+	/* Partitions are read one after another, so a fetch that waits delays the next partition. */
+	static const struct kafka_setting defaults[] = { { "fetch.wait.max.ms", "1" }, { "fetch.error.backoff.ms", "20" },
+		{ "queued.min.messages", "200000" }, { "check.crcs", "true" }, { NULL, NULL } };
+	static const struct kafka_setting required[] = { { "isolation.level", "read_uncommitted" },
+		{ "enable.partition.eof", "false" }, { NULL, NULL } };
+
+	mirror->consumer = kafka_handle_open(RD_KAFKA_CONSUMER, kafka_settings_build(RD_KAFKA_CONSUMER, defaults, required));
+	return mirror->consumer != NULL ? 0 : pairs_fail(mirror, NULL, KAFKA_EXIT_USAGE, "check the Kafka settings");
+}
+
+static int
+describe_topic(struct mirror *mirror, const struct pair *pair, bool create_missing, struct kafka_topic *topic,
+    struct kafka_error *error)
+{
+	int timeout_ms = mirror->options->timeout_ms;
+
+	if (kafka_admin_describe_topic(mirror->consumer, pair->topic, topic, timeout_ms, error) == 0)
+		return 0;
+	if (!create_missing || error->code != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ||
+	    kafka_admin_create_topic(mirror->consumer, pair->topic, pair->partition_count, 9 * 1024 * 1024, timeout_ms, error) != 0)
+		return -1;
+	log_info("created Kafka topic '%s' with unlimited retention", pair->topic);
+	return kafka_admin_describe_topic(mirror->consumer, pair->topic, topic, timeout_ms, error);
+}
+
+int
+target_check_topics(struct mirror *mirror, bool create_missing)
+{
+	struct kafka_topic topic = { 0 };
+	struct kafka_error error;
+
+	for (struct pair *pair = mirror->pairs; pair < mirror->pairs + mirror->count; pair++) {
+		if (pair->partition == 0 && describe_topic(mirror, pair, create_missing, &topic, &error) != 0)
+			return pairs_fail_kafka(mirror, &error);
+		if (topic.compacted)
+			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "Kafka topic '%s' is compacted; set its "
+			    "cleanup.policy to delete", pair->topic);
+		if (topic.partitions != pair->partition_count)
+			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "topic '%s' has %d partitions in Kafka and %d in the "
+			    "broker; make the counts equal", pair->topic, topic.partitions, pair->partition_count);
+		if (create_missing && pair->partition == 0 && (topic.retention_ms >= 0 || topic.retention_bytes >= 0))
+			log_warning("Kafka topic '%s' has retention.ms=%" PRId64 " and retention.bytes=%" PRId64 "; records keep "
+			    "their age, so Kafka may remove old ones at once", pair->topic, topic.retention_ms, topic.retention_bytes);
+		pair->target.max_message_bytes = topic.max_message_bytes;
+	}
+	return 0;
+}
+
+int
+target_query_offsets(struct mirror *mirror, struct pair *pair)
+{
+	struct kafka_error error;
+
+	if (kafka_handle_query_offsets(mirror->consumer, pair->topic, pair->partition, &pair->target.start, &pair->target.end,
+	    mirror->options->timeout_ms, &error) != 0)
+		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "%s", error.text);
+	pair->target.filler_end = pair->target.start;
+	return 0;
+}
+
+static rd_kafka_topic_t *
+start_reading(const struct mirror *mirror, const struct pair *pair, int64_t offset)
+{
+	rd_kafka_topic_t *topic = rd_kafka_topic_new(mirror->consumer, pair->topic, NULL);
+
+	if (topic == NULL || rd_kafka_consume_start(topic, pair->partition, offset) != 0)
+		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", pair->topic, rd_kafka_err2str(rd_kafka_last_error()));
+	return topic;
+}
+
+static void
+stop_reading(rd_kafka_topic_t *topic, const struct pair *pair)
+{
+	rd_kafka_consume_stop(topic, pair->partition);
+	rd_kafka_topic_destroy(topic);
+}
+
+static int
+fail_read(struct mirror *mirror, const struct pair *pair, int64_t offset, rd_kafka_resp_err_t error)
+{
+	bool removed = error == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET;
+
+	return pairs_fail(mirror, pair, removed ? KAFKA_EXIT_UNREACHABLE : kafka_error_exit_code(error),
+	    "cannot read offset %" PRId64 " from Kafka: %s", offset, removed ? "it was just removed" : rd_kafka_err2str(error));
+}
+
+int
+target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t end, target_visitor *visit, void *context)
+{
+	rd_kafka_topic_t *topic;
+	int code = 0;
+
+	if (offset >= end)
+		return 0;
+	for (topic = start_reading(mirror, pair, offset); offset < end && code == 0; offset++) {
+		rd_kafka_message_t *message = rd_kafka_consume(topic, pair->partition, mirror->options->timeout_ms);
+
+		if (message == NULL || message->err != 0)
+			code = fail_read(mirror, pair, offset, message == NULL ? RD_KAFKA_RESP_ERR__TIMED_OUT : message->err);
+		else if (message->offset != offset || message->len == 0)
+			code = pairs_fail_different(mirror, pair, offset);
+		else
+			code = visit(mirror, pair, message, context);
+		if (message != NULL)
+			rd_kafka_message_destroy(message);
+	}
+	stop_reading(topic, pair);
+	return code == TARGET_ENOUGH ? 0 : code;
+}
+
+static int
+count_filler(struct mirror *mirror, struct pair *pair, const rd_kafka_message_t *message, void *context)
+{
+	(void)mirror;
+	(void)context;
+	if (message->key_len != strlen(TARGET_FILLER_KEY) || memcmp(message->key, TARGET_FILLER_KEY, message->key_len) != 0)
+		return TARGET_ENOUGH;
+	pair->target.filler_end++;
+	return 0;
+}
+
+int
+target_find_fillers(struct mirror *mirror, struct pair *pair, int64_t end)
+{
+	return target_read(mirror, pair, pair->target.filler_end, end, count_filler, NULL);
+}
+
+/*
+ * Kafka reports the high watermark as the end. While a replica is down, the leader can hold more records than that.
+ * A fetch reveals them: it is out of range only beyond the leader's last record.
+ */
+int
+target_confirm_end(struct mirror *mirror, struct pair *pair)
+{
+	rd_kafka_topic_t *topic = start_reading(mirror, pair, pair->target.end + 1);
+	rd_kafka_message_t *message = rd_kafka_consume(topic, pair->partition, MIN(mirror->options->timeout_ms, CONFIRM_MS));
+	int code = 0;
+
+	if (message == NULL || message->err == 0)
+		code = pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka's end has not settled at offset %" PRId64
+		    "; a node is down, or another program writes to the topic", pair->target.end);
+	else if (message->err != RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
+		code = fail_read(mirror, pair, pair->target.end, message->err);
+	if (message != NULL)
+		rd_kafka_message_destroy(message);
+	stop_reading(topic, pair);
+	return code;
+}

@@ -1,0 +1,29 @@
+/* Blocking queries and reads on Kafka. */
+#ifndef CLIENT_KAFKA_MIRROR_TARGET_H
+#define CLIENT_KAFKA_MIRROR_TARGET_H
+
+#include "client/kafka/mirror/pairs.h"
+
+/* Only fillers have this key. Copied records have no key. */
+#define TARGET_FILLER_KEY "logbroker-filler"
+
+/* An upper limit of what Kafka adds to a record that is alone in its batch. */
+enum { TARGET_OVERHEAD_BYTES = 74 };
+
+int target_open(struct mirror *mirror);
+/* Refuses topics that cannot hold a copy. */
+int target_check_topics(struct mirror *mirror, bool create_missing);
+/* Sets target.start and target.end, and forgets the fillers. */
+int target_query_offsets(struct mirror *mirror, struct pair *pair);
+
+/* Passes the records from `offset` to before `end` to `visit`, which returns 0, an exit code, or TARGET_ENOUGH. */
+enum { TARGET_ENOUGH = -1 };
+typedef int target_visitor(struct mirror *mirror, struct pair *pair, const rd_kafka_message_t *message, void *context);
+int target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t end, target_visitor *visit, void *context);
+
+/* Advances target.filler_end over the fillers below `end`. */
+int target_find_fillers(struct mirror *mirror, struct pair *pair, int64_t end);
+/* Fails with KAFKA_EXIT_UNREACHABLE unless the leader's log really ends at target.end. */
+int target_confirm_end(struct mirror *mirror, struct pair *pair);
+
+#endif

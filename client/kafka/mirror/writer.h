@@ -1,0 +1,29 @@
+/* An idempotent Kafka producer that checks each delivered offset. It retries for as long as Kafka is away. */
+#ifndef CLIENT_KAFKA_MIRROR_WRITER_H
+#define CLIENT_KAFKA_MIRROR_WRITER_H
+
+#include "client/kafka/mirror/pairs.h"
+
+struct writer {
+	struct mirror *mirror;
+	rd_kafka_t *handle;
+	rd_kafka_topic_t **topics;	/* one for each pair */
+	bool fillers;			/* it compresses, and sets the fillers' key */
+	int64_t queued_bytes;
+	int64_t polled_ns;		/* saves reading the clock for each record */
+	int failure;			/* the exit code of the first failed delivery */
+};
+
+int writer_open(struct writer *writer, struct mirror *mirror, bool fillers);
+/* Drops the queued records. Accepts a zeroed writer. */
+void writer_close(struct writer *writer);
+
+/* How many records the pair may send now: 0, 1, or WRITER_BURST, which must not exceed one fetch in size. */
+enum { WRITER_BURST = 120000 };
+int64_t writer_get_allowance(const struct writer *writer, const struct pair *pair);
+/* Copies and queues the pair's next record. */
+int writer_send(struct writer *writer, struct pair *pair, const struct lb_record *record, int64_t timestamp_ms);
+/* Handles delivery reports, and waits up to `timeout_ms` for the first. A failure is permanent. */
+int writer_poll(struct writer *writer, int timeout_ms);
+
+#endif

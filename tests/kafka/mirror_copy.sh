@@ -1,0 +1,74 @@
+#!/bin/bash
+# The mirror copies each flushed record once, across kills and outages.
+
+# shellcheck source=tests/kafka/mirror_kit.sh
+. "$(dirname "$0")/mirror_kit.sh"
+
+a_killed_mirror_continues_at_kafkas_end() {
+	start_both 3 "record_format=$1"
+	seq 3000 | append 0
+	{ echo small; printf '%01500000d\n' 1; } | append 2
+	start_mirror t
+	await_copy
+	kill -KILL "$mirror"
+	mirror_ends 137 "created Kafka topic 't'" 2>/dev/null
+	seq 10 | append 0
+	start_mirror t
+	await_copy
+	grep -q 't/0: 3010 records from offset 0 ' verb.err
+	kill -TERM "$mirror"
+	mirror_ends 0 mirroring
+}
+
+an_unflushed_tail_is_reported_and_not_copied() {
+	start_both 1 flush_interval=off
+	seq 3 | append
+	echo 4 | logbroker produce t -a written >produce.err 2>&1
+	start_mirror --timeout 2s t
+	await grep -q 'set flush_interval' mirror.err
+	await gives 7 ' 4  *3  *3  *1$' status
+	gives 7 'flushed up to 3' verify
+	echo 5 | append
+	await_copy
+}
+
+an_absent_broker_is_reported_once() {
+	start_both 1
+	seq 3 | append
+	start_mirror t
+	await_copy
+	kill_broker
+	await grep -q waiting: mirror.err
+	gives 4 connect status
+	start_broker
+	seq 3 | append
+	await_copy
+	[ "$(grep -c waiting: mirror.err)" -eq 1 ]
+}
+
+a_stop_waits_for_kafka_and_reports_undelivered_records() {
+	start_both 1
+	start_mirror --timeout 1s t
+	await grep -q mirroring mirror.err
+	mock down 1
+	seq 3 | append
+	await grep -q 'does not acknowledge' mirror.err
+	kill -TERM "$mirror"
+	mirror_ends 7 'has not acknowledged'
+}
+
+a_rejected_first_batch_is_not_overtaken() {
+	start_both 1
+	seq 50 | append
+	mock fail 0 19	# NOT_ENOUGH_REPLICAS
+	start_mirror -X batch.num.messages=2 t
+	await_copy
+}
+
+check_together a_killed_mirror_continues_at_kafkas_end crc32c
+check_together a_killed_mirror_continues_at_kafkas_end plain
+check_together an_unflushed_tail_is_reported_and_not_copied
+check_together an_absent_broker_is_reported_once
+check_together a_stop_waits_for_kafka_and_reports_undelivered_records
+check_together a_rejected_first_batch_is_not_overtaken
+finish_together

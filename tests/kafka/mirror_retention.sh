@@ -1,0 +1,77 @@
+#!/bin/bash
+# Logs that do not start at offset 0.
+
+# shellcheck source=tests/kafka/mirror_kit.sh
+. "$(dirname "$0")/mirror_kit.sh"
+
+starts_at() {
+	[ "$(logbroker topics t | awk 'NR == 2 { print $3 }')" -eq "$1" ]
+}
+
+# Each record fills a segment, and retention keeps only the last.
+start_short_log() {
+	start_both 1 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms
+	mock_topic t 1
+	printf '%04000d\n' 0 1 2 3 | append
+	await starts_at 3
+}
+
+# The second run finds the fillers again, as after a kill of Kafka.
+fillers_are_deleted_and_records_are_kept() {
+	start_short_log
+	for _ in first second; do
+		start_mirror t
+		await_copy
+		grep -q '1 records from offset 3 ' verb.err
+		grep -qx start.0=3 mock.topics/t
+		kill -TERM "$mirror"
+		mirror_ends 0 'fillers deleted'
+		: >mock.topics/t
+		gives 7 fillers verify
+	done
+}
+
+# FILLERS: how many a killed mirror has left.
+an_interrupted_fill_continues() {
+	start_short_log
+	command -v kcat >/dev/null || { skip 'no kcat' "${FUNCNAME[0]}"; return; }
+	seq "$1" | kcat -q -F kafka.conf -P -t t -p 0 -k logbroker-filler
+	start_mirror t
+	await_copy
+	grep -qx start.0=3 mock.topics/t
+}
+
+a_gap_stops_the_mirror_and_nothing_is_deleted() {
+	start_short_log
+	put_in_kafka - -
+	gives 8 'offset 2, .* start to 3' mirror
+	gives 8 'offset 2, .* start to 3' status
+	[ -z "$(<mock.topics/t)" ]
+}
+
+a_last_record_that_the_broker_removed_is_no_gap() {
+	start_short_log
+	put_in_kafka a b c
+	start_mirror t
+	await_copy
+	grep -q 'no common record' mirror.err
+}
+
+records_that_kafka_removed_fail_only_verify() {
+	start_both 1
+	seq 3 | append
+	mock_topic t 1 start.0=2
+	put_in_kafka 1 2
+	start_mirror t
+	await grep -q 'no common record' mirror.err
+	await has_no_lag
+	gives 8 'Kafka starts at offset 2' verify
+}
+
+check_together fillers_are_deleted_and_records_are_kept
+check_together an_interrupted_fill_continues 1
+check_together an_interrupted_fill_continues 3
+check_together a_gap_stops_the_mirror_and_nothing_is_deleted
+check_together a_last_record_that_the_broker_removed_is_no_gap
+check_together records_that_kafka_removed_fail_only_verify
+finish_together

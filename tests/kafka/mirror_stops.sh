@@ -1,0 +1,89 @@
+#!/bin/bash
+# What cannot be copied exactly stops the mirror, and fails status and verify.
+
+# shellcheck source=tests/kafka/mirror_kit.sh
+. "$(dirname "$0")/mirror_kit.sh"
+
+an_unsuitable_topic_is_refused() {
+	start_both 1
+	mock_topic t "${@:2}"
+	gives 3 "$1" mirror
+}
+
+# CODE PATTERN VERB VALUE...: the broker has 1, 2 and 3.
+kafkas_records_are_compared() {
+	start_both 1
+	seq 3 | append
+	mock_topic t 1
+	put_in_kafka "${@:4}"
+	gives "${@:1:3}"
+}
+
+an_oversize_record_ends_the_copy_just_before_it() {
+	start_both 1
+	mock_topic t 1 max.message.bytes=1000
+	{ seq 500; printf '%0927d\n' 1; seq 5; } | append
+	gives 3 'offset 500 .*max.message.bytes from 1000 to at least 1001' mirror
+	gives 7 ' 500 records' verify
+}
+
+a_refusal_by_kafka_names_the_setting() {
+	start_both 1
+	seq 3 | append
+	mock fail 0 10	# MESSAGE_TOO_LARGE
+	gives 3 'offset 0: .*max.message.bytes' mirror
+	gives 7 ' 0 records' verify
+}
+
+a_damaged_record_ends_the_copy_just_before_it() {
+	start_both 1
+	seq 5 | append
+	printf x | dd of=data/t-0/00000000000000000000.log bs=1 seek=26 conv=notrunc status=none
+	gives 6 'offset 2 is damaged' mirror
+	gives 7 ' 2 records' verify
+}
+
+other_writers_are_refused_or_noticed() {
+	start_both 1
+	start_mirror t
+	await grep -q mirroring mirror.err
+	gives 3 'another mirror' mirror
+	put_in_kafka foreign
+	echo 1 | append
+	mirror_ends 8 'offset 0 at offset 1'
+}
+
+another_log_at_the_same_address_is_noticed() {
+	start_both 1
+	seq 3 | append
+	start_mirror t
+	await_copy
+	kill -STOP "$mirror"
+	stop_broker
+	rm -r data
+	start_broker
+	seq 5 9 | append
+	kill -CONT "$mirror"
+	mirror_ends 8 'offset 2 differ'
+}
+
+an_absent_kafka_ends_the_verb() {
+	start_both 1
+	mock_topic t 1
+	mock down 1
+	gives 4 error "$1" --timeout 500ms
+}
+
+check_together an_unsuitable_topic_is_refused compacted 1 cleanup.policy=compact
+check_together an_unsuitable_topic_is_refused '2 partitions in Kafka and 1' 2
+check_together kafkas_records_are_compared 8 'offset 1 differ .*at 3, Kafka at 2' mirror 1 x
+check_together kafkas_records_are_compared 8 'offset 4, after .* end 3' mirror 1 2 3 4
+check_together kafkas_records_are_compared 8 'offset 1 differ' verify 1 x 3
+check_together kafkas_records_are_compared 8 'offset 1 differ' verify 1 22 3
+check_together an_oversize_record_ends_the_copy_just_before_it
+check_together a_refusal_by_kafka_names_the_setting
+check_together a_damaged_record_ends_the_copy_just_before_it
+check_together other_writers_are_refused_or_noticed
+check_together another_log_at_the_same_address_is_noticed
+check_together an_absent_kafka_ends_the_verb status
+finish_together
