@@ -1,0 +1,115 @@
+/* FETCH, from the cache. A request waits first for records to exist (the hold), then for them to be loaded. */
+#include <sys/param.h>
+
+#include "client/kafka/serve/cache.h"
+#include "client/kafka/serve/offsets.h"
+#include "client/kafka/serve/requests.h"
+#include "client/kafka/serve/streams.h"
+
+enum {
+	LOAD_MS = 2000,		/* after this time a short payload is better than none */
+	STALE_MS = 1000,	/* older offsets are refreshed in the background */
+	SHARE_MIN_BYTES = 64 * KIB,
+};
+
+static size_t behind_count;
+
+void
+requests_set_behind(struct session *session, bool behind)
+{
+	behind_count = behind_count - session->behind + behind;
+	session->behind = behind;
+}
+
+/* How much one reader may load without pushing the records of the others out of the cache. */
+static size_t
+find_share(void)
+{
+	return MAX(CACHE_BYTES / 2 / (behind_count + 1), SHARE_MIN_BYTES);
+}
+
+/* Answers get shorter while slow readers hold memory, but always include the first record. */
+static bool
+put_answer(struct session *session, struct served_partition *partition, size_t bytes)
+{
+	const struct codec_request *request = &session->call.request;
+	size_t room = MAX(quota_answers.free_bytes * 3 / 8, SHARE_MIN_BYTES);
+	uint8_t length[CODEC_LENGTH_BYTES], *to;
+
+	if (bytes > room) {
+		cache_read(partition, request->fetch_offset, length, sizeof(length));
+		room = MAX(room, RECORD_HEADER_MAX_BYTES + bytes_get_u32(length));
+		bytes = MIN(bytes, room);
+	}
+	if ((to = session_reserve(session, CODEC_FETCH_ANSWER_HEADER_BYTES + bytes)) == NULL)
+		return false;
+	to = codec_put_fetch_answer(to, request->correlation_id, partition->end, (int32_t)bytes);
+	requests_set_behind(session, cache_read(partition, request->fetch_offset, to, bytes).next < partition->end);
+	streams_extend(partition, request->fetch_offset, bytes);
+	return true;
+}
+
+/* Kafka's refusal may mean that retention has removed the offset. New offsets decide that. */
+static bool
+load_records(struct session *session, struct served_partition *partition, struct cache_span span)
+{
+	struct call *call = &session->call;
+
+	if (call->failed_ns < call->started_ns)
+		call->failed_ns = streams_failed_ns(partition, span.next);
+	if (call->failed_ns < call->started_ns && !span.unreadable) {
+		requests_set_behind(session, span.next < partition->end);
+		streams_load(partition, span.next, find_share());
+		return loop_wait(&session->waiter, &partition->readers);
+	}
+	if (span.bytes > 0)
+		return put_answer(session, partition, span.bytes);
+	if (!offsets_refresh(partition, MAX(call->failed_ns, session->arrived_ns)) && !offsets_are_overdue(partition))
+		return loop_wait(&session->waiter, &offsets_waiters);
+	return session_refuse(session, CODEC_STORAGE_FAILURE);
+}
+
+static bool
+read_records(struct session *session, struct served_partition *partition, int64_t now_ns)
+{
+	struct call *call = &session->call;
+	size_t max_bytes = (size_t)MIN(call->request.max_bytes, CODEC_FETCH_PAYLOAD_MAX);
+	struct cache_span span = cache_read(partition, call->request.fetch_offset, NULL, max_bytes);
+
+	if (span.bytes >= MIN(max_bytes, find_share()) && (span.bytes == max_bytes || span.next < partition->end))
+		return put_answer(session, partition, span.bytes);
+	if (call->due_ns == 0) {
+		if (span.bytes < (size_t)MAX(call->request.min_bytes, 1) && now_ns < call->held_until_ns && !session->hurried) {
+			call->retry_ns = call->held_until_ns;
+			return load_records(session, partition, span);
+		}
+		/* Another process may have written. Followers learn that from the stream, all others must ask. */
+		if (!writer_has_written(partition) && (call->request.max_wait_ms == 0 || !streams_is_following(partition)) &&
+		    !offsets_refresh(partition, session->arrived_ns) && !offsets_are_overdue(partition))
+			return loop_wait(&session->waiter, &offsets_waiters);
+		call->due_ns = now_ns;
+		call->due_end = partition->end;
+	}
+	if (now_ns < call->due_ns + MS(LOAD_MS))
+		call->retry_ns = call->due_ns + MS(LOAD_MS);
+	if (span.next >= call->due_end || (span.bytes > 0 && call->retry_ns == 0))
+		return put_answer(session, partition, span.bytes);
+	return load_records(session, partition, span);
+}
+
+bool
+requests_fetch(struct session *session, struct served_partition *partition)
+{
+	struct call *call = &session->call;
+	int64_t offset = call->request.fetch_offset, now_ns = clock_now_ns();
+
+	if (call->held_until_ns == 0) {
+		call->held_until_ns = now_ns + MS(MIN(call->request.max_wait_ms, setup.max_fetch_wait_ms));
+		offsets_refresh(partition, now_ns - now_ns % MS(STALE_MS));
+	}
+	if ((partition->start < 0 || offset > partition->end) && !offsets_refresh(partition, session->arrived_ns))
+		return loop_wait(&session->waiter, &offsets_waiters);
+	if (offset < partition->start || offset > partition->end)
+		return session_refuse(session, CODEC_OFFSET_OUT_OF_RANGE);
+	return read_records(session, partition, now_ns);
+}

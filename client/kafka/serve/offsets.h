@@ -1,0 +1,20 @@
+/* Asks Kafka for the start and end of partitions. Waiting requests share one query, which repeats until it succeeds. */
+#ifndef CLIENT_KAFKA_SERVE_OFFSETS_H
+#define CLIENT_KAFKA_SERVE_OFFSETS_H
+
+#include "client/kafka/serve/served.h"
+
+/* Woken after each query. */
+extern struct waiters offsets_waiters;
+
+void offsets_open(void);
+
+/* True if a query that began at or after `since_ns` has succeeded. Otherwise orders one. */
+bool offsets_refresh(const struct served_partition *partition, int64_t since_ns);
+/* True if the ordered query has had no success for some seconds. */
+bool offsets_are_overdue(const struct served_partition *partition);
+
+/* Finds the first record at or after a time, or -1. Blocks; any thread may call it. */
+rd_kafka_resp_err_t offsets_find_time(const struct served_partition *partition, int64_t time_ms, int64_t *offset);
+
+#endif

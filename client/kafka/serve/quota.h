@@ -1,0 +1,29 @@
+/* Limits the memory of requests and of answers. Small ones need no loan. */
+#ifndef CLIENT_KAFKA_SERVE_QUOTA_H
+#define CLIENT_KAFKA_SERVE_QUOTA_H
+
+#include "client/kafka/serve/loop.h"
+
+enum { QUOTA_SMALL_BYTES = KIB };
+
+struct quota {
+	size_t free_bytes;
+	bool overdrawn;
+	struct waiters waiters;
+};
+
+/* Zeroed: no loan. */
+struct loan {
+	struct quota *quota;
+	size_t bytes;	/* 0 for the overdraft */
+};
+
+extern struct quota quota_requests, quota_answers;
+
+/* Returns false if the waiter must wait. */
+bool quota_borrow(struct quota *quota, struct loan *loan, size_t bytes, struct waiter *waiter);
+void quota_repay(struct loan *loan);
+/* True if other connections wait for this memory. */
+bool quota_is_wanted(const struct loan *loan);
+
+#endif

@@ -1,0 +1,164 @@
+/*
+ * The verb serve: the broker's protocol, with the records in Kafka. This file starts, listens and stops.
+ *
+ *   connections.c -> requests.c -> writer.c                            PRODUCE
+ *                               -> fetch.c -> cache.c <- streams.c     FETCH
+ *                               -> metadata.c, find.c -> offsets.c     METADATA, FIND
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <event2/listener.h>
+
+#include "client/kafka/serve/connections.h"
+#include "client/kafka/serve/offsets.h"
+#include "client/kafka/serve/requests.h"
+#include "client/kafka/serve/streams.h"
+#include "supervisor/clients/endpoint.h"
+#include "supervisor/process.h"
+#include "supervisor/status/notify.h"
+
+enum { KAFKA_DESCRIPTORS = 512, ACCEPT_RETRY_MS = 250, STOP_CHECK_MS = 10 };
+
+static struct endpoints endpoints;
+static struct evconnlistener **listeners;
+static int64_t max_connections, stop_deadline_ns;
+
+static void
+on_accept(struct evconnlistener *listener, evutil_socket_t fd, struct sockaddr *address, int length, void *unused)
+{
+	(void)listener, (void)address, (void)length, (void)unused;
+	if (connections_count() < max_connections) {
+		connections_add(fd);
+		return;
+	}
+	LOG_LIMITED(LOG_WARNING, "refused a client: %" PRId64 " connections are open; raise %s", max_connections,
+	    max_connections < setup.max_connections ? "the limit on open files" : "max_connections");
+	close(fd);
+}
+
+static void
+on_accept_error(struct evconnlistener *listener, void *unused)
+{
+	(void)unused;
+	LOG_LIMITED(LOG_WARNING, "cannot accept clients: %s", strerror(errno));
+	evconnlistener_disable(listener);
+}
+
+static void
+resume_accepting(void)
+{
+	for (int i = 0; i < endpoints.count; i++)
+		evconnlistener_enable(listeners[i]);
+}
+
+static int
+open_listeners(void)
+{
+	for (int i = 0; i < setup.listen_count; i++)
+		if (endpoints_open(&endpoints, &setup.listen[i], ENDPOINT_LISTEN_MODE) != 0)
+			return -1;
+	if (!served.options->read_only)
+		endpoints_warn_exposed(&endpoints, &setup);
+	listeners = loop_check(calloc((size_t)endpoints.count, sizeof(struct evconnlistener *)));
+	for (int i = 0; i < endpoints.count; i++) {
+		listeners[i] = loop_check(evconnlistener_new(loop_base, on_accept, NULL, LEV_OPT_CLOSE_ON_EXEC, 0,
+		    endpoints.list[i].descriptor));
+		evconnlistener_set_error_cb(listeners[i], on_accept_error);
+	}
+	loop_repeat(resume_accepting, ACCEPT_RETRY_MS);
+	return 0;
+}
+
+static void
+check_stopped(void)
+{
+	if ((connections_count() == 0 && writer_is_idle()) || clock_now_ns() >= stop_deadline_ns)
+		event_base_loopbreak(loop_base);
+}
+
+static void
+on_signal(evutil_socket_t number, short what, void *unused)
+{
+	(void)what, (void)unused;
+	if (number == SIGHUP) {
+		setup_reload_rules(served.options, &served.topics);
+		connections_wake();
+	} else if (stop_deadline_ns == 0) {
+		log_info("stopping");
+		for (int i = 0; i < endpoints.count; i++)
+			evconnlistener_free(listeners[i]);
+		endpoints_close(&endpoints);
+		connections_stop();
+		stop_deadline_ns = clock_now_ns() + MS(setup.drain_timeout_ms);
+		loop_repeat(check_stopped, STOP_CHECK_MS);
+	}
+}
+
+static void
+watch_signal(int number)
+{
+	event_add(loop_check(evsignal_new(loop_base, number, on_signal, NULL)), NULL);
+}
+
+static void
+announce_ready(void)
+{
+	struct notify notify;
+	char *addresses;
+	size_t length;
+	FILE *list = loop_check(open_memstream(&addresses, &length));
+
+	for (int i = 0; i < endpoints.count; i++)
+		fprintf(list, "%s%s", i > 0 ? "," : "", endpoints.list[i].text);
+	fclose(list);
+	fprintf(stderr, "ready: listen=%s partitions=%d pid=%d\n", addresses, served.partition_count, (int)getpid());
+	free(addresses);
+	notify_init(&notify);
+	notify_ready(&notify);
+	notify_free(&notify);
+}
+
+static int
+run_server(const struct kafka_options *options)
+{
+	int64_t descriptors = process_raise_descriptor_limit();
+	int status;
+
+	if (setup_read(options) != 0)
+		return KAFKA_EXIT_USAGE;
+	max_connections = MIN(setup.max_connections, descriptors - MIN(KAFKA_DESCRIPTORS, descriptors / 2));
+	loop_open();
+	watch_signal(SIGHUP);
+	if ((status = served_open(options)) != KAFKA_EXIT_DONE)
+		return status;
+	if (!options->read_only)
+		writer_open();
+	offsets_open();
+	streams_open();
+	requests_open_find();
+	watch_signal(SIGTERM);
+	watch_signal(SIGINT);
+	if (open_listeners() != 0)
+		return KAFKA_EXIT_INTERNAL;
+	announce_ready();
+	if (event_base_dispatch(loop_base) < 0)
+		return KAFKA_EXIT_INTERNAL;
+	if (!writer_is_idle())
+		log_warning("Kafka has not confirmed some writes within drain_timeout; their clients got no acknowledgement");
+	return KAFKA_EXIT_DONE;
+}
+
+/* Does not return: threads may still wait for Kafka, and exit handlers would free the TLS state that they use. */
+int
+kafka_verb_serve(const struct kafka_options *options)
+{
+	int status = run_server(options);
+
+	endpoints_close(&endpoints);
+	_Exit(status);
+}

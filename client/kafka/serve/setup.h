@@ -1,0 +1,16 @@
+/* The settings of serve: those of broker.ini, or its defaults. */
+#ifndef CLIENT_KAFKA_SERVE_SETUP_H
+#define CLIENT_KAFKA_SERVE_SETUP_H
+
+#include "client/kafka/options.h"
+#include "supervisor/config/settings.h"
+
+extern struct settings setup;
+
+/* Keeps only the topics that the command line names, if it names any. Logs and returns -1 on failure. */
+int setup_read(const struct kafka_options *options);
+
+/* Reads broker.ini again and applies its access rules to `topics`. Logs the result. */
+void setup_reload_rules(const struct kafka_options *options, struct topics *topics);
+
+#endif

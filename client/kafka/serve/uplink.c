@@ -1,0 +1,39 @@
+#include "client/kafka/serve/uplink.h"
+
+#include <stdlib.h>
+
+void
+uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct kafka_setting *fixed, int bell)
+{
+	const struct rd_kafka_metadata *metadata;
+	uint64_t ring = 1;
+
+	for (; fixed->key != NULL; fixed++)
+		rd_kafka_conf_set(conf, fixed->key, fixed->value, NULL, 0);
+	uplink->handle = kafka_handle_open(type, conf);
+	if (uplink->handle == NULL)
+		_Exit(uplink->topics == NULL ? KAFKA_EXIT_USAGE : KAFKA_EXIT_INTERNAL);	/* the settings worked before */
+	uplink->queue = type == RD_KAFKA_PRODUCER ? rd_kafka_queue_get_main(uplink->handle) : rd_kafka_queue_new(uplink->handle);
+	rd_kafka_queue_io_event_enable(uplink->queue, bell, &ring, sizeof(ring));
+	uplink->topics = loop_check(reallocarray(uplink->topics, (size_t)served.topics.count, sizeof(rd_kafka_topic_t *)));
+	for (int32_t i = 0; i < served.topics.count; i++)
+		uplink->topics[i] = loop_check(rd_kafka_topic_new(uplink->handle, served.topics.list[i].name, NULL));
+	/* Otherwise the first request waits up to a second for librdkafka to look up the leaders. */
+	if (rd_kafka_metadata(uplink->handle, 0, NULL, &metadata, UPLINK_TIMEOUT_MS) == 0)
+		rd_kafka_metadata_destroy(metadata);
+}
+
+void
+uplink_close(struct uplink *uplink)
+{
+	for (int32_t i = 0; i < served.topics.count; i++)
+		rd_kafka_topic_destroy(uplink->topics[i]);
+	rd_kafka_queue_destroy(uplink->queue);
+	rd_kafka_destroy(uplink->handle);
+}
+
+rd_kafka_topic_t *
+uplink_topic(const struct uplink *uplink, const struct served_partition *partition)
+{
+	return uplink->topics[partition->topic - served.topics.list];
+}

@@ -1,0 +1,21 @@
+/* A librdkafka handle that knows the served topics. Opening and closing block. */
+#ifndef CLIENT_KAFKA_SERVE_UPLINK_H
+#define CLIENT_KAFKA_SERVE_UPLINK_H
+
+#include "client/kafka/serve/served.h"
+#include "client/kafka/settings.h"
+
+enum { UPLINK_TIMEOUT_MS = 2000 };
+
+struct uplink {
+	rd_kafka_t *handle;
+	rd_kafka_queue_t *queue;	/* delivery reports, or fetched records */
+	rd_kafka_topic_t **topics;
+};
+
+/* `fixed` silently replaces the user's settings, which the other verbs may need. Events ring `bell`, unless it is -1. */
+void uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct kafka_setting *fixed, int bell);
+void uplink_close(struct uplink *uplink);
+rd_kafka_topic_t *uplink_topic(const struct uplink *uplink, const struct served_partition *partition);
+
+#endif

@@ -1,0 +1,262 @@
+#include "client/kafka/serve/writer.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+
+#include "client/kafka/serve/uplink.h"
+
+/* A partition gets only a part of each limit, so that one without a leader does not block the others. */
+enum {
+	MAX_RECORDS = 120000, PARTITION_RECORDS = 50000,	/* librdkafka needs about 200 bytes for each */
+	MAX_WRITES = 8192, PARTITION_WRITES = 2048,
+	PARTITION_BYTES = 12 * MIB,
+	SLICE_RECORDS = 1024,
+	RECORD_OVERHEAD_BYTES = 36,
+	PURGE_MS = 1000,	/* how long requests in flight may take to finish after a failure */
+};
+
+static struct lane {
+	int64_t next_offset;	/* 0 until this producer has delivered a record */
+	size_t bytes;
+	int32_t records, writes;
+	bool enqueuing;		/* librdkafka has only a part of the last write */
+} *lanes;
+
+static struct uplink uplink;
+static struct loop_job replacement;
+static TAILQ_HEAD(, write) writes = TAILQ_HEAD_INITIALIZER(writes);
+static struct waiters waiters = TAILQ_HEAD_INITIALIZER(waiters);
+static int32_t record_count, write_count;
+static int64_t batch_bytes, failed_ns;
+static bool offsets_missing;
+static int bell;
+
+static void
+finish_write(struct write *write, enum write_outcome outcome)
+{
+	lanes[write->partition->index].bytes -= write->request.records_bytes;
+	lanes[write->partition->index].writes--;
+	write_count--;
+	TAILQ_REMOVE(&writes, write, entry);
+	free(write->frame);
+	quota_repay(&write->loan);
+	write->outcome = outcome;
+	if (write->owner != NULL)
+		loop_wake(write->owner);
+	else
+		free(write);
+}
+
+static void
+fail_producer(const struct served_partition *partition, rd_kafka_resp_err_t error)
+{
+	if (error != RD_KAFKA_RESP_ERR__PURGE_QUEUE && error != RD_KAFKA_RESP_ERR__PURGE_INFLIGHT)
+		LOG_LIMITED(LOG_ERROR, "cannot write %s/%d to Kafka: %s", partition->topic->name, partition->number,
+		    error != 0 ? rd_kafka_err2str(error) : "the acknowledgement has no offset");
+	if (failed_ns == 0) {
+		failed_ns = clock_now_ns();
+		eventfd_write(bell, 1);
+	}
+}
+
+static void
+check_offset(struct write *write, struct lane *lane, int64_t offset)
+{
+	struct served_partition *partition = write->partition;
+
+	if (offset < MAX(write->known_end, lane->next_offset)) {
+		served_report_loss(partition, offset);
+	} else if (lane->next_offset != 0 && offset != lane->next_offset) {
+		LOG_LIMITED(LOG_ERROR, "%s/%d has another writer: expected offset %" PRId64 ", got %" PRId64
+		    "; only one serve may write a topic", partition->topic->name, partition->number, lane->next_offset, offset);
+		write->misplaced = true;
+	}
+	lane->next_offset = offset + 1;
+}
+
+static void
+take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
+{
+	struct write *write = message->_private;
+	struct lane *lane = &lanes[write->partition->index];
+
+	(void)handle, (void)unused;
+	lane->records--;
+	record_count--;
+	/* librdkafka counts up from a missing base offset, so the following offsets look valid but are wrong. */
+	offsets_missing |= message->err == 0 && message->offset < 0;
+	if (message->err != 0 || offsets_missing) {
+		write->uncertain |= message->err == 0 || message->err == RD_KAFKA_RESP_ERR__PURGE_INFLIGHT ||
+		    rd_kafka_message_status(message) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
+		fail_producer(write->partition, message->err);
+		return;
+	}
+	check_offset(write, lane, message->offset);
+	if (++write->delivered < write->request.record_count)
+		return;
+	write->base_offset = lane->next_offset - write->delivered;
+	served_raise_end(write->partition, lane->next_offset);
+	finish_write(write, write->misplaced || write->partition->lost ? WRITE_MISPLACED : WRITE_STORED);
+}
+
+/* Kafka cannot detect a gap before a producer's first batch. So that batch travels alone. */
+static bool
+has_room(const struct lane *lane)
+{
+	return failed_ns == 0 && record_count < MAX_RECORDS && lane->records < (lane->next_offset == 0 ? 1 : PARTITION_RECORDS);
+}
+
+/* Enqueues at most one batch. librdkafka reads the payloads from the frame. */
+static void
+enqueue_slice(struct write *write, struct lane *lane)
+{
+	static rd_kafka_message_t slice[SLICE_RECORDS];
+	struct codec_request *request = &write->request;
+	int count = 0, accepted;
+
+	for (int64_t bytes = 0; count < MIN(SLICE_RECORDS, request->record_count - write->enqueued); count++) {
+		size_t size = bytes_get_u32(request->records);
+
+		bytes += (int64_t)size + RECORD_OVERHEAD_BYTES;
+		if (count > 0 && bytes > batch_bytes / 2)
+			break;
+		slice[count].payload = write->frame + (request->records - write->frame) + CODEC_LENGTH_BYTES;
+		slice[count].len = size;
+		slice[count]._private = write;
+		request->records += CODEC_LENGTH_BYTES + size;
+	}
+	accepted = rd_kafka_produce_batch(uplink_topic(&uplink, write->partition), write->partition->number, 0, slice, count);
+	write->enqueued += accepted;
+	lane->records += accepted;
+	record_count += accepted;
+	lane->enqueuing = write->enqueued < request->record_count;
+	if (accepted < count)
+		fail_producer(write->partition, slice[count - 1].err);
+}
+
+static void
+enqueue_write(struct write *write)
+{
+	struct lane *lane = &lanes[write->partition->index];
+
+	while (write->enqueued < write->request.record_count && has_room(lane))
+		enqueue_slice(write, lane);
+}
+
+/* librdkafka has one batch size for all topics. */
+static void
+choose_batch_size(void)
+{
+	batch_bytes = 1000000;
+	for (int32_t i = 0; i < served.topics.count; i++)
+		batch_bytes = MIN(batch_bytes, served_max_batch_bytes(&served.topics.list[i]));
+}
+
+static void
+open_producer(void)
+{
+	static const struct kafka_setting defaults[] = { { "linger.ms", "1" }, { NULL, NULL } };
+	rd_kafka_conf_t *conf = kafka_settings_build(RD_KAFKA_PRODUCER, defaults, NULL);
+	char size[24];
+	const struct kafka_setting fixed[] = {
+		{ "message.timeout.ms", "0" }, { "message.max.bytes", "16777216" }, { "batch.size", size },
+		{ "queue.buffering.max.messages", "1000000" }, { "queue.buffering.max.kbytes", "2097151" }, { NULL, NULL },
+	};
+
+	snprintf(size, sizeof(size), "%" PRId64, batch_bytes);
+	rd_kafka_conf_set_dr_msg_cb(conf, take_report);
+	if (uplink.handle != NULL)
+		uplink_close(&uplink);
+	uplink_open(&uplink, RD_KAFKA_PRODUCER, conf, fixed, bell);
+}
+
+static void
+resume_writing(void)
+{
+	memset(lanes, 0, (size_t)served.partition_count * sizeof(*lanes));
+	failed_ns = 0;
+	offsets_missing = false;
+	eventfd_write(bell, 1);
+}
+
+/* Replaces a failed producer as soon as it has returned all records. */
+static void
+recover_producer(void)
+{
+	if (failed_ns == 0 || replacement.running)
+		return;
+	if (record_count > 0) {
+		rd_kafka_purge(uplink.handle, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_NON_BLOCKING |
+		    (clock_now_ns() - failed_ns > MS(PURGE_MS) ? RD_KAFKA_PURGE_F_INFLIGHT : 0));
+		return;
+	}
+	for (struct write *write = TAILQ_FIRST(&writes), *next; write != NULL; write = next) {
+		next = TAILQ_NEXT(write, entry);
+		finish_write(write, write->delivered > 0 || write->uncertain ? WRITE_UNKNOWN : WRITE_FAILED);
+	}
+	choose_batch_size();
+	loop_start_job(&replacement);
+}
+
+static void
+take_reports(void *unused)
+{
+	struct write *write;
+
+	(void)unused;
+	if (replacement.running)
+		return;
+	rd_kafka_poll(uplink.handle, 0);
+	TAILQ_FOREACH(write, &writes, entry)
+		enqueue_write(write);
+	recover_producer();
+	loop_wake_all(&waiters);
+}
+
+bool
+writer_admit(const struct served_partition *partition, struct waiter *waiter)
+{
+	const struct lane *lane = &lanes[partition->index];
+
+	if (has_room(lane) && !lane->enqueuing && lane->bytes < PARTITION_BYTES && lane->writes < PARTITION_WRITES &&
+	    write_count < MAX_WRITES)
+		return true;
+	return loop_wait(waiter, &waiters);
+}
+
+void
+writer_submit(struct write *write)
+{
+	lanes[write->partition->index].bytes += write->request.records_bytes;
+	lanes[write->partition->index].writes++;
+	write_count++;
+	write->known_end = write->partition->end;
+	TAILQ_INSERT_TAIL(&writes, write, entry);
+	enqueue_write(write);
+}
+
+bool
+writer_has_written(const struct served_partition *partition)
+{
+	return lanes != NULL && lanes[partition->index].next_offset != 0;
+}
+
+bool
+writer_is_idle(void)
+{
+	return write_count == 0;
+}
+
+void
+writer_open(void)
+{
+	lanes = loop_check(calloc((size_t)served.partition_count, sizeof(*lanes)));
+	bell = loop_add_bell(take_reports, NULL);
+	loop_init_job(&replacement, open_producer, resume_writing);
+	loop_repeat(recover_producer, PURGE_MS / 2);
+	choose_batch_size();
+	open_producer();
+	resume_writing();
+}

@@ -1,0 +1,46 @@
+/*
+ * Writes requests to Kafka in order and checks the delivered offsets. Records never time out in librdkafka, because later ones
+ * could then overtake them. Any failure ends all writes in flight, and a new producer replaces the old one.
+ */
+#ifndef CLIENT_KAFKA_SERVE_WRITER_H
+#define CLIENT_KAFKA_SERVE_WRITER_H
+
+#include "client/kafka/serve/quota.h"
+#include "client/kafka/serve/served.h"
+
+enum write_outcome {
+	WRITE_PENDING,
+	WRITE_STORED,
+	WRITE_MISPLACED,	/* stored, but not at the expected offsets */
+	WRITE_FAILED,		/* nothing is stored */
+	WRITE_UNKNOWN,		/* a prefix may be stored */
+};
+
+/* One PRODUCE. */
+struct write {
+	struct served_partition *partition;
+	struct codec_request request;
+	uint8_t *frame;		/* the writer frees it and repays the loan */
+	struct loan loan;
+	struct waiter *owner;	/* woken at the end; if it is NULL, the writer frees the write */
+	STAILQ_ENTRY(write) in_owner;
+	int64_t started_ns;
+	enum write_outcome outcome;
+	int64_t base_offset;
+
+	/* Private to the writer. */
+	TAILQ_ENTRY(write) entry;
+	int64_t known_end;
+	int32_t enqueued, delivered;
+	bool misplaced, uncertain;
+};
+
+void writer_open(void);
+/* Returns false if the waiter must wait. Otherwise the caller may submit one write. */
+bool writer_admit(const struct served_partition *partition, struct waiter *waiter);
+void writer_submit(struct write *write);
+/* True if this process is the partition's writer, and so knows its end. */
+bool writer_has_written(const struct served_partition *partition);
+bool writer_is_idle(void);
+
+#endif
