@@ -84,7 +84,7 @@ read_records(struct session *session, struct served_partition *partition, int64_
 			return load_records(session, partition, span);
 		}
 		/* Another process may have written. Followers learn that from the stream, all others must ask. */
-		if (!writer_has_written(partition) && (call->request.max_wait_ms == 0 || !streams_is_following(partition)) &&
+		if (!delivery_has_written(partition) && (call->request.max_wait_ms == 0 || !streams_is_following(partition)) &&
 		    !offsets_refresh(partition, session->arrived_ns) && !offsets_are_overdue(partition))
 			return loop_wait(&session->waiter, &offsets_waiters);
 		call->due_ns = now_ns;

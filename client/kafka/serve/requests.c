@@ -40,7 +40,7 @@ execute_produce(struct session *session, struct served_partition *partition)
 
 	if (error != CODEC_NONE)
 		return session_refuse(session, error);
-	if (session->write_count == SESSION_WRITES || !writer_admit(partition, &session->waiter))
+	if (session->write_count == SESSION_WRITES || !delivery_admit(partition, &session->waiter))
 		return false;
 	write = loop_check(malloc(sizeof(*write)));
 	*write = (struct write){ partition, call->request, call->frame, call->loan, &session->waiter, .started_ns = clock_now_ns() };
@@ -48,7 +48,7 @@ execute_produce(struct session *session, struct served_partition *partition)
 	call->loan = (struct loan){ 0 };
 	STAILQ_INSERT_TAIL(&session->writes, write, in_owner);
 	session->write_count++;
-	writer_submit(write);
+	delivery_submit(write);
 	return true;
 }
 

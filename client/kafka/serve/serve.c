@@ -1,7 +1,7 @@
 /*
  * The verb serve: the broker's protocol, with the records in Kafka. This file starts, listens and stops.
  *
- *   connections.c -> requests.c -> writer.c                            PRODUCE
+ *   connections.c -> requests.c -> delivery.c                          PRODUCE
  *                               -> fetch.c -> cache.c <- streams.c     FETCH
  *                               -> metadata.c, find.c -> offsets.c     METADATA, FIND
  */
@@ -77,7 +77,7 @@ open_listeners(void)
 static void
 check_stopped(void)
 {
-	if ((connections_count() == 0 && writer_is_idle()) || clock_now_ns() >= stop_deadline_ns)
+	if ((connections_count() == 0 && delivery_is_idle()) || clock_now_ns() >= stop_deadline_ns)
 		event_base_loopbreak(loop_base);
 }
 
@@ -137,7 +137,7 @@ run_server(const struct kafka_options *options)
 	if ((status = served_open(options)) != KAFKA_EXIT_DONE)
 		return status;
 	if (!options->read_only)
-		writer_open();
+		delivery_open();
 	offsets_open();
 	streams_open();
 	requests_open_find();
@@ -148,7 +148,7 @@ run_server(const struct kafka_options *options)
 	announce_ready();
 	if (event_base_dispatch(loop_base) < 0)
 		return KAFKA_EXIT_INTERNAL;
-	if (!writer_is_idle())
+	if (!delivery_is_idle())
 		log_warning("Kafka has not confirmed some writes within drain_timeout; their clients got no acknowledgement");
 	return KAFKA_EXIT_DONE;
 }

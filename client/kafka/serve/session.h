@@ -2,7 +2,7 @@
 #ifndef CLIENT_KAFKA_SERVE_SESSION_H
 #define CLIENT_KAFKA_SERVE_SESSION_H
 
-#include "client/kafka/serve/writer.h"
+#include "client/kafka/serve/delivery.h"
 
 /* The request at the head of a connection. It is executed again after each wake-up, until it is done. */
 struct call {

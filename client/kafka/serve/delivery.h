@@ -2,8 +2,8 @@
  * Writes requests to Kafka in order and checks the delivered offsets. Records never time out in librdkafka, because later ones
  * could then overtake them. Any failure ends all writes in flight, and a new producer replaces the old one.
  */
-#ifndef CLIENT_KAFKA_SERVE_WRITER_H
-#define CLIENT_KAFKA_SERVE_WRITER_H
+#ifndef CLIENT_KAFKA_SERVE_DELIVERY_H
+#define CLIENT_KAFKA_SERVE_DELIVERY_H
 
 #include "client/kafka/serve/quota.h"
 #include "client/kafka/serve/served.h"
@@ -20,27 +20,27 @@ enum write_outcome {
 struct write {
 	struct served_partition *partition;
 	struct codec_request request;
-	uint8_t *frame;		/* the writer frees it and repays the loan */
+	uint8_t *frame;		/* this module frees it and repays the loan */
 	struct loan loan;
-	struct waiter *owner;	/* woken at the end; if it is NULL, the writer frees the write */
+	struct waiter *owner;	/* woken at the end; if it is NULL, this module frees the write */
 	STAILQ_ENTRY(write) in_owner;
 	int64_t started_ns;
 	enum write_outcome outcome;
 	int64_t base_offset;
 
-	/* Private to the writer. */
+	/* Private to delivery.c. */
 	TAILQ_ENTRY(write) entry;
 	int64_t known_end;
 	int32_t enqueued, delivered;
 	bool misplaced, uncertain;
 };
 
-void writer_open(void);
+void delivery_open(void);
 /* Returns false if the waiter must wait. Otherwise the caller may submit one write. */
-bool writer_admit(const struct served_partition *partition, struct waiter *waiter);
-void writer_submit(struct write *write);
+bool delivery_admit(const struct served_partition *partition, struct waiter *waiter);
+void delivery_submit(struct write *write);
 /* True if this process is the partition's writer, and so knows its end. */
-bool writer_has_written(const struct served_partition *partition);
-bool writer_is_idle(void);
+bool delivery_has_written(const struct served_partition *partition);
+bool delivery_is_idle(void);
 
 #endif

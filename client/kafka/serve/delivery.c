@@ -1,4 +1,4 @@
-#include "client/kafka/serve/writer.h"
+#include "client/kafka/serve/delivery.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -216,7 +216,7 @@ take_reports(void *unused)
 }
 
 bool
-writer_admit(const struct served_partition *partition, struct waiter *waiter)
+delivery_admit(const struct served_partition *partition, struct waiter *waiter)
 {
 	const struct lane *lane = &lanes[partition->index];
 
@@ -227,7 +227,7 @@ writer_admit(const struct served_partition *partition, struct waiter *waiter)
 }
 
 void
-writer_submit(struct write *write)
+delivery_submit(struct write *write)
 {
 	lanes[write->partition->index].bytes += write->request.records_bytes;
 	lanes[write->partition->index].writes++;
@@ -238,19 +238,19 @@ writer_submit(struct write *write)
 }
 
 bool
-writer_has_written(const struct served_partition *partition)
+delivery_has_written(const struct served_partition *partition)
 {
 	return lanes != NULL && lanes[partition->index].next_offset != 0;
 }
 
 bool
-writer_is_idle(void)
+delivery_is_idle(void)
 {
 	return write_count == 0;
 }
 
 void
-writer_open(void)
+delivery_open(void)
 {
 	lanes = loop_check(calloc((size_t)served.partition_count, sizeof(*lanes)));
 	bell = loop_add_bell(take_reports, NULL);
