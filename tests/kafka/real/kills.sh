@@ -19,10 +19,22 @@ await_movement() {
 	done
 }
 
-# A burst on top of the steady load keeps requests in flight at the moment of the kill.
-send_burst() {
-	seq -f "burst-$1-%0200.0f" 20000 | logbroker produce -a forced "$topic"
-	sleep "0.00$((RANDOM % 10))"
+kafka_bytes() {
+	stat -c %s kafka/0/data/"$topic"-*/*.log | awk '{ sum += $1 } END { printf "%.0f\n", sum }'
+}
+
+kafka_exceeds() {
+	[ "$(kafka_bytes)" -gt "$1" ]
+}
+
+# Adds 8 MB to the steady load, and returns when Kafka has the first of them. So the kill meets requests in flight.
+start_burst() {
+	local before
+	seq 80000 | sed "s/^/$(printf 'burst %088d ' "$1")/" >burst
+	before=$(kafka_bytes)
+	logbroker produce --retry --timeout 2min "$topic" burst 2>>burst.err &
+	burst=$!
+	poll_seconds=0 await_while "$mirror" kafka_exceeds $((before + 300000 + RANDOM * 30))
 }
 
 kill_and_restart() {
@@ -44,8 +56,9 @@ kills_leave_the_same_offsets_and_bytes() {
 	producer=$!
 	for ((round = 0; round < kills; round++)); do
 		await_movement
-		send_burst $round
+		start_burst $round
 		kill_and_restart "${victims[round % ${#victims[@]}]}"
+		wait "$burst"
 	done
 	await_movement
 	touch stop

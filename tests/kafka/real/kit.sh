@@ -7,7 +7,7 @@ set -u
 # shellcheck source=tests/kit/kafka.sh
 . "$(dirname "$0")/../../kit/kafka.sh"
 trap 'kafka_stop; rm -rf "$scratch"' EXIT
-kafka_fetch || exit
+hash logbroker-kafka kcat jq java && kafka_fetch || exit
 
 # start_cluster NODES [KEY=VALUE...]: a cluster for one check. Short sessions let it notice a killed node soon.
 start_cluster() {
@@ -36,12 +36,12 @@ set_in_kafka() {
 
 # Kafka keeps its default of creating topics on first use, so the observer must not ask for that.
 run_kcat() {
-	timeout 120 kcat -q -b "$kafka_servers" -X allow.auto.create.topics=false -X fetch.wait.max.ms=10 "$@"
+	timeout 120 kcat -q -b "$kafka_servers" -X allow.auto.create.topics=false "$@"
 }
 
 # A full queue would pause kcat's fetching for up to a second.
 read_kafka() {
-	run_kcat -C -e -t "$topic" -X queued.min.messages=10000000 -X queued.max.messages.kbytes=2000000 "$@"
+	run_kcat -C -e -t "$topic" -X fetch.wait.max.ms=10 -X queued.min.messages=10000000 -X queued.max.messages.kbytes=2000000 "$@"
 }
 
 # run_verb VERB [OPTION...]

@@ -28,7 +28,7 @@ a_missing_topic_is_created_and_gets_binary_records() {
 	local size
 	new_topic 3
 	start_broker
-	for size in 1 127 128 65536 900000; do
+	for size in 1 127 128 65536 8000000; do
 		head -c $size /dev/urandom | logbroker produce --framing none -p 2 "$topic"
 	done
 	mirror_all
@@ -52,6 +52,7 @@ an_unfit_topic_is_refused() {
 
 an_oversize_record_stops_the_mirror_until_the_limit_is_raised() {
 	new_topic 1
+	kafka_topic "$topic" 1
 	start_broker
 	{ seq 1000; printf '%02000000d\n' 0; seq 100000; } | logbroker produce -a forced "$topic"
 	fails run_verb mirror

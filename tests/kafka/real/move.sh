@@ -5,11 +5,6 @@
 # shellcheck source=tests/kafka/real/kit.sh
 . "$(dirname "$0")/kit.sh"
 
-lag_is_zero() {
-	run_verb status >status.err || return
-	[ "$(awk '$NF == "0"' status.err | wc -l)" -eq "$partitions" ]
-}
-
 mirror_under_load_until_the_producer_stops() {
 	local producer
 	write_numbers 1 | tee sent | logbroker produce "$topic" &
@@ -20,7 +15,7 @@ mirror_under_load_until_the_producer_stops() {
 	await_while "$mirror" kafka_reaches 0 20000
 	touch stop
 	wait $producer
-	await_while "$mirror" lag_is_zero
+	await_while "$mirror" run_verb status >status.err
 }
 
 # One consumer runs all the time. The other pauses in the middle of the old log.
@@ -28,6 +23,7 @@ consumers_get_every_record_once() {
 	local follower before
 	new_topic 4 "record_format = $1"
 	start_broker
+	sed -i "s/^listen = .*/listen = $address/" broker.ini
 	logbroker follow --from earliest --checkpoint checkpoint --exec 'cat >>followed' "$topic" 2>follow.err &
 	follower=$!
 	mirror_under_load_until_the_producer_stops

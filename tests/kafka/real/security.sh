@@ -45,6 +45,7 @@ all_verbs_work_and_log_no_password() {
 	stop_process "$mirror"
 	stop_broker
 	start_serve serve "${options[@]}" -f broker.ini
+	LOGBROKER_ADDR=$serve_address
 	seq 1001 2000 | logbroker produce "$topic"
 	logbroker consume "$topic" | cmp - <(seq 2000)
 	stop_process "$serve"

@@ -15,6 +15,8 @@
 records=${BENCH_RECORDS:-2000000}
 sides=${BENCH_SIDES:-kcat_write mirror_write serve_write kcat_read serve_read}
 poll_seconds=0.5
+# kcat writes about twice as fast with full batches (linger.ms) and a heap that does not shrink.
+kcat_heap=glibc.malloc.trim_threshold=2000000000:glibc.malloc.top_pad=67108864
 
 # Prints the records per second of the last run. Fails unless each run so far has added all its records.
 print_append_rate() {
@@ -36,7 +38,7 @@ print_read_rate() {
 
 kcat_write() {
 	local topic=$topic-kcat
-	run_kcat -P -t "$topic" -p 0 -X enable.idempotence=true -X acks=all -l input
+	GLIBC_TUNABLES=$kcat_heap run_kcat -P -t "$topic" -p 0 -X enable.idempotence=true -X acks=all -X linger.ms=50 -l input
 	print_append_rate
 }
 
@@ -60,7 +62,7 @@ serve_write() {
 
 kcat_read() {
 	local topic=$topic-kcat
-	print_read_rate read_kafka -p 0 -o $(((run - 1) * records)) -c "$records"
+	GLIBC_TUNABLES=$kcat_heap print_read_rate read_kafka -p 0 -o $(((run - 1) * records)) -c "$records"
 }
 
 serve_read() {
