@@ -8,11 +8,12 @@ starts_at() {
 	[ "$(logbroker topics t | awk 'NR == 2 { print $3 }')" -eq "$1" ]
 }
 
-# Each record fills a segment, and retention keeps only the last.
+# start_short_log [LAST_ACK]: each record fills a segment, and retention keeps only the last.
 start_short_log() {
-	start_both 1 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms
+	start_both 1 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms flush_interval=off
 	mock_topic t 1
-	printf '%04000d\n' 0 1 2 3 | append
+	printf '%04000d\n' 0 1 2 | append
+	printf '%04000d\n' 3 | logbroker produce t -a "${1:-forced}"
 	await starts_at 3
 }
 
@@ -31,14 +32,19 @@ fillers_are_deleted_and_records_are_kept() {
 	done
 }
 
-# FILLERS: how many a killed mirror has left.
-an_interrupted_fill_continues() {
-	start_short_log
-	command -v kcat >/dev/null || { skip 'no kcat' "${FUNCNAME[0]}"; return; }
-	seq "$1" | kcat -q -F kafka.conf -P -t t -p 0 -k logbroker-filler
+# The last record stays unflushed, so that the first run leaves only fillers.
+a_fill_continues_after_a_kill_and_follows_retention() {
+	start_short_log written
+	start_mirror t
+	await grep -q 'fillers deleted' mirror.err
+	kill -KILL "$mirror"
+	mirror_ends 137 '0 of 3 done, about' 2>/dev/null
+	echo "$1" >mock.topics/t
+	printf '%04000d\n' 4 5 | append
+	await starts_at 5
 	start_mirror t
 	await_copy
-	grep -qx start.0=3 mock.topics/t
+	grep -qx start.0=5 mock.topics/t
 }
 
 a_gap_stops_the_mirror_and_nothing_is_deleted() {
@@ -69,8 +75,8 @@ records_that_kafka_removed_fail_only_verify() {
 }
 
 check_together fillers_are_deleted_and_records_are_kept
-check_together an_interrupted_fill_continues 1
-check_together an_interrupted_fill_continues 3
+check_together a_fill_continues_after_a_kill_and_follows_retention start.0=0	# killed before DeleteRecords
+check_together a_fill_continues_after_a_kill_and_follows_retention start.0=3	# and after it
 check_together a_gap_stops_the_mirror_and_nothing_is_deleted
 check_together a_last_record_that_the_broker_removed_is_no_gap
 check_together records_that_kafka_removed_fail_only_verify

@@ -10,7 +10,7 @@
 
 enum {
 	ROUND_RECORDS = 2000000,
-	USUAL_RECORDS_PER_S = 1000000,
+	USUAL_RECORDS_PER_S = 700000,
 	REPORT_S = 5,
 	FILLER_TIMESTAMP_MS = 1,	/* a time after that of the first records would mislead Kafka's time index */
 };

@@ -9,7 +9,7 @@
 #include "client/kafka/settings.h"
 #include "common/log.h"
 
-enum { CONFIRM_MS = 5000 };
+enum { CONFIRM_MS = 5000, WAKE_MS = 20 };
 
 int
 target_open(struct mirror *mirror)
@@ -91,6 +91,22 @@ stop_reading(rd_kafka_topic_t *topic, const struct pair *pair)
 	rd_kafka_topic_destroy(topic);
 }
 
+/* After its queue was full, librdkafka fetches nothing for up to a second. Any request to the leader ends that pause. */
+static rd_kafka_message_t *
+await_message(const struct mirror *mirror, const struct pair *pair, rd_kafka_topic_t *topic)
+{
+	rd_kafka_message_t *message = rd_kafka_consume(topic, pair->partition, WAKE_MS);
+	rd_kafka_topic_partition_list_t *query;
+
+	if (message != NULL)
+		return message;
+	query = rd_kafka_topic_partition_list_new(1);
+	rd_kafka_topic_partition_list_add(query, pair->topic, pair->partition)->offset = RD_KAFKA_OFFSET_END;
+	rd_kafka_offsets_for_times(mirror->consumer, query, WAKE_MS);
+	rd_kafka_topic_partition_list_destroy(query);
+	return rd_kafka_consume(topic, pair->partition, mirror->options->timeout_ms);
+}
+
 static int
 fail_read(struct mirror *mirror, const struct pair *pair, int64_t offset, rd_kafka_resp_err_t error)
 {
@@ -109,7 +125,7 @@ target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t en
 	if (offset >= end)
 		return 0;
 	for (topic = start_reading(mirror, pair, offset); offset < end && code == 0; offset++) {
-		rd_kafka_message_t *message = rd_kafka_consume(topic, pair->partition, mirror->options->timeout_ms);
+		rd_kafka_message_t *message = await_message(mirror, pair, topic);
 
 		if (message == NULL || message->err != 0)
 			code = fail_read(mirror, pair, offset, message == NULL ? RD_KAFKA_RESP_ERR__TIMED_OUT : message->err);
