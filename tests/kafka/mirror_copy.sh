@@ -22,26 +22,26 @@ a_killed_mirror_continues_at_kafkas_end() {
 
 an_unflushed_tail_is_reported_and_not_copied() {
 	start_both 1 flush_interval=off
-	seq 3 | append
+	seq 3 | append 0
 	echo 4 | logbroker produce t -a written >produce.err 2>&1
 	start_mirror --timeout 2s t
 	await grep -q 'set flush_interval' mirror.err
 	await gives 7 ' 4  *3  *3  *1$' status
 	gives 7 'flushed up to 3' verify
-	echo 5 | append
+	echo 5 | append 0
 	await_copy
 }
 
 an_absent_broker_is_reported_once() {
 	start_both 1
-	seq 3 | append
+	seq 3 | append 0
 	start_mirror t
 	await_copy
 	kill_broker
 	await grep -q waiting: mirror.err
 	gives 4 connect status
 	start_broker
-	seq 3 | append
+	seq 3 | append 0
 	await_copy
 	[ "$(grep -c waiting: mirror.err)" -eq 1 ]
 }
@@ -51,7 +51,7 @@ a_stop_waits_for_kafka_and_reports_undelivered_records() {
 	start_mirror --timeout 1s t
 	await grep -q mirroring mirror.err
 	mock down 1
-	seq 3 | append
+	seq 3 | append 0
 	await grep -q 'does not acknowledge' mirror.err
 	kill -TERM "$mirror"
 	mirror_ends 7 'has not acknowledged'
@@ -59,10 +59,38 @@ a_stop_waits_for_kafka_and_reports_undelivered_records() {
 
 a_rejected_first_batch_is_not_overtaken() {
 	start_both 1
-	seq 50 | append
+	seq 50 | append 0
 	mock fail 0 19	# NOT_ENOUGH_REPLICAS
 	start_mirror -X batch.num.messages=2 t
 	await_copy
+}
+
+a_closed_partition_delays_no_other_and_has_no_lag_0() {
+	start_both 2
+	seq 3 | append 0
+	seq 3 | append 1
+	stop_broker
+	rm data/t-0/*.log
+	start_broker
+	start_mirror t
+	await grep -q 't/0: .* closed' mirror.err
+	await gives 3 't/1: 3 records' verify
+	gives 3 ' -$' status
+}
+
+timestamps_are_those_of_the_append_and_never_earlier() {
+	local before after stamp
+	command -v kcat >/dev/null || { skip 'no kcat' "${FUNCNAME[0]}"; return; }
+	start_both 1
+	before=$(date +%s%3N)
+	echo 1 | append 0
+	after=$(date +%s%3N)
+	sleep 1.5	# with the mirror's start, this exceeds the tolerance
+	start_mirror t
+	await_copy
+	stamp=$(kcat -q -F kafka.conf -C -t t -c 1 -f %T 2>kcat.err)
+	[ "$stamp" -ge "$before" ]
+	[ "$stamp" -le $((after + 2200)) ]
 }
 
 check_together a_killed_mirror_continues_at_kafkas_end crc32c
@@ -71,4 +99,6 @@ check_together an_unflushed_tail_is_reported_and_not_copied
 check_together an_absent_broker_is_reported_once
 check_together a_stop_waits_for_kafka_and_reports_undelivered_records
 check_together a_rejected_first_batch_is_not_overtaken
+check_together a_closed_partition_delays_no_other_and_has_no_lag_0
+check_together timestamps_are_those_of_the_append_and_never_earlier
 finish_together

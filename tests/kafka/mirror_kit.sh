@@ -11,9 +11,9 @@ start_both() {
 	start_broker
 }
 
-# append [PARTITION]: each line of standard input becomes a flushed record.
+# append PARTITION: each line of standard input becomes a flushed record.
 append() {
-	logbroker produce t -p "${1:-0}" -a forced >/dev/null 2>produce.err
+	logbroker produce t -p "$1" -a forced >/dev/null 2>produce.err
 }
 
 # put_in_kafka VALUE...
@@ -58,7 +58,7 @@ await_copy() {
 
 run_and_stop() {
 	"$@"
-	kill_broker
+	[ -z "${broker:-}" ] || kill_broker
 }
 
 # Like check, but in the background, because each start of a mirror waits for a second. End with finish_together.

@@ -12,7 +12,7 @@ starts_at() {
 start_short_log() {
 	start_both 1 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms flush_interval=off
 	mock_topic t 1
-	printf '%04000d\n' 0 1 2 | append
+	printf '%04000d\n' 0 1 2 | append 0
 	printf '%04000d\n' 3 | logbroker produce t -a "${1:-forced}"
 	await starts_at 3
 }
@@ -40,7 +40,7 @@ a_fill_continues_after_a_kill_and_follows_retention() {
 	kill -KILL "$mirror"
 	mirror_ends 137 '0 of 3 done, about' 2>/dev/null
 	echo "$1" >mock.topics/t
-	printf '%04000d\n' 4 5 | append
+	printf '%04000d\n' 4 5 | append 0
 	await starts_at 5
 	start_mirror t
 	await_copy
@@ -65,7 +65,7 @@ a_last_record_that_the_broker_removed_is_no_gap() {
 
 records_that_kafka_removed_fail_only_verify() {
 	start_both 1
-	seq 3 | append
+	seq 3 | append 0
 	mock_topic t 1 start.0=2
 	put_in_kafka 1 2
 	start_mirror t

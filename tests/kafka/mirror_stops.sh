@@ -13,7 +13,7 @@ an_unsuitable_topic_is_refused() {
 # CODE PATTERN VERB VALUE...: the broker has 1, 2 and 3.
 kafkas_records_are_compared() {
 	start_both 1
-	seq 3 | append
+	seq 3 | append 0
 	mock_topic t 1
 	put_in_kafka "${@:4}"
 	gives "${@:1:3}"
@@ -22,14 +22,14 @@ kafkas_records_are_compared() {
 an_oversize_record_ends_the_copy_just_before_it() {
 	start_both 1
 	mock_topic t 1 max.message.bytes=1000
-	{ seq 500; printf '%0927d\n' 1; seq 5; } | append
+	{ seq 500; printf '%0927d\n' 1; seq 5; } | append 0
 	gives 3 'offset 500 .*max.message.bytes from 1000 to at least 1001' mirror
 	gives 7 ' 500 records' verify
 }
 
 a_refusal_by_kafka_names_the_setting() {
 	start_both 1
-	seq 3 | append
+	seq 3 | append 0
 	mock fail 0 10	# MESSAGE_TOO_LARGE
 	gives 3 'offset 0: .*max.message.bytes' mirror
 	gives 7 ' 0 records' verify
@@ -37,7 +37,7 @@ a_refusal_by_kafka_names_the_setting() {
 
 a_damaged_record_ends_the_copy_just_before_it() {
 	start_both 1
-	seq 5 | append
+	seq 5 | append 0
 	printf x | dd of=data/t-0/00000000000000000000.log bs=1 seek=26 conv=notrunc status=none
 	gives 6 'offset 2 is damaged' mirror
 	gives 7 ' 2 records' verify
@@ -49,20 +49,20 @@ other_writers_are_refused_or_noticed() {
 	await grep -q mirroring mirror.err
 	gives 3 'another mirror' mirror
 	put_in_kafka foreign
-	echo 1 | append
+	echo 1 | append 0
 	mirror_ends 8 'offset 0 at offset 1'
 }
 
 another_log_at_the_same_address_is_noticed() {
 	start_both 1
-	seq 3 | append
+	seq 3 | append 0
 	start_mirror t
 	await_copy
 	kill -STOP "$mirror"
 	stop_broker
 	rm -r data
 	start_broker
-	seq 5 9 | append
+	seq 5 9 | append 0
 	kill -CONT "$mirror"
 	mirror_ends 8 'offset 2 differ'
 }

@@ -7,9 +7,10 @@
 #ifndef CLIENT_KAFKA_MIRROR_PAIRS_H
 #define CLIENT_KAFKA_MIRROR_PAIRS_H
 
+#include <logbroker.h>
+
 #include "client/kafka/handle.h"
 #include "client/kafka/options.h"
-#include "client/lib/logbroker.h"
 
 struct pair {
 	const char *topic;
