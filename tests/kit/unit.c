@@ -119,6 +119,16 @@ unit_add_case(Suite *suite, const char *name, double timeout_s)
 	return tcase;
 }
 
+void
+unit_add_test(TCase *tcase, const TTest *test, int first, int end)
+{
+	static int matches;
+	const char *only = getenv("LOGBROKER_TEST_ONLY");
+
+	if (only == NULL || (strcmp(only, test->name) == 0 && ++matches == 1))
+		_tcase_add_test(tcase, test, 0, 0, first, end);
+}
+
 int
 unit_run(Suite *suite)
 {

@@ -32,6 +32,13 @@ void unit_skip(const char *reason);
 /* Adds a test case to the suite. The timeout applies to each of its tests. */
 TCase *unit_add_case(Suite *suite, const char *name, double timeout_s);
 
+/* Check can only select whole cases. With LOGBROKER_TEST_ONLY=NAME, these macros add that test alone, to its first case. */
+void unit_add_test(TCase *tcase, const TTest *test, int first, int end);
+#undef tcase_add_test
+#undef tcase_add_loop_test
+#define tcase_add_test(tcase, test) unit_add_test(tcase, test, 0, 1)
+#define tcase_add_loop_test(tcase, test, first, end) unit_add_test(tcase, test, first, end)
+
 /* Runs a suite, frees it; returns the exit status. Prints the seed when something has failed. */
 int unit_run(Suite *suite);
 
