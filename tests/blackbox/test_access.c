@@ -126,8 +126,10 @@ START_TEST(each_request_needs_its_right_in_each_worker)
 	for (size_t i = 0; i < listed.count; i++)
 		ck_assert_int_eq(listed.list[i].high_watermark, strcmp(listed.list[i].topic, "read") == 0 ? 0 : 3);
 	wire_topics_free(&listed);
-	ck_assert(broker_wait_metric(&broker, "logbroker_access_denied_total", NULL, refusals, ADMIN_WAIT_MS));
-	ck_assert(broker_wait_metric_least(&broker, "logbroker_connection_handoffs_total", NULL, 4, ADMIN_WAIT_MS));
+	if (!broker_is_serve()) {
+		ck_assert(broker_wait_metric(&broker, "logbroker_access_denied_total", NULL, refusals, ADMIN_WAIT_MS));
+		ck_assert(broker_wait_metric_least(&broker, "logbroker_connection_handoffs_total", NULL, 4, ADMIN_WAIT_MS));
+	}
 	ck_assert_int_ge(broker_count_log(&broker, "is not in allow_write of topic 'read'"), 1);
 	session_close(fd);
 }

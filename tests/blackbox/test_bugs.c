@@ -758,7 +758,7 @@ START_TEST(bug_G4_pipelines_that_are_never_read)
 	/* The others vanish with everything unread. */
 	for (int i = 0; i < PIPELINES; i++)
 		close(fds[i]);
-	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 1, 30000));
+	session_settle("logbroker_connections", NULL, 1);
 	close(healthy);
 	wire_bytes_free(&pipelines[0]);
 	wire_bytes_free(&pipelines[1]);

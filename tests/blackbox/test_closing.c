@@ -87,6 +87,17 @@ START_TEST(older_versions_get_no_frame)
 }
 END_TEST
 
+static bool
+has_two_records(void *unused)
+{
+	int other = session_connect();
+	int64_t end = wire_high_watermark(other, "t", 0);
+
+	(void)unused;
+	close(other);
+	return end == 2;
+}
+
 START_TEST(the_frame_names_the_last_request_after_moves_and_with_ack_none)
 {
 	start(NULL, 3);
@@ -95,7 +106,8 @@ START_TEST(the_frame_names_the_last_request_after_moves_and_with_ack_none)
 	wire_put_produce_one(&out, 0x13, "t", 0, WIRE_NONE, "half", 4);
 	out.length -= 2;
 	send_out();
-	ck_assert(broker_wait_metric(&broker, "logbroker_requests_total", "api=\"produce\"", 3, WIRE_DEADLINE_MS));
+	ck_assert(broker_wait(has_two_records, NULL, WIRE_DEADLINE_MS));
+	session_settle("logbroker_requests_total", "api=\"produce\"", 3);
 	kill(broker.pid, SIGTERM);
 	expect_bytes("00000006" "00000012" "ffff");
 	expect_end();
@@ -108,7 +120,7 @@ START_TEST(a_held_fetch_is_answered_before_the_frame)
 	wire_put_fetch(&out, 2, "t", 0, 0, 100, 60000, 1);
 	wire_put_produce_one(&out, 3, "t", 0, WIRE_WRITTEN, "a", 1);
 	send_out();
-	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, 1, WIRE_DEADLINE_MS));
+	session_settle("logbroker_fetch_held", NULL, 1);
 	kill(broker.pid, SIGTERM);
 	ck_assert_int_eq(wire_expect(fd, 2), WIRE_OK);
 	expect_bytes("00000006" "00000002" "ffff");

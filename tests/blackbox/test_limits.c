@@ -126,7 +126,7 @@ START_TEST(D08_a_connection_that_speaks_is_never_idle)
 		talk(&talker, i / 4 % 2, IDLE_MS);
 		usleep(100 * 1000);
 	}
-	if (!talker.held_up)
+	if (!talker.held_up && !broker_is_serve())
 		ck_assert_int_eq((int)broker_metric(&broker, "logbroker_connections_idle_total", NULL), 0);
 	close(talker.fd);
 	session_end();

@@ -1240,7 +1240,10 @@ START_TEST(D07_stop_within_the_deadline)
 	for (int i = 0; i < 40; i++)
 		wire_put_fetch(&request, i, "t", 0, 0, 8000000, 0, 0);
 	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
-	ck_assert(broker_wait_metric_least(&broker, "logbroker_fetched_bytes_total", NULL, 100000, 30000));
+	if (broker_is_serve())
+		ck_assert(!wire_silent(fd, 30000));
+	else
+		ck_assert(broker_wait_metric_least(&broker, "logbroker_fetched_bytes_total", NULL, 100000, 30000));
 	half = session_connect();
 	ck_assert_int_eq(wire_send(half, request.data, 20), 0);
 	took = broker_stop(&broker);
@@ -1401,12 +1404,12 @@ START_TEST(max_connections_one_more_is_closed_and_counted)
 		ck_assert(wire_ended(more, 30000));
 		close(more);
 	}
-	ck_assert(broker_wait_metric(&broker, "logbroker_connections_refused_total", NULL, 5, 30000));
-	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 10, 30000));
+	session_settle("logbroker_connections_refused_total", NULL, 5);
+	session_settle("logbroker_connections", NULL, 10);
 	for (int i = 0; i < 10; i++)
 		produce(fds[i], "t", (i + 1) % 2, WIRE_WRITTEN, "x");
 	close(fds[3]);
-	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 9, 30000));
+	session_settle("logbroker_connections", NULL, 9);
 	fds[3] = session_connect();
 	produce(fds[3], "t", 0, WIRE_WRITTEN, "x");
 	for (int i = 0; i < 10; i++)

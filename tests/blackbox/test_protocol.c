@@ -1577,7 +1577,7 @@ tiny_fetches(bool crc, int64_t segment_bytes)
 	}
 	places[RECORDS] = expected.length;
 	ck_assert_uint_eq(wire_exchange(fd, requests.data, requests.length, RECORDS, &answers, WIRE_DEADLINE_MS), RECORDS);
-	segments = broker_segments(&broker, "t", 1, bases, 1000);
+	segments = broker_is_serve() ? 1 : broker_segments(&broker, "t", 1, bases, 1000);
 	ck_assert_int_ge(segments, 1);
 	if (segment_bytes < (int64_t)expected.length)
 		ck_assert_int_gt(segments, 3);

@@ -65,7 +65,7 @@ expect_one_record(const struct wire_fetched *fetched, const void *payload, size_
 static void
 expect_held(double count)
 {
-	ck_assert(broker_wait_metric(&broker, "logbroker_fetch_held", NULL, count, 30000));
+	session_settle("logbroker_fetch_held", NULL, count);
 }
 
 /* ---- append and fetch ---------------------------------------------------------------------------------------- */

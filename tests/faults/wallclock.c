@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -46,4 +47,16 @@ time(time_t *to)
 	if (to != NULL)
 		*to = now.tv_sec;
 	return now.tv_sec;
+}
+
+/* librdkafka takes a record's timestamp from here. */
+int
+gettimeofday(struct timeval *restrict to, void *restrict zone)
+{
+	struct timespec now;
+
+	(void)zone;
+	clock_gettime(CLOCK_REALTIME, &now);
+	*to = (struct timeval){ now.tv_sec, now.tv_nsec / 1000 };
+	return 0;
 }

@@ -86,6 +86,12 @@ broker_is_asan(void)
 	return system(command) == 0;
 }
 
+bool
+broker_is_serve(void)
+{
+	return getenv("LOGBROKER_TEST_SERVE") != NULL;
+}
+
 /* The first of DIR/name, DIR/../name, ... that exists, DIR being where this program lies. */
 static bool
 look_upwards(const char *name, char *path, size_t size)
@@ -401,6 +407,7 @@ execute(struct broker *broker, const char *program, int log_pipe)
 void
 broker_launch(struct broker *broker)
 {
+	const char *serve = getenv("LOGBROKER_TEST_SERVE");
 	char program[BROKER_PATH_BYTES];
 	int ends[2];
 
@@ -413,7 +420,7 @@ broker_launch(struct broker *broker)
 	if (broker->child < 0)
 		ck_abort_msg("fork: %s", strerror(errno));
 	if (broker->child == 0)
-		execute(broker, program, ends[1]);
+		execute(broker, serve != NULL ? serve : program, ends[1]);
 	close(ends[1]);
 	broker->pipe = ends[0];
 	broker->pid = 0;
@@ -534,6 +541,13 @@ broker_wait_ready(struct broker *broker)
 	broker->worker_count = (int)ready_number(line, " workers=");
 	broker->partition_count = (int)ready_number(line, " partitions=");
 	broker->pid = (pid_t)ready_number(line, " pid=");
+	if (broker_is_serve()) {
+		/* Limits on the memory and descriptors of the two workers apply to the one process. */
+		broker->pid = broker->workers[0] = broker->workers[1] = broker->child;
+		broker->worker_count = 0;
+		broker->workers_may_die = true;
+		return;
+	}
 	if (broker->pid <= 0 || broker->worker_count < 1)
 		FAIL(broker, "ready line without pid or workers: %s", line);
 	if (broker->config.strace == NULL && broker->config.wrapper == NULL)
@@ -979,7 +993,7 @@ broker_http_get(const struct broker *broker, const char *path, int *status)
 	char piece[16384];
 	char *body;
 	long got = 0;
-	int fd = wire_connect_tcp(broker->http_port);
+	int fd = broker->http_port > 0 ? wire_connect_tcp(broker->http_port) : -1;
 
 	if (status != NULL)
 		*status = 0;

@@ -9,7 +9,7 @@
  *
  * Environment: LOGBROKER_BUILD (where the programs are; otherwise the test program's directory and the ones above it),
  * LOGBROKER_TEST_SCALE (loops are that much longer; 1), LOGBROKER_TEST_KEEP (leave the directories), LOGBROKER_TEST_SEED,
- * TMPDIR.
+ * TMPDIR, LOGBROKER_TEST_SERVE (a program that starts `logbroker-kafka serve` in place of logsupervisor).
  */
 #ifndef TESTS_BROKER_H
 #define TESTS_BROKER_H
@@ -19,6 +19,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
+
+#include "tests/kit/unit.h"
 
 enum {
 	BROKER_PATH_BYTES = 512,
@@ -77,6 +79,7 @@ int broker_scale(void);
 uint64_t broker_seed(const char *test);
 bool broker_have_strace(void);	/* strace is installed and may trace here */
 bool broker_is_asan(void);	/* the broker's programs are built with AddressSanitizer */
+bool broker_is_serve(void);	/* LOGBROKER_TEST_SERVE is set: one process, without files, control socket or HTTP */
 /* The path of a program or module of the build ("logbroker", ".libs/slowsync.so"). */
 void broker_build_path(const char *name, char *path, size_t size);
 /* "/tests/vectors/frames.tsv" etc.: a file of the source tree's tests directory ($srcdir/tests). */

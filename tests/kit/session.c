@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 struct broker broker;
@@ -70,4 +71,29 @@ session_send(int fd, struct wire_bytes *bytes)
 {
 	ck_assert_int_eq(wire_send(fd, bytes->data, bytes->length), 0);
 	wire_bytes_free(bytes);
+}
+
+static void
+await_loop_turns(void)
+{
+	struct wire_bytes request = { 0 };
+	int fd = session_connect();
+
+	wire_put_metadata(&request, 1, 1, "absent");
+	/* At max_connections the server closes the connection instead. */
+	for (int turn = 0; turn < 3; turn++)
+		ck_assert_int_ne(wire_ask(fd, &request, NULL), WIRE_LATE);
+	shutdown(fd, SHUT_WR);
+	ck_assert(wire_ended(fd, WIRE_DEADLINE_MS));
+	close(fd);
+	wire_bytes_free(&request);
+}
+
+void
+session_settle(const char *metric, const char *labels, double value)
+{
+	if (broker_is_serve())
+		await_loop_turns();
+	else
+		ck_assert(broker_wait_metric(&broker, metric, labels, value, WIRE_DEADLINE_MS));
 }

@@ -34,4 +34,10 @@ void session_disconnect(const int *fds, int count);
 /* Sends the bytes and frees them. */
 void session_send(int fd, struct wire_bytes *bytes);
 
+/*
+ * Waits until the broker has handled the input so far, which gives the metric this value. `logbroker-kafka serve` has no
+ * metrics but only one event loop, so there it waits for a few round trips on a new connection.
+ */
+void session_settle(const char *metric, const char *labels, double value);
+
 #endif
