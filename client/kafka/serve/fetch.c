@@ -8,7 +8,6 @@
 
 enum {
 	LOAD_MS = 2000,		/* after this time a short payload is better than none */
-	STALE_MS = 1000,	/* older offsets are refreshed in the background */
 	SHARE_MIN_BYTES = 64 * KIB,
 };
 
@@ -105,7 +104,7 @@ requests_fetch(struct session *session, struct served_partition *partition)
 
 	if (call->held_until_ns == 0) {
 		call->held_until_ns = now_ns + MS(MIN(call->request.max_wait_ms, setup.max_fetch_wait_ms));
-		offsets_refresh(partition, now_ns - now_ns % MS(STALE_MS));
+		offsets_keep_fresh(partition);
 	}
 	if ((partition->start < 0 || offset > partition->end) && !offsets_refresh(partition, session->arrived_ns))
 		return loop_wait(&session->waiter, &offsets_waiters);

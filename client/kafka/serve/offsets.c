@@ -7,7 +7,7 @@
 
 #include "client/kafka/serve/uplink.h"
 
-enum { RETRY_MS = 100, OVERDUE_MS = 3000 };
+enum { RETRY_MS = 100, STALE_MS = 1000, OVERDUE_MS = 3000 };
 
 static struct query {
 	int64_t needed_ns, checked_ns;	/* a query is due while needed_ns > checked_ns */
@@ -21,7 +21,7 @@ static struct uplink uplink;
 static struct loop_job job;
 static int bell;
 static int64_t begun_ns;
-static bool ordered, failed;
+static bool ordered, stale, failed;	/* reasons for a query; the last two wait for the timer */
 struct waiters offsets_waiters = TAILQ_HEAD_INITIALIZER(offsets_waiters);
 
 static struct query *
@@ -90,7 +90,7 @@ static void
 start_queries(void *unused)
 {
 	(void)unused;
-	if (job.running || !(ordered || failed))
+	if (job.running || !(ordered || stale || failed))
 		return;
 	for (int32_t i = 0; i < served.partition_count; i++) {
 		queries[i].asked = is_due(&queries[i]);
@@ -98,7 +98,7 @@ start_queries(void *unused)
 		queries[i].known_end = served.partitions[i].end;
 		queries[i].start = queries[i].end = -1;
 	}
-	ordered = false;
+	ordered = stale = false;
 	begun_ns = clock_now_ns();
 	loop_start_job(&job);
 }
@@ -167,6 +167,19 @@ offsets_refresh(const struct served_partition *partition, int64_t since_ns)
 		eventfd_write(bell, 1);	/* the requests of this loop turn share the query */
 	}
 	return false;
+}
+
+void
+offsets_keep_fresh(const struct served_partition *partition)
+{
+	struct query *query = &queries[partition->index];
+	int64_t now_ns = clock_now_ns();
+
+	if (is_due(query) || now_ns - query->checked_ns < MS(STALE_MS))
+		return;
+	query->needed_ns = query->checked_ns + 1;
+	query->due_since_ns = now_ns;
+	stale = true;
 }
 
 bool

@@ -11,6 +11,8 @@ void offsets_open(void);
 
 /* True if a query that began at or after `since_ns` has succeeded. Otherwise orders one. */
 bool offsets_refresh(const struct served_partition *partition, int64_t since_ns);
+/* Refreshes offsets that are older than a second, with the next query. */
+void offsets_keep_fresh(const struct served_partition *partition);
 /* True if the ordered query has had no success for some seconds. */
 bool offsets_are_overdue(const struct served_partition *partition);
 

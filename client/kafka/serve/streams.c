@@ -8,7 +8,10 @@
 #include "client/kafka/serve/uplink.h"
 
 enum { TAIL, HISTORY, CONSUMERS };
-enum { UNUSED_MS = 10000 };
+enum {
+	UNUSED_MS = 10000,
+	ENDED = -MIB,	/* down to this credit, a stream still keeps the records that Kafka has already sent */
+};
 
 #define QUEUE_RECORDS 50000
 #define QUEUE_KBYTES 8000
@@ -39,7 +42,7 @@ fail_stream(struct stream *stream, rd_kafka_resp_err_t error)
 {
 	stream->failed_offset = stream->next;
 	stream->failed_ns = clock_now_ns();
-	stream->credit = 0;
+	stream->credit = ENDED;
 	if (error == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
 		stream->partition->out_of_range = true;
 	else
@@ -60,11 +63,11 @@ start_stream(struct consumer *consumer, struct stream *stream, int64_t offset)
 
 /* rd_kafka_consume_stop waits for a thread of librdkafka, but not for the network. */
 static void
-stop_spent_streams(struct consumer *consumer)
+stop_spent_streams(struct consumer *consumer, int64_t spent)
 {
 	for (struct stream *stream = LIST_FIRST(&consumer->running), *next; stream != NULL; stream = next) {
 		next = LIST_NEXT(stream, entry);
-		if (stream->credit > 0)
+		if (stream->credit > spent)
 			continue;
 		rd_kafka_consume_stop(uplink_topic(&consumer->uplink, stream->partition), stream->partition->number);
 		stream->running = false;
@@ -121,7 +124,7 @@ take_message(rd_kafka_message_t *message, void *argument)
 	struct stream *stream = find_stream(consumer, message);
 
 	consumer->taken_bytes += message->len + message->key_len;
-	if (stream == NULL || stream->credit <= 0)
+	if (stream == NULL || stream->credit <= ENDED)
 		return;
 	if (message->err != 0 && message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF) {
 		fail_stream(stream, message->err);
@@ -131,7 +134,7 @@ take_message(rd_kafka_message_t *message, void *argument)
 	if (message->err == 0 && message->offset == stream->next)
 		take_record(stream, message);
 	if (consumer == &consumers[HISTORY] && (message->err != 0 || (stream->contended && stream->next >= stream->partition->end)))
-		stream->credit = 0;
+		stream->credit = ENDED;
 	served_raise_end(stream->partition, stream->next);
 }
 
@@ -142,9 +145,10 @@ take_messages(void *argument)
 	struct stream *stream;
 	int count;
 
+	stop_spent_streams(consumer, 0);	/* the readers have had their turn to renew the credit */
 	consumer->taken_bytes = 0;
 	count = rd_kafka_consume_callback_queue(consumer->uplink.queue, 0, take_message, consumer);
-	stop_spent_streams(consumer);
+	stop_spent_streams(consumer, ENDED);
 	/* librdkafka sleeps for up to a second after it has found its queue full. A seek wakes it. */
 	if (count >= QUEUE_RECORDS || consumer->taken_bytes >= QUEUE_KBYTES * 1000)
 		LIST_FOREACH(stream, &consumer->running, entry)
@@ -204,10 +208,10 @@ stop_unused_streams(void)
 	for (int i = 0; i < CONSUMERS; i++) {
 		LIST_FOREACH(stream, &consumers[i].running, entry) {
 			if (!stream->used && TAILQ_EMPTY(&stream->partition->readers))
-				stream->credit = 0;
+				stream->credit = ENDED;
 			stream->used = false;
 		}
-		stop_spent_streams(&consumers[i]);
+		stop_spent_streams(&consumers[i], 0);
 	}
 }
 
