@@ -24,7 +24,7 @@ requests_set_behind(struct session *session, bool behind)
 static size_t
 find_share(void)
 {
-	return MAX(CACHE_BYTES / 2 / (behind_count + 1), SHARE_MIN_BYTES);
+	return MAX(CACHE_BYTES / 2 / MAX(behind_count, 2), SHARE_MIN_BYTES);
 }
 
 /* Answers get shorter while slow readers hold memory, but always include the first record. */
@@ -35,7 +35,7 @@ put_answer(struct session *session, struct served_partition *partition, size_t b
 	size_t room = MAX(quota_answers.free_bytes * 3 / 8, SHARE_MIN_BYTES);
 	uint8_t length[CODEC_LENGTH_BYTES], *to;
 
-	if (bytes > room) {
+	if (bytes > room && quota_answers.overdrawn) {
 		cache_read(partition, request->fetch_offset, length, sizeof(length));
 		room = MAX(room, RECORD_HEADER_MAX_BYTES + bytes_get_u32(length));
 		bytes = MIN(bytes, room);
@@ -68,6 +68,27 @@ load_records(struct session *session, struct served_partition *partition, struct
 	return session_refuse(session, CODEC_STORAGE_FAILURE);
 }
 
+/* After the hold: loads the records that existed when it ended. Only the writer and followers know that end without a query. */
+static bool
+complete_answer(struct session *session, struct served_partition *partition, struct cache_span span, int64_t now_ns)
+{
+	struct call *call = &session->call;
+	bool knows_end = delivery_has_written(partition) || (call->request.max_wait_ms > 0 && streams_is_following(partition));
+
+	if (!knows_end && span.next >= partition->end && !offsets_refresh(partition, session->arrived_ns) &&
+	    !offsets_are_overdue(partition))
+		return loop_wait(&session->waiter, &offsets_waiters);
+	if (call->due_ns == 0 || !knows_end)
+		call->due_end = partition->end;
+	if (call->due_ns == 0)
+		call->due_ns = now_ns + MS(LOAD_MS);
+	if (span.next >= call->due_end || (span.bytes > 0 && now_ns >= call->due_ns))
+		return put_answer(session, partition, span.bytes);
+	if (now_ns < call->due_ns)
+		call->retry_ns = call->due_ns;
+	return load_records(session, partition, span);
+}
+
 static bool
 read_records(struct session *session, struct served_partition *partition, int64_t now_ns)
 {
@@ -75,24 +96,11 @@ read_records(struct session *session, struct served_partition *partition, int64_
 	size_t max_bytes = (size_t)MIN(call->request.max_bytes, CODEC_FETCH_PAYLOAD_MAX);
 	struct cache_span span = cache_read(partition, call->request.fetch_offset, NULL, max_bytes);
 
-	if (span.bytes >= MIN(max_bytes, find_share()) && (span.bytes == max_bytes || span.next < partition->end))
+	if (span.bytes == max_bytes || (span.bytes >= find_share() && span.next < partition->end))
 		return put_answer(session, partition, span.bytes);
-	if (call->due_ns == 0) {
-		if (span.bytes < (size_t)MAX(call->request.min_bytes, 1) && now_ns < call->held_until_ns && !session->hurried) {
-			call->retry_ns = call->held_until_ns;
-			return load_records(session, partition, span);
-		}
-		/* Another process may have written. Followers learn that from the stream, all others must ask. */
-		if (!delivery_has_written(partition) && (call->request.max_wait_ms == 0 || !streams_is_following(partition)) &&
-		    !offsets_refresh(partition, session->arrived_ns) && !offsets_are_overdue(partition))
-			return loop_wait(&session->waiter, &offsets_waiters);
-		call->due_ns = now_ns;
-		call->due_end = partition->end;
-	}
-	if (now_ns < call->due_ns + MS(LOAD_MS))
-		call->retry_ns = call->due_ns + MS(LOAD_MS);
-	if (span.next >= call->due_end || (span.bytes > 0 && call->retry_ns == 0))
-		return put_answer(session, partition, span.bytes);
+	if (span.bytes >= (size_t)MAX(call->request.min_bytes, 1) || now_ns >= call->held_until_ns || session->hurried)
+		return complete_answer(session, partition, span, now_ns);
+	call->retry_ns = call->held_until_ns;
 	return load_records(session, partition, span);
 }
 

@@ -207,10 +207,8 @@ offsets_find_time(const struct served_partition *partition, int64_t time_ms, int
 void
 offsets_open(void)
 {
-	static const struct kafka_setting fixed[] = { { "isolation.level", "read_committed" }, { NULL, NULL } };
-
 	queries = loop_check(calloc((size_t)served.partition_count, sizeof(*queries)));
-	uplink_open(&uplink, RD_KAFKA_CONSUMER, kafka_settings_build(RD_KAFKA_CONSUMER, NULL, NULL), fixed, -1);
+	uplink_open(&uplink, RD_KAFKA_CONSUMER, setup_build_consumer(NULL), NULL, -1);
 	bell = loop_add_bell(start_queries, NULL);
 	loop_init_job(&job, run_queries, finish_queries);
 	loop_repeat(retry_queries, RETRY_MS);

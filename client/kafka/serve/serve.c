@@ -7,6 +7,7 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -132,6 +133,9 @@ run_server(const struct kafka_options *options)
 	if (setup_read(options) != 0)
 		return KAFKA_EXIT_USAGE;
 	max_connections = MIN(setup.max_connections, descriptors - MIN(KAFKA_DESCRIPTORS, descriptors / 2));
+	/* Otherwise glibc keeps the freed buffers of large records, separately for each thread. */
+	mallopt(M_MMAP_THRESHOLD, 2 * MIB);
+	mallopt(M_TRIM_THRESHOLD, 8 * MIB);
 	loop_open();
 	watch_signal(SIGHUP);
 	if ((status = served_open(options)) != KAFKA_EXIT_DONE)

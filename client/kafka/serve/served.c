@@ -6,7 +6,6 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "client/kafka/settings.h"
 #include "supervisor/config/placement.h"
 
 enum {
@@ -210,7 +209,7 @@ served_open(const struct kafka_options *options)
 {
 	served.options = options;
 	states = loop_check(calloc((size_t)setup.topic_count, sizeof(*states)));
-	admin = kafka_handle_open(RD_KAFKA_CONSUMER, kafka_settings_build(RD_KAFKA_CONSUMER, NULL, NULL));
+	admin = kafka_handle_open(RD_KAFKA_CONSUMER, setup_build_consumer(NULL));
 	if (admin == NULL)
 		return KAFKA_EXIT_USAGE;
 	for (int32_t i = 0, status; i < setup.topic_count; i++)

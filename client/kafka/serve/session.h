@@ -14,7 +14,7 @@ struct call {
 	int64_t started_ns;		/* when the frame was complete */
 	int64_t held_until_ns;		/* FETCH */
 	int64_t retry_ns;		/* execute it again at this time */
-	int64_t due_ns, due_end;	/* FETCH: when the hold ended, and the watermark at that time */
+	int64_t due_ns, due_end;	/* FETCH: after the hold, load until this time or offset */
 	int64_t failed_ns;		/* FETCH: when Kafka refused it */
 	uint64_t search;		/* FIND */
 };

@@ -109,3 +109,13 @@ setup_reload_rules(const struct kafka_options *options, struct topics *topics)
 	settings_free(&next);
 	log_info("reloaded the access rules of %s; other changes need a restart", options->config);
 }
+
+rd_kafka_conf_t *
+setup_build_consumer(const struct kafka_setting *defaults)
+{
+	rd_kafka_conf_t *conf = kafka_settings_build(RD_KAFKA_CONSUMER, defaults, NULL);
+
+	rd_kafka_conf_set(conf, "isolation.level", "read_committed", NULL, 0);
+	rd_kafka_conf_set(conf, "message.max.bytes", "1000", NULL, 0);	/* here only a lower limit for fetch.max.bytes */
+	return conf;
+}

@@ -124,7 +124,8 @@ take_message(rd_kafka_message_t *message, void *argument)
 	struct stream *stream = find_stream(consumer, message);
 
 	consumer->taken_bytes += message->len + message->key_len;
-	if (stream == NULL || stream->credit <= ENDED)
+	/* "Too large" only means that other partitions have filled the fetch. */
+	if (stream == NULL || stream->credit <= ENDED || message->err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE)
 		return;
 	if (message->err != 0 && message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF) {
 		fail_stream(stream, message->err);
@@ -220,20 +221,19 @@ static void
 open_consumer(struct consumer *consumer)
 {
 	static const struct kafka_setting defaults[] = {
-		{ "fetch.max.bytes", "524288" }, { "fetch.wait.max.ms", "100" }, { "fetch.error.backoff.ms", "100" },
-		{ NULL, NULL },
+		{ "fetch.max.bytes", "524288" }, { "max.partition.fetch.bytes", "131072" }, { "fetch.wait.max.ms", "100" },
+		{ "fetch.error.backoff.ms", "20" }, { NULL, NULL },
 	};
 	const struct kafka_setting fixed[] = {
-		{ "enable.partition.eof", "true" }, { "isolation.level", "read_committed" }, { "enable.auto.offset.store", "false" },
+		{ "enable.partition.eof", "true" }, { "enable.auto.offset.store", "false" },
 		{ "queued.min.messages", TEXT(QUEUE_RECORDS) }, { "queued.max.messages.kbytes", TEXT(QUEUE_KBYTES) },
-		{ "message.max.bytes", "65536" },	/* must not exceed fetch.max.bytes */
 		{ consumer == &consumers[HISTORY] ? "fetch.wait.max.ms" : NULL, "1" }, { NULL, NULL },
 	};
 
 	consumer->last = consumer->streams = loop_check(calloc((size_t)served.partition_count, sizeof(*consumer->streams)));
 	for (int32_t i = 0; i < served.partition_count; i++)
 		consumer->streams[i].partition = &served.partitions[i];
-	uplink_open(&consumer->uplink, RD_KAFKA_CONSUMER, kafka_settings_build(RD_KAFKA_CONSUMER, defaults, NULL), fixed,
+	uplink_open(&consumer->uplink, RD_KAFKA_CONSUMER, setup_build_consumer(defaults), fixed,
 	    loop_add_bell(take_messages, consumer));
 }
 

@@ -8,7 +8,7 @@ uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, 
 	const struct rd_kafka_metadata *metadata;
 	uint64_t ring = 1;
 
-	for (; fixed->key != NULL; fixed++)
+	for (; fixed != NULL && fixed->key != NULL; fixed++)
 		rd_kafka_conf_set(conf, fixed->key, fixed->value, NULL, 0);
 	uplink->handle = kafka_handle_open(type, conf);
 	if (uplink->handle == NULL)
