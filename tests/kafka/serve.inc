@@ -1,1 +1,10 @@
-test_scripts +=
+test_scripts += %D%/serve_start.sh
+if HAVE_KAFKA
+suites += %D%/serve_writes %D%/serve_reads %D%/serve_limits
+endif
+%C%_serve_writes_SOURCES = %D%/serve_writes.c %D%/serve_kit.c %D%/serve_kit.h
+%C%_serve_writes_LDADD = $(LDADD) $(RDKAFKA_LIBS)
+%C%_serve_reads_SOURCES = %D%/serve_reads.c %D%/serve_kit.c
+%C%_serve_reads_LDADD = $(LDADD) $(RDKAFKA_LIBS)
+%C%_serve_limits_SOURCES = %D%/serve_limits.c %D%/serve_kit.c
+%C%_serve_limits_LDADD = $(LDADD) $(RDKAFKA_LIBS)

@@ -1,0 +1,173 @@
+#include "tests/kafka/serve_kit.h"
+
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+
+enum { MAX_CLIENTS = 1000 };
+
+rd_kafka_mock_cluster_t *cluster;
+pid_t serve_pid;
+static rd_kafka_t *host;
+static int clients[MAX_CLIENTS], client_count;
+static char directory[PATH_MAX];
+
+static void
+replace_file(const char *path, const char *head, const char *tail)
+{
+	FILE *file = fopen("new", "w");
+
+	ck_assert_ptr_nonnull(file);
+	fprintf(file, "%s%s\n", head, tail);
+	ck_assert(fclose(file) == 0 && rename("new", path) == 0);
+}
+
+void
+serve_configure(const char *kafka, const char *ini)
+{
+	replace_file("t", "", kafka);
+	replace_file("broker.ini", "[topics]\nt = 2\n[broker]\nlisten = unix:/proc/self/cwd/socket\n", ini);
+}
+
+static void
+start_cluster(void)
+{
+	rd_kafka_conf_t *conf = rd_kafka_conf_new();
+
+	snprintf(directory, sizeof(directory), "%s/serve.XXXXXX", getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
+	ck_assert(mkdtemp(directory) != NULL && chdir(directory) == 0);
+	setenv("MOCK_TOPICS", ".", 1);
+	rd_kafka_conf_set_log_cb(conf, NULL);
+	rd_kafka_conf_set(conf, "test.mock.num.brokers", "2", NULL, 0);
+	host = rd_kafka_new(RD_KAFKA_PRODUCER, conf, NULL, 0);
+	cluster = rd_kafka_handle_mock_cluster(host);
+	rd_kafka_mock_topic_create(cluster, "t", 2, 2);
+	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 1);
+	rd_kafka_mock_partition_set_leader(cluster, "t", 1, 1);
+	replace_file("kafka.conf", "fetch.wait.max.ms=10\nretry.backoff.ms=10\nbootstrap.servers=",
+	    rd_kafka_mock_cluster_bootstraps(cluster));
+	serve_configure("", "");
+}
+
+static void
+stop_cluster(void)
+{
+	static const char *const files[] = { "t", "broker.ini", "kafka.conf", "log" };
+	int status;
+
+	while (client_count > 0)
+		close(clients[--client_count]);
+	kill(serve_pid, SIGTERM);
+	ck_assert_int_eq(waitpid(serve_pid, &status, 0), serve_pid);
+	ck_assert_msg(status == 0 && !serve_has_logged("Sanitizer"), "serve has failed; see %s/log", directory);
+	rd_kafka_destroy(host);
+	for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
+		unlink(files[i]);
+	rmdir(directory);
+}
+
+TCase *
+serve_add_case(Suite *suite, const char *name)
+{
+	TCase *tests = unit_add_case(suite, name, 2 * UNIT_TIMEOUT_S);
+
+	tcase_add_checked_fixture(tests, start_cluster, stop_cluster);
+	return tests;
+}
+
+bool
+serve_has_logged(const char *text)
+{
+	static char log[65536];
+	int fd = open("log", O_RDONLY);
+	ssize_t bytes = read(fd, log, sizeof(log));
+
+	close(fd);
+	return bytes > 0 && memmem(log, (size_t)bytes, text, strlen(text)) != NULL;
+}
+
+int
+serve_connect(void)
+{
+	ck_assert_int_lt(client_count, MAX_CLIENTS);
+	clients[client_count] = wire_connect_unix("socket");
+	ck_assert_int_ge(clients[client_count], 0);
+	return clients[client_count++];
+}
+
+int
+serve_start(const char *option)
+{
+	char self[PATH_MAX], program[PATH_MAX];
+	const char *arguments[] = { program, "serve", "-F", "kafka.conf", "-f", "broker.ini", option, NULL };
+	posix_spawn_file_actions_t actions;
+
+	ck_assert_ptr_nonnull(realpath("/proc/self/exe", self));
+	snprintf(program, sizeof(program), "%s/logbroker-kafka", dirname(self));
+	posix_spawn_file_actions_init(&actions);
+	posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "log", O_WRONLY | O_CREAT, 0600);
+	for (int fd = 3; fd < 100; fd++)
+		posix_spawn_file_actions_addclose(&actions, fd);	/* the cluster's sockets */
+	ck_assert_int_eq(posix_spawn(&serve_pid, program, &actions, NULL, (char **)arguments, environ), 0);
+	posix_spawn_file_actions_destroy(&actions);
+	AWAIT(serve_has_logged("ready: ") || waitpid(serve_pid, NULL, WNOHANG) != 0);
+	ck_assert_msg(serve_has_logged("ready: "), "serve did not start; see %s/log", directory);
+	return serve_connect();
+}
+
+void
+serve_write_foreign(const char *value)
+{
+	rd_kafka_topic_t *topic = rd_kafka_topic_new(host, "t", NULL);
+	const struct rd_kafka_metadata *metadata;
+
+	ck_assert_int_eq(rd_kafka_metadata(host, 0, topic, &metadata, WIRE_DEADLINE_MS), 0);
+	rd_kafka_metadata_destroy(metadata);
+	ck_assert_int_eq(rd_kafka_produce(topic, 0, 0, (void *)value, value != NULL ? strlen(value) : 0, NULL, 0, NULL), 0);
+	ck_assert_int_eq(rd_kafka_flush(host, WIRE_DEADLINE_MS), 0);
+	rd_kafka_topic_destroy(topic);
+}
+
+void
+serve_expect_stored(int fd, const char *value, int64_t offset)
+{
+	int64_t base;
+
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, value, strlen(value), &base), WIRE_OK);
+	ck_assert_int_eq(base, offset);
+}
+
+void
+serve_send_fetch(int fd, int64_t offset)
+{
+	struct wire_bytes request = { 0 };
+
+	wire_put_fetch(&request, 1, "t", 0, offset, WIRE_PAYLOAD_MAX, 2 * WIRE_DEADLINE_MS, 1);
+	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
+	wire_bytes_free(&request);
+}
+
+void
+serve_expect_fetched(int fd, int error, const char *payloads)
+{
+	struct wire_answer answer;
+	struct wire_fetched fetched = { 0 };
+	struct wire_bytes joined = { 0 };
+	struct wire_record record;
+
+	ck_assert_int_eq(wire_read_answer(fd, &answer, WIRE_DEADLINE_MS), 0);
+	ck_assert_int_eq(answer.error, error);
+	ck_assert(error != WIRE_OK || wire_parse_fetched(&answer, &fetched) == 0);
+	for (size_t position = 0; wire_next_record(fetched.payload, fetched.length, &position, true, &record, NULL);)
+		wire_put(&joined, record.payload, record.length);
+	wire_put_zeros(&joined, 1);
+	ck_assert_str_eq((char *)joined.data, payloads);
+	wire_bytes_free(&joined);
+	wire_fetched_free(&fetched);
+	wire_answer_free(&answer);
+}

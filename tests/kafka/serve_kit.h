@@ -1,0 +1,39 @@
+/* Runs serve against a mock cluster inside the test. The cluster has nodes 1 and 2; node 1 leads both partitions of topic t. */
+#ifndef TESTS_SERVE_KIT_H
+#define TESTS_SERVE_KIT_H
+
+#include <sys/types.h>
+#include <unistd.h>
+
+#include <librdkafka/rdkafka.h>
+#include <librdkafka/rdkafka_mock.h>
+
+#include "tests/kit/unit.h"
+#include "tests/kit/wire.h"
+
+enum { KAFKA_PRODUCE = 0, KAFKA_FETCH = 1, ACCESS_DENIED = 7 };
+
+/* The test's timeout ends the wait. */
+#define AWAIT(condition) while (!(condition)) usleep(10000)
+
+extern rd_kafka_mock_cluster_t *cluster;
+extern pid_t serve_pid;
+
+/* Each test of the case gets a cluster and a working directory. */
+TCase *serve_add_case(Suite *suite, const char *name);
+
+/* Sets Kafka's settings of the topic (see mock_admin.c) and the end of broker.ini, from [broker] on. */
+void serve_configure(const char *kafka, const char *ini);
+/* `option` may be NULL. Both functions return a new connection, which the kit closes. */
+int serve_start(const char *option);
+int serve_connect(void);
+bool serve_has_logged(const char *text);
+
+/* These use partition 0. A foreign `value` may be NULL. */
+void serve_write_foreign(const char *value);
+void serve_expect_stored(int fd, const char *value, int64_t offset);
+/* Sends a FETCH with a long wait. Its answer must have this error, or these payloads joined together. */
+void serve_send_fetch(int fd, int64_t offset);
+void serve_expect_fetched(int fd, int error, const char *payloads);
+
+#endif

@@ -1,0 +1,129 @@
+/* Reading records that others have written to Kafka, or that Kafka cannot deliver. */
+#include <signal.h>
+#include <string.h>
+
+#include "tests/kafka/serve_kit.h"
+
+enum { READERS = 20 };
+
+static void
+expect_at(int fd, int64_t offset, int error, const char *payloads)
+{
+	serve_send_fetch(fd, offset);
+	serve_expect_fetched(fd, error, payloads);
+}
+
+START_TEST(followers_get_the_records_of_another_process_across_a_leader_change)
+{
+	int fd = serve_start("--read-only"), followers[READERS];
+
+	for (int i = 0; i < READERS; i++)
+		serve_send_fetch(followers[i] = serve_connect(), 0);
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 0);
+	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 2);
+	serve_write_foreign("a");
+	for (int i = 0; i < READERS; i++)
+		serve_expect_fetched(followers[i], WIRE_OK, "a");
+}
+END_TEST
+
+START_TEST(requests_see_what_another_process_has_just_written)
+{
+	int fd = serve_start("--read-only");
+
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 0);
+	serve_write_foreign("a");
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 1);
+	serve_write_foreign("b");
+	serve_write_foreign("c");
+	expect_at(fd, 2, WIRE_OK, "c");
+	expect_at(fd, 4, WIRE_OFFSET_OUT_OF_RANGE, "");
+}
+END_TEST
+
+START_TEST(readers_at_different_offsets_get_their_own_records)
+{
+	static const char letters[READERS + 1] = "abcdefghijklmnopqrst";
+	struct wire_record records[READERS];
+	int fd = serve_start(NULL), readers[READERS];
+
+	for (int i = 0; i < READERS; i++)
+		records[i] = (struct wire_record){ &letters[i], 1 };
+	ck_assert_int_eq(wire_produce(fd, "t", 0, WIRE_WRITTEN, records, READERS, NULL, NULL), WIRE_OK);
+	for (int i = READERS - 1; i >= 0; i--)
+		serve_send_fetch(readers[i] = serve_connect(), i);
+	for (int i = 0; i < READERS; i++)
+		serve_expect_fetched(readers[i], WIRE_OK, &letters[i]);
+}
+END_TEST
+
+START_TEST(an_empty_or_null_value_is_an_error_and_shifts_no_offset)
+{
+	int fd = serve_start(NULL);
+
+	serve_write_foreign("a");
+	serve_write_foreign(_i == 0 ? "" : NULL);
+	serve_write_foreign("c");
+	expect_at(fd, 0, WIRE_OK, "a");
+	expect_at(fd, 1, WIRE_STORAGE_FAILURE, "");
+	expect_at(fd, 2, WIRE_OK, "c");
+	ck_assert(serve_has_logged("t/0 cannot be read at offset 1: the value is empty"));
+}
+END_TEST
+
+START_TEST(a_refused_fetch_inside_the_log_can_be_retried)
+{
+	static const rd_kafka_resp_err_t errors[] = { RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE, RD_KAFKA_RESP_ERR_INVALID_MSG };
+	int fd = serve_start(NULL);
+
+	serve_expect_stored(fd, "a", 0);
+	rd_kafka_mock_push_request_errors(cluster, KAFKA_FETCH, 1, errors[_i]);
+	expect_at(fd, 0, WIRE_STORAGE_FAILURE, "");
+	expect_at(fd, 0, WIRE_OK, "a");
+}
+END_TEST
+
+/* The mock cluster keeps 5 MB. */
+START_TEST(records_that_retention_has_removed_are_out_of_range)
+{
+	static char value[900000];
+	int fd = serve_start(NULL);
+
+	memset(value, 'x', sizeof(value) - 1);
+	for (int i = 0; i < 7; i++)
+		serve_expect_stored(fd, value, i);
+	expect_at(fd, 0, WIRE_OFFSET_OUT_OF_RANGE, "");
+	ck_assert_int_gt(wire_log_start(fd, "t", 0), 0);
+}
+END_TEST
+
+START_TEST(sighup_applies_new_access_rules_to_a_held_fetch)
+{
+	int fd = serve_start(NULL);
+
+	serve_send_fetch(fd, 0);
+	serve_configure("", "[log]\nallow_read = nonsense");
+	kill(serve_pid, SIGHUP);
+	AWAIT(serve_has_logged("nothing was reloaded"));
+	serve_configure("", "[log]\nallow_read = none\nallow_write = none");
+	kill(serve_pid, SIGHUP);
+	serve_expect_fetched(fd, ACCESS_DENIED, "");
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "a", 1, NULL), ACCESS_DENIED);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("serve");
+	TCase *tests = serve_add_case(suite, "reads");
+
+	tcase_add_test(tests, followers_get_the_records_of_another_process_across_a_leader_change);
+	tcase_add_test(tests, requests_see_what_another_process_has_just_written);
+	tcase_add_test(tests, readers_at_different_offsets_get_their_own_records);
+	tcase_add_loop_test(tests, an_empty_or_null_value_is_an_error_and_shifts_no_offset, 0, 2);
+	tcase_add_loop_test(tests, a_refused_fetch_inside_the_log_can_be_retried, 0, 2);
+	tcase_add_test(tests, records_that_retention_has_removed_are_out_of_range);
+	tcase_add_test(tests, sighup_applies_new_access_rules_to_a_held_fetch);
+	return unit_run(suite);
+}

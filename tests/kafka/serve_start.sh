@@ -1,0 +1,75 @@
+#!/bin/bash
+# What serve checks at its start.
+#
+# shellcheck disable=SC2317,SC2119 # check calls the functions; the node count is optional
+# shellcheck source=tests/kafka/mock.sh
+. "$(dirname "$0")/mock.sh"
+
+# prepare TOPICS [KAFKA_SETTING...]: Kafka has topic t, and data_dir has topic old.
+prepare() {
+	start_mock
+	mock_topic t 2 "${@:2}"
+	mkdir -p data/old-0
+	printf '[broker]\nlisten = 127.0.0.1:0\ndata_dir = %s/data\n[topics]\n%b\n' "$PWD" "$1" >broker.ini
+}
+
+start_serve() {
+	logbroker-kafka serve -F kafka.conf "$@" 2>serve.err &
+	serve=$!
+	await grep -qs ^ready: serve.err
+	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' serve.err)
+}
+
+stop_serve() {
+	kill "$serve"
+	wait "$serve"
+}
+
+# the_start_is_refused MESSAGE TOPICS [KAFKA_SETTING...]
+the_start_is_refused() {
+	local status=0
+	prepare "${@:2}"
+	timeout 100 logbroker-kafka serve -F kafka.conf -f broker.ini 2>serve.err || status=$?
+	[ $status -eq 3 ]
+	grep -q "$1" serve.err
+}
+
+a_new_topic_is_created_and_unnamed_ones_are_left_out() {
+	prepare 'new = 3\nold = 1'
+	start_serve -f broker.ini new
+	[ "$(logbroker topics -b "$address" | grep -c '^new ')" -eq 3 ]
+	stop_serve
+}
+
+without_a_file_kafka_gives_the_partition_count() {
+	prepare ''
+	start_serve --listen 127.0.0.1:0 t
+	grep -q '^ready: .* partitions=2 ' serve.err
+	stop_serve
+}
+
+clients_cannot_take_the_descriptors_that_kafka_needs() {
+	local i client clients=()
+	prepare 't = 2'
+	logbroker-kafka() { ulimit -n 200 && exec logbroker-kafka "$@"; }
+	start_serve -f broker.ini
+	for ((i = 0; i < 101; i++)); do
+		exec {client}<>"/dev/tcp/${address/://}"
+		clients+=("$client")
+	done
+	await grep -q 'raise the limit on open files' serve.err
+	for client in "${clients[@]}"; do
+		exec {client}>&-
+	done
+	await logbroker ping -b "$address" >/dev/null
+	stop_serve
+}
+
+check the_start_is_refused '2 partitions in Kafka but 3' 't = 3'
+check the_start_is_refused cleanup.policy=delete 't = 2' cleanup.policy=compact
+check the_start_is_refused 'copy it first' 'old = 1'
+check the_start_is_refused 'visibility = durable' 't = 2\n[log]\nvisibility = durable' flush.messages=2 min.insync.replicas=2
+check a_new_topic_is_created_and_unnamed_ones_are_left_out
+check without_a_file_kafka_gives_the_partition_count
+check clients_cannot_take_the_descriptors_that_kafka_needs
+finish

@@ -1,0 +1,132 @@
+/* What serve answers when Kafka refuses, delays or misplaces a write. */
+#include "tests/kafka/serve_kit.h"
+
+static const char payload[2000];
+
+static int
+produce_bytes(int fd, int ack, size_t bytes)
+{
+	return wire_produce_one(fd, "t", 0, ack, payload, bytes, NULL);
+}
+
+/* Also enables the closing frame. */
+static int32_t
+ask_record_limit(int fd)
+{
+	struct wire_bytes request = { 0 };
+	struct wire_answer answer;
+	int32_t limit;
+
+	wire_put_metadata(&request, 1, 3, "t");
+	ck_assert_int_eq(wire_ask(fd, &request, &answer), WIRE_OK);
+	limit = wire_get_i32(answer.body + 8);
+	wire_answer_free(&answer);
+	wire_bytes_free(&request);
+	return limit;
+}
+
+START_TEST(a_foreign_writer_gives_an_error_and_no_wrong_offset)
+{
+	int fd = serve_start(NULL);
+
+	serve_expect_stored(fd, "a", 0);
+	serve_write_foreign("x");
+	ck_assert_int_eq(produce_bytes(fd, WIRE_WRITTEN, 1), WIRE_STORAGE_FAILURE);
+	ck_assert(serve_has_logged("t/0 has another writer: expected offset 1, got 2"));
+	serve_expect_stored(fd, "b", 3);
+}
+END_TEST
+
+START_TEST(no_pipelined_write_overtakes_a_refused_one)
+{
+	int fd = serve_start(NULL), ack = _i == 0 ? WIRE_WRITTEN : WIRE_NONE;
+	struct wire_bytes requests = { 0 };
+
+	rd_kafka_mock_push_request_errors(cluster, KAFKA_PRODUCE, 1, RD_KAFKA_RESP_ERR_INVALID_RECORD);
+	for (int id = 0; id < 10; id++)
+		wire_put_produce_one(&requests, id, "t", 0, id == 0 ? ack : WIRE_WRITTEN, "x", 1);
+	ck_assert_int_eq(wire_send(fd, requests.data, requests.length), 0);
+	ck_assert_int_eq(wire_expect(fd, 0), ack == WIRE_NONE ? WIRE_LOST : WIRE_STORAGE_FAILURE);
+	ck_assert(wire_ended(fd, WIRE_DEADLINE_MS));
+	serve_expect_stored(serve_connect(), "a", 0);
+	wire_bytes_free(&requests);
+}
+END_TEST
+
+START_TEST(a_partly_stored_write_ends_without_an_answer_or_closing_frame)
+{
+	struct wire_record records[] = { { payload, 900 }, { payload, 900 } };
+	int fd;
+
+	serve_configure("max.message.bytes=1000", "");
+	ask_record_limit(fd = serve_start(NULL));
+	rd_kafka_mock_push_request_errors(cluster, KAFKA_PRODUCE, 2, 0, RD_KAFKA_RESP_ERR_INVALID_RECORD);
+	ck_assert_int_eq(wire_produce(fd, "t", 0, WIRE_WRITTEN, records, 2, NULL, NULL), WIRE_LOST);
+	serve_expect_stored(serve_connect(), "a", 1);
+}
+END_TEST
+
+START_TEST(an_acknowledgement_without_an_offset_is_an_unknown_outcome)
+{
+	int fd = serve_start(NULL);
+
+	serve_expect_stored(fd, "a", 0);
+	rd_kafka_mock_push_request_errors(cluster, KAFKA_PRODUCE, 1, RD_KAFKA_RESP_ERR_DUPLICATE_SEQUENCE_NUMBER);
+	ck_assert_int_eq(produce_bytes(fd, WIRE_WRITTEN, 1), WIRE_LOST);
+	serve_expect_stored(serve_connect(), "b", 1);
+}
+END_TEST
+
+START_TEST(a_write_waits_for_a_leader_and_delays_no_other_partition)
+{
+	int fd;
+
+	rd_kafka_mock_partition_set_leader(cluster, "t", 0, -1);
+	fd = serve_start(NULL);
+	ck_assert_int_eq(produce_bytes(fd, WIRE_NONE, 1), WIRE_OK);
+	ck_assert_int_eq(wire_produce_one(serve_connect(), "t", 1, WIRE_WRITTEN, "x", 1, NULL), WIRE_OK);
+	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 2);
+	serve_expect_stored(fd, "a", 1);
+}
+END_TEST
+
+START_TEST(forced_and_the_record_limit_follow_the_settings_in_kafka)
+{
+	int fd;
+
+	serve_configure("flush.messages=2\nmax.message.bytes=1074", "");
+	ck_assert_int_eq(ask_record_limit(fd = serve_start(NULL)), 1000);
+	ck_assert_int_eq(produce_bytes(fd, WIRE_WRITTEN, 1001), WIRE_RECORD_TOO_LARGE);
+	ck_assert_int_eq(produce_bytes(fd, WIRE_FORCED, 1), WIRE_STORAGE_FAILURE);
+	ck_assert(serve_has_logged("refused a write with ack forced; set min.insync.replicas=2"));
+	serve_expect_stored(fd, "a", 0);
+	serve_configure("flush.messages=2\nmin.insync.replicas=2", "");
+	AWAIT(serve_has_logged("ack forced is now accepted"));
+	ck_assert_int_eq(produce_bytes(fd, WIRE_FORCED, 1001), WIRE_OK);
+}
+END_TEST
+
+START_TEST(read_only_refuses_writes)
+{
+	int fd = serve_start("--read-only");
+
+	ck_assert_int_eq(ask_record_limit(fd), 0);
+	ck_assert_int_eq(produce_bytes(fd, WIRE_WRITTEN, 1), ACCESS_DENIED);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("serve");
+	TCase *tests = serve_add_case(suite, "writes");
+
+	tcase_add_test(tests, a_foreign_writer_gives_an_error_and_no_wrong_offset);
+	tcase_add_loop_test(tests, no_pipelined_write_overtakes_a_refused_one, 0, 2);
+	tcase_add_test(tests, a_partly_stored_write_ends_without_an_answer_or_closing_frame);
+	tcase_add_test(tests, an_acknowledgement_without_an_offset_is_an_unknown_outcome);
+	tcase_add_test(tests, a_write_waits_for_a_leader_and_delays_no_other_partition);
+	tcase_add_test(tests, forced_and_the_record_limit_follow_the_settings_in_kafka);
+	tcase_add_test(tests, read_only_refuses_writes);
+	return unit_run(suite);
+}
