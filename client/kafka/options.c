@@ -12,11 +12,6 @@
 #include "common/log.h"
 #include "common/units.h"
 
-#pragma weak kafka_verb_mirror
-#pragma weak kafka_verb_status
-#pragma weak kafka_verb_verify
-#pragma weak kafka_verb_serve
-
 #define SEE_HELP "; see logbroker-kafka --help"
 
 enum { OPTION_LISTEN = 256, OPTION_READ_ONLY, OPTION_TIMEOUT, OPTION_VERSION };

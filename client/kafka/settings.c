@@ -2,6 +2,7 @@
 #include "client/kafka/settings.h"
 
 #include <sys/queue.h>
+#include <sys/stat.h>
 
 #include <ctype.h>
 #include <errno.h>
@@ -71,6 +72,7 @@ static void
 add_entry(const char *text, const char *path, unsigned number)
 {
 	struct entry *entry = malloc(sizeof(*entry) + strlen(text) + 1);
+	struct stat status;
 	char *rest;
 
 	if (entry == NULL)
@@ -85,6 +87,8 @@ add_entry(const char *text, const char *path, unsigned number)
 	if (kafka_secrets_note(entry->key, entry->value)) {
 		if (path == NULL && rest[0] == '\0')
 			log_fatal(KAFKA_EXIT_USAGE, "%s: the value is empty; put no space after '='", entry->place);
+		if (path != NULL && stat(path, &status) == 0 && (status.st_mode & S_IROTH) != 0)
+			log_warning("%s: other users may be able to read this secret; run chmod o-r on the file", entry->place);
 	} else if (strcmp(entry->key, "sasl.jaas.config") == 0) {
 		log_fatal(KAFKA_EXIT_USAGE, "%s: sasl.jaas.config is for Java; use sasl.username and sasl.password", entry->place);
 	} else if (kafka_secrets_assigned_in(entry->value)) {
@@ -151,12 +155,14 @@ apply_entry(rd_kafka_conf_t *conf, const struct entry *entry)
 	if (result == RD_KAFKA_CONF_UNKNOWN && strncmp(entry->key, prefix, strlen(prefix)) == 0)
 		result = rd_kafka_conf_set(conf, entry->key + strlen(prefix), entry->value, reason, sizeof(reason));
 	if (result == RD_KAFKA_CONF_UNKNOWN)
-		log_fatal(KAFKA_EXIT_USAGE, "%s: unknown setting; librdkafka's CONFIGURATION.md lists the keys", entry->place);
+		log_fatal(KAFKA_EXIT_USAGE, "%s: unknown setting; librdkafka's CONFIGURATION.md lists the keys, in lower case", entry->place);
+	if (result != RD_KAFKA_CONF_OK && strstr(reason, "at build time") != NULL)
+		log_fatal(KAFKA_EXIT_USAGE, "%s: %s needs a feature that this build of librdkafka lacks", entry->place, entry->key);
 	if (result != RD_KAFKA_CONF_OK) {
 		const char *range = strstr(trim_spaces(reason), "outside allowed range");
 
-		log_fatal(KAFKA_EXIT_USAGE, "%s: invalid or unsupported value for %s: %s", entry->place, entry->key,
-		    range != NULL ? range : "see librdkafka's CONFIGURATION.md");
+		log_fatal(KAFKA_EXIT_USAGE, "%s: invalid value for %s: %s", entry->place, entry->key,
+		    range != NULL ? range : "write it without quotes or a comment, and see librdkafka's CONFIGURATION.md");
 	}
 }
 

@@ -6,6 +6,7 @@ endif
 %C%_logbroker_kafka_LDADD = $(kafka_libraries)
 %C%_logbroker_kafka_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=rd_kafka_query_watermark_offsets
 EXTRA_DIST += %D%/mock.sh
+test_scripts += %D%/options.sh %D%/secrets.sh
 
 include tests/kafka/mirror.inc
 include tests/kafka/serve.inc
