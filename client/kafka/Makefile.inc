@@ -8,3 +8,16 @@ bin_PROGRAMS += logbroker-kafka
 endif
 logbroker_kafka_SOURCES = $(kafka_sources) %D%/admin.c
 logbroker_kafka_LDADD = $(kafka_libraries)
+
+kafka_units = etc/logbroker-kafka-mirror.service etc/logbroker-kafka-serve.service
+EXTRA_DIST += $(kafka_units:=.in)
+CLEANFILES += $(kafka_units)
+$(kafka_units): $(kafka_units:=.in) Makefile
+	$(AM_V_GEN)$(MKDIR_P) etc && $(SED) -e 's|[@]bindir[@]|$(bindir)|' -e 's|[@]sysconfdir[@]|$(sysconfdir)|g' \
+	  $(srcdir)/$@.in >$@.tmp && mv $@.tmp $@
+if HAVE_KAFKA
+dist_sysusers_DATA += etc/sysusers.d/logbroker-kafka.conf
+if INSTALL_UNIT
+systemdsystemunit_DATA += $(kafka_units)
+endif
+endif

@@ -58,7 +58,13 @@ wanted() {
 LIST
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker.service"
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker-journal.service"
+	if [ "$WITH_KAFKA" = yes ]; then
+		echo "755 $BINDIR/logbroker-kafka"
+		echo "644 $SYSUSERSDIR/logbroker-kafka.conf"
+		[ "$UNITDIR" = no ] || printf '644 %s/logbroker-kafka-%s.service\n' "$UNITDIR" mirror "$UNITDIR" serve
+	fi
 	for page in "$srcdir"/man/*.[1-8]; do
+		[ "$WITH_KAFKA:${page##*/}" != no:logbroker-kafka.8 ] || continue
 		echo "644 $MANDIR/man${page##*.}/${page##*/}"
 	done
 }
@@ -76,6 +82,10 @@ as_listed() {
 own_configuration_stays() {
 	echo '; mine' >"$tree/dest$SYSCONFDIR/logbroker/broker.ini" && run_make install DESTDIR="$tree/dest" &&
 	    run_make uninstall DESTDIR="$tree/dest" && grep -x '; mine' "$tree/dest$SYSCONFDIR/logbroker/broker.ini"
+}
+
+only_logbroker_kafka_needs_librdkafka() {
+	! find "$tree/dest" -type f -perm -100 ! -name logbroker-kafka -exec "$READELF" -d {} + 2>/dev/null | grep rdkafka
 }
 
 nothing_else_stays() {
@@ -115,6 +125,11 @@ unit_is_valid() {
 unit_is_hardened() {
 	systemd-analyze security --offline=true --threshold=15 --no-pager "$unit"
 }
+
+kafka_unit_is_valid_and_hardened() (
+	unit=$tree/logbroker-kafka-$1.service
+	sed "s|^ExecStart=|&$tree/dest|" "$tree/dest$UNITDIR/${unit##*/}" >"$unit" && unit_is_valid && unit_is_hardened
+)
 
 # expand SET...: the system calls of systemd's sets.
 expand() {
@@ -198,6 +213,7 @@ uses_allowed_families_only() {
 
 echo "Running suite(s): install"
 expect as_listed as_listed
+expect only_logbroker_kafka_needs_librdkafka only_logbroker_kafka_needs_librdkafka
 for page in "$srcdir"/man/*.[1-8]; do
 	if command -v mandoc >/dev/null && command -v man >/dev/null; then
 		expect "manual_${page##*/}" manual_is_clean "$page"
@@ -213,6 +229,9 @@ else
 	if command -v systemd-analyze >/dev/null; then
 		expect unit_is_valid unit_is_valid
 		expect unit_is_hardened unit_is_hardened
+		[ "$WITH_KAFKA" = no ] || for verb in mirror serve; do
+			expect "${verb}_unit_is_valid_and_hardened" kafka_unit_is_valid_and_hardened $verb
+		done
 		# A sanitizer has calls of its own, and is no friend of strace.
 		if strace -qq -o /dev/null true 2>/dev/null && ! $NM logsupervisor | grep -q __asan_init; then
 			expect uses_allowed_calls_only uses_allowed_calls_only

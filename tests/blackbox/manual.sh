@@ -51,15 +51,15 @@ is_distributed() {
 	grep -q "/${1##*/}" "$srcdir/man/Makefile.inc"
 }
 
-# Prints the string literals of the broker, one per line, without comments. Adjacent literals are joined.
+# Prints the string literals of the given folders, one per line, without comments. Adjacent literals are joined.
 source_strings() {
-	find "$srcdir/common" "$srcdir/supervisor" "$srcdir/worker" -name '*.[ch]' -exec \
+	cd "$srcdir" && find "$@" -name '*.[ch]' -exec \
 	    sed -zE 's,/\*([^*]|\*+[^*/])*\*+/,,g; s/"\n[[:space:]]*"//g' {} + | grep -aoE '"([^"\\]|\\.)*"'
 }
 
-# Each item under DIAGNOSTICS quotes one or more phrases, and each phrase is part of a message.
+# PAGE FOLDER...: each item under DIAGNOSTICS quotes one or more phrases, and each phrase is part of a message.
 phrases_are_in_the_source() {
-	items=$(sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh /p' "$1" | grep '^\.It ') && strings=$(source_strings) || return
+	items=$(sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh /p' "$1" | grep '^\.It ') && shift && strings=$(source_strings "$@") || return
 	{
 		echo "$items" | sed '/"/d; s/^/no quoted phrase: /'
 		echo "$items" | grep -o '"[^"]*"' | tr -d '"' | while read -r phrase; do
@@ -84,6 +84,7 @@ for page in "$srcdir"/man/*.[1-9]; do
 	expect "$file is_named_by_others" is_named_by_others "$page"
 	expect "$file is_distributed" is_distributed "$page"
 done
-expect phrases_are_in_the_source phrases_are_in_the_source "$srcdir/man/logbroker-operations.7"
+expect phrases_are_in_the_source phrases_are_in_the_source "$srcdir/man/logbroker-operations.7" common supervisor worker
+expect kafka_phrases_are_in_the_source phrases_are_in_the_source "$srcdir/man/logbroker-kafka.8" client/kafka
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
 [ $failures -eq 0 ]

@@ -78,6 +78,18 @@ only_the_broker_is_enabled() {
 	[ "$(systemctl --root=/ is-enabled logbroker logbroker-journal | xargs)" = 'enabled disabled' ]
 }
 
+# README's commands build this package only where librdkafka-dev is installed.
+the_kafka_package_is_optional_and_enables_nothing() {
+	[[ $(dpkg-deb -f logbroker_*.deb Depends Recommends && dpkg -L logbroker) != *kafka* ]]
+	if pkg-config --exists rdkafka; then
+		logbroker-kafka --version
+		getent group logbroker-kafka
+		[ "$(systemctl --root=/ is-enabled logbroker-kafka-{mirror,serve} | xargs)" = 'disabled disabled' ]
+		dpkg --purge logbroker-kafka
+	fi
+	[ ! -e /usr/bin/logbroker-kafka ]
+}
+
 an_upgrade_keeps_records_and_configuration() {
 	stop_broker
 	mv /var/lib/logbroker '/var/lib/my records'
@@ -124,6 +136,7 @@ plan=(the_five_commands_work_without_the_source the_broker_listens_only_on_loopb
 	an_installed_example_links_with_both_libraries)
 if [ "$way" = package ]; then
 	plan=(a_normal_user_builds_packages_that_install "${plan[@]}" only_the_broker_is_enabled
+		the_kafka_package_is_optional_and_enables_nothing
 		an_upgrade_keeps_records_and_configuration a_purge_keeps_the_records_and_names_their_directory
 		a_broken_configuration_does_not_block_a_purge lintian_has_no_complaint)
 else
