@@ -52,13 +52,15 @@ all_verbs_work_and_log_no_password() {
 	logs_hold_no_secret
 }
 
-# a_wrong_password_is_reported_but_not_logged VERB [OPTION...]
 a_wrong_password_is_reported_but_not_logged() {
 	write_settings "wrong-$secret"
 	new_topic 1
 	start_broker
-	fails run_verb "$@" -F kafka.conf
-	grep -qi 'authentication failed' failure.err
+	start_mirror -F kafka.conf -X debug=all
+	fails run_verb serve -F kafka.conf --timeout 5s --listen 127.0.0.1:0
+	grep -q 'Authentication failed' failure.err
+	await grep -q 'Authentication failed' mirror.err
+	stop_process "$mirror"
 	logs_hold_no_secret
 	stop_broker
 }
@@ -66,6 +68,5 @@ a_wrong_password_is_reported_but_not_logged() {
 kafka_prefer_fast_start
 start_secure_node || exit
 check all_verbs_work_and_log_no_password
-check a_wrong_password_is_reported_but_not_logged mirror
-check a_wrong_password_is_reported_but_not_logged serve --listen 127.0.0.1:0
+check a_wrong_password_is_reported_but_not_logged
 finish
