@@ -10,7 +10,7 @@
 enum { TAIL, HISTORY, CONSUMERS };
 enum {
 	UNUSED_MS = 10000,
-	ENDED = -MIB,	/* down to this credit, a stream still keeps the records that Kafka has already sent */
+	MIN_CREDIT = 2 * MIB,	/* a stop discards the fetch in flight, so shorter runs would waste most of their bytes */
 };
 
 #define QUEUE_RECORDS 50000
@@ -42,7 +42,7 @@ fail_stream(struct stream *stream, rd_kafka_resp_err_t error)
 {
 	stream->failed_offset = stream->next;
 	stream->failed_ns = clock_now_ns();
-	stream->credit = ENDED;
+	stream->credit = 0;
 	if (error == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
 		stream->partition->out_of_range = true;
 	else
@@ -63,11 +63,11 @@ start_stream(struct consumer *consumer, struct stream *stream, int64_t offset)
 
 /* rd_kafka_consume_stop waits for a thread of librdkafka, but not for the network. */
 static void
-stop_spent_streams(struct consumer *consumer, int64_t spent)
+stop_spent_streams(struct consumer *consumer)
 {
 	for (struct stream *stream = LIST_FIRST(&consumer->running), *next; stream != NULL; stream = next) {
 		next = LIST_NEXT(stream, entry);
-		if (stream->credit > spent)
+		if (stream->credit > 0)
 			continue;
 		rd_kafka_consume_stop(uplink_topic(&consumer->uplink, stream->partition), stream->partition->number);
 		stream->running = false;
@@ -125,7 +125,7 @@ take_message(rd_kafka_message_t *message, void *argument)
 
 	consumer->taken_bytes += message->len + message->key_len;
 	/* "Too large" only means that other partitions have filled the fetch. */
-	if (stream == NULL || stream->credit <= ENDED || message->err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE)
+	if (stream == NULL || stream->credit <= 0 || message->err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE)
 		return;
 	if (message->err != 0 && message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF) {
 		fail_stream(stream, message->err);
@@ -135,7 +135,7 @@ take_message(rd_kafka_message_t *message, void *argument)
 	if (message->err == 0 && message->offset == stream->next)
 		take_record(stream, message);
 	if (consumer == &consumers[HISTORY] && (message->err != 0 || (stream->contended && stream->next >= stream->partition->end)))
-		stream->credit = ENDED;
+		stream->credit = 0;
 	served_raise_end(stream->partition, stream->next);
 }
 
@@ -146,10 +146,9 @@ take_messages(void *argument)
 	struct stream *stream;
 	int count;
 
-	stop_spent_streams(consumer, 0);	/* the readers have had their turn to renew the credit */
 	consumer->taken_bytes = 0;
 	count = rd_kafka_consume_callback_queue(consumer->uplink.queue, 0, take_message, consumer);
-	stop_spent_streams(consumer, ENDED);
+	stop_spent_streams(consumer);
 	/* librdkafka sleeps for up to a second after it has found its queue full. A seek wakes it. */
 	if (count >= QUEUE_RECORDS || consumer->taken_bytes >= QUEUE_KBYTES * 1000)
 		LIST_FOREACH(stream, &consumer->running, entry)
@@ -168,7 +167,7 @@ streams_load(struct served_partition *partition, int64_t offset, size_t bytes)
 	stream->used = true;
 	stream->contended |= stream != tail && stream->next != offset;
 	if (!stream->contended)
-		stream->credit = stream->max_credit = (int64_t)bytes;
+		stream->credit = stream->max_credit = (int64_t)MAX(bytes, MIN_CREDIT);
 }
 
 void
@@ -209,10 +208,10 @@ stop_unused_streams(void)
 	for (int i = 0; i < CONSUMERS; i++) {
 		LIST_FOREACH(stream, &consumers[i].running, entry) {
 			if (!stream->used && TAILQ_EMPTY(&stream->partition->readers))
-				stream->credit = ENDED;
+				stream->credit = 0;
 			stream->used = false;
 		}
-		stop_spent_streams(&consumers[i], 0);
+		stop_spent_streams(&consumers[i]);
 	}
 }
 
@@ -221,8 +220,7 @@ static void
 open_consumer(struct consumer *consumer)
 {
 	static const struct kafka_setting defaults[] = {
-		{ "fetch.max.bytes", "524288" }, { "max.partition.fetch.bytes", "131072" }, { "fetch.wait.max.ms", "100" },
-		{ "fetch.error.backoff.ms", "20" }, { NULL, NULL },
+		{ "fetch.max.bytes", "1048576" }, { "fetch.wait.max.ms", "100" }, { "fetch.error.backoff.ms", "20" }, { NULL, NULL },
 	};
 	const struct kafka_setting fixed[] = {
 		{ "enable.partition.eof", "true" }, { "enable.auto.offset.store", "false" },
