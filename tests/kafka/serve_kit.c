@@ -49,7 +49,7 @@ start_cluster(void)
 	rd_kafka_mock_topic_create(cluster, "t", 2, 2);
 	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 1);
 	rd_kafka_mock_partition_set_leader(cluster, "t", 1, 1);
-	replace_file("kafka.conf", "fetch.wait.max.ms=10\nretry.backoff.ms=10\nbootstrap.servers=",
+	replace_file("kafka.conf", "fetch.wait.max.ms=10\nretry.backoff.ms=10\nreconnect.backoff.max.ms=100\nbootstrap.servers=",
 	    rd_kafka_mock_cluster_bootstraps(cluster));
 	serve_configure("", "");
 }

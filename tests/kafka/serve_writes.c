@@ -90,6 +90,19 @@ START_TEST(a_write_waits_for_a_leader_and_delays_no_other_partition)
 }
 END_TEST
 
+START_TEST(a_write_that_timed_out_is_stored_in_order_when_kafka_returns)
+{
+	int fd = serve_start("--timeout=3s");
+
+	ask_record_limit(fd);
+	rd_kafka_mock_broker_set_down(cluster, 1);
+	ck_assert_int_eq(produce_bytes(fd, WIRE_WRITTEN, 1), WIRE_LOST);
+	rd_kafka_mock_broker_set_up(cluster, 1);
+	AWAIT(wire_high_watermark(fd = serve_connect(), "t", 0) == 1);
+	serve_expect_stored(fd, "a", 1);
+}
+END_TEST
+
 START_TEST(forced_and_the_record_limit_follow_the_settings_in_kafka)
 {
 	int fd;
@@ -126,6 +139,7 @@ main(void)
 	tcase_add_test(tests, a_partly_stored_write_ends_without_an_answer_or_closing_frame);
 	tcase_add_test(tests, an_acknowledgement_without_an_offset_is_an_unknown_outcome);
 	tcase_add_test(tests, a_write_waits_for_a_leader_and_delays_no_other_partition);
+	tcase_add_test(tests, a_write_that_timed_out_is_stored_in_order_when_kafka_returns);
 	tcase_add_test(tests, forced_and_the_record_limit_follow_the_settings_in_kafka);
 	tcase_add_test(tests, read_only_refuses_writes);
 	return unit_run(suite);

@@ -103,14 +103,14 @@ start_queries(void *unused)
 	loop_start_job(&job);
 }
 
-/* A new leader may report a lower end for a moment. Records are lost only if Kafka also refuses to fetch. */
+/* A new leader may report a lower end for a moment. Records are lost only if Kafka also refuses to fetch above it. */
 static bool
 take_result(struct served_partition *partition, struct query *query)
 {
 	if (query->start < 0 || query->end < 0)
 		return false;
 	if (query->end < query->known_end && !partition->lost) {
-		if (partition->out_of_range)
+		if (partition->out_of_range > query->end)
 			served_report_loss(partition, query->end);
 		else
 			LOG_LIMITED(LOG_WARNING, "%s/%d: Kafka's end went back from %" PRId64 " to %" PRId64 "; waiting for it to recover",
@@ -119,7 +119,7 @@ take_result(struct served_partition *partition, struct query *query)
 	}
 	query->checked_ns = begun_ns;
 	query->due_since_ns = clock_now_ns();
-	partition->out_of_range = false;
+	partition->out_of_range = 0;
 	if (query->start > partition->start || query->end > partition->end)
 		served_raise_end(partition, query->end);
 	partition->start = MAX(partition->start, query->start);

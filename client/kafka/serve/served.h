@@ -13,7 +13,7 @@ struct served_partition {
 	int32_t number;
 	int32_t index;		/* in served.partitions; modules keep their own state by it */
 	int64_t start, end;	/* -1 until Kafka has reported them; they never decrease */
-	bool out_of_range;	/* Kafka has refused an offset since the last offset query */
+	int64_t out_of_range;	/* an offset that Kafka has refused since the last offset query, or 0 */
 	bool lost;		/* Kafka has lost records: closed until a restart */
 	struct waiters readers;
 };

@@ -44,7 +44,7 @@ fail_stream(struct stream *stream, rd_kafka_resp_err_t error)
 	stream->failed_ns = clock_now_ns();
 	stream->credit = 0;
 	if (error == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
-		stream->partition->out_of_range = true;
+		stream->partition->out_of_range = stream->next;
 	else
 		LOG_LIMITED(LOG_ERROR, "cannot read %s/%d at offset %" PRId64 " from Kafka: %s", stream->partition->topic->name,
 		    stream->partition->number, stream->next, rd_kafka_err2str(error));
