@@ -215,12 +215,16 @@ stop_unused_streams(void)
 	}
 }
 
-/* Fetches are small because librdkafka needs about 300 bytes for each record. Kafka still sends a larger batch whole. */
+/*
+ * Fetches are small, because librdkafka unpacks each whole and needs about 300 bytes a record. Kafka still sends a larger batch.
+ * They grow with the partition count, as does their cost in Kafka.
+ */
 static void
 open_consumer(struct consumer *consumer)
 {
-	static const struct kafka_setting defaults[] = {
-		{ "fetch.max.bytes", "1048576" }, { "fetch.wait.max.ms", "100" }, { "fetch.error.backoff.ms", "20" }, { NULL, NULL },
+	char size[16];
+	const struct kafka_setting defaults[] = {
+		{ "fetch.max.bytes", size }, { "fetch.wait.max.ms", "100" }, { "fetch.error.backoff.ms", "20" }, { NULL, NULL },
 	};
 	const struct kafka_setting fixed[] = {
 		{ "enable.partition.eof", "true" }, { "enable.auto.offset.store", "false" },
@@ -228,6 +232,7 @@ open_consumer(struct consumer *consumer)
 		{ consumer == &consumers[HISTORY] ? "fetch.wait.max.ms" : NULL, "1" }, { NULL, NULL },
 	};
 
+	snprintf(size, sizeof(size), "%d", MIN(served.partition_count + 3, 32) * 32 * KIB);
 	consumer->last = consumer->streams = loop_check(calloc((size_t)served.partition_count, sizeof(*consumer->streams)));
 	for (int32_t i = 0; i < served.partition_count; i++)
 		consumer->streams[i].partition = &served.partitions[i];
