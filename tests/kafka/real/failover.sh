@@ -1,5 +1,5 @@
 #!/bin/bash
-# Three nodes: the partition's leader is killed while a producer and a follower use serve.
+# Three nodes: serve loses the partition's leader, and the mirror loses a replica.
 #
 # shellcheck disable=SC2317,SC2119 # check and await call the functions; options are optional
 # shellcheck source=tests/kafka/real/kit.sh
@@ -69,5 +69,30 @@ acknowledged_records_keep_their_offsets_when_the_leader_dies() {
 	kafka_stop
 }
 
+# Until Kafka gives up on the dead replica, the leader holds records beyond the end that it reports.
+a_restarted_mirror_does_not_repeat_unreplicated_records() {
+	local leader
+	start_cluster 3 broker.session.timeout.ms=12000
+	new_topic 1
+	start_broker
+	seq 1000 | logbroker produce "$topic"
+	start_mirror
+	await_mirror
+	leader=$(describe_partition .leader)
+	kafka_kill $(((leader + 1) % 3))
+	seq -f unreplicated-%g 1000 | logbroker produce -a forced "$topic"
+	await_while "$mirror" grep -q unreplicated "kafka/$leader/data/$topic-0"/*.log
+	kill_process "$mirror"
+	start_mirror
+	[ "$(kafka_end 0)" -eq 1000 ]
+	seq 1000 | logbroker produce "$topic"
+	await_mirror
+	stop_process "$mirror"
+	compare_with_kcat 2>kcat.err
+	stop_broker
+	kafka_stop
+}
+
+check a_restarted_mirror_does_not_repeat_unreplicated_records
 check acknowledged_records_keep_their_offsets_when_the_leader_dies
 finish

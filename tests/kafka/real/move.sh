@@ -12,15 +12,24 @@ mirror_under_load_until_the_producer_stops() {
 	await has_lines followed 10000
 	logbroker consume --checkpoint paused.checkpoint -n 5000 "$topic" >paused
 	start_mirror
+	when=$(date -u +%FT%TZ)
 	await_while "$mirror" kafka_reaches 0 20000
 	touch stop
 	wait $producer
 	await_while "$mirror" run_verb status >status.err
 }
 
+# Times are approximate: serve may return more records than the broker, but it may omit none.
+read_by_time() {
+	local bound
+	for bound in since until; do
+		logbroker consume --$bound "$when" "$topic" | sed "s/^/$bound /"
+	done | sort
+}
+
 # One consumer runs all the time. The other pauses in the middle of the old log.
 consumers_get_every_record_once() {
-	local follower before
+	local follower before when
 	new_topic 4 "record_format = $1"
 	start_broker
 	sed -i "s/^listen = .*/listen = $address/" broker.ini
@@ -28,9 +37,11 @@ consumers_get_every_record_once() {
 	follower=$!
 	mirror_under_load_until_the_producer_stops
 	run_verb verify >verify.err
+	read_by_time >broker.times
 	stop_broker
 	stop_process "$mirror"
 	start_serve serve -f broker.ini
+	read_by_time | comm -13 - broker.times | cmp - /dev/null
 
 	before=$(wc -l <sent)
 	seq $((before + 1)) $((before + 100000)) | tee -a sent | logbroker produce "$topic"
