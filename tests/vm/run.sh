@@ -1,5 +1,6 @@
 #!/bin/bash
 # run.sh PACKAGE...: tests the packages of "make deb" under systemd, in an emulated Debian 12 guest without a network.
+# With logbroker-kafka among them, it needs two programs of that build: make tests/kafka/{mock,logbroker-kafka}.
 #
 # The first run needs root: it makes the guest's image and keeps it in ~/.cache/logbroker. Remove that for a new one.
 # Each test builds on the previous ones, so the first failure ends the run. The guest's files are then kept.
@@ -11,12 +12,16 @@ here=$(realpath "$(dirname "$0")")
 PATH=$PATH:/usr/sbin
 image=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker/vm-$(sha256sum <"$here/image.sh" | cut -c-12)
 checks=0
+kafka_programs=()
 
 # Copies a package as first-NAME.deb, and repacks it with a higher version as next-NAME.deb.
 add_package() {
 	local name
 	name=$(dpkg-deb -f "$1" Package)
 	[[ $name != *-dbgsym ]] || return 0
+	if [ "$name" = logbroker-kafka ]; then
+		kafka_programs=("$(dirname "$(realpath "$1")")"/tests/kafka/{mock,logbroker-kafka})
+	fi
 	cp "$1" "$work/first-$name.deb"
 	dpkg-deb -R "$1" "$work/$name"
 	sed -i -E 's/^Version: .*/&+next/; s/\(= [^)]*/&+next/g' "$work/$name/DEBIAN/control"
@@ -57,7 +62,7 @@ for package in "$@"; do
 	add_package "$package"
 done
 cd "$work"
-machine_create "$image" "$here"/agent.* "$here"/guest-*.sh ./*.deb
+machine_create "$image" "$here"/agent.* "$here"/guest-*.sh ./*.deb "${kafka_programs[@]}"
 trap machine_kill EXIT
 
 check machine_start
@@ -89,5 +94,16 @@ check guest the_journal_unit_resumes_after_a_power_cut
 
 check guest purge_keeps_the_data_and_says_where
 check guest a_new_installation_serves_the_kept_data
+
+if [ ${#kafka_programs[@]} -gt 0 ]; then
+	check guest the_kafka_units_wait_for_the_operator
+	check guest a_follower_continues_across_the_move_to_kafka
+	check guest the_serve_unit_sees_users_and_groups
+	check guest an_upgrade_restarts_serve_and_not_the_broker
+	check machine_reboot
+	check guest a_boot_starts_serve_and_not_the_broker
+else
+	echo 'SKIPPED the move to Kafka: built without librdkafka'
+fi
 rm -rf "$work"
 echo "100%: Checks: $checks, Failures: 0, Errors: 0"

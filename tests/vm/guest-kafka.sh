@@ -1,0 +1,78 @@
+# shellcheck shell=bash
+# The move to Kafka under the real units. Kafka is the mock cluster, so the units run the program with mock_admin.c.
+
+start_mock() {
+	dpkg-divert --local --rename /usr/bin/logbroker-kafka
+	install logbroker-kafka /usr/bin
+	printf 'topic %s\n' 'events 4' 'moved 1' 'busy 1' 'forced 4' 'private 1' 'journal 1' >mock.commands
+	systemd-run --same-dir sh -c 'tail -f mock.commands | ./mock >mock.answers'
+	await prints '^6$' grep -cx ok mock.answers
+	install -m 640 -g logbroker-kafka /dev/null /etc/logbroker/kafka.conf
+	echo "bootstrap.servers=$(head -n 1 mock.answers)" >/etc/logbroker/kafka.conf
+}
+
+the_kafka_units_wait_for_the_operator() {
+	expect '^disabled$' property UnitFileState logbroker-kafka-mirror
+	expect '^disabled$' property UnitFileState logbroker-kafka-serve
+	expect 'Assertion failed' sh -c '! systemctl start logbroker-kafka-serve'
+	# kafka.conf is missing. A unit that restarts never reaches this state.
+	systemctl start logbroker-kafka-mirror
+	await prints '^failed$' property ActiveState logbroker-kafka-mirror
+	expect '^ok$' logbroker status --check
+}
+
+a_follower_continues_across_the_move_to_kafka() {
+	local overrides=/etc/systemd/system/logbroker-kafka-mirror.service.d follower
+	start_mock
+	configure topics 'moved = 1'
+	printf '[topic moved]\nflush_interval = off\n' >>/etc/logbroker/broker.ini
+	systemctl restart logbroker
+	echo hello | logbroker produce moved
+	timeout 280 logbroker follow --timeout 280 -n 3 --checkpoint moved.position moved >followed &
+	follower=$!
+	mkdir $overrides
+	printf '[Service]\nEnvironment=TOPICS=moved\n' >$overrides/override.conf
+	systemctl enable --now logbroker-kafka-mirror
+	echo before | logbroker produce moved
+	systemctl restart logbroker # flushes
+	await logbroker-kafka status -F /etc/logbroker/kafka.conf moved
+	logbroker-kafka verify -F /etc/logbroker/kafka.conf moved
+	touch /etc/logbroker/moved-to-kafka
+	systemctl stop logbroker-kafka-mirror logbroker
+	expect '^success$' property Result logbroker-kafka-mirror
+	systemctl enable --now logbroker-kafka-serve
+	expect '^0.2$' logbroker produce --offsets moved <<<after
+	wait $follower
+	expect '^hello.before.after$' cat followed
+}
+
+the_serve_unit_sees_users_and_groups() {
+	local socket=unix:/run/logbroker/sock
+	check_access writer $socket produce allowed
+	check_access reader $socket produce denied
+	expect 'allowed: writer$' check_access reader $socket consume allowed
+	sed -i 's/^allow_write = user:writer/&, user:reader/' /etc/logbroker/broker.ini
+	systemctl reload logbroker-kafka-serve
+	await check_access reader $socket produce allowed
+}
+
+an_upgrade_restarts_serve_and_not_the_broker() {
+	local pid
+	pid=$(property MainPID logbroker-kafka-serve)
+	apt-get install -qy --reinstall ./next-logbroker*.deb
+	systemctl start logbroker logbroker-kafka-mirror
+	expect '^inactive$' property ActiveState
+	expect '^inactive$' property ActiveState logbroker-kafka-mirror
+	[ "$(property MainPID logbroker-kafka-serve)" != "$pid" ]
+	await prints '^hello.before.after$' logbroker -b unix:/run/logbroker/sock consume moved
+}
+
+# The mock cluster is gone, so serve keeps trying.
+a_boot_starts_serve_and_not_the_broker() {
+	await prints 'Connection refused' journalctl -b -u logbroker-kafka-serve
+	expect '^activ' property ActiveState logbroker-kafka-serve
+	systemctl stop logbroker-kafka-serve
+	systemctl start logbroker logbroker-kafka-mirror # waits for the jobs of the boot
+	expect '^inactive$' property ActiveState
+	expect '^inactive$' property ActiveState logbroker-kafka-mirror
+}
