@@ -1,6 +1,6 @@
 #!/bin/bash
 # run.sh PACKAGE...: tests the packages of "make deb" under systemd, in an emulated Debian 12 guest without a network.
-# With logbroker-kafka among them, it needs two programs of that build: make tests/kafka/{mock,logbroker-kafka}.
+# With logbroker-kafka among them, it builds the mock cluster in the directory of that package.
 #
 # The first run needs root: it makes the guest's image and keeps it in ~/.cache/logbroker. Remove that for a new one.
 # Each test builds on the previous ones, so the first failure ends the run. The guest's files are then kept.
@@ -20,6 +20,7 @@ add_package() {
 	name=$(dpkg-deb -f "$1" Package)
 	[[ $name != *-dbgsym ]] || return 0
 	if [ "$name" = logbroker-kafka ]; then
+		make -s -C "$(dirname "$1")" tests/kafka/{mock,logbroker-kafka}
 		kafka_programs=("$(dirname "$(realpath "$1")")"/tests/kafka/{mock,logbroker-kafka})
 	fi
 	cp "$1" "$work/first-$name.deb"
