@@ -28,7 +28,7 @@ a_follower_continues_across_the_move_to_kafka() {
 	printf '[topic moved]\nflush_interval = off\n' >>/etc/logbroker/broker.ini
 	systemctl restart logbroker
 	echo hello | logbroker produce moved
-	timeout 280 logbroker follow --timeout 280 -n 3 --checkpoint moved.position moved >followed &
+	timeout 280 logbroker follow --timeout 280 --from 0 -n 3 --checkpoint moved.position moved >followed &
 	follower=$!
 	mkdir $overrides
 	printf '[Service]\nEnvironment=TOPICS=moved\n' >$overrides/override.conf
