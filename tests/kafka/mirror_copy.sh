@@ -48,8 +48,9 @@ an_absent_broker_is_reported_once() {
 
 a_stop_waits_for_kafka_and_reports_undelivered_records() {
 	start_both 1
+	echo 1 | append 0
 	start_mirror --timeout 1s t
-	await grep -q mirroring mirror.err
+	await_copy
 	mock down 1
 	seq 3 | append 0
 	await grep -q 'does not acknowledge' mirror.err

@@ -45,12 +45,31 @@ a_damaged_record_ends_the_copy_just_before_it() {
 
 other_writers_are_refused_or_noticed() {
 	start_both 1
+	echo 1 | append 0
 	start_mirror t
-	await grep -q mirroring mirror.err
+	await_copy
 	gives 3 'another mirror' mirror
 	put_in_kafka foreign
-	echo 1 | append 0
-	mirror_ends 8 'offset 0 at offset 1'
+	echo 2 | append 0
+	mirror_ends 8 'offset 1 at offset 2'
+}
+
+records_of_serve_are_not_appended_again() {
+	start_both 1
+	seq 3 | append 0
+	start_mirror t
+	await_copy
+	stop_broker
+	broker=
+	logbroker-kafka serve -F kafka.conf -f broker.ini --listen "$address" 2>serve.err &
+	await grep -qs '^ready:' serve.err
+	echo 4 | append 0
+	mirror_ends 8 'from offset 3 to 4; if it is serve'
+	start_mirror t
+	await grep -q mirroring mirror.err
+	echo 5 | append 0
+	mirror_ends 8 'from offset 4 to 5; if it is serve'
+	logbroker consume t | cmp - <(seq 5)
 }
 
 another_log_at_the_same_address_is_noticed() {
@@ -84,6 +103,7 @@ check_together an_oversize_record_ends_the_copy_just_before_it
 check_together a_refusal_by_kafka_names_the_setting
 check_together a_damaged_record_ends_the_copy_just_before_it
 check_together other_writers_are_refused_or_noticed
+check_together records_of_serve_are_not_appended_again
 check_together another_log_at_the_same_address_is_noticed
 check_together an_absent_kafka_ends_the_verb status
 finish_together

@@ -111,7 +111,7 @@ copy_step(struct copier *copier)
 	if ((code = writer_poll(&copier->writer, 0)) != 0 ||
 	    (code = origin_describe(mirror)) != 0 ||
 	    (code = pairs_visit(mirror, report_stall)) != 0 ||
-	    (code = pairs_visit(mirror, resume_check_pair)) != 0 ||
+	    (code = resume_check_pairs(mirror, copier->writer.handle)) != 0 ||
 	    (code = copy_partitions(copier)) != 0 ||
 	    (code = fill_step(&copier->fill, mirror)) != 0)
 		return code;

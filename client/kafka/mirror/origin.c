@@ -32,7 +32,7 @@ reset_connections(struct mirror *mirror)
 	mirror->fetches = mirror->queries = NULL;
 	mirror->disconnected = false;
 	for (size_t i = 0; i < mirror->count; i++)
-		mirror->pairs[i].compared = false;
+		mirror->pairs[i].compared = mirror->pairs[i].distinct = false;
 }
 
 static enum lb_code

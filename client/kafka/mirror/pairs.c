@@ -48,7 +48,7 @@ pairs_check_offsets(struct mirror *mirror, const struct pair *pair)
 		    "; check the addresses, and that the Kafka topic has no other writer", end, pair->origin.end);
 	if (end < pair->origin.start && end > pair->target.filler_end)
 		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "Kafka ends at offset %" PRId64 ", but retention has moved the "
-		    "broker's start to %" PRId64 "; delete the Kafka topic and mirror again", end, pair->origin.start);
+		    "broker's start to %" PRId64 "; " PAIRS_START_OVER, end, pair->origin.start);
 	if (pair->target.filler_end > pair->target.start && pair->target.filler_end > pair->origin.start)
 		return pairs_fail_different(mirror, pair, pair->target.filler_end - 1);
 	return 0;
@@ -76,6 +76,5 @@ int
 pairs_fail_different(struct mirror *mirror, const struct pair *pair, int64_t offset)
 {
 	return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "the records at offset %" PRId64 " differ (the broker ends at %" PRId64
-	    ", Kafka at %" PRId64 "); check the addresses, or delete the Kafka topic and mirror again", offset, pair->origin.end,
-	    pair->target.end);
+	    ", Kafka at %" PRId64 "); check the addresses; " PAIRS_START_OVER, offset, pair->origin.end, pair->target.end);
 }

@@ -12,6 +12,8 @@
 #include "client/kafka/handle.h"
 #include "client/kafka/options.h"
 
+#define PAIRS_START_OVER "unless serve has written to the Kafka topic, delete it and mirror again"
+
 struct pair {
 	const char *topic;
 	int32_t partition, partition_count;
@@ -33,6 +35,7 @@ struct pair {
 	} target;
 	struct lb_fingerprint last;	/* of the last record that Kafka has or was sent */
 	bool compared;			/* `last` was checked on the current connection to the broker */
+	bool distinct;			/* on that connection, the broker had a record that Kafka lacked */
 	const char *stall;		/* the reason of the current warning, or NULL */
 };
 

@@ -13,7 +13,7 @@
 #include "client/kafka/mirror/target.h"
 #include "common/log.h"
 
-enum { SETTLE_S = 1, LOCK_ATTEMPTS = 10, LOCK_PAUSE_US = 100000 };
+enum { SETTLE_S = 1, QUERY_MS = 5000, LOCK_ATTEMPTS = 10, LOCK_PAUSE_US = 100000 };
 
 static uint32_t
 hash_text(const char *text)
@@ -101,16 +101,36 @@ compare_last(struct mirror *mirror, struct pair *pair)
 	return code;
 }
 
+/* After the move, the broker's address leads to serve. Its records are already in Kafka, and must not be appended again. */
+static int
+check_distinct(struct mirror *mirror, struct pair *pair, rd_kafka_t *producer)
+{
+	int64_t sent_end = pair->target.end + pair->target.queued, end;
+
+	if (pair->distinct || pair->origin.end == sent_end)
+		return 0;
+	if ((end = target_query_end(producer, pair, MIN(mirror->options->timeout_ms, QUERY_MS))) < 0)
+		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka does not report its end offset");
+	if (end > sent_end)
+		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "another writer has moved Kafka's end from offset %" PRId64 " to %"
+		    PRId64 "; if it is serve, leave the mirror stopped; otherwise stop it and run verify", sent_end, end);
+	pair->distinct = true;
+	return 0;
+}
+
 int
-resume_check_pair(struct mirror *mirror, struct pair *pair)
+resume_check_pairs(struct mirror *mirror, rd_kafka_t *producer)
 {
 	int code;
 
-	if (pair->origin.status == LB_PARTITION_CLOSED)
-		return 0;
-	code = pairs_check_offsets(mirror, pair);
-	if (code == 0 && !pair->compared)
-		code = compare_last(mirror, pair);
-	pair->compared = code == 0;
-	return code;
+	for (struct pair *pair = mirror->pairs; pair < mirror->pairs + mirror->count; pair++) {
+		if (pair->origin.status == LB_PARTITION_CLOSED)
+			continue;
+		if ((code = pairs_check_offsets(mirror, pair)) != 0 ||
+		    (code = check_distinct(mirror, pair, producer)) != 0 ||
+		    (!pair->compared && (code = compare_last(mirror, pair)) != 0))
+			return code;
+		pair->compared = true;
+	}
+	return 0;
 }

@@ -8,7 +8,7 @@
 int resume_lock_topics(struct mirror *mirror);
 /* Reads the offsets, the fillers and the last record of each Kafka partition. Fails while an end still moves. */
 int resume_survey_kafka(struct mirror *mirror);
-/* Checks the offsets, and compares the last record once for each connection to the broker. */
-int resume_check_pair(struct mirror *mirror, struct pair *pair);
+/* Call it after each origin_describe(), before sending. It sends requests only once for each connection to the broker. */
+int resume_check_pairs(struct mirror *mirror, rd_kafka_t *producer);
 
 #endif

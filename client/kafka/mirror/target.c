@@ -74,6 +74,19 @@ target_query_offsets(struct mirror *mirror, struct pair *pair)
 	return 0;
 }
 
+int64_t
+target_query_end(rd_kafka_t *handle, const struct pair *pair, int timeout_ms)
+{
+	rd_kafka_topic_partition_list_t *query = rd_kafka_topic_partition_list_new(1);
+	int64_t end = -1;
+
+	rd_kafka_topic_partition_list_add(query, pair->topic, pair->partition)->offset = RD_KAFKA_OFFSET_END;
+	if (rd_kafka_offsets_for_times(handle, query, timeout_ms) == 0 && query->elems[0].err == 0)
+		end = query->elems[0].offset;
+	rd_kafka_topic_partition_list_destroy(query);
+	return end;
+}
+
 static rd_kafka_topic_t *
 start_reading(const struct mirror *mirror, const struct pair *pair, int64_t offset)
 {
@@ -96,14 +109,10 @@ static rd_kafka_message_t *
 await_message(const struct mirror *mirror, const struct pair *pair, rd_kafka_topic_t *topic)
 {
 	rd_kafka_message_t *message = rd_kafka_consume(topic, pair->partition, WAKE_MS);
-	rd_kafka_topic_partition_list_t *query;
 
 	if (message != NULL)
 		return message;
-	query = rd_kafka_topic_partition_list_new(1);
-	rd_kafka_topic_partition_list_add(query, pair->topic, pair->partition)->offset = RD_KAFKA_OFFSET_END;
-	rd_kafka_offsets_for_times(mirror->consumer, query, WAKE_MS);
-	rd_kafka_topic_partition_list_destroy(query);
+	target_query_end(mirror->consumer, pair, WAKE_MS);
 	return rd_kafka_consume(topic, pair->partition, mirror->options->timeout_ms);
 }
 

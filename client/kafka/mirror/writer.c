@@ -32,8 +32,7 @@ fail_delivery(struct mirror *mirror, const struct pair *pair, const rd_kafka_mes
 
 	if (error == 0)
 		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "Kafka stored the record of offset %" PRId64 " at offset %" PRId64
-		    "; it has another writer or has lost records; delete the Kafka topic and mirror again", pair->target.end,
-		    message->offset);
+		    "; it has another writer or has lost records; " PAIRS_START_OVER, pair->target.end, message->offset);
 	return pairs_fail(mirror, pair, choose_exit_code(error),
 	    "Kafka did not take offset %" PRId64 ": %s%s", pair->target.end, rd_kafka_err2str(error),
 	    error == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE ? "; raise the topic's max.message.bytes" :
