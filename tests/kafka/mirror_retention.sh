@@ -47,12 +47,26 @@ a_fill_continues_after_a_kill_and_follows_retention() {
 	grep -qx start.0=5 mock.topics/t
 }
 
+a_foreign_record_among_the_fillers_is_not_deleted() {
+	start_short_log written
+	start_mirror t
+	await grep -q 'fillers deleted' mirror.err
+	kill -STOP "$mirror"
+	put_in_kafka foreign
+	printf '%04000d\n' 4 5 | append 0
+	await starts_at 5
+	kill -CONT "$mirror"
+	mirror_ends 8 'another writer'
+	[ "$(tail -n 1 mock.topics/t)" = start.0=3 ]
+}
+
 a_gap_stops_the_mirror_and_nothing_is_deleted() {
 	start_short_log
 	put_in_kafka - -
+	echo "$1" >mock.topics/t
 	gives 8 'offset 2, .* start to 3' mirror
 	gives 8 'offset 2, .* start to 3' status
-	[ -z "$(<mock.topics/t)" ]
+	[ "$(<mock.topics/t)" = "$1" ]
 }
 
 a_last_record_that_the_broker_removed_is_no_gap() {
@@ -76,8 +90,10 @@ records_that_kafka_removed_fail_only_verify() {
 
 check_together fillers_are_deleted_and_records_are_kept
 check_together a_fill_continues_after_a_kill_and_follows_retention start.0=0	# killed before DeleteRecords
-check_together a_fill_continues_after_a_kill_and_follows_retention start.0=3	# and after it
-check_together a_gap_stops_the_mirror_and_nothing_is_deleted
+check_together a_fill_continues_after_a_kill_and_follows_retention start.0=2	# and between two rounds
+check_together a_foreign_record_among_the_fillers_is_not_deleted
+check_together a_gap_stops_the_mirror_and_nothing_is_deleted start.0=0
+check_together a_gap_stops_the_mirror_and_nothing_is_deleted start.0=2	# Kafka's records have expired
 check_together a_last_record_that_the_broker_removed_is_no_gap
 check_together records_that_kafka_removed_fail_only_verify
 finish_together

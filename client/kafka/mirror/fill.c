@@ -58,16 +58,19 @@ send_fillers(struct fill *fill, struct pair *pair)
 	return code != 0 ? code : writer_poll(&fill->writer, 100);
 }
 
-/* Each deleted offset was either read and recognised as a filler, or reported as the offset of a filler that was sent. */
+/*
+ * Each deleted offset was either read and recognised as a filler, or reported as the offset of a filler that was sent.
+ * One filler stays until the last round. Without it, a killed fill would look like a gap after expired records.
+ */
 static int
 finish_round(struct fill *fill, struct mirror *mirror, struct pair *pair)
 {
+	int64_t start = fill->round_end - (count_missing(pair) > 0 ? 1 : 0);
 	struct kafka_error error;
 
-	if (kafka_admin_delete_records(fill->writer.handle, pair->topic, pair->partition, fill->round_end,
-	    mirror->options->timeout_ms, &error) != 0)
+	if (kafka_admin_delete_records(fill->writer.handle, pair->topic, pair->partition, start, mirror->options->timeout_ms, &error) != 0)
 		return pairs_fail_kafka(mirror, &error);
-	pair->target.start = fill->round_end;
+	pair->target.start = start;
 	pair->target.acknowledged_ns = 0;
 	fill->pair = NULL;
 	if (!fill_is_needed(pair))

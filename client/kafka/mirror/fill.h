@@ -1,5 +1,5 @@
 /*
- * Moves an empty Kafka partition to the broker's start offset. Kafka cannot set an offset, so this writes fillers and deletes
+ * Moves a new Kafka partition to the broker's start offset. Kafka cannot set an offset, so this writes fillers and deletes
  * them. It works in rounds, which limit the disk space and the number of fillers to read after a kill.
  */
 #ifndef CLIENT_KAFKA_MIRROR_FILL_H

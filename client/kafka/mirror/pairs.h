@@ -27,7 +27,7 @@ struct pair {
 	} origin;
 	struct {
 		int64_t start, end;		/* delivery reports advance the end */
-		int64_t filler_end;		/* all records from the start to here are fillers */
+		int64_t filler_end;		/* all records from the start to here are fillers; 0: none read or sent */
 		int64_t max_message_bytes;
 		int64_t queued, queued_bytes;	/* sent and not yet acknowledged */
 		int64_t busy_ns;		/* since when the queue has not been empty */

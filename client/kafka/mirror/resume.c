@@ -67,7 +67,9 @@ read_both_ends(struct mirror *mirror, struct pair *pair)
 	int code = target_find_fillers(mirror, pair, end);
 
 	pair->last = (struct lb_fingerprint){ 0 };
-	return code != 0 ? code : target_read(mirror, pair, MAX(end - 1, pair->target.filler_end), end, note_last, NULL);
+	if (code != 0 || end == pair->target.start || end == pair->target.filler_end)
+		return code;
+	return target_read(mirror, pair, end - 1, end, note_last, NULL);
 }
 
 int
@@ -90,7 +92,7 @@ compare_last(struct mirror *mirror, struct pair *pair)
 	int code;
 
 	if (pair->last.bytes == 0 || pair->last.offset < pair->origin.start) {
-		if (pair->target.end > 0)
+		if (pair->target.end > pair->target.filler_end)
 			log_warning("%s/%d: no common record is left to compare; Kafka ends at offset %" PRId64 ", the broker "
 			    "starts at %" PRId64, pair->topic, pair->partition, pair->target.end, pair->origin.start);
 		return 0;

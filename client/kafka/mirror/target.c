@@ -70,7 +70,7 @@ target_query_offsets(struct mirror *mirror, struct pair *pair)
 	if (kafka_handle_query_offsets(mirror->consumer, pair->topic, pair->partition, &pair->target.start, &pair->target.end,
 	    mirror->options->timeout_ms, &error) != 0)
 		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "%s", error.text);
-	pair->target.filler_end = pair->target.start;
+	pair->target.filler_end = 0;
 	return 0;
 }
 
@@ -156,14 +156,14 @@ count_filler(struct mirror *mirror, struct pair *pair, const rd_kafka_message_t 
 	(void)context;
 	if (message->key_len != strlen(TARGET_FILLER_KEY) || memcmp(message->key, TARGET_FILLER_KEY, message->key_len) != 0)
 		return TARGET_ENOUGH;
-	pair->target.filler_end++;
+	pair->target.filler_end = message->offset + 1;
 	return 0;
 }
 
 int
 target_find_fillers(struct mirror *mirror, struct pair *pair, int64_t end)
 {
-	return target_read(mirror, pair, pair->target.filler_end, end, count_filler, NULL);
+	return target_read(mirror, pair, pair->target.start, end, count_filler, NULL);
 }
 
 /*

@@ -23,7 +23,7 @@ enum { TARGET_ENOUGH = -1 };
 typedef int target_visitor(struct mirror *mirror, struct pair *pair, const rd_kafka_message_t *message, void *context);
 int target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t end, target_visitor *visit, void *context);
 
-/* Advances target.filler_end over the fillers below `end`. */
+/* Sets target.filler_end if the partition starts with fillers. Reads only below `end`. */
 int target_find_fillers(struct mirror *mirror, struct pair *pair, int64_t end);
 /* Fails with KAFKA_EXIT_UNREACHABLE unless the leader's log really ends at target.end. */
 int target_confirm_end(struct mirror *mirror, struct pair *pair);

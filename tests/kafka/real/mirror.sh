@@ -83,10 +83,12 @@ a_log_that_starts_at_millions_keeps_its_offsets_after_a_killed_fill() {
 	end_retention
 	start=$(source_offset 0 start)
 	start_mirror
-	await_while "$mirror" kafka_reaches 0 100000
+	await_while "$mirror" kafka_reaches 0 2000001
 	kill_process "$mirror"
 	filled=$(kafka_end 0)
 	[ "$filled" -lt "$start" ]
+	# Each round leaves its last filler.
+	[[ $(run_kcat -Q -t "$topic:0:-2") == *999999 ]]
 	grep -qw "$start" mirror.err
 	SECONDS=0
 	mirror_all
