@@ -124,7 +124,7 @@ kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char 
 	char reason[320];
 
 	if (code == RD_KAFKA_RESP_ERR__TRANSPORT || code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN)
-		advice = "; check that Kafka runs, and check bootstrap.servers and the TLS and SASL settings";
+		advice = KAFKA_CONNECT_ADVICE;
 	else if (code == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
 		advice = "; logbroker-kafka(8) lists the permissions that it needs";
 	snprintf(reason, sizeof(reason), "%s", detail != NULL && detail[0] != '\0' ? detail : rd_kafka_err2str(code));

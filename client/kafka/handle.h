@@ -6,6 +6,8 @@
 
 #include <librdkafka/rdkafka.h>
 
+#define KAFKA_CONNECT_ADVICE "; check that Kafka runs, and check bootstrap.servers and the TLS and SASL settings"
+
 /* Why a call failed. The text names the topic and holds no secret. The caller decides whether to log it. */
 struct kafka_error {
 	rd_kafka_resp_err_t code;

@@ -4,6 +4,12 @@
 # shellcheck source=tests/kafka/mirror_kit.sh
 . "$(dirname "$0")/mirror_kit.sh"
 
+# On a busy machine, a short timeout can end the start.
+starts_with_timeout() {
+	start_mirror --timeout "$1" t
+	await grep -qE 'mirroring| error ' mirror.err && grep -q mirroring mirror.err
+}
+
 a_killed_mirror_continues_at_kafkas_end() {
 	start_both 3 "record_format=$1"
 	seq 3000 | append 0
@@ -24,7 +30,7 @@ an_unflushed_tail_is_reported_and_not_copied() {
 	start_both 1 flush_interval=off
 	seq 3 | append 0
 	echo 4 | logbroker produce t -a written >produce.err 2>&1
-	start_mirror --timeout 2s t
+	await starts_with_timeout 2s
 	await grep -q 'set flush_interval' mirror.err
 	await gives 7 ' 4  *3  *3  *1$' status
 	gives 7 'flushed up to 3' verify
@@ -49,7 +55,7 @@ an_absent_broker_is_reported_once() {
 a_stop_waits_for_kafka_and_reports_undelivered_records() {
 	start_both 1
 	echo 1 | append 0
-	start_mirror --timeout 1s t
+	await starts_with_timeout 1s
 	await_copy
 	mock down 1
 	seq 3 | append 0

@@ -90,7 +90,7 @@ an_absent_kafka_ends_the_verb() {
 	start_both 1
 	mock_topic t 1
 	mock down 1
-	gives 4 error "$1" --timeout 500ms
+	await gives 4 'cannot connect to Kafka' "$1" --timeout 500ms
 }
 
 check_together an_unsuitable_topic_is_refused compacted 1 cleanup.policy=compact
@@ -106,4 +106,5 @@ check_together other_writers_are_refused_or_noticed
 check_together records_of_serve_are_not_appended_again
 check_together another_log_at_the_same_address_is_noticed
 check_together an_absent_kafka_ends_the_verb status
+check_together an_absent_kafka_ends_the_verb mirror
 finish_together

@@ -14,8 +14,8 @@ survey_pairs(struct mirror *mirror)
 {
 	int code;
 
-	if ((code = target_open(mirror)) != 0 ||
-	    (code = origin_describe(mirror)) != 0 ||
+	if ((code = origin_describe(mirror)) != 0 ||
+	    (code = target_open(mirror)) != 0 ||
 	    (code = target_check_topics(mirror, false)) != 0 ||
 	    (code = pairs_visit(mirror, target_query_offsets)) != 0)
 		return code;

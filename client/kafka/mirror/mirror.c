@@ -119,15 +119,15 @@ copy_step(struct copier *copier)
 }
 
 static int
-prepare_copy(struct copier *copier)
+check_topics(struct copier *copier)
 {
-	struct mirror *mirror = &copier->mirror;
-	int code;
+	return target_check_topics(&copier->mirror, true);
+}
 
-	if (copier->writer.handle == NULL && ((code = origin_describe(mirror)) != 0 ||
-	    (code = target_check_topics(mirror, true)) != 0 || (code = writer_open(&copier->writer, mirror, false)) != 0))
-		return code;
-	return resume_survey_kafka(mirror);
+static int
+survey_kafka(struct copier *copier)
+{
+	return resume_survey_kafka(&copier->mirror);
 }
 
 /* Repeats the step while the broker or Kafka is away. A single failure, such as an idle timeout, is not worth a warning. */
@@ -148,6 +148,27 @@ retry_step(struct copier *copier, int (*step)(struct copier *))
 	if (code == 0 && failures >= 2)
 		log_info("continuing");
 	return code;
+}
+
+/* Retries begin after both sides have answered once. Before that, a failure is probably a wrong setting. */
+static int
+start_copy(struct copier *copier)
+{
+	struct mirror *mirror = &copier->mirror;
+	int code;
+
+	if ((code = origin_describe(mirror)) != 0 ||
+	    (code = target_open(mirror)) != 0 ||
+	    (code = resume_lock_topics(mirror)) != 0 ||
+	    (code = retry_step(copier, check_topics)) != 0 ||
+	    (code = writer_open(&copier->writer, mirror, false)) != 0 ||
+	    (code = retry_step(copier, survey_kafka)) != 0)
+		return code;
+	rd_kafka_destroy(mirror->consumer);
+	mirror->consumer = NULL;
+	copying = 1;
+	log_info("mirroring: partitions=%zu", mirror->count);
+	return 0;
 }
 
 /* Delivers the queued records, also after a failure `code`. Logs and returns the outcome. */
@@ -178,13 +199,7 @@ kafka_verb_mirror(const struct kafka_options *options)
 
 	sigaction(SIGTERM, &action, NULL);
 	sigaction(SIGINT, &action, NULL);
-	if ((code = target_open(&copier.mirror)) == 0 && (code = resume_lock_topics(&copier.mirror)) == 0 &&
-	    (code = retry_step(&copier, prepare_copy)) == 0) {
-		copying = 1;
-		rd_kafka_destroy(copier.mirror.consumer);
-		copier.mirror.consumer = NULL;
-		log_info("mirroring: partitions=%zu", copier.mirror.count);
-	}
+	code = start_copy(&copier);
 	while (code == 0 && !stopping)
 		code = retry_step(&copier, copy_step);
 	if (code != 0)

@@ -11,6 +11,18 @@
 
 enum { CONFIRM_MS = 5000, WAKE_MS = 20 };
 
+/* librdkafka retries a wrong password or address as it does an outage, so only a first answer shows that they are right. */
+static int
+await_first_answer(struct mirror *mirror)
+{
+	const rd_kafka_metadata_t *metadata;
+
+	if (rd_kafka_metadata(mirror->consumer, 0, NULL, &metadata, mirror->options->timeout_ms) != 0)
+		return pairs_fail(mirror, NULL, KAFKA_EXIT_UNREACHABLE, "cannot connect to Kafka" KAFKA_CONNECT_ADVICE);
+	rd_kafka_metadata_destroy(metadata);
+	return 0;
+}
+
 int
 target_open(struct mirror *mirror)
 {
@@ -21,7 +33,7 @@ target_open(struct mirror *mirror)
 		{ "enable.partition.eof", "false" }, { NULL, NULL } };
 
 	mirror->consumer = kafka_handle_open(RD_KAFKA_CONSUMER, kafka_settings_build(RD_KAFKA_CONSUMER, defaults, required));
-	return mirror->consumer != NULL ? 0 : pairs_fail(mirror, NULL, KAFKA_EXIT_USAGE, "check the Kafka settings");
+	return mirror->consumer != NULL ? await_first_answer(mirror) : pairs_fail(mirror, NULL, KAFKA_EXIT_USAGE, "check the Kafka settings");
 }
 
 static int

@@ -10,6 +10,7 @@
 /* An upper limit of what Kafka adds to a record that is alone in its batch. */
 enum { TARGET_OVERHEAD_BYTES = 74 };
 
+/* Opens mirror.consumer, and fails unless Kafka answers. */
 int target_open(struct mirror *mirror);
 /* Refuses topics that cannot hold a copy. */
 int target_check_topics(struct mirror *mirror, bool create_missing);

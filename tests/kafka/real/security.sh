@@ -56,11 +56,8 @@ a_wrong_password_is_reported_but_not_logged() {
 	write_settings "wrong-$secret"
 	new_topic 1
 	start_broker
-	start_mirror -F kafka.conf -X debug=all
-	fails run_verb serve -F kafka.conf --timeout 5s --listen 127.0.0.1:0
+	fails run_verb "$@" -F kafka.conf --timeout 5s
 	grep -q 'Authentication failed' failure.err
-	await grep -q 'Authentication failed' mirror.err
-	stop_process "$mirror"
 	logs_hold_no_secret
 	stop_broker
 }
@@ -68,5 +65,6 @@ a_wrong_password_is_reported_but_not_logged() {
 kafka_prefer_fast_start
 start_secure_node || exit
 check all_verbs_work_and_log_no_password
-check a_wrong_password_is_reported_but_not_logged
+check a_wrong_password_is_reported_but_not_logged mirror -X debug=all
+check a_wrong_password_is_reported_but_not_logged serve --listen 127.0.0.1:0
 finish
