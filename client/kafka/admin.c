@@ -134,8 +134,7 @@ kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitio
 	rd_kafka_NewTopic_set_config(request, "retention.ms", "-1");
 	rd_kafka_NewTopic_set_config(request, "retention.bytes", "-1");
 	snprintf(text, sizeof(text), "%" PRId64, max_message_bytes);
-	if (max_message_bytes > 0)
-		rd_kafka_NewTopic_set_config(request, "max.message.bytes", text);
+	rd_kafka_NewTopic_set_config(request, "max.message.bytes", text);
 	call = begin_call(handle, timeout_ms);
 	rd_kafka_CreateTopics(handle, &request, 1, call.options, call.queue);
 	rd_kafka_NewTopic_destroy(request);

@@ -10,6 +10,9 @@
 
 #include "client/kafka/handle.h"
 
+/* An upper limit of what Kafka adds to a record that is alone in its batch. */
+enum { KAFKA_OVERHEAD_BYTES = 74 };
+
 struct kafka_topic {
 	int32_t partitions;
 	int32_t replicas;	/* the smallest count of any partition; Kafka caps min.insync.replicas at this */
@@ -27,7 +30,7 @@ int kafka_admin_describe_topic(rd_kafka_t *handle, const char *topic, struct kaf
 
 /*
  * Creates the topic with unlimited retention, no compaction and the cluster's default replica count, and waits until it can
- * be described. `max_message_bytes` 0 keeps the cluster's limit. A topic that already exists is no error.
+ * be described. A topic that already exists is no error.
  */
 int kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, int64_t max_message_bytes,
     int timeout_ms, struct kafka_error *error);

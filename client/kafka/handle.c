@@ -2,7 +2,6 @@
 
 #include <ctype.h>
 #include <pthread.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "client/kafka/exit.h"
@@ -65,16 +64,6 @@ kafka_handle_open(rd_kafka_type_t type, rd_kafka_conf_t *conf)
 	return handle;
 }
 
-int64_t
-kafka_handle_get_number(rd_kafka_t *handle, const char *key)
-{
-	char value[32] = "";
-	size_t size = sizeof(value);
-
-	rd_kafka_conf_get(rd_kafka_conf(handle), key, value, &size);
-	return strtoll(value, NULL, 10);
-}
-
 static rd_kafka_resp_err_t
 count_partitions(const rd_kafka_metadata_topic_t *topic, int32_t *partitions, int32_t *replicas)
 {
@@ -102,19 +91,6 @@ kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t *pa
 	}
 	rd_kafka_topic_destroy(reference);
 	return code == 0 ? 0 : kafka_error_set(error, code, "look up", topic, NULL);
-}
-
-int
-kafka_handle_query_offsets(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *start, int64_t *end,
-    int timeout_ms, struct kafka_error *error)
-{
-	rd_kafka_resp_err_t code = rd_kafka_query_watermark_offsets(handle, topic, partition, start, end, timeout_ms);
-	char action[64];
-
-	if (code == 0)
-		return 0;
-	snprintf(action, sizeof(action), "get the offsets of partition %d of", partition);
-	return kafka_error_set(error, code, action, topic, NULL);
 }
 
 int

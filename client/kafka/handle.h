@@ -20,14 +20,9 @@ struct kafka_error {
  */
 rd_kafka_t *kafka_handle_open(rd_kafka_type_t type, rd_kafka_conf_t *conf);
 
-/* The effective value of a numeric setting, such as message.max.bytes. */
-int64_t kafka_handle_get_number(rd_kafka_t *handle, const char *key);
-
-/* These return 0, or -1 with `error`. `replicas` is the smallest replica count of the partitions. */
+/* Returns 0, or -1 with `error`. `replicas` is the smallest replica count of the partitions. */
 int kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t *partitions, int32_t *replicas, int timeout_ms,
     struct kafka_error *error);
-int kafka_handle_query_offsets(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *start, int64_t *end,
-    int timeout_ms, struct kafka_error *error);
 
 /* Sets `error` to "cannot ACTION Kafka topic 'TOPIC': DETAIL" and returns -1. `detail` may be NULL. */
 int kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char *action, const char *topic,

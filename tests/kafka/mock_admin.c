@@ -93,8 +93,7 @@ kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitio
 	if (file == NULL) {
 		create_in_cluster(topic, partitions);
 		file = open_file(topic, "a");
-		if (max_message_bytes > 0)
-			fprintf(file, "max.message.bytes=%" PRId64 "\n", max_message_bytes);
+		fprintf(file, "max.message.bytes=%" PRId64 "\n", max_message_bytes);
 	}
 	fclose(file);
 	return kafka_admin_describe_topic(handle, topic, &description, timeout_ms, error);
@@ -105,10 +104,11 @@ kafka_admin_delete_records(rd_kafka_t *handle, const char *topic, int32_t partit
     struct kafka_error *error)
 {
 	int64_t old_start, end;
+	rd_kafka_resp_err_t code = wrap_offsets(handle, topic, partition, &old_start, &end, timeout_ms);
 	FILE *file;
 
-	if (kafka_handle_query_offsets(handle, topic, partition, &old_start, &end, timeout_ms, error) != 0)
-		return -1;
+	if (code != 0)
+		return kafka_error_set(error, code, "delete records of", topic, NULL);
 	if (start > end)
 		return kafka_error_set(error, RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE, "delete records of", topic, NULL);
 	file = open_file(topic, "a");

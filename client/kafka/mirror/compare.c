@@ -1,5 +1,4 @@
 /* The verbs status and verify. They change nothing, and succeed only if Kafka has reached the broker's end everywhere. */
-#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
@@ -104,8 +103,7 @@ report_pairs(struct mirror *mirror, int (*report)(struct mirror *, struct pair *
 	for (size_t i = 0; i < mirror->count && code != KAFKA_EXIT_UNREACHABLE; i++) {
 		mirror->error[0] = '\0';
 		code = report(mirror, &mirror->pairs[i]);
-		if (fflush(stdout) != 0)
-			log_fatal(KAFKA_EXIT_INTERNAL, "cannot write to standard output: %s", strerror(errno));
+		fflush(stdout);
 		if (mirror->error[0] != '\0')
 			log_error("%s", mirror->error);
 		if (code != 0 && (worst == 0 || worst == KAFKA_EXIT_PARTLY))

@@ -1,4 +1,3 @@
-/* See fill.h. */
 #include "client/kafka/mirror/fill.h"
 
 #include <inttypes.h>

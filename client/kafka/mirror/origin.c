@@ -1,10 +1,11 @@
-/* See origin.h. */
 #include "client/kafka/mirror/origin.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 
 enum { FETCH_BYTES = 1024 * 1024, RECORD_HEADER_BYTES = 8, UNREADABLE_S = 10 };
 
@@ -45,6 +46,15 @@ connect_once(const struct mirror *mirror, struct lb_connection **connection, str
 }
 
 static void
+add_pairs(struct mirror *mirror, const char *topic, int32_t partition_count)
+{
+	if ((mirror->pairs = reallocarray(mirror->pairs, mirror->count + (size_t)partition_count, sizeof(*mirror->pairs))) == NULL)
+		log_fatal(KAFKA_EXIT_INTERNAL, "out of memory");
+	for (int32_t i = 0; i < partition_count; i++)
+		mirror->pairs[mirror->count++] = (struct pair){ .topic = topic, .partition = i, .partition_count = partition_count };
+}
+
+static void
 note_partition(struct pair *pair, const struct lb_topic_metadata *topic)
 {
 	int64_t end = topic->partitions[pair->partition].high_watermark;
@@ -71,8 +81,8 @@ note_topics(struct mirror *mirror, const struct lb_metadata *metadata)
 
 		if (topic == NULL || topic->partition_count < 1)
 			return pairs_fail(mirror, NULL, KAFKA_EXIT_INTERNAL, "the broker's answer lacks topic '%s'", name);
-		if (next == mirror->count && pairs_add(mirror, name, topic->partition_count) != 0)
-			return KAFKA_EXIT_INTERNAL;
+		if (next == mirror->count)
+			add_pairs(mirror, name, topic->partition_count);
 		if (topic->partition_count != mirror->pairs[next].partition_count)
 			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "topic '%s' now has %d partitions in the broker; "
 			    "give it as many in Kafka and start again", name, topic->partition_count);

@@ -1,22 +1,8 @@
-/* See pairs.h. */
 #include "client/kafka/mirror/pairs.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
-
-int
-pairs_add(struct mirror *mirror, const char *topic, int32_t partition_count)
-{
-	struct pair *pairs = reallocarray(mirror->pairs, mirror->count + (size_t)partition_count, sizeof(*pairs));
-
-	if (pairs == NULL)
-		return pairs_fail(mirror, NULL, KAFKA_EXIT_INTERNAL, "out of memory");
-	mirror->pairs = pairs;
-	for (int32_t i = 0; i < partition_count; i++)
-		pairs[mirror->count++] = (struct pair){ .topic = topic, .partition = i, .partition_count = partition_count };
-	return 0;
-}
 
 int
 pairs_visit(struct mirror *mirror, int (*visit)(struct mirror *, struct pair *))

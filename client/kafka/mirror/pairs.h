@@ -50,8 +50,6 @@ struct mirror {
 	char error[1280];
 };
 
-/* Adds a topic's partitions. Pointers to pairs become invalid. */
-int pairs_add(struct mirror *mirror, const char *topic, int32_t partition_count);
 /* Calls `visit` for each pair, until one fails. */
 int pairs_visit(struct mirror *mirror, int (*visit)(struct mirror *, struct pair *));
 /* Also closes the connections. */

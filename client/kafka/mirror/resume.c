@@ -1,4 +1,3 @@
-/* See resume.h. */
 #include "client/kafka/mirror/resume.h"
 
 #include <errno.h>

@@ -1,4 +1,3 @@
-/* See target.h. */
 #include "client/kafka/mirror/target.h"
 
 #include <inttypes.h>
@@ -28,7 +27,7 @@ target_open(struct mirror *mirror)
 {
 	/* Partitions are read one after another, so a fetch that waits delays the next partition. */
 	static const struct kafka_setting defaults[] = { { "fetch.wait.max.ms", "1" }, { "fetch.error.backoff.ms", "20" },
-		{ "queued.min.messages", "200000" }, { "check.crcs", "true" }, { NULL, NULL } };
+		{ "queued.min.messages", "200000" }, { NULL, NULL } };
 	static const struct kafka_setting required[] = { { "isolation.level", "read_uncommitted" },
 		{ "enable.partition.eof", "false" }, { NULL, NULL } };
 
@@ -77,11 +76,11 @@ target_check_topics(struct mirror *mirror, bool create_missing)
 int
 target_query_offsets(struct mirror *mirror, struct pair *pair)
 {
-	struct kafka_error error;
+	rd_kafka_resp_err_t error = rd_kafka_query_watermark_offsets(mirror->consumer, pair->topic, pair->partition,
+	    &pair->target.start, &pair->target.end, mirror->options->timeout_ms);
 
-	if (kafka_handle_query_offsets(mirror->consumer, pair->topic, pair->partition, &pair->target.start, &pair->target.end,
-	    mirror->options->timeout_ms, &error) != 0)
-		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "%s", error.text);
+	if (error != 0)
+		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "cannot get Kafka's offsets: %s", rd_kafka_err2str(error));
 	pair->target.filler_end = 0;
 	return 0;
 }

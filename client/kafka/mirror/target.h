@@ -7,9 +7,6 @@
 /* Only fillers have this key. Copied records have no key. */
 #define TARGET_FILLER_KEY "logbroker-filler"
 
-/* An upper limit of what Kafka adds to a record that is alone in its batch. */
-enum { TARGET_OVERHEAD_BYTES = 74 };
-
 /* Opens mirror.consumer, and fails unless Kafka answers. */
 int target_open(struct mirror *mirror);
 /* Refuses topics that cannot hold a copy. */

@@ -1,4 +1,3 @@
-/* See writer.h. */
 #include "client/kafka/mirror/writer.h"
 
 #include <inttypes.h>
@@ -6,6 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/kafka/admin.h"
 #include "client/kafka/mirror/target.h"
 #include "client/kafka/secrets.h"
 #include "client/kafka/settings.h"
@@ -127,10 +127,10 @@ writer_send(struct writer *writer, struct pair *pair, const struct lb_record *re
 	int64_t bytes = (int64_t)record->bytes;
 	rd_kafka_resp_err_t error;
 
-	if (bytes + TARGET_OVERHEAD_BYTES > pair->target.max_message_bytes)
+	if (bytes + KAFKA_OVERHEAD_BYTES > pair->target.max_message_bytes)
 		return pairs_fail(writer->mirror, pair, KAFKA_EXIT_REFUSED, "the record at offset %" PRId64 " has %" PRId64 " bytes; "
 		    "raise the Kafka topic's max.message.bytes from %" PRId64 " to at least %" PRId64 " and start again",
-		    record->offset, bytes, pair->target.max_message_bytes, bytes + TARGET_OVERHEAD_BYTES);
+		    record->offset, bytes, pair->target.max_message_bytes, bytes + KAFKA_OVERHEAD_BYTES);
 	error = rd_kafka_producev(writer->handle, RD_KAFKA_V_RKT(writer->topics[pair - writer->mirror->pairs]),
 	    RD_KAFKA_V_PARTITION(pair->partition), RD_KAFKA_V_VALUE((void *)record->data, record->bytes),
 	    RD_KAFKA_V_KEY((writer->fillers ? TARGET_FILLER_KEY : NULL), (writer->fillers ? strlen(TARGET_FILLER_KEY) : 0)),
