@@ -103,6 +103,8 @@ kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char 
 		advice = KAFKA_CONNECT_ADVICE;
 	else if (code == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
 		advice = "; logbroker-kafka(8) lists the permissions that it needs";
+	else if (code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART && detail == NULL)
+		detail = "it does not exist; check the name, or mirror it first";
 	snprintf(reason, sizeof(reason), "%s", detail != NULL && detail[0] != '\0' ? detail : rd_kafka_err2str(code));
 	snprintf(error->text, sizeof(error->text), "cannot %s Kafka topic '%s': %s%s", action, topic, kafka_secrets_hide(reason), advice);
 	error->code = code;

@@ -124,7 +124,7 @@ choose_verb(struct kafka_options *options, const char *name)
 	if (serve && options->address != NULL)
 		log_fatal(KAFKA_EXIT_USAGE, "serve has no -b; use --listen for its address and -X bootstrap.servers for Kafka's");
 	if (!serve && (options->config != NULL || options->listen != NULL || options->read_only))
-		log_fatal(KAFKA_EXIT_USAGE, "-f, --listen and --read-only are only for serve" SEE_HELP);
+		log_fatal(KAFKA_EXIT_USAGE, "-f, --listen and --read-only are only for serve; Kafka's settings file goes with -F");
 	if (!serve && options->topic_count == 0)
 		log_fatal(KAFKA_EXIT_USAGE, "%s needs at least one topic" SEE_HELP, name);
 }
@@ -135,7 +135,7 @@ check_topics(char **topics, size_t count)
 	for (size_t i = 0; i < count; i++) {
 		if (!codec_topic_name_valid(topics[i], strlen(topics[i])))
 			log_fatal(KAFKA_EXIT_USAGE, "topic number %zu is not a valid name (letters, digits, '.', '_' and '-')%s",
-			    i + 1, strchr(topics[i], '=') != NULL ? "; put -X before each setting" : "");
+			    i + 1, strchr(topics[i], '=') != NULL ? "; put -X before each setting" : "; separate topics with spaces");
 		for (size_t j = 0; j < i; j++)
 			if (strcmp(topics[i], topics[j]) == 0)
 				log_fatal(KAFKA_EXIT_USAGE, "topic '%s' is named twice", topics[i]);

@@ -158,6 +158,8 @@ apply_entry(rd_kafka_conf_t *conf, const struct entry *entry)
 		log_fatal(KAFKA_EXIT_USAGE, "%s: unknown setting; librdkafka's CONFIGURATION.md lists the keys, in lower case", entry->place);
 	if (result != RD_KAFKA_CONF_OK && strstr(reason, "at build time") != NULL)
 		log_fatal(KAFKA_EXIT_USAGE, "%s: %s needs a feature that this build of librdkafka lacks", entry->place, entry->key);
+	if (result != RD_KAFKA_CONF_OK && strstr(entry->key, "truststore") != NULL)
+		log_fatal(KAFKA_EXIT_USAGE, "%s: %s is for Java; use ssl.ca.location with a PEM file", entry->place, entry->key);
 	if (result != RD_KAFKA_CONF_OK) {
 		const char *range = strstr(trim_spaces(reason), "outside allowed range");
 

@@ -14,7 +14,8 @@ static const struct {
 } rows[] = {
 	{ { .only_v2 = true }, "mirror", 3, "METADATA version 3" },
 	{ { .only_v1 = true }, "status", 3, "METADATA version 3" },
-	{ { .mute = true }, "verify --timeout 200ms", 4, "error" },
+	{ { .mute = true }, "verify --timeout 200ms", 4, "-b is the broker's address" },
+	{ { .mute = true }, "mirror --timeout 200ms", 4, "-b is the broker's address" },
 };
 
 START_TEST(an_unusable_broker_ends_the_verb)

@@ -6,6 +6,7 @@
 
 an_unsuitable_topic_is_refused() {
 	start_both 1
+	gives 3 'mirror it first' status
 	mock_topic t "${@:2}"
 	gives 3 "$1" mirror
 }

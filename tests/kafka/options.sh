@@ -56,6 +56,7 @@ check is_refused 'absent: No such file' status -F absent t
 check is_refused 'Is a directory' status -F . t
 check a_file_is_refused 'k.conf:3: expected KEY=VALUE' '# note\n\nlinger.ms 5\n'
 check a_file_is_refused 'k.conf:1: unknown setting' 'lingering=5\n'
+check a_file_is_refused 'is for Java' 'ssl.truststore.location=a\n'
 check a_file_is_refused 'linger.ms: outside allowed range' 'linger.ms=-1\n'
 check a_file_is_refused 'k.conf:1: save the file as UTF-8' '\xFF\xFEa\x00=\x00'
 check a_file_is_refused 'k.conf:1: save the file as UTF-8' '# note\rsecurity.protocol=ssl\r'

@@ -21,7 +21,8 @@ fail_request(struct mirror *mirror, const struct lb_error *error)
 	else if (error->code == LB_BAD_ANSWER)
 		code = KAFKA_EXIT_INTERNAL;
 	mirror->disconnected |= error->code < 0;
-	return pairs_fail(mirror, NULL, code, "%s", error->text);
+	return pairs_fail(mirror, NULL, code, "%s%s", error->text,
+	    mirror->count == 0 ? " (check the topic names, and that -b is the broker's address, not Kafka's)" : "");
 }
 
 /* The broker that answers next may have another log. */
