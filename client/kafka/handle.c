@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <pthread.h>
 #include <string.h>
+#include <time.h>
 
 #include "client/kafka/exit.h"
 #include "client/kafka/secrets.h"
@@ -10,7 +11,7 @@
 #include "common/log.h"
 
 enum { SYSLOG_WARNING = 4, SYSLOG_DEBUG = 7 };
-enum { MESSAGE_KINDS = 61, REPEAT_SECONDS = 30 };
+enum { MESSAGE_KINDS = 61, REPEAT_SECONDS = 30, CLOSE_SECONDS = 3 };
 
 /* Texts that differ only in their numbers share one limit, across all handles. */
 static bool
@@ -62,6 +63,23 @@ kafka_handle_open(rd_kafka_type_t type, rd_kafka_conf_t *conf)
 		rd_kafka_conf_destroy(conf);
 	}
 	return handle;
+}
+
+static void *
+destroy_handle(void *handle)
+{
+	rd_kafka_destroy(handle);
+	return NULL;
+}
+
+void
+kafka_handle_close_consumer(rd_kafka_t *handle)
+{
+	struct timespec deadline = { .tv_sec = time(NULL) + CLOSE_SECONDS };
+	pthread_t thread;
+
+	if (pthread_create(&thread, NULL, destroy_handle, handle) == 0 && pthread_timedjoin_np(thread, NULL, &deadline) != 0)
+		pthread_detach(thread);
 }
 
 static rd_kafka_resp_err_t

@@ -87,6 +87,12 @@ another_log_at_the_same_address_is_noticed() {
 	mirror_ends 8 'offset 2 differ'
 }
 
+status_ends_although_librdkafka_hangs() {
+	start_both 1
+	mock_topic t 1
+	MOCK_DESTROY_HANGS=1 gives 0 LAG status
+}
+
 an_absent_kafka_ends_the_verb() {
 	start_both 1
 	mock_topic t 1
@@ -108,4 +114,5 @@ check_together records_of_serve_are_not_appended_again
 check_together another_log_at_the_same_address_is_noticed
 check_together an_absent_kafka_ends_the_verb status
 check_together an_absent_kafka_ends_the_verb mirror
+check_together status_ends_although_librdkafka_hangs
 finish_together

@@ -11,6 +11,7 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/kafka/admin.h"
 
@@ -19,6 +20,8 @@ enum { LINE_BYTES = 256 };
 /* The names that the linker's --wrap option uses. */
 __typeof__(rd_kafka_query_watermark_offsets) real_offsets __asm__("__real_rd_kafka_query_watermark_offsets");
 __typeof__(rd_kafka_query_watermark_offsets) wrap_offsets __asm__("__wrap_rd_kafka_query_watermark_offsets");
+__typeof__(rd_kafka_destroy) real_destroy __asm__("__real_rd_kafka_destroy");
+__typeof__(rd_kafka_destroy) wrap_destroy __asm__("__wrap_rd_kafka_destroy");
 
 static FILE *
 open_file(const char *name, const char *mode)
@@ -132,4 +135,12 @@ wrap_offsets(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *
 		*start = deleted;
 	fclose(file);
 	return code;
+}
+
+void
+wrap_destroy(rd_kafka_t *handle)
+{
+	real_destroy(handle);
+	while (getenv("MOCK_DESTROY_HANGS") != NULL)
+		pause();
 }

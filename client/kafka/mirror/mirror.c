@@ -164,7 +164,7 @@ start_copy(struct copier *copier)
 	    (code = writer_open(&copier->writer, mirror, false)) != 0 ||
 	    (code = retry_step(copier, survey_kafka)) != 0)
 		return code;
-	rd_kafka_destroy(mirror->consumer);
+	kafka_handle_close_consumer(mirror->consumer);
 	mirror->consumer = NULL;
 	copying = 1;
 	log_info("mirroring: partitions=%zu", mirror->count);
