@@ -32,7 +32,7 @@ static const char help[] =
     "  -f FILE               take addresses, topics, record formats and access rules from this broker.ini\n"
     "  --listen ADDRESS      where to listen [as in broker.ini, or 127.0.0.1:9092]\n"
     "  --read-only           refuse writes; only one serve may write a topic\n"
-    "  --timeout TIME        how long to wait for the answer to a query [30s]\n"
+    "  --timeout TIME        how long to wait for Kafka or the broker [30s]\n"
     "  -v                    log more\n"
     "  -h, --help            this text\n"
     "  --version             the version\n"
@@ -97,10 +97,10 @@ take_option(struct kafka_options *options, int option, const char *argument)
 		break;
 	case 'h':
 		fputs(help, stdout);
-		exit(KAFKA_EXIT_DONE);
+		exit(fflush(stdout) == 0 ? KAFKA_EXIT_DONE : KAFKA_EXIT_INTERNAL);
 	case OPTION_VERSION:
 		printf("logbroker-kafka %s (librdkafka %s)\n", PACKAGE_VERSION, rd_kafka_version_str());
-		exit(KAFKA_EXIT_DONE);
+		exit(fflush(stdout) == 0 ? KAFKA_EXIT_DONE : KAFKA_EXIT_INTERNAL);
 	default:
 		refuse_option(option == ':' ? "missing value for" : "invalid", argument);
 	}

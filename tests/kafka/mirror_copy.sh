@@ -62,6 +62,7 @@ a_stop_waits_for_kafka_and_reports_undelivered_records() {
 	await grep -q 'does not acknowledge' mirror.err
 	kill -TERM "$mirror"
 	mirror_ends 7 'has not acknowledged'
+	grep -q 'stopping: waiting up to 1 s' mirror.err
 }
 
 a_rejected_first_batch_is_not_overtaken() {

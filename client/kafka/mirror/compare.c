@@ -105,7 +105,7 @@ report_pairs(struct mirror *mirror, int (*report)(struct mirror *, struct pair *
 		code = report(mirror, &mirror->pairs[i]);
 		fflush(stdout);
 		if (mirror->error[0] != '\0')
-			log_error("%s", mirror->error);
+			log_at(code == KAFKA_EXIT_PARTLY ? LOG_WARNING : LOG_ERROR, "%s", mirror->error);
 		if (code != 0 && (worst == 0 || worst == KAFKA_EXIT_PARTLY))
 			worst = code;
 	}

@@ -177,6 +177,8 @@ drain_writer(struct writer *writer, int code)
 {
 	int64_t began_ns = clock_now_ns();
 
+	if (writer->queued_bytes > 0 && writer->failure == 0)
+		log_info("stopping: waiting up to %g s for Kafka; it is safe to kill the mirror", writer->mirror->options->timeout_ms / 1e3);
 	while (writer->queued_bytes > 0 && writer->failure == 0) {
 		if (writer_poll(writer, PAUSE_MS) != 0) {
 			log_error("%s", writer->mirror->error);
