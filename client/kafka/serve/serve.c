@@ -133,9 +133,9 @@ run_server(const struct kafka_options *options)
 	if (setup_read(options) != 0)
 		return KAFKA_EXIT_USAGE;
 	max_connections = MIN(setup.max_connections, descriptors - MIN(KAFKA_DESCRIPTORS, descriptors / 2));
-	/* Otherwise glibc keeps the freed buffers of large records, separately for each thread. */
-	mallopt(M_MMAP_THRESHOLD, 2 * MIB);
-	mallopt(M_TRIM_THRESHOLD, 8 * MIB);
+	/* Each thread reuses a buffer of the largest record, because new pages are slow. glibc's own limits would keep more. */
+	mallopt(M_MMAP_THRESHOLD, 9 * MIB);
+	mallopt(M_TRIM_THRESHOLD, 10 * MIB);
 	loop_open();
 	watch_signal(SIGHUP);
 	if ((status = served_open(options)) != KAFKA_EXIT_DONE)
