@@ -14,6 +14,7 @@ prepare() {
 }
 
 start_serve() {
+	: >serve.err
 	logbroker-kafka serve -F kafka.conf "$@" 2>serve.err &
 	serve=$!
 	await grep -qs ^ready: serve.err
@@ -25,13 +26,35 @@ stop_serve() {
 	wait "$serve"
 }
 
-# the_start_is_refused MESSAGE TOPICS [KAFKA_SETTING...]
-the_start_is_refused() {
+# expect_refusal MESSAGE
+expect_refusal() {
 	local status=0
-	prepare "${@:2}"
 	timeout 100 logbroker-kafka serve -F kafka.conf -f broker.ini 2>serve.err || status=$?
 	[ $status -eq 3 ]
 	grep -q "$1" serve.err
+}
+
+# the_start_is_refused MESSAGE TOPICS [KAFKA_SETTING...]
+the_start_is_refused() {
+	prepare "${@:2}"
+	expect_refusal "$1"
+}
+
+writing_needs_a_stopped_broker_and_a_complete_copy() {
+	prepare ''
+	topics='t = 2' start_broker
+	seq 2 | logbroker produce -p 1 t
+	mock produce t 1 1
+	expect_refusal 'the broker still runs'
+	stop_broker
+	expect_refusal 't-1 ends at offset 2, but its copy in Kafka ends at 1;'
+	start_serve -f broker.ini --read-only
+	stop_serve
+	for value in 2 3; do
+		mock produce t 1 $value
+		start_serve -f broker.ini
+		stop_serve
+	done
 }
 
 a_new_topic_is_created_and_unnamed_ones_are_left_out() {
@@ -69,6 +92,7 @@ check the_start_is_refused '2 partitions in Kafka but 3' 't = 3'
 check the_start_is_refused cleanup.policy=delete 't = 2' cleanup.policy=compact
 check the_start_is_refused 'copy it first' 'old = 1'
 check the_start_is_refused 'visibility = durable' 't = 2\n[log]\nvisibility = durable' flush.messages=2 min.insync.replicas=2
+check writing_needs_a_stopped_broker_and_a_complete_copy
 check a_new_topic_is_created_and_unnamed_ones_are_left_out
 check without_a_file_kafka_gives_the_partition_count
 check clients_cannot_take_the_descriptors_that_kafka_needs

@@ -40,6 +40,10 @@ a_follower_continues_across_the_move_to_kafka() {
 	touch /etc/logbroker/moved-to-kafka
 	systemctl stop logbroker-kafka-mirror logbroker
 	expect '^success$' property Result logbroker-kafka-mirror
+	# The other topics are too large for the mock, so serve refuses to start until their logs are gone.
+	expect 'failed' sh -c '! systemctl start logbroker-kafka-serve'
+	await prints 'but its copy in Kafka ends at 0' journalctl -b -u logbroker-kafka-serve
+	rm -r /var/lib/logbroker/{events,busy,forced,private,journal}-[0-9]
 	systemctl enable --now logbroker-kafka-serve
 	expect '^0.2$' logbroker produce --offsets moved <<<after
 	wait $follower

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "client/kafka/serve/takeover.h"
 #include "supervisor/config/placement.h"
 
 enum {
@@ -221,5 +222,5 @@ served_open(const struct kafka_options *options)
 		add_partitions(&served.topics.list[i]);
 	loop_init_job(&refresh, run_refresh, finish_refresh);
 	loop_repeat(start_refresh, REFRESH_MS);
-	return KAFKA_EXIT_DONE;
+	return options->config == NULL || options->read_only ? KAFKA_EXIT_DONE : takeover_check(admin, options->timeout_ms);
 }
