@@ -2,6 +2,8 @@ test_scripts += %D%/serve_start.sh
 if HAVE_KAFKA
 suites += %D%/serve_writes %D%/serve_reads %D%/serve_limits
 endif
+%C%_logbroker_kafka_SOURCES += %D%/serve_rewind.c
+%C%_logbroker_kafka_LDFLAGS += -Wl,--wrap=rd_kafka_offsets_for_times
 %C%_serve_writes_SOURCES = %D%/serve_writes.c %D%/serve_kit.c %D%/serve_kit.h
 %C%_serve_writes_LDADD = $(LDADD) $(RDKAFKA_LIBS)
 %C%_serve_reads_SOURCES = %D%/serve_reads.c %D%/serve_kit.c

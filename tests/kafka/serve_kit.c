@@ -34,6 +34,15 @@ serve_configure(const char *kafka, const char *ini)
 	replace_file("broker.ini", "[topics]\nt = 2\n[broker]\nlisten = unix:/proc/self/cwd/socket\n", ini);
 }
 
+void
+serve_rewind_ends(bool rewound)
+{
+	if (rewound)
+		replace_file("rewind", "", "");
+	else
+		unlink("rewind");
+}
+
 static void
 start_cluster(void)
 {
@@ -42,6 +51,7 @@ start_cluster(void)
 	snprintf(directory, sizeof(directory), "%s/serve.XXXXXX", getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
 	ck_assert(mkdtemp(directory) != NULL && chdir(directory) == 0);
 	setenv("MOCK_TOPICS", ".", 1);
+	setenv("MOCK_REWIND", "rewind", 1);
 	rd_kafka_conf_set_log_cb(conf, NULL);
 	rd_kafka_conf_set(conf, "test.mock.num.brokers", "2", NULL, 0);
 	host = rd_kafka_new(RD_KAFKA_PRODUCER, conf, NULL, 0);

@@ -24,6 +24,8 @@ TCase *serve_add_case(Suite *suite, const char *name);
 
 /* Sets Kafka's settings of the topic (see mock_admin.c) and the end of broker.ini, from [broker] on. */
 void serve_configure(const char *kafka, const char *ini);
+/* Makes Kafka report each end as 0, or correctly again. */
+void serve_rewind_ends(bool rewound);
 /* `option` may be NULL. Both functions return a new connection, which the kit closes. */
 int serve_start(const char *option);
 int serve_connect(void);

@@ -83,6 +83,38 @@ START_TEST(a_refused_fetch_inside_the_log_can_be_retried)
 }
 END_TEST
 
+START_TEST(an_end_that_goes_back_briefly_is_hidden_from_clients)
+{
+	int fd = serve_start(NULL);
+
+	serve_expect_stored(fd, "a", 0);
+	serve_rewind_ends(true);
+	serve_send_fetch(serve_connect(), 9);	/* makes serve ask for the end */
+	AWAIT(serve_has_logged("end went back from 1 to 0"));
+	expect_at(fd, 0, WIRE_OK, "a");
+	serve_rewind_ends(false);
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 1);
+	serve_expect_stored(fd, "b", 1);
+}
+END_TEST
+
+START_TEST(a_partition_that_has_lost_records_stays_closed)
+{
+	int fd = serve_start(NULL);
+
+	serve_expect_stored(fd, "a", 0);
+	serve_expect_stored(fd, "b", 1);
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 2);
+	serve_rewind_ends(true);
+	rd_kafka_mock_push_request_errors(cluster, KAFKA_FETCH, 1, RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE);
+	expect_at(fd, 1, WIRE_STORAGE_FAILURE, "");
+	AWAIT(serve_has_logged("t/0 is closed: Kafka has lost records, its end went back from 2 to 0"));
+	serve_rewind_ends(false);
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "b", 1, NULL), WIRE_STORAGE_FAILURE);
+	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, "b", 1, NULL), WIRE_OK);
+}
+END_TEST
+
 /* The mock cluster keeps 5 MB. */
 START_TEST(records_that_retention_has_removed_are_out_of_range)
 {
@@ -123,6 +155,8 @@ main(void)
 	tcase_add_test(tests, readers_at_different_offsets_get_their_own_records);
 	tcase_add_loop_test(tests, an_empty_or_null_value_is_an_error_and_shifts_no_offset, 0, 2);
 	tcase_add_loop_test(tests, a_refused_fetch_inside_the_log_can_be_retried, 0, 2);
+	tcase_add_test(tests, an_end_that_goes_back_briefly_is_hidden_from_clients);
+	tcase_add_test(tests, a_partition_that_has_lost_records_stays_closed);
 	tcase_add_test(tests, records_that_retention_has_removed_are_out_of_range);
 	tcase_add_test(tests, sighup_applies_new_access_rules_to_a_held_fetch);
 	return unit_run(suite);
