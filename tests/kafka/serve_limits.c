@@ -69,6 +69,23 @@ START_TEST(readers_that_do_not_read_take_bounded_memory)
 }
 END_TEST
 
+START_TEST(stalled_readers_of_a_large_record_make_room_for_others)
+{
+	static char value[4000000];
+
+	memset(value, 'x', sizeof(value) - 1);
+	serve_configure("max.message.bytes=5000000", "request_timeout = 600s");
+	serve_expect_stored(serve_start(NULL), value, 0);
+	for (int i = 0; i < 8; i++) {
+		int reader = serve_connect();
+
+		serve_send_fetch(reader, 0);
+		ck_assert(!wire_silent(reader, WIRE_DEADLINE_MS));
+	}
+	ck_assert(serve_has_logged("its answer stays unread"));
+}
+END_TEST
+
 START_TEST(incomplete_requests_take_bounded_memory)
 {
 	static uint8_t request[1000000];
@@ -107,6 +124,7 @@ main(void)
 	TCase *tests = serve_add_case(suite, "limits");
 
 	tcase_add_test(tests, readers_that_do_not_read_take_bounded_memory);
+	tcase_add_test(tests, stalled_readers_of_a_large_record_make_room_for_others);
 	tcase_add_test(tests, incomplete_requests_take_bounded_memory);
 	tcase_add_test(tests, tiny_records_take_bounded_memory_while_kafka_is_away);
 	return unit_run(suite);
