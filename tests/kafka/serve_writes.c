@@ -113,8 +113,8 @@ START_TEST(forced_and_the_record_limit_follow_the_settings_in_kafka)
 	ck_assert_int_eq(produce_bytes(fd, WIRE_FORCED, 1), WIRE_STORAGE_FAILURE);
 	ck_assert(serve_has_logged("refused a write with ack forced; set min.insync.replicas=2"));
 	serve_expect_stored(fd, "a", 0);
-	serve_configure("flush.messages=2\nmin.insync.replicas=2", "");
-	AWAIT(serve_has_logged("ack forced is now accepted"));
+	serve_configure("flush.messages=2\nmin.insync.replicas=2\ncleanup.policy=compact", "");
+	AWAIT(serve_has_logged("ack forced is now accepted") && serve_has_logged("cannot restart until topic 't' is fixed"));
 	ck_assert_int_eq(produce_bytes(fd, WIRE_FORCED, 1001), WIRE_OK);
 }
 END_TEST

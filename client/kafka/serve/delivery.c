@@ -70,7 +70,8 @@ check_offset(struct write *write, struct lane *lane, int64_t offset)
 		served_report_loss(partition, offset);
 	} else if (lane->next_offset != 0 && offset != lane->next_offset) {
 		LOG_LIMITED(LOG_ERROR, "%s/%d has another writer: expected offset %" PRId64 ", got %" PRId64
-		    "; only one serve may write a topic", partition->topic->name, partition->number, lane->next_offset, offset);
+		    "; the request fails, but its records are stored; only one serve may write a topic", partition->topic->name,
+		    partition->number, lane->next_offset, offset);
 		write->misplaced = true;
 	}
 	lane->next_offset = offset + 1;

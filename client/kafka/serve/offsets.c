@@ -135,7 +135,7 @@ finish_queries(void)
 			continue;
 		failed = true;
 		if (queries[i].end < 0 && offsets_are_overdue(&served.partitions[i]))
-			LOG_LIMITED(LOG_WARNING, "%s/%d is closed until Kafka reports its offsets; check the partition's leader",
+			LOG_LIMITED(LOG_WARNING, "%s/%d is closed until Kafka reports its offsets; check that it exists and has a leader",
 			    served.partitions[i].topic->name, served.partitions[i].number);
 	}
 	loop_wake_all(&offsets_waiters);

@@ -10,7 +10,6 @@
 #include "supervisor/config/placement.h"
 
 enum {
-	BATCH_OVERHEAD_BYTES = 61 + 13,	/* Kafka's batch header, and the fields of one record */
 	REFRESH_MS = 2000,
 	REFRESH_TOPICS = 50,		/* in one round */
 };
@@ -56,7 +55,7 @@ served_max_record_bytes(const struct topic *topic)
 	int64_t bytes = MIN(topic->log.segment_bytes, RECORD_MAX_BYTES) - header;
 
 	bytes = MIN(bytes, codec_produce_payload_max(setup.max_frame_bytes, strlen(topic->name)));
-	bytes = MIN(bytes, served_max_batch_bytes(topic) - BATCH_OVERHEAD_BYTES);
+	bytes = MIN(bytes, served_max_batch_bytes(topic) - KAFKA_OVERHEAD_BYTES);
 	return (int32_t)MAX(bytes, 0);
 }
 
@@ -86,6 +85,21 @@ served_report_loss(struct served_partition *partition, int64_t kafka_end)
 	loop_wake_all(&partition->readers);
 }
 
+static bool
+check_topic(const struct settings_topic *topic, const struct kafka_topic *kafka)
+{
+	if (served.options->config != NULL && kafka->partitions != topic->partition_count)
+		log_error("topic '%s' has %d partitions in Kafka but %d in %s; raise the lower count", topic->name,
+		    kafka->partitions, topic->partition_count, served.options->config);
+	else if (kafka->compacted)
+		log_error("Kafka topic '%s' is compacted, which leaves gaps; set cleanup.policy=delete", topic->name);
+	else if (topic->log.visibility == LOG_VISIBLE_DURABLE && !is_durable(kafka))
+		log_error("topic '%s' has visibility = durable; " SERVED_DURABLE_ADVICE, topic->name);
+	else
+		return true;
+	return false;
+}
+
 static void
 run_refresh(void)
 {
@@ -104,12 +118,21 @@ run_refresh(void)
 }
 
 static void
+report_changes(const struct settings_topic *topic, const struct kafka_topic *old, const struct kafka_topic *new)
+{
+	if (is_durable(new) != is_durable(old))
+		log_info("Kafka topic '%s' has changed: ack forced is now %s", topic->name, is_durable(new) ? "accepted" : "refused");
+	else if (new->partitions == old->partitions && new->compacted == old->compacted)
+		return;
+	if (!check_topic(topic, new))
+		log_warning("serve keeps running, but cannot restart until topic '%s' is fixed", topic->name);
+}
+
+static void
 finish_refresh(void)
 {
 	for (int32_t i = 0; i < served.topics.count; i++) {
-		if (is_durable(&states[i].next) != is_durable(&states[i].kafka))
-			log_info("Kafka topic '%s' has changed: ack forced is now %s", served.topics.list[i].name,
-			    is_durable(&states[i].next) ? "accepted" : "refused");
+		report_changes(&setup.topics[i], &states[i].kafka, &states[i].next);
 		states[i].kafka = states[i].next;
 	}
 }
@@ -131,7 +154,7 @@ create_topic(const struct settings_topic *topic, struct kafka_error *error)
 		return kafka_error_set(error, error->code, "find", topic->name,
 		    "data_dir holds a log of that name; copy it first with logbroker-kafka mirror");
 	log_info("creating Kafka topic '%s'", topic->name);
-	return kafka_admin_create_topic(admin, topic->name, topic->partition_count, RECORD_MAX_BYTES + BATCH_OVERHEAD_BYTES,
+	return kafka_admin_create_topic(admin, topic->name, topic->partition_count, RECORD_MAX_BYTES + KAFKA_OVERHEAD_BYTES,
 	    served.options->timeout_ms, error);
 }
 
@@ -146,21 +169,6 @@ describe_topic(const struct settings_topic *topic, struct kafka_topic *kafka, st
 	    create_topic(topic, error) != 0)
 		return -1;
 	return kafka_admin_describe_topic(admin, topic->name, kafka, options->timeout_ms, error);
-}
-
-static bool
-check_topic(const struct settings_topic *topic, const struct kafka_topic *kafka)
-{
-	if (kafka->partitions != topic->partition_count)
-		log_error("topic '%s' has %d partitions in Kafka but %d in %s; raise the lower count", topic->name,
-		    kafka->partitions, topic->partition_count, served.options->config);
-	else if (kafka->compacted)
-		log_error("Kafka topic '%s' is compacted, which leaves gaps; set cleanup.policy=delete", topic->name);
-	else if (topic->log.visibility == LOG_VISIBLE_DURABLE && !is_durable(kafka))
-		log_error("topic '%s' has visibility = durable; " SERVED_DURABLE_ADVICE, topic->name);
-	else
-		return true;
-	return false;
 }
 
 static void

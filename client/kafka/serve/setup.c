@@ -72,7 +72,7 @@ replace_addresses(const char *text)
 	problem = address_parse(text, strlen(text), setup.listen);
 	if (problem == NULL)
 		return 0;
-	log_error("--listen: '%s' %s", text, problem);
+	log_error("--listen: '%s' %s; write HOST:PORT or unix:PATH", text, problem);
 	return -1;
 }
 
