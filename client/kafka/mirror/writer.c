@@ -37,7 +37,8 @@ fail_delivery(struct mirror *mirror, const struct pair *pair, const rd_kafka_mes
 	    "Kafka did not take offset %" PRId64 ": %s%s", pair->target.end, rd_kafka_err2str(error),
 	    error == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE ? "; raise the topic's max.message.bytes" :
 	    error == RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE ? "; raise the topic's segment.bytes" :
-	    error == RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP ? "; remove the topic's message.timestamp.before.max.ms" : "");
+	    error == RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP ? "; remove the topic's message.timestamp.before.max.ms" :
+	    "; check the Kafka topic and start again");
 }
 
 static void
