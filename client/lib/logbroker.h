@@ -367,7 +367,7 @@ enum lb_code lb_connection_submit_find(struct lb_connection *connection, const c
  *
  * What becomes of a record:
  *   - acknowledged: it has its offset, and what options.ack promises holds;
- *   - refused: the broker's error code; it is not in the log;
+ *   - refused: the broker's error code; it is not in the log, except that after LB_STORAGE_FAILURE it may be;
  *   - LB_TIMED_OUT, LB_CANNOT_CONNECT, LB_CLOSED: it was never sent; it is not in the log;
  *   - LB_OUTCOME_UNKNOWN: it was sent and the connection, or the time, ended before the answer. It is never silently sent again, since
  *     it may be in the log. With at_least_once it is sent again instead, for as long as delivery_timeout_ms allows, and may
