@@ -16,7 +16,7 @@
 
 #include "tests/kit/broker.h"
 
-enum { RUN_WORDS_MAX = 64 };
+enum { RUN_WORDS_MAX = 64, RUN_VARIABLES_MAX = 4096 };
 
 int
 run_file(const void *bytes, size_t size)
@@ -37,27 +37,36 @@ run_file(const void *bytes, size_t size)
 }
 
 static void
-exec_tool(const char *program, char *command)
+exec_tool(const char *program, char *command, char **environment)
 {
 	char *words[RUN_WORDS_MAX] = { (char *)(uintptr_t)program };
 	int count = 1;
 
 	for (char *word = strtok(command, " "); word != NULL && count < RUN_WORDS_MAX - 1; word = strtok(NULL, " "))
 		words[count++] = word;
-	execv(program, words);
+	execve(program, words, environment);
 	_exit(127);
 }
 
+/* Allocates nothing: another thread may have held a lock of the sanitizer's allocator during the fork. */
 static void
 become_tool(const char *program, const char *address, const char *command, int input, int output, int errors)
 {
+	static const char name[] = "LOGBROKER_ADDR=";
+	char words[strlen(command) + 1], setting[sizeof name + (address != NULL ? strlen(address) : 0)];
+	char *environment[RUN_VARIABLES_MAX + 1] = { NULL };
+	int count = 0;
+
 	if (dup2(input, 0) < 0 || dup2(output, 1) < 0 || dup2(errors, 2) < 0)
 		_exit(127);
-	if (address != NULL)
-		setenv("LOGBROKER_ADDR", address, 1);
-	else
-		unsetenv("LOGBROKER_ADDR");
-	exec_tool(program, strdup(command));
+	if (address != NULL) {
+		stpcpy(stpcpy(setting, name), address);
+		environment[count++] = setting;
+	}
+	for (char **variable = environ; *variable != NULL && count < RUN_VARIABLES_MAX; variable++)
+		if (strncmp(*variable, name, strlen(name)) != 0)
+			environment[count++] = *variable;
+	exec_tool(program, strcpy(words, command), environment);
 }
 
 static void
