@@ -2,6 +2,8 @@
 # Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, and shellcheck on shell files.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
+#
+# Named files get the analyzer's usual budget of steps for each function. A run on all files uses a third, to save time.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
@@ -29,22 +31,41 @@ lint_javascript() {
 lint() {
 	case $1 in
 	JavaScript) lint_javascript "${javascript[@]}" ;;
-	*.[ch]) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -I. -Iclient/lib ;;
+	*.[ch]) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -I. -Iclient/lib \
+	    "${budget[@]}" ;;
 	*) shellcheck -x "$1" ;;
 	esac
 }
 
+report_findings() {
+	local report
+	report=$(lint "$1" 2>&1) || printf '%s\n%s:1:F:lint:%s:0: see above\n' "$report" "$1" "$1"
+}
+
+# One process on each processor takes every n-th file.
+lint_files() {
+	local first i processes
+	processes=$(nproc)
+	for ((first = 0; first < processes; first++)); do
+		for ((i = first; i < ${#files[@]}; i += processes)); do
+			report_findings "${files[i]}"
+		done >"$reports/$first" &
+	done
+	wait
+}
+
 files=("$@")
+budget=()
 if [ $# -eq 0 ]; then
+	budget=(-Xclang -analyzer-config -Xclang max-nodes=75000)
 	mapfile -t files < <(list_files | grep -vxFf tests/lint-exempt | sort)
 fi
 mapfile -t javascript < <(printf '%s\n' "${files[@]}" | grep '\.js$')
 mapfile -t files < <(printf '%s\n' "${files[@]}" | sed 's/.*\.js$/JavaScript/' | sort -u)
-failures=0
-for file in "${files[@]}"; do
-	report=$(lint "$file" 2>&1) && continue
-	printf '%s\n%s:1:F:lint:%s:0: see above\n' "$report" "$file" "$file"
-	failures=$((failures + 1))
-done
+reports=$(mktemp -d) || exit 1
+trap 'rm -rf "$reports"' EXIT
+lint_files
+cat "$reports"/*
+failures=$(cat "$reports"/* | grep -c ':F:lint:.*: see above$')
 echo "$((100 - 100 * failures / ${#files[@]}))%: Checks: ${#files[@]}, Failures: $failures, Errors: 0"
-[ $failures -eq 0 ]
+[ "$failures" -eq 0 ]
