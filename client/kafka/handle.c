@@ -111,6 +111,20 @@ kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t *pa
 	return code == 0 ? 0 : kafka_error_set(error, code, "look up", topic, NULL);
 }
 
+rd_kafka_resp_err_t
+kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t time_ms, int64_t *offset, int timeout_ms)
+{
+	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+	rd_kafka_resp_err_t code;
+
+	rd_kafka_topic_partition_list_add(list, topic, partition)->offset = time_ms;
+	if ((code = rd_kafka_offsets_for_times(handle, list, timeout_ms)) == 0)
+		code = list->elems[0].err;
+	*offset = list->elems[0].offset;
+	rd_kafka_topic_partition_list_destroy(list);
+	return code;
+}
+
 int
 kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char *action, const char *topic, const char *detail)
 {

@@ -26,6 +26,10 @@ void kafka_handle_close_consumer(rd_kafka_t *handle);
 int kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t *partitions, int32_t *replicas, int timeout_ms,
     struct kafka_error *error);
 
+/* Finds the first offset at or after a time, or -1. `time_ms` may be RD_KAFKA_OFFSET_END. */
+rd_kafka_resp_err_t kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t time_ms,
+    int64_t *offset, int timeout_ms);
+
 /* Sets `error` to "cannot ACTION Kafka topic 'TOPIC': DETAIL" and returns -1. `detail` may be NULL. */
 int kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char *action, const char *topic,
     const char *detail);

@@ -5,10 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/record.h"
+
 enum {
 	TARGET_TIMEOUT_MS = 5 * 60 * 1000,	/* long, because an abandoned request may still be appended */
 	TARGET_SEARCH_RECORDS = 100,
-	TARGET_RECORD_HEADER_BYTES = 8,
 };
 
 static void
@@ -103,7 +104,7 @@ target_add_entry(struct target *target, char *entry)
 	if (target->batch_records == TARGET_BATCH_RECORDS || target->batch_bytes + bytes > target->max_record_bytes)
 		target_send_batch(target);
 	target->batch[target->batch_records++] = (struct lb_payload){ entry, bytes };
-	target->batch_bytes += bytes + TARGET_RECORD_HEADER_BYTES;
+	target->batch_bytes += bytes + RECORD_HEADER_MAX_BYTES;
 }
 
 void

@@ -33,7 +33,7 @@ _Static_assert(sizeof(magic) == MAGIC_BYTES + 1, "eight bytes");
 static void
 marker_name(char *to, int worker)
 {
-	snprintf(to, NAME_BYTES, "worker-%d.stopped", worker);
+	snprintf(to, NAME_BYTES, STOP_MARKER_NAME_FORMAT, worker);
 }
 
 static uint8_t *

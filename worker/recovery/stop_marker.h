@@ -19,6 +19,8 @@
 
 #include "worker/storage/partition.h"
 
+#define STOP_MARKER_NAME_FORMAT "worker-%d.stopped"
+
 struct stop_entry {
 	const char *name;		/* of the partition's directory */
 	struct stop_state state;

@@ -6,8 +6,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/record.h"
 
-enum { FETCH_BYTES = 1024 * 1024, RECORD_HEADER_BYTES = 8, UNREADABLE_S = 10 };
+enum { FETCH_BYTES = 1024 * 1024, UNREADABLE_S = 10 };
 
 static int
 fail_request(struct mirror *mirror, const struct lb_error *error)
@@ -141,7 +142,7 @@ origin_fetch(struct mirror *mirror, struct pair *pair, int64_t offset, struct lb
 		result = lb_walk_next(rest, first);
 		if (result == LB_WALK_RECORD)
 			return 0;
-		fetch.max_bytes = (int32_t)(first->bytes + RECORD_HEADER_BYTES);
+		fetch.max_bytes = (int32_t)(first->bytes + RECORD_HEADER_MAX_BYTES);
 	}
 	return pairs_fail(mirror, pair, KAFKA_EXIT_CORRUPTION, "the broker's record at offset %" PRId64 " is damaged or missing; "
 	    "run 'logbroker verify' on its data directory", offset);

@@ -88,14 +88,9 @@ target_query_offsets(struct mirror *mirror, struct pair *pair)
 int64_t
 target_query_end(rd_kafka_t *handle, const struct pair *pair, int timeout_ms)
 {
-	rd_kafka_topic_partition_list_t *query = rd_kafka_topic_partition_list_new(1);
-	int64_t end = -1;
+	int64_t end;
 
-	rd_kafka_topic_partition_list_add(query, pair->topic, pair->partition)->offset = RD_KAFKA_OFFSET_END;
-	if (rd_kafka_offsets_for_times(handle, query, timeout_ms) == 0 && query->elems[0].err == 0)
-		end = query->elems[0].offset;
-	rd_kafka_topic_partition_list_destroy(query);
-	return end;
+	return kafka_handle_query_offset(handle, pair->topic, pair->partition, RD_KAFKA_OFFSET_END, &end, timeout_ms) == 0 ? end : -1;
 }
 
 static rd_kafka_topic_t *

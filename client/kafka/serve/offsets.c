@@ -193,15 +193,7 @@ offsets_are_overdue(const struct served_partition *partition)
 rd_kafka_resp_err_t
 offsets_find_time(const struct served_partition *partition, int64_t time_ms, int64_t *offset)
 {
-	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
-	rd_kafka_resp_err_t error;
-
-	rd_kafka_topic_partition_list_add(list, partition->topic->name, partition->number)->offset = time_ms;
-	error = rd_kafka_offsets_for_times(uplink.handle, list, UPLINK_TIMEOUT_MS);
-	error = error != 0 ? error : list->elems[0].err;
-	*offset = list->elems[0].offset;
-	rd_kafka_topic_partition_list_destroy(list);
-	return error;
+	return kafka_handle_query_offset(uplink.handle, partition->topic->name, partition->number, time_ms, offset, UPLINK_TIMEOUT_MS);
 }
 
 void

@@ -67,7 +67,7 @@ takeover_check(rd_kafka_t *handle, int timeout_ms)
 		return KAFKA_EXIT_DONE;
 	}
 	for (int i = 0; i < TOPICS_GROUPS_MAX; i++) {
-		snprintf(name, sizeof(name), "worker-%d.stopped", i);
+		snprintf(name, sizeof(name), STOP_MARKER_NAME_FORMAT, i);
 		stop_marker_read(&markers[i], data_fd, name);
 	}
 	for (int32_t i = 0; i < setup.topic_count; i++)
