@@ -10,7 +10,7 @@ suites += \
 	%D%/test_manual %D%/test_read_times %D%/test_read_exec %D%/test_read_pipe %D%/test_tool_values %D%/test_checkpoint_files \
 	%D%/test_read_other_log %D%/test_read_waiting %D%/test_lib_threaded %D%/test_ini_spelling %D%/test_tool_listing %D%/test_tool_messages \
 	%D%/test_warnings %D%/test_data_dir %D%/test_abort %D%/test_manifest_files %D%/test_stall %D%/test_start_errors %D%/test_sandbox \
-	%D%/test_pending %D%/test_shortage %D%/test_start_lines %D%/test_steps_broker
+	%D%/test_pending %D%/test_shortage %D%/test_start_lines %D%/test_steps_broker %D%/test_rest
 %C%_test_lib_follow_SOURCES = %D%/test_lib_follow.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_producer_broker_SOURCES = %D%/test_lib_producer_broker.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_misfortune_SOURCES = %D%/test_lib_misfortune.c tests/kit/allocations.h tests/kit/allocations.c

@@ -66,28 +66,6 @@ worker_of_group(int32_t group)
 	return pid;
 }
 
-static bool
-sleeps(void *pid)
-{
-	char path[64], *text, *behind;
-	size_t length;
-	bool does;
-
-	snprintf(path, sizeof path, "/proc/%d/stat", (int)*(pid_t *)pid);
-	text = procs_read_file(path, &length);
-	behind = strrchr(text, ')');
-	does = behind != NULL && behind[2] == 'S';
-	free(text);
-	return does;
-}
-
-/* It closes its copy of a connection behind handing it over, and the worker may answer in between: only its sleep is rest. */
-static void
-wait_supervisor_at_rest(void)
-{
-	ck_assert(broker_wait(sleeps, &broker.pid, 30000));
-}
-
 /*
  * On a machine that is slow beyond measure, a worker that a test has stopped is killed for that after ten seconds; what was
  * given to it is then served by the next one, only earlier than the test wants.
@@ -125,7 +103,6 @@ take_baseline(void)
 
 	ck_assert_int_ge(wire_high_watermark(fd, "h", 0), 0);
 	ck_assert_int_gt(procs_owner_of(&broker, fd, 30000), 0);
-	wait_supervisor_at_rest();
 	baseline.supervisor = broker_fd_count(broker.pid);
 	close(fd);
 	return baseline;
@@ -899,7 +876,7 @@ has_sockets(pid_t pid, int count, int deadline_ms)
 {
 	int64_t until = wire_now_ms() + deadline_ms;
 
-	while (broker_fd_count_of(pid, "socket:") != count) {
+	while (broker_socket_count(pid) != count) {
 		if (wire_now_ms() > until)
 			return false;
 		usleep(1000);
@@ -1284,7 +1261,6 @@ START_TEST(D09_moves_go_on_with_a_full_table)
 	}
 	baseline = take_baseline();
 	learn_groups();
-	wait_supervisor_at_rest();
 	limit = procs_lowest_free_fd(broker.pid);
 	for (uint32_t c = 0; c < CLIENTS; c++) {
 		clients[c].requests = 400 * broker_scale();

@@ -138,7 +138,7 @@ START_TEST(D01_accepted_by_the_supervisor_only)
 		ck_assert_int_eq(count_listening(pids[i], broker.port), 0);
 		ck_assert_int_eq(count_listening(pids[i], broker.http_port), 0);
 		/* Without clients, the channel is the only socket a worker has. */
-		ck_assert_int_eq(broker_fd_count_of(pids[i], "socket:"), 1);
+		ck_assert_int_eq(broker_socket_count(pids[i]), 1);
 	}
 	session_end();
 }
@@ -510,11 +510,11 @@ START_TEST(parked_peers_that_vanish_are_dropped)
 	produce(fd, "t", here, WIRE_WRITTEN, "x");
 	ck_assert_int_gt(procs_owner_of(&broker, fd, 30000), 0);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_parked", NULL, 0, 30000));
-	baseline = broker_fd_count_of(broker.pid, "socket:");
+	baseline = broker_socket_count(broker.pid);
 	for (int i = 0; i < PARKED; i++)
 		fds[i] = park(there, i % 2 == 1);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_parked", NULL, PARKED, 30000));
-	ck_assert_int_ge(broker_fd_count_of(broker.pid, "socket:"), baseline + PARKED - 1);
+	ck_assert_int_ge(broker_socket_count(broker.pid), baseline + PARKED - 1);
 	/* Over TCP only a reset tells that nobody reads any more. */
 	for (int i = 0; i < PARKED; i++)
 		if (i % 2 == 1)
@@ -1771,7 +1771,7 @@ START_TEST(activation_with_a_socket_on_descriptor_3)
 	/* It stands in for what the configuration says, and workers have no part in it. */
 	ck_assert_int_eq(access(broker.unix_path, F_OK), -1);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, 30000));
-	ck_assert_int_eq(broker_fd_count_of(broker.workers[0], "socket:"), 1);
+	ck_assert_int_eq(broker_socket_count(broker.workers[0]), 1);
 	broker_stop(&broker);
 	/* The file is the service manager's. */
 	ck_assert_int_eq(access(path, F_OK), 0);

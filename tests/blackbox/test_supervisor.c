@@ -2238,7 +2238,7 @@ START_TEST(http_is_not_taken_hostage)
 	ck_assert_ptr_nonnull(body);
 	ck_assert_int_lt(wire_now_ms() - start_ms, 9000);	/* they did not time out by themselves: that is 10 s */
 	free(body);
-	ck_assert_int_lt(broker_fd_count_of(broker.pid, "socket:"), 40);
+	ck_assert_int_lt(broker_socket_count(broker.pid), 40);
 	ck_assert_int_lt(broker_cpu_ms(broker.pid) - cpu_ms, 3000);
 	for (int i = 0; i < HOSTILE; i++)
 		close(fds[i]);

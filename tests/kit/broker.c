@@ -23,6 +23,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/kit/rest.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
@@ -792,11 +793,29 @@ count_links(pid_t pid, const char *text)
 	return count;
 }
 
-int
-broker_fd_count(pid_t pid)
+static int
+count_descriptors(pid_t pid)
 {
 	/* A worker creates one journal under load and keeps it. A second one would be a leak. */
 	return count_links(pid, NULL) - (count_links(pid, ".journal") > 0);
+}
+
+int
+broker_fd_count(pid_t pid)
+{
+	return rest_measure(pid, count_descriptors);
+}
+
+static int
+count_sockets(pid_t pid)
+{
+	return count_links(pid, "socket:");
+}
+
+int
+broker_socket_count(pid_t pid)
+{
+	return rest_measure(pid, count_sockets);
 }
 
 int

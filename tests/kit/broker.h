@@ -133,7 +133,9 @@ void broker_freeze(pid_t pid);
 /* A worker and the supervisor, which cannot kill it then, however slow the machine is: for what needs no supervisor. */
 void broker_freeze_worker(const struct broker *broker, pid_t worker);
 void broker_thaw_worker(const struct broker *broker, pid_t worker);
+/* Both wait until the process sleeps; see rest.h. */
 int broker_fd_count(pid_t pid);			/* -1 when the process is gone */
+int broker_socket_count(pid_t pid);
 /* Descriptors whose /proc link contains `text` ("(deleted)", "socket:", "-3/"). */
 int broker_fd_count_of(pid_t pid, const char *text);
 /* A child that has all of our descriptors, and does nothing. */

@@ -21,6 +21,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/kit/rest.h"
 #include "tests/kit/wire.h"
 
 /* ---- programs ------------------------------------------------------------------------------------------------ */
@@ -352,8 +353,8 @@ procs_signal_mask(pid_t pid, const char *name)
 	return strtoull(value, NULL, 16);
 }
 
-int
-procs_lowest_free_fd(pid_t pid)
+static int
+find_free_fd(pid_t pid)
 {
 	char path[64];
 
@@ -364,6 +365,12 @@ procs_lowest_free_fd(pid_t pid)
 		if (readlink(path, link, sizeof link) < 0)
 			return fd;
 	}
+}
+
+int
+procs_lowest_free_fd(pid_t pid)
+{
+	return rest_measure(pid, find_free_fd);
 }
 
 int
