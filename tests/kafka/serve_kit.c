@@ -31,7 +31,7 @@ void
 serve_configure(const char *kafka, const char *ini)
 {
 	replace_file("t", "", kafka);
-	replace_file("broker.ini", "[topics]\nt = 2\n[broker]\nlisten = unix:/proc/self/cwd/socket\n", ini);
+	replace_file("broker.ini", "[topics]\nt = 4\n[broker]\nlisten = unix:/proc/self/cwd/socket\n", ini);
 }
 
 void
@@ -56,9 +56,9 @@ start_cluster(void)
 	rd_kafka_conf_set(conf, "test.mock.num.brokers", "2", NULL, 0);
 	host = rd_kafka_new(RD_KAFKA_PRODUCER, conf, NULL, 0);
 	cluster = rd_kafka_handle_mock_cluster(host);
-	rd_kafka_mock_topic_create(cluster, "t", 2, 2);
-	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 1);
-	rd_kafka_mock_partition_set_leader(cluster, "t", 1, 1);
+	rd_kafka_mock_topic_create(cluster, "t", PARTITIONS, 2);
+	for (int partition = 0; partition < PARTITIONS; partition++)
+		rd_kafka_mock_partition_set_leader(cluster, "t", partition, 1);
 	replace_file("kafka.conf", "fetch.wait.max.ms=10\nretry.backoff.ms=10\nreconnect.backoff.max.ms=100\nbootstrap.servers=",
 	    rd_kafka_mock_cluster_bootstraps(cluster));
 	serve_configure("", "");

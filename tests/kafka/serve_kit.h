@@ -1,4 +1,4 @@
-/* Runs serve against a mock cluster inside the test. The cluster has nodes 1 and 2; node 1 leads both partitions of topic t. */
+/* Runs serve against a mock cluster inside the test. The cluster has nodes 1 and 2; node 1 leads all partitions of topic t. */
 #ifndef TESTS_SERVE_KIT_H
 #define TESTS_SERVE_KIT_H
 
@@ -11,7 +11,7 @@
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
-enum { KAFKA_PRODUCE = 0, KAFKA_FETCH = 1, ACCESS_DENIED = 7 };
+enum { KAFKA_PRODUCE = 0, KAFKA_FETCH = 1, ACCESS_DENIED = 7, PARTITIONS = 4 };
 
 /* The test's timeout ends the wait. */
 #define AWAIT(condition) while (!(condition)) usleep(10000)

@@ -1,4 +1,5 @@
 /* What serve answers when Kafka refuses, delays or misplaces a write. */
+#include "client/kafka/admin.h"
 #include "tests/kafka/serve_kit.h"
 
 static const char payload[2000];
@@ -53,6 +54,22 @@ START_TEST(no_pipelined_write_overtakes_a_refused_one)
 }
 END_TEST
 
+/* Like the mock cluster, Kafka accepts any sequence number from a new producer, and from one that it has forgotten. */
+START_TEST(no_record_overtakes_a_refused_one_at_the_start_or_after_a_pause)
+{
+	struct wire_record records[] = { { "x", 1 }, { "y", 1 } };
+	int fd = serve_start("-Xbatch.num.messages=1");
+
+	if (_i == 1) {
+		serve_expect_stored(fd, "a", 0);
+		sleep(KAFKA_FORGET_S);
+	}
+	rd_kafka_mock_push_request_errors(cluster, KAFKA_PRODUCE, 1, RD_KAFKA_RESP_ERR_INVALID_RECORD);
+	ck_assert_int_eq(wire_produce(fd, "t", 0, WIRE_WRITTEN, records, 2, NULL, NULL), WIRE_STORAGE_FAILURE);
+	serve_expect_stored(serve_connect(), "b", _i);
+}
+END_TEST
+
 START_TEST(a_partly_stored_write_ends_without_an_answer_or_closing_frame)
 {
 	struct wire_record records[] = { { payload, 900 }, { payload, 900 } };
@@ -90,9 +107,30 @@ START_TEST(a_write_waits_for_a_leader_and_delays_no_other_partition)
 }
 END_TEST
 
+START_TEST(the_partitions_of_a_dead_node_leave_room_for_the_others)
+{
+	enum { RECORDS = 100000 };
+	static struct wire_record records[RECORDS];
+	int fd;
+
+	serve_configure("", "drain_timeout = 10ms");
+	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 2);
+	fd = serve_start(NULL);
+	for (int i = 0; i < RECORDS; i++)
+		records[i] = (struct wire_record){ "0123456789", 10 };
+	for (int partition = 0; partition < PARTITIONS; partition++)
+		ck_assert_int_eq(wire_produce_one(fd, "t", partition, WIRE_WRITTEN, "x", 1, NULL), WIRE_OK);
+	rd_kafka_mock_broker_set_down(cluster, 1);
+	for (int partition = 1; partition < PARTITIONS; partition++)
+		ck_assert_int_eq(wire_produce(serve_connect(), "t", partition, WIRE_NONE, records, RECORDS, NULL, NULL), WIRE_OK);
+	serve_expect_stored(fd, "a", 1);
+	serve_expect_stored(fd, "b", 2);
+}
+END_TEST
+
 START_TEST(a_write_that_timed_out_is_stored_in_order_when_kafka_returns)
 {
-	int fd = serve_start("--timeout=3s");
+	int fd = serve_start("--timeout=6s");
 
 	ask_record_limit(fd);
 	rd_kafka_mock_broker_set_down(cluster, 1);
@@ -136,9 +174,11 @@ main(void)
 
 	tcase_add_test(tests, a_foreign_writer_gives_an_error_and_no_wrong_offset);
 	tcase_add_loop_test(tests, no_pipelined_write_overtakes_a_refused_one, 0, 2);
+	tcase_add_loop_test(tests, no_record_overtakes_a_refused_one_at_the_start_or_after_a_pause, 0, 2);
 	tcase_add_test(tests, a_partly_stored_write_ends_without_an_answer_or_closing_frame);
 	tcase_add_test(tests, an_acknowledgement_without_an_offset_is_an_unknown_outcome);
 	tcase_add_test(tests, a_write_waits_for_a_leader_and_delays_no_other_partition);
+	tcase_add_test(tests, the_partitions_of_a_dead_node_leave_room_for_the_others);
 	tcase_add_test(tests, a_write_that_timed_out_is_stored_in_order_when_kafka_returns);
 	tcase_add_test(tests, forced_and_the_record_limit_follow_the_settings_in_kafka);
 	tcase_add_test(tests, read_only_refuses_writes);

@@ -15,7 +15,6 @@ enum {
 	QUEUE_BYTES = 64 * 1024 * 1024,
 	PARTITION_QUEUE_BYTES = QUEUE_BYTES / 4,	/* a partition without a leader leaves room for the others */
 	MESSAGE_BYTES = 200,				/* librdkafka's memory for a record, without the payload */
-	IDLE_S = 5,
 };
 
 /* A failed producer cannot retry, but a new start may succeed. */
@@ -108,16 +107,12 @@ writer_close(struct writer *writer)
 	rd_kafka_destroy(writer->handle);
 }
 
-/*
- * A partition accepts any sequence number from a producer that it does not know or has forgotten. If it rejected the first
- * batch, it would store the second at the wrong offset. So the first record, also after a pause, travels alone.
- */
 int64_t
 writer_get_allowance(const struct writer *writer, const struct pair *pair)
 {
 	if (writer->queued_bytes >= QUEUE_BYTES || pair->target.queued_bytes >= PARTITION_QUEUE_BYTES)
 		return 0;
-	if (pair->target.acknowledged_ns == 0 || (clock_now_ns() - pair->target.acknowledged_ns) / CLOCK_NS_PER_S >= IDLE_S)
+	if (pair->target.acknowledged_ns == 0 || (clock_now_ns() - pair->target.acknowledged_ns) / CLOCK_NS_PER_S >= KAFKA_FORGET_S)
 		return pair->target.queued == 0 ? 1 : 0;
 	return WRITER_BURST;
 }

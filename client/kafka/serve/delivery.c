@@ -7,10 +7,9 @@
 
 #include "client/kafka/serve/uplink.h"
 
-/* A partition gets only a part of each limit, so that one without a leader does not block the others. */
 enum {
-	MAX_RECORDS = 120000, PARTITION_RECORDS = 50000,	/* librdkafka needs about 200 bytes for each */
-	MAX_WRITES = 8192, PARTITION_WRITES = 2048,
+	MAX_RECORDS = 120000,	/* librdkafka needs about 200 bytes for each */
+	MAX_WRITES = 8192,
 	PARTITION_BYTES = 12 * MIB,
 	SLICE_RECORDS = 1024,
 	RECORD_OVERHEAD_BYTES = 36,
@@ -19,6 +18,7 @@ enum {
 
 static struct lane {
 	int64_t next_offset;	/* 0 until this producer has delivered a record */
+	int64_t delivered_ns;
 	size_t bytes;
 	int32_t records, writes;
 	bool enqueuing;		/* librdkafka has only a part of the last write */
@@ -29,7 +29,7 @@ static struct loop_job replacement;
 static TAILQ_HEAD(, write) writes = TAILQ_HEAD_INITIALIZER(writes);
 static struct waiters waiters = TAILQ_HEAD_INITIALIZER(waiters);
 static int32_t record_count, write_count;
-static int64_t batch_bytes, failed_ns;
+static int64_t batch_bytes, failed_ns, polled_ns;
 static bool offsets_missing;
 static int bell;
 
@@ -95,6 +95,7 @@ take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
 		return;
 	}
 	check_offset(write, lane, message->offset);
+	lane->delivered_ns = polled_ns;
 	if (++write->delivered < write->request.record_count)
 		return;
 	write->base_offset = lane->next_offset - write->delivered;
@@ -102,22 +103,31 @@ take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
 	finish_write(write, write->misplaced || write->partition->lost ? WRITE_MISPLACED : WRITE_STORED);
 }
 
-/* Kafka cannot detect a gap before a producer's first batch. So that batch travels alone. */
-static bool
-has_room(const struct lane *lane)
+/* A partition may hold as much of a limit as is free, and always 1. So partitions without a leader leave room for the others. */
+static int32_t
+find_share(int32_t limit, int32_t used)
 {
-	return failed_ns == 0 && record_count < MAX_RECORDS && lane->records < (lane->next_offset == 0 ? 1 : PARTITION_RECORDS);
+	return MAX(limit - used, 1);
+}
+
+/* How many records the partition may enqueue now; none if negative. */
+static int32_t
+find_room(const struct lane *lane)
+{
+	bool forgotten = lane->next_offset == 0 || (clock_now_ns() - lane->delivered_ns) / CLOCK_NS_PER_S >= KAFKA_FORGET_S;
+
+	return failed_ns != 0 ? 0 : (forgotten ? 1 : find_share(MAX_RECORDS, record_count)) - lane->records;
 }
 
 /* Enqueues at most one batch. librdkafka reads the payloads from the frame. */
 static void
-enqueue_slice(struct write *write, struct lane *lane)
+enqueue_slice(struct write *write, struct lane *lane, int32_t records)
 {
 	static rd_kafka_message_t slice[SLICE_RECORDS];
 	struct codec_request *request = &write->request;
 	int count = 0, accepted;
 
-	for (int64_t bytes = 0; count < MIN(SLICE_RECORDS, request->record_count - write->enqueued); count++) {
+	for (int64_t bytes = 0; count < MIN(records, SLICE_RECORDS); count++) {
 		size_t size = bytes_get_u32(request->records);
 
 		bytes += (int64_t)size + RECORD_OVERHEAD_BYTES;
@@ -132,7 +142,6 @@ enqueue_slice(struct write *write, struct lane *lane)
 	write->enqueued += accepted;
 	lane->records += accepted;
 	record_count += accepted;
-	lane->enqueuing = write->enqueued < request->record_count;
 	if (accepted < count)
 		fail_producer(write->partition, slice[count - 1].err);
 }
@@ -141,9 +150,11 @@ static void
 enqueue_write(struct write *write)
 {
 	struct lane *lane = &lanes[write->partition->index];
+	int32_t rest, room;
 
-	while (write->enqueued < write->request.record_count && has_room(lane))
-		enqueue_slice(write, lane);
+	while ((rest = write->request.record_count - write->enqueued) > 0 && (room = find_room(lane)) > 0)
+		enqueue_slice(write, lane, MIN(rest, room));
+	lane->enqueuing = rest > 0;
 }
 
 /* librdkafka has one batch size for all topics. */
@@ -209,6 +220,7 @@ take_reports(void *unused)
 	(void)unused;
 	if (replacement.running)
 		return;
+	polled_ns = clock_now_ns();
 	rd_kafka_poll(uplink.handle, 0);
 	TAILQ_FOREACH(write, &writes, entry)
 		enqueue_write(write);
@@ -221,8 +233,7 @@ delivery_admit(const struct served_partition *partition, struct waiter *waiter)
 {
 	const struct lane *lane = &lanes[partition->index];
 
-	if (has_room(lane) && !lane->enqueuing && lane->bytes < PARTITION_BYTES && lane->writes < PARTITION_WRITES &&
-	    write_count < MAX_WRITES)
+	if (find_room(lane) > 0 && !lane->enqueuing && lane->bytes < PARTITION_BYTES && lane->writes < find_share(MAX_WRITES, write_count))
 		return true;
 	return loop_wait(waiter, &waiters);
 }
