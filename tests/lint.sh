@@ -2,8 +2,6 @@
 # Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, and shellcheck on shell files.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
-#
-# Named files get the analyzer's usual budget of steps for each function. A run on all files uses a third, to save time.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
@@ -31,8 +29,7 @@ lint_javascript() {
 lint() {
 	case $1 in
 	JavaScript) lint_javascript "${javascript[@]}" ;;
-	*.[ch]) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -I. -Iclient/lib \
-	    "${budget[@]}" ;;
+	*.[ch]) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -I. -Iclient/lib ;;
 	*) shellcheck -x "$1" ;;
 	esac
 }
@@ -44,27 +41,28 @@ report_findings() {
 
 # One process on each processor takes every n-th file.
 lint_files() {
-	local first i processes
+	local first i processes pid pids=()
 	processes=$(nproc)
 	for ((first = 0; first < processes; first++)); do
 		for ((i = first; i < ${#files[@]}; i += processes)); do
 			report_findings "${files[i]}"
 		done >"$reports/$first" &
+		pids+=($!)
 	done
-	wait
+	for pid in "${pids[@]}"; do
+		wait "$pid" || return
+	done
 }
 
 files=("$@")
-budget=()
 if [ $# -eq 0 ]; then
-	budget=(-Xclang -analyzer-config -Xclang max-nodes=75000)
 	mapfile -t files < <(list_files | grep -vxFf tests/lint-exempt | sort)
 fi
 mapfile -t javascript < <(printf '%s\n' "${files[@]}" | grep '\.js$')
 mapfile -t files < <(printf '%s\n' "${files[@]}" | sed 's/.*\.js$/JavaScript/' | sort -u)
 reports=$(mktemp -d) || exit 1
 trap 'rm -rf "$reports"' EXIT
-lint_files
+lint_files || exit 1
 cat "$reports"/*
 failures=$(cat "$reports"/* | grep -c ':F:lint:.*: see above$')
 echo "$((100 - 100 * failures / ${#files[@]}))%: Checks: ${#files[@]}, Failures: $failures, Errors: 0"
