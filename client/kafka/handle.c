@@ -13,20 +13,25 @@
 enum { SYSLOG_WARNING = 4, SYSLOG_DEBUG = 7 };
 enum { MESSAGE_KINDS = 61, REPEAT_SECONDS = 30, CLOSE_SECONDS = 3 };
 
-/* Texts that differ only in their numbers share one limit, across all handles. */
+/* Texts that differ only in their numbers share one limit, across all handles. A new text replaces the oldest one. */
 static bool
 pass_limit(const char *text, char *more)
 {
 	static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-	static struct log_limit limits[MESSAGE_KINDS];
-	unsigned hash = 0;
+	static struct kind { unsigned hash; struct log_limit limit; } kinds[MESSAGE_KINDS];
+	unsigned hash = 0, slot = 0;
 	bool pass;
 
 	for (; *text != '\0'; text++)
 		if (isalpha((unsigned char)*text))
 			hash = hash * 31 + (unsigned char)*text;
 	pthread_mutex_lock(&mutex);
-	pass = log_limit_pass(&limits[hash % MESSAGE_KINDS], (int64_t)REPEAT_SECONDS * CLOCK_NS_PER_S, more);
+	for (unsigned i = 0; i < MESSAGE_KINDS && kinds[slot].hash != hash; i++)
+		if (kinds[i].hash == hash || kinds[i].limit.next_ns < kinds[slot].limit.next_ns)
+			slot = i;
+	if (kinds[slot].hash != hash)
+		kinds[slot] = (struct kind){ .hash = hash };
+	pass = log_limit_pass(&kinds[slot].limit, (int64_t)REPEAT_SECONDS * CLOCK_NS_PER_S, more);
 	pthread_mutex_unlock(&mutex);
 	return pass;
 }
@@ -59,7 +64,8 @@ kafka_handle_open(rd_kafka_type_t type, rd_kafka_conf_t *conf)
 
 	rd_kafka_conf_set_log_cb(conf, forward_log);
 	if ((handle = rd_kafka_new(type, conf, reason, sizeof(reason))) == NULL) {
-		log_error("cannot use the Kafka settings: %s", kafka_secrets_hide(reason));
+		log_error("cannot use the Kafka settings: %s%s", kafka_secrets_hide(reason),
+		    strstr(reason, "sasl.kerberos") != NULL ? "; unless you use Kerberos, set sasl.mechanism" : "");
 		rd_kafka_conf_destroy(conf);
 	}
 	return handle;
@@ -125,6 +131,28 @@ kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partiti
 	return code;
 }
 
+rd_kafka_message_t *
+kafka_handle_read_one(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset, int timeout_ms)
+{
+	rd_kafka_topic_t *reference = rd_kafka_topic_new(handle, topic, NULL);
+	rd_kafka_message_t *message = NULL;
+
+	if (reference == NULL)
+		return NULL;
+	if (rd_kafka_consume_start(reference, partition, offset) == 0) {
+		message = rd_kafka_consume(reference, partition, timeout_ms);
+		rd_kafka_consume_stop(reference, partition);
+	}
+	rd_kafka_topic_destroy(reference);
+	return message;
+}
+
+bool
+kafka_message_is_filler(const rd_kafka_message_t *message)
+{
+	return message->key_len == strlen(KAFKA_FILLER_KEY) && memcmp(message->key, KAFKA_FILLER_KEY, message->key_len) == 0;
+}
+
 int
 kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char *action, const char *topic, const char *detail)
 {
@@ -136,7 +164,7 @@ kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char 
 	else if (code == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
 		advice = "; logbroker-kafka(8) lists the permissions that it needs";
 	else if (code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART && detail == NULL)
-		detail = "it does not exist; check the name, or mirror it first";
+		detail = "it does not exist; check the name; before the move, mirror it first";
 	snprintf(reason, sizeof(reason), "%s", detail != NULL && detail[0] != '\0' ? detail : rd_kafka_err2str(code));
 	snprintf(error->text, sizeof(error->text), "cannot %s Kafka topic '%s': %s%s", action, topic, kafka_secrets_hide(reason), advice);
 	error->code = code;

@@ -2,11 +2,14 @@
 #ifndef CLIENT_KAFKA_HANDLE_H
 #define CLIENT_KAFKA_HANDLE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include <librdkafka/rdkafka.h>
 
 #define KAFKA_CONNECT_ADVICE "; check that Kafka runs, and check bootstrap.servers and the TLS and SASL settings"
+/* Only the mirror's fillers have this key. Copied records have no key. */
+#define KAFKA_FILLER_KEY "logbroker-filler"
 
 /* Why a call failed. The text names the topic and holds no secret. The caller decides whether to log it. */
 struct kafka_error {
@@ -29,6 +32,10 @@ int kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t
 /* Finds the first offset at or after a time, or -1. `time_ms` may be RD_KAFKA_OFFSET_END. */
 rd_kafka_resp_err_t kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t time_ms,
     int64_t *offset, int timeout_ms);
+
+/* Returns the record at `offset` or an error message, or NULL after the timeout. The caller destroys it. */
+rd_kafka_message_t *kafka_handle_read_one(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset, int timeout_ms);
+bool kafka_message_is_filler(const rd_kafka_message_t *message);
 
 /* Sets `error` to "cannot ACTION Kafka topic 'TOPIC': DETAIL" and returns -1. `detail` may be NULL. */
 int kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char *action, const char *topic,

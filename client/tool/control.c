@@ -28,7 +28,8 @@ cannot_connect(const struct options *options, int error)
 		return TOOL_TIMEOUT;
 	}
 	if (error == ENOENT)
-		remedy = "; is a broker running? Set --control or LOGBROKER_CONTROL to the control=PATH of its ready line";
+		remedy = "; is a broker running? Set --control or LOGBROKER_CONTROL to the control=PATH of its ready line"
+		    " (logbroker-kafka serve has no control socket)";
 	else if (error == ECONNREFUSED)
 		remedy = ": no broker is running there";
 	else if (error == EACCES || error == EPERM)

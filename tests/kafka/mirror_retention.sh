@@ -4,8 +4,9 @@
 # shellcheck source=tests/kafka/mirror_kit.sh
 . "$(dirname "$0")/mirror_kit.sh"
 
+# starts_at OFFSET: in all partitions.
 starts_at() {
-	[ "$(logbroker topics t | awk 'NR == 2 { print $3 }')" -eq "$1" ]
+	[ "$(logbroker topics t | awk 'NR > 1 { print $3 }' | sort -u)" = "$1" ]
 }
 
 # start_short_log [LAST_ACK]: each record fills a segment, and retention keeps only the last.
@@ -45,6 +46,47 @@ a_fill_continues_after_a_kill_and_follows_retention() {
 	start_mirror t
 	await_copy
 	grep -qx start.0=5 mock.topics/t
+}
+
+# The mock cluster deletes nothing, like a Kafka node that was killed soon after the fill.
+serve_starts_after_fillers_that_kafka_still_has() {
+	start_short_log
+	start_mirror t
+	await_copy
+	logbroker-kafka serve -F kafka.conf --read-only --listen 127.0.0.1:0 t 2>serve.err &
+	await grep -qs '^ready:' serve.err
+	logbroker consume -b "$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' serve.err)" t | cmp - <(printf '%04000d\n' 3)
+}
+
+# Retention removes those records next. The oversize one stops the mirror, and so shows the order.
+a_filled_partition_is_copied_before_the_next_fill() {
+	local partition
+	start_both 2 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms
+	mock_topic t 2 max.message.bytes=1000
+	for partition in 0 1; do
+		{ printf '%04080d\n' 0 1; printf '%0900d\n%02000d\n' 2 3; } | append $partition
+	done
+	await starts_at 2
+	mock delay 1 50
+	gives 3 't/0: the record at offset 3 ' mirror
+	[ "$(grep ^start mock.topics/t)" = start.0=2 ]
+}
+
+# verify has learnt the broker's start when it sends its first fetch to Kafka.
+verify_follows_retention() {
+	local verify
+	start_both 1 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms
+	printf '%04000d\n' 0 | append 0
+	mock_topic t 1
+	put_in_kafka "$(printf %04000d 0)"
+	mock fail 1 6 10000	# NOT_LEADER_FOR_PARTITION
+	gives 7 '0 records from offset 1 are equal' verify -X debug=fetch &
+	verify=$!
+	await grep -qs 'Fetch topic t' verb.err
+	printf '%04000d\n' 1 | append 0
+	await starts_at 1
+	mock heal 1
+	wait $verify
 }
 
 a_foreign_record_among_the_fillers_is_not_deleted() {
@@ -91,6 +133,9 @@ records_that_kafka_removed_fail_only_verify() {
 check_together fillers_are_deleted_and_records_are_kept
 check_together a_fill_continues_after_a_kill_and_follows_retention start.0=0	# killed before DeleteRecords
 check_together a_fill_continues_after_a_kill_and_follows_retention start.0=2	# and between two rounds
+check_together serve_starts_after_fillers_that_kafka_still_has
+check_together a_filled_partition_is_copied_before_the_next_fill
+check_together verify_follows_retention
 check_together a_foreign_record_among_the_fillers_is_not_deleted
 check_together a_gap_stops_the_mirror_and_nothing_is_deleted start.0=0
 check_together a_gap_stops_the_mirror_and_nothing_is_deleted start.0=2	# Kafka's records have expired

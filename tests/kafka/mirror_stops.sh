@@ -36,6 +36,15 @@ a_refusal_by_kafka_names_the_setting() {
 	gives 7 ' 0 records' verify
 }
 
+an_acknowledgement_without_an_offset_needs_only_a_restart() {
+	start_both 1
+	seq 3 | append 0
+	mock fail 0 46	# DUPLICATE_SEQUENCE_NUMBER
+	gives 1 'without its offset; start again' mirror
+	start_mirror t
+	await_copy
+}
+
 a_damaged_record_ends_the_copy_just_before_it() {
 	start_both 1
 	seq 5 | append 0
@@ -108,6 +117,7 @@ check_together kafkas_records_are_compared 8 'offset 1 differ' verify 1 x 3
 check_together kafkas_records_are_compared 8 'offset 1 differ' verify 1 22 3
 check_together an_oversize_record_ends_the_copy_just_before_it
 check_together a_refusal_by_kafka_names_the_setting
+check_together an_acknowledgement_without_an_offset_needs_only_a_restart
 check_together a_damaged_record_ends_the_copy_just_before_it
 check_together other_writers_are_refused_or_noticed
 check_together records_of_serve_are_not_appended_again

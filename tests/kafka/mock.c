@@ -7,6 +7,7 @@
  *   leader TOPIC PARTITION NODE
  *   delay NODE MILLISECONDS           before each answer
  *   fail API_KEY ERROR [COUNT]        the next requests; Produce is 0, Fetch 1, ListOffsets 2; error -195 disconnects
+ *   heal API_KEY                      forget the failures that are left
  *   produce TOPIC PARTITION [VALUE]   as a foreign writer
  *
  * The cluster creates every topic that a client asks for, with four partitions, and keeps about 5 MB of each partition.
@@ -90,6 +91,10 @@ run_command(const char *const word[WORDS])
 		return rd_kafka_mock_broker_set_rtt(cluster, first, second);
 	if (strcmp(word[0], "produce") == 0)
 		return produce_record(word[1], second, word[3]);
+	if (strcmp(word[0], "heal") == 0) {
+		rd_kafka_mock_clear_request_errors(cluster, (int16_t)first);
+		return RD_KAFKA_RESP_ERR_NO_ERROR;
+	}
 	if (strcmp(word[0], "fail") != 0)
 		return RD_KAFKA_RESP_ERR__INVALID_ARG;
 	do

@@ -41,6 +41,32 @@ START_TEST(requests_see_what_another_process_has_just_written)
 }
 END_TEST
 
+START_TEST(an_end_that_may_be_stale_is_not_reported_while_kafka_is_away)
+{
+	int fd = serve_start("--read-only"), reader = serve_connect();
+	struct wire_bytes request = { 0 };
+	struct wire_answer answer;
+	struct wire_fetched fetched;
+
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 0);
+	serve_write_foreign("a");
+	rd_kafka_mock_broker_set_down(cluster, 1);
+	wire_put_fetch(&request, 1, "t", 0, 0, WIRE_PAYLOAD_MAX, 0, 1);
+	ck_assert_int_eq(wire_send(reader, request.data, request.length), 0);
+	wire_bytes_free(&request);
+	wire_put_metadata(&request, 1, 2, "t");
+	ck_assert_int_eq(wire_ask(fd, &request, NULL), WIRE_STORAGE_FAILURE);
+	rd_kafka_mock_broker_set_up(cluster, 1);
+	ck_assert_int_eq(wire_read_answer(reader, &answer, WIRE_DEADLINE_MS), 0);
+	ck_assert_int_eq(wire_parse_fetched(&answer, &fetched), 0);
+	ck_assert_uint_gt(fetched.length, 0);
+	ck_assert(serve_has_logged("is open again"));
+	wire_fetched_free(&fetched);
+	wire_answer_free(&answer);
+	wire_bytes_free(&request);
+}
+END_TEST
+
 START_TEST(readers_at_different_offsets_get_their_own_records)
 {
 	static const char letters[READERS + 1] = "abcdefghijklmnopqrst";
@@ -152,6 +178,7 @@ main(void)
 
 	tcase_add_test(tests, followers_get_the_records_of_another_process_across_a_leader_change);
 	tcase_add_test(tests, requests_see_what_another_process_has_just_written);
+	tcase_add_test(tests, an_end_that_may_be_stale_is_not_reported_while_kafka_is_away);
 	tcase_add_test(tests, readers_at_different_offsets_get_their_own_records);
 	tcase_add_loop_test(tests, an_empty_or_null_value_is_an_error_and_shifts_no_offset, 0, 2);
 	tcase_add_loop_test(tests, a_refused_fetch_inside_the_log_can_be_retried, 0, 2);

@@ -57,6 +57,29 @@ writing_needs_a_stopped_broker_and_a_complete_copy() {
 	done
 }
 
+# FORMAT VALUE: as if the broker had run again after serve's first write.
+a_log_that_ends_with_another_record_is_refused() {
+	prepare ''
+	topics=$'t = 2\n[log]\nrecord_format = '$1 start_broker
+	printf '%s\n' a late | logbroker produce -p 1 t
+	stop_broker
+	mock produce t 1 a
+	mock produce t 1 "$2"
+	mock produce t 1 c
+	expect_refusal 't-1 and Kafka differ at offset 1'
+}
+
+the_rehearsal_and_a_missing_data_dir_are_explained() {
+	prepare 't = 2' flush.messages=2
+	start_serve -f broker.ini --read-only
+	stop_serve
+	grep -q "topic 't' will refuse ack forced" serve.err
+	rm -r data
+	start_serve -f broker.ini
+	stop_serve
+	grep -q 'cannot check that Kafka has all records of .*/data: No such' serve.err
+}
+
 a_new_topic_is_created_and_unnamed_ones_are_left_out() {
 	prepare 'new = 3\nold = 1'
 	start_serve -f broker.ini new
@@ -93,6 +116,10 @@ check the_start_is_refused cleanup.policy=delete 't = 2' cleanup.policy=compact
 check the_start_is_refused 'copy it first' 'old = 1'
 check the_start_is_refused 'visibility = durable' 't = 2\n[log]\nvisibility = durable' flush.messages=2 min.insync.replicas=2
 check writing_needs_a_stopped_broker_and_a_complete_copy
+check a_log_that_ends_with_another_record_is_refused crc32c lame
+check a_log_that_ends_with_another_record_is_refused plain ate
+check a_log_that_ends_with_another_record_is_refused plain "$(printf %0100d 0)"
+check the_rehearsal_and_a_missing_data_dir_are_explained
 check a_new_topic_is_created_and_unnamed_ones_are_left_out
 check without_a_file_kafka_gives_the_partition_count
 check clients_cannot_take_the_descriptors_that_kafka_needs

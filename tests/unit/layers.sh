@@ -28,7 +28,7 @@ declare -A may_include=(
 	[client/shipper]='logbroker.h'
 	[client/kafka]='librdkafka/'
 	[client/kafka/mirror]='client/kafka/[a-z]*[.]h|librdkafka/|logbroker.h'
-	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|supervisor/(config/|clients/endpoint.h|process.h|status/notify.h)|worker/recovery/stop_marker.h|event2/'
+	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|supervisor/(config/|clients/endpoint.h|process.h|status/notify.h)|worker/(recovery/stop_marker|storage/(file|segment)).h|event2/'
 	[client/examples]='logbroker|event2/'
 )
 

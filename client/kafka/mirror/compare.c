@@ -66,15 +66,29 @@ compare_record(struct mirror *mirror, struct pair *pair, const rd_kafka_message_
 	return code;
 }
 
+/* Sets `start` to the first common offset. Starts again if retention removes the broker's records meanwhile. */
+static int
+compare_records(struct mirror *mirror, struct pair *pair, int64_t *start)
+{
+	struct lb_walk walk;
+	int code;
+
+	do {
+		mirror->error[0] = '\0';
+		*start = MAX(pair->origin.start, pair->target.start);
+		lb_walk_begin(&walk, pair->origin.format, *start, "", 0);
+		code = target_read(mirror, pair, *start, pair->target.end, compare_record, &walk);
+	} while (code == KAFKA_EXIT_UNREACHABLE && origin_describe(mirror) == 0 && pair->origin.start > *start);
+	return code;
+}
+
 static int
 verify_records(struct mirror *mirror, struct pair *pair)
 {
-	int64_t start = MAX(pair->origin.start, pair->target.start);
 	int code = check_pair(mirror, pair);
-	struct lb_walk walk;
+	int64_t start;
 
-	lb_walk_begin(&walk, pair->origin.format, start, "", 0);
-	if (code != 0 || (code = target_read(mirror, pair, start, pair->target.end, compare_record, &walk)) != 0)
+	if (code != 0 || (code = compare_records(mirror, pair, &start)) != 0)
 		return code;
 	printf("%s/%d: %" PRId64 " records from offset %" PRId64 " are equal\n", pair->topic, pair->partition,
 	    MAX(pair->target.end - start, 0), start);

@@ -77,6 +77,14 @@ copy_records(struct copier *copier, struct pair *pair, int64_t offset, int64_t e
 	return code;
 }
 
+/* True if the pair can take records, and the broker has flushed some that are not yet sent. */
+static bool
+has_backlog(const struct pair *pair)
+{
+	return pair->origin.status != LB_PARTITION_CLOSED && !fill_is_needed(pair) &&
+	    pair->target.end + pair->target.queued < pair->origin.durable_end;
+}
+
 /* Gives the partitions turns for up to a second, or until none can send. The next call continues after the last sender. */
 static int
 copy_partitions(struct copier *copier)
@@ -90,7 +98,7 @@ copy_partitions(struct copier *copier)
 		int64_t end = MIN(pair->origin.durable_end, offset + writer_get_allowance(&copier->writer, pair));
 
 		idle++;
-		if (offset >= end || pair->origin.status == LB_PARTITION_CLOSED || fill_is_needed(pair))
+		if (offset >= end || !has_backlog(pair))
 			continue;
 		idle = 0;
 		if ((code = copy_records(copier, pair, offset, end)) == 0)
@@ -99,6 +107,18 @@ copy_partitions(struct copier *copier)
 			break;
 	}
 	return code;
+}
+
+/* A fill waits while any copy is in the older half of its log. Retention removes those records next, which would leave a gap. */
+static int
+fill_when_safe(struct copier *copier)
+{
+	struct mirror *mirror = &copier->mirror;
+
+	for (const struct pair *pair = mirror->pairs; pair < mirror->pairs + mirror->count; pair++)
+		if (has_backlog(pair) && pair->target.end - pair->origin.start <= pair->origin.durable_end - pair->target.end)
+			return 0;
+	return fill_step(&copier->fill, mirror);
 }
 
 static int
@@ -113,7 +133,7 @@ copy_step(struct copier *copier)
 	    (code = pairs_visit(mirror, report_stall)) != 0 ||
 	    (code = resume_check_pairs(mirror, copier->writer.handle)) != 0 ||
 	    (code = copy_partitions(copier)) != 0 ||
-	    (code = fill_step(&copier->fill, mirror)) != 0)
+	    (code = fill_when_safe(copier)) != 0)
 		return code;
 	return writer_poll(&copier->writer, copier->fill.sent > fillers ? 0 : PAUSE_MS);
 }
@@ -200,6 +220,7 @@ kafka_verb_mirror(const struct kafka_options *options)
 	int code;
 
 	sigaction(SIGTERM, &action, NULL);
+	action.sa_flags |= SA_RESETHAND;	/* a second Ctrl-C ends it at once */
 	sigaction(SIGINT, &action, NULL);
 	code = start_copy(&copier);
 	while (code == 0 && !stopping)

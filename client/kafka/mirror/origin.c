@@ -23,7 +23,8 @@ fail_request(struct mirror *mirror, const struct lb_error *error)
 		code = KAFKA_EXIT_INTERNAL;
 	mirror->disconnected |= error->code < 0;
 	return pairs_fail(mirror, NULL, code, "%s%s", error->text,
-	    mirror->count == 0 ? " (check the topic names, and that -b is the broker's address, not Kafka's)" : "");
+	    mirror->count == 0 && error->code < 0 ? " (-b is the broker's address, not Kafka's)" :
+	    error->code == LB_UNKNOWN_TOPIC_OR_PARTITION ? " ('logbroker topics' lists the names)" : "");
 }
 
 /* The broker that answers next may have another log. */

@@ -1,7 +1,6 @@
 #include "client/kafka/mirror/target.h"
 
 #include <inttypes.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "client/kafka/admin.h"
@@ -93,23 +92,6 @@ target_query_end(rd_kafka_t *handle, const struct pair *pair, int timeout_ms)
 	return kafka_handle_query_offset(handle, pair->topic, pair->partition, RD_KAFKA_OFFSET_END, &end, timeout_ms) == 0 ? end : -1;
 }
 
-static rd_kafka_topic_t *
-start_reading(const struct mirror *mirror, const struct pair *pair, int64_t offset)
-{
-	rd_kafka_topic_t *topic = rd_kafka_topic_new(mirror->consumer, pair->topic, NULL);
-
-	if (topic == NULL || rd_kafka_consume_start(topic, pair->partition, offset) != 0)
-		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", pair->topic, rd_kafka_err2str(rd_kafka_last_error()));
-	return topic;
-}
-
-static void
-stop_reading(rd_kafka_topic_t *topic, const struct pair *pair)
-{
-	rd_kafka_consume_stop(topic, pair->partition);
-	rd_kafka_topic_destroy(topic);
-}
-
 /* After its queue was full, librdkafka fetches nothing for up to a second. Any request to the leader ends that pause. */
 static rd_kafka_message_t *
 await_message(const struct mirror *mirror, const struct pair *pair, rd_kafka_topic_t *topic)
@@ -139,7 +121,10 @@ target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t en
 
 	if (offset >= end)
 		return 0;
-	for (topic = start_reading(mirror, pair, offset); offset < end && code == 0; offset++) {
+	topic = rd_kafka_topic_new(mirror->consumer, pair->topic, NULL);
+	if (topic == NULL || rd_kafka_consume_start(topic, pair->partition, offset) != 0)
+		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", pair->topic, rd_kafka_err2str(rd_kafka_last_error()));
+	for (; offset < end && code == 0; offset++) {
 		rd_kafka_message_t *message = await_message(mirror, pair, topic);
 
 		if (message == NULL || message->err != 0)
@@ -151,7 +136,8 @@ target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t en
 		if (message != NULL)
 			rd_kafka_message_destroy(message);
 	}
-	stop_reading(topic, pair);
+	rd_kafka_consume_stop(topic, pair->partition);
+	rd_kafka_topic_destroy(topic);
 	return code == TARGET_ENOUGH ? 0 : code;
 }
 
@@ -160,7 +146,7 @@ count_filler(struct mirror *mirror, struct pair *pair, const rd_kafka_message_t 
 {
 	(void)mirror;
 	(void)context;
-	if (message->key_len != strlen(TARGET_FILLER_KEY) || memcmp(message->key, TARGET_FILLER_KEY, message->key_len) != 0)
+	if (!kafka_message_is_filler(message))
 		return TARGET_ENOUGH;
 	pair->target.filler_end = message->offset + 1;
 	return 0;
@@ -179,8 +165,8 @@ target_find_fillers(struct mirror *mirror, struct pair *pair, int64_t end)
 int
 target_confirm_end(struct mirror *mirror, struct pair *pair)
 {
-	rd_kafka_topic_t *topic = start_reading(mirror, pair, pair->target.end + 1);
-	rd_kafka_message_t *message = rd_kafka_consume(topic, pair->partition, MIN(mirror->options->timeout_ms, CONFIRM_MS));
+	rd_kafka_message_t *message = kafka_handle_read_one(mirror->consumer, pair->topic, pair->partition, pair->target.end + 1,
+	    MIN(mirror->options->timeout_ms, CONFIRM_MS));
 	int code = 0;
 
 	if (message == NULL || message->err == 0)
@@ -190,6 +176,5 @@ target_confirm_end(struct mirror *mirror, struct pair *pair)
 		code = fail_read(mirror, pair, pair->target.end, message->err);
 	if (message != NULL)
 		rd_kafka_message_destroy(message);
-	stop_reading(topic, pair);
 	return code;
 }

@@ -4,9 +4,6 @@
 
 #include "client/kafka/mirror/pairs.h"
 
-/* Only fillers have this key. Copied records have no key. */
-#define TARGET_FILLER_KEY "logbroker-filler"
-
 /* Opens mirror.consumer, and fails unless Kafka answers. */
 int target_open(struct mirror *mirror);
 /* Refuses topics that cannot hold a copy. */

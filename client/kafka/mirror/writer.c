@@ -6,7 +6,6 @@
 #include <sys/param.h>
 
 #include "client/kafka/admin.h"
-#include "client/kafka/mirror/target.h"
 #include "client/kafka/secrets.h"
 #include "client/kafka/settings.h"
 #include "common/clock.h"
@@ -29,6 +28,9 @@ fail_delivery(struct mirror *mirror, const struct pair *pair, const rd_kafka_mes
 {
 	rd_kafka_resp_err_t error = message->err;
 
+	if (error == 0 && message->offset < 0)
+		return pairs_fail(mirror, pair, KAFKA_EXIT_INTERNAL, "Kafka acknowledged record %" PRId64 " without its offset; "
+		    "start again", pair->target.end);
 	if (error == 0)
 		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "Kafka stored the record of offset %" PRId64 " at offset %" PRId64
 		    "; it has another writer or has lost records; " PAIRS_START_OVER, pair->target.end, message->offset);
@@ -129,7 +131,7 @@ writer_send(struct writer *writer, struct pair *pair, const struct lb_record *re
 		    record->offset, bytes, pair->target.max_message_bytes, bytes + KAFKA_OVERHEAD_BYTES);
 	error = rd_kafka_producev(writer->handle, RD_KAFKA_V_RKT(writer->topics[pair - writer->mirror->pairs]),
 	    RD_KAFKA_V_PARTITION(pair->partition), RD_KAFKA_V_VALUE((void *)record->data, record->bytes),
-	    RD_KAFKA_V_KEY((writer->fillers ? TARGET_FILLER_KEY : NULL), (writer->fillers ? strlen(TARGET_FILLER_KEY) : 0)),
+	    RD_KAFKA_V_KEY((writer->fillers ? KAFKA_FILLER_KEY : NULL), (writer->fillers ? strlen(KAFKA_FILLER_KEY) : 0)),
 	    RD_KAFKA_V_TIMESTAMP(timestamp_ms), RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY), RD_KAFKA_V_OPAQUE(pair), RD_KAFKA_V_END);
 	if (error == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE)
 		return pairs_fail(writer->mirror, pair, KAFKA_EXIT_REFUSED, "the record at offset %" PRId64 " has %" PRId64 " bytes; "

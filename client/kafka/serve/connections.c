@@ -294,7 +294,7 @@ expire_connection(struct connection *connection)
 		LOG_LIMITED(LOG_WARNING, "closing a connection: Kafka has not answered for %d ms", served.options->timeout_ms);
 	else if (session->output_bytes > 0 || connection->received > 0)
 		LOG_LIMITED(LOG_INFO, "closing a connection: its %s", session->output_bytes > 0 ? "answer stays unread" :
-		    "request stays incomplete");
+		    session->waiter.list != NULL ? "request finds no free memory" : "request stays incomplete");
 	if (connection->phase == LINGERING || session->output_bytes > 0)
 		connection->phase = CLOSED;
 	else if (session->write_count > 0)

@@ -74,9 +74,10 @@ complete_answer(struct session *session, struct served_partition *partition, str
 {
 	struct call *call = &session->call;
 	bool knows_end = delivery_has_written(partition) || (call->request.max_wait_ms > 0 && streams_is_following(partition));
+	/* While Kafka is away, an empty answer keeps a follower running. Other readers would take it for the end. */
+	bool settles = offsets_are_overdue(partition) && (call->request.max_wait_ms > 0 || !served.options->read_only);
 
-	if (!knows_end && span.next >= partition->end && !offsets_refresh(partition, session->arrived_ns) &&
-	    !offsets_are_overdue(partition))
+	if (!knows_end && span.next >= partition->end && !offsets_refresh(partition, session->arrived_ns) && !settles)
 		return loop_wait(&session->waiter, &offsets_waiters);
 	if (call->due_ns == 0 || !knows_end)
 		call->due_end = partition->end;

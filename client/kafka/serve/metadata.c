@@ -29,6 +29,12 @@ mark_topics(const struct session *session, bool *asked)
 	return CODEC_NONE;
 }
 
+static bool
+has_offsets(const struct served_partition *partition)
+{
+	return partition->start >= 0 && !offsets_are_stale(partition);
+}
+
 static uint8_t *
 put_topic(uint8_t *to, const struct session *session, const struct topic *topic)
 {
@@ -39,12 +45,12 @@ put_topic(uint8_t *to, const struct session *session, const struct topic *topic)
 	    may_write ? served_max_record_bytes(topic) : 0, topic->partition_count);
 	for (int32_t number = 0; number < topic->partition_count; number++) {
 		const struct served_partition *partition = served_find(topic, number);
-		int64_t end = partition->start < 0 ? -1 : partition->end;
+		int64_t start = has_offsets(partition) ? partition->start : -1, end = start < 0 ? -1 : partition->end;
 
 		to = codec_put_metadata_partition(to, version, &(struct codec_partition){ number,
 		    topics_group(&served.topics, topic, number),
 		    partition->lost || offsets_are_overdue(partition) ? CODEC_CLOSED : CODEC_OPEN,
-		    partition->start, end, served_is_durable(topic) ? end : partition->start });
+		    start, end, served_is_durable(topic) ? end : start });
 	}
 	return to;
 }
@@ -84,7 +90,7 @@ describe_topics(struct session *session, const bool *asked)
 			const struct served_partition *partition = served_find(&served.topics.list[i], number);
 
 			ready &= offsets_refresh(partition, session->arrived_ns) || offsets_are_overdue(partition);
-			known &= partition->start >= 0;
+			known &= has_offsets(partition);
 		}
 	if (!ready)
 		return loop_wait(&session->waiter, &offsets_waiters);

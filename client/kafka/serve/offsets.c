@@ -117,6 +117,8 @@ take_result(struct served_partition *partition, struct query *query)
 			    partition->topic->name, partition->number, query->known_end, query->end);
 		return false;
 	}
+	if (offsets_are_overdue(partition))
+		LOG_LIMITED(LOG_INFO, "%s/%d is open again: Kafka reports its offsets", partition->topic->name, partition->number);
 	query->checked_ns = begun_ns;
 	query->due_since_ns = clock_now_ns();
 	partition->out_of_range = 0;
@@ -188,6 +190,12 @@ offsets_are_overdue(const struct served_partition *partition)
 	const struct query *query = &queries[partition->index];
 
 	return is_due(query) && clock_now_ns() - query->due_since_ns > MS(OVERDUE_MS);
+}
+
+bool
+offsets_are_stale(const struct served_partition *partition)
+{
+	return served.options->read_only && offsets_are_overdue(partition);
 }
 
 rd_kafka_resp_err_t

@@ -15,6 +15,8 @@ bool offsets_refresh(const struct served_partition *partition, int64_t since_ns)
 void offsets_keep_fresh(const struct served_partition *partition);
 /* True if the ordered query has had no success for some seconds. */
 bool offsets_are_overdue(const struct served_partition *partition);
+/* True if another process may have written since the last answer from Kafka, and no new answer is in sight. */
+bool offsets_are_stale(const struct served_partition *partition);
 
 /* Finds the first record at or after a time, or -1. Blocks; any thread may call it. */
 rd_kafka_resp_err_t offsets_find_time(const struct served_partition *partition, int64_t time_ms, int64_t *offset);

@@ -174,12 +174,13 @@ describe_topic(const struct settings_topic *topic, struct kafka_topic *kafka, st
 static void
 warn_of_differences(const struct settings_topic *topic, const struct kafka_topic *kafka)
 {
-	if (!is_durable(kafka) && !served.options->read_only)
+	if (!is_durable(kafka))
 		log_warning("topic '%s' will refuse ack forced; " SERVED_DURABLE_ADVICE, topic->name);
 	if (served.options->config != NULL && (MAX(kafka->retention_ms, 0) != topic->log.retention_age_ms ||
 	    MAX(kafka->retention_bytes, 0) != topic->log.retention_bytes))
 		log_warning("topic '%s' follows Kafka's retention.ms=%" PRId64 " and retention.bytes=%" PRId64
-		    ", which differ from %s", topic->name, kafka->retention_ms, kafka->retention_bytes, served.options->config);
+		    ", which differ from %s; set them in Kafka after the move",
+		    topic->name, kafka->retention_ms, kafka->retention_bytes, served.options->config);
 }
 
 static int
@@ -216,9 +217,12 @@ add_partitions(const struct topic *topic)
 int
 served_open(const struct kafka_options *options)
 {
+	/* takeover_check() reads the partitions one after another, so a fetch that waits delays the next one. */
+	static const struct kafka_setting defaults[] = { { "fetch.wait.max.ms", "1" }, { "fetch.max.bytes", "1000" }, { NULL, NULL } };
+
 	served.options = options;
 	states = loop_check(calloc((size_t)setup.topic_count, sizeof(*states)));
-	admin = kafka_handle_open(RD_KAFKA_CONSUMER, setup_build_consumer(NULL));
+	admin = kafka_handle_open(RD_KAFKA_CONSUMER, setup_build_consumer(defaults));
 	if (admin == NULL)
 		return KAFKA_EXIT_USAGE;
 	for (int32_t i = 0, status; i < setup.topic_count; i++)

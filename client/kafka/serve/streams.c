@@ -93,6 +93,12 @@ take_record(struct stream *stream, const rd_kafka_message_t *message)
 {
 	enum record_format format = (enum record_format)stream->partition->topic->log.record_format;
 
+	/* A Kafka node that is killed soon after the mirror's fill forgets that the fillers were deleted. */
+	if (kafka_message_is_filler(message)) {
+		stream->next++;
+		stream->partition->start = MAX(stream->partition->start, stream->next);
+		return;
+	}
 	if (message->len == 0 || message->len > (size_t)record_max_payload(format)) {
 		skip_unreadable(stream, stream->next + 1, message->len == 0 ? "the value is empty" : "the value exceeds 8 MiB");
 		return;
