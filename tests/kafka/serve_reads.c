@@ -27,6 +27,19 @@ START_TEST(followers_get_the_records_of_another_process_across_a_leader_change)
 }
 END_TEST
 
+/* The first record travels alone, and the rest is refused for a while. */
+START_TEST(a_follower_gets_the_first_batch_whole)
+{
+	struct wire_record records[] = { { "a", 1 }, { "b", 1 }, { "c", 1 } };
+	int fd = serve_start("-Xretry.backoff.ms=500"), follower = serve_connect();
+
+	serve_send_fetch(follower, 0);
+	rd_kafka_mock_push_request_errors(cluster, KAFKA_PRODUCE, 2, 0, RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS);
+	ck_assert_int_eq(wire_produce(fd, "t", 0, WIRE_WRITTEN, records, 3, NULL, NULL), WIRE_OK);
+	serve_expect_fetched(follower, WIRE_OK, "abc");
+}
+END_TEST
+
 START_TEST(requests_see_what_another_process_has_just_written)
 {
 	int fd = serve_start("--read-only");
@@ -177,6 +190,7 @@ main(void)
 	TCase *tests = serve_add_case(suite, "reads");
 
 	tcase_add_test(tests, followers_get_the_records_of_another_process_across_a_leader_change);
+	tcase_add_test(tests, a_follower_gets_the_first_batch_whole);
 	tcase_add_test(tests, requests_see_what_another_process_has_just_written);
 	tcase_add_test(tests, an_end_that_may_be_stale_is_not_reported_while_kafka_is_away);
 	tcase_add_test(tests, readers_at_different_offsets_get_their_own_records);

@@ -19,6 +19,7 @@ enum {
 static struct lane {
 	int64_t next_offset;	/* 0 until this producer has delivered a record */
 	int64_t delivered_ns;
+	const struct write *split;	/* the unfinished write whose first record travels alone, or NULL */
 	size_t bytes;
 	int32_t records, writes;
 	bool enqueuing;		/* librdkafka has only a part of the last write */
@@ -36,8 +37,14 @@ static int bell;
 static void
 finish_write(struct write *write, enum write_outcome outcome)
 {
-	lanes[write->partition->index].bytes -= write->request.records_bytes;
-	lanes[write->partition->index].writes--;
+	struct lane *lane = &lanes[write->partition->index];
+
+	if (lane->split == write) {
+		lane->split = NULL;
+		loop_wake_all(&write->partition->readers);
+	}
+	lane->bytes -= write->request.records_bytes;
+	lane->writes--;
 	write_count--;
 	TAILQ_REMOVE(&writes, write, entry);
 	free(write->frame);
@@ -110,13 +117,17 @@ find_share(int32_t limit, int32_t used)
 	return MAX(limit - used, 1);
 }
 
+static bool
+is_forgotten(const struct lane *lane)
+{
+	return lane->next_offset == 0 || (clock_now_ns() - lane->delivered_ns) / CLOCK_NS_PER_S >= KAFKA_FORGET_S;
+}
+
 /* How many records the partition may enqueue now; none if negative. */
 static int32_t
 find_room(const struct lane *lane)
 {
-	bool forgotten = lane->next_offset == 0 || (clock_now_ns() - lane->delivered_ns) / CLOCK_NS_PER_S >= KAFKA_FORGET_S;
-
-	return failed_ns != 0 ? 0 : (forgotten ? 1 : find_share(MAX_RECORDS, record_count)) - lane->records;
+	return failed_ns != 0 ? 0 : (is_forgotten(lane) ? 1 : find_share(MAX_RECORDS, record_count)) - lane->records;
 }
 
 /* Enqueues at most one batch. librdkafka reads the payloads from the frame. */
@@ -241,8 +252,12 @@ delivery_admit(const struct served_partition *partition, struct waiter *waiter)
 void
 delivery_submit(struct write *write)
 {
-	lanes[write->partition->index].bytes += write->request.records_bytes;
-	lanes[write->partition->index].writes++;
+	struct lane *lane = &lanes[write->partition->index];
+
+	if (is_forgotten(lane))
+		lane->split = write;
+	lane->bytes += write->request.records_bytes;
+	lane->writes++;
 	write_count++;
 	write->known_end = write->partition->end;
 	TAILQ_INSERT_TAIL(&writes, write, entry);
@@ -253,6 +268,12 @@ bool
 delivery_has_written(const struct served_partition *partition)
 {
 	return lanes != NULL && lanes[partition->index].next_offset != 0;
+}
+
+bool
+delivery_is_splitting(const struct served_partition *partition)
+{
+	return lanes != NULL && lanes[partition->index].split != NULL;
 }
 
 bool

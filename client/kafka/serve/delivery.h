@@ -41,6 +41,8 @@ bool delivery_admit(const struct served_partition *partition, struct waiter *wai
 void delivery_submit(struct write *write);
 /* True if this process is the partition's writer, and so knows its end. */
 bool delivery_has_written(const struct served_partition *partition);
+/* True until the first write after a pause is done, which reaches Kafka in two parts. Its end wakes the readers. */
+bool delivery_is_splitting(const struct served_partition *partition);
 bool delivery_is_idle(void);
 
 #endif

@@ -96,10 +96,11 @@ read_records(struct session *session, struct served_partition *partition, int64_
 	struct call *call = &session->call;
 	size_t max_bytes = (size_t)MIN(call->request.max_bytes, CODEC_FETCH_PAYLOAD_MAX);
 	struct cache_span span = cache_read(partition, call->request.fetch_offset, NULL, max_bytes);
+	bool enough = span.bytes >= (size_t)MAX(call->request.min_bytes, 1) && !delivery_is_splitting(partition);
 
 	if (span.bytes == max_bytes || (span.bytes >= find_share() && span.next < partition->end))
 		return put_answer(session, partition, span.bytes);
-	if (span.bytes >= (size_t)MAX(call->request.min_bytes, 1) || now_ns >= call->held_until_ns || session->hurried)
+	if (enough || now_ns >= call->held_until_ns || session->hurried)
 		return complete_answer(session, partition, span, now_ns);
 	call->retry_ns = call->held_until_ns;
 	return load_records(session, partition, span);
