@@ -968,6 +968,8 @@ START_TEST(bug_K4_group_commit)
 		for (int i = 0; i < PRODUCERS; i++)
 			ck_assert_int_eq(wire_expect(fds[i], i), 0);
 	}
+	/* The page may still come from the response cache. */
+	ck_assert(broker_wait_metric_least(&broker, count_name, NULL, before + 1, 30000));
 	after = broker_metric(&broker, count_name, NULL);
 	printf("bug_K4_group_commit: %.0f barriers for %d requests\n", after - before, PRODUCERS * ROUNDS);
 	ck_assert(after > before && after - before <= (double)PRODUCERS * ROUNDS / 10);
