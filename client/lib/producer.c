@@ -12,8 +12,8 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "client/lib/address.h"
 #include "client/lib/codec.h"
+#include "client/lib/connection/address.h"
 #include "client/lib/error.h"
 #include "client/lib/groups.h"
 #include "client/lib/link.h"

@@ -9,10 +9,10 @@
 
 #include "client/lib/backoff.h"
 #include "client/lib/budget.h"
-#include "client/lib/connection.h"
+#include "client/lib/connection/connection.h"
+#include "client/lib/connection/watch.h"
 #include "client/lib/cursor.h"
 #include "client/lib/timers.h"
-#include "client/lib/watch.h"
 
 enum {
 	LB_READER_BATCHES = 2,		/* one to be handled, one ahead */

@@ -12,7 +12,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "client/lib/address.h"
+#include "client/lib/connection/address.h"
 #include "client/lib/error.h"
 #include "common/clock.h"
 

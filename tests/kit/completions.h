@@ -2,7 +2,7 @@
 #ifndef TESTS_COMPLETIONS_H
 #define TESTS_COMPLETIONS_H
 
-#include "client/lib/connection.h"
+#include "client/lib/connection/connection.h"
 #include "client/lib/logbroker.h"
 
 struct completion {

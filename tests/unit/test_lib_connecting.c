@@ -15,7 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "client/lib/watch.h"
+#include "client/lib/connection/watch.h"
 #include "tests/kit/completions.h"
 #include "tests/kit/peer.h"
 #include "tests/kit/resolver.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/lib/connection_state.h"
+#include "client/lib/connection/connection_state.h"
 #include "common/bytes.h"
 #include "common/codec.h"
 

@@ -3,7 +3,7 @@
  * operation's. What else completes meanwhile calls back as ever, and may free the connection: then this operation
  * completes by that.
  */
-#include "client/lib/connection_state.h"
+#include "client/lib/connection/connection_state.h"
 #include "client/lib/error.h"
 
 struct call {

@@ -1,7 +1,7 @@
 /*
  * Connections in epoll sets: see watch.h.
  */
-#include "client/lib/watch.h"
+#include "client/lib/connection/watch.h"
 
 #include <sys/epoll.h>
 

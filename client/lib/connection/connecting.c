@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/lib/connection_state.h"
+#include "client/lib/connection/connection_state.h"
 #include "client/lib/error.h"
 #include "common/clock.h"
 

@@ -6,8 +6,8 @@
 #ifndef CLIENT_LIB_CONNECTION_STATE_H
 #define CLIENT_LIB_CONNECTION_STATE_H
 
-#include "client/lib/address.h"
-#include "client/lib/connection.h"
+#include "client/lib/connection/address.h"
+#include "client/lib/connection/connection.h"
 #include "client/lib/logbroker.h"
 #include "client/lib/pool.h"
 #include "client/lib/source.h"

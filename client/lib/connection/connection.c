@@ -1,7 +1,7 @@
 /*
  * The life of a connection: opened, turned, ended, freed.
  */
-#include "client/lib/connection.h"
+#include "client/lib/connection/connection.h"
 
 #include <sys/param.h>
 #include <sys/socket.h>
@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/lib/connection_state.h"
+#include "client/lib/connection/connection_state.h"
 #include "client/lib/error.h"
 #include "common/bytes.h"
 #include "common/clock.h"

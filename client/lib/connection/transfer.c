@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/lib/connection_state.h"
+#include "client/lib/connection/connection_state.h"
 #include "client/lib/error.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "client/lib/codec.h"
-#include "client/lib/connection_state.h"
+#include "client/lib/connection/connection_state.h"
 #include "client/lib/error.h"
 #include "common/bytes.h"
 

@@ -1,7 +1,7 @@
 /*
  * Addresses of brokers. A port has to be named: a default would let a typing mistake reach some other service.
  */
-#include "client/lib/address.h"
+#include "client/lib/connection/address.h"
 
 #include <sys/un.h>
 
