@@ -2,13 +2,10 @@
 lib_LTLIBRARIES = liblogbroker.la liblogbroker-event.la
 include_HEADERS = %D%/logbroker.h %D%/logbroker-event.h
 liblogbroker_la_SOURCES = \
-	%D%/accumulator.c %D%/accumulator.h %D%/backoff.c %D%/backoff.h %D%/batch.c %D%/batch.h %D%/budget.h %D%/bundle.c \
-	%D%/bundle.h %D%/codec.c %D%/codec.h %D%/cursor.c %D%/cursor.h %D%/error.c %D%/error.h %D%/groups.c %D%/groups.h \
-	%D%/link.c %D%/link.h %D%/logbroker.h %D%/namespace.h %D%/outcome.c %D%/outcome.h %D%/placing.c %D%/pool.c %D%/pool.h \
-	%D%/producer.c %D%/producer.h %D%/producer_state.h %D%/reader.c %D%/reader.h %D%/sender.c %D%/sender.h %D%/source.c \
-	%D%/source.h %D%/stopwatch.h %D%/subscription.c %D%/subscription.h %D%/threaded.c %D%/threaded_loop.c \
-	%D%/threaded_loop.h %D%/timers.h %D%/topic.c %D%/turns.c common/bytes.h common/clock.c common/clock.h common/crc32c.c \
-	common/crc32c.h common/record.c common/record.h
+	%D%/backoff.c %D%/backoff.h %D%/batch.c %D%/batch.h %D%/budget.h %D%/codec.c %D%/codec.h %D%/cursor.c %D%/cursor.h \
+	%D%/error.c %D%/error.h %D%/logbroker.h %D%/namespace.h %D%/placing.c %D%/pool.c %D%/pool.h %D%/reader.c %D%/reader.h \
+	%D%/source.c %D%/source.h %D%/subscription.c %D%/subscription.h %D%/timers.h %D%/turns.c common/bytes.h common/clock.c \
+	common/clock.h common/crc32c.c common/crc32c.h common/record.c common/record.h
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) -include $(top_srcdir)/%D%/namespace.h
 liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 1:0:1 \
 	-Wl,--version-script=$(srcdir)/%D%/liblogbroker.map

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "client/lib/logbroker.h"
-#include "client/lib/producer_state.h"
+#include "client/lib/producer/producer_state.h"
 #include "tests/kit/session.h"
 
 static struct lb_producer *producer;

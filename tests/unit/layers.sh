@@ -22,6 +22,7 @@ declare -A may_include=(
 	[worker/loop]='worker/(requests/|storage/slice.h)|event2/'
 	[client/lib]='logbroker|event2/'
 	[client/lib/connection]='client/lib/[a-z]*[.]h'
+	[client/lib/producer]='client/lib/([a-z]*|connection/(address|connection|watch))[.]h'
 	[client/tool]='logbroker.h'
 	[client/offline]='worker/(storage|recovery)/|client/tool/(options|output|text|tool).h'
 	[client/backup]='worker/storage/|client/tool/(control|options|output|tool).h'

@@ -4,8 +4,8 @@
 #include <check.h>
 #include <string.h>
 
-#include "client/lib/accumulator.h"
 #include "client/lib/backoff.h"
+#include "client/lib/producer/accumulator.h"
 #include "tests/kit/unit.h"
 
 enum { HEAD_BYTES = 24, MS = 1000000 };

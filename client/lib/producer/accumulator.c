@@ -1,7 +1,7 @@
 /*
  * Open bundles and when each is complete: see accumulator.h.
  */
-#include "client/lib/accumulator.h"
+#include "client/lib/producer/accumulator.h"
 
 #include "client/lib/codec.h"
 

@@ -5,7 +5,7 @@
 #ifndef CLIENT_LIB_LINK_H
 #define CLIENT_LIB_LINK_H
 
-#include "client/lib/producer_state.h"
+#include "client/lib/producer/producer_state.h"
 
 /* Can a frame be submitted now? Begins to connect where there is no connection and it is time. */
 bool lb_link_usable(struct lb_link *link, int64_t now_ns);

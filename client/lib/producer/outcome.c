@@ -2,7 +2,7 @@
  * Outcomes: see outcome.h. A bundle whose time has passed is settled while a connection has its frame yet; it is recycled
  * when both are done with it.
  */
-#include "client/lib/outcome.h"
+#include "client/lib/producer/outcome.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #ifndef CLIENT_LIB_SENDER_H
 #define CLIENT_LIB_SENDER_H
 
-#include "client/lib/producer_state.h"
+#include "client/lib/producer/producer_state.h"
 
 /* Ends the linger: the bundle can be sent. Records may join it until its link has room for it. */
 void lb_sender_close(struct lb_bundle *bundle);

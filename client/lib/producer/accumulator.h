@@ -6,7 +6,7 @@
 #ifndef CLIENT_LIB_ACCUMULATOR_H
 #define CLIENT_LIB_ACCUMULATOR_H
 
-#include "client/lib/bundle.h"
+#include "client/lib/producer/bundle.h"
 
 struct lb_accumulator {
 	int32_t batch_records;

@@ -2,7 +2,7 @@
  * The producer as a whole: options, the turns in which everything happens, flush, close and free. producer_state.h tells
  * what is where.
  */
-#include "client/lib/producer.h"
+#include "client/lib/producer/producer.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -15,10 +15,10 @@
 #include "client/lib/codec.h"
 #include "client/lib/connection/address.h"
 #include "client/lib/error.h"
-#include "client/lib/groups.h"
-#include "client/lib/link.h"
-#include "client/lib/outcome.h"
-#include "client/lib/sender.h"
+#include "client/lib/producer/groups.h"
+#include "client/lib/producer/link.h"
+#include "client/lib/producer/outcome.h"
+#include "client/lib/producer/sender.h"
 #include "common/clock.h"
 
 enum {

@@ -7,12 +7,12 @@
 
 #include "client/lib/codec.h"
 #include "client/lib/error.h"
-#include "client/lib/groups.h"
-#include "client/lib/link.h"
-#include "client/lib/outcome.h"
-#include "client/lib/producer.h"
-#include "client/lib/producer_state.h"
-#include "client/lib/sender.h"
+#include "client/lib/producer/groups.h"
+#include "client/lib/producer/link.h"
+#include "client/lib/producer/outcome.h"
+#include "client/lib/producer/producer.h"
+#include "client/lib/producer/producer_state.h"
+#include "client/lib/producer/sender.h"
 #include "common/clock.h"
 
 enum { ROUND_TRIP_NS = 20000 };	/* sends check a full link for answers at most this often */

@@ -1,7 +1,7 @@
 /*
  * Frames that grow, and their receivers: see bundle.h. Sizes are the pool's: powers of two.
  */
-#include "client/lib/bundle.h"
+#include "client/lib/producer/bundle.h"
 
 #include <string.h>
 

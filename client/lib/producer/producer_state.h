@@ -15,15 +15,15 @@
 
 #include <sys/queue.h>
 
-#include "client/lib/accumulator.h"
+#include "client/lib/producer/accumulator.h"
 #include "client/lib/backoff.h"
 #include "client/lib/codec.h"
 #include "client/lib/connection/connection.h"
 #include "client/lib/logbroker.h"
 #include "client/lib/pool.h"
-#include "client/lib/bundle.h"
+#include "client/lib/producer/bundle.h"
 #include "client/lib/source.h"
-#include "client/lib/stopwatch.h"
+#include "client/lib/producer/stopwatch.h"
 #include "client/lib/connection/watch.h"
 
 struct lb_partition {

@@ -4,15 +4,15 @@
  * A partition's bundles stand in one list, from accepted to settled. Those that a connection has are the first of it,
  * `unsent` points behind them; what a lost connection gives back is in its place already, so that nothing is overtaken.
  */
-#include "client/lib/sender.h"
+#include "client/lib/producer/sender.h"
 
 #include <limits.h>
 #include <stdio.h>
 
 #include "client/lib/codec.h"
-#include "client/lib/groups.h"
-#include "client/lib/link.h"
-#include "client/lib/outcome.h"
+#include "client/lib/producer/groups.h"
+#include "client/lib/producer/link.h"
+#include "client/lib/producer/outcome.h"
 #include "common/clock.h"
 
 void

@@ -4,7 +4,7 @@
 #ifndef CLIENT_LIB_GROUPS_H
 #define CLIENT_LIB_GROUPS_H
 
-#include "client/lib/producer_state.h"
+#include "client/lib/producer/producer_state.h"
 
 /* Gives the topic to its producer. Returns false without memory. */
 bool lb_groups_add_topic(struct lb_topic *topic);

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "client/lib/error.h"
-#include "client/lib/threaded_loop.h"
+#include "client/lib/producer/threaded_loop.h"
 #include "common/clock.h"
 
 static int64_t

@@ -1,7 +1,7 @@
 /*
  * Partitions and their groups: see groups.h. A wrong group costs the broker the moving of a connection and is no error.
  */
-#include "client/lib/groups.h"
+#include "client/lib/producer/groups.h"
 
 #include <search.h>
 #include <stddef.h>

@@ -2,7 +2,7 @@
  * The threaded producer's thread: opens the topic, passes queued records to an ordinary producer and reports their outcomes.
  * Any callback may stop it; after that, `producer` and `probe` are NULL and the queue stays empty.
  */
-#include "client/lib/threaded_loop.h"
+#include "client/lib/producer/threaded_loop.h"
 
 #include <poll.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #ifndef CLIENT_LIB_PRODUCER_H
 #define CLIENT_LIB_PRODUCER_H
 
-#include "client/lib/producer_state.h"
+#include "client/lib/producer/producer_state.h"
 
 /*
  * Takes what has come, notices what time it is, sends what may be sent. Calls nobody back: what has become of records is

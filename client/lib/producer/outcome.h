@@ -4,7 +4,7 @@
 #ifndef CLIENT_LIB_OUTCOME_H
 #define CLIENT_LIB_OUTCOME_H
 
-#include "client/lib/producer_state.h"
+#include "client/lib/producer/producer_state.h"
 
 /* The bundle leaves its partition, acknowledged. */
 void lb_outcome_acknowledged(struct lb_bundle *bundle, int64_t base_offset);

@@ -1,14 +1,14 @@
 /*
  * Connections that come and go: see link.h.
  */
-#include "client/lib/link.h"
+#include "client/lib/producer/link.h"
 
 #include <errno.h>
 #include <poll.h>
 #include <string.h>
 
 #include "client/lib/error.h"
-#include "client/lib/groups.h"
+#include "client/lib/producer/groups.h"
 #include "common/clock.h"
 
 enum {
