@@ -42,6 +42,7 @@ include worker/loop/Makefile.inc
 include client/lib/Makefile.inc
 include client/lib/connection/Makefile.inc
 include client/lib/producer/Makefile.inc
+include client/lib/subscription/Makefile.inc
 include client/tool/Makefile.inc
 include client/offline/Makefile.inc
 include client/backup/Makefile.inc

@@ -2,10 +2,9 @@
 lib_LTLIBRARIES = liblogbroker.la liblogbroker-event.la
 include_HEADERS = %D%/logbroker.h %D%/logbroker-event.h
 liblogbroker_la_SOURCES = \
-	%D%/backoff.c %D%/backoff.h %D%/batch.c %D%/batch.h %D%/budget.h %D%/codec.c %D%/codec.h %D%/cursor.c %D%/cursor.h \
-	%D%/error.c %D%/error.h %D%/logbroker.h %D%/namespace.h %D%/placing.c %D%/pool.c %D%/pool.h %D%/reader.c %D%/reader.h \
-	%D%/source.c %D%/source.h %D%/subscription.c %D%/subscription.h %D%/timers.h %D%/turns.c common/bytes.h common/clock.c \
-	common/clock.h common/crc32c.c common/crc32c.h common/record.c common/record.h
+	%D%/backoff.c %D%/backoff.h %D%/codec.c %D%/codec.h %D%/error.c %D%/error.h %D%/logbroker.h %D%/namespace.h %D%/pool.c \
+	%D%/pool.h %D%/source.c %D%/source.h common/bytes.h common/clock.c common/clock.h common/crc32c.c common/crc32c.h \
+	common/record.c common/record.h
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) -include $(top_srcdir)/%D%/namespace.h
 liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 1:0:1 \
 	-Wl,--version-script=$(srcdir)/%D%/liblogbroker.map

@@ -23,6 +23,7 @@ declare -A may_include=(
 	[client/lib]='logbroker|event2/'
 	[client/lib/connection]='client/lib/[a-z]*[.]h'
 	[client/lib/producer]='client/lib/([a-z]*|connection/(address|connection|watch))[.]h'
+	[client/lib/subscription]='client/lib/([a-z]*|connection/(address|connection|watch))[.]h'
 	[client/tool]='logbroker.h'
 	[client/offline]='worker/(storage|recovery)/|client/tool/(options|output|text|tool).h'
 	[client/backup]='worker/storage/|client/tool/(control|options|output|tool).h'
@@ -41,7 +42,7 @@ expect_nothing() {
 
 folder_keeps_its_rules() {
 	cd "$top"
-	awk -F '["<>]' -v allowed="^(common/|$1/|${may_include[$1]})" \
+	awk -F '["<>]' -v allowed="^(common/|$1/[^/]*$|${may_include[$1]})" \
 	    '/^#include ("|<(event2|ini\.h|logbroker|librdkafka))/ && $2 !~ allowed { print FILENAME " may not include " $2 }' "$1"/*.[ch] |
 	    expect_nothing
 	[ "$(find "$1" -maxdepth 1 -name '*.c' | wc -l)" -le 30 ]

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/lib/cursor.h"
+#include "client/lib/subscription/cursor.h"
 #include "common/bytes.h"
 #include "common/crc32c.h"
 #include "tests/kit/unit.h"

@@ -2,7 +2,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "client/lib/reader.h"
+#include "client/lib/subscription/reader.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/unit.h"
 

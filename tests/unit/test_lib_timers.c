@@ -1,5 +1,5 @@
 /* The heap of a subscription's timers. */
-#include "client/lib/timers.h"
+#include "client/lib/subscription/timers.h"
 #include "tests/kit/unit.h"
 
 enum { TIMERS = 50 };

@@ -1,7 +1,7 @@
 /*
  * One partition's states and events: see cursor.h.
  */
-#include "client/lib/cursor.h"
+#include "client/lib/subscription/cursor.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * Subscriptions: a topic's partitions placed by its METADATA, a reader for each, turns among those that have something, what the
  * application is told and says. What follows from answers is cursor.c's, connections are reader.c's.
  */
-#include "client/lib/subscription.h"
+#include "client/lib/subscription/subscription.h"
 
 #include <errno.h>
 #include <inttypes.h>

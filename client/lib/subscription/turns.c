@@ -3,9 +3,9 @@
  */
 #include <inttypes.h>
 
-#include "client/lib/batch.h"
 #include "client/lib/error.h"
-#include "client/lib/subscription.h"
+#include "client/lib/subscription/batch.h"
+#include "client/lib/subscription/subscription.h"
 #include "common/clock.h"
 
 /* Once per stop. The error stays for lb_subscription_next. */

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "client/lib/error.h"
-#include "client/lib/subscription.h"
+#include "client/lib/subscription/subscription.h"
 #include "common/clock.h"
 
 enum { METADATA_TOPIC_BYTES = 320, METADATA_PARTITION_BYTES = 48 };	/* upper bounds */

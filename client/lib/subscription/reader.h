@@ -8,11 +8,11 @@
 #include <sys/queue.h>
 
 #include "client/lib/backoff.h"
-#include "client/lib/budget.h"
 #include "client/lib/connection/connection.h"
 #include "client/lib/connection/watch.h"
-#include "client/lib/cursor.h"
-#include "client/lib/timers.h"
+#include "client/lib/subscription/budget.h"
+#include "client/lib/subscription/cursor.h"
+#include "client/lib/subscription/timers.h"
 
 enum {
 	LB_READER_BATCHES = 2,		/* one to be handled, one ahead */

@@ -5,8 +5,8 @@
 #ifndef CLIENT_LIB_SUBSCRIPTION_H
 #define CLIENT_LIB_SUBSCRIPTION_H
 
-#include "client/lib/reader.h"
 #include "client/lib/source.h"
+#include "client/lib/subscription/reader.h"
 
 struct lb_subscription {
 	struct lb_source source;	/* ahead of all else */

@@ -1,7 +1,7 @@
 /*
  * One partition of a subscription: see reader.h.
  */
-#include "client/lib/reader.h"
+#include "client/lib/subscription/reader.h"
 
 #include <sys/param.h>
 

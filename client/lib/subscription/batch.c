@@ -1,7 +1,7 @@
 /*
  * The records of a batch: see batch.h.
  */
-#include "client/lib/batch.h"
+#include "client/lib/subscription/batch.h"
 
 #include "common/bytes.h"
 #include "common/crc32c.h"
