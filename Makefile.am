@@ -16,10 +16,10 @@ logworker_LDFLAGS = $(AM_LDFLAGS) -Wl,--export-dynamic-symbol=syscalls
 
 bin_PROGRAMS = logbroker
 logbroker_SOURCES =
-logbroker_LDADD = liboffline.a libstorage.a liblogbroker.la libcommon.a
+logbroker_LDADD = libclient.a liboffline.a libstorage.a liblogbroker.la libcommon.a
 
 # Archives, so that tests can link single modules.
-noinst_LIBRARIES = libcommon.a libstorage.a libworker.a libsupervisor.a liboffline.a
+noinst_LIBRARIES = libcommon.a libstorage.a libworker.a libsupervisor.a liboffline.a libclient.a
 libcommon_a_SOURCES =
 libstorage_a_SOURCES =
 libworker_a_SOURCES =
@@ -43,6 +43,7 @@ include client/lib/Makefile.inc
 include client/lib/connection/Makefile.inc
 include client/lib/producer/Makefile.inc
 include client/lib/subscription/Makefile.inc
+include client/shared/Makefile.inc
 include client/tool/Makefile.inc
 include client/offline/Makefile.inc
 include client/backup/Makefile.inc

@@ -12,8 +12,8 @@
 #include "client/backup/destination.h"
 #include "client/backup/snapshot.h"
 #include "client/backup/summary.h"
-#include "client/tool/control.h"
-#include "client/tool/tool.h"
+#include "client/shared/control.h"
+#include "client/shared/tool.h"
 
 struct backup {
 	char config[PATH_MAX], data_dir[PATH_MAX];

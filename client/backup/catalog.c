@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "worker/storage/array.h"

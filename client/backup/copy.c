@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "common/clock.h"
 #include "common/crc32c.h"
 #include "worker/storage/file.h"

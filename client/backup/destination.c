@@ -9,7 +9,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "worker/storage/manifest.h"
 #include "worker/storage/segment.h"
 

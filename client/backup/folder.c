@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 
 int
 folder_open(struct folder *folder, const struct folder *parent, const char *name, int flags)

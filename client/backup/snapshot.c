@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "client/backup/copy.h"
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/manifest.h"
 #include "worker/storage/scan.h"

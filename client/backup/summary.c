@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/output.h"
-#include "client/tool/tool.h"
+#include "client/shared/output.h"
+#include "client/shared/tool.h"
 
 static void
 print_log(struct output *output, const struct catalog_dir *dir, enum options_output form)

@@ -8,8 +8,8 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "client/tool/output.h"
-#include "client/tool/tool.h"
+#include "client/shared/output.h"
+#include "client/shared/tool.h"
 #include "common/clock.h"
 
 static const char *const acks[] = { [LB_ACK_NONE] = "none", [LB_ACK_WRITTEN] = "written", [LB_ACK_FORCED] = "forced" };

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "client/bench/stamp.h"
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "common/clock.h"
 
 enum {

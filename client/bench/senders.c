@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "client/bench/stamp.h"
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "common/clock.h"
 
 struct request {

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "common/codec.h"
 #include "common/lockfile.h"
 #include "common/topics.h"

@@ -12,8 +12,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/text.h"
-#include "client/tool/tool.h"
+#include "client/shared/text.h"
+#include "client/shared/tool.h"
 #include "common/clock.h"
 
 enum { SHOW_INTERVAL_MS = 200 };

@@ -10,8 +10,8 @@
 
 #include "client/offline/examine.h"
 #include "client/offline/offline.h"
-#include "client/tool/options.h"
-#include "client/tool/output.h"
+#include "client/shared/options.h"
+#include "client/shared/output.h"
 
 struct report {
 	enum options_output form;

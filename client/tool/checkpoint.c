@@ -29,7 +29,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "common/signature.h"
 
 enum { PARTITION_MAX = 99998, LINE_BYTES = 320 };

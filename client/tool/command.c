@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 
 int
 command_open_input(void)

@@ -12,13 +12,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/shared/framing.h"
+#include "client/shared/options.h"
+#include "client/shared/output.h"
+#include "client/shared/text.h"
+#include "client/shared/tool.h"
 #include "client/tool/command.h"
-#include "client/tool/framing.h"
-#include "client/tool/options.h"
-#include "client/tool/output.h"
 #include "client/tool/progress.h"
-#include "client/tool/text.h"
-#include "client/tool/tool.h"
 #include "client/tool/waiting.h"
 #include "common/clock.h"
 

@@ -8,9 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/shared/options.h"
+#include "client/shared/tool.h"
 #include "client/tool/complete.h"
-#include "client/tool/options.h"
-#include "client/tool/tool.h"
 
 static const struct verb verbs[] = {
 	{ "produce", "TOPIC [FILE...]", "send records, from files or standard input",

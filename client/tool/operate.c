@@ -9,10 +9,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/control.h"
-#include "client/tool/options.h"
-#include "client/tool/output.h"
-#include "client/tool/tool.h"
+#include "client/shared/control.h"
+#include "client/shared/options.h"
+#include "client/shared/output.h"
+#include "client/shared/tool.h"
 
 enum {
 	OK = 200,

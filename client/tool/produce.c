@@ -17,10 +17,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/framing.h"
-#include "client/tool/options.h"
-#include "client/tool/output.h"
-#include "client/tool/tool.h"
+#include "client/shared/framing.h"
+#include "client/shared/options.h"
+#include "client/shared/output.h"
+#include "client/shared/tool.h"
 #include "client/tool/underway.h"
 #include "common/clock.h"
 

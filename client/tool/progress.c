@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "common/clock.h"
 
 enum { SAVE_INTERVAL_NS = CLOCK_NS_PER_S, PIPE_CHECK_MS = 10 };

@@ -7,8 +7,8 @@
 #ifndef CLIENT_PROGRESS_H
 #define CLIENT_PROGRESS_H
 
+#include "client/shared/output.h"
 #include "client/tool/checkpoint.h"
-#include "client/tool/output.h"
 
 struct progress {
 	struct checkpoint checkpoint;	/* its path is NULL without --checkpoint */

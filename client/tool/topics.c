@@ -11,11 +11,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/shared/options.h"
+#include "client/shared/output.h"
+#include "client/shared/text.h"
+#include "client/shared/tool.h"
 #include "client/tool/checkpoint.h"
-#include "client/tool/options.h"
-#include "client/tool/output.h"
-#include "client/tool/text.h"
-#include "client/tool/tool.h"
 #include "common/clock.h"
 
 struct topics {

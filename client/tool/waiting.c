@@ -3,7 +3,7 @@
  */
 #include "client/tool/waiting.h"
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 #include "common/clock.h"
 
 enum { SILENCE_S = 2 };		/* after which a port that does not answer is reported */

@@ -4,7 +4,7 @@
 #ifndef CLIENT_WAITING_H
 #define CLIENT_WAITING_H
 
-#include "client/tool/options.h"
+#include "client/shared/options.h"
 
 struct waiting {
 	bool answered;		/* the broker has answered at least once; the caller sets it too */

@@ -15,11 +15,11 @@ suites += \
 %C%_test_lib_allocations_SOURCES = %D%/test_lib_allocations.c tests/kit/allocations.h tests/kit/allocations.c
 suites += %D%/test_lib_timers %D%/test_history
 %C%_test_checkpoint_SOURCES = \
-	%D%/test_checkpoint.c client/tool/checkpoint.h client/tool/checkpoint.c client/tool/tool.h client/tool/tool.c
+	%D%/test_checkpoint.c client/tool/checkpoint.h client/tool/checkpoint.c client/shared/tool.h client/shared/tool.c
 %C%_test_framing_SOURCES = \
-	%D%/test_framing.c client/tool/framing.h client/tool/framing.c client/tool/json.h client/tool/json.c \
-	client/tool/output.h client/tool/output.c client/tool/text.h client/tool/text.c client/tool/tool.h \
-	client/tool/tool.c
+	%D%/test_framing.c client/shared/framing.h client/shared/framing.c client/shared/json.h client/shared/json.c \
+	client/shared/output.h client/shared/output.c client/shared/text.h client/shared/text.c client/shared/tool.h \
+	client/shared/tool.c
 %C%_test_roll_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=calloc
 %C%_test_failed_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=statx
 suites += %D%/test_append
@@ -27,18 +27,18 @@ suites += %D%/test_append
 %C%_test_produce_SOURCES = %D%/test_produce.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_produce_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=partition_roll_begin,--wrap=malloc,--wrap=calloc,--wrap=realloc
 %C%_test_input_forms_SOURCES = \
-	%D%/test_input_forms.c client/tool/framing.c client/tool/json.c client/tool/output.c client/tool/text.c \
-	client/tool/tool.c
+	%D%/test_input_forms.c client/shared/framing.c client/shared/json.c client/shared/output.c client/shared/text.c \
+	client/shared/tool.c
 %C%_test_steps_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns -Wl,--wrap=clock_wall_ms
 
 suites += %D%/test_alarm %D%/test_allow
 suites += %D%/test_search
 %C%_test_search_LDFLAGS = $(%C%_test_steps_LDFLAGS)
 suites += %D%/test_bench_math
-%C%_test_bench_math_SOURCES = %D%/test_bench_math.c client/bench/plan.c client/bench/tally.c client/tool/tool.c
+%C%_test_bench_math_SOURCES = %D%/test_bench_math.c client/bench/plan.c client/bench/tally.c client/shared/tool.c
 suites += %D%/test_lib_loans
 suites += %D%/test_moment
-%C%_test_moment_SOURCES = %D%/test_moment.c client/tool/moment.c
+%C%_test_moment_SOURCES = %D%/test_moment.c client/shared/moment.c
 
 test_scripts += %D%/headers.sh %D%/layers.sh %D%/portable.sh
 EXTRA_DIST += %D%/byte_order.c %D%/checksums.c %D%/escapes.c

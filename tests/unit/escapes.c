@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/tool/text.h"
+#include "client/shared/text.h"
 
 enum { LENGTHS = 50, PATTERN_BITS = 9 };
 

@@ -31,7 +31,7 @@ x86_64_checksums_match_the_table_with_and_without_sse4_2() {
 
 build_escapes() {
 	"$1" -std=c11 -D_GNU_SOURCE -I. -O1 -Wall -Wextra -Werror -static -o "$work/escapes" \
-	    tests/unit/escapes.c client/tool/text.c common/utf8.c
+	    tests/unit/escapes.c client/shared/text.c common/utf8.c
 }
 
 arm64_escapes_json() {

@@ -15,8 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client/shared/tool.h"
 #include "client/tool/checkpoint.h"
-#include "client/tool/tool.h"
 #include "tests/kit/unit.h"
 
 enum { PATH_BYTES = 64 };

@@ -13,8 +13,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/tool/framing.h"
-#include "client/tool/json.h"
+#include "client/shared/framing.h"
+#include "client/shared/json.h"
 #include "tests/kit/unit.h"
 
 enum { MAX_BYTES = 2 * 1024 * 1024 };

@@ -2,7 +2,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/framing.h"
+#include "client/shared/framing.h"
 #include "tests/kit/unit.h"
 
 #define ROWS(table) ((int)(sizeof(table) / sizeof((table)[0])))

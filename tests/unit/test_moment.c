@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "client/tool/moment.h"
+#include "client/shared/moment.h"
 #include "tests/kit/unit.h"
 
 static const int64_t NOW_MS = INT64_C(1769902200000);

@@ -1,5 +1,5 @@
 /* See moment.h. Each take_ function moves *text over what it accepts. */
-#include "client/tool/moment.h"
+#include "client/shared/moment.h"
 
 #include <ctype.h>
 #include <stdbool.h>

@@ -11,7 +11,7 @@
 
 #include <logbroker.h>
 
-#include "client/tool/framing.h"
+#include "client/shared/framing.h"
 
 enum options_from { OPTIONS_FROM_EARLIEST, OPTIONS_FROM_LATEST, OPTIONS_FROM_OFFSET, OPTIONS_FROM_LAST, OPTIONS_FROM_CHECKPOINT };
 enum options_to { OPTIONS_TO_END, OPTIONS_TO_OFFSET, OPTIONS_TO_NEVER };

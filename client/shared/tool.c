@@ -1,7 +1,7 @@
 /*
  * What the verbs share.
  */
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 
 #include <sys/eventfd.h>
 

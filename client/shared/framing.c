@@ -4,7 +4,7 @@
  *   buffer:  | done | piece being looked for ... | free |
  *            0      start                        end    capacity
  */
-#include "client/tool/framing.h"
+#include "client/shared/framing.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/json.h"
+#include "client/shared/json.h"
 #include "common/bytes.h"
 #include "common/signature.h"
 

@@ -1,5 +1,5 @@
 /* Bytes as text. */
-#include "client/tool/text.h"
+#include "client/shared/text.h"
 
 #include <stdio.h>
 #include <string.h>

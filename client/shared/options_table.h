@@ -2,7 +2,7 @@
 #ifndef CLIENT_OPTIONS_TABLE_H
 #define CLIENT_OPTIONS_TABLE_H
 
-#include "client/tool/options.h"
+#include "client/shared/options.h"
 
 /* Several options may have one name, for different verbs. */
 struct option {

@@ -1,15 +1,15 @@
 /*
  * The command line.
  */
-#include "client/tool/options.h"
+#include "client/shared/options.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/tool/moment.h"
-#include "client/tool/options_table.h"
-#include "client/tool/tool.h"
+#include "client/shared/moment.h"
+#include "client/shared/options_table.h"
+#include "client/shared/tool.h"
 #include "common/clock.h"
 #include "common/record.h"
 #include "common/units.h"

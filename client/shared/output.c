@@ -1,7 +1,7 @@
 /*
  * Standard output for data.
  */
-#include "client/tool/output.h"
+#include "client/shared/output.h"
 
 #include <sys/ioctl.h>
 
@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 
 enum {
 	OUTPUT_BUFFER_BYTES = 256 * 1024,

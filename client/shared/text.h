@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/tool/output.h"
+#include "client/shared/output.h"
 
 /* How many of the first bytes are UTF-8: all of them, or those ahead of the first one that begins no character. */
 size_t text_utf8_bytes(const uint8_t *bytes, size_t size);

@@ -2,12 +2,12 @@
  * Reading JSON (RFC 8259), strictly. Strings are decoded where they stand: no escape is shorter than what
  * it means.
  */
-#include "client/tool/json.h"
+#include "client/shared/json.h"
 
 #include <stdbool.h>
 #include <string.h>
 
-#include "client/tool/text.h"
+#include "client/shared/text.h"
 #include "common/signature.h"
 
 enum { DEPTH_MAX = 64 };	/* of arrays and objects in one another */

@@ -1,5 +1,5 @@
 /* See control.h. */
-#include "client/tool/control.h"
+#include "client/shared/control.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -12,7 +12,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "client/tool/tool.h"
+#include "client/shared/tool.h"
 
 enum { FIRST_BYTES = 16 * 1024, ANSWER_MAX_BYTES = 1024 * 1024 * 1024, REQUEST_BYTES = 512 };
 

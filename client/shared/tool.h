@@ -11,7 +11,7 @@
 
 #include <logbroker.h>
 
-#include "client/tool/options.h"
+#include "client/shared/options.h"
 
 enum tool_exit {
 	TOOL_DONE = 0,

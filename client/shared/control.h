@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "client/tool/options.h"
+#include "client/shared/options.h"
 
 struct control_answer {
 	int status;		/* HTTP's; 0: we were asked to end meanwhile (tool_catch_stop) */
