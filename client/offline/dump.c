@@ -17,7 +17,7 @@
 #include "client/shared/tool.h"
 #include "common/bytes.h"
 #include "worker/storage/segment.h"
-#include "worker/recovery/walk.h"
+#include "client/offline/walk.h"
 
 struct dump {
 	const struct options *options;

@@ -8,8 +8,8 @@
 
 #include "client/offline/caches.h"
 #include "client/offline/unlisted.h"
+#include "client/offline/walk.h"
 #include "worker/recovery/format.h"
-#include "worker/recovery/walk.h"
 
 enum {
 	LOOKS_MAX = 20,		/* at a segment that keeps changing */

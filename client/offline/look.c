@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "worker/storage/segment.h"
-#include "worker/recovery/walk.h"
+#include "client/offline/walk.h"
 
 enum { PROGRESS_BYTES = 4 * 1024 * 1024 };
 

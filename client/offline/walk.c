@@ -1,5 +1,5 @@
 /* Reading segment files past their damage. */
-#include "worker/recovery/walk.h"
+#include "client/offline/walk.h"
 
 #include <errno.h>
 #include <stdlib.h>
