@@ -13,7 +13,7 @@
 #include "client/backup/snapshot.h"
 #include "client/backup/summary.h"
 #include "client/shared/control.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 
 struct backup {
 	char config[PATH_MAX], data_dir[PATH_MAX];

@@ -12,7 +12,7 @@
 #include "client/backup/copy.h"
 #include "client/backup/destination.h"
 #include "client/backup/summary.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "worker/storage/file.h"
 
 #define STAGE_NAME "lock"

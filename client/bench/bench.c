@@ -9,7 +9,7 @@
 #include "client/bench/figures.h"
 #include "client/bench/receivers.h"
 #include "client/bench/senders.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "common/clock.h"
 
 enum { TICK_NS = CLOCK_NS_PER_S / 4 };	/* for the progress line and the timeout */

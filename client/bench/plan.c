@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "client/bench/stamp.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "common/clock.h"
 
 enum {
@@ -219,11 +219,11 @@ plan_make(struct plan *plan, const struct options *options)
 	int code;
 
 	*plan = (struct plan){ .options = *options };
-	if ((code = read_operands(plan)) != TOOL_DONE || (connection = tool_connect(options, &code)) == NULL)
+	if ((code = read_operands(plan)) != TOOL_DONE || (connection = verb_open_connection(options, &code)) == NULL)
 		return code;
 	lb_connection_describe(connection, &plan->topic, 1, &metadata, &error);
 	lb_connection_free(connection);
-	code = metadata != NULL ? fit_to_topic(plan, lb_metadata_find(metadata, plan->topic)) : tool_failed(options, &error);
+	code = metadata != NULL ? fit_to_topic(plan, lb_metadata_find(metadata, plan->topic)) : verb_report_failure(options, &error);
 	lb_metadata_free(metadata);
 	return code;
 }

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "common/clock.h"
 
 enum { EVENTS_MAX = 256 };
@@ -32,7 +32,7 @@ trial_fail(struct trial *trial, const struct lb_error *error)
 {
 	if (trial->exit_code != TOOL_DONE || error->code == LB_CLOSED)
 		return;
-	trial->exit_code = tool_failed(&trial->plan->options, error);
+	trial->exit_code = verb_report_failure(&trial->plan->options, error);
 	if (trial->exit_code == TOOL_UNREACHABLE && trial->sent_records + trial->tally.records > 0)
 		trial->exit_code = TOOL_PARTLY;
 	if (trial->sent_records > 0 && plan_count_request_bytes(&trial->plan->options) > trial->plan->max_record_bytes)

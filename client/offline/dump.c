@@ -11,10 +11,9 @@
 
 #include "client/offline/examine.h"
 #include "client/offline/offline.h"
-#include "client/shared/options.h"
 #include "client/shared/output.h"
 #include "client/shared/text.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "common/bytes.h"
 #include "worker/storage/segment.h"
 #include "client/offline/walk.h"

@@ -7,9 +7,8 @@
 
 #include "client/offline/examine.h"
 #include "client/offline/offline.h"
-#include "client/shared/options.h"
 #include "client/offline/report.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 
 static void
 verify_log(struct report *report, const struct options *options, const struct offline *offline, struct offline_log *log)

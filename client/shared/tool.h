@@ -1,6 +1,4 @@
-/*
- * What the verbs of `logbroker` share: its exit codes, its talk on stderr, and the wish to end (SIGINT, SIGTERM).
- */
+/* Exit codes, messages on stderr and a clean stop on SIGINT or SIGTERM, for any client program. Knows no options. */
 #ifndef CLIENT_TOOL_H
 #define CLIENT_TOOL_H
 
@@ -10,8 +8,6 @@
 #include <stdint.h>
 
 #include <logbroker.h>
-
-#include "client/shared/options.h"
 
 enum tool_exit {
 	TOOL_DONE = 0,
@@ -27,7 +23,9 @@ enum tool_exit {
 	TOOL_COMMAND = 10,
 };
 
-/* "logbroker: text" and a newline on stderr, in one write. */
+extern const char *tool_name;	/* the prefix of messages; "logbroker" unless main sets it */
+
+/* "NAME: text" and a newline on stderr, in one write. */
 void tool_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Shows a line on stderr if that is a terminal, a few times a second at most. The next line or message replaces it. */
 void tool_show_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
@@ -36,11 +34,6 @@ const char *tool_plural(int64_t count);	/* "s", or "" for 1 */
 
 /* The exit code of what failed with an enum lb_code, or a broker's error, and has nothing else to tell. */
 int tool_exit_code(int code);
-
-/* Says what has failed, and returns the exit code. For an unknown topic, it asks the broker for the known ones. */
-int tool_failed(const struct options *options, const struct lb_error *error);
-/* The same of what could not be opened at the user's address: a malformed one that nobody has typed just now is told with where it stands. */
-int tool_not_opened(const struct options *options, const struct lb_error *error);
 
 /*
  * From now on the first SIGINT or SIGTERM asks for a clean end: tool_stop_fd() becomes readable and stays so. The
@@ -52,25 +45,7 @@ bool tool_stopped(void);
 /* The second signal also goes to this process; 0: to none. */
 void tool_set_child(pid_t pid);
 
-/* A connection to the user's broker, being opened; NULL when that failed, which has been said, with the code in *exit_code. */
-struct lb_connection *tool_connect(const struct options *options, int *exit_code);
-
 /* Can it be a topic's name? If not, that has been said; `partition_hint` is how this verb is told a partition. */
 bool tool_topic_valid(const char *name, const char *partition_hint);
-
-/* The verbs: each returns the program's exit code. */
-int verb_produce(const struct options *options);
-int verb_consume(const struct options *options);
-int verb_topics(const struct options *options);
-int verb_ping(const struct options *options);
-int verb_bench(const struct options *options);
-int verb_dump(const struct options *options);
-int verb_verify(const struct options *options);
-int verb_repair(const struct options *options);
-int verb_status(const struct options *options);
-int verb_restart_worker(const struct options *options);
-int verb_reload(const struct options *options);
-int verb_backup(const struct options *options);
-int verb_restore(const struct options *options);
 
 #endif

@@ -13,10 +13,9 @@
 #include <unistd.h>
 
 #include "client/shared/framing.h"
-#include "client/shared/options.h"
 #include "client/shared/output.h"
 #include "client/shared/text.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "client/tool/command.h"
 #include "client/tool/progress.h"
 #include "client/tool/waiting.h"
@@ -435,7 +434,7 @@ static int
 judge_failure(const struct consume *consume)
 {
 	const struct lb_error *failure = &consume->failure;
-	int result = tool_failed(consume->options, failure);
+	int result = verb_report_failure(consume->options, failure);
 
 	if (failure->code == LB_OFFSET_OUT_OF_RANGE && consume->options->from == OPTIONS_FROM_CHECKPOINT)
 		tool_say("%s does not fit this log: check the broker's address and data, or run once with %s/%d --from earliest",
@@ -477,7 +476,7 @@ run(struct consume *consume)
 	int result;
 
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
-		return tool_not_opened(consume->options, &error);
+		return verb_report_not_opened(consume->options, &error);
 	set_times(consume);
 	if (consume->options->memory_bytes > 0)
 		lb_subscription_set_memory(consume->subscription, consume->options->memory_bytes, NULL);

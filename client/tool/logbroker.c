@@ -8,8 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/shared/options.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "client/tool/complete.h"
 
 static const struct verb verbs[] = {

@@ -10,9 +10,8 @@
 #include <unistd.h>
 
 #include "client/shared/control.h"
-#include "client/shared/options.h"
 #include "client/shared/output.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 
 enum {
 	OK = 200,

@@ -18,9 +18,8 @@
 #include <unistd.h>
 
 #include "client/shared/framing.h"
-#include "client/shared/options.h"
 #include "client/shared/output.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "client/tool/underway.h"
 #include "common/clock.h"
 
@@ -504,7 +503,7 @@ judge(struct produce *produce)
 		return TOOL_DONE;
 	if (code == LB_OK && !produce->input_bad)
 		tool_say("%s: interrupted before the end of the input", produce->topic_name);
-	result = code < 0 ? tool_failed(produce->options, &produce->failure) : tool_exit_code(code);
+	result = code < 0 ? verb_report_failure(produce->options, &produce->failure) : tool_exit_code(code);
 	say_totals(produce);
 	if (code == LB_OK)
 		return delivered || !produce->input_bad ? TOOL_PARTLY : TOOL_USAGE;
@@ -557,7 +556,7 @@ open_topic(struct produce *produce)
 	how.delivery_timeout_ms = options->timeout_ms;
 	if (lb_producer_open(&produce->producer, options->address, &how, &error) != LB_OK ||
 	    reach_topic(produce, &error) != LB_OK)
-		return tool_not_opened(options, &error);
+		return verb_report_not_opened(options, &error);
 	count = lb_topic_partition_count(produce->topic);
 	produce->fixed_partition = options->key == NULL ? options->partition :
 	    lb_partition_of_key(options->key, strlen(options->key), count);

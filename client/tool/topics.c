@@ -11,10 +11,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/shared/options.h"
 #include "client/shared/output.h"
 #include "client/shared/text.h"
-#include "client/shared/tool.h"
+#include "client/shared/verb.h"
 #include "client/tool/checkpoint.h"
 #include "common/clock.h"
 
@@ -325,7 +324,7 @@ ask(struct topics *topics)
 		    topics->count == 0 ? 0 : 1, &topics->answers[topics->answer_count], &error);
 
 		if (code != LB_OK)
-			result = tool_failed(topics->options, &error);
+			result = verb_report_failure(topics->options, &error);
 		else if (report_unhealthy(topics->answers[topics->answer_count]) != LB_OK)
 			result = TOOL_REFUSED;
 		topics->answer_count++;
@@ -364,7 +363,7 @@ verb_topics(const struct options *options)
 	const char *one;
 	int result = choose_names(&topics, &one);
 
-	if (result == TOOL_DONE && (topics.connection = tool_connect(options, &result)) != NULL)
+	if (result == TOOL_DONE && (topics.connection = verb_open_connection(options, &result)) != NULL)
 		result = list(&topics);
 	lb_connection_free(topics.connection);
 	checkpoint_close(&topics.checkpoint);
@@ -409,12 +408,12 @@ verb_ping(const struct options *options)
 	struct lb_error error = { .code = LB_OK };
 	struct output output;
 	int result;
-	struct lb_connection *connection = tool_connect(options, &result);
+	struct lb_connection *connection = verb_open_connection(options, &result);
 
 	if (connection == NULL)
 		return result;
 	lb_connection_describe(connection, NULL, 0, &metadata, &error);
-	result = metadata == NULL ? tool_failed(options, &error) : TOOL_DONE;
+	result = metadata == NULL ? verb_report_failure(options, &error) : TOOL_DONE;
 	if (metadata != NULL || error.code > 0) {
 		double ms = (double)(clock_now_ns() - began_ns) / CLOCK_NS_PER_MS;
 

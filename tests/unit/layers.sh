@@ -62,6 +62,14 @@ modules_form_no_circle() {
 		END { for (use in used) { split(use, part); if (part[2] in home) print part[1], home[part[2]] } }' | tsort >/dev/null
 }
 
+# A new program has its own options and verbs, so it must be able to link these modules without those of logbroker.
+shared_modules_need_no_options() {
+	cd "$top"/client/shared
+	awk -v own='(control|options[a-z_]*|verb)[.][ch]' \
+	    'FILENAME !~ own && /^#include/ && $0 ~ own { print FILENAME ": " $0 }' ./*.[ch] | expect_nothing
+}
+
+check shared_modules_need_no_options
 for folder in $(cd "$top" && find common supervisor worker client -name '*.c' -printf '%h\n' | sort -u); do
 	check folder_keeps_its_rules "$folder"
 done
