@@ -5,6 +5,10 @@
 #ifndef CLIENT_LIB_NAMESPACE_H
 #define CLIENT_LIB_NAMESPACE_H
 
+#define alarm_cancel lb_common_alarm_cancel
+#define alarm_next_ns lb_common_alarm_next_ns
+#define alarm_set lb_common_alarm_set
+#define alarm_take_due lb_common_alarm_take_due
 #define clock_now_ns lb_common_clock_now_ns
 #define clock_until lb_common_clock_until
 #define clock_wall_ms lb_common_clock_wall_ms

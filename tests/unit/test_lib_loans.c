@@ -28,8 +28,7 @@ START_TEST(a_partition_borrows_only_what_it_can_use)
 {
 	struct lb_subscription_options options = lb_subscription_defaults();
 	static struct fake fake;
-	struct lb_timer *slots[2];
-	struct lb_reader_setting setting = { .options = &options, .timers.slots = slots,
+	struct lb_reader_setting setting = { .options = &options,
 		.address = fake.address, .topic = "t", .epoll_fd = epoll_create1(0),
 		.budget = { .half_bytes = HALF, .share_bytes = SHARE, .lent_bytes = HALF, .stalled_ns = plans[_i].stalled_ns } };
 	struct lb_reader reader;

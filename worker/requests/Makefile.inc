@@ -1,6 +1,5 @@
 # Requests, and the jobs of a partition.
 libworker_a_SOURCES += \
-	%D%/alarm.c %D%/alarm.h \
 	%D%/append.c %D%/append.h %D%/backoff.c %D%/backoff.h %D%/client.c %D%/client.h %D%/commit.c %D%/commit.h \
 	%D%/dispatch.c %D%/dispatch.h %D%/drain.c %D%/drain.h %D%/fetch.c %D%/fetch.h %D%/flush.c %D%/flush.h %D%/hold.c \
 	%D%/hold.h %D%/jobs.c %D%/jobs.h %D%/lane.c %D%/lane.h %D%/location.c %D%/location.h %D%/metadata.c \

@@ -19,7 +19,7 @@
 #include "common/log.h"
 #include "common/message.h"
 #include "common/topics.h"
-#include "worker/requests/alarm.h"
+#include "common/alarm.h"
 #include "worker/requests/jobs.h"
 #include "worker/requests/journaling.h"
 #include "worker/recovery/journal_set.h"

@@ -12,19 +12,14 @@
 enum { METADATA_TOPIC_BYTES = 320, METADATA_PARTITION_BYTES = 48 };	/* upper bounds */
 
 static bool
-grow_tables(struct lb_subscription *subscription)
+grow_readers(struct lb_subscription *subscription)
 {
 	size_t capacity = 2 * subscription->reader_capacity + 1;
 	struct lb_reader **readers = realloc(subscription->readers, capacity * sizeof(struct lb_reader *));
-	struct lb_timer **slots;
 
 	if (readers == NULL)
 		return false;
 	subscription->readers = readers;
-	slots = realloc(subscription->setting.timers.slots, (capacity + 1) * sizeof(struct lb_timer *));
-	if (slots == NULL)
-		return false;
-	subscription->setting.timers.slots = slots;
 	subscription->reader_capacity = capacity;
 	return true;
 }
@@ -34,7 +29,7 @@ lb_placing_add(struct lb_subscription *subscription, int32_t partition)
 {
 	struct lb_reader *reader;
 
-	if (subscription->reader_count == subscription->reader_capacity && !grow_tables(subscription))
+	if (subscription->reader_count == subscription->reader_capacity && !grow_readers(subscription))
 		return NULL;
 	reader = malloc(sizeof(*reader));
 	if (reader == NULL)

@@ -511,7 +511,8 @@ lb_reader_work(struct lb_reader *reader, bool may_ask, int64_t now_ns)
 		lb_reader_set_queued(reader, LB_QUEUE_BORROWING, borrowing);
 	lb_reader_set_queued(reader, LB_QUEUE_POSTPONED, !may_ask);
 	update_queues(reader);
-	lb_timers_set(&reader->setting->timers, &reader->timer, next_due_ns(reader, may_ask && !borrowing, now_ns));
+	alarm_cancel(&reader->setting->alarms, &reader->alarm);
+	alarm_set(&reader->setting->alarms, &reader->alarm, next_due_ns(reader, may_ask && !borrowing, now_ns));
 }
 
 int64_t

@@ -12,7 +12,7 @@
 #include "client/lib/connection/watch.h"
 #include "client/lib/subscription/budget.h"
 #include "client/lib/subscription/cursor.h"
-#include "client/lib/subscription/timers.h"
+#include "common/alarm.h"
 
 enum {
 	LB_READER_BATCHES = 2,		/* one to be handled, one ahead */
@@ -39,7 +39,7 @@ struct lb_reader_setting {
 	int epoll_fd;		/* where each has the descriptor of its connection, with itself as data */
 	struct lb_budget budget;
 	size_t metadata_bytes;	/* enough for the topic's METADATA */
-	struct lb_timers timers;
+	struct alarms alarms;
 	TAILQ_HEAD(lb_reader_list, lb_reader) queues[LB_QUEUES];
 	int64_t away_ns;	/* all the time that the caller kept the subscription from working */
 };
@@ -57,7 +57,7 @@ struct lb_reader_batch {
 enum lb_reader_look { LB_LOOK_NO, LB_LOOK_NOW, LB_LOOK_LATER };
 
 struct lb_reader {
-	struct lb_timer timer;		/* first: the one is cast to the other */
+	struct alarm alarm;		/* first: the one is cast to the other */
 	TAILQ_ENTRY(lb_reader) links[LB_QUEUES];
 	bool queued[LB_QUEUES];
 	int64_t excused_ns;		/* the part of setting->away_ns that it has accounted for */
@@ -99,7 +99,7 @@ void lb_reader_free(struct lb_reader *reader);
 enum lb_code lb_reader_connect(struct lb_reader *reader, int64_t now_ns, struct lb_error *error);
 /* Reads and writes, where that can be done without waiting. */
 void lb_reader_process(struct lb_reader *reader, int64_t now_ns);
-/* What follows: gives up what was lost; opens and asks, if that is wanted. Updates the timer and the queues. */
+/* What follows: gives up what was lost; opens and asks, if that is wanted. Updates the alarm and the queues. */
 void lb_reader_work(struct lb_reader *reader, bool may_ask, int64_t now_ns);
 /* Appends the reader to a queue, or removes it. Idempotent. */
 void lb_reader_set_queued(struct lb_reader *reader, enum lb_reader_queue queue, bool queued);

@@ -45,7 +45,7 @@ static int64_t
 next_turn_ns(const struct lb_subscription *subscription)
 {
 	const struct lb_reader_setting *setting = &subscription->setting;
-	int64_t due_ns = lb_timers_due_ns(&setting->timers);
+	int64_t due_ns = alarm_next_ns(&setting->alarms);
 
 	if (!TAILQ_EMPTY(&setting->queues[LB_QUEUE_DUE]) || (may_deliver(subscription) && lb_turns_any(subscription)))
 		return 0;
@@ -79,11 +79,8 @@ collect_due_readers(struct lb_subscription *subscription, int64_t now_ns)
 		reader->ready = true;
 		lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
 	}
-	while (lb_timers_due_ns(&setting->timers) <= now_ns) {
-		reader = (struct lb_reader *)setting->timers.slots[1];
-		lb_timers_set(&setting->timers, &reader->timer, INT64_MAX);
+	while ((reader = (struct lb_reader *)alarm_take_due(&setting->alarms, now_ns)) != NULL)
 		lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
-	}
 	if (may_ask(subscription))
 		TAILQ_FOREACH(reader, &setting->queues[LB_QUEUE_POSTPONED], links[LB_QUEUE_POSTPONED])
 			lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
@@ -139,7 +136,6 @@ release(struct lb_source *source)
 		free(subscription->readers[i]);
 	}
 	free(subscription->readers);
-	free(subscription->setting.timers.slots);
 	lb_budget_free_spares(&subscription->setting.budget.spares);
 	if (subscription->setting.epoll_fd >= 0)
 		close(subscription->setting.epoll_fd);

@@ -1,5 +1,5 @@
 /* A pairing heap: no alarm is due before its parent. */
-#include "worker/requests/alarm.h"
+#include "common/alarm.h"
 
 #include <stddef.h>
 
@@ -49,6 +49,24 @@ alarm_set(struct alarms *alarms, struct alarm *alarm, int64_t due_ns)
 	merge_tree(&alarms->first, alarm);
 }
 
+void
+alarm_cancel(struct alarms *alarms, struct alarm *alarm)
+{
+	struct alarm *pairs = NULL;
+
+	if (alarm->link == NULL)
+		return;
+	pop_tree(alarm->link);
+	/* Merging the children in pairs first makes the amortised cost logarithmic. */
+	while (alarm->child != NULL) {
+		push_tree(&pairs, pop_tree(&alarm->child));
+		if (alarm->child != NULL)
+			merge_tree(&pairs, pop_tree(&alarm->child));
+	}
+	while (pairs != NULL)
+		merge_tree(&alarms->first, pop_tree(&pairs));
+}
+
 int64_t
 alarm_next_ns(const struct alarms *alarms)
 {
@@ -58,18 +76,10 @@ alarm_next_ns(const struct alarms *alarms)
 struct alarm *
 alarm_take_due(struct alarms *alarms, int64_t now_ns)
 {
-	struct alarm *due = alarms->first, *pairs = NULL;
+	struct alarm *due = alarms->first;
 
 	if (due == NULL || due->due_ns > now_ns)
 		return NULL;
-	pop_tree(&alarms->first);
-	/* Merging the children in pairs first makes the amortised cost logarithmic. */
-	while (due->child != NULL) {
-		push_tree(&pairs, pop_tree(&due->child));
-		if (due->child != NULL)
-			merge_tree(&pairs, pop_tree(&due->child));
-	}
-	while (pairs != NULL)
-		merge_tree(&alarms->first, pop_tree(&pairs));
+	alarm_cancel(alarms, due);
 	return due;
 }

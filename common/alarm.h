@@ -1,6 +1,6 @@
 /* A queue of alarms, earliest first. It allocates nothing and reads no clock. Zero-initialise both structs. */
-#ifndef WORKER_ALARM_H
-#define WORKER_ALARM_H
+#ifndef COMMON_ALARM_H
+#define COMMON_ALARM_H
 
 #include <stdint.h>
 
@@ -16,6 +16,9 @@ struct alarms {
 
 /* Queues the alarm for `due_ns` (INT64_MAX = never). A queued alarm keeps the earlier of the two times. */
 void alarm_set(struct alarms *alarms, struct alarm *alarm, int64_t due_ns);
+
+/* Removes the alarm if it is queued. */
+void alarm_cancel(struct alarms *alarms, struct alarm *alarm);
 
 /* Returns the earliest time, or INT64_MAX. */
 int64_t alarm_next_ns(const struct alarms *alarms);
