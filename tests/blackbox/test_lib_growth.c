@@ -4,6 +4,7 @@
 
 #include "client/lib/logbroker.h"
 #include "client/lib/producer/producer_state.h"
+#include "common/clock.h"
 #include "tests/kit/session.h"
 
 static struct lb_producer *producer;
