@@ -221,6 +221,15 @@ codec_topic_name_valid(const char *name, size_t length)
 	return !(name[0] == '.' && (length == 1 || (length == 2 && name[1] == '.')));
 }
 
+/* The maxRecordBytes of METADATA for a client that may not write to the topic. */
+enum { CODEC_NO_WRITES = 0 };
+
+static inline bool
+codec_may_write(int64_t max_record_bytes)
+{
+	return max_record_bytes != CODEC_NO_WRITES;
+}
+
 /* "CORRUPT_REQUEST"; a number from the future gives "UNKNOWN_ERROR". */
 static inline const char *
 codec_error_name(int code)

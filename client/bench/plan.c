@@ -13,6 +13,7 @@
 #include "client/bench/stamp.h"
 #include "client/shared/verb.h"
 #include "common/clock.h"
+#include "common/codec.h"
 
 enum {
 	MIB = 1024 * 1024,
@@ -150,7 +151,7 @@ check_topic(const struct plan *plan, const struct lb_topic_metadata *topic)
 		    plan->options.partition < 0 ? "" : "this partition of ", plan->topic, plan->topic);
 		return TOOL_USAGE;
 	}
-	if (plan->senders > 0 && plan->max_record_bytes == 0) {
+	if (plan->senders > 0 && !codec_may_write(plan->max_record_bytes)) {
 		tool_say("%s: topic %s: this client is not in allow_write in broker.ini", lb_code_name(LB_ACCESS_DENIED), plan->topic);
 		return TOOL_REFUSED;
 	}

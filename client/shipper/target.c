@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec.h"
 #include "common/record.h"
 
 enum {
@@ -29,7 +30,7 @@ take_metadata(struct target *target, const struct lb_topic_metadata *topic)
 {
 	if (topic == NULL || target->partition >= topic->partition_count)
 		return LB_UNKNOWN_TOPIC_OR_PARTITION;
-	if (lb_metadata_max_record_bytes(topic) == 0)
+	if (!codec_may_write(lb_metadata_max_record_bytes(topic)))
 		errx(EXIT_FAILURE, "ACCESS_DENIED: topic %s: this client is not in allow_write in broker.ini", target->topic);
 	if (lb_metadata_status(topic, target->partition) != LB_PARTITION_OPEN)
 		errx(EXIT_FAILURE, "%s/%d takes no writes; the broker's log says why", target->topic, target->partition);

@@ -95,7 +95,7 @@ put_topic(uint8_t *to, const struct client *client, int16_t version, const struc
 	bool may_write = access_allows(&topic->log.allow_write, &client->peer);
 
 	to = codec_put_metadata_topic(to, version, topic->name, strlen(topic->name), (int8_t)topic->log.record_format,
-	    may_write ? max_record_bytes(worker, topic) : 0, topic->partition_count);
+	    may_write ? max_record_bytes(worker, topic) : CODEC_NO_WRITES, topic->partition_count);
 	for (int32_t p = 0; p < topic->partition_count; p++) {
 		struct codec_partition partition = describe_partition(worker, topic, p);
 

@@ -42,7 +42,7 @@ put_topic(uint8_t *to, const struct session *session, const struct topic *topic)
 	int16_t version = session->call.request.api_version;
 
 	to = codec_put_metadata_topic(to, version, topic->name, strlen(topic->name), (int8_t)topic->log.record_format,
-	    may_write ? served_max_record_bytes(topic) : 0, topic->partition_count);
+	    may_write ? served_max_record_bytes(topic) : CODEC_NO_WRITES, topic->partition_count);
 	for (int32_t number = 0; number < topic->partition_count; number++) {
 		const struct served_partition *partition = served_find(topic, number);
 		int64_t start = has_offsets(partition) ? partition->start : -1, end = start < 0 ? -1 : partition->end;

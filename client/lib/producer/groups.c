@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/codec.h"
 
 enum {
 	REFRESH_NS = CLOCK_NS_PER_S,	/* between two requests for a topic with a partition that is not open */
@@ -115,8 +116,8 @@ next_refresh_ns(const struct lb_topic *topic)
 	/* With ack none, no refusal reports that a partition has failed. */
 	if (topic->producer->options.ack == LB_ACK_NONE)
 		return clock_now_ns() + MIN((int64_t)topic->partition_count * REFRESH_PARTITION_NS, REFRESH_NS);
-	/* A limit of 0 means that the client may not write. A reload can change that. */
-	if (topic->open_count < topic->partition_count || topic->max_record_bytes == 0)
+	/* A partition can reopen, and a reload can allow writes. */
+	if (topic->open_count < topic->partition_count || !codec_may_write(topic->max_record_bytes))
 		return clock_now_ns() + REFRESH_NS;
 	return INT64_MAX;
 }
@@ -158,7 +159,7 @@ on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *
 	}
 	link->opened |= link->asking == 0;
 	if (error != NULL && error->code == LB_ACCESS_DENIED && (topic = lb_groups_find_topic(link->producer, error->topic)) != NULL)
-		topic->max_record_bytes = 0;
+		topic->max_record_bytes = CODEC_NO_WRITES;
 	if (error != NULL)
 		return;
 	for (int32_t i = 0; i < metadata->topic_count; i++) {

@@ -14,6 +14,7 @@
 #include "client/lib/producer/link.h"
 #include "client/lib/producer/outcome.h"
 #include "common/clock.h"
+#include "common/codec.h"
 
 void
 lb_sender_close(struct lb_bundle *bundle)
@@ -116,7 +117,7 @@ send_next(struct lb_link *link, int64_t now_ns)
 	enum lb_ack ack = link->producer->options.ack;
 
 	/* The broker has reported that this client may not write. Ack none would hide the refusal. */
-	if (ack == LB_ACK_NONE && partition->topic->max_record_bytes == 0) {
+	if (ack == LB_ACK_NONE && !codec_may_write(partition->topic->max_record_bytes)) {
 		ack = LB_ACK_WRITTEN;
 		kind = LB_FRAME_PRODUCE;
 	}
