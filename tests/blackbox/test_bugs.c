@@ -885,53 +885,39 @@ END_TEST
 START_TEST(bug_K2_nobody_waits_for_a_slow_barrier)
 {
 	enum { CALLERS = 20 };
-	struct procs_tracer tracer;
 	struct wire_bytes request = { 0 };
 	int callers[CALLERS], fd;
-	int64_t began, slow_us, worst_us = 0;
 	double barriers;
-	long operations = 0;
 
-	if (!procs_may_trace()) {
-		unit_skip("cannot attach strace");
-		return;
-	}
-	fd = session_open(&(struct broker_config){ .topics = "t = 1\nu = 1\n", .workers = 1,
+	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 1\nu = 1\n", .workers = 1,
 		.log = modes[_i].rarely_forced });
+	fd = session_connect();
 	for (int i = 0; i < CALLERS; i++) {
 		callers[i] = session_connect();
 		ck_assert_int_eq(produce_seeded(callers[i], "t", 0, WIRE_WRITTEN, 1, 100), 0);
 	}
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 1, 100), 0);
 	barriers = broker_metric(&broker, "logbroker_fsync_duration_seconds_count", NULL);
-	procs_trace(&tracer, &broker, broker.workers[0], "-e trace=fdatasync -e inject=fdatasync:delay_exit=1000000");
-	began = wire_now_us();
+	procs_let_barriers(&broker, "hold");
 	for (int i = 0; i < CALLERS; i++) {
 		request.length = 0;
 		wire_put_produce_one(&request, i, "t", 0, WIRE_FORCED, "forced", 6);
 		ck_assert_int_eq(wire_send(callers[i], request.data, request.length), 0);
 	}
+	procs_wait_held(&broker);
 	/* On the same partition and on another one of the same worker, while the first of them waits. */
-	while (wire_silent(callers[0], 0)) {
+	for (int i = 0; i < CALLERS; i++) {
 		struct wire_fetched fetched;
-		int64_t start = wire_now_us(), us;
 
-		ck_assert_int_eq(produce_seeded(fd, operations % 2 ? "t" : "u", 0, WIRE_WRITTEN, 1, 100), 0);
-		ck_assert_int_eq(wire_fetch(fd, "t", 0, operations % CALLERS, 108, 0, 0, &fetched), 0);
+		ck_assert_int_eq(produce_seeded(fd, i % 2 ? "t" : "u", 0, WIRE_WRITTEN, 1, 100), 0);
+		ck_assert_int_eq(wire_fetch(fd, "t", 0, i, 108, 0, 0, &fetched), 0);
 		ck_assert_uint_eq(fetched.length, 108);
 		wire_fetched_free(&fetched);
-		us = wire_now_us() - start;
-		worst_us = us > worst_us ? us : worst_us;
-		operations++;
+		ck_assert(wire_silent(callers[i], 0));
 	}
-	slow_us = wire_now_us() - began;
+	procs_let_barriers(&broker, "work");
 	for (int i = 0; i < CALLERS; i++)
 		ck_assert_int_eq(wire_expect(callers[i], i), 0);
-	procs_untrace(&tracer);
-	printf("bug_K2_nobody_waits_for_a_slow_barrier: %ld pairs in %lld ms, the slowest took %lld ms\n", operations,
-	    (long long)slow_us / 1000, (long long)worst_us / 1000);
-	ck_assert_int_ge(slow_us, 1000000);
-	ck_assert_int_lt(worst_us, slow_us / 2);
 	/* They share: the first one's, and those of the few groups that gathered behind it. */
 	barriers = broker_metric(&broker, "logbroker_fsync_duration_seconds_count", NULL) - barriers;
 	ck_assert_msg(barriers >= 1 && barriers <= CALLERS / 4, "%.0f barriers", barriers);

@@ -1129,22 +1129,14 @@ END_TEST
 
 START_TEST(D07_stop_answers_what_is_executed_and_held)
 {
-	struct procs_tracer tracer;
 	struct wire_bytes request = { 0 };
 	struct wire_answer answer;
 	enum { FORCED = 5, HELD = 5 };
 	int forced[FORCED], held[HELD], idle, port;
-	bool traced = procs_may_trace();
 
-	/* Barriers take so long that the stop comes in the middle of one. */
-	procs_traced_to_the_end();
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
+	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n" });
 	port = broker.port;
-	if (traced)
-		procs_trace(&tracer, &broker, broker_worker_of(&broker, "t", 0),
-		    "-e trace=fdatasync -e inject=fdatasync:delay_enter=700000");
-	else
-		unit_skip("cannot attach strace: barriers were not slowed");
+	procs_let_barriers(&broker, "hold");
 	idle = session_connect();
 	produce(idle, "t", 1, WIRE_WRITTEN, "x");
 	for (int i = 0; i < HELD; i++) {
@@ -1163,6 +1155,8 @@ START_TEST(D07_stop_answers_what_is_executed_and_held)
 	/* Written means executed; the three holds on this partition have ended with it. */
 	ck_assert(broker_wait_metric(&broker, "logbroker_partition_high_watermark", "topic=\"t\",partition=\"0\"", FORCED, 30000));
 	kill(broker.pid, SIGTERM);
+	ck_assert(broker_wait_log(&broker, "worker 0: stopping", LATE_MS));
+	procs_let_barriers(&broker, "work");
 	for (int i = 0; i < FORCED; i++) {
 		ck_assert_int_eq(wire_expect(forced[i], i), 0);
 		ck_assert(wire_ended_orderly(forced[i], 30000));
@@ -1179,8 +1173,6 @@ START_TEST(D07_stop_answers_what_is_executed_and_held)
 	ck_assert(wire_ended_orderly(idle, 30000));
 	ck_assert_int_eq(broker_wait_exit(&broker, 30000), 0);
 	ck_assert_int_eq(wire_connect_tcp(port), -1);
-	if (traced)
-		ck_assert_int_eq(waitpid(tracer.pid, NULL, 0), tracer.pid);
 	for (int i = 0; i < FORCED; i++)
 		close(forced[i]);
 	for (int i = 0; i < HELD; i++)

@@ -166,18 +166,17 @@ skip_without_tmpfs(void)
 	broker_end(&broker);
 }
 
-/* A broker's environment in which every force takes so long, and the wall clock is set_clock's. */
+/* A broker's environment in which procs_let_barriers can hold removals, and the wall clock is set_clock's. */
 static const char *const *
-preloads(int force_ms)
+preloads(void)
 {
-	static char libraries[BROKER_PATH_BYTES * 2 + 16], us[64], clock[64] = "WALLCLOCK_FILE=clock";
-	static const char *environment[] = { libraries, us, clock, NULL };
-	char wallclock[BROKER_PATH_BYTES], slowsync[BROKER_PATH_BYTES];
+	static char libraries[BROKER_PATH_BYTES * 2 + 16];
+	static const char *const environment[] = { libraries, "BADSYNC_FILE=badsync", "WALLCLOCK_FILE=clock", NULL };
+	char wallclock[BROKER_PATH_BYTES], badsync[BROKER_PATH_BYTES];
 
 	broker_build_path("tests/faults/wallclock.so", wallclock, sizeof wallclock);
-	broker_build_path("tests/faults/slowsync.so", slowsync, sizeof slowsync);
-	snprintf(libraries, sizeof libraries, "LD_PRELOAD=%s:%s", wallclock, slowsync);
-	snprintf(us, sizeof us, "SLOWSYNC_US=%d", force_ms * 1000);
+	broker_build_path("tests/faults/badsync.so", badsync, sizeof badsync);
+	snprintf(libraries, sizeof libraries, "LD_PRELOAD=%s:%s", wallclock, badsync);
 	return environment;
 }
 
@@ -700,7 +699,7 @@ END_TEST
 static void
 start_with_clock(const char *log)
 {
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = log, .environment = preloads(0) });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = log, .environment = preloads() });
 	set_clock(0);
 	session_launch();
 }
@@ -743,7 +742,7 @@ END_TEST
 START_TEST(bug_C7_set_while_the_broker_is_down)
 {
 	struct broker_config config = { .topics = "t = 1\n", .log = "segment_bytes = 64KiB\nretention_age = 2s\n"
-		"retention_check_interval = 20ms\n", .environment = preloads(0) };
+		"retention_check_interval = 20ms\n", .environment = preloads() };
 	int64_t end;
 	int fd;
 
@@ -885,26 +884,28 @@ prepare_many(const struct broker_config *config, int segments, int records)
 START_TEST(a_worker_killed_while_it_unlinks)
 {
 	struct broker_config config = { .topics = "t = 2\n", .log = "segment_bytes = 64KiB\nretention_age = 2s\n"
-		"retention_check_interval = 10ms\n", .environment = preloads(20) };
+		"retention_check_interval = 10ms\n", .environment = preloads() };
 	struct watch watch = { .stop = false };
 	int64_t end = prepare_many(&config, 60, 20), log_start;
 	pid_t victim;
 	int fd;
 
 	set_clock(-86400);
+	procs_let_barriers(&broker, "hold removals");
 	session_launch();
 	broker.workers_may_die = true;
 	fd = session_connect();
 	pthread_create(&watch.thread, NULL, watch_metadata, &watch);
 	/* At once, however long the files take. */
 	wait_log_start(fd, 0, end - 20);
-	wait_files(0, 55);
+	ck_assert(broker_wait(files_begin_at, &(struct awaited){ -1, 0, 20 }, SOON_MS));
 	victim = broker_worker_of(&broker, "t", 0);
 	set_clock(-2 * 86400);
 	log_start = wire_log_start(fd, "t", 0);
 	kill(victim, SIGKILL);
 	ck_assert_int_gt(segment_count(0), 1);
 	ck_assert_int_gt(broker_wait_worker_of(&broker, "t", 0, victim, SOON_MS), 0);
+	procs_let_barriers(&broker, "work");
 	close(fd);
 	fd = session_connect();
 	ck_assert_int_ge(wire_log_start(fd, "t", 0), log_start);
@@ -925,20 +926,24 @@ END_TEST
 START_TEST(a_stop_while_ten_thousand_files_go)
 {
 	struct broker_config config = { .topics = "t = 2\n", .workers = 1, .log = "retention_bytes = 1\n",
-		.environment = preloads(30) };
-	int64_t end = prepare_many(&config, 5000, 1), took;
+		.environment = preloads() };
+	int64_t end = prepare_many(&config, 5000, 1);
 	int fd;
 
+	procs_let_barriers(&broker, "hold removals");
 	session_launch();
 	fd = session_connect();
 	for (int32_t p = 0; p < 2; p++)
 		ck_assert_int_eq(wire_log_start(fd, "t", p), end - 1);
 	close(fd);
-	wait_files(0, 4999);
-	took = broker_stop(&broker);
-	ck_assert_msg(took < 5000, "%lld ms", (long long)took);
-	ck_assert_int_gt(segment_count(0), 1);
-	/* With a disk that is not slow. */
+	procs_wait_held(&broker);
+	kill(broker.pid, SIGTERM);
+	ck_assert(broker_wait_log(&broker, "worker 0: stopping", SOON_MS));
+	procs_let_barriers(&broker, "work");
+	ck_assert_int_eq(broker_wait_exit(&broker, BROKER_STOP_MS), 0);
+	/* A job removes a thousand files at most. */
+	for (int32_t p = 0; p < 2; p++)
+		ck_assert_int_ge(segment_count(p), 4000);
 	config.environment = NULL;
 	broker_restart(&broker, &config);
 	wait_files(0, 1);

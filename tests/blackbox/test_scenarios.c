@@ -284,50 +284,40 @@ START_TEST(A09_forced_at_once_counted_by_strace)
 }
 END_TEST
 
-enum { SLOW_MS = 5 };
-
 static void
-start_slow(void)
+start_with_held_flushes(void)
 {
-	static char preload[BROKER_PATH_BYTES + 16] = "LD_PRELOAD=";
-	static const char *const environment[] = { preload, "SLOWSYNC_US=5000", NULL };
-
-	broker_build_path("tests/faults/slowsync.so", preload + 11, sizeof preload - 11);
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n", .environment = environment });
+	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n" });
+	fd = session_connect();
+	procs_let_barriers(&broker, "hold");
 }
 
-/*
- * Requests one by one, each on its own connection, while a barrier takes 5 ms: all that arrive while one runs wait for
- * the same next one. So what they cost is the time of their arrival in barriers, whatever their number.
- */
+static void
+expect_written(double records)
+{
+	session_settle("logbroker_partition_high_watermark", "partition=\"0\"", records);
+}
+
+/* Requests one by one, each on its own connection: all that arrive during a flush share the next one. */
 START_TEST(A09_forced_one_by_one_with_a_slow_barrier)
 {
 	int fds[FORCERS];
 	double before;
-	double count;
-	int64_t began;
-	int64_t sent;
-	int64_t answered;
 
-	start_slow();
+	start_with_held_flushes();
 	connect_forcers(fds);
 	before = barriers(FORCERS);
-	began = wire_now_ms();
-	for (int i = 0; i < FORCERS; i++)
+	for (int i = 0; i < FORCERS; i++) {
 		send_forced(fds[i], i);
-	sent = wire_now_ms();
+		if (i == 0)
+			procs_wait_held(&broker);
+	}
+	expect_written(FORCERS);
+	for (int i = 0; i < FORCERS; i++)
+		ck_assert(wire_silent(fds[i], 0));
+	procs_let_barriers(&broker, "work");
 	expect_forced(fds);
-	answered = wire_now_ms();
-	count = barriers(2 * FORCERS) - before;
-	printf("A09: %d FORCED one by one in %lld ms: %g barriers, answered after %lld ms\n", FORCERS,
-	    (long long)(sent - began), count, (long long)(answered - began));
-	ck_assert_int_ge(answered - began, SLOW_MS);
-	ck_assert_double_ge(count, 1);
-	ck_assert_double_le(count, BARRIERS_MAX + (double)(sent - began) / SLOW_MS);
-	/* One after the other they would have taken a second. */
-	ck_assert_double_lt(count, FORCERS / 2);
-	/* Never two at once. */
-	ck_assert_double_le(count, 2 + (double)(answered - began) / SLOW_MS);
+	ck_assert_double_eq(barriers(2 * FORCERS) - before, 2);
 	session_disconnect(fds, FORCERS);
 	session_close(fd);
 }
@@ -343,12 +333,15 @@ START_TEST(A09_forced_on_one_connection_share_barriers)
 	double before;
 	double count;
 
-	start_slow();
+	start_with_held_flushes();
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 0);
 	before = barriers(1);
 	for (int i = 0; i < FORCERS; i++)
 		wire_put_produce_one(&frames, i, "t", 0, WIRE_FORCED, "forced", 6);
-	ck_assert_uint_eq(wire_exchange(fd, frames.data, frames.length, FORCERS, &answers, WIRE_DEADLINE_MS), FORCERS);
+	session_send(fd, &frames);
+	expect_written(FORCERS);
+	procs_let_barriers(&broker, "work");
+	ck_assert_uint_eq(wire_exchange(fd, NULL, 0, FORCERS, &answers, WIRE_DEADLINE_MS), FORCERS);
 	for (int i = 0; i < FORCERS; i++) {
 		ck_assert(wire_next_answer(&answers, &position, &answer));
 		ck_assert_int_eq(answer.id, i);
@@ -359,7 +352,6 @@ START_TEST(A09_forced_on_one_connection_share_barriers)
 	printf("A09: %d FORCED on one connection: %g barriers\n", FORCERS, count);
 	ck_assert_double_ge(count, 1);
 	ck_assert_double_le(count, BARRIERS_MAX);
-	wire_bytes_free(&frames);
 	wire_bytes_free(&answers);
 	session_close(fd);
 }
@@ -368,15 +360,13 @@ END_TEST
 /* A barrier waits for nobody: WRITTEN beside FORCED is answered while the barrier runs, each in its connection's order. */
 START_TEST(A09_a_barrier_stops_nobody_else)
 {
-	static char preload[BROKER_PATH_BYTES + 16] = "LD_PRELOAD=";
-	static const char *const environment[] = { preload, "SLOWSYNC_US=200000", NULL };
 	int other;
 
-	broker_build_path("tests/faults/slowsync.so", preload + 11, sizeof preload - 11);
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n", .environment = environment });
+	start_with_held_flushes();
 	other = session_connect();
 	ck_assert_int_eq(wire_high_watermark(other, "t", 0), 0);
 	send_forced(fd, 7);
+	procs_wait_held(&broker);
 	for (int i = 0; i < 20; i++) {
 		struct wire_fetched fetched;
 		int64_t base;
@@ -387,6 +377,7 @@ START_TEST(A09_a_barrier_stops_nobody_else)
 		wire_fetched_free(&fetched);
 	}
 	ck_assert(wire_silent(fd, 0));
+	procs_let_barriers(&broker, "work");
 	ck_assert_int_eq(wire_expect(fd, 7), 0);
 	close(other);
 	session_close(fd);

@@ -19,16 +19,12 @@ suites += \
 
 # Libraries for LD_PRELOAD, built as programs. -XCClinker passes -shared by libtool to the compiler.
 test_helpers += \
-	%D%/slowsync.so %D%/wallclock.so %D%/coldread.so %D%/powercut.so %D%/faults.so %D%/order.so %D%/badsync.so \
+	%D%/wallclock.so %D%/coldread.so %D%/powercut.so %D%/faults.so %D%/order.so %D%/badsync.so \
 	%D%/nfs_preload.so %D%/stall.so %D%/interrupt.so
 %C%_interrupt_so_SOURCES = %D%/interrupt_preload.c
 %C%_interrupt_so_CFLAGS = $(AM_CFLAGS) -fPIC
 %C%_interrupt_so_LDFLAGS = -XCClinker -shared
 %C%_interrupt_so_LDADD =
-%C%_slowsync_so_SOURCES = %D%/slowsync.c
-%C%_slowsync_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_slowsync_so_LDFLAGS = -XCClinker -shared
-%C%_slowsync_so_LDADD =
 %C%_wallclock_so_SOURCES = %D%/wallclock.c
 %C%_wallclock_so_CFLAGS = $(AM_CFLAGS) -fPIC
 %C%_wallclock_so_LDFLAGS = -XCClinker -shared

@@ -1,14 +1,18 @@
 /*
  * Preloaded into a broker under test: what fdatasync and fsync do is in the file that BADSYNC_FILE names. "hold": they wait
  * as long as it says so; "fail": EIO, and nothing is forced; anything else, or no file: they do what they always do. With
- * "cold" nothing of a file is ever in memory, and each read takes 100 ms.
+ * "cold" nothing of a file is ever in memory, and each read takes 100 ms. With "hold removals" a thread waits after it
+ * has unlinked a segment. A waiting call creates the directory BADSYNC_FILE.held.
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -29,13 +33,23 @@ says(const char *word)
 	return strcmp(text, word) == 0;
 }
 
+static void
+wait_while(const char *word)
+{
+	static const struct timespec moment = { .tv_nsec = 1000000 };
+	char held[PATH_MAX];
+
+	while (says(word)) {
+		snprintf(held, sizeof held, "%s.held", getenv("BADSYNC_FILE"));
+		mkdir(held, 0700);
+		nanosleep(&moment, NULL);
+	}
+}
+
 static int
 force(long call, int fd)
 {
-	static const struct timespec moment = { .tv_nsec = 1000000 };
-
-	while (says("hold"))
-		nanosleep(&moment, NULL);
+	wait_while("hold");
 	if (says("fail")) {
 		errno = EIO;
 		return -1;
@@ -53,6 +67,16 @@ int
 fsync(int fd)
 {
 	return force(SYS_fsync, fd);
+}
+
+int
+unlinkat(int directory, const char *name, int flags)
+{
+	int result = (int)syscall(SYS_unlinkat, directory, name, flags);
+
+	if (result == 0 && strstr(name, ".log") != NULL)
+		wait_while("hold removals");
+	return result;
 }
 
 int

@@ -80,7 +80,7 @@ uint64_t broker_seed(const char *test);
 bool broker_have_strace(void);	/* strace is installed and may trace here */
 bool broker_is_asan(void);	/* the broker's programs are built with AddressSanitizer */
 bool broker_is_serve(void);	/* LOGBROKER_TEST_SERVE is set: one process, without files, control socket or HTTP */
-/* The path of a program or module of the build ("logbroker", ".libs/slowsync.so"). */
+/* The path of a program or module of the build ("logbroker", "tests/faults/badsync.so"). */
 void broker_build_path(const char *name, char *path, size_t size);
 /* "/tests/vectors/frames.tsv" etc.: a file of the source tree's tests directory ($srcdir/tests). */
 void broker_source_path(const char *name, char *path, size_t size);

@@ -214,6 +214,21 @@ procs_let_barriers(const struct broker *broker, const char *what)
 	ck_assert_int_eq(rename(next, path), 0);
 }
 
+static bool
+remove_directory(void *path)
+{
+	return rmdir(path) == 0;
+}
+
+void
+procs_wait_held(const struct broker *broker)
+{
+	char path[BROKER_PATH_BYTES + 16];
+
+	snprintf(path, sizeof path, "%s/badsync.held", broker->directory);
+	ck_assert_msg(broker_wait(remove_directory, path, WIRE_DEADLINE_MS), "no call is held");
+}
+
 /* ---- strace on a running process ----------------------------------------------------------------------------- */
 
 /* Where Yama says so, only root and ancestors may attach. */

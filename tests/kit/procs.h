@@ -43,6 +43,8 @@ void procs_gate_open(const struct procs_gate *gate);
 void procs_start_with_badsync(struct broker *broker, const struct broker_config *config);
 void procs_prepare_with_badsync(struct broker *broker, const struct broker_config *config);
 void procs_let_barriers(const struct broker *broker, const char *what);
+/* Waits until "hold" or "hold removals" has stopped a call of the broker. */
+void procs_wait_held(const struct broker *broker);
 
 /* ---- strace on a running process ----------------------------------------------------------------------------- */
 
