@@ -18,6 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
 enum { GROWTH_KIB = 10 * 1024, PATH_BYTES = BROKER_PATH_BYTES * 2 };
@@ -769,7 +770,8 @@ END_TEST
 START_TEST(bug_G6_reset_in_the_middle_of_a_body)
 {
 	int rounds = 300 * broker_scale();
-	int descriptors[3], healthy;
+	struct descriptors descriptors[3];
+	int healthy;
 	pid_t pids[3];
 
 	healthy = session_open(&(struct broker_config){ .topics = "t = 2\n" });
@@ -780,7 +782,7 @@ START_TEST(bug_G6_reset_in_the_middle_of_a_body)
 	pids[1] = broker.workers[0];
 	pids[2] = broker.workers[1];
 	for (int i = 0; i < 3; i++)
-		descriptors[i] = broker_fd_count(pids[i]);
+		descriptors[i] = descriptors_take(pids[i]);
 	for (int i = 0; i < rounds; i++) {
 		struct wire_bytes request = { 0 };
 		char piece[1024];
@@ -796,7 +798,7 @@ START_TEST(bug_G6_reset_in_the_middle_of_a_body)
 	}
 	ck_assert_int_eq(produce_seeded(healthy, "t", 1, WIRE_WRITTEN, 1, 10), 0);
 	for (int i = 0; i < 3; i++)
-		ck_assert(procs_wait_fd_count(pids[i], descriptors[i], 30000));
+		ck_assert(descriptors_await(pids[i], &descriptors[i], 0));
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 1, 30000));
 	close(healthy);
 	session_end();	/* which asserts that the workers are the same */

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "tests/kit/crowd.h"
+#include "tests/kit/descriptors.h"
 #include "tests/kit/ledger.h"
 #include "tests/kit/session.h"
 
@@ -30,7 +31,7 @@ static uint64_t seed;
 static int32_t group_of[PARTITIONS];
 static int64_t verified[PARTITIONS];		/* everything below was read and found good */
 static struct wire_bytes slow[WORKERS];
-static int descriptors;				/* of the supervisor, without clients */
+static struct descriptors descriptors;		/* of the supervisor, without clients */
 
 static int32_t
 partition_in(int32_t group)
@@ -138,7 +139,7 @@ take_descriptors(void)
 
 	ck_assert_int_ge(wire_high_watermark(fd, "c", 0), 0);
 	ck_assert_int_gt(procs_owner_of(&broker, fd, 10000), 0);
-	descriptors = broker_fd_count(broker.pid);
+	descriptors = descriptors_take(broker.pid);
 	close(fd);
 }
 
@@ -209,8 +210,7 @@ end(const char *test, bool all)
 	printf("%s: %lld records, %lld of which nobody was told\n", test, (long long)count, (long long)unknown);
 	ck_assert_msg(!all || unknown == 0, "%lld records of %lld are gone", (long long)unknown, (long long)count);
 	close(wire_connect_tcp(broker.port));
-	ck_assert_msg(procs_wait_fd_count(broker.pid, descriptors, 2 * WIRE_DEADLINE_MS), "the supervisor has %d descriptors, it had "
-	    "%d", broker_fd_count(broker.pid), descriptors);
+	ck_assert(descriptors_await(broker.pid, &descriptors, 0));
 	ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), WORKERS);
 	ck_assert_int_eq(procs_zombies(broker.pid), 0);
 	session_end();

@@ -16,6 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
 enum {
@@ -79,8 +80,8 @@ killed_as_hung(void)
 
 /* Descriptors at rest: no client. */
 struct baseline {
-	int supervisor;
-	int worker;	/* each has as many partitions as the others */
+	struct descriptors supervisor;
+	struct descriptors worker;	/* each has as many partitions as the others */
 	int supervisor_maps, worker_maps;	/* shared memory */
 };
 
@@ -97,13 +98,13 @@ shared_maps(pid_t pid)
 static struct baseline
 take_baseline(void)
 {
-	struct baseline baseline = { .worker = broker_fd_count(broker.workers[0]),
+	struct baseline baseline = { .worker = descriptors_take(broker.workers[0]),
 		.worker_maps = shared_maps(broker.workers[0]), .supervisor_maps = shared_maps(broker.pid) };
 	int fd = wire_connect_tcp(broker.port);
 
 	ck_assert_int_ge(wire_high_watermark(fd, "h", 0), 0);
 	ck_assert_int_gt(procs_owner_of(&broker, fd, 30000), 0);
-	baseline.supervisor = broker_fd_count(broker.pid);
+	baseline.supervisor = descriptors_take(broker.pid);
 	close(fd);
 	return baseline;
 }
@@ -119,10 +120,10 @@ check_baseline(const struct baseline *baseline)
 		pid_t pid = broker_wait_worker_of(&broker, "h", partition_in(group), 0, 30000);
 
 		ck_assert_int_gt(pid, 0);
-		ck_assert_msg(procs_wait_fd_count(pid, baseline->worker, 30000), "worker %d keeps descriptors", (int)group);
+		ck_assert_msg(descriptors_await(pid, &baseline->worker, 0), "worker %d keeps descriptors", (int)group);
 		ck_assert_int_eq(shared_maps(pid), baseline->worker_maps);
 	}
-	ck_assert_msg(procs_wait_fd_count(broker.pid, baseline->supervisor, 30000), "the supervisor keeps descriptors");
+	ck_assert_msg(descriptors_await(broker.pid, &baseline->supervisor, 0), "the supervisor keeps descriptors");
 	ck_assert_int_eq(shared_maps(broker.pid), baseline->supervisor_maps);
 	ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), workers);
 	ck_assert_int_eq(procs_zombies(broker.pid), 0);
@@ -945,8 +946,8 @@ START_TEST(D04_worker_killed_with_connections_in_its_channel)
 		for (int i = 0; i < MANY; i++)
 			send_produce(fds[i], 1000 + i, 1);
 		/* All have left the first worker, and the supervisor has let go of them, too. */
-		ck_assert(procs_wait_fd_count(other, baseline.worker + 1, 30000));
-		ck_assert(procs_wait_fd_count(broker.pid, baseline.supervisor, 30000));
+		ck_assert(descriptors_await(other, &baseline.worker, 1));
+		ck_assert(descriptors_await(broker.pid, &baseline.supervisor, 0));
 		ck_assert(wire_high_watermark(witness, "h", partition_in(1)) == before || killed_as_hung());
 		kill(victim, SIGKILL);
 		for (int i = 0; i < MANY; i++)
@@ -984,7 +985,7 @@ START_TEST(D04_worker_killed_behind_what_it_gave_back)
 		for (int i = 0; i < 1000; i++)
 			wire_put_produce_one(&pipeline, i, "h", partition_in(2 - i % 3), WIRE_WRITTEN, &i, sizeof i);
 		ck_assert_int_eq(wire_send(fds[MANY - 1], pipeline.data, pipeline.length), 0);
-		ck_assert_msg(procs_wait_fd_count(victim, baseline.worker, 30000), "it does not give them back");
+		ck_assert_msg(descriptors_await(victim, &baseline.worker, 0), "it does not give them back");
 		kill(victim, SIGKILL);
 		ck_assert(procs_wait_dead(victim, 30000));
 		kill(broker.pid, SIGCONT);
@@ -1124,7 +1125,7 @@ pile_up(int **fds, int *resident, struct baseline *baseline, int limit_above, in
 	struct procs_tracer tracer;
 	bool traced = procs_may_trace();
 	int64_t before, until = wire_now_ms() + 20000;
-	int limit = baseline->supervisor + limit_above;
+	int limit = baseline->supervisor.count + limit_above;
 	int count = limit + more;
 	pid_t victim = worker_of_group(1);
 
@@ -1140,7 +1141,7 @@ pile_up(int **fds, int *resident, struct baseline *baseline, int limit_above, in
 	procs_set_fd_limit(broker.pid, limit);
 	for (int i = 0; i < count; i++)
 		send_produce((*fds)[i], i, 1);
-	ck_assert(procs_wait_fd_count(worker_of_group(0), baseline->worker + 1, 30000));
+	ck_assert(descriptors_await(worker_of_group(0), &baseline->worker, 1));
 	while (traced && procs_count_lines(tracer.path, "ETOOMANYREFS", NULL) == 0) {
 		ck_assert_msg(wire_now_ms() < until, "ETOOMANYREFS does not come");
 		usleep(5000);
@@ -1230,7 +1231,7 @@ START_TEST(D09_table_of_a_worker_is_full)
 	procs_set_fd_limit(pid, procs_lowest_free_fd(pid));
 	for (int i = 0; i < MANY; i++)
 		send_produce(fds[i], i, 1);
-	ck_assert(procs_wait_fd_count(worker_of_group(0), baseline.worker, 30000));
+	ck_assert(descriptors_await(worker_of_group(0), &baseline.worker, 0));
 	/* Those that live there are served, and nobody can come in. */
 	for (int i = 0; i < 200; i++)
 		ck_assert_int_eq(wire_produce_one(residents[i % 4], "h", partition_in(1), i % 10 == 0 ? WIRE_FORCED : WIRE_WRITTEN,

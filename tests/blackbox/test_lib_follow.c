@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "tests/kit/allocations.h"
+#include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 #include "tests/kit/subscribing.h"
 
@@ -500,13 +501,13 @@ follow_for_more(struct follower *followers)
 
 /* As many as at first: everybody has all connections again, and not one of the old ones. */
 static void
-follow_until_descriptors(struct follower *followers, int count)
+follow_until_descriptors(struct follower *followers, const struct descriptors *baseline)
 {
 	int64_t until_ms = wire_now_ms() + SUBSCRIBING_DEADLINE_MS;
 
-	while (broker_fd_count(getpid()) != count && wire_now_ms() < until_ms)
+	while (broker_fd_count(getpid()) != baseline->count && wire_now_ms() < until_ms)
 		follow(followers);
-	ck_assert_int_eq(broker_fd_count(getpid()), count);
+	ck_assert(descriptors_are_unchanged(baseline));
 }
 
 static void
@@ -535,7 +536,8 @@ START_TEST(bug_G7_C09_a_broker_restarted_again_and_again)
 {
 	static struct follower followers[FOLLOWERS];
 	struct writer writer;
-	int descriptors = 0, rounds = 5 * broker_scale();
+	struct descriptors descriptors = { 0 };
+	int rounds = 5 * broker_scale();
 
 	start(&(struct broker_config){ .workers = 3, .topics = "t = 3\n" });
 	for (int i = 0; i < FOLLOWERS; i++) {
@@ -550,8 +552,8 @@ START_TEST(bug_G7_C09_a_broker_restarted_again_and_again)
 	for (int round = 0; round < rounds; round++) {
 		follow_for_more(followers);
 		if (round == 0)
-			descriptors = broker_fd_count(getpid());
-		follow_until_descriptors(followers, descriptors);
+			descriptors = descriptors_take(getpid());
+		follow_until_descriptors(followers, &descriptors);
 		take_away(round);
 	}
 	follow_for_more(followers);

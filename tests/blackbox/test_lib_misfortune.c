@@ -18,6 +18,7 @@
 #include "tests/kit/allocations.h"
 #include "tests/kit/broker.h"
 #include "client/lib/logbroker.h"
+#include "tests/kit/descriptors.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/subscribing.h"
 #include "tests/kit/unit.h"
@@ -162,7 +163,7 @@ hold_producer(void)
 START_TEST(a_producer_has_bad_luck)
 {
 	const struct misfortune *misfortune = &misfortunes[_i];
-	int descriptors = broker_fd_count(getpid());
+	struct descriptors descriptors = descriptors_take(getpid());
 	unsigned long n = 0, count;
 
 	if (misfortune->begin == begin_no_memory && !allocations_are_counted()) {
@@ -178,7 +179,7 @@ START_TEST(a_producer_has_bad_luck)
 		ck_assert_uint_eq(told, accepted);
 		ck_assert_uint_eq(totals.accepted, accepted);
 		ck_assert_uint_eq(totals.acknowledged + totals.refused + totals.not_sent + totals.unknown, accepted);
-		ck_assert_int_eq(broker_fd_count(getpid()), descriptors);
+		ck_assert(descriptors_are_unchanged(&descriptors));
 	} while (count >= n);
 	ck_assert_uint_gt(n, 5);
 	ck_assert_uint_eq(accepted, 2 * (RECORDS + 2));
@@ -273,7 +274,7 @@ START_TEST(a_subscription_has_bad_luck)
 {
 	const struct misfortune *misfortune = &misfortunes[_i / 2];
 	bool memory = misfortune->begin == begin_no_memory, opened;
-	int descriptors = broker_fd_count(getpid());
+	struct descriptors descriptors = descriptors_take(getpid());
 	struct delivered delivered;
 	unsigned long n = 0, count;
 
@@ -290,7 +291,7 @@ START_TEST(a_subscription_has_bad_luck)
 		count = misfortune->end();
 		fake_stop(&fake);
 		check_delivered(&delivered, opened, memory, n);
-		ck_assert_int_eq(broker_fd_count(getpid()), descriptors);
+		ck_assert(descriptors_are_unchanged(&descriptors));
 	} while (count >= n);
 	ck_assert_uint_gt(n, 5);
 	ck_assert_int_eq(delivered.end.code, LB_ENDED);

@@ -3,15 +3,16 @@
  * short, and inside callbacks. What it does with a real broker is in test_lib_producer_broker.
  */
 #include <check.h>
-#include <dirent.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "tests/kit/broker.h"
 #include "client/lib/logbroker.h"
+#include "tests/kit/descriptors.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/unit.h"
 
@@ -1247,25 +1248,13 @@ START_TEST(producer_without_acknowledgements_arrives)
 }
 END_TEST
 
-static int
-open_descriptors(void)
-{
-	DIR *directory = opendir("/proc/self/fd");
-	int count = 0;
-
-	while (readdir(directory) != NULL)
-		count++;
-	closedir(directory);
-	return count;
-}
-
 START_TEST(producer_leaves_no_descriptors)
 {
 	struct lb_producer_options options = options_with(1, 0);
-	int before;
+	struct descriptors before;
 
 	fake_start(&fake, 2, true);
-	before = open_descriptors();
+	before = descriptors_take(getpid());
 	open_producer(&options);
 	ck_assert_int_eq(lb_source_wants(lb_producer_source(producer)).events, POLLIN);
 	for (int round = 0; round < 20; round++) {
@@ -1278,8 +1267,7 @@ START_TEST(producer_leaves_no_descriptors)
 	}
 	lb_producer_free(producer);
 	/* The fake's own go when it has seen the end of its connections. */
-	for (int64_t until = wire_now_ms() + PATIENCE_MS; open_descriptors() > before; )
-		ck_assert_int_lt(wire_now_ms(), until);
+	ck_assert(descriptors_await_at_most(getpid(), &before, 0));
 	fake_stop(&fake);
 }
 END_TEST

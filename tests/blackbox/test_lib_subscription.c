@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/descriptors.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/subscribing.h"
 #include "tests/kit/unit.h"
@@ -100,12 +101,6 @@ end(void)
 {
 	subscribing_close(&by);
 	fake_stop(&fake);
-}
-
-static int
-descriptors(void)
-{
-	return broker_fd_count(getpid());
 }
 
 /* ---- which records ---------------------------------------------------------------------------------------------- */
@@ -412,7 +407,7 @@ END_TEST
 START_TEST(C09_lost_at_any_byte_of_a_batch)
 {
 	static const size_t cuts[2][9] = { { 0, 4, 10, 21, 24, 30, 59, 61, 97 }, { 1, 9, 18, 22, 29, 31, 60, 80, 96 } };
-	int descriptors_before = 0;
+	struct descriptors before = { 0 };
 
 	begin(1, true, _i);
 	open_it();
@@ -424,13 +419,12 @@ START_TEST(C09_lost_at_any_byte_of_a_batch)
 		append(0, 2, 30);
 		subscribing_until(&by, 2 * (long)i + 2);
 		if (i == 0)
-			descriptors_before = descriptors();
+			before = descriptors_take(getpid());
 	}
 	ck_assert_int_ge(count(&fake.connections), 9);
 	ck_assert_int_le(count(&fake.connections), 11);
-	subscribing_for(&by, 20);
 	/* The fake broker is in this process: its descriptors, of which the last may be on their way, count too. */
-	ck_assert_int_le(descriptors(), descriptors_before + 2);
+	ck_assert(descriptors_await_at_most(getpid(), &before, 2));
 	end();
 }
 END_TEST
@@ -927,13 +921,13 @@ stopped_and_free(void *context, const struct lb_error *error)
 
 START_TEST(freed_inside_a_callback)
 {
-	int before, after;
+	struct descriptors before;
 
 	for (int i = 0; i < 6; i++) {
 		begin(2, true, false);
 		append(0, 20, 30);
 		append(1, 20, 30);
-		before = descriptors();
+		before = descriptors_take(getpid());
 		by.handle = i == 0 || i == 4 ? free_inside : NULL;
 		refuse_batches = i == 4;
 		/* 2: saved behind a batch; 5: at the start. */
@@ -950,9 +944,7 @@ START_TEST(freed_inside_a_callback)
 		ck_assert_int_eq(subscribing_until_stop(&by), LB_CLOSED);
 		ck_assert_int_eq(by.stops, 0);
 		/* The broker's own come and go, a late one even now: once none is too many will do. */
-		for (int tries = 0; (after = descriptors()) > before && tries < 1000; tries++)
-			poll(NULL, 0, 5);
-		ck_assert_int_le(after, before);
+		ck_assert(descriptors_await_at_most(getpid(), &before, 0));
 		fake_stop(&fake);
 	}
 }
@@ -1326,7 +1318,7 @@ START_TEST(arguments_are_looked_at)
 {
 	static const int32_t twice[] = { 1, 1 }, negative[] = { -1 };
 	struct lb_subscription_options good = lb_subscription_defaults(), o;
-	int before = descriptors();
+	struct descriptors before = descriptors_take(getpid());
 
 	expect_refused(good, "unix:/tmp/none", "");
 	expect_refused(good, "unix:/tmp/none", "a/b");
@@ -1344,7 +1336,7 @@ START_TEST(arguments_are_looked_at)
 	o = good, o.partitions = twice, o.partition_count = 2, expect_refused(o, "unix:/tmp/none", "t");
 	o = good, o.partitions = negative, o.partition_count = 1, expect_refused(o, "unix:/tmp/none", "t");
 	o = good, o.partition_count = 1, expect_refused(o, "unix:/tmp/none", "t");
-	ck_assert_int_eq(descriptors(), before);
+	ck_assert(descriptors_are_unchanged(&before));
 	lb_subscription_free(NULL);
 }
 END_TEST

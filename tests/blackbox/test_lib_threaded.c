@@ -9,6 +9,7 @@
 
 #include "client/lib/logbroker.h"
 #include "tests/kit/broker.h"
+#include "tests/kit/descriptors.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/unit.h"
 
@@ -21,19 +22,12 @@ static struct lb_totals totals;
 static struct lb_error error;
 static atomic_int completed, last_code;
 static _Atomic clockid_t thread_clock;
-static int descriptors;
-
-static bool
-descriptors_are_closed(void *unused)
-{
-	(void)unused;
-	return unit_open_descriptors() == descriptors;
-}
+static struct descriptors descriptors;
 
 static void
 set_up(void)
 {
-	descriptors = unit_open_descriptors();
+	descriptors = descriptors_take(getpid());
 	fake_start(&fake, SENDERS, true);
 	options = lb_producer_defaults();
 	options.delivery_timeout_ms = 2 * NEVER_MS;
@@ -43,7 +37,7 @@ static void
 tear_down(void)
 {
 	fake_stop(&fake);
-	ck_assert(broker_wait(descriptors_are_closed, NULL, LONG_MS));
+	ck_assert(descriptors_await(getpid(), &descriptors, 0));
 }
 
 static void

@@ -23,6 +23,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
 enum { LATE_MS = 30000 };	/* what does not come by then does not come */
@@ -536,7 +537,8 @@ END_TEST
 START_TEST(bug_H2_one_worker_killed_many_times)
 {
 	int rounds = 18 * broker_scale();
-	int descriptors, fd;
+	struct descriptors descriptors;
+	int fd;
 	int32_t here, there;
 	long rss;
 	pid_t other, pids[BROKER_WORKERS_MAX];
@@ -549,7 +551,7 @@ START_TEST(bug_H2_one_worker_killed_many_times)
 	fd = session_connect();
 	produce(fd, "t", here, WIRE_WRITTEN, "x");
 	ck_assert_int_gt(procs_owner_of(&broker, fd, 30000), 0);
-	descriptors = broker_fd_count(broker.pid);
+	descriptors = descriptors_take(broker.pid);
 	rss = broker_rss_kib(broker.pid);
 	for (int i = 0; i < rounds; i++) {
 		pid_t victim = wait_back("t", there, 0);
@@ -564,7 +566,7 @@ START_TEST(bug_H2_one_worker_killed_many_times)
 	}
 	/* The next client brings back what the supervisor holds in reserve. */
 	close(session_connect());
-	ck_assert(procs_wait_fd_count(broker.pid, descriptors, 30000));
+	ck_assert(descriptors_await(broker.pid, &descriptors, 0));
 	ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), 2);
 	ck_assert_int_eq(procs_zombies(broker.pid), 0);
 	broker_expect_rss_below(broker.pid, rss + 1024);
@@ -1322,7 +1324,8 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 	enum { NEWCOMERS = 40 };
 	struct broker_config config = { .topics = "t = 2\n" };
 	struct procs_tracer tracer;
-	int residents[4], newcomers[NEWCOMERS], descriptors;
+	struct descriptors descriptors;
+	int residents[4], newcomers[NEWCOMERS];
 	bool traced = procs_may_trace();
 	struct wire_bytes request = { 0 };
 	int64_t began, cpu_ms;
@@ -1337,7 +1340,7 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 		produce(residents[i], "t", 0, WIRE_WRITTEN, "x");
 		ck_assert_int_gt(procs_owner_of(&broker, residents[i], 30000), 0);
 	}
-	descriptors = broker_fd_count(broker.pid);
+	descriptors = descriptors_take(broker.pid);
 	procs_set_fd_limit(broker.pid, procs_lowest_free_fd(broker.pid));
 	if (traced)
 		procs_trace(&tracer, &broker, broker.pid, "-e trace=accept4");
@@ -1374,7 +1377,7 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 		close(newcomers[i]);
 	}
 	ck_assert(broker_metric(&broker, "logbroker_accept_pauses_total", NULL) >= 1);
-	ck_assert(procs_wait_fd_count(broker.pid, descriptors, 30000));
+	ck_assert(descriptors_await(broker.pid, &descriptors, 0));
 	for (int i = 0; i < 4; i++)
 		close(residents[i]);
 	wire_bytes_free(&request);

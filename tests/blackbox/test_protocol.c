@@ -13,6 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
 static int fd;	/* the socket of the test */
@@ -1009,11 +1010,12 @@ END_TEST
 START_TEST(impossible_lengths_close_behind_the_answers)
 {
 	static const int64_t lengths[] = { 0, -1, WIRE_FRAME_MAX + 1, INT32_MAX, INT32_MIN, -2, 0x47455420 };
-	int baseline;
+	struct descriptors baselines[2];
 
 	fd = session_open(&table_config);
 	ck_assert_int_eq(watermark("t", 0), 0);
-	baseline = broker_fd_count(broker.workers[0]) + broker_fd_count(broker.workers[1]);
+	for (int i = 0; i < 2; i++)
+		baselines[i] = descriptors_take(broker.workers[i]);
 	for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
 		int other = wire_connect_tcp(broker.port);
 		struct wire_bytes frames = { 0 };
@@ -1038,12 +1040,8 @@ START_TEST(impossible_lengths_close_behind_the_answers)
 	ck_assert_int_eq(watermark("o", 0), sizeof lengths / sizeof *lengths);
 	ck_assert_int_eq(watermark("o", 1), sizeof lengths / sizeof *lengths);
 	ck_assert_int_eq(watermark("o", 2), 0);
-	for (int i = 0; i < 1000; i++) {
-		if (broker_fd_count(broker.workers[0]) + broker_fd_count(broker.workers[1]) <= baseline)
-			break;
-		usleep(10000);
-	}
-	ck_assert_int_le(broker_fd_count(broker.workers[0]) + broker_fd_count(broker.workers[1]), baseline);
+	for (int i = 0; i < 2; i++)
+		ck_assert(descriptors_await_at_most(broker.workers[i], &baselines[i], 0));
 	session_close(fd);
 }
 END_TEST

@@ -18,6 +18,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
 enum {
@@ -163,9 +164,9 @@ worker_of_t0(void)
 
 /* Nobody is connected any more, and nothing is left of those who were. */
 static void
-expect_nothing_left(pid_t worker, int descriptors)
+expect_nothing_left(pid_t worker, const struct descriptors *descriptors)
 {
-	ck_assert(procs_wait_fd_count(worker, descriptors, SOON_MS));
+	ck_assert(descriptors_await(worker, descriptors, 0));
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, SOON_MS));
 }
 
@@ -205,7 +206,8 @@ half_close(bool forced)
 START_TEST(half_closed_with_blocked_output)
 {
 	struct wire_bytes frames = { 0 };
-	int descriptors, client;
+	struct descriptors descriptors;
+	int client;
 	pid_t worker;
 
 	fd = session_open(NULL);
@@ -213,7 +215,7 @@ START_TEST(half_closed_with_blocked_output)
 	close(fd);
 	worker = worker_of_t0();
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, SOON_MS));
-	descriptors = broker_fd_count(worker);
+	descriptors = descriptors_take(worker);
 	half_close(false);
 	half_close(true);
 	/* The end, then a reset behind it. */
@@ -223,7 +225,7 @@ START_TEST(half_closed_with_blocked_output)
 	ck_assert_int_eq(shutdown(client, SHUT_WR), 0);
 	wait_output_blocked(client);
 	wire_close_reset(client);
-	expect_nothing_left(worker, descriptors);
+	expect_nothing_left(worker, &descriptors);
 	expect_idle(worker);
 	fd = session_connect();
 	session_close(fd);
@@ -312,7 +314,7 @@ say_and_reset(pid_t worker, enum last_words words)
  */
 START_TEST(reset_right_behind_data)
 {
-	int descriptors[2];
+	struct descriptors descriptors[2];
 	pid_t workers[2];
 
 	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 10min\n" });
@@ -322,14 +324,14 @@ START_TEST(reset_right_behind_data)
 	workers[1] = broker_wait_worker_of(&broker, "t", 1, 0, SOON_MS);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, SOON_MS));
 	for (int i = 0; i < 2; i++)
-		descriptors[i] = broker_fd_count(workers[i]);
+		descriptors[i] = descriptors_take(workers[i]);
 	for (enum last_words words = SAYS_NOTHING; words < LAST_WORDS; words++) {
 		say_and_reset(workers[0], words);
 		for (int i = 0; i < 2; i++)
-			ck_assert_msg(procs_wait_fd_count(workers[i], descriptors[i], SOON_MS),
+			ck_assert_msg(descriptors_await(workers[i], &descriptors[i], 0),
 			    "connections are left of clients that sent %s and reset", last_words_names[words]);
 	}
-	expect_nothing_left(workers[0], descriptors[0]);
+	expect_nothing_left(workers[0], &descriptors[0]);
 	expect_idle(workers[0]);
 	fd = session_connect();
 	session_close(fd);
@@ -341,7 +343,8 @@ enum { GREEDY = 10, GREEDY_FETCHES = 100 };
 /* work: behind the reset of a client that did not read, what it has still asked for fills the output, which nobody empties. */
 START_TEST(reset_under_back_pressure)
 {
-	int clients[GREEDY], descriptors;
+	struct descriptors descriptors;
+	int clients[GREEDY];
 	pid_t worker;
 
 	fd = session_open(NULL);
@@ -349,7 +352,7 @@ START_TEST(reset_under_back_pressure)
 	close(fd);
 	worker = worker_of_t0();
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, SOON_MS));
-	descriptors = broker_fd_count(worker);
+	descriptors = descriptors_take(worker);
 	for (int i = 0; i < GREEDY; i++) {
 		struct wire_bytes frames = { 0 };
 
@@ -361,7 +364,7 @@ START_TEST(reset_under_back_pressure)
 		wait_output_blocked(clients[i]);
 	for (int i = 0; i < GREEDY; i++)
 		wire_close_reset(clients[i]);
-	expect_nothing_left(worker, descriptors);
+	expect_nothing_left(worker, &descriptors);
 	expect_idle(worker);
 	fd = session_connect();
 	session_close(fd);

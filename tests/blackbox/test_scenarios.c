@@ -20,6 +20,7 @@
 #include <linux/sockios.h>
 #include <unistd.h>
 
+#include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
 enum { LONG_WAIT_MS = 60000 };	/* of holds that something must end */
@@ -1538,28 +1539,12 @@ cpu_of_all(void)
 	return sum;
 }
 
-static int
-descriptors_of_all(void)
-{
-	int sum = broker_fd_count(broker.pid);
-
-	for (int i = 0; i < broker.worker_count; i++)
-		sum += broker_fd_count(broker.workers[i]);
-	return sum;
-}
-
-static bool
-few_descriptors(void *most)
-{
-	return descriptors_of_all() <= *(int *)most;
-}
-
 START_TEST(bug_D5_clients_vanish_from_their_holds)
 {
 	enum { HOLDS = 200, STAY = 20 };
 	int fds[HOLDS];
 	int stay[STAY];
-	int baseline;
+	struct descriptors supervisor, workers[2];
 	int64_t cpu;
 
 	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
@@ -1568,7 +1553,9 @@ START_TEST(bug_D5_clients_vanish_from_their_holds)
 		send_hold(stay[i], i, "t", i % 2, 0, LONG_WAIT_MS);
 	}
 	expect_held(STAY);
-	baseline = descriptors_of_all();
+	supervisor = descriptors_take(broker.pid);
+	for (int i = 0; i < 2; i++)
+		workers[i] = descriptors_take(broker.workers[i]);
 	for (int i = 0; i < HOLDS; i++) {
 		fds[i] = session_connect();
 		send_hold(fds[i], i, "t", i % 2, 0, LONG_WAIT_MS);
@@ -1581,7 +1568,9 @@ START_TEST(bug_D5_clients_vanish_from_their_holds)
 			wire_close_reset(fds[i]);
 	}
 	expect_held(STAY);
-	ck_assert_msg(broker_wait(few_descriptors, &baseline, 30000), "%d descriptors, not %d", descriptors_of_all(), baseline);
+	ck_assert(descriptors_await_at_most(broker.pid, &supervisor, 0));
+	for (int i = 0; i < 2; i++)
+		ck_assert(descriptors_await_at_most(broker.workers[i], &workers[i], 0));
 	cpu = cpu_of_all();
 	usleep(500000);
 	ck_assert_msg(cpu_of_all() - cpu < 100, "%lld ms of 500 were spent on nothing", (long long)(cpu_of_all() - cpu));

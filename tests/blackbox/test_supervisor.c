@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/descriptors.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
@@ -1037,7 +1038,8 @@ START_TEST(D03_many_replacements_leak_nothing)
 {
 	enum { CLIENTS = 50, WARM = 3 };
 	struct broker broker;
-	int fds[CLIENTS], rounds = 30 * broker_scale(), descriptors = 0;
+	int fds[CLIENTS], rounds = 30 * broker_scale();
+	struct descriptors descriptors = { 0 };
 	long rss_kib = 0;
 
 	start(&broker, &two_workers, "serve");
@@ -1046,7 +1048,7 @@ START_TEST(D03_many_replacements_leak_nothing)
 	for (int round = 0; round < rounds + WARM; round++) {
 		if (round == WARM) {
 			ck_assert(children_become(&broker, 2));
-			descriptors = broker_fd_count(broker.pid);
+			descriptors = descriptors_take(broker.pid);
 			rss_kib = broker_rss_kib(broker.pid);
 		}
 		send_text(fds[0], round % 2 == 0 ? "g0r" : "g1r");
@@ -1063,8 +1065,7 @@ START_TEST(D03_many_replacements_leak_nothing)
 		ck_assert(broker_count_log(&broker, "cannot be replaced") == 0);
 	}
 	ck_assert(children_become(&broker, 2));
-	for (int64_t until = wire_now_ms() + SOON_MS; broker_fd_count(broker.pid) > descriptors; usleep(10000))
-		ck_assert_int_lt(wire_now_ms(), until);
+	ck_assert(descriptors_await_at_most(broker.pid, &descriptors, 0));
 	broker_expect_rss_below(broker.pid, rss_kib + 2048);
 	for (int i = 0; i < CLIENTS; i++)
 		close(fds[i]);
@@ -1173,7 +1174,7 @@ START_TEST(bug_H2_three_hundred_deaths_leak_nothing)
 	enum { WORKERS = 16, ROUNDS = 19, WARM = 3 };
 	struct broker_config config = { .topics = "t = 16\n", .workers = WORKERS };
 	struct broker broker;
-	int descriptors = 0;
+	struct descriptors descriptors = { 0 };
 	long rss_kib = 0;
 
 	start(&broker, &config, "serve");
@@ -1181,7 +1182,7 @@ START_TEST(bug_H2_three_hundred_deaths_leak_nothing)
 		pid_t pids[BROKER_WORKERS_MAX];
 
 		if (round == WARM) {
-			descriptors = broker_fd_count(broker.pid);
+			descriptors = descriptors_take(broker.pid);
 			rss_kib = broker_rss_kib(broker.pid);
 		}
 		ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), WORKERS);
@@ -1190,7 +1191,7 @@ START_TEST(bug_H2_three_hundred_deaths_leak_nothing)
 		ck_assert(metric_becomes(&broker, "logbroker_worker_restarts_total", NULL, WORKERS * (round + 1)));
 		ck_assert(metric_becomes(&broker, "logbroker_worker_up", NULL, WORKERS));
 	}
-	ck_assert_int_le(broker_fd_count(broker.pid), descriptors + 2);	/* an HTTP client more or less */
+	ck_assert(descriptors_await_at_most(broker.pid, &descriptors, 2));	/* an HTTP client more or less */
 	broker_expect_rss_below(broker.pid, rss_kib + 2048);
 	ck_assert(no_zombies(broker.pid));
 	stop(&broker);

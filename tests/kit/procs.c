@@ -436,22 +436,6 @@ procs_wait_dead(pid_t pid, int deadline_ms)
 	return true;
 }
 
-bool
-procs_wait_fd_count(pid_t pid, int count, int deadline_ms)
-{
-	int64_t until = wire_now_ms() + deadline_ms;
-	int now;
-
-	while ((now = broker_fd_count(pid)) != count) {
-		if (wire_now_ms() > until) {
-			fprintf(stderr, "process %d has %d descriptors, not %d\n", (int)pid, now, count);
-			return false;
-		}
-		usleep(2000);
-	}
-	return true;
-}
-
 /* As the process's own user: root may be without CAP_SYS_RESOURCE in a container. */
 void
 procs_set_fd_limit(pid_t pid, int soft)

@@ -71,7 +71,6 @@ int procs_lowest_free_fd(pid_t pid);		/* with a limit of that nothing more can b
 int procs_zombies(pid_t parent);		/* children that have not been waited for */
 /* All threads are gone, and with them the process's descriptors (broker_wait_gone returns as soon as the first one is). */
 bool procs_wait_dead(pid_t pid, int deadline_ms);
-bool procs_wait_fd_count(pid_t pid, int count, int deadline_ms);
 void procs_set_fd_limit(pid_t pid, int soft);	/* 0: up to the hard limit again */
 /* Which worker has the other end of this TCP connection (waits until the supervisor and all others have let go of it); 0 when that does not come. */
 pid_t procs_owner_of(const struct broker *broker, int fd, int deadline_ms);

@@ -1,0 +1,78 @@
+#include "tests/kit/descriptors.h"
+
+#include <dirent.h>
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "tests/kit/broker.h"
+#include "tests/kit/wire.h"
+
+static void
+list_targets(pid_t pid, char *list, size_t size)
+{
+	char path[64], target[BROKER_PATH_BYTES];
+	struct dirent *entry;
+	size_t used = 0;
+	DIR *directory;
+
+	snprintf(path, sizeof(path), "/proc/%d/fd", (int)pid);
+	directory = opendir(path);
+	if (directory == NULL)
+		return;
+	while (used < size && (entry = readdir(directory)) != NULL) {
+		int length = (int)readlinkat(dirfd(directory), entry->d_name, target, sizeof(target));
+
+		if (length > 0)
+			used += (size_t)snprintf(list + used, size - used, "%6s %.*s\n", entry->d_name, length, target);
+	}
+	closedir(directory);
+}
+
+struct descriptors
+descriptors_take(pid_t pid)
+{
+	struct descriptors taken = { .count = broker_fd_count(pid) };
+
+	list_targets(pid, taken.list, sizeof(taken.list));
+	return taken;
+}
+
+bool
+descriptors_report(pid_t pid, const struct descriptors *baseline)
+{
+	struct descriptors now = descriptors_take(pid);
+
+	fprintf(stderr, "the baseline has %d descriptors:\n%s", baseline->count, baseline->list);
+	fprintf(stderr, "process %d has %d descriptors:\n%s", (int)pid, now.count, now.list);
+	return false;
+}
+
+static bool
+await_count(pid_t pid, int least, int most)
+{
+	int64_t until_ms = wire_now_ms() + WIRE_DEADLINE_MS;
+
+	for (int count; (count = broker_fd_count(pid)) < least || count > most; usleep(2000))
+		if (wire_now_ms() > until_ms)
+			return false;
+	return true;
+}
+
+bool
+descriptors_await(pid_t pid, const struct descriptors *baseline, int extra)
+{
+	return await_count(pid, baseline->count + extra, baseline->count + extra) || descriptors_report(pid, baseline);
+}
+
+bool
+descriptors_await_at_most(pid_t pid, const struct descriptors *baseline, int extra)
+{
+	return await_count(pid, INT_MIN, baseline->count + extra) || descriptors_report(pid, baseline);
+}
+
+bool
+descriptors_are_unchanged(const struct descriptors *baseline)
+{
+	return broker_fd_count(getpid()) == baseline->count || descriptors_report(getpid(), baseline);
+}
