@@ -371,6 +371,31 @@ START_TEST(reset_under_back_pressure)
 }
 END_TEST
 
+/* The worker's send fails before it reads the last FETCH. That read is short, and a Unix socket brings no further event. */
+START_TEST(a_reset_is_noticed_with_a_fetch_still_unread)
+{
+	enum { BLOCKING_FETCHES = 16 };		/* with so many answers unsent, the worker stops reading */
+	struct wire_bytes frames = { 0 };
+	struct descriptors descriptors;
+	pid_t worker;
+	int client;
+
+	fd = session_open(NULL);
+	produce_zeros(fd, "t", 0, BIG_BYTES);
+	worker = worker_of_t0();
+	descriptors = descriptors_take(worker);
+	client = wire_connect_unix(broker.unix_path);
+	put_big_fetches(&frames, BLOCKING_FETCHES);
+	session_send(client, &frames);
+	wait_output_blocked(client);
+	put_big_fetches(&frames, 1);
+	session_send(client, &frames);
+	wire_close_reset(client);
+	ck_assert(descriptors_await(worker, &descriptors, 0));
+	session_close(fd);
+}
+END_TEST
+
 /* ---- producers that wait -------------------------------------------------------------------------------------- */
 
 enum { SMALL_BATCH = 500000, LARGE_BATCH = 7900000, TAIL = 1000 };	/* together more than is staged */
@@ -1116,6 +1141,7 @@ main(void)
 	tcase_add_test(ends, half_closed_with_blocked_output);
 	tcase_add_test(ends, reset_right_behind_data);
 	tcase_add_test(ends, reset_under_back_pressure);
+	tcase_add_test(ends, a_reset_is_noticed_with_a_fetch_still_unread);
 	tcase_add_test(limits, stalled_producer_is_woken);
 	tcase_add_test(limits, idle_connections_buffer_nothing);
 	tcase_add_test(limits, staged_batches_cost_no_connection);

@@ -299,8 +299,8 @@ flush(struct conn *conn, size_t budget)
 		schedule_bulk(conn);
 		break;
 	case OUTPUT_GONE:
-		/* What it has sent is still executed; reading on tells when that is all. */
-		conn->client.gone = true;
+		/* What it has sent is still executed; reading on tells when that is all. No event may follow a short read. */
+		conn->client.gone = conn->client.ending = true;
 		conn->readable = !conn->ended;
 		output_clear(&conn->client.output);
 		drained(conn);
