@@ -15,6 +15,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 #include "worker/requests/jobs.h"
 
@@ -421,7 +422,9 @@ START_TEST(bug_E2_a_client_that_waits_for_the_disk_is_not_stalled)
 {
 	int fd;
 
+	clockhold_stop();
 	start("request_timeout = 1s\n", NULL);
+	clockhold_resume();
 	if (!evict_all_but_the_first_page()) {
 		unit_skip("this file system has no disk");
 		finish();

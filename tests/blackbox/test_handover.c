@@ -630,7 +630,7 @@ run_clients(const char *test, int requests, int batch_max, int large_every)
 	/* Nine of ten requests change the group, and a pipeline saves none of the moves. */
 	handoffs = broker_metric(&broker, "logbroker_connection_handoffs_total", NULL);
 	ck_assert_msg(broker_wait_metric_least(&broker, "logbroker_connection_handoffs_total", NULL,
-	    0.8 * CLIENTS * requests, 5000), "only %.0f hand-overs", handoffs);
+	    0.8 * CLIENTS * requests, WIRE_DEADLINE_MS), "only %.0f hand-overs", handoffs);
 	check_baseline(&baseline);
 	free_clients(clients, CLIENTS);
 	session_end();

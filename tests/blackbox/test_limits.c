@@ -17,6 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 
 enum { SOON_MS = 30000, TOPIC_HOLD_MS = 60000 };
@@ -42,27 +43,6 @@ hold(int32_t partition, int64_t offset, double held)
 
 /* ---- D08: idle_timeout ------------------------------------------------------------------------------------------- */
 
-/* Somebody who asks for something now and then. */
-struct talker {
-	int fd;
-	int64_t spoke_ms;
-	bool held_up;	/* once, for so long that it may have been idle */
-};
-
-static void
-talk(struct talker *talker, int32_t partition, int64_t idle_ms)
-{
-	if (talker->fd > 0 && wire_now_ms() - talker->spoke_ms > idle_ms / 2) {
-		talker->held_up = true;
-		close(talker->fd);
-		talker->fd = 0;
-	}
-	if (talker->fd == 0)
-		talker->fd = session_connect();
-	produce(talker->fd, partition);
-	talker->spoke_ms = wire_now_ms();
-}
-
 /*
  * Those who say nothing are closed in order, fresh ones, served ones and moved ones; not those who wait, and not those who
  * ask for something now and then.
@@ -70,15 +50,14 @@ talk(struct talker *talker, int32_t partition, int64_t idle_ms)
 START_TEST(D08_idle_connections_are_closed_in_order)
 {
 	enum { EACH = 20, IDLE_MS = 1500 };
-	int fresh[EACH], served[EACH], moved[EACH], held;
-	struct talker busy = { 0 };
-	int64_t began;
+	int fresh[EACH], served[EACH], moved[EACH], held, busy;
 
+	clockhold_stop();
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = "idle_timeout = 1500ms\n"
 	    "request_timeout = 60s\n" });
-	talk(&busy, 0, IDLE_MS);
+	busy = session_connect();
+	produce(busy, 0);
 	held = hold(0, 1, 1);
-	began = wire_now_ms();
 	for (int i = 0; i < EACH; i++) {
 		fresh[i] = i % 2 ? wire_connect_unix(broker.unix_path) : session_connect();
 		served[i] = session_connect();
@@ -86,13 +65,14 @@ START_TEST(D08_idle_connections_are_closed_in_order)
 		moved[i] = session_connect();
 		produce(moved[i], 1);
 		ck_assert_int_eq(wire_high_watermark(moved[i], "t", 0), 1);
-		talk(&busy, 1, IDLE_MS);
 	}
-	while (broker_metric(&broker, "logbroker_connections_idle_total", NULL) < 3 * EACH) {
-		talk(&busy, 1, IDLE_MS);
-		ck_assert_int_lt(wire_now_ms() - began, SOON_MS);
+	for (int ms = 0; ms < 2 * IDLE_MS; ms += 100) {
+		if (ms == IDLE_MS - 100)
+			ck_assert_double_eq(broker_metric(&broker, "logbroker_connections_idle_total", NULL), 0);
+		clockhold_advance(100);
+		produce(busy, 1);
 	}
-	ck_assert_int_ge(wire_now_ms() - began, IDLE_MS);
+	ck_assert(broker_wait_metric(&broker, "logbroker_connections_idle_total", NULL, 3 * EACH, SOON_MS));
 	for (int i = 0; i < EACH; i++) {
 		ck_assert(wire_ended_orderly(fresh[i], SOON_MS));
 		ck_assert(wire_ended_orderly(served[i], SOON_MS));
@@ -102,13 +82,14 @@ START_TEST(D08_idle_connections_are_closed_in_order)
 		close(moved[i]);
 	}
 	ck_assert(wire_silent(held, 0));
-	talk(&busy, 0, IDLE_MS);
+	produce(busy, 0);
+	clockhold_resume();
 	ck_assert_int_eq(wire_expect(held, 1), 0);
 	/* Its hold has ended: from now on it is idle, too. */
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_connections_idle_total", NULL, 3 * EACH + 1, SOON_MS));
 	ck_assert(wire_ended_orderly(held, SOON_MS));
 	close(held);
-	close(busy.fd);
+	close(busy);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 0, SOON_MS));
 	session_end();
 }
@@ -117,19 +98,18 @@ END_TEST
 START_TEST(D08_a_connection_that_speaks_is_never_idle)
 {
 	enum { IDLE_MS = 3000 };
-	struct talker talker = { 0 };
-	int64_t began;
+	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = "idle_timeout = 3s\n" });
-	began = wire_now_ms();
-	for (int i = 0; wire_now_ms() - began < IDLE_MS * 3 / 2; i++) {
-		talk(&talker, i / 4 % 2, IDLE_MS);
-		usleep(100 * 1000);
+	clockhold_stop();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "idle_timeout = 3s\n" });
+	for (int i = 0; i < IDLE_MS * 3 / 2 / 100; i++) {
+		produce(fd, i / 4 % 2);
+		clockhold_advance(100);
 	}
-	if (!talker.held_up && !broker_is_serve())
+	if (!broker_is_serve())
 		ck_assert_int_eq((int)broker_metric(&broker, "logbroker_connections_idle_total", NULL), 0);
-	close(talker.fd);
-	session_end();
+	clockhold_resume();
+	session_close(fd);
 }
 END_TEST
 

@@ -13,6 +13,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
@@ -583,7 +584,13 @@ START_TEST(a_client_that_gives_up_waiting)
 	start();
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	procs_gate_close(&gate);
-	tool("restart-worker 0 --timeout 500ms", 5);
+	clockhold_stop();
+	clockhold_preload();
+	begin_tool(&run, "restart-worker 0 --timeout 500ms");
+	wait_for_another(workers, 2);
+	clockhold_resume();
+	run_end(&run);
+	ck_assert_int_eq(run.code, 5);
 	expect_said("still working");
 	procs_gate_open(&gate);
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "reason=\"requested\"", 1, SOON_MS));

@@ -23,6 +23,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
@@ -315,7 +316,7 @@ START_TEST(D04_worker_killed_under_load)
 	int64_t down_ms[KILLS];
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .in_memory = true });
 	broker.workers_may_die = true;
 	for (int i = 0; i < 2; i++) {
 		loads[i].partition = partition_in("t", i);
@@ -744,7 +745,7 @@ static bool
 has_just_beaten(void *unused)
 {
 	static const char name[] = "\"heartbeat_age_seconds\":";
-	char *json = broker_http_get(&broker, "/status.json", NULL), *age = json != NULL ? strstr(json, name) : NULL;
+	char *json = broker_http_poll(&broker, "/status.json", NULL), *age = json != NULL ? strstr(json, name) : NULL;
 	bool now = age != NULL && age[strlen(name)] != 'n' && strtod(age + strlen(name), NULL) < 0.1;
 
 	(void)unused;
@@ -778,7 +779,7 @@ START_TEST(D03_an_idle_worker_does_not_wait_for_its_heartbeat)
 	int fast = 0, slow = 0;
 	long lines;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .in_memory = true });
 	broker.workers_may_die = true;
 	for (int i = 1; i <= TRIES; i++) {
 		pid_t pid = wait_back("t", 0, 0);
@@ -1198,7 +1199,7 @@ START_TEST(D07_stop_forces_the_logs)
 		return;
 	}
 	procs_traced_to_the_end();
-	fd = session_open(&(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n", .in_memory = true });
 	for (int32_t partition = 0; partition < 4; partition++)
 		produce(fd, "t", partition, WIRE_WRITTEN, "x");
 	for (int i = 0; i < 2; i++)
@@ -1228,7 +1229,7 @@ START_TEST(D07_stop_within_the_deadline)
 	int fd, half;
 	int64_t took;
 
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1s\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1s\n", .in_memory = true });
 	for (int i = 0; i < 4; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, payload, 2000000, NULL), 0);
 	for (int i = 0; i < 40; i++)
@@ -1264,6 +1265,7 @@ START_TEST(D08_silent_half_frames_and_never_reading)
 	pid_t pids[3];
 	int64_t began;
 
+	clockhold_stop();
 	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 2s\n" });
 	for (int i = 0; i < 8; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", i % 2, WIRE_WRITTEN, payload, BIG, NULL), 0);
@@ -1277,6 +1279,7 @@ START_TEST(D08_silent_half_frames_and_never_reading)
 	/* It announces megabytes and sends fifty kilobytes. */
 	wire_put_produce_one(&half, 1, "t", 1, WIRE_WRITTEN, payload, BIG);
 	began = wire_now_ms();
+	clockhold_resume();
 	for (int i = 0; i < EACH; i++) {
 		silent[i] = session_connect();
 		halves[i] = session_connect();
@@ -1607,12 +1610,16 @@ START_TEST(address_that_is_taken)
 	struct sockaddr_in address = { .sin_family = AF_INET };
 	socklen_t length = sizeof address;
 	char lines[128], text[64];
-	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), keeper = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
 
 	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+	/* The keeper does not listen. It stops the kernel from giving the port to another program. */
+	ck_assert_int_eq(setsockopt(keeper, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on), 0);
+	ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on), 0);
+	ck_assert_int_eq(bind(keeper, (struct sockaddr *)&address, sizeof address), 0);
+	ck_assert_int_eq(getsockname(keeper, (struct sockaddr *)&address, &length), 0);
 	ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof address), 0);
 	ck_assert_int_eq(listen(fd, 1), 0);
-	ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&address, &length), 0);
 	snprintf(text, sizeof text, "127.0.0.1:%d", ntohs(address.sin_port));
 	snprintf(lines, sizeof lines, "listen = %s\n", text);
 	ck_assert_int_eq(broker_start_fails(&broker, &(struct broker_config){ .broker = lines }), 1);
@@ -1625,6 +1632,7 @@ START_TEST(address_that_is_taken)
 	close(fd);
 	broker_restart(&broker, NULL);
 	ck_assert_int_eq(broker.http_port, ntohs(address.sin_port));
+	close(keeper);
 	session_end();
 }
 END_TEST

@@ -755,7 +755,7 @@ START_TEST(silent_refusals_are_counted)
 
 	fd = session_open(&table_config);
 	ck_assert_int_eq(watermark("t", 0), 0);
-	ck_assert(broker_wait_metric_least(&broker, "logbroker_requests_total", NULL, 1, 5000));
+	ck_assert(broker_wait_metric_least(&broker, "logbroker_requests_total", NULL, 1, WIRE_DEADLINE_MS));
 	before = broker_metric(&broker, "logbroker_requests_total", NULL);
 	for (int i = 0; i < 10; i++) {
 		wire_put_produce_one(&frames, 1, "nosuch", 0, WIRE_NONE, "x", 1);
@@ -764,7 +764,7 @@ START_TEST(silent_refusals_are_counted)
 	wire_put_metadata(&frames, 2, 1, NULL);
 	ck_assert_int_eq(wire_send(fd, frames.data, frames.length), 0);
 	ck_assert_int_eq(wire_expect(fd, 2), 0);
-	ck_assert(broker_wait_metric(&broker, "logbroker_requests_total", NULL, before + 21, 5000));
+	ck_assert(broker_wait_metric(&broker, "logbroker_requests_total", NULL, before + 21, WIRE_DEADLINE_MS));
 	wire_bytes_free(&frames);
 	session_close(fd);
 }

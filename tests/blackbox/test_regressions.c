@@ -18,6 +18,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
@@ -591,19 +592,18 @@ END_TEST
 
 /* ---- request_timeout -------------------------------------------------------------------------------------------- */
 
-enum { STALL_TIMEOUT_MS = 2000, PAUSE_MS = 1200, BETWEEN_BYTES = 16 * MIB, MOST_BYTES = 64 * MIB, STEP_BYTES = 3 * MIB,
+enum { PAUSE_MS = 1200, BETWEEN_BYTES = 16 * MIB, MOST_BYTES = 64 * MIB, STEP_BYTES = 3 * MIB,
 	LARGEST_FETCHES = 12, VERY_NARROW_BYTES = 4096 };
 
-/* Reads nothing for most of request_timeout. False when this machine is too busy to wake us up in time. */
-static bool
+/* Reads nothing for most of request_timeout. */
+static void
 pause_reading(int client)
 {
-	int64_t began = wire_now_ms();
-
 	wait_output_blocked(client);
-	while (wire_now_ms() < began + PAUSE_MS)
-		usleep(10000);
-	return wire_now_ms() < began + STALL_TIMEOUT_MS * 9 / 10;
+	for (int ms = 0; ms < PAUSE_MS; ms += 100) {
+		clockhold_advance(100);
+		ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 1);
+	}
 }
 
 /* Reads on until so many bytes, from the first one on, are there. */
@@ -645,50 +645,37 @@ sent_to_us(int client)
  * flush: whoever has read something has a whole request_timeout again. Two pauses, each most of it, with megabytes read at
  * full speed between them. In the second one no less is under way than in the first (so the receive buffer is small at
  * first), and only what was read meanwhile tells them from one long pause.
- * Returns false if a pause was too long to prove anything.
  */
-static bool
-read_with_two_pauses(void)
+START_TEST(pauses_of_a_reader_do_not_add_up)
 {
 	enum { PAYLOAD = 8 * MIB - 1000, ANSWER = 4 + 4 + 2 + 8 + 4 + 8 + PAYLOAD };	/* one record */
 	struct wire_bytes frames = { 0 }, answers = { 0 };
 	int client, wide = MIB;
-	bool checked = false;
+	unsigned first;
 
+	clockhold_stop();
 	fd = session_open(&(struct broker_config){ .broker = "request_timeout = 2s\n" });
 	produce_zeros(fd, "t", 0, PAYLOAD);
 	for (int i = 0; i < LARGEST_FETCHES; i++)
 		wire_put_fetch_v1(&frames, i, "t", 0, 0, WIRE_PAYLOAD_MAX);
 	client = connect_narrow(VERY_NARROW_BYTES);
 	session_send(client, &frames);
-	if (pause_reading(client)) {
-		unsigned first = sent_to_us(client);
-
-		setsockopt(client, SOL_SOCKET, SO_RCVBUF, &wide, sizeof wide);
-		for (size_t until = BETWEEN_BYTES; until < (size_t)MOST_BYTES; until += STEP_BYTES) {
-			read_on(client, &answers, until);
-			wait_output_blocked(client);
-			if (sent_to_us(client) >= first)
-				break;
-		}
-		if (pause_reading(client)) {
-			read_on(client, &answers, (size_t)LARGEST_FETCHES * ANSWER);
-			ck_assert(wire_silent(client, 0));
-			checked = true;
-		}
+	pause_reading(client);
+	first = sent_to_us(client);
+	setsockopt(client, SOL_SOCKET, SO_RCVBUF, &wide, sizeof wide);
+	for (size_t until = BETWEEN_BYTES; until < (size_t)MOST_BYTES; until += STEP_BYTES) {
+		read_on(client, &answers, until);
+		wait_output_blocked(client);
+		if (sent_to_us(client) >= first)
+			break;
 	}
+	pause_reading(client);
+	read_on(client, &answers, (size_t)LARGEST_FETCHES * ANSWER);
+	ck_assert(wire_silent(client, 0));
+	clockhold_resume();
 	wire_bytes_free(&answers);
 	close(client);
 	session_close(fd);
-	return checked;
-}
-
-START_TEST(pauses_of_a_reader_do_not_add_up)
-{
-	for (int attempt = 0; attempt < 5; attempt++)
-		if (read_with_two_pauses())
-			return;
-	unit_skip("this machine is too busy");
 }
 END_TEST
 
@@ -700,6 +687,7 @@ START_TEST(complete_frames_wait_for_a_slow_barrier)
 	struct wire_bytes frames[SLOW_FRAMES] = { { 0 } };
 	int clients[SLOW_FRAMES];
 
+	clockhold_stop();
 	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 200ms\n",
 	    .log = "flush_interval = off\n" });
 	procs_let_barriers(&broker, "hold");
@@ -712,6 +700,7 @@ START_TEST(complete_frames_wait_for_a_slow_barrier)
 	put_written(&frames[2], 2, "t", 1, 100000);
 	for (int i = 0; i < SLOW_FRAMES; i++)
 		session_send(clients[i], &frames[i]);
+	clockhold_resume();
 	for (int i = 0; i < SLOW_FRAMES; i++)
 		ck_assert_msg(wire_silent(clients[i], 2 * SHORT_TIMEOUT_MS), "client %d has an answer or was cut", i);
 	procs_let_barriers(&broker, "work");
@@ -926,7 +915,7 @@ START_TEST(full_worker_stops)
 	int queued[QUEUED];
 
 	procs_traced_to_the_end();
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1s\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "drain_timeout = 1s\n", .in_memory = true });
 	settle(fd, "t", 0);
 	fill_descriptors(worker_of_t0());
 	wire_put_fetch(&frame, 7, "t", 0, 0, MIB, 60000, 1);
@@ -1117,7 +1106,7 @@ START_TEST(a_slow_disk_does_not_outlast_drain_timeout)
 {
 	struct wire_bytes frames = { 0 };
 
-	start_with_badsync((struct broker_config){ .broker = "drain_timeout = 1s\n" });
+	start_with_badsync((struct broker_config){ .broker = "drain_timeout = 1s\n", .in_memory = true });
 	produce_zeros(fd, "t", 0, BIG_BYTES);
 	procs_let_barriers(&broker, "cold");
 	put_big_fetches(&frames, PIPELINED);

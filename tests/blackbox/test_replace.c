@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 
 enum {
@@ -506,12 +507,14 @@ END_TEST
 START_TEST(D03_what_the_supervisor_does_not_take_is_cut_at_drain_timeout)
 {
 	enum { CLIENTS = 40, KEPT_BYTES = 15000 };	/* 200 KiB fit */
-	struct broker_config config = { .workers = 1, .topics = "t = 2\n", .broker = "drain_timeout = 1s\nlog_level = debug\n" };
+	struct broker_config config = { .workers = 1, .topics = "t = 2\n", .broker = "drain_timeout = 1s\nlog_level = debug\n",
+		.in_memory = true };
 	static uint8_t payload[2 * KEPT_BYTES];
 	struct wire_bytes request = { 0 };
 	int fds[CLIENTS], other;
 	pid_t pid;
 
+	clockhold_stop();
 	procs_start_with_badsync(&broker, &config);
 	broker.workers_may_die = true;
 	pid = owner();
@@ -529,6 +532,7 @@ START_TEST(D03_what_the_supervisor_does_not_take_is_cut_at_drain_timeout)
 	ck_assert(broker_wait_log(&broker, "draining: a replacement is ready", CHANGE_MS));
 	broker_freeze(broker.pid);
 	procs_let_barriers(&broker, "work");
+	clockhold_resume();
 	ck_assert(broker_wait_log(&broker, "drain_timeout is over: the supervisor is not responding; closing ", CHANGE_MS));
 	ck_assert_int_eq(kill(broker.pid, SIGCONT), 0);
 	ck_assert(broker_wait_gone(pid, CHANGE_MS));

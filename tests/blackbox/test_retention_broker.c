@@ -21,6 +21,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 
 enum {
@@ -143,12 +144,18 @@ expect_rest(int fd, int32_t partition, int64_t to)
 
 /* One topic "t"; `log` is more of [log]. */
 static void
-start(const char *mode, const char *topics, const char *log)
+start_in(bool memory, const char *mode, const char *topics, const char *log)
 {
 	static char lines[1024];
 
 	snprintf(lines, sizeof lines, "write_mode = %s\n%s", mode, log);
-	broker_start(&broker, &(struct broker_config){ .topics = topics, .log = lines });
+	broker_start(&broker, &(struct broker_config){ .topics = topics, .log = lines, .in_memory = memory });
+}
+
+static void
+start(const char *mode, const char *topics, const char *log)
+{
+	start_in(false, mode, topics, log);
 }
 
 /* Behind broker_prepare: the data directory becomes a file system of its own, in memory. False when there can be none here. */
@@ -588,9 +595,9 @@ START_TEST(bug_C5_age_goes_on_through_many_rolls)
 	int rolls = 0, most = 0;
 	int fd;
 
-	start(modes[_i], "t = 1\n", "segment_bytes = 256KiB\nretention_age = 1s\nretention_check_interval = 20ms\n");
+	start_in(true, modes[_i], "t = 1\n", "segment_bytes = 256KiB\nretention_age = 1s\nretention_check_interval = 20ms\n");
 	fd = session_connect();
-	while (raised < 20) {
+	while (raised < 20 || rolls <= 20) {
 		int64_t log_start;
 		int files;
 
@@ -602,10 +609,9 @@ START_TEST(bug_C5_age_goes_on_through_many_rolls)
 		files = segment_count(0);
 		most = files > most ? files : most;
 		ck_assert_int_lt(wire_now_ms() - began, 60000);
+		rolls = (int)(end / (256 * 1024 / RECORD));
 		usleep(4000);
 	}
-	rolls = (int)(end / (256 * 1024 / RECORD));
-	ck_assert_int_gt(rolls, 20);
 	printf("bug_C5: %d rolls, at most %d files, in %lld ms\n", rolls, most, (long long)(wire_now_ms() - began));
 	/* Every one of them went by its own age: at the end even the last record. */
 	wait_log_start(fd, 0, end);
@@ -627,6 +633,7 @@ START_TEST(bug_A18_bug_C9_an_idle_topic_ends_empty_and_keeps_its_numbers)
 	wait_files(0, 1);
 	ck_assert_int_eq(first_segment(0), end);
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), end);
+	clockhold_stop();	/* the last batch must not expire before it is read */
 	for (int i = 0; i < 2; i++) {
 		close(fd);
 		if (i == 0)
@@ -641,6 +648,7 @@ START_TEST(bug_A18_bug_C9_an_idle_topic_ends_empty_and_keeps_its_numbers)
 	}
 	ck_assert_int_eq(produce(fd, 0, end, BATCH), end + BATCH);
 	expect_log(fd, 0, end, end + BATCH);
+	clockhold_resume();
 	session_close(fd);
 }
 END_TEST
@@ -650,7 +658,7 @@ START_TEST(a_segment_is_sealed_at_its_age)
 	int64_t end, began;
 	int fd;
 
-	start(modes[_i], "t = 2\n", "segment_age = 1s\nvisibility = durable\n");
+	start_in(true, modes[_i], "t = 2\n", "segment_age = 1s\nvisibility = durable\n");
 	fd = session_connect();
 	began = wire_now_ms();
 	end = produce(fd, 0, 0, BATCH);
@@ -766,7 +774,8 @@ END_TEST
 struct watch {
 	pthread_t thread;
 	atomic_bool stop;
-	int64_t answers, start, watermark;
+	_Atomic int64_t answers, start;
+	int64_t watermark;
 	const char *wrong;
 };
 
@@ -803,6 +812,14 @@ watch_metadata(void *argument)
 	return NULL;
 }
 
+static bool
+has_watched_enough(void *argument)
+{
+	struct watch *watch = argument;
+
+	return watch->answers > 500 * broker_scale() && watch->start > 0;
+}
+
 /* In memory where that can be: it is the broker's race, not the disk's. */
 START_TEST(bug_E11_neither_end_ever_goes_back)
 {
@@ -834,6 +851,7 @@ START_TEST(bug_E11_neither_end_ever_goes_back)
 		}
 	}
 	for (int i = 0; i < 2; i++) {
+		broker_wait(has_watched_enough, &watches[i], SOON_MS);
 		watches[i].stop = true;
 		pthread_join(watches[i].thread, NULL);
 		ck_assert_msg(watches[i].wrong == NULL, "%s: %" PRId64 " %" PRId64, watches[i].wrong, watches[i].start, watches[i].watermark);
@@ -1051,6 +1069,7 @@ START_TEST(retention_brings_a_full_disk_back_to_life)
 		skip_without_tmpfs();
 		return;
 	}
+	clockhold_stop();
 	session_launch();
 	fd = session_connect();
 	end = produce(fd, 0, 0, 3000);
@@ -1065,6 +1084,8 @@ START_TEST(retention_brings_a_full_disk_back_to_life)
 		end += BATCH;
 		ck_assert_int_lt(wire_now_ms() - began, SOON_MS);
 	}
+	clockhold_advance(2500);
+	clockhold_resume();
 	while (try_produce(fd, 0, end, WIRE_FORCED) != 0) {
 		ck_assert_int_lt(wire_now_ms() - began, SOON_MS);
 		usleep(10000);

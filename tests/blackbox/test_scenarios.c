@@ -20,6 +20,7 @@
 #include <linux/sockios.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/session.h"
 
@@ -1412,7 +1413,7 @@ START_TEST(B09_a_hold_delays_its_connection_only)
 	other = session_connect();
 	for (int32_t behind = 0; behind < 2; behind++) {
 		/* Behind the hold: a PRODUCE to the same and to the other worker. */
-		send_hold(fd, 1, "t", 0, 0, 500);
+		send_hold(fd, 1, "t", 0, behind, LONG_WAIT_MS);
 		wire_put_produce_one(&frame, 2, "u", behind, WIRE_WRITTEN, "behind", 6);
 		wire_put_metadata(&frame, 3, 1, NULL);
 		session_send(fd, &frame);
@@ -1421,26 +1422,28 @@ START_TEST(B09_a_hold_delays_its_connection_only)
 			ck_assert_int_eq(wire_produce_one(other, "t", 1, WIRE_WRITTEN, "no delay", 8, NULL), 0);
 		for (int i = 0; i < 5; i++)
 			ck_assert_int_eq(wire_high_watermark(other, "u", behind), 0);
+		ck_assert_int_eq(wire_produce_one(other, "t", 0, WIRE_WRITTEN, "ends", 4, NULL), 0);
 		read_fetched(fd, 1, &fetched);
-		ck_assert_uint_eq(fetched.length, 0);
+		expect_one_record(&fetched, "ends", 4);
+		wire_fetched_free(&fetched);
 		ck_assert_int_eq(wire_expect(fd, 2), 0);
 		ck_assert_int_eq(wire_expect(fd, 3), 0);
 		ck_assert_int_eq(wire_high_watermark(other, "u", behind), 1);
 	}
 	/* A PRODUCE behind the hold of its own partition does not end it: it is executed afterwards. */
-	send_hold(fd, 4, "t", 0, 0, 300);
+	send_hold(fd, 4, "t", 0, 2, 300);
 	wire_put_produce_one(&frame, 5, "t", 0, WIRE_WRITTEN, "own", 3);
 	session_send(fd, &frame);
 	read_fetched(fd, 4, &fetched);
 	ck_assert_uint_eq(fetched.length, 0);
 	ck_assert_int_eq(wire_expect(fd, 5), 0);
 	/* And one from elsewhere does. */
-	send_hold(fd, 6, "t", 0, 1, LONG_WAIT_MS);
+	send_hold(fd, 6, "t", 0, 3, LONG_WAIT_MS);
 	wire_put_produce_one(&frame, 7, "t", 1, WIRE_FORCED, "later", 5);
 	session_send(fd, &frame);
 	expect_held(1);
 	ck_assert_int_eq(wire_produce_one(other, "t", 0, WIRE_WRITTEN, "wakes", 5, &base), 0);
-	ck_assert_int_eq(base, 1);
+	ck_assert_int_eq(base, 3);
 	read_fetched(fd, 6, &fetched);
 	expect_one_record(&fetched, "wakes", 5);
 	wire_fetched_free(&fetched);
@@ -1498,10 +1501,10 @@ START_TEST(bug_D1_a_produce_wakes_the_hold)
 
 	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
 	other = session_connect();
-	send_hold(fd, 1, "t", 1, 0, 30000);
+	send_hold(fd, 1, "t", 1, 0, LONG_WAIT_MS);
 	ck_assert(wire_silent(fd, 200));
 	ck_assert_int_eq(wire_produce_one(other, "t", 1, WIRE_WRITTEN, "woken", 5, NULL), 0);
-	ck_assert_msg(!wire_silent(fd, 5000), "the hold was not woken");
+	ck_assert_msg(!wire_silent(fd, LONG_WAIT_MS / 2), "the hold was not woken");
 	read_fetched(fd, 1, &fetched);
 	expect_one_record(&fetched, "woken", 5);
 	wire_fetched_free(&fetched);
@@ -1629,7 +1632,7 @@ START_TEST(bug_D8_stop_with_many_holds)
 	int fds[HOLDS];
 	int64_t began;
 
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .in_memory = true });
 	for (int32_t p = 0; p < 2; p++)
 		for (int i = 0; i < 3; i++)
 			ck_assert_int_eq(wire_produce_one(fd, "t", p, WIRE_WRITTEN, "x", 1, NULL), 0);
@@ -1770,10 +1773,11 @@ START_TEST(bug_E4_slow_is_not_stalled)
 	int slow;
 	int stalled;
 	int small = 65536;
-	int64_t began;
+	int passed_ms = 0;
 	size_t want = 4 + 18 + RECORDS * (SIZE + 8);
 
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 2500ms\n" });
+	clockhold_stop();
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .workers = 1, .broker = "request_timeout = 2500ms\n" });
 	for (int i = 0; i < RECORDS; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_WRITTEN, payload, SIZE, NULL), 0);
 	slow = session_connect();
@@ -1783,17 +1787,19 @@ START_TEST(bug_E4_slow_is_not_stalled)
 	wire_put_fetch(&frame, 1, "t", 1, 0, 8388590, 0, 0);
 	ck_assert_int_eq(wire_send(slow, frame.data, frame.length), 0);
 	session_send(stalled, &frame);
-	began = wire_now_ms();
-	/* Three times the timeout at 400 KB/s, then the rest at once. On a busy machine we come to no read for a second. */
+	ck_assert(!wire_silent(stalled, WIRE_DEADLINE_MS));
+	/* Three times the timeout at 400 KB/s, then the rest at once. */
 	while (got.length < want) {
 		uint8_t piece[PIECE];
 		long more = wire_receive(slow, piece, sizeof piece, WIRE_DEADLINE_MS);
 
-		ck_assert_msg(more > 0, "cut after %zu of %zu bytes and %lld ms", got.length, want,
-		    (long long)(wire_now_ms() - began));
+		ck_assert_msg(more > 0, "cut after %zu of %zu bytes and %d ms", got.length, want, passed_ms);
 		wire_put(&got, piece, (size_t)more);
-		if (wire_now_ms() - began < 3 * TIMEOUT_MS)
-			usleep(20000);
+		if (passed_ms < 3 * TIMEOUT_MS) {
+			clockhold_advance(20);
+			passed_ms += 20;
+			ck_assert_int_eq(wire_high_watermark(fd, "t", 1), RECORDS);
+		}
 	}
 	/* The other one has been cut meanwhile: not all of its answer comes. */
 	for (got.length = 0; got.length < want;) {
@@ -1805,6 +1811,7 @@ START_TEST(bug_E4_slow_is_not_stalled)
 		wire_put(&got, piece, (size_t)more);
 	}
 	ck_assert_uint_lt(got.length, want);
+	clockhold_resume();
 	close(slow);
 	close(stalled);
 	wire_bytes_free(&got);

@@ -5,6 +5,7 @@
 
 #include "tests/kit/admin.h"
 #include "common/clock.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/procs.h"
 #include "supervisor/workers/stall.h"
 #include "tests/kit/unit.h"
@@ -117,6 +118,7 @@ START_TEST(a_stall_does_not_time_out_a_half_read_request)
 	struct wire_bytes request = { 0 };
 	int half, writer;
 
+	clockhold_stop();
 	broker_start(&broker, &(struct broker_config){ .broker = "request_timeout = 2s\n",
 	    .environment = admin_stall_environment() });
 	admin_run(&broker, "touch write.sleep");
@@ -128,7 +130,9 @@ START_TEST(a_stall_does_not_time_out_a_half_read_request)
 	ck_assert_int_eq(wire_send(writer, request.data, request.length), 0);
 	admin_run(&broker, "until [ -d stalled ]; do sleep 0.02; done");
 	ck_assert_int_eq(wire_send(half, request.data + HALF_BYTES, request.length - HALF_BYTES), 0);
-	ck_assert(wire_silent(half, 2100));
+	clockhold_advance(2100);
+	clockhold_resume();
+	ck_assert(wire_silent(half, 0));
 	admin_run(&broker, "rm write.sleep");
 	ck_assert_int_eq(wire_expect(half, 1), WIRE_OK);
 	wire_bytes_free(&request);

@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
@@ -175,7 +176,7 @@ is_told(void *with)
 {
 	const struct told *told = with;
 	int status;
-	char *body = broker_http_get(told->broker, "/status.json", &status);
+	char *body = broker_http_poll(told->broker, "/status.json", &status);
 	bool found = body != NULL && strstr(body, told->text) != NULL;
 
 	free(body);
@@ -477,8 +478,9 @@ START_TEST(parked_and_half_closed_is_served)
 	pid_t pid;
 	int number, fd, fresh;
 
-	/* Down for 100 + 200 + 400 + 800 ms. */
-	start(&broker, &config, "serve exit exit exit exit serve");
+	/* The worker stays down while the clock is held: its restart waits for 100 ms. */
+	clockhold_stop();
+	start(&broker, &config, "serve exit serve");
 	fd = connect_to(&broker);
 	send_text(fd, "h0ii");
 	ck_assert(metric_becomes(&broker, "logbroker_connections_parked", NULL, 1));
@@ -488,6 +490,8 @@ START_TEST(parked_and_half_closed_is_served)
 	send_text(fresh, "i");
 	ck_assert_int_eq(shutdown(fresh, SHUT_WR), 0);
 	cpu_ms = broker_cpu_ms(broker.pid);
+	ck_assert(wire_silent(fd, 600));
+	clockhold_resume();
 	for (int i = 0; i < 5; i++)
 		read_identity(fd, &number, &pid);
 	ck_assert(wire_ended_orderly(fd, SOON_MS));

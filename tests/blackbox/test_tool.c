@@ -16,7 +16,9 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/unit.h"
 
@@ -948,7 +950,12 @@ START_TEST(exit_5_log_that_shrank_is_reported)
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 9);
 	fake.faults.keep_end = 1 + 4;
-	run_tool(&run, fake.address, "consume --timeout 400ms t/0", "", 0);
+	clockhold_stop();
+	clockhold_preload();
+	run_start(&run, fake.address, "consume --timeout 400ms t/0", -1);
+	ck_assert(run_wait_output(&run, 8));
+	clockhold_resume();
+	run_end(&run);
 	expect_code(5);
 	expect_out("0\n1\n2\n3\n");
 	expect_said("no progress in 400 ms");
@@ -1065,9 +1072,12 @@ START_TEST(exit_4_broker_that_stays_away_ends_it)
 {
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 4);
+	clockhold_stop();
+	clockhold_preload();
 	run_start(&run, fake.address, "follow --from earliest --timeout 500ms t", -1);
 	ck_assert(run_wait_output(&run, 8));
 	fake_stop(&fake);
+	clockhold_resume();
 	run_end(&run);
 	expect_code(4);
 	expect_said("Connection refused");
@@ -1915,16 +1925,26 @@ is_read(int writing_end, pid_t pid)
 	return false;
 }
 
+static bool
+has_handled_signal(void *unused)
+{
+	(void)unused;
+	return procs_signal_mask(run.pid, "ShdPnd") == 0 && sleeps(run.pid);
+}
+
 /* An end that takes long can be cut short: by a signal that is not the first one's companion. */
 START_TEST(a_later_signal_kills)
 {
 	fake_start(&fake, 1, true);
 	fake.faults.hold_produces = 2;
+	clockhold_stop();
+	clockhold_preload();
 	run_start(&run, fake.address, "produce --timeout 60 --linger 0 t", -1);
 	ck_assert_int_eq(write(run.input, "1\n", 2), 2);
 	ck_assert(fake_wait_produces(&fake, 1));
 	kill(run.pid, SIGTERM);
-	usleep(1100000);	/* the second that the manual promises */
+	ck_assert(broker_wait(has_handled_signal, NULL, WIRE_DEADLINE_MS));
+	clockhold_advance(1100);	/* the second that the manual promises */
 	kill(run.pid, SIGTERM);
 	run_end(&run);
 	expect_code(128 + SIGTERM);

@@ -14,9 +14,9 @@
 enum { SOON_MS = 20000, RECORD_BYTES = 8 + 1, STORAGE_FAILURE = 6, OUT_OF_RANGE = 2 };
 
 static void
-start(void)
+start(bool in_memory)
 {
-	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n",
+	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n", .in_memory = in_memory,
 	    .log = "visibility = durable\nflush_interval = off\n" });
 }
 
@@ -60,7 +60,7 @@ START_TEST(D02_visible_and_acknowledged_behind_the_barrier)
 	struct wire_fetched fetched;
 	int producer, reader, held;
 
-	start();
+	start(false);
 	producer = wire_connect_tcp(broker.port);
 	reader = wire_connect_tcp(broker.port);
 	held = wire_connect_tcp(broker.port);
@@ -110,7 +110,7 @@ START_TEST(B03_durable_no_wake_up_is_lost)
 	int rounds = 2000 * broker_scale();
 	int producer, reader;
 
-	start();
+	start(true);
 	producer = wire_connect_tcp(broker.port);
 	reader = wire_connect_tcp(broker.port);
 	for (int i = 0; i < rounds; i++) {
@@ -140,7 +140,7 @@ START_TEST(a_failed_barrier_shows_nothing)
 	struct wire_fetched fetched;
 	int fd;
 
-	start();
+	start(false);
 	fd = wire_connect_tcp(broker.port);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), 0);
 	procs_let_barriers(&broker, "fail");

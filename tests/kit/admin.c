@@ -33,7 +33,7 @@ admin_wait_page(const struct broker *broker, const char *path, const char *text)
 	int64_t until_ms = wire_now_ms() + ADMIN_WAIT_MS;
 	char *page;
 
-	while ((page = broker_http_get(broker, path, NULL)) == NULL || strstr(page, text) == NULL) {
+	while ((page = broker_http_poll(broker, path, NULL)) == NULL || strstr(page, text) == NULL) {
 		ck_assert_msg(wire_now_ms() < until_ms, "no '%s' in %s: %.2000s", text, path, page != NULL ? page : "");
 		free(page);
 		usleep(50000);

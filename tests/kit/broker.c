@@ -17,12 +17,17 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "supervisor/status/http.h"
+#include "tests/kit/clockhold.h"
+#include "tests/kit/procs.h"
 #include "tests/kit/rest.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
@@ -280,6 +285,8 @@ broker_prepare(struct broker *broker, const struct broker_config *config)
 		snprintf(broker->data_dir, sizeof broker->data_dir, "%s", broker->config.data_dir);
 	else
 		set_path(broker->data_dir, broker->directory, "data");
+	if (broker->config.in_memory && !broker_is_serve() && mkdir(broker->data_dir, 0750) == 0 && procs_may_mount())
+		mount("none", broker->data_dir, "tmpfs", 0, "mode=0750");
 	pthread_mutex_init(&broker->mutex, NULL);
 	pthread_cond_init(&broker->news, NULL);
 	broker->log_fd = open(broker->log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
@@ -393,6 +400,7 @@ execute(struct broker *broker, const char *program, int log_pipe)
 			putenv(strdup(*one));
 		}
 	}
+	clockhold_preload();
 	if (config->wrapper != NULL)
 		add_words(argv, &count, strdup(config->wrapper));
 	argv[count++] = strdup(program);
@@ -1004,14 +1012,34 @@ broker_wait(bool (*met)(void *), void *with, int deadline_ms)
 
 /* ---- HTTP --------------------------------------------------------------------------------------------------- */
 
+/* The broker caches a page for a multiple of the time that it took to render, and that is shorter than the whole request. */
+static _Thread_local int64_t cached_until_us;
+
+static void
+note_request(int64_t began_us)
+{
+	int64_t now_us = wire_now_us();
+
+	cached_until_us = MAX(cached_until_us, now_us + MIN((now_us - began_us) * HTTP_COST_FACTOR, HTTP_CACHE_MAX_MS * 1000));
+}
+
 char *
 broker_http_get(const struct broker *broker, const char *path, int *status)
+{
+	for (int64_t left_us; (left_us = cached_until_us - wire_now_us()) > 0;)
+		usleep((useconds_t)left_us);
+	return broker_http_poll(broker, path, status);
+}
+
+char *
+broker_http_poll(const struct broker *broker, const char *path, int *status)
 {
 	struct wire_bytes answer = { 0 };
 	char request[BROKER_PATH_BYTES];
 	char piece[16384];
 	char *body;
 	long got = 0;
+	int64_t began_us = wire_now_us();
 	int fd = broker->http_port > 0 ? wire_connect_tcp(broker->http_port) : -1;
 
 	if (status != NULL)
@@ -1023,6 +1051,7 @@ broker_http_get(const struct broker *broker, const char *path, int *status)
 		while ((got = wire_receive(fd, piece, sizeof piece, 10000)) > 0)
 			wire_put(&answer, piece, (size_t)got);
 	close(fd);
+	note_request(began_us);
 	wire_put_i8(&answer, 0);
 	body = strstr((char *)answer.data, "\r\n\r\n");
 	if (got == WIRE_LATE || body == NULL || strncmp((char *)answer.data, "HTTP/1.", 7) != 0) {
@@ -1061,10 +1090,10 @@ add_sample(const char *line, size_t length, const char *name, const char *labels
 	*found = true;
 }
 
-double
-broker_metric(const struct broker *broker, const char *name, const char *labels)
+/* Frees the page. */
+static double
+sum_samples(char *page, const char *name, const char *labels)
 {
-	char *page = broker_http_get(broker, "/metrics", NULL);
 	double sum = 0;
 	bool found = false;
 
@@ -1080,13 +1109,19 @@ broker_metric(const struct broker *broker, const char *name, const char *labels)
 	return found ? sum : -1;
 }
 
+double
+broker_metric(const struct broker *broker, const char *name, const char *labels)
+{
+	return sum_samples(broker_http_get(broker, "/metrics", NULL), name, labels);
+}
+
 bool
 broker_wait_metric(const struct broker *broker, const char *name, const char *labels, double value, int deadline_ms)
 {
 	int64_t until = wire_now_ms() + deadline_ms;
 
 	for (;;) {
-		double now = broker_metric(broker, name, labels);
+		double now = sum_samples(broker_http_poll(broker, "/metrics", NULL), name, labels);
 
 		if (now >= value && now <= value)
 			return true;
@@ -1104,7 +1139,7 @@ broker_wait_metric_least(const struct broker *broker, const char *name, const ch
 	int64_t until = wire_now_ms() + deadline_ms;
 
 	for (;;) {
-		double now = broker_metric(broker, name, labels);
+		double now = sum_samples(broker_http_poll(broker, "/metrics", NULL), name, labels);
 
 		if (now >= value)
 			return true;

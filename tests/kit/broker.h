@@ -40,6 +40,7 @@ struct broker_config {
 	const char *strace;	/* options for strace -f -o FILE (e.g. "-e trace=fdatasync"), separated by blanks; NULL: no strace */
 	const char *wrapper;	/* a command before the program (after strace), separated by blanks ("prlimit --nofile=64") */
 	const char *data_dir;	/* default: "data" in the directory (e.g. a tmpfs of the test's) */
+	bool in_memory;		/* the data directory is a tmpfs where one can be mounted, so a busy disk delays nothing */
 };
 
 struct broker {
@@ -148,10 +149,12 @@ int64_t broker_cpu_ms(pid_t pid);		/* user + system time so far */
 /* Polls `met` every few ms until it is true. Returns its last value. */
 bool broker_wait(bool (*met)(void *), void *with, int deadline_ms);
 
-/* GET over `http`. The body (malloc, terminated), or NULL; *status (may be NULL) the code. Never fails the test. */
+/* GET over `http`. The body (malloc, terminated), or NULL; *status (may be NULL) the code. Never fails the test.
+ * It first waits until the broker's response cache has expired. broker_http_poll, for loops, may get a page a second old. */
 char *broker_http_get(const struct broker *broker, const char *path, int *status);
+char *broker_http_poll(const struct broker *broker, const char *path, int *status);
 /* The sum of a metric's samples whose label text contains `labels` (NULL: all), e.g. ("logbroker_requests_total",
- * "api=\"produce\""). -1 when there is none. At most a second old. */
+ * "api=\"produce\""). -1 when there is none. Never from the response cache. */
 double broker_metric(const struct broker *broker, const char *name, const char *labels);
 /* Waits until it is `value` (exactly) / at least that; false when it does not come. */
 bool broker_wait_metric(const struct broker *broker, const char *name, const char *labels, double value, int deadline_ms);

@@ -281,9 +281,12 @@ START_TEST(the_younger_of_two_ages_seals)
 		ck_assert_int_ge(due_ns, before_ns + rows[i].due_s * second_ns);
 		ck_assert_int_le(due_ns, clock_now_ns() + rows[i].due_s * second_ns);
 		/* Opened again it is as old as its file. */
+		before_ns = clock_now_ns();
 		set_age(0, 30);
 		logkit_reopen(&kit);
-		ck_assert_int_le(llabs(partition_roll_due_ns(kit.p) - clock_now_ns() - (rows[i].due_s - 30) * second_ns), 2 * second_ns);
+		due_ns = partition_roll_due_ns(kit.p) - (rows[i].due_s - 30) * second_ns;
+		ck_assert_int_ge(due_ns, before_ns - 2 * second_ns);
+		ck_assert_int_le(due_ns, clock_now_ns() + 2 * second_ns);
 		logkit_end(&kit);
 	}
 }
