@@ -13,12 +13,6 @@
 /* An upper limit of what Kafka adds to a record that is alone in its batch. */
 enum { KAFKA_OVERHEAD_BYTES = 74 };
 
-/*
- * A partition accepts any sequence number from a producer that it does not know or has forgotten. If it rejected the first
- * batch, it would store the second in its place. So the first record travels alone, also after a pause of this length.
- */
-enum { KAFKA_FORGET_S = 5 };
-
 struct kafka_topic {
 	int32_t partitions;
 	int32_t replicas;	/* the smallest count of any partition; Kafka caps min.insync.replicas at this */

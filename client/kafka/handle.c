@@ -153,6 +153,12 @@ kafka_message_is_filler(const rd_kafka_message_t *message)
 	return message->key_len == strlen(KAFKA_FILLER_KEY) && memcmp(message->key, KAFKA_FILLER_KEY, message->key_len) == 0;
 }
 
+bool
+kafka_producer_is_forgotten(int64_t acknowledged_ns)
+{
+	return acknowledged_ns == 0 || (clock_now_ns() - acknowledged_ns) / CLOCK_NS_PER_S >= KAFKA_FORGET_S;
+}
+
 int
 kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char *action, const char *topic, const char *detail)
 {

@@ -37,6 +37,14 @@ rd_kafka_resp_err_t kafka_handle_query_offset(rd_kafka_t *handle, const char *to
 rd_kafka_message_t *kafka_handle_read_one(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset, int timeout_ms);
 bool kafka_message_is_filler(const rd_kafka_message_t *message);
 
+/*
+ * A partition accepts any sequence number from a producer that it does not know or has forgotten. If it rejected the first
+ * batch, it would store the second in its place. So only one record may be in flight while this function returns true.
+ * `acknowledged_ns` is the time of the partition's last acknowledgement to this producer, or 0.
+ */
+enum { KAFKA_FORGET_S = 5 };
+bool kafka_producer_is_forgotten(int64_t acknowledged_ns);
+
 /* Sets `error` to "cannot ACTION Kafka topic 'TOPIC': DETAIL" and returns -1. `detail` may be NULL. */
 int kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char *action, const char *topic,
     const char *detail);

@@ -1,5 +1,5 @@
 /* What serve answers when Kafka refuses, delays or misplaces a write. */
-#include "client/kafka/admin.h"
+#include "client/kafka/handle.h"
 #include "tests/kafka/serve_kit.h"
 
 static const char payload[2000];

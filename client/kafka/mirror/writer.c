@@ -115,7 +115,7 @@ writer_get_allowance(const struct writer *writer, const struct pair *pair)
 {
 	if (writer->queued_bytes >= QUEUE_BYTES || pair->target.queued_bytes >= PARTITION_QUEUE_BYTES)
 		return 0;
-	if (pair->target.acknowledged_ns == 0 || (clock_now_ns() - pair->target.acknowledged_ns) / CLOCK_NS_PER_S >= KAFKA_FORGET_S)
+	if (kafka_producer_is_forgotten(pair->target.acknowledged_ns))
 		return pair->target.queued == 0 ? 1 : 0;
 	return WRITER_BURST;
 }

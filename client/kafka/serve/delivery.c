@@ -17,8 +17,7 @@ enum {
 };
 
 static struct lane {
-	int64_t next_offset;	/* 0 until this producer has delivered a record */
-	int64_t delivered_ns;
+	int64_t next_offset, delivered_ns;	/* 0 until this producer has delivered a record */
 	const struct write *split;	/* the unfinished write whose first record travels alone, or NULL */
 	size_t bytes;
 	int32_t records, writes;
@@ -117,17 +116,13 @@ find_share(int32_t limit, int32_t used)
 	return MAX(limit - used, 1);
 }
 
-static bool
-is_forgotten(const struct lane *lane)
-{
-	return lane->next_offset == 0 || (clock_now_ns() - lane->delivered_ns) / CLOCK_NS_PER_S >= KAFKA_FORGET_S;
-}
-
 /* How many records the partition may enqueue now; none if negative. */
 static int32_t
 find_room(const struct lane *lane)
 {
-	return failed_ns != 0 ? 0 : (is_forgotten(lane) ? 1 : find_share(MAX_RECORDS, record_count)) - lane->records;
+	int32_t limit = kafka_producer_is_forgotten(lane->delivered_ns) ? 1 : find_share(MAX_RECORDS, record_count);
+
+	return failed_ns != 0 ? 0 : limit - lane->records;
 }
 
 /* Enqueues at most one batch. librdkafka reads the payloads from the frame. */
@@ -254,7 +249,7 @@ delivery_submit(struct write *write)
 {
 	struct lane *lane = &lanes[write->partition->index];
 
-	if (is_forgotten(lane))
+	if (kafka_producer_is_forgotten(lane->delivered_ns))
 		lane->split = write;
 	lane->bytes += write->request.records_bytes;
 	lane->writes++;
