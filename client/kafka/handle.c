@@ -8,6 +8,7 @@
 #include "client/kafka/exit.h"
 #include "client/kafka/secrets.h"
 #include "common/clock.h"
+#include "common/crc32c.h"
 #include "common/log.h"
 
 enum { SYSLOG_WARNING = 4, SYSLOG_DEBUG = 7 };
@@ -131,20 +132,31 @@ kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partiti
 	return code;
 }
 
-rd_kafka_message_t *
-kafka_handle_read_one(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset, int timeout_ms)
+rd_kafka_resp_err_t
+kafka_handle_read_fingerprint(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset,
+    struct kafka_fingerprint *record, int timeout_ms)
 {
 	rd_kafka_topic_t *reference = rd_kafka_topic_new(handle, topic, NULL);
-	rd_kafka_message_t *message = NULL;
+	rd_kafka_resp_err_t code = RD_KAFKA_RESP_ERR__TIMED_OUT;
+	rd_kafka_message_t *message;
 
-	if (reference == NULL)
-		return NULL;
-	if (rd_kafka_consume_start(reference, partition, offset) == 0) {
-		message = rd_kafka_consume(reference, partition, timeout_ms);
-		rd_kafka_consume_stop(reference, partition);
+	if (reference == NULL || rd_kafka_consume_start(reference, partition, offset) != 0)
+		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", topic, rd_kafka_err2str(rd_kafka_last_error()));
+	if ((message = rd_kafka_consume(reference, partition, timeout_ms)) != NULL) {
+		code = message->err;
+		*record = (struct kafka_fingerprint){ message->offset, message->len, crc32c(message->payload, message->len),
+			message->key != NULL };
+		rd_kafka_message_destroy(message);
 	}
+	rd_kafka_consume_stop(reference, partition);
 	rd_kafka_topic_destroy(reference);
-	return message;
+	return code;
+}
+
+bool
+kafka_fingerprint_matches(const struct kafka_fingerprint *record, const void *payload, size_t bytes)
+{
+	return bytes == record->bytes && crc32c(payload, bytes) == record->crc;
 }
 
 bool

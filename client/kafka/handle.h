@@ -17,6 +17,14 @@ struct kafka_error {
 	char text[768];
 };
 
+/* Identifies a record, to compare the last one of a Kafka partition with the broker's. */
+struct kafka_fingerprint {
+	int64_t offset;
+	size_t bytes;
+	uint32_t crc;
+	bool keyed;
+};
+
 /*
  * Consumes `conf`, which comes from kafka_settings_build() and may have the caller's callbacks. librdkafka's warnings and
  * errors go to the log at a limited rate, without polling. Logs and returns NULL on failure (KAFKA_EXIT_USAGE).
@@ -33,8 +41,10 @@ int kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t
 rd_kafka_resp_err_t kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t time_ms,
     int64_t *offset, int timeout_ms);
 
-/* Returns the record at `offset` or an error message, or NULL after the timeout. The caller destroys it. */
-rd_kafka_message_t *kafka_handle_read_one(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset, int timeout_ms);
+/* Reads the first record at or after `offset`. */
+rd_kafka_resp_err_t kafka_handle_read_fingerprint(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset,
+    struct kafka_fingerprint *record, int timeout_ms);
+bool kafka_fingerprint_matches(const struct kafka_fingerprint *record, const void *payload, size_t bytes);
 bool kafka_message_is_filler(const rd_kafka_message_t *message);
 
 /*

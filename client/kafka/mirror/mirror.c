@@ -73,7 +73,7 @@ copy_records(struct copier *copier, struct pair *pair, int64_t offset, int64_t e
 			break;
 	}
 	if (last.data != NULL)
-		pair->last = lb_record_fingerprint(&last);
+		pair->last = (struct kafka_fingerprint){ last.offset, last.bytes, .crc = lb_record_fingerprint(&last).crc };
 	return code;
 }
 

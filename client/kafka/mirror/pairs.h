@@ -33,7 +33,7 @@ struct pair {
 		int64_t busy_ns;		/* since when the queue has not been empty */
 		int64_t acknowledged_ns;	/* 0: never, for the current writer */
 	} target;
-	struct lb_fingerprint last;	/* of the last record that Kafka has or was sent */
+	struct kafka_fingerprint last;	/* of the last record that Kafka has or was sent */
 	bool compared;			/* `last` was checked on the current connection to the broker */
 	bool distinct;			/* on that connection, the broker had a record that Kafka lacked */
 	const char *stall;		/* the reason of the current warning, or NULL */

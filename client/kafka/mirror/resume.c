@@ -50,33 +50,12 @@ resume_lock_topics(struct mirror *mirror)
 	return 0;
 }
 
-static int
-note_last(struct mirror *mirror, struct pair *pair, const rd_kafka_message_t *message, void *context)
-{
-	(void)context;
-	pair->last = lb_record_fingerprint(&(struct lb_record){ message->offset, message->payload, message->len });
-	return message->key == NULL ? 0 : pairs_fail_different(mirror, pair, message->offset);
-}
-
-/* Fillers can also precede copied records: a Kafka node that is killed soon after DeleteRecords forgets the new start. */
-static int
-read_both_ends(struct mirror *mirror, struct pair *pair)
-{
-	int64_t end = pair->target.end;
-	int code = target_find_fillers(mirror, pair, end);
-
-	pair->last = (struct lb_fingerprint){ 0 };
-	if (code != 0 || end == pair->target.start || end == pair->target.filler_end)
-		return code;
-	return target_read(mirror, pair, end - 1, end, note_last, NULL);
-}
-
 int
 resume_survey_kafka(struct mirror *mirror)
 {
 	int code = pairs_visit(mirror, target_query_offsets);
 
-	if (code != 0 || (code = pairs_visit(mirror, read_both_ends)) != 0)
+	if (code != 0 || (code = pairs_visit(mirror, target_read_ends)) != 0)
 		return code;
 	/* Requests of a killed mirror may still be on their way. */
 	sleep(SETTLE_S);
@@ -97,7 +76,7 @@ compare_last(struct mirror *mirror, struct pair *pair)
 		return 0;
 	}
 	code = origin_fetch(mirror, pair, pair->last.offset, &record, &rest);
-	if (code == 0 && (record.bytes != pair->last.bytes || lb_record_fingerprint(&record).crc != pair->last.crc))
+	if (code == 0 && !kafka_fingerprint_matches(&pair->last, record.data, record.bytes))
 		return pairs_fail_different(mirror, pair, record.offset);
 	return code;
 }

@@ -158,6 +158,24 @@ target_find_fillers(struct mirror *mirror, struct pair *pair, int64_t end)
 	return target_read(mirror, pair, pair->target.start, end, count_filler, NULL);
 }
 
+/* Fillers can also precede copied records: a Kafka node that is killed soon after DeleteRecords forgets the new start. */
+int
+target_read_ends(struct mirror *mirror, struct pair *pair)
+{
+	int64_t last = pair->target.end - 1;
+	int code = target_find_fillers(mirror, pair, pair->target.end);
+	rd_kafka_resp_err_t error;
+
+	pair->last = (struct kafka_fingerprint){ 0 };
+	if (code != 0 || last < MAX(pair->target.start, pair->target.filler_end))
+		return code;
+	error = kafka_handle_read_fingerprint(mirror->consumer, pair->topic, pair->partition, last, &pair->last,
+	    mirror->options->timeout_ms);
+	if (error != 0)
+		return fail_read(mirror, pair, last, error);
+	return pair->last.offset != last || pair->last.bytes == 0 || pair->last.keyed ? pairs_fail_different(mirror, pair, last) : 0;
+}
+
 /*
  * Kafka reports the high watermark as the end. While a replica is down, the leader can hold more records than that.
  * A fetch reveals them: it is out of range only beyond the leader's last record.
@@ -165,16 +183,11 @@ target_find_fillers(struct mirror *mirror, struct pair *pair, int64_t end)
 int
 target_confirm_end(struct mirror *mirror, struct pair *pair)
 {
-	rd_kafka_message_t *message = kafka_handle_read_one(mirror->consumer, pair->topic, pair->partition, pair->target.end + 1,
-	    MIN(mirror->options->timeout_ms, CONFIRM_MS));
-	int code = 0;
+	rd_kafka_resp_err_t error = kafka_handle_read_fingerprint(mirror->consumer, pair->topic, pair->partition,
+	    pair->target.end + 1, &(struct kafka_fingerprint){ 0 }, MIN(mirror->options->timeout_ms, CONFIRM_MS));
 
-	if (message == NULL || message->err == 0)
-		code = pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka's end has not settled at offset %" PRId64
+	if (error == 0 || error == RD_KAFKA_RESP_ERR__TIMED_OUT)
+		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka's end has not settled at offset %" PRId64
 		    "; a node is down, or another program writes to the topic", pair->target.end);
-	else if (message->err != RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
-		code = fail_read(mirror, pair, pair->target.end, message->err);
-	if (message != NULL)
-		rd_kafka_message_destroy(message);
-	return code;
+	return error == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET ? 0 : fail_read(mirror, pair, pair->target.end, error);
 }

@@ -20,6 +20,8 @@ int target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_
 
 /* Sets target.filler_end if the partition starts with fillers. Reads only below `end`. */
 int target_find_fillers(struct mirror *mirror, struct pair *pair, int64_t end);
+/* Finds all fillers, and sets `last` if a copied record follows them. */
+int target_read_ends(struct mirror *mirror, struct pair *pair);
 /* Fails with KAFKA_EXIT_UNREACHABLE unless the leader's log really ends at target.end. */
 int target_confirm_end(struct mirror *mirror, struct pair *pair);
 

@@ -39,19 +39,16 @@ find_state(struct old_log *log)
 	}
 }
 
-/* Encodes the record as the broker does, and compares it with the last bytes of the active segment. */
 static bool
-ends_with(const struct old_log *log, int segment_fd, const rd_kafka_message_t *message)
+ends_with(const struct old_log *log, int segment_fd, const struct kafka_fingerprint *record)
 {
 	enum record_format format = (enum record_format)log->topic->log.record_format;
-	size_t bytes = record_header_bytes(format) + message->len;
-	uint8_t *expected = loop_check(malloc(2 * bytes)), *found = expected + bytes;
-	bool equal;
+	size_t header = record_header_bytes(format), bytes = header + record->bytes, found;
+	uint8_t *tail = loop_check(malloc(bytes));
+	bool equal = segment_read(segment_fd, tail, bytes, log->state->position - (int64_t)bytes) == (ssize_t)bytes &&
+	    record_check(format, tail, bytes, &found) == RECORD_VALID && kafka_fingerprint_matches(record, tail + header, found - header);
 
-	record_put(expected, format, message->len > 0 ? message->payload : "", message->len);
-	equal = segment_read(segment_fd, found, bytes, log->state->position - (int64_t)bytes) == (ssize_t)bytes &&
-	    memcmp(found, expected, bytes) == 0;
-	free(expected);
+	free(tail);
 	return equal;
 }
 
@@ -61,24 +58,22 @@ compare_last(rd_kafka_t *handle, int timeout_ms, const struct old_log *log)
 {
 	int fd = segment_open_file(log->fd, log->state->base, O_RDONLY), status = KAFKA_EXIT_DONE;
 	int64_t last = log->state->end - 1;
-	rd_kafka_message_t *message;
+	struct kafka_fingerprint record;
+	rd_kafka_resp_err_t error;
 
 	if (fd < 0) {
 		log_warning("cannot compare the last record of %s/%s with Kafka: %s", setup.data_dir, log->name, strerror(errno));
 		return KAFKA_EXIT_DONE;
 	}
-	message = kafka_handle_read_one(handle, log->topic->name, log->number, last, timeout_ms);
-	if (message == NULL || message->err != 0) {
+	if ((error = kafka_handle_read_fingerprint(handle, log->topic->name, log->number, last, &record, timeout_ms)) != 0) {
 		log_error("cannot read %s/%d at offset %" PRId64 " from Kafka: %s", log->topic->name, log->number, last,
-		    rd_kafka_err2str(message == NULL ? RD_KAFKA_RESP_ERR__TIMED_OUT : message->err));
+		    rd_kafka_err2str(error));
 		status = KAFKA_EXIT_UNREACHABLE;
-	} else if (!ends_with(log, fd, message)) {
+	} else if (!ends_with(log, fd, &record)) {
 		log_error("%s/%s and Kafka differ at offset %" PRId64 "; if the broker ran after the move, save its new records, "
 		    "then move the log out of data_dir; otherwise check bootstrap.servers", setup.data_dir, log->name, last);
 		status = KAFKA_EXIT_REFUSED;
 	}
-	if (message != NULL)
-		rd_kafka_message_destroy(message);
 	close(fd);
 	return status;
 }
