@@ -1,6 +1,5 @@
 #include "client/kafka/admin.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -103,12 +102,11 @@ kafka_admin_describe_topic(rd_kafka_t *handle, const char *topic, struct kafka_t
 
 /* The nodes learn of a new topic shortly after the controller has answered. */
 static int
-await_topic(rd_kafka_t *handle, const char *topic, int timeout_ms, struct kafka_error *error)
+await_topic(rd_kafka_t *handle, const char *topic, struct kafka_topic *description, int timeout_ms, struct kafka_error *error)
 {
 	int64_t deadline_ns = clock_now_ns() + (int64_t)timeout_ms * CLOCK_NS_PER_MS;
-	struct kafka_topic description;
 
-	while (kafka_admin_describe_topic(handle, topic, &description, timeout_ms, error) != 0) {
+	while (kafka_admin_describe_topic(handle, topic, description, timeout_ms, error) != 0) {
 		if (error->code != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART && error->code != RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE)
 			return -1;
 		if (clock_now_ns() >= deadline_ns)
@@ -119,8 +117,8 @@ await_topic(rd_kafka_t *handle, const char *topic, int timeout_ms, struct kafka_
 }
 
 int
-kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, int64_t max_message_bytes, int timeout_ms,
-    struct kafka_error *error)
+kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, struct kafka_topic *description,
+    int timeout_ms, struct kafka_error *error)
 {
 	char text[256];
 	rd_kafka_NewTopic_t *request = rd_kafka_NewTopic_new(topic, partitions, -1, text, sizeof(text));
@@ -133,8 +131,7 @@ kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitio
 	rd_kafka_NewTopic_set_config(request, "cleanup.policy", "delete");
 	rd_kafka_NewTopic_set_config(request, "retention.ms", "-1");
 	rd_kafka_NewTopic_set_config(request, "retention.bytes", "-1");
-	snprintf(text, sizeof(text), "%" PRId64, max_message_bytes);
-	rd_kafka_NewTopic_set_config(request, "max.message.bytes", text);
+	rd_kafka_NewTopic_set_config(request, "max.message.bytes", KAFKA_MESSAGE_BYTES);
 	call = begin_call(handle, timeout_ms);
 	rd_kafka_CreateTopics(handle, &request, 1, call.options, call.queue);
 	rd_kafka_NewTopic_destroy(request);
@@ -145,7 +142,7 @@ kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitio
 	}
 	if (finish_call(&call, "create", topic, error) != 0 && error->code != RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS)
 		return -1;
-	return await_topic(handle, topic, timeout_ms, error);
+	return await_topic(handle, topic, description, timeout_ms, error);
 }
 
 int

@@ -10,6 +10,8 @@
 
 #include "client/kafka/handle.h"
 
+/* max.message.bytes of new topics: 9 MiB, which has room for the broker's largest record. */
+#define KAFKA_MESSAGE_BYTES "9437184"
 /* An upper limit of what Kafka adds to a record that is alone in its batch. */
 enum { KAFKA_OVERHEAD_BYTES = 74 };
 
@@ -29,10 +31,10 @@ int kafka_admin_describe_topic(rd_kafka_t *handle, const char *topic, struct kaf
     struct kafka_error *error);
 
 /*
- * Creates the topic with unlimited retention, no compaction and the cluster's default replica count, and waits until it can
- * be described. A topic that already exists is no error.
+ * Creates the topic with unlimited retention, no compaction and the cluster's default replica count, and describes it as soon
+ * as the nodes know it. A topic that already exists is no error.
  */
-int kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, int64_t max_message_bytes,
+int kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, struct kafka_topic *description,
     int timeout_ms, struct kafka_error *error);
 
 /* Raises the partition's start offset to `start`. */

@@ -87,19 +87,18 @@ create_in_cluster(const char *topic, int32_t partitions)
 }
 
 int
-kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, int64_t max_message_bytes, int timeout_ms,
-    struct kafka_error *error)
+kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, struct kafka_topic *description,
+    int timeout_ms, struct kafka_error *error)
 {
-	struct kafka_topic description;
 	FILE *file = open_file(topic, "r");
 
 	if (file == NULL) {
 		create_in_cluster(topic, partitions);
 		file = open_file(topic, "a");
-		fprintf(file, "max.message.bytes=%" PRId64 "\n", max_message_bytes);
+		fputs("max.message.bytes=" KAFKA_MESSAGE_BYTES "\n", file);
 	}
 	fclose(file);
-	return kafka_admin_describe_topic(handle, topic, &description, timeout_ms, error);
+	return kafka_admin_describe_topic(handle, topic, description, timeout_ms, error);
 }
 
 int

@@ -43,10 +43,10 @@ describe_topic(struct mirror *mirror, const struct pair *pair, bool create_missi
 	if (kafka_admin_describe_topic(mirror->consumer, pair->topic, topic, timeout_ms, error) == 0)
 		return 0;
 	if (!create_missing || error->code != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ||
-	    kafka_admin_create_topic(mirror->consumer, pair->topic, pair->partition_count, 9 * 1024 * 1024, timeout_ms, error) != 0)
+	    kafka_admin_create_topic(mirror->consumer, pair->topic, pair->partition_count, topic, timeout_ms, error) != 0)
 		return -1;
 	log_info("created Kafka topic '%s' with unlimited retention", pair->topic);
-	return kafka_admin_describe_topic(mirror->consumer, pair->topic, topic, timeout_ms, error);
+	return 0;
 }
 
 int

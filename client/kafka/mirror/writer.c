@@ -82,7 +82,7 @@ writer_open(struct writer *writer, struct mirror *mirror, bool fillers)
 	static const struct kafka_setting required[] = { { "message.timeout.ms", "0" }, { "message.send.max.retries", "2147483647" },
 		{ "queue.buffering.max.messages", "1000000" }, { "queue.buffering.max.kbytes", "1048576" }, { NULL, NULL } };
 	/* Lingering makes batches full, which saves processor time. A fill would pay it twice for each partition. */
-	const struct kafka_setting defaults[] = { { "message.max.bytes", "9437184" }, { "linger.ms", fillers ? "5" : "50" },
+	const struct kafka_setting defaults[] = { { "message.max.bytes", KAFKA_MESSAGE_BYTES }, { "linger.ms", fillers ? "5" : "50" },
 		{ "compression.codec", fillers ? "lz4" : "none" }, { NULL, NULL } };
 	rd_kafka_conf_t *conf = kafka_settings_build(RD_KAFKA_PRODUCER, defaults, required);
 

@@ -143,32 +143,23 @@ start_refresh(void)
 	loop_start_job(&refresh);
 }
 
-/* A new, empty topic would reuse the offsets of the broker's log. */
 static int
-create_topic(const struct settings_topic *topic, struct kafka_error *error)
+describe_topic(const struct settings_topic *topic, struct kafka_topic *kafka, struct kafka_error *error)
 {
+	const struct kafka_options *options = served.options;
 	char path[PATH_MAX];
 
+	if (kafka_admin_describe_topic(admin, topic->name, kafka, options->timeout_ms, error) == 0)
+		return 0;
+	if (error->code != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART || options->config == NULL || options->read_only)
+		return -1;
+	/* A new, empty topic would reuse the offsets of the broker's log. */
 	snprintf(path, sizeof(path), "%s/%s-0", setup.data_dir, topic->name);
 	if (access(path, F_OK) == 0)
 		return kafka_error_set(error, error->code, "find", topic->name,
 		    "data_dir holds a log of that name; copy it first with logbroker-kafka mirror");
 	log_info("creating Kafka topic '%s'", topic->name);
-	return kafka_admin_create_topic(admin, topic->name, topic->partition_count, RECORD_MAX_BYTES + KAFKA_OVERHEAD_BYTES,
-	    served.options->timeout_ms, error);
-}
-
-static int
-describe_topic(const struct settings_topic *topic, struct kafka_topic *kafka, struct kafka_error *error)
-{
-	const struct kafka_options *options = served.options;
-
-	if (kafka_admin_describe_topic(admin, topic->name, kafka, options->timeout_ms, error) == 0)
-		return 0;
-	if (error->code != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART || options->config == NULL || options->read_only ||
-	    create_topic(topic, error) != 0)
-		return -1;
-	return kafka_admin_describe_topic(admin, topic->name, kafka, options->timeout_ms, error);
+	return kafka_admin_create_topic(admin, topic->name, topic->partition_count, kafka, options->timeout_ms, error);
 }
 
 static void
