@@ -128,3 +128,41 @@ counters_sum_partitions(const struct pages_view *view, size_t offset)
 			sum += (uint64_t)read_board(&view->workers[group].board->slots[slot], offset);
 	return (int64_t)sum;
 }
+
+/* Adds up an array of counters, of all workers. */
+static int64_t
+sum_array(const struct pages_view *view, size_t offset, int count)
+{
+	uint64_t sum = 0;
+
+	for (int i = 0; i < count; i++, offset += sizeof(board_counter))
+		sum += (uint64_t)counters_sum_workers(view, offset);
+	return (int64_t)sum;
+}
+
+struct counters_totals
+counters_sum_totals(const struct pages_view *view)
+{
+	struct counters_totals totals = {
+		.produced_records = counters_sum_partitions(view, OF_PARTITION(produced_records)),
+		.produced_bytes = counters_sum_partitions(view, OF_PARTITION(produced_bytes)),
+		.fetched_bytes = counters_sum_workers(view, OF_WORKER(fetched_bytes)),
+		.requests = sum_array(view, OF_WORKER(requests), BOARD_API_COUNT * CODEC_ERROR_COUNT),
+		.fsyncs = sum_array(view, OF_WORKER(fsync_duration.buckets), BOARD_BUCKETS),
+		.fsync_ns = counters_sum_workers(view, OF_WORKER(fsync_duration.sum_ns)),
+	};
+
+	for (size_t i = 0; i < BOARD_BUCKETS; i++)
+		totals.fsync_buckets[i] = counters_sum_workers(view, OF_WORKER(fsync_duration.buckets) + i * sizeof(board_counter));
+	return totals;
+}
+
+size_t
+counters_count_partitions(const struct topics *topics)
+{
+	size_t count = 0;
+
+	for (int32_t i = 0; i < topics->count; i++)
+		count += (size_t)topics->list[i].partition_count;
+	return count;
+}

@@ -48,4 +48,12 @@ int64_t counters_sum_partitions(const struct pages_view *view, size_t offset);
 #define OF_WORKER(member) offsetof(struct board_worker, member)
 #define OF_PARTITION(member) offsetof(struct board_partition, member)
 
+/* The sums that the history and the rates compare over time. */
+struct counters_totals {
+	int64_t produced_records, produced_bytes, fetched_bytes, requests, fsyncs, fsync_ns;
+	int64_t fsync_buckets[BOARD_BUCKETS];
+};
+struct counters_totals counters_sum_totals(const struct pages_view *view);
+size_t counters_count_partitions(const struct topics *topics);
+
 #endif

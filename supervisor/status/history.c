@@ -7,12 +7,6 @@
 #include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
 
-/* Sums over all boards at one time. */
-struct totals {
-	int64_t at_ns;
-	uint64_t produced_records, produced_bytes, size_bytes, fetched_bytes, fetch_held, fsync_ns, fsyncs[BOARD_BUCKETS];
-};
-
 /* One interval. A negative value is unknown. */
 struct sample {
 	int64_t end_ns, duration_ms;
@@ -26,7 +20,8 @@ struct marks {
 };
 
 struct history {
-	struct totals totals;	/* at the end of the newest sample */
+	int64_t sampled_ns;	/* the end of the newest sample */
+	struct counters_totals totals;	/* at that time */
 	int64_t count;		/* of all samples so far */
 	struct sample ring[HISTORY_SAMPLES];
 	struct marks marked_ns;
@@ -38,21 +33,6 @@ static int64_t
 get_increase(uint64_t now, uint64_t before)
 {
 	return now - before > INT64_MAX ? 0 : (int64_t)(now - before);
-}
-
-static void
-add_board(struct totals *totals, const struct board *board)
-{
-	totals->fetched_bytes += (uint64_t)board_get(&board->worker->fetched_bytes);
-	totals->fetch_held += (uint64_t)board_get(&board->worker->fetch_held);
-	totals->fsync_ns += (uint64_t)board_get(&board->worker->fsync_duration.sum_ns);
-	for (int i = 0; i < BOARD_BUCKETS; i++)
-		totals->fsyncs[i] += (uint64_t)board_get(&board->worker->fsync_duration.buckets[i]);
-	for (int32_t i = 0; i < board->slot_count; i++) {
-		totals->produced_records += (uint64_t)board_get(&board->slots[i].produced_records);
-		totals->produced_bytes += (uint64_t)board_get(&board->slots[i].produced_bytes);
-		totals->size_bytes += (uint64_t)board_get(&board->slots[i].size_bytes);
-	}
 }
 
 /* Bytes appended to a partition, with record headers. */
@@ -79,14 +59,14 @@ set_marks(struct history *history, const struct pages_view *view)
 
 /* The percentile is an upper bound: the limit of its bucket, or the time of all flushes together if that is less. */
 static void
-measure_fsyncs(struct sample *sample, const struct totals *now, const struct totals *before)
+measure_fsyncs(struct sample *sample, const struct counters_totals *now, const struct counters_totals *before)
 {
 	int64_t sum_us = get_increase(now->fsync_ns, before->fsync_ns) / CLOCK_NS_PER_US;
 	uint64_t up_to[BOARD_BUCKETS], count = 0;
 	int bucket = 0;
 
 	for (int i = 0; i < BOARD_BUCKETS; i++) {
-		count += (uint64_t)get_increase(now->fsyncs[i], before->fsyncs[i]);
+		count += (uint64_t)get_increase(now->fsync_buckets[i], before->fsync_buckets[i]);
 		up_to[i] = count;
 	}
 	sample->fsyncs = (int64_t)count;
@@ -103,22 +83,20 @@ void
 history_add_sample(struct history *history, const struct pages_view *view)
 {
 	struct sample *sample = &history->ring[history->count++ % HISTORY_SAMPLES];
-	const struct totals *before = &history->totals;
-	struct totals now = { .at_ns = view->now_ns };
+	const struct counters_totals now = counters_sum_totals(view), *before = &history->totals;
 
-	for (int32_t group = 0; group < view->topics->group_count; group++)
-		add_board(&now, view->workers[group].board);
 	*sample = (struct sample){
-		.end_ns = now.at_ns,
-		.duration_ms = (now.at_ns - before->at_ns) / CLOCK_NS_PER_MS,
+		.end_ns = view->now_ns,
+		.duration_ms = (view->now_ns - history->sampled_ns) / CLOCK_NS_PER_MS,
 		.produced_records = get_increase(now.produced_records, before->produced_records),
 		.produced_bytes = get_increase(now.produced_bytes, before->produced_bytes),
 		.fetched_bytes = get_increase(now.fetched_bytes, before->fetched_bytes),
-		.fetch_held = (int64_t)now.fetch_held,
-		.size_bytes = (int64_t)now.size_bytes,
+		.fetch_held = counters_sum_workers(view, OF_WORKER(fetch_held)),
+		.size_bytes = counters_sum_partitions(view, OF_PARTITION(size_bytes)),
 		.data_free_bytes = view->data_free_bytes,
 	};
 	measure_fsyncs(sample, &now, before);
+	history->sampled_ns = view->now_ns;
 	history->totals = now;
 	if (history->count % HISTORY_MARK_SAMPLES == 0)
 		set_marks(history, view);
@@ -127,15 +105,11 @@ history_add_sample(struct history *history, const struct pages_view *view)
 struct history *
 history_new(const struct topics *topics, int64_t now_ns)
 {
-	struct history *history;
-	size_t partitions = 0;
+	struct history *history = calloc(1, sizeof(*history) + counters_count_partitions(topics) * sizeof(history->written[0]));
 
-	for (int32_t i = 0; i < topics->count; i++)
-		partitions += (size_t)topics->list[i].partition_count;
-	history = calloc(1, sizeof(*history) + partitions * sizeof(history->written[0]));
 	if (history == NULL)
 		return NULL;
-	history->totals.at_ns = now_ns;
+	history->sampled_ns = now_ns;
 	history->marked_ns = (struct marks){ (uint64_t)now_ns, (uint64_t)now_ns };
 	return history;
 }

@@ -120,9 +120,9 @@ put_head(struct tables *tables)
 static void
 put_traffic(struct tables *tables)
 {
-	static const struct rates_sample none;
-	const struct rates_sample *now = tables->rates->now;
-	const struct rates_sample *before = have_rates(tables) ? tables->rates->before : &none;
+	static const struct counters_totals none;
+	const struct counters_totals *now = &tables->rates->now->totals;
+	const struct counters_totals *before = have_rates(tables) ? &tables->rates->before->totals : &none;
 	char bytes[CELL_BYTES], per_second[CELL_BYTES], bytes_per_second[CELL_BYTES];
 
 	page_print(&tables->page, "produced     %lld records, %s%s%s\n", (long long)now->produced_records,
@@ -133,12 +133,12 @@ put_traffic(struct tables *tables)
 	    (long long)counters_sum_workers(tables->view, OF_WORKER(fetch_held)));
 	page_print(&tables->page, "requests     %lld%s\n", (long long)now->requests,
 	    rate(tables, per_second, now->requests, before->requests));
-	page_print(&tables->page, "flushes      %lld, %lld failed%s", (long long)now->barriers,
+	page_print(&tables->page, "flushes      %lld, %lld failed%s", (long long)now->fsyncs,
 	    (long long)counters_sum_workers(tables->view, OF_WORKER(fsync_failures)),
-	    rate(tables, per_second, now->barriers, before->barriers));
-	if (have_rates(tables) && now->barriers > before->barriers)
+	    rate(tables, per_second, now->fsyncs, before->fsyncs));
+	if (have_rates(tables) && now->fsyncs > before->fsyncs)
 		page_print(&tables->page, ", %.2f ms each",
-		    ((double)now->barriers_ns - (double)before->barriers_ns) / (double)(now->barriers - before->barriers) / 1e6);
+		    ((double)now->fsync_ns - (double)before->fsync_ns) / (double)(now->fsyncs - before->fsyncs) / 1e6);
 	page_put_text(&tables->page, "\n");
 }
 

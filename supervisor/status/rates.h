@@ -7,8 +7,7 @@
 
 #include <stdint.h>
 
-#include "common/board.h"
-#include "common/topics.h"
+#include "supervisor/status/counters.h"
 
 enum {
 	RATES_MIN_MS = 1000,	/* what is compared lies so far apart ... */
@@ -21,7 +20,7 @@ struct rates_partition {
 
 struct rates_sample {
 	int64_t at_ns;			/* CLOCK_MONOTONIC; 0: never taken */
-	int64_t produced_records, produced_bytes, fetched_bytes, requests, barriers, barriers_ns;
+	struct counters_totals totals;
 	struct rates_partition *partitions;	/* topic by topic */
 };
 
@@ -36,7 +35,7 @@ struct rates {
  * Takes a sample: rates->now, and rates->before to compare it with, NULL when there is none. Returns 0, or -1 with errno
  * ENOMEM. Valid until the next call.
  */
-int rates_take(struct rates *rates, const struct topics *topics, const struct board *const *boards, int64_t now_ns);
+int rates_take(struct rates *rates, const struct pages_view *view);
 void rates_free(struct rates *rates);
 
 /* Per second; a counter that has gone back counts as none. */

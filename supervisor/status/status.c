@@ -32,17 +32,13 @@ int
 status_init(struct status *status, struct event_base *base)
 {
 	const struct timeval step = { HISTORY_STEP_S, 0 };
-	size_t count = (size_t)status->topics->group_count;
 
 	status->started_ns = clock_now_ns();
-	status->workers = calloc(count, sizeof(*status->workers));
-	status->board_list = calloc(count, sizeof(*status->board_list));
+	status->workers = calloc((size_t)status->topics->group_count, sizeof(*status->workers));
 	status->history = history_new(status->topics, status->started_ns);
 	status->sampler = event_new(base, -1, EV_PERSIST, on_sampler, status);
-	if (status->workers == NULL || status->board_list == NULL || status->history == NULL || status->sampler == NULL)
+	if (status->workers == NULL || status->history == NULL || status->sampler == NULL)
 		return -1;
-	for (size_t i = 0; i < count; i++)
-		status->board_list[i] = &status->boards->maps[i];
 	return event_add(status->sampler, &step);
 }
 
@@ -51,8 +47,6 @@ status_free(struct status *status)
 {
 	free(status->workers);
 	status->workers = NULL;
-	free(status->board_list);
-	status->board_list = NULL;
 	rates_free(&status->rates);
 	history_free(status->history);
 	status->history = NULL;
@@ -204,7 +198,7 @@ render_text(void *context, struct evbuffer *to)
 	bool sampled;
 
 	status_collect(status, &view);
-	sampled = rates_take(&status->rates, status->topics, status->board_list, view.now_ns) == 0;
+	sampled = rates_take(&status->rates, &view) == 0;
 	return pages_status_text(&view, sampled ? &status->rates : NULL, to) == 0 ? 200 : -1;
 }
 

@@ -23,7 +23,6 @@ struct status {
 	int data_descriptor;		/* of the lock file in the data directory */
 	/* the module's own */
 	struct pages_worker *workers;
-	const struct board **board_list;
 	struct rates rates;
 	struct history *history;
 	struct event *sampler;

@@ -459,7 +459,6 @@ START_TEST(status_of_boards_full_of_nonsense)
 {
 	static const int64_t values[] = { INT64_MIN, INT64_MAX, -1 };
 	struct rates rates = { 0 };
-	const struct board *list[GROUPS] = { &boards[0], &boards[1] };
 
 	for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
 		struct evbuffer *buffer = evbuffer_new();
@@ -475,7 +474,7 @@ START_TEST(status_of_boards_full_of_nonsense)
 		}
 		free(render_json());
 		view.now_ns += 2 * (int64_t)CLOCK_NS_PER_S;
-		ck_assert_int_eq(rates_take(&rates, &topics, list, view.now_ns), 0);
+		ck_assert_int_eq(rates_take(&rates, &view), 0);
 		ck_assert_int_eq(pages_status_text(&view, &rates, buffer), 0);
 		evbuffer_free(buffer);
 	}
@@ -500,7 +499,6 @@ render_text(const struct rates *rates)
 
 START_TEST(status_tables)
 {
-	const struct board *list[GROUPS] = { &boards[0], &boards[1] };
 	struct rates rates = { 0 };
 	char *page;
 
@@ -512,7 +510,7 @@ START_TEST(status_tables)
 	workers[0].old_program = true;
 	restarts[1][RESTART_BY_CRASH] = 2;
 	restarts[1][RESTART_BY_KILL] = 1;
-	ck_assert_int_eq(rates_take(&rates, &topics, list, view.now_ns), 0);
+	ck_assert_int_eq(rates_take(&rates, &view), 0);
 	page = render_text(&rates);
 	assert_holds(page, "pid 4711, up 1min, ready\n");
 	assert_holds(page, "produced     0 records, 0 B\n");
@@ -525,7 +523,7 @@ START_TEST(status_tables)
 	slot(0, 0)->produced_bytes = 4 * 1024 * 1024;
 	boards[0].worker->fsync_duration.buckets[3] = 10;
 	boards[0].worker->fsync_duration.sum_ns = 15 * (int64_t)CLOCK_NS_PER_MS;
-	ck_assert_int_eq(rates_take(&rates, &topics, list, view.now_ns), 0);
+	ck_assert_int_eq(rates_take(&rates, &view), 0);
 	page = render_text(&rates);
 	assert_holds(page, "produced     500 records, 4.0 MiB; 250.0/s, 2.0 MiB/s\n");
 	assert_holds(page, "flushes      10, 0 failed; 5.0/s, 1.50 ms each\n");
@@ -542,13 +540,13 @@ END_TEST
 /* Those who look often compare with what lies a second back at least; after a long time there is nothing to compare with. */
 START_TEST(rates_of_many_looks)
 {
-	const struct board *list[GROUPS] = { &boards[0], &boards[1] };
 	struct rates rates = { 0 };
 
-	ck_assert_int_eq(rates_take(&rates, &topics, list, view.now_ns), 0);
+	ck_assert_int_eq(rates_take(&rates, &view), 0);
 	ck_assert_ptr_null(rates.before);
 	for (int i = 1; i <= 100; i++) {
-		ck_assert_int_eq(rates_take(&rates, &topics, list, view.now_ns + i * 100 * (int64_t)CLOCK_NS_PER_MS), 0);
+		view.now_ns += 100 * (int64_t)CLOCK_NS_PER_MS;
+		ck_assert_int_eq(rates_take(&rates, &view), 0);
 		ck_assert_ptr_ne(rates.now, rates.before);
 		if (i < 10) {
 			ck_assert_ptr_null(rates.before);
@@ -557,8 +555,8 @@ START_TEST(rates_of_many_looks)
 		ck_assert_int_ge(rates.now->at_ns - rates.before->at_ns, RATES_MIN_MS * (int64_t)CLOCK_NS_PER_MS);
 		ck_assert_int_le(rates.now->at_ns - rates.before->at_ns, 2 * RATES_MIN_MS * (int64_t)CLOCK_NS_PER_MS);
 	}
-	view.now_ns += (10000 + RATES_MAX_MS + 1) * (int64_t)CLOCK_NS_PER_MS;
-	ck_assert_int_eq(rates_take(&rates, &topics, list, view.now_ns), 0);
+	view.now_ns += (RATES_MAX_MS + 1) * (int64_t)CLOCK_NS_PER_MS;
+	ck_assert_int_eq(rates_take(&rates, &view), 0);
 	ck_assert_ptr_null(rates.before);
 	rates_free(&rates);
 }
