@@ -22,6 +22,7 @@
 #include "supervisor/clients/endpoint.h"
 #include "supervisor/clients/handover.h"
 #include "supervisor/status/http.h"
+#include "supervisor/status/live.h"
 #include "supervisor/clients/listener.h"
 #include "supervisor/lock.h"
 #include "supervisor/status/notify.h"
@@ -447,7 +448,7 @@ on_library_line(int severity, const char *text)
 static int
 serve_pages(struct broker *broker, struct endpoints *endpoints, const struct http_call *calls)
 {
-	const struct http_offer offer = { status_pages(), &broker->status, calls, broker->calls };
+	const struct http_offer offer = { live_pages, status_pages(), &broker->status, calls, broker->calls };
 
 	for (int i = 0; i < endpoints->count; i++) {
 		struct http *server = NULL;

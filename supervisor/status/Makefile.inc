@@ -5,7 +5,7 @@ libsupervisor_a_SOURCES += %D%/counters.c %D%/counters.h %D%/pages_metrics.c \
 	%D%/service.c %D%/service.h %D%/spare.c %D%/spare.h %D%/status.c %D%/status.h %D%/systemd.c %D%/systemd.h \
 	%D%/paths.c %D%/paths.h
 
-# The live page. A new file also needs its name in live.h and a route in status.c.
+# The live page. embed.sh gives each file in live_files its route.
 libsupervisor_a_SOURCES += %D%/history.c %D%/history.h %D%/live.h
 live_files = %D%/live/index.html %D%/live/style.css %D%/live/icon.svg %D%/live/api.js %D%/live/charts.js \
 	%D%/live/disk.js %D%/live/dom.js %D%/live/format.js %D%/live/health.js %D%/live/main.js %D%/live/tables.js

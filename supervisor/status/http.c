@@ -278,10 +278,8 @@ path_fits(const char *pattern, const char *path, int64_t *number)
 }
 
 static const struct http_page *
-find_page(const struct http *http, const char *path)
+find_page(const struct http_page *page, const char *path)
 {
-	const struct http_page *page = http->offer.pages;
-
 	while (page->path != NULL && strcmp(page->path, path) != 0)
 		page++;
 	return page->path == NULL ? NULL : page;
@@ -328,9 +326,7 @@ show(struct http *http, struct evhttp_request *request, const struct http_page *
 {
 	struct cached *cached = &http->cached[page - http->offer.pages];
 
-	if (page->file != NULL)
-		send_file(request, page);
-	else if (render(http, page, cached) == 0)
+	if (render(http, page, cached) == 0)
 		send_whole(request, cached->status, page->content_type, cached->body);
 	else
 		send_text(request, HTTP_SERVUNAVAIL, "no memory");
@@ -360,7 +356,8 @@ on_request(struct evhttp_request *request, void *context)
 	enum evhttp_cmd_type command = evhttp_request_get_command(request);
 	bool reading = command == EVHTTP_REQ_GET || command == EVHTTP_REQ_HEAD;
 	const char *path = path_of(request);
-	const struct http_page *page = find_page(http, path);
+	const struct http_page *file = find_page(http->offer.files, path);
+	const struct http_page *page = file != NULL ? file : find_page(http->offer.pages, path);
 	int64_t number = 0;
 	const struct http_call *call = page == NULL ? find_call(http, path, &number) : NULL;
 
@@ -375,6 +372,8 @@ on_request(struct evhttp_request *request, void *context)
 		refuse_method(request, "GET, HEAD", "this page can only be read");
 	else if (!reading)
 		refuse_method(request, "GET, HEAD", "this address is read-only; use the control socket");
+	else if (file != NULL)
+		send_file(request, file);
 	else
 		show(http, request, page);
 }

@@ -45,9 +45,10 @@ struct http_call {
 	void (*begin)(void *context, struct http_request *request, int64_t number);
 };
 
-/* What a server has. Both lists end with a path of NULL, and are borrowed like the contexts. */
+/* What a server has. The lists end with a path of NULL, and are borrowed like the contexts. */
 struct http_offer {
-	const struct http_page *pages;
+	const struct http_page *files;	/* with `file` */
+	const struct http_page *pages;	/* with `render` */
 	void *pages_context;
 	const struct http_call *calls;	/* NULL: none; then nothing but GET and HEAD is taken */
 	void *calls_context;

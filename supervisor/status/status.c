@@ -12,7 +12,6 @@
 
 #include "common/clock.h"
 #include "supervisor/status/history.h"
-#include "supervisor/status/live.h"
 
 enum { DATA_INTERVAL_S = 1 };
 
@@ -215,7 +214,6 @@ render_history(void *context, struct evbuffer *to)
 const struct http_page *
 status_pages(void)
 {
-	static const char script[] = "text/javascript; charset=utf-8";
 	static const struct http_page pages[] = {
 		{ "/metrics", "text/plain; version=0.0.4; charset=utf-8", .render = render_metrics },
 		{ "/healthz", "text/plain; charset=utf-8", .render = render_health },
@@ -223,17 +221,6 @@ status_pages(void)
 		{ "/status", "text/plain; charset=utf-8", .render = render_text },
 		{ "/status.json", "application/json", .render = render_json },
 		{ "/history.json", "application/json", .render = render_history },
-		{ "/", "text/html; charset=utf-8", .file = live_index_html },
-		{ "/live/style.css", "text/css; charset=utf-8", .file = live_style_css },
-		{ "/live/icon.svg", "image/svg+xml", .file = live_icon_svg },
-		{ "/live/api.js", script, .file = live_api_js },
-		{ "/live/charts.js", script, .file = live_charts_js },
-		{ "/live/disk.js", script, .file = live_disk_js },
-		{ "/live/dom.js", script, .file = live_dom_js },
-		{ "/live/format.js", script, .file = live_format_js },
-		{ "/live/health.js", script, .file = live_health_js },
-		{ "/live/main.js", script, .file = live_main_js },
-		{ "/live/tables.js", script, .file = live_tables_js },
 		{ 0 },
 	};
 	_Static_assert(sizeof(pages) / sizeof(pages[0]) <= HTTP_PAGES_MAX, "raise HTTP_PAGES_MAX");
