@@ -44,14 +44,14 @@ struct framing_reader {
 
 static const uint8_t newline = '\n', nul = '\0';
 
+const char *const framing_names[] = { "lines", "nul", "len32", "jsonl", "none", NULL };
+
 int
 framing_parse(const char *name)
 {
-	static const char *const names[] = { "lines", "nul", "len32", "none", "jsonl" };
-
-	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-		if (strcmp(name, names[i]) == 0)
-			return (int)i;
+	for (int i = 0; framing_names[i] != NULL; i++) {
+		if (strcmp(name, framing_names[i]) == 0)
+			return i;
 	}
 	return -1;
 }

@@ -22,11 +22,12 @@ enum framing {
 	FRAMING_LINES,
 	FRAMING_NUL,
 	FRAMING_LEN32,
-	FRAMING_NONE,
 	FRAMING_JSONL,
+	FRAMING_NONE,
 };
+extern const char *const framing_names[];	/* by enum framing, then NULL */
 
-/* "lines", "nul", "len32", "none", "jsonl" to an enum framing; -1 when it is none of them. */
+/* One of framing_names to an enum framing; -1 when it is none of them. */
 int framing_parse(const char *name);
 
 enum framing_result {

@@ -25,6 +25,15 @@ enum {
 
 static const char not_a_moment[] = "must be a time such as 10m (ago), 14:05, '2026-01-31 14:05' or 2026-01-31T14:05:00Z";
 
+/* The keywords of options, for their setters and for completion. */
+static const char *const outputs[] = { "text", "json", "jsonl", NULL };
+static const char *const acks[] = { [LB_ACK_NONE] = "none", [LB_ACK_WRITTEN] = "written", [LB_ACK_FORCED] = "forced", NULL };
+static const char *const starts[] = { [OPTIONS_FROM_EARLIEST] = "earliest", [OPTIONS_FROM_LATEST] = "latest",
+	[OPTIONS_FROM_CHECKPOINT] = "checkpoint", NULL };
+static const char *const ends[] = { [OPTIONS_TO_END] = "end", [OPTIONS_TO_NEVER] = "never", NULL };
+static const char *const gaps[] = { [LB_GAP_FAIL] = "fail", [LB_GAP_EARLIEST] = "earliest", [LB_GAP_LATEST] = "latest", NULL };
+static const char *const formats[] = { "crc32c", "plain", NULL };
+
 /* Digits only, so that no sign, blank or "0x" slips through. Returns 0, or -1. */
 static int
 read_number(const char *text, size_t length, int64_t max, int64_t *number)
@@ -72,7 +81,7 @@ find_word(const char *const *words, const char *word)
 	return -1;
 }
 
-/* Setters: each returns NULL, or what is wrong with the value ("must be ..."). Completion takes keywords from that text. */
+/* Setters: each returns NULL, or what is wrong with the value ("must be ..."). */
 
 static const char *
 set_address(struct options *options, const char *value)
@@ -112,8 +121,7 @@ set_linger(struct options *options, const char *value)
 static const char *
 set_output(struct options *options, const char *value)
 {
-	static const char *const forms[] = { "text", "json", "jsonl", NULL };
-	int form = find_word(forms, value);
+	int form = find_word(outputs, value);
 
 	if (form < 0)
 		return "must be text, json or jsonl";
@@ -149,8 +157,6 @@ set_key_delimiter(struct options *options, const char *value)
 static const char *
 set_ack(struct options *options, const char *value)
 {
-	static const char *const acks[] = { [LB_ACK_NONE] = "none", [LB_ACK_WRITTEN] = "written",
-		[LB_ACK_FORCED] = "forced", NULL };
 	int ack = find_word(acks, value);
 
 	if (ack < 0)
@@ -234,12 +240,10 @@ set_retry(struct options *options, const char *value)
 static const char *
 set_from(struct options *options, const char *value)
 {
-	if (strcmp(value, "checkpoint") == 0) {
-		options->from = OPTIONS_FROM_CHECKPOINT;
-	} else if (strcmp(value, "earliest") == 0) {
-		options->from = OPTIONS_FROM_EARLIEST;
-	} else if (strcmp(value, "latest") == 0) {
-		options->from = OPTIONS_FROM_LATEST;
+	int from = find_word(starts, value);
+
+	if (from >= 0) {
+		options->from = (enum options_from)from;
 	} else {
 		options->from = value[0] == '-' ? OPTIONS_FROM_LAST : OPTIONS_FROM_OFFSET;
 		if (read_whole_number(value + (value[0] == '-'), INT64_MAX, &options->from_number) != 0)
@@ -252,10 +256,10 @@ set_from(struct options *options, const char *value)
 static const char *
 set_to(struct options *options, const char *value)
 {
-	if (strcmp(value, "end") == 0)
-		options->to = OPTIONS_TO_END;
-	else if (strcmp(value, "never") == 0)
-		options->to = OPTIONS_TO_NEVER;
+	int to = find_word(ends, value);
+
+	if (to >= 0)
+		options->to = (enum options_to)to;
 	else if (read_whole_number(value, INT64_MAX, &options->to_offset) == 0)
 		options->to = OPTIONS_TO_OFFSET;
 	else
@@ -340,8 +344,6 @@ set_max_bytes(struct options *options, const char *value)
 static const char *
 set_on_gap(struct options *options, const char *value)
 {
-	static const char *const gaps[] = { [LB_GAP_FAIL] = "fail", [LB_GAP_EARLIEST] = "earliest",
-		[LB_GAP_LATEST] = "latest", NULL };
 	int gap = find_word(gaps, value);
 
 	if (gap < 0)
@@ -362,10 +364,8 @@ set_from_offset(struct options *options, const char *value)
 static const char *
 set_format(struct options *options, const char *value)
 {
-	static const char *const formats[] = { [RECORD_PLAIN] = "plain", [RECORD_CRC32C] = "crc32c", NULL };
-
-	options->format = find_word(formats, value);
-	return options->format < 0 ? "must be crc32c or plain" : NULL;
+	options->format = strcmp(value, "plain") == 0 ? RECORD_PLAIN : RECORD_CRC32C;
+	return find_word(formats, value) < 0 ? "must be crc32c or plain" : NULL;
 }
 
 static const char *
@@ -424,56 +424,56 @@ set_all(struct options *options, const char *value)
 }
 
 static const struct option option_table[] = {
-	{ "-p", "N", VERB_PRODUCE, set_partition, "all records go to partition N" },
-	{ "-k", "KEY", VERB_PRODUCE, set_key, "all records go to the partition of KEY" },
-	{ "--key-delim", "STRING", VERB_PRODUCE, set_key_delimiter,
+	{ "-p", "N", VERB_PRODUCE, set_partition, NULL, "all records go to partition N" },
+	{ "-k", "KEY", VERB_PRODUCE, set_key, NULL, "all records go to the partition of KEY" },
+	{ "--key-delim", "STRING", VERB_PRODUCE, set_key_delimiter, NULL,
 	    "use the text before STRING as the record's key; the key is not sent" },
-	{ "-a", "ACK", VERB_PRODUCE | VERB_BENCH, set_ack, "none, written or forced [written]" },
-	{ "--batch-records", "N", VERB_PRODUCE, set_batch_records, "at most N records in a request" },
-	{ "--linger", "TIME", VERB_PRODUCE, set_linger, "wait up to TIME to fill a batch [5ms]" },
-	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, "print partition and offset of each acknowledged record" },
-	{ "--retry", NULL, VERB_PRODUCE, set_retry, "after a broker crash, send unanswered records again: at least once" },
-	{ "--record-size", "SIZE", VERB_BENCH, set_record_size, "bytes in a record [100]" },
-	{ "--batch-records", "N", VERB_BENCH, set_batch_records, "records in a request [up to 100; with a rate: 1]" },
-	{ "--in-flight", "N", VERB_BENCH, set_in_flight, "unanswered requests per connection [up to 8; with a rate: 128]" },
-	{ "--rate", "N", VERB_BENCH, set_rate, "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
-	{ "--connections", "N", VERB_BENCH, set_connections, "producing connections [one per worker]; fetch: readers [1]" },
-	{ "-p", "N", VERB_BENCH, set_partition, "use only partition N [all]" },
-	{ "--duration", "TIME", VERB_BENCH, set_duration, "stop after TIME [5s; with -n: no limit]" },
-	{ "-f", NULL, VERB_TAIL, set_following, "keep waiting for new records" },
-	{ "-n", "N", VERB_TAIL, set_last, "begin with the last N records of each partition [10]" },
-	{ "--from", "WHERE", VERB_RANGED, set_from,
+	{ "-a", "ACK", VERB_PRODUCE | VERB_BENCH, set_ack, acks, "none, written or forced [written]" },
+	{ "--batch-records", "N", VERB_PRODUCE, set_batch_records, NULL, "at most N records in a request" },
+	{ "--linger", "TIME", VERB_PRODUCE, set_linger, NULL, "wait up to TIME to fill a batch [5ms]" },
+	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, NULL, "print partition and offset of each acknowledged record" },
+	{ "--retry", NULL, VERB_PRODUCE, set_retry, NULL, "after a broker crash, send unanswered records again: at least once" },
+	{ "--record-size", "SIZE", VERB_BENCH, set_record_size, NULL, "bytes in a record [100]" },
+	{ "--batch-records", "N", VERB_BENCH, set_batch_records, NULL, "records in a request [up to 100; with a rate: 1]" },
+	{ "--in-flight", "N", VERB_BENCH, set_in_flight, NULL, "unanswered requests per connection [up to 8; with a rate: 128]" },
+	{ "--rate", "N", VERB_BENCH, set_rate, NULL, "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
+	{ "--connections", "N", VERB_BENCH, set_connections, NULL, "producing connections [one per worker]; fetch: readers [1]" },
+	{ "-p", "N", VERB_BENCH, set_partition, NULL, "use only partition N [all]" },
+	{ "--duration", "TIME", VERB_BENCH, set_duration, NULL, "stop after TIME [5s; with -n: no limit]" },
+	{ "-f", NULL, VERB_TAIL, set_following, NULL, "keep waiting for new records" },
+	{ "-n", "N", VERB_TAIL, set_last, NULL, "begin with the last N records of each partition [10]" },
+	{ "--from", "WHERE", VERB_RANGED, set_from, starts,
 	    "earliest, latest, checkpoint, an offset, or -N: the last N [earliest; follow: latest]" },
-	{ "--to", "WHERE", VERB_RANGED, set_to, "end (as it is at the start), never, or an offset [end; follow: never]" },
-	{ "--since", "WHEN", VERB_RANGED, set_since, "begin at a time: 10m (ago), 14:05, '2026-01-31 14:05' or ISO 8601" },
-	{ "--until", "WHEN", VERB_RANGED, set_until, "stop at a time; follow waits for it" },
-	{ "--from", "OFFSET", VERB_DUMP, set_from_offset, "begin with the record at OFFSET" },
-	{ "-n", "MAX", VERB_RANGED | VERB_DUMP | VERB_BENCH, set_count, "stop after MAX records" },
-	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, "keep the position in FILE; without --from, begin there" },
-	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, "save the position in FILE, but do not start from it" },
-	{ "--checkpoint", "FILE", VERB_TOPICS, set_checkpoint, "show the positions saved in FILE, and the lag" },
-	{ "--exec", "COMMAND", VERB_READERS, set_exec, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
-	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, "bytes to ask for at a time [1MiB]" },
-	{ "--memory", "SIZE", VERB_READERS, set_memory, "for fetched records of all partitions [64MiB]" },
-	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap,
+	{ "--to", "WHERE", VERB_RANGED, set_to, ends, "end (as it is at the start), never, or an offset [end; follow: never]" },
+	{ "--since", "WHEN", VERB_RANGED, set_since, NULL, "begin at a time: 10m (ago), 14:05, '2026-01-31 14:05' or ISO 8601" },
+	{ "--until", "WHEN", VERB_RANGED, set_until, NULL, "stop at a time; follow waits for it" },
+	{ "--from", "OFFSET", VERB_DUMP, set_from_offset, NULL, "begin with the record at OFFSET" },
+	{ "-n", "MAX", VERB_RANGED | VERB_DUMP | VERB_BENCH, set_count, NULL, "stop after MAX records" },
+	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, NULL, "keep the position in FILE; without --from, begin there" },
+	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, NULL, "save the position in FILE, but do not start from it" },
+	{ "--checkpoint", "FILE", VERB_TOPICS, set_checkpoint, NULL, "show the positions saved in FILE, and the lag" },
+	{ "--exec", "COMMAND", VERB_READERS, set_exec, NULL, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
+	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, NULL, "bytes to ask for at a time [1MiB]" },
+	{ "--memory", "SIZE", VERB_READERS, set_memory, NULL, "for fetched records of all partitions [64MiB]" },
+	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap, gaps,
 	    "fail, earliest or latest: when the wanted offset is gone [fail]" },
-	{ "--framing", "FRAMING", VERB_PRODUCE | VERB_READERS, set_framing, "lines, nul, len32, jsonl or none [lines]" },
-	{ "--payload", NULL, VERB_DUMP, set_payload, "show the payloads too" },
-	{ "--framing", "FRAMING", VERB_DUMP, set_dump_framing,
+	{ "--framing", "FRAMING", VERB_PRODUCE | VERB_READERS, set_framing, framing_names, "lines, nul, len32, jsonl or none [lines]" },
+	{ "--payload", NULL, VERB_DUMP, set_payload, NULL, "show the payloads too" },
+	{ "--framing", "FRAMING", VERB_DUMP, set_dump_framing, framing_names,
 	    "write the payloads and nothing else: lines, nul, len32 or none" },
-	{ "--format", "FORMAT", VERB_OFFLINE, set_format, "record format: crc32c or plain [detected from the log]" },
-	{ "--apply", NULL, VERB_REPAIR, set_apply, "change the files; without it, only show the plan" },
-	{ "--watch", NULL, VERB_STATUS, set_watch, "refresh every 2 seconds, with rates, until interrupted" },
-	{ "--check", NULL, VERB_STATUS, set_check, "for monitoring: print ok, or print the problem and exit with 3" },
-	{ "--all", NULL, VERB_RESTART_WORKER, set_all, "all workers, one after the other" },
-	{ "-b", "ADDR", VERB_ONLINE, set_address, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
-	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_BACKUP, set_timeout, "give up after TIME without progress [30s]" },
-	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, "stop waiting after TIME; the broker continues the operation [2min]" },
-	{ "-o", "FORMAT", VERB_ALL, set_output, "text, json or jsonl [text]" },
-	{ "--control", "PATH", VERB_CONTROL, set_control,
+	{ "--format", "FORMAT", VERB_OFFLINE, set_format, formats, "record format: crc32c or plain [detected from the log]" },
+	{ "--apply", NULL, VERB_REPAIR, set_apply, NULL, "change the files; without it, only show the plan" },
+	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
+	{ "--check", NULL, VERB_STATUS, set_check, NULL, "for monitoring: print ok, or print the problem and exit with 3" },
+	{ "--all", NULL, VERB_RESTART_WORKER, set_all, NULL, "all workers, one after the other" },
+	{ "-b", "ADDR", VERB_ONLINE, set_address, NULL, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
+	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_BACKUP, set_timeout, NULL, "give up after TIME without progress [30s]" },
+	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, NULL, "stop waiting after TIME; the broker continues the operation [2min]" },
+	{ "-o", "FORMAT", VERB_ALL, set_output, outputs, "text, json or jsonl [text]" },
+	{ "--control", "PATH", VERB_CONTROL, set_control, NULL,
 	    "the broker's control socket [/run/logbroker/control.sock]" },
-	{ "-h", NULL, VERB_ALL, NULL, "this help" },
-	{ "--version", NULL, VERB_ALL, NULL, "name and version" },
+	{ "-h", NULL, VERB_ALL, NULL, NULL, "this help" },
+	{ "--version", NULL, VERB_ALL, NULL, NULL, "name and version" },
 };
 enum { OPTION_COUNT = sizeof(option_table) / sizeof(option_table[0]) };
 

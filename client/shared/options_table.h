@@ -10,6 +10,7 @@ struct option {
 	const char *argument;	/* NULL: takes none */
 	unsigned verbs;
 	const char *(*set)(struct options *options, const char *value);		/* NULL: read_option handles it */
+	const char *const *keywords;	/* NULL, or a list that ends with NULL; the setter may refuse some */
 	const char *help;
 };
 

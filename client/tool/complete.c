@@ -1,7 +1,6 @@
 /* Shell completion; see complete.h. */
 #include "client/tool/complete.h"
 
-#include <ctype.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -47,18 +46,12 @@ is_path(const char *placeholder)
 	    begins_with(placeholder, "DATA_DIR") || begins_with(placeholder, "COMMAND");
 }
 
-/* A setter's error message lists its keywords. Offer each word of the message that the setter accepts. */
 static void
 offer_keywords(const struct line *line)
 {
-	struct options scratch = { 0 };
-	const char *message = line->pending->set(&scratch, "?");
-	char word[32];
-	int length;
-
-	for (; message != NULL && sscanf(message, " %31[^ ,]%n", word, &length) == 1; message += length + (message[length] == ','))
-		if (islower((unsigned char)word[0]) && line->pending->set(&scratch, word) == NULL)
-			offer_word(line, word, "");
+	for (const char *const *word = line->pending->keywords; word != NULL && *word != NULL; word++)
+		if (line->pending->set(&(struct options){ 0 }, *word) == NULL)
+			offer_word(line, *word, "");
 }
 
 static void
