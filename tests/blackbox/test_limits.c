@@ -43,6 +43,17 @@ hold(int32_t partition, int64_t offset, double held)
 
 /* ---- D08: idle_timeout ------------------------------------------------------------------------------------------- */
 
+/* Moves the clock, and wakes the partition's worker on another connection so that its timers fire. */
+static void
+pass_time(int ms, int32_t partition)
+{
+	int fd = session_connect();
+
+	clockhold_advance(ms);
+	produce(fd, partition);
+	close(fd);
+}
+
 /*
  * Those who say nothing are closed in order, fresh ones, served ones and moved ones; not those who wait, and not those who
  * ask for something now and then.
@@ -69,7 +80,7 @@ START_TEST(D08_idle_connections_are_closed_in_order)
 	for (int ms = 0; ms < 2 * IDLE_MS; ms += 100) {
 		if (ms == IDLE_MS - 100)
 			ck_assert_double_eq(broker_metric(&broker, "logbroker_connections_idle_total", NULL), 0);
-		clockhold_advance(100);
+		pass_time(100, 1);
 		produce(busy, 1);
 	}
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_idle_total", NULL, 3 * EACH, SOON_MS));
@@ -104,7 +115,7 @@ START_TEST(D08_a_connection_that_speaks_is_never_idle)
 	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "idle_timeout = 3s\n" });
 	for (int i = 0; i < IDLE_MS * 3 / 2 / 100; i++) {
 		produce(fd, i / 4 % 2);
-		clockhold_advance(100);
+		pass_time(100, i / 4 % 2);
 	}
 	if (!broker_is_serve())
 		ck_assert_int_eq((int)broker_metric(&broker, "logbroker_connections_idle_total", NULL), 0);

@@ -549,11 +549,14 @@ START_TEST(bug_B9_the_log_tells_of_all_that_was_removed)
 	int64_t segments, bytes = 0, end = 0, log_start;
 	int fd;
 
+	clockhold_stop();
 	start(modes[0], "t = 1\n", "segment_bytes = 64KiB\nretention_bytes = 1\n");
 	fd = session_connect();
 	for (int i = 0; i < 10; i++)
 		end = produce(fd, 0, end, 200);
 	wait_files(0, 1);
+	clockhold_advance(9000);
+	clockhold_resume();
 	log_start = wire_log_start(fd, "t", 0);
 	snprintf(text, sizeof text, "begins at offset %" PRId64 " now", log_start);
 	ck_assert(broker_wait_log(&broker, text, 10000 + SOON_MS));

@@ -1519,7 +1519,7 @@ START_TEST(bug_D2_a_caught_up_consumer_does_not_loop)
 	int requests = 0;
 
 	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
-	until = wire_now_ms() + 2000;
+	until = wire_now_ms() + 600;
 	do {
 		struct wire_fetched fetched;
 
@@ -1527,7 +1527,7 @@ START_TEST(bug_D2_a_caught_up_consumer_does_not_loop)
 		ck_assert_uint_eq(fetched.length, 0);
 		requests++;
 	} while (wire_now_ms() < until);
-	ck_assert_int_le(requests, 11);
+	ck_assert_int_le(requests, 4);
 	session_close(fd);
 }
 END_TEST

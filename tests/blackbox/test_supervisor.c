@@ -997,15 +997,22 @@ START_TEST(D03_successors_that_all_die)
 	char *body;
 	int fd, status;
 
+	clockhold_stop();
 	start(&broker, &one_worker, "serve dieopening");
 	fd = connect_to(&broker);
 	send_text(fd, "r");
-	ck_assert(broker_wait_log(&broker, "cannot be replaced: the new process exited (status 4), as others before it",
-	    SOON_MS));
+	/* The clock stops before the fourth try. */
+	for (int ms = 0; broker_count_log(&broker, "cannot be replaced: the new process exited (status 4), as others before it") == 0;
+	    ms += 10) {
+		ck_assert_int_lt(ms, SOON_MS);
+		clockhold_advance(10);
+		usleep(10000);
+	}
 	body = broker_http_get(&broker, "/healthz", &status);
 	ck_assert_int_eq(status, 503);
 	ck_assert_ptr_nonnull(strstr(body, "worker 0: failing, died 3 times in a row"));
 	free(body);
+	clockhold_resume();
 	close(fd);
 	stop(&broker);
 }
