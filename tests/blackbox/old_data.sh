@@ -1,5 +1,5 @@
 #!/bin/bash
-# Data directories of the first release (tests/vectors/format1) open with the same offsets, bytes and log start.
+# What the releases have stored (tests/vectors/format*) opens with the same offsets, bytes, times and log start.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -7,9 +7,14 @@ set -u
 [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/vectors/logs.sh
+. "$(dirname "$0")/../vectors/logs.sh"
 
-archives=$(cd "$(dirname "$0")/../vectors/format1" && pwd)
-names=({file,mapped}_{crc32c,plain}_{all,retention})
+vectors=$(cd "$(dirname "$0")/../vectors" && pwd)
+
+unpack() {
+	tar -xzf "$vectors/$1.tar.gz" --warning=no-timestamp --no-same-owner
+}
 
 unchanged() {
 	:
@@ -24,40 +29,98 @@ padded() {
 	truncate -s 4096 data/*/*.log
 }
 
-consume_all() {
-	for name in "${names[@]}"; do
-		logbroker consume -o jsonl "$@" "$name/0"
-	done
-}
-
 stop_without_errors() {
-	logbroker status --check >status.err
 	stop_broker
 	awk '$2 == "error" { print; exit 1 }' broker.err
 }
 
+# Waits up to a second for the workers' heartbeats.
+stop_healthy() {
+	logbroker status --check >status.err
+	stop_without_errors
+}
+
 # old_data_opens_whole ARCHIVE CHANGE: at the start that converts it, and at the next one.
 old_data_opens_whole() {
-	tar -xzf "$archives/$1.tar.gz" --warning=no-timestamp --no-same-owner
+	local end
+	unpack "$1"
 	"$2"
+	end=$(($(tail -n 1 expected | grep -oP '"offset":\K\d+') + 1))
 	topics=$(<topics.ini)
 	logbroker verify data >verify.err
 	start_broker
 	consume_all | cmp - expected
+	[[ $1 == format1/* ]] || read_all_by_time | diff - by_time
 	for name in "${names[@]}"; do
 		[ -s "data/$name-0/manifest" ]
-		printf '%03000d\n' 85 | tee -a added | logbroker produce -p 0 "$name"
+		printf '%03000d\n' "$end" | tee -a added | logbroker produce -p 0 "$name"
 	done
-	stop_without_errors
+	stop_healthy
 	start_broker
-	consume_all --to 85 | cmp - expected
-	consume_all --from 85 -o text | cmp - added
-	stop_without_errors
+	consume_all --to "$end" | cmp - expected
+	consume_all --from "$end" -o text | cmp - added
+	stop_healthy
 	logbroker verify data >verify.err
 }
 
-check old_data_opens_whole stopped unchanged
-check old_data_opens_whole killed unchanged
-check old_data_opens_whole killed bare
-check old_data_opens_whole stopped padded
+# Shows that format2/killed tests the replay.
+last_records_are_only_in_the_journal() {
+	unpack "$1"
+	rm data/*.journal
+	topics=$(<topics.ini) start_broker
+	consume_all | cmp - <(grep -v 'crc32c.*"offset":8[67],' expected)
+	stop_broker
+}
+
+# Serves the backup in place of data/.
+restore_and_start() {
+	rm -rf data
+	logbroker verify backup >verify.err
+	logbroker restore backup data >restore.err 2>&1
+	start_broker
+}
+
+old_backup_restores() {
+	unpack "$1/backup"
+	topics=$(tar -xzOf "$vectors/$1/stopped.tar.gz" topics.ini)
+	restore_and_start
+	consume_all | cmp - backup.expected
+	read_all_by_time | diff - backup.by_time
+	stop_without_errors
+}
+
+# Plain records have no checksums, so only those of backup.list can find this.
+damage_in_an_old_backup_is_found() {
+	local status=0
+	unpack "$1/backup"
+	printf x | dd of=backup/file_plain_all-0/00000000000000000000.log bs=1 seek=100 conv=notrunc status=none
+	logbroker restore backup data 2>restore.err || status=$?
+	[ $status -eq 6 ]
+}
+
+# The logs have 13 records more than the backup. Each takes 304 bytes, or 308 with a checksum.
+old_backup_continues() {
+	unpack "$1/backup"
+	unpack "$1/stopped"
+	topics=$(<topics.ini)
+	start_broker
+	logbroker backup backup >backup.err
+	[ "$(grep -cE '(plain.*/0: .* 3952|crc32c.*/0: .* 4004) bytes copied$' backup.err)" -eq ${#names[@]} ]
+	stop_without_errors
+	restore_and_start
+	consume_all | cmp - expected
+	read_all_by_time | diff - by_time
+	stop_without_errors
+}
+
+check old_data_opens_whole format1/stopped unchanged
+check old_data_opens_whole format1/killed unchanged
+check old_data_opens_whole format1/killed bare
+check old_data_opens_whole format1/stopped padded
+check old_data_opens_whole format2/stopped unchanged
+check old_data_opens_whole format2/killed unchanged
+check last_records_are_only_in_the_journal format2/killed
+check old_backup_restores format2
+check damage_in_an_old_backup_is_found format2
+check old_backup_continues format2
 finish

@@ -1,0 +1,48 @@
+# shellcheck shell=bash
+# The logs of the stored-data vectors. Sourced by each format's make.sh, which writes them, and by blackbox/old_data.sh.
+
+names=({file,mapped}_{crc32c,plain}_{all,retention})
+
+print_topics() {
+	printf '%s = 2\n' "${names[@]}"
+	printf '[log]\nsegment_bytes = 4KiB\nindex_interval_bytes = 1024\nretention_check_interval = 20ms\n'
+	for name in "${names[@]}"; do
+		IFS=_ read -r mode format keeps <<<"$name"
+		printf '[topic %s]\nwrite_mode = %s\nrecord_format = %s\n' "$name" "$mode" "$format"
+		[ "$keeps" = all ] || echo 'retention_bytes = 12KiB'
+	done
+}
+
+# produce FIRST LAST ACK
+produce() {
+	for name in "${names[@]}"; do
+		seq -f '%0300g' "$1" "$2" | logbroker produce -a "$3" -p 0 "$name"
+	done
+}
+
+# await_retention BASE: until retention has removed this segment from each log.
+await_retention() {
+	await eval "! compgen -G 'data/*retention-0/*0$1.log' >/dev/null"
+}
+
+consume_all() {
+	for name in "${names[@]}"; do
+		logbroker consume -o jsonl "$@" "$name/0"
+	done
+}
+
+# Prints each read with the first and last record that it gets. A record is its offset.
+read_all_by_time() {
+	for name in "${names[@]}"; do
+		for limit in --{since,until}=2025-01-01T{10,11}:30:00Z; do
+			logbroker consume "$limit" "$name/0" |
+			    awk -v read="$name $limit" 'NR == 1 { first = $0 + 0 } { last = $0 + 0 } END { print read, first, last }'
+		done
+	done
+}
+
+# pack ARCHIVE FILE...: into the folder of the calling script.
+pack() {
+	tar --format=posix --pax-option=delete=atime,delete=ctime --owner=0 --group=0 --numeric-owner --sort=name \
+	    -c "${@:2}" | gzip -9n >"${here:?}/$1.tar.gz"
+}
