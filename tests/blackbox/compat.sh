@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs the programs of the first release with those of this build, in both directions. Needs the git history, from which it
-# builds the release in ../release.
+# Runs the programs of each release with those of this build, in both directions. Needs the git history, from which it builds
+# the releases in ../releases, once.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -9,21 +9,32 @@ set -u
 # shellcheck source=tests/kit/skip.sh
 . "$(dirname "$0")/../kit/skip.sh"
 
-release_commit=8d33f30
-release=$build/../release
+# The commit of each release, and its data format. Format 2 brought time marks and backups.
+declare -A releases=(
+	[8d33f30]=1
+	[c4b929b]=2
+)
 top=$(cd "$(dirname "$0")/../.." && pwd)
 
+# The checks read the release's sources and run its programs, both in $release.
 build_release() (
-	mkdir -p "$release" && cd "$release" && git -C "$top" archive $release_commit | tar -x && autoreconf -i &&
-	    ./configure -q CFLAGS=-O0 && make -s -j2 logsupervisor logworker logbroker liblogbroker-event.la && touch built
+	mkdir -p "$release" && cd "$release" && git -C "$top" archive "$1" | tar -x && autoreconf -i &&
+	    ./configure -q --disable-dependency-tracking CFLAGS=-O0 &&
+	    make -s -j2 logsupervisor logworker logbroker liblogbroker-event.la && touch built
 )
+
+# Killed workers can hold the lock a little longer than their supervisor lives.
+crash_broker() {
+	kill_broker
+	await flock -n data/lock true
+}
 
 # tool_works_with_broker TOOL_DIRECTORY BROKER_DIRECTORY
 tool_works_with_broker() {
 	local PATH=$1:$PATH
 	supervisor=$2/logsupervisor start_broker
 	for ack in none written forced; do
-		seq -f "$ack%g" 3000 | tee sent | logbroker produce -a $ack t
+		seq -f "$ack%g" 3000 | tee sent | logbroker produce -a "$ack" t
 		logbroker consume --checkpoint cp t | sort | cmp - <(sort sent)
 		logbroker restart-worker 0
 	done
@@ -86,13 +97,33 @@ upgrade_keeps_what_the_release_did() {
 	done
 }
 
-released_examples_run_with_the_new_shared_library() {
+# backups_and_times_work_across TOOL_DIRECTORY BROKER_DIRECTORY: the two tools take turns with one backup.
+backups_and_times_work_across() {
+	local programs round=0
+	supervisor=$2/logsupervisor start_broker
+	for programs in "$1" "$2" "$1"; do
+		round=$((round + 1))
+		seq -f "$round-%g" 100 | tee -a sent | logbroker produce -a forced t
+		"$programs/logbroker" backup backup >backup.err
+	done
+	"$1/logbroker" consume --since 1h t | sort | cmp - <(sort sent)
+	"$1/logbroker" consume --until 1h t | cmp - /dev/null
+	stop_broker
+	rm -r data
+	"$2/logbroker" restore backup data >restore.err 2>&1
+	supervisor=$2/logsupervisor start_broker
+	logbroker consume t | sort | cmp - <(sort sent)
+	stop_broker
+}
+
+# released_examples_run HEADERS LIBRARIES: builds them with these directories, and runs them with this build's libraries.
+released_examples_run() {
 	for example in produce follow relay; do
-		cc -I"$release/client/lib" "$release/client/examples/$example.c" -o $example -L"$release/.libs" -llogbroker-event \
+		cc -Werror -I"$1/client/lib" "$release/client/examples/$example.c" -o "$example" -L"$2/.libs" -llogbroker-event \
 		    -llogbroker -levent_core
 	done
 	export LD_LIBRARY_PATH=$build/.libs
-	ldd ./relay | grep -F "$build/.libs/liblogbroker.so.0"
+	ldd ./relay | grep -F "$build/.libs/liblogbroker.so.0" >/dev/null
 	topics=$'t = 4\ncopy = 4' start_broker
 	seq 1000 | ./produce "$address" t >/dev/null
 	./relay "$address" t copy
@@ -101,19 +132,90 @@ released_examples_run_with_the_new_shared_library() {
 	stop_broker
 }
 
-if ! git -C "$top" cat-file -e $release_commit; then
-	skip "no git history" compat
+# Each list_ function takes a directory of programs.
+list_symbols() {
+	nm -D --defined-only "$1"/.libs/liblogbroker{,-event}.so.0 | awk 'NF == 3 { print $2, $3 }'
+}
+
+# With their sections.
+list_ini_keys() {
+	printf '[broker]\ndata_dir = %s\n[topics]\nt = 1\n[topic t]\ngroup = 0\n' "$PWD/data" >broker.ini
+	"$1/logsupervisor" -T -f broker.ini | awk '/^\[/ { section = $0 } $2 == "=" { print section, $1 }'
+}
+
+request() {
+	curl -sS --noproxy '*' --unix-socket control.sock "${@:2}" "http://localhost$1"
+}
+
+# With their types and the names of their labels.
+list_metrics() {
+	supervisor=$1/logsupervisor start_broker
+	request /metrics --fail | sed -E '/^# HELP/d; /^[^#]/s/="[^"]*"| [^ ]*$//g'
+	stop_broker
+}
+
+# Asks for each route in the release's tables, and prints those that exist. The names under /live/ may change.
+list_routes() {
+	local route
+	supervisor=$1/logsupervisor start_broker
+	grep -rhoP --include='*.c' '^\s*\{ "\K/(?!live/)[^"]*' "$release/supervisor" | tr '#' 0 | while read -r route; do
+		request "$route" -o /dev/null -w "$route %{http_code}\n"
+	done | awk '$2 != 404 { print $1 }'
+	stop_broker
+}
+
+# still_has LIST EXAMPLE: this build has each line that the release has. The example shows that the list works.
+still_has() {
+	"$1" "$release" >released
+	"$1" "$build" >current
+	grep -qF "$2" released
+	comm -23 <(sort -u released) <(sort -u current) | diff - /dev/null
+}
+
+# check_release COMMIT DATA_FORMAT
+check_release() {
+	local release=$build/../releases/$1 scratch=$scratch/$1
+	if ! git -C "$top" cat-file -e "$1"; then
+		skip "no git history" "compat with $1"
+		finish
+		return
+	fi
+	mkdir "$scratch"
+	if [ ! -e "$release/built" ] && ! build_release "$1" >"$scratch/build.log" 2>&1; then
+		tail -n 20 "$scratch/build.log"
+		return 1
+	fi
+	check tool_works_with_broker "$release" "$build"
+	check tool_works_with_broker "$build" "$release"
+	check data_and_checkpoints_survive_upgrade_and_downgrade
+	check upgrade_keeps_what_the_release_did file 12 100 stop_broker # rolls
+	check upgrade_keeps_what_the_release_did file 0 3 stop_broker # retention
+	check upgrade_keeps_what_the_release_did mapped 8 5 crash_broker # both
+	check upgrade_keeps_what_the_release_did file 32 3 crash_broker # no segment of the manifest is left
+	check upgrade_keeps_what_the_release_did mapped 32 3 stop_broker
+	check released_examples_run "$release" "$release" # binary compatibility
+	check released_examples_run "$top" "$build" # source compatibility
+	check still_has list_symbols 'T lb_'
+	check still_has list_ini_keys '[log] segment_bytes'
+	check still_has list_metrics '# TYPE logbroker_'
+	check still_has list_routes /metrics
+	if [ "$2" -ge 2 ]; then
+		check backups_and_times_work_across "$release" "$build"
+		check backups_and_times_work_across "$build" "$release"
+	fi
 	finish
-	exit
-fi
-[ -e "$release/built" ] || build_release || exit 1
-check tool_works_with_broker "$release" "$build"
-check tool_works_with_broker "$build" "$release"
-check data_and_checkpoints_survive_upgrade_and_downgrade
-check upgrade_keeps_what_the_release_did file 12 100 stop_broker # rolls
-check upgrade_keeps_what_the_release_did file 0 3 stop_broker # retention
-check upgrade_keeps_what_the_release_did mapped 8 5 kill_broker # both
-check upgrade_keeps_what_the_release_did file 32 3 kill_broker # no segment of the manifest is left
-check upgrade_keeps_what_the_release_did mapped 32 3 stop_broker
-check released_examples_run_with_the_new_shared_library
-finish
+}
+
+# The checks mostly wait for heartbeats, so the releases run side by side.
+declare -A pids
+for commit in "${!releases[@]}"; do
+	check_release "$commit" "${releases[$commit]}" >"$scratch/$commit.log" 2>&1 &
+	pids[$commit]=$!
+done
+status=0
+for commit in "${!releases[@]}"; do
+	wait "${pids[$commit]}" || status=1
+	echo "Release $commit"
+	cat "$scratch/$commit.log"
+done
+exit $status
