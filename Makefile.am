@@ -58,8 +58,8 @@ include man/Makefile.inc
 include tests/Makefile.inc
 include client/examples/Makefile.inc
 include tests/kit/Makefile.inc
-include tests/faults/Makefile.inc
 include tests/blackbox/Makefile.inc
+include tests/faults/Makefile.inc
 include tests/unit/Makefile.inc
 include tests/fuzz/Makefile.inc
 include tests/bench/Makefile.inc

@@ -1,4 +1,6 @@
-# A test program is its own .c file, linked with LDADD. The folders add to these three lists.
+# A test program is its own .c file, linked with LDADD. The folders add to these lists. Programs that take half a
+# minute or more are slow_suites, and start first.
+slow_suites =
 suites =
 test_scripts =
 test_helpers =
@@ -6,13 +8,13 @@ test_helpers =
 LDADD = tests/kit/libkit.a libworker.a liboffline.a libsupervisor.a libstorage.a liblogbroker-event.la liblogbroker.la \
 	libcommon.a $(EVENT_LIBS) $(INIH_LIBS) $(CHECK_LIBS)
 check_PROGRAMS = $(test_helpers)
-TESTS =
 if HAVE_CHECK
-check_PROGRAMS += $(suites) $(replay_programs)
-TESTS += $(suites) $(replay_programs)
+check_PROGRAMS += $(slow_suites) $(suites) $(replay_programs)
+TESTS = $(slow_suites) $(test_scripts) $(suites) $(replay_programs)
+else
+TESTS = $(test_scripts)
 endif
-TESTS += $(test_scripts)
-EXTRA_DIST += %D%/vm
+EXTRA_DIST += %D%/run %D%/vm
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
 EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh
 
@@ -72,6 +74,10 @@ dist_tests = %D%/blackbox/old_data.sh %D%/blackbox/manual.sh %D%/blackbox/librar
 	$(replay_programs) %D%/blackbox/test_conformance %D%/blackbox/test_examples \
 	%D%/blackbox/test_manual %D%/blackbox/test_protocol %D%/unit/test_codec %D%/unit/test_crc32c \
 	%D%/unit/test_lib_codec %D%/unit/test_settings
+list-tests:
+	@echo $(TESTS)
+list-preloads:
+	@printf '%s\n' $(test_helpers) | grep '\.so$$'
 list-unit:
 	@echo $(unit_programs)
 list-threaded:

@@ -10,7 +10,7 @@ list_files() {
 	find common client supervisor worker tests -name node_modules -prune -o \
 	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' \) -print
 	# Deeper folders of debian/ hold the output of a package build.
-	{ find etc -type f; printf '%s\n' debian/* debian/tests/*; } | while read -r file; do
+	{ find etc -type f; printf '%s\n' runtests .ci/run debian/* debian/tests/*; } | while read -r file; do
 		[ -f "$file" ] || continue
 		if [[ $file == *.sh || $file == *.bash ]] || head -n 1 "$file" | grep -qE '^#(!.*[/ ](ba|da)?sh\b| shellcheck )'; then
 			echo "$file"

@@ -41,5 +41,5 @@ suites += %D%/test_lib_loans
 suites += %D%/test_moment
 %C%_test_moment_SOURCES = %D%/test_moment.c client/shared/moment.c
 
-test_scripts += %D%/headers.sh %D%/layers.sh %D%/portable.sh
-EXTRA_DIST += %D%/byte_order.c %D%/checksums.c %D%/escapes.c
+test_scripts += %D%/headers.sh %D%/layers.sh
+EXTRA_DIST += %D%/portable.sh %D%/byte_order.c %D%/checksums.c %D%/escapes.c

@@ -1,8 +1,7 @@
 #!/bin/sh
 # Builds for other systems: arm64, a big-endian processor, and the headers and autoconf of RHEL 9 (Ubuntu 22.04 has newer ones).
-# CC, HEADER_FLAGS and srcdir come from the makefile. Ends with a summary line like Check's.
+# Start it at the top of the tree, after autoreconf. CC and HEADER_FLAGS are optional. Ends with a summary line like Check's.
 set -u
-cd "${srcdir:-.}" || exit 1
 work=$(mktemp -d) || exit 1
 trap 'rm -rf "$work"' EXIT
 checks=0

@@ -1,0 +1,223 @@
+#!/bin/bash
+# Runs one part of ./runtests, which describes the parts and installs their packages. Start it at the top of the tree.
+#
+#   tests/run/part.sh PART
+#
+# shellcheck disable=SC2317 # the functions are called by name
+# shellcheck disable=SC2046 # the makefile's lists are split into words
+set -u
+part=$1
+logs=$PWD/build/log/$part
+# shellcheck source=tests/run/results.sh
+. tests/run/results.sh
+jobs=$(nproc)
+huge_pages=GLIBC_TUNABLES=glibc.malloc.hugetlb=1	# clang and clang-tidy run faster with them
+
+# For parts that look for faults that need no disk: files in memory if there is room, and a seventh of the tables.
+work_in_memory() {
+	if [ -w /dev/shm ] && [ $(($(stat -f -c '%a * %S' /dev/shm) >> 30)) -ge 4 ]; then
+		export TMPDIR=/dev/shm
+	fi
+	export LOGBROKER_TEST_SAMPLE=${LOGBROKER_TEST_SAMPLE:-7}
+}
+
+# configure BUILD CC CFLAGS [OPTION...]: sets up build/BUILD once. libtool is a third faster in dash than in bash.
+configure() {
+	mkdir -p "build/$1"
+	# shellcheck disable=SC2016 # the inner shell expands them
+	run configure flock "build/$1" env -C "build/$1" CONFIG_SHELL=/bin/sh sh -c '[ Makefile -nt "$0" ] || "$0" "$@"' \
+	    ../../configure -q --enable-werror --with-kafka CC="$2" CFLAGS="$3" "${@:4}"
+}
+
+# build BUILD TARGET...: waits while another part builds there.
+build() {
+	run build flock "build/$1" env $huge_pages make -C "build/$1" -j"$jobs" "${@:2}"
+}
+
+# list BUILD LIST: the programs in one of the lists of tests/Makefile.inc.
+list() {
+	make -s -C "build/$1" "list-$2"
+}
+
+# Tests are optimized less than the product, or they would take longer to build than to run.
+build_tests() {
+	build "$1" CFLAGS="$2" AM_MAKEFLAGS= "${@:3}"
+}
+
+build_gcc() {
+	export LOGBROKER_BUILD=$PWD/build/gcc
+	configure gcc gcc '-g1 -O2' && build gcc all
+}
+
+# build_gcc_tests [TARGET...]: the default is all test programs.
+build_gcc_tests() {
+	[ $# -gt 0 ] || set -- check TESTS=
+	build_gcc && build_tests gcc '-g1 -Og' "$@"
+}
+
+# Tests mostly wait, so it takes several to keep a processor busy.
+part_gcc() {
+	build_gcc_tests && run_check gcc $((7 * jobs))
+}
+
+part_tables() {
+	build_gcc_tests && LOGBROKER_TEST_SAMPLE=1 run_check gcc $((3 * jobs))
+}
+
+part_asan() {
+	local flags='-g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all'
+	configure asan clang "-O1 $flags" && build asan all && build_tests asan "-O0 $flags" check TESTS= || return
+	work_in_memory
+	ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 run_check asan $((4 * jobs))
+}
+
+run_with_tsan() {
+	TSAN_OPTIONS=halt_on_error=1:abort_on_error=1 timeout 600 "build/tsan/$1"
+}
+
+part_tsan() {
+	configure tsan clang '-g1 -O1 -fsanitize=thread' && build tsan logsupervisor logworker logbroker || return
+	build_tests tsan '-g1 -O0 -fsanitize=thread' $(list tsan preloads) $(list tsan threaded) || return
+	work_in_memory
+	run_each run_with_tsan $(list tsan threaded)
+}
+
+run_with_valgrind() {
+	LOGBROKER_TEST_SAMPLE=101 CK_FORK=no timeout 600 \
+	    valgrind -q --error-exitcode=99 --leak-check=full --errors-for-leak-kinds=definite,possible "build/gcc/$1"
+}
+
+part_valgrind() {
+	build_gcc && build_gcc_tests $(list gcc unit) || return
+	work_in_memory
+	run_each run_with_valgrind $(list gcc unit)
+}
+
+part_powercut() {
+	build_gcc_tests tests/faults/test_powercut tests/faults/powercut.so || return
+	run powercut env LOGBROKER_TEST_SAMPLE=1 build/gcc/tests/faults/test_powercut
+}
+
+part_mutants() {
+	build_gcc_tests tests/faults/test_powercut tests/faults/powercut.so && run mutants make -s -C build/gcc mutants
+}
+
+run_fuzzer() {
+	local name=${1##*/}
+	mkdir -p "build/fuzz/corpus-$name"
+	as_one_test "build/fuzz/$1" -max_total_time="$fuzz_seconds" -verbosity=0 -print_final_stats=1 \
+	    -artifact_prefix="build/fuzz/$name-" "build/fuzz/corpus-$name" "tests/fuzz/corpus/$name"
+}
+
+part_fuzz() {
+	configure fuzz clang '-g1 -O1 -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-recover=all' --disable-shared &&
+	    build fuzz $(list fuzz fuzz) || return
+	work_in_memory
+	export fuzz_seconds=$((60 / $(list fuzz fuzz | wc -w) + 1))
+	run_each run_fuzzer $(list fuzz fuzz)
+}
+
+part_portable() {
+	run portable tests/unit/portable.sh
+}
+
+check_archive() {
+	# shellcheck disable=SC2016 # make expands them
+	if ! make -C build/gcc distcheck DISTCHECK_CONFIGURE_FLAGS='--enable-werror CFLAGS=-O0' AM_MAKEFLAGS=-j$((3 * jobs)) \
+	    TESTS='$(dist_tests)' check_PROGRAMS='$(test_helpers) $(filter-out %.sh,$(dist_tests))'; then
+		find build/gcc -path '*/_build/*' -name '*.log' -exec grep -aE ':[FE]:|^FAIL ' {} +
+		return 1
+	fi
+	! git ls-files 2>/dev/null | grep -vE '^\.git' | grep -vxFf <(cat build/gcc/logbroker-*.tar.xz | tar tiJ | cut -d/ -f2-) |
+	    sed 's/^/error: not distributed: /' | grep .
+}
+
+part_dist() {
+	build_gcc || return
+	unset LOGBROKER_BUILD	# distcheck has its own build
+	work_in_memory
+	CONFIG_SHELL=/bin/sh run distcheck as_one_test check_archive
+}
+
+part_compat() {
+	build_gcc && run compat tests/blackbox/compat.sh
+}
+
+part_alerts() {
+	build_gcc && work_in_memory && run alerts tests/alerts/run.sh
+}
+
+part_lint() {
+	run lint nice -n 5 env $huge_pages tests/lint.sh
+}
+
+part_page() {
+	build_gcc && work_in_memory && run page tests/page/run.sh build/gcc
+}
+
+run_with_coverage() {
+	"build/coverage/$1"
+}
+
+# Not optimized, so that each branch is one of the source's. A worker that is killed leaves no counts.
+part_coverage() {
+	export LOGBROKER_TEST_SAMPLE=${LOGBROKER_TEST_SAMPLE:-1}
+	configure coverage gcc '-g -O0 --coverage' &&
+	    build coverage logsupervisor logworker $(list coverage preloads) $(list coverage covering) || return
+	find build/coverage -name '*.gcda' -delete
+	run test_failed-on-disk build/coverage/tests/unit/test_failed	# O_DIRECT needs a disk
+	work_in_memory
+	run_each run_with_coverage $(list coverage covering)
+	tests/coverage.sh build/coverage $(list coverage covered) | tee build/coverage.txt
+}
+
+part_long() {
+	local blackbox=build/gcc/tests/blackbox scale=${LOGBROKER_TEST_SCALE:-}
+	local size=LOGBROKER_TEST_FILE_MB=${LOGBROKER_TEST_FILE_MB:-1024}
+	build_gcc_tests || return
+	# The longest one mostly waits, so the others run beside it.
+	LOGBROKER_TEST_SCALE=${scale:-8} $blackbox/test_handover >"$logs/handover.log" 2>&1 </dev/null &
+	run file env "$size" $blackbox/test_quickfile
+	run retention env "$size" CK_RUN_CASE=file $blackbox/test_retention_broker
+	run restarts env LOGBROKER_TEST_SCALE="${scale:-40}" CK_RUN_CASE=restarts $blackbox/test_lib_follow
+	run campaigns env LOGBROKER_TEST_SCALE="${scale:-5}" $blackbox/test_campaigns
+	announce handover
+	wait $!
+	count handover $? "$logs/handover.log"
+}
+
+part_pipeline() {
+	build_gcc || return
+	run pipeline env LOGBROKER_TEST_FILE_MB="${LOGBROKER_TEST_FILE_MB:-1024}" LOGBROKER_TEST_RESTARTS=50 tests/blackbox/pipeline.sh
+	grep '^ack ' "$logs/pipeline.log"
+}
+
+part_packages() {
+	local way
+	rm -f build/gcc/logbroker-*.tar.xz
+	configure gcc gcc '-g1 -O2' && build gcc dist || return
+	for way in package archive clone; do
+		run $way tests/packages/run.sh build/gcc/logbroker-*.tar.xz $way
+	done
+}
+
+part_vm() {
+	configure gcc gcc '-g1 -O2' && build gcc deb && run vm tests/vm/run.sh build/gcc/*.deb
+}
+
+part_kafka() {
+	build_gcc_tests || return
+	run kafka tests/kafka/real/run.sh
+	grep '^kafka: ' "$logs/kafka.log"
+}
+
+# With --resume, ./runtests has kept the sums of the previous run.
+if grep -qsE '^[0-9]+ 0 ' "$logs/sums"; then
+	printf '%-9s passed in the previous run\n' "$part"
+	exit
+fi
+rm -rf "$logs"
+mkdir -p "$logs" && : >"$logs/skipped" || exit
+export -f as_one_test run_with_tsan run_with_valgrind run_fuzzer run_with_coverage
+"part_$part"
+finish_part
