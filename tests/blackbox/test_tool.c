@@ -4,6 +4,7 @@
 #include <check.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -283,15 +284,22 @@ END_TEST
 
 START_TEST(exit_4_cannot_connect)
 {
-	fake_start(&fake, 1, true);
-	fake_stop(&fake);
-	run_tool(&run, fake.address, "ping", "", 0);
+	/* A port that refuses connections, and that no other program can take. */
+	struct sockaddr_in name = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	char address[32];
+
+	ck_assert_int_eq(bind(fd, (struct sockaddr *)&name, sizeof name), 0);
+	ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&name, &(socklen_t){ sizeof name }), 0);
+	snprintf(address, sizeof address, "127.0.0.1:%d", ntohs(name.sin_port));
+	run_tool(&run, address, "ping", "", 0);
 	expect_code(4);
-	expect_said(fake.address);
+	expect_said(address);
 	expect_said("Connection refused");
-	run_tool(&run, fake.address, "consume --timeout 300ms t", "", 0);
+	run_tool(&run, address, "consume --timeout 300ms t", "", 0);
 	expect_code(4);
 	expect_said("Connection refused");
+	close(fd);
 	run_tool(&run, "unix:/no/such/socket", "consume --timeout 300ms t", "", 0);
 	expect_code(4);
 	run_tool(&run, "no-such-host.invalid:9092", "produce t", "", 0);
