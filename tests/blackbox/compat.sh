@@ -19,15 +19,9 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 # The checks read the release's sources and run its programs, both in $release.
 build_release() (
 	mkdir -p "$release" && cd "$release" && git -C "$top" archive "$1" | tar -x && autoreconf -i &&
-	    ./configure -q --disable-dependency-tracking CFLAGS=-O0 &&
+	    CONFIG_SHELL=/bin/sh ./configure -q --disable-dependency-tracking CFLAGS=-O0 &&
 	    make -s -j2 logsupervisor logworker logbroker liblogbroker-event.la && touch built
 )
-
-# Killed workers can hold the lock a little longer than their supervisor lives.
-crash_broker() {
-	kill_broker
-	await flock -n data/lock true
-}
 
 # tool_works_with_broker TOOL_DIRECTORY BROKER_DIRECTORY
 tool_works_with_broker() {
@@ -190,8 +184,8 @@ check_release() {
 	check data_and_checkpoints_survive_upgrade_and_downgrade
 	check upgrade_keeps_what_the_release_did file 12 100 stop_broker # rolls
 	check upgrade_keeps_what_the_release_did file 0 3 stop_broker # retention
-	check upgrade_keeps_what_the_release_did mapped 8 5 crash_broker # both
-	check upgrade_keeps_what_the_release_did file 32 3 crash_broker # no segment of the manifest is left
+	check upgrade_keeps_what_the_release_did mapped 8 5 kill_broker # both
+	check upgrade_keeps_what_the_release_did file 32 3 kill_broker # no segment of the manifest is left
 	check upgrade_keeps_what_the_release_did mapped 32 3 stop_broker
 	check released_examples_run "$release" "$release" # binary compatibility
 	check released_examples_run "$top" "$build" # source compatibility

@@ -39,7 +39,7 @@ static const struct script scripts[] = {
 	    "notes() { logbroker bench \"$@\" 2>&1 >out | grep -o -e repeatedly -e 'connections 2' -e visibility || echo none; }\n"
 	    "notes produce -n 20 -a forced t; notes fetch -n 20 t; notes fetch -n 21 t\n"
 	    "broker stop; sed -i 's/^workers = 1/workers = 2/' broker.ini\n"
-	    "logsupervisor -f broker.ini 2>log & await grep -q ^ready: log\n"
+	    "logsupervisor -f broker.ini 2>second & await grep -qs ^ready: second\n"
 	    "notes produce -n 2 t2; notes produce -n 2 --connections 1 t2; notes e2e -n 1 t; notes e2e -n 1 -a forced t\n"
 	    "kill $!; wait; broker start",
 	    "none\nnone\nrepeatedly\nnone\nconnections 2\nnone\nvisibility\n", NULL },

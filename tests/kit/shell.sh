@@ -70,6 +70,8 @@ stop_broker() {
 	wait "$broker"
 }
 
+# Killed workers can hold the lock a little longer than their supervisor lives.
 kill_broker() {
 	{ signal_broker KILL; wait "$broker" || :; } 2>/dev/null
+	[ ! -e data/lock ] || await flock -n data/lock true
 }
