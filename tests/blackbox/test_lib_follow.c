@@ -167,13 +167,14 @@ static const char retention[] = "segment_bytes = 1KiB\nretention_bytes = 1\nrete
 START_TEST(C02_earliest_behind_retention)
 {
 	struct subscribing by;
-	int64_t next = 0;
+	int64_t next = 0, log_start = 0;
 	int fd;
 
 	start(&(struct broker_config){ .topics = "t = 1\n", .log = retention });
 	fd = dial();
 	/* Retention runs beside: each start is somewhere between its METADATA and its first FETCH. */
-	for (int round = 0; round < 10 * broker_scale() || wire_log_start(fd, "t", 0) == 0; round++) {
+	for (int round = 0; round < 10 * broker_scale() || log_start == 0; round++) {
+		log_start = wire_log_start(fd, "t", 0);
 		produce(fd, 0, next, 50, 100);
 		next += 50;
 		subscribing_init(&by, round % 2);
@@ -361,9 +362,8 @@ count_batch(void *context, const struct lb_batch *batch)
 	return 0;
 }
 
-/* slowly: all that is read ahead has come before the next batch is taken, so that all memory there will ever be is there. */
 static void
-count_until(struct lb_subscription *subscription, bool pull, bool slowly, long *records, long until)
+count_until(struct lb_subscription *subscription, bool pull, long *records, long until)
 {
 	int64_t until_ms = wire_now_ms() + SUBSCRIBING_DEADLINE_MS;
 	const struct lb_batch *batch;
@@ -374,10 +374,6 @@ count_until(struct lb_subscription *subscription, bool pull, bool slowly, long *
 			lb_source_poll(lb_subscription_source(subscription), 100);
 		else if (lb_subscription_next(subscription, 100, &batch, NULL) == LB_OK)
 			count_batch(records, batch);
-		for (int i = 0; slowly && i < 4; i++) {
-			usleep(500);
-			lb_source_process(lb_subscription_source(subscription));
-		}
 	}
 	allocations_watch(false);
 	ck_assert_int_ge(*records, until);
@@ -397,16 +393,19 @@ START_TEST(a_running_subscription_allocates_nothing)
 	for (int i = 0; i < 200; i++)
 		produce(fd, i % 2, i / 2 * 100, 100, 1000);
 	options.max_bytes = 100800;
+	options.timeout_ms = SUBSCRIBING_DEADLINE_MS;
 	options.handler = _i ? NULL : count_batch;
 	options.context = &records;
 	ck_assert_int_eq(lb_subscription_open(&subscription, address, "t", &options, NULL), LB_OK);
-	count_until(subscription, _i, true, &records, 10000);
+	/* A partition has both of its buffers when it delivers. Its worker may answer long after the other one. */
+	while (lb_subscription_position(subscription, 0) <= 0 || lb_subscription_position(subscription, 1) <= 0)
+		count_until(subscription, _i, &records, records + 1);
 	allocations = allocations_count();
 	ck_assert(!allocations_are_counted() || allocations > 0);
-	count_until(subscription, _i, false, &records, 20000);
+	count_until(subscription, _i, &records, 20000);
 	for (int i = 0; i < 100; i++) {
 		produce(fd, i % 2, 10000 + i / 2, 1, 1000);
-		count_until(subscription, _i, false, &records, 20001 + i);
+		count_until(subscription, _i, &records, 20001 + i);
 	}
 	ck_assert_uint_eq(allocations_count(), allocations);
 	if (!allocations_are_counted())

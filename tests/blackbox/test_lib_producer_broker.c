@@ -421,6 +421,19 @@ run_rounds(int rounds)
 	}
 }
 
+/* A connection keeps an operation for each request that it has had in flight at once. Without answers it reaches its limit. */
+static void
+fill_windows(int records)
+{
+	for (int i = 0; i < broker.worker_count; i++)
+		broker_freeze_worker(&broker, broker.workers[i]);
+	for (int i = 0; i < records; i++)
+		ck_assert_int_eq(lb_topic_send(topic, NULL, 0, "x", 1, NULL, NULL, &error), LB_OK);
+	for (int i = 0; i < broker.worker_count; i++)
+		broker_thaw_worker(&broker, broker.workers[i]);
+	ck_assert_int_eq(lb_producer_flush(producer, PATIENCE_MS, &error), LB_OK);
+}
+
 START_TEST(producer_that_runs_allocates_nothing)
 {
 	struct lb_producer_options options = lb_producer_defaults();
@@ -429,7 +442,9 @@ START_TEST(producer_that_runs_allocates_nothing)
 	options.linger_ms = 29000;
 	options.batch_records = 100;
 	start(&options);
-	run_rounds(20);
+	run_rounds(1);
+	fill_windows(PARTITIONS * options.in_flight * options.batch_records);
+	run_rounds(19);
 	allocations_watch(true);
 	run_rounds(100);
 	allocations_watch(false);
