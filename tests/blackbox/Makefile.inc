@@ -13,6 +13,10 @@ suites += \
 	%D%/test_tool_messages %D%/test_warnings %D%/test_data_dir %D%/test_abort %D%/test_manifest_files %D%/test_stall \
 	%D%/test_start_errors %D%/test_sandbox %D%/test_pending %D%/test_shortage %D%/test_start_lines \
 	%D%/test_steps_broker %D%/test_rest
+%C%_test_lib_producer_LDFLAGS = $(libclock_ldflags)
+%C%_test_lib_subscription_LDFLAGS = $(libclock_ldflags)
+%C%_test_lib_misfortune_LDFLAGS = $(libclock_ldflags)
+%C%_test_lib_riding_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_follow_SOURCES = %D%/test_lib_follow.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_producer_broker_SOURCES = %D%/test_lib_producer_broker.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_misfortune_SOURCES = %D%/test_lib_misfortune.c tests/kit/allocations.h tests/kit/allocations.c

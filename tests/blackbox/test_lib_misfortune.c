@@ -20,10 +20,11 @@
 #include "client/lib/logbroker.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/libclock.h"
 #include "tests/kit/subscribing.h"
 #include "tests/kit/unit.h"
 
-enum { PARTITIONS = 3, RECORDS = 20, SETTLE_TURNS = 20, NEVER = 0, MANY = 250000 };
+enum { PARTITIONS = 3, RECORDS = 20, SETTLE_TURNS = 20, NEVER = 0, MANY = 250000, NO_TIMEOUT_MS = 3600000 };
 
 static struct fake fake;
 static struct lb_error error;
@@ -116,6 +117,14 @@ enum { MISFORTUNES = sizeof(misfortunes) / sizeof(misfortunes[0]) };
 
 /* ---- sessions ---- */
 
+/* Shortens the pauses before retries. Hundreds of sessions have them. */
+static void
+turn_quickly(struct lb_source *source)
+{
+	lb_source_poll(source, 2);
+	libclock_advance(20);
+}
+
 static unsigned long accepted, told;
 static struct lb_totals totals;
 
@@ -137,6 +146,13 @@ send_some(struct lb_topic *topic)
 	accepted += lb_topic_send_batch(topic, 0, pair, 2, on_receipt, NULL, &error) == LB_OK ? 2 : 0;
 }
 
+static void
+flush_quickly(struct lb_producer *producer)
+{
+	while (lb_producer_flush(producer, 0, &error) == LB_TIMED_OUT)
+		turn_quickly(lb_producer_source(producer));
+}
+
 /* Produces before a loss and behind it. */
 static void
 hold_producer(void)
@@ -145,7 +161,6 @@ hold_producer(void)
 	struct lb_producer *producer;
 	struct lb_topic *topic;
 
-	options.delivery_timeout_ms = 2000;
 	options.batch_records = 4;
 	accepted = told = 0;
 	totals = (struct lb_totals){ .accepted = 0 };
@@ -153,9 +168,10 @@ hold_producer(void)
 		return;
 	if (lb_topic_open(&topic, producer, "t", &error) == LB_OK) {
 		send_some(topic);
-		lb_producer_flush(producer, 3000, &error);
+		flush_quickly(producer);
 		fake_cut(&fake);
 		send_some(topic);
+		flush_quickly(producer);
 	}
 	lb_producer_close(producer, 3000, &totals, &error);
 }
@@ -226,8 +242,9 @@ pull(struct lb_subscription *subscription, struct delivered *delivered)
 {
 	const struct lb_batch *batch;
 
-	if (lb_subscription_next(subscription, 1000, &batch, NULL) == LB_OK)
+	if (lb_subscription_next(subscription, 2, &batch, NULL) == LB_OK)
 		on_batch(delivered, batch);
+	libclock_advance(20);
 }
 
 /* Replays, over a loss, until it stops or a time that is far too long has passed. False: it could not be opened. */
@@ -236,12 +253,12 @@ hold_subscription(struct delivered *delivered, bool pulled)
 {
 	struct lb_subscription_options options = lb_subscription_defaults();
 	struct lb_subscription *subscription;
-	int64_t until_ms = wire_now_ms() + 10000;
+	int64_t until_ms = wire_now_ms() + WIRE_DEADLINE_MS;
 
 	*delivered = (struct delivered){ .over = false };
 	options.stop = LB_STOP_AT_WATERMARK;
 	options.max_bytes = 40;
-	options.timeout_ms = 60000;
+	options.timeout_ms = NO_TIMEOUT_MS;
 	options.handler = pulled ? NULL : on_batch;
 	options.stopped = on_stopped;
 	options.context = delivered;
@@ -251,7 +268,7 @@ hold_subscription(struct delivered *delivered, bool pulled)
 		if (pulled)
 			pull(subscription, delivered);
 		else
-			lb_source_poll(lb_subscription_source(subscription), 1000);
+			turn_quickly(lb_subscription_source(subscription));
 	}
 	lb_subscription_free(subscription);
 	return true;
@@ -302,10 +319,10 @@ END_TEST
 static void
 deliver_until(struct lb_subscription *subscription, struct delivered *delivered, long records)
 {
-	int64_t until_ms = wire_now_ms() + 10000;
+	int64_t until_ms = wire_now_ms() + WIRE_DEADLINE_MS;
 
 	while (!delivered->over && delivered->records < records && wire_now_ms() < until_ms)
-		lb_source_poll(lb_subscription_source(subscription), 100);
+		turn_quickly(lb_subscription_source(subscription));
 }
 
 static void
@@ -338,6 +355,7 @@ grow_without_memory(unsigned long n, struct delivered *delivered, unsigned long 
 	struct lb_subscription *subscription;
 
 	*delivered = (struct delivered){ .batches = 2 };
+	options.timeout_ms = NO_TIMEOUT_MS;
 	options.handler = on_batch;
 	options.stopped = on_stopped;
 	options.context = delivered;
@@ -351,7 +369,7 @@ grow_without_memory(unsigned long n, struct delivered *delivered, unsigned long 
 	if (delivered->over) {
 		go_on(subscription, delivered);
 		for (int i = 0; i < SETTLE_TURNS; i++)
-			lb_source_poll(lb_subscription_source(subscription), 10);
+			turn_quickly(lb_subscription_source(subscription));
 		fake_cut(&fake);
 		deliver_until(subscription, delivered, PARTITIONS);
 	}
@@ -428,9 +446,9 @@ START_TEST(a_child_holds_a_producers_lost_connection)
 	ck_assert_int_eq(lb_producer_open(&producer, fake.address, NULL, &error), LB_OK);
 	ck_assert_int_eq(lb_topic_open(&topic, producer, "t", &error), LB_OK);
 	ck_assert_int_eq(lb_topic_send(topic, NULL, 0, "record", 6, NULL, NULL, &error), LB_OK);
-	ck_assert_int_eq(lb_producer_flush(producer, 10000, &error), LB_OK);
+	ck_assert_int_eq(lb_producer_flush(producer, WIRE_DEADLINE_MS, &error), LB_OK);
 	child = fork_idle();
-	fake_stop(&fake);
+	fake_stop_and_keep_port(&fake);
 	ck_assert(!spins(lb_producer_source(producer)));
 	end_child(child);
 	lb_producer_free(producer);
@@ -449,7 +467,7 @@ START_TEST(a_child_holds_a_subscriptions_lost_connections)
 	subscribing_open(&by, fake.address, "t");
 	subscribing_until(&by, PARTITIONS);
 	child = fork_idle();
-	fake_stop(&fake);
+	fake_stop_and_keep_port(&fake);
 	ck_assert(!spins(lb_subscription_source(by.subscription)));
 	end_child(child);
 	subscribing_close(&by);
@@ -487,6 +505,7 @@ START_TEST(a_topic_of_very_many_groups_is_opened)
 	struct lb_producer *producer;
 	struct lb_topic *topic;
 
+	libclock_hold();
 	put_absurd_metadata(&metadata);
 	fake_start(&fake, 1, true);
 	fake.faults.raw = metadata.data;

@@ -12,11 +12,13 @@
 
 #include "tests/kit/broker.h"
 #include "client/lib/logbroker.h"
+#include "client/lib/producer/producer_state.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/libclock.h"
 #include "tests/kit/unit.h"
 
-enum { TOLD_MAX = 200000, PATIENCE_MS = 60000 };
+enum { TOLD_MAX = 200000, PATIENCE_MS = 60000, DELIVERY_MS = 30000, BACKOFF_MAX_MS = 5000 };
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -78,7 +80,9 @@ static void
 open_producer(const struct lb_producer_options *options)
 {
 	ck_assert_msg(lb_producer_open(&producer, fake.address, options, &error) == LB_OK, "%s", error.text);
+	libclock_hold();
 	ck_assert_msg(lb_topic_open(&topic, producer, "t", &error) == LB_OK, "%s", error.text);
+	libclock_resume();
 }
 
 static void
@@ -141,6 +145,37 @@ wait_produces(int count)
 		pthread_mutex_lock(&fake.mutex);
 		there = fake.produces >= count;
 		pthread_mutex_unlock(&fake.mutex);
+	}
+}
+
+static int
+count_connections(void)
+{
+	int count = 0;
+
+	for (const struct lb_link *link = producer->links; link != NULL; link = link->next)
+		count += link->connection != NULL;
+	return count;
+}
+
+/* Turns until the producer has noticed the loss of all but `left` connections. Skips the pause before it connects again. */
+static void
+wait_lost(int left)
+{
+	for (int64_t deadline = wire_now_ms() + PATIENCE_MS; count_connections() > left;) {
+		ck_assert_int_lt(wire_now_ms(), deadline);
+		lb_source_poll(lb_producer_source(producer), 5);
+	}
+	libclock_advance(100);
+}
+
+/* Moves the library's clock in short turns, because the producer does not count a long pause of its caller. */
+static void
+pass_time(int ms)
+{
+	for (; ms > 0; ms -= 100) {
+		libclock_advance(ms < 100 ? ms : 100);
+		lb_source_process(lb_producer_source(producer));
 	}
 }
 
@@ -317,14 +352,13 @@ START_TEST(C08_record_with_the_timer_is_not_lost)
 	struct lb_producer_options options = options_with(1000, 1);
 
 	start(1, &options);
+	libclock_hold();
 	for (int i = 0; i < 2000; i++) {
-		int64_t until = wire_now_us() + i % 50 * 40;
-
 		send_one(0, i, 10);
 		lb_source_process(lb_producer_source(producer));
-		while (wire_now_us() < until)
-			continue;
+		libclock_advance(i % 50 * 0.04);
 	}
+	libclock_resume();
 	wait_told(2000);
 	expect_all_codes(LB_OK);
 	expect_exact(2000, true);
@@ -493,25 +527,16 @@ START_TEST(producer_has_one_connection_with_a_broker_that_knows_no_groups)
 }
 END_TEST
 
-static void
-let_it_be_noticed(void)
-{
-	for (int i = 0; i < 20; i++)
-		lb_source_poll(lb_producer_source(producer), 10);
-}
-
 START_TEST(producer_follows_groups_that_change)
 {
 	start(4, NULL);
 	send_to_each(4);
 	fake_change(&fake, &(struct fake_faults){ .groups = 4 });
 	fake_cut(&fake);
-	let_it_be_noticed();
+	wait_lost(0);
 	/* Until both connections are back and their METADATA was read. */
-	for (int round = 0; round < 200 && peer_of(0) == peer_of(2); round++) {
+	for (int round = 0; round < 200 && peer_of(0) == peer_of(2); round++)
 		send_to_each(4);
-		let_it_be_noticed();
-	}
 	for (int i = 0; i < 4; i++) {
 		for (int j = 0; j < i; j++)
 			ck_assert_int_ne(peer_of(i), peer_of(j));
@@ -543,12 +568,14 @@ START_TEST(producer_moves_partitions_with_nothing_in_flight_only)
 	send_one(2, 4, 10);
 	wait_produces(5);
 	fake_cut_one(&fake, peer_of(1));
-	let_it_be_noticed();
+	wait_lost(1);
 	send_one(1, 5, 10);
 	wait_produces(6);
-	let_it_be_noticed();
 	send_one(2, 6, 10);
-	let_it_be_noticed();
+	for (int i = 0; i < 10; i++) {
+		fake_wait_idle(&fake);
+		pass_time(100);
+	}
 	ck_assert_int_eq(produces(), 6);
 	/* Brings the answers with it: */
 	send_one(0, 7, 10);
@@ -657,12 +684,12 @@ START_TEST(C09_lost_while_bundles_leave)
 
 	options.in_flight = 64;
 	start(1, &options);
-	fake_change(&fake, &(struct fake_faults){ .stalled = true, .greets = true });
+	fake_change(&fake, &(struct fake_faults){ .stall_at = 1, .silent = true });
 	for (int i = 0; i < 60; i++)
 		send_one(0, i, 512 * 1024);
-	let_it_be_noticed();
-	fake_change(&fake, &(struct fake_faults){ 0 });
+	wait_produces(1);
 	fake_cut(&fake);
+	fake_change(&fake, &(struct fake_faults){ 0 });
 	wait_told(60);
 	unknown = count_codes(LB_OUTCOME_UNKNOWN);
 	ck_assert_int_gt(unknown, 0);
@@ -682,13 +709,13 @@ START_TEST(C09_refused_connections_until_the_broker_is_back)
 
 	start(2, &options);
 	port = fake_port(&fake);
-	fake_stop(&fake);
+	fake_stop_and_keep_port(&fake);
 	for (int i = 0; i < 100; i++)
 		send_one(i % 2, i, 10);
-	for (int i = 0; i < 30; i++)
-		lb_source_poll(lb_producer_source(producer), 20);
+	pass_time(600);
 	ck_assert_int_eq(told_count, 0);
 	fake_start_at(&fake, port, 2, true);
+	libclock_advance(BACKOFF_MAX_MS);
 	wait_told(100);
 	expect_all_codes(LB_OK);
 	expect_exact(100, true);
@@ -699,16 +726,16 @@ END_TEST
 START_TEST(C09_refused_connections_for_too_long)
 {
 	struct lb_producer_options options = options_with(10, 1);
-	int64_t begun;
 
-	options.delivery_timeout_ms = 2000;
 	start(1, &options);
-	fake_stop(&fake);
-	begun = wire_now_ms();
+	fake_stop_and_keep_port(&fake);
+	libclock_hold();
 	for (int i = 0; i < 15; i++)
 		send_one(0, i, 10);
+	pass_time(DELIVERY_MS - 1);
+	ck_assert_int_eq(told_count, 0);
+	pass_time(1);
 	wait_told(15);
-	ck_assert_int_ge(wire_now_ms() - begun, 2000);
 	expect_all_codes(LB_CANNOT_CONNECT);
 	ck_assert_uint_eq(totals_now().not_sent, 15);
 	ck_assert_int_eq(lb_producer_close(producer, 0, NULL, &error), LB_CANNOT_CONNECT);
@@ -744,17 +771,19 @@ END_TEST
 START_TEST(producer_gives_up_on_silence)
 {
 	struct lb_producer_options options = options_with(1, 0);
-	int64_t begun;
 
 	options.in_flight = 1;
-	options.delivery_timeout_ms = 2000;
 	start(1, &options);
 	fake_change(&fake, &(struct fake_faults){ .silent = true });
-	begun = wire_now_ms();
+	libclock_hold();
 	for (int i = 0; i < 5; i++)
 		send_one(0, i, 10);
+	wait_produces(1);
+	pass_time(DELIVERY_MS - 1);
+	ck_assert_int_eq(told_count, 0);
+	pass_time(1);
 	wait_told(5);
-	ck_assert_int_ge(wire_now_ms() - begun, 2000);
+	libclock_resume();
 	ck_assert_int_eq(told[0].code, LB_OUTCOME_UNKNOWN);
 	ck_assert_int_eq(told[0].number, 0);
 	ck_assert_int_eq(count_codes(LB_TIMED_OUT), 4);
@@ -776,10 +805,8 @@ END_TEST
 START_TEST(producer_takes_late_answers)
 {
 	struct lb_producer_options options = options_with(1, 0);
-	int64_t begun;
 	int connections;
 
-	options.delivery_timeout_ms = 4000;
 	start(1, &options);
 	fake_change(&fake, &(struct fake_faults){ .stall_at = 2 });
 	send_one(0, 0, 10);
@@ -787,11 +814,11 @@ START_TEST(producer_takes_late_answers)
 	send_one(0, 1, 10);
 	wait_told(2);
 	connections = fake.connections;
-	begun = wire_now_ms();
+	libclock_hold();
 	send_one(0, 2, 10);
-	while (wire_now_ms() < begun + 2000)
-		lb_source_poll(lb_producer_source(producer), 100);
+	pass_time(DELIVERY_MS / 2);
 	send_one(0, 3, 10);
+	pass_time(DELIVERY_MS / 2);
 	wait_told(3);
 	ck_assert_int_eq(told[2].code, LB_OUTCOME_UNKNOWN);
 	fake_change(&fake, &(struct fake_faults){ 0 });
@@ -814,16 +841,15 @@ START_TEST(producer_timeouts_reorder_nothing)
 	int last[2] = { -1, -1 };
 	int port;
 
-	options.delivery_timeout_ms = 600;
 	start(2, &options);
 	port = fake_port(&fake);
-	fake_stop(&fake);
+	fake_stop_and_keep_port(&fake);
 	for (int i = 0; i < 40; i++) {
 		send_one(i % 2, i, 10);
-		for (int64_t until = wire_now_ms() + 20; wire_now_ms() < until; )
-			lb_source_poll(lb_producer_source(producer), 20);
+		pass_time(DELIVERY_MS / 30);
 	}
 	fake_start_at(&fake, port, 2, true);
+	libclock_advance(BACKOFF_MAX_MS);
 	wait_told(40);
 	ck_assert_int_lt(count_codes(LB_OK), 40);
 	expect_exact(40, true);
@@ -841,16 +867,17 @@ START_TEST(C09_at_least_once_that_cannot_be_sent_again_is_unknown)
 	struct lb_producer_options options = options_with(1, 0);
 
 	options.at_least_once = true;
-	options.delivery_timeout_ms = _i == 0 ? 2000 : 30000;
 	start(1, &options);
 	fake_change(&fake, &(struct fake_faults){ .silent = true });
 	send_one(0, 0, 10);
 	wait_produces(1);
-	fake_stop(&fake);
-	let_it_be_noticed();
+	fake_stop_and_keep_port(&fake);
+	wait_lost(0);
 	send_one(0, 1, 10);
-	if (_i == 0)
+	if (_i == 0) {
+		pass_time(DELIVERY_MS);
 		wait_told(2);
+	}
 	lb_producer_free(producer);
 	ck_assert_int_eq(told_count, 2);
 	ck_assert_int_eq(told[0].code, LB_OUTCOME_UNKNOWN);
@@ -915,19 +942,26 @@ START_TEST(producer_memory_is_exact)
 	int most = 0;
 
 	options.memory_bytes = 100000;
-	options.delivery_timeout_ms = 500;
 	options.at_least_once = _i == 1;
 	start(1, &options);
 	for (size_t i = 0; i < COUNT(ways); i++) {
-		int count;
+		int produces_before = produces(), count, expected;
 
 		fake_change(&fake, &ways[i]);
+		/* A linger that ends meanwhile would change the number of bundles. */
+		libclock_hold();
 		count = fill();
+		libclock_resume();
 		ck_assert_int_gt(count, 100);
 		if (i > 0)
 			ck_assert_int_eq(count, most);
 		most = count;
-		wait_told(told_count + count);
+		expected = told_count + count;
+		if (ways[i].silent) {
+			wait_produces(produces_before + 1);
+			pass_time(DELIVERY_MS);
+		}
+		wait_told(expected);
 		totals = totals_now();
 		ck_assert_uint_eq(totals.accepted, (uint64_t)told_count);
 		ck_assert_uint_eq(settled(&totals), totals.accepted);
@@ -1262,7 +1296,7 @@ START_TEST(producer_leaves_no_descriptors)
 
 		send_to_each(2);
 		fake_cut(&fake);
-		let_it_be_noticed();
+		wait_lost(0);
 		ck_assert_int_eq(lb_source_wants(lb_producer_source(producer)).fd, fd);
 	}
 	lb_producer_free(producer);
@@ -1285,7 +1319,7 @@ START_TEST(producer_is_quiet_while_a_fork_has_its_sockets)
 	wait_told(1);
 	holder = broker_fork_holder();
 	fake_cut(&fake);
-	let_it_be_noticed();
+	wait_lost(0);
 	send_one(0, 1, 1);
 	wait_told(2);
 	news.fd = lb_source_wants(lb_producer_source(producer)).fd;

@@ -7,6 +7,7 @@
 
 #include "client/lib/logbroker.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/libclock.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
@@ -153,7 +154,7 @@ note_code(void *context, const struct lb_produced *produced, const struct lb_err
 
 START_TEST(time_in_the_caller_causes_no_timeout)
 {
-	struct lb_connection_options options = { .timeout_ms = 2000, .memory_bytes = 1000 };
+	struct lb_connection_options options = { .timeout_ms = WIRE_DEADLINE_MS, .memory_bytes = 1000 };
 	struct lb_connection *connection;
 	int code = LB_WOULD_BLOCK;
 
@@ -163,7 +164,7 @@ START_TEST(time_in_the_caller_causes_no_timeout)
 	ck_assert_int_eq(lb_connection_open(&connection, address, &options, NULL), LB_OK);
 	ck_assert_int_eq(lb_connection_submit_produce(connection, "t", 1, LB_ACK_WRITTEN, &(struct lb_payload){ "a", 1 }, 1,
 	    note_code, &code, NULL), LB_OK);
-	usleep(2100 * 1000);
+	libclock_advance(options.timeout_ms + 100);
 	while (code == LB_WOULD_BLOCK)
 		lb_source_poll(lb_connection_source(connection), 100);
 	ck_assert_int_eq(code, LB_OK);
@@ -179,18 +180,17 @@ note_sent(void *context, const struct lb_receipt *receipt, const struct lb_error
 	*(bool *)context = error == NULL || error->code == LB_OUTCOME_UNKNOWN;
 }
 
-/* Several attempts, because a busy machine may miss the short wait for the broker's first answer. */
+/* The clock is held, so that the short wait for the broker's first answer cannot end early. */
 START_TEST(a_record_leaves_in_the_call_that_connects)
 {
 	bool sent = false;
 
 	broker_start(&broker, &(struct broker_config){ 0 });
-	for (int attempt = 0; !sent; attempt++) {
-		ck_assert_int_lt(attempt, 200);
-		open_producer(LB_ACK_WRITTEN, WIRE_DEADLINE_MS);
-		ck_assert_int_eq(lb_topic_send_batch(topic, 0, &(struct lb_payload){ "a", 1 }, 1, note_sent, &sent, NULL), LB_OK);
-		lb_producer_free(producer);
-	}
+	libclock_hold();
+	open_producer(LB_ACK_WRITTEN, WIRE_DEADLINE_MS);
+	ck_assert_int_eq(lb_topic_send_batch(topic, 0, &(struct lb_payload){ "a", 1 }, 1, note_sent, &sent, NULL), LB_OK);
+	lb_producer_free(producer);
+	ck_assert(sent);
 	session_end();
 }
 END_TEST

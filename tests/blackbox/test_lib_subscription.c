@@ -15,6 +15,7 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/libclock.h"
 #include "tests/kit/subscribing.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
@@ -101,6 +102,26 @@ end(void)
 {
 	subscribing_close(&by);
 	fake_stop(&fake);
+}
+
+/* Turns until one of the fake broker's counters has reached `least`. */
+static void
+turn_until(const int *counter, int least)
+{
+	for (int64_t until_ms = wire_now_ms() + SUBSCRIBING_DEADLINE_MS; count(counter) < least;) {
+		ck_assert_int_lt(wire_now_ms(), until_ms);
+		lb_source_poll(lb_subscription_source(by.subscription), 5);
+	}
+}
+
+/* Each turn finds the answers to all earlier requests. No FETCH may be held. */
+static void
+settle(void)
+{
+	for (int turns = 0; turns < 10; turns++) {
+		lb_source_process(lb_subscription_source(by.subscription));
+		fake_wait_idle(&fake);
+	}
 }
 
 /* ---- which records ---------------------------------------------------------------------------------------------- */
@@ -357,8 +378,7 @@ START_TEST(what_is_not_there_is_final)
 	connections = count(&fake.connections);
 	open_it();
 	/* What is there is not asked for while nobody looks. */
-	for (int turns = 0; turns < 10; turns++)
-		lb_source_poll(lb_subscription_source(by.subscription), 10);
+	settle();
 	ck_assert_int_eq(count(&fake.connections), connections + 1);
 	ck_assert_int_eq(subscribing_until_stop(&by), LB_UNKNOWN_TOPIC_OR_PARTITION);
 	ck_assert_int_eq(by.error.partition, 3);
@@ -435,10 +455,15 @@ START_TEST(C09_lost_again_and_again)
 	begin(1, true, _i);
 	append(0, 5, 30);
 	fake.faults.cut_fetches = 1000000;
+	libclock_hold();
 	open_it();
-	subscribing_for(&by, 350);
+	while (lb_subscription_waiting(by.subscription, 0, NULL) == LB_OK)
+		subscribing_for(&by, 0);
+	libclock_advance(100);
+	turn_until(&fake.connections, 2);
+	libclock_resume();
+	subscribing_for(&by, 250);
 	ck_assert_int_le(count(&fake.connections), 4);
-	ck_assert_int_ge(count(&fake.connections), 2);
 	lock();
 	fake.faults.cut_fetches = 0;
 	unlock();
@@ -455,7 +480,7 @@ START_TEST(nobody_listens)
 
 	begin(1, true, false);
 	strcpy(address, fake.address);
-	fake_stop(&fake);
+	fake_stop_and_keep_port(&fake);
 	by.options.give_up_ms = 200;
 	subscribing_open(&by, address, "t");
 	for (turns = 0; by.stops == 0; turns++)
@@ -511,7 +536,7 @@ START_TEST(C09_a_seek_when_the_broker_was_given_up)
 	by.options.give_up_ms = 300;
 	open_it();
 	subscribing_until(&by, 5);
-	fake_stop(&fake);
+	fake_stop_and_keep_port(&fake);
 	ck_assert_int_eq(subscribing_until_stop(&by), LB_CANNOT_CONNECT);
 	begun = wire_now_ms();
 	subscribing_seek(&by, 0, 5);
@@ -617,12 +642,14 @@ START_TEST(a_repeated_answer_is_verified_from_its_start)
 	fake.faults.cut_fetches = 1;
 	fake.faults.cut_bytes = 22 + 3 * 38;
 	append(0, 8, 30);
+	libclock_hold();
 	open_it();
 	while (lb_subscription_waiting(by.subscription, 0, NULL) == LB_OK)
 		subscribing_for(&by, 0);
 	lock();
 	fake.partitions[0].log.data[8] ^= 1;
 	unlock();
+	libclock_resume();
 	ck_assert_int_eq(subscribing_until_stop(&by), LB_CORRUPT_RECORD);
 	ck_assert_int_eq(by.records, 0);
 	end();
@@ -851,7 +878,7 @@ START_TEST(C05_paused_inside)
 	by.handle = pause_inside;
 	open_it();
 	subscribing_until(&by, 1);
-	subscribing_for(&by, 50);
+	settle();
 	fetches = count(&fake.fetches);
 	subscribing_for(&by, 100);
 	ck_assert_int_eq(by.records, 1);
@@ -1172,15 +1199,15 @@ END_TEST
 /* ---- turns ------------------------------------------------------------------------------------------------------ */
 
 static int
-take_time(struct subscribing *one, const struct lb_batch *batch)
+await_answers(struct subscribing *one, const struct lb_batch *batch)
 {
 	(void)one;
 	(void)batch;
-	usleep(1000);
+	fake_wait_idle(&fake);
 	return 0;
 }
 
-/* All get more than is read of them, and have mostly answered by the time of the next turn: they get about equally many. */
+/* All get more than is read of them, and have answered by the time of the next turn: they get about equally many. */
 START_TEST(C01_endless_partitions_starve_nobody)
 {
 	begin(3, true, _i);
@@ -1188,7 +1215,7 @@ START_TEST(C01_endless_partitions_starve_nobody)
 		append(partition, 10, 30);
 	fake.faults.grow = 4;
 	by.options.max_bytes = 38;
-	by.handle = take_time;
+	by.handle = await_answers;
 	open_it();
 	subscribing_until(&by, 150);
 	for (int partition = 0; partition < 3; partition++)
@@ -1222,7 +1249,7 @@ START_TEST(C10_a_seek_does_not_wait_for_a_held_request)
 	by.options.max_wait_ms = 60000;
 	open_it();
 	subscribing_until(&by, 20);
-	ck_assert(fake_wait_fetches(&fake, 2));
+	turn_until(&fake.fetches, 2);
 	subscribing_for(&by, 1);
 	begun = wire_now_ms();
 	subscribing_seek(&by, 0, 3);
@@ -1243,7 +1270,7 @@ START_TEST(waiting_is_quiet)
 	by.options.max_wait_ms = 10000;
 	open_it();
 	subscribing_until(&by, 1);
-	ck_assert(fake_wait_fetches(&fake, 4));
+	turn_until(&fake.fetches, 4);
 	subscribing_for(&by, 30);
 	until = wire_now_ms() + 200;
 	while (wire_now_ms() < until) {

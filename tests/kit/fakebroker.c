@@ -7,6 +7,7 @@
 #include <check.h>
 #include <errno.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,12 +29,10 @@ struct request {
 	const uint8_t *rest;	/* PRODUCE, FETCH: behind the partition */
 };
 
-void
-fake_append(struct fake *fake, int partition, const void *payload, size_t size)
+/* The caller has the mutex. */
+static void
+append_record(struct fake *fake, struct fake_partition *p, const void *payload, size_t size)
 {
-	struct fake_partition *p = &fake->partitions[partition];
-
-	pthread_mutex_lock(&fake->mutex);
 	ck_assert_int_lt(p->end, FAKE_RECORDS_MAX);
 	wire_put_i32(&p->log, (int64_t)size);
 	if (fake->crc)
@@ -44,6 +43,13 @@ fake_append(struct fake *fake, int partition, const void *payload, size_t size)
 	p->end++;
 	p->positions[p->end] = p->log.length;
 	pthread_cond_broadcast(&fake->news);
+}
+
+void
+fake_append(struct fake *fake, int partition, const void *payload, size_t size)
+{
+	pthread_mutex_lock(&fake->mutex);
+	append_record(fake, &fake->partitions[partition], payload, size);
 	pthread_mutex_unlock(&fake->mutex);
 }
 
@@ -116,6 +122,32 @@ fake_wait_produces(struct fake *fake, int count)
 	return there;
 }
 
+static bool
+is_readable(int fd, int timeout_ms)
+{
+	return poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, timeout_ms) > 0;
+}
+
+static bool
+is_idle(struct fake *fake)
+{
+	bool idle;
+
+	pthread_mutex_lock(&fake->mutex);
+	idle = !is_readable(fake->listener, 0);
+	for (int i = 0; i < fake->connections && idle; i++)
+		idle = fake->peers[i].fd < 0 || (!fake->peers[i].busy && !is_readable(fake->peers[i].fd, 0));
+	pthread_mutex_unlock(&fake->mutex);
+	return idle;
+}
+
+void
+fake_wait_idle(struct fake *fake)
+{
+	for (int64_t until_ms = wire_now_ms() + WIRE_DEADLINE_MS; !is_idle(fake); usleep(200))
+		ck_assert_msg(wire_now_ms() < until_ms, "the fake broker stays busy");
+}
+
 int64_t
 fake_end(struct fake *fake, int partition)
 {
@@ -136,14 +168,20 @@ fake_change(struct fake *fake, const struct fake_faults *faults)
 	pthread_mutex_unlock(&fake->mutex);
 }
 
+static void
+cut_peer(struct fake *fake, int peer)
+{
+	fake->peers[peer].cut = true;
+	if (fake->peers[peer].fd >= 0)
+		shutdown(fake->peers[peer].fd, SHUT_RDWR);
+}
+
 void
 fake_cut(struct fake *fake)
 {
 	pthread_mutex_lock(&fake->mutex);
-	for (int i = 0; i < fake->connections; i++) {
-		if (fake->peers[i].fd >= 0)
-			shutdown(fake->peers[i].fd, SHUT_RDWR);
-	}
+	for (int i = 0; i < fake->connections; i++)
+		cut_peer(fake, i);
 	pthread_mutex_unlock(&fake->mutex);
 }
 
@@ -151,8 +189,7 @@ void
 fake_cut_one(struct fake *fake, int peer)
 {
 	pthread_mutex_lock(&fake->mutex);
-	if (fake->peers[peer].fd >= 0)
-		shutdown(fake->peers[peer].fd, SHUT_RDWR);
+	cut_peer(fake, peer);
 	pthread_mutex_unlock(&fake->mutex);
 }
 
@@ -263,9 +300,7 @@ answer_produce(struct fake *fake, const struct request *request, struct wire_byt
 	for (int32_t i = 0; i < count; i++) {
 		int32_t size = wire_get_i32(at);
 
-		pthread_mutex_unlock(&fake->mutex);
-		fake_append(fake, request->partition, at + 4, (size_t)size);
-		pthread_mutex_lock(&fake->mutex);
+		append_record(fake, p, at + 4, (size_t)size);
 		at += 4 + size;
 	}
 	if (ack == WIRE_NONE || fake->faults.silent)
@@ -293,17 +328,14 @@ hold(struct fake *fake, const struct fake_partition *p, int64_t offset, int32_t 
 }
 
 static void
-prepare_fetch(struct fake *fake, struct fake_partition *p, int partition)
+prepare_fetch(struct fake *fake, struct fake_partition *p)
 {
 	fake->fetches++;
 	pthread_cond_broadcast(&fake->news);
 	if (fake->faults.raise_start > 0 && fake->fetches == 1)
 		p->start = fake->faults.raise_start;
-	for (int i = 0; i < fake->faults.grow; i++) {
-		pthread_mutex_unlock(&fake->mutex);
-		fake_append(fake, partition, "grown", 5);
-		pthread_mutex_lock(&fake->mutex);
-	}
+	for (int i = 0; i < fake->faults.grow; i++)
+		append_record(fake, p, "grown", 5);
 }
 
 static void
@@ -315,7 +347,7 @@ answer_fetch(struct fake *fake, const struct request *request, struct wire_bytes
 	int64_t end;
 	size_t begin, bytes;
 
-	prepare_fetch(fake, p, request->partition);
+	prepare_fetch(fake, p);
 	if (max_bytes > fake->largest_max_bytes)
 		fake->largest_max_bytes = max_bytes;
 	if (request->version == 2)
@@ -433,6 +465,23 @@ wait_while_stalled(struct fake *fake, bool first)
 }
 
 static void
+set_busy(struct fake *fake, int peer, bool busy)
+{
+	pthread_mutex_lock(&fake->mutex);
+	fake->peers[peer].busy = busy;
+	pthread_mutex_unlock(&fake->mutex);
+}
+
+/* A request stays in the socket until the peer counts as busy, so that fake_wait_idle() cannot miss it. */
+static void
+wait_for_request(struct fake *fake, int peer, int fd)
+{
+	set_busy(fake, peer, false);
+	is_readable(fd, -1);
+	set_busy(fake, peer, true);
+}
+
+static void
 serve(struct fake *fake, int peer, int fd)
 {
 	struct wire_bytes frame = { 0 }, out = { 0 };
@@ -443,6 +492,8 @@ serve(struct fake *fake, int peer, int fd)
 		bool go_on;
 
 		wait_while_stalled(fake, frame.length == 0);
+		if (good)
+			wait_for_request(fake, peer, fd);
 		if (!good || !read_frame(fd, &frame))
 			break;
 		request = (struct request){ .api = wire_get_i16(frame.data), .version = wire_get_i16(frame.data + 2),
@@ -450,7 +501,7 @@ serve(struct fake *fake, int peer, int fd)
 		pthread_mutex_lock(&fake->mutex);
 		if ((int32_t)frame.length > fake->largest_request)
 			fake->largest_request = (int32_t)frame.length;
-		go_on = answer(fake, peer, &request, &out);
+		go_on = !fake->peers[peer].cut && answer(fake, peer, &request, &out);
 		/* Answers pile up in `out` until enough PRODUCEs are there. */
 		if (request.api != WIRE_PRODUCE || fake->produces >= fake->faults.hold_produces || !go_on) {
 			pthread_mutex_unlock(&fake->mutex);
@@ -484,23 +535,44 @@ serve_peer(void *argument)
 	return NULL;
 }
 
+static void
+add_peer(struct fake *fake, int fd)
+{
+	struct peer *peer = malloc(sizeof *peer);
+
+	*peer = (struct peer){ fake, fake->connections++ };
+	fake->peers[peer->index].fd = fd;
+	pthread_create(&fake->peers[peer->index].thread, NULL, serve_peer, peer);
+}
+
 static void *
 accept_peers(void *argument)
 {
 	struct fake *fake = argument;
 	int fd;
 
-	while ((fd = accept4(fake->listener, NULL, NULL, SOCK_CLOEXEC)) >= 0) {
-		struct peer *peer = malloc(sizeof *peer);
-
+	do {
+		is_readable(fake->listener, -1);
 		pthread_mutex_lock(&fake->mutex);
-		peer->fake = fake;
-		peer->index = fake->connections++;
-		fake->peers[peer->index].fd = fd;
-		pthread_create(&fake->peers[peer->index].thread, NULL, serve_peer, peer);
+		fd = accept4(fake->listener, NULL, NULL, SOCK_CLOEXEC);
+		if (fd >= 0)
+			add_peer(fake, fd);
 		pthread_mutex_unlock(&fake->mutex);
-	}
+	} while (fd >= 0);
 	return NULL;
+}
+
+/* Port 0 in *address is replaced by the chosen one. */
+static int
+bind_socket(struct sockaddr_in *address)
+{
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
+	socklen_t size = sizeof *address;
+
+	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+	ck_assert_int_eq(bind(fd, (struct sockaddr *)address, size), 0);
+	ck_assert_int_eq(getsockname(fd, (struct sockaddr *)address, &size), 0);
+	return fd;
 }
 
 void
@@ -520,9 +592,7 @@ fake_start_at(struct fake *fake, int port, int partition_count, bool crc)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK),
 		.sin_port = htons((uint16_t)port) };
-	socklen_t size = sizeof address;
 	pthread_condattr_t attributes;
-	int on = 1;
 
 	memset(fake, 0, sizeof *fake);
 	fake->partition_count = partition_count;
@@ -533,17 +603,15 @@ fake_start_at(struct fake *fake, int port, int partition_count, bool crc)
 	pthread_condattr_init(&attributes);
 	pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
 	pthread_cond_init(&fake->news, &attributes);
-	fake->listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	setsockopt(fake->listener, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-	ck_assert_int_eq(bind(fake->listener, (struct sockaddr *)&address, sizeof address), 0);
+	fake->reservation = bind_socket(&address);
+	fake->listener = bind_socket(&address);
 	ck_assert_int_eq(listen(fake->listener, 1024), 0);
-	ck_assert_int_eq(getsockname(fake->listener, (struct sockaddr *)&address, &size), 0);
 	snprintf(fake->address, sizeof fake->address, "127.0.0.1:%d", ntohs(address.sin_port));
 	ck_assert_int_eq(pthread_create(&fake->acceptor, NULL, accept_peers, fake), 0);
 }
 
 void
-fake_stop(struct fake *fake)
+fake_stop_and_keep_port(struct fake *fake)
 {
 	shutdown(fake->listener, SHUT_RDWR);
 	pthread_join(fake->acceptor, NULL);
@@ -562,4 +630,11 @@ fake_stop(struct fake *fake)
 		wire_bytes_free(&fake->partitions[i].log);
 		free(fake->partitions[i].positions);
 	}
+}
+
+void
+fake_stop(struct fake *fake)
+{
+	fake_stop_and_keep_port(fake);
+	close(fake->reservation);
 }

@@ -68,26 +68,32 @@ struct fake {
 	pthread_cond_t news;
 	pthread_t acceptor;
 	int listener;
+	int reservation;		/* bound to the same port; never listens */
 	bool stopping;
 	struct {
 		pthread_t thread;
 		int fd;
+		bool busy, cut;
 	} peers[FAKE_CONNECTIONS_MAX];
 };
 
 void fake_start(struct fake *fake, int partition_count, bool crc);
-/* The same at a port of 127.0.0.1 that was in use before. */
+/* The same at a port of 127.0.0.1 that fake_stop_and_keep_port() has kept. */
 void fake_start_at(struct fake *fake, int port, int partition_count, bool crc);
 int fake_port(const struct fake *fake);
 /* Other faults from now on. */
 void fake_change(struct fake *fake, const struct fake_faults *faults);
-/* Ends all connections that are there now; or one, by its number. */
+/* Ends all connections that are there now; or one, by its number. They execute no further request. */
 void fake_cut(struct fake *fake);
 void fake_cut_one(struct fake *fake, int peer);
 /* Waits until so many PRODUCEs have come. */
 bool fake_wait_produces(struct fake *fake, int count);
 int64_t fake_end(struct fake *fake, int partition);
 void fake_stop(struct fake *fake);
+/* The port refuses connections, and no other process can get it, until this process ends. */
+void fake_stop_and_keep_port(struct fake *fake);
+/* Waits until all connections so far are accepted and all requests answered. A held FETCH delays that. */
+void fake_wait_idle(struct fake *fake);
 void fake_append(struct fake *fake, int partition, const void *payload, size_t size);
 /* Waits until the partition has that many records; false when they do not come in half a minute. */
 bool fake_wait_end(struct fake *fake, int partition, int64_t end);

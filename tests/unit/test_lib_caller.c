@@ -3,12 +3,12 @@
  */
 #include <logbroker.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/libclock.h"
 #include "tests/kit/unit.h"
 
-enum { DEADLINE_MS = 30000, GIVE_UP_MS = 500 };
+enum { DEADLINE_MS = 30000, GIVE_UP_MS = 30000 };
 
 static struct fake fake;
 static struct lb_subscription *subscription;
@@ -131,7 +131,7 @@ START_TEST(time_in_the_caller_does_not_count_toward_giving_up)
 	ck_assert_int_eq(lb_subscription_open(&subscription, fake.address, "t", &options, NULL), LB_OK);
 	if (_i == 1)
 		ck_assert_int_eq(lb_subscription_next(subscription, 20, &batch, NULL), LB_TIMED_OUT);
-	usleep((GIVE_UP_MS + 50) * 1000);
+	libclock_advance(GIVE_UP_MS + 50);
 	ck_assert_int_eq(lb_subscription_next(subscription, 20, &batch, NULL), LB_TIMED_OUT);
 	fake_change(&fake, &(struct fake_faults){ 0 });
 	ck_assert_int_eq(lb_subscription_next(subscription, DEADLINE_MS, &batch, NULL), LB_OK);

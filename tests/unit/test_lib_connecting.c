@@ -17,6 +17,7 @@
 
 #include "client/lib/connection/watch.h"
 #include "tests/kit/completions.h"
+#include "tests/kit/libclock.h"
 #include "tests/kit/peer.h"
 #include "tests/kit/resolver.h"
 #include "tests/kit/unit.h"
@@ -124,7 +125,7 @@ START_TEST(a_socket_has_what_it_needs)
 	int fd, value = 0;
 	socklen_t size = sizeof(value);
 
-	open_at(peer.address, 5000);
+	open_at(peer.address, 30000);
 	expect_service();
 	fd = lb_source_wants(lb_connection_source(connection)).fd;
 	ck_assert(fcntl(fd, F_GETFD) & FD_CLOEXEC);
@@ -144,7 +145,7 @@ START_TEST(a_unix_socket_is_an_address)
 	peer_stop(&peer);
 	peer_listen_unix(&local, socket_path);
 	peer = local;
-	open_at(peer.address, 5000);
+	open_at(peer.address, 30000);
 	expect_service();
 	lb_connection_free(connection);
 }
@@ -165,7 +166,7 @@ START_TEST(an_ipv6_address_stands_in_brackets)
 	close(peer.listener);
 	peer.listener = fd;
 	snprintf(peer.address, sizeof(peer.address), "[::1]:%d", ntohs(in6.sin6_port));
-	open_at(peer.address, 5000);
+	open_at(peer.address, 30000);
 	expect_service();
 	lb_connection_free(connection);
 }
@@ -175,7 +176,7 @@ END_TEST
 
 START_TEST(addresses_that_refuse_are_passed_over)
 {
-	open_several("321", 5000);
+	open_several("321", 30000);
 	expect_service();
 	lb_connection_free(connection);
 }
@@ -192,10 +193,9 @@ START_TEST(an_address_that_is_silent_is_given_up)
 	peer_fill_backlog(&deaf, fillers);
 	open_several("21", 60000);
 	ck_assert_int_le(lb_source_wants(lb_connection_source(connection)).timeout_ms, 30000);
-	lb_connection_free(connection);
-	open_several("21", 3000);
 	first = lb_source_wants(lb_connection_source(connection)).fd;
 	ck_assert_int_ge(first, 0);
+	libclock_advance(30000);
 	do {
 		lb_source_poll(lb_connection_source(connection), 1000);
 		second = lb_source_wants(lb_connection_source(connection)).fd;
@@ -295,7 +295,7 @@ START_TEST(a_refused_connect_is_told_with_its_address)
 	struct lb_fetch fetch = { .topic = "t", .max_bytes = 1 };
 	const char *text;
 
-	open_several("32", 5000);
+	open_several("32", 30000);
 	text = expect_failure()->text;
 	expect_word(text, "several.test:");
 	expect_word(text, "any of its addresses");
@@ -314,7 +314,7 @@ START_TEST(a_unix_socket_that_is_not_there_is_told)
 	char address[80];
 
 	snprintf(address, sizeof(address), "unix:%s", socket_path);
-	open_at(address, 5000);
+	open_at(address, 30000);
 	expect_word(expect_failure()->text, "No such file");
 	expect_word(expect_failure()->text, address);
 	lb_connection_free(connection);
@@ -330,7 +330,7 @@ START_TEST(a_connection_to_itself_is_none)
 	peer_listen(&peer);
 	snprintf(address, sizeof(address), "127.0.0.1:%d", port);
 	connects_to_itself = true;
-	open_at(address, 5000);
+	open_at(address, 30000);
 	expect_word(expect_failure()->text, "Connection refused");
 	lb_connection_free(connection);
 }
@@ -380,9 +380,9 @@ START_TEST(bug_G7_descriptors_come_back)
 	for (int i = 0; i < 100; i++) {
 		completion_init(&seen);
 		if (i % 4 == 0) {
-			open_several("32", 5000);
+			open_several("32", 30000);
 		} else {
-			open_several("321", 5000);
+			open_several("321", 30000);
 			if (i % 4 == 1)
 				expect_service();
 			else if (i % 4 == 2)

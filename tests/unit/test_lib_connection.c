@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "tests/kit/completions.h"
+#include "tests/kit/libclock.h"
 #include "tests/kit/peer.h"
 #include "tests/kit/unit.h"
 
@@ -134,7 +135,7 @@ START_TEST(requests_are_answered_in_their_order)
 	struct wire_bytes answers = { 0 };
 	struct peer_request before = { .id = -1 };
 
-	open_for(5000);
+	open_for(30000);
 	for (int i = 0; i < 6; i++)
 		submit_kind(connection, i % KINDS, &seen[i]);
 	for (int i = 0; i < 6; i++) {
@@ -166,7 +167,7 @@ START_TEST(answers_come_in_single_bytes)
 {
 	struct wire_bytes answers = { 0 };
 
-	open_for(5000);
+	open_for(30000);
 	for (int kind = 0; kind < KINDS; kind++)
 		submit_kind(connection, kind, &seen[kind]);
 	for (int kind = 0; kind < KINDS; kind++) {
@@ -216,7 +217,7 @@ START_TEST(a_produce_without_ack_completes_when_it_has_left)
 {
 	struct peer_request request;
 
-	open_for(5000);
+	open_for(30000);
 	submit_produce(connection, LB_ACK_NONE, 10, &seen[0]);
 	await_completion(connection, &seen[0]);
 	expect_code(&seen[0], LB_OK);
@@ -233,7 +234,7 @@ START_TEST(an_error_code_is_passed_on_as_it_came)
 {
 	const int codes[] = { 1, 2, 3, 4, 5, 6, 7, 77, 32767 };
 
-	open_for(5000);
+	open_for(30000);
 	for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
 		for (int kind = 0; kind < KINDS; kind++) {
 			struct wire_bytes answer = { 0 };
@@ -272,7 +273,7 @@ START_TEST(metadata_falls_back_to_version_1_and_remembers)
 		struct peer_request request;
 
 		if (round == 0)
-			open_for(5000);
+			open_for(30000);
 		completion_init(&seen[0]);
 		completion_init(&seen[1]);
 		submit_metadata(connection, &seen[0]);
@@ -768,6 +769,7 @@ START_TEST(it_wants_no_more_than_it_needs)
 {
 	struct lb_wants wants;
 
+	libclock_hold();
 	open_for(30000);
 	wants = lb_source_wants(lb_connection_source(connection));
 	ck_assert_int_ge(wants.fd, 0);
@@ -905,7 +907,7 @@ START_TEST(arguments_that_the_protocol_does_not_allow_are_named)
 	const char *wrong[] = { "t", "a/b" };
 	static const char *many[LB_FRAME_MAX_BYTES / 10];
 
-	open_for(5000);
+	open_for(30000);
 	for (size_t i = 0; i < sizeof(many) / sizeof(many[0]); i++)
 		many[i] = "ten-letter";
 	expect_no_produce("a b", 0, 1, &one, 1, "a b");
@@ -935,7 +937,7 @@ START_TEST(a_submitted_operation_needs_a_callback)
 	struct lb_fetch fetch = { .topic = "t", .max_bytes = 1 };
 	struct lb_error error;
 
-	open_for(5000);
+	open_for(30000);
 	ck_assert_int_eq(lb_connection_submit_produce(connection, "t", 0, 1, &one, 1, NULL, NULL, &error), LB_INVALID_ARGUMENT);
 	ck_assert_int_eq(lb_connection_submit_fetch(connection, &fetch, NULL, NULL, &error), LB_INVALID_ARGUMENT);
 	ck_assert_int_eq(lb_connection_submit_metadata(connection, NULL, 0, NULL, NULL, &error), LB_INVALID_ARGUMENT);

@@ -166,7 +166,7 @@ START_TEST(the_loop_follows_descriptors_from_address_to_address)
 	peer_fill_backlog(&deaf, fillers);
 	resolver_set_order("21");
 	snprintf(address, sizeof(address), "several.test:%d", peer_port(&peer));
-	connection = open_attached(address, 3000);
+	connection = open_attached(address, 600);
 	events_that_fail = 20 * _i;
 	submit_fetch(connection, 60000, &seen[0]);
 	loop_until(&seen[0]);

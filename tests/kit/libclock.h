@@ -1,0 +1,13 @@
+/*
+ * Controls the clock of liblogbroker in the test's own process. While it is held, no timeout, linger or backoff expires, however
+ * long the machine stalls. The test's clock is not affected. Link with $(libclock_ldflags). Not for the threaded producer.
+ */
+#ifndef TESTS_KIT_LIBCLOCK_H
+#define TESTS_KIT_LIBCLOCK_H
+
+void libclock_hold(void);
+void libclock_resume(void);
+/* Moves the clock, held or not. */
+void libclock_advance(double ms);
+
+#endif
