@@ -211,13 +211,7 @@ part_kafka() {
 	grep '^kafka: ' "$logs/kafka.log"
 }
 
-# With --resume, ./runtests has kept the sums of the previous run.
-if grep -qsE '^[0-9]+ 0 ' "$logs/sums"; then
-	printf '%-9s passed in the previous run\n' "$part"
-	exit
-fi
-rm -rf "$logs"
-mkdir -p "$logs" && : >"$logs/skipped" || exit
+mkdir -p "$logs" && touch "$logs/started" "$logs/skipped" || exit
 export -f as_one_test run_with_tsan run_with_valgrind run_fuzzer run_with_coverage
 "part_$part"
 finish_part

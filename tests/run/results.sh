@@ -29,6 +29,7 @@ count() {
 # show_failure NAME LOG: the lines that report a failure, or else the end of the log.
 show_failure() {
 	local signs=':[FE]:|ERROR: [^0]|SUMMARY: |WARNING: ThreadSanitizer|error:|\*\*\*|^FAIL |^run again with '
+	signs+='|undefined reference|multiple definition'
 	printf 'FAILED %s %s; from %s:\n%s\n' "$part" "$1" "${2#"$PWD"/}" "$(grep -aE -m 20 "$signs" "$2" || tail -n 20 "$2")"
 }
 
