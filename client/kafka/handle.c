@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <pthread.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "client/kafka/exit.h"
@@ -130,6 +131,18 @@ kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partiti
 	*offset = list->elems[0].offset;
 	rd_kafka_topic_partition_list_destroy(list);
 	return code;
+}
+
+rd_kafka_resp_err_t
+kafka_handle_query_watermarks(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *start, int64_t *end, int timeout_ms)
+{
+	int64_t began_ns = clock_now_ns();
+	rd_kafka_resp_err_t code = kafka_handle_query_offset(handle, topic, partition, RD_KAFKA_OFFSET_BEGINNING, start, timeout_ms);
+
+	timeout_ms -= (int)((clock_now_ns() - began_ns) / CLOCK_NS_PER_MS);
+	if (code == 0)
+		code = kafka_handle_query_offset(handle, topic, partition, RD_KAFKA_OFFSET_END, end, MAX(timeout_ms, 1));
+	return code == 0 && (*start < 0 || *end < *start) ? RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE : code;
 }
 
 rd_kafka_resp_err_t

@@ -41,6 +41,10 @@ int kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t
 rd_kafka_resp_err_t kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t time_ms,
     int64_t *offset, int timeout_ms);
 
+/* Use this instead of rd_kafka_query_watermark_offsets(), which ignores its timeout while the leader is silent. */
+rd_kafka_resp_err_t kafka_handle_query_watermarks(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *start,
+    int64_t *end, int timeout_ms);
+
 /* Reads the first record at or after `offset`. */
 rd_kafka_resp_err_t kafka_handle_read_fingerprint(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset,
     struct kafka_fingerprint *record, int timeout_ms);

@@ -4,7 +4,7 @@ endif
 %C%_mock_LDADD = $(RDKAFKA_LIBS)
 %C%_logbroker_kafka_SOURCES = $(kafka_sources) %D%/mock_admin.c
 %C%_logbroker_kafka_LDADD = $(kafka_libraries)
-%C%_logbroker_kafka_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=rd_kafka_query_watermark_offsets,--wrap=rd_kafka_destroy
+%C%_logbroker_kafka_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=kafka_handle_query_watermarks,--wrap=rd_kafka_destroy
 EXTRA_DIST += %D%/mock.sh
 test_scripts += %D%/options.sh %D%/secrets.sh
 

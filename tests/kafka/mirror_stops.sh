@@ -109,6 +109,24 @@ an_absent_kafka_ends_the_verb() {
 	await gives 4 'cannot connect to Kafka' "$1" --timeout 500ms
 }
 
+# Node 2 leads the partition, and answers only after ten minutes. A verb may also ask it first, and end earlier.
+ends_at_the_silent_leader() {
+	local code=0
+	timeout 60 logbroker-kafka "$1" -F kafka.conf --timeout 1s t >verb.err 2>&1 || code=$?
+	[ $code -eq 4 ] || exit 1
+	grep -q "check the partition's leader" verb.err
+}
+
+a_silent_leader_ends_the_verb() {
+	start_mock 2
+	topics='t = 1' start_broker
+	mock_topic t 1
+	mock leader t 0 2
+	mock delay 2 600000
+	echo "bootstrap.servers=${kafka_servers%,*}" >kafka.conf
+	await ends_at_the_silent_leader "$1"
+}
+
 check_together an_unsuitable_topic_is_refused compacted 1 cleanup.policy=compact
 check_together an_unsuitable_topic_is_refused '2 partitions in Kafka and 1' 2
 check_together kafkas_records_are_compared 8 'offset 1 differ .*at 3, Kafka at 2' mirror 1 x
@@ -124,5 +142,6 @@ check_together records_of_serve_are_not_appended_again
 check_together another_log_at_the_same_address_is_noticed
 check_together an_absent_kafka_ends_the_verb status
 check_together an_absent_kafka_ends_the_verb mirror
+check_together a_silent_leader_ends_the_verb status
 check_together status_ends_although_librdkafka_hangs
 finish_together

@@ -18,8 +18,8 @@
 enum { LINE_BYTES = 256 };
 
 /* The names that the linker's --wrap option uses. */
-__typeof__(rd_kafka_query_watermark_offsets) real_offsets __asm__("__real_rd_kafka_query_watermark_offsets");
-__typeof__(rd_kafka_query_watermark_offsets) wrap_offsets __asm__("__wrap_rd_kafka_query_watermark_offsets");
+__typeof__(kafka_handle_query_watermarks) real_offsets __asm__("__real_kafka_handle_query_watermarks");
+__typeof__(kafka_handle_query_watermarks) wrap_offsets __asm__("__wrap_kafka_handle_query_watermarks");
 __typeof__(rd_kafka_destroy) real_destroy __asm__("__real_rd_kafka_destroy");
 __typeof__(rd_kafka_destroy) wrap_destroy __asm__("__wrap_rd_kafka_destroy");
 

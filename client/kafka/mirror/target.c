@@ -75,11 +75,12 @@ target_check_topics(struct mirror *mirror, bool create_missing)
 int
 target_query_offsets(struct mirror *mirror, struct pair *pair)
 {
-	rd_kafka_resp_err_t error = rd_kafka_query_watermark_offsets(mirror->consumer, pair->topic, pair->partition,
+	rd_kafka_resp_err_t error = kafka_handle_query_watermarks(mirror->consumer, pair->topic, pair->partition,
 	    &pair->target.start, &pair->target.end, mirror->options->timeout_ms);
 
 	if (error != 0)
-		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "cannot get Kafka's offsets: %s", rd_kafka_err2str(error));
+		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "cannot get Kafka's offsets: %s; check the partition's leader",
+		    rd_kafka_err2str(error));
 	pair->target.filler_end = 0;
 	return 0;
 }

@@ -89,7 +89,7 @@ check_log(rd_kafka_t *handle, int timeout_ms, const struct old_log *log)
 		    "otherwise " ADVICE, setup.data_dir, log->name);
 		return KAFKA_EXIT_REFUSED;
 	}
-	if ((error = rd_kafka_query_watermark_offsets(handle, log->topic->name, log->number, &start, &end, timeout_ms)) != 0) {
+	if ((error = kafka_handle_query_watermarks(handle, log->topic->name, log->number, &start, &end, timeout_ms)) != 0) {
 		log_error("cannot compare %s/%s with Kafka: %s; check the partition's leader", setup.data_dir, log->name,
 		    rd_kafka_err2str(error));
 		return KAFKA_EXIT_UNREACHABLE;
