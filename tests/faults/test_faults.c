@@ -311,6 +311,27 @@ START_TEST(any_call_on_the_journal_may_fail)
 }
 END_TEST
 
+/* Every call fails from the first on, or from one in the middle of the creation, or after it. */
+START_TEST(a_journal_that_lacks_resources_is_no_failed_flush)
+{
+	static const struct { int at, error; } rows[] = { { 1, EMFILE }, { 4, EDQUOT }, { 12, ENOSPC } };
+
+	prepare();
+	session_launch();
+	arm((struct faults){ .kind = FAULTS_CALL, .at = rows[_i].at, .sticky = 1, .error = rows[_i].error, .program = "logworker",
+	    .path = ".journal" });
+	fd = session_connect();
+	while (broker_count_log(&broker, " journal ") == 0)
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "x", 1, NULL), WIRE_OK);
+	ck_assert_int_eq(broker_count_log(&broker, _i < 2 ? "cannot create a journal" : "cannot write a journal"), 1);
+	ck_assert(broker_metric(&broker, "logbroker_storage_errors_total", "op=\"force\"") == 0);
+	ck_assert(broker_metric(&broker, "logbroker_fsync_failures_total", NULL) == 0);
+	close(fd);
+	broker_stop(&broker);
+	finish();
+}
+END_TEST
+
 /* ---- allocations ---- */
 
 static bool
@@ -420,6 +441,7 @@ faults_suite(void)
 	tcase_add_test(add_case(suite, "calls", false), K_any_call_of_one_partition_fails);
 	tcase_add_test(add_case(suite, "calls, mapped", true), K_any_call_of_one_partition_fails);
 	tcase_add_loop_test(add_case(suite, "journal", false), any_call_on_the_journal_may_fail, 0, 2);
+	tcase_add_loop_test(add_case(suite, "no journal", false), a_journal_that_lacks_resources_is_no_failed_flush, 0, 3);
 	tcase_add_test(add_case(suite, "worker's memory", false), K_any_allocation_of_a_worker_fails);
 	tcase_add_test(add_case(suite, "supervisor's memory", false), K_any_allocation_of_the_supervisor_fails);
 	return suite;

@@ -83,6 +83,29 @@ run_remove(struct job *job)
 	worker->journaling.error = 0;
 }
 
+/* The journal is optional. Only an error of the disk in a file that has worked is a failed flush. */
+static bool
+has_disk_failed(const struct journaling *j)
+{
+	return j->error != 0 && j->file.frame != NULL && !file_is_shortage(j->error);
+}
+
+static void
+report_error(struct worker *worker)
+{
+	struct journaling *j = &worker->journaling;
+
+	if (has_disk_failed(j)) {
+		board_add(&worker->counters->storage_errors[BOARD_FORCE], 1);
+		log_error("cannot write the journal %s in data_dir: %s; flushing the segments instead, which is slower. Check the "
+		    "disk", j->file.name, strerror(j->error));
+	} else if (j->error != j->noted_error) {
+		j->noted_error = j->error;
+		log_info("cannot %s a journal in data_dir: %s. No record is at risk, but small forced writes are slower until a "
+		    "later attempt succeeds", j->file.frame == NULL ? "create" : "write", strerror(j->error));
+	}
+}
+
 static void
 finish_job(struct job *job)
 {
@@ -96,11 +119,8 @@ finish_job(struct job *job)
 		j->small_flushes = 0;
 		j->create_ns = worker->now_ns + (int64_t)CREATE_AGAIN_S * CLOCK_NS_PER_S;
 	}
-	if (j->error == 0)
-		return;
-	board_add(&worker->counters->storage_errors[BOARD_FORCE], 1);
-	log_error("cannot write the journal %s in data_dir: %s; flushing the segments instead, which is slower. Check the disk",
-	    j->file.name, strerror(j->error));
+	if (j->error != 0)
+		report_error(worker);
 }
 
 /* Starts the next flushes of members. Returns how many it waits for; failed logs do not count. */
@@ -145,7 +165,7 @@ finish_commit(struct job *job)
 	finish_job(job);
 	if (j->error == 0)
 		board_observe(&worker->counters->fsync_duration, j->duration_ns);
-	else
+	else if (has_disk_failed(j))
 		board_add(&worker->counters->fsync_failures, 1);
 	while ((lane = SLIST_FIRST(&j->writing)) != NULL) {
 		SLIST_REMOVE_HEAD(&j->writing, journal.writing);

@@ -26,6 +26,7 @@ struct journaling {
 	int64_t small_flushes;		/* since the last attempt to create the file */
 	int64_t create_ns;		/* no attempt before this time */
 	int64_t empty_ns;		/* with members: when their segments are due for a flush */
+	int noted_error;		/* errno of the last notice, which is not repeated */
 	STAILQ_HEAD(, lane) waiting;	/* for the next frame */
 	SLIST_HEAD(, lane) writing;	/* in the frame of the running job */
 	LIST_HEAD(, lane) members;	/* with entries in the file */

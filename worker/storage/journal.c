@@ -52,15 +52,23 @@ journal_reset(struct journal *journal)
 }
 
 static int
-fill_file(struct journal *journal)
+write_empty_file(struct journal *journal)
 {
-	/* Only for speed: the journal also works where this fails. */
-	fcntl(journal->fd, F_SETFL, O_DIRECT);
 	memset(journal->frame, 0, JOURNAL_MIN_BYTES);
 	for (int64_t at = 0; at < journal->file_bytes; at += JOURNAL_MIN_BYTES)
 		if (segment_write(journal->fd, journal->frame, JOURNAL_MIN_BYTES, at) == -1)
 			return -1;
 	return journal_reset(journal);
+}
+
+/* O_DIRECT is only for speed. A device with sectors larger than a block refuses the header, so no frame meets that error. */
+static int
+fill_file(struct journal *journal)
+{
+	fcntl(journal->fd, F_SETFL, O_DIRECT);
+	if (write_empty_file(journal) == 0)
+		return 0;
+	return errno == EINVAL && fcntl(journal->fd, F_SETFL, 0) == 0 ? write_empty_file(journal) : -1;
 }
 
 int
