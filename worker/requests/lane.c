@@ -46,14 +46,20 @@ create(struct worker *worker, const struct topic *topic, int32_t partition)
 	topics_directory(topic, partition, lane->name);
 }
 
-/* All workers of a broker derive the same id from the time of its start. */
-static void
-set_journal_owner(struct worker *worker)
+/* FNV-1a over the name and the worker of each partition. A reload changes neither, so all running workers agree. */
+static uint64_t
+hash_placement(const struct topics *topics)
 {
-	const struct board_worker *first = worker->boards[0].worker;
+	static const uint64_t prime = UINT64_C(0x100000001b3);
+	uint64_t hash = UINT64_C(0xcbf29ce484222325);
 
-	worker->journaling.owner = (struct journal_owner){ .worker = worker->number,
-		.broker_id = (uint64_t)board_get(&first->created_wall_ms) << 24 ^ (uint64_t)board_get(&first->created_ns) };
+	for (const struct topic *topic = topics->list; topic < topics->list + topics->count; topic++) {
+		for (const char *c = topic->name; *c != '\0'; c++)
+			hash = (hash ^ (uint8_t)*c) * prime;
+		for (int32_t p = 0; p < topic->partition_count; p++)
+			hash = (hash ^ (uint64_t)(UINT8_MAX + 1 + topics_group(topics, topic, p))) * prime;
+	}
+	return hash;
 }
 
 int
@@ -65,7 +71,7 @@ lane_create_all(struct worker *worker)
 	worker->lanes = calloc((size_t)worker->lane_count + 1, sizeof(*worker->lanes));
 	if (worker->lanes == NULL)
 		return -1;
-	set_journal_owner(worker);
+	worker->journaling.owner = (struct journal_owner){ .broker_id = hash_placement(topics), .worker = worker->number };
 	for (int32_t t = 0; t < topics->count; t++)
 		for (int32_t p = 0; p < topics->list[t].partition_count; p++)
 			if (topics_group(topics, &topics->list[t], p) == worker->number)

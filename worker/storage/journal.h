@@ -34,7 +34,7 @@ enum {
 };
 
 struct journal_owner {
-	uint64_t broker_id;	/* changes with each start of the supervisor */
+	uint64_t broker_id;	/* equal ids mean that each partition has the same worker */
 	int32_t worker;
 };
 
