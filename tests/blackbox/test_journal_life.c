@@ -1,6 +1,8 @@
 /* A broker's journal through stops, replacements, crashes and a failing disk. */
 #include <fcntl.h>
 #include <glob.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tests/kit/admin.h"
@@ -12,6 +14,8 @@ enum { TOPICS = 2, TEXT_BYTES = 2 * BROKER_PATH_BYTES };
 static const char *const topics[TOPICS] = { "a", "b" };
 static struct broker_config config = { .topics = "a = 1\nb = 1\n", .log = "segment_bytes = 256KiB\n", .workers = 1 };
 static int64_t end;	/* of each log */
+static int64_t start;
+static size_t record_bytes = sizeof(end);
 static int fd;
 
 static size_t
@@ -53,8 +57,10 @@ visit_journaled(bool lose)
 static void
 produce_round(void)
 {
+	const int64_t record[JOURNAL_BLOCK_BYTES / sizeof(end)] = { end };
+
 	for (int i = 0; i < TOPICS; i++)
-		ck_assert_int_eq(wire_produce_one(fd, topics[i], 0, WIRE_FORCED, &end, sizeof(end), NULL), WIRE_OK);
+		ck_assert_int_eq(wire_produce_one(fd, topics[i], 0, WIRE_FORCED, record, record_bytes, NULL), WIRE_OK);
 	end++;
 }
 
@@ -89,15 +95,21 @@ cut_power(void)
 	ck_assert_int_eq(visit_journaled(true), TOPICS);
 }
 
-/* Every test ends with all records, and without a journal after the stop. */
 static void
-check_and_stop(void)
+check_records(void)
 {
 	struct wire_bytes log = { 0 };
 
 	for (int i = 0; i < TOPICS; i++)
-		ck_assert_int_eq(wire_read_log(fd, topics[i], 0, 0, end, 1 << 20, true, &log), end);
+		ck_assert_int_eq(wire_read_log(fd, topics[i], 0, start, end, 1 << 20, true, &log), end - start);
 	wire_bytes_free(&log);
+}
+
+/* Every test ends with all records, and without a journal after the stop. */
+static void
+check_and_stop(void)
+{
+	check_records();
 	close(fd);
 	broker_stop(&broker);
 	ck_assert_uint_eq(count_files("*.journal"), 0);
@@ -179,6 +191,93 @@ START_TEST(a_failed_log_is_reopened_from_the_journal)
 }
 END_TEST
 
+/* The journal of worker 1 is unreadable. `_i` is 1 if a new topic has moved the partitions to other workers. */
+START_TEST(a_worker_reads_the_journal_of_another_only_if_partitions_have_moved)
+{
+	config.workers = 2;
+	fd = session_open(&config);
+	while (count_files("worker-1.*.journal") == 0)
+		produce_round();
+	broker_kill(&broker);
+	close(fd);
+	admin_run(&broker, "for f in data/worker-1.*.journal; do rm $f; mkdir $f; done");
+	config.topics = _i == 0 ? config.topics : "A = 1\na = 1\nb = 1\n";
+	fd = session_reopen(&config);
+	ck_assert_int_eq(wire_produce_one(fd, topics[_i], 0, WIRE_FORCED, "x", 1, NULL), _i == 0 ? WIRE_OK : WIRE_STORAGE_FAILURE);
+	broker_kill(&broker);
+	close(fd);
+	broker_end(&broker);
+}
+END_TEST
+
+/* Returns false if this machine cannot mount a small file system. */
+static bool
+cut_power_and_fill_disk(void)
+{
+	config.log = "segment_bytes = 64KiB\n";
+	record_bytes = JOURNAL_BLOCK_BYTES;
+	if (!procs_may_mount()) {
+		unit_skip("cannot mount");
+		return false;
+	}
+	broker_prepare(&broker, &config);
+	ck_assert(mkdir(broker.data_dir, 0750) == 0 && mount("none", broker.data_dir, "tmpfs", 0, "size=16m,mode=0750") == 0);
+	session_launch();
+	fd = session_connect();
+	produce_until_journaled();
+	cut_power();
+	admin_run(&broker, "! cat /dev/zero >data/ballast");
+	return true;
+}
+
+static bool
+takes_writes(void *topic)
+{
+	int64_t offset;
+
+	return wire_produce_one(fd, topic, 0, WIRE_FORCED, "x", 1, &offset) == WIRE_OK && offset == end;
+}
+
+static void
+write_again_and_stop(void)
+{
+	for (int i = 0; i < TOPICS; i++)
+		ck_assert(broker_wait(takes_writes, (void *)(uintptr_t)topics[i], ADMIN_WAIT_MS));
+	end++;
+	check_records();
+	ck_assert_uint_eq(count_files("*.journal"), 0);
+	session_close(fd);
+	ck_assert_int_eq(umount2(broker.data_dir, MNT_DETACH), 0);
+}
+
+START_TEST(a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space)
+{
+	if (!cut_power_and_fill_disk())
+		return;
+	fd = session_reopen(&config);
+	check_records();
+	ck_assert_int_eq(wire_produce_one(fd, "a", 0, WIRE_FORCED, "x", 1, NULL), WIRE_STORAGE_FAILURE);
+	broker.workers_may_die = true;
+	admin_run(&broker, "logbroker restart-worker 0");
+	ck_assert_int_eq(wire_high_watermark(fd, "a", 0), end);
+	check_records();
+	ck_assert(broker_wait_metric(&broker, "logbroker_writes_refused", "resource=\"space\"", TOPICS, ADMIN_WAIT_MS));
+	admin_run(&broker, "rm data/ballast");
+	write_again_and_stop();
+}
+END_TEST
+
+START_TEST(retention_frees_the_space_that_a_replay_needs)
+{
+	if (!cut_power_and_fill_disk())
+		return;
+	config.log = "segment_bytes = 64KiB\nretention_bytes = 80KiB\n";
+	fd = session_reopen(&config);
+	start = end - 1;
+	write_again_and_stop();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -191,5 +290,8 @@ main(void)
 	tcase_add_test(tests, the_journal_waits_for_a_topic_that_is_not_configured);
 	tcase_add_test(tests, a_damaged_journal_is_named_and_kept);
 	tcase_add_test(tests, a_failed_log_is_reopened_from_the_journal);
+	tcase_add_loop_test(tests, a_worker_reads_the_journal_of_another_only_if_partitions_have_moved, 0, 2);
+	tcase_add_test(tests, a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space);
+	tcase_add_test(tests, retention_frees_the_space_that_a_replay_needs);
 	return broker_main(suite);
 }

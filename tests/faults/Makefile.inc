@@ -12,7 +12,8 @@ suites += \
 %C%_test_powercut_SOURCES = \
 	%D%/test_powercut.c $(powercut_sources) %D%/powercut_campaign.h %D%/powercut_campaign.c %D%/powercut_check.h \
 	%D%/powercut_check.c %D%/powercut_found.h %D%/powercut_found.c %D%/powercut_workloads.h %D%/powercut_workloads.c \
-	%D%/powercut_journal.h %D%/powercut_journal.c %D%/powercut_manifest.h %D%/powercut_manifest.c %D%/format1.h %D%/format1.c
+	%D%/powercut_journal.h %D%/powercut_journal.c %D%/powercut_manifest.h %D%/powercut_manifest.c %D%/format1.h %D%/format1.c \
+	%D%/powercut_full.h %D%/powercut_full.c
 %C%_test_powercut_model_SOURCES = %D%/test_powercut_model.c $(powercut_sources)
 %C%_test_faults_SOURCES = %D%/test_faults.c %D%/faults.h
 %C%_test_order_SOURCES = %D%/test_order.c %D%/order_check.h %D%/order_check.c %D%/order_trace.h %D%/order_trace.c \

@@ -356,6 +356,7 @@ campaign_run(const struct campaign_settings *settings, const struct recording *r
 	campaign.result.recoveries = check_recoveries(campaign.check);
 	campaign.result.conversions = check_conversions(campaign.check);
 	campaign.result.replays = check_replays(campaign.check);
+	campaign.result.full_starts = check_full_starts(campaign.check);
 	check_end(campaign.check);
 	image_free(&campaign.image);
 	powercut_log_free(&campaign.log);

@@ -18,7 +18,7 @@ struct campaign_settings {
 };
 
 struct campaign_result {
-	long events, states, distinct, recoveries, conversions, replays;
+	long events, states, distinct, recoveries, conversions, replays, full_starts;
 };
 
 /* Fails the test with the first state in which a promise is broken. */

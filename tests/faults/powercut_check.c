@@ -11,11 +11,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "tests/faults/format1.h"
 #include "tests/faults/powercut_found.h"
+#include "tests/faults/powercut_full.h"
 #include "tests/faults/powercut_journal.h"
 #include "tests/faults/powercut_manifest.h"
 #include "tests/faults/powercut_recorder.h"
@@ -37,7 +39,7 @@ struct check {
 	struct found first, second, third;	/* recoveries of one state, one after the other */
 	struct image image;	/* of a recovery that was cut off */
 	struct image format1;	/* a state to convert */
-	long recoveries, conversions, replays;
+	long recoveries, conversions, replays, full_starts;
 };
 
 __attribute__((format(printf, 2, 3))) static int
@@ -183,6 +185,12 @@ long
 check_replays(const struct check *check)
 {
 	return check->replays;
+}
+
+long
+check_full_starts(const struct check *check)
+{
+	return check->full_starts;
 }
 
 /* ---- opening ---- */
@@ -486,6 +494,67 @@ check_twice(struct check *check, const struct image *image, const struct ledger 
 	return append_and_recover(check, check->state_path, p, image, ledger, &check->first, &check->second, why);
 }
 
+/* ---- a start on a full disk ---- */
+
+/* Returns true if both logs have the same records at all offsets that both hold. */
+static bool
+agree(const struct found *one, const struct found *other)
+{
+	for (int64_t offset = MAX(one->start, other->start); offset < MIN(one->end, other->end); offset++) {
+		size_t size, other_size;
+		const uint8_t *bytes = found_record(one, (size_t)(offset - one->start), &size);
+		const uint8_t *other_bytes = found_record(other, (size_t)(offset - other->start), &other_size);
+
+		if (size != other_size || !same_bytes(bytes, other_bytes, size))
+			return false;
+	}
+	return true;
+}
+
+/* Reads the log into check->second, then lets retention remove all sealed segments. */
+static int
+serve_without_space(struct check *check, const struct ledger *ledger, uint64_t variant, char *why)
+{
+	struct partition *p = NULL;
+	int done;
+
+	powercut_full_begin((variant & 1) != 0, (variant & 2) != 0);
+	check->settings.partition.retention_bytes = 1;
+	done = recover(check, check->state_path, &check->second, &p, why);
+	check->settings.partition.retention_bytes = 0;
+	if (done == 0)
+		done = judge(check, ledger, &check->second, why);
+	if (done == 0 && powercut_full_retire(p) == -1)
+		done = wrong(why, "retention does not run");
+	if (done == 0)
+		check->full_starts += partition_awaits_space(p);
+	partition_close(p);
+	syscalls = check->plain;
+	return done;
+}
+
+/* check->first holds the log that a start with free space has found in the same state. */
+static int
+check_full_disk(struct check *check, const struct image *image, const struct ledger *ledger, uint64_t variant, char *why)
+{
+	const struct found *served = &check->second, *later = &check->third;
+	char reason[CHECK_WHY_BYTES];
+	int done;
+
+	/* A new log needs a file. */
+	if (check->first.end == 0)
+		return 0;
+	image_write(image, check->state_path);
+	done = serve_without_space(check, ledger, variant, reason);
+	if (done == 0)
+		done = recover(check, check->state_path, &check->third, NULL, reason);
+	if (done == 0 && (later->end < served->end || later->end != check->first.end || !agree(served, later) ||
+	    !agree(&check->first, later)))
+		done = wrong(reason, "offsets up to %" PRId64 " were served, and with space the log differs or ends at %" PRId64,
+		    served->end, later->end);
+	return done == 0 ? 0 : wrong(why, "started on a full disk: %.900s", reason);
+}
+
 /* ---- recoveries that are cut off ---- */
 
 struct again {
@@ -669,6 +738,7 @@ judge_lines(char *why)
 int
 check_state(struct check *check, const struct image *image, const struct ledger *ledger, bool deep, uint64_t seed, char *why)
 {
+	long replays = check->replays;
 	int done;
 
 	if (ftruncate(lines_fd, 0) == -1 || lseek(lines_fd, 0, SEEK_SET) == -1)
@@ -676,6 +746,8 @@ check_state(struct check *check, const struct image *image, const struct ledger 
 	syscalls = check->plain;
 	image_write(image, check->state_path);
 	done = check_twice(check, image, ledger, why);
+	if (done == 0 && (deep || check->replays > replays))
+		done = check_full_disk(check, image, ledger, check->replays > replays ? (uint64_t)replays : seed, why);
 	if (done == 0 && deep)
 		done = cut_recovery(check, image, ledger, seed, why);
 	/* Format 1 has no journals. */

@@ -14,6 +14,7 @@
  *   a recovery that is cut off, or what is appended behind it, changes nothing else of what the next one finds, and what it has
  *   copied aside is not lost
  *   the manifest lists every segment with durable records (powercut_manifest.h), and the log keeps its identity
+ *   a start on a full disk serves the promised records and runs retention; a later start with space keeps what it served
  *   the same files in format 1 (format1.h) convert to the same log, also if the power fails during the conversion
  */
 #ifndef TESTS_POWERCUT_CHECK_H
@@ -52,5 +53,7 @@ long check_recoveries(const struct check *check);
 long check_conversions(const struct check *check);
 /* How many states had promised records only in a journal. */
 long check_replays(const struct check *check);
+/* How many starts on a full disk served a log that awaited space. */
+long check_full_starts(const struct check *check);
 
 #endif

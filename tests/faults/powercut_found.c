@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "tests/faults/powercut_image.h"
@@ -53,6 +54,20 @@ find(struct partition *p, int64_t offset, struct partition_place *place)
 	return partition_find(p, offset, place);
 }
 
+/* As a reader gets them: from the shadow where it has them, otherwise from the file. */
+static bool
+read_place(const struct partition_place *place, uint8_t *to)
+{
+	const struct shadow *shadow = &place->segment->shadow;
+	int64_t end = place->position + place->bytes_in_segment;
+	int64_t from = MAX(place->position, shadow->begin.position), shadowed = MIN(shadow_bytes_from(shadow, from), end - from);
+	int64_t read_end = place->position + pread(place->segment->fd, to, (size_t)place->bytes_in_segment, place->position);
+
+	if (shadowed > 0)
+		memcpy(to + (from - place->position), shadow_at(shadow, from), (size_t)shadowed);
+	return read_end == end || (read_end >= from && from + shadowed == end);
+}
+
 /* All that is to be read from that place of a segment on. */
 static int
 read_segment(struct found *found, const struct partition_place *place, enum record_format format, char *why)
@@ -64,7 +79,7 @@ read_segment(struct found *found, const struct partition_place *place, enum reco
 		found->bytes = realloc(found->bytes, found->capacity);
 		ck_assert_ptr_nonnull(found->bytes);
 	}
-	if (pread(place->segment->fd, found->bytes + from, bytes, place->position) != (ssize_t)bytes)
+	if (!read_place(place, found->bytes + from))
 		return failed(why, "a segment ends ahead of the record at offset %" PRId64, found->start + (int64_t)found->count);
 	found->size += bytes;
 	while (from < found->size) {

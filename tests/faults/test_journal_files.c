@@ -123,6 +123,31 @@ START_TEST(a_replay_loses_nothing_when_any_call_fails)
 }
 END_TEST
 
+START_TEST(a_log_that_awaits_space_keeps_its_journal_when_retention_writes_a_new_manifest)
+{
+	char path[LOGKIT_PATH_BYTES];
+	struct journal_set set;
+
+	log_open("test", LOG_ERROR);
+	make_crashed_log();
+	logkit_segment_path(&kit, BASE, path);
+	logkit_truncate(path, 350);
+	logkit_remove_manifest(&kit);
+	ck_assert_int_eq(journal_set_read(&set, kit.data_fd, NULL), 0);
+	kit.known.journals = &set;
+	kit.settings.retention_bytes = 1;
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
+	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
+	kit.p = kit.opened.partition;
+	ck_assert(kit.p != NULL && partition_awaits_space(kit.p) && logkit_retire(&kit) == 0);
+	ck_assert_int_eq(partition_log_start(kit.p), BASE);
+	logkit_close(&kit);
+	ck_assert_int_eq(start_worker(), END);
+	journal_set_free(&set);
+	logkit_end(&kit);
+}
+END_TEST
+
 START_TEST(a_backup_has_the_journaled_records_and_no_journal)
 {
 	int fd = session_open(&(struct broker_config){ .log = "segment_bytes = 256KiB\n" });
@@ -149,6 +174,8 @@ main(void)
 		tcase_add_loop_test(tests, the_offline_commands_keep_journaled_records, i, i + 1);
 	}
 	tcase_add_loop_test(unit_add_case(suite, "calls", 120), a_replay_loses_nothing_when_any_call_fails, 0, 2);
+	tcase_add_test(unit_add_case(suite, "full", 120),
+	    a_log_that_awaits_space_keeps_its_journal_when_retention_writes_a_new_manifest);
 	tcase_add_test(unit_add_case(suite, "backup", 120), a_backup_has_the_journaled_records_and_no_journal);
 	return broker_main(suite);
 }

@@ -38,11 +38,13 @@ run(int workload, int mode)
 	settings.states = (long)STATES * broker_scale() / unit_sample();
 	workload_record(workload, mapped, format, settings.seed, &recording);
 	result = campaign_run(&settings, &recording);
-	printf("%s, %s: %ld events, %ld distinct states, %ld checked, %ld recoveries cut off (%ld conversions), %ld need replay\n",
+	printf("%s, %s: %ld events, %ld distinct states, %ld checked, %ld recoveries cut off (%ld conversions), %ld need replay, "
+	    "%ld await space\n",
 	    name, settings.profile == STATES_STRICT ? "strict" : "ordered", result.events, result.distinct, result.states,
-	    result.recoveries, result.conversions, result.replays);
+	    result.recoveries, result.conversions, result.replays, result.full_starts);
 	ck_assert_int_gt(result.distinct, 20);
 	ck_assert_msg(!recording.journaled || result.replays > 0, "no state depends on the journal");
+	ck_assert_msg(!recording.journaled || result.full_starts > 0, "no start has met a full disk");
 }
 
 /* Half of them are half of each. */

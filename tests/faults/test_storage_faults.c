@@ -256,7 +256,7 @@ START_TEST(opening_with_any_call_failing)
 			logkit_clear_fault();
 			kit.p = kit.opened.partition;
 			ck_assert(kit.p != NULL || hit);
-			ck_assert((kit.p == NULL) == (kit.opened.why[0] != '\0'));
+			ck_assert((kit.p == NULL || partition_awaits_space(kit.p)) == (kit.opened.why[0] != '\0'));
 			/* A left-over that could not be removed is left over. */
 			logkit_reopen(&kit);
 			expect_recovered(end);

@@ -11,6 +11,7 @@
 
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
+#include "worker/requests/fetch.h"
 #include "worker/requests/opening.h"
 #include "worker/requests/retain.h"
 #include "worker/storage/syscalls.h"
@@ -52,6 +53,13 @@ retain_opened(struct lane *of)
 {
 	ck_assert_ptr_eq(of, &lane);
 	retained++;
+}
+
+void
+fetch_wake_all(struct lane *of, enum board_wakeup cause)
+{
+	(void)of;
+	(void)cause;
 }
 
 static int

@@ -1038,7 +1038,10 @@ START_TEST(bug_B12_a_full_disk_keeps_a_log_closed_only_as_long_as_it_is_full)
 		logkit_flip(path, 20);
 	}
 	logkit_set_fault((struct logkit_fault){ .call = calls[_i], .at = 1, .error = ENOSPC });
-	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "No space left on device"));
+	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
+	ck_assert(_i < 2 ? kit.opened.partition == NULL : partition_awaits_space(kit.opened.partition));
+	partition_close(kit.opened.partition);
+	ck_assert_ptr_nonnull(strstr(kit.opened.why, "No space left on device"));
 	ck_assert_ptr_null(strstr(kit.opened.why, "fix this and restart"));
 	ck_assert(kit.opened.short_of);
 	logkit_clear_fault();

@@ -1,5 +1,6 @@
 /* A log and a journal after a crash: what replay restores, what it leaves alone, and when the file may go. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -186,6 +187,39 @@ START_TEST(a_failed_replay_is_repeated)
 }
 END_TEST
 
+static const struct {
+	int call, error;
+	bool served, failed;
+} shortages[] = {
+	{ CALL_PWRITE,    ENOSPC, true,  false },
+	{ CALL_PWRITE,    EDQUOT, true,  false },
+	{ CALL_OPEN,      EMFILE, false, false },
+	{ CALL_FDATASYNC, ENOSPC, false, true },
+};
+
+START_TEST(a_shortage_fails_a_replay_only_in_its_flush)
+{
+	cut_power(FLUSHED * RECORD);
+	logkit_set_fault((struct logkit_fault){ .call = shortages[_i].call, .at = 1, .error = shortages[_i].error });
+	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
+	kit.p = kit.opened.partition;
+	ck_assert(kit.opened.failed == shortages[_i].failed && survives_sweep());
+	ck_assert(shortages[_i].served ? kit.p != NULL && partition_visible_end(kit.p) == END : kit.p == NULL);
+	logkit_close(&kit);
+	expect_log(END);
+}
+END_TEST
+
+START_TEST(a_device_with_large_sectors_gets_a_journal_without_direct_writes)
+{
+	journal_close(&journal);
+	/* The first write fills the file, and the second is its header. */
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 2, .error = EINVAL, .aim = LOGKIT_AT_ALL });
+	ck_assert_int_eq(journal_create(&journal, kit.data_fd, &owner, JOURNAL_MIN_BYTES), 0);
+	ck_assert(logkit_fault_hit() && (fcntl(journal.fd, F_GETFL) & O_DIRECT) == 0 && journal_record());
+}
+END_TEST
+
 START_TEST(an_unreadable_journal_keeps_the_log_closed)
 {
 	logkit_set_fault((struct logkit_fault){ .call = CALL_PREAD, .at = 1, .error = EIO, .sticky = true, .aim = LOGKIT_AT_ALL });
@@ -205,7 +239,7 @@ START_TEST(the_journal_waits_for_a_directory_that_was_moved_away)
 }
 END_TEST
 
-START_TEST(a_worker_skips_only_the_journals_of_its_running_peers)
+START_TEST(a_worker_skips_only_the_journals_of_peers_with_its_broker_id)
 {
 	const struct journal_owner readers[] = { { owner.broker_id, 0 }, owner, { owner.broker_id + 1, 0 } };
 
@@ -231,9 +265,11 @@ main(void)
 		tcase_add_test(tests, a_full_journal_is_reset_and_its_old_frames_do_not_count);
 		tcase_add_test(tests, an_entry_needs_all_records_after_the_durable_end);
 		tcase_add_loop_test(tests, a_failed_replay_is_repeated, 0, 2);
+		tcase_add_loop_test(tests, a_shortage_fails_a_replay_only_in_its_flush, 0, sizeof(shortages) / sizeof(shortages[0]));
+		tcase_add_test(tests, a_device_with_large_sectors_gets_a_journal_without_direct_writes);
 		tcase_add_test(tests, an_unreadable_journal_keeps_the_log_closed);
 		tcase_add_test(tests, the_journal_waits_for_a_directory_that_was_moved_away);
-		tcase_add_loop_test(tests, a_worker_skips_only_the_journals_of_its_running_peers, 0, 3);
+		tcase_add_loop_test(tests, a_worker_skips_only_the_journals_of_peers_with_its_broker_id, 0, 3);
 	}
 	return unit_run(suite);
 }

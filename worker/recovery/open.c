@@ -200,9 +200,17 @@ end_at_forced(struct partition *p, const struct partition_known *known)
 	return 0;
 }
 
+static void
+await_space(struct partition *p)
+{
+	p->failed = p->awaits_space = true;
+	p->failed_end = p->durable_end;
+	p->active->cut_position = p->durable_position;
+}
+
 /* Takes over the directory and what recovery has left in it; `done`: it came to its end. */
 static void
-make_partition(const struct recovery *r, bool done, struct partition_opened *opened)
+make_partition(const struct recovery *r, bool done, bool awaits_space, struct partition_opened *opened)
 {
 	int placed = 0;
 
@@ -214,7 +222,9 @@ make_partition(const struct recovery *r, bool done, struct partition_opened *ope
 		snprintf(opened->why, sizeof(opened->why), "out of memory");
 		return;
 	}
-	if (!done)
+	if (awaits_space)
+		await_space(opened->partition);
+	else if (!done)
 		placed = end_at_forced(opened->partition, r->known);
 	else if (r->known->released && r->as_left)
 		placed = force_ends_at(opened->partition, r->known->durable_end);
@@ -325,13 +335,15 @@ what_counts(const struct partition_known *known, const struct recovery *r)
 static int
 replay_run(struct recovery *r, struct partition_known *known, const struct journal_entry *run, const char *file)
 {
-	const struct replay_options options = { known->from_disk, known->failed, known->published_end };
+	bool flush_failed = false;
+	const struct replay_options options = { known->from_disk, known->failed, known->published_end, &flush_failed };
 
 	switch (replay_apply(r->data_fd, run, &options)) {
 	case REPLAY_ERROR:
-		r->failed = true;
-		snprintf(r->why, PARTITION_WHY_BYTES, "%s/%020" PRId64 ".log: cannot restore its records from %s: %s. Check the "
-		    "disk and the permissions", r->name, run->base, file, strerror(errno));
+		r->failed = flush_failed || !recovery_only_lacks(known, errno);
+		r->short_of = file_is_shortage(errno) && !flush_failed ? errno : 0;
+		snprintf(r->why, PARTITION_WHY_BYTES, "%s/%020" PRId64 ".log: cannot restore its records from %s: %s%s", r->name,
+		    run->base, file, strerror(errno), r->short_of != 0 ? "" : ". Check the disk and the permissions");
 		return -1;
 	case REPLAY_GAP:
 		snprintf(r->why, PARTITION_WHY_BYTES, "%s/%020" PRId64 ".log ends before offset %" PRId64 ", where %s continues it: "
@@ -413,6 +425,56 @@ look_without_replay(struct recovery *r)
 	}
 }
 
+/* Finds the last run that belongs to the active segment, if any. Returns -1 if the journals may hold further records. */
+static int
+find_live_run(const struct recovery *r, const struct journal_entry **live)
+{
+	const struct journal_set *set = r->known->journals;
+	const struct journal_run *run = NULL;
+
+	while (set != NULL && (run = journal_set_next(set, r->name, run)) != NULL) {
+		enum replay_verdict verdict = replay_judge(r->data_fd, &run->entry);
+
+		if (verdict == REPLAY_NEEDED || verdict == REPLAY_PRESENT)
+			*live = &run->entry;
+		else if (verdict != REPLAY_OBSOLETE && verdict != REPLAY_FOREIGN)
+			return -1;
+	}
+	return set != NULL && set->error != 0 ? -1 : 0;
+}
+
+/* Retention may write the manifest. With a new identity, the log would lose its claim to the run. */
+static void
+prepare_manifest(struct survey *survey, const struct journal_entry *run)
+{
+	if (survey->state != MANIFEST_CURRENT)
+		survey->file_bytes = -1;
+	if (run != NULL)
+		memcpy(survey->manifest.identity, run->identity, MANIFEST_IDENTITY_BYTES);
+}
+
+/* If replay or recovery lacked only disk space: sets r->active to all records, with the journal's as its shadow. */
+static bool
+look_without_space(struct recovery *r)
+{
+	const struct journal_entry *run = NULL;
+	struct segment *earlier = r->active;
+
+	if (!file_is_disk_full(r->short_of) || r->known->failed || r->known->released || find_live_run(r, &run) == -1)
+		return false;
+	if (recovery_look_and_flush(r, run == NULL ? 0 : run->offset) == -1 || (run != NULL && shadow_run(r, run) == -1) ||
+	    r->active->end < r->known->published_end) {
+		segment_drop(r->active);
+		r->active = earlier;
+		return false;
+	}
+	segment_drop(earlier);
+	prepare_manifest(r->survey, run);
+	r->failed = false;
+	r->truncated_bytes = 0;
+	return true;
+}
+
 void
 partition_open(int data_fd, const char *name, const struct partition_settings *settings,
     const struct partition_known *known, struct partition_opened *opened)
@@ -422,10 +484,11 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 	struct partition_known counts = *known;
 	struct recovery recovery = { .data_fd = data_fd, .name = name, .settings = &bounded, .known = &counts,
 		.survey = &survey, .why = opened->why };
+	bool replayed, awaits_space;
 	int done;
 
 	*opened = (struct partition_opened){ 0 };
-	done = replay_journals(&recovery, &counts);
+	replayed = replay_journals(&recovery, &counts) == 0;
 	recovery.dir_fd = open_and_survey(&recovery, opened);
 	opened->failed = opened->failed || recovery.failed;
 	if (recovery.dir_fd == -1)
@@ -434,14 +497,14 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 	if (bounded.index_interval_bytes < bounded.segment_bytes / PARTITION_MARKS_MAX)
 		bounded.index_interval_bytes = bounded.segment_bytes / PARTITION_MARKS_MAX;
 	counts = what_counts(&counts, &recovery);
-	if (done == 0)
-		done = recovery_run(&recovery);
-	else if (recovery.failed && counts.from_disk && counts.published_end >= 0)
+	done = replayed ? recovery_run(&recovery) : -1;
+	awaits_space = done == -1 && look_without_space(&recovery);
+	if (!replayed && recovery.failed && counts.from_disk && counts.published_end >= 0)
 		look_without_replay(&recovery);
 	if (done == 0)
 		report_survey(name, &survey);
 	if (recovery.active != NULL)
-		make_partition(&recovery, done == 0, opened);
+		make_partition(&recovery, done == 0, awaits_space, opened);
 	else
 		close(recovery.dir_fd);
 	if (done == 0)

@@ -10,7 +10,7 @@ enum { PARTITION_WHY_BYTES = 512 };
 
 struct partition_opened {
 	/* NULL: it stays closed. When it is known what had been forced, this may be a log that has failed: there is nothing to
-	 * do with it but to read that, until the log can be opened. */
+	 * do with it but to read that, until the log can be opened. If only disk space is missing, see partition_awaits_space. */
 	struct partition *partition;
 	int64_t truncated_bytes;		/* what recovery has cut */
 	bool created;				/* there was no log: a new one begins at offset 0 */

@@ -92,7 +92,7 @@ refuse_errno(struct recovery *r, int64_t base, const char *what)
 static int
 refuse_disk(struct recovery *r, int64_t base, const char *what)
 {
-	if (r->known->from_disk)
+	if (r->known->from_disk && !recovery_only_lacks(r->known, errno))
 		r->failed = true;
 	return refuse_errno(r, base, what);
 }
@@ -600,6 +600,11 @@ renew_tail(struct recovery *r, const struct tail *tail)
 		done = wipe_behind(tail->segment);
 	if (done == -1)
 		refuse_disk(r, tail->segment->base, "rewrite its unflushed records");
+	/* The cache differs from the disk, so the log is failed and not only short of space. */
+	if (file_is_disk_full(r->short_of)) {
+		r->failed = true;
+		r->short_of = 0;
+	}
 	free(bytes);
 	return done;
 }
@@ -764,6 +769,33 @@ change(struct recovery *r, const struct tail *tail)
 	if (!r->as_left && force_all(r) == -1)
 		return -1;
 	return settle_manifest(r);
+}
+
+int
+recovery_look_and_flush(struct recovery *r, int64_t needed_end)
+{
+	struct partition_known known = { .from_disk = r->known->from_disk, .published_end = needed_end };
+	char why[PARTITION_WHY_BYTES];
+	struct recovery again = *r;
+	struct tail tail = { .segment = NULL };
+
+	again.known = &known;
+	again.why = why;
+	again.active = r->active = NULL;
+	look(&again, &tail);
+	close_tail(&tail);
+	if (again.active == NULL)
+		return -1;
+	again.why = r->why;
+	if (force_all(&again) == -1) {
+		segment_drop(again.active);
+		r->failed = true;
+		r->short_of = 0;
+		return -1;
+	}
+	r->active = again.active;
+	r->index = again.index;
+	return 0;
 }
 
 /* What has been found, before or while changing it failed, or by the cache alone, holds all that is known to be forced. */

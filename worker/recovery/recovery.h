@@ -45,6 +45,13 @@ struct recovery {
 	int short_of;			/* likewise */
 };
 
+/* A shortage at the first opening is no failure of the disk. A log that was open counts as failed, which keeps it readable. */
+static inline bool
+recovery_only_lacks(const struct partition_known *known, int error)
+{
+	return file_is_shortage(error) && known->published_end < 0;
+}
+
 /* Returns 0, or -1 with the reason in `why`; the log is then closed, and untouched unless a step of the cut failed. */
 int recovery_run(struct recovery *recovery);
 
@@ -53,5 +60,11 @@ int recovery_run(struct recovery *recovery);
  * the offset `needed_end`. Changes no file.
  */
 void recovery_look_for_readers(struct recovery *recovery, int64_t needed_end);
+
+/*
+ * The same for a log whose recovery lacks disk space. Finds the end as recovery_run does, and flushes the records before it and
+ * the names. Returns 0, or -1: then `active` is NULL, and `short_of` is 0 if a flush has failed.
+ */
+int recovery_look_and_flush(struct recovery *recovery, int64_t needed_end);
 
 #endif

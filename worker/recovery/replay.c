@@ -133,9 +133,13 @@ write_run(const struct replay *r, bool lost)
 		return -1;
 	if (lost && !cut)
 		syscalls.fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
-	if ((cut && segment_truncate(fd, run->position) == -1) || segment_write(fd, run->records, run->bytes, run->position) == -1 ||
-	    syscalls.fdatasync(fd) == -1)
+	if ((cut && segment_truncate(fd, run->position) == -1) || segment_write(fd, run->records, run->bytes, run->position) == -1)
 		return file_close(fd, -1);
+	if (syscalls.fdatasync(fd) == -1) {
+		if (r->options->flush_failed != NULL)
+			*r->options->flush_failed = true;
+		return file_close(fd, -1);
+	}
 	verdict = judge_records(r);
 	if (verdict != REPLAY_ERROR)
 		errno = EIO;

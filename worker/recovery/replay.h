@@ -19,10 +19,10 @@ enum replay_verdict {
 	REPLAY_NEEDED,		/* the segment lacks some of them */
 };
 
-/* As in struct partition_known. */
 struct replay_options {
-	bool from_disk, failed;
+	bool from_disk, failed;		/* these three: as in struct partition_known */
 	int64_t published_end;
+	bool *flush_failed;		/* set to true if a flush caused REPLAY_ERROR; may be NULL */
 };
 
 /* Compares a run with its log. Changes nothing. */

@@ -160,7 +160,7 @@ fetch_execute(struct client *client, struct lane *lane, const struct codec_reque
 	if (client->held_until_ns != 0 && client->held_until_ns <= clock_now_ns())
 		may_wait = false;
 	/* Where a log has failed nothing comes that could be waited for: what can be read of it is all. */
-	if (o.error == CODEC_NONE && partition_failed(lane->log))
+	if (o.error == CODEC_NONE && partition_failed(lane->log) && !partition_awaits_space(lane->log))
 		may_wait = false;
 	if (o.error == CODEC_NONE && o.cold) {
 		o.error = load(lane, request->fetch_offset);

@@ -7,6 +7,7 @@
 
 #include "worker/recovery/open.h"
 #include "worker/recovery/replay.h"
+#include "worker/requests/fetch.h"
 #include "worker/requests/retain.h"
 #include "worker/requests/shortage.h"
 
@@ -74,9 +75,12 @@ opening_swap(struct lane *lane)
 {
 	const struct log_settings *settings = &lane->topic->log;
 	struct partition *failed = lane->log;
+	bool awaited_space, has_grown;
 
 	if (lane->opened == NULL || !rules_may_start(lane, JOB_SWAP))
 		return;
+	awaited_space = failed != NULL && partition_awaits_space(failed);
+	has_grown = awaited_space && partition_visible_end(lane->opened) > partition_visible_end(failed);
 	lane->log = lane->opened;
 	lane->opened = NULL;
 	lane->journal.entry = (struct journal_entry){ 0 };
@@ -91,11 +95,15 @@ opening_swap(struct lane *lane)
 		commit_written(&lane->commit, partition_log_end(lane->log), true, lane->worker->now_ns);
 	lane->visible_bytes = partition_visible_bytes(lane->log);
 	lane_publish(lane);
-	if (atomic_load_explicit(&lane->slot->state, memory_order_acquire) == BOARD_CLOSED)
+	if (awaited_space || atomic_load_explicit(&lane->slot->state, memory_order_acquire) == BOARD_CLOSED)
 		shortage_clear(lane);
 	atomic_store_explicit(&lane->slot->state, BOARD_OPEN, memory_order_release);
 	atomic_store_explicit(&lane->slot->opened, 1, memory_order_release);
-	atomic_store_explicit(&lane->slot->forcing, 0, memory_order_release);
+	atomic_store_explicit(&lane->slot->forcing, partition_awaits_space(lane->log), memory_order_release);
+	if (awaited_space)
+		log_info("partition %s: takes writes again", lane->name);
+	if (has_grown)
+		fetch_wake_all(lane, BOARD_WAKEUP_DATA);
 	retain_opened(lane);
 	lane_wake(lane, JOB(AGE_ROLL));
 }
@@ -178,6 +186,27 @@ not_opened(const struct opening *o)
 		close_log(lane->worker, o->opened.partition);
 }
 
+/* The first such log serves the readers; a later one would be the same. */
+static void
+await_space(const struct opening *o)
+{
+	struct lane *lane = o->lane;
+	char more[LOG_MORE_BYTES];
+
+	if (lane->log == NULL) {
+		tell_loss(o);
+		lane->opened = o->opened.partition;
+		opening_swap(lane);
+	} else {
+		close_log(lane->worker, o->opened.partition);
+	}
+	shortage_note(lane, o->opened.short_of);
+	backoff_failed(&lane->backoff, lane->worker->now_ns);
+	if (log_limit_pass(&lane->opening_limit, (int64_t)REPORT_INTERVAL_S * CLOCK_NS_PER_S, more))
+		log_error("partition %s: refuses writes until data_dir has free space and inodes: %s. Nothing is lost; reads and "
+		    "retention continue%s", lane->name, o->opened.why, more);
+}
+
 /* ---- Journals of earlier workers ---- */
 
 static void
@@ -197,13 +226,22 @@ read_journals(struct worker *worker)
 	}
 }
 
+static bool
+were_all_open(const struct worker *worker)
+{
+	for (int32_t i = 0; i < worker->lane_count; i++)
+		if (!worker->lanes[i].was_open)
+			return false;
+	return true;
+}
+
 static void
-sweep_journals(struct worker *worker, bool all_open)
+sweep_journals(struct worker *worker)
 {
 	worker_begin_disk_call(worker);
 	replay_sweep(worker->data_fd, &worker->inherited, false);
 	worker_end_disk_call(worker);
-	if (all_open)
+	if (were_all_open(worker))
 		journal_set_free(&worker->inherited);
 }
 
@@ -238,7 +276,7 @@ count_down(struct openings *all)
 		return;
 	if (all->created > 0)
 		report_created(all->first_created, all->created);
-	sweep_journals(all->worker, all->failed == 0);
+	sweep_journals(all->worker);
 	stop_marker_free(&all->worker->left);
 	free(all->worker->handed);
 	all->worker->handed = NULL;
@@ -274,6 +312,7 @@ opening_done(struct job *job)
 {
 	struct opening *o = (struct opening *)job;
 	bool open = o->opened.partition != NULL && !partition_failed(o->opened.partition);
+	bool awaits_space = o->opened.partition != NULL && partition_awaits_space(o->opened.partition);
 
 	o->lane->opening = false;
 	board_add(&o->lane->worker->counters->truncated_bytes, o->opened.truncated_bytes);
@@ -281,10 +320,15 @@ opening_done(struct job *job)
 		note_created(o->all, o->lane);
 	if (open)
 		opened(o);
+	else if (awaits_space)
+		await_space(o);
 	else
 		not_opened(o);
+	lane_wake(o->lane, JOB(RETIRE));
 	if (o->all != NULL)
-		count_opening(o->all, open);
+		count_opening(o->all, open || awaits_space);
+	else if (open && were_all_open(o->lane->worker))
+		sweep_journals(o->lane->worker);
 	free(o);
 }
 
@@ -379,10 +423,21 @@ opening_begin_all(struct worker *worker, void (*done)(void *context, int32_t ope
 	count_down(all);
 }
 
+/* shortage_check notices free space before the backoff ends. */
+static bool
+is_attempt_due(const struct lane *lane)
+{
+	if (lane->log != NULL && partition_awaits_space(lane->log) && lane->opened == NULL &&
+	    atomic_load_explicit(&lane->slot->state, memory_order_acquire) == BOARD_OPEN &&
+	    board_shortage(lane->slot) == BOARD_NO_SHORTAGE)
+		return true;
+	return backoff_due(&lane->backoff, lane->worker->now_ns);
+}
+
 void
 opening_start_due(struct lane *lane)
 {
-	if (!backoff_due(&lane->backoff, lane->worker->now_ns) || !rules_may_start(lane, JOB_OPEN))
+	if (!is_attempt_due(lane) || !rules_may_start(lane, JOB_OPEN))
 		return;
 	backoff_begun(&lane->backoff);
 	if (lane->worker->inherited.error != 0 && lane->worker->inherited_ns != lane->worker->now_ns) {

@@ -12,6 +12,8 @@
  *
  * A failed log is read up to its durable end until another one takes its place. Nothing but a log that could be opened
  * ends the state "failed" on the board, so that no later process believes the page cache.
+ *
+ * A log that awaits space is "open, a force was under way" on the board. It serves reads until a later attempt replaces it.
  */
 #ifndef WORKER_OPENING_H
 #define WORKER_OPENING_H

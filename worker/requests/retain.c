@@ -130,7 +130,8 @@ remove_files(struct lane *lane)
 void
 retain_start_due(struct lane *lane)
 {
-	if (lane->worker->state != WORKER_SERVING)
+	/* The next log is built from the files and the log start as they are now. */
+	if (lane->worker->state != WORKER_SERVING || lane->opening || lane->opened != NULL)
 		return;
 	if (!keeps_all(lane)) {
 		if (lane->check_ns <= lane->worker->now_ns)

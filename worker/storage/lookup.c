@@ -110,7 +110,7 @@ find_in_active(struct partition *p, int64_t offset, struct partition_place *plac
 {
 	struct segment *active = p->active;
 
-	if (p->failed && offset >= p->durable_end)
+	if (p->failed && !p->awaits_space && offset >= p->durable_end)
 		return broken(EIO);
 	if (offset == partition_visible_end(p)) {
 		*place = (struct partition_place){ .segment = active, .position = partition_visible_position(p) };

@@ -177,6 +177,12 @@ partition_failed(const struct partition *p)
 	return p->failed;
 }
 
+bool
+partition_awaits_space(const struct partition *p)
+{
+	return p->awaits_space;
+}
+
 static void
 end_at_durable(struct partition *p)
 {

@@ -88,6 +88,8 @@ int64_t partition_segments(const struct partition *partition);
 /* A force has failed, or somebody has cut or removed the active file: no append is possible any more, reads end at the durable end. The
  * log must be opened anew. */
 bool partition_failed(const struct partition *partition);
+/* It counts as failed only because its recovery needs disk space. All its records are durable and readable, and retention runs. */
+bool partition_awaits_space(const struct partition *partition);
 
 enum partition_fit {
 	PARTITION_FITS,		/* append it */

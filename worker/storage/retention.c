@@ -89,7 +89,7 @@ partition_retire(struct partition *p, int64_t now_ns)
 	int64_t bytes = partition_size_bytes(p);
 	size_t count = 0;
 
-	while (!p->failed && count < p->sealed_count && expired(p, &p->sealed[count], bytes, now_ns))
+	while ((!p->failed || p->awaits_space) && count < p->sealed_count && expired(p, &p->sealed[count], bytes, now_ns))
 		bytes -= p->sealed[count++].bytes;
 	if (count > 0 && partition_doom(p, count) == -1)
 		return -1;
@@ -99,7 +99,7 @@ partition_retire(struct partition *p, int64_t now_ns)
 static bool
 may_unlink(const struct partition *p)
 {
-	return !p->failed && !p->unlinks_unsure;
+	return (!p->failed || p->awaits_space) && !p->unlinks_unsure;
 }
 
 bool

@@ -37,7 +37,7 @@ bool partition_retiring(const struct partition *partition);
 /*
  * A job that removes such files, as many as it can in about RETENTION_JOB_MS; one at a time per partition, beside any other
  * job. Returns NULL when there is nothing that it could do now: readers have those that are open; or without memory.
- * In a failed partition nothing is unlinked.
+ * In a failed partition nothing is unlinked, unless it awaits space.
  */
 enum { RETENTION_JOB_MS = 100 };
 struct partition_retire *partition_retire_begin(struct partition *partition);
