@@ -2,14 +2,31 @@
 #include "client/shared/moment.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "common/units.h"
 
-enum { DAY_S = 86400 };
+#define DIGITS "0123456789"
+#define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define SPAN_MAX_MS 1e15	/* 30,000 years */
+
+enum { DAY_S = 86400, TEXT_BYTES = 128 };
+
+/* A date and a time of day, before their zone is known. */
+struct calendar {
+	struct tm tm;
+	int ms;
+	bool dated;
+	int days_ahead;		/* of today, if not dated */
+};
 
 static bool
 take_one_of(const char **text, const char *characters)
@@ -20,12 +37,124 @@ take_one_of(const char **text, const char *characters)
 	return true;
 }
 
+/* Takes a whole word in any case, and the blanks after it. */
+static bool
+take_word(const char **text, const char *word)
+{
+	size_t length = strlen(word);
+
+	if (strncasecmp(*text, word, length) != 0 || isalpha((unsigned char)(*text)[length]))
+		return false;
+	*text += length + strspn(*text + length, " ");
+	return true;
+}
+
 static bool
 take_number(const char **text, int digits, int max, int *number)
 {
 	for (*number = 0; digits > 0 && isdigit((unsigned char)**text); digits--)
 		*number = *number * 10 + *(*text)++ - '0';
 	return digits == 0 && *number <= max;
+}
+
+/* Takes the digits after a decimal point. */
+static bool
+take_fraction(const char **text, int *ms)
+{
+	int digit, weight = 100;
+
+	for (; take_number(text, 1, 9, &digit); weight /= 10)
+		*ms += digit * weight;
+	return weight < 100;
+}
+
+/* ---- spans, such as "5 minutes ago" ---- */
+
+/* Takes a number and its unit. Months and years have systemd's average lengths. */
+static bool
+take_term(const char **text, double *ms)
+{
+	static const struct {
+		const char *name;
+		double ms;
+	} more_units[] = { { "ns", 1e-6 }, { "\xc2\xb5s", 1e-3 }, { "month", 2629800e3 }, { "months", 2629800e3 },
+		{ "y", 31557600e3 }, { "year", 31557600e3 }, { "years", 31557600e3 } };
+	size_t digits = strspn(*text, DIGITS ".");
+	const char *unit = *text + digits + strspn(*text + digits, " "), *end = unit + strcspn(unit, DIGITS " ");
+	char term[TEXT_BYTES];
+	double factor = 0;
+	int64_t us;
+
+	for (size_t i = 0; i < sizeof(more_units) / sizeof(more_units[0]) && factor == 0; i++)
+		if (take_word(&(const char *){ unit }, more_units[i].name) && strlen(more_units[i].name) == (size_t)(end - unit))
+			factor = more_units[i].ms;
+	if (factor > 0)		/* read the number alone, as seconds */
+		snprintf(term, sizeof(term), "%.*ss", (int)digits, *text);
+	else
+		snprintf(term, sizeof(term), "%.*s", (int)(end - *text), *text);
+	if (units_parse_time(term, UNITS_REQUIRED, &us) != 0)
+		return false;
+	*ms += factor > 0 ? (double)us / UNITS_SECONDS * factor : (double)us / UNITS_MILLISECONDS;
+	*text = end + strspn(end, " ");
+	return true;
+}
+
+static int64_t
+parse_span(const char *text, int64_t now_ms)
+{
+	bool ahead = *text == '+', has_sign = take_one_of(&text, "+-");
+	double ms = 0;
+
+	do {
+		if (!take_term(&text, &ms))
+			return MOMENT_INVALID;
+	} while (isdigit((unsigned char)*text));
+	if (!has_sign && !take_word(&text, "ago"))
+		ahead = take_word(&text, "left");
+	if (*text != '\0')
+		return MOMENT_INVALID;
+	ms = MIN(ms, SPAN_MAX_MS);
+	return MAX(now_ms + (int64_t)(ahead ? ms : -ms), 0);
+}
+
+/* ---- time since 1970 ---- */
+
+/*
+ * journalctl and docker count seconds, and kcat ("s@", "e@") milliseconds. The number of digits shows the unit of any time since
+ * 2001. Other lengths are refused, because "10" or "20260131" means something else.
+ */
+static int64_t
+parse_epoch(const char *text)
+{
+	bool kcat = take_one_of(&text, "se"), marked = take_one_of(&text, "@");
+	size_t digits = strspn(text, DIGITS);
+	const char *rest = text + digits;
+	int64_t number = 0;
+	int ms = 0;
+
+	if (digits == 0 || (kcat && !marked))
+		return MOMENT_INVALID;
+	for (size_t i = 0; i < MIN(digits, 13); i++)
+		number = number * 10 + text[i] - '0';
+	if (*rest == '\0' && (digits == 13 || digits == 16 || digits == 19 || number == 0))
+		return number;
+	if (kcat || digits > 10 || (digits < 10 && !marked) || (take_one_of(&rest, ".") && !take_fraction(&rest, &ms)))
+		return MOMENT_INVALID;
+	return *rest == '\0' ? number * 1000 + ms : MOMENT_INVALID;
+}
+
+/* ---- dates and times of day ---- */
+
+/* Returns the day as in tm_wday, or -1 if the text begins with none. */
+static int
+take_weekday(const char **text)
+{
+	static const char *const names[] = { "Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday" };
+
+	for (int day = 0; day < 7; day++)
+		if (take_word(text, names[day]) || take_word(text, (char[]){ names[day][0], names[day][1], names[day][2], '\0' }))
+			return day;
+	return -1;
 }
 
 static bool
@@ -44,9 +173,6 @@ take_date(const char **text, struct tm *tm)
 static bool
 take_time_of_day(const char **text, struct tm *tm, int *ms)
 {
-	int digit, weight = 100;
-
-	tm->tm_sec = 0;
 	if (!take_number(text, strcspn(*text, ":") == 1 ? 1 : 2, 23, &tm->tm_hour) || !take_one_of(text, ":") ||
 	    !take_number(text, 2, 59, &tm->tm_min))
 		return false;
@@ -54,29 +180,90 @@ take_time_of_day(const char **text, struct tm *tm, int *ms)
 		return true;
 	if (!take_number(text, 2, 60, &tm->tm_sec))
 		return false;
-	if (!take_one_of(text, ".,"))
-		return true;
-	for (; take_number(text, 1, 9, &digit); weight /= 10)
-		*ms += digit * weight;
-	return weight < 100;
+	return !take_one_of(text, ".,") || take_fraction(text, ms);
+}
+
+/* Takes all but the zone. "14:05-15:00" and "2026-01-31-08:00" are refused: the user hardly means an offset from UTC. */
+static bool
+take_calendar(const char **text, struct calendar *calendar)
+{
+	static const char *const days[] = { "yesterday", "today", "tomorrow" };
+	int weekday = take_weekday(text);
+
+	calendar->dated = weekday >= 0 || (strspn(*text, DIGITS) == 4 && (*text)[4] == '-');
+	if (calendar->dated) {
+		if (!take_date(text, &calendar->tm) || (weekday >= 0 && weekday != calendar->tm.tm_wday))
+			return false;
+		if (take_one_of(text, "Tt"))
+			return strcspn(*text, "Zz+-") == 2 ? take_number(text, 2, 23, &calendar->tm.tm_hour) :
+			    take_time_of_day(text, &calendar->tm, &calendar->ms);
+		if (!take_one_of(text, " ") || !isdigit((unsigned char)**text))
+			return **text != '-';
+		return take_time_of_day(text, &calendar->tm, &calendar->ms);
+	}
+	for (int i = 0; i < 3; i++) {
+		if (!take_word(text, days[i]))
+			continue;
+		calendar->days_ahead = i - 1;
+		if (!isdigit((unsigned char)**text))
+			return **text != '-' && **text != '+';
+		break;
+	}
+	return take_time_of_day(text, &calendar->tm, &calendar->ms) && **text != '-';
+}
+
+/* ---- zones ---- */
+
+/* Turns "UTC", "Z" or "+01:00" into a value for TZ, which counts westward. */
+static bool
+parse_offset(const char *text, char tz[TEXT_BYTES])
+{
+	char sign = *text == '-' ? '+' : '-';
+	int hours = 0, minutes = 0;
+
+	if (!take_word(&text, "Z") && !take_word(&text, "UTC") && !take_word(&text, "GMT")) {
+		if (!take_one_of(&text, "+-") || !take_number(&text, 2, 23, &hours))
+			return false;
+		if ((take_one_of(&text, ":") || *text != '\0') && !take_number(&text, 2, 59, &minutes))
+			return false;
+	}
+	snprintf(tz, TEXT_BYTES, "UTC%c%d:%02d", sign, hours, minutes);
+	return *text == '\0';
 }
 
 static bool
-take_zone(const char **text, long *east_s)
+is_installed(const char *zone)
 {
-	int sign, hours, minutes = 0;
+	const char *directory = getenv("TZDIR");
+	char path[PATH_MAX], magic[4] = "";
+	struct stat status;
+	FILE *file;
+	bool valid;
 
-	*east_s = 0;
-	take_one_of(text, " ");
-	if (take_one_of(text, "Zz"))
+	snprintf(path, sizeof(path), "%s/%s", zone[0] == '/' ? "" : directory != NULL && directory[0] != '\0' ? directory :
+	    "/usr/share/zoneinfo", zone);
+	if (stat(path, &status) != 0 || !S_ISREG(status.st_mode) || (file = fopen(path, "re")) == NULL)
+		return false;
+	valid = fread(magic, sizeof(magic), 1, file) == 1 && memcmp(magic, "TZif", sizeof(magic)) == 0;
+	fclose(file);
+	return valid;
+}
+
+/* The C library silently uses UTC for a TZ that is neither an installed zone nor a rule such as "CET-1CEST". */
+static bool
+is_tz_known(void)
+{
+	const char *tz = getenv("TZ");
+	size_t letters = 0;
+
+	if (tz == NULL)
 		return true;
-	sign = **text == '-' ? -1 : 1;
-	if (!take_one_of(text, "+-") || !take_number(text, 2, 23, &hours))
-		return false;
-	if ((take_one_of(text, ":") || **text != '\0') && !take_number(text, 2, 59, &minutes))
-		return false;
-	*east_s = sign * (hours * 3600 + minutes * 60);
-	return true;
+	take_one_of(&tz, ":");
+	while (isalpha((unsigned char)tz[letters]))
+		letters++;
+	if (tz[0] == '\0' || tz[0] == '<' || (letters >= 3 && strspn(tz + letters, "+-" DIGITS) > 0))
+		return true;
+	return strcasecmp(tz, "UTC") == 0 || strcmp(tz, "Etc/UTC") == 0 || strcmp(tz, "GMT") == 0 || is_installed(tz);
 }
 
 static long
@@ -99,36 +286,102 @@ choose_east_s(time_t local, enum moment_side side)
 	return side == MOMENT_EARLIER ? MAX(before, after) : MIN(before, after);
 }
 
+/* Does the current zone have this abbreviation at the local time? Sets *east_s to its offset. */
+static bool
+find_abbreviation(time_t local, const char *abbreviation, long *east_s)
+{
+	for (int day = -1; day <= 1; day += 2) {
+		struct tm tm;
+
+		*east_s = get_east_s(local + day * DAY_S);
+		if (localtime_r(&(time_t){ local - *east_s }, &tm) != NULL && tm.tm_gmtoff == *east_s &&
+		    strcmp(tm.tm_zone, abbreviation) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Places the calendar time in the current zone. `abbreviation` may be NULL. */
+static int64_t
+place_locally(struct calendar calendar, const char *abbreviation, time_t now, enum moment_side side)
+{
+	struct tm today;
+	time_t local;
+	long east_s;
+
+	tzset();
+	if (!calendar.dated) {
+		if (localtime_r(&now, &today) == NULL)
+			return MOMENT_INVALID;
+		calendar.tm.tm_year = today.tm_year;
+		calendar.tm.tm_mon = today.tm_mon;
+		calendar.tm.tm_mday = today.tm_mday + calendar.days_ahead;
+	}
+	local = timegm(&calendar.tm);
+	east_s = choose_east_s(local, side);
+	if (abbreviation != NULL && !find_abbreviation(local, abbreviation, &east_s))
+		return MOMENT_UNKNOWN_ZONE;
+	return MAX(((int64_t)local - east_s) * 1000 + calendar.ms, 0);
+}
+
+static int64_t
+place_in_zone(struct calendar calendar, const char *tz, const char *abbreviation, time_t now, enum moment_side side)
+{
+	const char *current = getenv("TZ");
+	char *saved = current != NULL ? strdup(current) : NULL;
+	int64_t result = MOMENT_INVALID;
+
+	if ((current == NULL || saved != NULL) && setenv("TZ", tz, 1) == 0) {
+		result = place_locally(calendar, abbreviation, now, side);
+		if (saved != NULL)
+			setenv("TZ", saved, 1);
+		else
+			unsetenv("TZ");
+		tzset();
+	}
+	free(saved);
+	return result;
+}
+
 static int64_t
 parse_calendar_time(const char *text, time_t now, enum moment_side side)
 {
-	bool dated = strcspn(text, "-") == 4 && text[1] != ':';
-	struct tm tm;
-	time_t local;
-	long east_s;
-	int ms = 0;
+	struct calendar calendar = { .ms = 0 };
+	char tz[TEXT_BYTES];
+	bool abbreviated;
 
-	tzset();
-	if (dated ? !take_date(&text, &tm) : localtime_r(&now, &tm) == NULL)
-		return -1;
-	if (!dated || take_one_of(&text, "Tt ") ? !take_time_of_day(&text, &tm, &ms) : *text != '\0')
-		return -1;
-	local = timegm(&tm);
+	if (!take_calendar(&text, &calendar))
+		return MOMENT_INVALID;
+	take_one_of(&text, " ");
 	if (*text == '\0')
-		east_s = choose_east_s(local, side);
-	else if (!dated || !take_zone(&text, &east_s) || *text != '\0')
-		return -1;
-	return MAX(((int64_t)local - east_s) * 1000 + ms, 0);
+		return is_tz_known() ? place_locally(calendar, NULL, now, side) : MOMENT_UNKNOWN_TZ;
+	if (parse_offset(text, tz))
+		return place_in_zone(calendar, tz, NULL, now, side);
+	if (!isupper((unsigned char)*text) || strlen(text) < 3)
+		return MOMENT_INVALID;
+	abbreviated = text[strspn(text, CAPITALS)] == '\0';
+	tzset();
+	if (abbreviated && is_tz_known() && (strcmp(text, tzname[0]) == 0 || strcmp(text, tzname[1]) == 0))
+		return place_locally(calendar, text, now, side);
+	return is_installed(text) ? place_in_zone(calendar, text, abbreviated ? text : NULL, now, side) : MOMENT_UNKNOWN_ZONE;
 }
 
 int64_t
 moment_parse(const char *text, int64_t now_ms, enum moment_side side)
 {
-	int64_t ago_us;
+	char trimmed[TEXT_BYTES];
+	size_t length;
+	int64_t result;
 
-	if (strcmp(text, "now") == 0)
+	text += strspn(text, " ");
+	for (length = strlen(text); length > 0 && isspace((unsigned char)text[length - 1]);)
+		length--;
+	if (length >= sizeof(trimmed))
+		return MOMENT_INVALID;
+	snprintf(trimmed, sizeof(trimmed), "%.*s", (int)length, text);
+	if (strcasecmp(trimmed, "now") == 0)
 		return now_ms;
-	if (units_parse_time(text, UNITS_REQUIRED, &ago_us) == 0)
-		return MAX(now_ms - ago_us / 1000, 0);
-	return parse_calendar_time(text, (time_t)(now_ms / 1000), side);
+	if ((result = parse_epoch(trimmed)) >= 0 || (result = parse_span(trimmed, now_ms)) >= 0)
+		return result;
+	return parse_calendar_time(trimmed, (time_t)(now_ms / 1000), side);
 }

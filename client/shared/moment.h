@@ -7,9 +7,15 @@
 /* Which meaning to take of a local time that a change of daylight saving time repeats or skips. */
 enum moment_side { MOMENT_EARLIER, MOMENT_LATER };
 
+enum {
+	MOMENT_INVALID = -1,
+	MOMENT_UNKNOWN_ZONE = -2,	/* in the text */
+	MOMENT_UNKNOWN_TZ = -3,		/* in the environment, for a local time */
+};
+
 /*
- * Parses "now", "10m" (ago), "14:05" (today), "2026-01-31", "2026-01-31 14:05" or "2026-01-31T14:05:09.5+01:00". Returns
- * milliseconds since 1970, 0 for anything earlier, or -1 if the text is not a time.
+ * Parses the forms under "Reading by time" in logbroker(1). Returns milliseconds since 1970, 0 for anything earlier, or one of the
+ * errors above. Changes TZ meanwhile, so no other thread may run.
  */
 int64_t moment_parse(const char *text, int64_t now_ms, enum moment_side side);
 

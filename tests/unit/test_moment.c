@@ -1,6 +1,7 @@
 /* The values of --since and --until, in Central European Time at 00:30 on 1 February 2026. */
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "client/shared/moment.h"
 #include "tests/kit/unit.h"
@@ -29,12 +30,36 @@ static const struct {
 	{ "2026-01-31T14:05:09.5+05:30", "2026-01-31 08:35:09", 500, 0 },
 	{ "2026-01-31 14:05:09,123456 -0330", "2026-01-31 17:35:09", 123, 0 },
 	{ "2026-01-31T14:05-08", "2026-01-31 22:05:00", 0, 0 },
+	{ "5 minutes ago", "2026-01-31 23:25:00", 0, 0 },
+	{ " -5m ", "2026-01-31 23:25:00", 0, 0 },
+	{ "+1.5h", "2026-02-01 01:00:00", 0, 0 },
+	{ "30s 1 min left", "2026-01-31 23:31:30", 0, 0 },
+	{ "1 year 2 months ago", "2024-12-01 20:30:00", 0, 0 },
+	{ "today", "2026-01-31 23:00:00", 0, 0 },
+	{ "today UTC", "2026-01-31 00:00:00", 0, 0 },
+	{ "Yesterday", "2026-01-30 23:00:00", 0, 0 },
+	{ "yesterday 14:05", "2026-01-31 13:05:00", 0, 0 },
+	{ "tomorrow", "2026-02-01 23:00:00", 0, 0 },
+	{ "14:05Z", "2026-01-31 14:05:00", 0, 0 },
+	{ "2026-12-25 20:00:00 UTC", "2026-12-25 20:00:00", 0, 0 },
+	{ "Fri 2026-12-25 20:00:00 CET", "2026-12-25 19:00:00", 0, 0 },
+	{ "2026-10-25 02:30 CEST", "2026-10-25 00:30:00", 0, 0 },
+	{ "2026-10-25 02:30 CET", "2026-10-25 01:30:00", 0, 0 },
+	{ "2026-01-31Z", "2026-01-31 00:00:00", 0, 0 },
+	{ "2026-01-31T14", "2026-01-31 13:00:00", 0, 0 },
+	{ "@1798228800", "2026-12-25 20:00:00", 0, 0 },
+	{ "1798228800.250000000", "2026-12-25 20:00:00", 250, 0 },
+	{ "@1798228800250", "2026-12-25 20:00:00", 250, 0 },
+	{ "s@1798228800250", "2026-12-25 20:00:00", 250, 0 },
+	{ "1798228800250999", "2026-12-25 20:00:00", 250, 0 },
 	{ "1969-01-01", "1970-01-01 00:00:00", 0, 0 },
 };
 
-static const char *const invalid[] = { "", "10", "2026", "-10m", "24:00", "14:60", "14:5", "14:05:", "14:05:09.", "14:05Z",
-	"2026-02-29", "2026-00-10", "2026-13-01", "2026-01-00", "2026-01-31T", "2026-01-31Z", "2026-01-31 14", "2026-01-31 14:05 CET",
-	"2026-01-31T14:05+1", "2026-01-31T14:05+01:", "2026-01-31T14:05Zx" };
+static const char *const invalid[] = { "", "10", "2026", "-10", "24:00", "14:60", "14:5", "14:05:", "14:05:09.", "14:05-15:00",
+	"2026-02-29", "2026-00-10", "2026-13-01", "2026-01-00", "2026-01-31T", "2026-01-31-08:00", "2026-01-31 14",
+	"2026-01-31 14:05 CEST", "2026-01-31T14:05+1", "2026-01-31T14:05+01:", "2026-01-31T14:05Zx", "20260131", "202601311405",
+	"s@1798228800", "@17982288002", "5M ago", "-5m ago", "1m30", "Thu 2026-12-25", "14:05 UTC+2", "14:05 IST", "2:05 PM",
+	"14:05 Europe/Nowhere", "14:05 Europe", "today-1" };
 
 START_TEST(a_time_has_its_meaning)
 {
@@ -51,7 +76,18 @@ END_TEST
 START_TEST(other_text_is_refused)
 {
 	for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
-		ck_assert_msg(moment_parse(invalid[i], NOW_MS, MOMENT_EARLIER) == -1, "'%s' is accepted", invalid[i]);
+		ck_assert_msg(moment_parse(invalid[i], NOW_MS, MOMENT_EARLIER) < 0, "'%s' is accepted", invalid[i]);
+}
+END_TEST
+
+START_TEST(a_named_zone_applies_to_one_time_only)
+{
+	if (access("/usr/share/zoneinfo/Asia/Tokyo", R_OK) != 0) {
+		ck_assert_int_eq(moment_parse("8:30 Asia/Tokyo", NOW_MS, MOMENT_EARLIER), MOMENT_UNKNOWN_ZONE);
+		return;
+	}
+	ck_assert_int_eq(moment_parse("8:30 Asia/Tokyo", NOW_MS, MOMENT_EARLIER), NOW_MS);
+	ck_assert_int_eq(moment_parse("0:30", NOW_MS, MOMENT_EARLIER), NOW_MS);
 }
 END_TEST
 
@@ -64,5 +100,6 @@ main(void)
 	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
 	tcase_add_loop_test(tests, a_time_has_its_meaning, 0, sizeof(valid) / sizeof(valid[0]));
 	tcase_add_test(tests, other_text_is_refused);
+	tcase_add_test(tests, a_named_zone_applies_to_one_time_only);
 	return unit_run(suite);
 }
