@@ -1,6 +1,6 @@
 # dump, verify and repair. The archive has the parts that print nothing.
 liboffline_a_SOURCES += \
-	%D%/caches.c %D%/caches.h %D%/examine.c %D%/examine.h %D%/finding.c %D%/finding.h %D%/look.c %D%/look.h \
-	%D%/loss.c %D%/loss.h %D%/unlisted.c %D%/unlisted.h %D%/walk.c %D%/walk.h
+	%D%/caches.c %D%/caches.h %D%/examine.c %D%/examine.h %D%/finding.c %D%/finding.h %D%/hole.c %D%/hole.h \
+	%D%/look.c %D%/look.h %D%/loss.c %D%/loss.h %D%/unlisted.c %D%/unlisted.h %D%/walk.c %D%/walk.h
 logbroker_SOURCES += \
 	%D%/dump.c %D%/journaled.c %D%/journaled.h %D%/offline.c %D%/offline.h %D%/repair.c %D%/report.c %D%/report.h %D%/verify.c

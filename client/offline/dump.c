@@ -198,7 +198,11 @@ note_finding(void *with, const struct finding *finding)
 {
 	struct file *file = with;
 
-	file->corrupt |= finding_weight(finding->kind) == FINDING_CORRUPTION;
+	/* The records after a hole are still shown. */
+	if (finding->kind == FINDING_HOLE)
+		tool_say("%s: position %" PRId64 " looks like a hole from a power cut; %s", file->path, finding->position,
+		    finding_remedy(finding));
+	file->corrupt |= finding_weight(finding->kind) == FINDING_CORRUPTION || finding->kind == FINDING_HOLE;
 	file->torn |= finding->kind == FINDING_TORN;
 }
 
@@ -323,7 +327,7 @@ show_file(struct dump *dump, struct file *file)
 		walk_close(&walk);
 	}
 	if (done == -1) {
-		tool_say("%s: cannot be read: %s", file->path, strerror(errno));
+		tool_say("%s: cannot be read: %s", file->path, tool_explain(errno));
 		fail(dump, TOOL_INTERNAL);
 	}
 }
@@ -344,7 +348,7 @@ dump_segment(struct dump *dump, const struct offline_log *log, enum record_forma
 	if (file.fd == -1) {
 		if (errno == ENOENT)
 			return;
-		tool_say("%s: cannot be opened: %s", file.path, strerror(errno));
+		tool_say("%s: cannot be opened: %s", file.path, tool_explain(errno));
 		fail(dump, TOOL_INTERNAL);
 		return;
 	}
@@ -374,7 +378,7 @@ dump_log(struct dump *dump, const struct offline *offline, const struct offline_
 	struct survey survey;
 
 	if (examine_survey(&e, &survey) == -1) {
-		tool_say("%s: cannot be read: %s", log->path, strerror(errno));
+		tool_say("%s: cannot be read: %s", log->path, tool_explain(errno));
 		fail(dump, TOOL_INTERNAL);
 		return;
 	}
@@ -420,7 +424,7 @@ decide_format(const struct dump *dump, const struct offline *offline, const stru
 		return TOOL_USAGE;
 	}
 	if (result == -1)
-		tool_say("%s: cannot be read: %s", offline->path, strerror(errno));
+		tool_say("%s: cannot be read: %s", offline->path, tool_explain(errno));
 	return result == -1 ? TOOL_INTERNAL : TOOL_DONE;
 }
 
@@ -438,7 +442,7 @@ dump_file(struct dump *dump, const struct offline *offline, const struct offline
 	}
 	file.fd = open(offline->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	if (file.fd == -1) {
-		tool_say("%s: cannot be opened: %s", file.path, strerror(errno));
+		tool_say("%s: cannot be opened: %s", file.path, tool_explain(errno));
 		fail(dump, TOOL_INTERNAL);
 		return;
 	}

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/offline/caches.h"
+#include "client/offline/hole.h"
 #include "client/offline/unlisted.h"
 #include "client/offline/walk.h"
 #include "worker/recovery/format.h"
@@ -185,25 +186,37 @@ drop_journaled(struct look *look, const struct journaled *journaled)
 		look->torn_bytes = 0;
 }
 
+/* Judges the active segment as the next start will. */
+static void
+judge_active(const struct examine *e, const struct survey *survey, struct look *look, int fd)
+{
+	drop_journaled(look, &e->journaled);
+	if (survey->verdict == SURVEY_ACTIVE_SHORT)
+		add_lost_end(look, survey->flushed_end);
+	else if (look->count > 0 && !e->in_backup && !is_running(e))
+		hole_judge(look, fd);
+}
+
 static enum outcome
 look_once(const struct examine *e, const struct survey *survey, int64_t base, struct look *look)
 {
 	const struct manifest *manifest = &survey->manifest;
 	size_t at = manifest_seek(manifest, base);
 	bool active = at == manifest->count;
-	int fd;
+	int fd, done;
 
 	if (base < manifest->log_start || manifest_base_at(manifest, at) != base)
 		return SKIPPED;
 	if (active ? survey->verdict == SURVEY_ACTIVE_MISSING : survey->sealed[at] == SURVEY_MISSING)
 		return MISSING;
 	fd = segment_open_file(e->dir_fd, base, O_RDONLY);
-	if (fd == -1 || file_close(fd, look_with_index(e, fd, base, active ? -1 : manifest->sealed[at].end, look)) == -1)
+	if (fd == -1)
 		return errno == ENOMEM ? FAILED : UNOPENED;
-	if (active)
-		drop_journaled(look, &e->journaled);
-	if (active && survey->verdict == SURVEY_ACTIVE_SHORT)
-		add_lost_end(look, survey->flushed_end);
+	done = look_with_index(e, fd, base, active ? -1 : manifest->sealed[at].end, look);
+	if (done == 0 && active)
+		judge_active(e, survey, look, fd);
+	if (file_close(fd, done) == -1)
+		return errno == ENOMEM ? FAILED : UNOPENED;
 	return CHECKED;
 }
 

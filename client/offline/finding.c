@@ -118,6 +118,13 @@ say_torn(const struct finding *f, char *to)
 }
 
 static void
+say_hole(const struct finding *f, char *to)
+{
+	say_place(f, to);
+	say(to, "with unwritten sectors after the last recorded flush, as a power cut leaves them");
+}
+
+static void
 say_being_written(const struct finding *f, char *to)
 {
 	say_place(f, to);
@@ -223,6 +230,8 @@ static const struct {
 	[FINDING_JOURNAL_FAILED] = { "cannot_open", FINDING_FAILURE, say_journal_failed,
 	    "check free space, the disk and the permissions", NULL },
 	[FINDING_TORN] = { "torn_tail", FINDING_NOTE, say_torn, "the broker removes them at its start", NULL },
+	[FINDING_HOLE] = { "unflushed_hole", FINDING_NOTE, say_hole,
+	    "start the broker, which repairs this: it cuts the log here and saves the rest in a .cut file", NULL },
 	[FINDING_BEING_WRITTEN] = { "being_written", FINDING_NOTE, say_being_written, "", NULL },
 	[FINDING_FORMAT_ASSUMED] = { "format_assumed", FINDING_NOTE, NULL, "set it with --format",
 	    "the record format is unknown: crc32c is assumed" },
@@ -307,7 +316,7 @@ finding_remedy(const struct finding *finding)
 	if (finding->shortened || kinds[finding->kind].remedy == restore_or_accept)
 		return finding->repairing ? "only a backup can bring these records back" : restore_or_accept;
 	if (finding->last && kinds[finding->kind].remedy == restore)
-		return "restore the file from a copy before the broker starts again: it cuts the log here, and copies aside "
-		    "what it cuts";
+		return "after a power cut, the next start repairs this: it cuts the log here and saves the rest in a .cut file; "
+		    "otherwise restore the file from a copy before that start";
 	return kinds[finding->kind].remedy;
 }

@@ -29,6 +29,7 @@ enum finding_kind {
 	FINDING_JOURNAL_FAILED,
 	/* Nothing is wrong, but worth a line. */
 	FINDING_TORN,
+	FINDING_HOLE,		/* sectors after the recovery point that never reached the disk, with records after them */
 	FINDING_BEING_WRITTEN,
 	FINDING_FORMAT_ASSUMED,
 	FINDING_EMPTY,

@@ -175,7 +175,7 @@ open_directory(struct offline *offline)
 	struct content content = { 0 };
 
 	if (read_content(offline, &content) == -1)
-		return cannot_use(offline->path, strerror(errno));
+		return cannot_use(offline->path, tool_explain(errno));
 	if (content.segments && (!content.logs || has_partitions_name(offline->path)))
 		offline->kind = OFFLINE_PARTITION;
 	else if (content.lock || content.logs)
@@ -196,7 +196,7 @@ open_file(struct offline *offline)
 
 	/* The segments beside a link are those beside what it leads to. */
 	if (realpath(offline->path, real) == NULL)
-		return cannot_use(offline->path, strerror(errno));
+		return cannot_use(offline->path, tool_explain(errno));
 	if (strcmp(last_component(real), name) != 0)
 		snprintf(offline->path, sizeof(offline->path), "%s", real);
 	name = last_component(offline->path);
@@ -218,10 +218,10 @@ offline_open(struct offline *offline, const char *path)
 	while (length > 1 && path[length - 1] == '/')
 		length--;
 	if (length == 0 || length >= PATH_MAX)
-		return cannot_use(path, length == 0 ? "an empty path" : strerror(ENAMETOOLONG));
+		return cannot_use(path, length == 0 ? "an empty path" : tool_explain(ENAMETOOLONG));
 	snprintf(offline->path, sizeof(offline->path), "%.*s", (int)length, path);
 	if (stat(offline->path, &st) == -1)
-		return cannot_use(path, strerror(errno));
+		return cannot_use(path, tool_explain(errno));
 	if (S_ISDIR(st.st_mode))
 		return open_directory(offline);
 	if (S_ISREG(st.st_mode))
@@ -293,10 +293,10 @@ offline_open_log(const struct offline *offline, size_t at, struct offline_log *l
 
 	*log = (struct offline_log){ .dir_fd = -1, .lock_fds = { -1, -1 } };
 	if (path_of(offline, at, path) == -1)
-		return cannot_use(offline->path, strerror(ENAMETOOLONG));
+		return cannot_use(offline->path, tool_explain(ENAMETOOLONG));
 	log->dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (log->dir_fd == -1) {
-		tool_say("%s: cannot be opened: %s", path, strerror(errno));
+		tool_say("%s: cannot be opened: %s", path, tool_explain(errno));
 		return TOOL_INTERNAL;
 	}
 	snprintf(log->path, sizeof(log->path), "%s", path);
@@ -373,7 +373,7 @@ cannot_lock(const struct offline_log *log, int which, const char *path)
 	char names[256];
 
 	if (errno != EWOULDBLOCK) {
-		tool_say("%s: cannot lock the data directory: %s", path, strerror(errno));
+		tool_say("%s: cannot lock the data directory: %s", path, tool_explain(errno));
 		return TOOL_INTERNAL;
 	}
 	lockfile_holders(log->lock_fds[which], names, sizeof(names));

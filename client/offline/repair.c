@@ -23,7 +23,7 @@
 static bool
 cannot(const struct offline_log *log, const char *file, const char *what)
 {
-	tool_say("%s/%s: cannot %s: %s", log->path, file, what, strerror(errno));
+	tool_say("%s/%s: cannot %s: %s", log->path, file, what, tool_explain(errno));
 	return false;
 }
 
@@ -208,7 +208,7 @@ repair_log(struct report *report, const struct options *options, const struct of
 	(options->apply ? journaled_restore : journaled_find)(&e.journaled, log);
 	report_log_begin(report, log);
 	if (examine_log(&e) == -1) {
-		tool_say("%s: cannot be read: %s", log->path, strerror(errno));
+		tool_say("%s: cannot be read: %s", log->path, tool_explain(errno));
 		e.findings[FINDING_FAILURE]++;
 		e.last.base = -1;
 	} else if (e.journaled.failed) {

@@ -21,7 +21,7 @@ verify_log(struct report *report, const struct options *options, const struct of
 	journaled_find(&e.journaled, log);
 	report_log_begin(report, log);
 	if (examine_log(&e) == -1) {
-		tool_say("%s: cannot be read: %s", log->path, strerror(errno));
+		tool_say("%s: cannot be read: %s", log->path, tool_explain(errno));
 		e.findings[FINDING_FAILURE]++;
 	}
 	report_log_end(report, &e, offline_is_running(log), NULL);

@@ -2,6 +2,7 @@
 
 #include <sys/eventfd.h>
 
+#include <errno.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -68,6 +69,36 @@ const char *
 tool_plural(int64_t count)
 {
 	return count == 1 ? "" : "s";
+}
+
+const char *
+tool_explain(int error)
+{
+	static const char *const remedies[] = {
+		[EACCES] = "check the owner and mode of the path and of its directories, or run as another user",
+		[EPERM] = "check the owner and the attributes (lsattr) of the path, or run as another user",
+		[ENOENT] = "check the path",
+		[ENOTDIR] = "check the path",
+		[EISDIR] = "name a file",
+		[ELOOP] = "check the symbolic links in the path",
+		[ENAMETOOLONG] = "use a shorter path",
+		[EROFS] = "mount it for writing, or use another place",
+		[ENOSPC] = "free some space or inodes (df, df -i)",
+		[EDQUOT] = "free some space, or raise the quota",
+		[EFBIG] = "raise the limit on file sizes (ulimit -f)",
+		[EMFILE] = "raise the limit on open files (ulimit -n)",
+		[ENFILE] = "raise fs.file-max",
+		[ENOMEM] = "free some memory, or raise its limit",
+		[EAGAIN] = "raise the limit on processes (ulimit -u, or the container's)",
+		[ENOLCK] = "use a file system that supports locks",
+		[EIO] = "check the disk and the kernel's log",
+	};
+	static char text[256];
+
+	if ((size_t)error >= sizeof(remedies) / sizeof(remedies[0]) || remedies[error] == NULL)
+		return strerror(error);
+	snprintf(text, sizeof(text), "%s; %s", strerror(error), remedies[error]);
+	return text;
 }
 
 int

@@ -32,6 +32,9 @@ void tool_show_progress(const char *format, ...) __attribute__((format(printf, 1
 void tool_clear_progress(void);
 const char *tool_plural(int64_t count);	/* "s", or "" for 1 */
 
+/* Like strerror, followed by the usual remedy if there is one. For the end of a message; valid until the next call. */
+const char *tool_explain(int error);
+
 /* The exit code of what failed with an enum lb_code, or a broker's error, and has nothing else to tell. */
 int tool_exit_code(int code);
 
