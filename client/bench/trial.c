@@ -23,7 +23,7 @@ fail_with_errno(struct trial *trial, const char *action)
 {
 	if (trial->exit_code != TOOL_DONE)
 		return;
-	tool_say("bench: cannot %s: %s", action, strerror(errno));
+	tool_say("bench: cannot %s: %s", action, tool_explain(errno));
 	trial->exit_code = TOOL_INTERNAL;
 }
 

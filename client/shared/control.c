@@ -32,6 +32,8 @@ cannot_connect(const struct options *options, int error)
 		    " (logbroker-kafka serve has no control socket)";
 	else if (error == ECONNREFUSED)
 		remedy = ": no broker is running there";
+	else if (error == ENOTSOCK || error == EPROTOTYPE || error == ENOTDIR)
+		remedy = "; set --control to the control=PATH of the broker's ready line";
 	else if (error == EACCES || error == EPERM)
 		remedy = "; the control socket is for the broker's user and group";
 	tool_say("cannot connect to %s: %s%s", options->control, strerror(error), remedy);
@@ -61,7 +63,7 @@ connect_to(const struct options *options, int *fd)
 	memcpy(name.sun_path, options->control, length + 1);
 	*fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (*fd < 0) {
-		tool_say("cannot create a socket: %s", strerror(errno));
+		tool_say("cannot create a socket: %s", tool_explain(errno));
 		return TOOL_INTERNAL;
 	}
 	limit_connecting(*fd, options->timeout_ms);

@@ -25,11 +25,16 @@ enum {
 	FRAMING_REST_BYTES = 64 * 1024,		/* what else than the payload stands in a line of JSON */
 };
 
+/* How to get past a bad record. */
+enum skip { SKIP_IMPOSSIBLE, SKIP_DONE, SKIP_TO_DELIMITER, SKIP_INPUT };
+
 struct framing_reader {
 	enum framing framing;
 	int fd;
 	bool ended;
 	bool any_record;
+	bool skips_allowed;
+	enum skip skip;
 	uint8_t *buffer;
 	size_t max_bytes;
 	size_t piece_max_bytes;	/* of what one record may be in the input, without a length ahead of it or a delimiter behind */
@@ -118,6 +123,7 @@ bad(struct framing_reader *reader, const char *format, ...)
 static enum framing_result
 too_large(struct framing_reader *reader)
 {
+	reader->skip = reader->framing == FRAMING_NONE ? SKIP_INPUT : SKIP_TO_DELIMITER;
 	return bad(reader, "the record at byte %lld is larger than %zu bytes, the most that a request can carry",
 	    (long long)reader->position, reader->max_bytes);
 }
@@ -314,6 +320,49 @@ next_jsonl(struct framing_reader *reader, struct framing_record *record)
 	return result;
 }
 
+/* Finds the next line that is not blank, and moves past a byte order mark. */
+static enum framing_result
+find_json_line(struct framing_reader *reader, size_t *size)
+{
+	for (;;) {
+		bool terminated;
+		enum framing_result result;
+		const uint8_t *text;
+		size_t blanks;
+
+		reader->line = reader->splitter.line_ends + 1;
+		result = find_piece(reader, newline, size, &terminated);
+		if (result != FRAMING_RECORD)
+			return result;
+		text = reader->buffer + reader->start;
+		blanks = signature_bom_bytes(text, *size);
+		while (blanks < *size && (text[blanks] == ' ' || text[blanks] == '\t' || text[blanks] == '\r'))
+			blanks++;
+		*size -= blanks;
+		advance(reader, blanks + (*size == 0 && terminated));
+		if (*size > 0)
+			return FRAMING_RECORD;
+		reader->splitter.line_ends++;
+	}
+}
+
+/* Only a line end shows for certain where a malformed record ends. */
+static enum framing_result
+next_json_line(struct framing_reader *reader, struct framing_record *record)
+{
+	size_t size;
+	enum framing_result result = find_json_line(reader, &size);
+
+	if (result != FRAMING_RECORD)
+		return result;
+	result = decode_json(reader, record, size);
+	if (result == FRAMING_BAD) {
+		advance(reader, size);		/* decoding may have put newlines into these bytes */
+		reader->skip = SKIP_DONE;
+	}
+	return result;
+}
+
 static enum framing_result
 truncated(struct framing_reader *reader)
 {
@@ -362,14 +411,60 @@ next_whole(struct framing_reader *reader, struct framing_record *record)
 	if (reader->end > reader->start)
 		return hand_out(reader, record, 0, reader->end - reader->start, reader->end - reader->start);
 	/* The second call of an input that held something ends it; an empty one cannot be a record. */
-	return reader->position > 0 ? FRAMING_END : bad(reader, "the input is empty; empty records are not allowed");
+	if (reader->any_record)
+		return FRAMING_END;
+	reader->skip = SKIP_DONE;
+	return bad(reader, "the input is empty; empty records are not allowed");
+}
+
+void
+framing_allow_skips(struct framing_reader *reader)
+{
+	reader->skips_allowed = true;
+}
+
+bool
+framing_skip(struct framing_reader *reader)
+{
+	if (!reader->skips_allowed || reader->skip == SKIP_IMPOSSIBLE)
+		return false;
+	reader->problem[0] = '\0';
+	reader->any_record = true;
+	return true;
+}
+
+/* Drops one buffer of a skipped record per call, so that the caller stays responsive. FRAMING_RECORD stands for "all dropped". */
+static enum framing_result
+drop_skipped(struct framing_reader *reader)
+{
+	const uint8_t *from = reader->buffer + reader->start;
+	const uint8_t *found = memchr(from, reader->framing == FRAMING_NUL ? nul : newline, reader->end - reader->start);
+	enum framing_result result;
+
+	if (found != NULL) {
+		advance(reader, (size_t)(found - from) + 1);
+		reader->splitter.line_ends++;
+		return FRAMING_RECORD;
+	}
+	advance(reader, reader->end - reader->start);
+	result = fill(reader);
+	if (result == FRAMING_BAD)
+		reader->skip = SKIP_IMPOSSIBLE;
+	return result == FRAMING_RECORD ? FRAMING_PAUSE : result;
 }
 
 enum framing_result
 framing_next(struct framing_reader *reader, struct framing_record *record)
 {
+	enum framing_result result;
+
 	if (reader->problem[0] != '\0')
 		return FRAMING_BAD;
+	if (reader->skip == SKIP_INPUT)
+		return FRAMING_END;
+	if (reader->skip == SKIP_TO_DELIMITER && (result = drop_skipped(reader)) != FRAMING_RECORD)
+		return result;
+	reader->skip = SKIP_IMPOSSIBLE;
 	switch (reader->framing) {
 	case FRAMING_LINES:
 		return next_delimited(reader, record, &newline);
@@ -378,7 +473,7 @@ framing_next(struct framing_reader *reader, struct framing_record *record)
 	case FRAMING_LEN32:
 		return next_len32(reader, record);
 	case FRAMING_JSONL:
-		return next_jsonl(reader, record);
+		return reader->skips_allowed ? next_json_line(reader, record) : next_jsonl(reader, record);
 	case FRAMING_NONE:
 		break;
 	}

@@ -58,6 +58,15 @@ enum framing_result framing_next(struct framing_reader *reader, struct framing_r
 /* After FRAMING_BAD: what is wrong and at which byte of the input. */
 const char *framing_problem(const struct framing_reader *reader);
 
+/* Call before the first record to use framing_skip. With jsonl, each record must then be one line. */
+void framing_allow_skips(struct framing_reader *reader);
+
+/*
+ * After FRAMING_BAD: drops the bad record, in bounded memory. Returns false if skips are not allowed or the next record cannot be
+ * found: after a read error, and with len32.
+ */
+bool framing_skip(struct framing_reader *reader);
+
 enum { FRAMING_OVERHEAD_BYTES = 4 };
 
 /*

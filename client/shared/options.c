@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/shared/moment.h"
 #include "client/shared/options_table.h"
@@ -16,14 +17,11 @@
 
 enum {
 	LINGER_MAX_MS = 60000,
-	TIMEOUT_MS = 30000,
 	ORDER_TIMEOUT_MS = 120000,
 	LINGER_MS = 5,
 	TAIL_RECORDS = 10,
 	BATCH_RECORDS_MAX = 1000000,
 };
-
-static const char not_a_moment[] = "must be a time such as 10m (ago), 14:05, '2026-01-31 14:05' or 2026-01-31T14:05:00Z";
 
 /* The keywords of options, for their setters and for completion. */
 static const char *const outputs[] = { "text", "json", "jsonl", NULL };
@@ -32,6 +30,8 @@ static const char *const starts[] = { [OPTIONS_FROM_EARLIEST] = "earliest", [OPT
 	[OPTIONS_FROM_CHECKPOINT] = "checkpoint", NULL };
 static const char *const ends[] = { [OPTIONS_TO_END] = "end", [OPTIONS_TO_NEVER] = "never", NULL };
 static const char *const gaps[] = { [LB_GAP_FAIL] = "fail", [LB_GAP_EARLIEST] = "earliest", [LB_GAP_LATEST] = "latest", NULL };
+static const char *const timeouts[] = { "off", NULL };
+static const char *const bad_records[] = { "fail", "skip", NULL };
 static const char *const formats[] = { "crc32c", "plain", NULL };
 
 /* Digits only, so that no sign, blank or "0x" slips through. Returns 0, or -1. */
@@ -105,8 +105,10 @@ read_time(const char *value, enum units_default bare, int *ms)
 static const char *
 set_timeout(struct options *options, const char *value)
 {
-	if (read_time(value, UNITS_SECONDS, &options->timeout_ms) != 0 || options->timeout_ms == 0)
-		return "must be a time above 0, up to 6 days, such as 30 (seconds), 500ms or 1h30min";
+	if (strcmp(value, "off") == 0 || strcmp(value, "never") == 0 || strcmp(value, "infinity") == 0)
+		options->timeout_ms = OPTIONS_TIMEOUT_OFF_MS;
+	else if (read_time(value, UNITS_SECONDS, &options->timeout_ms) != 0 || options->timeout_ms == 0)
+		return "must be a time above 0, up to 6 days, such as 30 (seconds), 500ms or 1h30min; or off";
 	return NULL;
 }
 
@@ -238,9 +240,17 @@ set_retry(struct options *options, const char *value)
 }
 
 static const char *
+set_on_bad_record(struct options *options, const char *value)
+{
+	options->skip_bad_records = strcmp(value, "skip") == 0;
+	return find_word(bad_records, value) < 0 ? "must be fail or skip" : NULL;
+}
+
+static const char *
 set_from(struct options *options, const char *value)
 {
-	int from = find_word(starts, value);
+	static const char *const kcat_starts[] = { [OPTIONS_FROM_EARLIEST] = "beginning", [OPTIONS_FROM_LATEST] = "end", NULL };
+	int from = MAX(find_word(starts, value), find_word(kcat_starts, value));
 
 	if (from >= 0) {
 		options->from = (enum options_from)from;
@@ -268,17 +278,28 @@ set_to(struct options *options, const char *value)
 }
 
 static const char *
+explain_moment(int64_t result)
+{
+	if (result == MOMENT_UNKNOWN_TZ)
+		return "TZ in the environment names no installed time zone; correct it, install tzdata, or add UTC or +01:00 to the time";
+	if (result == MOMENT_UNKNOWN_ZONE)
+		return "the time zone is unknown, or not in use on that date; write UTC, +01:00 or a name such as Europe/Berlin";
+	return result >= 0 ? NULL :
+	    "must be a time such as 10m (ago), 14:05, yesterday, '2026-01-31 14:05', 2026-01-31T14:05:00Z or @1769868300";
+}
+
+static const char *
 set_since(struct options *options, const char *value)
 {
 	options->since_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
-	return options->since_ms < 0 ? not_a_moment : NULL;
+	return explain_moment(options->since_ms);
 }
 
 static const char *
 set_until(struct options *options, const char *value)
 {
 	options->until_ms = moment_parse(value, options->now_ms, MOMENT_LATER);
-	return options->until_ms < 0 ? not_a_moment : NULL;
+	return explain_moment(options->until_ms);
 }
 
 static const char *
@@ -309,6 +330,15 @@ static const char *
 set_checkpoint(struct options *options, const char *value)
 {
 	options->checkpoint = value;
+	return value[0] == '\0' ? "must be a file" : NULL;
+}
+
+static const char *
+add_checkpoint(struct options *options, const char *value)
+{
+	if (options->checkpoint_count == OPTIONS_CHECKPOINTS_MAX)
+		return "is one too many; one command shows at most 256 files";
+	options->checkpoints[options->checkpoint_count++] = value;
 	return value[0] == '\0' ? "must be a file" : NULL;
 }
 
@@ -433,25 +463,27 @@ static const struct option option_table[] = {
 	{ "--linger", "TIME", VERB_PRODUCE, set_linger, NULL, "wait up to TIME to fill a batch [5ms]" },
 	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, NULL, "print partition and offset of each acknowledged record" },
 	{ "--retry", NULL, VERB_PRODUCE, set_retry, NULL, "after a broker crash, send unanswered records again: at least once" },
+	{ "--on-bad-record", "WHAT", VERB_PRODUCE, set_on_bad_record, bad_records,
+	    "fail, or skip and count: a record that is too large or malformed [fail]" },
 	{ "--record-size", "SIZE", VERB_BENCH, set_record_size, NULL, "bytes in a record [100]" },
 	{ "--batch-records", "N", VERB_BENCH, set_batch_records, NULL, "records in a request [up to 100; with a rate: 1]" },
 	{ "--in-flight", "N", VERB_BENCH, set_in_flight, NULL, "unanswered requests per connection [up to 8; with a rate: 128]" },
 	{ "--rate", "N", VERB_BENCH, set_rate, NULL, "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
 	{ "--connections", "N", VERB_BENCH, set_connections, NULL, "producing connections [one per worker]; fetch: readers [1]" },
-	{ "-p", "N", VERB_BENCH, set_partition, NULL, "use only partition N [all]" },
+	{ "-p", "N", VERB_BENCH | VERB_READERS, set_partition, NULL, "use only partition N [all]" },
 	{ "--duration", "TIME", VERB_BENCH, set_duration, NULL, "stop after TIME [5s; with -n: no limit]" },
 	{ "-f", NULL, VERB_TAIL, set_following, NULL, "keep waiting for new records" },
 	{ "-n", "N", VERB_TAIL, set_last, NULL, "begin with the last N records of each partition [10]" },
 	{ "--from", "WHERE", VERB_RANGED, set_from, starts,
 	    "earliest, latest, checkpoint, an offset, or -N: the last N [earliest; follow: latest]" },
 	{ "--to", "WHERE", VERB_RANGED, set_to, ends, "end (as it is at the start), never, or an offset [end; follow: never]" },
-	{ "--since", "WHEN", VERB_RANGED, set_since, NULL, "begin at a time: 10m (ago), 14:05, '2026-01-31 14:05' or ISO 8601" },
+	{ "--since", "WHEN", VERB_RANGED, set_since, NULL, "begin at a time: 10m (ago), 14:05, yesterday, ISO 8601 or @SECONDS" },
 	{ "--until", "WHEN", VERB_RANGED, set_until, NULL, "stop at a time; follow waits for it" },
 	{ "--from", "OFFSET", VERB_DUMP, set_from_offset, NULL, "begin with the record at OFFSET" },
 	{ "-n", "MAX", VERB_RANGED | VERB_DUMP | VERB_BENCH, set_count, NULL, "stop after MAX records" },
 	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, NULL, "keep the position in FILE; without --from, begin there" },
 	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, NULL, "save the position in FILE, but do not start from it" },
-	{ "--checkpoint", "FILE", VERB_TOPICS, set_checkpoint, NULL, "show the positions saved in FILE, and the lag" },
+	{ "--checkpoint", "FILE", VERB_TOPICS, add_checkpoint, NULL, "show the positions saved in FILE, and the lag; may be repeated" },
 	{ "--exec", "COMMAND", VERB_READERS, set_exec, NULL, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
 	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, NULL, "bytes to ask for at a time [1MiB]" },
 	{ "--memory", "SIZE", VERB_READERS, set_memory, NULL, "for fetched records of all partitions [64MiB]" },
@@ -465,10 +497,12 @@ static const struct option option_table[] = {
 	{ "--apply", NULL, VERB_REPAIR, set_apply, NULL, "change the files; without it, only show the plan" },
 	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
 	{ "--check", NULL, VERB_STATUS, set_check, NULL, "for monitoring: print ok, or print the problem and exit with 3" },
+	{ "--check", NULL, VERB_PING, set_check, NULL, "for monitoring: exit with 3 unless every partition is open" },
 	{ "--all", NULL, VERB_RESTART_WORKER, set_all, NULL, "all workers, one after the other" },
 	{ "-b", "ADDR", VERB_ONLINE, set_address, NULL, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
-	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_BACKUP, set_timeout, NULL, "give up after TIME without progress [30s]" },
-	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, NULL, "stop waiting after TIME; the broker continues the operation [2min]" },
+	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_BACKUP, set_timeout, timeouts,
+	    "give up after TIME without progress; off: keep waiting [30s]" },
+	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, timeouts, "stop waiting after TIME; the broker continues the operation [2min]" },
 	{ "-o", "FORMAT", VERB_ALL, set_output, outputs, "text, json or jsonl [text]" },
 	{ "--control", "PATH", VERB_CONTROL, set_control, NULL,
 	    "the broker's control socket [/run/logbroker/control.sock]" },
@@ -477,19 +511,34 @@ static const struct option option_table[] = {
 };
 enum { OPTION_COUNT = sizeof(option_table) / sizeof(option_table[0]) };
 
-/* The option that `text` begins with; *attached becomes the value that is written in the same word, or NULL. */
-static bool
-is_option(const struct option *option, const char *text, const char **attached)
-{
-	size_t length = strlen(option->name);
-	bool is_word = option->name[1] == '-';
+static const struct {
+	const char *letter, *word;
+} long_names[] = {
+	{ "-a", "--ack" }, { "-b", "--broker" }, { "-f", "--follow" }, { "-k", "--key" }, { "-o", "--output" }, { "-p", "--partition" },
+};
 
-	if (strncmp(text, option->name, length) != 0)
+/* Does `text` begin with this name? *attached becomes the value that is written in the same word, or NULL. */
+static bool
+has_name(const char *text, const char *name, const char **attached)
+{
+	size_t length = strlen(name);
+	bool is_word = name[1] == '-';
+
+	if (strncmp(text, name, length) != 0)
 		return false;
 	if (text[length] != '\0' && is_word && text[length] != '=')
 		return false;
 	*attached = text[length] == '\0' ? NULL : text + length + is_word;
 	return true;
+}
+
+static bool
+is_option(const struct option *option, const char *text, const char **attached)
+{
+	for (size_t i = 0; i < sizeof(long_names) / sizeof(long_names[0]); i++)
+		if (strcmp(option->name, long_names[i].letter) == 0 && has_name(text, long_names[i].word, attached))
+			return true;
+	return has_name(text, option->name, attached);
 }
 
 /* That of the verb (NULL: any), or another verb's of that name. */
@@ -536,6 +585,25 @@ choose_verb(const struct verb *verbs, const char *name, const struct verb **verb
 	return *verb == NULL ? OPTIONS_WRONG : OPTIONS_RUN;
 }
 
+static bool
+is_help(const char *word)
+{
+	return strcmp(word, "-h") == 0 || strcmp(word, "--help") == 0 || strcmp(word, "help") == 0;
+}
+
+/* "help VERB" or "-h VERB". `words` begins with the request for help and ends with NULL. */
+static enum options_wish
+choose_help(const struct verb *verbs, char **words, const struct verb **verb)
+{
+	if (words[1] == NULL || words[1][0] == '-' || is_help(words[1]))
+		return OPTIONS_HELP;
+	if (words[0][0] == '-')
+		*verb = options_find_verb(verbs, words[1]);
+	else if (choose_verb(verbs, words[1], verb) != OPTIONS_RUN)
+		return OPTIONS_WRONG;
+	return OPTIONS_HELP;
+}
+
 static enum options_wish
 apply_option(const struct option *option, const char *value, struct options *options)
 {
@@ -547,14 +615,34 @@ apply_option(const struct option *option, const char *value, struct options *opt
 	return OPTIONS_WRONG;
 }
 
+/*
+ * The last of two values wins, because aliases and scripts rely on that; but not in silence. `given` has the values so far, at
+ * the first row of each name. Returns false if the command must not run.
+ */
+static bool
+check_repetition(const struct option *option, const char *value, const struct verb *verb, const char **given)
+{
+	const char *unused, **slot = &given[options_find(option->name, NULL, &unused) - option_table], *earlier = *slot;
+
+	*slot = value;
+	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || option->set == add_checkpoint)
+		return true;
+	if (option->set == set_partition && (verb->bit & VERB_READERS) != 0) {
+		tool_say("-p is given twice; name one partition, or leave out -p to read all");
+		return false;
+	}
+	tool_say("%s is given twice; using '%s' and ignoring '%s'", option->name, value, earlier);
+	return true;
+}
+
 /* One option at argv[*i]; *i moves over its value. */
 static enum options_wish
-read_option(char **argv, int argc, int *i, const struct verb *verb, struct options *options)
+read_option(char **argv, int argc, int *i, const struct verb *verb, struct options *options, const char **given)
 {
 	const char *attached = NULL;
 	const struct option *option = options_find(argv[*i], verb, &attached);
 
-	if (strcmp(argv[*i], "--help") == 0 || strcmp(argv[*i], "-h") == 0)
+	if (is_help(argv[*i]))
 		return OPTIONS_HELP;
 	if (strcmp(argv[*i], "--version") == 0)
 		return OPTIONS_VERSION;
@@ -575,7 +663,7 @@ read_option(char **argv, int argc, int *i, const struct verb *verb, struct optio
 		}
 		attached = argv[++*i];
 	}
-	return apply_option(option, attached, options);
+	return check_repetition(option, attached, verb, given) ? apply_option(option, attached, options) : OPTIONS_WRONG;
 }
 
 static void
@@ -643,7 +731,7 @@ complete(const struct verb *verb, struct options *options)
 	options_choose_address(options);
 	choose_control(options);
 	if (options->timeout_ms == 0)
-		options->timeout_ms = (verb->bit & VERB_ORDERS) != 0 ? ORDER_TIMEOUT_MS : TIMEOUT_MS;
+		options->timeout_ms = (verb->bit & VERB_ORDERS) != 0 ? ORDER_TIMEOUT_MS : OPTIONS_TIMEOUT_MS;
 	if (options->linger_ms < 0)
 		options->linger_ms = options->timeout_ms > LINGER_MS ? LINGER_MS : options->timeout_ms - 1;
 	if (options->checkpoint != NULL && !options->from_given && (verb->bit & VERB_RANGED) != 0)
@@ -668,7 +756,7 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return "only one of -p, -k and --key-delim can choose the partition";
 	if (options->offsets && options->ack == LB_ACK_NONE)
 		return "--offsets needs answers from the broker; use -a written or -a forced";
-	if (options->linger_ms >= (options->timeout_ms != 0 ? options->timeout_ms : TIMEOUT_MS))
+	if (options->linger_ms >= (options->timeout_ms != 0 ? options->timeout_ms : OPTIONS_TIMEOUT_MS))
 		return "--linger must be less than --timeout";
 	if (verb->bit == VERB_PRODUCE && !text && !options->offsets)
 		return "with produce, -o needs --offsets; to read JSON records, use --framing jsonl";
@@ -712,10 +800,28 @@ check_together(const struct verb *verb, const struct options *options)
 	return OPTIONS_WRONG;
 }
 
+/* Turns TOPIC/N into TOPIC and -p N, for produce and bench. Leaves anything else to the check of the topic's name. */
+static enum options_wish
+split_partition(char *topic, struct options *options)
+{
+	char *slash = strchr(topic, '/');
+	int32_t given = options->partition;
+
+	if (slash == NULL || slash == topic || set_partition(options, slash + 1) != NULL)
+		return OPTIONS_RUN;
+	if (given >= 0 && given != options->partition) {
+		tool_say("'%s' and -p %d name different partitions; leave out one", topic, given);
+		return OPTIONS_WRONG;
+	}
+	*slash = '\0';
+	return OPTIONS_RUN;
+}
+
 enum options_wish
 options_read(int argc, char **argv, const struct verb *verbs, const struct verb **verb, struct options *options)
 {
 	enum options_wish wish = OPTIONS_RUN;
+	const char *given[OPTION_COUNT] = { NULL };
 	bool only_operands = false;
 
 	*verb = NULL;
@@ -724,8 +830,12 @@ options_read(int argc, char **argv, const struct verb *verbs, const struct verb 
 	for (int i = 1; i < argc && wish == OPTIONS_RUN; i++) {
 		if (!only_operands && strcmp(argv[i], "--") == 0) {
 			only_operands = true;
+		} else if (*verb == NULL && is_help(argv[i])) {
+			wish = choose_help(verbs, argv + i, verb);
+		} else if (*verb == NULL && strcmp(argv[i], "version") == 0) {
+			wish = OPTIONS_VERSION;
 		} else if (!only_operands && argv[i][0] == '-' && argv[i][1] != '\0') {
-			wish = read_option(argv, argc, &i, *verb, options);
+			wish = read_option(argv, argc, &i, *verb, options, given);
 		} else if (*verb == NULL) {
 			wish = choose_verb(verbs, argv[i], verb);
 			if (wish == OPTIONS_RUN)
@@ -740,7 +850,10 @@ options_read(int argc, char **argv, const struct verb *verbs, const struct verb 
 		tool_say("usage: logbroker [options] VERB ... (logbroker -h lists the verbs)");
 		return OPTIONS_WRONG;
 	}
-	wish = check_together(*verb, options);
+	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH)) != 0 && options->operand_count >= (*verb)->operands_min)
+		wish = split_partition(options->operands[(*verb)->operands_min - 1], options);
+	if (wish == OPTIONS_RUN)
+		wish = check_together(*verb, options);
 	complete(*verb, options);
 	return wish;
 }

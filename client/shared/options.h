@@ -17,6 +17,12 @@ enum options_from { OPTIONS_FROM_EARLIEST, OPTIONS_FROM_LATEST, OPTIONS_FROM_CHE
 enum options_to { OPTIONS_TO_END, OPTIONS_TO_NEVER, OPTIONS_TO_OFFSET };
 enum options_output { OPTIONS_OUTPUT_TEXT, OPTIONS_OUTPUT_JSON, OPTIONS_OUTPUT_JSONL };
 
+enum {
+	OPTIONS_TIMEOUT_MS = 30000,
+	OPTIONS_TIMEOUT_OFF_MS = 24 * 86400 * 1000,	/* --timeout off: nearly the most that the library takes */
+	OPTIONS_CHECKPOINTS_MAX = 256,
+};
+
 struct options {
 	const char *address;
 	bool address_inherited;		/* from LOGBROKER_ADDR */
@@ -25,7 +31,7 @@ struct options {
 	enum options_output output;	/* of readers: JSONL is FRAMING_JSONL */
 
 	/* produce */
-	int32_t partition;		/* -1: not given */
+	int32_t partition;		/* also for the readers; -1: not given */
 	const char *key;		/* NULL: not given */
 	const char *key_delimiter;	/* NULL: not given, else not empty */
 	enum lb_ack ack;
@@ -34,12 +40,17 @@ struct options {
 	int linger_ms;
 	bool offsets;
 	bool retry;			/* send records again whose outcome is unknown */
+	bool skip_bad_records;
 
 	/* produce and the readers */
 	enum framing framing;
 	bool framed;			/* it was given */
 
-	/* consume, replay, follow, tail; topics has the checkpoint */
+	/* topics */
+	const char *checkpoints[OPTIONS_CHECKPOINTS_MAX];
+	int checkpoint_count;
+
+	/* consume, replay, follow, tail */
 	const char *checkpoint;		/* a file; NULL: not given */
 	const char *exec;		/* a shell command for each batch; NULL: not given */
 	enum options_from from;
@@ -67,7 +78,7 @@ struct options {
 	bool payload;
 	bool apply;
 
-	/* status, restart-worker */
+	/* status, ping, restart-worker */
 	bool watch;
 	bool check;
 	bool all;

@@ -49,7 +49,7 @@ note_failure(struct output *output, int error)
 	}
 	output->failed = true;
 	tool_say("cannot write to %s: %s", output->fd == STDOUT_FILENO ? "standard output" : "the command's input",
-	    strerror(error));
+	    tool_explain(error));
 }
 
 int

@@ -6,7 +6,7 @@
  *   partition NUMBER OFFSET        one for each partition of which a position is kept, ascending
  *   end
  *
- * OFFSET is the next one to read. Each line ends with a newline, and words are separated by one blank.
+ * OFFSET is the next one to read. The line "end" proves that no position was cut short, so blanks and the last newline are free.
  *
  * FILE.fingerprints has lines of "PARTITION OFFSET LENGTH CRC" in decimal. It is replaced before the checkpoint and covers both
  * the old and the new positions, so that a crash between the two leaves no position without its fingerprint.
@@ -32,7 +32,7 @@
 #include "client/shared/tool.h"
 #include "common/signature.h"
 
-enum { PARTITION_MAX = 99998, LINE_BYTES = 320 };
+enum { PARTITION_MAX = 99998, LINE_BYTES = 320, LINES_MAX = 1000000 };
 
 static const char first_line[] = "logbroker checkpoint 1";
 
@@ -89,6 +89,7 @@ checkpoint_is_empty(const struct checkpoint *checkpoint)
 
 struct line {
 	int number;
+	int filled;	/* lines so far that are not blank, with this one */
 	char text[LINE_BYTES];
 };
 
@@ -96,13 +97,33 @@ struct line {
 static const char *
 guess_cause(const char *line)
 {
-	for (const char *c = line; *c != '\0'; c++) {
-		if (*c == '\t' || (*c == ' ' && (c == line || c[1] == ' ' || c[1] == '\0')))
-			return "the line has a tab or an extra space: remove it, and leave one space between words";
+	for (const char *c = line; *c != '\0'; c++)
 		if (*c < ' ' || *c > '~')
-			return "the line has a character that is not printable ASCII, such as a no-break space: type it again";
-	}
+			return "the line has a character that is not printable ASCII: type it again";
 	return "the file is damaged or is not a logbroker checkpoint";
+}
+
+/* Leaves one space between words, and none around them. Tabs and no-break spaces count as spaces. Removes the newline. */
+static void
+squeeze_blanks(char *line)
+{
+	char *to = line;
+	bool apart = false;
+
+	for (const char *from = line; *from != '\0'; from++) {
+		bool no_break = from[0] == '\xc2' && from[1] == '\xa0';
+
+		if (no_break || strchr(" \t\n", *from) != NULL) {
+			from += no_break;
+			apart = to > line;
+			continue;
+		}
+		if (apart)
+			*to++ = ' ';
+		*to++ = *from;
+		apart = false;
+	}
+	*to = '\0';
 }
 
 static int
@@ -160,9 +181,9 @@ take_line(struct checkpoint *checkpoint, const struct line *line, const char *to
 {
 	if (*ended)
 		return say_wrong(checkpoint, line, "unexpected text after 'end'");
-	if (line->number == 1)
+	if (line->filled == 1)
 		return strcmp(line->text, first_line) == 0 ? TOOL_DONE : say_wrong(checkpoint, line, "not 'logbroker checkpoint 1'");
-	if (line->number == 2)
+	if (line->filled == 2)
 		return take_topic(checkpoint, line, topic);
 	*ended = strcmp(line->text, "end") == 0;
 	if (*ended)
@@ -178,12 +199,12 @@ cannot_read(const struct checkpoint *checkpoint)
 {
 	int error = errno;
 
-	tool_say("%s: %s", checkpoint->path, strerror(error));
+	tool_say("%s: %s", checkpoint->path, tool_explain(error));
 	return error == EIO ? TOOL_INTERNAL : TOOL_USAGE;
 }
 
-/* Like fgets, but CRLF and CR end a line too, and become LF. */
-static bool
+/* Like fgets, but CRLF and CR end a line too, and become LF. Returns the length, or 0 at the end. */
+static size_t
 read_line(FILE *file, char line[LINE_BYTES])
 {
 	size_t length = 0;
@@ -197,7 +218,7 @@ read_line(FILE *file, char line[LINE_BYTES])
 		line[length++] = (char)c;
 	}
 	memset(line + length, 0, LINE_BYTES - length);
-	return length > 0;
+	return length;
 }
 
 /* Removes a UTF-8 byte order mark from the first line. Returns false for UTF-16 and UTF-32, with or without one. */
@@ -217,29 +238,34 @@ take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
 	bool ended = false;
 	int result = TOOL_DONE;
 
-	while (result == TOOL_DONE && read_line(file, line.text)) {
-		char *newline;
+	for (size_t length; result == TOOL_DONE && (length = read_line(file, line.text)) > 0;) {
+		bool is_last_text = feof(file) && strlen(line.text) == length;
 
 		if (++line.number == 1 && !accept_encoding(line.text)) {
 			tool_say("%s: the file is in UTF-16 or UTF-32; save it as UTF-8", checkpoint->path);
 			return TOOL_USAGE;
 		}
-		newline = strchr(line.text, '\n');
-		if (newline == NULL && feof(file) && strcmp(line.text, "end") == 0) {
-			tool_say("%s:%d: the final newline is missing; add one after 'end'", checkpoint->path, line.number);
-			return TOOL_USAGE;
-		}
-		if (newline == NULL)
+		if (strchr(line.text, '\n') == NULL && !is_last_text)
 			return say_wrong(checkpoint, &line, "the line is incomplete, too long or not text");
-		*newline = '\0';
-		if (line.number <= 2 || line.text[strspn(line.text, " \t")] != '\0')
-			result = take_line(checkpoint, &line, topic, &ended);
+		if (line.number > LINES_MAX)
+			return say_wrong(checkpoint, &(struct line){ .number = line.number }, "more than a million lines");
+		squeeze_blanks(line.text);
+		if (line.text[0] == '\0')
+			continue;
+		line.filled++;
+		result = take_line(checkpoint, &line, topic, &ended);
 	}
 	if (ferror(file))
 		return cannot_read(checkpoint);
-	if (result == TOOL_DONE && !ended)
-		return say_wrong(checkpoint, &(struct line){ .number = line.number + 1 }, "the line 'end' is missing");
-	return result;
+	if (result != TOOL_DONE || ended)
+		return result;
+	if (line.filled == 0) {
+		tool_say("%s: the file is empty; remove it to start without saved positions", checkpoint->path);
+		return TOOL_USAGE;
+	}
+	tool_say("%s:%d: the line 'end' is missing, so the file may be cut short; check its positions, then add that line",
+	    checkpoint->path, line.number + 1);
+	return TOOL_USAGE;
 }
 
 /* `fd` stays the caller's. */
@@ -251,7 +277,7 @@ read_from(struct checkpoint *checkpoint, int fd, const char *topic)
 	int result;
 
 	if (file == NULL) {
-		tool_say("%s: %s", checkpoint->path, strerror(errno));
+		tool_say("%s: %s", checkpoint->path, tool_explain(errno));
 		if (copy >= 0)
 			close(copy);
 		return TOOL_INTERNAL;
@@ -280,6 +306,7 @@ checkpoint_read(struct checkpoint *checkpoint, const char *path, const char *top
 		return TOOL_DONE;
 	if (fd < 0)
 		return cannot_read(checkpoint);
+	fcntl(fd, F_SETFL, 0);		/* a pipe's writer may be slow */
 	result = read_from(checkpoint, fd, topic);
 	close(fd);
 	return result;
@@ -297,12 +324,18 @@ name_beside(char name[PATH_MAX], const struct checkpoint *checkpoint, const char
 
 /* Ignores a fingerprint that belongs to another position. Returns false if the line is malformed. */
 static bool
-take_fingerprint(struct checkpoint *checkpoint, const char *text)
+take_fingerprint(struct checkpoint *checkpoint, char *line)
 {
+	const char *text = line;
 	int64_t partition, offset, bytes, crc;
 
+	if (strchr(line, '\n') == NULL)		/* the CRC may be cut short */
+		return false;
+	squeeze_blanks(line);
+	if (line[0] == '\0')
+		return true;
 	if (!take_number(&text, ' ', PARTITION_MAX, &partition) || !take_number(&text, ' ', INT64_MAX - 1, &offset) ||
-	    !take_number(&text, ' ', LB_FETCH_MAX_BYTES, &bytes) || !take_number(&text, '\n', UINT32_MAX, &crc))
+	    !take_number(&text, ' ', LB_FETCH_MAX_BYTES, &bytes) || !take_number(&text, '\0', UINT32_MAX, &crc))
 		return false;
 	if (checkpoint_get(checkpoint, (int32_t)partition) == offset + 1)
 		checkpoint->positions[partition].last = (struct lb_fingerprint){ offset, (uint32_t)bytes, (uint32_t)crc };
@@ -319,7 +352,7 @@ read_fingerprints(struct checkpoint *checkpoint)
 
 	if (file == NULL && errno == ENOENT)
 		return TOOL_DONE;
-	while (file != NULL && problem == NULL && read_line(file, line))
+	while (file != NULL && problem == NULL && read_line(file, line) > 0)
 		if (!accept_encoding(line) || !take_fingerprint(checkpoint, line))
 			problem = "the file is damaged";
 	if (file == NULL || ferror(file))
@@ -457,8 +490,9 @@ save_fingerprints(const struct checkpoint *checkpoint)
 	return close(fd) == 0 && result == 0 ? rename(temporary, name) : -1;
 }
 
+/* Makes the name of the open file `file_fd` durable. */
 static int
-force_directory_of(const char *path)
+force_directory_of(const char *path, int file_fd)
 {
 	const char *slash = strrchr(path, '/');
 	char directory[PATH_MAX];
@@ -470,8 +504,8 @@ force_directory_of(const char *path)
 		snprintf(directory, sizeof(directory), "%.*s", slash == path ? 1 : (int)(slash - path), path);
 	fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
-		return -1;
-	result = fsync(fd);
+		return errno == EACCES ? syncfs(file_fd) : -1;	/* a directory may be writable and not readable */
+	result = fsync(fd) == 0 || errno == EINVAL ? 0 : -1;	/* EINVAL: this file system cannot flush directories */
 	close(fd);
 	return result;
 }
@@ -499,7 +533,7 @@ replace(const struct checkpoint *checkpoint)
 	if (is_late(checkpoint))
 		errno = EWOULDBLOCK;
 	else if (write_all(fd, checkpoint, print_positions) == 0 && save_fingerprints(checkpoint) == 0 &&
-	    rename(beside, checkpoint->path) == 0 && force_directory_of(beside) == 0)
+	    rename(beside, checkpoint->path) == 0)
 		return fd;
 	error = errno;
 	unlink(beside);
@@ -515,6 +549,23 @@ busy(const struct checkpoint *checkpoint)
 	return TOOL_BUSY;
 }
 
+static void
+say_not_saved(const char *path, int error)
+{
+	const char *remedy = NULL;
+
+	if (error == ENOENT)
+		remedy = "create its directory";
+	else if (error == EACCES)
+		remedy = "this user must be able to write to its directory, and to any .new file beside it";
+	else if (error == EBUSY)
+		remedy = "each save replaces the file, so mount its directory instead of the file";
+	if (remedy == NULL)
+		tool_say("%s: cannot save the checkpoint: %s", path, tool_explain(error));
+	else
+		tool_say("%s: cannot save the checkpoint: %s; %s", path, strerror(error), remedy);
+}
+
 /* Returns an enum tool_exit. */
 static int
 keep(struct checkpoint *checkpoint)
@@ -524,7 +575,7 @@ keep(struct checkpoint *checkpoint)
 	if (fd < 0 && errno == EWOULDBLOCK)
 		return busy(checkpoint);
 	if (fd < 0) {
-		tool_say("%s: cannot save the checkpoint: %s", checkpoint->path, strerror(errno));
+		say_not_saved(checkpoint->path, errno);
 		return TOOL_INTERNAL;
 	}
 	if (checkpoint->fd >= 0)
@@ -532,7 +583,11 @@ keep(struct checkpoint *checkpoint)
 	checkpoint->fd = fd;
 	for (int32_t i = 0; i < checkpoint->count; i++)
 		checkpoint->positions[i].saved = checkpoint->positions[i].last;
-	return TOOL_DONE;
+	if (force_directory_of(checkpoint->path, fd) == 0)
+		return TOOL_DONE;
+	tool_say("%s: the checkpoint is saved, but a power cut may undo that; cannot flush its directory: %s", checkpoint->path,
+	    tool_explain(errno));
+	return TOOL_INTERNAL;
 }
 
 int

@@ -22,7 +22,7 @@ command_open_input(void)
 	int fd = memfd_create("batch", MFD_CLOEXEC);
 
 	if (fd < 0)
-		tool_say("--exec: cannot create the command's input: %s", strerror(errno));
+		tool_say("--exec: cannot create the command's input: %s", tool_explain(errno));
 	return fd;
 }
 
@@ -79,11 +79,11 @@ command_run(const char *command, int input_fd, const struct lb_batch *batch, int
 		setrlimit(RLIMIT_NOFILE, descriptors);
 		if (export_batch(batch, count) && lseek(input_fd, 0, SEEK_SET) == 0 && dup2(input_fd, STDIN_FILENO) >= 0)
 			execl("/bin/sh", "sh", "-c", command, (char *)NULL);
-		tool_say("--exec: cannot run /bin/sh: %s", strerror(errno));
+		tool_say("--exec: cannot run /bin/sh: %s", tool_explain(errno));
 		_exit(127);
 	}
 	if (pid < 0 || wait_for_exit(pid, &status) != 0) {
-		tool_say("--exec: cannot run the command: %s", strerror(errno));
+		tool_say("--exec: cannot run the command: %s", tool_explain(errno));
 		return TOOL_INTERNAL;
 	}
 	return status == 0 ? TOOL_DONE : report_failure(batch, count, status);

@@ -167,7 +167,7 @@ read_word(struct line *line, const struct verb *verbs, const char *word)
 		value = begin_option(line, word);
 	} else if (line->verb == NULL) {
 		line->verb = options_find_verb(verbs, word);
-		return line->verb != NULL;
+		return line->verb != NULL || strcmp(word, "help") == 0;
 	} else {
 		line->options.operand_count++;
 	}

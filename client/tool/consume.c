@@ -57,7 +57,7 @@ read_operand(struct consume *consume, const char *operand)
 	size_t length = slash == NULL ? strlen(operand) : (size_t)(slash - operand);
 	char *end;
 
-	consume->only = -1;
+	consume->only = consume->options->partition;
 	if (length < sizeof(consume->topic))
 		memcpy(consume->topic, operand, length);
 	if (!lb_topic_name_valid(consume->topic)) {
@@ -67,9 +67,12 @@ read_operand(struct consume *consume, const char *operand)
 	if (slash == NULL)
 		return TOOL_DONE;
 	consume->only = (int32_t)strtol(slash + 1, &end, 10);
-	if (slash[1] >= '0' && slash[1] <= '9' && *end == '\0' && end - slash <= 6)
+	if (slash[1] < '0' || slash[1] > '9' || *end != '\0' || end - slash > 6)
+		tool_say("'%s': expected a partition number after the slash", operand);
+	else if (consume->options->partition >= 0 && consume->options->partition != consume->only)
+		tool_say("'%s' and -p %d name different partitions; leave out one", operand, consume->options->partition);
+	else
 		return TOOL_DONE;
-	tool_say("'%s': expected a partition number after the slash", operand);
 	return TOOL_USAGE;
 }
 
@@ -311,6 +314,10 @@ subscription_options(struct consume *consume)
 	how.max_bytes = options->max_bytes;
 	how.timeout_ms = options->timeout_ms;
 	how.give_up_ms = options->timeout_ms;
+	if (options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS) {
+		how.timeout_ms = OPTIONS_TIMEOUT_MS;	/* a silent connection is still replaced */
+		how.give_up_ms = -1;
+	}
 	how.checkpoints = (struct lb_checkpoints){ load_position, keep_start, consume };
 	how.handler = deliver;
 	how.stopped = note_stop;
@@ -506,7 +513,7 @@ verb_consume(const struct options *options)
 		goto end;
 	raise_descriptor_limit(&consume.descriptors);
 	if (tool_catch_stop() != 0)
-		tool_say("cannot catch signals: %s", strerror(errno));
+		tool_say("cannot catch signals: %s", tool_explain(errno));
 	result = run(&consume);
 end:
 	output_free(&consume.output);

@@ -10,11 +10,13 @@
 
 #include "client/shared/verb.h"
 #include "client/tool/complete.h"
+#include "client/tool/init.h"
 
 static const struct verb verbs[] = {
 	{ "produce", "TOPIC [FILE...]", "send records, from files or standard input",
 	    "  logbroker produce events < events.txt\n"
-	    "  tail -F app.log | logbroker produce -p 0 app-log\n"
+	    "  tail -n 0 -F app.log | logbroker produce --retry --timeout off --on-bad-record skip -p 0 app-log\n"
+	    "      (tail keeps no position: lines that are written while it is not running are never sent)\n"
 	    "  logbroker produce --key-delim : -a forced orders orders.txt\n"
 	    "  logbroker produce --framing none -k thumb images cat.jpg dog.jpg\n"
 	    "  logbroker consume -o jsonl events/0 | logbroker produce --framing jsonl -p 0 copy\n",
@@ -43,7 +45,8 @@ static const struct verb verbs[] = {
 	    "  logbroker topics --checkpoint /var/lib/job/events\n",
 	    VERB_TOPICS, 0, INT32_MAX, verb_topics },
 	{ "ping", "", "check that the broker answers, and print the response time",
-	    "  logbroker -b unix:/run/logbroker/broker.sock --timeout 2s ping\n",
+	    "  logbroker -b unix:/run/logbroker/broker.sock --timeout 2s ping\n"
+	    "  logbroker ping --check\n",
 	    VERB_PING, 0, 0, verb_ping },
 	{ "dump", "PATH...", "show the records of segment files, partition directories or data directories",
 	    "  logbroker dump /var/lib/logbroker/events-0\n"
@@ -141,7 +144,7 @@ main(int argc, char **argv)
 	}
 	switch (options_read(argc, argv, verbs, &verb, &options)) {
 	case OPTIONS_RUN:
-		return verb->run(&options);
+		return init_fork_if_first() == 0 ? verb->run(&options) : TOOL_INTERNAL;
 	case OPTIONS_HELP:
 		if (verb == NULL)
 			print_program_help();

@@ -206,7 +206,7 @@ verb_status(const struct options *options)
 	if (options->check)
 		return check(options);
 	if (options->watch && tool_catch_stop() != 0) {
-		tool_say("cannot catch signals: %s", strerror(errno));
+		tool_say("cannot catch signals: %s", tool_explain(errno));
 		return TOOL_INTERNAL;
 	}
 	if (output_open(&output, STDOUT_FILENO) != 0)

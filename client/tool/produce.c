@@ -5,7 +5,9 @@
  * the work: after a refusal what has been handed over is still sent and accounted for; when an outcome is unknown, or something
  * could not be sent, the producer is freed inside that very callback, so that nothing is sent over a new connection.
  * A clean restart of the broker is no failure: the library sends again what was not executed. With --retry, a crash is none either.
+ * With --on-bad-record skip, a record that is too large or malformed is only counted.
  */
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include <errno.h>
@@ -27,6 +29,9 @@ enum {
 	PRODUCE_TURN_BYTES = 64 * 1024,			/* of input between two looks at the connection */
 	PRODUCE_RETRY_MS = 100,				/* between two attempts to reach the broker at the start */
 	PRODUCE_ABSENT_MS = 2000,			/* covers an ordinary restart */
+	PRODUCE_OPEN_MS = 5000,				/* the most that lb_topic_open waits */
+	PRODUCE_STOP_MS = 5000,				/* replaces --timeout off after a signal */
+	PRODUCE_SKIPS_NAMED = 10,			/* after so many, one message per second at most */
 	PRODUCE_IN_FLIGHT = 32,				/* requests on a connection */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
@@ -53,6 +58,8 @@ struct produce {
 	bool ended;			/* the input, to its end */
 	int64_t accepted, acknowledged, refused, unknown, not_sent;
 	int64_t first_unknown;
+	int64_t skipped;		/* bad records; they also count as refused or as not sent */
+	int64_t skip_said_ns;
 	uint64_t retried;		/* records that may be doubled, as reported so far */
 	bool denied;		/* ACCESS_DENIED has been reported */
 	struct refusal refusal;
@@ -88,6 +95,28 @@ print_offset(struct produce *produce, const struct lb_receipt *receipt)
 		output_print(output, "{\"partition\":%d,\"offset\":%" PRId64 "}\n", receipt->partition,
 		    receipt->base_offset);
 	}
+}
+
+static void
+note_skip(struct produce *produce, const char *where, const char *problem)
+{
+	int64_t now_ns = clock_now_ns();
+
+	if (++produce->skipped > PRODUCE_SKIPS_NAMED && now_ns - produce->skip_said_ns < CLOCK_NS_PER_S)
+		return;
+	produce->skip_said_ns = now_ns;
+	tool_say("%s: %s; skipped (%" PRId64 " so far)", where, problem, produce->skipped);
+}
+
+static void
+skip_refused(struct produce *produce, const struct underway_record *record)
+{
+	char problem[128];
+
+	snprintf(problem, sizeof(problem), "record %" PRId64 " with %zu bytes is too large for this broker", record->number,
+	    record->bytes);
+	note_skip(produce, produce->topic_name, problem);
+	produce->refused++;
 }
 
 static void
@@ -162,6 +191,10 @@ give_up(struct produce *produce)
 static void
 note_failure(struct produce *produce, const struct underway_record *record, int32_t partition, const struct lb_error *error)
 {
+	if (error->code == LB_RECORD_TOO_LARGE && produce->options->skip_bad_records) {
+		skip_refused(produce, record);
+		return;
+	}
 	if (produce->failure.code == LB_OK)
 		produce->failure = *error;
 	if (error->code > 0) {
@@ -253,19 +286,32 @@ fill_empty_record(const struct produce *produce, struct framing_record *record)
 }
 
 static void
+reject_record(struct produce *produce, const char *input, const char *problem, bool skip)
+{
+	if (skip) {
+		note_skip(produce, input, problem);
+		process(produce);
+		return;
+	}
+	tool_say("%s: %s", input, problem);
+	produce->input_bad = true;
+}
+
+static void
 say_bad_record(struct produce *produce, const char *input, const struct framing_record *record, bool has_key)
 {
 	const char *delimiter = produce->options->key_delimiter;
+	char problem[512];
 
-	produce->input_bad = true;
 	if (has_key)
-		tool_say("%s: record %" PRId64 " at byte %" PRId64 " is empty after its key", input,
+		snprintf(problem, sizeof(problem), "record %" PRId64 " at byte %" PRId64 " is empty after its key",
 		    produce->record_number, record->position);
 	else
-		tool_say("%s: record %" PRId64 " at byte %" PRId64 " has no key: --key-delim '%s' is not in it%s", input,
+		snprintf(problem, sizeof(problem), "record %" PRId64 " at byte %" PRId64 " has no key: --key-delim '%s' is not in it%s",
 		    produce->record_number, record->position, delimiter,
 		    strchr(delimiter, '\\') == NULL ? "" :
 		    " (backslash escapes are not interpreted; a tab is $'\\t' in most shells)");
+	reject_record(produce, input, problem, produce->options->skip_bad_records);
 }
 
 static enum lb_code
@@ -336,6 +382,18 @@ note_unterminated(const struct produce *produce, const char *input)
 }
 
 static void
+take_bad_input(struct produce *produce, const char *input, struct framing_reader *reader)
+{
+	char problem[256];
+	bool skipped;
+
+	snprintf(problem, sizeof(problem), "%s", framing_problem(reader));
+	skipped = framing_skip(reader);
+	produce->record_number += skipped;
+	reject_record(produce, input, problem, skipped);
+}
+
+static void
 send_records(struct produce *produce, const char *input, int fd, struct framing_reader *reader)
 {
 	while (going(produce)) {
@@ -356,8 +414,7 @@ send_records(struct produce *produce, const char *input, int fd, struct framing_
 		case FRAMING_END:
 			return;
 		case FRAMING_BAD:
-			tool_say("%s: %s", input, framing_problem(reader));
-			produce->input_bad = true;
+			take_bad_input(produce, input, reader);
 		}
 	}
 }
@@ -383,6 +440,8 @@ send_input(struct produce *produce, const char *input, int fd)
 		produce->failure = (struct lb_error){ .code = LB_NO_MEMORY, .text = "out of memory" };
 		return;
 	}
+	if (produce->options->skip_bad_records)
+		framing_allow_skips(reader);
 	send_records(produce, input, fd, reader);
 	framing_close(reader);
 }
@@ -400,7 +459,7 @@ send_file(struct produce *produce, const char *path)
 	if (fd < 0 && tool_stopped())	/* a signal while a named pipe waited for its writer */
 		return;
 	if (fd < 0) {
-		tool_say("%s: %s", path, strerror(errno));
+		tool_say("%s: %s", path, tool_explain(errno));
 		produce->input_bad = true;
 		return;
 	}
@@ -441,7 +500,7 @@ check_inputs(const struct options *options)
 
 		if (problem == 0)
 			continue;
-		tool_say("%s: %s", path, strerror(problem));
+		tool_say("%s: %s", path, tool_explain(problem));
 		return TOOL_USAGE;
 	}
 	return TOOL_DONE;
@@ -455,19 +514,37 @@ outstanding(const struct produce *produce)
 	return produce->accepted - produce->acknowledged - produce->refused - produce->unknown - produce->not_sent;
 }
 
-/* Until everything that was handed over is accounted for, which the library sees to within its time. */
+/* The library ends each record within the timeout. With --timeout off, a signal must still be able to end the wait. */
+static void
+await_receipts(struct produce *produce)
+{
+	int64_t progress_ns = clock_now_ns();
+
+	while (produce->producer != NULL && outstanding(produce) > 0) {
+		int64_t before = outstanding(produce);
+
+		wait_for_event(produce, -1, -1);
+		if (outstanding(produce) < before || !tool_stopped() || produce->options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS)
+			progress_ns = clock_now_ns();
+		else if ((clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= PRODUCE_STOP_MS)
+			give_up(produce);
+	}
+}
+
+/* Until everything that was handed over is accounted for. */
 static void
 drain(struct produce *produce)
 {
+	bool endless = produce->options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS;
+
 	if (produce->producer != NULL)
 		lb_producer_flush(produce->producer, 0, NULL);
-	while (produce->producer != NULL && outstanding(produce) > 0)
-		wait_for_event(produce, -1, -1);
+	await_receipts(produce);
 	if (produce->producer == NULL)
 		return;
-	/* With LB_ACK_NONE it waits until the broker has read everything. */
-	lb_producer_close(produce->producer, produce->options->timeout_ms, NULL,
-	    produce->failure.code == LB_OK ? &produce->failure : NULL);
+	/* With LB_ACK_NONE it waits until the broker has read everything. Its error may be that of a skipped record. */
+	lb_producer_close(produce->producer, endless && tool_stopped() ? PRODUCE_STOP_MS : produce->options->timeout_ms, NULL,
+	    produce->failure.code == LB_OK && produce->refused == 0 ? &produce->failure : NULL);
 	produce->producer = NULL;
 }
 
@@ -499,35 +576,64 @@ judge(struct produce *produce)
 	bool delivered = produce->acknowledged + produce->unknown > 0;
 	int code = produce->failure.code, result;
 
+	if (produce->skipped > 0)
+		tool_say("%s: %" PRId64 " bad record%s skipped", produce->topic_name, produce->skipped, tool_plural(produce->skipped));
 	if (code == LB_OK && produce->ended)
-		return TOOL_DONE;
+		return produce->skipped > 0 ? TOOL_PARTLY : TOOL_DONE;
 	if (code == LB_OK && !produce->input_bad)
 		tool_say("%s: interrupted before the end of the input", produce->topic_name);
 	result = code < 0 ? verb_report_failure(produce->options, &produce->failure) : tool_exit_code(code);
 	say_totals(produce);
 	if (code == LB_OK)
 		return delivered || !produce->input_bad ? TOOL_PARTLY : TOOL_USAGE;
-	return code < 0 && delivered ? TOOL_PARTLY : result;
+	return code < 0 && (delivered || code == LB_CLOSED) ? TOOL_PARTLY : result;
 }
 
-/* Waits up to the timeout for a broker that is starting. Without --retry, one that is not there gets only a short time. */
+/* Returns LB_OK if the broker answers within left_ms, even with a refusal. */
+static enum lb_code
+probe_broker(const struct produce *produce, int left_ms, struct lb_error *error)
+{
+	struct lb_connection_options how = lb_connection_defaults();
+	struct lb_connection *connection;
+	struct lb_metadata *metadata = NULL;
+	enum lb_code code;
+
+	how.timeout_ms = left_ms;
+	code = lb_connection_open(&connection, produce->options->address, &how, error);
+	if (code == LB_OK)
+		code = lb_connection_describe(connection, &produce->topic_name, 1, &metadata, error);
+	lb_metadata_free(metadata);
+	lb_connection_free(connection);
+	return (int)code < 0 ? code : LB_OK;
+}
+
+/*
+ * Waits up to the timeout for a broker that is starting. Without --retry or --timeout off, one that is not there gets only a short
+ * time. lb_topic_open has a timeout of its own, so the last attempts begin with a probe.
+ */
 static enum lb_code
 reach_topic(struct produce *produce, struct lb_error *error)
 {
+	const struct options *options = produce->options;
+	bool patient = options->retry || options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS;
 	int64_t began_ns = clock_now_ns();
 	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
+	enum lb_code code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
 
 	for (bool first = true;; first = false) {
-		enum lb_code code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
 		int64_t waited_ms = (clock_now_ns() - began_ns) / CLOCK_NS_PER_MS;
+		int64_t left_ms = options->timeout_ms - waited_ms;
 		bool absent = code == LB_CANNOT_CONNECT || code == LB_LOST;
-		bool passing = code == LB_TIMED_OUT || (absent && (produce->options->retry || waited_ms < PRODUCE_ABSENT_MS));
+		bool passing = code == LB_TIMED_OUT || (absent && (patient || waited_ms < PRODUCE_ABSENT_MS));
 
-		if (!passing || waited_ms >= produce->options->timeout_ms || tool_stopped())
+		if (!passing || left_ms <= 0 || tool_stopped())
 			return code;
 		if (first)
 			tool_say("waiting for the broker: %s", error->text);
 		poll(&stop, 1, PRODUCE_RETRY_MS);
+		code = left_ms < PRODUCE_OPEN_MS ? probe_broker(produce, MAX((int)left_ms - PRODUCE_RETRY_MS, PRODUCE_RETRY_MS), error) : LB_OK;
+		if (code == LB_OK)
+			code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
 	}
 }
 
@@ -600,7 +706,7 @@ verb_produce(const struct options *options)
 	if ((result = check_inputs(options)) != TOOL_DONE)
 		return result;
 	if (tool_catch_stop() != 0)
-		tool_say("cannot catch signals: %s", strerror(errno));
+		tool_say("cannot catch signals: %s", tool_explain(errno));
 	running = &produce;
 	produce.underway = underway_new();
 	if (produce.underway == NULL)

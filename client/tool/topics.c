@@ -4,6 +4,8 @@
  *   text    a table, a line for each partition
  *   json    {"topics":[{"topic":..., "record_format":..., "partitions":[{...}, ...]}, ...]}
  *   jsonl   a line for each partition: {"topic":..., "record_format":..., "partition":..., ...}
+ *
+ * A topic with several checkpoints is listed once for each.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -20,7 +22,10 @@
 struct topics {
 	const struct options *options;
 	struct lb_connection *connection;
-	struct checkpoint checkpoint;	/* of --checkpoint */
+	struct checkpoint checkpoints[OPTIONS_CHECKPOINTS_MAX];	/* of --checkpoint */
+	int checkpoint_count;		/* to be closed */
+	const char *checkpoint_topics[OPTIONS_CHECKPOINTS_MAX];
+	const struct checkpoint *shown;	/* beside the topic that is being printed; NULL: none */
 	const char *const *names;	/* NULL: all */
 	int32_t count;			/* of them; 0: all */
 	struct lb_metadata **answers;	/* one for all names, or one for each, of which some may be NULL */
@@ -78,28 +83,30 @@ report_unhealthy(const struct lb_metadata *metadata)
 
 /* Is a position of it kept? */
 static bool
-position_of(const struct topics *topics, const struct lb_topic_metadata *topic,
-    const struct lb_partition_metadata *partition, int64_t *position)
+position_of(const struct topics *topics, const struct lb_partition_metadata *partition, int64_t *position)
 {
-	*position = strcmp(topic->name, topics->checkpoint.topic) == 0 ?
-	    checkpoint_get(&topics->checkpoint, partition->partition) : -1;
+	*position = topics->shown != NULL ? checkpoint_get(topics->shown, partition->partition) : -1;
 	return *position >= 0;
 }
 
 static void
-print_position(struct topics *topics, const struct lb_topic_metadata *topic,
-    const struct lb_partition_metadata *partition)
+print_position(struct topics *topics, const struct lb_partition_metadata *partition)
 {
+	const char *path = topics->shown != NULL ? topics->shown->path : "-";
 	int64_t position;
 
-	if (topics->options->checkpoint == NULL)
+	if (topics->checkpoint_count == 0)
 		return;
-	if (!position_of(topics, topic, partition, &position))
+	if (!position_of(topics, partition, &position))
 		output_print(&topics->output, " %12s %12s", "-", "-");
 	else if (has_offsets(partition))
 		output_print(&topics->output, " %12" PRId64 " %12" PRId64, position, partition->high_watermark - position);
 	else
 		output_print(&topics->output, " %12" PRId64 " %12s", position, "-");
+	if (topics->checkpoint_count > 1) {
+		output_put(&topics->output, " ", 1);
+		text_put_escaped(&topics->output, path, strlen(path));
+	}
 }
 
 static void
@@ -118,7 +125,7 @@ print_row(struct topics *topics, const struct lb_topic_metadata *topic, const st
 		output_print(output, "%5d", partition->group);
 	else
 		output_print(output, "    -");
-	print_position(topics, topic, partition);
+	print_position(topics, partition);
 	output_put(output, "\n", 1);
 }
 
@@ -143,11 +150,36 @@ print_members(struct topics *topics, const struct lb_topic_metadata *topic,
 		output_print(output, ",\"status\":\"%s\"", status_name(status));
 	if (durable_end >= 0)
 		output_print(output, ",\"durable_end\":%" PRId64, durable_end);
-	if (!position_of(topics, topic, partition, &position))
+	if (!position_of(topics, partition, &position))
 		return;
 	output_print(output, ",\"position\":%" PRId64, position);
 	if (has_offsets(partition))
 		output_print(output, ",\"lag\":%" PRId64, partition->high_watermark - position);
+	if (position < partition->log_start_offset)
+		output_print(output, ",\"gone\":%" PRId64, partition->log_start_offset - position);
+}
+
+/* Names each position from which a consumer cannot continue. */
+static void
+report_positions(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
+{
+	for (int32_t i = 0; i < checkpoint->count; i++) {
+		const struct lb_partition_metadata *partition = i < topic->partition_count ? &topic->partitions[i] : NULL;
+		int64_t position = checkpoint_get(checkpoint, i);
+
+		if (position < 0)
+			continue;
+		if (partition == NULL)
+			tool_say("%s has a position for %s/%d, which does not exist; check the broker's address and broker.ini",
+			    checkpoint->path, topic->name, i);
+		else if (position < partition->log_start_offset)
+			tool_say("%s: %s/%d: the unread records at offsets %" PRId64 " to %" PRId64 " are gone from the log; "
+			    "to continue after them, read with --on-gap earliest", checkpoint->path, topic->name, i, position,
+			    partition->log_start_offset - 1);
+		else if (has_offsets(partition) && position > partition->high_watermark)
+			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; check the broker's address and data",
+			    checkpoint->path, topic->name, i, position, partition->high_watermark);
+	}
 }
 
 /* ---- topics ---- */
@@ -157,6 +189,11 @@ print_topic_members(struct topics *topics, const struct lb_topic_metadata *topic
 {
 	output_print(&topics->output, "\"topic\":\"%s\",\"record_format\":\"%s\",", topic->name,
 	    topic->record_format == LB_PLAIN ? "plain" : "crc32c");
+	if (topics->checkpoint_count > 1 && topics->shown != NULL) {
+		output_print(&topics->output, "\"checkpoint\":");
+		text_put_json(&topics->output, topics->shown->path, strlen(topics->shown->path));
+		output_put(&topics->output, ",", 1);
+	}
 }
 
 static void
@@ -205,16 +242,32 @@ is_first(const struct topics *topics, int32_t answer, const char *name)
 	return true;
 }
 
+typedef void topic_printer(struct topics *topics, const struct lb_topic_metadata *topic, int width);
+
 static void
-print_topics(struct topics *topics, int width,
-    void (*print)(struct topics *topics, const struct lb_topic_metadata *topic, int width))
+print_per_checkpoint(struct topics *topics, const struct lb_topic_metadata *topic, int width, topic_printer *print)
+{
+	topics->shown = NULL;
+	for (int i = 0; i < topics->checkpoint_count; i++) {
+		if (strcmp(topics->checkpoints[i].topic, topic->name) != 0)
+			continue;
+		topics->shown = &topics->checkpoints[i];
+		report_positions(topics->shown, topic);
+		print(topics, topic, width);
+	}
+	if (topics->shown == NULL)
+		print(topics, topic, width);
+}
+
+static void
+print_topics(struct topics *topics, int width, topic_printer *print)
 {
 	for (int32_t i = 0; i < topics->answer_count; i++) {
 		const struct lb_metadata *answer = topics->answers[i];
 
 		for (int32_t k = 0; answer != NULL && k < answer->topic_count; k++)
 			if (is_first(topics, i, answer->topics[k].name))
-				print(topics, &answer->topics[k], width);
+				print_per_checkpoint(topics, &answer->topics[k], width, print);
 	}
 }
 
@@ -247,8 +300,8 @@ print_all(struct topics *topics)
 	case OPTIONS_OUTPUT_TEXT:
 		output_print(output, "%-*s %9s %12s %12s %12s %5s", width, "TOPIC", "PARTITION", "START", "WATERMARK",
 		    "RECORDS", "GROUP");
-		if (topics->options->checkpoint != NULL)
-			output_print(output, " %12s %12s", "POSITION", "LAG");
+		if (topics->checkpoint_count > 0)
+			output_print(output, " %12s %12s%s", "POSITION", "LAG", topics->checkpoint_count > 1 ? " CHECKPOINT" : "");
 		output_put(output, "\n", 1);
 		print_topics(topics, width, print_topic_text);
 		break;
@@ -266,41 +319,46 @@ print_all(struct topics *topics)
 
 /* ---- asking ---- */
 
-static int
-check_names(const struct topics *topics)
+static bool
+is_chosen(const struct topics *topics, const char *name)
 {
-	bool found = topics->options->checkpoint == NULL || topics->count == 0;
-
-	for (int32_t i = 0; i < topics->count; i++) {
-		if (!tool_topic_valid(topics->names[i], "name the topic alone; all its partitions are listed"))
-			return TOOL_USAGE;
-		found = found || strcmp(topics->names[i], topics->checkpoint.topic) == 0;
-	}
-	if (found)
-		return TOOL_DONE;
-	tool_say("%s is a checkpoint of the topic %s, which is not on the command line",
-	    topics->options->checkpoint, topics->checkpoint.topic);
-	return TOOL_USAGE;
+	for (int32_t i = 0; i < topics->count; i++)
+		if (strcmp(topics->names[i], name) == 0)
+			return true;
+	return false;
 }
 
-/* What is to be listed: the named topics; or the checkpoint's; or all. */
+/* Reads the next file of --checkpoint. Without named topics, its topic is added to the list. */
 static int
-choose_names(struct topics *topics, const char **one)
+add_checkpoint(struct topics *topics, const char *path)
+{
+	struct checkpoint *checkpoint = &topics->checkpoints[topics->checkpoint_count++];
+	int result = checkpoint_read(checkpoint, path, NULL);
+
+	if (result != TOOL_DONE || is_chosen(topics, checkpoint->topic))
+		return result;
+	if (topics->options->operand_count > 0) {
+		tool_say("%s is a checkpoint of the topic %s, which is not on the command line", path, checkpoint->topic);
+		return TOOL_USAGE;
+	}
+	topics->checkpoint_topics[topics->count++] = checkpoint->topic;
+	return TOOL_DONE;
+}
+
+/* What is to be listed: the named topics; or those of the checkpoints; or all. */
+static int
+choose_names(struct topics *topics)
 {
 	const struct options *options = topics->options;
 	int result = TOOL_DONE;
 
-	topics->names = (const char *const *)options->operands;
 	topics->count = options->operand_count;
-	if (options->checkpoint != NULL)
-		result = checkpoint_read(&topics->checkpoint, options->checkpoint, NULL);
-	if (result == TOOL_DONE)
-		result = check_names(topics);
-	if (topics->count > 0 || options->checkpoint == NULL)
-		return result;
-	*one = topics->checkpoint.topic;
-	topics->names = one;
-	topics->count = 1;
+	topics->names = topics->count > 0 ? (const char *const *)options->operands : topics->checkpoint_topics;
+	for (int32_t i = 0; i < topics->count; i++)
+		if (!tool_topic_valid(topics->names[i], "name the topic alone; all its partitions are listed"))
+			return TOOL_USAGE;
+	for (int i = 0; i < options->checkpoint_count && result == TOOL_DONE; i++)
+		result = add_checkpoint(topics, options->checkpoints[i]);
 	return result;
 }
 
@@ -359,14 +417,14 @@ list(struct topics *topics)
 int
 verb_topics(const struct options *options)
 {
-	struct topics topics = { .options = options, .checkpoint.fd = -1 };
-	const char *one;
-	int result = choose_names(&topics, &one);
+	struct topics topics = { .options = options };
+	int result = choose_names(&topics);
 
 	if (result == TOOL_DONE && (topics.connection = verb_open_connection(options, &result)) != NULL)
 		result = list(&topics);
 	lb_connection_free(topics.connection);
-	checkpoint_close(&topics.checkpoint);
+	for (int i = 0; i < topics.checkpoint_count; i++)
+		checkpoint_close(&topics.checkpoints[i]);
 	return result;
 }
 
@@ -399,7 +457,17 @@ print_ping(struct output *output, const struct options *options, const struct lb
 	output_print(output, "\n");
 }
 
-/* An answer that refuses is a sign of life, too. */
+static bool
+is_all_open(const struct lb_metadata *metadata)
+{
+	for (int32_t i = 0; i < metadata->topic_count; i++)
+		for (int32_t p = 0; p < metadata->topics[i].partition_count; p++)
+			if (lb_metadata_status(&metadata->topics[i], p) != LB_PARTITION_OPEN)
+				return false;
+	return true;
+}
+
+/* Without --check, an answer that refuses is a sign of life, too. */
 int
 verb_ping(const struct options *options)
 {
@@ -425,6 +493,8 @@ verb_ping(const struct options *options)
 			result = close_output(&output);
 		}
 	}
+	if (result == TOOL_DONE && options->check && (error.code != LB_OK || !is_all_open(metadata)))
+		result = TOOL_REFUSED;
 	lb_metadata_free(metadata);
 	lb_connection_free(connection);
 	return result;

@@ -32,7 +32,11 @@ waiting_report_unread(const struct lb_subscription *subscription)
 static void
 report_outage(struct waiting *waiting, const struct options *options, const char *prefix, const char *cause)
 {
-	if (!waiting->outage_reported)
+	if (waiting->outage_reported)
+		return;
+	if (options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS)
+		tool_say("waiting for the broker: %s%s", prefix, cause);
+	else
 		tool_say("waiting up to %g s for the broker: %s%s", options->timeout_ms / 1000.0, prefix, cause);
 	waiting->outage_reported = true;
 }

@@ -55,7 +55,8 @@ tab_completes_in() {
 		logbroker cons|ume
 		~/logbroker --timeout 5 resta|rt-worker
 		logbroker consume --on|-gap
-		logbroker produce --on|
+		logbroker produce --on|-bad-record
+		logbroker produce --fro|
 		logbroker produce -a f|orced
 		logbroker consume --from=e|arliest
 		logbroker consume --checkpoint=my|\\ file
@@ -107,6 +108,9 @@ else
 fi
 check offers 'text json jsonl' -o ''
 check offers 'earliest latest checkpoint' follow --from ''
+check offers 'fail skip' produce --on-bad-record ''
+check offers off produce --timeout ''
+check offers produce help pro
 check offers 'end never' follow --to ''
 check offers 'fail earliest latest' tail --on-gap ''
 check offers 'lines nul len32 jsonl none' produce --framing ''

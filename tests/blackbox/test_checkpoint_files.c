@@ -17,12 +17,36 @@ static const struct script scripts[] = {
 	    "  iconv -t $encoding cp >wide; logbroker topics --checkpoint wide 2>&1 | grep -c 'in UTF-16 or UTF-32'\n"
 	    "done",
 	    "1\n1\n1\n1\n", NULL },
-	{ "invisible mistakes are named",
+	{ "blanks and the last newline change nothing",
 	    "seq 3 | logbroker produce t; logbroker consume -n 2 --checkpoint cp t >out\n"
-	    "for edit in '3s/$/ /' '2s/ /\\t/' '3s/ /\\xc2\\xa0/'; do\n"
-	    "  sed \"$edit\" cp >edited; logbroker consume --checkpoint edited t 2>&1 | grep -o 'extra space\\|no-break space'\n"
+	    "for edit in 's/$/ /' 's/ /\\t /' 's/ /\\xc2\\xa0/' 's/^/\\n  /'; do\n"
+	    "  printf %s \"$(sed \"$edit\" cp)\" >edited; sed \"$edit\" cp.fingerprints >edited.fingerprints\n"
+	    "  logbroker consume --checkpoint edited t\n"
 	    "done",
-	    "extra space\nextra space\nno-break space\n", NULL },
+	    "3\n3\n3\n3\n", NULL },
+	{ "an endless file is refused",
+	    "logbroker topics --checkpoint /dev/zero; echo exit $?\n"
+	    "(printf 'logbroker checkpoint 1\\ntopic t\\n'; yes '') | logbroker topics --checkpoint /dev/stdin; echo exit $?",
+	    "exit 2\nexit 2\n", "more than a million lines" },
+	{ "a directory need not be readable",
+	    "seq 3 | logbroker produce t; mkdir -m 300 dir\n"
+	    "[ $(id -u) != 0 ] || plain='setpriv --bounding-set -dac_override,-dac_read_search'\n"
+	    "for run in 1 2; do $plain logbroker consume -n 1 --checkpoint dir/cp t; echo exit $?; done; chmod 700 dir",
+	    "1\nexit 0\n2\nexit 0\n", NULL },
+	{ "a failure names its remedy",
+	    "for command in 'consume --checkpoint no/cp t' 'topics --checkpoint .' 'produce t no' 'verify no'; do\n"
+	    "  logbroker $command 2>&1 | sed 's/.*; //'\n"
+	    "done",
+	    "create its directory\nname a file\ncheck the path\ncheck the path\n", NULL },
+	{ "topics shows every checkpoint and names positions outside the log",
+	    "broker stop; rm -r data/t-0/*; : >data/t-0/00000000000000000200.log; rm -f data/*.stopped; broker start\n"
+	    "save() { printf 'logbroker checkpoint 1\\ntopic %s\\npartition %s\\nend\\n' $2 \"$3\" >$1; }\n"
+	    "save a t '0 5'; save b t2 '1 7'; save c t '0 200'\n"
+	    "logbroker topics --checkpoint a --checkpoint b --checkpoint c 2>err | awk '{ print $1, $7, $8, $9 }'\n"
+	    "grep -o 'offsets 5 to 199 are gone\\|position 7 is beyond' err\n"
+	    "logbroker topics -o jsonl --checkpoint a --checkpoint c | grep -o '\"checkpoint\":\".\"\\|\"gone.*'",
+	    "TOPIC POSITION LAG CHECKPOINT\nt 5 195 a\nt 200 0 c\nt2 - - b\nt2 7 -7 b\noffsets 5 to 199 are gone\nposition 7 is beyond\n"
+	    "\"checkpoint\":\"a\"\n\"gone\":195}\n\"checkpoint\":\"c\"\n", NULL },
 	{ "the mode stays",
 	    "seq 3 | logbroker produce t; logbroker consume -n 2 --checkpoint cp t >out\n"
 	    "for mode in 600 664; do chmod $mode cp; logbroker consume --checkpoint cp t >out; stat -c %a cp* | uniq; done",

@@ -96,7 +96,7 @@ static const struct {
 	{ "produce ../../etc/x", "topic" },
 	{ "topics a/b", "topic" },
 	{ "topics t/0", "all its partitions are listed" },
-	{ "produce t/0", "choose its partition with -p N" },
+	{ "produce t/x", "choose its partition with -p N" },
 	{ "produce /0", "1 to 249 characters" },
 	{ "produce --from 1 t", "no option '--from'" },
 	{ "consume -a none t", "no option '-a'" },

@@ -39,6 +39,7 @@ static const struct {
 	{ "topics -o jsonl --checkpoint /dev/stdin", "logbroker checkpoint 1\ntopic t\npartition 1 7\nend\n", 3,
 	    "\"status\":\"closed\",\"position\":7}\n" },
 	{ "ping", "", 0, " ms, METADATA answered with STORAGE_FAILURE\n" },
+	{ "ping --check", "", 3, " ms, METADATA answered with STORAGE_FAILURE\n" },
 	{ "ping -o json", "", 0, ",\"error\":\"STORAGE_FAILURE\"}\n" },
 };
 
@@ -77,9 +78,11 @@ START_TEST(a_partition_whose_flush_failed_is_named_and_the_exit_code_is_0)
 {
 	procs_start_with_badsync(&broker, &(struct broker_config){ 0 });
 	procs_let_barriers(&broker, "fail");
+	run_command("ping --check", "", 0);
 	run_command("produce -a forced t", "a\n", 3);
 	ck_assert(broker_wait(is_listed_as_read_only, NULL, 30000));
 	expect_text(run.err, "of t: partition 0 is read-only");
+	run_command("ping --check", "", 3);
 	broker_kill(&broker);
 	broker_end(&broker);
 }

@@ -20,6 +20,23 @@ static const struct script scripts[] = {
 	    "  echo x | logbroker produce --linger 0.5s --timeout \"$time\" t; printf %s $?\n"
 	    "done",
 	    "0000022", "up to 6 days" },
+	{ "a repeated option is reported",
+	    "seq 3 | logbroker produce t; logbroker --timeout 5 consume -n 1 --timeout 6 -n2 -o text -o text t 2>&1\n"
+	    "logbroker consume -p 0 -p 1 t2; echo exit $?",
+	    "logbroker: --timeout is given twice; using '6' and ignoring '5'\n"
+	    "logbroker: -n is given twice; using '2' and ignoring '1'\n1\n2\nexit 2\n", "-p is given twice" },
+	{ "a partition is named by -p or after a slash",
+	    "echo a | logbroker produce t2/0; echo b | logbroker produce --partition=1 t2\n"
+	    "for verb in consume tail 'follow --from beginning -n 1'; do logbroker $verb -p 1 t2; done\n"
+	    "for verb in consume produce 'bench fetch'; do logbroker $verb -p 1 t2/0 </dev/null; echo exit $?; done",
+	    "b\nb\nb\nexit 2\nexit 2\nexit 2\n", "different partitions" },
+	{ "help is a word too",
+	    "for words in help 'help produce' '--help tail' 'help nothing' version; do logbroker $words | head -n 1; done | cut -c -21 |\n"
+	    "  sed 's/ [0-9].*//'",
+	    "usage: logbroker [opt\nusage: logbroker prod\nusage: logbroker tail\nlogbroker\n", "no verb 'nothing'" },
+	{ "a local time needs a known zone",
+	    "for when in 14:05 '14:05 UTC' 5m; do TZ=Europe/Nowhere logbroker consume --since \"$when\" t; echo exit $?; done",
+	    "exit 2\nexit 0\nexit 0\n", "TZ in the environment" },
 };
 
 int

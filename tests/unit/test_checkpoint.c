@@ -111,8 +111,8 @@ static const struct {
 	size_t bytes;
 	const char *said;
 } wrong[] = {
-	{ "", 0, ":1: the line 'end' is missing" },
-	{ "\n", 1, ":1: not 'logbroker checkpoint 1'" },
+	{ "", 0, "the file is empty" },
+	{ "\n", 1, "the file is empty" },
 	{ "logbroker checkpoint 2\n", 23, ":1: not" },
 	{ "\177ELF\2\1\1\0\0\0\0\n", 12, ":1: the line is incomplete, too long or not text" },
 	{ "logbroker checkpoint 1\ntopic u\nend\n", 35, "is a checkpoint of the topic u, not of t" },
@@ -120,13 +120,12 @@ static const struct {
 	{ "logbroker checkpoint 1\nend\n", 27, ":2: expected 'topic NAME'" },
 	{ HEAD, sizeof HEAD - 1, ":3: the line 'end' is missing" },
 	{ HEAD "partition 0 5\n", sizeof HEAD + 13, ":4: the line 'end' is missing" },
-	{ HEAD "partition 0 5\nend", sizeof HEAD + 16, ":4: the final newline is missing" },
+	{ HEAD "partition 0 5", sizeof HEAD + 12, ":4: the line 'end' is missing, so the file may be cut short" },
 	{ HEAD "partition 0 5\nend\nx\n", sizeof HEAD + 19, ":5: unexpected text after 'end'" },
 	{ HEAD "partition 0 5\npartition 0 6\nend\n", sizeof HEAD + 31, ":4: the partition is listed twice" },
 	{ HEAD "partition 0\nend\n", sizeof HEAD + 15, ":3: expected a partition number and an offset" },
-	{ HEAD "partition  0 5\nend\n", sizeof HEAD + 18, ":3: expected a partition number and an offset" },
 	{ HEAD "partition 0 -5\nend\n", sizeof HEAD + 18, ":3: expected a partition number and an offset" },
-	{ HEAD "partition 0 5 \nend\n", sizeof HEAD + 18, ":3: expected a partition number and an offset" },
+	{ HEAD "partition 0 5 0\nend\n", sizeof HEAD + 19, ":3: expected a partition number and an offset" },
 	{ HEAD "partition 99999 5\nend\n", sizeof HEAD + 21, ":3: expected a partition number and an offset" },
 	{ HEAD "partition 0 9223372036854775807\nend\n", sizeof HEAD + 35, ":3: expected a partition number and an offset" },
 	{ HEAD "partition 0 99999999999999999999\nend\n", sizeof HEAD + 36, ":3: expected a partition number and an offset" },
@@ -149,12 +148,12 @@ START_TEST(checkpoint_that_is_none_is_told_with_its_line_and_left_alone)
 }
 END_TEST
 
-/* Every length of a whole file but the whole one: never taken for a checkpoint with fewer partitions. */
+/* Every length that cuts more than the last newline: never taken for a checkpoint with fewer partitions. */
 START_TEST(checkpoint_cut_anywhere_is_refused)
 {
 	static const char whole[] = HEAD "partition 0 5\npartition 1 17\nend\n";
 
-	for (size_t bytes = 0; bytes < sizeof whole - 1; bytes++) {
+	for (size_t bytes = 0; bytes < sizeof whole - 2; bytes++) {
 		struct checkpoint checkpoint;
 
 		write_file(path, whole, bytes);

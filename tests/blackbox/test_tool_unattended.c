@@ -1,0 +1,72 @@
+/*
+ * The tool in long jobs: endless input, a broker that is away, a container's first process, and a power cut.
+ */
+#include "tests/kit/script.h"
+
+/* Starts a command as process 1 and sets $first to its id outside. Without namespaces, an ordinary process must do. */
+#define START_FIRST \
+	"start() {\n" \
+	"  if unshare -rpf true; then unshare -rpf \"$@\" & await grep -q . /proc/$!/task/$!/children\n" \
+	"    read -r first </proc/$!/task/$!/children\n" \
+	"  else \"$@\" & first=$!; fi; }\n"
+
+/* Stores 300 records. `spoil BYTE COUNT` overwrites them from byte 8192; `unflush` removes the evidence of their flush. */
+#define STOPPED_LOG \
+	"seq -f %0100g 300 | logbroker produce t; broker stop; log=data/t-0/00000000000000000000.log\n" \
+	"spoil() { head -c $2 /dev/zero | tr '\\0' $1 | dd of=$log bs=8192 seek=1 conv=notrunc status=none; }\n" \
+	"unflush() { rm data/*.stopped data/t-0/*.index; }\n"
+
+static const struct script scripts[] = {
+	{ "a line that is too long is skipped and counted",
+	    "(echo a; head -c 20000000 /dev/zero; echo; echo b) | logbroker produce --on-bad-record skip t; echo exit $?\n"
+	    "logbroker consume t",
+	    "exit 7\na\nb\n", "1 bad record skipped" },
+	{ "malformed records are skipped with every framing that shows their end",
+	    "skip() { logbroker produce --on-bad-record skip \"$@\" 2>&1 | tail -n 1; }\n"
+	    "printf 'k:a\\nno key\\nk:b\\n' | skip --key-delim : t\n"
+	    "printf '{\"payload\":\\n\\n{\"payload\":\"c\"}\\r\\n\\0\\0\\n{\"payload\":\"d\"}' | skip --framing jsonl t\n"
+	    "truncate -s 9M large; printf e >small; skip --framing none t large /dev/null small\n"
+	    "printf '\\0\\0\\0\\0' | skip --framing len32 t; logbroker consume t",
+	    "logbroker: t: 1 bad record skipped\nlogbroker: t: 2 bad records skipped\nlogbroker: t: 2 bad records skipped\n"
+	    "logbroker: 0 records acknowledged, 0 refused, 0 sent without an answer, 0 read and not sent\na\nb\nc\nd\ne\n", NULL },
+	{ "a record that the broker finds too large is skipped",
+	    "(echo a; head -c 8388584 /dev/zero; echo; echo b) | logbroker produce --on-bad-record skip t; echo exit $?\n"
+	    "logbroker consume t",
+	    "exit 7\na\nb\n", "record 2 with 8388584 bytes is too large" },
+	{ "without a timeout both ends wait for the broker",
+	    "broker stop; echo a | logbroker produce --timeout off t 2>sender & logbroker follow --timeout off --from 0 -n 1 t 2>reader &\n"
+	    "await grep -q 'waiting for the broker' sender; await grep -q 'waiting for the broker' reader; broker start; wait",
+	    "a\n", NULL },
+	{ "a signal ends a producer that has no timeout",
+	    "mkfifo in; logbroker produce --retry --timeout off --offsets --on-bad-record skip --key-delim : t in >out 2>err & exec 3>in\n"
+	    "echo k:a >&3; await test -s out; broker stop; printf 'k:b\\nbad\\n' >&3; await grep -q skipped err\n"
+	    "kill $!; wait $!; echo exit $?; grep -o '1 records acknowledged' err; broker start",
+	    "exit 7\n1 records acknowledged\n", NULL },
+	{ "the first process reaps orphans",
+	    START_FIRST
+	    "echo a | logbroker produce t\n"
+	    "start logbroker follow --from 0 --exec '(read -r id rest </proc/self/stat; echo $id >orphan) & exit' t\n"
+	    "await test -s orphan; [ $first = $! ] || await test ! -e /proc/$(cat orphan); kill $first; wait $!; echo exit $?",
+	    "exit 0\n", NULL },
+	{ "a signal without a handler ends the first process",
+	    START_FIRST
+	    "echo a | logbroker produce t; start logbroker follow --from 0 t >out\n"
+	    "await test -s out; kill -USR1 $first; await test ! -e /proc/$first/exe || kill -KILL $first; wait $!; kill -l $?",
+	    "USR1\n", NULL },
+	{ "verify says that a start repairs a hole in the unflushed end",
+	    STOPPED_LOG
+	    "unflush; spoil '\\0' 4096; logbroker verify data/t-0 >out; echo exit $?\n"
+	    "grep -o 'start the broker, which repairs\\|[0-9]* records' out; broker start; logbroker consume t | wc -l",
+	    "exit 0\nstart the broker, which repairs\n75 records\n75\n", NULL },
+	{ "a hole in flushed records and other damage are corruption",
+	    STOPPED_LOG
+	    "spoil '\\0' 4096; logbroker verify data >out; echo exit $?\n"
+	    "unflush; spoil x 4096; logbroker verify data >out; echo exit $?; broker start",
+	    "exit 6\nexit 6\n", NULL },
+};
+
+int
+main(void)
+{
+	return script_main("tool_unattended", scripts, sizeof(scripts) / sizeof(scripts[0]));
+}
