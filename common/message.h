@@ -13,6 +13,7 @@
  *   supervisor  ENDS, any number, and only when a predecessor has released its logs; then START
  *   worker      SERVING, when it has opened what it can
  *   both        CONNECTION, any number
+ *   supervisor  FLUSH, any number
  *   supervisor  STOP;  the worker answers what it has executed, forces its logs and exits with 0
  *
  * A worker that is to be replaced while it serves (it may ask for that itself: REPLACE):
@@ -59,6 +60,7 @@ enum message_type {
 	MESSAGE_REPLACE,
 	MESSAGE_DRAIN,
 	MESSAGE_RELEASED,
+	MESSAGE_FLUSH,
 };
 
 /* worker -> supervisor, the first message. Nothing follows, no descriptor. Other versions than one's own end it. */
@@ -170,6 +172,11 @@ struct message_drain {
 struct message_released {
 	int32_t ends;			/* partitions told of in all ENDS */
 	int32_t reserved;		/* 0 */
+};
+
+/* supervisor -> worker: flush all written records. The board shows the result. Nothing follows, no descriptor. */
+struct message_flush {
+	uint32_t reserved;		/* 0 */
 };
 
 /* supervisor -> worker: answer what is executed and held, force the logs, exit 0. Nothing follows, no descriptor. */

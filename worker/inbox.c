@@ -12,6 +12,7 @@
 #include "common/log.h"
 #include "common/message.h"
 #include "worker/loop/connections.h"
+#include "worker/requests/flush.h"
 
 static void
 say(struct channel *channel, uint32_t type, const void *payload, size_t size)
@@ -291,6 +292,8 @@ inbox_receive(struct channel *channel, struct worker *worker)
 			return INBOX_STOP;
 		else if (message.type == MESSAGE_DRAIN && message.size == sizeof(struct message_drain))
 			return INBOX_DRAIN;
+		else if (message.type == MESSAGE_FLUSH && message.size == sizeof(struct message_flush))
+			flush_request_all(worker);
 		else
 			broken(message.type);
 	}

@@ -319,6 +319,20 @@ report_paths(void *context, struct http_request *request, int64_t number)
 	paths_answer(control->status, control->reloading->reload->path, request);
 }
 
+static void
+request_flush(void *context, struct http_request *request, int64_t number)
+{
+	const struct crew *crew = ((const struct control *)context)->status->crew;
+
+	for (int32_t i = 0; i < crew_count(crew); i++) {
+		if (child_request_flush(crew_child(crew, i)) != 0) {
+			http_answer_text(request, UNAVAILABLE, "no memory");
+			return;
+		}
+	}
+	report_paths(context, request, number);
+}
+
 /* ---- the whole ---- */
 
 struct control *
@@ -358,6 +372,7 @@ control_calls(void)
 		{ "/reload", true, reload },
 		{ "/check", false, begin_check },
 		{ "/paths", false, report_paths },
+		{ "/flush", true, request_flush },
 		{ NULL, false, NULL },
 	};
 

@@ -34,6 +34,8 @@ void control_free(struct control *control);
  *                                                  something else is wrong
  *
  *   GET /paths                                     see paths.h
+ *
+ *   POST /flush                                    asks each worker for a flush, and answers at once like /paths
  */
 const struct http_call *control_calls(void);
 

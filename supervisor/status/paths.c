@@ -29,9 +29,12 @@ put_topic(struct page *page, const struct pages_view *view, const struct topic *
 		struct counters_slot slot;
 
 		counters_read_slot(view, topic, i, &slot);
-		if (slot.state != BOARD_OPEN && slot.state != BOARD_FAILED)
-			slot.log_start = slot.durable_end = -1;
+		if (!slot.opened || (slot.state != BOARD_OPEN && slot.state != BOARD_FAILED))
+			slot.log_start = slot.durable_end = slot.high_watermark = -1;
 		page_print(page, "log %s-%d %" PRId64 " %" PRId64 "\n", topic->name, (int)i, slot.log_start, slot.durable_end);
+		if (slot.high_watermark > slot.durable_end)
+			page_print(page, "%s %s-%d %" PRId64 "\n", slot.failed ? "failed" : "unflushed", topic->name, (int)i,
+			    slot.high_watermark);
 	}
 }
 
@@ -51,7 +54,8 @@ paths_answer(struct status *status, const char *config, struct http_request *req
 	put_path(&page, "config", realpath(config, absolute));
 	put_path(&page, "data_dir", status->data_dir);
 	if (fstat(status->data_descriptor, &lock) == 0)
-		page_print(&page, "lock_inode %ju\n", (uintmax_t)lock.st_ino);
+		page_print(&page, "lock_inode %ju\nlock_modified %jd.%09ld\n", (uintmax_t)lock.st_ino,
+		    (intmax_t)lock.st_mtim.tv_sec, lock.st_mtim.tv_nsec);
 	for (int32_t i = 0; i < view.topics->count; i++)
 		put_topic(&page, &view, &view.topics->list[i]);
 	if (page_end(&page) == 0)

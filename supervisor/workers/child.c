@@ -929,6 +929,12 @@ child_give(struct child *child, const struct connection *connection)
 	return incarnation_give(child->current, connection);
 }
 
+int
+child_request_flush(struct child *child)
+{
+	return child_serving(child) && !incarnation_draining(child->current) ? incarnation_tell_flush(child->current) : 0;
+}
+
 int64_t
 child_connections(const struct child *child)
 {

@@ -101,6 +101,12 @@ bool child_behind(const struct child *child);
  */
 int child_give(struct child *child, const struct connection *connection);
 
+/*
+ * Asks for a flush of all written records, and does not wait. If no process serves, the next one flushes when it opens the logs.
+ * Returns 0, or -1 with errno ENOMEM.
+ */
+int child_request_flush(struct child *child);
+
 /* Connections that live in its processes or are on their way to them. */
 int64_t child_connections(const struct child *child);
 /* Those that have ended with one of its processes so far: cut by its death, or closed by it when the board was another's. */

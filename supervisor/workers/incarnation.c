@@ -190,6 +190,17 @@ incarnation_tell_start(struct incarnation *incarnation, const struct ends *ends)
 }
 
 int
+incarnation_tell_flush(struct incarnation *incarnation)
+{
+	struct message_flush request = { 0 };
+
+	if (tell(incarnation, MESSAGE_FLUSH, &request, sizeof(request)) != 0)
+		return -1;
+	flush(incarnation);
+	return 0;
+}
+
+int
 incarnation_tell_drain(struct incarnation *incarnation)
 {
 	struct message_drain drain = { 0 };

@@ -59,7 +59,8 @@ void incarnation_free(struct incarnation *incarnation);
 void incarnation_tell_settings(struct incarnation *incarnation);
 /* The ends that its predecessor has told, when it has released them, and START. */
 void incarnation_tell_start(struct incarnation *incarnation, const struct ends *ends);
-/* Returns 0, or -1 with errno ENOMEM: then it has not been told. */
+/* These return 0, or -1 with errno ENOMEM: then it has not been told. */
+int incarnation_tell_flush(struct incarnation *incarnation);
 int incarnation_tell_drain(struct incarnation *incarnation);
 /* It must have been told START. Returns as above. */
 int incarnation_tell_stop(struct incarnation *incarnation);

@@ -31,6 +31,12 @@ commit_written_durable(struct commit *commit, int64_t end)
 	commit->durable_end = end;
 }
 
+void
+commit_want_written(struct commit *commit)
+{
+	commit->wanted_end = commit->written_end;
+}
+
 bool
 commit_due(const struct commit *commit, int64_t now_ns)
 {

@@ -30,6 +30,9 @@ void commit_written(struct commit *commit, int64_t end, bool wanted, int64_t now
 /* Records up to `end` have been written and forced in one: a roll has carried them. */
 void commit_written_durable(struct commit *commit, int64_t end);
 
+/* Makes a flush due for the records written so far. */
+void commit_want_written(struct commit *commit);
+
 /* Must a barrier begin now? Never while one is running. */
 bool commit_due(const struct commit *commit, int64_t now_ns);
 

@@ -100,3 +100,12 @@ flush_start_due(struct lane *lane)
 	else
 		lane_wake_at(lane, commit_deadline_ns(&lane->commit));
 }
+
+void
+flush_request_all(struct worker *worker)
+{
+	for (int32_t i = 0; worker->state == WORKER_SERVING && i < worker->lane_count; i++) {
+		commit_want_written(&worker->lanes[i].commit);
+		lane_wake(&worker->lanes[i], JOB(FLUSH));
+	}
+}

@@ -10,6 +10,9 @@ void flush_start(struct lane *lane);
 /* Starts a flush if one is due; otherwise sets the worker's flush deadline. */
 void flush_start_due(struct lane *lane);
 
+/* Makes a flush due for all written records. A worker that leaves or stops ignores this: it or its replacement flushes anyway. */
+void flush_request_all(struct worker *worker);
+
 /* Call these around every job that flushes the log. A roll is one. */
 void flush_begun(struct lane *lane);
 void flush_ended(struct lane *lane);
