@@ -1,7 +1,6 @@
-/* `logbroker backup`: asks the broker for its paths and durable ends, copies each log, then replaces the backup's list. */
+/* `logbroker backup`: asks the broker for its paths and a flush, copies each log, then replaces the backup's list. */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,50 +10,39 @@
 
 #include "client/backup/destination.h"
 #include "client/backup/snapshot.h"
+#include "client/backup/source.h"
+#include "client/backup/stored.h"
 #include "client/backup/summary.h"
-#include "client/shared/control.h"
 #include "client/shared/verb.h"
 
 struct backup {
-	char config[PATH_MAX], data_dir[PATH_MAX];
-	uintmax_t lock_inode;
+	const struct options *options;
+	struct source source;
 	struct folder data, destination;
 	struct catalog previous, next;
-	int incomplete;		/* the exit code for what could not be copied */
+	int incomplete;		/* the exit code for what is missing or damaged */
+	bool copied_plain;
 };
 
-/* Reads a line of GET /paths, and ignores unknown ones. */
-static bool
-parse_line(struct backup *backup, const char *text, size_t length)
+static void
+note_incomplete(struct backup *backup, int code)
 {
-	char line[PATH_MAX + 16], name[NAME_MAX + 1];
-	int64_t start, end;
-
-	snprintf(line, sizeof(line), "%.*s", (int)length, text);
-	if (sscanf(line, "log %255s %" SCNd64 " %" SCNd64, name, &start, &end) == 3)
-		return catalog_add_dir(&backup->next, name, start, end) != NULL;
-	sscanf(line, "config %4095[^\n]", backup->config);
-	sscanf(line, "data_dir %4095[^\n]", backup->data_dir);
-	sscanf(line, "lock_inode %ju", &backup->lock_inode);
-	return true;
+	backup->incomplete = code > backup->incomplete ? code : backup->incomplete;
 }
 
 static int
-ask_broker(struct backup *backup, const struct options *options)
+list_logs(struct backup *backup)
 {
-	struct control_answer answer = { 0 };
-	int result = control_ask(options, "GET", "/paths", false, &answer);
-	bool valid = answer.status == 200 && catalog_add_dir(&backup->next, ".", 0, 0) != NULL;
+	bool valid = catalog_add_dir(&backup->next, ".", 0, 0) != NULL;
 
-	for (const char *line = answer.body, *end; valid && (end = strchr(line, '\n')) != NULL; line = end + 1)
-		valid = parse_line(backup, line, (size_t)(end - line));
-	if (result == TOOL_DONE && (!valid || backup->data_dir[0] == '\0')) {
-		tool_say("%s: the broker does not report its paths (HTTP status %d); after an upgrade, restart it", options->control,
-		    answer.status);
-		result = TOOL_REFUSED;
+	for (size_t i = 0; valid && i < backup->source.count; i++) {
+		const struct source_log *log = &backup->source.logs[i];
+
+		valid = catalog_add_dir(&backup->next, log->name, log->start, log->durable_end) != NULL;
 	}
-	control_free(&answer);
-	return result;
+	if (!valid)
+		tool_say("%s: cannot list the broker's logs: a name is invalid, or memory is short", backup->options->control);
+	return valid ? TOOL_DONE : TOOL_INTERNAL;
 }
 
 /* The last component of `path` need not exist. */
@@ -75,14 +63,15 @@ is_inside(const char *path, const char *directory)
 static int
 check_destination(const struct options *options)
 {
-	struct backup probe = { 0 };
-	int result = ask_broker(&probe, options);
+	struct source probe = { 0 };
+	int result = source_ask(&probe, options);
 
-	catalog_free(&probe.next);
-	if (result != TOOL_DONE || !is_inside(options->operands[0], probe.data_dir))
-		return result;
-	tool_say("%s is inside the data directory %s; choose a destination outside it", options->operands[0], probe.data_dir);
-	return TOOL_USAGE;
+	if (result == TOOL_DONE && is_inside(options->operands[0], probe.data_dir)) {
+		tool_say("%s is inside the data directory %s; choose a destination outside it", options->operands[0], probe.data_dir);
+		result = TOOL_USAGE;
+	}
+	source_free(&probe);
+	return result;
 }
 
 static int
@@ -90,11 +79,11 @@ open_data(struct backup *backup)
 {
 	struct stat lock;
 
-	if (folder_open(&backup->data, NULL, backup->data_dir, 0) == TOOL_DONE &&
-	    fstatat(backup->data.fd, "lock", &lock, 0) == 0 && lock.st_ino == backup->lock_inode)
+	if (folder_open(&backup->data, NULL, backup->source.data_dir, 0) == TOOL_DONE &&
+	    fstatat(backup->data.fd, "lock", &lock, 0) == 0 && source_has_lock(&backup->source, &lock))
 		return TOOL_DONE;
 	tool_say("cannot reach the broker's files at %s; run the backup as its user and in its container, and check logbroker status",
-	    backup->data_dir);
+	    backup->source.data_dir);
 	return TOOL_INTERNAL;
 }
 
@@ -133,11 +122,11 @@ static int
 take_shared_files(struct backup *backup, struct snapshot *snapshot)
 {
 	const struct catalog_file *old = catalog_find_file(snapshot->previous, "broker.ini");
-	int result = snapshot_take_file(snapshot, backup->config, "broker.ini");
+	int result = snapshot_take_file(snapshot, backup->source.config, "broker.ini");
 
 	if (result != TOOL_INTERNAL && snapshot->dir->count == 0) {
 		tool_say("broker.ini was not copied: the broker's -f does not name a readable file");
-		backup->incomplete = TOOL_PARTLY;
+		note_incomplete(backup, TOOL_PARTLY);
 		result = old == NULL ? TOOL_DONE : catalog_add_file(snapshot->dir, old);
 	}
 	if (result == TOOL_DONE)
@@ -150,7 +139,7 @@ static int
 take_directory(struct backup *backup, struct catalog_dir *dir)
 {
 	struct snapshot s = { .from.fd = -1, .to.fd = -1, .run = backup->next.run, .dir = dir,
-		.previous = find_previous(backup, dir->name) };
+		.previous = find_previous(backup, dir->name), .options = backup->options };
 	int result = TOOL_PARTLY;
 
 	if (dir->end < 0)
@@ -161,10 +150,15 @@ take_directory(struct backup *backup, struct catalog_dir *dir)
 		result = catalog_is_log(dir) ? snapshot_take_log(&s) : take_shared_files(backup, &s);
 	folder_close(&s.from);
 	folder_close(&s.to);
+	backup->copied_plain |= s.plain && dir->copied_bytes > 0;
+	if (s.damaged)
+		note_incomplete(backup, TOOL_CORRUPTION);
+	if (result == TOOL_DONE && source_report_lack(&backup->source, dir->name, dir->end))
+		note_incomplete(backup, TOOL_PARTLY);
 	if (result == TOOL_DONE || result == TOOL_INTERNAL)
 		return result;
 	tool_say("%s was skipped; the backup %s", dir->name, s.previous != NULL ? "keeps its previous copy" : "has no copy of it");
-	backup->incomplete = result > backup->incomplete ? result : backup->incomplete;
+	note_incomplete(backup, result);
 	return catalog_assign(dir, s.previous);
 }
 
@@ -183,6 +177,8 @@ keep_removed_logs(struct backup *backup)
 			continue;
 		tool_say("the broker no longer serves %s; its copy stays until you remove %s/%s", old->name,
 		    backup->destination.path, old->name);
+		if (!backup->options->quick)
+			note_incomplete(backup, stored_verify_dir(&backup->destination, old));
 		kept = catalog_add_dir(&backup->next, old->name, 0, 0);
 		if (kept == NULL || catalog_assign(kept, old) != TOOL_DONE)
 			return folder_fail(&backup->destination, "list", old->name);
@@ -201,6 +197,10 @@ update_destination(struct backup *backup)
 	if (result == TOOL_DONE)
 		result = keep_removed_logs(backup);
 	if (result == TOOL_DONE)
+		result = stored_flush(&backup->destination, &backup->next, STORED_IN_BACKUP);
+	if (result == TOOL_DONE && backup->previous.run == 0)
+		result = folder_flush(&backup->destination, "..");
+	if (result == TOOL_DONE)
 		result = catalog_write(&backup->next, &backup->destination);
 	if (result == TOOL_DONE)
 		return destination_prune(&backup->destination, &backup->next, &backup->next);
@@ -214,23 +214,28 @@ update_destination(struct backup *backup)
 int
 verb_backup(const struct options *options)
 {
-	struct backup backup = { .data.fd = -1, .destination.fd = -1 };
+	struct backup backup = { .options = options, .data.fd = -1, .destination.fd = -1 };
 	int result = check_destination(options);
 
 	if (result == TOOL_DONE)
 		result = destination_open(&backup.destination, options->operands[0], true, &backup.previous);
 	if (result == TOOL_DONE)
-		result = ask_broker(&backup, options);
+		result = source_flush(&backup.source, options);
+	if (result == TOOL_DONE)
+		result = list_logs(&backup);
 	if (result == TOOL_DONE)
 		result = open_data(&backup);
 	if (result == TOOL_DONE)
 		result = check_origin(&backup);
 	if (result == TOOL_DONE)
 		result = update_destination(&backup);
+	if (result == TOOL_DONE && backup.copied_plain)
+		tool_say("records with record_format = plain have no checksums; only their lengths were verified");
 	if (result == TOOL_DONE)
 		result = summary_print(&backup.next, options->output);
 	folder_close(&backup.data);
 	folder_close(&backup.destination);
+	source_free(&backup.source);
 	catalog_free(&backup.previous);
 	catalog_free(&backup.next);
 	return result == TOOL_DONE ? backup.incomplete : result;

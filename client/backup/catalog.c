@@ -210,20 +210,17 @@ print_lines(const struct catalog *catalog, FILE *stream)
 	fprintf(stream, "sum %" PRIu32 "\n", sum);
 }
 
-/* syncfs reports every failed write since the directory was opened, and costs much less than a flush for each file. */
 int
 catalog_write(struct catalog *catalog, const struct folder *backup)
 {
-	FILE *stream = open_stream(segment_create_file(backup->fd, CATALOG_TEMPORARY_NAME), "w");
+	FILE *stream = open_stream(folder_create_file(backup, CATALOG_TEMPORARY_NAME), "w");
 	int result = TOOL_DONE;
 
 	if (stream == NULL)
 		return folder_fail(backup, "create", CATALOG_TEMPORARY_NAME);
 	catalog_sort(catalog);
 	print_lines(catalog, stream);
-	if (catalog->count > 0 && syncfs(backup->fd) == -1)
-		result = folder_fail(backup, "flush", "");
-	else if (fflush(stream) != 0 || ferror(stream) || fsync(fileno(stream)) == -1 ||
+	if (fflush(stream) != 0 || ferror(stream) || fsync(fileno(stream)) == -1 ||
 	    renameat(backup->fd, CATALOG_TEMPORARY_NAME, backup->fd, CATALOG_NAME) == -1)
 		result = folder_fail(backup, "write", CATALOG_NAME);
 	fclose(stream);

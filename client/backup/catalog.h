@@ -64,7 +64,7 @@ const struct catalog_file *catalog_find_file(const struct catalog_dir *dir, cons
 const char *catalog_stored_name(const struct catalog_file *file, char *to);
 
 int catalog_read(struct catalog *catalog, const struct folder *backup);
-/* Flushes the file system, then replaces the list. The caller flushes the directory. After an error the old list is in place. */
+/* Replaces the list. The caller flushes the listed files before, and the directory after. An error leaves the old list. */
 int catalog_write(struct catalog *catalog, const struct folder *backup);
 
 #endif

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
-#include "common/clock.h"
 #include "common/crc32c.h"
 #include "worker/storage/file.h"
 
@@ -30,6 +29,8 @@ read_block(struct copy *copy, int64_t end)
 		return -1;
 	}
 	copy->sum = crc32c_extend(copy->sum, block, (size_t)n);
+	if (copy->records != NULL)
+		records_check(copy->records, block, (size_t)n);
 	copy->position += n;
 	read_bytes += n;
 	tool_show_progress("%" PRId64 " MiB read, %" PRId64 " MiB copied: %s", read_bytes / MIB, written_bytes / MIB,
@@ -61,20 +62,33 @@ write_blocks(struct copy *copy, int64_t end, int fd)
 		if (copy->position % WRITE_BACK_BYTES == 0)
 			sync_file_range(fd, copy->position - WRITE_BACK_BYTES, WRITE_BACK_BYTES, SYNC_FILE_RANGE_WRITE);
 	}
+	if (end >= BLOCK_BYTES)
+		sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
 	return TOOL_DONE;
 }
 
 int
 copy_write(struct copy *copy, int64_t end, const struct folder *to, const char *name, int64_t modified_ns)
 {
-	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, { modified_ns / CLOCK_NS_PER_S, modified_ns % CLOCK_NS_PER_S } };
 	bool append = copy->position > 0;
-	int fd = append ? segment_open_regular(to->fd, name, O_WRONLY) : segment_create_file(to->fd, name);
+	int fd = append ? segment_open_regular(to->fd, name, O_WRONLY) : folder_create_file(to, name);
 	int result = fd == -1 ? TOOL_INTERNAL : write_blocks(copy, end, fd);
 
-	if (result == TOOL_DONE && ((append && segment_truncate(fd, end) == -1) || futimens(fd, times) == -1))
+	if (result == TOOL_DONE && ((append && segment_truncate(fd, end) == -1) || folder_set_time(to, fd, modified_ns) == -1))
 		result = TOOL_INTERNAL;
 	if (fd != -1 && close(fd) == -1)
 		result = TOOL_INTERNAL;
 	return result == TOOL_INTERNAL ? folder_fail(to, "write", name) : result;
+}
+
+bool
+copy_report_damage(const struct copy *copy, const char *advice)
+{
+	const struct records *records = copy->records;
+
+	if (records == NULL || records->damage == NULL)
+		return false;
+	tool_say("%s/%s is damaged at offset %" PRId64 " (byte %" PRId64 "): %s; %s", copy->folder->path, copy->name, records->offset,
+	    records->position, records->damage, advice);
+	return true;
 }

@@ -1,10 +1,11 @@
-/* Copies and sums the bytes of one file, and shows progress on a terminal. Results are reported, and are an enum tool_exit. */
+/* Copies, sums and verifies one file, and shows progress on a terminal. Results are reported, and are an enum tool_exit. */
 #ifndef CLIENT_COPY_H
 #define CLIENT_COPY_H
 
 #include <stdint.h>
 
 #include "client/backup/folder.h"
+#include "client/backup/records.h"
 
 struct copy {
 	const struct folder *folder;	/* of the source, for messages */
@@ -12,6 +13,7 @@ struct copy {
 	int fd;
 	int64_t position;		/* how far the source was read */
 	uint32_t sum;			/* of the bytes before it */
+	struct records *records;	/* sees the bytes that are read; NULL: none */
 };
 
 /* Reads on up to the position `end`. TOOL_CORRUPTION: the source is shorter or unreadable. */
@@ -22,5 +24,8 @@ int copy_read(struct copy *copy, int64_t end);
  * creates the file. Does not flush. TOOL_INTERNAL: writing failed.
  */
 int copy_write(struct copy *copy, int64_t end, const struct folder *to, const char *name, int64_t modified_ns);
+
+/* Names the damaged record that was read, if any, and adds `advice`. Returns true if there is one. */
+bool copy_report_damage(const struct copy *copy, const char *advice);
 
 #endif

@@ -87,7 +87,7 @@ prune_directory(const struct folder *backup, const char *name, const struct cata
 int
 destination_prune(const struct folder *backup, const struct catalog *listed, const struct catalog *visited)
 {
-	int result = fsync(backup->fd) == 0 ? TOOL_DONE : folder_fail(backup, "flush", "");
+	int result = folder_flush(backup, ".");
 
 	for (size_t i = 0; result == TOOL_DONE && i < visited->count; i++)
 		result = prune_directory(backup, visited->dirs[i].name, catalog_find_dir(listed, visited->dirs[i].name));

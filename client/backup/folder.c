@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
+#include "common/clock.h"
+#include "worker/storage/file.h"
 
 int
 folder_open(struct folder *folder, const struct folder *parent, const char *name, int flags)
@@ -38,6 +40,78 @@ folder_fail(const struct folder *folder, const char *action, const char *name)
 {
 	tool_say("cannot %s %s%s%s: %s", action, folder->path, *name == '\0' ? "" : "/", name, strerror(errno));
 	return TOOL_INTERNAL;
+}
+
+static bool
+is_unsupported(int error)
+{
+	return error == EINVAL || error == ENOTSUP || error == ENOSYS;
+}
+
+/* Takes and returns the result of setting a mode or time. */
+static int
+accept_refusal(const struct folder *folder, int result)
+{
+	static bool reported;
+
+	if (result == 0 || (errno != EPERM && errno != EACCES && !is_unsupported(errno)))
+		return result;
+	if (!reported)
+		tool_say("cannot set modes or times in %s: %s; continuing without them. The times are in backup.list; check who may "
+		    "read the files", folder->path, strerror(errno));
+	reported = true;
+	return 0;
+}
+
+int
+folder_create_file(const struct folder *folder, const char *name)
+{
+	int flags = O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW;
+	int fd = openat(folder->fd, name, flags, SEGMENT_FILE_MODE);
+
+	if (fd == -1 && errno == EEXIST && unlinkat(folder->fd, name, 0) == 0)
+		fd = openat(folder->fd, name, flags, SEGMENT_FILE_MODE);
+	return fd == -1 || accept_refusal(folder, fchmod(fd, SEGMENT_FILE_MODE)) == 0 ? fd : file_close(fd, -1);
+}
+
+int
+folder_set_time(const struct folder *folder, int fd, int64_t modified_ns)
+{
+	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, { modified_ns / CLOCK_NS_PER_S, modified_ns % CLOCK_NS_PER_S } };
+
+	return accept_refusal(folder, futimens(fd, times));
+}
+
+/* Some network file systems cannot flush a directory, and a parent directory may be unreadable. */
+static int
+flush_directory(const struct folder *folder, const char *name)
+{
+	static bool reported;
+	int fd = openat(folder->fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd != -1 && file_close(fd, fsync(fd)) == 0)
+		return TOOL_DONE;
+	if (errno != EACCES && !is_unsupported(errno))
+		return folder_fail(folder, "flush", name);
+	if (!reported)
+		tool_say("cannot flush the directory %s/%s: %s; a power cut soon after this run may lose new names in it", folder->path,
+		    name, strerror(errno));
+	reported = true;
+	return TOOL_DONE;
+}
+
+/* CIFS passes a flush to the server only for a file that is open for writing. */
+int
+folder_flush(const struct folder *folder, const char *name)
+{
+	int fd;
+
+	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+		return flush_directory(folder, name);
+	fd = segment_open_regular(folder->fd, name, O_WRONLY);
+	if (fd == -1)
+		fd = segment_open_regular(folder->fd, name, O_RDONLY);
+	return fd != -1 && file_close(fd, fsync(fd)) == 0 ? TOOL_DONE : folder_fail(folder, "flush", name);
 }
 
 DIR *

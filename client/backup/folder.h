@@ -4,6 +4,7 @@
 
 #include <dirent.h>
 #include <limits.h>
+#include <stdint.h>
 
 enum { FOLDER_MODE = 0750 };
 
@@ -18,6 +19,16 @@ void folder_close(struct folder *folder);
 
 /* Reports "cannot ACTION PATH/NAME" with errno. */
 int folder_fail(const struct folder *folder, const char *action, const char *name);
+
+/*
+ * Create a file in place of an old one, and set its time. They return its descriptor or 0, or -1 with errno and without a message.
+ * A file system that refuses modes or times causes one notice.
+ */
+int folder_create_file(const struct folder *folder, const char *name);
+int folder_set_time(const struct folder *folder, int fd, int64_t modified_ns);
+
+/* Flushes a file, "." or "..". */
+int folder_flush(const struct folder *folder, const char *name);
 
 /* Opens a subdirectory or "." for readdir, without following a link. Returns NULL with errno. */
 DIR *folder_list(const struct folder *folder, const char *name);

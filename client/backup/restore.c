@@ -9,11 +9,12 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "client/backup/copy.h"
 #include "client/backup/destination.h"
+#include "client/backup/stored.h"
 #include "client/backup/summary.h"
 #include "client/shared/verb.h"
-#include "worker/storage/file.h"
+#include "worker/storage/manifest.h"
+#include "worker/storage/segment.h"
 
 #define STAGE_NAME "lock"
 
@@ -23,29 +24,8 @@ struct restore {
 	struct catalog catalog;
 	struct folder backup, data, stage;
 	struct stat owner;	/* of the data directory */
+	bool damaged;		/* a record was already damaged when the backup was made */
 };
-
-/* Compares the file with its sum. Also copies it, unless `to` is NULL. */
-static int
-read_file(const struct folder *from, const struct catalog_file *file, const struct folder *to)
-{
-	char stored[CATALOG_STORED_BYTES];
-	struct copy copy = { .folder = from, .name = catalog_stored_name(file, stored) };
-	int result;
-
-	copy.fd = segment_open_regular(from->fd, stored, O_RDONLY);
-	if (copy.fd == -1) {
-		result = errno == EACCES ? TOOL_INTERNAL : TOOL_CORRUPTION;
-		folder_fail(from, "open", stored);
-		return result;
-	}
-	result = to == NULL ? copy_read(&copy, file->bytes) : copy_write(&copy, file->bytes, to, file->name, file->modified_ns);
-	close(copy.fd);
-	if (result != TOOL_DONE || copy.sum == file->sum)
-		return result;
-	tool_say("%s/%s is damaged: wrong checksum", from->path, stored);
-	return TOOL_CORRUPTION;
-}
 
 /* Names every damaged file. */
 static int
@@ -54,46 +34,75 @@ verify_backup(const struct restore *restore)
 	int result = TOOL_DONE;
 
 	for (size_t i = 0; i < restore->catalog.count; i++) {
-		const struct catalog_dir *dir = &restore->catalog.dirs[i];
-		struct folder from = { .fd = -1 };
+		int verdict = stored_verify_dir(&restore->backup, &restore->catalog.dirs[i]);
 
-		if (dir->count > 0 && folder_open(&from, &restore->backup, dir->name, O_NOFOLLOW) != TOOL_DONE)
-			result = TOOL_CORRUPTION;
-		for (size_t k = 0; from.fd != -1 && k < dir->count; k++) {
-			int verdict = read_file(&from, &dir->files[k], NULL);
-
-			result = verdict > result ? verdict : result;
-		}
-		folder_close(&from);
+		result = verdict > result ? verdict : result;
 	}
 	if (result == TOOL_CORRUPTION)
 		tool_say("nothing was restored; see \"Use a damaged backup\" in logbroker-operations(7)");
 	return result;
 }
 
+/* A file system with one fixed owner refuses even a change to that owner. */
 static int
 set_owner(const struct restore *restore, const struct folder *folder, const char *name)
 {
-	if (geteuid() != 0 || fchownat(folder->fd, name, restore->owner.st_uid, restore->owner.st_gid, AT_SYMLINK_NOFOLLOW) == 0)
+	const struct stat *owner = &restore->owner;
+	struct stat st;
+
+	if (geteuid() != 0 || (fstatat(folder->fd, name, &st, 0) == 0 && st.st_uid == owner->st_uid && st.st_gid == owner->st_gid) ||
+	    fchownat(folder->fd, name, owner->st_uid, owner->st_gid, AT_SYMLINK_NOFOLLOW) == 0)
 		return TOOL_DONE;
 	return folder_fail(folder, "set the owner of", name);
 }
 
 static int
-stage_directory(const struct restore *restore, struct catalog_dir *dir)
+stage_file(struct restore *restore, const struct folder *from, const struct catalog_file *file, const struct folder *to,
+    struct records *records)
+{
+	int result = stored_read_file(from, file, to, records);
+
+	restore->damaged |= records != NULL && records->damage != NULL;
+	return result == TOOL_DONE ? set_owner(restore, to, file->name) : result;
+}
+
+/* The manifest is in `to` already. It has the format and the offsets with which the records are verified. */
+static int
+stage_segments(struct restore *restore, struct catalog_dir *dir, const struct folder *from, const struct folder *to)
+{
+	struct manifest manifest;
+	enum manifest_state state;
+	int result = TOOL_DONE;
+
+	if (manifest_read(to->fd, &manifest, &state) == -1)
+		return folder_fail(to, "read", MANIFEST_NAME);
+	for (size_t i = 0; result == TOOL_DONE && i < dir->count; i++) {
+		struct records records = { .format = manifest.format, .offset = segment_parse_base(dir->files[i].name) };
+		size_t at = manifest_seek(&manifest, records.offset);
+
+		if (dir->files[i].run != 0)
+			continue;
+		records.end = at < manifest.count ? manifest.sealed[at].end : dir->end;
+		result = stage_file(restore, from, &dir->files[i], to, state == MANIFEST_ABSENT ? NULL : &records);
+		dir->copied_bytes += dir->files[i].bytes;
+	}
+	manifest_free(&manifest);
+	return result;
+}
+
+static int
+stage_directory(struct restore *restore, struct catalog_dir *dir)
 {
 	struct folder from, to = { .fd = -1 };
 	int result = folder_open(&from, &restore->backup, dir->name, O_NOFOLLOW);
 
 	if (result == TOOL_DONE)
 		result = folder_open(&to, &restore->stage, dir->name, O_CREAT | O_NOFOLLOW);
-	for (size_t i = 0; result == TOOL_DONE && i < dir->count; i++) {
-		result = read_file(&from, &dir->files[i], &to);
-		if (result == TOOL_DONE)
-			result = set_owner(restore, &to, dir->files[i].name);
-		if (dir->files[i].run == 0)
-			dir->copied_bytes += dir->files[i].bytes;
-	}
+	for (size_t i = 0; result == TOOL_DONE && i < dir->count; i++)
+		if (dir->files[i].run != 0)
+			result = stage_file(restore, &from, &dir->files[i], &to, NULL);
+	if (result == TOOL_DONE)
+		result = stage_segments(restore, dir, &from, &to);
 	if (result == TOOL_DONE && catalog_is_log(dir))
 		result = set_owner(restore, &to, ".");
 	folder_close(&from);
@@ -103,12 +112,10 @@ stage_directory(const struct restore *restore, struct catalog_dir *dir)
 
 /* Returns 0, or -1 with errno. */
 static int
-publish_stage(const struct restore *restore)
+move_staged(const struct restore *restore)
 {
 	int data = restore->data.fd, stage = restore->stage.fd;
 
-	if (syncfs(data) == -1)
-		return -1;
 	for (size_t i = 0; i < restore->catalog.count; i++) {
 		const struct catalog_dir *dir = &restore->catalog.dirs[i];
 
@@ -118,7 +125,23 @@ publish_stage(const struct restore *restore)
 			if (renameat(stage, dir->files[k].name, data, dir->files[k].name) == -1)
 				return -1;
 	}
-	return fsync(data) == -1 || unlinkat(data, STAGE_NAME, AT_REMOVEDIR) == -1 ? -1 : fsync(data);
+	return 0;
+}
+
+static int
+publish_stage(const struct restore *restore)
+{
+	int result = stored_flush(&restore->stage, &restore->catalog, STORED_IN_DATA);
+
+	if (result != TOOL_DONE || (result = folder_flush(&restore->data, "..")) != TOOL_DONE)
+		return result;
+	if (move_staged(restore) == -1)
+		return folder_fail(&restore->data, "rename the files in", "");
+	if ((result = folder_flush(&restore->data, ".")) != TOOL_DONE)
+		return result;
+	if (unlinkat(restore->data.fd, STAGE_NAME, AT_REMOVEDIR) == -1)
+		return folder_fail(&restore->data, "remove", STAGE_NAME);
+	return folder_flush(&restore->data, ".");
 }
 
 static int
@@ -140,14 +163,16 @@ fill_data(struct restore *restore)
 {
 	int data = restore->data.fd, result;
 
-	if (fstat(data, &restore->owner) == -1 || mkdirat(data, STAGE_NAME, 0700) == -1 || fsync(data) == -1)
+	if (fstat(data, &restore->owner) == -1 || mkdirat(data, STAGE_NAME, 0700) == -1)
 		return folder_fail(&restore->data, "create", STAGE_NAME);
-	result = folder_open(&restore->stage, &restore->data, STAGE_NAME, O_NOFOLLOW);
+	result = folder_flush(&restore->data, ".");
+	if (result == TOOL_DONE)
+		result = folder_open(&restore->stage, &restore->data, STAGE_NAME, O_NOFOLLOW);
 	for (size_t i = 0; result == TOOL_DONE && i < restore->catalog.count; i++)
 		if (restore->catalog.dirs[i].count > 0)
 			result = stage_directory(restore, &restore->catalog.dirs[i]);
-	if (result == TOOL_DONE && publish_stage(restore) == -1)
-		result = folder_fail(&restore->data, "flush and rename the files in", "");
+	if (result == TOOL_DONE)
+		result = publish_stage(restore);
 	if (result != TOOL_DONE)
 		tool_say("the restore is unfinished; empty %s and run it again", restore->data.path);
 	return result;
@@ -158,6 +183,11 @@ report_result(const struct restore *restore, enum options_output form)
 {
 	int result = summary_print(&restore->catalog, form);
 
+	if (restore->damaged) {
+		tool_say("everything was restored, with the damaged records; run logbroker verify %s before you start the broker",
+		    restore->data.path);
+		result = TOOL_CORRUPTION;
+	}
 	for (size_t i = 0; i < restore->catalog.count; i++) {
 		if (restore->catalog.dirs[i].end != -1)
 			continue;

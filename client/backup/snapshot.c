@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "client/backup/copy.h"
+#include "client/backup/stored.h"
 #include "client/shared/tool.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/manifest.h"
@@ -75,47 +76,116 @@ report_unreadable(const struct snapshot *s, const char *name)
 }
 
 static int
-report_difference(const struct snapshot *s, const char *name)
+report_other_log(const struct snapshot *s)
 {
-	tool_say("%s/%s does not continue its backup: the log was replaced, restored, repaired or damaged, or its manifest was "
-	    "rebuilt; back up to a new directory, or remove %s to give up the old copy", s->from.path, name, s->to.path);
+	tool_say("%s does not continue its backup: the log was replaced or repaired, or its manifest was rebuilt; back up to a new "
+	    "directory. Only if you no longer need the old records, remove %s to give up the old copy", s->from.path, s->to.path);
 	return TOOL_RANGE;
 }
 
-/* Returns the size of the file in the backup, or -1. `file` may be NULL. */
-static int64_t
-get_stored_bytes(const struct snapshot *s, const struct catalog_file *file)
+static int
+report_difference(const struct snapshot *s, const char *name)
 {
-	char stored[CATALOG_STORED_BYTES];
-	struct stat st;
-
-	return file != NULL && fstatat(s->to.fd, catalog_stored_name(file, stored), &st, AT_SYMLINK_NOFOLLOW) == 0 ? st.st_size : -1;
+	tool_say("%s/%s does not continue its backup: the log is damaged or was restored; run logbroker verify %s. Keep %s, which "
+	    "may be the only good copy, and back up to a new directory", s->from.path, name, s->from.path, s->to.path);
+	return TOOL_RANGE;
 }
 
-/* Brings the backup's copy of an open file up to date, and lists it. A segment must begin with the bytes that were copied before. */
-static int
-update_file(struct snapshot *s, struct copy *copy, struct catalog_file *file)
+/* Returns true if the source has a damaged record in the part that was read. */
+static bool
+report_damage(struct snapshot *s, const struct copy *copy)
 {
-	const struct catalog_file *old = catalog_find_file(s->previous, file->name);
-	int64_t stored_bytes = get_stored_bytes(s, old);
+	char advice[PATH_MAX + 128];
+
+	snprintf(advice, sizeof(advice), "run logbroker verify %s%s", s->from.path,
+	    s->options->keep_damaged ? "" : ". With --keep-damaged, backup also copies damaged records, but never over good ones");
+	if (!copy_report_damage(copy, advice))
+		return false;
+	s->damaged = true;
+	return true;
+}
+
+enum earlier_copy {
+	EARLIER_ABSENT,
+	EARLIER_SPOILED,	/* its bytes are not those that were copied */
+	EARLIER_PREFIX,		/* the source must be compared with it */
+	EARLIER_CURRENT,
+};
+
+/* `old` may be NULL. Earlier versions did not verify records, so a copy with the right sum can still have damaged ones. */
+static enum earlier_copy
+examine_earlier(const struct snapshot *s, const struct catalog_file *old, const struct catalog_file *file,
+    const struct records *records)
+{
+	struct records checked = records != NULL ? *records : (struct records){ 0 };
+	char stored[CATALOG_STORED_BYTES];
+	struct stat st;
+	bool unchanged;
+
+	if (old == NULL || fstatat(s->to.fd, catalog_stored_name(old, stored), &st, AT_SYMLINK_NOFOLLOW) == -1)
+		return EARLIER_ABSENT;
+	unchanged = old->bytes == file->bytes && old->modified_ns == file->modified_ns;
+	if (!unchanged && file->run != 0)
+		return EARLIER_ABSENT;	/* the new copy gets another name */
+	if (s->options->quick ? st.st_size < old->bytes :
+	    stored_read_file(&s->to, old, NULL, unchanged && records != NULL ? &checked : NULL) != TOOL_DONE)
+		return EARLIER_SPOILED;
+	return unchanged && checked.damage == NULL ? EARLIER_CURRENT : EARLIER_PREFIX;
+}
+
+/* A segment must begin with the bytes that were copied before. */
+static int
+compare_prefix(struct snapshot *s, struct copy *copy, const struct catalog_file *old, const struct catalog_file *file)
+{
+	if (old->bytes <= file->bytes && copy_read(copy, old->bytes) != TOOL_DONE)
+		return TOOL_CORRUPTION;
+	if (copy->position == old->bytes && copy->sum == old->sum)
+		return TOOL_DONE;
+	return report_damage(s, copy) ? TOOL_CORRUPTION : report_difference(s, file->name);
+}
+
+/* Copies the file from the present position on, and lists it. */
+static int
+copy_rest(struct snapshot *s, struct copy *copy, struct catalog_file *file)
+{
 	char stored[CATALOG_STORED_BYTES];
 	int result;
 
-	if (old != NULL && stored_bytes >= file->bytes && old->bytes == file->bytes && old->modified_ns == file->modified_ns)
-		return catalog_add_file(s->dir, old);
-	if (old != NULL && file->run == 0 && stored_bytes != -1) {
-		if (old->bytes <= file->bytes && copy_read(copy, old->bytes) != TOOL_DONE)
-			return TOOL_CORRUPTION;
-		if (copy->position != old->bytes || copy->sum != old->sum)
-			return report_difference(s, file->name);
-		if (stored_bytes < old->bytes)
-			copy->position = copy->sum = 0;
-	}
 	if (file->run == 0)
 		s->dir->copied_bytes += file->bytes - copy->position;
 	result = copy_write(copy, file->bytes, &s->to, catalog_stored_name(file, stored), file->modified_ns);
+	if (result != TOOL_DONE)
+		return result;
+	if (copy->records != NULL)
+		records_finish(copy->records);
+	if (report_damage(s, copy) && !s->options->keep_damaged)
+		return TOOL_CORRUPTION;
 	file->sum = copy->sum;
-	return result == TOOL_DONE ? catalog_add_file(s->dir, file) : result;
+	return catalog_add_file(s->dir, file);
+}
+
+/* Brings the backup's copy of an open file up to date, and lists it. `records` describes a segment, and is NULL for other files. */
+static int
+update_file(struct snapshot *s, const struct copy *copy, struct catalog_file *file, const struct records *records)
+{
+	const struct catalog_file *old = catalog_find_file(s->previous, file->name);
+	enum earlier_copy earlier = examine_earlier(s, old, file, records);
+	struct records checked = records != NULL ? *records : (struct records){ 0 };
+	struct copy rest = *copy;
+	int result;
+
+	if (earlier == EARLIER_CURRENT)
+		return catalog_add_file(s->dir, old);
+	rest.records = records != NULL ? &checked : NULL;
+	if (records != NULL && earlier != EARLIER_ABSENT && (result = compare_prefix(s, &rest, old, file)) != TOOL_DONE)
+		return result;
+	if (earlier == EARLIER_SPOILED) {
+		tool_say("replacing the damaged copy of %s in %s", file->name, s->to.path);
+		rest.position = rest.sum = 0;
+		if (records != NULL)
+			checked = *records;
+	}
+	return copy_rest(s, &rest, file);
 }
 
 /* Opens the source, and notes its size and time. Returns 0, or -1 with errno. */
@@ -151,7 +221,7 @@ snapshot_take_file(struct snapshot *s, const char *source, const char *name)
 		return TOOL_PARTLY;
 	}
 	snprintf(file.name, sizeof(file.name), "%s", name);
-	result = update_file(s, &copy, &file);
+	result = update_file(s, &copy, &file, NULL);
 	close(copy.fd);
 	return result;
 }
@@ -187,8 +257,9 @@ open_segment(const struct snapshot *s, int64_t base, struct copy *copy, struct c
 }
 
 static int
-take_sealed(struct snapshot *s, const struct manifest_entry *entry)
+take_sealed(struct snapshot *s, const struct manifest_entry *entry, enum record_format format)
 {
+	const struct records records = { .format = format, .offset = entry->base, .end = entry->end };
 	struct catalog_file file = { 0 };
 	struct copy copy;
 	int result = take_index(s, entry->base);
@@ -198,7 +269,7 @@ take_sealed(struct snapshot *s, const struct manifest_entry *entry)
 	errno = EBADMSG;
 	if (file.bytes > entry->bytes && entry->bytes > 0)
 		file.bytes = scan_content_end(copy.fd, entry->bytes, file.bytes);	/* extra zeros are unused space */
-	result = file.bytes == entry->bytes ? update_file(s, &copy, &file) : report_unreadable(s, file.name);
+	result = file.bytes == entry->bytes ? update_file(s, &copy, &file, &records) : report_unreadable(s, file.name);
 	close(copy.fd);
 	return result;
 }
@@ -228,6 +299,7 @@ static int
 take_active(struct snapshot *s, const struct manifest *manifest)
 {
 	struct segment segment = { .format = manifest->format, .base = manifest->active_base, .end = manifest->active_base };
+	struct records records = { .format = manifest->format, .offset = manifest->active_base };
 	struct catalog_file file = { 0 };
 	struct copy copy;
 	int result;
@@ -239,7 +311,8 @@ take_active(struct snapshot *s, const struct manifest *manifest)
 		if (segment_walk(&segment, file.bytes, s->dir->end) == 0)
 			errno = EBADMSG;	/* if the file ends early */
 		file.bytes = segment.bytes;
-		result = segment.end < s->dir->end ? report_unreadable(s, file.name) : update_file(s, &copy, &file);
+		records.end = segment.end;
+		result = segment.end < s->dir->end ? report_unreadable(s, file.name) : update_file(s, &copy, &file, &records);
 		s->dir->end = segment.end;
 		close(copy.fd);
 	}
@@ -254,7 +327,7 @@ write_manifest(struct snapshot *s, struct manifest manifest, size_t first)
 	struct catalog_file file = { .name = MANIFEST_NAME, .run = s->run };
 	char stored[CATALOG_STORED_BYTES];
 	struct copy copy = { .folder = &s->to, .name = catalog_stored_name(&file, stored) };
-	int fd = segment_create_file(s->to.fd, stored), result;
+	int fd = folder_create_file(&s->to, stored), result;
 
 	if (fd == -1)
 		return folder_fail(&s->to, "create", stored);
@@ -275,7 +348,7 @@ check_previous(const struct snapshot *s, const struct manifest *manifest)
 	if (s->previous == NULL)
 		return TOOL_DONE;
 	if (strcmp(s->previous->identity, s->dir->identity) != 0)
-		return report_difference(s, MANIFEST_NAME);
+		return report_other_log(s);
 	for (size_t i = 0; i < s->previous->count; i++) {
 		const struct catalog_file *file = &s->previous->files[i];
 		int64_t base = file->run == 0 && file->bytes > 0 ? segment_parse_base(file->name) : -1;
@@ -294,7 +367,7 @@ take_segments(struct snapshot *s, const struct manifest *manifest)
 	size_t first = manifest_seek(manifest, manifest->log_start), active_files = s->dir->count;
 
 	for (size_t i = first; result == TOOL_DONE && i < manifest->count; i++) {
-		result = take_sealed(s, &manifest->sealed[i]);
+		result = take_sealed(s, &manifest->sealed[i], manifest->format);
 		if (result == OVERTAKEN) {
 			s->dir->count = active_files;
 			first = i + 1;
@@ -315,6 +388,7 @@ snapshot_take_log(struct snapshot *s)
 		if (read_manifest(s->from.fd, &manifest) == -1)
 			return report_unreadable(s, MANIFEST_NAME);
 		s->dir->count = 0;
+		s->plain = manifest.format == RECORD_PLAIN;
 		format_identity(&manifest, s->dir->identity);
 		result = check_previous(s, &manifest);
 		if (result == TOOL_DONE)

@@ -8,12 +8,16 @@
 #define CLIENT_SNAPSHOT_H
 
 #include "client/backup/catalog.h"
+#include "client/shared/options.h"
 
 struct snapshot {
+	const struct options *options;
 	struct folder from, to;
 	int64_t run;
 	const struct catalog_dir *previous;	/* NULL: none */
 	struct catalog_dir *dir;		/* comes with the log start and the durable end, and receives the result */
+	bool plain;				/* result: the records have no checksums */
+	bool damaged;				/* result: a record of the log is damaged */
 };
 
 int snapshot_take_log(struct snapshot *snapshot);

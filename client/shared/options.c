@@ -423,6 +423,22 @@ set_apply(struct options *options, const char *value)
 }
 
 static const char *
+set_quick(struct options *options, const char *value)
+{
+	(void)value;
+	options->quick = true;
+	return NULL;
+}
+
+static const char *
+set_keep_damaged(struct options *options, const char *value)
+{
+	(void)value;
+	options->keep_damaged = true;
+	return NULL;
+}
+
+static const char *
 set_control(struct options *options, const char *value)
 {
 	options->control = value;
@@ -495,6 +511,8 @@ static const struct option option_table[] = {
 	    "write the payloads and nothing else: lines, nul, len32 or none" },
 	{ "--format", "FORMAT", VERB_OFFLINE, set_format, formats, "record format: crc32c or plain [detected from the log]" },
 	{ "--apply", NULL, VERB_REPAIR, set_apply, NULL, "change the files; without it, only show the plan" },
+	{ "--quick", NULL, VERB_BACKUP, set_quick, NULL, "do not verify what earlier runs have copied" },
+	{ "--keep-damaged", NULL, VERB_BACKUP, set_keep_damaged, NULL, "also copy a log with damaged records; the exit status stays 6" },
 	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
 	{ "--check", NULL, VERB_STATUS, set_check, NULL, "for monitoring: print ok, or print the problem and exit with 3" },
 	{ "--check", NULL, VERB_PING, set_check, NULL, "for monitoring: exit with 3 unless every partition is open" },

@@ -77,6 +77,7 @@ struct options {
 	int format;			/* enum record_format; -1: not given */
 	bool payload;
 	bool apply;
+	bool quick, keep_damaged;	/* backup */
 
 	/* status, ping, restart-worker */
 	bool watch;

@@ -7,6 +7,7 @@
  *   lb ARGS...               the same without an interruption
  *   try COMMAND...           prints its line about t/0 and its exit status
  *   switch BACKUP            restarts the broker on a restored and verified copy
+ *   flip FILE POSITION       changes one bit, and keeps the time of the file
  *   holds FIRST LAST         prints "ok" if t has exactly these records
  */
 #ifndef TESTS_BACKUP_SCRIPT_H
@@ -24,6 +25,8 @@
 	"lb() { at 0 : \"$@\"; }\n" \
 	"try() { \"$@\"; code=$?; grep ^t/0 out; echo exit $code; }\n" \
 	"switch() { broker stop; rm -r data; lb restore $1 data && logbroker verify data >&2 || echo bad; broker start; }\n" \
+	"flip() { touch -r $1 stamp; printf \"\\\\$(printf %o $(($(od -An -tu1 -j$2 -N1 $1) ^ 2)))\" |\n" \
+	"  dd of=$1 bs=1 seek=$2 conv=notrunc status=none; touch -r stamp $1; }\n" \
 	"holds() { seq -f %092g $1 $2 >wanted; logbroker consume t | cmp - wanted && echo ok; }\n"
 
 #define SMALL_SEGMENTS SETUP "configure 'segment_bytes = 1KiB' 'retention_check_interval = 10ms'\n"

@@ -110,6 +110,18 @@ backups_and_times_work_across() {
 	stop_broker
 }
 
+# The release cannot be asked for a flush.
+backup_names_what_an_old_broker_has_not_flushed() {
+	local status=0
+	topics=$'t = 1\n[log]\nflush_interval = off' supervisor=$release/logsupervisor start_broker
+	seq 3 | logbroker produce -a forced t
+	seq 2 | logbroker produce t
+	logbroker backup backup >backup.err 2>&1 || status=$?
+	[ "$status" -eq 7 ]
+	grep 'lacks 2 acknowledged records from offset 3' backup.err
+	stop_broker
+}
+
 # released_examples_run HEADERS LIBRARIES: builds them with these directories, and runs them with this build's libraries.
 released_examples_run() {
 	for example in produce follow relay; do
@@ -196,6 +208,7 @@ check_release() {
 	if [ "$2" -ge 2 ]; then
 		check backups_and_times_work_across "$release" "$build"
 		check backups_and_times_work_across "$build" "$release"
+		check backup_names_what_an_old_broker_has_not_flushed
 	fi
 	finish
 }

@@ -9,10 +9,38 @@ static const struct script scripts[] = {
 	    "t/0: start 0, end 27, 0 bytes copied\nexit 0\nok\n"
 	    "{\"topic\":\"t\",\"partition\":0,\"log_start\":0,\"log_end\":30,\"copied_bytes\":300}\n[{}{}{}]\n",
 	    NULL },
-	{ "records that are not durable and unused space stay out", SETUP
+	{ "acknowledged records are flushed and copied, and unused space stays out", SETUP
 	    "configure 'flush_interval = off' 'write_mode = mapped'; put 1 3; echo later | logbroker produce t\n"
 	    "try lb backup b",
-	    "t/0: start 0, end 3, 300 bytes copied\nexit 0\n", NULL },
+	    "t/0: start 0, end 4, 313 bytes copied\nexit 0\n", NULL },
+	{ "every file and directory is flushed before the list", SMALL_SEGMENTS
+	    "put 1 25; mkdir p; lb backup p/b; tac calls | sed '1,/^rename/d; /^write/,$d' >flushed\n"
+	    "for f in $(find p -printf '%f\\n'); do grep -qx \"fsync $f\" flushed || echo $f; done",
+	    "backup.list\n", NULL },
+	{ "a damaged record is named and not copied", SMALL_SEGMENTS
+	    "put 1 5; lb backup b; put 6 25; for place in '00.log 950' '10.log 3' '10.log 104' '20.log 499'; do\n"
+	    "  flip data/t-0/*$place; try lb backup b 2>err; grep -o 'damaged at offset [0-9]*' err; flip data/t-0/*$place\n"
+	    "done | sort -u; switch b; holds 1 5",
+	    "damaged at offset 10\ndamaged at offset 11\ndamaged at offset 24\ndamaged at offset 9\nexit 6\n"
+	    "t/0: start 0, end 5, 0 bytes copied\nok\n", NULL },
+	{ "records larger than the copy's buffer are verified", SETUP
+	    "for n in 262133 600000 5; do head -c $n /dev/zero | tr '\\0' x; echo; done | logbroker produce t; try lb backup b\n"
+	    "flip data/t-0/$first 700000; try lb backup c",
+	    "t/0: start 0, end 3, 862162 bytes copied\nexit 0\nexit 6\n", "damaged at offset 1 (byte 262141)" },
+	{ "damage in a copied part of the source never advises removing the copy", SETUP
+	    "put 1 3; lb backup b; flip data/t-0/$first 150; put 4 5; try lb backup b 2>err; grep -c remove err; cat err >&2\n"
+	    "try lb backup --keep-damaged b; switch b; holds 1 3",
+	    "t/0: start 0, end 3, 0 bytes copied\nexit 6\n0\nt/0: start 0, end 3, 0 bytes copied\nexit 6\nok\n",
+	    "run logbroker verify" },
+	{ "damage in an earlier copy is replaced from the source", SMALL_SEGMENTS
+	    "put 1 25; lb backup b; flip b/t-0/$first 150; flip b/t-0/*20.log 150; flip b/broker.ini.1 5; put 26 26\n"
+	    "try lb backup --quick b; try lb backup b; switch b; holds 1 26",
+	    "t/0: start 0, end 26, 100 bytes copied\nexit 0\nt/0: start 0, end 26, 1600 bytes copied\nexit 0\nok\n",
+	    "00.log is damaged: wrong checksum" },
+	{ "a destination may refuse modes and times", SETUP
+	    "put 1 3; export INTERRUPT_ATTRIBUTES=1; try lb backup b; try lb backup b; try lb restore b r",
+	    "t/0: start 0, end 3, 300 bytes copied\nexit 0\nt/0: start 0, end 3, 0 bytes copied\nexit 0\n"
+	    "t/0: start 0, end 3, 300 bytes copied\nexit 0\n", "cannot set modes or times in b" },
 	{ "retention that overtakes the copy moves the start", SMALL_SEGMENTS
 	    "put 1 45; echo 'retention_bytes = 2000' >>broker.ini\n"
 	    "try at \"write $first\" 'logbroker reload; while [ -e data/t-0/*20.log ]; do sleep 0.02; done' backup b\n"

@@ -96,7 +96,33 @@ START_TEST(a_removed_topic_stays_until_its_copy_is_removed)
 	broker_stop(&broker);
 	broker_restart(&broker, &(struct broker_config){ .topics = "u = 1\n" });
 	run_script("exits 0 lb backup b; grep 'no longer serves t-0' err; lb restore b r; grep 'end 3,' out\n"
+	    "flip b/t-0/$first 50; exits 6 lb backup b; grep '00.log is damaged' err\n"
 	    "rm -r r b/t-0; lb backup b; lb restore b r; [ ! -e r/t-0 ]");
+	session_end();
+}
+END_TEST
+
+START_TEST(a_slow_or_failed_flush_is_reported)
+{
+	procs_start_with_badsync(&broker, &(struct broker_config){ .log = "flush_interval = off\n" });
+	run_script("put 1 3; seq 2 | logbroker produce t");
+	procs_let_barriers(&broker, "hold");
+	run_script("exits 7 lb backup --timeout 2s b; grep 'end 3,' out; grep 't-0: .* lacks 2 .* offset 3.*--timeout' err\n"
+	    "logbroker ping");
+	procs_let_barriers(&broker, "fail");
+	run_script("exits 7 lb backup --timeout 1h b; grep 'end 3,' out; grep 't-0: .* lacks 2 .*has failed' err");
+	procs_let_barriers(&broker, "work");
+	broker_kill(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
+START_TEST(plain_records_are_checked_by_their_lengths)
+{
+	broker_start(&broker, &(struct broker_config){ .log = "record_format = plain\nsegment_bytes = 1KiB\n" });
+	run_script("put 1 15; exits 0 lb backup b; grep 'record_format = plain' err\n"
+	    "flip data/t-0/$first 3; exits 6 lb backup c; flip data/t-0/$first 3\n"
+	    "flip data/t-0/*10.log 50; put 16 16; exits 8 lb backup b; grep 'logbroker verify' err; [ -z \"$(grep remove err)\" ]");
 	session_end();
 }
 END_TEST
@@ -149,6 +175,8 @@ main(void)
 	tcase_add_test(tcase, a_full_destination_keeps_the_previous_backup);
 	tcase_add_test(tcase, root_restores_for_the_owner_of_the_directory);
 	tcase_add_test(tcase, a_removed_topic_stays_until_its_copy_is_removed);
+	tcase_add_test(tcase, a_slow_or_failed_flush_is_reported);
+	tcase_add_test(tcase, plain_records_are_checked_by_their_lengths);
 	tcase_add_test(tcase, progress_appears_only_on_a_terminal);
 	tcase_add_loop_test(tcase, names_in_the_list_stay_inside_the_backup, 0, sizeof(lists) / sizeof(lists[0]));
 	return broker_main(suite);

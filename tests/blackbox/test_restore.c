@@ -15,7 +15,7 @@ static const struct script scripts[] = {
 	{ "a flipped bit in any file is found before anything is written", SETUP
 	    "put 1 3; broker stop; broker start; lb backup b\n"
 	    "for f in b/backup.list b/broker.ini.1 b/t-0/*; do cp $f saved\n"
-	    "  printf \"\\\\$(printf %o $(($(od -An -tu1 -j19 -N1 $f) ^ 2)))\" | dd of=$f bs=1 seek=19 conv=notrunc status=none\n"
+	    "  flip $f 19\n"
 	    "  try lb restore b r 2>err; grep -c \"$f is damaged\" err; ls -d r; mv saved $f\n"
 	    "done",
 	    "exit 6\n1\nexit 6\n1\nexit 6\n1\nexit 6\n1\nexit 6\n1\n", NULL },
@@ -35,8 +35,18 @@ static const struct script scripts[] = {
 	    "for call in \"write $first\" 'rename t2-0' 'unlink lock'; do\n"
 	    "  rm -r data; at \"$call\" \"$die\" restore b data; timeout 60 logsupervisor -f broker.ini; echo exit $?\n"
 	    "done; rm -r data; try at \"write $first\" false restore b data; ls data; rm -r data; broker start",
-	    "fsync write syncfs rename fsync unlink fsync\nexit 1\nexit 1\nexit 1\nexit 1\nlock\n",
+	    "fsync write syncfs fsync rename fsync unlink fsync\nexit 1\nexit 1\nexit 1\nexit 1\nlock\n",
 	    "logbroker restore has not finished here" },
+	{ "every restored file and directory is flushed before it moves into place", SMALL_SEGMENTS
+	    "put 1 25; lb backup b; mkdir p; rm calls; lb restore b p/r; sed '/^rename/,$d' calls >flushed\n"
+	    "for f in $(find p -printf '%f\\n'); do grep -qx \"fsync $f\" flushed || echo $f; done",
+	    "", NULL },
+	{ "a record that was copied with damage is restored and named", SMALL_SEGMENTS
+	    "put 1 25; flip data/t-0/$first 250; try lb backup --keep-damaged b; try lb restore b r; cmp data/t-0/$first r/t-0/$first\n"
+	    "put 26 26; try lb backup b; try lb backup --keep-damaged b",
+	    "t/0: start 0, end 25, 2500 bytes copied\nexit 6\nt/0: start 0, end 25, 2500 bytes copied\nexit 6\n"
+	    "t/0: start 0, end 25, 0 bytes copied\nexit 6\nt/0: start 0, end 26, 100 bytes copied\nexit 6\n",
+	    "the backup was made from a damaged log" },
 	{ "links in a backup are not followed", SETUP
 	    "put 1 3; lb backup b; put 4 5; for f in t-0 t-0/$first; do\n"
 	    "  mv b/$f moved; ln -s $PWD/moved b/$f; try lb restore b r; rm b/$f; mv moved b/$f\n"

@@ -2,6 +2,7 @@
  * Preloaded into the tool. Counts the calls that change or flush files, and appends "CALL NAME" for each to the file "calls".
  * INTERRUPT_AT is a number or a pattern for that line. Before the first such call, the shell runs INTERRUPT_WITH; if that
  * fails, the call fails with ENOSPC. Flushes are only noted: a real one would wait for the files of all other tests.
+ * With INTERRUPT_ATTRIBUTES, modes and times cannot be set, as on a CIFS share.
  */
 #include <errno.h>
 #include <fnmatch.h>
@@ -10,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -62,6 +64,25 @@ int
 syncfs(int fd)
 {
 	return pass_call_on("syncfs", fd) ? 0 : -1;
+}
+
+static bool
+refuses_attributes(void)
+{
+	errno = EPERM;
+	return getenv("INTERRUPT_ATTRIBUTES") != NULL;
+}
+
+int
+fchmod(int fd, mode_t mode)
+{
+	return refuses_attributes() ? -1 : (int)syscall(SYS_fchmod, fd, mode);
+}
+
+int
+futimens(int fd, const struct timespec times[2])
+{
+	return refuses_attributes() ? -1 : (int)syscall(SYS_utimensat, fd, NULL, times, 0);
 }
 
 int
