@@ -12,6 +12,8 @@
 
 /* max.message.bytes of new topics: 9 MiB, which has room for the broker's largest record. */
 #define KAFKA_MESSAGE_BYTES "9437184"
+/* The value that lifts a limit of a topic. */
+#define KAFKA_UNLIMITED "9223372036854775807"
 /* An upper limit of what Kafka adds to a record that is alone in its batch. */
 enum { KAFKA_OVERHEAD_BYTES = 74 };
 

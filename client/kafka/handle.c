@@ -81,7 +81,7 @@ destroy_handle(void *handle)
 }
 
 void
-kafka_handle_close_consumer(rd_kafka_t *handle)
+kafka_handle_close(rd_kafka_t *handle)
 {
 	struct timespec deadline = { .tv_sec = time(NULL) + CLOSE_SECONDS };
 	pthread_t thread;

@@ -30,8 +30,8 @@ struct kafka_fingerprint {
  * errors go to the log at a limited rate, without polling. Logs and returns NULL on failure (KAFKA_EXIT_USAGE).
  */
 rd_kafka_t *kafka_handle_open(rd_kafka_type_t type, rd_kafka_conf_t *conf);
-/* Waits a few seconds at most, because rd_kafka_destroy() on a consumer can hang in rare cases. */
-void kafka_handle_close_consumer(rd_kafka_t *handle);
+/* Waits a few seconds at most, because rd_kafka_destroy() can hang in rare cases. */
+void kafka_handle_close(rd_kafka_t *handle);
 
 /* Returns 0, or -1 with `error`. `replicas` is the smallest replica count of the partitions. */
 int kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t *partitions, int32_t *replicas, int timeout_ms,

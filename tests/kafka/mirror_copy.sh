@@ -6,7 +6,7 @@
 
 # On a busy machine, a short timeout can end the start.
 starts_with_timeout() {
-	start_mirror --timeout "$1" t
+	start_mirror --timeout "$@" t
 	await grep -qE 'mirroring| error ' mirror.err && grep -q mirroring mirror.err
 }
 
@@ -69,8 +69,46 @@ a_rejected_first_batch_is_not_overtaken() {
 	start_both 1
 	seq 50 | append 0
 	mock fail 0 19	# NOT_ENOUGH_REPLICAS
-	start_mirror -X batch.num.messages=2 t
+	await starts_with_timeout 2s -X batch.num.messages=2
 	await_copy
+}
+
+has_sent_requests() {
+	[ "$(grep -c 'Sent ProduceRequest' mirror.err)" -ge "$1" ]
+}
+
+# The mock cluster recognises no repeated batch, like a Kafka that has expired the producer.
+lose_an_answer() {
+	start_both 1
+	echo 1 | append 0
+	start_mirror -X debug=protocol t
+	await_copy
+	mock delay 1 600000
+	seq 2 50 | append 0
+	await has_sent_requests 2
+	mock down 1
+	mock delay 1 0
+}
+
+a_batch_without_an_answer_is_stored_once() {
+	lose_an_answer
+	mock up 1
+	seq 51 60 | append 0
+	await_copy
+	grep -q ' 60 records' verb.err
+	kill -TERM "$mirror"
+	mirror_ends 0 mirroring
+}
+
+a_stop_delivers_a_batch_that_was_lost() {
+	start_both 1
+	echo 1 | append 0
+	mock fail 0 -195	# disconnects
+	start_mirror t
+	await grep -q 'looking up' mirror.err
+	kill -TERM "$mirror"
+	mirror_ends 0 mirroring
+	gives 0 ' 1 records' verify
 }
 
 a_closed_partition_delays_no_other_and_has_no_lag_0() {
@@ -107,6 +145,8 @@ check_together an_unflushed_tail_is_reported_and_not_copied
 check_together an_absent_broker_is_reported_once
 check_together a_stop_waits_for_kafka_and_reports_undelivered_records
 check_together a_rejected_first_batch_is_not_overtaken
+check_together a_batch_without_an_answer_is_stored_once
+check_together a_stop_delivers_a_batch_that_was_lost
 check_together a_closed_partition_delays_no_other_and_has_no_lag_0
 check_together timestamps_are_those_of_the_append_and_never_earlier
 finish_together

@@ -23,7 +23,8 @@ count_missing(const struct pair *pair)
 bool
 fill_is_needed(const struct pair *pair)
 {
-	return pair->origin.status != LB_PARTITION_CLOSED && (pair->target.filler_end > pair->target.start || count_missing(pair) > 0);
+	return pair->origin.status != LB_PARTITION_CLOSED && !pair->target.uncertain &&
+	    (pair->target.filler_end > pair->target.start || count_missing(pair) > 0);
 }
 
 static void
@@ -67,7 +68,7 @@ finish_round(struct fill *fill, struct mirror *mirror, struct pair *pair)
 	int64_t start = fill->round_end - (count_missing(pair) > 0 ? 1 : 0);
 	struct kafka_error error;
 
-	if (kafka_admin_delete_records(fill->writer.handle, pair->topic, pair->partition, start, mirror->options->timeout_ms, &error) != 0)
+	if (kafka_admin_delete_records(mirror->consumer, pair->topic, pair->partition, start, mirror->options->timeout_ms, &error) != 0)
 		return pairs_fail_kafka(mirror, &error);
 	pair->target.start = start;
 	pair->target.acknowledged_ns = 0;
@@ -92,10 +93,19 @@ fill_step(struct fill *fill, struct mirror *mirror)
 	if (fill->pair == NULL)
 		return 0;
 	code = fill->writer.handle != NULL ? 0 : writer_open(&fill->writer, mirror, true);
-	while (code == 0 && clock_now_ns() < deadline_ns) {
+	while (code == 0 && mirror->interrupted_ns == 0 && clock_now_ns() < deadline_ns) {
 		if (fill->pair->target.end >= fill->round_end)
 			return finish_round(fill, mirror, fill->pair);
 		code = send_fillers(fill, fill->pair);
 	}
 	return code;
+}
+
+void
+fill_abandon_round(struct fill *fill)
+{
+	writer_close(&fill->writer);
+	if (fill->pair != NULL)
+		fill->sent -= fill->pair->target.queued;
+	fill->pair = NULL;
 }

@@ -19,5 +19,7 @@ struct fill {
 bool fill_is_needed(const struct pair *pair);
 /* Starts or continues a round, for up to about a second. The pairs must have passed pairs_check_offsets(). */
 int fill_step(struct fill *fill, struct mirror *mirror);
+/* Closes the writer. Call it before the queues of the pairs are reset. */
+void fill_abandon_round(struct fill *fill);
 
 #endif

@@ -12,7 +12,7 @@
 #include "common/log.h"
 
 /* The protocol cannot wait for the durable end, so an idle mirror sends one METADATA request per PAUSE_MS. */
-enum { PAUSE_MS = 100, RETRY_US = 250000, PATIENCE_MS = 10000 };
+enum { PAUSE_MS = 100, RETRY_US = 250000, IN_FLIGHT_S = 40 };
 
 struct copier {
 	struct mirror mirror;
@@ -35,7 +35,20 @@ request_stop(int number)
 static bool
 is_overdue(const struct mirror *mirror, int64_t since_ns)
 {
-	return (clock_now_ns() - since_ns) / CLOCK_NS_PER_MS > MIN(mirror->options->timeout_ms, PATIENCE_MS);
+	return (clock_now_ns() - since_ns) / CLOCK_NS_PER_MS > writer_get_patience_ms(mirror);
+}
+
+static bool
+is_unacknowledged(const struct mirror *mirror, const struct pair *pair)
+{
+	return pair->target.queued > 0 && is_overdue(mirror, MAX(pair->target.busy_ns, pair->target.acknowledged_ns));
+}
+
+/* True until Kafka is known to have the records of an interrupted writer. */
+static bool
+is_owed(const struct pair *pair)
+{
+	return pair->target.uncertain || pair->target.end < pair->target.owed_end;
 }
 
 /* Warns once each time a partition stalls. */
@@ -44,7 +57,8 @@ report_stall(struct mirror *mirror, struct pair *pair)
 {
 	const char *stall = NULL;
 
-	if (pair->target.queued > 0 && is_overdue(mirror, MAX(pair->target.busy_ns, pair->target.acknowledged_ns)))
+	if (is_unacknowledged(mirror, pair) ||
+	    (is_owed(pair) && pair->target.acknowledged_ns == 0 && is_overdue(mirror, pair->target.owed_ns)))
 		stall = "Kafka does not acknowledge records";
 	else if (pair->origin.status == LB_PARTITION_CLOSED)
 		stall = "the partition is closed; see the broker's log";
@@ -81,7 +95,7 @@ copy_records(struct copier *copier, struct pair *pair, int64_t offset, int64_t e
 static bool
 has_backlog(const struct pair *pair)
 {
-	return pair->origin.status != LB_PARTITION_CLOSED && !fill_is_needed(pair) &&
+	return pair->origin.status != LB_PARTITION_CLOSED && !pair->target.uncertain && !fill_is_needed(pair) &&
 	    pair->target.end + pair->target.queued < pair->origin.durable_end;
 }
 
@@ -92,11 +106,13 @@ copy_partitions(struct copier *copier)
 	int64_t deadline_ns = clock_now_ns() + CLOCK_NS_PER_S;
 	int code = 0;
 
-	for (size_t idle = 0; idle < copier->mirror.count && code == 0 && !stopping;) {
+	for (size_t idle = 0; idle < copier->mirror.count && code == 0;) {
 		struct pair *pair = &copier->mirror.pairs[copier->turn++ % copier->mirror.count];
 		int64_t offset = pair->target.end + pair->target.queued;
 		int64_t end = MIN(pair->origin.durable_end, offset + writer_get_allowance(&copier->writer, pair));
 
+		if (stopping)
+			end = MIN(end, pair->target.owed_end);
 		idle++;
 		if (offset >= end || !has_backlog(pair))
 			continue;
@@ -115,10 +131,51 @@ fill_when_safe(struct copier *copier)
 {
 	struct mirror *mirror = &copier->mirror;
 
+	if (stopping)
+		return 0;
 	for (const struct pair *pair = mirror->pairs; pair < mirror->pairs + mirror->count; pair++)
 		if (has_backlog(pair) && pair->target.end - pair->origin.start <= pair->origin.durable_end - pair->target.end)
 			return 0;
 	return fill_step(&copier->fill, mirror);
+}
+
+static bool
+has_queued(const struct copier *copier)
+{
+	return copier->writer.queued_bytes > 0 || copier->fill.writer.queued_bytes > 0;
+}
+
+/* Interrupts the writers if Kafka has refused or delayed a batch. */
+static int
+poll_writers(struct copier *copier, int timeout_ms)
+{
+	struct mirror *mirror = &copier->mirror;
+	int code;
+
+	if ((code = writer_poll(&copier->fill.writer, 0)) != 0 || (code = writer_poll(&copier->writer, timeout_ms)) != 0)
+		return code;
+	for (size_t i = 0; i < mirror->count; i++)
+		if (is_unacknowledged(mirror, &mirror->pairs[i]))
+			writer_interrupt(mirror);
+	return 0;
+}
+
+/* Waits for the requests in flight first, because Kafka could store them after the survey. */
+static int
+replace_interrupted_writers(struct copier *copier)
+{
+	struct mirror *mirror = &copier->mirror;
+
+	if (mirror->interrupted_ns == 0 ||
+	    (has_queued(copier) && (clock_now_ns() - mirror->interrupted_ns) / CLOCK_NS_PER_S < IN_FLIGHT_S))
+		return 0;
+	log_info("Kafka has not acknowledged some records; looking up which of them it has");
+	writer_close(&copier->writer);
+	writer_close(&copier->fill.writer);
+	copier->fill.pair = NULL;
+	mirror->interrupted_ns = 0;
+	pairs_visit(mirror, resume_forget_queue);
+	return writer_open(&copier->writer, mirror, false);
 }
 
 static int
@@ -128,10 +185,13 @@ copy_step(struct copier *copier)
 	int64_t fillers = copier->fill.sent;
 	int code;
 
-	if ((code = writer_poll(&copier->writer, 0)) != 0 ||
+	rd_kafka_poll(mirror->consumer, 0);	/* discards its error events */
+	if ((code = poll_writers(copier, 0)) != 0 ||
+	    (code = replace_interrupted_writers(copier)) != 0 ||
+	    (code = resume_survey_uncertain(mirror)) != 0 ||
 	    (code = origin_describe(mirror)) != 0 ||
 	    (code = pairs_visit(mirror, report_stall)) != 0 ||
-	    (code = resume_check_pairs(mirror, copier->writer.handle)) != 0 ||
+	    (code = resume_check_pairs(mirror)) != 0 ||
 	    (code = copy_partitions(copier)) != 0 ||
 	    (code = fill_when_safe(copier)) != 0)
 		return code;
@@ -184,29 +244,51 @@ start_copy(struct copier *copier)
 	    (code = writer_open(&copier->writer, mirror, false)) != 0 ||
 	    (code = retry_step(copier, survey_kafka)) != 0)
 		return code;
-	kafka_handle_close_consumer(mirror->consumer);
-	mirror->consumer = NULL;
 	copying = 1;
 	log_info("mirroring: partitions=%zu", mirror->count);
 	return 0;
 }
 
-/* Delivers the queued records, also after a failure `code`. Logs and returns the outcome. */
-static int
-drain_writer(struct writer *writer, int code)
+static bool
+owes_records(const struct mirror *mirror)
 {
+	for (const struct pair *pair = mirror->pairs; pair < mirror->pairs + mirror->count; pair++)
+		if (pair->target.uncertain || (is_owed(pair) && !fill_is_needed(pair)))
+			return true;
+	return mirror->interrupted_ns != 0;
+}
+
+/* After a failure `code`, the mirror waits only for what is still queued. */
+static bool
+must_drain(const struct copier *copier, int code)
+{
+	if (copier->writer.failure != 0 || copier->fill.writer.failure != 0)
+		return false;
+	return has_queued(copier) || (code == 0 && owes_records(&copier->mirror));
+}
+
+/* Delivers the records that were sent, also after a failure `code`. Logs and returns the outcome. */
+static int
+drain_writers(struct copier *copier, int code)
+{
+	int timeout_ms = copier->mirror.options->timeout_ms;
 	int64_t began_ns = clock_now_ns();
 
-	if (writer->queued_bytes > 0 && writer->failure == 0)
-		log_info("stopping: waiting up to %g s for Kafka; it is safe to kill the mirror", writer->mirror->options->timeout_ms / 1e3);
-	while (writer->queued_bytes > 0 && writer->failure == 0) {
-		if (writer_poll(writer, PAUSE_MS) != 0) {
-			log_error("%s", writer->mirror->error);
-			return writer->failure;
-		}
-		if (writer->queued_bytes > 0 && (clock_now_ns() - began_ns) / CLOCK_NS_PER_MS > writer->mirror->options->timeout_ms) {
+	if (must_drain(copier, code))
+		log_info("stopping: waiting up to %g s for Kafka; it is safe to kill the mirror", timeout_ms / 1e3);
+	while (must_drain(copier, code)) {
+		int result;
+
+		if ((clock_now_ns() - began_ns) / CLOCK_NS_PER_MS > timeout_ms) {
 			log_error("Kafka has not acknowledged the last records; the next start continues at Kafka's end");
 			return code != 0 ? code : KAFKA_EXIT_PARTLY;
+		}
+		result = code == 0 && owes_records(&copier->mirror) ? copy_step(copier) : poll_writers(copier, PAUSE_MS);
+		if (result == KAFKA_EXIT_UNREACHABLE) {
+			usleep(RETRY_US);
+		} else if (result != 0) {
+			log_error("%s", copier->mirror.error);
+			return result;
 		}
 	}
 	return code;
@@ -227,8 +309,7 @@ kafka_verb_mirror(const struct kafka_options *options)
 		code = retry_step(&copier, copy_step);
 	if (code != 0)
 		log_error("%s", copier.mirror.error);
-	code = drain_writer(&copier.writer, code);
-	code = drain_writer(&copier.fill.writer, code);
+	code = drain_writers(&copier, code);
 	writer_close(&copier.writer);
 	writer_close(&copier.fill.writer);
 	pairs_free(&copier.mirror);

@@ -20,7 +20,7 @@ pairs_free(struct mirror *mirror)
 	lb_connection_free(mirror->fetches);
 	lb_connection_free(mirror->queries);
 	if (mirror->consumer != NULL)
-		kafka_handle_close_consumer(mirror->consumer);
+		kafka_handle_close(mirror->consumer);
 	free(mirror->pairs);
 }
 

@@ -7,6 +7,8 @@
 #ifndef CLIENT_KAFKA_MIRROR_PAIRS_H
 #define CLIENT_KAFKA_MIRROR_PAIRS_H
 
+#include <stdatomic.h>
+
 #include <logbroker.h>
 
 #include "client/kafka/handle.h"
@@ -32,6 +34,9 @@ struct pair {
 		int64_t queued, queued_bytes;	/* sent and not yet acknowledged */
 		int64_t busy_ns;		/* since when the queue has not been empty */
 		int64_t acknowledged_ns;	/* 0: never, for the current writer */
+		int64_t owed_end, owed_ns;	/* a closed writer had sent the records up to here, and waited since then */
+		bool uncertain;			/* Kafka may have some of those, so `end` is unknown */
+		int64_t surveyed_ns;		/* when the uncertain end was read; 0: not yet */
 	} target;
 	struct kafka_fingerprint last;	/* of the last record that Kafka has or was sent */
 	bool compared;			/* `last` was checked on the current connection to the broker */
@@ -47,6 +52,8 @@ struct mirror {
 	bool disconnected;
 	int64_t described_ms;				/* the wall clock after the last METADATA */
 	rd_kafka_t *consumer;
+	_Atomic int64_t interrupted_ns;			/* since when the writers must be replaced, or 0; librdkafka's threads set it too */
+	size_t survey_turn;
 	char error[1280];
 };
 

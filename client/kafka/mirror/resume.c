@@ -10,9 +10,10 @@
 
 #include "client/kafka/mirror/origin.h"
 #include "client/kafka/mirror/target.h"
+#include "common/clock.h"
 #include "common/log.h"
 
-enum { SETTLE_S = 1, QUERY_MS = 5000, LOCK_ATTEMPTS = 10, LOCK_PAUSE_US = 100000 };
+enum { SETTLE_S = 1, REPEAT_S = 30, MISSING_S = 30, LOOKUP_MS = 500, QUERY_MS = 5000, LOCK_ATTEMPTS = 10, LOCK_PAUSE_US = 100000 };
 
 static uint32_t
 hash_text(const char *text)
@@ -62,6 +63,88 @@ resume_survey_kafka(struct mirror *mirror)
 	return pairs_visit(mirror, target_confirm_end);
 }
 
+int
+resume_forget_queue(struct mirror *mirror, struct pair *pair)
+{
+	(void)mirror;
+	if (pair->target.queued > 0) {
+		if (pair->target.owed_end <= pair->target.end || pair->target.acknowledged_ns != 0)
+			pair->target.owed_ns = MAX(pair->target.busy_ns, pair->target.acknowledged_ns);
+		pair->target.owed_end = MAX(pair->target.owed_end, pair->target.end + pair->target.queued);
+		pair->target.uncertain = true;
+	}
+	pair->target.queued = pair->target.queued_bytes = pair->target.acknowledged_ns = 0;
+	return 0;
+}
+
+/* A topic that was deleted does not come back by waiting. */
+static int
+fail_silent(struct mirror *mirror, const struct pair *pair)
+{
+	int32_t partitions, replicas;
+	struct kafka_error error;
+
+	if ((clock_now_ns() - pair->target.owed_ns) / CLOCK_NS_PER_S >= MISSING_S &&
+	    kafka_handle_query_partitions(mirror->consumer, pair->topic, &partitions, &replicas, LOOKUP_MS, &error) != 0)
+		return pairs_fail_kafka(mirror, &error);
+	return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka does not report its end offset");
+}
+
+/* The first query is short, because the other partitions wait for it. A failure leaves the pair as it was. */
+static int
+read_uncertain_end(struct mirror *mirror, struct pair *pair)
+{
+	struct pair found = *pair;
+	int code;
+
+	if (target_query_end(mirror, pair, MIN(mirror->options->timeout_ms, QUERY_MS)) < 0)
+		return fail_silent(mirror, pair);
+	if ((code = target_query_offsets(mirror, &found)) != 0 || (code = target_read_ends(mirror, &found)) != 0)
+		return code;
+	/* Kafka no longer shows the fillers that this process has deleted. */
+	if (found.target.start == found.target.end && pair->target.filler_end >= found.target.end)
+		found.target.filler_end = found.target.end;
+	found.target.surveyed_ns = clock_now_ns();
+	*pair = found;
+	return 0;
+}
+
+static int
+survey_uncertain_pair(struct mirror *mirror, struct pair *pair)
+{
+	int code;
+
+	if (pair->target.surveyed_ns == 0)
+		return read_uncertain_end(mirror, pair);
+	if ((clock_now_ns() - pair->target.surveyed_ns) / CLOCK_NS_PER_S < SETTLE_S)
+		return 0;
+	code = target_confirm_end(mirror, pair);
+	pair->target.surveyed_ns = 0;
+	pair->target.uncertain = code != 0;
+	pair->compared = false;
+	return code;
+}
+
+int
+resume_survey_uncertain(struct mirror *mirror)
+{
+	static struct log_limit limit;
+	char more[LOG_MORE_BYTES];
+	int code = 0;
+
+	for (size_t i = 0; i < mirror->count && code == 0; i++) {
+		struct pair *pair = &mirror->pairs[mirror->survey_turn++ % mirror->count];
+
+		if (pair->target.uncertain)
+			code = survey_uncertain_pair(mirror, pair);
+	}
+	if (code != KAFKA_EXIT_UNREACHABLE)
+		return code;
+	if (log_limit_pass(&limit, (int64_t)REPEAT_S * CLOCK_NS_PER_S, more))
+		log_warning("%s; trying again%s", mirror->error, more);
+	return 0;
+}
+
 static int
 compare_last(struct mirror *mirror, struct pair *pair)
 {
@@ -83,13 +166,13 @@ compare_last(struct mirror *mirror, struct pair *pair)
 
 /* After the move, the broker's address leads to serve. Its records are already in Kafka, and must not be appended again. */
 static int
-check_distinct(struct mirror *mirror, struct pair *pair, rd_kafka_t *producer)
+check_distinct(struct mirror *mirror, struct pair *pair)
 {
 	int64_t sent_end = pair->target.end + pair->target.queued, end;
 
 	if (pair->distinct || pair->origin.end == sent_end)
 		return 0;
-	if ((end = target_query_end(producer, pair, MIN(mirror->options->timeout_ms, QUERY_MS))) < 0)
+	if ((end = target_query_end(mirror, pair, MIN(mirror->options->timeout_ms, QUERY_MS))) < 0)
 		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka does not report its end offset");
 	if (end > sent_end)
 		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "another writer has moved Kafka's end from offset %" PRId64 " to %"
@@ -99,15 +182,15 @@ check_distinct(struct mirror *mirror, struct pair *pair, rd_kafka_t *producer)
 }
 
 int
-resume_check_pairs(struct mirror *mirror, rd_kafka_t *producer)
+resume_check_pairs(struct mirror *mirror)
 {
 	int code;
 
 	for (struct pair *pair = mirror->pairs; pair < mirror->pairs + mirror->count; pair++) {
-		if (pair->origin.status == LB_PARTITION_CLOSED)
+		if (pair->origin.status == LB_PARTITION_CLOSED || pair->target.uncertain)
 			continue;
 		if ((code = pairs_check_offsets(mirror, pair)) != 0 ||
-		    (code = check_distinct(mirror, pair, producer)) != 0 ||
+		    (code = check_distinct(mirror, pair)) != 0 ||
 		    (!pair->compared && (code = compare_last(mirror, pair)) != 0))
 			return code;
 		pair->compared = true;

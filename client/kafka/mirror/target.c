@@ -86,11 +86,13 @@ target_query_offsets(struct mirror *mirror, struct pair *pair)
 }
 
 int64_t
-target_query_end(rd_kafka_t *handle, const struct pair *pair, int timeout_ms)
+target_query_end(const struct mirror *mirror, const struct pair *pair, int timeout_ms)
 {
 	int64_t end;
 
-	return kafka_handle_query_offset(handle, pair->topic, pair->partition, RD_KAFKA_OFFSET_END, &end, timeout_ms) == 0 ? end : -1;
+	if (kafka_handle_query_offset(mirror->consumer, pair->topic, pair->partition, RD_KAFKA_OFFSET_END, &end, timeout_ms) != 0)
+		return -1;
+	return end;
 }
 
 /* After its queue was full, librdkafka fetches nothing for up to a second. Any request to the leader ends that pause. */
@@ -101,7 +103,7 @@ await_message(const struct mirror *mirror, const struct pair *pair, rd_kafka_top
 
 	if (message != NULL)
 		return message;
-	target_query_end(mirror->consumer, pair, WAKE_MS);
+	target_query_end(mirror, pair, WAKE_MS);
 	return rd_kafka_consume(topic, pair->partition, mirror->options->timeout_ms);
 }
 

@@ -11,7 +11,7 @@ int target_check_topics(struct mirror *mirror, bool create_missing);
 /* Sets target.start and target.end, and forgets the fillers. */
 int target_query_offsets(struct mirror *mirror, struct pair *pair);
 /* Returns Kafka's end offset, or -1 without an answer. */
-int64_t target_query_end(rd_kafka_t *handle, const struct pair *pair, int timeout_ms);
+int64_t target_query_end(const struct mirror *mirror, const struct pair *pair, int timeout_ms);
 
 /* Passes the records from `offset` to before `end` to `visit`, which returns 0, an exit code, or TARGET_ENOUGH. */
 enum { TARGET_ENOUGH = -1 };

@@ -1,4 +1,9 @@
-/* An idempotent Kafka producer that checks each delivered offset. It retries for as long as Kafka is away. */
+/*
+ * An idempotent Kafka producer that checks each delivered offset, and never sends a batch again.
+ *
+ * Kafka expires a producer by the timestamps of its records, and these are old. So it may store a repeated batch twice.
+ * After a failed request the mirror closes its writers, and finds Kafka's end as at a start.
+ */
 #ifndef CLIENT_KAFKA_MIRROR_WRITER_H
 #define CLIENT_KAFKA_MIRROR_WRITER_H
 
@@ -15,7 +20,7 @@ struct writer {
 };
 
 int writer_open(struct writer *writer, struct mirror *mirror, bool fillers);
-/* Drops the queued records. Accepts a zeroed writer. */
+/* Drops the queued records, and zeroes the writer. Accepts a zeroed writer. */
 void writer_close(struct writer *writer);
 
 /* How many records the pair may send now: 0, 1, or WRITER_BURST, which must not exceed one fetch in size. */
@@ -23,7 +28,11 @@ enum { WRITER_BURST = 120000 };
 int64_t writer_get_allowance(const struct writer *writer, const struct pair *pair);
 /* Copies and queues the pair's next record. */
 int writer_send(struct writer *writer, struct pair *pair, const struct lb_record *record, int64_t timestamp_ms);
-/* Handles delivery reports, and waits up to `timeout_ms` for the first. A failure is permanent. */
+/* Handles delivery reports, and waits up to `timeout_ms` for the first. A failure is permanent. Accepts a zeroed writer. */
 int writer_poll(struct writer *writer, int timeout_ms);
+/* Stops both writers: they drop their queues, and wait only for the requests in flight. Any thread may call it. */
+void writer_interrupt(struct mirror *mirror);
+/* How long a partition may wait for an acknowledgement before the caller must interrupt the writers. */
+int writer_get_patience_ms(const struct mirror *mirror);
 
 #endif

@@ -1,5 +1,9 @@
+if HAVE_KAFKA
+test_helpers += tests/kafka/real/relay
+endif
 EXTRA_DIST += \
 	tests/kafka/real/failover.sh \
+	tests/kafka/real/interruptions.sh \
 	tests/kafka/real/kills.sh \
 	tests/kafka/real/kit.sh \
 	tests/kafka/real/mirror.sh \

@@ -29,6 +29,11 @@ new_topic() {
 	topics=$(printf '%s\n' "$topic = $1" '[log]' 'flush_interval = 10ms' "${@:2}")
 }
 
+start_broker_three_days_ago() {
+	perl -e 'print pack("q", -3 * 86400)' >wallclock
+	WALLCLOCK_FILE=$PWD/wallclock LD_PRELOAD=$build/tests/faults/wallclock.so start_broker
+}
+
 # set_in_kafka KEY=VALUE: changes a setting of the topic.
 set_in_kafka() {
 	kafka_tool ConfigCommand --bootstrap-server "$kafka_servers" --alter --topic "$topic" --add-config "$1" >/dev/null
@@ -109,6 +114,10 @@ kafka_reaches() {
 # source_offset PARTITION start|watermark
 source_offset() {
 	logbroker topics -o jsonl "$topic" | jq "select(.partition == $1).$2"
+}
+
+source_starts_after() {
+	[ "$(source_offset 0 start)" -gt "$1" ]
 }
 
 await_mirror() {

@@ -13,10 +13,6 @@ mirror_all() {
 	stop_process "$mirror"
 }
 
-source_starts_after() {
-	[ "$(source_offset 0 start)" -gt "$1" ]
-}
-
 # Restarts the broker without retention, so that the log start no longer moves.
 end_retention() {
 	stop_broker
