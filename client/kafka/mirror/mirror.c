@@ -26,9 +26,12 @@ static volatile sig_atomic_t copying, stopping;
 static void
 request_stop(int number)
 {
-	(void)number;
+	static volatile sig_atomic_t interrupts;
+
 	if (!copying)
 		_exit(KAFKA_EXIT_DONE);
+	if (number == SIGINT && interrupts++ > 0)
+		_exit(128 + SIGINT);	/* a second Ctrl-C ends it at once */
 	stopping = 1;
 }
 
@@ -171,8 +174,7 @@ replace_interrupted_writers(struct copier *copier)
 		return 0;
 	log_info("Kafka has not acknowledged some records; looking up which of them it has");
 	writer_close(&copier->writer);
-	writer_close(&copier->fill.writer);
-	copier->fill.pair = NULL;
+	fill_abandon_round(&copier->fill);
 	mirror->interrupted_ns = 0;
 	pairs_visit(mirror, resume_forget_queue);
 	return writer_open(&copier->writer, mirror, false);
@@ -302,7 +304,6 @@ kafka_verb_mirror(const struct kafka_options *options)
 	int code;
 
 	sigaction(SIGTERM, &action, NULL);
-	action.sa_flags |= SA_RESETHAND;	/* a second Ctrl-C ends it at once */
 	sigaction(SIGINT, &action, NULL);
 	code = start_copy(&copier);
 	while (code == 0 && !stopping)
