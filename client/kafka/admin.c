@@ -1,12 +1,24 @@
 #include "client/kafka/admin.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kafka/settings.h"
 #include "common/clock.h"
+#include "common/log.h"
 
 enum { RETRY_US = 100 * 1000 };
+
+/* Settings of a new topic that a cluster may not know or allow. Kafka 3.6 split the first limit into the next two. */
+enum { WISH_DIFFERENCE, WISH_BEFORE, WISH_AFTER, WISH_FLUSH, WISHES };
+static const struct kafka_setting wishes[WISHES] = {
+	[WISH_DIFFERENCE] = { "message.timestamp.difference.max.ms", KAFKA_UNLIMITED },
+	[WISH_BEFORE] = { "message.timestamp.before.max.ms", KAFKA_UNLIMITED },
+	[WISH_AFTER] = { "message.timestamp.after.max.ms", KAFKA_UNLIMITED },
+	[WISH_FLUSH] = { "flush.messages", "1" },
+};
 
 /* One request and its answer. */
 struct call {
@@ -71,32 +83,41 @@ read_settings(const rd_kafka_ConfigResource_t *resource, struct kafka_topic *des
 	description->compacted = strstr(find_value(resource, "cleanup.policy", "delete"), "compact") != NULL;
 	description->max_message_bytes = strtoll(find_value(resource, "max.message.bytes", "1048588"), NULL, 10);
 	description->min_insync_replicas = strtoll(find_value(resource, "min.insync.replicas", "1"), NULL, 10);
-	description->flush_messages = strtoll(find_value(resource, "flush.messages", "9223372036854775807"), NULL, 10);
+	description->flush_messages = strtoll(find_value(resource, "flush.messages", KAFKA_UNLIMITED), NULL, 10);
 	description->retention_ms = strtoll(find_value(resource, "retention.ms", "604800000"), NULL, 10);
 	description->retention_bytes = strtoll(find_value(resource, "retention.bytes", "-1"), NULL, 10);
+}
+
+/* Returns the settings of a topic or a node, or NULL. They belong to the call. */
+static const rd_kafka_ConfigResource_t *
+query_settings(rd_kafka_t *handle, struct call *call, rd_kafka_ResourceType_t type, const char *name)
+{
+	rd_kafka_ConfigResource_t *request = rd_kafka_ConfigResource_new(type, name);
+	const rd_kafka_ConfigResource_t **results;
+	size_t count = 0;
+
+	rd_kafka_DescribeConfigs(handle, &request, 1, call->options, call->queue);
+	rd_kafka_ConfigResource_destroy(request);
+	results = await_answer(call) ? rd_kafka_DescribeConfigs_result_resources(call->answer, &count) : NULL;
+	if (count != 1)
+		return NULL;
+	call->code = rd_kafka_ConfigResource_error(results[0]);
+	call->detail = rd_kafka_ConfigResource_error_string(results[0]);
+	return call->code == 0 ? results[0] : NULL;
 }
 
 int
 kafka_admin_describe_topic(rd_kafka_t *handle, const char *topic, struct kafka_topic *description, int timeout_ms,
     struct kafka_error *error)
 {
-	const rd_kafka_ConfigResource_t **results;
-	rd_kafka_ConfigResource_t *request;
+	const rd_kafka_ConfigResource_t *settings;
 	struct call call;
-	size_t count = 0;
 
 	if (kafka_handle_query_partitions(handle, topic, &description->partitions, &description->replicas, timeout_ms, error) != 0)
 		return -1;
 	call = begin_call(handle, timeout_ms);
-	request = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic);
-	rd_kafka_DescribeConfigs(handle, &request, 1, call.options, call.queue);
-	rd_kafka_ConfigResource_destroy(request);
-	results = await_answer(&call) ? rd_kafka_DescribeConfigs_result_resources(call.answer, &count) : NULL;
-	if (count == 1) {
-		call.code = rd_kafka_ConfigResource_error(results[0]);
-		call.detail = rd_kafka_ConfigResource_error_string(results[0]);
-		read_settings(results[0], description);
-	}
+	if ((settings = query_settings(handle, &call, RD_KAFKA_RESOURCE_TOPIC, topic)) != NULL)
+		read_settings(settings, description);
 	return finish_call(&call, "read the settings of", topic, error);
 }
 
@@ -116,9 +137,31 @@ await_topic(rd_kafka_t *handle, const char *topic, struct kafka_topic *descripti
 	return 0;
 }
 
-int
-kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, struct kafka_topic *description,
-    int timeout_ms, struct kafka_error *error)
+/* Whether the cluster's defaults put each acknowledged record on two nodes. False if it does not show them. */
+static bool
+replicates_by_default(rd_kafka_t *handle, int timeout_ms)
+{
+	int32_t node = rd_kafka_controllerid(handle, timeout_ms);
+	const rd_kafka_ConfigResource_t *settings;
+	struct kafka_error ignored;
+	struct call call;
+	char name[16];
+	bool replicates;
+
+	if (node < 0)
+		return false;
+	snprintf(name, sizeof(name), "%" PRId32, node);
+	call = begin_call(handle, timeout_ms);
+	settings = query_settings(handle, &call, RD_KAFKA_RESOURCE_BROKER, name);
+	replicates = settings != NULL && strtoll(find_value(settings, "default.replication.factor", "1"), NULL, 10) >= 2 &&
+	    strtoll(find_value(settings, "min.insync.replicas", "1"), NULL, 10) >= 2;
+	finish_call(&call, "read the defaults of", name, &ignored);
+	return replicates;
+}
+
+static int
+request_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, const bool wanted[WISHES], int timeout_ms,
+    struct kafka_error *error)
 {
 	char text[256];
 	rd_kafka_NewTopic_t *request = rd_kafka_NewTopic_new(topic, partitions, -1, text, sizeof(text));
@@ -132,6 +175,9 @@ kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitio
 	rd_kafka_NewTopic_set_config(request, "retention.ms", "-1");
 	rd_kafka_NewTopic_set_config(request, "retention.bytes", "-1");
 	rd_kafka_NewTopic_set_config(request, "max.message.bytes", KAFKA_MESSAGE_BYTES);
+	for (int i = 0; i < WISHES; i++)
+		if (wanted[i])
+			rd_kafka_NewTopic_set_config(request, wishes[i].key, wishes[i].value);
 	call = begin_call(handle, timeout_ms);
 	rd_kafka_CreateTopics(handle, &request, 1, call.options, call.queue);
 	rd_kafka_NewTopic_destroy(request);
@@ -140,8 +186,38 @@ kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitio
 		call.code = rd_kafka_topic_result_error(results[0]);
 		call.detail = rd_kafka_topic_result_error_string(results[0]);
 	}
-	if (finish_call(&call, "create", topic, error) != 0 && error->code != RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS)
-		return -1;
+	return finish_call(&call, "create", topic, error);
+}
+
+/* Drops the wish that a refusal names, or else the last one. Returns false if another request cannot help. */
+static bool
+drop_wish(bool wanted[WISHES], const struct kafka_error *error)
+{
+	int dropped = -1;
+
+	if (error->code != RD_KAFKA_RESP_ERR_INVALID_CONFIG && error->code != RD_KAFKA_RESP_ERR_POLICY_VIOLATION)
+		return false;
+	for (int i = 0; i < WISHES && (dropped < 0 || strstr(error->text, wishes[dropped].key) == NULL); i++)
+		if (wanted[i])
+			dropped = i;
+	if (dropped < 0)
+		return false;
+	log_info("%s; trying without %s", error->text, wishes[dropped].key);
+	wanted[dropped] = false;
+	wanted[WISH_DIFFERENCE] |= dropped == WISH_BEFORE;
+	return true;
+}
+
+int
+kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, struct kafka_topic *description,
+    int timeout_ms, struct kafka_error *error)
+{
+	bool wanted[WISHES] = { [WISH_BEFORE] = true, [WISH_AFTER] = true, [WISH_FLUSH] = !replicates_by_default(handle, timeout_ms) };
+
+	while (request_topic(handle, topic, partitions, wanted, timeout_ms, error) != 0 &&
+	    error->code != RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS)
+		if (!drop_wish(wanted, error))
+			return -1;
 	return await_topic(handle, topic, description, timeout_ms, error);
 }
 

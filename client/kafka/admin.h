@@ -34,7 +34,7 @@ int kafka_admin_describe_topic(rd_kafka_t *handle, const char *topic, struct kaf
 
 /*
  * Creates the topic with unlimited retention, no compaction and the cluster's default replica count, and describes it as soon
- * as the nodes know it. A topic that already exists is no error.
+ * as the nodes know it. If the cluster allows it, the topic is durable and takes any timestamp. An existing topic is no error.
  */
 int kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, struct kafka_topic *description,
     int timeout_ms, struct kafka_error *error);

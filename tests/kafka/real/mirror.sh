@@ -34,6 +34,19 @@ a_missing_topic_is_created_and_gets_binary_records() {
 	stop_broker
 }
 
+# The node's defaults refuse old timestamps, and flush nothing.
+a_created_topic_takes_old_records_and_ack_forced() {
+	new_topic 1
+	start_broker_three_days_ago
+	seq 10 | logbroker produce -a forced "$topic"
+	mirror_all
+	stop_broker
+	start_serve serve -f broker.ini
+	seq 11 20 | logbroker produce -b "$serve_address" -a forced "$topic"
+	read_kafka -o beginning | cmp - <(seq 20)
+	stop_process "$serve"
+}
+
 # an_unfit_topic_is_refused WORD PARTITIONS [KEY=VALUE]
 an_unfit_topic_is_refused() {
 	new_topic 2
@@ -124,8 +137,9 @@ a_different_record_fails_mirror_and_verify() {
 }
 
 kafka_prefer_fast_start
-start_shared_node
+start_shared_node log.message.timestamp.before.max.ms=3600000
 check a_missing_topic_is_created_and_gets_binary_records
+check a_created_topic_takes_old_records_and_ack_forced
 check an_unfit_topic_is_refused compact 2 cleanup.policy=compact
 check an_unfit_topic_is_refused partitions 3
 check an_oversize_record_stops_the_mirror_until_the_limit_is_raised
