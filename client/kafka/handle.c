@@ -14,6 +14,7 @@
 
 enum { SYSLOG_WARNING = 4, SYSLOG_DEBUG = 7 };
 enum { MESSAGE_KINDS = 61, REPEAT_SECONDS = 30, CLOSE_SECONDS = 3 };
+enum { SCRAM_FIXED_VERSION = 0x02060100 };
 
 /* Texts that differ only in their numbers share one limit, across all handles. A new text replaces the oldest one. */
 static bool
@@ -38,6 +39,15 @@ pass_limit(const char *text, char *more)
 	return pass;
 }
 
+static const char *
+find_hint(const char *message)
+{
+	if (rd_kafka_version() < SCRAM_FIXED_VERSION && strstr(message, "invalid credentials with SASL mechanism SCRAM") != NULL)
+		return "; with Kafka 4, librdkafka before 2.6.1 fails at SCRAM even with the right password: "
+		    "upgrade librdkafka, or use sasl.mechanism=PLAIN or a client certificate";
+	return "";
+}
+
 static void
 forward_log(const rd_kafka_t *handle, int level, const char *facility, const char *message)
 {
@@ -55,7 +65,7 @@ forward_log(const rd_kafka_t *handle, int level, const char *facility, const cha
 	else if (level > SYSLOG_WARNING || expected)
 		log_debug("librdkafka: %s", text);
 	else if (pass_limit(text, more))
-		log_warning("librdkafka: %s%s", text, more);
+		log_warning("librdkafka: %s%s%s", text, find_hint(message), more);
 }
 
 rd_kafka_t *

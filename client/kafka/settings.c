@@ -1,4 +1,4 @@
-/* Messages name the place of a bad setting. They repeat no value and no unknown key: either may be part of a password. */
+/* Messages name the place of a bad setting. They repeat no value, and no key that may be part of a password. */
 #include "client/kafka/settings.h"
 
 #include <sys/queue.h>
@@ -13,11 +13,12 @@
 #include "client/kafka/secrets.h"
 #include "common/log.h"
 
-enum { TEXT_BYTES = 512 };
+enum { TEXT_BYTES = 512, FILE_BYTES = 1024 * 1024 };
 
 struct entry {
 	STAILQ_ENTRY(entry) link;
 	const char *key, *value;	/* point into `text` */
+	bool in_file;
 	char place[TEXT_BYTES];
 	char text[];
 };
@@ -50,6 +51,13 @@ static const struct kafka_setting always_required[] = {
 	{ NULL, NULL },
 };
 
+/* These queue events that no verb reads. They are harmless to ignore, and other programs may share the file. */
+static const struct kafka_setting ignored[] = {
+	{ "enabled_events", "0" },
+	{ "statistics.interval.ms", "0" },
+	{ NULL, NULL },
+};
+
 /* Otherwise a consumer would ask for a producer id, which needs the permission to write. */
 static const struct kafka_setting consumer_overrides[] = {
 	{ "enable.gapless.guarantee", "false" },
@@ -67,6 +75,14 @@ trim_spaces(char *text)
 	return text + strspn(text, " \t");
 }
 
+/* Text that was copied from a web page has no-break spaces. */
+static void
+replace_no_break_spaces(char *text, const char *end)
+{
+	while ((text = strstr(text, "\xC2\xA0")) != NULL && text < end)
+		memset(text, ' ', 2);
+}
+
 /* `path` is NULL for -X, whose value keeps its spaces. */
 static void
 add_entry(const char *text, const char *path, unsigned number)
@@ -80,6 +96,7 @@ add_entry(const char *text, const char *path, unsigned number)
 	STAILQ_INSERT_TAIL(&entries, entry, link);
 	snprintf(entry->place, sizeof(entry->place), "%s%s%u", path != NULL ? path : "-X", path != NULL ? ":" : " number ", number);
 	rest = memcpy(entry->text, text, strlen(text) + 1);
+	entry->in_file = path != NULL;
 	entry->key = trim_spaces(strsep(&rest, "="));
 	if (rest == NULL)
 		log_fatal(KAFKA_EXIT_USAGE, "%s: expected KEY=VALUE", entry->place);
@@ -102,6 +119,8 @@ take_line(char *line, size_t length, const char *path, unsigned number)
 	static const char bom[] = "\xEF\xBB\xBF";
 	bool binary = strlen(line) != length;
 
+	/* A secret may contain any character. */
+	replace_no_break_spaces(line, kafka_secrets_assigned_in(line) ? strchr(line, '=') : line + length);
 	line = trim_spaces(strncmp(line, bom, strlen(bom)) == 0 ? line + strlen(bom) : line);
 	if (binary || strchr(line, '\r') != NULL)
 		log_fatal(KAFKA_EXIT_USAGE, "%s:%u: save the file as UTF-8 text with LF or CRLF line ends", path, number);
@@ -113,15 +132,21 @@ void
 kafka_settings_read_file(const char *path)
 {
 	FILE *file = fopen(path, "re");
-	char *line = NULL;
-	size_t capacity = 0;
-	ssize_t length;
+	char *text = malloc(FILE_BYTES + 1), *end;
+	size_t bytes = file != NULL && text != NULL ? fread(text, 1, FILE_BYTES + 1, file) : 0;
+	unsigned number = 0;
 
-	for (unsigned number = 1; file != NULL && (length = getline(&line, &capacity, file)) >= 0; number++)
-		take_line(line, (size_t)length, path, number);
-	if (file == NULL || !feof(file))
+	if (file == NULL || text == NULL || ferror(file))
 		log_fatal(KAFKA_EXIT_USAGE, "cannot read the Kafka settings in %s: %s", path, strerror(errno));
-	free(line);
+	if (bytes > FILE_BYTES)
+		log_fatal(KAFKA_EXIT_USAGE, "%s is larger than 1 MiB; -F needs a file of Kafka settings, one KEY=VALUE a line", path);
+	text[bytes] = '\n';
+	for (char *line = text; line < text + bytes; line = end + 1) {
+		end = rawmemchr(line, '\n');
+		*end = '\0';
+		take_line(line, (size_t)(end - line), path, ++number);
+	}
+	free(text);
 	fclose(file);
 }
 
@@ -145,6 +170,27 @@ apply_list(rd_kafka_conf_t *conf, const struct kafka_setting *list)
 			log_fatal(KAFKA_EXIT_USAGE, "librdkafka refuses %s=%s: %s", list->key, list->value, reason);
 }
 
+/* A stray line of a password or of base64 can look like KEY=VALUE. */
+static bool
+is_safe_to_name(const struct entry *entry)
+{
+	for (const char *letter = entry->key; *letter != '\0'; letter++)
+		if (!isalpha((unsigned char)*letter) && strchr("._-", *letter) == NULL)
+			return false;
+	return entry->value[0] != '\0' && entry->value[0] != '=' && (!entry->in_file || strchr(entry->key, '.') != NULL);
+}
+
+static _Noreturn void
+refuse_unknown(const struct entry *entry)
+{
+	char name[TEXT_BYTES] = "";
+
+	if (is_safe_to_name(entry))
+		snprintf(name, sizeof(name), " '%.80s'", entry->key);
+	log_fatal(KAFKA_EXIT_USAGE, "%s: unknown setting%s; librdkafka's CONFIGURATION.md lists the keys, in lower case", entry->place,
+	    kafka_secrets_hide(name));
+}
+
 static void
 apply_entry(rd_kafka_conf_t *conf, const struct entry *entry)
 {
@@ -155,7 +201,7 @@ apply_entry(rd_kafka_conf_t *conf, const struct entry *entry)
 	if (result == RD_KAFKA_CONF_UNKNOWN && strncmp(entry->key, prefix, strlen(prefix)) == 0)
 		result = rd_kafka_conf_set(conf, entry->key + strlen(prefix), entry->value, reason, sizeof(reason));
 	if (result == RD_KAFKA_CONF_UNKNOWN)
-		log_fatal(KAFKA_EXIT_USAGE, "%s: unknown setting; librdkafka's CONFIGURATION.md lists the keys, in lower case", entry->place);
+		refuse_unknown(entry);
 	if (result != RD_KAFKA_CONF_OK && strstr(reason, "at build time") != NULL)
 		log_fatal(KAFKA_EXIT_USAGE, "%s: %s needs a feature that this build of librdkafka lacks", entry->place, entry->key);
 	if (result != RD_KAFKA_CONF_OK && strstr(entry->key, "truststore") != NULL)
@@ -206,6 +252,7 @@ kafka_settings_build(rd_kafka_type_t type, const struct kafka_setting *defaults,
 		refuse_changes(before, conf, required, entry);
 	}
 	rd_kafka_conf_destroy(before);
+	apply_list(conf, ignored);
 	if (type == RD_KAFKA_CONSUMER)
 		apply_list(conf, consumer_overrides);
 	return conf;

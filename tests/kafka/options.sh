@@ -40,6 +40,36 @@ a_windows_file_is_read_and_later_settings_win() {
 	grep -q 'client.id = second$' run.err
 }
 
+statistics_are_not_collected() {
+	start_mock 1
+	mock_topic t 1
+	logbroker-kafka serve -F kafka.conf -X statistics.interval.ms=1 -X debug=conf --listen 127.0.0.1:0 t 2>run.err &
+	await grep -qs '^ready:' run.err
+	[[ $(<run.err) != *'statistics.interval.ms = 1'* ]]
+}
+
+an_endless_file_is_refused() {
+	is_refused 'larger than 1 MiB' status -F <(yes '# note' | head -c 50000000) t
+}
+
+# The verb waits for a Kafka that is down.
+a_signal_ends_the_first_process_of_a_container() {
+	local container status=0
+	unshare -rpf true 2>/dev/null || { skip 'no PID namespaces' "${FUNCNAME[0]}"; return; }
+	start_mock 1
+	mock_topic t 1
+	mock down 1
+	unshare -rpf --kill-child logbroker-kafka serve -F kafka.conf --timeout 60s --listen 127.0.0.1:0 t 2>run.err &
+	container=$!
+	await grep -qs 'brokers are down' run.err
+	kill -TERM "$(pgrep -P $container)"
+	wait $container || status=$?
+	[ $status -eq 143 ]
+}
+
+check statistics_are_not_collected
+check an_endless_file_is_refused
+check a_signal_ends_the_first_process_of_a_container
 check help_and_version_need_no_settings
 check a_windows_file_is_read_and_later_settings_win
 check is_refused 'the verb must be'
@@ -56,6 +86,8 @@ check is_refused 'absent: No such file' status -F absent t
 check is_refused 'Is a directory' status -F . t
 check a_file_is_refused 'k.conf:3: expected KEY=VALUE' '# note\n\nlinger.ms 5\n'
 check a_file_is_refused 'k.conf:1: unknown setting' 'lingering=5\n'
+check a_file_is_refused "k.conf:2: unknown setting 'linger.m'" '\xC2\xA0linger.ms\xC2\xA0=\xC2\xA05\nlinger.m=5'
+check is_refused "-X number 1: unknown setting 'bootstrap.server'" status -X bootstrap.server=a t
 check a_file_is_refused 'is for Java' 'ssl.truststore.location=a\n'
 check a_file_is_refused 'linger.ms: outside allowed range' 'linger.ms=-1\n'
 check a_file_is_refused 'k.conf:1: save the file as UTF-8' '\xFF\xFEa\x00=\x00'

@@ -68,5 +68,6 @@ check a_bad_file_shows_no_secret -F "sasl.password: $secret=="
 check a_bad_file_shows_no_secret -F sasl.password= $secret
 check a_bad_file_shows_no_secret -F "sasl.jaas.config=PlainLoginModule required password=\"$secret\";"
 check a_bad_file_shows_no_secret -F security.protocol=sasl_plaintext sasl.password=$secret sasl.mechanism=$secret
+check a_bad_file_shows_no_secret -F sasl.password= "$secret=x"
 check a_bad_file_shows_no_secret -f sasl.password=$secret
 finish

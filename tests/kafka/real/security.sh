@@ -14,9 +14,10 @@ start_secure_node() {
 	openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=127.0.0.2 -addext subjectAltName=IP:127.0.0.2 \
 	    -keyout "$scratch/key.pem" -out "$scratch/certificate.pem" 2>/dev/null || return
 	cat "$scratch/certificate.pem" >>"$scratch/key.pem"
-	kafka_listener=SASL_SSL://$secure kafka_start "$scratch/kafka" 1 sasl.enabled.mechanisms=PLAIN \
+	kafka_listener=SASL_SSL://$secure kafka_start "$scratch/kafka" 1 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512 \
 	    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL \
 	    ssl.keystore.type=PEM "ssl.keystore.location=$scratch/key.pem" \
+	    "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=${module/plain.Plain/scram.Scram} required;" \
 	    "listener.name.sasl_ssl.plain.sasl.jaas.config=$module required user_test=\"$secret\";" || return
 	plain_servers=$kafka_servers
 	kafka_servers=$secure
@@ -62,9 +63,19 @@ a_wrong_password_is_reported_but_not_logged() {
 	stop_broker
 }
 
+an_old_librdkafka_is_named_when_scram_fails() {
+	local version
+	version=$(logbroker-kafka --version | sed 's/.*librdkafka \([0-9.]*\).*/\1/')
+	write_settings "$secret"
+	new_topic 1
+	fails run_verb serve -F kafka.conf -X sasl.mechanism=SCRAM-SHA-512 --listen 127.0.0.1:0 --timeout 5s
+	printf '%s\n' 2.6.1 "$version" | sort -CV || grep -q 'invalid credentials.*before 2.6.1' failure.err
+}
+
 kafka_prefer_fast_start
 start_secure_node || exit
 check all_verbs_work_and_log_no_password
 check a_wrong_password_is_reported_but_not_logged mirror -X debug=all
 check a_wrong_password_is_reported_but_not_logged serve --listen 127.0.0.1:0
+check an_old_librdkafka_is_named_when_scram_fails
 finish
