@@ -150,6 +150,43 @@ START_TEST(a_batch_that_the_caller_made_is_read)
 }
 END_TEST
 
+/* Reads a copy of the batch with a record that is kept between batches. */
+static void *
+read_whole_batch(void *record)
+{
+	const struct lb_batch copy = *batch;
+	size_t count = 0;
+
+	while (lb_batch_next(&copy, record))
+		count++;
+	ck_assert_uint_eq(count, copy.record_count);
+	return NULL;
+}
+
+/* _i is 0: another subscription delivers before the batch is read; 1: another thread reads it. */
+START_TEST(a_kept_record_starts_over_with_two_subscriptions_and_in_another_thread)
+{
+	struct lb_subscription *second;
+	const struct lb_batch *other;
+	struct lb_record record = { 0 };
+	pthread_t thread;
+
+	ck_assert_int_eq(lb_subscription_open(&second, fake.address, "t", NULL, NULL), LB_OK);
+	for (int round = 0; round < 20; round++) {
+		ck_assert_int_eq(lb_subscription_next(subscription, DEADLINE_MS, &batch, NULL), LB_OK);
+		if (_i == 0) {
+			ck_assert_int_eq(lb_subscription_next(second, DEADLINE_MS, &other, NULL), LB_OK);
+			read_whole_batch(&record);
+			ck_assert_int_eq(lb_subscription_seek(second, other->partition, 0, NULL), LB_OK);
+		} else {
+			ck_assert(pthread_create(&thread, NULL, read_whole_batch, &record) == 0 && pthread_join(thread, NULL) == 0);
+		}
+		ck_assert_int_eq(lb_subscription_seek(subscription, batch->partition, 0, NULL), LB_OK);
+	}
+	lb_subscription_free(second);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -164,6 +201,7 @@ main(void)
 	tcase_add_test(tcase, null_arguments_are_refused);
 	tcase_add_loop_test(tcase, a_timeout_carries_the_last_error, 0, 2);
 	tcase_add_loop_test(tcase, time_in_the_caller_does_not_count_toward_giving_up, 0, 2);
+	tcase_add_loop_test(tcase, a_kept_record_starts_over_with_two_subscriptions_and_in_another_thread, 0, 2);
 	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -7,23 +7,38 @@
 #include "common/crc32c.h"
 #include "common/record.h"
 
-/* The records of the batch that this thread received last, until its first record is read. struct lb_batch cannot grow. */
-static _Thread_local const void *unread_records;
+/*
+ * No public structure can grow, and callers may copy a batch or build their own. So a delivery is marked in the high byte of
+ * its first record's length, which is zero in every valid record.
+ */
+enum { BATCH_UNREAD = 0xff };
+
+_Static_assert(LB_FRAME_MAX_BYTES < 1 << 24, "the high byte of a length is free");
 
 void
 lb_batch_rewind(const struct lb_batch *batch)
 {
-	unread_records = batch->records;
+	*(uint8_t *)batch->records = BATCH_UNREAD;
+}
+
+/* Atomic, for threads that share a batch. Never writes to a batch without the mark, which may be read-only. */
+static bool
+take_mark(const struct lb_batch *batch)
+{
+	uint8_t *mark = (uint8_t *)batch->records, seen = __atomic_load_n(mark, __ATOMIC_ACQUIRE);
+
+	if (seen != BATCH_UNREAD)
+		return false;
+	__atomic_compare_exchange_n(mark, &seen, 0, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE);
+	return true;
 }
 
 /* Buffers and offsets are both reused, so a record of the previous delivery can look like one of this. */
 static bool
 has_record(const struct lb_batch *batch, const struct lb_record *record)
 {
-	if (batch->records == unread_records) {
-		unread_records = NULL;
+	if (take_mark(batch))
 		return false;
-	}
 	return record->offset >= batch->base_offset && record->offset < batch->next_offset &&
 	    (uintptr_t)record->data - (uintptr_t)batch->records < LB_FRAME_MAX_BYTES;
 }

@@ -1,4 +1,4 @@
-/* Iteration over a batch. It never writes to the batch, which callers may copy or share between threads. */
+/* Iteration over a batch. Callers may copy a batch or share it between threads. */
 #ifndef CLIENT_LIB_BATCH_H
 #define CLIENT_LIB_BATCH_H
 
