@@ -337,6 +337,29 @@ START_TEST(invalid_arguments_are_refused_at_once)
 }
 END_TEST
 
+/* Of two successive connections, one goes to the stopped worker. The timeout of a connection is 5 s. */
+START_TEST(close_keeps_its_timeout_while_a_worker_is_stopped)
+{
+	struct broker broker;
+	char address[32];
+	int64_t began_ms;
+	pid_t worker;
+
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
+	snprintf(address, sizeof(address), "127.0.0.1:%d", broker.port);
+	worker = broker_wait_worker_of(&broker, "t", _i, 0, LONG_MS);
+	broker_freeze(worker);
+	open_threaded(address, "t");
+	ck_assert_int_eq(lb_threaded_send_to(threaded, _i, "x", 1, 0, NULL, NULL, NULL), LB_OK);
+	began_ms = wire_now_ms();
+	ck_assert_int_ne(lb_threaded_close(threaded, 100, NULL, NULL), LB_OK);
+	ck_assert_int_lt(wire_now_ms() - began_ms, 4000);
+	kill(worker, SIGCONT);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -355,5 +378,6 @@ main(void)
 	tcase_add_test(tests, signals_are_blocked_in_the_thread_only);
 	tcase_add_test(tests, a_forked_child_is_refused_and_leaves_the_parent_alone);
 	tcase_add_test(tests, invalid_arguments_are_refused_at_once);
+	tcase_add_loop_test(tests, close_keeps_its_timeout_while_a_worker_is_stopped, 0, 2);
 	return broker_main(suite);
 }

@@ -9,6 +9,7 @@
 #include <sys/eventfd.h>
 
 #include "client/lib/error.h"
+#include "client/lib/producer/topic.h"
 #include "client/lib/source.h"
 #include "common/clock.h"
 
@@ -85,7 +86,7 @@ note_probe_result(void *context, struct lb_metadata *metadata, const struct lb_e
 
 	t->probe_done = true;
 	if (error == NULL)
-		t->obstacle.code = LB_OK;
+		t->obstacle.code = lb_topic_add(&t->topic, t->producer, lb_metadata_find(metadata, t->topic_name), &t->obstacle);
 	else if (error->code != LB_CLOSED)
 		t->obstacle = *error;
 	lb_metadata_free(metadata);
@@ -113,7 +114,7 @@ open_topic(struct lb_threaded *t)
 	if (!t->probe_done)
 		return;
 	end_probe(t);
-	if (t->obstacle.code == LB_OK && lb_topic_open(&t->topic, t->producer, name, &t->obstacle) == LB_OK)
+	if (t->topic != NULL)
 		return;
 	lb_backoff_failed(&t->backoff, clock_now_ns());
 	while ((t->obstacle.code == LB_UNKNOWN_TOPIC_OR_PARTITION || t->obstacle.code == LB_ACCESS_DENIED) &&

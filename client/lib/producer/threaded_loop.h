@@ -59,7 +59,7 @@ struct lb_threaded {
 	/* The thread's own. */
 	struct lb_producer *producer;	/* NULL: stopped */
 	struct lb_topic *topic;		/* NULL: not opened yet */
-	struct lb_connection *probe;	/* waits for the broker, so that lb_topic_open does not */
+	struct lb_connection *probe;	/* asks for the topic's metadata; lb_topic_open would block the thread */
 	bool probe_done;
 	struct lb_backoff backoff;	/* of probes */
 	struct lb_error obstacle;	/* why the topic is not open; code 0: no attempt has failed */

@@ -1,6 +1,8 @@
 /*
  * Topic handles, and the way of a record into its partition's open bundle.
  */
+#include "client/lib/producer/topic.h"
+
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -78,10 +80,19 @@ make_topic(struct lb_producer *producer, const struct lb_topic_metadata *metadat
 }
 
 enum lb_code
+lb_topic_add(struct lb_topic **opened, struct lb_producer *producer, const struct lb_topic_metadata *found, struct lb_error *error)
+{
+	*opened = make_topic(producer, found);
+	if (*opened == NULL)
+		return lb_error_set(error, LB_NO_MEMORY, found->name, -1, -1, "no memory for %d partitions of %s", found->partition_count,
+		    found->name);
+	return LB_OK;
+}
+
+enum lb_code
 lb_topic_open(struct lb_topic **opened, struct lb_producer *producer, const char *name, struct lb_error *error)
 {
 	struct lb_metadata *metadata;
-	const struct lb_topic_metadata *found;
 	enum lb_code code;
 
 	*opened = NULL;
@@ -100,10 +111,7 @@ lb_topic_open(struct lb_topic **opened, struct lb_producer *producer, const char
 	if (code != LB_OK)
 		return code;
 	/* An answer without the topic, or with none of its partitions, would have been refused. */
-	found = lb_metadata_find(metadata, name);
-	*opened = make_topic(producer, found);
-	if (*opened == NULL)
-		code = lb_error_set(error, LB_NO_MEMORY, name, -1, -1, "no memory for %d partitions of %s", found->partition_count, name);
+	code = lb_topic_add(opened, producer, lb_metadata_find(metadata, name), error);
 	lb_metadata_free(metadata);
 	return code;
 }
