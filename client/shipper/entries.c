@@ -1,132 +1,224 @@
 #include "client/shipper/entries.h"
 
 #include <sys/prctl.h>
+#include <sys/wait.h>
 
 #include <err.h>
 #include <fcntl.h>
+#include <fnmatch.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-/* No message can contain this text, because JSON escapes the quotes in a string. */
-static const char cursor_key[] = "\"__CURSOR\":\"";
+enum { ENTRIES_READ_BYTES = 65536, ENTRIES_OWN_ARGUMENTS = 16, ENTRIES_US_PER_S = 1000000 };
 
-bool
-entries_find_cursor(const char *data, size_t bytes, char cursor[ENTRIES_CURSOR_BYTES])
+/* Returns a command with room for our options, the user's arguments and a match after each of them. */
+static const char **
+begin_command(char **arguments, size_t *count)
 {
-	const char *start = memmem(data, bytes, cursor_key, strlen(cursor_key));
-	const char *end;
+	size_t room = ENTRIES_OWN_ARGUMENTS;
+	const char **argv;
 
-	if (start == NULL)
-		return false;
-	start += strlen(cursor_key);
-	end = memchr(start, '"', bytes - (size_t)(start - data));
-	if (end == NULL || end - start >= ENTRIES_CURSOR_BYTES || strncmp(start, "s=", 2) != 0)
-		return false;
-	memcpy(cursor, start, (size_t)(end - start));
-	cursor[end - start] = '\0';
-	return true;
-}
-
-/* The sequence number in a cursor can change when journald moves the entry from /run to /var. */
-static const char *
-skip_sequence_number(const char *cursor)
-{
-	const char *boot = strstr(cursor, ";b=");
-
-	return boot == NULL ? cursor : boot;
-}
-
-bool
-entries_match_cursor(const char *entry, const char *cursor)
-{
-	char own[ENTRIES_CURSOR_BYTES];
-
-	return entries_find_cursor(entry, strlen(entry), own) &&
-	    strcmp(skip_sequence_number(own), skip_sequence_number(cursor)) == 0;
-}
-
-/*
- * Without --merge, --follow omits earlier boots. Without --all, long fields become null.
- * --after-cursor would hide that the cursor's entry is gone, so the caller skips that entry instead.
- */
-static void
-exec_journalctl(const char *cursor, char **arguments, size_t argument_count)
-{
-	static const char *const fixed[] = { "journalctl", "--output=json", "--all", "--follow", "--no-tail", "--merge" };
-	size_t count = sizeof(fixed) / sizeof(fixed[0]);
-	char **argv = calloc(count + argument_count + 2, sizeof(*argv));
-
-	if (argv == NULL || (cursor[0] != '\0' && asprintf(&argv[count++], "--cursor=%s", cursor) < 0))
+	while (*arguments++ != NULL)
+		room += 2;
+	argv = calloc(room, sizeof(*argv));
+	if (argv == NULL)
 		errx(EXIT_FAILURE, "out of memory");
-	memcpy(argv, fixed, sizeof(fixed));
-	memcpy(argv + count, arguments, argument_count * sizeof(*argv));
-	execvp(fixed[0], argv);
-	free(argv);
+	argv[0] = "journalctl";
+	argv[1] = "--merge";	/* without it, --follow omits earlier boots */
+	*count = 2;
+	return argv;
 }
 
-FILE *
-entries_open(const char *cursor, char **arguments, size_t argument_count)
+/* Frees argv. */
+static void
+start_child(struct entries *entries, const char **argv)
 {
 	int ends[2];
-	pid_t child;
-	FILE *entries;
 
 	if (pipe2(ends, O_CLOEXEC) != 0)
 		err(EXIT_FAILURE, "cannot create a pipe");
-	child = fork();
-	if (child == 0 && prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 && dup2(ends[1], STDOUT_FILENO) >= 0)
-		exec_journalctl(cursor, arguments, argument_count);
-	if (child <= 0)
+	*entries = (struct entries){ .child = fork(), .fd = ends[0] };
+	if (entries->child == 0 && prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 && dup2(ends[1], STDOUT_FILENO) >= 0)
+		execvp(argv[0], (char **)argv);
+	if (entries->child <= 0)
 		err(EXIT_FAILURE, "cannot run journalctl");
 	close(ends[1]);
-	entries = fdopen(ends[0], "r");
-	if (entries == NULL)
-		err(EXIT_FAILURE, "cannot read from journalctl");
-	return entries;
+	free(argv);
 }
 
-char *
-entries_read(FILE *entries)
+static bool
+matches_option(const char *pattern, const char *argument)
 {
-	char cursor[ENTRIES_CURSOR_BYTES];
-	char *entry = NULL;
-	size_t capacity = 0;
-	ssize_t bytes = getline(&entry, &capacity, entries);
+	return fnmatch(pattern, argument, FNM_EXTMATCH) == 0;
+}
 
-	if (bytes > 0 && entry[bytes - 1] == '\n' && entries_find_cursor(entry, (size_t)bytes, cursor)) {
-		entry[bytes - 1] = '\0';
-		return entry;
+/* Without --all, long fields become null. --after-cursor would hide that the cursor's entry is gone. */
+void
+entries_open(struct entries *entries, const struct entries_query *query)
+{
+	char position[CURSOR_TEXT_BYTES + 16], match[CURSOR_BOOT_DIGITS + 16];
+	size_t count;
+	const char **argv = begin_command(query->arguments, &count);
+	bool greps = false;
+
+	argv[count++] = "--output=json";
+	argv[count++] = "--all";
+	argv[count++] = "--no-tail";
+	argv[count++] = query->follow ? "--follow" : "--quiet";
+	if (query->backwards)
+		argv[count++] = "--reverse";
+	if (query->before_us != 0) {
+		snprintf(position, sizeof(position), "--until=@%" PRIu64 ".%06" PRIu64, (query->before_us - 1) / ENTRIES_US_PER_S,
+		    (query->before_us - 1) % ENTRIES_US_PER_S);
+		argv[count++] = position;
+	} else if (query->cursor != NULL && query->cursor[0] != '\0') {
+		snprintf(position, sizeof(position), "--cursor=%s", query->cursor);
+		argv[count++] = position;
 	}
-	free(entry);
-	if (feof(entries))
-		errx(EXIT_FAILURE, "journalctl has exited");
+	if (query->boot != NULL) {
+		snprintf(match, sizeof(match), "_BOOT_ID=%s", query->boot);
+		argv[count++] = match;
+	}
+	for (char **argument = query->arguments; *argument != NULL; argument++) {
+		argv[count++] = *argument;
+		greps |= matches_option("@(-g|--grep)*", *argument);
+		/* A plus sign begins another group of matches. */
+		if (query->boot != NULL && strcmp(*argument, "+") == 0)
+			argv[count++] = match;
+	}
+	start_child(entries, argv);
+	entries->may_fail = greps;
+}
+
+/* Passes on only the options that choose journal files, because journalctl may refuse --field with a filter. */
+void
+entries_open_boots(struct entries *entries, char **arguments)
+{
+	size_t count;
+	const char **argv = begin_command(arguments, &count);
+
+	argv[count++] = "--quiet";
+	argv[count++] = "--field=_BOOT_ID";
+	for (; *arguments != NULL; arguments++) {
+		if (matches_option("@(-[DMi]|--@(directory|file|root|image|namespace|machine))", *arguments) && arguments[1] != NULL) {
+			argv[count++] = *arguments++;
+			argv[count++] = *arguments;
+		} else if (matches_option("@(-[DMi]*|--@(directory|file|root|image|namespace|machine)=*|--system|--user)", *arguments)) {
+			argv[count++] = *arguments;
+		}
+	}
+	start_child(entries, argv);
+}
+
+static char *
+find_newline(const struct entries *entries, size_t from)
+{
+	return from == entries->end ? NULL : memchr(entries->buffer + from, '\n', entries->end - from);
+}
+
+/* Returns the number of new bytes, 0 at the end. */
+static size_t
+fill_buffer(struct entries *entries)
+{
+	ssize_t bytes;
+
+	entries->end -= entries->start;
+	if (entries->start > 0)
+		memmove(entries->buffer, entries->buffer + entries->start, entries->end);
+	entries->start = 0;
+	if (entries->end == entries->capacity) {
+		entries->capacity = 2 * entries->capacity + ENTRIES_READ_BYTES;
+		entries->buffer = realloc(entries->buffer, entries->capacity);
+		if (entries->buffer == NULL)
+			errx(EXIT_FAILURE, "out of memory");
+	}
+	bytes = read(entries->fd, entries->buffer + entries->end, entries->capacity - entries->end);
 	if (bytes < 0)
 		err(EXIT_FAILURE, "cannot read from journalctl");
-	errx(EXIT_FAILURE, "journalctl printed a line without a cursor; remove arguments that change its format");
+	entries->end += (size_t)bytes;
+	return (size_t)bytes;
 }
 
 bool
-entries_pending(FILE *entries)
+entries_wait(struct entries *entries, int timeout_ms)
 {
-	struct pollfd input = { .fd = fileno(entries), .events = POLLIN };
+	struct pollfd input = { .fd = entries->fd, .events = POLLIN };
 
-	return poll(&input, 1, 0) == 1 && input.revents == POLLIN;
+	return find_newline(entries, entries->start) != NULL || poll(&input, 1, timeout_ms) == 1;
 }
 
 char *
-entries_make_placeholder(char *entry)
+entries_read_line(struct entries *entries)
 {
-	char cursor[ENTRIES_CURSOR_BYTES] = "";
-	size_t bytes = strlen(entry);
-	char *placeholder;
+	char *newline = find_newline(entries, entries->start), *line;
 
-	entries_find_cursor(entry, bytes, cursor);
-	free(entry);
-	if (asprintf(&placeholder, "{%s%s\",\"MESSAGE\":\"entry exceeds the record limit\",\"LOGBROKER_OMITTED_BYTES\":\"%zu\"}",
-	    cursor_key, cursor, bytes) < 0)
-		errx(EXIT_FAILURE, "out of memory");
-	return placeholder;
+	while (newline == NULL) {
+		size_t bytes = fill_buffer(entries);
+
+		if (bytes == 0)
+			return NULL;
+		newline = find_newline(entries, entries->end - bytes);
+	}
+	*newline = '\0';
+	line = entries->buffer + entries->start;
+	entries->start = (size_t)(newline + 1 - entries->buffer);
+	return line;
+}
+
+char *
+entries_read(struct entries *entries, struct cursor *cursor)
+{
+	char *entry = entries_read_line(entries);
+
+	if (entry != NULL && !cursor_find(cursor, entry, strlen(entry)))
+		errx(EXIT_FAILURE, "journalctl printed a line without a cursor; remove arguments that change its format");
+	return entry;
+}
+
+/* Returns the child's status. */
+static int
+reap_child(struct entries *entries)
+{
+	int status;
+
+	if (waitpid(entries->child, &status, 0) < 0)
+		err(EXIT_FAILURE, "cannot wait for journalctl");
+	close(entries->fd);
+	free(entries->buffer);
+	return status;
+}
+
+void
+entries_close(struct entries *entries)
+{
+	int status = reap_child(entries);
+
+	if (entries->start != entries->end || !WIFEXITED(status) || WEXITSTATUS(status) > (entries->may_fail ? 1 : 0))
+		errx(EXIT_FAILURE, "journalctl has exited with an error; check its message and its arguments");
+}
+
+void
+entries_abandon(struct entries *entries)
+{
+	kill(entries->child, SIGKILL);
+	reap_child(entries);
+}
+
+bool
+entries_find_first(const struct entries_query *query, struct cursor *cursor)
+{
+	struct entries entries;
+
+	entries_open(&entries, query);
+	if (entries_read(&entries, cursor) == NULL) {
+		entries_close(&entries);
+		return false;
+	}
+	entries_abandon(&entries);
+	return true;
 }

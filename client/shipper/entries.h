@@ -1,27 +1,49 @@
-/* Reads the system journal from a journalctl child, one line of JSON per entry. A failure exits the program. */
+/* Runs journalctl and reads its lines, one line of JSON per entry. A failure exits the program. */
 #ifndef CLIENT_SHIPPER_ENTRIES_H
 #define CLIENT_SHIPPER_ENTRIES_H
 
-#include <stdbool.h>
-#include <stdio.h>
+#include <sys/types.h>
 
-enum { ENTRIES_CURSOR_BYTES = 256 };
+#include "client/shipper/cursor.h"
 
-/* Copies the cursor of an entry. Returns false, and leaves cursor unchanged, if the data has none. */
-bool entries_find_cursor(const char *data, size_t bytes, char cursor[ENTRIES_CURSOR_BYTES]);
+/* A journalctl child, which ends with this process. */
+struct entries {
+	pid_t child;
+	int fd;
+	bool may_fail;		/* with --grep, exit status 1 means that nothing matched */
+	char *buffer;
+	size_t start, end, capacity;
+};
 
-bool entries_match_cursor(const char *entry, const char *cursor);
+struct entries_query {
+	char **arguments;	/* the user's; ends with NULL */
+	const char *boot;	/* NULL: all boots */
+	const char *cursor;	/* begins with this entry; NULL or "": with the oldest */
+	uint64_t before_us;	/* not 0: only entries before this wall-clock time; excludes cursor */
+	bool backwards, follow;
+};
 
-/* Follows the journal from the cursor's own entry, or from the oldest for "". The child ends with this process. */
-FILE *entries_open(const char *cursor, char **arguments, size_t argument_count);
+void entries_open(struct entries *entries, const struct entries_query *query);
 
-/* Waits for the next entry. Returns it without its newline; the caller frees it. */
-char *entries_read(FILE *entries);
+/* Lists the boot IDs in the journal, one per line. Filters among the arguments do not apply. */
+void entries_open_boots(struct entries *entries, char **arguments);
 
-/* False if entries_read may have to wait for a new entry. */
-bool entries_pending(FILE *entries);
+/* Returns true as soon as journalctl has printed more, or has exited. */
+bool entries_wait(struct entries *entries, int timeout_ms);
 
-/* Frees the entry and returns a short one that has the same cursor. */
-char *entries_make_placeholder(char *entry);
+/* Returns the next line without its newline, valid until the next call; NULL after the last whole line. */
+char *entries_read_line(struct entries *entries);
+
+/* The same for an entry. */
+char *entries_read(struct entries *entries, struct cursor *cursor);
+
+/* Call it after the last line. Exits if journalctl has failed. */
+void entries_close(struct entries *entries);
+
+/* Ends journalctl before its last line. */
+void entries_abandon(struct entries *entries);
+
+/* Reads only the cursor of a query's first entry. Returns false if there is none. */
+bool entries_find_first(const struct entries_query *query, struct cursor *cursor);
 
 #endif

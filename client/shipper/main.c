@@ -1,11 +1,18 @@
-/* logbroker-journal: copies the system journal into one partition, after the last entry stored there. */
+/* logbroker-journal: copies the system journal into one partition, after the entries stored there. */
+#include <sys/wait.h>
+
 #include <err.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
+#include <time.h>
+#include <unistd.h>
 
+#include "client/shipper/boots.h"
 #include "client/shipper/entries.h"
-#include "client/shipper/target.h"
+
+enum { SWEEP_INTERVAL_S = 2, WAIT_MS = 1000, SIGNAL_EXIT_BASE = 128 };
 
 /* Splits TOPIC[/PARTITION] in place. */
 static bool
@@ -24,36 +31,90 @@ parse_target(struct target *target, char *text)
 }
 
 static void
-skip_stored_entry(struct target *target, FILE *entries, const char *cursor)
+exit_by_signal(int number)
 {
-	char *entry = entries_read(entries);
+	_exit(SIGNAL_EXIT_BASE + number);
+}
 
-	if (entries_match_cursor(entry, cursor)) {
-		free(entry);
+/* The first process of a container gets only the signals that it handles. An ignored SIGCHLD would discard exit statuses. */
+static void
+set_up_signals(void)
+{
+	signal(SIGCHLD, SIG_DFL);
+	if (getpid() != 1)
 		return;
+	signal(SIGHUP, exit_by_signal);
+	signal(SIGINT, exit_by_signal);
+	signal(SIGTERM, exit_by_signal);
+}
+
+static time_t
+read_clock_s(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return now.tv_sec;
+}
+
+/* Copies the backlog before the first sweep, so that boots arrive in the journal's order. */
+static void
+copy_backlog(struct boots *boots)
+{
+	struct entries entries;
+	struct cursor cursor;
+	const char *entry;
+
+	entries_open(&entries, &(struct entries_query){ .arguments = boots->arguments, .cursor = boots->last.text });
+	while ((entry = entries_read(&entries, &cursor)) != NULL)
+		boots_take_entry(boots, entry, &cursor, false);
+	target_send_batch(boots->target);
+	entries_close(&entries);
+}
+
+/* Returns when journalctl has exited. */
+static void
+follow_journal(struct boots *boots, struct entries *entries)
+{
+	time_t sweep_s = 0;
+	struct cursor cursor;
+	const char *entry;
+
+	for (;;) {
+		if (read_clock_s() >= sweep_s) {
+			boots_sweep(boots);
+			sweep_s = read_clock_s() + SWEEP_INTERVAL_S;
+			/* The first process of a container inherits orphans. */
+			while (waitpid(-1, NULL, WNOHANG) > 0)
+				continue;
+		}
+		if (!entries_wait(entries, 0)) {
+			target_send_batch(boots->target);
+			if (!entries_wait(entries, WAIT_MS))
+				continue;
+		}
+		if ((entry = entries_read(entries, &cursor)) == NULL)
+			return;
+		boots_take_entry(boots, entry, &cursor, true);
 	}
-	warnx("%s/%d: the last stored entry is no longer in the journal, or a filter excludes it; "
-	    "entries after it may be missing", target->topic, target->partition);
-	target_add_entry(target, entry);
 }
 
 int
 main(int argc, char **argv)
 {
 	static struct target target;
-	char cursor[ENTRIES_CURSOR_BYTES];
-	FILE *entries;
+	static struct boots boots = { .target = &target };
+	static struct entries follower;
 
 	if (argc < 3 || !parse_target(&target, argv[2]))
 		errx(EX_USAGE, "usage: logbroker-journal ADDRESS TOPIC[/PARTITION] [JOURNALCTL_ARGUMENT...]");
+	set_up_signals();
 	target_open(&target, argv[1]);
-	target_read_cursor(&target, cursor);
-	entries = entries_open(cursor, argv + 3, (size_t)argc - 3);
-	if (cursor[0] != '\0')
-		skip_stored_entry(&target, entries, cursor);
-	for (;;) {
-		if (!entries_pending(entries))
-			target_send_batch(&target);
-		target_add_entry(&target, entries_read(entries));
-	}
+	boots.arguments = argv + 3;
+	boots_resume(&boots);
+	copy_backlog(&boots);
+	entries_open(&follower, &(struct entries_query){ .arguments = boots.arguments, .cursor = boots.last.text, .follow = true });
+	follow_journal(&boots, &follower);
+	target_send_batch(&target);
+	errx(EXIT_FAILURE, "journalctl has exited");
 }

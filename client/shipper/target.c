@@ -1,7 +1,10 @@
 #include "client/shipper/target.h"
 
+#include <sys/param.h>
+
 #include <err.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -60,51 +63,101 @@ target_open(struct target *target, const char *address)
 	check_result(target, code, &error);
 }
 
+struct scan {
+	target_cursor_cb *note;
+	void *context;
+	int64_t offset;
+	int64_t last_entry;	/* its offset; -1: none */
+};
+
+/* Reads one answer. Returns false if the record at the scan's offset is damaged. */
 static bool
-fetch_cursor(const struct target *target, int64_t offset, char cursor[ENTRIES_CURSOR_BYTES])
+scan_records(const struct target *target, struct scan *scan)
 {
 	struct lb_fetch fetch = {
-		.topic = target->topic, .partition = target->partition, .offset = offset, .max_bytes = LB_FETCH_MAX_BYTES,
+		.topic = target->topic, .partition = target->partition, .offset = scan->offset, .max_bytes = LB_FETCH_MAX_BYTES,
 	};
 	struct lb_fetched fetched;
 	struct lb_record record;
 	struct lb_error error;
 	struct lb_walk walk;
+	struct cursor cursor;
+	enum lb_code code = lb_connection_fetch(target->connection, &fetch, &fetched, &error);
 
-	check_result(target, lb_connection_fetch(target->connection, &fetch, &fetched, &error), &error);
-	lb_walk_begin(&walk, target->format, offset, fetched.payload, fetched.payload_bytes);
-	if (lb_walk_next(&walk, &record) != LB_WALK_RECORD)
-		errx(EXIT_FAILURE, "%s/%d: cannot read offset %" PRId64 "; run 'logbroker verify' on the data directory",
-		    target->topic, target->partition, offset);
-	return entries_find_cursor(record.data, record.bytes, cursor);
+	if (code == LB_STORAGE_FAILURE)
+		return false;
+	check_result(target, code, &error);
+	lb_walk_begin(&walk, target->format, scan->offset, fetched.payload, fetched.payload_bytes);
+	for (; lb_walk_next(&walk, &record) == LB_WALK_RECORD; scan->offset++) {
+		if (cursor_find(&cursor, record.data, record.bytes)) {
+			scan->note(scan->context, &cursor);
+			scan->last_entry = scan->offset;
+		}
+	}
+	return scan->offset > fetch.offset;
+}
+
+/* Old damage must not stop the copy. The steps grow, because a whole segment may be unreadable. */
+static void
+skip_damage(const struct target *target, struct scan *scan)
+{
+	int64_t damaged = scan->offset, step = 1;
+
+	do {
+		if (scan->offset >= target->end - 1)
+			errx(EXIT_FAILURE, "%s/%d: cannot read offset %" PRId64 "; run 'logbroker verify' on the data directory",
+			    target->topic, target->partition, damaged);
+		scan->offset = MIN(damaged + step, target->end - 1);
+		step *= 2;
+	} while (!scan_records(target, scan));
+	warnx("%s/%d: cannot read offset %" PRId64 ", so entries may repeat; run 'logbroker verify' on the data directory",
+	    target->topic, target->partition, damaged);
 }
 
 void
-target_read_cursor(const struct target *target, char cursor[ENTRIES_CURSOR_BYTES])
+target_read_cursors(const struct target *target, target_cursor_cb *note, void *context)
 {
-	cursor[0] = '\0';
-	for (int64_t back = 1; back <= TARGET_SEARCH_RECORDS && back <= target->end - target->start; back++)
-		if (fetch_cursor(target, target->end - back, cursor))
-			return;
-	if (target->end > target->start)
+	struct scan scan = { note, context, target->start, -1 };
+
+	while (scan.offset < target->end)
+		if (!scan_records(target, &scan))
+			skip_damage(target, &scan);
+	if (target->end > target->start && scan.last_entry < MAX(target->start, target->end - TARGET_SEARCH_RECORDS))
 		errx(EXIT_FAILURE, "%s/%d: the last records are not journal entries; use another topic, or see logbroker-journal(8)",
 		    target->topic, target->partition);
-	if (target->end > 0)
+	if (target->end == target->start && target->end > 0)
 		warnx("%s/%d: retention has removed all records; entries may repeat", target->topic, target->partition);
 }
 
-void
-target_add_entry(struct target *target, char *entry)
+/* No warning about a placeholder: it would become another entry, which could be too large again. */
+static char *
+make_record(const struct target *target, const char *entry)
 {
+	size_t bytes = strlen(entry);
+	struct cursor cursor = { 0 };
+	char *record;
+
+	if (bytes <= target->max_record_bytes)
+		return strdup(entry);
+	cursor_find(&cursor, entry, bytes);
+	if (asprintf(&record, "{" CURSOR_KEY "%s\",\"MESSAGE\":\"entry exceeds the record limit\",\"LOGBROKER_OMITTED_BYTES\":\"%zu\"}",
+	    cursor.text, bytes) < 0)
+		return NULL;
+	return record;
+}
+
+void
+target_add_entry(struct target *target, const char *entry)
+{
+	char *record = make_record(target, entry);
 	size_t bytes;
 
-	/* No warning here: it would become another entry, which could be too large again. */
-	if (strlen(entry) > target->max_record_bytes)
-		entry = entries_make_placeholder(entry);
-	bytes = strlen(entry);
+	if (record == NULL)
+		errx(EXIT_FAILURE, "out of memory");
+	bytes = strlen(record);
 	if (target->batch_records == TARGET_BATCH_RECORDS || target->batch_bytes + bytes > target->max_record_bytes)
 		target_send_batch(target);
-	target->batch[target->batch_records++] = (struct lb_payload){ entry, bytes };
+	target->batch[target->batch_records++] = (struct lb_payload){ record, bytes };
 	target->batch_bytes += bytes + RECORD_HEADER_MAX_BYTES;
 }
 

@@ -5,7 +5,7 @@
 #ifndef CLIENT_SHIPPER_TARGET_H
 #define CLIENT_SHIPPER_TARGET_H
 
-#include "client/shipper/entries.h"
+#include "client/shipper/cursor.h"
 #include "logbroker.h"
 
 enum { TARGET_BATCH_RECORDS = 256 };
@@ -24,11 +24,12 @@ struct target {
 /* The caller sets topic and partition, and zeroes the rest. */
 void target_open(struct target *target, const char *address);
 
-/* Copies the cursor of the last stored entry, or "" if the partition is empty. */
-void target_read_cursor(const struct target *target, char cursor[ENTRIES_CURSOR_BYTES]);
+/* Calls `note` for each stored entry, from the oldest on. */
+typedef void target_cursor_cb(void *context, const struct cursor *cursor);
+void target_read_cursors(const struct target *target, target_cursor_cb *note, void *context);
 
-/* Takes ownership of the entry. Sends the batch first if the entry does not fit. */
-void target_add_entry(struct target *target, char *entry);
+/* Copies the entry, or a placeholder if it is too large. Sends the batch first if the entry does not fit. */
+void target_add_entry(struct target *target, const char *entry);
 
 /* Returns after the acknowledgement. */
 void target_send_batch(struct target *target);

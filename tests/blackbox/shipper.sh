@@ -12,19 +12,20 @@ PATH=$PATH:/lib/systemd
 topics='t = 2'
 mocks=$(realpath "$(dirname "$0")/shipper")
 
-# write_entries FIRST LAST [FIELD]: creates journal/FIRST.journal, as a boot of its own. Messages are numbers.
+# write_entries FIRST LAST [FIELD]: creates journal/FIRST.journal, as a boot of its own unless $boot names one.
+# The message of an entry is a number, which is also its time.
 write_entries() {
 	local n
 	mkdir -p journal
 	for ((n = $1; n <= $2; n++)); do
 		printf '__REALTIME_TIMESTAMP=17%014d\n__MONOTONIC_TIMESTAMP=%d\n_BOOT_ID=%032d\nMESSAGE=%d\n%s\n\n' \
-		    "$n" "$n" "$1" "$n" "${3:-EXTRA=x}"
+		    "$n" "$n" "${boot:-$1}" "$n" "${3:-EXTRA=x}"
 	done | systemd-journal-remote -o "$PWD/new.journal" - 2>remote.err
 	mv new.journal "journal/$1.journal"
 }
 
 start_shipper() {
-	logbroker-journal "$address" "${1:-t}" --directory=journal 2>shipper.err &
+	logbroker-journal "$address" "${1:-t}" --directory=journal "${@:2}" 2>shipper.err &
 	shipper=$!
 }
 
@@ -33,9 +34,9 @@ has_shipped() {
 	[[ $(logbroker tail -n 1 t) == *"\"MESSAGE\":\"$1\""* ]] || ! kill -0 "$shipper"
 }
 
-# ship_until MESSAGE [TARGET]
+# ship_until MESSAGE [TARGET [FILTER...]]
 ship_until() {
-	start_shipper "${2:-t}"
+	start_shipper "${2:-t}" "${@:3}"
 	await has_shipped "$1"
 	kill "$shipper"
 	wait "$shipper" || :
@@ -121,6 +122,67 @@ it_follows_new_entries_and_reports_another_producer() {
 	stop_broker
 }
 
+# Boots 10 and 20 are two machines, or one whose clock has stepped back.
+entries_older_than_those_of_another_boot_are_copied_once() {
+	start_broker
+	write_entries 10 10
+	write_entries 20 20
+	start_shipper
+	await has_shipped 20
+	boot=10 write_entries 11 11
+	await has_shipped 11
+	boot=10 write_entries 12 12
+	boot=10 write_entries 21 21
+	await has_shipped 21
+	kill "$shipper"
+	boot=10 write_entries 22 22
+	ship_until 22
+	write_entries 1 2
+	ship_until 2
+	boot=1 write_entries 3 3
+	ship_until 3
+	messages_are 10 20 11 12 21 22 1 2 3
+	[ ! -s shipper.err ]
+	stop_broker
+}
+
+a_partition_that_starts_at_the_present_gets_no_earlier_boot() {
+	start_broker
+	write_entries 1 2
+	write_entries 5 6
+	journalctl --directory=journal -n 1 -o json | logbroker produce -p 0 t
+	boot=1 write_entries 7 7
+	ship_until 7
+	messages_are 6 7
+	grep -q 'older than the first stored entry' shipper.err
+	stop_broker
+}
+
+filters_apply_to_each_boot() {
+	start_broker
+	write_entries 1 3
+	write_entries 4 6
+	write_entries 7 7
+	ship_until 5 t MESSAGE=2 + MESSAGE=5
+	ship_until 6 t --grep '[256]'
+	messages_are 2 5 6
+	stop_broker
+}
+
+sigterm_ends_it_as_the_first_process_of_a_container() {
+	local status=0
+	start_broker
+	write_entries 1 1
+	unshare -rpf --kill-child logbroker-journal "$address" t --directory=journal 2>shipper.err &
+	shipper=$!
+	await has_shipped 1
+	kill "$(pgrep -P "$shipper")"
+	await test ! -e "/proc/$shipper"
+	wait "$shipper" || status=$?
+	[ $status -eq 143 ]
+	stop_broker
+}
+
 half_a_line_from_a_dying_journalctl_is_not_stored() {
 	start_broker
 	printf '{"__CURSOR":"s=1","MESSAGE":"1"}\n{"__CURSOR":"s=2","MESS' >output
@@ -166,6 +228,14 @@ if hash journalctl systemd-journal-remote jq; then
 	check a_refused_write_and_a_crash_leave_no_gap_and_no_duplicate
 	check it_follows_new_entries_and_reports_another_producer
 	check half_a_line_from_a_dying_journalctl_is_not_stored
+	check entries_older_than_those_of_another_boot_are_copied_once
+	check a_partition_that_starts_at_the_present_gets_no_earlier_boot
+	check filters_apply_to_each_boot
+	if unshare -rpf true; then
+		check sigterm_ends_it_as_the_first_process_of_a_container
+	else
+		skip "no PID namespaces" sigterm_ends_it_as_the_first_process_of_a_container
+	fi
 else
 	skip "no journalctl, systemd-journal-remote or jq" shipping
 fi

@@ -1,0 +1,32 @@
+/*
+ * The position in each boot. A boot is one sequence, but only wall-clock time orders two boots, and journalctl skips an entry
+ * that it sorts before the one it printed last. So only a journalctl that reads a single boot is sure to skip nothing.
+ */
+#ifndef CLIENT_SHIPPER_BOOTS_H
+#define CLIENT_SHIPPER_BOOTS_H
+
+#include "client/shipper/target.h"
+
+struct boots {
+	struct target *target;
+	char **arguments;	/* for journalctl; ends with NULL */
+	struct boot *list;
+	size_t count;
+	size_t turn;		/* the idle boot that boots_sweep checks next */
+	struct cursor first;	/* the oldest stored entry */
+	struct cursor last;	/* the newest stored entry at the start; then the last that boots_take_entry got */
+};
+
+/* Finds the positions in the partition. The caller sets target and arguments, and zeroes the rest. */
+void boots_resume(struct boots *boots);
+
+/*
+ * Takes the next entry of a journalctl that reads all boots; `followed` if it runs with --follow. Copies the entry if it is new,
+ * after those that journalctl has skipped.
+ */
+void boots_take_entry(struct boots *boots, const char *entry, const struct cursor *cursor, bool followed);
+
+/* Copies skipped entries that no later entry has revealed: from new and active boots, and from a few idle ones in turn. */
+void boots_sweep(struct boots *boots);
+
+#endif
