@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -158,6 +159,12 @@ follow(struct follower *follower, const char *address, const char *topic, enum l
 	return follower->failed;
 }
 
+static void
+exit_by_signal(int number)
+{
+	_exit(128 + number);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -167,6 +174,10 @@ main(int argc, char **argv)
 	if (argc < 4 || argc > 5 || (argc == 5 && strcmp(argv[4], "end") != 0)) {
 		fprintf(stderr, "usage: follow ADDRESS TOPIC DIRECTORY [end]\n");
 		return 2;
+	}
+	if (getpid() == 1) {	/* the first process of a container gets only the signals that it handles */
+		signal(SIGINT, exit_by_signal);
+		signal(SIGTERM, exit_by_signal);
 	}
 	follower.positions_fd = open(argv[3], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (follower.positions_fd < 0) {

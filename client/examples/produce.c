@@ -11,6 +11,7 @@
  */
 #include <errno.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -119,6 +120,12 @@ send_input(struct sending *sending)
 	return 0;
 }
 
+static void
+exit_by_signal(int number)
+{
+	_exit(128 + number);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -131,6 +138,10 @@ main(int argc, char **argv)
 	if (argc != 3) {
 		fprintf(stderr, "usage: produce ADDRESS TOPIC\n");
 		return 2;
+	}
+	if (getpid() == 1) {	/* the first process of a container gets only the signals that it handles */
+		signal(SIGINT, exit_by_signal);
+		signal(SIGTERM, exit_by_signal);
 	}
 	options.ack = LB_ACK_FORCED;	/* acknowledged means: survives a power cut */
 	if (lb_producer_open(&sending.producer, argv[1], &options, &error) != LB_OK ||

@@ -39,5 +39,5 @@ EXTRA_DIST += %D%/compat.sh
 # Both install, and libtool relinks for that in the build directory: one at a time.
 %D%/install.log: %D%/library.log
 
-test_scripts += %D%/shipper.sh
+test_scripts += %D%/shipper.sh %D%/examples.sh
 EXTRA_DIST += %D%/shipper/journalctl
