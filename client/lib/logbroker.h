@@ -291,7 +291,8 @@ struct lb_connection_options {
 struct lb_connection_options lb_connection_defaults(void);
 
 /*
- * address: "host:port", "[v6]:port" or "unix:/path". Begins to connect (all addresses of a name are tried) and returns;
+ * address: "host:port", "[v6]:port" or "unix:/path". The host defaults to 127.0.0.1 and the port to 9092; "tcp://" may precede
+ * them, and a path needs no "unix:". Begins to connect (all addresses of a name are tried) and returns;
  * operations may be submitted at once. options NULL: the defaults. LB_CANNOT_CONNECT here: the name cannot be resolved.
  */
 enum lb_code lb_connection_open(struct lb_connection **connection, const char *address,
@@ -568,8 +569,9 @@ struct lb_batch {
 };
 
 /*
- * The records of a batch that a subscription delivered, in order; false after the last. A record that is all zero ({0}), or left
- * over from an earlier batch, starts at the first. Checksums have been verified.
+ * The records of a batch that a subscription delivered, in order; false after the last. The first call for a delivery, in any
+ * thread, returns the first record, also if *record is left over from an earlier batch. A further pass over the same delivery
+ * needs a record that is all zero ({0}). Checksums have been verified.
  */
 bool lb_batch_next(const struct lb_batch *batch, struct lb_record *record);
 

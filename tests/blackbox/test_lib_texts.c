@@ -216,10 +216,8 @@ expect_no_address(const char *address, const char *text)
 
 START_TEST(malformed_addresses_are_refused_at_opening)
 {
-	expect_no_address("localhost",
-	    "\"localhost\" is not a broker address: a port is missing; write host:port, [v6]:port or unix:/path");
 	expect_no_address("localhost:0", "\"localhost:0\" is not a broker address: the port must be a number from 1 to 65535");
-	expect_no_address("unix:there", "\"unix:there\" is not a broker address: a Unix socket needs an absolute path, unix:/path");
+	expect_no_address("unix:there", "\"unix:there\" is not a broker address: a Unix socket needs an absolute path, unix:/path, or one that begins with ./");
 	expect_no_address(NULL, "the broker address is missing; write host:port, [v6]:port or unix:/path");
 }
 END_TEST

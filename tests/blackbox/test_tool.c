@@ -145,7 +145,7 @@ static const struct {
 	{ "--timeout 3x ping", "--timeout '3x'" },
 	{ "--timeout -1s ping", "--timeout '-1s'" },
 	{ "-o xml ping", "-o 'xml'" },
-	{ "-b localhost ping", "a port is missing" },
+	{ "-b localhost:0 ping", "the port must be a number" },
 	{ "-b localhost:0 ping", "the port must be" },
 	{ "-b localhost:65536 ping", "the port must be" },
 	{ "-b ::1:9092 ping", "brackets" },
@@ -166,13 +166,13 @@ START_TEST(exit_2_bad_address_in_the_environment_is_told)
 	static const char *const commands[] = { "ping", "topics", "consume t", "follow t/0", "produce t" };
 
 	for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-		run_tool(&run, "nowhere", commands[i], "x\n", 2);
+		run_tool(&run, "nowhere:0", commands[i], "x\n", 2);
 		expect_code(2);
-		expect_said("LOGBROKER_ADDR in the environment: \"nowhere\" is not a broker address: a port is missing");
+		expect_said("LOGBROKER_ADDR in the environment: \"nowhere:0\" is not a broker address: the port must be");
 	}
-	run_tool(&run, "nowhere", "-b elsewhere ping", "", 0);
+	run_tool(&run, "nowhere:0", "-b elsewhere:0 ping", "", 0);
 	expect_code(2);
-	expect_said("logbroker: \"elsewhere\" is not a broker address");
+	expect_said("logbroker: \"elsewhere:0\" is not a broker address");
 }
 END_TEST
 

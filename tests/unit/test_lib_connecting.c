@@ -357,7 +357,7 @@ END_TEST
 
 START_TEST(texts_that_are_no_address_are_told)
 {
-	const char *texts[] = { "", ":", ":9", "host", "host:", "host:0", "host:65536", "host:9x", "host:-1", "host: 9", "::1:9", "[::1]",
+	const char *texts[] = { "", ":", "host:", "host:0", "host:65536", "host:9x", "host:-1", "host: 9", "::1:9", "[::1",
 		"[::1]9", "[]:9", "unix:", "unix:relative", "host:099999" };
 	char long_path[200] = "unix:/";
 	struct lb_error error;

@@ -1,77 +1,151 @@
 /*
- * Addresses of brokers. A port has to be named: a default would let a typing mistake reach some other service.
+ * Addresses of brokers, in the forms that people type.
  */
 #include "client/lib/connection/address.h"
 
 #include <sys/un.h>
 
+#include <arpa/inet.h>
+#include <ctype.h>
 #include <errno.h>
 #include <netdb.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/lib/error.h"
 
+#define ADDRESS_DEFAULT_HOST "127.0.0.1"
+#define ADDRESS_DEFAULT_PORT "9092"
+
 enum { ADDRESS_HOST_BYTES = 256, ADDRESS_PORT_BYTES = 6 };
 
+static const char digits[] = "0123456789";
+
 struct address_parts {
-	char host[ADDRESS_HOST_BYTES];
-	char port[ADDRESS_PORT_BYTES];
+	const char *path;	/* of a Unix socket; NULL: host and port */
+	const char *host, *port;
+	char text[ADDRESS_HOST_BYTES + sizeof("[]:65535/")];	/* holds host and port */
 };
 
 static const char *
-unix_path(const char *text)
+skip_prefix(const char *text, const char *prefix)
 {
-	return strncmp(text, "unix:", 5) == 0 ? text + 5 : NULL;
+	return strncasecmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : text;
 }
 
+/* Returns NULL, or what is wrong; so do the other check and split functions. */
 static const char *
-unix_problem(const char *path)
+check_path(const char *path)
 {
 	struct sockaddr_un un;
 
-	if (path[0] != '/')
-		return "a Unix socket needs an absolute path, unix:/path";
+	if (path[0] != '/' && strncmp(path, "./", 2) != 0 && strncmp(path, "../", 3) != 0)
+		return "a Unix socket needs an absolute path, unix:/path, or one that begins with ./";
 	return strlen(path) < sizeof(un.sun_path) ? NULL : "the path of a Unix socket has at most 107 bytes";
 }
 
 static const char *
-port_problem(const char *port)
+check_port(const char *port)
 {
-	size_t length = strspn(port, "0123456789");
+	size_t length = strspn(port, digits);
 
 	if (length == 0 || port[length] != '\0' || length >= ADDRESS_PORT_BYTES || atoi(port) < 1 || atoi(port) > 65535)
 		return "the port must be a number from 1 to 65535";
 	return NULL;
 }
 
-/* Splits at the last colon; a host that holds colons itself must stand in brackets. NULL, or what is wrong. */
+static bool
+is_ipv6(const char *text)
+{
+	struct in6_addr address;
+
+	return inet_pton(AF_INET6, text, &address) == 1;
+}
+
+/* Without brackets, "::1" is a host, but "::1:9092" could also be a host and a port. */
+static const char *
+check_colons(char *text)
+{
+	char *colon = strrchr(text, ':');
+	bool may_have_port;
+
+	*colon = '\0';
+	may_have_port = is_ipv6(text);
+	*colon = ':';
+	if (may_have_port)
+		return "an IPv6 address needs brackets: [v6]:port";
+	return is_ipv6(text) ? NULL : "it has more than one colon; write host:port or [v6]:port";
+}
+
+static const char *
+split_at_port(struct address_parts *parts)
+{
+	char *text = parts->text, *end;
+
+	parts->host = text;
+	parts->port = ADDRESS_DEFAULT_PORT;
+	if (text[0] == '[') {
+		end = strchr(text, ']');
+		if (end == NULL || (end[1] != '\0' && end[1] != ':'))
+			return "an IPv6 address needs brackets: [v6]:port";
+		parts->host++;
+		*end++ = '\0';
+	} else if (strchr(text, ':') != strrchr(text, ':')) {
+		return check_colons(text);
+	} else if (text[0] == ':' || text[strspn(text, digits)] == '\0') {
+		parts->host = ADDRESS_DEFAULT_HOST;
+		parts->port = skip_prefix(text, ":");
+		return check_port(parts->port);
+	} else {
+		end = strchrnul(text, ':');
+	}
+	if (*end == ':')
+		parts->port = end + 1;
+	*end = '\0';
+	if (parts->host[0] == '\0' || strlen(parts->host) >= ADDRESS_HOST_BYTES)
+		return "the host must have 1 to 255 characters";
+	return check_port(parts->port);
+}
+
+static const char *
+split_host(const char *text, struct address_parts *parts)
+{
+	size_t length = strlen(text);
+
+	while (length > 0 && (isspace((unsigned char)text[length - 1]) || text[length - 1] == '/'))
+		length--;
+	if (length == 0)
+		return "it is empty; write host:port, [v6]:port or unix:/path";
+	if (length >= sizeof(parts->text))
+		return "the host must have 1 to 255 characters";
+	snprintf(parts->text, sizeof(parts->text), "%.*s", (int)length, text);
+	if (strpbrk(parts->text, ", \t") != NULL)
+		return "write one address without blanks, not a list";
+	if (strchr(parts->text, '@') != NULL)
+		return "an address has no user name or password";
+	if (strchr(parts->text, '/') != NULL)
+		return "a host has no path, and the path of a Unix socket begins with / or ./";
+	return split_at_port(parts);
+}
+
 static const char *
 split(const char *text, struct address_parts *parts)
 {
-	const char *colon = strrchr(text, ':');
-	const char *host = text;
-	const char *problem;
-	size_t length;
+	const char *path;
 
-	if (colon == NULL || (text[0] == '[' && colon[-1] != ']'))
-		return "a port is missing; write host:port, [v6]:port or unix:/path";
-	length = (size_t)(colon - text);
-	if (length >= 2 && host[0] == '[' && host[length - 1] == ']') {
-		host++;
-		length -= 2;
-	} else if (memchr(host, ':', length) != NULL) {
-		return "an IPv6 address needs brackets: [v6]:port";
+	text += strspn(text, " \t");
+	path = skip_prefix(text, "unix:");
+	if (path != text || text[0] == '/' || text[0] == '.') {
+		parts->path = strncmp(path, "///", 3) == 0 ? path + 2 : path;
+		return check_path(parts->path);
 	}
-	if (length == 0 || length >= ADDRESS_HOST_BYTES)
-		return "the host must have 1 to 255 characters";
-	if ((problem = port_problem(colon + 1)) != NULL)
-		return problem;
-	memcpy(parts->host, host, length);
-	parts->host[length] = '\0';
-	memcpy(parts->port, colon + 1, strlen(colon + 1) + 1);
-	return NULL;
+	parts->path = NULL;
+	text = skip_prefix(text, "tcp://");
+	if (strstr(text, "://") != NULL)
+		return "the broker has its own protocol, so only tcp:// and unix:// may precede an address";
+	return split_host(text, parts);
 }
 
 static bool
@@ -101,10 +175,9 @@ no_memory(const char *text, struct lb_error *error)
 }
 
 static enum lb_code
-resolve_unix(const char *text, struct lb_address_list *list, struct lb_error *error)
+resolve_unix(const char *text, const char *path, struct lb_address_list *list, struct lb_error *error)
 {
 	struct sockaddr_un un = { .sun_family = AF_UNIX };
-	const char *path = unix_path(text);
 
 	memcpy(un.sun_path, path, strlen(path) + 1);
 	if (!list_alloc(list, 1))
@@ -139,7 +212,6 @@ resolve_host(const char *text, const struct address_parts *parts, struct lb_addr
 	return LB_OK;
 }
 
-/* *parts is filled in for a host. */
 static enum lb_code
 parse(const char *text, struct address_parts *parts, struct lb_error *error)
 {
@@ -148,7 +220,7 @@ parse(const char *text, struct address_parts *parts, struct lb_error *error)
 	if (text == NULL)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1,
 		    "the broker address is missing; write host:port, [v6]:port or unix:/path");
-	problem = unix_path(text) != NULL ? unix_problem(unix_path(text)) : split(text, parts);
+	problem = split(text, parts);
 	if (problem != NULL)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "\"%.200s\" is not a broker address: %s", text,
 		    problem);
@@ -166,12 +238,12 @@ lb_address_check(const char *text, struct lb_error *error)
 enum lb_code
 lb_address_resolve(const char *text, struct lb_address_list *list, struct lb_error *error)
 {
-	struct address_parts parts;
+	struct address_parts parts = { 0 };
 	enum lb_code code = parse(text, &parts, error);
 
 	if (code != LB_OK)
 		return code;
-	return unix_path(text) != NULL ? resolve_unix(text, list, error) : resolve_host(text, &parts, list, error);
+	return parts.path != NULL ? resolve_unix(text, parts.path, list, error) : resolve_host(text, &parts, list, error);
 }
 
 void
