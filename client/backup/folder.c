@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -86,17 +87,16 @@ folder_set_time(const struct folder *folder, int fd, int64_t modified_ns)
 static int
 flush_directory(const struct folder *folder, const char *name)
 {
-	static bool reported;
+	static atomic_bool reported;
 	int fd = openat(folder->fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
 	if (fd != -1 && file_close(fd, fsync(fd)) == 0)
 		return TOOL_DONE;
 	if (errno != EACCES && !is_unsupported(errno))
 		return folder_fail(folder, "flush", name);
-	if (!reported)
+	if (!atomic_exchange(&reported, true))
 		tool_say("cannot flush the directory %s/%s: %s; a power cut soon after this run may lose new names in it", folder->path,
 		    name, strerror(errno));
-	reported = true;
 	return TOOL_DONE;
 }
 

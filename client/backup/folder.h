@@ -27,7 +27,7 @@ int folder_fail(const struct folder *folder, const char *action, const char *nam
 int folder_create_file(const struct folder *folder, const char *name);
 int folder_set_time(const struct folder *folder, int fd, int64_t modified_ns);
 
-/* Flushes a file, "." or "..". */
+/* Flushes a file, "." or "..". Any thread. */
 int folder_flush(const struct folder *folder, const char *name);
 
 /* Opens a subdirectory or "." for readdir, without following a link. Returns NULL with errno. */

@@ -3,11 +3,15 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <unistd.h>
 
 #include "client/backup/copy.h"
 #include "client/shared/tool.h"
 #include "worker/storage/file.h"
+
+enum { THREADS_MAX = 32, DIRS_PER_THREAD = 8 };
 
 int
 stored_read_file(const struct folder *from, const struct catalog_file *file, const struct folder *to, struct records *records)
@@ -73,14 +77,45 @@ flush_dir(const struct folder *top, const struct catalog_dir *dir, enum stored_n
 	return result;
 }
 
-/* syncfs writes everything at once, which makes the single flushes cheap. It cannot replace them: on FUSE it does nothing. */
+struct flushing {
+	const struct folder *top;
+	const struct catalog *catalog;
+	enum stored_names names;
+	atomic_size_t next;	/* the first directory that no thread has taken */
+	atomic_bool failed;
+};
+
+static void *
+flush_dirs(void *context)
+{
+	struct flushing *flushing = context;
+	const struct catalog *catalog = flushing->catalog;
+
+	for (size_t i = flushing->next++; i < catalog->count && !flushing->failed; i = flushing->next++)
+		if (catalog->dirs[i].count > 0 && flush_dir(flushing->top, &catalog->dirs[i], flushing->names) != TOOL_DONE)
+			flushing->failed = true;
+	return NULL;
+}
+
+/*
+ * syncfs writes everything at once, but cannot replace the single flushes: on FUSE it does nothing. Each of those still waits for
+ * the device, so many of them run side by side.
+ */
 int
 stored_flush(const struct folder *top, const struct catalog *catalog, enum stored_names names)
 {
-	int result = syncfs(top->fd) == 0 || errno == ENOSYS ? TOOL_DONE : folder_fail(top, "flush", "");
+	struct flushing flushing = { .top = top, .catalog = catalog, .names = names };
+	pthread_t threads[THREADS_MAX];
+	size_t count = 0;
 
-	for (size_t i = 0; result == TOOL_DONE && i < catalog->count; i++)
-		if (catalog->dirs[i].count > 0)
-			result = flush_dir(top, &catalog->dirs[i], names);
-	return result == TOOL_DONE ? folder_flush(top, ".") : result;
+	tool_clear_progress();
+	if (syncfs(top->fd) == -1 && errno != ENOSYS)
+		return folder_fail(top, "flush", "");
+	while (count < THREADS_MAX && count < catalog->count / DIRS_PER_THREAD &&
+	    pthread_create(&threads[count], NULL, flush_dirs, &flushing) == 0)
+		count++;
+	flush_dirs(&flushing);
+	while (count > 0)
+		pthread_join(threads[--count], NULL);
+	return flushing.failed ? TOOL_INTERNAL : folder_flush(top, ".");
 }

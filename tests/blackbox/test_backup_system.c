@@ -117,6 +117,14 @@ START_TEST(a_slow_or_failed_flush_is_reported)
 }
 END_TEST
 
+START_TEST(threads_flush_each_of_many_partitions)
+{
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 24\n", .in_memory = true });
+	run_script("lb backup b; [ $(grep -c '^fsync t-' calls) = 24 ]; exits 1 at 'fsync t-20' false backup b");
+	session_end();
+}
+END_TEST
+
 START_TEST(plain_records_are_checked_by_their_lengths)
 {
 	broker_start(&broker, &(struct broker_config){ .log = "record_format = plain\nsegment_bytes = 1KiB\n" });
@@ -176,6 +184,7 @@ main(void)
 	tcase_add_test(tcase, root_restores_for_the_owner_of_the_directory);
 	tcase_add_test(tcase, a_removed_topic_stays_until_its_copy_is_removed);
 	tcase_add_test(tcase, a_slow_or_failed_flush_is_reported);
+	tcase_add_test(tcase, threads_flush_each_of_many_partitions);
 	tcase_add_test(tcase, plain_records_are_checked_by_their_lengths);
 	tcase_add_test(tcase, progress_appears_only_on_a_terminal);
 	tcase_add_loop_test(tcase, names_in_the_list_stay_inside_the_backup, 0, sizeof(lists) / sizeof(lists[0]));
