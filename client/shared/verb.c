@@ -1,8 +1,49 @@
 #include "client/shared/verb.h"
 
+#include <sys/time.h>
+
+#include <ctype.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
+
+enum { LOOKUP_GRACE_MS = 500 };	/* the library's own timeout comes first, because it knows more */
+
+static char lookup_message[512];	/* empty: no limit is set */
+
+static void
+end_late_lookup(int number)
+{
+	ssize_t written = write(STDERR_FILENO, lookup_message, strlen(lookup_message));
+
+	(void)number;
+	(void)written;
+	_exit(TOOL_TIMEOUT);
+}
+
+void
+verb_limit_lookup(const struct options *options)
+{
+	int ms = options->timeout_ms + LOOKUP_GRACE_MS;
+
+	if (!isalpha((unsigned char)options->address[0]) || strncmp(options->address, "unix:", strlen("unix:")) == 0)
+		return;
+	snprintf(lookup_message, sizeof(lookup_message), "%s: %.300s: no connection within --timeout; "
+	    "check the name service, or use the broker's IP address\n", tool_name, options->address);
+	signal(SIGALRM, end_late_lookup);
+	setitimer(ITIMER_REAL, &(struct itimerval){ .it_value = { ms / 1000, ms % 1000 * 1000 } }, NULL);
+}
+
+void
+verb_end_lookup(void)
+{
+	if (lookup_message[0] == '\0')
+		return;
+	setitimer(ITIMER_REAL, &(struct itimerval){ .it_value.tv_sec = 0 }, NULL);
+	lookup_message[0] = '\0';
+}
 
 /* Lists the broker's topics if `topic` is not among them. Returns false if it has reported nothing. */
 static bool
@@ -64,9 +105,13 @@ verb_open_connection(const struct options *options, int *exit_code)
 	struct lb_connection_options how = lb_connection_defaults();
 	struct lb_connection *connection;
 	struct lb_error error;
+	enum lb_code code;
 
 	how.timeout_ms = options->timeout_ms;
-	if (lb_connection_open(&connection, options->address, &how, &error) == LB_OK)
+	verb_limit_lookup(options);
+	code = lb_connection_open(&connection, options->address, &how, &error);
+	verb_end_lookup();
+	if (code == LB_OK)
 		return connection;
 	*exit_code = verb_report_not_opened(options, &error);
 	return NULL;

@@ -5,6 +5,13 @@
 #include "client/shared/options.h"
 #include "client/shared/tool.h"
 
+/*
+ * The library cannot interrupt the lookup of a host name. Between these two calls, the program exits with TOOL_TIMEOUT soon after the
+ * timeout. So use them only before any record is sent or read. Ending is idempotent.
+ */
+void verb_limit_lookup(const struct options *options);
+void verb_end_lookup(void);
+
 /* Begins to connect. On failure it reports the error, sets *exit_code and returns NULL. */
 struct lb_connection *verb_open_connection(const struct options *options, int *exit_code);
 /* Reports the error and returns the exit code. For an unknown topic, it asks the broker for the known ones. */

@@ -2,6 +2,7 @@
  * `logbroker consume`, `replay`, `follow` and `tail`: a subscription, with different defaults, whose batches go to standard
  * output or to the command of --exec. progress.c keeps the checkpoint.
  */
+#include <sys/param.h>
 #include <sys/resource.h>
 
 #include <errno.h>
@@ -25,6 +26,7 @@ enum {
 	CONSUME_WRITE_BYTES = 64 * 1024,	/* limits what is still written after a signal */
 	CONSUME_POLL_MS = 250,		/* limits how much of a suspension (Ctrl-Z) counts as waiting */
 	CONSUME_ASKED_MS = 10000,	/* for so long the library asks a broker again that cannot read its files */
+	CONSUME_RECONNECT_MS = 1000,	/* for a new connection after a silent one */
 	CONSUME_GRACE_MS = 500,		/* for the subscription's own reason, due at the same time: it tells more */
 };
 
@@ -39,6 +41,7 @@ struct consume {
 	bool starting;			/* the next position from the subscription is a partition's start */
 	int result;			/* enum tool_exit of a failure on our side */
 	int64_t waited_ns;		/* for the broker, since the last batch */
+	int64_t silent_ns;		/* waited since a request timed out */
 	int64_t left;			/* records that may still be delivered */
 	int64_t written;		/* records in the output; with --exec, in this batch */
 	bool wait_said;
@@ -214,6 +217,7 @@ deliver(void *context, const struct lb_batch *batch)
 	struct consume *consume = context;
 	bool exec = consume->options->exec != NULL;
 
+	verb_end_lookup();
 	consume->starting = false;
 	consume->waited_ns = 0;
 	say_skipped(batch);
@@ -294,6 +298,13 @@ start_of(const struct consume *consume)
 	}
 }
 
+/* How long the broker may hold a FETCH. A silent broker is noticed only after that, so it is a part of the timeout. */
+static int
+choose_hold_ms(const struct options *options)
+{
+	return MIN(MAX(options->timeout_ms / 6, CONSUME_POLL_MS), lb_subscription_defaults().max_wait_ms);
+}
+
 static struct lb_subscription_options
 subscription_options(struct consume *consume)
 {
@@ -312,6 +323,7 @@ subscription_options(struct consume *consume)
 		how.partition_count = 1;
 	}
 	how.max_bytes = options->max_bytes;
+	how.max_wait_ms = choose_hold_ms(options);
 	how.timeout_ms = options->timeout_ms;
 	how.give_up_ms = options->timeout_ms;
 	if (options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS) {
@@ -349,10 +361,26 @@ earlier(int a_ms, int b_ms)
 	return a_ms < 0 || (b_ms >= 0 && b_ms < a_ms) ? b_ms : a_ms;
 }
 
-/* Only a replay can stall: the other readers wait for new records. */
+static bool
+is_broker_silent(const struct consume *consume)
+{
+	enum lb_code code;
+	size_t n = 0;
+
+	while ((code = lb_subscription_waiting(consume->subscription, n, NULL)) == LB_STORAGE_FAILURE)
+		n++;
+	return code == LB_TIMED_OUT && consume->options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS;
+}
+
+/*
+ * A replay stalls when no records arrive. The other readers wait for new records, so they stall only when a request has timed out
+ * and a new connection stays silent too. The library would wait for the whole timeout again.
+ */
 static bool
 has_stalled(const struct consume *consume)
 {
+	if (consume->silent_ns / CLOCK_NS_PER_MS >= choose_hold_ms(consume->options) + CONSUME_RECONNECT_MS && is_broker_silent(consume))
+		return true;
 	return consume->options->to == OPTIONS_TO_END &&
 	    consume->waited_ns / CLOCK_NS_PER_MS >= consume->options->timeout_ms + CONSUME_GRACE_MS;
 }
@@ -368,15 +396,17 @@ wait_for_event(struct consume *consume)
 		{ .fd = tool_stop_fd(), .events = POLLIN },
 	};
 	int timeout_ms = wants.timeout_ms;
+	bool silent = is_broker_silent(consume);
 	int64_t began_ns = clock_now_ns(), waited_ns, longest_ns = CONSUME_POLL_MS * (int64_t)CLOCK_NS_PER_MS;
 
 	if (consume->progress.due_ns != INT64_MAX)
 		timeout_ms = earlier(timeout_ms, ms_until(consume->progress.due_ns));
-	if (consume->options->to == OPTIONS_TO_END || !consume->waiting.answered)
+	if (consume->options->to == OPTIONS_TO_END || !consume->waiting.answered || silent)
 		timeout_ms = earlier(timeout_ms, CONSUME_POLL_MS);
 	poll(fds, 3, timeout_ms);
 	waited_ns = clock_now_ns() - began_ns;
-	consume->waited_ns += waited_ns < longest_ns ? waited_ns : longest_ns;
+	consume->waited_ns += MIN(waited_ns, longest_ns);
+	consume->silent_ns = silent ? consume->silent_ns + MIN(waited_ns, longest_ns) : 0;
 	return fds[2].revents == 0 && (fds[1].revents & (POLLERR | POLLHUP)) == 0;
 }
 
@@ -406,6 +436,7 @@ turn(struct consume *consume)
 {
 	while (!is_over(consume) && wait_for_event(consume)) {
 		lb_source_process(lb_subscription_source(consume->subscription));
+		verb_end_lookup();
 		if (is_over(consume))
 			break;
 		if (has_stalled(consume))
@@ -482,6 +513,7 @@ run(struct consume *consume)
 	struct lb_error error;
 	int result;
 
+	verb_limit_lookup(consume->options);
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
 		return verb_report_not_opened(consume->options, &error);
 	set_times(consume);
@@ -490,6 +522,7 @@ run(struct consume *consume)
 	if (consume->options->exec == NULL)
 		put_bracket(consume, "[");
 	result = turn(consume);
+	verb_end_lookup();
 	if (consume->options->exec == NULL)
 		put_bracket(consume, "]\n");
 	output_flush(&consume->output);

@@ -618,8 +618,11 @@ reach_topic(struct produce *produce, struct lb_error *error)
 	bool patient = options->retry || options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS;
 	int64_t began_ns = clock_now_ns();
 	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
-	enum lb_code code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
+	enum lb_code code;
 
+	verb_limit_lookup(options);
+	code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
+	verb_end_lookup();
 	for (bool first = true;; first = false) {
 		int64_t waited_ms = (clock_now_ns() - began_ns) / CLOCK_NS_PER_MS;
 		int64_t left_ms = options->timeout_ms - waited_ms;

@@ -42,6 +42,17 @@ static const struct script scripts[] = {
 	    "echo k:a >&3; await test -s out; broker stop; printf 'k:b\\nbad\\n' >&3; await grep -q skipped err\n"
 	    "kill $!; wait $!; echo exit $?; grep -o '1 records acknowledged' err; broker start",
 	    "exit 7\n1 records acknowledged\n", NULL },
+	{ "the timeout covers a name service that does not answer",
+	    "for verb in ping 'produce t' 'follow t'; do\n"
+	    "  (ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 timeout -s KILL 20 env LD_PRELOAD=$build/tests/faults/resolver.so \\\n"
+	    "    logbroker -b broker.invalid:1 --timeout 100ms $verb; echo exit $?) &\n"
+	    "done; wait",
+	    "exit 5\nexit 5\nexit 5\n", "check the name service" },
+	{ "the timeout holds when the broker falls silent",
+	    "echo a | logbroker produce t; timeout -s KILL 25 logbroker follow --from 0 --timeout 2 t >out & await test -s out\n"
+	    "pids=$(logbroker --control control.sock status -o json | grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n')\n"
+	    "kill -STOP $pids; wait $!; echo exit $?; kill -CONT $pids",
+	    "exit 5\n", NULL },
 	{ "the first process reaps orphans",
 	    START_FIRST
 	    "echo a | logbroker produce t\n"
