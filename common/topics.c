@@ -6,6 +6,30 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum {
+	AUTO_SEGMENTS = 8,		/* in retention_bytes */
+	AUTO_MIN_BYTES = 64 * 1024,	/* each new segment costs several flushes */
+	AUTO_MAX_BYTES = 512 * 1024 * 1024,
+};
+
+int64_t
+topics_segment_bytes(const struct log_settings *log)
+{
+	int64_t share = log->retention_bytes / AUTO_SEGMENTS;
+
+	if (log->segment_bytes != 0)
+		return log->segment_bytes;
+	if (log->retention_bytes == 0 || share > AUTO_MAX_BYTES)
+		return AUTO_MAX_BYTES;
+	return share > AUTO_MIN_BYTES ? share : AUTO_MIN_BYTES;
+}
+
+int64_t
+topics_record_bytes(const struct log_settings *log)
+{
+	return log->segment_bytes != 0 ? log->segment_bytes : AUTO_MAX_BYTES;
+}
+
 int
 topics_init(struct topics *topics, int32_t group_count)
 {

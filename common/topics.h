@@ -40,7 +40,7 @@ struct log_settings {
 	int32_t flush_records;		/* 0 = off */
 	int32_t visibility;		/* enum log_visibility */
 	int32_t write_mode;		/* enum log_write_mode */
-	int64_t segment_bytes;
+	int64_t segment_bytes;		/* 0 = auto; see topics_segment_bytes */
 	int64_t segment_age_ms;		/* 0 = off */
 	int64_t index_interval_bytes;
 	int64_t flush_interval_us;	/* 0 = off */
@@ -65,6 +65,12 @@ struct topics {
 	struct topic *list;	/* sorted by name in byte order */
 	int32_t *slot_counts;	/* per group */
 };
+
+/* The size at which a segment is full. */
+int64_t topics_segment_bytes(const struct log_settings *log);
+
+/* The limit that segment_bytes puts on a record with its header. With auto, a record can exceed topics_segment_bytes. */
+int64_t topics_record_bytes(const struct log_settings *log);
 
 /* An empty set for `group_count` groups (1 to TOPICS_GROUPS_MAX). Returns 0, or -1 with errno ENOMEM. */
 int topics_init(struct topics *topics, int32_t group_count);

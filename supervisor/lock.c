@@ -11,6 +11,7 @@
 
 #include "common/lockfile.h"
 #include "common/log.h"
+#include "common/room.h"
 #include "supervisor/clients/sandbox.h"
 
 /*
@@ -61,7 +62,7 @@ make_directory(struct lock *lock, const char *data_dir)
 		log_info("created the data directory %s", data_dir);
 	else if (errno != EEXIST) {
 		log_error("cannot create the data directory %s: %s%s%s", data_dir, strerror(errno),
-		    errno == ENOENT ? " (its parent must exist)" : "", sandbox_advice(data_dir, errno));
+		    errno == ENOENT ? " (its parent must exist)" : room_explain_path(data_dir, errno), sandbox_advice(data_dir, errno));
 		return -1;
 	}
 	if (realpath(data_dir, lock->data_dir) == NULL) {
@@ -120,7 +121,8 @@ lock_take(struct lock *lock, const char *data_dir)
 		return LOCK_FAILED;
 	fd = lockfile_open(lock->data_dir, O_RDWR | O_CREAT, path);
 	if (fd < 0) {
-		log_error("cannot open %s/lock: %s%s", lock->data_dir, strerror(errno), errno == EISDIR ?
+		log_error("cannot open %s/lock: %s%s%s", lock->data_dir, strerror(errno), room_explain_path(path, errno),
+		    errno == EISDIR ?
 		    "; logbroker restore has not finished here; if it was interrupted, empty the directory and restore again" :
 		    sandbox_advice(lock->data_dir, errno));
 		return LOCK_FAILED;

@@ -126,7 +126,7 @@ log_valid(const struct log_settings *log)
 	const int64_t durations_ms[] = { log->segment_age_ms, log->retention_age_ms, log->retention_check_interval_ms };
 
 	return (log->record_format == RECORD_PLAIN || log->record_format == RECORD_CRC32C) && log->flush_records >= 0 &&
-	    log->flush_interval_us >= 0 && log->flush_interval_us <= INT64_MAX / CLOCK_NS_PER_US && log->segment_bytes >= 1 &&
+	    log->flush_interval_us >= 0 && log->flush_interval_us <= INT64_MAX / CLOCK_NS_PER_US && log->segment_bytes >= 0 &&
 	    log->index_interval_bytes >= 1 && log->retention_bytes >= 0 &&
 	    access_is_valid(&log->allow_read) && access_is_valid(&log->allow_write) &&
 	    durations_valid(durations_ms, sizeof(durations_ms) / sizeof(durations_ms[0]));

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/room.h"
 #include "supervisor/clients/sandbox.h"
 
 enum {
@@ -277,7 +278,7 @@ open_unix(struct endpoints *endpoints, const char *path, mode_t mode)
 		close(lock);
 	return 0;
 fail:
-	log_error("cannot listen on unix:%s: %s%s", path, strerror(errno),
+	log_error("cannot listen on unix:%s: %s%s%s", path, strerror(errno), room_explain_path(path, errno),
 	    errno == EEXIST ? " and is not a socket: remove it, or choose another path" :
 	    errno == EADDRINUSE ? " (another program listens there)" : sandbox_advice(path, errno));
 	if (lock >= 0)

@@ -47,7 +47,8 @@ static const struct key keys[] = {
 
 	{ "write_mode", "file", { VALUE_CHOICE, 0, 0, "file|mapped" }, CHANGES_WITH_WORKERS, LOG(write_mode) },
 	{ "record_format", "crc32c", { VALUE_CHOICE, 0, 0, "plain|crc32c" }, CHANGES_WITH_SERVICE, LOG(record_format) },
-	{ "segment_bytes", "512MiB", { VALUE_SIZE, KIB, TIB, NULL }, CHANGES_WITH_WORKERS, LOG(segment_bytes) },
+	[KEY_SEGMENT_BYTES] = { "segment_bytes", "512MiB", { VALUE_SIZE, KIB, TIB, "auto" }, CHANGES_WITH_WORKERS,
+	    LOG(segment_bytes) },
 	{ "segment_age", "off", { VALUE_TIME_MS, SECOND_MS, 36500 * DAY_MS, "off" }, CHANGES_WITH_WORKERS, LOG(segment_age_ms) },
 	{ "index_interval_bytes", "4KiB", { VALUE_SIZE, 64, GIB, NULL }, CHANGES_WITH_WORKERS, LOG(index_interval_bytes) },
 	{ "flush_interval", "1s", { VALUE_TIME_US, 1000, DAY_US, "off" }, CHANGES_WITH_WORKERS, LOG(flush_interval_us) },

@@ -1,6 +1,7 @@
 /* Checks combinations of values, and derives the settings that depend on others. The defaults are in defaults.c. */
 #include "supervisor/config/settings.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -74,6 +75,25 @@ derive_control(struct settings *settings, struct problems *problems)
 }
 
 static bool
+is_set(const struct settings_source *sources, int key)
+{
+	return sources != NULL && sources[key].line != 0;
+}
+
+/* With retention_bytes, the default of segment_bytes is auto. */
+static void
+derive_segments(struct settings *settings)
+{
+	if (is_set(settings->sources, KEY_SEGMENT_BYTES))
+		return;
+	if (settings->log.retention_bytes > 0)
+		settings->log.segment_bytes = 0;
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		if (settings->topics[i].log.retention_bytes > 0 && !is_set(settings->topics[i].sources, KEY_SEGMENT_BYTES))
+			settings->topics[i].log.segment_bytes = 0;
+}
+
+static bool
 is_among(const struct settings_address *address, const struct settings_address *list, int count)
 {
 	for (int i = 0; i < count; i++)
@@ -112,10 +132,18 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 		check_addresses(settings, &problems);
 		derive_workers(settings, &problems);
 		derive_control(settings, &problems);
+		derive_segments(settings);
 	}
 	if (problems.count > 0 || problems.no_memory)
 		settings_free(settings);
 	return problems_report(&problems, path, errors);
+}
+
+bool
+settings_is_mistake(int error)
+{
+	return error == EINVAL || error == ENOENT || error == EACCES || error == EISDIR || error == ENOTDIR || error == ELOOP ||
+	    error == ENAMETOOLONG;
 }
 
 /* `topic` is NULL for [log]. */
@@ -128,8 +156,8 @@ warn_of_retention(const struct log_settings *log, const char *topic, const char 
 		return;
 	value_print_size(log->segment_bytes, segment, sizeof(segment));
 	value_print_size(log->retention_bytes, retention, sizeof(retention));
-	fprintf(warnings, "%s: [%s%s]: segment_bytes (%s) exceeds retention_bytes (%s); retention never removes the active "
-	    "segment, so a partition can grow to %s (lower segment_bytes)\n", path, topic != NULL ? "topic " : "log",
+	fprintf(warnings, "%s: [%s%s]: segment_bytes (%s) exceeds retention_bytes (%s); segments are removed whole, "
+	    "so a partition can exceed the limit by %s (set segment_bytes = auto)\n", path, topic != NULL ? "topic " : "log",
 	    topic != NULL ? topic : "", segment, retention, segment);
 }
 
@@ -150,17 +178,11 @@ settings_warn(const struct settings *settings, const char *path, FILE *warnings)
 		warn_of_retention(&settings->log, NULL, path, warnings);
 }
 
-static bool
-has_write_rule(const struct settings_source *sources)
-{
-	return sources != NULL && sources[KEY_ALLOW_WRITE].line != 0;
-}
-
 const char *
 settings_find_open_topic(const struct settings *settings)
 {
 	for (int32_t i = 0; i < settings->topic_count; i++)
-		if (!has_write_rule(settings->sources) && !has_write_rule(settings->topics[i].sources))
+		if (!is_set(settings->sources, KEY_ALLOW_WRITE) && !is_set(settings->topics[i].sources, KEY_ALLOW_WRITE))
 			return settings->topics[i].name;
 	return NULL;
 }

@@ -2,7 +2,8 @@
  * broker.ini as a struct. The text is read in this module (and the line reader below it) only; everything after it
  * sees what stands here, checked: no combination in it is invalid.
  *
- * After -1, errno is EINVAL for a mistake in the configuration; otherwise it is the error that prevented reading.
+ * After -1, errno is EINVAL for a mistake in the configuration, and EAGAIN if the name service fails; otherwise it is the error
+ * that prevented reading.
  */
 #ifndef SUPERVISOR_SETTINGS_H
 #define SUPERVISOR_SETTINGS_H
@@ -64,6 +65,9 @@ struct settings {
  * of access rules, and checks whether /run/logbroker can be written, which decides the default of `control`.
  */
 int settings_read(const char *path, struct settings *settings, FILE *errors);
+
+/* True if this errno of settings_read needs a change by a person, false if a retry may succeed. */
+bool settings_is_mistake(int error);
 
 /*
  * What depends on the disk: refuses fewer partitions of a topic than data_dir holds ("<topic>-<partition>"

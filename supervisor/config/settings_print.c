@@ -6,19 +6,22 @@
 #include "supervisor/config/defaults.h"
 #include "supervisor/config/inifile.h"
 
-/* Prints the keys of `place`. The values in `own` take precedence over those of the whole broker. */
+/* Prints the keys of `place`. The values of `topic`, which may be NULL, take precedence over those of the whole broker. */
 static void
-print_keys(const struct settings *settings, const struct settings_source *own, enum key_place place, const char *path, FILE *to)
+print_keys(const struct settings *settings, const struct settings_topic *topic, enum key_place place, const char *path, FILE *to)
 {
+	const struct settings_source *own = topic != NULL ? topic->sources : settings->sources;
+	const struct log_settings *log = topic != NULL ? &topic->log : &settings->log;
+
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct settings_source *source = own[k].line != 0 ? &own[k] : &settings->sources[k];
-		const char *quote;
+		const char *text = k == KEY_SEGMENT_BYTES && log->segment_bytes == 0 ? "auto" : source->text, *quote;
 		int width;
 
-		if (defaults_key(k)->place != place || source->text == NULL)
+		if (defaults_key(k)->place != place || text == NULL)
 			continue;
-		quote = inifile_quote_for(source->text);
-		width = fprintf(to, "%s = %s%s%s", defaults_key(k)->name, quote, source->text, quote);
+		quote = inifile_quote_for(text);
+		width = fprintf(to, "%s = %s%s%s", defaults_key(k)->name, quote, text, quote);
 		fprintf(to, "%*s ; %s", width < 40 ? 40 - width : 0, "", source->line != 0 ? path : "default");
 		if (source->line != 0)
 			fprintf(to, ":%d", source->line);
@@ -39,18 +42,18 @@ settings_print(const char *path, FILE *to, FILE *errors)
 	if (settings_read(path, &settings, errors) != 0)
 		return -1;
 	fprintf(to, "[broker]\n");
-	print_keys(&settings, settings.sources, IN_BROKER, path, to);
+	print_keys(&settings, NULL, IN_BROKER, path, to);
 	fprintf(to, "\n[topics]\n");
 	for (topic = settings.topics; topic < settings.topics + settings.topic_count; topic++)
 		fprintf(to, "%s = %d ; %s:%d\n", topic->name, topic->partition_count, path, topic->line);
 	fprintf(to, "\n[log]\n");
-	print_keys(&settings, settings.sources, IN_LOG, path, to);
+	print_keys(&settings, NULL, IN_LOG, path, to);
 	for (topic = settings.topics; topic < settings.topics + settings.topic_count; topic++) {
 		if (topic->sources == NULL)
 			continue;
 		fprintf(to, "\n[topic %s]\n", topic->name);
-		print_keys(&settings, topic->sources, IN_LOG, path, to);
-		print_keys(&settings, topic->sources, IN_TOPIC, path, to);
+		print_keys(&settings, topic, IN_LOG, path, to);
+		print_keys(&settings, topic, IN_TOPIC, path, to);
 	}
 	settings_free(&settings);
 	return 0;

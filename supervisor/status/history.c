@@ -155,7 +155,7 @@ put_topic(struct page *page, const struct pages_view *view, const struct topic *
 {
 	page_put_text(page, "{\"topic\":");
 	page_put_json(page, topic->name);
-	put_value(page, ",\"segment_bytes\":", topic->log.segment_bytes);
+	put_value(page, ",\"segment_bytes\":", topics_segment_bytes(&topic->log));
 	put_value(page, ",\"retention_bytes\":", topic->log.retention_bytes);
 	put_value(page, ",\"retention_age_ms\":", topic->log.retention_age_ms);
 	put_value(page, ",\"retention_check_interval_ms\":", topic->log.retention_check_interval_ms);

@@ -1,5 +1,6 @@
-/* Status and metrics name the resource whose lack makes a partition refuse writes. */
+/* Status and metrics name the resource whose lack makes a partition refuse writes. Retention by size makes room. */
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "tests/kit/admin.h"
@@ -65,6 +66,7 @@ START_TEST(a_full_disk_is_shown_until_room_is_made)
 	admin_run(&broker, "logbroker restart-worker 0");
 	admin_wait_unit(manager, "; writes refused: ");
 	expect_shortage(disks[_i].resource);
+	ck_assert_int_eq(broker_count_log(&broker, "no inodes left") > 0, strcmp(disks[_i].resource, "inodes") == 0);
 	admin_run(&broker, "rm data/fill*");
 	expect_cleared_and_stop();
 	close(manager);
@@ -81,6 +83,7 @@ START_TEST(a_partition_that_cannot_be_created_names_the_resource)
 	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m,nr_inodes=2 small data");
 	broker_restart(&broker, NULL);
 	expect_shortage("inodes");
+	ck_assert(broker_wait_log(&broker, "no inodes left", ADMIN_WAIT_MS));
 	session_end();
 }
 END_TEST
@@ -109,20 +112,73 @@ START_TEST(other_shortages_are_shown_until_a_write_succeeds)
 	produce_until_refused(fd);
 	procs_untrace(&tracer);
 	expect_shortage(errors[_i].resource);
+	ck_assert_int_eq(broker_count_log(&broker, "bytes or inodes") > 0, strcmp(errors[_i].resource, "quota") == 0);
 	ck_assert_int_eq(produce_record(fd), WIRE_OK);
 	close(fd);
 	expect_cleared_and_stop();
 }
 END_TEST
 
-START_TEST(lowered_limits_free_the_active_segment_without_an_append)
+/* `put N` writes N records of 1,008 bytes; `configure LINE` adds a line to [log] and reloads. */
+#define RETENTION_KIT \
+	"export LOGBROKER_ADDR=unix:$PWD/sock\n" \
+	"put() { seq -f %01000g $1 | logbroker produce t; }\n" \
+	"count() { logbroker consume t | wc -l; }\n" \
+	"configure() { sed -i \"s/^retention_check.*/&\\n$1/\" broker.ini; logbroker reload; }\n" \
+	"await() { until eval \"$1\"; do sleep 0.05; done; }\n"
+
+static const char *const limits[] = {
+	/* A segment above the limit stays until newer records fill the limit. */
+	"put 1100; configure 'retention_bytes = 512KiB'; configure 'segment_bytes = 256KiB'\n"
+	"await 'test $(ls data/t-0/*.log | wc -l) = 2'; logbroker restart-worker 0; test $(count) = 1100\n"
+	"put 520; test $(count) = 1620; put 1; await 'test $(count) -le 521'; test $(count) -ge 260",
+
+	/* A segment just below the limit does not leave a nearly empty log. */
+	"put 500; configure 'retention_bytes = 512KiB'; put 100; logbroker restart-worker 0; test $(count) = 600\n"
+	"put 170; await 'test $(count) = 270'",
+
+	/* retention_bytes alone bounds the log, and a record may still exceed it. */
+	"configure 'retention_bytes = 512KiB'; put 1100; await 'test $(count) -le 590'; test $(count) -ge 450\n"
+	"printf '%0700000d\\n' 7 >large; logbroker produce t <large; logbroker restart-worker 0\n"
+	"logbroker consume t | tail -n 1 | cmp - large; put 1; logbroker consume t | tail -n 2 | head -n 1 | cmp - large",
+};
+
+static void
+run_with_retention_kit(const char *script)
 {
-	broker_start(&broker, &(struct broker_config){ .log = "segment_bytes = 1GiB\n" });
+	char command[2048];
+
 	broker.workers_may_die = true;
-	admin_run(&broker, "seq 50000 | LOGBROKER_ADDR=unix:$PWD/sock logbroker produce t && "
-	    "sed -i 's/= 1GiB/= 64KiB\\nretention_bytes = 128KiB/' broker.ini && logbroker reload");
-	ck_assert(broker_wait_log(&broker, "retention removes 1 segment", ADMIN_WAIT_MS));
+	snprintf(command, sizeof(command), "%s%s", RETENTION_KIT, script);
+	admin_run(&broker, command);
 	session_end();
+}
+
+static const char *const logs[] = { "retention_check_interval = 1h\n", "retention_check_interval = 1h\nwrite_mode = mapped\n" };
+
+START_TEST(retention_by_size_keeps_the_newest_records)
+{
+	broker_start(&broker, &(struct broker_config){ .log = logs[_i % 2], .in_memory = true });
+	run_with_retention_kit(limits[_i / 2]);
+}
+END_TEST
+
+static const char *const full_disks[] = {
+	"put 1100; cat /dev/zero >data/fill || :; configure 'retention_bytes = 512KiB'; await 'test $(count) = 0'; await 'put 1'",
+	"put 1100; configure 'retention_bytes = 512KiB'; await 'test $(ls data/t-0/*.log | wc -l) = 2'\n"
+	"cat /dev/zero >data/fill || :; put 50 || :; await 'test $(count) -le 50'; await 'put 1'",
+};
+
+START_TEST(a_segment_above_the_limit_goes_when_the_disk_is_full)
+{
+	if (!procs_may_mount()) {
+		unit_skip("cannot mount");
+		return;
+	}
+	broker_prepare(&broker, &(struct broker_config){ .log = logs[0] });
+	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m small data");
+	broker_restart(&broker, NULL);
+	run_with_retention_kit(full_disks[_i]);
 }
 END_TEST
 
@@ -135,6 +191,8 @@ main(void)
 	tcase_add_loop_test(tests, a_full_disk_is_shown_until_room_is_made, 0, sizeof(disks) / sizeof(disks[0]));
 	tcase_add_loop_test(tests, other_shortages_are_shown_until_a_write_succeeds, 0, sizeof(errors) / sizeof(errors[0]));
 	tcase_add_test(tests, a_partition_that_cannot_be_created_names_the_resource);
-	tcase_add_test(tests, lowered_limits_free_the_active_segment_without_an_append);
+	tcase_add_loop_test(tests, retention_by_size_keeps_the_newest_records, 0, 2 * (sizeof(limits) / sizeof(limits[0])));
+	tcase_add_loop_test(tests, a_segment_above_the_limit_goes_when_the_disk_is_full, 0,
+	    sizeof(full_disks) / sizeof(full_disks[0]));
 	return broker_main(suite);
 }

@@ -388,7 +388,7 @@ START_TEST(bug_A18_killed_with_an_empty_active_segment)
 	int fd;
 
 	snprintf(keys, sizeof keys, "write_mode = %s\nsegment_age = 1s\n%s", modes[_i % MODES],
-	    retention ? "retention_bytes = 1\nretention_check_interval = 1s\n" : "");
+	    retention ? "retention_age = 1s\nretention_check_interval = 1s\n" : "");
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = keys });
 	produce(0, 0, 20);
 	ck_assert(broker_wait(is_empty_and_rolled, NULL, SOON_MS));

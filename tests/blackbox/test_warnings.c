@@ -5,6 +5,7 @@
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
+#define LARGE "segment_bytes = 512MiB\n"
 #define EXCEEDS "segment_bytes (512MiB) exceeds retention_bytes (1MiB)"
 
 static struct run run;
@@ -13,10 +14,11 @@ static char command[2 * BROKER_PATH_BYTES];
 static const struct {
 	const char *log, *sections, *warning;
 } limits[] = {
-	{ "retention_bytes = 1MiB\n", NULL, "[log]: " EXCEEDS },
-	{ NULL, "[topic u]\nretention_bytes = 1MiB\n", "[topic u]: " EXCEEDS },
-	{ "retention_bytes = 512MiB\n", NULL, NULL },
-	{ "retention_bytes = 1MiB\n", "[topic t]\nsegment_bytes = 4KiB\n[topic u]\nretention_bytes = off\n", NULL },
+	{ "retention_bytes = 1MiB\n", NULL, NULL },
+	{ LARGE "retention_bytes = 1MiB\n", NULL, "[log]: " EXCEEDS },
+	{ LARGE, "[topic u]\nretention_bytes = 1MiB\n", "[topic u]: " EXCEEDS },
+	{ LARGE "retention_bytes = 512MiB\n", NULL, NULL },
+	{ LARGE "retention_bytes = 1MiB\n", "[topic t]\nsegment_bytes = 4KiB\n[topic u]\nretention_bytes = off\n", NULL },
 };
 
 START_TEST(a_check_warns_once_of_a_segment_above_the_retention_limit)
@@ -42,7 +44,7 @@ END_TEST
 
 START_TEST(start_and_reload_warn_of_a_segment_above_the_retention_limit)
 {
-	broker_start(&broker, &(struct broker_config){ .log = "retention_bytes = 1MiB\n" });
+	broker_start(&broker, &(struct broker_config){ .log = LARGE "retention_bytes = 1MiB\n" });
 	ck_assert_int_eq(broker_count_log(&broker, EXCEEDS), 1);
 	snprintf(command, sizeof(command), "reload --control %s", broker.control_path);
 	run_tool(&run, NULL, command, "", 0);

@@ -945,7 +945,7 @@ logkit_retire(struct logkit *kit)
 	struct partition_retire *retire;
 	bool flush_failed;
 
-	partition_retire(kit->p, clock_now_ns());
+	partition_retire_on_full_disk(kit->p, clock_now_ns());
 	while ((retire = partition_retire_begin(kit->p)) != NULL) {
 		partition_retire_run(retire);
 		if (partition_retire_finish(kit->p, retire, &flush_failed) == -1)

@@ -96,7 +96,7 @@ int logkit_count_lines(const char *lines);
 void logkit_make_segments(struct logkit *kit, enum record_format format);
 /* Reopens and reads a log of such records. Expects one log line that contains `line`, or none if it is NULL. */
 void logkit_expect_start(struct logkit *kit, const char *line, int64_t start, int64_t end);
-/* Runs retention to its end. Returns 0, or -1 with errno. */
+/* Runs retention to its end, sparing no segment. Returns 0, or -1 with errno. */
 int logkit_retire(struct logkit *kit);
 
 /* Faults. */

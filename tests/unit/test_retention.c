@@ -146,8 +146,8 @@ END_TEST
 START_TEST(as_many_go_as_are_too_many)
 {
 	/* Four segments of 1,000 bytes and an active one of 500. */
-	struct { int64_t keep, gone; } rows[] = { { 0, 0 }, { 4500, 0 }, { 4499, 1 }, { 3500, 1 }, { 3499, 2 }, { 501, 4 }, { 500, 4 },
-		{ 1, 4 } };
+	struct { int64_t keep, gone; } rows[] = { { 0, 0 }, { 4500, 0 }, { 4499, 1 }, { 3500, 1 }, { 3499, 2 }, { 1400, 3 }, { 1001, 4 },
+		{ 501, 3 }, { 500, 4 }, { 1, 4 } };
 
 	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
 		begin(5, 5);
@@ -328,7 +328,8 @@ START_TEST(bug_A18_everything_removable_gone_and_the_numbers_stay)
 {
 	begin(4, 0);
 	reopen_keeping(1, 0);
-	ck_assert_int_eq(retire_at(clock_now_ns()), 3);
+	ck_assert_int_eq(retire_at(clock_now_ns()), 2);
+	ck_assert_int_eq(partition_retire_on_full_disk(kit.p, clock_now_ns()), 1);
 	run_jobs();
 	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
 	for (int i = 0; i < 3; i++) {
@@ -624,7 +625,7 @@ START_TEST(beside_a_barrier_and_a_roll)
 	ck_assert_int_eq(retire_at(clock_now_ns()), 0);
 	partition_roll_run(roll);
 	ck_assert_int_eq(partition_roll_finish(kit.p, roll), 0);
-	ck_assert_int_eq(retire_at(clock_now_ns()), 1);
+	ck_assert_int_eq(partition_retire_on_full_disk(kit.p, clock_now_ns()), 1);
 	ck_assert_int_eq(partition_retire_finish(kit.p, retire, &force_failed), 0);
 	ck_assert(has_segment(20) && !has_segment(10));
 	run_jobs();

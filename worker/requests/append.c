@@ -4,6 +4,7 @@
 
 #include "worker/requests/fetch.h"
 #include "worker/requests/flush.h"
+#include "worker/requests/retain.h"
 #include "worker/requests/shortage.h"
 #include "worker/requests/stage.h"
 
@@ -53,6 +54,7 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 	else
 		commit_written_durable(&lane->commit, durable_end);
 	fetch_wake_visible(lane);
+	retain_appended(lane);
 }
 
 static void

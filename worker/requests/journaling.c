@@ -47,7 +47,7 @@ choose_size(const struct worker *worker)
 	int64_t bytes = 0;
 
 	for (int32_t i = 0; i < worker->lane_count && bytes < JOURNAL_MAX_BYTES; i++)
-		bytes += worker->lanes[i].topic->log.segment_bytes;
+		bytes += topics_segment_bytes(&worker->lanes[i].topic->log);
 	return bytes > JOURNAL_MAX_BYTES ? JOURNAL_MAX_BYTES : bytes + (-bytes & (JOURNAL_MIN_BYTES - 1));
 }
 

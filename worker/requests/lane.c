@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/room.h"
 #include "worker/recovery/replay.h"
 #include "worker/storage/syscalls.h"
 
@@ -94,7 +95,8 @@ lane_leave_all(struct worker *worker)
 		entries[count++].name = lane->name;
 	}
 	if (entries == NULL || stop_marker_leave(worker->data_fd, worker->number, entries, count) != 0)
-		log_warning("cannot write the clean-stop marker in data_dir: %s; the next start takes longer", strerror(errno));
+		log_warning("cannot write the clean-stop marker in data_dir: %s%s; the next start takes longer", strerror(errno),
+		    room_explain(worker->data_fd, errno));
 	free(entries);
 	journal_set_free(&worker->inherited);
 	if (journal_set_read(&worker->inherited, worker->data_fd, &worker->journaling.owner) == 0)
@@ -160,5 +162,6 @@ lane_report(struct lane *lane, enum board_operation operation, int error, const 
 
 	lane_count_error(lane, operation);
 	if (log_limit_pass(&lane->log_limits[operation], (int64_t)REPORT_INTERVAL_S * CLOCK_NS_PER_S, more))
-		log_error("partition %s: %s: %s; %s%s", lane->name, what, strerror(error), advice, more);
+		log_error("partition %s: %s: %s%s; %s%s", lane->name, what, strerror(error),
+		    room_explain(lane->worker->data_fd, error), advice, more);
 }

@@ -91,6 +91,7 @@ struct lane {
 	STAILQ_ENTRY(lane) retire_turn;
 	struct job retire_job;
 	struct partition_retire *retire;	/* NULL: none is under way */
+	bool sparing, sparing_reported;	/* the oldest segment is PARTITION_SPARED */
 	int64_t removed_segments, removed_bytes;	/* taken out of the log since that was last logged, */
 	int64_t removed_told_ns;	/* which it is not again before then */
 
@@ -146,6 +147,14 @@ lane_wake_at(struct lane *lane, int64_t due_ns)
 {
 	if (due_ns > lane->worker->now_ns)
 		alarm_set(&lane->worker->alarms, &lane->alarm, due_ns);
+}
+
+/* Makes the next step look for segments to remove. */
+static inline void
+lane_check_retention(struct lane *lane)
+{
+	lane->check_ns = lane->worker->now_ns;
+	lane_wake(lane, JOB(RETIRE));
 }
 
 /* Answers a PRODUCE that has left the lane's queues. */

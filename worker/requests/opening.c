@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/room.h"
 #include "worker/recovery/open.h"
 #include "worker/recovery/replay.h"
 #include "worker/requests/fetch.h"
@@ -163,6 +164,7 @@ not_opened(const struct opening *o)
 {
 	struct lane *lane = o->lane;
 	bool failed = o->known.failed || o->opened.failed;
+	char what[128];
 
 	board_add(&lane->worker->counters->storage_errors[BOARD_OPEN_LOG], 1);
 	atomic_store_explicit(&lane->slot->state, failed ? BOARD_FAILED : BOARD_CLOSED, memory_order_release);
@@ -173,7 +175,8 @@ not_opened(const struct opening *o)
 	} else if (o->opened.short_of) {
 		shortage_note(lane, o->opened.short_of);
 		backoff_failed(&lane->backoff, lane->worker->now_ns);
-		report_not_yet(lane, "its log cannot be opened", o->opened.why);
+		snprintf(what, sizeof(what), "its log cannot be opened%s", room_explain(o->data_fd, o->opened.short_of));
+		report_not_yet(lane, what, o->opened.why);
 	} else {
 		log_error("partition %s: stays closed: %s", lane->name, o->opened.why);
 	}
@@ -382,7 +385,8 @@ begin(struct lane *lane, struct openings *all)
 	o->data_fd = lane->worker->data_fd;
 	o->settings = (struct partition_settings){
 		.record_format = (enum record_format)settings->record_format,
-		.segment_bytes = settings->segment_bytes,
+		.segment_bytes = topics_segment_bytes(settings),
+		.long_records = settings->segment_bytes == 0,
 		.index_interval_bytes = settings->index_interval_bytes,
 		.mapped = settings->write_mode == LOG_WRITE_MAPPED,
 		.durable_only = settings->visibility == LOG_VISIBLE_DURABLE,

@@ -21,9 +21,9 @@ _Static_assert((int)RECORD_MAX_BYTES == (int)CODEC_FETCH_PAYLOAD_MAX, "the large
 static size_t
 find_max_payload(const struct lane *lane)
 {
-	int64_t bytes = lane->topic->log.segment_bytes < RECORD_MAX_BYTES ? lane->topic->log.segment_bytes : RECORD_MAX_BYTES;
+	int64_t bytes = topics_record_bytes(&lane->topic->log);
 
-	return (size_t)bytes - record_header_bytes(lane_format(lane));
+	return (size_t)(bytes < RECORD_MAX_BYTES ? bytes : RECORD_MAX_BYTES) - record_header_bytes(lane_format(lane));
 }
 
 static enum codec_error

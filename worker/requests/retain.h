@@ -16,6 +16,9 @@ void retain_opened(struct lane *lane);
 /* Another segment has been sealed. */
 void retain_rolled(struct lane *lane);
 
+/* Records were appended, which may replace a spared segment. */
+void retain_appended(struct lane *lane);
+
 /* Raises the log start and starts removing files, if that is due. Sets the lane's alarm. The lane has a log. */
 void retain_start_due(struct lane *lane);
 

@@ -2,28 +2,24 @@
 #include "worker/requests/shortage.h"
 
 #include <errno.h>
-#include <sys/statvfs.h>
+#include <sys/param.h>
 
+#include "common/room.h"
 #include "worker/requests/stage.h"
 
 enum {
 	MARGIN_BYTES = 64 * 1024,	/* cutting the remains of a failed write frees a few blocks, which ends no shortage */
-	FEW_INODES = 4,			/* a failed roll gives back the files that it could create */
-};
-
-struct room {
-	int64_t bytes, inodes;	/* free; -1: unknown, or not counted by this file system */
+	FULL_BYTES = 1024 * 1024,	/* a disk with less free space is full, */
+	FULL_SHARE = 16,		/* unless that is more than this part of it */
 };
 
 static struct room
 measure_room(struct worker *worker)
 {
-	struct room room = { -1, -1 };
-	struct statvfs fs;
+	struct room room;
 
 	worker_begin_disk_call(worker);
-	if (fstatvfs(worker->data_fd, &fs) == 0)
-		room = (struct room){ (int64_t)(fs.f_bavail * fs.f_frsize), fs.f_files > 0 ? (int64_t)fs.f_favail : -1 };
+	room = room_measure(worker->data_fd);
 	worker_end_disk_call(worker);
 	return room;
 }
@@ -34,7 +30,7 @@ examine_full_disk(struct lane *lane)
 {
 	struct room room = measure_room(lane->worker);
 	int64_t needed_bytes = (int64_t)stage_bytes(lane) + MARGIN_BYTES;
-	bool inodes = room.inodes >= 0 && room.inodes < FEW_INODES && room.bytes > needed_bytes;
+	bool inodes = room_lacks_inodes(room) && room.bytes > needed_bytes;
 
 	board_set(&lane->slot->shortage_limit, inodes ? room.inodes : room.bytes + needed_bytes);
 	return inodes ? BOARD_INODES : BOARD_SPACE;
@@ -62,6 +58,20 @@ void
 shortage_note(struct lane *lane, int error)
 {
 	board_set(&lane->slot->shortage, error == ENOSPC ? examine_full_disk(lane) : classify_error(error));
+	if (lane->sparing)
+		lane_check_retention(lane);
+}
+
+bool
+shortage_is_disk_full(struct lane *lane)
+{
+	enum board_shortage shortage = board_shortage(lane->slot);
+	struct room room;
+
+	if (shortage == BOARD_SPACE || shortage == BOARD_INODES || shortage == BOARD_QUOTA)
+		return true;
+	room = measure_room(lane->worker);
+	return room.bytes >= 0 && room.bytes < MIN(FULL_BYTES, room.total_bytes / FULL_SHARE);
 }
 
 void
@@ -73,7 +83,7 @@ shortage_clear(struct lane *lane)
 void
 shortage_check(struct worker *worker)
 {
-	struct room room = { -1, -1 };
+	struct room room = { -1, -1, -1 };
 
 	for (int32_t i = 0; i < worker->lane_count; i++) {
 		struct lane *lane = &worker->lanes[i];

@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/room.h"
 #include "worker/storage/roll.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
@@ -23,8 +24,8 @@ partition_note_cache(struct partition *p, const char *file, int error)
 {
 	if (error == 0 || p->cache_reported)
 		return;
-	log_warning("%s/%s: cannot be written: %s; no record is affected, but the next start takes longer. Check free "
-	    "space and permissions", p->name, file, strerror(error));
+	log_warning("%s/%s: cannot be written: %s%s; no record is affected, but the next start takes longer. Check free "
+	    "space and permissions", p->name, file, strerror(error), room_explain(p->dir_fd, error));
 	p->cache_reported = true;
 }
 
@@ -396,7 +397,7 @@ partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, 
 	roll->stored = p->stored;
 	roll->first_append_ms = p->first_append_ms;
 	roll->last_append_ms = p->last_append_ms;
-	if (roll_plan(p->settings.record_format, p->settings.segment_bytes, p->active->end, records, bytes, count,
+	if (roll_plan(&p->settings, p->active->end, records, bytes, count,
 	    &roll->parts, &roll->part_count) == -1 || partition_reserve_sealed(p, roll->part_count) == -1) {
 		int error = errno;
 

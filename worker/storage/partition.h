@@ -47,6 +47,7 @@ struct partition_settings {
 	enum record_format record_format;
 	int64_t segment_bytes;
 	int64_t index_interval_bytes;	/* more where a segment would get more than PARTITION_MARKS_MAX marks */
+	bool long_records;		/* a record above segment_bytes is taken, and gets a segment of its own */
 	bool mapped;			/* the active segment is written through a shared mapping */
 	bool durable_only;		/* readers see nothing that a power cut could take back */
 	int64_t segment_age_ms;		/* these three: 0 = off; see retention.h */

@@ -45,13 +45,44 @@ partition_roll_due_ns(const struct partition *p)
 	return p->first_append_ns + age_ms * CLOCK_NS_PER_MS;
 }
 
-/* `bytes` are those of the log from this segment on. */
 static bool
-expired(const struct partition *p, const struct sealed *sealed, int64_t bytes, int64_t now_ns)
+may_retire(const struct partition *p)
+{
+	return !p->failed || p->awaits_space;
+}
+
+/* In these functions, `bytes` are those of the log from this segment on. */
+static bool
+exceeds_limit(const struct partition *p, int64_t bytes)
+{
+	return p->settings.retention_bytes > 0 && bytes > p->settings.retention_bytes;
+}
+
+/* Enough newer records must remain: half the limit, or all of it if the segment alone exceeds the limit. */
+static bool
+is_replaced(const struct partition *p, const struct sealed *sealed, int64_t bytes)
+{
+	int64_t limit = p->settings.retention_bytes;
+
+	return bytes - sealed->bytes >= (sealed->bytes > limit ? limit : limit / 2);
+}
+
+enum partition_excess
+partition_excess(const struct partition *p)
+{
+	int64_t bytes = partition_size_bytes(p);
+
+	if (!may_retire(p) || p->sealed_count == 0 || !exceeds_limit(p, bytes))
+		return PARTITION_NO_EXCESS;
+	return is_replaced(p, &p->sealed[0], bytes) ? PARTITION_REMOVABLE : PARTITION_SPARED;
+}
+
+static bool
+expired(const struct partition *p, const struct sealed *sealed, int64_t bytes, int64_t now_ns, bool disk_full)
 {
 	const struct partition_settings *settings = &p->settings;
 
-	if (settings->retention_bytes > 0 && bytes > settings->retention_bytes)
+	if (exceeds_limit(p, bytes) && (disk_full || is_replaced(p, sealed, bytes)))
 		return true;
 	return settings->retention_age_ms > 0
 	    && now_ns - sealed->last_append_ns > settings->retention_age_ms * CLOCK_NS_PER_MS;
@@ -83,23 +114,35 @@ partition_take_lingering(struct partition *p, struct partition *from)
 	linger_if_shared(p, &from->active);
 }
 
-int64_t
-partition_retire(struct partition *p, int64_t now_ns)
+static int64_t
+retire_expired(struct partition *p, int64_t now_ns, bool disk_full)
 {
 	int64_t bytes = partition_size_bytes(p);
 	size_t count = 0;
 
-	while ((!p->failed || p->awaits_space) && count < p->sealed_count && expired(p, &p->sealed[count], bytes, now_ns))
+	while (may_retire(p) && count < p->sealed_count && expired(p, &p->sealed[count], bytes, now_ns, disk_full))
 		bytes -= p->sealed[count++].bytes;
 	if (count > 0 && partition_doom(p, count) == -1)
 		return -1;
 	return (int64_t)count;
 }
 
+int64_t
+partition_retire(struct partition *p, int64_t now_ns)
+{
+	return retire_expired(p, now_ns, false);
+}
+
+int64_t
+partition_retire_on_full_disk(struct partition *p, int64_t now_ns)
+{
+	return retire_expired(p, now_ns, true);
+}
+
 static bool
 may_unlink(const struct partition *p)
 {
-	return (!p->failed || p->awaits_space) && !p->unlinks_unsure;
+	return may_retire(p) && !p->unlinks_unsure;
 }
 
 bool

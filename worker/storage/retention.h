@@ -31,6 +31,18 @@ int64_t partition_roll_due_ns(const struct partition *partition);
  */
 int64_t partition_retire(struct partition *partition, int64_t now_ns);
 
+/* The same, but it spares no segment. */
+int64_t partition_retire_on_full_disk(struct partition *partition, int64_t now_ns);
+
+/* What retention_bytes means for the oldest sealed segment. */
+enum partition_excess {
+	PARTITION_NO_EXCESS,
+	PARTITION_SPARED,	/* the log exceeds the limit, but too few records would remain without this segment */
+	PARTITION_REMOVABLE,
+};
+
+enum partition_excess partition_excess(const struct partition *partition);
+
 /* Are there files left of segments taken out: to be unlinked, or unlinked and still open? */
 bool partition_retiring(const struct partition *partition);
 

@@ -20,14 +20,15 @@
 
 /* Gives a part as many of the whole records at its start as fit a segment. Returns 0, or -1 with errno EINVAL. */
 static int
-plan_part(enum record_format format, int64_t segment_bytes, const uint8_t *end, int64_t left, struct roll_part *part)
+plan_part(const struct partition_settings *settings, const uint8_t *end, int64_t left, struct roll_part *part)
 {
 	const uint8_t *p = part->records;
 
 	while (part->count < left && end - p >= 4) {
-		size_t n = segment_record_bytes(format, p);
+		size_t n = segment_record_bytes(settings->record_format, p);
+		bool fits = (int64_t)(part->bytes + n) <= settings->segment_bytes || (settings->long_records && part->count == 0);
 
-		if (n == 0 || (int64_t)n > end - p || (int64_t)(part->bytes + n) > segment_bytes)
+		if (n == 0 || (int64_t)n > end - p || !fits)
 			break;
 		part->bytes += n;
 		part->count++;
@@ -52,7 +53,7 @@ add_part(struct roll_part **parts, size_t count)
 }
 
 int
-roll_plan(enum record_format format, int64_t segment_bytes, int64_t base, const uint8_t *records, size_t bytes,
+roll_plan(const struct partition_settings *settings, int64_t base, const uint8_t *records, size_t bytes,
     int64_t count, struct roll_part **parts, size_t *part_count)
 {
 	struct roll_part part = { .base = base, .records = records };
@@ -65,7 +66,7 @@ roll_plan(enum record_format format, int64_t segment_bytes, int64_t base, const 
 	do {
 		part.count = 0;
 		part.bytes = 0;
-		if (bytes > 0 && plan_part(format, segment_bytes, end, left, &part) == -1)
+		if (bytes > 0 && plan_part(settings, end, left, &part) == -1)
 			goto fail;
 		if (add_part(parts, *part_count) == -1)
 			goto fail;

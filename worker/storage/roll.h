@@ -24,6 +24,8 @@
 #include "worker/storage/mapping.h"
 #include "worker/storage/segment.h"
 
+struct partition_settings;
+
 /* One new segment and what it is made with. */
 struct roll_part {
 	int64_t base;
@@ -59,11 +61,11 @@ struct partition_roll {
 };
 
 /*
- * Cuts a batch into parts of whole records, each at most `segment_bytes` long, the first with the offset `base`;
+ * Cuts a batch into parts of whole records, each of which fits a segment, the first with the offset `base`;
  * without bytes: one empty part. Stores a new array in *parts. Returns 0, or -1 with errno: ENOMEM; EINVAL: not that
  * many records, or one that no segment can hold.
  */
-int roll_plan(enum record_format format, int64_t segment_bytes, int64_t base, const uint8_t *records, size_t bytes,
+int roll_plan(const struct partition_settings *settings, int64_t base, const uint8_t *records, size_t bytes,
     int64_t count, struct roll_part **parts, size_t *part_count);
 
 /* Frees a roll with all it still holds. */

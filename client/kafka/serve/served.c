@@ -52,7 +52,7 @@ int32_t
 served_max_record_bytes(const struct topic *topic)
 {
 	int64_t header = (int64_t)record_header_bytes((enum record_format)topic->log.record_format);
-	int64_t bytes = MIN(topic->log.segment_bytes, RECORD_MAX_BYTES) - header;
+	int64_t bytes = MIN(topics_record_bytes(&topic->log), RECORD_MAX_BYTES) - header;
 
 	bytes = MIN(bytes, codec_produce_payload_max(setup.max_frame_bytes, strlen(topic->name)));
 	bytes = MIN(bytes, served_max_batch_bytes(topic) - KAFKA_OVERHEAD_BYTES);
