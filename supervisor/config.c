@@ -52,7 +52,7 @@ status_for(int error)
 static int
 status_for_file(int error)
 {
-	return error == ENOENT || error == EACCES || error == EISDIR ? EX_CONFIG : status_for(error);
+	return settings_is_mistake(error) ? EX_CONFIG : EXIT_FAILURE;
 }
 
 static int

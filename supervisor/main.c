@@ -628,6 +628,7 @@ main(int argc, char **argv)
 	int status;
 
 	spawn_reset_signals();
+	process_allow_termination();
 	if (process_open_standard_descriptors() != 0)
 		return EXIT_FAILURE;
 	umask(DIRECTORY_UMASK);

@@ -2,12 +2,15 @@
 #include "supervisor/config/allow.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "supervisor/config/values.h"
+
+const char allow_lookup_failed[] = "cannot be looked up, because the name service fails";
 
 static bool
 parse_number(const char *text, int64_t max, int64_t *number)
@@ -21,13 +24,17 @@ parse_id(enum access_kind kind, const char *name, struct access_entry *entry)
 	const struct passwd *user;
 	const struct group *group;
 	int64_t id;
+	bool is_number = parse_number(name, UINT32_MAX - 1, &id);
 
-	if (parse_number(name, UINT32_MAX - 1, &id))
+	errno = 0;
+	if (is_number)
 		*entry = access_make_id(kind, (uint32_t)id);
 	else if (kind == ACCESS_USER && (user = getpwnam(name)) != NULL)
 		*entry = access_make_id(kind, user->pw_uid);
 	else if (kind == ACCESS_GROUP && (group = getgrnam(name)) != NULL)
 		*entry = access_make_id(kind, group->gr_gid);
+	else if (errno != 0 && errno != ENOENT && errno != ESRCH)	/* these three mean an unknown name */
+		return allow_lookup_failed;
 	else
 		return kind == ACCESS_USER ? "names no user of this machine" : "names no group of this machine";
 	return NULL;

@@ -6,6 +6,9 @@
 
 enum { ALLOW_TEXT_BYTES = ACCESS_ENTRIES_MAX * ACCESS_TEXT_BYTES };
 
+/* The result of allow_parse when the name service fails. errno then has the cause. */
+extern const char allow_lookup_failed[];
+
 /* Returns NULL, or what is wrong. Then `word`, of ALLOW_TEXT_BYTES, holds the entry at fault. */
 const char *allow_parse(const char *text, struct access_list *list, char *word);
 

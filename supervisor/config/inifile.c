@@ -12,8 +12,10 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/signature.h"
+#include "supervisor/config/typography.h"
 
 struct reader {
 	const struct inifile_handler *handler;
@@ -177,6 +179,25 @@ take_entry(struct reader *r, char *text, char *to, size_t room)
 	}
 }
 
+/* True if the line's first typographic character belongs to the name of an existing file. Such a path must stay as it is. */
+static bool
+names_existing_file(const char *line)
+{
+	char copy[INIFILE_NAME_MAX + INIFILE_VALUE_MAX + 64], *path, *found;
+
+	snprintf(copy, sizeof(copy), "%s", line);
+	strip_comment(copy);
+	found = typography_find(copy);
+	path = strchr(copy, '=');
+	if (found == NULL || path == NULL || found < path)
+		return false;
+	path = skip_blanks(path + 1);
+	if (count_quotes(path) > 0)
+		*find_closing_quote(path++) = '\0';
+	found[strcspn(found, "/")] = '\0';
+	return access(strstr(path, "unix:") != NULL ? strstr(path, "unix:") + 5 : path, F_OK) == 0;
+}
+
 /* Tells what the line is and writes its stand-in. */
 static void
 take_line(struct reader *r, char *text, size_t length, char *to, size_t room)
@@ -191,6 +212,8 @@ take_line(struct reader *r, char *text, size_t length, char *to, size_t room)
 		wrong(r, NULL, "a NUL byte in this line (remove it)");
 		return;
 	}
+	if (typography_find(text) != NULL && !names_existing_file(skip_blanks(text)))
+		typography_undo(text);
 	body = skip_blanks(text);
 	if (*body == '\0' || *body == ';' || *body == '#')
 		return;
@@ -242,7 +265,9 @@ take_value(void *user, const char *section, const char *name, const char *value)
 static int
 load_text(FILE *file, char **text, size_t *size)
 {
-	for (size_t room = BUFSIZ; ; room *= 2) {
+	const size_t max_bytes = (size_t)INIFILE_MAX_MIB * 1024 * 1024;
+
+	for (size_t room = BUFSIZ; *size <= max_bytes; room = 2 * room <= max_bytes ? 2 * room : max_bytes + 1) {
 		char *grown = realloc(*text, room);
 
 		if (grown == NULL)
@@ -252,6 +277,7 @@ load_text(FILE *file, char **text, size_t *size)
 		if (*size < room)
 			return ferror(file) ? errno : 0;
 	}
+	return EFBIG;
 }
 
 /* Returns 0 or an errno. */
@@ -276,7 +302,7 @@ inifile_read(FILE *file, const struct inifile_handler *handler, void *user, cons
 	size_t size = 0;
 	int error = load_text(file, &text, &size);
 
-	*encoding = signature_wide_encoding(text, size);
+	*encoding = error == 0 ? signature_wide_encoding(text, size) : NULL;
 	if (error == 0)
 		error = *encoding != NULL ? EILSEQ : parse_text(&r, text, size);
 	free(text);

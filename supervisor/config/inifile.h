@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 enum {
+	INIFILE_MAX_MIB = 16,		/* of the file: twice the METADATA reply that must hold all topic names */
 	INIFILE_NAME_MAX = 255,		/* bytes of a section's or a key's name */
 	INIFILE_VALUE_MAX = 190,	/* bytes of a value: with "k=", quotes and a newline it fits inih's 199 */
 };
@@ -26,7 +27,7 @@ struct inifile_handler {
 
 /*
  * Reads to the end of the file. Returns 0, or -1 with errno when the file could not be read to its end. A file in UTF-16 or
- * UTF-32 fails with EILSEQ, and *encoding names the encoding.
+ * UTF-32 fails with EILSEQ, and *encoding names the encoding. A file above INIFILE_MAX_MIB fails with EFBIG.
  */
 int inifile_read(FILE *file, const struct inifile_handler *handler, void *user, const char **encoding);
 

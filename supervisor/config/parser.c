@@ -81,6 +81,12 @@ parse_value(struct parser *p, int line, const char *name, const struct value_rul
 
 	if (rule->kind == VALUE_ACCESS && (wrong = allow_parse(text, &value->access, word)) != NULL)
 		text = word;
+	if (wrong == allow_lookup_failed) {
+		p->problems->read_error = EAGAIN;
+		problems_add(p->problems, line, "%s: '%s' %s: %s (try again, or write the number instead of the name)", name, text,
+		    wrong, strerror(errno));
+		return false;
+	}
 	if ((rule->kind == VALUE_ADDRESS || rule->kind == VALUE_ADDRESSES) && value->number != 0)
 		wrong = parse_addresses(p, rule->kind == VALUE_ADDRESS, &text, value);
 	if (wrong == NULL)
@@ -423,6 +429,9 @@ read_file(struct parser *p, const char *path)
 	if (encoding != NULL)
 		problems_add(p->problems, PROBLEMS_WHOLE_FILE,
 		    "the file is in %s (save it as UTF-8, or use 'iconv -f %s -t UTF-8')", encoding, encoding);
+	else if (result < 0 && errno == EFBIG)
+		problems_add(p->problems, PROBLEMS_WHOLE_FILE, "the file is larger than %dMiB, the limit for broker.ini (check the "
+		    "path after -f)", INIFILE_MAX_MIB);
 	else if (result < 0) {
 		p->problems->read_error = errno;
 		problems_add(p->problems, PROBLEMS_WHOLE_FILE, "cannot be read: %s", errno == EINVAL ? "Not a file" : strerror(errno));

@@ -54,21 +54,25 @@ compare_problems(const void *a, const void *b)
 	return x->line != y->line ? x->line - y->line : (x->number > y->number) - (x->number < y->number);
 }
 
+static void
+print_problem(const struct problem *p, const char *path, FILE *errors)
+{
+	bool has_dash = strstr(p->text, "\u2013") != NULL || strstr(p->text, "\u2014") != NULL || strstr(p->text, "\u2212") != NULL;
+
+	if (p->line == PROBLEMS_WHOLE_FILE)
+		fprintf(errors, "%s: %s\n", path, p->text);
+	else
+		fprintf(errors, "%s:%d: %s%s\n", path, p->line, p->text, has_dash ? "; replace the typographic dash with '-'" : "");
+}
+
 int
 problems_report(struct problems *problems, const char *path, FILE *errors)
 {
 	if (problems->count > 0)
 		qsort(problems->list, problems->count, sizeof(*problems->list), compare_problems);
 	for (size_t i = 0; i < problems->count; i++) {
-		const struct problem *p = &problems->list[i];
-		/* Text copied from a web page has these, and they look like blanks. */
-		const char *note = strstr(p->text, "\xc2\xa0") != NULL ? "; replace the no-break space (U+00A0) with a blank" : "";
-
-		if (p->line == PROBLEMS_WHOLE_FILE)
-			fprintf(errors, "%s: %s\n", path, p->text);
-		else
-			fprintf(errors, "%s:%d: %s%s\n", path, p->line, p->text, note);
-		free(p->text);
+		print_problem(&problems->list[i], path, errors);
+		free(problems->list[i].text);
 	}
 	free(problems->list);
 	if (problems->no_memory)

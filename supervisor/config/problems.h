@@ -12,7 +12,7 @@ struct problems {
 	struct problem *list;
 	size_t count;
 	bool no_memory;
-	int read_error;		/* errno if the file could not be read, else 0 */
+	int read_error;		/* errno if the file could not be read, EAGAIN if a name could not be looked up, else 0 */
 };
 
 void problems_add(struct problems *problems, int line, const char *format, ...) __attribute__((format(printf, 3, 4)));

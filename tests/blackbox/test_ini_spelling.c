@@ -63,6 +63,15 @@ static const struct row spellings[] = {
 	{ " [ Topics ] # all\nAb = '2'\nab = 3\n[TOPIC Ab]\ngroup = 0\n", "Ab = 2" },
 	{ "; comment\r[topics]\r\rAb = 3\r", "Ab = 3" },
 	{ "[topics]\rAb = 3\n", "Ab = 3" },
+	{ LOG "retention_bytes = 10\u00a0GB", "retention_bytes = 10000000000B" },
+	{ LOG "retention_age\xa0=\xa0" "7\u202fdays\u00a0; a week", "retention_age = 7d" },
+	{ "\u00a0\n\u3000; all\n[\u200btopics]\u00a0\n\ufeffmy\u2011to\u00adpic\u2003= 3\u200e", "my-topic = 3" },
+	{ BROKER "data_dir =\u00a0/no/such/place\u00a0", "data_dir = /no/such/place" },
+	{ BROKER "data_dir = \u201c/no/such place\u201d", "data_dir = /no/such place" },
+	{ BROKER "data_dir = /no/voil\u00e0", "data_dir = /no/voil\u00e0" },
+	{ LOG "segment_bytes = Auto", "segment_bytes = auto" },
+	{ LOG "retention_bytes = 10MiB", "segment_bytes = auto" },
+	{ LOG "retention_bytes = 10MiB\n[topic t]\nretention_bytes = off", "segment_bytes = auto" },
 };
 
 START_TEST(the_meaning_of_a_spelling_is_printed_and_reads_back)
@@ -89,6 +98,18 @@ START_TEST(a_file_for_the_first_release_keeps_its_meaning)
 }
 END_TEST
 
+START_TEST(an_existing_path_keeps_its_unusual_characters)
+{
+	char directory[] = "/tmp/logbroker\u00a0XXXXXX", file[128], line[64];
+
+	ck_assert_ptr_nonnull(mkdtemp(directory));
+	snprintf(line, sizeof(line), "data_dir = %s/new", directory);
+	snprintf(file, sizeof(file), BROKER "%s ; comment\n", line);
+	expect_line(file, line);
+	rmdir(directory);
+}
+END_TEST
+
 static const struct {
 	const char *file;
 	size_t size;
@@ -101,7 +122,7 @@ static const struct {
 	{ BYTES("\xff\xfe\0\0;\0\0\0"), "the file is in UTF-32 " },
 	{ BYTES("[topics]\r\rt = x\r"), ":3: t: 'x' is not a number" },
 	{ BYTES(LOG "write_mode = file\nWRITE_MODE = file\n"), ":5: key 'write_mode' is repeated" },
-	{ BYTES(LOG "retention_bytes = 10\xc2\xa0GB\n"), "no-break space" },
+	{ BYTES("[topics]\nmy\u2013topic = 1\n"), "typographic dash" },
 };
 
 START_TEST(one_message_names_the_cause)
@@ -122,5 +143,6 @@ main(void)
 	tcase_add_loop_test(tests, the_meaning_of_a_spelling_is_printed_and_reads_back, 0, ROWS(spellings));
 	tcase_add_loop_test(tests, a_file_for_the_first_release_keeps_its_meaning, 0, ROWS(unchanged));
 	tcase_add_loop_test(tests, one_message_names_the_cause, 0, ROWS(refused));
+	tcase_add_test(tests, an_existing_path_keeps_its_unusual_characters);
 	return broker_main(suite);
 }

@@ -1,4 +1,5 @@
 /* Where the messages of a start go, and its exit status. */
+#include <errno.h>
 #include <stdio.h>
 
 #include "tests/kit/admin.h"
@@ -31,6 +32,67 @@ START_TEST(exit_78_is_only_for_mistakes_in_the_configuration)
 	    faults[_i].call, faults[_i].error);
 	ck_assert_int_eq(broker_start_fails(&broker, NULL), faults[_i].status);
 	ck_assert_int_eq(broker_count_log(&broker, "cannot be read"), 1);
+	broker_end(&broker);
+}
+END_TEST
+
+static const struct {
+	const char *rule;
+	int error, status;
+	const char *message;
+} lookups[] = {
+	{ "allow_read = group:ops\n", EIO, 1, "group:ops.*name service.*Input/output error" },
+	{ "allow_write = user:ann\n", EACCES, 1, "user:ann.*name service.*Permission denied" },
+	{ "allow_read = group:ops\n", 0, 78, "names no group" },
+	{ "allow_write = user:ann\n", ENOENT, 78, "names no user" },
+};
+
+START_TEST(a_failing_name_service_is_no_mistake_in_the_configuration)
+{
+	char preload[BROKER_PATH_BYTES], command[2 * BROKER_PATH_BYTES];
+
+	broker_prepare(&broker, &(struct broker_config){ .log = lookups[_i].rule });
+	broker_build_path("tests/faults/names.so", preload, sizeof(preload));
+	snprintf(command, sizeof(command), "ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 NAMES_ERRNO=%d LD_PRELOAD=%s "
+	    "logsupervisor -f broker.ini 2>err || status=$?; cat err; test $status = %d; grep '%s' err",
+	    lookups[_i].error, preload, lookups[_i].status, lookups[_i].message);
+	admin_run(&broker, command);
+	broker_end(&broker);
+}
+END_TEST
+
+static const char *const huge_files[] = {
+	"truncate -s 600M big; logsupervisor -f big 2>err || test $? = 78; grep 'larger than 16MiB' err",
+	"head -c 17M /dev/zero | logsupervisor -t -f /dev/stdin 2>err || test $? = 78; grep 'larger than 16MiB' err",
+};
+
+START_TEST(a_huge_file_is_refused)
+{
+	broker_prepare(&broker, NULL);
+	admin_run(&broker, huge_files[_i]);
+	broker_end(&broker);
+}
+END_TEST
+
+/* $first is the supervisor. Opening the pipe waits until the supervisor reads its configuration. */
+static const char *const first_processes[] = {
+	"mkfifo pipe; unshare -pf --kill-child logsupervisor -f pipe & exec 3>pipe; first=$(cat /proc/$!/task/$!/children)\n"
+	"kill $first; exec 3>&-; wait $! || status=$?; test $status = 143",
+
+	"mkfifo pipe; unshare -pf --kill-child sh -c '(cat pipe &); exec logsupervisor -f broker.ini' &\n"
+	"until logbroker status --check; do kill -0 $!; sleep 0.05; done; first=$(tr -d ' ' </proc/$!/task/$!/children)\n"
+	"count() { wc -w </proc/$first/task/$first/children; }; before=$(count); : >pipe\n"
+	"until test $(count) -lt $before; do sleep 0.05; done; logbroker restart-worker 0; kill $first; wait $!",
+};
+
+START_TEST(the_supervisor_works_as_the_first_process_of_a_container)
+{
+	if (!procs_may_mount()) {
+		unit_skip("cannot create namespaces");
+		return;
+	}
+	broker_prepare(&broker, NULL);
+	admin_run(&broker, first_processes[_i]);
 	broker_end(&broker);
 }
 END_TEST
@@ -75,5 +137,10 @@ main(void)
 	tcase_add_loop_test(tests, exit_78_is_only_for_mistakes_in_the_configuration, 0, sizeof(faults) / sizeof(faults[0]));
 	tcase_add_loop_test(tests, a_typo_is_one_error_in_the_journal, 0, sizeof(typos) / sizeof(typos[0]));
 	tcase_add_test(tests, the_broker_runs_on_when_the_reader_of_its_log_is_gone);
+	tcase_add_loop_test(tests, a_failing_name_service_is_no_mistake_in_the_configuration, 0,
+	    sizeof(lookups) / sizeof(lookups[0]));
+	tcase_add_loop_test(tests, a_huge_file_is_refused, 0, sizeof(huge_files) / sizeof(huge_files[0]));
+	tcase_add_loop_test(tests, the_supervisor_works_as_the_first_process_of_a_container, 0,
+	    sizeof(first_processes) / sizeof(first_processes[0]));
 	return broker_main(suite);
 }

@@ -1,9 +1,11 @@
 #include "client/kafka/serve/setup.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 
+#include "client/kafka/exit.h"
 #include "client/kafka/serve/loop.h"
 #include "supervisor/config/address.h"
 #include "supervisor/config/parser.h"
@@ -83,8 +85,12 @@ setup_read(const struct kafka_options *options)
 		log_error("serve needs topics: name them, or use -f broker.ini");
 		return -1;
 	}
-	if ((options->config != NULL ? settings_read(options->config, &setup, stderr) : read_defaults(options)) != 0 ||
-	    select_topics(options) != 0)
+	if ((options->config != NULL ? settings_read(options->config, &setup, stderr) : read_defaults(options)) != 0) {
+		if (!settings_is_mistake(errno))
+			exit(KAFKA_EXIT_INTERNAL);	/* systemd retries this one */
+		return -1;
+	}
+	if (select_topics(options) != 0)
 		return -1;
 	return options->listen != NULL ? replace_addresses(options->listen) : 0;
 }
