@@ -24,7 +24,7 @@ enum {
 	HTTP_SWEEP_MS = 250,		/* how often clients that have gone are looked for ... */
 	HTTP_SWEEP_CROWDED_MS = 10,	/* ... and while all places are taken */
 	HTTP_PAUSE_MS = 100,		/* after a failed accept */
-	HTTP_HEADERS_MAX_BYTES = 8 * 1024,
+	HTTP_HEADERS_MAX_BYTES = 64 * 1024,	/* a browser sends the cookies of all services on the host */
 	HTTP_BODY_MAX_BYTES = 4 * 1024,
 	HTTP_COST_FACTOR = 10,		/* a page is shown again for so many times as long as rendering it has taken */
 	HTTP_CACHE_MAX_MS = 1000,	/* but not longer */

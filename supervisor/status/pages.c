@@ -81,6 +81,22 @@ takes_over(const struct pages_view *view, const struct pages_worker *worker)
 	    view->now_ns - worker->takeover_ns < PAGES_TAKEOVER_S * (int64_t)CLOCK_NS_PER_S;
 }
 
+enum pages_trouble
+pages_find_trouble(const struct pages_view *view, int32_t number)
+{
+	const struct pages_worker *worker = &view->workers[number];
+
+	if (worker->waiting_for_disk)
+		return PAGES_WAITING_FOR_DISK;
+	if (worker->failing)
+		return PAGES_FAILING;
+	if (worker->state != RESTART_SERVING && !takes_over(view, worker))
+		return PAGES_DOWN;
+	if (heartbeat_judge(board_get(&worker->board->worker->heartbeat_ns), view->now_ns) >= HEARTBEAT_SILENT)
+		return PAGES_SILENT;
+	return PAGES_WELL;
+}
+
 /* since_ns 0: nobody has waited for a sign of life. */
 static void
 worker_health(struct page *page, int *count, const struct pages_view *view, int32_t number, int64_t since_ns)
@@ -88,15 +104,17 @@ worker_health(struct page *page, int *count, const struct pages_view *view, int3
 	const struct pages_worker *worker = &view->workers[number];
 	int64_t beat_ns = board_get(&worker->board->worker->heartbeat_ns);
 	int64_t silence_s = heartbeat_age_ns(beat_ns, view->now_ns) / CLOCK_NS_PER_S;
+	enum pages_trouble trouble = pages_find_trouble(view, number);
 
-	if (worker->waiting_for_disk)
+	if (trouble == PAGES_WAITING_FOR_DISK)
 		reason(page, count, "worker %d: waiting for the disk (%s)", (int)number, restart_state_name(worker->state));
-	else if (worker->failing)
+	else if (trouble == PAGES_FAILING)
 		reason(page, count, "worker %d: failing, died %d times in a row (%s)", (int)number, worker->failures,
 		    restart_state_name(worker->state));
-	else if (worker->state != RESTART_SERVING && !takes_over(view, worker))
+	else if (trouble == PAGES_DOWN)
 		reason(page, count, "worker %d: down (%s)", (int)number, restart_state_name(worker->state));
-	else if (heartbeat_judge(beat_ns, view->now_ns) >= (is_alive(view, number, since_ns) ? HEARTBEAT_SILENT : HEARTBEAT_LATE))
+	else if (trouble == PAGES_SILENT ||
+	    (!is_alive(view, number, since_ns) && heartbeat_judge(beat_ns, view->now_ns) >= HEARTBEAT_LATE))
 		reason(page, count, "worker %d: gives no sign of life for %lld s", (int)number, (long long)silence_s);
 }
 

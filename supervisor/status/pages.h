@@ -65,6 +65,11 @@ int pages_metrics(const struct pages_view *view, struct evbuffer *to);
 /* /healthz: "ok", or each reason why not, one a line. Returns the HTTP status, 200 or 503, or -1 with errno ENOMEM. */
 int pages_health(const struct pages_view *view, struct evbuffer *to);
 
+/* Why /healthz names a worker. */
+enum pages_trouble { PAGES_WELL, PAGES_WAITING_FOR_DISK, PAGES_FAILING, PAGES_DOWN, PAGES_SILENT };
+
+enum pages_trouble pages_find_trouble(const struct pages_view *view, int32_t number);
+
 /* Has every worker that serves turned its loop after `since_ns`? */
 bool pages_alive(const struct pages_view *view, int64_t since_ns);
 

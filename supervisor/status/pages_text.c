@@ -158,7 +158,7 @@ put_disk(struct tables *tables)
 }
 
 static const char *const shortage_texts[BOARD_SHORTAGE_COUNT] = {
-	[BOARD_SPACE] = "no space left in data_dir; free some, or lower retention_bytes and segment_bytes",
+	[BOARD_SPACE] = "no space left in data_dir; free some, or lower retention_bytes, which deletes records",
 	[BOARD_INODES] = "no inodes left in data_dir; see df -i",
 	[BOARD_QUOTA] = "the disk quota is used up; raise it",
 	[BOARD_FILE_SIZE] = "the file size limit is reached; raise LimitFSIZE= or lower segment_bytes",
@@ -244,14 +244,31 @@ put_outdated(struct tables *tables, const struct pages_worker *worker)
 		page_put_text(&tables->page, "; runs an old program");
 }
 
+static const char *
+describe_worker(const struct pages_view *view, int32_t number)
+{
+	const struct pages_worker *worker = &view->workers[number];
+
+	switch (pages_find_trouble(view, number)) {
+	case PAGES_WAITING_FOR_DISK:
+		return "waiting for the disk";
+	case PAGES_FAILING:
+		return "failing";
+	case PAGES_SILENT:
+		return "not responding";
+	default:
+		return worker->state == RESTART_SERVING && worker->replacement != REPLACE_NONE ? "being replaced" :
+		    restart_state_name(worker->state);
+	}
+}
+
 static void
 put_worker(struct tables *tables, int32_t number)
 {
 	const struct pages_worker *worker = &tables->view->workers[number];
 	int64_t age_ns = pages_heartbeat_age_ns(tables->view, number);
 	char pid[CELL_BYTES] = "-", beat[CELL_BYTES] = "-", restarts[RESTARTS_BYTES];
-	const char *state = worker->failing ? "failing" : worker->state == RESTART_SERVING &&
-	    worker->replacement != REPLACE_NONE ? "being replaced" : restart_state_name(worker->state);
+	const char *state = describe_worker(tables->view, number);
 
 	if (worker->pid > 0)
 		snprintf(pid, sizeof(pid), "%lld", (long long)worker->pid);
@@ -294,25 +311,46 @@ put_partition_rates(struct tables *tables, int64_t index)
 	    size(bytes, rates_per_second(rates, rates->now->partitions[index].bytes, rates->before->partitions[index].bytes)));
 }
 
+/* The board says "open" even while the worker serves no request. */
+static const char *
+describe_partition(const struct pages_view *view, const struct counters_slot *slot)
+{
+	enum pages_trouble trouble = pages_find_trouble(view, slot->group);
+	bool serving = view->workers[slot->group].state == RESTART_SERVING;
+
+	if (slot->state != BOARD_OPEN || trouble == PAGES_WELL || (trouble == PAGES_FAILING && serving))
+		return pages_partition_state(slot->board);
+	return serving ? "worker stalled" : "worker down";
+}
+
+static int
+find_state_width(const struct pages_view *view)
+{
+	for (int32_t i = 0; i < view->topics->group_count; i++)
+		if (pages_find_trouble(view, i) != PAGES_WELL)
+			return (int)strlen("worker stalled");
+	return (int)strlen("not opened");
+}
+
 static void
 put_partitions(struct tables *tables)
 {
 	const struct topics *topics = tables->view->topics;
-	int width = (int)strlen("TOPIC");
+	int width = (int)strlen("TOPIC"), state_width = find_state_width(tables->view);
 	struct counters_slot slot;
 	int64_t index = 0;
 
 	for (int32_t i = 0; i < topics->count; i++)
 		if ((int)strlen(topics->list[i].name) > width)
 			width = (int)strlen(topics->list[i].name);
-	page_print(&tables->page, "\n%-*s %9s %6s %-10s", width, "TOPIC", "PARTITION", "GROUP", "STATE");
+	page_print(&tables->page, "\n%-*s %9s %6s %-*s", width, "TOPIC", "PARTITION", "GROUP", state_width, "STATE");
 	put_columns(&tables->page, counters_partition, NULL);
 	page_print(&tables->page, " %10s %12s\n", "RECORDS/S", "BYTES/S");
 	for (int32_t i = 0; i < topics->count; i++)
 		for (int32_t k = 0; k < topics->list[i].partition_count; k++) {
 			counters_read_slot(tables->view, &topics->list[i], k, &slot);
-			page_print(&tables->page, "%-*s %9d %6d %-10s", width, topics->list[i].name, (int)k, (int)slot.group,
-			    pages_partition_state(slot.board));
+			page_print(&tables->page, "%-*s %9d %6d %-*s", width, topics->list[i].name, (int)k, (int)slot.group,
+			    state_width, describe_partition(tables->view, &slot));
 			put_columns(&tables->page, counters_partition, &slot);
 			put_partition_rates(tables, index++);
 		}

@@ -87,6 +87,20 @@ START_TEST(only_known_files_are_served_and_only_for_reading)
 }
 END_TEST
 
+/* A browser sends the cookies of all other services on the same host name. */
+START_TEST(the_page_is_served_with_60_kb_of_cookies)
+{
+	int fd;
+
+	broker_start(&broker, NULL);
+	fd = wire_connect_tcp(broker.http_port);
+	ck_assert_int_gt(dprintf(fd, "GET / HTTP/1.0\r\nCookie: a=%060000d\r\n\r\n", 0), 0);
+	read_text(fdopen(fd, "r"), answer);
+	expect_text(" 200 OK\r\n");
+	session_end();
+}
+END_TEST
+
 START_TEST(the_history_shows_writes_and_the_retention_in_force)
 {
 	int fd = session_open(&(struct broker_config){ .log = "record_format = crc32c\nretention_age = 1h\n" });
@@ -111,5 +125,6 @@ main(void)
 	tcase_add_loop_test(tests, each_file_is_served_unchanged_with_a_strict_policy, 0, sizeof(files) / sizeof(files[0]));
 	tcase_add_test(tests, only_known_files_are_served_and_only_for_reading);
 	tcase_add_test(tests, the_history_shows_writes_and_the_retention_in_force);
+	tcase_add_test(tests, the_page_is_served_with_60_kb_of_cookies);
 	return broker_main(suite);
 }

@@ -497,6 +497,35 @@ render_text(const struct rates *rates)
 	return text;
 }
 
+static const struct {
+	enum restart_state state;
+	int silent_s;
+	bool waiting_for_disk;
+	const char *worker, *partition;
+} troubles[] = {
+	{ RESTART_SERVING, 7, false, "     1 not responding ", " 1 worker stalled " },
+	{ RESTART_SERVING, 0, true, "     1 waiting for the disk ", " 1 worker stalled " },
+	{ RESTART_WAITING, 0, false, "     1 waiting ", " 1 worker down " },
+};
+
+START_TEST(status_rows_agree_with_health)
+{
+	char *page;
+
+	workers[1].state = troubles[_i].state;
+	workers[1].waiting_for_disk = troubles[_i].waiting_for_disk;
+	boards[1].worker->heartbeat_ns = view.now_ns - troubles[_i].silent_s * (int64_t)CLOCK_NS_PER_S;
+	page = render_text(NULL);
+	assert_holds(page, "NOT WELL     worker 1: ");
+	assert_holds(page, troubles[_i].worker);
+	assert_holds(page, troubles[_i].partition);
+	assert_holds(page, "     0 serving ");
+	assert_holds(page, " 0 open ");
+	ck_assert_ptr_null(strstr(page, " 1 open "));
+	free(page);
+}
+END_TEST
+
 START_TEST(status_tables)
 {
 	struct rates rates = { 0 };
@@ -629,6 +658,7 @@ main(void)
 	tcase_add_test(small, status_json_has_everything);
 	tcase_add_test(small, status_of_boards_full_of_nonsense);
 	tcase_add_test(small, status_tables);
+	tcase_add_loop_test(small, status_rows_agree_with_health, 0, sizeof(troubles) / sizeof(troubles[0]));
 	tcase_add_test(small, rates_of_many_looks);
 	tcase_add_test(small, json_strings_are_escaped);
 	tcase_add_test(large, a_hundred_thousand_partitions);
