@@ -16,11 +16,13 @@ dist_pkgdata_DATA = etc/prometheus-alerts.yml etc/grafana-dashboard.json
 if INSTALL_UNIT
 systemdsystemunit_DATA = etc/logbroker.service
 endif
-# The sample configuration, never over one that is there.
+# The sample configuration, never over one that is there. Its topic keeps the partitions that an earlier installation left.
 install-data-local:
 	$(MKDIR_P) "$(DESTDIR)$(sysconfdir)/logbroker"
-	test -e "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini" || \
-	  $(INSTALL_DATA) $(srcdir)/etc/broker.ini "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"
+	file="$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; count=1; \
+	while test -d "$(DESTDIR)/var/lib/logbroker/events-$$count"; do count=$$((count + 1)); done; \
+	test -e "$$file" || \
+	  { $(INSTALL_DATA) $(srcdir)/etc/broker.ini "$$file" && $(SED) -i "s/^events = 1$$/events = $$count/" "$$file"; }
 # make distcheck wants nothing left; a configuration that was changed stays.
 uninstall-local:
 	if cmp -s $(srcdir)/etc/broker.ini "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; then \

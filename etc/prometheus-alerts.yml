@@ -1,5 +1,5 @@
 # Prometheus alert rules for logbroker. See logbroker-operations(7), MONITORING, for the set-up and for each alert.
-# Name the scrape job "logbroker" and scrape at least once a minute. Page for "critical" only.
+# Name the scrape job "logbroker" and scrape at least once a minute (the dashboard needs every 15 s). Page for "critical" only.
 groups:
   - name: logbroker
     rules:

@@ -79,6 +79,12 @@ as_listed() {
 	there "$tree/dest" | diff "$tree/wanted" -
 }
 
+the_sample_topic_has_one_partition_or_those_on_disk() {
+	local file=$tree/dest$SYSCONFDIR/logbroker/broker.ini
+	grep -x 'events = 1' "$file" && rm "$file" && mkdir -p "$tree"/dest/var/lib/logbroker/events-{0..3} &&
+	    run_make install-data-local DESTDIR="$tree/dest" && grep -x 'events = 4' "$file"
+}
+
 own_configuration_stays() {
 	echo '; mine' >"$tree/dest$SYSCONFDIR/logbroker/broker.ini" && run_make install DESTDIR="$tree/dest" &&
 	    run_make uninstall DESTDIR="$tree/dest" && grep -x '; mine' "$tree/dest$SYSCONFDIR/logbroker/broker.ini"
@@ -243,6 +249,7 @@ else
 		skip "no systemd-analyze" unit_is_valid unit_is_hardened uses_allowed_calls_only uses_allowed_families_only
 	fi
 fi
+expect the_sample_topic_has_one_partition_or_those_on_disk the_sample_topic_has_one_partition_or_those_on_disk
 expect own_configuration_stays own_configuration_stays
 expect nothing_else_stays nothing_else_stays
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"

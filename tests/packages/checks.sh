@@ -65,6 +65,11 @@ the_five_commands_work_without_the_source() {
 	grep -qx hello output
 }
 
+the_topic_has_one_partition() {
+	grep -x 'events = 1' $configuration
+	[ "$(echo /var/lib/logbroker/events-*)" = /var/lib/logbroker/events-0 ]
+}
+
 the_broker_listens_only_on_loopback() {
 	[ "$(ss -Hltn | awk '{ print $4 }' | sort | xargs)" = '127.0.0.1:9092 127.0.0.1:9093' ]
 }
@@ -122,6 +127,36 @@ a_broken_configuration_does_not_block_a_purge() {
 	grep -q 'by default /var/lib/logbroker' output
 }
 
+# The first package shipped broker.ini as a conffile with four partitions.
+install_first_package() {
+	rm -rf first
+	dpkg-deb -R logbroker_*.deb first
+	sed 's/^events = 1$/events = 4/' first/usr/share/logbroker/broker.ini >first$configuration
+	echo $configuration >first/DEBIAN/conffiles
+	sed -i 's/^Version: .*/&~first/' first/DEBIAN/control
+	dpkg-deb -Znone -b first first.deb
+	dpkg -i first.deb
+}
+
+an_upgrade_from_the_first_package_keeps_four_partitions() {
+	rm -rf /var/lib/logbroker
+	install_first_package
+	dpkg -i next.deb
+	cmp $configuration first$configuration
+	start_service
+	seq 8 | logbroker produce events
+	stop_broker
+}
+
+a_new_installation_serves_the_partitions_that_a_purge_kept() {
+	dpkg --purge logbroker
+	[ ! -e /etc/logbroker ]
+	dpkg -i next.deb
+	start_service
+	[ "$(logbroker consume events | wc -l)" -eq 8 ]
+	stop_broker
+}
+
 lintian_has_no_complaint() {
 	as_user lintian --pedantic --fail-on error,warning,pedantic ./*logbroker*.deb
 }
@@ -132,13 +167,14 @@ report() {
 	echo "$((100 - 100 * failures / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
 }
 
-plan=(the_five_commands_work_without_the_source the_broker_listens_only_on_loopback
+plan=(the_five_commands_work_without_the_source the_topic_has_one_partition the_broker_listens_only_on_loopback
 	an_installed_example_links_with_both_libraries)
 if [ "$way" = package ]; then
 	plan=(a_normal_user_builds_packages_that_install "${plan[@]}" only_the_broker_is_enabled
 		the_kafka_package_is_optional_and_enables_nothing
 		an_upgrade_keeps_records_and_configuration a_purge_keeps_the_records_and_names_their_directory
-		a_broken_configuration_does_not_block_a_purge lintian_has_no_complaint)
+		a_broken_configuration_does_not_block_a_purge an_upgrade_from_the_first_package_keeps_four_partitions
+		a_new_installation_serves_the_partitions_that_a_purge_kept lintian_has_no_complaint)
 else
 	plan=(the_source_builds_and_installs "${plan[@]}")
 fi

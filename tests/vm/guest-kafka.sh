@@ -4,7 +4,7 @@
 start_mock() {
 	dpkg-divert --local --rename /usr/bin/logbroker-kafka
 	install logbroker-kafka /usr/bin
-	printf 'topic %s\n' 'events 4' 'moved 1' 'busy 1' 'forced 4' 'private 1' 'journal 1' >mock.commands
+	printf 'topic %s\n' 'events 1' 'moved 1' 'busy 1' 'forced 4' 'private 1' 'journal 1' >mock.commands
 	systemd-run --same-dir sh -c 'tail -f mock.commands | ./mock >mock.answers'
 	await prints '^6$' grep -cx ok mock.answers
 	install -m 640 -g logbroker-kafka /dev/null /etc/logbroker/kafka.conf

@@ -15,6 +15,7 @@ the_commands_of_the_readme_work() {
 	echo hello | logbroker produce events
 	expect '^hello$' logbroker consume events
 	expect events logbroker topics
+	expect '^/var/lib/logbroker/events-0$' echo /var/lib/logbroker/events-*
 	logbroker status
 	expect '^ok' curl -fsS -m 30 http://127.0.0.1:9093/healthz
 }
