@@ -13,6 +13,7 @@ struct kafka_options {
 	const char *config;	/* -f, or NULL */
 	const char *listen;	/* --listen, or NULL */
 	bool read_only;
+	bool no_old_data;
 	int timeout_ms;		/* --timeout, for one query to Kafka or the broker */
 	char **topics;		/* valid and distinct; only serve may have none */
 	size_t topic_count;

@@ -24,8 +24,9 @@ prepare_real() {
 
 if [ -n "$PROTOCOL_SERVERS" ]; then
 	[ -e kafka.conf ] || prepare_real
-	exec "$LOGBROKER_BUILD/logbroker-kafka" serve -F kafka.conf "$@"
+	exec "$LOGBROKER_BUILD/logbroker-kafka" serve -F kafka.conf --no-old-data "$@"
 fi
 [ -e kafka.conf ] || prepare_mock
 # The mock does not end a waiting fetch when records arrive.
-MOCK_TOPICS=$PWD/mock.topics exec "$LOGBROKER_BUILD/tests/kafka/logbroker-kafka" serve -F kafka.conf -X fetch.wait.max.ms=5 "$@"
+MOCK_TOPICS=$PWD/mock.topics exec "$LOGBROKER_BUILD/tests/kafka/logbroker-kafka" serve -F kafka.conf --no-old-data \
+    -X fetch.wait.max.ms=5 "$@"

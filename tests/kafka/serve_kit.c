@@ -114,7 +114,7 @@ int
 serve_start(const char *option)
 {
 	char self[PATH_MAX], program[PATH_MAX];
-	const char *arguments[] = { program, "serve", "-F", "kafka.conf", "-f", "broker.ini", option, NULL };
+	const char *arguments[] = { program, "serve", "-F", "kafka.conf", "-f", "broker.ini", "--no-old-data", option, NULL };
 	posix_spawn_file_actions_t actions;
 
 	ck_assert_ptr_nonnull(realpath("/proc/self/exe", self));

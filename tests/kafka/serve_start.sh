@@ -1,5 +1,5 @@
 #!/bin/bash
-# What serve checks at its start.
+# What serve checks at its start, and what the tool sees of it.
 #
 # shellcheck disable=SC2317,SC2119 # check calls the functions; the node count is optional
 # shellcheck source=tests/kafka/mock.sh
@@ -10,6 +10,7 @@ prepare() {
 	start_mock
 	mock_topic t 2 "${@:2}"
 	mkdir -p data/old-0
+	: >data/lock
 	printf '[broker]\nlisten = 127.0.0.1:0\ndata_dir = %s/data\n[topics]\n%b\n' "$PWD" "$1" >broker.ini
 }
 
@@ -26,10 +27,10 @@ stop_serve() {
 	wait "$serve"
 }
 
-# expect_refusal MESSAGE
+# expect_refusal MESSAGE [OPTION...]
 expect_refusal() {
 	local status=0
-	timeout 100 logbroker-kafka serve -F kafka.conf -f broker.ini 2>serve.err || status=$?
+	timeout 100 logbroker-kafka serve -F kafka.conf -f broker.ini "${@:2}" 2>serve.err || status=$?
 	[ $status -eq 3 ]
 	grep -q "$1" serve.err
 }
@@ -69,15 +70,57 @@ a_log_that_ends_with_another_record_is_refused() {
 	expect_refusal 't-1 and Kafka differ at offset 1'
 }
 
-the_rehearsal_and_a_missing_data_dir_are_explained() {
+the_rehearsal_needs_no_data_dir_and_warns_of_ack_forced() {
 	prepare 't = 2' flush.messages=2
+	rm -r data
 	start_serve -f broker.ini --read-only
 	stop_serve
 	grep -q "topic 't' will refuse ack forced" serve.err
-	rm -r data
+}
+
+old_logs_that_cannot_be_checked_are_refused() {
+	prepare ''
+	topics='t = 2' start_broker
+	seq 2 | logbroker produce -p 1 t
+	stop_broker
+	mock produce t 1 1
+	sed -i 's/^data_dir.*/data_dir = data/; s/^t = 2/&\nnew = 1/' broker.ini
+	mkdir elsewhere
+	cp kafka.conf broker.ini elsewhere
+	(cd elsewhere && expect_refusal "data_dir $PWD/data.*No such file.*--no-old-data")
+	[ ! -e "$MOCK_TOPICS/new" ]
+	mkdir elsewhere/data
+	(cd elsewhere && expect_refusal 'no broker has used it')
+	expect_refusal 't-1 ends at offset 2' --no-old-data
+	mock produce t 1 2
+	mv data/t-1/*.log .
+	expect_refusal 'cannot compare the last record of data/t-1'
+	mv data/t-1 t-1
+	mv ./*.log t-1
+	ln -s unmounted data/t-1
+	expect_refusal 'cannot open data/t-1'
+	rm data/t-1
+	mv t-1 data/t-2
+	expect_refusal 'fewer partitions than on disk'
+	rm -r data/t-*
 	start_serve -f broker.ini
 	stop_serve
-	grep -q 'cannot check that Kafka has all records of .*/data: No such' serve.err
+	rm -r data
+	start_serve -f broker.ini --no-old-data
+	stop_serve
+}
+
+a_check_fails_while_kafka_is_away() {
+	local status=0
+	prepare 't = 2'
+	start_serve -f broker.ini
+	await logbroker ping -b "$address" --check >ping.err 2>&1
+	mock down 1
+	logbroker ping -b "$address" --check >ping.err 2>&1 || status=$?
+	[ $status -eq 3 ]
+	mock up 1
+	await logbroker ping -b "$address" --check >ping.err 2>&1
+	stop_serve
 }
 
 a_new_topic_is_created_and_unnamed_ones_are_left_out() {
@@ -119,7 +162,9 @@ check writing_needs_a_stopped_broker_and_a_complete_copy
 check a_log_that_ends_with_another_record_is_refused crc32c lame
 check a_log_that_ends_with_another_record_is_refused plain ate
 check a_log_that_ends_with_another_record_is_refused plain "$(printf %0100d 0)"
-check the_rehearsal_and_a_missing_data_dir_are_explained
+check the_rehearsal_needs_no_data_dir_and_warns_of_ack_forced
+check old_logs_that_cannot_be_checked_are_refused
+check a_check_fails_while_kafka_is_away
 check a_new_topic_is_created_and_unnamed_ones_are_left_out
 check without_a_file_kafka_gives_the_partition_count
 check clients_cannot_take_the_descriptors_that_kafka_needs

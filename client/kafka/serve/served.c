@@ -1,10 +1,8 @@
 #include "client/kafka/serve/served.h"
 
 #include <inttypes.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "client/kafka/serve/takeover.h"
 #include "supervisor/config/placement.h"
@@ -147,15 +145,13 @@ static int
 describe_topic(const struct settings_topic *topic, struct kafka_topic *kafka, struct kafka_error *error)
 {
 	const struct kafka_options *options = served.options;
-	char path[PATH_MAX];
 
 	if (kafka_admin_describe_topic(admin, topic->name, kafka, options->timeout_ms, error) == 0)
 		return 0;
 	if (error->code != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART || options->config == NULL || options->read_only)
 		return -1;
 	/* A new, empty topic would reuse the offsets of the broker's log. */
-	snprintf(path, sizeof(path), "%s/%s-0", setup.data_dir, topic->name);
-	if (access(path, F_OK) == 0)
+	if (takeover_has_topic(topic))
 		return kafka_error_set(error, error->code, "find", topic->name,
 		    "data_dir holds a log of that name; copy it first with logbroker-kafka mirror");
 	log_info("creating Kafka topic '%s'", topic->name);
@@ -210,13 +206,16 @@ served_open(const struct kafka_options *options)
 {
 	/* takeover_check() reads the partitions one after another, so a fetch that waits delays the next one. */
 	static const struct kafka_setting defaults[] = { { "fetch.wait.max.ms", "1" }, { "fetch.max.bytes", "1000" }, { NULL, NULL } };
+	int status = takeover_open(options);
 
+	if (status != KAFKA_EXIT_DONE)
+		return status;
 	served.options = options;
 	states = loop_check(calloc((size_t)setup.topic_count, sizeof(*states)));
 	admin = kafka_handle_open(RD_KAFKA_CONSUMER, setup_build_consumer(defaults));
 	if (admin == NULL)
 		return KAFKA_EXIT_USAGE;
-	for (int32_t i = 0, status; i < setup.topic_count; i++)
+	for (int32_t i = 0; i < setup.topic_count; i++)
 		if ((status = open_topic(&setup.topics[i], &states[i])) != KAFKA_EXIT_DONE)
 			return status;
 	loop_check(placement_build(&setup, &served.topics) == 0 ? served.topics.list : NULL);
@@ -225,5 +224,5 @@ served_open(const struct kafka_options *options)
 		add_partitions(&served.topics.list[i]);
 	loop_init_job(&refresh, run_refresh, finish_refresh);
 	loop_repeat(start_refresh, REFRESH_MS);
-	return options->config == NULL || options->read_only ? KAFKA_EXIT_DONE : takeover_check(admin, options->timeout_ms);
+	return takeover_check(admin, options->timeout_ms);
 }

@@ -7,17 +7,20 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "client/kafka/serve/loop.h"
-#include "client/kafka/serve/setup.h"
+#include "supervisor/config/defaults.h"
 #include "worker/recovery/stop_marker.h"
 #include "worker/storage/file.h"
 #include "worker/storage/segment.h"
 
 #define ADVICE "run the broker and the mirror until the lag is 0, then stop both (or move the log out of data_dir to abandon it)"
+#define ACCESS_ADVICE "make it readable for this user, or move the log out of data_dir to abandon it"
 
 static struct stop_marker markers[TOPICS_GROUPS_MAX];
+static int data_fd = -1;
 
 /* The broker's log of one partition. */
 struct old_log {
@@ -62,8 +65,9 @@ compare_last(rd_kafka_t *handle, int timeout_ms, const struct old_log *log)
 	rd_kafka_resp_err_t error;
 
 	if (fd < 0) {
-		log_warning("cannot compare the last record of %s/%s with Kafka: %s", setup.data_dir, log->name, strerror(errno));
-		return KAFKA_EXIT_DONE;
+		log_error("cannot compare the last record of %s/%s with Kafka: %s; " ACCESS_ADVICE, setup.data_dir, log->name,
+		    strerror(errno));
+		return KAFKA_EXIT_REFUSED;
 	}
 	if ((error = kafka_handle_read_fingerprint(handle, log->topic->name, log->number, last, &record, timeout_ms)) != 0) {
 		log_error("cannot read %s/%d at offset %" PRId64 " from Kafka: %s", log->topic->name, log->number, last,
@@ -102,40 +106,120 @@ check_log(rd_kafka_t *handle, int timeout_ms, const struct old_log *log)
 	return log->state->end > MAX(log->state->base, start) ? compare_last(handle, timeout_ms, log) : KAFKA_EXIT_DONE;
 }
 
+/* Only a missing name proves that there is no log. A symbolic link may lead to a disk that is not mounted. */
+static bool
+may_exist(const char *name)
+{
+	struct stat status;
+
+	return fstatat(data_fd, name, &status, AT_SYMLINK_NOFOLLOW) == 0 || errno != ENOENT;
+}
+
 static int
-check_partition(rd_kafka_t *handle, int timeout_ms, int data_fd, struct old_log log)
+check_partition(rd_kafka_t *handle, int timeout_ms, struct old_log log)
 {
 	int status;
 
 	snprintf(log.name, sizeof(log.name), "%s-%d", log.topic->name, log.number);
-	if ((log.fd = openat(data_fd, log.name, O_PATH | O_CLOEXEC)) < 0)
+	if (!may_exist(log.name))
 		return KAFKA_EXIT_DONE;
+	if ((log.fd = openat(data_fd, log.name, O_PATH | O_CLOEXEC)) < 0) {
+		log_error("cannot open %s/%s: %s; " ACCESS_ADVICE, setup.data_dir, log.name, strerror(errno));
+		return KAFKA_EXIT_REFUSED;
+	}
 	find_state(&log);
 	status = check_log(handle, timeout_ms, &log);
 	close(log.fd);
 	return status;
 }
 
+bool
+takeover_has_topic(const struct settings_topic *topic)
+{
+	char name[PATH_MAX];
+
+	for (int32_t number = 0; data_fd >= 0 && number < topic->partition_count; number++) {
+		snprintf(name, sizeof(name), "%s-%d", topic->name, number);
+		if (may_exist(name))
+			return true;
+	}
+	return false;
+}
+
+/* An empty mount point, or a directory that only has the same name, has neither the broker's lock file nor a log. */
+static bool
+is_used(void)
+{
+	for (int32_t i = 0; i < setup.topic_count; i++)
+		if (takeover_has_topic(&setup.topics[i]))
+			return true;
+	return may_exist("lock");
+}
+
+static int
+refuse_data_dir(const char *reason)
+{
+	char *base = setup.data_dir[0] != '/' ? getcwd(NULL, 0) : NULL;
+
+	log_error("cannot check that Kafka has all records of data_dir %s%s%s: %s; start serve as the broker's user%s; "
+	    "if there are no old logs, add --no-old-data", base != NULL ? base : "", base != NULL ? "/" : "", setup.data_dir, reason,
+	    base != NULL ? " and in its working directory" : " and with its disks mounted");
+	free(base);
+	return KAFKA_EXIT_REFUSED;
+}
+
+/* Readers would never get the records of a partition that broker.ini leaves out. Topics that are not served need no warning. */
+static int
+check_partition_counts(const char *config)
+{
+	FILE *warnings = loop_check(fopen("/dev/null", "we"));
+	int result = settings_check_data(&setup, config, stderr, warnings);
+
+	fclose(warnings);
+	return result == 0 ? KAFKA_EXIT_DONE : KAFKA_EXIT_REFUSED;
+}
+
+int
+takeover_open(const struct kafka_options *options)
+{
+	bool named = setup.sources[KEY_DATA_DIR].line != 0;
+
+	if (options->read_only)
+		return KAFKA_EXIT_DONE;
+	if (options->config == NULL) {
+		if (!options->no_old_data)
+			log_warning("without -f, serve checks no old logs; if a broker had these topics, use -f with its broker.ini");
+		return KAFKA_EXIT_DONE;
+	}
+	if ((data_fd = open(setup.data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
+		if (!options->no_old_data && (named || errno != ENOENT))
+			return refuse_data_dir(strerror(errno));
+		log_info("no old logs are checked: %s: %s", setup.data_dir, strerror(errno));
+		return KAFKA_EXIT_DONE;
+	}
+	if (!options->no_old_data && named && !is_used())
+		return refuse_data_dir("no broker has used it");
+	return check_partition_counts(options->config);
+}
+
 int
 takeover_check(rd_kafka_t *handle, int timeout_ms)
 {
-	int data_fd = open(setup.data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), status = KAFKA_EXIT_DONE;
+	int status = KAFKA_EXIT_DONE;
 	char name[32];
 
-	if (data_fd < 0) {
-		log_at(errno == ENOENT ? LOG_INFO : LOG_WARNING, "cannot check that Kafka has all records of %s: %s", setup.data_dir,
-		    strerror(errno));
+	if (data_fd < 0)
 		return KAFKA_EXIT_DONE;
-	}
 	for (int i = 0; i < TOPICS_GROUPS_MAX; i++) {
 		snprintf(name, sizeof(name), STOP_MARKER_NAME_FORMAT, i);
 		stop_marker_read(&markers[i], data_fd, name);
 	}
 	for (int32_t i = 0; i < setup.topic_count; i++)
 		for (int32_t number = 0; number < setup.topics[i].partition_count && status == KAFKA_EXIT_DONE; number++)
-			status = check_partition(handle, timeout_ms, data_fd, (struct old_log){ .topic = &setup.topics[i], .number = number });
+			status = check_partition(handle, timeout_ms, (struct old_log){ .topic = &setup.topics[i], .number = number });
 	for (int i = 0; i < TOPICS_GROUPS_MAX; i++)
 		stop_marker_free(&markers[i]);
 	close(data_fd);
+	data_fd = -1;
 	return status;
 }

@@ -3,8 +3,12 @@
 #define CLIENT_KAFKA_SERVE_TAKEOVER_H
 
 #include "client/kafka/handle.h"
+#include "client/kafka/serve/setup.h"
 
-/* Covers the topics of `setup` that have a log in its data_dir. Blocks, logs, and returns an enum kafka_exit. */
+/* Opens the data_dir of `setup` if this run must check its logs. Logs, and returns an enum kafka_exit. */
+int takeover_open(const struct kafka_options *options);
+bool takeover_has_topic(const struct settings_topic *topic);
+/* Covers the topics of `setup` that have a log there, and closes the directory. Blocks, logs, and returns an enum kafka_exit. */
 int takeover_check(rd_kafka_t *handle, int timeout_ms);
 
 #endif
