@@ -1,4 +1,7 @@
 /* What serve answers when Kafka refuses, delays or misplaces a write. */
+#include <signal.h>
+#include <sys/wait.h>
+
 #include "client/kafka/handle.h"
 #include "tests/kafka/serve_kit.h"
 
@@ -26,15 +29,41 @@ ask_record_limit(int fd)
 	return limit;
 }
 
-START_TEST(a_foreign_writer_gives_an_error_and_no_wrong_offset)
+START_TEST(a_write_after_a_foreign_record_is_acknowledged)
 {
 	int fd = serve_start(NULL);
 
 	serve_expect_stored(fd, "a", 0);
 	serve_write_foreign("x");
-	ck_assert_int_eq(produce_bytes(fd, WIRE_WRITTEN, 1), WIRE_STORAGE_FAILURE);
+	serve_expect_stored(fd, "b", 2);
 	ck_assert(serve_has_logged("t/0 has another writer: expected offset 1, got 2"));
-	serve_expect_stored(fd, "b", 3);
+	serve_expect_stored(fd, "c", 3);
+}
+END_TEST
+
+/* The first record travels alone, and the second is refused until the foreign record is stored. */
+START_TEST(a_batch_with_a_foreign_record_inside_is_neither_acknowledged_nor_refused)
+{
+	struct wire_record records[] = { { "a", 1 }, { "b", 1 } };
+	int fd = serve_start(NULL), observer = serve_connect();
+	struct wire_bytes request = { 0 };
+
+	rd_kafka_mock_push_request_errors(cluster, KAFKA_PRODUCE, 1, 0);
+	for (int i = 0; i < 10000; i++)
+		rd_kafka_mock_push_request_errors(cluster, KAFKA_PRODUCE, 1, RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS);
+	wire_put_produce(&request, 1, "t", 0, WIRE_WRITTEN, records, 2);
+	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
+	AWAIT(wire_high_watermark(observer, "t", 0) == 1);
+	kill(serve_pid, SIGSTOP);
+	waitpid(serve_pid, NULL, WUNTRACED);
+	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 2);	/* refuses a request that is on its way */
+	rd_kafka_mock_clear_request_errors(cluster, KAFKA_PRODUCE);
+	serve_write_foreign("x");
+	kill(serve_pid, SIGCONT);
+	ck_assert_int_eq(wire_expect(fd, 1), WIRE_LOST);
+	ck_assert(serve_has_logged("inside a batch"));
+	serve_expect_stored(observer, "c", 3);
+	wire_bytes_free(&request);
 }
 END_TEST
 
@@ -172,7 +201,8 @@ main(void)
 	Suite *suite = suite_create("serve");
 	TCase *tests = serve_add_case(suite, "writes");
 
-	tcase_add_test(tests, a_foreign_writer_gives_an_error_and_no_wrong_offset);
+	tcase_add_test(tests, a_write_after_a_foreign_record_is_acknowledged);
+	tcase_add_test(tests, a_batch_with_a_foreign_record_inside_is_neither_acknowledged_nor_refused);
 	tcase_add_loop_test(tests, no_pipelined_write_overtakes_a_refused_one, 0, 2);
 	tcase_add_loop_test(tests, no_record_overtakes_a_refused_one_at_the_start_or_after_a_pause, 0, 2);
 	tcase_add_test(tests, a_partly_stored_write_ends_without_an_answer_or_closing_frame);

@@ -74,11 +74,15 @@ check_offset(struct write *write, struct lane *lane, int64_t offset)
 
 	if (offset < MAX(write->known_end, lane->next_offset)) {
 		served_report_loss(partition, offset);
-	} else if (lane->next_offset != 0 && offset != lane->next_offset) {
-		LOG_LIMITED(LOG_ERROR, "%s/%d has another writer: expected offset %" PRId64 ", got %" PRId64
-		    "; the request fails, but its records are stored; only one serve may write a topic", partition->topic->name,
-		    partition->number, lane->next_offset, offset);
+	} else if (write->delivered > 0 && offset != lane->next_offset) {
+		LOG_LIMITED(LOG_ERROR, "%s/%d has another writer, which took offset %" PRId64 " inside a batch; the batch is stored, "
+		    "but its client gets no answer and may send it again; stop the other writer", partition->topic->name,
+		    partition->number, lane->next_offset);
 		write->misplaced = true;
+	} else if (lane->next_offset != 0 && offset != lane->next_offset) {
+		LOG_LIMITED(LOG_WARNING, "%s/%d has another writer: expected offset %" PRId64 ", got %" PRId64
+		    "; stop it, because a record inside a batch would fail that request", partition->topic->name,
+		    partition->number, lane->next_offset, offset);
 	}
 	lane->next_offset = offset + 1;
 }
@@ -106,7 +110,7 @@ take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
 		return;
 	write->base_offset = lane->next_offset - write->delivered;
 	served_raise_end(write->partition, lane->next_offset);
-	finish_write(write, write->misplaced || write->partition->lost ? WRITE_MISPLACED : WRITE_STORED);
+	finish_write(write, write->misplaced || write->partition->lost ? WRITE_UNKNOWN : WRITE_STORED);
 }
 
 /* A partition may hold as much of a limit as is free, and always 1. So partitions without a leader leave room for the others. */

@@ -11,9 +11,8 @@
 enum write_outcome {
 	WRITE_PENDING,
 	WRITE_STORED,
-	WRITE_MISPLACED,	/* stored, but not at the expected offsets */
 	WRITE_FAILED,		/* nothing is stored */
-	WRITE_UNKNOWN,		/* a prefix may be stored */
+	WRITE_UNKNOWN,		/* a prefix may be stored, or all of it at offsets that no answer can express */
 };
 
 /* One PRODUCE. */
