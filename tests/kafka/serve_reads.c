@@ -96,7 +96,7 @@ START_TEST(readers_at_different_offsets_get_their_own_records)
 }
 END_TEST
 
-START_TEST(an_empty_or_null_value_is_an_error_and_shifts_no_offset)
+START_TEST(an_empty_or_null_value_is_a_gap_and_shifts_no_offset)
 {
 	int fd = serve_start(NULL);
 
@@ -104,7 +104,10 @@ START_TEST(an_empty_or_null_value_is_an_error_and_shifts_no_offset)
 	serve_write_foreign(_i == 0 ? "" : NULL);
 	serve_write_foreign("c");
 	expect_at(fd, 0, WIRE_OK, "a");
-	expect_at(fd, 1, WIRE_STORAGE_FAILURE, "");
+	expect_at(fd, 1, WIRE_OFFSET_OUT_OF_RANGE, "");
+	ck_assert_int_eq(wire_log_start(serve_connect(), "t", 0), 0);
+	ck_assert_int_eq(wire_log_start(fd, "t", 0), 2);
+	ck_assert_int_eq(wire_log_start(fd, "t", 0), 0);
 	expect_at(fd, 2, WIRE_OK, "c");
 	ck_assert(serve_has_logged("t/0 cannot be read at offset 1: the value is empty"));
 }
@@ -194,7 +197,7 @@ main(void)
 	tcase_add_test(tests, requests_see_what_another_process_has_just_written);
 	tcase_add_test(tests, an_end_that_may_be_stale_is_not_reported_while_kafka_is_away);
 	tcase_add_test(tests, readers_at_different_offsets_get_their_own_records);
-	tcase_add_loop_test(tests, an_empty_or_null_value_is_an_error_and_shifts_no_offset, 0, 2);
+	tcase_add_loop_test(tests, an_empty_or_null_value_is_a_gap_and_shifts_no_offset, 0, 2);
 	tcase_add_loop_test(tests, a_refused_fetch_inside_the_log_can_be_retried, 0, 2);
 	tcase_add_test(tests, an_end_that_goes_back_briefly_is_hidden_from_clients);
 	tcase_add_test(tests, a_partition_that_has_lost_records_stays_closed);

@@ -110,6 +110,22 @@ old_logs_that_cannot_be_checked_are_refused() {
 	stop_serve
 }
 
+# The mock cluster has no transaction markers. They take the same path as empty values.
+on_gap_gets_a_reader_past_empty_values() {
+	local value status=0
+	prepare 't = 2'
+	for value in a '' '' b '' c; do
+		mock produce t 1 "$value"
+	done
+	start_serve -f broker.ini -X fetch.wait.max.ms=5
+	logbroker consume -b "$address" t >out 2>consume.err || status=$?
+	[ $status -eq 8 ]
+	[ "$(logbroker consume -b "$address" --on-gap earliest t 2>consume.err | xargs)" = 'a b c' ]
+	grep -q 't/1: skipped 2 records; going on at offset 3' consume.err
+	grep -q 't/1 cannot be read at offset 1: the value is empty.*--on-gap earliest' serve.err
+	stop_serve
+}
+
 a_check_fails_while_kafka_is_away() {
 	local status=0
 	prepare 't = 2'
@@ -164,6 +180,7 @@ check a_log_that_ends_with_another_record_is_refused plain ate
 check a_log_that_ends_with_another_record_is_refused plain "$(printf %0100d 0)"
 check the_rehearsal_needs_no_data_dir_and_warns_of_ack_forced
 check old_logs_that_cannot_be_checked_are_refused
+check on_gap_gets_a_reader_past_empty_values
 check a_check_fails_while_kafka_is_away
 check a_new_topic_is_created_and_unnamed_ones_are_left_out
 check without_a_file_kafka_gives_the_partition_count

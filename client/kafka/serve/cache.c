@@ -5,12 +5,13 @@
 
 enum { CHUNK_MIN_BYTES = 4 * KIB, CHUNK_MAX_BYTES = 64 * KIB };
 
-/* Consecutive records. Chunks may overlap. One without bytes marks its offsets as unreadable. */
+/* Consecutive records. Chunks may overlap. */
 struct cache_chunk {
 	LIST_ENTRY(cache_chunk) in_partition;
 	STAILQ_ENTRY(cache_chunk) by_age;
 	struct cache_chunk **filling;
 	int64_t first, end;
+	const char *unreadable;	/* why these offsets have no records, or NULL */
 	int64_t mark_offset;	/* the last lookup; the next one is usually near it */
 	size_t mark_position;
 	size_t bytes, capacity;
@@ -75,9 +76,12 @@ cache_add(struct cache_chunk **filling, const struct served_partition *partition
 }
 
 void
-cache_add_unreadable(const struct served_partition *partition, int64_t offset, int64_t end)
+cache_add_unreadable(const struct served_partition *partition, int64_t offset, int64_t end, const char *reason)
 {
-	add_chunk(partition, offset, CHUNK_MIN_BYTES)->end = end;
+	struct cache_chunk *chunk = add_chunk(partition, offset, CHUNK_MIN_BYTES);
+
+	chunk->end = end;
+	chunk->unreadable = reason;
 }
 
 static struct cache_chunk *
@@ -88,6 +92,14 @@ find_chunk(const struct served_partition *partition, int64_t offset)
 	while (chunk != NULL && (offset < chunk->first || offset >= chunk->end))
 		chunk = LIST_NEXT(chunk, in_partition);
 	return chunk;
+}
+
+int64_t
+cache_skip_unreadable(const struct served_partition *partition, int64_t offset)
+{
+	for (const struct cache_chunk *chunk; (chunk = find_chunk(partition, offset)) != NULL && chunk->unreadable != NULL;)
+		offset = chunk->end;
+	return offset;
 }
 
 static size_t
@@ -111,8 +123,8 @@ cache_read(const struct served_partition *partition, int64_t offset, uint8_t *to
 	while (span.bytes < max_bytes && (chunk = find_chunk(partition, span.next)) != NULL) {
 		size_t position, bytes;
 
-		span.unreadable = chunk->bytes == 0;
-		if (span.unreadable)
+		span.unreadable = chunk->unreadable;
+		if (span.unreadable != NULL)
 			break;
 		position = find_position(chunk, span.next, (enum record_format)partition->topic->log.record_format);
 		bytes = MIN(chunk->bytes - position, max_bytes - span.bytes);

@@ -1,4 +1,5 @@
 /* FETCH, from the cache. A request waits first for records to exist (the hold), then for them to be loaded. */
+#include <inttypes.h>
 #include <sys/param.h>
 
 #include "client/kafka/serve/cache.h"
@@ -48,15 +49,28 @@ put_answer(struct session *session, struct served_partition *partition, size_t b
 	return true;
 }
 
+/* Clients know one kind of gap, that of retention. So the session's next METADATA reports the gap's end as the log start. */
+static bool
+report_gap(struct session *session, const struct served_partition *partition, struct cache_span span)
+{
+	session->gap_partition = partition;
+	session->gap_end = cache_skip_unreadable(partition, span.next);
+	LOG_LIMITED(LOG_WARNING, "%s/%d cannot be read at offset %" PRId64 ": %s; readers see a gap, and continue at %" PRId64
+	    " with --on-gap earliest", partition->topic->name, partition->number, span.next, span.unreadable, session->gap_end);
+	return session_refuse(session, CODEC_OFFSET_OUT_OF_RANGE);
+}
+
 /* Kafka's refusal may mean that retention has removed the offset. New offsets decide that. */
 static bool
 load_records(struct session *session, struct served_partition *partition, struct cache_span span)
 {
 	struct call *call = &session->call;
 
+	if (span.unreadable != NULL)
+		return span.bytes > 0 ? put_answer(session, partition, span.bytes) : report_gap(session, partition, span);
 	if (call->failed_ns < call->started_ns)
 		call->failed_ns = streams_failed_ns(partition, span.next);
-	if (call->failed_ns < call->started_ns && !span.unreadable) {
+	if (call->failed_ns < call->started_ns) {
 		requests_set_behind(session, span.next < partition->end);
 		streams_load(partition, span.next, find_share());
 		return loop_wait(&session->waiter, &partition->readers);
@@ -114,6 +128,7 @@ requests_fetch(struct session *session, struct served_partition *partition)
 
 	if (call->held_until_ns == 0) {
 		call->held_until_ns = now_ns + MS(MIN(call->request.max_wait_ms, setup.max_fetch_wait_ms));
+		session->gap_partition = NULL;
 		offsets_keep_fresh(partition);
 	}
 	if ((partition->start < 0 || offset > partition->end) && !offsets_refresh(partition, session->arrived_ns))

@@ -1,5 +1,6 @@
 /* METADATA. It asks Kafka, because another process may write, and retention may remove records. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client/kafka/serve/offsets.h"
 #include "client/kafka/serve/requests.h"
@@ -46,11 +47,17 @@ put_topic(uint8_t *to, const struct session *session, const struct topic *topic)
 	for (int32_t number = 0; number < topic->partition_count; number++) {
 		const struct served_partition *partition = served_find(topic, number);
 		int64_t start = has_offsets(partition) ? partition->start : -1, end = start < 0 ? -1 : partition->end;
+		int64_t durable_end = served_is_durable(topic) ? end : start;
 
+		/* A durable end below the log start shows that this gap is not one of retention. */
+		if (partition == session->gap_partition && start >= 0) {
+			durable_end = start;
+			start = MAX(start, session->gap_end);
+		}
 		to = codec_put_metadata_partition(to, version, &(struct codec_partition){ number,
 		    topics_group(&served.topics, topic, number),
 		    partition->lost || offsets_are_overdue(partition) ? CODEC_CLOSED : CODEC_OPEN,
-		    start, end, served_is_durable(topic) ? end : start });
+		    start, end, durable_end });
 	}
 	return to;
 }
@@ -77,6 +84,8 @@ put_answer(struct session *session, const bool *asked)
 	for (int32_t i = 0; i < served.topics.count; i++)
 		if (asked[i])
 			to = put_topic(to, session, &topics[i]);
+	if (session->gap_partition != NULL && asked[session->gap_partition->topic - topics])
+		session->gap_partition = NULL;
 	return true;
 }
 

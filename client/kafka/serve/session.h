@@ -27,6 +27,8 @@ struct session {
 	bool hurried;		/* hold no FETCH: the client has shut down its side, or serve is stopping */
 	bool wants_closing_frame;
 	bool behind;		/* its last FETCH did not reach the end */
+	const struct served_partition *gap_partition;	/* the last FETCH met offsets that the protocol cannot carry, or NULL */
+	int64_t gap_end;
 	STAILQ_HEAD(, write) writes;
 	int write_count;
 	uint8_t *output;

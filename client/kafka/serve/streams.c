@@ -81,9 +81,7 @@ skip_unreadable(struct stream *stream, int64_t end, const char *reason)
 {
 	if (end <= stream->next)
 		return;
-	LOG_LIMITED(LOG_ERROR, "%s/%d cannot be read at offset %" PRId64 ": %s; readers can continue at %" PRId64,
-	    stream->partition->topic->name, stream->partition->number, stream->next, reason, end);
-	cache_add_unreadable(stream->partition, stream->next, end);
+	cache_add_unreadable(stream->partition, stream->next, end, reason);
 	stream->credit -= 64 * KIB;	/* readers stop here, so do not read far ahead */
 	stream->next = end;
 }

@@ -75,13 +75,14 @@ an_oversize_record_is_refused_and_small_ones_pass() {
 	stop_process "$serve"
 }
 
-a_transaction_marker_is_an_error_and_shifts_no_offset() {
+a_transaction_marker_is_a_gap_and_shifts_no_offset() {
 	serve_new_topic
 	seq 0 2 | run_kcat -P -t "$topic" -p 0 -m 60 -X "transactional.id=$topic" 2>kcat.err
 	await kafka_reaches 0 4
 	seq 4 6 | run_kcat -P -t "$topic" -p 0
 	fails logbroker consume "$topic"
 	grep -x '[0-9]*' failure.err | cmp - <(seq 0 2)
+	logbroker consume --on-gap earliest "$topic" 2>gap.err | cmp - <(seq 0 2; seq 4 6)
 	logbroker consume --from 4 "$topic/0" | cmp - <(seq 4 6)
 	stop_process "$serve"
 }
@@ -95,5 +96,5 @@ check forced_is_refused_with_one_unflushed_replica
 check forced_is_refused_with_one_unflushed_replica min.insync.replicas=2
 check a_second_serve_follows_the_first_and_refuses_writes
 check an_oversize_record_is_refused_and_small_ones_pass
-check a_transaction_marker_is_an_error_and_shifts_no_offset
+check a_transaction_marker_is_a_gap_and_shifts_no_offset
 finish
