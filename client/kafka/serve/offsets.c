@@ -148,6 +148,7 @@ finish_queries(void)
 static void
 retry_queries(void)
 {
+	rd_kafka_poll(uplink.handle, 0);	/* discards its error events */
 	start_queries(NULL);
 	loop_wake_all(&offsets_waiters);	/* a query may have become overdue */
 }

@@ -138,6 +138,7 @@ finish_refresh(void)
 static void
 start_refresh(void)
 {
+	rd_kafka_poll(admin, 0);	/* discards its error events */
 	loop_start_job(&refresh);
 }
 

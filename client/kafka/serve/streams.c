@@ -216,6 +216,7 @@ stop_unused_streams(void)
 			stream->used = false;
 		}
 		stop_spent_streams(&consumers[i]);
+		rd_kafka_poll(consumers[i].uplink.handle, 0);	/* discards its error events */
 	}
 }
 

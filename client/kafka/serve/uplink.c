@@ -29,7 +29,7 @@ uplink_close(struct uplink *uplink)
 	for (int32_t i = 0; i < served.topics.count; i++)
 		rd_kafka_topic_destroy(uplink->topics[i]);
 	rd_kafka_queue_destroy(uplink->queue);
-	rd_kafka_destroy(uplink->handle);
+	kafka_handle_close(uplink->handle);
 }
 
 rd_kafka_topic_t *
