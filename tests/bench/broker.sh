@@ -11,6 +11,8 @@ configure() {
 	printf '%s\n' '[broker]' listen=127.0.0.1:0 http=off control=control.sock data_dir=data "workers=${workers:-2}" \
 	    max_connections=11000 max_fetch_wait=1h '[topics]' "t=$1" near=1 far=1 '[topic near]' group=0 \
 	    '[topic far]' "group=$((${workers:-2} - 1))" '[log]' "retention_bytes=$((4096 * 1024 / $1))KiB" "${@:2}" >broker.ini
+	# With retention_bytes, many partitions would get small segments.
+	grep -q ^segment_bytes broker.ini || echo segment_bytes=512MiB >>broker.ini
 	[ "$1" -gt 1 ] || printf '%s\n' '[topic t]' group=0 >>broker.ini
 }
 
