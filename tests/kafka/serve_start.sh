@@ -114,15 +114,20 @@ old_logs_that_cannot_be_checked_are_refused() {
 on_gap_gets_a_reader_past_empty_values() {
 	local value status=0
 	prepare 't = 2'
-	for value in a '' '' b '' c; do
+	for value in a '' '' b '' c ''; do
 		mock produce t 1 "$value"
 	done
 	start_serve -f broker.ini -X fetch.wait.max.ms=5
 	logbroker consume -b "$address" t >out 2>consume.err || status=$?
 	[ $status -eq 8 ]
-	[ "$(logbroker consume -b "$address" --on-gap earliest t 2>consume.err | xargs)" = 'a b c' ]
+	grep -q 't/1 at offset 1: .* no record' consume.err
+	logbroker consume -b "$address" --on-gap earliest --checkpoint position t >out 2>consume.err
+	[ "$(xargs <out)" = 'a b c' ]
 	grep -q 't/1: skipped 2 records; going on at offset 3' consume.err
 	grep -q 't/1 cannot be read at offset 1: the value is empty.*--on-gap earliest' serve.err
+	mock produce t 1 d
+	[ "$(logbroker consume -b "$address" --on-gap latest --checkpoint position t 2>consume.err)" = d ]
+	grep -q 't/1: skipped 1 record; going on at offset 7' consume.err
 	stop_serve
 }
 

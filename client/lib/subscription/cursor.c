@@ -318,6 +318,22 @@ lb_cursor_found(struct lb_cursor *cursor, const struct lb_partition_metadata *fo
 		fail(cursor, LB_OFFSET_OUT_OF_RANGE, "the broker refuses this offset, although METADATA reports it in range");
 }
 
+void
+lb_cursor_pass_hole(struct lb_cursor *cursor, int64_t end)
+{
+	if (cursor->options->on_gap != LB_GAP_FAIL) {
+		cursor->skipped += end - cursor->next_offset;
+		cursor->last.bytes = 0;
+		go_on_from(cursor, end);
+		return;
+	}
+	lb_error_set(&cursor->error, LB_GAP, cursor->topic, cursor->partition, cursor->next_offset,
+	    "%s/%d at offset %" PRId64 ": there is no record to deliver before offset %" PRId64 "; the server's log says why",
+	    cursor->topic, (int)cursor->partition, cursor->next_offset, end);
+	cursor->error.skipped = end - cursor->next_offset;
+	cursor->state = LB_CURSOR_FAILED;
+}
+
 /* ---- FETCH ---- */
 
 /* The first record is larger than the request: asks with as much as it needs, if that is allowed. */

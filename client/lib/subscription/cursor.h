@@ -89,6 +89,8 @@ void lb_cursor_place(struct lb_cursor *cursor, const struct lb_partition_metadat
     int64_t kept_offset, int64_t now_ns);
 /* MISPLACED: METADATA has said where the log begins and ends. */
 void lb_cursor_found(struct lb_cursor *cursor, const struct lb_partition_metadata *found, int64_t now_ns);
+/* MISPLACED: the offsets from the position to `end` have no records, but the log still has earlier ones. */
+void lb_cursor_pass_hole(struct lb_cursor *cursor, int64_t end);
 /* Verifies the records in the first bytes of a FETCH answer while the broker sends the rest. Does not move the position. */
 void lb_cursor_preview(struct lb_cursor *cursor, const uint8_t *frame, size_t bytes);
 /* A FETCH that was asked at asked_ns has its answer. Fills in *batch, whose record_count may be 0: nothing to deliver. */

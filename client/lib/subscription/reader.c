@@ -293,6 +293,16 @@ on_found(void *context, const struct lb_found *found, const struct lb_error *err
 	lb_cursor_refused(&reader->cursor, error->code, clock_now_ns());
 }
 
+/* logbroker-kafka reports the end of offsets that the protocol cannot carry as a log start above the durable end. */
+static bool
+is_in_hole(const struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
+{
+	int64_t durable_end = lb_metadata_durable_end(topic, cursor->partition);
+
+	return cursor->state == LB_CURSOR_MISPLACED && durable_end >= 0 && durable_end <= cursor->next_offset &&
+	    cursor->next_offset < topic->partitions[cursor->partition].log_start_offset;
+}
+
 /* Passes on what METADATA says about the reader's own partition. */
 static void
 note_partition(struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
@@ -304,6 +314,8 @@ note_partition(struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
 		return;
 	if (!exists || topic->partitions[cursor->partition].high_watermark < 0)
 		lb_cursor_refused(cursor, exists ? LB_STORAGE_FAILURE : LB_UNKNOWN_TOPIC_OR_PARTITION, clock_now_ns());
+	else if (is_in_hole(cursor, topic))
+		lb_cursor_pass_hole(cursor, topic->partitions[cursor->partition].log_start_offset);
 	else
 		lb_cursor_found(cursor, &topic->partitions[cursor->partition], clock_now_ns());
 }
