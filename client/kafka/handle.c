@@ -12,6 +12,7 @@
 #include "common/crc32c.h"
 #include "common/log.h"
 
+enum { WAKE_MS = 20 };
 enum { SYSLOG_WARNING = 4, SYSLOG_DEBUG = 7 };
 enum { MESSAGE_KINDS = 61, REPEAT_SECONDS = 30, CLOSE_SECONDS = 3 };
 enum { SCRAM_FIXED_VERSION = 0x02060100 };
@@ -155,6 +156,18 @@ kafka_handle_query_watermarks(rd_kafka_t *handle, const char *topic, int32_t par
 	return code == 0 && (*start < 0 || *end < *start) ? RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE : code;
 }
 
+/* After its queue was full, librdkafka fetches nothing for up to a second. Any request to the leader ends that pause. */
+rd_kafka_message_t *
+kafka_handle_await_message(rd_kafka_t *handle, rd_kafka_topic_t *topic, int32_t partition, int timeout_ms)
+{
+	rd_kafka_message_t *message = rd_kafka_consume(topic, partition, WAKE_MS);
+
+	if (message != NULL)
+		return message;
+	kafka_handle_query_offset(handle, rd_kafka_topic_name(topic), partition, RD_KAFKA_OFFSET_END, &(int64_t){ 0 }, WAKE_MS);
+	return rd_kafka_consume(topic, partition, timeout_ms);
+}
+
 rd_kafka_resp_err_t
 kafka_handle_read_fingerprint(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t offset,
     struct kafka_fingerprint *record, int timeout_ms)
@@ -163,9 +176,10 @@ kafka_handle_read_fingerprint(rd_kafka_t *handle, const char *topic, int32_t par
 	rd_kafka_resp_err_t code = RD_KAFKA_RESP_ERR__TIMED_OUT;
 	rd_kafka_message_t *message;
 
-	if (reference == NULL || rd_kafka_consume_start(reference, partition, offset) != 0)
-		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", topic, rd_kafka_err2str(rd_kafka_last_error()));
-	if ((message = rd_kafka_consume(reference, partition, timeout_ms)) != NULL) {
+	if (reference == NULL)
+		return rd_kafka_last_error();
+	if (rd_kafka_consume_start(reference, partition, offset) == 0 &&
+	    (message = kafka_handle_await_message(handle, reference, partition, timeout_ms)) != NULL) {
 		code = message->err;
 		*record = (struct kafka_fingerprint){ message->offset, message->len, crc32c(message->payload, message->len),
 			message->key != NULL };

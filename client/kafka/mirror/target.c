@@ -7,7 +7,7 @@
 #include "client/kafka/settings.h"
 #include "common/log.h"
 
-enum { CONFIRM_MS = 5000, WAKE_MS = 20 };
+enum { CONFIRM_MS = 5000 };
 
 /* librdkafka retries a wrong password or address as it does an outage, so only a first answer shows that they are right. */
 static int
@@ -95,18 +95,6 @@ target_query_end(const struct mirror *mirror, const struct pair *pair, int timeo
 	return end;
 }
 
-/* After its queue was full, librdkafka fetches nothing for up to a second. Any request to the leader ends that pause. */
-static rd_kafka_message_t *
-await_message(const struct mirror *mirror, const struct pair *pair, rd_kafka_topic_t *topic)
-{
-	rd_kafka_message_t *message = rd_kafka_consume(topic, pair->partition, WAKE_MS);
-
-	if (message != NULL)
-		return message;
-	target_query_end(mirror, pair, WAKE_MS);
-	return rd_kafka_consume(topic, pair->partition, mirror->options->timeout_ms);
-}
-
 static int
 fail_read(struct mirror *mirror, const struct pair *pair, int64_t offset, rd_kafka_resp_err_t error)
 {
@@ -128,7 +116,8 @@ target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t en
 	if (topic == NULL || rd_kafka_consume_start(topic, pair->partition, offset) != 0)
 		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", pair->topic, rd_kafka_err2str(rd_kafka_last_error()));
 	for (; offset < end && code == 0; offset++) {
-		rd_kafka_message_t *message = await_message(mirror, pair, topic);
+		rd_kafka_message_t *message = kafka_handle_await_message(mirror->consumer, topic, pair->partition,
+		    mirror->options->timeout_ms);
 
 		if (message == NULL || message->err != 0)
 			code = fail_read(mirror, pair, offset, message == NULL ? RD_KAFKA_RESP_ERR__TIMED_OUT : message->err);
