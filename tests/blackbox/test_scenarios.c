@@ -1801,7 +1801,12 @@ START_TEST(bug_E4_slow_is_not_stalled)
 			ck_assert_int_eq(wire_high_watermark(fd, "t", 1), RECORDS);
 		}
 	}
-	/* The other one has been cut meanwhile: not all of its answer comes. */
+	/* The other one's timeout starts again while its kernel still takes bytes, which happens in real time. */
+	while (!broker_is_serve() && broker_metric(&broker, "logbroker_connections_timed_out_total", NULL) == 0) {
+		clockhold_advance(TIMEOUT_MS);
+		ck_assert_int_eq(wire_high_watermark(fd, "t", 1), RECORDS);
+	}
+	/* It has been cut: not all of its answer comes. */
 	for (got.length = 0; got.length < want;) {
 		uint8_t piece[PIECE * 8];
 		long more = wire_receive(stalled, piece, sizeof piece, WIRE_DEADLINE_MS);
