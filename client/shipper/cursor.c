@@ -29,23 +29,33 @@ cursor_find(struct cursor *cursor, const char *data, size_t bytes)
 	memcpy(found.text, start, (size_t)(end - start));
 	start = find_field(&found, ";b=");
 	memcpy(found.boot, start, strnlen(start, CURSOR_BOOT_DIGITS));
+	found.number = strtoull(find_field(&found, ";i="), NULL, 16);
 	found.uptime_us = strtoull(find_field(&found, ";m="), NULL, 16);
 	found.wall_us = strtoull(find_field(&found, ";t="), NULL, 16);
 	*cursor = found;
 	return true;
 }
 
-/* The sequence number, which comes before the boot, can change when journald moves the entry from /run to /var. */
+/* The first field names the sequence. It can change when journald moves an entry from /run to /var. */
+static bool
+share_sequence(const struct cursor *a, const struct cursor *b)
+{
+	return strncmp(a->text, b->text, strcspn(a->text, ";") + 1) == 0;
+}
+
+/* Repeated lines can differ in their number alone. */
 bool
 cursor_is_same(const struct cursor *a, const struct cursor *b)
 {
 	if (a->boot[0] == '\0')
 		return strcmp(a->text, b->text) == 0;
-	return strcmp(find_field(a, ";b="), find_field(b, ";b=")) == 0;
+	return strcmp(find_field(a, ";b="), find_field(b, ";b=")) == 0 && (a->number == b->number || !share_sequence(a, b));
 }
 
 bool
 cursor_is_before(const struct cursor *a, const struct cursor *b)
 {
+	if (a->uptime_us == b->uptime_us)
+		return share_sequence(a, b) && a->number < b->number;
 	return a->uptime_us < b->uptime_us;
 }

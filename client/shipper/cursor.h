@@ -14,6 +14,7 @@ enum { CURSOR_TEXT_BYTES = 256, CURSOR_BOOT_DIGITS = 32 };
 struct cursor {
 	char boot[CURSOR_BOOT_DIGITS + 1];
 	char text[CURSOR_TEXT_BYTES];
+	uint64_t number;	/* within its sequence */
 	uint64_t uptime_us, wall_us;
 };
 
@@ -22,7 +23,7 @@ bool cursor_find(struct cursor *cursor, const char *data, size_t bytes);
 
 bool cursor_is_same(const struct cursor *a, const struct cursor *b);
 
-/* For two entries of one boot. False if their times are equal. */
+/* For two entries of one boot. False if their times are equal and their sequences differ. */
 bool cursor_is_before(const struct cursor *a, const struct cursor *b);
 
 #endif

@@ -146,6 +146,23 @@ entries_older_than_those_of_another_boot_are_copied_once() {
 	stop_broker
 }
 
+# append_at_one_time MESSAGE...: journald gives all lines of one read the same time.
+append_at_one_time() {
+	printf '__REALTIME_TIMESTAMP=1700000000000001\n__MONOTONIC_TIMESTAMP=1\n_BOOT_ID=00000000000000000000000000000001\nMESSAGE=%s\n\n' \
+	    "$@" | systemd-journal-remote -o "$PWD/journal/0.journal" - 2>remote.err
+}
+
+equal_entries_with_one_time_are_all_copied() {
+	mkdir journal
+	start_broker
+	append_at_one_time a
+	ship_until a
+	append_at_one_time a b a end
+	ship_until end
+	messages_are a a b a end
+	stop_broker
+}
+
 a_partition_that_starts_at_the_present_gets_no_earlier_boot() {
 	start_broker
 	write_entries 1 2
@@ -229,6 +246,7 @@ if hash journalctl systemd-journal-remote jq; then
 	check it_follows_new_entries_and_reports_another_producer
 	check half_a_line_from_a_dying_journalctl_is_not_stored
 	check entries_older_than_those_of_another_boot_are_copied_once
+	check equal_entries_with_one_time_are_all_copied
 	check a_partition_that_starts_at_the_present_gets_no_earlier_boot
 	check filters_apply_to_each_boot
 	if unshare -rpf true; then
