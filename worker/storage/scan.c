@@ -78,8 +78,8 @@ last_content(const uint8_t *p, size_t size)
 int64_t
 scan_content_end(int fd, int64_t position, int64_t file_bytes)
 {
-	uint8_t *bytes = malloc(PIECE_BYTES);
-	int64_t end = position;
+	int64_t end = position, rest = file_bytes > position ? file_bytes - position : 0;
+	uint8_t *bytes = malloc(rest < PIECE_BYTES ? (size_t)rest + 1 : PIECE_BYTES);
 	ssize_t n = 0;
 
 	if (bytes == NULL)
