@@ -16,6 +16,8 @@
 
 enum { GROUPS = 3, SLOTS = 5 };
 
+_Static_assert(MESSAGE_VERSION == 6 && BOARD_VERSION == 6, "update bytes 6 and 10 of the seeds serve and release, then this line");
+
 static mode_t
 kind_of(int fd, off_t *bytes)
 {
