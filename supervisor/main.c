@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/container.h"
 #include "common/log.h"
 #include "supervisor/workers/boards.h"
 #include "supervisor/config.h"
@@ -628,7 +629,7 @@ main(int argc, char **argv)
 	int status;
 
 	spawn_reset_signals();
-	process_allow_termination();
+	container_allow_termination();
 	if (process_open_standard_descriptors() != 0)
 		return EXIT_FAILURE;
 	umask(DIRECTORY_UMASK);

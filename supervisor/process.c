@@ -2,7 +2,6 @@
 #include "supervisor/process.h"
 
 #include <fcntl.h>
-#include <signal.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -65,19 +64,4 @@ process_connections_allowed(int64_t descriptor_limit, int32_t workers, int32_t l
 
 	/* A segment that cannot be opened is tried again, so these take no more than half. */
 	return (left - (sealed < left / 2 ? sealed : left / 2)) / 2;
-}
-
-static void
-exit_by_signal(int number)
-{
-	_exit(128 + number);
-}
-
-void
-process_allow_termination(void)
-{
-	if (getpid() != 1)
-		return;
-	signal(SIGTERM, exit_by_signal);
-	signal(SIGINT, exit_by_signal);
 }

@@ -13,12 +13,6 @@ void process_close_from(int first);
 /* Makes sure that 0, 1 and 2 are open (on /dev/null where not), so that no socket gets such a number. 0, or -1. */
 int process_open_standard_descriptors(void);
 
-/*
- * The kernel drops signals for which the first process of a container has no handler. In such a process, makes SIGTERM and
- * SIGINT end it until other handlers are installed.
- */
-void process_allow_termination(void);
-
 /* Raises the soft limit of descriptors to the hard one; returns the limit that counts now. */
 int64_t process_raise_descriptor_limit(void);
 

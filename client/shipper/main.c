@@ -11,8 +11,9 @@
 
 #include "client/shipper/boots.h"
 #include "client/shipper/entries.h"
+#include "common/container.h"
 
-enum { SWEEP_INTERVAL_S = 2, WAIT_MS = 1000, SIGNAL_EXIT_BASE = 128 };
+enum { SWEEP_INTERVAL_S = 2, WAIT_MS = 1000 };
 
 /* Splits TOPIC[/PARTITION] in place. */
 static bool
@@ -28,24 +29,6 @@ parse_target(struct target *target, char *text)
 		target->partition = (int32_t)number;
 	}
 	return lb_topic_name_valid(target->topic);
-}
-
-static void
-exit_by_signal(int number)
-{
-	_exit(SIGNAL_EXIT_BASE + number);
-}
-
-/* The first process of a container gets only the signals that it handles. An ignored SIGCHLD would discard exit statuses. */
-static void
-set_up_signals(void)
-{
-	signal(SIGCHLD, SIG_DFL);
-	if (getpid() != 1)
-		return;
-	signal(SIGHUP, exit_by_signal);
-	signal(SIGINT, exit_by_signal);
-	signal(SIGTERM, exit_by_signal);
 }
 
 static time_t
@@ -108,7 +91,8 @@ main(int argc, char **argv)
 
 	if (argc < 3 || !parse_target(&target, argv[2]))
 		errx(EX_USAGE, "usage: logbroker-journal ADDRESS TOPIC[/PARTITION] [JOURNALCTL_ARGUMENT...]");
-	set_up_signals();
+	signal(SIGCHLD, SIG_DFL);	/* an inherited SIG_IGN would discard exit statuses */
+	container_allow_termination();
 	target_open(&target, argv[1]);
 	boots.arguments = argv + 3;
 	boots_resume(&boots);

@@ -10,19 +10,14 @@ set -u
 
 # sigterm_ends_the_first_process EXAMPLE [ARGUMENT]
 sigterm_ends_the_first_process() {
-	local parent status=0
 	start_broker
 	echo stored | logbroker produce t
 	mkfifo input
 	exec 3<>input
 	echo sent >&3
 	unshare -rpf --kill-child "$build/client/examples/$1" "$address" t "${@:2}" <input >output &
-	parent=$!
 	await has_begun "$1"
-	kill "$(pgrep -P "$parent")"
-	await test ! -e "/proc/$parent"
-	wait "$parent" || status=$?
-	[ $status -eq 143 ]
+	terminate_first_process $!
 	stop_broker
 }
 

@@ -187,16 +187,12 @@ filters_apply_to_each_boot() {
 }
 
 sigterm_ends_it_as_the_first_process_of_a_container() {
-	local status=0
 	start_broker
 	write_entries 1 1
 	unshare -rpf --kill-child logbroker-journal "$address" t --directory=journal 2>shipper.err &
 	shipper=$!
 	await has_shipped 1
-	kill "$(pgrep -P "$shipper")"
-	await test ! -e "/proc/$shipper"
-	wait "$shipper" || status=$?
-	[ $status -eq 143 ]
+	terminate_first_process "$shipper"
 	stop_broker
 }
 

@@ -54,17 +54,13 @@ an_endless_file_is_refused() {
 
 # The verb waits for a Kafka that is down.
 a_signal_ends_the_first_process_of_a_container() {
-	local container status=0
 	unshare -rpf true 2>/dev/null || { skip 'no PID namespaces' "${FUNCNAME[0]}"; return; }
 	start_mock 1
 	mock_topic t 1
 	mock down 1
 	unshare -rpf --kill-child logbroker-kafka serve -F kafka.conf --timeout 60s --listen 127.0.0.1:0 t 2>run.err &
-	container=$!
 	await grep -qs 'brokers are down' run.err
-	kill -TERM "$(pgrep -P $container)"
-	wait $container || status=$?
-	[ $status -eq 143 ]
+	terminate_first_process $!
 }
 
 check statistics_are_not_collected

@@ -44,6 +44,15 @@ await() {
 	done
 }
 
+# terminate_first_process PID: sends SIGTERM to the child of this "unshare -pf", and expects the status of that signal.
+terminate_first_process() {
+	local status=0
+	kill "$(pgrep -P "$1")"
+	await test ! -e "/proc/$1"
+	wait "$1" || status=$?
+	[ $status -eq 143 ]
+}
+
 # Starts $supervisor (default: this build's) with $topics (default: t in four partitions). The first start takes a
 # free port. Later starts keep it, which is safe on a loopback address that no other test uses.
 start_broker() {
