@@ -1,6 +1,7 @@
 /*
- * The position in each boot. A boot is one sequence, but only wall-clock time orders two boots, and journalctl skips an entry
- * that it sorts before the one it printed last. So only a journalctl that reads a single boot is sure to skip nothing.
+ * The position in each sequence. A sequence is the entries of one machine in one boot; containers share their host's boot.
+ * journalctl orders sequences by time, and skips an entry that it sorts before the one it printed last. So only a journalctl
+ * that reads a single sequence is sure to skip nothing.
  */
 #ifndef CLIENT_SHIPPER_BOOTS_H
 #define CLIENT_SHIPPER_BOOTS_H
@@ -12,6 +13,8 @@ struct boots {
 	char **arguments;	/* for journalctl; ends with NULL */
 	struct boot *list;
 	size_t count;
+	char **machines;	/* the IDs that the journal has listed */
+	size_t machine_count;
 	size_t turn;		/* the idle boot that boots_sweep checks next */
 	struct cursor first;	/* the oldest stored entry */
 	struct cursor last;	/* the newest stored entry at the start; then the last that boots_take_entry got */

@@ -12,23 +12,34 @@ find_field(const struct cursor *cursor, const char *name)
 	return field == NULL ? "" : field + strlen(name);
 }
 
-/* No message can contain CURSOR_KEY, because JSON escapes the quotes in a string. */
+/* Copies a JSON string if it fits into the zeroed `value`. No message can contain a key, because JSON escapes its quotes. */
+static void
+copy_value(char *value, size_t capacity, const char *key, const char *data, size_t bytes)
+{
+	const char *start = memmem(data, bytes, key, strlen(key)), *end;
+
+	if (start == NULL)
+		return;
+	start += strlen(key);
+	end = memchr(start, '"', bytes - (size_t)(start - data));
+	if (end != NULL && (size_t)(end - start) < capacity)
+		memcpy(value, start, (size_t)(end - start));
+}
+
 bool
 cursor_find(struct cursor *cursor, const char *data, size_t bytes)
 {
-	const char *start = memmem(data, bytes, CURSOR_KEY, strlen(CURSOR_KEY));
 	struct cursor found = { 0 };
-	const char *end;
+	const char *start;
 
-	if (start == NULL)
+	copy_value(found.text, sizeof(found.text), CURSOR_KEY, data, bytes);
+	if (strncmp(found.text, "s=", 2) != 0)
 		return false;
-	start += strlen(CURSOR_KEY);
-	end = memchr(start, '"', bytes - (size_t)(start - data));
-	if (end == NULL || end - start >= CURSOR_TEXT_BYTES || strncmp(start, "s=", 2) != 0)
-		return false;
-	memcpy(found.text, start, (size_t)(end - start));
+	copy_value(found.machine, sizeof(found.machine), CURSOR_MACHINE_KEY, data, bytes);
+	if (strspn(found.machine, "0123456789abcdef") != CURSOR_ID_DIGITS)
+		found.machine[0] = '\0';
 	start = find_field(&found, ";b=");
-	memcpy(found.boot, start, strnlen(start, CURSOR_BOOT_DIGITS));
+	memcpy(found.boot, start, strnlen(start, CURSOR_ID_DIGITS));
 	found.number = strtoull(find_field(&found, ";i="), NULL, 16);
 	found.uptime_us = strtoull(find_field(&found, ";m="), NULL, 16);
 	found.wall_us = strtoull(find_field(&found, ";t="), NULL, 16);

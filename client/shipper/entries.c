@@ -9,34 +9,47 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-enum { ENTRIES_READ_BYTES = 65536, ENTRIES_OWN_ARGUMENTS = 16, ENTRIES_US_PER_S = 1000000 };
+#define ENTRIES_MACHINE_MATCH "_MACHINE_ID="
 
-/* Returns a command with room for our options, the user's arguments and a match after each of them. */
-static const char **
-begin_command(char **arguments, size_t *count)
+enum { ENTRIES_READ_BYTES = 65536, ENTRIES_US_PER_S = 1000000 };
+
+struct command {
+	char **argv;
+	size_t count;
+};
+
+static void __attribute__((format(printf, 2, 3)))
+add_argument(struct command *command, const char *format, ...)
 {
-	size_t room = ENTRIES_OWN_ARGUMENTS;
-	const char **argv;
+	va_list values;
 
-	while (*arguments++ != NULL)
-		room += 2;
-	argv = calloc(room, sizeof(*argv));
-	if (argv == NULL)
+	va_start(values, format);
+	command->argv = reallocarray(command->argv, command->count + 2, sizeof(*command->argv));
+	if (command->argv == NULL || vasprintf(&command->argv[command->count++], format, values) < 0)
 		errx(EXIT_FAILURE, "out of memory");
-	argv[0] = "journalctl";
-	argv[1] = "--merge";	/* without it, --follow omits earlier boots */
-	*count = 2;
-	return argv;
+	command->argv[command->count] = NULL;
+	va_end(values);
 }
 
-/* Frees argv. */
+static struct command
+begin_command(void)
+{
+	struct command command = { 0 };
+
+	add_argument(&command, "journalctl");
+	add_argument(&command, "--merge");	/* without it, --follow omits earlier boots */
+	return command;
+}
+
+/* Frees the command. */
 static void
-start_child(struct entries *entries, const char **argv)
+start_child(struct entries *entries, struct command *command)
 {
 	int ends[2];
 
@@ -44,11 +57,13 @@ start_child(struct entries *entries, const char **argv)
 		err(EXIT_FAILURE, "cannot create a pipe");
 	*entries = (struct entries){ .child = fork(), .fd = ends[0] };
 	if (entries->child == 0 && prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 && dup2(ends[1], STDOUT_FILENO) >= 0)
-		execvp(argv[0], (char **)argv);
+		execvp(command->argv[0], command->argv);
 	if (entries->child <= 0)
 		err(EXIT_FAILURE, "cannot run journalctl");
 	close(ends[1]);
-	free(argv);
+	while (command->count > 0)
+		free(command->argv[--command->count]);
+	free(command->argv);
 }
 
 static bool
@@ -57,62 +72,95 @@ matches_option(const char *pattern, const char *argument)
 	return fnmatch(pattern, argument, FNM_EXTMATCH) == 0;
 }
 
+static bool
+is_machine_match(const char *argument)
+{
+	return matches_option(ENTRIES_MACHINE_MATCH "*", argument);
+}
+
+/* Looks at the user's arguments up to the next plus sign, which begins another group of matches. */
+static bool
+group_admits_machine(char **group, const char *machine)
+{
+	bool names_others = false;
+
+	for (; *group != NULL && strcmp(*group, "+") != 0; group++) {
+		if (is_machine_match(*group) && strcmp(*group + strlen(ENTRIES_MACHINE_MATCH), machine) == 0)
+			return true;
+		names_others |= is_machine_match(*group);
+	}
+	return !names_others;
+}
+
+/* No match selects entries that lack a field, so entries_read has to do that. */
+static bool
+has_machine_matches(const struct entries_query *query)
+{
+	return query->machines != NULL && query->machines[0][0] != '\0';
+}
+
+/* Matches of one field are alternatives. So ours replace the user's machine matches, and "none" stands for an empty set. */
+static void
+restrict_group(struct command *command, const struct entries_query *query, char **group)
+{
+	if (query->boot != NULL)
+		add_argument(command, "_BOOT_ID=%s", query->boot);
+	if (!has_machine_matches(query))
+		return;
+	add_argument(command, ENTRIES_MACHINE_MATCH "none");
+	for (const char **machine = query->machines; *machine != NULL; machine++)
+		if (group_admits_machine(group, *machine))
+			add_argument(command, ENTRIES_MACHINE_MATCH "%s", *machine);
+}
+
 /* Without --all, long fields become null. --after-cursor would hide that the cursor's entry is gone. */
 void
 entries_open(struct entries *entries, const struct entries_query *query)
 {
-	char position[CURSOR_TEXT_BYTES + 16], match[CURSOR_BOOT_DIGITS + 16];
-	size_t count;
-	const char **argv = begin_command(query->arguments, &count);
+	struct command command = begin_command();
 	bool greps = false;
 
-	argv[count++] = "--output=json";
-	argv[count++] = "--all";
-	argv[count++] = "--no-tail";
-	argv[count++] = query->follow ? "--follow" : "--quiet";
+	add_argument(&command, "--output=json");
+	add_argument(&command, "--all");
+	add_argument(&command, "--no-tail");
+	add_argument(&command, query->follow ? "--follow" : "--quiet");
 	if (query->backwards)
-		argv[count++] = "--reverse";
-	if (query->before_us != 0) {
-		snprintf(position, sizeof(position), "--until=@%" PRIu64 ".%06" PRIu64, (query->before_us - 1) / ENTRIES_US_PER_S,
+		add_argument(&command, "--reverse");
+	if (query->before_us != 0)
+		add_argument(&command, "--until=@%" PRIu64 ".%06" PRIu64, (query->before_us - 1) / ENTRIES_US_PER_S,
 		    (query->before_us - 1) % ENTRIES_US_PER_S);
-		argv[count++] = position;
-	} else if (query->cursor != NULL && query->cursor[0] != '\0') {
-		snprintf(position, sizeof(position), "--cursor=%s", query->cursor);
-		argv[count++] = position;
-	}
-	if (query->boot != NULL) {
-		snprintf(match, sizeof(match), "_BOOT_ID=%s", query->boot);
-		argv[count++] = match;
-	}
+	else if (query->cursor != NULL && query->cursor[0] != '\0')
+		add_argument(&command, "--cursor=%s", query->cursor);
+	restrict_group(&command, query, query->arguments);
 	for (char **argument = query->arguments; *argument != NULL; argument++) {
-		argv[count++] = *argument;
+		if (!has_machine_matches(query) || !is_machine_match(*argument))
+			add_argument(&command, "%s", *argument);
 		greps |= matches_option("@(-g|--grep)*", *argument);
-		/* A plus sign begins another group of matches. */
-		if (query->boot != NULL && strcmp(*argument, "+") == 0)
-			argv[count++] = match;
+		if (strcmp(*argument, "+") == 0)
+			restrict_group(&command, query, argument + 1);
 	}
-	start_child(entries, argv);
+	start_child(entries, &command);
 	entries->may_fail = greps;
+	entries->machines = query->machines;
 }
 
 /* Passes on only the options that choose journal files, because journalctl may refuse --field with a filter. */
 void
-entries_open_boots(struct entries *entries, char **arguments)
+entries_open_values(struct entries *entries, char **arguments, const char *option)
 {
-	size_t count;
-	const char **argv = begin_command(arguments, &count);
+	struct command command = begin_command();
 
-	argv[count++] = "--quiet";
-	argv[count++] = "--field=_BOOT_ID";
+	add_argument(&command, "--quiet");
+	add_argument(&command, "%s", option);
 	for (; *arguments != NULL; arguments++) {
 		if (matches_option("@(-[DMi]|--@(directory|file|root|image|namespace|machine))", *arguments) && arguments[1] != NULL) {
-			argv[count++] = *arguments++;
-			argv[count++] = *arguments;
+			add_argument(&command, "%s", *arguments++);
+			add_argument(&command, "%s", *arguments);
 		} else if (matches_option("@(-[DMi]*|--@(directory|file|root|image|namespace|machine)=*|--system|--user)", *arguments)) {
-			argv[count++] = *arguments;
+			add_argument(&command, "%s", *arguments);
 		}
 	}
-	start_child(entries, argv);
+	start_child(entries, &command);
 }
 
 static char *
@@ -170,13 +218,30 @@ entries_read_line(struct entries *entries)
 	return line;
 }
 
+static bool
+is_selected(const char **machines, const char *machine)
+{
+	if (machines == NULL)
+		return true;
+	while (*machines != NULL && strcmp(*machines, machine) != 0)
+		machines++;
+	return *machines != NULL;
+}
+
 char *
 entries_read(struct entries *entries, struct cursor *cursor)
 {
-	char *entry = entries_read_line(entries);
+	struct cursor found;
+	char *entry;
 
-	if (entry != NULL && !cursor_find(cursor, entry, strlen(entry)))
-		errx(EXIT_FAILURE, "journalctl printed a line without a cursor; remove arguments that change its format");
+	while ((entry = entries_read_line(entries)) != NULL) {
+		if (!cursor_find(&found, entry, strlen(entry)))
+			errx(EXIT_FAILURE, "journalctl printed a line without a cursor; remove arguments that change its format");
+		if (is_selected(entries->machines, found.machine)) {
+			*cursor = found;
+			break;
+		}
+	}
 	return entry;
 }
 

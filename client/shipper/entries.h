@@ -11,6 +11,7 @@ struct entries {
 	pid_t child;
 	int fd;
 	bool may_fail;		/* with --grep, exit status 1 means that nothing matched */
+	const char **machines;	/* as in the query */
 	char *buffer;
 	size_t start, end, capacity;
 };
@@ -18,6 +19,7 @@ struct entries {
 struct entries_query {
 	char **arguments;	/* the user's; ends with NULL */
 	const char *boot;	/* NULL: all boots */
+	const char **machines;	/* NULL: all. Ends with NULL; "" selects entries that name no machine. Requires boot. */
 	const char *cursor;	/* begins with this entry; NULL or "": with the oldest */
 	uint64_t before_us;	/* not 0: only entries before this wall-clock time; excludes cursor */
 	bool backwards, follow;
@@ -25,8 +27,8 @@ struct entries_query {
 
 void entries_open(struct entries *entries, const struct entries_query *query);
 
-/* Lists the boot IDs in the journal, one per line. Filters among the arguments do not apply. */
-void entries_open_boots(struct entries *entries, char **arguments);
+/* Lists a field's values, one per line, for an option such as --field=_BOOT_ID. Filters among the arguments do not apply. */
+void entries_open_values(struct entries *entries, char **arguments, const char *option);
 
 /* Returns true as soon as journalctl has printed more, or has exited. */
 bool entries_wait(struct entries *entries, int timeout_ms);

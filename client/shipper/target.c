@@ -47,20 +47,28 @@ take_metadata(struct target *target, const struct lb_topic_metadata *topic)
 	return LB_OK;
 }
 
-void
-target_open(struct target *target, const char *address)
+static void
+read_metadata(struct target *target)
 {
-	struct lb_connection_options options = lb_connection_defaults();
 	struct lb_metadata *metadata;
 	struct lb_error error;
 	enum lb_code code;
 
-	options.timeout_ms = TARGET_TIMEOUT_MS;
-	check_result(target, lb_connection_open(&target->connection, address, &options, &error), &error);
 	check_result(target, lb_connection_describe(target->connection, &target->topic, 1, &metadata, &error), &error);
 	code = take_metadata(target, lb_metadata_find(metadata, target->topic));
 	lb_metadata_free(metadata);
 	check_result(target, code, &error);
+}
+
+void
+target_open(struct target *target, const char *address)
+{
+	struct lb_connection_options options = lb_connection_defaults();
+	struct lb_error error;
+
+	options.timeout_ms = TARGET_TIMEOUT_MS;
+	check_result(target, lb_connection_open(&target->connection, address, &options, &error), &error);
+	read_metadata(target);
 }
 
 struct scan {
@@ -68,11 +76,12 @@ struct scan {
 	void *context;
 	int64_t offset;
 	int64_t last_entry;	/* its offset; -1: none */
+	bool overtaken;		/* by retention */
 };
 
 /* Reads one answer. Returns false if the record at the scan's offset is damaged. */
 static bool
-scan_records(const struct target *target, struct scan *scan)
+scan_records(struct target *target, struct scan *scan)
 {
 	struct lb_fetch fetch = {
 		.topic = target->topic, .partition = target->partition, .offset = scan->offset, .max_bytes = LB_FETCH_MAX_BYTES,
@@ -86,6 +95,12 @@ scan_records(const struct target *target, struct scan *scan)
 
 	if (code == LB_STORAGE_FAILURE)
 		return false;
+	if (code == LB_OFFSET_OUT_OF_RANGE) {
+		read_metadata(target);
+		scan->overtaken = scan->offset < target->start;
+		if (scan->overtaken)
+			return true;
+	}
 	check_result(target, code, &error);
 	lb_walk_begin(&walk, target->format, scan->offset, fetched.payload, fetched.payload_bytes);
 	for (; lb_walk_next(&walk, &record) == LB_WALK_RECORD; scan->offset++) {
@@ -99,7 +114,7 @@ scan_records(const struct target *target, struct scan *scan)
 
 /* Old damage must not stop the copy. The steps grow, because a whole segment may be unreadable. */
 static void
-skip_damage(const struct target *target, struct scan *scan)
+skip_damage(struct target *target, struct scan *scan)
 {
 	int64_t damaged = scan->offset, step = 1;
 
@@ -114,19 +129,22 @@ skip_damage(const struct target *target, struct scan *scan)
 	    target->topic, target->partition, damaged);
 }
 
-void
-target_read_cursors(const struct target *target, target_cursor_cb *note, void *context)
+bool
+target_read_cursors(struct target *target, target_cursor_cb *note, void *context)
 {
-	struct scan scan = { note, context, target->start, -1 };
+	struct scan scan = { note, context, target->start, -1, false };
 
-	while (scan.offset < target->end)
+	while (scan.offset < target->end && !scan.overtaken)
 		if (!scan_records(target, &scan))
 			skip_damage(target, &scan);
+	if (scan.overtaken)
+		return false;
 	if (target->end > target->start && scan.last_entry < MAX(target->start, target->end - TARGET_SEARCH_RECORDS))
 		errx(EXIT_FAILURE, "%s/%d: the last records are not journal entries; use another topic, or see logbroker-journal(8)",
 		    target->topic, target->partition);
 	if (target->end == target->start && target->end > 0)
 		warnx("%s/%d: retention has removed all records; entries may repeat", target->topic, target->partition);
+	return true;
 }
 
 /* No warning about a placeholder: it would become another entry, which could be too large again. */
@@ -140,8 +158,8 @@ make_record(const struct target *target, const char *entry)
 	if (bytes <= target->max_record_bytes)
 		return strdup(entry);
 	cursor_find(&cursor, entry, bytes);
-	if (asprintf(&record, "{" CURSOR_KEY "%s\",\"MESSAGE\":\"entry exceeds the record limit\",\"LOGBROKER_OMITTED_BYTES\":\"%zu\"}",
-	    cursor.text, bytes) < 0)
+	if (asprintf(&record, "{" CURSOR_KEY "%s\"," CURSOR_MACHINE_KEY "%s\",\"MESSAGE\":\"entry exceeds the record limit\","
+	    "\"LOGBROKER_OMITTED_BYTES\":\"%zu\"}", cursor.text, cursor.machine, bytes) < 0)
 		return NULL;
 	return record;
 }

@@ -24,9 +24,12 @@ struct target {
 /* The caller sets topic and partition, and zeroes the rest. */
 void target_open(struct target *target, const char *address);
 
-/* Calls `note` for each stored entry, from the oldest on. */
+/*
+ * Calls `note` for each stored entry, from the oldest on. Returns false if retention has overtaken the read. The caller then
+ * forgets the entries, because later ones are missing, and calls it again to read from the new log start.
+ */
 typedef void target_cursor_cb(void *context, const struct cursor *cursor);
-void target_read_cursors(const struct target *target, target_cursor_cb *note, void *context);
+bool target_read_cursors(struct target *target, target_cursor_cb *note, void *context);
 
 /* Copies the entry, or a placeholder if it is too large. Sends the batch first if the entry does not fit. */
 void target_add_entry(struct target *target, const char *entry);

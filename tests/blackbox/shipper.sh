@@ -82,12 +82,13 @@ long_and_binary_fields_arrive_and_an_oversized_entry_leaves_a_placeholder() {
 	address=$'127.0.0.1:0\nmax_frame_bytes = 8KiB' # adds a line to [broker]
 	start_broker
 	write_entries 1 9 "EXTRA=$(printf %05000d 0)"
-	write_entries 10 10 "EXTRA=$(printf %09000d 0)"
+	write_on_machine 1 10 10 "EXTRA=$(printf %09000d 0)"
 	ship_until 'entry exceeds the record limit' t/1
 	write_entries 11 11 $'EXTRA=\xff\x01'
 	ship_until 11 t/1
 	logbroker consume t/1 | jq -es 'length == 11 and (.[0].EXTRA | length) == 5000 and
-	    (.[9].LOGBROKER_OMITTED_BYTES | tonumber) > 9000 and .[10].EXTRA == [255, 1]' >/dev/null
+	    (.[9].LOGBROKER_OMITTED_BYTES | tonumber) > 9000 and (.[9]._MACHINE_ID | tonumber) == 1 and
+	    .[10].EXTRA == [255, 1]' >/dev/null
 	stop_broker
 }
 
@@ -143,6 +144,99 @@ entries_older_than_those_of_another_boot_are_copied_once() {
 	ship_until 3
 	messages_are 10 20 11 12 21 22 1 2 3
 	[ ! -s shipper.err ]
+	stop_broker
+}
+
+# write_on_machine MACHINE FIRST LAST [FIELD]
+write_on_machine() {
+	write_entries "$2" "$3" "$(printf '_MACHINE_ID=%032d\n%s' "$1" "${4:-EXTRA=x}")"
+}
+
+# Machine 1 is a host; the others are its containers.
+late_entries_of_machines_that_share_a_boot_are_copied_once() {
+	local boot=1
+	start_broker
+	write_on_machine 1 20 20
+	start_shipper
+	await has_shipped 20
+	write_on_machine 2 10 10
+	await has_shipped 10
+	kill "$shipper"
+	write_on_machine 2 11 11
+	boot=2 write_on_machine 1 40 40
+	ship_until 40
+	boot=2 write_on_machine 2 30 30
+	ship_until 30
+	messages_are 20 10 11 40 30
+	[ ! -s shipper.err ]
+	stop_broker
+}
+
+a_machine_filter_admits_no_other_machine_of_the_boot() {
+	local boot=1
+	start_broker
+	write_on_machine 1 20 20
+	write_on_machine 2 1 2
+	write_on_machine 3 10 11
+	ship_until 20 t "_MACHINE_ID=$(printf %032d 1)"
+	ship_until 11 t "_MACHINE_ID=$(printf %032d 1)" + MESSAGE=11
+	messages_are 20 11
+	stop_broker
+}
+
+# Placeholders of earlier releases are such records.
+it_resumes_after_a_record_that_names_no_machine() {
+	local boot=1
+	start_broker
+	write_on_machine 1 1 2
+	journalctl --directory=journal -o json | jq -c 'del(select(.MESSAGE == "2")._MACHINE_ID)' | logbroker produce -p 0 t
+	write_on_machine 1 3 3
+	ship_until 3
+	messages_are 1 2 3
+	[ ! -s shipper.err ]
+	stop_broker
+}
+
+# Stores boot 50, then boot 1, whose entries are older. Each record fills a segment.
+store_two_boots_in_small_segments() {
+	local topics=$'t = 1\n[log]\nsegment_bytes = 1KiB\nretention_check_interval = 20ms' padding
+	padding=EXTRA=$(printf %0400d 0)
+	start_broker
+	write_entries 50 51 "$padding"
+	write_entries 1 3 "$padding"
+	{ journalctl --file=journal/50.journal -o json; journalctl --file=journal/1.journal -o json; } | logbroker produce -p 0 t
+}
+
+has_lost_boot_50() {
+	! logbroker consume t | grep '"MESSAGE":"5[01]"' >/dev/null
+}
+
+remove_boot_50_by_retention() {
+	echo 'retention_bytes = 2KiB' >>broker.ini
+	logbroker reload >/dev/null
+	await has_lost_boot_50
+}
+
+a_boot_that_retention_has_removed_repeats_with_a_warning() {
+	store_two_boots_in_small_segments
+	remove_boot_50_by_retention
+	ship_until 51
+	grep -q '_BOOT_ID=0*50.* may repeat' shipper.err
+	stop_broker
+}
+
+# strace stops the shipper before its third request, when it has read only the first record.
+it_goes_on_when_retention_overtakes_its_first_read() {
+	store_two_boots_in_small_segments
+	strace -D -o trace -e trace=sendto,sendmsg -e inject=sendto,sendmsg:error=EINTR:signal=STOP:when=3 \
+	    logbroker-journal "$address" t --directory=journal 2>shipper.err &
+	shipper=$!
+	await grep -qs 'stopped by SIGSTOP' trace
+	remove_boot_50_by_retention
+	kill -CONT "$shipper"
+	await has_shipped 51
+	kill "$shipper"
+	grep -q '_BOOT_ID=0*50.* may repeat' shipper.err
 	stop_broker
 }
 
@@ -242,6 +336,15 @@ if hash journalctl systemd-journal-remote jq; then
 	check it_follows_new_entries_and_reports_another_producer
 	check half_a_line_from_a_dying_journalctl_is_not_stored
 	check entries_older_than_those_of_another_boot_are_copied_once
+	check late_entries_of_machines_that_share_a_boot_are_copied_once
+	check a_machine_filter_admits_no_other_machine_of_the_boot
+	check it_resumes_after_a_record_that_names_no_machine
+	check a_boot_that_retention_has_removed_repeats_with_a_warning
+	if strace -o /dev/null true; then
+		check it_goes_on_when_retention_overtakes_its_first_read
+	else
+		skip "no strace" it_goes_on_when_retention_overtakes_its_first_read
+	fi
 	check equal_entries_with_one_time_are_all_copied
 	check a_partition_that_starts_at_the_present_gets_no_earlier_boot
 	check filters_apply_to_each_boot
