@@ -433,24 +433,30 @@ framing_skip(struct framing_reader *reader)
 	return true;
 }
 
-/* Drops one buffer of a skipped record per call, so that the caller stays responsive. FRAMING_RECORD stands for "all dropped". */
-static enum framing_result
-drop_skipped(struct framing_reader *reader)
+/* Drops the buffered part of a skipped record. Returns true if the record has ended. */
+static bool
+drop_buffered(struct framing_reader *reader)
 {
 	const uint8_t *from = reader->buffer + reader->start;
 	const uint8_t *found = memchr(from, reader->framing == FRAMING_NUL ? nul : newline, reader->end - reader->start);
+
+	advance(reader, found == NULL ? reader->end - reader->start : (size_t)(found - from) + 1);
+	reader->splitter.line_ends += found != NULL;
+	return found != NULL;
+}
+
+/* Reads at most once per call, so that the caller stays responsive. FRAMING_RECORD stands for "all dropped". */
+static enum framing_result
+drop_skipped(struct framing_reader *reader)
+{
 	enum framing_result result;
 
-	if (found != NULL) {
-		advance(reader, (size_t)(found - from) + 1);
-		reader->splitter.line_ends++;
+	if (drop_buffered(reader))
 		return FRAMING_RECORD;
-	}
-	advance(reader, reader->end - reader->start);
 	result = fill(reader);
 	if (result == FRAMING_BAD)
 		reader->skip = SKIP_IMPOSSIBLE;
-	return result == FRAMING_RECORD ? FRAMING_PAUSE : result;
+	return result == FRAMING_RECORD && !drop_buffered(reader) ? FRAMING_PAUSE : result;
 }
 
 enum framing_result

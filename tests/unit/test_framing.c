@@ -325,6 +325,27 @@ START_TEST(framing_input_byte_by_byte_pauses_and_loses_nothing)
 }
 END_TEST
 
+/* After FRAMING_PAUSE the caller polls the input, so no whole record may stay in the buffer. */
+START_TEST(framing_record_after_a_skipped_one_does_not_wait_for_more_input)
+{
+	struct framing_record record;
+	struct framing_reader *reader;
+	int fds[2];
+
+	ck_assert_int_eq(pipe(fds), 0);
+	reader = framing_open(FRAMING_LINES, fds[0], 4);
+	framing_allow_skips(reader);
+	ck_assert_int_eq(write(fds[1], "too long", 8), 8);
+	ck_assert_int_eq(framing_next(reader, &record), FRAMING_BAD);
+	ck_assert(framing_skip(reader));
+	ck_assert_int_eq(write(fds[1], "er\nnext\n", 8), 8);
+	expect_record(reader, "next", 4, 11);
+	framing_close(reader);
+	close(fds[0]);
+	close(fds[1]);
+}
+END_TEST
+
 START_TEST(framing_unreadable_input_is_told_with_the_reason)
 {
 	int fd = open("/", O_RDONLY);
@@ -498,6 +519,7 @@ main(void)
 	tcase_add_loop_test(tcase, framing_record_size_limit_is_exact, 0, 4);
 	tcase_add_loop_test(tcase, framing_round_trip_of_random_bytes, 0, 3);
 	tcase_add_test(tcase, framing_input_byte_by_byte_pauses_and_loses_nothing);
+	tcase_add_test(tcase, framing_record_after_a_skipped_one_does_not_wait_for_more_input);
 	tcase_add_test(tcase, framing_unreadable_input_is_told_with_the_reason);
 	tcase_add_loop_test(tcase, framing_jsonl_takes_the_payload_out_of_an_object, 0,
 	    (int)(sizeof(json_records) / sizeof(json_records[0])));
