@@ -477,6 +477,8 @@ judge_failure(const struct consume *consume)
 	if (failure->code == LB_OFFSET_OUT_OF_RANGE && consume->options->from == OPTIONS_FROM_CHECKPOINT)
 		tool_say("%s does not fit this log: check the broker's address and data, or run once with %s/%d --from earliest",
 		    consume->options->checkpoint, consume->topic, failure->partition);
+	if (failure->code == LB_GAP && consume->options->on_gap == LB_GAP_FAIL)
+		tool_say("to continue after the missing records, read with --on-gap earliest");
 	if (failure->code == LB_LOST && lb_subscription_position(consume->subscription, failure->partition) >= 0)
 		return TOOL_TIMEOUT;
 	return result;

@@ -863,6 +863,7 @@ START_TEST(bug_J3_exit_8_gap_is_reported_and_nothing_is_skipped)
 	expect_code(8);
 	expect_out("");
 	expect_said("t/0 at offset 1: 3 records are gone, the log starts at 4");
+	expect_said("read with --on-gap earliest");
 	run_tool(&run, fake.address, "consume --from 11 t/0", "", 0);
 	expect_code(8);
 	expect_said("t/0 at offset 11: ");
