@@ -1,12 +1,4 @@
-/*
- * `logbroker produce`: inputs into records, records to their partitions, and an honest account at the end.
- *
- * The library batches and sends; each record's callback tells what became of it. The first one that was not acknowledged ends
- * the work: after a refusal what has been handed over is still sent and accounted for; when an outcome is unknown, or something
- * could not be sent, the producer is freed inside that very callback, so that nothing is sent over a new connection.
- * A clean restart of the broker is no failure: the library sends again what was not executed. With --retry, a crash is none either.
- * With --on-bad-record skip, a record that is too large or malformed is only counted.
- */
+/* `logbroker produce`: reads the inputs and passes their records to the library. account.c tracks the outcomes. */
 #include <sys/param.h>
 #include <sys/stat.h>
 
@@ -22,6 +14,7 @@
 #include "client/shared/framing.h"
 #include "client/shared/output.h"
 #include "client/shared/verb.h"
+#include "client/tool/account.h"
 #include "client/tool/underway.h"
 #include "common/clock.h"
 
@@ -31,200 +24,15 @@ enum {
 	PRODUCE_ABSENT_MS = 2000,			/* covers an ordinary restart */
 	PRODUCE_OPEN_MS = 5000,				/* the most that lb_topic_open waits */
 	PRODUCE_STOP_MS = 5000,				/* replaces --timeout off after a signal */
-	PRODUCE_SKIPS_NAMED = 10,			/* after so many, one message per second at most */
 	PRODUCE_IN_FLIGHT = 32,				/* requests on a connection */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
-
-/* Records of one partition, refused one after the other for one reason: told in one line. */
-struct refusal {
-	int code;		/* 0: none to tell */
-	int32_t partition;
-	int64_t count, first, last, largest_number;
-	size_t largest;
-};
-
-struct produce {
-	const struct options *options;
-	const char *topic_name;
-	struct lb_producer *producer;	/* NULL: not yet, or given up */
-	struct lb_topic *topic;
-	struct underway *underway;
-	struct output offsets;
-	int32_t fixed_partition;	/* -1: chosen record by record */
-	size_t unseen_bytes;		/* handed over since the last look at the connection */
-	int64_t record_number;		/* of the last record read, from 1, over all inputs */
-	bool input_bad;			/* said */
-	bool ended;			/* the input, to its end */
-	int64_t accepted, acknowledged, refused, unknown, not_sent;
-	int64_t first_unknown;
-	int64_t skipped;		/* bad records; they also count as refused or as not sent */
-	int64_t skip_said_ns;
-	uint64_t retried;		/* records that may be doubled, as reported so far */
-	bool denied;		/* ACCESS_DENIED has been reported */
-	struct refusal refusal;
-	struct lb_error failure;	/* the first thing that was not acknowledged */
-};
-
-/* For take_receipt. Reading this from each record's context would cost a cache miss per record. */
-static struct produce *running;
 
 /* Is there any sense in reading on? */
 static bool
 going(const struct produce *produce)
 {
 	return produce->failure.code == LB_OK && !produce->input_bad && !tool_stopped();
-}
-
-/* ---- what became of a record ---- */
-
-static void
-print_offset(struct produce *produce, const struct lb_receipt *receipt)
-{
-	struct output *output = &produce->offsets;
-
-	switch (produce->options->output) {
-	case OPTIONS_OUTPUT_TEXT:
-		output_print(output, "%d\t%" PRId64 "\n", receipt->partition, receipt->base_offset);
-		break;
-	case OPTIONS_OUTPUT_JSON:
-		output_print(output, "%s{\"partition\":%d,\"offset\":%" PRId64 "}", produce->acknowledged == 0 ? "" : ",\n",
-		    receipt->partition, receipt->base_offset);
-		break;
-	case OPTIONS_OUTPUT_JSONL:
-		output_print(output, "{\"partition\":%d,\"offset\":%" PRId64 "}\n", receipt->partition,
-		    receipt->base_offset);
-	}
-}
-
-static void
-note_skip(struct produce *produce, const char *where, const char *problem)
-{
-	int64_t now_ns = clock_now_ns();
-
-	if (++produce->skipped > PRODUCE_SKIPS_NAMED && now_ns - produce->skip_said_ns < CLOCK_NS_PER_S)
-		return;
-	produce->skip_said_ns = now_ns;
-	tool_say("%s: %s; skipped (%" PRId64 " so far)", where, problem, produce->skipped);
-}
-
-static void
-skip_refused(struct produce *produce, const struct underway_record *record)
-{
-	char problem[128];
-
-	snprintf(problem, sizeof(problem), "record %" PRId64 " with %zu bytes is too large for this broker", record->number,
-	    record->bytes);
-	note_skip(produce, produce->topic_name, problem);
-	produce->refused++;
-}
-
-static void
-say_refusal(struct produce *produce)
-{
-	const struct refusal *refusal = &produce->refusal;
-	char last[32] = "", largest[96] = "";
-
-	if (refusal->code == LB_OK)
-		return;
-	if (refusal->count > 1)
-		snprintf(last, sizeof(last), " to %" PRId64, refusal->last);
-	if (refusal->code == LB_RECORD_TOO_LARGE)
-		snprintf(largest, sizeof(largest), "; the largest is record %" PRId64 " with %zu bytes", refusal->largest_number,
-		    refusal->largest);
-	tool_say("%s: topic %s partition %d: %" PRId64 " record%s refused, input record%s %" PRId64 "%s%s",
-	    lb_code_name(refusal->code), produce->topic_name, refusal->partition, refusal->count, tool_plural(refusal->count),
-	    tool_plural(refusal->count), refusal->first, last,
-	    refusal->code == LB_STORAGE_FAILURE ? "; the disk may be full or failing; the broker's log says why" : largest);
-	produce->refusal.code = LB_OK;
-}
-
-static void
-note_refusal(struct produce *produce, const struct underway_record *record, int32_t partition, int code)
-{
-	struct refusal *refusal = &produce->refusal;
-
-	produce->refused++;
-	/* The rules apply to the whole topic, so one line is enough. */
-	if (code == LB_ACCESS_DENIED) {
-		if (!produce->denied)
-			tool_say("%s: topic %s: this client is not in allow_write in broker.ini; "
-			    "user: and group: match only on a Unix socket", lb_code_name(code), produce->topic_name);
-		produce->denied = true;
-		return;
-	}
-	if (refusal->code != code || refusal->partition != partition)
-		say_refusal(produce);
-	if (refusal->code == LB_OK)
-		*refusal = (struct refusal){ .code = code, .partition = partition, .first = record->number };
-	refusal->count++;
-	refusal->last = record->number;
-	if (record->bytes > refusal->largest) {
-		refusal->largest = record->bytes;
-		refusal->largest_number = record->number;
-	}
-}
-
-static void
-say_retried(struct produce *produce)
-{
-	uint64_t retried = produce->producer == NULL ? 0 : lb_producer_retried(produce->producer);
-
-	if (retried <= produce->retried)
-		return;
-	tool_say("%s: connection lost, sending again; %" PRIu64 " record%s may be doubled so far", produce->topic_name, retried,
-	    retried == 1 ? "" : "s");
-	produce->retried = retried;
-}
-
-/* Nothing more is to be sent; what is outstanding completes inside this call. */
-static void
-give_up(struct produce *produce)
-{
-	struct lb_producer *producer = produce->producer;
-
-	say_retried(produce);
-	produce->producer = NULL;
-	lb_producer_free(producer);
-}
-
-static void
-note_failure(struct produce *produce, const struct underway_record *record, int32_t partition, const struct lb_error *error)
-{
-	if (error->code == LB_RECORD_TOO_LARGE && produce->options->skip_bad_records) {
-		skip_refused(produce, record);
-		return;
-	}
-	if (produce->failure.code == LB_OK)
-		produce->failure = *error;
-	if (error->code > 0) {
-		note_refusal(produce, record, partition, error->code);
-		return;
-	}
-	if (error->code == LB_OUTCOME_UNKNOWN) {
-		if (produce->unknown++ == 0 || record->number < produce->first_unknown)
-			produce->first_unknown = record->number;
-	} else {
-		produce->not_sent++;
-	}
-	give_up(produce);
-}
-
-/* A record's callback. */
-static void
-take_receipt(void *context, const struct lb_receipt *receipt, const struct lb_error *error)
-{
-	struct underway_record *record = context;
-	struct produce *produce = running;
-
-	if (error != NULL) {
-		note_failure(produce, record, receipt->partition, error);
-	} else {
-		if (produce->options->offsets)
-			print_offset(produce, receipt);
-		produce->acknowledged++;
-	}
-	underway_give_back(produce->underway, record);
 }
 
 /* ---- the connection's turns ---- */
@@ -235,8 +43,8 @@ process(struct produce *produce)
 	produce->unseen_bytes = 0;
 	if (produce->producer != NULL)
 		lb_source_process(lb_producer_source(produce->producer));
-	say_refusal(produce);
-	say_retried(produce);
+	account_say_refusal(produce);
+	account_say_retried(produce);
 }
 
 /* Waits for one of the two descriptors (-1: none), or for something to process, and processes it. */
@@ -289,7 +97,7 @@ static void
 reject_record(struct produce *produce, const char *input, const char *problem, bool skip)
 {
 	if (skip) {
-		note_skip(produce, input, problem);
+		account_note_skip(produce, input, problem);
 		process(produce);
 		return;
 	}
@@ -325,9 +133,9 @@ hand_over(struct produce *produce, const struct framing_record *record, const ui
 		return LB_WOULD_BLOCK;
 	if (produce->fixed_partition >= 0)
 		code = lb_topic_send_to(produce->topic, produce->fixed_partition, record->payload, record->size,
-		    take_receipt, place, error);
+		    account_take_receipt, place, error);
 	else
-		code = lb_topic_send(produce->topic, key, key_bytes, record->payload, record->size, take_receipt, place, error);
+		code = lb_topic_send(produce->topic, key, key_bytes, record->payload, record->size, account_take_receipt, place, error);
 	if (code != LB_OK)
 		underway_give_back(produce->underway, place);
 	return code;
@@ -508,26 +316,20 @@ check_inputs(const struct options *options)
 
 /* ---- the end ---- */
 
-static int64_t
-outstanding(const struct produce *produce)
-{
-	return produce->accepted - produce->acknowledged - produce->refused - produce->unknown - produce->not_sent;
-}
-
 /* The library ends each record within the timeout. With --timeout off, a signal must still be able to end the wait. */
 static void
 await_receipts(struct produce *produce)
 {
 	int64_t progress_ns = clock_now_ns();
 
-	while (produce->producer != NULL && outstanding(produce) > 0) {
-		int64_t before = outstanding(produce);
+	while (produce->producer != NULL && account_outstanding(produce) > 0) {
+		int64_t before = account_outstanding(produce);
 
 		wait_for_event(produce, -1, -1);
-		if (outstanding(produce) < before || !tool_stopped() || produce->options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS)
+		if (account_outstanding(produce) < before || !tool_stopped() || produce->options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS)
 			progress_ns = clock_now_ns();
 		else if ((clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= PRODUCE_STOP_MS)
-			give_up(produce);
+			account_give_up(produce);
 	}
 }
 
@@ -546,47 +348,6 @@ drain(struct produce *produce)
 	lb_producer_close(produce->producer, endless && tool_stopped() ? PRODUCE_STOP_MS : produce->options->timeout_ms, NULL,
 	    produce->failure.code == LB_OK && produce->refused == 0 ? &produce->failure : NULL);
 	produce->producer = NULL;
-}
-
-/* The account of an end that is not the good one. */
-static void
-say_totals(const struct produce *produce)
-{
-	int64_t not_sent = produce->not_sent + produce->record_number - produce->accepted;
-
-	if (produce->options->ack == LB_ACK_NONE) {
-		tool_say("%" PRId64 " record%s sent without acknowledgement (-a none), %" PRId64 " read and not sent",
-		    produce->acknowledged + produce->unknown, tool_plural(produce->acknowledged + produce->unknown), not_sent);
-		return;
-	}
-	/* Scripts read this line to resume, so its form is fixed. */
-	tool_say("%" PRId64 " records acknowledged, %" PRId64 " refused, %" PRId64 " sent without an answer, "
-	    "%" PRId64 " read and not sent", produce->acknowledged, produce->refused, produce->unknown, not_sent);
-	if (produce->unknown > 0)
-		tool_say("the first without an answer is input record %" PRId64 "; it may or may not be in the log",
-		    produce->first_unknown);
-	if (produce->unknown > 0 && !produce->options->retry)
-		tool_say("--retry sends such records again, at the risk of doubling them");
-}
-
-/* What the end of it all means, by the rules of the exit codes. */
-static int
-judge(struct produce *produce)
-{
-	bool delivered = produce->acknowledged + produce->unknown > 0;
-	int code = produce->failure.code, result;
-
-	if (produce->skipped > 0)
-		tool_say("%s: %" PRId64 " bad record%s skipped", produce->topic_name, produce->skipped, tool_plural(produce->skipped));
-	if (code == LB_OK && produce->ended)
-		return produce->skipped > 0 ? TOOL_PARTLY : TOOL_DONE;
-	if (code == LB_OK && !produce->input_bad)
-		tool_say("%s: interrupted before the end of the input", produce->topic_name);
-	result = code < 0 ? verb_report_failure(produce->options, &produce->failure) : tool_exit_code(code);
-	say_totals(produce);
-	if (code == LB_OK)
-		return delivered || !produce->input_bad ? TOOL_PARTLY : TOOL_USAGE;
-	return code < 0 && (delivered || code == LB_CLOSED) ? TOOL_PARTLY : result;
 }
 
 /* Returns LB_OK if the broker answers within left_ms, even with a refusal. */
@@ -690,11 +451,11 @@ run(struct produce *produce)
 		output_put(&produce->offsets, "[", 1);
 	send_inputs(produce);
 	drain(produce);
-	say_refusal(produce);
+	account_say_refusal(produce);
 	if (array)
 		output_put(&produce->offsets, "]\n", 2);
 	output_flush(&produce->offsets);
-	result = judge(produce);
+	result = account_judge(produce);
 	return result == TOOL_DONE && produce->offsets.failed ? TOOL_INTERNAL : result;
 }
 
@@ -710,7 +471,7 @@ verb_produce(const struct options *options)
 		return result;
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
-	running = &produce;
+	account_set_running(&produce);
 	produce.underway = underway_new();
 	if (produce.underway == NULL)
 		tool_say("out of memory");
@@ -721,6 +482,6 @@ verb_produce(const struct options *options)
 	lb_producer_free(produce.producer);
 	output_free(&produce.offsets);
 	underway_free(produce.underway);
-	running = NULL;
+	account_set_running(NULL);
 	return result;
 }

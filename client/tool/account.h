@@ -1,0 +1,60 @@
+/* The account of `logbroker produce`: the outcome of each record, the messages about it, and the exit status. Reads no input. */
+#ifndef CLIENT_ACCOUNT_H
+#define CLIENT_ACCOUNT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "client/shared/options.h"
+#include "client/shared/output.h"
+
+/* Records of one partition, refused one after the other for one reason: told in one line. */
+struct refusal {
+	int code;		/* 0: none to tell */
+	int32_t partition;
+	int64_t count, first, last, largest_number;
+	size_t largest;
+};
+
+struct produce {
+	const struct options *options;
+	const char *topic_name;
+	struct lb_producer *producer;	/* NULL: not yet, or given up */
+	struct lb_topic *topic;
+	struct underway *underway;
+	struct output offsets;
+	int32_t fixed_partition;	/* -1: chosen record by record */
+	size_t unseen_bytes;		/* handed over since the last look at the connection */
+	int64_t record_number;		/* of the last record read, from 1, over all inputs */
+	bool input_bad;			/* said */
+	bool ended;			/* the input, to its end */
+	int64_t accepted, acknowledged, refused, unknown, not_sent;
+	int64_t first_unknown;
+	int64_t skipped;		/* bad records; they also count as refused or as not sent */
+	int64_t skip_said_ns;
+	uint64_t retried;		/* records that may be doubled, as reported so far */
+	bool denied;		/* ACCESS_DENIED has been reported */
+	struct refusal refusal;
+	struct lb_error failure;	/* the first thing that was not acknowledged */
+};
+
+/* Sets the run that account_take_receipt updates. */
+void account_set_running(struct produce *produce);
+
+void account_note_skip(struct produce *produce, const char *where, const char *problem);
+void account_say_refusal(struct produce *produce);
+void account_say_retried(struct produce *produce);
+
+/* Nothing more is to be sent; what is outstanding completes inside this call. */
+void account_give_up(struct produce *produce);
+
+/* A record's callback. */
+void account_take_receipt(void *context, const struct lb_receipt *receipt, const struct lb_error *error);
+
+int64_t account_outstanding(const struct produce *produce);
+
+/* What the end of it all means, by the rules of the exit codes. */
+int account_judge(struct produce *produce);
+
+#endif
