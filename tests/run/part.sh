@@ -41,7 +41,7 @@ list() {
 
 # Tests are optimized less than the product, or they would take longer to build than to run.
 build_tests() {
-	build "$1" CFLAGS="$2" AM_MAKEFLAGS= "${@:3}"
+	build "$1" CFLAGS="$2" AM_MAKEFLAGS= LIBTOOL=../../tests/run/libtool.sh "${@:3}"
 }
 
 build_gcc() {
@@ -136,7 +136,7 @@ part_dist() {
 	build_gcc || return
 	unset LOGBROKER_BUILD	# distcheck has its own build
 	work_in_memory
-	CONFIG_SHELL=/bin/sh run distcheck as_one_test check_archive
+	CONFIG_SHELL=/bin/sh XZ_OPT=-0 run distcheck as_one_test check_archive
 }
 
 part_compat() {
@@ -148,7 +148,7 @@ part_alerts() {
 }
 
 part_lint() {
-	run lint nice -n 5 env $huge_pages tests/lint.sh
+	run lint nice -n 19 env $huge_pages tests/lint.sh
 }
 
 part_page() {
