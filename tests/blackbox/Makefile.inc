@@ -1,11 +1,11 @@
 # Tests of the built programs. The slowest start first.
 slow_suites += \
 	%D%/test_handover %D%/test_supervisor %D%/test_retention_broker %D%/test_tool %D%/test_bugs %D%/test_examples \
-	%D%/test_protocol %D%/test_replace %D%/test_service %D%/test_scenarios
+	%D%/test_protocol %D%/test_replace %D%/test_service %D%/test_scenarios %D%/test_campaigns
 suites += \
 	%D%/test_lib_misfortune %D%/test_lib_producer %D%/test_offline %D%/test_lib_subscription %D%/test_lib_follow \
 	%D%/test_lib_texts %D%/test_lib_producer_broker %D%/test_lib_growth %D%/test_tool_broker %D%/test_operate \
-	%D%/test_processes %D%/test_quickfile %D%/test_limits %D%/test_campaigns %D%/test_cold %D%/test_conformance \
+	%D%/test_processes %D%/test_quickfile %D%/test_limits %D%/test_cold %D%/test_conformance \
 	%D%/test_lib_broker %D%/test_closing %D%/test_lib_riding %D%/test_starts %D%/test_attacks %D%/test_regressions \
 	%D%/test_visibility %D%/test_journal_life %D%/test_manual %D%/test_read_times %D%/test_read_exec \
 	%D%/test_read_pipe %D%/test_tool_values %D%/test_checkpoint_files %D%/test_read_other_log %D%/test_read_waiting \
@@ -36,8 +36,6 @@ test_helpers += %D%/conformance %D%/fake_worker
 
 test_scripts += %D%/pipeline.sh %D%/old_data.sh %D%/manual.sh %D%/library.sh %D%/install.sh
 EXTRA_DIST += %D%/compat.sh
-# Both install, and libtool relinks for that in the build directory: one at a time.
-%D%/install.log: %D%/library.log
 
 test_scripts += %D%/shipper.sh %D%/examples.sh
 EXTRA_DIST += %D%/shipper/journalctl

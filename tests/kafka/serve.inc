@@ -1,6 +1,7 @@
 test_scripts += %D%/serve_start.sh
 if HAVE_KAFKA
-suites += %D%/serve_writes %D%/serve_reads %D%/serve_limits
+slow_suites += %D%/serve_writes %D%/serve_reads
+suites += %D%/serve_limits
 endif
 %C%_logbroker_kafka_SOURCES += %D%/serve_rewind.c
 %C%_logbroker_kafka_LDFLAGS += -Wl,--wrap=rd_kafka_offsets_for_times
