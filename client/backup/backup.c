@@ -1,6 +1,7 @@
 /* `logbroker backup`: asks the broker for its paths and a flush, copies each log, then replaces the backup's list. */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,12 +15,14 @@
 #include "client/backup/stored.h"
 #include "client/backup/summary.h"
 #include "client/shared/verb.h"
+#include "worker/recovery/replay.h"
 
 struct backup {
 	const struct options *options;
 	struct source source;
 	struct folder data, destination;
 	struct catalog previous, next;
+	struct journal_set journals;
 	int incomplete;		/* the exit code for what is missing or damaged */
 	bool copied_plain;
 };
@@ -134,6 +137,37 @@ take_shared_files(struct backup *backup, struct snapshot *snapshot)
 	return result == TOOL_DONE ? result : TOOL_INTERNAL;
 }
 
+/* After a power cut, a broker without disk space serves records from the journal. Returns the first such offset, or INT64_MAX. */
+static int64_t
+find_unreplayed(const struct backup *backup, const char *name)
+{
+	for (const struct journal_run *run = NULL; (run = journal_set_next(&backup->journals, name, run)) != NULL;)
+		if (replay_judge(backup->data.fd, &run->entry) == REPLAY_NEEDED)
+			return run->entry.offset;
+	return INT64_MAX;
+}
+
+/* Copies the records that the segments have, unless the previous copy has more. */
+static int
+take_log(struct backup *backup, struct snapshot *s)
+{
+	struct catalog_dir *dir = s->dir;
+	int64_t unreplayed = find_unreplayed(backup, dir->name);
+	int result;
+
+	if (unreplayed < dir->end) {
+		tool_say("%s: cannot copy the records from offset %" PRId64 " on: only the broker's journal has them until "
+		    "%s has free space; see logbroker status, then back up again", dir->name, unreplayed, backup->data.path);
+		note_incomplete(backup, TOOL_PARTLY);
+		dir->end = unreplayed;
+		return s->previous != NULL && s->previous->end > unreplayed ? TOOL_PARTLY : snapshot_take_log(s);
+	}
+	result = snapshot_take_log(s);
+	if (result == TOOL_DONE && source_report_lack(&backup->source, dir->name, dir->end))
+		note_incomplete(backup, TOOL_PARTLY);
+	return result;
+}
+
 /* A log that cannot be copied keeps its previous copy, and does not stop the others. */
 static int
 take_directory(struct backup *backup, struct catalog_dir *dir)
@@ -147,14 +181,12 @@ take_directory(struct backup *backup, struct catalog_dir *dir)
 	else if (folder_open(&s.from, &backup->data, dir->name, 0) == TOOL_DONE)
 		result = folder_open(&s.to, &backup->destination, dir->name, O_CREAT | O_NOFOLLOW);
 	if (result == TOOL_DONE)
-		result = catalog_is_log(dir) ? snapshot_take_log(&s) : take_shared_files(backup, &s);
+		result = catalog_is_log(dir) ? take_log(backup, &s) : take_shared_files(backup, &s);
 	folder_close(&s.from);
 	folder_close(&s.to);
 	backup->copied_plain |= s.plain && dir->copied_bytes > 0;
 	if (s.damaged)
 		note_incomplete(backup, TOOL_CORRUPTION);
-	if (result == TOOL_DONE && source_report_lack(&backup->source, dir->name, dir->end))
-		note_incomplete(backup, TOOL_PARTLY);
 	if (result == TOOL_DONE || result == TOOL_INTERNAL)
 		return result;
 	tool_say("%s was skipped; the backup %s", dir->name, s.previous != NULL ? "keeps its previous copy" : "has no copy of it");
@@ -191,6 +223,7 @@ update_destination(struct backup *backup)
 {
 	int result = TOOL_DONE;
 
+	journal_set_read(&backup->journals, backup->data.fd, NULL);	/* after an error, missing records count as damage */
 	backup->next.run = backup->previous.run + 1;
 	for (size_t i = 0; result == TOOL_DONE && i < backup->next.count; i++)
 		result = take_directory(backup, &backup->next.dirs[i]);
@@ -236,6 +269,7 @@ verb_backup(const struct options *options)
 	folder_close(&backup.data);
 	folder_close(&backup.destination);
 	source_free(&backup.source);
+	journal_set_free(&backup.journals);
 	catalog_free(&backup.previous);
 	catalog_free(&backup.next);
 	return result == TOOL_DONE ? backup.incomplete : result;

@@ -267,6 +267,17 @@ START_TEST(a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space)
 }
 END_TEST
 
+START_TEST(a_backup_names_the_records_that_only_the_journal_has)
+{
+	if (!cut_power_and_fill_disk())
+		return;
+	fd = session_reopen(&config);
+	admin_run(&broker, "logbroker backup copy 2>err || status=$?; test $status = 7; grep 'a-0: .* only the broker.s journal' err");
+	admin_run(&broker, "logbroker restore copy restored; logbroker verify restored; rm data/ballast");
+	write_again_and_stop();
+}
+END_TEST
+
 START_TEST(retention_frees_the_space_that_a_replay_needs)
 {
 	if (!cut_power_and_fill_disk())
@@ -292,6 +303,7 @@ main(void)
 	tcase_add_test(tests, a_failed_log_is_reopened_from_the_journal);
 	tcase_add_loop_test(tests, a_worker_reads_the_journal_of_another_only_if_partitions_have_moved, 0, 2);
 	tcase_add_test(tests, a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space);
+	tcase_add_test(tests, a_backup_names_the_records_that_only_the_journal_has);
 	tcase_add_test(tests, retention_frees_the_space_that_a_replay_needs);
 	return broker_main(suite);
 }
