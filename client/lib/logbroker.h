@@ -662,6 +662,11 @@ enum lb_code lb_subscription_seek(struct lb_subscription *subscription, int32_t 
  */
 int64_t lb_subscription_position(const struct lb_subscription *subscription, int32_t partition);
 /*
+ * After the stop: the number of offsets that options.on_gap passed after the partition's last batch. They begin at its position.
+ * Only logbroker-kafka has such gaps. -1: no such partition.
+ */
+int64_t lb_subscription_skipped(const struct lb_subscription *subscription, int32_t partition);
+/*
  * Paused: no handler is called and nothing more asked for, until it is undone (lb_subscription_next gives what has already come). For
  * handlers that pass records on to something slow.
  */

@@ -141,6 +141,18 @@ say_skipped(const struct lb_batch *batch)
 		    batch->skipped, tool_plural(batch->skipped), batch->base_offset);
 }
 
+/* No batch reports a gap that reaches the end of a replay. */
+static void
+say_skipped_at_end(const struct consume *consume)
+{
+	int64_t skipped;
+
+	for (int32_t i = MAX(consume->only, 0); (skipped = lb_subscription_skipped(consume->subscription, i)) >= 0; i++)
+		if (skipped > 0)
+			tool_say("%s/%d: skipped %" PRId64 " record%s at the end, from offset %" PRId64, consume->topic, i, skipped,
+			    tool_plural(skipped), lb_subscription_position(consume->subscription, i));
+}
+
 /* A person who has mistyped --to should see why nothing more comes. */
 static void
 say_wait(struct consume *consume, const struct lb_batch *batch)
@@ -528,6 +540,8 @@ run(struct consume *consume)
 	if (consume->options->exec == NULL)
 		put_bracket(consume, "]\n");
 	output_flush(&consume->output);
+	if (consume->stopped && consume->failure.code == LB_OK)
+		say_skipped_at_end(consume);
 	result = judge(consume, result);
 	lb_subscription_free(consume->subscription);
 	return progress_finish(&consume->progress) == 0 ? result : TOOL_INTERNAL;

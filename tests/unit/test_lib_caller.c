@@ -99,6 +99,7 @@ START_TEST(null_arguments_are_refused)
 	ck_assert_int_eq(lb_subscription_expect(subscription, 0, NULL, NULL), LB_INVALID_ARGUMENT);
 	ck_assert_int_eq(lb_subscription_waiting(NULL, 0, NULL), LB_OK);
 	ck_assert_int_eq(lb_subscription_position(NULL, 0), -1);
+	ck_assert_int_eq(lb_subscription_skipped(NULL, 0), -1);
 	ck_assert_ptr_null(lb_subscription_source(NULL));
 	ck_assert(!lb_batch_next(NULL, &(struct lb_record){ 0 }));
 	lb_subscription_pause(NULL, true);

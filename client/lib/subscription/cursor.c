@@ -322,6 +322,7 @@ void
 lb_cursor_pass_hole(struct lb_cursor *cursor, int64_t end)
 {
 	if (cursor->options->on_gap != LB_GAP_FAIL) {
+		end = MAX(MIN(end, cursor->stop_offset), cursor->next_offset);
 		cursor->skipped += end - cursor->next_offset;
 		cursor->last.bytes = 0;
 		go_on_from(cursor, end);

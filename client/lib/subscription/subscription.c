@@ -315,6 +315,14 @@ lb_subscription_position(const struct lb_subscription *subscription, int32_t par
 	return reader != NULL ? lb_reader_position(reader, reader == subscription->out) : -1;
 }
 
+int64_t
+lb_subscription_skipped(const struct lb_subscription *subscription, int32_t partition)
+{
+	const struct lb_reader *reader = find_reader(subscription, partition);
+
+	return reader != NULL ? reader->cursor.skipped : -1;
+}
+
 enum lb_code
 lb_subscription_seek(struct lb_subscription *subscription, int32_t partition, int64_t offset, struct lb_error *error)
 {
