@@ -1,13 +1,14 @@
-# Benchmarks, run by hand. See logbroker-performance(7).
+# Benchmarks, run by hand. See README in this folder.
 noinst_PROGRAMS = %D%/probe
-%C%_probe_SOURCES = %D%/bare.c %D%/io.c %D%/kafka.c %D%/probe.c %D%/probe.h %D%/raw.c tests/kit/wire.c
-%C%_probe_LDADD =
-EXTRA_DIST += %D%/broker.sh %D%/goals.sh %D%/method.sh %D%/peers.sh %D%/producer.c %D%/sizing.sh
+%C%_probe_SOURCES = %D%/bare.c %D%/commit.c %D%/followers.c %D%/io.c %D%/kafka.c %D%/load.c %D%/probe.c %D%/probe.h %D%/raw.c \
+	%D%/redis.c %D%/steady.c client/bench/tally.c tests/kit/wire.c
+%C%_probe_LDADD = -lpthread
+EXTRA_DIST += %D%/README %D%/broker.sh %D%/goals.sh %D%/method.sh %D%/peers.sh %D%/sizing.sh %D%/sustained.sh
 test_scripts += %D%/selftest.sh
 
 .PHONY: bench bench-peers
 bench_programs = logsupervisor$(EXEEXT) logworker$(EXEEXT) logbroker$(EXEEXT) %D%/probe$(EXEEXT)
 bench: $(bench_programs)
-	@CC='$(CC)' CFLAGS='$(CFLAGS)' $(srcdir)/%D%/goals.sh
+	@$(srcdir)/%D%/goals.sh
 bench-peers: $(bench_programs)
 	@$(srcdir)/%D%/peers.sh

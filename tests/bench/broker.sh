@@ -2,15 +2,19 @@
 # The broker of a row, its clients, and what they use of the machine.
 # shellcheck source=tests/bench/method.sh
 . "$(dirname "$0")/method.sh"
+# shellcheck source=tests/kit/kafka.sh
+. "$(dirname "$0")/../kit/kafka.sh"
 
 export LOGBROKER_CONTROL=control.sock
+broker_build=$build
 
 # configure PARTITIONS [KEY=VALUE...]: two workers, the topic t and settings for [log]. The topic "near" shares the worker
 # of t/0, and "far" has the other one. Retention bounds the disk space.
 configure() {
 	printf '%s\n' '[broker]' listen=127.0.0.1:0 http=off control=control.sock data_dir=data "workers=${workers:-2}" \
 	    max_connections=11000 max_fetch_wait=1h '[topics]' "t=$1" near=1 far=1 '[topic near]' group=0 \
-	    '[topic far]' "group=$((${workers:-2} - 1))" '[log]' "retention_bytes=$((4096 * 1024 / $1))KiB" "${@:2}" >broker.ini
+	    '[topic far]' "group=$((${workers:-2} - 1))" '[log]' "${@:2}" >broker.ini
+	grep -q ^retention_bytes broker.ini || echo "retention_bytes=$((4096 * 1024 / $1))KiB" >>broker.ini
 	# With retention_bytes, many partitions would get small segments.
 	grep -q ^segment_bytes broker.ini || echo segment_bytes=512MiB >>broker.ini
 	[ "$1" -gt 1 ] || printf '%s\n' '[topic t]' group=0 >>broker.ini
@@ -20,7 +24,7 @@ configure() {
 start_broker() {
 	local line='' log began=${EPOCHREALTIME/./}
 	[ -p broker.pipe ] || mkfifo broker.pipe
-	logsupervisor -f broker.ini 2>broker.pipe &
+	"$broker_build/logsupervisor" -f broker.ini 2>broker.pipe &
 	broker=$!
 	exec {log}<broker.pipe
 	until [[ $line =~ ^ready:\ listen=127.0.0.1:([0-9]+) ]]; do
@@ -71,12 +75,57 @@ reused() {
 	cd ..
 }
 
-# bench ARGUMENT...: runs `logbroker bench`, and prints its figures and two derived ones.
+with_before_build() {
+	broker_build=$before_build "$@"
+}
+
+# alternate_builds SIDE...: with BENCH_BEFORE, a side whose name starts with "broker" also runs as before_NAME on that build.
+alternate_builds() {
+	local side sides=()
+	for side; do
+		[[ -z $before_build || $side != broker* ]] || sides+=("before_${side%%: *}: with_before_build ${side#*: }")
+		sides+=("$side")
+	done
+	alternate "${sides[@]}"
+}
+
+# show_builds SIDE LABEL [BASELINE_SIDE [GOAL]]: adds a line for BENCH_BEFORE.
+show_builds() {
+	show "$@"
+	[ -z "$before_build" ] || show "before_$1" '  before' "${3:-}"
+}
+
+# start_redis APPENDFSYNC: with an append-only file that is never rewritten, and no snapshots. Sets redis and port.
+start_redis() {
+	port=$(free_ports 1)
+	mkdir redis
+	redis-server --bind 127.0.0.1 --port "$port" --dir redis --save '' --appendonly yes --appendfsync "$1" \
+	    --auto-aof-rewrite-percentage 0 >redis/log &
+	redis=$!
+	await_line $redis redis/log 'Ready to accept'
+}
+
+# fresh_redis APPENDFSYNC COMMAND...: runs the command against a new Redis.
+fresh_redis() {
+	start_redis "$1"
+	"${@:2}"
+	kill_tree "$redis"
+	rm -r redis
+	sync .
+}
+
+# raw COMMAND [ARGUMENT...]: a client of the probe, for the server that was started last.
+raw() {
+	probe "$1" "$ms" "$port" "${@:2}"
+}
+
+# bench ARGUMENT...: runs `logbroker bench`, and prints its figures and some derived ones.
 bench() {
 	logbroker bench "$@" -o json >bench.json 2>bench.log || fail "logbroker bench $*: $(cat bench.log)"
 	tr ',:' '\n ' <bench.json | tr -d '"{}' | awk '{ print; value[$1] = $2 } END {
 		print "log_bytes_per_s", value["bytes_per_s"] + 8 * value["records_per_s"]
 		print "client_ns", value["client_cpu_seconds"] * 1e9 / value["records"]
+		print "worst_second_share", value["worst_second_records"] / value["records_per_s"]
 	}'
 }
 

@@ -6,12 +6,8 @@
 . "$(dirname "$0")/broker.sh"
 # shellcheck source=tests/bench/sizing.sh
 . "$(dirname "$0")/sizing.sh"
-top=$(realpath "$(dirname "$0")/../..")
-
-# raw COMMAND [ARGUMENT]: a client of the probe.
-raw() {
-	probe "$1" "$ms" "$port" "${@:2}"
-}
+# shellcheck source=tests/bench/sustained.sh
+. "$(dirname "$0")/sustained.sh"
 
 # holding FETCHES COMMAND...
 holding() {
@@ -45,20 +41,6 @@ row_P1b() {
 	show 2 '16 entries' 1 '>=0.97x'
 }
 
-produce_by_library() {
-	./producer "$seconds" "$LOGBROKER_ADDR"
-}
-
-row_P2() {
-	# shellcheck disable=SC2086 # CC and CFLAGS have several words
-	${CC:-cc} ${CFLAGS:--O2} -pthread -I"$top/client/lib" -o producer "$top/tests/bench/producer.c" "$build/.libs/liblogbroker.a"
-	alternate 'fresh 1 raw produce' 'fresh 1 produce_by_library'
-	title 'small batches through the library, written, 64 in flight'
-	figure records_per_s Mrec/s 1e6
-	show 1 'socket, 100 B x 100'
-	show 2 'lb_producer, 100 B x 10' 1 '>=0.85x'
-}
-
 # start_filled PARTITIONS RECORDS [KEY=VALUE...]
 start_filled() {
 	configure "$1" "${@:3}"
@@ -73,36 +55,6 @@ row_P3() {
 	figure log_bytes_per_s GB/s 1e9
 	show 1 'bare sendfile'
 	show 2 broker 1 '>=0.87x'
-}
-
-row_P3b() {
-	start_filled 1 2000000
-	alternate "probe bare-sendfile $ms" subscribe
-	title 'a subscription reads 2 M cached records of 100 B, with checksums'
-	figure log_bytes_per_s GB/s 1e9
-	show 1 'bare sendfile'
-	show 2 subscription 1 '>=0.7x'
-	figure client_ns ns
-	show 2 'client CPU per record'
-}
-
-row_P4() {
-	need_disk
-	alternate "probe bare-forced $ms" 'fresh 1 forced 1' 'fresh 1 forced 64'
-	title 'PRODUCE, 128 B x 1, forced, 1 in flight per producer'
-	figure records_per_s krec/s 1e3
-	show 1 'bare round trip + flush'
-	show 2 '1 producer' 1 '>=1.1x'
-	show 3 '64 producers' 1 '>=30x'
-}
-
-row_P4b() {
-	need_disk
-	alternate 'fresh 1 forced 64' 'fresh 64 forced 64'
-	title '64 producers, 128 B x 1, forced, 1 in flight each'
-	figure records_per_s krec/s 1e3
-	show 1 '1 partition'
-	show 2 '64 partitions' 1 '>=0.7x'
 }
 
 row_P4c() {
@@ -129,12 +81,6 @@ show_latencies() {
 	figure p99_ms ms
 	show 1 "p99, $1"
 	show 2 "p99, $2" 1 "$4"
-}
-
-row_P5() {
-	alternate "probe bare-relay $ms" 'fresh 1 follow t'
-	title 'producer to follower, 100 B x 1, written, 10,000 records/s'
-	show_latencies 'bare relay' broker '<=1.3x' '<=1.3x'
 }
 
 watch_idle() {
@@ -177,7 +123,7 @@ row_P7() {
 	need_disk
 	start_filled 1 5000000 segment_bytes=128MiB
 	alternate 'follow_beside_replay far' 'follow_beside_replay near'
-	title 'P5 while a client replays 540 MB from the disk'
+	title 'producer to follower, 10,000 records/s, beside a replay of 540 MB from the disk'
 	show_latencies 'other worker' 'same worker' '' '<=2x'
 }
 
@@ -200,12 +146,6 @@ make_segments() {
 	time_start "$1" >/dev/null
 }
 
-# time_recovery RECORDS: of 1 KiB with their headers. The second line of the lock file has the pid of worker 0.
-time_recovery() {
-	bench produce t -n "$1" --record-size 1016 >/dev/null
-	probe recover "$port" "$(awk 'NR == 2 { print $1 }' data/lock)"
-}
-
 row_P8() {
 	need_disk
 	start_filled 1 100
@@ -213,13 +153,11 @@ row_P8() {
 	make_segments one 1
 	make_segments many 10000
 	rm -r data
-	alternate 'time_start '{one,many} 'fresh 1,flush_interval=off time_recovery '{1,131072}
-	title 'start after a clean stop; first answer after SIGKILL to a worker'
+	alternate 'time_start '{one,many}
+	title 'start after a clean stop'
 	figure elapsed_us ms 1e3
 	show 1 'start, 1 segment'
 	show 2 'start, 10,000 segments' 1 '<=50'
-	show 3 'kill, 1 KiB unflushed'
-	show 4 'kill, 128 MiB unflushed' 3 '<=125'
 }
 
 # wait_beside COMMAND...: runs the command during the load. `logbroker bench` prints a notice when its load starts.
@@ -269,7 +207,7 @@ follow_beside_bulk() {
 row_P11() {
 	need_disk
 	alternate 'fresh 1 follow_beside_bulk '{far,near}
-	title 'P5 beside the load of P1 on another topic'
+	title 'producer to follower, 10,000 records/s, beside the load of P1 on another topic'
 	show_latencies 'other worker' 'same worker' '<=3x' '<=3x'
 }
 
@@ -298,14 +236,6 @@ row_P13() {
 	show 2 '150 partitions' 1 '<=64'
 }
 
-row_P14() {
-	alternate 'fresh 3 raw alternate '{2,1}
-	title 'a connection alternates partitions, 100 B x 1, written, 1 in flight'
-	figure records_per_s krec/s 1e3
-	show 1 'same worker'
-	show 2 'two workers' 1 '>=0.7x'
-}
-
 row_P15() {
 	configure 1
 	start_broker
@@ -318,7 +248,29 @@ row_P15() {
 	show 2 '-o jsonl' 1 '<=2x'
 }
 
-read -ra rows <<<"${BENCH_ROWS:-P1 P1b P2 P3 P3b P4 P4b P4c P5 P6 P7 P8 P9 P10 P11 P12 P13 P14 P15}"
+# time_copy COMMAND...: the command creates the directory "copy".
+time_copy() {
+	rm -rf copy
+	sync -f .
+	timed "$@"
+}
+
+copy_with_cp() {
+	time_copy sh -c 'cp -r --reflink=never data copy && sync -f copy'
+}
+
+row_backup() {
+	need_disk
+	start_filled 4 5000000 segment_bytes=64MiB
+	alternate copy_with_cp 'time_copy logbroker backup copy'
+	title 'a first backup of 540 MB in 4 partitions'
+	figure elapsed_us ms 1e3
+	show 1 'cp and sync'
+	show 2 'logbroker backup' 1 '<=1.5x'
+}
+
+read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers backup \
+    P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"

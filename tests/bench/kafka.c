@@ -5,12 +5,11 @@
 #include "tests/bench/probe.h"
 
 #include <err.h>
-#include <poll.h>
 #include <time.h>
 
 #define TOPIC "forced"
 
-enum { CONNECTIONS_MAX = 64, VALUE_BYTES = 128, PRODUCE_API = 0, PRODUCE_VERSION = 3, TIMEOUT_MS = 30000 };
+enum { PRODUCE_API = 0, PRODUCE_VERSION = 3, TIMEOUT_MS = 30000 };
 /* In an answer, the error follows length, id, topic count, topic, partition count and partition. */
 enum { ERROR_AT = 4 + 4 + 4 + 2 + sizeof(TOPIC) - 1 + 4 + 4 };
 
@@ -28,8 +27,8 @@ put_record(struct wire_bytes *to)
 {
 	wire_put_hex(to, "8e02");	/* 135 bytes follow */
 	wire_put_hex(to, "00000001");	/* attributes, time delta, offset delta, no key */
-	wire_put_hex(to, "8002");	/* VALUE_BYTES */
-	for (int i = 0; i < VALUE_BYTES; i++)
+	wire_put_hex(to, "8002");	/* FORCED_RECORD_BYTES */
+	for (int i = 0; i < FORCED_RECORD_BYTES; i++)
 		wire_put_i8(to, 'x');
 	wire_put_i8(to, 0);		/* no headers */
 }
@@ -80,42 +79,14 @@ put_request(struct wire_bytes *to, long partition)
 static void
 receive_ack(int fd)
 {
-	int error = wire_get_i16(io_receive_frame(fd) + ERROR_AT);
+	int error = wire_get_i16(io_receive_frame(fd, 1) + ERROR_AT);
 
 	if (error != 0)
 		errx(1, "Kafka answered with error %d", error);
 }
 
 void
-kafka_produce(const long *arguments)
+kafka_forced(const long *arguments)
 {
-	static struct wire_bytes requests[CONNECTIONS_MAX];
-	struct pollfd events[CONNECTIONS_MAX];
-	long count = arguments[2], partitions = arguments[3], busy = count;
-	int64_t start_us, records = 0;
-
-	if (count > CONNECTIONS_MAX || partitions == 0)
-		errx(1, "use at most %d connections and at least one partition", CONNECTIONS_MAX);
-	for (long i = 0; i < count; i++) {
-		put_request(&requests[i], i % partitions);
-		events[i] = (struct pollfd){ .fd = io_connect(arguments[1]), .events = POLLIN };
-	}
-	start_us = wire_now_us();
-	for (long i = 0; i < count; i++)
-		io_send(events[i].fd, requests[i].data, requests[i].length);
-	while (busy > 0) {
-		if (poll(events, (nfds_t)count, TIMEOUT_MS) <= 0)
-			errx(1, "Kafka did not answer within %d ms", TIMEOUT_MS);
-		for (long i = 0; i < count; i++) {
-			if (events[i].revents == 0)
-				continue;
-			receive_ack(events[i].fd);
-			records++;
-			if (wire_now_us() - start_us < arguments[0] * 1000)
-				io_send(events[i].fd, requests[i].data, requests[i].length);
-			else
-				busy--;
-		}
-	}
-	io_print_rate("records_per_s", records, start_us);
+	load_run(&(struct load){ 1, put_request, receive_ack }, arguments);
 }

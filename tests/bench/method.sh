@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Runs rows and prints their tables. logbroker-performance(7) describes the method and the BENCH_ variables.
+# Runs rows and prints their tables. README describes the BENCH_ variables.
 #
 # A row is a function row_NAME that runs in a directory and a subshell of its own. It passes its sides to `alternate` and
 # prints the samples with `show`. A side is a command that prints lines of "KEY VALUE". The first error ends the row.
@@ -8,8 +8,10 @@ export LC_ALL=C
 
 rounds=${BENCH_ROUNDS:-5}
 seconds=${BENCH_SECONDS:-2}
-ms=$(awk -v seconds="$seconds" 'BEGIN { printf "%d", seconds * 1000 }')
+long_seconds=${BENCH_LONG:-${default_long_seconds:-40}}
+read -r ms long_ms < <(awk -v short="$seconds" -v long="$long_seconds" 'BEGIN { printf "%d %d\n", short * 1000, long * 1000 }')
 build=$(realpath "${BENCH_BUILD:-.}")
+before_build=${BENCH_BEFORE:+$(realpath -m "$BENCH_BEFORE")}
 PATH=$PWD/tests/bench:$build:$PATH
 
 fail() {
@@ -20,7 +22,7 @@ fail() {
 need() {
 	local program
 	for program; do
-		type -P "$program" >/dev/null || fail "$program is missing; see logbroker-performance(7)"
+		type -P "$program" >/dev/null || fail "$program is missing; see tests/bench/README"
 	done
 }
 
@@ -57,14 +59,18 @@ kill_jobs() {
 	kill_tree $(jobs -p)
 }
 
-# alternate SIDE...: runs each side once per round. A side is split into words. The sides are numbered from 1.
+# alternate SIDE...: runs each side once per round, in reverse order in every second round. A side is "COMMAND" or
+# "NAME: COMMAND", and is split into words. Without a name it has its number, from 1.
 alternate() {
-	local round side
+	local round turn side name
 	: >samples
 	for ((round = 0; round < rounds; round++)); do
-		for ((side = 1; side <= $#; side++)); do
-			${!side} >sample
-			sed "s/^/$side /" sample >>samples
+		for ((turn = 1; turn <= $#; turn++)); do
+			name=$((round % 2 ? $# + 1 - turn : turn))
+			side=${!name}
+			[[ $side != *:\ * ]] || name=${side%%: *}
+			${side#*: } >sample
+			sed "s/^/$name /" sample >>samples
 		done
 	done
 }
@@ -76,6 +82,14 @@ summarize() {
 		if (NR != rounds) exit 1
 		print (value[int((NR + 1) / 2)] + value[int(NR / 2) + 1]) / 2, value[1], value[NR]
 	    }' || fail "side $1 of $row did not report $key in every round"
+}
+
+# find_highest SIDE...: prints the side with the highest median of the current key.
+find_highest() {
+	local side
+	for side; do
+		echo "$(summarize "$side") $side"
+	done | sort -g | awk 'END { print $4 }'
 }
 
 title() {
@@ -111,24 +125,26 @@ describe_machine() {
 	echo "$(nproc) x $(lscpu | sed -n '/^Model name/ { s/.*: *//p; q }')," \
 	    "$(awk '/^MemTotal/ { printf "%.0f", $2 / 2 ^ 20 }' /proc/meminfo) GiB, $(uname -srm)"
 	df --output=fstype,source "$scratch" | awk 'NR == 2 { print $1 " on " $2 ", TCP on loopback" }'
-	echo "$(logbroker --version), rounds: $rounds of $seconds s"
+	echo "$(logbroker --version), rounds: $rounds of $seconds s${before_build:+, before: $before_build}"
 }
 
 # check_settings ROW...
 check_settings() {
-	[[ $rounds =~ ^[1-9][0-9]*$ && $seconds =~ ^[0-9.]+$ && $ms -gt 0 ]] ||
-	    fail "BENCH_ROUNDS must be a number such as 5, and BENCH_SECONDS one such as 0.5"
+	[[ $rounds =~ ^[1-9][0-9]*$ && $seconds$long_seconds =~ ^[0-9.]+$ && $ms -gt 0 && $long_ms -ge 1000 ]] ||
+	    fail "BENCH_ROUNDS must be a number such as 5, BENCH_SECONDS one such as 0.5, and BENCH_LONG at least 1"
 	for row; do
 		declare -F "row_$row" >/dev/null ||
 		    fail "unknown row '$row' (known: $(compgen -A function row_ | cut -c 5- | sort -V | xargs))"
 	done
 	need "$build"/{logbroker,logsupervisor,logworker} "$PWD/tests/bench/probe" pgrep
+	[ -z "$before_build" ] || need "$before_build"/{logbroker,logsupervisor,logworker}
 }
 
-# Sets scratch to a new directory, which is removed on exit.
+# Sets scratch to a new directory, and memory_scratch to a name on tmpfs. Both are removed on exit.
 make_scratch() {
 	scratch=$(mktemp -d "$(realpath "${BENCH_DIR:-.}")/bench-XXXXXX") || exit 1
-	trap 'kill_jobs; rm -rf "$scratch"' EXIT
+	memory_scratch=/dev/shm/${scratch##*/}
+	trap 'kill_jobs; rm -rf "$scratch" "$memory_scratch"' EXIT
 	trap 'exit 1' INT TERM HUP
 }
 

@@ -92,7 +92,7 @@ kafka_read() {
 
 # kafka_forced PRODUCERS PARTITIONS
 kafka_forced() {
-	probe kafka "$ms" "${kafka_servers##*:}" "$@"
+	probe kafka-forced "$ms" "${kafka_servers##*:}" "$@"
 }
 
 # warm_up COMMAND...

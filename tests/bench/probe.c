@@ -16,16 +16,19 @@ static const struct command {
 	const char *usage;
 } commands[] = {
 	{ "bare-write", bare_write, 4, "MS RECORD_BYTES BATCH_RECORDS BATCHES_PER_FLUSH" },
-	{ "bare-forced", bare_forced, 1, "MS" },
 	{ "bare-sendfile", bare_sendfile, 1, "MS" },
-	{ "bare-relay", bare_relay, 1, "MS" },
+	{ "bare-commit", commit_serve, 1, "MODE" },
+	{ "bare-steady", steady_write, 1, "MS" },
 	{ "produce", raw_produce, 2, "MS PORT" },
+	{ "forced", raw_forced, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "fetch", raw_fetch, 2, "MS PORT" },
-	{ "alternate", raw_alternate, 3, "MS PORT PARTITION" },
+	{ "followers", followers_run, 3, "MS PORT FOLLOWERS" },
 	{ "hold", raw_hold, 2, "PORT CONNECTIONS" },
 	{ "replay", raw_replay, 1, "PORT" },
-	{ "recover", raw_recover, 2, "PORT WORKER_PID" },
-	{ "kafka", kafka_produce, 4, "MS PORT CONNECTIONS PARTITIONS" },
+	{ "kafka-forced", kafka_forced, 4, "MS PORT CONNECTIONS PARTITIONS" },
+	{ "redis-forced", redis_forced, 4, "MS PORT CONNECTIONS STREAMS" },
+	{ "redis-produce", redis_produce, 4, "MS PORT CONNECTIONS STREAMS" },
+	{ "redis-read", redis_read, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ 0 },
 };
 

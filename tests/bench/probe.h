@@ -6,32 +6,64 @@
 #ifndef TESTS_BENCH_PROBE_H
 #define TESTS_BENCH_PROBE_H
 
+#include <sys/epoll.h>
+#include <sys/param.h>
+
+#include "client/bench/tally.h"
 #include "tests/kit/wire.h"
 
-enum { RECORD_HEADER_BYTES = 8, FETCH_BYTES = 1024 * 1024 };
+enum {
+	RECORD_BYTES = 100,
+	FORCED_RECORD_BYTES = 128,
+	RECORD_HEADER_BYTES = 8,
+	ACK_BYTES = 26,
+	FETCH_BYTES = 1024 * 1024,
+	SEGMENT_BYTES = 512 * 1024 * 1024,
+};
 
 /* io.c: blocking calls with no poll before them, unlike those of wire.h. */
+int io_listen(int *port);
 int io_connect(long port);
 void io_send(int fd, const void *data, size_t bytes);
 void io_receive(int fd, void *to, size_t bytes);
-const uint8_t *io_receive_frame(int fd);	/* includes the length field; valid until the next call */
+/* The frame includes its length field, and is valid until the next call. With one request in flight, it may take only one read. */
+const uint8_t *io_receive_frame(int fd, int in_flight);
+void io_watch(int epoll_fd, int fd, int tag);	/* events have the tag in data.fd */
+int io_wait(int epoll_fd, struct epoll_event *events, int capacity);
+int io_open_scratch(int flags);			/* the file has no name */
+void io_flush(int fd);
 void io_print_rate(const char *name, int64_t count, int64_t start_us);
+void io_print_tally(const struct tally *tally, int64_t start_us);	/* with the names of `logbroker bench -o json` */
 
-/* bare.c: the baselines. */
+/* load.c */
+struct load {
+	long records;	/* for each request */
+	void (*put_request)(struct wire_bytes *to, long partition);
+	void (*receive_answer)(int fd);
+};
+
+/* The arguments are MS PORT CONNECTIONS PARTITIONS. A warm-up of a quarter of MS, at most half a second, comes first. */
+void load_run(const struct load *load, const long *arguments);
+
+/* The baselines. */
 void bare_write(const long *arguments);
-void bare_forced(const long *arguments);
 void bare_sendfile(const long *arguments);
-void bare_relay(const long *arguments);
+void commit_serve(const long *arguments);
+void steady_write(const long *arguments);
 
-/* raw.c: clients of the broker on plain sockets. */
+/* Clients of the broker on plain sockets. */
+const uint8_t *raw_check_answer(const uint8_t *frame);
 void raw_produce(const long *arguments);
+void raw_forced(const long *arguments);
 void raw_fetch(const long *arguments);
-void raw_alternate(const long *arguments);
 void raw_hold(const long *arguments);
 void raw_replay(const long *arguments);
-void raw_recover(const long *arguments);
+void followers_run(const long *arguments);
 
-/* kafka.c */
-void kafka_produce(const long *arguments);
+/* Clients of the peers. */
+void kafka_forced(const long *arguments);
+void redis_forced(const long *arguments);
+void redis_produce(const long *arguments);
+void redis_read(const long *arguments);
 
 #endif

@@ -4,17 +4,16 @@
 #include <err.h>
 #include <fcntl.h>
 #include <glob.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { RECORD_BYTES = 100, BATCH_RECORDS = 100, IN_FLIGHT = 64, ACK_BYTES = 26, HOLD_MS = 3600 * 1000 };
+enum { BATCH_RECORDS = 100, IN_FLIGHT = 64, HOLD_MS = 3600 * 1000 };
 enum { ERROR_AT = 8, PAYLOAD_LENGTH_AT = 18 };	/* positions in an answer */
 
-static const uint8_t *
-check_answer(const uint8_t *frame)
+const uint8_t *
+raw_check_answer(const uint8_t *frame)
 {
 	if (wire_get_i16(frame + ERROR_AT) != WIRE_OK)
 		errx(1, "the broker answered with error %d; see logbroker-protocol(7)", wire_get_i16(frame + ERROR_AT));
@@ -25,20 +24,20 @@ static const uint8_t *
 ask_broker(int fd, const struct wire_bytes *request)
 {
 	io_send(fd, request->data, request->length);
-	return check_answer(io_receive_frame(fd));
+	return raw_check_answer(io_receive_frame(fd, 2));
 }
 
 static struct wire_bytes
-build_produce(long partition, size_t count)
+build_produce(void)
 {
 	struct wire_record records[BATCH_RECORDS];
 	struct wire_bytes request = { 0 };
 	uint8_t payload[RECORD_BYTES];
 
 	memset(payload, 'x', sizeof(payload));
-	for (size_t i = 0; i < count; i++)
+	for (size_t i = 0; i < BATCH_RECORDS; i++)
 		records[i] = (struct wire_record){ payload, sizeof(payload) };
-	wire_put_produce(&request, 1, "t", (int32_t)partition, WIRE_WRITTEN, records, count);
+	wire_put_produce(&request, 1, "t", 0, WIRE_WRITTEN, records, BATCH_RECORDS);
 	return request;
 }
 
@@ -56,7 +55,7 @@ receive_acks(int fd)
 		/* An error is shorter than an acknowledgement, so check it before waiting for the rest. */
 		for (; bytes < at + ERROR_AT + 2; bytes++)
 			io_receive(fd, acks + bytes, 1);
-		check_answer(acks + at);
+		raw_check_answer(acks + at);
 	}
 	io_receive(fd, acks, (size_t)(count * ACK_BYTES - bytes));
 	return count;
@@ -65,7 +64,7 @@ receive_acks(int fd)
 void
 raw_produce(const long *arguments)
 {
-	struct wire_bytes request = build_produce(0, BATCH_RECORDS);
+	struct wire_bytes request = build_produce();
 	int fd = io_connect(arguments[1]);
 	int64_t start_us = wire_now_us(), sent = 0, answered = 0;
 
@@ -96,19 +95,25 @@ raw_fetch(const long *arguments)
 	wire_bytes_free(&request);
 }
 
-/* Sends one record at a time, to partition 0 and another partition in turn. */
-void
-raw_alternate(const long *arguments)
+static void
+put_forced(struct wire_bytes *to, long partition)
 {
-	struct wire_bytes requests[] = { build_produce(0, 1), build_produce(arguments[2], 1) };
-	int fd = io_connect(arguments[1]);
-	int64_t start_us, records = 0;
+	uint8_t payload[FORCED_RECORD_BYTES];
 
-	for (start_us = wire_now_us(); wire_now_us() - start_us < arguments[0] * 1000; records++)
-		ask_broker(fd, &requests[records % 2]);
-	io_print_rate("records_per_s", records, start_us);
-	wire_bytes_free(&requests[0]);
-	wire_bytes_free(&requests[1]);
+	memset(payload, 'x', sizeof(payload));
+	wire_put_produce_one(to, 1, "t", (int32_t)partition, WIRE_FORCED, payload, sizeof(payload));
+}
+
+static void
+receive_ack(int fd)
+{
+	raw_check_answer(io_receive_frame(fd, 1));
+}
+
+void
+raw_forced(const long *arguments)
+{
+	load_run(&(struct load){ 1, put_forced, receive_ack }, arguments);
 }
 
 /* Holds a FETCH of the empty topic "near" on each connection. Prints "ready", then waits for a signal. */
@@ -165,23 +170,4 @@ raw_replay(const long *arguments)
 			records = wire_get_i32(ask_broker(fd, &request) + PAYLOAD_LENGTH_AT) / (RECORD_BYTES + RECORD_HEADER_BYTES);
 		}
 	}
-}
-
-/* Kills a worker, and measures the time until its replacement answers a FETCH at the old end of the log. */
-void
-raw_recover(const long *arguments)
-{
-	struct wire_bytes request = { 0 };
-	pid_t worker = (pid_t)arguments[1];
-	int64_t start_us;
-
-	wire_put_fetch(&request, 1, "t", 0, wire_high_watermark(io_connect(arguments[0]), "t", 0), 1, 0, 0);
-	start_us = wire_now_us();
-	if (worker <= 1 || kill(worker, SIGKILL) != 0)
-		errx(1, "cannot kill the worker with pid %d", worker);
-	while (kill(worker, 0) == 0)
-		usleep(200);
-	ask_broker(io_connect(arguments[0]), &request);
-	printf("elapsed_us %ld\n", (long)(wire_now_us() - start_us));
-	wire_bytes_free(&request);
 }

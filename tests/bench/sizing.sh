@@ -32,7 +32,7 @@ row_batches() {
 row_modes() {
 	need_disk
 	alternate 'fresh 1,write_mode='{file,mapped}' '{'produce written 1 64 100 100','forced 1'}
-	title 'write_mode with the loads of P1 and P4'
+	title 'write_mode with the load of P1, and with one forced producer'
 	figure records_per_s krec/s 1e3
 	show 1 'written, file'
 	show 3 'written, mapped' 1
@@ -50,22 +50,6 @@ row_workers() {
 	title '4 partitions, 4 connections, 100 B x 100, written, 8 in flight'
 	figure records_per_s Mrec/s 1e6
 	show_series 'workers = '{1,2,4}
-}
-
-write_long() {
-	ms=$((${BENCH_MINUTE:-60} * 1000)) fresh 1 produce written 1 64 100 100 >long
-	awk '$1 == "records_per_s" || $1 == "max_ms" { print 1, $0 } $1 == "worst_second_records" { print 2, "records_per_s", $2 }' long
-}
-
-row_minute() {
-	need_disk
-	rounds=1
-	write_long >samples
-	title "the load of P1 for ${BENCH_MINUTE:-60} s, once, with retention at 4 GiB"
-	figure records_per_s Mrec/s 1e6
-	show_series average 'worst second'
-	figure max_ms ms
-	show 1 'longest wait'
 }
 
 # A fixed number of records bounds the disk space, because retention cannot remove active segments.

@@ -1,0 +1,123 @@
+/* Loads for Redis Streams. The stream "tN" takes the place of partition N. */
+#include "tests/bench/probe.h"
+
+#include <err.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { PIPELINE_COMMANDS = 500, RANGE_ENTRIES = 1000 };
+enum { ID_LINES = 2, ENTRY_LINES = 8 };	/* in an answer */
+
+/* `words` ends with NULL. */
+static void
+put_command(struct wire_bytes *to, const char *const *words)
+{
+	char line[32];
+	int count = 0;
+
+	while (words[count] != NULL)
+		count++;
+	wire_put(to, line, (size_t)snprintf(line, sizeof(line), "*%d\r\n", count));
+	for (int i = 0; i < count; i++) {
+		wire_put(to, line, (size_t)snprintf(line, sizeof(line), "$%zu\r\n", strlen(words[i])));
+		wire_put(to, words[i], strlen(words[i]));
+		wire_put(to, "\r\n", 2);
+	}
+}
+
+static void
+put_append(struct wire_bytes *to, long partition, size_t bytes)
+{
+	char key[32], value[FORCED_RECORD_BYTES + 1] = { 0 };
+
+	snprintf(key, sizeof(key), "t%ld", partition);
+	memset(value, 'x', bytes);
+	put_command(to, (const char *[]){ "XADD", key, "*", "v", value, NULL });
+}
+
+/* No value contains a newline, so counting lines finds the end of an answer. A line that starts with '-' is an error. */
+static void
+receive_lines(int fd, int lines)
+{
+	static char text[256 * 1024];
+	bool at_line_start = true;
+
+	while (lines > 0) {
+		ssize_t bytes = read(fd, text, sizeof(text) - 1);
+
+		if (bytes <= 0)
+			errx(1, "the connection was lost");
+		text[bytes] = '\0';
+		for (const char *at = text; at != NULL && *at != '\0';) {
+			if (at_line_start && *at == '-')
+				errx(1, "Redis answered %.200s", at);
+			at = strchr(at, '\n');
+			at_line_start = at != NULL;
+			if (at_line_start) {
+				at++;
+				lines--;
+			}
+		}
+	}
+}
+
+static void
+put_forced(struct wire_bytes *to, long partition)
+{
+	put_append(to, partition, FORCED_RECORD_BYTES);
+}
+
+static void
+receive_id(int fd)
+{
+	receive_lines(fd, ID_LINES);
+}
+
+void
+redis_forced(const long *arguments)
+{
+	load_run(&(struct load){ 1, put_forced, receive_id }, arguments);
+}
+
+static void
+put_pipeline(struct wire_bytes *to, long partition)
+{
+	for (int i = 0; i < PIPELINE_COMMANDS; i++)
+		put_append(to, partition, RECORD_BYTES);
+}
+
+static void
+receive_ids(int fd)
+{
+	receive_lines(fd, PIPELINE_COMMANDS * ID_LINES);
+}
+
+void
+redis_produce(const long *arguments)
+{
+	load_run(&(struct load){ PIPELINE_COMMANDS, put_pipeline, receive_ids }, arguments);
+}
+
+static void
+put_range(struct wire_bytes *to, long partition)
+{
+	char key[32], count[16];
+
+	snprintf(key, sizeof(key), "t%ld", partition);
+	snprintf(count, sizeof(count), "%d", RANGE_ENTRIES);
+	put_command(to, (const char *[]){ "XRANGE", key, "-", "+", "COUNT", count, NULL });
+}
+
+static void
+receive_range(int fd)
+{
+	receive_lines(fd, 1 + RANGE_ENTRIES * ENTRY_LINES);
+}
+
+/* Reads the first entries repeatedly. The stream must have that many. */
+void
+redis_read(const long *arguments)
+{
+	load_run(&(struct load){ RANGE_ENTRIES, put_range, receive_range }, arguments);
+}
