@@ -25,7 +25,7 @@ read_block(struct copy *copy, int64_t end)
 
 	if (n <= 0) {
 		tool_say("cannot read %s/%s at byte %" PRId64 " of %" PRId64 ": %s", copy->folder->path, copy->name, copy->position,
-		    end, n == 0 ? "the file is too short" : strerror(errno));
+		    end, n == 0 ? "the file is too short" : tool_explain(errno));
 		return -1;
 	}
 	copy->sum = crc32c_extend(copy->sum, block, (size_t)n);

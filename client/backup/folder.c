@@ -39,7 +39,7 @@ folder_close(struct folder *folder)
 int
 folder_fail(const struct folder *folder, const char *action, const char *name)
 {
-	tool_say("cannot %s %s%s%s: %s", action, folder->path, *name == '\0' ? "" : "/", name, strerror(errno));
+	tool_say("cannot %s %s%s%s: %s", action, folder->path, *name == '\0' ? "" : "/", name, tool_explain(errno));
 	return TOOL_INTERNAL;
 }
 

@@ -217,7 +217,7 @@ snapshot_take_file(struct snapshot *s, const char *source, const char *name)
 		if (errno == ENOENT)
 			return TOOL_DONE;
 		tool_say("cannot read %s%s%s: %s", *source == '/' ? "" : s->from.path, *source == '/' ? "" : "/", source,
-		    strerror(errno));
+		    tool_explain(errno));
 		return TOOL_PARTLY;
 	}
 	snprintf(file.name, sizeof(file.name), "%s", name);

@@ -81,6 +81,9 @@ static const struct script scripts[] = {
 	{ "a destination inside the data directory is not created", SETUP
 	    "ln -s data link; for d in data/b link/t-0/b/ data2; do lb backup $d; echo $?; done; find data -name b",
 	    "2\n2\n0\n", "data/b is inside the data directory" },
+	{ "a destination without its parent gets a remedy", SETUP
+	    "try lb backup a/b",
+	    "exit 1\n", "a/b: No such file or directory; check the path" },
 	{ "only zeros may follow the records of a sealed segment", SMALL_SEGMENTS
 	    "put 1 15; truncate -s 2000 data/t-0/$first; try lb backup b; echo x >>data/t-0/$first; try lb backup c\n"
 	    "switch b; holds 1 15",
