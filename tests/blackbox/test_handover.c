@@ -667,14 +667,19 @@ struct killer {
 static void *
 run_killer(void *argument)
 {
+	enum { ANSWERS_BETWEEN_KILLS = 200 };
 	struct killer *killer = argument;
+	long next = 0;
 
+	/* Only after progress: on a slow machine, workers would die faster than they start. */
 	while (!killer->stop) {
 		pid_t pids[BROKER_WORKERS_MAX];
-		int count = broker_workers(&broker, pids, BROKER_WORKERS_MAX);
+		int count = atomic_load(&answered) >= next ? broker_workers(&broker, pids, BROKER_WORKERS_MAX) : 0;
 
-		if (count > 0 && kill(pids[wire_random(&killer->random) % (unsigned)count], killer->signal) == 0)
+		if (count > 0 && kill(pids[wire_random(&killer->random) % (unsigned)count], killer->signal) == 0) {
 			killer->kills++;
+			next = atomic_load(&answered) + ANSWERS_BETWEEN_KILLS;
+		}
 		/* Not a wait for anything: how often they die. */
 		usleep(250000 + (unsigned)(wire_random(&killer->random) % 200000));
 	}

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "worker/recovery/sealed_list.h"
 #include "worker/storage/journal.h"
@@ -366,8 +367,9 @@ write_into(struct check *check, struct file *file, const uint8_t *bytes, size_t 
 	file->written_line = check->line;
 	if (position < file->next_frame)
 		check_unneeded(check, file);
-	if (position < file->end)
-		wrong(check, "%s is written at %zu, below its end", file->path, position);
+	/* After a kill during a flush, recovery writes the same bytes again. */
+	if (position < file->end && memcmp(file->image.data + position, bytes, MIN(size, file->end - position)) != 0)
+		wrong(check, "%s is changed at %zu, below its end", file->path, position);
 	if (position + size > file->image.length)
 		wire_put_zeros(&file->image, position + size - file->image.length);
 	memcpy(file->image.data + position, bytes, size);

@@ -540,6 +540,7 @@ wire_exchange(int fd, const void *out, size_t out_length, size_t answers, struct
 			if (moved == 0 || (moved < 0 && errno != EAGAIN && errno != EINTR))
 				break;
 			count += walk_frames(in, &position);
+			until = wire_now_ms() + deadline_ms;
 		}
 		if (events & POLLOUT && out_length > 0) {
 			moved = send(fd, at, out_length, MSG_NOSIGNAL | MSG_DONTWAIT);

@@ -129,7 +129,7 @@ int wire_ask(int fd, const struct wire_bytes *request, struct wire_answer *answe
 
 /*
  * Bulk: writes `out` and reads at the same time (so neither side can block the other) until `answers` complete frames
- * stand in `in` (appended) or the deadline passes or the connection ends. Returns the complete frames read by this call.
+ * stand in `in` (appended) or nothing arrives for deadline_ms or the connection ends. Returns the frames read by this call.
  * Writing goes on until all of `out` is written even when the answers are complete before.
  */
 size_t wire_exchange(int fd, const void *out, size_t out_length, size_t answers, struct wire_bytes *in, int deadline_ms);

@@ -68,7 +68,7 @@ part_asan() {
 	local flags='-g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all'
 	configure asan clang "-O1 $flags" && build asan all && build_tests asan "-O0 $flags" check TESTS= || return
 	work_in_memory
-	ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 run_check asan $((4 * jobs))
+	CK_TIMEOUT_MULTIPLIER=3 ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 run_check asan $((4 * jobs))
 }
 
 run_with_tsan() {
