@@ -25,6 +25,7 @@
 #include "worker/inbox.h"
 #include "worker/requests/jobs.h"
 #include "worker/requests/drain.h"
+#include "worker/requests/fetch.h"
 #include "worker/requests/lane.h"
 #include "worker/requests/location.h"
 #include "worker/requests/opening.h"
@@ -236,6 +237,7 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 	board_set(&p->worker.counters->recovered_bytes, direct_bytes_read());
 	publish_slow_job(&p->worker);
 	retain_watch_clock(&p->worker);
+	fetch_free_recent(&p->worker);
 	if (p->worker.state == WORKER_RELEASED)
 		return_idle(&p->worker);
 	if (p->worker.stop_deadline_ns != 0)

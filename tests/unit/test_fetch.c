@@ -5,11 +5,14 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/requests/fetch.h"
+#include "worker/storage/recent.h"
 
 enum { RECORD_BYTES = 108, PAYLOAD_BYTES = 100, SEGMENT_BYTES = 1080 };
 
@@ -556,11 +559,112 @@ START_TEST(bug_C1_a_reader_whose_segment_goes_while_it_is_opened)
 }
 END_TEST
 
+/* ---- Recent appends ---- */
+
+enum { RECENT_RECORDS = RECENT_MAX_BYTES / RECORD_BYTES };
+
+static void
+begin_with_large_segments(void)
+{
+	begin();
+	logkit_close(&kit);
+	kit.settings.segment_bytes = 1 << 20;
+	logkit_open(&kit);
+	lane.log = kit.p;
+}
+
+static void
+append_batch(int count)
+{
+	size_t bytes;
+	uint8_t *records = logkit_batch(RECORD_CRC32C, partition_log_end(kit.p), count, PAYLOAD_BYTES, &bytes);
+
+	ck_assert_int_eq(partition_append(kit.p, records, bytes, count), 0);
+	fetch_keep_recent(&lane, records);
+	fetch_wake_visible(&lane);
+	free(records);
+}
+
+/* Sends the answer and compares its records. Returns true if that needed the file. */
+static bool
+send_answer(struct conn *conn, int64_t offset, int count)
+{
+	static uint8_t answer[4 * RECENT_MAX_BYTES];
+	size_t bytes;
+	uint8_t *records = logkit_batch(RECORD_CRC32C, offset, count, PAYLOAD_BYTES, &bytes);
+	int fds[2], sendfiles = logkit_calls(CALL_SENDFILE);
+
+	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+	ck_assert_int_eq(output_flush(&conn->client.output, fds[0], sizeof(answer)), OUTPUT_DRAINED);
+	ck_assert_int_eq(read(fds[1], answer, sizeof(answer)), CODEC_FETCH_ANSWER_HEADER_BYTES + bytes);
+	ck_assert_mem_eq(answer + CODEC_FETCH_ANSWER_HEADER_BYTES, records, bytes);
+	close(fds[0]);
+	close(fds[1]);
+	free(records);
+	return logkit_calls(CALL_SENDFILE) > sendfiles;
+}
+
+START_TEST(followers_are_served_without_the_file)
+{
+	append_batch(3);
+	ck_assert(fetch(&conns[0], 3, INT32_MAX, 1000, 1));
+	append_batch(2);
+	append_batch(4);
+	logkit_set_memory(LOGKIT_FROZEN);
+	logkit_set_fault((struct logkit_fault){ .call = LOGKIT_ANY, .at = 1, .error = EIO, .sticky = true });
+	ck_assert(fetch(&conns[1], 4, 3 * RECORD_BYTES, 1000, 1));
+	ck_assert(!send_answer(&conns[0], 3, 2));
+	ck_assert(!send_answer(&conns[1], 4, 3));
+	ck_assert(!logkit_fault_hit());
+	logkit_clear_fault();
+	logkit_set_memory(LOGKIT_WARM);
+}
+END_TEST
+
+/* A FETCH at the end, two appends, and a FETCH from `offset` on. */
+static const struct {
+	int32_t wait_ms;
+	int other_lanes, first_records, second_records, offset;
+	bool heartbeat, needs_file;
+} recent_rows[] = {
+	{ .wait_ms = 1, .first_records = RECENT_RECORDS - 1, .second_records = 1 },
+	{ .wait_ms = 1, .first_records = RECENT_RECORDS, .second_records = 1, .needs_file = true },
+	{ .wait_ms = 1, .first_records = RECENT_RECORDS, .second_records = 1, .offset = RECENT_RECORDS },
+	{ .wait_ms = 1, .first_records = 1, .second_records = RECENT_RECORDS + 1, .needs_file = true },
+	{ .wait_ms = 1, .first_records = 1, .second_records = RECENT_RECORDS + 1, .offset = 1, .needs_file = true },
+	{ .wait_ms = 1, .first_records = 1, .second_records = 1, .heartbeat = true, .needs_file = true },
+	{ .wait_ms = 1, .first_records = 1, .second_records = 1, .other_lanes = WORKER_RECENT_MAX, .needs_file = true },
+	{ .wait_ms = 0, .first_records = 1, .second_records = 1, .needs_file = true },
+};
+
+START_TEST(the_copy_for_followers_is_bounded)
+{
+	worker.recent_count = recent_rows[_i].other_lanes;
+	ck_assert(fetch(&conns[0], 0, INT32_MAX, recent_rows[_i].wait_ms, 1));
+	append_batch(recent_rows[_i].first_records);
+	append_batch(recent_rows[_i].second_records);
+	if (recent_rows[_i].heartbeat)
+		fetch_free_recent(&worker);
+	ck_assert(fetch(&conns[1], recent_rows[_i].offset, INT32_MAX, 0, 0));
+	ck_assert_int_eq(send_answer(&conns[1], recent_rows[_i].offset, (int)partition_log_end(kit.p) - recent_rows[_i].offset),
+	    recent_rows[_i].needs_file);
+}
+END_TEST
+
+START_TEST(an_answer_outlives_the_copy)
+{
+	ck_assert(fetch(&conns[0], 0, INT32_MAX, 1000, 1));
+	append_batch(2);
+	fetch_free_recent(&worker);
+	ck_assert(send_answer(&conns[0], 0, 2));
+}
+END_TEST
+
 int
 main(void)
 {
 	Suite *suite = suite_create("fetch");
-	TCase *tests = tcase_create("fetch");
+	TCase *tests = tcase_create("fetch"), *recent = tcase_create("recent");
 
 	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, begin, end);
@@ -585,5 +689,11 @@ main(void)
 	tcase_add_test(tests, bug_C11_held_below_the_new_log_start);
 	tcase_add_test(tests, bug_C1_a_reader_whose_segment_goes_while_it_is_opened);
 	suite_add_tcase(suite, tests);
+	tcase_set_timeout(recent, UNIT_TIMEOUT_S);
+	tcase_add_checked_fixture(recent, begin_with_large_segments, end);
+	tcase_add_test(recent, followers_are_served_without_the_file);
+	tcase_add_loop_test(recent, the_copy_for_followers_is_bounded, 0, sizeof(recent_rows) / sizeof(recent_rows[0]));
+	tcase_add_test(recent, an_answer_outlives_the_copy);
+	suite_add_tcase(suite, recent);
 	return unit_run(suite);
 }

@@ -14,6 +14,7 @@
 
 #include "tests/kit/unit.h"
 #include "worker/requests/output.h"
+#include "worker/storage/recent.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
 
@@ -194,6 +195,48 @@ START_TEST(random_pieces)
 		}
 	}
 	drain();
+}
+END_TEST
+
+static void
+make_recent(void)
+{
+	uint8_t bytes[RECENT_MAX_BYTES];
+
+	ck_assert_int_eq(pread(segment->fd, bytes, sizeof(bytes), 0), sizeof(bytes));
+	ck_assert_int_eq(shadow_add(&segment->recent, bytes, (struct index_mark){ 0, 0 }, (struct index_mark){ 1, sizeof(bytes) }), 0);
+}
+
+/* The socket is so small that it takes only a part of most answers. */
+START_TEST(recent_slices_go_out_in_any_pieces)
+{
+	uint32_t state = unit_seed();
+	int64_t total = 0;
+
+	make_recent();
+	ck_assert_int_eq(setsockopt(sender, SOL_SOCKET, SO_SNDBUF, &(int){ 1 }, sizeof(int)), 0);
+	for (int i = 0; i < 200; i++) {
+		int64_t bytes = 1 + unit_random(&state) % RECENT_MAX_BYTES;
+
+		put_bytes(1 + unit_random(&state) % 400, &state);
+		put_slice(unit_random(&state) % 1000, bytes);
+		total += bytes;
+	}
+	drain();
+	ck_assert_int_eq(output.slice_bytes_sent, total);
+}
+END_TEST
+
+START_TEST(a_failed_log_cuts_a_recent_slice)
+{
+	uint32_t state = 1;
+
+	make_recent();
+	put_bytes(10, &state);
+	put_slice(0, 100);
+	segment->cut_position = 99;
+	ck_assert_int_eq(output_flush(&output, sender, NO_LIMIT), OUTPUT_CUT);
+	ck_assert_int_eq(output.slice_bytes_sent, 99);
 }
 END_TEST
 
@@ -712,6 +755,8 @@ main(void)
 	tcase_add_test(tests, an_empty_queue);
 	tcase_add_test(tests, bytes_and_slices_in_their_order);
 	tcase_add_loop_test(tests, random_pieces, 0, 4);
+	tcase_add_test(tests, recent_slices_go_out_in_any_pieces);
+	tcase_add_test(tests, a_failed_log_cuts_a_recent_slice);
 	tcase_add_test(tests, a_full_socket_blocks);
 	tcase_add_test(tests, a_full_socket_blocks_in_a_slice);
 	tcase_add_test(tests, no_more_than_the_budget_and_one_piece);

@@ -227,6 +227,11 @@ START_TEST(a_woken_reader_finds_the_last_append_without_reading_the_file)
 	produce(1, CODEC_ACK_WRITTEN);
 	turn();
 	ck_assert_int_eq(conns[0].state, IDLE);
+	/* So does a follower that comes one append late. */
+	produce(1, CODEC_ACK_WRITTEN);
+	turn();
+	ask(&conns[0], 3, 1);
+	ck_assert_int_eq(conns[0].state, IDLE);
 }
 END_TEST
 

@@ -87,6 +87,7 @@ finish_append(struct lane *lane)
 	worker_end_disk_call(lane->worker);
 	lane->append_batches = 0;
 	if (error == 0) {
+		fetch_keep_recent(lane, lane->append.records);
 		append_assign_offsets(lane, batches, lane->append.count, (int64_t)lane->append.bytes);
 	} else if (failed_meanwhile) {
 		stage_refuse(lane, SIZE_MAX);

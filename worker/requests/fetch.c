@@ -4,6 +4,8 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "worker/storage/recent.h"
+
 /* What to send, or the error to send instead. A cold segment is none of both: see fetch_execute. */
 struct outcome {
 	enum codec_error error;
@@ -61,7 +63,7 @@ put_data(struct client *client, struct lane *lane, int32_t correlation_id, int32
 
 	if (place->bytes_in_segment > 0)
 		partition_slice(place, limit, &slice);
-	if (slice.bytes > 0 && slice_check(&slice) != 0) {
+	if (slice.bytes > 0 && slice_peek(&slice) == NULL && slice_check(&slice) != 0) {
 		lane_report(lane, BOARD_READ, errno, "a segment file was truncated from outside", "run logbroker verify");
 		slice_release(&slice);
 		put_error(client, lane, correlation_id, CODEC_STORAGE_FAILURE);
@@ -167,6 +169,8 @@ fetch_execute(struct client *client, struct lane *lane, const struct codec_reque
 		if (o.error == CODEC_NONE)
 			return false;
 	}
+	if (o.error == CODEC_NONE && request->max_wait_ms > 0 && o.place.bytes_behind <= RECENT_MAX_BYTES)
+		lane->followed = true;
 	if (o.error != CODEC_NONE)
 		put_error(client, lane, request->correlation_id, o.error);
 	else if (may_wait && o.place.bytes_behind < enough(request))
@@ -267,6 +271,31 @@ fetch_wake_visible(struct lane *lane)
 	hold_appended(&lane->holds, bytes - lane->visible_bytes);
 	lane->visible_bytes = bytes;
 	fetch_wake_due(lane);
+}
+
+void
+fetch_keep_recent(struct lane *lane, const uint8_t *records)
+{
+	struct worker *worker = lane->worker;
+
+	if (!lane->keeps_recent && (lane->followed || lane->holds.first != NULL) && worker->recent_count < WORKER_RECENT_MAX) {
+		lane->keeps_recent = true;
+		worker->recent[worker->recent_count++] = lane;
+	}
+	if (lane->keeps_recent)
+		recent_add(lane->log, records);
+}
+
+void
+fetch_free_recent(struct worker *worker)
+{
+	while (worker->recent_count > 0) {
+		struct lane *lane = worker->recent[--worker->recent_count];
+
+		lane->keeps_recent = lane->followed = false;
+		if (lane->log != NULL)
+			recent_free(lane->log);
+	}
 }
 
 void

@@ -97,6 +97,8 @@ struct lane {
 
 	/* Readers. */
 	struct holds holds;
+	bool followed;			/* a FETCH that may wait has been near the end of the log */
+	bool keeps_recent;		/* in worker->recent */
 	int64_t visible_bytes;		/* of the log, as its waiting readers know */
 	struct job load_job;
 	struct find find;

@@ -3,12 +3,16 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
+
+#include "worker/storage/recent.h"
 
 enum {
 	FIRST_BYTES = 256,
 	FIRST_SLICES = 2,
 	KEPT_BYTES = 4096,	/* a drained queue keeps no more memory than this */
+	JOINED_BYTES = 256,	/* at most so many bytes before a slice share its system call */
 
 	/* What is read for a slice at least and at most; and for a reader in order, from here to there, doubled whenever it
 	 * has to wait all the same. */
@@ -106,6 +110,32 @@ state_for(int error)
 	return error == EAGAIN || error == EINTR ? OUTPUT_BLOCKED : OUTPUT_GONE;
 }
 
+static void
+count_bytes(struct output *output, size_t size, size_t *budget)
+{
+	output->head += size;
+	output->sent += size;
+	*budget -= MIN(size, *budget);
+}
+
+/* The first slice has moved on by `size` bytes. */
+static void
+count_slice_bytes(struct output *output, int64_t size, size_t *budget)
+{
+	struct slice *slice = &output->slices[output->slice_head].slice;
+	struct output_ahead *ahead = &output->ahead;
+
+	ahead->in_vain = 0;
+	ahead->unreadable = false;
+	ahead->blind_bytes -= MIN(size, ahead->blind_bytes);
+	output->slice_bytes_sent += size;
+	*budget -= MIN((size_t)size, *budget);
+	if (slice->bytes == 0) {
+		slice_release(slice);
+		output->slice_head++;
+	}
+}
+
 /* Bytes up to the next slice; the last of them wait in the kernel for the slice's first, to share its packet. */
 static enum output_state
 send_bytes(struct output *output, int fd, size_t size, bool more, size_t *budget)
@@ -114,9 +144,7 @@ send_bytes(struct output *output, int fd, size_t size, bool more, size_t *budget
 
 	if (n < 0)
 		return errno == EINTR ? OUTPUT_MORE : state_for(errno);
-	output->head += (size_t)n;
-	output->sent += (uint64_t)n;
-	*budget -= (size_t)n < *budget ? (size_t)n : *budget;
+	count_bytes(output, (size_t)n, budget);
 	return OUTPUT_MORE;
 }
 
@@ -137,15 +165,28 @@ send_slice(struct output *output, int fd, size_t *budget)
 		return OUTPUT_CUT;
 	if (n < 0)
 		return errno == EINTR ? OUTPUT_MORE : state_for(errno);
-	ahead->in_vain = 0;
-	ahead->unreadable = false;
-	ahead->blind_bytes -= n < ahead->blind_bytes ? n : ahead->blind_bytes;
-	output->slice_bytes_sent += n;
-	*budget -= (size_t)n < *budget ? (size_t)n : *budget;
-	if (slice->bytes == 0) {
-		slice_release(slice);
-		output->slice_head++;
-	}
+	count_slice_bytes(output, n, budget);
+	return OUTPUT_MORE;
+}
+
+/* Sends `size` bytes and the recent slice after them in one call. */
+static enum output_state
+send_joined(struct output *output, int fd, size_t size, size_t *budget)
+{
+	struct slice *slice = &output->slices[output->slice_head].slice;
+	uint8_t joined[JOINED_BYTES + RECENT_MAX_BYTES];
+	ssize_t n;
+
+	memcpy(joined, output->bytes + output->head, size);
+	memcpy(joined + size, slice_peek(slice), (size_t)slice->bytes);
+	n = send(fd, joined, size + (size_t)slice->bytes, MSG_NOSIGNAL | MSG_DONTWAIT);
+	if (n < 0)
+		return errno == EINTR ? OUTPUT_MORE : state_for(errno);
+	count_bytes(output, MIN((size_t)n, size), budget);
+	n -= (ssize_t)MIN((size_t)n, size);
+	slice->position += n;
+	slice->bytes -= n;
+	count_slice_bytes(output, n, budget);
 	return OUTPUT_MORE;
 }
 
@@ -173,7 +214,9 @@ output_flush(struct output *output, int fd, size_t budget)
 			return OUTPUT_MORE;
 		if (before_slice)
 			size = (size_t)(output->slices[output->slice_head].at - output->sent);
-		if (size > 0)
+		if (before_slice && size > 0 && size <= JOINED_BYTES && slice_peek(&output->slices[output->slice_head].slice) != NULL)
+			state = send_joined(output, fd, size, &budget);
+		else if (size > 0)
 			state = send_bytes(output, fd, size, before_slice, &budget);
 		else
 			state = send_slice(output, fd, &budget);

@@ -40,6 +40,8 @@ enum worker_state {
 	WORKER_STOPPING_RELEASED,
 };
 
+enum { WORKER_RECENT_MAX = 256 };	/* bounds the memory of recent appends: at most 32 KiB for each lane */
+
 struct worker {
 	int32_t number;			/* and that of its group */
 	struct topics topics;
@@ -82,6 +84,8 @@ struct worker {
 	struct reply *free_replies;
 	size_t free_reply_count;
 	struct lane *woken;		/* see lane_wake */
+	struct lane *recent[WORKER_RECENT_MAX];	/* see fetch_keep_recent */
+	int recent_count;
 	struct log_limit foreign_limit;	/* unknown requests: a line a minute */
 	struct log_limit denied_limit;
 	struct alarms alarms;		/* see lane_wake_at */

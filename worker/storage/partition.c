@@ -428,6 +428,7 @@ seal_active(struct partition *p)
 	sealed->reported = p->active_reported;
 	p->active_reported = false;
 	shadow_free(&p->active->shadow);
+	shadow_free(&p->active->recent);
 	partition_keep_loaded(p, sealed, p->active);
 }
 

@@ -89,6 +89,7 @@ segment_drop(struct segment *segment)
 	close(segment->fd);
 	index_free(&segment->index);
 	shadow_free(&segment->shadow);
+	shadow_free(&segment->recent);
 	free(segment);
 }
 
@@ -350,6 +351,8 @@ segment_locate(struct segment *segment, int64_t offset, struct index_mark *at)
 
 	*at = segment_mark(segment, offset);
 	if (offset < segment->shadow.end.offset && shadow_seek(&segment->shadow, segment->format, offset, at))
+		return 0;
+	if (offset < segment->recent.end.offset && shadow_seek(&segment->recent, segment->format, offset, at))
 		return 0;
 	return seek_between(segment, &window, &end, offset, at);
 }

@@ -35,6 +35,7 @@ struct segment {
 	struct index_mark appended;	/* where the last append began; zeroed before the first */
 	struct residency residency;	/* for the owner's questions alone */
 	struct shadow shadow;	/* is read instead of the file */
+	struct shadow recent;	/* the last small appends, see recent.h */
 	struct segment *next;	/* in a list of the owner's */
 };
 

@@ -89,6 +89,17 @@ slice_send(struct slice *slice, int socket_fd, int64_t bytes)
 	return sent;
 }
 
+const uint8_t *
+slice_peek(const struct slice *slice)
+{
+	const struct segment *segment = slice->segment;
+
+	if (shadow_bytes_from(&segment->recent, slice->position) < slice->bytes ||
+	    slice->position + slice->bytes > segment->cut_position)
+		return NULL;
+	return shadow_at(&segment->recent, slice->position);
+}
+
 int
 slice_check(const struct slice *slice)
 {
