@@ -7,8 +7,8 @@ set -u
 export LC_ALL=C
 
 rounds=${BENCH_ROUNDS:-5}
-seconds=${BENCH_SECONDS:-2}
-long_seconds=${BENCH_LONG:-${default_long_seconds:-40}}
+seconds=${BENCH_SECONDS:-3}
+long_seconds=${BENCH_LONG:-40}
 read -r ms long_ms < <(awk -v short="$seconds" -v long="$long_seconds" 'BEGIN { printf "%d %d\n", short * 1000, long * 1000 }')
 build=$(realpath "${BENCH_BUILD:-.}")
 before_build=${BENCH_BEFORE:+$(realpath -m "$BENCH_BEFORE")}

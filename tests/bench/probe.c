@@ -26,6 +26,7 @@ static const struct command {
 	{ "hold", raw_hold, 2, "PORT CONNECTIONS" },
 	{ "replay", raw_replay, 1, "PORT" },
 	{ "kafka-forced", kafka_forced, 4, "MS PORT CONNECTIONS PARTITIONS" },
+	{ "kafka-produce", kafka_produce, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "redis-forced", redis_forced, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ "redis-produce", redis_produce, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ "redis-read", redis_read, 4, "MS PORT CONNECTIONS STREAMS" },

@@ -62,6 +62,7 @@ void followers_run(const long *arguments);
 
 /* Clients of the peers. */
 void kafka_forced(const long *arguments);
+void kafka_produce(const long *arguments);
 void redis_forced(const long *arguments);
 void redis_produce(const long *arguments);
 void redis_read(const long *arguments);

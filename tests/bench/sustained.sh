@@ -69,10 +69,10 @@ row_full() {
 
 bare_modes=(fdatasync dsync aio gather)	# in the order of commit.c
 
-# force_bare MODE PRODUCERS: half a round is enough, because this server has no periodic work.
+# force_bare MODE PRODUCERS: a third of a round is enough, because this server has no periodic work.
 force_bare() {
 	start_load ready probe bare-commit "$1"
-	probe forced $(((ms + 1) / 2)) "$(cut -d ' ' -f 2 load.log)" "$2" 1
+	probe forced $(((ms + 2) / 3)) "$(cut -d ' ' -f 2 load.log)" "$2" 1
 	stop_load
 }
 
