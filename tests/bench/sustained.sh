@@ -30,7 +30,7 @@ row_steady() {
 	show tmpfs 'p50, tmpfs, busy disk'
 	show_builds broker 'p50, broker' tmpfs
 	figure writer_p99_ms ms
-	show tmpfs 'p99, bare writer alone'
+	show tmpfs 'p99, bare disk writer'
 	figure p99_ms ms
 	show tmpfs 'p99, tmpfs, busy disk'
 	show_builds broker 'p99, broker' tmpfs '<=1x'
@@ -59,6 +59,8 @@ row_full() {
 	figure log_bytes_per_s MB/s 1e6
 	show dd 'dd conv=fdatasync'
 	show_builds broker mean dd '>=0.9x'
+	figure worst_second_records krec/s 1e3
+	show_builds broker 'worst second'
 	figure worst_second_share ''
 	show_builds broker 'worst second / mean' '' '>=0.75'
 	figure p99_ms ms
@@ -86,6 +88,11 @@ show_forced() {
 	if [ "$redis_side" ]; then
 		show "$redis_side" Redis
 		show_builds "broker$2" broker "$redis_side"
+	fi
+	if [ "$ms" -gt 1000 ]; then
+		figure worst_second_records krec/s 1e3
+		[ -z "$redis_side" ] || show "$redis_side" 'worst second, Redis'
+		show_builds "broker$2" 'worst second, broker' "$redis_side"
 	fi
 	figure p99_ms ms
 	show "$3" 'p99, bare server'
