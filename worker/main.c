@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/timerfd.h>
 #include <unistd.h>
 
 #include <event2/event.h>
@@ -57,6 +58,7 @@ struct process {
 	struct event channel_readable, channel_writable, channel_retry;
 	struct event jobs_readable, terminate, abort, heartbeat;
 	struct deadline alarms;
+	struct deadline gathering;	/* its event is a timerfd */
 	struct location location;
 	bool channel_broken;
 };
@@ -259,6 +261,16 @@ on_alarms(evutil_socket_t fd, short what, void *argument)
 	step_alarms(&p->worker);
 }
 
+static void
+on_gathering(evutil_socket_t fd, short what, void *argument)
+{
+	struct process *p = argument;
+
+	(void)fd;
+	(void)what;
+	p->gathering.armed_ns = 0;
+}
+
 /* ---- The loop ---- */
 
 /* Without memory for it the next turn tries again, which comes with the heartbeat if nothing else brings one. */
@@ -271,6 +283,24 @@ arm(struct deadline *deadline, int64_t at_ns)
 		return;
 	wait = clock_until(at_ns);
 	if (event_add(&deadline->timer, &wait) == 0)
+		deadline->armed_ns = at_ns;
+}
+
+/*
+ * The same for a timerfd: libevent's timers count milliseconds, and its precise mode costs a system call in every turn. `at_ns`
+ * never moves back, so an armed timer stays. It only causes a turn, which arms it again if it was early.
+ */
+static void
+arm_precisely(struct deadline *deadline, int64_t at_ns)
+{
+	struct itimerspec timer = { 0 };
+	struct timeval wait;
+
+	if (at_ns == 0 || deadline->armed_ns != 0)
+		return;
+	wait = clock_until(at_ns);
+	TIMEVAL_TO_TIMESPEC(&wait, &timer.it_value);
+	if (timerfd_settime(event_get_fd(&deadline->timer), 0, &timer, NULL) == 0)
 		deadline->armed_ns = at_ns;
 }
 
@@ -356,6 +386,7 @@ run(struct process *p)
 		more = advance_drain(p) || more;
 		flush_channel(p);
 		arm(&p->alarms, alarm_next_ns(&p->worker.alarms));
+		arm_precisely(&p->gathering, journaling_end_turn(&p->worker, clock_now_ns()));
 	}
 }
 
@@ -396,7 +427,7 @@ static int
 assign_events(struct process *p)
 {
 	struct timeval second = { HEARTBEAT_S, 0 };
-	int fd = channel_fd(p->channel);
+	int fd = channel_fd(p->channel), timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
 
 	event_assign(&p->channel_readable, p->base, fd, EV_READ | EV_PERSIST, on_channel_readable, p);
 	event_assign(&p->channel_writable, p->base, fd, EV_WRITE, on_channel_writable, p);
@@ -406,6 +437,9 @@ assign_events(struct process *p)
 	evsignal_assign(&p->abort, p->base, SIGABRT, on_abort, p);
 	event_assign(&p->heartbeat, p->base, -1, EV_PERSIST, on_heartbeat, p);
 	evtimer_assign(&p->alarms.timer, p->base, on_alarms, p);
+	event_assign(&p->gathering.timer, p->base, timer_fd, EV_READ | EV_ET | EV_PERSIST, on_gathering, p);
+	if (timer_fd == -1 || event_add(&p->gathering.timer, NULL) != 0)
+		return -1;
 	if (event_add(&p->channel_readable, NULL) != 0 || event_add(&p->jobs_readable, NULL) != 0
 	    || event_add(&p->terminate, NULL) != 0 || event_add(&p->abort, NULL) != 0)
 		return -1;
@@ -459,7 +493,7 @@ set_up(struct process *p)
 	if (worker->connections == NULL || lane_create_all(worker) != 0)
 		log_fatal(1, "no memory for %d partitions", worker->topics.slot_counts[worker->number]);
 	if (assign_events(p) != 0)
-		log_fatal(1, "no memory for the event loop");
+		log_fatal(1, "cannot set up the event loop: %s", strerror(errno));
 	sign_lock(worker);
 	inbox_await_start(p->channel, worker);
 	/* The board and the logs are this process's now. */
@@ -499,6 +533,7 @@ shut_down(struct process *p)
 	lane_free_all(worker);
 	worker_end_disk_call(worker);
 	event_base_free(p->base);
+	close(event_get_fd(&p->gathering.timer));
 	for (int32_t group = 0; group < worker->topics.group_count; group++)
 		board_unmap(&worker->boards[group]);
 	free(worker->boards);

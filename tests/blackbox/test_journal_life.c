@@ -164,12 +164,15 @@ END_TEST
 
 START_TEST(a_damaged_journal_is_named_and_kept)
 {
+	size_t journals;
+
 	start_journaled();
 	cut_power();
-	admin_run(&broker, "printf damage | dd of=$(ls data/*.journal) conv=notrunc status=none");
+	journals = count_files("*.journal");
+	admin_run(&broker, "for f in data/*.journal; do printf damage | dd of=$f conv=notrunc status=none; done");
 	fd = session_reopen(&config);
-	ck_assert_int_eq(broker_count_log(&broker, ".journal in data_dir is damaged at position 0"), 1);
-	ck_assert_uint_eq(count_files("*.journal.damaged"), 1);
+	ck_assert_int_eq(broker_count_log(&broker, ".journal in data_dir is damaged at position 0"), journals);
+	ck_assert_uint_eq(count_files("*.journal.damaged"), journals);
 	check_and_stop();
 }
 END_TEST

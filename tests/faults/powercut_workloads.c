@@ -640,7 +640,7 @@ produce_until_failure(struct producers *producers, const char *ending)
 {
 	producers->refused = 0;
 	produce_until_journal(producers);
-	produce_rounds(producers, 6, 1, WIRE_FORCED, 5);
+	produce_with_neighbour(producers, 8);	/* enough to reach the second journal */
 	fail_next_force(producers->recording, ending);
 	while (!has_failed(producers->recording)) {
 		produce(producers, 0, WIRE_FORCED, 3);

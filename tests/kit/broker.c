@@ -804,8 +804,10 @@ count_links(pid_t pid, const char *text)
 static int
 count_descriptors(pid_t pid)
 {
-	/* A worker creates one journal under load and keeps it. A second one would be a leak. */
-	return count_links(pid, NULL) - (count_links(pid, ".journal") > 0);
+	int journals = count_links(pid, ".journal");
+
+	/* A worker creates up to two journals under load and keeps them. A third one would be a leak. */
+	return count_links(pid, NULL) - (journals < 2 ? journals : 2);
 }
 
 int

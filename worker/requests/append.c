@@ -45,6 +45,8 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 		if (waits_for_force(lane, reply) && end_offset > durable_end) {
 			reply_queue_append(&lane->to_force, reply);
 			wanted = true;
+			if (reply->client != NULL)
+				gather_note_request(&lane->worker->journaling.gather, &reply->client->gather, lane->worker->now_ns);
 		} else {
 			lane_answer(lane, reply, CODEC_NONE);
 		}

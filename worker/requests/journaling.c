@@ -1,4 +1,4 @@
-/* The jobs of a worker's journal, see journaling.h. */
+/* The jobs of a worker's journals, see journaling.h. */
 #include "worker/requests/journaling.h"
 
 #include <errno.h>
@@ -12,31 +12,41 @@ enum {
 	CREATE_AGAIN_S = 10,
 	FREE_SPACE_FACTOR = 16,		/* the file must not take a disk's last space */
 	ENTRY_AGE_S = 2,
+	CLOSING_SHARE = 4,		/* the last quarter of a file is for the frames while it closes */
+	CLOSING_FLUSHES = 1,		/* at once; each delays the frames */
 	EMPTYING_FLUSHES = JOBS_THREADS_MAX / 2,	/* at once; producers need the other threads */
 };
 
-static struct worker *
-find_worker(struct job *job)
+static struct journaling_file *
+find_file(struct job *job)
 {
-	return (struct worker *)((char *)job - offsetof(struct worker, journaling.job));
+	return (struct journaling_file *)((char *)job - offsetof(struct journaling_file, job));
 }
 
 static void
-submit_job(struct worker *worker, void (*run)(struct job *), void (*done)(struct job *))
+submit_job(struct worker *worker, struct journaling_file *file, void (*run)(struct job *), void (*done)(struct job *))
 {
-	worker->journaling.busy = true;
-	worker->journaling.job = (struct job){ run, done, NULL };
-	jobs_submit(worker->jobs, &worker->journaling.job);
+	file->busy = true;
+	file->worker = worker;
+	file->job = (struct job){ run, done, NULL };
+	jobs_submit(worker->jobs, &file->job);
 }
 
-/* ---- The file ---- */
+/* ---- The files ---- */
 
-/* While the inherited journals are unread, the next attempt would take the new file for one of them. */
+/*
+ * While the inherited journals are unread, the next attempt would take the new file for one of them. One lane needs no second
+ * file: it waits for the flush of its segment in any case.
+ */
 static bool
-is_creation_due(const struct worker *worker)
+is_creation_due(const struct worker *worker, const struct journaling_file *file)
 {
 	const struct journaling *j = &worker->journaling;
+	const struct journaling_file *current = &j->files[j->current];
+	const struct lane *member = LIST_FIRST(&current->members);
 
+	if (file != current && (current->state != JOURNALING_OPEN || member == NULL || LIST_NEXT(member, journal.members) == NULL))
+		return false;
 	return j->small_flushes >= CREATE_AFTER_FLUSHES && worker->now_ns >= j->create_ns && worker->inherited.error == 0;
 }
 
@@ -54,86 +64,102 @@ choose_size(const struct worker *worker)
 static void
 run_create(struct job *job)
 {
-	struct worker *worker = find_worker(job);
-	struct journaling *j = &worker->journaling;
+	struct journaling_file *file = find_file(job);
+	const struct worker *worker = file->worker;
 	int64_t bytes = choose_size(worker);
 	struct statvfs fs;
 
 	if (fstatvfs(worker->data_fd, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize >= (uint64_t)bytes * FREE_SPACE_FACTOR)
-		j->error = journal_create(&j->file, worker->data_fd, &j->owner, bytes) == -1 ? errno : 0;
+		file->error = journal_create(&file->journal, worker->data_fd, &worker->journaling.owner, bytes) == -1 ? errno : 0;
 	else
-		j->error = 0;
+		file->error = 0;
 }
 
 static void
 run_reset(struct job *job)
 {
-	struct journaling *j = &find_worker(job)->journaling;
+	struct journaling_file *file = find_file(job);
 
-	j->error = journal_reset(&j->file) == -1 ? errno : 0;
+	file->error = journal_reset(&file->journal) == -1 ? errno : 0;
 }
 
 static void
 run_remove(struct job *job)
 {
-	struct worker *worker = find_worker(job);
+	struct journaling_file *file = find_file(job);
 
-	journal_close(&worker->journaling.file);
-	journal_remove(worker->data_fd, worker->journaling.file.name);
-	worker->journaling.error = 0;
+	journal_close(&file->journal);
+	journal_remove(file->worker->data_fd, file->journal.name);
+	file->error = 0;
 }
 
 /* The journal is optional. Only an error of the disk in a file that has worked is a failed flush. */
 static bool
-has_disk_failed(const struct journaling *j)
+has_disk_failed(const struct journaling_file *file)
 {
-	return j->error != 0 && j->file.frame != NULL && !file_is_shortage(j->error);
+	return file->error != 0 && file->journal.frame != NULL && !file_is_shortage(file->error);
 }
 
 static void
-report_error(struct worker *worker)
+report_error(const struct journaling_file *file)
 {
-	struct journaling *j = &worker->journaling;
+	struct worker *worker = file->worker;
 
-	if (has_disk_failed(j)) {
+	if (has_disk_failed(file)) {
 		board_add(&worker->counters->storage_errors[BOARD_FORCE], 1);
 		log_error("cannot write the journal %s in data_dir: %s; flushing the segments instead, which is slower. Check the "
-		    "disk", j->file.name, strerror(j->error));
-	} else if (j->error != j->noted_error) {
-		j->noted_error = j->error;
+		    "disk", file->journal.name, strerror(file->error));
+	} else if (file->error != worker->journaling.noted_error) {
+		worker->journaling.noted_error = file->error;
 		log_info("cannot %s a journal in data_dir: %s. No record is at risk, but small forced writes are slower until a "
-		    "later attempt succeeds", j->file.frame == NULL ? "create" : "write", strerror(j->error));
+		    "later attempt succeeds", file->journal.frame == NULL ? "create" : "write", strerror(file->error));
 	}
 }
 
 static void
-finish_job(struct job *job)
+end_job(struct journaling_file *file)
 {
-	struct worker *worker = find_worker(job);
-	struct journaling *j = &worker->journaling;
-
-	j->busy = false;
-	j->state = j->error == 0 ? JOURNALING_OPEN : JOURNALING_EMPTYING;
-	if (j->file.frame == NULL) {
-		j->state = JOURNALING_ABSENT;
-		j->small_flushes = 0;
-		j->create_ns = worker->now_ns + (int64_t)CREATE_AGAIN_S * CLOCK_NS_PER_S;
+	file->busy = false;
+	if (file->error != 0) {
+		file->state = JOURNALING_EMPTYING;
+		report_error(file);
 	}
-	if (j->error != 0)
-		report_error(worker);
 }
 
-/* Starts the next flushes of members. Returns how many it waits for; failed logs do not count. */
+/* The file is created, reset or removed. */
+static void
+finish_file_job(struct job *job)
+{
+	struct journaling_file *file = find_file(job);
+	struct worker *worker = file->worker;
+
+	file->state = JOURNALING_OPEN;
+	end_job(file);
+	if (file->journal.frame == NULL) {
+		file->state = JOURNALING_ABSENT;
+		worker->journaling.small_flushes = 0;
+		worker->journaling.create_ns = worker->now_ns + (int64_t)CREATE_AGAIN_S * CLOCK_NS_PER_S;
+	}
+}
+
+static void
+leave_file(struct lane *lane)
+{
+	if (lane->journal.file != NULL)
+		LIST_REMOVE(lane, journal.members);
+	lane->journal.file = NULL;
+}
+
+/* Starts the flushes of the first `limit` members. Returns how many it waits for; failed logs do not count. */
 static int
-flush_members(struct journaling *j)
+flush_members(struct journaling_file *file, int limit)
 {
 	int flushes = 0;
 
-	for (struct lane *lane = LIST_FIRST(&j->members), *next; lane != NULL && flushes < EMPTYING_FLUSHES; lane = next) {
+	for (struct lane *lane = LIST_FIRST(&file->members), *next; lane != NULL && flushes < limit; lane = next) {
 		next = LIST_NEXT(lane, journal.members);
 		if (!lane_needs_journal(lane)) {
-			LIST_REMOVE(lane, journal.members);
-			lane->journal.is_member = false;
+			leave_file(lane);
 		} else if (lane_writable(lane)) {
 			flush_start(lane);
 			flushes++;
@@ -147,30 +173,41 @@ flush_members(struct journaling *j)
 static void
 run_commit(struct job *job)
 {
-	struct journaling *j = &find_worker(job)->journaling;
+	struct journaling_file *file = find_file(job);
 	int64_t began_ns = clock_now_ns();
 
-	j->error = journal_commit(&j->file) == -1 ? errno : 0;
-	j->duration_ns = clock_now_ns() - began_ns;
+	file->error = journal_commit(&file->journal) == -1 ? errno : 0;
+	file->duration_ns = clock_now_ns() - began_ns;
+}
+
+/* A producer with further requests is not awaited: the next frame could be waiting for it with one of them. */
+static void
+note_answers(struct lane *lane)
+{
+	for (struct reply *r = lane->to_force.first; r != NULL && r->end_offset <= lane->journal.entry.end_offset; r = r->next)
+		if (r->client != NULL && r->client->last_reply == r)
+			gather_note_answer(&lane->worker->journaling.gather, &r->client->gather, lane->worker->now_ns);
 }
 
 /* After an error the producers keep waiting, for a flush of their segments. Those files have not failed. */
 static void
 finish_commit(struct job *job)
 {
-	struct worker *worker = find_worker(job);
-	struct journaling *j = &worker->journaling;
+	struct journaling_file *file = find_file(job);
+	struct board_worker *counters = file->worker->counters;
 	struct lane *lane;
 
-	finish_job(job);
-	if (j->error == 0)
-		board_observe(&worker->counters->fsync_duration, j->duration_ns);
-	else if (has_disk_failed(j))
-		board_add(&worker->counters->fsync_failures, 1);
-	while ((lane = SLIST_FIRST(&j->writing)) != NULL) {
-		SLIST_REMOVE_HEAD(&j->writing, journal.writing);
-		if (j->error == 0)
+	end_job(file);
+	if (file->error == 0)
+		board_observe(&counters->fsync_duration, file->duration_ns);
+	else if (has_disk_failed(file))
+		board_add(&counters->fsync_failures, 1);
+	while ((lane = SLIST_FIRST(&file->writing)) != NULL) {
+		SLIST_REMOVE_HEAD(&file->writing, journal.writing);
+		if (file->error == 0) {
 			partition_journal_finish(lane->log, &lane->journal.entry);
+			note_answers(lane);
+		}
 		flush_ended(lane);
 	}
 }
@@ -181,83 +218,165 @@ wants_flush(const struct lane *lane)
 	return lane->to_force.first != NULL && lane_writable(lane) && rules_may_start(lane, JOB_FLUSH);
 }
 
+/* Returns the file for the lane's next entry, or NULL if that file takes no frames. */
+static struct journaling_file *
+choose_file(struct lane *lane)
+{
+	struct journaling *j = &lane->worker->journaling;
+	struct journaling_file *file = lane_needs_journal(lane) ? lane->journal.file : &j->files[j->current];
+
+	return file->state == JOURNALING_OPEN || file->state == JOURNALING_CLOSING ? file : NULL;
+}
+
 /* From here to finish_commit, the rules see a running flush. */
 static void
-join_frame(struct journaling *j, struct lane *lane, const struct journal_entry *entry)
+join_frame(struct journaling_file *file, struct lane *lane, const struct journal_entry *entry)
 {
 	partition_keep_tail(lane->log, true);
 	commit_begun(&lane->commit);
 	lane->journal.entry = *entry;
-	SLIST_INSERT_HEAD(&j->writing, lane, journal.writing);
-	if (LIST_EMPTY(&j->members))
-		j->empty_ns = lane->worker->now_ns + (int64_t)ENTRY_AGE_S * CLOCK_NS_PER_S;
-	if (!lane->journal.is_member)
-		LIST_INSERT_HEAD(&j->members, lane, journal.members);
-	lane->journal.is_member = true;
+	SLIST_INSERT_HEAD(&file->writing, lane, journal.writing);
+	if (lane->journal.file == file)
+		return;
+	leave_file(lane);
+	if (LIST_EMPTY(&file->members))
+		file->empty_ns = lane->worker->now_ns + (int64_t)ENTRY_AGE_S * CLOCK_NS_PER_S;
+	LIST_INSERT_HEAD(&file->members, lane, journal.members);
+	lane->journal.file = file;
 }
 
-/* Puts each waiting lane into the frame or lets it flush its segment, until the frame is full. */
+/* Puts each waiting lane into the frame or finds it another flush, until the frame is full. */
 static void
-fill_frame(struct journaling *j)
+fill_frame(struct journaling_file *file)
 {
 	struct journal_entry entry;
 	struct lane *lane;
 
-	while ((lane = STAILQ_FIRST(&j->waiting)) != NULL) {
-		if (j->state == JOURNALING_OPEN && wants_flush(lane) && partition_journal_begin(lane->log, &entry)) {
-			if (journal_add(&j->file, &entry))
-				join_frame(j, lane, &entry);
-			else if (SLIST_EMPTY(&j->writing))
-				j->state = JOURNALING_EMPTYING;
+	while ((lane = STAILQ_FIRST(&file->waiting)) != NULL) {
+		if (choose_file(lane) == file && wants_flush(lane) && partition_journal_begin(lane->log, &entry)) {
+			if (journal_add(&file->journal, &entry))
+				join_frame(file, lane, &entry);
+			else if (SLIST_EMPTY(&file->writing))
+				file->state = JOURNALING_EMPTYING;
 			else
 				return;
 		}
-		STAILQ_REMOVE_HEAD(&j->waiting, journal.waiting);
+		STAILQ_REMOVE_HEAD(&file->waiting, journal.waiting);
 		lane->journal.waits = false;
-		flush_start_due(lane);
+		journaling_flush_due(lane);
 	}
 }
 
 void
 journaling_flush_due(struct lane *lane)
 {
-	struct journaling *j = &lane->worker->journaling;
 	struct journal_entry entry;
 	bool small = wants_flush(lane) && partition_journal_begin(lane->log, &entry);
+	struct journaling_file *file = small ? choose_file(lane) : NULL;
 
-	if (!small || j->state != JOURNALING_OPEN) {
-		j->small_flushes += small;
+	if (file == NULL) {
+		lane->worker->journaling.small_flushes += small;
 		flush_start_due(lane);
 	} else if (!lane->journal.waits) {
-		if (STAILQ_EMPTY(&j->waiting))
-			STAILQ_INIT(&j->waiting);
-		STAILQ_INSERT_TAIL(&j->waiting, lane, journal.waiting);
+		if (STAILQ_EMPTY(&file->waiting))
+			STAILQ_INIT(&file->waiting);
+		STAILQ_INSERT_TAIL(&file->waiting, lane, journal.waiting);
 		lane->journal.waits = true;
 	}
 }
 
+/* ---- Steps ---- */
+
+static bool
+is_nearly_full(const struct journal *journal)
+{
+	return journal->file_bytes - journal->position <= journal->file_bytes / CLOSING_SHARE;
+}
+
+/* Returns false if no member is left to flush. Thousands of partitions on a slow disk must not take too long. */
+static bool
+go_on_closing(const struct worker *worker, struct journaling_file *file)
+{
+	bool late = worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
+
+	return flush_members(file, late ? EMPTYING_FLUSHES : CLOSING_FLUSHES) > 0;
+}
+
+/* Takes the current file out of service when it is due, and makes the other one current if that is ready. */
+static void
+change_files(struct worker *worker)
+{
+	struct journaling *j = &worker->journaling;
+	struct journaling_file *file = &j->files[j->current];
+	bool has_next = j->files[!j->current].state == JOURNALING_OPEN;
+
+	if (file->state == JOURNALING_OPEN && !file->busy) {
+		bool old = !LIST_EMPTY(&file->members) && worker->now_ns >= file->empty_ns;
+
+		if (has_next && (old || is_nearly_full(&file->journal)))
+			file->state = JOURNALING_CLOSING;
+		else if (old)
+			file->state = JOURNALING_EMPTYING;
+	}
+	if (has_next && file->state != JOURNALING_OPEN)
+		j->current = !j->current;
+}
+
+static void
+step_file(struct worker *worker, struct journaling_file *file, bool gathers)
+{
+	bool serving = worker->state == WORKER_SERVING;
+
+	if (file->busy)
+		return;
+	if (file->state == JOURNALING_CLOSING && !go_on_closing(worker, file))
+		file->state = JOURNALING_EMPTYING;
+	if (file->state != JOURNALING_ABSENT && !serving)
+		file->state = JOURNALING_EMPTYING;
+	if (!gathers || file->state == JOURNALING_EMPTYING)
+		fill_frame(file);
+	if (!SLIST_EMPTY(&file->writing)) {
+		gather_note_frame(&worker->journaling.gather);
+		submit_job(worker, file, run_commit, finish_commit);
+	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, EMPTYING_FLUSHES) == 0 && LIST_EMPTY(&file->members)) {
+		submit_job(worker, file, serving && file->error == 0 ? run_reset : run_remove, finish_file_job);
+	} else if (file->state == JOURNALING_ABSENT && serving && is_creation_due(worker, file)) {
+		submit_job(worker, file, run_create, finish_file_job);
+	}
+}
+
+/* The current file comes last, because the other one may pass it waiting lanes. */
 void
 journaling_step(struct worker *worker)
 {
 	struct journaling *j = &worker->journaling;
-	bool serving = worker->state == WORKER_SERVING;
+	bool gathers = worker->now_ns < gather_until_ns(&j->gather);
 
-	if (j->busy)
-		return;
-	if (j->state == JOURNALING_OPEN && (!serving || (!LIST_EMPTY(&j->members) && worker->now_ns >= j->empty_ns)))
-		j->state = JOURNALING_EMPTYING;
-	fill_frame(j);
-	if (!SLIST_EMPTY(&j->writing))
-		submit_job(worker, run_commit, finish_commit);
-	else if (j->state == JOURNALING_EMPTYING && flush_members(j) == 0 && LIST_EMPTY(&j->members))
-		submit_job(worker, serving && j->error == 0 ? run_reset : run_remove, finish_job);
-	else if (j->state == JOURNALING_ABSENT && serving && is_creation_due(worker))
-		submit_job(worker, run_create, finish_job);
+	change_files(worker);
+	step_file(worker, &j->files[!j->current], gathers);
+	step_file(worker, &j->files[j->current], gathers);
+}
+
+int64_t
+journaling_end_turn(struct worker *worker, int64_t now_ns)
+{
+	struct journaling *j = &worker->journaling;
+
+	gather_end_turn(&j->gather, now_ns);
+	for (const struct journaling_file *file = j->files; file < j->files + JOURNALING_FILES; file++)
+		if (!file->busy && !STAILQ_EMPTY(&file->waiting))
+			return gather_until_ns(&j->gather);
+	return 0;
 }
 
 bool
 journaling_finish(struct worker *worker)
 {
+	struct journaling *j = &worker->journaling;
+
 	journaling_step(worker);
-	return !worker->journaling.busy && flush_members(&worker->journaling) == 0;
+	for (struct journaling_file *file = j->files; file < j->files + JOURNALING_FILES; file++)
+		if (file->busy || flush_members(file, EMPTYING_FLUSHES) > 0)
+			return false;
+	return true;
 }

@@ -1,45 +1,61 @@
 /*
- * Group commit across partitions: decides which flushes go through the worker's journal, and runs its jobs, one at a time.
+ * Group commit across partitions: decides which flushes go through the worker's journals, and runs their jobs, one at a time
+ * for each file.
  *
  *   ABSENT --(enough small flushes: create)--> OPEN --(full, old, failed, or the worker leaves)--> EMPTYING
+ *                                               +----(nearly full or old, and the other file is OPEN)--> CLOSING --> EMPTYING
  *
- * EMPTYING flushes the segments that have entries, then resets the file (OPEN) or removes it (ABSENT). It waits for a failed log
- * until that is reopened. Unless the journal is OPEN, each lane flushes its own segment (flush.h).
+ * A lane writes to the current file, but stays with the file that has its unflushed records until its segment is flushed. So a
+ * log depends on one file at most. CLOSING flushes these segments one by one, while both files take frames.
+ *
+ * EMPTYING takes no frames. It flushes the remaining segments, then resets the file (OPEN) or removes it (ABSENT). It waits for
+ * a failed log until that is reopened. A lane whose file takes no frames flushes its own segment (flush.h).
  */
 #ifndef WORKER_JOURNALING_H
 #define WORKER_JOURNALING_H
 
 #include <sys/queue.h>
 
+#include "worker/requests/gather.h"
 #include "worker/requests/jobs.h"
 #include "worker/storage/journal.h"
 
 struct lane;
 struct worker;
 
-enum journaling_state { JOURNALING_ABSENT, JOURNALING_OPEN, JOURNALING_EMPTYING };
+enum { JOURNALING_FILES = 2 };
 
-/* Zeroed, and with an owner, it is ready for use. */
-struct journaling {
-	struct journal_owner owner;
+enum journaling_state { JOURNALING_ABSENT, JOURNALING_OPEN, JOURNALING_CLOSING, JOURNALING_EMPTYING };
+
+struct journaling_file {
 	enum journaling_state state;
-	int64_t small_flushes;		/* since the last attempt to create the file */
-	int64_t create_ns;		/* no attempt before this time */
 	int64_t empty_ns;		/* with members: when their segments are due for a flush */
-	int noted_error;		/* errno of the last notice, which is not repeated */
 	STAILQ_HEAD(, lane) waiting;	/* for the next frame */
 	SLIST_HEAD(, lane) writing;	/* in the frame of the running job */
 	LIST_HEAD(, lane) members;	/* with entries in the file */
 
 	bool busy;			/* the job runs, and owns the fields below */
 	struct job job;
-	struct journal file;
+	struct worker *worker;
+	struct journal journal;
 	int error;			/* errno of the last job */
 	int64_t duration_ns;
 };
 
+/* Zeroed, and with an owner, it is ready for use. */
+struct journaling {
+	struct journal_owner owner;
+	int64_t small_flushes;		/* since a file was last removed or could not be created */
+	int64_t create_ns;		/* no attempt before this time */
+	int noted_error;		/* errno of the last notice, which is not repeated */
+	struct gather gather;
+	struct journaling_file files[JOURNALING_FILES];
+	int current;			/* index in `files` */
+};
+
 struct journaling_lane {
-	bool waits, is_member;
+	bool waits;
+	struct journaling_file *file;	/* of which it is a member, or NULL */
 	STAILQ_ENTRY(lane) waiting;
 	SLIST_ENTRY(lane) writing;
 	LIST_ENTRY(lane) members;
@@ -49,10 +65,13 @@ struct journaling_lane {
 /* Queues the lane for the next frame if producers wait for a few bytes. Otherwise calls flush_start_due. */
 void journaling_flush_due(struct lane *lane);
 
-/* Starts the journal's next job. Call it in each turn, after stepping the woken lanes, so that they share a frame. */
+/* Starts the journals' next jobs. Call it in each turn, after stepping the woken lanes, so that they share a frame. */
 void journaling_step(struct worker *worker);
 
-/* For a worker that leaves or stops. Returns true when the file is removed, or only failed logs need it. */
+/* Call it after the answers of a turn are sent. Returns when a gathering frame needs the next turn; 0 if none does. */
+int64_t journaling_end_turn(struct worker *worker, int64_t now_ns);
+
+/* For a worker that leaves or stops. Returns true when the files are removed, or only failed logs need them. */
 bool journaling_finish(struct worker *worker);
 
 #endif

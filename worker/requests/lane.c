@@ -129,7 +129,8 @@ lane_free_all(struct worker *worker)
 		free(worker->lanes[i].staged);
 		index_draft_discard(&worker->lanes[i].draft);
 	}
-	journal_close(&worker->journaling.file);
+	for (int i = 0; i < JOURNALING_FILES; i++)
+		journal_close(&worker->journaling.files[i].journal);
 	journal_set_free(&worker->inherited);
 	free(worker->lanes);
 	worker->lanes = NULL;

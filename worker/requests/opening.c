@@ -396,7 +396,7 @@ begin(struct lane *lane, struct openings *all)
 	};
 	o->known = known_of(lane);
 	if (lane_needs_journal(lane))
-		o->own_journal = lane->worker->journaling.file.name;
+		o->own_journal = lane->journal.file->journal.name;
 	else if (!lane->was_open)
 		o->journals = lane->worker->inherited;
 	if (all != NULL)

@@ -1,0 +1,204 @@
+/* Three logs with one producer each share a worker's journals. The test moves the clock and decides when each job runs. */
+#include <string.h>
+
+#include "tests/kit/lanekit.h"
+#include "tests/kit/unit.h"
+#include "worker/requests/produce.h"
+#include "worker/requests/step.h"
+
+enum { LANES = 3, STORY_BYTES = 256 };
+
+static struct lane lanes[LANES];
+static struct client producers[LANES];
+static struct journaling_file *const files = worker.journaling.files;
+static int64_t timer_ns;
+
+static void
+end_turn(void)
+{
+	step_woken(&worker);
+	timer_ns = journaling_end_turn(&worker, worker.now_ns);
+}
+
+static void
+send_record(int i)
+{
+	static const uint8_t record[] = { 0, 0, 0, 1, 'x' };
+	const struct codec_request request = { .ack = CODEC_ACK_FORCED, .record_count = 1, .largest_payload = 1, .records = record,
+		.records_bytes = sizeof(record) };
+
+	ck_assert(produce_execute(&producers[i], &lanes[i], &request));
+	producers[i].last_reply = lanes[i].to_write.last;
+	end_turn();
+}
+
+/* Runs and finishes the waiting jobs, except `held`. They take longer than the silence that ends a round. */
+static void
+finish_jobs(const struct job *held)
+{
+	worker.now_ns += GATHER_SILENCE_NS * INT64_C(2);
+	for (size_t i = waiting_count; i-- > 0;)
+		if (waiting[i] != held)
+			run_job(i);
+	collect();
+	end_turn();
+}
+
+/* The producers send at their own pace. */
+static void
+send_round(void)
+{
+	for (int i = 0; i < LANES; i++) {
+		worker.now_ns += GATHER_SILENCE_NS;
+		send_record(i);
+		run_all();
+		end_turn();
+	}
+	worker.now_ns += GATHER_SILENCE_NS;
+}
+
+static void
+set_up(void)
+{
+	lanekit_begin();
+	kit.settings.segment_bytes = INT64_C(64) * 1024;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	worker.data_fd = kit.data_fd;
+	worker.lanes = lanes;
+	worker.lane_count = LANES;
+	memset(producers, 0, sizeof(producers));
+	for (int i = 0; i < LANES; i++) {
+		lanes[i] = (struct lane){ .worker = &worker, .topic = &topic, .slot = &slot, .name = { (char)('a' + i), '-', '0' } };
+		partition_open(kit.data_fd, lanes[i].name, &kit.settings, &kit.known, &kit.opened);
+		lanes[i].log = kit.opened.partition;
+	}
+	while (files[1].state != JOURNALING_OPEN)
+		send_round();
+	send_round();
+}
+
+static void
+tear_down(void)
+{
+	worker.state = WORKER_STOPPING;
+	while (!journaling_finish(&worker))
+		finish_jobs(NULL);
+	for (int i = 0; i < LANES; i++)
+		partition_close(lanes[i].log);
+	lanekit_end();
+}
+
+/*
+ * a, b, c: that producer sends. F: the running frame ends. A dot: half of GATHER_SILENCE_NS passes.
+ * The lanes of the frame that an event starts follow it in brackets.
+ */
+#define GATHERED "a[a] b F[b] a F[a] b F a[ab] F "
+
+static const char *const stories[] = {
+	"a[a] F a[a] F a[a] F a[a]",			/* a lone producer never waits */
+	"a[a] F a[a] a F[a] a F[a] F a[a]",		/* also with several requests in flight */
+	"a[a] b F[b] F . . b[b] a F[a] F . . a[a]",	/* producers at their own pace do not wait */
+	GATHERED "b a[ab] F a . b[ab]",			/* half groups join and stay together */
+	GATHERED "a . .[a] F a[a]",			/* silence ends the wait, and the silent producer is forgotten */
+	GATHERED ". a . b[ab]",				/* the silence counts from the last request */
+	GATHERED "a c[ac] F a[a]",			/* a newcomer does not wait and is not awaited */
+	GATHERED ". . a[a] b F[b] F a[a]",		/* neither are producers that have slowed down */
+};
+
+/* The worker gets a turn only if its timer is due. */
+static void
+play(char event)
+{
+	if (event == 'F')
+		finish_jobs(NULL);
+	else if (event != '.')
+		send_record(event - 'a');
+	else if ((worker.now_ns += GATHER_SILENCE_NS / 2) >= timer_ns && timer_ns != 0)
+		end_turn();
+}
+
+static char *
+describe_frame(char *to)
+{
+	*to++ = '[';
+	for (int i = 0; i < LANES; i++)
+		if (lanes[i].commit.running)
+			*to++ = (char)('a' + i);
+	*to++ = ']';
+	return to;
+}
+
+START_TEST(a_frame_waits_only_for_producers_that_send_again_at_once)
+{
+	const char *story = stories[_i];
+	char seen[STORY_BYTES] = "", *to = seen;
+
+	for (const char *event = story; event != NULL; event = strchr(event, ' ')) {
+		bool was_idle;
+
+		if (*event == ' ')
+			*to++ = *event++;
+		was_idle = !files[0].busy || *event == 'F';
+		play(*to++ = *event);
+		if (was_idle && files[0].busy)
+			to = describe_frame(to);
+	}
+	ck_assert_str_eq(seen, story);
+}
+END_TEST
+
+/* Returns the lane whose segment is being flushed, or NULL. There is at most one. */
+static struct lane *
+find_flushing(void)
+{
+	struct lane *found = NULL;
+
+	for (int i = 0; i < LANES; i++) {
+		if (lanes[i].barrier.segment == NULL)
+			continue;
+		ck_assert_ptr_null(found);
+		found = &lanes[i];
+	}
+	return found;
+}
+
+/* `_i` is 0 for a file that is old, and 1 for one that is nearly full. */
+START_TEST(frames_go_on_while_the_segments_are_flushed_one_by_one)
+{
+	int flushes = 0;
+
+	worker.now_ns += _i == 0 ? 2 * S : 0;
+	for (end_turn(); files[0].state == JOURNALING_OPEN; finish_jobs(NULL))
+		send_record(0);
+	for (const struct lane *slow; (slow = find_flushing()) != NULL; flushes++) {
+		for (int i = 0; i < LANES; i++) {
+			const struct journaling_file *file = lane_needs_journal(&lanes[i]) ? lanes[i].journal.file : &files[1];
+
+			if (&lanes[i] == slow)
+				continue;
+			worker.now_ns += GATHER_SILENCE_NS;
+			send_record(i);
+			finish_jobs(&slow->job);
+			ck_assert_int_eq(outstanding, 0);
+			ck_assert(lane_needs_journal(&lanes[i]) && lanes[i].journal.file == file);
+		}
+		finish_jobs(NULL);
+	}
+	ck_assert_int_eq(flushes, LANES);
+	run_all();
+	ck_assert_int_eq(files[0].state, JOURNALING_OPEN);
+	ck_assert_int_eq(files[0].journal.position, JOURNAL_BLOCK_BYTES);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("journaling");
+	TCase *tests = unit_add_case(suite, "journaling", UNIT_TIMEOUT_S);
+
+	tcase_add_checked_fixture(tests, set_up, tear_down);
+	tcase_add_loop_test(tests, a_frame_waits_only_for_producers_that_send_again_at_once, 0, sizeof(stories) / sizeof(*stories));
+	tcase_add_loop_test(tests, frames_go_on_while_the_segments_are_flushed_one_by_one, 0, 2);
+	return unit_run(suite);
+}
