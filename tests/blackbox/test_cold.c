@@ -196,6 +196,15 @@ start(const char *settings, const char *log)
 	fill_old();
 }
 
+/* A worker that has stopped serving may read its log to store the recovery point. */
+static void
+restart(void)
+{
+	expect_no_wait_in_the_loop();
+	session_restart();
+	unlink(report_path);
+}
+
 static void
 finish(void)
 {
@@ -287,7 +296,7 @@ START_TEST(bug_E2_a_cold_read_stops_nobody_else)
 
 	start(NULL, NULL);
 	if (_i == SEGMENTS)
-		session_restart();
+		restart();
 	if (!(_i == ANSWERS ? evict_all_but_the_first_page() : evict_old())) {
 		unit_skip("this file system has no disk");
 		finish();
@@ -323,7 +332,7 @@ START_TEST(bug_E2_cold_bytes_are_the_same)
 	int fd;
 
 	start(NULL, _i == 1 ? "write_mode = mapped\n" : NULL);
-	session_restart();
+	restart();
 	fd = session_connect();
 	for (int i = 0; i < 4; i++) {
 		struct wire_bytes log = { 0 };

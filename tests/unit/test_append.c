@@ -16,7 +16,8 @@ enum { LARGE_COUNT = 10000 };
 static void
 begin_large_append(enum codec_ack ack)
 {
-	kit.settings.segment_bytes = INT64_C(4) * MIB;
+	if (kit.settings.segment_bytes == SEGMENT_BYTES)
+		kit.settings.segment_bytes = INT64_C(4) * MIB;
 	open_lane(LOG_VISIBLE_WRITTEN, 0, INT64_C(3600) * 1000);
 	produce(1, ack);
 	turn();
@@ -153,11 +154,13 @@ START_TEST(the_end_of_an_append_resumes_producers_although_more_is_staged)
 	run_job(0);
 	collect();
 	ck_assert_int_eq(conns[0].state, RESUMED);
+	run_all();
 }
 END_TEST
 
 START_TEST(a_small_append_leaves_the_loop_while_journaled_records_are_flushed)
 {
+	kit.settings.segment_bytes = INT64_C(64) * MIB;	/* no roll is near, so no flush starts early */
 	begin_large_append(CODEC_ACK_WRITTEN);
 	run_all();
 	partition_journal_finish(lane.log,

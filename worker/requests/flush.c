@@ -95,7 +95,7 @@ flush_start_due(struct lane *lane)
 {
 	if (!lane_writable(lane) || !rules_may_start(lane, lane->to_force.first != NULL ? JOB_FLUSH : JOB_IDLE_FLUSH))
 		return;
-	if (commit_due(&lane->commit, lane->worker->now_ns))
+	if (commit_due(&lane->commit, lane->worker->now_ns) || pace_wants_flush(lane))
 		flush_start(lane);
 	else
 		lane_wake_at(lane, commit_deadline_ns(&lane->commit));

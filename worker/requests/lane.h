@@ -18,6 +18,7 @@
 #include "worker/requests/client.h"
 #include "worker/requests/hold.h"
 #include "worker/requests/jobs.h"
+#include "worker/requests/pace.h"
 #include "worker/requests/rules.h"
 #include "worker/storage/partition.h"
 #include "worker/storage/retention.h"
@@ -63,6 +64,7 @@ struct lane {
 	size_t lent_bytes;
 	struct job append_job;
 	struct segment_append append;
+	struct pace pace;
 	size_t append_batches;		/* the first ones of to_write; 0 = no append is running */
 
 	/* Barriers and rolls: one at a time. */

@@ -123,7 +123,7 @@ produce_execute(struct client *client, struct lane *lane, const struct codec_req
 	uint8_t *to = NULL;
 
 	if (lane->log != NULL) {
-		if (!room_to_stage(lane, bytes))
+		if (!room_to_stage(lane, bytes) || !pace_admit(lane, bytes))
 			return false;
 		to = stage_reserve(lane, bytes);
 	}

@@ -57,6 +57,7 @@ step(struct lane *lane, unsigned jobs)
 		opening_start_due(lane);
 	if (jobs & JOB(SWAP))
 		opening_swap(lane);
+	pace_step(lane);
 	if (lane->log == NULL)
 		return;
 	if (jobs & JOB(RETIRE))

@@ -230,6 +230,14 @@ partition_fail_if_cut(struct partition *p)
 /* ---- append ---- */
 
 int64_t
+partition_segment_room(const struct partition *p)
+{
+	int64_t room = p->settings.segment_bytes - p->active->bytes;
+
+	return room > 0 ? room : 0;
+}
+
+int64_t
 partition_room(const struct partition *p)
 {
 	int64_t room = partition_segment_room(p);
@@ -375,6 +383,16 @@ partition_barrier_finish(struct partition *p, struct partition_barrier *barrier)
 
 /* ---- roll ---- */
 
+/* Then the next segment will probably be full soon, too. A mapped log allocates its own blocks. */
+static bool
+has_filled_quickly(const struct partition *p)
+{
+	enum { LARGE_BYTES = 32 * 1024 * 1024, QUICK_S = 30 };
+
+	return !p->settings.mapped && p->active->bytes >= LARGE_BYTES && p->active->bytes >= p->settings.segment_bytes / 2 &&
+	    clock_now_ns() - p->first_append_ns < (int64_t)QUICK_S * CLOCK_NS_PER_S;
+}
+
 struct partition_roll *
 partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, int32_t count)
 {
@@ -393,6 +411,7 @@ partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, 
 	roll->manifest = &p->manifest;
 	roll->index_interval_bytes = p->settings.index_interval_bytes;
 	roll->full_bytes = p->settings.mapped ? p->settings.segment_bytes : 0;
+	roll->reserved_bytes = has_filled_quickly(p) ? p->settings.segment_bytes : 0;
 	roll->replaces = p->active->bytes == 0;
 	roll->stored = p->stored;
 	roll->first_append_ms = p->first_append_ms;

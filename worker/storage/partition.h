@@ -104,6 +104,9 @@ enum partition_fit {
  * larger than one. */
 enum partition_fit partition_fit(const struct partition *partition, int64_t bytes);
 
+/* Bytes that the active segment can still take. */
+int64_t partition_segment_room(const struct partition *partition);
+
 /* Bytes that can be appended to the active segment now: with `mapped`, to what is allocated of it. */
 int64_t partition_room(const struct partition *partition);
 

@@ -96,15 +96,6 @@ void partition_fail(struct partition *p);
  * back. Keeps errno. */
 void partition_fail_if_cut(struct partition *p);
 
-/* Bytes that the active segment can still take. */
-static inline int64_t
-partition_segment_room(const struct partition *p)
-{
-	int64_t room = p->settings.segment_bytes - p->active->bytes;
-
-	return room > 0 ? room : 0;
-}
-
 /* What is mapped is not written through any more. */
 void partition_retire_mapping(struct partition *p);
 

@@ -9,14 +9,22 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 
 #include "worker/storage/partition.h"
 #include "worker/storage/syscalls.h"
+
+enum {
+	FREE_SPACE_FACTOR = 16,		/* a reservation must not take a disk's last space */
+	SPARE_BYTES = 1024 * 1024,	/* fewer unused blocks are not worth a truncation */
+};
 
 /* Gives a part as many of the whole records at its start as fit a segment. Returns 0, or -1 with errno EINVAL. */
 static int
@@ -144,6 +152,29 @@ lost(struct partition_roll *roll)
 	return failed(roll);
 }
 
+/* The reservation may come from an earlier process. */
+static bool
+has_spare_blocks(const struct segment *segment)
+{
+	struct stat st;
+
+	return fstat(segment->fd, &st) == 0 && st.st_blocks * S_BLKSIZE - segment->bytes >= SPARE_BYTES;
+}
+
+/*
+ * Write-back on ext4 locks a file while it allocates blocks, and may wait for the disk meanwhile. Then appends wait too.
+ * Other file systems gain nothing, and btrfs would not compress the file. Only for speed, so errors are ignored.
+ */
+static void
+reserve_blocks(int fd, int64_t bytes)
+{
+	struct statfs fs;
+
+	if (bytes > 0 && fstatfs(fd, &fs) == 0 && fs.f_type == EXT4_SUPER_MAGIC &&
+	    (int64_t)fs.f_bavail * fs.f_bsize / FREE_SPACE_FACTOR >= bytes)
+		syscalls.fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, bytes);
+}
+
 static int
 seal_active(struct partition_roll *roll)
 {
@@ -155,7 +186,8 @@ seal_active(struct partition_roll *roll)
 	if (file_bytes == -1)
 		return lost(roll);
 	/* What is allocated ahead may lie behind the file's size, when that was cut meanwhile: the same size again frees it. */
-	if ((file_bytes != active->bytes || roll->full_bytes > 0) && segment_truncate(active->fd, active->bytes) == -1)
+	if ((file_bytes != active->bytes || roll->full_bytes > 0 || has_spare_blocks(active)) &&
+	    segment_truncate(active->fd, active->bytes) == -1)
 		return failed(roll);
 	roll->trimmed = true;
 	return syscalls.fdatasync(active->fd) == -1 ? lost(roll) : 0;
@@ -392,5 +424,6 @@ partition_roll_run(struct partition_roll *roll)
 {
 	if (seal_active(roll) == -1 || write_parts(roll) == -1 || publish_parts(roll) == -1 || list_parts(roll) == -1)
 		return;
+	reserve_blocks(roll->next->fd, roll->reserved_bytes);
 	store_indexes(roll);
 }

@@ -7,6 +7,7 @@
  *   write      each new segment: create under a temporary name, write, force; the last one gets its full size
  *   publish    each new segment in order: rename, force the directory
  *   list       append the sealed segments to the manifest, flush it
+ *   reserve    the blocks of the new active segment, if the log is busy
  *   store      the index of each segment that has records: a cache, so that this may fail
  *
  * Nothing of the batch has a name before all of it is on disk. The directory is forced between two renames, since a
@@ -41,6 +42,7 @@ struct partition_roll {
 	struct segment *active;	/* a reference of the job's own */
 	int64_t index_interval_bytes;
 	int64_t full_bytes;	/* size of the new active segment's file, if its records need less; 0 = what they need */
+	int64_t reserved_bytes;	/* blocks for that file, if there is ample space; its size does not change */
 	struct mapping ahead, behind;	/* of the active segment: nothing is stored through them any more */
 	struct roll_part *parts;	/* at least one; the last becomes the active segment */
 	size_t part_count;

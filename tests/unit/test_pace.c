@@ -1,0 +1,201 @@
+/* Flushes, pauses and reserved blocks of a busy log, with a clock and a disk that the test moves. */
+#include <linux/magic.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
+
+#include "tests/kit/lanekit.h"
+#include "tests/kit/unit.h"
+#include "worker/requests/rolling.h"
+#include "worker/requests/step.h"
+#include "worker/storage/partition_state.h"
+
+#define MS ((int64_t)CLOCK_NS_PER_MS)
+
+enum { BATCH_BYTES = 128 * 1024, LOG_MIB = 64, TICK_NS = 125 * 1000 };
+
+static void
+open_large(void)
+{
+	kit.settings.segment_bytes = (int64_t)LOG_MIB * MIB;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+}
+
+/* Flushes and rolls stay waiting. */
+static void
+run_other_jobs(void)
+{
+	turn();
+	for (size_t i = waiting_count; i-- > 0;)
+		if (waiting[i] != &lane.job)
+			run_job(i);
+	collect();
+}
+
+static bool
+send_batch(void)
+{
+	bool taken = offer(1, BATCH_BYTES - 8, CODEC_ACK_WRITTEN);
+
+	run_other_jobs();
+	return taken;
+}
+
+static void
+pass_time(int64_t ns)
+{
+	worker.now_ns += ns;
+	step_alarms(&worker);
+}
+
+/* The first connection stands for the producer: the fake client_resume_all marks it. */
+static void
+send_until_paused(void)
+{
+	open_large();
+	while (send_batch())
+		;
+	conns[0].state = PUT_OFF;
+}
+
+START_TEST(a_pause_ends_with_its_alarm)
+{
+	send_until_paused();
+	pass_time(lane.pace.resume_ns - worker.now_ns - 1);
+	ck_assert_int_eq(conns[0].state, PUT_OFF);
+	pass_time(1);
+	ck_assert_int_eq(conns[0].state, RESUMED);
+	conns[0].state = IDLE;
+	ck_assert(send_batch());
+	run_all();
+}
+END_TEST
+
+START_TEST(a_pause_ends_when_the_disk_has_caught_up)
+{
+	send_until_paused();
+	run_all();
+	ck_assert_int_ne(conns[0].state, PUT_OFF);
+	ck_assert(send_batch());
+	run_all();
+}
+END_TEST
+
+START_TEST(a_pause_ends_when_the_flush_fails)
+{
+	send_until_paused();
+	fail_force(CALL_FDATASYNC);
+	run_all();
+	pass_time(lane.pace.resume_ns - worker.now_ns);
+	ck_assert_int_ne(conns[0].state, PUT_OFF);
+	send_batch();
+	ck_assert_int_eq(refused, 1);
+}
+END_TEST
+
+static const struct {
+	int64_t batch_ns;	/* between the producer's batches */
+	int64_t disk_ns;	/* to flush a byte */
+	int64_t longest_ns;	/* without an append */
+} loads[] = {
+	{ 1 * MS, 2, 5 * MS },		/* 130 MB/s on a disk of 500 */
+	{ TICK_NS, 2, 70 * MS },	/* 1,000 MB/s; a flush of the whole segment would take 134 ms */
+};
+
+/* Ends the lane's flush or roll when the disk would have written its bytes. */
+static void
+move_disk(int64_t disk_ns, int64_t *done_ns)
+{
+	if (!lane.commit.running)
+		return;
+	if (*done_ns == 0)
+		*done_ns = worker.now_ns + partition_unflushed_bytes(lane.log) * disk_ns;
+	if (worker.now_ns < *done_ns)
+		return;
+	for (size_t i = waiting_count; i-- > 0;)
+		run_job(i);
+	collect();
+	*done_ns = 0;
+}
+
+START_TEST(no_append_waits_for_a_large_flush)
+{
+	int64_t done_ns = 0, due_ns, appended_ns, longest_ns = 0;
+
+	open_large();
+	due_ns = appended_ns = worker.now_ns;
+	while (partition_size_bytes(lane.log) <= kit.settings.segment_bytes) {
+		int64_t before = produced;
+
+		if (worker.now_ns >= due_ns && send_batch())
+			due_ns += loads[_i].batch_ns;
+		move_disk(loads[_i].disk_ns, &done_ns);
+		run_other_jobs();
+		if (worker.now_ns - appended_ns > longest_ns)
+			longest_ns = worker.now_ns - appended_ns;
+		if (produced > before)
+			appended_ns = worker.now_ns;
+		pass_time(TICK_NS);
+	}
+	run_all();
+	ck_assert_int_eq(partition_segments(lane.log), 2);
+	ck_assert_int_le(longest_ns, loads[_i].longest_ns);
+}
+END_TEST
+
+static int64_t
+find_allocated_bytes(int64_t base)
+{
+	char path[LOGKIT_PATH_BYTES];
+	struct stat st;
+
+	logkit_segment_path(&kit, base, path);
+	ck_assert_int_eq(stat(path, &st), 0);
+	return st.st_blocks * S_BLKSIZE;
+}
+
+static bool
+has_room_on_ext4(void)
+{
+	char path[LOGKIT_PATH_BYTES];
+	struct statfs fs;
+
+	logkit_segment_path(&kit, 0, path);
+	return statfs(path, &fs) == 0 && fs.f_type == EXT4_SUPER_MAGIC && (int64_t)fs.f_bavail * fs.f_bsize > INT64_C(4096) * MIB;
+}
+
+/* Rows: the segment fills at once, or in an hour. */
+START_TEST(a_busy_log_reserves_its_next_segment_until_that_is_sealed)
+{
+	const int64_t base = 32 * MIB / BATCH_BYTES;
+	bool reserves;
+
+	kit.settings.segment_bytes = base * BATCH_BYTES;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	reserves = _i == 0 && has_room_on_ext4();
+	while (produced <= base) {
+		kit.p->first_append_ns = clock_now_ns() - (int64_t)_i * 3600 * S;
+		ck_assert(send_batch());
+		run_all();
+	}
+	ck_assert_int_eq(find_allocated_bytes(base) >= kit.settings.segment_bytes, reserves);
+	rolling_start(&lane, false);
+	run_all();
+	ck_assert_int_lt(find_allocated_bytes(base), MIB);
+	ck_assert_int_lt(find_allocated_bytes(base + 1), MIB);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("pace");
+	TCase *tests = unit_add_case(suite, "pace", UNIT_TIMEOUT_S);
+
+	tcase_add_checked_fixture(tests, lanekit_begin, lanekit_end);
+	tcase_add_test(tests, a_pause_ends_with_its_alarm);
+	tcase_add_test(tests, a_pause_ends_when_the_disk_has_caught_up);
+	tcase_add_test(tests, a_pause_ends_when_the_flush_fails);
+	tcase_add_loop_test(tests, no_append_waits_for_a_large_flush, 0, sizeof(loads) / sizeof(loads[0]));
+	tcase_add_loop_test(tests, a_busy_log_reserves_its_next_segment_until_that_is_sealed, 0, 2);
+	return unit_run(suite);
+}
