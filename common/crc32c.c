@@ -2,7 +2,7 @@
  * CRC-32C by the processor's instructions (x86-64, arm64), or by a table. The first call chooses.
  *
  * An instruction takes up to three cycles, but one can start in each cycle. So long data is summed as three interleaved
- * streams. A short record is one stream, and the processor overlaps it with the next records.
+ * streams. A short record is one stream; crc32c_check_three interleaves three of them.
  */
 #include "common/crc32c.h"
 
@@ -12,12 +12,14 @@
 #include <stdbool.h>
 #include <string.h>
 #include <sys/auxv.h>
+#include <sys/param.h>
 
 enum { POLYNOMIAL_REFLECTED = 0x82F63B78 };
 
 struct method {
 	uint32_t (*extend)(uint32_t sum, const uint8_t *from, size_t size);
 	uint32_t (*copy)(uint8_t *to, const uint8_t *from, size_t size);
+	bool (*check_three)(const struct crc32c_piece *pieces);
 };
 
 /* ---- by table ---- */
@@ -65,7 +67,16 @@ copy_by_table(uint8_t *to, const uint8_t *from, size_t size)
 	return extend_by_table(0, from, size);
 }
 
-static const struct method by_table = { extend_by_table, copy_by_table };
+static bool
+check_three_by_table(const struct crc32c_piece *pieces)
+{
+	for (int i = 0; i < 3; i++)
+		if (extend_by_table(0, pieces[i].data, pieces[i].size) != pieces[i].sum)
+			return false;
+	return true;
+}
+
+static const struct method by_table = { extend_by_table, copy_by_table, check_three_by_table };
 
 /* ---- by instruction ---- */
 
@@ -197,10 +208,32 @@ copy_by_instruction(uint8_t *to, const uint8_t *from, size_t size)
 	return size < BLOCK_BYTES ? extend_short(0, (struct pass){ from, to, true }, size) : extend_long(0, to, from, size);
 }
 
+/* Returns 0 if the piece has its sum. `c` is the register after its first `at` bytes. */
+INLINE uint32_t
+finish_piece(crc_register c, const struct crc32c_piece *piece, size_t at)
+{
+	return extend_short(~(uint32_t)c, (struct pass){ .from = piece->data + at }, piece->size - at) ^ piece->sum;
+}
+
+TARGET static bool
+check_three_by_instruction(const struct crc32c_piece *pieces)
+{
+	size_t shared = MIN(MIN(pieces[0].size, pieces[1].size), pieces[2].size) & ~15UL;
+	crc_register first = UINT32_MAX, second = UINT32_MAX, third = UINT32_MAX;
+
+	for (size_t at = 0; at < shared; at += 16) {
+		first = add_two_words(first, (struct pass){ .from = pieces[0].data }, at);
+		second = add_two_words(second, (struct pass){ .from = pieces[1].data }, at);
+		third = add_two_words(third, (struct pass){ .from = pieces[2].data }, at);
+	}
+	return (finish_piece(first, &pieces[0], shared) | finish_piece(second, &pieces[1], shared) |
+	    finish_piece(third, &pieces[2], shared)) == 0;
+}
+
 static const struct method *
 prepare_best_method(void)
 {
-	static const struct method by_instruction = { extend_by_instruction, copy_by_instruction };
+	static const struct method by_instruction = { extend_by_instruction, copy_by_instruction, check_three_by_instruction };
 	static const uint8_t zeros[STREAM_BYTES];
 
 	if (!HAS_INSTRUCTIONS())
@@ -225,8 +258,9 @@ prepare_best_method(void)
 
 static uint32_t extend_first(uint32_t sum, const uint8_t *from, size_t size);
 static uint32_t copy_first(uint8_t *to, const uint8_t *from, size_t size);
+static bool check_three_first(const struct crc32c_piece *pieces);
 
-static const struct method undecided = { extend_first, copy_first };
+static const struct method undecided = { extend_first, copy_first, check_three_first };
 static const struct method *_Atomic chosen = &undecided;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
@@ -249,6 +283,13 @@ copy_first(uint8_t *to, const uint8_t *from, size_t size)
 {
 	pthread_once(&once, choose_method);
 	return crc32c_copy(to, from, size);
+}
+
+static bool
+check_three_first(const struct crc32c_piece *pieces)
+{
+	pthread_once(&once, choose_method);
+	return crc32c_check_three(pieces);
 }
 
 uint32_t
@@ -274,4 +315,10 @@ uint32_t
 crc32c_copy(void *to, const void *from, size_t size)
 {
 	return atomic_load(&chosen)->copy(to, from, size);
+}
+
+bool
+crc32c_check_three(const struct crc32c_piece *pieces)
+{
+	return atomic_load(&chosen)->check_three(pieces);
 }

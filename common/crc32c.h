@@ -5,6 +5,7 @@
 #ifndef COMMON_CRC32C_H
 #define COMMON_CRC32C_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -16,6 +17,15 @@ uint32_t crc32c_extend(uint32_t sum, const void *data, size_t size);
 
 /* Copies `size` bytes and returns their sum: one pass over the data. The areas must not overlap. Any thread. */
 uint32_t crc32c_copy(void *to, const void *from, size_t size);
+
+struct crc32c_piece {
+	const uint8_t *data;
+	size_t size;
+	uint32_t sum;
+};
+
+/* Returns true if each of three pieces has its sum. For short pieces this is faster than three calls. Any thread. */
+bool crc32c_check_three(const struct crc32c_piece *pieces);
 
 /* The sum by table, whatever the processor has: what crc32c() is tested against. */
 uint32_t crc32c_by_table(const void *data, size_t size);

@@ -668,6 +668,36 @@ lb_walk_next(struct lb_walk *walk, struct lb_record *record)
 	return walk_record(walk, record);
 }
 
+/* Passes three short, valid records. Returns false and changes nothing if the next three are anything else. */
+static inline bool
+verify_three(struct lb_walk *walk, struct lb_verified *verified)
+{
+	enum { SHORT_BYTES = 384, PREFETCH_BYTES = 1024 };	/* crc32c interleaves a longer record by itself */
+	struct crc32c_piece pieces[3];
+	const uint8_t *at = walk->next;
+	size_t largest = verified->largest_bytes;
+
+	if (walk->left_bytes < 3 * (RECORD_HEADER_MAX_BYTES + SHORT_BYTES))
+		return false;
+	__builtin_prefetch(at + PREFETCH_BYTES);
+#pragma GCC unroll 3
+	for (int i = 0; i < 3; i++) {
+		pieces[i] = (struct crc32c_piece){ at + RECORD_HEADER_MAX_BYTES, bytes_get_u32(at), bytes_get_u32(at + LB_LENGTH_BYTES) };
+		if (pieces[i].size == 0 || pieces[i].size > SHORT_BYTES)
+			return false;
+		largest = pieces[i].size > largest ? pieces[i].size : largest;
+		at = pieces[i].data + pieces[i].size;
+	}
+	if (!crc32c_check_three(pieces))
+		return false;
+	verified->largest_bytes = largest;
+	verified->last_bytes = pieces[2].size;
+	walk->left_bytes -= (size_t)(at - walk->next);
+	walk->next = at;
+	walk->offset += 3;
+	return true;
+}
+
 enum lb_walk_result
 lb_verify_records(struct lb_verified *verified, enum lb_record_format format, const uint8_t *payload, size_t payload_bytes,
     int64_t max_count)
@@ -681,6 +711,8 @@ lb_verify_records(struct lb_verified *verified, enum lb_record_format format, co
 		verified->last_bytes = record.bytes;
 		if (record.bytes > verified->largest_bytes)
 			verified->largest_bytes = record.bytes;
+		while (format == LB_CRC32C && max_count - walk.offset >= 3 && verify_three(&walk, verified))
+			;
 	}
 	verified->count = walk.offset;
 	verified->bytes = payload_bytes - walk.left_bytes;

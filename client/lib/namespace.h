@@ -14,6 +14,7 @@
 #define clock_wall_ms lb_common_clock_wall_ms
 #define crc32c lb_common_crc32c
 #define crc32c_by_table lb_common_crc32c_by_table
+#define crc32c_check_three lb_common_crc32c_check_three
 #define crc32c_copy lb_common_crc32c_copy
 #define crc32c_extend lb_common_crc32c_extend
 #define record_format_name lb_common_record_format_name

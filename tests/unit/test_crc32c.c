@@ -63,6 +63,28 @@ START_TEST(check_value)
 }
 END_TEST
 
+START_TEST(three_pieces_pass_only_if_each_has_its_sum)
+{
+	uint8_t data[3][SIZES];
+	uint32_t state = unit_seed();
+
+	for (int round = 0; round < 500; round++) {
+		struct crc32c_piece pieces[3];
+
+		for (int i = 0; i < 3; i++) {
+			size_t size = 1 + unit_random(&state) % SIZES;
+
+			for (size_t at = 0; at < size; at++)
+				data[i][at] = (uint8_t)unit_random(&state);
+			pieces[i] = (struct crc32c_piece){ data[i], size, slow_sum(data[i], size) };
+		}
+		ck_assert(crc32c_check_three(pieces));
+		data[round % 3][unit_random(&state) % pieces[round % 3].size] ^= 1;
+		ck_assert(!crc32c_check_three(pieces));
+	}
+}
+END_TEST
+
 /* Each size at each alignment of both areas; nothing around the copy is touched. */
 START_TEST(all_alignments_and_sizes)
 {
@@ -110,6 +132,7 @@ main(void)
 	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, golden_vectors);
 	tcase_add_test(tests, check_value);
+	tcase_add_test(tests, three_pieces_pass_only_if_each_has_its_sum);
 	tcase_add_test(tests, all_alignments_and_sizes);
 	tcase_add_test(tests, large_areas);
 	suite_add_tcase(suite, tests);

@@ -1204,6 +1204,44 @@ START_TEST(offsets_have_an_end)
 }
 END_TEST
 
+/* Verification takes three records at a time. It must end where a walk over single records ends. */
+START_TEST(verifying_agrees_with_the_walk)
+{
+	enum { COUNT = 60, LONGEST = 420 };
+	uint8_t data[LONGEST], payload[COUNT * (RECORD_HEADER_MAX_BYTES + LONGEST)];
+	uint32_t state = unit_seed();
+
+	for (int round = 0; round < 1000; round++) {
+		int64_t max_count = 1 + unit_random(&state) % (2 * COUNT);
+		struct lb_verified verified = { 0 }, walked = { 0 };
+		enum lb_walk_result result = LB_WALK_END;
+		struct lb_record record;
+		struct lb_walk walk;
+		uint8_t *end = payload, *damaged;
+		size_t bytes;
+
+		memset(data, round, sizeof(data));
+		for (int i = 0; i < COUNT; i++)
+			end = record_put(end, RECORD_CRC32C, data, 1 + unit_random(&state) % LONGEST);
+		bytes = (size_t)(end - payload) - unit_random(&state) % COUNT;
+		damaged = payload + unit_random(&state) % bytes;
+		if (round % 3 == 1)
+			*damaged ^= (uint8_t)(1 << round % 8);
+		else if (round % 3 == 2)
+			memset(damaged, 0, (size_t)(end - damaged));
+		lb_walk_begin(&walk, LB_CRC32C, 0, payload, bytes);
+		for (; walked.count < max_count && (result = lb_walk_next(&walk, &record)) == LB_WALK_RECORD; walked.count++) {
+			walked.bytes += RECORD_HEADER_MAX_BYTES + record.bytes;
+			walked.last_bytes = record.bytes;
+			walked.largest_bytes = record.bytes > walked.largest_bytes ? record.bytes : walked.largest_bytes;
+		}
+		walked.cut_bytes = result == LB_WALK_RECORD ? 0 : record.bytes;
+		ck_assert_int_eq(lb_verify_records(&verified, LB_CRC32C, payload, bytes, max_count), result);
+		ck_assert_mem_eq(&verified, &walked, sizeof(walked));
+	}
+}
+END_TEST
+
 static void
 add_requests_and_answers(TCase *tests)
 {
@@ -1247,6 +1285,7 @@ add_metadata_and_walk(TCase *tests)
 	tcase_add_loop_test(tests, the_largest_record, LB_PLAIN, LB_CRC32C + 1);
 	tcase_add_test(tests, sums_of_the_golden_payloads);
 	tcase_add_test(tests, offsets_have_an_end);
+	tcase_add_test(tests, verifying_agrees_with_the_walk);
 }
 
 int

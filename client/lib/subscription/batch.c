@@ -13,6 +13,8 @@
  */
 enum { BATCH_UNREAD = 0xff };
 
+enum { PREFETCH_BYTES = 1024, CACHE_LINE_BYTES = 64 };
+
 _Static_assert(LB_FRAME_MAX_BYTES < 1 << 24, "the high byte of a length is free");
 
 void
@@ -60,6 +62,9 @@ lb_batch_next(const struct lb_batch *batch, struct lb_record *record)
 		at = batch->records;
 		record->offset = batch->base_offset;
 	}
+	/* Each length depends on the previous one, and a large batch has left the nearest caches. */
+	__builtin_prefetch(at + PREFETCH_BYTES);
+	__builtin_prefetch(at + PREFETCH_BYTES + CACHE_LINE_BYTES);
 	record->bytes = bytes_get_u32(at);
 	record->data = at + record_header_bytes((enum record_format)batch->record_format);
 	return true;
