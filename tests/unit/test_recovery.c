@@ -696,6 +696,24 @@ START_TEST(a_damaged_first_record_is_not_the_other_format)
 }
 END_TEST
 
+/* After a power cut, the first block may hold old data that begins like two plain records. */
+START_TEST(old_data_before_a_hole_is_not_the_other_format)
+{
+	static const uint8_t old[] = { 0, 0, 0, 1, 'a', 0, 0, 0, 2, 'b', 'c', 0, 0, 0, 0, 0 };
+	size_t bytes;
+	uint8_t *whole;
+
+	make_log(RECORD_CRC32C, 5, 64);
+	whole = logkit_read_file(path, &bytes);
+	logkit_remove_manifest(&kit);
+	memcpy(whole, old, sizeof(old));
+	expect_recovered(whole, bytes, 0, 64);
+	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
+	free(whole);
+	logkit_end(&kit);
+}
+END_TEST
+
 /* ---- names ---- */
 
 static void
@@ -1119,6 +1137,7 @@ add_tests(TCase *tests)
 	tcase_add_loop_test(tests, sealed_segments_tell_the_format, 0, 2 * FORMATS);
 	tcase_add_test(tests, a_sum_that_a_client_made_up_does_not_close_a_plain_log);
 	tcase_add_test(tests, a_damaged_first_record_is_not_the_other_format);
+	tcase_add_test(tests, old_data_before_a_hole_is_not_the_other_format);
 	tcase_add_loop_test(tests, bug_A8_foreign_entries_are_reported_once_and_left_alone, 0, 2 * FORMATS);
 	tcase_add_test(tests, our_own_leftovers);
 	tcase_add_loop_test(tests, an_empty_segment_at_the_end_is_the_active_one, 0, FORMATS);

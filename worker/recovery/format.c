@@ -6,7 +6,10 @@
 #include "worker/storage/index_file.h"
 #include "worker/storage/scan.h"
 
-enum { TORN_BYTES = 8 };	/* a power cut tears a write at a multiple of this */
+enum {
+	TORN_BYTES = 8,			/* a power cut tears a write at a multiple of this */
+	RECORDS_BEFORE_HOLE = 8,
+};
 
 /* A file, read in one format. */
 struct reading {
@@ -29,7 +32,10 @@ read_as(int fd, enum record_format format, int64_t file_bytes, struct reading *r
 	return content_end == -1 ? -1 : 0;
 }
 
-/* A torn crc32c record can look like one plain record. So plain needs two records, or an end that no tear explains. */
+/*
+ * A torn crc32c record can look like one plain record. So plain needs two records, or an end that no tear explains.
+ * Content after a length of zero shows a power cut, which can leave any bytes in a block. Then plain needs more records.
+ */
 static enum format_found
 judge_plain(const struct reading *plain, int64_t file_bytes, bool sealed)
 {
@@ -41,6 +47,8 @@ judge_plain(const struct reading *plain, int64_t file_bytes, bool sealed)
 		return FORMAT_UNKNOWN;
 	if (end == file_bytes || (plain->whole && !plain->blank && end % TORN_BYTES != 0))
 		return FORMAT_PLAIN;
+	if (plain->scan.verdict == RECORD_END && !plain->whole && plain->scan.records < RECORDS_BEFORE_HOLE)
+		return FORMAT_DOUBTFUL;
 	return plain->scan.records - plain->blank > 1 ? FORMAT_PLAIN : FORMAT_DOUBTFUL;
 }
 
