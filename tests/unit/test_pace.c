@@ -6,8 +6,10 @@
 #include "tests/kit/lanekit.h"
 #include "tests/kit/unit.h"
 #include "worker/requests/rolling.h"
+#include "worker/requests/shortage.h"
 #include "worker/requests/step.h"
 #include "worker/storage/partition_state.h"
+#include "worker/storage/retention.h"
 
 #define MS ((int64_t)CLOCK_NS_PER_MS)
 
@@ -185,6 +187,98 @@ START_TEST(a_busy_log_reserves_its_next_segment_until_that_is_sealed)
 }
 END_TEST
 
+/* Leaves 17 MiB in a segment of 32 MiB: enough to count as filled. */
+static void
+send_burst(int64_t segment_age_ms)
+{
+	kit.settings.segment_bytes = 32 * MIB;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, segment_age_ms);
+	while (produced < 17 * MIB / BATCH_BYTES) {
+		ck_assert(send_batch());
+		run_all();
+	}
+	kit.p->first_append_ns = clock_now_ns();
+}
+
+static void
+wait_a_minute(void)
+{
+	worker.now_ns = clock_now_ns();
+	pass_time(60 * S);
+}
+
+/* No disk has that much free space. */
+static void
+run_short_of_space(void)
+{
+	shortage_check(&worker);
+	ck_assert_int_gt(partition_roll_due_ns(kit.p), 0);
+	kit.p->reserved_bytes *= MIB * INT64_C(1024);
+	shortage_check(&worker);
+	step(&lane, JOB(AGE_ROLL));
+}
+
+static void
+stop_cleanly(void)
+{
+	struct stop_state state;
+
+	ck_assert_int_eq(logkit_barrier(&kit), 0);
+	ck_assert_int_eq(partition_leave(kit.p, &state), 0);
+}
+
+static void
+restart_and_wait(void)
+{
+	ck_assert_int_eq(logkit_barrier(&kit), 0);
+	logkit_reopen(&kit);
+	lane.log = kit.p;
+	wait_a_minute();
+}
+
+static const struct {
+	void (*event)(void);
+	bool empty;
+} returns[] = {
+	{ wait_a_minute, false },
+	{ wait_a_minute, true },
+	{ run_short_of_space, false },
+	{ stop_cleanly, false },
+	{ restart_and_wait, false },
+};
+
+START_TEST(an_idle_log_returns_its_reserved_blocks)
+{
+	int64_t base;
+
+	send_burst(0);
+	base = produced;
+	rolling_start(&lane, false);
+	run_all();
+	if (!returns[_i].empty)
+		ck_assert(send_batch());
+	run_all();
+	if (has_room_on_ext4())
+		ck_assert_int_ge(find_allocated_bytes(base), 32 * MIB);
+	returns[_i].event();
+	run_all();
+	ck_assert_int_lt(find_allocated_bytes(base), MIB);
+	ck_assert_int_lt(find_allocated_bytes(kit.p->active->base), MIB);
+	ck_assert_int_eq(partition_log_end(kit.p), produced);
+}
+END_TEST
+
+START_TEST(a_roll_by_age_reserves_nothing_for_an_idle_log)
+{
+	send_burst(2000);
+	kit.p->first_append_ns = kit.p->last_append_ns = clock_now_ns() - 3 * S;
+	worker.now_ns = clock_now_ns();
+	step(&lane, JOB(AGE_ROLL));
+	run_all();
+	ck_assert_int_lt(find_allocated_bytes(produced), MIB);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -197,5 +291,7 @@ main(void)
 	tcase_add_test(tests, a_pause_ends_when_the_flush_fails);
 	tcase_add_loop_test(tests, no_append_waits_for_a_large_flush, 0, sizeof(loads) / sizeof(loads[0]));
 	tcase_add_loop_test(tests, a_busy_log_reserves_its_next_segment_until_that_is_sealed, 0, 2);
+	tcase_add_loop_test(tests, an_idle_log_returns_its_reserved_blocks, 0, sizeof(returns) / sizeof(returns[0]));
+	tcase_add_test(tests, a_roll_by_age_reserves_nothing_for_an_idle_log);
 	return unit_run(suite);
 }

@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "worker/recovery/recovery.h"
 #include "worker/recovery/replay.h"
+#include "worker/storage/roll.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/steps.h"
 #include "worker/storage/syscalls.h"
@@ -100,6 +101,7 @@ take_active(struct partition *p, const struct recovery *r)
 	p->last_append_ms = r->last_append_ms;
 	p->last_append_ns = monotonic_ns(p->last_append_ms);
 	p->stored = r->index.file;
+	p->reserved_bytes = p->settings.mapped ? 0 : roll_find_reserved_bytes(p->active);
 }
 
 /*

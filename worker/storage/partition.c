@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/room.h"
+#include "worker/storage/retention.h"
 #include "worker/storage/roll.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
@@ -67,6 +68,9 @@ partition_leave(struct partition *p, struct stop_state *state)
 		partition_note_index(p, errno);
 		return -1;
 	}
+	/* Frees the reserved blocks. After a failure, the next start finds them. */
+	if (p->reserved_bytes > 0 && segment_whole_bytes(active->fd, active->bytes) != -1)
+		segment_truncate(active->fd, active->bytes);
 	return tell_state(p, state);
 }
 
@@ -389,8 +393,18 @@ has_filled_quickly(const struct partition *p)
 {
 	enum { LARGE_BYTES = 32 * 1024 * 1024, QUICK_S = 30 };
 
-	return !p->settings.mapped && p->active->bytes >= LARGE_BYTES && p->active->bytes >= p->settings.segment_bytes / 2 &&
+	return !p->settings.mapped && p->settings.segment_bytes >= LARGE_BYTES &&
+	    p->active->bytes >= p->settings.segment_bytes / 2 &&
 	    clock_now_ns() - p->first_append_ns < (int64_t)QUICK_S * CLOCK_NS_PER_S;
+}
+
+/* The last append alone does not show it: a batch that needs a roll may have waited long for a flush. */
+static bool
+rolls_while_idle(const struct partition *p)
+{
+	int64_t now_ns = clock_now_ns();
+
+	return partition_roll_due_ns(p) <= now_ns && now_ns - p->last_append_ns >= CLOCK_NS_PER_S;
 }
 
 struct partition_roll *
@@ -411,7 +425,7 @@ partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, 
 	roll->manifest = &p->manifest;
 	roll->index_interval_bytes = p->settings.index_interval_bytes;
 	roll->full_bytes = p->settings.mapped ? p->settings.segment_bytes : 0;
-	roll->reserved_bytes = has_filled_quickly(p) ? p->settings.segment_bytes : 0;
+	roll->reserved_bytes = has_filled_quickly(p) && !rolls_while_idle(p) ? p->settings.segment_bytes : 0;
 	roll->replaces = p->active->bytes == 0;
 	roll->stored = p->stored;
 	roll->first_append_ms = p->first_append_ms;
@@ -470,6 +484,7 @@ take_over(struct partition *p, struct partition_roll *roll)
 	partition_note_flushed(p, p->active->end, p->active->bytes);
 	partition_keep_tail(p, p->keeps_tail);
 	p->write_back_position = 0;
+	p->reserved_bytes = roll->reserved_bytes > 0 ? roll_find_reserved_bytes(p->active) : 0;
 }
 
 int
@@ -477,8 +492,10 @@ partition_roll_finish(struct partition *p, struct partition_roll *roll)
 {
 	int error = roll->error;
 
-	if (roll->trimmed)
-		p->uncut = false;
+	if (roll->trimmed) {
+		p->uncut = p->reservation_unwanted = false;
+		p->reserved_bytes = 0;
+	}
 	if (error == 0) {
 		take_over(p, roll);
 	} else if (roll->next != NULL) {

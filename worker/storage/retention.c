@@ -5,9 +5,11 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/room.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
@@ -29,6 +31,31 @@ struct partition_retire {
 
 /* ---- which ---- */
 
+/* Only a roll frees reserved blocks while the log is open, because no append runs beside it. An empty segment rolls too. */
+static int64_t
+find_reservation_end_ns(const struct partition *p)
+{
+	enum { RESERVATION_S = 60 };
+
+	if (p->failed || p->reserved_bytes == 0)
+		return INT64_MAX;
+	return p->reservation_unwanted ? 0 : p->first_append_ns + (int64_t)RESERVATION_S * CLOCK_NS_PER_S;
+}
+
+bool
+partition_has_reservation(const struct partition *p)
+{
+	return p->reserved_bytes > 0;
+}
+
+void
+partition_check_reservation(struct partition *p)
+{
+	int64_t free_bytes = room_measure(p->dir_fd).bytes;
+
+	p->reservation_unwanted = free_bytes >= 0 && free_bytes < p->reserved_bytes;
+}
+
 int64_t
 partition_roll_due_ns(const struct partition *p)
 {
@@ -41,8 +68,8 @@ partition_roll_due_ns(const struct partition *p)
 	    p->active->bytes > p->settings.segment_bytes)
 		return 0;
 	if (age_ms == 0 || p->failed || p->active->bytes == 0)
-		return INT64_MAX;
-	return p->first_append_ns + age_ms * CLOCK_NS_PER_MS;
+		return find_reservation_end_ns(p);
+	return MIN(p->first_append_ns + age_ms * CLOCK_NS_PER_MS, find_reservation_end_ns(p));
 }
 
 static bool

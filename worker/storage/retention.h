@@ -21,8 +21,17 @@
 
 struct partition_retire;
 
-/* When the active segment must be sealed for its age or for lowered limits, on CLOCK_MONOTONIC; INT64_MAX when it need not. */
+/*
+ * When the active segment must be sealed for its age, for lowered limits or to free its reserved blocks, on CLOCK_MONOTONIC;
+ * INT64_MAX when it need not.
+ */
 int64_t partition_roll_due_ns(const struct partition *partition);
+
+/* Has a roll reserved blocks for the active segment? */
+bool partition_has_reservation(const struct partition *partition);
+
+/* Measures the disk. Makes a roll due if less space is free than the reservation took. */
+void partition_check_reservation(struct partition *partition);
 
 /*
  * Takes what the settings do not keep out of the log and returns how many segments that were: the log start is raised

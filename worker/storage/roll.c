@@ -161,6 +161,18 @@ has_spare_blocks(const struct segment *segment)
 	return fstat(segment->fd, &st) == 0 && st.st_blocks * S_BLKSIZE - segment->bytes >= SPARE_BYTES;
 }
 
+/* Other file systems, such as XFS, allocate and free spare blocks by themselves. */
+int64_t
+roll_find_reserved_bytes(const struct segment *segment)
+{
+	struct statfs fs;
+	struct stat st;
+
+	if (!has_spare_blocks(segment) || fstatfs(segment->fd, &fs) == -1 || fs.f_type != EXT4_SUPER_MAGIC)
+		return 0;
+	return fstat(segment->fd, &st) == 0 ? st.st_blocks * S_BLKSIZE : 0;
+}
+
 /*
  * Write-back on ext4 locks a file while it allocates blocks, and may wait for the disk meanwhile. Then appends wait too.
  * Other file systems gain nothing, and btrfs would not compress the file. Only for speed, so errors are ignored.

@@ -70,6 +70,9 @@ struct partition_roll {
 int roll_plan(const struct partition_settings *settings, int64_t base, const uint8_t *records, size_t bytes,
     int64_t count, struct roll_part **parts, size_t *part_count);
 
+/* Returns the bytes allocated to a segment that has reserved blocks, else 0. Not for a mapped log. */
+int64_t roll_find_reserved_bytes(const struct segment *segment);
+
 /* Frees a roll with all it still holds. */
 void roll_free(struct partition_roll *roll);
 
