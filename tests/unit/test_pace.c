@@ -207,6 +207,13 @@ wait_a_minute(void)
 	pass_time(60 * S);
 }
 
+static void
+wait_two_seconds(void)
+{
+	worker.now_ns = clock_now_ns();
+	pass_time(2 * S);
+}
+
 /* No disk has that much free space. */
 static void
 run_short_of_space(void)
@@ -241,7 +248,7 @@ static const struct {
 	bool empty;
 } returns[] = {
 	{ wait_a_minute, false },
-	{ wait_a_minute, true },
+	{ wait_two_seconds, true },
 	{ run_short_of_space, false },
 	{ stop_cleanly, false },
 	{ restart_and_wait, false },

@@ -35,11 +35,12 @@ struct partition_retire {
 static int64_t
 find_reservation_end_ns(const struct partition *p)
 {
-	enum { RESERVATION_S = 60 };
+	enum { USED_S = 60, EMPTY_S = 2 };
+	int64_t seconds = p->active->bytes > 0 ? USED_S : EMPTY_S;
 
 	if (p->failed || p->reserved_bytes == 0)
 		return INT64_MAX;
-	return p->reservation_unwanted ? 0 : p->first_append_ns + (int64_t)RESERVATION_S * CLOCK_NS_PER_S;
+	return p->reservation_unwanted ? 0 : p->first_append_ns + seconds * CLOCK_NS_PER_S;
 }
 
 bool
