@@ -3,14 +3,12 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/statvfs.h>
 
 #include "worker/requests/flush.h"
 
 enum {
 	CREATE_AFTER_FLUSHES = 64,	/* they cost about as much as filling the file */
 	CREATE_AGAIN_S = 10,
-	FREE_SPACE_FACTOR = 16,		/* the file must not take a disk's last space */
 	ENTRY_AGE_S = 2,
 	CLOSING_SHARE = 4,		/* the last quarter of a file is for the frames while it closes */
 	CLOSING_FLUSHES = 1,		/* at once; each delays the frames */
@@ -67,9 +65,8 @@ run_create(struct job *job)
 	struct journaling_file *file = find_file(job);
 	const struct worker *worker = file->worker;
 	int64_t bytes = choose_size(worker);
-	struct statvfs fs;
 
-	if (fstatvfs(worker->data_fd, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize >= (uint64_t)bytes * FREE_SPACE_FACTOR)
+	if (file_can_spare(worker->data_fd, bytes))
 		file->error = journal_create(&file->journal, worker->data_fd, &worker->journaling.owner, bytes) == -1 ? errno : 0;
 	else
 		file->error = 0;

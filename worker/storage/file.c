@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/room.h"
 #include "worker/storage/syscalls.h"
 
 int
@@ -140,6 +141,14 @@ segment_cut(int fd, int64_t bytes)
 	if (file_bytes == -1)
 		return -1;
 	return file_bytes == bytes ? 0 : segment_truncate(fd, bytes);
+}
+
+bool
+file_can_spare(int fd, int64_t bytes)
+{
+	enum { FREE_SPACE_FACTOR = 16 };
+
+	return room_measure(fd).bytes / FREE_SPACE_FACTOR >= bytes;
 }
 
 /* Wraps beyond the year 2262, which is of no consequence: it is only compared. */

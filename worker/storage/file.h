@@ -42,6 +42,9 @@ int64_t segment_whole_bytes(int fd, int64_t bytes);
 /* Cuts what stands behind `bytes`. Returns 0, or -1 with errno, as above. */
 int segment_cut(int fd, int64_t bytes);
 
+/* Returns true if the file system of `fd` can give `bytes` to something optional, which must not take a disk's last space. */
+bool file_can_spare(int fd, int64_t bytes);
+
 int64_t file_modified_ns(const struct stat *st);
 
 /* Gives a file that root has created to the owner of `model_fd`, so that the broker can use it. Other users keep theirs. */

@@ -21,10 +21,7 @@
 #include "worker/storage/partition.h"
 #include "worker/storage/syscalls.h"
 
-enum {
-	FREE_SPACE_FACTOR = 16,		/* a reservation must not take a disk's last space */
-	SPARE_BYTES = 1024 * 1024,	/* fewer unused blocks are not worth a truncation */
-};
+enum { SPARE_BYTES = 1024 * 1024 };	/* fewer unused blocks are not worth a truncation */
 
 /* Gives a part as many of the whole records at its start as fit a segment. Returns 0, or -1 with errno EINVAL. */
 static int
@@ -182,8 +179,7 @@ reserve_blocks(int fd, int64_t bytes)
 {
 	struct statfs fs;
 
-	if (bytes > 0 && fstatfs(fd, &fs) == 0 && fs.f_type == EXT4_SUPER_MAGIC &&
-	    (int64_t)fs.f_bavail * fs.f_bsize / FREE_SPACE_FACTOR >= bytes)
+	if (bytes > 0 && fstatfs(fd, &fs) == 0 && fs.f_type == EXT4_SUPER_MAGIC && file_can_spare(fd, bytes))
 		syscalls.fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, bytes);
 }
 
