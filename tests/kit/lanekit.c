@@ -283,10 +283,11 @@ begin_both(void)
 {
 	open_with_much_unforced();
 	produce(1, CODEC_ACK_FORCED);
+	step(&lane, JOB(APPEND) | JOB(IDLE_UPKEEP));
 	step_woken(&worker);
 	ck_assert_uint_eq(waiting_count, 2);
-	ck_assert_ptr_eq(waiting[0], &lane.job);
-	ck_assert_ptr_eq(waiting[1], &lane.upkeep_job);
+	ck_assert_ptr_eq(waiting[0], &lane.upkeep_job);
+	ck_assert_ptr_eq(waiting[1], &lane.job);
 }
 
 void

@@ -55,7 +55,7 @@ void run_all(void);
 void fail_force(enum logkit_call call);
 /* Opens the lane with enough unflushed bytes to start write-back. */
 void open_with_much_unforced(void);
-/* Opens the lane, and leaves a flush and an upkeep waiting, in this order. */
+/* Opens the lane, and leaves an upkeep and a flush waiting, in this order. */
 void begin_both(void);
 /* Asserts that the first segment file holds exactly `count` valid records. */
 void expect_records_in_file(int64_t count);

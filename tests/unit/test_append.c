@@ -93,7 +93,7 @@ END_TEST
 START_TEST(a_small_append_leaves_the_loop_during_write_back)
 {
 	begin_both();
-	run_job((size_t)_i);	/* the flush ends, or the upkeep */
+	run_job((size_t)_i);	/* the upkeep ends, or the flush */
 	collect();
 	produce(1, CODEC_ACK_WRITTEN);
 	turn();

@@ -250,7 +250,7 @@ START_TEST(a_barrier_that_fails_beside_an_upkeep_is_told_once)
 {
 	begin_both();
 	fail_force(CALL_FDATASYNC);
-	run_job(0);
+	run_job(1);
 	collect();
 	expect_one_failure(1);
 	run_all();
@@ -263,7 +263,7 @@ START_TEST(an_upkeep_that_fails_beside_a_barrier_is_told_once)
 {
 	begin_both();
 	fail_force(CALL_SYNC_FILE_RANGE);
-	run_job(1);
+	run_job(0);
 	collect();
 	expect_one_failure(0);
 	run_all();

@@ -55,6 +55,23 @@ START_TEST(what_a_barrier_has_forced_needs_no_write_back)
 }
 END_TEST
 
+START_TEST(write_back_waits_for_the_end_of_a_flush)
+{
+	struct partition_barrier barrier;
+
+	begin_with_mib(1);
+	partition_barrier_begin(kit.p, &barrier);
+	logkit_append(&kit, 9, MIB);
+	ck_assert_int_eq(logkit_upkeep(&kit, 0), 0);
+	ck_assert_int_eq(logkit_calls(CALL_SYNC_FILE_RANGE), 0);
+	partition_barrier_run(&barrier);
+	ck_assert_int_eq(partition_barrier_finish(kit.p, &barrier), 0);
+	ck_assert_int_eq(logkit_upkeep(&kit, 0), 0);
+	ck_assert_int_eq(logkit_calls(CALL_SYNC_FILE_RANGE), 1);
+	logkit_end(&kit);
+}
+END_TEST
+
 START_TEST(write_back_begins_anew_in_each_segment)
 {
 	begin_with_mib(20);
@@ -109,8 +126,8 @@ START_TEST(upkeep_beside_a_failing_barrier)
 	char *lines;
 
 	begin_with_mib(9);
-	partition_barrier_begin(kit.p, &barrier);
 	ck_assert(partition_upkeep_begin(kit.p, 0, 0, &upkeep));
+	partition_barrier_begin(kit.p, &barrier);
 	logkit_set_fault((struct logkit_fault){ .call = _i == 0 ? CALL_FDATASYNC : LOGKIT_ANY, .at = 1, .error = EIO,
 	    .sticky = true });
 	logkit_catch_lines();
@@ -158,6 +175,7 @@ main(void)
 	suite_add_tcase(suite, tests);
 	tcase_add_test(tests, write_back_begins_every_8_mib);
 	tcase_add_test(tests, what_a_barrier_has_forced_needs_no_write_back);
+	tcase_add_test(tests, write_back_waits_for_the_end_of_a_flush);
 	tcase_add_test(tests, write_back_begins_anew_in_each_segment);
 	tcase_add_loop_test(tests, failed_write_back_is_a_failed_barrier, 0, 3);
 	tcase_add_loop_test(tests, a_kernel_that_cannot_write_back_early_does_not_matter, 0, 8);

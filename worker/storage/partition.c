@@ -347,6 +347,7 @@ partition_append(struct partition *p, const uint8_t *records, size_t bytes, int3
 void
 partition_barrier_begin(struct partition *p, struct partition_barrier *barrier)
 {
+	p->flushing = true;
 	segment_hold(p->active);
 	*barrier = (struct partition_barrier){ .segment = p->active, .end_offset = p->active->end,
 		.end_position = p->active->bytes, .cut = p->uncut };
@@ -366,6 +367,7 @@ partition_barrier_run(struct partition_barrier *barrier)
 int
 partition_barrier_finish(struct partition *p, struct partition_barrier *barrier)
 {
+	p->flushing = false;
 	segment_drop(barrier->segment);
 	barrier->segment = NULL;
 	if (barrier->error != 0) {

@@ -61,6 +61,7 @@ struct partition {
 	bool keeps_tail;
 	bool may_journal;
 	int64_t write_back_position;	/* in the active segment: before it, write-back has been begun */
+	bool flushing;			/* between partition_barrier_begin and partition_barrier_finish */
 	struct mapping ahead;		/* what of the active segment can be written through; nothing before its first append */
 	struct mapping behind;		/* what that was before, until the next upkeep unmaps it */
 	int64_t first_append_ms, last_append_ms;	/* to the active segment; mean nothing while it is empty */

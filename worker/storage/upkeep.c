@@ -30,6 +30,7 @@ static const int64_t POINT_NS = INT64_C(5) * CLOCK_NS_PER_S;
 /*
  * What a barrier has forced needs no write-back any more: where barriers are frequent there is none. What is mapped waits
  * until it is not: for each page that is written back, the kernel would look up its mappings and interrupt all CPUs.
+ * A running flush keeps the disk busy, so write-back beside it would only compete with the appends.
  */
 static void
 plan_write_back(const struct partition *p, struct partition_upkeep *upkeep)
@@ -38,7 +39,7 @@ plan_write_back(const struct partition *p, struct partition_upkeep *upkeep)
 	int64_t to = p->ahead.bytes == NULL ? p->active->bytes : p->ahead.position;
 
 	to -= to % UNIT_BYTES;
-	if (to - from < WRITE_BACK_BYTES)
+	if (p->flushing || to - from < WRITE_BACK_BYTES)
 		return;
 	upkeep->write_back_position = from;
 	upkeep->write_back_bytes = to - from;
