@@ -2,16 +2,25 @@
 #include "tests/bench/probe.h"
 
 #include <err.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/crc32c.h"
+
 enum {
 	REQUEST_BYTES = 40,
 	SENDFILE_BYTES = 256 * 1024,
 	SEGMENTS = 9,	/* as many as the broker keeps with the retention_bytes of broker.sh */
+	STORED_BYTES = RECORD_BYTES + RECORD_HEADER_BYTES,
+	FULL_BATCH_RECORDS = 100,
+	STEP_BYTES = 16 * 1024 * 1024,
+	CACHED_LOG_BYTES = 206 * FETCH_BYTES,	/* the two million records of the row subscription */
 };
 
 static uint8_t buffer[FETCH_BYTES];
@@ -50,31 +59,105 @@ bare_write(const long *arguments)
 	io_print_rate("records_per_s", batches * records, start_us);
 }
 
+static void *
+run_flusher(void *fd)
+{
+	io_flush((int)(intptr_t)fd);
+	return NULL;
+}
+
+/* The file has no name, so this frees its blocks as an unlink would. */
+static void *
+run_remover(void *fd)
+{
+	close((int)(intptr_t)fd);
+	return NULL;
+}
+
+static pthread_t
+start_thread(void *(*run)(void *), int fd)
+{
+	pthread_t thread;
+
+	if (pthread_create(&thread, NULL, run, (void *)(intptr_t)fd) != 0)
+		errx(1, "cannot start a thread");
+	return thread;
+}
+
+/* A thread removes the oldest segment. */
+static int
+create_segment(void)
+{
+	static int files[SEGMENTS], count;
+	int *next = &files[count++ % SEGMENTS];
+
+	if (count > SEGMENTS)
+		pthread_detach(start_thread(run_remover, *next));
+	*next = io_open_scratch(0);
+	fallocate(*next, FALLOC_FL_KEEP_SIZE, 0, SEGMENT_BYTES);
+	return *next;
+}
+
+/*
+ * Appends as fast as the disk allows, with rolls and retention. A thread flushes each step while the next one is written.
+ * Latency is the time from one batch to the next.
+ */
+void
+bare_full(const long *arguments)
+{
+	enum { BATCH_BYTES = FULL_BATCH_RECORDS * STORED_BYTES };
+	static struct tally tally;
+	int fd = create_segment();
+	pthread_t flusher = start_thread(run_flusher, fd);
+	int64_t start_us = wire_now_us(), elapsed_us = 0;
+
+	memset(buffer, 'x', sizeof(buffer));
+	for (off_t position = 0; elapsed_us < arguments[0] * 1000; position += BATCH_BYTES) {
+		int64_t before_us = elapsed_us;
+
+		if (position + BATCH_BYTES > SEGMENT_BYTES) {
+			io_flush(fd);
+			fd = create_segment();
+			position = 0;
+		}
+		if (position % STEP_BYTES < BATCH_BYTES) {
+			pthread_join(flusher, NULL);
+			flusher = start_thread(run_flusher, fd);
+		}
+		write_at(fd, BATCH_BYTES, position, false);
+		elapsed_us = wire_now_us() - start_us;
+		tally_add_records(&tally, elapsed_us * 1000, FULL_BATCH_RECORDS, 0);
+		tally_add_latency(&tally, (elapsed_us - before_us) * 1000);
+	}
+	io_print_tally(&tally, start_us);
+	io_print_rate("log_bytes_per_s", tally.records * STORED_BYTES, start_us);
+	printf("worst_second_share %.3f\n", (double)tally.worst_second_records * (double)elapsed_us / 1e6 / (double)tally.records);
+}
+
+/* Answers each request with the file's next MiB, and starts again at its end. */
 static void
-serve_file(int fd)
+serve_file(int fd, off_t file_bytes)
 {
 	int file = io_open_scratch(0);
 
 	memset(buffer, 'x', sizeof(buffer));
-	write_at(file, FETCH_BYTES, 0, false);
+	for (off_t position = 0; position < file_bytes; position += FETCH_BYTES)
+		write_at(file, FETCH_BYTES, position, position + FETCH_BYTES == file_bytes);
 	io_send(fd, buffer, 1);
-	while (recv(fd, buffer, REQUEST_BYTES, MSG_WAITALL) > 0)
-		for (off_t position = 0; position < FETCH_BYTES;)
-			if (sendfile(fd, file, &position, SENDFILE_BYTES) <= 0)
+	for (off_t position = 0; recv(fd, buffer, REQUEST_BYTES, MSG_WAITALL) > 0; position %= file_bytes)
+		for (off_t end = position + FETCH_BYTES; position < end;)
+			if (sendfile(fd, file, &position, (size_t)MIN(SENDFILE_BYTES, end - position)) <= 0)
 				return;
 }
 
 /* Forks the server, and returns a connection to it when it is ready. */
 static int
-start_server(void)
+start_server(off_t file_bytes)
 {
 	int port, listener = io_listen(&port), fd;
-	pid_t child = fork();
 
-	if (child == -1)
-		err(1, "start the bare server");
-	if (child == 0) {
-		serve_file(accept(listener, NULL, NULL));
+	if (io_fork() == 0) {
+		serve_file(io_accept(listener), file_bytes);
 		_exit(0);
 	}
 	fd = io_connect(port);
@@ -88,12 +171,48 @@ void
 bare_sendfile(const long *arguments)
 {
 	int64_t start_us, bytes = 0;
-	int fd = start_server();
+	int fd = start_server(FETCH_BYTES);
 
 	io_send(fd, buffer, REQUEST_BYTES);
 	for (start_us = wire_now_us(); wire_now_us() - start_us < arguments[0] * 1000; bytes += FETCH_BYTES) {
 		io_send(fd, buffer, REQUEST_BYTES);
 		io_receive(fd, buffer, FETCH_BYTES);
+	}
+	io_print_rate("log_bytes_per_s", bytes, start_us);
+	close(fd);
+	wait(NULL);
+}
+
+/* Verifies the records of an answer while it arrives. All records are equal. */
+static void
+receive_verified(int fd, uint32_t sum)
+{
+	for (ssize_t received = 0, verified = 0, got; received < FETCH_BYTES;) {
+		got = read(fd, buffer + received, (size_t)(FETCH_BYTES - received));
+		if (got <= 0)
+			errx(1, "the connection was lost");
+		for (received += got; verified + 3L * STORED_BYTES <= received;) {
+			struct crc32c_piece pieces[3];
+
+			for (int i = 0; i < 3; i++, verified += STORED_BYTES)
+				pieces[i] = (struct crc32c_piece){ buffer + verified + RECORD_HEADER_BYTES, RECORD_BYTES, sum };
+			if (!crc32c_check_three(pieces))
+				errx(1, "a record has a wrong checksum");
+		}
+	}
+}
+
+/* Reads a log that exceeds the processor's cache. One request is in flight, because an answer gives the next offset. */
+void
+bare_subscribe(const long *arguments)
+{
+	int64_t start_us, bytes = 0;
+	int fd = start_server(CACHED_LOG_BYTES);
+	uint32_t sum = crc32c(memset(buffer, 'x', RECORD_BYTES), RECORD_BYTES);
+
+	for (start_us = wire_now_us(); wire_now_us() - start_us < arguments[0] * 1000; bytes += FETCH_BYTES) {
+		io_send(fd, buffer, REQUEST_BYTES);
+		receive_verified(fd, sum);
 	}
 	io_print_rate("log_bytes_per_s", bytes, start_us);
 	close(fd);

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 enum { GROUP_MAX = 256, REQUEST_MAX_BYTES = 512, BLOCK_BYTES = 4096, FILE_BYTES = 64 * 1024 * 1024, SILENCE_NS = 60000 };
+enum { WORKERS = 2, DESCRIPTORS_MAX = 1024 };
 
 enum mode {
 	MODE_FDATASYNC,	/* the loop writes and flushes */
@@ -37,17 +38,19 @@ static enum mode mode;
 static int file, start_fd, done_fd;
 static int expected_count;	/* the size of a whole group */
 static aio_context_t aio;
+static int segments[DESCRIPTORS_MAX];	/* by connection; 0 = none */
 
-static void
+static int
 prewrite_file(void)
 {
 	static alignas(BLOCK_BYTES) uint8_t zeros[1024 * 1024];
+	int fd = io_open_scratch(O_DIRECT);
 
-	file = io_open_scratch(O_DIRECT);
 	for (off_t position = 0; position < FILE_BYTES; position += sizeof(zeros))
-		if (pwrite(file, zeros, sizeof(zeros), position) != sizeof(zeros))
+		if (pwrite(fd, zeros, sizeof(zeros), position) != sizeof(zeros))
 			err(1, "write the scratch file");
-	io_flush(file);
+	io_flush(fd);
+	return fd;
 }
 
 static void
@@ -126,6 +129,7 @@ finish_flush(void)
 static void
 read_request(int fd)
 {
+	int segment = segments[fd % DESCRIPTORS_MAX];
 	ssize_t bytes;
 
 	if (open_group->count == GROUP_MAX)
@@ -135,6 +139,8 @@ read_request(int fd)
 		close(fd);
 		return;
 	}
+	if (segment != 0 && write(segment, open_group->data + open_group->bytes, (size_t)bytes) != bytes)
+		err(1, "write the scratch file");
 	open_group->bytes += (size_t)bytes;
 	open_group->fds[open_group->count++] = fd;
 }
@@ -158,7 +164,7 @@ run_turn(int epoll_fd, int listener)
 		int fd = events[i].data.fd;
 
 		if (fd == listener) {
-			fd = accept(listener, NULL, NULL);
+			fd = io_accept(listener);
 			io_watch(epoll_fd, fd, fd);
 		} else if (fd != done_fd) {
 			read_request(fd);
@@ -170,25 +176,57 @@ run_turn(int epoll_fd, int listener)
 		start_flush();
 }
 
-void
-commit_serve(const long *arguments)
+/* Returns the loop's epoll descriptor. */
+static int
+prepare_loop(void)
 {
-	int port, listener = io_listen(&port), epoll_fd = epoll_create1(0);
+	int epoll_fd = epoll_create1(0);
 	pthread_t flusher;
 
-	if (arguments[0] > MODE_GATHER)
-		errx(1, "the modes are 0 to %d", MODE_GATHER);
-	mode = (enum mode)arguments[0];
-	prewrite_file();
 	start_fd = eventfd(0, 0);
 	done_fd = eventfd(0, 0);
 	io_watch(epoll_fd, done_fd, done_fd);
-	io_watch(epoll_fd, listener, listener);
 	if (mode == MODE_GATHER && (prctl(PR_SET_TIMERSLACK, 1000) != 0 || pthread_create(&flusher, NULL, run_flusher, NULL) != 0))
 		errx(1, "cannot start the flush thread");
 	if (mode == MODE_AIO && syscall(SYS_io_setup, 4, &aio) != 0)
 		err(1, "io_setup");
+	return epoll_fd;
+}
+
+void
+commit_serve(const long *arguments)
+{
+	int port, listener = io_listen(&port), epoll_fd;
+
+	if (arguments[0] > MODE_GATHER)
+		errx(1, "the modes are 0 to %d", MODE_GATHER);
+	mode = (enum mode)arguments[0];
+	file = prewrite_file();
+	epoll_fd = prepare_loop();
+	io_watch(epoll_fd, listener, listener);
 	printf("ready %d\n", port);
+	for (;;)
+		run_turn(epoll_fd, listener);
+}
+
+/* Two processes in the mode gather share the connections. Each request is also appended to a file of its connection. */
+void
+commit_serve_partitions(const long *arguments)
+{
+	int port, listener = io_listen(&port), files[WORKERS] = { prewrite_file(), prewrite_file() }, fds[GROUP_MAX], epoll_fd, worker;
+	long count = MIN(arguments[0], GROUP_MAX);
+
+	printf("ready %d\n", port);
+	for (long i = 0; i < count; i++) {
+		fds[i] = io_accept(listener);
+		segments[fds[i] % DESCRIPTORS_MAX] = io_open_scratch(0);
+	}
+	worker = io_fork() == 0;
+	mode = MODE_GATHER;
+	file = files[worker];
+	epoll_fd = prepare_loop();
+	for (long i = worker; i < count; i += WORKERS)
+		io_watch(epoll_fd, fds[i], fds[i]);
 	for (;;)
 		run_turn(epoll_fd, listener);
 }

@@ -1,16 +1,20 @@
-/* Followers at the end of the empty partition t/0, while a producer appends 1,000 records a second. */
+/* Followers at the end of the empty partition t/0, while a producer appends 1,000 records a second, and their bare server. */
 #include "tests/bench/probe.h"
 
+#include <endian.h>
 #include <err.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
 enum { FOLLOWERS_MAX = 1000, TIMER_TAG = -1, INTERVAL_US = 1000, HOLD_MS = 10000, FETCH_HEADER_BYTES = 22 };
+enum { PRODUCER_TAG = -2, ANSWER_RECORDS_MAX = 1000 };
 
 static struct follower {
-	int fd;
 	int64_t offset;
+	int fd;
+	bool waits;	/* in the bare server */
 } followers[FOLLOWERS_MAX];
 
 static struct wire_bytes request;
@@ -18,10 +22,10 @@ static struct tally tally;
 static int64_t start_us;	/* record N is due N intervals after this time */
 
 static void
-send_fetch(const struct follower *follower)
+send_fetch(const struct follower *follower, int hold_ms)
 {
 	request.length = 0;
-	wire_put_fetch(&request, 1, "t", 0, follower->offset, FETCH_BYTES, HOLD_MS, 1);
+	wire_put_fetch(&request, 1, "t", 0, follower->offset, FETCH_BYTES, hold_ms, 1);
 	io_send(follower->fd, request.data, request.length);
 }
 
@@ -36,7 +40,7 @@ receive_records(struct follower *follower)
 	tally_add_records(&tally, elapsed_us * 1000, records, 0);
 	tally_add_latency(&tally, (elapsed_us - follower->offset * INTERVAL_US) * 1000);
 	follower->offset += records;
-	send_fetch(follower);
+	send_fetch(follower, HOLD_MS);
 }
 
 static void
@@ -62,21 +66,28 @@ start_timer(void)
 	return timer;
 }
 
+static void
+check_count(long count)
+{
+	if (count > FOLLOWERS_MAX)
+		errx(1, "use at most %d followers", FOLLOWERS_MAX);
+}
+
 void
 followers_run(const long *arguments)
 {
 	static struct epoll_event events[FOLLOWERS_MAX];
 	int epoll_fd = epoll_create1(0), producer = io_connect(arguments[1]), timer;
 
-	if (arguments[2] > FOLLOWERS_MAX)
-		errx(1, "use at most %d followers", FOLLOWERS_MAX);
+	check_count(arguments[2]);
 	for (int i = 0; i < arguments[2]; i++) {
 		followers[i].fd = io_connect(arguments[1]);
 		/* An answer shows that the broker has accepted the connection. */
-		if (wire_high_watermark(followers[i].fd, "t", 0) != 0)
-			errx(1, "t/0 must exist and be empty");
+		send_fetch(&followers[i], 0);
+		if (4 + wire_get_i32(raw_check_answer(io_receive_frame(followers[i].fd, 1))) != FETCH_HEADER_BYTES)
+			errx(1, "t/0 must be empty");
 		io_watch(epoll_fd, followers[i].fd, i);
-		send_fetch(&followers[i]);
+		send_fetch(&followers[i], HOLD_MS);
 	}
 	start_us = wire_now_us();
 	timer = start_timer();
@@ -93,4 +104,67 @@ followers_run(const long *arguments)
 	}
 	io_print_tally(&tally, start_us);
 	printf("answers %ld\n", (long)tally.samples);
+}
+
+/* ---- The bare server ---- */
+
+static void
+send_answer(struct follower *follower, int64_t end)
+{
+	static uint32_t answer[FETCH_BYTES / 4];
+	int64_t records = MIN(end - follower->offset, ANSWER_RECORDS_MAX);
+	size_t bytes = FETCH_HEADER_BYTES + (size_t)records * (RECORD_BYTES + RECORD_HEADER_BYTES);
+
+	answer[0] = htobe32((uint32_t)bytes - 4);
+	send(follower->fd, answer, bytes, MSG_NOSIGNAL);
+	follower->offset += records;
+	follower->waits = false;
+}
+
+/* Returns the number of bytes. Closes the connection at its end. */
+static int64_t
+skip_input(int fd)
+{
+	static uint8_t input[FETCH_BYTES];
+	ssize_t bytes = read(fd, input, sizeof(input));
+
+	if (bytes <= 0)
+		close(fd);
+	return MAX(bytes, 0);
+}
+
+/* One read and one send for each answer; it parses and stores nothing. Prints "ready PORT", and serves until a signal arrives. */
+void
+followers_serve(const long *arguments)
+{
+	static const uint8_t payload[RECORD_BYTES];
+	static struct epoll_event events[FOLLOWERS_MAX];
+	int port, listener = io_listen(&port), epoll_fd = epoll_create1(0), producer;
+
+	check_count(arguments[0]);
+	wire_put_produce_one(&request, 1, "t", 0, WIRE_NONE, payload, sizeof(payload));
+	printf("ready %d\n", port);
+	producer = io_accept(listener);
+	io_watch(epoll_fd, producer, PRODUCER_TAG);
+	for (int i = 0; i < arguments[0]; i++) {
+		followers[i].fd = io_accept(listener);
+		skip_input(followers[i].fd);
+		send_answer(&followers[i], 0);
+		io_watch(epoll_fd, followers[i].fd, i);
+	}
+	for (int64_t produced_bytes = 0;;) {
+		int ready = io_wait(epoll_fd, events, FOLLOWERS_MAX);
+		int64_t end;
+
+		for (int i = 0; i < ready; i++) {
+			if (events[i].data.fd == PRODUCER_TAG)
+				produced_bytes += skip_input(producer);
+			else
+				followers[events[i].data.fd].waits = skip_input(followers[events[i].data.fd].fd) > 0;
+		}
+		end = produced_bytes / (int64_t)request.length;
+		for (int i = 0; i < arguments[0]; i++)
+			if (followers[i].waits && followers[i].offset < end)
+				send_answer(&followers[i], end);
+	}
 }

@@ -17,12 +17,12 @@ holding() {
 }
 
 row_P1() {
-	alternate "probe bare-write $ms 100 100 0" 'fresh 1 raw produce' 'fresh 1 holding 1000 raw produce'
+	alternate_builds "bare: probe bare-write $ms 100 100 0" 'broker: fresh 1 raw produce' 'held: fresh 1 holding 1000 raw produce'
 	title 'PRODUCE, 100 B x 100, written, 64 in flight'
 	figure records_per_s Mrec/s 1e6
-	show 1 'bare pwrite'
-	show 2 broker 1 '>=0.9x'
-	show 3 'with 1,000 held FETCHes' 1 '>=0.9x'
+	show bare 'bare pwrite'
+	show_builds broker broker bare '>=0.9x'
+	show held 'with 1,000 held FETCHes' bare '>=0.9x'
 }
 
 # The client matches the last entry of a full list.

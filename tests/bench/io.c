@@ -24,6 +24,26 @@ io_listen(int *port)
 }
 
 int
+io_accept(int listener)
+{
+	int fd = accept(listener, NULL, NULL);
+
+	if (fd == -1)
+		err(1, "accept a connection");
+	return fd;
+}
+
+pid_t
+io_fork(void)
+{
+	pid_t child = fork();
+
+	if (child == -1)
+		err(1, "start the bare server");
+	return child;
+}
+
+int
 io_connect(long port)
 {
 	int fd = wire_connect_tcp((int)port);

@@ -16,8 +16,12 @@ static const struct command {
 	const char *usage;
 } commands[] = {
 	{ "bare-write", bare_write, 4, "MS RECORD_BYTES BATCH_RECORDS BATCHES_PER_FLUSH" },
+	{ "bare-full", bare_full, 1, "MS" },
 	{ "bare-sendfile", bare_sendfile, 1, "MS" },
+	{ "bare-subscribe", bare_subscribe, 1, "MS" },
 	{ "bare-commit", commit_serve, 1, "MODE" },
+	{ "bare-partitions", commit_serve_partitions, 1, "CONNECTIONS" },
+	{ "bare-followers", followers_serve, 1, "FOLLOWERS" },
 	{ "bare-steady", steady_write, 1, "MS" },
 	{ "produce", raw_produce, 2, "MS PORT" },
 	{ "forced", raw_forced, 4, "MS PORT CONNECTIONS PARTITIONS" },

@@ -1,7 +1,7 @@
 /*
  * The measurements that `logbroker bench` cannot make. Each command takes the numbers that probe.c names, prints lines of
  * "NAME VALUE", and exits on any error. Servers are on 127.0.0.1, and files are in the working directory. The probe shares
- * no code with the broker or the library, so it puts the same load on every build.
+ * no code with the broker or the library but the checksum of one baseline, so it puts the same load on every build.
  */
 #ifndef TESTS_BENCH_PROBE_H
 #define TESTS_BENCH_PROBE_H
@@ -23,6 +23,8 @@ enum {
 
 /* io.c: blocking calls with no poll before them, unlike those of wire.h. */
 int io_listen(int *port);
+int io_accept(int listener);
+pid_t io_fork(void);
 int io_connect(long port);
 void io_send(int fd, const void *data, size_t bytes);
 void io_receive(int fd, void *to, size_t bytes);
@@ -47,8 +49,12 @@ void load_run(const struct load *load, const long *arguments);
 
 /* The baselines. */
 void bare_write(const long *arguments);
+void bare_full(const long *arguments);
 void bare_sendfile(const long *arguments);
+void bare_subscribe(const long *arguments);
 void commit_serve(const long *arguments);
+void commit_serve_partitions(const long *arguments);
+void followers_serve(const long *arguments);
 void steady_write(const long *arguments);
 
 /* Clients of the broker on plain sockets. */

@@ -48,34 +48,48 @@ write_with_dd() {
 	sync .
 }
 
+write_bare() {
+	probe bare-full "$long_ms"
+	sync .
+}
+
 write_at_full_load() {
 	ms=$long_ms fresh 1 produce written 1 64 100 100
 }
 
 row_full() {
 	need_disk
-	alternate_builds 'dd: write_with_dd' 'broker: write_at_full_load'
+	alternate_builds 'dd: write_with_dd' 'bare: write_bare' 'broker: write_at_full_load'
 	title "100 B x 100, written, 64 in flight, $long_seconds s"
 	figure log_bytes_per_s MB/s 1e6
 	show dd 'dd conv=fdatasync'
+	show bare 'mean, bare writer' dd
 	show_builds broker mean dd '>=0.9x'
 	figure worst_second_records krec/s 1e3
+	show bare 'worst, bare writer'
 	show_builds broker 'worst second'
 	figure worst_second_share ''
+	show bare 'worst / mean, bare'
 	show_builds broker 'worst second / mean' '' '>=0.75'
 	figure p99_ms ms
 	show_builds broker p99
 	figure max_ms ms
+	show bare 'longest, bare writer'
 	show_builds broker 'longest wait' '' '<=100'
 }
 
 bare_modes=(fdatasync dsync aio gather)	# in the order of commit.c
 
-# force_bare MODE PRODUCERS: a third of a round is enough, because this server has no periodic work.
-force_bare() {
-	start_load ready probe bare-commit "$1"
-	probe forced $(((ms + 2) / 3)) "$(cut -d ' ' -f 2 load.log)" "$2" 1
+# with_bare SERVER ARGUMENT COMMAND...: runs the command against a server of the probe, which takes the broker's place.
+with_bare() {
+	start_load ready probe "$1" "$2"
+	broker=$load port=$(cut -d ' ' -f 2 load.log) "${@:3}"
 	stop_load
+}
+
+# force_bare SERVER ARGUMENT PRODUCERS: a third of a round is enough, because these servers have no periodic work.
+force_bare() {
+	ms=$(((ms + 2) / 3)) with_bare "$1" "$2" raw forced "$3" 1
 }
 
 # show_forced PRODUCERS PARTITIONS BARE_SIDE RATE_GOAL [P99_GOAL]
@@ -84,6 +98,11 @@ show_forced() {
 	title "128 B x 1, 1 in flight each; producers: $1, partitions: $2"
 	figure records_per_s krec/s 1e3
 	show "$3" "bare server, $3"
+	if [ "$2" -eq 1 ]; then
+		show gather 'bare, flush thread' "$3"
+	else
+		show partitions 'bare, 2 workers, files' "$3"
+	fi
 	show_builds "broker$2" broker "$3" "$4"
 	if [ "$redis_side" ]; then
 		show "$redis_side" Redis
@@ -106,8 +125,9 @@ compare_forced() {
 	need_disk
 	with_redis=$(type -P redis-server || :)
 	for mode in "${!bare_modes[@]}"; do
-		sides+=("${bare_modes[mode]}: force_bare $mode $1")
+		sides+=("${bare_modes[mode]}: force_bare bare-commit $mode $1")
 	done
+	[ "$1" -eq 1 ] || sides+=("partitions: force_bare bare-partitions $1 $1")
 	for partitions in $(printf '%s\n' 1 "$1" | uniq); do
 		sides+=("broker$partitions: fresh $partitions raw forced $1 $partitions")
 		[ -z "$with_redis" ] || sides+=("redis$partitions: fresh_redis always raw redis-forced $1 $partitions")
@@ -139,10 +159,11 @@ subscribe_to_cached_log() {
 }
 
 row_subscription() {
-	alternate_builds "bare: probe bare-sendfile $ms" 'broker: fresh 1 subscribe_to_cached_log'
+	alternate_builds "bare: probe bare-sendfile $ms" "checked: probe bare-subscribe $ms" 'broker: fresh 1 subscribe_to_cached_log'
 	title 'reads 2 M cached records of 100 B, with checksums'
 	figure log_bytes_per_s GB/s 1e9
 	show bare 'bare sendfile'
+	show checked 'bare, with checksums' bare
 	show_builds broker subscription bare '>=0.65x'
 	figure client_ns ns
 	show_builds broker 'client CPU per record'
@@ -160,11 +181,13 @@ weigh_answers() {
 
 # The goal is 0.6 of the 24 us that an answer took on the machine of logbroker-performance(7) when the goal was set.
 row_followers() {
-	alternate_builds 'broker: fresh 1 weigh_answers'
+	alternate_builds 'bare: with_bare bare-followers 100 weigh_answers' 'broker: fresh 1 weigh_answers'
 	title '100 at the end of one partition, 1,000 records/s of 100 B'
 	figure answer_ns us 1e3
+	show bare 'bare CPU per answer' "${before_build:+before_broker}"
 	show_builds broker 'broker CPU per answer' "${before_build:+before_broker}" '<=14.4'
 	figure answers_per_s k/s 1e3
+	show bare 'answers, bare server'
 	show_builds broker answers
 	figure p99_ms ms
 	show_builds broker p99
