@@ -153,7 +153,7 @@ followers_serve(const long *arguments)
 		io_watch(epoll_fd, followers[i].fd, i);
 	}
 	for (int64_t produced_bytes = 0;;) {
-		int ready = io_wait(epoll_fd, events, FOLLOWERS_MAX);
+		int ready = epoll_wait(epoll_fd, events, FOLLOWERS_MAX, -1);	/* a timeout would cost a timer for each wait */
 		int64_t end;
 
 		for (int i = 0; i < ready; i++) {
