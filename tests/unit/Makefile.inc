@@ -31,6 +31,7 @@ suites += %D%/test_append
 %C%_test_append_SOURCES = %D%/test_append.c tests/kit/lanekit.h tests/kit/lanekit.c
 suites += %D%/test_journaling
 %C%_test_journaling_SOURCES = %D%/test_journaling.c tests/kit/lanekit.h tests/kit/lanekit.c
+suites += %D%/test_gather
 suites += %D%/test_pace
 %C%_test_pace_SOURCES = %D%/test_pace.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_produce_SOURCES = %D%/test_produce.c tests/kit/lanekit.h tests/kit/lanekit.c

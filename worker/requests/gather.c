@@ -11,6 +11,7 @@ gather_note_answer(struct gather *gather, struct gather_producer *producer, int6
 	gather->round_ends_ns = INT64_MAX;
 	gather->awaited += producer->prompt;
 	producer->round = gather->round;
+	producer->answered_ns = now_ns;
 }
 
 void
@@ -23,7 +24,7 @@ gather_note_request(struct gather *gather, struct gather_producer *producer, int
 		gather->round_ends_ns = INT64_MAX;
 	}
 	producer->round = 0;
-	producer->prompt = in_round;
+	producer->prompt = in_round && now_ns - producer->answered_ns < GATHER_PROMPT_NS;
 	gather->urgent |= !producer->prompt;
 }
 

@@ -3,7 +3,8 @@
  * that send again after each answer form two half groups, which doubles the flushes. Pure policy: no I/O, no clock of its own.
  *
  * A round begins with the answers of a frame. It ends when none of their producers has sent for GATHER_SILENCE_NS. A producer
- * is prompt if it sent its last request within the round of its previous answer. Only prompt producers wait or are awaited.
+ * is prompt if it sent its last request within the round of its previous answer, and within GATHER_PROMPT_NS of that answer.
+ * Only prompt producers wait or are awaited.
  */
 #ifndef WORKER_GATHER_H
 #define WORKER_GATHER_H
@@ -11,7 +12,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { GATHER_SILENCE_NS = 150 * 1000 };	/* covers two wake-ups, and a client that also serves another worker */
+enum {
+	GATHER_SILENCE_NS = 150 * 1000,	/* covers two wake-ups, and a client that also serves another worker */
+	GATHER_PROMPT_NS = 1000 * 1000,	/* otherwise many paced producers would keep a round open for their whole period */
+};
 
 /* Zeroed, both are ready for use. */
 struct gather {
@@ -23,6 +27,7 @@ struct gather {
 
 struct gather_producer {
 	uint64_t round;		/* of its last answer; 0 = it has sent since */
+	int64_t answered_ns;
 	bool prompt;
 };
 
