@@ -6,13 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/room.h"
-#include "worker/storage/retention.h"
 #include "worker/storage/roll.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
@@ -388,6 +388,34 @@ partition_barrier_finish(struct partition *p, struct partition_barrier *barrier)
 }
 
 /* ---- roll ---- */
+
+/* Only a roll frees reserved blocks while the log is open, because no append runs beside it. An empty segment rolls too. */
+static int64_t
+find_reservation_end_ns(const struct partition *p)
+{
+	enum { USED_S = 60, EMPTY_S = 2 };
+	int64_t seconds = p->active->bytes > 0 ? USED_S : EMPTY_S;
+
+	if (p->failed || p->reserved_bytes == 0)
+		return INT64_MAX;
+	return p->reservation_unwanted ? 0 : p->first_append_ns + seconds * CLOCK_NS_PER_S;
+}
+
+int64_t
+partition_roll_due_ns(const struct partition *p)
+{
+	int64_t age_ms = p->settings.segment_age_ms;
+
+	if (p->settings.retention_age_ms > 0 && (age_ms == 0 || p->settings.retention_age_ms < age_ms))
+		age_ms = p->settings.retention_age_ms;
+	/* The limits were lowered, perhaps to free a full disk, where no append would come to cause the roll. */
+	if (!p->failed && p->settings.retention_bytes > 0 && p->active->bytes > p->settings.retention_bytes &&
+	    p->active->bytes > p->settings.segment_bytes)
+		return 0;
+	if (age_ms == 0 || p->failed || p->active->bytes == 0)
+		return find_reservation_end_ns(p);
+	return MIN(p->first_append_ns + age_ms * CLOCK_NS_PER_MS, find_reservation_end_ns(p));
+}
 
 /* Then the next segment will probably be full soon, too. A mapped log allocates its own blocks. */
 static bool

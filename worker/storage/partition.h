@@ -189,6 +189,12 @@ int partition_upkeep_finish(struct partition *partition, struct partition_upkeep
 struct partition_roll;
 
 /*
+ * When the active segment must be sealed for its age, for lowered limits or to free its reserved blocks, on CLOCK_MONOTONIC;
+ * INT64_MAX when it need not.
+ */
+int64_t partition_roll_due_ns(const struct partition *partition);
+
+/*
  * A roll: force and trim the active segment, make the next one under a temporary name, rename it, force the
  * directory. With `bytes` > 0 the `count` encoded records are a batch larger than a segment, which is written into as
  * many new segments as it needs before the first is renamed; the last of them becomes the active one. `records` is

@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -31,18 +30,6 @@ struct partition_retire {
 
 /* ---- which ---- */
 
-/* Only a roll frees reserved blocks while the log is open, because no append runs beside it. An empty segment rolls too. */
-static int64_t
-find_reservation_end_ns(const struct partition *p)
-{
-	enum { USED_S = 60, EMPTY_S = 2 };
-	int64_t seconds = p->active->bytes > 0 ? USED_S : EMPTY_S;
-
-	if (p->failed || p->reserved_bytes == 0)
-		return INT64_MAX;
-	return p->reservation_unwanted ? 0 : p->first_append_ns + seconds * CLOCK_NS_PER_S;
-}
-
 bool
 partition_has_reservation(const struct partition *p)
 {
@@ -55,22 +42,6 @@ partition_check_reservation(struct partition *p)
 	int64_t free_bytes = room_measure(p->dir_fd).bytes;
 
 	p->reservation_unwanted = free_bytes >= 0 && free_bytes < p->reserved_bytes;
-}
-
-int64_t
-partition_roll_due_ns(const struct partition *p)
-{
-	int64_t age_ms = p->settings.segment_age_ms;
-
-	if (p->settings.retention_age_ms > 0 && (age_ms == 0 || p->settings.retention_age_ms < age_ms))
-		age_ms = p->settings.retention_age_ms;
-	/* The limits were lowered, perhaps to free a full disk, where no append would come to cause the roll. */
-	if (!p->failed && p->settings.retention_bytes > 0 && p->active->bytes > p->settings.retention_bytes &&
-	    p->active->bytes > p->settings.segment_bytes)
-		return 0;
-	if (age_ms == 0 || p->failed || p->active->bytes == 0)
-		return find_reservation_end_ns(p);
-	return MIN(p->first_append_ns + age_ms * CLOCK_NS_PER_MS, find_reservation_end_ns(p));
 }
 
 static bool

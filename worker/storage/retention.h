@@ -21,12 +21,6 @@
 
 struct partition_retire;
 
-/*
- * When the active segment must be sealed for its age, for lowered limits or to free its reserved blocks, on CLOCK_MONOTONIC;
- * INT64_MAX when it need not.
- */
-int64_t partition_roll_due_ns(const struct partition *partition);
-
 /* Has a roll reserved blocks for the active segment? */
 bool partition_has_reservation(const struct partition *partition);
 
