@@ -11,7 +11,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/bytes.h"
 #include "common/crc32c.h"
+#include "common/record.h"
 
 enum {
 	REQUEST_BYTES = 40,
@@ -136,13 +138,20 @@ bare_full(const long *arguments)
 
 /* Answers each request with the file's next MiB, and starts again at its end. */
 static void
-serve_file(int fd, off_t file_bytes)
+serve_file(int fd, off_t file_bytes, size_t write_bytes)
 {
 	int file = io_open_scratch(0);
+	uint8_t payload[RECORD_BYTES];
 
-	memset(buffer, 'x', sizeof(buffer));
+	memset(payload, 'x', sizeof(payload));
+	for (uint8_t *to = buffer; to + STORED_BYTES <= buffer + FETCH_BYTES;)
+		to = record_put(to, RECORD_CRC32C, payload, sizeof(payload));
+	/* The size of the writes decides the size of the cached pages, and so the speed of reading them. */
 	for (off_t position = 0; position < file_bytes; position += FETCH_BYTES)
-		write_at(file, FETCH_BYTES, position, position + FETCH_BYTES == file_bytes);
+		for (size_t at = 0; at < FETCH_BYTES; at += write_bytes)
+			if (pwrite(file, buffer + at, MIN(write_bytes, FETCH_BYTES - at), position + (off_t)at) <= 0)
+				err(1, "write");
+	fdatasync(file);
 	io_send(fd, buffer, 1);
 	for (off_t position = 0; recv(fd, buffer, REQUEST_BYTES, MSG_WAITALL) > 0; position %= file_bytes)
 		for (off_t end = position + FETCH_BYTES; position < end;)
@@ -152,12 +161,12 @@ serve_file(int fd, off_t file_bytes)
 
 /* Forks the server, and returns a connection to it when it is ready. */
 static int
-start_server(off_t file_bytes)
+start_server(off_t file_bytes, size_t write_bytes)
 {
 	int port, listener = io_listen(&port), fd;
 
 	if (io_fork() == 0) {
-		serve_file(io_accept(listener), file_bytes);
+		serve_file(io_accept(listener), file_bytes, write_bytes);
 		_exit(0);
 	}
 	fd = io_connect(port);
@@ -171,7 +180,7 @@ void
 bare_sendfile(const long *arguments)
 {
 	int64_t start_us, bytes = 0;
-	int fd = start_server(FETCH_BYTES);
+	int fd = start_server(FETCH_BYTES, FETCH_BYTES);
 
 	io_send(fd, buffer, REQUEST_BYTES);
 	for (start_us = wire_now_us(); wire_now_us() - start_us < arguments[0] * 1000; bytes += FETCH_BYTES) {
@@ -183,23 +192,42 @@ bare_sendfile(const long *arguments)
 	wait(NULL);
 }
 
-/* Verifies the records of an answer while it arrives. All records are equal. */
-static void
-receive_verified(int fd, uint32_t sum)
+/* Verifies the records of an answer while it arrives. Returns their number. */
+static int
+receive_verified(int fd)
 {
-	for (ssize_t received = 0, verified = 0, got; received < FETCH_BYTES;) {
+	const uint8_t *next = buffer;
+	int count = 0;
+
+	for (ssize_t received = 0, got; received < FETCH_BYTES;) {
 		got = read(fd, buffer + received, (size_t)(FETCH_BYTES - received));
 		if (got <= 0)
 			errx(1, "the connection was lost");
-		for (received += got; verified + 3L * STORED_BYTES <= received;) {
+		for (received += got; next + 3L * STORED_BYTES <= buffer + received; count += 3) {
 			struct crc32c_piece pieces[3];
 
-			for (int i = 0; i < 3; i++, verified += STORED_BYTES)
-				pieces[i] = (struct crc32c_piece){ buffer + verified + RECORD_HEADER_BYTES, RECORD_BYTES, sum };
+			for (int i = 0; i < 3; i++) {
+				pieces[i] = (struct crc32c_piece){ next + RECORD_HEADER_BYTES, bytes_get_u32(next), bytes_get_u32(next + 4) };
+				next = pieces[i].data + pieces[i].size;
+			}
 			if (!crc32c_check_three(pieces))
 				errx(1, "a record has a wrong checksum");
 		}
 	}
+	return count;
+}
+
+/* Goes from length to length, as the application in the row does after each batch. Returns the bytes passed. */
+static int64_t
+visit_records(int count)
+{
+	const uint8_t *next = buffer;
+
+	for (; count > 0; count--) {
+		__builtin_prefetch(next + 1024);
+		next += RECORD_HEADER_BYTES + bytes_get_u32(next);
+	}
+	return next - buffer;
 }
 
 /* Reads a log that exceeds the processor's cache. One request is in flight, because an answer gives the next offset. */
@@ -207,12 +235,14 @@ void
 bare_subscribe(const long *arguments)
 {
 	int64_t start_us, bytes = 0;
-	int fd = start_server(CACHED_LOG_BYTES);
-	uint32_t sum = crc32c(memset(buffer, 'x', RECORD_BYTES), RECORD_BYTES);
+	int fd = start_server(CACHED_LOG_BYTES, 1000UL * STORED_BYTES);
 
-	for (start_us = wire_now_us(); wire_now_us() - start_us < arguments[0] * 1000; bytes += FETCH_BYTES) {
+	io_send(fd, buffer, REQUEST_BYTES);
+	for (start_us = wire_now_us(); wire_now_us() - start_us < arguments[0] * 1000;) {
+		int count = receive_verified(fd);
+
 		io_send(fd, buffer, REQUEST_BYTES);
-		receive_verified(fd, sum);
+		bytes += visit_records(count);
 	}
 	io_print_rate("log_bytes_per_s", bytes, start_us);
 	close(fd);
