@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <netdb.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -41,7 +42,7 @@ check_path(const char *path)
 {
 	struct sockaddr_un un;
 
-	if (path[0] != '/' && strncmp(path, "./", 2) != 0 && strncmp(path, "../", 3) != 0)
+	if (path[0] != '/' && path[0] != '@' && strncmp(path, "./", 2) != 0 && strncmp(path, "../", 3) != 0)
 		return "a Unix socket needs an absolute path, unix:/path, or one that begins with ./";
 	return strlen(path) < sizeof(un.sun_path) ? NULL : "the path of a Unix socket has at most 107 bytes";
 }
@@ -182,7 +183,10 @@ resolve_unix(const char *text, const char *path, struct lb_address_list *list, s
 	memcpy(un.sun_path, path, strlen(path) + 1);
 	if (!list_alloc(list, 1))
 		return no_memory(text, error);
-	list_add(list, &un, sizeof(un));
+	/* An abstract name begins with a NUL and has none at its end. */
+	if (path[0] == '@')
+		un.sun_path[0] = '\0';
+	list_add(list, &un, path[0] == '@' ? offsetof(struct sockaddr_un, sun_path) + strlen(path) : sizeof(un));
 	return LB_OK;
 }
 

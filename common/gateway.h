@@ -1,0 +1,64 @@
+/*
+ * What the supervisor and loggateway share. The supervisor starts
+ *
+ *   loggateway --supervised COUNT -b unix:@NAME
+ *
+ * with a channel, a board and COUNT listening sockets on fixed descriptors. NAME is the private socket (see access.h). The
+ * gateway accepts clients after the first GATEWAY_RULES. After SIGTERM or the end of the channel, it answers what it has sent
+ * to the broker and exits with 0.
+ */
+#ifndef COMMON_GATEWAY_H
+#define COMMON_GATEWAY_H
+
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/topics.h"
+
+enum {
+	GATEWAY_VERSION = 1,
+	GATEWAY_CHANNEL_FD = 3,
+	GATEWAY_BOARD_FD = 4,
+	GATEWAY_FIRST_LISTENER_FD = 5,
+	GATEWAY_LISTENERS_MAX = 16,
+	GATEWAY_TEXT_BYTES = 192,
+	GATEWAY_STATUS_LIMIT = 600,
+};
+
+enum gateway_message {
+	GATEWAY_RULES = 1,	/* to the gateway, at its start and after a reload: a memfd with struct gateway_rules */
+};
+
+struct gateway_topic {
+	char name[CODEC_TOPIC_NAME_MAX + 1];
+	char content_type[GATEWAY_TEXT_BYTES];
+	struct access_list allow_read, allow_write;
+};
+
+/* The settings in force. */
+struct gateway_rules {
+	int32_t version;
+	int32_t log_level;
+	int64_t buffer_bytes;		/* of [gateway] */
+	int64_t max_connections, max_frame_bytes, request_timeout_ms;	/* of [broker] */
+	char allow_origin[GATEWAY_TEXT_BYTES], allow_host[GATEWAY_TEXT_BYTES];	/* separated by commas or blanks; "" for none */
+	int32_t topic_count;
+	struct gateway_topic topics[];	/* sorted by name in byte order */
+};
+
+static inline size_t
+gateway_rules_bytes(int32_t topic_count)
+{
+	return sizeof(struct gateway_rules) + (size_t)topic_count * sizeof(struct gateway_topic);
+}
+
+/* Shared memory that the gateway writes. The counters go on across its restarts. */
+struct gateway_board {
+	_Atomic int64_t heartbeat_ns;	/* CLOCK_MONOTONIC; set when it begins to accept, then every second */
+	_Atomic int64_t connections, followers, buffer_bytes;	/* now */
+	_Atomic int64_t records_appended, records_read;
+	_Atomic int64_t answers[GATEWAY_STATUS_LIMIT];		/* by HTTP status */
+};
+
+#endif
