@@ -21,6 +21,7 @@
 #define BROKER(name) IN_BROKER, MEMBER(settings, name)
 #define BROKER_TEXT IN_BROKER, 0, 0
 #define LOG(name) IN_LOG, MEMBER(log_settings, name)
+#define GATEWAY(name) IN_GATEWAY, MEMBER(settings, name)
 #define TOPIC(name) IN_TOPIC, MEMBER(settings_topic, name)
 
 /* name, default, { kind, minimum, maximum, words }, what a change needs, section and member */
@@ -61,6 +62,13 @@ static const struct key keys[] = {
 	    LOG(retention_check_interval_ms) },
 	[KEY_ALLOW_READ] = { "allow_read", "all", { VALUE_ACCESS, 0, 0, NULL }, CHANGES_WITH_WORKERS, LOG(allow_read) },
 	[KEY_ALLOW_WRITE] = { "allow_write", "all", { VALUE_ACCESS, 0, 0, NULL }, CHANGES_WITH_WORKERS, LOG(allow_write) },
+	[KEY_CONTENT_TYPE] = { "content_type", "text/plain", { VALUE_MEDIA_TYPE, 0, 0, NULL }, CHANGES_AT_ONCE, IN_LOG, 0, 0 },
+
+	[KEY_GATEWAY_LISTEN] = { "listen", "off", { VALUE_ADDRESSES, 0, 0, "off" }, CHANGES_WITH_SERVICE, IN_GATEWAY, 0, 0 },
+	[KEY_ALLOW_ORIGIN] = { "allow_origin", "none", { VALUE_ORIGINS, 0, 0, "none" }, CHANGES_AT_ONCE, GATEWAY(allow_origin) },
+	[KEY_ALLOW_HOST] = { "allow_host", "none", { VALUE_HOSTS, 0, 0, "none" }, CHANGES_AT_ONCE, GATEWAY(allow_host) },
+	[KEY_GATEWAY_BUFFER_BYTES] = { "buffer_bytes", "256MiB", { VALUE_SIZE, 64 * MIB, TIB, NULL }, CHANGES_AT_ONCE,
+	    GATEWAY(gateway_buffer_bytes) },
 };
 
 _Static_assert(sizeof(keys) / sizeof(keys[0]) == KEY_COUNT, "KEY_COUNT is the number of rows");

@@ -11,7 +11,10 @@
 #include "supervisor/config/address.h"
 #include "supervisor/config/allow.h"
 #include "supervisor/config/defaults.h"
+#include "supervisor/config/headers.h"
 #include "supervisor/config/inifile.h"
+
+_Static_assert((int)INIFILE_VALUE_MAX < GATEWAY_TEXT_BYTES, "every value fits the texts of the gateway");
 
 enum { SUGGESTION_TOPICS_MAX = 1000 };	/* with more topics, looking for a similar name takes too long */
 
@@ -21,7 +24,7 @@ struct parser {
 	struct settings_topic *sections;	/* each [topic NAME]; they may come before [topics] */
 	int32_t section_count;
 	size_t metadata_bytes;		/* of a METADATA reply for the topics so far */
-	int first_lines[IN_TOPIC];	/* of [broker], [topics] and [log] */
+	int first_lines[IN_TOPIC];	/* of the sections that have no name */
 
 	/* The current section. */
 	enum key_place place;		/* NOWHERE if its header is invalid */
@@ -32,7 +35,7 @@ struct parser {
 };
 
 static const char *const place_names[] = {
-	[IN_BROKER] = "broker", [IN_TOPICS] = "topics", [IN_LOG] = "log", [IN_TOPIC] = "topic NAME",
+	[IN_BROKER] = "broker", [IN_TOPICS] = "topics", [IN_LOG] = "log", [IN_GATEWAY] = "gateway", [IN_TOPIC] = "topic NAME",
 };
 
 /* ---- values ---- */
@@ -72,6 +75,12 @@ parse_addresses(struct parser *p, bool only_one, const char **text, struct value
 	return value->address_count == 0 ? "names no address" : NULL;
 }
 
+static bool
+is_header(const struct value_rule *rule)
+{
+	return rule->kind == VALUE_ORIGINS || rule->kind == VALUE_HOSTS || rule->kind == VALUE_MEDIA_TYPE;
+}
+
 /* Returns false after reporting the key, the value and what is allowed. */
 static bool
 parse_value(struct parser *p, int line, const char *name, const struct value_rule *rule, const char *text, struct value *value)
@@ -80,6 +89,8 @@ parse_value(struct parser *p, int line, const char *name, const struct value_rul
 	char allowed[VALUE_ALLOWED_BYTES], word[ALLOW_TEXT_BYTES];
 
 	if (rule->kind == VALUE_ACCESS && (wrong = allow_parse(text, &value->access, word)) != NULL)
+		text = word;
+	if (is_header(rule) && value->number != 0 && (wrong = headers_check(rule->kind, text, word)) != NULL)
 		text = word;
 	if (wrong == allow_lookup_failed) {
 		p->problems->read_error = EAGAIN;
@@ -119,6 +130,10 @@ store_value(struct parser *p, int k, const char *text, struct value *value)
 		settings->listen = value->addresses;
 		settings->listen_count = value->address_count;
 		*value = (struct value){ 0 };
+	} else if (k == KEY_GATEWAY_LISTEN) {
+		settings->gateway_listen = value->addresses;
+		settings->gateway_listen_count = value->address_count;
+		*value = (struct value){ 0 };
 	} else if (k == KEY_HTTP && value->address_count > 0)
 		settings->http = value->addresses[--value->address_count];
 	else if (k == KEY_DATA_DIR)
@@ -129,6 +144,10 @@ store_value(struct parser *p, int k, const char *text, struct value *value)
 		log->allow_read = value->access;
 	else if (k == KEY_ALLOW_WRITE)
 		log->allow_write = value->access;
+	else if (k == KEY_CONTENT_TYPE)
+		snprintf(p->topic != NULL ? p->topic->content_type : settings->content_type, GATEWAY_TEXT_BYTES, "%s", text);
+	else if (is_header(&key->rule))
+		snprintf((char *)settings + key->offset, key->size, "%s", value->number != 0 ? text : "");
 	else if (key->place == IN_LOG)
 		defaults_store(log, key, value->number);
 	else
@@ -246,6 +265,8 @@ join_section(struct parser *p, struct settings_topic *section)
 		for (int k = 0; k < KEY_COUNT; k++)
 			if (defaults_key(k)->place == IN_LOG && section->sources[k].line != 0)
 				defaults_copy(&topic->log, &section->log, defaults_key(k));
+		if (section->sources[KEY_CONTENT_TYPE].line != 0)
+			memcpy(topic->content_type, section->content_type, GATEWAY_TEXT_BYTES);
 		topic->group = section->group;
 		topic->section_line = section->line;
 		topic->sources = section->sources;
@@ -261,6 +282,7 @@ finish_topics(struct parser *p)
 	qsort(first, (size_t)p->settings->topic_count, sizeof(*first), compare_topics);
 	for (struct settings_topic *topic = first; topic < end; topic++) {
 		topic->log = p->settings->log;
+		memcpy(topic->content_type, p->settings->content_type, GATEWAY_TEXT_BYTES);
 		if (compare_names(first, topic) != 0)
 			first = topic;
 		if (first != topic)
@@ -273,12 +295,13 @@ finish_topics(struct parser *p)
 
 /* ---- sections ---- */
 
+/* [gateway] may be empty, so that commenting out its listen turns it off. */
 static void
 close_section(struct parser *p)
 {
 	if (p->place_empty && p->place == IN_TOPICS)
 		problems_add(p->problems, p->place_line, "section [topics] is empty (add a line 'NAME = partitions')");
-	else if (p->place_empty && p->place != NOWHERE)
+	else if (p->place_empty && p->place != NOWHERE && p->place != IN_GATEWAY)
 		problems_add(p->problems, p->place_line, "section [%s] is empty (remove it)", p->place_name);
 	p->place = NOWHERE;
 	p->topic = NULL;
@@ -309,7 +332,7 @@ take_section(void *user, int line, const char *name)
 		return;
 	snprintf(p->place_name, sizeof(p->place_name), "%s", name);
 	snprintf(word, sizeof(word), "%.*s", (int)strcspn(name, " \t"), name);
-	for (enum key_place place = IN_BROKER; place <= IN_LOG; place++) {
+	for (enum key_place place = IN_BROKER; place < IN_TOPIC; place++) {
 		best = problems_suggest(word, place_names[place], best);
 		if (strcasecmp(name, place_names[place]) == 0)
 			p->place = place;
@@ -319,7 +342,8 @@ take_section(void *user, int line, const char *name)
 	else if (p->place == NOWHERE && best != NULL)
 		problems_add(p->problems, line, "unknown section [%s] (did you mean [%s]?)", name, best);
 	else if (p->place == NOWHERE)
-		problems_add(p->problems, line, "unknown section [%s] (allowed: [broker], [topics], [log] and [topic NAME])", name);
+		problems_add(p->problems, line, "unknown section [%s] (allowed: [broker], [topics], [log], [topic NAME] and "
+		    "[gateway])", name);
 	else if (p->first_lines[p->place] != 0)
 		problems_add(p->problems, line, "section [%s] is repeated (the first is on line %d; merge them)", name,
 		    p->first_lines[p->place]);
@@ -329,20 +353,22 @@ take_section(void *user, int line, const char *name)
 
 /* ---- keys ---- */
 
-/* Returns the key's index, or -1. */
-static int
-find_key(const char *name)
-{
-	for (int k = 0; k < KEY_COUNT; k++)
-		if (strcasecmp(defaults_key(k)->name, name) == 0)
-			return k;
-	return -1;
-}
-
 static bool
 fits_section(const struct parser *p, int k)
 {
 	return k >= 0 && (defaults_key(k)->place == p->place || (p->place == IN_TOPIC && defaults_key(k)->place == IN_LOG));
+}
+
+/* Returns the key's index, or -1. Of two keys with one name, that of the current section wins, else the first. */
+static int
+find_key(const struct parser *p, const char *name)
+{
+	int found = -1;
+
+	for (int k = 0; k < KEY_COUNT; k++)
+		if (strcasecmp(defaults_key(k)->name, name) == 0 && (found < 0 || fits_section(p, k)))
+			found = k;
+	return found;
 }
 
 static void
@@ -365,7 +391,7 @@ static void
 take_entry(void *user, int line, const char *name, const char *text)
 {
 	struct parser *p = user;
-	int k = p->place == IN_TOPICS ? -1 : find_key(name);
+	int k = p->place == IN_TOPICS ? -1 : find_key(p, name);
 	const char *home = k >= 0 ? place_names[defaults_key(k)->place] : NULL;
 
 	p->place_empty = false;
@@ -385,7 +411,7 @@ static void
 take_wrong(void *user, int line, const char *name, const char *text)
 {
 	struct parser *p = user;
-	int k = name != NULL ? find_key(name) : -1;
+	int k = name != NULL ? find_key(p, name) : -1;
 
 	p->place_empty = false;
 	problems_add(p->problems, line, "%s", text);

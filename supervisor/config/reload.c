@@ -50,14 +50,14 @@ print_log_value(const struct log_settings *log, const struct key *key, char to[A
 }
 
 static void
-print_listen(const struct settings *settings, char *to)
+print_listen(const struct settings_address *list, int count, char *to)
 {
-	to[0] = '\0';
-	for (int i = 0; i < settings->listen_count; i++)
-		snprintf(to + strlen(to), TEXT_BYTES - strlen(to), "%s%s", i > 0 ? "," : "", settings->listen[i].text);
+	snprintf(to, TEXT_BYTES, "%s", count == 0 ? "off" : "");
+	for (int i = 0; i < count; i++)
+		snprintf(to + strlen(to), TEXT_BYTES - strlen(to), "%s%s", i > 0 ? "," : "", list[i].text);
 }
 
-/* The value of a key of [broker], as it would stand in broker.ini. */
+/* The value of a key of [broker] or [gateway], as it would stand in broker.ini. */
 static void
 print_value(const struct settings *settings, int name, char *to)
 {
@@ -65,7 +65,16 @@ print_value(const struct settings *settings, int name, char *to)
 
 	switch (name) {
 	case KEY_LISTEN:
-		print_listen(settings, to);
+		print_listen(settings->listen, settings->listen_count, to);
+		break;
+	case KEY_GATEWAY_LISTEN:
+		print_listen(settings->gateway_listen, settings->gateway_listen_count, to);
+		break;
+	case KEY_ALLOW_ORIGIN:
+		snprintf(to, TEXT_BYTES, "%s", settings->allow_origin[0] != '\0' ? settings->allow_origin : "none");
+		break;
+	case KEY_ALLOW_HOST:
+		snprintf(to, TEXT_BYTES, "%s", settings->allow_host[0] != '\0' ? settings->allow_host : "none");
 		break;
 	case KEY_DATA_DIR:
 		snprintf(to, TEXT_BYTES, "%s", settings->data_dir);
@@ -105,7 +114,7 @@ count_change(struct reload_changes *changes, enum key_change change, const char 
 }
 
 static void
-compare_broker(const struct comparison *c)
+compare_section(const struct comparison *c, enum key_place place, const char *section)
 {
 	struct settings *used = c->reload->settings;
 	char before[TEXT_BYTES], after[TEXT_BYTES];
@@ -113,14 +122,14 @@ compare_broker(const struct comparison *c)
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct key *key = defaults_key(k);
 
-		if (key->place != IN_BROKER)
+		if (key->place != place)
 			continue;
 		print_value(used, k, before);
 		print_value(c->fresh, k, after);
 		if (strcmp(before, after) == 0)
 			continue;
-		fprintf(c->report, "%s: %s -> %s (%s)\n", key->name, before, after,
-		    count_change(c->changes, key->change, "", key->name));
+		fprintf(c->report, "%s%s%s: %s -> %s (%s)\n", section, *section != '\0' ? " " : "", key->name, before, after,
+		    count_change(c->changes, key->change, section, key->name));
 		if (key->change != CHANGES_WITH_SERVICE)
 			defaults_copy(used, c->fresh, key);
 	}
@@ -162,6 +171,16 @@ compare_group(const struct comparison *c, const char *section, const struct sett
 	    count_change(c->changes, defaults_key(KEY_GROUP)->change, section, "group"));
 }
 
+static void
+report_content_type(const struct comparison *c, const char *section, const char *before, const char *after)
+{
+	const struct key *key = defaults_key(KEY_CONTENT_TYPE);
+
+	if (strcmp(before, after) != 0)
+		fprintf(c->report, "%s %s: %s -> %s (%s)\n", section, key->name, before, after,
+		    count_change(c->changes, key->change, section, key->name));
+}
+
 /* `before` is a topic in force, and place `i` is its place in both lists. */
 static void
 compare_topic(const struct comparison *c, int32_t i, const struct settings_topic *after)
@@ -174,6 +193,10 @@ compare_topic(const struct comparison *c, int32_t i, const struct settings_topic
 		    after->partition_count, count_change(c->changes, CHANGES_WITH_SERVICE, "[topics]", before->name));
 	snprintf(section, sizeof(section), "[topic %s]", before->name);
 	compare_group(c, section, before, after);
+	if (strcmp(before->content_type, c->reload->settings->content_type) != 0 ||
+	    strcmp(after->content_type, c->fresh->content_type) != 0)
+		report_content_type(c, section, before->content_type, after->content_type);
+	memcpy(before->content_type, after->content_type, GATEWAY_TEXT_BYTES);
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct key *key = defaults_key(k);
 
@@ -229,6 +252,7 @@ compare_log(const struct comparison *c)
 		if (key->place == IN_LOG && !is_same_value(&c->reload->settings->log, &c->fresh->log, key))
 			tell_log(c, "[log]", key, &c->reload->settings->log, &c->fresh->log);
 	}
+	report_content_type(c, "[log]", c->reload->settings->content_type, c->fresh->content_type);
 }
 
 /* Last: until then the topics are compared with what [log] said. */
@@ -241,6 +265,7 @@ take_log(const struct comparison *c)
 		if (key->place == IN_LOG && key->change != CHANGES_WITH_SERVICE)
 			defaults_copy(&c->reload->settings->log, &c->fresh->log, key);
 	}
+	memcpy(c->reload->settings->content_type, c->fresh->content_type, GATEWAY_TEXT_BYTES);
 }
 
 /* ---- the file ---- */
@@ -303,7 +328,8 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 		return -1;
 	}
 	adapt(reload, &fresh, report);
-	compare_broker(&c);
+	compare_section(&c, IN_BROKER, "");
+	compare_section(&c, IN_GATEWAY, "[gateway]");
 	compare_log(&c);
 	compare_topics(&c);
 	take_log(&c);

@@ -121,6 +121,34 @@ check_addresses(const struct settings *settings, struct problems *problems)
 		    "http: '%s' is also in listen (use another port)", settings->http.text);
 }
 
+/* Returns the name of what else binds to address `i` of [gateway], or NULL. */
+static const char *
+find_rival(const struct settings *settings, int i)
+{
+	const struct settings_address *address = &settings->gateway_listen[i];
+
+	if (is_among(address, settings->listen, settings->listen_count))
+		return "listen of [broker]";
+	if (settings->http.text != NULL && address_collides(address, &settings->http))
+		return "http of [broker]";
+	if (address->path != NULL && settings->control != NULL && strcmp(settings->control, address->path) == 0)
+		return "control of [broker]";
+	return is_among(address, settings->gateway_listen, i) ? "an earlier entry" : NULL;
+}
+
+static void
+check_gateway(const struct settings *settings, struct problems *problems)
+{
+	for (int i = 0; i < settings->gateway_listen_count; i++) {
+		const char *rival = find_rival(settings, i);
+
+		if (rival != NULL)
+			problems_add(problems, settings->sources[KEY_GATEWAY_LISTEN].line,
+			    "listen: '%s' is already used by %s (give the gateway another address)", settings->gateway_listen[i].text,
+			    rival);
+	}
+}
+
 int
 settings_read(const char *path, struct settings *settings, FILE *errors)
 {
@@ -132,6 +160,7 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 		check_addresses(settings, &problems);
 		derive_workers(settings, &problems);
 		derive_control(settings, &problems);
+		check_gateway(settings, &problems);
 		derive_segments(settings);
 	}
 	if (problems.count > 0 || problems.no_memory)
@@ -191,6 +220,7 @@ void
 settings_free(struct settings *settings)
 {
 	address_free_list(settings->listen, settings->listen_count);
+	address_free_list(settings->gateway_listen, settings->gateway_listen_count);
 	free(settings->http.text);
 	parser_free_sources(settings->sources);
 	for (int32_t i = 0; i < settings->topic_count; i++)

@@ -12,6 +12,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "common/gateway.h"
 #include "common/topics.h"
 
 struct settings_address {
@@ -33,6 +34,7 @@ struct settings_topic {
 	int32_t group;			/* -1 = spread over the workers */
 	int line;			/* of [topics], where it is named */
 	struct log_settings log;	/* effective: [topic NAME], else [log], else the default */
+	char content_type[GATEWAY_TEXT_BYTES];	/* effective; not in `log`, because workers do not need it */
 	int section_line;		/* of [topic NAME] */
 	struct settings_source *sources;	/* one per key; NULL without [topic NAME] */
 };
@@ -54,6 +56,11 @@ struct settings {
 	int64_t drain_timeout_ms;
 	int32_t log_level;		/* enum log_level */
 	struct log_settings log;	/* [log], else the defaults: what topics get that say nothing else */
+	char content_type[GATEWAY_TEXT_BYTES];	/* of [log] */
+	struct settings_address *gateway_listen;
+	int gateway_listen_count;	/* 0 = off */
+	int64_t gateway_buffer_bytes;
+	char allow_origin[GATEWAY_TEXT_BYTES], allow_host[GATEWAY_TEXT_BYTES];	/* as written; "" = none */
 	struct settings_topic *topics;	/* sorted by name in byte order */
 	int32_t topic_count;
 	struct settings_source *sources;	/* one per key in defaults.c; owns the texts of control and data_dir */

@@ -55,6 +55,8 @@ settings_print(const char *path, FILE *to, FILE *errors)
 		print_keys(&settings, topic, IN_LOG, path, to);
 		print_keys(&settings, topic, IN_TOPIC, path, to);
 	}
+	fprintf(to, "\n[gateway]\n");
+	print_keys(&settings, NULL, IN_GATEWAY, path, to);
 	settings_free(&settings);
 	return 0;
 }

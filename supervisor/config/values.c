@@ -275,5 +275,14 @@ value_allowed(const struct value_rule *rule, char *to)
 	case VALUE_ACCESS:
 		snprintf(to, room, "all, none, or up to %d of user:NAME, group:NAME, ADDRESS and ADDRESS/BITS", ACCESS_ENTRIES_MAX);
 		break;
+	case VALUE_ORIGINS:
+		snprintf(to, room, "*, or origins such as https://app.example.org and http://localhost:3000");
+		break;
+	case VALUE_HOSTS:
+		snprintf(to, room, "host names such as logs.example.org");
+		break;
+	case VALUE_MEDIA_TYPE:
+		snprintf(to, room, "type/subtype with optional parameters, such as application/json");
+		break;
 	}
 }

@@ -13,6 +13,7 @@
 
 #include "common/log.h"
 #include "supervisor/config/defaults.h"
+#include "supervisor/config/gateway_rules.h"
 #include "supervisor/config/placement.h"
 #include "tests/kit/unit.h"
 
@@ -153,6 +154,31 @@ START_TEST(a_log_key_for_all_topics_and_for_one)
 	ck_assert_int_eq(topics.list[2].log.flush_interval_us, 2000000);
 	ck_assert_int_eq(topics.list[0].log.retention_age_ms, 0);
 	expect("nothing has changed\n", 0, 0, 0);
+}
+END_TEST
+
+START_TEST(the_rules_of_the_gateway_change_without_the_workers)
+{
+	struct gateway_rules *rules;
+
+	write_changed("[log]\n", "[gateway]\nlisten = a:1\nallow_origin = *\nallow_host = h\nbuffer_bytes = 1G\n"
+	    "[topic b]\ncontent_type = c/d\n[log]\ncontent_type = a/b\n");
+	expect("[gateway] listen: off -> a:1 (needs a restart of the service)\n"
+	    "[gateway] allow_origin: none -> * (applied)\n[gateway] allow_host: none -> h (applied)\n"
+	    "[gateway] buffer_bytes: 256MiB -> 1GiB (applied)\n[log] content_type: text/plain -> a/b (applied)\n"
+	    "[topic b] content_type: text/plain -> c/d (applied)\n", 5, 0, 1);
+	ck_assert_int_eq(generation, 0);
+	rules = gateway_rules_build(&settings);
+	ck_assert_str_eq(rules->allow_origin, "*");
+	ck_assert_str_eq(rules->allow_host, "h");
+	ck_assert_int_eq(rules->buffer_bytes, 1 << 30);
+	ck_assert_str_eq(rules->topics[1].content_type, "c/d");
+	ck_assert_str_eq(rules->topics[2].content_type, "a/b");
+	free(rules);
+	write_changed("[log]\n", "[gateway]\n[log]\n");
+	ck_assert_int_eq(apply(), 0);
+	ck_assert_str_eq(settings.allow_origin, "");
+	ck_assert_str_eq(settings.topics[1].content_type, "text/plain");
 }
 END_TEST
 
@@ -305,6 +331,7 @@ main(void)
 	tcase_add_test(tcase, a_log_key_for_all_topics_and_for_one);
 	tcase_add_test(tcase, a_topic_that_falls_back_to_log);
 	tcase_add_test(tcase, what_needs_the_service_stays_and_is_named_each_time);
+	tcase_add_test(tcase, the_rules_of_the_gateway_change_without_the_workers);
 	tcase_add_test(tcase, topics_never_change);
 	tcase_add_test(tcase, an_error_applies_nothing);
 	tcase_add_test(tcase, fewer_partitions_than_on_disk);

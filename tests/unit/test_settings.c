@@ -232,6 +232,17 @@ static const struct key_row rows[] = {
 	    "", "", "is not a user, group or network", "", "" },
 	{ "log", "allow_write", "all", "all, none, or up to 16 of user:NAME, group:NAME, ADDRESS and ADDRESS/BITS", "none", "::/0",
 	    "", "", "is not a user, group or network", "", "" },
+	{ "log", "content_type", "text/plain", "type/subtype with optional parameters, such as application/json", "a/b",
+	    "application/vnd.x+json; charset=utf-8", "", "", "", "", "" },
+	{ "gateway", "listen", "off", "off, or host:port, [v6]:port and unix:/path, with commas or blanks between them",
+	    "127.0.0.1:0", "[::1]:65535 unix:/x", "a:-1", "a:65536", "names no port", "", "" },
+	{ "gateway", "allow_origin", "none", "none, or *, or origins such as https://app.example.org and http://localhost:3000", "*",
+	    "https://a.example, http://[::1]:65535 moz-extension://1f", "", "", "has no scheme; begin it with https:// or http://",
+	    "", "" },
+	{ "gateway", "allow_host", "none", "none, or host names such as logs.example.org", "a", "a.example, 10.0.0.1 [fd00::1]",
+	    "", "", "", "", "" },
+	{ "gateway", "buffer_bytes", "256MiB", "a size from 64MiB to 1TiB in B KiB MiB GiB TiB kB MB GB TB", "64MiB", "1TiB",
+	    "67108863", "1099511627777", SIZE, "", "" },
 	{ "topic t", "group", "", "a number from 0 to 1023", "0", "1023", "", "1024", COUNT,
 	    "[broker]\nworkers = 1024\n", "" },
 };
@@ -353,6 +364,35 @@ START_TEST(key_overflow)
 }
 END_TEST
 
+static const struct {
+	const char *lines, *error;
+} gateway_mistakes[] = {
+	{ "[gateway]\nallow_origin = *, https://a.example/", "'https://a.example/' has a trailing slash" },
+	{ "[gateway]\nallow_origin = localhost:3000", "has no scheme" },
+	{ "[gateway]\nallow_origin = https://*.example", "has no valid host name" },
+	{ "[gateway]\nallow_origin = https://a:443", "has the default port" },
+	{ "[gateway]\nallow_origin = http://a:", "has an invalid port" },
+	{ "[gateway]\nallow_origin = ,", "is empty" },
+	{ "[gateway]\nallow_host = a, b:80", "'b:80' has a scheme or a port" },
+	{ "[gateway]\nallow_host = *", "is not a host name" },
+	{ "[gateway]\nlisten = 127.0.0.1:9092", "already used by listen of [broker]" },
+	{ "[gateway]\nlisten = 127.0.0.1:9093", "already used by http of [broker]" },
+	{ "[gateway]\nlisten = unix:/c\n[broker]\ncontrol = /c", "already used by control of [broker]" },
+	{ "[gateway]\nlisten = a:1, a:1", "already used by an earlier entry" },
+	{ "[log]\ncontent_type = json", "is not a media type" },
+	{ "[log]\ncontent_type = text/plain utf-8", "is not a media type" },
+	{ "[log]\ncontent_type = a/b;c=\xc3\xa4", "not printable ASCII" },
+};
+
+START_TEST(gateway_mistakes_are_explained)
+{
+	char *config = format_text("%s\n" TOPIC_T, gateway_mistakes[_i].lines);
+
+	expect_error_with(config, 2, gateway_mistakes[_i].error);
+	free(config);
+}
+END_TEST
+
 START_TEST(months_and_years_get_a_hint)
 {
 	expect_error_with("[log]\nretention_age = 1M\n" TOPIC_T, 2, "a month as 30d");
@@ -411,11 +451,14 @@ END_TEST
 START_TEST(key_in_wrong_section)
 {
 	const struct key_row *row = &rows[_i];
-	static const char *const sections[] = { "broker", "log", "topic t" };
-	static const char *const homes[] = { "broker", "log", "topic NAME" };
+	static const char *const sections[] = { "broker", "log", "topic t", "gateway" };
+	static const char *const homes[] = { "broker", "log", "topic NAME", "gateway" };
+	bool in_two = strcmp(row->name, "listen") == 0 || strcmp(row->name, "buffer_bytes") == 0;
+	size_t home = 0;
 
-	for (size_t s = 0; s < 3; s++) {
-		size_t home = strcmp(row->section, "broker") == 0 ? 0 : strcmp(row->section, "log") == 0 ? 1 : 2;
+	while (!in_two && strcmp(row->section, sections[home]) != 0)
+		home++;
+	for (size_t s = 0; s < (in_two ? 3 : 4); s++) {
 		char *config = format_text(TOPIC_T "[%s]\n%s = %s\n", sections[s], row->name, row->least);
 		char *what = format_text("unknown key '%s' in [%s] (move it to [%s])", row->name, sections[s],
 		    homes[home]);
@@ -431,10 +474,10 @@ END_TEST
 /* Do the rows above, -T and the manual name the same keys? -T is made from the table of the program. */
 
 static const struct key_row *
-find_row(const char *name)
+find_row(const char *name, bool in_gateway)
 {
 	for (int i = 0; i < ROW_COUNT; i++) {
-		if (strcmp(rows[i].name, name) == 0)
+		if (strcmp(rows[i].name, name) == 0 && (strcmp(rows[i].section, "gateway") == 0) == in_gateway)
 			return &rows[i];
 	}
 	return NULL;
@@ -444,6 +487,7 @@ START_TEST(table_is_whole)
 {
 	int seen[ROW_COUNT] = { 0 };
 	char *text, *rest, *line;
+	bool in_gateway = false;
 
 	write_bytes(FILE_NAME, TOPIC_T "[topic t]\ngroup = 0\n", strlen(TOPIC_T "[topic t]\ngroup = 0\n"));
 	text = rest = print_there(FILE_NAME);
@@ -451,10 +495,11 @@ START_TEST(table_is_whole)
 		char *equals = strstr(line, " = ");
 		const struct key_row *row;
 
+		in_gateway |= strcmp(line, "[gateway]") == 0;
 		if (equals == NULL)
 			continue;
 		*equals = '\0';
-		row = find_row(line);
+		row = find_row(line, in_gateway);
 		if (row == NULL) {
 			ck_assert_str_eq(line, "t");
 			continue;
@@ -503,6 +548,7 @@ START_TEST(manual_has_the_same_keys)
 {
 	int seen[ROW_COUNT] = { 0 };
 	char *path = format_text("%s/man/broker.ini.5", source_dir), *text = read_text(path), *next;
+	const char *gateway = strstr(text, "\n.Ss The [gateway] section\n");
 
 	for (char *item = strstr(text, "\n.It Ic "); item != NULL; item = next) {
 		char *name = item + strlen("\n.It Ic "), *end = strstr(name, "\n.El");
@@ -514,7 +560,7 @@ START_TEST(manual_has_the_same_keys)
 		else if (end != NULL)
 			*end = '\0';
 		name = strndup(name, strcspn(name, " "));
-		row = find_row(name);
+		row = find_row(name, item > gateway);
 		ck_assert_msg(row != NULL, "the manual has a key '%s' that the program does not know", name);
 		free(name);
 		seen[row - rows]++;
@@ -545,9 +591,9 @@ START_TEST(manual_tells_what_a_change_takes)
 	ck_assert_ptr_nonnull(starts[CHANGES_WITH_SERVICE + 1]);
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct key *key = defaults_key(k);
-		char *line = format_text("\n.Ic %s ", key->name), *found = strstr(starts[CHANGES_AT_ONCE], line);
+		char *line = format_text("\n.Ic %s ", key->name), *found = strstr(starts[key->change], line);
 
-		ck_assert_msg(found != NULL && found >= starts[key->change] && found < starts[key->change + 1], "%s", key->name);
+		ck_assert_msg(found != NULL && found < starts[key->change + 1], "%s", key->name);
 		free(line);
 	}
 	free(path);
@@ -1102,7 +1148,7 @@ START_TEST(broken_sections)
 	expect_errors(TOPIC_T "[Logs]\nx = 0\n", FILE_NAME ":3: unknown section [Logs] (did you mean [log]?)\n");
 	expect_errors(TOPIC_T "[topict]\nx = 0\n", FILE_NAME ":3: unknown section [topict] (did you mean [topics]?)\n");
 	expect_errors(TOPIC_T "[storage]\nx = 0\n",
-	    FILE_NAME ":3: unknown section [storage] (allowed: [broker], [topics], [log] and [topic NAME])\n");
+	    FILE_NAME ":3: unknown section [storage] (allowed: [broker], [topics], [log], [topic NAME] and [gateway])\n");
 }
 END_TEST
 
@@ -1743,6 +1789,7 @@ settings_suite(void)
 	tcase_add_loop_test(keys, key_overflow, 0, ROW_COUNT);
 	tcase_add_test(keys, milliseconds_are_whole);
 	tcase_add_test(keys, months_and_years_get_a_hint);
+	tcase_add_loop_test(keys, gateway_mistakes_are_explained, 0, sizeof(gateway_mistakes) / sizeof(gateway_mistakes[0]));
 	tcase_add_loop_test(keys, key_empty, 0, ROW_COUNT);
 	tcase_add_loop_test(keys, key_repeated, 0, ROW_COUNT);
 	tcase_add_loop_test(keys, key_in_wrong_section, 0, ROW_COUNT);
