@@ -81,12 +81,22 @@ framing_open(enum framing framing, int fd, size_t max_bytes)
 	return reader;
 }
 
+struct framing_reader *
+framing_open_memory(enum framing framing, uint8_t *input, size_t bytes)
+{
+	struct framing_reader *reader = malloc(sizeof(*reader));
+
+	if (reader != NULL)
+		*reader = (struct framing_reader){ .framing = framing, .fd = -1, .ended = true, .buffer = input, .end = bytes,
+			.max_bytes = bytes, .piece_max_bytes = bytes };
+	return reader;
+}
+
 void
 framing_close(struct framing_reader *reader)
 {
-	if (reader == NULL)
-		return;
-	free(reader->buffer);
+	if (reader != NULL && reader->fd >= 0)
+		free(reader->buffer);
 	free(reader);
 }
 
@@ -512,6 +522,6 @@ framing_put(uint8_t *to, enum framing framing, const uint8_t *payload, size_t si
 	case FRAMING_JSONL:
 		break;
 	}
-	memcpy(to, payload, size);
+	memmove(to, payload, size);
 	return to + size;
 }

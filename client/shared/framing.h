@@ -51,6 +51,8 @@ struct framing_reader;
  * Reads records of at most `max_bytes` bytes from `fd`, which stays the caller's. NULL: out of memory. One thread.
  */
 struct framing_reader *framing_open(enum framing framing, int fd, size_t max_bytes);
+/* The same for an input in memory, which stays the caller's. jsonl is decoded in place. */
+struct framing_reader *framing_open_memory(enum framing framing, uint8_t *input, size_t bytes);
 void framing_close(struct framing_reader *reader);
 
 enum framing_result framing_next(struct framing_reader *reader, struct framing_record *record);
@@ -71,7 +73,7 @@ enum { FRAMING_OVERHEAD_BYTES = 4 };
 
 /*
  * Writes a record the way `framing` (other than jsonl) has it: at most size + FRAMING_OVERHEAD_BYTES bytes. Returns the byte
- * behind.
+ * behind. With len32, the payload may lie in the same buffer, at or after its new place.
  */
 uint8_t *framing_put(uint8_t *to, enum framing framing, const uint8_t *payload, size_t size);
 

@@ -12,6 +12,8 @@
 
 enum { DEPTH_MAX = 64 };	/* of arrays and objects in one another */
 
+static const char control_in_string[] = "a control character in a string must be written as an escape";
+static const char bad_escape[] = "invalid JSON escape";
 static const char no_object[] = "a record is a JSON object";
 static const char no_payload[] = "the object has neither payload nor payload_base64";
 static const char no_string[] = "the payload has another type: a string is missing";
@@ -158,20 +160,59 @@ take_string(struct json *json, struct string *string)
 	string->bytes = to = json->next;
 	while (json->next < json->end && *json->next != '"') {
 		if (*json->next < ' ')
-			return fail(json, "a control character in a string must be written as an escape");
+			return fail(json, control_in_string);
 		if (*json->next != '\\') {
 			*to++ = *json->next++;
 			continue;
 		}
 		json->next++;
 		if ((to = take_escape(json, to)) == NULL)
-			return fail(json, "invalid JSON escape");
+			return fail(json, bad_escape);
 	}
 	if (json->next == json->end)
 		return fail(json, "the string does not end");
 	json->next++;
 	string->size = (size_t)(to - string->bytes);
 	return true;
+}
+
+static bool
+skip_byte(struct json *json, const char *any)
+{
+	if (json->next == json->end || *json->next == '\0' || strchr(any, *json->next) == NULL)
+		return false;
+	json->next++;
+	return true;
+}
+
+/* Skips the bytes of a string that change no state. They are most of the input. */
+static size_t
+skip_plain(const uint8_t *text, size_t at, size_t bytes)
+{
+	while (at < bytes && text[at] >= ' ' && text[at] != '"' && text[at] != '\\')
+		at++;
+	return at;
+}
+
+/* Unlike take_string, it writes nothing and accepts half a surrogate pair, as the grammar does. */
+static bool
+skip_string(struct json *json)
+{
+	uint8_t meaning;
+
+	if (!take(json, '"', "a string is missing"))
+		return false;
+	for (;;) {
+		json->next += skip_plain(json->next, 0, (size_t)(json->end - json->next));
+		if (json->next == json->end)
+			return fail(json, "the string does not end");
+		if (*json->next < ' ')
+			return fail(json, control_in_string);
+		if (*json->next++ == '"')
+			return true;
+		if (skip_byte(json, "u") ? take_hex4(json) < 0 : take_escape(json, &meaning) == NULL)
+			return fail(json, bad_escape);
+	}
 }
 
 static size_t
@@ -182,15 +223,6 @@ skip_digits(struct json *json)
 	while (json->next < json->end && *json->next >= '0' && *json->next <= '9')
 		json->next++;
 	return (size_t)(json->next - begin);
-}
-
-static bool
-skip_byte(struct json *json, const char *any)
-{
-	if (json->next == json->end || *json->next == '\0' || strchr(any, *json->next) == NULL)
-		return false;
-	json->next++;
-	return true;
 }
 
 static bool
@@ -230,15 +262,13 @@ static bool skip_value(struct json *json, int depth);
 static bool
 skip_members(struct json *json, int depth, bool named, uint8_t closing)
 {
-	struct string name;
-
 	json->next++;
 	if (depth == DEPTH_MAX)
 		return fail(json, "the nesting is too deep");
 	if (peek(json) == closing)
 		return take(json, closing, "");
 	do {
-		if (named && (!take_string(json, &name) || !take(json, ':', "a colon is missing")))
+		if (named && (!skip_string(json) || !take(json, ':', "a colon is missing")))
 			return false;
 		if (!skip_value(json, depth + 1))
 			return false;
@@ -249,15 +279,13 @@ skip_members(struct json *json, int depth, bool named, uint8_t closing)
 static bool
 skip_value(struct json *json, int depth)
 {
-	struct string string;
-
 	switch (peek(json)) {
 	case '{':
 		return skip_members(json, depth, true, '}');
 	case '[':
 		return skip_members(json, depth, false, ']');
 	case '"':
-		return take_string(json, &string);
+		return skip_string(json);
 	case 't':
 		return skip_word(json, "true");
 	case 'f':
@@ -356,6 +384,55 @@ json_is_foreign(const char *problem)
 }
 
 /*
+ * Plain values. The functions that skip do not write, so they may get constant text.
+ */
+
+bool
+json_is_value(const uint8_t *text, size_t bytes)
+{
+	struct json json = { .next = (uint8_t *)text, .end = (uint8_t *)text + bytes };
+
+	return skip_value(&json, 0) && peek(&json) == 0 && json.next == json.end && text_utf8_bytes(text, bytes) == bytes;
+}
+
+/* Moves past brackets and commas of top-level arrays. Returns false at the end of the text, or on an error. */
+static bool
+find_value(struct json *json, bool *in_array)
+{
+	for (;;) {
+		if (*in_array && peek(json) == ',')
+			return take(json, ',', "");
+		if (*in_array && !take(json, ']', "a comma or ] is missing"))
+			return false;
+		*in_array = peek(json) == '[';
+		if (!*in_array)
+			return json->next < json->end;
+		json->next++;
+		if (peek(json) != ']')
+			return true;
+	}
+}
+
+const char *
+json_next_value(struct json_cursor *cursor, const uint8_t *text, size_t bytes, const uint8_t **value, size_t *value_bytes)
+{
+	struct json json = { .next = (uint8_t *)text + cursor->at, .end = (uint8_t *)text + bytes };
+
+	*value_bytes = 0;
+	if (find_value(&json, &cursor->in_array)) {
+		skip_blanks(&json);
+		*value = json.next;
+		/* Otherwise 2026-01-31 would pass for several numbers. */
+		if (skip_value(&json, 0) && !cursor->in_array && json.next < json.end && !is_blank(*json.next) &&
+		    strchr("}\"", json.next[-1]) == NULL)
+			fail(&json, "unexpected text after the value");
+		*value_bytes = (size_t)(json.next - *value);
+	}
+	cursor->at = (size_t)(json.next - text);
+	return json.problem;
+}
+
+/*
  * Splitting. A malformed record ends as early as possible, so that its error does not wait for more input.
  */
 
@@ -402,15 +479,6 @@ scan_between_records(struct json_splitter *s, uint8_t byte)
 	else
 		return s->place == JSON_AFTER_ELEMENT ? JSON_NO_COMMA : scan_record(s, byte);
 	return JSON_FILLER;
-}
-
-/* Skips the bytes of a string that change no state. They are most of the input. */
-static size_t
-skip_plain(const uint8_t *text, size_t at, size_t bytes)
-{
-	while (at < bytes && text[at] >= ' ' && text[at] != '"' && text[at] != '\\')
-		at++;
-	return at;
 }
 
 enum json_piece

@@ -19,6 +19,20 @@ const char *json_read_record(uint8_t *line, size_t bytes, const uint8_t **payloa
 /* Does this result of json_read_record mean that the input is not made of records, as with ordinary JSON Lines? */
 bool json_is_foreign(const char *problem);
 
+/* Is the text one JSON value in UTF-8, with nothing but blanks around it? */
+bool json_is_value(const uint8_t *text, size_t bytes);
+
+struct json_cursor {
+	size_t at;
+	bool in_array;
+};
+
+/*
+ * Finds the next of any values in a row, where each element of a top-level array counts as one. *value_bytes is 0 at the end.
+ * Returns NULL, or what is wrong at cursor->at. Does not check the encoding.
+ */
+const char *json_next_value(struct json_cursor *cursor, const uint8_t *text, size_t bytes, const uint8_t **value, size_t *value_bytes);
+
 enum json_place { JSON_OUTSIDE_ARRAY, JSON_ARRAY_OPENED, JSON_AFTER_ELEMENT, JSON_AFTER_COMMA };
 
 enum json_piece {

@@ -363,6 +363,9 @@ parse_calendar_time(const char *text, time_t now, enum moment_side side)
 	tzset();
 	if (abbreviated && is_tz_known() && (strcmp(text, tzname[0]) == 0 || strcmp(text, tzname[1]) == 0))
 		return place_locally(calendar, text, now, side);
+	/* The text may come from the network, so it must not name other files. */
+	if (text[0] == '/' || strstr(text, "..") != NULL)
+		return MOMENT_UNKNOWN_ZONE;
 	return is_installed(text) ? place_in_zone(calendar, text, abbreviated ? text : NULL, now, side) : MOMENT_UNKNOWN_ZONE;
 }
 
@@ -384,4 +387,15 @@ moment_parse(const char *text, int64_t now_ms, enum moment_side side)
 	if ((result = parse_epoch(trimmed)) >= 0 || (result = parse_span(trimmed, now_ms)) >= 0)
 		return result;
 	return parse_calendar_time(trimmed, (time_t)(now_ms / 1000), side);
+}
+
+const char *
+moment_explain(int64_t result)
+{
+	if (result == MOMENT_UNKNOWN_TZ)
+		return "TZ in the environment names no installed time zone; correct it, install tzdata, or add UTC or +01:00 to the time";
+	if (result == MOMENT_UNKNOWN_ZONE)
+		return "the time zone is unknown, or not in use on that date; write UTC, +01:00 or a name such as Europe/Berlin";
+	return result >= 0 ? NULL :
+	    "must be a time such as 10m (ago), 14:05, yesterday, '2026-01-31 14:05', 2026-01-31T14:05:00Z or @1769868300";
 }

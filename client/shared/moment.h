@@ -19,4 +19,7 @@ enum {
  */
 int64_t moment_parse(const char *text, int64_t now_ms, enum moment_side side);
 
+/* Returns what is wrong and what to write instead, or NULL if that result of moment_parse is a time. */
+const char *moment_explain(int64_t result);
+
 #endif

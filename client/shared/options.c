@@ -278,28 +278,17 @@ set_to(struct options *options, const char *value)
 }
 
 static const char *
-explain_moment(int64_t result)
-{
-	if (result == MOMENT_UNKNOWN_TZ)
-		return "TZ in the environment names no installed time zone; correct it, install tzdata, or add UTC or +01:00 to the time";
-	if (result == MOMENT_UNKNOWN_ZONE)
-		return "the time zone is unknown, or not in use on that date; write UTC, +01:00 or a name such as Europe/Berlin";
-	return result >= 0 ? NULL :
-	    "must be a time such as 10m (ago), 14:05, yesterday, '2026-01-31 14:05', 2026-01-31T14:05:00Z or @1769868300";
-}
-
-static const char *
 set_since(struct options *options, const char *value)
 {
 	options->since_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
-	return explain_moment(options->since_ms);
+	return moment_explain(options->since_ms);
 }
 
 static const char *
 set_until(struct options *options, const char *value)
 {
 	options->until_ms = moment_parse(value, options->now_ms, MOMENT_LATER);
-	return explain_moment(options->until_ms);
+	return moment_explain(options->until_ms);
 }
 
 static const char *

@@ -124,7 +124,9 @@ output_make_room(struct output *output, size_t bytes)
 {
 	uint8_t *grown;
 
-	if (output->capacity - output->used < bytes)
+	if (output->fd < 0)
+		bytes += output->used + output->used / 2;
+	else if (output->capacity - output->used < bytes)
 		output_flush(output);
 	if (output->capacity < bytes) {
 		grown = realloc(output->buffer, bytes);

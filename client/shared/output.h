@@ -22,7 +22,7 @@ struct output {
 	bool abandoned;		/* closed because the reader stalled after a signal */
 };
 
-/* Returns 0, or -1: out of memory (said). The descriptor stays the caller's. */
+/* Returns 0, or -1: out of memory (said). The descriptor stays the caller's. With -1, the buffer grows and is never written. */
 int output_open(struct output *output, int fd);
 void output_free(struct output *output);
 

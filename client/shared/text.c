@@ -249,8 +249,8 @@ encode_base64(char *to, const uint8_t *bytes, size_t size)
 		to[2] = '=';
 }
 
-static void
-put_base64(struct output *output, const uint8_t *bytes, size_t size)
+void
+text_put_base64(struct output *output, const uint8_t *bytes, size_t size)
 {
 	for (size_t i = 0; i < size;) {
 		size_t end = size - i < BASE64_STRETCH ? size : i + BASE64_STRETCH, used = 0;
@@ -284,7 +284,7 @@ text_put_payload(struct output *output, const uint8_t *payload, size_t size)
 		put(output, payload + done, size - done, escape_for_json);
 	} else {
 		output_put(output, base64, sizeof(base64) - 1);
-		put_base64(output, payload, size);
+		text_put_base64(output, payload, size);
 	}
 	output_put(output, "\"", 1);
 }
