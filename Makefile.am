@@ -51,6 +51,7 @@ include client/bench/Makefile.inc
 include etc/Makefile.inc
 include debian/Makefile.inc
 include client/shipper/Makefile.inc
+include client/gateway/Makefile.inc
 include client/kafka/Makefile.inc
 include client/kafka/mirror/Makefile.inc
 include client/kafka/serve/Makefile.inc

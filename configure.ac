@@ -67,5 +67,19 @@ AS_IF([test "x$with_kafka" != xno],
 AC_SUBST([with_kafka])
 AM_CONDITIONAL([HAVE_KAFKA], [test "x$with_kafka" = xyes])
 
+AC_ARG_WITH([gateway],
+  [AS_HELP_STRING([--with-gateway], [build loggateway @<:@if http-parser and zlib are found@:>@])], [], [with_gateway=auto])
+gateway_needs='http-parser 2.9 and zlib (Debian: libhttp-parser-dev zlib1g-dev)'
+AS_IF([test "x$with_gateway" != xno],
+  [have_gateway=yes
+   AC_CHECK_LIB([http_parser], [http_parser_set_max_header_size], [:], [have_gateway=no])
+   AC_CHECK_LIB([z], [inflateReset], [:], [have_gateway=no])
+   AS_IF([test $have_gateway = yes], [],
+     [test "x$with_gateway" != xauto], [AC_MSG_ERROR([--with-gateway needs $gateway_needs])],
+     [AC_MSG_NOTICE([loggateway is left out: it needs $gateway_needs])])
+   with_gateway=$have_gateway])
+AC_SUBST([with_gateway])
+AM_CONDITIONAL([HAVE_GATEWAY], [test "x$with_gateway" = xyes])
+
 AC_CONFIG_FILES([Makefile client/lib/liblogbroker.pc client/lib/liblogbroker-event.pc])
 AC_OUTPUT

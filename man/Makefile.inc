@@ -3,3 +3,6 @@ dist_man_MANS = %D%/broker.ini.5 %D%/liblogbroker.3 %D%/logbroker-operations.7 %
 if HAVE_KAFKA
 dist_man_MANS += %D%/logbroker-kafka.8
 endif
+if HAVE_GATEWAY
+dist_man_MANS += %D%/loggateway.8
+endif

@@ -30,6 +30,7 @@ declare -A may_include=(
 	[client/backup]='worker/(storage|recovery)/|client/shared/'
 	[client/bench]='logbroker.h|client/shared/'
 	[client/shipper]='logbroker.h'
+	[client/gateway]='client/shared/|logbroker|supervisor/(config/|clients/endpoint.h|process.h|status/notify.h)|event2/'
 	[client/kafka]='librdkafka/'
 	[client/kafka/mirror]='client/kafka/[a-z]*[.]h|librdkafka/|logbroker.h'
 	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|supervisor/(config/|clients/endpoint.h|process.h|status/notify.h)|worker/(recovery/stop_marker|storage/(file|segment)).h|event2/'

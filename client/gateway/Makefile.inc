@@ -1,0 +1,15 @@
+# An archive, so that tests can link single modules.
+libgateway_a_SOURCES = \
+	%D%/answer.c %D%/answer.h \
+	%D%/append.c %D%/append.h %D%/body.c %D%/body.h %D%/buffer.c %D%/buffer.h %D%/catalog.c %D%/catalog.h %D%/client.c \
+	%D%/client.h %D%/exchange.c %D%/exchange.h %D%/guard.c %D%/guard.h %D%/http.c %D%/http.h %D%/query.c %D%/query.h \
+	%D%/read.c %D%/read.h %D%/render.c %D%/render.h %D%/route.c %D%/route.h %D%/site.c %D%/site.h %D%/uplink.c %D%/uplink.h
+gateway_libraries = libgateway.a libclient.a libsupervisor.a liblogbroker-event.la liblogbroker.la libcommon.a \
+	$(EVENT_CORE_LIBS) $(INIH_LIBS) -lhttp_parser -lz
+
+if HAVE_GATEWAY
+noinst_LIBRARIES += libgateway.a
+sbin_PROGRAMS += loggateway
+endif
+loggateway_SOURCES = %D%/main.c
+loggateway_LDADD = $(gateway_libraries)

@@ -1,0 +1,108 @@
+/* See answer.h. */
+#include "client/gateway/answer.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/gateway/guard.h"
+#include "client/gateway/site.h"
+#include "client/shared/text.h"
+
+static struct output head = { .fd = -1 }, content = { .fd = -1 };
+
+static void
+put_text(const char *text)
+{
+	output_put(&head, text, strlen(text));
+}
+
+struct output *
+answer_begin(const struct client *client, int status)
+{
+	const char *origin = http_header(client->http, "Origin");
+
+	site.board->answers[status]++;
+	head.used = 0;
+	output_print(&head, "HTTP/1.1 %d %s\r\n", status, http_reason(status));
+	put_text("Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
+	    "Content-Security-Policy: sandbox; default-src 'none'\r\nCross-Origin-Resource-Policy: same-origin\r\n");
+	if (origin != NULL && guard_allows_origin(site.rules->allow_origin, origin)) {
+		put_text("Access-Control-Allow-Origin: ");
+		put_text(origin);
+		put_text("\r\nVary: Origin\r\nAccess-Control-Expose-Headers: Stream-Next-Offset, Stream-Up-To-Date, Stream-Cursor, "
+		    "Stream-SSE-Data-Encoding, ETag, Retry-After, Logbroker-Partition, Logbroker-First-Offset\r\n");
+	}
+	return &head;
+}
+
+struct output *
+answer_begin_body(void)
+{
+	content.used = 0;
+	return &content;
+}
+
+void
+answer_put_offset(struct output *to, int64_t next_offset)
+{
+	output_print(to, "Stream-Next-Offset: %020" PRId64 "\r\n", next_offset);
+}
+
+static bool
+send_pieces(struct client *client, struct iovec *pieces, int count)
+{
+	if (head.failed || content.failed)
+		site_check(NULL);
+	return client_send(client, pieces, count);
+}
+
+void
+answer_send(struct client *client, const struct output *body)
+{
+	const char *method = http_head(client->http)->method;
+	bool omitted = body == NULL || (method != NULL && strcmp(method, "HEAD") == 0);
+
+	if (body != NULL)
+		output_print(&head, "Content-Length: %zu\r\n", body->used);
+	put_text(client_will_stay(client) ? "\r\n" : "Connection: close\r\n\r\n");
+	send_pieces(client, (struct iovec[]){ { head.buffer, head.used }, { omitted ? NULL : body->buffer, omitted ? 0 : body->used } }, 2);
+	client_finish(client);
+}
+
+void
+answer_begin_stream(struct client *client)
+{
+	client->keep_alive = false;
+	put_text(http_head(client->http)->is_1_0 ? "" : "Transfer-Encoding: chunked\r\n");
+	/* The second header keeps nginx from holding events back. */
+	put_text("Content-Type: text/event-stream\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n");
+	send_pieces(client, &(struct iovec){ head.buffer, head.used }, 1);
+}
+
+bool
+answer_send_chunk(struct client *client, const struct output *chunk)
+{
+	char length[24], end[] = "\r\n";
+	struct iovec pieces[] = { { length, (size_t)snprintf(length, sizeof(length), "%zx\r\n", chunk->used) },
+		{ chunk->buffer, chunk->used }, { end, 2 } };
+
+	return http_head(client->http)->is_1_0 ? send_pieces(client, pieces + 1, 1) : send_pieces(client, pieces, 3);
+}
+
+void
+answer_send_error(struct client *client, int status, const char *text)
+{
+	answer_begin(client, status);
+	put_text("Content-Type: text/plain; charset=utf-8\r\n");
+	put_text(status == 503 ? "Retry-After: 1\r\n" : status == 405 ? "Allow: GET, HEAD, POST, OPTIONS\r\n" : "");
+	text_put_escaped(answer_begin_body(), text, strlen(text));
+	output_put(&content, "\n", 1);
+	answer_send(client, &content);
+}
+
+void
+answer_free_buffers(void)
+{
+	output_free(&head);
+	output_free(&content);
+}

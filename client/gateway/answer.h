@@ -1,0 +1,29 @@
+/* Writes answers: their heads, error texts, and the chunks of an event stream. Does not end the exchange. */
+#ifndef GATEWAY_ANSWER_H
+#define GATEWAY_ANSWER_H
+
+#include "client/gateway/client.h"
+#include "client/shared/output.h"
+
+/* Begins an answer. Both buffers are shared by all clients, so it must be sent before another one begins. */
+struct output *answer_begin(const struct client *client, int status);
+struct output *answer_begin_body(void);
+
+void answer_put_offset(struct output *head, int64_t next_offset);
+
+/* Ends the head, sends it with `body`, and finishes the request. `body` is NULL if there is none, not even an empty one. */
+void answer_send(struct client *client, const struct output *body);
+
+/* Ends and sends the head of an answer whose body follows in chunks. */
+void answer_begin_stream(struct client *client);
+
+/* Returns true if the socket has taken all of it. An empty chunk ends the stream in order. */
+bool answer_send_chunk(struct client *client, const struct output *chunk);
+
+/* Sends `text` as one line of plain text. */
+void answer_send_error(struct client *client, int status, const char *text);
+
+/* Gives back what a large answer has needed. */
+void answer_free_buffers(void);
+
+#endif

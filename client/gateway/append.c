@@ -1,0 +1,234 @@
+/*
+ * See append.h. A 503 promises that nothing was stored. So a batch is sent only on a confirmed connection: the partition's worker
+ * has answered on it, and it will get a closing frame that says what a stopping broker has not executed.
+ */
+#include "client/gateway/append.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/gateway/answer.h"
+#include "client/gateway/catalog.h"
+#include "client/gateway/site.h"
+
+static void send_waiting(int fd, short events, void *context);
+
+static void
+acknowledge(struct exchange *exchange, int64_t next_offset)
+{
+	struct output *head = answer_begin(exchange->client, 204);
+
+	answer_put_offset(head, next_offset);
+	output_print(head, "Logbroker-Partition: %d\r\nLogbroker-First-Offset: %" PRId64 "\r\n", exchange->query.partition,
+	    exchange->append.stored > 0 ? exchange->append.first_offset : next_offset);
+	answer_send(exchange->client, NULL);
+	exchange_end(exchange);
+}
+
+static void
+acknowledge_nothing(struct exchange *exchange, const struct lb_metadata *metadata)
+{
+	acknowledge(exchange, metadata->topics->partitions[exchange->query.partition].high_watermark);
+}
+
+static void
+queue_batch(struct exchange *exchange)
+{
+	struct uplink *link = uplink_find(exchange->query.ack == LB_ACK_FORCED ? UPLINK_FORCED : UPLINK_WRITTEN, "", exchange->group);
+
+	exchange_enqueue(exchange, link);
+	exchange_watch_deadline(exchange);
+	uplink_wake(link, send_waiting);
+}
+
+static void
+report_unknown(struct exchange *exchange)
+{
+	exchange_fail(exchange, 502, "the broker did not confirm the append, so a retry may store records twice");
+}
+
+/* After a failed flush the records may be in the log. The partition is then not open for at least a second. */
+static void
+judge_failure(void *context, struct lb_metadata *metadata, const struct lb_error *error)
+{
+	struct exchange *exchange = context;
+
+	if (exchange_resume(exchange)) {
+		if (error == NULL && lb_metadata_status(metadata->topics, exchange->query.partition) == LB_PARTITION_OPEN)
+			exchange_fail(exchange, 503, "the broker cannot write to this partition; its disk may be full");
+		else
+			report_unknown(exchange);
+	}
+	lb_metadata_free(metadata);
+}
+
+static void
+examine_failure(struct exchange *exchange)
+{
+	enum { CERTAIN_MS = 500 };
+	const char *topic = exchange->query.topic;
+	struct lb_connection *connection = uplink_connect(uplink_find(UPLINK_DESCRIBE, "", 0), NULL);
+
+	exchange->calling = connection != NULL &&
+	    lb_connection_submit_describe(connection, &topic, 1, judge_failure, exchange, NULL) == LB_OK;
+	exchange_wait(exchange, clock_now_ns() + SITE_MS(CERTAIN_MS), report_unknown);
+}
+
+static void
+take_acknowledgement(struct exchange *exchange, int64_t base_offset)
+{
+	int64_t count = (int64_t)exchange->append.batch.count;
+
+	if (exchange->append.stored == 0)
+		exchange->append.first_offset = base_offset;
+	exchange->append.stored += count;
+	exchange->append.body.cursor = exchange->append.batch.after;
+	site.board->records_appended += count;
+	if (exchange->append.stored == exchange->append.body.record_count) {
+		acknowledge(exchange, base_offset + count);
+		return;
+	}
+	/* Giving up now would leave a part of the body stored, so wait longer. */
+	exchange->deadline_ns = clock_now_ns() + SITE_MS(site.rules->request_timeout_ms);
+	queue_batch(exchange);
+}
+
+static void
+on_produced(void *context, const struct lb_produced *produced, const struct lb_error *error)
+{
+	struct exchange *exchange = context;
+	struct uplink *link = exchange->link;
+
+	link->unanswered_bytes -= exchange->append.batch.bytes;
+	link->confirmed &= error == NULL || error->code > 0;
+	if (!TAILQ_EMPTY(&link->waiting))
+		uplink_wake(link, send_waiting);
+	if (!exchange_resume(exchange))
+		return;
+	if (error == NULL)
+		take_acknowledgement(exchange, produced->base_offset);
+	else if (error->code == LB_OUTCOME_UNKNOWN || error->code > LB_ACCESS_DENIED)
+		report_unknown(exchange);
+	else if (error->code == LB_STORAGE_FAILURE)
+		examine_failure(exchange);
+	else
+		exchange_take_error(exchange, error);
+}
+
+static void
+send_batch(struct exchange *exchange, struct lb_connection *connection)
+{
+	enum { FIXED_BYTES = 19 };	/* of a PRODUCE, without its length, its topic and its records */
+	const struct query *query = &exchange->query;
+	size_t frame_bytes = (size_t)MIN(site.rules->max_frame_bytes, LB_FRAME_MAX_BYTES);
+	struct body_batch batch = body_cut(&exchange->append.body, frame_bytes - FIXED_BYTES - strlen(query->topic));
+	struct lb_error error;
+	enum lb_code code = lb_connection_submit_produce(connection, query->topic, query->partition, query->ack, batch.records,
+	    batch.count, on_produced, exchange, &error);
+
+	free(batch.records);
+	batch.records = NULL;
+	exchange->append.batch = batch;
+	exchange_dequeue(exchange);
+	if (!exchange_called(exchange, code, &error))
+		return;
+	exchange->link->unanswered_bytes += batch.bytes;
+	exchange_wait(exchange, INT64_MAX, NULL);	/* the connection's own timeout applies */
+}
+
+static void
+drop_description(void *context, struct lb_metadata *metadata, const struct lb_error *error)
+{
+	(void)context, (void)error;
+	lb_metadata_free(metadata);
+}
+
+/* An error code from the broker confirms the connection as well. */
+static void
+on_confirmed(void *context, const struct lb_found *found, const struct lb_error *error)
+{
+	struct uplink *link = context;
+
+	(void)found;
+	link->asking = false;
+	link->confirmed = error == NULL || error->code > 0;
+	while (!link->confirmed && !TAILQ_EMPTY(&link->waiting))
+		exchange_take_error(TAILQ_FIRST(&link->waiting), error);
+	uplink_wake(link, send_waiting);
+}
+
+/* Any worker answers METADATA, but only the partition's answers FIND. */
+static void
+confirm_connection(struct uplink *link, const struct query *query)
+{
+	const char *topic = query->topic;
+	struct lb_error error;
+
+	link->asking = true;
+	if (lb_connection_submit_describe(link->connection, &topic, 1, drop_description, NULL, &error) != LB_OK ||
+	    lb_connection_submit_find(link->connection, topic, query->partition, 0, on_confirmed, link, &error) != LB_OK)
+		on_confirmed(link, NULL, &error);
+}
+
+static void
+send_waiting(int fd, short events, void *context)
+{
+	struct uplink *link = context;
+	struct exchange *first;
+	struct lb_error error;
+
+	(void)fd, (void)events;
+	while ((first = TAILQ_FIRST(&link->waiting)) != NULL && !link->asking && link->unanswered_bytes < UPLINK_WINDOW_BYTES) {
+		if (uplink_connect(link, &error) == NULL)
+			exchange_take_error(first, &error);
+		else if (link->confirmed)
+			send_batch(first, link->connection);
+		else
+			confirm_connection(link, &first->query);
+	}
+}
+
+/* Returns false if it has answered. */
+static bool
+check_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
+{
+	int32_t limit = lb_metadata_max_record_bytes(topic);
+	char problem[QUERY_PROBLEM_BYTES];
+	int status;
+
+	if (limit == 0) {
+		exchange_take_error(exchange, &(struct lb_error){ .code = LB_ACCESS_DENIED });
+		return false;
+	}
+	status = body_check(&exchange->append.body, limit > 0 ? (size_t)limit : LB_FETCH_MAX_BYTES - 2 * LB_TOPIC_NAME_MAX, problem);
+	if (status != 0)
+		exchange_fail(exchange, status, "%s; nothing was stored", problem);
+	return status == 0;
+}
+
+static void
+take_topic(struct exchange *exchange, const struct lb_metadata *metadata)
+{
+	const struct lb_topic_metadata *topic = metadata->topics;
+	struct query *query = &exchange->query;
+
+	if (exchange->append.body.record_count == 0 && !check_body(exchange, topic))
+		return;
+	if (query->partition < 0)
+		query->partition = query->has_key ? lb_partition_of_key(query->key.text, query->key.size, topic->partition_count) :
+		    catalog_next_partition(topic);
+	exchange->group = topic->partitions[query->partition].group;
+	if (lb_metadata_status(topic, query->partition) != LB_PARTITION_OPEN)
+		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
+	else if (exchange->append.body.record_count == 0)
+		catalog_describe(exchange, true, acknowledge_nothing);
+	else
+		queue_batch(exchange);
+}
+
+void
+append_attempt(struct exchange *exchange)
+{
+	catalog_describe(exchange, false, take_topic);
+}

@@ -1,0 +1,167 @@
+/* See body.h. The records are found twice, because a list of all of them could be sixteen times as large as the body. */
+#include "client/gateway/body.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <zlib.h>
+
+#include "client/gateway/site.h"
+#include "client/shared/text.h"
+#include "common/signature.h"
+
+enum { UNPACK_BYTES = 64 * 1024, GZIP_WINDOW = 16 + MAX_WBITS, FIRST_RECORDS = 16 };
+
+int
+body_add(struct body *body, const void *bytes, size_t size)
+{
+	if (size > BODY_MAX_BYTES - body->buffer.size)
+		return 413;
+	return buffer_append(&body->buffer, bytes, size) ? 0 : 503;
+}
+
+int
+body_unpack(struct body *body)
+{
+	struct buffer packed = body->buffer;
+	z_stream stream = { .next_in = packed.bytes, .avail_in = (uInt)packed.size };
+	int status = inflateInit2(&stream, GZIP_WINDOW) == Z_OK ? 0 : 503, result = Z_STREAM_END;
+	uint8_t piece[UNPACK_BYTES];
+
+	body->buffer = (struct buffer){ 0 };
+	/* A gzip file may be several in a row. */
+	while (status == 0 && (stream.avail_in > 0 || result != Z_STREAM_END)) {
+		if (result == Z_STREAM_END)
+			inflateReset(&stream);
+		stream.next_out = piece;
+		stream.avail_out = sizeof(piece);
+		result = inflate(&stream, Z_NO_FLUSH);
+		if (result == Z_OK || result == Z_STREAM_END)
+			status = body_add(body, piece, sizeof(piece) - stream.avail_out);
+		else
+			status = result == Z_MEM_ERROR ? 503 : 400;
+	}
+	inflateEnd(&stream);
+	buffer_free(&packed);
+	return status;
+}
+
+/* Goes through the records of a body. */
+struct walk {
+	const struct buffer *text;
+	struct framing_reader *reader;	/* NULL for QUERY_JSON */
+	size_t first;			/* the byte at which the reader begins */
+	struct json_cursor next, last;	/* `last` leads to the record that was returned last */
+	const char *problem;
+};
+
+static struct walk
+begin_walk(const struct body *body)
+{
+	struct walk walk = { .text = &body->buffer, .first = body->cursor.at, .next = body->cursor };
+
+	if (body->form != QUERY_JSON)
+		walk.reader = site_check(framing_open_memory(body->form, body->buffer.bytes + walk.first, body->buffer.size - walk.first));
+	return walk;
+}
+
+static bool
+take_record(struct walk *walk, struct lb_payload *payload)
+{
+	struct framing_record record = { 0 };
+	enum framing_result result;
+
+	if (walk->reader == NULL) {
+		walk->last = walk->next;
+		walk->problem = json_next_value(&walk->next, walk->text->bytes, walk->text->size, &record.payload, &record.size);
+		result = walk->problem == NULL && record.size > 0 ? FRAMING_RECORD : FRAMING_END;
+	} else {
+		result = framing_next(walk->reader, &record);
+		walk->last.at = walk->first + (size_t)record.position;
+		walk->problem = result == FRAMING_BAD ? framing_problem(walk->reader) : NULL;
+	}
+	*payload = (struct lb_payload){ record.payload, record.size };
+	return result == FRAMING_RECORD;
+}
+
+static int
+explain_json(const struct buffer *text, size_t at, const char *wrong, char *problem)
+{
+	size_t line = 1;
+
+	for (size_t i = 0; i < at; i++)
+		line += text->bytes[i] == '\n';
+	snprintf(problem, QUERY_PROBLEM_BYTES, "invalid JSON in line %zu: %s, at byte %zu", line, wrong, at);
+	return 400;
+}
+
+static int
+check_records(struct body *body, struct walk *walk, size_t max_record_bytes, char *problem)
+{
+	uint8_t *decoded = body->buffer.bytes;
+	struct lb_payload record;
+
+	while (take_record(walk, &record)) {
+		body->record_count++;
+		if (record.bytes > max_record_bytes) {
+			snprintf(problem, QUERY_PROBLEM_BYTES, "record %lld has %zu bytes, but this topic takes at most %zu",
+			    (long long)body->record_count, record.bytes, max_record_bytes);
+			return 413;
+		}
+		/* Decoding jsonl destroys it. Each record fits as len32 into the bytes that have been read. */
+		if (body->form == FRAMING_JSONL)
+			decoded = framing_put(decoded, FRAMING_LEN32, record.data, record.bytes);
+	}
+	if (walk->problem != NULL && body->form == QUERY_JSON)
+		return explain_json(&body->buffer, walk->next.at, walk->problem, problem);
+	if (walk->problem != NULL) {
+		snprintf(problem, QUERY_PROBLEM_BYTES, "%s", walk->problem);
+		return 400;
+	}
+	if (body->form == FRAMING_JSONL) {
+		body->form = FRAMING_LEN32;
+		body->buffer.size = (size_t)(decoded - body->buffer.bytes);
+	}
+	return 0;
+}
+
+int
+body_check(struct body *body, size_t max_record_bytes, char *problem)
+{
+	struct walk walk;
+	int status;
+
+	if (body->buffer.size == 0)
+		return 0;
+	if (body->form == QUERY_JSON) {
+		size_t valid = text_utf8_bytes(body->buffer.bytes, body->buffer.size);
+
+		if (valid < body->buffer.size)
+			return explain_json(&body->buffer, valid, "not UTF-8", problem);
+		body->cursor.at = signature_bom_bytes(body->buffer.bytes, body->buffer.size);
+	}
+	walk = begin_walk(body);
+	status = check_records(body, &walk, max_record_bytes, problem);
+	framing_close(walk.reader);
+	return status;
+}
+
+struct body_batch
+body_cut(const struct body *body, size_t max_bytes)
+{
+	struct body_batch batch = { 0 };
+	struct walk walk = begin_walk(body);
+	struct lb_payload record;
+
+	while (take_record(&walk, &record) && (batch.count == 0 || batch.bytes + FRAMING_OVERHEAD_BYTES + record.bytes <= max_bytes)) {
+		if (batch.count == batch.capacity) {
+			batch.capacity = MAX(FIRST_RECORDS, 2 * batch.capacity);
+			batch.records = site_check(realloc(batch.records, batch.capacity * sizeof(record)));
+		}
+		batch.records[batch.count++] = record;
+		batch.bytes += FRAMING_OVERHEAD_BYTES + record.bytes;
+	}
+	batch.after = walk.last;
+	framing_close(walk.reader);
+	return batch;
+}

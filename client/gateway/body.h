@@ -1,0 +1,35 @@
+/* The body of an append: collected, unpacked, checked whole, then cut into batches. Knows no sockets and no broker. */
+#ifndef GATEWAY_BODY_H
+#define GATEWAY_BODY_H
+
+#include "client/gateway/buffer.h"
+#include "client/gateway/query.h"
+#include "client/shared/json.h"
+
+enum { BODY_MAX_BYTES = 16 * 1024 * 1024 };
+
+struct body {
+	struct buffer buffer;
+	int form;
+	int64_t record_count;		/* from body_check */
+	struct json_cursor cursor;	/* at the first record that is not stored yet; other forms use only `at` */
+};
+
+struct body_batch {
+	struct lb_payload *records;	/* the caller frees them; they point into the body */
+	size_t count, capacity;
+	size_t bytes;			/* in a request: each record with its length */
+	struct json_cursor after;
+};
+
+/* These return 0, or an HTTP status: 413, 503, and 400 if the data is not gzip. */
+int body_add(struct body *body, const void *bytes, size_t size);
+int body_unpack(struct body *body);
+
+/* Call it once. Returns 0, or an HTTP status and a sentence in `problem`, of QUERY_PROBLEM_BYTES. */
+int body_check(struct body *body, size_t max_record_bytes, char *problem);
+
+/* Takes the records from the cursor on, at least one and otherwise at most `max_bytes`. Does not move the cursor. */
+struct body_batch body_cut(const struct body *body, size_t max_bytes);
+
+#endif

@@ -1,0 +1,36 @@
+/*
+ * Memory for requests and unsent answers, from one budget: buffer_bytes. Large buffers may fill only half of it, so that small
+ * requests are served while large ones are refused.
+ */
+#ifndef GATEWAY_BUFFER_H
+#define GATEWAY_BUFFER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { BUFFER_SMALL_BYTES = 64 * 1024 };
+
+#define BUFFER_USED_UP "the gateway's memory is in use"
+
+struct buffer {
+	uint8_t *bytes;
+	size_t size, capacity;
+};
+
+/* Would the budget allow a new buffer of that size? */
+bool buffer_fits(size_t bytes);
+
+/* Both return false if the budget or the memory is used up. */
+bool buffer_reserve(struct buffer *buffer, size_t capacity);
+bool buffer_append(struct buffer *buffer, const void *bytes, size_t size);
+
+/* Appends even beyond the budget, for the rest of an answer that has begun. Returns false if memory is out. */
+bool buffer_force(struct buffer *buffer, const void *bytes, size_t size);
+
+void buffer_free(struct buffer *buffer);
+
+/* Has the budget refused something since the last call? */
+bool buffer_was_short(void);
+
+#endif

@@ -1,0 +1,157 @@
+/* See catalog.h. */
+#include "client/gateway/catalog.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "client/gateway/answer.h"
+#include "client/gateway/site.h"
+#include "client/shared/text.h"
+
+enum { REUSE_MS = 1000 };
+
+struct entry {
+	struct lb_metadata *metadata;
+	int64_t until_ns;
+	int32_t next_partition;
+};
+
+static struct entry *entries;	/* one for each topic of the rules */
+
+/* An exchange whose topic leaves the rules ends at once, so the topic is there. */
+static struct entry *
+find_entry(const char *topic)
+{
+	if (entries == NULL)
+		entries = site_check(calloc((size_t)site.rules->topic_count, sizeof(*entries)));
+	return &entries[site_find_topic(topic) - site.rules->topics];
+}
+
+void
+catalog_forget(void)
+{
+	for (int32_t i = 0; entries != NULL && i < site.rules->topic_count; i++)
+		lb_metadata_free(entries[i].metadata);
+	free(entries);
+	entries = NULL;
+}
+
+static void
+pass_on(struct exchange *exchange, const struct lb_metadata *metadata)
+{
+	const struct lb_topic_metadata *topic = metadata->topics;
+
+	if (exchange->query.partition < topic->partition_count)
+		exchange->on_described(exchange, metadata);
+	else
+		exchange_fail(exchange, 404, "topic '%s' has no partition %d; its last is %d", topic->name, exchange->query.partition,
+		    topic->partition_count - 1);
+}
+
+static void
+on_described(void *context, struct lb_metadata *metadata, const struct lb_error *error)
+{
+	struct exchange *exchange = context;
+	struct entry *entry;
+
+	if (!exchange_resume(exchange)) {
+		lb_metadata_free(metadata);
+	} else if (error != NULL) {
+		exchange_take_error(exchange, error);
+	} else if (exchange->query.topic[0] == '\0') {
+		exchange->on_described(exchange, metadata);
+		lb_metadata_free(metadata);
+	} else {
+		entry = find_entry(exchange->query.topic);
+		lb_metadata_free(entry->metadata);
+		entry->metadata = metadata;
+		entry->until_ns = clock_now_ns() + SITE_MS(REUSE_MS);
+		pass_on(exchange, metadata);
+	}
+}
+
+void
+catalog_describe(struct exchange *exchange, bool fresh, void (*then)(struct exchange *exchange, const struct lb_metadata *metadata))
+{
+	const char *topic = exchange->query.topic;
+	const struct entry *entry = fresh ? NULL : find_entry(topic);
+	struct lb_connection *connection;
+	struct lb_error error;
+
+	exchange->on_described = then;
+	if (entry != NULL && clock_now_ns() < entry->until_ns) {
+		pass_on(exchange, entry->metadata);
+		return;
+	}
+	connection = uplink_connect(uplink_find(UPLINK_DESCRIBE, "", 0), &error);
+	exchange_called(exchange, connection == NULL ? error.code :
+	    lb_connection_submit_describe(connection, &topic, topic[0] != '\0', on_described, exchange, &error), &error);
+}
+
+int32_t
+catalog_next_partition(const struct lb_topic_metadata *topic)
+{
+	struct entry *entry = find_entry(topic->name);
+	int32_t partition, tries = 0;
+
+	do {
+		partition = entry->next_partition % topic->partition_count;
+		entry->next_partition = partition + 1;
+	} while (lb_metadata_status(topic, partition) != LB_PARTITION_OPEN && ++tries < topic->partition_count);
+	return partition;
+}
+
+/* The members have the same names as in the output of logbroker topics. */
+static void
+print_topic(struct output *to, const struct lb_topic_metadata *topic, const char *content_type)
+{
+	static const char *const statuses[] = { "open", "read-only", "closed" };
+
+	output_print(to, "{\"topic\":\"%s\",\"content_type\":", topic->name);
+	text_put_json(to, content_type, strlen(content_type));
+	output_print(to, ",\"partitions\":[");
+	for (int32_t i = 0; i < topic->partition_count; i++) {
+		const struct lb_partition_metadata *partition = &topic->partitions[i];
+
+		output_print(to, "%s{\"partition\":%d,", i > 0 ? "," : "", i);
+		if (partition->high_watermark >= 0)
+			output_print(to, "\"start\":%" PRId64 ",\"watermark\":%" PRId64 ",", partition->log_start_offset,
+			    partition->high_watermark);
+		output_print(to, "\"status\":\"%s\"}", statuses[lb_metadata_status(topic, i)]);
+	}
+	output_print(to, "]}");
+}
+
+static void
+send_list(struct exchange *exchange, const struct lb_metadata *metadata)
+{
+	const struct access_peer *peer = &exchange->client->peer;
+	bool all = exchange->query.topic[0] == '\0';
+	struct output *body = answer_begin_body();
+	const char *separator = "";
+
+	output_print(body, "%s", all ? "{\"topics\":[" : "");
+	for (const struct lb_topic_metadata *topic = metadata->topics; topic < metadata->topics + metadata->topic_count; topic++) {
+		const struct gateway_topic *rules = site_find_topic(topic->name);
+
+		if (rules == NULL || (!access_allows(&rules->allow_read, peer) && !access_allows(&rules->allow_write, peer)))
+			continue;
+		output_print(body, "%s", separator);
+		print_topic(body, topic, rules->content_type);
+		separator = ",\n";
+	}
+	output_print(body, "%s\n", all ? "]}" : "");
+	if (!buffer_fits(body->used)) {
+		exchange_retry(exchange, BUFFER_USED_UP);
+		return;
+	}
+	output_print(answer_begin(exchange->client, 200), "Content-Type: application/json\r\n");
+	answer_send(exchange->client, body);
+	exchange_end(exchange);
+}
+
+void
+catalog_list(struct exchange *exchange)
+{
+	catalog_describe(exchange, true, send_list);
+}

@@ -1,0 +1,322 @@
+/* See client.h. */
+#include "client/gateway/client.h"
+
+#include <errno.h>
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <event2/event.h>
+
+#include "client/gateway/site.h"
+
+enum {
+	RECEIVE_BYTES = 256 * 1024,
+	KERNEL_UNSENT_BYTES = 256 * 1024,	/* otherwise the kernel would keep megabytes for each stalled reader */
+	IDLE_MS = 300000,			/* longer than the clients' own limits, so that they close first */
+	SILENT_MS = 15000,
+	STALLED_IN_SHORTAGE_MS = 2000,
+};
+
+const struct client_hooks *client_hooks;
+
+static LIST_HEAD(, client) clients;
+static int64_t count_of_clients;
+
+static int
+get_socket(const struct client *client)
+{
+	return event_get_fd(client->reading);
+}
+
+static void
+close_client(struct client *client)
+{
+	int fd = get_socket(client);
+
+	client_hooks->gone(client);
+	LIST_REMOVE(client, entry);
+	site.board->connections = --count_of_clients;
+	event_free(client->reading);
+	event_free(client->writing);
+	close(fd);
+	access_free_peer(&client->peer);
+	http_free(client->http);
+	buffer_free(&client->pipelined);
+	buffer_free(&client->unsent);
+	free(client);
+}
+
+static bool
+has_failed(ssize_t result)
+{
+	return result < 0 && errno != EAGAIN && errno != EINTR;
+}
+
+/* ---- sending ---- */
+
+static void
+await_next_request(struct client *client)
+{
+	client->state = client->keep_alive ? CLIENT_IDLE : CLIENT_LINGERING;
+	client->active_ns = clock_now_ns();
+	http_reset(client->http);
+	event_add(client->reading, NULL);
+	if (!client->keep_alive) {
+		buffer_free(&client->pipelined);
+		shutdown(get_socket(client), SHUT_WR);
+	} else if (client->pipelined.size > 0) {
+		event_active(client->reading, EV_READ, 0);
+	}
+}
+
+static void
+on_writable(evutil_socket_t fd, short what, void *context)
+{
+	struct client *client = context;
+	ssize_t n = send(fd, client->unsent.bytes + client->sent_bytes, client->unsent.size - client->sent_bytes, MSG_NOSIGNAL);
+
+	(void)what;
+	if (has_failed(n) || client->state == CLIENT_BROKEN) {
+		close_client(client);
+		return;
+	}
+	client->active_ns = clock_now_ns();
+	client->sent_bytes += (size_t)MAX(n, 0);
+	if (client->sent_bytes < client->unsent.size)
+		return;
+	client->sent_bytes = 0;
+	buffer_free(&client->unsent);
+	event_del(client->writing);
+	if (client->state == CLIENT_ANSWERED)
+		await_next_request(client);
+	else if (client->state == CLIENT_BUSY)
+		client_hooks->drained(client);
+}
+
+bool
+client_send(struct client *client, struct iovec *pieces, int count)
+{
+	struct msghdr message = { .msg_iov = pieces, .msg_iovlen = (size_t)count };
+	ssize_t n = client->unsent.size > 0 ? 0 : sendmsg(get_socket(client), &message, MSG_NOSIGNAL);
+	bool broken = has_failed(n) || client->state == CLIENT_BROKEN;
+	size_t sent = (size_t)MAX(n, 0);
+
+	client->active_ns = clock_now_ns();
+	for (int i = 0; i < count && !broken; i++) {
+		size_t skipped = MIN(sent, pieces[i].iov_len);
+
+		sent -= skipped;
+		if (skipped < pieces[i].iov_len)
+			broken = !buffer_force(&client->unsent, (char *)pieces[i].iov_base + skipped, pieces[i].iov_len - skipped);
+	}
+	if (!broken && client->unsent.size == 0)
+		return true;
+	if (broken || event_add(client->writing, NULL) != 0) {
+		client->state = CLIENT_BROKEN;
+		event_active(client->reading, EV_READ, 0);
+	}
+	return false;
+}
+
+bool
+client_will_stay(const struct client *client)
+{
+	return client->keep_alive && client->state == CLIENT_BUSY && !site.stopping;
+}
+
+void
+client_finish(struct client *client)
+{
+	client->keep_alive = client_will_stay(client);
+	client->follows = false;
+	if (client->state == CLIENT_BROKEN)
+		return;
+	client->state = CLIENT_ANSWERED;
+	if (client->unsent.size == 0)
+		await_next_request(client);
+}
+
+/* ---- receiving ---- */
+
+static void
+take_end(struct client *client, const struct http_input *input)
+{
+	const struct http_head *head = http_head(client->http);
+
+	client->state = CLIENT_BUSY;
+	client->keep_alive = buffer_append(&client->pipelined, input->next, input->left) && head->keep_alive && !head->is_1_0;
+	/* Only now, so that refusing a request without a body does not cost the connection. */
+	if (head->length == 0)
+		client_hooks->head(client);
+	if (client->state == CLIENT_BUSY)
+		client_hooks->end(client);
+}
+
+static void
+take_input(struct client *client, const char *bytes, size_t size)
+{
+	struct http_input input = { .next = bytes, .left = size };
+
+	client->state = CLIENT_RECEIVING;
+	client->active_ns = clock_now_ns();
+	while (client->state == CLIENT_RECEIVING && input.left > 0) {
+		enum http_event event = http_parse(client->http, &input);
+
+		if (event == HTTP_GOT_HEAD && http_head(client->http)->length != 0)
+			client_hooks->head(client);
+		else if (event == HTTP_GOT_BODY)
+			client_hooks->body(client, input.piece, input.piece_bytes);
+		else if (event == HTTP_GOT_END)
+			take_end(client, &input);
+		else if (event == HTTP_GOT_ERROR)
+			client_hooks->refuse(client, input.status, input.piece);
+	}
+}
+
+static void
+take_pipelined(struct client *client)
+{
+	struct buffer input = client->pipelined;
+
+	client->pipelined = (struct buffer){ 0 };
+	take_input(client, (char *)input.bytes, input.size);
+	buffer_free(&input);
+}
+
+/* While an answer is due, this only notices a disconnect. A client that has merely shut down its sending side is answered. */
+static void
+on_readable(evutil_socket_t fd, short what, void *context)
+{
+	static char input[RECEIVE_BYTES];
+	struct client *client = context;
+	bool awaits_answer = client->state == CLIENT_BUSY || client->state == CLIENT_ANSWERED;
+	ssize_t n;
+
+	(void)what;
+	if (client->state == CLIENT_IDLE && client->pipelined.size > 0) {
+		take_pipelined(client);
+		return;
+	}
+	n = recv(fd, input, awaits_answer ? 1 : sizeof(input), awaits_answer ? MSG_PEEK : 0);
+	if (has_failed(n) || client->state == CLIENT_BROKEN || (n == 0 && (!awaits_answer || client->follows)))
+		close_client(client);
+	else if (n >= 0 && awaits_answer)
+		event_del(client->reading);
+	else if (n > 0 && client->state != CLIENT_LINGERING)
+		take_input(client, input, (size_t)n);
+}
+
+/* ---- all clients ---- */
+
+static bool
+is_on_loopback(int fd)
+{
+	union { struct sockaddr any; struct sockaddr_in v4; struct sockaddr_in6 v6; } local = { 0 };
+	const struct in6_addr *v6 = &local.v6.sin6_addr;
+
+	if (getsockname(fd, &local.any, &(socklen_t){ sizeof(local) }) != 0)
+		return true;
+	if (local.any.sa_family == AF_INET6)
+		return IN6_IS_ADDR_LOOPBACK(v6) || (IN6_IS_ADDR_V4MAPPED(v6) && v6->s6_addr[12] == IN_LOOPBACKNET);
+	return local.any.sa_family == AF_INET && ntohl(local.v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+}
+
+void
+client_add(int fd)
+{
+	struct client *client = site_check(calloc(1, sizeof(*client)));
+
+	client->reading = site_check(event_new(site.base, fd, EV_READ | EV_PERSIST, on_readable, client));
+	client->writing = site_check(event_new(site.base, fd, EV_WRITE | EV_PERSIST, on_writable, client));
+	client->http = site_check(http_new());
+	client->on_loopback = is_on_loopback(fd);
+	client->active_ns = clock_now_ns();
+	LIST_INSERT_HEAD(&clients, client, entry);
+	site.board->connections = ++count_of_clients;
+	/* These fail on a Unix socket, which needs none of them. */
+	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
+	setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ KERNEL_UNSENT_BYTES }, sizeof(int));
+	if (access_identify(fd, &client->peer) != 0 || event_add(client->reading, NULL) != 0)
+		close_client(client);
+}
+
+int64_t
+client_count(void)
+{
+	return count_of_clients;
+}
+
+int64_t
+client_visit(void (*visit)(struct client *client))
+{
+	int64_t busy = 0;
+
+	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
+		next = LIST_NEXT(client, entry);
+		busy += client->state == CLIENT_BUSY;
+		visit(client);
+	}
+	return busy;
+}
+
+/* A slow reader frees too little of the socket to make it writable, but its queue shrinks. */
+static void
+notice_slow_reading(struct client *client, int64_t now_ns)
+{
+	int before = client->queued_bytes;
+
+	if (ioctl(get_socket(client), SIOCOUTQ, &client->queued_bytes) == 0 && client->queued_bytes < before)
+		client->active_ns = now_ns;
+}
+
+static void
+sweep_client(struct client *client, int64_t now_ns, int64_t stalled_ns)
+{
+	int64_t waited_ns;
+
+	if (client->unsent.size > 0)
+		notice_slow_reading(client, now_ns);
+	waited_ns = now_ns - client->active_ns;
+	if (client->unsent.size > 0 && waited_ns > stalled_ns) {
+		char peer[ACCESS_TEXT_BYTES];
+
+		SITE_LOG(LOG_INFO, "disconnected %s, which does not read its answer", access_describe(&client->peer.self, peer));
+		setsockopt(get_socket(client), SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 }, sizeof(struct linger));
+		close_client(client);
+	} else if (client->state == CLIENT_RECEIVING && waited_ns > stalled_ns) {
+		client_hooks->refuse(client, 408, "the rest of the request did not arrive in time");
+	} else if (client->state == CLIENT_BUSY && client->unsent.size == 0 && waited_ns > SITE_MS(SILENT_MS)) {
+		client_hooks->silent(client);
+	} else if ((client->state == CLIENT_LINGERING && waited_ns > SITE_MS(site.rules->request_timeout_ms)) ||
+	    (client->state == CLIENT_IDLE && waited_ns > SITE_MS(IDLE_MS))) {
+		close_client(client);
+	}
+}
+
+void
+client_sweep(void)
+{
+	int64_t now_ns = clock_now_ns(), stalled_ms = site.rules->request_timeout_ms;
+
+	if (buffer_was_short()) {
+		SITE_LOG(LOG_WARNING, "%s; stalled clients are disconnected. If this lasts, raise buffer_bytes in [gateway]",
+		    "memory is short");
+		stalled_ms = MIN(stalled_ms, STALLED_IN_SHORTAGE_MS);
+	}
+	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
+		next = LIST_NEXT(client, entry);
+		sweep_client(client, now_ns, SITE_MS(stalled_ms));
+	}
+}
+
+void
+client_close_all(void)
+{
+	client_visit(close_client);
+}

@@ -1,0 +1,179 @@
+/* See exchange.h. */
+#include "client/gateway/exchange.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <event2/event.h>
+
+#include "client/gateway/answer.h"
+#include "client/gateway/site.h"
+
+enum { PATIENCE_MS = 3000, RETRY_MS = 250, TEXT_BYTES = 1024 };
+
+static const char broker_away[] = "the broker does not answer";
+
+static void
+on_timer(evutil_socket_t fd, short what, void *context)
+{
+	struct exchange *exchange = context;
+
+	(void)fd, (void)what;
+	exchange->on_timer(exchange);
+}
+
+struct exchange *
+exchange_new(struct client *client)
+{
+	struct exchange *exchange = site_check(calloc(1, sizeof(*exchange)));
+
+	exchange->timer = site_check(evtimer_new(site.base, on_timer, exchange));
+	exchange->client = client;
+	client->exchange = exchange;
+	return exchange;
+}
+
+void
+exchange_end(struct exchange *exchange)
+{
+	if (exchange->query.live != QUERY_ONCE && exchange->attempt != NULL)
+		site.board->followers--;
+	exchange->client->exchange = NULL;
+	exchange->client = NULL;
+	exchange_dequeue(exchange);
+	event_free(exchange->timer);
+	buffer_free(&exchange->append.body.buffer);
+	if (!exchange->calling)
+		free(exchange);
+}
+
+void
+exchange_fail(struct exchange *exchange, int status, const char *format, ...)
+{
+	char why[TEXT_BYTES], text[2 * TEXT_BYTES];
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(why, sizeof(why), format, arguments);
+	va_end(arguments);
+	if (exchange->read.streaming) {
+		struct output *comment = answer_begin_body();
+
+		/* Without its last chunk, the answer counts as failed. The client's next request gets the status. */
+		output_print(comment, ": %d %.400s\n\n", status, why);
+		answer_send_chunk(exchange->client, comment);
+		client_finish(exchange->client);
+	} else if (exchange->append.stored > 0) {
+		snprintf(text, sizeof(text), "%s; the first %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
+		    why, exchange->append.stored, exchange->append.body.record_count);
+		answer_send_error(exchange->client, 502, text);
+	} else {
+		snprintf(text, sizeof(text), "%s%s", why, status == 503 ? "; nothing was stored, try again" : "");
+		answer_send_error(exchange->client, status, text);
+	}
+	exchange_end(exchange);
+}
+
+void
+exchange_renew(struct exchange *exchange)
+{
+	exchange->deadline_ns = exchange->query.live == QUERY_SSE ? INT64_MAX : clock_now_ns() + SITE_MS(PATIENCE_MS);
+}
+
+void
+exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then)
+{
+	struct timeval wait = clock_until(until_ns == INT64_MAX ? 0 : until_ns);
+
+	exchange->on_timer = then;
+	if (until_ns == INT64_MAX)
+		event_del(exchange->timer);
+	else if (event_add(exchange->timer, &wait) != 0)
+		site_check(NULL);
+}
+
+static void
+give_up(struct exchange *exchange)
+{
+	exchange_fail(exchange, 503, broker_away);
+}
+
+void
+exchange_watch_deadline(struct exchange *exchange)
+{
+	exchange_wait(exchange, exchange->deadline_ns, give_up);
+}
+
+void
+exchange_enqueue(struct exchange *exchange, struct uplink *link)
+{
+	exchange->link = link;
+	exchange->queued = true;
+	TAILQ_INSERT_TAIL(&link->waiting, exchange, entry);
+}
+
+void
+exchange_dequeue(struct exchange *exchange)
+{
+	if (exchange->queued)
+		TAILQ_REMOVE(&exchange->link->waiting, exchange, entry);
+	exchange->queued = false;
+}
+
+bool
+exchange_called(struct exchange *exchange, enum lb_code code, const struct lb_error *error)
+{
+	if (code != LB_OK) {
+		exchange_take_error(exchange, error);
+		return false;
+	}
+	exchange->calling = true;
+	exchange_watch_deadline(exchange);
+	return true;
+}
+
+bool
+exchange_resume(struct exchange *exchange)
+{
+	exchange->calling = false;
+	if (exchange->client != NULL)
+		return true;
+	free(exchange);
+	return false;
+}
+
+void
+exchange_retry(struct exchange *exchange, const char *why)
+{
+	int64_t next_ns = clock_now_ns() + SITE_MS(RETRY_MS);
+
+	exchange_dequeue(exchange);
+	if (next_ns + SITE_MS(RETRY_MS) > exchange->deadline_ns)
+		exchange_fail(exchange, 503, "%s", why);
+	else
+		exchange_wait(exchange, next_ns, exchange->attempt);
+}
+
+void
+exchange_take_error(struct exchange *exchange, const struct lb_error *error)
+{
+	switch (error->code) {
+	case LB_UNKNOWN_TOPIC_OR_PARTITION:
+		exchange_fail(exchange, 404, "the broker has no such topic or partition; GET /topics lists them");
+		break;
+	case LB_ACCESS_DENIED:
+		exchange_fail(exchange, 403, "the broker refuses the gateway; add it to the topic's rules in broker.ini");
+		break;
+	case LB_RECORD_TOO_LARGE:
+		exchange_fail(exchange, 413, "the broker refuses the size; check max_frame_bytes and segment_bytes in broker.ini");
+		break;
+	case LB_STORAGE_FAILURE:
+		exchange_retry(exchange, "the broker cannot use this partition; see its log");
+		break;
+	default:
+		SITE_LOG(LOG_WARNING, "cannot use the broker: %s", error->text);
+		exchange_retry(exchange, broker_away);
+	}
+}

@@ -1,0 +1,77 @@
+/*
+ * One request and its answer. An exchange waits for one thing at a time: its timer, an answer of the broker, its turn on an
+ * uplink, or the client. The functions that answer also end it, so the caller must not use it afterwards.
+ */
+#ifndef GATEWAY_EXCHANGE_H
+#define GATEWAY_EXCHANGE_H
+
+#include "client/gateway/body.h"
+#include "client/gateway/client.h"
+#include "client/gateway/uplink.h"
+
+struct exchange;
+
+typedef void exchange_step(struct exchange *exchange);
+
+struct exchange {
+	struct client *client;		/* NULL when it has ended, but the broker's answer is still due */
+	struct query query;
+	int32_t group;			/* from the broker's description of the topic */
+	enum lb_record_format format;
+
+	exchange_step *attempt;		/* begins the work anew */
+	int64_t deadline_ns;		/* no attempt begins after it; INT64_MAX for events */
+	struct event *timer;
+	exchange_step *on_timer;
+	bool calling;			/* the broker's answer is due */
+	void (*on_described)(struct exchange *exchange, const struct lb_metadata *metadata);
+	struct uplink *link;
+	bool queued;			/* in link->waiting */
+	TAILQ_ENTRY(exchange) entry;
+
+	struct {
+		struct body body;
+		struct body_batch batch;	/* the one in flight, without its records */
+		int64_t stored, first_offset;
+	} append;
+	struct {
+		int64_t offset;			/* the next to send */
+		int64_t quiet_ns;		/* the end of a long poll */
+		size_t record_bytes;		/* of the next record, if an answer was too small for it */
+		bool streaming;			/* the head of an event stream has been sent */
+	} read;
+};
+
+struct exchange *exchange_new(struct client *client);
+
+/* Without an answer. */
+void exchange_end(struct exchange *exchange);
+
+/* Answers with an error. An append that has stored records gets 502 instead, and an event stream is cut off. */
+void exchange_fail(struct exchange *exchange, int status, const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+/* Sets the deadline, so that the client gets its 503 within 4 s from now. */
+void exchange_renew(struct exchange *exchange);
+
+/* Replaces the timer. INT64_MAX: none. */
+void exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then);
+
+/* Answers with 503 at the deadline, unless the timer is replaced before. */
+void exchange_watch_deadline(struct exchange *exchange);
+
+void exchange_enqueue(struct exchange *exchange, struct uplink *link);
+void exchange_dequeue(struct exchange *exchange);
+
+/* Takes the result of submitting a request to the broker, and handles a refusal. Returns true if the request was accepted. */
+bool exchange_called(struct exchange *exchange, enum lb_code code, const struct lb_error *error);
+
+/* First in each callback of such a request. Returns false if the exchange has ended meanwhile; it is freed then. */
+bool exchange_resume(struct exchange *exchange);
+
+/* Makes another attempt soon, or answers with 503 and `why` if there is no time left. */
+void exchange_retry(struct exchange *exchange, const char *why);
+
+/* Answers or retries, as the error requires. The request must not have stored anything. */
+void exchange_take_error(struct exchange *exchange, const struct lb_error *error);
+
+#endif

@@ -1,0 +1,41 @@
+/* See guard.h. */
+#include "client/gateway/guard.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { NAME_BYTES = 256 };
+
+static bool
+is_listed(const char *list, const char *word)
+{
+	static const char separators[] = ", \t";
+	size_t size;
+
+	for (; (size = strcspn(list += strspn(list, separators), separators)) > 0; list += size)
+		if (strlen(word) == size && strncasecmp(list, word, size) == 0)
+			return true;
+	return false;
+}
+
+bool
+guard_allows_origin(const char *allow_origin, const char *origin)
+{
+	return is_listed(allow_origin, "*") || is_listed(allow_origin, origin);
+}
+
+bool
+guard_allows_host(const char *allow_host, const char *host)
+{
+	size_t size = host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
+	char name[NAME_BYTES];
+	struct in_addr address;
+
+	if (size >= sizeof(name))
+		return false;
+	snprintf(name, sizeof(name), "%.*s", (int)size, host);
+	if (inet_pton(AF_INET, name, &address) == 1 && ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET)
+		return true;
+	return is_listed("localhost localhost. [::1]", name) || is_listed(allow_host, name);
+}

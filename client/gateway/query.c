@@ -1,0 +1,218 @@
+/* See query.h. */
+#include "client/gateway/query.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/shared/moment.h"
+#include "common/clock.h"
+
+enum { TIMEOUT_DEFAULT_S = 20, TIMEOUT_MAX_S = 3600 };
+
+#define REFUSE(status, ...) (snprintf(problem, QUERY_PROBLEM_BYTES, __VA_ARGS__), status)
+
+int64_t
+query_parse_number(const char *text, int64_t max)
+{
+	int64_t number = 0;
+
+	do {
+		if (!isdigit((unsigned char)*text) || number > (max - (*text - '0')) / 10)
+			return -1;
+		number = number * 10 + (*text - '0');
+	} while (*++text != '\0');
+	return number;
+}
+
+/* Returns NULL, or what is wrong; so do the functions that set a parameter. */
+static const char *
+decode_value(struct query_value *value, const char *text, size_t size)
+{
+	value->size = 0;
+	for (const char *end = text + size; text < end; text++) {
+		char byte = *text;
+
+		if (value->size == QUERY_VALUE_MAX_BYTES)
+			return "is longer than 1024 bytes";
+		if (byte == '+') {
+			byte = ' ';
+		} else if (byte == '%') {
+			if (end - text < 3 || !isxdigit((unsigned char)text[1]) || !isxdigit((unsigned char)text[2]))
+				return "has a % without two hex digits; write %25 for the character";
+			byte = (char)strtol((char[]){ text[1], text[2], '\0' }, NULL, 16);
+			text += 2;
+		}
+		value->text[value->size++] = byte;
+	}
+	value->text[value->size] = '\0';
+	return NULL;
+}
+
+static const char *
+set_ack(struct query *query, const struct query_value *value)
+{
+	query->ack = strcmp(value->text, "forced") == 0 ? LB_ACK_FORCED : LB_ACK_WRITTEN;
+	return query->ack == LB_ACK_FORCED || strcmp(value->text, "written") == 0 ? NULL : "must be written or forced";
+}
+
+static const char *
+set_key(struct query *query, const struct query_value *value)
+{
+	query->has_key = true;
+	query->key = *value;
+	return query->partition < 0 ? NULL : "chooses a partition; leave out the key or the partition's number";
+}
+
+static const char *
+set_framing(struct query *query, const struct query_value *value)
+{
+	query->form = framing_parse(value->text);
+	return query->form >= 0 ? NULL : "must be lines, nul, len32, jsonl or none";
+}
+
+static const char *
+set_offset(struct query *query, const struct query_value *value)
+{
+	if (strcmp(value->text, "now") == 0)
+		query->offset = QUERY_NOW;
+	else if (strcmp(value->text, "-1") != 0 && (query->offset = query_parse_number(value->text, INT64_MAX)) < 0)
+		return "must be an offset, -1 for the log start, or now";
+	return NULL;
+}
+
+static const char *
+set_since(struct query *query, const struct query_value *value)
+{
+	query->since_ms = moment_parse(value->text, clock_wall_ms(), MOMENT_EARLIER);
+	return moment_explain(query->since_ms);
+}
+
+static const char *
+set_live(struct query *query, const struct query_value *value)
+{
+	query->live = strcmp(value->text, "sse") == 0 ? QUERY_SSE : QUERY_LONG_POLL;
+	return query->live == QUERY_SSE || strcmp(value->text, "long-poll") == 0 ? NULL : "must be long-poll or sse";
+}
+
+static const char *
+set_timeout(struct query *query, const struct query_value *value)
+{
+	query->timeout_s = query_parse_number(value->text, TIMEOUT_MAX_S);
+	return query->timeout_s >= 0 ? NULL : "must be a number of seconds from 0 to 3600";
+}
+
+/* Clients only echo it, so any text is accepted. */
+static const char *
+set_cursor(struct query *query, const struct query_value *value)
+{
+	query->cursor = query_parse_number(value->text, INT64_MAX - 1);
+	return NULL;
+}
+
+static const struct {
+	const char *name;
+	bool appending, reading;
+	const char *(*set)(struct query *query, const struct query_value *value);
+} parameters[] = {
+	{ "key", true, false, set_key }, { "ack", true, false, set_ack }, { "framing", true, true, set_framing },
+	{ "offset", false, true, set_offset }, { "since", false, true, set_since }, { "live", false, true, set_live },
+	{ "timeout", false, true, set_timeout }, { "cursor", false, true, set_cursor },
+};
+
+/* An unknown name is an error, because a mistyped ack would weaken a promise unnoticed. */
+static int
+take_parameter(struct query *query, const char *text, size_t size, bool appends, unsigned *seen, char *problem)
+{
+	size_t name_size = strcspn(text, "=&"), skipped = name_size + (name_size < size);
+	struct query_value value;
+	const char *wrong;
+
+	for (unsigned i = 0; i < sizeof(parameters) / sizeof(parameters[0]); i++) {
+		if (strlen(parameters[i].name) != name_size || memcmp(parameters[i].name, text, name_size) != 0 ||
+		    !(appends ? parameters[i].appending : parameters[i].reading))
+			continue;
+		wrong = (*seen & 1U << i) != 0 ? "is given twice" : decode_value(&value, text + skipped, size - skipped);
+		*seen |= 1U << i;
+		if (wrong == NULL && parameters[i].set != set_key && strlen(value.text) != value.size)
+			wrong = "contains a NUL byte";
+		if (wrong == NULL)
+			wrong = parameters[i].set(query, &value);
+		return wrong == NULL ? 0 : REFUSE(400, "%s: %s%s", parameters[i].name, wrong,
+		    memchr(text, '+', size) != NULL ? " (in a URL, write + as %2B)" : "");
+	}
+	return REFUSE(400, "unknown parameter '%.*s'; %s", name_size > 40 ? 40 : (int)name_size, text,
+	    appends ? "a POST takes ack, key and framing" : "a GET takes offset, since, live, timeout and framing");
+}
+
+/* Moves *path past the next segment. Returns false if there is none. */
+static bool
+take_segment(const char **path, struct query_value *segment)
+{
+	size_t size = **path == '/' ? strcspn(*path + 1, "/?") : 0;
+
+	if (size == 0 || decode_value(segment, *path + 1, size) != NULL || strlen(segment->text) != segment->size)
+		return false;
+	*path += size + 1;
+	return true;
+}
+
+static int
+parse_path(struct query *query, const char *path, char *problem)
+{
+	struct query_value segment;
+	bool valid = take_segment(&path, &segment) && strcmp(segment.text, "topics") == 0;
+
+	if (valid && take_segment(&path, &segment)) {
+		if (!lb_topic_name_valid(segment.text))
+			return REFUSE(404, "that is not a valid topic name; GET /topics lists the topics");
+		memcpy(query->topic, segment.text, segment.size + 1);
+		if (take_segment(&path, &segment))
+			valid = (query->partition = (int32_t)query_parse_number(segment.text, INT32_MAX)) >= 0;
+	}
+	path += *path == '/';
+	if (valid && (*path == '\0' || *path == '?'))
+		return 0;
+	if (strstr(path, "subscriptions") != NULL)
+		return REFUSE(405, "subscriptions are not supported; read with live=sse or live=long-poll");
+	return REFUSE(404, "unknown path; use /topics, /topics/TOPIC or /topics/TOPIC/PARTITION, see loggateway(8)");
+}
+
+int
+query_parse(struct query *query, const char *target, bool appends, char *problem)
+{
+	const char *next = strchr(target, '?');
+	unsigned seen = 0;
+	int status;
+
+	*query = (struct query){ .partition = -1, .form = QUERY_NO_FORM, .ack = LB_ACK_WRITTEN, .offset = QUERY_LOG_START,
+		.since_ms = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1 };
+	status = parse_path(query, target, problem);
+	for (; status == 0 && next != NULL; next = strchr(next + 1, '&')) {
+		size_t size = strcspn(next + 1, "&");
+
+		status = size == 0 ? 0 : take_parameter(query, next + 1, size, appends, &seen, problem);
+	}
+	if (status == 0 && !appends && seen != 0 && query->partition < 0)
+		return REFUSE(400, "records are read from one partition; use /topics/%s/0", query->topic[0] != '\0' ? query->topic : "TOPIC");
+	return status;
+}
+
+int
+query_form_of_type(const char *content_type)
+{
+	static const struct { const char *name; int form; } types[] = {
+		{ "", QUERY_NO_FORM }, { "application/x-www-form-urlencoded", QUERY_NO_FORM }, { "application/json", QUERY_JSON },
+		{ "application/x-ndjson", FRAMING_LINES }, { "application/ndjson", FRAMING_LINES }, { "application/jsonl", FRAMING_LINES },
+	};
+	size_t size;
+
+	if (content_type == NULL)
+		return QUERY_NO_FORM;
+	size = strcspn(content_type, "; \t");
+	for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++)
+		if (strlen(types[i].name) == size && strncasecmp(content_type, types[i].name, size) == 0)
+			return types[i].form;
+	return strncasecmp(content_type, "text/", 5) == 0 ? FRAMING_LINES : FRAMING_NONE;
+}

@@ -1,0 +1,46 @@
+/* The path and parameters of a request, and what a content type means. Pure, apart from time zones. */
+#ifndef GATEWAY_QUERY_H
+#define GATEWAY_QUERY_H
+
+#include <logbroker.h>
+
+#include "client/shared/framing.h"
+
+enum { QUERY_PROBLEM_BYTES = 400, QUERY_VALUE_MAX_BYTES = 1024, QUERY_LOG_START = -1, QUERY_NOW = -2 };
+
+/* A form is an enum framing, or one of these. */
+enum { QUERY_NO_FORM = -1, QUERY_JSON = FRAMING_NONE + 1 };
+
+enum query_live { QUERY_ONCE, QUERY_LONG_POLL, QUERY_SSE };
+
+struct query_value {
+	char text[QUERY_VALUE_MAX_BYTES + 1];
+	size_t size;
+};
+
+struct query {
+	char topic[LB_TOPIC_NAME_MAX + 1];	/* "": all topics */
+	int32_t partition;	/* -1: none */
+	int form;
+	/* Appending: */
+	enum lb_ack ack;
+	bool has_key;
+	struct query_value key;
+	/* Reading: */
+	int64_t offset;		/* or QUERY_LOG_START, QUERY_NOW */
+	int64_t since_ms;	/* -1: none */
+	enum query_live live;
+	int64_t timeout_s;
+	int64_t cursor;		/* -1: none */
+};
+
+/* `appends`: the request is a POST. Returns 0, or an HTTP status and a sentence in `problem`, of QUERY_PROBLEM_BYTES. */
+int query_parse(struct query *query, const char *target, bool appends, char *problem);
+
+/* Returns a decimal number of any length up to `max`, or -1. */
+int64_t query_parse_number(const char *text, int64_t max);
+
+/* Returns QUERY_NO_FORM for NULL and for the type that curl sends by default. */
+int query_form_of_type(const char *content_type);
+
+#endif

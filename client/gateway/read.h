@@ -1,0 +1,15 @@
+/* GET and HEAD of a partition: one answer, a long poll, or a stream of events. */
+#ifndef GATEWAY_READ_H
+#define GATEWAY_READ_H
+
+#include "client/gateway/exchange.h"
+
+void read_begin(struct exchange *exchange);
+
+/* Shows an event stream that its connection still works. */
+void read_keep_alive(struct exchange *exchange);
+
+/* Ends a long poll or an event stream in order, because the gateway stops. */
+void read_stop(struct exchange *exchange);
+
+#endif

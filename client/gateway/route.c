@@ -1,0 +1,272 @@
+/* See route.h. The functions named check_ return false after they have answered. */
+#include "client/gateway/route.h"
+
+#include <string.h>
+
+#include "client/gateway/answer.h"
+#include "client/gateway/append.h"
+#include "client/gateway/catalog.h"
+#include "client/gateway/guard.h"
+#include "client/gateway/read.h"
+#include "client/gateway/site.h"
+
+#define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
+
+static const char *
+find_header(const struct exchange *exchange, const char *name)
+{
+	return http_header(exchange->client->http, name);
+}
+
+static bool
+has_value(const struct exchange *exchange, const char *name, const char *value)
+{
+	const char *found = find_header(exchange, name);
+
+	return found != NULL && strcasecmp(found, value) == 0;
+}
+
+static bool
+is_method(const struct exchange *exchange, const char *method)
+{
+	return strcmp(http_head(exchange->client->http)->method, method) == 0;
+}
+
+static bool
+check_browser(struct exchange *exchange)
+{
+	const char *origin = find_header(exchange, "Origin"), *host = find_header(exchange, "Host");
+
+	if (origin != NULL && !guard_allows_origin(site.rules->allow_origin, origin))
+		return REFUSE(403, "pages from '%.100s' are refused; add that to allow_origin in broker.ini", origin);
+	if (host != NULL && exchange->client->on_loopback && !guard_allows_host(site.rules->allow_host, host))
+		return REFUSE(403, "Host '%.100s' is refused; use localhost, or add the name to allow_host in broker.ini", host);
+	return true;
+}
+
+static bool
+check_method(struct exchange *exchange)
+{
+	static const char *const unsupported[] = { "Stream-Seq", "Producer-Id", "Producer-Epoch", "Producer-Seq" };
+
+	if (is_method(exchange, "PUT"))
+		return REFUSE(405, "topics are created in broker.ini; to append, use POST");
+	if (!is_method(exchange, "GET") && !is_method(exchange, "POST") && !is_method(exchange, "HEAD") && !is_method(exchange, "OPTIONS"))
+		return REFUSE(405, "records can only be appended, with POST, and read, with GET");
+	if (!is_method(exchange, "POST"))
+		return true;
+	if (has_value(exchange, "Stream-Closed", "true"))
+		return REFUSE(405, "a partition cannot be closed; nothing was stored");
+	for (size_t i = 0; i < sizeof(unsupported) / sizeof(unsupported[0]); i++)
+		if (find_header(exchange, unsupported[i]) != NULL)
+			return REFUSE(405, "%s is not supported; nothing was stored", unsupported[i]);
+	return true;
+}
+
+static bool
+check_query(struct exchange *exchange)
+{
+	struct query *query = &exchange->query;
+	const char *last_id = find_header(exchange, "Last-Event-ID");
+	char problem[QUERY_PROBLEM_BYTES];
+	int status = query_parse(query, http_head(exchange->client->http)->target, is_method(exchange, "POST"), problem);
+
+	if (status != 0)
+		return REFUSE(status, "%s", problem);
+	if (is_method(exchange, "POST") && query->topic[0] == '\0')
+		return REFUSE(405, "name a topic to append to: POST /topics/TOPIC");
+	if (is_method(exchange, "HEAD")) {
+		query->offset = QUERY_NOW;
+		query->live = QUERY_ONCE;
+	}
+	if (query->live == QUERY_SSE && last_id != NULL && last_id[0] != '\0' && (query->offset = query_parse_number(last_id, INT64_MAX)) < 0)
+		return REFUSE(400, "Last-Event-ID must be an offset");
+	return true;
+}
+
+static bool
+check_access(struct exchange *exchange)
+{
+	const struct query *query = &exchange->query;
+	const struct gateway_topic *topic = site_find_topic(query->topic);
+	const struct access_peer *peer = &exchange->client->peer;
+	bool writes = is_method(exchange, "POST"), lists = !writes && query->partition < 0;
+	const char *rule = writes ? "allow_write" : "allow_read";
+	char who[ACCESS_TEXT_BYTES];
+
+	if (query->topic[0] == '\0')
+		return true;
+	if (topic == NULL)
+		return REFUSE(404, "unknown topic '%s'; GET /topics lists the topics, which are set in broker.ini", query->topic);
+	if (access_allows(writes ? &topic->allow_write : &topic->allow_read, peer) || (lists && access_allows(&topic->allow_write, peer)))
+		return true;
+	access_describe(&peer->self, who);
+	SITE_LOG(LOG_INFO, "access denied: %s is not in %s of topic '%s'", who, rule, query->topic);
+	return REFUSE(403, "%s is not in %s of topic '%s'", who, rule, query->topic);
+}
+
+static bool
+is_packed(const struct exchange *exchange)
+{
+	return has_value(exchange, "Content-Encoding", "gzip") || has_value(exchange, "Content-Encoding", "x-gzip");
+}
+
+static void
+refuse_body(struct exchange *exchange, int status)
+{
+	exchange_fail(exchange, status, "%s", status == 503 ? BUFFER_USED_UP : status == 400 ? "the body is not complete gzip data" :
+	    "a body may have 16 MiB, also when unpacked; send the records in several requests");
+}
+
+static void
+begin_body(struct exchange *exchange)
+{
+	const struct http_head *head = http_head(exchange->client->http);
+	char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";
+
+	if ((find_header(exchange, "Content-Encoding") != NULL && !is_packed(exchange) &&
+	    !has_value(exchange, "Content-Encoding", "identity")) ||
+	    (find_header(exchange, "Transfer-Encoding") != NULL && !has_value(exchange, "Transfer-Encoding", "chunked")))
+		exchange_fail(exchange, 415, "unknown encoding; send the body as it is, or with Content-Encoding: gzip");
+	else if (head->length > BODY_MAX_BYTES)
+		refuse_body(exchange, 413);
+	else if (head->length != 0 && !head->is_1_0 && has_value(exchange, "Expect", "100-continue"))
+		client_send(exchange->client, &(struct iovec){ go_on, strlen(go_on) }, 1);
+}
+
+static void
+answer_preflight(struct exchange *exchange)
+{
+	output_print(answer_begin(exchange->client, 204), "Allow: GET, HEAD, POST, OPTIONS\r\n"
+	    "Access-Control-Allow-Methods: GET, HEAD, POST\r\nAccess-Control-Allow-Headers: *, Authorization\r\n"
+	    "Access-Control-Max-Age: 600\r\n");
+	answer_send(exchange->client, NULL);
+	exchange_end(exchange);
+}
+
+static void
+on_head(struct client *client)
+{
+	struct exchange *exchange = exchange_new(client);
+
+	if (!check_browser(exchange) || !check_method(exchange))
+		return;
+	if (site.stopping)
+		route_stop(client);
+	else if (client_count() > site.rules->max_connections)
+		exchange_fail(exchange, 503, "the gateway has max_connections clients");
+	else if (is_method(exchange, "OPTIONS"))
+		answer_preflight(exchange);
+	else if (check_query(exchange) && check_access(exchange) && is_method(exchange, "POST"))
+		begin_body(exchange);
+}
+
+static void
+on_body(struct client *client, const char *bytes, size_t size)
+{
+	int status = body_add(&client->exchange->append.body, bytes, size);
+
+	if (status != 0)
+		refuse_body(client->exchange, status);
+}
+
+/* The parameter comes first, then the type of a body, then the topic's type. */
+static void
+choose_form(struct exchange *exchange)
+{
+	int *form = &exchange->query.form;
+
+	if (*form == QUERY_NO_FORM && is_method(exchange, "POST"))
+		*form = query_form_of_type(find_header(exchange, "Content-Type"));
+	if (*form == QUERY_NO_FORM)
+		*form = query_form_of_type(site_find_topic(exchange->query.topic)->content_type);
+	if (*form == QUERY_NO_FORM)
+		*form = FRAMING_NONE;
+	exchange->append.body.form = *form;
+}
+
+static void
+on_end(struct client *client)
+{
+	struct exchange *exchange = client->exchange;
+	int status;
+
+	exchange_renew(exchange);
+	if (is_method(exchange, "POST")) {
+		choose_form(exchange);
+		exchange->attempt = append_attempt;
+		if (is_packed(exchange) && (status = body_unpack(&exchange->append.body)) != 0)
+			refuse_body(exchange, status);
+		else
+			append_attempt(exchange);
+	} else if (exchange->query.partition >= 0) {
+		choose_form(exchange);
+		read_begin(exchange);
+	} else {
+		exchange->attempt = catalog_list;
+		catalog_list(exchange);
+	}
+}
+
+static void
+on_refuse(struct client *client, int status, const char *why)
+{
+	struct exchange *exchange = client->exchange != NULL ? client->exchange : exchange_new(client);
+
+	if (status == 400)
+		exchange_fail(exchange, status, "this is not a valid HTTP request: %s", why);
+	else
+		exchange_fail(exchange, status, "%s", status == 431 ? "the headers exceed 64 KiB" : status == 503 ? BUFFER_USED_UP : why);
+}
+
+/* Continues an event stream that was paused. Any other exchange is waiting for something else. */
+static void
+on_drained(struct client *client)
+{
+	struct exchange *exchange = client->exchange;
+
+	if (exchange->read.streaming && !exchange->calling && !exchange->queued)
+		exchange_wait(exchange, 0, exchange->attempt);
+}
+
+static void
+on_silent(struct client *client)
+{
+	read_keep_alive(client->exchange);
+}
+
+static void
+on_gone(struct client *client)
+{
+	if (client->exchange != NULL)
+		exchange_end(client->exchange);
+}
+
+const struct client_hooks route_hooks = { on_head, on_body, on_end, on_refuse, on_drained, on_silent, on_gone };
+
+/* A batch that is with the broker cannot be refused any more. */
+void
+route_check_again(struct client *client)
+{
+	struct exchange *exchange = client->exchange;
+
+	if (exchange != NULL && !(exchange->calling && exchange->append.batch.count > 0) && check_browser(exchange))
+		check_access(exchange);
+}
+
+void
+route_stop(struct client *client)
+{
+	struct exchange *exchange = client->exchange;
+
+	if (exchange == NULL)
+		return;
+	if (exchange->attempt != NULL) {
+		read_stop(exchange);
+	} else if (is_method(exchange, "POST")) {
+		exchange_fail(exchange, 503, "the gateway is stopping");
+	} else {
+		client_finish(client);
+		exchange_end(exchange);
+	}
+}

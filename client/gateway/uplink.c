@@ -1,0 +1,112 @@
+/* See uplink.h. */
+#include "client/gateway/uplink.h"
+
+#include <search.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <logbroker-event.h>
+
+#include "client/gateway/site.h"
+
+enum { TIMEOUT_MIN_MS = 30000 };
+
+static void *tree;
+static LIST_HEAD(, uplink) links;
+
+static int
+compare_links(const void *one, const void *other)
+{
+	const struct uplink *a = one, *b = other;
+
+	if (a->use != b->use)
+		return a->use < b->use ? -1 : 1;
+	if (a->number != b->number)
+		return a->number < b->number ? -1 : 1;
+	return strcmp(a->topic, b->topic);
+}
+
+struct uplink *
+uplink_find(enum uplink_use use, const char *topic, int32_t number)
+{
+	struct uplink key = { .use = use, .number = number }, **found, *link;
+
+	snprintf(key.topic, sizeof(key.topic), "%s", topic);
+	found = tfind(&key, &tree, compare_links);
+	if (found != NULL)
+		return *found;
+	link = site_check(malloc(sizeof(*link)));
+	*link = key;
+	TAILQ_INIT(&link->waiting);
+	LIST_INSERT_HEAD(&links, link, entry);
+	site_check(tsearch(link, &tree, compare_links));
+	return link;
+}
+
+static void
+close_connection(struct uplink *link)
+{
+	struct lb_connection *connection = link->connection;
+
+	link->connection = NULL;
+	link->confirmed = false;
+	lb_connection_free(connection);
+}
+
+/* Every outstanding request has a deadline. */
+static bool
+is_idle(struct uplink *link)
+{
+	return link->connection != NULL && lb_source_wants(lb_connection_source(link->connection)).timeout_ms == -1;
+}
+
+struct lb_connection *
+uplink_connect(struct uplink *link, struct lb_error *error)
+{
+	const struct lb_connection_options options = { .timeout_ms = (int)MAX(site.rules->request_timeout_ms, TIMEOUT_MIN_MS),
+		.memory_bytes = 2 * UPLINK_WINDOW_BYTES + LB_FRAME_MAX_BYTES };
+
+	if (is_idle(link) && lb_source_wants(lb_connection_source(link->connection)).fd == -1)
+		close_connection(link);
+	if (link->connection == NULL && lb_connection_open(&link->connection, site.broker, &options, error) == LB_OK &&
+	    lb_event_attach(lb_connection_source(link->connection), site.base) != 0)
+		site_check(NULL);
+	return link->connection;
+}
+
+void
+uplink_wake(struct uplink *link, void (*run)(int unused_fd, short unused_events, void *link))
+{
+	if (link->turn == NULL)
+		link->turn = site_check(event_new(site.base, -1, 0, run, link));
+	event_active(link->turn, 0, 0);
+}
+
+void
+uplink_close_idle(void)
+{
+	struct uplink *link;
+
+	LIST_FOREACH(link, &links, entry)
+		if (is_idle(link))
+			close_connection(link);
+}
+
+static void
+free_link(void *context)
+{
+	struct uplink *link = context;
+
+	close_connection(link);
+	if (link->turn != NULL)
+		event_free(link->turn);
+	free(link);
+}
+
+void
+uplink_free_all(void)
+{
+	tdestroy(tree, free_link);
+}
