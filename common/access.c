@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 
 #include "common/bytes.h"
 
@@ -52,6 +53,16 @@ read_option(int fd, int option, void *to, socklen_t size)
 	return getsockopt(fd, SOL_SOCKET, option, to, &size);
 }
 
+static bool
+is_private(int fd)
+{
+	static const char prefix[] = "\0" ACCESS_PRIVATE_PREFIX;
+	struct sockaddr_un name = { 0 };
+	socklen_t size = sizeof(name);
+
+	return getsockname(fd, (struct sockaddr *)&name, &size) == 0 && memcmp(name.sun_path, prefix, sizeof(prefix) - 1) == 0;
+}
+
 static int
 read_credentials(int fd, struct access_peer *peer)
 {
@@ -67,6 +78,7 @@ read_credentials(int fd, struct access_peer *peer)
 	peer->groups[0] = credentials.gid;
 	peer->group_count = (uint32_t)(1 + size / sizeof(gid_t));
 	peer->self = access_make_id(ACCESS_USER, credentials.uid);
+	peer->exempt = is_private(fd);
 	return 0;
 }
 

@@ -11,6 +11,12 @@
 
 enum { ACCESS_ENTRIES_MAX = 16, ACCESS_TEXT_BYTES = 64 };
 
+/*
+ * Begins the abstract name of the private socket. The supervisor passes on only the gateway's connections to it. They are exempt
+ * from all lists, because the gateway applies the lists to its own clients.
+ */
+#define ACCESS_PRIVATE_PREFIX "logbroker-private-"
+
 enum access_kind { ACCESS_USER = 1, ACCESS_GROUP, ACCESS_IPV4, ACCESS_IPV6 };
 
 /* A user, a group or a network. */
@@ -30,6 +36,7 @@ struct access_list {
 /* A zeroed peer matches no entry. */
 struct access_peer {
 	struct access_entry self;	/* the user on a Unix socket, the address on TCP */
+	bool exempt;			/* connected to the private socket */
 	uint32_t group_count;
 	gid_t *groups;
 };
@@ -54,7 +61,7 @@ bool access_is_listed(const struct access_list *list, const struct access_peer *
 static inline bool
 access_allows(const struct access_list *list, const struct access_peer *peer)
 {
-	return !list->restricted || access_is_listed(list, peer);
+	return !list->restricted || peer->exempt || access_is_listed(list, peer);
 }
 
 #endif

@@ -40,6 +40,16 @@ groups:
           summary: Worker {{ $labels.worker }} of {{ $labels.instance }} dies repeatedly
           description: Each death disconnects its clients. "logbroker status" shows the reasons.
 
+      # The mean also catches a gateway that dies soon after each start.
+      - alert: LogbrokerGatewayDown
+        expr: avg_over_time(logbroker_gateway_up[5m]) < 0.5 and on (job, instance) min_over_time(logbroker_ready[5m]) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The HTTP gateway of {{ $labels.instance }} is down
+          description: Only HTTP clients are affected. Run "logbroker status" and read the journal.
+
       # One alert per topic, because a failing disk affects many partitions at once.
       - alert: LogbrokerPartitionClosed
         expr: sum without (partition) (logbroker_partition_failed) > 0

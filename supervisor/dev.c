@@ -86,7 +86,7 @@ put_control(FILE *file, const char *directory)
 }
 
 static int
-write_config(const struct dev *dev, const struct options *options)
+write_config(const struct dev *dev, const struct options *options, bool with_gateway)
 {
 	FILE *file = fopen(options->config, "wxe");
 	bool failed;
@@ -95,6 +95,8 @@ write_config(const struct dev *dev, const struct options *options)
 		return -1;
 	fputs("[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ndata_dir = data\nlog_level = warning\n", file);
 	put_control(file, dev->directory);
+	if (with_gateway)
+		fputs("\n[gateway]\nlisten = 127.0.0.1:0\n", file);
 	fputs("\n[topics]\n", file);
 	if (options->topics[0] == NULL)
 		fputs("events = 1\n", file);
@@ -105,7 +107,7 @@ write_config(const struct dev *dev, const struct options *options)
 }
 
 int
-dev_begin(struct dev *dev, struct options *options)
+dev_begin(struct dev *dev, struct options *options, bool with_gateway)
 {
 	const char *parent = getenv("TMPDIR");
 
@@ -116,7 +118,7 @@ dev_begin(struct dev *dev, struct options *options)
 	/* A socket from systemd could listen beyond loopback. */
 	unsetenv("LISTEN_PID");
 	options->config = "broker.ini";
-	if (make_directory(dev, parent) == 0 && write_config(dev, options) == 0)
+	if (make_directory(dev, parent) == 0 && write_config(dev, options, with_gateway) == 0)
 		return 0;
 	log_error("cannot create temporary files in %s: %s; set TMPDIR to a writable directory", parent, strerror(errno));
 	return EXIT_FAILURE;

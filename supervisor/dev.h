@@ -14,7 +14,7 @@ struct dev {
  * Checks the topics, creates the directory, makes it the working directory and sets options->config. Returns 0, or the exit
  * status after an error message. Call dev_end in both cases.
  */
-int dev_begin(struct dev *dev, struct options *options);
+int dev_begin(struct dev *dev, struct options *options, bool with_gateway);
 
 /* Removes the directory, if there is one. Returns 0, or -1 after an error message. */
 int dev_end(const struct dev *dev);

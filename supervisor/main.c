@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
+#include <sysexits.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -21,6 +23,7 @@
 #include "supervisor/workers/crew.h"
 #include "supervisor/dev.h"
 #include "supervisor/clients/endpoint.h"
+#include "supervisor/clients/gateway.h"
 #include "supervisor/clients/handover.h"
 #include "supervisor/status/http.h"
 #include "supervisor/status/live.h"
@@ -62,8 +65,8 @@ struct broker {
 	struct boards boards;
 	struct lock lock;
 	struct reserve reserve;
-	struct endpoints listen, web, control;
-	char program[PATH_MAX];
+	struct endpoints listen, web, control, gateway_listen;
+	char program[PATH_MAX], gateway_program[PATH_MAX];
 	struct setup setup;
 	struct reload reload;
 	struct reloading reloading;
@@ -74,6 +77,7 @@ struct broker {
 	struct handover *handover;
 	struct crew *crew;
 	struct listener *listener;
+	struct gateway *gateway;	/* NULL if it is off */
 	struct notify notify;
 	struct service *service;
 	struct status status;
@@ -183,6 +187,8 @@ adopt_sockets(struct broker *broker)
 
 		if (systemd_socket_named(i, "control"))
 			result = adopt_control(broker, descriptor);
+		else if (systemd_socket_named(i, "gateway"))
+			result = endpoints_adopt(&broker->gateway_listen, descriptor);
 		else
 			result = endpoints_adopt(systemd_socket_named(i, "http") ? &broker->web : &broker->listen, descriptor);
 		if (result != 0)
@@ -192,19 +198,27 @@ adopt_sockets(struct broker *broker)
 	return 0;
 }
 
+/* Does nothing if the service manager has passed sockets for this purpose. */
+static int
+open_list(struct broker *broker, struct endpoints *endpoints, const struct settings_address *list, int count)
+{
+	if (endpoints->count == 0)
+		for (int i = 0; i < count; i++)
+			if (endpoints_open(endpoints, &list[i], ENDPOINT_LISTEN_MODE) != 0)
+				return -1;
+	endpoints_warn_exposed(endpoints, &broker->settings);
+	return 0;
+}
+
 static int
 open_sockets(struct broker *broker)
 {
 	struct settings *settings = &broker->settings;
 	struct settings_address control = { .text = settings->control, .path = settings->control };
 
-	if (adopt_sockets(broker) != 0)
+	if (adopt_sockets(broker) != 0 || open_list(broker, &broker->listen, settings->listen, settings->listen_count) != 0 ||
+	    open_list(broker, &broker->gateway_listen, settings->gateway_listen, settings->gateway_listen_count) != 0)
 		return EXIT_FAILURE;
-	if (broker->listen.count == 0)
-		for (int i = 0; i < settings->listen_count; i++)
-			if (endpoints_open(&broker->listen, &settings->listen[i], ENDPOINT_LISTEN_MODE) != 0)
-				return EXIT_FAILURE;
-	endpoints_warn_exposed(&broker->listen, settings);
 	if (broker->web.count == 0 && settings->http.text != NULL &&
 	    endpoints_open(&broker->web, &settings->http, ENDPOINT_LISTEN_MODE) != 0)
 		return EXIT_FAILURE;
@@ -217,7 +231,7 @@ open_sockets(struct broker *broker)
 static int
 prepare_workers(struct broker *broker)
 {
-	if (spawn_find_program(LIBEXECDIR, broker->program, sizeof(broker->program)) != 0) {
+	if (spawn_find_program("logworker", LIBEXECDIR, broker->program, sizeof(broker->program)) != 0) {
 		log_error("cannot start: no logworker next to logsupervisor or at %s: %s; install it", broker->program,
 		    strerror(errno));
 		return EXIT_FAILURE;
@@ -226,6 +240,27 @@ prepare_workers(struct broker *broker)
 		return fail("boards (shared memory)");
 	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.configured, 0 };
 	return 0;
+}
+
+static bool
+find_gateway(struct broker *broker)
+{
+	return spawn_find_program("loggateway", SBINDIR, broker->gateway_program, sizeof(broker->gateway_program)) == 0;
+}
+
+static int
+check_gateway(struct broker *broker)
+{
+	if (broker->gateway_listen.count > GATEWAY_LISTENERS_MAX) {
+		log_error("cannot start: the gateway has %d addresses; at most %d are allowed in listen of [gateway]",
+		    broker->gateway_listen.count, GATEWAY_LISTENERS_MAX);
+		return EX_CONFIG;
+	}
+	if (broker->gateway_listen.count == 0 || find_gateway(broker))
+		return 0;
+	log_error("cannot start: no loggateway next to logsupervisor or at %s: %s; install it, or set listen = off in [gateway]",
+	    broker->gateway_program, strerror(errno));
+	return EXIT_FAILURE;
 }
 
 /* ---- what the parts tell one another ---- */
@@ -264,6 +299,7 @@ on_applied(void *context)
 	log_open("supervisor", (enum log_level)settings->log_level);
 	parking_set_timeout(broker->parking, settings->request_timeout_ms * CLOCK_NS_PER_MS);
 	handover_set_max_connections(broker->handover, settings->max_connections);
+	gateway_reload(broker->gateway);
 }
 
 static void
@@ -303,6 +339,11 @@ put_ready(FILE *to, const struct broker *broker)
 {
 	const struct endpoints *control = &broker->control;
 
+	if (broker->gateway != NULL) {
+		fputs("gateway:", to);
+		print_endpoints(to, "listen", &broker->gateway_listen);
+		fputs("\n", to);
+	}
 	fputs("ready:", to);
 	print_endpoints(to, "listen", &broker->listen);
 	print_endpoints(to, "http", &broker->web);
@@ -311,7 +352,7 @@ put_ready(FILE *to, const struct broker *broker)
 	    (long long)placement_partitions(&broker->topics), (long)getpid());
 }
 
-/* Scripts read this line: its form is fixed, and no log level hides it. In one piece, unless memory for that is out. */
+/* Scripts read these lines: their form is fixed, and no log level hides them. In one piece, unless memory is out. */
 static void
 print_ready(const struct broker *broker)
 {
@@ -331,9 +372,21 @@ print_ready(const struct broker *broker)
 static void
 tell_stopping(struct broker *broker)
 {
-	notify_stopping(&broker->notify, crew_stop_limit_ns(broker->crew) + STOP_MARGIN_S * (int64_t)CLOCK_NS_PER_S);
+	int64_t gateway_ns = broker->gateway != NULL ? broker->settings.drain_timeout_ms * CLOCK_NS_PER_MS : 0;
+
+	notify_stopping(&broker->notify, gateway_ns + crew_stop_limit_ns(broker->crew) + STOP_MARGIN_S * (int64_t)CLOCK_NS_PER_S);
 }
 
+static void
+stop_workers(void *context)
+{
+	struct broker *broker = context;
+
+	handover_stop(broker->handover);
+	crew_stop(broker->crew);
+}
+
+/* The gateway stops first, because it needs the workers to answer its open requests. */
 static void
 stop(struct broker *broker)
 {
@@ -341,8 +394,10 @@ stop(struct broker *broker)
 	tell_stopping(broker);
 	listener_stop(broker->listener);
 	endpoints_close(&broker->listen);
-	handover_stop(broker->handover);
-	crew_stop(broker->crew);
+	endpoints_close(&broker->gateway_listen);
+	crew_announce_stop(broker->crew);
+	if (!gateway_stop(broker->gateway))
+		stop_workers(broker);
 }
 
 static bool
@@ -356,10 +411,11 @@ on_ready(void *context)
 {
 	struct broker *broker = context;
 
-	if (listener_start(broker->listener) == 0) {
+	if (listener_start(broker->listener) == 0 && gateway_start(broker->gateway) == 0) {
 		print_ready(broker);
 		if (is_temporary(broker))
-			welcome_print(&broker->settings, broker->dev.directory, broker->listen.list[0].text, broker->web.list[0].text);
+			welcome_print(&broker->settings, broker->dev.directory, broker->listen.list[0].text, broker->web.list[0].text,
+			    broker->gateway != NULL ? broker->gateway_listen.list[0].text : NULL);
 		notify_ready(&broker->notify);
 		reloading_resume(&broker->reloading);
 		service_look(broker->service);
@@ -409,10 +465,16 @@ static void
 on_child(evutil_socket_t number, short what, void *context)
 {
 	struct broker *broker = context;
+	int wait_status;
+	pid_t pid;
 
 	(void)number;
 	(void)what;
-	crew_reap(broker->crew);
+	/* Signals coalesce, so one may stand for several exits. */
+	while ((pid = waitpid(-1, &wait_status, WNOHANG)) > 0) {
+		crew_note_exit(broker->crew, pid, wait_status);
+		gateway_note_exit(broker->gateway, pid, wait_status);
+	}
 }
 
 static int
@@ -480,6 +542,16 @@ new_base(void)
 }
 
 static int
+assemble_gateway(struct broker *broker)
+{
+	if (broker->gateway_listen.count == 0)
+		return 0;
+	broker->gateway = gateway_new(&(struct gateway_site){ broker->base, broker->gateway_program, &broker->settings,
+	    &broker->gateway_listen, &broker->reserve, broker->handover, stop_workers, broker });
+	return broker->gateway != NULL ? 0 : -1;
+}
+
+static int
 assemble(struct broker *broker)
 {
 	const struct crew_hooks hooks = { broker, on_returned, on_serving, on_ready, on_stopped, on_changed, on_replaced };
@@ -508,6 +580,8 @@ assemble(struct broker *broker)
 	broker->listener = listener_new(broker->base, &broker->listen, &broker->reserve, on_accepted, broker);
 	if (broker->listener == NULL)
 		return fail("listener");
+	if (assemble_gateway(broker) != 0)
+		return fail("gateway");
 	broker->orders = orders_new(broker->crew, on_orders_idle, broker);
 	if (broker->orders == NULL)
 		return fail("orders");
@@ -518,7 +592,7 @@ assemble(struct broker *broker)
 	if (broker->service == NULL)
 		return fail("notification");
 	broker->status = (struct status){ .crew = broker->crew, .handover = broker->handover, .parking = broker->parking,
-		.listener = broker->listener, .topics = &broker->topics, .boards = &broker->boards,
+		.listener = broker->listener, .gateway = broker->gateway, .topics = &broker->topics, .boards = &broker->boards,
 		.pending = &broker->reloading.pending, .data_dir = broker->lock.data_dir, .data_descriptor = broker->lock.descriptor };
 	broker->calls = control_new(broker->base, broker->orders, &broker->reloading, &broker->status);
 	if (broker->calls == NULL)
@@ -545,6 +619,8 @@ set_up(struct broker *broker)
 	status = take_lock(broker);
 	if (status == 0)
 		status = open_sockets(broker);
+	if (status == 0)
+		status = check_gateway(broker);
 	if (status == 0)
 		status = prepare_workers(broker);
 	if (status == 0)
@@ -575,6 +651,7 @@ tear_down(struct broker *broker)
 		http_free(broker->servers[i]);
 	status_free(&broker->status);
 	listener_free(broker->listener);
+	gateway_free(broker->gateway);
 	service_free(broker->service);
 	notify_free(&broker->notify);
 	crew_free(broker->crew);
@@ -586,6 +663,7 @@ tear_down(struct broker *broker)
 	if (broker->base != NULL)
 		event_base_free(broker->base);
 	endpoints_close(&broker->listen);
+	endpoints_close(&broker->gateway_listen);
 	endpoints_close(&broker->web);
 	endpoints_close(&broker->control);
 	reserve_release(&broker->reserve);
@@ -646,7 +724,7 @@ main(int argc, char **argv)
 	status = 0;
 	if (options.dev) {
 		mask_signals(SIG_BLOCK);
-		status = dev_begin(&broker.dev, &options);
+		status = dev_begin(&broker.dev, &options, find_gateway(&broker));
 	}
 	if (status == 0)
 		status = load(&broker, &options);

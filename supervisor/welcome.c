@@ -84,11 +84,21 @@ print_commands(const struct settings *settings, const char *address)
 	printf("--control %s status\n", settings->control);
 }
 
+/* Without a key, an append may go to any partition, so both commands name one. */
+static void
+print_curl(const char *topic, const char *gateway)
+{
+	printf("\nOr over HTTP:\n\n  curl --data-binary 'hello over HTTP' http://%s/topics/%s/0\n", gateway, topic);
+	printf("  curl http://%s/topics/%s/0\n", gateway, topic);
+}
+
 void
-welcome_print(const struct settings *settings, const char *directory, const char *address, const char *http)
+welcome_print(const struct settings *settings, const char *directory, const char *address, const char *http, const char *gateway)
 {
 	printf("\nA temporary broker is running. Try it in another terminal:\n\n");
 	print_commands(settings, address);
+	if (gateway != NULL)
+		print_curl(find_first_topic(settings), gateway);
 	printf("\nTo leave out -b and --control:\n\n  export LOGBROKER_ADDR=%s LOGBROKER_CONTROL=%s\n", address, settings->control);
 	printf("\nLive page: http://%s/\nCtrl-C stops the broker and deletes its data in ", http);
 	welcome_put_text(stdout, directory);

@@ -13,7 +13,7 @@ bool welcome_is_plain(const char *path);
 /* Writes the text with '?' for each control character. */
 void welcome_put_text(FILE *to, const char *text);
 
-/* Prints to stdout. `address` and `http` are the bound addresses. The control socket's path must be plain. */
-void welcome_print(const struct settings *settings, const char *directory, const char *address, const char *http);
+/* Prints to stdout. The last three are bound addresses; `gateway` may be NULL. The control socket's path must be plain. */
+void welcome_print(const struct settings *settings, const char *directory, const char *address, const char *http, const char *gateway);
 
 #endif

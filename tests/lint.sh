@@ -29,7 +29,8 @@ lint_javascript() {
 lint() {
 	case $1 in
 	JavaScript) lint_javascript "${javascript[@]}" ;;
-	*.[ch]) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -I. -Iclient/lib ;;
+	*.[ch]) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -DSBINDIR='"/"' \
+	    -I. -Iclient/lib ;;
 	*) shellcheck -x "$1" ;;
 	esac
 }

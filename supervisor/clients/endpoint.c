@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -11,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -64,6 +66,8 @@ describe(int fd)
 	if (name.any.sa_family == AF_UNIX) {
 		size_t room = length - offsetof(struct sockaddr_un, sun_path);
 
+		if (room > 0 && name.local.sun_path[0] == '\0')
+			name.local.sun_path[0] = '@';
 		n = asprintf(&text, "unix:%.*s", (int)strnlen(name.local.sun_path, room), name.local.sun_path);
 		return n < 0 ? NULL : text;
 	}
@@ -298,6 +302,26 @@ endpoints_open(struct endpoints *endpoints, const struct settings_address *addre
 	if (address->path != NULL)
 		return open_unix(endpoints, address->path, mode);
 	return open_tcp(endpoints, address);
+}
+
+int
+endpoints_open_private(struct endpoints *endpoints)
+{
+	struct sockaddr_un name = { .sun_family = AF_UNIX };
+	socklen_t length = offsetof(struct sockaddr_un, sun_path) + 1;
+	uint64_t number;
+	int fd;
+
+	if (getrandom(&number, sizeof(number), 0) != sizeof(number))
+		return -1;
+	length += (socklen_t)snprintf(name.sun_path + 1, sizeof(name.sun_path) - 1, ACCESS_PRIVATE_PREFIX "%016" PRIx64, number);
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return -1;
+	if (bind(fd, (const struct sockaddr *)&name, length) == 0 && listen(fd, SOMAXCONN) == 0 && add_described(endpoints, fd) == 0)
+		return 0;
+	close(fd);
+	return -1;
 }
 
 static int

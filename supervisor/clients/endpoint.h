@@ -37,6 +37,9 @@ enum {
  */
 int endpoints_open(struct endpoints *endpoints, const struct settings_address *address, mode_t mode);
 
+/* Adds the private socket (see access.h) under a random name; its text is "unix:@NAME". Returns 0, or -1 with errno. */
+int endpoints_open_private(struct endpoints *endpoints);
+
 /* Adds a listening stream socket that was passed in; it stays the caller's unless 0 is returned. */
 int endpoints_adopt(struct endpoints *endpoints, int descriptor);
 

@@ -4,6 +4,7 @@
 #define VIEW(member) COUNTERS_PLAIN, .offset = offsetof(struct pages_view, member)
 #define WORKER(member) COUNTERS_WORKER, .offset = OF_WORKER(member)
 #define PARTITION(member) COUNTERS_PARTITION, .offset = OF_PARTITION(member)
+#define GATEWAY(member) COUNTERS_GATEWAY, .offset = offsetof(struct gateway_board, member)
 #define OFFSET(member) COUNTERS_OFFSET, .offset = offsetof(struct counters_slot, member)
 
 const struct counter counters_clients[] = {
@@ -57,6 +58,15 @@ const struct counter counters_work[] = {
 };
 _Static_assert(BOARD_WAKEUP_COUNT == 6 && BOARD_OPERATION_COUNT == 6, "each cause and operation needs a row above");
 
+const struct counter counters_gateway[] = {
+	{ GATEWAY(connections), "gateway_connections", .help = "Open connections of HTTP clients.", .json = "connections" },
+	{ GATEWAY(followers), "gateway_followers", .help = "Long polls and event streams.", .json = "followers" },
+	{ GATEWAY(buffer_bytes), "gateway_buffer_bytes", .help = "Bytes of request bodies and unsent answers.", .json = "buffer_bytes" },
+	{ GATEWAY(records_appended), "gateway_records_appended_total", .help = "Records appended over HTTP.", .json = "records_appended" },
+	{ GATEWAY(records_read), "gateway_records_read_total", .help = "Records read over HTTP.", .json = "records_read" },
+	{ 0 },
+};
+
 const struct counter counters_partition[] = {
 	{ OFFSET(log_start), "partition_log_start_offset", .json = "log_start", .column = "START", 12,
 	    .help = "Offset of the first readable record." },
@@ -88,7 +98,7 @@ counters_get(const struct counter *counter, const void *base, int64_t *value)
 {
 	const struct counters_slot *slot = base;
 
-	if (counter->source == COUNTERS_WORKER)
+	if (counter->source == COUNTERS_WORKER || counter->source == COUNTERS_GATEWAY)
 		*value = read_board(base, counter->offset);
 	else if (counter->source == COUNTERS_PARTITION)
 		*value = read_board(slot->board, counter->offset);

@@ -16,6 +16,7 @@ enum counters_source {
 	COUNTERS_END,		/* ends each part of the table */
 	COUNTERS_PLAIN,		/* an int64_t */
 	COUNTERS_WORKER,	/* a member of struct board_worker */
+	COUNTERS_GATEWAY,	/* a member of struct gateway_board */
 	COUNTERS_PARTITION,	/* a member of the board of a struct counters_slot */
 	COUNTERS_OFFSET,	/* a member of struct counters_slot; unknown until the log was opened */
 };
@@ -34,6 +35,7 @@ struct counter {
 /* The parts of the table, by the `base` that counters_get needs. */
 extern const struct counter counters_clients[];			/* struct pages_view */
 extern const struct counter counters_load[], counters_work[];	/* struct board_worker */
+extern const struct counter counters_gateway[];			/* struct gateway_board */
 extern const struct counter counters_partition[];		/* struct counters_slot */
 
 extern const char *const counters_api_names[BOARD_API_COUNT];

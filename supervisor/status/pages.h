@@ -10,6 +10,7 @@
 
 #include "common/board.h"
 #include "common/topics.h"
+#include "supervisor/clients/gateway.h"
 #include "supervisor/config/pending.h"
 #include "supervisor/workers/replace.h"
 #include "supervisor/workers/restart.h"
@@ -49,6 +50,7 @@ struct pages_view {
 	int64_t connections, connections_parked, connections_accepted, connections_refused;
 	int64_t parked_timed_out, parked_hung_up, dropped;
 	int64_t accept_pauses;
+	struct gateway_report gateway;
 	struct pending pending;
 	const struct topics *topics;
 	const struct pages_worker *workers;	/* topics->group_count of them */

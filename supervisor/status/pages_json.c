@@ -196,6 +196,25 @@ put_pending(struct page *page, const struct pending *pending)
 	page_put(page, "]", 1);
 }
 
+static void
+put_gateway(struct page *page, const struct gateway_report *gateway)
+{
+	put_name(page, "gateway");
+	page_put_text(page, gateway->board != NULL ? "{\"listen\":[" : "null");
+	if (gateway->board == NULL)
+		return;
+	for (int i = 0; i < gateway->endpoints->count; i++) {
+		page_put_text(page, i > 0 ? "," : "");
+		page_put_json(page, gateway->endpoints->list[i].text);
+	}
+	page_put(page, "]", 1);
+	put_string(page, "state", gateway->state);
+	put_number_or_null(page, "pid", gateway->pid, gateway->pid > 0);
+	put_number(page, "restarts", gateway->restarts);
+	put_counters(page, counters_gateway, gateway->board);
+	page_put(page, "}", 1);
+}
+
 int
 pages_status_json(const struct pages_view *view, struct evbuffer *to)
 {
@@ -214,6 +233,7 @@ pages_status_json(const struct pages_view *view, struct evbuffer *to)
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		put_worker(&page, view, i);
 	page_put(&page, "]", 1);
+	put_gateway(&page, &view->gateway);
 	put_pending(&page, &view->pending);
 	put_partitions(&page, view);
 	page_put(&page, "}\n", 2);

@@ -167,6 +167,25 @@ put_service(struct page *page, const struct pages_view *view)
 	page_put_text(page, "} 1\n");
 }
 
+static void
+put_gateway(struct page *page, const struct gateway_report *gateway)
+{
+	static const int codes[] = { 200, 204, 304, 400, 403, 404, 405, 408, 410, 413, 415, 416, 431, 500, 502, 503 };
+	int64_t value;
+
+	if (gateway->board == NULL)
+		return;
+	put_single(page, "gateway_up", "1 while the HTTP gateway serves.", gateway->up);
+	put_single(page, "gateway_restarts_total", "Restarts of the HTTP gateway.", gateway->restarts);
+	for (const struct counter *counter = counters_gateway; counter->source != COUNTERS_END; counter++)
+		if (counters_get(counter, gateway->board, &value))
+			put_single(page, counter->metric, counter->help, value);
+	put_head(page, "gateway_answers_total", "Answers of the HTTP gateway, by status code.");
+	for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
+		page_print(page, "logbroker_gateway_answers_total{code=\"%d\"} %" PRId64 "\n", codes[i],
+		    board_get(&gateway->board->answers[codes[i]]));
+}
+
 int
 pages_metrics(const struct pages_view *view, struct evbuffer *to)
 {
@@ -175,6 +194,7 @@ pages_metrics(const struct pages_view *view, struct evbuffer *to)
 	put_totals(&page, view, counters_clients);
 	put_workers(&page, view);
 	put_service(&page, view);
+	put_gateway(&page, &view->gateway);
 	put_totals(&page, view, counters_load);
 	put_totals(&page, view, counters_work);
 	put_requests(&page, view);

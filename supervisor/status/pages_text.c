@@ -184,6 +184,26 @@ put_notices(struct tables *tables)
 		page_print(&tables->page, "NOTICE       %s\n", pending_describe(&view->pending, keys));
 }
 
+static void
+put_gateway(struct tables *tables)
+{
+	const struct gateway_report *gateway = &tables->view->gateway;
+	const struct gateway_board *board = gateway->board;
+	char buffers[CELL_BYTES];
+
+	if (board == NULL)
+		return;
+	page_print(&tables->page, "gateway      %s", gateway->state);
+	for (int i = 0; i < gateway->endpoints->count; i++)
+		page_print(&tables->page, "%s%s", i == 0 ? " on " : ",", gateway->endpoints->list[i].text);
+	if (gateway->pid > 0)
+		page_print(&tables->page, ", pid %lld", (long long)gateway->pid);
+	page_print(&tables->page, ", %lld restarts\n             %lld connections, %lld followers, %s buffered; "
+	    "%lld records appended, %lld read\n", (long long)gateway->restarts, (long long)board->connections,
+	    (long long)board->followers, size(buffers, (double)board->buffer_bytes), (long long)board->records_appended,
+	    (long long)board->records_read);
+}
+
 /* What /healthz says, when that is not "ok". */
 static void
 put_health(struct tables *tables)
@@ -364,6 +384,7 @@ pages_status_text(const struct pages_view *view, const struct rates *rates, stru
 	put_head(&tables);
 	if (rates != NULL)
 		put_traffic(&tables);
+	put_gateway(&tables);
 	put_disk(&tables);
 	put_notices(&tables);
 	put_health(&tables);

@@ -146,6 +146,7 @@ status_collect(struct status *status, struct pages_view *view)
 		.parked_hung_up = parking->hung_up,
 		.dropped = handover->dropped,
 		.accept_pauses = listener_pauses(status->listener),
+		.gateway = gateway_report(status->gateway, now_ns),
 		.pending = *status->pending,
 		.topics = status->topics,
 		.workers = status->workers,

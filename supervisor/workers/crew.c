@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 
 #include "common/clock.h"
+#include "supervisor/workers/heartbeat.h"
 
 struct crew {
 	struct child_shared shared;
@@ -16,7 +16,7 @@ struct crew {
 	struct child **children;
 	bool *serving;		/* as the hook was told */
 	struct event *watch;	/* once a second */
-	int64_t watched_ns, grace_until_ns;
+	struct heartbeat_watcher watcher;
 };
 
 static bool
@@ -82,16 +82,12 @@ on_watch(evutil_socket_t fd, short what, void *context)
 {
 	struct crew *crew = context;
 	int64_t now_ns = clock_now_ns();
+	enum heartbeat_licence licence = heartbeat_note_check(&crew->watcher, now_ns);
 
 	(void)fd;
 	(void)what;
-	/* If the supervisor was paused, the whole machine may have been: give the workers time to resume. */
-	if (now_ns - crew->watched_ns > HEARTBEAT_PAUSE_S * (int64_t)CLOCK_NS_PER_S)
-		crew->grace_until_ns = now_ns + HEARTBEAT_GRACE_S * (int64_t)CLOCK_NS_PER_S;
-	else
-		for (int32_t i = 0; i < crew->count; i++)
-			child_watch(crew->children[i], now_ns, now_ns >= crew->grace_until_ns);
-	crew->watched_ns = now_ns;
+	for (int32_t i = 0; i < crew->count && licence != HEARTBEAT_SKIP; i++)
+		child_watch(crew->children[i], now_ns, licence == HEARTBEAT_MAY_KILL);
 }
 
 struct crew *
@@ -144,17 +140,17 @@ crew_begin(struct crew *crew)
 }
 
 void
-crew_reap(struct crew *crew)
+crew_note_exit(struct crew *crew, pid_t pid, int wait_status)
 {
-	pid_t pid;
-	int wait_status;
+	for (int32_t i = 0; i < crew->count; i++)
+		if (child_reaped(crew->children[i], pid, wait_status))
+			break;
+}
 
-	while ((pid = waitpid(-1, &wait_status, WNOHANG)) > 0) {
-		/* It may be nobody's: left by a program that has become the supervisor by exec. */
-		for (int32_t i = 0; i < crew->count; i++)
-			if (child_reaped(crew->children[i], pid, wait_status))
-				break;
-	}
+void
+crew_announce_stop(struct crew *crew)
+{
+	crew->stopping = true;
 }
 
 void

@@ -28,8 +28,11 @@ void crew_free(struct crew *crew);
 
 void crew_begin(struct crew *crew);
 
-/* Upon SIGCHLD: asks until no death is left to report, since signals coalesce. */
-void crew_reap(struct crew *crew);
+/* Call it for each child that waitpid reports. A child that is no worker is ignored. */
+void crew_note_exit(struct crew *crew, pid_t pid, int wait_status);
+
+/* Makes crew_stopping true, so that no reload or replacement begins. The workers serve until crew_stop. */
+void crew_announce_stop(struct crew *crew);
 
 /* Stops all workers. A running replacement fails. */
 void crew_stop(struct crew *crew);

@@ -26,4 +26,14 @@ int64_t heartbeat_age_ns(int64_t beat_ns, int64_t now_ns);
 
 enum heartbeat_verdict heartbeat_judge(int64_t beat_ns, int64_t now_ns);
 
+/* Notices pauses of the supervisor. Starts zeroed. */
+struct heartbeat_watcher {
+	int64_t checked_ns, grace_until_ns;
+};
+
+enum heartbeat_licence { HEARTBEAT_SKIP, HEARTBEAT_REPORT_ONLY, HEARTBEAT_MAY_KILL };
+
+/* Call it once a second. Returns what this check may do about an old heartbeat. */
+enum heartbeat_licence heartbeat_note_check(struct heartbeat_watcher *watcher, int64_t now_ns);
+
 #endif

@@ -1,4 +1,4 @@
-/* fork and exec of a worker; see spawn.h. */
+/* fork and exec of a worker or the gateway; see spawn.h. */
 #include "supervisor/workers/spawn.h"
 
 #include <errno.h>
@@ -11,11 +11,10 @@
 #include "common/log.h"
 #include "common/message.h"
 
-enum {
-	HANDED = 4,		/* channel, board, lock, data directory */
-	FIRST_FREE = MESSAGE_DATA_FD + 1,
-	EXIT_NO_EXEC = 127,
-};
+enum { EXIT_NO_EXEC = 127 };
+
+_Static_assert((int)MESSAGE_CHANNEL_FD == SPAWN_FIRST_FD && MESSAGE_BOARD_FD == 4 && MESSAGE_LOCK_FD == 5 && MESSAGE_DATA_FD == 6,
+    "the order in spawn_worker");
 
 void
 spawn_reset_signals(void)
@@ -29,41 +28,40 @@ spawn_reset_signals(void)
 }
 
 int
-spawn_find_program(const char *libexec_dir, char *path, size_t size)
+spawn_find_program(const char *name, const char *directory, char *path, size_t size)
 {
-	static const char name[] = "logworker";
 	ssize_t n = readlink("/proc/self/exe", path, size);
 	char *slash;
 
 	if (n > 0 && (size_t)n < size) {
 		path[n] = '\0';
 		slash = strrchr(path, '/');
-		if (slash != NULL && (size_t)(slash + 1 - path) + sizeof(name) <= size) {
-			memcpy(slash + 1, name, sizeof(name));
+		if (slash != NULL && (size_t)(slash + 1 - path) + strlen(name) < size) {
+			memcpy(slash + 1, name, strlen(name) + 1);
 			if (access(path, X_OK) == 0)
 				return 0;
 		}
 	}
-	snprintf(path, size, "%s/%s", libexec_dir, name);
+	snprintf(path, size, "%s/%s", directory, name);
 	return access(path, X_OK);
 }
 
 /* Closes everything from 3 on but the given descriptors: their numbers may stand in one another's way. */
 static void
-close_others(const int *kept)
+close_others(const int *kept, int count)
 {
-	int sorted[HANDED];
+	int sorted[SPAWN_DESCRIPTORS_MAX];
 	unsigned from = STDERR_FILENO + 1;
 
-	memcpy(sorted, kept, sizeof(sorted));
-	for (int i = 1; i < HANDED; i++)
+	memcpy(sorted, kept, (size_t)count * sizeof(*kept));
+	for (int i = 1; i < count; i++)
 		for (int k = i; k > 0 && sorted[k] < sorted[k - 1]; k--) {
 			int swapped = sorted[k];
 
 			sorted[k] = sorted[k - 1];
 			sorted[k - 1] = swapped;
 		}
-	for (int i = 0; i < HANDED; i++) {
+	for (int i = 0; i < count; i++) {
 		if ((unsigned)sorted[i] > from)
 			close_range(from, (unsigned)sorted[i] - 1, 0);
 		from = (unsigned)sorted[i] + 1;
@@ -72,36 +70,33 @@ close_others(const int *kept)
 }
 
 static int
-arrange_descriptors(const int *handed)
+arrange_descriptors(const int *handed, int count)
 {
-	static const int places[HANDED] = { MESSAGE_CHANNEL_FD, MESSAGE_BOARD_FD, MESSAGE_LOCK_FD, MESSAGE_DATA_FD };
-	int moved[HANDED];
+	int first_free = SPAWN_FIRST_FD + count;
+	int moved[SPAWN_DESCRIPTORS_MAX];
 	int null;
 
-	close_others(handed);
-	for (int i = 0; i < HANDED; i++) {
-		moved[i] = fcntl(handed[i], F_DUPFD, FIRST_FREE);
+	close_others(handed, count);
+	for (int i = 0; i < count; i++) {
+		moved[i] = fcntl(handed[i], F_DUPFD, first_free);
 		if (moved[i] < 0)
 			return -1;
 	}
-	for (int i = 0; i < HANDED; i++)
-		if (dup2(moved[i], places[i]) < 0)
+	for (int i = 0; i < count; i++)
+		if (dup2(moved[i], SPAWN_FIRST_FD + i) < 0)
 			return -1;
-	close_range(FIRST_FREE, ~0U, 0);
+	close_range((unsigned)first_free, ~0U, 0);
 	null = open("/dev/null", O_RDWR);
 	if (null < 0 || dup2(null, STDIN_FILENO) < 0)
 		return -1;
-	close_range(FIRST_FREE, ~0U, 0);
+	close_range((unsigned)first_free, ~0U, 0);
 	return 0;
 }
 
 static _Noreturn void
-become_worker(const char *program, const int *handed)
+become_program(const char *program, char *const *arguments, const int *handed, int count)
 {
-	char name[] = "logworker";
-	char *const arguments[] = { name, NULL };
-
-	if (arrange_descriptors(handed) == 0) {
+	if (arrange_descriptors(handed, count) == 0) {
 		/* Signals have been blocked up to here: none of them may run a handler of the supervisor's. */
 		spawn_reset_signals();
 		execv(program, arguments);
@@ -111,9 +106,8 @@ become_worker(const char *program, const int *handed)
 }
 
 pid_t
-spawn_worker(const char *program, int channel, int board, int lock, int data)
+spawn_program(const char *program, char *const *arguments, const int *descriptors, int count)
 {
-	const int handed[HANDED] = { channel, board, lock, data };
 	sigset_t all, before;
 	pid_t pid;
 	int error;
@@ -122,9 +116,17 @@ spawn_worker(const char *program, int channel, int board, int lock, int data)
 	sigprocmask(SIG_SETMASK, &all, &before);
 	pid = fork();
 	if (pid == 0)
-		become_worker(program, handed);
+		become_program(program, arguments, descriptors, count);
 	error = errno;
 	sigprocmask(SIG_SETMASK, &before, NULL);
 	errno = error;
 	return pid;
+}
+
+pid_t
+spawn_worker(const char *program, int channel, int board, int lock, int data)
+{
+	char name[] = "logworker";
+
+	return spawn_program(program, (char *const[]){ name, NULL }, (const int[]){ channel, board, lock, data }, 4);
 }

@@ -1,5 +1,5 @@
 /*
- * A new process for a worker: fork and exec of the binary that is on disk now, on fixed descriptors, with everything
+ * A new worker or gateway: fork and exec of the binary that is on disk now, on fixed descriptors, with everything
  * else closed and no signal setting inherited. Knows neither channels nor messages, only descriptors.
  */
 #ifndef SUPERVISOR_SPAWN_H
@@ -8,17 +8,22 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/*
- * The worker's program: "logworker" beside this one (a build tree), else in `libexec_dir`. Writes its path; returns
- * 0, or -1 with errno when neither can be executed (then the path is the second place).
- */
-int spawn_find_program(const char *libexec_dir, char *path, size_t size);
+enum { SPAWN_FIRST_FD = 3, SPAWN_DESCRIPTORS_MAX = 18 };
 
 /*
- * Starts `program`. The four descriptors become MESSAGE_CHANNEL_FD to MESSAGE_DATA_FD there, 0 is
+ * Finds the program `name` beside this one (a build tree), else in `directory`. Writes its path; returns
+ * 0, or -1 with errno when neither can be executed (then the path is the second place).
+ */
+int spawn_find_program(const char *name, const char *directory, char *path, size_t size);
+
+/*
+ * Starts `program`. The descriptors become SPAWN_FIRST_FD and the following ones there, 0 is
  * /dev/null, 1 and 2 are this process's; they stay the caller's here. Returns the pid, or -1 with errno. A failing
  * exec is a line on stderr and exit status 127.
  */
+pid_t spawn_program(const char *program, char *const *arguments, const int *descriptors, int count);
+
+/* The same with MESSAGE_CHANNEL_FD to MESSAGE_DATA_FD. */
 pid_t spawn_worker(const char *program, int channel, int board, int lock, int data);
 
 /* Every signal gets its default disposition, none stays blocked: whatever the parent had set. */

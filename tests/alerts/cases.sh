@@ -27,6 +27,11 @@ quiet WorkerFlapping 20 'two workers die twice each' \
     'logbroker_worker_restarts_total{worker="0",reason="killed"}' '0x15 1 2x3' \
     'logbroker_worker_restarts_total{worker="1",reason="killed"}' '0x15 1 2x3'
 
+pages GatewayDown 9 'the gateway stays down' logbroker_ready 1x9 logbroker_gateway_up '1 1 0x7'
+pages GatewayDown 9 'the gateway serves only briefly' logbroker_ready 1x9 logbroker_gateway_up '1 0 0 1 0 0 0 1 0 0'
+quiet GatewayDown 9 'the gateway is restarted once' logbroker_ready 1x9 logbroker_gateway_up '1 1 0 1x6'
+quiet GatewayDown 9 'the broker starts slowly' logbroker_ready '0 0 0 1x6' logbroker_gateway_up '0 0 0 1x6'
+
 pages PartitionClosed 3 'two partitions of a topic give one alert' \
     'logbroker_partition_failed{topic="t",partition="0"}' 1x3 'logbroker_partition_failed{topic="t",partition="1"}' 1x3
 quiet PartitionClosed 5 'a partition reopens' logbroker_partition_failed '0 1 0x3'

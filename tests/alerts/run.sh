@@ -71,6 +71,7 @@ dashboard_queries_parse() {
 broker_serves_valid_metrics() {
 	printf '[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ncontrol = %s\ndata_dir = %s\nworkers = 2\n[topics]\nt = 2\n' \
 	    "$PWD/control.sock" "$PWD/data" >broker.ini
+	printf '[gateway]\nlisten = 127.0.0.1:0\n' >>broker.ini
 	logsupervisor -f broker.ini 2>broker.err &
 	broker=$!
 	await grep -qs '^ready:' broker.err

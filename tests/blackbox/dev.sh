@@ -16,7 +16,7 @@ start_dev() {
 
 # paste_commands NAME: runs the printed commands in another directory, without the build in PATH.
 paste_commands() {
-	"${as[@]}" env -C / PATH=/nonexistent /bin/sh -ec "$(grep '^  ' "$1.out")" >pasted
+	"${as[@]}" env -C / PATH=/nonexistent /bin/sh -ec "$(grep '^  ' "$1.out" | grep -v '^  curl')" >pasted
 	[ "$(grep -cx hello pasted)" = 1 ]
 	grep -q serving pasted
 }
@@ -57,6 +57,13 @@ the_page_and_the_exported_variables_work() {
 	read -r answer <&3
 	[[ $answer == *' 200 '* ]]
 	LOGBROKER_ADDR=unix:/nonexistent sh -ec "$(grep '^  export' a.out); logbroker ping; logbroker reload" >/dev/null
+	stop_broker
+}
+
+the_curl_commands_work() {
+	start_dev a -- -x=2
+	grep -qE '^gateway: listen=127.0.0.1:[0-9]+$' a.err
+	[ "$(no_proxy='*' sh -ec "$(grep '^  curl' a.out)" 2>curl.err)" = 'hello over HTTP' ]
 	stop_broker
 }
 
@@ -110,6 +117,7 @@ check commands_work_and_a_signal_removes_the_data HUP "$(printf %0150d 0)" "$(pr
 check commands_work_and_a_signal_removes_the_data TERM $'two\n  lines' -- -x=2
 check two_run_at_once_on_loopback_with_their_own_topics
 check the_page_and_the_exported_variables_work
+[ ! -x "$build/loggateway" ] || check the_curl_commands_work
 check the_removal_follows_no_link
 check a_normal_user_runs_it_from_a_prefix_with_odd_characters
 check closing_the_terminal_removes_the_data

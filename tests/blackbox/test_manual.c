@@ -14,9 +14,9 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
+#include "tests/kit/session.h"
 #include "tests/kit/wire.h"
 
-static struct broker broker;
 
 /* A page of the manual, terminated; the caller frees it. */
 static char *
@@ -309,9 +309,12 @@ expect_values(const char *text, const char *section)
 START_TEST(manual_has_the_metrics_of_the_broker)
 {
 	struct metrics told = { .count = 0 }, shown = { .count = 0 };
-	char *section = read_section("METRICS"), *text;
+	char *section, *text;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n" });
+	if (!session_need_gateway())
+		return;
+	section = read_section("METRICS");
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .gateway = "" });
 	text = broker_http_get(&broker, "/metrics", NULL);
 	ck_assert_ptr_nonnull(text);
 	metrics_of_page(section, &told);
@@ -434,9 +437,13 @@ expect_told_members(const char *section, const char *json)
 
 START_TEST(manual_has_the_members_of_the_status)
 {
-	char *section = read_status_section(), *metrics = read_section("METRICS"), *json;
+	char *section, *metrics, *json;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1 });
+	if (!session_need_gateway())
+		return;
+	section = read_status_section();
+	metrics = read_section("METRICS");
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1, .gateway = "" });
 	broker.workers_may_die = true;
 	ck_assert_int_eq(kill(broker.workers[0], SIGTERM), 0);	/* so that there is a last restart */
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "reason=\"requested\"", 1, WIRE_DEADLINE_MS));

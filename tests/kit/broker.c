@@ -254,6 +254,8 @@ write_ini(struct broker *broker)
 	fprintf(file, "[topics]\n%s", config->topics != NULL ? config->topics : "t = 1\n");
 	if (*log != '\0' || *write_mode != '\0')
 		fprintf(file, "[log]\n%s%s", log, write_mode);
+	if (config->gateway != NULL)
+		fprintf(file, "[gateway]\n%s%s", has_key(config->gateway, "listen") ? "" : "listen = 127.0.0.1:0\n", config->gateway);
 	if (config->sections != NULL)
 		fprintf(file, "%s", config->sections);
 	if (fclose(file) != 0)
@@ -533,6 +535,28 @@ ready_number(const char *line, const char *key)
 	return at != NULL ? strtol(at + strlen(key), NULL, 10) : -1;
 }
 
+static bool
+has_gateway(void *broker)
+{
+	return broker_gateway(broker) != 0;
+}
+
+/* Waits for the gateway's exec; before that, it looks like a worker. */
+static void
+note_gateway(struct broker *broker)
+{
+	char *log = broker_copy_log(broker), *line = strstr(log, "gateway: listen=");
+
+	broker->gateway_port = 0;
+	if (line != NULL) {
+		line[strcspn(line, "\n")] = '\0';
+		broker->gateway_port = (int)MAX(ready_number(line, "127.0.0.1:"), 0);
+		if (!broker_wait(has_gateway, broker, BROKER_START_MS))
+			FAIL(broker, "the gateway does not start");
+	}
+	free(log);
+}
+
 void
 broker_wait_ready(struct broker *broker)
 {
@@ -561,6 +585,7 @@ broker_wait_ready(struct broker *broker)
 		FAIL(broker, "ready line without pid or workers: %s", line);
 	if (broker->config.strace == NULL && broker->config.wrapper == NULL)
 		ck_assert_int_eq(broker->pid, broker->child);
+	note_gateway(broker);
 	memset(broker->workers, 0, sizeof broker->workers);
 	broker_workers(broker, broker->workers, BROKER_WORKERS_MAX);
 }
@@ -682,6 +707,8 @@ broker_kill(struct broker *broker)
 	/* Stopped first, so that it starts none while the list is read; killed last, since its end tells workers to finish. */
 	broker_freeze(broker->pid);
 	count = broker_workers(broker, pids, BROKER_WORKERS_MAX);
+	if (count < BROKER_WORKERS_MAX && (pids[count] = broker_gateway(broker)) > 0)
+		count++;
 	for (int i = 0; i < count; i++)
 		kill(pids[i], SIGKILL);
 	kill(broker->pid, SIGKILL);
@@ -748,8 +775,17 @@ compare_pids(const void *a, const void *b)
 	return *(const pid_t *)a < *(const pid_t *)b ? -1 : *(const pid_t *)a > *(const pid_t *)b;
 }
 
-int
-broker_workers(const struct broker *broker, pid_t *pids, int max)
+static bool
+is_gateway(pid_t pid)
+{
+	char path[64], name[32];
+
+	snprintf(path, sizeof path, "/proc/%d/comm", (int)pid);
+	return read_small(path, name, sizeof name) && strcmp(name, "loggateway\n") == 0;
+}
+
+static int
+list_children(const struct broker *broker, bool gateways, pid_t *pids, int max)
 {
 	char path[64];
 	char text[4096];
@@ -766,11 +802,26 @@ broker_workers(const struct broker *broker, pid_t *pids, int max)
 		if (end == at)
 			break;
 		at = end;
-		if (runs((pid_t)pid) && count < max)
+		if (is_gateway((pid_t)pid) == gateways && runs((pid_t)pid) && count < max)
 			pids[count++] = (pid_t)pid;
 	}
 	qsort(pids, (size_t)count, sizeof *pids, compare_pids);
 	return count;
+}
+
+int
+broker_workers(const struct broker *broker, pid_t *pids, int max)
+{
+	return list_children(broker, false, pids, max);
+}
+
+pid_t
+broker_gateway(const struct broker *broker)
+{
+	pid_t pid = 0;
+
+	list_children(broker, true, &pid, 1);
+	return pid;
 }
 
 /* Descriptors whose link contains `text` (NULL: all), -1 when the process is gone. */

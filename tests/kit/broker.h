@@ -40,6 +40,7 @@ struct broker_config {
 	const char *strace;	/* options for strace -f -o FILE (e.g. "-e trace=fdatasync"), separated by blanks; NULL: no strace */
 	const char *wrapper;	/* a command before the program (after strace), separated by blanks ("prlimit --nofile=64") */
 	const char *data_dir;	/* default: "data" in the directory (e.g. a tmpfs of the test's) */
+	const char *gateway;	/* [gateway]; "" turns it on at a free port. NULL: off */
 	bool in_memory;		/* the data directory is a tmpfs where one can be mounted, so a busy disk delays nothing */
 };
 
@@ -53,6 +54,7 @@ struct broker {
 	char control_path[BROKER_PATH_BYTES];
 	int port;		/* TCP, 127.0.0.1 */
 	int http_port;
+	int gateway_port;	/* the first on 127.0.0.1; 0 without one */
 	int worker_count;	/* as the ready line says */
 	int partition_count;
 	pid_t pid;		/* the supervisor */
@@ -120,8 +122,10 @@ bool broker_wait_log(struct broker *broker, const char *text, int deadline_ms);
 long broker_count_log(struct broker *broker, const char *text);
 char *broker_copy_log(struct broker *broker);
 
-/* The supervisor's live children, ascending by pid; zombies do not count. Returns the number (at most `max`). */
+/* The supervisor's live children except the gateway, ascending by pid; zombies do not count. Returns the number (at most `max`). */
 int broker_workers(const struct broker *broker, pid_t *pids, int max);
+/* The running gateway, or 0. */
+pid_t broker_gateway(const struct broker *broker);
 /* The worker that has files of that partition open; 0 when none has. */
 pid_t broker_worker_of(const struct broker *broker, const char *topic, int partition);
 /* The same, waiting until there is one other than `but` (0: any) and all `worker_count` workers live. */

@@ -59,6 +59,28 @@ session_connect(void)
 	return fd;
 }
 
+int
+session_connect_gateway(void)
+{
+	int fd = wire_connect_tcp(broker.gateway_port);
+
+	ck_assert_msg(fd >= 0, "connect to the gateway: %s", strerror(errno));
+	return fd;
+}
+
+bool
+session_need_gateway(void)
+{
+	char path[BROKER_PATH_BYTES];
+
+	broker_build_path("logsupervisor", path, sizeof(path));
+	memcpy(strrchr(path, '/'), "/loggateway", sizeof("/loggateway"));
+	if (access(path, X_OK) == 0)
+		return true;
+	unit_skip("built without loggateway");
+	return false;
+}
+
 void
 session_disconnect(const int *fds, int count)
 {

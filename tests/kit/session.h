@@ -30,6 +30,10 @@ void session_close(int fd);
 
 /* Returns a new connection. */
 int session_connect(void);
+/* The same to the gateway, which `.gateway = ""` turns on. Its port is broker.gateway_port. */
+int session_connect_gateway(void);
+/* Skips the test and returns false in a build without loggateway. */
+bool session_need_gateway(void);
 void session_disconnect(const int *fds, int count);
 /* Sends the bytes and frees them. */
 void session_send(int fd, struct wire_bytes *bytes);

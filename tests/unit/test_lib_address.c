@@ -26,6 +26,7 @@ static const struct {
 	{ "unix:///run/x.sock", "/run/x.sock" },
 	{ "./x.sock", "./x.sock" },
 	{ "unix:../x.sock", "../x.sock" },
+	{ "unix:@name", "@name" },
 };
 
 static const struct {
@@ -54,7 +55,9 @@ START_TEST(an_address_is_accepted_as_people_type_it)
 	for (size_t i = 0; i < sizeof(accepted) / sizeof(accepted[0]); i++) {
 		ck_assert_msg(lb_address_resolve(accepted[i].text, &list, NULL) == LB_OK, "%s", accepted[i].text);
 		if (list.entries->ss_family == AF_UNIX) {
-			snprintf(place, sizeof(place), "%s", ((struct sockaddr_un *)list.entries)->sun_path);
+			const char *path = ((struct sockaddr_un *)list.entries)->sun_path;
+
+			snprintf(place, sizeof(place), "%c%s", path[0] != '\0' ? path[0] : '@', path + 1);
 		} else {
 			ck_assert_int_eq(getnameinfo((struct sockaddr *)list.entries, list.lengths[0], host, sizeof(host), port,
 			    sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV), 0);

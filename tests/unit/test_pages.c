@@ -249,6 +249,47 @@ START_TEST(the_format_is_prometheus)
 }
 END_TEST
 
+static int
+render_text_without_rates(const struct pages_view *of, struct evbuffer *to)
+{
+	return pages_status_text(of, NULL, to);
+}
+
+START_TEST(the_gateway_is_shown_only_when_it_is_on)
+{
+	static struct gateway_board board = { .connections = 3, .followers = 2, .buffer_bytes = 2048, .records_appended = 7,
+		.records_read = 8, .answers[503] = 9 };
+	static const struct {
+		int (*page)(const struct pages_view *view, struct evbuffer *to);
+		const char *text;
+	} rows[] = {
+		{ pages_metrics, "\nlogbroker_gateway_up 0\n" },
+		{ pages_metrics, "\nlogbroker_gateway_restarts_total 4\n" },
+		{ pages_metrics, "\nlogbroker_gateway_records_read_total 8\n" },
+		{ pages_metrics, "\nlogbroker_gateway_answers_total{code=\"503\"} 9\n" },
+		{ pages_status_json, ",\"gateway\":{\"listen\":[\"unix:/x\"],\"state\":\"down\",\"pid\":null,\"restarts\":4,"
+		    "\"connections\":3,\"followers\":2,\"buffer_bytes\":2048,\"records_appended\":7,\"records_read\":8}," },
+		{ render_text_without_rates, "\ngateway      down on unix:/x, 4 restarts\n"
+		    "             3 connections, 2 followers, 2.0 KiB buffered; 7 records appended, 8 read\n" },
+	};
+	char address[] = "unix:/x", *page = render(pages_metrics, 0);
+	struct endpoints endpoints = { 1, &(struct endpoint){ .text = address } };
+
+	ck_assert_ptr_null(strstr(page, "gateway"));
+	free(page);
+	view.gateway = (struct gateway_report){ &board, &endpoints, "down", .restarts = 4 };
+	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		page = render(rows[i].page, 0);
+		ck_assert_msg(strstr(page, rows[i].text) != NULL, "%s", rows[i].text);
+		free(page);
+	}
+	free(render(pages_health, 200));
+	view.gateway.unwell = true;
+	free(render(pages_health, 503));
+	free(render(pages_ready, 200));
+}
+END_TEST
+
 START_TEST(health_names_each_reason)
 {
 	char *page = render(pages_health, 200);
@@ -651,6 +692,7 @@ main(void)
 	tcase_add_test(small, histograms_are_cumulative_and_in_seconds);
 	tcase_add_test(small, the_format_is_prometheus);
 	tcase_add_test(small, health_names_each_reason);
+	tcase_add_test(small, the_gateway_is_shown_only_when_it_is_on);
 	tcase_add_test(small, D03_health_stays_green_while_a_worker_is_replaced);
 	tcase_add_test(small, bug_L1_a_hung_worker_is_not_healthy);
 	tcase_add_test(small, bug_L1_a_check_wants_a_sign_of_life);

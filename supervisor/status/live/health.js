@@ -16,7 +16,7 @@ const DISK_WARNING_S = 24 * 3600;
  * @param {Snapshot} snapshot
  */
 function* listProblems({ problems, logs }) {
-	yield* problems.map((line) => line.replace(/^(\w+ \S+): (?=down|failing|waiting|closed|not opened)/, "$1 is "));
+	yield* problems.map((line) => line.replace(/^(gateway|\w+ \S+): (?=down|failing|waiting|closed|not |starting)/, "$1 is "));
 	const refusing = logs.filter((log) => log.writes_refused);
 	const causes = [...new Set(refusing.map((log) => log.writes_refused))].join(", ");
 	if (refusing.length > 0)

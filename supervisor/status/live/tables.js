@@ -1,9 +1,9 @@
-// The tables of workers and partitions. Only one page of partitions is in the document, however many there are.
+// The tables of workers, gateway and partitions. Only one page of partitions is in the document, however many there are.
 import { find, setChildren, setText } from "./dom.js";
 import * as format from "./format.js";
 
 /**
- * @import {Log, Snapshot, Worker} from "./api.js"
+ * @import {Gateway, Log, Snapshot, Worker} from "./api.js"
  * @typedef {{text: string, tone: "good" | "warning" | "bad"}} State
  * @typedef {Log & {index: number, name: string, shown: State}} Row
  */
@@ -25,6 +25,19 @@ const WORKER_COLUMNS = [
 		last ? `${format.duration(now - last.unix_seconds)} ago (${last.reason})` : format.UNKNOWN },
 	{ title: "Clients", cell: (row) => format.number(row.connections) },
 	{ title: "PID", cell: (row) => String(row.pid ?? format.UNKNOWN) },
+];
+
+/** @type {Column<Gateway>[]} */
+const GATEWAY_COLUMNS = [
+	{ title: "Address", isText: true, cell: (row) => row.listen.join(", ") },
+	{ title: "State", isText: true, cell: ({ state }) =>
+		({ text: state, tone: state === "serving" ? "good" : ["starting", "stopping"].includes(state) ? "warning" : "bad" }) },
+	{ title: "Restarts", cell: (row) => format.number(row.restarts) },
+	{ title: "Clients", cell: (row) => format.number(row.connections) },
+	{ title: "Followers", cell: (row) => format.number(row.followers) },
+	{ title: "Buffered", cell: (row) => format.bytes(row.buffer_bytes) },
+	{ title: "Records appended", cell: (row) => format.number(row.records_appended) },
+	{ title: "Records read", cell: (row) => format.number(row.records_read) },
 ];
 
 /** @type {(Column<Row> & {key: (row: Row) => number | bigint | string})[]} */
@@ -127,11 +140,20 @@ function showPartitions(change) {
 	find("#next").setAttribute("aria-disabled", String(end === rows.length));
 }
 
-export function setUpTables() {
-	setChildren(find("#workers thead tr"), "th", WORKER_COLUMNS, (head, column) => {
+/**
+ * @param {string} section
+ * @param {{title: string, isText?: boolean}[]} columns
+ */
+function showHeadings(section, columns) {
+	setChildren(find(`${section} thead tr`), "th", columns, (head, column) => {
 		head.classList.toggle("text", Boolean(column.isText));
 		setText(head, column.title);
 	});
+}
+
+export function setUpTables() {
+	showHeadings("#workers", WORKER_COLUMNS);
+	showHeadings("#gateway", GATEWAY_COLUMNS);
 	setChildren(find("#partitions thead tr"), "th", PARTITION_COLUMNS, (head, column) => {
 		const button = head.appendChild(document.createElement("button"));
 		head.classList.toggle("text", Boolean(column.isText));
@@ -146,7 +168,9 @@ export function setUpTables() {
 }
 
 /** @param {Snapshot} snapshot */
-export function showTables({ status: { workers }, history, logs }) {
+export function showTables({ status: { workers, gateway }, history, logs }) {
+	find("#gateway").hidden = !gateway;
+	showRows(find("#gateway tbody"), GATEWAY_COLUMNS, gateway ? [gateway] : []);
 	showRows(find("#workers tbody"), WORKER_COLUMNS, workers.map((worker) => ({ ...worker, now: history.unix_ms / 1000 })));
 	partitions = logs.map((log, index) =>
 		({ ...log, index, name: `${log.topic}/${log.partition}`, shown: describePartition(log, workers[log.group]) }));

@@ -1,0 +1,59 @@
+/*
+ * Starts, watches, restarts and stops loggateway, and accepts its connections on the private socket. common/gateway.h has the
+ * contract between the two programs. Knows no HTTP, and no failure in here stops the broker.
+ */
+#ifndef SUPERVISOR_GATEWAY_H
+#define SUPERVISOR_GATEWAY_H
+
+#include <stdbool.h>
+
+#include "common/gateway.h"
+#include "supervisor/clients/endpoint.h"
+#include "supervisor/clients/handover.h"
+
+struct event_base;
+struct gateway;
+
+/* All borrowed. */
+struct gateway_site {
+	struct event_base *base;
+	const char *program;
+	const struct settings *settings;
+	const struct endpoints *endpoints;	/* 1 to GATEWAY_LISTENERS_MAX */
+	struct reserve *reserve;
+	struct handover *handover;
+	void (*stopped)(void *context);		/* called once after gateway_stop, when the process is gone */
+	void *context;
+};
+
+struct gateway_report {
+	const struct gateway_board *board;	/* NULL if the gateway is off */
+	const struct endpoints *endpoints;
+	const char *state;	/* "starting", "serving", "not responding", "down" or "stopping" */
+	bool up;		/* the state is "serving" */
+	bool unwell;		/* it has not served for HEARTBEAT_SILENT_S, or is down after repeated deaths */
+	int64_t pid;		/* 0: no process */
+	int64_t restarts;
+};
+
+/* Starts no process. Returns NULL with errno. */
+struct gateway *gateway_new(const struct gateway_site *site);
+
+/* The other functions accept NULL for a gateway that is off. */
+void gateway_free(struct gateway *gateway);
+
+/* Returns 0, or -1 with errno if the private socket cannot be watched. A failed start of the process is retried. */
+int gateway_start(struct gateway *gateway);
+
+/* Sends the settings in force. If that fails, it restarts the process, so that old access rules cannot stay in force. */
+void gateway_reload(struct gateway *gateway);
+
+/* Call it for each child that waitpid reports. */
+void gateway_note_exit(struct gateway *gateway, pid_t pid, int wait_status);
+
+/* Sends SIGTERM, and SIGKILL after drain_timeout. Returns false if no process runs; `stopped` is then not called. */
+bool gateway_stop(struct gateway *gateway);
+
+struct gateway_report gateway_report(const struct gateway *gateway, int64_t now_ns);
+
+#endif
