@@ -58,6 +58,7 @@ wanted() {
 LIST
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker.service"
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker-journal.service"
+	[ "$WITH_GATEWAY" = no ] || echo "755 $SBINDIR/loggateway"
 	if [ "$WITH_KAFKA" = yes ]; then
 		echo "755 $BINDIR/logbroker-kafka"
 		echo "644 $SYSUSERSDIR/logbroker-kafka.conf"
@@ -65,6 +66,7 @@ LIST
 	fi
 	for page in "$srcdir"/man/*.[1-8]; do
 		[ "$WITH_KAFKA:${page##*/}" != no:logbroker-kafka.8 ] || continue
+		[ "$WITH_GATEWAY:${page##*/}" != no:loggateway.8 ] || continue
 		echo "644 $MANDIR/man${page##*.}/${page##*/}"
 	done
 }
@@ -83,6 +85,12 @@ the_sample_topic_has_one_partition_or_those_on_disk() {
 	local file=$tree/dest$SYSCONFDIR/logbroker/broker.ini
 	grep -x 'events = 1' "$file" && rm "$file" && mkdir -p "$tree"/dest/var/lib/logbroker/events-{0..3} &&
 	    run_make install-data-local DESTDIR="$tree/dest" && grep -x 'events = 4' "$file"
+}
+
+the_sample_turns_the_gateway_on_if_it_is_built() {
+	local address=off
+	[ "$WITH_GATEWAY" = no ] || address=127.0.0.1:9094
+	grep -x -A 1 '\[gateway\]' "$tree/dest$SYSCONFDIR/logbroker/broker.ini" | grep -x "listen = $address"
 }
 
 own_configuration_stays() {
@@ -175,6 +183,7 @@ retention_check_interval = 100ms
 [topic m]
 write_mode = mapped
 INI
+	[ "$WITH_GATEWAY" = no ] || printf '[gateway]\nlisten = unix:%s\n' "$tree/run/web" >>"$tree/run/broker.ini"
 	strace -f -qq -o "$tree/run/calls" "$PWD/logsupervisor" -f "$tree/run/broker.ini" 2>"$tree/run/log" &
 	tracer=$!
 	tries=0
@@ -189,6 +198,9 @@ INI
 	for topic in a/0 a/1 m; do
 		seq 40000 | "$PWD/logbroker" produce -a forced "${topic%/*}" $(echo "$topic" | sed -n 's/.*\//-p /p') || return
 		"$PWD/logbroker" tail -n 10 "$topic" || return
+	done
+	[ "$WITH_GATEWAY" = no ] || for option in -dx --get; do
+		curl -fsS -m 60 --noproxy '*' --unix-socket "$tree/run/web" $option http://localhost/topics/a/0 >/dev/null || return
 	done
 	"$PWD/logbroker" restart-worker --all && "$PWD/logbroker" status || return
 	sed -i 's/^workers.*/&\ndrain_timeout = 5s/' "$tree/run/broker.ini" && "$PWD/logbroker" reload || return
@@ -250,6 +262,7 @@ else
 	fi
 fi
 expect the_sample_topic_has_one_partition_or_those_on_disk the_sample_topic_has_one_partition_or_those_on_disk
+expect the_sample_turns_the_gateway_on_if_it_is_built the_sample_turns_the_gateway_on_if_it_is_built
 expect own_configuration_stays own_configuration_stays
 expect nothing_else_stays nothing_else_stays
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"

@@ -57,7 +57,7 @@ START_TEST(a_killed_gateway_is_restarted_with_a_growing_delay)
 	ck_assert_int_eq(broker_count_log(&broker, "signal 9 (Killed); restarting it in 200 ms"), 1);
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 6);
 	ck_assert(broker_wait_metric(&broker, "logbroker_gateway_answers_total", "code=\"204\"", 3, WIRE_DEADLINE_MS));
-	admin_run(&broker, "logbroker status --check | grep -q '^gateway  *serving on 127.0.0.1:[0-9]*, pid [0-9]*, 2 restarts'");
+	admin_run(&broker, "logbroker status | grep -q '^gateway  *serving on 127.0.0.1:[0-9]*, pid [0-9]*, 2 restarts'");
 	session_close(fd);
 }
 END_TEST

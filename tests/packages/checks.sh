@@ -70,8 +70,16 @@ the_topic_has_one_partition() {
 	[ "$(echo /var/lib/logbroker/events-*)" = /var/lib/logbroker/events-0 ]
 }
 
+list_ports() {
+	ss -Hltn | awk '{ print $4 }' | sort | xargs
+}
+
 the_broker_listens_only_on_loopback() {
-	[ "$(ss -Hltn | awk '{ print $4 }' | sort | xargs)" = '127.0.0.1:9092 127.0.0.1:9093' ]
+	[ "$(list_ports)" = '127.0.0.1:9092 127.0.0.1:9093 127.0.0.1:9094' ]
+}
+
+the_gateway_serves_the_topic() {
+	[ "$(curl -fsS -m 30 http://127.0.0.1:9094/topics/events/0)" = hello ]
 }
 
 an_installed_example_links_with_both_libraries() {
@@ -127,23 +135,24 @@ a_broken_configuration_does_not_block_a_purge() {
 	grep -q 'by default /var/lib/logbroker' output
 }
 
-# The first package shipped broker.ini as a conffile with four partitions.
+# The first package shipped broker.ini as a conffile with four partitions and no gateway.
 install_first_package() {
 	rm -rf first
 	dpkg-deb -R logbroker_*.deb first
-	sed 's/^events = 1$/events = 4/' first/usr/share/logbroker/broker.ini >first$configuration
+	sed -e 's/^events = 1$/events = 4/' -e '/^\[gateway\]/,/^$/d' first/usr/share/logbroker/broker.ini >first$configuration
 	echo $configuration >first/DEBIAN/conffiles
 	sed -i 's/^Version: .*/&~first/' first/DEBIAN/control
 	dpkg-deb -Znone -b first first.deb
 	dpkg -i first.deb
 }
 
-an_upgrade_from_the_first_package_keeps_four_partitions() {
+an_upgrade_from_the_first_package_keeps_partitions_and_ports() {
 	rm -rf /var/lib/logbroker
 	install_first_package
 	dpkg -i next.deb
 	cmp $configuration first$configuration
 	start_service
+	[ "$(list_ports)" = '127.0.0.1:9092 127.0.0.1:9093' ]
 	seq 8 | logbroker produce events
 	stop_broker
 }
@@ -168,12 +177,12 @@ report() {
 }
 
 plan=(the_five_commands_work_without_the_source the_topic_has_one_partition the_broker_listens_only_on_loopback
-	an_installed_example_links_with_both_libraries)
+	the_gateway_serves_the_topic an_installed_example_links_with_both_libraries)
 if [ "$way" = package ]; then
 	plan=(a_normal_user_builds_packages_that_install "${plan[@]}" only_the_broker_is_enabled
 		the_kafka_package_is_optional_and_enables_nothing
 		an_upgrade_keeps_records_and_configuration a_purge_keeps_the_records_and_names_their_directory
-		a_broken_configuration_does_not_block_a_purge an_upgrade_from_the_first_package_keeps_four_partitions
+		a_broken_configuration_does_not_block_a_purge an_upgrade_from_the_first_package_keeps_partitions_and_ports
 		a_new_installation_serves_the_partitions_that_a_purge_kept lintian_has_no_complaint)
 else
 	plan=(the_source_builds_and_installs "${plan[@]}")

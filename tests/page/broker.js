@@ -23,6 +23,7 @@ export class Broker {
 		});
 		await broker.install("logsupervisor");
 		await broker.install("logworker");
+		await broker.install("loggateway");
 		await broker.start();
 		return broker;
 	}

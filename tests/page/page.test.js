@@ -69,6 +69,18 @@ describe("the live page", { concurrency: true }, () => {
 		});
 	});
 
+	it("shows the gateway, and reports one that keeps dying", async (test) => {
+		const broker = await Broker.create(test, "events = 1\n[gateway]\nlisten = 127.0.0.1:0");
+		await withPage(broker.url, {}, async (page) => {
+			await see(page, "#gateway tbody", /127\.0\.0\.1:\d+\s*serving/);
+			await takeScreenshot(page, "gateway");
+			await broker.install("loggateway", "/bin/false");
+			const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
+			process.kill(gateway.pid, "SIGKILL");
+			await see(page, "#health.bad", "gateway is down");
+		});
+	});
+
 	it("reports a frozen broker and recovers", async (test) => {
 		const broker = await Broker.create(test, "events = 1");
 		await withPage(broker.url, {}, async (page) => {

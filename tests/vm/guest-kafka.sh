@@ -4,9 +4,9 @@
 start_mock() {
 	dpkg-divert --local --rename /usr/bin/logbroker-kafka
 	install logbroker-kafka /usr/bin
-	printf 'topic %s\n' 'events 1' 'moved 1' 'busy 1' 'forced 4' 'private 1' 'journal 1' >mock.commands
+	printf 'topic %s\n' 'events 1' 'moved 1' 'busy 1' 'forced 4' 'private 1' 'journal 1' 'web 1' >mock.commands
 	systemd-run --same-dir sh -c 'tail -f mock.commands | ./mock >mock.answers'
-	await prints '^6$' grep -cx ok mock.answers
+	await prints '^7$' grep -cx ok mock.answers
 	install -m 640 -g logbroker-kafka /dev/null /etc/logbroker/kafka.conf
 	echo "bootstrap.servers=$(head -n 1 mock.answers)" >/etc/logbroker/kafka.conf
 }
@@ -43,7 +43,7 @@ a_follower_continues_across_the_move_to_kafka() {
 	# The other topics are too large for the mock, so serve refuses to start until their logs are gone.
 	expect 'failed' sh -c '! systemctl start logbroker-kafka-serve'
 	await prints 'but its copy in Kafka ends at 0' journalctl -b -u logbroker-kafka-serve
-	rm -r /var/lib/logbroker/{events,busy,forced,private,journal}-[0-9]
+	rm -r /var/lib/logbroker/{events,busy,forced,private,journal,web}-[0-9]
 	systemctl enable --now logbroker-kafka-serve
 	expect '^0.2$' logbroker produce --offsets moved <<<after
 	wait $follower

@@ -30,13 +30,24 @@ the_page_and_its_files_are_served() {
 }
 
 a_restart_adds_topics_and_a_unix_socket() {
-	configure topics 'busy = 1\nforced = 4\nprivate = 1\njournal = 1'
-	sed -i 's|^listen = .*|&, unix:/run/logbroker/sock|' /etc/logbroker/broker.ini
+	configure topics 'busy = 1\nforced = 4\nprivate = 1\njournal = 1\nweb = 1'
+	sed -i 's|^listen = .*:9092|&, unix:/run/logbroker/sock|' /etc/logbroker/broker.ini
 	configure broker 'workers = 2'
 	# A periodic flush would hide a forced write that is acknowledged too early.
 	printf '[topic forced]\nflush_interval = off\n' >>/etc/logbroker/broker.ini
 	systemctl restart logbroker
 	logbroker -b unix:/run/logbroker/sock topics busy forced private
+}
+
+the_gateway_works_in_the_sandbox_and_is_restarted() {
+	local url=http://127.0.0.1:9094/topics/web/0 pid
+	echo one | gzip | curl -fsS -m 30 -H 'Content-Encoding: gzip' --data-binary @- $url
+	pid=$(logbroker status | sed -n 's/^gateway .* pid \([0-9]*\),.*/\1/p')
+	expect 'Seccomp:.2' cat "/proc/$pid/status"
+	kill -KILL "$pid"
+	await prints 'gateway +serving[^[:cntrl:]]* 1 restarts' logbroker status
+	expect '^one$' curl -fsS -m 30 $url
+	expect '^0$' property NRestarts
 }
 
 # count_up FIRST: prints numbers until the file "stop" exists, then saves the last one in "sent".
@@ -87,13 +98,17 @@ a_producer_continues_across_a_restart() {
 	under_load systemctl restart logbroker
 }
 
+# Earlier releases have no [gateway], and an upgrade must not open its port (2386 in hexadecimal).
 a_producer_continues_across_an_upgrade_that_keeps_broker_ini() {
+	sed -i '/^\[gateway\]/,/^$/d' /etc/logbroker/broker.ini
 	cp /etc/logbroker/broker.ini changed.ini
 	under_load apt-get install -qy ./next-*.deb
 	expect '\+next$' dpkg-query -W logbroker
 	# The name of a replaced program ends with "(deleted)".
 	expect '/logsupervisor$' readlink "/proc/$(property MainPID)/exe"
 	cmp changed.ini /etc/logbroker/broker.ini
+	# shellcheck disable=SC2016 # awk's fields
+	expect '^$' awk '$4 == "0A" && $2 ~ /:2386$/' /proc/net/tcp /proc/net/tcp6
 }
 
 the_watchdog_replaces_a_hung_supervisor() {
@@ -160,6 +175,7 @@ purge_keeps_the_data_and_says_where() {
 a_new_installation_serves_the_kept_data() {
 	apt-get install -qy ./next-*.deb
 	expect '^hello$' logbroker consume events
+	expect '^hello$' curl -fsS -m 30 http://127.0.0.1:9094/topics/events/0
 	cp changed.ini /etc/logbroker/broker.ini
 	systemctl restart logbroker
 	the_broker_is_healthy_and_has_its_records
