@@ -139,13 +139,17 @@ find_rival(const struct settings *settings, int i)
 static void
 check_gateway(const struct settings *settings, struct problems *problems)
 {
+	int line = settings->sources[KEY_GATEWAY_LISTEN].line;
+
+	if (settings->gateway_listen_count > GATEWAY_LISTENERS_MAX)
+		problems_add(problems, line, "listen: %d addresses are too many for the gateway (allowed: up to %d)",
+		    settings->gateway_listen_count, GATEWAY_LISTENERS_MAX);
 	for (int i = 0; i < settings->gateway_listen_count; i++) {
 		const char *rival = find_rival(settings, i);
 
 		if (rival != NULL)
-			problems_add(problems, settings->sources[KEY_GATEWAY_LISTEN].line,
-			    "listen: '%s' is already used by %s (give the gateway another address)", settings->gateway_listen[i].text,
-			    rival);
+			problems_add(problems, line, "listen: '%s' is already used by %s (give the gateway another address)",
+			    settings->gateway_listen[i].text, rival);
 	}
 }
 

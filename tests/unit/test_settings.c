@@ -379,6 +379,7 @@ static const struct {
 	{ "[gateway]\nlisten = 127.0.0.1:9093", "already used by http of [broker]" },
 	{ "[gateway]\nlisten = unix:/c\n[broker]\ncontrol = /c", "already used by control of [broker]" },
 	{ "[gateway]\nlisten = a:1, a:1", "already used by an earlier entry" },
+	{ "[gateway]\nlisten = a:0 b:0 c:0 d:0 e:0 f:0 g:0 h:0 i:0 j:0 k:0 l:0 m:0 n:0 o:0 p:0 q:0", "17 addresses are too many" },
 	{ "[log]\ncontent_type = json", "is not a media type" },
 	{ "[log]\ncontent_type = text/plain utf-8", "is not a media type" },
 	{ "[log]\ncontent_type = a/b;c=\xc3\xa4", "not printable ASCII" },
