@@ -44,3 +44,13 @@ EXTRA_DIST += %D%/corpus
 %C%_fuzz_inbox_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer -Wl,--wrap=log_fatal
 %C%_replay_inbox_SOURCES = %D%/replay.c $(%C%_fuzz_inbox_SOURCES)
 %C%_replay_inbox_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=log_fatal
+
+if HAVE_GATEWAY
+fuzz_programs += %D%/fuzz_gateway
+replay_programs += %D%/replay_gateway
+endif
+%C%_fuzz_gateway_SOURCES = %D%/fuzz_target.h %D%/fuzz_gateway.c
+%C%_fuzz_gateway_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+%C%_fuzz_gateway_LDADD = $(gateway_libraries)
+%C%_replay_gateway_SOURCES = %D%/replay.c $(%C%_fuzz_gateway_SOURCES)
+%C%_replay_gateway_LDADD = $(gateway_libraries)
