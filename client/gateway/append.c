@@ -42,6 +42,19 @@ queue_batch(struct exchange *exchange)
 	uplink_wake(link, send_waiting);
 }
 
+/* A reload may have come while a batch was with the broker. Returns false if it has answered. */
+static bool
+check_rules(struct exchange *exchange)
+{
+	const struct gateway_topic *topic = site_find_topic(exchange->query.topic);
+
+	exchange->append.batch.count = 0;
+	if (topic != NULL && access_allows(&topic->allow_write, &exchange->client->peer))
+		return true;
+	exchange_fail(exchange, 403, "after a reload, broker.ini does not allow this append");
+	return false;
+}
+
 static void
 report_unknown(struct exchange *exchange)
 {
@@ -72,7 +85,10 @@ examine_failure(struct exchange *exchange)
 
 	exchange->calling = connection != NULL &&
 	    lb_connection_submit_describe(connection, &topic, 1, judge_failure, exchange, NULL) == LB_OK;
-	exchange_wait(exchange, clock_now_ns() + SITE_MS(CERTAIN_MS), report_unknown);
+	if (exchange->calling)
+		exchange_wait(exchange, clock_now_ns() + SITE_MS(CERTAIN_MS), report_unknown);
+	else
+		report_unknown(exchange);
 }
 
 static void
@@ -91,7 +107,8 @@ take_acknowledgement(struct exchange *exchange, int64_t base_offset)
 	}
 	/* Giving up now would leave a part of the body stored, so wait longer. */
 	exchange->deadline_ns = clock_now_ns() + SITE_MS(site.rules->request_timeout_ms);
-	queue_batch(exchange);
+	if (check_rules(exchange))
+		queue_batch(exchange);
 }
 
 static void
@@ -230,5 +247,6 @@ take_topic(struct exchange *exchange, const struct lb_metadata *metadata)
 void
 append_attempt(struct exchange *exchange)
 {
-	catalog_describe(exchange, false, take_topic);
+	if (check_rules(exchange))
+		catalog_describe(exchange, false, take_topic);
 }

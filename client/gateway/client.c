@@ -18,6 +18,7 @@
 enum {
 	RECEIVE_BYTES = 256 * 1024,
 	KERNEL_UNSENT_BYTES = 256 * 1024,	/* otherwise the kernel would keep megabytes for each stalled reader */
+	PROGRESS_BYTES = 4096,			/* otherwise a byte now and then would hold a body's memory forever */
 	IDLE_MS = 300000,			/* longer than the clients' own limits, so that they close first */
 	SILENT_MS = 15000,
 	STALLED_IN_SHORTAGE_MS = 2000,
@@ -163,8 +164,12 @@ take_input(struct client *client, const char *bytes, size_t size)
 {
 	struct http_input input = { .next = bytes, .left = size };
 
+	client->received_bytes += size;
+	if (client->state == CLIENT_IDLE || client->received_bytes >= PROGRESS_BYTES) {
+		client->received_bytes = 0;
+		client->active_ns = clock_now_ns();
+	}
 	client->state = CLIENT_RECEIVING;
-	client->active_ns = clock_now_ns();
 	while (client->state == CLIENT_RECEIVING && input.left > 0) {
 		enum http_event event = http_parse(client->http, &input);
 

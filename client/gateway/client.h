@@ -33,6 +33,7 @@ struct client {
 	struct buffer pipelined;	/* input after the current request */
 	struct buffer unsent;
 	size_t sent_bytes;		/* of `unsent` */
+	size_t received_bytes;		/* of the request, since active_ns */
 	int queued_bytes;		/* in the socket, at the last sweep */
 	int64_t active_ns;
 };

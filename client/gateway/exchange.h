@@ -37,7 +37,8 @@ struct exchange {
 	struct {
 		int64_t offset;			/* the next to send */
 		int64_t quiet_ns;		/* the end of a long poll */
-		size_t record_bytes;		/* of the next record, if an answer was too small for it */
+		size_t record_bytes;		/* of the next record, if an answer or the budget was too small for it */
+		size_t asked_bytes;		/* by the FETCH in flight */
 		bool streaming;			/* the head of an event stream has been sent */
 	} read;
 };

@@ -12,6 +12,7 @@ struct http {
 	struct http_head head;
 	struct buffer strings;
 	bool in_name, no_memory;
+	char due;		/* CR or LF if that byte must come next, else 0 */
 	enum http_event event;
 };
 
@@ -37,6 +38,8 @@ take_text(http_parser *parser, const char *text, size_t size, bool is_name)
 {
 	struct http *http = (struct http *)parser;
 
+	if (is_name && memchr(text, ' ', size) != NULL)
+		return -1;
 	if (http->in_name != is_name && end_string(http) != 0)
 		return -1;
 	http->in_name = is_name;
@@ -120,28 +123,64 @@ http_reset(struct http *http)
 	http_parser_init(&http->parser, HTTP_REQUEST);
 }
 
+/*
+ * Checks bytes that are not part of a body. The packaged parser is lenient: it skips line ends unseen and lets a NUL into a
+ * value. A proxy could then see other requests or headers in the same bytes than the gateway.
+ */
+static bool
+check_line_ends(struct http *http, const char *text, const char *end, bool in_chunks)
+{
+	for (; text < end; text++) {
+		if (http->due != 0 ? *text != http->due : *text == '\0' || (*text == '\n' && in_chunks))
+			return false;
+		http->due = *text == '\r' ? '\n' : 0;
+	}
+	return true;
+}
+
+/* Checks what the parser has taken since `first`. At the end of a head it has seen the next byte too. */
+static bool
+check_taken(struct http *http, const struct http_input *input, const char *first, enum http_event event)
+{
+	if (event == HTTP_GOT_HEAD || http->head.method == NULL)
+		return check_line_ends(http, first, input->next, false) && (event != HTTP_GOT_HEAD || *input->next == '\n');
+	if (http->head.length >= 0)
+		return true;
+	if (event != HTTP_GOT_BODY)
+		return check_line_ends(http, first, input->next, true);
+	if (!check_line_ends(http, first, input->piece, true))
+		return false;
+	http->due = http->parser.content_length == 0 ? '\r' : 0;
+	return check_line_ends(http, input->piece + input->piece_bytes, input->next, true);
+}
+
 enum http_event
 http_parse(struct http *http, struct http_input *input)
 {
 	static const http_parser_settings callbacks = { .on_url = on_target_or_value, .on_header_field = on_name,
 		.on_header_value = on_target_or_value, .on_headers_complete = on_head, .on_body = on_body,
 		.on_message_complete = on_end };
+	const char *first = input->next;
 	size_t taken;
 
 	if (input->left == 0)
 		return HTTP_GOT_NOTHING;
 	http->parser.data = input;
+	http->event = HTTP_GOT_NOTHING;
 	taken = http_parser_execute(&http->parser, &callbacks, input->next, input->left);
 	input->next += taken;
 	input->left -= taken;
-	if (http->parser.http_errno == HPE_OK)
-		return HTTP_GOT_NOTHING;
-	if (http->parser.http_errno == HPE_PAUSED) {
+	if (http->parser.http_errno == HPE_OK || http->parser.http_errno == HPE_PAUSED) {
 		http_parser_pause(&http->parser, 0);
-		return http->event;
+		if (check_taken(http, input, first, http->event))
+			return http->event;
+		input->status = 400;
+		input->piece = "a NUL byte, or a line that does not end in CR LF";
+		return HTTP_GOT_ERROR;
 	}
 	input->status = http->no_memory ? 503 : http->parser.http_errno == HPE_HEADER_OVERFLOW ? 431 : 400;
-	input->piece = http_errno_description(http->parser.http_errno);
+	input->piece = http->parser.http_errno == HPE_CB_header_field ? "a space in a header's name" :
+	    http_errno_description(http->parser.http_errno);
 	return HTTP_GOT_ERROR;
 }
 

@@ -161,6 +161,7 @@ take_segment(const char **path, struct query_value *segment)
 static int
 parse_path(struct query *query, const char *path, char *problem)
 {
+	bool subscribes = memmem(path, strcspn(path, "?"), "/subscriptions", strlen("/subscriptions")) != NULL;
 	struct query_value segment;
 	bool valid = take_segment(&path, &segment) && strcmp(segment.text, "topics") == 0;
 
@@ -174,7 +175,7 @@ parse_path(struct query *query, const char *path, char *problem)
 	path += *path == '/';
 	if (valid && (*path == '\0' || *path == '?'))
 		return 0;
-	if (strstr(path, "subscriptions") != NULL)
+	if (subscribes)
 		return REFUSE(405, "subscriptions are not supported; read with live=sse or live=long-poll");
 	return REFUSE(404, "unknown path; use /topics, /topics/TOPIC or /topics/TOPIC/PARTITION, see loggateway(8)");
 }

@@ -15,7 +15,8 @@
 
 enum {
 	ANSWER_BYTES = 1024 * 1024,
-	SHORT_ANSWER_BYTES = BUFFER_SMALL_BYTES / 2,	/* while memory is short */
+	SHORT_ANSWER_BYTES = BUFFER_SMALL_BYTES / 2,	/* while memory is short, or the queue is long */
+	QUEUE_BYTES = 32 * ANSWER_BYTES,		/* asked of one worker, and not yet answered */
 	RECORD_HEADER_BYTES = 8,
 	FOLLOW_WAIT_MS = 10000,
 	CURSOR_EPOCH_S = 1728432000,
@@ -125,12 +126,13 @@ send_records(struct exchange *exchange, struct lb_walk *walk, struct lb_record *
 	struct render render;
 
 	if (record->data != NULL && !buffer_fits(MAX(limit, record->bytes))) {
+		exchange->read.record_bytes = record->bytes;
 		exchange_retry(exchange, BUFFER_USED_UP);
 		return;
 	}
 	output_print(body, "%s", is_stream ? "event: data\n" : "");
 	render = render_begin(&exchange->query, body);
-	for (; record->data != NULL && body->used < limit; lb_walk_next(walk, record))
+	for (; record->data != NULL && (render.count == 0 || body->used + record->bytes <= limit); lb_walk_next(walk, record))
 		render_record(&render, record);
 	render_end(&render);
 	exchange->read.offset += render.count;
@@ -233,7 +235,9 @@ explain_range(struct exchange *exchange, const struct lb_metadata *metadata)
 	const struct lb_partition_metadata *log = &metadata->topics->partitions[exchange->query.partition];
 	int64_t offset = exchange->read.offset;
 
-	if (offset >= log->log_start_offset) {
+	if (log->high_watermark < 0) {
+		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
+	} else if (offset >= log->log_start_offset) {
 		exchange_fail(exchange, 416, "offset %" PRId64 " is beyond the end of the log, %" PRId64 "; it may belong to another log",
 		    offset, log->high_watermark);
 	} else if (exchange->query.offset == QUERY_LOG_START && !exchange->read.streaming) {
@@ -249,6 +253,7 @@ on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_erro
 {
 	struct exchange *exchange = context;
 
+	exchange->link->unanswered_bytes -= exchange->read.asked_bytes;
 	if (!exchange_resume(exchange))
 		return;
 	if (error == NULL)
@@ -259,17 +264,26 @@ on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_erro
 		exchange_take_error(exchange, error);
 }
 
+/* A crowd of readers must not delay the others. So a long queue gets short answers, and large records have their own. */
 static void
 fetch_records(struct exchange *exchange)
 {
-	size_t bytes = choose_answer_bytes();
-	struct lb_fetch fetch = { exchange->query.topic, exchange->query.partition, exchange->read.offset,
-		(int32_t)MAX(bytes, exchange->read.record_bytes + RECORD_HEADER_BYTES), 0, 0 };
+	size_t record_bytes = exchange->read.record_bytes;
+	bool is_large = record_bytes > BUFFER_SMALL_BYTES;
+	struct uplink *link = uplink_find(is_large ? UPLINK_LARGE : UPLINK_READ, "", exchange->group);
+	size_t bytes = MAX(link->unanswered_bytes < QUEUE_BYTES ? choose_answer_bytes() : SHORT_ANSWER_BYTES,
+	    record_bytes + RECORD_HEADER_BYTES);
+	struct lb_fetch fetch = { exchange->query.topic, exchange->query.partition, exchange->read.offset, (int32_t)bytes, 0, 0 };
 	struct lb_error error;
-	struct lb_connection *connection = uplink_connect(uplink_find(UPLINK_READ, "", exchange->group), &error);
 
-	exchange_called(exchange, connection == NULL ? error.code :
-	    lb_connection_submit_fetch(connection, &fetch, on_fetched, exchange, &error), &error);
+	if (is_large && !buffer_fits(link->unanswered_bytes + record_bytes)) {
+		exchange_retry(exchange, BUFFER_USED_UP);
+	} else if (exchange_called(exchange, uplink_connect(link, &error) == NULL ? error.code :
+	    lb_connection_submit_fetch(link->connection, &fetch, on_fetched, exchange, &error), &error)) {
+		exchange->link = link;
+		exchange->read.asked_bytes = bytes;
+		link->unanswered_bytes += bytes;
+	}
 }
 
 static void

@@ -13,9 +13,9 @@
 enum { UPLINK_WINDOW_BYTES = 4 * 1024 * 1024 };
 
 enum uplink_use {
-	UPLINK_DESCRIBE,				/* one */
-	UPLINK_READ, UPLINK_WRITTEN, UPLINK_FORCED,	/* one of each for a group */
-	UPLINK_FOLLOW,					/* one for a partition */
+	UPLINK_DESCRIBE,						/* one */
+	UPLINK_READ, UPLINK_LARGE, UPLINK_WRITTEN, UPLINK_FORCED,	/* one of each for a group */
+	UPLINK_FOLLOW,							/* one for a partition */
 };
 
 struct uplink {

@@ -88,7 +88,7 @@ framing_open_memory(enum framing framing, uint8_t *input, size_t bytes)
 
 	if (reader != NULL)
 		*reader = (struct framing_reader){ .framing = framing, .fd = -1, .ended = true, .buffer = input, .end = bytes,
-			.max_bytes = bytes, .piece_max_bytes = bytes };
+			.max_bytes = INT32_MAX, .piece_max_bytes = bytes };
 	return reader;
 }
 
