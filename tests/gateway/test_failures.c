@@ -1,0 +1,330 @@
+/* The gateway's answers while it waits, while the disk or the broker fails, and when it stops or runs alone. */
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tests/kit/clockhold.h"
+#include "tests/kit/runtool.h"
+#include "tests/kit/web.h"
+
+static const struct broker_config supervised = { .gateway = "", .in_memory = true };
+
+static struct web
+send_request(const char *line, const char *body)
+{
+	struct web web = web_open();
+
+	ck_assert_int_eq(web_send(&web, line, NULL, body, body != NULL ? strlen(body) : 0), 0);
+	return web;
+}
+
+static void
+expect_last(struct web *web, int status, const char *text)
+{
+	web_expect(web, status, text);
+	web_close(web);
+}
+
+/* Opens a stream of t/0 that is at the end of the log. */
+static struct web
+follow_end(int64_t end)
+{
+	struct web stream = web_require_stream("GET /topics/t/0?live=sse&offset=now", NULL);
+
+	web_expect_event(&stream, "control", end, "upToDate");
+	return stream;
+}
+
+/* Moves the held clock, and lets the gateway run its timers. The stalled client sends a byte in each second. */
+static void
+pass_seconds(int seconds, const struct web *stalled)
+{
+	for (int second = 0; second < seconds; second++) {
+		wire_send(stalled->fd, "x", 1);
+		clockhold_advance(1000);
+		web_expect_answer("HEAD /topics/t/0", NULL, NULL, 200, NULL);
+	}
+}
+
+START_TEST(idle_followers_get_a_comment_or_204_and_a_stalled_body_408)
+{
+	struct web stream, poll, patient, stalled;
+
+	clockhold_stop();
+	clockhold_resume();
+	broker_start(&broker, &supervised);
+	stream = follow_end(0);
+	clockhold_stop();
+	poll = send_request("GET /topics/t/0?live=long-poll", NULL);
+	patient = send_request("GET /topics/t/0?live=long-poll&timeout=60", NULL);
+	stalled = web_open();
+	web_send(&stalled, "POST /topics/t/0", "Content-Length: 99\r\n", "a\n", 2);
+	pass_seconds(18, &stalled);
+	web_expect_event(&stream, ":", -1, "");
+	ck_assert(wire_silent(poll.fd, 0));
+	pass_seconds(5, &stalled);
+	expect_last(&poll, 204, "Stream-Up-To-Date: true");
+	pass_seconds(11, &stalled);
+	expect_last(&stalled, 408, NULL);
+	clockhold_resume();
+	web_expect_answer("POST /topics/t/0", NULL, "new", 204, "Logbroker-First-Offset: 0\r\n");
+	expect_last(&patient, 200, "new\n");
+	web_close(&stream);
+	session_end();
+}
+END_TEST
+
+START_TEST(a_full_disk_gives_503_and_stores_nothing)
+{
+	static char record[60000];
+	char path[BROKER_PATH_BYTES];
+	struct web web;
+	int stored = 0, fd;
+
+	broker_prepare(&broker, &(struct broker_config){ .gateway = "" });
+	broker_partition_path(&broker, "t", 0, -1, path, sizeof(path));
+	if (!procs_may_mount() || mkdir(broker.data_dir, 0750) != 0 || mkdir(path, 0750) != 0 ||
+	    mount("none", path, "tmpfs", 0, "size=2m,mode=0750") != 0) {
+		unit_skip("cannot mount a tmpfs");
+		broker_end(&broker);
+		return;
+	}
+	session_launch();
+	fd = session_connect();
+	web = web_open();
+	memset(record, 'x', sizeof(record) - 1);
+	while (web_ask(&web, "POST /topics/t/0", NULL, record) == 204)
+		stored++;
+	ck_assert_msg(web.status == 503 && web_number(&web, "Retry-After") > 0, "%s%s", web.head, web.body.data);
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), stored);
+	web_expect_answer("GET /topics/t/0", NULL, NULL, 200, "xxx");
+	ck_assert_int_eq(mount("none", path, "tmpfs", MS_REMOUNT, "size=64m"), 0);
+	while (web_ask(&web, "POST /topics/t/0", NULL, record) == 503)
+		usleep(50000);
+	ck_assert_int_eq(web_number(&web, "Logbroker-First-Offset"), stored);
+	web_close(&web);
+	session_close(fd);
+}
+END_TEST
+
+/* Row 0 fails the flush, row 1 kills the worker during it. */
+START_TEST(an_unknown_outcome_gives_502)
+{
+	struct web web;
+
+	procs_start_with_badsync(&broker, &supervised);
+	broker.workers_may_die = true;
+	procs_let_barriers(&broker, _i == 0 ? "fail" : "hold");
+	web = send_request("POST /topics/t/0?ack=forced", "a");
+	if (_i == 1) {
+		procs_wait_held(&broker);
+		kill(broker.workers[0], SIGKILL);
+	}
+	expect_last(&web, 502, "twice");
+	procs_let_barriers(&broker, "work");
+	broker_kill(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
+START_TEST(a_stop_answers_what_was_sent_to_the_broker)
+{
+	struct web sent, unsent, stream, poll;
+	struct web_event event = { 0 };
+
+	procs_start_with_badsync(&broker, &(struct broker_config){ .gateway = "", .log = "visibility = durable\n", .in_memory = true });
+	stream = follow_end(0);
+	poll = send_request("GET /topics/t/0?live=long-poll", NULL);
+	unsent = web_open();
+	web_send(&unsent, "POST /topics/t/0", "Expect: 100-continue\r\nContent-Length: 9\r\n", NULL, 0);
+	web_expect(&unsent, 100, NULL);
+	procs_let_barriers(&broker, "hold");
+	sent = send_request("POST /topics/t/0?ack=forced", "a");
+	procs_wait_held(&broker);
+	kill(broker.pid, SIGTERM);
+	ck_assert_int_eq(web_next_event(&stream, &event), 0);
+	web_close(&stream);
+	expect_last(&poll, 204, NULL);
+	expect_last(&unsent, 503, "stopping");
+	ck_assert(wire_silent(sent.fd, 0));
+	procs_let_barriers(&broker, "work");
+	expect_last(&sent, 204, "Connection: close");
+	ck_assert_int_eq(broker_wait_exit(&broker, BROKER_STOP_MS), 0);
+	broker_end(&broker);
+}
+END_TEST
+
+START_TEST(a_damaged_record_ends_the_answer_before_it)
+{
+	char path[BROKER_PATH_BYTES];
+
+	broker_start(&broker, &supervised);
+	web_expect_answer("POST /topics/t/0", NULL, "a\nb\nc\n", 204, NULL);
+	broker_partition_path(&broker, "t", 0, 0, path, sizeof(path));
+	procs_patch_file(path, 2 * 8 + 1, "B", 1);
+	web_expect_answer("GET /topics/t/0", NULL, NULL, 200, "Stream-Next-Offset: 00000000000000000001");
+	web_expect_answer("GET /topics/t/0?offset=1", NULL, NULL, 500, "offset 1 is damaged");
+	web_expect_answer("GET /topics/t/0?offset=2", NULL, NULL, 200, "c\n");
+	session_end();
+}
+END_TEST
+
+/* ---- running alone ---- */
+
+static struct run alone;
+static int alone_port;
+
+static bool
+has_logged(void *text)
+{
+	char log[4096] = "";
+	const char *port;
+
+	if (pread(alone.errors, log, sizeof(log) - 1, 0) > 0 && (port = strstr(log, "ready: listen=127.0.0.1:")) != NULL)
+		alone_port = (int)strtol(strchr(port + strlen("ready:"), ':') + 1, NULL, 10);
+	return strstr(log, text) != NULL;
+}
+
+static void
+write_settings(const char *topics)
+{
+	char path[2 * BROKER_PATH_BYTES], text[4 * BROKER_PATH_BYTES];
+
+	snprintf(path, sizeof(path), "%s/alone.ini", broker.directory);
+	procs_write_file(path, text, (size_t)snprintf(text, sizeof(text),
+	    "[broker]\nlisten = unix:%s\ndata_dir = %s\nmax_frame_bytes = 1KiB\n[gateway]\nlisten = 127.0.0.1:0\n[topics]\n%s",
+	    broker.unix_path, broker.data_dir, topics));
+}
+
+/* The broker must have been prepared. Its Unix socket stays the same across restarts. */
+static void
+start_alone(const char *topics)
+{
+	char program[BROKER_PATH_BYTES], command[4 * BROKER_PATH_BYTES];
+
+	write_settings(topics);
+	broker_build_path("loggateway", program, sizeof(program));
+	snprintf(command, sizeof(command), "-f %s/alone.ini -b unix:%s", broker.directory, broker.unix_path);
+	run_start_program(&alone, program, command, -1, -1);
+	ck_assert(broker_wait(has_logged, (char[]){ " pid=" }, WIRE_DEADLINE_MS));
+	broker.gateway_port = alone_port;
+}
+
+static void
+reload_alone(const char *topics, char *logged)
+{
+	write_settings(topics);
+	kill(alone.pid, SIGHUP);
+	ck_assert(broker_wait(has_logged, logged, WIRE_DEADLINE_MS));
+}
+
+static void
+stop_alone(void)
+{
+	kill(alone.pid, SIGTERM);
+	run_end(&alone);
+	ck_assert_msg(alone.code == 0, "exit %d: %.1500s", alone.code, alone.err);
+	run_free(&alone);
+}
+
+/* In row 0 the broker has stopped; in row 1 it is frozen. The promise is 4 s, and the rest is a margin. */
+START_TEST(without_the_broker_streams_wait_and_others_get_503)
+{
+	static const char *const lines[] = { "POST /topics/t/0", "POST /topics/t?ack=forced", "GET /topics", "GET /topics/t/0?offset=0",
+		"GET /topics/t/0?live=long-poll" };
+	enum { COUNT = sizeof(lines) / sizeof(lines[0]) };
+	struct web requests[COUNT], old, new;
+	int64_t began_ms;
+
+	broker_start(&broker, &(struct broker_config){ .in_memory = true });
+	start_alone("t = 1\n");
+	old = follow_end(0);
+	if (_i == 0)
+		broker_stop(&broker);
+	else
+		broker_freeze_worker(&broker, broker.workers[0]);
+	began_ms = wire_now_ms();
+	new = send_request("GET /topics/t/0?live=sse", NULL);
+	for (int i = 0; i < COUNT; i++)
+		requests[i] = send_request(lines[i], *lines[i] == 'P' ? "refused" : NULL);
+	for (int i = 0; i < COUNT; i++)
+		expect_last(&requests[i], 503, "Retry-After: ");
+	ck_assert_int_lt(wire_now_ms() - began_ms, 4000 + 2000);
+	if (_i == 0)
+		broker_restart(&broker, NULL);
+	else
+		broker_thaw_worker(&broker, broker.workers[0]);
+	broker.gateway_port = alone_port;
+	web_expect(&new, 200, "text/event-stream");
+	web_expect_answer("POST /topics/t/0", NULL, "a", 204, "Logbroker-First-Offset: 0\r\n");
+	web_expect_event(&old, "data", 1, "a\n");
+	web_close(&old);
+	web_close(&new);
+	stop_alone();
+	session_end();
+}
+END_TEST
+
+START_TEST(sighup_reloads_and_a_wrong_file_changes_nothing)
+{
+	struct web stream;
+
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\nu = 1\n", .in_memory = true,
+	    .sections = "[topic u]\nallow_write = none\n" });
+	start_alone("t = 1\n");
+	stream = follow_end(0);
+	web_expect_answer("GET /topics/u/0", NULL, NULL, 404, "unknown topic");
+	reload_alone("t = many\n", (char[]){ "was not reloaded" });
+	web_expect_answer("POST /topics/t/0", NULL, "a", 204, NULL);
+	web_expect_event(&stream, "data", 1, "a\n");
+	web_expect_event(&stream, "control", 1, "upToDate");
+	reload_alone("u = 1\nv = 1\n", (char[]){ "reloaded /" });
+	web_expect_event(&stream, ":", -1, "404 unknown topic");
+	web_expect_answer("GET /topics/u/0", NULL, NULL, 200, NULL);
+	web_expect_answer("POST /topics/u/0", NULL, "a", 403, "the broker refuses the gateway");
+	web_expect_answer("POST /topics/v/0", NULL, "a", 404, "the broker has no such topic");
+	web_close(&stream);
+	stop_alone();
+	session_end();
+}
+END_TEST
+
+/* The body needs two batches. A reload cannot refuse the first, which waits for its flush. */
+START_TEST(a_reload_during_an_append_applies_to_the_next_batch)
+{
+	char body[1600];
+	struct web web;
+
+	procs_start_with_badsync(&broker, &(struct broker_config){ .in_memory = true });
+	start_alone("t = 1\n");
+	snprintf(body, sizeof(body), "%0700d\n%0700d\n", 1, 2);
+	procs_let_barriers(&broker, "hold");
+	web = send_request("POST /topics/t/0?ack=forced", body);
+	procs_wait_held(&broker);
+	reload_alone(_i == 0 ? "u = 1\n" : "t = 1\n[log]\nallow_write = none\n", (char[]){ "reloaded /" });
+	procs_let_barriers(&broker, "work");
+	expect_last(&web, 502, "the first 1 of 2 records were stored");
+	stop_alone();
+	session_end();
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("gateway_failures");
+	TCase *failures = unit_add_case(suite, "failures", 120);
+
+	tcase_add_test(failures, idle_followers_get_a_comment_or_204_and_a_stalled_body_408);
+	tcase_add_test(failures, a_full_disk_gives_503_and_stores_nothing);
+	tcase_add_loop_test(failures, an_unknown_outcome_gives_502, 0, 2);
+	tcase_add_test(failures, a_stop_answers_what_was_sent_to_the_broker);
+	tcase_add_test(failures, a_damaged_record_ends_the_answer_before_it);
+	tcase_add_loop_test(failures, without_the_broker_streams_wait_and_others_get_503, 0, 2);
+	tcase_add_test(failures, sighup_reloads_and_a_wrong_file_changes_nothing);
+	tcase_add_loop_test(failures, a_reload_during_an_append_applies_to_the_next_batch, 0, 2);
+	return broker_main(suite);
+}
