@@ -18,6 +18,9 @@ EXTRA_DIST += %D%/run %D%/vm
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
 EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh
 
+# The gateway's real clients; ./runtests clients runs them.
+EXTRA_DIST += %D%/clients
+
 # The browser tests of the live page; ./runtests page runs them.
 EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %D%/page/eslint.config.js \
 	%D%/page/tools.sh %D%/page/run.sh %D%/page/broker.js %D%/page/browser.js %D%/page/forecast.test.js %D%/page/page.test.js \

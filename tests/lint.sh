@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, and shellcheck on shell files.
+# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff on Python, and shellcheck on shell files.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
 set -u
@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.." || exit 1
 list_files() {
 	local file
 	find common client supervisor worker tests -name node_modules -prune -o \
-	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' \) -print
+	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' -o -name '*.py' \) -print
 	# Deeper folders of debian/ hold the output of a package build.
 	{ find etc -type f; printf '%s\n' runtests .ci/run debian/* debian/tests/*; } | while read -r file; do
 		[ -f "$file" ] || continue
@@ -26,9 +26,18 @@ lint_javascript() {
 	[ ${#typed[@]} -eq 0 ] || $tools/tsc --allowJs --checkJs --strict --noEmit --skipLibCheck --target es2022 "${typed[@]}"
 }
 
+lint_python() {
+	local version=0.17.8
+	local ruff=build/ruff-$version/bin/ruff
+	mkdir -p build
+	[ -x $ruff ] || flock build python3 -m pip install -q --disable-pip-version-check --target "${ruff%/bin/*}" ruff==$version || return
+	$ruff check --isolated --no-cache --line-length 132 --target-version py311 --select ANN,B,E,F,I,UP,W "$1"
+}
+
 lint() {
 	case $1 in
 	JavaScript) lint_javascript "${javascript[@]}" ;;
+	*.py) lint_python "$1" ;;
 	*.[ch]) clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -DSBINDIR='"/"' \
 	    -I. -Iclient/lib ;;
 	*) shellcheck -x "$1" ;;

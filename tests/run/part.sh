@@ -147,6 +147,12 @@ part_alerts() {
 	build_gcc && work_in_memory && run alerts tests/alerts/run.sh
 }
 
+part_clients() {
+	build_gcc && work_in_memory || return
+	run clients tests/clients/run.sh build/gcc
+	grep '^conformance: [0-9]* pass' "$logs/clients.log"
+}
+
 part_lint() {
 	run lint nice -n 19 env $huge_pages tests/lint.sh
 }

@@ -1,0 +1,85 @@
+#!/bin/bash
+# The first steps of loggateway(8) as printed, apart from the port: curl, Python's standard library and Chromium.
+set -u
+# shellcheck source=tests/clients/common.sh
+. "$(dirname "$0")/common.sh"
+
+# run_command N: the n-th curl command. It replaces the calling shell, so that a job's ID is that of curl.
+run_command() {
+	eval "exec $(print_example 'curl --data-binary' | sed -n "$1s/^\$ //p")"
+}
+
+has_lines() {
+	[ "$(wc -l <"$2")" -ge "$1" ]
+}
+
+curl_appends_reads_and_follows() {
+	start_gateway
+	printf 'one\n\n é & two=%%20\n' >app.log
+	(run_command 1) 2>curl.err | cmp - /dev/null
+	logbroker consume events | cmp - app.log
+	(run_command 2) 2>curl.err | cmp - app.log
+	run_command 3 >events 2>curl.err &
+	await grep -qs '^event: control' events
+	echo three | logbroker produce events
+	await grep -q '"streamNextOffset":"0*4"' events
+	[ "$(grep '^data: [^{]' events)" = 'data: three' ]
+	kill $!
+	stop_broker
+}
+
+python_follows_over_several_answers() {
+	start_gateway
+	seq -f %0100g 25000 >lines
+	logbroker produce events <lines
+	print_example urlopen >follow.py
+	python3 follow.py >followed 2>python.err &
+	await has_lines 25000 followed
+	echo last | tee -a lines | logbroker produce events
+	await has_lines 25001 followed
+	cmp lines followed
+	kill $!
+	stop_broker
+}
+
+gateway_has_ended() {
+	! pgrep -P "$broker" -x loggateway | grep -qx "$1"
+}
+
+# The browser waits three seconds before it connects again, and misses records meanwhile.
+event_source_gets_each_record_once_across_a_kill() {
+	local browser victim
+	start_gateway
+	echo old | logbroker produce events
+	print_example EventSource >example.js
+	mkfifo input
+	node "$here/console.js" example.js <input >console 2>browser.err &
+	browser=$!
+	exec 3>input
+	await slowly grep -qs . origin
+	allow_origin "$(<origin)"
+	echo load >&3
+	await test -e connected
+	seq 100 | logbroker produce events
+	await has_lines 100 console
+	victim=$(pgrep -P "$broker" -x loggateway)
+	seq 101 20000 | logbroker produce events
+	kill -KILL "$victim"
+	await gateway_has_ended "$victim"
+	seq 20001 20100 | logbroker produce events
+	await slowly grep -qx 20100 console
+	echo 20101 | logbroker produce events
+	await grep -qx 20101 console
+	exec 3>&-
+	wait $browser
+	seq 20101 | cmp - console
+	stop_broker
+}
+
+CHROMIUM=$(command -v "${CHROMIUM:-chromium}") || { echo "error: no browser; install chromium or set CHROMIUM"; exit 1; }
+export CHROMIUM
+check curl_appends_reads_and_follows
+check python_follows_over_several_answers
+"$top/tests/page/tools.sh" || exit
+check event_source_gets_each_record_once_across_a_kill
+finish

@@ -1,0 +1,19 @@
+#!/bin/bash
+# Tests loggateway with real clients, which it installs into build/clients. The pieces run side by side.
+#
+#   tests/clients/run.sh BUILD [PIECE...]    the pieces are conformance, examples, libraries and syslog-ng
+set -u
+here=$(dirname "$0")
+LOGBROKER_BUILD=$(realpath "${1:?usage: $0 BUILD [PIECE...]}")
+export LOGBROKER_BUILD
+shift
+[ $# -gt 0 ] || set -- conformance examples libraries syslog-ng
+reports=$(mktemp -d) || exit 1
+trap 'rm -rf "$reports"' EXIT
+
+for piece; do
+	{ "$here/$piece.sh" || touch "$reports/.failed"; } >"$reports/$piece" 2>&1 &
+done
+wait
+cat "$reports"/*
+[ ! -e "$reports/.failed" ]

@@ -1,0 +1,125 @@
+#!/bin/bash
+# The syslog-ng recipe of loggateway(8), in a private instance that reads only the test's file.
+set -u
+# shellcheck source=tests/clients/common.sh
+. "$(dirname "$0")/common.sh"
+unpacked=$tools/syslog-ng/usr
+
+# Installing these packages would replace the system logger and rotate the system's logs, so only unpack them.
+# Private package lists replace missing or old ones.
+install_syslog-ng() {
+	local apt=(apt-get -qq -o "Dir::State::Lists=$scratch/lists" -o "Dir::Cache=$scratch") packages package
+	mapfile -t packages < <(grep -v '^#' "$here/debian.list")
+	mkdir -p "$scratch/lists/partial"
+	apt-get -qq download "${packages[@]}" || { "${apt[@]}" update && "${apt[@]}" download "${packages[@]}"; } || return
+	for package in *.deb; do
+		dpkg-deb -x "$package" . || return
+	done
+	# The other modules need more libraries.
+	mkdir usr/modules && mv usr/lib/syslog-ng/*/lib{affile,disk-buffer,http,syslogformat}.so usr/modules
+}
+
+start_shipper() {
+	local libraries=("$unpacked"/lib/*/)
+	env -u NOTIFY_SOCKET LD_LIBRARY_PATH="$(IFS=:; echo "${libraries[*]}")" "$unpacked/sbin/syslog-ng" --foreground --stderr \
+	    --no-caps --module-path="$unpacked/modules" --cfgfile="$PWD/syslog-ng.conf" --persist-file="$PWD/state/persist" \
+	    --pidfile="$PWD/state/pid" --control="$PWD/state/control" 2>>syslog-ng.err &
+	shipper=$!
+}
+
+stop_shipper() {
+	kill "$shipper"
+	wait "$shipper"
+}
+
+# Appends 3,000 numbered lines, which are several batches.
+write_lines() {
+	seq -f '<13> "é" %g ' $((written + 1)) $((written + 3000)) | tee -a expected >>app.log
+	written=$((written + 3000))
+}
+
+rotate_file() {
+	printf '%s {\nrotate 9\ncreate\n}\n' "$PWD/app.log" >logrotate.conf
+	chmod 644 logrotate.conf
+	"$unpacked/sbin/logrotate" --force --state logrotate.state logrotate.conf
+}
+
+has_last_line() {
+	logbroker consume events >stored && grep -qxF "$(tail -n 1 expected)" stored
+}
+
+has_read_the_file() {
+	local link
+	for link in "/proc/$shipper/fd"/*; do
+		[ "$link" -ef app.log ] && grep -qsx "pos:.$(stat -c %s app.log)" "${link/\/fd\///fdinfo/}" && return
+	done
+	return 1
+}
+
+expect_each_line_once() {
+	await slowly has_last_line
+	cmp expected stored
+}
+
+expect_each_line() {
+	await slowly has_last_line
+	awk '!seen[$0]++' stored | cmp expected -
+}
+
+# The broker restarts on the same port, which is safe on a loopback address that no other test uses.
+begin_shipping() {
+	gateway=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256)):0
+	written=0
+	start_gateway
+	mkdir state
+	echo '@version: 3.38' >syslog-ng.conf
+	print_example flow-control |
+	    sed "s|//localhost:|//${gateway%:*}:|; s|/var/log/|$PWD/|; s|/var/lib/syslog-ng|$PWD/state|" >>syslog-ng.conf
+	write_lines
+	start_shipper
+	expect_each_line_once
+}
+
+end_shipping() {
+	stop_shipper
+	stop_broker
+}
+
+growth_rotation_and_a_restart_keep_each_line_once() {
+	begin_shipping
+	printf '\n  half a line' | tee -a expected >>app.log
+	await slowly has_read_the_file
+	write_lines
+	expect_each_line_once
+	write_lines
+	rotate_file
+	write_lines
+	expect_each_line_once
+	stop_shipper
+	write_lines
+	start_shipper
+	expect_each_line_once
+	end_shipping
+}
+
+an_outage_with_a_rotation_and_a_restart_loses_no_line() {
+	begin_shipping
+	write_lines
+	stop_broker
+	write_lines
+	rotate_file
+	write_lines
+	await slowly has_read_the_file
+	await slowly grep -q 'error sending HTTP request' syslog-ng.err
+	stop_shipper
+	write_lines
+	start_shipper
+	start_gateway
+	expect_each_line
+	end_shipping
+}
+
+install_once syslog-ng "$here/debian.list"
+check growth_rotation_and_a_restart_keep_each_line_once
+check an_outage_with_a_rotation_and_a_restart_loses_no_line
+finish
