@@ -4,14 +4,16 @@
 # shellcheck disable=SC2317 # run_rows and alternate call the functions
 # shellcheck source=tests/bench/broker.sh
 . "$(dirname "$0")/broker.sh"
+# shellcheck source=tests/bench/http.sh
+. "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/sizing.sh
 . "$(dirname "$0")/sizing.sh"
 # shellcheck source=tests/bench/sustained.sh
 . "$(dirname "$0")/sustained.sh"
 
-# holding FETCHES COMMAND...
+# holding FETCHES COMMAND...: `holder` selects another command of the probe.
 holding() {
-	start_load ready probe hold "$port" "$1"
+	start_load ready probe "${holder:-hold}" "$port" "$1"
 	"${@:2}"
 	stop_load
 }
@@ -269,8 +271,10 @@ row_backup() {
 	show 2 'logbroker backup' 1 '<=1.5x'
 }
 
+http_rows='post post1 get sse'
+[[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers backup \
-    P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15}"
+    P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"

@@ -61,10 +61,17 @@ void steady_write(const long *arguments);
 const uint8_t *raw_check_answer(const uint8_t *frame);
 void raw_produce(const long *arguments);
 void raw_forced(const long *arguments);
+void raw_singles(const long *arguments);
 void raw_fetch(const long *arguments);
 void raw_hold(const long *arguments);
 void raw_replay(const long *arguments);
 void followers_run(const long *arguments);
+
+/* Clients of the gateway. */
+void http_post_batches(const long *arguments);
+void http_post_singles(const long *arguments);
+void http_read(const long *arguments);
+void http_hold(const long *arguments);
 
 /* Clients of the peers. */
 void kafka_forced(const long *arguments);

@@ -116,6 +116,21 @@ raw_forced(const long *arguments)
 	load_run(&(struct load){ 1, put_forced, receive_ack }, arguments);
 }
 
+static void
+put_single(struct wire_bytes *to, long partition)
+{
+	uint8_t payload[RECORD_BYTES];
+
+	memset(payload, 'x', sizeof(payload));
+	wire_put_produce_one(to, 1, "t", (int32_t)partition, WIRE_WRITTEN, payload, sizeof(payload));
+}
+
+void
+raw_singles(const long *arguments)
+{
+	load_run(&(struct load){ 1, put_single, receive_ack }, arguments);
+}
+
 /* Holds a FETCH of the empty topic "near" on each connection. Prints "ready", then waits for a signal. */
 void
 raw_hold(const long *arguments)

@@ -1,0 +1,65 @@
+# shellcheck shell=bash
+# The rows for loggateway, each beside the native protocol. goals.sh sources this file.
+#
+# HTTP has one request in flight on a connection, so it gets as many connections as the native side has requests in flight.
+#
+# shellcheck disable=SC2154,SC2034,SC2317 # variables shared with broker.sh; run_rows and alternate call the functions
+
+# with_gateway COMMAND...: like `fresh 1`, but the clients of the probe connect to the gateway.
+with_gateway() {
+	need "$broker_build/loggateway"
+	configure 1
+	printf '%s\n' '[gateway]' listen=127.0.0.1:0 >>broker.ini
+	start_broker
+	port=$(sed -n 's/^gateway: listen=127.0.0.1://p' broker.log | tail -n 1)
+	# The gateway may start after the broker is ready.
+	holder=http-hold holding 1 true
+	"$@"
+	discard_broker
+}
+
+# show_http UNIT DIVISOR NATIVE_LABEL LABEL GOAL
+show_http() {
+	figure records_per_s "$1" "$2"
+	show native "$3"
+	show_builds broker "$4" native "$5"
+}
+
+row_post() {
+	alternate_builds 'native: fresh 1 produce written 1 8 1000 100' 'broker: with_gateway raw http-batches 8 1'
+	title '100 B x 1,000, written, 8 in flight: on 1 native connection, on 8 with HTTP'
+	show_http Mrec/s 1e6 'bench produce' POST '>=0.5x'
+}
+
+row_post1() {
+	alternate_builds 'native: fresh 1 raw singles 64 1' 'broker: with_gateway raw http-singles 64 1'
+	title '100 B x 1, written, 64 connections with 1 in flight each'
+	show_http krec/s 1e3 PRODUCE POST '>=0.4x'
+}
+
+get_cached_log() {
+	fill 2000000
+	raw http-read
+}
+
+row_get() {
+	alternate_builds 'native: fresh 1 subscribe_to_cached_log' 'broker: with_gateway get_cached_log'
+	title 'reads 2 M cached records of 100 B, 1 connection with 1 request for 1 MiB in flight'
+	show_http Mrec/s 1e6 'bench fetch' GET '>=0.5x'
+}
+
+# watch_streams FOLLOWERS
+watch_streams() {
+	holder=http-hold watch_held "$1"
+}
+
+row_sse() {
+	local count
+	count=$(largest_count)
+	count=$((count < 5000 ? count : 5000))
+	alternate_builds "native: fresh 1 watch_held $count" "broker: with_gateway watch_streams $count"
+	title "memory for each of $count idle followers, 1 connection and 1 request each"
+	figure each_kib KiB
+	show native 'held FETCH'
+	show_builds broker SSE native '<=8'
+}
