@@ -162,7 +162,7 @@ static int
 parse_path(struct query *query, const char *path, char *problem)
 {
 	bool subscribes = memmem(path, strcspn(path, "?"), "/subscriptions", strlen("/subscriptions")) != NULL;
-	struct query_value segment;
+	struct query_value segment = { 0 };
 	bool valid = take_segment(&path, &segment) && strcmp(segment.text, "topics") == 0;
 
 	if (valid && take_segment(&path, &segment)) {

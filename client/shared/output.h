@@ -45,9 +45,9 @@ output_advance(struct output *output, size_t bytes)
 static inline void
 output_put(struct output *output, const void *bytes, size_t size)
 {
-	uint8_t *room = output_room(output, size);
+	uint8_t *room = size > 0 ? output_room(output, size) : NULL;
 
-	if (room == NULL || size == 0)
+	if (room == NULL)
 		return;
 	memcpy(room, bytes, size);
 	output_advance(output, size);
