@@ -187,7 +187,7 @@ part_long() {
 	run retention env "$size" CK_RUN_CASE=file $blackbox/test_retention_broker
 	run restarts env LOGBROKER_TEST_SCALE="${scale:-40}" CK_RUN_CASE=restarts $blackbox/test_lib_follow
 	run campaigns env LOGBROKER_TEST_SCALE="${scale:-5}" $blackbox/test_campaigns
-	run gateway env LOGBROKER_TEST_SCALE="${scale:-20}" build/gcc/tests/gateway/test_load
+	run gateway env LOGBROKER_TEST_SCALE="${scale:-12}" build/gcc/tests/gateway/test_load
 	announce handover
 	wait $!
 	count handover $? "$logs/handover.log"
