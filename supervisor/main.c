@@ -339,17 +339,17 @@ put_ready(FILE *to, const struct broker *broker)
 {
 	const struct endpoints *control = &broker->control;
 
-	if (broker->gateway != NULL) {
-		fputs("gateway:", to);
-		print_endpoints(to, "listen", &broker->gateway_listen);
-		fputs("\n", to);
-	}
 	fputs("ready:", to);
 	print_endpoints(to, "listen", &broker->listen);
 	print_endpoints(to, "http", &broker->web);
 	fprintf(to, " control=%s", control->count == 0 ? "off" : control->list[0].text + strlen(unix_prefix));
 	fprintf(to, " workers=%d partitions=%lld pid=%ld\n", (int)broker->topics.group_count,
 	    (long long)placement_partitions(&broker->topics), (long)getpid());
+	if (broker->gateway != NULL) {
+		fputs("gateway:", to);
+		print_endpoints(to, "address", &broker->gateway_listen);
+		fputs("\n", to);
+	}
 }
 
 /* Scripts read these lines: their form is fixed, and no log level hides them. In one piece, unless memory is out. */

@@ -33,6 +33,15 @@ print_keys(const struct settings *settings, const struct settings_topic *topic, 
 	}
 }
 
+static bool
+sets_gateway(const struct settings *settings)
+{
+	for (int k = 0; k < KEY_COUNT; k++)
+		if (defaults_key(k)->place == IN_GATEWAY && settings->sources[k].line != 0)
+			return true;
+	return false;
+}
+
 int
 settings_print(const char *path, FILE *to, FILE *errors)
 {
@@ -55,8 +64,11 @@ settings_print(const char *path, FILE *to, FILE *errors)
 		print_keys(&settings, topic, IN_LOG, path, to);
 		print_keys(&settings, topic, IN_TOPIC, path, to);
 	}
-	fprintf(to, "\n[gateway]\n");
-	print_keys(&settings, NULL, IN_GATEWAY, path, to);
+	/* Its keys have the same names as others, which would confuse a script that does not know the section. */
+	if (sets_gateway(&settings)) {
+		fprintf(to, "\n[gateway]\n");
+		print_keys(&settings, NULL, IN_GATEWAY, path, to);
+	}
 	settings_free(&settings);
 	return 0;
 }

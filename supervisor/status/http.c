@@ -371,7 +371,7 @@ on_request(struct evhttp_request *request, void *context)
 	else if (!reading && page != NULL)
 		refuse_method(request, "GET, HEAD", "this page can only be read");
 	else if (!reading)
-		refuse_method(request, "GET, HEAD", "this address is read-only; use the control socket");
+		refuse_method(request, "GET, HEAD", "this address is read-only; use the control socket, or loggateway(8) for records");
 	else if (file != NULL)
 		send_file(request, file);
 	else

@@ -11,7 +11,7 @@ with_gateway() {
 	configure 1
 	printf '%s\n' '[gateway]' listen=127.0.0.1:0 >>broker.ini
 	start_broker
-	port=$(sed -n 's/^gateway: listen=127.0.0.1://p' broker.log | tail -n 1)
+	port=$(sed -n 's/^gateway: address=127.0.0.1://p' broker.log | tail -n 1)
 	# The gateway may start after the broker is ready.
 	holder=http-hold holding 1 true
 	"$@"

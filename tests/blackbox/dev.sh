@@ -62,7 +62,7 @@ the_page_and_the_exported_variables_work() {
 
 the_curl_commands_work() {
 	start_dev a -- -x=2
-	grep -qE '^gateway: listen=127.0.0.1:[0-9]+$' a.err
+	grep -qE '^gateway: address=127.0.0.1:[0-9]+$' a.err
 	[ "$(no_proxy='*' sh -ec "$(grep '^  curl' a.out)" 2>curl.err)" = 'hello over HTTP' ]
 	stop_broker
 }

@@ -52,7 +52,7 @@ start_gateway() {
 	logsupervisor -f broker.ini 2>>broker.err &
 	broker=$!
 	await grep -q '^ready:' broker.err
-	gateway=$(sed -n 's/^gateway: listen=\([^ ]*\).*/\1/p' broker.err)
+	gateway=$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)
 	LOGBROKER_ADDR=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
 	export LOGBROKER_ADDR no_proxy='*'
 }

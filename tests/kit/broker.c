@@ -545,7 +545,7 @@ has_gateway(void *broker)
 static void
 note_gateway(struct broker *broker)
 {
-	char *log = broker_copy_log(broker), *line = strstr(log, "gateway: listen=");
+	char *log = broker_copy_log(broker), *line = strstr(log, "gateway: address=");
 
 	broker->gateway_port = 0;
 	if (line != NULL) {

@@ -486,11 +486,12 @@ find_row(const char *name, bool in_gateway)
 
 START_TEST(table_is_whole)
 {
+	static const char file[] = TOPIC_T "[topic t]\ngroup = 0\n[gateway]\nlisten = off\n";
 	int seen[ROW_COUNT] = { 0 };
 	char *text, *rest, *line;
 	bool in_gateway = false;
 
-	write_bytes(FILE_NAME, TOPIC_T "[topic t]\ngroup = 0\n", strlen(TOPIC_T "[topic t]\ngroup = 0\n"));
+	write_bytes(FILE_NAME, file, strlen(file));
 	text = rest = print_there(FILE_NAME);
 	while ((line = strsep(&rest, "\n")) != NULL) {
 		char *equals = strstr(line, " = ");
