@@ -56,13 +56,14 @@ the_source_builds_and_installs() {
 	read_commands 'install from source' | CFLAGS=-O0 MAKEFLAGS=-j$(nproc) run_commands
 }
 
-the_five_commands_work_without_the_source() {
+the_six_commands_work_without_the_source() {
 	cd /tmp
 	rm -rf /tmp/source
 	start_service
-	[ "$(read_commands 'five commands' | wc -l)" -eq 5 ]
-	read_commands 'five commands' | run_commands | tee output
+	[ "$(read_commands 'six commands' | wc -l)" -eq 6 ]
+	read_commands 'six commands' | run_commands | tee output
 	grep -qx hello output
+	grep -qx world output
 }
 
 the_topic_has_one_partition() {
@@ -176,7 +177,7 @@ report() {
 	echo "$((100 - 100 * failures / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
 }
 
-plan=(the_five_commands_work_without_the_source the_topic_has_one_partition the_broker_listens_only_on_loopback
+plan=(the_six_commands_work_without_the_source the_topic_has_one_partition the_broker_listens_only_on_loopback
 	the_gateway_serves_the_topic an_installed_example_links_with_both_libraries)
 if [ "$way" = package ]; then
 	plan=(a_normal_user_builds_packages_that_install "${plan[@]}" only_the_broker_is_enabled
