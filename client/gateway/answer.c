@@ -90,6 +90,13 @@ answer_send_chunk(struct client *client, const struct output *chunk)
 }
 
 void
+answer_send_comment(struct client *client, const char *text)
+{
+	output_print(answer_begin_body(), ":%s%.400s\n\n", text[0] != '\0' ? " " : "", text);
+	answer_send_chunk(client, &content);
+}
+
+void
 answer_send_error(struct client *client, int status, const char *text)
 {
 	answer_begin(client, status);

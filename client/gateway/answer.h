@@ -20,6 +20,8 @@ void answer_begin_stream(struct client *client);
 /* Returns true if the socket has taken all of it. An empty chunk ends the stream in order. */
 bool answer_send_chunk(struct client *client, const struct output *chunk);
 
+void answer_send_comment(struct client *client, const char *text);
+
 /* Sends `text` as one line of plain text. */
 void answer_send_error(struct client *client, int status, const char *text);
 

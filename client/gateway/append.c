@@ -12,6 +12,9 @@
 #include "client/gateway/catalog.h"
 #include "client/gateway/site.h"
 
+/* After a failed flush the records may be in the log. The partition is then not open for longer than this. */
+enum { FAILED_MS = 900 };
+
 static void send_waiting(int fd, short events, void *context);
 
 static void
@@ -39,7 +42,7 @@ queue_batch(struct exchange *exchange)
 
 	exchange_enqueue(exchange, link);
 	exchange_watch_deadline(exchange);
-	uplink_wake(link, send_waiting);
+	uplink_wake(link, 0, send_waiting);
 }
 
 /* A reload may have come while a batch was with the broker. Returns false if it has answered. */
@@ -61,14 +64,14 @@ report_unknown(struct exchange *exchange)
 	exchange_fail(exchange, 502, "the broker did not confirm the append, so a retry may store records twice");
 }
 
-/* After a failed flush the records may be in the log. The partition is then not open for at least a second. */
 static void
 judge_failure(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct exchange *exchange = context;
 
 	if (exchange_resume(exchange)) {
-		if (error == NULL && lb_metadata_status(metadata->topics, exchange->query.partition) == LB_PARTITION_OPEN)
+		if (error == NULL && lb_metadata_status(metadata->topics, exchange->query.partition) == LB_PARTITION_OPEN &&
+		    clock_now_ns() < exchange->append.sent_ns + SITE_MS(FAILED_MS))
 			exchange_fail(exchange, 503, "the broker cannot write to this partition; its disk may be full");
 		else
 			report_unknown(exchange);
@@ -79,14 +82,13 @@ judge_failure(void *context, struct lb_metadata *metadata, const struct lb_error
 static void
 examine_failure(struct exchange *exchange)
 {
-	enum { CERTAIN_MS = 500 };
 	const char *topic = exchange->query.topic;
 	struct lb_connection *connection = uplink_connect(uplink_find(UPLINK_DESCRIBE, "", 0), NULL);
 
 	exchange->calling = connection != NULL &&
 	    lb_connection_submit_describe(connection, &topic, 1, judge_failure, exchange, NULL) == LB_OK;
 	if (exchange->calling)
-		exchange_wait(exchange, clock_now_ns() + SITE_MS(CERTAIN_MS), report_unknown);
+		exchange_wait(exchange, exchange->append.sent_ns + SITE_MS(FAILED_MS), report_unknown);
 	else
 		report_unknown(exchange);
 }
@@ -111,6 +113,14 @@ take_acknowledgement(struct exchange *exchange, int64_t base_offset)
 		queue_batch(exchange);
 }
 
+/* The broker may have a lower max_frame_bytes than the gateway: after a reload, until its workers are replaced. */
+static void
+retry_in_halves(struct exchange *exchange)
+{
+	exchange->append.refused_bytes = exchange->append.batch.bytes;
+	append_attempt(exchange);
+}
+
 static void
 on_produced(void *context, const struct lb_produced *produced, const struct lb_error *error)
 {
@@ -120,7 +130,7 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 	link->unanswered_bytes -= exchange->append.batch.bytes;
 	link->confirmed &= error == NULL || error->code > 0;
 	if (!TAILQ_EMPTY(&link->waiting))
-		uplink_wake(link, send_waiting);
+		uplink_wake(link, 0, send_waiting);
 	if (!exchange_resume(exchange))
 		return;
 	if (error == NULL)
@@ -129,6 +139,8 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 		report_unknown(exchange);
 	else if (error->code == LB_STORAGE_FAILURE)
 		examine_failure(exchange);
+	else if (error->code == LB_RECORD_TOO_LARGE && exchange->append.batch.count > 1)
+		retry_in_halves(exchange);
 	else
 		exchange_take_error(exchange, error);
 }
@@ -138,8 +150,9 @@ send_batch(struct exchange *exchange, struct lb_connection *connection)
 {
 	enum { FIXED_BYTES = 19 };	/* of a PRODUCE, without its length, its topic and its records */
 	const struct query *query = &exchange->query;
-	size_t frame_bytes = (size_t)MIN(site.rules->max_frame_bytes, LB_FRAME_MAX_BYTES);
-	struct body_batch batch = body_cut(&exchange->append.body, frame_bytes - FIXED_BYTES - strlen(query->topic));
+	size_t limit = (size_t)MIN(site.rules->max_frame_bytes, LB_FRAME_MAX_BYTES) - FIXED_BYTES - strlen(query->topic);
+	size_t halved = exchange->append.refused_bytes / 2;
+	struct body_batch batch = body_cut(&exchange->append.body, halved > 0 ? MIN(halved, limit) : limit);
 	struct lb_error error;
 	enum lb_code code = lb_connection_submit_produce(connection, query->topic, query->partition, query->ack, batch.records,
 	    batch.count, on_produced, exchange, &error);
@@ -147,6 +160,7 @@ send_batch(struct exchange *exchange, struct lb_connection *connection)
 	free(batch.records);
 	batch.records = NULL;
 	exchange->append.batch = batch;
+	exchange->append.sent_ns = clock_now_ns();
 	exchange_dequeue(exchange);
 	if (!exchange_called(exchange, code, &error))
 		return;
@@ -172,7 +186,7 @@ on_confirmed(void *context, const struct lb_found *found, const struct lb_error 
 	link->confirmed = error == NULL || error->code > 0;
 	while (!link->confirmed && !TAILQ_EMPTY(&link->waiting))
 		exchange_take_error(TAILQ_FIRST(&link->waiting), error);
-	uplink_wake(link, send_waiting);
+	uplink_wake(link, 0, send_waiting);
 }
 
 /* Any worker answers METADATA, but only the partition's answers FIND. */

@@ -2,6 +2,7 @@
 #include "client/gateway/client.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -21,7 +22,8 @@ enum {
 	PROGRESS_BYTES = 4096,			/* otherwise a byte now and then would hold a body's memory forever */
 	IDLE_MS = 300000,			/* longer than the clients' own limits, so that they close first */
 	SILENT_MS = 15000,
-	STALLED_IN_SHORTAGE_MS = 2000,
+	READER_PATIENCE = 10,			/* times request_timeout: a slow reader's own buffer hides its progress */
+	SHORT_STALL_MS = 2000,			/* while memory is short, and at a stop */
 };
 
 const struct client_hooks *client_hooks;
@@ -151,7 +153,8 @@ take_end(struct client *client, const struct http_input *input)
 	const struct http_head *head = http_head(client->http);
 
 	client->state = CLIENT_BUSY;
-	client->keep_alive = buffer_append(&client->pipelined, input->next, input->left) && head->keep_alive && !head->is_1_0;
+	client->keep_alive = buffer_append(&client->pipelined, input->next, input->left) && head->keep_alive && !head->is_1_0 &&
+	    !client->surplus;
 	/* Only now, so that refusing a request without a body does not cost the connection. */
 	if (head->length == 0)
 		client_hooks->head(client);
@@ -244,6 +247,9 @@ client_add(int fd)
 	client->active_ns = clock_now_ns();
 	LIST_INSERT_HEAD(&clients, client, entry);
 	site.board->connections = ++count_of_clients;
+	client->surplus = count_of_clients > site.rules->max_connections;
+	if (client->surplus)
+		SITE_LOG(LOG_WARNING, "refusing a client: %" PRId64 " are connected; raise max_connections", count_of_clients - 1);
 	/* These fail on a Unix socket, which needs none of them. */
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 	setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ KERNEL_UNSENT_BYTES }, sizeof(int));
@@ -260,11 +266,11 @@ client_count(void)
 int64_t
 client_visit(void (*visit)(struct client *client))
 {
-	int64_t busy = 0;
+	int64_t busy = 0, stalled_ns = clock_now_ns() - SITE_MS(SHORT_STALL_MS);
 
 	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
 		next = LIST_NEXT(client, entry);
-		busy += client->state == CLIENT_BUSY;
+		busy += client->state == CLIENT_BUSY || (client->state == CLIENT_ANSWERED && client->active_ns > stalled_ns);
 		visit(client);
 	}
 	return busy;
@@ -281,10 +287,12 @@ notice_slow_reading(struct client *client, int64_t now_ns)
 }
 
 static void
-sweep_client(struct client *client, int64_t now_ns, int64_t stalled_ns)
+sweep_client(struct client *client, int64_t now_ns, bool lacks_memory)
 {
-	int64_t waited_ns;
+	int64_t waited_ns, stalled_ns = SITE_MS(site.rules->request_timeout_ms) * (client->unsent.size > 0 ? READER_PATIENCE : 1);
 
+	if (lacks_memory)
+		stalled_ns = MIN(stalled_ns, SITE_MS(SHORT_STALL_MS));
 	if (client->unsent.size > 0)
 		notice_slow_reading(client, now_ns);
 	waited_ns = now_ns - client->active_ns;
@@ -307,16 +315,15 @@ sweep_client(struct client *client, int64_t now_ns, int64_t stalled_ns)
 void
 client_sweep(void)
 {
-	int64_t now_ns = clock_now_ns(), stalled_ms = site.rules->request_timeout_ms;
+	int64_t now_ns = clock_now_ns();
+	bool lacks_memory = buffer_was_short();
 
-	if (buffer_was_short()) {
+	if (lacks_memory)
 		SITE_LOG(LOG_WARNING, "%s; stalled clients are disconnected. If this lasts, raise buffer_bytes in [gateway]",
 		    "memory is short");
-		stalled_ms = MIN(stalled_ms, STALLED_IN_SHORTAGE_MS);
-	}
 	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
 		next = LIST_NEXT(client, entry);
-		sweep_client(client, now_ns, SITE_MS(stalled_ms));
+		sweep_client(client, now_ns, lacks_memory);
 	}
 }
 

@@ -28,6 +28,7 @@ struct client {
 	struct exchange *exchange;	/* of the current request; this module does not look at it */
 	enum client_state state;
 	bool on_loopback;		/* the address that the client has connected to */
+	bool surplus;			/* it came when max_connections were open */
 	bool keep_alive;
 	bool follows;			/* the answer waits for records, so the end of the input ends it */
 	struct buffer pipelined;	/* input after the current request */
@@ -55,7 +56,7 @@ extern const struct client_hooks *client_hooks;
 void client_add(int fd);
 int64_t client_count(void);
 
-/* Calls `visit` for each client, and returns how many are busy. */
+/* Calls `visit` for each client, and returns how many are busy or are reading the rest of an answer. */
 int64_t client_visit(void (*visit)(struct client *client));
 
 /* Sends what the socket takes, and keeps the rest. Returns true if nothing is left. */

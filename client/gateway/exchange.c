@@ -59,18 +59,17 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 	vsnprintf(why, sizeof(why), format, arguments);
 	va_end(arguments);
 	if (exchange->read.streaming) {
-		struct output *comment = answer_begin_body();
-
 		/* Without its last chunk, the answer counts as failed. The client's next request gets the status. */
-		output_print(comment, ": %d %.400s\n\n", status, why);
-		answer_send_chunk(exchange->client, comment);
+		snprintf(text, sizeof(text), "%d %s", status, why);
+		answer_send_comment(exchange->client, text);
 		client_finish(exchange->client);
 	} else if (exchange->append.stored > 0) {
 		snprintf(text, sizeof(text), "%s; the first %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
 		    why, exchange->append.stored, exchange->append.body.record_count);
 		answer_send_error(exchange->client, 502, text);
 	} else {
-		snprintf(text, sizeof(text), "%s%s", why, status == 503 ? "; nothing was stored, try again" : "");
+		snprintf(text, sizeof(text), "%s%s", why, status != 503 ? "" :
+		    exchange->append.body.buffer.size > 0 ? "; nothing was stored, try again" : "; try again");
 		answer_send_error(exchange->client, status, text);
 	}
 	exchange_end(exchange);

@@ -32,7 +32,8 @@ struct exchange {
 	struct {
 		struct body body;
 		struct body_batch batch;	/* the one in flight, without its records */
-		int64_t stored, first_offset;
+		size_t refused_bytes;		/* of a batch that was too large for the broker; 0: none */
+		int64_t stored, first_offset, sent_ns;
 	} append;
 	struct {
 		int64_t offset;			/* the next to send */

@@ -19,6 +19,7 @@ enum {
 	QUEUE_BYTES = 32 * ANSWER_BYTES,		/* asked of one worker, and not yet answered */
 	RECORD_HEADER_BYTES = 8,
 	FOLLOW_WAIT_MS = 10000,
+	POLL_MS = 200,					/* for a partition that gets no connection of its own */
 	CURSOR_EPOCH_S = 1728432000,
 	CURSOR_INTERVAL_S = 20,
 };
@@ -155,6 +156,9 @@ deliver_fetched(struct exchange *exchange, int64_t first, const struct lb_fetche
 	lb_walk_begin(&walk, exchange->format, first, fetched->payload, fetched->payload_bytes);
 	while ((result = lb_walk_next(&walk, &record)) == LB_WALK_RECORD && record.offset < exchange->read.offset)
 		continue;
+	/* Asking again would give the same part of the record. */
+	if (result == LB_WALK_EXCEEDS && !exchange->queued && record.bytes + RECORD_HEADER_BYTES <= exchange->read.asked_bytes)
+		result = LB_WALK_CORRUPT;
 	if (result == LB_WALK_CORRUPT && record.offset == exchange->read.offset) {
 		exchange_fail(exchange, 500, "the record at offset %" PRId64 " is damaged; run logbroker verify, or go on at the next offset",
 		    record.offset);
@@ -191,14 +195,14 @@ on_followed(void *context, const struct lb_fetched *fetched, const struct lb_err
 		else
 			exchange_retry(exchange, "the broker does not answer");
 	}
-	uplink_wake(link, fetch_for_followers);
+	uplink_wake(link, link->connection == NULL && fetched != NULL && fetched->payload_bytes == 0 ? POLL_MS : 0, fetch_for_followers);
 }
 
 static void
 fetch_for_followers(int fd, short events, void *context)
 {
-	struct uplink *link = context;
-	struct lb_fetch fetch = { link->topic, link->number, INT64_MAX, ANSWER_BYTES, FOLLOW_WAIT_MS, 1 };
+	struct uplink *link = context, *way = link;
+	struct lb_fetch fetch = { link->topic, link->number, INT64_MAX, ANSWER_BYTES, FOLLOW_WAIT_MS, 0 };
 	struct exchange *exchange;
 
 	(void)fd, (void)events;
@@ -208,7 +212,11 @@ fetch_for_followers(int fd, short events, void *context)
 		fetch.offset = MIN(fetch.offset, exchange->read.offset);
 	link->offset = fetch.offset;
 	link->asking = true;
-	if (uplink_connect(link, NULL) == NULL || lb_connection_submit_fetch(link->connection, &fetch, on_followed, link, NULL) != LB_OK)
+	if (!uplink_may_follow(link)) {
+		way = uplink_find(UPLINK_READ, "", TAILQ_FIRST(&link->waiting)->group);
+		fetch.max_wait_ms = 0;
+	}
+	if (uplink_connect(way, NULL) == NULL || lb_connection_submit_fetch(way->connection, &fetch, on_followed, link, NULL) != LB_OK)
 		on_followed(link, NULL, NULL);
 }
 
@@ -224,7 +232,7 @@ follow_partition(struct exchange *exchange)
 	}
 	exchange_enqueue(exchange, link);
 	exchange_wait(exchange, exchange->read.quiet_ns, end_long_poll);
-	uplink_wake(link, fetch_for_followers);
+	uplink_wake(link, 0, fetch_for_followers);
 }
 
 /* ---- fetching ---- */
@@ -369,11 +377,8 @@ read_begin(struct exchange *exchange)
 void
 read_keep_alive(struct exchange *exchange)
 {
-	struct output *comment = answer_begin_body();
-
-	output_print(comment, ":\n\n");
 	if (exchange->read.streaming)
-		answer_send_chunk(exchange->client, comment);
+		answer_send_comment(exchange->client, "");
 }
 
 void
@@ -383,8 +388,10 @@ read_stop(struct exchange *exchange)
 		end_long_poll(exchange);
 	} else if (exchange->query.live == QUERY_SSE) {
 		/* A stream that has not begun gets no answer, because browsers do not retry after a 503. */
-		if (exchange->read.streaming)
+		if (exchange->read.streaming) {
+			answer_send_comment(exchange->client, "the gateway is stopping");
 			answer_send_chunk(exchange->client, answer_begin_body());
+		}
 		client_finish(exchange->client);
 		exchange_end(exchange);
 	}

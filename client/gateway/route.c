@@ -9,6 +9,7 @@
 #include "client/gateway/guard.h"
 #include "client/gateway/read.h"
 #include "client/gateway/site.h"
+#include "common/signature.h"
 
 #define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
 
@@ -38,7 +39,8 @@ check_browser(struct exchange *exchange)
 	const char *origin = find_header(exchange, "Origin"), *host = find_header(exchange, "Host");
 
 	if (origin != NULL && !guard_allows_origin(site.rules->allow_origin, origin))
-		return REFUSE(403, "pages from '%.100s' are refused; add that to allow_origin in broker.ini", origin);
+		return REFUSE(403, "pages from '%.100s' are refused; %s to allow_origin in broker.ini", origin,
+		    strcmp(origin, "null") == 0 ? "serve the page over HTTP, and add its origin" : "add that");
 	if (host != NULL && exchange->client->on_loopback && !guard_allows_host(site.rules->allow_host, host))
 		return REFUSE(403, "Host '%.100s' is refused; use localhost, or add the name to allow_host in broker.ini", host);
 	return true;
@@ -153,7 +155,7 @@ on_head(struct client *client)
 		return;
 	if (site.stopping)
 		route_stop(client);
-	else if (client_count() > site.rules->max_connections)
+	else if (client->surplus)
 		exchange_fail(exchange, 503, "the gateway has max_connections clients");
 	else if (is_method(exchange, "OPTIONS"))
 		answer_preflight(exchange);
@@ -164,7 +166,7 @@ on_head(struct client *client)
 static void
 on_body(struct client *client, const char *bytes, size_t size)
 {
-	int status = body_add(&client->exchange->append.body, bytes, size);
+	int status = is_method(client->exchange, "POST") ? body_add(&client->exchange->append.body, bytes, size) : 0;
 
 	if (status != 0)
 		refuse_body(client->exchange, status);
@@ -185,20 +187,41 @@ choose_form(struct exchange *exchange)
 	exchange->append.body.form = *form;
 }
 
+/* Cut into lines, such a body would be stored as garbage. An explicit framing is taken at its word. */
+static bool
+check_text(struct exchange *exchange)
+{
+	const struct buffer *body = &exchange->append.body.buffer;
+
+	if (signature_decompressor(body->bytes, body->size) != NULL)
+		return REFUSE(415, "the body is compressed; unpack it, or send gzip with Content-Encoding: gzip");
+	if (signature_wide_encoding(body->bytes, body->size) != NULL && body->bytes[0] >= 0xFE)
+		return REFUSE(415, "the body is UTF-16 or UTF-32; convert it to UTF-8, for example with iconv");
+	return true;
+}
+
+static void
+begin_append(struct exchange *exchange)
+{
+	bool is_explicit = exchange->query.form != QUERY_NO_FORM;
+	int status = is_packed(exchange) ? body_unpack(&exchange->append.body) : 0;
+
+	choose_form(exchange);
+	exchange->attempt = append_attempt;
+	if (status != 0)
+		refuse_body(exchange, status);
+	else if (is_explicit || exchange->query.form == FRAMING_NONE || check_text(exchange))
+		append_attempt(exchange);
+}
+
 static void
 on_end(struct client *client)
 {
 	struct exchange *exchange = client->exchange;
-	int status;
 
 	exchange_renew(exchange);
 	if (is_method(exchange, "POST")) {
-		choose_form(exchange);
-		exchange->attempt = append_attempt;
-		if (is_packed(exchange) && (status = body_unpack(&exchange->append.body)) != 0)
-			refuse_body(exchange, status);
-		else
-			append_attempt(exchange);
+		begin_append(exchange);
 	} else if (exchange->query.partition >= 0) {
 		choose_form(exchange);
 		read_begin(exchange);

@@ -15,6 +15,7 @@ enum { TIMEOUT_MIN_MS = 30000 };
 
 static void *tree;
 static LIST_HEAD(, uplink) links;
+static int64_t following;	/* connections of UPLINK_FOLLOW */
 
 static int
 compare_links(const void *one, const void *other)
@@ -50,6 +51,7 @@ close_connection(struct uplink *link)
 {
 	struct lb_connection *connection = link->connection;
 
+	following -= connection != NULL && link->use == UPLINK_FOLLOW;
 	link->connection = NULL;
 	link->confirmed = false;
 	lb_connection_free(connection);
@@ -70,18 +72,29 @@ uplink_connect(struct uplink *link, struct lb_error *error)
 
 	if (is_idle(link) && lb_source_wants(lb_connection_source(link->connection)).fd == -1)
 		close_connection(link);
-	if (link->connection == NULL && lb_connection_open(&link->connection, site.broker, &options, error) == LB_OK &&
-	    lb_event_attach(lb_connection_source(link->connection), site.base) != 0)
+	if (link->connection != NULL || lb_connection_open(&link->connection, site.broker, &options, error) != LB_OK)
+		return link->connection;
+	following += link->use == UPLINK_FOLLOW;
+	if (lb_event_attach(lb_connection_source(link->connection), site.base) != 0)
 		site_check(NULL);
 	return link->connection;
 }
 
+bool
+uplink_may_follow(const struct uplink *link)
+{
+	return link->connection != NULL || following < site.rules->max_connections / 4;
+}
+
 void
-uplink_wake(struct uplink *link, void (*run)(int unused_fd, short unused_events, void *link))
+uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short unused_events, void *link))
 {
 	if (link->turn == NULL)
 		link->turn = site_check(event_new(site.base, -1, 0, run, link));
-	event_active(link->turn, 0, 0);
+	if (delay_ms == 0)
+		event_active(link->turn, 0, 0);
+	else
+		event_add(link->turn, &(struct timeval){ .tv_usec = delay_ms * 1000L });
 }
 
 void
@@ -90,7 +103,7 @@ uplink_close_idle(void)
 	struct uplink *link;
 
 	LIST_FOREACH(link, &links, entry)
-		if (is_idle(link))
+		if (is_idle(link) || (link->use == UPLINK_FOLLOW && TAILQ_EMPTY(&link->waiting)))
 			close_connection(link);
 }
 

@@ -39,8 +39,11 @@ struct uplink *uplink_find(enum uplink_use use, const char *topic, int32_t numbe
 /* Returns the connection, a new one if the last has ended, or NULL. */
 struct lb_connection *uplink_connect(struct uplink *link, struct lb_error *error);
 
-/* Calls `run` with the link later in this turn of the loop, once for any number of calls. A link has one such function. */
-void uplink_wake(struct uplink *link, void (*run)(int unused_fd, short unused_events, void *link));
+/* Followers may take a quarter of the broker's max_connections, so that they cannot lock other clients out. */
+bool uplink_may_follow(const struct uplink *link);
+
+/* Calls `run` with the link after the delay, or later in this turn of the loop. A link has one such function and one such call. */
+void uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short unused_events, void *link));
 
 void uplink_close_idle(void);
 void uplink_free_all(void);

@@ -145,6 +145,7 @@ START_TEST(a_stop_answers_what_was_sent_to_the_broker)
 	sent = send_request("POST /topics/t/0?ack=forced", "a");
 	procs_wait_held(&broker);
 	kill(broker.pid, SIGTERM);
+	web_expect_event(&stream, ":", -1, "stopping");
 	ck_assert_int_eq(web_next_event(&stream, &event), 0);
 	web_close(&stream);
 	expect_last(&poll, 204, NULL);
@@ -172,6 +173,89 @@ START_TEST(a_damaged_record_ends_the_answer_before_it)
 }
 END_TEST
 
+START_TEST(a_stop_lets_a_reader_finish_its_answer)
+{
+	enum { RECORD_BYTES = 4000000 };
+	char *record = calloc(RECORD_BYTES + 1, 1);
+	struct web reader, stream;
+
+	clockhold_stop();
+	clockhold_resume();
+	broker_start(&broker, &supervised);
+	web_expect_answer("POST /topics/t/0", NULL, memset(record, 'x', RECORD_BYTES), 204, NULL);
+	stream = follow_end(1);
+	clockhold_stop();
+	reader = send_request("GET /topics/t/0", NULL);
+	while (wire_silent(reader.fd, 10))
+		continue;
+	kill(broker.pid, SIGTERM);
+	/* Two checks of the stop: the first ends the stream, the second would exit. */
+	for (int i = 0; i < 2 || wire_silent(stream.fd, 0); i++) {
+		usleep(50000);
+		clockhold_advance(20);
+	}
+	expect_last(&reader, 200, NULL);
+	clockhold_resume();
+	web_close(&stream);
+	free(record);
+	ck_assert_int_eq(broker_wait_exit(&broker, BROKER_STOP_MS), 0);
+	broker_end(&broker);
+}
+END_TEST
+
+START_TEST(only_the_client_above_max_connections_is_refused)
+{
+	enum { LIMIT = 8 };
+	struct web webs[LIMIT + 1];
+
+	broker_start(&broker, &(struct broker_config){ .gateway = "", .broker = "max_connections = 8\n", .in_memory = true });
+	for (int i = 0; i <= LIMIT; i++) {
+		webs[i] = web_open();
+		ck_assert_int_eq(web_ask(&webs[i], "GET /topics", NULL, NULL), i < LIMIT ? 200 : 503);
+	}
+	ck_assert_ptr_nonnull(strstr(webs[LIMIT].head, "Connection: close"));
+	ck_assert_int_eq(web_ask(&webs[0], "POST /topics/t/0", NULL, "a"), 204);
+	for (int i = 0; i <= LIMIT; i++)
+		web_close(&webs[i]);
+	session_end();
+}
+END_TEST
+
+START_TEST(followers_of_many_partitions_leave_connections_for_others)
+{
+	enum { PARTITIONS = 16 };
+	struct web streams[PARTITIONS];
+	char line[WEB_TEXT_BYTES];
+	int fd;
+
+	broker_start(&broker, &(struct broker_config){ .gateway = "", .broker = "max_connections = 18\n", .topics = "t = 16\n",
+	    .workers = 1, .in_memory = true });
+	for (int i = 0; i < PARTITIONS; i++) {
+		snprintf(line, sizeof(line), "GET /topics/t/%d?live=sse", i);
+		streams[i] = web_require_stream(line, NULL);
+		web_expect_event(&streams[i], "control", 0, "upToDate");
+	}
+	web_expect_answer("POST /topics/t/15", NULL, "a", 204, NULL);
+	web_expect_event(&streams[PARTITIONS - 1], "data", 1, "a\n");
+	fd = session_connect();
+	ck_assert_int_eq(wire_high_watermark(fd, "t", PARTITIONS - 1), 1);
+	for (int i = 0; i < PARTITIONS; i++)
+		web_close(&streams[i]);
+	session_close(fd);
+}
+END_TEST
+
+START_TEST(text_that_is_compressed_or_wide_is_refused)
+{
+	broker_start(&broker, &supervised);
+	web_expect_answer("POST /topics/t/0", NULL, "\x1f\x8b\x08 packed", 415, "Content-Encoding");
+	web_expect_answer("POST /topics/t/0", NULL, "\xff\xfe wide", 415, "UTF-16");
+	web_expect_answer("POST /topics/t/0?framing=lines", NULL, "\xff\xfe wide", 204, "Logbroker-First-Offset: 0\r\n");
+	web_expect_answer("POST /topics/t/0", "Content-Type: application/gzip\r\n", "\x1f\x8b\x08 packed", 204, NULL);
+	session_end();
+}
+END_TEST
+
 /* ---- running alone ---- */
 
 static struct run alone;
@@ -195,7 +279,7 @@ write_settings(const char *topics)
 
 	snprintf(path, sizeof(path), "%s/alone.ini", broker.directory);
 	procs_write_file(path, text, (size_t)snprintf(text, sizeof(text),
-	    "[broker]\nlisten = unix:%s\ndata_dir = %s\nmax_frame_bytes = 1KiB\n[gateway]\nlisten = 127.0.0.1:0\n[topics]\n%s",
+	    "[broker]\nlisten = unix:%s\ndata_dir = %s\nmax_frame_bytes = 2KiB\n[gateway]\nlisten = 127.0.0.1:0\n[topics]\n%s",
 	    broker.unix_path, broker.data_dir, topics));
 }
 
@@ -295,18 +379,33 @@ END_TEST
 /* The body needs two batches. A reload cannot refuse the first, which waits for its flush. */
 START_TEST(a_reload_during_an_append_applies_to_the_next_batch)
 {
-	char body[1600];
+	char body[3000];
 	struct web web;
 
 	procs_start_with_badsync(&broker, &(struct broker_config){ .in_memory = true });
 	start_alone("t = 1\n");
-	snprintf(body, sizeof(body), "%0700d\n%0700d\n", 1, 2);
+	snprintf(body, sizeof(body), "%01400d\n%01400d\n", 1, 2);
 	procs_let_barriers(&broker, "hold");
 	web = send_request("POST /topics/t/0?ack=forced", body);
 	procs_wait_held(&broker);
 	reload_alone(_i == 0 ? "u = 1\n" : "t = 1\n[log]\nallow_write = none\n", (char[]){ "reloaded /" });
 	procs_let_barriers(&broker, "work");
 	expect_last(&web, 502, "the first 1 of 2 records were stored");
+	stop_alone();
+	session_end();
+}
+END_TEST
+
+/* This also happens after a reload, until the workers are replaced. */
+START_TEST(a_batch_above_the_brokers_frame_limit_is_split)
+{
+	char body[1600];
+
+	broker_start(&broker, &(struct broker_config){ .broker = "max_frame_bytes = 1KiB\n", .in_memory = true });
+	start_alone("t = 1\n");
+	snprintf(body, sizeof(body), "%0700d\n%0700d\n", 1, 2);
+	web_expect_answer("POST /topics/t/0", NULL, body, 204, "Stream-Next-Offset: 00000000000000000002");
+	web_expect_answer("GET /topics/t/0", NULL, NULL, 200, body);
 	stop_alone();
 	session_end();
 }
@@ -326,5 +425,10 @@ main(void)
 	tcase_add_loop_test(failures, without_the_broker_streams_wait_and_others_get_503, 0, 2);
 	tcase_add_test(failures, sighup_reloads_and_a_wrong_file_changes_nothing);
 	tcase_add_loop_test(failures, a_reload_during_an_append_applies_to_the_next_batch, 0, 2);
+	tcase_add_test(failures, a_stop_lets_a_reader_finish_its_answer);
+	tcase_add_test(failures, only_the_client_above_max_connections_is_refused);
+	tcase_add_test(failures, a_batch_above_the_brokers_frame_limit_is_split);
+	tcase_add_test(failures, followers_of_many_partitions_leave_connections_for_others);
+	tcase_add_test(failures, text_that_is_compressed_or_wide_is_refused);
 	return broker_main(suite);
 }

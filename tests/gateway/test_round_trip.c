@@ -67,7 +67,8 @@ make_record(struct wire_bytes *to, enum form form)
 	while (to->length < size) {
 		int byte = pick(2) == 0 ? delicate[pick(sizeof(delicate) - 1)] : (int)pick(256);
 
-		if (size == 1 || !((form == LINES && byte == '\n') || (form == NUL && byte == '\0')))
+		/* Without 0xFE, no body of lines begins like UTF-16, which is refused. */
+		if (size == 1 || !((form == LINES && (byte == '\n' || byte == 0xFE)) || (form == NUL && byte == '\0')))
 			wire_put_i8(to, byte);
 	}
 }
