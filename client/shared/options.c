@@ -123,10 +123,10 @@ set_linger(struct options *options, const char *value)
 static const char *
 set_output(struct options *options, const char *value)
 {
-	int form = find_word(outputs, value);
+	int form = strcmp(value, "prometheus") == 0 ? OPTIONS_OUTPUT_PROMETHEUS : find_word(outputs, value);
 
 	if (form < 0)
-		return "must be text, json or jsonl";
+		return "must be text, json or jsonl; with topics --checkpoint, also prometheus";
 	options->output = (enum options_output)form;
 	return NULL;
 }
@@ -759,6 +759,8 @@ find_contradiction(const struct verb *verb, const struct options *options)
 	bool offline = (verb->bit & (VERB_OFFLINE | VERB_RESTORE)) != 0, reader = (verb->bit & VERB_READERS) != 0;
 	bool text = options->output == OPTIONS_OUTPUT_TEXT;
 
+	if (options->output == OPTIONS_OUTPUT_PROMETHEUS && options->checkpoint_count == 0)
+		return "-o prometheus is for topics --checkpoint FILE only; the broker serves its own metrics at /metrics";
 	if (placements > 1)
 		return "only one of -p, -k and --key-delim can choose the partition";
 	if (options->offsets && options->ack == LB_ACK_NONE)

@@ -38,7 +38,7 @@ print_offset(struct produce *produce, const struct lb_receipt *receipt)
 		output_print(output, "%s{\"partition\":%d,\"offset\":%" PRId64 "}", produce->acknowledged == 0 ? "" : ",\n",
 		    receipt->partition, receipt->base_offset);
 		break;
-	case OPTIONS_OUTPUT_JSONL:
+	default:
 		output_print(output, "{\"partition\":%d,\"offset\":%" PRId64 "}\n", receipt->partition,
 		    receipt->base_offset);
 	}

@@ -52,6 +52,8 @@ offer_keywords(const struct line *line)
 	for (const char *const *word = line->pending->keywords; word != NULL && *word != NULL; word++)
 		if (line->pending->set(&(struct options){ 0 }, *word) == NULL)
 			offer_word(line, *word, "");
+	if (line->verb != NULL && line->verb->bit == VERB_TOPICS && strcmp(line->pending->name, "-o") == 0)
+		offer_word(line, "prometheus", "");
 }
 
 static void

@@ -42,7 +42,8 @@ static const struct verb verbs[] = {
 	{ "topics", "[TOPIC...]", "list partitions and their offsets",
 	    "  logbroker topics\n"
 	    "  logbroker topics -o json events orders\n"
-	    "  logbroker topics --checkpoint /var/lib/job/events\n",
+	    "  logbroker topics --checkpoint /var/lib/job/events\n"
+	    "  logbroker topics --checkpoint /var/lib/job/events -o prometheus\n",
 	    VERB_TOPICS, 0, INT32_MAX, verb_topics },
 	{ "ping", "", "check that the broker answers, and print the response time",
 	    "  logbroker -b unix:/run/logbroker/broker.sock --timeout 2s ping\n"

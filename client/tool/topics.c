@@ -5,6 +5,7 @@
  *   json    {"topics":[{"topic":..., "record_format":..., "partitions":[{...}, ...]}, ...]}
  *   jsonl   a line for each partition: {"topic":..., "record_format":..., "partition":..., ...}
  *
+ * -o prometheus lists only the checkpoints; see textfile.h.
  * A topic with several checkpoints is listed once for each.
  */
 #include <errno.h>
@@ -17,6 +18,7 @@
 #include "client/shared/text.h"
 #include "client/shared/verb.h"
 #include "client/tool/checkpoint.h"
+#include "client/tool/textfile.h"
 #include "common/clock.h"
 
 struct topics {
@@ -159,16 +161,20 @@ print_members(struct topics *topics, const struct lb_topic_metadata *topic,
 		output_print(output, ",\"gone\":%" PRId64, partition->log_start_offset - position);
 }
 
-/* Names each position from which a consumer cannot continue. */
-static void
+/* Names each position from which a consumer cannot continue. Returns false if one has no lag, because the log does not reach it. */
+static bool
 report_positions(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
 {
+	bool reached = true;
+
 	for (int32_t i = 0; i < checkpoint->count; i++) {
 		const struct lb_partition_metadata *partition = i < topic->partition_count ? &topic->partitions[i] : NULL;
 		int64_t position = checkpoint_get(checkpoint, i);
 
 		if (position < 0)
 			continue;
+		if (partition == NULL || position > partition->high_watermark)
+			reached = false;
 		if (partition == NULL)
 			tool_say("%s has a position for %s/%d, which does not exist; check the broker's address and broker.ini",
 			    checkpoint->path, topic->name, i);
@@ -180,6 +186,7 @@ report_positions(const struct checkpoint *checkpoint, const struct lb_topic_meta
 			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; check the broker's address and data",
 			    checkpoint->path, topic->name, i, position, partition->high_watermark);
 	}
+	return reached;
 }
 
 /* ---- topics ---- */
@@ -310,11 +317,36 @@ print_all(struct topics *topics)
 		print_topics(topics, width, print_topic_json);
 		output_print(output, "]}\n");
 		break;
-	case OPTIONS_OUTPUT_JSONL:
+	default:
 		print_topics(topics, width, print_topic_jsonl);
 		break;
 	}
 	return close_output(output);
+}
+
+/* Prints all checkpoints or nothing: a part of them would look like a healthy whole. Every topic must have its answer. */
+static int
+print_metrics(struct topics *topics)
+{
+	const struct lb_topic_metadata *found[OPTIONS_CHECKPOINTS_MAX] = { NULL };
+	int result = TOOL_DONE;
+
+	for (int i = 0; i < topics->checkpoint_count; i++) {
+		const struct checkpoint *checkpoint = &topics->checkpoints[i];
+
+		for (int32_t k = 0; k < topics->answer_count && found[i] == NULL; k++)
+			found[i] = lb_metadata_find(topics->answers[k], checkpoint->topic);
+		if (found[i] == NULL)
+			tool_say("%s: the broker did not list the topic %s; check its address", checkpoint->path, checkpoint->topic);
+		if (found[i] == NULL || !report_positions(checkpoint, found[i]))
+			result = TOOL_REFUSED;
+	}
+	if (result != TOOL_DONE)
+		return result;
+	if (output_open(&topics->output, STDOUT_FILENO) != 0)
+		return TOOL_INTERNAL;
+	textfile_put(&topics->output, topics->checkpoints, found, topics->checkpoint_count);
+	return close_output(&topics->output);
 }
 
 /* ---- asking ---- */
@@ -406,7 +438,9 @@ list(struct topics *topics)
 {
 	int result = ask(topics), printed = TOOL_DONE;
 
-	if (result == TOOL_DONE || !nothing_to_list(topics))
+	if (topics->options->output == OPTIONS_OUTPUT_PROMETHEUS)
+		printed = result == TOOL_DONE ? print_metrics(topics) : result;
+	else if (result == TOOL_DONE || !nothing_to_list(topics))
 		printed = print_all(topics);
 	for (int32_t i = 0; i < topics->answer_count; i++)
 		lb_metadata_free(topics->answers[i]);

@@ -107,6 +107,7 @@ else
 	skip "no zsh" "tab_completes_in zsh"
 fi
 check offers 'text json jsonl' -o ''
+check offers 'text json jsonl prometheus' topics -o ''
 check offers 'earliest latest checkpoint' follow --from ''
 check offers 'fail skip' produce --on-bad-record ''
 check offers off produce --timeout ''

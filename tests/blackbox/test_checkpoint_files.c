@@ -47,6 +47,23 @@ static const struct script scripts[] = {
 	    "logbroker topics -o jsonl --checkpoint a --checkpoint c | grep -o '\"checkpoint\":\".\"\\|\"gone.*'",
 	    "TOPIC POSITION LAG CHECKPOINT\nt 5 195 a\nt 200 0 c\nt2 - - b\nt2 7 -7 b\noffsets 5 to 199 are gone\nposition 7 is beyond\n"
 	    "\"checkpoint\":\"a\"\n\"gone\":195}\n\"checkpoint\":\"c\"\n", NULL },
+	{ "metrics have each position once, and file names stay text",
+	    "seq 3 | logbroker produce t; logbroker consume -n 2 --checkpoint cp t >out\n"
+	    "odd=$(printf 'a\"\\n\\\\\\377\\303\\251'); cp cp \"$odd\"\n"
+	    "logbroker topics -o prometheus --checkpoint cp --checkpoint \"$odd\" --checkpoint cp >out\n"
+	    "grep -v '^#\\|timestamp' out | grep '\"cp\"\\|lag'; grep -c '^[a-z_]*timestamp' out",
+	    "logbroker_checkpoint_offset{checkpoint=\"cp\",topic=\"t\",partition=\"0\"} 2\n"
+	    "logbroker_checkpoint_log_start_offset{checkpoint=\"cp\",topic=\"t\",partition=\"0\"} 0\n"
+	    "logbroker_checkpoint_lag_records{checkpoint=\"cp\",topic=\"t\",partition=\"0\"} 1\n"
+	    "logbroker_checkpoint_lag_records{checkpoint=\"a\\\"\\\\x0a\\\\x5c\\\\xff\303\251\",topic=\"t\",partition=\"0\"} 1\n"
+	    "2\n", NULL },
+	{ "one bad checkpoint gives an error and no metrics",
+	    "save() { printf 'logbroker checkpoint 1\\ntopic %s\\npartition %s\\nend\\n' $2 \"$3\" >$1; }\n"
+	    "save good t '0 0'; save topic unknown '0 0'; save partition t '9 0'; save beyond t '0 1'; head -n 3 good >cut\n"
+	    "for bad in missing cut topic partition beyond; do\n"
+	    "  logbroker topics -o prometheus --checkpoint good --checkpoint $bad 2>err; echo $? $(grep -c $bad err)\n"
+	    "done",
+	    "2 1\n2 1\n3 1\n3 1\n3 1\n", NULL },
 	{ "the mode stays",
 	    "seq 3 | logbroker produce t; logbroker consume -n 2 --checkpoint cp t >out\n"
 	    "for mode in 600 664; do chmod $mode cp; logbroker consume --checkpoint cp t >out; stat -c %a cp* | uniq; done",

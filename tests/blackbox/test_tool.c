@@ -141,6 +141,8 @@ static const struct {
 	{ "ping --checkpoint f", "no option '--checkpoint'" },
 	{ "dump --framing jsonl f", "--framing 'jsonl'" },
 	{ "topics --checkpoint /no/such/file", "No such file" },
+	{ "topics -o prometheus", "for topics --checkpoint FILE only" },
+	{ "-o prometheus consume --checkpoint f t", "for topics --checkpoint FILE only" },
 	{ "--timeout 0 ping", "--timeout '0'" },
 	{ "--timeout 3x ping", "--timeout '3x'" },
 	{ "--timeout -1s ping", "--timeout '-1s'" },
