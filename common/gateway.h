@@ -3,9 +3,9 @@
  *
  *   loggateway --supervised COUNT -b unix:@NAME
  *
- * with a channel, a board and COUNT listening sockets on fixed descriptors. NAME is the private socket (see access.h). The
- * gateway accepts clients after the first GATEWAY_RULES. After SIGTERM or the end of the channel, it answers what it has sent
- * to the broker and exits with 0.
+ * with a channel, a board, the roster and COUNT listening sockets on fixed descriptors. NAME is the private socket (see
+ * access.h). The gateway accepts clients after the first GATEWAY_RULES. After SIGTERM or the end of the channel, it answers what
+ * it has sent to the broker and exits with 0.
  */
 #ifndef COMMON_GATEWAY_H
 #define COMMON_GATEWAY_H
@@ -17,10 +17,11 @@
 #include "common/topics.h"
 
 enum {
-	GATEWAY_VERSION = 1,
+	GATEWAY_VERSION = 2,
 	GATEWAY_CHANNEL_FD = 3,
 	GATEWAY_BOARD_FD = 4,
-	GATEWAY_FIRST_LISTENER_FD = 5,
+	GATEWAY_ROSTER_FD = 5,
+	GATEWAY_FIRST_LISTENER_FD = 6,
 	GATEWAY_LISTENERS_MAX = 16,
 	GATEWAY_TEXT_BYTES = 192,
 	GATEWAY_STATUS_LIMIT = 600,
@@ -34,6 +35,7 @@ struct gateway_topic {
 	char name[CODEC_TOPIC_NAME_MAX + 1];
 	char content_type[GATEWAY_TEXT_BYTES];
 	struct access_list allow_read, allow_write;
+	int32_t first_number;	/* as in struct topic */
 };
 
 /* The settings in force. */

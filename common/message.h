@@ -4,8 +4,8 @@
  * the length, copies the struct to a local, then acts. A malformed message is a bug: a worker that receives one
  * exits, the supervisor kills the sender and treats it as a crash.
  *
- * A worker starts with four descriptors and nothing else but 0, 1 and 2: its channel, its own board, the data
- * directory's lock, the locked data directory. Then:
+ * A worker starts with five descriptors and nothing else but 0, 1 and 2: its channel, its own board, the data
+ * directory's lock, the locked data directory, the roster. Then:
  *
  *   worker      HELLO
  *   supervisor  SETUP, TOPIC x topic_count (by name), BOARD x group_count
@@ -36,11 +36,12 @@
 #include "common/topics.h"
 
 enum {
-	MESSAGE_VERSION = 6,
+	MESSAGE_VERSION = 7,
 	MESSAGE_CHANNEL_FD = 3,
 	MESSAGE_BOARD_FD = 4,
 	MESSAGE_LOCK_FD = 5,
 	MESSAGE_DATA_FD = 6,
+	MESSAGE_ROSTER_FD = 7,
 	MESSAGE_INLINE_MAX_BYTES = 16 * 1024,
 	MESSAGE_PATH_BYTES = 4096,
 	MESSAGE_ENDS_MAX = 900,		/* in one message, of at most 64 KiB */
@@ -153,6 +154,8 @@ struct message_connection {
 	int64_t held_until_ns;		/* CLOCK_MONOTONIC: the bytes begin with a FETCH that was held until then; 0 = none */
 	int32_t closing_wanted;		/* 1: the client asked for a closing frame (codec.h); else 0 */
 	int32_t last_executed;		/* correlation id for that frame */
+	uint32_t roster_root;		/* see struct roster_ticket */
+	uint32_t reserved;		/* 0 */
 };
 
 /* Do its numbers agree with one another and with the message they came in? The group and what time it is are not looked at. */

@@ -91,6 +91,7 @@ topics_add(struct topics *topics, const struct topic *topic)
 	topics->list = list;
 	added = &list[topics->count];
 	*added = *topic;
+	added->first_number = topics->count > 0 ? added[-1].first_number + added[-1].partition_count : 0;
 	added->first_slots = malloc((size_t)topics->group_count * sizeof(*added->first_slots));
 	if (added->first_slots == NULL)
 		return -1;

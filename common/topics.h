@@ -56,6 +56,7 @@ struct topic {
 	int32_t first_group;
 	bool spread;
 	struct log_settings log;
+	int32_t first_number;	/* of its partition 0, when the partitions of all topics are numbered in order */
 	int32_t *first_slots;	/* per group: the slot of this topic's first partition in it */
 };
 
@@ -76,7 +77,7 @@ int64_t topics_record_bytes(const struct log_settings *log);
 int topics_init(struct topics *topics, int32_t group_count);
 
 /*
- * Adds a copy of `topic` (first_slots is ignored) behind the ones there; names must come in byte order, each once.
+ * Adds a copy of `topic` (without first_number and first_slots) behind the ones there; names must come in byte order, each once.
  * Returns 0, or -1 with errno EINVAL (name or numbers that break a rule above, or the order) or ENOMEM.
  */
 int topics_add(struct topics *topics, const struct topic *topic);

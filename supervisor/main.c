@@ -17,6 +17,8 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/roster.h"
+#include "supervisor/status/counters.h"
 #include "supervisor/workers/boards.h"
 #include "supervisor/config.h"
 #include "supervisor/status/control.h"
@@ -238,6 +240,8 @@ prepare_workers(struct broker *broker)
 	}
 	if (boards_create(&broker->boards, &broker->topics) != 0)
 		return fail("boards (shared memory)");
+	if (roster_create((int32_t)counters_count_partitions(&broker->topics)) != 0)
+		return fail("table of clients (shared memory)");
 	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.configured, 0 };
 	return 0;
 }

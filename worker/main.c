@@ -21,6 +21,7 @@
 #include "common/lockfile.h"
 #include "common/log.h"
 #include "common/message.h"
+#include "common/roster.h"
 #include "worker/loop/connections.h"
 #include "worker/storage/direct.h"
 #include "worker/inbox.h"
@@ -482,6 +483,8 @@ set_up(struct process *p)
 		log_fatal(1, "no memory for the channel to the supervisor");
 	inbox_set_up(p->channel, worker);
 	worker->data_fd = MESSAGE_DATA_FD;
+	if (roster_attach(MESSAGE_ROSTER_FD) != 0)
+		log_fatal(1, "cannot map the table of clients: %s", strerror(errno));
 	p->base = new_base();
 	worker->jobs = jobs_new();
 	if (worker->jobs == NULL)

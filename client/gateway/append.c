@@ -103,6 +103,7 @@ take_acknowledgement(struct exchange *exchange, int64_t base_offset)
 	exchange->append.stored += count;
 	exchange->append.body.cursor = exchange->append.batch.after;
 	site.board->records_appended += count;
+	roster_note_write(&exchange->client->ticket, exchange_number_partition(exchange), count, clock_now_ns());
 	if (exchange->append.stored == exchange->append.body.record_count) {
 		acknowledge(exchange, base_offset + count);
 		return;

@@ -43,6 +43,7 @@ close_client(struct client *client)
 	int fd = get_socket(client);
 
 	client_hooks->gone(client);
+	roster_remove(client->ticket.root);
 	LIST_REMOVE(client, entry);
 	site.board->connections = --count_of_clients;
 	event_free(client->reading);
@@ -243,6 +244,7 @@ client_add(int fd)
 	client->reading = site_check(event_new(site.base, fd, EV_READ | EV_PERSIST, on_readable, client));
 	client->writing = site_check(event_new(site.base, fd, EV_WRITE | EV_PERSIST, on_writable, client));
 	client->http = site_check(http_new());
+	client->ticket = (struct roster_ticket){ .socket = fd, .is_http = true };
 	client->on_loopback = is_on_loopback(fd);
 	client->active_ns = clock_now_ns();
 	LIST_INSERT_HEAD(&clients, client, entry);

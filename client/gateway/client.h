@@ -10,6 +10,7 @@
 
 #include "client/gateway/http.h"
 #include "common/access.h"
+#include "common/roster.h"
 
 enum client_state {
 	CLIENT_IDLE,		/* between requests */
@@ -24,6 +25,7 @@ struct client {
 	LIST_ENTRY(client) entry;
 	struct event *reading, *writing;
 	struct access_peer peer;
+	struct roster_ticket ticket;
 	struct http *http;
 	struct exchange *exchange;	/* of the current request; this module does not look at it */
 	enum client_state state;

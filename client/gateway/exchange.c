@@ -35,14 +35,31 @@ exchange_new(struct client *client)
 	return exchange;
 }
 
+int32_t
+exchange_number_partition(const struct exchange *exchange)
+{
+	const struct gateway_topic *topic = site_find_topic(exchange->query.topic);
+
+	return (topic != NULL ? topic->first_number : 0) + exchange->query.partition;	/* only a gateway without a roster loses topics */
+}
+
+void
+exchange_note_reader(struct exchange *exchange, enum roster_state state)
+{
+	exchange->read.listed = true;
+	roster_note_read(&exchange->client->ticket, exchange_number_partition(exchange), exchange->read.offset, state, clock_now_ns());
+}
+
 void
 exchange_end(struct exchange *exchange)
 {
 	if (exchange->query.live != QUERY_ONCE && exchange->attempt != NULL)
 		site.board->followers--;
+	exchange_dequeue(exchange);
+	if (exchange->read.listed)
+		exchange_note_reader(exchange, ROSTER_FINISHED);
 	exchange->client->exchange = NULL;
 	exchange->client = NULL;
-	exchange_dequeue(exchange);
 	event_free(exchange->timer);
 	buffer_free(&exchange->append.body.buffer);
 	if (!exchange->calling)
@@ -118,6 +135,8 @@ exchange_dequeue(struct exchange *exchange)
 {
 	if (exchange->queued)
 		TAILQ_REMOVE(&exchange->link->waiting, exchange, entry);
+	if (exchange->queued && exchange->read.listed)
+		exchange_note_reader(exchange, ROSTER_ACTIVE);
 	exchange->queued = false;
 }
 

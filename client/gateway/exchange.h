@@ -41,10 +41,15 @@ struct exchange {
 		size_t record_bytes;		/* of the next record, if an answer or the budget was too small for it */
 		size_t asked_bytes;		/* by the FETCH in flight */
 		bool streaming;			/* the head of an event stream has been sent */
+		bool listed;			/* in the roster */
 	} read;
 };
 
 struct exchange *exchange_new(struct client *client);
+
+/* The partition's number in the roster, and an update of the reader's row there. */
+int32_t exchange_number_partition(const struct exchange *exchange);
+void exchange_note_reader(struct exchange *exchange, enum roster_state state);
 
 /* Without an answer. */
 void exchange_end(struct exchange *exchange);

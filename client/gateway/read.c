@@ -137,6 +137,8 @@ send_records(struct exchange *exchange, struct lb_walk *walk, struct lb_record *
 		render_record(&render, record);
 	render_end(&render);
 	exchange->read.offset += render.count;
+	if (exchange->read.listed)
+		exchange_note_reader(exchange, exchange->queued ? ROSTER_WAITING : ROSTER_ACTIVE);
 	exchange->read.record_bytes = 0;
 	site.board->records_read += render.count;
 	if (is_stream)
@@ -231,6 +233,7 @@ follow_partition(struct exchange *exchange)
 		return;
 	}
 	exchange_enqueue(exchange, link);
+	exchange_note_reader(exchange, ROSTER_WAITING);
 	exchange_wait(exchange, exchange->read.quiet_ns, end_long_poll);
 	uplink_wake(link, 0, fetch_for_followers);
 }
@@ -252,6 +255,7 @@ explain_range(struct exchange *exchange, const struct lb_metadata *metadata)
 		exchange->read.offset = log->log_start_offset;
 		fetch_records(exchange);
 	} else {
+		roster_note_overtaken(&exchange->client->ticket, exchange_number_partition(exchange), offset, false, clock_now_ns());
 		exchange_fail(exchange, 410, "offset %" PRId64 " is gone; the log starts at %" PRId64, offset, log->log_start_offset);
 	}
 }
@@ -264,12 +268,14 @@ on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_erro
 	exchange->link->unanswered_bytes -= exchange->read.asked_bytes;
 	if (!exchange_resume(exchange))
 		return;
-	if (error == NULL)
+	if (error == NULL) {
+		exchange_note_reader(exchange, ROSTER_ACTIVE);
 		deliver_fetched(exchange, exchange->read.offset, fetched);
-	else if (error->code == LB_OFFSET_OUT_OF_RANGE)
+	} else if (error->code == LB_OFFSET_OUT_OF_RANGE) {
 		catalog_describe(exchange, true, explain_range);
-	else
+	} else {
 		exchange_take_error(exchange, error);
+	}
 }
 
 /* A crowd of readers must not delay the others. So a long queue gets short answers, and large records have their own. */

@@ -16,6 +16,7 @@
 #include "common/channel.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/roster.h"
 #include "supervisor/clients/listener.h"
 #include "supervisor/config/gateway_rules.h"
 #include "supervisor/workers/heartbeat.h"
@@ -24,7 +25,8 @@
 
 enum { OWN_DESCRIPTORS = GATEWAY_FIRST_LISTENER_FD - SPAWN_FIRST_FD };
 
-_Static_assert((int)GATEWAY_CHANNEL_FD == SPAWN_FIRST_FD && GATEWAY_BOARD_FD == GATEWAY_CHANNEL_FD + 1, "the order in spawn_process");
+_Static_assert((int)GATEWAY_CHANNEL_FD == SPAWN_FIRST_FD && GATEWAY_BOARD_FD == GATEWAY_CHANNEL_FD + 1 &&
+    GATEWAY_ROSTER_FD == GATEWAY_BOARD_FD + 1, "the order in spawn_process");
 _Static_assert(OWN_DESCRIPTORS + GATEWAY_LISTENERS_MAX <= SPAWN_DESCRIPTORS_MAX, "every listener can be passed");
 
 struct gateway {
@@ -86,7 +88,7 @@ static pid_t
 spawn_process(const struct gateway *gateway, int channel_fd)
 {
 	const struct endpoints *endpoints = gateway->site.endpoints;
-	int descriptors[SPAWN_DESCRIPTORS_MAX] = { channel_fd, gateway->board_fd };
+	int descriptors[SPAWN_DESCRIPTORS_MAX] = { channel_fd, gateway->board_fd, roster_descriptor() };
 	char name[] = "loggateway", supervised[] = "--supervised", count[16], broker[] = "-b";
 	char *const arguments[] = { name, supervised, count, broker, gateway->private.list[0].text, NULL };
 
@@ -277,6 +279,7 @@ gateway_note_exit(struct gateway *gateway, pid_t pid, int wait_status)
 	if (gateway == NULL || pid != gateway->pid)
 		return;
 	gateway->pid = 0;
+	roster_remove_holder(pid);
 	gateway->served_ns = MAX(gateway->served_ns, gateway->board->heartbeat_ns);
 	gateway->board->heartbeat_ns = gateway->board->connections = gateway->board->followers = gateway->board->buffer_bytes = 0;
 	if (WIFSIGNALED(wait_status))

@@ -1,6 +1,6 @@
 /*
- * Waiting connections in the order of their deadlines, and an epoll set of their own: with an empty event mask it
- * reports errors and full hang-ups only, and a half-close or more data wake nobody. (libevent 2.1 cannot ask for that:
+ * Waiting connections in the order of their deadlines, and an epoll set of their own: it reports errors, hang-ups
+ * and, once, a half-close. More data wakes nothing. (libevent 2.1 cannot ask for that:
  * it reports EPOLLERR as readable and writable, which an EV_CLOSED event does not match, and turns in circles.)
  */
 #include "supervisor/clients/parking.h"
@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/roster.h"
 
 enum { EPOLL_BATCH = 64 };
 
@@ -106,8 +107,16 @@ on_peers(evutil_socket_t fd, short what, void *context)
 	(void)what;
 	n = epoll_wait(fd, events, EPOLL_BATCH, 0);
 	for (int i = 0; i < n; i++) {
-		drop(parking, events[i].data.ptr);
-		parking->counts.hung_up++;
+		struct entry *entry = events[i].data.ptr;
+
+		if ((events[i].events & (EPOLLERR | EPOLLHUP)) != 0) {
+			drop(parking, entry);
+			parking->counts.hung_up++;
+		} else {
+			/* A TCP client that has left looks the same. Its requests still wait for the worker. */
+			roster_remove(entry->connection.message.roster_root);
+			entry->connection.message.roster_root = 0;
+		}
 	}
 }
 
@@ -159,7 +168,7 @@ parking_put(struct parking *parking, const struct connection *connection)
 {
 	size_t inline_bytes = (size_t)connection->message.inline_bytes;
 	struct entry *entry = malloc(sizeof(*entry) + inline_bytes);
-	struct epoll_event watch = { .events = 0, .data.ptr = entry };
+	struct epoll_event watch = { .events = EPOLLRDHUP | EPOLLET, .data.ptr = entry };
 
 	if (entry == NULL)
 		return -1;
@@ -169,6 +178,7 @@ parking_put(struct parking *parking, const struct connection *connection)
 	if (inline_bytes > 0)
 		memcpy(entry->inline_bytes, connection->inline_bytes, inline_bytes);
 	append(parking, entry);
+	roster_set_holder(connection->message.roster_root, 0);
 	/* Unwatched (no memory in the kernel, too many watches) it waits all the same. */
 	epoll_ctl(parking->epoll, EPOLL_CTL_ADD, connection->socket, &watch);
 	if (parking->first == entry)

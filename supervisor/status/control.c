@@ -12,6 +12,7 @@
 #include "supervisor/status/page.h"
 #include "supervisor/status/pages.h"
 #include "supervisor/status/paths.h"
+#include "supervisor/status/readers.h"
 #include "supervisor/status/status.h"
 
 /* Somebody waits for a sign of life of every worker. */
@@ -320,6 +321,16 @@ report_paths(void *context, struct http_request *request, int64_t number)
 }
 
 static void
+report_clients(void *context, struct http_request *request, int64_t number)
+{
+	struct pages_view view;
+
+	(void)number;
+	status_collect(((const struct control *)context)->status, &view);
+	readers_answer(&view, request);
+}
+
+static void
 request_flush(void *context, struct http_request *request, int64_t number)
 {
 	const struct crew *crew = ((const struct control *)context)->status->crew;
@@ -372,6 +383,7 @@ control_calls(void)
 		{ "/reload", true, reload },
 		{ "/check", false, begin_check },
 		{ "/paths", false, report_paths },
+		{ "/clients", false, report_clients },
 		{ "/flush", true, request_flush },
 		{ NULL, false, NULL },
 	};

@@ -35,6 +35,8 @@ void control_free(struct control *control);
  *
  *   GET /paths                                     see paths.h
  *
+ *   GET /clients                                   see readers.h
+ *
  *   POST /flush                                    asks each worker for a flush, and answers at once like /paths
  */
 const struct http_call *control_calls(void);

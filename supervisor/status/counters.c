@@ -1,10 +1,13 @@
 /* The table of counters; see counters.h. Metric names, labels and JSON keys are public: never change one. */
 #include "supervisor/status/counters.h"
 
+#include "common/roster.h"
+
 #define VIEW(member) COUNTERS_PLAIN, .offset = offsetof(struct pages_view, member)
 #define WORKER(member) COUNTERS_WORKER, .offset = OF_WORKER(member)
 #define PARTITION(member) COUNTERS_PARTITION, .offset = OF_PARTITION(member)
 #define GATEWAY(member) COUNTERS_GATEWAY, .offset = offsetof(struct gateway_board, member)
+#define SLOT(member) COUNTERS_PLAIN, .offset = offsetof(struct counters_slot, member)
 #define OFFSET(member) COUNTERS_OFFSET, .offset = offsetof(struct counters_slot, member)
 
 const struct counter counters_clients[] = {
@@ -78,10 +81,14 @@ const struct counter counters_partition[] = {
 	    .help = "Bytes of records." },
 	{ PARTITION(segments), "partition_segments", .help = "Segment files.", .json = "segments", .column = "SEGMENTS", 8 },
 	{ PARTITION(unsynced_bytes), .json = "unsynced_bytes", .column = "UNSYNCED", 10, .is_size = true },
-	{ COUNTERS_PLAIN, offsetof(struct counters_slot, failed), "partition_failed",
+	{ SLOT(failed), "partition_failed",
 	    .help = "1 while the partition is closed, or refuses writes after a failed flush. A full disk does not count." },
 	{ PARTITION(produced_records), "produced_records_total", .help = "Records appended.", .json = "produced_records" },
 	{ PARTITION(produced_bytes), "produced_bytes_total", .help = "Bytes of payload appended.", .json = "produced_bytes" },
+	{ SLOT(readers), "partition_readers", .help = "Open connections that read the partition.", .json = "readers" },
+	{ SLOT(reader_lag), "partition_reader_lag_records", .json = "reader_lag",
+	    .help = "Largest lag of a connected reader; 0 without readers." },
+	{ SLOT(overtaken), "partition_reads_overtaken_total", .help = "Reads refused because their records were already removed." },
 	{ 0 },
 };
 
@@ -110,12 +117,19 @@ counters_get(const struct counter *counter, const void *base, int64_t *value)
 void
 counters_read_slot(const struct pages_view *view, const struct topic *topic, int32_t partition, struct counters_slot *slot)
 {
+	int32_t number = topic->first_number + partition;
+	struct pages_readers readers = view->readers != NULL ? view->readers[number] : (struct pages_readers){ 0 };
+
 	slot->group = topics_group(view->topics, topic, partition);
 	slot->board = &view->workers[slot->group].board->slots[topics_slot(view->topics, topic, partition)];
 	slot->state = atomic_load_explicit(&slot->board->state, memory_order_acquire);
 	slot->opened = atomic_load_explicit(&slot->board->opened, memory_order_acquire) != 0;
 	slot->failed = slot->state == BOARD_CLOSED || slot->state == BOARD_FAILED;
 	board_read(slot->board, &slot->log_start, &slot->high_watermark, &slot->durable_end);
+	slot->readers = readers.count;
+	slot->reader_lag = readers.count > 0 && slot->high_watermark > readers.lowest_position ?
+	    slot->high_watermark - readers.lowest_position : 0;
+	slot->overtaken = roster_overtaken(number);
 }
 
 int64_t

@@ -10,6 +10,7 @@ struct counters_slot {
 	const struct board_partition *board;
 	bool opened;
 	int64_t log_start, high_watermark, durable_end, failed;
+	int64_t readers, reader_lag, overtaken;
 };
 
 enum counters_source {

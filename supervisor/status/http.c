@@ -388,20 +388,29 @@ http_wants_json(const struct http_request *request)
 	return accept != NULL && strstr(accept, "application/json") != NULL;
 }
 
-int64_t
-http_number(const struct http_request *request, const char *name)
+bool
+http_text(const struct http_request *request, const char *name, char *text, size_t size)
 {
 	const char *query = evhttp_uri_get_query(evhttp_request_get_evhttp_uri(request->request)), *value;
 	struct evkeyvalq values;
-	int64_t number = -1;
 
 	if (query == NULL || evhttp_parse_query_str(query, &values) != 0)
-		return -1;
+		return false;
 	value = evhttp_find_header(&values, name);
-	if (value != NULL && value[0] != '\0' && strlen(value) <= NUMBER_DIGITS && value[strspn(value, "0123456789")] == '\0')
-		number = strtoll(value, NULL, 10);
+	snprintf(text, size, "%s", value != NULL ? value : "");
 	evhttp_clear_headers(&values);
-	return number;
+	return value != NULL;
+}
+
+int64_t
+http_number(const struct http_request *request, const char *name)
+{
+	char text[NUMBER_DIGITS + 2];
+
+	if (!http_text(request, name, text, sizeof(text)) || text[0] == '\0' || strlen(text) > NUMBER_DIGITS ||
+	    text[strspn(text, "0123456789")] != '\0')
+		return -1;
+	return strtoll(text, NULL, 10);
 }
 
 /* Its place is swept again; from now on the client has as much time as one that has just come. */

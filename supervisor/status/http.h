@@ -8,6 +8,7 @@
 #define SUPERVISOR_HTTP_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct evbuffer;
@@ -62,6 +63,8 @@ void http_free(struct http *http);
 
 /* The request's Accept asks for JSON. */
 bool http_wants_json(const struct http_request *request);
+/* Copies the value of "name=" in the query, cut to `size`. Returns false if there is none. */
+bool http_text(const struct http_request *request, const char *name, char *text, size_t size);
 /* The number behind "name=" in the request's query; -1: there is none. */
 int64_t http_number(const struct http_request *request, const char *name);
 

@@ -38,6 +38,10 @@ struct pages_worker {
 	int64_t last_pause_ns;		/* -1: it does not serve yet */
 };
 
+struct pages_readers {
+	int64_t count, lowest_position;
+};
+
 struct pages_view {
 	const char *version;
 	int64_t pid;
@@ -54,6 +58,7 @@ struct pages_view {
 	struct pending pending;
 	const struct topics *topics;
 	const struct pages_worker *workers;	/* topics->group_count of them */
+	const struct pages_readers *readers;	/* by a partition's number (topic->first_number); NULL: none */
 };
 
 enum {

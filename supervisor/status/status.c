@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "supervisor/status/history.h"
+#include "supervisor/status/readers.h"
 
 enum { DATA_INTERVAL_S = 1 };
 
@@ -34,9 +35,10 @@ status_init(struct status *status, struct event_base *base)
 
 	status->started_ns = clock_now_ns();
 	status->workers = calloc((size_t)status->topics->group_count, sizeof(*status->workers));
+	status->readers = calloc(counters_count_partitions(status->topics) + 1, sizeof(*status->readers));
 	status->history = history_new(status->topics, status->started_ns);
 	status->sampler = event_new(base, -1, EV_PERSIST, on_sampler, status);
-	if (status->workers == NULL || status->history == NULL || status->sampler == NULL)
+	if (status->workers == NULL || status->readers == NULL || status->history == NULL || status->sampler == NULL)
 		return -1;
 	return event_add(status->sampler, &step);
 }
@@ -46,6 +48,8 @@ status_free(struct status *status)
 {
 	free(status->workers);
 	status->workers = NULL;
+	free(status->readers);
+	status->readers = NULL;
 	rates_free(&status->rates);
 	history_free(status->history);
 	status->history = NULL;
@@ -128,6 +132,7 @@ status_collect(struct status *status, struct pages_view *view)
 	for (int32_t i = 0; i < crew_count(status->crew); i++)
 		collect_worker(status, i);
 	measure_disk(status, now_ns);
+	readers_sum(status->readers, counters_count_partitions(status->topics), now_ns);
 	*view = (struct pages_view){
 		.version = PACKAGE_VERSION,
 		.pid = getpid(),
@@ -150,6 +155,7 @@ status_collect(struct status *status, struct pages_view *view)
 		.pending = *status->pending,
 		.topics = status->topics,
 		.workers = status->workers,
+		.readers = status->readers,
 	};
 }
 

@@ -24,6 +24,7 @@ struct status {
 	int data_descriptor;		/* of the lock file in the data directory */
 	/* the module's own */
 	struct pages_worker *workers;
+	struct pages_readers *readers;
 	struct rates rates;
 	struct history *history;
 	struct event *sampler;

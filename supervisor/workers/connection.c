@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/roster.h"
 
 enum {
 	CLOSE_READS = 64,		/* of CLOSE_READ_BYTES: more than a socket's buffer usually holds */
@@ -53,6 +54,7 @@ connection_close(const struct connection *connection)
 {
 	connection_shut_down(connection);
 	discard_input(connection->socket);
+	roster_remove(connection->message.roster_root);
 	close(connection->socket);
 	if (connection->memfd >= 0)
 		close(connection->memfd);

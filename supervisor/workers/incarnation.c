@@ -20,6 +20,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/message.h"
+#include "common/roster.h"
 #include "supervisor/workers/spawn.h"
 
 struct incarnation {
@@ -249,6 +250,7 @@ incarnation_give(struct incarnation *incarnation, const struct connection *conne
 	if (channel_queue(incarnation->channel, &message) != 0)
 		return -1;
 	incarnation->given++;
+	roster_set_holder(head.roster_root, incarnation->pid);
 	flush(incarnation);
 	return 0;
 }
@@ -624,6 +626,7 @@ take_leave(struct incarnation *incarnation)
 		return;
 	}
 	take_back_queue(incarnation);
+	roster_remove_holder(incarnation->pid);
 	incarnation->hooks->gone(incarnation->hooks->context, incarnation);
 }
 

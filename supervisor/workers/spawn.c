@@ -10,11 +10,12 @@
 
 #include "common/log.h"
 #include "common/message.h"
+#include "common/roster.h"
 
 enum { EXIT_NO_EXEC = 127 };
 
-_Static_assert((int)MESSAGE_CHANNEL_FD == SPAWN_FIRST_FD && MESSAGE_BOARD_FD == 4 && MESSAGE_LOCK_FD == 5 && MESSAGE_DATA_FD == 6,
-    "the order in spawn_worker");
+_Static_assert((int)MESSAGE_CHANNEL_FD == SPAWN_FIRST_FD && MESSAGE_BOARD_FD == 4 && MESSAGE_LOCK_FD == 5 && MESSAGE_DATA_FD == 6 &&
+    MESSAGE_ROSTER_FD == 7, "the order in spawn_worker");
 
 void
 spawn_reset_signals(void)
@@ -128,5 +129,5 @@ spawn_worker(const char *program, int channel, int board, int lock, int data)
 {
 	char name[] = "logworker";
 
-	return spawn_program(program, (char *const[]){ name, NULL }, (const int[]){ channel, board, lock, data }, 4);
+	return spawn_program(program, (char *const[]){ name, NULL }, (const int[]){ channel, board, lock, data, roster_descriptor() }, 5);
 }

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-enum { SPAWN_FIRST_FD = 3, SPAWN_DESCRIPTORS_MAX = 18 };
+enum { SPAWN_FIRST_FD = 3, SPAWN_DESCRIPTORS_MAX = 19 };
 
 /*
  * Finds the program `name` beside this one (a build tree), else in `directory`. Writes its path; returns
@@ -23,7 +23,7 @@ int spawn_find_program(const char *name, const char *directory, char *path, size
  */
 pid_t spawn_program(const char *program, char *const *arguments, const int *descriptors, int count);
 
-/* The same with MESSAGE_CHANNEL_FD to MESSAGE_DATA_FD. */
+/* The same with MESSAGE_CHANNEL_FD to MESSAGE_ROSTER_FD. */
 pid_t spawn_worker(const char *program, int channel, int board, int lock, int data);
 
 /* Every signal gets its default disposition, none stays blocked: whatever the parent had set. */

@@ -1783,7 +1783,7 @@ START_TEST(workers_have_their_descriptors_and_nothing_else)
 	ck_assert(metric_becomes(&broker, "logbroker_worker_restarts_total", NULL, 1));
 	ck_assert(metric_becomes(&broker, "logbroker_worker_up", NULL, 1));
 	ck_assert_int_eq(broker_workers(&broker, &pid, 1), 1);
-	ck_assert_int_eq(broker_fd_count(pid), 7);
+	ck_assert_int_eq(broker_fd_count(pid), 8);
 	read_link(pid, 0, link, sizeof(link));
 	ck_assert_str_eq(link, "/dev/null");
 	read_link(pid, 3, link, sizeof(link));
@@ -1794,6 +1794,8 @@ START_TEST(workers_have_their_descriptors_and_nothing_else)
 	ck_assert_ptr_nonnull(strstr(link, "/data/lock"));
 	read_link(pid, 6, link, sizeof(link));
 	ck_assert_str_eq(strrchr(link, '/'), "/data");
+	read_link(pid, 7, link, sizeof(link));
+	ck_assert_ptr_nonnull(strstr(link, "logbroker-roster"));
 	close(http);
 	close(fd);
 	stop(&broker);

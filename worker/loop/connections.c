@@ -585,11 +585,13 @@ connections_take(struct connections *set, const struct message_connection *messa
 	struct conn *conn = worker_stopping(set->worker) ? NULL : calloc(1, sizeof(*conn));
 
 	if (conn == NULL) {
+		roster_remove(message->roster_root);
 		refuse_connection(set, socket_fd, spill_fd);
 		return;
 	}
 	conn->set = set;
 	conn->client.worker = set->worker;
+	conn->client.ticket = (struct roster_ticket){ .socket = socket_fd, .root = message->roster_root };
 	conn->fd = socket_fd;
 	conn->spill_fd = spill_fd;
 	conn->spill_position = message->spilled_position;

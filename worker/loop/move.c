@@ -75,7 +75,8 @@ move_out(struct conn *conn)
 	struct connections *set = conn->set;
 	struct message_connection head = { .group = conn->move_to, .frame_started_ns = conn->frame_started_ns,
 		.active_ns = conn->active_ns, .held_until_ns = conn->client.held_until_ns,
-		.closing_wanted = conn->client.closing != 0, .last_executed = conn->last_executed };
+		.closing_wanted = conn->client.closing != 0, .last_executed = conn->last_executed,
+		.roster_root = conn->client.ticket.root };
 	uint8_t payload[sizeof(head) + MESSAGE_INLINE_MAX_BYTES];
 	struct channel_message message = { .type = MESSAGE_CONNECTION, .payload = payload };
 	int spill_fd;
@@ -99,6 +100,7 @@ move_out(struct conn *conn)
 		return;
 	}
 	conn->fd = -1;
+	conn->client.ticket.root = 0;
 	if (spill_fd == conn->spill_fd)
 		conn->spill_fd = -1;
 	board_add(&set->worker->counters->handoffs, 1);

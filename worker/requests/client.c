@@ -205,6 +205,7 @@ client_clear(struct client *client)
 	}
 	output_clear(&client->output);
 	access_free_peer(&client->peer);
+	roster_remove(client->ticket.root);
 	if (client->is_ready)
 		TAILQ_REMOVE(&worker->ready, client, ready);
 	client_take_from_later(client);

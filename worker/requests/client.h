@@ -6,6 +6,7 @@
 #define WORKER_CLIENT_H
 
 #include "common/codec.h"
+#include "common/roster.h"
 #include "worker/requests/hold.h"
 #include "worker/requests/output.h"
 #include "worker/requests/worker.h"
@@ -50,6 +51,7 @@ struct client {
 	uint64_t search_number;		/* its next frame is a FIND that has started this search of its lane; or 0 */
 	int64_t search_since_ns;	/* when that FIND arrived; or 0 */
 	struct access_peer peer;	/* zeroed unless the worker has access rules */
+	struct roster_ticket ticket;
 };
 
 /* Is there a request whose answer is not in the output yet? */

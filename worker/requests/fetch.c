@@ -6,6 +6,8 @@
 
 #include "worker/storage/recent.h"
 
+enum { STALE_START_NS = CLOCK_NS_PER_S };	/* for so long, a new reader may still ask for the former log start */
+
 /* What to send, or the error to send instead. A cold segment is none of both: see fetch_execute. */
 struct outcome {
 	enum codec_error error;
@@ -46,6 +48,25 @@ look(struct lane *lane, int64_t offset, bool awaited)
 }
 
 static void
+note_position(struct client *client, const struct lane *lane, int64_t offset, enum roster_state state)
+{
+	roster_note_read(&client->ticket, lane->topic->first_number + lane->number, offset, state, lane->worker->now_ns);
+}
+
+/* An offset outside the log moves no position, unless retention has overtaken the reader. */
+static void
+note_request(struct client *client, const struct lane *lane, int64_t offset, enum codec_error error)
+{
+	int64_t now_ns = lane->worker->now_ns;
+
+	if (error != CODEC_OFFSET_OUT_OF_RANGE && offset >= 0 && offset <= board_get(&lane->slot->high_watermark))
+		note_position(client, lane, offset, ROSTER_ACTIVE);
+	else if (error == CODEC_OFFSET_OUT_OF_RANGE && offset >= 0 && offset < partition_log_start(lane->log))
+		roster_note_overtaken(&client->ticket, lane->topic->first_number + lane->number, offset,
+		    lane->start_moved_ns != 0 && now_ns - lane->start_moved_ns < STALE_START_NS, now_ns);
+}
+
+static void
 put_error(struct client *client, struct lane *lane, int32_t correlation_id, enum codec_error error)
 {
 	client_put_error(client, correlation_id, error);
@@ -76,6 +97,8 @@ put_data(struct client *client, struct lane *lane, int32_t correlation_id, int32
 		return;
 	}
 	codec_put_fetch_answer(to, correlation_id, partition_visible_end(lane->log), (int32_t)slice.bytes);
+	if (slice.bytes > 0 && slice.bytes == place->bytes_behind)
+		note_position(client, lane, partition_visible_end(lane->log), ROSTER_ACTIVE);
 	output_put(output, CODEC_FETCH_ANSWER_HEADER_BYTES);
 	if (slice.bytes > 0 && output_put_slice(output, &slice) != 0) {
 		slice_release(&slice);
@@ -113,6 +136,7 @@ hold(struct client *client, struct lane *lane, const struct codec_request *reque
 	h->deadline_ns = held_until_ns != 0 ? held_until_ns : clock_now_ns() + wait_ns;
 	hold_add(&lane->holds, h, lane, missing_bytes);
 	board_add(&worker->counters->fetch_held, 1);
+	note_position(client, lane, h->offset, ROSTER_WAITING);
 }
 
 static void
@@ -159,6 +183,7 @@ fetch_execute(struct client *client, struct lane *lane, const struct codec_reque
 	struct outcome o = look(lane, request->fetch_offset, false);
 	bool may_wait = request->max_wait_ms > 0 && !client->ending && !worker_stopping(lane->worker);
 
+	note_request(client, lane, request->fetch_offset, o.error);
 	if (client->held_until_ns != 0 && client->held_until_ns <= clock_now_ns())
 		may_wait = false;
 	/* Where a log has failed nothing comes that could be waited for: what can be read of it is all. */
@@ -209,6 +234,7 @@ answer(struct hold *h, struct lane *lane, enum board_wakeup cause)
 	}
 	board_add(&worker->counters->fetch_held, -1);
 	board_add(&worker->counters->fetch_wakeups[cause], 1);
+	note_request(h->client, lane, h->offset, o.error);
 	if (o.cold)
 		memset(&o.place, 0, sizeof(o.place));
 	if (o.error != CODEC_NONE)

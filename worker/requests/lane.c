@@ -141,6 +141,8 @@ lane_free_all(struct worker *worker)
 void
 lane_publish(struct lane *lane)
 {
+	if (lane->slot->opened && partition_log_start(lane->log) != board_get(&lane->slot->log_start))
+		lane->start_moved_ns = clock_now_ns();
 	syscalls.publish(&lane->slot->high_watermark, partition_visible_end(lane->log));
 	syscalls.publish_durable(&lane->slot->durable_end, partition_durable_end(lane->log));
 	board_publish(lane->slot, partition_log_start(lane->log), partition_visible_end(lane->log),

@@ -99,6 +99,7 @@ struct lane {
 
 	/* Readers. */
 	struct holds holds;
+	int64_t start_moved_ns;		/* when the log start last moved; 0 = not in this process */
 	bool followed;			/* a FETCH that may wait has been near the end of the log */
 	bool keeps_recent;		/* in worker->recent */
 	int64_t visible_bytes;		/* of the log, as its waiting readers know */

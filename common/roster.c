@@ -1,0 +1,363 @@
+/*
+ * See roster.h. The rows of a connection form a binary tree, in which the bits of a key's hash choose the way. So a look-up is
+ * short even with thousands of partitions. A row counts only while its root has the same connection number. One store therefore
+ * removes a connection, and a process that dies at any point leaves no visible row.
+ */
+#include "common/roster.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/board.h"
+#include "common/clock.h"
+
+enum { WORD_BITS = 64, KEY_BITS = 32, PRIVATE_ROOT = ROSTER_ROWS, INCOMPLETE_S = 60 };
+
+#define SECONDS(s) ((s) * (int64_t)CLOCK_NS_PER_S)
+
+struct row {
+	_Alignas(64) _Atomic int64_t connection;	/* 0: unused; stored last */
+	uint32_t key, children[2];
+	uint32_t state;					/* enum roster_state */
+	board_counter position, active_ns;
+	board_counter records, earlier_records;		/* in the ROSTER_RATE_S period of active_ns, and in the one before */
+	int64_t since_ns;
+	uint32_t root;
+	pid_t holder;					/* only in a root */
+	struct roster_peer peer;
+};
+
+struct table {
+	uint32_t row_count;		/* a multiple of 2 * WORD_BITS; row 0 is never used */
+	_Atomic int64_t last_connection, full_ns;
+	_Atomic uint64_t used[ROSTER_ROWS / WORD_BITS];
+	struct row rows[];		/* followed by each partition's counter of overtaken reads */
+};
+
+static struct table *table;
+static _Atomic int64_t *overtaken;
+static uint32_t row_count, partition_count;
+static int descriptor = -1;
+
+/* ---- The memory ---- */
+
+static int
+map_table(int fd)
+{
+	struct stat file;
+	struct table *map = fstat(fd, &file) == 0 ? mmap(NULL, (size_t)file.st_size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0) :
+	    MAP_FAILED;
+	uint32_t count;
+
+	if (map == MAP_FAILED)
+		return -1;
+	count = map->row_count;
+	if (count > ROSTER_ROWS || sizeof(*map) + count * sizeof(struct row) > (size_t)file.st_size) {
+		munmap(map, (size_t)file.st_size);
+		errno = EPROTO;
+		return -1;
+	}
+	table = map;
+	row_count = count;
+	overtaken = (void *)(map->rows + count);
+	partition_count = (uint32_t)(((size_t)file.st_size - sizeof(*map) - count * sizeof(struct row)) / sizeof(*overtaken));
+	return 0;
+}
+
+/* Only the pages in use take memory. A limit on file sizes applies to a memfd too, and makes the table smaller. */
+int
+roster_create(int32_t partitions)
+{
+	size_t fixed_bytes = sizeof(*table) + (size_t)partitions * sizeof(*overtaken);
+	struct rlimit limit = { RLIM_INFINITY, RLIM_INFINITY };
+	uint32_t count = ROSTER_ROWS;
+
+	getrlimit(RLIMIT_FSIZE, &limit);
+	while (count > 2 * WORD_BITS && fixed_bytes + count * sizeof(struct row) > limit.rlim_cur)
+		count /= 2;
+	descriptor = memfd_create("logbroker-roster", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+	if (descriptor < 0 || ftruncate(descriptor, (off_t)(fixed_bytes + count * sizeof(struct row))) != 0 ||
+	    fcntl(descriptor, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) != 0 ||
+	    pwrite(descriptor, &count, sizeof(count), 0) < 0 || map_table(descriptor) != 0)
+		return -1;
+	table->used[0] = 1;
+	return 0;
+}
+
+int
+roster_attach(int fd)
+{
+	return map_table(fd) == 0 ? close(fd) : -1;
+}
+
+int
+roster_descriptor(void)
+{
+	return descriptor;
+}
+
+static struct row *
+get_row(uint32_t index)
+{
+	return index > 0 && index < row_count ? &table->rows[index] : NULL;
+}
+
+/* Takes the lowest free row below `limit`, so that the used pages stay few. Returns 0 if there is none. */
+static uint32_t
+allocate_row(uint32_t limit)
+{
+	for (uint32_t i = 0; i < limit / WORD_BITS; i++)
+		for (uint64_t word = table->used[i]; word != UINT64_MAX;)
+			if (atomic_compare_exchange_weak(&table->used[i], &word, word | (word + 1)))
+				return i * WORD_BITS + (uint32_t)__builtin_ctzll(~word);
+	return 0;
+}
+
+static void
+free_tree(uint32_t index, int64_t connection, int depth)
+{
+	struct row *row = get_row(index);
+
+	if (row == NULL || row->connection != connection || depth > KEY_BITS)
+		return;
+	row->connection = 0;
+	free_tree(row->children[0], connection, depth + 1);
+	free_tree(row->children[1], connection, depth + 1);
+	table->used[index / WORD_BITS] &= ~(UINT64_C(1) << index % WORD_BITS);
+}
+
+void
+roster_remove(uint32_t root)
+{
+	int64_t connection = get_row(root) != NULL ? get_row(root)->connection : 0;
+
+	if (connection != 0)
+		free_tree(root, connection, 0);
+}
+
+/* ---- Writing ---- */
+
+/* Returns false for a connection on the private socket. */
+static bool
+identify_peer(const struct roster_ticket *ticket, struct roster_peer *peer)
+{
+	struct sockaddr_in6 address = { 0 };	/* an IPv4 address has its port in the same place */
+	struct ucred credentials = { 0 };
+	struct access_peer found;
+	bool exempt;
+
+	access_identify(ticket->socket, &found);
+	if (found.self.kind == ACCESS_USER)
+		getsockopt(ticket->socket, SOL_SOCKET, SO_PEERCRED, &credentials, &(socklen_t){ sizeof(credentials) });
+	else
+		getpeername(ticket->socket, (struct sockaddr *)&address, &(socklen_t){ sizeof(address) });
+	*peer = (struct roster_peer){ found.self, ntohs(address.sin6_port), credentials.pid, ticket->is_http };
+	exempt = found.exempt;
+	access_free_peer(&found);
+	return !exempt;
+}
+
+static uint32_t
+make_key(int32_t partition, enum roster_role role)
+{
+	return (uint32_t)partition * 2 + role;
+}
+
+/* Returns the link that leads to the key's row, or the empty one where that row belongs. */
+static uint32_t *
+find_link(struct roster_ticket *ticket, uint32_t key)
+{
+	uint32_t *link = &ticket->root, hash = key * UINT32_C(2654435761);
+	struct row *row;
+
+	for (int bit = KEY_BITS - 1; bit >= 0 && (row = get_row(*link)) != NULL && row->key != key; bit--)
+		link = &row->children[hash >> bit & 1];
+	return link;
+}
+
+/* Returns NULL if the table is full, and for a connection on the private socket. */
+static struct row *
+add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, int64_t position, int64_t now_ns)
+{
+	const struct row *root = get_row(ticket->root);
+	struct roster_peer peer;
+	struct row *row;
+
+	if (table == NULL || ticket->root == PRIVATE_ROOT)
+		return NULL;
+	if (root == NULL && !identify_peer(ticket, &peer)) {
+		ticket->root = PRIVATE_ROOT;
+		return NULL;
+	}
+	*link = allocate_row(key % 2 == ROSTER_WRITER ? row_count / 2 : row_count);
+	row = get_row(*link);
+	if (row == NULL) {
+		board_set(&table->full_ns, now_ns);
+		return NULL;
+	}
+	*row = (struct row){ .key = key, .position = position, .active_ns = now_ns, .since_ns = now_ns, .root = ticket->root,
+		.holder = root != NULL ? 0 : getpid(), .peer = root != NULL ? root->peer : peer };
+	row->connection = root != NULL ? root->connection : ++table->last_connection;
+	return row;
+}
+
+/* Moves the row's counts on to the period of `now_ns`. */
+static void
+age_counts(struct row *row, int64_t now_ns)
+{
+	int64_t periods = now_ns / SECONDS(ROSTER_RATE_S) - board_get(&row->active_ns) / SECONDS(ROSTER_RATE_S);
+
+	if (periods <= 0)
+		return;
+	board_set(&row->earlier_records, periods == 1 ? board_get(&row->records) : 0);
+	board_set(&row->records, 0);
+}
+
+static void
+note_activity(struct row *row, uint64_t records, enum roster_state state, int64_t now_ns)
+{
+	age_counts(row, now_ns);
+	board_set(&row->records, (int64_t)((uint64_t)board_get(&row->records) + records));
+	board_set(&row->active_ns, now_ns);
+	row->state = state;
+}
+
+void
+roster_note_read(struct roster_ticket *ticket, int32_t partition, int64_t position, enum roster_state state, int64_t now_ns)
+{
+	uint32_t key = make_key(partition, ROSTER_READER), *link = find_link(ticket, key);
+	struct row *row = get_row(*link) != NULL ? get_row(*link) : add_row(ticket, link, key, position, now_ns);
+	int64_t before;
+
+	if (row == NULL)
+		return;
+	before = board_get(&row->position);
+	board_set(&row->position, position);
+	note_activity(row, position > before ? (uint64_t)position - (uint64_t)before : 0, state, now_ns);
+}
+
+void
+roster_note_write(struct roster_ticket *ticket, int32_t partition, int64_t records, int64_t now_ns)
+{
+	uint32_t key = make_key(partition, ROSTER_WRITER), *link = find_link(ticket, key);
+	struct row *row = get_row(*link);
+
+	if (row == NULL) {
+		/* Some producers read once, to find out where to resume. They must not stay as readers that fall behind. */
+		struct row *reader = get_row(*find_link(ticket, make_key(partition, ROSTER_READER)));
+
+		if (reader != NULL)
+			reader->state = ROSTER_FINISHED;
+		row = add_row(ticket, link, key, 0, now_ns);
+	}
+	if (row != NULL)
+		note_activity(row, (uint64_t)records, ticket->is_http ? ROSTER_FINISHED : ROSTER_ACTIVE, now_ns);
+}
+
+void
+roster_note_overtaken(struct roster_ticket *ticket, int32_t partition, int64_t offset, bool only_known, int64_t now_ns)
+{
+	if (only_known && get_row(*find_link(ticket, make_key(partition, ROSTER_READER))) == NULL)
+		return;
+	roster_note_read(ticket, partition, offset, ticket->is_http ? ROSTER_FINISHED : ROSTER_ACTIVE, now_ns);
+	if (ticket->root != PRIVATE_ROOT && (uint32_t)partition < partition_count)
+		overtaken[partition]++;
+}
+
+/* ---- The supervisor ---- */
+
+/* Returns the first used row at or after *cursor, and moves the cursor past it; or NULL. */
+static struct row *
+next_used_row(uint32_t *cursor)
+{
+	for (uint32_t i = MAX(*cursor, 1); i < row_count; i = (i / WORD_BITS + 1) * WORD_BITS) {
+		uint64_t rest = table->used[i / WORD_BITS] >> i % WORD_BITS;
+
+		if (rest != 0) {
+			*cursor = i + (uint32_t)__builtin_ctzll(rest) + 1;
+			return get_row(*cursor - 1);
+		}
+	}
+	return NULL;
+}
+
+void
+roster_set_holder(uint32_t root, pid_t pid)
+{
+	if (get_row(root) != NULL)
+		get_row(root)->holder = pid;
+}
+
+void
+roster_remove_holder(pid_t pid)
+{
+	uint32_t cursor = 0;
+
+	for (const struct row *row; (row = next_used_row(&cursor)) != NULL;)
+		if (row->connection != 0 && row->holder == pid)
+			roster_remove(cursor - 1);
+}
+
+/* Returns false if the row is unused, malformed, or was reused during the copy. */
+static bool
+copy_row(const struct row *row, struct row *copy)
+{
+	int64_t connection = row->connection;
+
+	*copy = *row;
+	atomic_thread_fence(memory_order_acquire);
+	return connection > 0 && row->connection == connection && get_row(copy->root) != NULL &&
+	    get_row(copy->root)->connection == connection && copy->key / 2 < partition_count && copy->peer.pid >= 0 &&
+	    (copy->position | copy->active_ns | copy->since_ns | copy->records | copy->earlier_records) >= 0;
+}
+
+bool
+roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry)
+{
+	struct row copy;
+
+	for (const struct row *row; (row = next_used_row(cursor)) != NULL;) {
+		int64_t span_ns;
+
+		if (!copy_row(row, &copy) || (copy.state == ROSTER_FINISHED && now_ns - copy.active_ns > SECONDS(ROSTER_LINGER_S)))
+			continue;
+		age_counts(&copy, now_ns);
+		span_ns = MIN(SECONDS(ROSTER_RATE_S) + now_ns % SECONDS(ROSTER_RATE_S), MAX(now_ns - copy.since_ns, SECONDS(1)));
+		*entry = (struct roster_entry){ copy.connection, copy.peer, (int32_t)(copy.key / 2), copy.key % 2, copy.position,
+			.idle_ns = copy.state == ROSTER_WAITING ? 0 : MAX(now_ns - copy.active_ns, 0),
+			.records_per_s = ((double)copy.records + (double)copy.earlier_records) * CLOCK_NS_PER_S / (double)span_ns };
+		return true;
+	}
+	return false;
+}
+
+const char *
+roster_describe(const struct roster_peer *peer, char *text)
+{
+	char address[ACCESS_TEXT_BYTES];
+
+	if (peer->self.kind == ACCESS_USER)
+		return access_describe(&peer->self, text);
+	snprintf(text, ACCESS_TEXT_BYTES, peer->self.kind == ACCESS_IPV4 ? "%.50s:%u" : "[%.50s]:%u",
+	    access_describe(&peer->self, address), (unsigned)peer->port);
+	return text;
+}
+
+bool
+roster_is_incomplete(int64_t now_ns)
+{
+	return table != NULL && table->full_ns != 0 && table->full_ns > now_ns - SECONDS(INCOMPLETE_S);
+}
+
+int64_t
+roster_overtaken(int32_t partition)
+{
+	return (uint32_t)partition < partition_count ? board_get(&overtaken[partition]) : 0;
+}

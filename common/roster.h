@@ -1,0 +1,86 @@
+/*
+ * The roster: which connection reads or writes which partition, and where it is. It is one table in shared memory. The
+ * supervisor creates it, and the workers and the gateway fill it. A connection has one row for each partition and role. Only the
+ * process that holds the connection writes these rows. They stay in place when it moves, so they need no lock and no copy.
+ *
+ * The roster is for observation only: no answer to a client depends on it. Every index in it is checked before use. A process has
+ * at most one roster; without one, the functions do nothing. A partition's number is topic->first_number plus its own.
+ */
+#ifndef COMMON_ROSTER_H
+#define COMMON_ROSTER_H
+
+#include "common/access.h"
+
+enum {
+	ROSTER_ROWS = 128 * 1024,	/* writers get none when half of them are in use, so that readers have room */
+	ROSTER_LINGER_S = 10,
+	ROSTER_RATE_S = 5,		/* a rate covers one to two times this */
+};
+
+enum roster_role { ROSTER_READER, ROSTER_WRITER };
+
+enum roster_state {
+	ROSTER_ACTIVE,
+	ROSTER_WAITING,		/* for new records, so it is not idle */
+	ROSTER_FINISHED,	/* hidden after ROSTER_LINGER_S without activity, as after an HTTP request */
+};
+
+/* A connection's key to its rows. It begins as { .socket = fd }. */
+struct roster_ticket {
+	int socket;		/* borrowed */
+	uint32_t root;		/* its first row, or 0; travels with the connection */
+	bool is_http;
+};
+
+struct roster_peer {
+	struct access_entry self;	/* the user or the address */
+	uint16_t port;
+	int32_t pid;			/* 0: unknown */
+	uint8_t is_http;
+};
+
+/* A copy of one row. No number is negative. */
+struct roster_entry {
+	int64_t connection;	/* the same in all rows of a connection, and never reused */
+	struct roster_peer peer;
+	int32_t partition;	/* a valid number */
+	enum roster_role role;
+	int64_t position;	/* of a reader: the offset of the next record that it needs */
+	int64_t idle_ns;
+	double records_per_s;
+};
+
+/* ---- The supervisor ---- */
+
+/* Both return 0, or -1 with errno. roster_attach is for the children, and closes the descriptor. */
+int roster_create(int32_t partition_count);
+int roster_attach(int fd);
+int roster_descriptor(void);
+
+/* Names the process that holds the connection; 0 is the supervisor. roster_remove_holder follows the death of a process. */
+void roster_set_holder(uint32_t root, pid_t pid);
+void roster_remove_holder(pid_t pid);
+
+/* Copies the first row at or after *cursor, which begins at 0, and moves the cursor past it. Returns false at the end. */
+bool roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry);
+
+/* Writes "user:1000", "10.0.0.1:4711" or "[::1]:4711" into `text`, of ACCESS_TEXT_BYTES, and returns it. */
+const char *roster_describe(const struct roster_peer *peer, char *text);
+
+/* Has a full table left out a row in the last minute? */
+bool roster_is_incomplete(int64_t now_ns);
+int64_t roster_overtaken(int32_t partition);
+
+/* ---- The holder of a connection ---- */
+
+/* A forward step of the position counts as records read. Connections on the private socket get no rows. */
+void roster_note_read(struct roster_ticket *ticket, int32_t partition, int64_t position, enum roster_state state, int64_t now_ns);
+void roster_note_write(struct roster_ticket *ticket, int32_t partition, int64_t records, int64_t now_ns);
+
+/* Counts a read below the log start. With `only_known`, it counts only if the connection has read the partition before. */
+void roster_note_overtaken(struct roster_ticket *ticket, int32_t partition, int64_t offset, bool only_known, int64_t now_ns);
+
+/* Removes the rows of a connection that ends. */
+void roster_remove(uint32_t root);
+
+#endif

@@ -1,0 +1,111 @@
+/* See readers.h. */
+#include "supervisor/status/readers.h"
+
+#include <event2/buffer.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "supervisor/status/counters.h"
+#include "supervisor/status/page.h"
+
+enum { ANSWER_ROWS = 500 };	/* so that an answer stops the loop for less than a millisecond */
+
+void
+readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns)
+{
+	struct roster_entry entry;
+
+	memset(sums, 0, count * sizeof(*sums));
+	for (uint32_t cursor = 0; roster_next(&cursor, now_ns, &entry);) {
+		struct pages_readers *sum = &sums[entry.partition];
+
+		if (entry.role == ROSTER_READER && (sum->count++ == 0 || entry.position < sum->lowest_position))
+			sum->lowest_position = entry.position;
+	}
+}
+
+bool
+readers_next_below(uint32_t *cursor, const struct topic *topic, int32_t partition, int64_t offset, struct roster_entry *entry)
+{
+	int64_t now_ns = clock_now_ns();
+
+	while (roster_next(cursor, now_ns, entry))
+		if (entry->role == ROSTER_READER && entry->partition == topic->first_number + partition && entry->position < offset)
+			return true;
+	return false;
+}
+
+static int
+compare_number(const void *key, const void *element)
+{
+	const struct topic *topic = element;
+	int32_t partition = *(const int32_t *)key - topic->first_number;
+
+	return partition < 0 ? -1 : partition >= topic->partition_count;
+}
+
+static void
+put_row(struct page *page, const struct pages_view *view, const struct topic *topic, const struct roster_entry *entry)
+{
+	int32_t partition = entry->partition - topic->first_number;
+	bool reads = entry->role == ROSTER_READER;
+	char peer[ACCESS_TEXT_BYTES];
+	struct counters_slot slot;
+
+	counters_read_slot(view, topic, partition, &slot);
+	page_print(page, "%s %s %d %" PRId64 " %s %s %d %" PRId64 " %" PRId64 " %.1f %" PRId64 "\n", reads ? "read" : "write", topic->name,
+	    (int)partition, entry->connection, entry->peer.is_http ? "http" : "native", roster_describe(&entry->peer, peer),
+	    (int)entry->peer.pid, reads ? entry->position : -1, reads ? MAX(slot.high_watermark, entry->position) - entry->position : -1,
+	    entry->records_per_s, entry->idle_ns / CLOCK_NS_PER_MS);
+}
+
+static void
+put_rows(struct page *page, const struct pages_view *view, const struct topic *only, uint32_t cursor)
+{
+	const struct topics *topics = view->topics;
+	struct roster_entry entry;
+	struct stat namespace;
+	int count = 0;
+
+	if (stat("/proc/self/ns/pid", &namespace) == 0)
+		page_print(page, "pid_namespace %ju\n", (uintmax_t)namespace.st_ino);
+	if (roster_is_incomplete(view->now_ns))
+		page_put_text(page, "incomplete\n");
+	while (count < ANSWER_ROWS && roster_next(&cursor, view->now_ns, &entry)) {
+		const struct topic *topic = bsearch(&entry.partition, topics->list, (size_t)topics->count, sizeof(*topic), compare_number);
+
+		if (only == NULL || topic == only) {
+			put_row(page, view, topic, &entry);
+			count++;
+		}
+	}
+	if (count == ANSWER_ROWS)
+		page_print(page, "next %" PRIu32 "\n", cursor);
+}
+
+void
+readers_answer(const struct pages_view *view, struct http_request *request)
+{
+	char name[CODEC_TOPIC_NAME_MAX + 2];
+	bool is_named = http_text(request, "topic", name, sizeof(name));
+	const struct topic *only = is_named ? topics_find(view->topics, (struct codec_name){ name, strlen(name) }) : NULL;
+	int64_t from = http_number(request, "from");
+	struct page page = { 0 };
+
+	if (is_named && only == NULL) {
+		http_answer_text(request, 404, "unknown topic");
+		return;
+	}
+	page.to = evbuffer_new();
+	put_rows(&page, view, only, (uint32_t)MIN(MAX(from, 0), ROSTER_ROWS));
+	if (page_end(&page) == 0)
+		http_answer(request, 200, "text/plain; charset=utf-8", page.to);
+	else
+		http_answer_text(request, 503, "no memory");
+	if (page.to != NULL)
+		evbuffer_free(page.to);
+}
