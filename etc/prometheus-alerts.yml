@@ -127,6 +127,72 @@ groups:
           summary: The broker at {{ $labels.instance }} cannot accept all connections
           description: Look for a client that leaks connections, or raise max_connections and LimitNOFILE.
 
+      # The next three alerts cover checkpoints first, then connected readers.
+      # A job may run only daily, so it must be 25 hours behind; a connected reader 5 minutes.
+      # A replay raises the lag once. The delay exceeds the 15 minutes for which that looks like growth.
+      - alert: LogbrokerReaderFallingBehind
+        expr: |
+          max without (partition) (
+              logbroker_checkpoint_lag_records > logbroker_checkpoint_lag_records offset 25h
+                and logbroker_checkpoint_offset < logbroker_checkpoint_offset offset 25h + logbroker_checkpoint_lag_records offset 25h
+                unless logbroker_checkpoint_lag_records < logbroker_checkpoint_lag_records offset 15m
+            or
+              logbroker_partition_reader_lag_records > logbroker_partition_reader_lag_records offset 15m
+                and logbroker_partition_reader_lag_records
+                  > logbroker_partition_high_watermark - logbroker_partition_high_watermark offset 5m
+          )
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ or $labels.checkpoint "A reader" }} falls behind in {{ $labels.topic }} on {{ $labels.instance }} ({{ $value | humanize }} records)'
+          description: Check the job of the checkpoint, or find the reader with "logbroker clients {{ $labels.topic }}".
+
+      # The reader is not catching up, and is in the older half of the log; retention_age can remove half of a log at once.
+      # Retention has also removed more records in the last day than remain before the reader.
+      - alert: LogbrokerReaderNearLogStart
+        expr: |
+          min without (partition) (
+              0 <= logbroker_checkpoint_offset - logbroker_checkpoint_log_start_offset
+                < logbroker_checkpoint_lag_records
+                < logbroker_checkpoint_log_start_offset - min_over_time(logbroker_checkpoint_log_start_offset[1d])
+                and logbroker_checkpoint_lag_records >= logbroker_checkpoint_lag_records offset 5m
+            or
+              logbroker_partition_high_watermark - logbroker_partition_reader_lag_records - logbroker_partition_log_start_offset
+                < logbroker_partition_reader_lag_records
+                < logbroker_partition_log_start_offset - min_over_time(logbroker_partition_log_start_offset[1d])
+                and logbroker_partition_reader_lag_records >= logbroker_partition_reader_lag_records offset 5m
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Retention is about to overtake {{ or $labels.checkpoint "a reader" }} in {{ $labels.topic }} on {{ $labels.instance }}
+          description: Raise retention_bytes or retention_age and reload. Then check the job, or run "logbroker clients {{ $labels.topic }}".
+
+      - alert: LogbrokerReaderOvertaken
+        expr: |
+          sum without (partition) (
+              logbroker_checkpoint_log_start_offset - logbroker_checkpoint_offset > 0
+            or
+              increase(logbroker_partition_reads_overtaken_total[15m]) > 0
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: Retention has overtaken {{ or $labels.checkpoint "a reader" }} in {{ $labels.topic }} on {{ $labels.instance }}
+          description: Unread records are gone. Continue with "--on-gap earliest", or restore them from a backup.
+
+      # After a failed run, the previous file stays, and its lag looks healthy.
+      - alert: LogbrokerCheckpointReportStale
+        expr: time() - logbroker_checkpoint_report_timestamp_seconds > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The lag of {{ $labels.checkpoint }} on {{ $labels.instance }} is {{ $value | humanizeDuration }} old
+          description: Run the command of its cron line, "logbroker topics -o prometheus", and read the error.
+
       - alert: LogbrokerRestartPending
         expr: logbroker_restart_pending == 1
         for: 1h

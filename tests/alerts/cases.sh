@@ -5,6 +5,7 @@
 #
 # Within MINUTES, only ALERT fires; for "quiet", no alert does. There is one value per minute: "1x3" is four ones,
 # "5+2x2" is 5 7 9, and "stale" ends a series. The scrapes succeed unless the case begins with the series "up".
+# After "every 15", MINUTES and the values count in steps of 15 minutes.
 
 pages Down 5 'the broker is away' up '1 0x5'
 pages Down 5 'the broker never finishes its start' up '1 0 1 0 1 0' logbroker_ready '1 stale 0 stale 0 stale'
@@ -72,3 +73,35 @@ quiet ConnectionsRefused 20 'all clients reconnect at once' logbroker_connection
 
 warns RestartPending 62 'the restart is forgotten' logbroker_restart_pending '0 1x62'
 quiet RestartPending 70 'the restart follows the reload' logbroker_restart_pending '0 1x30 0x40'
+
+lag=logbroker_partition_reader_lag_records start=logbroker_partition_log_start_offset end=logbroker_partition_high_watermark
+job_lag=logbroker_checkpoint_lag_records job_start=logbroker_checkpoint_log_start_offset job_offset=logbroker_checkpoint_offset
+
+warns ReaderFallingBehind 50 'a reader has half the speed of the writers' $start 0x50 $end 0+100x50 $lag 0+50x50
+quiet ReaderFallingBehind 60 'a replay from the log start catches up' $start 0x60 $end 90000+100x60 $lag '0x15 90000-20x44'
+quiet ReaderFallingBehind 50 'the lag grows with the load, but stays seconds' $start 0x50 $end 0+6000x50 $lag 0+2x50
+quiet ReaderFallingBehind 50 'a topic is idle, and its reader pauses at the log start' $start 500x50 $end 9000x50 $lag 8500x50 \
+    $job_start 500x50 $job_offset 500x50 $job_lag 8500x50
+
+warns ReaderNearLogStart 28 'a reader has stopped' $start 0+100x28 $end 5000+100x28 $lag 2000+100x28
+warns ReaderNearLogStart 20 'a job has stopped, and retention removes one segment' \
+    $job_start '0x7 1000x12' $job_offset 1500x20 $job_lag 6000+100x20
+warns ReaderNearLogStart 20 'retention_age empties an idle topic' $start '0x7 1000x12' $end 3000x20 $lag 1500x20
+quiet ReaderNearLogStart 60 'a slow replay from the log start catches up' \
+    $start 0+100x60 $end 90000+100x60 $lag '0x15 90000-20x44' \
+    $job_start '_x16 1600+100x44' $job_offset '_x16 1600+120x44' $job_lag '_x16 90000-20x44'
+quiet ReaderNearLogStart 20 'retention has emptied a topic that was read' $start '0x5 900x14' $end 900x20 $lag 0x20 \
+    $job_start '0x5 900x14' $job_offset 900x20 $job_lag 0x20
+quiet ReaderNearLogStart 20 'a reader stays in the newer half of a short log' $start 0+100x20 $end 500+100x20 $lag 200x20
+
+warns ReaderOvertaken 2 'a read asks for removed records' logbroker_partition_reads_overtaken_total '0 1 1'
+warns ReaderOvertaken 17 'the log start passes a checkpoint' $job_start '0 1000x16' $job_offset 500x17 $job_lag 6000x17
+quiet ReaderOvertaken 5 'the overtaken reads are old' logbroker_partition_reads_overtaken_total 3x5
+
+warns CheckpointReportStale 17 'the cron line fails' logbroker_checkpoint_report_timestamp_seconds 0x17
+quiet CheckpointReportStale 17 'the cron line fails for five minutes' logbroker_checkpoint_report_timestamp_seconds '0x5 360+60x11'
+
+every 15
+warns ReaderFallingBehind 104 'a job has stopped' $job_offset 0x104 $job_lag 0+100x104
+quiet ReaderFallingBehind 110 'a job runs daily, and the load grows' $job_offset '0x95 9600x14' $job_lag '0+100x95 0+200x14'
+quiet ReaderFallingBehind 110 'a job is rewound and catches up' $job_offset '90000+100x100 0+200x9' $job_lag '0x100 100100-100x9'

@@ -20,20 +20,20 @@ fetch_promtool() (
 	    mv usr/bin/promtool "$cache/promtool.$$" && mv "$cache/promtool.$$" "$cache/promtool"
 )
 
-# print_case SEVERITY ALERT MINUTES SENTENCE [SERIES VALUES]...: see cases.sh.
+# print_case SEVERITY ALERT STEPS SENTENCE [SERIES VALUES]...: see cases.sh.
 print_case() {
-	local target='job="logbroker",instance="a"' minutes=$3 expected='' series
+	local target='job="logbroker",instance="a"' steps=$3 expected='' series
 	[ "$1" = none ] || expected="{labels: '{alertname=\"Logbroker$2\",severity=\"$1\"}', value: 1}"
 	cat <<-END
-	- interval: 1m
+	- interval: ${step}m
 	  promql_expr_test:
-	  - expr: 'count by (alertname, severity) (count_over_time(ALERTS{alertstate="firing"}[1d])) # $2: $4'
-	    eval_time: ${minutes}m
+	  - expr: 'count by (alertname, severity) (count_over_time(ALERTS{alertstate="firing"}[2d])) # $2: $4'
+	    eval_time: $((steps * step))m
 	    exp_samples: [$expected]
 	  input_series:
 	END
 	shift 4
-	[ "$1" = up ] || set -- up "1x$minutes" "$@"
+	[ "$1" = up ] || set -- up "1x$steps" "$@"
 	while [ $# -gt 0 ]; do
 		series=$1
 		[[ $series == *'{'* ]] || series+='{}'
@@ -46,12 +46,21 @@ pages() { print_case critical "$@"; }
 warns() { print_case warning "$@"; }
 quiet() { print_case none "$@"; }
 
+# every MINUTES: sends the following cases to a file with this interval between values and between evaluations.
+every() {
+	step=$1
+	exec >"cases-$step.yml"
+	printf 'rule_files: [rules.yml]\nevaluation_interval: %sm\ntests:\n' "$step"
+}
+
 alerts_fire_only_for_their_faults() {
 	cp "$rules" rules.yml
-	printf 'rule_files: [rules.yml]\ntests:\n' >cases.yml
-	# shellcheck source=tests/alerts/cases.sh
-	. "$cases" >>cases.yml
-	promtool test rules cases.yml
+	(
+		every 1
+		# shellcheck source=tests/alerts/cases.sh
+		. "$cases"
+	)
+	promtool test rules cases-*.yml
 }
 
 each_alert_has_both_cases_and_a_manual_entry() {
@@ -68,7 +77,7 @@ dashboard_queries_parse() {
 }
 
 # Leaves $metrics for the later checks.
-broker_serves_valid_metrics() {
+broker_and_tool_write_valid_metrics() {
 	printf '[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ncontrol = %s\ndata_dir = %s\nworkers = 2\n[topics]\nt = 2\n' \
 	    "$PWD/control.sock" "$PWD/data" >broker.ini
 	printf '[gateway]\nlisten = 127.0.0.1:0\n' >>broker.ini
@@ -76,6 +85,10 @@ broker_serves_valid_metrics() {
 	broker=$!
 	await grep -qs '^ready:' broker.err
 	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
+	local address name=$'a "b"\n\\\xff'
+	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
+	printf 'logbroker checkpoint 1\ntopic t\npartition 0 0\npartition 1 0\nend\n' | tee plain >"$name"
+	logbroker -b "$address" topics -o prometheus --checkpoint plain --checkpoint "$name" >>"$metrics"
 	stop_broker
 	promtool check metrics <"$metrics"
 }
@@ -124,7 +137,7 @@ fi
 check alerts_fire_only_for_their_faults
 check each_alert_has_both_cases_and_a_manual_entry
 check dashboard_queries_parse
-check broker_serves_valid_metrics
+check broker_and_tool_write_valid_metrics
 check rules_use_only_real_names
 check dashboard_uses_only_real_names
 finish
