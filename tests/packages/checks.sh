@@ -80,7 +80,7 @@ the_broker_listens_only_on_loopback() {
 }
 
 the_gateway_serves_the_topic() {
-	[ "$(curl -fsS -m 30 http://127.0.0.1:9094/topics/events/0)" = hello ]
+	[ "$(curl -fsS -m 30 http://127.0.0.1:9094/topics/events/0 | xargs)" = 'hello world' ]
 }
 
 an_installed_example_links_with_both_libraries() {
