@@ -47,4 +47,12 @@ enum { LOG_MORE_BYTES = 64 };
  */
 bool log_limit_pass(struct log_limit *limit, int64_t interval_ns, char *more);
 
+/* Logs at most one line in 10 s from each place. */
+#define LOG_LIMITED(level, format, ...) do { \
+	static struct log_limit allowance; \
+	char more[LOG_MORE_BYTES]; \
+	if (log_limit_pass(&allowance, INT64_C(10000000000), more)) \
+		log_at(level, format "%s", __VA_ARGS__, more); \
+} while (0)
+
 #endif

@@ -251,7 +251,7 @@ client_add(int fd)
 	site.board->connections = ++count_of_clients;
 	client->surplus = count_of_clients > site.rules->max_connections;
 	if (client->surplus)
-		SITE_LOG(LOG_WARNING, "refusing a client: %" PRId64 " are connected; raise max_connections", count_of_clients - 1);
+		LOG_LIMITED(LOG_WARNING, "refusing a client: %" PRId64 " are connected; raise max_connections", count_of_clients - 1);
 	/* These fail on a Unix socket, which needs none of them. */
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 	setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ KERNEL_UNSENT_BYTES }, sizeof(int));
@@ -301,7 +301,7 @@ sweep_client(struct client *client, int64_t now_ns, bool lacks_memory)
 	if (client->unsent.size > 0 && waited_ns > stalled_ns) {
 		char peer[ACCESS_TEXT_BYTES];
 
-		SITE_LOG(LOG_INFO, "disconnected %s, which does not read its answer", access_describe(&client->peer.self, peer));
+		LOG_LIMITED(LOG_INFO, "disconnected %s, which does not read its answer", access_describe(&client->peer.self, peer));
 		setsockopt(get_socket(client), SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 }, sizeof(struct linger));
 		close_client(client);
 	} else if (client->state == CLIENT_RECEIVING && waited_ns > stalled_ns) {
@@ -321,7 +321,7 @@ client_sweep(void)
 	bool lacks_memory = buffer_was_short();
 
 	if (lacks_memory)
-		SITE_LOG(LOG_WARNING, "%s; stalled clients are disconnected. If this lasts, raise buffer_bytes in [gateway]",
+		LOG_LIMITED(LOG_WARNING, "%s; stalled clients are disconnected. If this lasts, raise buffer_bytes in [gateway]",
 		    "memory is short");
 	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
 		next = LIST_NEXT(client, entry);

@@ -191,7 +191,7 @@ exchange_take_error(struct exchange *exchange, const struct lb_error *error)
 		exchange_retry(exchange, "the broker cannot use this partition; see its log");
 		break;
 	default:
-		SITE_LOG(LOG_WARNING, "cannot use the broker: %s", error->text);
+		LOG_LIMITED(LOG_WARNING, "cannot use the broker: %s", error->text);
 		exchange_retry(exchange, broker_away);
 	}
 }

@@ -75,7 +75,7 @@ static void
 on_accept_error(struct evconnlistener *listener, void *unused)
 {
 	(void)unused;
-	SITE_LOG(LOG_WARNING, "cannot accept clients: %s; check the limit on open files", strerror(errno));
+	LOG_LIMITED(LOG_WARNING, "cannot accept clients: %s; check the limit on open files", strerror(errno));
 	evconnlistener_disable(listener);
 }
 

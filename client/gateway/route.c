@@ -103,7 +103,7 @@ check_access(struct exchange *exchange)
 	if (access_allows(writes ? &topic->allow_write : &topic->allow_read, peer) || (lists && access_allows(&topic->allow_write, peer)))
 		return true;
 	access_describe(&peer->self, who);
-	SITE_LOG(LOG_INFO, "access denied: %s is not in %s of topic '%s'", who, rule, query->topic);
+	LOG_LIMITED(LOG_INFO, "access denied: %s is not in %s of topic '%s'", who, rule, query->topic);
 	return REFUSE(403, "%s is not in %s of topic '%s'", who, rule, query->topic);
 }
 

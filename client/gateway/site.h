@@ -10,14 +10,6 @@
 
 #define SITE_MS(ms) ((ms) * (int64_t)CLOCK_NS_PER_MS)
 
-/* Logs at most one such line in ten seconds. */
-#define SITE_LOG(level, format, ...) do { \
-	static struct log_limit limit_; \
-	char more_[LOG_MORE_BYTES]; \
-	if (log_limit_pass(&limit_, SITE_MS(10000), more_)) \
-		log_at(level, format "%s", __VA_ARGS__, more_); \
-} while (0)
-
 struct site {
 	struct event_base *base;
 	const char *broker;

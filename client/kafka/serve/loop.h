@@ -15,14 +15,6 @@
 #define MS(count) ((int64_t)(count) * CLOCK_NS_PER_MS)
 enum { KIB = 1024, MIB = 1024 * KIB };
 
-/* Logs at most one line in 10 s from each place. */
-#define LOG_LIMITED(level, format, ...) do { \
-	static struct log_limit allowance; \
-	char more[LOG_MORE_BYTES]; \
-	if (log_limit_pass(&allowance, MS(10000), more)) \
-		log_at(level, format "%s", __VA_ARGS__, more); \
-} while (0)
-
 TAILQ_HEAD(waiters, waiter);
 
 /* A connection. It is in at most one list, until that list is woken. */
