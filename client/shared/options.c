@@ -507,7 +507,7 @@ static const struct option option_table[] = {
 	{ "--check", NULL, VERB_PING, set_check, NULL, "for monitoring: exit with 3 unless every partition is open" },
 	{ "--all", NULL, VERB_RESTART_WORKER, set_all, NULL, "all workers, one after the other" },
 	{ "-b", "ADDR", VERB_ONLINE, set_address, NULL, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
-	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_BACKUP, set_timeout, timeouts,
+	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_CLIENTS | VERB_BACKUP, set_timeout, timeouts,
 	    "give up after TIME without progress; off: keep waiting [30s]" },
 	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, timeouts, "stop waiting after TIME; the broker continues the operation [2min]" },
 	{ "-o", "FORMAT", VERB_ALL, set_output, outputs, "text, json or jsonl [text]" },
@@ -772,7 +772,7 @@ find_contradiction(const struct verb *verb, const struct options *options)
 	if (offline && (options->address != NULL || options->timeout_ms != 0))
 		return "-b and --timeout do not apply to a verb that reads files";
 	if (options->control != NULL && (verb->bit & VERB_CONTROL) == 0)
-		return "--control is for backup, status, restart-worker and reload only";
+		return "--control is for backup, clients, status, restart-worker and reload only";
 	if ((verb->bit & VERB_CONTROL) != 0 && options->address != NULL)
 		return "this verb talks to the broker's control socket: --control PATH instead of -b";
 	if (options->watch && options->check)

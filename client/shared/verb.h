@@ -29,6 +29,7 @@ int verb_dump(const struct options *options);
 int verb_verify(const struct options *options);
 int verb_repair(const struct options *options);
 int verb_status(const struct options *options);
+int verb_clients(const struct options *options);
 int verb_restart_worker(const struct options *options);
 int verb_reload(const struct options *options);
 int verb_backup(const struct options *options);

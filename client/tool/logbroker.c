@@ -68,6 +68,10 @@ static const struct verb verbs[] = {
 	    "  logbroker status -o json | jq '.workers[] | select(.state != \"serving\")'\n"
 	    "  logbroker status --check --timeout 10s\n",
 	    VERB_STATUS, 0, 0, verb_status },
+	{ "clients", "[TOPIC]", "list connected readers and writers, with position and lag",
+	    "  logbroker clients events\n"
+	    "  logbroker clients -o json | jq '.[] | select(.lag > 1000)'\n",
+	    VERB_CLIENTS, 0, 1, verb_clients },
 	{ "restart-worker", "N | --all", "replace worker processes without disconnecting clients",
 	    "  logbroker restart-worker 0\n"
 	    "  logbroker restart-worker --all\n",
@@ -96,7 +100,7 @@ print_program_help(void)
 	printf("usage: logbroker [options] VERB ...\n\n");
 	for (const struct verb *verb = verbs; verb->name != NULL; verb++)
 		printf("  %-14s %-17s %s\n", verb->name, verb->operands, verb->summary);
-	printf("\nCommon options (backup, status, restart-worker and reload use --control instead of -b;\n"
+	printf("\nCommon options (backup, clients, status, restart-worker and reload use --control instead of -b;\n"
 	    "dump, verify, repair and restore take neither, and no --timeout):\n");
 	options_print(NULL);
 	printf("\nSee logbroker VERB -h for one verb, and man logbroker for the manual.\n");

@@ -43,6 +43,19 @@ row_P1b() {
 	show 2 '16 entries' 1 '>=0.97x'
 }
 
+row_small() {
+	alternate_builds 'broker_produce: fresh 1 raw singles 16 1' 'broker_fetch: fresh 1 fetch_singles'
+	title 'small requests on 16 connections, 1 in flight each'
+	figure records_per_s k/s 1e3
+	show_builds broker_produce 'PRODUCE of one record'
+	show_builds broker_fetch 'FETCH of one record'
+}
+
+fetch_singles() {
+	fill 1
+	raw fetches 16 1
+}
+
 # start_filled PARTITIONS RECORDS [KEY=VALUE...]
 start_filled() {
 	configure "$1" "${@:3}"
@@ -183,6 +196,36 @@ row_P9() {
 	show 2 'with restart-worker' 1 '<=2x'
 }
 
+# repeating COMMAND CLIENT...: runs the client while the command is repeated.
+repeating() {
+	start_load ready sh -c "echo ready; while $1 >/dev/null; do sleep 0.1; done"
+	"${@:2}"
+	stop_load
+}
+
+request_beside() {
+	repeating "$*" produce written 1 128 1 100 --rate 10000
+}
+
+# A new connection waits for the supervisor, too.
+connect_beside() {
+	repeating "$*" raw connect
+}
+
+row_clients() {
+	configure 1
+	start_broker
+	start_load ready probe hold "$port" "$(largest_count)"
+	[ "$(logbroker clients | wc -l)" -gt "$(largest_count)" ] || fail 'logbroker clients does not list all connections'
+	alternate {request,connect}'_beside '{true,'logbroker clients'}
+	title "longest wait while logbroker clients lists $(largest_count) connections, with pauses of 0.1 s"
+	figure max_ms ms
+	show 1 'request, no listing'
+	show 2 'request, listing' 1 '<=5'
+	show 3 'connect, no listing'
+	show 4 'connect, listing' 3 '<=5'
+}
+
 weigh_sleepers() {
 	local broker
 	start_load ready sh -c 'sleep 60 & sleep 60 & echo ready; wait'
@@ -273,7 +316,7 @@ row_backup() {
 
 http_rows='post post1 get sse'
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
-read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers backup \
+read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers backup clients \
     P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $http_rows}"
 check_settings "${rows[@]}"
 make_scratch

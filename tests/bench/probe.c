@@ -27,6 +27,8 @@ static const struct command {
 	{ "forced", raw_forced, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "singles", raw_singles, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "fetch", raw_fetch, 2, "MS PORT" },
+	{ "fetches", raw_fetches, 4, "MS PORT CONNECTIONS PARTITIONS" },
+	{ "connect", raw_connect, 2, "MS PORT" },
 	{ "followers", followers_run, 3, "MS PORT FOLLOWERS" },
 	{ "hold", raw_hold, 2, "PORT CONNECTIONS" },
 	{ "replay", raw_replay, 1, "PORT" },

@@ -63,6 +63,8 @@ void raw_produce(const long *arguments);
 void raw_forced(const long *arguments);
 void raw_singles(const long *arguments);
 void raw_fetch(const long *arguments);
+void raw_fetches(const long *arguments);
+void raw_connect(const long *arguments);
 void raw_hold(const long *arguments);
 void raw_replay(const long *arguments);
 void followers_run(const long *arguments);

@@ -131,6 +131,37 @@ raw_singles(const long *arguments)
 	load_run(&(struct load){ 1, put_single, receive_ack }, arguments);
 }
 
+static void
+put_fetch(struct wire_bytes *to, long partition)
+{
+	wire_put_fetch(to, 1, "t", (int32_t)partition, 0, RECORD_BYTES + RECORD_HEADER_BYTES, 0, 0);
+}
+
+void
+raw_fetches(const long *arguments)
+{
+	load_run(&(struct load){ 1, put_fetch, receive_ack }, arguments);
+}
+
+/* Connects and sends one FETCH, again and again with short pauses. Prints the longest time to the answer. */
+void
+raw_connect(const long *arguments)
+{
+	struct wire_bytes request = { 0 };
+	int64_t longest_us = 0;
+
+	put_fetch(&request, 0);
+	for (int64_t start_us = wire_now_us(), now_us; (now_us = wire_now_us()) - start_us < arguments[0] * 1000; usleep(200)) {
+		int fd = io_connect(arguments[1]);
+
+		ask_broker(fd, &request);
+		longest_us = MAX(longest_us, wire_now_us() - now_us);
+		wire_close_reset(fd);
+	}
+	printf("max_ms %.3f\n", (double)longest_us / 1000);
+	wire_bytes_free(&request);
+}
+
 /* Holds a FETCH of the empty topic "near" on each connection. Prints "ready", then waits for a signal. */
 void
 raw_hold(const long *arguments)

@@ -1,0 +1,135 @@
+/* The roster: rates, idle times, a full table, and memory that another process has spoiled. */
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/roster.h"
+#include "tests/kit/unit.h"
+
+enum { PARTITIONS = 1000, SMALL_ROWS = 256 };
+
+#define AT(seconds) ((1000 + (seconds)) * (int64_t)CLOCK_NS_PER_S)
+
+static struct roster_ticket ticket;
+static struct roster_entry last;
+
+/* The limit on file sizes gives a table of SMALL_ROWS. */
+static void
+set_up(void)
+{
+	struct rlimit before, small;
+	int ends[2], result;
+
+	getrlimit(RLIMIT_FSIZE, &before);
+	small = (struct rlimit){ 65536, before.rlim_max };
+	setrlimit(RLIMIT_FSIZE, &small);
+	result = roster_create(PARTITIONS);
+	setrlimit(RLIMIT_FSIZE, &before);
+	ck_assert_int_eq(result, 0);
+	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+	ticket = (struct roster_ticket){ .socket = ends[0] };
+}
+
+static int
+count_rows(int64_t now_ns)
+{
+	int count = 0;
+
+	for (uint32_t cursor = 0; roster_next(&cursor, now_ns, &last); count++)
+		ck_assert(last.partition >= 0 && last.partition < PARTITIONS && last.position >= 0 && last.records_per_s >= 0);
+	return count;
+}
+
+START_TEST(the_rate_covers_the_last_seconds)
+{
+	for (int64_t second = 0; second <= 23; second++) {
+		roster_note_read(&ticket, 0, 5000 + second * 100, ROSTER_ACTIVE, AT(second));
+		ck_assert_int_eq(count_rows(AT(second)), 1);
+		ck_assert(second == 0 || (last.records_per_s >= 100 && last.records_per_s <= 120));
+	}
+	count_rows(AT(30));
+	ck_assert(last.records_per_s == 0 && last.idle_ns == AT(30) - AT(23));
+	roster_note_read(&ticket, 0, 0, ROSTER_WAITING, AT(30));
+	count_rows(AT(33));
+	ck_assert(last.records_per_s == 0 && last.idle_ns == 0);
+}
+END_TEST
+
+START_TEST(a_finished_request_is_shown_for_a_while)
+{
+	roster_note_read(&ticket, 0, 0, ROSTER_FINISHED, AT(0));
+	ck_assert_int_eq(count_rows(AT(ROSTER_LINGER_S)), 1);
+	ck_assert_int_eq(count_rows(AT(ROSTER_LINGER_S + 1)), 0);
+}
+END_TEST
+
+START_TEST(a_producer_that_read_once_is_no_reader)
+{
+	roster_note_read(&ticket, 0, 0, ROSTER_ACTIVE, AT(0));
+	roster_note_write(&ticket, 0, 1, AT(0));
+	ck_assert_int_eq(count_rows(AT(60)), 1);
+	ck_assert_int_eq(last.role, ROSTER_WRITER);
+	roster_note_read(&ticket, 0, 0, ROSTER_ACTIVE, AT(60));
+	roster_note_write(&ticket, 0, 1, AT(60));
+	ck_assert_int_eq(count_rows(AT(120)), 2);
+}
+END_TEST
+
+START_TEST(a_full_table_is_reported_and_its_rows_are_reused)
+{
+	for (int round = 0; round < 2; round++) {
+		ck_assert(!roster_is_incomplete(AT(round * 100)));
+		for (int i = 0; i < 2 * PARTITIONS; i++)
+			roster_note_write(&ticket, i % PARTITIONS, 1, AT(round * 100));
+		ck_assert_int_eq(count_rows(AT(round * 100)), SMALL_ROWS / 2 - 1);
+		for (int i = 0; i < PARTITIONS; i++)
+			roster_note_read(&ticket, i, 0, ROSTER_ACTIVE, AT(round * 100));
+		ck_assert_int_eq(count_rows(AT(round * 100)), SMALL_ROWS - 1);
+		ck_assert(roster_is_incomplete(AT(round * 100)));
+		roster_remove_holder(getpid());
+		ck_assert_int_eq(count_rows(AT(round * 100)), 0);
+		ticket.root = 0;
+	}
+}
+END_TEST
+
+/* Small values make links that form circles. */
+START_TEST(nonsense_in_the_table_does_no_harm)
+{
+	struct stat file;
+	uint32_t *words;
+
+	ck_assert_int_eq(fstat(roster_descriptor(), &file), 0);
+	words = mmap(NULL, (size_t)file.st_size, PROT_READ | PROT_WRITE, MAP_SHARED, roster_descriptor(), 0);
+	srandom((unsigned)_i);
+	for (int round = 0; round < 20; round++) {
+		for (size_t i = 0; i < (size_t)file.st_size / sizeof(*words); i++)
+			words[i] = _i == 0 ? (uint32_t)random() * 3 : (uint32_t)(random() % 3);
+		ticket.root = 1;
+		roster_note_read(&ticket, round, round, ROSTER_ACTIVE, AT(0));
+		roster_note_write(&ticket, round, 1, AT(0));
+		count_rows(AT(0));
+		roster_remove(1);
+		roster_remove_holder(2);
+	}
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("roster");
+	TCase *roster = unit_add_case(suite, "roster", 60);
+
+	tcase_add_checked_fixture(roster, set_up, NULL);
+	tcase_add_test(roster, the_rate_covers_the_last_seconds);
+	tcase_add_test(roster, a_finished_request_is_shown_for_a_while);
+	tcase_add_test(roster, a_producer_that_read_once_is_no_reader);
+	tcase_add_test(roster, a_full_table_is_reported_and_its_rows_are_reused);
+	tcase_add_loop_test(roster, nonsense_in_the_table_does_no_harm, 0, 2);
+	return unit_run(suite);
+}
