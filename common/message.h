@@ -14,6 +14,7 @@
  *   worker      SERVING, when it has opened what it can
  *   both        CONNECTION, any number
  *   supervisor  FLUSH, any number
+ *   supervisor  TRIM, one at a time for each partition; the worker answers each with TRIMMED
  *   supervisor  STOP;  the worker answers what it has executed, forces its logs and exits with 0
  *
  * A worker that is to be replaced while it serves (it may ask for that itself: REPLACE):
@@ -62,6 +63,8 @@ enum message_type {
 	MESSAGE_DRAIN,
 	MESSAGE_RELEASED,
 	MESSAGE_FLUSH,
+	MESSAGE_TRIM,
+	MESSAGE_TRIMMED,
 };
 
 /* worker -> supervisor, the first message. Nothing follows, no descriptor. Other versions than one's own end it. */
@@ -180,6 +183,41 @@ struct message_released {
 /* supervisor -> worker: flush all written records. The board shows the result. Nothing follows, no descriptor. */
 struct message_flush {
 	uint32_t reserved;		/* 0 */
+};
+
+enum message_trim_kind { MESSAGE_TRIM_OFFSET, MESSAGE_TRIM_TIME, MESSAGE_TRIM_ALL };
+
+/* supervisor -> worker: remove the segments that lie wholly before a limit. Nothing follows, no descriptor. */
+struct message_trim {
+	int32_t slot;			/* on the group's board */
+	int32_t kind;			/* enum message_trim_kind */
+	int32_t apply;			/* 0: only report what would go */
+	int32_t reserved;		/* 0 */
+	int64_t before;			/* an offset, or ms since 1970; not negative */
+};
+
+enum message_trim_outcome {
+	MESSAGE_TRIM_DONE,
+	MESSAGE_TRIM_INTERRUPTED,	/* the worker does not serve */
+	MESSAGE_TRIM_CLOSED,
+	MESSAGE_TRIM_FAILED,		/* the partition has failed */
+	MESSAGE_TRIM_BEYOND_END,
+	MESSAGE_TRIM_ERROR,		/* memory or descriptors are short */
+	MESSAGE_TRIM_NOT_SEALED,	/* the sealed segments are durably gone, but the active one stays */
+	MESSAGE_TRIM_NOT_REMOVED,	/* the log start is raised, but may not be durable */
+	MESSAGE_TRIM_OUTCOMES
+};
+
+/* worker -> supervisor. With MESSAGE_TRIM_DONE after `apply`, new_start is durable. Nothing follows, no descriptor. */
+struct message_trimmed {
+	int32_t partition;		/* its number in the topic */
+	int32_t outcome;		/* enum message_trim_outcome */
+	int32_t error;			/* errno, or 0 */
+	int32_t reserved;		/* 0 */
+	int64_t old_start, end;		/* of the log when TRIM arrived */
+	int64_t limit;			/* as an offset */
+	int64_t new_start;
+	int64_t segments, bytes;	/* that go */
 };
 
 /* supervisor -> worker: answer what is executed and held, force the logs, exit 0. Nothing follows, no descriptor. */

@@ -89,7 +89,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within 12 hours ({{ $value | humanize1024 }}B free)
-          description: Enlarge the file system, or lower retention_bytes or retention_age and reload.
+          description: Enlarge the file system, or remove old records with logbroker trim. Set retention so that it does not recur.
 
       # Two segments of the default size.
       - alert: LogbrokerDiskLow
@@ -99,7 +99,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free
-          description: Enlarge the file system, or lower retention_bytes or retention_age and reload.
+          description: Enlarge the file system, or remove old records with logbroker trim. Set retention so that it does not recur.
 
       - alert: LogbrokerSlowFsync
         expr: histogram_quantile(0.99, rate(logbroker_fsync_duration_seconds_bucket[5m])) > 0.5

@@ -253,6 +253,18 @@ take_connection(struct worker *worker, const struct channel_message *message)
 	    message->descriptor_count == 2 ? message->descriptors[1] : -1);
 }
 
+static void
+take_trim(struct channel *channel, struct worker *worker, const struct channel_message *message)
+{
+	struct message_trim request;
+
+	memcpy(&request, message->payload, sizeof(request));
+	if (request.slot < 0 || request.slot >= worker->lane_count || request.kind < 0 || request.kind > MESSAGE_TRIM_ALL ||
+	    request.before < 0 || worker->lanes[request.slot].trim.phase != TRIM_IDLE)
+		broken(message->type);
+	trim_begin(&worker->lanes[request.slot], &request, channel);
+}
+
 static bool
 supervisor_gone(const struct channel *channel)
 {
@@ -294,6 +306,8 @@ inbox_receive(struct channel *channel, struct worker *worker)
 			return INBOX_DRAIN;
 		else if (message.type == MESSAGE_FLUSH && message.size == sizeof(struct message_flush))
 			flush_request_all(worker);
+		else if (message.type == MESSAGE_TRIM && message.size == sizeof(struct message_trim))
+			take_trim(channel, worker, &message);
 		else
 			broken(message.type);
 	}

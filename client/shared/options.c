@@ -291,6 +291,20 @@ set_until(struct options *options, const char *value)
 	return moment_explain(options->until_ms);
 }
 
+/* A bare number is an offset or a mistake, although moment_parse would take it for a time. */
+static const char *
+set_before(struct options *options, const char *value)
+{
+	const char *digits = value + strspn(value, " \t\n+-");
+
+	options->before_offset = options->before_ms = -1;
+	if (digits[strspn(digits, "0123456789., \t\n\r")] == '\0')
+		return read_whole_number(value, INT64_MAX - 1, &options->before_offset) == 0 ? NULL :
+		    "must be an offset in plain digits, or a time such as 7d (ago), 2026-01-31 or @1769868300";
+	options->before_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
+	return moment_explain(options->before_ms);
+}
+
 static const char *
 set_count(struct options *options, const char *value)
 {
@@ -500,6 +514,9 @@ static const struct option option_table[] = {
 	    "write the payloads and nothing else: lines, nul, len32 or none" },
 	{ "--format", "FORMAT", VERB_OFFLINE, set_format, formats, "record format: crc32c or plain [detected from the log]" },
 	{ "--apply", NULL, VERB_REPAIR, set_apply, NULL, "change the files; without it, only show the plan" },
+	{ "--before", "LIMIT", VERB_TRIM, set_before, NULL, "records before an offset, or a time: 7d (ago), yesterday or @SECONDS" },
+	{ "--all", NULL, VERB_TRIM, set_all, NULL, "all records that exist now" },
+	{ "--apply", NULL, VERB_TRIM, set_apply, NULL, "remove the records; without it, only show what would go" },
 	{ "--quick", NULL, VERB_BACKUP, set_quick, NULL, "do not verify what earlier runs have copied" },
 	{ "--keep-damaged", NULL, VERB_BACKUP, set_keep_damaged, NULL, "also copy a log with damaged records; the exit status stays 6" },
 	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
@@ -688,6 +705,8 @@ set_defaults(struct options *options)
 		.to = OPTIONS_TO_END,
 		.since_ms = -1,
 		.until_ms = -1,
+		.before_offset = -1,
+		.before_ms = -1,
 		.now_ms = clock_wall_ms(),
 		.count = INT64_MAX,
 		.max_bytes = 1024 * 1024,
@@ -772,13 +791,15 @@ find_contradiction(const struct verb *verb, const struct options *options)
 	if (offline && (options->address != NULL || options->timeout_ms != 0))
 		return "-b and --timeout do not apply to a verb that reads files";
 	if (options->control != NULL && (verb->bit & VERB_CONTROL) == 0)
-		return "--control is for backup, clients, status, restart-worker and reload only";
+		return "--control is for backup, clients, status, restart-worker, reload and trim only";
 	if ((verb->bit & VERB_CONTROL) != 0 && options->address != NULL)
 		return "this verb talks to the broker's control socket: --control PATH instead of -b";
 	if (options->watch && options->check)
 		return "--watch and --check cannot be combined; choose one";
 	if (verb->bit == VERB_RESTART_WORKER && options->all == (options->operand_count > 0))
 		return "restart-worker needs the number of one worker, or --all";
+	if (verb->bit == VERB_TRIM && options->all == (options->before_offset >= 0 || options->before_ms >= 0))
+		return "trim needs either --before OFFSET, --before TIME or --all";
 	if (offline && options->framed && (options->payload || !text))
 		return "--framing writes only payloads; leave out --payload and -o";
 	if (reader && options->framed && !text && options->framing != FRAMING_JSONL)
@@ -809,7 +830,7 @@ check_together(const struct verb *verb, const struct options *options)
 	return OPTIONS_WRONG;
 }
 
-/* Turns TOPIC/N into TOPIC and -p N, for produce and bench. Leaves anything else to the check of the topic's name. */
+/* Turns TOPIC/N into TOPIC and -p N, for produce, bench and trim. Leaves anything else to the check of the topic's name. */
 static enum options_wish
 split_partition(char *topic, struct options *options)
 {
@@ -859,7 +880,7 @@ options_read(int argc, char **argv, const struct verb *verbs, const struct verb 
 		tool_say("usage: logbroker [options] VERB ... (logbroker -h lists the verbs)");
 		return OPTIONS_WRONG;
 	}
-	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH)) != 0 && options->operand_count >= (*verb)->operands_min)
+	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH | VERB_TRIM)) != 0 && options->operand_count >= (*verb)->operands_min)
 		wish = split_partition(options->operands[(*verb)->operands_min - 1], options);
 	if (wish == OPTIONS_RUN)
 		wish = check_together(*verb, options);

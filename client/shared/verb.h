@@ -32,6 +32,7 @@ int verb_status(const struct options *options);
 int verb_clients(const struct options *options);
 int verb_restart_worker(const struct options *options);
 int verb_reload(const struct options *options);
+int verb_trim(const struct options *options);
 int verb_backup(const struct options *options);
 int verb_restore(const struct options *options);
 

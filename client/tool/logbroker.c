@@ -79,6 +79,11 @@ static const struct verb verbs[] = {
 	{ "reload", "", "reload broker.ini and report the result",
 	    "  logsupervisor -t -f /etc/logbroker/broker.ini && logbroker reload\n",
 	    VERB_RELOAD, 0, 0, verb_reload },
+	{ "trim", "TOPIC[/PARTITION]", "show which old segments can go; --apply removes them",
+	    "  logbroker trim events --before 7d\n"
+	    "  logbroker trim events/0 --before 1000000 --apply\n"
+	    "  logbroker trim scratch --all --apply\n",
+	    VERB_TRIM, 1, 1, verb_trim },
 	{ "backup", "DEST", "copy a running broker's logs and broker.ini, or update the copy",
 	    "  logbroker backup /backup/logbroker\n",
 	    VERB_BACKUP, 1, 1, verb_backup },
@@ -100,7 +105,7 @@ print_program_help(void)
 	printf("usage: logbroker [options] VERB ...\n\n");
 	for (const struct verb *verb = verbs; verb->name != NULL; verb++)
 		printf("  %-14s %-17s %s\n", verb->name, verb->operands, verb->summary);
-	printf("\nCommon options (backup, clients, status, restart-worker and reload use --control instead of -b;\n"
+	printf("\nCommon options (backup, clients, status, restart-worker, reload and trim use --control instead of -b;\n"
 	    "dump, verify, repair and restore take neither, and no --timeout):\n");
 	options_print(NULL);
 	printf("\nSee logbroker VERB -h for one verb, and man logbroker for the manual.\n");

@@ -1,8 +1,9 @@
 /*
- * `logbroker status`, `restart-worker` and `reload`: what an operator asks the broker's supervisor over its control socket.
+ * `logbroker status`, `restart-worker`, `reload` and `trim`: what an operator asks the broker's supervisor over its control socket.
  * Tables and JSON are the broker's own; here they are passed on.
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +16,10 @@
 
 enum {
 	OK = 200,
+	PARTLY = 207,
+	WRONG = 400,
 	CONFLICT = 409,
+	RANGE = 416,
 	WATCH_MS = 2000,
 	CHECK_MAX_MS = 5000,	/* what the broker gives its workers to show that they live */
 };
@@ -26,7 +30,20 @@ static const char clear_screen[] = "\033[H\033[2J";
 static int
 exit_code(const struct control_answer *answer)
 {
-	return answer->status == OK ? TOOL_DONE : answer->status == CONFLICT ? TOOL_BUSY : TOOL_REFUSED;
+	switch (answer->status) {
+	case OK:
+		return TOOL_DONE;
+	case PARTLY:
+		return TOOL_PARTLY;
+	case WRONG:
+		return TOOL_USAGE;
+	case CONFLICT:
+		return TOOL_BUSY;
+	case RANGE:
+		return TOOL_RANGE;
+	default:
+		return TOOL_REFUSED;
+	}
 }
 
 /* The body's lines, on standard error. */
@@ -109,6 +126,24 @@ int
 verb_reload(const struct options *options)
 {
 	return order(options, "/reload");
+}
+
+int
+verb_trim(const struct options *options)
+{
+	const char *topic = options->operands[0];
+	const char *kind = options->all ? "all" : options->before_ms >= 0 ? "time_ms" : "offset";
+	int64_t limit = options->all ? 1 : options->before_ms >= 0 ? options->before_ms : options->before_offset;
+	char partition[16] = "", path[LB_TOPIC_NAME_MAX + 80];
+
+	if (!lb_topic_name_valid(topic)) {
+		tool_say("'%s' is not TOPIC or TOPIC/PARTITION; logbroker topics lists them", topic);
+		return TOOL_USAGE;
+	}
+	if (options->partition >= 0)
+		snprintf(partition, sizeof(partition), "/%d", (int)options->partition);
+	snprintf(path, sizeof(path), "/trim?topic=%s%s&%s=%" PRId64 "&apply=%d", topic, partition, kind, limit, options->apply);
+	return order(options, path);
 }
 
 /* ---- status ---- */

@@ -9,11 +9,12 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "supervisor/status/page.h"
+#include "supervisor/status/answer.h"
 #include "supervisor/status/pages.h"
 #include "supervisor/status/paths.h"
 #include "supervisor/status/readers.h"
 #include "supervisor/status/status.h"
+#include "supervisor/status/trimming.h"
 
 /* Somebody waits for a sign of life of every worker. */
 struct check {
@@ -26,11 +27,10 @@ struct control {
 	struct orders *orders;
 	struct reloading *reloading;
 	struct status *status;
+	struct trimming *trimming;
 	struct check *checks;
 	struct event *look;	/* while there are any */
 };
-
-enum { DONE = 200, NOT_FOUND = 404, BUSY = 409, FAILED = 500, UNAVAILABLE = 503 };
 
 static double
 milliseconds(int64_t ns)
@@ -39,35 +39,6 @@ milliseconds(int64_t ns)
 }
 
 /* ---- answers ---- */
-
-/* One that cannot be made for want of memory says that at least. */
-static void
-answer_page(struct http_request *request, int status, struct page *page)
-{
-	const char *type = http_wants_json(request) ? "application/json" : "text/plain; charset=utf-8";
-
-	if (page->to == NULL || page_end(page) != 0)
-		http_answer_text(request, status == DONE ? status : UNAVAILABLE, "no memory for the reply");
-	else
-		http_answer(request, status, type, page->to);
-	if (page->to != NULL)
-		evbuffer_free(page->to);
-}
-
-static void
-refuse(struct http_request *request, int status, const char *why)
-{
-	struct page page = { .to = evbuffer_new() };
-
-	if (!http_wants_json(request)) {
-		page_print(&page, "%s\n", why);
-	} else {
-		page_put_text(&page, "{\"done\":false,\"why\":");
-		page_put_json(&page, why);
-		page_put_text(&page, "}\n");
-	}
-	answer_page(request, status, &page);
-}
 
 static void
 put_step_text(struct page *page, const struct orders_step *step)
@@ -128,7 +99,7 @@ on_progress(void *context, const struct orders_progress *progress, const struct 
 	}
 	if (json)
 		page_put_text(&page, "]}\n");
-	answer_page(request, ok ? DONE : FAILED, &page);
+	answer_page(request, ok ? ANSWER_DONE : ANSWER_FAILED, &page);
 }
 
 /* ---- orders ---- */
@@ -136,7 +107,7 @@ on_progress(void *context, const struct orders_progress *progress, const struct 
 static int
 status_of(int error)
 {
-	return error == EBUSY ? BUSY : error == EINVAL ? NOT_FOUND : UNAVAILABLE;
+	return error == EBUSY ? ANSWER_BUSY : error == EINVAL ? ANSWER_NOT_FOUND : ANSWER_UNAVAILABLE;
 }
 
 /* Called with errno of the refusal. `worker` is -1 unless the order names one. */
@@ -152,7 +123,7 @@ refuse_restart(const struct control *control, struct http_request *request, int3
 		snprintf(why, sizeof(why), "%s", replace_refusal(error));
 	else
 		snprintf(why, sizeof(why), "worker %d: %s", (int)worker, replace_refusal(error));
-	refuse(request, status_of(error), why);
+	answer_refusal(request, status_of(error), why);
 }
 
 static void
@@ -203,7 +174,7 @@ on_reloaded(void *context, char *text, bool ok)
 	put_report(&page, text, json);
 	if (json)
 		page_put_text(&page, "]}\n");
-	answer_page(request, ok ? DONE : FAILED, &page);
+	answer_page(request, ok ? ANSWER_DONE : ANSWER_FAILED, &page);
 }
 
 static void
@@ -225,8 +196,8 @@ answer_check_json(struct http_request *request, int status, struct evbuffer *lin
 	const char *separator = "";
 	char *line;
 
-	page_print(&page, "{\"ok\":%s,\"reasons\":[", status == DONE ? "true" : "false");
-	while (status != DONE && (line = evbuffer_readln(lines, NULL, EVBUFFER_EOL_LF)) != NULL) {
+	page_print(&page, "{\"ok\":%s,\"reasons\":[", status == ANSWER_DONE ? "true" : "false");
+	while (status != ANSWER_DONE && (line = evbuffer_readln(lines, NULL, EVBUFFER_EOL_LF)) != NULL) {
 		page_put_text(&page, separator);
 		page_put_json(&page, line);
 		free(line);
@@ -247,12 +218,12 @@ look(struct control *control, const struct check *check, bool now)
 	status_collect(control->status, &view);
 	now = now || view.now_ns >= check->until_ns;
 	status = lines == NULL ? -1 : pages_check(&view, now ? check->began_ns : 0, lines);
-	if (status == DONE && !now && !pages_alive(&view, check->began_ns)) {
+	if (status == ANSWER_DONE && !now && !pages_alive(&view, check->began_ns)) {
 		evbuffer_free(lines);
 		return false;
 	}
 	if (status < 0)
-		http_answer_text(check->request, UNAVAILABLE, "no memory");
+		http_answer_text(check->request, ANSWER_UNAVAILABLE, "no memory");
 	else if (http_wants_json(check->request))
 		answer_check_json(check->request, status, lines);
 	else
@@ -301,7 +272,7 @@ begin_check(void *context, struct http_request *request, int64_t number)
 
 	(void)number;
 	if (check == NULL) {
-		http_answer_text(request, UNAVAILABLE, "no memory");
+		http_answer_text(request, ANSWER_UNAVAILABLE, "no memory");
 		return;
 	}
 	if (within_ms < 0 || within_ms > CONTROL_CHECK_MS)
@@ -337,11 +308,18 @@ request_flush(void *context, struct http_request *request, int64_t number)
 
 	for (int32_t i = 0; i < crew_count(crew); i++) {
 		if (child_request_flush(crew_child(crew, i)) != 0) {
-			http_answer_text(request, UNAVAILABLE, "no memory");
+			http_answer_text(request, ANSWER_UNAVAILABLE, "no memory");
 			return;
 		}
 	}
 	report_paths(context, request, number);
+}
+
+static void
+begin_trim(void *context, struct http_request *request, int64_t number)
+{
+	(void)number;
+	trimming_begin(((struct control *)context)->trimming, request);
 }
 
 /* ---- the whole ---- */
@@ -356,9 +334,11 @@ control_new(struct event_base *base, struct orders *orders, struct reloading *re
 	control->orders = orders;
 	control->reloading = reloading;
 	control->status = status;
-	control->look = evtimer_new(base, on_look, control);
+	control->trimming = trimming_new(base, status);
+	control->look = control->trimming == NULL ? NULL : evtimer_new(base, on_look, control);
 	if (control->look != NULL)
 		return control;
+	trimming_free(control->trimming);
 	free(control);
 	errno = ENOMEM;
 	return NULL;
@@ -370,6 +350,7 @@ control_free(struct control *control)
 	if (control == NULL)
 		return;
 	look_at_all(control, true);
+	trimming_free(control->trimming);
 	event_free(control->look);
 	free(control);
 }
@@ -385,6 +366,7 @@ control_calls(void)
 		{ "/paths", false, report_paths },
 		{ "/clients", false, report_clients },
 		{ "/flush", true, request_flush },
+		{ "/trim", true, begin_trim },
 		{ NULL, false, NULL },
 	};
 

@@ -38,6 +38,8 @@ void control_free(struct control *control);
  *   GET /clients                                   see readers.h
  *
  *   POST /flush                                    asks each worker for a flush, and answers at once like /paths
+ *
+ *   POST /trim                                     see trimming.h
  */
 const struct http_call *control_calls(void);
 

@@ -158,7 +158,7 @@ put_disk(struct tables *tables)
 }
 
 static const char *const shortage_texts[BOARD_SHORTAGE_COUNT] = {
-	[BOARD_SPACE] = "no space left in data_dir; free some, or lower retention_bytes, which deletes records",
+	[BOARD_SPACE] = "no space left in data_dir; free some, or delete old records with logbroker trim",
 	[BOARD_INODES] = "no inodes left in data_dir; see df -i",
 	[BOARD_QUOTA] = "the disk quota is used up; raise it",
 	[BOARD_FILE_SIZE] = "the file size limit is reached; raise LimitFSIZE= or lower segment_bytes",

@@ -43,6 +43,9 @@ struct child {
 	bool unclean;
 	int64_t restarts[RESTART_REASON_COUNT];
 	struct child_restart_told last;
+
+	child_trimmed *trimmed;		/* NULL until a TRIM is sent */
+	void *trim_context;
 };
 
 static void step(struct child *child, enum restart_event event);
@@ -499,6 +502,11 @@ current_said(struct child *child, const struct report *report)
 		return ends_take(&child->ends, report->ends, report->ends_count);
 	case REPORT_RELEASED:
 		return released(child, report);
+	case REPORT_TRIMMED:
+		if (child->trimmed == NULL)
+			return "TRIMMED without TRIM";
+		child->trimmed(child->trim_context, child, &report->trimmed);
+		break;
 	case REPORT_CONNECTION:
 		break;
 	}
@@ -933,6 +941,14 @@ int
 child_request_flush(struct child *child)
 {
 	return child_serving(child) && !incarnation_draining(child->current) ? incarnation_tell_flush(child->current) : 0;
+}
+
+int
+child_request_trim(struct child *child, const struct message_trim *request, child_trimmed *trimmed, void *context)
+{
+	child->trimmed = trimmed;
+	child->trim_context = context;
+	return child_serving(child) && !incarnation_draining(child->current) ? incarnation_tell_trim(child->current, request) : -1;
 }
 
 int64_t

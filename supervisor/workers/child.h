@@ -107,6 +107,10 @@ int child_give(struct child *child, const struct connection *connection);
  */
 int child_request_flush(struct child *child);
 
+typedef void child_trimmed(void *context, struct child *child, const struct message_trimmed *answer);
+/* Sends a TRIM. Its answer goes to `trimmed`, unless the process stops serving first. Returns 0, or -1 if it was not sent. */
+int child_request_trim(struct child *child, const struct message_trim *request, child_trimmed *trimmed, void *context);
+
 /* Connections that live in its processes or are on their way to them. */
 int64_t child_connections(const struct child *child);
 /* Those that have ended with one of its processes so far: cut by its death, or closed by it when the board was another's. */

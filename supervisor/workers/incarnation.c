@@ -202,6 +202,15 @@ incarnation_tell_flush(struct incarnation *incarnation)
 }
 
 int
+incarnation_tell_trim(struct incarnation *incarnation, const struct message_trim *request)
+{
+	if (tell(incarnation, MESSAGE_TRIM, request, sizeof(*request)) != 0)
+		return -1;
+	flush(incarnation);
+	return 0;
+}
+
+int
 incarnation_tell_drain(struct incarnation *incarnation)
 {
 	struct message_drain drain = { 0 };
@@ -313,6 +322,8 @@ out_of_turn(const struct incarnation *incarnation, enum report_kind kind)
 		return release_out_of_turn(incarnation, "ENDS without DRAIN", "ENDS after RELEASED");
 	case REPORT_RELEASED:
 		return release_out_of_turn(incarnation, "RELEASED without DRAIN", "a second RELEASED");
+	case REPORT_TRIMMED:
+		return incarnation->served ? NULL : "TRIMMED before SERVING";
 	}
 	return NULL;
 }
@@ -337,6 +348,7 @@ note(struct incarnation *incarnation, enum report_kind kind)
 		incarnation->wishes = true;
 		break;
 	case REPORT_ENDS:
+	case REPORT_TRIMMED:
 		break;
 	case REPORT_RELEASED:
 		incarnation->released = true;

@@ -61,6 +61,7 @@ void incarnation_tell_settings(struct incarnation *incarnation);
 void incarnation_tell_start(struct incarnation *incarnation, const struct ends *ends);
 /* These return 0, or -1 with errno ENOMEM: then it has not been told. */
 int incarnation_tell_flush(struct incarnation *incarnation);
+int incarnation_tell_trim(struct incarnation *incarnation, const struct message_trim *request);
 int incarnation_tell_drain(struct incarnation *incarnation);
 /* It must have been told START. Returns as above. */
 int incarnation_tell_stop(struct incarnation *incarnation);

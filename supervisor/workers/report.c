@@ -88,6 +88,18 @@ read_released(const struct channel_message *message, struct message_released *re
 	return 0;
 }
 
+static int
+read_trimmed(const struct channel_message *message, struct message_trimmed *trimmed, struct report_error *error)
+{
+	if (message->size != sizeof(*trimmed) || message->descriptor_count != 0)
+		return malformed(error, "malformed TRIMMED");
+	memcpy(trimmed, message->payload, sizeof(*trimmed));
+	if (trimmed->outcome < 0 || trimmed->outcome >= MESSAGE_TRIM_OUTCOMES || trimmed->segments < 0 || trimmed->bytes < 0 ||
+	    trimmed->old_start < 0)
+		return malformed(error, "TRIMMED with an invalid result");
+	return 0;
+}
+
 static bool
 is_kind(int fd, mode_t kind, int64_t least_bytes)
 {
@@ -154,6 +166,9 @@ report_read(const struct channel_message *message, int32_t group_count, int32_t 
 	case MESSAGE_RELEASED:
 		report->kind = REPORT_RELEASED;
 		return read_released(message, &report->released, error);
+	case MESSAGE_TRIMMED:
+		report->kind = REPORT_TRIMMED;
+		return read_trimmed(message, &report->trimmed, error);
 	case MESSAGE_CONNECTION:
 		report->kind = REPORT_CONNECTION;
 		return read_connection(message, group_count, &report->connection, error);

@@ -20,6 +20,7 @@ enum report_kind {
 	REPORT_REPLACE,
 	REPORT_ENDS,
 	REPORT_RELEASED,
+	REPORT_TRIMMED,
 };
 
 struct report {
@@ -29,6 +30,7 @@ struct report {
 	const struct message_end *ends;	/* ends_count of them, the message's */
 	int32_t ends_count;
 	struct message_released released;
+	struct message_trimmed trimmed;
 };
 
 enum { REPORT_WHY_BYTES = 160 };

@@ -292,6 +292,36 @@ START_TEST(retention_frees_the_space_that_a_replay_needs)
 }
 END_TEST
 
+/* The journal still holds the trimmed records when the broker dies. */
+START_TEST(replay_brings_no_trimmed_record_back)
+{
+	start_journaled();
+	broker_thaw_worker(&broker, broker.workers[0]);
+	admin_run(&broker, "for t in a b; do logbroker trim $t --all --apply; done");
+	start = end;
+	broker_kill(&broker);
+	close(fd);
+	ck_assert_uint_gt(count_files("*.journal"), 0);
+	fd = session_reopen(&config);
+	ck_assert_int_eq(wire_log_start(fd, "a", 0), start);
+	ck_assert_int_eq(wire_high_watermark(fd, "a", 0), start);
+	produce_round();
+	check_and_stop();
+}
+END_TEST
+
+START_TEST(a_trim_frees_the_space_that_a_replay_needs)
+{
+	if (!cut_power_and_fill_disk())
+		return;
+	fd = session_reopen(&config);
+	admin_run(&broker, "logbroker trim a --all --apply");
+	ck_assert_int_eq(wire_log_start(fd, "a", 0), end);
+	start = end;
+	write_again_and_stop();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -308,5 +338,7 @@ main(void)
 	tcase_add_test(tests, a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space);
 	tcase_add_test(tests, a_backup_names_the_records_that_only_the_journal_has);
 	tcase_add_test(tests, retention_frees_the_space_that_a_replay_needs);
+	tcase_add_test(tests, replay_brings_no_trimmed_record_back);
+	tcase_add_test(tests, a_trim_frees_the_space_that_a_replay_needs);
 	return broker_main(suite);
 }

@@ -69,7 +69,7 @@ test_helpers += %D%/names.so
 %C%_stall_so_LDADD =
 
 # Checks that the power-cut tester notices planted mistakes. Too slow for make check.
-mutants: logworker logsupervisor %D%/test_powercut %D%/powercut.so
+mutants: logworker logsupervisor logbroker %D%/test_powercut %D%/powercut.so
 	@srcdir='$(srcdir)' CC='$(CC)' HEADER_FLAGS='$(CPPFLAGS) $(EVENT_CFLAGS)' \
 	  WORKER_OBJECTS='$(logworker_OBJECTS)' WORKER_LIBS='$(logworker_LDADD) $(LIBS)' \
 	  TESTER_OBJECTS='$(%C%_test_powercut_OBJECTS)' TESTER_LIBS='tests/kit/libkit.a libstorage.a libcommon.a $(CHECK_LIBS)' \

@@ -62,7 +62,7 @@ build() {
 	done
 	link "$1" logworker "$WORKER_OBJECTS" "$WORKER_LIBS" || return
 	link "$1" test_powercut "$TESTER_OBJECTS" "$TESTER_LIBS" || return
-	cp logsupervisor "$1" && cp tests/faults/powercut.so "$1/tests/faults"
+	cp logsupervisor logbroker "$1" && cp tests/faults/powercut.so "$1/tests/faults"
 }
 
 # ---- running ----

@@ -87,7 +87,7 @@ static uint64_t
 with_promises(const struct campaign *campaign, uint64_t hash)
 {
 	int64_t promises[] = { ledger_forced_end(campaign->ledger), ledger_published_end(campaign->ledger),
-		ledger_durable_end(campaign->ledger), ledger_start(campaign->ledger) };
+		ledger_durable_end(campaign->ledger), ledger_start(campaign->ledger), ledger_trimmed_start(campaign->ledger) };
 
 	return hash ^ image_hash_bytes(promises, sizeof(promises));
 }
@@ -259,6 +259,8 @@ judge_recording(struct campaign *campaign)
 	model_image_applied(campaign->model, &campaign->image);
 	if (!image_is_at(&campaign->image, recording->root, why))
 		snprintf(campaign->why, sizeof(campaign->why), "not all has been recorded: %s", why);
+	else if (ledger_trimmed_start(ledger) != recording->trimmed_start)
+		snprintf(campaign->why, sizeof(campaign->why), "not all has been recorded: the answer of a trim is missing");
 	else if (ledger_forced_end(ledger) != recording->told_end || ledger_durable_end(ledger) < recording->told_end
 	    || (recording->settings.durable_only && ledger_published_end(ledger) < recording->told_end))
 		snprintf(campaign->why, sizeof(campaign->why), "not all has been recorded: FORCED was answered up to %" PRId64

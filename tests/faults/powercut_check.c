@@ -303,6 +303,9 @@ judge(const struct check *check, const struct ledger *ledger, const struct found
 	if (found->start > ledger_start(ledger))
 		return wrong(why, "the log starts at %" PRId64 ", and only what lies below %" PRId64 " had been retired",
 		    found->start, ledger_start(ledger));
+	if (found->start < ledger_trimmed_start(ledger))
+		return wrong(why, "the log starts at %" PRId64 ", and a trim had been answered with %" PRId64, found->start,
+		    ledger_trimmed_start(ledger));
 	return judge_records(ledger, found, told_end(check, ledger, found), why);
 }
 

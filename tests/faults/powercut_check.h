@@ -11,6 +11,7 @@
  *     producers had asked for, what lies below the durable offset that the broker tells
  *   what is there was appended so, one behind the other (in crc32c: in plain no sum tells what was not written to its end)
  *   what is missing at its front has been retired, and nothing is taken for damage
+ *   what an answered trim has removed does not come back
  *   a recovery that is cut off, or what is appended behind it, changes nothing else of what the next one finds, and what it has
  *   copied aside is not lost
  *   the manifest lists every segment with durable records (powercut_manifest.h), and the log keeps its identity

@@ -32,6 +32,7 @@ enum powercut_kind {
 	POWERCUT_SENT,		/* process, position: descriptor, count: bytes of it that have left */
 	POWERCUT_PUBLISH,	/* position: offset up to which others read from now on */
 	POWERCUT_DURABLE,	/* position: offset up to which the broker says that a power cut takes nothing */
+	POWERCUT_TRIMMED,	/* before a worker answers a trim; position: the new log start */
 	POWERCUT_KINDS
 };
 

@@ -45,7 +45,7 @@ struct ledger {
 	size_t view_count, view_capacity;
 	struct stream *streams;
 	size_t stream_count, stream_capacity;
-	int64_t forced_end, published_end, durable_end, start;
+	int64_t forced_end, published_end, durable_end, start, trimmed_start;
 	char why[WHY_BYTES];
 };
 
@@ -428,6 +428,9 @@ ledger_note(struct ledger *ledger, const struct model *model, const struct power
 		if (ledger->settings.durable && event->position > ledger->published_end)
 			ledger->published_end = event->position;
 		break;
+	case POWERCUT_TRIMMED:
+		ledger->trimmed_start = event->position;
+		break;
 	case POWERCUT_DURABLE:
 		if (event->position > ledger->durable_end)
 			ledger->durable_end = event->position;
@@ -460,6 +463,12 @@ int64_t
 ledger_start(const struct ledger *ledger)
 {
 	return ledger->start;
+}
+
+int64_t
+ledger_trimmed_start(const struct ledger *ledger)
+{
+	return ledger->trimmed_start;
 }
 
 int

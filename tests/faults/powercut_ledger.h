@@ -57,6 +57,7 @@ int64_t ledger_forced_end(const struct ledger *ledger);		/* everything below was
 int64_t ledger_published_end(const struct ledger *ledger);	/* with visibility = durable; otherwise 0 */
 int64_t ledger_durable_end(const struct ledger *ledger);	/* everything below was told to be durable, whoever waited for it */
 int64_t ledger_start(const struct ledger *ledger);		/* offset of the first record that has not been retired */
+int64_t ledger_trimmed_start(const struct ledger *ledger);	/* the log start that the last trim has answered, or 0 */
 
 /* The record that stands at the offset as processes see it, by number; -1: none does. */
 int ledger_at(const struct ledger *ledger, int64_t offset);

@@ -23,6 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/message.h"
 #include "tests/faults/powercut_recorder.h"
 
 enum { SECONDS = 5 };	/* a recovery point is due after so many */
@@ -183,6 +184,22 @@ ssize_t
 send(int fd, const void *from, size_t size, int flags)
 {
 	return recorder_send(fd, from, size, flags);
+}
+
+/* A packet of a channel is a header that begins with the type, and the message. */
+ssize_t
+sendmsg(int fd, const struct msghdr *packet, int flags)
+{
+	const struct iovec *parts = packet->msg_iov;
+
+	if (log_path != NULL && packet->msg_iovlen == 2 && parts[1].iov_len == sizeof(struct message_trimmed) &&
+	    *(const uint32_t *)parts[0].iov_base == MESSAGE_TRIMMED) {
+		const struct message_trimmed *answer = parts[1].iov_base;
+		const struct powercut_event event = { .kind = POWERCUT_TRIMMED, .position = answer->new_start };
+
+		append_event(&event, sizeof(event));
+	}
+	return syscall(SYS_sendmsg, fd, packet, flags);
 }
 
 /* ---- calls that none tells ---- */

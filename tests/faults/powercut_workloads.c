@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/kit/admin.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
@@ -665,6 +666,71 @@ run_journal_failing(struct recording *recording)
 	disconnect_producers(&producers);
 }
 
+/* ---- trims ---- */
+
+/* The ledger accepts only answers to numbered requests. */
+static struct wire_partition
+ask_ends(struct producers *producers)
+{
+	struct wire_bytes request = { 0 };
+	struct wire_answer answer;
+	struct wire_topics topics;
+	struct wire_partition ends;
+
+	wire_put_metadata(&request, producers->recording->request_count++, 1, "t");
+	ck_assert_int_eq(wire_ask(producers->fds[0], &request, &answer), WIRE_OK);
+	ck_assert_int_eq(wire_parse_topics(&answer, 1, &topics), 0);
+	ends = topics.list[0];
+	wire_topics_free(&topics);
+	wire_answer_free(&answer);
+	wire_bytes_free(&request);
+	return ends;
+}
+
+/* Removes all but the last `kept` records. No cut may leave a later log start than the running broker has. */
+static void
+trim_log(struct producers *producers, int64_t kept)
+{
+	struct recording *recording = producers->recording;
+	int64_t limit = ask_ends(producers).high_watermark - kept;
+	char command[64];
+
+	snprintf(command, sizeof(command), "logbroker trim t --apply --before %lld", (long long)limit);
+	admin_run(&recording->broker, command);
+	recording->trimmed_start = ask_ends(producers).log_start;
+	ck_assert(kept == 0 ? recording->trimmed_start == limit : recording->trimmed_start <= limit);
+}
+
+static void
+run_trim(struct recording *recording)
+{
+	struct producers producers;
+
+	connect_producers(recording, &producers, 2);
+	for (int round = 0; round < 4; round++) {
+		produce_rounds(&producers, 2, 1, round < 2 ? WIRE_FORCED : WIRE_WRITTEN, BATCH_MAX);
+		trim_log(&producers, round % 2 == 0 ? 3 : 0);
+	}
+	produce_rounds(&producers, 2, 1, WIRE_FORCED, 5);
+	disconnect_producers(&producers);
+}
+
+/* The trimmed records and the next ones are in the same journal. */
+static void
+run_journal_trim(struct recording *recording)
+{
+	struct producers producers;
+
+	connect_producers(recording, &producers, 1);
+	produce_until_journal(&producers);
+	for (int round = 0; round < 3; round++) {
+		produce_with_neighbour(&producers, 4);
+		trim_log(&producers, round % 2);
+	}
+	produce_with_neighbour(&producers, 4);
+	disconnect_producers(&producers);
+}
+
 static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "first start", run_first_start, 4 * KIB, false, "off", "" },
 	{ "forced", run_forced, 4 * KIB, false, "off", "" },
@@ -678,12 +744,14 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "full", run_full, 8 * KIB, false, "off", "" },
 	{ "restart", run_restart, 64 * KIB, false, "off", "" },
 	{ "replace", run_replace, 16 * KIB, false, "off", "" },
+	{ "trim", run_trim, 4 * KIB, false, "off", "" },
 	{ "thread", run_thread, 292 * KIB, false, "off", "" },
 	{ "failing", run_failing, 64 * KIB, false, "off", "" },
 	{ "journal", run_journal, 24 * KIB, false, "off", "" },
 	{ "journal aging", run_journal_aging, 16 * KIB, true, "off", "visibility = durable\n" },
 	{ "journal restart", run_journal_restart, 32 * KIB, false, "off", "" },
 	{ "journal failing", run_journal_failing, 32 * KIB, false, "off", "" },
+	{ "journal trim", run_journal_trim, 32 * KIB, true, "off", "visibility = durable\n" },
 };
 
 const char *

@@ -28,12 +28,13 @@ struct recording {
 	struct ledger_request requests[WORKLOAD_REQUESTS_MAX];
 	int32_t request_count;
 	int64_t told_end;	/* up to there its clients were answered with FORCED, or like it */
+	int64_t trimmed_start;	/* the log start after the last trim */
 	uint64_t seed;
 	bool journaled;		/* the workload is about the journal */
 };
 
 /* The workloads after WORKLOAD_FAILING are about the journal. */
-enum { WORKLOAD_THREAD = 12, WORKLOAD_FAILING, WORKLOAD_COUNT = 18 };
+enum { WORKLOAD_THREAD = 13, WORKLOAD_FAILING, WORKLOAD_COUNT = 20 };
 
 const char *workload_name(int number);
 

@@ -25,6 +25,7 @@ size_of(uint8_t type)
 		[MESSAGE_ENDS] = sizeof(struct message_ends) + sizeof(struct message_end),
 		[MESSAGE_REPLACE] = sizeof(struct message_replace), [MESSAGE_DRAIN] = sizeof(struct message_drain),
 		[MESSAGE_RELEASED] = sizeof(struct message_released), [MESSAGE_FLUSH] = sizeof(struct message_flush),
+		[MESSAGE_TRIM] = sizeof(struct message_trim), [MESSAGE_TRIMMED] = sizeof(struct message_trimmed),
 	};
 
 	return type < sizeof(sizes) / sizeof(sizes[0]) ? sizes[type] : 0;

@@ -20,6 +20,7 @@
 #include "worker/requests/jobs.h"
 #include "worker/requests/pace.h"
 #include "worker/requests/rules.h"
+#include "worker/requests/trim.h"
 #include "worker/storage/partition.h"
 #include "worker/storage/retention.h"
 #include "worker/storage/tail.h"
@@ -96,6 +97,7 @@ struct lane {
 	bool sparing, sparing_reported;	/* the oldest segment is PARTITION_SPARED */
 	int64_t removed_segments, removed_bytes;	/* taken out of the log since that was last logged, */
 	int64_t removed_told_ns;	/* which it is not again before then */
+	struct trim trim;
 
 	/* Readers. */
 	struct holds holds;

@@ -114,6 +114,7 @@ retire_done(struct job *job)
 
 	worker->retiring--;
 	if (partition_retire_finish(lane->log, lane->retire, &force_failed) != 0) {
+		lane->trim.remove_error = errno;
 		lane->remove_ns = lane->check_ns > again_ns ? lane->check_ns : again_ns;
 		lane_report(lane, BOARD_RETENTION, errno,
 		    force_failed ? "cannot flush its directory" : "cannot remove the oldest segment file",

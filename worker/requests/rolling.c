@@ -30,6 +30,7 @@ roll_failed(struct lane *lane, bool with_batch, int error)
 		lane_report(lane, BOARD_ROLL, error, "cannot begin a new segment",
 		    "waiting records are refused, and the next write tries again");
 	}
+	lane->trim.roll_error = error;
 	lane->roll_again_ns = lane->worker->now_ns + ROLL_AGAIN_NS;
 	if (with_batch)
 		stage_refuse_for_error(lane, 1, error);

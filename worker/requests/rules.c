@@ -13,7 +13,7 @@ static const struct {
 	int states;
 	unsigned excluded_by;
 } rules[] = {
-	[JOB_APPEND]      = { ALWAYS,          JOB(ROLL) | JOB(APPEND) },
+	[JOB_APPEND]      = { ALWAYS,          JOB(ROLL) | JOB(APPEND) | JOB(SEAL) },
 	[JOB_FLUSH]       = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) },
 	[JOB_IDLE_FLUSH]  = { UNLESS_DRAINING, JOB(ROLL) | JOB(FLUSH) },
 	[JOB_ROLL]        = { ALWAYS,          JOB(ROLL) | JOB(FLUSH) | JOB(UPKEEP) | JOB(APPEND) },
@@ -40,6 +40,7 @@ find_running(const struct lane *lane)
 	    (lane->retire != NULL ? JOB(RETIRE) : 0) |
 	    (lane->load != NULL ? JOB(LOAD) : 0) |
 	    (lane->load != NULL && !lane->load_stores_nothing ? JOB(INDEX) : 0) |
+	    (lane->trim.phase == TRIM_SEALING ? JOB(SEAL) : 0) |
 	    (lane->opening ? JOB(OPEN) : 0);
 }
 

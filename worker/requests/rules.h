@@ -21,6 +21,7 @@ enum lane_job {
 	JOB_SWAP,	/* put the recovered log in place; runs in the loop */
 	JOB_PASS,	/* prepare the log for a replacement (drain.h) */
 	JOB_RELEASE,	/* give the log to the replacement */
+	JOB_SEAL,	/* a trim waits for its roll; only excludes other jobs */
 };
 
 /* Sets of jobs. */

@@ -53,6 +53,8 @@ has_waiting_batch(const struct lane *lane)
 void
 step(struct lane *lane, unsigned jobs)
 {
+	if (lane->trim.phase != TRIM_IDLE)
+		trim_step(lane);
 	if (jobs & JOB(OPEN))
 		opening_start_due(lane);
 	if (jobs & JOB(SWAP))

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -138,8 +139,42 @@ partition_retire_on_full_disk(struct partition *p, int64_t now_ns)
 	return retire_expired(p, now_ns, true);
 }
 
-static bool
-may_unlink(const struct partition *p)
+struct partition_cut
+partition_plan_trim(const struct partition *p, int64_t limit)
+{
+	const struct sealed *kept = partition_find_sealed(p, limit);
+	struct partition_cut cut = { .log_start = partition_log_start(p) };
+
+	if (limit <= cut.log_start)
+		return cut;
+	cut.seals = limit >= p->active->end && p->active->bytes > 0;
+	cut.segments = kept != NULL ? kept - p->sealed : (int64_t)p->sealed_count + cut.seals;
+	cut.bytes = kept != NULL ? kept->bytes_before : p->bytes_before_active + (cut.seals ? p->active->bytes : 0);
+	cut.bytes -= p->retired_bytes;
+	cut.log_start = MAX(cut.log_start, kept != NULL ? kept->base : cut.seals ? p->active->end : p->active->base);
+	return cut;
+}
+
+int64_t
+partition_trim(struct partition *p, int64_t limit)
+{
+	struct partition_cut cut = partition_plan_trim(p, limit);
+	int64_t count = cut.segments - cut.seals;
+
+	return count > 0 && partition_doom(p, (size_t)count) == -1 ? -1 : count;
+}
+
+bool
+partition_has_files_below(const struct partition *p, int64_t offset)
+{
+	for (size_t i = 0; i < p->doomed_count; i++)
+		if (p->doomed[i] < offset)
+			return true;
+	return false;
+}
+
+bool
+partition_may_unlink(const struct partition *p)
 {
 	return may_retire(p) && !p->unlinks_unsure;
 }
@@ -147,7 +182,7 @@ may_unlink(const struct partition *p)
 bool
 partition_retiring(const struct partition *p)
 {
-	return p->lingering != NULL || (p->doomed_count > 0 && may_unlink(p));
+	return p->lingering != NULL || (p->doomed_count > 0 && partition_may_unlink(p));
 }
 
 /* ---- off the disk ---- */
@@ -184,7 +219,7 @@ partition_retire_begin(struct partition *p)
 	retire->manifest = &p->manifest;
 	retire->log_start = p->sealed_count > 0 ? p->sealed[0].base : p->active->base;
 	retire->closing = take_unused(p);
-	if (may_unlink(p))
+	if (partition_may_unlink(p))
 		retire->count = p->doomed_count < RETIRE_MAX ? p->doomed_count : RETIRE_MAX;
 	if (retire->count > 0)
 		memcpy(retire->bases, p->doomed, retire->count * sizeof(retire->bases[0]));

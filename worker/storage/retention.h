@@ -37,6 +37,24 @@ int64_t partition_retire(struct partition *partition, int64_t now_ns);
 /* The same, but it spares no segment. */
 int64_t partition_retire_on_full_disk(struct partition *partition, int64_t now_ns);
 
+/* The segments whose records all lie below a limit. */
+struct partition_cut {
+	int64_t log_start;	/* without them */
+	int64_t segments, bytes;
+	bool seals;		/* they include the active one, which needs a roll first */
+};
+
+struct partition_cut partition_plan_trim(const struct partition *partition, int64_t limit);
+
+/* Like partition_retire, for the sealed ones among them. The partition is writable or awaits space. */
+int64_t partition_trim(struct partition *partition, int64_t limit);
+
+/* Is a segment below `offset` out of the log, but not durably unlinked yet? */
+bool partition_has_files_below(const struct partition *partition, int64_t offset);
+
+/* False in a failed partition that does not await space, and after a failed flush of the directory. */
+bool partition_may_unlink(const struct partition *partition);
+
 /* What retention_bytes means for the oldest sealed segment. */
 enum partition_excess {
 	PARTITION_NO_EXCESS,

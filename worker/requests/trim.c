@@ -1,0 +1,190 @@
+/* See trim.h. On a full disk the first roll may fail; it is tried again after the sealed segments are gone. */
+#include "worker/requests/trim.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#include "worker/requests/fetch.h"
+#include "worker/requests/rolling.h"
+
+enum { REOPEN_S = 5 };
+
+static void
+finish_trim(struct lane *lane, enum message_trim_outcome outcome, int error)
+{
+	struct trim *trim = &lane->trim;
+	struct channel_message message = { .type = MESSAGE_TRIMMED, .size = sizeof(trim->answer), .payload = &trim->answer };
+
+	trim->answer.outcome = (int32_t)outcome;
+	trim->answer.error = error;
+	trim->phase = TRIM_IDLE;
+	lane_wake(lane, JOB(APPEND));
+	if (channel_queue(trim->channel, &message) != 0)
+		log_fatal(1, "no memory to talk to the supervisor");
+}
+
+static enum message_trim_outcome
+find_obstacle(const struct lane *lane)
+{
+	if (lane->worker->state != WORKER_SERVING)
+		return MESSAGE_TRIM_INTERRUPTED;
+	if (lane->log == NULL)
+		return MESSAGE_TRIM_CLOSED;
+	return lane_writable(lane) || partition_awaits_space(lane->log) ? MESSAGE_TRIM_DONE : MESSAGE_TRIM_FAILED;
+}
+
+static void
+set_limit(struct lane *lane, int64_t limit)
+{
+	struct message_trimmed *answer = &lane->trim.answer;
+	struct partition_cut cut = partition_plan_trim(lane->log, limit);
+
+	answer->limit = limit;
+	lane->trim.phase = TRIM_SEALING;
+	if (lane->trim.apply)
+		return;
+	answer->new_start = cut.log_start;
+	answer->segments = cut.segments;
+	answer->bytes = cut.bytes;
+	finish_trim(lane, MESSAGE_TRIM_DONE, 0);
+}
+
+static void
+run_search(struct job *job)
+{
+	search_run(LANE_OF(job, trim.job)->trim.search);
+}
+
+static void
+finish_search(struct job *job)
+{
+	struct lane *lane = LANE_OF(job, trim.job);
+	struct search_bounds bounds;
+	int error = search_finish(lane->trim.search, &bounds);
+
+	if (lane->trim.answer.outcome != MESSAGE_TRIM_DONE)
+		finish_trim(lane, (enum message_trim_outcome)lane->trim.answer.outcome, 0);
+	else if (error != 0)
+		finish_trim(lane, MESSAGE_TRIM_ERROR, error);
+	else
+		set_limit(lane, bounds.lower);
+	lane_wake(lane, JOB(RETIRE));
+}
+
+static void
+start_search(struct lane *lane, int64_t time_ms)
+{
+	lane->trim.search = search_begin(lane->log, time_ms);
+	if (lane->trim.search == NULL) {
+		finish_trim(lane, MESSAGE_TRIM_ERROR, errno);
+		return;
+	}
+	lane->trim.phase = TRIM_SEARCHING;
+	lane->trim.job = (struct job){ run_search, finish_search, NULL };
+	jobs_submit_read(lane->worker->jobs, &lane->trim.job);
+}
+
+void
+trim_begin(struct lane *lane, const struct message_trim *request, struct channel *channel)
+{
+	struct message_trimmed *answer = &lane->trim.answer;
+
+	lane->trim = (struct trim){ .apply = request->apply != 0, .channel = channel, .answer.partition = lane->number };
+	if (find_obstacle(lane) != MESSAGE_TRIM_DONE) {
+		finish_trim(lane, find_obstacle(lane), 0);
+		return;
+	}
+	answer->old_start = answer->new_start = partition_log_start(lane->log);
+	answer->end = partition_log_end(lane->log);
+	if (request->kind == MESSAGE_TRIM_TIME)
+		start_search(lane, request->before);
+	else if (request->kind == MESSAGE_TRIM_OFFSET && request->before > answer->end)
+		finish_trim(lane, MESSAGE_TRIM_BEYOND_END, 0);
+	else
+		set_limit(lane, request->kind == MESSAGE_TRIM_ALL ? answer->end : request->before);
+	lane_wake(lane, JOB(RETIRE));
+}
+
+static bool
+needs_seal(const struct lane *lane)
+{
+	return partition_plan_trim(lane->log, lane->trim.answer.limit).seals;
+}
+
+static void
+seal_active(struct lane *lane)
+{
+	if (needs_seal(lane) && lane_writable(lane)) {
+		if (!rules_may_start(lane, JOB_AGE_ROLL))
+			return;
+		rolling_start(lane, false);
+	}
+	lane->trim.phase = TRIM_ROLLING;
+	lane_wake(lane, JOBS_OF_WRITING);
+}
+
+static void
+raise_start(struct lane *lane)
+{
+	struct trim *trim = &lane->trim;
+	struct message_trimmed *answer = &trim->answer;
+	int64_t bytes = partition_size_bytes(lane->log), segments = partition_trim(lane->log, answer->limit);
+
+	if (segments == -1) {
+		finish_trim(lane, MESSAGE_TRIM_ERROR, errno);
+		return;
+	}
+	lane_publish(lane);
+	fetch_wake_below(lane, partition_log_start(lane->log));
+	/* Retention may have passed the limit meanwhile. */
+	answer->new_start = MAX(answer->old_start, MIN(partition_log_start(lane->log), answer->limit));
+	answer->segments += segments;
+	answer->bytes += bytes - partition_size_bytes(lane->log);
+	trim->freed = segments > 0;
+	trim->remove_error = 0;
+	trim->phase = TRIM_REMOVING;
+	lane->remove_ns = lane->worker->now_ns;
+	lane_wake(lane, JOB(RETIRE));
+}
+
+static void
+await_removal(struct lane *lane)
+{
+	struct trim *trim = &lane->trim;
+
+	if (partition_has_files_below(lane->log, trim->answer.new_start)) {
+		if (trim->remove_error != 0 || !partition_may_unlink(lane->log))
+			finish_trim(lane, MESSAGE_TRIM_NOT_REMOVED, trim->remove_error != 0 ? trim->remove_error : EIO);
+	} else if (!needs_seal(lane)) {
+		finish_trim(lane, MESSAGE_TRIM_DONE, 0);
+	} else if (trim->freed) {
+		trim->reopen_until_ns = lane->worker->now_ns + REOPEN_S * (int64_t)CLOCK_NS_PER_S;
+		trim->phase = TRIM_REOPENING;
+		lane_wake(lane, JOB(RETIRE));
+	} else {
+		finish_trim(lane, MESSAGE_TRIM_NOT_SEALED, lane_writable(lane) ? trim->roll_error : ENOSPC);
+	}
+}
+
+void
+trim_step(struct lane *lane)
+{
+	struct trim *trim = &lane->trim;
+	enum message_trim_outcome obstacle = find_obstacle(lane);
+
+	if (obstacle != MESSAGE_TRIM_DONE && trim->phase == TRIM_SEARCHING)
+		trim->answer.outcome = (int32_t)obstacle;
+	else if (obstacle != MESSAGE_TRIM_DONE)
+		finish_trim(lane, obstacle, 0);
+	/* The next log is built from the files and the log start as they are now. */
+	if (lane->opening || lane->opened != NULL)
+		return;
+	if (trim->phase == TRIM_REOPENING && (lane_writable(lane) || lane->worker->now_ns >= trim->reopen_until_ns))
+		trim->phase = TRIM_SEALING;
+	if (trim->phase == TRIM_SEALING)
+		seal_active(lane);
+	if (trim->phase == TRIM_ROLLING && lane->roll == NULL)
+		raise_start(lane);
+	if (trim->phase == TRIM_REMOVING)
+		await_removal(lane);
+}

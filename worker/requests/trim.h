@@ -1,0 +1,42 @@
+/*
+ * Executes a TRIM for one partition: fixes the limit as an offset, seals the active segment if all of it lies below, and
+ * hands the segments to retention's job. It answers when that job has flushed the log start and removed their files.
+ */
+#ifndef WORKER_TRIM_H
+#define WORKER_TRIM_H
+
+#include "common/channel.h"
+#include "common/message.h"
+#include "worker/requests/jobs.h"
+
+struct lane;
+
+enum trim_phase {
+	TRIM_IDLE,
+	TRIM_SEARCHING,		/* for the offset of a time */
+	TRIM_SEALING,		/* waits for running jobs; no append starts, or the active segment could not go */
+	TRIM_ROLLING,
+	TRIM_REMOVING,
+	TRIM_REOPENING,		/* the removal may have freed the space that the log awaits */
+};
+
+/* A lane's trim. Zero-initialise. */
+struct trim {
+	enum trim_phase phase;
+	bool apply;
+	struct channel *channel;
+	struct message_trimmed answer;
+	struct job job;
+	struct search *search;
+	int roll_error, remove_error;	/* errno, set by the lane's jobs */
+	bool freed;			/* segments have gone since the last try to seal */
+	int64_t reopen_until_ns;
+};
+
+/* The request is valid, and the lane has no trim. Queues the answer on `channel`, now or later. */
+void trim_begin(struct lane *lane, const struct message_trim *request, struct channel *channel);
+
+/* Advances a trim that is not idle. Call it before the lane's other jobs start. */
+void trim_step(struct lane *lane);
+
+#endif
