@@ -8,7 +8,8 @@ libsupervisor_a_SOURCES += %D%/counters.c %D%/counters.h %D%/pages_metrics.c \
 # The live page. embed.sh gives each file in live_files its route.
 libsupervisor_a_SOURCES += %D%/history.c %D%/history.h %D%/live.h
 live_files = %D%/live/index.html %D%/live/style.css %D%/live/icon.svg %D%/live/api.js %D%/live/charts.js \
-	%D%/live/disk.js %D%/live/dom.js %D%/live/format.js %D%/live/health.js %D%/live/main.js %D%/live/tables.js
+	%D%/live/disk.js %D%/live/dom.js %D%/live/format.js %D%/live/health.js %D%/live/main.js \
+	%D%/live/rows.js %D%/live/tables.js
 nodist_libsupervisor_a_SOURCES = %D%/live.c
 MOSTLYCLEANFILES = %D%/live.c
 EXTRA_DIST += %D%/embed.sh $(live_files)

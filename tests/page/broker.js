@@ -73,4 +73,15 @@ export class Broker {
 		run.child.stdin.end("secret payload\n".repeat(records));
 		await run;
 	}
+
+	/**
+	 * Starts a reader that ends with the test. Its output is never read, so it stops once the pipe is full.
+	 * @param {import("node:test").TestContext} test
+	 * @param {string[]} words
+	 */
+	follow(test, ...words) {
+		const reader = spawn(`${build}/logbroker`, ["follow", "-b", this.listen, ...words],
+			{ argv0: "secret-reader", stdio: ["ignore", "pipe", "ignore"] });
+		test.after(() => reader.kill("SIGKILL"));
+	}
 }

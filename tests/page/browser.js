@@ -44,11 +44,41 @@ export function see(page, selector, hasText) {
 }
 
 /**
- * Also checks that the page needs no horizontal scrolling.
+ * The texts of a table's row, by column title.
+ * @param {Page} page
+ * @param {string} selector
+ */
+export function readRow(page, selector) {
+	return page.locator(selector).evaluate((row) => Object.fromEntries([...row.cells].map((cell) =>
+		[row.closest("table").rows[0].cells[cell.cellIndex].textContent, cell.textContent])));
+}
+
+/** Runs in the page. Lists the numbers that are broken into lines or reach beyond their card. */
+function listCutNumbers() {
+	const walker = document.createTreeWalker(document.querySelector("main"), NodeFilter.SHOW_TEXT);
+	const range = document.createRange();
+	const cut = [];
+	while (walker.nextNode()) {
+		const node = walker.currentNode;
+		const box = node.parentElement.closest(".scroll, .card")?.getBoundingClientRect();
+		for (const { 0: number, index } of node.data.matchAll(/\d[\d,.]*/g)) {
+			range.setStart(node, index);
+			range.setEnd(node, index + number.length);
+			const lines = [...range.getClientRects()];
+			if (lines.length > 1 || lines.some((line) => line.left < box.left - 1 || line.right > box.right + 1))
+				cut.push(number);
+		}
+	}
+	return cut;
+}
+
+/**
+ * Also checks that the page needs no horizontal scrolling and cuts no number.
  * @param {Page} page
  * @param {string} name
  */
 export async function takeScreenshot(page, name) {
 	await page.screenshot({ path: `${build}/screenshots/${name}.png`, fullPage: true, caret: "initial" });
 	assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), page.viewportSize().width);
+	assert.deepEqual(await page.evaluate(listCutNumbers), []);
 }

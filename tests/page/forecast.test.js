@@ -30,6 +30,6 @@ for (const [name, logs, history, expected] of [
 		const status = { ready: true, data_free_bytes: 3600, workers: [], partitions: logs, restart_pending: [] };
 		const snapshot = { status, logs, problems: [], history: { written_ms: 300000, samples: [], ...history } };
 		const forecast = forecastDisk(snapshot);
-		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast).sentence}`, expected);
+		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast, []).sentence}`, expected);
 	});
 }

@@ -4,9 +4,11 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { after, describe, it } from "node:test";
 import { Broker } from "./broker.js";
-import { PHONE, browser, see, takeScreenshot, withPage } from "./browser.js";
+import { PHONE, browser, readRow, see, takeScreenshot, withPage } from "./browser.js";
 
 const FIRST_ROW = "#partitions tbody tr:first-child";
+const FIRST_TOPIC = "#topics tbody tr:first-child";
+const TOPICS = "clicks = 2\norders = 2\nviews = 1\n[topic orders]\nretention_age = 36h\nretention_bytes = 1GiB";
 
 /**
  * Serves the broker under a prefix, and returns that URL.
@@ -48,6 +50,17 @@ function fillHistory(body) {
 	return JSON.stringify({ ...JSON.parse(body), written_ms: 240000, samples });
 }
 
+/**
+ * Invents 1,000 topics, of which 600 refuse writes.
+ * @param {string} body
+ */
+function multiplyTopics(body) {
+	const status = JSON.parse(body);
+	const partitions = Array.from({ length: 1000 }, (_, i) =>
+		({ ...status.partitions[0], topic: `t${i}`, readers: 1, reader_lag: i, writes_refused: i < 400 ? null : "space" }));
+	return JSON.stringify({ ...status, partitions });
+}
+
 describe("the live page", { concurrency: true }, () => {
 	after(() => browser.close());
 
@@ -78,6 +91,7 @@ describe("the live page", { concurrency: true }, () => {
 			const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
 			process.kill(gateway.pid, "SIGKILL");
 			await see(page, "#health.bad", "gateway is down");
+			await see(page, "#advice", /^Next step: read "journalctl -u logbroker -g gateway"/);
 		});
 	});
 
@@ -92,40 +106,71 @@ describe("the live page", { concurrency: true }, () => {
 		});
 	});
 
-	it("names a dead worker and its partitions, then its restart", async (test) => {
-		const broker = await Broker.create(test, "events = 4");
+	it("shows topics and their readers, names those of a dead worker, then its restart", async (test) => {
+		const broker = await Broker.create(test, TOPICS);
+		await broker.produce("orders", 0, 1000);
+		await broker.produce("orders", 1, 50000);
+		broker.follow(test, "orders");
+		broker.follow(test, "--from", "earliest", "--max-bytes", "4KiB", "--memory", "1MiB", "orders/1");
 		const { workers } = await (await fetch(`${broker.url}status.json`)).json();
 		await withPage(broker.url, {}, async (page) => {
+			const orders = "#topics tbody tr:has-text('orders')";
+			await see(page, `${orders} [data-title=Readers]`, /^2$/);
+			assert.match(Object.values(await readRow(page, orders)).join("|"),
+				/^orders\|open\|2\|51,000\|1\.\d+ MiB\|[1-9][\d.,]* .iB\/s\|36 hours or 1 GiB\|2\|[1-9][\d,]*$/);
+			assert.deepEqual(await readRow(page, FIRST_TOPIC), { "Topic": "clicks", "State": "open", "Partitions": "2", "Records": "0",
+				"Size": "0 B", "Write rate": "0 B/s", "Retention": "unlimited", "Readers": "0", "Largest lag": "–" });
+			await see(page, "#topics + #partitions", "orders/1");
+			await see(page, "#about", /[1-9]\sconnections/);
+			await see(page, "#workers th", "Connections");
+			assert.doesNotMatch(await page.content(), /secret|client/i);
+
 			await broker.install("logworker", "/bin/false");
 			process.kill(workers[1].pid, "SIGKILL");
 			await see(page, "#health.bad", /worker 1 is (down|failing)/);
+			await see(page, "#advice", /^Affected topics: clicks, orders\.Next step: the broker restarts the worker/);
+			await see(page, orders, "worker down (1 of 2)");
+			assert.equal((await readRow(page, orders))["Largest lag"], "–");
+			const down = await readRow(page, "#partitions tbody tr:has-text('orders/1')");
+			assert.deepEqual([down.State, down["Write rate"], down.Readers], ["worker down", "–", "–"]);
 			await see(page, FIRST_ROW, "worker down");
-			await broker.install("logworker");
 			await takeScreenshot(page, "dead-worker");
+			await broker.install("logworker");
 			await see(page, "#health.warning", "worker 1 was restarted");
 			await see(page, "#workers tr", /serving1 killed/);
 		});
 	});
 
-	it("pages, filters and sorts 1,000 partitions, and keeps filter, order and focus in an update", async (test) => {
+	it("pages, filters and sorts 1,000 partitions or topics, and keeps filter, order and focus in an update", async (test) => {
 		const broker = await Broker.create(test, "clicks = 900\norders = 100");
 		await broker.produce("orders", 70, 9);
-		await withPage(broker.url, {}, async (page) => {
-			await page.press("#next", "Enter");
-			await see(page, "#count", "26–50 of 1,000 partitions");
+		const edits = {};
+		await withPage(await startProxy(test, broker, edits), {}, async (page) => {
+			await page.press("#partitions .next", "Enter");
+			await see(page, "#partitions .count", "26–50 of 1,000 partitions");
 			await see(page, FIRST_ROW, "clicks/25");
-			await page.fill("#filter", "(");
-			await see(page, "#count", "No partition matches");
-			await page.fill("#filter", "ORDERS open");
+			await page.fill("#partitions input", "(");
+			await see(page, "#partitions .count", "No partition matches");
+			await page.fill("#partitions input", "ORDERS open");
 			await page.press("th button:text('Watermark')", "Enter");
 			await see(page, FIRST_ROW, "orders/70");
 			await broker.produce("orders", 99, 10);
 			await see(page, FIRST_ROW, "orders/99");
-			await see(page, "#count", "1–25 of 100 partitions");
+			await see(page, "#partitions .count", "1–25 of 100 partitions");
 			await see(page, "[aria-sort=descending] :focus", "Watermark");
 			await takeScreenshot(page, "partitions");
 			await page.keyboard.press("Space");
 			await see(page, FIRST_ROW, "orders/0");
+
+			edits["status.json"] = multiplyTopics;
+			await see(page, "#advice", "Affected topics: t400, t401, t402, t403, t404 and 595 more.Next step: free disk space");
+			assert.equal(await page.locator("#topics tbody tr").count(), 10);
+			await page.press("#topics .next", "Enter");
+			await see(page, "#topics .count", "11–20 of 1,000 topics");
+			await see(page, FIRST_TOPIC, "t410");
+			await page.fill("#topics input", "open");
+			await page.press("#topics th button:text('Largest lag')", "Enter");
+			await see(page, FIRST_TOPIC, "t399");
 		});
 	});
 
@@ -157,10 +202,11 @@ describe("the live page", { concurrency: true }, () => {
 			edits["status.json"] = (body) => body.replace(/"(version|topic|state)":"/g, (key) => key + markup)
 				.replace('"high_watermark":0', '"high_watermark":9223372036854775806')
 				.replace('"high_watermark":0', '"high_watermark":9223372036854775807');
-			for (const selector of ["#about", "#sentence", "#details", "#workers", FIRST_ROW])
+			for (const selector of ["#about", "#sentence", "#details", "#advice", "#workers", FIRST_TOPIC, FIRST_ROW])
 				await see(page, selector, markup);
 			await page.tap("th button:text('Watermark')");
 			await see(page, FIRST_ROW, "9223372036854775807");
+			await see(page, FIRST_TOPIC, "18,446,744,073,709,551,613");
 			await takeScreenshot(page, "markup");
 		});
 	});

@@ -5,7 +5,8 @@
  *     old_settings: boolean, old_program: boolean, heartbeat_age_seconds: ?number, connections: number,
  *     restarts: Record<string, number>, last_restart: ?{reason: string, unix_seconds: number}}} Worker
  * @typedef {{topic: string, partition: number, group: number, state: string, writes_refused: ?string, log_start: ?string,
- *     high_watermark: ?string, size_bytes: number, segments: number, unsynced_bytes: number}} Partition
+ *     high_watermark: ?string, size_bytes: number, segments: number, unsynced_bytes: number, readers: ?number,
+ *     reader_lag: ?number}} Partition
  * @typedef {{listen: string[], state: string, pid: ?number, restarts: number, connections: number, followers: number,
  *     buffer_bytes: number, records_appended: number, records_read: number}} Gateway
  * @typedef {{version: string, uptime_seconds: number, ready: boolean, stopping: boolean, data_free_bytes: ?number,

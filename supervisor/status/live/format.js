@@ -2,12 +2,14 @@
 
 export const UNKNOWN = "–";
 
+/** @type {[number, string][]} */
+const TIME_UNITS = [[86400, "day"], [3600, "hour"], [60, "minute"]];
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
-/** @param {number} value */
+/** @param {?(number | bigint)} value */
 export function number(value) {
-	return (value < 100 ? short : whole).format(value);
+	return value === null ? UNKNOWN : (value < 100 ? short : whole).format(value);
 }
 
 /**
@@ -35,9 +37,9 @@ export function bytes(value) {
 	return scale(value, 1024, ["B", "KiB", "MiB", "GiB", "TiB", "PiB"]);
 }
 
-/** @param {number} value Bytes per second. */
+/** @param {?number} value Bytes per second. */
 export function rate(value) {
-	return `${bytes(value)}/s`;
+	return value === null ? UNKNOWN : `${bytes(value)}/s`;
 }
 
 /** @param {?number} microseconds */
@@ -47,10 +49,17 @@ export function latency(microseconds) {
 
 /** @param {number} seconds */
 export function duration(seconds) {
-	/** @type {[number, string][]} */
-	const units = [[86400, "day"], [3600, "hour"], [60, "minute"]];
-	const [size, name] = units.find(([length]) => seconds >= 2 * length) ?? [1, "second"];
+	const [size, name] = TIME_UNITS.find(([length]) => seconds >= 2 * length) ?? [1, "second"];
 	return count(Math.max(0, Math.round(seconds / size)), name);
+}
+
+/**
+ * For a setting, which must not be rounded.
+ * @param {number} seconds
+ */
+export function exactDuration(seconds) {
+	const [size, name] = TIME_UNITS.find(([length]) => seconds % length === 0) ?? [1, "second"];
+	return count(seconds / size, name);
 }
 
 /**

@@ -5,11 +5,26 @@ import * as format from "./format.js";
 /**
  * @import {Snapshot} from "./api.js"
  * @import {Forecast} from "./disk.js"
- * @typedef {{tone: "good" | "warning" | "bad" | "lost", sentence: string, details: string[]}} Health
+ * @import {TopicRow} from "./rows.js"
+ * @typedef {{tone: "good" | "warning" | "bad" | "lost", sentence: string, details: string[], advice?: string[]}} Health
  */
 
 const RECENT_S = 15 * 60;
 const DISK_WARNING_S = 24 * 3600;
+const NAMED_TOPICS = 5;
+
+/**
+ * The first row that matches the first problem applies. logbroker-operations(7) has the full procedures.
+ * @type {[RegExp, string][]}
+ */
+const NEXT_STEPS = [
+	[/^worker \d+ is waiting for the disk/, 'run "journalctl -k" and check the device; a restart does not help'],
+	[/^worker /, 'the broker restarts the worker by itself; if it stays down, read "journalctl -u logbroker" for the cause'],
+	[/^partition /, 'read "journalctl -u logbroker" for the cause, and look it up under Storage in logbroker-operations(7)'],
+	[/^gateway /, 'read "journalctl -u logbroker -g gateway" for the cause'],
+	[/^writes .*(space|inodes|quota)/, 'free disk space; see "Free a full disk" in logbroker-operations(7)'],
+	[/^/, 'run "logbroker status", and see "Health and status" in logbroker-operations(7)'],
+];
 
 /**
  * /healthz does not list refused writes.
@@ -41,18 +56,31 @@ function* listWarnings({ status, history }, forecast) {
 }
 
 /**
+ * @param {string} problem
+ * @param {TopicRow[]} topics
+ */
+function* listAdvice(problem, topics) {
+	const names = topics.filter((topic) => topic.shown.tone === "bad").map((topic) => topic.name);
+	const more = names.length > NAMED_TOPICS ? ` and ${format.number(names.length - NAMED_TOPICS)} more` : "";
+	if (names.length > 0)
+		yield `Affected ${names.length === 1 ? "topic" : "topics"}: ${names.slice(0, NAMED_TOPICS).join(", ")}${more}.`;
+	yield `Next step: ${NEXT_STEPS.find(([pattern]) => pattern.test(problem))?.[1]}.`;
+}
+
+/**
  * @param {Snapshot} snapshot
  * @param {Forecast} forecast
+ * @param {TopicRow[]} topics
  * @returns {Health}
  */
-export function judgeHealth(snapshot, forecast) {
+export function judgeHealth(snapshot, forecast, topics) {
 	const { ready, stopping, uptime_seconds: uptime, workers, partitions } = snapshot.status;
 	const problems = [...listProblems(snapshot)];
 	const [first, ...details] = [...problems, ...listWarnings(snapshot, forecast)];
 	if (!ready)
 		return { tone: "warning", sentence: `The broker is ${stopping ? "stopping" : "starting"}.`, details: problems };
 	if (problems.length > 0)
-		return { tone: "bad", sentence: `Needs attention: ${first}.`, details };
+		return { tone: "bad", sentence: `Needs attention: ${first}.`, details, advice: [...listAdvice(first, topics)] };
 	if (first)
 		return { tone: "warning", sentence: `Serving, but ${first}.`, details };
 	if (uptime < RECENT_S)
@@ -62,10 +90,12 @@ export function judgeHealth(snapshot, forecast) {
 }
 
 /** @param {Health} health */
-export function showHealth({ tone, sentence, details }) {
+export function showHealth({ tone, sentence, details, advice = [] }) {
 	const label = { good: "Healthy", warning: "Warning", bad: "Needs attention", lost: "No connection" }[tone];
 	document.title = `${label} · logbroker ${location.host}`;
 	find("#health").className = `card ${tone}`;
 	setText(find("#sentence"), sentence);
+	// A quoted command gets its own element, so that no line ends inside it.
+	setChildren(find("#advice"), "p", advice, (line, text) => setChildren(line, "span", text.split(/("[^"]*")/), setText));
 	setChildren(find("#details"), "li", details, setText);
 }

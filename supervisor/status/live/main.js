@@ -5,6 +5,7 @@ import { forecastDisk, showDisk } from "./disk.js";
 import { find, setText } from "./dom.js";
 import * as format from "./format.js";
 import { judgeHealth, showHealth } from "./health.js";
+import { listPartitions, listTopics } from "./rows.js";
 import { setUpTables, showTables } from "./tables.js";
 
 const POLL_MS = 2000;
@@ -18,13 +19,15 @@ let receivedMs = null;
 function showSnapshot(snapshot) {
 	const { status, history } = snapshot;
 	const forecast = forecastDisk(snapshot);
+	const partitions = listPartitions(snapshot);
+	const topics = listTopics(partitions);
 	find("main").hidden = false;
 	setText(find("#about"), [location.host, `version ${status.version}`, `up ${format.duration(status.uptime_seconds)}`,
-		format.count(status.connections.open, "client").replace(" ", "\u00a0")].join(" · "));
+		format.count(status.connections.open, "connection").replace(" ", "\u00a0")].join(" · "));
 	setText(find("#updated"), `Updated ${format.clock(history.unix_ms)}`);
-	showHealth(judgeHealth(snapshot, forecast));
+	showHealth(judgeHealth(snapshot, forecast, topics));
 	showDisk(snapshot, forecast);
-	showTables(snapshot);
+	showTables(snapshot, topics, partitions);
 	showCharts(history);
 }
 
@@ -33,7 +36,8 @@ function showFailure(error) {
 	const details = [`${error instanceof Error ? error.message : error}. This page keeps trying.`];
 	if (receivedMs !== null)
 		details.push(`The values below are ${format.duration((Date.now() - receivedMs) / 1000)} old.`);
-	showHealth({ tone: "lost", sentence: "No connection to the broker.", details });
+	showHealth({ tone: "lost", sentence: "No connection to the broker.", details,
+		advice: ['Next step: run "logbroker status" on the broker\'s machine.'] });
 }
 
 async function poll() {

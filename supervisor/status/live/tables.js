@@ -1,19 +1,20 @@
-// The tables of workers, gateway and partitions. Only one page of partitions is in the document, however many there are.
+// The tables. Only one page of topics and one of partitions is in the document, however many there are.
 import { find, setChildren, setText } from "./dom.js";
 import * as format from "./format.js";
+import { describeWorker } from "./rows.js";
 
 /**
- * @import {Gateway, Log, Snapshot, Worker} from "./api.js"
- * @typedef {{text: string, tone: "good" | "warning" | "bad"}} State
- * @typedef {Log & {index: number, name: string, shown: State}} Row
+ * @import {Gateway, Snapshot, Worker} from "./api.js"
+ * @import {PartitionRow, Row, State, TopicRow} from "./rows.js"
  */
 /**
  * @template T
  * @typedef {{title: string, cell: (row: T) => string | State, isText?: boolean, hint?: string}} Column
  */
-
-const PAGE_ROWS = 25;
-const SILENT_S = 5;
+/**
+ * @template T
+ * @typedef {Column<T> & {key: (row: T) => number | bigint | string}} SortedColumn
+ */
 
 /** @type {Column<Worker & {now: number}>[]} */
 const WORKER_COLUMNS = [
@@ -23,7 +24,7 @@ const WORKER_COLUMNS = [
 		.flatMap(([reason, count]) => count ? `${count} ${reason}` : []).join(", ") || "none" },
 	{ title: "Last restart", isText: true, cell: ({ last_restart: last, now }) =>
 		last ? `${format.duration(now - last.unix_seconds)} ago (${last.reason})` : format.UNKNOWN },
-	{ title: "Clients", cell: (row) => format.number(row.connections) },
+	{ title: "Connections", cell: (row) => format.number(row.connections) },
 	{ title: "PID", cell: (row) => String(row.pid ?? format.UNKNOWN) },
 ];
 
@@ -33,63 +34,65 @@ const GATEWAY_COLUMNS = [
 	{ title: "State", isText: true, cell: ({ state }) =>
 		({ text: state, tone: state === "serving" ? "good" : ["starting", "stopping"].includes(state) ? "warning" : "bad" }) },
 	{ title: "Restarts", cell: (row) => format.number(row.restarts) },
-	{ title: "Clients", cell: (row) => format.number(row.connections) },
+	{ title: "Connections", cell: (row) => format.number(row.connections) },
 	{ title: "Followers", cell: (row) => format.number(row.followers) },
 	{ title: "Buffered", cell: (row) => format.bytes(row.buffer_bytes) },
 	{ title: "Records appended", cell: (row) => format.number(row.records_appended) },
 	{ title: "Records read", cell: (row) => format.number(row.records_read) },
 ];
 
-/** @type {(Column<Row> & {key: (row: Row) => number | bigint | string})[]} */
-const PARTITION_COLUMNS = [
-	{ title: "Partition", isText: true, key: (row) => row.index, cell: (row) => row.name },
-	{ title: "State", isText: true, key: (row) => `${row.shown.tone} ${row.shown.text}`, cell: (row) => row.shown },
-	{ title: "Worker", key: (row) => row.group, cell: (row) => String(row.group) },
-	{ title: "Write rate", hint: "Mean over up to 5 minutes", key: (row) => row.rate, cell: (row) => format.rate(row.rate) },
-	{ title: "Start", hint: "Offset of the first readable record",
-		key: (row) => BigInt(row.log_start ?? -1), cell: (row) => row.log_start ?? format.UNKNOWN },
-	{ title: "Watermark", hint: "Offset after the last readable record",
-		key: (row) => BigInt(row.high_watermark ?? -1), cell: (row) => row.high_watermark ?? format.UNKNOWN },
-	{ title: "Size", key: (row) => row.size_bytes, cell: (row) => format.bytes(row.size_bytes) },
-	{ title: "Unsynced", key: (row) => row.unsynced_bytes, cell: (row) => format.bytes(row.unsynced_bytes) },
-	{ title: "Segments", key: (row) => row.segments, cell: (row) => format.number(row.segments) },
+/** @type {Record<string, SortedColumn<Row>>} */
+const SHARED = {
+	name: { title: "", isText: true, key: (row) => row.index, cell: (row) => row.name },
+	state: { title: "State", isText: true, key: (row) => `${row.shown.tone} ${row.shown.text}`, cell: (row) => row.shown },
+	rate: { title: "Write rate", hint: "Mean over up to 5 minutes", key: (row) => row.rate ?? -1, cell: (row) => format.rate(row.rate) },
+	readers: { title: "Readers", hint: "Connected readers", key: (row) => row.readers ?? -1, cell: (row) => format.number(row.readers) },
+	lag: { title: "Largest lag", hint: "Records that the slowest connected reader has left to read",
+		key: (row) => row.lag ?? -1, cell: (row) => format.number(row.lag) },
+};
+
+/** @type {SortedColumn<TopicRow>[]} */
+const TOPIC_COLUMNS = [
+	{ ...SHARED.name, title: "Topic" },
+	SHARED.state,
+	{ title: "Partitions", key: (row) => row.partitions, cell: (row) => format.number(row.partitions) },
+	{ title: "Records", key: (row) => row.records ?? -1, cell: (row) => format.number(row.records) },
+	{ title: "Size", key: (row) => row.size, cell: (row) => format.bytes(row.size) },
+	SHARED.rate,
+	{ title: "Retention", hint: "Limits of each partition; sorted by age, then by size", key: rankRetention, cell: describeRetention },
+	{ ...SHARED.readers, hint: "Connected readers of the partition that has the most" },
+	SHARED.lag,
 ];
 
-/** @type {Row[]} */
-let partitions = [];
-// Sorting by state puts problems first.
-const view = { column: PARTITION_COLUMNS[1], descending: false, page: 0 };
+/** @type {SortedColumn<PartitionRow>[]} */
+const PARTITION_COLUMNS = [
+	{ ...SHARED.name, title: "Partition" },
+	SHARED.state,
+	{ title: "Worker", key: ({ log }) => log.group, cell: ({ log }) => String(log.group) },
+	SHARED.rate,
+	{ title: "Start", hint: "Offset of the first readable record",
+		key: ({ log }) => BigInt(log.log_start ?? -1), cell: ({ log }) => log.log_start ?? format.UNKNOWN },
+	{ title: "Watermark", hint: "Offset after the last readable record",
+		key: ({ log }) => BigInt(log.high_watermark ?? -1), cell: ({ log }) => log.high_watermark ?? format.UNKNOWN },
+	{ title: "Size", key: ({ log }) => log.size_bytes, cell: ({ log }) => format.bytes(log.size_bytes) },
+	{ title: "Unsynced", key: ({ log }) => log.unsynced_bytes, cell: ({ log }) => format.bytes(log.unsynced_bytes) },
+	{ title: "Segments", key: ({ log }) => log.segments, cell: ({ log }) => format.number(log.segments) },
+	SHARED.readers,
+	SHARED.lag,
+];
 
-/**
- * @param {Worker} worker
- * @returns {State}
- */
-function describeWorker(worker) {
-	if (worker.waiting_for_disk)
-		return { text: "waiting for the disk", tone: "bad" };
-	if (worker.state !== "serving")
-		return { text: `${worker.failing ? "failing" : "down"} (${worker.state})`, tone: "bad" };
-	if ((worker.heartbeat_age_seconds ?? 0) >= SILENT_S)
-		return { text: "not responding", tone: "bad" };
-	if (worker.old_settings || worker.old_program)
-		return { text: `serving, old ${worker.old_settings ? "settings" : "program"}`, tone: "warning" };
-	return { text: "serving", tone: "good" };
+/** @param {TopicRow} row */
+function describeRetention({ settings }) {
+	if (!settings)
+		return format.UNKNOWN;
+	const { retention_age_ms: age, retention_bytes: size } = settings;
+	return [age && format.exactDuration(age / 1000), size && format.bytes(size)].filter(Boolean).join(" or ") || "unlimited";
 }
 
-/**
- * A partition keeps the state "open" while its worker is down, so the worker's state counts too.
- * @param {Log} log
- * @param {Worker} worker
- * @returns {State}
- */
-function describePartition(log, worker) {
-	if (log.state !== "open")
-		return { text: log.state, tone: "bad" };
-	if (describeWorker(worker).tone === "bad")
-		return { text: worker.state === "serving" ? "worker stalled" : "worker down", tone: "bad" };
-	if (log.writes_refused)
-		return { text: `writes refused (${log.writes_refused})`, tone: "bad" };
-	return { text: "open", tone: "good" };
+/** @param {TopicRow} row */
+function rankRetention({ settings }) {
+	const unlimited = 2 ** 63;
+	return (BigInt(settings?.retention_age_ms || unlimited) << 64n) + BigInt(settings?.retention_bytes || unlimited);
 }
 
 /**
@@ -103,41 +106,9 @@ function showRows(body, columns, rows) {
 		const content = column.cell(row);
 		setText(cell, typeof content === "string" ? content : content.text);
 		cell.className = typeof content === "string" ? "" : `key ${content.tone}`;
+		cell.setAttribute("data-title", column.title); // A narrow screen shows it above the value.
 		cell.classList.toggle("text", Boolean(column.isText));
 	}));
-}
-
-function selectPartitions() {
-	const words = /** @type {HTMLInputElement} */ (find("#filter")).value.toLowerCase().split(/\s+/);
-	// Log lines and /healthz write TOPIC-N, and the tool writes TOPIC/N. Both match.
-	return partitions
-		.filter((row) => words.every((word) =>
-			`${row.name} ${row.topic}-${row.partition} ${row.shown.text}`.toLowerCase().includes(word)))
-		.map((row) => ({ row, key: view.column.key(row) }))
-		.sort((a, b) => (Number(a.key > b.key) - Number(a.key < b.key)) * (view.descending ? -1 : 1))
-		.map(({ row }) => row);
-}
-
-/** @param {Partial<typeof view>} change */
-function showPartitions(change) {
-	Object.assign(view, change);
-	const rows = selectPartitions();
-	view.page = Math.max(0, Math.min(view.page, Math.ceil(rows.length / PAGE_ROWS) - 1));
-	const first = view.page * PAGE_ROWS;
-	const end = Math.min(first + PAGE_ROWS, rows.length);
-	showRows(find("#partitions tbody"), PARTITION_COLUMNS, rows.slice(first, end));
-	setChildren(find("#partitions thead tr"), "th", PARTITION_COLUMNS, (head, column) => {
-		if (column === view.column)
-			head.setAttribute("aria-sort", view.descending ? "descending" : "ascending");
-		else
-			head.removeAttribute("aria-sort");
-	});
-	const range = rows.length > PAGE_ROWS ? `${format.number(first + 1)}–${format.number(end)} of ` : "";
-	setText(find("#count"), rows.length > 0 ? range + format.count(rows.length, "partition") : "No partition matches the filter.");
-	find("#pager").hidden = rows.length <= PAGE_ROWS;
-	// A disabled button would lose the focus.
-	find("#previous").setAttribute("aria-disabled", String(first === 0));
-	find("#next").setAttribute("aria-disabled", String(end === rows.length));
 }
 
 /**
@@ -151,28 +122,92 @@ function showHeadings(section, columns) {
 	});
 }
 
+/**
+ * A table with a filter, sorting and pages.
+ * @template {Row} T
+ */
+class PagedTable {
+	/**
+	 * @param {string} noun The section's ID is its plural.
+	 * @param {SortedColumn<T>[]} columns
+	 * @param {number} pageRows
+	 */
+	constructor(noun, columns, pageRows) {
+		this.noun = noun;
+		this.columns = columns;
+		this.pageRows = pageRows;
+		this.section = find(`#${noun}s`);
+		// Sorting by state puts problems first.
+		this.view = { rows: /** @type {T[]} */ ([]), column: columns[1], descending: false, page: 0 };
+	}
+
+	setUp() {
+		const { section, view } = this;
+		setChildren(find("thead tr", section), "th", this.columns, (head, column) => {
+			const button = head.appendChild(document.createElement("button"));
+			head.classList.toggle("text", Boolean(column.isText));
+			setText(button, column.title);
+			button.title = column.hint ?? "";
+			button.onclick = () => this.show({ column, descending: column === view.column ? !view.descending : !column.isText, page: 0 });
+		});
+		find("input", section).oninput = () => this.show({ page: 0 });
+		find(".previous", section).onclick = () => this.show({ page: view.page - 1 });
+		find(".next", section).onclick = () => this.show({ page: view.page + 1 });
+	}
+
+	selectRows() {
+		const { rows, column, descending } = this.view;
+		const words = /** @type {HTMLInputElement} */ (find("input", this.section)).value.toLowerCase().split(/\s+/);
+		return rows
+			.filter((row) => words.every((word) => `${row.name} ${row.aliases} ${row.shown.text}`.toLowerCase().includes(word)))
+			.map((row) => ({ row, key: column.key(row) }))
+			.sort((a, b) => (Number(a.key > b.key) - Number(a.key < b.key)) * (descending ? -1 : 1))
+			.map(({ row }) => row);
+	}
+
+	/** @param {Partial<PagedTable<T>["view"]>} change */
+	show(change) {
+		const { section, noun, columns, pageRows } = this;
+		const view = Object.assign(this.view, change);
+		const rows = this.selectRows();
+		view.page = Math.max(0, Math.min(view.page, Math.ceil(rows.length / pageRows) - 1));
+		const first = view.page * pageRows;
+		const end = Math.min(first + pageRows, rows.length);
+		showRows(find("tbody", section), columns, rows.slice(first, end));
+		setChildren(find("thead tr", section), "th", columns, (head, column) => {
+			if (column === view.column)
+				head.setAttribute("aria-sort", view.descending ? "descending" : "ascending");
+			else
+				head.removeAttribute("aria-sort");
+		});
+		const range = rows.length > pageRows ? `${format.number(first + 1)}–${format.number(end)} of ` : "";
+		setText(find(".count", section), rows.length > 0 ? range + format.count(rows.length, noun) : `No ${noun} matches the filter.`);
+		find("nav", section).hidden = rows.length <= pageRows;
+		// A disabled button would lose the focus.
+		find(".previous", section).setAttribute("aria-disabled", String(first === 0));
+		find(".next", section).setAttribute("aria-disabled", String(end === rows.length));
+	}
+}
+
+const topicTable = new PagedTable("topic", TOPIC_COLUMNS, 10);
+const partitionTable = new PagedTable("partition", PARTITION_COLUMNS, 25);
+
 export function setUpTables() {
 	showHeadings("#workers", WORKER_COLUMNS);
 	showHeadings("#gateway", GATEWAY_COLUMNS);
-	setChildren(find("#partitions thead tr"), "th", PARTITION_COLUMNS, (head, column) => {
-		const button = head.appendChild(document.createElement("button"));
-		head.classList.toggle("text", Boolean(column.isText));
-		setText(button, column.title);
-		button.title = column.hint ?? "";
-		button.onclick = () =>
-			showPartitions({ column, descending: column === view.column ? !view.descending : !column.isText, page: 0 });
-	});
-	find("#filter").oninput = () => showPartitions({ page: 0 });
-	find("#previous").onclick = () => showPartitions({ page: view.page - 1 });
-	find("#next").onclick = () => showPartitions({ page: view.page + 1 });
+	topicTable.setUp();
+	partitionTable.setUp();
 }
 
-/** @param {Snapshot} snapshot */
-export function showTables({ status: { workers, gateway }, history, logs }) {
+/**
+ * @param {Snapshot} snapshot
+ * @param {TopicRow[]} topics
+ * @param {PartitionRow[]} partitions
+ */
+export function showTables({ status: { workers, gateway }, history }, topics, partitions) {
 	find("#gateway").hidden = !gateway;
 	showRows(find("#gateway tbody"), GATEWAY_COLUMNS, gateway ? [gateway] : []);
 	showRows(find("#workers tbody"), WORKER_COLUMNS, workers.map((worker) => ({ ...worker, now: history.unix_ms / 1000 })));
-	partitions = logs.map((log, index) =>
-		({ ...log, index, name: `${log.topic}/${log.partition}`, shown: describePartition(log, workers[log.group]) }));
-	showPartitions({});
+	topicTable.show({ rows: topics });
+	partitionTable.show({ rows: partitions });
 }

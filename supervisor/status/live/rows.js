@@ -1,0 +1,108 @@
+// The state of each worker, partition and topic, for the tables and the alarm.
+
+/**
+ * @import {Log, Snapshot, Topic, Worker} from "./api.js"
+ * @typedef {{text: string, tone: "good" | "warning" | "bad"}} State
+ * @typedef {{rate: ?number, readers: ?number, lag: ?number}} Activity Unknown while the worker is down.
+ * @typedef {Activity & {index: number, name: string, aliases: string, shown: State}} Row The filter also searches `aliases`.
+ * @typedef {Row & {log: Log}} PartitionRow
+ * @typedef {Row & {partitions: number, records: ?bigint, size: number, settings: Topic | undefined}} TopicRow
+ */
+
+const SILENT_S = 5;
+
+/**
+ * @param {Worker} worker
+ * @returns {State}
+ */
+export function describeWorker(worker) {
+	if (worker.waiting_for_disk)
+		return { text: "waiting for the disk", tone: "bad" };
+	if (worker.state !== "serving")
+		return { text: `${worker.failing ? "failing" : "down"} (${worker.state})`, tone: "bad" };
+	if ((worker.heartbeat_age_seconds ?? 0) >= SILENT_S)
+		return { text: "not responding", tone: "bad" };
+	if (worker.old_settings || worker.old_program)
+		return { text: `serving, old ${worker.old_settings ? "settings" : "program"}`, tone: "warning" };
+	return { text: "serving", tone: "good" };
+}
+
+/**
+ * A partition keeps the state "open" while its worker is down, so the worker's state counts too.
+ * @param {Log} log
+ * @param {Worker} worker
+ * @returns {State}
+ */
+function describePartition(log, worker) {
+	if (log.state !== "open")
+		return { text: log.state, tone: "bad" };
+	if (describeWorker(worker).tone === "bad")
+		return { text: worker.state === "serving" ? "worker stalled" : "worker down", tone: "bad" };
+	if (log.writes_refused)
+		return { text: `writes refused (${log.writes_refused})`, tone: "bad" };
+	return { text: "open", tone: "good" };
+}
+
+/**
+ * @param {Snapshot} snapshot
+ * @returns {PartitionRow[]}
+ */
+export function listPartitions({ status: { workers }, logs }) {
+	return logs.map((log, index) => {
+		const worker = workers[log.group];
+		const activity = worker.state === "serving" ?
+			{ rate: log.rate, readers: log.readers, lag: log.readers ? log.reader_lag : null } :
+			{ rate: null, readers: null, lag: null };
+		// Log lines and /healthz write TOPIC-N, and the tool writes TOPIC/N.
+		const names = { name: `${log.topic}/${log.partition}`, aliases: `${log.topic}-${log.partition}` };
+		return { ...activity, ...names, index, log, shown: describePartition(log, worker) };
+	});
+}
+
+/**
+ * Combines the known values; null if there is none.
+ * @template T
+ * @param {(?T)[]} values
+ * @param {(a: T, b: T) => T} combine
+ */
+function combineKnown(values, combine) {
+	return values.reduce((a, b) => a === null || b === null ? a ?? b : combine(a, b), null);
+}
+
+/** @param {Log} log */
+function countRecords({ log_start: start, high_watermark: end }) {
+	return start === null || end === null ? null : BigInt(end) - BigInt(start);
+}
+
+/**
+ * @param {PartitionRow[]} rows
+ * @returns {State}
+ */
+function describeTopic(rows) {
+	const bad = rows.filter((row) => row.shown.tone === "bad");
+	if (bad.length === 0)
+		return rows[0].shown;
+	const text = [...new Set(bad.map((row) => row.shown.text))].join(", ");
+	return { text: bad.length < rows.length ? `${text} (${bad.length} of ${rows.length})` : text, tone: "bad" };
+}
+
+/**
+ * A consumer of a whole topic reads each of its partitions, so the readers are not added up.
+ * @param {PartitionRow[]} partitions
+ * @returns {TopicRow[]}
+ */
+export function listTopics(partitions) {
+	/** @type {Map<string, PartitionRow[]>} */
+	const topics = new Map(partitions.map((row) => [row.log.topic, []]));
+	for (const row of partitions)
+		topics.get(row.log.topic)?.push(row);
+	return [...topics].map(([name, rows], index) => ({
+		index, name, aliases: "", shown: describeTopic(rows), partitions: rows.length, settings: rows[0].log.settings,
+		records: combineKnown(rows.map((row) => countRecords(row.log)), (a, b) => a + b),
+		size: rows.reduce((sum, row) => sum + row.log.size_bytes, 0),
+		rate: combineKnown(rows.map((row) => row.rate), (a, b) => a + b),
+		readers: combineKnown(rows.map((row) => row.readers), Math.max),
+		// The slowest reader may be on a partition whose worker is down.
+		lag: rows.some((row) => row.readers === null) ? null : combineKnown(rows.map((row) => row.lag), Math.max),
+	}));
+}
