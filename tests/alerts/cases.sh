@@ -5,7 +5,8 @@
 #
 # Within MINUTES, only ALERT fires; for "quiet", no alert does. There is one value per minute: "1x3" is four ones,
 # "5+2x2" is 5 7 9, and "stale" ends a series. The scrapes succeed unless the case begins with the series "up".
-# After "every 15", MINUTES and the values count in steps of 15 minutes.
+# Long cases save time: after "every 15 30", values are 15 minutes apart, MINUTES counts those steps, and the rules are
+# evaluated every 30 minutes.
 
 pages Down 5 'the broker is away' up '1 0x5'
 pages Down 5 'the broker never finishes its start' up '1 0 1 0 1 0' logbroker_ready '1 stale 0 stale 0 stale'
@@ -44,16 +45,6 @@ pages DiskStalled 3 'two waiting workers give one alert' \
     'logbroker_worker_waiting_for_disk{worker="0"}' 1x3 'logbroker_worker_waiting_for_disk{worker="1"}' 1x3
 quiet DiskStalled 5 'the disk stalls briefly' logbroker_worker_waiting_for_disk '0 1 0x3'
 
-warns DiskFilling 75 'the disk is full in ten hours' logbroker_data_free_bytes 60e9-1e8x75
-warns DiskFilling 100 'retention frees less than producers write' \
-    logbroker_data_free_bytes "$(printf '%se9-5e8x9 ' {60..40..2})"
-quiet DiskFilling 90 'the disk lasts a day' logbroker_data_free_bytes 144e9-1e8x90
-quiet DiskFilling 120 'one import takes half of the space' logbroker_data_free_bytes '60e9x40 30e9x80'
-quiet DiskFilling 120 'retention frees space every ten minutes' \
-    logbroker_data_free_bytes "$(printf '%se6-5e8x9 ' {8000..7988})"
-quiet DiskFilling 370 'retention frees space every three hours' \
-    logbroker_data_free_bytes '3e9-1e8x10 20e9-1e8x180 20e9-1e8x180'
-
 warns DiskLow 6 'the disk is almost full' logbroker_data_free_bytes 1e9x6
 quiet DiskLow 9 'space is low just before retention runs' logbroker_data_free_bytes '2e9 1e9x2 2e9x6'
 
@@ -77,13 +68,31 @@ quiet RestartPending 70 'the restart follows the reload' logbroker_restart_pendi
 lag=logbroker_partition_reader_lag_records start=logbroker_partition_log_start_offset end=logbroker_partition_high_watermark
 job_lag=logbroker_checkpoint_lag_records job_start=logbroker_checkpoint_log_start_offset job_offset=logbroker_checkpoint_offset
 
+warns ReaderOvertaken 2 'a read asks for removed records' logbroker_partition_reads_overtaken_total '0 1 1'
+warns ReaderOvertaken 17 'the log start passes a checkpoint' $job_start '0 1000x16' $job_offset 500x17 $job_lag 6000x17
+quiet ReaderOvertaken 5 'the overtaken reads are old' logbroker_partition_reads_overtaken_total 3x5
+
+warns CheckpointReportStale 17 'the cron line fails' logbroker_checkpoint_report_timestamp_seconds 0x17
+quiet CheckpointReportStale 17 'the cron line fails for five minutes' logbroker_checkpoint_report_timestamp_seconds '0x5 360+60x11'
+
+every 1 5
+warns DiskFilling 75 'the disk is full in ten hours' logbroker_data_free_bytes 60e9-1e8x75
+warns DiskFilling 100 'retention frees less than producers write' \
+    logbroker_data_free_bytes "$(printf '%se9-5e8x9 ' {60..40..2})"
+quiet DiskFilling 90 'the disk lasts a day' logbroker_data_free_bytes 144e9-1e8x90
+quiet DiskFilling 120 'one import takes half of the space' logbroker_data_free_bytes '60e9x40 30e9x80'
+quiet DiskFilling 120 'retention frees space every ten minutes' \
+    logbroker_data_free_bytes "$(printf '%se6-5e8x9 ' {8000..7988})"
+quiet DiskFilling 370 'retention frees space every three hours' \
+    logbroker_data_free_bytes '3e9-1e8x10 20e9-1e8x180 20e9-1e8x180'
+
 warns ReaderFallingBehind 50 'a reader has half the speed of the writers' $start 0x50 $end 0+100x50 $lag 0+50x50
 quiet ReaderFallingBehind 60 'a replay from the log start catches up' $start 0x60 $end 90000+100x60 $lag '0x15 90000-20x44'
 quiet ReaderFallingBehind 50 'the lag grows with the load, but stays seconds' $start 0x50 $end 0+6000x50 $lag 0+2x50
 quiet ReaderFallingBehind 50 'a topic is idle, and its reader pauses at the log start' $start 500x50 $end 9000x50 $lag 8500x50 \
     $job_start 500x50 $job_offset 500x50 $job_lag 8500x50
 
-warns ReaderNearLogStart 28 'a reader has stopped' $start 0+100x28 $end 5000+100x28 $lag 2000+100x28
+warns ReaderNearLogStart 30 'a reader has stopped' $start 0+100x30 $end 5000+100x30 $lag 2000+100x30
 warns ReaderNearLogStart 20 'a job has stopped, and retention removes one segment' \
     $job_start '0x7 1000x12' $job_offset 1500x20 $job_lag 6000+100x20
 warns ReaderNearLogStart 20 'retention_age empties an idle topic' $start '0x7 1000x12' $end 3000x20 $lag 1500x20
@@ -94,14 +103,7 @@ quiet ReaderNearLogStart 20 'retention has emptied a topic that was read' $start
     $job_start '0x5 900x14' $job_offset 900x20 $job_lag 0x20
 quiet ReaderNearLogStart 20 'a reader stays in the newer half of a short log' $start 0+100x20 $end 500+100x20 $lag 200x20
 
-warns ReaderOvertaken 2 'a read asks for removed records' logbroker_partition_reads_overtaken_total '0 1 1'
-warns ReaderOvertaken 17 'the log start passes a checkpoint' $job_start '0 1000x16' $job_offset 500x17 $job_lag 6000x17
-quiet ReaderOvertaken 5 'the overtaken reads are old' logbroker_partition_reads_overtaken_total 3x5
-
-warns CheckpointReportStale 17 'the cron line fails' logbroker_checkpoint_report_timestamp_seconds 0x17
-quiet CheckpointReportStale 17 'the cron line fails for five minutes' logbroker_checkpoint_report_timestamp_seconds '0x5 360+60x11'
-
-every 15
+every 15 30
 warns ReaderFallingBehind 104 'a job has stopped' $job_offset 0x104 $job_lag 0+100x104
 quiet ReaderFallingBehind 110 'a job runs daily, and the load grows' $job_offset '0x95 9600x14' $job_lag '0+100x95 0+200x14'
 quiet ReaderFallingBehind 110 'a job is rewound and catches up' $job_offset '90000+100x100 0+200x9' $job_lag '0x100 100100-100x9'

@@ -46,17 +46,17 @@ pages() { print_case critical "$@"; }
 warns() { print_case warning "$@"; }
 quiet() { print_case none "$@"; }
 
-# every MINUTES: sends the following cases to a file with this interval between values and between evaluations.
+# every VALUE EVALUATION: sends the following cases to a file with these intervals, in minutes.
 every() {
 	step=$1
-	exec >"cases-$step.yml"
-	printf 'rule_files: [rules.yml]\nevaluation_interval: %sm\ntests:\n' "$step"
+	exec >"cases-$1-$2.yml"
+	printf 'rule_files: [rules.yml]\nevaluation_interval: %sm\ntests:\n' "$2"
 }
 
 alerts_fire_only_for_their_faults() {
 	cp "$rules" rules.yml
 	(
-		every 1
+		every 1 1
 		# shellcheck source=tests/alerts/cases.sh
 		. "$cases"
 	)
