@@ -116,7 +116,7 @@ an_upgrade_keeps_records_and_configuration() {
 	cmp $configuration edited.ini
 	only_the_broker_is_enabled
 	start_service
-	[ "$(logbroker consume events)" = hello ]
+	[ "$(logbroker consume events | xargs)" = 'hello world' ]
 }
 
 a_purge_keeps_the_records_and_names_their_directory() {
