@@ -1,4 +1,5 @@
 /* logbroker trim against a running broker. test_journal_life.c has the cases with a journal. */
+#include <signal.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -145,6 +146,20 @@ START_TEST(a_mishap_is_reported_and_the_trim_can_be_repeated)
 }
 END_TEST
 
+START_TEST(a_stop_fails_a_running_trim)
+{
+	procs_start_with_badsync(&broker, &(struct broker_config){ .in_memory = true });
+	run_script("put 0 14");
+	procs_let_barriers(&broker, "hold");
+	run_script(BEGIN_TRIM);
+	ck_assert_int_eq(kill(broker.pid, SIGTERM), 0);
+	run_script("await '[ -s code ]'; grep stopping late; grep 3 code");
+	procs_let_barriers(&broker, "work");
+	ck_assert_int_eq(broker_wait_exit(&broker, BROKER_STOP_MS), 0);
+	broker_end(&broker);
+}
+END_TEST
+
 START_TEST(a_closed_partition_makes_the_trim_partial)
 {
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .in_memory = true });
@@ -210,6 +225,7 @@ main(void)
 	tcase_add_test(tests, a_held_fetch_below_the_limit_ends_and_one_at_the_end_waits);
 	tcase_add_test(tests, records_that_arrive_before_the_roll_stay);
 	tcase_add_loop_test(tests, a_mishap_is_reported_and_the_trim_can_be_repeated, 0, sizeof(mishaps) / sizeof(mishaps[0]));
+	tcase_add_test(tests, a_stop_fails_a_running_trim);
 	tcase_add_test(tests, a_closed_partition_makes_the_trim_partial);
 	tcase_add_test(tests, a_running_backup_stays_valid);
 	tcase_add_loop_test(tests, a_trim_frees_a_full_disk, 0, sizeof(full_disks) / sizeof(full_disks[0]));
