@@ -58,7 +58,7 @@ struct pages_view {
 	struct pending pending;
 	const struct topics *topics;
 	const struct pages_worker *workers;	/* topics->group_count of them */
-	const struct pages_readers *readers;	/* by a partition's number (topic->first_number); NULL: none */
+	const struct pages_readers *readers;	/* by a partition's number (topic->first_number); NULL: not collected */
 };
 
 enum {

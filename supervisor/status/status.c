@@ -132,7 +132,6 @@ status_collect(struct status *status, struct pages_view *view)
 	for (int32_t i = 0; i < crew_count(status->crew); i++)
 		collect_worker(status, i);
 	measure_disk(status, now_ns);
-	readers_sum(status->readers, counters_count_partitions(status->topics), now_ns);
 	*view = (struct pages_view){
 		.version = PACKAGE_VERSION,
 		.pid = getpid(),
@@ -155,8 +154,16 @@ status_collect(struct status *status, struct pages_view *view)
 		.pending = *status->pending,
 		.topics = status->topics,
 		.workers = status->workers,
-		.readers = status->readers,
 	};
+}
+
+/* The sums take a pass over the whole roster, so only the pages that show them get them. */
+static void
+collect_with_readers(struct status *status, struct pages_view *view)
+{
+	status_collect(status, view);
+	readers_sum(status->readers, counters_count_partitions(status->topics), view->now_ns);
+	view->readers = status->readers;
 }
 
 static int
@@ -164,7 +171,7 @@ render_metrics(void *context, struct evbuffer *to)
 {
 	struct pages_view view;
 
-	status_collect(context, &view);
+	collect_with_readers(context, &view);
 	return pages_metrics(&view, to) == 0 ? 200 : -1;
 }
 
@@ -191,7 +198,7 @@ render_json(void *context, struct evbuffer *to)
 {
 	struct pages_view view;
 
-	status_collect(context, &view);
+	collect_with_readers(context, &view);
 	return pages_status_json(&view, to) == 0 ? 200 : -1;
 }
 
