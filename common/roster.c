@@ -45,6 +45,7 @@ static struct table *table;
 static _Atomic int64_t *overtaken;
 static uint32_t row_count, partition_count;
 static int descriptor = -1;
+static int64_t retry_ns[2];	/* by role: a full table is searched once a second, not for each request */
 
 /* ---- The memory ---- */
 
@@ -190,7 +191,7 @@ add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, int64_t posi
 	struct roster_peer peer;
 	struct row *row;
 
-	if (table == NULL || ticket->root == PRIVATE_ROOT)
+	if (table == NULL || ticket->root == PRIVATE_ROOT || now_ns < retry_ns[key % 2])
 		return NULL;
 	if (root == NULL && !identify_peer(ticket, &peer)) {
 		ticket->root = PRIVATE_ROOT;
@@ -200,6 +201,7 @@ add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, int64_t posi
 	row = get_row(*link);
 	if (row == NULL) {
 		board_set(&table->full_ns, now_ns);
+		retry_ns[key % 2] = now_ns + SECONDS(1);
 		return NULL;
 	}
 	*row = (struct row){ .key = key, .position = position, .active_ns = now_ns, .since_ns = now_ns, .root = ticket->root,

@@ -484,7 +484,8 @@ set_up(struct process *p)
 	inbox_set_up(p->channel, worker);
 	worker->data_fd = MESSAGE_DATA_FD;
 	if (roster_attach(MESSAGE_ROSTER_FD) != 0)
-		log_fatal(1, "cannot map the table of clients: %s", strerror(errno));
+		log_warning("cannot map the table of clients: %s; this worker's clients are not listed until the service restarts",
+		    strerror(errno));
 	p->base = new_base();
 	worker->jobs = jobs_new();
 	if (worker->jobs == NULL)

@@ -202,8 +202,10 @@ static int
 start_supervised(int listener_count)
 {
 	site.board = mmap(NULL, sizeof(*site.board), PROT_READ | PROT_WRITE, MAP_SHARED, GATEWAY_BOARD_FD, 0);
-	if (site.board == MAP_FAILED || site.broker == NULL || roster_attach(GATEWAY_ROSTER_FD) != 0)
+	if (site.board == MAP_FAILED || site.broker == NULL)
 		log_fatal(EX_USAGE, "--supervised is for logsupervisor; use -f broker.ini");
+	if (roster_attach(GATEWAY_ROSTER_FD) != 0)
+		log_warning("cannot map the table of clients: %s; HTTP clients are not listed until the service restarts", strerror(errno));
 	site.board->connections = site.board->followers = site.board->buffer_bytes = 0;
 	for (int i = 0; i < listener_count; i++)
 		if (endpoints_adopt(&endpoints, GATEWAY_FIRST_LISTENER_FD + i) != 0)

@@ -295,14 +295,14 @@ set_until(struct options *options, const char *value)
 static const char *
 set_before(struct options *options, const char *value)
 {
+	static const char wrong[] = "must be an offset in plain digits, or a time such as 7d (ago), 2026-01-31 or @1769868300";
 	const char *digits = value + strspn(value, " \t\n+-");
 
 	options->before_offset = options->before_ms = -1;
 	if (digits[strspn(digits, "0123456789., \t\n\r")] == '\0')
-		return read_whole_number(value, INT64_MAX - 1, &options->before_offset) == 0 ? NULL :
-		    "must be an offset in plain digits, or a time such as 7d (ago), 2026-01-31 or @1769868300";
+		return read_whole_number(value, INT64_MAX - 1, &options->before_offset) == 0 ? NULL : wrong;
 	options->before_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
-	return moment_explain(options->before_ms);
+	return options->before_ms == MOMENT_INVALID ? wrong : moment_explain(options->before_ms);
 }
 
 static const char *

@@ -491,6 +491,9 @@ judge_failure(const struct consume *consume)
 		    consume->options->checkpoint, consume->topic, failure->partition);
 	if (failure->code == LB_GAP && consume->options->on_gap == LB_GAP_FAIL)
 		tool_say("to continue after the missing records, read with --on-gap earliest");
+	else if (failure->code == LB_GAP)
+		tool_say("no record follows the missing ones yet; read again later, or once with %s/%d --from earliest", consume->topic,
+		    failure->partition);
 	if (failure->code == LB_LOST && lb_subscription_position(consume->subscription, failure->partition) >= 0)
 		return TOOL_TIMEOUT;
 	return result;

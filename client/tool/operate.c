@@ -100,7 +100,9 @@ order(const struct options *options, const char *path)
 	if (result != TOOL_DONE)
 		return result;
 	result = exit_code(&answer);
-	if (result == TOOL_DONE || wants_json(options))
+	if (strcmp(answer.body, "no such page\n") == 0)
+		tool_say("the running broker is too old for this command; restart the service after the upgrade");
+	else if (result == TOOL_DONE || wants_json(options))
 		printed = print_once(answer.body, answer.body_bytes);
 	else
 		say_lines(&answer);

@@ -28,17 +28,6 @@ readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns)
 	}
 }
 
-bool
-readers_next_below(uint32_t *cursor, const struct topic *topic, int32_t partition, int64_t offset, struct roster_entry *entry)
-{
-	int64_t now_ns = clock_now_ns();
-
-	while (roster_next(cursor, now_ns, entry))
-		if (entry->role == ROSTER_READER && entry->partition == topic->first_number + partition && entry->position < offset)
-			return true;
-	return false;
-}
-
 static int
 compare_number(const void *key, const void *element)
 {

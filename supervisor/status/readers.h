@@ -9,12 +9,6 @@
 /* Fills `sums`, which has an element for each of `count` partitions. */
 void readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns);
 
-/*
- * Finds the next connected reader of the partition whose position is below `offset`. *cursor begins at 0. Returns false after the
- * last one. roster_describe and entry->peer.pid name the reader.
- */
-bool readers_next_below(uint32_t *cursor, const struct topic *topic, int32_t partition, int64_t offset, struct roster_entry *entry);
-
 /* Answers GET /clients with a part of the rows. logsupervisor(8) describes the lines. */
 void readers_answer(const struct pages_view *view, struct http_request *request);
 

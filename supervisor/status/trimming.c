@@ -11,8 +11,8 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/roster.h"
 #include "supervisor/status/answer.h"
-#include "supervisor/status/readers.h"
 #include "supervisor/status/status.h"
 
 enum { TEXT_BYTES = 512 };
@@ -21,6 +21,7 @@ struct part {
 	struct child *child;
 	pid_t pid;		/* of the worker that owes the answer; 0: none does */
 	struct message_trimmed answer;
+	struct evbuffer *readers;	/* those that would lose records, as they appear in the answer; NULL: none */
 };
 
 struct trimming {
@@ -40,7 +41,7 @@ static void
 explain_failure(const struct message_trimmed *answer, char *why)
 {
 	static const char *const texts[MESSAGE_TRIM_OUTCOMES][2] = {
-		[MESSAGE_TRIM_INTERRUPTED] = { "its worker is down, stopping or being replaced, so the trim may be incomplete",
+		[MESSAGE_TRIM_INTERRUPTED] = { "its worker is down, stopping or being replaced, so --apply may have done only a part",
 		    "repeat the command when logbroker status shows the worker serving" },
 		[MESSAGE_TRIM_CLOSED] = { "the partition is closed", "the broker's log says why" },
 		[MESSAGE_TRIM_FAILED] = { "the partition is read-only after a disk error",
@@ -60,31 +61,55 @@ explain_failure(const struct message_trimmed *answer, char *why)
 		    answer->error != 0 ? strerror(answer->error) : "", texts[answer->outcome][1]);
 }
 
-/* Only for a preview: after a trim, the readers that it has overtaken may be gone. */
-static void
-put_readers(struct page *page, const struct trimming *t, const struct message_trimmed *a, bool json)
+/* Returns false if memory is out. */
+static bool
+add_reader(const struct trimming *t, struct part *part, const struct roster_entry *reader, bool json)
 {
-	struct roster_entry reader;
-	const char *separator = "";
+	const struct message_trimmed *a = &part->answer;
+	int64_t lost = a->new_start - MAX(reader->position, a->old_start);
+	const char *separator = part->readers != NULL ? "," : "";
 	char peer[ACCESS_TEXT_BYTES], pid[PAGE_NUMBER_BYTES];
-	uint32_t cursor = 0;
 
-	while (a->new_start > a->old_start && readers_next_below(&cursor, t->topic, a->partition, a->new_start, &reader)) {
-		int64_t lost = a->new_start - MAX(reader.position, a->old_start);
+	if (lost <= 0)
+		return true;
+	if (part->readers == NULL && (part->readers = evbuffer_new()) == NULL)
+		return false;
+	roster_describe(&reader->peer, peer);
+	if (reader->peer.pid != 0)
+		snprintf(pid, sizeof(pid), json ? "%d" : " (pid %d)", (int)reader->peer.pid);
+	else
+		snprintf(pid, sizeof(pid), "%s", json ? "null" : "");
+	if (json)
+		return evbuffer_add_printf(part->readers, "%s{\"client\":\"%s\",\"pid\":%s,\"position\":%" PRId64 ",\"loses\":%" PRId64 "}",
+		    separator, peer, pid, reader->position, lost) > 0;
+	return evbuffer_add_printf(part->readers, "%s/%d: reader %s%s at offset %" PRId64 " would lose up to %" PRId64 " record%s\n",
+	    t->topic->name, (int)a->partition, peer, pid, reader->position, lost, lost == 1 ? "" : "s") > 0;
+}
 
-		roster_describe(&reader.peer, peer);
-		if (reader.peer.pid != 0)
-			snprintf(pid, sizeof(pid), json ? "%d" : " (pid %d)", (int)reader.peer.pid);
-		else
-			snprintf(pid, sizeof(pid), "%s", json ? "null" : "");
-		if (json)
-			page_print(page, "%s{\"client\":\"%s\",\"pid\":%s,\"position\":%" PRId64 ",\"loses\":%" PRId64 "}", separator, peer,
-			    pid, reader.position, lost);
-		else
-			page_print(page, "%s/%d: reader %s%s at offset %" PRId64 " would lose %" PRId64 " record%s\n", t->topic->name,
-			    (int)a->partition, peer, pid, reader.position, lost, lost == 1 ? "" : "s");
-		separator = ",";
+/* One pass for all partitions. Only for a preview: after a trim, the readers that it has overtaken may be gone. */
+static void
+find_readers(struct page *page, const struct trimming *t, bool json)
+{
+	int64_t now_ns = clock_now_ns();
+	struct roster_entry entry;
+
+	for (uint32_t cursor = 0; roster_next(&cursor, now_ns, &entry);) {
+		int32_t i = entry.partition - t->topic->first_number - t->first;
+
+		if (entry.role == ROSTER_READER && i >= 0 && i < t->count && t->parts[i].answer.outcome == MESSAGE_TRIM_DONE)
+			page->failed |= !add_reader(t, &t->parts[i], &entry, json);
 	}
+}
+
+static void
+put_readers(struct page *page, const struct trimming *t, const struct message_trimmed *a)
+{
+	struct evbuffer *readers = t->parts[a->partition - t->first].readers;
+
+	if (readers == NULL)
+		return;
+	page->failed |= page_end(page) != 0 || evbuffer_add_buffer(page->to, readers) != 0;
+	evbuffer_free(readers);
 }
 
 static void
@@ -100,12 +125,11 @@ put_part_text(struct page *page, const struct trimming *t, const struct message_
 	if (why != NULL)
 		page_print(page, "%s\n", why);
 	else if (a->new_start < a->limit)
-		page_print(page, "offsets %" PRId64 " to %" PRId64 " stay, because their segment also has later records\n", a->new_start,
-		    a->limit - 1);
+		page_print(page, "offsets %" PRId64 " to %" PRId64 " stay, because their segment also has later records%s\n",
+		    a->new_start, a->limit - 1, a->new_start == a->old_start ? " (use --all, or set segment_age for finer trims)" : "");
 	else
 		page_print(page, "the log %s at offset %" PRId64 "\n", t->order.apply ? "starts" : "would start", a->new_start);
-	if (!t->order.apply)
-		put_readers(page, t, a, false);
+	put_readers(page, t, a);
 }
 
 static void
@@ -121,7 +145,7 @@ put_part_json(struct page *page, const struct trimming *t, const struct message_
 		page_put_json(page, why);
 	} else if (!t->order.apply) {
 		page_put_text(page, ",\"readers\":[");
-		put_readers(page, t, a, true);
+		put_readers(page, t, a);
 		page_put_text(page, "]");
 	}
 	page_put_text(page, "}");
@@ -159,6 +183,8 @@ answer_request(struct trimming *t)
 	int status = sum_up(t);
 	char why[TEXT_BYTES];
 
+	if (!t->order.apply)
+		find_readers(&page, t, json);
 	if (json)
 		page_print(&page, "{\"done\":%s,\"apply\":%s,\"partitions\":[", status == ANSWER_DONE ? "true" : "false",
 		    t->order.apply ? "true" : "false");
@@ -172,8 +198,9 @@ answer_request(struct trimming *t)
 	if (json)
 		page_print(&page, "]%s}\n", unlisted ? ",\"readers_incomplete\":true" : "");
 	else if (!t->order.apply)
-		page_print(&page, "%snothing was changed; --apply removes the records for good\n",
-		    unlisted ? "the broker has too many readers to list them all\n" : "");
+		page_print(&page, "%sreaders that are not connected, or have read ahead of their checkpoint, may lose records too; see "
+		    "topics --checkpoint\nnothing was changed; --apply removes the records for good\n",
+		    unlisted ? "the broker has too many clients to list them all\n" : "");
 	else if (status == ANSWER_PARTLY)
 		page_put_text(&page, "the trim is only partly done; repeating it is safe\n");
 	answer_page(t->request, status, &page);
@@ -283,6 +310,16 @@ find_partitions(struct trimming *t)
 	return true;
 }
 
+static void
+refuse_name(const struct trimming *t, struct http_request *request)
+{
+	int length = (int)strspn(t->name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-/");
+	char text[2 * TEXT_BYTES];
+
+	snprintf(text, sizeof(text), "unknown topic or partition '%.*s'; logbroker topics lists them", length, t->name);
+	answer_refusal(request, ANSWER_NOT_FOUND, text);
+}
+
 void
 trimming_begin(struct trimming *t, struct http_request *request)
 {
@@ -293,7 +330,7 @@ trimming_begin(struct trimming *t, struct http_request *request)
 	} else if (!http_text(request, "topic", t->name, sizeof(t->name)) || !read_order(request, &t->order)) {
 		answer_refusal(request, ANSWER_WRONG, "the query needs topic=TOPIC[/PARTITION] and one of offset=N, time_ms=N and all=1");
 	} else if (!find_partitions(t)) {
-		answer_refusal(request, ANSWER_NOT_FOUND, "unknown topic or partition; logbroker topics lists them");
+		refuse_name(t, request);
 	} else if (t->order.kind == MESSAGE_TRIM_OFFSET && t->count > 1) {
 		answer_refusal(request, ANSWER_WRONG, "each partition has its own offsets; name one as TOPIC/PARTITION, or give a time");
 	} else if (t->order.kind == MESSAGE_TRIM_TIME && t->order.before > clock_wall_ms()) {

@@ -53,7 +53,7 @@ START_TEST(a_doubtful_limit_removes_nothing)
 	    "says 2 'its own offsets' u --before 0 --apply; says 2 'in the future' t --before tomorrow --apply\n"
 	    "for n in 21 1769868300; do says 8 'beyond the end, 20' t --before $n --apply; done\n"
 	    "for n in 1769868300.5 -5 +5 ' 1769868300' 9223372036854775808 ''; do says 2 digits t --before \"$n\" --apply; done\n"
-	    "for name in v t/1; do says 3 unknown $name --all --apply; done\n"
+	    "for name in v t/1; do says 3 \"partition '$name'\" $name --all --apply; done\n"
 	    "for name in t/ t/x 't&all=1'; do says 2 'is not TOPIC' $name --all --apply; done; holds 0 19");
 	session_end();
 }
@@ -81,7 +81,7 @@ START_TEST(a_held_fetch_below_the_limit_ends_and_one_at_the_end_waits)
 	wire_put_fetch(&request, 2, "t", 0, 15, 4096, WIRE_DEADLINE_MS, 1);
 	session_send(ahead, &request);
 	session_settle("logbroker_fetch_held", NULL, 2);
-	run_script("says 0 'at offset 12 would lose 3 records' t --all; [ $(grep -c 't/0: reader 127.0.0.1:' said) = 1 ]\n"
+	run_script("says 0 'at offset 12 would lose up to 3 records' t --all; [ $(grep -c 't/0: reader 127.0.0.1:' said) = 1 ]\n"
 	    "says 0 '\"pid\":null,\"position\":12,\"loses\":3}]' t --all -o json; says 0 '\"readers\":[]' t --before 14 -o json\n"
 	    "says 0 'starts at offset 15' t --all --apply");
 	ck_assert_int_eq(wire_expect(behind, 1), WIRE_OFFSET_OUT_OF_RANGE);
@@ -118,6 +118,17 @@ START_TEST(records_that_arrive_before_the_roll_stay)
 	ck_assert(wire_expect(fd, 1) == WIRE_OK && wire_expect(fd, 2) == WIRE_OK);
 	run_script("await '[ -s code ]'; grep 'removed offsets 0 to 0' late; [ $(logbroker consume t) = new ]");
 	session_close(fd);
+}
+END_TEST
+
+/* With two busy partitions, a large append runs on a thread and may end after the trim has begun. */
+START_TEST(all_records_go_beside_running_appends)
+{
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 1, .in_memory = true });
+	run_script("logbroker bench produce t --record-size 1000 --batch-records 500 --rate 100000 --duration 1min >/dev/null 2>&1 &\n"
+	    "load=$!; trap 'kill $load; wait' EXIT; await 'logbroker trim t --all | grep -q \"would remove\"'\n"
+	    "for i in $(seq 30); do says 0 'starts at' t --all --apply; [ $(grep -c 'starts at' said) = 2 ]; done");
+	session_end();
 }
 END_TEST
 
@@ -224,6 +235,7 @@ main(void)
 	tcase_add_test(tests, a_time_removes_nothing_younger);
 	tcase_add_test(tests, a_held_fetch_below_the_limit_ends_and_one_at_the_end_waits);
 	tcase_add_test(tests, records_that_arrive_before_the_roll_stay);
+	tcase_add_test(tests, all_records_go_beside_running_appends);
 	tcase_add_loop_test(tests, a_mishap_is_reported_and_the_trim_can_be_repeated, 0, sizeof(mishaps) / sizeof(mishaps[0]));
 	tcase_add_test(tests, a_stop_fails_a_running_trim);
 	tcase_add_test(tests, a_closed_partition_makes_the_trim_partial);

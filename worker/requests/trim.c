@@ -89,7 +89,8 @@ trim_begin(struct lane *lane, const struct message_trim *request, struct channel
 {
 	struct message_trimmed *answer = &lane->trim.answer;
 
-	lane->trim = (struct trim){ .apply = request->apply != 0, .channel = channel, .answer.partition = lane->number };
+	lane->trim = (struct trim){ .apply = request->apply != 0, .all = request->kind == MESSAGE_TRIM_ALL, .channel = channel,
+		.answer.partition = lane->number };
 	if (find_obstacle(lane) != MESSAGE_TRIM_DONE) {
 		finish_trim(lane, find_obstacle(lane), 0);
 		return;
@@ -114,6 +115,11 @@ needs_seal(const struct lane *lane)
 static void
 seal_active(struct lane *lane)
 {
+	/* The records of a running append would keep the active segment, so they go too. */
+	if (lane->trim.all && lane->append_batches > 0)
+		return;
+	if (lane->trim.all)
+		lane->trim.answer.limit = partition_log_end(lane->log);
 	if (needs_seal(lane) && lane_writable(lane)) {
 		if (!rules_may_start(lane, JOB_AGE_ROLL))
 			return;
@@ -155,7 +161,7 @@ await_removal(struct lane *lane)
 	if (partition_has_files_below(lane->log, trim->answer.new_start)) {
 		if (trim->remove_error != 0 || !partition_may_unlink(lane->log))
 			finish_trim(lane, MESSAGE_TRIM_NOT_REMOVED, trim->remove_error != 0 ? trim->remove_error : EIO);
-	} else if (!needs_seal(lane)) {
+	} else if (trim->all ? trim->answer.new_start == trim->answer.limit : !needs_seal(lane)) {
 		finish_trim(lane, MESSAGE_TRIM_DONE, 0);
 	} else if (trim->freed) {
 		trim->reopen_until_ns = lane->worker->now_ns + REOPEN_S * (int64_t)CLOCK_NS_PER_S;

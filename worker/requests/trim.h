@@ -23,7 +23,7 @@ enum trim_phase {
 /* A lane's trim. Zero-initialise. */
 struct trim {
 	enum trim_phase phase;
-	bool apply;
+	bool apply, all;
 	struct channel *channel;
 	struct message_trimmed answer;
 	struct job job;
