@@ -10,6 +10,7 @@
 
 #include "common/log.h"
 #include "common/topics.h"
+#include "supervisor/config/address.h"
 #include "supervisor/config/values.h"
 #include "supervisor/welcome.h"
 
@@ -44,19 +45,56 @@ find_mistake(char *const *topics, int index)
 }
 
 static int
+refuse_argument(const char *option, const char *argument, const char *mistake)
+{
+	fprintf(stderr, "logsupervisor: %s '", option);
+	welcome_put_text(stderr, argument);
+	fprintf(stderr, "': %s\n", mistake);
+	return -1;
+}
+
+static int
 check_topics(char *const *topics)
 {
 	for (int i = 0; topics[i] != NULL; i++) {
 		const char *mistake = find_mistake(topics, i);
 
-		if (mistake == NULL)
-			continue;
-		fputs("logsupervisor: --dev '", stderr);
-		welcome_put_text(stderr, topics[i]);
-		fprintf(stderr, "': %s\n", mistake);
-		return -1;
+		if (mistake != NULL)
+			return refuse_argument("--dev", topics[i], mistake);
 	}
 	return 0;
+}
+
+/* Accepts one TCP address, without characters that have a meaning in broker.ini. */
+static int
+check_address(const char *option, const char *text)
+{
+	static const char allowed[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-:[]%";
+	struct settings_address address;
+	bool valid;
+
+	if (text == NULL)
+		return 0;
+	valid = address_parse(text, strlen(text), &address) == NULL && address.path == NULL && text[strspn(text, allowed)] == '\0';
+	free(address.text);
+	return valid ? 0 : refuse_argument(option, text, "write one HOST:PORT, such as 127.0.0.1:9092 or [::1]:9092");
+}
+
+static int
+check_arguments(const struct options *options, bool with_gateway)
+{
+	if (check_topics(options->topics) != 0 || check_address("--listen", options->listen) != 0 ||
+	    check_address("--http", options->http) != 0 || check_address("--gateway", options->gateway) != 0)
+		return -1;
+	if (options->gateway != NULL && !with_gateway)
+		return refuse_argument("--gateway", options->gateway, "loggateway is missing; install it, or leave out the option");
+	return 0;
+}
+
+static const char *
+choose_address(const char *given)
+{
+	return given != NULL ? given : "127.0.0.1:0";
 }
 
 static int
@@ -93,10 +131,11 @@ write_config(const struct dev *dev, const struct options *options, bool with_gat
 
 	if (file == NULL)
 		return -1;
-	fputs("[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ndata_dir = data\nlog_level = warning\n", file);
+	fprintf(file, "[broker]\nlisten = %s\nhttp = %s\n", choose_address(options->listen), choose_address(options->http));
+	fputs("data_dir = data\nlog_level = warning\n", file);
 	put_control(file, dev->directory);
 	if (with_gateway)
-		fputs("\n[gateway]\nlisten = 127.0.0.1:0\n", file);
+		fprintf(file, "\n[gateway]\nlisten = %s\n", choose_address(options->gateway));
 	fputs("\n[topics]\n", file);
 	if (options->topics[0] == NULL)
 		fputs("events = 1\n", file);
@@ -111,7 +150,7 @@ dev_begin(struct dev *dev, struct options *options, bool with_gateway)
 {
 	const char *parent = getenv("TMPDIR");
 
-	if (check_topics(options->topics) != 0)
+	if (check_arguments(options, with_gateway) != 0)
 		return OPTIONS_EXIT_USAGE;
 	if (parent == NULL || parent[0] == '\0')
 		parent = "/tmp";

@@ -11,7 +11,7 @@ struct dev {
 };
 
 /*
- * Checks the topics, creates the directory, makes it the working directory and sets options->config. Returns 0, or the exit
+ * Checks the arguments, creates the directory, makes it the working directory and sets options->config. Returns 0, or the exit
  * status after an error message. Call dev_end in both cases.
  */
 int dev_begin(struct dev *dev, struct options *options, bool with_gateway);

@@ -9,20 +9,23 @@
 
 static const char usage[] =
     "usage: logsupervisor [-tTv] -f broker.ini\n"
-    "       logsupervisor [-v] --dev [TOPIC[=N]...]\n"
+    "       logsupervisor [-v] --dev [--listen ADDR] [--http ADDR] [--gateway ADDR] [TOPIC[=N]...]\n"
     "       logsupervisor -h | --version\n";
 
 static const char help[] =
     "\n"
     "Runs the broker in the foreground until SIGTERM or SIGINT.\n"
     "\n"
-    "  -f FILE    the configuration, see broker.ini(5)\n"
-    "  --dev      run a temporary broker on loopback; each TOPIC has N partitions [events=1]\n"
-    "  -t         check the configuration and exit: 0, or 78 with every error found\n"
-    "  -T         print the effective configuration, with where each value came from\n"
-    "  -v         log more (log_level = debug)\n"
-    "  -h         this text\n"
-    "  --version  the version\n"
+    "  -f FILE         the configuration, see broker.ini(5)\n"
+    "  --dev           run a temporary broker on loopback; each TOPIC has N partitions [events=1]\n"
+    "  --listen ADDR   with --dev: HOST:PORT for clients [a free port of 127.0.0.1]\n"
+    "  --http ADDR     the same for the live page, health and metrics\n"
+    "  --gateway ADDR  the same for records over HTTP\n"
+    "  -t              check the configuration and exit: 0, or 78 with every error found\n"
+    "  -T              print the effective configuration, with where each value came from\n"
+    "  -v              log more (log_level = debug)\n"
+    "  -h              this text\n"
+    "  --version       the version\n"
     "\n"
     "It is ready when the line \"ready: listen=... http=... control=... workers=N partitions=N pid=N\"\n"
     "appears on stderr. See logsupervisor(8).\n";
@@ -40,10 +43,13 @@ complain(const char *what)
 int
 options_parse(struct options *options, int argc, char **argv)
 {
-	enum { OPTION_VERSION = 256, OPTION_DEV };
+	enum { OPTION_VERSION = 256, OPTION_DEV, OPTION_LISTEN, OPTION_HTTP, OPTION_GATEWAY };
 	static const struct option names[] = {
 		{ "dev", no_argument, NULL, OPTION_DEV },
+		{ "gateway", required_argument, NULL, OPTION_GATEWAY },
 		{ "help", no_argument, NULL, 'h' },
+		{ "http", required_argument, NULL, OPTION_HTTP },
+		{ "listen", required_argument, NULL, OPTION_LISTEN },
 		{ "version", no_argument, NULL, OPTION_VERSION },
 		{ NULL, 0, NULL, 0 },
 	};
@@ -67,6 +73,15 @@ options_parse(struct options *options, int argc, char **argv)
 		case OPTION_DEV:
 			options->dev = true;
 			break;
+		case OPTION_LISTEN:
+			options->listen = optarg;
+			break;
+		case OPTION_HTTP:
+			options->http = optarg;
+			break;
+		case OPTION_GATEWAY:
+			options->gateway = optarg;
+			break;
 		case 'h':
 			printf("%s%s", usage, help);
 			return OPTIONS_EXIT_OK;
@@ -85,6 +100,8 @@ options_parse(struct options *options, int argc, char **argv)
 		return complain("--dev takes no configuration file; leave out -f, -t and -T");
 	if (options->dev)
 		return OPTIONS_GO_ON;
+	if (options->listen != NULL || options->http != NULL || options->gateway != NULL)
+		return complain("--listen, --http and --gateway need --dev; with -f, set the addresses in broker.ini");
 	if (optind < argc)
 		return complain("unexpected argument; name the configuration with -f FILE");
 	if (options->config == NULL)

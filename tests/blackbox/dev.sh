@@ -67,6 +67,29 @@ the_curl_commands_work() {
 	stop_broker
 }
 
+# The first broker finds free ports, on a loopback address that no other test uses.
+it_takes_fixed_addresses() {
+	local host=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256)) names=(listen http) options
+	[ ! -x "$build/loggateway" ] || names+=(gateway)
+	names=("${names[@]/#/--}")
+	start_dev a "${names[@]/%/=$host:0}"
+	stop_broker
+	mapfile -t options < <(grep -oE "(listen|http|address)=$host:[0-9]+" a.err | sed 's/^address/gateway/; s/^/--/')
+	[ ${#options[@]} = ${#names[@]} ]
+	start_dev b "${options[@]}" orders
+	cmp <(grep -oE "$host:[0-9]+" a.err) <(grep -oE "$host:[0-9]+" b.err)
+	paste_commands b
+	is_refused 1 'in use' "${options[0]}"
+	stop_broker
+}
+
+addresses_need_dev() {
+	local status=0
+	logsupervisor --listen 127.0.0.1:0 -f missing.ini 2>a.err || status=$?
+	[ $status = 64 ]
+	grep -q 'need --dev' a.err
+}
+
 the_removal_follows_no_link() {
 	mkdir mine
 	touch mine/file
@@ -102,11 +125,11 @@ closing_the_terminal_removes_the_data() {
 # is_refused STATUS MESSAGE ARGUMENT...
 is_refused() {
 	local status=0
-	mkdir tmp
-	TMPDIR=${tmp:-tmp} timeout 60 logsupervisor --dev "${@:3}" 2>a.err || status=$?
+	mkdir refused
+	TMPDIR=${tmp:-refused} timeout 60 logsupervisor --dev "${@:3}" 2>a.err || status=$?
 	[ $status = "$1" ]
 	grep -qF -- "$2" a.err
-	is_empty tmp
+	is_empty refused
 }
 
 echo "Running suite(s): dev"
@@ -118,6 +141,8 @@ check commands_work_and_a_signal_removes_the_data TERM $'two\n  lines' -- -x=2
 check two_run_at_once_on_loopback_with_their_own_topics
 check the_page_and_the_exported_variables_work
 [ ! -x "$build/loggateway" ] || check the_curl_commands_work
+check it_takes_fixed_addresses
+check addresses_need_dev
 check the_removal_follows_no_link
 check a_normal_user_runs_it_from_a_prefix_with_odd_characters
 check closing_the_terminal_removes_the_data
@@ -132,6 +157,10 @@ check is_refused 64 "'a=2': the topic is named twice" a b a=2
 for option in -fx -t -T; do
 	check is_refused 64 'leave out -f, -t and -T' $option
 done
+for address in '' 9092 off 127.0.0.1:65536 unix:socket 'localhost ;:0'; do
+	check is_refused 64 "--listen '$address'" --listen "$address"
+done
+check is_refused 64 "--http 'localhost?:0'" --http $'localhost\n:0'
 check is_refused 78 'use fewer partitions' {a..e}=99999
 tmp=missing check is_refused 1 'set TMPDIR'
 finish
