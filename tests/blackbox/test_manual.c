@@ -526,7 +526,7 @@ compare_verb(const char *verb, const char *form)
 	snprintf(command, sizeof command, "%s -h", verb);
 	options_of_help(command, known);
 	expect_subset(told, known, verb, "what -h says");
-	expect_subset(known, told, verb, "the SYNOPSIS of logbroker(1)");
+	expect_subset(known, told, verb, "its SYNOPSIS");
 }
 
 /* The verbs of one form, "consume | replay | follow". Returns how many. */
@@ -565,10 +565,12 @@ count_verbs(void)
 	return count;
 }
 
-START_TEST(manual_has_the_options_of_each_verb)
+/* Returns the number of verbs in the SYNOPSIS of the page. */
+static int
+compare_synopsis(const char *name)
 {
 	static const char head[] = "\n.Nm logbroker";
-	char *page = read_page("logbroker.1"), *form = strstr(page, "\n.Sh SYNOPSIS"), *end = strstr(page, "\n.Sh DESCRIPTION");
+	char *page = read_page(name), *form = strstr(page, "\n.Sh SYNOPSIS"), *end = strstr(page, "\n.Sh DESCRIPTION");
 	int count = 0;
 
 	ck_assert_ptr_nonnull(form);
@@ -584,8 +586,16 @@ START_TEST(manual_has_the_options_of_each_verb)
 			*next = '\n';
 		form = next;
 	}
-	ck_assert_int_eq(count, count_verbs());
 	free(page);
+	return count;
+}
+
+START_TEST(manual_has_the_options_of_each_verb)
+{
+	int count = compare_synopsis("logbroker.1") + compare_synopsis("logbroker-repair.1") +
+	    compare_synopsis("logbroker-performance.7");
+
+	ck_assert_int_eq(count, count_verbs());
 }
 END_TEST
 
@@ -743,30 +753,44 @@ set_up_files(void)
 	free(log);
 }
 
-/* All examples, in the order of the page. */
-START_TEST(manual_examples_of_the_tool_work)
+static void
+run_tool_example(const struct wire_bytes *block)
 {
-	struct stand_in stand_ins[] = { { "/var/lib/logbroker", broker.data_dir }, { "/run/logbroker/broker.sock", broker.unix_path },
-		{ NULL, NULL } };
-	char *page = read_page("logbroker.1");
-	const char *at = strstr(page, "\n.Sh EXAMPLES");
-	struct wire_bytes block = { 0 }, script = { 0 };
+	struct wire_bytes script = { 0 };
+
+	put_preamble(&script);
+	if (memmem(block->data, block->length, " follow ", 8) != NULL)	/* it waits for new records */
+		put_text(&script, "while logbroker produce -p 0 events access.log; do sleep 0.1; done &\ntrap \"kill $!\" EXIT\n");
+	wire_put(&script, block->data, block->length);
+	run_script(&script);
+	wire_bytes_free(&script);
+}
+
+/* Runs each block after the SYNOPSIS that begins with the prompt "$ ", in order. Returns their number. */
+static int
+run_tool_examples(const char *name, const char *restored)
+{
+	static const char prompt[] = "\n.Bd -literal -offset 2n\n$ ";
+	const struct stand_in stand_ins[] = { { "/var/lib/logbroker", broker.data_dir }, { "/backup/logbroker", "backup" },
+		{ "/run/logbroker/broker.sock", broker.unix_path }, { "/srv/restored", restored }, { NULL, NULL } };
+	char *page = read_page(name);
+	const char *at = strstr(page, "\n.Sh DESCRIPTION");
+	struct wire_bytes block = { 0 };
 	int count = 0;
 
+	for (; (at = strstr(at, prompt)) != NULL && next_example(&at, &block, stand_ins); count++)
+		run_tool_example(&block);
+	wire_bytes_free(&block);
+	free(page);
+	return count;
+}
+
+START_TEST(manual_examples_of_the_tool_work)
+{
 	broker_start(&broker, &(struct broker_config){ .topics = "events = 2\norders = 4\ncopy = 1\nimages = 1\n" });
 	set_up_files();
-	for (; next_example(&at, &block, stand_ins); count++) {
-		script.length = 0;
-		put_preamble(&script);
-		if (memmem(block.data, block.length, " follow ", 8) != NULL)	/* it waits for what comes */
-			put_text(&script, "while logbroker produce -p 0 events access.log; do sleep 0.1; done &\ntrap \"kill $!\" EXIT\n");
-		wire_put(&script, block.data, block.length);
-		run_script(&script);
-	}
-	ck_assert_int_ge(count, 9);
-	wire_bytes_free(&block);
-	wire_bytes_free(&script);
-	free(page);
+	ck_assert_int_ge(run_tool_examples("logbroker.1", "restored"), 12);
+	ck_assert_int_ge(run_tool_examples("logbroker-repair.1", "restored-again"), 4);
 	broker.workers_may_die = true;	/* examples may restart them */
 	broker_stop(&broker);
 	broker_end(&broker);

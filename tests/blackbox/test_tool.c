@@ -240,12 +240,12 @@ options_of_program(char *set, size_t size)
 }
 
 static void
-options_of_manual(char *set, size_t size)
+options_of_manual(const char *page, char *set, size_t size)
 {
 	char path[BROKER_PATH_BYTES], line[512], option[64];
 	FILE *file;
 
-	broker_source_path("../man/logbroker.1", path, sizeof path);
+	broker_source_path(page, path, sizeof path);
 	file = fopen(path, "r");
 	ck_assert_ptr_nonnull(file);
 	while (fgets(line, sizeof line, file) != NULL) {
@@ -276,9 +276,11 @@ START_TEST(manual_has_exactly_the_options_that_the_program_knows)
 	char program[4096] = "", manual[4096] = "";
 
 	options_of_program(program, sizeof program);
-	options_of_manual(manual, sizeof manual);
+	options_of_manual("../man/logbroker.1", manual, sizeof manual);
+	options_of_manual("../man/logbroker-repair.1", manual, sizeof manual);
+	options_of_manual("../man/logbroker-performance.7", manual, sizeof manual);
 	ck_assert_ptr_nonnull(strstr(program, " --on-gap "));
-	expect_subset(program, manual, "man/logbroker.1");
+	expect_subset(program, manual, "the manual");
 	expect_subset(manual, program, "the program");
 }
 END_TEST
