@@ -6,3 +6,11 @@ endif
 if HAVE_GATEWAY
 dist_man_MANS += %D%/loggateway.8
 endif
+
+# Each function in the libraries' symbol maps gets a link to liblogbroker(3).
+list_functions = $(SED) -n 's/^[[:space:]]*\(lb_[a-z0-9_]*\);$$/\1/p' \
+	$(srcdir)/client/lib/liblogbroker.map $(srcdir)/client/lib/liblogbroker-event.map
+install-data-hook:
+	for name in $$($(list_functions)); do ln -sf liblogbroker.3 "$(DESTDIR)$(man3dir)/$$name.3" || exit; done
+uninstall-hook:
+	for name in $$($(list_functions)); do rm -f "$(DESTDIR)$(man3dir)/$$name.3" || exit; done

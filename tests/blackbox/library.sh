@@ -95,7 +95,7 @@ manual_has_the_codes() {
 # Fields of every struct lb_..._options.
 manual_has_the_options() {
 	bare logbroker | sed -n '/^struct lb_[a-z]*_options {/,/^};/s/^[[:space:]].*[ *]\([a-z_]*\);.*/\1/p' | sort >"$tree/options"
-	sed -n 's/^\.It Va \([a-z_]*\)$/\1/p' "$manual" | sort >"$tree/told"
+	sed -n 's/^\.It Va \([a-z_]*\) Pq .*/\1/p' "$manual" | sort >"$tree/told"
 	[ -s "$tree/options" ] && diff "$tree/options" "$tree/told"
 }
 
@@ -133,6 +133,35 @@ example() {
 	${CC:-cc} ${CFLAGS:-} -Wall -Wextra -Werror "$tree$EXAMPLESDIR/$1.c" $(from_tree --cflags --libs "$2") -o "$tree/program" || return
 	grep -q "^ \*   cc $1.c \$(pkg-config --cflags --libs $2) -o $1\$" "$tree$EXAMPLESDIR/$1.c" || return
 	LD_LIBRARY_PATH=$tree$LIBDIR "$tree/program" 2>&1 | grep "^usage: $1 "
+}
+
+man_finds_every_function() {
+	for function in $(declared logbroker; declared logbroker-event); do
+		cmp "$manual" "$tree$MANDIR/man3/$function.3" || return
+	done
+	! command -v man >/dev/null || man -M "$tree$MANDIR" -w lb_producer_open lb_event_attach
+}
+
+# build_from_manual NAME: the program under the heading "A NAME".
+build_from_manual() {
+	sed -n "/^\\.Ss A $1\$/,/^\\.Ed/p" "$manual" | sed '/^\./d; s/\\e/\\/g' >"$tree/$1.c"
+	# Unquoted on purpose.
+	${CC:-cc} ${CFLAGS:-} -Wall -Wextra -Werror "$tree/$1.c" $(from_tree --cflags --libs liblogbroker) -o "$tree/$1"
+}
+
+manual_programs_send_and_read_a_record() {
+	build_from_manual producer && build_from_manual consumer || return
+	# shellcheck disable=SC2016 # bash expands these
+	bash -c '. "$1/tests/kit/shell.sh"
+		send_and_read() {
+			topics="events = 2" start_broker
+			LD_LIBRARY_PATH=$2 "$1/producer" "$address"
+			LD_LIBRARY_PATH=$2 "$1/consumer" "$address" >printed
+			echo hello | cmp - printed
+			stop_broker
+		}
+		check send_and_read "$2" "$3"
+		finish' manual_programs "$srcdir" "$tree" "$tree$LIBDIR"
 }
 
 installed_version() {
@@ -193,6 +222,8 @@ for linking in shared static; do
 	expect "c_event_$linking" program event liblogbroker-event $linking ${CC:-cc} -std=c11
 done
 expect manual_is_installed [ -s "$tree$MANDIR/man3/liblogbroker.3" ]
+expect man_finds_every_function man_finds_every_function
+expect manual_programs_send_and_read_a_record manual_programs_send_and_read_a_record
 expect example_produce example produce liblogbroker
 expect example_follow example follow liblogbroker
 expect example_relay example relay liblogbroker-event

@@ -30,6 +30,12 @@ is_clean() {
 	} | awk '{ print } END { exit NR > 0 }'
 }
 
+# On a macro line, mdoc takes these English words for macros unless \& precedes them.
+# Intended uses: Do and So with their closing Dc and Sc, and No later in a line.
+has_no_word_taken_for_a_macro() {
+	! sed 's/"[^"]*"/""/g; / [DS]c\b/s/.*//' "$1" | grep -nE '^\.[A-Z][a-z]+ ((.* )?(Ad|An|At|Do|In|So)|No)( |$)'
+}
+
 # Pages of the system may be named, too.
 references_exist() {
 	sed -n 's/^\.Xr \([^ ]*\) \([0-9]\).*/\1.\2/p' "$1" | sort -u | while read -r page; do
@@ -80,6 +86,7 @@ for page in "$srcdir"/man/*.[1-9]; do
 	else
 		skip "no mandoc or no man" "$file is_clean"
 	fi
+	expect "$file has_no_word_taken_for_a_macro" has_no_word_taken_for_a_macro "$page"
 	expect "$file references_exist" references_exist "$page"
 	expect "$file is_named_by_others" is_named_by_others "$page"
 	expect "$file is_distributed" is_distributed "$page"
