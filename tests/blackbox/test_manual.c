@@ -843,7 +843,7 @@ START_TEST(manual_examples_of_the_broker_work)
 {
 	static const struct stand_in none[] = { { NULL, NULL } };
 	char *page = read_page("logsupervisor.8");
-	const char *at = strstr(page, "\n.Sh EXAMPLES");
+	const char *at = strstr(page, "\n.Ss Examples");
 	struct wire_bytes block = { 0 }, script = { 0 };
 	int count = 0;
 
@@ -870,7 +870,7 @@ START_TEST(manual_examples_of_the_configuration_work)
 {
 	static const struct stand_in none[] = { { NULL, NULL } };
 	char *page = read_page("broker.ini.5");
-	const char *at = strstr(page, "\n.Sh EXAMPLES");
+	const char *at = strstr(page, "\n.Ss Examples");
 	struct wire_bytes block = { 0 }, script = { 0 };
 	int files = 0;
 

@@ -521,7 +521,7 @@ START_TEST(table_is_whole)
 }
 END_TEST
 
-/* What stands in the manual about a key: its range as "from LEAST to MOST", its default as .Ql. */
+/* What stands in the manual about a key: its range as "from LEAST to MOST", its default in the heading. */
 static void
 expect_item(const struct key_row *row, char *item)
 {
@@ -531,7 +531,7 @@ expect_item(const struct key_row *row, char *item)
 	for (char *p = item; *p != '\0'; p++)
 		*p = *p == '\n' ? ' ' : *p;
 	if (row->fallback != NULL && row->fallback[0] != '\0') {
-		text = format_text(" .Ql %s ", row->fallback);
+		text = format_text(" No = Li %s ", row->fallback);
 		ck_assert_msg(strstr(item, text) != NULL, "%s: the default, %s, is not in the manual", row->name, text);
 		free(text);
 	}
