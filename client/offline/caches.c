@@ -1,4 +1,4 @@
-/* Caches held against a log. */
+/* Compares a segment with its index. */
 #include "client/offline/caches.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* Compares a segment with its index. A wrong index loses nothing, but invalid bytes that it lists as flushed are damage. */
+/* Compares a segment with its index. A wrong index loses no record. Invalid bytes that it lists as flushed are damage. */
 #ifndef CLIENT_CACHES_H
 #define CLIENT_CACHES_H
 

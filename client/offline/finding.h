@@ -68,7 +68,7 @@ struct finding {
 	bool shortened;		/* at the end of a sealed segment that has lost bytes */
 	bool in_backup, repairing;	/* see struct examine */
 	int error;
-	const char *why;	/* an entry is foreign, or a cache not believed; or a journal's name */
+	const char *why;	/* an entry is foreign, or an index not believed; or a journal's name */
 };
 
 /* Returns a finding whose numbers are unknown. */

@@ -1,9 +1,10 @@
 /*
- * A segment's stored index, beside it in the directory. A cache: believed as far as its sums and the segment itself say
- * so, and built anew from the records where it is missing or wrong. It only grows: each chunk says that everything up to
- * its end has been forced, and brings the marks of the records since the chunk before. So in the active segment the last
- * chunk is the recovery point, and in a sealed one it ends where the segment ends. A chunk is written after the force it
- * speaks of and never forced itself: what a power cut leaves of it is a shorter file, or sums that do not fit.
+ * A segment's stored index, beside it in the directory. It is believed as far as its sums and the segment say so.
+ * A missing or wrong one is rebuilt from the records, but loses its time marks and recovery point. It only grows:
+ * each chunk says that everything up to its end has been forced, and brings the marks of the records since the chunk
+ * before. So in the active segment the last chunk is the recovery point, and in a sealed one it ends where the segment
+ * ends. A chunk is written after the force it speaks of and never forced itself: what a power cut leaves of it is a
+ * shorter file, or sums that do not fit.
  *
  *   <20 digits>.index    header | chunk | chunk | ...           integers are big-endian
  *

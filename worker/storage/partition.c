@@ -18,15 +18,15 @@
 #include "worker/storage/syscalls.h"
 #include "worker/storage/tail.h"
 
-/* ---- caches and close ---- */
+/* ---- indexes and close ---- */
 
 void
 partition_note_cache(struct partition *p, const char *file, int error)
 {
 	if (error == 0 || p->cache_reported)
 		return;
-	log_warning("%s/%s: cannot be written: %s%s; no record is affected, but the next start takes longer. Check free "
-	    "space and permissions", p->name, file, strerror(error), room_explain(p->dir_fd, error));
+	log_warning("%s/%s: cannot be written: %s%s; no record is affected, but the next start takes longer, and reading "
+	    "by time may be less exact. Check free space and permissions", p->name, file, strerror(error), room_explain(p->dir_fd, error));
 	p->cache_reported = true;
 }
 

@@ -77,7 +77,7 @@ struct partition {
 	bool unlinks_unsure;		/* the directory could not be forced behind one: no more of them */
 	struct index_file stored;	/* the active segment's index file: ends in its recovery point */
 	int64_t stored_ns;		/* when a point was last stored or tried to be */
-	bool cache_reported;		/* a cache cannot be written */
+	bool cache_reported;		/* a failed write of an index has been logged */
 	bool active_reported;		/* damage in the active segment has been logged */
 	struct log_limit shortage_limit;	/* of lines on segments that cannot be opened */
 	bool failed;
@@ -87,7 +87,7 @@ struct partition {
 	bool room_void;		/* an append has failed since the upkeep under way began: what it maps is of no use */
 };
 
-/* A cache could not be written (errno; 0: it has been): the log works without it, so that is told once. */
+/* Logs once that an index could not be written (errno; 0: it has been). No record depends on it. */
 void partition_note_cache(struct partition *p, const char *file, int error);
 /* The same of the active segment's index. */
 void partition_note_index(struct partition *p, int error);

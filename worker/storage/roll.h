@@ -8,7 +8,7 @@
  *   publish    each new segment in order: rename, force the directory
  *   list       append the sealed segments to the manifest, flush it
  *   reserve    the blocks of the new active segment, if the log is busy
- *   store      the index of each segment that has records: a cache, so that this may fail
+ *   store      the index of each segment that has records: this may fail, which costs time marks but no record
  *
  * Nothing of the batch has a name before all of it is on disk. The directory is forced between two renames, since a
  * power cut may keep any subset of names that are not forced, and a hole must never come from that.
