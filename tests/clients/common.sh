@@ -22,6 +22,11 @@ install_npm() {
 	    npm ci --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error
 }
 
+install_python() {
+	python3 -m pip install -q --disable-pip-version-check --no-deps --no-compile --only-binary :all: --target . \
+	    -r "$here/requirements.txt"
+}
+
 # need_npm FILE...: Node.js looks for packages beside the file that imports them, so these files run as copies.
 need_npm() {
 	install_once npm "$here/package-lock.json"
@@ -67,10 +72,11 @@ allow_origin() {
 	logbroker reload >/dev/null
 }
 
-# print_example TEXT: the example of loggateway(8) that contains TEXT, with this gateway's port.
+# print_example TEXT [PAGE]: the example of loggateway(8), or of PAGE, that contains TEXT, with this broker's ports.
 print_example() {
 	awk -v text="$1" '
 		/^\.Ed/ && index(example, text) { printf "%s", example; found = 1; exit }
 		{ example = /^\.Bd/ ? "" : example $0 "\n" }
-		END { exit !found }' "$top/man/loggateway.8" | sed "s/localhost:9094/localhost:${gateway##*:}/; s/\\\\e/\\\\/g"
+		END { exit !found }' "$top/man/${2:-loggateway.8}" |
+	    sed "s/localhost:9092/localhost:${LOGBROKER_ADDR##*:}/; s/localhost:9094/localhost:${gateway##*:}/; s/\\\\e/\\\\/g"
 }

@@ -4,11 +4,6 @@ set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 
-install_python() {
-	python3 -m pip install -q --disable-pip-version-check --no-deps --no-compile --only-binary :all: --target . \
-	    -r "$here/requirements.txt"
-}
-
 # client_appends_and_reads COMMAND...: the tool must then see the client's records.
 client_appends_and_reads() {
 	start_gateway

@@ -1,13 +1,13 @@
 #!/bin/bash
 # Tests loggateway with real clients, which it installs into build/clients. The pieces run side by side.
 #
-#   tests/clients/run.sh BUILD [PIECE...]    the pieces are conformance, examples, libraries and syslog-ng
+#   tests/clients/run.sh BUILD [PIECE...]    the pieces are conformance, examples, libraries, syslog-ng and tutorial
 set -u
 here=$(dirname "$0")
 LOGBROKER_BUILD=$(realpath "${1:?usage: $0 BUILD [PIECE...]}")
 export LOGBROKER_BUILD
 shift
-[ $# -gt 0 ] || set -- conformance examples libraries syslog-ng
+[ $# -gt 0 ] || set -- conformance examples libraries syslog-ng tutorial
 reports=$(mktemp -d) || exit 1
 trap 'rm -rf "$reports"' EXIT
 
