@@ -26,7 +26,12 @@ libworker_a_SOURCES =
 libsupervisor_a_SOURCES =
 liboffline_a_SOURCES =
 
-EXTRA_DIST = COPYING HACKING README quickstart runtests .ci/run .clang-tidy
+# These objects contain PACKAGE_VERSION. It comes from the command line, so the compiler reports no dependency on it.
+version_objects = client/gateway/main.o client/kafka/options.o client/lib/liblogbroker_la-error.lo client/tool/logbroker.o \
+	supervisor/options.o supervisor/status/status.o worker/main.o
+$(version_objects): $(top_srcdir)/configure.ac
+
+EXTRA_DIST = COPYING HACKING NEWS README quickstart runtests .ci/run .clang-tidy
 
 include common/Makefile.inc
 include supervisor/Makefile.inc

@@ -43,7 +43,7 @@
 extern "C" {
 #endif
 
-/* "0.1.0" of the library in use. */
+/* The version of the library in use, as "MAJOR.MINOR.PATCH". */
 const char *lb_version(void);
 
 /* ---- errors ---- */

@@ -81,6 +81,10 @@ as_listed() {
 	there "$tree/dest" | diff "$tree/wanted" -
 }
 
+each_installed_page_names_the_version() {
+	! find "$tree/dest$MANDIR" -type f -exec grep -H '^\.Os' {} + | grep -vF ":.Os logbroker $VERSION"
+}
+
 the_sample_topic_has_one_partition_or_those_on_disk() {
 	local file=$tree/dest$SYSCONFDIR/logbroker/broker.ini
 	grep -x 'events = 1' "$file" && rm "$file" && mkdir -p "$tree"/dest/var/lib/logbroker/events-{0..3} &&
@@ -231,6 +235,7 @@ uses_allowed_families_only() {
 
 echo "Running suite(s): install"
 expect as_listed as_listed
+expect each_installed_page_names_the_version each_installed_page_names_the_version
 expect only_logbroker_kafka_needs_librdkafka only_logbroker_kafka_needs_librdkafka
 for page in "$srcdir"/man/*.[1-8]; do
 	if command -v mandoc >/dev/null && command -v man >/dev/null; then

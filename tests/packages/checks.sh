@@ -1,5 +1,6 @@
 #!/bin/bash
-# The checks of run.sh, which provides /tmp/source and /tmp/README. They build on each other, so the first failure ends the run.
+# The checks of run.sh, which provides /tmp/source, /tmp/README and /tmp/previous. They build on each other, so the first
+# failure ends the run.
 # No systemd runs here: tests/vm covers the start of the service and an upgrade under load.
 set -euo pipefail
 if [ $$ -ne 1 ]; then
@@ -140,25 +141,29 @@ a_broken_configuration_does_not_block_a_purge() {
 	grep -q 'by default /var/lib/logbroker' output
 }
 
-# The first package shipped broker.ini as a conffile with four partitions and no gateway.
-install_first_package() {
-	rm -rf first
-	dpkg-deb -R logbroker_*.deb first
-	sed -e 's/^events = 1$/events = 4/' -e '/^\[gateway\]/,/^$/d' first/usr/share/logbroker/broker.ini >first$configuration
-	echo $configuration >first/DEBIAN/conffiles
-	sed -i 's/^Version: .*/&~first/' first/DEBIAN/control
-	dpkg-deb -Znone -b first first.deb
-	dpkg -i first.deb
+# Version 0.1.0 shipped broker.ini as a conffile with four partitions and no gateway.
+the_previous_release_stores_records() {
+	rm -rf /var/lib/logbroker
+	dpkg -i previous/*.deb
+	cp $configuration previous.ini
+	start_service
+	seq 4 | logbroker produce events
+	logbroker consume --checkpoint position events
+	seq 5 8 | logbroker produce -a forced events
+	stop_broker
 }
 
-an_upgrade_from_the_first_package_keeps_partitions_and_ports() {
-	rm -rf /var/lib/logbroker
-	install_first_package
-	dpkg -i next.deb
-	cmp $configuration first$configuration
+apt_upgrades_it_and_keeps_records_partitions_and_ports() {
+	local version
+	version=$(dpkg-deb -f logbroker_*.deb Version)
+	dpkg --compare-versions "$version" gt "$(dpkg-deb -f previous/logbroker_*.deb Version)"
+	apt-get install -qy ./logbroker_*.deb ./liblogbroker*.deb </dev/null
+	[ "$(logbroker --version)" = "logbroker $version" ]
+	dpkg -L logbroker | grep -x /usr/share/doc/logbroker/NEWS.gz
+	cmp $configuration previous.ini
 	start_service
 	[ "$(list_ports)" = '127.0.0.1:9092 127.0.0.1:9093' ]
-	seq 8 | logbroker produce events
+	[ "$(logbroker consume --checkpoint position events | sort | xargs)" = '5 6 7 8' ]
 	stop_broker
 }
 
@@ -187,7 +192,8 @@ if [ "$way" = package ]; then
 	plan=(a_normal_user_builds_packages_that_install "${plan[@]}" only_the_broker_is_enabled
 		the_kafka_package_is_optional_and_enables_nothing
 		an_upgrade_keeps_records_and_configuration a_purge_keeps_the_records_and_names_their_directory
-		a_broken_configuration_does_not_block_a_purge an_upgrade_from_the_first_package_keeps_partitions_and_ports
+		a_broken_configuration_does_not_block_a_purge the_previous_release_stores_records
+		apt_upgrades_it_and_keeps_records_partitions_and_ports
 		a_new_installation_serves_the_partitions_that_a_purge_kept lintian_has_no_complaint)
 else
 	plan=(the_source_builds_and_installs "${plan[@]}")

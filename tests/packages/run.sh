@@ -1,14 +1,16 @@
 #!/bin/bash
 # Installs logbroker in each way that README describes, and uses it. Needs root; run it with ./runtests packages.
 #
-#   tests/packages/run.sh ARCHIVE package|archive|clone
+#   tests/packages/run.sh ARCHIVE package|archive|clone PREVIOUS
 #
-# ARCHIVE is the result of make dist; "clone" takes the last commit instead. checks.sh runs on an overlay of the root file
-# system, with its own network and processes. All its changes are in memory and end with it.
+# ARCHIVE is the result of make dist; "clone" takes the last commit instead. PREVIOUS is the directory of previous.sh.
+# checks.sh runs on an overlay of the root file system, with its own network and processes. All its changes are in memory and
+# end with it.
 set -eu
 top=$(realpath "$(dirname "$0")/../..")
 archive=${1:?name the archive of make dist}
 way=${2:?name package, archive or clone}
+previous=${3:?name the directory of previous.sh}
 
 mount_root() {
 	mount -t tmpfs tmpfs "$scratch"
@@ -31,6 +33,7 @@ copy_source() {
 	fi
 	chown -R nobody: "$root/tmp/source"
 	cp "$root/tmp/source/README" "$top/tests/packages/checks.sh" "$root/tmp"
+	install -Dm 644 -t "$root/tmp/previous" "$previous"/*.deb
 }
 
 run_checks() {
@@ -48,6 +51,6 @@ if [ "$(id -u)" -ne 0 ] || [ -e /etc/logbroker ] || [ -e /var/lib/logbroker ]; t
 fi
 scratch=$(mktemp -d)
 trap 'rmdir "$scratch"' EXIT
-export top archive way scratch root=$scratch/root
+export top archive way previous scratch root=$scratch/root
 export -f mount_root copy_source run_checks
 unshare --mount --propagation private --net --pid --kill-child bash -euc run_checks

@@ -199,17 +199,22 @@ part_pipeline() {
 	grep '^ack ' "$logs/pipeline.log"
 }
 
+build_previous_packages() {
+	run previous tests/packages/previous.sh build/previous
+}
+
 part_packages() {
 	local way
 	rm -f build/gcc/logbroker-*.tar.xz
-	configure gcc gcc '-g1 -O2' && build gcc dist || return
+	configure gcc gcc '-g1 -O2' && build gcc dist && build_previous_packages || return
 	for way in package archive clone; do
-		run $way tests/packages/run.sh build/gcc/logbroker-*.tar.xz $way
+		run $way tests/packages/run.sh build/gcc/logbroker-*.tar.xz $way build/previous
 	done
 }
 
 part_vm() {
-	configure gcc gcc '-g1 -O2' && build gcc deb && run vm tests/vm/run.sh build/gcc/*.deb
+	configure gcc gcc '-g1 -O2' && build gcc deb && build_previous_packages || return
+	run vm tests/vm/run.sh build/previous build/gcc/*.deb
 }
 
 part_kafka() {

@@ -98,6 +98,27 @@ a_producer_continues_across_a_restart() {
 	under_load systemctl restart logbroker
 }
 
+a_producer_continues_across_the_upgrade_from_the_previous_release() {
+	apt-get install -qy ./previous-*.deb
+	configure topics 'busy = 1'
+	systemctl restart logbroker
+	cp /etc/logbroker/broker.ini previous.ini
+	seq 8 | logbroker produce events
+	under_load apt-get install -qy ./first-logbroker.deb ./first-liblogbroker*.deb
+	expect "^logbroker $(dpkg-deb -f first-logbroker.deb Version)\$" logbroker --version
+	expect '/logsupervisor$' readlink "/proc/$(property MainPID)/exe"
+	cmp previous.ini /etc/logbroker/broker.ini
+	logbroker consume events | sort | cmp - <(seq 8)
+	the_broker_is_healthy_and_has_its_records
+}
+
+# The next test starts as on a new machine.
+remove_the_installation() {
+	apt-get purge -qy logbroker liblogbroker0 liblogbroker-dev
+	rm -r /var/lib/logbroker sent
+	userdel logbroker
+}
+
 # Earlier releases have no [gateway], and an upgrade must not open its port (2386 in hexadecimal).
 a_producer_continues_across_an_upgrade_that_keeps_broker_ini() {
 	sed -i '/^\[gateway\]/,/^$/d' /etc/logbroker/broker.ini

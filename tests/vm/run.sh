@@ -1,5 +1,6 @@
 #!/bin/bash
-# run.sh PACKAGE...: tests the packages of "make deb" under systemd, in an emulated Debian 12 guest without a network.
+# run.sh PREVIOUS PACKAGE...: tests the packages of "make deb" under systemd, in an emulated Debian 12 guest without a network.
+# PREVIOUS is the directory of tests/packages/previous.sh.
 # With logbroker-kafka among them, it builds the mock cluster in the directory of that package.
 #
 # The first run needs root: it makes the guest's image and keeps it in ~/.cache/logbroker. Remove that for a new one.
@@ -56,17 +57,24 @@ kill_during_forced_writes() {
 	machine_kill
 }
 
-: "${1:?usage: run.sh PACKAGE...}"
+: "${2:?usage: run.sh PREVIOUS PACKAGE...}"
 [ -d "$image" ] || timeout 30m "$here/image.sh" "$image"
 work=$(mktemp -d -t logbroker-vm.XXXXXX)
-for package in "$@"; do
+for package in "$1"/*.deb; do
+	cp "$package" "$work/previous-${package##*/}"
+done
+for package in "${@:2}"; do
 	add_package "$package"
 done
 cd "$work"
-machine_create "$image" "$here"/agent.* "$here"/guest-*.sh ./*.deb "${kafka_programs[@]}"
+machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here/../../man/logbroker-tutorial.7" ./*.deb "${kafka_programs[@]}"
 trap machine_kill EXIT
 
 check machine_start
+check guest a_producer_continues_across_the_upgrade_from_the_previous_release
+check guest the_tutorial_works_as_printed
+check guest remove_the_installation
+
 check guest the_installed_service_runs_unprivileged_on_loopback
 check guest the_commands_of_the_readme_work
 check guest the_page_and_its_files_are_served

@@ -1,0 +1,39 @@
+#!/bin/bash
+# The version is set in configure.ac, and VERSION comes from the makefile. Everything else must agree with it.
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+srcdir=$(realpath "${srcdir:-.}")
+# shellcheck source=tests/kit/shell.sh
+. "$srcdir/tests/kit/shell.sh"
+
+program_prints_the_version() {
+	[[ "$("$1" --version) " == *" $VERSION "* ]]
+}
+
+# file_starts_with FILE TEXT
+file_starts_with() {
+	[[ $(head -n 1 "$srcdir/$1") == "$2"* ]]
+}
+
+# dpkg derives the dependencies of other programs from these versions.
+each_symbol_names_a_released_version() {
+	sed -n 's/^logbroker (\(.*\)) .*/\1/p' "$srcdir/debian/changelog" | sort -u >released
+	awk '/^ / { print $2 }' "$srcdir/debian/liblogbroker0.symbols" | sort -u | comm -23 - released | diff /dev/null -
+}
+
+# The installation adds the version to this line.
+each_page_leaves_its_version_open() {
+	{ grep -Lx '\.Os' "$srcdir"/man/*.[1-8] || :; } | diff /dev/null -
+}
+
+echo "Running suite(s): version"
+for program in logbroker logsupervisor logworker; do
+	check program_prints_the_version $program
+done
+[ "$WITH_GATEWAY" = no ] || check program_prints_the_version loggateway
+[ "$WITH_KAFKA" = no ] || check program_prints_the_version logbroker-kafka
+check file_starts_with debian/changelog "logbroker ($VERSION) "
+check file_starts_with NEWS "logbroker $VERSION"
+check each_symbol_names_a_released_version
+check each_page_leaves_its_version_open
+finish
