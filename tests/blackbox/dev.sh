@@ -5,6 +5,7 @@ set -u
 # shellcheck source=tests/kit/shell.sh
 . "${srcdir:-.}/tests/kit/shell.sh"
 as=()
+readme=$(realpath "${srcdir:-.}/README")
 
 # start_dev NAME [ARGUMENT...]: the output goes to NAME.out, and the data below ${tmp:-tmp}.
 start_dev() {
@@ -67,9 +68,26 @@ the_curl_commands_work() {
 	stop_broker
 }
 
-# The first broker finds free ports, on a loopback address that no other test uses.
+# Sets $host to a loopback address that no other test uses.
+choose_host() {
+	host=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256))
+}
+
+the_first_commands_of_the_readme_work() {
+	choose_host
+	ln -s "$build" build
+	sed -n "/^    .*127.0.0.1:919[24]/s/127.0.0.1/$host/gp" "$readme" >commands
+	TMPDIR=. sh -c "exec $(head -n 1 commands)" >a.out 2>a.err &
+	broker=$!
+	await grep -qs '^Ctrl-C' a.out
+	[ "$(no_proxy='*' sh -ec "$(tail -n +2 commands)" 2>curl.err | xargs)" = 'hello world' ]
+	stop_broker
+}
+
+# The first broker finds free ports.
 it_takes_fixed_addresses() {
-	local host=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256)) names=(listen http) options
+	local names=(listen http) options
+	choose_host
 	[ ! -x "$build/loggateway" ] || names+=(gateway)
 	names=("${names[@]/#/--}")
 	start_dev a "${names[@]/%/=$host:0}"
@@ -141,6 +159,7 @@ check commands_work_and_a_signal_removes_the_data TERM $'two\n  lines' -- -x=2
 check two_run_at_once_on_loopback_with_their_own_topics
 check the_page_and_the_exported_variables_work
 [ ! -x "$build/loggateway" ] || check the_curl_commands_work
+[ ! -x "$build/loggateway" ] || check the_first_commands_of_the_readme_work
 check it_takes_fixed_addresses
 check addresses_need_dev
 check the_removal_follows_no_link
