@@ -4,6 +4,8 @@ dist_bashcompletion_DATA = etc/completion/bash/logbroker etc/completion/bash/log
 zshcompletiondir = $(datadir)/zsh/site-functions
 dist_zshcompletion_DATA = etc/completion/zsh/_logbroker
 
+EXTRA_DIST += etc/Containerfile .dockerignore
+
 # The service. Its unit names directories, which are known to make alone.
 EXTRA_DIST += etc/broker.ini etc/logbroker.service.in
 CLEANFILES = etc/logbroker.service

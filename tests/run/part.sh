@@ -217,6 +217,11 @@ part_vm() {
 	run vm tests/vm/run.sh build/previous build/gcc/*.deb
 }
 
+part_container() {
+	run image tests/container/build.sh build/container && run container tests/container/run.sh build/container &&
+	    grep '^size: ' "$logs/image.log"
+}
+
 part_kafka() {
 	build_gcc_tests || return
 	run kafka tests/kafka/real/run.sh

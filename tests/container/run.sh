@@ -1,0 +1,177 @@
+#!/bin/bash
+# run.sh DIRECTORY: tests the image that build.sh has left in DIRECTORY. Needs root.
+# Each test builds on the previous ones, so the first failure ends the run.
+#
+# shellcheck disable=SC2317 # the tests are called by name
+set -uo pipefail
+# In its own namespaces the script sees only its own processes, and they end with it.
+[ $$ -eq 1 ] || exec unshare --net --pid --fork --kill-child --mount-proc "$0" "$@"
+directory=$(realpath "$1")
+# shellcheck source=tests/container/kit.sh
+. "$(dirname "$0")/kit.sh"
+
+# Exists only in this network namespace. A socket that listens on 127.0.0.1 does not answer there.
+address=192.0.2.1
+work=$directory/work
+data=/var/lib/logbroker
+mounts=()
+checks=0
+
+check() {
+	checks=$((checks + 1))
+	echo "== $SECONDS s: $1"
+	"$1" && return
+	echo "$0:${BASH_LINENO[0]}:F:container:$1:0: see above; the volumes and the broker's log are in $work"
+	echo "$((100 - 100 / checks))%: Checks: $checks, Failures: 1, Errors: 0"
+	exit 1
+}
+
+# expect TEXT COMMAND...: the command succeeds and prints this text.
+expect() {
+	local output
+	output=$("${@:2}") && [ "$output" = "$1" ] && return
+	echo "error: '${*:2}' failed or printed '$output'; expected '$1'"
+	return 1
+}
+
+# setting TEMPLATE: prints from the configuration of the image.
+setting() {
+	buildah inspect --type image --format "{{with .Docker.Config}}$1{{end}}" "$image"
+}
+
+# inside COMMAND...: runs it in a new container with the current mounts.
+inside() {
+	local container
+	# buildah 1.28 may prefer an empty volume of its own to a mount at the same path, so remove the declaration.
+	container=$(buildah from --pull-never "$image") && buildah config --volume "$data-" "$container" &&
+	    buildah run "${mounts[@]}" "$container" -- "$@"
+}
+
+# as_process_1 COMMAND...: runs it on a read-only image in a new process namespace, which chroot isolation does not offer.
+as_process_1() {
+	local root
+	root=$(buildah mount "$(buildah from --pull-never "$image")") &&
+	    mount -m --bind -o ro "$root" "$work/root" && mount --bind "$work/records" "$work/root$data" &&
+	    unshare --pid --fork --mount-proc --root "$work/root" --setuid 9092 --setgid 9092 "$@"
+}
+
+# new_volume NAME PATH: like an engine, takes the owner and mode from that path in the image.
+new_volume() {
+	local owner mode
+	read -r owner mode < <(inside stat -c '%u:%g %a' "$2") && mkdir -m "$mode" "$work/$1" && chown "$owner" "$work/$1"
+}
+
+# start_broker RUNNER: runs the image's command, and waits until the broker is ready.
+start_broker() {
+	local deadline=$((SECONDS + 120))
+	: >"$work/log"
+	"$1" "${command[@]}" >>"$work/log" 2>&1 &
+	runner=$!
+	until grep -q 'ready: ' "$work/log"; do
+		if ! kill -0 $runner || [ $SECONDS -gt $deadline ]; then
+			cat "$work/log"
+			return 1
+		fi
+		sleep 0.1
+	done
+	broker=$(pgrep -xo logsupervisor)
+}
+
+sigterm_stops_the_broker_with_exit_0() {
+	kill "$broker" && timeout 60 tail -s 0.1 -f --pid="$broker" /dev/null && wait "$runner"
+}
+
+the_image_has_one_volume_and_three_ports() {
+	# shellcheck disable=SC2016 # these are variables of the template
+	expect "$data 9092/tcp 9093/tcp 9094/tcp" \
+	    setting '{{range $path, $_ := .Volumes}}{{$path}}{{end}}{{range $port, $_ := .ExposedPorts}} {{$port}}{{end}}'
+}
+
+the_broker_starts_on_a_new_volume() {
+	new_volume records $data && new_volume restored $data && new_volume backup /backup || return
+	mounts=(-v "$work/records:$data" -v "$work/backup:/backup")
+	start_broker inside
+}
+
+no_process_is_root() {
+	expect 'loggateway 9092 9092 logsupervisor 9092 9092 logworker 9092 9092' \
+	    xargs -a <(ps -o comm=,uid=,gid= --sort comm -p "$broker" --ppid "$broker")
+}
+
+the_tool_stores_a_record() {
+	echo one | inside logbroker -b $address:9092 produce events && expect one inside logbroker -b $address:9092 consume events
+}
+
+curl_stores_a_record() {
+	curl -fsS -d two $address:9094/topics/events && expect $'one\ntwo' curl -fsS "$address:9094/topics/events/0?offset=-1"
+}
+
+the_page_is_served() {
+	[[ $(curl -fsS $address:9093/) == *'<html'* ]]
+}
+
+the_health_check_passes() {
+	expect ok inside "${health_check[@]}"
+}
+
+the_health_check_fails_without_a_broker() {
+	! inside "${health_check[@]}"
+}
+
+a_new_container_has_the_records() {
+	start_broker inside && expect $'one\ntwo' inside logbroker -b $address:9092 consume events
+}
+
+a_mounted_broker_ini_replaces_the_default() {
+	install -Dm 644 <(printf '[broker]\nlisten = 0.0.0.0:9192\n[topics]\nevents = 1\norders = 1\n') "$work/conf/broker.ini"
+	mounts+=(-v "$work/conf:/etc/logbroker:ro")
+	start_broker inside && echo three | inside logbroker -b $address:9192 produce orders
+}
+
+a_second_container_makes_a_backup() {
+	inside logbroker backup /backup
+}
+
+the_backup_restores_into_a_new_volume() {
+	mounts[1]=$work/restored:$data
+	inside logbroker restore /backup $data && cmp "$work"/{conf,restored}/broker.ini && start_broker inside &&
+	    expect $'one\ntwo' inside logbroker -b $address:9192 consume events &&
+	    expect three inside logbroker -b $address:9192 consume orders
+}
+
+the_broker_runs_as_process_1_of_a_read_only_image() {
+	start_broker as_process_1 && grep 'ready: .* pid=1$' "$work/log"
+}
+
+rm -rf "$work"
+mkdir "$work" && ip link set lo up && ip address add $address/32 dev lo || exit
+unset "${!LOGBROKER_@}" http_proxy all_proxy ALL_PROXY
+read -ra command < <(setting '{{range .Cmd}}{{.}} {{end}}')
+read -ra health_check < <(setting '{{range slice .Healthcheck.Test 1}}{{.}} {{end}}')
+trap 'buildah rm --all >/dev/null' EXIT
+
+check the_image_has_one_volume_and_three_ports
+check the_broker_starts_on_a_new_volume
+check no_process_is_root
+check the_tool_stores_a_record
+check curl_stores_a_record
+check the_page_is_served
+check the_health_check_passes
+check sigterm_stops_the_broker_with_exit_0
+check the_health_check_fails_without_a_broker
+
+check a_new_container_has_the_records
+check sigterm_stops_the_broker_with_exit_0
+
+check the_broker_runs_as_process_1_of_a_read_only_image
+check the_health_check_passes
+check a_second_container_makes_a_backup
+check sigterm_stops_the_broker_with_exit_0
+
+check a_mounted_broker_ini_replaces_the_default
+check the_health_check_passes
+check a_second_container_makes_a_backup
+check sigterm_stops_the_broker_with_exit_0
+check the_backup_restores_into_a_new_volume
+check sigterm_stops_the_broker_with_exit_0
+echo "100%: Checks: $checks, Failures: 0, Errors: 0"
