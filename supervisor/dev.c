@@ -83,8 +83,9 @@ check_address(const char *option, const char *text)
 static int
 check_arguments(const struct options *options, bool with_gateway)
 {
-	if (check_topics(options->topics) != 0 || check_address("--listen", options->listen) != 0 ||
-	    check_address("--http", options->http) != 0 || check_address("--gateway", options->gateway) != 0)
+	/* Addresses first: an option without its value takes the next one, whose value then looks like a topic. */
+	if (check_address("--listen", options->listen) != 0 || check_address("--http", options->http) != 0 ||
+	    check_address("--gateway", options->gateway) != 0 || check_topics(options->topics) != 0)
 		return -1;
 	if (options->gateway != NULL && !with_gateway)
 		return refuse_argument("--gateway", options->gateway, "loggateway is missing; install it, or leave out the option");

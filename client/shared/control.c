@@ -35,7 +35,7 @@ cannot_connect(const struct options *options, int error)
 	else if (error == ENOTSOCK || error == EPROTOTYPE || error == ENOTDIR)
 		remedy = "; set --control to the control=PATH of the broker's ready line";
 	else if (error == EACCES || error == EPERM)
-		remedy = "; the control socket is for the broker's user and group";
+		remedy = "; the control socket is for the broker's user and group, so use sudo or join that group";
 	tool_say("cannot connect to %s: %s%s", options->control, strerror(error), remedy);
 	return TOOL_UNREACHABLE;
 }

@@ -521,7 +521,7 @@ START_TEST(table_is_whole)
 }
 END_TEST
 
-/* What stands in the manual about a key: its range as "from LEAST to MOST", its default in the heading. */
+/* What the manual says about a key: its range as "from LEAST to MOST", its default in the heading. */
 static void
 expect_item(const struct key_row *row, char *item)
 {
