@@ -137,7 +137,7 @@ example() {
 
 man_finds_every_function() {
 	for function in $(declared logbroker; declared logbroker-event); do
-		cmp "$manual" "$tree$MANDIR/man3/$function.3" || return
+		cmp "$tree$MANDIR/man3/liblogbroker.3" "$tree$MANDIR/man3/$function.3" || return
 	done
 	! command -v man >/dev/null || man -M "$tree$MANDIR" -w lb_producer_open lb_event_attach
 }
