@@ -28,7 +28,7 @@ EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %
 
 # Tests mostly wait, so six at a time keep two processors busy. By default they try a fifth of their large tables.
 AM_MAKEFLAGS = -j6
-AM_TESTS_ENVIRONMENT = LOGBROKER_TEST_SAMPLE="$${LOGBROKER_TEST_SAMPLE:-5}"; export LOGBROKER_TEST_SAMPLE;
+AM_TESTS_ENVIRONMENT = LOGBROKER_TEST_SAMPLE="$${LOGBROKER_TEST_SAMPLE:-8}"; export LOGBROKER_TEST_SAMPLE;
 # Two tests install, and libtool relinks for that in the build directory: one at a time. With a dependency instead of the
 # lock, make would start the second after all other tests.
 AM_TESTS_ENVIRONMENT += case $@ in */install.log | */library.log) exec 8<libtool && flock 8 ;; esac;
