@@ -26,7 +26,7 @@ EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %
 	%D%/page/tools.sh %D%/page/run.sh %D%/page/broker.js %D%/page/browser.js %D%/page/forecast.test.js %D%/page/page.test.js \
 	supervisor/status/live/package.json
 
-# Tests mostly wait, so six at a time keep two processors busy. By default they try a fifth of their large tables.
+# Tests mostly wait, so six at a time keep two processors busy. By default they try an eighth of their large tables.
 AM_MAKEFLAGS = -j6
 AM_TESTS_ENVIRONMENT = LOGBROKER_TEST_SAMPLE="$${LOGBROKER_TEST_SAMPLE:-8}"; export LOGBROKER_TEST_SAMPLE;
 # Two tests install, and libtool relinks for that in the build directory: one at a time. With a dependency instead of the

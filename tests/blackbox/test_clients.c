@@ -284,7 +284,9 @@ START_TEST(a_reader_is_gone_when_it_ends_anywhere)
 	int killed, parked;
 
 	broker_build_path("logbroker", tool, sizeof(tool));
-	clockhold_stop();
+	/* The gate is a shell script, which cannot load the clock's library of a sanitized build. */
+	if (!broker_is_asan())
+		clockhold_stop();
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .in_memory = true });
 	procs_gate_set_up(&gate, &broker);
 	session_launch();
