@@ -14,9 +14,7 @@ struct producer {
 
 /* A producer sends every `period_us`, or without one, shortly after each answer. */
 static const struct load {
-	int producers;
-	int64_t period_us, longest_wait_us;
-	int smallest_frame;
+	int64_t producers, period_us, longest_wait_us, smallest_frame;
 } loads[] = {
 	{ 1, 0, 0, 1 },
 	{ 8, 0, 8 * STEP_US, 8 },
