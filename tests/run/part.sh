@@ -222,6 +222,12 @@ part_container() {
 	    grep '^size: ' "$logs/image.log"
 }
 
+part_slowdisk() {
+	build_gcc || return
+	run slowdisk tests/slowdisk/run.sh
+	grep '^| ' "$logs/slowdisk.log"
+}
+
 part_kafka() {
 	build_gcc_tests || return
 	run kafka tests/kafka/real/run.sh
