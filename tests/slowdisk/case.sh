@@ -1,5 +1,6 @@
 #!/bin/bash
 # One case of run.sh, which starts it in an empty directory as the first process of new namespaces, and cleans up after it.
+# shellcheck disable=SC2317 # functions are called by name
 set -eEu
 here=$(dirname "$0")
 name=$1
@@ -44,6 +45,7 @@ start_disk() {
 	disk=$!
 	await test -s disk.err
 	grep -qx ready disk.err
+	renice -n -20 $disk >/dev/null || :	# a real disk does not wait for a processor
 	losetup -f --show device >loop
 	loop=$(<loop)
 	# The default queue would hold many seconds of this disk's work.
@@ -175,7 +177,7 @@ drop_speed() {
 	began=$EPOCHREALTIME
 	excess=$(take_sample | jq '[.partitions[].unsynced_bytes] | add / 1e6 | round')
 	sleep 2
-	await has_settled
+	await has_settled || { echo "FAIL $name: two minutes after the drop, more than 3 s are still unflushed"; exit 1; }
 	note="; $excess MB unflushed at the drop, settled after $(seconds_since "$began") s"
 }
 
@@ -229,7 +231,7 @@ reports_problem() {
 	local status=0
 	sleep 0.2
 	is_healthy || status=$?
-	[ $status -eq 3 ]
+	[ "$status" -eq 3 ]
 }
 
 case_stall() {
@@ -279,12 +281,13 @@ case_reserved() {
 	start_disk 10 1434M
 	topics=$'busy = 12\nother = 1\n[topic busy]\nretention_bytes = 256MiB'
 	start_broker
+	print_backlog | head -n $((806 * 1024 * 1024 / 1008)) >memory/records
 	for partition in {0..11}; do
-		print_backlog | head -n $((34 * 1024 * 1024 / 1008)) | logbroker produce -p "$partition" busy
+		head -n $((34 * 1024 * 1024 / 1008)) memory/records | logbroker produce -p "$partition" busy
 	done
 	free=$(($(stat -f -c '%a * %S' data) >> 20))
 	if [ "$1" = topic ]; then
-		print_backlog | head -n $((806 * 1024 * 1024 / 1008)) | logbroker produce other || status=$?
+		logbroker produce other memory/records || status=$?
 	else
 		dd if=/dev/zero of=data/dd bs=1M count=806 conv=fdatasync status=none || status=$?
 	fi
@@ -296,6 +299,7 @@ case $name in
 *x*) case_backlog "${name%x*}" "${name#*x}" ;;
 drop) case_backlog 10 4 drop ;;
 reserved-*) case_reserved "${name#*-}" ;;
-*) "case_$name" ;;
+stall) case_stall ;;
+retry) case_retry ;;
 esac
 exit $((failures > 0))

@@ -5,14 +5,14 @@
 #   oldest     the age of the oldest acknowledged record that the cut took; too high by at most one sampling interval
 #   lost       the bytes that the cut took, in seconds of the disk
 #   unflushed  the most unflushed bytes of any sample, in seconds of the disk
-#   rate       the flushed bytes per second, as a part of the disk's rate
+#   rate       the acknowledged or the flushed bytes per second, whichever is less, as a part of the disk's rate
 #   wait       the longest time in which the busy topic did not grow, since the start of the load
 #   broken     the number of partitions that did not open after the cut, or lost flushed records
 
 def total(field): [.partitions[] | field] | add;
 
 # Flushes end in steps, so a fitted line is steadier than the difference between two samples.
-def slope: (map(.x) | add / length) as $x | (map(.y) | add / length) as $y |
+def slope(field): map({ x: .time, y: total(field) }) | (map(.x) | add / length) as $x | (map(.y) | add / length) as $y |
 	(map((.x - $x) * (.y - $y)) | add) / (map((.x - $x) * (.x - $x)) | add);
 
 . as $samples | last as $cut | map(select(.time >= $from)) as $measured | $recovered[0] as $after |
@@ -22,7 +22,7 @@ def slope: (map(.x) | add / length) as $x | (map(.y) | add / length) as $y |
 	    $cut.time - (last // $samples[0]).time] | max),
 	lost: (([$logs[] | [.before.size_bytes - .size_bytes, 0] | max] | add) / $dd),
 	unflushed: (($measured | map(total(.unsynced_bytes)) | max) / $dd),
-	rate: (($measured | map({ x: .time, y: total(.size_bytes - .unsynced_bytes) }) | slope) / $dd),
+	rate: (($measured | [slope(.size_bytes), slope(.size_bytes - .unsynced_bytes)] | min) / $dd),
 	wait: (group_by(total(select(.topic == "busy").high_watermark)) | map(last.time - first.time) | max),
 	broken: ($logs | map(select(.state != "open" or .high_watermark < .before.durable_end)) | length)
 } | to_entries[] | "\(.key)=\(.value * 1000 | round / 1000)"
