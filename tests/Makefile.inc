@@ -47,6 +47,7 @@ unit_programs = \
 	%D%/unit/test_checkpoint %D%/unit/test_framing %D%/unit/test_settings %D%/unit/test_segment %D%/unit/test_slice \
 	%D%/unit/test_roll %D%/unit/test_recovery %D%/unit/test_retention %D%/unit/test_upkeep %D%/unit/test_failed \
 	%D%/unit/test_backoff %D%/unit/test_opening %D%/unit/test_index_file %D%/unit/test_survey %D%/unit/test_conversion %D%/unit/test_manifest \
+	%D%/unit/test_cgroup \
 	%D%/unit/test_stop_marker %D%/unit/test_channel %D%/unit/test_codec %D%/unit/test_commit %D%/unit/test_crc32c \
 	%D%/unit/test_fetch %D%/unit/test_hold %D%/unit/test_jobs %D%/unit/test_lib_accumulator %D%/unit/test_lib_codec \
 	%D%/unit/test_lib_connecting %D%/unit/test_lib_connection %D%/unit/test_lib_cursor %D%/unit/test_lib_event \

@@ -305,6 +305,9 @@ adapt(const struct reload *reload, struct settings *fresh, FILE *report)
 {
 	if (reload->verbose)
 		fresh->log_level = LOG_DEBUG;
+	/* A reload does not change the number of workers. */
+	settings_fit_buffers(fresh, reload->settings->workers);
+	reload->settings->memory_limit = fresh->memory_limit;
 	if (fresh->max_connections <= reload->connections_allowed)
 		return;
 	if (reload->settings->max_connections != reload->connections_allowed)

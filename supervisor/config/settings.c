@@ -4,10 +4,18 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "supervisor/config/address.h"
+#include "supervisor/config/cgroup.h"
 #include "supervisor/config/defaults.h"
 #include "supervisor/config/parser.h"
+
+enum {
+	MIB = 1024 * 1024,
+	BUFFER_MAX_BYTES = 256 * MIB,	/* both defaults in defaults.c */
+	WORKER_BYTES = 96 * MIB,	/* a worker with the largest default frames, and its share of the gateway */
+};
 
 static void
 check_buffer(const struct settings *settings, struct problems *problems)
@@ -42,13 +50,33 @@ effective_workers(const struct settings *settings)
 	return settings->workers_asked < least_workers ? settings->workers_asked : least_workers;
 }
 
+/* A limit lowers `workers = auto`, but not below what the groups need. */
 static void
-derive_workers(struct settings *settings, struct problems *problems)
+limit_workers(struct settings *settings, int64_t allowed, const char *reason)
+{
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		if (settings->topics[i].group >= allowed) {
+			allowed = settings->topics[i].group + 1;
+			reason = "a group needs them";
+		}
+	if (allowed < settings->workers_asked) {
+		settings->workers_asked = (int32_t)allowed;
+		settings->workers_reason = reason;
+	}
+}
+
+static void
+derive_workers(struct settings *settings, int64_t quota, struct problems *problems)
 {
 	bool automatic = settings->workers_asked == 0;
 	int32_t asked = automatic ? defaults_count_workers() : settings->workers_asked;
 
 	settings->workers_asked = asked;
+	settings->workers_reason = automatic ? "one for each processor" : NULL;
+	if (automatic && quota > 0)
+		limit_workers(settings, quota, "the CPU quota allows no more");
+	if (automatic && settings->memory_limit > 0)
+		limit_workers(settings, MAX(settings->memory_limit / WORKER_BYTES, 1), "the memory limit allows no more");
 	settings->workers = effective_workers(settings);
 	for (int32_t i = 0; i < settings->topic_count && settings->sources[KEY_WORKERS].text != NULL; i++) {
 		const struct settings_topic *topic = &settings->topics[i];
@@ -78,6 +106,24 @@ static bool
 is_set(const struct settings_source *sources, int key)
 {
 	return sources != NULL && sources[key].line != 0;
+}
+
+static int64_t
+choose_buffer(int64_t share, int64_t least)
+{
+	return MIN(MAX(share / MIB * MIB, least), BUFFER_MAX_BYTES);
+}
+
+/* The last quarter is for staged records, copies of batches and the kernel. A smaller share for workers would close busy producers. */
+void
+settings_fit_buffers(struct settings *settings, int32_t workers)
+{
+	int64_t limit = settings->memory_limit;
+
+	if (limit > 0 && !is_set(settings->sources, KEY_BUFFER_BYTES))
+		settings->buffer_bytes = choose_buffer(limit / 2 / MAX(workers, 1), MAX(4 * settings->max_frame_bytes, MIB));
+	if (limit > 0 && !is_set(settings->sources, KEY_GATEWAY_BUFFER_BYTES))
+		settings->gateway_buffer_bytes = choose_buffer(limit / 4, defaults_key(KEY_GATEWAY_BUFFER_BYTES)->rule.min);
 }
 
 /* With retention_bytes, the default of segment_bytes is auto. */
@@ -160,9 +206,13 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 
 	memset(settings, 0, sizeof(*settings));
 	if (parser_read(path, settings, &problems) == 0) {
+		struct cgroup_limits limits = cgroup_read_limits();
+
+		settings->memory_limit = limits.memory_bytes;
 		check_buffer(settings, &problems);
 		check_addresses(settings, &problems);
-		derive_workers(settings, &problems);
+		derive_workers(settings, limits.processors, &problems);
+		settings_fit_buffers(settings, settings->workers);
 		derive_control(settings, &problems);
 		check_gateway(settings, &problems);
 		derive_segments(settings);
@@ -194,6 +244,19 @@ warn_of_retention(const struct log_settings *log, const char *topic, const char 
 	    topic != NULL ? topic : "", segment, retention, segment);
 }
 
+static void
+warn_of_memory(const struct settings *settings, const char *path, FILE *warnings)
+{
+	int64_t workers = settings->buffer_bytes * settings->workers;
+	int64_t gateway = settings->gateway_listen_count > 0 ? settings->gateway_buffer_bytes : 0;
+
+	if (settings->memory_limit > 0 && workers + gateway > settings->memory_limit)
+		fprintf(warnings, "%s: the memory limit is %lldMiB, but buffers can take %lldMiB, so the kernel may kill a process under "
+		    "load (raise the limit, or lower workers, buffer_bytes or max_frame_bytes%s)\n", path,
+		    (long long)(settings->memory_limit / MIB), (long long)howmany(workers + gateway, MIB),
+		    gateway > 0 ? ", or turn the gateway off" : "");
+}
+
 void
 settings_warn(const struct settings *settings, const char *path, FILE *warnings)
 {
@@ -209,6 +272,7 @@ settings_warn(const struct settings *settings, const char *path, FILE *warnings)
 	}
 	if (inherited)
 		warn_of_retention(&settings->log, NULL, path, warnings);
+	warn_of_memory(settings, path, warnings);
 }
 
 const char *

@@ -1,8 +1,6 @@
 /* logsupervisor -T: prints the effective settings, each with the line that set it. */
 #include "supervisor/config/settings.h"
 
-#include <string.h>
-
 #include "supervisor/config/defaults.h"
 #include "supervisor/config/inifile.h"
 
@@ -12,23 +10,30 @@ print_keys(const struct settings *settings, const struct settings_topic *topic, 
 {
 	const struct settings_source *own = topic != NULL ? topic->sources : settings->sources;
 	const struct log_settings *log = topic != NULL ? &topic->log : &settings->log;
+	const char *reason = settings->workers < settings->workers_asked ? "there are no more partitions" : settings->workers_reason;
 
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct settings_source *source = own[k].line != 0 ? &own[k] : &settings->sources[k];
 		const char *text = k == KEY_SEGMENT_BYTES && log->segment_bytes == 0 ? "auto" : source->text, *quote;
+		bool is_fitted = (k == KEY_BUFFER_BYTES || k == KEY_GATEWAY_BUFFER_BYTES) && source->line == 0 && settings->memory_limit > 0;
+		char size[32];
 		int width;
 
 		if (defaults_key(k)->place != place || text == NULL)
 			continue;
+		if (is_fitted) {
+			value_print_size(k == KEY_BUFFER_BYTES ? settings->buffer_bytes : settings->gateway_buffer_bytes, size, sizeof(size));
+			text = size;
+		}
 		quote = inifile_quote_for(text);
 		width = fprintf(to, "%s = %s%s%s", defaults_key(k)->name, quote, text, quote);
 		fprintf(to, "%*s ; %s", width < 40 ? 40 - width : 0, "", source->line != 0 ? path : "default");
 		if (source->line != 0)
 			fprintf(to, ":%d", source->line);
 		if (k == KEY_WORKERS)
-			fprintf(to, ", %d started%s", settings->workers,
-			    settings->workers < settings->workers_asked ? ": there are no more partitions" :
-			    strcmp(source->text, "auto") == 0 ? ": one for each processor" : "");
+			fprintf(to, ", %d started%s%s", settings->workers, reason != NULL ? ": " : "", reason != NULL ? reason : "");
+		if (is_fitted)
+			fprintf(to, ", for a memory limit of %lldMiB", (long long)(settings->memory_limit >> 20));
 		fprintf(to, "\n");
 	}
 }

@@ -4,7 +4,7 @@ suites += \
 	%D%/test_loss %D%/test_partition %D%/test_lib_codec %D%/test_lib_connection %D%/test_lib_promises \
 	%D%/test_lib_connecting %D%/test_lib_event %D%/test_lib_allocations %D%/test_lib_cursor %D%/test_lib_accumulator \
 	%D%/test_checkpoint %D%/test_framing %D%/test_settings %D%/test_restart %D%/test_placement %D%/test_pages \
-	%D%/test_lock %D%/test_reload %D%/test_orders %D%/test_segment %D%/test_slice %D%/test_roll \
+	%D%/test_cgroup %D%/test_lock %D%/test_reload %D%/test_orders %D%/test_segment %D%/test_slice %D%/test_roll \
 	%D%/test_upkeep %D%/test_failed %D%/test_damage %D%/test_index_file \
 	%D%/test_manifest %D%/test_survey %D%/test_conversion %D%/test_replay %D%/test_shadow \
 	%D%/test_stop_marker %D%/test_caches %D%/test_walk %D%/test_backoff %D%/test_board \

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "supervisor/config/cgroup.h"
 #include "supervisor/config/defaults.h"
 #include "supervisor/config/gateway_rules.h"
 #include "supervisor/config/placement.h"
@@ -340,6 +341,7 @@ main(void)
 	tcase_add_test(tcase, verbose_stays_in_force);
 	tcase_add_test(tcase, max_connections_is_lowered_as_at_the_start);
 	suite_add_tcase(suite, tcase);
+	cgroup_process = "/nonexistent";	/* the limits of this machine must not change the defaults */
 	status = unit_run(suite);
 	rmdir(directory);
 	return status;

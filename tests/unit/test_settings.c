@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "supervisor/config/cgroup.h"
 #include "supervisor/config/defaults.h"
 #include "tests/kit/unit.h"
 
@@ -1878,6 +1879,7 @@ main(void)
 		perror(directory);
 		return EXIT_FAILURE;
 	}
+	cgroup_process = "/nonexistent";	/* the limits of this machine must not change the defaults */
 	status = unit_run(settings_suite());
 	snprintf(command, sizeof(command), "rm -rf %s", directory);
 	if (chdir("/") < 0 || system(command) != 0)

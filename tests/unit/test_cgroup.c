@@ -1,0 +1,199 @@
+/* The limits in faked cgroup trees, and the settings that follow from them. Each test has a directory of its own. */
+#include "supervisor/config/cgroup.h"
+
+#include <sched.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "supervisor/config/placement.h"
+#include "supervisor/config/reload.h"
+#include "tests/kit/unit.h"
+
+#define MIB INT64_C(1048576)
+#define V2(root) "20 1 8:1 / / rw - ext4 /dev/sda1 rw\n30 20 0:26 " root " v2 rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
+#define V1(root) "31 20 0:27 " root " mem rw - cgroup cgroup rw,memory\n32 20 0:28 " root " cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
+#define TOPICS "[topics]\nt = 64\n"
+#define GATEWAY "[gateway]\nlisten = 127.0.0.1:0\n"
+
+static char directory[] = "/tmp/test_cgroup.XXXXXX";
+
+static void
+write_file(const char *path, const char *text)
+{
+	FILE *file;
+
+	for (const char *slash = path; (slash = strchr(slash + 1, '/')) != NULL;) {
+		char parent[256];
+
+		snprintf(parent, sizeof(parent), "%.*s", (int)(slash - path), path);
+		mkdir(parent, 0700);
+	}
+	file = fopen(path, "we");
+	ck_assert(file != NULL && fputs(text, file) >= 0 && fclose(file) == 0);
+}
+
+static void
+enter_directory(void)
+{
+	char own[] = "XXXXXX";
+
+	ck_assert(chdir(directory) == 0 && mkdtemp(own) != NULL && chdir(own) == 0);
+	cgroup_process = ".";
+}
+
+static const struct {
+	const char *mounts, *groups, *files[4][2];
+	int64_t memory_bytes, processors;
+} trees[] = {
+	/* No limits. */
+	{ "", "", { { NULL } }, 0, 0 },
+	{ V2("/"), "0::/a\n", { { "v2/a/memory.max", "max\n" }, { "v2/a/cpu.max", "max 100000\n" } }, 0, 0 },
+	{ V1("/"), "2:cpu,cpuacct:/\n1:memory:/\n", { { "mem/memory.limit_in_bytes", "9223372036854771712\n" },
+	    { "cpu/cpu.cfs_quota_us", "-1\n" }, { "cpu/cpu.cfs_period_us", "100000\n" } }, 0, 0 },
+	/* The lowest limit on the way to the root counts, and a quota is rounded up. */
+	{ V2("/"), "0::/a/b:c\n", { { "v2/a/b:c/memory.max", "9000\n" }, { "v2/a/memory.max", "5000\n" },
+	    { "v2/a/b:c/cpu.max", "75000 50000\n" }, { "v2/a/cpu.max", "400000 100000\n" } }, 5000, 2 },
+	{ V2("/"), "0::/a\n", { { "v2/a/memory.max", "9000\n" }, { "v2/a/memory.high", "7000\n" } }, 7000, 0 },
+	{ V1("/") V2("/"), "3:cpuset:/c\n2:cpu,cpuacct:/a/b\n1:memory:/c/d\n0::/\n", { { "mem/c/memory.limit_in_bytes", "5000\n" },
+	    { "mem/a/memory.limit_in_bytes", "1\n" }, { "cpu/a/cpu.cfs_quota_us", "3000\n" },
+	    { "cpu/a/cpu.cfs_period_us", "100000\n" } }, 5000, 1 },
+	/* A container sees its own group as the root, with or without a cgroup namespace. */
+	{ V2("/"), "0::/\n", { { "v2/memory.max", "5000\n" }, { "v2/cpu.max", "300000 100000\n" } }, 5000, 3 },
+	{ V1("/pod/x"), "1:memory:/pod/x\n", { { "mem/memory.limit_in_bytes", "5000\n" } }, 5000, 0 },
+	{ V1("/a\\134x2db\\040c"), "1:memory:/a\\x2db c/d\n", { { "mem/d/memory.limit_in_bytes", "5000\n" } }, 5000, 0 },
+	{ V1("/pod/x"), "1:memory:/pod/x\n", { { "mem/memory.stat", "cache 1\nhierarchical_memory_limit 5000\n" } }, 5000, 0 },
+	/* The mount shows other groups. */
+	{ V2("/pod/x"), "0::/pod/xy\n", { { "v2/memory.max", "5000\n" } }, 0, 0 },
+	{ V2("/pod/x"), "0::/\n", { { "v2/memory.max", "5000\n" } }, 0, 0 },
+	{ V2("/"), "0::/../a\n", { { "v2/memory.max", "5000\n" } }, 0, 0 },
+	/* Nonsense is no limit. */
+	{ "x - cgroup2\n" V2("/"), "?\n0::/\n", { { "v2/memory.max", "" }, { "v2/cpu.max", "5 0\n" } }, 0, 0 },
+};
+
+START_TEST(limits_are_read_from_the_tree)
+{
+	struct cgroup_limits limits;
+
+	write_file("mountinfo", trees[_i].mounts);
+	write_file("cgroup", trees[_i].groups);
+	for (int i = 0; i < 4 && trees[_i].files[i][0] != NULL; i++)
+		write_file(trees[_i].files[i][0], trees[_i].files[i][1]);
+	limits = cgroup_read_limits();
+	ck_assert_int_eq(limits.memory_bytes, trees[_i].memory_bytes);
+	ck_assert_int_eq(limits.processors, trees[_i].processors);
+}
+END_TEST
+
+/* 0 is no limit. */
+static void
+set_limits(long long memory_mib, int processors)
+{
+	char text[64];
+
+	write_file("mountinfo", V2("/"));
+	write_file("cgroup", "0::/\n");
+	snprintf(text, sizeof(text), "%lld\n", memory_mib * MIB);
+	write_file("v2/memory.max", text);
+	snprintf(text, sizeof(text), "%d 1\n", processors);
+	write_file("v2/cpu.max", text);
+}
+
+static const struct {
+	int memory_mib, processors;
+	const char *config;
+	int workers, buffer_mib, gateway_mib;
+	bool warns;
+	const char *printed;
+} hosts[] = {
+	{ 0, 1, TOPICS, 1, 256, 256, false, "1 started: the CPU quota allows no more\n" },
+	{ 0, 1, TOPICS "[topic t]\ngroup = 1\n", 2, 256, 256, false, "2 started: " },
+	{ 0, 1, "[broker]\nworkers = 5\n" TOPICS, 5, 256, 256, false, "5 started\n" },
+	{ 128, 0, TOPICS GATEWAY, 1, 64, 64, false, "1 started: the memory limit allows no more\n" },
+	{ 128, 0, TOPICS "[topic t]\ngroup = 1\n" GATEWAY, 2, 32, 64, false, "buffer_bytes = 32MiB " },
+	{ 64, 0, TOPICS, 1, 32, 64, false, "; default, for a memory limit of 64MiB\n" },
+	{ 64, 0, TOPICS GATEWAY, 1, 32, 64, true, "buffer_bytes = 64MiB " },
+	{ 512, 0, "[broker]\nworkers = 3\n" TOPICS GATEWAY, 3, 85, 128, false, "buffer_bytes = 128MiB " },
+	{ 512, 0, "[broker]\nworkers = 32\n" TOPICS, 32, 32, 128, true, "" },
+	{ 8192, 1, TOPICS GATEWAY, 1, 256, 256, false, "" },
+	{ 128, 0, "[broker]\nmax_frame_bytes = 64MiB\n" TOPICS, 1, 256, 64, true, "" },
+	{ 128, 0, "[broker]\nbuffer_bytes = 1GiB\n" TOPICS, 1, 1024, 64, true, "; broker.ini:2\n" },
+	{ 128, 0, TOPICS GATEWAY "buffer_bytes = 256MiB\n", 1, 64, 256, true, "" },
+};
+
+START_TEST(defaults_follow_the_limits)
+{
+	char warnings[1024] = "", printed[8192] = "";
+	struct settings settings;
+	cpu_set_t set;
+	FILE *to;
+
+	if (sched_getaffinity(0, sizeof(set), &set) == 0 && CPU_COUNT(&set) < 2) {
+		unit_skip("needs two processors");
+		return;
+	}
+	set_limits(hosts[_i].memory_mib, hosts[_i].processors);
+	write_file("broker.ini", hosts[_i].config);
+	ck_assert_int_eq(settings_read("broker.ini", &settings, stderr), 0);
+	ck_assert_int_eq(settings.workers, hosts[_i].workers);
+	ck_assert_int_eq(settings.buffer_bytes, hosts[_i].buffer_mib * MIB);
+	ck_assert_int_eq(settings.gateway_buffer_bytes, hosts[_i].gateway_mib * MIB);
+	to = fmemopen(warnings, sizeof(warnings), "w");
+	settings_warn(&settings, "broker.ini", to);
+	fclose(to);
+	ck_assert_int_eq(strstr(warnings, "the memory limit is") != NULL, hosts[_i].warns);
+	settings_free(&settings);
+	to = fmemopen(printed, sizeof(printed), "w");
+	ck_assert_int_eq(settings_print("broker.ini", to, stderr), 0);
+	fclose(to);
+	ck_assert_msg(strstr(printed, hosts[_i].printed) != NULL, "%s", printed);
+	write_file("printed.ini", printed);
+	ck_assert_int_eq(settings_read("printed.ini", &settings, stderr), 0);
+	ck_assert_int_eq(settings.buffer_bytes, hosts[_i].buffer_mib * MIB);
+	settings_free(&settings);
+}
+END_TEST
+
+START_TEST(a_reload_shares_the_new_limit_among_the_running_workers)
+{
+	struct settings settings;
+	struct topics topics;
+	struct reload_changes changes;
+	int64_t generation = 0;
+	const struct reload reload = { "broker.ini", false, INT64_MAX, &settings, &topics, &generation, NULL, NULL };
+
+	set_limits(1024, 0);
+	write_file("broker.ini", "[broker]\nworkers = 4\n" TOPICS);
+	ck_assert(settings_read("broker.ini", &settings, stderr) == 0 && placement_build(&settings, &topics) == 0);
+	ck_assert_int_eq(reload_apply(&reload, stdout, &changes), 0);
+	ck_assert_int_eq(generation, 0);
+	set_limits(512, 0);
+	write_file("broker.ini", "[broker]\nworkers = 1\n" TOPICS);
+	ck_assert_int_eq(reload_apply(&reload, stdout, &changes), 0);
+	ck_assert_int_eq(settings.memory_limit, 512 * MIB);
+	ck_assert_int_eq(settings.buffer_bytes, 64 * MIB);
+	ck_assert_int_eq(settings.gateway_buffer_bytes, 128 * MIB);
+	topics_free(&topics);
+	settings_free(&settings);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("cgroup");
+	TCase *tcase = unit_add_case(suite, "cgroup", UNIT_TIMEOUT_S);
+	char command[64];
+	int status;
+
+	if (mkdtemp(directory) == NULL)
+		return EXIT_FAILURE;
+	tcase_add_checked_fixture(tcase, enter_directory, NULL);
+	tcase_add_loop_test(tcase, limits_are_read_from_the_tree, 0, sizeof(trees) / sizeof(trees[0]));
+	tcase_add_loop_test(tcase, defaults_follow_the_limits, 0, sizeof(hosts) / sizeof(hosts[0]));
+	tcase_add_test(tcase, a_reload_shares_the_new_limit_among_the_running_workers);
+	status = unit_run(suite);
+	snprintf(command, sizeof(command), "rm -rf %s", directory);
+	return system(command) == 0 ? status : EXIT_FAILURE;
+}
