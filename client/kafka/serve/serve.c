@@ -17,6 +17,7 @@
 
 #include "client/kafka/serve/connections.h"
 #include "client/kafka/serve/offsets.h"
+#include "client/kafka/serve/quota.h"
 #include "client/kafka/serve/requests.h"
 #include "client/kafka/serve/streams.h"
 #include "supervisor/clients/endpoint.h"
@@ -124,6 +125,20 @@ announce_ready(void)
 	notify_free(&notify);
 }
 
+/* Only the quotas shrink: the cache and librdkafka must hold the largest records. */
+static void
+fit_memory(int64_t limit_mib)
+{
+	enum { NEEDED_MIB = 256 };
+
+	if (limit_mib == 0 || limit_mib >= NEEDED_MIB)
+		return;
+	quota_requests.free_bytes = quota_requests.free_bytes / NEEDED_MIB * (size_t)limit_mib;
+	quota_answers.free_bytes = quota_answers.free_bytes / NEEDED_MIB * (size_t)limit_mib;
+	log_warning("the memory limit is %dMiB, so the kernel may kill the server under load (raise it to %dMiB)", (int)limit_mib,
+	    NEEDED_MIB);
+}
+
 static int
 run_server(const struct kafka_options *options)
 {
@@ -133,6 +148,7 @@ run_server(const struct kafka_options *options)
 	if (setup_read(options) != 0)
 		return KAFKA_EXIT_USAGE;
 	max_connections = MIN(setup.max_connections, descriptors - MIN(KAFKA_DESCRIPTORS, descriptors / 2));
+	fit_memory(setup.memory_limit / MIB);
 	/* Each thread reuses a buffer of the largest record, because new pages are slow. glibc's own limits would keep more. */
 	mallopt(M_MMAP_THRESHOLD, 9 * MIB);
 	mallopt(M_TRIM_THRESHOLD, 10 * MIB);
