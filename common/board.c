@@ -146,6 +146,7 @@ board_clear_gauges(struct board *board)
 	board_set(&board->worker->heartbeat_ns, 0);
 	board_set(&board->worker->disk_call_ns, 0);
 	board_set(&board->worker->slow_job_ns, 0);
+	board_set(&board->worker->oldest_job_ns, 0);
 	board_set(&board->worker->fetch_held, 0);
 	board_set(&board->worker->buffered_bytes, 0);
 	board_set(&board->worker->recovered_bytes, 0);

@@ -101,6 +101,7 @@ struct board_worker {
 	struct board_histogram fsync_duration;
 	/* Both clocks at the supervisor's start; constant. A new worker detects steps of the wall clock against them. */
 	board_counter created_ns, created_wall_ms;
+	board_counter oldest_job_ns;	/* a gauge: when the oldest running job began, at the loop's last check; 0: none ran */
 };
 
 struct board {

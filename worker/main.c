@@ -214,9 +214,11 @@ on_abort(evutil_socket_t number, short what, void *argument)
 static void
 publish_slow_job(struct worker *worker)
 {
-	bool slow = jobs_running_since_ns(worker->jobs) <= worker->now_ns - SLOW_JOB_S * (int64_t)CLOCK_NS_PER_S;
+	int64_t since_ns = jobs_running_since_ns(worker->jobs);
+	bool slow = since_ns <= worker->now_ns - SLOW_JOB_S * (int64_t)CLOCK_NS_PER_S;
 
 	board_set(&worker->counters->slow_job_ns, slow ? worker->now_ns : 0);
+	board_set(&worker->counters->oldest_job_ns, since_ns == INT64_MAX ? 0 : since_ns);
 }
 
 static void

@@ -41,6 +41,6 @@ void notify_flush(struct notify *notify);
 /* These count at their moment and are not made up for. Each returns whether it was said. */
 bool notify_status(struct notify *notify, const char *text);	/* one line, for people */
 bool notify_watchdog(struct notify *notify);
-bool notify_extend(struct notify *notify, int64_t ns);		/* the start goes on, and must say so again by then */
+bool notify_extend(struct notify *notify, int64_t ns);		/* the start or stop goes on, and must say so again by then */
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "supervisor/status/counters.h"
@@ -51,17 +52,25 @@ reason(struct page *page, int *count, const char *format, ...)
 	page_put_text(page, "\n");
 }
 
+/* A wait for a slow disk counts as a heartbeat. */
+static int64_t
+last_beat_ns(const struct pages_worker *worker)
+{
+	int64_t beat_ns = board_get(&worker->board->worker->heartbeat_ns);
+
+	return beat_ns > 0 && worker->slow_disk_ns > beat_ns ? worker->slow_disk_ns : beat_ns;
+}
+
 int64_t
 pages_heartbeat_age_ns(const struct pages_view *view, int32_t number)
 {
-	return heartbeat_age_ns(board_get(&view->workers[number].board->worker->heartbeat_ns), view->now_ns);
+	return heartbeat_age_ns(last_beat_ns(&view->workers[number]), view->now_ns);
 }
 
 static bool
 is_alive(const struct pages_view *view, int32_t number, int64_t since_ns)
 {
-	return view->workers[number].state != RESTART_SERVING ||
-	    board_get(&view->workers[number].board->worker->heartbeat_ns) >= since_ns;
+	return view->workers[number].state != RESTART_SERVING || last_beat_ns(&view->workers[number]) >= since_ns;
 }
 
 bool
@@ -78,7 +87,7 @@ static bool
 takes_over(const struct pages_view *view, const struct pages_worker *worker)
 {
 	return worker->takeover_ns != 0 &&
-	    view->now_ns - worker->takeover_ns < PAGES_TAKEOVER_S * (int64_t)CLOCK_NS_PER_S;
+	    view->now_ns - MAX(worker->takeover_ns, worker->slow_disk_ns) < PAGES_TAKEOVER_S * (int64_t)CLOCK_NS_PER_S;
 }
 
 enum pages_trouble
@@ -92,7 +101,7 @@ pages_find_trouble(const struct pages_view *view, int32_t number)
 		return PAGES_FAILING;
 	if (worker->state != RESTART_SERVING && !takes_over(view, worker))
 		return PAGES_DOWN;
-	if (heartbeat_judge(board_get(&worker->board->worker->heartbeat_ns), view->now_ns) >= HEARTBEAT_SILENT)
+	if (heartbeat_judge(last_beat_ns(worker), view->now_ns) >= HEARTBEAT_SILENT)
 		return PAGES_SILENT;
 	return PAGES_WELL;
 }
@@ -102,7 +111,7 @@ static void
 worker_health(struct page *page, int *count, const struct pages_view *view, int32_t number, int64_t since_ns)
 {
 	const struct pages_worker *worker = &view->workers[number];
-	int64_t beat_ns = board_get(&worker->board->worker->heartbeat_ns);
+	int64_t beat_ns = last_beat_ns(worker);
 	int64_t silence_s = heartbeat_age_ns(beat_ns, view->now_ns) / CLOCK_NS_PER_S;
 	enum pages_trouble trouble = pages_find_trouble(view, number);
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 
@@ -23,6 +24,7 @@ struct service {
 	int64_t fed_ns;			/* the watchdog; 0 = not yet */
 	int64_t told_ns;		/* the status */
 	int64_t advanced;		/* how far the start had come at most */
+	int64_t slow_disk_ns;		/* the last wait for which more time was requested */
 	char status[STATUS_BYTES];	/* as told */
 };
 
@@ -35,6 +37,8 @@ struct state {
 	enum board_shortage shortage;	/* of the first partition that has one */
 	int64_t seen;			/* partitions that have been tried */
 	int64_t recovered_bytes;
+	int64_t slow_disk_ns;		/* the last wait for a slow disk */
+	bool replacing;			/* a worker; a reload waits for that */
 };
 
 /* ---- looking ---- */
@@ -64,11 +68,13 @@ look(const struct service *service)
 		const struct child *child = crew_child(service->crew, i);
 		const struct board *board = &service->boards->maps[i];
 		bool serving = child_serving(child), stalled = child_stall(child).reported;
+		int64_t beat_ns = MAX(board_get(&board->worker->heartbeat_ns), child_stall(child).slow_ns);
 
 		state.serving += serving;
 		state.stalled += stalled;
-		state.silent += serving && !stalled &&
-		    heartbeat_judge(board_get(&board->worker->heartbeat_ns), state.now_ns) >= HEARTBEAT_SILENT;
+		state.replacing = state.replacing || child_replacement(child)->state != REPLACE_NONE;
+		state.slow_disk_ns = MAX(state.slow_disk_ns, child_slow_disk_ns(child));
+		state.silent += serving && !stalled && heartbeat_judge(beat_ns, state.now_ns) >= HEARTBEAT_SILENT;
 		add_partitions(&state, board, !serving && child_restart(child)->state != RESTART_OPENING);
 		state.recovered_bytes += board_get(&board->worker->recovered_bytes);
 	}
@@ -145,6 +151,16 @@ extend_start(struct service *service, const struct state *state)
 	notify_extend(service->notify, SERVICE_EXTEND_S * (int64_t)CLOCK_NS_PER_S);
 }
 
+static void
+extend_for_slow_disk(struct service *service, const struct state *state)
+{
+	bool timeout_runs = !crew_ready(service->crew) || crew_stopping(service->crew) || state->replacing;
+
+	if (timeout_runs && state->slow_disk_ns > service->slow_disk_ns)
+		notify_extend(service->notify, SERVICE_EXTEND_S * (int64_t)CLOCK_NS_PER_S);
+	service->slow_disk_ns = state->slow_disk_ns;
+}
+
 void
 service_look(struct service *service)
 {
@@ -157,6 +173,7 @@ service_look(struct service *service)
 	tell_status(service, &state);
 	feed_watchdog(service, &state);
 	extend_start(service, &state);
+	extend_for_slow_disk(service, &state);
 }
 
 static void

@@ -1,6 +1,6 @@
 /*
  * What the service manager is told in the course of time, unasked: how things stand, when that has changed; that the
- * supervisor is alive, as its watchdog wants to hear; that a start that takes long advances. Looks at workers and boards, and believes
+ * supervisor is alive, as its watchdog wants to hear; that a long start or stop advances. Looks at workers and boards, and believes
  * of these that they change.
  */
 #ifndef SUPERVISOR_SERVICE_H
@@ -16,7 +16,7 @@ struct event_base;
 struct service;
 
 enum {
-	SERVICE_EXTEND_S = 60,		/* what a start that advances asks for, from then on */
+	SERVICE_EXTEND_S = 60,		/* what a start or stop that advances asks for, from then on */
 };
 
 /* All borrowed. Nobody to tell: it never looks. NULL with errno. */

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 
 #include "common/clock.h"
@@ -40,6 +41,8 @@ struct child {
 	int64_t ended;				/* connections that ended with processes, on no board */
 	char why[WHY_BYTES];			/* the replacement cannot be; "" = no reason yet */
 	pid_t silent_pid;			/* the process that the log reports as silent; 0 = none */
+	dev_t device;				/* of the data directory; 0 = unknown */
+	int64_t slow_disk_ns;			/* when any of its processes last waited for a slow disk; 0 = never */
 	bool unclean;
 	int64_t restarts[RESTART_REASON_COUNT];
 	struct child_restart_told last;
@@ -668,12 +671,14 @@ child_new(const struct child_shared *shared, int32_t number)
 	int64_t limit_ns = grace_ns(shared->site.setup->settings->drain_timeout_ms);
 	struct event_base *base = shared->site.base;
 	struct child *child = calloc(1, sizeof(*child));
+	struct stat directory;
 
 	if (child == NULL)
 		return NULL;
 	child->shared = shared;
 	child->hooks = (struct incarnation_hooks){ child, on_said, on_returned, on_broke, on_gone };
 	child->number = number;
+	child->device = fstat(shared->site.directory, &directory) == 0 ? directory.st_dev : 0;
 	restart_init(&child->restart, limit_ns);
 	replace_init(&child->replace, limit_ns);
 	child->timer = evtimer_new(base, on_timer, child);
@@ -794,7 +799,9 @@ child_watch(struct child *child, int64_t now_ns, bool may_kill)
 			continue;
 		owns_board = all[i] == child->current && incarnation_started(all[i]);
 		stall_watch(incarnation_stall(all[i]), child->number, incarnation_pid(all[i]),
-		    owns_board ? board_of(child)->worker : NULL, now_ns);
+		    owns_board ? board_of(child)->worker : NULL, child->device, now_ns);
+		if (incarnation_stall(all[i])->slow_ns == now_ns)
+			child->slow_disk_ns = now_ns;
 	}
 	/* Threads open the logs, so the loop runs in both states. */
 	if (child->restart.state == RESTART_SERVING || child->restart.state == RESTART_OPENING)
@@ -805,6 +812,12 @@ struct stall
 child_stall(const struct child *child)
 {
 	return child_pid(child) == 0 ? (struct stall){ 0 } : *incarnation_stall(child->current);
+}
+
+int64_t
+child_slow_disk_ns(const struct child *child)
+{
+	return child->slow_disk_ns;
 }
 
 int

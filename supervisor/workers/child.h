@@ -59,6 +59,8 @@ int64_t child_stop_limit_ns(const struct child *child);
 void child_watch(struct child *child, int64_t now_ns, bool may_kill);
 /* The waits of the process that has the logs; all zero when none runs. */
 struct stall child_stall(const struct child *child);
+/* When any of its processes, also an old or a new one, last waited for a slow disk; 0: never. */
+int64_t child_slow_disk_ns(const struct child *child);
 
 /*
  * Begins to replace its process, which must serve. Returns 0: `replaced` follows, later; or -1 with errno: EBUSY (one is

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -13,6 +15,8 @@
 #include "supervisor/workers/heartbeat.h"
 
 enum { REPORT_MS = 1500 };	/* the third probe: 4 to 5 s into the wait, before the worker counts as silent */
+enum { SLOW_MS = 3500 };	/* the fourth probe after the disk's last progress: as long */
+enum { STAT_READS = 0, STAT_WRITES = 4, STAT_DISCARDS = 11 };	/* columns of a block device's file "stat" */
 
 struct threads {
 	bool blocked;		/* any thread sleeps uninterruptibly */
@@ -20,20 +24,29 @@ struct threads {
 	bool jobs_sleep;	/* all other threads */
 };
 
+/* `line` holds zeros, and keeps them if the file cannot be read. */
+static void
+read_line(const char *path, char *line, size_t size)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return;
+	if (read(fd, line, size) < 0)
+		line[0] = '\0';
+	close(fd);
+}
+
 /* Returns the state letter of proc(5), or '?'. */
 static int
 read_state(pid_t pid, long thread)
 {
 	char path[64], line[128] = "";
 	const char *name_end;
-	int fd;
 
 	snprintf(path, sizeof(path), "/proc/%ld/task/%ld/stat", (long)pid, thread);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	if (fd < 0)
-		return '?';
-	name_end = read(fd, line, sizeof(line) - 3) > 0 ? strrchr(line, ')') : NULL;
-	close(fd);
+	read_line(path, line, sizeof(line) - 3);
+	name_end = strrchr(line, ')');
 	return name_end != NULL ? name_end[2] : '?';
 }
 
@@ -89,13 +102,69 @@ stall_probe(pid_t pid, const struct board_worker *board, int64_t now_ns)
 	    (threads.jobs_sleep && has_slow_job(board, now_ns));
 }
 
+/* Returns 0 for a file system without a block device of its own, such as NFS or btrfs. */
+static uint64_t
+count_requests(dev_t device)
+{
+	char path[64], line[256] = "", *next = line;
+	uint64_t columns[STAT_DISCARDS + 1];
+
+	snprintf(path, sizeof(path), "/sys/dev/block/%u:%u/stat", major(device), minor(device));
+	read_line(path, line, sizeof(line) - 1);
+	for (int i = 0; i <= STAT_DISCARDS; i++)
+		columns[i] = strtoull(next, &next, 10);
+	return columns[STAT_READS] + columns[STAT_WRITES] + columns[STAT_DISCARDS];
+}
+
+static bool
+is_overdue(int64_t began_ns, int64_t now_ns)
+{
+	return heartbeat_age_ns(began_ns, now_ns) >= STALL_OPERATION_MAX_S * (int64_t)CLOCK_NS_PER_S;
+}
+
+/* Recovery is one long job, so its time starts again with each read. Without a hint on the board, the whole wait counts. */
+static bool
+has_overdue_operation(struct stall *stall, const struct board_worker *board, int64_t now_ns)
+{
+	int64_t job_ns = board != NULL ? board_get(&board->oldest_job_ns) : 0;
+	int64_t call_ns = board != NULL ? board_get(&board->disk_call_ns) : 0;
+
+	if (job_ns == 0 && call_ns == 0)
+		return is_overdue(stall->since_ns, now_ns);
+	if (board_get(&board->recovered_bytes) != stall->recovered_bytes)
+		stall->recovered_ns = now_ns;
+	stall->recovered_bytes = board_get(&board->recovered_bytes);
+	return (job_ns != 0 && is_overdue(MAX(job_ns, stall->recovered_ns), now_ns)) || is_overdue(call_ns, now_ns);
+}
+
+static bool
+waits_for_slow_disk(struct stall *stall, pid_t pid, const struct board_worker *board, dev_t device, int64_t now_ns)
+{
+	uint64_t before = stall->completed;
+
+	stall->completed = 1 + count_requests(device) + (board != NULL ? (uint64_t)board_get(&board->fsync_duration.sum_ns) : 0);
+	return before != 0 && before != stall->completed && !has_overdue_operation(stall, board, now_ns) &&
+	    read_threads(pid).blocked;
+}
+
+static void
+end_report(struct stall *stall, int32_t worker, pid_t pid)
+{
+	if (stall->reported)
+		log_info("worker %d (pid %ld) no longer waits for the disk", (int)worker, (long)pid);
+	stall->reported = false;
+}
+
 static void
 note_wait(struct stall *stall, int32_t worker, pid_t pid, int64_t now_ns)
 {
 	stall->seen_ns = now_ns;
 	if (stall->since_ns == 0)
 		stall->since_ns = now_ns;
-	if (stall->reported || now_ns - stall->since_ns < REPORT_MS * (int64_t)CLOCK_NS_PER_MS)
+	if (stall->slow_ns == now_ns)
+		end_report(stall, worker, pid);
+	if (stall->reported || now_ns - stall->since_ns < REPORT_MS * (int64_t)CLOCK_NS_PER_MS ||
+	    now_ns - stall->slow_ns < SLOW_MS * (int64_t)CLOCK_NS_PER_MS)
 		return;
 	stall->reported = true;
 	log_warning("worker %d (pid %ld) is waiting for the disk; it continues when the disk does. Check the device of data_dir "
@@ -103,17 +172,20 @@ note_wait(struct stall *stall, int32_t worker, pid_t pid, int64_t now_ns)
 }
 
 void
-stall_watch(struct stall *stall, int32_t worker, pid_t pid, const struct board_worker *board, int64_t now_ns)
+stall_watch(struct stall *stall, int32_t worker, pid_t pid, const struct board_worker *board, dev_t device, int64_t now_ns)
 {
 	bool progress = board != NULL && is_recent(board_get(&board->heartbeat_ns), now_ns) && !has_slow_job(board, now_ns);
 
-	if (!progress && stall_probe(pid, board, now_ns)) {
+	/* Short jobs count too: many of them in a queue can outlast a timeout. */
+	if (progress && board_get(&board->oldest_job_ns) == 0)
+		stall->completed = 0;
+	else if (waits_for_slow_disk(stall, pid, board, device, now_ns))
+		stall->seen_ns = stall->slow_ns = now_ns;
+	if (!progress && (stall->slow_ns == now_ns || stall_probe(pid, board, now_ns))) {
 		note_wait(stall, worker, pid, now_ns);
 	} else if (progress || !is_recent(stall->seen_ns, now_ns)) {
-		if (stall->reported)
-			log_info("worker %d (pid %ld) no longer waits for the disk", (int)worker, (long)pid);
+		end_report(stall, worker, pid);
 		stall->since_ns = 0;
-		stall->reported = false;
 	}
 }
 

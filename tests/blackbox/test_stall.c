@@ -1,4 +1,4 @@
-/* A worker that waits for the disk is reported and continues; one that hangs is restarted. */
+/* A worker that waits for the disk continues, and is reported unless the disk is only slow. One that hangs is restarted. */
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -20,7 +20,7 @@ static const struct scene {
 	const char *health;
 } scenes[] = {
 	{ "touch write.sleep", SERVE, "worker 0: waiting for the disk (serving)" },
-	{ "touch flush.sleep", SERVE, "worker 0: waiting for the disk (serving)" },
+	{ "touch flush.sleep device.busy", SERVE, "worker 0: waiting for the disk (serving)" },
 	{ "touch write.block", REPLACE, "worker 0: waiting for the disk (serving)" },
 	{ "touch flush.sleep", REPLACE, "worker 0: waiting for the disk (serving)" },
 	{ "touch write.sleep", STOP, "worker 0: waiting for the disk (stopping)" },
@@ -109,6 +109,103 @@ START_TEST(a_worker_that_waits_for_the_disk_is_reported_and_continues)
 }
 END_TEST
 
+static const struct scene slow_scenes[] = {
+	{ "touch write.block device.busy", SERVE, "ok\n" },
+	{ "touch flush.block device.busy", SERVE, "ok\n" },
+	{ "touch flush.block device.busy", REPLACE, "ok\n" },
+	{ "touch flush.block device.busy", STOP, "worker 0: down (stopping)" },
+};
+
+enum { SLOW_SCENES = sizeof(slow_scenes) / sizeof(slow_scenes[0]), QUEUED_PARTITIONS = 128 };
+
+/* No flush is long, but all together take longer than a replacement may. */
+static void
+begin_queued_replacement(struct broker *broker)
+{
+	int fd;
+
+	broker_start(broker, &(struct broker_config){ .broker = "drain_timeout = 3s\n", .topics = "t = 128\n",
+	    .environment = admin_stall_environment() });
+	broker->workers_may_die = true;
+	admin_run(broker, "touch flush.slow device.busy");
+	fd = wire_connect_tcp(broker->port);
+	for (int32_t i = 0; i < QUEUED_PARTITIONS; i++)
+		ck_assert_int_eq(wire_produce_one(fd, "t", i, WIRE_WRITTEN, "x", 1, NULL), 0);
+	close(fd);
+	kill(broker->workers[0], SIGTERM);
+}
+
+START_TEST(a_slow_disk_is_healthy_until_it_stalls)
+{
+	static struct broker brokers[SLOW_SCENES], queued;
+	int fds[SLOW_SCENES];
+
+	begin_queued_replacement(&queued);
+	for (int i = 0; i < SLOW_SCENES; i++)
+		fds[i] = begin_scene(&brokers[i], &slow_scenes[i]);
+	expect_stopped_worker_killed();
+	admin_run(&queued, "rm flush.slow");
+	ck_assert(broker_wait_log(&queued, "serves after a pause of", ADMIN_WAIT_MS));
+	broker_stop(&queued);
+	ck_assert_int_eq(broker_count_log(&queued, "killing it"), 0);
+	broker_end(&queued);
+	for (int i = 0; i < SLOW_SCENES; i++) {
+		if (slow_scenes[i].action != STOP)
+			admin_run(&brokers[i], "logbroker status --check");
+		admin_wait_page(&brokers[i], "/healthz", slow_scenes[i].health);
+		admin_wait_page(&brokers[i], "/metrics", "logbroker_worker_waiting_for_disk{worker=\"0\"} 0\n");
+		ck_assert_int_eq(broker_count_log(&brokers[i], "is waiting for the disk"), 0);
+		admin_run(&brokers[i], "rm device.busy");
+	}
+	for (int i = 0; i < SLOW_SCENES; i++) {
+		admin_wait_page(&brokers[i], "/healthz", "worker 0: waiting for the disk");
+		admin_run(&brokers[i], "rm -f write.* flush.*");
+		end_scene(&brokers[i], &slow_scenes[i], fds[i]);
+	}
+}
+END_TEST
+
+START_TEST(an_endless_call_is_reported_although_the_device_is_busy)
+{
+	static struct broker broker;
+	int fd;
+
+	clockhold_stop();
+	fd = begin_scene(&broker, &slow_scenes[_i]);
+	clockhold_advance(STALL_OPERATION_MAX_S * 1000);
+	clockhold_resume();
+	admin_wait_page(&broker, "/healthz", "worker 0: waiting for the disk (serving)");
+	admin_run(&broker, "rm -f write.* flush.*");
+	end_scene(&broker, &slow_scenes[_i], fd);
+}
+END_TEST
+
+/* The message with STOPPING=1 asks for less than this minute. */
+START_TEST(a_stop_on_a_slow_disk_asks_systemd_for_more_time)
+{
+	static struct broker broker;
+	int manager, fd;
+
+	broker_prepare(&broker, &(struct broker_config){ .environment = admin_stall_environment() });
+	manager = admin_start_unit(&broker);
+	admin_run(&broker, "touch flush.block device.busy");
+	fd = wire_connect_tcp(broker.port);
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), 0);
+	close(fd);
+	kill(broker.pid, SIGTERM);
+	admin_wait_unit(manager, "STOPPING=1");
+	admin_wait_unit(manager, "EXTEND_TIMEOUT_USEC=60000000");
+	admin_wait_unit(manager, "EXTEND_TIMEOUT_USEC=60000000");
+	admin_run(&broker, "rm device.busy");
+	admin_wait_unit(manager, "waiting for the disk: 1");
+	ck_assert(wire_silent(manager, 1200));
+	admin_run(&broker, "rm flush.block");
+	ck_assert_int_eq(broker_wait_exit(&broker, ADMIN_WAIT_MS), 0);
+	close(manager);
+	broker_end(&broker);
+}
+END_TEST
+
 enum { HALF_BYTES = 10 };
 
 /* The rest of the request arrives in time, but the worker reads it only after request_timeout. */
@@ -178,6 +275,9 @@ main(void)
 	TCase *tests = unit_add_case(suite, "stall", 120);
 
 	tcase_add_test(tests, a_worker_that_waits_for_the_disk_is_reported_and_continues);
+	tcase_add_test(tests, a_slow_disk_is_healthy_until_it_stalls);
+	tcase_add_loop_test(tests, an_endless_call_is_reported_although_the_device_is_busy, 0, 2);
+	tcase_add_test(tests, a_stop_on_a_slow_disk_asks_systemd_for_more_time);
 	tcase_add_loop_test(tests, a_spinning_or_deadlocked_loop_does_not_wait_for_the_disk, 0, sizeof(loops) / sizeof(loops[0]));
 	tcase_add_test(tests, a_stall_does_not_time_out_a_half_read_request);
 	return broker_main(suite);

@@ -1,13 +1,19 @@
 /*
  * Preloaded into a broker. A file CALL.HOW in the current directory changes that call for as long as the file exists.
- * CALL is "write" or "flush". HOW is "sleep" (state S, as on FUSE), "block" (state D, as on a block device) or "abort".
- * A call that begins to wait creates the directory "stalled".
+ * CALL is "write" or "flush". HOW is "sleep" (state S, as on FUSE), "block" (state D, as on a block device),
+ * "slow" (state D for one second) or "abort". A call that begins to wait creates the directory "stalled".
+ * The counters of every block device stand still, except while the file "device.busy" exists.
  */
+#undef _FORTIFY_SOURCE
+#include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -39,15 +45,43 @@ stall_call(const char *call)
 	if (is_set(call, "abort"))
 		abort();
 	sleep_while_set(call, "sleep");
-	if (!is_set(call, "block"))
+	if (!is_set(call, "block") && !is_set(call, "slow"))
 		return;
 	/* CLONE_VFORK keeps the caller in state D until the child exits. */
 	child = (pid_t)syscall(SYS_clone, (long)(CLONE_VFORK | SIGCHLD), 0L, 0L, 0L, 0L);
 	if (child == 0) {
+		if (is_set(call, "slow"))
+			sleep(1);
 		sleep_while_set(call, "block");
 		syscall(SYS_exit_group, 0);
 	}
 	waitpid(child, NULL, 0);
+}
+
+static int
+open_counters(void)
+{
+	static int writes = 1;
+	int fd = memfd_create("counters", MFD_CLOEXEC);
+
+	writes += is_set("device", "busy");
+	dprintf(fd, "%8d %8d %8d %8d %8d 0 0 0 1 0 0\n", 7, 0, 56, 3, writes);
+	lseek(fd, 0, SEEK_SET);
+	return fd;
+}
+
+int
+open(const char *path, int flags, ...)
+{
+	va_list arguments;
+	mode_t mode;
+
+	if (strncmp(path, "/sys/dev/block/", strlen("/sys/dev/block/")) == 0)
+		return open_counters();
+	va_start(arguments, flags);
+	mode = (flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(arguments, mode_t) : 0;
+	va_end(arguments);
+	return openat(AT_FDCWD, path, flags, mode);
 }
 
 ssize_t

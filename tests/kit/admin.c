@@ -45,7 +45,7 @@ int
 admin_start_unit(struct broker *broker)
 {
 	static char variable[BROKER_PATH_BYTES];
-	static const char *const environment[] = { variable, NULL };
+	static const char *environment[] = { variable, NULL, NULL };
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	int manager = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
@@ -53,6 +53,8 @@ admin_start_unit(struct broker *broker)
 	snprintf(address.sun_path, sizeof(address.sun_path), "%.100s/notify", broker->directory);
 	ck_assert_int_eq(bind(manager, (struct sockaddr *)&address, sizeof(address)), 0);
 	snprintf(variable, sizeof(variable), "NOTIFY_SOCKET=%s", address.sun_path);
+	if (broker->config.environment != environment)
+		environment[1] = broker->config.environment != NULL ? broker->config.environment[0] : NULL;
 	broker->config.environment = environment;
 	broker_restart(broker, NULL);
 	return manager;

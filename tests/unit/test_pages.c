@@ -326,6 +326,8 @@ START_TEST(D03_health_stays_green_while_a_worker_is_replaced)
 	page = render(pages_health, 503);
 	ck_assert_str_eq(page, "worker 0: down (opening its logs)\n");
 	free(page);
+	workers[0].slow_disk_ns = view.now_ns;
+	free(render(pages_health, 200));
 	workers[0].takeover_ns = view.now_ns;
 	workers[0].failing = true;
 	free(render(pages_health, 503));
