@@ -146,6 +146,13 @@ open_lane(enum log_visibility visibility, int64_t retention_bytes, int64_t segme
 }
 
 void
+assume_fast_disk(void)
+{
+	worker.disks[0].backlog.flushed_bytes = 100 * MIB;
+	worker.disks[0].backlog.flushed_ns = worker.now_ns;
+}
+
+void
 lanekit_begin(void)
 {
 	memset(&counters, 0, sizeof(counters));

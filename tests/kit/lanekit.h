@@ -37,6 +37,8 @@ extern enum codec_error last_refusal;
 extern bool no_reply;	/* client_add_reply fails */
 
 void open_lane(enum log_visibility visibility, int64_t retention_bytes, int64_t segment_age_ms);
+/* After open_lane: the disk has flushed 100 MiB in the last second. */
+void assume_fast_disk(void);
 void lanekit_begin(void);
 void lanekit_end(void);
 /* Sends `count` records with `size` bytes of payload. Returns false if the producer must wait. */

@@ -32,7 +32,7 @@ suites += %D%/test_append
 suites += %D%/test_journaling
 %C%_test_journaling_SOURCES = %D%/test_journaling.c tests/kit/lanekit.h tests/kit/lanekit.c
 suites += %D%/test_gather
-suites += %D%/test_pace
+suites += %D%/test_backlog %D%/test_pace
 %C%_test_pace_SOURCES = %D%/test_pace.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_produce_SOURCES = %D%/test_produce.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_produce_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=partition_roll_begin,--wrap=malloc,--wrap=calloc,--wrap=realloc

@@ -5,11 +5,10 @@
 
 #include "tests/kit/lanekit.h"
 #include "tests/kit/unit.h"
+#include "worker/requests/flush.h"
 #include "worker/requests/rolling.h"
-#include "worker/requests/shortage.h"
 #include "worker/requests/step.h"
 #include "worker/storage/partition_state.h"
-#include "worker/storage/retention.h"
 
 #define MS ((int64_t)CLOCK_NS_PER_MS)
 
@@ -94,6 +93,53 @@ START_TEST(a_pause_ends_when_the_flush_fails)
 }
 END_TEST
 
+START_TEST(a_small_batch_passes_a_paused_producer_only_while_its_log_is_quiet)
+{
+	open_large();
+	worker.staged_bytes = 100 * MIB;	/* of other logs */
+	ck_assert(send_batch());
+	run_all();
+	commit_want_written(&lane.commit);
+	ck_assert(!send_batch());
+	step(&lane, JOB(FLUSH));
+	run_all();
+	ck_assert(!send_batch());
+	ck_assert(offer(1, 1000, CODEC_ACK_WRITTEN));
+	run_all();
+}
+END_TEST
+
+/* flush_interval is off, so nothing else would flush it. */
+START_TEST(a_pause_flushes_a_log_that_gets_no_more_records)
+{
+	open_large();
+	assume_fast_disk();
+	for (int i = 0; i < 8 * MIB / BATCH_BYTES; i++)
+		ck_assert(send_batch());
+	run_all();
+	ck_assert_int_eq(partition_durable_end(lane.log), 0);
+	worker.now_ns += 60 * S;
+	ck_assert(pace_admit(&lane, BATCH_BYTES));
+	ck_assert(!pace_admit(&lane, BATCH_BYTES));
+	run_all();
+	ck_assert_int_eq(partition_durable_end(lane.log), produced);
+}
+END_TEST
+
+/* Rows: the ack. */
+START_TEST(only_a_flush_that_no_producer_awaits_waits_for_its_turn)
+{
+	open_large();
+	worker.idle_flushes = JOBS_THREADS_MAX;
+	produce(1, _i == 0 ? CODEC_ACK_WRITTEN : CODEC_ACK_FORCED);
+	turn();
+	flush_request_all(&worker);
+	run_all();
+	ck_assert_int_eq(partition_durable_end(lane.log), _i);
+	ck_assert_int_eq(lane.flush_queued, _i == 0);
+}
+END_TEST
+
 static const struct {
 	int64_t batch_ns;	/* between the producer's batches */
 	int64_t disk_ns;	/* to flush a byte */
@@ -162,7 +208,7 @@ has_room_on_ext4(void)
 	struct statfs fs;
 
 	logkit_segment_path(&kit, 0, path);
-	return statfs(path, &fs) == 0 && fs.f_type == EXT4_SUPER_MAGIC && (int64_t)fs.f_bavail * fs.f_bsize > INT64_C(4096) * MIB;
+	return statfs(path, &fs) == 0 && fs.f_type == EXT4_SUPER_MAGIC && (int64_t)fs.f_bavail * fs.f_bsize > INT64_C(17) << 30;
 }
 
 /* Rows: the segment fills at once, or in an hour. */
@@ -201,28 +247,10 @@ send_burst(int64_t segment_age_ms)
 }
 
 static void
-wait_a_minute(void)
+wait_four_seconds(void)
 {
 	worker.now_ns = clock_now_ns();
-	pass_time(60 * S);
-}
-
-static void
-wait_two_seconds(void)
-{
-	worker.now_ns = clock_now_ns();
-	pass_time(2 * S);
-}
-
-/* No disk has that much free space. */
-static void
-run_short_of_space(void)
-{
-	shortage_check(&worker);
-	ck_assert_int_gt(partition_roll_due_ns(kit.p), 0);
-	kit.p->reserved_bytes *= MIB * INT64_C(1024);
-	shortage_check(&worker);
-	step(&lane, JOB(AGE_ROLL));
+	pass_time(4 * S);
 }
 
 static void
@@ -240,16 +268,15 @@ restart_and_wait(void)
 	ck_assert_int_eq(logkit_barrier(&kit), 0);
 	logkit_reopen(&kit);
 	lane.log = kit.p;
-	wait_a_minute();
+	wait_four_seconds();
 }
 
 static const struct {
 	void (*event)(void);
 	bool empty;
 } returns[] = {
-	{ wait_a_minute, false },
-	{ wait_two_seconds, true },
-	{ run_short_of_space, false },
+	{ wait_four_seconds, false },
+	{ wait_four_seconds, true },
 	{ stop_cleanly, false },
 	{ restart_and_wait, false },
 };
@@ -296,6 +323,9 @@ main(void)
 	tcase_add_test(tests, a_pause_ends_with_its_alarm);
 	tcase_add_test(tests, a_pause_ends_when_the_disk_has_caught_up);
 	tcase_add_test(tests, a_pause_ends_when_the_flush_fails);
+	tcase_add_test(tests, a_small_batch_passes_a_paused_producer_only_while_its_log_is_quiet);
+	tcase_add_test(tests, a_pause_flushes_a_log_that_gets_no_more_records);
+	tcase_add_loop_test(tests, only_a_flush_that_no_producer_awaits_waits_for_its_turn, 0, 2);
 	tcase_add_loop_test(tests, no_append_waits_for_a_large_flush, 0, sizeof(loads) / sizeof(loads[0]));
 	tcase_add_loop_test(tests, a_busy_log_reserves_its_next_segment_until_that_is_sealed, 0, 2);
 	tcase_add_loop_test(tests, an_idle_log_returns_its_reserved_blocks, 0, sizeof(returns) / sizeof(returns[0]));

@@ -515,6 +515,7 @@ START_TEST(producers_wait_behind_a_roll)
 	busy_threads = JOBS_THREADS_MAX;
 	kit.settings.segment_bytes = 4 * MIB;
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	assume_fast_disk();
 	/* These do not wait for the end of the turn, nor does the roll. */
 	for (int i = 1; i <= 3; i++) {
 		ck_assert(offer(1, MIB, CODEC_ACK_WRITTEN));

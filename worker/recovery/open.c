@@ -104,17 +104,23 @@ take_active(struct partition *p, const struct recovery *r)
 	p->reserved_bytes = p->settings.mapped ? 0 : roll_find_reserved_bytes(p->active);
 }
 
+static dev_t
+find_device(int fd)
+{
+	struct stat st;
+
+	return fstat(fd, &st) == 0 ? st.st_dev : 0;
+}
+
 /*
  * Replay needs a stored identity, and checksums to distinguish newer records from the garbage of a power cut. A log on another
  * file system must not depend on the journal's disk.
  */
 static bool
-may_journal(const struct recovery *r)
+may_journal(const struct recovery *r, dev_t device)
 {
-	struct stat own, data;
-
-	return r->settings->record_format == RECORD_CRC32C && r->survey->file_bytes != -1 && fstat(r->dir_fd, &own) == 0 &&
-	    fstat(r->data_fd, &data) == 0 && own.st_dev == data.st_dev;
+	return r->settings->record_format == RECORD_CRC32C && r->survey->file_bytes != -1 && device != 0 &&
+	    device == find_device(r->data_fd);
 }
 
 /* The log as recovery has found it. Takes over dir_fd and the active segment; NULL with neither when memory is out. */
@@ -135,7 +141,8 @@ new_partition(const struct recovery *r)
 		return NULL;
 	}
 	p->dir_fd = r->dir_fd;
-	p->may_journal = may_journal(r);
+	p->device = find_device(r->dir_fd);
+	p->may_journal = may_journal(r, p->device);
 	manifest_writer_init(&p->manifest, &r->survey->manifest, r->survey->file_bytes);
 	report_future(p);
 	partition_note_index(p, r->index_error);

@@ -35,6 +35,7 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 	bool wanted = false;
 
 	lane_publish(lane);
+	pace_count(lane);
 	shortage_clear(lane);
 	count_produced(lane, records, bytes);
 	while (batches-- > 0) {

@@ -5,6 +5,8 @@
 #include "worker/requests/fetch.h"
 #include "worker/requests/stage.h"
 
+enum { IDLE_FLUSHES_MAX = JOBS_THREADS_MAX - 2 };
+
 static void
 answer_forced(struct lane *lane)
 {
@@ -21,6 +23,7 @@ flush_fail_partition(struct lane *lane)
 
 	atomic_store_explicit(&lane->slot->state, BOARD_FAILED, memory_order_release);
 	board_set(&lane->slot->unsynced_bytes, 0);
+	pace_count(lane);
 	answer_forced(lane);
 	while ((reply = reply_queue_pop(&lane->to_force)) != NULL)
 		lane_answer(lane, reply, CODEC_STORAGE_FAILURE);
@@ -48,6 +51,7 @@ flush_ended(struct lane *lane)
 	}
 	atomic_store_explicit(&lane->slot->forcing, 0, memory_order_release);
 	lane_publish(lane);
+	pace_count(lane);
 	answer_forced(lane);
 	fetch_wake_visible(lane);
 	lane_wake(lane, JOBS_OF_WRITING);
@@ -76,29 +80,74 @@ barrier_done(struct job *job)
 	flush_ended(lane);
 }
 
-void
-flush_start(struct lane *lane)
+static void
+submit_barrier(struct lane *lane, void (*done)(struct job *))
 {
-	if (!rules_may_start(lane, JOB_FLUSH))
-		return;
 	/* A lane whose flushes are small and awaited, or that is in the journal, will probably use the journal next. */
 	partition_keep_tail(lane->log, (lane->to_force.first != NULL || lane_needs_journal(lane)) &&
 	    partition_unforced_bytes(lane->log) <= JOURNAL_RECORDS_MAX_BYTES);
 	partition_barrier_begin(lane->log, &lane->barrier);
 	flush_begun(lane);
-	lane->job = (struct job){ run_barrier, barrier_done, NULL };
+	lane->job = (struct job){ run_barrier, done, NULL };
 	jobs_submit(lane->worker->jobs, &lane->job);
+}
+
+void
+flush_start(struct lane *lane)
+{
+	if (rules_may_start(lane, JOB_FLUSH))
+		submit_barrier(lane, barrier_done);
+}
+
+/* The next lane starts before this one can ask again. */
+static void
+idle_barrier_done(struct job *job)
+{
+	struct worker *worker = LANE_OF(job, job)->worker;
+	struct lane *lane;
+
+	worker->idle_flushes--;
+	while (worker->idle_flushes < IDLE_FLUSHES_MAX && (lane = STAILQ_FIRST(&worker->flush_queue)) != NULL) {
+		STAILQ_REMOVE_HEAD(&worker->flush_queue, flush_turn);
+		lane->flush_queued = false;
+		flush_start_due(lane);
+	}
+	barrier_done(job);
+}
+
+/*
+ * Flushes that no producer awaits take turns here and not in the queue of jobs. So an awaited flush finds a free thread, and a
+ * flush also covers the records that arrived while it waited.
+ */
+static void
+start_idle_flush(struct lane *lane)
+{
+	struct worker *worker = lane->worker;
+
+	if (worker->idle_flushes < IDLE_FLUSHES_MAX) {
+		worker->idle_flushes++;
+		submit_barrier(lane, idle_barrier_done);
+	} else if (!lane->flush_queued) {
+		if (STAILQ_EMPTY(&worker->flush_queue))
+			STAILQ_INIT(&worker->flush_queue);
+		STAILQ_INSERT_TAIL(&worker->flush_queue, lane, flush_turn);
+		lane->flush_queued = true;
+	}
 }
 
 void
 flush_start_due(struct lane *lane)
 {
-	if (!lane_writable(lane) || !rules_may_start(lane, lane->to_force.first != NULL ? JOB_FLUSH : JOB_IDLE_FLUSH))
+	bool awaited = lane->to_force.first != NULL;
+
+	if (!lane_writable(lane) || !rules_may_start(lane, awaited ? JOB_FLUSH : JOB_IDLE_FLUSH))
 		return;
-	if (commit_due(&lane->commit, lane->worker->now_ns) || pace_wants_flush(lane))
+	if (!commit_due(&lane->commit, lane->worker->now_ns) && !pace_wants_flush(lane))
+		lane_wake_at(lane, commit_deadline_ns(&lane->commit));
+	else if (awaited)
 		flush_start(lane);
 	else
-		lane_wake_at(lane, commit_deadline_ns(&lane->commit));
+		start_idle_flush(lane);
 }
 
 void

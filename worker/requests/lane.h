@@ -73,6 +73,8 @@ struct lane {
 	struct reply_queue to_force;	/* by end offset */
 	struct job job;
 	struct partition_barrier barrier;
+	bool flush_queued;		/* in worker->flush_queue */
+	STAILQ_ENTRY(lane) flush_turn;
 	struct journaling_lane journal;
 	struct partition_roll *roll;	/* NULL: the job under way, if any, is the barrier */
 	uint8_t *roll_batch;		/* the batch larger than a segment that the roll carries, or NULL */

@@ -96,6 +96,7 @@ opening_swap(struct lane *lane)
 		commit_written(&lane->commit, partition_log_end(lane->log), true, lane->worker->now_ns);
 	lane->visible_bytes = partition_visible_bytes(lane->log);
 	lane_publish(lane);
+	pace_count(lane);
 	if (awaited_space || atomic_load_explicit(&lane->slot->state, memory_order_acquire) == BOARD_CLOSED)
 		shortage_clear(lane);
 	atomic_store_explicit(&lane->slot->state, BOARD_OPEN, memory_order_release);

@@ -1,9 +1,9 @@
 /*
- * Keeps a partition's writers near its disk, so that a roll, which stops all appends, finds little to flush.
+ * Keeps writers near their disk, by early flushes and by short pauses between batches. Producers that are faster than the disk
+ * settle at its speed. There are two limits:
  *
- * A partition has an allowance of unflushed bytes, which shrinks near the end of its segment. A flush begins well below the
- * allowance. Above it, each batch is followed by a pause that grows with the square of the excess. So producers
- * that are faster than the disk settle at its speed, whatever that is, and none waits for a whole flush.
+ *   - The backlog of each disk (backlog.h) bounds what a power cut takes, and how long a stop or a flush waits.
+ *   - A partition's allowance shrinks near the end of its segment, so that a roll, which stops all appends, finds little to flush.
  */
 #ifndef WORKER_PACE_H
 #define WORKER_PACE_H
@@ -11,22 +11,40 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
+
+#include "worker/requests/backlog.h"
 
 struct lane;
 
-/* Zeroed: no pause. */
-struct pace {
-	int64_t resume_ns;	/* the end of the pause */
-	bool has_put_off;	/* a producer waits for it */
+enum { PACE_DISKS_MAX = 16 };	/* further file systems share the last entry */
+
+/* Zeroed: unused. */
+struct pace_disk {
+	dev_t device;
+	struct backlog backlog;
+	bool has_put_off;	/* a producer waits, and the next flush resumes it */
+	int64_t sweep_ns;	/* idle logs are not checked for a due flush before then */
 };
 
-/* Returns true if the lane's segment is due for a flush because of its unflushed bytes. */
-bool pace_wants_flush(const struct lane *lane);
+/* Zeroed: no pause. */
+struct pace {
+	struct pace_disk *disk;	/* NULL until the log is first counted or written */
+	int64_t counted_bytes;	/* in that disk's backlog */
+	struct backlog_pause pause;
+	int64_t resume_ns;	/* when a waiting producer tries again; 0 = none waits */
+};
 
-/* Returns true if a batch of `bytes` may be staged now, and counts it. Otherwise pace_step resumes the producer later. */
+/* Call when the lane's bytes that are not durable have changed, or its log has failed. */
+void pace_count(struct lane *lane);
+
+/* Returns true if the lane's segment is due for a flush because of its unflushed bytes. */
+bool pace_wants_flush(struct lane *lane);
+
+/* Returns true if a batch of `bytes` may be staged now, and counts it. Otherwise the producer is resumed later. */
 bool pace_admit(struct lane *lane, size_t bytes);
 
-/* Call when the lane's alarm is due, and after a flush. */
+/* Call when the lane's alarm is due. */
 void pace_step(struct lane *lane);
 
 #endif

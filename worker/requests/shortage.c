@@ -6,7 +6,6 @@
 
 #include "common/room.h"
 #include "worker/requests/stage.h"
-#include "worker/storage/retention.h"
 
 enum {
 	MARGIN_BYTES = 64 * 1024,	/* cutting the remains of a failed write frees a few blocks, which ends no shortage */
@@ -81,17 +80,6 @@ shortage_clear(struct lane *lane)
 	board_set(&lane->slot->shortage, BOARD_NO_SHORTAGE);
 }
 
-static void
-check_reservation(struct lane *lane)
-{
-	if (lane->log == NULL || !partition_has_reservation(lane->log))
-		return;
-	worker_begin_disk_call(lane->worker);
-	partition_check_reservation(lane->log);
-	worker_end_disk_call(lane->worker);
-	lane_wake(lane, JOB(AGE_ROLL));
-}
-
 void
 shortage_check(struct worker *worker)
 {
@@ -101,7 +89,6 @@ shortage_check(struct worker *worker)
 		struct lane *lane = &worker->lanes[i];
 		enum board_shortage shortage = board_shortage(lane->slot);
 
-		check_reservation(lane);
 		if (shortage != BOARD_SPACE && shortage != BOARD_INODES)
 			continue;
 		if (room.bytes < 0)

@@ -16,10 +16,7 @@ bool shortage_is_disk_full(struct lane *lane);
 /* The lane takes writes. */
 void shortage_clear(struct lane *lane);
 
-/*
- * Ends the shortages of space and inodes that are over, so that they clear without a producer. Ends reservations on a disk
- * that is almost full. Call once a second.
- */
+/* Ends the shortages of space and inodes that are over, so that they clear without a producer. Call once a second. */
 void shortage_check(struct worker *worker);
 
 #endif

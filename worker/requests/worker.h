@@ -22,6 +22,7 @@
 #include "common/alarm.h"
 #include "worker/requests/jobs.h"
 #include "worker/requests/journaling.h"
+#include "worker/requests/pace.h"
 #include "worker/recovery/journal_set.h"
 #include "worker/recovery/stop_marker.h"
 
@@ -73,6 +74,7 @@ struct worker {
 	int64_t buffered_bytes;		/* received parts of frames, and unsent answers */
 	int64_t staged_bytes;		/* appends on their way to the files, of all lanes */
 	int64_t stalled_at_bytes;	/* producers wait until less is staged; 0 = none waits */
+	struct pace_disk disks[PACE_DISKS_MAX];
 	const struct lane *last_appended;	/* the lane whose append began last */
 
 	enum worker_state state;
@@ -89,6 +91,8 @@ struct worker {
 	struct log_limit foreign_limit;	/* unknown requests: a line a minute */
 	struct log_limit denied_limit;
 	struct alarms alarms;		/* see lane_wake_at */
+	STAILQ_HEAD(, lane) flush_queue;	/* lanes that wait to start a flush that no producer awaits */
+	int32_t idle_flushes;		/* such flushes that are running */
 	STAILQ_HEAD(, lane) retire_queue;	/* lanes that wait to remove files */
 	int32_t retiring;		/* jobs under way that remove files */
 };

@@ -176,6 +176,12 @@ partition_segments(const struct partition *p)
 	return (int64_t)p->sealed_count + 1;
 }
 
+dev_t
+partition_device(const struct partition *p)
+{
+	return p->device;
+}
+
 bool
 partition_failed(const struct partition *p)
 {
@@ -389,16 +395,15 @@ partition_barrier_finish(struct partition *p, struct partition_barrier *barrier)
 
 /* ---- roll ---- */
 
+enum { RESERVED_S = 2 };	/* a roll reserves the blocks for so many seconds of appends */
+
 /* Only a roll frees reserved blocks while the log is open, because no append runs beside it. An empty segment rolls too. */
 static int64_t
 find_reservation_end_ns(const struct partition *p)
 {
-	enum { USED_S = 60, EMPTY_S = 2 };
-	int64_t seconds = p->active->bytes > 0 ? USED_S : EMPTY_S;
-
-	if (p->failed || p->reserved_bytes == 0)
+	if (p->failed || p->reserved_bytes <= p->active->bytes)
 		return INT64_MAX;
-	return p->reservation_unwanted ? 0 : p->first_append_ns + seconds * CLOCK_NS_PER_S;
+	return p->first_append_ns + INT64_C(2) * RESERVED_S * CLOCK_NS_PER_S;
 }
 
 int64_t
@@ -417,24 +422,15 @@ partition_roll_due_ns(const struct partition *p)
 	return MIN(p->first_append_ns + age_ms * CLOCK_NS_PER_MS, find_reservation_end_ns(p));
 }
 
-/* Then the next segment will probably be full soon, too. A mapped log allocates its own blocks. */
-static bool
-has_filled_quickly(const struct partition *p)
+/* Assumes the speed at which the active segment has filled. A mapped log allocates its own blocks. */
+static int64_t
+choose_reservation(const struct partition *p)
 {
-	enum { LARGE_BYTES = 32 * 1024 * 1024, QUICK_S = 30 };
+	enum { LARGE_BYTES = 32 * 1024 * 1024 };
+	double seconds = (double)(clock_now_ns() - p->first_append_ns + 1) / CLOCK_NS_PER_S;
+	int64_t bytes = (int64_t)MIN((double)p->active->bytes / seconds * RESERVED_S, (double)p->settings.segment_bytes);
 
-	return !p->settings.mapped && p->settings.segment_bytes >= LARGE_BYTES &&
-	    p->active->bytes >= p->settings.segment_bytes / 2 &&
-	    clock_now_ns() - p->first_append_ns < (int64_t)QUICK_S * CLOCK_NS_PER_S;
-}
-
-/* The last append alone does not show it: a batch that needs a roll may have waited long for a flush. */
-static bool
-rolls_while_idle(const struct partition *p)
-{
-	int64_t now_ns = clock_now_ns();
-
-	return partition_roll_due_ns(p) <= now_ns && now_ns - p->last_append_ns >= CLOCK_NS_PER_S;
+	return !p->settings.mapped && p->active->bytes >= p->settings.segment_bytes / 2 && bytes >= LARGE_BYTES ? bytes : 0;
 }
 
 struct partition_roll *
@@ -455,7 +451,7 @@ partition_roll_begin(struct partition *p, const uint8_t *records, size_t bytes, 
 	roll->manifest = &p->manifest;
 	roll->index_interval_bytes = p->settings.index_interval_bytes;
 	roll->full_bytes = p->settings.mapped ? p->settings.segment_bytes : 0;
-	roll->reserved_bytes = has_filled_quickly(p) && !rolls_while_idle(p) ? p->settings.segment_bytes : 0;
+	roll->reserved_bytes = choose_reservation(p);
 	roll->replaces = p->active->bytes == 0;
 	roll->stored = p->stored;
 	roll->first_append_ms = p->first_append_ms;
@@ -523,7 +519,7 @@ partition_roll_finish(struct partition *p, struct partition_roll *roll)
 	int error = roll->error;
 
 	if (roll->trimmed) {
-		p->uncut = p->reservation_unwanted = false;
+		p->uncut = false;
 		p->reserved_bytes = 0;
 	}
 	if (error == 0) {

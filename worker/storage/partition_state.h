@@ -60,14 +60,14 @@ struct partition {
 	size_t tail_bytes;		/* at the end of the active segment's shadow, see tail.h */
 	bool keeps_tail;
 	bool may_journal;
+	dev_t device;			/* of its file system */
 	int64_t write_back_position;	/* in the active segment: before it, write-back has been begun */
 	bool flushing;			/* between partition_barrier_begin and partition_barrier_finish */
 	struct mapping ahead;		/* what of the active segment can be written through; nothing before its first append */
 	struct mapping behind;		/* what that was before, until the next upkeep unmaps it */
 	int64_t first_append_ms, last_append_ms;	/* to the active segment; mean nothing while it is empty */
 	int64_t first_append_ns, last_append_ns;	/* the same on CLOCK_MONOTONIC */
-	int64_t reserved_bytes;		/* all blocks of the active segment if a roll has reserved some, else 0 */
-	bool reservation_unwanted;	/* the disk needs these blocks back */
+	int64_t reserved_bytes;		/* up to here, a roll has reserved the blocks of the active segment */
 	int64_t least_start;		/* the log starts here or behind it: that had been published */
 	int64_t retired_bytes;		/* of segments that are out of the log, but in bytes_before */
 	int64_t *doomed;		/* bases of segments out of the log whose files are to be unlinked, oldest first */

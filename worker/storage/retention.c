@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/room.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/syscalls.h"
@@ -30,20 +29,6 @@ struct partition_retire {
 };
 
 /* ---- which ---- */
-
-bool
-partition_has_reservation(const struct partition *p)
-{
-	return p->reserved_bytes > 0;
-}
-
-void
-partition_check_reservation(struct partition *p)
-{
-	int64_t free_bytes = room_measure(p->dir_fd).bytes;
-
-	p->reservation_unwanted = free_bytes >= 0 && free_bytes < p->reserved_bytes;
-}
 
 static bool
 may_retire(const struct partition *p)

@@ -21,12 +21,6 @@
 
 struct partition_retire;
 
-/* Has a roll reserved blocks for the active segment? */
-bool partition_has_reservation(const struct partition *partition);
-
-/* Measures the disk. Makes a roll due if less space is free than the reservation took. */
-void partition_check_reservation(struct partition *partition);
-
 /*
  * Takes what the settings do not keep out of the log and returns how many segments that were: the log start is raised
  * (publish it before a job begins), their files are still there. Returns -1 with errno ENOMEM and the log as it was.

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -22,6 +23,9 @@
 #include "worker/storage/syscalls.h"
 
 enum { SPARE_BYTES = 1024 * 1024 };	/* fewer unused blocks are not worth a truncation */
+
+/* More than a program writes before reserved blocks are used or freed. */
+static const int64_t AMPLE_BYTES = INT64_C(16) << 30;
 
 /* Gives a part as many of the whole records at its start as fit a segment. Returns 0, or -1 with errno EINVAL. */
 static int
@@ -170,6 +174,21 @@ roll_find_reserved_bytes(const struct segment *segment)
 	return fstat(segment->fd, &st) == 0 ? st.st_blocks * S_BLKSIZE : 0;
 }
 
+/* The free space does not show a user's or a group's quota. */
+static bool
+may_have_quota(void)
+{
+	FILE *mounts = fopen("/proc/self/mounts", "re");
+	bool found = mounts == NULL;
+	char line[4096];
+
+	while (!found && fgets(line, sizeof(line), mounts) != NULL)
+		found = strstr(line, " ext4 ") != NULL && strstr(line, "quota") != NULL;
+	if (mounts != NULL)
+		fclose(mounts);
+	return found;
+}
+
 /*
  * Write-back on ext4 locks a file while it allocates blocks, and may wait for the disk meanwhile. Then appends wait too.
  * Other file systems gain nothing, and btrfs would not compress the file. Only for speed, so errors are ignored.
@@ -179,7 +198,8 @@ reserve_blocks(int fd, int64_t bytes)
 {
 	struct statfs fs;
 
-	if (bytes > 0 && fstatfs(fd, &fs) == 0 && fs.f_type == EXT4_SUPER_MAGIC && file_can_spare(fd, bytes))
+	if (bytes > 0 && fstatfs(fd, &fs) == 0 && fs.f_type == EXT4_SUPER_MAGIC &&
+	    (int64_t)fs.f_bavail * fs.f_bsize - bytes >= AMPLE_BYTES && !may_have_quota())
 		syscalls.fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, bytes);
 }
 

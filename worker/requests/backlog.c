@@ -1,0 +1,82 @@
+/* The allowance of a disk, see backlog.h. */
+#include "worker/requests/backlog.h"
+
+#include <sys/param.h>
+
+#include "common/clock.h"
+
+enum {
+	WINDOW_NS = CLOCK_NS_PER_S,
+	ALLOWANCE_MIN_BYTES = 2 * 1024 * 1024,
+	ALLOWANCE_MAX_BYTES = 128 * 1024 * 1024,	/* more gains nothing, and takes long if the disk slows down */
+	QUIET_BYTES = 32 * 1024,	/* of each log do not count: a smaller flush would take as long */
+	EXCESS_SHARE = 8,		/* producers have the disk's speed when the excess is this part of the allowance */
+	TRICKLE_S = 128,		/* they may add the backlog again in this time, so that they do not time out */
+	TIMER_SLACK_NS = 5 * CLOCK_NS_PER_MS,	/* an alarm may be this late without making the pauses longer */
+};
+
+/* The divisor approximates exp(age). */
+static double
+find_flushed_bytes(const struct backlog *backlog, int64_t now_ns)
+{
+	double age = (double)(now_ns - backlog->flushed_ns) / WINDOW_NS;
+
+	return backlog->flushed_bytes / (1 + age + age * age / 2);
+}
+
+/* In bytes for each window. */
+static double
+find_speed(const struct backlog *backlog, int64_t now_ns)
+{
+	return MAX(find_flushed_bytes(backlog, now_ns), ALLOWANCE_MIN_BYTES);
+}
+
+void
+backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int64_t now_ns)
+{
+	backlog->bytes += MAX(bytes, QUIET_BYTES) - MAX(before_bytes, QUIET_BYTES);
+	backlog->busy_logs += (bytes > QUIET_BYTES) - (before_bytes > QUIET_BYTES);
+	if (bytes >= before_bytes)
+		return;
+	backlog->flushed_bytes = find_flushed_bytes(backlog, now_ns) + (double)(before_bytes - bytes);
+	backlog->flushed_ns = now_ns;
+}
+
+/* Below half of the average, so all quiet logs together have less than half of the backlog. */
+bool
+backlog_is_quiet(const struct backlog *backlog, int64_t log_bytes)
+{
+	return log_bytes <= QUIET_BYTES + backlog->bytes / (2 * (backlog->busy_logs + 1));
+}
+
+bool
+backlog_wants_flush(const struct backlog *backlog, int64_t log_bytes, int64_t now_ns)
+{
+	return !backlog_is_quiet(backlog, log_bytes) &&
+	    (double)backlog->bytes >= MIN(find_speed(backlog, now_ns), ALLOWANCE_MAX_BYTES) / 2;
+}
+
+double
+backlog_find_cost(const struct backlog *backlog, int64_t staged_bytes, int64_t now_ns)
+{
+	double bytes = (double)(backlog->bytes + staged_bytes), speed = find_speed(backlog, now_ns);
+	double allowance = MIN(speed, ALLOWANCE_MAX_BYTES);
+	double units = (bytes - allowance) * EXCESS_SHARE / allowance;
+
+	if (units <= 0)
+		return 0;
+	return MIN(units * units * WINDOW_NS / speed, (double)TRICKLE_S * CLOCK_NS_PER_S / MIN(bytes, ALLOWANCE_MAX_BYTES));
+}
+
+int64_t
+backlog_pause_end(const struct backlog_pause *pause, double cost)
+{
+	return pause->begin_ns + (int64_t)((double)pause->bytes * cost);
+}
+
+void
+backlog_pause_begin(struct backlog_pause *pause, double cost, int64_t bytes, int64_t now_ns)
+{
+	pause->begin_ns = MAX(backlog_pause_end(pause, cost), now_ns - TIMER_SLACK_NS);
+	pause->bytes = bytes;
+}
