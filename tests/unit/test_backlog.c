@@ -83,9 +83,9 @@ static bool
 offer_batch(const struct load *load, int worker)
 {
 	struct log *log = &logs[next_log[worker]];
-	double cost = backlog_find_cost(log->backlog, 0, now_ns);
+	double cost = backlog_find_cost(log->backlog, now_ns);
 
-	if (!backlog_is_quiet(log->backlog, log->bytes + load->batch_bytes)) {
+	if (!backlog_is_quiet(log->backlog, log->bytes + load->batch_bytes, now_ns)) {
 		if (backlog_pause_end(&log->backlog->pause, cost) > now_ns)
 			return false;
 		backlog_pause_begin(&log->backlog->pause, cost, load->batch_bytes, now_ns);
@@ -127,13 +127,13 @@ static const struct load loads[] = {
 	{ 2000 * MB, 1, 1, MB },
 };
 
-START_TEST(producers_settle_at_the_speed_of_the_disk_with_two_seconds_unflushed)
+START_TEST(producers_settle_at_the_speed_of_the_disk_with_about_two_seconds_unflushed)
 {
 	const struct load *load = &loads[_i];
 
 	begin(load);
 	run(load, 20 * S);
-	ck_assert_int_le(figures.most_bytes, load->disk_rate * 2);
+	ck_assert_int_le(figures.most_bytes, load->disk_rate * 9 / 4);
 	ck_assert_int_ge(figures.admitted_bytes, load->disk_rate * 19);
 	ck_assert_int_le(figures.longest_wait_ns, S);
 }
@@ -150,7 +150,7 @@ START_TEST(producers_trickle_while_a_slowed_disk_catches_up)
 	ck_assert_int_le(figures.most_bytes, 420 * MB);
 	ck_assert_int_le(figures.longest_wait_ns, 10 * S);
 	run(&load, 10 * S);
-	ck_assert_int_le(figures.most_bytes, load.disk_rate * 2);
+	ck_assert_int_le(figures.most_bytes, load.disk_rate * 9 / 4);
 	ck_assert_int_ge(figures.admitted_bytes, load.disk_rate * 9);
 }
 END_TEST
@@ -166,7 +166,7 @@ START_TEST(a_fast_disk_is_forgotten_while_it_is_idle)
 	now_ns += 30 * S;
 	load.disk_rate = 10 * MB;
 	run(&load, 10 * S);
-	ck_assert_int_le(figures.most_bytes, load.disk_rate * 2);
+	ck_assert_int_le(figures.most_bytes, load.disk_rate * 9 / 4);
 }
 END_TEST
 
@@ -174,8 +174,20 @@ START_TEST(a_log_with_little_of_the_backlog_is_quiet)
 {
 	begin(&loads[_i]);
 	run(&loads[_i], 5 * S);
-	ck_assert(backlog_is_quiet(&backlogs[0], 32000));
+	ck_assert(backlog_is_quiet(&backlogs[0], 32000, now_ns));
 	ck_assert(!backlog_wants_flush(&backlogs[0], 32000, now_ns));
+}
+END_TEST
+
+START_TEST(bursts_that_pass_as_quiet_do_not_multiply_the_backlog)
+{
+	struct backlog backlog = { .flushed_bytes = 10 * MB, .flushed_ns = S };
+
+	backlog_count(&backlog, 0, 10 * MB, S);
+	for (int i = 1; i < LOGS_MAX; i++)
+		for (int64_t bytes = 0; backlog_is_quiet(&backlog, bytes + 10000, S); bytes += 10000)
+			backlog_count(&backlog, bytes, bytes + 10000, S);
+	ck_assert_int_le(backlog.bytes, 30 * MB);
 }
 END_TEST
 
@@ -186,7 +198,7 @@ START_TEST(thousands_of_quiet_logs_pause_nobody)
 
 	for (int i = 0; i < 10000; i++)
 		backlog_count(&backlog, 0, 10000, S);
-	ck_assert(backlog_find_cost(&backlog, 0, S) == 0);
+	ck_assert(backlog_find_cost(&backlog, S) == 0);
 }
 END_TEST
 
@@ -197,10 +209,11 @@ main(void)
 	TCase *tests = unit_add_case(suite, "backlog", UNIT_TIMEOUT_S);
 	const int load_count = sizeof(loads) / sizeof(loads[0]);
 
-	tcase_add_loop_test(tests, producers_settle_at_the_speed_of_the_disk_with_two_seconds_unflushed, 0, load_count);
+	tcase_add_loop_test(tests, producers_settle_at_the_speed_of_the_disk_with_about_two_seconds_unflushed, 0, load_count);
 	tcase_add_test(tests, producers_trickle_while_a_slowed_disk_catches_up);
 	tcase_add_test(tests, a_fast_disk_is_forgotten_while_it_is_idle);
 	tcase_add_loop_test(tests, a_log_with_little_of_the_backlog_is_quiet, 0, load_count);
+	tcase_add_test(tests, bursts_that_pass_as_quiet_do_not_multiply_the_backlog);
 	tcase_add_test(tests, thousands_of_quiet_logs_pause_nobody);
 	return unit_run(suite);
 }

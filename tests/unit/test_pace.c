@@ -96,7 +96,7 @@ END_TEST
 START_TEST(a_small_batch_passes_a_paused_producer_only_while_its_log_is_quiet)
 {
 	open_large();
-	worker.staged_bytes = 100 * MIB;	/* of other logs */
+	worker.disks[0].backlog.staged_bytes = 100 * MIB;	/* of other logs */
 	ck_assert(send_batch());
 	run_all();
 	commit_want_written(&lane.commit);

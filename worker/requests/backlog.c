@@ -6,7 +6,7 @@
 #include "common/clock.h"
 
 enum {
-	WINDOW_NS = CLOCK_NS_PER_S,
+	WINDOW_NS = 1200 * CLOCK_NS_PER_MS,	/* a shorter one makes the flushes of many logs too small */
 	ALLOWANCE_MIN_BYTES = 2 * 1024 * 1024,
 	ALLOWANCE_MAX_BYTES = 128 * 1024 * 1024,	/* more gains nothing, and takes long if the disk slows down */
 	QUIET_BYTES = 32 * 1024,	/* of each log do not count: a smaller flush would take as long */
@@ -31,6 +31,12 @@ find_speed(const struct backlog *backlog, int64_t now_ns)
 	return MAX(find_flushed_bytes(backlog, now_ns), ALLOWANCE_MIN_BYTES);
 }
 
+static double
+find_allowance(const struct backlog *backlog, int64_t now_ns)
+{
+	return MIN(find_speed(backlog, now_ns), ALLOWANCE_MAX_BYTES);
+}
+
 void
 backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int64_t now_ns)
 {
@@ -42,30 +48,31 @@ backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int6
 	backlog->flushed_ns = now_ns;
 }
 
-/* Below half of the average, so all quiet logs together have less than half of the backlog. */
+/* Below half of the average, or of an equal share of the allowance. */
 bool
-backlog_is_quiet(const struct backlog *backlog, int64_t log_bytes)
+backlog_is_quiet(const struct backlog *backlog, int64_t log_bytes, int64_t now_ns)
 {
-	return log_bytes <= QUIET_BYTES + backlog->bytes / (2 * (backlog->busy_logs + 1));
+	int64_t shared_bytes = MIN(backlog->bytes, (int64_t)find_allowance(backlog, now_ns));
+
+	return log_bytes <= QUIET_BYTES + shared_bytes / (2 * (backlog->busy_logs + 1));
 }
 
 bool
 backlog_wants_flush(const struct backlog *backlog, int64_t log_bytes, int64_t now_ns)
 {
-	return !backlog_is_quiet(backlog, log_bytes) &&
-	    (double)backlog->bytes >= MIN(find_speed(backlog, now_ns), ALLOWANCE_MAX_BYTES) / 2;
+	return !backlog_is_quiet(backlog, log_bytes, now_ns) && (double)backlog->bytes >= find_allowance(backlog, now_ns) / 2;
 }
 
 double
-backlog_find_cost(const struct backlog *backlog, int64_t staged_bytes, int64_t now_ns)
+backlog_find_cost(const struct backlog *backlog, int64_t now_ns)
 {
-	double bytes = (double)(backlog->bytes + staged_bytes), speed = find_speed(backlog, now_ns);
-	double allowance = MIN(speed, ALLOWANCE_MAX_BYTES);
+	double bytes = (double)(backlog->bytes + backlog->staged_bytes), allowance = find_allowance(backlog, now_ns);
 	double units = (bytes - allowance) * EXCESS_SHARE / allowance;
 
 	if (units <= 0)
 		return 0;
-	return MIN(units * units * WINDOW_NS / speed, (double)TRICKLE_S * CLOCK_NS_PER_S / MIN(bytes, ALLOWANCE_MAX_BYTES));
+	return MIN(units * units * WINDOW_NS / find_speed(backlog, now_ns),
+	    (double)TRICKLE_S * CLOCK_NS_PER_S / MIN(bytes, ALLOWANCE_MAX_BYTES));
 }
 
 int64_t

@@ -21,6 +21,7 @@ struct backlog_pause {
 struct backlog {
 	int64_t bytes;		/* of busy logs */
 	int64_t busy_logs;
+	int64_t staged_bytes;	/* admitted, but not written yet; the caller counts them */
 	double flushed_bytes;	/* a sum in which each flush fades; as of flushed_ns */
 	int64_t flushed_ns;
 	struct backlog_pause pause;
@@ -30,13 +31,13 @@ struct backlog {
 void backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int64_t now_ns);
 
 /* Returns true if a log with this many unflushed bytes has little of the backlog. Such a log does not pause. */
-bool backlog_is_quiet(const struct backlog *backlog, int64_t log_bytes);
+bool backlog_is_quiet(const struct backlog *backlog, int64_t log_bytes, int64_t now_ns);
 
 /* Returns true if a log with this many unflushed bytes is due for a flush. */
 bool backlog_wants_flush(const struct backlog *backlog, int64_t log_bytes, int64_t now_ns);
 
-/* Returns the nanoseconds of pause for each byte, or 0. `staged_bytes` are admitted but not written yet. */
-double backlog_find_cost(const struct backlog *backlog, int64_t staged_bytes, int64_t now_ns);
+/* Returns the nanoseconds of pause for each byte, or 0. */
+double backlog_find_cost(const struct backlog *backlog, int64_t now_ns);
 
 /* Returns when the pause ends at this cost. */
 int64_t backlog_pause_end(const struct backlog_pause *pause, double cost);

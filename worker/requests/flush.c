@@ -116,8 +116,8 @@ idle_barrier_done(struct job *job)
 }
 
 /*
- * Flushes that no producer awaits take turns here and not in the queue of jobs. So an awaited flush finds a free thread, and a
- * flush also covers the records that arrived while it waited.
+ * Flushes that no producer awaits take turns here and not in the queue of jobs. So an awaited flush does not queue after them,
+ * and a flush also covers the records that arrived while it waited.
  */
 static void
 start_idle_flush(struct lane *lane)

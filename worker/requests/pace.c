@@ -70,7 +70,7 @@ sweep_idle_logs(struct worker *worker, struct pace_disk *disk)
 		return;
 	disk->sweep_ns = worker->now_ns + SWEEP_NS;
 	for (struct lane *lane = worker->lanes; lane < worker->lanes + worker->lane_count; lane++)
-		if (lane->pace.disk == disk && !backlog_is_quiet(&disk->backlog, lane->pace.counted_bytes))
+		if (lane->pace.disk == disk && !backlog_is_quiet(&disk->backlog, lane->pace.counted_bytes, worker->now_ns))
 			lane_wake(lane, JOB(FLUSH));
 }
 
@@ -89,13 +89,13 @@ pace_admit(struct lane *lane, size_t bytes)
 	struct pace_disk *disk = find_disk(lane);
 	struct backlog *backlog = &disk->backlog;
 	int64_t now_ns = lane->worker->now_ns, end_ns;
-	bool quiet = backlog_is_quiet(backlog, lane->pace.counted_bytes + (int64_t)(stage_bytes(lane) + bytes));
+	bool quiet = backlog_is_quiet(backlog, lane->pace.counted_bytes + (int64_t)(stage_bytes(lane) + bytes), now_ns);
 	double roll_cost, disk_cost;
 
 	if (!lane_writable(lane))
 		return true;
 	roll_cost = find_roll_cost(lane);
-	disk_cost = quiet ? 0 : backlog_find_cost(backlog, lane->worker->staged_bytes, now_ns);
+	disk_cost = quiet ? 0 : backlog_find_cost(backlog, now_ns);
 	end_ns = MAX(backlog_pause_end(&lane->pace.pause, roll_cost), backlog_pause_end(&backlog->pause, disk_cost));
 	if (end_ns > now_ns) {
 		put_off(lane, disk, end_ns);

@@ -137,7 +137,7 @@ produce_execute(struct client *client, struct lane *lane, const struct codec_req
 		return true;
 	}
 	lane->staged_tail += bytes;
-	lane->worker->staged_bytes += (int64_t)bytes;
+	stage_count(lane, (int64_t)bytes);
 	roster_note_write(&client->ticket, lane->topic->first_number + lane->number, request->record_count, lane->worker->now_ns);
 	reply->staged_bytes = bytes;
 	reply->queued = true;

@@ -89,6 +89,13 @@ stage_take_back(struct lane *lane)
 	lane->lent = NULL;
 }
 
+void
+stage_count(struct lane *lane, int64_t bytes)
+{
+	lane->worker->staged_bytes += bytes;
+	lane->pace.disk->backlog.staged_bytes += bytes;
+}
+
 struct reply *
 stage_pop(struct lane *lane)
 {
@@ -100,7 +107,7 @@ stage_pop(struct lane *lane)
 		lane->staged_head += reply->staged_bytes;
 		index_draft_discard(&lane->draft);
 	}
-	lane->worker->staged_bytes -= (int64_t)reply->staged_bytes;
+	stage_count(lane, -(int64_t)reply->staged_bytes);
 	return reply;
 }
 

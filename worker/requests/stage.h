@@ -15,6 +15,9 @@ void stage_prepare_heap(void);
 
 /* Returns room for `size` bytes at the tail, or NULL without memory. */
 uint8_t *stage_reserve(struct lane *lane, size_t size);
+
+/* Adds to the staged bytes of the worker and of the disk, for a batch that pace_admit has let in. */
+void stage_count(struct lane *lane, int64_t bytes);
 /* Frees the buffer if no batch is staged. */
 void stage_release(struct lane *lane);
 

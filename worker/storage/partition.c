@@ -429,8 +429,9 @@ choose_reservation(const struct partition *p)
 	enum { LARGE_BYTES = 32 * 1024 * 1024 };
 	double seconds = (double)(clock_now_ns() - p->first_append_ns + 1) / CLOCK_NS_PER_S;
 	int64_t bytes = (int64_t)MIN((double)p->active->bytes / seconds * RESERVED_S, (double)p->settings.segment_bytes);
+	bool is_full = p->active->bytes >= p->settings.segment_bytes / 2 && partition_roll_due_ns(p) > clock_now_ns();
 
-	return !p->settings.mapped && p->active->bytes >= p->settings.segment_bytes / 2 && bytes >= LARGE_BYTES ? bytes : 0;
+	return !p->settings.mapped && is_full && bytes >= LARGE_BYTES ? bytes : 0;
 }
 
 struct partition_roll *
