@@ -114,7 +114,7 @@ choose_buffer(int64_t share, int64_t least)
 	return MIN(MAX(share / MIB * MIB, least), BUFFER_MAX_BYTES);
 }
 
-/* The last quarter is for staged records, copies of batches and the kernel. A smaller share for workers would close busy producers. */
+/* From a limit of 256 MiB on, a quarter is left for staged records, copies of batches and the kernel. */
 void
 settings_fit_buffers(struct settings *settings, int32_t workers)
 {
@@ -252,9 +252,9 @@ warn_of_memory(const struct settings *settings, const char *path, FILE *warnings
 
 	if (settings->memory_limit > 0 && workers + gateway > settings->memory_limit)
 		fprintf(warnings, "%s: the memory limit is %lldMiB, but buffers can take %lldMiB, so the kernel may kill a process under "
-		    "load (raise the limit, or lower workers, buffer_bytes or max_frame_bytes%s)\n", path,
+		    "load (raise the limit, or lower %sbuffer_bytes and max_frame_bytes%s)\n", path,
 		    (long long)(settings->memory_limit / MIB), (long long)howmany(workers + gateway, MIB),
-		    gateway > 0 ? ", or turn the gateway off" : "");
+		    settings->workers > 1 ? "workers, or " : "", gateway > 0 ? ", or set listen = off in [gateway]" : "");
 }
 
 void
