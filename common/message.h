@@ -152,7 +152,7 @@ struct message_connection {
 	int32_t inline_bytes;		/* 0 to MESSAGE_INLINE_MAX_BYTES */
 	int64_t spilled_position;
 	int64_t spilled_end;
-	int64_t frame_started_ns;	/* CLOCK_MONOTONIC when the first byte of the half-read frame came; 0 = none */
+	int64_t frame_started_ns;	/* CLOCK_MONOTONIC when the half-read frame last made progress; 0 = none */
 	int64_t active_ns;		/* CLOCK_MONOTONIC when bytes last came or left: idle_timeout counts from there; 0 = fresh */
 	int64_t held_until_ns;		/* CLOCK_MONOTONIC: the bytes begin with a FETCH that was held until then; 0 = none */
 	int32_t closing_wanted;		/* 1: the client asked for a closing frame (codec.h); else 0 */

@@ -130,6 +130,8 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 
 	link->unanswered_bytes -= exchange->append.batch.bytes;
 	link->confirmed &= error == NULL || error->code > 0;
+	if (link->confirmed)
+		link->progress_ns = clock_now_ns();
 	if (!TAILQ_EMPTY(&link->waiting))
 		uplink_wake(link, 0, send_waiting);
 	if (!exchange_resume(exchange))
@@ -166,7 +168,7 @@ send_batch(struct exchange *exchange, struct lb_connection *connection)
 	if (!exchange_called(exchange, code, &error))
 		return;
 	exchange->link->unanswered_bytes += batch.bytes;
-	exchange_wait(exchange, INT64_MAX, NULL);	/* the connection's own timeout applies */
+	exchange_wait(exchange, INT64_MAX, NULL);	/* the link's own timeout applies */
 }
 
 static void

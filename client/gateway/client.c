@@ -19,7 +19,6 @@
 enum {
 	RECEIVE_BYTES = 256 * 1024,
 	KERNEL_UNSENT_BYTES = 256 * 1024,	/* otherwise the kernel would keep megabytes for each stalled reader */
-	PROGRESS_BYTES = 4096,			/* otherwise a byte now and then would hold a body's memory forever */
 	IDLE_MS = 300000,			/* longer than the clients' own limits, so that they close first */
 	SILENT_MS = 15000,
 	READER_PATIENCE = 10,			/* times request_timeout: a slow reader's own buffer hides its progress */
@@ -65,6 +64,13 @@ has_failed(ssize_t result)
 /* ---- sending ---- */
 
 static void
+note_output(struct client *client)
+{
+	client->active_ns = clock_now_ns();
+	silence_note_output(&client->silence, client->active_ns, SITE_MS(site.rules->request_timeout_ms));
+}
+
+static void
 await_next_request(struct client *client)
 {
 	client->state = client->keep_alive ? CLIENT_IDLE : CLIENT_LINGERING;
@@ -90,7 +96,7 @@ on_writable(evutil_socket_t fd, short what, void *context)
 		close_client(client);
 		return;
 	}
-	client->active_ns = clock_now_ns();
+	note_output(client);
 	client->sent_bytes += (size_t)MAX(n, 0);
 	if (client->sent_bytes < client->unsent.size)
 		return;
@@ -111,7 +117,7 @@ client_send(struct client *client, struct iovec *pieces, int count)
 	bool broken = has_failed(n) || client->state == CLIENT_BROKEN;
 	size_t sent = (size_t)MAX(n, 0);
 
-	client->active_ns = clock_now_ns();
+	note_output(client);
 	for (int i = 0; i < count && !broken; i++) {
 		size_t skipped = MIN(sent, pieces[i].iov_len);
 
@@ -168,11 +174,8 @@ take_input(struct client *client, const char *bytes, size_t size)
 {
 	struct http_input input = { .next = bytes, .left = size };
 
-	client->received_bytes += size;
-	if (client->state == CLIENT_IDLE || client->received_bytes >= PROGRESS_BYTES) {
-		client->received_bytes = 0;
+	if (silence_note_input(&client->silence, size) || client->state == CLIENT_IDLE)
 		client->active_ns = clock_now_ns();
-	}
 	client->state = CLIENT_RECEIVING;
 	while (client->state == CLIENT_RECEIVING && input.left > 0) {
 		enum http_event event = http_parse(client->http, &input);
@@ -292,19 +295,20 @@ static void
 sweep_client(struct client *client, int64_t now_ns, bool lacks_memory)
 {
 	int64_t waited_ns, stalled_ns = SITE_MS(site.rules->request_timeout_ms) * (client->unsent.size > 0 ? READER_PATIENCE : 1);
+	char peer[ACCESS_TEXT_BYTES];
 
 	if (lacks_memory)
 		stalled_ns = MIN(stalled_ns, SITE_MS(SHORT_STALL_MS));
 	if (client->unsent.size > 0)
 		notice_slow_reading(client, now_ns);
 	waited_ns = now_ns - client->active_ns;
-	if (client->unsent.size > 0 && waited_ns > stalled_ns) {
-		char peer[ACCESS_TEXT_BYTES];
-
+	if ((client->unsent.size > 0 && waited_ns > stalled_ns) ||
+	    silence_has_vanished(&client->silence, get_socket(client), now_ns, SITE_MS(site.rules->request_timeout_ms))) {
 		LOG_LIMITED(LOG_INFO, "disconnected %s, which does not read its answer", access_describe(&client->peer.self, peer));
 		setsockopt(get_socket(client), SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 }, sizeof(struct linger));
 		close_client(client);
 	} else if (client->state == CLIENT_RECEIVING && waited_ns > stalled_ns) {
+		LOG_LIMITED(LOG_INFO, "disconnected %s, which does not finish its request", access_describe(&client->peer.self, peer));
 		client_hooks->refuse(client, 408, "the rest of the request did not arrive in time");
 	} else if (client->state == CLIENT_BUSY && client->unsent.size == 0 && waited_ns > SITE_MS(SILENT_MS)) {
 		client_hooks->silent(client);

@@ -11,6 +11,7 @@
 #include "client/gateway/http.h"
 #include "common/access.h"
 #include "common/roster.h"
+#include "common/silence.h"
 
 enum client_state {
 	CLIENT_IDLE,		/* between requests */
@@ -36,7 +37,7 @@ struct client {
 	struct buffer pipelined;	/* input after the current request */
 	struct buffer unsent;
 	size_t sent_bytes;		/* of `unsent` */
-	size_t received_bytes;		/* of the request, since active_ns */
+	struct silence silence;
 	int queued_bytes;		/* in the socket, at the last sweep */
 	int64_t active_ns;
 };

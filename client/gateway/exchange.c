@@ -110,10 +110,16 @@ exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then)
 		site_check(NULL);
 }
 
+/* A slow link, or a broker that paces, is not away. */
 static void
 give_up(struct exchange *exchange)
 {
-	exchange_fail(exchange, 503, broker_away);
+	int64_t until_ns = exchange->link != NULL ? uplink_find_progress(exchange->link) + SITE_MS(PATIENCE_MS) : 0;
+
+	if (until_ns > clock_now_ns())
+		exchange_wait(exchange, exchange->deadline_ns = until_ns, give_up);
+	else
+		exchange_fail(exchange, 503, broker_away);
 }
 
 void

@@ -123,7 +123,7 @@ on_sweep(evutil_socket_t fd, short what, void *unused)
 		return;
 	}
 	client_sweep();
-	uplink_close_idle();
+	uplink_sweep();
 	answer_free_buffers();
 	for (int i = 0; i < endpoints.count && client_count() < max_clients; i++)
 		evconnlistener_enable(listeners[i]);

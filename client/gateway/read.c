@@ -266,6 +266,8 @@ on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_erro
 	struct exchange *exchange = context;
 
 	exchange->link->unanswered_bytes -= exchange->read.asked_bytes;
+	if (error == NULL)
+		exchange->link->progress_ns = clock_now_ns();
 	if (!exchange_resume(exchange))
 		return;
 	if (error == NULL) {

@@ -1,6 +1,8 @@
 /* See uplink.h. */
 #include "client/gateway/uplink.h"
 
+#include <linux/tcp.h>
+#include <netinet/in.h>
 #include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +13,7 @@
 
 #include "client/gateway/site.h"
 
-enum { TIMEOUT_MIN_MS = 30000 };
+enum { TIMEOUT_MIN_MS = 30000, DAY_MS = 86400000 };
 
 static void *tree;
 static LIST_HEAD(, uplink) links;
@@ -53,7 +55,8 @@ close_connection(struct uplink *link)
 
 	following -= connection != NULL && link->use == UPLINK_FOLLOW;
 	link->connection = NULL;
-	link->confirmed = false;
+	link->confirmed = link->had_backlog = false;
+	link->moved_bytes = 0;
 	lb_connection_free(connection);
 }
 
@@ -64,12 +67,27 @@ is_idle(struct uplink *link)
 	return link->connection != NULL && lb_source_wants(lb_connection_source(link->connection)).timeout_ms == -1;
 }
 
+static int
+find_timeout_ms(void)
+{
+	return (int)MAX(site.rules->request_timeout_ms, TIMEOUT_MIN_MS);
+}
+
+/* The library's timeout limits a whole call, so uplink_sweep replaces it on links that carry large or many calls. */
+static bool
+times_silence(const struct uplink *link)
+{
+	return link->use != UPLINK_DESCRIBE && link->use != UPLINK_FOLLOW;
+}
+
 struct lb_connection *
 uplink_connect(struct uplink *link, struct lb_error *error)
 {
-	const struct lb_connection_options options = { .timeout_ms = (int)MAX(site.rules->request_timeout_ms, TIMEOUT_MIN_MS),
+	const struct lb_connection_options options = { .timeout_ms = times_silence(link) ? DAY_MS : find_timeout_ms(),
 		.memory_bytes = 2 * UPLINK_WINDOW_BYTES + LB_FRAME_MAX_BYTES };
 
+	if (link->connection == NULL || is_idle(link))
+		link->busy_ns = clock_now_ns();
 	if (is_idle(link) && lb_source_wants(lb_connection_source(link->connection)).fd == -1)
 		close_connection(link);
 	if (link->connection != NULL || lb_connection_open(&link->connection, site.broker, &options, error) != LB_OK)
@@ -97,13 +115,43 @@ uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short 
 		event_add(link->turn, &(struct timeval){ .tv_usec = delay_ms * 1000L });
 }
 
+/* The kernel of a stalled broker still takes new requests, so sent bytes count only if they had to queue. */
+int64_t
+uplink_find_progress(struct uplink *link)
+{
+	int fd = link->connection != NULL ? lb_source_wants(lb_connection_source(link->connection)).fd : -1;
+	struct tcp_info info = { 0 };
+	bool writes = link->use == UPLINK_WRITTEN || link->use == UPLINK_FORCED;
+	uint64_t bytes;
+
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){ sizeof(info) }) != 0)
+		return link->progress_ns;
+	bytes = writes ? info.tcpi_bytes_acked : info.tcpi_bytes_received;
+	if ((link->had_backlog || !writes) && silence_note_input(&link->silence, bytes - link->moved_bytes))
+		link->progress_ns = clock_now_ns();
+	link->moved_bytes = bytes;
+	link->had_backlog = info.tcpi_notsent_bytes > 0;
+	return link->progress_ns;
+}
+
+static bool
+is_silent(struct uplink *link)
+{
+	int64_t limit_ns = clock_now_ns() - SITE_MS(find_timeout_ms());
+
+	if (link->connection == NULL || !times_silence(link) || uplink_find_progress(link) > limit_ns || link->busy_ns > limit_ns)
+		return false;
+	LOG_LIMITED(LOG_WARNING, "closing a connection to the broker: no progress for %d ms", find_timeout_ms());
+	return true;
+}
+
 void
-uplink_close_idle(void)
+uplink_sweep(void)
 {
 	struct uplink *link;
 
 	LIST_FOREACH(link, &links, entry)
-		if (is_idle(link) || (link->use == UPLINK_FOLLOW && TAILQ_EMPTY(&link->waiting)))
+		if (is_idle(link) || is_silent(link) || (link->use == UPLINK_FOLLOW && TAILQ_EMPTY(&link->waiting)))
 			close_connection(link);
 }
 

@@ -9,6 +9,8 @@
 
 #include <logbroker.h>
 
+#include "common/silence.h"
+
 /* New batches are sent while less than this is unanswered. */
 enum { UPLINK_WINDOW_BYTES = 4 * 1024 * 1024 };
 
@@ -25,7 +27,12 @@ struct uplink {
 	LIST_ENTRY(uplink) entry;
 	struct lb_connection *connection;
 	struct event *turn;
+	int64_t busy_ns;	/* when the connection was last idle */
+	struct silence silence;
+	uint64_t moved_bytes;	/* by TCP, at the last check */
+	bool had_backlog;	/* unsent bytes in the socket, at the last check */
 	/* For the user of the link: */
+	int64_t progress_ns;	/* set it at each answer */
 	TAILQ_HEAD(, exchange) waiting;
 	bool confirmed;		/* false for each new connection */
 	bool asking;
@@ -45,7 +52,11 @@ bool uplink_may_follow(const struct uplink *link);
 /* Calls `run` with the link after the delay, or later in this turn of the loop. A link has one such function and one such call. */
 void uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short unused_events, void *link));
 
-void uplink_close_idle(void);
+/* Returns the time of the last answer, or of the last progress of a large request or answer. */
+int64_t uplink_find_progress(struct uplink *link);
+
+/* Closes idle and silent connections. Call it every second. */
+void uplink_sweep(void);
 void uplink_free_all(void);
 
 #endif

@@ -544,7 +544,7 @@ START_TEST(staged_batches_cost_no_connection)
 }
 END_TEST
 
-enum { HOLDERS = 64, BEHIND_THE_HOLD = 50000 };
+enum { HOLDERS = 160, BEHIND_THE_HOLD = 8000 };
 
 static bool
 buffer_bytes_kept(void *with)

@@ -1,9 +1,12 @@
 /* The memory of serve stays bounded, and other clients are still served. */
+#include <linux/filter.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "tests/kafka/serve_kit.h"
+#include "tests/kit/procs.h"
 
 enum { CLIENTS = 500, LIMIT_KIB = 256 * 1024, TINY_RECORDS = 200000 };
 
@@ -117,6 +120,68 @@ START_TEST(tiny_records_take_bounded_memory_while_kafka_is_away)
 }
 END_TEST
 
+START_TEST(a_slow_request_arrives_and_a_trickle_is_closed)
+{
+	static char value[8 * 5000];
+	struct wire_bytes request = { 0 };
+	int slow, trickling;
+
+	serve_configure("", "request_timeout = 1s");
+	slow = serve_start(NULL);
+	trickling = serve_connect();
+	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, value, sizeof(value));
+	for (size_t step = 0; step < 7; step++) {
+		ck_assert_int_eq(wire_send(slow, request.data + step * 5000, 5000), 0);
+		wire_send(trickling, request.data + step, 1);
+		usleep(200000);
+	}
+	ck_assert_int_eq(wire_send(slow, request.data + 35000, request.length - 35000), 0);
+	ck_assert_int_eq(wire_expect(slow, 1), WIRE_OK);
+	ck_assert(wire_ended(trickling, WIRE_DEADLINE_MS));
+	wire_bytes_free(&request);
+}
+END_TEST
+
+static bool
+has_logged(void *text)
+{
+	return serve_has_logged(text);
+}
+
+static int
+connect_tcp(void)
+{
+	static char prefix[] = "listen=127.0.0.1:";
+	char line[1024], *at = NULL;
+	FILE *log;
+
+	ck_assert(broker_wait(has_logged, prefix, WIRE_DEADLINE_MS));
+	log = fopen("log", "r");
+	ck_assert_ptr_nonnull(log);
+	while (at == NULL && fgets(line, sizeof(line), log) != NULL)
+		at = strstr(line, prefix);
+	fclose(log);
+	ck_assert_ptr_nonnull(at);
+	return wire_connect_tcp((int)strtol(at + strlen(prefix), NULL, 10));
+}
+
+START_TEST(a_vanished_reader_is_closed)
+{
+	static const char ini[] = "[topics]\nt = 4\n[broker]\nlisten = 127.0.0.1:0, unix:/proc/self/cwd/socket\nrequest_timeout = 300ms\n";
+	struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
+	struct sock_fprog filter = { .len = 1, .filter = &drop };
+	int fd, reader;
+
+	procs_write_file("broker.ini", ini, strlen(ini));
+	fd = serve_start(NULL);
+	reader = connect_tcp();
+	serve_expect_stored(fd, "a", 0);
+	ck_assert_int_eq(setsockopt(reader, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter)), 0);
+	serve_send_fetch(reader, 0);
+	ck_assert(broker_wait(has_logged, (char[]){ "its answer stays unacknowledged" }, WIRE_DEADLINE_MS));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -127,5 +192,7 @@ main(void)
 	tcase_add_test(tests, stalled_readers_of_a_large_record_make_room_for_others);
 	tcase_add_test(tests, incomplete_requests_take_bounded_memory);
 	tcase_add_test(tests, tiny_records_take_bounded_memory_while_kafka_is_away);
+	tcase_add_test(tests, a_slow_request_arrives_and_a_trickle_is_closed);
+	tcase_add_test(tests, a_vanished_reader_is_closed);
 	return unit_run(suite);
 }

@@ -42,6 +42,16 @@ conn_close_spill(struct conn *conn)
 }
 
 void
+conn_end_ration(struct conn *conn)
+{
+	if (conn->ration == RATION_AWAITED)
+		TAILQ_REMOVE(&conn->set->waiting, conn, waiting);
+	conn->set->shared_bytes -= conn->share_bytes;
+	conn->share_bytes = 0;
+	conn->ration = RATION_NONE;
+}
+
+void
 conn_account(struct conn *conn)
 {
 	int64_t bytes = (int64_t)(conn->kept_tail + conn->client.output.capacity) +
@@ -83,6 +93,8 @@ next_deadline_ns(const struct conn *conn)
 		deadline_ns = earlier(deadline_ns, conn->frame_started_ns + timeout_ns);
 	if (conn->stalled_ns != 0)
 		deadline_ns = earlier(deadline_ns, conn->stalled_ns + timeout_ns);
+	if (conn->silence.check_ns != 0)
+		deadline_ns = earlier(deadline_ns, conn->silence.check_ns);
 	if (conn->retry_ns != 0)
 		deadline_ns = earlier(deadline_ns, conn->retry_ns);
 	if (conn->phase == DISCARDING)
@@ -135,6 +147,7 @@ conn_destroy(struct conn *conn)
 	}
 	if (conn->reading != NULL)
 		conn->reading->conn = NULL;
+	conn_end_ration(conn);
 	conn_drop_kept(conn);
 	conn_close_spill(conn);
 	conn_account(conn);
@@ -156,6 +169,7 @@ conn_begin_finish(struct conn *conn)
 	conn->blocked = NOT_BLOCKED;
 	client_take_from_later(&conn->client);
 	conn->frame_started_ns = 0;
+	conn_end_ration(conn);
 	conn_drop_kept(conn);
 	conn_close_spill(conn);
 	conn_schedule_flush(conn);

@@ -1,6 +1,7 @@
 /*
  * The inside of a connection, shared by the files that are its parts and by nobody else: conn.c (its state, its deadlines,
- * its end), intake.c (bytes to executed frames), move.c (to another worker) and connections.c (events, turns, sending).
+ * its end), intake.c (bytes to executed frames), ration.c (when memory is short), move.c (to another worker) and
+ * connections.c (events, turns, sending).
  */
 #ifndef WORKER_CONN_H
 #define WORKER_CONN_H
@@ -14,6 +15,7 @@
 #include <event2/event_struct.h>
 
 #include "common/log.h"
+#include "common/silence.h"
 #include "worker/requests/client.h"
 
 enum { CONN_AREA_BYTES = 512 * 1024 };	/* one read of one connection */
@@ -32,6 +34,7 @@ enum blocked {
 	BLOCKED_OUTPUT,		/* until the output has room */
 	BLOCKED_MOVE,		/* until nothing is owed and all is sent; then it goes to the group move_to */
 	BLOCKED_LATER,		/* until client_resume_all */
+	BLOCKED_MEMORY,		/* until ration_admit */
 };
 
 /* A read on behalf of a connection, which may be gone when it has run. */
@@ -48,6 +51,7 @@ struct conn {
 	TAILQ_ENTRY(conn) again;
 	TAILQ_ENTRY(conn) unsent;
 	TAILQ_ENTRY(conn) bulk;
+	TAILQ_ENTRY(conn) waiting;
 	bool is_again, is_unsent, is_bulk;
 
 	int fd;
@@ -74,7 +78,11 @@ struct conn {
 	int spill_fd;			/* what came with the connection and is read before the socket; -1 = none */
 	int64_t spill_position, spill_end;
 	size_t spill_chunk_bytes;
-	int64_t frame_started_ns;	/* 0 = no half frame that the client could complete */
+	int64_t frame_started_ns;	/* or its last progress; 0 = no half frame that the client could complete */
+	enum { RATION_NONE, RATION_AWAITED, RATION_GIVEN } ration;	/* for the first frame in `kept` */
+	int64_t share_bytes;		/* as counted in shared_bytes */
+	struct silence silence;
+	bool is_reader;			/* it has sent a FETCH */
 	int64_t active_ns;		/* when bytes last came or left: of an idle one idle_timeout counts from there */
 
 	struct conn_read *reading;	/* what a thread reads from a file to be sent; NULL = nothing */
@@ -97,6 +105,10 @@ struct connections {
 	struct conn_list again;		/* in the next one: their sockets have more */
 	struct conn_list unsent;	/* have something to send */
 	struct conn_list bulk;		/* have much to send: one of them a turn */
+	struct conn_list waiting;	/* RATION_AWAITED */
+	int64_t shared_bytes;		/* of the frames with RATION_GIVEN */
+	int64_t admitted_ns;		/* since then, only senders have delayed the waiting connections */
+	struct log_limit timeout_limit;
 	struct log_limit fault_limit;	/* what clients do wrong, at debug */
 	struct log_limit cut_limit;
 	struct log_limit foreign_limits[FOREIGN_KINDS];
@@ -131,6 +143,9 @@ void conn_schedule_flush(struct conn *conn);
 /* Gives back the buffer of what was received; the memfd. */
 void conn_drop_kept(struct conn *conn);
 void conn_close_spill(struct conn *conn);
+
+/* Gives back its share of the buffer, or its place in the queue for one. */
+void conn_end_ration(struct conn *conn);
 
 /* Counts what it holds in memory into the worker's buffered_bytes. */
 void conn_account(struct conn *conn);

@@ -19,6 +19,7 @@
 #include "worker/requests/step.h"
 #include "worker/loop/intake.h"
 #include "worker/loop/move.h"
+#include "worker/loop/ration.h"
 
 enum {
 	SPILL_FIRST_BYTES = 4096,	/* a connection in motion is read in small pieces first: most of it may move on */
@@ -39,15 +40,39 @@ is_left_behind(const struct conn *conn)
 	return conn->set->returning && conn_is_idle(conn);
 }
 
+/* "127.0.0.1:4711", or what else there is to say. */
+static void
+name_peer(const struct conn *conn, char *text, size_t size)
+{
+	struct sockaddr_storage address;
+	socklen_t length = sizeof(address);
+	char host[64], port[16];
+
+	if (getpeername(conn->fd, (struct sockaddr *)&address, &length) != 0)
+		snprintf(text, size, "unknown");
+	else if (address.ss_family == AF_UNIX)
+		snprintf(text, size, "unix");
+	else if (getnameinfo((struct sockaddr *)&address, length, host, sizeof(host), port, sizeof(port),
+	    NI_NUMERICHOST | NI_NUMERICSERV) == 0)
+		snprintf(text, size, address.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host, port);
+	else
+		snprintf(text, size, "unknown");
+}
+
 /* ---- Timers ---- */
 
 static void
 time_out(struct conn *conn, const char *what)
 {
+	char peer[96], more[LOG_MORE_BYTES];
+
 	board_add(&conn_worker(conn)->counters->connections_timed_out, 1);
-	conn_blame(conn, what);
+	if (log_limit_pass(&conn->set->timeout_limit, (int64_t)REPORT_S * CLOCK_NS_PER_S, more)) {
+		name_peer(conn, peer, sizeof(peer));
+		log_info("disconnected %s, which %s within request_timeout%s", peer, what, more);
+	}
 	/* A producer that paused in the middle of a frame can go on after the closing frame. */
-	if (conn->client.closing != 0 && conn->stalled_ns == 0)
+	if (conn->client.closing != 0 && conn->stalled_ns == 0 && conn->frame_started_ns != 0)
 		conn_begin_finish(conn);
 	else
 		client_abort(&conn->client);
@@ -126,9 +151,11 @@ on_timer(evutil_socket_t fd, short what, void *argument)
 	if (conn->frame_started_ns != 0 && conn->frame_started_ns < conn_worker(conn)->resumed_ns)
 		conn->frame_started_ns = conn_worker(conn)->resumed_ns;
 	if (conn->frame_started_ns != 0 && now_ns >= conn->frame_started_ns + timeout_ns)
-		time_out(conn, "its frame was not complete within request_timeout");
+		time_out(conn, "sent less than 4 KiB of its request");
 	else if (is_stalled(conn, now_ns))
-		time_out(conn, "the client read nothing within request_timeout");
+		time_out(conn, "read nothing of its answer");
+	else if (silence_has_vanished(&conn->silence, conn->fd, now_ns, timeout_ns))
+		time_out(conn, "acknowledged nothing of its answer");
 	else if (is_left_behind(conn))
 		client_schedule(&conn->client);
 	else if (is_idle_too_long(conn, now_ns))
@@ -287,6 +314,9 @@ flush(struct conn *conn, size_t budget)
 	if (progressed) {
 		conn->stalled_ns = 0;
 		conn->active_ns = conn_worker(conn)->now_ns;
+		/* A producer's connection is worth keeping through an outage: its end would leave outcomes unknown. */
+		if (conn->is_reader)
+			silence_note_output(&conn->silence, conn->active_ns, conn_worker(conn)->request_timeout_ns);
 	}
 	switch (state) {
 	case OUTPUT_DRAINED:
@@ -347,6 +377,7 @@ send_back(struct conn *conn)
 	if (conn->blocked != BLOCKED_MOVE)
 		conn->move_to = conn_worker(conn)->number;
 	client_take_from_later(&conn->client);
+	conn_end_ration(conn);
 	conn->blocked = BLOCKED_MOVE;
 	client_settle(&conn->client);
 	conn_schedule_flush(conn);
@@ -377,7 +408,7 @@ work(struct conn *conn)
 }
 
 /*
- * The connection whose half frame began longest ago; failing that, the one that has not read its answers for longest;
+ * The connection whose half frame has been stalled longest; failing that, the one that has not read its answers for longest;
  * failing that, the one that holds most.
  */
 static struct conn *
@@ -494,6 +525,7 @@ connections_turn(struct connections *set)
 	flush_unsent(set);
 	flush_next_bulk(set);
 	keep_within_buffer_bytes(set);
+	ration_admit(set);
 	return !TAILQ_EMPTY(&set->worker->ready) || !TAILQ_EMPTY(&set->again) || !TAILQ_EMPTY(&set->unsent) ||
 	    !TAILQ_EMPTY(&set->bulk);
 }
@@ -540,6 +572,7 @@ connections_new(struct worker *worker, struct event_base *base, struct channel *
 	TAILQ_INIT(&set->unsent);
 	TAILQ_INIT(&worker->later);
 	TAILQ_INIT(&set->bulk);
+	TAILQ_INIT(&set->waiting);
 	return set;
 }
 
@@ -702,25 +735,6 @@ connections_finished(struct connections *set)
 		if (unfinished(conn))
 			return false;
 	return true;
-}
-
-/* "127.0.0.1:4711", or what else there is to say. */
-static void
-name_peer(const struct conn *conn, char *text, size_t size)
-{
-	struct sockaddr_storage address;
-	socklen_t length = sizeof(address);
-	char host[64], port[16];
-
-	if (getpeername(conn->fd, (struct sockaddr *)&address, &length) != 0)
-		snprintf(text, size, "unknown");
-	else if (address.ss_family == AF_UNIX)
-		snprintf(text, size, "unix");
-	else if (getnameinfo((struct sockaddr *)&address, length, host, sizeof(host), port, sizeof(port),
-	    NI_NUMERICHOST | NI_NUMERICSERV) == 0)
-		snprintf(text, size, address.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host, port);
-	else
-		snprintf(text, size, "unknown");
 }
 
 void

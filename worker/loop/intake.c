@@ -19,6 +19,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "worker/loop/conn.h"
+#include "worker/loop/ration.h"
 #include "worker/requests/dispatch.h"
 
 enum {
@@ -27,7 +28,8 @@ enum {
 	OUTPUT_MAX_SLICES = 16,
 	REPLIES_MAX = 4096,		/* owed on one connection; then it waits until they have been given */
 	FOREIGN_REPORT_S = 60,
-	CORRELATION_ID_AT = 8,		/* in a request, counted from its length word */
+	API_KEY_AT = 4,			/* in a request, counted from its length word */
+	CORRELATION_ID_AT = 8,
 };
 
 /* HTTP, TLS or PROXY bytes announce an impossible length. */
@@ -103,6 +105,9 @@ execute_one(struct conn *conn, const uint8_t *p, size_t left)
 	}
 	switch (dispatch_execute(worker, &conn->client, p + CODEC_LENGTH_BYTES, (size_t)length, &group)) {
 	case DISPATCH_EXECUTED:
+		if (conn->ration != RATION_NONE)
+			conn_end_ration(conn);
+		conn->is_reader |= length >= CODEC_REQUEST_HEADER_BYTES && bytes_get_i16(p + API_KEY_AT) == CODEC_FETCH;
 		conn->before_last_executed = conn->last_executed;
 		conn->last_executed = length < CODEC_REQUEST_HEADER_BYTES ? 0 : bytes_get_i32(p + CORRELATION_ID_AT);
 		return CODEC_LENGTH_BYTES + (size_t)length;
@@ -148,6 +153,18 @@ execute(struct conn *conn, const uint8_t *bytes, size_t size)
 	return used;
 }
 
+/* Frees the memory of the executed frames. */
+static void
+shrink_kept(struct conn *conn)
+{
+	uint8_t *old = conn->kept;
+
+	conn->kept = NULL;
+	conn->kept_capacity = 0;
+	intake_keep(conn, old + conn->kept_head, conn_kept_bytes(conn));
+	free(old);
+}
+
 static void
 execute_kept(struct conn *conn)
 {
@@ -156,6 +173,8 @@ execute_kept(struct conn *conn)
 	/* Behind the last frame ever the buffer is gone. */
 	if (conn->phase == SERVING)
 		conn->kept_head += used;
+	if (conn->kept_head > conn_kept_bytes(conn) && ration_applies(conn_worker(conn)))
+		shrink_kept(conn);
 }
 
 /* ---- Reading ---- */
@@ -270,6 +289,8 @@ read_socket(struct conn *conn, uint8_t *to, size_t size)
 	}
 	if (n > 0)
 		conn->active_ns = conn_worker(conn)->now_ns;
+	if (n > 0 && conn->frame_started_ns != 0 && silence_note_input(&conn->silence, (size_t)n))
+		conn->frame_started_ns = conn->active_ns;
 	return n;
 }
 
@@ -282,7 +303,9 @@ read_more(struct conn *conn, uint8_t *to, size_t size)
 	conn_close_spill(conn);
 	if (!conn->readable || conn->ended || conn->read_turn == conn->set->turn)
 		return -1;
-	return read_socket(conn, to, size);
+	if (ration_applies(conn_worker(conn)))
+		size = ration_limit_read(conn, size);
+	return size == 0 ? -1 : read_socket(conn, to, size);
 }
 
 /* Small rests go back in front of what is read into the worker's area, large ones grow where they are. */
@@ -325,7 +348,7 @@ watch_half_frame(struct conn *conn, bool executed)
 	bool half = size > 0 && (size < CODEC_LENGTH_BYTES ||
 	    size - CODEC_LENGTH_BYTES < bytes_get_u32(conn->kept + conn->kept_head));
 	bool waits_for_us = conn_is_held(conn) || (conn->blocked != NOT_BLOCKED &&
-	    (conn->blocked != BLOCKED_MOVE || client_owes(&conn->client)));
+	    (conn->blocked != BLOCKED_MOVE || client_owes(&conn->client) || !output_empty(&conn->client.output)));
 
 	if (executed || waits_for_us || !half)
 		conn->frame_started_ns = 0;
@@ -341,6 +364,8 @@ unblock(struct conn *conn)
 		conn->blocked = NOT_BLOCKED;
 		conn->resumed = true;
 	}
+	if (conn->blocked == BLOCKED_MEMORY && conn->ration == RATION_GIVEN)
+		conn->blocked = NOT_BLOCKED;
 	if (conn->blocked == BLOCKED_ANSWERS && !client_owes(&conn->client))
 		conn->blocked = NOT_BLOCKED;
 	if (conn->blocked == BLOCKED_OUTPUT && output_bytes(&conn->client.output) < OUTPUT_MAX_BYTES &&

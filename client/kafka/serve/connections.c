@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "client/kafka/serve/requests.h"
+#include "common/silence.h"
 
 enum {
 	TURN_REQUESTS = 256,
@@ -38,8 +39,10 @@ struct connection {
 	int arrived;		/* unread bytes that were in the socket at session.arrived_ns */
 	size_t sent;
 	int queued;		/* unsent bytes in the socket at the last check */
-	int64_t begun_ns;	/* of the current frame, or of lingering */
+	int64_t begun_ns;	/* of lingering, or the last progress of the current frame */
 	int64_t active_ns;	/* the last progress */
+	struct silence silence;
+	bool is_reader;
 };
 
 static LIST_HEAD(, connection) connections;
@@ -126,6 +129,8 @@ send_output(struct connection *connection)
 			return false;
 		connection->sent += (size_t)bytes;
 		connection->active_ns = clock_now_ns();
+		if (connection->is_reader)
+			silence_note_output(&connection->silence, connection->active_ns, MS(setup.request_timeout_ms));
 	}
 	free(session->output);
 	session->output = NULL;
@@ -146,7 +151,7 @@ receive_part(struct connection *connection, uint8_t *to, size_t first, size_t en
 		if (bytes <= 0)
 			return false;
 		connection->active_ns = clock_now_ns();
-		if (connection->received == 0)
+		if (silence_note_input(&connection->silence, (size_t)bytes) || connection->received == 0)
 			connection->begun_ns = connection->active_ns;
 		connection->received += (size_t)bytes;
 		if ((connection->arrived -= (int)bytes) < 0) {
@@ -180,6 +185,7 @@ receive_request(struct connection *connection)
 		return false;
 	call->started_ns = connection->active_ns;
 	requests_parse(call, bytes);
+	connection->is_reader |= call->request.api_key == CODEC_FETCH;
 	return true;
 }
 
@@ -315,6 +321,12 @@ schedule_turn(struct connection *connection, bool at_once)
 	next_ns = MIN(find_deadline(connection), now_ns + MS(3600000));
 	if (next_ns <= now_ns)
 		expire_connection(connection);
+	if (silence_has_vanished(&connection->silence, connection->fd, now_ns, MS(setup.request_timeout_ms))) {
+		LOG_LIMITED(LOG_INFO, "closing a connection: its %s", "answer stays unacknowledged");
+		connection->phase = CLOSED;
+	}
+	if (connection->silence.check_ns != 0)
+		next_ns = MIN(next_ns, connection->silence.check_ns);
 	if (session->output_bytes > 0 || session->call.loan.quota != NULL)
 		next_ns = MIN(next_ns, now_ns + MS(CHECK_MS));
 	if (session->call.retry_ns != 0)
