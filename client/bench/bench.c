@@ -48,7 +48,7 @@ find_fetch_end(const struct trial *trial, int64_t now_ns)
 }
 
 static void
-run_load(struct trial *trial, struct senders *senders)
+run_load(struct trial *trial, struct senders *senders, struct receiver *receivers)
 {
 	int64_t tick_ns = trial->start_ns + TICK_NS;
 
@@ -62,6 +62,7 @@ run_load(struct trial *trial, struct senders *senders)
 		}
 		trial_turn(trial, MIN(next_ns, tick_ns));
 		if (now_ns >= tick_ns) {
+			receivers_note_progress(receivers, trial, now_ns);
 			check_progress(trial, senders, now_ns);
 			tick_ns = now_ns + TICK_NS;
 		}
@@ -69,14 +70,14 @@ run_load(struct trial *trial, struct senders *senders)
 }
 
 static void
-measure_load(struct trial *trial, struct senders *senders)
+measure_load(struct trial *trial, struct senders *senders, struct receiver *receivers)
 {
 	int64_t cpu_ns = read_cpu_ns();
 
 	if (trial->plan->senders > 0)
 		tool_say("writing test records to %s; they stay in the topic until retention removes them", trial->plan->topic);
 	trial->start_ns = trial->progress_ns = clock_now_ns();
-	run_load(trial, senders);
+	run_load(trial, senders, receivers);
 	trial->elapsed_ns = clock_now_ns() - trial->start_ns;
 	trial->cpu_ns = read_cpu_ns() - cpu_ns;
 	tally_add_records(&trial->tally, trial->elapsed_ns, 0, 0);
@@ -145,7 +146,7 @@ run_plan(const struct plan *plan)
 	senders_open(&senders, &trial);
 	receivers = receivers_open(&trial);
 	if (trial_may_continue(&trial))
-		measure_load(&trial, &senders);
+		measure_load(&trial, &senders, receivers);
 	code = report_result(&trial);
 	receivers_close(receivers, plan);
 	senders_close(&senders);

@@ -17,6 +17,7 @@ struct receiver {
 	struct lb_subscription *subscription;
 	struct trial_source entry;
 	int64_t last_batch_ns;
+	uint64_t arrivals;	/* the last result of lb_subscription_progress */
 };
 
 static int
@@ -127,6 +128,18 @@ receivers_open(struct trial *trial)
 	if (trial->plan->mode == PLAN_E2E)
 		await_follower(receivers, trial);
 	return receivers;
+}
+
+void
+receivers_note_progress(struct receiver *receivers, struct trial *trial, int64_t now_ns)
+{
+	for (int32_t i = 0; i < trial->plan->receivers; i++) {
+		uint64_t arrivals = lb_subscription_progress(receivers[i].subscription);
+
+		if (arrivals != receivers[i].arrivals)
+			trial->progress_ns = now_ns;
+		receivers[i].arrivals = arrivals;
+	}
 }
 
 void

@@ -225,6 +225,7 @@ connect_sender(struct senders *senders, int32_t index)
 	probe = make_probe(trial->plan, sender);
 	if (lb_connection_open(&sender->connection, options->address, &how, &error) == LB_OK &&
 	    (lb_connection_fetch(sender->connection, &probe, &fetched, &error) == LB_OK || is_probe_answer(error.code))) {
+		lb_connection_limit_silence(sender->connection);
 		trial_add_source(trial, &sender->entry, lb_connection_source(sender->connection));
 		return;
 	}

@@ -300,6 +300,8 @@ enum lb_code lb_connection_open(struct lb_connection **connection, const char *a
 /* NULL is allowed. */
 void lb_connection_free(struct lb_connection *connection);
 struct lb_source *lb_connection_source(struct lb_connection *connection);
+/* From now on, no request times out until timeout_ms after the last byte that arrived, or that the broker's TCP acknowledged. */
+void lb_connection_limit_silence(struct lb_connection *connection);
 
 struct lb_fetch {
 	const char *topic;
@@ -375,7 +377,8 @@ enum lb_code lb_connection_submit_find(struct lb_connection *connection, const c
  *     then be in the log twice, and behind records that were sent after it.
  *
  * When a record's time has passed without an answer nothing more is sent on its connection until one comes; when nothing else is awaited
- * on it, it is given up for another.
+ * on it, it is given up for another. A connection whose TCP gets no acknowledgement for 15 s is replaced at once, unless that
+ * would end a record with LB_OUTCOME_UNKNOWN.
  */
 struct lb_producer;
 struct lb_topic;
@@ -412,6 +415,8 @@ struct lb_totals {
 void lb_producer_totals(const struct lb_producer *producer, struct lb_totals *totals);
 /* Records that at_least_once has queued again so far. At most that many are in the log more than once. */
 uint64_t lb_producer_retried(const struct lb_producer *producer);
+/* Reports an outage that records wait for, such as LB_CANNOT_CONNECT, or LB_TIMED_OUT for a mute connection. LB_OK: there is none. */
+enum lb_code lb_producer_waiting(const struct lb_producer *producer, struct lb_error *error);
 
 /*
  * Sends what the accumulator holds, without its linger, and waits until all that was accepted before has completed and was told.
@@ -429,8 +434,9 @@ enum lb_code lb_producer_close(struct lb_producer *producer, int timeout_ms, str
 void lb_producer_free(struct lb_producer *producer);
 
 /*
- * A handle for a topic, the producer's: freed with it. Synchronous, at most 5 s or delivery_timeout_ms, whichever is less: asks the
- * broker for the topic's partitions. Their number is that of this moment. The same name twice gives the same handle.
+ * A handle for a topic, the producer's: freed with it. Synchronous: asks the broker for the topic's partitions, and fails after
+ * a silence of 5 s or delivery_timeout_ms, whichever is less. Their number is that of this moment. The same name twice gives the
+ * same handle.
  */
 enum lb_code lb_topic_open(struct lb_topic **topic, struct lb_producer *producer, const char *name, struct lb_error *error);
 const char *lb_topic_name(const struct lb_topic *topic);
@@ -600,7 +606,7 @@ struct lb_subscription_options {
 					 * above it LB_RECORD_EXCEEDS_MAX_BYTES */
 	int32_t max_wait_ms;		/* 30000: below what routers and firewalls give an idle connection */
 	int32_t min_bytes;		/* 1 */
-	int timeout_ms;			/* 5000: for connecting, and for an answer beyond its wait; then the connection is given up */
+	int timeout_ms;			/* 5000: for connecting, and for silence beyond a wait; then the connection is given up */
 	int give_up_ms;			/* -1 (never): how long a partition may be without a connection before the subscription stops */
 	struct lb_checkpoints checkpoints;	/* load, save NULL: not done. A position that load knows goes before start; where it knows none,
 						 * the one that start comes to is saved at once, so that the next run begins there
@@ -641,6 +647,8 @@ enum { LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES = 64 * 1024 * 1024, LB_SUBSCRIPTION_
  * larger than half the budget still arrives, and exceeds the budget by the difference.
  */
 enum lb_code lb_subscription_set_memory(struct lb_subscription *subscription, size_t memory_bytes, struct lb_error *error);
+/* Lets the requests for a backlog grow up to options.max_bytes_limit where a long round trip would leave the link idle. */
+void lb_subscription_grow_fetches(struct lb_subscription *subscription);
 
 /*
  * Without a handler: the next batch, waited for at most timeout_ms. It is valid until the next call on the subscription; the next
@@ -676,6 +684,8 @@ void lb_subscription_pause(struct lb_subscription *subscription, bool paused);
  * LB_CANNOT_CONNECT, or LB_STORAGE_FAILURE for a closed partition. LB_OK: no more partitions are waiting.
  */
 enum lb_code lb_subscription_waiting(const struct lb_subscription *subscription, size_t n, struct lb_error *error);
+/* A count that rises whenever a part of an unfinished answer arrives. It tells a slow link from a silent broker. */
+uint64_t lb_subscription_progress(const struct lb_subscription *subscription);
 
 /* Identifies a record. Store that of the last record handled with a position, to notice a different log later. */
 struct lb_fingerprint {

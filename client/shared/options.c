@@ -371,6 +371,7 @@ set_max_bytes(struct options *options, const char *value)
 	if (units_parse_size(value, &bytes) != 0 || bytes == 0 || bytes > LB_FETCH_MAX_BYTES)
 		return "must be a size of 1 to 8388590 bytes, such as 4096, 64K or 1.5MiB";
 	options->max_bytes = (int32_t)bytes;
+	options->max_bytes_given = true;
 	return NULL;
 }
 

@@ -63,6 +63,7 @@ struct options {
 	int64_t now_ms;			/* what both are relative to */
 	int64_t count;			/* records at most; INT64_MAX: not given */
 	int32_t max_bytes;
+	bool max_bytes_given;
 	size_t memory_bytes;	/* 0: the library's default */
 	enum lb_gap on_gap;
 

@@ -58,8 +58,10 @@ report_unknown_topic(const struct options *options, const char *topic)
 	bool unknown;
 
 	how.timeout_ms = options->timeout_ms < ASK_MS ? options->timeout_ms : ASK_MS;
-	if (lb_connection_open(&connection, options->address, &how, NULL) == LB_OK)
+	if (lb_connection_open(&connection, options->address, &how, NULL) == LB_OK) {
+		lb_connection_limit_silence(connection);
 		lb_connection_describe(connection, NULL, 0, &all, NULL);
+	}
 	lb_connection_free(connection);
 	unknown = all != NULL && lb_metadata_find(all, topic) == NULL;
 	if (unknown) {
@@ -111,6 +113,7 @@ verb_open_connection(const struct options *options, int *exit_code)
 	verb_limit_lookup(options);
 	code = lb_connection_open(&connection, options->address, &how, &error);
 	verb_end_lookup();
+	lb_connection_limit_silence(connection);
 	if (code == LB_OK)
 		return connection;
 	*exit_code = verb_report_not_opened(options, &error);

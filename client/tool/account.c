@@ -15,6 +15,7 @@
 #include "common/clock.h"
 
 enum { ACCOUNT_SKIPS_NAMED = 10 };	/* after so many, one message per second at most */
+enum { ACCOUNT_OUTAGE_S = 5 };
 
 /* For account_take_receipt. Reading this from each record's context would cost a cache miss per record. */
 static struct produce *running;
@@ -112,11 +113,31 @@ note_refusal(struct produce *produce, const struct underway_record *record, int3
 	}
 }
 
+/* A restart of the broker is routine, so only a silent or a long outage is reported. */
+static void
+say_outage(struct produce *produce)
+{
+	struct lb_error cause;
+	enum lb_code code = lb_producer_waiting(produce->producer, &cause);
+
+	if (code == LB_OK) {
+		produce->outage_due_ns = 0;
+		return;
+	}
+	if (produce->outage_due_ns == 0)
+		produce->outage_due_ns = clock_now_ns() + (code == LB_TIMED_OUT ? 0 : ACCOUNT_OUTAGE_S * (int64_t)CLOCK_NS_PER_S);
+	if (clock_now_ns() < produce->outage_due_ns)
+		return;
+	produce->outage_due_ns = INT64_MAX;
+	tool_say("waiting for the broker: %s", cause.text);
+}
+
 void
 account_say_retried(struct produce *produce)
 {
 	uint64_t retried = produce->producer == NULL ? 0 : lb_producer_retried(produce->producer);
 
+	say_outage(produce);
 	if (retried <= produce->retried)
 		return;
 	tool_say("%s: connection lost, sending again; %" PRIu64 " record%s may be doubled so far", produce->topic_name, retried,

@@ -34,6 +34,7 @@ struct produce {
 	int64_t skipped;		/* bad records; they also count as refused or as not sent */
 	int64_t skip_said_ns;
 	uint64_t retried;		/* records that may be doubled, as reported so far */
+	int64_t outage_due_ns;		/* when to report the present outage; 0: there is none */
 	bool denied;		/* ACCESS_DENIED has been reported */
 	struct refusal refusal;
 	struct lb_error failure;	/* the first thing that was not acknowledged */

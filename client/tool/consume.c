@@ -40,7 +40,8 @@ struct consume {
 	struct rlimit descriptors;	/* the limit that we were started with */
 	bool starting;			/* the next position from the subscription is a partition's start */
 	int result;			/* enum tool_exit of a failure on our side */
-	int64_t waited_ns;		/* for the broker, since the last batch */
+	int64_t waited_ns;		/* for the broker, since the last batch or part of an answer */
+	uint64_t arrivals;		/* the last result of lb_subscription_progress */
 	int64_t silent_ns;		/* waited since a request timed out */
 	int64_t left;			/* records that may still be delivered */
 	int64_t written;		/* records in the output; with --exec, in this batch */
@@ -385,7 +386,7 @@ is_broker_silent(const struct consume *consume)
 }
 
 /*
- * A replay stalls when no records arrive. The other readers wait for new records, so they stall only when a request has timed out
+ * A replay stalls when no records arrive, not even in part. The other readers wait for new records, so they stall only when a request has timed out
  * and a new connection stays silent too. The library would wait for the whole timeout again.
  */
 static bool
@@ -442,6 +443,16 @@ report_stall(const struct consume *consume)
 	return TOOL_TIMEOUT;
 }
 
+static void
+note_arrivals(struct consume *consume)
+{
+	uint64_t arrivals = lb_subscription_progress(consume->subscription);
+
+	if (arrivals != consume->arrivals)
+		consume->waited_ns = 0;
+	consume->arrivals = arrivals;
+}
+
 /* Returns TOOL_DONE at any good end. */
 static int
 turn(struct consume *consume)
@@ -451,6 +462,7 @@ turn(struct consume *consume)
 		verb_end_lookup();
 		if (is_over(consume))
 			break;
+		note_arrivals(consume);
 		if (has_stalled(consume))
 			return report_stall(consume);
 		waiting_report(&consume->waiting, consume->subscription, consume->options, consume->waited_ns);
@@ -536,6 +548,8 @@ run(struct consume *consume)
 	set_times(consume);
 	if (consume->options->memory_bytes > 0)
 		lb_subscription_set_memory(consume->subscription, consume->options->memory_bytes, NULL);
+	if (!consume->options->max_bytes_given && consume->options->exec == NULL)
+		lb_subscription_grow_fetches(consume->subscription);
 	if (consume->options->exec == NULL)
 		put_bracket(consume, "[");
 	result = turn(consume);

@@ -10,9 +10,10 @@ suites += \
 	%D%/test_stop_marker %D%/test_caches %D%/test_walk %D%/test_backoff %D%/test_board \
 	%D%/test_channel %D%/test_codec %D%/test_commit %D%/test_crc32c %D%/test_fetch %D%/test_hold %D%/test_jobs \
 	%D%/test_opening %D%/test_output %D%/test_produce %D%/test_record %D%/test_topics %D%/test_lib_caller \
-	%D%/test_lib_address %D%/test_roster \
+	%D%/test_lib_address %D%/test_lib_progress %D%/test_roster \
 	%D%/test_units %D%/test_input_forms %D%/test_unwritten %D%/test_steps
 %C%_test_lib_caller_LDFLAGS = $(libclock_ldflags)
+%C%_test_lib_progress_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_connecting_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_connection_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_connecting_SOURCES = %D%/test_lib_connecting.c tests/kit/resolver.h tests/kit/resolver.c

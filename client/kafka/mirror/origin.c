@@ -43,9 +43,12 @@ static enum lb_code
 connect_once(const struct mirror *mirror, struct lb_connection **connection, struct lb_error *error)
 {
 	struct lb_connection_options options = lb_connection_defaults();
+	enum lb_code code;
 
 	options.timeout_ms = mirror->options->timeout_ms;
-	return *connection != NULL ? LB_OK : lb_connection_open(connection, mirror->options->address, &options, error);
+	code = *connection != NULL ? LB_OK : lb_connection_open(connection, mirror->options->address, &options, error);
+	lb_connection_limit_silence(*connection);
+	return code;
 }
 
 static void

@@ -1,6 +1,7 @@
 /*
  * From addresses to an open connection: one address after the other, each for its share of the time.
  */
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include <errno.h>
@@ -16,10 +17,11 @@
 
 enum { CONNECTING_BACKLOG_RETRY_MS = 10 };	/* a Unix socket's full backlog is told by EAGAIN, not by waiting */
 
+/* The probes keep an idle connection in the table of a NAT. The kernel gives up after two minutes. */
 static void
 set_socket_options(int fd)
 {
-	int on = 1, idle_s = 60, interval_s = 10, probes = 6;
+	int on = 1, idle_s = 10, interval_s = 2, probes = 55;
 
 	/* Each is a wish: a connection without it still works. */
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
@@ -170,6 +172,8 @@ lb_connecting_process(struct lb_connection *connection, struct lb_error *cause)
 		hope = look(connection);
 	else if (now_ns >= connection->attempt_again_ns)
 		hope = try_connect(connection);
+	if (now_ns >= connection->attempt_deadline_ns && connection->next_address == connection->addresses.count)
+		connection->attempt_deadline_ns = MAX(connection->attempt_deadline_ns, lb_progress_deadline_ns(connection));
 	if (hope && connection->state == CONNECTION_CONNECTING && now_ns >= connection->attempt_deadline_ns) {
 		connection->connect_errno = ETIMEDOUT;
 		hope = false;

@@ -185,13 +185,14 @@ expire_one(struct operation_queue *queue, struct operation **link)
  * append to the queues, or end the connection: the link stays good in the one case, and is not used in the other.
  */
 static void
-expire_queue(struct operation_queue *queue, struct lb_connection *connection, int64_t now_ns)
+expire_queue(struct operation_queue *queue, struct lb_connection *connection, int64_t now_ns, int64_t postponed_ns)
 {
 	struct operation **link = &queue->first;
 
 	while (connection->state != CONNECTION_ENDED && *link != NULL) {
 		struct operation *operation = *link;
 
+		operation->deadline_ns = MAX(operation->deadline_ns, postponed_ns);
 		if (operation->done != NULL && operation->deadline_ns <= now_ns) {
 			link = expire_one(queue, link);
 			continue;
@@ -212,13 +213,15 @@ extend_deadlines(struct operation_queue *queue, int64_t by_ns, int64_t now_ns)
 static void
 expire(struct lb_connection *connection)
 {
-	int64_t now_ns, since_last_turn_ns;
+	int64_t now_ns, since_last_turn_ns, postponed_ns;
 
 	if (connection->earliest_ns == INT64_MAX)
 		return;
 	now_ns = clock_now_ns();
 	since_last_turn_ns = now_ns - connection->turned_ns;
 	connection->turned_ns = now_ns;
+	if (connection->received)
+		connection->progress_ns = now_ns;
 	if (now_ns < connection->earliest_ns)
 		return;
 	/* This turn is late and found the socket ready: the time passed in the caller, not at the broker. */
@@ -227,8 +230,9 @@ expire(struct lb_connection *connection)
 		extend_deadlines(&connection->unsent, since_last_turn_ns, now_ns);
 	}
 	connection->earliest_ns = INT64_MAX;
-	expire_queue(&connection->unanswered, connection, now_ns);
-	expire_queue(&connection->unsent, connection, now_ns);
+	postponed_ns = lb_progress_deadline_ns(connection);
+	expire_queue(&connection->unanswered, connection, now_ns, postponed_ns);
+	expire_queue(&connection->unsent, connection, now_ns, postponed_ns);
 }
 
 static void
@@ -305,7 +309,7 @@ lb_connection_turn(struct lb_connection *connection)
 {
 	struct lb_error cause;
 
-	connection->transferred = false;
+	connection->transferred = connection->received = false;
 	lb_connecting_forget_retired(connection);
 	if (connection->state == CONNECTION_CONNECTING && lb_connecting_process(connection, &cause) != LB_OK)
 		end_connection(connection, cause.code, cause.text);
@@ -380,6 +384,7 @@ lb_connection_submit(struct lb_connection *connection, struct operation *operati
 	if (operation->timeout_ms < 1)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "timeout_ms is %d; it must be at least 1",
 		    operation->timeout_ms);
+	connection->produced |= operation->kind != LB_FRAME_QUESTION;
 	operation->id = connection->next_id;
 	connection->next_id = connection->next_id == INT32_MAX ? 0 : connection->next_id + 1;
 	bytes_put_i32(operation->frame + CONNECTION_ID_AT, operation->id);

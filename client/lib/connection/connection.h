@@ -63,6 +63,18 @@ bool lb_connection_is_open(const struct lb_connection *connection);
 /* After an answer to lb_connection_submit_describe: will the broker send a closing frame? */
 bool lb_connection_expects_closing(const struct lb_connection *connection);
 
+/* When a byte last arrived, or the peer's TCP acknowledged more records; 0: never. May ask the kernel. */
+int64_t lb_connection_progress_ns(struct lb_connection *connection);
+/* Like lb_connection_limit_silence. The progress of connections that can starve this one counts too; the callback returns its time. */
+typedef int64_t lb_siblings_cb(void *context);
+void lb_connection_share_link(struct lb_connection *connection, lb_siblings_cb *siblings, void *context);
+/* True if the peer's TCP has acknowledged neither data nor probes for 15 s. An acknowledged zero window is not mute. */
+bool lb_connection_is_mute(const struct lb_connection *connection, int64_t now_ns);
+/* After lb_connection_free, the kernel will not send what it still has. */
+void lb_connection_discard_unsent(struct lb_connection *connection);
+/* The shortest that TCP has seen; 0: unknown. Asks the kernel. */
+int64_t lb_connection_round_trip_ns(const struct lb_connection *connection);
+
 /*
  * Ends our side when everything has left; the broker executes what it got whole and closes, upon which the connection
  * has failed with LB_CLOSED. What makes PRODUCE with LB_ACK_NONE arrive before a program exits.

@@ -1,7 +1,8 @@
 /*
  * What the files of the connection share: connection.c (its life), connecting.c (until it is open), transfer.c (bytes
- * out and in, answers to operations), operation.c (the queue's entries and how they complete), requests.c and calls.c
- * (the public calls). Only connection.c ends a connection: connecting.c and transfer.c return what happened.
+ * out and in, answers to operations), operation.c (the queue's entries and how they complete), progress.c (whether
+ * bytes move), requests.c and calls.c (the public calls). Only connection.c ends a connection: connecting.c and transfer.c
+ * return what happened.
  */
 #ifndef CLIENT_LIB_CONNECTION_STATE_H
 #define CLIENT_LIB_CONNECTION_STATE_H
@@ -80,6 +81,13 @@ struct lb_connection {
 	int64_t earliest_ns;		/* no deadline is earlier; INT64_MAX: there is none */
 	int64_t turned_ns;		/* the end of the last turn that had a deadline */
 	bool transferred;		/* bytes came or left in this turn */
+	bool received;			/* bytes came in this turn */
+	bool produced;			/* a PRODUCE was submitted; other requests are too small to take time */
+	bool limits_silence;		/* progress postpones the deadlines */
+	int64_t progress_ns;		/* the last that is known; 0: none */
+	uint64_t acked_bytes;		/* when the kernel was last asked */
+	lb_siblings_cb *siblings;
+	void *siblings_context;
 	struct operation_queue unsent;	/* the first has sent_bytes outside already */
 	size_t sent_bytes;
 	struct operation_queue left;	/* LB_FRAME_UNANSWERED, sent, not completed yet */
@@ -110,6 +118,11 @@ struct lb_wants lb_connection_wants(const struct lb_connection *connection);
 enum lb_code lb_connecting_begin(struct lb_connection *connection, struct lb_error *cause);
 enum lb_code lb_connecting_process(struct lb_connection *connection, struct lb_error *cause);
 void lb_connecting_forget_retired(struct lb_connection *connection);
+
+/* ---- progress.c ---- */
+
+/* Progress has postponed all deadlines to this time; 0: it has not. */
+int64_t lb_progress_deadline_ns(struct lb_connection *connection);
 
 /* ---- transfer.c ---- */
 

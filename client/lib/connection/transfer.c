@@ -269,7 +269,7 @@ lb_transfer_receive(struct lb_connection *connection)
 		return errno == EINTR ? TRANSFER_MORE : errno == EAGAIN ? TRANSFER_WAIT : TRANSFER_ERRNO;
 	if (got == 0)
 		return TRANSFER_EOF;
-	connection->transferred = true;
+	connection->transferred = connection->received = true;
 	input->end += (size_t)got;
 	return (size_t)got == room ? TRANSFER_MORE : TRANSFER_WAIT;
 }

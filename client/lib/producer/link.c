@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/lib/error.h"
 #include "client/lib/producer/groups.h"
@@ -15,6 +16,7 @@ enum {
 	MEMORY_RETRY_MS = 10,	/* what could be sent and was not had no memory for its operation */
 	UNCONFIRMED_MANY = 256,	/* requests with ack none: the broker is behind */
 	LOCAL_ANSWER_MS = 10,	/* for all links that connect together */
+	MUTE_CHECK_NS = CLOCK_NS_PER_S / 2,
 };
 
 void
@@ -24,7 +26,7 @@ lb_link_drop(struct lb_link *link)
 
 	link->connection = NULL;
 	link->opened = false;
-	link->silent = false;
+	link->silent = link->mute = false;
 	link->ask_next = NULL;
 	lb_watch_end(&link->watch);
 	lb_connection_free(connection);
@@ -84,10 +86,22 @@ serves_topic(const struct lb_link *link, const struct lb_topic *topic)
 	return false;
 }
 
+int64_t
+lb_link_find_progress(void *producer)
+{
+	int64_t last_ns = 0;
+
+	for (struct lb_link *link = ((struct lb_producer *)producer)->links; link != NULL; link = link->next)
+		if (link->in_flight > 0 && link->connection != NULL)
+			last_ns = MAX(last_ns, lb_connection_progress_ns(link->connection));
+	return last_ns;
+}
+
 static void
 begin_to_connect(struct lb_link *link, int64_t now_ns)
 {
 	if (lb_connection_open(&link->connection, link->producer->address, NULL, &link->failure) == LB_OK) {
+		lb_connection_share_link(link->connection, lb_link_find_progress, link->producer);
 		/* This asks for the closing frame. Also, a restarted broker may have other groups. */
 		for (const struct lb_topic *topic = link->producer->topics; topic != NULL; topic = topic->next)
 			if (serves_topic(link, topic))
@@ -148,6 +162,20 @@ lb_link_give_up(struct lb_link *link, int64_t now_ns)
 {
 	lb_error_set(&link->failure, LB_TIMED_OUT, NULL, -1, -1, "%s: no answer", link->producer->address);
 	lose(link, now_ns);
+}
+
+void
+lb_link_replace_mute(struct lb_link *link, int64_t now_ns)
+{
+	if (link->connection == NULL || now_ns < link->mute_check_ns)
+		return;
+	link->mute_check_ns = now_ns + MUTE_CHECK_NS;
+	link->mute = lb_connection_is_mute(link->connection, now_ns);
+	if (!link->mute || (link->in_flight > 0 && !link->producer->options.at_least_once))
+		return;
+	if (link->in_flight > 0)
+		lb_connection_discard_unsent(link->connection);
+	lb_link_give_up(link, now_ns);
 }
 
 int

@@ -17,6 +17,10 @@ enum lb_frame_kind lb_link_frame_kind(const struct lb_link *link);
 void lb_link_process(struct lb_link *link, int64_t now_ns);
 /* Ends a connection that answers no more. */
 void lb_link_give_up(struct lb_link *link, int64_t now_ns);
+/* Ends a mute connection, unless that would make the outcome of a record unknown. */
+void lb_link_replace_mute(struct lb_link *link, int64_t now_ns);
+/* An lb_siblings_cb: the last progress of this producer's records, which may fill the network. */
+int64_t lb_link_find_progress(void *producer);
 /* Ends the connection, if there is one, for good. */
 void lb_link_drop(struct lb_link *link);
 /* Milliseconds until the link wants to be processed, whatever happens; -1: nothing is waited for. */

@@ -235,6 +235,21 @@ lb_producer_retried(const struct lb_producer *producer)
 	return producer->retried;
 }
 
+enum lb_code
+lb_producer_waiting(const struct lb_producer *producer, struct lb_error *error)
+{
+	for (const struct lb_link *link = producer != NULL ? producer->links : NULL; link != NULL; link = link->next) {
+		if (link->mute && link->in_flight > 0)
+			return lb_error_set(error, LB_TIMED_OUT, NULL, -1, -1, "%s: no answer", producer->address);
+		if (link->opened || TAILQ_EMPTY(&link->ready) || link->backoff.wait_ns == 0)
+			continue;
+		if (error != NULL)
+			*error = link->failure;
+		return (enum lb_code)link->failure.code;
+	}
+	return LB_OK;
+}
+
 /* Completes what is outstanding: unknown where a connection has sent it, else with `code`. */
 static void
 stop(struct lb_producer *producer, enum lb_code code, const char *reason)

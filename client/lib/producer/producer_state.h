@@ -66,6 +66,8 @@ struct lb_link {
 	struct lb_topic *ask_next;	/* the topic to ask for after those; NULL: none */
 	uint8_t confirmation[LB_EMPTY_METADATA_BYTES];	/* the frame of a METADATA request for no topic */
 	bool silent;			/* the time of a bundle in flight has passed, and no answer has come since: nothing more is sent */
+	bool mute;			/* see lb_connection_is_mute */
+	int64_t mute_check_ns;		/* when to check that again */
 	struct lb_watch watch;
 	int in_flight;			/* bundles that the connection has */
 	int given_up;			/* of these: settled, since their time has passed */

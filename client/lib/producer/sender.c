@@ -227,5 +227,6 @@ lb_sender_expire(struct lb_producer *producer, int64_t now_ns)
 	for (struct lb_link *link = producer->links; link != NULL; link = link->next) {
 		if (link->silent && link->given_up == link->in_flight)
 			lb_link_give_up(link, now_ns);
+		lb_link_replace_mute(link, now_ns);
 	}
 }

@@ -111,6 +111,7 @@ open_topic(struct lb_threaded *t)
 	else if (!STAILQ_EMPTY(&t->queue) && clock_now_ns() >= t->backoff.due_ns)
 		t->probe_done = lb_connection_open(&t->probe, t->address, NULL, &t->obstacle) != LB_OK ||
 		    lb_connection_submit_describe(t->probe, &name, 1, note_probe_result, t, &t->obstacle) != LB_OK;
+	lb_connection_limit_silence(t->probe);
 	if (!t->probe_done)
 		return;
 	end_probe(t);

@@ -30,7 +30,7 @@ refuse_null(const char *argument, struct lb_error *error)
 
 /* On a connection of its own: what is under way on the others goes on undisturbed. */
 static enum lb_code
-ask(const struct lb_producer *producer, const char *name, struct lb_metadata **metadata, struct lb_error *error)
+ask(struct lb_producer *producer, const char *name, struct lb_metadata **metadata, struct lb_error *error)
 {
 	struct lb_connection_options how = lb_connection_defaults();
 	struct lb_connection *connection;
@@ -41,6 +41,7 @@ ask(const struct lb_producer *producer, const char *name, struct lb_metadata **m
 	code = lb_connection_open(&connection, producer->address, &how, error);
 	if (code != LB_OK)
 		return code;
+	lb_connection_share_link(connection, lb_link_find_progress, producer);
 	code = lb_connection_describe(connection, &name, 1, metadata, error);
 	lb_connection_free(connection);
 	return code;

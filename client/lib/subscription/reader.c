@@ -17,6 +17,11 @@
 /* A connection that lasted so long without an answer (to a FETCH that was held) was one. */
 static const int64_t LASTED_NS = CLOCK_NS_PER_S;
 
+/* An answer that arrives for so long shows that the link is full. */
+static const int64_t SLOW_ANSWER_NS = CLOCK_NS_PER_S / 2;
+
+/* The link idles for one round trip per FETCH. A FETCH that may grow is sized to last for this many. */
+enum { FETCH_ROUND_TRIPS = 16, NEAR_BROKER_NS = 5 * CLOCK_NS_PER_MS };
 /* More than the header of a FETCH answer, so that no answer fills its buffer. Holds any FIND answer or closing frame. */
 enum { HEADER_BYTES = 64 };
 /* A probe is a FETCH for only the length of the next record. */
@@ -139,20 +144,35 @@ wait_for_next_try(struct lb_reader *reader, const struct lb_error *error, int64_
 		reader->backoff.due_ns = reader->down_since_ns + give_up_ns;
 }
 
+/* True if the connection timed out after other readers had filled the link. That is no fault of the broker. */
+static bool
+was_starved(const struct lb_reader *reader, int code)
+{
+	return (code == LB_TIMED_OUT || code == LB_CANNOT_CONNECT) &&
+	    reader->setting->crowded_ns - MAX(reader->opened_ns, lb_connection_progress_ns(reader->connection)) >= LASTED_NS;
+}
+
 /* The connection does not work any more. If it did, the time without one begins now. */
 static void
 lose(struct lb_reader *reader, const struct lb_error *why, int64_t now_ns)
 {
 	struct lb_error error = *why;
+	bool starved = was_starved(reader, error.code);
 
-	if (reader->answered || (error.code == LB_LOST && now_ns - reader->opened_ns >= LASTED_NS)) {
+	if (reader->answered || starved || (error.code == LB_LOST && now_ns - reader->opened_ns >= LASTED_NS)) {
 		lb_backoff_worked(&reader->backoff);
 		reader->down_since_ns = now_ns;
 	}
 	lb_reader_close(reader);
 	lb_cursor_lost(&reader->cursor);
-	if (lb_cursor_wants(&reader->cursor) != LB_ASK_NOTHING)
+	if (lb_cursor_wants(&reader->cursor) != LB_ASK_NOTHING && !starved)
 		wait_for_next_try(reader, &error, now_ns);
+}
+
+static int64_t
+get_crowded_ns(void *setting)
+{
+	return ((const struct lb_reader_setting *)setting)->crowded_ns;
 }
 
 enum lb_code
@@ -171,6 +191,7 @@ lb_reader_connect(struct lb_reader *reader, int64_t now_ns, struct lb_error *err
 	reader->answered = false;
 	reader->look = reader->first && reader->cursor.state != LB_CURSOR_UNPLACED ? LB_LOOK_NOW : LB_LOOK_NO;
 	if (lb_connection_open(&reader->connection, reader->setting->address, &options, &why) == LB_OK) {
+		lb_connection_share_link(reader->connection, get_crowded_ns, reader->setting);
 		follow(reader);
 		return LB_OK;
 	}
@@ -179,6 +200,28 @@ lb_reader_connect(struct lb_reader *reader, int64_t now_ns, struct lb_error *err
 	if (error != NULL)
 		*error = why;
 	return is_final(why.code) ? (enum lb_code)why.code : LB_OK;
+}
+
+static void
+note_partial_answer(struct lb_reader *reader, int64_t now_ns)
+{
+	struct lb_reader_setting *setting = reader->setting;
+	size_t bytes;
+	const uint8_t *frame = lb_connection_peek(reader->connection, &bytes);
+
+	if (bytes <= reader->arrived_bytes)
+		return;
+	if (reader->arrived_bytes == 0)
+		reader->arriving_ns = now_ns - setting->away_ns;
+	reader->arrived_bytes = bytes;
+	reader->trouble.code = LB_OK;
+	setting->arrivals++;
+	if (now_ns - setting->away_ns - reader->arriving_ns >= SLOW_ANSWER_NS) {
+		setting->crowded_ns = now_ns;
+		reader->answered = true;
+	}
+	if (reader->asked == LB_ASK_FETCH)
+		lb_cursor_preview(&reader->cursor, frame, bytes);
 }
 
 void
@@ -200,12 +243,8 @@ lb_reader_process(struct lb_reader *reader, int64_t now_ns)
 		lb_connection_give_buffer(reader->connection, malloc(HEADER_BYTES), HEADER_BYTES);
 	lb_source_process(source);
 	follow(reader);
-	if (reader->asked == LB_ASK_FETCH) {
-		size_t bytes;
-		const uint8_t *frame = lb_connection_peek(reader->connection, &bytes);
-
-		lb_cursor_preview(&reader->cursor, frame, bytes);
-	}
+	if (reader->asked != LB_ASK_NOTHING)
+		note_partial_answer(reader, now_ns);
 }
 
 /* ---- answers: called from inside the connection, so they only note ---- */
@@ -246,6 +285,19 @@ keep_batch(struct lb_reader *reader, const struct lb_batch *batch)
 	reader->buffer = (struct lb_buffer){ 0 };
 }
 
+/* The cursor has sized the next FETCH for its records. This enlarges it for a distant broker, in steps that let buffers be reused. */
+static void
+grow_fetch(struct lb_reader *reader, size_t answer_bytes)
+{
+	const struct lb_subscription_options *options = reader->setting->options;
+	int64_t took_ns = clock_now_ns() - reader->asked_ns, trip_ns, bytes;
+
+	if (took_ns < NEAR_BROKER_NS || (trip_ns = lb_connection_round_trip_ns(reader->connection)) < NEAR_BROKER_NS)
+		return;
+	bytes = roundup((int64_t)answer_bytes * FETCH_ROUND_TRIPS * MIN(trip_ns, CLOCK_NS_PER_S) / took_ns, options->max_bytes);
+	reader->cursor.max_bytes = (int32_t)MAX(reader->cursor.max_bytes, MIN(bytes, options->max_bytes_limit));
+}
+
 static void
 on_fetched(void *context, const struct lb_answer *answer, const struct lb_error *error)
 {
@@ -274,6 +326,8 @@ on_fetched(void *context, const struct lb_answer *answer, const struct lb_error 
 	lb_cursor_fetched(&reader->cursor, &fetched, reader->asked_ns, &batch);
 	if (batch.record_count > 0)
 		keep_batch(reader, &batch);
+	if (reader->setting->grows && batch.record_count > 0 && batch.lag > 0)
+		grow_fetch(reader, fetched.payload_bytes);
 }
 
 static void
@@ -443,6 +497,7 @@ ask(struct lb_reader *reader, int64_t now_ns)
 	provide_buffer(reader);
 	reader->asked = question(reader);
 	reader->asked_ns = now_ns;
+	reader->arrived_bytes = 0;
 	if (reader->asked == LB_ASK_FETCH)
 		code = submit_fetch(reader, &error);
 	else if (reader->asked == LB_ASK_FIND)

@@ -42,6 +42,9 @@ struct lb_reader_setting {
 	struct alarms alarms;
 	TAILQ_HEAD(lb_reader_list, lb_reader) queues[LB_QUEUES];
 	int64_t away_ns;	/* all the time that the caller kept the subscription from working */
+	uint64_t arrivals;	/* see lb_subscription_progress */
+	int64_t crowded_ns;	/* when a part of a slow answer last arrived: then the other readers may be starved */
+	bool grows;		/* see lb_subscription_grow_fetches */
 };
 
 /* A batch, and the block of memory that its records stand in. */
@@ -80,6 +83,8 @@ struct lb_reader {
 	enum lb_question asked;
 	int64_t asked_ns;
 	struct lb_buffer buffer;	/* for its answer */
+	size_t arrived_bytes;		/* of that answer */
+	int64_t arriving_ns;		/* when its first part arrived, less setting->away_ns */
 	size_t wanted_bytes;		/* the loan that it waits for */
 	uint8_t frame[LB_READER_FRAME_BYTES];
 	struct lb_error refusal;	/* why the connection is given up; code LB_OK = it is not */

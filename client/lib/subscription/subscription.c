@@ -389,6 +389,19 @@ lb_subscription_set_memory(struct lb_subscription *subscription, size_t memory_b
 	return LB_OK;
 }
 
+void
+lb_subscription_grow_fetches(struct lb_subscription *subscription)
+{
+	if (subscription != NULL)
+		subscription->setting.grows = true;
+}
+
+uint64_t
+lb_subscription_progress(const struct lb_subscription *subscription)
+{
+	return subscription != NULL ? subscription->setting.arrivals : 0;
+}
+
 enum lb_code
 lb_subscription_expect(struct lb_subscription *subscription, int32_t partition, const struct lb_fingerprint *last,
     struct lb_error *error)
