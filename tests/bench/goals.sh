@@ -10,6 +10,8 @@
 . "$(dirname "$0")/sizing.sh"
 # shellcheck source=tests/bench/sustained.sh
 . "$(dirname "$0")/sustained.sh"
+# shellcheck source=tests/links/link.sh
+. "$(dirname "$0")/../links/link.sh"
 
 # holding FETCHES COMMAND...: `holder` selects another command of the probe.
 holding() {
@@ -314,10 +316,30 @@ row_backup() {
 	show 2 'logbroker backup' 1 '<=1.5x'
 }
 
+# over_link copy|produce|consume: the client is of the same build as the broker.
+over_link() {
+	LOGBROKER_BUILD=$broker_build TMPDIR=$PWD "$links/rates.sh" "$1"
+}
+
+row_link() {
+	can_make_links || fail 'link needs access to /dev/net/tun, and root or user namespaces'
+	alternate_builds 'copy: over_link copy' 'broker_produce: over_link produce' 'broker_consume: over_link consume'
+	title '100 MB in 1 partition, over 1 Gbit/s with a round trip of 150 ms'
+	figure bytes_per_s MB/s 1e6
+	show copy 'plain TCP copy'
+	show_builds broker_produce 'logbroker produce' copy '>=0.7x'
+	show_builds broker_consume 'logbroker consume' copy '>=0.7x'
+}
+
+link_row='link'
+if [ -z "${BENCH_ROWS:-}" ] && ! can_make_links; then
+	echo 'bench: the row link is left out; it needs access to /dev/net/tun, and root or user namespaces' >&2
+	link_row=
+fi
 http_rows='post post1 get sse'
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers backup clients \
-    P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $http_rows}"
+    P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"
