@@ -228,6 +228,12 @@ part_slowdisk() {
 	grep '^| ' "$logs/slowdisk.log"
 }
 
+part_links() {
+	build_gcc_tests client/examples/{produce,follow,relay} || return
+	run links tests/links/run.sh
+	grep '^| ' "$logs/links.log"
+}
+
 part_kafka() {
 	build_gcc_tests || return
 	run kafka tests/kafka/real/run.sh
