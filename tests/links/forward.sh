@@ -85,6 +85,15 @@ cut_link_for() {
 	mend_link
 }
 
+# A pipe loses records here: its reader has saved the checkpoint, and its writer has not delivered them.
+kill_all_in_outage() {
+	cut_link
+	sleep 4
+	await kill_matching .
+	forget_connections	# or the kernel would still deliver the rest
+	mend_link
+}
+
 find_in_recipe() {
 	pgrep -s "$(<forwarder)" -f "$1"
 }
@@ -128,6 +137,7 @@ case_forward() {
 	suffer kill_in_recipe '^logbroker follow'
 	suffer kill_in_recipe '^logbroker.* produce'
 	suffer kill_in_recipe '^(/bin/)?sh -c'
+	suffer kill_all_in_outage
 	suffer cut_link_for 35
 	suffer forget_connections
 	suffer restart_site central stop
