@@ -52,6 +52,9 @@ send_line(struct sending *sending, const char *line, size_t bytes)
 	sending->line++;
 	if (bytes == 0)
 		return;
+	/* Read ahead only what the link carries in a few seconds. */
+	while (lb_producer_is_ahead(sending->producer))
+		lb_source_poll(lb_producer_source(sending->producer), 1000);
 	/* Would block: too much is on its way. This line once more when some of it has arrived. */
 	while ((code = lb_topic_send(sending->topic, line, key_bytes, line, bytes, on_receipt, (void *)sending->line, &error)) ==
 	    LB_WOULD_BLOCK)
@@ -150,6 +153,7 @@ main(int argc, char **argv)
 		lb_producer_free(sending.producer);
 		return 1;
 	}
+	lb_producer_limit_silence(sending.producer);	/* a slow link is no failure */
 	failed = send_input(&sending) != 0 || sending.failures > 0;
 	/* Waits for what is on its way; frees the producer and the topic in any case. */
 	if (lb_producer_close(sending.producer, 10000, &totals, &error) != LB_OK) {

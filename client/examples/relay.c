@@ -52,7 +52,7 @@ on_receipt(void *context, const struct lb_receipt *receipt, const struct lb_erro
 	relay->on_their_way -= receipt->record_count;
 	if (error != NULL)
 		fail(relay, error->text);
-	else if (relay->on_their_way < TOO_MANY_RECORDS / 2 && relay->from != NULL)
+	else if (relay->on_their_way < TOO_MANY_RECORDS / 2 && relay->from != NULL && !lb_producer_is_ahead(relay->producer))
 		lb_subscription_pause(relay->from, false);
 	end_if_done(relay);
 }
@@ -80,7 +80,7 @@ on_batch(void *context, const struct lb_batch *batch)
 		fail(relay, error.text);
 		return -1;
 	}
-	if (full || relay->on_their_way >= TOO_MANY_RECORDS)
+	if (full || relay->on_their_way >= TOO_MANY_RECORDS || lb_producer_is_ahead(relay->producer))
 		lb_subscription_pause(relay->from, true);
 	return 0;
 }
@@ -123,6 +123,7 @@ begin(struct relay *relay, char **argv)
 		fail(relay, error.text);
 		return -1;
 	}
+	lb_producer_limit_silence(relay->producer);	/* a slow link is no failure */
 	if (lb_event_attach(lb_subscription_source(relay->from), relay->base) != 0 ||
 	    lb_event_attach(lb_producer_source(relay->producer), relay->base) != 0) {
 		fail(relay, "cannot attach to the event loop");

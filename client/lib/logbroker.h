@@ -417,6 +417,17 @@ void lb_producer_totals(const struct lb_producer *producer, struct lb_totals *to
 uint64_t lb_producer_retried(const struct lb_producer *producer);
 /* Reports an outage that records wait for, such as LB_CANNOT_CONNECT, or LB_TIMED_OUT for a mute connection. LB_OK: there is none. */
 enum lb_code lb_producer_waiting(const struct lb_producer *producer, struct lb_error *error);
+/*
+ * From now on, delivery_timeout_ms and the timeout of lb_producer_close measure silence. They start again with each answer
+ * on a record's connection, and while the oldest request there is still travelling to the broker.
+ */
+void lb_producer_limit_silence(struct lb_producer *producer);
+/*
+ * True while the producer holds more than 512 KiB plus what was answered in about the last 3 s; false while the broker
+ * is away, or only a long linger_ms holds the records. A program with a backlog
+ * processes the producer instead of sending while it is true. Sends do not check it.
+ */
+bool lb_producer_is_ahead(const struct lb_producer *producer);
 
 /*
  * Sends what the accumulator holds, without its linger, and waits until all that was accepted before has completed and was told.

@@ -141,6 +141,18 @@ hand_over(struct produce *produce, const struct framing_record *record, const ui
 	return code;
 }
 
+/* No record can join a batch meanwhile, so none lingers. Returns false if the work has failed, or is to end. */
+static bool
+wait_for_link(struct produce *produce)
+{
+	if (!lb_producer_is_ahead(produce->producer))
+		return true;
+	lb_producer_flush(produce->producer, 0, NULL);
+	while (going(produce) && lb_producer_is_ahead(produce->producer))
+		wait_for_event(produce, -1, tool_stop_fd());
+	return going(produce);
+}
+
 /* Waits for room when there is none; the record may still be here when the work has failed meanwhile, or is to end. */
 static void
 send_record(struct produce *produce, const struct framing_record *record, const uint8_t *key, size_t key_bytes)
@@ -174,7 +186,7 @@ take_record(struct produce *produce, const char *input, struct framing_record *r
 	produce->record_number++;
 	if (!has_key || (record->size == 0 && !fill_empty_record(produce, record)))
 		say_bad_record(produce, input, record, has_key);
-	else
+	else if (wait_for_link(produce))
 		send_record(produce, record, key, key_bytes);
 }
 
@@ -316,7 +328,7 @@ check_inputs(const struct options *options)
 
 /* ---- the end ---- */
 
-/* The library ends each record within the timeout. With --timeout off, a signal must still be able to end the wait. */
+/* The library ends each record after a silence of the timeout. With --timeout off, a signal must still be able to end the wait. */
 static void
 await_receipts(struct produce *produce)
 {
@@ -427,6 +439,7 @@ open_topic(struct produce *produce)
 	if (lb_producer_open(&produce->producer, options->address, &how, &error) != LB_OK ||
 	    reach_topic(produce, &error) != LB_OK)
 		return verb_report_not_opened(options, &error);
+	lb_producer_limit_silence(produce->producer);
 	count = lb_topic_partition_count(produce->topic);
 	produce->fixed_partition = options->key == NULL ? options->partition :
 	    lb_partition_of_key(options->key, strlen(options->key), count);

@@ -662,10 +662,10 @@ wait_for_standstill(double bytes)
 	ck_assert(broker_wait(is_asleep, NULL, 30000));
 }
 
-/* Two records fill an answer; 127 are what the producer's 64 MiB hold, so that the last of 64 answers would block. */
-START_TEST(C05_relay_pauses_while_its_producer_is_full)
+/* Two records fill an answer, and one answer puts the producer ahead. */
+START_TEST(C05_relay_pauses_while_its_producer_is_ahead)
 {
-	enum { COUNT = 192, BYTES = 512 * 1024 - 8, ANSWERS_BYTES = 64 * 1024 * 1024 };
+	enum { COUNT = 24, BYTES = 512 * 1024 - 8, ANSWER_BYTES = 1024 * 1024 };
 	uint8_t *bytes = calloc(1, BYTES);
 
 	start_with_barriers("from = 1\nto = 1\n");
@@ -675,13 +675,12 @@ START_TEST(C05_relay_pauses_while_its_producer_is_full)
 	}
 	procs_let_barriers(&broker, "hold");
 	begin_relay();
-	wait_for_standstill(ANSWERS_BYTES);
+	wait_for_standstill(ANSWER_BYTES);
+	ck_assert(broker_metric(&broker, "logbroker_fetched_bytes_total", NULL) <= 3 * ANSWER_BYTES);
 	procs_let_barriers(&broker, "work");
 	run_end(&run);
 	ck_assert_str_eq(run.err, "");
 	ck_assert_int_eq(run.code, 0);
-	/* What was delivered and not sent has been fetched again: it did block. */
-	ck_assert(broker_wait_metric_least(&broker, "logbroker_fetched_bytes_total", NULL, COUNT * (BYTES + 8.0) + 1, 10000));
 	ck_assert_int_eq(expect_beginnings(1, true), COUNT);
 	free(bytes);
 	finish();
@@ -784,7 +783,7 @@ main(void)
 	tcase_add_test(follow, C04_follow_refuses_positions_that_cannot_be);
 	tcase_add_test(follow, A18_follow_says_what_is_not_there);
 	tcase_add_test(relay, C03_relay_copies_every_partition_byte_for_byte);
-	tcase_add_test(relay, C05_relay_pauses_while_its_producer_is_full);
+	tcase_add_test(relay, C05_relay_pauses_while_its_producer_is_ahead);
 	tcase_add_loop_test(relay, C09_relay_interrupted_sends_what_it_has_read, 0, 2);
 	tcase_add_test(relay, A18_relay_says_what_is_not_there);
 	tcase_add_test(all, C09_examples_without_a_broker_say_so);

@@ -26,6 +26,7 @@ start_producer(const struct broker_config *config, enum lb_ack ack)
 	snprintf(address, sizeof(address), "127.0.0.1:%d", broker.port);
 	ck_assert_int_eq(lb_producer_open(&producer, address, &options, NULL), LB_OK);
 	ck_assert_int_eq(lb_topic_open(&topic, producer, "t", NULL), LB_OK);
+	producer->spare_until_ns = 0;	/* so that the number of METADATA requests does not depend on time */
 	ck_assert_int_eq(lb_topic_send_to(topic, 0, "x", 1, NULL, NULL, NULL), LB_OK);
 	ck_assert_int_eq(lb_producer_flush(producer, WIRE_DEADLINE_MS, NULL), LB_OK);
 }

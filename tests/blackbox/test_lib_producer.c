@@ -2,6 +2,8 @@
  * The library's producer against a fake broker: what it does when connections end, when nobody answers or accepts, when memory is
  * short, and inside callbacks. What it does with a real broker is in test_lib_producer_broker.
  */
+#include <sys/socket.h>
+
 #include <check.h>
 #include <poll.h>
 #include <stdbool.h>
@@ -502,12 +504,12 @@ send_to_each(int partitions)
 START_TEST(producer_has_a_connection_per_group)
 {
 	start(4, NULL);
+	producer->spare_until_ns = INT64_MAX;
 	send_to_each(4);
 	ck_assert_int_eq(peer_of(0), peer_of(2));
 	ck_assert_int_eq(peer_of(1), peer_of(3));
 	ck_assert_int_ne(peer_of(0), peer_of(1));
-	/* One asked for METADATA. */
-	ck_assert_int_eq(fake.connections, 3);
+	ck_assert_int_eq(fake.connections, 2);
 	expect_all_codes(LB_OK);
 	close_all();
 }
@@ -518,10 +520,11 @@ START_TEST(producer_has_one_connection_with_a_broker_that_knows_no_groups)
 	fake_start(&fake, 4, true);
 	fake.faults.only_v1 = true;
 	open_producer(NULL);
+	producer->spare_until_ns = INT64_MAX;
 	send_to_each(4);
 	for (int i = 1; i < 4; i++)
 		ck_assert_int_eq(peer_of(i), peer_of(0));
-	ck_assert_int_eq(fake.connections, 2);
+	ck_assert_int_eq(fake.connections, 1);
 	expect_all_codes(LB_OK);
 	close_all();
 }
@@ -1201,6 +1204,7 @@ START_TEST(producer_flush_that_only_begins)
 	struct lb_producer_options options = options_with(1000, 29000);
 
 	start(1, &options);
+	producer->spare_until_ns = 0;	/* the fake would still read one request there */
 	fake_change(&fake, &(struct fake_faults){ .stalled = true, .greets = true });
 	for (int i = 0; i < 10; i++)
 		send_one(0, i, 10);
@@ -1340,6 +1344,184 @@ reset(void)
 	producer_gone = false;
 }
 
+/* ---- slow links ---- */
+
+/* Leaves the clock held, and the broker reading nothing after the first record. */
+static void
+start_stalled(int in_flight)
+{
+	struct lb_producer_options options = options_with(1, 0);
+
+	options.in_flight = in_flight;
+	start(1, &options);
+	libclock_hold();
+	lb_producer_limit_silence(producer);
+	fake_change(&fake, &(struct fake_faults){ .stall_at = 1 });
+	send_one(0, 0, 10);
+	wait_told(1);
+}
+
+START_TEST(answers_postpone_the_timeout_of_silence)
+{
+	start_stalled(1);
+	for (int i = 1; i <= 4; i++)
+		send_one(0, i, 10);
+	for (int count = 2; count <= 4; count++) {
+		pass_time(DELIVERY_MS - 1000);
+		fake_change(&fake, &(struct fake_faults){ .stall_at = count });
+		wait_told(count);
+	}
+	expect_all_codes(LB_OK);
+	while (lb_connection_bytes_to_go(topic->partitions[0].link->connection) > 0)
+		lb_source_poll(lb_producer_source(producer), 5);
+	pass_time(DELIVERY_MS + 1000);
+	ck_assert_int_eq(count_codes(LB_OUTCOME_UNKNOWN), 1);
+	close_all();
+}
+END_TEST
+
+/* The test reads in place of the stalled broker, each time more than the socket holds. */
+START_TEST(a_travelling_request_postpones_the_timeout_of_silence)
+{
+	static char part[512 * 1024];
+	int fd;
+
+	start_stalled(1);
+	fd = fake.peers[fake.partitions[0].peer].fd;
+	ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){ 64 * 1024 }, sizeof(int)), 0);
+	send_one(0, 1, 7000000);
+	for (int i = 0; i < 6; i++) {
+		pass_time(DELIVERY_MS / 3);
+		ck_assert_int_eq(told_count, 1);
+		for (size_t left = sizeof(part); left > 0; lb_source_poll(lb_producer_source(producer), 1)) {
+			ssize_t got = recv(fd, part, left, MSG_DONTWAIT);
+
+			left -= got > 0 ? (size_t)got : 0;
+		}
+	}
+	while (told_count == 1)
+		pass_time(1000);
+	ck_assert_int_ne(told[1].code, LB_OK);
+	close_all();
+}
+END_TEST
+
+START_TEST(later_requests_do_not_postpone_the_timeout_of_silence)
+{
+	start_stalled(8);
+	send_one(0, 1, 10);
+	while (lb_connection_bytes_to_go(topic->partitions[0].link->connection) > 0)
+		lb_source_poll(lb_producer_source(producer), 5);
+	for (int i = 0; i < 3; i++) {
+		pass_time(DELIVERY_MS / 4);
+		send_one(0, 2 + i, 10);
+	}
+	pass_time(DELIVERY_MS / 4 + 1000);
+	ck_assert_int_eq(told_count, 2);
+	ck_assert_int_eq(told[1].code, LB_OUTCOME_UNKNOWN);
+	close_all();
+}
+END_TEST
+
+static void
+take_time(void *context, const struct lb_receipt *receipt, const struct lb_error *failure)
+{
+	(void)context;
+	(void)receipt;
+	(void)failure;
+	libclock_advance(400);
+	/* The next answer is then in a later turn. */
+	fake_change(&fake, &(struct fake_faults){ .stall_at = ++told_count + 1 });
+}
+
+START_TEST(answers_postpone_the_timeout_of_close_only_on_request)
+{
+	struct lb_producer_options options = options_with(1, 0);
+
+	options.in_flight = 1;
+	start(1, &options);
+	libclock_hold();
+	if (_i == 1)
+		lb_producer_limit_silence(producer);
+	fake_change(&fake, &(struct fake_faults){ .stall_at = 1 });
+	for (int i = 0; i < 10; i++)
+		ck_assert_int_eq(lb_topic_send_to(topic, 0, "a", 1, take_time, NULL, &error), LB_OK);
+	ck_assert_int_eq(lb_producer_close(producer, 1000, NULL, &error) == LB_OK, _i == 1);
+	fake_stop(&fake);
+}
+END_TEST
+
+/* Returns how many records of 100 kB the producer takes before it is ahead. Then lets the broker answer them. */
+static int
+fill_and_drain(void)
+{
+	int count = 0, before = told_count;
+
+	for (; !lb_producer_is_ahead(producer); count++)
+		send_one(0, count, 100000);
+	fake_change(&fake, &(struct fake_faults){ .stall_at = before + count });
+	wait_told(before + count);
+	return count;
+}
+
+START_TEST(the_read_ahead_follows_recent_answers)
+{
+	start_stalled(8);
+	ck_assert_int_eq(fill_and_drain(), 6);
+	ck_assert_int_eq(fill_and_drain(), 12);
+	ck_assert_int_eq(fill_and_drain(), 24);
+	send_one(0, 0, 10);
+	pass_time(3000);
+	fake_change(&fake, &(struct fake_faults){ .stall_at = told_count + 1 });
+	wait_told(told_count + 1);
+	ck_assert_int_eq(fill_and_drain(), 6);
+	close_all();
+}
+END_TEST
+
+START_TEST(lingering_records_are_ahead_only_with_a_short_linger)
+{
+	struct lb_producer_options options = options_with(1000, _i == 0 ? 5 : 10000);
+
+	start(8, &options);
+	libclock_hold();
+	for (int i = 0; i < 8; i++)
+		send_one(i, i, 100000);
+	ck_assert_int_eq(lb_producer_is_ahead(producer), _i == 0);
+	close_all();
+}
+END_TEST
+
+START_TEST(a_producer_is_not_ahead_while_the_broker_is_away)
+{
+	start_stalled(8);
+	fake_stop_and_keep_port(&fake);
+	wait_lost(0);
+	for (int i = 1; i <= 8; i++)
+		send_one(0, i, 100000);
+	ck_assert(!lb_producer_is_ahead(producer));
+	lb_producer_free(producer);
+}
+END_TEST
+
+START_TEST(the_connection_of_the_first_topic_is_used_while_fresh)
+{
+	struct lb_producer_options options = options_with(1, 0);
+
+	fake_start(&fake, 2, true);
+	libclock_hold();
+	ck_assert_int_eq(lb_producer_open(&producer, fake.address, &options, &error), LB_OK);
+	ck_assert_int_eq(lb_topic_open(&topic, producer, "t", &error), LB_OK);
+	libclock_advance(_i * 1000);
+	send_one(1, 0, 10);
+	wait_told(1);
+	fake_wait_idle(&fake);
+	ck_assert_int_eq(fake.connections, 1 + _i);
+	ck_assert_int_eq(fake.metadatas, 1 + _i);
+	close_all();
+}
+END_TEST
+
 static void
 add_sending(TCase *tcase)
 {
@@ -1382,6 +1564,19 @@ add_losses(TCase *tcase)
 }
 
 static void
+add_flow(TCase *tcase)
+{
+	tcase_add_test(tcase, answers_postpone_the_timeout_of_silence);
+	tcase_add_test(tcase, a_travelling_request_postpones_the_timeout_of_silence);
+	tcase_add_test(tcase, later_requests_do_not_postpone_the_timeout_of_silence);
+	tcase_add_loop_test(tcase, answers_postpone_the_timeout_of_close_only_on_request, 0, 2);
+	tcase_add_test(tcase, the_read_ahead_follows_recent_answers);
+	tcase_add_loop_test(tcase, lingering_records_are_ahead_only_with_a_short_linger, 0, 2);
+	tcase_add_test(tcase, a_producer_is_not_ahead_while_the_broker_is_away);
+	tcase_add_loop_test(tcase, the_connection_of_the_first_topic_is_used_while_fresh, 0, 2);
+}
+
+static void
 add_ends(TCase *tcase)
 {
 	tcase_add_test(tcase, producer_tells_what_event_loops_need);
@@ -1401,8 +1596,8 @@ add_ends(TCase *tcase)
 int
 main(void)
 {
-	static void (*const groups[])(TCase *) = { add_sending, add_losses, add_ends };
-	static const char *const names[] = { "sending", "losses", "ends" };
+	static void (*const groups[])(TCase *) = { add_sending, add_losses, add_flow, add_ends };
+	static const char *const names[] = { "sending", "losses", "flow", "ends" };
 	Suite *suite = suite_create("lib_producer");
 
 	for (size_t i = 0; i < COUNT(groups); i++) {

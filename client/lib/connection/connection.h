@@ -60,6 +60,8 @@ void lb_connection_reject(struct lb_connection *connection, const char *what);
 /* NULL while the connection can be used, or is being opened. */
 const struct lb_error *lb_connection_failure(const struct lb_connection *connection);
 bool lb_connection_is_open(const struct lb_connection *connection);
+/* Bytes that the peer must still receive before the next answer can come. */
+size_t lb_connection_bytes_to_go(const struct lb_connection *connection);
 /* After an answer to lb_connection_submit_describe: will the broker send a closing frame? */
 bool lb_connection_expects_closing(const struct lb_connection *connection);
 

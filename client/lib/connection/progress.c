@@ -2,6 +2,7 @@
  * Progress: a byte has arrived, or the peer's TCP has acknowledged more of ours. The kernel is asked only when a time
  * limit is reached, so a fast link pays nothing.
  */
+#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 
@@ -69,6 +70,23 @@ lb_progress_deadline_ns(struct lb_connection *connection)
 	int64_t others_ns = connection->siblings != NULL ? connection->siblings(connection->siblings_context) : 0;
 
 	return MAX(postpone(own_ns, connection->timeout_ms), postpone(others_ns, MIN(connection->timeout_ms, STARVED_MS)));
+}
+
+size_t
+lb_connection_bytes_to_go(const struct lb_connection *connection)
+{
+	const struct operation *queues[] = { connection->unanswered.first, connection->unsent.first };
+	int64_t bytes = -(int64_t)connection->sent_bytes;
+	int in_kernel = 0;
+	bool found = false;
+
+	for (int unsent = 0; unsent <= 1; unsent++)
+		for (const struct operation *o = queues[unsent]; o != NULL; o = o->next) {
+			bytes += (int64_t)o->frame_bytes * (unsent - found);	/* add all unsent, subtract all later ones */
+			found |= o->kind == LB_FRAME_PRODUCE || o->kind == LB_FRAME_QUESTION;
+		}
+	ioctl(connection->fd, TIOCOUTQ, &in_kernel);
+	return bytes + in_kernel > 0 ? (size_t)(bytes + in_kernel) : 0;
 }
 
 bool

@@ -15,6 +15,7 @@
 enum {
 	MEMORY_RETRY_MS = 10,	/* what could be sent and was not had no memory for its operation */
 	UNCONFIRMED_MANY = 256,	/* requests with ack none: the broker is behind */
+	SPARE_MS = 1000,	/* after that, its metadata is too old */
 	LOCAL_ANSWER_MS = 10,	/* for all links that connect together */
 	MUTE_CHECK_NS = CLOCK_NS_PER_S / 2,
 };
@@ -35,6 +36,8 @@ lb_link_drop(struct lb_link *link)
 static void
 lose(struct lb_link *link, int64_t now_ns)
 {
+	link->losses += link->to_go_bytes > 0;
+	link->to_go_bytes = 0;
 	lb_backoff_failed(&link->backoff, now_ns);
 	lb_link_drop(link);
 }
@@ -97,6 +100,26 @@ lb_link_find_progress(void *producer)
 	return last_ns;
 }
 
+void
+lb_link_keep_spare(struct lb_producer *producer, struct lb_connection *connection)
+{
+	lb_connection_free(producer->spare);
+	producer->spare = connection;
+	producer->spare_until_ns = clock_now_ns() + SPARE_MS * (int64_t)CLOCK_NS_PER_MS;
+	lb_source_changed(&producer->source);
+}
+
+/* Saves two round trips. Returns false if there is none, or the broker has closed it. */
+static bool
+take_spare(struct lb_link *link, int64_t now_ns)
+{
+	link->connection = link->producer->spare;
+	link->producer->spare = NULL;
+	link->opened = link->connection != NULL;
+	lb_link_process(link, now_ns);
+	return link->opened;
+}
+
 static void
 begin_to_connect(struct lb_link *link, int64_t now_ns)
 {
@@ -151,7 +174,7 @@ lb_link_is_full(const struct lb_link *link)
 bool
 lb_link_usable(struct lb_link *link, int64_t now_ns)
 {
-	if (link->connection == NULL && now_ns >= link->backoff.due_ns)
+	if (link->connection == NULL && now_ns >= link->backoff.due_ns && !take_spare(link, now_ns))
 		begin_to_connect(link, now_ns);
 	/* The first answers may have moved all its partitions to other links. */
 	return link->opened && !link->silent && has_room(link) && !TAILQ_EMPTY(&link->ready);

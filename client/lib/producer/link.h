@@ -7,6 +7,8 @@
 
 #include "client/lib/producer/producer_state.h"
 
+/* Keeps a connection that has just answered METADATA for a moment, in place of the last one. NULL is allowed. */
+void lb_link_keep_spare(struct lb_producer *producer, struct lb_connection *connection);
 /* Can a frame be submitted now? Begins to connect where there is no connection and it is time. */
 bool lb_link_usable(struct lb_link *link, int64_t now_ns);
 /* Is the link connected, with as many requests in flight as it may have? */

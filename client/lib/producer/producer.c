@@ -10,11 +10,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "client/lib/codec.h"
 #include "client/lib/connection/address.h"
 #include "client/lib/error.h"
+#include "client/lib/producer/flow.h"
 #include "client/lib/producer/groups.h"
 #include "client/lib/producer/link.h"
 #include "client/lib/producer/outcome.h"
@@ -95,6 +97,8 @@ send_due(struct lb_producer *producer, int64_t now_ns)
 	struct lb_bundle *bundle;
 
 	producer->await_until_ns = 0;
+	if (producer->spare != NULL && now_ns >= producer->spare_until_ns)
+		lb_link_keep_spare(producer, NULL);
 	while ((bundle = lb_accumulator_due(&producer->accumulator, now_ns)) != NULL)
 		lb_sender_close(bundle);
 	for (struct lb_link *link = producer->links; link != NULL; link = link->next)
@@ -146,7 +150,9 @@ wants(const struct lb_source *source)
 		return wants;
 	}
 	if (oldest != NULL)
-		wants.timeout_ms = lb_wait_ms(lb_stopwatch_due_ns(&producer->stopwatch, oldest->expires_ns), now_ns);
+		wants.timeout_ms = lb_wait_ms(lb_stopwatch_due_ns(&producer->stopwatch, lb_flow_deadline_ns(oldest)), now_ns);
+	if (producer->spare != NULL)
+		due_ns = MIN(due_ns, producer->spare_until_ns);
 	if (due_ns != INT64_MAX)
 		wants.timeout_ms = lb_wait_sooner_ms(wants.timeout_ms, lb_wait_ms(due_ns, now_ns));
 	for (const struct lb_link *link = producer->links; link != NULL; link = link->next)
@@ -162,6 +168,7 @@ release(struct lb_source *source)
 	struct lb_producer *producer = producer_of(source);
 	struct lb_bundle *bundle;
 
+	lb_connection_free(producer->spare);
 	lb_groups_free_topics(producer);
 	while (producer->links != NULL) {
 		struct lb_link *link = producer->links;
@@ -386,7 +393,7 @@ finish_links(struct lb_producer *producer, int64_t deadline_ns)
 enum lb_code
 lb_producer_close(struct lb_producer *producer, int timeout_ms, struct lb_totals *totals, struct lb_error *error)
 {
-	int64_t deadline_ns = clock_now_ns() + (int64_t)timeout_ms * CLOCK_NS_PER_MS;
+	int64_t timeout_ns = (int64_t)timeout_ms * CLOCK_NS_PER_MS, deadline_ns = clock_now_ns() + timeout_ns;
 	enum lb_code code;
 
 	if (producer == NULL) {
@@ -398,7 +405,10 @@ lb_producer_close(struct lb_producer *producer, int timeout_ms, struct lb_totals
 		return code;
 	producer->closing = true;
 	lb_source_enter(&producer->source);
-	wait_for(producer, close_open(producer), deadline_ns);
+	do {
+		deadline_ns = MAX(deadline_ns, producer->progress_ns + timeout_ns);
+		wait_for(producer, close_open(producer), deadline_ns);
+	} while (!lb_source_gone(&producer->source) && producer->progress_ns + timeout_ns > deadline_ns);
 	if (producer->options.ack == LB_ACK_NONE && !lb_source_gone(&producer->source))
 		finish_links(producer, deadline_ns);
 	if (!lb_source_gone(&producer->source))

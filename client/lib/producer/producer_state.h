@@ -4,6 +4,7 @@
  *   topic.c      a record to its partition's open bundle (accumulator.h), within the limit of memory
  *   sender.c     complete bundles to their link's connection, partitions in turn; answers; bundles that come back
  *   link.c       a connection to each group of the broker's partitions: opened when needed, with back-off; lost
+ *   flow.c       how fast records get through: read-ahead, and timeouts that measure silence
  *   outcome.c    outcomes to totals and callbacks
  *   producer.c   the turns in which all this happens: processing, flush, close, free
  *
@@ -71,6 +72,9 @@ struct lb_link {
 	struct lb_watch watch;
 	int in_flight;			/* bundles that the connection has */
 	int given_up;			/* of these: settled, since their time has passed */
+	int losses;			/* connections lost while a request was on its way, since the last answer */
+	size_t to_go_bytes;		/* lb_connection_bytes_to_go at the last look */
+	int64_t patient_until_ns;	/* on the stopwatch: none of its bundles expires earlier */
 	struct lb_backoff backoff;
 	struct lb_error failure;	/* why there is no connection; code 0: none was lost yet */
 	struct lb_partition_list ready;	/* with something to send; they take turns, a bundle each */
@@ -83,6 +87,8 @@ struct lb_producer {
 	int epoll_fd;			/* the links' connections */
 	bool closing;			/* nothing more is accepted */
 	struct lb_link *links;
+	struct lb_connection *spare;	/* from lb_topic_open, for the first link that connects; NULL: none */
+	int64_t spare_until_ns;
 	struct lb_topic *topics;
 	void *topic_names;		/* a tsearch(3) tree of the topics' `name` fields */
 	struct lb_accumulator accumulator;
@@ -91,6 +97,11 @@ struct lb_producer {
 	struct lb_bundle_list telling;		/* in this one */
 	struct lb_stopwatch stopwatch;
 	int64_t await_until_ns;		/* when send_due stops waiting for new connections; 0: it has not waited */
+	bool limits_silence;		/* see lb_producer_limit_silence; only then the next two are set */
+	int64_t progress_ns;		/* CLOCK_MONOTONIC of the last progress on any link */
+	int64_t watch_due_ns;		/* on the stopwatch */
+	uint64_t recent_bytes;		/* charged for bundles that were answered lately, as of recent_ms */
+	int64_t recent_ms;
 	uint64_t bundles_begun;
 	uint64_t retried;		/* see lb_producer_retried */
 	size_t held_bytes;		/* charged for records that have not completed */

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "client/lib/codec.h"
+#include "client/lib/producer/flow.h"
 #include "client/lib/producer/groups.h"
 #include "client/lib/producer/link.h"
 #include "client/lib/producer/outcome.h"
@@ -90,6 +91,7 @@ on_answer(void *context, const struct lb_answer *answer, const struct lb_error *
 	if (error == NULL) {
 		link->silent = false;
 		lb_backoff_worked(&link->backoff);
+		lb_flow_note_answer(bundle);
 	}
 	if (bundle->settled) {
 		link->given_up--;
@@ -220,10 +222,14 @@ void
 lb_sender_expire(struct lb_producer *producer, int64_t now_ns)
 {
 	int64_t waited_ns = lb_stopwatch_read(&producer->stopwatch, now_ns);
-	struct lb_bundle *bundle;
+	struct lb_bundle *bundle, *next;
 
-	while ((bundle = TAILQ_FIRST(&producer->by_age)) != NULL && waited_ns >= bundle->expires_ns)
-		give_up(bundle);
+	lb_flow_watch_links(producer);
+	for (bundle = TAILQ_FIRST(&producer->by_age); bundle != NULL && waited_ns >= bundle->expires_ns; bundle = next) {
+		next = TAILQ_NEXT(bundle, by_age);
+		if (waited_ns >= lb_flow_deadline_ns(bundle))
+			give_up(bundle);
+	}
 	for (struct lb_link *link = producer->links; link != NULL; link = link->next) {
 		if (link->silent && link->given_up == link->in_flight)
 			lb_link_give_up(link, now_ns);

@@ -43,7 +43,10 @@ ask(struct lb_producer *producer, const char *name, struct lb_metadata **metadat
 		return code;
 	lb_connection_share_link(connection, lb_link_find_progress, producer);
 	code = lb_connection_describe(connection, &name, 1, metadata, error);
-	lb_connection_free(connection);
+	/* A link needs fresh metadata of all its topics, so only the first topic's connection can serve one. */
+	lb_link_keep_spare(producer, code == LB_OK && producer->topics == NULL ? connection : NULL);
+	if (producer->spare == NULL)
+		lb_connection_free(connection);
 	return code;
 }
 
