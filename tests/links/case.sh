@@ -49,6 +49,11 @@ judge() {
 	printf '| %-22s %7d %8d %8d %8d%s\n' "$name" $((SECONDS - began)) "$(wc -l <sent)" "$missing" "$doubled" "${2:+  $2}"
 }
 
+# For a case that computes little, but must not wait for the processor while the others start.
+raise_priority() {
+	renice -n -15 $$ &>/dev/null || :
+}
+
 # print_records FIRST LAST: numbered lines of 1,000 bytes.
 print_records() {
 	seq -f "%07.0f $(printf %0991d 0)" "$1" "$2"
@@ -307,6 +312,7 @@ has_no_connection() {
 
 case_trickle() {
 	local open
+	raise_priority
 	start_near 1 10 0
 	"${far[@]}" bash -c "$(declare -f trickle); trickle" &
 	within 30 '1,000 connections' test -e connected
@@ -378,6 +384,7 @@ case_limit() {
 # On a link this long, the time of the fastest run is its round trips and little else.
 case_trips() {
 	local number start trips
+	raise_priority
 	start_near 1 10 500
 	for number in {1..5}; do
 		start=${EPOCHREALTIME/./}
