@@ -17,7 +17,7 @@
 #include "common/topics.h"
 
 enum {
-	GATEWAY_VERSION = 2,
+	GATEWAY_VERSION = 3,
 	GATEWAY_CHANNEL_FD = 3,
 	GATEWAY_BOARD_FD = 4,
 	GATEWAY_ROSTER_FD = 5,
@@ -45,6 +45,7 @@ struct gateway_rules {
 	int64_t buffer_bytes;		/* of [gateway] */
 	int64_t max_connections, max_frame_bytes, request_timeout_ms;	/* of [broker] */
 	char allow_origin[GATEWAY_TEXT_BYTES], allow_host[GATEWAY_TEXT_BYTES];	/* separated by commas or blanks; "" for none */
+	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
 	int32_t topic_count;
 	struct gateway_topic topics[];	/* sorted by name in byte order */
 };

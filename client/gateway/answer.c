@@ -3,10 +3,15 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
+#include <time.h>
 
 #include "client/gateway/guard.h"
+#include "client/gateway/query.h"
 #include "client/gateway/site.h"
 #include "client/shared/text.h"
+
+enum { LOG_INTERVAL_MS = 10000, LOG_PATH_BYTES = 300 };
 
 static struct output head = { .fd = -1 }, content = { .fd = -1 };
 
@@ -14,6 +19,19 @@ static void
 put_text(const char *text)
 {
 	output_put(&head, text, strlen(text));
+}
+
+static void
+put_date(void)
+{
+	static char line[64];
+	static time_t shown = -1;
+	time_t now = (time_t)(clock_wall_ms() / 1000);
+
+	if (now != shown)
+		strftime(line, sizeof(line), "Date: %a, %d %b %Y %H:%M:%S GMT\r\n", gmtime_r(&now, &(struct tm){ 0 }));
+	shown = now;
+	put_text(line);
 }
 
 struct output *
@@ -24,11 +42,14 @@ answer_begin(const struct client *client, int status)
 	site.board->answers[status]++;
 	head.used = 0;
 	output_print(&head, "HTTP/1.1 %d %s\r\n", status, http_reason(status));
+	put_date();
 	put_text("Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
 	    "Content-Security-Policy: sandbox; default-src 'none'\r\nCross-Origin-Resource-Policy: same-origin\r\n");
 	if (origin != NULL && guard_allows_origin(site.rules->allow_origin, origin)) {
 		put_text("Access-Control-Allow-Origin: ");
 		put_text(origin);
+		put_text(guard_is_listed(site.rules->allow_origin, origin) && strcmp(origin, "*") != 0 ?
+		    "\r\nAccess-Control-Allow-Credentials: true" : "");
 		put_text("\r\nVary: Origin\r\nAccess-Control-Expose-Headers: Stream-Next-Offset, Stream-Up-To-Date, Stream-Cursor, "
 		    "Stream-SSE-Data-Encoding, ETag, Retry-After, Logbroker-Partition, Logbroker-First-Offset\r\n");
 	}
@@ -46,6 +67,13 @@ void
 answer_put_offset(struct output *to, int64_t next_offset)
 {
 	output_print(to, "Stream-Next-Offset: %020" PRId64 "\r\n", next_offset);
+}
+
+void
+answer_put_type(struct output *to, const char *type)
+{
+	output_print(to, "Content-Type: %s%s\r\n", type,
+	    query_form_of_type(type) == FRAMING_LINES && strcasestr(type, "charset=") == NULL ? "; charset=utf-8" : "");
 }
 
 static bool
@@ -75,7 +103,7 @@ answer_begin_stream(struct client *client)
 	client->keep_alive = false;
 	put_text(http_head(client->http)->is_1_0 ? "" : "Transfer-Encoding: chunked\r\n");
 	/* The second header keeps nginx from holding events back. */
-	put_text("Content-Type: text/event-stream\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n");
+	put_text("Content-Type: text/event-stream; charset=utf-8\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n");
 	send_pieces(client, &(struct iovec){ head.buffer, head.used }, 1);
 }
 
@@ -96,9 +124,31 @@ answer_send_comment(struct client *client, const char *text)
 	answer_send_chunk(client, &content);
 }
 
+/*
+ * Many senders ignore answers. Each status has its own allowance, and so have appends, so that a browser's search for an icon hides
+ * no lost records. The parameters are left out, because they may hold a secret.
+ */
+static void
+log_refusal(const struct client *client, int status, const char *text)
+{
+	static struct log_limit allowances[GATEWAY_STATUS_LIMIT - 400][2];
+	const struct http_head *request = http_head(client->http);
+	const char *method = request->method != NULL ? request->method : "request", *path = request->method != NULL ? request->target : "";
+	char more[LOG_MORE_BYTES], peer[ACCESS_TEXT_BYTES];
+
+	if (!log_limit_pass(&allowances[status - 400][strcmp(method, "POST") == 0], SITE_MS(LOG_INTERVAL_MS), more))
+		return;
+	output_print(answer_begin_body(), "%s%s", method, path[0] != '\0' ? " " : "");
+	text_put_escaped(&content, path, MIN(strcspn(path, "?#"), LOG_PATH_BYTES));
+	output_print(&content, " from %s got %d: ", access_describe(&client->peer.self, peer), status);
+	text_put_escaped(&content, text, strlen(text));
+	log_info("%.*s%s", (int)content.used, content.buffer, more);
+}
+
 void
 answer_send_error(struct client *client, int status, const char *text)
 {
+	log_refusal(client, status, text);
 	answer_begin(client, status);
 	put_text("Content-Type: text/plain; charset=utf-8\r\n");
 	put_text(status == 503 ? "Retry-After: 1\r\n" : status == 405 ? "Allow: GET, HEAD, POST, OPTIONS\r\n" : "");

@@ -11,6 +11,9 @@ struct output *answer_begin_body(void);
 
 void answer_put_offset(struct output *head, int64_t next_offset);
 
+/* Adds charset=utf-8 to a type of text that names no charset. */
+void answer_put_type(struct output *head, const char *type);
+
 /* Ends the head, sends it with `body`, and finishes the request. `body` is NULL if there is none, not even an empty one. */
 void answer_send(struct client *client, const struct output *body);
 
@@ -22,7 +25,7 @@ bool answer_send_chunk(struct client *client, const struct output *chunk);
 
 void answer_send_comment(struct client *client, const char *text);
 
-/* Sends `text` as one line of plain text. */
+/* Sends `text` as one line of plain text, and logs it at a limited rate. */
 void answer_send_error(struct client *client, int status, const char *text);
 
 /* Gives back what a large answer has needed. */

@@ -1,6 +1,7 @@
 /* See body.h. The records are found twice, because a list of all of them could be sixteen times as large as the body. */
 #include "client/gateway/body.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -10,7 +11,7 @@
 #include "client/shared/text.h"
 #include "common/signature.h"
 
-enum { UNPACK_BYTES = 64 * 1024, GZIP_WINDOW = 16 + MAX_WBITS, FIRST_RECORDS = 16 };
+enum { UNPACK_BYTES = 64 * 1024, GZIP_WINDOW = 16 + MAX_WBITS, FIRST_RECORDS = 16, CHARSET_BYTES = 32 };
 
 int
 body_add(struct body *body, const void *bytes, size_t size)
@@ -84,14 +85,94 @@ take_record(struct walk *walk, struct lb_payload *payload)
 	return result == FRAMING_RECORD;
 }
 
+/* Is the text JSON as a whole, but not line by line? Blank lines count as broken, unless an array would be split for them. */
+static bool
+is_indented_json(const struct body *body)
+{
+	struct walk walk = begin_walk(body);
+	bool broken = false, has_blank = false, has_array = false;
+	struct lb_payload record;
+
+	while (!broken && take_record(&walk, &record)) {
+		const uint8_t *next = record.data, *end = next + record.bytes;
+
+		while (next < end && isspace(*next))
+			next++;
+		has_blank |= next == end;
+		has_array |= next < end && *next == '[';
+		broken = next < end && !json_is_value(record.data, record.bytes);
+	}
+	framing_close(walk.reader);
+	if (!broken && (!has_blank || has_array))
+		return false;
+	for (walk = (struct walk){ .text = &body->buffer, .next = body->cursor }; take_record(&walk, &record);)
+		continue;
+	return walk.problem == NULL && text_utf8_bytes(body->buffer.bytes, body->buffer.size) == body->buffer.size;
+}
+
+/* Copies the type's charset in lower case and without punctuation, or else `otherwise`. */
+static void
+find_charset(const char *type, const char *otherwise, char *to)
+{
+	const char *next = type != NULL ? strcasestr(type, "charset=") : NULL;
+	size_t size = 0;
+
+	for (next = next != NULL ? next + strlen("charset=") : otherwise; strchr(";,", *next) == NULL && size < CHARSET_BYTES - 1; next++)
+		if (isalnum((unsigned char)*next))
+			to[size++] = (char)tolower((unsigned char)*next);
+	to[size] = '\0';
+}
+
+/* A different label alone does no harm: the text may be ASCII, or UTF-8 from a library that labels everything as Latin-1. */
+static bool
+has_other_charset(const struct buffer *text, const char *type, const char *topic_type)
+{
+	char own[CHARSET_BYTES], given[CHARSET_BYTES];
+	size_t ascii = 0;
+
+	find_charset(topic_type, "utf8", own);
+	find_charset(type, own, given);
+	if (strcmp(own, given) == 0)
+		return false;
+	while (ascii < text->size && text->bytes[ascii] < 0x80)
+		ascii++;
+	return strncmp(given, "utf16", 5) == 0 || strncmp(given, "utf32", 5) == 0 ||
+	    (strcmp(own, "utf8") == 0 ? text_utf8_bytes(text->bytes, text->size) : ascii) < text->size;
+}
+
+const char *
+body_examine(struct body *body, const char *type, const char *topic_type)
+{
+	const struct buffer *text = &body->buffer;
+	int topic_form = query_form_of_type(topic_type);
+
+	if (type != NULL && strncasecmp(type, "multipart/", 10) == 0 && (topic_form == FRAMING_LINES || topic_form == QUERY_JSON))
+		return "a multipart form would be stored with its envelope; send the file itself, as with curl --data-binary @FILE";
+	if (body->form == FRAMING_NONE || text->size == 0)
+		return NULL;
+	if (signature_decompressor(text->bytes, text->size) != NULL)
+		return "the body is compressed; unpack it, or send gzip with Content-Encoding: gzip";
+	if (signature_wide_encoding(text->bytes, text->size) != NULL && text->bytes[0] >= 0xFE)
+		return "the body is UTF-16 or UTF-32; convert it to UTF-8, for example with iconv";
+	if (body->form == FRAMING_LINES && has_other_charset(text, type, topic_type))
+		return "the body's charset is not the topic's, by default UTF-8; convert it, or add ?framing=lines to store its bytes";
+	if (body->form == FRAMING_LINES && topic_form == QUERY_JSON) {
+		body->cursor.at = signature_bom_bytes(text->bytes, text->size);
+		body->form = is_indented_json(body) ? QUERY_JSON : FRAMING_LINES;
+	}
+	return NULL;
+}
+
 static int
 explain_json(const struct buffer *text, size_t at, const char *wrong, char *problem)
 {
+	char found[JSON_FOUND_BYTES];
 	size_t line = 1;
 
 	for (size_t i = 0; i < at; i++)
 		line += text->bytes[i] == '\n';
-	snprintf(problem, QUERY_PROBLEM_BYTES, "invalid JSON in line %zu: %s, at byte %zu", line, wrong, at);
+	snprintf(problem, QUERY_PROBLEM_BYTES, "invalid JSON in line %zu: %s, at byte %zu%s", line, wrong, at,
+	    json_show_found(text->bytes + at, text->size - at, found));
 	return 400;
 }
 

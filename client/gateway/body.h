@@ -26,6 +26,12 @@ struct body_batch {
 int body_add(struct body *body, const void *bytes, size_t size);
 int body_unpack(struct body *body);
 
+/*
+ * For a body whose form comes from its `type` (may be NULL) or its topic's, not from ?framing. May change the form to QUERY_JSON.
+ * Returns NULL, or a sentence that says why the records would not be what the sender meant.
+ */
+const char *body_examine(struct body *body, const char *type, const char *topic_type);
+
 /* Call it once. Returns 0, or an HTTP status and a sentence in `problem`, of QUERY_PROBLEM_BYTES. */
 int body_check(struct body *body, size_t max_record_bytes, char *problem);
 

@@ -7,8 +7,8 @@
 
 enum { NAME_BYTES = 256 };
 
-static bool
-is_listed(const char *list, const char *word)
+bool
+guard_is_listed(const char *list, const char *word)
 {
 	static const char separators[] = ", \t";
 	size_t size;
@@ -22,7 +22,7 @@ is_listed(const char *list, const char *word)
 bool
 guard_allows_origin(const char *allow_origin, const char *origin)
 {
-	return is_listed(allow_origin, "*") || is_listed(allow_origin, origin);
+	return guard_is_listed(allow_origin, "*") || guard_is_listed(allow_origin, origin);
 }
 
 bool
@@ -37,5 +37,5 @@ guard_allows_host(const char *allow_host, const char *host)
 	snprintf(name, sizeof(name), "%.*s", (int)size, host);
 	if (inet_pton(AF_INET, name, &address) == 1 && ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET)
 		return true;
-	return is_listed("localhost localhost. [::1]", name) || is_listed(allow_host, name);
+	return guard_is_listed("localhost localhost. [::1]", name) || guard_is_listed(allow_host, name);
 }

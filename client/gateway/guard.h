@@ -1,8 +1,11 @@
-/* Keeps web pages away from the gateway: the checks of Origin and Host. Pure. */
+/* Keeps web pages away from the gateway: the checks of Origin and Host, against lists from broker.ini. Pure. */
 #ifndef GATEWAY_GUARD_H
 #define GATEWAY_GUARD_H
 
 #include <stdbool.h>
+
+/* Ignores case. "*" in the list matches only itself. */
+bool guard_is_listed(const char *list, const char *word);
 
 bool guard_allows_origin(const char *allow_origin, const char *origin);
 

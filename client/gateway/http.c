@@ -66,6 +66,23 @@ pause_with(http_parser *parser, enum http_event event)
 	return 0;
 }
 
+/* A target may be a whole URL. Its host then replaces the header's, and is moved to the front to make room for a NUL. */
+static void
+find_host(struct http *http)
+{
+	char *url = (char *)http->strings.bytes;
+	size_t scheme = strncasecmp(url, "http://", 7) == 0 ? 7 : strncasecmp(url, "https://", 8) == 0 ? 8 : 0;
+	size_t size = strcspn(url + scheme, "/?");
+
+	http->head.host = http_header(http, "Host");
+	if (scheme == 0)
+		return;
+	http->head.target = url + scheme + size;
+	memmove(url, url + scheme, size);
+	url[size] = '\0';
+	http->head.host = strchr(url, '@') != NULL ? strrchr(url, '@') + 1 : url;
+}
+
 static int
 on_head(http_parser *parser)
 {
@@ -74,9 +91,10 @@ on_head(http_parser *parser)
 
 	if (end_string(http) != 0)
 		return -1;
-	http->head = (struct http_head){ http_method_str(parser->method), (char *)http->strings.bytes,
+	http->head = (struct http_head){ http_method_str(parser->method), (char *)http->strings.bytes, NULL,
 		(parser->flags & F_CHUNKED) != 0 ? -1 : (parser->flags & F_CONTENTLENGTH) != 0 ? length : 0,
 		parser->http_major == 0 || (parser->http_major == 1 && parser->http_minor == 0), http_should_keep_alive(parser) };
+	find_host(http);
 	return pause_with(parser, HTTP_GOT_HEAD);
 }
 
@@ -193,7 +211,7 @@ http_head(const struct http *http)
 const char *
 http_header(const struct http *http, const char *name)
 {
-	const char *at = http->head.target, *end = at == NULL ? NULL : at + http->strings.size;
+	const char *at = http->head.target, *end = at == NULL ? NULL : (char *)http->strings.bytes + http->strings.size;
 
 	for (bool is_name = false, found = false; at != end; at += strlen(at) + 1, is_name = !is_name) {
 		if (found)

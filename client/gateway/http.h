@@ -10,7 +10,8 @@ struct http;
 
 /* Valid from HTTP_GOT_HEAD until http_reset. */
 struct http_head {
-	const char *method, *target;
+	const char *method, *target;	/* the target has no scheme and no host */
+	const char *host;	/* from the target, else from the header; may be NULL */
 	int64_t length;		/* of the body; -1: chunked */
 	bool is_1_0, keep_alive;
 };

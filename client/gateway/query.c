@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/gateway/guard.h"
 #include "client/shared/moment.h"
 #include "common/clock.h"
 
@@ -75,11 +76,23 @@ set_framing(struct query *query, const struct query_value *value)
 static const char *
 set_offset(struct query *query, const struct query_value *value)
 {
+	if (query->resumes)
+		return NULL;
 	if (strcmp(value->text, "now") == 0)
 		query->offset = QUERY_NOW;
 	else if (strcmp(value->text, "-1") != 0 && (query->offset = query_parse_number(value->text, INT64_MAX)) < 0)
 		return "must be an offset, -1 for the log start, or now";
 	return NULL;
+}
+
+/* Replacements for EventSource send this instead of the header Last-Event-ID. It overrides offset. */
+static const char *
+set_last_id(struct query *query, const struct query_value *value)
+{
+	const char *wrong = value->size > 0 ? set_offset(query, value) : NULL;
+
+	query->resumes = value->size > 0;
+	return wrong;
 }
 
 static const char *
@@ -118,12 +131,12 @@ static const struct {
 } parameters[] = {
 	{ "key", true, false, set_key }, { "ack", true, false, set_ack }, { "framing", true, true, set_framing },
 	{ "offset", false, true, set_offset }, { "since", false, true, set_since }, { "live", false, true, set_live },
-	{ "timeout", false, true, set_timeout }, { "cursor", false, true, set_cursor },
+	{ "timeout", false, true, set_timeout }, { "cursor", false, true, set_cursor }, { "lastEventId", false, true, set_last_id },
 };
 
 /* An unknown name is an error, because a mistyped ack would weaken a promise unnoticed. */
 static int
-take_parameter(struct query *query, const char *text, size_t size, bool appends, unsigned *seen, char *problem)
+take_parameter(struct query *query, const char *text, size_t size, bool appends, const char *ignored, unsigned *seen, char *problem)
 {
 	size_t name_size = strcspn(text, "=&"), skipped = name_size + (name_size < size);
 	struct query_value value;
@@ -142,7 +155,10 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 		return wrong == NULL ? 0 : REFUSE(400, "%s: %s%s", parameters[i].name, wrong,
 		    memchr(text, '+', size) != NULL ? " (in a URL, write + as %2B)" : "");
 	}
-	return REFUSE(400, "unknown parameter '%.*s'; %s", name_size > 40 ? 40 : (int)name_size, text,
+	if (decode_value(&value, text, name_size) == NULL && strlen(value.text) == value.size && guard_is_listed(ignored, value.text))
+		return 0;
+	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
+	    (int)name_size, text,
 	    appends ? "a POST takes ack, key and framing" : "a GET takes offset, since, live, timeout and framing");
 }
 
@@ -181,7 +197,7 @@ parse_path(struct query *query, const char *path, char *problem)
 }
 
 int
-query_parse(struct query *query, const char *target, bool appends, char *problem)
+query_parse(struct query *query, const char *target, bool appends, const char *ignored, char *problem)
 {
 	const char *next = strchr(target, '?');
 	unsigned seen = 0;
@@ -193,7 +209,7 @@ query_parse(struct query *query, const char *target, bool appends, char *problem
 	for (; status == 0 && next != NULL; next = strchr(next + 1, '&')) {
 		size_t size = strcspn(next + 1, "&");
 
-		status = size == 0 ? 0 : take_parameter(query, next + 1, size, appends, &seen, problem);
+		status = size == 0 ? 0 : take_parameter(query, next + 1, size, appends, ignored, &seen, problem);
 	}
 	if (status == 0 && !appends && seen != 0 && query->partition < 0)
 		return REFUSE(400, "records are read from one partition; use /topics/%s/0", query->topic[0] != '\0' ? query->topic : "TOPIC");
@@ -211,7 +227,7 @@ query_form_of_type(const char *content_type)
 
 	if (content_type == NULL)
 		return QUERY_NO_FORM;
-	size = strcspn(content_type, "; \t");
+	size = strcspn(content_type, ";, \t");
 	for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++)
 		if (strlen(types[i].name) == size && strncasecmp(content_type, types[i].name, size) == 0)
 			return types[i].form;

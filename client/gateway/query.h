@@ -28,14 +28,18 @@ struct query {
 	struct query_value key;
 	/* Reading: */
 	int64_t offset;		/* or QUERY_LOG_START, QUERY_NOW */
+	bool resumes;		/* the offset is from lastEventId */
 	int64_t since_ms;	/* -1: none */
 	enum query_live live;
 	int64_t timeout_s;
 	int64_t cursor;		/* -1: none */
 };
 
-/* `appends`: the request is a POST. Returns 0, or an HTTP status and a sentence in `problem`, of QUERY_PROBLEM_BYTES. */
-int query_parse(struct query *query, const char *target, bool appends, char *problem);
+/*
+ * `appends`: the request is a POST. `ignored` lists unknown parameters that are no error. Returns 0, or an HTTP status and a
+ * sentence in `problem`, of QUERY_PROBLEM_BYTES.
+ */
+int query_parse(struct query *query, const char *target, bool appends, const char *ignored, char *problem);
 
 /* Returns a decimal number of any length up to `max`, or -1. */
 int64_t query_parse_number(const char *text, int64_t max);

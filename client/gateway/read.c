@@ -58,7 +58,7 @@ begin_answer(struct exchange *exchange, int status, bool up_to_date)
 
 	answer_put_offset(head, exchange->read.offset);
 	if (status == 200)
-		output_print(head, "Content-Type: %s\r\n", find_content_type(&exchange->query));
+		answer_put_type(head, find_content_type(&exchange->query));
 	if (up_to_date)
 		output_print(head, "Stream-Up-To-Date: true\r\n");
 	if (exchange->query.live == QUERY_LONG_POLL)

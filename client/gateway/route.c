@@ -9,7 +9,6 @@
 #include "client/gateway/guard.h"
 #include "client/gateway/read.h"
 #include "client/gateway/site.h"
-#include "common/signature.h"
 
 #define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
 
@@ -36,7 +35,7 @@ is_method(const struct exchange *exchange, const char *method)
 static bool
 check_browser(struct exchange *exchange)
 {
-	const char *origin = find_header(exchange, "Origin"), *host = find_header(exchange, "Host");
+	const char *origin = find_header(exchange, "Origin"), *host = http_head(exchange->client->http)->host;
 
 	if (origin != NULL && !guard_allows_origin(site.rules->allow_origin, origin))
 		return REFUSE(403, "pages from '%.100s' are refused; %s to allow_origin in broker.ini", origin,
@@ -46,23 +45,36 @@ check_browser(struct exchange *exchange)
 	return true;
 }
 
+/* These headers ask for something other than a plain append. RFC 9110 says to ignore If-Modified-Since and If-Range here. */
+static bool
+check_append_headers(struct exchange *exchange)
+{
+	static const struct { const char *name, *harmless; int status; } unsupported[] = {
+		{ "Stream-Seq", NULL, 405 }, { "Producer-Id", NULL, 405 }, { "Producer-Epoch", NULL, 405 }, { "Producer-Seq", NULL, 405 },
+		{ "X-HTTP-Method-Override", "POST", 405 }, { "X-HTTP-Method", "POST", 405 }, { "X-Method-Override", "POST", 405 },
+		{ "If-Match", "*", 412 }, { "If-None-Match", NULL, 412 }, { "If-Unmodified-Since", NULL, 412 }, { "If", NULL, 412 },
+		{ "Content-Range", NULL, 400 }, { "Upload-Offset", NULL, 400 },
+	};
+
+	if (has_value(exchange, "Stream-Closed", "true"))
+		return REFUSE(405, "a partition cannot be closed; nothing was stored");
+	for (size_t i = 0; i < sizeof(unsupported) / sizeof(unsupported[0]); i++) {
+		const char *value = find_header(exchange, unsupported[i].name);
+
+		if (value != NULL && (unsupported[i].harmless == NULL || strcasecmp(value, unsupported[i].harmless) != 0))
+			return REFUSE(unsupported[i].status, "%s is not supported; nothing was stored", unsupported[i].name);
+	}
+	return true;
+}
+
 static bool
 check_method(struct exchange *exchange)
 {
-	static const char *const unsupported[] = { "Stream-Seq", "Producer-Id", "Producer-Epoch", "Producer-Seq" };
-
 	if (is_method(exchange, "PUT"))
 		return REFUSE(405, "topics are created in broker.ini; to append, use POST");
 	if (!is_method(exchange, "GET") && !is_method(exchange, "POST") && !is_method(exchange, "HEAD") && !is_method(exchange, "OPTIONS"))
 		return REFUSE(405, "records can only be appended, with POST, and read, with GET");
-	if (!is_method(exchange, "POST"))
-		return true;
-	if (has_value(exchange, "Stream-Closed", "true"))
-		return REFUSE(405, "a partition cannot be closed; nothing was stored");
-	for (size_t i = 0; i < sizeof(unsupported) / sizeof(unsupported[0]); i++)
-		if (find_header(exchange, unsupported[i]) != NULL)
-			return REFUSE(405, "%s is not supported; nothing was stored", unsupported[i]);
-	return true;
+	return !is_method(exchange, "POST") || check_append_headers(exchange);
 }
 
 static bool
@@ -71,7 +83,8 @@ check_query(struct exchange *exchange)
 	struct query *query = &exchange->query;
 	const char *last_id = find_header(exchange, "Last-Event-ID");
 	char problem[QUERY_PROBLEM_BYTES];
-	int status = query_parse(query, http_head(exchange->client->http)->target, is_method(exchange, "POST"), problem);
+	int status = query_parse(query, http_head(exchange->client->http)->target, is_method(exchange, "POST"),
+	    site.rules->ignore_parameters, problem);
 
 	if (status != 0)
 		return REFUSE(status, "%s", problem);
@@ -117,7 +130,7 @@ static void
 refuse_body(struct exchange *exchange, int status)
 {
 	exchange_fail(exchange, status, "%s", status == 503 ? BUFFER_USED_UP : status == 400 ? "the body is not complete gzip data" :
-	    "a body may have 16 MiB, also when unpacked; send the records in several requests");
+	    "a body may have 16 MiB, also when unpacked; send the records in several requests, or a file with logbroker produce");
 }
 
 static void
@@ -136,12 +149,15 @@ begin_body(struct exchange *exchange)
 		client_send(exchange->client, &(struct iovec){ go_on, strlen(go_on) }, 1);
 }
 
+/* For a request with credentials, browsers do not take * as a wildcard. So the answer repeats the requested names. */
 static void
 answer_preflight(struct exchange *exchange)
 {
+	const char *names = find_header(exchange, "Access-Control-Request-Headers");
+
 	output_print(answer_begin(exchange->client, 204), "Allow: GET, HEAD, POST, OPTIONS\r\n"
-	    "Access-Control-Allow-Methods: GET, HEAD, POST\r\nAccess-Control-Allow-Headers: *, Authorization\r\n"
-	    "Access-Control-Max-Age: 600\r\n");
+	    "Access-Control-Allow-Methods: GET, HEAD, POST\r\nAccess-Control-Allow-Headers: %s\r\n"
+	    "Access-Control-Max-Age: 600\r\n", names != NULL ? names : "*, Authorization");
 	answer_send(exchange->client, NULL);
 	exchange_end(exchange);
 }
@@ -187,17 +203,13 @@ choose_form(struct exchange *exchange)
 	exchange->append.body.form = *form;
 }
 
-/* Cut into lines, such a body would be stored as garbage. An explicit framing is taken at its word. */
 static bool
-check_text(struct exchange *exchange)
+check_type(struct exchange *exchange)
 {
-	const struct buffer *body = &exchange->append.body.buffer;
+	const char *wrong = body_examine(&exchange->append.body, find_header(exchange, "Content-Type"),
+	    site_find_topic(exchange->query.topic)->content_type);
 
-	if (signature_decompressor(body->bytes, body->size) != NULL)
-		return REFUSE(415, "the body is compressed; unpack it, or send gzip with Content-Encoding: gzip");
-	if (signature_wide_encoding(body->bytes, body->size) != NULL && body->bytes[0] >= 0xFE)
-		return REFUSE(415, "the body is UTF-16 or UTF-32; convert it to UTF-8, for example with iconv");
-	return true;
+	return wrong == NULL || REFUSE(415, "%s", wrong);
 }
 
 static void
@@ -210,7 +222,7 @@ begin_append(struct exchange *exchange)
 	exchange->attempt = append_attempt;
 	if (status != 0)
 		refuse_body(exchange, status);
-	else if (is_explicit || exchange->query.form == FRAMING_NONE || check_text(exchange))
+	else if (is_explicit || check_type(exchange))
 		append_attempt(exchange);
 }
 

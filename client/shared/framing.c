@@ -277,12 +277,14 @@ static enum framing_result
 decode_json(struct framing_reader *reader, struct framing_record *record, size_t size)
 {
 	uint8_t *text = reader->buffer + reader->start;
+	char found[JSON_FOUND_BYTES];
 	size_t at;
 	const char *problem = json_read_record(text, size, &record->payload, &record->size, &at);
 
 	if (problem != NULL)
 		return bad(reader, "%s, at byte %lld%s", problem, (long long)(reader->position + (int64_t)at),
-		    json_is_foreign(problem) ? " (to send each line as it is, leave out --framing jsonl)" : "");
+		    json_is_foreign(problem) ? " (to send each line as it is, leave out --framing jsonl)" :
+		    strcmp(problem, "a value is missing") == 0 ? json_show_found(text + at, size - at, found) : "");
 	if (record->size > reader->max_bytes)
 		return too_large(reader);
 	return hand_out(reader, record, (size_t)(record->payload - text), record->size, size);

@@ -5,6 +5,7 @@
 #include "client/shared/json.h"
 
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "client/shared/text.h"
@@ -228,12 +229,13 @@ skip_digits(struct json *json)
 static bool
 skip_number(struct json *json)
 {
-	bool zero;
+	uint8_t *first = json->next;
 
 	skip_byte(json, "-");
-	zero = skip_byte(json, "0");
-	if (!zero && skip_digits(json) == 0)
+	if (!skip_byte(json, "0") && skip_digits(json) == 0) {
+		json->next = first;
 		return fail(json, "a value is missing");
+	}
 	if (skip_byte(json, ".") && skip_digits(json) == 0)
 		return fail(json, "a digit is missing");
 	if (skip_byte(json, "eE")) {
@@ -381,6 +383,21 @@ bool
 json_is_foreign(const char *problem)
 {
 	return problem == no_object || problem == no_payload || problem == no_string;
+}
+
+const char *
+json_show_found(const uint8_t *text, size_t bytes, char *to)
+{
+	size_t size = 0;
+
+	while (size < bytes && size < 24 && text[size] > ' ' && text[size] <= '~' && (size == 0 || strchr(",:]}", text[size]) == NULL))
+		size++;
+	*to = '\0';
+	if (size > 0)
+		snprintf(to, JSON_FOUND_BYTES, " (found '%.*s')", (int)size, text);
+	else if (bytes > 0)
+		snprintf(to, JSON_FOUND_BYTES, " (found byte 0x%02X)", *text);
+	return to;
 }
 
 /*

@@ -19,6 +19,11 @@ const char *json_read_record(uint8_t *line, size_t bytes, const uint8_t **payloa
 /* Does this result of json_read_record mean that the input is not made of records, as with ordinary JSON Lines? */
 bool json_is_foreign(const char *problem);
 
+enum { JSON_FOUND_BYTES = 40 };
+
+/* Describes the text at the place of an error in ASCII, as " (found 'NaN')", or "" at the end. Returns `to`, of JSON_FOUND_BYTES. */
+const char *json_show_found(const uint8_t *text, size_t bytes, char *to);
+
 /* Is the text one JSON value in UTF-8, with nothing but blanks around it? */
 bool json_is_value(const uint8_t *text, size_t bytes);
 

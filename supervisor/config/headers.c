@@ -1,4 +1,4 @@
-/* Checks origins, host names and media types; see headers.h. */
+/* Checks origins, host names, parameter names and media types; see headers.h. */
 #include "supervisor/config/headers.h"
 
 #include <stdio.h>
@@ -60,6 +60,14 @@ check_origin(const char *word)
 }
 
 static const char *
+check_parameter(const char *word)
+{
+	if (strcasecmp(word, "none") == 0)
+		return "cannot be part of a list";
+	return word[strspn(word, ALPHANUMERIC "._-~$:@[]")] != '\0' ? "is not a parameter's name; omit ?, = and wildcards" : NULL;
+}
+
+static const char *
 check_media_type(const char *text)
 {
 	static const char token[] = ALPHANUMERIC "!#$&^_.+-";
@@ -83,7 +91,7 @@ headers_check(enum value_kind kind, const char *text, char *word)
 		return check_media_type(text);
 	for (; (length = strcspn(text += strspn(text, separators), separators)) > 0; text += length) {
 		snprintf(word, GATEWAY_TEXT_BYTES, "%.*s", (int)length, text);
-		wrong = kind == VALUE_ORIGINS ? check_origin(word) : check_host(word);
+		wrong = kind == VALUE_ORIGINS ? check_origin(word) : kind == VALUE_HOSTS ? check_host(word) : check_parameter(word);
 		if (wrong != NULL)
 			break;
 	}

@@ -78,7 +78,7 @@ parse_addresses(struct parser *p, bool only_one, const char **text, struct value
 static bool
 is_header(const struct value_rule *rule)
 {
-	return rule->kind == VALUE_ORIGINS || rule->kind == VALUE_HOSTS || rule->kind == VALUE_MEDIA_TYPE;
+	return rule->kind == VALUE_ORIGINS || rule->kind == VALUE_HOSTS || rule->kind == VALUE_PARAMETERS || rule->kind == VALUE_MEDIA_TYPE;
 }
 
 /* Returns false after reporting the key, the value and what is allowed. */

@@ -62,6 +62,7 @@ static void
 print_value(const struct settings *settings, int name, char *to)
 {
 	const struct key *key = defaults_key(name);
+	const char *field = (const char *)settings + key->offset;
 
 	switch (name) {
 	case KEY_LISTEN:
@@ -71,10 +72,9 @@ print_value(const struct settings *settings, int name, char *to)
 		print_listen(settings->gateway_listen, settings->gateway_listen_count, to);
 		break;
 	case KEY_ALLOW_ORIGIN:
-		snprintf(to, TEXT_BYTES, "%s", settings->allow_origin[0] != '\0' ? settings->allow_origin : "none");
-		break;
 	case KEY_ALLOW_HOST:
-		snprintf(to, TEXT_BYTES, "%s", settings->allow_host[0] != '\0' ? settings->allow_host : "none");
+	case KEY_IGNORE_PARAMETERS:
+		snprintf(to, TEXT_BYTES, "%s", *field != '\0' ? field : "none");
 		break;
 	case KEY_DATA_DIR:
 		snprintf(to, TEXT_BYTES, "%s", settings->data_dir);

@@ -63,6 +63,7 @@ struct settings {
 	int gateway_listen_count;	/* 0 = off */
 	int64_t gateway_buffer_bytes;
 	char allow_origin[GATEWAY_TEXT_BYTES], allow_host[GATEWAY_TEXT_BYTES];	/* as written; "" = none */
+	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
 	struct settings_topic *topics;	/* sorted by name in byte order */
 	int32_t topic_count;
 	struct settings_source *sources;	/* one per key in defaults.c; owns the texts of control and data_dir */

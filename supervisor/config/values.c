@@ -281,6 +281,9 @@ value_allowed(const struct value_rule *rule, char *to)
 	case VALUE_HOSTS:
 		snprintf(to, room, "host names such as logs.example.org");
 		break;
+	case VALUE_PARAMETERS:
+		snprintf(to, room, "names of URL parameters such as token and _");
+		break;
 	case VALUE_MEDIA_TYPE:
 		snprintf(to, room, "type/subtype with optional parameters, such as application/json");
 		break;

@@ -20,8 +20,9 @@ enum value_kind {
 	VALUE_ADDRESS,		/* one host:port or [v6]:port */
 	VALUE_ADDRESSES,	/* a list by commas or blanks, also of unix:/path */
 	VALUE_ACCESS,		/* an access list; allow.c checks it */
-	VALUE_ORIGINS,		/* a list of scheme://host[:port] and *; headers.c checks this and the next two */
+	VALUE_ORIGINS,		/* a list of scheme://host[:port] and *; headers.c checks this and the next three */
 	VALUE_HOSTS,		/* a list of host names */
+	VALUE_PARAMETERS,	/* a list of names of URL parameters */
 	VALUE_MEDIA_TYPE,	/* type/subtype, with optional parameters */
 };
 

@@ -1,5 +1,5 @@
 // Lets the conformance tests create streams: a PUT takes a spare partition, and its body is appended there.
-// In any other request, only the path changes. Answers to those pass unchanged.
+// In any other request, only the path changes. Answers lose only their charset, because the tests compare whole types.
 // The first segment of a stream's path names the topic that it gets if its type is text.
 import { once } from "node:events";
 import http from "node:http";
@@ -58,7 +58,8 @@ export class StreamProxy {
 			headers: request.rawHeaders,
 		}, (answer) => {
 			response.sendDate = false;
-			response.writeHead(creates && answer.statusCode === 204 ? 201 : answer.statusCode, answer.rawHeaders);
+			response.writeHead(creates && answer.statusCode === 204 ? 201 : answer.statusCode,
+				answer.rawHeaders.map((text) => text.replace(/; charset=utf-8$/, "")));
 			pipeline(answer, response, () => {});
 		});
 		forwarded.on("error", () => response.destroy());

@@ -30,11 +30,11 @@ static void
 note_head(const struct http *http, struct output *notes)
 {
 	const struct http_head *head = http_head(http);
-	const char *host = http_header(http, "Host"), *origin = http_header(http, "Origin");
+	const char *host = head->host, *origin = http_header(http, "Origin");
 	char problem[QUERY_PROBLEM_BYTES];
 	struct query query;
 
-	if (query_parse(&query, head->target, strcmp(head->method, "POST") == 0, problem) == 0)
+	if (query_parse(&query, head->target, strcmp(head->method, "POST") == 0, "_, token", problem) == 0)
 		require((query.topic[0] == '\0' || lb_topic_name_valid(query.topic)) && query.offset >= QUERY_NOW &&
 		    query.form < QUERY_JSON && query.timeout_s >= 0);
 	/* An answer repeats the origin. */
@@ -103,7 +103,9 @@ try_body(const uint8_t *data, size_t size, bool packed, uint8_t choice)
 	struct body body = { .form = choice % FORM_COUNT };
 	char problem[QUERY_PROBLEM_BYTES];
 
-	if (body_add(&body, data, size) == 0 && (!packed || body_unpack(&body) == 0) && body_check(&body, LARGEST_BYTES, problem) == 0) {
+	if (body_add(&body, data, size) == 0 && (!packed || body_unpack(&body) == 0) &&
+	    (choice < 128 || body_examine(&body, "text/plain; charset=latin1", "application/json") == NULL) &&
+	    body_check(&body, LARGEST_BYTES, problem) == 0) {
 		struct output whole = cut_whole_body(body, SIZE_MAX), pieces = cut_whole_body(body, choice);
 
 		require_same(&whole, &pieces);

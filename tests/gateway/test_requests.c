@@ -8,6 +8,10 @@
 
 #define BYTES(text) text, sizeof(text) - 1
 #define JSON "Content-Type: application/json\r\n"
+#define TEXT "Content-Type: text/plain;charset=UTF-8\r\n"	/* as fetch labels a string */
+#define LATIN "Content-Type: text/plain; charset=ISO-8859-1\r\n"
+#define FORM "Content-Type: multipart/form-data; boundary=x\r\n"
+#define BOM "\xef\xbb\xbf"
 #define CHUNKED "Transfer-Encoding: chunked\r\n"
 #define GZIP "Content-Encoding: gzip\r\n"
 #define GZIP_AB "\x1f\x8b\x08\0\0\0\0\0\0\x03\x4b\xe4\x4a\xe2\x02\0\x97\x2a\x57\x18\x04\0\0\0"	/* "a\nb\n" */
@@ -16,8 +20,10 @@
 
 enum { MIB = 1024 * 1024, BODY_MAX_BYTES = 16 * MIB };
 
-static const struct broker_config config = { .gateway = "", .in_memory = true, .topics = "t = 1\nj = 1\nb = 1\nodd = 1\nmany = 4\n",
-	.sections = "[topic j]\ncontent_type = application/json\n[topic b]\ncontent_type = image/png\n" };
+static const struct broker_config config = { .gateway = "ignore_parameters = token, _ a[] ack\n", .in_memory = true,
+	.topics = "t = 1\nj = 1\nb = 1\nl = 1\nodd = 1\nmany = 4\n",
+	.sections = "[topic j]\ncontent_type = application/json\n[topic b]\ncontent_type = image/png\n"
+	    "[topic l]\ncontent_type = text/plain;charset=iso-8859-1\n" };
 
 /* Appends the records from `first` on, each followed by '|'. Returns the end of the log. */
 static int64_t
@@ -46,7 +52,7 @@ check_answer(const struct web *web, const char *line, int status, const char *te
 	ck_assert_msg(web->status == status && (strstr(web->head, text) != NULL || strstr(body, text) != NULL),
 	    "%s: expected %d with '%s', got\n%s%s", line, status, text, web->head, body);
 	ck_assert(strstr(web->head, "Cache-Control: no-store\r\n") != NULL && strstr(web->head, ": nosniff\r\n") != NULL &&
-	    strstr(web->head, "Content-Security-Policy: sandbox") != NULL);
+	    strstr(web->head, "Content-Security-Policy: sandbox") != NULL && strstr(web->head, "\r\nDate: ") != NULL);
 	if (status >= 400 && strncmp(line, "HEAD", 4) != 0)
 		ck_assert(strstr(web->head, "Content-Type: text/plain") != NULL && strchr(body, '\n') == body + web->body.length - 1);
 }
@@ -83,7 +89,38 @@ static const struct append_row {
 	{ "t/0", JSON, BYTES("[1,2"), 400, "at byte 4; nothing was stored" },
 	{ "t/0", JSON, BYTES("2026-01-31"), 400, "invalid JSON" },
 	{ "t/0", JSON, BYTES("1 \"\xff\""), 400, "not UTF-8" },
-	/* The parameter overrides it: */
+	{ "t/0", JSON, BYTES("{\"a\": NaN}"), 400, "at byte 6 (found 'NaN')" },
+	{ "t/0", JSON, BYTES("[-Infinity]"), 400, "(found '-Infinity')" },
+	{ "t/0", JSON, BYTES("{'a': 1}"), 400, "(found ''a'')" },
+	{ "t/0", JSON, BYTES("{\xe2\x80\x9c"), 400, "(found byte 0xE2)" },
+	{ "t/0?framing=jsonl", NULL, BYTES("{\"a\":None}"), 400, "(found 'None')" },
+	{ "t/0", "Content-Type: application/json, application/json\r\n", BYTES("[1,2]"), 204, "1|2|" },
+	/* JSON that is labelled as text: */
+	{ "j/0", TEXT, BYTES("{\n \"a\": 3\n}"), 204, "{\n \"a\": 3\n}|" },
+	{ "j/0", TEXT, BYTES(BOM "[\r\n 1,\r\n {\r\n }\r\n]\r\n"), 204, "1|{\r\n }|" },
+	{ "j/0", "Content-Type: application/x-ndjson\r\n", BYTES("{\n}\n{\n}\n"), 204, "{\n}|{\n}|" },
+	{ "j/0", TEXT, BYTES("\n  {}\n\n{}\n "), 204, "{}|{}|" },
+	{ "j/0", TEXT, BYTES(BOM "[1,2]\n{}\n"), 204, "[1,2]|{}|" },
+	{ "j/0", TEXT, BYTES("[1,2]\n\n"), 204, "[1,2]|\n|" },
+	{ "j/0", TEXT, BYTES("{\nno"), 204, "{|no|" },
+	{ "j/0", TEXT, BYTES("[\n\"\xff\"]"), 204, "[|\"\xff\"]|" },
+	{ "j/0", TEXT, BYTES(BOM), 204, "" },
+	{ "j/0?framing=lines", TEXT, BYTES("{\n}"), 204, "{|}|" },
+	{ "t/0", TEXT, BYTES(BOM "{\n}"), 204, BOM "{|}|" },
+	/* Forms and charsets: */
+	{ "t/0", FORM, BYTES("--x"), 415, "--data-binary" },
+	{ "j/0", "Content-Type: Multipart/Mixed\r\n", BYTES("--x"), 415, "--data-binary" },
+	{ "b/0", FORM, BYTES("--x\n"), 204, "--x\n|" },
+	{ "t/0?framing=none", FORM, BYTES("--x\n"), 204, "--x\n|" },
+	{ "t/0", LATIN, BYTES("\xfc"), 415, "charset" },
+	{ "t/0", "Content-Type: text/plain; charset=\"UTF-16LE\"\r\n", BYTES("a\0\n\0"), 415, "charset" },
+	{ "l/0", TEXT, BYTES("\xc3\xbc"), 415, "charset" },
+	{ "l/0", TEXT, BYTES("a"), 204, "a|" },
+	{ "l/0", LATIN, BYTES("\xfc"), 204, "\xfc|" },
+	{ "t/0", LATIN, BYTES("\xc3\xbc"), 204, "\xc3\xbc|" },
+	{ "t/0", "Content-Type: text/plain; charset=utf8\r\n", BYTES("\xfc"), 204, "\xfc|" },
+	{ "t/0?framing=lines", LATIN, BYTES("\xfc"), 204, "\xfc|" },
+	/* The parameter overrides the type: */
 	{ "t/0?framing=lines", JSON, BYTES("[1,2]"), 204, "[1,2]|" },
 	{ "t/0?framing=nul", NULL, BYTES("a\nb\0c\0"), 204, "a\nb|c|" },
 	{ "t/0?framing=none", NULL, BYTES("a\nb"), 204, "a\nb|" },
@@ -110,10 +147,12 @@ static const struct append_row {
 	{ "t/0", "Content-Encoding: identity\r\n", BYTES("a"), 204, "a|" },
 	{ "t/0", "Content-Encoding: br\r\n", BYTES("a"), 415, "gzip" },
 	{ "t/0", "Transfer-Encoding: gzip, chunked\r\n", BYTES("0\r\n\r\n"), 415, "unknown encoding" },
-	{ "t/0", "Content-Length: 16777217\r\nExpect: 100-continue\r\n", BYTES(""), 413, "16 MiB" },
+	{ "t/0", "Content-Length: 16777217\r\nExpect: 100-continue\r\n", BYTES(""), 413, "logbroker produce" },
 	/* Refusals: */
 	{ "t/0?ack=none", NULL, BYTES("a"), 400, "written or forced" },
 	{ "t/0?akc=forced", NULL, BYTES("a"), 400, "unknown parameter 'akc'" },
+	{ "t/0?token=%&_=1&a%5B%5D&_=2", NULL, BYTES("a"), 204, "a|" },
+	{ "t/0?tokens=1", NULL, BYTES("a"), 400, "ignore_parameters" },
 	{ "t/0?ack=forced&ack=written", NULL, BYTES("a"), 400, "twice" },
 	{ "t/0?offset=0", NULL, BYTES("a"), 400, "unknown parameter" },
 	{ "t/0?key=k", NULL, BYTES("a"), 400, "chooses a partition" },
@@ -124,6 +163,12 @@ static const struct append_row {
 	{ "t/0", "Stream-Seq: 1\r\n", BYTES("a"), 405, "Stream-Seq" },
 	{ "t/0", "Producer-Id: p\r\n", BYTES("a"), 405, "Producer-Id" },
 	{ "t/0", "Stream-Closed: true\r\n", BYTES("a"), 405, "cannot be closed" },
+	{ "t/0", "If-Match: \"0:0:0\"\r\n", BYTES("a"), 412, "If-Match" },
+	{ "t/0", "If-None-Match: *\r\n", BYTES("a"), 412, "If-None-Match" },
+	{ "t/0", "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT\r\n", BYTES("a"), 412, "If-Unmodified-Since" },
+	{ "t/0", "Content-Range: bytes 5-5/6\r\n", BYTES("a"), 400, "Content-Range" },
+	{ "t/0", "X-HTTP-Method-Override: DELETE\r\n", BYTES("a"), 405, "X-HTTP-Method-Override" },
+	{ "t/0", "If-Match: *\r\nIf-Modified-Since: 0\r\nX-HTTP-Method-Override: POST\r\n", BYTES("a"), 204, "a|" },
 };
 
 START_TEST(each_body_is_stored_whole_or_not_at_all)
@@ -131,7 +176,7 @@ START_TEST(each_body_is_stored_whole_or_not_at_all)
 	int fd = session_open(&config);
 
 	for (const struct append_row *row = appends; row < appends + sizeof(appends) / sizeof(*row); row++) {
-		const char *topic = row->target[0] == 'j' ? "j" : row->target[0] == 'b' ? "b" : "t";
+		const char *topic = (char[]){ strchr("jbl", row->target[0]) != NULL ? row->target[0] : 't', '\0' };
 		int64_t first = wire_high_watermark(fd, topic, 0), end;
 		struct wire_bytes stored = { 0 };
 		struct web web = web_open();
@@ -181,7 +226,7 @@ static const struct read_row {
 	const char *text, *body;
 	size_t size;
 } reads[] = {
-	{ "GET /topics/t/0", NULL, 200, NEXT(3) "Content-Type: text/plain\r\n" UP_TO_DATE, BYTES("a\nb\nc\n") },
+	{ "GET /topics/t/0", NULL, 200, NEXT(3) "Content-Type: text/plain; charset=utf-8\r\n" UP_TO_DATE, BYTES("a\nb\nc\n") },
 	{ "GET /topics/t/0?offset=-1", NULL, 200, NEXT(3), BYTES("a\nb\nc\n") },
 	{ "GET /topics/t/0?offset=0000000000000000000000001", NULL, 200, NEXT(3), BYTES("b\nc\n") },
 	{ "GET /topics/t/0?offset=3", NULL, 200, UP_TO_DATE, BYTES("") },
@@ -199,6 +244,13 @@ static const struct read_row {
 	{ "HEAD /topics/t/0", NULL, 200, NEXT(3), BYTES("") },
 	{ "HEAD /topics/t/0?offset=0&live=sse", NULL, 200, NEXT(3), BYTES("") },
 	{ "HEAD /topics/t/1", NULL, 404, "", BYTES("") },
+	{ "GET /topics/t/0?lastEventId=2&offset=now&_=1", NULL, 200, NEXT(3), BYTES("c\n") },
+	{ "GET /topics/t?_=1", NULL, 200, "\"partitions\"", NULL, 0 },
+	{ "GET /topics/l/0", NULL, 200, "Content-Type: text/plain;charset=iso-8859-1\r\n", BYTES("") },
+	/* A whole URL; nothing connects to its host: */
+	{ "GET HTTP://localhost:1/topics/t/0?offset=2", "Host: other.test\r\n", 200, NEXT(3), BYTES("c\n") },
+	{ "GET https://localhost:1@other.test/topics/t/0", NULL, 403, "Host 'other.test'", NULL, 0 },
+	{ "GET http://localhost", NULL, 404, "unknown path", NULL, 0 },
 	/* Forms, and records that they cannot carry: */
 	{ "GET /topics/j/0", NULL, 200, "Content-Type: application/json\r\n", BYTES("[{\"a\":\r\n1},\"no json\",\"1,2\"]") },
 	{ "GET /topics/b/0", NULL, 200, "Content-Type: image/png\r\n", BYTES("\xff\nbc") },
@@ -207,7 +259,7 @@ static const struct read_row {
 	{ "GET /topics/b/0?framing=nul", NULL, 200, "application/octet-stream", BYTES("\xff\n\0bc\0") },
 	{ "GET /topics/b/0?framing=len32", NULL, 200, "application/octet-stream", BYTES("\0\0\0\2\xff\n\0\0\0\2bc") },
 	{ "GET /topics/t/0?framing=none", NULL, 200, "application/octet-stream", BYTES("abc") },
-	{ "GET /topics/t/0?framing=jsonl&offset=2", NULL, 200, "application/x-ndjson",
+	{ "GET /topics/t/0?framing=jsonl&offset=2", NULL, 200, "application/x-ndjson; charset=utf-8",
 	    BYTES("{\"topic\":\"t\",\"partition\":0,\"offset\":2,\"payload\":\"c\"}\n") },
 	/* Topics: */
 	{ "GET /topics/t", NULL, 200, "application/json", BYTES("{\"topic\":\"t\",\"content_type\":\"text/plain\",\"partitions\":"
@@ -273,6 +325,9 @@ static const struct stream_row {
 	{ "GET /topics/t/0?live=sse&offset=now", NULL, NULL, 3, false },
 	{ "GET /topics/t/0?live=sse&offset=now", "Last-Event-ID: 00000000000000000002\r\n", "c\n", 3, false },
 	{ "GET /topics/t/0?live=sse&since=10m", "Last-Event-ID: 3\r\n", NULL, 3, false },
+	{ "GET /topics/t/0?live=sse&offset=now&lastEventId=00000000000000000002", NULL, "c\n", 3, false },
+	{ "GET /topics/t/0?live=sse&lastEventId=1", "Last-Event-ID: 2\r\n", "c\n", 3, false },
+	{ "GET /topics/t/0?live=sse&lastEventId=&offset=2", NULL, "c\n", 3, false },
 	{ "GET /topics/j/0?live=sse", NULL, "[{\"a\":  1},\"no json\",\"1,2\"]", 3, false },
 	{ "GET /topics/b/0?live=sse", NULL, "/wpiYw==", 2, true },
 	{ "GET /topics/t/0?live=sse&framing=len32&offset=2", NULL, "AAAAAWM=", 3, true },
@@ -288,7 +343,7 @@ START_TEST(each_stream_begins_with_its_events)
 	for (const struct stream_row *row = streams; row < streams + sizeof(streams) / sizeof(*row); row++) {
 		struct web web = web_require_stream(row->line, row->headers);
 
-		check_answer(&web, row->line, 200, "");
+		check_answer(&web, row->line, 200, "Content-Type: text/event-stream; charset=utf-8\r\n");
 		ck_assert_int_eq(strstr(web.head, "Stream-SSE-Data-Encoding: base64\r\n") != NULL, row->base64);
 		if (row->data != NULL)
 			web_expect_event(&web, "data", row->next, row->data);
@@ -366,6 +421,21 @@ START_TEST(the_head_is_checked_before_the_body_is_sent)
 	web_expect_answer("GET /topics", header, NULL, 200, NULL);
 	snprintf(header, sizeof(header), "X: %0*d\r\n", 64 * 1024, 0);
 	web_expect_answer("GET /topics", header, NULL, 431, "64 KiB");
+	session_close(fd);
+}
+END_TEST
+
+START_TEST(a_refusal_is_logged_once_and_as_plain_text)
+{
+	int fd = session_open(&config);
+
+	web_expect_answer("GET /favicon.ico", NULL, NULL, 404, NULL);
+	for (int i = 0; i < 3; i++)
+		web_expect_answer("POST /topics/\xc2\x9b%n\xff?token=secret", NULL, "a", 404, NULL);
+	web_expect_answer("POST /topics/t", "Origin: \x1b[2J\r\n", "a", 403, NULL);
+	ck_assert(broker_wait_log(&broker, "POST /topics/t from 127.0.0.1 got 403: pages from '\\x1b[2J'", WIRE_DEADLINE_MS));
+	ck_assert_int_eq(broker_count_log(&broker, "POST /topics/\\xc2\\x9b%n\\xff from 127.0.0.1 got 404: unknown path"), 1);
+	ck_assert_int_eq(broker_count_log(&broker, "secret"), 0);
 	session_close(fd);
 }
 END_TEST
@@ -479,6 +549,7 @@ main(void)
 	tcase_add_test(requests, a_key_or_round_robin_chooses_the_partition);
 	tcase_add_loop_test(requests, pipelined_requests_are_answered_in_order_after_a_half_close, 0, 2);
 	tcase_add_test(requests, the_head_is_checked_before_the_body_is_sent);
+	tcase_add_test(requests, a_refusal_is_logged_once_and_as_plain_text);
 	tcase_add_loop_test(requests, a_body_above_max_frame_bytes_goes_in_order, 0, 2);
 	tcase_add_test(requests, a_record_larger_than_an_answer_comes_whole);
 	tcase_add_test(requests, an_offset_below_the_log_start_is_gone);

@@ -129,6 +129,7 @@ static const struct browser_row {
 	{ "Origin: http://app.test\r\n", { false, false, true } },
 	{ "Origin: https://app.test.other.test\r\n", { false, false, true } },
 	{ "Origin: null\r\n", { false, false, true } },
+	{ "Origin: *\r\n", { false, false, true } },
 	{ "Origin: none\r\n", { false, false, true } },
 	{ "Host: LOCALHOST:9\r\n", { true, true, true } },
 	{ "Host: 127.0.0.9\r\n", { true, true, true } },
@@ -142,7 +143,7 @@ static const struct browser_row {
 };
 
 static void
-try_browser(const char *line, int status, const char *header, bool allowed)
+try_browser(const char *line, int status, const char *header, bool allowed, bool listed)
 {
 	bool gets_cors = allowed && *header != 'H';
 	struct web web = web_open();
@@ -153,6 +154,7 @@ try_browser(const char *line, int status, const char *header, bool allowed)
 	snprintf(echo, sizeof(echo), "Access-Control-Allow-Origin%s", gets_cors ? strchr(header, ':') : "");
 	ck_assert_int_eq(strstr(web.head, echo) != NULL, gets_cors);
 	ck_assert_int_eq(strstr(web.head, "Access-Control-Expose-Headers: Stream-Next-Offset") != NULL, gets_cors);
+	ck_assert_int_eq(strstr(web.head, "Access-Control-Allow-Credentials: true\r\n") != NULL, gets_cors && listed);
 	ck_assert_int_eq(strstr(web.head, "Access-Control-Allow-Methods: GET, HEAD, POST") != NULL, allowed && *line == 'O');
 	web_close(&web);
 }
@@ -162,13 +164,15 @@ START_TEST(pages_need_a_listed_origin_and_a_loopback_name)
 	int fd = session_open(&(struct broker_config){ .gateway = browser_settings[_i], .in_memory = true }), stored = 0;
 
 	for (const struct browser_row *row = browsers; row < browsers + sizeof(browsers) / sizeof(*row); row++) {
-		try_browser("OPTIONS /topics/t/0", 204, row->header, row->allowed[_i]);
-		try_browser("POST /topics/t/0", 204, row->header, row->allowed[_i]);
-		try_browser("GET /topics/t/0?live=sse", 200, row->header, row->allowed[_i]);
-		try_browser("GET /topics/u", 404, row->header, row->allowed[_i]);
+		try_browser("OPTIONS /topics/t/0", 204, row->header, row->allowed[_i], _i == 1);
+		try_browser("POST /topics/t/0", 204, row->header, row->allowed[_i], _i == 1);
+		try_browser("GET /topics/t/0?live=sse", 200, row->header, row->allowed[_i], _i == 1);
+		try_browser("GET /topics/u", 404, row->header, row->allowed[_i], _i == 1);
 		stored += row->allowed[_i];
 	}
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), stored);
+	web_expect_answer("OPTIONS /topics/t", "Access-Control-Request-Headers: content-type,x-id\r\n", NULL, 204,
+	    "Access-Control-Allow-Headers: content-type,x-id\r\n");
 	session_close(fd);
 }
 END_TEST

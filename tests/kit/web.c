@@ -262,7 +262,7 @@ web_require_stream(const char *line, const char *headers)
 	struct web web = web_open();
 
 	web_ask(&web, line, headers, NULL);
-	expect_received(&web, line, 200, "Content-Type: text/event-stream\r\n");
+	expect_received(&web, line, 200, "Content-Type: text/event-stream");
 	return web;
 }
 

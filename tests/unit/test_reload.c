@@ -162,16 +162,18 @@ START_TEST(the_rules_of_the_gateway_change_without_the_workers)
 {
 	struct gateway_rules *rules;
 
-	write_changed("[log]\n", "[gateway]\nlisten = a:1\nallow_origin = *\nallow_host = h\nbuffer_bytes = 1G\n"
+	write_changed("[log]\n", "[gateway]\nlisten = a:1\nallow_origin = *\nallow_host = h\nignore_parameters = _\nbuffer_bytes = 1G\n"
 	    "[topic b]\ncontent_type = c/d\n[log]\ncontent_type = a/b\n");
 	expect("[gateway] listen: off -> a:1 (needs a restart of the service)\n"
 	    "[gateway] allow_origin: none -> * (applied)\n[gateway] allow_host: none -> h (applied)\n"
+	    "[gateway] ignore_parameters: none -> _ (applied)\n"
 	    "[gateway] buffer_bytes: 256MiB -> 1GiB (applied)\n[log] content_type: text/plain -> a/b (applied)\n"
-	    "[topic b] content_type: text/plain -> c/d (applied)\n", 5, 0, 1);
+	    "[topic b] content_type: text/plain -> c/d (applied)\n", 6, 0, 1);
 	ck_assert_int_eq(generation, 0);
 	rules = gateway_rules_build(&settings);
 	ck_assert_str_eq(rules->allow_origin, "*");
 	ck_assert_str_eq(rules->allow_host, "h");
+	ck_assert_str_eq(rules->ignore_parameters, "_");
 	ck_assert_int_eq(rules->buffer_bytes, 1 << 30);
 	ck_assert_str_eq(rules->topics[1].content_type, "c/d");
 	ck_assert_str_eq(rules->topics[2].content_type, "a/b");
