@@ -20,6 +20,7 @@ enum {
 	TOPICS_PARTITIONS_MAX = 99999,	/* of one topic: "<topic>-<partition>" must fit 255 bytes */
 	TOPICS_GROUPS_MAX = 1024,
 	TOPICS_DIRECTORY_BYTES = 256,	/* "<topic>-<partition>" and its NUL */
+	TOPICS_REOPEN_MS = 1000,	/* a failed log is not reopened sooner; the gateway's choice of 503 over 502 depends on it */
 };
 
 /* When a reader sees a record: once it is written, or once a barrier has reached it. */

@@ -1,8 +1,9 @@
 #include "worker/requests/backoff.h"
 
 #include "common/clock.h"
+#include "common/topics.h"
 
-static const int64_t FIRST_WAIT_NS = CLOCK_NS_PER_S;
+static const int64_t FIRST_WAIT_NS = (int64_t)TOPICS_REOPEN_MS * CLOCK_NS_PER_MS;
 static const int64_t LONGEST_WAIT_NS = INT64_C(30) * CLOCK_NS_PER_S;
 static const int64_t FORGIVEN_NS = INT64_C(60) * CLOCK_NS_PER_S;	/* what failed sooner has not really worked */
 
