@@ -13,9 +13,10 @@
 #include "client/gateway/site.h"
 
 /* After a failed flush the records may be in the log. The partition is then not open for longer than this. */
-enum { FAILED_MS = 900 };
+enum { FAILED_MS = TOPICS_REOPEN_MS * 9 / 10 };
 
 static void send_waiting(int fd, short events, void *context);
+static void examine_failure(struct exchange *exchange);
 
 static void
 acknowledge(struct exchange *exchange, int64_t next_offset)
@@ -38,7 +39,8 @@ acknowledge_nothing(struct exchange *exchange, const struct lb_metadata *metadat
 static void
 queue_batch(struct exchange *exchange)
 {
-	struct uplink *link = uplink_find(exchange->query.ack == LB_ACK_FORCED ? UPLINK_FORCED : UPLINK_WRITTEN, "", exchange->group);
+	struct uplink *link = uplink_choose(exchange->query.ack == LB_ACK_FORCED ? UPLINK_FORCED : UPLINK_WRITTEN, exchange->group,
+	    exchange_number_partition(exchange), exchange->append.body.buffer.size);
 
 	exchange_enqueue(exchange, link);
 	exchange_watch_deadline(exchange);
@@ -68,9 +70,12 @@ static void
 judge_failure(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct exchange *exchange = context;
+	bool repeats = catalog_note_answer(error);
 
 	if (exchange_resume(exchange)) {
-		if (error == NULL && lb_metadata_status(metadata->topics, exchange->query.partition) == LB_PARTITION_OPEN &&
+		if (repeats)
+			examine_failure(exchange);
+		else if (error == NULL && lb_metadata_status(metadata->topics, exchange->query.partition) == LB_PARTITION_OPEN &&
 		    clock_now_ns() < exchange->append.sent_ns + SITE_MS(FAILED_MS))
 			exchange_fail(exchange, 503, "the broker cannot write to this partition; its disk may be full");
 		else
@@ -82,11 +87,7 @@ judge_failure(void *context, struct lb_metadata *metadata, const struct lb_error
 static void
 examine_failure(struct exchange *exchange)
 {
-	const char *topic = exchange->query.topic;
-	struct lb_connection *connection = uplink_connect(uplink_find(UPLINK_DESCRIBE, "", 0), NULL);
-
-	exchange->calling = connection != NULL &&
-	    lb_connection_submit_describe(connection, &topic, 1, judge_failure, exchange, NULL) == LB_OK;
+	exchange->calling = catalog_ask(exchange->query.topic, judge_failure, exchange, &(struct lb_error){ 0 }) == LB_OK;
 	if (exchange->calling)
 		exchange_wait(exchange, exchange->append.sent_ns + SITE_MS(FAILED_MS), report_unknown);
 	else

@@ -1,20 +1,24 @@
 /* See buffer.h. */
 #include "client/gateway/buffer.h"
 
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/gateway/site.h"
 
-enum { FIRST_BYTES = 512 };
+enum { FIRST_BYTES = 512, TRIM_BYTES = 4 * 1024 * 1024 };
 
-static int64_t used_bytes;
+static int64_t used_bytes, held_bytes;	/* by buffers, and by connections to the broker */
+static int64_t recent_peak, old_peak;	/* of their sum: since the last sweep, and since the last trim */
 static bool was_short;
 
 static bool
 may_grow(size_t from, size_t to)
 {
-	bool fits = used_bytes + (int64_t)(to - from) <= site.rules->buffer_bytes / (to > BUFFER_SMALL_BYTES ? 2 : 1);
+	int64_t budget = site.rules->buffer_bytes;
+	bool fits = used_bytes + (int64_t)(to - from) <= (to > BUFFER_SMALL_BYTES ? budget / 2 : budget - held_bytes);
 
 	was_short |= !fits;
 	return fits;
@@ -26,6 +30,14 @@ buffer_fits(size_t bytes)
 	return may_grow(0, bytes);
 }
 
+static void
+count_bytes(int64_t *counter, size_t from, size_t to)
+{
+	*counter += (int64_t)to - (int64_t)from;
+	site.board->buffer_bytes = used_bytes + held_bytes;
+	recent_peak = MAX(recent_peak, used_bytes + held_bytes);
+}
+
 static bool
 resize_buffer(struct buffer *buffer, size_t capacity)
 {
@@ -35,7 +47,7 @@ resize_buffer(struct buffer *buffer, size_t capacity)
 		was_short = true;
 		return false;
 	}
-	site.board->buffer_bytes = used_bytes += (int64_t)(capacity - buffer->capacity);
+	count_bytes(&used_bytes, buffer->capacity, capacity);
 	buffer->bytes = bytes;
 	buffer->capacity = capacity;
 	return true;
@@ -75,9 +87,34 @@ void
 buffer_free(struct buffer *buffer)
 {
 	if (buffer->capacity > 0)
-		site.board->buffer_bytes = used_bytes -= (int64_t)buffer->capacity;
+		count_bytes(&used_bytes, buffer->capacity, 0);
 	free(buffer->bytes);
 	*buffer = (struct buffer){ 0 };
+}
+
+bool
+buffer_may_hold(size_t held, size_t bytes, bool writes)
+{
+	return bytes <= held || held_bytes + (int64_t)(bytes - held) <= site.rules->buffer_bytes / (writes ? 4 : 8);
+}
+
+void
+buffer_hold(size_t *held, size_t bytes)
+{
+	if (*held != bytes)
+		count_bytes(&held_bytes, *held, bytes);
+	*held = bytes;
+}
+
+void
+buffer_sweep(void)
+{
+	old_peak = MAX(old_peak, recent_peak);
+	if (old_peak - recent_peak >= TRIM_BYTES) {
+		malloc_trim(0);
+		old_peak = recent_peak;
+	}
+	recent_peak = used_bytes + held_bytes;
 }
 
 bool

@@ -30,6 +30,16 @@ bool buffer_force(struct buffer *buffer, const void *bytes, size_t size);
 
 void buffer_free(struct buffer *buffer);
 
+/*
+ * For the memory that the library keeps for a connection to the broker. buffer_hold changes *held to `bytes`, even beyond the budget.
+ * Connections may hold a quarter of it; reading ones stop at an eighth.
+ */
+bool buffer_may_hold(size_t held, size_t bytes, bool writes);
+void buffer_hold(size_t *held, size_t bytes);
+
+/* Returns free memory to the system after the use has fallen. Call it every second. */
+void buffer_sweep(void);
+
 /* Has the budget refused something since the last call? */
 bool buffer_was_short(void);
 

@@ -8,11 +8,11 @@
 #include "client/gateway/site.h"
 #include "client/shared/text.h"
 
-enum { REUSE_MS = 1000 };
+enum { REUSE_MS = 1000, RENEW_MS = 300 };
 
 struct entry {
 	struct lb_metadata *metadata;
-	int64_t until_ns;
+	int64_t until_ns, renew_ns;
 	int32_t next_partition;
 };
 
@@ -48,24 +48,66 @@ pass_on(struct exchange *exchange, const struct lb_metadata *metadata)
 		    topic->partition_count - 1);
 }
 
+enum lb_code
+catalog_ask(const char *topic, lb_metadata_cb *done, void *context, struct lb_error *error)
+{
+	struct uplink *link = uplink_find(UPLINK_DESCRIBE, "", 0);
+
+	link->asking = uplink_connect(link, error) != NULL &&
+	    lb_connection_submit_describe(link->connection, &topic, topic[0] != '\0', done, context, error) == LB_OK;
+	return link->asking ? LB_OK : error->code;
+}
+
+bool
+catalog_note_answer(const struct lb_error *error)
+{
+	struct uplink *link = uplink_find(UPLINK_DESCRIBE, "", 0);
+
+	link->asking = false;
+	if (error == NULL)
+		link->progress_ns = clock_now_ns();
+	return error != NULL && error->code == LB_CLOSED;
+}
+
+static void
+remember_topic(struct lb_metadata *metadata)
+{
+	struct entry *entry = find_entry(metadata->topics->name);
+
+	lb_metadata_free(entry->metadata);
+	entry->metadata = metadata;
+	entry->until_ns = clock_now_ns() + SITE_MS(REUSE_MS);
+	entry->renew_ns = clock_now_ns() + SITE_MS(RENEW_MS);
+}
+
+static void
+on_renewed(void *unused, struct lb_metadata *metadata, const struct lb_error *error)
+{
+	(void)unused;
+	catalog_note_answer(error);
+	if (error == NULL && site_find_topic(metadata->topics->name) != NULL)
+		remember_topic(metadata);
+	else
+		lb_metadata_free(metadata);
+}
+
 static void
 on_described(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct exchange *exchange = context;
-	struct entry *entry;
+	bool repeats = catalog_note_answer(error);
 
 	if (!exchange_resume(exchange)) {
 		lb_metadata_free(metadata);
+	} else if (repeats) {
+		catalog_describe(exchange, true, exchange->on_described);
 	} else if (error != NULL) {
 		exchange_take_error(exchange, error);
 	} else if (exchange->query.topic[0] == '\0') {
 		exchange->on_described(exchange, metadata);
 		lb_metadata_free(metadata);
 	} else {
-		entry = find_entry(exchange->query.topic);
-		lb_metadata_free(entry->metadata);
-		entry->metadata = metadata;
-		entry->until_ns = clock_now_ns() + SITE_MS(REUSE_MS);
+		remember_topic(metadata);
 		pass_on(exchange, metadata);
 	}
 }
@@ -74,18 +116,18 @@ void
 catalog_describe(struct exchange *exchange, bool fresh, void (*then)(struct exchange *exchange, const struct lb_metadata *metadata))
 {
 	const char *topic = exchange->query.topic;
-	const struct entry *entry = fresh ? NULL : find_entry(topic);
-	struct lb_connection *connection;
+	struct entry *entry = fresh ? NULL : find_entry(topic);
+	int64_t now_ns = clock_now_ns();
 	struct lb_error error;
 
 	exchange->on_described = then;
-	if (entry != NULL && clock_now_ns() < entry->until_ns) {
-		pass_on(exchange, entry->metadata);
+	if (entry == NULL || now_ns >= entry->until_ns) {
+		exchange_called(exchange, catalog_ask(topic, on_described, exchange, &error), &error);
 		return;
 	}
-	connection = uplink_connect(uplink_find(UPLINK_DESCRIBE, "", 0), &error);
-	exchange_called(exchange, connection == NULL ? error.code :
-	    lb_connection_submit_describe(connection, &topic, topic[0] != '\0', on_described, exchange, &error), &error);
+	if (now_ns >= entry->renew_ns && catalog_ask(topic, on_renewed, NULL, &error) == LB_OK)
+		entry->renew_ns = now_ns + SITE_MS(RENEW_MS);
+	pass_on(exchange, entry->metadata);
 }
 
 int32_t

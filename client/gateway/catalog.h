@@ -1,4 +1,4 @@
-/* The broker's descriptions of topics. Each is reused for a second, so that a request needs only one round trip. */
+/* The broker's descriptions of topics. Each is reused for a second and renewed meanwhile, so that a request needs one round trip. */
 #ifndef GATEWAY_CATALOG_H
 #define GATEWAY_CATALOG_H
 
@@ -9,6 +9,12 @@
  * partition that does not exist. Offsets are current only with `fresh`.
  */
 void catalog_describe(struct exchange *exchange, bool fresh, void (*then)(struct exchange *exchange, const struct lb_metadata *metadata));
+
+/* Asks the broker, for all topics if `topic` is "". `done` must call catalog_note_answer first. */
+enum lb_code catalog_ask(const char *topic, lb_metadata_cb *done, void *context, struct lb_error *error);
+
+/* Returns true if the question should be repeated, because its connection was replaced. */
+bool catalog_note_answer(const struct lb_error *error);
 
 /* Returns the next partition by round robin, an open one if there is one. */
 int32_t catalog_next_partition(const struct lb_topic_metadata *topic);

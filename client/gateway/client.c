@@ -325,7 +325,7 @@ client_sweep(void)
 	bool lacks_memory = buffer_was_short();
 
 	if (lacks_memory)
-		LOG_LIMITED(LOG_WARNING, "%s; stalled clients are disconnected. If this lasts, raise buffer_bytes in [gateway]",
+		LOG_LIMITED(LOG_WARNING, "%s; requests wait or get 503. If this lasts, raise buffer_bytes in [gateway]",
 		    "memory is short");
 	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
 		next = LIST_NEXT(client, entry);

@@ -125,6 +125,7 @@ on_sweep(evutil_socket_t fd, short what, void *unused)
 	client_sweep();
 	uplink_sweep();
 	answer_free_buffers();
+	buffer_sweep();
 	for (int i = 0; i < endpoints.count && client_count() < max_clients; i++)
 		evconnlistener_enable(listeners[i]);
 }

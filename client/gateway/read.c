@@ -189,6 +189,10 @@ on_followed(void *context, const struct lb_fetched *fetched, const struct lb_err
 
 	(void)error;
 	link->asking = false;
+	if (fetched != NULL && uplink_enlarge(link, fetched->payload_bytes)) {
+		uplink_wake(link, 0, fetch_for_followers);
+		return;
+	}
 	for (struct exchange *exchange = TAILQ_FIRST(&link->waiting), *next; exchange != NULL; exchange = next) {
 		next = TAILQ_NEXT(exchange, entry);
 		exchange_renew(exchange);
@@ -204,7 +208,7 @@ static void
 fetch_for_followers(int fd, short events, void *context)
 {
 	struct uplink *link = context, *way = link;
-	struct lb_fetch fetch = { link->topic, link->number, INT64_MAX, ANSWER_BYTES, FOLLOW_WAIT_MS, 0 };
+	struct lb_fetch fetch = { link->topic, link->number, INT64_MAX, 0, FOLLOW_WAIT_MS, 0 };
 	struct exchange *exchange;
 
 	(void)fd, (void)events;
@@ -212,6 +216,7 @@ fetch_for_followers(int fd, short events, void *context)
 		return;
 	TAILQ_FOREACH(exchange, &link->waiting, entry)
 		fetch.offset = MIN(fetch.offset, exchange->read.offset);
+	fetch.max_bytes = uplink_size_fetch(link);
 	link->offset = fetch.offset;
 	link->asking = true;
 	if (!uplink_may_follow(link)) {
@@ -286,7 +291,8 @@ fetch_records(struct exchange *exchange)
 {
 	size_t record_bytes = exchange->read.record_bytes;
 	bool is_large = record_bytes > BUFFER_SMALL_BYTES;
-	struct uplink *link = uplink_find(is_large ? UPLINK_LARGE : UPLINK_READ, "", exchange->group);
+	struct uplink *link = is_large ? uplink_find(UPLINK_LARGE, "", exchange->group) :
+	    uplink_choose(UPLINK_READ, exchange->group, exchange_number_partition(exchange), ANSWER_BYTES);
 	size_t bytes = MAX(link->unanswered_bytes < QUEUE_BYTES ? choose_answer_bytes() : SHORT_ANSWER_BYTES,
 	    record_bytes + RECORD_HEADER_BYTES);
 	struct lb_fetch fetch = { exchange->query.topic, exchange->query.partition, exchange->read.offset, (int32_t)bytes, 0, 0 };

@@ -1,23 +1,31 @@
 /* See uplink.h. */
 #include "client/gateway/uplink.h"
 
+#include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/param.h>
 
 #include <logbroker-event.h>
 
+#include "client/gateway/buffer.h"
 #include "client/gateway/site.h"
 
-enum { TIMEOUT_MIN_MS = 30000, DAY_MS = 86400000 };
+enum {
+	TIMEOUT_MIN_MS = 30000, DAY_MS = 86400000, IDLE_MS = 5000, PATIENCE_MIN_MS = 200,
+	LANES = 32, LARGE_LANES = 24,	/* the others are kept for small requests */
+	SMALL_FETCH_BYTES = 15 * 1024, LARGE_FETCH_BYTES = 1024 * 1024,
+};
 
 static void *tree;
 static LIST_HEAD(, uplink) links;
 static int64_t following;	/* connections of UPLINK_FOLLOW */
+static int64_t further_lanes;	/* of all groups */
 
 static int
 compare_links(const void *one, const void *other)
@@ -28,13 +36,13 @@ compare_links(const void *one, const void *other)
 		return a->use < b->use ? -1 : 1;
 	if (a->number != b->number)
 		return a->number < b->number ? -1 : 1;
-	return strcmp(a->topic, b->topic);
+	return a->lane != b->lane ? a->lane - b->lane : strcmp(a->topic, b->topic);
 }
 
-struct uplink *
-uplink_find(enum uplink_use use, const char *topic, int32_t number)
+static struct uplink *
+find_lane(enum uplink_use use, const char *topic, int32_t number, int lane)
 {
-	struct uplink key = { .use = use, .number = number }, **found, *link;
+	struct uplink key = { .use = use, .number = number, .lane = lane, .patience_ms = PATIENCE_MIN_MS }, **found, *link;
 
 	snprintf(key.topic, sizeof(key.topic), "%s", topic);
 	found = tfind(&key, &tree, compare_links);
@@ -48,6 +56,64 @@ uplink_find(enum uplink_use use, const char *topic, int32_t number)
 	return link;
 }
 
+struct uplink *
+uplink_find(enum uplink_use use, const char *topic, int32_t number)
+{
+	return find_lane(use, topic, number, 0);
+}
+
+static bool
+writes(const struct uplink *link)
+{
+	return link->use == UPLINK_WRITTEN || link->use == UPLINK_FORCED;
+}
+
+static bool
+has_work(const struct uplink *link)
+{
+	return link->unanswered_bytes > 0 || link->asking || !TAILQ_EMPTY(&link->waiting);
+}
+
+/* The memory that the connection needs with one more request. A group's first lane is outside the budget. */
+static size_t
+estimate_memory(const struct uplink *link, size_t bytes)
+{
+	if (link->lane == 0)
+		return 0;
+	return writes(link) ? MIN(link->unanswered_bytes + bytes, UPLINK_WINDOW_BYTES + (size_t)site.rules->max_frame_bytes) : bytes;
+}
+
+static struct uplink *
+find_free_lane(struct uplink *first, size_t bytes)
+{
+	bool is_small = bytes <= BUFFER_SMALL_BYTES;
+	struct uplink *link = first;
+
+	while (has_work(link) && link->lane + 1 < (is_small ? LANES : LARGE_LANES)) {
+		if (link->next_lane == NULL && further_lanes >= site.rules->max_connections / 4)
+			break;
+		further_lanes += link->next_lane == NULL;
+		if (link->next_lane == NULL)
+			link->next_lane = find_lane(link->use, "", link->number, link->lane + 1);
+		link = link->next_lane;
+	}
+	return is_small || buffer_may_hold(link->held_bytes, estimate_memory(link, bytes), writes(link)) ? link : first;
+}
+
+struct uplink *
+uplink_choose(enum uplink_use use, int32_t group, int32_t partition, size_t bytes)
+{
+	struct uplink *first = uplink_find(use, "", group), *link = first;
+
+	while (link->next_lane != NULL && (link->partition != partition || !has_work(link)))
+		link = link->next_lane;
+	if (link->partition != partition || !has_work(link))
+		link = find_free_lane(first, bytes);
+	link->partition = partition;
+	buffer_hold(&link->held_bytes, MAX(link->held_bytes, estimate_memory(link, bytes)));
+	return link;
+}
+
 static void
 close_connection(struct uplink *link)
 {
@@ -57,14 +123,29 @@ close_connection(struct uplink *link)
 	link->connection = NULL;
 	link->confirmed = link->had_backlog = false;
 	link->moved_bytes = 0;
+	buffer_hold(&link->held_bytes, 0);
+	if (link->watch != NULL)
+		event_del(link->watch);
 	lb_connection_free(connection);
 }
 
-/* Every outstanding request has a deadline. */
-static bool
-is_idle(struct uplink *link)
+static int
+get_socket(const struct uplink *link)
 {
-	return link->connection != NULL && lb_source_wants(lb_connection_source(link->connection)).timeout_ms == -1;
+	return link->connection != NULL ? lb_source_wants(lb_connection_source(link->connection)).fd : -1;
+}
+
+static bool
+has_ended(const struct uplink *link)
+{
+	return link->connection != NULL && get_socket(link) == -1 && lb_source_wants(lb_connection_source(link->connection)).timeout_ms == -1;
+}
+
+static bool
+read_tcp_info(const struct uplink *link, struct tcp_info *info)
+{
+	*info = (struct tcp_info){ 0 };
+	return getsockopt(get_socket(link), IPPROTO_TCP, TCP_INFO, info, &(socklen_t){ sizeof(*info) }) == 0;
 }
 
 static int
@@ -80,16 +161,61 @@ times_silence(const struct uplink *link)
 	return link->use != UPLINK_DESCRIBE && link->use != UPLINK_FOLLOW;
 }
 
+static void watch_worker(struct uplink *link);
+
+/* A Unix socket shows what is unread. TCP shows only that the broker's machine has it, which is enough for METADATA. */
+static bool
+is_ignored(const struct uplink *link)
+{
+	struct tcp_info info;
+	int unread = 0;
+
+	if (link->confirmed || link->progress_ns >= link->watched_ns)
+		return false;
+	if (read_tcp_info(link, &info))
+		return link->use == UPLINK_DESCRIBE && link->asking && info.tcpi_bytes_acked > 1 && info.tcpi_unacked == 0;
+	return ioctl(get_socket(link), SIOCOUTQ, &unread) == 0 && unread > 0;
+}
+
+/* METADATA and new connections go to any worker, also to one that has just stopped. The next connection gets another. */
+static void
+check_worker(evutil_socket_t fd, short events, void *context)
+{
+	struct uplink *link = context;
+
+	(void)fd, (void)events;
+	if (is_ignored(link)) {
+		link->patience_ms = MIN(2 * link->patience_ms, TIMEOUT_MIN_MS);
+		close_connection(link);
+		return;
+	}
+	link->patience_ms = MAX(link->patience_ms / 2, PATIENCE_MIN_MS);
+	if (link->use == UPLINK_DESCRIBE && link->asking)
+		watch_worker(link);
+}
+
+static void
+watch_worker(struct uplink *link)
+{
+	struct timeval wait = clock_until((link->watched_ns = clock_now_ns()) + SITE_MS(link->patience_ms));
+
+	if (link->watch == NULL)
+		link->watch = site_check(evtimer_new(site.base, check_worker, link));
+	event_add(link->watch, &wait);
+}
+
 struct lb_connection *
 uplink_connect(struct uplink *link, struct lb_error *error)
 {
 	const struct lb_connection_options options = { .timeout_ms = times_silence(link) ? DAY_MS : find_timeout_ms(),
 		.memory_bytes = 2 * UPLINK_WINDOW_BYTES + LB_FRAME_MAX_BYTES };
 
-	if (link->connection == NULL || is_idle(link))
+	if (link->unanswered_bytes == 0 && !link->asking)
 		link->busy_ns = clock_now_ns();
-	if (is_idle(link) && lb_source_wants(lb_connection_source(link->connection)).fd == -1)
+	if (has_ended(link))
 		close_connection(link);
+	if (link->connection == NULL || (link->use == UPLINK_DESCRIBE && !link->asking))
+		watch_worker(link);
 	if (link->connection != NULL || lb_connection_open(&link->connection, site.broker, &options, error) != LB_OK)
 		return link->connection;
 	following += link->use == UPLINK_FOLLOW;
@@ -104,6 +230,26 @@ uplink_may_follow(const struct uplink *link)
 	return link->connection != NULL || following < site.rules->max_connections / 4;
 }
 
+int32_t
+uplink_size_fetch(struct uplink *link)
+{
+	if (link->held_bytes > 0 && link->busy_ns < clock_now_ns() - SITE_MS(IDLE_MS))
+		close_connection(link);
+	return link->held_bytes > 0 ? LARGE_FETCH_BYTES : SMALL_FETCH_BYTES;
+}
+
+bool
+uplink_enlarge(struct uplink *link, size_t answer_bytes)
+{
+	if (answer_bytes < SMALL_FETCH_BYTES)
+		return false;
+	link->busy_ns = clock_now_ns();
+	if (link->held_bytes > 0 || !buffer_may_hold(0, LARGE_FETCH_BYTES, false))
+		return false;
+	buffer_hold(&link->held_bytes, LARGE_FETCH_BYTES);
+	return true;
+}
+
 void
 uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short unused_events, void *link))
 {
@@ -116,32 +262,44 @@ uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short 
 }
 
 /* The kernel of a stalled broker still takes new requests, so sent bytes count only if they had to queue. */
-int64_t
-uplink_find_progress(struct uplink *link)
+static int64_t
+find_own_progress(struct uplink *link)
 {
-	int fd = link->connection != NULL ? lb_source_wants(lb_connection_source(link->connection)).fd : -1;
-	struct tcp_info info = { 0 };
-	bool writes = link->use == UPLINK_WRITTEN || link->use == UPLINK_FORCED;
+	struct tcp_info info;
 	uint64_t bytes;
 
-	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){ sizeof(info) }) != 0)
+	if (!read_tcp_info(link, &info))
 		return link->progress_ns;
-	bytes = writes ? info.tcpi_bytes_acked : info.tcpi_bytes_received;
-	if ((link->had_backlog || !writes) && silence_note_input(&link->silence, bytes - link->moved_bytes))
+	bytes = writes(link) ? info.tcpi_bytes_acked : info.tcpi_bytes_received;
+	if ((link->had_backlog || !writes(link)) && silence_note_input(&link->silence, bytes - link->moved_bytes))
 		link->progress_ns = clock_now_ns();
 	link->moved_bytes = bytes;
 	link->had_backlog = info.tcpi_notsent_bytes > 0;
 	return link->progress_ns;
 }
 
-static bool
-is_silent(struct uplink *link)
+int64_t
+uplink_find_progress(struct uplink *link)
 {
-	int64_t limit_ns = clock_now_ns() - SITE_MS(find_timeout_ms());
+	int64_t progress_ns = 0;
 
-	if (link->connection == NULL || !times_silence(link) || uplink_find_progress(link) > limit_ns || link->busy_ns > limit_ns)
-		return false;
-	LOG_LIMITED(LOG_WARNING, "closing a connection to the broker: no progress for %d ms", find_timeout_ms());
+	for (link = uplink_find(link->use, link->topic, link->number); link != NULL; link = link->next_lane)
+		if (find_own_progress(link) > progress_ns)
+			progress_ns = link->progress_ns;
+	return progress_ns;
+}
+
+static bool
+should_close(struct uplink *link)
+{
+	int64_t limit_ns = clock_now_ns() - SITE_MS(has_work(link) ? find_timeout_ms() : IDLE_MS);
+
+	if (link->use == UPLINK_FOLLOW)
+		return TAILQ_EMPTY(&link->waiting);
+	if (link->connection == NULL || find_own_progress(link) > limit_ns || link->busy_ns > limit_ns)
+		return link->connection == NULL && !has_work(link);
+	if (has_work(link))
+		LOG_LIMITED(LOG_WARNING, "closing a connection to the broker: no progress for %d ms", find_timeout_ms());
 	return true;
 }
 
@@ -151,7 +309,7 @@ uplink_sweep(void)
 	struct uplink *link;
 
 	LIST_FOREACH(link, &links, entry)
-		if (is_idle(link) || is_silent(link) || (link->use == UPLINK_FOLLOW && TAILQ_EMPTY(&link->waiting)))
+		if (should_close(link))
 			close_connection(link);
 }
 
@@ -160,14 +318,19 @@ free_link(void *context)
 {
 	struct uplink *link = context;
 
-	close_connection(link);
 	if (link->turn != NULL)
 		event_free(link->turn);
+	if (link->watch != NULL)
+		event_free(link->watch);
 	free(link);
 }
 
 void
 uplink_free_all(void)
 {
+	struct uplink *link;
+
+	LIST_FOREACH(link, &links, entry)
+		close_connection(link);	/* its callbacks use the tree */
 	tdestroy(tree, free_link);
 }

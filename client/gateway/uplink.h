@@ -16,7 +16,7 @@ enum { UPLINK_WINDOW_BYTES = 4 * 1024 * 1024 };
 
 enum uplink_use {
 	UPLINK_DESCRIBE,						/* one */
-	UPLINK_READ, UPLINK_LARGE, UPLINK_WRITTEN, UPLINK_FORCED,	/* one of each for a group */
+	UPLINK_READ, UPLINK_LARGE, UPLINK_WRITTEN, UPLINK_FORCED,	/* for a group; see uplink_choose */
 	UPLINK_FOLLOW,							/* one for a partition */
 };
 
@@ -25,9 +25,15 @@ struct uplink {
 	int32_t number;		/* of the group or partition */
 	char topic[LB_TOPIC_NAME_MAX + 1];
 	LIST_ENTRY(uplink) entry;
+	int lane;		/* among the links of this use and group */
+	struct uplink *next_lane;
+	int32_t partition;	/* as given to uplink_choose */
 	struct lb_connection *connection;
-	struct event *turn;
-	int64_t busy_ns;	/* when the connection was last idle */
+	struct event *turn, *watch;
+	int patience_ms;	/* for a worker to take a request; `watch` checks it */
+	int64_t watched_ns;
+	int64_t busy_ns;	/* when the connection was last idle; for UPLINK_FOLLOW, its last large answer */
+	size_t held_bytes;	/* of the budget, until the connection is closed */
 	struct silence silence;
 	uint64_t moved_bytes;	/* by TCP, at the last check */
 	bool had_backlog;	/* unsent bytes in the socket, at the last check */
@@ -43,16 +49,29 @@ struct uplink {
 /* `topic` is "" except for UPLINK_FOLLOW. The link lives until uplink_free_all. */
 struct uplink *uplink_find(enum uplink_use use, const char *topic, int32_t number);
 
+/*
+ * Returns a link of the group on which no other partition's requests wait, as far as connections and memory allow. `partition` is
+ * its number in the roster. `bytes` is the size of the body or answer. The caller maintains the link's unanswered_bytes.
+ */
+struct uplink *uplink_choose(enum uplink_use use, int32_t group, int32_t partition, size_t bytes);
+
 /* Returns the connection, a new one if the last has ended, or NULL. */
 struct lb_connection *uplink_connect(struct uplink *link, struct lb_error *error);
 
 /* Followers may take a quarter of the broker's max_connections, so that they cannot lock other clients out. */
 bool uplink_may_follow(const struct uplink *link);
 
+/*
+ * A connection keeps the memory of its largest answer. So an UPLINK_FOLLOW link asks for little, until an answer is full. Then
+ * uplink_enlarge returns true if the FETCH should be repeated with the new size. Call uplink_size_fetch before uplink_connect.
+ */
+int32_t uplink_size_fetch(struct uplink *link);
+bool uplink_enlarge(struct uplink *link, size_t answer_bytes);
+
 /* Calls `run` with the link after the delay, or later in this turn of the loop. A link has one such function and one such call. */
 void uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short unused_events, void *link));
 
-/* Returns the time of the last answer, or of the last progress of a large request or answer. */
+/* Returns the time of the last answer, or of the last progress of a large request or answer, on any lane. */
 int64_t uplink_find_progress(struct uplink *link);
 
 /* Closes idle and silent connections. Call it every second. */

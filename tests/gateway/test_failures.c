@@ -256,6 +256,107 @@ START_TEST(text_that_is_compressed_or_wide_is_refused)
 }
 END_TEST
 
+/* ---- one partition's trouble ---- */
+
+/* Each worker is frozen in one row, so it is once the one that answers METADATA. New connections reach it in both. */
+START_TEST(a_frozen_worker_stops_only_its_own_partitions)
+{
+	const char *other = _i == 0 ? "u" : "t";
+	char line[WEB_TEXT_BYTES];
+	struct web stream;
+	pid_t frozen;
+
+	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 1\nu = 1\n", .in_memory = true,
+	    .sections = "[topic t]\ngroup = 0\n[topic u]\ngroup = 1\n" });
+	web_expect_answer("GET /topics", NULL, NULL, 200, NULL);
+	frozen = broker_worker_of(&broker, _i == 0 ? "t" : "u", 0);
+	broker_freeze(frozen);
+	snprintf(line, sizeof(line), "POST /topics/%s/0", other);
+	web_expect_answer(line, NULL, "a", 204, NULL);
+	snprintf(line, sizeof(line), "GET /topics/%s/0?offset=now&live=sse", other);
+	stream = web_require_stream(line, NULL);
+	web_expect_event(&stream, "control", 1, "upToDate");
+	snprintf(line, sizeof(line), "POST /topics/%s/0?ack=forced", other);
+	web_expect_answer(line, NULL, "b", 204, NULL);
+	web_expect_event(&stream, "data", 2, "b\n");
+	kill(frozen, SIGCONT);
+	web_close(&stream);
+	session_end();
+}
+END_TEST
+
+/* Without flushes, the worker pauses the shippers of t/0. */
+START_TEST(a_paused_partition_delays_no_other_append)
+{
+	enum { SHIPPERS = 6, BODY_BYTES = 2000000 };
+	char *body = calloc(BODY_BYTES + 1, 1);
+	struct web shippers[SHIPPERS];
+	int waiting = 0;
+
+	procs_start_with_badsync(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .workers = 1, .in_memory = true });
+	procs_let_barriers(&broker, "hold");
+	for (int i = 0; i < SHIPPERS; i++)
+		shippers[i] = send_request("POST /topics/t/0", memset(body, 'x', BODY_BYTES));
+	procs_wait_held(&broker);
+	web_expect_answer("POST /topics/t/1", NULL, "a", 204, NULL);
+	for (int i = 0; i < SHIPPERS; i++)
+		waiting += wire_silent(shippers[i].fd, 0);
+	ck_assert_int_gt(waiting, 0);
+	procs_let_barriers(&broker, "work");
+	for (int i = 0; i < SHIPPERS; i++) {
+		ck_assert(web_receive(&shippers[i]) == 204 || shippers[i].status == 503);
+		web_close(&shippers[i]);
+	}
+	free(body);
+	session_end();
+}
+END_TEST
+
+/* The worker needs 400 ms for each answer from t/0. */
+START_TEST(a_replay_from_a_slow_disk_delays_no_other_reader)
+{
+	enum { READERS = 4, RECORD_BYTES = 1000000 };
+	char *record = calloc(RECORD_BYTES + 1, 1);
+	struct web readers[READERS];
+
+	procs_start_with_badsync(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .workers = 1 });
+	web_expect_answer("POST /topics/t/0", NULL, memset(record, 'x', RECORD_BYTES), 204, NULL);
+	procs_let_barriers(&broker, "cold");
+	for (int i = 0; i < READERS; i++)
+		readers[i] = send_request("GET /topics/t/0?offset=0", NULL);
+	web_expect_answer("GET /topics/t/1", NULL, NULL, 200, NULL);
+	ck_assert(wire_silent(readers[READERS - 1].fd, 0));
+	procs_let_barriers(&broker, "work");
+	for (int i = 0; i < READERS; i++)
+		expect_last(&readers[i], 200, NULL);
+	free(record);
+	session_end();
+}
+END_TEST
+
+/* A connection that is merely idle must not count as silent, or a later append would be cut off with 502. */
+START_TEST(idle_connections_to_the_broker_are_closed_without_a_warning)
+{
+	struct web web;
+
+	clockhold_stop();
+	clockhold_resume();
+	broker_start(&broker, &supervised);
+	web = web_open();
+	ck_assert_int_eq(web_ask(&web, "POST /topics/t/0", NULL, "a"), 204);
+	clockhold_stop();
+	for (int second = 0; second < 33; second++) {
+		clockhold_advance(1000);
+		ck_assert_int_eq(web_ask(&web, "GET /topics", NULL, NULL), 200);
+	}
+	clockhold_resume();
+	session_settle("logbroker_connections", NULL, 1);
+	ck_assert_int_eq(broker_count_log(&broker, "no progress"), 0);
+	web_close(&web);
+	session_end();
+}
+END_TEST
+
 /* ---- running alone ---- */
 
 static struct run alone;
@@ -430,5 +531,9 @@ main(void)
 	tcase_add_test(failures, a_batch_above_the_brokers_frame_limit_is_split);
 	tcase_add_test(failures, followers_of_many_partitions_leave_connections_for_others);
 	tcase_add_test(failures, text_that_is_compressed_or_wide_is_refused);
+	tcase_add_loop_test(failures, a_frozen_worker_stops_only_its_own_partitions, 0, 2);
+	tcase_add_test(failures, a_paused_partition_delays_no_other_append);
+	tcase_add_test(failures, a_replay_from_a_slow_disk_delays_no_other_reader);
+	tcase_add_test(failures, idle_connections_to_the_broker_are_closed_without_a_warning);
 	return broker_main(suite);
 }

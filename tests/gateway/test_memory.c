@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/web.h"
 
 enum { KIB = 1024, MIB = 1024 * KIB, CAP_BYTES = 256 * MIB, CLIENTS = 1000 };
@@ -173,7 +174,7 @@ START_TEST(a_large_record_waits_until_stalled_clients_are_disconnected)
 	stream = web_require_stream("GET /topics/t/0?live=sse", NULL);
 	web_close(&stream);
 	ck_assert_double_le(broker_metric(&broker, "logbroker_requests_total", "api=\"fetch\""), 4);
-	ck_assert_int_gt(broker_count_log(&broker, "memory is short"), 0);
+	ck_assert_int_gt(broker_count_log(&broker, "memory is short; requests wait or get 503"), 0);
 	for (int i = 0; i < BODIES; i++)
 		web_close(&stalled[i]);
 	session_close(fd);
@@ -192,7 +193,7 @@ START_TEST(a_paused_stream_goes_on_without_a_gap)
 		filler[0] = (char)('0' + i);
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, filler, 100 * KIB, NULL), WIRE_OK);
 	}
-	ck_assert_double_lt(broker_metric(&broker, "logbroker_gateway_buffer_bytes", NULL), 2 * MIB);
+	ck_assert_double_lt(broker_metric(&broker, "logbroker_gateway_buffer_bytes", NULL), 3 * MIB);
 	while (records < RECORDS) {
 		ck_assert_int_eq(web_next_event(&stream, &event), 1);
 		for (size_t at = 0; strcmp(event.name, "data") == 0 && at < event.data.length; at += 100 * KIB + 1)
@@ -232,6 +233,52 @@ START_TEST(followers_at_the_end_share_one_fetch)
 }
 END_TEST
 
+/* Wakes the broker and the gateway, a second later by their clock. */
+static bool
+has_returned_memory(void *unused)
+{
+	(void)unused;
+	clockhold_advance(1000);
+	web_expect_answer("HEAD /topics/t/0", NULL, NULL, 200, NULL);
+	return broker_is_asan() || broker_rss_kib(gateway) < 8 * KIB;
+}
+
+START_TEST(followed_partitions_stay_within_the_budget_and_return_their_memory)
+{
+	enum { PARTITIONS = 80 };
+	static struct web streams[PARTITIONS];
+	struct web_event event = { 0 };
+	char line[WEB_TEXT_BYTES];
+	int fd;
+
+	clockhold_stop();
+	clockhold_resume();
+	fd = session_open(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 80\n", .workers = 1,
+	    .in_memory = true });
+	gateway = broker_gateway(&broker);
+	memset(filler, 'x', sizeof(filler));
+	for (int i = 0; i < PARTITIONS; i++) {
+		snprintf(line, sizeof(line), "GET /topics/t/%d?live=sse", i);
+		streams[i] = web_require_stream(line, NULL);
+		web_expect_event(&streams[i], "control", 0, "upToDate");
+	}
+	for (int i = 0; i < PARTITIONS; i++) {
+		ck_assert_int_eq(wire_produce_one(fd, "t", i, WIRE_WRITTEN, filler, 900 * KIB, NULL), WIRE_OK);
+		ck_assert_int_eq(web_next_event(&streams[i], &event), 1);
+		ck_assert_uint_eq(event.data.length, 900 * KIB + 1);
+	}
+	broker_expect_rss_below(gateway, 32 * KIB);
+	clockhold_stop();
+	ck_assert(broker_wait(has_returned_memory, NULL, WIRE_DEADLINE_MS));
+	clockhold_resume();
+	ck_assert_double_le(broker_metric(&broker, "logbroker_gateway_buffer_bytes", NULL), broker_is_asan() ? 8 * MIB : 5 * MIB);
+	for (int i = 0; i < PARTITIONS; i++)
+		web_close(&streams[i]);
+	wire_bytes_free(&event.data);
+	session_close(fd);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -243,5 +290,6 @@ main(void)
 	tcase_add_test(memory, a_large_record_waits_until_stalled_clients_are_disconnected);
 	tcase_add_test(memory, a_paused_stream_goes_on_without_a_gap);
 	tcase_add_test(memory, followers_at_the_end_share_one_fetch);
+	tcase_add_test(memory, followed_partitions_stay_within_the_budget_and_return_their_memory);
 	return broker_main(suite);
 }
