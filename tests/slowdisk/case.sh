@@ -295,7 +295,37 @@ case_reserved() {
 	expect 'the exit status of the writer' $status == 0
 }
 
+# post ADDRESS: the body is the standard input. Prints the status, the seconds, and the text of an error.
+post() {
+	curl -s --noproxy '*' --data-binary @- -w '%{http_code} %{time_total}\n' "$1" | tac | paste -s
+}
+
+# case_http: sixteen shippers send 15 MB each to four partitions. Only lack of memory may refuse them.
+case_http() {
+	local url shipper shippers=() median longest
+	start_disk 10 16G
+	topics=$'busy = 4\nquiet = 1\n[topic busy]\ngroup = 0\n[topic quiet]\ngroup = 0\n[gateway]\nlisten = 127.0.0.1:0'
+	start_broker
+	url=http://$(sed -n 's/^gateway: address=//p' broker.err)/topics
+	print_backlog | head -n 15000 >memory/records
+	slow_down
+	for shipper in {0..15}; do
+		post "$url/busy/$((shipper % 4))" <memory/records >>shippers &
+		shippers+=($!)
+	done
+	repeat 0.2 eval "echo | post $url/quiet/0" >quiet &
+	wait "${shippers[@]}"
+	touch cut
+	wait $!
+	read -r median longest < <(sort -k2n quiet | awk '{ seconds[NR] = $2 } END { print seconds[int(NR / 2) + 1], seconds[NR] }')
+	printf '| %-15s %d of 16 bodies stored; a quiet POST takes %.3f s, at most %.2f s\n' "$name" "$(grep -c ^204 shippers)" \
+	    "$median" "$longest"
+	expect 'the number of other failures' "$(cat shippers quiet | grep -cv -e ^204 -e 'memory is in use' || :)" == 0
+	expect 'the median wait of a quiet POST' "$median" '<=' 0.05
+}
+
 case $name in
+http) case_http ;;
 *x*) case_backlog "${name%x*}" "${name#*x}" ;;
 drop) case_backlog 10 4 drop ;;
 reserved-*) case_reserved "${name#*-}" ;;

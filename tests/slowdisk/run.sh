@@ -7,6 +7,7 @@
 #   drop            the same with four partitions, on a fast disk that drops to 10 MB/s
 #   stall           status --check reports a stalled disk, and recovers
 #   retry           a producer with --retry is slowed, and each record arrives once
+#   http            large POSTs get no 503 for being slow, and delay no other topic; needs curl
 #   reserved-topic  reserved blocks do not refuse the records of another topic
 #   reserved-dd     nor the file of another program
 #
@@ -55,9 +56,9 @@ run_case() {
 	end_case
 }
 
-[ $# -gt 0 ] || set -- {10,50}x{1,4,64} drop stall retry reserved-topic reserved-dd
+[ $# -gt 0 ] || set -- {10,50}x{1,4,64} drop stall retry http reserved-topic reserved-dd
 for name; do
-	[[ $name =~ ^([1-9][0-9]*x[1-9][0-9]*|drop|stall|retry|reserved-(topic|dd))$ ]] ||
+	[[ $name =~ ^([1-9][0-9]*x[1-9][0-9]*|drop|stall|retry|http|reserved-(topic|dd))$ ]] ||
 	    { echo "$0: unknown case '$name'; the top of this file lists the cases" >&2; exit 64; }
 done
 [ -x "$build/logsupervisor" ] || { echo "$0: $build has no logsupervisor; set LOGBROKER_BUILD" >&2; exit 64; }
