@@ -68,16 +68,28 @@ AC_SUBST([with_kafka])
 AM_CONDITIONAL([HAVE_KAFKA], [test "x$with_kafka" = xyes])
 
 AC_ARG_WITH([gateway],
-  [AS_HELP_STRING([--with-gateway], [build loggateway @<:@if http-parser and zlib are found@:>@])], [], [with_gateway=auto])
-gateway_needs='http-parser 2.9 and zlib (Debian: libhttp-parser-dev zlib1g-dev)'
+  [AS_HELP_STRING([--with-gateway], [build loggateway @<:@if zlib and an HTTP parser are found@:>@])], [], [with_gateway=auto])
+AC_ARG_WITH([http-parser],
+  [AS_HELP_STRING([--with-http-parser=NAME], [llhttp or http-parser @<:@llhttp if it is found@:>@])], [], [with_http_parser=auto])
+AS_CASE([$with_http_parser], [auto], [],
+  [llhttp | http-parser], [test "x$with_gateway" != xauto || with_gateway=yes],
+  [AC_MSG_ERROR([--with-http-parser takes llhttp or http-parser])])
+gateway_needs='zlib, and llhttp 9.1.3 or http-parser 2.9 (Debian: zlib1g-dev libhttp-parser-dev; RHEL: llhttp-devel)'
 AS_IF([test "x$with_gateway" != xno],
   [have_gateway=yes
-   AC_CHECK_LIB([http_parser], [http_parser_set_max_header_size], [:], [have_gateway=no])
+   have_llhttp=no
+   AS_IF([test $with_http_parser != http-parser],
+     [PKG_CHECK_MODULES([LLHTTP], [libllhttp >= 9.1.3], [have_llhttp=yes], [:])])
+   AS_IF([test $have_llhttp = yes], [HTTP_PARSER_CFLAGS="-DHAVE_LLHTTP $LLHTTP_CFLAGS" HTTP_PARSER_LIBS=$LLHTTP_LIBS],
+     [test $with_http_parser = llhttp], [AC_MSG_ERROR([--with-http-parser=llhttp needs llhttp 9.1.3 or later (RHEL: llhttp-devel)])],
+     [AC_CHECK_LIB([http_parser], [http_parser_set_max_header_size], [HTTP_PARSER_LIBS=-lhttp_parser], [have_gateway=no])])
    AC_CHECK_LIB([z], [inflateReset], [:], [have_gateway=no])
    AS_IF([test $have_gateway = yes], [],
      [test "x$with_gateway" != xauto], [AC_MSG_ERROR([--with-gateway needs $gateway_needs])],
      [AC_MSG_NOTICE([loggateway is left out: it needs $gateway_needs])])
    with_gateway=$have_gateway])
+AC_SUBST([HTTP_PARSER_CFLAGS])
+AC_SUBST([HTTP_PARSER_LIBS])
 AC_SUBST([with_gateway])
 AM_CONDITIONAL([HAVE_GATEWAY], [test "x$with_gateway" = xyes])
 

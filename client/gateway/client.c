@@ -173,13 +173,12 @@ static void
 take_input(struct client *client, const char *bytes, size_t size)
 {
 	struct http_input input = { .next = bytes, .left = size };
+	enum http_event event;
 
 	if (silence_note_input(&client->silence, size) || client->state == CLIENT_IDLE)
 		client->active_ns = clock_now_ns();
 	client->state = CLIENT_RECEIVING;
-	while (client->state == CLIENT_RECEIVING && input.left > 0) {
-		enum http_event event = http_parse(client->http, &input);
-
+	while (client->state == CLIENT_RECEIVING && ((event = http_parse(client->http, &input)) != HTTP_GOT_NOTHING || input.left > 0)) {
 		if (event == HTTP_GOT_HEAD && http_head(client->http)->length != 0)
 			client_hooks->head(client);
 		else if (event == HTTP_GOT_BODY)

@@ -1,20 +1,150 @@
 /* See http.h. The head is kept as strings in a row: the target, then names and values in turn. */
 #include "client/gateway/http.h"
 
-#include <http_parser.h>
-#include <limits.h>
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#ifdef HAVE_LLHTTP
+#include <llhttp.h>
+typedef llhttp_t http_parser;
+typedef llhttp_settings_t http_parser_settings;
+#define F_CONTENTLENGTH F_CONTENT_LENGTH
+#define http_method_str llhttp_method_name
+#define http_should_keep_alive llhttp_should_keep_alive
+#else
+#include <http_parser.h>
+#endif
+
+enum { TLS_HANDSHAKE = 0x16 };
+
 struct http {
 	http_parser parser;	/* first, so that a callback can cast it */
+	const http_parser_settings *callbacks;	/* for http-parser */
+	const char *problem;
 	struct http_head head;
 	struct buffer strings;
 	bool in_name, no_memory;
+	bool has_line;		/* for llhttp: the request line has ended */
+	char last;		/* for llhttp: the last byte outside the data of a body */
+	size_t other_bytes;	/* taken since the last event */
 	char due;		/* CR or LF if that byte must come next, else 0 */
 	enum http_event event;
 };
+
+/*
+ * The library. run_parser returns the number of bytes taken, and sets http->problem after an error. http-parser pauses before the
+ * last byte of a head or a body, llhttp after it. So only llhttp can have an event left when the input is used up.
+ */
+
+#ifdef HAVE_LLHTTP
+enum { PAUSES_EARLY = false };
+
+static void
+start_parser(http_parser *parser, const http_parser_settings *callbacks)
+{
+	llhttp_init(parser, HTTP_REQUEST, callbacks);
+	parser->lenient_flags = LENIENT_VERSION;
+}
+
+static int
+pause_with(http_parser *parser, enum http_event event)
+{
+	((struct http *)parser)->event = event;
+	return HPE_PAUSED;
+}
+
+static size_t
+feed_parser(struct http *http, const char *text, size_t size)
+{
+	llhttp_errno_t error = llhttp_execute(&http->parser, text, size);
+
+	if (error == HPE_PAUSED)
+		llhttp_resume(&http->parser);
+	else if (error != HPE_OK && http->problem == NULL)
+		http->problem = llhttp_get_error_reason(&http->parser);
+	return error == HPE_PAUSED ? (size_t)(llhttp_get_error_pos(&http->parser) - text) : size;
+}
+
+static bool
+is_raw(char byte)
+{
+	return (unsigned char)byte >= 0x80 || byte == '\t' || byte == '\f';
+}
+
+/* Gives llhttp CR LF for a bare LF, and a letter for each raw byte of the target, which is then put back. Admits folded lines. */
+static size_t
+feed_head(struct http *http, const char *text, size_t left)
+{
+	size_t size = 1, kept = http->strings.size;
+
+	if (*text == '\n') {
+		feed_parser(http, http->last == '\r' ? "\n" : "\r\n", http->last == '\r' ? 1 : 2);
+		http->has_line = http->strings.size > 0;
+	} else if (http->last == '\n' && isblank((unsigned char)*text) && kept > 0 && memchr(http->strings.bytes, '\0', kept) != NULL) {
+		llhttp_set_lenient_headers(&http->parser, 1);
+		feed_parser(http, text, 1);
+		llhttp_set_lenient_headers(&http->parser, 0);
+	} else if (is_raw(*text) && !http->has_line && kept > 0) {
+		feed_parser(http, "x", 1);
+		if (http->strings.size > kept)
+			http->strings.bytes[kept] = (uint8_t)*text;
+	} else {
+		while (size < left && text[size] != '\n' && (http->has_line || !is_raw(text[size])))
+			size++;
+		feed_parser(http, text, size);
+	}
+	http->last = text[size - 1];
+	return size;
+}
+
+/* llhttp is stricter than http-parser, but must take the same requests. So it does not see the extensions of chunks either. */
+static size_t
+run_parser(struct http *http, const char *text, size_t size)
+{
+	if (size > 0 && http->head.method == NULL)
+		return feed_head(http, text, size);
+	if (size == 0 || http->head.length >= 0 || (http->parser.content_length > 0 && http->last == '\n'))
+		return feed_parser(http, text, size);
+	if (*text != '\r' && (http->last == ';' || ((*text == ';' || *text == ' ') && isxdigit((unsigned char)http->last)))) {
+		http->last = ';';
+		return 1;
+	}
+	size = feed_parser(http, text, 1);
+	http->last = size > 0 ? *text : http->last;
+	return size;
+}
+#else
+enum { PAUSES_EARLY = true };
+
+static void
+start_parser(http_parser *parser, const http_parser_settings *callbacks)
+{
+	http_parser_init(parser, HTTP_REQUEST);
+	((struct http *)parser)->callbacks = callbacks;
+}
+
+static int
+pause_with(http_parser *parser, enum http_event event)
+{
+	((struct http *)parser)->event = event;
+	http_parser_pause(parser, 1);
+	return 0;
+}
+
+static size_t
+run_parser(struct http *http, const char *text, size_t size)
+{
+	size_t taken = size > 0 ? http_parser_execute(&http->parser, http->callbacks, text, size) : 0;
+
+	if (http->parser.http_errno == HPE_PAUSED)
+		http_parser_pause(&http->parser, 0);
+	else if (http->parser.http_errno != HPE_OK && http->problem == NULL)
+		http->problem = http_errno_description(http->parser.http_errno);
+	return taken;
+}
+#endif
 
 static int
 keep_text(struct http *http, const char *text, size_t size)
@@ -38,8 +168,10 @@ take_text(http_parser *parser, const char *text, size_t size, bool is_name)
 {
 	struct http *http = (struct http *)parser;
 
-	if (is_name && memchr(text, ' ', size) != NULL)
+	if (is_name && memchr(text, ' ', size) != NULL) {
+		http->problem = "a space in a header's name";
 		return -1;
+	}
 	if (http->in_name != is_name && end_string(http) != 0)
 		return -1;
 	http->in_name = is_name;
@@ -56,14 +188,6 @@ static int
 on_target_or_value(http_parser *parser, const char *text, size_t size)
 {
 	return take_text(parser, text, size, false);
-}
-
-static int
-pause_with(http_parser *parser, enum http_event event)
-{
-	((struct http *)parser)->event = event;
-	http_parser_pause(parser, 1);
-	return 0;
 }
 
 /* A target may be a whole URL. Its host then replaces the header's, and is moved to the front to make room for a NUL. */
@@ -103,6 +227,8 @@ on_body(http_parser *parser, const char *piece, size_t size)
 {
 	struct http_input *input = parser->data;
 
+	if (size == 0)
+		return 0;
 	input->piece = piece;
 	input->piece_bytes = size;
 	return pause_with(parser, HTTP_GOT_BODY);
@@ -119,7 +245,6 @@ http_new(void)
 {
 	struct http *http = calloc(1, sizeof(*http));
 
-	http_parser_set_max_header_size(HTTP_HEAD_MAX_BYTES);
 	if (http != NULL)
 		http_reset(http);
 	return http;
@@ -136,13 +261,17 @@ http_free(struct http *http)
 void
 http_reset(struct http *http)
 {
+	static const http_parser_settings callbacks = { .on_url = on_target_or_value, .on_header_field = on_name,
+		.on_header_value = on_target_or_value, .on_headers_complete = on_head, .on_body = on_body,
+		.on_message_complete = on_end };
+
 	buffer_free(&http->strings);
 	*http = (struct http){ 0 };
-	http_parser_init(&http->parser, HTTP_REQUEST);
+	start_parser(&http->parser, &callbacks);
 }
 
 /*
- * Checks bytes that are not part of a body. The packaged parser is lenient: it skips line ends unseen and lets a NUL into a
+ * Checks bytes that are not part of a body. The parsers are lenient: they skip line ends unseen and let a NUL into a
  * value. A proxy could then see other requests or headers in the same bytes than the gateway.
  */
 static bool
@@ -156,12 +285,12 @@ check_line_ends(struct http *http, const char *text, const char *end, bool in_ch
 	return true;
 }
 
-/* Checks what the parser has taken since `first`. At the end of a head it has seen the next byte too. */
+/* Checks what the parser has taken since `first`. At the end of a head, http-parser has seen the next byte too. */
 static bool
 check_taken(struct http *http, const struct http_input *input, const char *first, enum http_event event)
 {
 	if (event == HTTP_GOT_HEAD || http->head.method == NULL)
-		return check_line_ends(http, first, input->next, false) && (event != HTTP_GOT_HEAD || *input->next == '\n');
+		return check_line_ends(http, first, input->next, false) && (event != HTTP_GOT_HEAD || !PAUSES_EARLY || *input->next == '\n');
 	if (http->head.length >= 0)
 		return true;
 	if (event != HTTP_GOT_BODY)
@@ -175,30 +304,23 @@ check_taken(struct http *http, const struct http_input *input, const char *first
 enum http_event
 http_parse(struct http *http, struct http_input *input)
 {
-	static const http_parser_settings callbacks = { .on_url = on_target_or_value, .on_header_field = on_name,
-		.on_header_value = on_target_or_value, .on_headers_complete = on_head, .on_body = on_body,
-		.on_message_complete = on_end };
 	const char *first = input->next;
 	size_t taken;
 
-	if (input->left == 0)
-		return HTTP_GOT_NOTHING;
 	http->parser.data = input;
 	http->event = HTTP_GOT_NOTHING;
-	taken = http_parser_execute(&http->parser, &callbacks, input->next, input->left);
+	taken = run_parser(http, first, input->left);
 	input->next += taken;
 	input->left -= taken;
-	if (http->parser.http_errno == HPE_OK || http->parser.http_errno == HPE_PAUSED) {
-		http_parser_pause(&http->parser, 0);
-		if (check_taken(http, input, first, http->event))
-			return http->event;
-		input->status = 400;
-		input->piece = "a NUL byte, or a line that does not end in CR LF";
-		return HTTP_GOT_ERROR;
+	http->other_bytes += http->event == HTTP_GOT_BODY ? 0 : taken;
+	if (http->problem == NULL && !check_taken(http, input, first, http->event))
+		http->problem = "a NUL byte, or a line that does not end in CR LF";
+	if (http->problem == NULL && http->other_bytes <= HTTP_HEAD_MAX_BYTES) {
+		http->other_bytes = http->event == HTTP_GOT_NOTHING ? http->other_bytes : 0;
+		return http->event;
 	}
-	input->status = http->no_memory ? 503 : http->parser.http_errno == HPE_HEADER_OVERFLOW ? 431 : 400;
-	input->piece = http->parser.http_errno == HPE_CB_header_field ? "a space in a header's name" :
-	    http_errno_description(http->parser.http_errno);
+	input->status = http->no_memory ? 503 : http->other_bytes > HTTP_HEAD_MAX_BYTES ? 431 : 400;
+	input->piece = http->strings.size == 0 && *first == TLS_HANDSHAKE ? "it is TLS; use http://, or put a proxy in front" : http->problem;
 	return HTTP_GOT_ERROR;
 }
 
@@ -224,5 +346,13 @@ http_header(const struct http *http, const char *name)
 const char *
 http_reason(int status)
 {
-	return http_status_str((enum http_status)status);
+	static const char *const reasons[] = {
+		[200] = "OK", [204] = "No Content", [304] = "Not Modified", [400] = "Bad Request", [403] = "Forbidden", [404] = "Not Found",
+		[405] = "Method Not Allowed", [408] = "Request Timeout", [409] = "Conflict", [410] = "Gone", [412] = "Precondition Failed",
+		[413] = "Payload Too Large", [415] = "Unsupported Media Type", [416] = "Range Not Satisfiable",
+		[431] = "Request Header Fields Too Large", [500] = "Internal Server Error", [502] = "Bad Gateway",
+		[503] = "Service Unavailable",
+	};
+
+	return (size_t)status < sizeof(reasons) / sizeof(reasons[0]) && reasons[status] != NULL ? reasons[status] : "";
 }

@@ -55,7 +55,7 @@ parse_in_pieces(const uint8_t *data, size_t size, size_t piece_bytes)
 	for (size_t at = 0; at < size && event != HTTP_GOT_ERROR; at += piece_bytes) {
 		struct http_input input = { .next = (const char *)data + at, .left = MIN(piece_bytes, size - at) };
 
-		while (input.left > 0 && (event = http_parse(http, &input)) != HTTP_GOT_ERROR) {
+		while ((event = http_parse(http, &input)) != HTTP_GOT_ERROR && (event != HTTP_GOT_NOTHING || input.left > 0)) {
 			if (event == HTTP_GOT_HEAD)
 				note_head(http, &notes);
 			if (event == HTTP_GOT_BODY)

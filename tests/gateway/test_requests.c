@@ -359,7 +359,8 @@ END_TEST
 START_TEST(a_key_or_round_robin_chooses_the_partition)
 {
 	static const struct { const char *query; int partition; } rows[] = {
-		{ "", 0 }, { "", 1 }, { "?key=", 1 }, { "?key=%00", 3 }, { "?key=%ff", 2 }, { "?key=%FF", 2 }, { "", 2 }, { "", 3 }, { "", 0 },
+		{ "", 0 }, { "", 1 }, { "?key=", 1 }, { "?key=%00", 3 }, { "?key=%ff", 2 }, { "?key=%FF", 2 },
+		{ "?key=\xff", 2 }, { "", 2 }, { "", 3 }, { "", 0 },
 	};
 	int fd = session_open(&config);
 	struct web web = web_open();
@@ -403,6 +404,32 @@ START_TEST(pipelined_requests_are_answered_in_order_after_a_half_close)
 }
 END_TEST
 
+/* http-parser and llhttp differ here by default. */
+START_TEST(loose_requests_get_the_same_answer_from_each_parser)
+{
+	static const struct { const char *request; int status; const char *text; } rows[] = {
+		{ "POST /topics/t?key=Gr\xc3\xbc\xc3\x9f" "e\t HTTP/1.1\r\n\r\n", 204, NULL },
+		{ "\r\nPOST /topics/t HTTP/1.1\nContent-Length: 1\nX:\n\na", 204, NEXT(1) },
+		{ "POST  /topics/t HTTP/1.2\r\nX: \t\xff\r\n folded\r\nContent-Length: 1 \r\n\r\na", 204, NEXT(2) },
+		{ "POST /topics/t HTTP/1.1\r\n" CHUNKED "\r\n01 \r\na\r\n0; b=c/d\r\nX: e f\r\n\r\n", 204, NEXT(3) },
+		{ "GET /topics HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n", 200, "HTTP/1.1 200 OK\r\n" },
+		{ "POST /topics/t HTTP/1.1\r\nContent-Length: 1\r\n" CHUNKED "\r\n0\r\n\r\n", 400, NULL },
+		{ "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 400, NULL },
+		{ "\x16\x03\x01\x02", 400, "it is TLS" },
+	};
+	int fd = session_open(&config);
+
+	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		struct web web = web_open();
+
+		ck_assert_int_eq(wire_send(web.fd, rows[i].request, strlen(rows[i].request)), 0);
+		web_expect(&web, rows[i].status, rows[i].text);
+		web_close(&web);
+	}
+	session_close(fd);
+}
+END_TEST
+
 START_TEST(the_head_is_checked_before_the_body_is_sent)
 {
 	static const char with_nul[] = "GET /topics HTTP/1.1\r\nX: \0x\r\nOrigin: http://a\r\n\r\n";
@@ -432,8 +459,8 @@ START_TEST(a_refusal_is_logged_once_and_as_plain_text)
 	web_expect_answer("GET /favicon.ico", NULL, NULL, 404, NULL);
 	for (int i = 0; i < 3; i++)
 		web_expect_answer("POST /topics/\xc2\x9b%n\xff?token=secret", NULL, "a", 404, NULL);
-	web_expect_answer("POST /topics/t", "Origin: \x1b[2J\r\n", "a", 403, NULL);
-	ck_assert(broker_wait_log(&broker, "POST /topics/t from 127.0.0.1 got 403: pages from '\\x1b[2J'", WIRE_DEADLINE_MS));
+	web_expect_answer("POST /topics/t", "Origin: \xc2\x9b[2J\r\n", "a", 403, NULL);
+	ck_assert(broker_wait_log(&broker, "POST /topics/t from 127.0.0.1 got 403: pages from '\\xc2\\x9b[2J'", WIRE_DEADLINE_MS));
 	ck_assert_int_eq(broker_count_log(&broker, "POST /topics/\\xc2\\x9b%n\\xff from 127.0.0.1 got 404: unknown path"), 1);
 	ck_assert_int_eq(broker_count_log(&broker, "secret"), 0);
 	session_close(fd);
@@ -548,6 +575,7 @@ main(void)
 	tcase_add_test(requests, each_stream_begins_with_its_events);
 	tcase_add_test(requests, a_key_or_round_robin_chooses_the_partition);
 	tcase_add_loop_test(requests, pipelined_requests_are_answered_in_order_after_a_half_close, 0, 2);
+	tcase_add_test(requests, loose_requests_get_the_same_answer_from_each_parser);
 	tcase_add_test(requests, the_head_is_checked_before_the_body_is_sent);
 	tcase_add_test(requests, a_refusal_is_logged_once_and_as_plain_text);
 	tcase_add_loop_test(requests, a_body_above_max_frame_bytes_goes_in_order, 0, 2);

@@ -153,6 +153,25 @@ part_clients() {
 	grep '^conformance: [0-9]* pass' "$logs/clients.log"
 }
 
+# Installing node-llhttp would bring Node.js with it, so only unpack it.
+build_llhttp() (
+	mkdir -p build/llhttp/library && cd build/llhttp/library && rm -f ./*.deb &&
+	    { apt-get -qq download node-llhttp || { apt-get -qq update && apt-get -qq download node-llhttp; }; } &&
+	    dpkg-deb -x ./*.deb . && gcc -c -Iusr/share/include/llhttp usr/share/llhttp/*.c && ar rc libllhttp.a ./*.o
+)
+
+run_with_llhttp() {
+	"build/llhttp/$1"
+}
+
+part_llhttp() {
+	local library=$PWD/build/llhttp/library programs=(tests/gateway/test_{requests,rules,round_trip,failures,memory} tests/fuzz/replay_gateway)
+	[ -e "$library/libllhttp.a" ] || run library build_llhttp || return
+	configure llhttp gcc -O0 --without-kafka --with-http-parser=llhttp LLHTTP_CFLAGS="-I$library/usr/share/include/llhttp" \
+	    LLHTTP_LIBS="$library/libllhttp.a" && build llhttp logsupervisor logworker logbroker loggateway || return
+	build_tests llhttp -O0 $(list llhttp preloads) "${programs[@]}" && run_each run_with_llhttp "${programs[@]}"
+}
+
 part_lint() {
 	run lint nice -n 19 env $huge_pages tests/lint.sh
 }
@@ -241,6 +260,6 @@ part_kafka() {
 }
 
 mkdir -p "$logs" && touch "$logs/started" "$logs/skipped" || exit
-export -f as_one_test run_with_tsan run_with_valgrind run_fuzzer run_with_coverage
+export -f as_one_test run_with_tsan run_with_valgrind run_with_llhttp run_fuzzer run_with_coverage
 "part_$part"
 finish_part
