@@ -76,10 +76,37 @@ event_source_gets_each_record_once_across_a_kill() {
 	stop_broker
 }
 
+has_records() {
+	[ "$(logbroker consume json | grep -c '"a"')" -ge "$1" ]
+}
+
+a_page_stores_json_by_fetch_and_by_beacon() {
+	local browser
+	start_gateway
+	{
+		echo "const url = 'http://$gateway/topics/json';"
+		print_example 'fetch(url'
+		echo 'navigator.sendBeacon(url, new Blob([JSON.stringify({a: 3})], {type: "application/json"}));'
+	} >example.js
+	mkfifo input
+	node "$here/console.js" example.js <input >console 2>browser.err &
+	browser=$!
+	exec 3>input
+	await slowly grep -qs . origin
+	allow_origin "$(<origin)"
+	echo load >&3
+	await slowly has_records 3
+	exec 3>&-
+	wait $browser
+	logbroker consume json | sort | cmp - <(printf '{"a":%d}\n' 1 2 3)
+	stop_broker
+}
+
 CHROMIUM=$(command -v "${CHROMIUM:-chromium}") || { echo "error: no browser; install chromium or set CHROMIUM"; exit 1; }
 export CHROMIUM
 check curl_appends_reads_and_follows
 check python_follows_over_several_answers
 "$top/tests/page/tools.sh" || exit
 check event_source_gets_each_record_once_across_a_kill
+check a_page_stores_json_by_fetch_and_by_beacon
 finish
