@@ -117,7 +117,8 @@ find_charset(const char *type, const char *otherwise, char *to)
 	const char *next = type != NULL ? strcasestr(type, "charset=") : NULL;
 	size_t size = 0;
 
-	for (next = next != NULL ? next + strlen("charset=") : otherwise; strchr(";,", *next) == NULL && size < CHARSET_BYTES - 1; next++)
+	next = next != NULL ? next + strlen("charset=") : otherwise;
+	for (; *next != '\0' && *next != ';' && *next != ',' && size < CHARSET_BYTES - 1; next++)
 		if (isalnum((unsigned char)*next))
 			to[size++] = (char)tolower((unsigned char)*next);
 	to[size] = '\0';
