@@ -51,7 +51,7 @@ answer_begin(const struct client *client, int status)
 		put_text(guard_is_listed(site.rules->allow_origin, origin) && strcmp(origin, "*") != 0 ?
 		    "\r\nAccess-Control-Allow-Credentials: true" : "");
 		put_text("\r\nVary: Origin\r\nAccess-Control-Expose-Headers: Stream-Next-Offset, Stream-Up-To-Date, Stream-Cursor, "
-		    "Stream-SSE-Data-Encoding, ETag, Retry-After, Logbroker-Partition, Logbroker-First-Offset\r\n");
+		    "Stream-SSE-Data-Encoding, ETag, Retry-After, Logbroker-Partition, Logbroker-First-Offset, Logbroker-Closed-Partitions\r\n");
 	}
 	return &head;
 }

@@ -13,8 +13,6 @@
 
 enum { PATIENCE_MS = 3000, RETRY_MS = 250, TEXT_BYTES = 1024 };
 
-static const char broker_away[] = "the broker does not answer";
-
 static void
 on_timer(evutil_socket_t fd, short what, void *context)
 {
@@ -36,18 +34,27 @@ exchange_new(struct client *client)
 }
 
 int32_t
-exchange_number_partition(const struct exchange *exchange)
+exchange_number_topic(const struct exchange *exchange)
 {
 	const struct gateway_topic *topic = site_find_topic(exchange->query.topic);
 
-	return (topic != NULL ? topic->first_number : 0) + exchange->query.partition;	/* only a gateway without a roster loses topics */
+	return topic != NULL ? topic->first_number : 0;	/* only a gateway without a roster loses topics */
 }
 
-void
-exchange_note_reader(struct exchange *exchange, enum roster_state state)
+int32_t
+exchange_number_partition(const struct exchange *exchange)
 {
-	exchange->read.listed = true;
-	roster_note_read(&exchange->client->ticket, exchange_number_partition(exchange), exchange->read.offset, state, clock_now_ns());
+	return exchange_number_topic(exchange) + exchange->query.partition;
+}
+
+static void
+free_if_unused(struct exchange *exchange)
+{
+	if (exchange->calling)
+		return;
+	free(exchange->read.position.places);
+	free(exchange->read.cursors);
+	free(exchange);
 }
 
 void
@@ -56,14 +63,14 @@ exchange_end(struct exchange *exchange)
 	if (exchange->query.live != QUERY_ONCE && exchange->attempt != NULL)
 		site.board->followers--;
 	exchange_dequeue(exchange);
-	if (exchange->read.listed)
-		exchange_note_reader(exchange, ROSTER_FINISHED);
+	if (exchange->on_end != NULL)
+		exchange->on_end(exchange);
 	exchange->client->exchange = NULL;
 	exchange->client = NULL;
 	event_free(exchange->timer);
 	buffer_free(&exchange->append.body.buffer);
-	if (!exchange->calling)
-		free(exchange);
+	buffer_free(&exchange->read.held);
+	free_if_unused(exchange);
 }
 
 void
@@ -119,7 +126,7 @@ give_up(struct exchange *exchange)
 	if (until_ns > clock_now_ns())
 		exchange_wait(exchange, exchange->deadline_ns = until_ns, give_up);
 	else
-		exchange_fail(exchange, 503, broker_away);
+		exchange_fail(exchange, 503, EXCHANGE_BROKER_AWAY);
 }
 
 void
@@ -141,8 +148,6 @@ exchange_dequeue(struct exchange *exchange)
 {
 	if (exchange->queued)
 		TAILQ_REMOVE(&exchange->link->waiting, exchange, entry);
-	if (exchange->queued && exchange->read.listed)
-		exchange_note_reader(exchange, ROSTER_ACTIVE);
 	exchange->queued = false;
 }
 
@@ -153,7 +158,7 @@ exchange_called(struct exchange *exchange, enum lb_code code, const struct lb_er
 		exchange_take_error(exchange, error);
 		return false;
 	}
-	exchange->calling = true;
+	exchange->calling++;
 	exchange_watch_deadline(exchange);
 	return true;
 }
@@ -161,10 +166,10 @@ exchange_called(struct exchange *exchange, enum lb_code code, const struct lb_er
 bool
 exchange_resume(struct exchange *exchange)
 {
-	exchange->calling = false;
+	exchange->calling--;
 	if (exchange->client != NULL)
 		return true;
-	free(exchange);
+	free_if_unused(exchange);
 	return false;
 }
 
@@ -173,6 +178,7 @@ exchange_retry(struct exchange *exchange, const char *why)
 {
 	int64_t next_ns = clock_now_ns() + SITE_MS(RETRY_MS);
 
+	exchange->cause = why;
 	exchange_dequeue(exchange);
 	if (next_ns + SITE_MS(RETRY_MS) > exchange->deadline_ns)
 		exchange_fail(exchange, 503, "%s", why);
@@ -198,6 +204,6 @@ exchange_take_error(struct exchange *exchange, const struct lb_error *error)
 		break;
 	default:
 		LOG_LIMITED(LOG_WARNING, "cannot use the broker: %s", error->text);
-		exchange_retry(exchange, broker_away);
+		exchange_retry(exchange, EXCHANGE_BROKER_AWAY);
 	}
 }

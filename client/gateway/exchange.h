@@ -1,13 +1,17 @@
 /*
  * One request and its answer. An exchange waits for one thing at a time: its timer, an answer of the broker, its turn on an
- * uplink, or the client. The functions that answer also end it, so the caller must not use it afterwards.
+ * uplink, or the client; only a read may have a call for each cursor. The functions that answer also end it, so the caller must
+ * not use it afterwards.
  */
 #ifndef GATEWAY_EXCHANGE_H
 #define GATEWAY_EXCHANGE_H
 
 #include "client/gateway/body.h"
 #include "client/gateway/client.h"
+#include "client/gateway/position.h"
 #include "client/gateway/uplink.h"
+
+#define EXCHANGE_BROKER_AWAY "the broker does not answer"
 
 struct exchange;
 
@@ -23,7 +27,9 @@ struct exchange {
 	int64_t deadline_ns;		/* no attempt begins after it; INT64_MAX for events */
 	struct event *timer;
 	exchange_step *on_timer;
-	bool calling;			/* the broker's answer is due */
+	exchange_step *on_end;		/* may be NULL */
+	const char *cause;		/* of the last retry */
+	int calling;			/* answers of the broker that are due */
 	void (*on_described)(struct exchange *exchange, const struct lb_metadata *metadata);
 	struct uplink *link;
 	bool queued;			/* in link->waiting */
@@ -36,20 +42,29 @@ struct exchange {
 		int64_t stored, first_offset, sent_ns;
 	} append;
 	struct {
-		int64_t offset;			/* the next to send */
+		struct position position;
+		struct cursor *cursors;
+		int count;			/* of cursors */
+		struct buffer held;		/* the first part of an answer with several partitions */
+		int64_t held_records;
+		int64_t began_ns;
 		int64_t quiet_ns;		/* the end of a long poll */
-		size_t record_bytes;		/* of the next record, if an answer or the budget was too small for it */
-		size_t asked_bytes;		/* by the FETCH in flight */
+		int64_t look_ns;		/* the next look at the topic, if a partition is closed or polled */
+		bool polled;
+		bool only_end;			/* the answer has no records */
+		bool fresh;			/* the next attempt needs a new description */
+		bool resting;			/* until that attempt has its description */
+		bool checked;			/* the probes have passed */
 		bool streaming;			/* the head of an event stream has been sent */
-		bool listed;			/* in the roster */
+		bool announced;			/* its last event said "up to date" */
 	} read;
 };
 
 struct exchange *exchange_new(struct client *client);
 
-/* The partition's number in the roster, and an update of the reader's row there. */
+/* The number in the roster of the query's partition, and of the topic's first. */
 int32_t exchange_number_partition(const struct exchange *exchange);
-void exchange_note_reader(struct exchange *exchange, enum roster_state state);
+int32_t exchange_number_topic(const struct exchange *exchange);
 
 /* Without an answer. */
 void exchange_end(struct exchange *exchange);
@@ -72,7 +87,7 @@ void exchange_dequeue(struct exchange *exchange);
 /* Takes the result of submitting a request to the broker, and handles a refusal. Returns true if the request was accepted. */
 bool exchange_called(struct exchange *exchange, enum lb_code code, const struct lb_error *error);
 
-/* First in each callback of such a request. Returns false if the exchange has ended meanwhile; it is freed then. */
+/* First in each callback of such a request. Returns false if the exchange has ended meanwhile; the last callback frees it. */
 bool exchange_resume(struct exchange *exchange);
 
 /* Makes another attempt soon, or answers with 503 and `why` if there is no time left. */

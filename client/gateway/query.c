@@ -80,8 +80,8 @@ set_offset(struct query *query, const struct query_value *value)
 		return NULL;
 	if (strcmp(value->text, "now") == 0)
 		query->offset = QUERY_NOW;
-	else if (strcmp(value->text, "-1") != 0 && (query->offset = query_parse_number(value->text, INT64_MAX)) < 0)
-		return "must be an offset, -1 for the log start, or now";
+	else if (strcmp(value->text, "-1") != 0 && (query->whole || (query->offset = query_parse_number(value->text, INT64_MAX)) < 0))
+		return query->whole ? "must be a position, -1 for the log start, or now" : "must be an offset, -1 for the log start, or now";
 	return NULL;
 }
 
@@ -100,6 +100,34 @@ set_since(struct query *query, const struct query_value *value)
 {
 	query->since_ms = moment_parse(value->text, clock_wall_ms(), MOMENT_EARLIER);
 	return moment_explain(query->since_ms);
+}
+
+static const char *
+set_last(struct query *query, const struct query_value *value)
+{
+	query->last = query_parse_number(value->text, INT64_MAX - 1);
+	return query->last >= 0 ? NULL : "must be a number of records";
+}
+
+static const char *
+set_partitions(struct query *query, const struct query_value *value)
+{
+	struct query_value copy = *value;
+
+	for (char *rest = copy.text; rest != NULL;) {
+		int32_t partition = (int32_t)query_parse_number(strsep(&rest, ","), INT32_MAX - 1);
+		int at = query->partition_count;
+
+		if (partition < 0 || at == POSITION_PLACES_MAX)
+			return "must be up to 128 numbers, as in partitions=0,2,4";
+		for (; at > 0 && query->partitions[at - 1] > partition; at--)
+			query->partitions[at] = query->partitions[at - 1];
+		if (at > 0 && query->partitions[at - 1] == partition)
+			return "names a partition twice";
+		query->partitions[at] = partition;
+		query->partition_count++;
+	}
+	return query->partition < 0 ? NULL : "applies only to /topics/TOPIC/records";
 }
 
 static const char *
@@ -132,7 +160,36 @@ static const struct {
 	{ "key", true, false, set_key }, { "ack", true, false, set_ack }, { "framing", true, true, set_framing },
 	{ "offset", false, true, set_offset }, { "since", false, true, set_since }, { "live", false, true, set_live },
 	{ "timeout", false, true, set_timeout }, { "cursor", false, true, set_cursor }, { "lastEventId", false, true, set_last_id },
+	{ "last", false, true, set_last }, { "partitions", false, true, set_partitions },
 };
+
+void
+query_set_position(struct query *query, const char *text, size_t size)
+{
+	query->offset = QUERY_POSITION;
+	query->position = text;
+	query->position_bytes = size;
+}
+
+/* A position begins with a digit. It needs no decoding, and may be longer than other values. */
+static const char *
+set_parameter(struct query *query, unsigned index, const char *text, size_t size)
+{
+	bool resumes = parameters[index].set == set_last_id;
+	struct query_value value;
+	const char *wrong;
+
+	if (query->whole && (resumes || parameters[index].set == set_offset) && isdigit((unsigned char)*text)) {
+		if (!query->resumes)
+			query_set_position(query, text, size);
+		query->resumes |= resumes;
+		return NULL;
+	}
+	if ((wrong = decode_value(&value, text, size)) != NULL)
+		return wrong;
+	return parameters[index].set != set_key && strlen(value.text) != value.size ? "contains a NUL byte" :
+	    parameters[index].set(query, &value);
+}
 
 /* An unknown name is an error, because a mistyped ack would weaken a promise unnoticed. */
 static int
@@ -146,12 +203,8 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 		if (strlen(parameters[i].name) != name_size || memcmp(parameters[i].name, text, name_size) != 0 ||
 		    !(appends ? parameters[i].appending : parameters[i].reading))
 			continue;
-		wrong = (*seen & 1U << i) != 0 ? "is given twice" : decode_value(&value, text + skipped, size - skipped);
+		wrong = (*seen & 1U << i) != 0 ? "is given twice" : set_parameter(query, i, text + skipped, size - skipped);
 		*seen |= 1U << i;
-		if (wrong == NULL && parameters[i].set != set_key && strlen(value.text) != value.size)
-			wrong = "contains a NUL byte";
-		if (wrong == NULL)
-			wrong = parameters[i].set(query, &value);
 		return wrong == NULL ? 0 : REFUSE(400, "%s: %s%s", parameters[i].name, wrong,
 		    memchr(text, '+', size) != NULL ? " (in a URL, write + as %2B)" : "");
 	}
@@ -159,7 +212,7 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 		return 0;
 	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
 	    (int)name_size, text,
-	    appends ? "a POST takes ack, key and framing" : "a GET takes offset, since, live, timeout and framing");
+	    appends ? "a POST takes ack, key and framing" : "a GET takes offset, since, last, partitions, live, timeout and framing");
 }
 
 /* Moves *path past the next segment. Returns false if there is none. */
@@ -186,14 +239,15 @@ parse_path(struct query *query, const char *path, char *problem)
 			return REFUSE(404, "that is not a valid topic name; GET /topics lists the topics");
 		memcpy(query->topic, segment.text, segment.size + 1);
 		if (take_segment(&path, &segment))
-			valid = (query->partition = (int32_t)query_parse_number(segment.text, INT32_MAX)) >= 0;
+			valid = (query->whole = strcmp(segment.text, "records") == 0) ||
+			    (query->partition = (int32_t)query_parse_number(segment.text, INT32_MAX)) >= 0;
 	}
 	path += *path == '/';
 	if (valid && (*path == '\0' || *path == '?'))
 		return 0;
 	if (subscribes)
 		return REFUSE(405, "subscriptions are not supported; read with live=sse or live=long-poll");
-	return REFUSE(404, "unknown path; use /topics, /topics/TOPIC or /topics/TOPIC/PARTITION, see loggateway(8)");
+	return REFUSE(404, "unknown path; use /topics, /topics/TOPIC, /topics/TOPIC/records or /topics/TOPIC/PARTITION, see loggateway(8)");
 }
 
 int
@@ -204,15 +258,17 @@ query_parse(struct query *query, const char *target, bool appends, const char *i
 	int status;
 
 	*query = (struct query){ .partition = -1, .form = QUERY_NO_FORM, .ack = LB_ACK_WRITTEN, .offset = QUERY_LOG_START,
-		.since_ms = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1 };
+		.since_ms = -1, .last = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1 };
 	status = parse_path(query, target, problem);
 	for (; status == 0 && next != NULL; next = strchr(next + 1, '&')) {
 		size_t size = strcspn(next + 1, "&");
 
 		status = size == 0 ? 0 : take_parameter(query, next + 1, size, appends, ignored, &seen, problem);
 	}
-	if (status == 0 && !appends && seen != 0 && query->partition < 0)
-		return REFUSE(400, "records are read from one partition; use /topics/%s/0", query->topic[0] != '\0' ? query->topic : "TOPIC");
+	if (status == 0 && !appends && seen != 0 && query->partition < 0 && !query->whole)
+		return REFUSE(400, "this path only lists; read records from /topics/%s/records", query->topic[0] != '\0' ? query->topic : "TOPIC");
+	if (status == 0 && query->since_ms >= 0 && query->last >= 0)
+		return REFUSE(400, "since and last both say where to start; leave one out");
 	return status;
 }
 

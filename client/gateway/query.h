@@ -4,9 +4,10 @@
 
 #include <logbroker.h>
 
+#include "client/gateway/position.h"
 #include "client/shared/framing.h"
 
-enum { QUERY_PROBLEM_BYTES = 400, QUERY_VALUE_MAX_BYTES = 1024, QUERY_LOG_START = -1, QUERY_NOW = -2 };
+enum { QUERY_PROBLEM_BYTES = 400, QUERY_VALUE_MAX_BYTES = 1024, QUERY_LOG_START = -1, QUERY_NOW = -2, QUERY_POSITION = -3 };
 
 /* A form is an enum framing, or one of these. */
 enum { QUERY_NO_FORM = -1, QUERY_JSON = FRAMING_NONE + 1 };
@@ -21,15 +22,20 @@ struct query_value {
 struct query {
 	char topic[LB_TOPIC_NAME_MAX + 1];	/* "": all topics */
 	int32_t partition;	/* -1: none */
+	bool whole;		/* the path is /topics/T/records */
 	int form;
 	/* Appending: */
 	enum lb_ack ack;
 	bool has_key;
 	struct query_value key;
 	/* Reading: */
-	int64_t offset;		/* or QUERY_LOG_START, QUERY_NOW */
+	int64_t offset;		/* or QUERY_LOG_START, QUERY_NOW, QUERY_POSITION */
+	const char *position;	/* unchecked; points into the request */
+	size_t position_bytes;
 	bool resumes;		/* the offset is from lastEventId */
-	int64_t since_ms;	/* -1: none */
+	int64_t since_ms, last;	/* -1: none */
+	int32_t partitions[POSITION_PLACES_MAX];	/* ascending */
+	int partition_count;	/* 0: all */
 	enum query_live live;
 	int64_t timeout_s;
 	int64_t cursor;		/* -1: none */
@@ -40,6 +46,8 @@ struct query {
  * sentence in `problem`, of QUERY_PROBLEM_BYTES.
  */
 int query_parse(struct query *query, const char *target, bool appends, const char *ignored, char *problem);
+
+void query_set_position(struct query *query, const char *text, size_t size);
 
 /* Returns a decimal number of any length up to `max`, or -1. */
 int64_t query_parse_number(const char *text, int64_t max);

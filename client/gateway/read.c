@@ -1,6 +1,9 @@
 /*
- * See read.h. A reader fetches for itself until it reaches the end. Then it follows: it waits on the partition's uplink, where
+ * See read.h. A cursor fetches for itself until it reaches the end. Then it follows: it waits on the partition's uplink, where
  * one long FETCH serves all followers. A follower that cannot keep up fetches for itself again.
+ *
+ * A read of several partitions first probes all of them at once. Then they take turns, one FETCH at a time. Every event ends in
+ * advance_reading, which chooses the next step.
  */
 #include "client/gateway/read.h"
 
@@ -10,8 +13,10 @@
 
 #include "client/gateway/answer.h"
 #include "client/gateway/catalog.h"
+#include "client/gateway/cursor.h"
 #include "client/gateway/render.h"
 #include "client/gateway/site.h"
+#include "common/crc32c.h"
 
 enum {
 	ANSWER_BYTES = 1024 * 1024,
@@ -20,12 +25,14 @@ enum {
 	RECORD_HEADER_BYTES = 8,
 	FOLLOW_WAIT_MS = 10000,
 	POLL_MS = 200,					/* for a partition that gets no connection of its own */
+	LOOK_MS = 500,					/* see look_again */
+	HEAD_MS = 3000,					/* then a stream begins without the broker, and loses its chance of a status */
+	PROBE_BYTES = 4096,				/* for a record of unknown size */
 	CURSOR_EPOCH_S = 1728432000,
 	CURSOR_INTERVAL_S = 20,
 };
 
-static void fetch_records(struct exchange *exchange);
-static void follow_partition(struct exchange *exchange);
+static void advance_reading(struct exchange *exchange);
 
 /* ---- answering ---- */
 
@@ -51,12 +58,55 @@ find_content_type(const struct query *query)
 	    "application/octet-stream";
 }
 
+/* The text is valid until the next call. */
+static const char *
+format_position(const struct exchange *exchange)
+{
+	static char text[POSITION_TEXT_BYTES];
+
+	if (exchange->query.whole)
+		return position_format(&exchange->read.position, text);
+	snprintf(text, sizeof(text), "%020" PRId64, exchange->read.position.places->offset);
+	return text;
+}
+
+/* A position may be too long for output_print. */
+static void
+put_position(struct output *output, const char *before, const char *position)
+{
+	output_put(output, before, strlen(before));
+	output_put(output, position, strlen(position));
+}
+
+static bool
+is_behind(const struct cursor *cursor)
+{
+	return !cursor->closed && (cursor->watermark < 0 || cursor->place->offset < cursor->watermark);
+}
+
+static bool
+is_up_to_date(const struct exchange *exchange)
+{
+	CURSOR_FOREACH(cursor, exchange)
+		if (is_behind(cursor) && !exchange->read.only_end)
+			return false;
+	return true;
+}
+
 static struct output *
 begin_answer(struct exchange *exchange, int status, bool up_to_date)
 {
 	struct output *head = answer_begin(exchange->client, status);
+	const char *separator = "\r\nLogbroker-Closed-Partitions: ";
 
-	answer_put_offset(head, exchange->read.offset);
+	put_position(head, "Stream-Next-Offset: ", format_position(exchange));
+	CURSOR_FOREACH(cursor, exchange) {
+		if (cursor->closed) {
+			output_print(head, "%s%d", separator, cursor->place->partition);
+			separator = ",";
+		}
+	}
+	output_print(head, "\r\n");
 	if (status == 200)
 		answer_put_type(head, find_content_type(&exchange->query));
 	if (up_to_date)
@@ -67,114 +117,220 @@ begin_answer(struct exchange *exchange, int status, bool up_to_date)
 }
 
 static void
-end_long_poll(struct exchange *exchange)
+send_head(struct exchange *exchange, int status, bool up_to_date)
 {
-	begin_answer(exchange, 204, true);
+	begin_answer(exchange, status, up_to_date);
 	answer_send(exchange->client, NULL);
 	exchange_end(exchange);
 }
 
 static void
-send_answer(struct exchange *exchange, const struct output *body, int64_t count, bool up_to_date)
+end_long_poll(struct exchange *exchange)
 {
-	const char *known = http_header(exchange->client->http, "If-None-Match");
+	send_head(exchange, 204, true);
+}
+
+/* Continues the answer in the shared body, after the part that is held. */
+static struct render
+resume_answer(struct exchange *exchange)
+{
+	struct output *body = answer_begin_body();
+
+	if (exchange->query.live == QUERY_SSE)
+		output_print(body, "event: data\n");
+	if (exchange->read.held_records == 0)
+		return render_begin(&exchange->query, body);
+	return (struct render){ .query = &exchange->query, .output = body, .count = exchange->read.held_records };
+}
+
+static void
+hold_answer(struct exchange *exchange, const struct render *render)
+{
+	if (render->output->failed || !buffer_force(&exchange->read.held, render->output->buffer, render->output->used))
+		site_check(NULL);
+	exchange->read.held_records = render->count;
+}
+
+static void
+send_answer(struct exchange *exchange, struct render render)
+{
+	const char *known = http_header(exchange->client->http, "If-None-Match"), *position = format_position(exchange);
+	const struct place *place = exchange->read.position.places;
+	struct output body;
 	char tag[64];
 	bool unchanged;
 
-	snprintf(tag, sizeof(tag), "\"%d:%" PRId64 ":%" PRId64 "\"", exchange->query.partition, exchange->read.offset - count,
-	    exchange->read.offset);
+	render_end(&render);
+	body = *render.output;
+	if (exchange->read.held_records > 0) {
+		hold_answer(exchange, &render);
+		body = (struct output){ .buffer = exchange->read.held.bytes, .used = exchange->read.held.size };
+	}
+	if (exchange->query.whole)
+		snprintf(tag, sizeof(tag), "\"%.20s:%08x:%" PRId64 "\"", position, crc32c(position, strlen(position)), render.count);
+	else
+		snprintf(tag, sizeof(tag), "\"%d:%" PRId64 ":%" PRId64 "\"", place->partition, place->offset - render.count, place->offset);
+	site.board->records_read += render.count;
 	unchanged = known != NULL && strcmp(known, tag) == 0;
-	output_print(begin_answer(exchange, unchanged ? 304 : 200, up_to_date), "ETag: %s\r\n", tag);
-	answer_send(exchange->client, unchanged ? NULL : body);
+	output_print(begin_answer(exchange, unchanged ? 304 : 200, is_up_to_date(exchange)), "ETag: %s\r\n", tag);
+	answer_send(exchange->client, unchanged ? NULL : &body);
 	exchange_end(exchange);
 }
 
-/* Both events have the next offset as their id, so a client resumes correctly after either. */
 static void
-send_events(struct exchange *exchange, struct output *events, bool up_to_date)
+begin_stream(struct exchange *exchange)
 {
-	int64_t offset = exchange->read.offset;
+	if (exchange->read.streaming)
+		return;
+	output_print(answer_begin(exchange->client, 200), "%s",
+	    render_is_binary(exchange->query.form) ? "Stream-SSE-Data-Encoding: base64\r\n" : "");
+	answer_begin_stream(exchange->client);
+	exchange->read.streaming = true;
+}
 
-	if (!exchange->read.streaming) {
-		output_print(answer_begin(exchange->client, 200), "%s",
-		    render_is_binary(exchange->query.form) ? "Stream-SSE-Data-Encoding: base64\r\n" : "");
-		answer_begin_stream(exchange->client);
-		exchange->read.streaming = true;
-	}
+static void
+send_comment(struct exchange *exchange, const char *text)
+{
+	begin_stream(exchange);
+	answer_send_comment(exchange->client, text);
+}
+
+/* Both events have the position as their id, so a client resumes correctly after either. */
+static void
+send_events(struct exchange *exchange, struct output *events)
+{
+	const char *position = format_position(exchange);
+
+	begin_stream(exchange);
+	exchange->read.announced = is_up_to_date(exchange);
+	CURSOR_FOREACH(cursor, exchange)
+		cursor->loose = false;
 	if (events->used > 0)
-		output_print(events, "id: %020" PRId64 "\n\n", offset);
-	output_print(events, "event: control\ndata: {\"streamNextOffset\":\"%020" PRId64 "\",\"streamCursor\":\"%" PRId64 "\"%s}\n"
-	    "id: %020" PRId64 "\n\n", offset, make_cursor(&exchange->query), up_to_date ? ",\"upToDate\":true" : "", offset);
-	if (!answer_send_chunk(exchange->client, events))
-		exchange_dequeue(exchange);	/* paused until the client has drained */
-	else if (!exchange->queued)
-		(up_to_date ? follow_partition : fetch_records)(exchange);
+		put_position(events, "id: ", position);
+	output_print(events, "%sevent: control\n", events->used > 0 ? "\n\n" : "");
+	put_position(events, "data: {\"streamNextOffset\":\"", position);
+	output_print(events, "\",\"streamCursor\":\"%" PRId64 "\"%s}\n", make_cursor(&exchange->query),
+	    exchange->read.announced ? ",\"upToDate\":true" : "");
+	put_position(events, "id: ", position);
+	output_print(events, "\n\n");
+	answer_send_chunk(exchange->client, events);
+}
+
+/* A stream is paused until the client has drained. */
+static bool
+is_paused(const struct exchange *exchange)
+{
+	return exchange->read.streaming && (exchange->client->unsent.size > 0 || exchange->client->state == CLIENT_BROKEN);
 }
 
 static size_t
-choose_answer_bytes(void)
+find_room(const struct exchange *exchange)
 {
-	return buffer_fits(ANSWER_BYTES) ? ANSWER_BYTES : SHORT_ANSWER_BYTES;
+	size_t bytes = buffer_fits(ANSWER_BYTES) ? ANSWER_BYTES : SHORT_ANSWER_BYTES;
+
+	return bytes - MIN(bytes, exchange->read.held.size);
 }
 
-/* `record` is the first to send, or has no data if there is none. */
+/* Nothing but following happens until the next attempt has its description. */
 static void
-send_records(struct exchange *exchange, struct lb_walk *walk, struct lb_record *record, int64_t watermark)
+retry_reading(struct exchange *exchange, const char *why)
 {
-	size_t limit = choose_answer_bytes();
-	struct output *body = answer_begin_body();
-	bool is_stream = exchange->query.live == QUERY_SSE;
-	struct render render;
+	exchange->read.resting = true;
+	exchange_retry(exchange, why);
+}
 
-	if (record->data != NULL && !buffer_fits(MAX(limit, record->bytes))) {
-		exchange->read.record_bytes = record->bytes;
-		exchange_retry(exchange, BUFFER_USED_UP);
-		return;
-	}
-	output_print(body, "%s", is_stream ? "event: data\n" : "");
-	render = render_begin(&exchange->query, body);
-	for (; record->data != NULL && (render.count == 0 || body->used + record->bytes <= limit); lb_walk_next(walk, record))
+/* `record` is the first to send. A stream's next FETCH includes the last one if that is cheap, so no restart goes unnoticed. */
+static void
+send_records(struct cursor *cursor, struct lb_walk *walk, struct lb_record *record)
+{
+	struct exchange *exchange = cursor->exchange;
+	size_t room = find_room(exchange);
+	struct render render = resume_answer(exchange);
+	struct lb_record last = { 0 };
+
+	render.partition = cursor->place->partition;
+	for (; record->data != NULL && (render.count == 0 || render.output->used + record->bytes <= room); lb_walk_next(walk, record)) {
 		render_record(&render, record);
-	render_end(&render);
-	exchange->read.offset += render.count;
-	if (exchange->read.listed)
-		exchange_note_reader(exchange, exchange->queued ? ROSTER_WAITING : ROSTER_ACTIVE);
-	exchange->read.record_bytes = 0;
-	site.board->records_read += render.count;
-	if (is_stream)
-		send_events(exchange, body, exchange->read.offset >= watermark);
-	else
-		send_answer(exchange, body, render.count, exchange->read.offset >= watermark);
+		last = *record;
+	}
+	if (last.data != NULL)
+		cursor_pass(cursor, &last);
+	if (!cursor->queued)
+		exchange->read.position.turn = cursor->place->partition + (last.data != NULL);
+	cursor_note_reader(cursor);
+	if (exchange->query.live == QUERY_SSE) {
+		render_end(&render);
+		site.board->records_read += render.count;
+		cursor->doubted = !cursor->queued && is_behind(cursor) && last.bytes <= PROBE_BYTES;
+		send_events(exchange, render.output);
+		if (is_paused(exchange))
+			cursor_dequeue(cursor);
+	} else if (is_behind(cursor) || is_up_to_date(exchange) || render.output->used + PROBE_BYTES > room) {
+		send_answer(exchange, render);
+		return;
+	} else {
+		hold_answer(exchange, &render);
+	}
+	advance_reading(exchange);
 }
 
-/* The answer to a FETCH from `first`, which for a follower may be before its offset. */
+/* Takes what a walk has found at the cursor's offset. */
 static void
-deliver_fetched(struct exchange *exchange, int64_t first, const struct lb_fetched *fetched)
+take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *walk, struct lb_record *record)
 {
+	struct exchange *exchange = cursor->exchange;
+	bool fits = result != LB_WALK_RECORD || buffer_fits(MAX(find_room(exchange), record->bytes));
+
+	if (result == LB_WALK_RECORD && fits) {
+		send_records(cursor, walk, record);
+	} else if (exchange->read.held_records > 0) {
+		exchange->read.position.turn = cursor->place->partition;
+		send_answer(exchange, resume_answer(exchange));
+	} else if (result == LB_WALK_CORRUPT) {
+		exchange_fail(exchange, 500, "the record at offset %" PRId64 " is damaged in partition %d; run logbroker verify, or %s",
+		    record->offset, cursor->place->partition, exchange->query.whole ? "leave it out with partitions=" : "go on at the next offset");
+	} else {
+		cursor->record_bytes = record->bytes;
+		cursor_dequeue(cursor);
+		if (fits)
+			advance_reading(exchange);
+		else
+			retry_reading(exchange, BUFFER_USED_UP);
+	}
+}
+
+/* The answer to a FETCH from `first`, which may be before the cursor's offset. */
+static void
+deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *fetched)
+{
+	int64_t offset = cursor->place->offset;
 	enum lb_walk_result result;
 	struct lb_record record;
 	struct lb_walk walk;
 
-	lb_walk_begin(&walk, exchange->format, first, fetched->payload, fetched->payload_bytes);
-	while ((result = lb_walk_next(&walk, &record)) == LB_WALK_RECORD && record.offset < exchange->read.offset)
+	if (!cursor->queued && offset > fetched->high_watermark) {
+		cursor_refuse_end(cursor, fetched->high_watermark);
+		return;
+	}
+	cursor->watermark = fetched->payload_bytes > 0 ? fetched->high_watermark : first;
+	lb_walk_begin(&walk, cursor->exchange->format, first, fetched->payload, fetched->payload_bytes);
+	while ((result = lb_walk_next(&walk, &record)) == LB_WALK_RECORD && record.offset < offset - 1)
 		continue;
 	/* Asking again would give the same part of the record. */
-	if (result == LB_WALK_EXCEEDS && !exchange->queued && record.bytes + RECORD_HEADER_BYTES <= exchange->read.asked_bytes)
+	if (result == LB_WALK_EXCEEDS && !cursor->queued && record.bytes + RECORD_HEADER_BYTES <= cursor->asked_bytes)
 		result = LB_WALK_CORRUPT;
-	if (result == LB_WALK_CORRUPT && record.offset == exchange->read.offset) {
-		exchange_fail(exchange, 500, "the record at offset %" PRId64 " is damaged; run logbroker verify, or go on at the next offset",
-		    record.offset);
-	} else if (result == LB_WALK_CORRUPT || result == LB_WALK_EXCEEDS) {
-		exchange->read.record_bytes = result == LB_WALK_EXCEEDS ? record.bytes : 0;
-		exchange_dequeue(exchange);
-		fetch_records(exchange);
-	} else if (result == LB_WALK_RECORD || exchange->query.live == QUERY_ONCE) {
-		send_records(exchange, &walk, &record, fetched->high_watermark);
-	} else if (exchange->query.live == QUERY_SSE && !exchange->read.streaming) {
-		send_events(exchange, answer_begin_body(), true);
-	} else if (!exchange->queued) {
-		follow_partition(exchange);
+	if (record.offset == offset - 1 && cursor->doubted && !cursor_compare(cursor, result, &record))
+		return;
+	if (record.offset < offset && result == LB_WALK_RECORD)
+		result = lb_walk_next(&walk, &record);
+	if (record.offset == offset && result != LB_WALK_END && !cursor->doubted && !cursor->probing &&
+	    !(cursor->queued && is_paused(cursor->exchange))) {
+		take_record(cursor, result, &walk, &record);
+		return;
 	}
+	if (is_behind(cursor))
+		cursor_dequeue(cursor);
+	advance_reading(cursor->exchange);
 }
 
 /* ---- following ---- */
@@ -193,186 +349,310 @@ on_followed(void *context, const struct lb_fetched *fetched, const struct lb_err
 		uplink_wake(link, 0, fetch_for_followers);
 		return;
 	}
-	for (struct exchange *exchange = TAILQ_FIRST(&link->waiting), *next; exchange != NULL; exchange = next) {
-		next = TAILQ_NEXT(exchange, entry);
-		exchange_renew(exchange);
-		if (fetched != NULL)
-			deliver_fetched(exchange, link->offset, fetched);
-		else
-			exchange_retry(exchange, "the broker does not answer");
+	for (struct cursor *cursor = TAILQ_FIRST(&link->followers), *next; cursor != NULL; cursor = next) {
+		next = TAILQ_NEXT(cursor, entry);
+		exchange_renew(cursor->exchange);
+		if (fetched != NULL) {
+			deliver_fetched(cursor, link->offset, fetched);
+			continue;
+		}
+		cursor_dequeue(cursor);
+		cursor->exchange->read.fresh = true;
+		retry_reading(cursor->exchange, EXCHANGE_BROKER_AWAY);
 	}
 	uplink_wake(link, link->connection == NULL && fetched != NULL && fetched->payload_bytes == 0 ? POLL_MS : 0, fetch_for_followers);
 }
 
+/* The broker may restart between two polls without an error, so polled followers compare before they go on. */
 static void
 fetch_for_followers(int fd, short events, void *context)
 {
 	struct uplink *link = context, *way = link;
 	struct lb_fetch fetch = { link->topic, link->number, INT64_MAX, 0, FOLLOW_WAIT_MS, 0 };
-	struct exchange *exchange;
+	struct cursor *cursor;
+	bool was_lost;
 
 	(void)fd, (void)events;
-	if (link->asking || TAILQ_EMPTY(&link->waiting))
+	if (link->asking || TAILQ_EMPTY(&link->followers))
 		return;
-	TAILQ_FOREACH(exchange, &link->waiting, entry)
-		fetch.offset = MIN(fetch.offset, exchange->read.offset);
+	was_lost = link->connection != NULL && lb_source_wants(lb_connection_source(link->connection)).fd == -1;
 	fetch.max_bytes = uplink_size_fetch(link);
-	link->offset = fetch.offset;
-	link->asking = true;
 	if (!uplink_may_follow(link)) {
-		way = uplink_find(UPLINK_READ, "", TAILQ_FIRST(&link->waiting)->group);
+		way = uplink_find(UPLINK_READ, "", TAILQ_FIRST(&link->followers)->group);
 		fetch.max_wait_ms = 0;
 	}
-	if (uplink_connect(way, NULL) == NULL || lb_connection_submit_fetch(way->connection, &fetch, on_followed, link, NULL) != LB_OK)
+	TAILQ_FOREACH(cursor, &link->followers, entry) {
+		fetch.offset = MIN(fetch.offset, cursor->place->offset);
+		if (way != link)
+			cursor_doubt(cursor);
+		cursor->exchange->read.polled |= way != link;
+	}
+	link->offset = fetch.offset;
+	link->asking = true;
+	if (uplink_connect(way, NULL) == NULL || was_lost ||
+	    lb_connection_submit_fetch(way->connection, &fetch, on_followed, link, NULL) != LB_OK)
 		on_followed(link, NULL, NULL);
 }
 
 static void
-follow_partition(struct exchange *exchange)
+follow_partition(struct cursor *cursor)
 {
-	struct uplink *link = uplink_find(UPLINK_FOLLOW, exchange->query.topic, exchange->query.partition);
+	struct uplink *link = uplink_find(UPLINK_FOLLOW, cursor->exchange->query.topic, cursor->place->partition);
 
 	/* The others have received newer records meanwhile. */
-	if (link->asking && exchange->read.offset < link->offset) {
-		fetch_records(exchange);
+	if (link->asking && cursor->place->offset < link->offset) {
+		cursor->watermark = -1;
 		return;
 	}
-	exchange_enqueue(exchange, link);
-	exchange_note_reader(exchange, ROSTER_WAITING);
-	exchange_wait(exchange, exchange->read.quiet_ns, end_long_poll);
+	cursor->probing = false;
+	cursor_enqueue(cursor, link);
 	uplink_wake(link, 0, fetch_for_followers);
 }
 
 /* ---- fetching ---- */
 
-static void
-explain_range(struct exchange *exchange, const struct lb_metadata *metadata)
+/* First in the callback of a cursor's call. Returns false if that has nothing more to do. */
+static bool
+take_result(struct cursor *cursor, const struct lb_error *error)
 {
-	const struct lb_partition_metadata *log = &metadata->topics->partitions[exchange->query.partition];
-	int64_t offset = exchange->read.offset;
+	struct exchange *exchange = cursor->exchange;
 
-	if (log->high_watermark < 0) {
-		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
-	} else if (offset >= log->log_start_offset) {
-		exchange_fail(exchange, 416, "offset %" PRId64 " is beyond the end of the log, %" PRId64 "; it may belong to another log",
-		    offset, log->high_watermark);
-	} else if (exchange->query.offset == QUERY_LOG_START && !exchange->read.streaming) {
-		exchange->read.offset = log->log_start_offset;
-		fetch_records(exchange);
-	} else {
-		roster_note_overtaken(&exchange->client->ticket, exchange_number_partition(exchange), offset, false, clock_now_ns());
-		exchange_fail(exchange, 410, "offset %" PRId64 " is gone; the log starts at %" PRId64, offset, log->log_start_offset);
+	cursor->calling = false;
+	if (error == NULL)
+		cursor->link->progress_ns = clock_now_ns();
+	if (!exchange_resume(exchange))
+		return false;
+	if (error == NULL) {
+		cursor->reported = false;
+		return true;
 	}
+	cursor->misplaced = error->code == LB_OFFSET_OUT_OF_RANGE;
+	/* Only a plain offset can lie directly after a range that is unreadable for good. */
+	if (error->code == LB_STORAGE_FAILURE && cursor->doubted && cursor->place->bytes == 0 && !exchange->query.whole)
+		cursor->doubted = false;
+	else
+		cursor->closed = error->code == LB_STORAGE_FAILURE;
+	if (cursor->misplaced || error->code == LB_STORAGE_FAILURE) {
+		advance_reading(exchange);
+	} else {
+		exchange->read.resting = exchange->read.fresh = true;
+		exchange_take_error(exchange, error);
+	}
+	return false;
 }
 
 static void
 on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_error *error)
 {
-	struct exchange *exchange = context;
+	struct cursor *cursor = context;
 
-	exchange->link->unanswered_bytes -= exchange->read.asked_bytes;
-	if (error == NULL)
-		exchange->link->progress_ns = clock_now_ns();
-	if (!exchange_resume(exchange))
+	cursor->link->unanswered_bytes -= cursor->asked_bytes;
+	if (!take_result(cursor, error))
 		return;
-	if (error == NULL) {
-		exchange_note_reader(exchange, ROSTER_ACTIVE);
-		deliver_fetched(exchange, exchange->read.offset, fetched);
-	} else if (error->code == LB_OFFSET_OUT_OF_RANGE) {
-		catalog_describe(exchange, true, explain_range);
-	} else {
-		exchange_take_error(exchange, error);
-	}
-}
-
-/* A crowd of readers must not delay the others. So a long queue gets short answers, and large records have their own. */
-static void
-fetch_records(struct exchange *exchange)
-{
-	size_t record_bytes = exchange->read.record_bytes;
-	bool is_large = record_bytes > BUFFER_SMALL_BYTES;
-	struct uplink *link = is_large ? uplink_find(UPLINK_LARGE, "", exchange->group) :
-	    uplink_choose(UPLINK_READ, exchange->group, exchange_number_partition(exchange), ANSWER_BYTES);
-	size_t bytes = MAX(link->unanswered_bytes < QUEUE_BYTES ? choose_answer_bytes() : SHORT_ANSWER_BYTES,
-	    record_bytes + RECORD_HEADER_BYTES);
-	struct lb_fetch fetch = { exchange->query.topic, exchange->query.partition, exchange->read.offset, (int32_t)bytes, 0, 0 };
-	struct lb_error error;
-
-	if (is_large && !buffer_fits(link->unanswered_bytes + record_bytes)) {
-		exchange_retry(exchange, BUFFER_USED_UP);
-	} else if (exchange_called(exchange, uplink_connect(link, &error) == NULL ? error.code :
-	    lb_connection_submit_fetch(link->connection, &fetch, on_fetched, exchange, &error), &error)) {
-		exchange->link = link;
-		exchange->read.asked_bytes = bytes;
-		link->unanswered_bytes += bytes;
-	}
+	cursor_note_reader(cursor);
+	deliver_fetched(cursor, cursor->place->offset - cursor->doubted, fetched);
 }
 
 static void
 on_found(void *context, const struct lb_found *found, const struct lb_error *error)
 {
-	struct exchange *exchange = context;
+	struct cursor *cursor = context;
 
-	if (!exchange_resume(exchange))
+	cursor->link->unanswered_bytes -= cursor->asked_bytes;
+	if (!take_result(cursor, error))
 		return;
-	if (error != NULL) {
-		exchange_take_error(exchange, error);
-		return;
-	}
-	exchange->read.offset = found->lower;
-	fetch_records(exchange);
+	cursor_resolve(cursor, 0, found->lower);
+	advance_reading(cursor->exchange);
 }
 
-static void
-find_time(struct exchange *exchange)
+static enum lb_code
+submit_call(struct cursor *cursor, struct lb_error *error)
 {
-	const struct query *query = &exchange->query;
+	const struct place *place = cursor->place;
+	const char *topic = cursor->exchange->query.topic;
+	struct lb_fetch fetch = { topic, place->partition, place->offset - cursor->doubted, (int32_t)cursor->asked_bytes, 0, 0 };
+	struct lb_connection *connection = uplink_connect(cursor->link, error);
+
+	if (connection == NULL)
+		return error->code;
+	if (place->offset < 0)
+		return lb_connection_submit_find(connection, topic, place->partition, place->since_ms, on_found, cursor, error);
+	return lb_connection_submit_fetch(connection, &fetch, on_fetched, cursor, error);
+}
+
+/*
+ * Makes the cursor's next call; returns false if the exchange must wait or has ended. A crowd of readers must not delay the
+ * others. So a long queue gets short answers, and large records have their own. A topic's probes share a connection.
+ */
+static bool
+fetch_records(struct cursor *cursor, bool probing)
+{
+	struct exchange *exchange = cursor->exchange;
+	size_t last_bytes = cursor->place->bytes > 0 ? cursor->place->bytes : PROBE_BYTES;
+	size_t record_bytes = MAX(cursor->record_bytes, cursor->doubted ? last_bytes : 0);
+	bool is_large = record_bytes > BUFFER_SMALL_BYTES;
+	struct uplink *link = is_large ? uplink_find(UPLINK_LARGE, "", cursor->group) : uplink_choose(UPLINK_READ, cursor->group,
+	    exchange_number_topic(exchange) + (probing ? 0 : cursor->place->partition), probing ? record_bytes : ANSWER_BYTES);
+	size_t room = link->unanswered_bytes < QUEUE_BYTES ? find_room(exchange) : SHORT_ANSWER_BYTES;
 	struct lb_error error;
-	struct lb_connection *connection = uplink_connect(uplink_find(UPLINK_READ, "", exchange->group), &error);
 
-	exchange_called(exchange, connection == NULL ? error.code :
-	    lb_connection_submit_find(connection, query->topic, query->partition, query->since_ms, on_found, exchange, &error), &error);
-}
-
-static void
-send_end(struct exchange *exchange, bool is_head)
-{
-	if (!is_head) {
-		send_records(exchange, NULL, &(struct lb_record){ 0 }, exchange->read.offset);
-		return;
+	if (is_large && !buffer_fits(link->unanswered_bytes + record_bytes)) {
+		if (!exchange->calling)
+			retry_reading(exchange, BUFFER_USED_UP);
+		return false;
 	}
-	begin_answer(exchange, 200, false);
-	answer_send(exchange->client, NULL);
-	exchange_end(exchange);
+	cursor->probing = probing || (cursor->doubted && is_large);
+	cursor->asked_bytes = MAX(cursor->probing ? 0 : room, record_bytes + RECORD_HEADER_BYTES);
+	exchange->link = cursor->link = link;
+	exchange->read.resting = true;
+	if (!exchange_called(exchange, submit_call(cursor, &error), &error))
+		return false;
+	exchange->read.resting = false;
+	link->unanswered_bytes += cursor->asked_bytes;
+	return cursor->calling = true;
 }
+
+/* ---- choosing the next step ---- */
 
 static void
 take_topic(struct exchange *exchange, const struct lb_metadata *metadata)
 {
-	const struct query *query = &exchange->query;
-	const struct lb_partition_metadata *log = &metadata->topics->partitions[query->partition];
-
-	exchange->group = log->group;
 	exchange->format = metadata->topics->record_format;
-	if (exchange->read.offset >= 0) {
-		fetch_records(exchange);
-	} else if (log->high_watermark < 0) {
-		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
-	} else if (query->offset == QUERY_LOG_START && query->since_ms >= 0) {
-		find_time(exchange);
-	} else {
-		exchange->read.offset = query->offset == QUERY_NOW ? log->high_watermark : log->log_start_offset;
-		if (query->offset == QUERY_NOW && query->live == QUERY_ONCE)
-			send_end(exchange, strcmp(http_head(exchange->client->http)->method, "HEAD") == 0);
-		else
-			fetch_records(exchange);
-	}
+	exchange->read.resting = exchange->read.fresh = false;
+	exchange->read.look_ns = clock_now_ns() + SITE_MS(LOOK_MS);
+	if (cursor_place_all(exchange, metadata->topics))
+		advance_reading(exchange);
+}
+
+static void
+take_old_topic(struct exchange *exchange, const struct lb_metadata *metadata)
+{
+	if (cursor_can_place_all(exchange, metadata->topics))
+		take_topic(exchange, metadata);
+	else
+		catalog_describe(exchange, true, take_topic);
 }
 
 static void
 attempt_reading(struct exchange *exchange)
 {
-	catalog_describe(exchange, exchange->read.offset < 0, take_topic);
+	exchange->read.resting = true;
+	if (exchange->query.live == QUERY_SSE && !exchange->read.streaming && exchange->cause != NULL &&
+	    clock_now_ns() > exchange->read.began_ns + SITE_MS(HEAD_MS))
+		send_comment(exchange, exchange->cause);
+	if (exchange->calling)
+		exchange_retry(exchange, EXCHANGE_BROKER_AWAY);
+	else
+		catalog_describe(exchange, exchange->read.fresh, exchange->read.fresh ? take_topic : take_old_topic);
+}
+
+/* For closed partitions, and for those that a restart between two polls has added. */
+static void
+look_again(struct exchange *exchange)
+{
+	exchange_renew(exchange);
+	attempt_reading(exchange);
+}
+
+/* Returns true if the exchange waits for the broker, or has ended. */
+static bool
+check_cursors(struct exchange *exchange)
+{
+	bool probes = !exchange->read.checked && (exchange->read.count > 1 || exchange->read.only_end);
+
+	CURSOR_FOREACH(cursor, exchange) {
+		if (cursor->misplaced) {
+			exchange->read.fresh = true;
+			attempt_reading(exchange);
+			return true;
+		}
+	}
+	CURSOR_FOREACH(cursor, exchange)
+		if (probes && !cursor->closed && (cursor->doubted || cursor->watermark < 0) && !fetch_records(cursor, true))
+			return true;
+	exchange->read.checked |= !exchange->calling;
+	return exchange->calling;
+}
+
+/* Returns the number of closed partitions. An event stream names each once. */
+static int
+report_closed(struct exchange *exchange)
+{
+	char text[80];
+	int count = 0;
+
+	CURSOR_FOREACH(cursor, exchange) {
+		count += cursor->closed;
+		if (!cursor->closed || cursor->reported || exchange->query.live != QUERY_SSE)
+			continue;
+		snprintf(text, sizeof(text), "partition %d is closed; the broker's log says why", cursor->place->partition);
+		send_comment(exchange, text);
+		cursor->reported = true;
+	}
+	return count;
+}
+
+/* Lets the cursors at the end follow, if the answer may wait. Returns the one whose turn it is to fetch, or NULL. */
+static struct cursor *
+choose_cursor(struct exchange *exchange)
+{
+	bool follows = exchange->query.live == QUERY_SSE ||
+	    (exchange->query.live == QUERY_LONG_POLL && exchange->read.held_records == 0 && is_up_to_date(exchange));
+	int32_t turn = exchange->read.position.turn;
+	struct cursor *chosen = NULL;
+
+	CURSOR_FOREACH(cursor, exchange) {
+		if (cursor->closed || cursor->queued || exchange->read.only_end)
+			continue;
+		if (follows && !cursor->doubted && !is_behind(cursor))
+			follow_partition(cursor);
+		if ((cursor->doubted || is_behind(cursor)) &&
+		    (chosen == NULL || (chosen->place->partition < turn && cursor->place->partition >= turn)))
+			chosen = cursor;
+	}
+	return chosen;
+}
+
+/* No open partition has anything more. */
+static void
+finish_reading(struct exchange *exchange, int closed)
+{
+	const struct query *query = &exchange->query;
+
+	if (closed == exchange->read.count && query->live != QUERY_SSE && exchange->read.held_records == 0) {
+		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
+	} else if (strcmp(http_head(exchange->client->http)->method, "HEAD") == 0) {
+		send_head(exchange, 200, false);
+	} else if (query->live == QUERY_ONCE || exchange->read.held_records > 0) {
+		send_answer(exchange, resume_answer(exchange));
+	} else {
+		if (query->live == QUERY_SSE && !exchange->read.announced && (query->whole || closed == 0))
+			send_events(exchange, answer_begin_body());
+		if (closed > 0 && exchange->read.look_ns < exchange->read.quiet_ns)
+			exchange_wait(exchange, exchange->read.look_ns, look_again);
+		else
+			exchange_wait(exchange, exchange->read.quiet_ns, end_long_poll);
+	}
+}
+
+static void
+advance_reading(struct exchange *exchange)
+{
+	struct cursor *next;
+	int closed;
+
+	CURSOR_FOREACH(cursor, exchange)
+		if (cursor->calling)
+			exchange->link = cursor->link;	/* its progress extends the deadline */
+	if (exchange->calling || exchange->read.resting || is_paused(exchange) || check_cursors(exchange))
+		return;
+	closed = report_closed(exchange);
+	if ((closed > 0 || exchange->read.polled) && exchange->query.live == QUERY_SSE && clock_now_ns() >= exchange->read.look_ns)
+		look_again(exchange);
+	else if ((next = choose_cursor(exchange)) != NULL)
+		fetch_records(next, false);
+	else
+		finish_reading(exchange, closed);
 }
 
 void
@@ -380,8 +660,12 @@ read_begin(struct exchange *exchange)
 {
 	const struct query *query = &exchange->query;
 
+	if (!cursor_begin_all(exchange))
+		return;
 	exchange->attempt = attempt_reading;
-	exchange->read.offset = query->offset;
+	exchange->on_end = cursor_end_all;
+	exchange->read.fresh = query->offset == QUERY_NOW || query->offset == QUERY_LOG_START;
+	exchange->read.began_ns = clock_now_ns();
 	exchange->read.quiet_ns = query->live == QUERY_SSE ? INT64_MAX : clock_now_ns() + SITE_MS(query->timeout_s * 1000);
 	exchange->client->follows = query->live != QUERY_ONCE;
 	site.board->followers += exchange->client->follows;
@@ -389,16 +673,27 @@ read_begin(struct exchange *exchange)
 }
 
 void
+read_resume(struct exchange *exchange)
+{
+	if (!exchange->read.streaming)
+		return;
+	CURSOR_FOREACH(cursor, exchange)
+		if (!cursor->queued && !cursor->calling)
+			cursor_doubt(cursor);
+	advance_reading(exchange);
+}
+
+void
 read_keep_alive(struct exchange *exchange)
 {
-	if (exchange->read.streaming)
-		answer_send_comment(exchange->client, "");
+	if (exchange->query.live == QUERY_SSE)
+		send_comment(exchange, exchange->read.streaming ? "" : exchange->cause != NULL ? exchange->cause : EXCHANGE_BROKER_AWAY);
 }
 
 void
 read_stop(struct exchange *exchange)
 {
-	if (exchange->query.live == QUERY_LONG_POLL && exchange->queued) {
+	if (exchange->query.live == QUERY_LONG_POLL && exchange->read.checked && exchange->read.held_records == 0 && is_up_to_date(exchange)) {
 		end_long_poll(exchange);
 	} else if (exchange->query.live == QUERY_SSE) {
 		/* A stream that has not begun gets no answer, because browsers do not retry after a 503. */

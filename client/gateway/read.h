@@ -1,10 +1,13 @@
-/* GET and HEAD of a partition: one answer, a long poll, or a stream of events. */
+/* GET and HEAD of a partition or a whole topic: one answer, a long poll, or a stream of events. */
 #ifndef GATEWAY_READ_H
 #define GATEWAY_READ_H
 
 #include "client/gateway/exchange.h"
 
 void read_begin(struct exchange *exchange);
+
+/* Continues an event stream that was paused. Any other exchange is waiting for something else. */
+void read_resume(struct exchange *exchange);
 
 /* Shows an event stream that its connection still works. */
 void read_keep_alive(struct exchange *exchange);

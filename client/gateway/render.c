@@ -82,7 +82,7 @@ render_record(struct render *render, const struct lb_record *record)
 	if (query->form == QUERY_JSON) {
 		put_element(render, record);
 	} else if (query->form == FRAMING_JSONL) {
-		output_print(output, "{\"topic\":\"%s\",\"partition\":%d,\"offset\":%" PRId64 ",", query->topic, query->partition,
+		output_print(output, "{\"topic\":\"%s\",\"partition\":%d,\"offset\":%" PRId64 ",", query->topic, render->partition,
 		    record->offset);
 		text_put_payload(output, record->data, record->bytes);
 		put_text(render, "}\n");

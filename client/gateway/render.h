@@ -10,6 +10,7 @@ struct render {
 	struct output *output;
 	size_t first_byte;		/* of the output */
 	int64_t count;
+	int32_t partition;		/* of the next record */
 };
 
 /* Does an event carry this form as Base64? */

@@ -94,7 +94,11 @@ check_query(struct exchange *exchange)
 		query->offset = QUERY_NOW;
 		query->live = QUERY_ONCE;
 	}
-	if (query->live == QUERY_SSE && last_id != NULL && last_id[0] != '\0' && (query->offset = query_parse_number(last_id, INT64_MAX)) < 0)
+	if (query->live != QUERY_SSE || last_id == NULL || last_id[0] == '\0')
+		return true;
+	if (query->whole)
+		query_set_position(query, last_id, strlen(last_id));
+	else if ((query->offset = query_parse_number(last_id, INT64_MAX)) < 0)
 		return REFUSE(400, "Last-Event-ID must be an offset");
 	return true;
 }
@@ -105,7 +109,7 @@ check_access(struct exchange *exchange)
 	const struct query *query = &exchange->query;
 	const struct gateway_topic *topic = site_find_topic(query->topic);
 	const struct access_peer *peer = &exchange->client->peer;
-	bool writes = is_method(exchange, "POST"), lists = !writes && query->partition < 0;
+	bool writes = is_method(exchange, "POST"), lists = !writes && query->partition < 0 && !query->whole;
 	const char *rule = writes ? "allow_write" : "allow_read";
 	char who[ACCESS_TEXT_BYTES];
 
@@ -154,10 +158,13 @@ static void
 answer_preflight(struct exchange *exchange)
 {
 	const char *names = find_header(exchange, "Access-Control-Request-Headers");
+	struct output *head = answer_begin(exchange->client, 204);
 
-	output_print(answer_begin(exchange->client, 204), "Allow: GET, HEAD, POST, OPTIONS\r\n"
-	    "Access-Control-Allow-Methods: GET, HEAD, POST\r\nAccess-Control-Allow-Headers: %s\r\n"
-	    "Access-Control-Max-Age: 600\r\n", names != NULL ? names : "*, Authorization");
+	names = names != NULL ? names : "*, Authorization";
+	output_print(head, "Allow: GET, HEAD, POST, OPTIONS\r\nAccess-Control-Allow-Methods: GET, HEAD, POST\r\n"
+	    "Access-Control-Allow-Headers: ");
+	output_put(head, names, strlen(names));
+	output_print(head, "\r\nAccess-Control-Max-Age: 600\r\n");
 	answer_send(exchange->client, NULL);
 	exchange_end(exchange);
 }
@@ -234,7 +241,7 @@ on_end(struct client *client)
 	exchange_renew(exchange);
 	if (is_method(exchange, "POST")) {
 		begin_append(exchange);
-	} else if (exchange->query.partition >= 0) {
+	} else if (exchange->query.partition >= 0 || exchange->query.whole) {
 		choose_form(exchange);
 		read_begin(exchange);
 	} else {
@@ -254,14 +261,10 @@ on_refuse(struct client *client, int status, const char *why)
 		exchange_fail(exchange, status, "%s", status == 431 ? "the headers exceed 64 KiB" : status == 503 ? BUFFER_USED_UP : why);
 }
 
-/* Continues an event stream that was paused. Any other exchange is waiting for something else. */
 static void
 on_drained(struct client *client)
 {
-	struct exchange *exchange = client->exchange;
-
-	if (exchange->read.streaming && !exchange->calling && !exchange->queued)
-		exchange_wait(exchange, 0, exchange->attempt);
+	read_resume(client->exchange);
 }
 
 static void

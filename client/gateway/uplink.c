@@ -51,6 +51,7 @@ find_lane(enum uplink_use use, const char *topic, int32_t number, int lane)
 	link = site_check(malloc(sizeof(*link)));
 	*link = key;
 	TAILQ_INIT(&link->waiting);
+	TAILQ_INIT(&link->followers);
 	LIST_INSERT_HEAD(&links, link, entry);
 	site_check(tsearch(link, &tree, compare_links));
 	return link;
@@ -295,7 +296,7 @@ should_close(struct uplink *link)
 	int64_t limit_ns = clock_now_ns() - SITE_MS(has_work(link) ? find_timeout_ms() : IDLE_MS);
 
 	if (link->use == UPLINK_FOLLOW)
-		return TAILQ_EMPTY(&link->waiting);
+		return TAILQ_EMPTY(&link->followers);
 	if (link->connection == NULL || find_own_progress(link) > limit_ns || link->busy_ns > limit_ns)
 		return link->connection == NULL && !has_work(link);
 	if (has_work(link))

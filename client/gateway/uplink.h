@@ -40,6 +40,7 @@ struct uplink {
 	/* For the user of the link: */
 	int64_t progress_ns;	/* set it at each answer */
 	TAILQ_HEAD(, exchange) waiting;
+	TAILQ_HEAD(, cursor) followers;
 	bool confirmed;		/* false for each new connection */
 	bool asking;
 	size_t unanswered_bytes;

@@ -22,8 +22,8 @@ curl_appends_reads_and_follows() {
 	run_command 3 >events 2>curl.err &
 	await grep -qs '^event: control' events
 	echo three | logbroker produce events
-	await grep -q '"streamNextOffset":"0*4"' events
-	[ "$(grep '^data: [^{]' events)" = 'data: three' ]
+	await grep -q '"streamNextOffset":"0\{19\}4' events
+	[ "$(grep '^data: [^{]' events)" = "$(printf 'data: %s\n' one ' é & two=%20' three)" ]
 	kill $!
 	stop_broker
 }

@@ -1,6 +1,6 @@
 /*
- * libFuzzer: the gateway's parsers and its renderer. The first byte chooses what the input is: requests, a body, a packed body, or
- * records separated by '|'. The second byte chooses a size or a form.
+ * libFuzzer: the gateway's parsers and its renderer. The first byte chooses what the input is: requests or a position, a body, a
+ * packed body, or records separated by '|'. The second byte chooses a size or a form.
  */
 #include <ctype.h>
 #include <string.h>
@@ -27,6 +27,21 @@ require_same(struct output *one, struct output *other)
 /* ---- requests ---- */
 
 static void
+try_position(const char *text, size_t size)
+{
+	struct position position = { 0 };
+
+	if (position_parse(&position, text, size)) {
+		require(position.count > 0 && position.count <= POSITION_PLACES_MAX && position.turn >= 0);
+		for (const struct place *place = position.places; place < position.places + position.count; place++)
+			require(position_find(&position, place->partition) == place && place->partition >= 0 &&
+			    place->bytes <= (place->offset > 0 ? LB_FETCH_MAX_BYTES : 0) &&
+			    (place->offset >= 0 || (place->since_ms >= -1 && place->back >= -1)));
+	}
+	free(position.places);
+}
+
+static void
 note_head(const struct http *http, struct output *notes)
 {
 	const struct http_head *head = http_head(http);
@@ -35,8 +50,10 @@ note_head(const struct http *http, struct output *notes)
 	struct query query;
 
 	if (query_parse(&query, head->target, strcmp(head->method, "POST") == 0, "_, token", problem) == 0)
-		require((query.topic[0] == '\0' || lb_topic_name_valid(query.topic)) && query.offset >= QUERY_NOW &&
+		require((query.topic[0] == '\0' || lb_topic_name_valid(query.topic)) && query.offset >= QUERY_POSITION &&
 		    query.form < QUERY_JSON && query.timeout_s >= 0);
+	if (query.offset == QUERY_POSITION)
+		try_position(query.position, query.position_bytes);
 	/* An answer repeats the origin. */
 	require(origin == NULL || (strpbrk(origin, "\r\n") == NULL && !guard_allows_origin("", origin)));
 	output_print(notes, "%s %s %s %d %d|", head->method, head->target, origin != NULL ? origin : "",
@@ -222,6 +239,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		struct output whole = parse_in_pieces(data + 2, size - 2, size), pieces = parse_in_pieces(data + 2, size - 2, 1 + data[1] % 16);
 
 		require_same(&whole, &pieces);
+		try_position((const char *)data + 2, size - 2);
 	} else if (data[0] % 4 < 3) {
 		try_body(data + 2, size - 2, data[0] % 4 == 2, data[1]);
 	} else {

@@ -438,12 +438,15 @@ START_TEST(without_the_broker_streams_wait_and_others_get_503)
 	for (int i = 0; i < COUNT; i++)
 		expect_last(&requests[i], 503, "Retry-After: ");
 	ck_assert_int_lt(wire_now_ms() - began_ms, 4000 + 2000);
-	if (_i == 0)
+	if (_i == 0) {
+		web_expect(&new, 200, "text/event-stream");
+		web_expect_event(&new, ":", -1, "the broker does not answer");
 		broker_restart(&broker, NULL);
-	else
+	} else {
 		broker_thaw_worker(&broker, broker.workers[0]);
+		web_expect(&new, 200, "text/event-stream");
+	}
 	broker.gateway_port = alone_port;
-	web_expect(&new, 200, "text/event-stream");
 	web_expect_answer("POST /topics/t/0", NULL, "a", 204, "Logbroker-First-Offset: 0\r\n");
 	web_expect_event(&old, "data", 1, "a\n");
 	web_close(&old);

@@ -278,7 +278,7 @@ static const struct read_row {
 	{ "GET /topics/t/0?live=yes", NULL, 400, "long-poll or sse", NULL, 0 },
 	{ "GET /topics/t/0?live=long-poll&timeout=3601", NULL, 400, "3600", NULL, 0 },
 	{ "GET /topics/t/0?live=sse", "Last-Event-ID: x\r\n", 400, "Last-Event-ID", NULL, 0 },
-	{ "GET /topics/t?offset=0", NULL, 400, "/topics/t/0", NULL, 0 },
+	{ "GET /topics/t?offset=0", NULL, 400, "/topics/t/records", NULL, 0 },
 	{ "GET /topics/t/0 HTTP/1.1 x", NULL, 400, "not a valid HTTP request", NULL, 0 },
 	{ "GET /", NULL, 404, "use /topics", NULL, 0 },
 	{ "GET /topics/u", NULL, 404, "unknown topic 'u'", NULL, 0 },

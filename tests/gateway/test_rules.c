@@ -162,6 +162,7 @@ try_browser(const char *line, int status, const char *header, bool allowed, bool
 START_TEST(pages_need_a_listed_origin_and_a_loopback_name)
 {
 	int fd = session_open(&(struct broker_config){ .gateway = browser_settings[_i], .in_memory = true }), stored = 0;
+	char long_list[2 * WEB_TEXT_BYTES];
 
 	for (const struct browser_row *row = browsers; row < browsers + sizeof(browsers) / sizeof(*row); row++) {
 		try_browser("OPTIONS /topics/t/0", 204, row->header, row->allowed[_i], _i == 1);
@@ -171,6 +172,8 @@ START_TEST(pages_need_a_listed_origin_and_a_loopback_name)
 		stored += row->allowed[_i];
 	}
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), stored);
+	snprintf(long_list, sizeof(long_list), "Access-Control-Request-Headers: x%0600d, last\r\n", 0);
+	web_expect_answer("OPTIONS /topics/t/0", long_list, NULL, 204, "0, last\r\nAccess-Control-Max-Age");
 	web_expect_answer("OPTIONS /topics/t", "Access-Control-Request-Headers: content-type,x-id\r\n", NULL, 204,
 	    "Access-Control-Allow-Headers: content-type,x-id\r\n");
 	session_close(fd);

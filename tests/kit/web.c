@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "tests/kit/runtool.h"
@@ -189,7 +190,7 @@ take_field(struct web_event *event, const char *line, size_t size)
 	else if (strncmp(line, "event:", 6) == 0)
 		snprintf(event->name, sizeof(event->name), "%.*s", (int)(size - skipped), line + skipped);
 	else if (strncmp(line, "id:", 3) == 0)
-		event->id = strtoll(line + skipped, NULL, 10);
+		event->id = strtoll(memcpy(event->id_text, line + skipped, MIN(size - skipped, sizeof(event->id_text) - 1)), NULL, 10);
 	else
 		return false;
 	return true;

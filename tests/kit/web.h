@@ -7,7 +7,7 @@
 
 #include "tests/kit/session.h"
 
-enum { WEB_HEAD_BYTES = 2048, WEB_TEXT_BYTES = 512 };
+enum { WEB_HEAD_BYTES = 4096, WEB_TEXT_BYTES = 512 };
 
 /* One connection. It begins as { .fd = socket }. */
 struct web {
@@ -23,6 +23,7 @@ struct web {
 struct web_event {
 	char name[WEB_TEXT_BYTES];	/* ":" for a comment, whose text is the data */
 	int64_t id;
+	char id_text[WEB_HEAD_BYTES];
 	struct wire_bytes data;		/* followed by a NUL; the caller frees it after the last event */
 };
 

@@ -51,6 +51,10 @@ suites += %D%/test_bench_math
 suites += %D%/test_lib_loans
 suites += %D%/test_moment
 %C%_test_moment_SOURCES = %D%/test_moment.c client/shared/moment.c
+if HAVE_GATEWAY
+suites += %D%/test_position
+%C%_test_position_LDADD = libgateway.a $(LDADD)
+endif
 
 test_scripts += %D%/headers.sh %D%/layers.sh
 EXTRA_DIST += %D%/portable.sh %D%/byte_order.c %D%/checksums.c %D%/escapes.c

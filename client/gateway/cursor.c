@@ -1,0 +1,277 @@
+/* See cursor.h. */
+#include "client/gateway/cursor.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/gateway/site.h"
+
+#define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
+#define OTHER_LOG "the log was replaced, restored or lost its end; start again with offset=-1, offset=now or since=TIME"
+
+/* ---- the roster and the uplinks ---- */
+
+static void
+note_state(struct cursor *cursor, enum roster_state state)
+{
+	cursor->listed = true;
+	roster_note_read(&cursor->exchange->client->ticket, exchange_number_topic(cursor->exchange) + cursor->place->partition,
+	    cursor->place->offset, state, clock_now_ns());
+}
+
+void
+cursor_note_reader(struct cursor *cursor)
+{
+	if (!cursor->exchange->read.only_end)
+		note_state(cursor, cursor->queued ? ROSTER_WAITING : ROSTER_ACTIVE);
+}
+
+void
+cursor_enqueue(struct cursor *cursor, struct uplink *link)
+{
+	cursor->link = link;
+	cursor->queued = true;
+	TAILQ_INSERT_TAIL(&link->followers, cursor, entry);
+	cursor_note_reader(cursor);
+}
+
+void
+cursor_dequeue(struct cursor *cursor)
+{
+	if (!cursor->queued)
+		return;
+	TAILQ_REMOVE(&cursor->link->followers, cursor, entry);
+	cursor->queued = false;
+	cursor_note_reader(cursor);
+}
+
+void
+cursor_end_all(struct exchange *exchange)
+{
+	CURSOR_FOREACH(cursor, exchange) {
+		cursor_dequeue(cursor);
+		if (cursor->listed)
+			note_state(cursor, ROSTER_FINISHED);
+	}
+}
+
+/* ---- the record before the place ---- */
+
+void
+cursor_pass(struct cursor *cursor, const struct lb_record *last)
+{
+	struct lb_fingerprint print = lb_record_fingerprint(last);
+
+	*cursor->place = (struct place){ cursor->place->partition, print.offset + 1, print.bytes, print.crc, -1, -1 };
+	cursor->incomparable = cursor->loose = false;
+	cursor->record_bytes = 0;
+}
+
+void
+cursor_doubt(struct cursor *cursor)
+{
+	cursor->doubted |= cursor->place->bytes > 0 && !cursor->incomparable;
+}
+
+bool
+cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct lb_record *record)
+{
+	struct exchange *exchange = cursor->exchange;
+	const struct place *place = cursor->place;
+	bool is_whole = result == LB_WALK_RECORD;
+
+	if (result == LB_WALK_CORRUPT)
+		cursor->incomparable = true;
+	else if (place->bytes == 0 && is_whole)
+		cursor_pass(cursor, record);
+	else if (place->bytes == 0)
+		cursor->record_bytes = record->bytes;
+	else if (record->bytes > 0 && (record->bytes != place->bytes || (is_whole && lb_record_fingerprint(record).crc != place->crc)))
+		return REFUSE(409, "partition %d has another record at offset %" PRId64 " now: " OTHER_LOG, place->partition, record->offset);
+	cursor->doubted = !is_whole && !cursor->incomparable;
+	return true;
+}
+
+bool
+cursor_refuse_end(struct cursor *cursor, int64_t watermark)
+{
+	struct exchange *exchange = cursor->exchange;
+	const struct place *place = cursor->place;
+
+	if (exchange->query.whole)
+		return REFUSE(409, "offset %" PRId64 " was beyond the end of partition %d, now %" PRId64 ": " OTHER_LOG, place->offset,
+		    place->partition, watermark);
+	return REFUSE(416, "offset %" PRId64 " is beyond the end of the log, %" PRId64 "; it may belong to another log", place->offset,
+	    watermark);
+}
+
+/* ---- placing ---- */
+
+/* A plain offset has no fingerprint, so only a stream on such a route needs one. */
+static void
+ask_fingerprint(struct cursor *cursor, int64_t start)
+{
+	const struct query *query = &cursor->exchange->query;
+
+	cursor->doubted = cursor->place->offset > start && (query->whole || query->live == QUERY_SSE);
+}
+
+void
+cursor_resolve(struct cursor *cursor, int64_t start, int64_t end)
+{
+	struct place *place = cursor->place;
+
+	place->offset = MAX(start, end - MAX(place->back, 0));
+	cursor->loose = place->back != 0;
+	ask_fingerprint(cursor, start);
+}
+
+static void
+place_cursor(struct cursor *cursor, const struct lb_topic_metadata *topic)
+{
+	struct place *place = cursor->place;
+	const struct lb_partition_metadata *log = &topic->partitions[place->partition];
+	bool whole = cursor->exchange->query.whole;
+
+	/* The last known end of a closed partition may not survive its recovery. A time keeps the start until then. */
+	cursor->closed = log->high_watermark < 0 || (whole && lb_metadata_status(topic, place->partition) == LB_PARTITION_CLOSED);
+	if (cursor->closed && whole && place->since_ms < 0 && place->back >= 0)
+		place->since_ms = clock_wall_ms();
+	if (!cursor->closed && place->since_ms < 0)
+		cursor_resolve(cursor, log->log_start_offset, place->back < 0 ? log->log_start_offset : log->high_watermark);
+	if (cursor->exchange->read.only_end)
+		cursor->watermark = place->offset;
+}
+
+static bool
+explain_range(struct cursor *cursor, const struct lb_partition_metadata *log)
+{
+	struct exchange *exchange = cursor->exchange;
+	struct place *place = cursor->place;
+
+	cursor->misplaced = false;
+	if (log->high_watermark < 0) {
+		cursor->closed = true;
+	} else if (cursor->doubted && (place->bytes == 0 || place->offset == log->log_start_offset)) {
+		cursor->incomparable = true;
+	} else if (place->offset >= log->log_start_offset) {
+		return cursor_refuse_end(cursor, log->high_watermark);
+	} else if (cursor->loose) {
+		place->offset = log->log_start_offset;
+	} else {
+		roster_note_overtaken(&exchange->client->ticket, exchange_number_topic(exchange) + place->partition, place->offset,
+		    false, clock_now_ns());
+		return REFUSE(410, "offset %" PRId64 " is gone; the log starts at %" PRId64 " in partition %d%s", place->offset,
+		    log->log_start_offset, place->partition, exchange->query.whole ? "; start again with offset=-1" : "");
+	}
+	cursor->doubted &= cursor->closed;
+	return true;
+}
+
+static struct place
+find_start(const struct query *query)
+{
+	if (query->offset == QUERY_LOG_START)
+		return (struct place){ .offset = -1, .since_ms = query->since_ms, .back = query->last };
+	return (struct place){ .offset = MAX(query->offset, -1), .since_ms = -1, .back = 0 };
+}
+
+static int32_t
+find_partition(const struct query *query, int index)
+{
+	return !query->whole ? query->partition : query->partition_count > 0 ? query->partitions[index] : index;
+}
+
+static int
+count_partitions(const struct query *query, const struct lb_topic_metadata *topic)
+{
+	return !query->whole ? 1 : query->partition_count > 0 ? query->partition_count : topic->partition_count;
+}
+
+/* The query says where to start only if there is no position yet. A partition that comes later is read from its start. */
+static bool
+choose_partitions(struct exchange *exchange, int count)
+{
+	const struct query *query = &exchange->query;
+	struct position *position = &exchange->read.position;
+	struct place start = position->count == 0 ? find_start(query) : (struct place){ .offset = -1, .since_ms = -1, .back = -1 };
+
+	cursor_end_all(exchange);
+	exchange->read.count = 0;
+	for (int i = 0; i < count; i++)
+		if (!position_add(position, find_partition(query, i), &start))
+			return REFUSE(400, "a position holds at most %d partitions; read each set of them separately, with partitions=0,1,2",
+			    POSITION_PLACES_MAX);
+	free(exchange->read.cursors);
+	exchange->read.cursors = site_check(calloc((unsigned)count, sizeof(struct cursor)));
+	exchange->read.count = count;
+	for (int i = 0; i < count; i++)
+		exchange->read.cursors[i] = (struct cursor){ exchange, position_find(position, find_partition(query, i)), .watermark = -1 };
+	if (!query->whole)
+		ask_fingerprint(exchange->read.cursors, 0);
+	return true;
+}
+
+bool
+cursor_begin_all(struct exchange *exchange)
+{
+	const struct query *query = &exchange->query;
+	struct place start = find_start(query);
+
+	exchange->read.only_end = query->offset == QUERY_NOW && query->live == QUERY_ONCE;
+	if (!query->whole)
+		position_add(&exchange->read.position, query->partition, &start);
+	if (query->offset != QUERY_POSITION || position_parse(&exchange->read.position, query->position, query->position_bytes))
+		return true;
+	return REFUSE(400, "that is not a position; use -1, now, or the whole Stream-Next-Offset or event id of a read on this route");
+}
+
+bool
+cursor_can_place_all(const struct exchange *exchange, const struct lb_topic_metadata *topic)
+{
+	const struct position *position = &exchange->read.position;
+
+	for (int i = 0; i < count_partitions(&exchange->query, topic); i++) {
+		const struct place *place = position_find(position, find_partition(&exchange->query, i));
+
+		if (place == NULL || place->offset < 0)
+			return false;
+	}
+	return position->places[position->count - 1].partition < topic->partition_count;
+}
+
+static bool
+check_partitions(struct exchange *exchange, const struct lb_topic_metadata *topic, int count)
+{
+	const struct position *position = &exchange->read.position;
+	int32_t last = find_partition(&exchange->query, count - 1);
+
+	if (last >= topic->partition_count)
+		return REFUSE(404, "topic '%s' has no partition %d; its last is %d", topic->name, last, topic->partition_count - 1);
+	if (exchange->query.partition_count == 0 && position->count > 0 && position->places[position->count - 1].partition > last)
+		return REFUSE(409, "the topic has no partition %d now: " OTHER_LOG, position->places[position->count - 1].partition);
+	return count == exchange->read.count || choose_partitions(exchange, count);
+}
+
+bool
+cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topic)
+{
+	if (!check_partitions(exchange, topic, count_partitions(&exchange->query, topic)))
+		return false;
+	CURSOR_FOREACH(cursor, exchange) {
+		const struct lb_partition_metadata *log = &topic->partitions[cursor->place->partition];
+
+		cursor->group = log->group;
+		if (cursor->queued)
+			continue;
+		cursor->closed = false;
+		cursor->watermark = -1;
+		if (cursor->misplaced && !explain_range(cursor, log))
+			return false;
+		if (cursor->place->offset < 0)
+			place_cursor(cursor, topic);
+		cursor_doubt(cursor);
+	}
+	return true;
+}

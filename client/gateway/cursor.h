@@ -1,0 +1,63 @@
+/*
+ * A read has one cursor for each of its partitions. This module chooses them, places them in the log, and refuses a position
+ * that the log does not have. It calls no broker. A function that returns false has answered.
+ */
+#ifndef GATEWAY_CURSOR_H
+#define GATEWAY_CURSOR_H
+
+#include "client/gateway/exchange.h"
+
+#define CURSOR_FOREACH(cursor, exchange) \
+	for (struct cursor *cursor = (exchange)->read.cursors; cursor != (exchange)->read.cursors + (exchange)->read.count; cursor++)
+
+struct cursor {
+	struct exchange *exchange;
+	struct place *place;		/* in the exchange's position */
+	struct uplink *link;		/* of its call, or the one that it follows */
+	TAILQ_ENTRY(cursor) entry;
+	int32_t group;
+	int64_t watermark;		/* -1: unknown */
+	size_t record_bytes;		/* of the next record to fetch, if an answer or the budget was too small for it */
+	size_t asked_bytes;		/* by the FETCH in flight */
+	bool calling;
+	bool probing;			/* that call only checks the place */
+	bool queued;			/* in link->followers */
+	bool doubted;			/* the record before the place must be fetched, to compare or to learn its fingerprint */
+	bool incomparable;		/* that record is removed or damaged */
+	bool misplaced;			/* the broker has refused the offset; the next description says why */
+	bool loose;			/* the client does not know the offset yet, so it may move up to the log start */
+	bool closed, reported;		/* the partition is closed, and an event stream has said so */
+	bool listed;			/* in the roster */
+};
+
+/* Takes the start from the request. */
+bool cursor_begin_all(struct exchange *exchange);
+
+/* Is this description enough, even if it is old? */
+bool cursor_can_place_all(const struct exchange *exchange, const struct lb_topic_metadata *topic);
+
+/* Adds cursors for new partitions, and restarts all that do not follow. No call may be in flight. */
+bool cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topic);
+
+/* Resolves the place to `back` records before `end`. */
+void cursor_resolve(struct cursor *cursor, int64_t start, int64_t end);
+
+/* Call it when the log may have changed unnoticed. */
+void cursor_doubt(struct cursor *cursor);
+
+/* Takes what a walk has found at the offset before the place. The cursor stays doubted if the record is incomplete. */
+bool cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct lb_record *record);
+
+/* Answers that the offset is beyond the end. */
+bool cursor_refuse_end(struct cursor *cursor, int64_t watermark);
+
+/* Moves the place past a record. */
+void cursor_pass(struct cursor *cursor, const struct lb_record *last);
+void cursor_note_reader(struct cursor *cursor);
+void cursor_enqueue(struct cursor *cursor, struct uplink *link);
+void cursor_dequeue(struct cursor *cursor);
+
+/* Leaves the uplinks and the roster. */
+void cursor_end_all(struct exchange *exchange);
+
+#endif

@@ -1,0 +1,121 @@
+/* See position.h. */
+#include "client/gateway/position.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <logbroker.h>
+
+#include "client/gateway/site.h"
+
+enum { PREFIX_BYTES = 20 + 3, DIGIT_BITS = 5, MORE = 1 << DIGIT_BITS };
+
+/* A number begins with its lowest bits. The second half of the digits says that more follow. */
+static const char digits[2 * MORE] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+static int
+compare_partitions(const void *partition, const void *place)
+{
+	return *(const int32_t *)partition - ((const struct place *)place)->partition;
+}
+
+struct place *
+position_find(const struct position *position, int32_t partition)
+{
+	return position->count == 0 ? NULL :
+	    bsearch(&partition, position->places, (size_t)position->count, sizeof(struct place), compare_partitions);
+}
+
+bool
+position_add(struct position *position, int32_t partition, const struct place *start)
+{
+	int at = position->count;
+
+	if (position_find(position, partition) != NULL)
+		return true;
+	if (at == POSITION_PLACES_MAX)
+		return false;
+	position->places = site_check(reallocarray(position->places, (size_t)++position->count, sizeof(*start)));
+	for (; at > 0 && position->places[at - 1].partition > partition; at--)
+		position->places[at] = position->places[at - 1];
+	position->places[at] = *start;
+	position->places[at].partition = partition;
+	return true;
+}
+
+static char *
+put_number(char *to, int64_t number)
+{
+	for (; number >= MORE; number >>= DIGIT_BITS)
+		*to++ = digits[MORE + number % MORE];
+	*to = digits[number];
+	return to + 1;
+}
+
+char *
+position_format(const struct position *position, char *text)
+{
+	char *to = put_number(text + PREFIX_BYTES, position->turn), prefix[2 * PREFIX_BYTES];
+	int64_t next_partition = 0;
+	uint64_t sum = 0;
+	int rank = 0;
+
+	for (int i = 0; i < position->count; i++) {
+		const struct place *place = &position->places[i];
+		bool resolved = place->offset >= 0;
+
+		to = put_number(to, 2 * (place->partition - next_partition) + resolved);
+		to = put_number(to, resolved ? place->offset : place->since_ms + 1);
+		to = put_number(to, resolved ? place->bytes : place->back + 1);
+		if (resolved && place->bytes > 0)
+			to = put_number(to, place->crc);
+		next_partition = (int64_t)place->partition + 1;
+		sum += resolved ? (uint64_t)place->offset : 0;
+		rank += 1 + resolved;
+	}
+	*to = '\0';
+	snprintf(prefix, sizeof(prefix), "%020" PRIu64 "%03d", sum, rank);
+	return memcpy(text, prefix, PREFIX_BYTES);
+}
+
+/* Returns a number up to `max` for any input, and moves *next unless it is at the end. */
+static int64_t
+take_number(const char **next, const char *end, int64_t max)
+{
+	uint64_t number = 0;
+
+	for (int shift = 0; *next < end && shift < 64; shift += DIGIT_BITS) {
+		const char *digit = memchr(digits, *(*next)++, sizeof(digits));
+		uint64_t value = digit != NULL ? (uint64_t)(digit - digits) : 0;
+
+		number |= value % MORE << shift;
+		if (value < MORE)
+			break;
+	}
+	return number <= (uint64_t)max ? (int64_t)number : 0;
+}
+
+/* A wrong character, number or length gives a position with another text. */
+bool
+position_parse(struct position *position, const char *text, size_t size)
+{
+	const char *end = text + size, *next = size > PREFIX_BYTES ? text + PREFIX_BYTES : end;
+	char again[POSITION_TEXT_BYTES];
+
+	position->turn = (int32_t)take_number(&next, end, INT32_MAX);
+	for (int64_t partition = 0; next < end; partition++) {
+		int64_t step = take_number(&next, end, UINT32_MAX), first = take_number(&next, end, INT64_MAX);
+		struct place place = { .offset = -1, .since_ms = first - 1 };
+
+		if (step % 2 == 0)
+			place.back = take_number(&next, end, INT64_MAX) - 1;
+		else
+			place = (struct place){ .offset = first, .bytes = (uint32_t)take_number(&next, end, first > 0 ? LB_FETCH_MAX_BYTES : 0) };
+		place.crc = place.bytes > 0 ? (uint32_t)take_number(&next, end, UINT32_MAX) : 0;
+		if ((partition += step / 2) >= INT32_MAX || !position_add(position, (int32_t)partition, &place))
+			return false;
+	}
+	return position->count > 0 && strlen(position_format(position, again)) == size && memcmp(again, text, size) == 0;
+}

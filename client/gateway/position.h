@@ -1,0 +1,45 @@
+/*
+ * Where a reader of a whole topic is, and the text that its client keeps. Pure.
+ *
+ * The text begins with two decimal numbers that only grow, so that it sorts: the sum of the offsets, and a rank for steps that
+ * read nothing. Numbers of variable length follow: the turn, and three or four for each place.
+ */
+#ifndef GATEWAY_POSITION_H
+#define GATEWAY_POSITION_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum {
+	POSITION_PLACES_MAX = 128,	/* at most 3 KiB in practice; by default, nginx takes 4 KiB of headers in an answer */
+	POSITION_TEXT_BYTES = 64 + 40 * POSITION_PLACES_MAX,
+};
+
+struct place {
+	int32_t partition;
+	int64_t offset;		/* the next to send; -1: unresolved */
+	uint32_t bytes, crc;	/* of the record before it; 0 bytes: unknown */
+	/* An unresolved place is `back` records before the end, or before `since_ms`. Each may be -1; both: the log start. */
+	int64_t since_ms, back;
+};
+
+struct position {
+	struct place *places;	/* sorted by partition; the owner frees them */
+	int count;
+	int32_t turn;		/* the partition that is read first */
+};
+
+/* Returns NULL if the position lacks the partition. */
+struct place *position_find(const struct position *position, int32_t partition);
+
+/* Adds a copy of `start` unless the partition has a place. Moves the other places. Returns false if the position is full. */
+bool position_add(struct position *position, int32_t partition, const struct place *start);
+
+/* `text` has POSITION_TEXT_BYTES, and is returned. */
+char *position_format(const struct position *position, char *text);
+
+/* `position` must be empty. Returns false unless position_format has written the text. */
+bool position_parse(struct position *position, const char *text, size_t size);
+
+#endif
