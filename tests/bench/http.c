@@ -1,4 +1,4 @@
-/* Clients of the gateway. They use partition 0, and have one request in flight on each connection. */
+/* Clients of the gateway. They have one request in flight on each connection. */
 #include "tests/bench/probe.h"
 
 #include <err.h>
@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { BATCH_LINES = 1000, LINE_BYTES = RECORD_BYTES + 1, HEAD_BYTES = 1024 };
+enum { BATCH_LINES = 1000, LINE_BYTES = RECORD_BYTES + 1, HEAD_BYTES = 2048, WHOLE_TOPIC = -1 };
 
 static char answer[2 * FETCH_BYTES];
 
@@ -74,67 +74,101 @@ http_post_singles(const long *arguments)
 	load_run(&(struct load){ 1, put_single, receive_ack }, arguments);
 }
 
+/* `offset` ends at a CR, so that it can point into an answer. It may include further parameters. */
 static void
-send_get(int fd, const char *topic, long offset, const char *more_query)
+send_get(int fd, const char *topic, long partition, const char *offset)
 {
-	char head[HEAD_BYTES];
+	char head[2 * HEAD_BYTES], route[24] = "records";
 
-	io_send(fd, head, (size_t)snprintf(head, sizeof(head), "GET /topics/%s/0?offset=%ld%s HTTP/1.1\r\nHost: localhost\r\n\r\n",
-	    topic, offset, more_query));
+	if (partition != WHOLE_TOPIC)
+		snprintf(route, sizeof(route), "%ld", partition);
+	io_send(fd, head, (size_t)snprintf(head, sizeof(head), "GET /topics/%s/%s?offset=%.*s HTTP/1.1\r\nHost: localhost\r\n\r\n",
+	    topic, route, (int)strcspn(offset, "\r"), offset));
 }
 
-static long
-find_number(const char *header)
+static const char *
+find_value(const char *header)
 {
 	const char *found = strstr(answer, header);
 
 	if (found == NULL)
 		errx(1, "the gateway's answer lacks %s", header);
-	return strtol(found + strlen(header), NULL, 10);
+	return found + strlen(header);
 }
 
-/* Like a subscription, this asks for the next records before it visits those that it has. Returns their number. */
+/* Like a subscription, this asks for the next records before it visits those that it has. Returns the number of records. */
 static long
-read_lines(int fd)
+read_backlog(int fd, long partition)
 {
-	size_t received = receive_until(fd, "\r\n\r\n");
-	size_t first = (size_t)(strstr(answer, "\r\n\r\n") - answer) + 4, end = first + (size_t)find_number("Content-Length:");
-	long next_offset = strstr(answer, "Stream-Up-To-Date:") != NULL ? 0 : find_number("Stream-Next-Offset:"), lines = 0;
+	long lines = 0;
 
-	if (end > sizeof(answer) || end < received)
-		errx(1, "an answer of %zu bytes does not match its request", end);
-	io_receive(fd, answer + received, end - received);
-	send_get(fd, "t", next_offset, "");
-	for (const char *at = answer + first; (at = memchr(at, '\n', (size_t)(answer + end - at))) != NULL; at++)
-		lines++;
+	send_get(fd, "t", partition, "-1");
+	for (bool more = true; more;) {
+		size_t received = receive_until(fd, "\r\n\r\n");
+		size_t first = (size_t)(find_value("\r\n\r\n") - answer), end = first + strtoul(find_value("Content-Length: "), NULL, 10);
+
+		if (end > sizeof(answer) || end < received)
+			errx(1, "an answer of %zu bytes does not match its request", end);
+		more = strstr(answer, "Stream-Up-To-Date:") == NULL;
+		io_receive(fd, answer + received, end - received);
+		if (more)
+			send_get(fd, "t", partition, find_value("Stream-Next-Offset: "));
+		for (const char *at = answer + first; (at = memchr(at, '\n', (size_t)(answer + end - at))) != NULL; at++)
+			lines++;
+	}
 	return lines;
 }
 
-/* Reads the whole log repeatedly. */
-void
-http_read(const long *arguments)
+/* Reads the partitions from `first` to `last` in turn, repeatedly. */
+static void
+read_backlogs(const long *arguments, long first, long last)
 {
 	int fd = io_connect(arguments[1]);
 	int64_t start_us = wire_now_us(), records = 0;
 
-	send_get(fd, "t", 0, "");
 	while (wire_now_us() - start_us < arguments[0] * 1000)
-		records += read_lines(fd);
+		for (long partition = first; partition <= last; partition++)
+			records += read_backlog(fd, partition);
+	printf("record_ns %.2f\n", (double)(wire_now_us() - start_us) * 1000 / (double)records);
 	io_print_rate("records_per_s", records, start_us);
 }
 
-/* Follows the empty topic "near" with SSE on each connection. Prints "ready", then waits for a signal. */
 void
-http_hold(const long *arguments)
+http_read(const long *arguments)
+{
+	read_backlogs(arguments, 0, arguments[2] - 1);
+}
+
+void
+http_read_topic(const long *arguments)
+{
+	read_backlogs(arguments, WHOLE_TOPIC, WHOLE_TOPIC);
+}
+
+/* Follows the end with SSE on each connection. Prints "ready", then waits for a signal. */
+static void
+hold_streams(const long *arguments, const char *topic, long partition)
 {
 	for (long i = 0; i < arguments[1]; i++) {
 		int fd = io_connect(arguments[0]);
 		struct linger reset = { .l_onoff = 1 };	/* leave no ports in TIME_WAIT for the next round */
 
 		setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
-		send_get(fd, "near", 0, "&live=sse");
+		send_get(fd, topic, partition, "now&live=sse");
 		receive_until(fd, "\"upToDate\":true");
 	}
 	puts("ready");
 	pause();
+}
+
+void
+http_hold(const long *arguments)
+{
+	hold_streams(arguments, "near", 0);
+}
+
+void
+http_hold_topic(const long *arguments)
+{
+	hold_streams(arguments, "t", WHOLE_TOPIC);
 }

@@ -5,16 +5,18 @@
 #
 # shellcheck disable=SC2154,SC2034,SC2317 # variables shared with broker.sh; run_rows and alternate call the functions
 
-# with_gateway COMMAND...: like `fresh 1`, but the clients of the probe connect to the gateway.
+# with_gateway PARTITIONS COMMAND...: like `fresh`, but the clients of the probe connect to the gateway.
 with_gateway() {
 	need "$broker_build/loggateway"
-	configure 1
+	configure "$1"
 	printf '%s\n' '[gateway]' listen=127.0.0.1:0 >>broker.ini
+	: >broker.log
 	start_broker
-	port=$(sed -n 's/^gateway: address=127.0.0.1://p' broker.log | tail -n 1)
+	await_line "$broker" broker.log '^gateway: address='
+	port=$(sed -n 's/^gateway: address=127.0.0.1://p' broker.log)
 	# The gateway may start after the broker is ready.
 	holder=http-hold holding 1 true
-	"$@"
+	"${@:2}"
 	discard_broker
 }
 
@@ -26,24 +28,25 @@ show_http() {
 }
 
 row_post() {
-	alternate_builds 'native: fresh 1 produce written 1 8 1000 100' 'broker: with_gateway raw http-batches 8 1'
+	alternate_builds 'native: fresh 1 produce written 1 8 1000 100' 'broker: with_gateway 1 raw http-batches 8 1'
 	title '100 B x 1,000, written, 8 in flight: on 1 native connection, on 8 with HTTP'
 	show_http Mrec/s 1e6 'bench produce' POST '>=0.5x'
 }
 
 row_post1() {
-	alternate_builds 'native: fresh 1 raw singles 64 1' 'broker: with_gateway raw http-singles 64 1'
+	alternate_builds 'native: fresh 1 raw singles 64 1' 'broker: with_gateway 1 raw http-singles 64 1'
 	title '100 B x 1, written, 64 connections with 1 in flight each'
 	show_http krec/s 1e3 PRODUCE POST '>=0.4x'
 }
 
+# get_cached_log COMMAND [ARGUMENT...]: a reader of the probe.
 get_cached_log() {
 	fill 2000000
-	raw http-read
+	raw "$@"
 }
 
 row_get() {
-	alternate_builds 'native: fresh 1 subscribe_to_cached_log' 'broker: with_gateway get_cached_log'
+	alternate_builds 'native: fresh 1 subscribe_to_cached_log' 'broker: with_gateway 1 get_cached_log http-read 1'
 	title 'reads 2 M cached records of 100 B, 1 connection with 1 request for 1 MiB in flight'
 	show_http Mrec/s 1e6 'bench fetch' GET '>=0.5x'
 }
@@ -53,13 +56,49 @@ watch_streams() {
 	holder=http-hold watch_held "$1"
 }
 
-row_sse() {
+count_followers() {
 	local count
 	count=$(largest_count)
-	count=$((count < 5000 ? count : 5000))
-	alternate_builds "native: fresh 1 watch_held $count" "broker: with_gateway watch_streams $count"
+	echo $((count < 5000 ? count : 5000))
+}
+
+row_sse() {
+	local count
+	count=$(count_followers)
+	alternate_builds "native: fresh 1 watch_held $count" "broker: with_gateway 1 watch_streams $count"
 	title "memory for each of $count idle followers, 1 connection and 1 request each"
 	figure each_kib KiB
 	show native 'held FETCH'
 	show_builds broker SSE native '<=8'
+}
+
+row_topic_get() {
+	local partitions sides=()
+	for partitions in 1 8; do
+		sides+=("each$partitions: with_gateway $partitions get_cached_log http-read $partitions"
+		    "topic$partitions: with_gateway $partitions get_cached_log http-read-topic")
+	done
+	alternate "${sides[@]}"
+	title 'time for each of 2 M cached records of 100 B, 1 connection with 1 request in flight'
+	figure record_ns ns
+	for partitions in 1 8; do
+		show "each$partitions" "$partitions x /topics/T/P"
+		show "topic$partitions" '  /topics/T/records' "each$partitions" '<=1.2x'
+	done
+}
+
+# watch_topic FOLLOWERS: the partitions have records, so that the positions have fingerprints.
+watch_topic() {
+	fill 16000
+	holder=http-hold-topic watch_held "$1"
+}
+
+row_topic_sse() {
+	local count
+	count=$(count_followers)
+	alternate "with_gateway 8 watch_streams $count" "with_gateway 8 watch_topic $count"
+	title "memory for each of $count idle SSE followers"
+	figure each_kib KiB
+	show 1 'of 1 partition'
+	show 2 'of 8 partitions' 1 '<=16'
 }

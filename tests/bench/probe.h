@@ -73,7 +73,9 @@ void followers_run(const long *arguments);
 void http_post_batches(const long *arguments);
 void http_post_singles(const long *arguments);
 void http_read(const long *arguments);
+void http_read_topic(const long *arguments);
 void http_hold(const long *arguments);
+void http_hold_topic(const long *arguments);
 
 /* Clients of the peers. */
 void kafka_forced(const long *arguments);
