@@ -3,6 +3,8 @@
 here=$(cd "$(dirname "$0")" && pwd)
 top=${here%/tests/clients}
 tools=$top/build/clients
+# shellcheck disable=SC2034 # for the pieces
+unpacked=$tools/debian/usr
 # shellcheck source=tests/kit/shell.sh
 . "$top/tests/kit/shell.sh"
 mkdir -p "$tools" || exit
@@ -27,31 +29,61 @@ install_python() {
 	    -r "$here/requirements.txt"
 }
 
+# Installing these packages would replace the system logger, rotate the system's logs and start a web server, so only unpack them.
+# Private package lists replace missing or old ones.
+install_debian() {
+	local apt=(apt-get -qq -o "Dir::State::Lists=$scratch/lists" -o "Dir::Cache=$scratch") packages package
+	mapfile -t packages < <(grep -v '^#' "$here/debian.list")
+	mkdir -p "$scratch/lists/partial"
+	apt-get -qq download "${packages[@]}" || { "${apt[@]}" update && "${apt[@]}" download "${packages[@]}"; } || return
+	for package in *.deb; do
+		dpkg-deb -x "$package" . || return
+	done
+	# syslog-ng's other modules need more libraries.
+	mkdir usr/modules && mv usr/lib/syslog-ng/*/lib{affile,disk-buffer,http,syslogformat}.so usr/modules
+}
+
 # need_npm FILE...: Node.js looks for packages beside the file that imports them, so these files run as copies.
 need_npm() {
 	install_once npm "$here/package-lock.json"
 	(cd "$here" && cp "$@" "$tools/npm") || exit
 }
 
-# Starts a broker with a topic of each kind, each in $partitions (default: one). A later start keeps the port.
+need_browser() {
+	CHROMIUM=$(command -v "${CHROMIUM:-chromium}") || { echo "error: no browser; install chromium or set CHROMIUM"; exit 1; }
+	export CHROMIUM
+	"$top/tests/page/tools.sh" || exit
+}
+
+# Lets the gateway use a loopback address that no other test uses. Its port then stays free while the broker is away.
+choose_own_address() {
+	host=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256))
+	gateway=$host:0
+}
+
+# Starts a broker with a topic of each kind, each in $partitions (default: one). A later start keeps the gateway's port.
+# $log_keys go into [log], and the pages of $origin are allowed.
 start_gateway() {
 	cat >broker.ini <<-END
 	[broker]
-	listen = 127.0.0.1:0
+	listen = ${address:-127.0.0.1:0}
 	http = off
 	control = $PWD/control.sock
 	data_dir = $PWD/data
-	workers = 1
+	workers = ${worker_count:-1}
 	[topics]
 	events = ${partitions:-1}
 	json = ${partitions:-1}
 	binary = ${partitions:-1}
+	[log]
+	${log_keys:-flush_interval = 1s}
 	[topic json]
 	content_type = application/json
 	[topic binary]
 	content_type = application/octet-stream
 	[gateway]
 	listen = ${gateway:-127.0.0.1:0}
+	allow_origin = ${origin:-none}
 	END
 	: >broker.err
 	logsupervisor -f broker.ini 2>>broker.err &
@@ -67,9 +99,38 @@ slowly() {
 	"$@" || { sleep 0.3; return 1; }
 }
 
-allow_origin() {
-	echo "allow_origin = $1" >>broker.ini
-	logbroker reload >/dev/null
+has_lines() {
+	[ "$(wc -l <"$2")" -ge "$1" ]
+}
+
+gateway_has_ended() {
+	! pgrep -P "$broker" -x loggateway | grep -qx "$1"
+}
+
+kill_gateway() {
+	local victim
+	victim=$(pgrep -P "$broker" -x loggateway)
+	kill -KILL "$victim"
+	await gateway_has_ended "$victim"
+}
+
+# Starts Chromium and sets $origin. What its page logs goes to the file chromium.out.
+start_browser() {
+	node "$here/console.js" "${host:-127.0.0.1}" >chromium.out 2>chromium.err &
+	browser=$!
+	await slowly grep -qs . origin
+	origin=$(<origin)
+}
+
+# Runs the JavaScript of standard input in the browser's page.
+run_in_page() {
+	cat >script.new
+	mv script.new script.js
+}
+
+stop_browser() {
+	kill "$browser"
+	wait "$browser"
 }
 
 # print_example TEXT [PAGE]: the example of loggateway(8), or of PAGE, that contains TEXT, with this broker's ports.

@@ -9,10 +9,6 @@ run_command() {
 	eval "exec $(print_example 'curl --data-binary' | sed -n "$1s/^\$ //p")"
 }
 
-has_lines() {
-	[ "$(wc -l <"$2")" -ge "$1" ]
-}
-
 curl_appends_reads_and_follows() {
 	start_gateway
 	printf 'one\n\n é & two=%%20\n' >app.log
@@ -42,37 +38,23 @@ python_follows_over_several_answers() {
 	stop_broker
 }
 
-gateway_has_ended() {
-	! pgrep -P "$broker" -x loggateway | grep -qx "$1"
-}
-
 # The browser waits three seconds before it connects again, and misses records meanwhile.
 event_source_gets_each_record_once_across_a_kill() {
-	local browser victim
+	start_browser
 	start_gateway
 	echo old | logbroker produce events
-	print_example EventSource >example.js
-	mkfifo input
-	node "$here/console.js" example.js <input >console 2>browser.err &
-	browser=$!
-	exec 3>input
-	await slowly grep -qs . origin
-	allow_origin "$(<origin)"
-	echo load >&3
+	print_example EventSource | run_in_page
 	await test -e connected
 	seq 100 | logbroker produce events
-	await has_lines 100 console
-	victim=$(pgrep -P "$broker" -x loggateway)
+	await has_lines 100 chromium.out
 	seq 101 20000 | logbroker produce events
-	kill -KILL "$victim"
-	await gateway_has_ended "$victim"
+	kill_gateway
 	seq 20001 20100 | logbroker produce events
-	await slowly grep -qx 20100 console
+	await slowly grep -qx 20100 chromium.out
 	echo 20101 | logbroker produce events
-	await grep -qx 20101 console
-	exec 3>&-
-	wait $browser
-	seq 20101 | cmp - console
+	await grep -qx 20101 chromium.out
+	stop_browser
+	seq 20101 | cmp - chromium.out
 	stop_broker
 }
 
@@ -81,32 +63,22 @@ has_records() {
 }
 
 a_page_stores_json_by_fetch_and_by_beacon() {
-	local browser
+	start_browser
 	start_gateway
 	{
 		echo "const url = 'http://$gateway/topics/json';"
 		print_example 'fetch(url'
 		echo 'navigator.sendBeacon(url, new Blob([JSON.stringify({a: 3})], {type: "application/json"}));'
-	} >example.js
-	mkfifo input
-	node "$here/console.js" example.js <input >console 2>browser.err &
-	browser=$!
-	exec 3>input
-	await slowly grep -qs . origin
-	allow_origin "$(<origin)"
-	echo load >&3
+	} | run_in_page
 	await slowly has_records 3
-	exec 3>&-
-	wait $browser
+	stop_browser
 	logbroker consume json | sort | cmp - <(printf '{"a":%d}\n' 1 2 3)
 	stop_broker
 }
 
-CHROMIUM=$(command -v "${CHROMIUM:-chromium}") || { echo "error: no browser; install chromium or set CHROMIUM"; exit 1; }
-export CHROMIUM
 check curl_appends_reads_and_follows
 check python_follows_over_several_answers
-"$top/tests/page/tools.sh" || exit
+need_browser
 check event_source_gets_each_record_once_across_a_kill
 check a_page_stores_json_by_fetch_and_by_beacon
 finish

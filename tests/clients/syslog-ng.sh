@@ -3,21 +3,6 @@
 set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
-unpacked=$tools/syslog-ng/usr
-
-# Installing these packages would replace the system logger and rotate the system's logs, so only unpack them.
-# Private package lists replace missing or old ones.
-install_syslog-ng() {
-	local apt=(apt-get -qq -o "Dir::State::Lists=$scratch/lists" -o "Dir::Cache=$scratch") packages package
-	mapfile -t packages < <(grep -v '^#' "$here/debian.list")
-	mkdir -p "$scratch/lists/partial"
-	apt-get -qq download "${packages[@]}" || { "${apt[@]}" update && "${apt[@]}" download "${packages[@]}"; } || return
-	for package in *.deb; do
-		dpkg-deb -x "$package" . || return
-	done
-	# The other modules need more libraries.
-	mkdir usr/modules && mv usr/lib/syslog-ng/*/lib{affile,disk-buffer,http,syslogformat}.so usr/modules
-}
 
 start_shipper() {
 	local libraries=("$unpacked"/lib/*/)
@@ -66,15 +51,14 @@ expect_each_line() {
 	awk '!seen[$0]++' stored | cmp expected -
 }
 
-# The broker restarts on the same port, which is safe on a loopback address that no other test uses.
 begin_shipping() {
-	gateway=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256)):0
+	choose_own_address
 	written=0
 	start_gateway
 	mkdir state
 	echo '@version: 3.38' >syslog-ng.conf
 	print_example flow-control |
-	    sed "s|//localhost:|//${gateway%:*}:|; s|/var/log/|$PWD/|; s|/var/lib/syslog-ng|$PWD/state|" >>syslog-ng.conf
+	    sed "s|//localhost:|//$host:|; s|/var/log/|$PWD/|; s|/var/lib/syslog-ng|$PWD/state|" >>syslog-ng.conf
 	write_lines
 	start_shipper
 	expect_each_line_once
@@ -119,7 +103,7 @@ an_outage_with_a_rotation_and_a_restart_loses_no_line() {
 	end_shipping
 }
 
-install_once syslog-ng "$here/debian.list"
+install_once debian "$here/debian.list"
 check growth_rotation_and_a_restart_keep_each_line_once
 check an_outage_with_a_rotation_and_a_restart_loses_no_line
 finish

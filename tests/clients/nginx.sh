@@ -1,0 +1,117 @@
+#!/bin/bash
+# The nginx recipe of loggateway(8) as printed, apart from addresses and paths, in a private instance.
+set -u
+# shellcheck source=tests/clients/followers.sh
+. "$(dirname "$0")/followers.sh"
+
+make_certificate() {
+	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=proxy -addext "subjectAltName=IP:$host" \
+	    -keyout logbroker.key -out logbroker.crt 2>openssl.log
+	export {CURL_CA_BUNDLE,SSL_CERT_FILE,NODE_EXTRA_CA_CERTS}="$PWD/logbroker.crt"
+}
+
+# Sets $proxy to its URL. nginx cannot take port 0, so it gets one that was just free on this test's address.
+start_proxy() {
+	local listen
+	listen=$host:$(python3 -c 'import socket, sys; print(socket.create_server((sys.argv[1], 0)).getsockname()[1])' "$host")
+	proxy=https://$listen
+	print_example 'openssl passwd' | sed "s/^# //; s/passwd -6/& secret/; s|/etc/nginx|$PWD|" | sh
+	cat >nginx.conf <<-END
+	daemon off; master_process off; pid nginx.pid; error_log stderr;
+	events {}
+	http {
+		access_log off;
+		$(printf '%s_temp_path temp; ' client_body proxy fastcgi uwsgi scgi)
+		$(print_example proxy_pass | sed "s/listen 443/listen $listen/; s/127.0.0.1:9094/$gateway/; s|/etc/nginx|$PWD|")
+	}
+	END
+	"$unpacked/sbin/nginx" -p "$PWD" -c nginx.conf -e stderr 2>nginx.err &
+	nginx=$!
+	await test -s nginx.pid
+}
+
+stop_proxy() {
+	kill "$nginx"
+	wait "$nginx"
+}
+
+# behind_proxy FUNCTION [LOG_KEYS]
+behind_proxy() {
+	choose_own_address
+	make_certificate
+	log_keys=${2:-} start_gateway
+	start_proxy
+	"$1"
+	stop_proxy
+	stop_broker
+}
+
+# expect_status STATUS CURL_ARGUMENT...: leaves the body in the file "answer".
+expect_status() {
+	local status
+	status=$(curl -sS -m 120 -o answer -w '%{http_code}' "${@:2}")
+	[ "$status" = "$1" ] || { echo "curl ${*:2}: status $status instead of $1"; return 1; }
+}
+
+only_a_preflight_passes_without_the_password() {
+	local url=$proxy/topics/events/0
+	expect_status 401 -d stranger "$url"
+	expect_status 401 -u ann:wrong -d stranger "$url"
+	expect_status 204 -u ann:secret -d known "$url"
+	expect_status 401 "$url"
+	expect_status 401 --head "$url"
+	expect_status 401 "$url?live=sse"
+	expect_status 204 -X OPTIONS -d stranger "$url"
+	expect_status 200 -u ann:secret "$url"
+	[ "$(<answer)" = known ]
+}
+
+a_post_of_15_mb_is_stored_over_http_2() {
+	seq -f %099g 150000 >lines
+	[ "$(curl -sS -m 120 -u ann:secret --data-binary @lines -w '%{http_code} %{http_version}' "$proxy/topics/events/0")" = '204 2' ]
+	logbroker consume events | cmp - lines
+}
+
+a_topic_for_local_readers_stays_closed() {
+	expect_status 200 "http://$gateway/topics/events/0"
+	expect_status 403 -u ann:secret "$proxy/topics/events/0"
+	expect_status 403 -u ann:secret "$proxy/topics/events/records"
+}
+
+an_append_fails_while_the_broker_is_away() {
+	stop_broker
+	expect_status 502 -u ann:secret -d lost "$proxy/topics/events/0"
+	expect_status 502 -u ann:secret -d lost "$proxy/topics/events/0?live=sse"
+	start_gateway
+}
+
+# The page is on another port than the proxy. The browser retries every three seconds, so it meets the outage several times.
+followers_get_each_record_once_across_an_outage_of_10_s() {
+	choose_own_address
+	make_certificate
+	start_browser
+	start_gateway
+	start_proxy
+	append_records backlog 2000
+	printf %s "${proxy/\/\////ann:secret@}/topics" >login
+	start_followers "$proxy" "Basic $(printf ann:secret | base64)"
+	expect_each_record_once
+	append_records before-outage 2000
+	stop_broker
+	sleep 10
+	start_gateway
+	append_records after-outage 10
+	expect_each_record_once
+	stop_followers
+	stop_proxy
+	stop_broker
+}
+
+install_once debian "$here/debian.list"
+check behind_proxy only_a_preflight_passes_without_the_password
+check behind_proxy a_post_of_15_mb_is_stored_over_http_2
+check behind_proxy a_topic_for_local_readers_stays_closed 'allow_read = 127.0.0.1'
+check behind_proxy an_append_fails_while_the_broker_is_away
+need_followers
+check followers_get_each_record_once_across_an_outage_of_10_s
+finish
