@@ -100,10 +100,12 @@ answer_send(struct client *client, const struct output *body)
 void
 answer_begin_stream(struct client *client)
 {
+	/* A stream ends only by a cut. After "Connection: close", Node.js would take a cut for the end of the last event. */
+	put_text(client->keep_alive ? "" : "Connection: close\r\n");
 	client->keep_alive = false;
 	put_text(http_head(client->http)->is_1_0 ? "" : "Transfer-Encoding: chunked\r\n");
 	/* The second header keeps nginx from holding events back. */
-	put_text("Content-Type: text/event-stream; charset=utf-8\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n");
+	put_text("Content-Type: text/event-stream; charset=utf-8\r\nX-Accel-Buffering: no\r\n\r\n");
 	send_pieces(client, &(struct iovec){ head.buffer, head.used }, 1);
 }
 

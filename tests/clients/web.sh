@@ -46,6 +46,21 @@ requests_decodes_utf8() {
 	stop_broker
 }
 
+# If a cut looked like the end, the npm client would deliver half an event, and then all of it again.
+fetch_of_node_notices_a_cut_stream() {
+	local reader
+	start_gateway
+	timeout 120 node -e 'fetch(process.argv[1]).then(answer => (console.log("open"), answer.text()))
+	    .then(() => console.log("ended"), () => console.log("cut"))' "http://$gateway/topics/events/records?live=sse" >outcome &
+	reader=$!
+	await grep -qs open outcome
+	kill_gateway
+	wait $reader
+	[ "$(xargs <outcome)" = 'open cut' ]
+	stop_broker
+}
+
+check fetch_of_node_notices_a_cut_stream
 install_once python "$here/requirements.txt"
 check requests_decodes_utf8
 need_browser
