@@ -12,7 +12,8 @@ export class StreamProxy {
 	#partitions = new Map();
 	/** @type {Record<string, number>} */
 	#used = { events: 0, json: 0, binary: 0 };
-	#server = http.createServer((request, response) => this.#forward(request, response));
+	// On a busy machine, a timeout could close an idle connection just as a test reuses it.
+	#server = http.createServer({ keepAliveTimeout: 0 }, (request, response) => this.#forward(request, response));
 	#agent = new http.Agent({ keepAlive: true });
 	#gateway;
 
