@@ -382,6 +382,36 @@ START_TEST(producers_of_large_batches_are_slowed_and_not_closed)
 }
 END_TEST
 
+/* They fill more than half of the buffer, and each then takes a turn that it does not use. */
+START_TEST(trickling_clients_delay_a_large_batch_only_briefly)
+{
+	enum { CLIENTS = 200, PART_BYTES = 90000 };
+	struct wire_bytes request = { 0 };
+	int fds[CLIENTS], fd;
+
+	start((struct broker_config){ .workers = 1, .broker = "buffer_bytes = 32MiB\n" });
+	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, record, RECORD_BYTES);
+	for (int i = 0; i < CLIENTS; i++) {
+		fds[i] = session_connect();
+		ck_assert_int_eq(wire_send(fds[i], request.data, PART_BYTES), 0);
+	}
+	ck_assert(broker_wait_metric_least(&broker, "logbroker_buffered_bytes", NULL, 16 * MIB + 1, WIRE_DEADLINE_MS));
+	for (int i = 0; i < CLIENTS; i++)
+		ck_assert_int_eq(wire_send(fds[i], record, 1), 0);
+	wire_bytes_free(&request);
+	fd = session_connect();
+	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, record, PART_BYTES);
+	session_send(fd, &request);
+	for (int second = 0; second < 15; second++)
+		pass_ms(1000);
+	ck_assert_msg(!wire_silent(fd, WIRE_DEADLINE_MS), "the batch still waits");
+	ck_assert_int_eq(wire_expect(fd, 1), 0);
+	close(fd);
+	session_disconnect(fds, CLIENTS);
+	finish();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -395,5 +425,6 @@ main(void)
 	tcase_add_test(tests, a_vanished_event_stream_is_closed);
 	tcase_add_test(tests, the_gateway_waits_for_a_slow_link_but_not_for_a_silent_one);
 	tcase_add_loop_test(tests, producers_of_large_batches_are_slowed_and_not_closed, 0, 2);
+	tcase_add_test(tests, trickling_clients_delay_a_large_batch_only_briefly);
 	return broker_main(suite);
 }

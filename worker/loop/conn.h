@@ -108,6 +108,7 @@ struct connections {
 	struct conn_list waiting;	/* RATION_AWAITED */
 	int64_t shared_bytes;		/* of the frames with RATION_GIVEN */
 	int64_t admitted_ns;		/* since then, only senders have delayed the waiting connections */
+	int width;			/* of a turn, in quarters of buffer_bytes; 0 = one, and no sender has stalled */
 	struct log_limit timeout_limit;
 	struct log_limit fault_limit;	/* what clients do wrong, at debug */
 	struct log_limit cut_limit;

@@ -105,8 +105,10 @@ execute_one(struct conn *conn, const uint8_t *p, size_t left)
 	}
 	switch (dispatch_execute(worker, &conn->client, p + CODEC_LENGTH_BYTES, (size_t)length, &group)) {
 	case DISPATCH_EXECUTED:
-		if (conn->ration != RATION_NONE)
+		if (conn->ration != RATION_NONE) {
 			conn_end_ration(conn);
+			conn->set->width = 0;
+		}
 		conn->is_reader |= length >= CODEC_REQUEST_HEADER_BYTES && bytes_get_i16(p + API_KEY_AT) == CODEC_FETCH;
 		conn->before_last_executed = conn->last_executed;
 		conn->last_executed = length < CODEC_REQUEST_HEADER_BYTES ? 0 : bytes_get_i32(p + CORRELATION_ID_AT);

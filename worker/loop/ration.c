@@ -10,6 +10,7 @@ enum {
 	SMALL_FRAME_BYTES = 64 * 1024,
 	AHEAD_BYTES = 8 * 1024,		/* read of a frame whose length is not known yet */
 	PATIENCE_MS = 1000,		/* then slow senders no longer delay the waiting ones */
+	WIDTH_MAX = 1 << 16,
 };
 
 static size_t
@@ -33,7 +34,10 @@ ration_limit_read(struct conn *conn, size_t size)
 	return 0;
 }
 
-/* Their frames are still read, but count against buffer_bytes alone. */
+/*
+ * Their frames are still read, but count against buffer_bytes alone. The turns double until a frame is executed;
+ * otherwise many clients that only trickle would delay a producer for minutes.
+ */
 static void
 take_back_shares(struct connections *set)
 {
@@ -42,6 +46,7 @@ take_back_shares(struct connections *set)
 	TAILQ_FOREACH(conn, &set->all, all)
 		conn->share_bytes = 0;
 	set->shared_bytes = 0;
+	set->width = MIN(MAX(2 * set->width, 1), WIDTH_MAX);
 }
 
 void
@@ -50,12 +55,14 @@ ration_admit(struct connections *set)
 	struct worker *worker = set->worker;
 	struct conn *conn;
 
-	if (TAILQ_EMPTY(&set->waiting) || !TAILQ_EMPTY(&worker->later))
+	if (TAILQ_EMPTY(&set->waiting) || !TAILQ_EMPTY(&worker->later)) {
 		set->admitted_ns = worker->now_ns;
-	else if (worker->now_ns - set->admitted_ns >= PATIENCE_MS * (int64_t)CLOCK_NS_PER_MS)
+		set->width = 0;
+	} else if (worker->now_ns - set->admitted_ns >= PATIENCE_MS * (int64_t)CLOCK_NS_PER_MS) {
 		take_back_shares(set);
-	while ((conn = TAILQ_FIRST(&set->waiting)) != NULL &&
-	    (set->shared_bytes == 0 || set->shared_bytes + (int64_t)find_frame_bytes(conn) <= worker->buffer_bytes / 4)) {
+	}
+	while ((conn = TAILQ_FIRST(&set->waiting)) != NULL && (set->shared_bytes == 0 ||
+	    set->shared_bytes + (int64_t)find_frame_bytes(conn) <= worker->buffer_bytes / 4 * MAX(set->width, 1))) {
 		conn_end_ration(conn);
 		conn->ration = RATION_GIVEN;
 		conn->share_bytes = (int64_t)find_frame_bytes(conn);
