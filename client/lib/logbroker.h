@@ -302,6 +302,8 @@ void lb_connection_free(struct lb_connection *connection);
 struct lb_source *lb_connection_source(struct lb_connection *connection);
 /* From now on, no request times out until timeout_ms after the last byte that arrived, or that the broker's TCP acknowledged. */
 void lb_connection_limit_silence(struct lb_connection *connection);
+/* From now on, the connection is lost when TCP gets no acknowledgement for 15 s. A slow broker still acknowledges. */
+void lb_connection_end_when_mute(struct lb_connection *connection);
 
 struct lb_fetch {
 	const char *topic;

@@ -1,12 +1,9 @@
 #include "client/shipper/target.h"
 
 #include <sys/param.h>
-#include <sys/socket.h>
 
 #include <err.h>
 #include <inttypes.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +13,6 @@
 
 enum {
 	TARGET_TIMEOUT_MS = 5 * 60 * 1000,	/* long, because an abandoned request may still be appended */
-	TARGET_MUTE_MS = 15000,			/* without an acknowledgement by TCP; a slow broker still sends those */
 	TARGET_SEARCH_RECORDS = 100,
 };
 
@@ -73,10 +69,8 @@ target_open(struct target *target, const char *address)
 	options.timeout_ms = TARGET_TIMEOUT_MS;
 	check_result(target, lb_connection_open(&target->connection, address, &options, &error), &error);
 	lb_connection_limit_silence(target->connection);
+	lb_connection_end_when_mute(target->connection);
 	read_metadata(target);
-	/* The kernel then ends a mute connection and discards what it has not sent. A Unix socket refuses the option. */
-	setsockopt(lb_source_wants(lb_connection_source(target->connection)).fd, IPPROTO_TCP, TCP_USER_TIMEOUT,
-	    &(int){ TARGET_MUTE_MS }, sizeof(int));
 }
 
 struct scan {

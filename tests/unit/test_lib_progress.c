@@ -162,6 +162,26 @@ START_TEST(acknowledged_bytes_are_progress_and_acknowledged_probes_are_not)
 }
 END_TEST
 
+/* _i is 0: a plain connection waits for its deadline. */
+START_TEST(a_connection_ends_when_mute_but_not_at_a_zero_window)
+{
+	struct lb_connection *connection = open_throttled(false);
+	const struct lb_fetch fetch = { .topic = "t", .max_bytes = 2 * RECORD_BYTES, .max_wait_ms = 2 * DEADLINE_MS };
+
+	if (_i == 1)
+		lb_connection_end_when_mute(connection);
+	ck_assert_int_eq(lb_connection_submit_fetch(connection, &fetch, note_fetched, NULL, NULL), LB_OK);
+	reported = (struct tcp_info){ .tcpi_last_ack_recv = MUTE_MS, .tcpi_last_data_recv = MUTE_MS, .tcpi_probes = 1 };
+	pass_time(lb_connection_source(connection), DEADLINE_MS);
+	ck_assert_int_eq(outcome, -100);
+	ck_assert_int_eq(lb_source_wants(lb_connection_source(connection)).timeout_ms <= STEP_MS, _i == 1);
+	reported.tcpi_probes = 3;
+	pass_time(lb_connection_source(connection), STEP_MS);
+	ck_assert_int_eq(outcome, _i == 1 ? LB_LOST : -100);
+	lb_connection_free(connection);
+}
+END_TEST
+
 START_TEST(an_idle_connection_is_probed_before_a_nat_forgets_it)
 {
 	struct lb_connection *connection = open_throttled(false);
@@ -341,6 +361,7 @@ main(void)
 	tcase_add_checked_fixture(tcase, set_up, tear_down);
 	tcase_add_loop_test(tcase, an_arriving_answer_times_out_only_after_silence, 0, 2);
 	tcase_add_test(tcase, acknowledged_bytes_are_progress_and_acknowledged_probes_are_not);
+	tcase_add_loop_test(tcase, a_connection_ends_when_mute_but_not_at_a_zero_window, 0, 2);
 	tcase_add_test(tcase, an_idle_connection_is_probed_before_a_nat_forgets_it);
 	tcase_add_loop_test(tcase, a_slow_answer_keeps_its_reader_and_a_starved_one_alive, 0, 2);
 	tcase_add_loop_test(tcase, a_fetch_grows_only_on_request_and_for_a_distant_broker, 0, 3);

@@ -21,6 +21,7 @@
 enum {
 	CONNECTION_ID_AT = 8,		/* where the correlation id stands in a request */
 	CONNECTION_CALLS_MAX = 16,	/* reads and writes in one turn: others want theirs */
+	CONNECTION_MUTE_CHECK_MS = 1000,
 };
 
 static void end_connection(struct lb_connection *connection, int code, const char *reason);
@@ -314,6 +315,10 @@ lb_connection_turn(struct lb_connection *connection)
 	if (connection->state == CONNECTION_CONNECTING && lb_connecting_process(connection, &cause) != LB_OK)
 		end_connection(connection, cause.code, cause.text);
 	receive_answers(connection);
+	if (connection->ends_when_mute && lb_connection_is_mute(connection, clock_now_ns())) {
+		lb_connection_discard_unsent(connection);
+		lose_connection(connection, "the network carries nothing");
+	}
 	send_requests(connection);
 	expire(connection);
 }
@@ -332,6 +337,8 @@ lb_connection_wants(const struct lb_connection *connection)
 		deadline_ns = connection->attempt_again_ns;
 	if (deadline_ns != INT64_MAX)
 		wants.timeout_ms = lb_wait_ms(deadline_ns, clock_now_ns());
+	if (connection->ends_when_mute && wants.timeout_ms > CONNECTION_MUTE_CHECK_MS)
+		wants.timeout_ms = CONNECTION_MUTE_CHECK_MS;
 	if (connection->attempt_again_ns != 0)
 		return wants;
 	wants.fd = connection->fd;

@@ -84,6 +84,7 @@ struct lb_connection {
 	bool received;			/* bytes came in this turn */
 	bool produced;			/* a PRODUCE was submitted; other requests are too small to take time */
 	bool limits_silence;		/* progress postpones the deadlines */
+	bool ends_when_mute;
 	int64_t progress_ns;		/* the last that is known; 0: none */
 	uint64_t acked_bytes;		/* when the kernel was last asked */
 	lb_siblings_cb *siblings;

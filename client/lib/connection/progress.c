@@ -1,6 +1,6 @@
 /*
  * Progress: a byte has arrived, or the peer's TCP has acknowledged more of ours. The kernel is asked only when a time
- * limit is reached, so a fast link pays nothing.
+ * limit is reached or a few times per second, so a fast link pays nothing.
  */
 #include <sys/ioctl.h>
 #include <sys/param.h>
@@ -32,6 +32,13 @@ lb_connection_limit_silence(struct lb_connection *connection)
 {
 	if (connection != NULL)
 		connection->limits_silence = true;
+}
+
+void
+lb_connection_end_when_mute(struct lb_connection *connection)
+{
+	if (connection != NULL)
+		connection->ends_when_mute = true;
 }
 
 void
