@@ -53,6 +53,7 @@ struct conn {
 	TAILQ_ENTRY(conn) bulk;
 	TAILQ_ENTRY(conn) waiting;
 	bool is_again, is_unsent, is_bulk;
+	bool is_reader;			/* it has sent a FETCH */
 
 	int fd;
 	struct event io;		/* EV_READ | EV_CLOSED, edge-triggered */
@@ -82,7 +83,6 @@ struct conn {
 	enum { RATION_NONE, RATION_AWAITED, RATION_GIVEN } ration;	/* for the first frame in `kept` */
 	int64_t share_bytes;		/* as counted in shared_bytes */
 	struct silence silence;
-	bool is_reader;			/* it has sent a FETCH */
 	int64_t active_ns;		/* when bytes last came or left: of an idle one idle_timeout counts from there */
 
 	struct conn_read *reading;	/* what a thread reads from a file to be sent; NULL = nothing */
