@@ -434,6 +434,37 @@ start_alone(struct run *alone, int max_connections)
 	ck_assert(broker_wait(has_port, alone, WIRE_DEADLINE_MS));
 }
 
+static void
+stop_alone(struct run *alone)
+{
+	kill(alone->pid, SIGTERM);
+	run_end(alone);
+	ck_assert_msg(alone->code == 0, "%.1500s", alone->err);
+	run_free(alone);
+}
+
+START_TEST(a_stream_reads_a_closed_partition_when_it_opens)
+{
+	struct run alone = { 0 };
+	struct web whole, single;
+
+	start_filled(&three);
+	restart_after("mkdir away && mv data/t-0/*.log away");
+	start_alone(&alone, 100);
+	whole = web_require_stream("GET /topics/t/records?live=sse", NULL);
+	single = web_require_stream("GET /topics/t/0?live=sse&last=1", NULL);
+	await_event(&whole, "data", "c0\nc1\n");
+	await_event(&single, ":", "partition 0 is closed");
+	restart_after("mv away/* data/t-0");
+	await_event(&whole, "data", "a0\na1\na2\n");
+	web_expect_event(&single, "data", 3, "a2\n");
+	web_close(&whole);
+	web_close(&single);
+	stop_alone(&alone);
+	end_test();
+}
+END_TEST
+
 /* The gateway is frozen until the log is as long as before. */
 START_TEST(an_open_stream_compares_after_it_has_lost_the_broker)
 {
@@ -465,10 +496,7 @@ START_TEST(an_open_stream_compares_after_it_has_lost_the_broker)
 		await_event(&streams[0], "data", "d0\n");
 	for (int i = 0; i < 3; i++)
 		web_close(&streams[i]);
-	kill(alone.pid, SIGTERM);
-	run_end(&alone);
-	ck_assert_msg(alone.code == 0, "%.1500s", alone.err);
-	run_free(&alone);
+	stop_alone(&alone);
 	end_test();
 }
 END_TEST
@@ -661,6 +689,7 @@ main(void)
 	tcase_add_test(topic, a_removed_or_damaged_record_is_not_compared);
 	tcase_add_test(topic, an_added_partition_is_read_from_its_start);
 	tcase_add_test(topic, a_closed_partition_holds_up_no_other);
+	tcase_add_test(topic, a_stream_reads_a_closed_partition_when_it_opens);
 	tcase_add_loop_test(topic, an_open_stream_compares_after_it_has_lost_the_broker, 0, 4);
 	tcase_add_test(topic, an_idle_follower_of_8_partitions_takes_at_most_16_kib);
 	tcase_add_loop_test(topic, any_sequence_of_reads_returns_what_consume_does, 0, 2);
