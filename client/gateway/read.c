@@ -299,6 +299,22 @@ take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *w
 	}
 }
 
+static bool
+needs_probe(const struct cursor *cursor)
+{
+	return !cursor->closed && (cursor->doubted || cursor->watermark < 0);
+}
+
+/* Have the probes passed? The first FETCH does not wait for them, and is repeated if it ends before they do. */
+static bool
+is_checked(struct exchange *exchange)
+{
+	CURSOR_FOREACH(cursor, exchange)
+		if (!exchange->read.checked && needs_probe(cursor))
+			return false;
+	return exchange->read.checked = true;
+}
+
 /* The answer to a FETCH from `first`, which may be before the cursor's offset. */
 static void
 deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *fetched)
@@ -323,7 +339,7 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 		return;
 	if (record.offset < offset && result == LB_WALK_RECORD)
 		result = lb_walk_next(&walk, &record);
-	if (record.offset == offset && result != LB_WALK_END && !cursor->doubted && !cursor->probing &&
+	if (record.offset == offset && result != LB_WALK_END && !cursor->doubted && !cursor->probing && is_checked(cursor->exchange) &&
 	    !(cursor->queued && is_paused(cursor->exchange))) {
 		take_record(cursor, result, &walk, &record);
 		return;
@@ -554,11 +570,20 @@ look_again(struct exchange *exchange)
 	attempt_reading(exchange);
 }
 
+/* `chosen` is NULL, or an earlier cursor. */
+static bool
+comes_first(const struct cursor *cursor, const struct cursor *chosen)
+{
+	int32_t turn = cursor->exchange->read.position.turn;
+
+	return chosen == NULL || (chosen->place->partition < turn && cursor->place->partition >= turn);
+}
+
 /* Returns true if the exchange waits for the broker, or has ended. */
 static bool
 check_cursors(struct exchange *exchange)
 {
-	bool probes = !exchange->read.checked && (exchange->read.count > 1 || exchange->read.only_end);
+	struct cursor *first = NULL;
 
 	CURSOR_FOREACH(cursor, exchange) {
 		if (cursor->misplaced) {
@@ -566,12 +591,17 @@ check_cursors(struct exchange *exchange)
 			attempt_reading(exchange);
 			return true;
 		}
+		if (!cursor->closed && comes_first(cursor, first))
+			first = cursor;
 	}
+	if (is_checked(exchange))
+		return false;
 	CURSOR_FOREACH(cursor, exchange)
-		if (probes && !cursor->closed && (cursor->doubted || cursor->watermark < 0) && !fetch_records(cursor, true))
+		if (cursor != first && needs_probe(cursor) && !fetch_records(cursor, true))
 			return true;
-	exchange->read.checked |= !exchange->calling;
-	return exchange->calling;
+	if (first != NULL && needs_probe(first))
+		fetch_records(first, exchange->read.only_end);
+	return true;
 }
 
 /* Returns the number of closed partitions. An event stream names each once. */
@@ -598,7 +628,6 @@ choose_cursor(struct exchange *exchange)
 {
 	bool follows = exchange->query.live == QUERY_SSE ||
 	    (exchange->query.live == QUERY_LONG_POLL && exchange->read.held_records == 0 && is_up_to_date(exchange));
-	int32_t turn = exchange->read.position.turn;
 	struct cursor *chosen = NULL;
 
 	CURSOR_FOREACH(cursor, exchange) {
@@ -606,8 +635,7 @@ choose_cursor(struct exchange *exchange)
 			continue;
 		if (follows && !cursor->doubted && !is_behind(cursor))
 			follow_partition(cursor);
-		if ((cursor->doubted || is_behind(cursor)) &&
-		    (chosen == NULL || (chosen->place->partition < turn && cursor->place->partition >= turn)))
+		if ((cursor->doubted || is_behind(cursor)) && comes_first(cursor, chosen))
 			chosen = cursor;
 	}
 	return chosen;

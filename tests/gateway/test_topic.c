@@ -215,9 +215,9 @@ START_TEST(partitions_with_a_backlog_take_turns)
 	for (int i = 0; i < 6; i++)
 		append_text(i % 3, make_record((char)('a' + i), bytes));
 	stream = web_require_stream("GET /topics/t/records?live=sse", NULL);
-	for (char letter = 'a'; letter <= 'f'; letter++)
-		await_event(&stream, "data", (char[]){ letter, '\n', '\0' });
-	for (char letter = 'a'; letter <= 'f'; letter++) {
+	for (int letter = 'a'; letter <= 'f'; letter++)
+		await_event(&stream, "data", (char[]){ (char)letter, '\n', '\0' });
+	for (int letter = 'a'; letter <= 'f'; letter++) {
 		ck_assert_int_eq(*(letter == 'a' ? read_topic("", 200) : read_further("", 200)), letter);
 		ck_assert_int_eq(strstr(web.head, "Stream-Up-To-Date") != NULL, letter == 'f');
 	}
