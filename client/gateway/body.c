@@ -11,7 +11,7 @@
 #include "client/shared/text.h"
 #include "common/signature.h"
 
-enum { UNPACK_BYTES = 64 * 1024, GZIP_WINDOW = 16 + MAX_WBITS, FIRST_RECORDS = 16, CHARSET_BYTES = 32 };
+enum { UNPACK_BYTES = 64 * 1024, GZIP_WINDOW = 16 + MAX_WBITS, FIRST_RECORDS = 16, CHARSET_BYTES = 32, START_BYTES = 1024 };
 
 int
 body_add(struct body *body, const void *bytes, size_t size)
@@ -141,6 +141,15 @@ has_other_charset(const struct buffer *text, const char *type, const char *topic
 	    (strcmp(own, "utf8") == 0 ? text_utf8_bytes(text->bytes, text->size) : ascii) < text->size;
 }
 
+/* A log file may have zeros or Latin-1, but hardly both at its start. */
+static bool
+looks_binary(const struct buffer *text)
+{
+	size_t size = MIN(text->size, START_BYTES);
+
+	return memchr(text->bytes, 0, size) != NULL && text_utf8_bytes(text->bytes, MIN(text->size, size + 3)) < size;
+}
+
 const char *
 body_examine(struct body *body, const char *type, const char *topic_type)
 {
@@ -155,6 +164,8 @@ body_examine(struct body *body, const char *type, const char *topic_type)
 		return "the body is compressed; unpack it, or send gzip with Content-Encoding: gzip";
 	if (signature_wide_encoding(text->bytes, text->size) != NULL && text->bytes[0] >= 0xFE)
 		return "the body is UTF-16 or UTF-32; convert it to UTF-8, for example with iconv";
+	if (body->form == FRAMING_LINES && (type == NULL || query_form_of_type(type) == QUERY_NO_FORM) && looks_binary(text))
+		return "the body is binary, but this topic takes lines; add ?framing=none to store it as one record";
 	if (body->form == FRAMING_LINES && has_other_charset(text, type, topic_type))
 		return "the body's charset is not the topic's, by default UTF-8; convert it, or add ?framing=lines to store its bytes";
 	if (body->form == FRAMING_LINES && topic_form == QUERY_JSON) {

@@ -163,7 +163,8 @@ explain_range(struct cursor *cursor, const struct lb_partition_metadata *log)
 		roster_note_overtaken(&exchange->client->ticket, exchange_number_topic(exchange) + place->partition, place->offset,
 		    false, clock_now_ns());
 		return REFUSE(410, "offset %" PRId64 " is gone; the log starts at %" PRId64 " in partition %d%s", place->offset,
-		    log->log_start_offset, place->partition, exchange->query.whole ? "; start again with offset=-1" : "");
+		    log->log_start_offset, place->partition, exchange->query.whole ?
+		    "; offset=-1 reads all partitions again, and since=TIME repeats less" : "");
 	}
 	cursor->doubted &= cursor->closed;
 	return true;
@@ -222,9 +223,11 @@ cursor_begin_all(struct exchange *exchange)
 	exchange->read.only_end = query->offset == QUERY_NOW && query->live == QUERY_ONCE;
 	if (!query->whole)
 		position_add(&exchange->read.position, query->partition, &start);
-	if (query->offset != QUERY_POSITION || position_parse(&exchange->read.position, query->position, query->position_bytes))
+	if (query->offset != QUERY_POSITION ||
+	    position_parse(&exchange->read.position, query->topic, query->position, query->position_bytes))
 		return true;
-	return REFUSE(400, "that is not a position; use -1, now, or the whole Stream-Next-Offset or event id of a read on this route");
+	return REFUSE(400, "that is not a position of this topic; use -1, now, or the whole Stream-Next-Offset or event id of a GET "
+	    "on this route. A plain offset needs /topics/TOPIC/PARTITION");
 }
 
 bool

@@ -9,8 +9,9 @@
 #include <logbroker.h>
 
 #include "client/gateway/site.h"
+#include "common/crc32c.h"
 
-enum { PREFIX_BYTES = 20 + 3, DIGIT_BITS = 5, MORE = 1 << DIGIT_BITS };
+enum { PREFIX_BYTES = 20 + 3, CHECK_BYTES = 4, DIGIT_BITS = 5, MORE = 1 << DIGIT_BITS };
 
 /* A number begins with its lowest bits. The second half of the digits says that more follow. */
 static const char digits[2 * MORE] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -54,8 +55,20 @@ put_number(char *to, int64_t number)
 	return to + 1;
 }
 
+/* Appends the check of the text and its topic. */
+static char *
+seal_text(char *text, size_t size, const char *topic)
+{
+	uint32_t check = crc32c_extend(crc32c(topic, strlen(topic)), text, size);
+
+	for (int i = 0; i < CHECK_BYTES; i++, check /= sizeof(digits))
+		text[size++] = digits[check % sizeof(digits)];
+	text[size] = '\0';
+	return text;
+}
+
 char *
-position_format(const struct position *position, char *text)
+position_format(const struct position *position, const char *topic, char *text)
 {
 	char *to = put_number(text + PREFIX_BYTES, position->turn), prefix[2 * PREFIX_BYTES];
 	int64_t next_partition = 0;
@@ -75,9 +88,9 @@ position_format(const struct position *position, char *text)
 		sum += resolved ? (uint64_t)place->offset : 0;
 		rank += 1 + resolved;
 	}
-	*to = '\0';
 	snprintf(prefix, sizeof(prefix), "%020" PRIu64 "%03d", sum, rank);
-	return memcpy(text, prefix, PREFIX_BYTES);
+	memcpy(text, prefix, PREFIX_BYTES);
+	return seal_text(text, (size_t)(to - text), topic);
 }
 
 /* Returns a number up to `max` for any input, and moves *next unless it is at the end. */
@@ -99,9 +112,10 @@ take_number(const char **next, const char *end, int64_t max)
 
 /* A wrong character, number or length gives a position with another text. */
 bool
-position_parse(struct position *position, const char *text, size_t size)
+position_parse(struct position *position, const char *topic, const char *text, size_t size)
 {
-	const char *end = text + size, *next = size > PREFIX_BYTES ? text + PREFIX_BYTES : end;
+	bool has_places = size > PREFIX_BYTES + CHECK_BYTES;
+	const char *next = has_places ? text + PREFIX_BYTES : text, *end = has_places ? text + size - CHECK_BYTES : text;
 	char again[POSITION_TEXT_BYTES];
 
 	position->turn = (int32_t)take_number(&next, end, INT32_MAX);
@@ -117,5 +131,5 @@ position_parse(struct position *position, const char *text, size_t size)
 		if ((partition += step / 2) >= INT32_MAX || !position_add(position, (int32_t)partition, &place))
 			return false;
 	}
-	return position->count > 0 && strlen(position_format(position, again)) == size && memcmp(again, text, size) == 0;
+	return position->count > 0 && strlen(position_format(position, topic, again)) == size && memcmp(again, text, size) == 0;
 }

@@ -2,7 +2,8 @@
  * Where a reader of a whole topic is, and the text that its client keeps. Pure.
  *
  * The text begins with two decimal numbers that only grow, so that it sorts: the sum of the offsets, and a rank for steps that
- * read nothing. Numbers of variable length follow: the turn, and three or four for each place.
+ * read nothing. Numbers of variable length follow: the turn, and three or four for each place. The last characters check
+ * the text and its topic, so that a typo does not pass for a different log.
  */
 #ifndef GATEWAY_POSITION_H
 #define GATEWAY_POSITION_H
@@ -37,9 +38,9 @@ struct place *position_find(const struct position *position, int32_t partition);
 bool position_add(struct position *position, int32_t partition, const struct place *start);
 
 /* `text` has POSITION_TEXT_BYTES, and is returned. */
-char *position_format(const struct position *position, char *text);
+char *position_format(const struct position *position, const char *topic, char *text);
 
-/* `position` must be empty. Returns false unless position_format has written the text. */
-bool position_parse(struct position *position, const char *text, size_t size);
+/* `position` must be empty. Returns false unless position_format has written the text for this topic. */
+bool position_parse(struct position *position, const char *topic, const char *text, size_t size);
 
 #endif

@@ -141,7 +141,7 @@ static const char *
 set_timeout(struct query *query, const struct query_value *value)
 {
 	query->timeout_s = query_parse_number(value->text, TIMEOUT_MAX_S);
-	return query->timeout_s >= 0 ? NULL : "must be a number of seconds from 0 to 3600";
+	return query->timeout_s >= 0 ? NULL : "must be a whole number of seconds from 0 to 3600";
 }
 
 /* Clients only echo it, so any text is accepted. */
@@ -212,7 +212,8 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 		return 0;
 	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
 	    (int)name_size, text,
-	    appends ? "a POST takes ack, key and framing" : "a GET takes offset, since, last, partitions, live, timeout and framing");
+	    appends ? "a POST takes ack, key and framing, with a partition in its path" :
+	    "a GET takes offset, since, last, partitions, live, timeout and framing");
 }
 
 /* Moves *path past the next segment. Returns false if there is none. */

@@ -65,7 +65,7 @@ format_position(const struct exchange *exchange)
 	static char text[POSITION_TEXT_BYTES];
 
 	if (exchange->query.whole)
-		return position_format(&exchange->read.position, text);
+		return position_format(&exchange->read.position, exchange->query.topic, text);
 	snprintf(text, sizeof(text), "%020" PRId64, exchange->read.position.places->offset);
 	return text;
 }

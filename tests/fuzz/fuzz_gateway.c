@@ -31,7 +31,7 @@ try_position(const char *text, size_t size)
 {
 	struct position position = { 0 };
 
-	if (position_parse(&position, text, size)) {
+	if (position_parse(&position, "t", text, size)) {
 		require(position.count > 0 && position.count <= POSITION_PLACES_MAX && position.turn >= 0);
 		for (const struct place *place = position.places; place < position.places + position.count; place++)
 			require(position_find(&position, place->partition) == place && place->partition >= 0 &&

@@ -245,13 +245,21 @@ START_TEST(followers_of_many_partitions_leave_connections_for_others)
 }
 END_TEST
 
-START_TEST(text_that_is_compressed_or_wide_is_refused)
+START_TEST(text_that_is_compressed_wide_or_binary_is_refused)
 {
+	struct web web;
+
 	broker_start(&broker, &supervised);
 	web_expect_answer("POST /topics/t/0", NULL, "\x1f\x8b\x08 packed", 415, "Content-Encoding");
 	web_expect_answer("POST /topics/t/0", NULL, "\xff\xfe wide", 415, "UTF-16");
 	web_expect_answer("POST /topics/t/0?framing=lines", NULL, "\xff\xfe wide", 204, "Logbroker-First-Offset: 0\r\n");
 	web_expect_answer("POST /topics/t/0", "Content-Type: application/gzip\r\n", "\x1f\x8b\x08 packed", 204, NULL);
+	web = web_open();
+	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, "\x89PNG\r\n\x1a\n\0\0", 10), 0);
+	web_expect(&web, 415, "framing=none");
+	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, "\0\0truncated log\n", 16), 0);
+	web_expect(&web, 204, NULL);
+	web_close(&web);
 	session_end();
 }
 END_TEST
@@ -533,7 +541,7 @@ main(void)
 	tcase_add_test(failures, only_the_client_above_max_connections_is_refused);
 	tcase_add_test(failures, a_batch_above_the_brokers_frame_limit_is_split);
 	tcase_add_test(failures, followers_of_many_partitions_leave_connections_for_others);
-	tcase_add_test(failures, text_that_is_compressed_or_wide_is_refused);
+	tcase_add_test(failures, text_that_is_compressed_wide_or_binary_is_refused);
 	tcase_add_loop_test(failures, a_frozen_worker_stops_only_its_own_partitions, 0, 2);
 	tcase_add_test(failures, a_paused_partition_delays_no_other_append);
 	tcase_add_test(failures, a_replay_from_a_slow_disk_delays_no_other_reader);

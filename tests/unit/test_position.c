@@ -5,6 +5,7 @@
 #include <logbroker.h>
 
 #include "client/gateway/position.h"
+#include "common/crc32c.h"
 #include "tests/kit/unit.h"
 
 enum { ROUNDS = 200, NGINX_HEAD_BYTES = 4096, OTHER_HEADERS_BYTES = 900 };
@@ -40,7 +41,7 @@ static bool
 is_accepted(const char *text, size_t size)
 {
 	struct position position = { 0 };
-	bool accepted = position_parse(&position, text, size);
+	bool accepted = position_parse(&position, "t", text, size);
 
 	free(position.places);
 	return accepted;
@@ -53,10 +54,10 @@ START_TEST(a_position_survives_its_text_which_is_safe_in_a_url)
 
 	for (int round = 0; round < ROUNDS; round++) {
 		struct position written = choose_position(&state), read = { 0 };
-		size_t size = strlen(position_format(&written, text));
+		size_t size = strlen(position_format(&written, "t", text));
 
 		ck_assert_uint_eq(strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"), size);
-		ck_assert(position_parse(&read, text, size) && read.count == written.count && read.turn == written.turn);
+		ck_assert(position_parse(&read, "t", text, size) && read.count == written.count && read.turn == written.turn);
 		for (struct place *a = written.places, *b = read.places; a < written.places + written.count; a++, b++)
 			ck_assert(a->partition == b->partition && a->offset == b->offset && a->bytes == b->bytes && a->crc == b->crc &&
 			    (a->offset >= 0 || (a->since_ms == b->since_ms && a->back == b->back)));
@@ -71,7 +72,7 @@ START_TEST(a_text_that_is_cut_or_extended_is_refused)
 	uint32_t state = unit_seed();
 	struct position position = choose_position(&state);
 	char text[POSITION_TEXT_BYTES];
-	size_t size = strlen(position_format(&position, text));
+	size_t size = strlen(position_format(&position, "t", text));
 
 	for (size_t cut = 0; cut < size; cut++)
 		ck_assert_msg(!is_accepted(text, cut), "%.*s", (int)cut, text);
@@ -83,7 +84,7 @@ START_TEST(a_text_that_is_cut_or_extended_is_refused)
 }
 END_TEST
 
-/* Clients keep positions, so the first must stay valid. The others differ from it in one respect. */
+/* Clients keep positions, so the first must stay valid. The others differ from it in one respect, but get a right check. */
 static const char *const texts[] = {
 	"00000000000000000150002AB2EFH", "00000000000000000151002AB2EFH", "00000000000000000150003AB2EFH",
 	"00000000000000000150002AB2EF=", "00000000000000000150002AB2EFnA", "00000000000000000150002AB2E_____BH",
@@ -93,7 +94,32 @@ static const char *const texts[] = {
 
 START_TEST(only_the_exact_text_is_accepted)
 {
-	ck_assert_int_eq(is_accepted(texts[_i], strlen(texts[_i])), _i == 0);
+	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+	size_t size = strlen(texts[_i]);
+	uint32_t check = crc32c_extend(crc32c("t", 1), texts[_i], size);
+	char text[POSITION_TEXT_BYTES];
+
+	memcpy(text, texts[_i], size);
+	for (int shift = 0; shift < 24; shift += 6)
+		text[size++] = digits[check >> shift & 63];
+	ck_assert_int_eq(is_accepted(text, size), _i == 0);
+}
+END_TEST
+
+START_TEST(a_typo_or_another_topic_is_refused)
+{
+	uint32_t state = 1;
+	struct position position = choose_position(&state);
+	char text[POSITION_TEXT_BYTES];
+	size_t size = strlen(position_format(&position, "other", text));
+
+	ck_assert(!is_accepted(text, size));
+	for (size_t at = 0; at < size; at++) {
+		position_format(&position, "t", text);
+		text[at] = text[at] == 'B' ? 'C' : 'B';
+		ck_assert_msg(!is_accepted(text, size), "%s", text);
+	}
+	free(position.places);
 }
 END_TEST
 
@@ -112,7 +138,7 @@ START_TEST(each_step_gives_a_greater_text)
 		else
 			place->offset += 1 + choose_number(&state, 40);
 		position.turn = partition;
-		ck_assert_str_gt(position_format(&position, text), before);
+		ck_assert_str_gt(position_format(&position, "t", text), before);
 		memcpy(before, text, sizeof(text));
 	}
 	free(position.places);
@@ -128,7 +154,7 @@ START_TEST(a_full_position_passes_nginx)
 	for (int i = 0; i < POSITION_PLACES_MAX; i++)
 		ck_assert(position_add(&position, 500 * i, &far));
 	ck_assert(position_add(&position, 0, &far) && !position_add(&position, 1, &far));
-	ck_assert_uint_le(strlen(position_format(&position, text)), NGINX_HEAD_BYTES - OTHER_HEADERS_BYTES);
+	ck_assert_uint_le(strlen(position_format(&position, "t", text)), NGINX_HEAD_BYTES - OTHER_HEADERS_BYTES);
 	free(position.places);
 }
 END_TEST
@@ -142,6 +168,7 @@ main(void)
 	tcase_add_test(text, a_position_survives_its_text_which_is_safe_in_a_url);
 	tcase_add_test(text, a_text_that_is_cut_or_extended_is_refused);
 	tcase_add_loop_test(text, only_the_exact_text_is_accepted, 0, sizeof(texts) / sizeof(texts[0]));
+	tcase_add_test(text, a_typo_or_another_topic_is_refused);
 	tcase_add_test(text, each_step_gives_a_greater_text);
 	tcase_add_test(text, a_full_position_passes_nginx);
 	return unit_run(suite);
