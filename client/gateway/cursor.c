@@ -64,7 +64,7 @@ cursor_pass(struct cursor *cursor, const struct lb_record *last)
 	struct lb_fingerprint print = lb_record_fingerprint(last);
 
 	*cursor->place = (struct place){ cursor->place->partition, print.offset + 1, print.bytes, print.crc, -1, -1 };
-	cursor->incomparable = cursor->loose = false;
+	cursor->incomparable = cursor->loose = cursor->reported = false;
 	cursor->record_bytes = 0;
 }
 
@@ -91,6 +91,25 @@ cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct l
 		return REFUSE(409, "partition %d has another record at offset %" PRId64 " now: " OTHER_LOG, place->partition, record->offset);
 	cursor->doubted = !is_whole && !cursor->incomparable;
 	return true;
+}
+
+void
+cursor_take_error(struct cursor *cursor, enum lb_code code)
+{
+	enum cursor_trial trial = cursor->trial;
+
+	cursor->trial = CURSOR_NO_TRIAL;
+	cursor->misplaced = code == LB_OFFSET_OUT_OF_RANGE;
+	if (code != LB_STORAGE_FAILURE)
+		return;
+	if (!cursor->doubted || trial == CURSOR_TRY_PLACE) {
+		cursor->closed = true;
+	} else if (trial == CURSOR_NO_TRIAL) {
+		cursor->trial = CURSOR_TRY_PLACE;
+	} else {
+		cursor->doubted = false;
+		cursor->incomparable = true;
+	}
 }
 
 bool

@@ -10,12 +10,19 @@
 #define CURSOR_FOREACH(cursor, exchange) \
 	for (struct cursor *cursor = (exchange)->read.cursors; cursor != (exchange)->read.cursors + (exchange)->read.count; cursor++)
 
+/*
+ * If the record before the place cannot be read, either its segment is lost or the partition is closed. So the cursor tries the
+ * place itself. If that works, it tries the record again, because the partition may just have opened with another log.
+ */
+enum cursor_trial { CURSOR_NO_TRIAL, CURSOR_TRY_PLACE, CURSOR_TRY_AGAIN };
+
 struct cursor {
 	struct exchange *exchange;
 	struct place *place;		/* in the exchange's position */
 	struct uplink *link;		/* of its call, or the one that it follows */
 	TAILQ_ENTRY(cursor) entry;
 	int32_t group;
+	enum cursor_trial trial;
 	int64_t watermark;		/* -1: unknown */
 	size_t record_bytes;		/* of the next record to fetch, if an answer or the budget was too small for it */
 	size_t asked_bytes;		/* by the FETCH in flight */
@@ -23,7 +30,7 @@ struct cursor {
 	bool probing;			/* that call only checks the place */
 	bool queued;			/* in link->followers */
 	bool doubted;			/* the record before the place must be fetched, to compare or to learn its fingerprint */
-	bool incomparable;		/* that record is removed or damaged */
+	bool incomparable;		/* that record is removed, damaged or unreadable */
 	bool misplaced;			/* the broker has refused the offset; the next description says why */
 	bool loose;			/* the client does not know the offset yet, so it may move up to the log start */
 	bool closed, reported;		/* the partition is closed, and an event stream has said so */
@@ -47,6 +54,9 @@ void cursor_doubt(struct cursor *cursor);
 
 /* Takes what a walk has found at the offset before the place. The cursor stays doubted if the record is incomplete. */
 bool cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct lb_record *record);
+
+/* Notes why the cursor's call has failed. */
+void cursor_take_error(struct cursor *cursor, enum lb_code code);
 
 /* Answers that the offset is beyond the end. */
 bool cursor_refuse_end(struct cursor *cursor, int64_t watermark);

@@ -438,16 +438,9 @@ take_result(struct cursor *cursor, const struct lb_error *error)
 		cursor->link->progress_ns = clock_now_ns();
 	if (!exchange_resume(exchange))
 		return false;
-	if (error == NULL) {
-		cursor->reported = false;
+	if (error == NULL)
 		return true;
-	}
-	cursor->misplaced = error->code == LB_OFFSET_OUT_OF_RANGE;
-	/* Only a plain offset can lie directly after a range that is unreadable for good. */
-	if (error->code == LB_STORAGE_FAILURE && cursor->doubted && cursor->place->bytes == 0 && !exchange->query.whole)
-		cursor->doubted = false;
-	else
-		cursor->closed = error->code == LB_STORAGE_FAILURE;
+	cursor_take_error(cursor, error->code);
 	if (cursor->misplaced || error->code == LB_STORAGE_FAILURE) {
 		advance_reading(exchange);
 	} else {
@@ -466,7 +459,11 @@ on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_erro
 	if (!take_result(cursor, error))
 		return;
 	cursor_note_reader(cursor);
-	deliver_fetched(cursor, cursor->place->offset - cursor->doubted, fetched);
+	cursor->trial = cursor->trial == CURSOR_TRY_PLACE ? CURSOR_TRY_AGAIN : CURSOR_NO_TRIAL;
+	if (cursor->trial == CURSOR_TRY_AGAIN)
+		advance_reading(cursor->exchange);
+	else
+		deliver_fetched(cursor, cursor->place->offset - cursor->doubted, fetched);
 }
 
 static void
@@ -486,7 +483,8 @@ submit_call(struct cursor *cursor, struct lb_error *error)
 {
 	const struct place *place = cursor->place;
 	const char *topic = cursor->exchange->query.topic;
-	struct lb_fetch fetch = { topic, place->partition, place->offset - cursor->doubted, (int32_t)cursor->asked_bytes, 0, 0 };
+	bool compares = cursor->doubted && cursor->trial != CURSOR_TRY_PLACE;
+	struct lb_fetch fetch = { topic, place->partition, place->offset - compares, (int32_t)cursor->asked_bytes, 0, 0 };
 	struct lb_connection *connection = uplink_connect(cursor->link, error);
 
 	if (connection == NULL)
@@ -517,7 +515,7 @@ fetch_records(struct cursor *cursor, bool probing)
 			retry_reading(exchange, BUFFER_USED_UP);
 		return false;
 	}
-	cursor->probing = probing || (cursor->doubted && is_large);
+	cursor->probing = probing || (cursor->doubted && is_large) || cursor->trial == CURSOR_TRY_PLACE;
 	cursor->asked_bytes = MAX(cursor->probing ? 0 : room, record_bytes + RECORD_HEADER_BYTES);
 	exchange->link = cursor->link = link;
 	exchange->read.resting = true;

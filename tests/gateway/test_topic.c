@@ -405,6 +405,32 @@ START_TEST(a_closed_partition_holds_up_no_other)
 }
 END_TEST
 
+/* Each record has its own segment, and the second is lost. */
+START_TEST(an_unreadable_record_is_not_compared)
+{
+	char path[BROKER_PATH_BYTES], before[WEB_HEAD_BYTES];
+	struct web stream;
+
+	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .log = "segment_bytes = 2MiB\n", .in_memory = true });
+	web = web_open();
+	for (int letter = 'a'; letter <= 'c'; letter++)
+		append_text(0, make_record((char)letter, MIB + KIB));
+	read_topic("", 200);
+	memcpy(before, position, sizeof(before));
+	ck_assert_int_eq(*read_further("", 200), 'b');
+	broker_partition_path(&broker, "t", 0, 1, path, sizeof(path));
+	restart_after(format_text("rm %s", path));
+	ck_assert_int_eq(*read_further("", 200), 'c');
+	ck_assert_int_eq(*read_topic("last=1", 200), 'c');
+	stream = web_require_stream("GET /topics/t/0?live=sse&offset=2", NULL);
+	await_event(&stream, "data", "c\n");
+	web_close(&stream);
+	ck_assert_str_eq(read_topic(format_text("offset=%s", before), 200), "");
+	expect_text(web.head, "Logbroker-Closed-Partitions: 0\r\n");
+	end_test();
+}
+END_TEST
+
 /* ---- streams that outlive the broker ---- */
 
 static bool
@@ -689,6 +715,7 @@ main(void)
 	tcase_add_test(topic, a_removed_or_damaged_record_is_not_compared);
 	tcase_add_test(topic, an_added_partition_is_read_from_its_start);
 	tcase_add_test(topic, a_closed_partition_holds_up_no_other);
+	tcase_add_test(topic, an_unreadable_record_is_not_compared);
 	tcase_add_test(topic, a_stream_reads_a_closed_partition_when_it_opens);
 	tcase_add_loop_test(topic, an_open_stream_compares_after_it_has_lost_the_broker, 0, 4);
 	tcase_add_test(topic, an_idle_follower_of_8_partitions_takes_at_most_16_kib);
