@@ -420,6 +420,11 @@ uint64_t lb_producer_retried(const struct lb_producer *producer);
 /* Reports an outage that records wait for, such as LB_CANNOT_CONNECT, or LB_TIMED_OUT for a mute connection. LB_OK: there is none. */
 enum lb_code lb_producer_waiting(const struct lb_producer *producer, struct lb_error *error);
 /*
+ * Sends records again after LB_STORAGE_FAILURE, in order, until they time out; lb_producer_waiting reports that code meanwhile.
+ * Each partition then has one request in flight. Call it before the first record. Needs at_least_once, and not LB_ACK_NONE.
+ */
+enum lb_code lb_producer_wait_for_space(struct lb_producer *producer, struct lb_error *error);
+/*
  * From now on, delivery_timeout_ms and the timeout of lb_producer_close measure silence. They start again with each answer
  * on a record's connection, and while the oldest request there is still travelling to the broker.
  */

@@ -240,6 +240,14 @@ set_retry(struct options *options, const char *value)
 }
 
 static const char *
+set_wait_for_space(struct options *options, const char *value)
+{
+	(void)value;
+	options->wait_for_space = true;
+	return NULL;
+}
+
+static const char *
 set_on_bad_record(struct options *options, const char *value)
 {
 	options->skip_bad_records = strcmp(value, "skip") == 0;
@@ -483,6 +491,7 @@ static const struct option option_table[] = {
 	{ "--linger", "TIME", VERB_PRODUCE, set_linger, NULL, "wait up to TIME to fill a batch [5ms]" },
 	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, NULL, "print partition and offset of each acknowledged record" },
 	{ "--retry", NULL, VERB_PRODUCE, set_retry, NULL, "after a broker crash, send unanswered records again: at least once" },
+	{ "--wait-for-space", NULL, VERB_PRODUCE, set_wait_for_space, NULL, "with --retry: wait while the broker's disk is full" },
 	{ "--on-bad-record", "WHAT", VERB_PRODUCE, set_on_bad_record, bad_records,
 	    "fail, or skip and count: a record that is too large or malformed [fail]" },
 	{ "--record-size", "SIZE", VERB_BENCH, set_record_size, NULL, "bytes in a record [100]" },
@@ -785,6 +794,10 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return "only one of -p, -k and --key-delim can choose the partition";
 	if (options->offsets && options->ack == LB_ACK_NONE)
 		return "--offsets needs answers from the broker; use -a written or -a forced";
+	if (options->wait_for_space && !options->retry)
+		return "--wait-for-space needs --retry: after a failed flush, a refused record may be in the log";
+	if (options->wait_for_space && options->ack == LB_ACK_NONE)
+		return "--wait-for-space needs answers from the broker; use -a written or -a forced";
 	if (options->linger_ms >= (options->timeout_ms != 0 ? options->timeout_ms : OPTIONS_TIMEOUT_MS))
 		return "--linger must be less than --timeout";
 	if (verb->bit == VERB_PRODUCE && !text && !options->offsets)

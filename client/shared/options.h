@@ -40,6 +40,7 @@ struct options {
 	int linger_ms;
 	bool offsets;
 	bool retry;			/* send records again whose outcome is unknown */
+	bool wait_for_space;
 	bool skip_bad_records;
 
 	/* produce and the readers */

@@ -113,6 +113,21 @@ note_refusal(struct produce *produce, const struct underway_record *record, int3
 	}
 }
 
+/* Says when a wait for space begins and ends. `code` is that of lb_producer_waiting. */
+static void
+say_wait_for_space(struct produce *produce, enum lb_code code, const struct lb_error *cause)
+{
+	if (code == LB_STORAGE_FAILURE && !produce->waits_for_space) {
+		produce->waits_for_space = true;
+		tool_say("%s: waiting for space: %s", produce->topic_name, cause->text);
+	} else if (code == LB_OK && produce->waits_for_space && produce->producer != NULL && produce->failure.code == LB_OK) {
+		produce->waits_for_space = false;
+		produce->retried = lb_producer_retried(produce->producer);
+		tool_say("%s: the broker takes records again; after a failed flush or a crash, up to %" PRIu64 " may be doubled",
+		    produce->topic_name, produce->retried);
+	}
+}
+
 /* A restart of the broker is routine, so only a silent or a long outage is reported. */
 static void
 say_outage(struct produce *produce)
@@ -120,7 +135,8 @@ say_outage(struct produce *produce)
 	struct lb_error cause;
 	enum lb_code code = lb_producer_waiting(produce->producer, &cause);
 
-	if (code == LB_OK) {
+	say_wait_for_space(produce, code, &cause);
+	if (code == LB_OK || code == LB_STORAGE_FAILURE) {
 		produce->outage_due_ns = 0;
 		return;
 	}
@@ -138,7 +154,7 @@ account_say_retried(struct produce *produce)
 	uint64_t retried = produce->producer == NULL ? 0 : lb_producer_retried(produce->producer);
 
 	say_outage(produce);
-	if (retried <= produce->retried)
+	if (retried <= produce->retried || produce->waits_for_space)
 		return;
 	tool_say("%s: connection lost, sending again; %" PRIu64 " record%s may be doubled so far", produce->topic_name, retried,
 	    retried == 1 ? "" : "s");

@@ -15,7 +15,8 @@
 static const struct verb verbs[] = {
 	{ "produce", "TOPIC [FILE...]", "send records, from files or standard input",
 	    "  logbroker produce events < events.txt\n"
-	    "  tail -n 0 -F app.log | logbroker produce --retry --timeout off --on-bad-record skip -p 0 app-log\n"
+	    "  tail -n 0 -F app.log |\n"
+	    "    logbroker produce --retry --wait-for-space --timeout off --on-bad-record skip -p 0 app-log\n"
 	    "      (tail keeps no position: lines that are written while it is not running are never sent)\n"
 	    "  logbroker produce --key-delim : -a forced orders orders.txt\n"
 	    "  logbroker produce --framing none -k thumb images cat.jpg dog.jpg\n"

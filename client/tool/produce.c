@@ -328,7 +328,7 @@ check_inputs(const struct options *options)
 
 /* ---- the end ---- */
 
-/* The library ends each record after a silence of the timeout. With --timeout off, a signal must still be able to end the wait. */
+/* The library ends each record after a silence of the timeout. A signal must still be able to end a wait that has no limit. */
 static void
 await_receipts(struct produce *produce)
 {
@@ -336,9 +336,10 @@ await_receipts(struct produce *produce)
 
 	while (produce->producer != NULL && account_outstanding(produce) > 0) {
 		int64_t before = account_outstanding(produce);
+		bool endless = produce->options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS || produce->waits_for_space;
 
 		wait_for_event(produce, -1, -1);
-		if (account_outstanding(produce) < before || !tool_stopped() || produce->options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS)
+		if (account_outstanding(produce) < before || !tool_stopped() || !endless)
 			progress_ns = clock_now_ns();
 		else if ((clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= PRODUCE_STOP_MS)
 			account_give_up(produce);
@@ -437,6 +438,7 @@ open_topic(struct produce *produce)
 	how.at_least_once = options->retry;
 	how.delivery_timeout_ms = options->timeout_ms;
 	if (lb_producer_open(&produce->producer, options->address, &how, &error) != LB_OK ||
+	    (options->wait_for_space && lb_producer_wait_for_space(produce->producer, &error) != LB_OK) ||
 	    reach_topic(produce, &error) != LB_OK)
 		return verb_report_not_opened(options, &error);
 	lb_producer_limit_silence(produce->producer);

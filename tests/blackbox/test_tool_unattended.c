@@ -16,6 +16,11 @@
 	"spoil() { head -c $2 /dev/zero | tr '\\0' $1 | dd of=$log bs=8192 seek=1 conv=notrunc status=none; }\n" \
 	"unflush() { rm data/*.stopped data/t-0/*.index; }\n"
 
+/* `limit BYTES` makes the worker's writes fail beyond that size of a file, as on a full disk. */
+#define LIMIT_FILES \
+	"limit() { for pid in $(logbroker --control control.sock status -o json | grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n'); do\n" \
+	"  prlimit --pid $pid --fsize=$1:; done; }\n"
+
 static const struct script scripts[] = {
 	{ "a line that is too long is skipped and counted",
 	    "(echo a; head -c 20000000 /dev/zero; echo; echo b) | logbroker produce --on-bad-record skip t; echo exit $?\n"
@@ -42,6 +47,15 @@ static const struct script scripts[] = {
 	    "echo k:a >&3; await test -s out; broker stop; printf 'k:b\\nbad\\n' >&3; await grep -q skipped err\n"
 	    "kill $!; wait $!; echo exit $?; grep -o '1 records acknowledged' err; broker start",
 	    "exit 7\n1 records acknowledged\n", NULL },
+	{ "a producer waits for space, and then stores each line once and in order",
+	    LIMIT_FILES
+	    "limit 300000; seq 200000 >in; logbroker produce --retry --wait-for-space --batch-records 100000 t2 in 2>err &\n"
+	    "await grep -q 'waiting for space' err; limit unlimited; wait $!; echo exit $?; cut -d ' ' -f 3-5 err\n"
+	    "for p in 0 1; do logbroker consume t2/$p | sort -nc; done; logbroker consume t2 | sort -n | cmp - in && echo same",
+	    "exit 0\nwaiting for space:\nthe broker takes\nsame\n", NULL },
+	{ "waiting for space needs --retry and acknowledgements",
+	    "for options in '' '--retry -a none'; do logbroker produce --wait-for-space $options t </dev/null; echo exit $?; done",
+	    "exit 2\nexit 2\n", "--wait-for-space needs --retry" },
 	{ "the timeout covers a name service that does not answer",
 	    "for verb in ping 'produce t' 'follow t'; do\n"
 	    "  (ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 timeout -s KILL 20 env LD_PRELOAD=$build/tests/faults/resolver.so \\\n"

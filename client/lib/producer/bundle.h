@@ -42,7 +42,8 @@ struct lb_bundle {
 	size_t charged_bytes;		/* of the producer's memory_bytes */
 	bool open;			/* lingers in the accumulator, and cannot be sent yet */
 	bool in_flight;			/* a connection has the frame: its memory must stay */
-	bool maybe_sent;		/* by a connection that was lost: at_least_once */
+	bool maybe_sent;		/* by a connection that was lost, or before a failed flush: at_least_once */
+	bool waits_for_space;		/* the broker has refused it; see lb_producer_wait_for_space */
 	bool settled;			/* the outcome is known; stands in the list of those to be told until told */
 	bool delivered;			/* has been told */
 

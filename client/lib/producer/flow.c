@@ -17,13 +17,13 @@ lb_producer_limit_silence(struct lb_producer *producer)
 	producer->limits_silence = true;
 }
 
-/* Waiting would make no room soon while the broker is away, or while all batches are in a long linger. */
+/* Waiting would make no room soon while the broker is away or full, or while all batches are in a long linger. */
 bool
 lb_producer_is_ahead(const struct lb_producer *producer)
 {
 	bool answer_due = producer->options.linger_ms <= FLOW_LINGER_MS;
 
-	if (producer->held_bytes <= FLOW_FIRST_BYTES + producer->recent_bytes)
+	if (producer->held_bytes <= FLOW_FIRST_BYTES + producer->recent_bytes || producer->refused_bundles > 0)
 		return false;
 	for (const struct lb_link *link = producer->links; link != NULL; link = link->next) {
 		if (!link->opened && !TAILQ_EMPTY(&link->ready) && link->backoff.wait_ns > 0)

@@ -79,9 +79,12 @@ lb_groups_link(struct lb_producer *producer, int32_t group)
 	return link;
 }
 
+/* A producer that waits for space sends one request at a time, because a second one could overtake a refused one. */
 static bool
 has_something(const struct lb_partition *partition)
 {
+	if (partition->paused || (partition->in_flight > 0 && partition->topic->producer->waits_for_space))
+		return false;
 	return partition->unsent != NULL && !partition->unsent->open;
 }
 

@@ -24,6 +24,8 @@ settle(struct lb_bundle *bundle)
 		partition->unsent = TAILQ_NEXT(bundle, of_partition);
 	TAILQ_REMOVE(&partition->bundles, bundle, of_partition);
 	TAILQ_REMOVE(&producer->by_age, bundle, by_age);
+	producer->refused_bundles -= bundle->waits_for_space;
+	bundle->waits_for_space = false;
 	bundle->settled = true;
 	TAILQ_INSERT_TAIL(&producer->settled, bundle, queue);
 }

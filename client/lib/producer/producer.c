@@ -243,6 +243,16 @@ lb_producer_retried(const struct lb_producer *producer)
 }
 
 enum lb_code
+lb_producer_wait_for_space(struct lb_producer *producer, struct lb_error *error)
+{
+	if (producer == NULL || !producer->options.at_least_once || producer->options.ack == LB_ACK_NONE || producer->bundles_begun > 0)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1,
+		    "waiting for space needs a producer with at_least_once and acknowledgements, before its first record");
+	producer->waits_for_space = true;
+	return LB_OK;
+}
+
+enum lb_code
 lb_producer_waiting(const struct lb_producer *producer, struct lb_error *error)
 {
 	for (const struct lb_link *link = producer != NULL ? producer->links : NULL; link != NULL; link = link->next) {
@@ -254,6 +264,9 @@ lb_producer_waiting(const struct lb_producer *producer, struct lb_error *error)
 			*error = link->failure;
 		return (enum lb_code)link->failure.code;
 	}
+	if (producer != NULL && producer->refused_bundles > 0)
+		return lb_error_set(error, LB_STORAGE_FAILURE, NULL, -1, -1,
+		    "%s refuses records; its disk may be full or failing; the broker's log says why", producer->address);
 	return LB_OK;
 }
 

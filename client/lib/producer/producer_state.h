@@ -38,6 +38,7 @@ struct lb_partition {
 	size_t expected_bytes;		/* of the next frame: what the last one had */
 	struct lb_link *home;		/* of its group, as METADATA said last */
 	struct lb_link *link;		/* where it sends: not another one while something is in flight, or order is lost */
+	bool paused;			/* after a refusal for lack of space, until the producer's resume_ns */
 	bool ready;			/* stands in link->ready */
 	TAILQ_ENTRY(lb_partition) by_turn;
 };
@@ -100,6 +101,9 @@ struct lb_producer {
 	bool limits_silence;		/* see lb_producer_limit_silence; only then the next two are set */
 	int64_t progress_ns;		/* CLOCK_MONOTONIC of the last progress on any link */
 	int64_t watch_due_ns;		/* on the stopwatch */
+	bool waits_for_space;		/* see lb_producer_wait_for_space; only then the next two are set */
+	int32_t refused_bundles;	/* that wait for space */
+	int64_t resume_ns;		/* on the stopwatch: when paused partitions send again; 0: none is paused */
 	uint64_t recent_bytes;		/* charged for bundles that were answered lately, as of recent_ms */
 	int64_t recent_ms;
 	uint64_t bundles_begun;

@@ -17,6 +17,8 @@
 #include "common/clock.h"
 #include "common/codec.h"
 
+enum { SENDER_PAUSE_TICKS = 4 };	/* of the stopwatch: a second, or a quarter of a shorter timeout */
+
 void
 lb_sender_close(struct lb_bundle *bundle)
 {
@@ -56,11 +58,38 @@ take_answer(struct lb_bundle *bundle, const struct lb_answer *answer)
 	}
 }
 
+/* Puts the bundle back in its place. `sent`: its records may be in the log. */
+static void
+requeue(struct lb_bundle *bundle, bool sent)
+{
+	struct lb_partition *partition = bundle->partition;
+
+	if (sent && !bundle->maybe_sent)
+		partition->topic->producer->retried += (uint64_t)bundle->record_count;
+	bundle->maybe_sent |= sent;
+	if (partition->unsent == NULL || bundle->number < partition->unsent->number)
+		partition->unsent = bundle;
+}
+
+static void
+pause_partition(struct lb_bundle *refused)
+{
+	struct lb_partition *partition = refused->partition;
+	struct lb_producer *producer = partition->topic->producer;
+
+	producer->refused_bundles += !refused->waits_for_space;
+	refused->waits_for_space = true;
+	requeue(refused, true);
+	partition->paused = true;
+	partition->topic->refresh_ns = 0;
+	if (producer->resume_ns == 0)
+		producer->resume_ns = producer->stopwatch.counted_ns + SENDER_PAUSE_TICKS * producer->stopwatch.tick_ns;
+}
+
 static void
 come_back(struct lb_bundle *bundle, const struct lb_error *error)
 {
-	struct lb_partition *partition = bundle->partition;
-	struct lb_producer *producer = partition->topic->producer;
+	struct lb_producer *producer = bundle->partition->topic->producer;
 	bool sent = error->code == LB_OUTCOME_UNKNOWN;
 
 	if (sent && !producer->options.at_least_once) {
@@ -71,11 +100,7 @@ come_back(struct lb_bundle *bundle, const struct lb_error *error)
 			lb_outcome_failed(bundle, LB_OUTCOME_UNKNOWN, lb_operation_reason(error));
 		return;
 	}
-	if (sent && !bundle->maybe_sent)
-		producer->retried += (uint64_t)bundle->record_count;
-	bundle->maybe_sent |= sent;
-	if (partition->unsent == NULL || bundle->number < partition->unsent->number)
-		partition->unsent = bundle;
+	requeue(bundle, sent);
 }
 
 static void
@@ -97,6 +122,8 @@ on_answer(void *context, const struct lb_answer *answer, const struct lb_error *
 		link->given_up--;
 		if (bundle->delivered)
 			lb_outcome_recycle(link->producer, bundle);
+	} else if (error == NULL && link->producer->waits_for_space && answer->error_code == LB_STORAGE_FAILURE) {
+		pause_partition(bundle);
 	} else if (error == NULL) {
 		take_answer(bundle, answer);
 	} else if (error->code == LB_RECORD_TOO_LARGE) {
@@ -218,12 +245,26 @@ give_up(struct lb_bundle *bundle)
 	lb_groups_schedule(partition);
 }
 
+static void
+resume_partitions(struct lb_producer *producer)
+{
+	producer->resume_ns = 0;
+	for (struct lb_topic *topic = producer->topics; topic != NULL; topic = topic->next) {
+		for (int32_t i = 0; i < topic->partition_count; i++) {
+			topic->partitions[i].paused = false;
+			lb_groups_schedule(&topic->partitions[i]);
+		}
+	}
+}
+
 void
 lb_sender_expire(struct lb_producer *producer, int64_t now_ns)
 {
 	int64_t waited_ns = lb_stopwatch_read(&producer->stopwatch, now_ns);
 	struct lb_bundle *bundle, *next;
 
+	if (producer->resume_ns != 0 && waited_ns >= producer->resume_ns)
+		resume_partitions(producer);
 	lb_flow_watch_links(producer);
 	for (bundle = TAILQ_FIRST(&producer->by_age); bundle != NULL && waited_ns >= bundle->expires_ns; bundle = next) {
 		next = TAILQ_NEXT(bundle, by_age);

@@ -231,7 +231,7 @@ begin_bundle(struct lb_partition *partition, size_t expected_bytes)
 	bundle->expires_ns = reading_ns + get_timeout_ns(producer);
 	bundle->grows_until_ns = reading_ns + get_timeout_ns(producer) / 16;
 	bundle->charged_bytes = 0;
-	bundle->open = bundle->in_flight = bundle->maybe_sent = bundle->settled = bundle->delivered = false;
+	bundle->open = bundle->in_flight = bundle->maybe_sent = bundle->waits_for_space = bundle->settled = bundle->delivered = false;
 	TAILQ_INSERT_TAIL(&partition->bundles, bundle, of_partition);
 	TAILQ_INSERT_TAIL(&producer->by_age, bundle, by_age);
 	if (partition->unsent == NULL)
