@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/resource.h>
@@ -18,7 +19,8 @@
 #include "common/board.h"
 #include "common/clock.h"
 
-enum { WORD_BITS = 64, KEY_BITS = 32, PRIVATE_ROOT = ROSTER_ROWS, INCOMPLETE_S = 60 };
+enum { WORD_BITS = 64, KEY_BITS = 32, PRIVATE_ROOT = ROSTER_ROWS, INCOMPLETE_S = 60, ADDRESSES = 4096, HINTS = 4093 };
+enum { UNCOUNTED, COUNTED_BY_SUPERVISOR, COUNTED_AT_REFUSAL };
 
 #define SECONDS(s) ((s) * (int64_t)CLOCK_NS_PER_S)
 
@@ -27,8 +29,11 @@ struct row {
 	uint32_t key, children[2];
 	uint32_t state;					/* enum roster_state */
 	board_counter position, active_ns;
-	board_counter records, earlier_records;		/* in the ROSTER_RATE_S period of active_ns, and in the one before */
-	int64_t since_ns;
+	board_counter records, earlier_records;		/* after mark_ns, and from since_ns to mark_ns */
+	int64_t since_ns, mark_ns;			/* times of activity, at least ROSTER_RATE_S apart; equal at first */
+	int64_t closed_ns;				/* 0: the connection is open */
+	int64_t sent_end;				/* see roster_note_sent */
+	_Atomic uint32_t counted;			/* as overtaken; the only field that the supervisor writes too */
 	uint32_t root;
 	pid_t holder;					/* only in a root */
 	struct roster_peer peer;
@@ -40,6 +45,15 @@ struct table {
 	_Atomic uint64_t used[ROSTER_ROWS / WORD_BITS];
 	struct row rows[];		/* followed by each partition's counter of overtaken reads */
 };
+
+/* The gateway's rows of closed connections: one tree for each address. */
+static struct address {
+	struct access_entry self;
+	struct roster_ticket ticket;
+	int64_t closed_ns;
+} addresses[ADDRESSES];
+static size_t address_count;
+static uint32_t hints[HINTS];	/* rows of finished HTTP reads, by key and position */
 
 static struct table *table;
 static _Atomic int64_t *overtaken;
@@ -183,9 +197,9 @@ find_link(struct roster_ticket *ticket, uint32_t key)
 	return link;
 }
 
-/* Returns NULL if the table is full, and for a connection on the private socket. */
+/* Returns NULL if the table is full, and for a connection on the private socket. `known` is the peer, or NULL. */
 static struct row *
-add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, int64_t position, int64_t now_ns)
+add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, const struct roster_peer *known, int64_t now_ns)
 {
 	const struct row *root = get_row(ticket->root);
 	struct roster_peer peer;
@@ -193,7 +207,9 @@ add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, int64_t posi
 
 	if (table == NULL || ticket->root == PRIVATE_ROOT || now_ns < retry_ns[key % 2])
 		return NULL;
-	if (root == NULL && !identify_peer(ticket, &peer)) {
+	if (known != NULL) {
+		peer = *known;
+	} else if (root == NULL && !identify_peer(ticket, &peer)) {
 		ticket->root = PRIVATE_ROOT;
 		return NULL;
 	}
@@ -204,73 +220,208 @@ add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, int64_t posi
 		retry_ns[key % 2] = now_ns + SECONDS(1);
 		return NULL;
 	}
-	*row = (struct row){ .key = key, .position = position, .active_ns = now_ns, .since_ns = now_ns, .root = ticket->root,
+	*row = (struct row){ .key = key, .state = ROSTER_HIDDEN, .root = ticket->root,
 		.holder = root != NULL ? 0 : getpid(), .peer = root != NULL ? root->peer : peer };
 	row->connection = root != NULL ? root->connection : ++table->last_connection;
 	return row;
 }
 
-/* Moves the row's counts on to the period of `now_ns`. */
-static void
-age_counts(struct row *row, int64_t now_ns)
+/* With `adds`, a new address gets an entry if one is free. */
+static struct address *
+find_address(const struct access_entry *self, bool adds, int64_t now_ns)
 {
-	int64_t periods = now_ns / SECONDS(ROSTER_RATE_S) - board_get(&row->active_ns) / SECONDS(ROSTER_RATE_S);
+	struct address *spare = addresses + address_count;
 
-	if (periods <= 0)
-		return;
-	board_set(&row->earlier_records, periods == 1 ? board_get(&row->records) : 0);
-	board_set(&row->records, 0);
+	for (struct address *address = addresses; address < addresses + address_count; address++) {
+		if (memcmp(&address->self, self, sizeof(*self)) == 0)
+			return address;
+		if (now_ns - address->closed_ns > SECONDS(ROSTER_CLOSED_S))
+			spare = address;
+	}
+	if (!adds || spare == addresses + ADDRESSES)
+		return NULL;
+	address_count += spare == addresses + address_count;
+	roster_remove(spare->ticket.root);
+	*spare = (struct address){ .self = *self };
+	return spare;
 }
 
 static void
+copy_progress(struct row *to, const struct row *from)
+{
+	board_set(&to->position, from->position);
+	board_set(&to->active_ns, from->active_ns);
+	board_set(&to->records, from->records);
+	board_set(&to->earlier_records, from->earlier_records);
+	to->since_ns = from->since_ns;
+	to->mark_ns = from->mark_ns;
+	to->counted = from->counted;
+}
+
+static uint32_t *
+find_hint(uint32_t key, int64_t position)
+{
+	return &hints[((uint64_t)position * ROSTER_ROWS + key) % HINTS];
+}
+
+/* An HTTP client may go on over another connection. Returns the row of its previous request, open or closed, or NULL. */
+static struct row *
+find_previous(const struct row *row, int64_t position, int64_t now_ns)
+{
+	struct row *other = get_row(*find_hint(row->key, position));
+	struct address *address;
+
+	if (other != NULL && other->connection != 0 && other->peer.is_http && other->state == ROSTER_FINISHED && other->key == row->key &&
+	    other->position == position && memcmp(&other->peer.self, &row->peer.self, sizeof(row->peer.self)) == 0)
+		return other;
+	address = find_address(&row->peer.self, false, now_ns);
+	other = address != NULL ? get_row(*find_link(&address->ticket, row->key)) : NULL;
+	return other != NULL && other->state != ROSTER_HIDDEN ? other : NULL;
+}
+
+/* Returns the key's row, or NULL. It begins anew if it is hidden, or has finished at another position. */
+static struct row *
+open_row(struct roster_ticket *ticket, uint32_t key, int64_t position, int64_t now_ns)
+{
+	uint32_t *link = find_link(ticket, key);
+	struct row *row = get_row(*link) != NULL ? get_row(*link) : add_row(ticket, link, key, NULL, now_ns), *previous;
+
+	if (row == NULL || (row->state != ROSTER_HIDDEN && (row->state != ROSTER_FINISHED || row->position == position)))
+		return row;
+	previous = ticket->is_http ? find_previous(row, position, now_ns) : NULL;
+	copy_progress(row, &(struct row){ .position = position, .active_ns = now_ns, .since_ns = now_ns, .mark_ns = now_ns });
+	if (previous != NULL && previous->position == position)
+		copy_progress(row, previous);
+	if (previous != NULL)
+		previous->state = ROSTER_HIDDEN;
+	return row;
+}
+
+/* A period of the rate ends at an activity. A long pause is a period of its own, so an earlier burst does not count in it. */
+static void
 note_activity(struct row *row, uint64_t records, enum roster_state state, int64_t now_ns)
 {
-	age_counts(row, now_ns);
-	board_set(&row->records, (int64_t)((uint64_t)board_get(&row->records) + records));
+	if (now_ns - board_get(&row->active_ns) >= SECONDS(ROSTER_RATE_S))
+		row->mark_ns = board_get(&row->active_ns);
+	else
+		records += (uint64_t)board_get(&row->records);
+	if (now_ns - row->mark_ns >= SECONDS(ROSTER_RATE_S)) {
+		board_set(&row->earlier_records, (int64_t)records);
+		row->since_ns = row->mark_ns;
+		row->mark_ns = now_ns;
+		records = 0;
+	}
+	board_set(&row->records, (int64_t)records);
 	board_set(&row->active_ns, now_ns);
 	row->state = state;
+}
+
+static void
+move_reader(struct row *row, int64_t position, enum roster_state state, int64_t now_ns)
+{
+	int64_t before = board_get(&row->position);
+
+	board_set(&row->position, position);
+	row->sent_end = 0;
+	note_activity(row, position > before ? (uint64_t)position - (uint64_t)before : 0, state, now_ns);
+	if (state == ROSTER_FINISHED)
+		*find_hint(row->key, position) = (uint32_t)(row - table->rows);
 }
 
 void
 roster_note_read(struct roster_ticket *ticket, int32_t partition, int64_t position, enum roster_state state, int64_t now_ns)
 {
-	uint32_t key = make_key(partition, ROSTER_READER), *link = find_link(ticket, key);
-	struct row *row = get_row(*link) != NULL ? get_row(*link) : add_row(ticket, link, key, position, now_ns);
-	int64_t before;
+	struct row *row = open_row(ticket, make_key(partition, ROSTER_READER), position, now_ns);
 
 	if (row == NULL)
 		return;
-	before = board_get(&row->position);
-	board_set(&row->position, position);
-	note_activity(row, position > before ? (uint64_t)position - (uint64_t)before : 0, state, now_ns);
+	if (row->counted != UNCOUNTED && position != board_get(&row->position))
+		row->counted = UNCOUNTED;
+	/* An HTTP reader moves with the answer, so its rate is measured from answer to answer. */
+	if (ticket->is_http && state == ROSTER_ACTIVE && (row->state == ROSTER_FINISHED || row->state == ROSTER_HIDDEN))
+		row->state = state;
+	else
+		move_reader(row, position, state, now_ns);
+}
+
+void
+roster_note_sent(struct roster_ticket *ticket, int32_t partition, int64_t end)
+{
+	struct row *row = get_row(*find_link(ticket, make_key(partition, ROSTER_READER)));
+
+	if (row != NULL)
+		row->sent_end = end;
 }
 
 void
 roster_note_write(struct roster_ticket *ticket, int32_t partition, int64_t records, int64_t now_ns)
 {
-	uint32_t key = make_key(partition, ROSTER_WRITER), *link = find_link(ticket, key);
-	struct row *row = get_row(*link);
+	uint32_t key = make_key(partition, ROSTER_WRITER);
+	struct row *row;
 
-	if (row == NULL) {
+	if (!ticket->is_http && get_row(*find_link(ticket, key)) == NULL) {
 		/* Some producers read once, to find out where to resume. They must not stay as readers that fall behind. */
 		struct row *reader = get_row(*find_link(ticket, make_key(partition, ROSTER_READER)));
 
 		if (reader != NULL)
 			reader->state = ROSTER_FINISHED;
-		row = add_row(ticket, link, key, 0, now_ns);
 	}
+	row = open_row(ticket, key, 0, now_ns);
 	if (row != NULL)
-		note_activity(row, (uint64_t)records, ticket->is_http ? ROSTER_FINISHED : ROSTER_ACTIVE, now_ns);
+		note_activity(row, (uint64_t)records, ROSTER_ACTIVE, now_ns);
 }
 
 void
 roster_note_overtaken(struct roster_ticket *ticket, int32_t partition, int64_t offset, bool only_known, int64_t now_ns)
 {
-	if (only_known && get_row(*find_link(ticket, make_key(partition, ROSTER_READER))) == NULL)
+	uint32_t key = make_key(partition, ROSTER_READER);
+	bool is_counted;
+	struct row *row;
+
+	if (only_known && get_row(*find_link(ticket, key)) == NULL)
 		return;
-	roster_note_read(ticket, partition, offset, ticket->is_http ? ROSTER_FINISHED : ROSTER_ACTIVE, now_ns);
-	if (ticket->root != PRIVATE_ROOT && (uint32_t)partition < partition_count)
+	row = open_row(ticket, key, offset, now_ns);
+	is_counted = row != NULL && atomic_exchange(&row->counted, COUNTED_AT_REFUSAL) == COUNTED_BY_SUPERVISOR;
+	if (row != NULL)
+		move_reader(row, offset, ticket->is_http ? ROSTER_FINISHED : ROSTER_ACTIVE, now_ns);
+	if (!is_counted && ticket->root != PRIVATE_ROOT && (uint32_t)partition < partition_count)
 		overtaken[partition]++;
+}
+
+static void
+keep_tree(uint32_t index, struct roster_ticket *to, int depth, int64_t now_ns)
+{
+	const struct row *row = get_row(index);
+	struct row *kept;
+	uint32_t *link;
+
+	if (row == NULL || depth > KEY_BITS)
+		return;
+	keep_tree(row->children[0], to, depth + 1, now_ns);
+	keep_tree(row->children[1], to, depth + 1, now_ns);
+	link = find_link(to, row->key);
+	if (row->state == ROSTER_HIDDEN || (get_row(*link) == NULL && add_row(to, link, row->key, &row->peer, now_ns) == NULL))
+		return;
+	kept = &table->rows[*link];
+	copy_progress(kept, row);
+	kept->peer = row->peer;
+	kept->closed_ns = now_ns;
+	kept->state = ROSTER_FINISHED;
+}
+
+void
+roster_close_http(const struct roster_ticket *ticket, int64_t now_ns)
+{
+	const struct row *root = get_row(ticket->root);
+	struct address *address = root != NULL ? find_address(&root->peer.self, true, now_ns) : NULL;
+
+	if (address != NULL) {
+		address->closed_ns = now_ns;
+		keep_tree(ticket->root, &address->ticket, 0, now_ns);
+	} else if (root != NULL) {
+		board_set(&table->full_ns, now_ns);
+	}
+	roster_remove(ticket->root);
 }
 
 /* ---- The supervisor ---- */
@@ -317,7 +468,27 @@ copy_row(const struct row *row, struct row *copy)
 	atomic_thread_fence(memory_order_acquire);
 	return connection > 0 && row->connection == connection && get_row(copy->root) != NULL &&
 	    get_row(copy->root)->connection == connection && copy->key / 2 < partition_count && copy->peer.pid >= 0 &&
-	    (copy->position | copy->active_ns | copy->since_ns | copy->records | copy->earlier_records) >= 0;
+	    (copy->position | copy->active_ns | copy->since_ns | copy->mark_ns | copy->closed_ns | copy->records | copy->earlier_records) >= 0;
+}
+
+static bool
+is_listed(const struct row *row, int64_t now_ns)
+{
+	if (row->state == ROSTER_HIDDEN || (row->closed_ns != 0 && now_ns - row->closed_ns > SECONDS(ROSTER_CLOSED_S)))
+		return false;
+	return row->peer.is_http || row->state != ROSTER_FINISHED || now_ns - row->active_ns <= SECONDS(ROSTER_LINGER_S);
+}
+
+/* The rate holds during a pause as long as the last period. Then it falls, and after two periods it is 0. */
+static double
+compute_rate(const struct row *row, int64_t now_ns)
+{
+	int64_t period_ns = row->state == ROSTER_WAITING ? 0 : MAX(row->mark_ns - row->since_ns, 0);
+	int64_t span_ns = MAX(row->active_ns, now_ns - period_ns) - row->since_ns;
+
+	if ((now_ns - row->active_ns) / 2 > MAX(period_ns, SECONDS(ROSTER_RATE_S)))
+		return 0;
+	return ((double)row->records + (double)row->earlier_records) * CLOCK_NS_PER_S / (double)MAX(span_ns, SECONDS(1));
 }
 
 bool
@@ -326,18 +497,28 @@ roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry)
 	struct row copy;
 
 	for (const struct row *row; (row = next_used_row(cursor)) != NULL;) {
-		int64_t span_ns;
-
-		if (!copy_row(row, &copy) || (copy.state == ROSTER_FINISHED && now_ns - copy.active_ns > SECONDS(ROSTER_LINGER_S)))
+		if (!copy_row(row, &copy) || !is_listed(&copy, now_ns))
 			continue;
-		age_counts(&copy, now_ns);
-		span_ns = MIN(SECONDS(ROSTER_RATE_S) + now_ns % SECONDS(ROSTER_RATE_S), MAX(now_ns - copy.since_ns, SECONDS(1)));
 		*entry = (struct roster_entry){ copy.connection, copy.peer, (int32_t)(copy.key / 2), copy.key % 2, copy.position,
 			.idle_ns = copy.state == ROSTER_WAITING ? 0 : MAX(now_ns - copy.active_ns, 0),
-			.records_per_s = ((double)copy.records + (double)copy.earlier_records) * CLOCK_NS_PER_S / (double)span_ns };
+			.records_per_s = compute_rate(&copy, now_ns),
+			.needs = copy.key % 2 == ROSTER_WRITER || (copy.state == ROSTER_FINISHED && !copy.peer.is_http) ? INT64_MAX :
+			    MAX(copy.position, copy.sent_end) };
 		return true;
 	}
 	return false;
+}
+
+bool
+roster_count_overtaken(uint32_t cursor, const struct roster_entry *entry)
+{
+	struct row *row = get_row(cursor - 1);
+
+	if (row == NULL || row->connection != entry->connection || row->position != entry->position ||
+	    !atomic_compare_exchange_strong(&row->counted, &(uint32_t){ UNCOUNTED }, COUNTED_BY_SUPERVISOR))
+		return false;
+	overtaken[entry->partition]++;
+	return true;
 }
 
 const char *

@@ -14,7 +14,8 @@
 enum {
 	ROSTER_ROWS = 128 * 1024,	/* writers get none when half of them are in use, so that readers have room */
 	ROSTER_LINGER_S = 10,
-	ROSTER_RATE_S = 5,		/* a rate covers one to two times this */
+	ROSTER_CLOSED_S = 60,		/* the rows of an HTTP connection stay this long after it */
+	ROSTER_RATE_S = 5,		/* a rate covers at least this, from one activity to another */
 };
 
 enum roster_role { ROSTER_READER, ROSTER_WRITER };
@@ -22,7 +23,8 @@ enum roster_role { ROSTER_READER, ROSTER_WRITER };
 enum roster_state {
 	ROSTER_ACTIVE,
 	ROSTER_WAITING,		/* for new records, so it is not idle */
-	ROSTER_FINISHED,	/* hidden after ROSTER_LINGER_S without activity, as after an HTTP request */
+	ROSTER_FINISHED,	/* between HTTP requests; a native row is left out after ROSTER_LINGER_S without activity */
+	ROSTER_HIDDEN,		/* new, or the client went on over another connection */
 };
 
 /* A connection's key to its rows. It begins as { .socket = fd }. */
@@ -48,6 +50,7 @@ struct roster_entry {
 	int64_t position;	/* of a reader: the offset of the next record that it needs */
 	int64_t idle_ns;
 	double records_per_s;
+	int64_t needs;		/* a log start above this offset has overtaken it */
 };
 
 /* ---- The supervisor ---- */
@@ -64,6 +67,9 @@ void roster_remove_holder(pid_t pid);
 /* Copies the first row at or after *cursor, which begins at 0, and moves the cursor past it. Returns false at the end. */
 bool roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry);
 
+/* Counts the reader that roster_next has just returned as overtaken. Returns false if it is counted already. */
+bool roster_count_overtaken(uint32_t cursor, const struct roster_entry *entry);
+
 /* Writes "user:1000", "10.0.0.1:4711" or "[::1]:4711" into `text`, of ACCESS_TEXT_BYTES, and returns it. */
 const char *roster_describe(const struct roster_peer *peer, char *text);
 
@@ -77,10 +83,16 @@ int64_t roster_overtaken(int32_t partition);
 void roster_note_read(struct roster_ticket *ticket, int32_t partition, int64_t position, enum roster_state state, int64_t now_ns);
 void roster_note_write(struct roster_ticket *ticket, int32_t partition, int64_t records, int64_t now_ns);
 
+/* The answer to the last read has all records before `end`, so their removal does not overtake the reader. */
+void roster_note_sent(struct roster_ticket *ticket, int32_t partition, int64_t end);
+
 /* Counts a read below the log start. With `only_known`, it counts only if the connection has read the partition before. */
 void roster_note_overtaken(struct roster_ticket *ticket, int32_t partition, int64_t offset, bool only_known, int64_t now_ns);
 
 /* Removes the rows of a connection that ends. */
 void roster_remove(uint32_t root);
+
+/* The same for the gateway. A copy stays for ROSTER_CLOSED_S: the latest of each address, partition and role. */
+void roster_close_http(const struct roster_ticket *ticket, int64_t now_ns);
 
 #endif

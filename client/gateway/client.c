@@ -42,7 +42,7 @@ close_client(struct client *client)
 	int fd = get_socket(client);
 
 	client_hooks->gone(client);
-	roster_remove(client->ticket.root);
+	roster_close_http(&client->ticket, clock_now_ns());
 	LIST_REMOVE(client, entry);
 	site.board->connections = --count_of_clients;
 	event_free(client->reading);

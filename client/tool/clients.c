@@ -23,6 +23,7 @@ struct row {
 	int partition, pid;
 	int64_t connection, position, lag, idle_ms;	/* a writer has -1 as position and lag */
 	double records_per_s;
+	bool overtaken;
 };
 
 struct listing {
@@ -66,10 +67,14 @@ parse_line(struct listing *listing, const char *line)
 	struct stat namespace;
 	struct row row;
 	uintmax_t inode;
+	char mark[16] = "";
+	int fields;
 
 	_Static_assert(LB_TOPIC_NAME_MAX == 249 && NAME_BYTES == 64, "the widths in the format");
-	if (sscanf(line, "%7s %249s %d %" SCNd64 " %7s %63s %d %" SCNd64 " %" SCNd64 " %lf %" SCNd64, row.role, row.topic, &row.partition,
-	    &row.connection, row.protocol, row.peer, &row.pid, &row.position, &row.lag, &row.records_per_s, &row.idle_ms) == 11)
+	fields = sscanf(line, "%7s %249s %d %" SCNd64 " %7s %63s %d %" SCNd64 " %" SCNd64 " %lf %" SCNd64 " %15s", row.role, row.topic,
+	    &row.partition, &row.connection, row.protocol, row.peer, &row.pid, &row.position, &row.lag, &row.records_per_s, &row.idle_ms, mark);
+	row.overtaken = strcmp(mark, "overtaken") == 0;
+	if (fields >= 11)
 		return add_row(listing, &row);
 	if (sscanf(line, "pid_namespace %ju", &inode) == 1)
 		listing->shares_pids = stat("/proc/self/ns/pid", &namespace) == 0 && namespace.st_ino == inode;
@@ -190,7 +195,8 @@ put_json_row(struct output *output, const struct row *row, const struct names *n
 	put_json_number(output, "partition", row->partition);
 	put_json_number(output, "position", row->position);
 	put_json_number(output, "lag", row->lag);
-	output_print(output, ",\"records_per_second\":%.1f,\"idle_seconds\":%.3f}", row->records_per_s, (double)row->idle_ms / 1000);
+	output_print(output, ",\"records_per_second\":%.1f,\"idle_seconds\":%.3f,\"overtaken\":%s}", row->records_per_s,
+	    (double)row->idle_ms / 1000, row->overtaken ? "true" : "false");
 }
 
 /* The client comes last, because its names have any length. */
@@ -209,6 +215,7 @@ put_text_row(struct output *output, const struct row *row, const struct names *n
 	if (row->pid > 0)
 		output_print(output, " pid %d%s", row->pid, names->command[0] != '\0' ? " " : "");
 	text_put_escaped(output, names->command, strlen(names->command));
+	output_print(output, "%s", row->overtaken ? " (overtaken)" : "");
 }
 
 static void

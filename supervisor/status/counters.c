@@ -88,7 +88,7 @@ const struct counter counters_partition[] = {
 	{ SLOT(readers), "partition_readers", .help = "Open connections that read the partition.", .json = "readers" },
 	{ SLOT(reader_lag), "partition_reader_lag_records", .json = "reader_lag",
 	    .help = "Largest lag of a connected reader; 0 without readers." },
-	{ SLOT(overtaken), "partition_reads_overtaken_total", .help = "Reads refused because their records were already removed." },
+	{ SLOT(overtaken), "partition_reads_overtaken_total", .help = "Reads of removed records, and readers that the log start passed." },
 	{ 0 },
 };
 

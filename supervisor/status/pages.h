@@ -55,6 +55,7 @@ struct pages_view {
 	int64_t connections, connections_parked, connections_accepted, connections_refused;
 	int64_t parked_timed_out, parked_hung_up, dropped;
 	int64_t accept_pauses;
+	int64_t readers_overtaken;	/* collected only for /status */
 	struct gateway_report gateway;
 	struct pending pending;
 	const struct topics *topics;

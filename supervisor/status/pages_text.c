@@ -182,6 +182,9 @@ put_notices(struct tables *tables)
 			    counts[i] == 1 ? "" : "s", shortage_texts[i]);
 	if (view->pending.count > 0)
 		page_print(&tables->page, "NOTICE       %s\n", pending_describe(&view->pending, keys));
+	if (view->readers_overtaken > 0)
+		page_print(&tables->page, "NOTICE       the log start has overtaken %lld reader%s; run logbroker clients\n",
+		    (long long)view->readers_overtaken, view->readers_overtaken == 1 ? "" : "s");
 }
 
 static void

@@ -3,16 +3,19 @@
 
 #include <event2/buffer.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 #include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
 
 enum { ANSWER_ROWS = 500 };	/* so that an answer stops the loop for less than a millisecond */
+enum { LOGGED_READERS = 10 };	/* in one check */
 
 void
 readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns)
@@ -37,6 +40,38 @@ compare_number(const void *key, const void *element)
 	return partition < 0 ? -1 : partition >= topic->partition_count;
 }
 
+static const struct topic *
+find_topic(const struct topics *topics, const struct roster_entry *entry)
+{
+	return bsearch(&entry->partition, topics->list, (size_t)topics->count, sizeof(*topics->list), compare_number);
+}
+
+int64_t
+readers_check(const struct pages_view *view)
+{
+	struct roster_entry entry;
+	int64_t count = 0, fresh = 0;
+
+	for (uint32_t cursor = 0; roster_next(&cursor, view->now_ns, &entry);) {
+		const struct topic *topic = find_topic(view->topics, &entry);
+		char peer[ACCESS_TEXT_BYTES], pid[PAGE_NUMBER_BYTES] = "";
+		struct counters_slot slot;
+
+		counters_read_slot(view, topic, entry.partition - topic->first_number, &slot);
+		count += entry.needs < slot.log_start;
+		if (entry.needs >= slot.log_start || !roster_count_overtaken(cursor, &entry) || ++fresh > LOGGED_READERS)
+			continue;
+		if (entry.peer.pid != 0)
+			snprintf(pid, sizeof(pid), " (pid %d)", (int)entry.peer.pid);
+		log_warning("%s/%d: the log start %" PRId64 " has overtaken reader %s%s at offset %" PRId64 "; its unread records are removed",
+		    topic->name, (int)(entry.partition - topic->first_number), slot.log_start, roster_describe(&entry.peer, peer), pid,
+		    entry.position);
+	}
+	if (fresh > LOGGED_READERS)
+		log_warning("overtaken readers not logged: %" PRId64 "; run logbroker clients", fresh - LOGGED_READERS);
+	return count;
+}
+
 static void
 put_row(struct page *page, const struct pages_view *view, const struct topic *topic, const struct roster_entry *entry)
 {
@@ -46,16 +81,15 @@ put_row(struct page *page, const struct pages_view *view, const struct topic *to
 	struct counters_slot slot;
 
 	counters_read_slot(view, topic, partition, &slot);
-	page_print(page, "%s %s %d %" PRId64 " %s %s %d %" PRId64 " %" PRId64 " %.1f %" PRId64 "\n", reads ? "read" : "write", topic->name,
+	page_print(page, "%s %s %d %" PRId64 " %s %s %d %" PRId64 " %" PRId64 " %.1f %" PRId64 "%s\n", reads ? "read" : "write", topic->name,
 	    (int)partition, entry->connection, entry->peer.is_http ? "http" : "native", roster_describe(&entry->peer, peer),
 	    (int)entry->peer.pid, reads ? entry->position : -1, reads ? MAX(slot.high_watermark, entry->position) - entry->position : -1,
-	    entry->records_per_s, entry->idle_ns / CLOCK_NS_PER_MS);
+	    entry->records_per_s, entry->idle_ns / CLOCK_NS_PER_MS, entry->needs < slot.log_start ? " overtaken" : "");
 }
 
 static void
 put_rows(struct page *page, const struct pages_view *view, const struct topic *only, uint32_t cursor)
 {
-	const struct topics *topics = view->topics;
 	struct roster_entry entry;
 	struct stat namespace;
 	int count = 0;
@@ -65,7 +99,7 @@ put_rows(struct page *page, const struct pages_view *view, const struct topic *o
 	if (roster_is_incomplete(view->now_ns))
 		page_put_text(page, "incomplete\n");
 	while (count < ANSWER_ROWS && roster_next(&cursor, view->now_ns, &entry)) {
-		const struct topic *topic = bsearch(&entry.partition, topics->list, (size_t)topics->count, sizeof(*topic), compare_number);
+		const struct topic *topic = find_topic(view->topics, &entry);
 
 		if (only == NULL || topic == only) {
 			put_row(page, view, topic, &entry);

@@ -9,6 +9,9 @@
 /* Fills `sums`, which has an element for each of `count` partitions. */
 void readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns);
 
+/* Returns the number of readers before the log start. Counts and logs each once, because a hung one gets no refusal. */
+int64_t readers_check(const struct pages_view *view);
+
 /* Answers GET /clients with a part of the rows. logsupervisor(8) describes the lines. */
 void readers_answer(const struct pages_view *view, struct http_request *request);
 

@@ -26,6 +26,7 @@ on_sampler(evutil_socket_t fd, short what, void *context)
 	(void)what;
 	status_collect(status, &view);
 	history_add_sample(status->history, &view);
+	readers_check(&view);
 }
 
 int
@@ -212,6 +213,7 @@ render_text(void *context, struct evbuffer *to)
 	bool sampled;
 
 	status_collect(status, &view);
+	view.readers_overtaken = readers_check(&view);
 	sampled = rates_take(&status->rates, &view) == 0;
 	return pages_status_text(&view, sampled ? &status->rates : NULL, to) == 0 ? 200 : -1;
 }

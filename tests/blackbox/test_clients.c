@@ -330,15 +330,14 @@ START_TEST(http_clients_appear_once_and_with_their_own_address)
 	append_records(0, 2);
 	await_clients("read 0 5 0;");
 	web_close(&stream);
-	await_clients("");
 	poll = web_open();
 	ck_assert_int_eq(web_send(&poll, "GET /topics/t/1?live=long-poll&offset=0", NULL, NULL, 0), 0);
-	await_clients("read 1 0 0;");
+	await_clients("read 0 5 0;read 1 0 0;");
 	append_records(1, 1);
 	ck_assert_int_eq(web_receive(&poll), 200);
 	ck_assert_int_eq(web_ask(&poll, "POST /topics/t/1", NULL, "x"), 204);
-	await_clients("read 1 1 1;write 1 - -;");
-	ck_assert(broker_metric(&broker, READERS, NULL) == 1);
+	await_clients("read 0 5 0;read 1 1 1;write 1 - -;");
+	ck_assert(broker_metric(&broker, READERS, NULL) == 2);
 	kill(broker_gateway(&broker), SIGKILL);
 	await_clients("");
 	web_close(&poll);
@@ -380,6 +379,67 @@ START_TEST(only_readers_that_lose_records_count_as_overtaken)
 }
 END_TEST
 
+START_TEST(an_http_reader_that_closes_after_each_answer_keeps_its_lag)
+{
+	if (!session_need_gateway())
+		return;
+	start_broker("", NULL);
+	append_records(0, 3);
+	for (int i = 0; i < 3; i++)
+		web_expect_answer(_i == 0 ? "GET /topics/t/0?framing=len32" : "GET /topics/t/records", NULL, NULL, 200, NULL);
+	ck_assert(broker_wait_metric(&broker, "logbroker_gateway_connections", NULL, 0, ADMIN_WAIT_MS));
+	append_records(0, 4);
+	ck_assert_str_eq(summarize_clients(), _i == 0 ? "read 0 3 4;" : "read 0 3 4;read 1 0 0;");
+	ck_assert(broker_metric(&broker, LAG, T0) == 4);
+	finish_test();
+}
+END_TEST
+
+START_TEST(a_hung_reader_that_is_overtaken_is_marked_and_reported_once)
+{
+	int fd;
+
+	clockhold_stop();
+	start_broker(NULL, NULL);
+	append_records(0, 200);
+	ck_assert_int_eq(fetch_records(fd = session_connect(), 0, 100, 1), 0);
+	expect_listed("-o json", "\"overtaken\":false");
+	admin_run(&broker, "logbroker trim t --all --apply");
+	expect_listed("t", " (overtaken)\n");
+	expect_listed("-o json", "\"overtaken\":true");
+	for (int i = 0; broker_metric(&broker, OVERTAKEN, T0) == 0; i++) {
+		ck_assert_int_lt(i, 20);
+		advance_clock(fd, 1);
+	}
+	admin_wait_page(&broker, "/status", "NOTICE       the log start has overtaken 1 reader;");
+	ck_assert_int_eq(fetch_records(fd, 0, 101, 1), WIRE_OFFSET_OUT_OF_RANGE);
+	admin_wait_page(&broker, "/status", "overtaken 1 reader;");
+	ck_assert(broker_metric(&broker, OVERTAKEN, T0) == 1);
+	ck_assert_int_eq(broker_count_log(&broker, "t/0: the log start 200 has overtaken reader 127.0.0.1:"), 1);
+	ck_assert_int_eq(fetch_records(fd, 0, 200, 1), 0);
+	expect_listed("-o json", "\"overtaken\":false");
+	close(fd);
+	clockhold_resume();
+	finish_test();
+}
+END_TEST
+
+START_TEST(a_reader_that_has_received_the_removed_segment_is_not_overtaken)
+{
+	int fd;
+
+	start_broker(NULL, "segment_bytes = 4KiB\n");
+	append_records(0, 37);
+	append_records(0, 37);
+	ck_assert_int_eq(fetch_records(fd = session_connect(), 0, 0, 100), 0);
+	admin_run(&broker, "logbroker trim t/0 --before 37 --apply");
+	ck_assert(broker_metric(&broker, "logbroker_partition_log_start_offset", T0) == 37);
+	expect_listed("-o json", "\"overtaken\":false");
+	close(fd);
+	finish_test();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -396,5 +456,8 @@ main(void)
 	tcase_add_loop_test(clients, a_reader_is_gone_when_it_ends_anywhere, 0, 2);
 	tcase_add_test(clients, http_clients_appear_once_and_with_their_own_address);
 	tcase_add_test(clients, only_readers_that_lose_records_count_as_overtaken);
+	tcase_add_loop_test(clients, an_http_reader_that_closes_after_each_answer_keeps_its_lag, 0, 2);
+	tcase_add_test(clients, a_hung_reader_that_is_overtaken_is_marked_and_reported_once);
+	tcase_add_test(clients, a_reader_that_has_received_the_removed_segment_is_not_overtaken);
 	return broker_main(suite);
 }

@@ -51,11 +51,66 @@ START_TEST(the_rate_covers_the_last_seconds)
 		ck_assert_int_eq(count_rows(AT(second)), 1);
 		ck_assert(second == 0 || (last.records_per_s >= 100 && last.records_per_s <= 120));
 	}
-	count_rows(AT(30));
-	ck_assert(last.records_per_s == 0 && last.idle_ns == AT(30) - AT(23));
-	roster_note_read(&ticket, 0, 0, ROSTER_WAITING, AT(30));
-	count_rows(AT(33));
+	count_rows(AT(34));
+	ck_assert(last.records_per_s == 0 && last.idle_ns == AT(34) - AT(23));
+	roster_note_read(&ticket, 0, 0, ROSTER_WAITING, AT(34));
+	count_rows(AT(37));
 	ck_assert(last.records_per_s == 0 && last.idle_ns == 0);
+}
+END_TEST
+
+/* Round 0 reads, and round 1 writes. The first two requests come at once, as when a reader fills its buffer. */
+START_TEST(a_slow_client_keeps_its_rate_until_it_is_stuck)
+{
+	for (int64_t i = 0; i < 5; i++) {
+		int64_t second = i > 0 ? (i - 1) * 200 : 0;
+
+		if (_i == 0)
+			roster_note_read(&ticket, 0, i * 10000, ROSTER_ACTIVE, AT(second));
+		else
+			roster_note_write(&ticket, 0, 10000, AT(second));
+		count_rows(AT(second + 199));
+		ck_assert_double_eq(last.records_per_s, i < 2 ? 0 : 50);
+	}
+	count_rows(AT(600 + 401));
+	ck_assert_double_eq(last.records_per_s, 0);
+}
+END_TEST
+
+static struct roster_ticket
+read_page(int64_t from, int64_t to, int64_t second)
+{
+	struct roster_ticket http = { .socket = ticket.socket, .is_http = true };
+
+	roster_note_read(&http, 0, from, ROSTER_ACTIVE, AT(second));
+	roster_note_read(&http, 0, to, ROSTER_FINISHED, AT(second));
+	return http;
+}
+
+/* Round 0 closes each connection, and round 1 leaves them open like a pool. */
+START_TEST(an_http_reader_has_one_row_over_many_connections)
+{
+	for (int64_t i = 0; i < (_i == 0 ? 2 * SMALL_ROWS : 20); i++) {
+		struct roster_ticket http = read_page(i * 100, (i + 1) * 100, i * 2);
+
+		if (_i == 0)
+			roster_close_http(&http, AT(i * 2));
+		ck_assert_int_eq(count_rows(AT(i * 2 + 1)), 1);
+		ck_assert(last.position == (i + 1) * 100 && (i < 6 || last.records_per_s == 50));
+	}
+}
+END_TEST
+
+START_TEST(an_http_reader_stays_while_it_is_open_and_a_minute_longer)
+{
+	struct roster_ticket paused = read_page(0, 100, 0), other = read_page(500, 600, 0);
+
+	ck_assert_int_eq(count_rows(AT(200)), 2);
+	roster_close_http(&other, AT(200));
+	roster_close_http(&paused, AT(200));
+	ck_assert_int_eq(count_rows(AT(260)), 1);
+	ck_assert(last.position == 100 && last.idle_ns == AT(260) - AT(0));
+	ck_assert_int_eq(count_rows(AT(261)), 0);
 }
 END_TEST
 
@@ -127,6 +182,9 @@ main(void)
 
 	tcase_add_checked_fixture(roster, set_up, NULL);
 	tcase_add_test(roster, the_rate_covers_the_last_seconds);
+	tcase_add_loop_test(roster, a_slow_client_keeps_its_rate_until_it_is_stuck, 0, 2);
+	tcase_add_loop_test(roster, an_http_reader_has_one_row_over_many_connections, 0, 2);
+	tcase_add_test(roster, an_http_reader_stays_while_it_is_open_and_a_minute_longer);
 	tcase_add_test(roster, a_finished_request_is_shown_for_a_while);
 	tcase_add_test(roster, a_producer_that_read_once_is_no_reader);
 	tcase_add_test(roster, a_full_table_is_reported_and_its_rows_are_reused);

@@ -99,6 +99,8 @@ put_data(struct client *client, struct lane *lane, int32_t correlation_id, int32
 	codec_put_fetch_answer(to, correlation_id, partition_visible_end(lane->log), (int32_t)slice.bytes);
 	if (slice.bytes > 0 && slice.bytes == place->bytes_behind)
 		note_position(client, lane, partition_visible_end(lane->log), ROSTER_ACTIVE);
+	else if (slice.bytes > 0 && slice.bytes == place->bytes_in_segment)
+		roster_note_sent(&client->ticket, lane->topic->first_number + lane->number, place->segment->end);
 	output_put(output, CODEC_FETCH_ANSWER_HEADER_BYTES);
 	if (slice.bytes > 0 && output_put_slice(output, &slice) != 0) {
 		slice_release(&slice);
