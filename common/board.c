@@ -121,12 +121,26 @@ board_read(const struct board_partition *slot, int64_t *log_start, int64_t *high
 	*high_watermark = atomic_load_explicit(&slot->high_watermark, memory_order_acquire);
 }
 
+static enum board_shortage
+read_shortage(const board_counter *counter)
+{
+	int64_t shortage = board_get(counter);
+
+	return shortage >= 0 && shortage < BOARD_SHORTAGE_COUNT ? (enum board_shortage)shortage : BOARD_NO_SHORTAGE;
+}
+
 enum board_shortage
 board_shortage(const struct board_partition *slot)
 {
-	int64_t shortage = board_get(&slot->shortage);
+	return read_shortage(&slot->shortage);
+}
 
-	return shortage >= 0 && shortage < BOARD_SHORTAGE_COUNT ? (enum board_shortage)shortage : BOARD_NO_SHORTAGE;
+enum board_shortage
+board_reported_shortage(const struct board_partition *slot)
+{
+	enum board_shortage shortage = board_shortage(slot);
+
+	return shortage != BOARD_NO_SHORTAGE ? shortage : read_shortage(&slot->latched);
 }
 
 void

@@ -44,6 +44,7 @@ struct board_partition {
 	/* 1 while a force is under way, or the log is being opened: how a force ends, a worker that dies meanwhile does not
 	 * tell, and the kernel tells only once. */
 	_Atomic int32_t forcing;
+	board_counter latched;		/* enum board_shortage: still reported, although a smaller write may have succeeded */
 	_Alignas(64) board_counter produced_records;
 	board_counter produced_bytes;
 	board_counter size_bytes;	/* bytes of records */
@@ -51,6 +52,7 @@ struct board_partition {
 	board_counter unsynced_bytes;
 	board_counter shortage;		/* enum board_shortage */
 	board_counter shortage_limit;	/* it is over when more bytes or inodes than this are free */
+	board_counter latched_bytes;	/* the latch ends when this much more is written, or free */
 };
 
 /* A histogram of durations: bucket i counts what took at most board_bucket_us[i]; the last one all the rest. */
@@ -158,6 +160,9 @@ board_get(const board_counter *counter)
 
 /* Always a valid value, whatever the slot holds. */
 enum board_shortage board_shortage(const struct board_partition *slot);
+
+/* The shortage that the operator sees: the present one, or else the latched one. */
+enum board_shortage board_reported_shortage(const struct board_partition *slot);
 
 void board_observe(struct board_histogram *histogram, int64_t duration_ns);
 

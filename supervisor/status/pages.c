@@ -32,7 +32,7 @@ pages_count_shortages(const struct pages_view *view, int64_t *counts)
 {
 	for (int32_t group = 0; group < view->topics->group_count; group++)
 		for (int32_t slot = 0; slot < view->topics->slot_counts[group]; slot++)
-			counts[board_shortage(&view->workers[group].board->slots[slot])]++;
+			counts[board_reported_shortage(&view->workers[group].board->slots[slot])]++;
 }
 
 /* ---- health ---- */

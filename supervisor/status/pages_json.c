@@ -150,7 +150,7 @@ put_partition(struct page *page, const struct pages_view *view, const struct top
 	enum board_shortage shortage;
 
 	counters_read_slot(view, topic, partition, &slot);
-	shortage = board_shortage(slot.board);
+	shortage = board_reported_shortage(slot.board);
 	page_put_text(page, "{\"topic\":");
 	page_put_json(page, topic->name);
 	put_number(page, "partition", partition);

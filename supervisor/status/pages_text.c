@@ -12,7 +12,7 @@
 #include "supervisor/status/page.h"
 #include "supervisor/status/rates.h"
 
-enum { CELL_BYTES = 64, RESTARTS_BYTES = 256 };
+enum { CELL_BYTES = 64, RESTARTS_BYTES = 256, NAMED_USERS = 3, USER_SHARE = 10 };
 
 struct tables {
 	struct page page;
@@ -167,6 +167,50 @@ static const char *const shortage_texts[BOARD_SHORTAGE_COUNT] = {
 	[BOARD_DEVICE] = "the device or file system returns an error; see the log",
 };
 
+struct space_user {
+	const char *name;
+	double bytes;
+};
+
+/* Keeps the NAMED_USERS largest, in order. `users` has one element more. */
+static void
+rank_user(struct space_user *users, struct space_user user)
+{
+	int i = NAMED_USERS;
+
+	for (; i > 0 && users[i - 1].bytes < user.bytes; i--)
+		users[i] = users[i - 1];
+	users[i] = user;
+}
+
+/* A refused topic is often not the one that fills the disk. live/rows.js has the same rule. A quota ignores others' files. */
+static void
+put_space_users(struct tables *tables, bool with_other_files)
+{
+	const struct pages_view *view = tables->view;
+	struct space_user users[NAMED_USERS + 1] = { 0 };
+	double other = (double)(view->data_total_bytes - view->data_free_bytes);
+	struct counters_slot slot;
+	char cell[CELL_BYTES];
+
+	for (int32_t i = 0; i < view->topics->count; i++) {
+		struct space_user user = { view->topics->list[i].name, 0 };
+
+		for (int32_t k = 0; k < view->topics->list[i].partition_count; k++) {
+			counters_read_slot(view, &view->topics->list[i], k, &slot);
+			user.bytes += (double)board_get(&slot.board->size_bytes);
+		}
+		other -= user.bytes;
+		rank_user(users, user);
+	}
+	if (with_other_files)
+		rank_user(users, (struct space_user){ "other files", other });
+	for (int i = 0; i < NAMED_USERS && users[i].bytes > users[0].bytes / USER_SHARE; i++)
+		page_print(&tables->page, "%s%s (%s)", i == 0 ? "NOTICE       most space is used by " : ", ", users[i].name,
+		    size(cell, users[i].bytes));
+	page_put_text(&tables->page, users[0].bytes > 0 ? "\n" : "");
+}
+
 /* Conditions that need an operator although health is green. */
 static void
 put_notices(struct tables *tables)
@@ -180,6 +224,8 @@ put_notices(struct tables *tables)
 		if (counts[i] > 0)
 			page_print(&tables->page, "NOTICE       writes refused in %lld partition%s: %s\n", (long long)counts[i],
 			    counts[i] == 1 ? "" : "s", shortage_texts[i]);
+	if (counts[BOARD_SPACE] > 0 || counts[BOARD_QUOTA] > 0)
+		put_space_users(tables, counts[BOARD_SPACE] > 0);
 	if (view->pending.count > 0)
 		page_print(&tables->page, "NOTICE       %s\n", pending_describe(&view->pending, keys));
 	if (view->readers_overtaken > 0)

@@ -55,7 +55,7 @@ add_partitions(struct state *state, const struct board *board, bool away)
 		state->open += is == BOARD_OPEN && !away;
 		state->failed += is == BOARD_CLOSED || is == BOARD_FAILED;
 		if (state->shortage == BOARD_NO_SHORTAGE)
-			state->shortage = board_shortage(&board->slots[i]);
+			state->shortage = board_reported_shortage(&board->slots[i]);
 	}
 }
 

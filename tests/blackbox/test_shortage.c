@@ -73,6 +73,40 @@ START_TEST(a_full_disk_is_shown_until_room_is_made)
 }
 END_TEST
 
+static const struct {
+	const char *fill, *notice;
+} users[] = {
+	{ "seq -f %01000g 1750 | logbroker produce -b unix:$PWD/sock -a written big", "most space is used by big (1.7 MiB)\n" },
+	{ "head -c 1750000 /dev/zero >data/fill", "most space is used by other files (1.7 MiB)\n" },
+};
+
+START_TEST(a_smaller_write_does_not_end_the_report_which_names_what_uses_the_space)
+{
+	static const char large[500000];
+	int fd;
+
+	if (!procs_may_mount()) {
+		unit_skip("cannot mount");
+		return;
+	}
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\nbig = 1\n" });
+	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m small data");
+	broker_restart(&broker, NULL);
+	broker.workers_may_die = true;
+	admin_run(&broker, users[_i].fill);
+	fd = wire_connect_tcp(broker.port);
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, large, sizeof(large), NULL), WIRE_STORAGE_FAILURE);
+	ck_assert_int_eq(produce_record(fd), WIRE_OK);
+	close(fd);
+	admin_run(&broker, "logbroker restart-worker 0");
+	expect_shortage("space");
+	admin_wait_page(&broker, "/status", users[_i].notice);
+	admin_run(&broker, "rm -f data/fill; logbroker trim big --all --apply");
+	ck_assert(broker_wait_metric(&broker, "logbroker_writes_refused", "resource=\"space\"", 0, ADMIN_WAIT_MS));
+	session_end();
+}
+END_TEST
+
 START_TEST(a_partition_that_cannot_be_created_names_the_resource)
 {
 	if (!procs_may_mount()) {
@@ -90,12 +124,13 @@ END_TEST
 
 static const struct {
 	const char *strace, *resource;
+	bool depends_on_size;
 } errors[] = {
-	{ "-e inject=pwrite64:error=EDQUOT", "quota" },
-	{ "-e inject=pwrite64:error=EFBIG", "file_size" },
-	{ "-e inject=pwrite64:error=ENOMEM", "memory" },
-	{ "-e inject=pwrite64:error=EROFS", "device" },
-	{ "-e inject=openat:error=EMFILE", "descriptors" },
+	{ "-e inject=pwrite64:error=EDQUOT", "quota", true },
+	{ "-e inject=pwrite64:error=EFBIG", "file_size", true },
+	{ "-e inject=pwrite64:error=ENOMEM", "memory", false },
+	{ "-e inject=pwrite64:error=EROFS", "device", false },
+	{ "-e inject=openat:error=EMFILE", "descriptors", false },
 };
 
 START_TEST(other_shortages_are_shown_until_a_write_succeeds)
@@ -113,6 +148,11 @@ START_TEST(other_shortages_are_shown_until_a_write_succeeds)
 	procs_untrace(&tracer);
 	expect_shortage(errors[_i].resource);
 	ck_assert_int_eq(broker_count_log(&broker, "bytes or inodes") > 0, strcmp(errors[_i].resource, "quota") == 0);
+	if (errors[_i].depends_on_size) {
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), WIRE_OK);
+		expect_shortage(errors[_i].resource);
+		ck_assert_int_eq(produce_record(fd), WIRE_OK);
+	}
 	ck_assert_int_eq(produce_record(fd), WIRE_OK);
 	close(fd);
 	expect_cleared_and_stop();
@@ -190,6 +230,8 @@ main(void)
 
 	tcase_add_loop_test(tests, a_full_disk_is_shown_until_room_is_made, 0, sizeof(disks) / sizeof(disks[0]));
 	tcase_add_loop_test(tests, other_shortages_are_shown_until_a_write_succeeds, 0, sizeof(errors) / sizeof(errors[0]));
+	tcase_add_loop_test(tests, a_smaller_write_does_not_end_the_report_which_names_what_uses_the_space, 0,
+	    sizeof(users) / sizeof(users[0]));
 	tcase_add_test(tests, a_partition_that_cannot_be_created_names_the_resource);
 	tcase_add_loop_test(tests, retention_by_size_keeps_the_newest_records, 0, 2 * (sizeof(limits) / sizeof(limits[0])));
 	tcase_add_loop_test(tests, a_segment_above_the_limit_goes_when_the_disk_is_full, 0,

@@ -36,7 +36,7 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 
 	lane_publish(lane);
 	pace_count(lane);
-	shortage_clear(lane);
+	shortage_note_write(lane, bytes);
 	count_produced(lane, records, bytes);
 	while (batches-- > 0) {
 		struct reply *reply = stage_pop(lane);

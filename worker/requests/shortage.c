@@ -54,10 +54,22 @@ classify_error(int error)
 	}
 }
 
+static void
+set_latch(struct lane *lane, enum board_shortage shortage, int64_t bytes)
+{
+	board_set(&lane->slot->latched, shortage);
+	board_set(&lane->slot->latched_bytes, bytes);
+}
+
 void
 shortage_note(struct lane *lane, int error)
 {
-	board_set(&lane->slot->shortage, error == ENOSPC ? examine_full_disk(lane) : classify_error(error));
+	enum board_shortage shortage = error == ENOSPC ? examine_full_disk(lane) : classify_error(error);
+	int64_t bytes = (int64_t)stage_bytes(lane) + (error == ENOSPC ? MARGIN_BYTES : 0);
+
+	board_set(&lane->slot->shortage, shortage);
+	if (error == ENOSPC || error == EDQUOT || error == EFBIG)
+		set_latch(lane, shortage, MAX(bytes, board_get(&lane->slot->latched_bytes)));
 	if (lane->sparing)
 		lane_check_retention(lane);
 }
@@ -81,6 +93,33 @@ shortage_clear(struct lane *lane)
 }
 
 void
+shortage_note_write(struct lane *lane, int64_t bytes)
+{
+	int64_t left = board_get(&lane->slot->latched_bytes);
+
+	shortage_clear(lane);
+	if (left > bytes)
+		board_set(&lane->slot->latched_bytes, left - bytes);
+	else if (board_get(&lane->slot->latched) != BOARD_NO_SHORTAGE)
+		set_latch(lane, BOARD_NO_SHORTAGE, 0);
+}
+
+static bool
+is_measurable(int64_t shortage)
+{
+	return shortage == BOARD_SPACE || shortage == BOARD_INODES;
+}
+
+static bool
+is_latch_over(const struct lane *lane, struct room room)
+{
+	if (board_get(&lane->slot->latched) == BOARD_INODES)
+		return !room_lacks_inodes(room);
+	/* A write may be larger than the whole disk. */
+	return room.bytes >= MIN(board_get(&lane->slot->latched_bytes), room.total_bytes / 2);
+}
+
+void
 shortage_check(struct worker *worker)
 {
 	struct room room = { -1, -1, -1 };
@@ -88,12 +127,16 @@ shortage_check(struct worker *worker)
 	for (int32_t i = 0; i < worker->lane_count; i++) {
 		struct lane *lane = &worker->lanes[i];
 		enum board_shortage shortage = board_shortage(lane->slot);
+		bool latched = is_measurable(board_get(&lane->slot->latched));
 
-		if (shortage != BOARD_SPACE && shortage != BOARD_INODES)
+		if (!is_measurable(shortage) && !latched)
 			continue;
 		if (room.bytes < 0)
 			room = measure_room(worker);
-		if ((shortage == BOARD_SPACE ? room.bytes : room.inodes) > board_get(&lane->slot->shortage_limit))
+		if (is_measurable(shortage) &&
+		    (shortage == BOARD_SPACE ? room.bytes : room.inodes) > board_get(&lane->slot->shortage_limit))
 			shortage_clear(lane);
+		if (latched && is_latch_over(lane, room))
+			set_latch(lane, BOARD_NO_SHORTAGE, 0);
 	}
 }

@@ -1,6 +1,7 @@
 /*
  * Publishes on the board that a partition refuses writes, and which resource ran out. Only a report: the next write is always
- * tried. Loop thread only.
+ * tried. A smaller write may still fit, so the report is latched until the refused write would fit too. Retention and recovery
+ * ignore the latch. Loop thread only.
  */
 #ifndef WORKER_SHORTAGE_H
 #define WORKER_SHORTAGE_H
@@ -15,6 +16,9 @@ bool shortage_is_disk_full(struct lane *lane);
 
 /* The lane takes writes. */
 void shortage_clear(struct lane *lane);
+
+/* The same, after a write of `bytes`, which count towards the end of the latch. */
+void shortage_note_write(struct lane *lane, int64_t bytes);
 
 /* Ends the shortages of space and inodes that are over, so that they clear without a producer. Call once a second. */
 void shortage_check(struct worker *worker);
