@@ -60,14 +60,17 @@ groups:
           summary: Topic {{ $labels.topic }} on {{ $labels.instance }} has closed or read-only partitions ({{ $value }})
           description: '"logbroker status" names them, and the journal has the cause.'
 
+      # A restarted broker has refused nothing yet, so a disk with under 1 MiB free counts too.
       - alert: LogbrokerWritesRefused
-        expr: logbroker_writes_refused > 0
+        expr: |
+          logbroker_writes_refused > 0
+            or logbroker_writes_refused{resource="space"} and on (job, instance) logbroker_data_free_bytes < 2^20
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: The broker at {{ $labels.instance }} refuses writes ({{ $labels.resource }})
-          description: Run "logbroker status" and free the resource. Writing resumes without a restart.
+          description: Run "logbroker status" and free the resource. Then restart producers that have exited, not the broker.
 
       - alert: LogbrokerDiskStalled
         expr: max without (worker) (logbroker_worker_waiting_for_disk) == 1
@@ -116,7 +119,10 @@ groups:
           severity: warning
         annotations:
           summary: A storage operation ({{ $labels.op }}) failed on {{ $labels.instance }}
-          description: Read the journal and run "logbroker verify" on the data directory.
+          description: >-
+            {{ if eq $labels.op "read" "force" }}Read the journal and run "logbroker verify" on the data directory.
+            {{- else }}Run "logbroker status" and read the journal. The usual cause is a full disk.
+            {{- end }}
 
       - alert: LogbrokerConnectionsRefused
         expr: increase(logbroker_connections_refused_total[5m]) > 0 or increase(logbroker_accept_pauses_total[5m]) > 0

@@ -39,6 +39,8 @@ pages PartitionClosed 3 'two partitions of a topic give one alert' \
 quiet PartitionClosed 5 'a partition reopens' logbroker_partition_failed '0 1 0x3'
 
 pages WritesRefused 3 'the disk stays full' 'logbroker_writes_refused{resource="space"}' '0 1x3'
+pages WritesRefused 3 'the broker restarts on a full disk' 'logbroker_writes_refused{resource="space"}' 0x3 \
+    logbroker_data_free_bytes 4096x3
 quiet WritesRefused 5 'a shortage passes at once' 'logbroker_writes_refused{resource="memory"}' '0 1 0x3'
 
 pages DiskStalled 3 'two waiting workers give one alert' \

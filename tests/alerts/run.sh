@@ -8,17 +8,6 @@ rules=$top/etc/prometheus-alerts.yml
 dashboard=$top/etc/grafana-dashboard.json
 cases=$top/tests/alerts/cases.sh
 metrics=$scratch/metrics
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker
-PATH=$PATH:$cache
-
-# Installing Debian's package would start a server, so only unpack it. Private package lists replace missing or old ones.
-fetch_promtool() (
-	local apt=(apt-get -qq -o "Dir::State::Lists=$scratch/lists" -o "Dir::Cache=$scratch")
-	mkdir -p "$cache" "$scratch/lists/partial" && cd "$scratch" || exit
-	apt-get -qq download prometheus || { "${apt[@]}" update && "${apt[@]}" download prometheus; } || exit
-	dpkg-deb --fsys-tarfile prometheus_*.deb | tar x ./usr/bin/promtool &&
-	    mv usr/bin/promtool "$cache/promtool.$$" && mv "$cache/promtool.$$" "$cache/promtool"
-)
 
 # print_case SEVERITY ALERT STEPS SENTENCE [SERIES VALUES]...: see cases.sh.
 print_case() {
@@ -68,6 +57,28 @@ each_alert_has_both_cases_and_a_manual_entry() {
 	awk '/^(pages|warns) / { print "Logbroker" $2 }' "$cases" | sort -u | diff alerts -
 	awk '/^quiet / { print "Logbroker" $2 }' "$cases" | sort -u | diff alerts -
 	grep '^\.It' "$top/man/logbroker-operations.7" | grep -oE 'Logbroker\w+' | sort | diff alerts -
+}
+
+# expect_advice OP DESCRIPTION
+expect_advice() {
+	cat >advice.yml <<-END
+	rule_files: [$rules]
+	tests:
+	- interval: 1m
+	  input_series: [{series: 'logbroker_storage_errors_total{op="$1",instance="a"}', values: 0 1 1}]
+	  alert_rule_test:
+	  - alertname: LogbrokerStorageErrors
+	    eval_time: 2m
+	    exp_alerts:
+	    - exp_labels: {op: $1, instance: a, severity: warning}
+	      exp_annotations: {summary: A storage operation ($1) failed on a, description: '$2'}
+	END
+	promtool test rules advice.yml
+}
+
+storage_errors_advise_verify_only_where_data_may_be_damaged() {
+	expect_advice write 'Run "logbroker status" and read the journal. The usual cause is a full disk.'
+	expect_advice read 'Read the journal and run "logbroker verify" on the data directory.'
 }
 
 dashboard_queries_parse() {
@@ -130,12 +141,11 @@ dashboard_uses_only_real_names() {
 	jq -r '.panels[].targets[] | "\(.expr) \(.legendFormat)"' "$dashboard" | require_names
 }
 
-if ! command -v promtool >/dev/null && ! fetch_promtool; then
-	echo "error: cannot unpack promtool from Debian's package prometheus into $cache; put promtool on PATH" >&2
-	exit 1
-fi
+"$top/tests/alerts/fetch.sh" promtool || exit
+PATH=$PATH:${XDG_CACHE_HOME:-$HOME/.cache}/logbroker
 check alerts_fire_only_for_their_faults
 check each_alert_has_both_cases_and_a_manual_entry
+check storage_errors_advise_verify_only_where_data_may_be_damaged
 check dashboard_queries_parse
 check broker_and_tool_write_valid_metrics
 check rules_use_only_real_names
