@@ -11,7 +11,7 @@
 struct sample {
 	int64_t end_ns, duration_ms;
 	int64_t produced_records, produced_bytes, fetched_bytes, fsyncs, fsync_mean_us, fsync_p99_us;
-	int64_t fetch_held, size_bytes, data_free_bytes;
+	int64_t fetch_held, reader_lag, size_bytes, data_free_bytes;
 };
 
 /* A value at the last two marks. Two marks give each partition a rate without a ring of its own. */
@@ -57,6 +57,22 @@ set_marks(struct history *history, const struct pages_view *view)
 			*written = (struct marks){ written->newer, read_written(view, &view->topics->list[i], k) };
 }
 
+/* Returns -1 if no partition has a reader. */
+static int64_t
+find_largest_lag(const struct pages_view *view)
+{
+	struct counters_slot slot;
+	int64_t lag = -1;
+
+	for (int32_t i = 0; i < view->topics->count; i++)
+		for (int32_t k = 0; k < view->topics->list[i].partition_count; k++) {
+			counters_read_slot(view, &view->topics->list[i], k, &slot);
+			if (slot.readers > 0 && slot.reader_lag > lag)
+				lag = slot.reader_lag;
+		}
+	return lag;
+}
+
 /* The percentile is an upper bound: the limit of its bucket, or the time of all flushes together if that is less. */
 static void
 measure_fsyncs(struct sample *sample, const struct counters_totals *now, const struct counters_totals *before)
@@ -92,6 +108,7 @@ history_add_sample(struct history *history, const struct pages_view *view)
 		.produced_bytes = get_increase(now.produced_bytes, before->produced_bytes),
 		.fetched_bytes = get_increase(now.fetched_bytes, before->fetched_bytes),
 		.fetch_held = counters_sum_workers(view, OF_WORKER(fetch_held)),
+		.reader_lag = find_largest_lag(view),
 		.size_bytes = counters_sum_partitions(view, OF_PARTITION(size_bytes)),
 		.data_free_bytes = view->data_free_bytes,
 	};
@@ -147,6 +164,7 @@ put_sample(struct page *page, const struct sample *sample, int64_t now_ns)
 	put_value(page, ",\"fetch_held\":", sample->fetch_held);
 	put_value(page, ",\"size_bytes\":", sample->size_bytes);
 	put_value(page, ",\"data_free_bytes\":", sample->data_free_bytes);
+	put_value(page, ",\"reader_lag\":", sample->reader_lag);
 	page_put_text(page, "}");
 }
 

@@ -16,6 +16,15 @@
 
 enum { DATA_INTERVAL_S = 1 };
 
+/* The sums take a pass over the whole roster, so only the pages that show them get them. */
+static void
+collect_with_readers(struct status *status, struct pages_view *view)
+{
+	status_collect(status, view);
+	readers_sum(status->readers, counters_count_partitions(status->topics), view->now_ns);
+	view->readers = status->readers;
+}
+
 static void
 on_sampler(evutil_socket_t fd, short what, void *context)
 {
@@ -24,7 +33,7 @@ on_sampler(evutil_socket_t fd, short what, void *context)
 
 	(void)fd;
 	(void)what;
-	status_collect(status, &view);
+	collect_with_readers(status, &view);
 	history_add_sample(status->history, &view);
 	readers_check(&view);
 }
@@ -157,15 +166,6 @@ status_collect(struct status *status, struct pages_view *view)
 		.topics = status->topics,
 		.workers = status->workers,
 	};
-}
-
-/* The sums take a pass over the whole roster, so only the pages that show them get them. */
-static void
-collect_with_readers(struct status *status, struct pages_view *view)
-{
-	status_collect(status, view);
-	readers_sum(status->readers, counters_count_partitions(status->topics), view->now_ns);
-	view->readers = status->readers;
 }
 
 static int

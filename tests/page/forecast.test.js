@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { forecastDisk } from "../../supervisor/status/live/disk.js";
 import { judgeHealth } from "../../supervisor/status/live/health.js";
+import { listSpaceUsers, markSpaceUser } from "../../supervisor/status/live/rows.js";
 
 /** A log that grows by one byte per second. */
 const log = (settings = {}, size = 0) =>
@@ -30,6 +31,26 @@ for (const [name, logs, history, expected] of [
 		const status = { ready: true, data_free_bytes: 3600, workers: [], partitions: logs, restart_pending: [] };
 		const snapshot = { status, logs, problems: [], history: { written_ms: 300000, samples: [], ...history } };
 		const forecast = forecastDisk(snapshot);
-		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast, []).sentence}`, expected);
+		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast, [], []).sentence}`, expected);
+	});
+}
+
+// A write to the topic "small" was refused. The topic "big" has 900 bytes.
+for (const [name, cause, total, advice, state] of [
+	["a full disk names the topic that fills it", "space", 920, "Most space is used by big (900 B).", "fills the disk"],
+	["other files can fill the disk", "space", 11150, "Most space is used by other files (10 KiB).", "open"],
+	["a quota ignores other files", "quota", 11150, "Most space is used by big (900 B).", "fills the disk"],
+	["a lack of memory blames no topic for its size", "memory", 920, "Affected topic: small.", "open"],
+]) {
+	test(name, () => {
+		const status = { ready: true, data_free_bytes: 5, workers: [], restart_pending: [] };
+		const history = { written_ms: 0, data_total_bytes: total };
+		const snapshot = { status, history, logs: [{ writes_refused: cause }], problems: [] };
+		const big = { name: "big", size: 900, shown: { text: "open", tone: "good" } };
+		const topics = [{ name: "small", size: 5, shown: { tone: "bad" } }, big];
+		const users = listSpaceUsers(snapshot, topics);
+		const health = judgeHealth(snapshot, forecastDisk(snapshot), topics, users);
+		assert.deepEqual([health.advice.slice(0, -1), health.details], [[advice], []]);
+		assert.equal(markSpaceUser(big, users).shown.text, state);
 	});
 }

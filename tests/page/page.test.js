@@ -44,7 +44,8 @@ function fillHistory(body) {
 		return {
 			age_ms: (179 - i) * 5000, duration_ms: 5000, produced_records: load / 256, produced_bytes: load,
 			fetched_bytes: 3 * load, fsync_mean_us: (slow ? 9000 : 1500) + 200 * Math.sin(i * i),
-			fsync_p99_us: slow ? 20000 : 5000, fetch_held: slow ? 48 : 20 + i % 50 / 10 | 0, size_bytes: 0, data_free_bytes: null,
+			fsync_p99_us: slow ? 20000 : 5000, reader_lag: slow ? 48000 : 200 + i % 50,
+			size_bytes: 0, data_free_bytes: null,
 		};
 	});
 	return JSON.stringify({ ...JSON.parse(body), written_ms: 240000, samples });
@@ -57,7 +58,7 @@ function fillHistory(body) {
 function multiplyTopics(body) {
 	const status = JSON.parse(body);
 	const partitions = Array.from({ length: 1000 }, (_, i) =>
-		({ ...status.partitions[0], topic: `t${i}`, readers: 1, reader_lag: i, writes_refused: i < 400 ? null : "space" }));
+		({ ...status.partitions[0], topic: `t${i}`, readers: 1, reader_lag: i, writes_refused: i < 400 ? null : "inodes" }));
 	return JSON.stringify({ ...status, partitions });
 }
 
@@ -120,6 +121,9 @@ describe("the live page", { concurrency: true }, () => {
 				/^orders\|open\|2\|51,000\|1\.\d+ MiB\|[1-9][\d.,]* .iB\/s\|36 hours or 1 GiB\|2\|[1-9][\d,]*$/);
 			assert.deepEqual(await readRow(page, FIRST_TOPIC), { "Topic": "clicks", "State": "open", "Partitions": "2", "Records": "0",
 				"Size": "0 B", "Write rate": "0 B/s", "Retention": "unlimited", "Readers": "0", "Largest lag": "–" });
+			await see(page, "figure:has-text('Largest lag') .reading", /^[1-9][\d,]* records/);
+			await see(page, "figure:first-child .when", /\d+ s mean/);
+			await see(page, "#topics .period", /mean of the last \d+ (second|minute)/);
 			await see(page, "#topics + #partitions", "orders/1");
 			await see(page, "#about", /[1-9]\sconnections/);
 			await see(page, "#workers th", "Connections");

@@ -74,7 +74,20 @@ START_TEST(a_sample_has_the_increases_and_gauges_of_all_workers)
 	}
 	expect_text(",{\"age_ms\":0,\"duration_ms\":5000,\"produced_records\":2,\"produced_bytes\":20,\"fetched_bytes\":14,"
 	    "\"fsyncs\":0,\"fsync_mean_us\":null,\"fsync_p99_us\":null,\"fetch_held\":6,\"size_bytes\":72,"
-	    "\"data_free_bytes\":null}]");
+	    "\"data_free_bytes\":null,\"reader_lag\":null}]");
+}
+END_TEST
+
+START_TEST(a_sample_has_the_largest_lag_of_all_partitions)
+{
+	static const struct pages_readers readers[GROUPS] = {
+		{ .count = 1, .lowest_position = 10 }, { .count = 2, .lowest_position = 95 },
+	};
+
+	slots[0].high_watermark = slots[1].high_watermark = 100;
+	view.readers = readers;
+	take_sample();
+	expect_text("\"reader_lag\":90}");
 }
 END_TEST
 
@@ -145,6 +158,7 @@ main(void)
 
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_test(tests, a_sample_has_the_increases_and_gauges_of_all_workers);
+	tcase_add_test(tests, a_sample_has_the_largest_lag_of_all_partitions);
 	tcase_add_test(tests, the_ring_keeps_the_last_15_minutes);
 	tcase_add_test(tests, written_bytes_are_recent_and_include_record_headers);
 	tcase_add_loop_test(tests, the_fsync_percentile_is_an_upper_bound_for_its_interval, 0,

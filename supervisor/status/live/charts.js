@@ -12,6 +12,7 @@ import * as format from "./format.js";
  * @property {(value: number) => string} print
  * @property {(sample: Sample) => string} extra The text beside the value.
  * @property {number} base The factor between two units.
+ * @property {boolean} [isGauge] The value is that of a moment, not a mean.
  * @typedef {{x: (ageMs: number) => number, y: (value: number) => number, step: number, width: number}} Scale
  */
 
@@ -42,9 +43,9 @@ const CHARTS = [
 		extra: (sample) => sample.fsync_p99_us === null ? "no fsync" : `99% within ${format.latency(sample.fsync_p99_us)}`,
 	},
 	{
-		title: "Held FETCH requests", print: format.number, base: 1000,
-		value: (sample) => sample.fetch_held,
-		extra: () => "waiting for new records",
+		title: "Largest lag", print: format.number, base: 1000, isGauge: true,
+		value: (sample) => sample.reader_lag,
+		extra: (sample) => sample.reader_lag === null ? "no connected reader" : "records; connected readers only",
 	},
 ];
 
@@ -141,7 +142,9 @@ function showReading(figure, chart, sample) {
 	const time = format.clock(nowMs - (sample?.age_ms ?? 0));
 	setText(find(".value", figure), value === null ? format.UNKNOWN : chart.print(value));
 	setText(find(".extra", figure), sample ? chart.extra(sample) : "no samples yet");
-	setText(find(".when", figure), cursorMs === null ? "latest" : `at ${time}`);
+	const period = sample && !chart.isGauge ? `${Math.round(sample.duration_ms / 1000)} s` : null;
+	const [latest, earlier] = period ? [`${period} mean`, `${period} to ${time}`] : ["latest", `at ${time}`];
+	setText(find(".when", figure), cursorMs === null ? latest : earlier);
 	find(".extra", figure).classList.toggle("key", Boolean(sample && chart.second?.(sample)));
 	find(".plot", figure).setAttribute("aria-valuenow", String(-Math.round((sample?.age_ms ?? 0) / 1000)));
 	find(".plot", figure).setAttribute("aria-valuetext", `${time}: ${find(".reading", figure).textContent}`);

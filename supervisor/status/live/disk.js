@@ -67,7 +67,7 @@ function describeTime(seconds) {
  */
 export function forecastDisk({ status: { data_free_bytes: free }, history, logs }) {
 	if (free === 0 || logs.some((log) => log.writes_refused === "space"))
-		return { seconds: 0, text: "full now", basis: "Writing resumes when there is space." };
+		return { seconds: 0, text: "full now", basis: "Free some space, then restart producers that have exited." };
 	if (free === null)
 		return { seconds: Infinity, text: "unknown", basis: "The file system does not report its free space." };
 	if (history.written_ms < MEASURE_MS)

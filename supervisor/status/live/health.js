@@ -5,7 +5,7 @@ import * as format from "./format.js";
 /**
  * @import {Snapshot} from "./api.js"
  * @import {Forecast} from "./disk.js"
- * @import {TopicRow} from "./rows.js"
+ * @import {SpaceUser, TopicRow} from "./rows.js"
  * @typedef {{tone: "good" | "warning" | "bad" | "lost", sentence: string, details: string[], advice?: string[]}} Health
  */
 
@@ -22,7 +22,7 @@ const NEXT_STEPS = [
 	[/^worker /, 'the broker restarts the worker by itself; if it stays down, read "journalctl -u logbroker" for the cause'],
 	[/^partition /, 'read "journalctl -u logbroker" for the cause, and look it up under Storage in logbroker-operations(7)'],
 	[/^gateway /, 'read "journalctl -u logbroker -g gateway" for the cause'],
-	[/^writes .*(space|inodes|quota)/, 'free disk space; see "Free a full disk" in logbroker-operations(7)'],
+	[/^the disk|^writes .*(disk|inodes|quota)/, 'free disk space; see "Free a full disk" in logbroker-operations(7)'],
 	[/^/, 'run "logbroker status", and see "Health and status" in logbroker-operations(7)'],
 ];
 
@@ -33,7 +33,7 @@ const NEXT_STEPS = [
 function* listProblems({ problems, logs }) {
 	yield* problems.map((line) => line.replace(/^(gateway|\w+ \S+): (?=down|failing|waiting|closed|not |starting)/, "$1 is "));
 	const refusing = logs.filter((log) => log.writes_refused);
-	const causes = [...new Set(refusing.map((log) => log.writes_refused))].join(", ");
+	const causes = [...new Set(refusing.map((log) => log.writes_refused))].join(", ").replace("space", "full disk");
 	if (refusing.length > 0)
 		yield `writes to ${format.count(refusing.length, "partition")} are refused (${causes})`;
 }
@@ -42,8 +42,8 @@ function* listProblems({ problems, logs }) {
  * @param {Snapshot} snapshot
  * @param {Forecast} forecast
  */
-function* listWarnings({ status, history }, forecast) {
-	if (forecast.seconds < DISK_WARNING_S)
+function* listWarnings({ status, history, logs }, forecast) {
+	if (forecast.seconds < DISK_WARNING_S && !logs.some((log) => log.writes_refused === "space"))
 		yield forecast.seconds === 0 ? "the disk is full" : `the disk will be full in ${forecast.text}`;
 	for (const { worker, state, last_restart: last, old_settings: outdated } of status.workers) {
 		if (state === "serving" && last && last.reason !== "requested" && history.unix_ms / 1000 - last.unix_seconds < RECENT_S)
@@ -58,11 +58,15 @@ function* listWarnings({ status, history }, forecast) {
 /**
  * @param {string} problem
  * @param {TopicRow[]} topics
+ * @param {SpaceUser[]} users
  */
-function* listAdvice(problem, topics) {
+function* listAdvice(problem, topics, users) {
 	const names = topics.filter((topic) => topic.shown.tone === "bad").map((topic) => topic.name);
 	const more = names.length > NAMED_TOPICS ? ` and ${format.number(names.length - NAMED_TOPICS)} more` : "";
-	if (names.length > 0)
+	if (users.length > 0)
+		yield `Most space is used by ${users.map((user) => `${user.name} (${format.bytes(user.size)})`).join(", ")}.`;
+	// All topics share a full disk, so it is chance which of them had a write refused.
+	if (names.length > 0 && (users.length === 0 || !problem.startsWith("writes ")))
 		yield `Affected ${names.length === 1 ? "topic" : "topics"}: ${names.slice(0, NAMED_TOPICS).join(", ")}${more}.`;
 	yield `Next step: ${NEXT_STEPS.find(([pattern]) => pattern.test(problem))?.[1]}.`;
 }
@@ -71,18 +75,20 @@ function* listAdvice(problem, topics) {
  * @param {Snapshot} snapshot
  * @param {Forecast} forecast
  * @param {TopicRow[]} topics
+ * @param {SpaceUser[]} users
  * @returns {Health}
  */
-export function judgeHealth(snapshot, forecast, topics) {
+export function judgeHealth(snapshot, forecast, topics, users) {
 	const { ready, stopping, uptime_seconds: uptime, workers, partitions } = snapshot.status;
 	const problems = [...listProblems(snapshot)];
 	const [first, ...details] = [...problems, ...listWarnings(snapshot, forecast)];
 	if (!ready)
 		return { tone: "warning", sentence: `The broker is ${stopping ? "stopping" : "starting"}.`, details: problems };
+	const advice = problems.length > 0 || users.length > 0 ? [...listAdvice(first, topics, users)] : [];
 	if (problems.length > 0)
-		return { tone: "bad", sentence: `Needs attention: ${first}.`, details, advice: [...listAdvice(first, topics)] };
+		return { tone: "bad", sentence: `Needs attention: ${first}.`, details, advice };
 	if (first)
-		return { tone: "warning", sentence: `Serving, but ${first}.`, details };
+		return { tone: "warning", sentence: `Serving, but ${first}.`, details, advice };
 	if (uptime < RECENT_S)
 		details.push(`The broker started ${format.duration(uptime)} ago; the charts begin there.`);
 	const serving = `${format.count(workers.length, "worker")} ${workers.length === 1 ? "serves" : "serve"}`;

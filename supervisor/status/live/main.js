@@ -5,7 +5,7 @@ import { forecastDisk, showDisk } from "./disk.js";
 import { find, setText } from "./dom.js";
 import * as format from "./format.js";
 import { judgeHealth, showHealth } from "./health.js";
-import { listPartitions, listTopics } from "./rows.js";
+import { listPartitions, listSpaceUsers, listTopics, markSpaceUser } from "./rows.js";
 import { setUpTables, showTables } from "./tables.js";
 
 const POLL_MS = 2000;
@@ -21,13 +21,14 @@ function showSnapshot(snapshot) {
 	const forecast = forecastDisk(snapshot);
 	const partitions = listPartitions(snapshot);
 	const topics = listTopics(partitions);
+	const users = listSpaceUsers(snapshot, topics);
 	find("main").hidden = false;
 	setText(find("#about"), [location.host, `version ${status.version}`, `up ${format.duration(status.uptime_seconds)}`,
 		format.count(status.connections.open, "connection").replace(" ", "\u00a0")].join(" · "));
 	setText(find("#updated"), `Updated ${format.clock(history.unix_ms)}`);
-	showHealth(judgeHealth(snapshot, forecast, topics));
+	showHealth(judgeHealth(snapshot, forecast, topics, users));
 	showDisk(snapshot, forecast);
-	showTables(snapshot, topics, partitions);
+	showTables(snapshot, topics.map((topic) => markSpaceUser(topic, users)), partitions);
 	showCharts(history);
 }
 

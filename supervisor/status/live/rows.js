@@ -7,9 +7,12 @@
  * @typedef {Activity & {index: number, name: string, aliases: string, shown: State}} Row The filter also searches `aliases`.
  * @typedef {Row & {log: Log}} PartitionRow
  * @typedef {Row & {partitions: number, records: ?bigint, size: number, settings: Topic | undefined}} TopicRow
+ * @typedef {{name: string, size: number}} SpaceUser A topic, or "other files".
  */
 
 const SILENT_S = 5;
+const NAMED_USERS = 3;
+const USER_SHARE = 10;
 
 /**
  * @param {Worker} worker
@@ -105,4 +108,30 @@ export function listTopics(partitions) {
 		// The slowest reader may be on a partition whose worker is down.
 		lag: rows.some((row) => row.readers === null) ? null : combineKnown(rows.map((row) => row.lag), Math.max),
 	}));
+}
+
+/**
+ * What fills a full disk or quota, largest first. pages_text.c has the same rule.
+ * @param {Snapshot} snapshot
+ * @param {TopicRow[]} topics
+ * @returns {SpaceUser[]}
+ */
+export function listSpaceUsers({ status: { data_free_bytes: free }, history, logs }, topics) {
+	const isFull = free === 0 || logs.some((log) => log.writes_refused === "space");
+	if (!isFull && !logs.some((log) => log.writes_refused === "quota"))
+		return [];
+	const other = topics.reduce((rest, topic) => rest - topic.size, (history.data_total_bytes ?? 0) - (free ?? 0));
+	const users = [...topics, { name: "other files", size: isFull ? other : 0 }].sort((a, b) => b.size - a.size);
+	return users.slice(0, NAMED_USERS).filter((user) => user.size > users[0].size / USER_SHARE);
+}
+
+/**
+ * A topic that fills the disk is not shown as good, even if none of its writes was refused.
+ * @param {TopicRow} topic
+ * @param {SpaceUser[]} users
+ * @returns {TopicRow}
+ */
+export function markSpaceUser(topic, users) {
+	const text = topic.shown.tone === "good" ? "fills the disk" : `fills the disk, ${topic.shown.text}`;
+	return users.includes(topic) ? { ...topic, shown: { text, tone: "bad" } } : topic;
 }

@@ -208,6 +208,8 @@ export function showTables({ status: { workers, gateway }, history }, topics, pa
 	find("#gateway").hidden = !gateway;
 	showRows(find("#gateway tbody"), GATEWAY_COLUMNS, gateway ? [gateway] : []);
 	showRows(find("#workers tbody"), WORKER_COLUMNS, workers.map((worker) => ({ ...worker, now: history.unix_ms / 1000 })));
+	for (const note of document.querySelectorAll(".period"))
+		setText(note, `Write rate: mean of the last ${format.duration(history.written_ms / 1000)}`);
 	topicTable.show({ rows: topics });
 	partitionTable.show({ rows: partitions });
 }
