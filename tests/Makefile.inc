@@ -24,7 +24,7 @@ EXTRA_DIST += %D%/clients
 # The browser tests of the live page; ./runtests page runs them.
 EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %D%/page/eslint.config.js \
 	%D%/page/tools.sh %D%/page/run.sh %D%/page/broker.js %D%/page/browser.js %D%/page/forecast.test.js %D%/page/page.test.js \
-	supervisor/status/live/package.json
+	%D%/page/drill.sh %D%/page/drill.js supervisor/status/live/package.json
 
 # Tests mostly wait, so six at a time keep two processors busy. By default they try an eighth of their large tables.
 AM_MAKEFLAGS = -j6

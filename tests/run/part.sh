@@ -180,6 +180,10 @@ part_page() {
 	build_gcc && work_in_memory && run page tests/page/run.sh build/gcc
 }
 
+part_drill() {
+	build_gcc && run drill tests/page/drill.sh build/gcc
+}
+
 run_with_coverage() {
 	"build/coverage/$1"
 }
