@@ -160,7 +160,7 @@ START_TEST(time_in_the_caller_causes_no_timeout)
 
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
 	open_producer(LB_ACK_WRITTEN, options.timeout_ms);
-	send_numbered(0, 4);
+	ck_assert_int_eq(lb_topic_send_to(topic, 0, &(int32_t){ 0 }, 4, NULL, NULL, NULL), LB_OK);
 	ck_assert_int_eq(lb_connection_open(&connection, address, &options, NULL), LB_OK);
 	ck_assert_int_eq(lb_connection_submit_produce(connection, "t", 1, LB_ACK_WRITTEN, &(struct lb_payload){ "a", 1 }, 1,
 	    note_code, &code, NULL), LB_OK);

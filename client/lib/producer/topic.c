@@ -66,6 +66,8 @@ make_topic(struct lb_producer *producer, const struct lb_topic_metadata *metadat
 	memcpy(topic->name, metadata->name, strlen(metadata->name));
 	topic->head_bytes = lb_produce_head_bytes(strlen(metadata->name));
 	topic->partition_count = metadata->partition_count;
+	/* Round robin starts anywhere, so that short-lived producers spread too. The factor mixes the bits of a coarse clock. */
+	topic->next_partition = (int32_t)(((uint64_t)clock_now_ns() * 0x9E3779B97F4A7C15 >> 32) % count);
 	for (int32_t i = 0; i < topic->partition_count; i++) {
 		struct lb_partition *partition = &topic->partitions[i];
 
