@@ -574,7 +574,8 @@ enum lb_stop {
 
 /*
  * What to do when records between the position and the log start are gone: fail with LB_GAP, or pass over them, to the log start or to the
- * high watermark of that moment, which the next batch tells. When that would be the stop, no batch can tell: it is LB_GAP, too.
+ * high watermark of that moment, which the next batch tells. When that would be the stop, no batch can tell: it is LB_GAP, too,
+ * unless lb_subscription_deliver_skips was called.
  */
 enum lb_gap { LB_GAP_FAIL, LB_GAP_EARLIEST, LB_GAP_LATEST };
 
@@ -582,7 +583,7 @@ struct lb_batch {
 	const char *topic;
 	int32_t partition;
 	int64_t base_offset;
-	size_t record_count;	/* at least 1 */
+	size_t record_count;	/* at least 1, except with lb_subscription_deliver_skips */
 	int64_t next_offset;	/* the position when this batch has been handled: base_offset + record_count */
 	int64_t high_watermark;	/* when the broker answered */
 	int64_t lag;		/* high_watermark - next_offset */
@@ -667,6 +668,8 @@ enum { LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES = 64 * 1024 * 1024, LB_SUBSCRIPTION_
 enum lb_code lb_subscription_set_memory(struct lb_subscription *subscription, size_t memory_bytes, struct lb_error *error);
 /* Lets the requests for a backlog grow up to options.max_bytes_limit where a long round trip would leave the link idle. */
 void lb_subscription_grow_fetches(struct lb_subscription *subscription);
+/* Delivers a skip (options.on_gap) that no record follows as a batch of 0 records, so that it is reported and saved at once. */
+void lb_subscription_deliver_skips(struct lb_subscription *subscription);
 
 /*
  * Without a handler: the next batch, waited for at most timeout_ms. It is valid until the next call on the subscription; the next

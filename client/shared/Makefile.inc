@@ -2,4 +2,4 @@
 libclient_a_SOURCES = \
 	%D%/control.c %D%/control.h %D%/framing.c %D%/framing.h %D%/json.c %D%/json.h %D%/moment.c %D%/moment.h %D%/options.c \
 	%D%/options.h %D%/options_table.h %D%/output.c %D%/output.h %D%/text.c %D%/text.h %D%/tool.c %D%/tool.h %D%/verb.c \
-	%D%/verb.h
+	%D%/verb.h %D%/selection.c %D%/selection.h

@@ -10,6 +10,7 @@
 
 #include "client/shared/moment.h"
 #include "client/shared/options_table.h"
+#include "client/shared/selection.h"
 #include "client/shared/tool.h"
 #include "common/clock.h"
 #include "common/record.h"
@@ -140,6 +141,13 @@ set_partition(struct options *options, const char *value)
 		return "must be a partition number, 0 to 99998";
 	options->partition = (int32_t)number;
 	return NULL;
+}
+
+static const char *
+set_selection(struct options *options, const char *value)
+{
+	options->selection = value;
+	return selection_count(value) > 0 ? NULL : "must be a partition number, 0 to 99998, or a list of different ones, such as 0,2,4";
 }
 
 static const char *
@@ -499,7 +507,8 @@ static const struct option option_table[] = {
 	{ "--in-flight", "N", VERB_BENCH, set_in_flight, NULL, "unanswered requests per connection [up to 8; with a rate: 128]" },
 	{ "--rate", "N", VERB_BENCH, set_rate, NULL, "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
 	{ "--connections", "N", VERB_BENCH, set_connections, NULL, "producing connections [one per worker]; fetch: readers [1]" },
-	{ "-p", "N", VERB_BENCH | VERB_READERS, set_partition, NULL, "use only partition N [all]" },
+	{ "-p", "N", VERB_BENCH, set_partition, NULL, "use only partition N [all]" },
+	{ "-p", "N,...", VERB_READERS, set_selection, NULL, "read only these partitions, such as 0,2,4 [all]" },
 	{ "--duration", "TIME", VERB_BENCH, set_duration, NULL, "stop after TIME [5s; with -n: no limit]" },
 	{ "-f", NULL, VERB_TAIL, set_following, NULL, "keep waiting for new records" },
 	{ "-n", "N", VERB_TAIL, set_last, NULL, "begin with the last N records of each partition [10]" },
@@ -654,15 +663,15 @@ apply_option(const struct option *option, const char *value, struct options *opt
  * the first row of each name. Returns false if the command must not run.
  */
 static bool
-check_repetition(const struct option *option, const char *value, const struct verb *verb, const char **given)
+check_repetition(const struct option *option, const char *value, const char **given)
 {
 	const char *unused, **slot = &given[options_find(option->name, NULL, &unused) - option_table], *earlier = *slot;
 
 	*slot = value;
 	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || option->set == add_checkpoint)
 		return true;
-	if (option->set == set_partition && (verb->bit & VERB_READERS) != 0) {
-		tool_say("-p is given twice; name one partition, or leave out -p to read all");
+	if (option->set == set_selection) {
+		tool_say("-p is given twice; list the partitions in one, such as -p 0,2,4");
 		return false;
 	}
 	tool_say("%s is given twice; using '%s' and ignoring '%s'", option->name, value, earlier);
@@ -697,7 +706,7 @@ read_option(char **argv, int argc, int *i, const struct verb *verb, struct optio
 		}
 		attached = argv[++*i];
 	}
-	return check_repetition(option, attached, verb, given) ? apply_option(option, attached, options) : OPTIONS_WRONG;
+	return check_repetition(option, attached, given) ? apply_option(option, attached, options) : OPTIONS_WRONG;
 }
 
 static void

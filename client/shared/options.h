@@ -31,7 +31,7 @@ struct options {
 	enum options_output output;	/* of readers: JSONL is FRAMING_JSONL */
 
 	/* produce */
-	int32_t partition;		/* also for the readers; -1: not given */
+	int32_t partition;		/* -1: not given */
 	const char *key;		/* NULL: not given */
 	const char *key_delimiter;	/* NULL: not given, else not empty */
 	enum lb_ack ack;
@@ -53,6 +53,7 @@ struct options {
 
 	/* consume, replay, follow, tail */
 	const char *checkpoint;		/* a file; NULL: not given */
+	const char *selection;		/* of -p; see selection.h. NULL: not given */
 	const char *exec;		/* a shell command for each batch; NULL: not given */
 	enum options_from from;
 	bool from_given;

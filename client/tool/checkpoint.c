@@ -11,6 +11,8 @@
  * FILE.fingerprints has lines of "PARTITION OFFSET LENGTH CRC" in decimal. It is replaced before the checkpoint and covers both
  * the old and the new positions, so that a crash between the two leaves no position without its fingerprint.
  *
+ * FILE.partitions has one line, the selection of a job that does not read all partitions. Release 1.0.0 refuses it in FILE.
+ *
  * The lock is an flock on the file itself. Saving renames a new file over it, which is locked ahead of that: the name never
  * stands for a file that is not locked. Who gets the lock on a file that has lost its name meanwhile begins again. Of two that
  * make the first file at a time, the one comes too late that finds the new file locked, or already in its place.
@@ -29,6 +31,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/shared/selection.h"
 #include "client/shared/tool.h"
 #include "common/signature.h"
 
@@ -42,6 +45,16 @@ int64_t
 checkpoint_get(const struct checkpoint *checkpoint, int32_t partition)
 {
 	return partition < checkpoint->count ? checkpoint->positions[partition].next : -1;
+}
+
+int64_t
+checkpoint_resume_offset(const struct checkpoint *checkpoint, const struct lb_partition_metadata *partition)
+{
+	int64_t next = checkpoint_get(checkpoint, partition->partition);
+
+	if (!selection_has(checkpoint->selection, partition->partition))
+		return -1;
+	return next >= 0 ? next : partition->log_start_offset;
 }
 
 int
@@ -295,6 +308,35 @@ init(struct checkpoint *checkpoint, const char *path, const char *topic)
 		snprintf(checkpoint->topic, sizeof(checkpoint->topic), "%s", topic);
 }
 
+/* Returns false, with errno, if the name is too long. */
+static bool
+name_beside(char name[PATH_MAX], const struct checkpoint *checkpoint, const char *ending)
+{
+	if (snprintf(name, PATH_MAX, "%s%s", checkpoint->path, ending) < PATH_MAX)
+		return true;
+	errno = ENAMETOOLONG;
+	return false;
+}
+
+/* Returns an enum tool_exit. */
+static int
+read_selection(struct checkpoint *checkpoint)
+{
+	char name[PATH_MAX];
+	FILE *file = name_beside(name, checkpoint, ".partitions") ? fopen(name, "re") : NULL;
+	bool good;
+
+	if (file == NULL && errno == ENOENT)
+		return TOOL_DONE;
+	if (file == NULL)
+		return cannot_read(&(struct checkpoint){ .path = name });
+	good = fscanf(file, "%1000000ms ", &checkpoint->selection) == 1 && feof(file) && selection_count(checkpoint->selection) > 0;
+	fclose(file);
+	if (!good)
+		tool_say("%s: expected a list of partitions, such as 0,2,4; the job's next run replaces this file", name);
+	return good ? TOOL_DONE : TOOL_USAGE;
+}
+
 int
 checkpoint_read(struct checkpoint *checkpoint, const char *path, const char *topic)
 {
@@ -309,17 +351,7 @@ checkpoint_read(struct checkpoint *checkpoint, const char *path, const char *top
 	fcntl(fd, F_SETFL, 0);		/* a pipe's writer may be slow */
 	result = read_from(checkpoint, fd, topic);
 	close(fd);
-	return result;
-}
-
-/* Returns false, with errno, if the name is too long. */
-static bool
-name_beside(char name[PATH_MAX], const struct checkpoint *checkpoint, const char *ending)
-{
-	if (snprintf(name, PATH_MAX, "%s%s", checkpoint->path, ending) < PATH_MAX)
-		return true;
-	errno = ENAMETOOLONG;
-	return false;
+	return result == TOOL_DONE ? read_selection(checkpoint) : result;
 }
 
 /* Ignores a fingerprint that belongs to another position. Returns false if the line is malformed. */
@@ -469,25 +501,33 @@ write_all(int fd, const struct checkpoint *checkpoint, void (*print)(FILE *, con
 	return fclose(file) == 0 && good ? 0 : -1;
 }
 
-/* Replaces the file, or removes it if no position has a fingerprint. Returns 0, or -1 with errno. */
+/* Replaces the file with this ending, or removes it if `print` is NULL. Returns 0, or -1 with errno. */
 static int
-save_fingerprints(const struct checkpoint *checkpoint)
+save_beside(const struct checkpoint *checkpoint, const char *ending, void (*print)(FILE *, const struct checkpoint *))
 {
-	char name[PATH_MAX], temporary[PATH_MAX];
-	bool any = false;
+	char name[PATH_MAX], temporary[PATH_MAX + sizeof(".new")];
 	int fd, result;
 
-	if (!name_beside(name, checkpoint, ".fingerprints") || !name_beside(temporary, checkpoint, ".fingerprints.new"))
+	if (!name_beside(name, checkpoint, ending))
 		return -1;
-	for (int32_t i = 0; i < checkpoint->count; i++)
-		any |= checkpoint->positions[i].last.bytes > 0;
-	if (!any)
+	if (print == NULL)
 		return unlink(name) == 0 || errno == ENOENT ? 0 : -1;
+	snprintf(temporary, sizeof(temporary), "%s.new", name);
 	fd = open(temporary, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return -1;
-	result = write_all(fd, checkpoint, print_fingerprints);
+	result = write_all(fd, checkpoint, print);
 	return close(fd) == 0 && result == 0 ? rename(temporary, name) : -1;
+}
+
+static int
+save_fingerprints(const struct checkpoint *checkpoint)
+{
+	bool any = false;
+
+	for (int32_t i = 0; i < checkpoint->count; i++)
+		any |= checkpoint->positions[i].last.bytes > 0;
+	return save_beside(checkpoint, ".fingerprints", any ? print_fingerprints : NULL);
 }
 
 /* Makes the name of the open file `file_fd` durable. */
@@ -617,9 +657,27 @@ checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *top
 	return result == TOOL_DONE ? keep(checkpoint) : result;
 }
 
+static void
+print_selection(FILE *file, const struct checkpoint *checkpoint)
+{
+	fprintf(file, "%s\n", checkpoint->selection);
+}
+
+int
+checkpoint_select(struct checkpoint *checkpoint, const char *selection)
+{
+	if ((selection == NULL || (checkpoint->selection = strdup(selection)) != NULL) &&
+	    save_beside(checkpoint, ".partitions", selection != NULL ? print_selection : NULL) == 0)
+		return TOOL_DONE;
+	say_not_saved(checkpoint->path, errno);
+	return TOOL_INTERNAL;
+}
+
 void
 checkpoint_close(struct checkpoint *checkpoint)
 {
+	free(checkpoint->selection);
+	checkpoint->selection = NULL;
 	free(checkpoint->positions);
 	if (checkpoint->fd >= 0)
 		close(checkpoint->fd);

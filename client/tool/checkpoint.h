@@ -23,6 +23,7 @@ struct checkpoint {
 	char topic[LB_TOPIC_NAME_MAX + 1];
 	struct checkpoint_position *positions;	/* by partition */
 	int32_t count;		/* of them */
+	char *selection;	/* the partitions that the job reads (selection.h); NULL: all */
 };
 
 /*
@@ -32,10 +33,14 @@ struct checkpoint {
 int checkpoint_read(struct checkpoint *checkpoint, const char *path, const char *topic);
 /* The same, to be saved: locks it, and saves it, so that what would fail later fails now. */
 int checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *topic);
+/* Notes a selection (NULL: all) beside an open checkpoint. Returns an enum tool_exit. */
+int checkpoint_select(struct checkpoint *checkpoint, const char *selection);
 void checkpoint_close(struct checkpoint *checkpoint);
 
 /* -1: none is kept. */
 int64_t checkpoint_get(const struct checkpoint *checkpoint, int32_t partition);
+/* Where the job goes on: at its position, or else at the log start. -1: it does not read the partition, or that is unknown. */
+int64_t checkpoint_resume_offset(const struct checkpoint *checkpoint, const struct lb_partition_metadata *partition);
 /* Returns 0, or -1 (out of memory, said). */
 int checkpoint_set(struct checkpoint *checkpoint, int32_t partition, int64_t next);
 /* Like checkpoint_set, to the offset after a record that was read. */

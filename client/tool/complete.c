@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "client/shared/options_table.h"
+#include "client/shared/selection.h"
 
 enum { BROKER_WAIT_US = 500000 };
 
@@ -15,6 +16,7 @@ struct line {
 	struct options options;
 	const struct verb *verb;
 	const struct option *pending;	/* its value comes next */
+	const char *topic;		/* the last operand so far; NULL: none */
 	bool only_operands;		/* after "--" */
 	const char *word;		/* at the cursor */
 	const char *stem;		/* the end of `word` that is completed: "ea" of "--from=ea" */
@@ -54,17 +56,6 @@ offer_keywords(const struct line *line)
 			offer_word(line, *word, "");
 	if (line->verb != NULL && line->verb->bit == VERB_TOPICS && strcmp(line->pending->name, "-o") == 0)
 		offer_word(line, "prometheus", "");
-}
-
-static void
-offer_values(const struct line *line)
-{
-	if (is_path(line->pending->argument))
-		offer_files(line, line->stem);
-	else if (strcmp(line->pending->argument, "ADDR") == 0 && begins_with(line->stem, "unix:"))
-		offer_files(line, line->stem + strlen("unix:"));
-	else
-		offer_keywords(line);
 }
 
 static void
@@ -112,6 +103,41 @@ offer_topics(const struct line *line, bool partitions)
 		}
 	}
 	lb_metadata_free(metadata);
+}
+
+/* Completes the last number of -p. Before the topic is typed, the largest one sets the limit. */
+static void
+offer_partitions(struct line line)
+{
+	struct lb_metadata *metadata = fetch_metadata(line.options.address);
+	const char *list = line.stem, *comma = strrchr(list, ',');
+	char word[sizeof("-2147483648")];
+	int32_t partition = 0;
+
+	line.stem = comma != NULL ? comma + 1 : list;
+	for (int32_t i = 0; metadata != NULL && i < metadata->topic_count; i++) {
+		if (line.topic != NULL && strcmp(line.topic, metadata->topics[i].name) != 0)
+			continue;
+		for (; partition < metadata->topics[i].partition_count; partition++) {
+			snprintf(word, sizeof(word), "%d", (int)partition);
+			if (!selection_has(list, partition) || strcmp(word, line.stem) == 0)
+				offer_word(&line, word, "");
+		}
+	}
+	lb_metadata_free(metadata);
+}
+
+static void
+offer_values(const struct line *line)
+{
+	if (is_path(line->pending->argument))
+		offer_files(line, line->stem);
+	else if (strcmp(line->pending->argument, "ADDR") == 0 && begins_with(line->stem, "unix:"))
+		offer_files(line, line->stem + strlen("unix:"));
+	else if (strcmp(line->pending->argument, "N,...") == 0)
+		offer_partitions(*line);
+	else
+		offer_keywords(line);
 }
 
 static void
@@ -172,6 +198,7 @@ read_word(struct line *line, const struct verb *verbs, const char *word)
 		return line->verb != NULL || strcmp(word, "help") == 0;
 	} else {
 		line->options.operand_count++;
+		line->topic = word;
 	}
 	if (value != NULL) {
 		line->pending->set(&line->options, value);

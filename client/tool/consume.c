@@ -15,6 +15,7 @@
 
 #include "client/shared/framing.h"
 #include "client/shared/output.h"
+#include "client/shared/selection.h"
 #include "client/shared/text.h"
 #include "client/shared/verb.h"
 #include "client/tool/command.h"
@@ -27,13 +28,16 @@ enum {
 	CONSUME_POLL_MS = 250,		/* limits how much of a suspension (Ctrl-Z) counts as waiting */
 	CONSUME_ASKED_MS = 10000,	/* for so long the library asks a broker again that cannot read its files */
 	CONSUME_RECONNECT_MS = 1000,	/* for a new connection after a silent one */
+	CONSUME_QUIET_MS = 2000,	/* without a record, after which the wait for --to is reported */
 	CONSUME_GRACE_MS = 500,		/* for the subscription's own reason, due at the same time: it tells more */
 };
 
 struct consume {
 	const struct options *options;
 	char topic[LB_TOPIC_NAME_MAX + 1];
-	int32_t only;			/* the partition that was named, or -1 */
+	const char *selection;		/* from -p or TOPIC/N; NULL: all partitions */
+	int32_t *partitions;		/* the same as numbers */
+	size_t partition_count;
 	struct lb_subscription *subscription;
 	struct progress progress;
 	struct waiting waiting;
@@ -59,9 +63,9 @@ read_operand(struct consume *consume, const char *operand)
 {
 	const char *slash = strchr(operand, '/');
 	size_t length = slash == NULL ? strlen(operand) : (size_t)(slash - operand);
-	char *end;
+	const char *listed = consume->options->selection;
 
-	consume->only = consume->options->partition;
+	consume->selection = slash == NULL ? listed : slash + 1;
 	if (length < sizeof(consume->topic))
 		memcpy(consume->topic, operand, length);
 	if (!lb_topic_name_valid(consume->topic)) {
@@ -70,14 +74,31 @@ read_operand(struct consume *consume, const char *operand)
 	}
 	if (slash == NULL)
 		return TOOL_DONE;
-	consume->only = (int32_t)strtol(slash + 1, &end, 10);
-	if (slash[1] < '0' || slash[1] > '9' || *end != '\0' || end - slash > 6)
-		tool_say("'%s': expected a partition number after the slash", operand);
-	else if (consume->options->partition >= 0 && consume->options->partition != consume->only)
-		tool_say("'%s' and -p %d name different partitions; leave out one", operand, consume->options->partition);
+	if (selection_count(slash + 1) != 1)
+		tool_say("'%s': expected a partition number after the slash; for several, use -p 0,2,4", operand);
+	else if (listed != NULL && (selection_count(listed) > 1 || !selection_has(slash + 1, selection_next(&listed))))
+		tool_say("'%s' and -p %s name different partitions; leave out one", operand, consume->options->selection);
 	else
 		return TOOL_DONE;
 	return TOOL_USAGE;
+}
+
+/* Lists the partitions for the library, and notes them for the lag report. A run that only moves positions leaves the note. */
+static int
+select_partitions(struct consume *consume)
+{
+	struct checkpoint *checkpoint = &consume->progress.checkpoint;
+	const char *rest = consume->selection;
+
+	if (rest != NULL && (consume->partitions = calloc(strlen(rest), sizeof(int32_t))) == NULL) {
+		tool_say("out of memory");
+		return TOOL_INTERNAL;
+	}
+	while (rest != NULL && *rest != '\0')
+		consume->partitions[consume->partition_count++] = selection_next(&rest);
+	if (checkpoint->path == NULL || (consume->options->from != OPTIONS_FROM_CHECKPOINT && !checkpoint_is_empty(checkpoint)))
+		return TOOL_DONE;
+	return checkpoint_select(checkpoint, consume->selection);
 }
 
 /* ---- a batch ---- */
@@ -142,18 +163,6 @@ say_skipped(const struct lb_batch *batch)
 		    batch->skipped, tool_plural(batch->skipped), batch->base_offset);
 }
 
-/* No batch reports a gap that reaches the end of a replay. */
-static void
-say_skipped_at_end(const struct consume *consume)
-{
-	int64_t skipped;
-
-	for (int32_t i = MAX(consume->only, 0); (skipped = lb_subscription_skipped(consume->subscription, i)) >= 0; i++)
-		if (skipped > 0)
-			tool_say("%s/%d: skipped %" PRId64 " record%s at the end, from offset %" PRId64, consume->topic, i, skipped,
-			    tool_plural(skipped), lb_subscription_position(consume->subscription, i));
-}
-
 /* A person who has mistyped --to should see why nothing more comes. */
 static void
 say_wait(struct consume *consume, const struct lb_batch *batch)
@@ -165,6 +174,17 @@ say_wait(struct consume *consume, const struct lb_batch *batch)
 	consume->wait_said = true;
 	tool_say("%s/%d ends at offset %" PRId64 ", --to is %" PRId64 ": waiting for more records", batch->topic,
 	    batch->partition, batch->high_watermark, options->to_offset);
+}
+
+/* The same for a partition that delivers no batch. */
+static void
+say_quiet_wait(struct consume *consume)
+{
+	if (consume->options->to != OPTIONS_TO_OFFSET || consume->wait_said || !consume->waiting.answered ||
+	    consume->waited_ns / CLOCK_NS_PER_MS < CONSUME_QUIET_MS || lb_subscription_waiting(consume->subscription, 0, NULL) != LB_OK)
+		return;
+	consume->wait_said = true;
+	tool_say("%s: --to is %" PRId64 ": waiting for more records", consume->topic, consume->options->to_offset);
 }
 
 static void
@@ -223,6 +243,17 @@ exec_batch(struct consume *consume, const struct lb_batch *batch)
 	return false;
 }
 
+/* A batch without records only moves the position, after the records that are still in the pipe. */
+static bool
+pass_skip(struct consume *consume, const struct lb_batch *batch)
+{
+	struct lb_record last = { .offset = batch->next_offset - 1, .data = "" };
+
+	if (progress_add(&consume->progress, batch->partition, &last) != 0)
+		consume->result = TOOL_INTERNAL;
+	return consume->result == TOOL_DONE && output_flush(&consume->output) == 0;
+}
+
 /* The subscription's handler. */
 static int
 deliver(void *context, const struct lb_batch *batch)
@@ -234,7 +265,7 @@ deliver(void *context, const struct lb_batch *batch)
 	consume->starting = false;
 	consume->waited_ns = 0;
 	say_skipped(batch);
-	if (!(exec ? exec_batch(consume, batch) : write_batch(consume, batch)))
+	if (!(batch->record_count == 0 ? pass_skip(consume, batch) : exec ? exec_batch(consume, batch) : write_batch(consume, batch)))
 		return -1;
 	if (progress_update(&consume->progress, exec) != 0) {
 		consume->result = TOOL_INTERNAL;
@@ -331,10 +362,8 @@ subscription_options(struct consume *consume)
 	how.stop = stops[options->to];
 	how.stop_offset = options->to_offset;
 	how.on_gap = options->on_gap;
-	if (consume->only >= 0) {
-		how.partitions = &consume->only;
-		how.partition_count = 1;
-	}
+	how.partitions = consume->partitions;
+	how.partition_count = consume->partition_count;
 	how.max_bytes = options->max_bytes;
 	how.max_wait_ms = choose_hold_ms(options);
 	how.timeout_ms = options->timeout_ms;
@@ -414,7 +443,8 @@ wait_for_event(struct consume *consume)
 
 	if (consume->progress.due_ns != INT64_MAX)
 		timeout_ms = earlier(timeout_ms, ms_until(consume->progress.due_ns));
-	if (consume->options->to == OPTIONS_TO_END || !consume->waiting.answered || silent)
+	if (consume->options->to == OPTIONS_TO_END || (consume->options->to == OPTIONS_TO_OFFSET && !consume->wait_said) ||
+	    !consume->waiting.answered || silent)
 		timeout_ms = earlier(timeout_ms, CONSUME_POLL_MS);
 	poll(fds, 3, timeout_ms);
 	waited_ns = clock_now_ns() - began_ns;
@@ -466,6 +496,7 @@ turn(struct consume *consume)
 		if (has_stalled(consume))
 			return report_stall(consume);
 		waiting_report(&consume->waiting, consume->subscription, consume->options, consume->waited_ns);
+		say_quiet_wait(consume);
 		if (progress_update(&consume->progress, false) != 0)
 			return TOOL_INTERNAL;
 	}
@@ -501,11 +532,8 @@ judge_failure(const struct consume *consume)
 	if (failure->code == LB_OFFSET_OUT_OF_RANGE && consume->options->from == OPTIONS_FROM_CHECKPOINT)
 		tool_say("%s does not fit this log: check the broker's address and data, or run once with %s/%d --from earliest",
 		    consume->options->checkpoint, consume->topic, failure->partition);
-	if (failure->code == LB_GAP && consume->options->on_gap == LB_GAP_FAIL)
+	if (failure->code == LB_GAP)
 		tool_say("to continue after the missing records, read with --on-gap earliest");
-	else if (failure->code == LB_GAP)
-		tool_say("no record follows the missing ones yet; read again later, or once with %s/%d --from earliest", consume->topic,
-		    failure->partition);
 	if (failure->code == LB_LOST && lb_subscription_position(consume->subscription, failure->partition) >= 0)
 		return TOOL_TIMEOUT;
 	return result;
@@ -546,6 +574,7 @@ run(struct consume *consume)
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
 		return verb_report_not_opened(consume->options, &error);
 	set_times(consume);
+	lb_subscription_deliver_skips(consume->subscription);
 	if (consume->options->memory_bytes > 0)
 		lb_subscription_set_memory(consume->subscription, consume->options->memory_bytes, NULL);
 	if (!consume->options->max_bytes_given && consume->options->exec == NULL)
@@ -557,8 +586,6 @@ run(struct consume *consume)
 	if (consume->options->exec == NULL)
 		put_bracket(consume, "]\n");
 	output_flush(&consume->output);
-	if (consume->stopped && consume->failure.code == LB_OK)
-		say_skipped_at_end(consume);
 	result = judge(consume, result);
 	lb_subscription_free(consume->subscription);
 	return progress_finish(&consume->progress) == 0 ? result : TOOL_INTERNAL;
@@ -573,6 +600,8 @@ verb_consume(const struct options *options)
 	if (result != TOOL_DONE)
 		return result;
 	result = progress_open(&consume.progress, options->checkpoint, consume.topic, &consume.output);
+	if (result == TOOL_DONE)
+		result = select_partitions(&consume);
 	if (result == TOOL_DONE && output_open(&consume.output, options->exec == NULL ? STDOUT_FILENO : -1) != 0)
 		result = TOOL_INTERNAL;
 	if (result != TOOL_DONE)
@@ -582,6 +611,7 @@ verb_consume(const struct options *options)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
 	result = run(&consume);
 end:
+	free(consume.partitions);
 	output_free(&consume.output);
 	progress_close(&consume.progress);
 	return result;

@@ -26,7 +26,7 @@ void progress_close(struct progress *progress);
 
 /* Reading begins at an offset that does not come from the checkpoint. The next update saves it. */
 int progress_start(struct progress *progress, int32_t partition, int64_t offset);
-/* Notes the record that was just put into the output. */
+/* Notes the record that was just put into the output, or the last skipped offset as a record of 0 bytes. */
 int progress_add(struct progress *progress, int32_t partition, const struct lb_record *record);
 /* Forgets the pending records, so that the next run reads them again. */
 void progress_discard(struct progress *progress);

@@ -58,7 +58,7 @@ put_checkpoint(struct output *output, enum metric metric, const struct checkpoin
 	}
 	for (int32_t i = 0; i < topic->partition_count; i++) {
 		const struct lb_partition_metadata *partition = &topic->partitions[i];
-		int64_t offset = checkpoint_get(checkpoint, i);
+		int64_t offset = checkpoint_resume_offset(checkpoint, partition);
 
 		if (offset < 0)
 			continue;

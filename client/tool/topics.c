@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "client/shared/output.h"
+#include "client/shared/selection.h"
 #include "client/shared/text.h"
 #include "client/shared/verb.h"
 #include "client/tool/checkpoint.h"
@@ -83,11 +84,11 @@ report_unhealthy(const struct lb_metadata *metadata)
 
 /* ---- what is printed of a partition ---- */
 
-/* Is a position of it kept? */
+/* Does the shown checkpoint's job read it? */
 static bool
 position_of(const struct topics *topics, const struct lb_partition_metadata *partition, int64_t *position)
 {
-	*position = topics->shown != NULL ? checkpoint_get(topics->shown, partition->partition) : -1;
+	*position = topics->shown != NULL ? checkpoint_resume_offset(topics->shown, partition) : -1;
 	return *position >= 0;
 }
 
@@ -161,17 +162,36 @@ print_members(struct topics *topics, const struct lb_topic_metadata *topic,
 		output_print(output, ",\"gone\":%" PRId64, partition->log_start_offset - position);
 }
 
+/* Says where the checkpoint leaves open what its job reads. Returns false if the job selects a partition that does not exist. */
+static bool
+report_selection(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
+{
+	const char *rest = checkpoint->selection;
+
+	for (int32_t i = 0; rest == NULL && i < topic->partition_count; i++)
+		if (checkpoint_get(checkpoint, i) < 0 && topic->partitions[i].high_watermark > topic->partitions[i].log_start_offset)
+			tool_say("%s has no position for %s/%d, so its lag counts from the log start until the job's next run",
+			    checkpoint->path, topic->name, i);
+	for (int32_t i; rest != NULL && (i = selection_next(&rest)) >= 0;) {
+		if (i >= topic->partition_count && checkpoint_get(checkpoint, i) < 0) {
+			tool_say("%s: the job selects %s/%d, which does not exist; correct its -p", checkpoint->path, topic->name, i);
+			return false;
+		}
+	}
+	return true;
+}
+
 /* Names each position from which a consumer cannot continue. Returns false if one has no lag, because the log does not reach it. */
 static bool
 report_positions(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
 {
-	bool reached = true;
+	bool reached = report_selection(checkpoint, topic);
 
 	for (int32_t i = 0; i < checkpoint->count; i++) {
 		const struct lb_partition_metadata *partition = i < topic->partition_count ? &topic->partitions[i] : NULL;
 		int64_t position = checkpoint_get(checkpoint, i);
 
-		if (position < 0)
+		if (position < 0 || !selection_has(checkpoint->selection, i))
 			continue;
 		if (partition == NULL || position > partition->high_watermark)
 			reached = false;

@@ -885,9 +885,9 @@ START_TEST(bug_J3_gap_policy_earliest_goes_on_there_and_counts)
 	good_run("consume --from 1 --on-gap earliest t/0", "");
 	expect_out("4\n5\n");
 	expect_said("t/0: skipped 3 records; going on at offset 4");
-	/* A gap up to the end, behind which no record would tell of it, is an error whatever was chosen. */
-	run_tool(&run, fake.address, "consume --from 1 --on-gap latest t/0", "", 0);
-	expect_code(8);
+	good_run("consume --from 1 --on-gap latest t/0", "");
+	expect_out("");
+	expect_said("t/0: skipped 5 records; going on at offset 6");
 	fake.fetches = 0;
 	run_start(&run, fake.address, "follow --from 1 --on-gap latest -n 1 t/0", -1);
 	ck_assert(fake_wait_fetches(&fake, 1));
@@ -1762,12 +1762,13 @@ START_TEST(topics_lists_the_lag_of_a_checkpoint)
 	expect_out("TOPIC PARTITION        START    WATERMARK      RECORDS GROUP     POSITION          LAG\n"
 	    "t             0            0           10           10     0            7            3\n"
 	    "t             1            0            4            4     1            4            0\n"
-	    "t             2            0            0            0     0            -            -\n");
+	    "t             2            0            0            0     0            0            0\n");
 	fake.faults.only_v2 = true;	/* test_tool_listing.c covers version 3 */
 	good_run(with_kept("topics -o jsonl --checkpoint %s t"), "");
 	ck_assert_ptr_nonnull(strstr(run.out, "\"partition\":0,\"start\":0,\"watermark\":10,\"records\":10,\"group\":0,"
 	    "\"position\":7,\"lag\":3}\n"));
-	ck_assert_ptr_nonnull(strstr(run.out, "\"partition\":2,\"start\":0,\"watermark\":0,\"records\":0,\"group\":0}\n"));
+	ck_assert_ptr_nonnull(strstr(run.out, "\"partition\":2,\"start\":0,\"watermark\":0,\"records\":0,\"group\":0,"
+	    "\"position\":0,\"lag\":0}\n"));
 	expect_kept("partition 0 7\npartition 1 4\n");
 	write_kept("logbroker checkpoint 1\ntopic u\npartition 0 7\nend\n");
 	run_tool(&run, fake.address, with_kept("topics --checkpoint %s"), "", 0);

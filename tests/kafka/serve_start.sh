@@ -124,11 +124,11 @@ on_gap_gets_a_reader_past_empty_values() {
 	logbroker consume -b "$address" --on-gap earliest --checkpoint position t >out 2>consume.err
 	[ "$(xargs <out)" = 'a b c' ]
 	grep -q 't/1: skipped 2 records; going on at offset 3' consume.err
-	grep -q 't/1: skipped 1 record at the end, from offset 6' consume.err
+	grep -q 't/1: skipped 1 record; going on at offset 7' consume.err
 	grep -q 't/1 cannot be read at offset 1: the value is empty.*--on-gap earliest' serve.err
 	mock produce t 1 d
 	[ "$(logbroker consume -b "$address" --on-gap latest --checkpoint position t 2>consume.err)" = d ]
-	grep -q 't/1: skipped 1 record; going on at offset 7' consume.err
+	[ ! -s consume.err ]
 	stop_serve
 }
 

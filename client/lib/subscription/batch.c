@@ -20,7 +20,8 @@ _Static_assert(LB_FRAME_MAX_BYTES < 1 << 24, "the high byte of a length is free"
 void
 lb_batch_rewind(const struct lb_batch *batch)
 {
-	*(uint8_t *)batch->records = BATCH_UNREAD;
+	if (batch->record_count > 0)
+		*(uint8_t *)batch->records = BATCH_UNREAD;
 }
 
 /* Atomic, for threads that share a batch. Never writes to a batch without the mark, which may be read-only. */

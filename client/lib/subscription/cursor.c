@@ -225,8 +225,9 @@ pass_gap(struct lb_cursor *cursor, const struct lb_partition_metadata *found)
 	int64_t to = policy == LB_GAP_LATEST ? found->high_watermark : found->log_start_offset;
 	int64_t gone = found->log_start_offset - cursor->next_offset;
 
-	/* Behind a gap up to the stop no batch would tell of it. */
-	if (policy != LB_GAP_FAIL && to < cursor->stop_offset) {
+	/* Only a batch without records can report a skip that reaches the stop. */
+	if (policy != LB_GAP_FAIL && (to < cursor->stop_offset || cursor->delivers_skips)) {
+		to = MAX(MIN(to, cursor->stop_offset), cursor->next_offset);
 		cursor->skipped += to - cursor->next_offset;
 		go_on_from(cursor, to);
 		return;
@@ -483,6 +484,20 @@ lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, in
 		fail(cursor, LB_CORRUPT_RECORD, "the record has an invalid length or checksum");
 	else if (result == LB_WALK_EXCEEDS)
 		grow(cursor, verified.cut_bytes, fetched->payload_bytes);
+}
+
+bool
+lb_cursor_take_skip(struct lb_cursor *cursor, struct lb_batch *batch)
+{
+	int64_t offset = cursor->next_offset, end = MAX(cursor->high_watermark, offset);
+
+	if (!cursor->delivers_skips || cursor->skipped == 0 || offset < MIN(end, cursor->stop_offset))
+		return false;
+	*batch = (struct lb_batch){ .topic = cursor->topic, .partition = cursor->partition, .base_offset = offset,
+		.next_offset = offset, .high_watermark = end, .lag = end - offset, .skipped = cursor->skipped,
+		.max_bytes = request_bytes(cursor), .records = "", .record_format = cursor->record_format };
+	cursor->skipped = 0;
+	return true;
 }
 
 void

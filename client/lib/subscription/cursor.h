@@ -46,6 +46,7 @@ struct lb_cursor {
 	int64_t until_offset;	/* from the second; likewise */
 	int64_t left_ms;	/* until the second is due; INT64_MAX = never */
 	int64_t skipped;	/* records passed over, which the next batch tells */
+	bool delivers_skips;	/* see lb_subscription_deliver_skips */
 	bool loose;		/* the start is the log start, and nothing has been read yet: it moves with the log start */
 	int32_t max_bytes;	/* of the next FETCH, if there is room */
 	int32_t room_bytes;	/* what the memory budget allows for it */
@@ -95,6 +96,8 @@ void lb_cursor_pass_hole(struct lb_cursor *cursor, int64_t end);
 void lb_cursor_preview(struct lb_cursor *cursor, const uint8_t *frame, size_t bytes);
 /* A FETCH that was asked at asked_ns has its answer. Fills in *batch, whose record_count may be 0: nothing to deliver. */
 void lb_cursor_fetched(struct lb_cursor *cursor, const struct lb_fetched *fetched, int64_t asked_ns, struct lb_batch *batch);
+/* Returns true, and a batch without records, if the cursor delivers skips and no record is there to report its last one. */
+bool lb_cursor_take_skip(struct lb_cursor *cursor, struct lb_batch *batch);
 /* There is no memory to keep the batch of the last answer in: it was not fetched, and the cursor has failed. */
 void lb_cursor_not_kept(struct lb_cursor *cursor, const struct lb_batch *batch);
 /* The broker has answered with an error code. */

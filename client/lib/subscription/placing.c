@@ -40,6 +40,7 @@ lb_placing_add(struct lb_subscription *subscription, int32_t partition)
 	lb_budget_divide(&subscription->setting.budget, subscription->reader_count);
 	reader->cursor.since_ms = subscription->readers[0]->cursor.since_ms;
 	reader->cursor.until_ms = subscription->readers[0]->cursor.until_ms;
+	reader->cursor.delivers_skips = subscription->readers[0]->cursor.delivers_skips;
 	return reader;
 }
 

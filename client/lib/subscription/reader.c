@@ -560,9 +560,12 @@ next_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns)
 void
 lb_reader_work(struct lb_reader *reader, bool may_ask, int64_t now_ns)
 {
+	struct lb_batch skip;
 	bool borrowing;
 
 	excuse_caller(reader, now_ns);
+	if (reader->batch_count < LB_READER_BATCHES && lb_cursor_take_skip(&reader->cursor, &skip))
+		reader->batches[reader->batch_count++] = (struct lb_reader_batch){ .batch = skip };
 	if (reader->asked == LB_ASK_NOTHING)
 		return_buffer(reader, &reader->buffer);
 	if (reader->connection != NULL && reader->refusal.code != LB_OK)

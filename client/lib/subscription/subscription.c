@@ -396,6 +396,13 @@ lb_subscription_grow_fetches(struct lb_subscription *subscription)
 		subscription->setting.grows = true;
 }
 
+void
+lb_subscription_deliver_skips(struct lb_subscription *subscription)
+{
+	for (size_t i = 0; subscription != NULL && i < subscription->reader_count; i++)
+		subscription->readers[i]->cursor.delivers_skips = true;
+}
+
 uint64_t
 lb_subscription_progress(const struct lb_subscription *subscription)
 {
