@@ -120,15 +120,22 @@ check_origin(const struct backup *backup)
 	return has_logs ? TOOL_RANGE : TOOL_DONE;
 }
 
-/* Without a readable broker.ini, keeps its previous copy. */
+/* Without the broker.ini that the broker has loaded, keeps its previous copy. */
 static int
 take_shared_files(struct backup *backup, struct snapshot *snapshot)
 {
 	const struct catalog_file *old = catalog_find_file(snapshot->previous, "broker.ini");
 	int result = snapshot_take_file(snapshot, backup->source.config, "broker.ini");
+	bool differs = snapshot->dir->count > 0 && backup->source.has_config_sum &&
+	    snapshot->dir->files[0].sum != backup->source.config_sum;
 
-	if (result != TOOL_INTERNAL && snapshot->dir->count == 0) {
-		tool_say("broker.ini was not copied: the broker's -f does not name a readable file");
+	if (result != TOOL_INTERNAL && (snapshot->dir->count == 0 || differs)) {
+		if (differs)
+			tool_say("broker.ini was not copied: %s is not what the broker has loaded; "
+			    "after an edit, run logbroker reload; in another container, mount the broker's file", backup->source.config);
+		else
+			tool_say("broker.ini was not copied: the broker's -f does not name a readable file");
+		snapshot->dir->count = 0;
 		note_incomplete(backup, TOOL_PARTLY);
 		result = old == NULL ? TOOL_DONE : catalog_add_file(snapshot->dir, old);
 	}

@@ -55,6 +55,7 @@ parse_path_line(struct source *source, const char *line)
 	if (sscanf(line, "lock_modified %jd.%ld", &seconds, &source->lock_modified.tv_nsec) == 2)
 		source->lock_modified.tv_sec = (time_t)seconds;
 	sscanf(line, "config %4095[^\n]", source->config);
+	source->has_config_sum |= sscanf(line, "sum_of_config %" SCNu32, &source->config_sum) == 1;
 	sscanf(line, "data_dir %4095[^\n]", source->data_dir);
 	sscanf(line, "lock_inode %ju", &source->lock_inode);
 	return true;

@@ -20,6 +20,8 @@ struct source_log {
 /* Begins zeroed. */
 struct source {
 	char config[PATH_MAX], data_dir[PATH_MAX];
+	uint32_t config_sum;		/* of the file as the broker loaded it */
+	bool has_config_sum;		/* older brokers do not report it */
 	uintmax_t lock_inode;
 	struct timespec lock_modified;	/* zero: the broker does not report it */
 	bool cannot_flush;		/* the broker is too old */

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/crc32c.h"
 #include "common/signature.h"
 #include "supervisor/config/typography.h"
 
@@ -295,13 +296,14 @@ parse_text(struct reader *r, char *text, size_t size)
 }
 
 int
-inifile_read(FILE *file, const struct inifile_handler *handler, void *user, const char **encoding)
+inifile_read(FILE *file, const struct inifile_handler *handler, void *user, const char **encoding, uint32_t *sum)
 {
 	struct reader r = { .handler = handler, .user = user };
 	char *text = NULL;
 	size_t size = 0;
 	int error = load_text(file, &text, &size);
 
+	*sum = crc32c(text, size);
 	*encoding = error == 0 ? signature_wide_encoding(text, size) : NULL;
 	if (error == 0)
 		error = *encoding != NULL ? EILSEQ : parse_text(&r, text, size);

@@ -6,6 +6,7 @@
 #ifndef SUPERVISOR_INIFILE_H
 #define SUPERVISOR_INIFILE_H
 
+#include <stdint.h>
 #include <stdio.h>
 
 enum {
@@ -28,8 +29,9 @@ struct inifile_handler {
 /*
  * Reads to the end of the file. Returns 0, or -1 with errno when the file could not be read to its end. A file in UTF-16 or
  * UTF-32 fails with EILSEQ, and *encoding names the encoding. A file above INIFILE_MAX_MIB fails with EFBIG.
+ * *sum is the CRC-32C of the file.
  */
-int inifile_read(FILE *file, const struct inifile_handler *handler, void *user, const char **encoding);
+int inifile_read(FILE *file, const struct inifile_handler *handler, void *user, const char **encoding, uint32_t *sum);
 
 /* Returns the quote to write around a value so that it reads back unchanged, or "" if it needs none. */
 const char *inifile_quote_for(const char *value);

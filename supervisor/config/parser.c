@@ -450,7 +450,7 @@ read_file(struct parser *p, const char *path)
 	static const struct inifile_handler handler = { take_section, take_entry, take_wrong };
 	FILE *file = open_file(path);
 	const char *encoding = NULL;
-	int result = file != NULL ? inifile_read(file, &handler, p, &encoding) : -1;
+	int result = file != NULL ? inifile_read(file, &handler, p, &encoding, &p->settings->file_sum) : -1;
 
 	if (encoding != NULL)
 		problems_add(p->problems, PROBLEMS_WHOLE_FILE,

@@ -336,6 +336,7 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	compare_log(&c);
 	compare_topics(&c);
 	take_log(&c);
+	reload->settings->file_sum = fresh.file_sum;
 	settings_free(&fresh);
 	if (changes->at_once + changes->with_workers + changes->with_service.count == 0)
 		fprintf(report, "nothing has changed\n");

@@ -66,6 +66,7 @@ struct settings {
 	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
 	struct settings_topic *topics;	/* sorted by name in byte order */
 	int32_t topic_count;
+	uint32_t file_sum;		/* CRC-32C of the file, at the start or the last reload */
 	struct settings_source *sources;	/* one per key in defaults.c; owns the texts of control and data_dir */
 };
 

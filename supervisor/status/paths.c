@@ -39,7 +39,7 @@ put_topic(struct page *page, const struct pages_view *view, const struct topic *
 }
 
 void
-paths_answer(struct status *status, const char *config, struct http_request *request)
+paths_answer(struct status *status, const char *config, uint32_t config_sum, struct http_request *request)
 {
 	struct page page = { .to = evbuffer_new() };
 	struct pages_view view;
@@ -52,6 +52,7 @@ paths_answer(struct status *status, const char *config, struct http_request *req
 	}
 	status_collect(status, &view);
 	put_path(&page, "config", realpath(config, absolute));
+	page_print(&page, "sum_of_config %" PRIu32 "\n", config_sum);
 	put_path(&page, "data_dir", status->data_dir);
 	if (fstat(status->data_descriptor, &lock) == 0)
 		page_print(&page, "lock_inode %ju\nlock_modified %jd.%09ld\n", (uintmax_t)lock.st_ino,

@@ -4,6 +4,6 @@
 
 #include "supervisor/status/status.h"
 
-void paths_answer(struct status *status, const char *config, struct http_request *request);
+void paths_answer(struct status *status, const char *config, uint32_t config_sum, struct http_request *request);
 
 #endif

@@ -42,8 +42,9 @@ static const struct script scripts[] = {
 	    "t/0: start 0, end 3, 300 bytes copied\nexit 0\nt/0: start 0, end 3, 0 bytes copied\nexit 0\n"
 	    "t/0: start 0, end 3, 300 bytes copied\nexit 0\n", "cannot set modes or times in b" },
 	{ "retention that overtakes the copy moves the start", SMALL_SEGMENTS
-	    "put 1 45; echo 'retention_bytes = 2000' >>broker.ini\n"
-	    "try at \"write $first\" 'logbroker reload; while [ -e data/t-0/*20.log ]; do sleep 0.02; done' backup b\n"
+	    "put 1 45\n"
+	    "try at \"write $first\" 'echo retention_bytes = 2000 >>broker.ini; logbroker reload\n"
+	    "  while [ -e data/t-0/*20.log ]; do sleep 0.02; done' backup b\n"
 	    "ls b/t-0 | grep -c log; switch b; holds 31 45",
 	    "t/0: start 30, end 45, 2500 bytes copied\nexit 0\n2\nok\n",
 	    "t-0: retention overtook the copy; the backup starts at offset 30 instead of 0" },
@@ -74,6 +75,11 @@ static const struct script scripts[] = {
 	{ "a lost broker.ini keeps its copy", SETUP
 	    "lb backup b; mv broker.ini saved; lb backup b; echo exit $?; lb restore b r; cmp saved r/broker.ini 2>&1",
 	    "exit 7\n", "broker.ini was not copied" },
+	{ "a broker.ini that the broker has not loaded is not copied", SETUP
+	    "cp broker.ini saved; : >broker.ini; lb backup b; echo exit $?; ls b | grep -c broker.ini\n"
+	    "cp saved broker.ini; lb backup b; echo '; edited' >>broker.ini; lb backup b; echo exit $?\n"
+	    "lb restore b r; cmp saved r/broker.ini 2>&1; logbroker reload >out; lb backup b; echo exit $?",
+	    "exit 7\n0\nexit 7\nexit 0\n", "is not what the broker has loaded" },
 	{ "other files are never touched", SETUP
 	    "mkdir d; touch d/mine; try lb backup d; ls d; try lb backup data\n"
 	    "lb backup b; touch b/notes.1; lb backup b; ls b/notes.1 b/t-0/manifest*",
