@@ -8,6 +8,7 @@
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <search.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -17,7 +18,10 @@
 
 #define ENTRIES_MACHINE_MATCH "_MACHINE_ID="
 
-enum { ENTRIES_READ_BYTES = 65536, ENTRIES_US_PER_S = 1000000 };
+enum { ENTRIES_READ_BYTES = 65536, ENTRIES_US_PER_S = 1000000, ENTRIES_MESSAGES_MAX = 10000 };
+
+static FILE *messages;		/* the standard error of all children; does not block */
+static int messages_fd;		/* the other end of that pipe */
 
 struct command {
 	char **argv;
@@ -47,16 +51,65 @@ begin_command(void)
 	return command;
 }
 
+static void
+open_messages(void)
+{
+	int ends[2];
+
+	if (pipe2(ends, O_CLOEXEC) != 0 || fcntl(ends[0], F_SETFL, O_NONBLOCK) != 0 || (messages = fdopen(ends[0], "r")) == NULL)
+		err(EXIT_FAILURE, "cannot create a pipe");
+	messages_fd = ends[1];
+}
+
+static int
+compare_messages(const void *a, const void *b)
+{
+	return strcmp(a, b);
+}
+
+/* Prints each distinct line once. Each sweep repeats the warnings of journalctl, and they would enter the journal. */
+static void
+relay_messages(void)
+{
+	static void *seen;
+	static int seen_count;
+	char line[BUFSIZ], *copy;
+
+	for (clearerr(messages); fgets(line, sizeof(line), messages) != NULL;) {
+		if (tfind(line, &seen, compare_messages) != NULL)
+			continue;
+		fputs(line, stderr);
+		if (seen_count == ENTRIES_MESSAGES_MAX || (copy = strdup(line)) == NULL)
+			continue;
+		seen_count++;
+		if (tsearch(copy, &seen, compare_messages) == NULL)
+			free(copy);
+	}
+}
+
+/* Relays messages until the child has more output, or has exited. */
+static void
+await_output(const struct entries *entries)
+{
+	struct pollfd fds[] = { { .fd = entries->fd, .events = POLLIN }, { .fd = fileno(messages), .events = POLLIN } };
+
+	while (poll(fds, 2, -1) > 0 && fds[1].revents != 0)
+		relay_messages();
+}
+
 /* Frees the command. */
 static void
 start_child(struct entries *entries, struct command *command)
 {
 	int ends[2];
 
+	if (messages == NULL)
+		open_messages();
 	if (pipe2(ends, O_CLOEXEC) != 0)
 		err(EXIT_FAILURE, "cannot create a pipe");
 	*entries = (struct entries){ .child = fork(), .fd = ends[0] };
-	if (entries->child == 0 && prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 && dup2(ends[1], STDOUT_FILENO) >= 0)
+	if (entries->child == 0 && prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 && dup2(ends[1], STDOUT_FILENO) >= 0 &&
+	    dup2(messages_fd, STDERR_FILENO) >= 0)
 		execvp(command->argv[0], command->argv);
 	if (entries->child <= 0)
 		err(EXIT_FAILURE, "cannot run journalctl");
@@ -185,6 +238,7 @@ fill_buffer(struct entries *entries)
 		if (entries->buffer == NULL)
 			errx(EXIT_FAILURE, "out of memory");
 	}
+	await_output(entries);
 	bytes = read(entries->fd, entries->buffer + entries->end, entries->capacity - entries->end);
 	if (bytes < 0)
 		err(EXIT_FAILURE, "cannot read from journalctl");
@@ -253,6 +307,7 @@ reap_child(struct entries *entries)
 
 	if (waitpid(entries->child, &status, 0) < 0)
 		err(EXIT_FAILURE, "cannot wait for journalctl");
+	relay_messages();
 	close(entries->fd);
 	free(entries->buffer);
 	return status;

@@ -299,6 +299,16 @@ half_a_line_from_a_dying_journalctl_is_not_stored() {
 	stop_broker
 }
 
+a_warning_of_journalctl_is_printed_once() {
+	start_broker
+	: >output
+	printf 'one warning\nanother\none warning\n' >warnings
+	PATH=$mocks:$PATH start_shipper
+	fails_with 1 'journalctl has exited'
+	[ "$(grep -v ^logbroker-journal shipper.err | xargs)" = 'one warning another' ]
+	stop_broker
+}
+
 a_missing_write_right_stops_it_before_the_first_entry() {
 	start_broker
 	printf '[topic t]\nallow_write = none\n' >>broker.ini
@@ -327,6 +337,7 @@ unusable_targets_are_refused() {
 }
 
 check a_missing_write_right_stops_it_before_the_first_entry
+check a_warning_of_journalctl_is_printed_once
 check unusable_targets_are_refused
 if hash journalctl systemd-journal-remote jq; then
 	check it_ships_all_boots_and_resumes_despite_false_cursors_and_foreign_records
