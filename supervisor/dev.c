@@ -80,12 +80,28 @@ check_address(const char *option, const char *text)
 	return valid ? 0 : refuse_argument(option, text, "write one HOST:PORT, such as 127.0.0.1:9092 or [::1]:9092");
 }
 
+/* Both addresses are valid or NULL. */
+static int
+check_pair(const char *option, const char *text, const char *other)
+{
+	struct settings_address a = { 0 }, b = { 0 };
+	bool collide = text != NULL && other != NULL && address_parse(text, strlen(text), &a) == NULL &&
+	    address_parse(other, strlen(other), &b) == NULL && address_collides(&a, &b);
+
+	free(a.text);
+	free(b.text);
+	return collide ? refuse_argument(option, text, "the address is given twice; --listen, --http and --gateway each need a port") : 0;
+}
+
 static int
 check_arguments(const struct options *options, bool with_gateway)
 {
 	/* Addresses first: an option without its value takes the next one, whose value then looks like a topic. */
 	if (check_address("--listen", options->listen) != 0 || check_address("--http", options->http) != 0 ||
 	    check_address("--gateway", options->gateway) != 0 || check_topics(options->topics) != 0)
+		return -1;
+	if (check_pair("--http", options->http, options->listen) != 0 || check_pair("--gateway", options->gateway, options->listen) != 0 ||
+	    check_pair("--gateway", options->gateway, options->http) != 0)
 		return -1;
 	if (options->gateway != NULL && !with_gateway)
 		return refuse_argument("--gateway", options->gateway, "loggateway is missing; install it, or leave out the option");

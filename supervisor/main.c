@@ -217,7 +217,11 @@ open_sockets(struct broker *broker)
 {
 	struct settings *settings = &broker->settings;
 	struct settings_address control = { .text = settings->control, .path = settings->control };
+	bool dev = broker->dev.directory[0] != '\0';
 
+	broker->listen.setting = dev ? "--listen" : "listen in [broker]";
+	broker->gateway_listen.setting = dev ? "--gateway" : "listen in [gateway]";
+	broker->web.setting = dev ? "--http" : "http in [broker]";
 	if (adopt_sockets(broker) != 0 || open_list(broker, &broker->listen, settings->listen, settings->listen_count) != 0 ||
 	    open_list(broker, &broker->gateway_listen, settings->gateway_listen, settings->gateway_listen_count) != 0)
 		return EXIT_FAILURE;

@@ -249,6 +249,7 @@ start_alone(struct settings *settings)
 	if (lb_connection_open(&trial, site.broker, NULL, &error) == LB_INVALID_ARGUMENT)
 		log_fatal(EX_USAGE, "%s; name the broker with -b", error.text);
 	lb_connection_free(trial);
+	endpoints.setting = "listen in [gateway]";
 	for (int i = 0; i < settings->gateway_listen_count; i++)
 		if (endpoints_open(&endpoints, &settings->gateway_listen[i], ENDPOINT_LISTEN_MODE) != 0)
 			return EXIT_FAILURE;

@@ -129,18 +129,29 @@ open_one_tcp(struct endpoints *endpoints, const struct addrinfo *info)
 	return -1;
 }
 
+static const char *
+guess_owner(const char *port)
+{
+	if (strcmp(port, "9092") == 0)
+		return ", probably Kafka or another logbroker";
+	return strcmp(port, "9093") == 0 || strcmp(port, "9094") == 0 ? ", probably Prometheus Alertmanager or another logbroker" : "";
+}
+
 static void
-complain(const char *text, int error)
+complain(const struct endpoints *endpoints, const struct settings_address *address, int error)
 {
 	const char *remedy = "";
+	char in_use[256];
 
+	snprintf(in_use, sizeof(in_use), " (another program listens there%s: ss -ltnp names it; move it, or change %s)",
+	    guess_owner(address->port), endpoints->setting != NULL ? endpoints->setting : "this address in broker.ini");
 	if (error == EADDRINUSE)
-		remedy = " (another program listens there: ss -ltnp names it)";
+		remedy = in_use;
 	else if (error == EADDRNOTAVAIL)
 		remedy = " (no local interface has this address)";
 	else if (error == EACCES)
 		remedy = " (ports below 1024 need privileges: choose a higher port)";
-	log_error("cannot listen on %s: %s%s", text, strerror(error), remedy);
+	log_error("cannot listen on %s: %s%s", address->text, strerror(error), remedy);
 }
 
 static bool
@@ -186,7 +197,7 @@ open_tcp(struct endpoints *endpoints, const struct settings_address *address)
 	freeaddrinfo(list);
 	if (opened > 0 && may_be_left_out(error))
 		return 0;
-	complain(address->text, error);
+	complain(endpoints, address, error);
 	return -1;
 }
 

@@ -21,6 +21,7 @@ struct endpoint {
 struct endpoints {
 	int count;
 	struct endpoint *list;
+	const char *setting;	/* where the user chooses the addresses, for errors; NULL: unknown */
 };
 
 enum {

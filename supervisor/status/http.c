@@ -125,6 +125,20 @@ on_sweep(evutil_socket_t fd, short what, void *context)
 		sweep_in(http, full ? HTTP_SWEEP_CROWDED_MS : HTTP_SWEEP_MS);
 }
 
+/* A frame of the broker's protocol begins with a zero. evhttp would wait for the end of that line, so add one: it answers 400. */
+static void
+on_first_bytes(struct evbuffer *input, const struct evbuffer_cb_info *info, void *context)
+{
+	char first;
+
+	(void)info;
+	if (evbuffer_copyout(input, &first, 1) != 1)
+		return;
+	evbuffer_remove_cb(input, on_first_bytes, context);
+	if (first == '\0')
+		evbuffer_add(input, "\r\n", 2);
+}
+
 /* evhttp wants a bufferevent for a connection that it has just accepted. */
 static struct bufferevent *
 on_new_client(struct event_base *base, void *context)
@@ -135,6 +149,7 @@ on_new_client(struct event_base *base, void *context)
 
 	if (stream == NULL)
 		return NULL;
+	evbuffer_add_cb(bufferevent_get_input(stream), on_first_bytes, NULL);
 	if (http->count == HTTP_CLIENTS_MAX - 1)
 		sweep(http);	/* before the new one is among them: it has no callbacks yet */
 	while (place < HTTP_CLIENTS_MAX && http->clients[place].stream != NULL)

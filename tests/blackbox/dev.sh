@@ -98,6 +98,27 @@ it_takes_fixed_addresses() {
 	cmp <(grep -oE "$host:[0-9]+" a.err) <(grep -oE "$host:[0-9]+" b.err)
 	paste_commands b
 	is_refused 1 'in use' "${options[0]}"
+	grep -q 'change --listen' a.err
+	stop_broker
+}
+
+a_port_of_alertmanager_is_reported_with_the_key_to_change() {
+	choose_host
+	start_dev a --http "$host:9093"
+	printf '[broker]\nlisten = %s:0\nhttp = %s:9093\ncontrol = off\ndata_dir = data\n[topics]\nt = 1\n' "$host" "$host" >second.ini
+	timeout 60 logsupervisor -f second.ini 2>second.err || :
+	grep -q 'Alertmanager.*change http in \[broker\]' second.err
+	stop_broker
+}
+
+ping_recognizes_the_http_ports() {
+	local address
+	start_dev a
+	while read -r address; do
+		logbroker -b "${address#*=}" ping 2>ping.err || :
+		grep -q 'this port speaks HTTP' ping.err
+	done < <(grep -oE '(http|address)=[0-9.:]+' a.err)
+	[ -s ping.err ]
 	stop_broker
 }
 
@@ -180,6 +201,10 @@ for address in '' 9092 off 127.0.0.1:65536 unix:socket 'localhost ;:0'; do
 	check is_refused 64 "--listen '$address'" --listen "$address"
 done
 check is_refused 64 "--http 'localhost?:0'" --http $'localhost\n:0'
+check is_refused 64 "--http '127.0.0.1:1': the address is given twice" --listen 127.0.0.1:1 --http 127.0.0.1:1
+check is_refused 64 "--gateway '127.0.0.1:1': the address is given twice" --gateway 127.0.0.1:1 --http 127.0.0.1:1
+check a_port_of_alertmanager_is_reported_with_the_key_to_change
+check ping_recognizes_the_http_ports
 check is_refused 78 'use fewer partitions' {a..e}=99999
 tmp=missing check is_refused 1 'set TMPDIR'
 finish

@@ -273,7 +273,7 @@ START_TEST(the_gateway_is_shown_only_when_it_is_on)
 		    "             3 connections, 2 followers, 2.0 KiB buffered; 7 records appended, 8 read\n" },
 	};
 	char address[] = "unix:/x", *page = render(pages_metrics, 0);
-	struct endpoints endpoints = { 1, &(struct endpoint){ .text = address } };
+	struct endpoints endpoints = { .count = 1, .list = &(struct endpoint){ .text = address } };
 
 	ck_assert_ptr_null(strstr(page, "gateway"));
 	free(page);

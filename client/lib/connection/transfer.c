@@ -147,6 +147,9 @@ take_last_frame(struct lb_connection *connection, struct lb_error *cause)
 	const struct connection_input *input = &connection->input;
 	struct lb_closing closing;
 
+	if (input->end - input->start >= 4 && memcmp(input->bytes + input->start, "HTTP", 4) == 0)
+		return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1,
+		    "this port speaks HTTP; use the logbroker port, which is listen in [broker] (9092 by default)");
 	if (!connection->closing_asked || !lb_decode_closing(&closing, input->bytes + input->start, input->end - input->start))
 		return refuse_answer(cause, "received data that is not a valid answer");
 	confirm_through(connection, closing.last_executed);
