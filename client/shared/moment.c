@@ -2,7 +2,9 @@
 #include "client/shared/moment.h"
 
 #include <ctype.h>
+#include <langinfo.h>
 #include <limits.h>
+#include <locale.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +19,9 @@
 #define DIGITS "0123456789"
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define SPAN_MAX_MS 1e15	/* 30,000 years */
+#ifndef _DATE_FMT		/* the format of date(1); only glibc has it */
+#define _DATE_FMT D_T_FMT
+#endif
 
 enum { DAY_S = 86400, TEXT_BYTES = 128 };
 
@@ -369,10 +374,59 @@ parse_calendar_time(const char *text, time_t now, enum moment_side side)
 	return is_installed(text) ? place_in_zone(calendar, text, abbreviated ? text : NULL, now, side) : MOMENT_UNKNOWN_ZONE;
 }
 
+/* ---- the output of date(1) ---- */
+
+/* Rewrites text of this strftime format as "2026-01-31 14:05:00 CET". strptime does not return the zone, so it reads around it. */
+static bool
+rewrite_date(const char *text, const char *format, char plain[TEXT_BYTES])
+{
+	const char *mark = strstr(format, "%Z"), *zone;
+	struct tm tm = { 0 };
+	char head[2 * TEXT_BYTES];
+	size_t length;
+
+	snprintf(head, sizeof(head), "%.*s", (int)(mark != NULL ? (size_t)(mark - format) : strlen(format)), format);
+	if ((zone = strptime(text, head, &tm)) == NULL)
+		return false;
+	length = mark != NULL ? strspn(zone, CAPITALS DIGITS "+-:") : 0;
+	if ((text = strptime(zone + length, mark != NULL ? mark + 2 : "", &tm)) == NULL || *text != '\0' || tm.tm_year < 0)
+		return false;
+	return snprintf(plain, TEXT_BYTES, "%d-%02d-%02d %d:%02d:%02d %.*s", tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday, tm.tm_hour,
+	    tm.tm_min, tm.tm_sec, (int)length, zone) < TEXT_BYTES;
+}
+
+static bool
+rewrite_local_date(const char *text, char plain[TEXT_BYTES])
+{
+	locale_t local = newlocale(LC_TIME_MASK, "", (locale_t)0), before;
+	bool rewritten;
+
+	if (local == (locale_t)0)
+		return false;
+	before = uselocale(local);
+	rewritten = rewrite_date(text, nl_langinfo(_DATE_FMT), plain);
+	uselocale(before);
+	freelocale(local);
+	return rewritten;
+}
+
+/* Takes the English forms, also of date -R, and that of the user's locale. */
+static bool
+rewrite_any_date(const char *text, char plain[TEXT_BYTES])
+{
+	static const char *const formats[] = { "%a %b %d %T %Z %Y", "%a %b %d %r %Z %Y", "%a %d %b %T %Z %Y", "%a %d %b %Y %T %Z",
+		"%a %d %b %Y %r %Z", "%a, %d %b %Y %T %Z" };
+
+	for (size_t i = 0; i < sizeof(formats) / sizeof(formats[0]); i++)
+		if (rewrite_date(text, formats[i], plain))
+			return true;
+	return rewrite_local_date(text, plain);
+}
+
 int64_t
 moment_parse(const char *text, int64_t now_ms, enum moment_side side)
 {
-	char trimmed[TEXT_BYTES];
+	char trimmed[TEXT_BYTES], plain[TEXT_BYTES];
 	size_t length;
 	int64_t result;
 
@@ -386,7 +440,8 @@ moment_parse(const char *text, int64_t now_ms, enum moment_side side)
 		return now_ms;
 	if ((result = parse_epoch(trimmed)) >= 0 || (result = parse_span(trimmed, now_ms)) >= 0)
 		return result;
-	return parse_calendar_time(trimmed, (time_t)(now_ms / 1000), side);
+	result = parse_calendar_time(trimmed, (time_t)(now_ms / 1000), side);
+	return result < 0 && rewrite_any_date(trimmed, plain) ? parse_calendar_time(plain, (time_t)(now_ms / 1000), side) : result;
 }
 
 const char *
