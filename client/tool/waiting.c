@@ -56,6 +56,8 @@ waiting_report(struct waiting *waiting, const struct lb_subscription *subscripti
 	waiting->unreadable = unreadable;
 	if (code == LB_LOST && waiting->answered)
 		return;		/* routine, unless the next attempt fails */
+	if (code == LB_TIMED_OUT && options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS)
+		return;		/* the wait is over, and the reader is about to report that */
 	if (code != LB_OK)
 		report_outage(waiting, options, "", cause.text);
 	else if (waiting->answered)

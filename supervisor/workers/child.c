@@ -359,8 +359,10 @@ give_up(struct child *child)
 
 	note_why(child, "the broker stops");
 	snprintf(why, sizeof(why), "%s", child->why);
-	log_warning("worker %d: cannot be replaced: %s%s", (int)child->number, why,
-	    child_serving(child) ? "; the old process keeps serving" : "");
+	/* No fault: a SIGTERM to all processes makes each worker ask for a replacement. */
+	if (strcmp(why, replace_refusal(ESHUTDOWN)) != 0)
+		log_warning("worker %d: cannot be replaced: %s%s", (int)child->number, why,
+		    child_serving(child) ? "; the old process keeps serving" : "");
 	child->shared->replaced(child->shared->context, why, -1);
 }
 

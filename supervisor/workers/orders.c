@@ -40,7 +40,8 @@ begin_replacement(struct orders *orders, int32_t worker)
 	if (child_replace(child) != 0) {
 		int error = errno;
 
-		log_warning("worker %d: cannot be replaced: %s", (int)worker, replace_refusal(error));
+		if (error != ESHUTDOWN)
+			log_warning("worker %d: cannot be replaced: %s", (int)worker, replace_refusal(error));
 		return refuse_with(error);
 	}
 	orders->latest = worker;
