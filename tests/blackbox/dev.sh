@@ -122,6 +122,33 @@ ping_recognizes_the_http_ports() {
 	stop_broker
 }
 
+# A SIGTERM to all processes also begins a replacement. The stopped worker keeps this one unfinished.
+a_stop_during_a_replacement_is_no_warning() {
+	local worker
+	start_dev a
+	worker=$(list_workers)
+	kill -STOP "$worker"
+	logbroker --control "$(grep -o 'control=[^ ]*' a.err | cut -d= -f2)" restart-worker 0 2>order.err &
+	await has_two_workers
+	kill "$broker"
+	wait $! || :
+	kill -CONT "$worker"
+	wait "$broker"
+	grep -q 'the broker stops' order.err
+	[[ $(<a.err) != *'cannot be replaced'* ]]
+}
+
+list_workers() {
+	local child
+	for child in $(<"/proc/$broker/task/$broker/children"); do
+		[ "$(<"/proc/$child/comm")" != logworker ] || echo "$child"
+	done
+}
+
+has_two_workers() {
+	[ "$(list_workers | wc -l)" = 2 ]
+}
+
 addresses_need_dev() {
 	local status=0
 	logsupervisor --listen 127.0.0.1:0 -f missing.ini 2>a.err || status=$?
@@ -205,6 +232,7 @@ check is_refused 64 "--http '127.0.0.1:1': the address is given twice" --listen 
 check is_refused 64 "--gateway '127.0.0.1:1': the address is given twice" --gateway 127.0.0.1:1 --http 127.0.0.1:1
 check a_port_of_alertmanager_is_reported_with_the_key_to_change
 check ping_recognizes_the_http_ports
+check a_stop_during_a_replacement_is_no_warning
 check is_refused 78 'use fewer partitions' {a..e}=99999
 tmp=missing check is_refused 1 'set TMPDIR'
 finish
