@@ -461,8 +461,10 @@ START_TEST(producer_partitions_take_turns_on_a_connection)
 	fake_start(&fake, 3, true);
 	fake.faults.groups = 1;
 	open_producer(&options);
-	fake_change(&fake, &(struct fake_faults){ .groups = 1, .stalled = true, .greets = true });
-	for (int i = 0; i < 100; i++)
+	fake_change(&fake, &(struct fake_faults){ .groups = 1, .stall_at = 1 });
+	send_one(0, 0, 10);
+	wait_told(1);
+	for (int i = 1; i < 100; i++)
 		send_one(0, i, 10);
 	send_one(2, 100, 10);
 	fake_change(&fake, &(struct fake_faults){ 0 });
@@ -471,8 +473,8 @@ START_TEST(producer_partitions_take_turns_on_a_connection)
 		if (told[i].partition == 2)
 			place = i;
 	}
-	ck_assert_int_ge(place, 0);
-	ck_assert_int_le(place, 2);
+	ck_assert_int_ge(place, 1);
+	ck_assert_int_le(place, 1 + 2);
 	expect_exact(101, true);
 	close_all();
 }
