@@ -491,6 +491,13 @@ compute_rate(const struct row *row, int64_t now_ns)
 	return ((double)row->records + (double)row->earlier_records) * CLOCK_NS_PER_S / (double)MAX(span_ns, SECONDS(1));
 }
 
+/* A closed reader may never return. If it does, its refused read is counted. */
+static bool
+can_be_overtaken(const struct row *row)
+{
+	return row->key % 2 == ROSTER_READER && row->closed_ns == 0 && (row->state != ROSTER_FINISHED || row->peer.is_http);
+}
+
 bool
 roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry)
 {
@@ -502,8 +509,7 @@ roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry)
 		*entry = (struct roster_entry){ copy.connection, copy.peer, (int32_t)(copy.key / 2), copy.key % 2, copy.position,
 			.idle_ns = copy.state == ROSTER_WAITING ? 0 : MAX(now_ns - copy.active_ns, 0),
 			.records_per_s = compute_rate(&copy, now_ns),
-			.needs = copy.key % 2 == ROSTER_WRITER || (copy.state == ROSTER_FINISHED && !copy.peer.is_http) ? INT64_MAX :
-			    MAX(copy.position, copy.sent_end) };
+			.needs = can_be_overtaken(&copy) ? MAX(copy.position, copy.sent_end) : INT64_MAX };
 		return true;
 	}
 	return false;

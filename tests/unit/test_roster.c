@@ -114,6 +114,20 @@ START_TEST(an_http_reader_stays_while_it_is_open_and_a_minute_longer)
 }
 END_TEST
 
+START_TEST(a_closed_http_reader_is_overtaken_only_when_it_returns)
+{
+	struct roster_ticket http = read_page(0, 100, 0);
+
+	ck_assert(count_rows(AT(0)) == 1 && last.needs == 100);
+	roster_close_http(&http, AT(0));
+	ck_assert(count_rows(AT(1)) == 1 && last.needs == INT64_MAX);
+	http = (struct roster_ticket){ .socket = ticket.socket, .is_http = true };
+	roster_note_overtaken(&http, 0, 100, false, AT(2));
+	ck_assert(count_rows(AT(2)) == 1 && last.needs == 100);
+	ck_assert_int_eq(roster_overtaken(0), 1);
+}
+END_TEST
+
 START_TEST(a_finished_request_is_shown_for_a_while)
 {
 	roster_note_read(&ticket, 0, 0, ROSTER_FINISHED, AT(0));
@@ -185,6 +199,7 @@ main(void)
 	tcase_add_loop_test(roster, a_slow_client_keeps_its_rate_until_it_is_stuck, 0, 2);
 	tcase_add_loop_test(roster, an_http_reader_has_one_row_over_many_connections, 0, 2);
 	tcase_add_test(roster, an_http_reader_stays_while_it_is_open_and_a_minute_longer);
+	tcase_add_test(roster, a_closed_http_reader_is_overtaken_only_when_it_returns);
 	tcase_add_test(roster, a_finished_request_is_shown_for_a_while);
 	tcase_add_test(roster, a_producer_that_read_once_is_no_reader);
 	tcase_add_test(roster, a_full_table_is_reported_and_its_rows_are_reused);
