@@ -13,6 +13,7 @@
 #include "supervisor/status/rates.h"
 
 enum { CELL_BYTES = 64, RESTARTS_BYTES = 256, NAMED_USERS = 3, USER_SHARE = 10 };
+enum { FULL_BYTES = 1024 * 1024 };	/* as in the alert LogbrokerWritesRefused */
 
 struct tables {
 	struct page page;
@@ -218,14 +219,16 @@ put_notices(struct tables *tables)
 	const struct pages_view *view = tables->view;
 	int64_t counts[BOARD_SHORTAGE_COUNT] = { 0 };
 	char keys[PENDING_TEXT_BYTES];
+	bool is_full;
 
 	pages_count_shortages(view, counts);
+	is_full = counts[BOARD_SPACE] > 0 || (view->data_free_bytes >= 0 && view->data_free_bytes < FULL_BYTES);
 	for (int i = BOARD_NO_SHORTAGE + 1; i < BOARD_SHORTAGE_COUNT; i++)
 		if (counts[i] > 0)
 			page_print(&tables->page, "NOTICE       writes refused in %lld partition%s: %s\n", (long long)counts[i],
 			    counts[i] == 1 ? "" : "s", shortage_texts[i]);
-	if (counts[BOARD_SPACE] > 0 || counts[BOARD_QUOTA] > 0)
-		put_space_users(tables, counts[BOARD_SPACE] > 0);
+	if (is_full || counts[BOARD_QUOTA] > 0)
+		put_space_users(tables, is_full);
 	if (view->pending.count > 0)
 		page_print(&tables->page, "NOTICE       %s\n", pending_describe(&view->pending, keys));
 	if (view->readers_overtaken > 0)

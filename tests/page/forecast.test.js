@@ -5,30 +5,30 @@ import { forecastDisk } from "../../supervisor/status/live/disk.js";
 import { judgeHealth } from "../../supervisor/status/live/health.js";
 import { listSpaceUsers, markSpaceUser } from "../../supervisor/status/live/rows.js";
 
-/** A log that grows by one byte per second. */
+/** A log that grows by 1 kB per second. */
 const log = (settings = {}, size = 0) =>
-	({ rate: 1, size_bytes: size, settings: { segment_bytes: 100, retention_check_interval_ms: 0, ...settings } });
+	({ rate: 1e3, size_bytes: size, settings: { segment_bytes: 100e3, retention_check_interval_ms: 0, ...settings } });
 
-/** @param {number[]} free The free bytes, minute by minute. */
-const sample = (...free) => free.map((bytes, i) => ({ age_ms: (free.length - i) * 60000, size_bytes: 0, data_free_bytes: bytes }));
+/** @param {number[]} free The free kB, minute by minute. */
+const sample = (...free) => free.map((kB, i) => ({ age_ms: (free.length - i) * 60000, size_bytes: 0, data_free_bytes: kB * 1e3 }));
 
-// 3,600 bytes are free.
+// 3,600 kB are free.
 for (const [name, logs, history, expected] of [
 	["an idle broker fills nothing", [], {}, /^not filling.*Healthy/],
 	["a short history gives no estimate", [log()], { written_ms: 5000 }, /^measuring/],
 	["rates add up", [log(), log()], {}, /Serving, but the disk will be full in about 30 minutes/],
-	["retention by size ends the growth", [log({ retention_bytes: 3000 })], {}, /^limited.*nothing: about 60 minutes.*Healthy/],
-	["a log exceeds its limit by a segment", [log({ retention_bytes: 3550 })], {}, /^about 60 minutes/],
-	["a log at its limit takes no more", [log({ retention_bytes: 9000 }, 9100)], {}, /^limited/],
+	["retention by size ends the growth", [log({ retention_bytes: 3000e3 })], {}, /^limited.*nothing: about 60 minutes.*Healthy/],
+	["a log exceeds its limit by a segment", [log({ retention_bytes: 3550e3 })], {}, /^about 60 minutes/],
+	["a log at its limit takes no more", [log({ retention_bytes: 9000e3 }, 9100e3)], {}, /^limited/],
 	["retention by age ends the growth", [log({ retention_age_ms: 3e6 })], {}, /^limited/],
 	["retention by age can be too late", [log({ retention_age_ms: 4e6 })], {}, /^about 60 minutes/],
-	["a log without retention fills the rest", [log(), log({ retention_bytes: 500 })], {}, /^about 50 minutes/],
+	["a log without retention fills the rest", [log(), log({ retention_bytes: 500e3 })], {}, /^about 50 minutes/],
 	["other files that keep growing count", [], { samples: sample(3840, 3720, 3600) }, /^about 30 minutes/],
 	["one new file is no trend", [], { samples: sample(9000, 9000, 3600) }, /^not filling/],
 	["refused writes need attention", [{ ...log(), writes_refused: "space" }], {}, /^full now.*attention: writes to 1 partition/],
 ]) {
 	test(name, () => {
-		const status = { ready: true, data_free_bytes: 3600, workers: [], partitions: logs, restart_pending: [] };
+		const status = { ready: true, data_free_bytes: 3600e3, workers: [], partitions: logs, restart_pending: [] };
 		const snapshot = { status, logs, problems: [], history: { written_ms: 300000, samples: [], ...history } };
 		const forecast = forecastDisk(snapshot);
 		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast, [], []).sentence}`, expected);
@@ -43,8 +43,8 @@ for (const [name, cause, total, advice, state] of [
 	["a lack of memory blames no topic for its size", "memory", 920, "Affected topic: small.", "open"],
 ]) {
 	test(name, () => {
-		const status = { ready: true, data_free_bytes: 5, workers: [], restart_pending: [] };
-		const history = { written_ms: 0, data_total_bytes: total };
+		const status = { ready: true, data_free_bytes: 2 ** 20, workers: [], restart_pending: [] };
+		const history = { written_ms: 0, data_total_bytes: total - 5 + 2 ** 20 };
 		const snapshot = { status, history, logs: [{ writes_refused: cause }], problems: [] };
 		const big = { name: "big", size: 900, shown: { text: "open", tone: "good" } };
 		const topics = [{ name: "small", size: 5, shown: { tone: "bad" } }, big];
@@ -54,3 +54,11 @@ for (const [name, cause, total, advice, state] of [
 		assert.equal(markSpaceUser(big, users).shown.text, state);
 	});
 }
+
+test("under 1 MiB free, the users of the space are named before any refusal", () => {
+	const status = { ready: true, data_free_bytes: 2 ** 20 - 1, workers: [], partitions: [], restart_pending: [] };
+	const snapshot = { status, history: { written_ms: 0 }, logs: [], problems: [] };
+	const topics = [{ name: "big", size: 900, shown: { tone: "good" } }];
+	const health = judgeHealth(snapshot, forecastDisk(snapshot), topics, listSpaceUsers(snapshot, topics));
+	assert.deepEqual([health.sentence, health.advice[0]], ["Serving, but the disk is full.", "Most space is used by big (900 B)."]);
+});

@@ -62,11 +62,20 @@ function describeTime(seconds) {
 }
 
 /**
+ * The same rule as in pages_text.c and the alert LogbrokerWritesRefused.
+ * @param {?number} free
+ * @param {Snapshot["logs"]} logs
+ */
+export function isDiskFull(free, logs) {
+	return (free !== null && free < 2 ** 20) || logs.some((log) => log.writes_refused === "space");
+}
+
+/**
  * @param {Snapshot} snapshot
  * @returns {Forecast}
  */
 export function forecastDisk({ status: { data_free_bytes: free }, history, logs }) {
-	if (free === 0 || logs.some((log) => log.writes_refused === "space"))
+	if (isDiskFull(free, logs))
 		return { seconds: 0, text: "full now", basis: "Free some space, then restart producers that have exited." };
 	if (free === null)
 		return { seconds: Infinity, text: "unknown", basis: "The file system does not report its free space." };

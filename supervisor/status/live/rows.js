@@ -1,4 +1,5 @@
 // The state of each worker, partition and topic, for the tables and the alarm.
+import { isDiskFull } from "./disk.js";
 
 /**
  * @import {Log, Snapshot, Topic, Worker} from "./api.js"
@@ -117,7 +118,7 @@ export function listTopics(partitions) {
  * @returns {SpaceUser[]}
  */
 export function listSpaceUsers({ status: { data_free_bytes: free }, history, logs }, topics) {
-	const isFull = free === 0 || logs.some((log) => log.writes_refused === "space");
+	const isFull = isDiskFull(free, logs);
 	if (!isFull && !logs.some((log) => log.writes_refused === "quota"))
 		return [];
 	const other = topics.reduce((rest, topic) => rest - topic.size, (history.data_total_bytes ?? 0) - (free ?? 0));
