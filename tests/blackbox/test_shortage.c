@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "tests/kit/admin.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 
 static int
@@ -94,6 +95,7 @@ START_TEST(a_smaller_write_does_not_end_the_report_which_names_what_uses_the_spa
 	broker_restart(&broker, NULL);
 	broker.workers_may_die = true;
 	admin_run(&broker, users[_i].fill);
+	admin_wait_page(&broker, "/status", users[_i].notice);
 	fd = wire_connect_tcp(broker.port);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, large, sizeof(large), NULL), WIRE_STORAGE_FAILURE);
 	ck_assert_int_eq(produce_record(fd), WIRE_OK);
@@ -155,6 +157,43 @@ START_TEST(other_shortages_are_shown_until_a_write_succeeds)
 	}
 	ck_assert_int_eq(produce_record(fd), WIRE_OK);
 	close(fd);
+	expect_cleared_and_stop();
+}
+END_TEST
+
+static void
+advance_clock(int fd, int seconds)
+{
+	for (int i = 0; i < seconds; i++) {
+		clockhold_advance(1000);
+		ck_assert_int_ge(wire_high_watermark(fd, "t", 0), 0);
+	}
+}
+
+START_TEST(refused_records_have_no_rate_and_a_quiet_minute_ends_the_report)
+{
+	struct procs_tracer tracer;
+	int fd;
+
+	if (!procs_may_trace()) {
+		unit_skip("cannot attach strace");
+		return;
+	}
+	clockhold_stop();
+	fd = session_open(NULL);
+	procs_trace(&tracer, &broker, broker.workers[0], errors[_i].strace);
+	for (int i = 0; i < 4; i++)
+		ck_assert_int_eq(produce_record(fd), WIRE_STORAGE_FAILURE);
+	procs_untrace(&tracer);
+	/* Only the first record came before the report. */
+	admin_run(&broker, "logbroker clients -o json | grep -E 'records_per_second\":1[.,]'");
+	advance_clock(fd, 70);
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), WIRE_OK);
+	advance_clock(fd, 50);
+	expect_shortage(errors[_i].resource);
+	advance_clock(fd, 15);
+	close(fd);
+	clockhold_resume();
 	expect_cleared_and_stop();
 }
 END_TEST
@@ -232,6 +271,7 @@ main(void)
 	tcase_add_loop_test(tests, other_shortages_are_shown_until_a_write_succeeds, 0, sizeof(errors) / sizeof(errors[0]));
 	tcase_add_loop_test(tests, a_smaller_write_does_not_end_the_report_which_names_what_uses_the_space, 0,
 	    sizeof(users) / sizeof(users[0]));
+	tcase_add_loop_test(tests, refused_records_have_no_rate_and_a_quiet_minute_ends_the_report, 0, 2);
 	tcase_add_test(tests, a_partition_that_cannot_be_created_names_the_resource);
 	tcase_add_loop_test(tests, retention_by_size_keeps_the_newest_records, 0, 2 * (sizeof(limits) / sizeof(limits[0])));
 	tcase_add_loop_test(tests, a_segment_above_the_limit_goes_when_the_disk_is_full, 0,

@@ -100,6 +100,7 @@ struct lane {
 	int64_t removed_segments, removed_bytes;	/* taken out of the log since that was last logged, */
 	int64_t removed_told_ns;	/* which it is not again before then */
 	struct trim trim;
+	int64_t resumed_ns;		/* the first write that succeeded after the last refusal; 0: none */
 
 	/* Readers. */
 	struct holds holds;

@@ -138,7 +138,9 @@ produce_execute(struct client *client, struct lane *lane, const struct codec_req
 	}
 	lane->staged_tail += bytes;
 	stage_count(lane, (int64_t)bytes);
-	roster_note_write(&client->ticket, lane->topic->first_number + lane->number, request->record_count, lane->worker->now_ns);
+	/* A producer that repeats a refused batch must not show a rate. */
+	roster_note_write(&client->ticket, lane->topic->first_number + lane->number,
+	    board_reported_shortage(lane->slot) == BOARD_NO_SHORTAGE ? request->record_count : 0, lane->worker->now_ns);
 	reply->staged_bytes = bytes;
 	reply->queued = true;
 	reply_queue_append(&lane->to_write, reply);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/room.h"
 #include "worker/requests/stage.h"
 
@@ -11,6 +12,7 @@ enum {
 	MARGIN_BYTES = 64 * 1024,	/* cutting the remains of a failed write frees a few blocks, which ends no shortage */
 	FULL_BYTES = 1024 * 1024,	/* a disk with less free space is full, */
 	FULL_SHARE = 16,		/* unless that is more than this part of it */
+	QUIET_S = 60,			/* a latch that cannot be measured ends this long after writing has resumed */
 };
 
 static struct room
@@ -68,6 +70,7 @@ shortage_note(struct lane *lane, int error)
 	int64_t bytes = (int64_t)stage_bytes(lane) + (error == ENOSPC ? MARGIN_BYTES : 0);
 
 	board_set(&lane->slot->shortage, shortage);
+	lane->resumed_ns = 0;
 	if (error == ENOSPC || error == EDQUOT || error == EFBIG)
 		set_latch(lane, shortage, MAX(bytes, board_get(&lane->slot->latched_bytes)));
 	if (lane->sparing)
@@ -98,6 +101,8 @@ shortage_note_write(struct lane *lane, int64_t bytes)
 	int64_t left = board_get(&lane->slot->latched_bytes);
 
 	shortage_clear(lane);
+	if (lane->resumed_ns == 0)
+		lane->resumed_ns = lane->worker->now_ns;
 	if (left > bytes)
 		board_set(&lane->slot->latched_bytes, left - bytes);
 	else if (board_get(&lane->slot->latched) != BOARD_NO_SHORTAGE)
@@ -119,6 +124,17 @@ is_latch_over(const struct lane *lane, struct room room)
 	return room.bytes >= MIN(board_get(&lane->slot->latched_bytes), room.total_bytes / 2);
 }
 
+/* A quota and a limit on file sizes cannot be measured, and a quiet partition may take days to write what was refused. */
+static void
+expire_latch(struct lane *lane)
+{
+	int64_t latched = board_get(&lane->slot->latched);
+
+	if ((latched == BOARD_QUOTA || latched == BOARD_FILE_SIZE) && lane->resumed_ns != 0 &&
+	    lane->worker->now_ns - lane->resumed_ns >= QUIET_S * (int64_t)CLOCK_NS_PER_S)
+		set_latch(lane, BOARD_NO_SHORTAGE, 0);
+}
+
 void
 shortage_check(struct worker *worker)
 {
@@ -129,6 +145,7 @@ shortage_check(struct worker *worker)
 		enum board_shortage shortage = board_shortage(lane->slot);
 		bool latched = is_measurable(board_get(&lane->slot->latched));
 
+		expire_latch(lane);
 		if (!is_measurable(shortage) && !latched)
 			continue;
 		if (room.bytes < 0)

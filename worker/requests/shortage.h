@@ -20,7 +20,7 @@ void shortage_clear(struct lane *lane);
 /* The same, after a write of `bytes`, which count towards the end of the latch. */
 void shortage_note_write(struct lane *lane, int64_t bytes);
 
-/* Ends the shortages of space and inodes that are over, so that they clear without a producer. Call once a second. */
+/* Ends the shortages and latches that are over, so that they clear without a producer. Call once a second. */
 void shortage_check(struct worker *worker);
 
 #endif
