@@ -33,7 +33,7 @@ tool_works_with_broker() {
 		logbroker restart-worker 0
 	done
 	[ "$(logbroker topics -o jsonl | wc -l)" -eq 4 ]
-	[ "$(logbroker tail -n 1 t/3)" = forced3000 ]
+	[ "$(for p in 0 1 2 3; do logbroker tail -n 1 "t/$p"; done | sort)" = "$(seq -f forced%g 2997 3000)" ]
 	logbroker ping
 	logbroker status --check
 	logbroker reload
