@@ -421,6 +421,7 @@ uint64_t lb_producer_retried(const struct lb_producer *producer);
 enum lb_code lb_producer_waiting(const struct lb_producer *producer, struct lb_error *error);
 /*
  * Sends records again after LB_STORAGE_FAILURE, in order, until they time out; lb_producer_waiting reports that code meanwhile.
+ * With lb_producer_limit_silence they never time out this way, because each refusal counts as progress.
  * Each partition then has one request in flight. Call it before the first record. Needs at_least_once, and not LB_ACK_NONE.
  */
 enum lb_code lb_producer_wait_for_space(struct lb_producer *producer, struct lb_error *error);
