@@ -123,8 +123,9 @@ say_wait_for_space(struct produce *produce, enum lb_code code, const struct lb_e
 	} else if (code == LB_OK && produce->waits_for_space && produce->producer != NULL && produce->failure.code == LB_OK) {
 		produce->waits_for_space = false;
 		produce->retried = lb_producer_retried(produce->producer);
-		tool_say("%s: the broker takes records again; after a failed flush or a crash, up to %" PRIu64 " may be doubled",
-		    produce->topic_name, produce->retried);
+		tool_say("%s: the broker takes records again; %" PRIu64 " record%s resent; "
+		    "they can be duplicates only if a flush failed or the broker crashed",
+		    produce->topic_name, produce->retried, produce->retried == 1 ? " was" : "s were");
 	}
 }
 
@@ -248,7 +249,11 @@ account_judge(struct produce *produce)
 		return produce->skipped > 0 ? TOOL_PARTLY : TOOL_DONE;
 	if (code == LB_OK && !produce->input_bad)
 		tool_say("%s: interrupted before the end of the input", produce->topic_name);
-	result = code < 0 ? verb_report_failure(produce->options, &produce->failure) : tool_exit_code(code);
+	if (code == LB_STORAGE_FAILURE && !produce->options->wait_for_space)
+		tool_say("to wait while the disk is full, use --retry --wait-for-space");
+	if (produce->wait_stopped)
+		tool_say("%s: stopped while waiting for %s", produce->topic_name, produce->waits_for_space ? "space" : "the broker");
+	result = code < 0 && !produce->wait_stopped ? verb_report_failure(produce->options, &produce->failure) : tool_exit_code(code);
 	say_totals(produce);
 	if (code == LB_OK)
 		return delivered || !produce->input_bad ? TOOL_PARTLY : TOOL_USAGE;

@@ -36,6 +36,7 @@ struct produce {
 	uint64_t retried;		/* records that may be doubled, as reported so far */
 	int64_t outage_due_ns;		/* when to report the present outage; 0: there is none */
 	bool waits_for_space;		/* as reported last */
+	bool wait_stopped;		/* a signal ended the wait for answers, and nothing had failed before */
 	bool denied;		/* ACCESS_DENIED has been reported */
 	struct refusal refusal;
 	struct lb_error failure;	/* the first thing that was not acknowledged */

@@ -339,10 +339,12 @@ await_receipts(struct produce *produce)
 		bool endless = produce->options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS || produce->waits_for_space;
 
 		wait_for_event(produce, -1, -1);
-		if (account_outstanding(produce) < before || !tool_stopped() || !endless)
+		if (account_outstanding(produce) < before || !tool_stopped() || !endless) {
 			progress_ns = clock_now_ns();
-		else if ((clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= PRODUCE_STOP_MS)
+		} else if ((clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= PRODUCE_STOP_MS) {
+			produce->wait_stopped = produce->failure.code == LB_OK;
 			account_give_up(produce);
+		}
 	}
 }
 

@@ -51,8 +51,16 @@ static const struct script scripts[] = {
 	    LIMIT_FILES
 	    "limit 300000; seq 200000 >in; logbroker produce --retry --wait-for-space --batch-records 100000 t2 in 2>err &\n"
 	    "await grep -q 'waiting for space' err; limit unlimited; wait $!; echo exit $?; cut -d ' ' -f 3-5 err\n"
+	    "grep -c 'resent; they can be duplicates only if a flush failed' err\n"
 	    "for p in 0 1; do logbroker consume t2/$p | sort -nc; done; logbroker consume t2 | sort -n | cmp - in && echo same",
-	    "exit 0\nwaiting for space:\nthe broker takes\nsame\n", NULL },
+	    "exit 0\nwaiting for space:\nthe broker takes\n1\nsame\n", NULL },
+	{ "a full disk names --wait-for-space, and a signal ends that wait in plain words",
+	    LIMIT_FILES
+	    "limit 300000; head -c 400000 /dev/zero | tr '\\0' x >in; echo >>in; logbroker produce t in; echo exit $?\n"
+	    "logbroker produce --retry --wait-for-space t in 2>err & await grep -q 'waiting for space' err\n"
+	    "kill $!; wait $!; echo exit $?; limit unlimited; sed -n 2,3p err",
+	    "exit 3\nexit 7\nlogbroker: t: stopped while waiting for space\n"
+	    "logbroker: 0 records acknowledged, 0 refused, 1 sent without an answer, 0 read and not sent\n", "--retry --wait-for-space" },
 	{ "waiting for space needs --retry and acknowledgements",
 	    "for options in '' '--retry -a none'; do logbroker produce --wait-for-space $options t </dev/null; echo exit $?; done",
 	    "exit 2\nexit 2\n", "--wait-for-space needs --retry" },
