@@ -52,9 +52,7 @@ checkpoint_resume_offset(const struct checkpoint *checkpoint, const struct lb_pa
 {
 	int64_t next = checkpoint_get(checkpoint, partition->partition);
 
-	if (!selection_has(checkpoint->selection, partition->partition))
-		return -1;
-	return next >= 0 ? next : partition->log_start_offset;
+	return next < 0 && selection_has(checkpoint->selection, partition->partition) ? partition->log_start_offset : next;
 }
 
 int

@@ -39,7 +39,7 @@ void checkpoint_close(struct checkpoint *checkpoint);
 
 /* -1: none is kept. */
 int64_t checkpoint_get(const struct checkpoint *checkpoint, int32_t partition);
-/* Where the job goes on: at its position, or else at the log start. -1: it does not read the partition, or that is unknown. */
+/* Where the job goes on: at its position, or else at the log start of a selected partition. -1: it has neither. */
 int64_t checkpoint_resume_offset(const struct checkpoint *checkpoint, const struct lb_partition_metadata *partition);
 /* Returns 0, or -1 (out of memory, said). */
 int checkpoint_set(struct checkpoint *checkpoint, int32_t partition, int64_t next);

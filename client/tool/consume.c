@@ -38,6 +38,7 @@ struct consume {
 	const char *selection;		/* from -p or TOPIC/N; NULL: all partitions */
 	int32_t *partitions;		/* the same as numbers */
 	size_t partition_count;
+	bool selection_valid;		/* the library asks for positions only after it has found all partitions */
 	struct lb_subscription *subscription;
 	struct progress progress;
 	struct waiting waiting;
@@ -83,11 +84,10 @@ read_operand(struct consume *consume, const char *operand)
 	return TOOL_USAGE;
 }
 
-/* Lists the partitions for the library, and notes them for the lag report. A run that only moves positions leaves the note. */
+/* Lists the partitions for the library. */
 static int
 select_partitions(struct consume *consume)
 {
-	struct checkpoint *checkpoint = &consume->progress.checkpoint;
 	const char *rest = consume->selection;
 
 	if (rest != NULL && (consume->partitions = calloc(strlen(rest), sizeof(int32_t))) == NULL) {
@@ -96,6 +96,15 @@ select_partitions(struct consume *consume)
 	}
 	while (rest != NULL && *rest != '\0')
 		consume->partitions[consume->partition_count++] = selection_next(&rest);
+	return TOOL_DONE;
+}
+
+/* Notes the partitions for the lag report. A run that only moves positions leaves the note. */
+static int
+note_selection(struct consume *consume)
+{
+	struct checkpoint *checkpoint = &consume->progress.checkpoint;
+
 	if (checkpoint->path == NULL || (consume->options->from != OPTIONS_FROM_CHECKPOINT && !checkpoint_is_empty(checkpoint)))
 		return TOOL_DONE;
 	return checkpoint_select(checkpoint, consume->selection);
@@ -297,7 +306,9 @@ load_position(void *context, const char *topic, int32_t partition)
 	int64_t next = consume->options->from == OPTIONS_FROM_CHECKPOINT ? checkpoint_get(checkpoint, partition) : -1;
 
 	(void)topic;
-	consume->starting = consume->waiting.answered = true;
+	if (!consume->selection_valid)
+		consume->result = note_selection(consume);
+	consume->selection_valid = consume->starting = consume->waiting.answered = true;
 	if (next >= 0)
 		lb_subscription_expect(consume->subscription, partition, &checkpoint->positions[partition].last, NULL);
 	return next;
@@ -456,7 +467,7 @@ wait_for_event(struct consume *consume)
 static bool
 is_over(const struct consume *consume)
 {
-	return consume->stopped || consume->left == 0;
+	return consume->stopped || consume->left == 0 || consume->result != TOOL_DONE;
 }
 
 static int

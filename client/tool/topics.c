@@ -191,7 +191,7 @@ report_positions(const struct checkpoint *checkpoint, const struct lb_topic_meta
 		const struct lb_partition_metadata *partition = i < topic->partition_count ? &topic->partitions[i] : NULL;
 		int64_t position = checkpoint_get(checkpoint, i);
 
-		if (position < 0 || !selection_has(checkpoint->selection, i))
+		if (position < 0)
 			continue;
 		if (partition == NULL || position > partition->high_watermark)
 			reached = false;
@@ -207,6 +207,27 @@ report_positions(const struct checkpoint *checkpoint, const struct lb_topic_meta
 			    checkpoint->path, topic->name, i, position, partition->high_watermark);
 	}
 	return reached;
+}
+
+/* Names the first partition with records that the topic's checkpoints all leave out. */
+static void
+report_left_out(const struct topics *topics, const struct lb_topic_metadata *topic)
+{
+	for (int32_t p = 0; p < topic->partition_count; p++) {
+		const struct lb_partition_metadata *partition = &topic->partitions[p];
+		bool has_job = false, is_read = false;
+
+		for (int i = 0; i < topics->checkpoint_count; i++) {
+			if (strcmp(topics->checkpoints[i].topic, topic->name) != 0)
+				continue;
+			has_job = true;
+			is_read |= checkpoint_resume_offset(&topics->checkpoints[i], partition) >= 0;
+		}
+		if (has_job && !is_read && partition->high_watermark > partition->log_start_offset) {
+			tool_say("%s/%d has records, but none of the given checkpoints selects it", topic->name, p);
+			return;
+		}
+	}
 }
 
 /* ---- topics ---- */
@@ -274,6 +295,7 @@ typedef void topic_printer(struct topics *topics, const struct lb_topic_metadata
 static void
 print_per_checkpoint(struct topics *topics, const struct lb_topic_metadata *topic, int width, topic_printer *print)
 {
+	report_left_out(topics, topic);
 	topics->shown = NULL;
 	for (int i = 0; i < topics->checkpoint_count; i++) {
 		if (strcmp(topics->checkpoints[i].topic, topic->name) != 0)

@@ -119,7 +119,11 @@ a_list_selects_partitions() {
 	status_is 2 logbroker consume -p 0,1 t/0
 	status_is 2 logbroker consume t/0,1
 	status_is 2 logbroker produce -p 0,1 t </dev/null
+	logbroker consume -p 0,2 --checkpoint pos t >out
 	status_is 3 logbroker consume -p 0,4 --checkpoint pos t
+	[ "$(cat pos.partitions)" = 0,2 ]
+	lags_are '0:0 2:0'
+	echo 0,4 >pos.partitions
 	status_is 3 logbroker topics -o prometheus --checkpoint pos
 	grep -q 'selects t/4' job.err
 	stop_broker
@@ -132,14 +136,29 @@ the_lag_counts_only_the_selection() {
 	lags_are 1:2
 	logbroker consume --checkpoint pos -p 0,2 t >out
 	fill
+	lags_are '0:1 1:4 2:3'
+	sed -i '/^partition 1 /d' pos
 	lags_are '0:1 2:3'
-	[ ! -s report.err ]
+	[ "$(cat report.err)" = 'logbroker: t/1 has records, but none of the given checkpoints selects it' ]
 	logbroker consume --checkpoint pos --from latest t/0
 	lags_are '0:0 2:3'
 	echo 0,x >pos.partitions
 	status_is 2 logbroker topics --checkpoint pos
 	logbroker consume --checkpoint pos t >out
 	lags_are '0:0 1:0 2:0 3:0'
+	stop_broker
+}
+
+every_position_is_reported() {
+	start_broker
+	for partition in 0 1 2 3; do
+		logbroker consume --checkpoint pos t/$partition
+	done
+	fill
+	lags_are '0:1 1:2 2:3 3:4'
+	[ ! -s report.err ]
+	sed -i 's/^partition 0 0/partition 0 9/' pos
+	status_is 3 logbroker topics -o prometheus --checkpoint pos
 	stop_broker
 }
 
@@ -152,6 +171,7 @@ the_recipe_shares_a_topic() {
 	# shellcheck source=/dev/null
 	. ./recipe >report 2>recipe.err
 	await lags_are_zero
+	[ ! -s report.err ]
 	lags_are '0:0 2:0' even
 	lags_are '1:0 3:0' odd
 	[ "$(cat out.?)" = "$(logbroker consume events | sort)" ]
@@ -187,6 +207,7 @@ check short_producers_spread
 check an_added_partition_counts_as_the_job_reads_it
 check a_list_selects_partitions
 check the_lag_counts_only_the_selection
+check every_position_is_reported
 check the_recipe_shares_a_topic
 check completion_continues_a_list
 finish
