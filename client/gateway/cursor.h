@@ -8,7 +8,8 @@
 #include "client/gateway/exchange.h"
 
 #define CURSOR_FOREACH(cursor, exchange) \
-	for (struct cursor *cursor = (exchange)->read.cursors; cursor != (exchange)->read.cursors + (exchange)->read.count; cursor++)
+	for (struct cursor *cursor = (exchange)->read.cursors; \
+	    cursor != NULL && cursor != (exchange)->read.cursors + (exchange)->read.count; cursor++)
 
 /*
  * If the record before the place cannot be read, either its segment is lost or the partition is closed. So the cursor tries the
