@@ -7,9 +7,9 @@
 
 #include "client/gateway/exchange.h"
 
-#define CURSOR_FOREACH(cursor, exchange) \
-	for (struct cursor *cursor = (exchange)->read.cursors; \
-	    cursor != NULL && cursor != (exchange)->read.cursors + (exchange)->read.count; cursor++)
+#define CURSOR_FOREACH(each, exchange) \
+	for (struct cursor *(each) = (exchange)->read.cursors; \
+	    (each) != NULL && (each) != (exchange)->read.cursors + (exchange)->read.count; (each)++)
 
 /*
  * If the record before the place cannot be read, either its segment is lost or the partition is closed. So the cursor tries the

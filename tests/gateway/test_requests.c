@@ -176,7 +176,7 @@ START_TEST(each_body_is_stored_whole_or_not_at_all)
 	int fd = session_open(&config);
 
 	for (const struct append_row *row = appends; row < appends + sizeof(appends) / sizeof(*row); row++) {
-		const char *topic = (char[]){ strchr("jbl", row->target[0]) != NULL ? row->target[0] : 't', '\0' };
+		const char *topic = strchr("jbl", row->target[0]) != NULL ? (char[]){ row->target[0], '\0' } : "t";
 		int64_t first = wire_high_watermark(fd, topic, 0), end;
 		struct wire_bytes stored = { 0 };
 		struct web web = web_open();
