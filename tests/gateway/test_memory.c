@@ -240,7 +240,8 @@ has_returned_memory(void *unused)
 	(void)unused;
 	clockhold_advance(1000);
 	web_expect_answer("HEAD /topics/t/0", NULL, NULL, 200, NULL);
-	return broker_is_asan() || broker_rss_kib(gateway) < 8 * KIB;
+	return broker_metric(&broker, "logbroker_gateway_buffer_bytes", NULL) <= 5 * MIB &&
+	    (broker_is_asan() || broker_rss_kib(gateway) < 8 * KIB);
 }
 
 START_TEST(followed_partitions_stay_within_the_budget_and_return_their_memory)
@@ -271,7 +272,7 @@ START_TEST(followed_partitions_stay_within_the_budget_and_return_their_memory)
 	clockhold_stop();
 	ck_assert(broker_wait(has_returned_memory, NULL, WIRE_DEADLINE_MS));
 	clockhold_resume();
-	ck_assert_double_le(broker_metric(&broker, "logbroker_gateway_buffer_bytes", NULL), broker_is_asan() ? 8 * MIB : 5 * MIB);
+	ck_assert_double_le(broker_metric(&broker, "logbroker_gateway_buffer_bytes", NULL), 5 * MIB);
 	for (int i = 0; i < PARTITIONS; i++)
 		web_close(&streams[i]);
 	wire_bytes_free(&event.data);
