@@ -20,7 +20,7 @@ struct load {
 static struct backlog backlogs[WORKERS_MAX];
 static struct log {
 	struct backlog *backlog;
-	int64_t bytes, flushing_bytes;
+	int64_t bytes, flushing_bytes, flush_began_ns;
 } logs[LOGS_MAX], *queue[LOGS_MAX];
 static int queued, next_log[WORKERS_MAX];
 static int64_t now_ns, disk_bytes;
@@ -46,7 +46,7 @@ begin(const struct load *load)
 static void
 add_bytes(struct log *log, int64_t bytes)
 {
-	backlog_count(log->backlog, log->bytes, log->bytes + bytes, now_ns);
+	backlog_count(log->backlog, log->bytes, log->bytes + bytes, now_ns - log->flush_began_ns, now_ns);
 	log->bytes += bytes;
 }
 
@@ -72,6 +72,7 @@ start_flushes(const struct load *load)
 		bytes += log->bytes;
 		if (log->flushing_bytes == 0 && (log->bytes >= FLUSH_BYTES || backlog_wants_flush(log->backlog, log->bytes, now_ns))) {
 			log->flushing_bytes = log->bytes;
+			log->flush_began_ns = now_ns;
 			queue[queued++] = log;
 		}
 	}
@@ -183,11 +184,21 @@ START_TEST(bursts_that_pass_as_quiet_do_not_multiply_the_backlog)
 {
 	struct backlog backlog = { .flushed_bytes = 10 * MB, .flushed_ns = S };
 
-	backlog_count(&backlog, 0, 10 * MB, S);
+	backlog_count(&backlog, 0, 10 * MB, 0, S);
 	for (int i = 1; i < LOGS_MAX; i++)
 		for (int64_t bytes = 0; backlog_is_quiet(&backlog, bytes + 10000, S); bytes += 10000)
-			backlog_count(&backlog, bytes, bytes + 10000, S);
+			backlog_count(&backlog, bytes, bytes + 10000, 0, S);
 	ck_assert_int_le(backlog.bytes, 30 * MB);
+}
+END_TEST
+
+START_TEST(a_long_flush_counts_with_its_speed_and_not_its_size)
+{
+	struct backlog backlog = { 0 };
+
+	backlog_count(&backlog, 0, 200 * MB, 0, S);
+	backlog_count(&backlog, 200 * MB, 20 * MB, 18 * S, 19 * S);
+	ck_assert(backlog_find_cost(&backlog, 19 * S) > 0);
 }
 END_TEST
 
@@ -197,7 +208,7 @@ START_TEST(thousands_of_quiet_logs_pause_nobody)
 	struct backlog backlog = { 0 };
 
 	for (int i = 0; i < 10000; i++)
-		backlog_count(&backlog, 0, 10000, S);
+		backlog_count(&backlog, 0, 10000, 0, S);
 	ck_assert(backlog_find_cost(&backlog, S) == 0);
 }
 END_TEST
@@ -214,6 +225,7 @@ main(void)
 	tcase_add_test(tests, a_fast_disk_is_forgotten_while_it_is_idle);
 	tcase_add_loop_test(tests, a_log_with_little_of_the_backlog_is_quiet, 0, load_count);
 	tcase_add_test(tests, bursts_that_pass_as_quiet_do_not_multiply_the_backlog);
+	tcase_add_test(tests, a_long_flush_counts_with_its_speed_and_not_its_size);
 	tcase_add_test(tests, thousands_of_quiet_logs_pause_nobody);
 	return unit_run(suite);
 }

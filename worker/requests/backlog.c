@@ -38,13 +38,14 @@ find_allowance(const struct backlog *backlog, int64_t now_ns)
 }
 
 void
-backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int64_t now_ns)
+backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int64_t flush_ns, int64_t now_ns)
 {
 	backlog->bytes += MAX(bytes, QUIET_BYTES) - MAX(before_bytes, QUIET_BYTES);
 	backlog->busy_logs += (bytes > QUIET_BYTES) - (before_bytes > QUIET_BYTES);
 	if (bytes >= before_bytes)
 		return;
-	backlog->flushed_bytes = find_flushed_bytes(backlog, now_ns) + (double)(before_bytes - bytes);
+	backlog->flushed_bytes = find_flushed_bytes(backlog, now_ns) +
+	    (double)(before_bytes - bytes) * WINDOW_NS / (double)MAX(flush_ns, WINDOW_NS);
 	backlog->flushed_ns = now_ns;
 }
 

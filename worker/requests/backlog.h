@@ -27,8 +27,8 @@ struct backlog {
 	struct backlog_pause pause;
 };
 
-/* A log's unflushed bytes have changed. A decrease counts as flushed. */
-void backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int64_t now_ns);
+/* A log's unflushed bytes have changed. A decrease is a flush that took `flush_ns`; of a long one, only the end counts. */
+void backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int64_t flush_ns, int64_t now_ns);
 
 /* Returns true if a log with this many unflushed bytes has little of the backlog. Such a log does not pause. */
 bool backlog_is_quiet(const struct backlog *backlog, int64_t log_bytes, int64_t now_ns);

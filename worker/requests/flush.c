@@ -38,6 +38,7 @@ void
 flush_begun(struct lane *lane)
 {
 	commit_begun(&lane->commit);
+	lane->pace.flush_began_ns = lane->worker->now_ns;
 	atomic_store_explicit(&lane->slot->forcing, 1, memory_order_release);
 }
 

@@ -45,13 +45,13 @@ void
 pace_count(struct lane *lane)
 {
 	struct pace_disk *disk = find_disk(lane);
-	int64_t bytes = lane_writable(lane) ? partition_unforced_bytes(lane->log) : 0;
+	int64_t bytes = lane_writable(lane) ? partition_unforced_bytes(lane->log) : 0, now_ns = lane->worker->now_ns;
 
 	if (bytes < lane->pace.counted_bytes && disk->has_put_off) {
 		disk->has_put_off = false;
 		stage_resume_producers(lane->worker);
 	}
-	backlog_count(&disk->backlog, lane->pace.counted_bytes, bytes, lane->worker->now_ns);
+	backlog_count(&disk->backlog, lane->pace.counted_bytes, bytes, now_ns - lane->pace.flush_began_ns, now_ns);
 	lane->pace.counted_bytes = bytes;
 }
 

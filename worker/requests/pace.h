@@ -31,6 +31,7 @@ struct pace_disk {
 struct pace {
 	struct pace_disk *disk;	/* NULL until the log is first counted or written */
 	int64_t counted_bytes;	/* in that disk's backlog */
+	int64_t flush_began_ns;	/* of the last flush or roll of the segment */
 	struct backlog_pause pause;
 	int64_t resume_ns;	/* when a waiting producer tries again; 0 = none waits */
 };
