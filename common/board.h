@@ -19,7 +19,7 @@
 
 #include "common/codec.h"
 
-enum { BOARD_VERSION = 6 };
+enum { BOARD_VERSION = 7 };
 
 typedef _Atomic int64_t board_counter;
 

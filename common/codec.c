@@ -11,9 +11,9 @@ static bool
 version_supported(int16_t api_key, int16_t api_version)
 {
 	switch (api_key) {
-	case CODEC_PRODUCE:
 	case CODEC_FIND:
 		return api_version == 1;
+	case CODEC_PRODUCE:
 	case CODEC_FETCH:
 		return api_version == 1 || api_version == 2;
 	case CODEC_METADATA:
@@ -68,8 +68,12 @@ static void
 parse_produce(struct bytes_reader *r, struct codec_request *request)
 {
 	take_topic_and_partition(r, request);
+	request->conditional = request->api_version >= 2;
+	request->expected_offset = request->conditional ? bytes_take_i64(r) : 0;
 	request->ack = bytes_take_i8(r);
 	request->record_count = bytes_take_i32(r);
+	if (request->conditional && (request->expected_offset < 0 || request->ack == CODEC_ACK_NONE))
+		r->bad = true;
 	if (request->ack < CODEC_ACK_NONE || request->ack > CODEC_ACK_FORCED ||
 	    request->record_count < 1 || (size_t)request->record_count > r->left / 5)
 		r->bad = true;
@@ -144,7 +148,7 @@ codec_parse_fields(const uint8_t *frame, size_t bytes, struct codec_request *req
 	if (!version_supported(request->api_key, request->api_version))
 		return CODEC_UNSUPPORTED_VERSION;
 	if (request->api_key == CODEC_PRODUCE) {
-		request->silent = is_silent(r.next, r.left);
+		request->silent = request->api_version == 1 && is_silent(r.next, r.left);
 		parse_produce(&r, request);
 	} else if (request->api_key == CODEC_FETCH) {
 		parse_fetch(&r, request);

@@ -7,6 +7,7 @@
  *
  *   PRODUCE v1   u16 nameLength | name | int32 partition | int8 ack | int32 recordCount
  *                recordCount x ( int32 payloadSize | payload )
+ *   PRODUCE v2   v1 with int64 expectedOffset after the partition
  *   answer       int64 baseOffset | int64 logEndOffset
  *
  *   FETCH v1     u16 nameLength | name | int32 partition | int64 fetchOffset | int32 maxBytes
@@ -29,6 +30,7 @@
  *  - Answers come in the order of the requests, on each connection; PRODUCE with ack NONE has none, not even an error.
  *  - After an error the connection goes on. Only a length below 1 or above max_frame_bytes closes it.
  *  - PRODUCE is appended as a whole, with consecutive offsets, or refused as a whole. Empty payloads are CORRUPT_REQUEST.
+ *  - PRODUCE v2 is appended at expectedOffset or refused. A negative offset and ack NONE are CORRUPT_REQUEST, with an answer.
  *  - FETCH: fetchOffset >= 0, maxBytes >= 1, maxWaitMillis >= 0, 0 <= minBytes <= maxBytes, else CORRUPT_REQUEST. A wait
  *    is cut to max_fetch_wait, maxBytes to CODEC_FETCH_PAYLOAD_MAX. At fetchOffset = highWatermark the answer is empty (or
  *    held); above it, or below the log's start, it is OFFSET_OUT_OF_RANGE.
@@ -65,6 +67,7 @@ enum codec_error {
 	CODEC_CORRUPT_REQUEST = 5,
 	CODEC_STORAGE_FAILURE = 6,
 	CODEC_ACCESS_DENIED = 7,
+	CODEC_OFFSET_MISMATCH = 8,
 	CODEC_ERROR_COUNT
 };
 
@@ -89,6 +92,7 @@ enum codec_ack {
 enum {
 	CODEC_LENGTH_BYTES = 4,
 	CODEC_REQUEST_HEADER_BYTES = 8,		/* apiKey, apiVersion, correlationId */
+	CODEC_CONDITION_BYTES = 8,		/* what PRODUCE v2 adds to v1 */
 	CODEC_TOPIC_NAME_MAX = 249,
 	/* Topic and partition of any request stand within this many bytes, the length word included. */
 	CODEC_ROUTE_MAX_BYTES = 4 + 8 + 2 + CODEC_TOPIC_NAME_MAX + 4,
@@ -118,6 +122,8 @@ struct codec_request {
 	struct codec_name topic;	/* PRODUCE, FETCH, FIND */
 	int32_t partition;		/* PRODUCE, FETCH, FIND */
 
+	bool conditional;		/* PRODUCE v2 */
+	int64_t expected_offset;	/* PRODUCE v2: the offset that the first record must get */
 	int8_t ack;			/* PRODUCE: enum codec_ack */
 	int32_t record_count;		/* PRODUCE */
 	int32_t largest_payload;	/* PRODUCE: set by codec_check_records */
@@ -236,7 +242,7 @@ codec_error_name(int code)
 {
 	static const char *const names[CODEC_ERROR_COUNT] = {
 		"NONE", "UNKNOWN_TOPIC_OR_PARTITION", "OFFSET_OUT_OF_RANGE", "RECORD_TOO_LARGE",
-		"UNSUPPORTED_VERSION", "CORRUPT_REQUEST", "STORAGE_FAILURE", "ACCESS_DENIED",
+		"UNSUPPORTED_VERSION", "CORRUPT_REQUEST", "STORAGE_FAILURE", "ACCESS_DENIED", "OFFSET_MISMATCH",
 	};
 
 	return code >= 0 && code < CODEC_ERROR_COUNT ? names[code] : "UNKNOWN_ERROR";

@@ -77,29 +77,40 @@ lb_produce_head_bytes(size_t topic_bytes)
 	return FRAME_BYTES + 2 + topic_bytes + 4 + 1 + 4;
 }
 
+static uint8_t *
+put_append_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const struct lb_append *append)
+{
+	to = put_header(to, frame_bytes, CODEC_PRODUCE, append->offset != NULL ? 2 : 1, correlation_id);
+	to = put_name(to, append->topic);
+	to = bytes_put_i32(to, append->partition);
+	if (append->offset != NULL)
+		to = bytes_put_i64(to, *append->offset);
+	*to++ = (uint8_t)append->ack;
+	return bytes_put_i32(to, (int32_t)append->record_count);
+}
+
 void
 lb_put_produce_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const char *topic, int32_t partition,
     enum lb_ack ack, int32_t record_count)
 {
-	to = put_header(to, frame_bytes, CODEC_PRODUCE, 1, correlation_id);
-	to = put_name(to, topic);
-	to = bytes_put_i32(to, partition);
-	*to++ = (uint8_t)ack;
-	bytes_put_i32(to, record_count);
+	put_append_head(to, frame_bytes, correlation_id, &(struct lb_append){ topic, partition, NULL, ack, NULL, (size_t)record_count });
 }
 
 /* 0: not allowed. */
 static size_t
-produce_bytes(const char *topic, int32_t partition, enum lb_ack ack, const struct lb_payload *records, size_t record_count)
+append_bytes(const struct lb_append *append)
 {
+	const struct lb_payload *records = append->records;
 	size_t bytes;
 
-	if (!lb_topic_name_valid(topic) || partition < 0 || records == NULL || record_count < 1)
+	if (!lb_topic_name_valid(append->topic) || append->partition < 0 || records == NULL || append->record_count < 1)
 		return 0;
-	if (ack != LB_ACK_NONE && ack != LB_ACK_WRITTEN && ack != LB_ACK_FORCED)
+	if (append->ack != LB_ACK_NONE && append->ack != LB_ACK_WRITTEN && append->ack != LB_ACK_FORCED)
 		return 0;
-	bytes = lb_produce_head_bytes(strlen(topic));
-	for (size_t i = 0; i < record_count; i++) {
+	if (append->offset != NULL && (*append->offset < 0 || append->ack == LB_ACK_NONE))
+		return 0;
+	bytes = lb_produce_head_bytes(strlen(append->topic)) + (append->offset != NULL ? CODEC_CONDITION_BYTES : 0);
+	for (size_t i = 0; i < append->record_count; i++) {
 		if (records[i].data == NULL || records[i].bytes < 1 || !grow(&bytes, LB_LENGTH_BYTES) ||
 		    !grow(&bytes, records[i].bytes))
 			return 0;
@@ -108,22 +119,37 @@ produce_bytes(const char *topic, int32_t partition, enum lb_ack ack, const struc
 }
 
 size_t
-lb_encode_produce(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition,
-    enum lb_ack ack, const struct lb_payload *records, size_t record_count)
+lb_encode_append(void *to, size_t capacity_bytes, int32_t correlation_id, const struct lb_append *append)
 {
-	size_t bytes = produce_bytes(topic, partition, ack, records, record_count);
+	const struct lb_payload *records = append->records;
+	size_t bytes = append_bytes(append), count = append->record_count;
 	uint8_t *next;
 
 	if (bytes == 0 || bytes > capacity_bytes)
 		return bytes;
-	lb_put_produce_head(to, bytes, correlation_id, topic, partition, ack, (int32_t)record_count);
-	next = (uint8_t *)to + lb_produce_head_bytes(strlen(topic));
-	for (size_t i = 0; i < record_count; i++) {
+	next = put_append_head(to, bytes, correlation_id, append);
+	for (size_t i = 0; i < count; i++) {
 		next = bytes_put_i32(next, (int32_t)records[i].bytes);
 		memcpy(next, records[i].data, records[i].bytes);
 		next += records[i].bytes;
 	}
 	return bytes;
+}
+
+size_t
+lb_encode_produce(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition,
+    enum lb_ack ack, const struct lb_payload *records, size_t record_count)
+{
+	return lb_encode_append(to, capacity_bytes, correlation_id,
+	    &(struct lb_append){ topic, partition, NULL, ack, records, record_count });
+}
+
+size_t
+lb_encode_produce_at(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition,
+    int64_t offset, enum lb_ack ack, const struct lb_payload *records, size_t record_count)
+{
+	return lb_encode_append(to, capacity_bytes, correlation_id,
+	    &(struct lb_append){ topic, partition, &offset, ack, records, record_count });
 }
 
 static bool
@@ -564,13 +590,15 @@ enum lb_code
 lb_read_produced(struct lb_produced *produced, const struct lb_answer *answer, const void *frame)
 {
 	struct bytes_reader r = read_request_body(frame);
+	bool conditional = bytes_get_i16((const uint8_t *)frame + VERSION_AT) >= 2;
+	int64_t offset = conditional ? bytes_take_i64(&r) : 0;
 	int32_t record_count;
 
 	bytes_take_i8(&r);
 	record_count = bytes_take_i32(&r);
 	if (lb_decode_produced(produced, answer) != LB_OK || produced->log_end_offset - produced->base_offset < record_count)
 		return LB_BAD_ANSWER;
-	return LB_OK;
+	return conditional && produced->base_offset != offset ? LB_BAD_ANSWER : LB_OK;
 }
 
 enum lb_code

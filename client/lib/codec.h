@@ -16,6 +16,19 @@ size_t lb_produce_head_bytes(size_t topic_bytes);
 void lb_put_produce_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const char *topic, int32_t partition,
     enum lb_ack ack, int32_t record_count);
 
+/* The arguments of a PRODUCE of either version. */
+struct lb_append {
+	const char *topic;
+	int32_t partition;
+	const int64_t *offset;	/* that the first record must get; NULL: any */
+	enum lb_ack ack;
+	const struct lb_payload *records;
+	size_t record_count;
+};
+
+/* As lb_encode_produce. */
+size_t lb_encode_append(void *to, size_t capacity_bytes, int32_t correlation_id, const struct lb_append *append);
+
 enum { LB_EMPTY_METADATA_BYTES = 16 };
 
 /* Writes a METADATA request of version 3 that asks for no topic. */
@@ -23,7 +36,8 @@ void lb_put_empty_metadata(uint8_t to[LB_EMPTY_METADATA_BYTES]);
 
 /*
  * As lb_decode_*, and LB_BAD_ANSWER also when the answer cannot be one to this request (`frame`, whole): fewer records than were
- * produced, a payload above max_bytes or behind the high watermark, a topic missing that was asked for.
+ * produced, another offset than was named, a payload above max_bytes or behind the high watermark, a topic missing that was
+ * asked for.
  */
 enum lb_code lb_read_produced(struct lb_produced *produced, const struct lb_answer *answer, const void *frame);
 enum lb_code lb_read_fetched(struct lb_fetched *fetched, const struct lb_answer *answer, const void *frame);

@@ -91,6 +91,8 @@ meaning(int code)
 		return "the broker could not write or read its files; its log says why";
 	case LB_ACCESS_DENIED:
 		return "see allow_read and allow_write in broker.ini; user: and group: match only on a Unix socket";
+	case LB_OFFSET_MISMATCH:
+		return "the log does not end there, so nothing was written; read to its end and decide again";
 	default:
 		return "this library does not know that error; it may be older than the broker";
 	}
@@ -99,7 +101,7 @@ meaning(int code)
 void
 lb_error_explain(char *text, size_t bytes, const char *address, int code)
 {
-	if (code >= LB_UNKNOWN_TOPIC_OR_PARTITION && code <= LB_ACCESS_DENIED)
+	if (code >= LB_UNKNOWN_TOPIC_OR_PARTITION && code < CODEC_ERROR_COUNT)
 		snprintf(text, bytes, "%.130s answered %s: %s", address, lb_code_name(code), meaning(code));
 	else
 		snprintf(text, bytes, "%.130s answered error %d: %s", address, code, meaning(code));

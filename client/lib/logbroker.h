@@ -58,6 +58,7 @@ enum lb_code {
 	LB_CORRUPT_REQUEST = 5,
 	LB_STORAGE_FAILURE = 6,
 	LB_ACCESS_DENIED = 7,
+	LB_OFFSET_MISMATCH = 8,
 	/* The library's own. */
 	LB_CANNOT_CONNECT = -1,		/* none of the address's places took the connection; nothing was sent */
 	LB_LOST = -2,			/* the connection ended; what was asked for did not happen */
@@ -115,6 +116,9 @@ bool lb_topic_name_valid(const char *topic);
  */
 size_t lb_encode_produce(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition,
     enum lb_ack ack, const struct lb_payload *records, size_t record_count);
+/* A conditional PRODUCE (version 2): see lb_connection_produce_at. */
+size_t lb_encode_produce_at(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition,
+    int64_t offset, enum lb_ack ack, const struct lb_payload *records, size_t record_count);
 /* version 1 has no wait: max_wait_ms and min_bytes must be 0 then. */
 size_t lb_encode_fetch(void *to, size_t capacity_bytes, int16_t version, int32_t correlation_id, const char *topic,
     int32_t partition, int64_t fetch_offset, int32_t max_bytes, int32_t max_wait_ms, int32_t min_bytes);
@@ -353,6 +357,17 @@ enum lb_code lb_connection_describe(struct lb_connection *connection, const char
     struct lb_metadata **metadata, struct lb_error *error);
 enum lb_code lb_connection_submit_describe(struct lb_connection *connection, const char *const *topics, size_t topic_count,
     lb_metadata_cb *done, void *context, struct lb_error *error);
+
+/*
+ * Appends the records only if the first one gets `offset`; otherwise LB_OFFSET_MISMATCH, and nothing is written. A negative offset
+ * and LB_ACK_NONE are LB_INVALID_ARGUMENT. An older broker gives LB_UNSUPPORTED_VERSION. Only the sole writer of a partition may
+ * have several of these in flight.
+ */
+enum lb_code lb_connection_produce_at(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
+    enum lb_ack ack, const struct lb_payload *records, size_t record_count, struct lb_produced *produced, struct lb_error *error);
+enum lb_code lb_connection_submit_produce_at(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
+    enum lb_ack ack, const struct lb_payload *records, size_t record_count, lb_produced_cb *done, void *context,
+    struct lb_error *error);
 
 /* Finds the offsets around time_ms (since 1970, by the broker's clock). An older broker gives LB_UNSUPPORTED_VERSION. */
 typedef void lb_found_cb(void *context, const struct lb_found *found, const struct lb_error *error);

@@ -11,7 +11,7 @@ suites += \
 	%D%/test_read_pipe %D%/test_read_slow %D%/test_tool_values %D%/test_checkpoint_files %D%/test_read_other_log %D%/test_read_waiting \
 	%D%/test_lib_threaded %D%/test_ini_spelling %D%/test_tool_listing %D%/test_tool_messages %D%/test_warnings \
 	%D%/test_data_dir %D%/test_abort %D%/test_manifest_files %D%/test_stall %D%/test_start_errors %D%/test_sandbox \
-	%D%/test_pending %D%/test_shortage %D%/test_start_lines %D%/test_steps_broker %D%/test_rest
+	%D%/test_pending %D%/test_shortage %D%/test_start_lines %D%/test_steps_broker %D%/test_rest %D%/test_expect
 %C%_test_lib_producer_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_subscription_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_misfortune_LDFLAGS = $(libclock_ldflags)

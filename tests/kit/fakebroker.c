@@ -382,7 +382,7 @@ answer(struct fake *fake, int peer, struct request *request, struct wire_bytes *
 		wire_put(out, fake->faults.raw, fake->faults.raw_bytes);
 		return false;
 	}
-	if (request->api > WIRE_METADATA) {
+	if (request->api > WIRE_METADATA || (request->api == WIRE_PRODUCE && request->version > 1)) {
 		put_error(out, fake, request->id, WIRE_UNSUPPORTED_VERSION);
 		return true;
 	}

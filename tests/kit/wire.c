@@ -216,14 +216,17 @@ wire_end(struct wire_bytes *to, size_t start)
 	wire_set_i32(to->data + start, (int64_t)(to->length - start - 4));
 }
 
-void
-wire_put_produce(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int ack,
+/* Version 2 if there is an offset. */
+static void
+put_produce(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, const int64_t *offset, int ack,
     const struct wire_record *records, size_t count)
 {
-	size_t start = wire_begin(to, WIRE_PRODUCE, 1, id);
+	size_t start = wire_begin(to, WIRE_PRODUCE, offset != NULL ? 2 : 1, id);
 
 	wire_put_name(to, topic);
 	wire_put_i32(to, partition);
+	if (offset != NULL)
+		wire_put_i64(to, *offset);
 	wire_put_i8(to, ack);
 	wire_put_i32(to, (int64_t)count);
 	for (size_t i = 0; i < count; i++) {
@@ -231,6 +234,20 @@ wire_put_produce(struct wire_bytes *to, int32_t id, const char *topic, int32_t p
 		wire_put(to, records[i].payload, records[i].length);
 	}
 	wire_end(to, start);
+}
+
+void
+wire_put_produce(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int ack,
+    const struct wire_record *records, size_t count)
+{
+	put_produce(to, id, topic, partition, NULL, ack, records, count);
+}
+
+void
+wire_put_produce_at(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int64_t offset, int ack,
+    const struct wire_record *records, size_t count)
+{
+	put_produce(to, id, topic, partition, &offset, ack, records, count);
 }
 
 void
@@ -589,16 +606,16 @@ next_id(void)
 	return (int32_t)id;
 }
 
-int
-wire_produce(int fd, const char *topic, int32_t partition, int ack, const struct wire_record *records, size_t count,
-    int64_t *base, int64_t *end)
+static int
+produce(int fd, const char *topic, int32_t partition, const int64_t *offset, int ack, const struct wire_record *records,
+    size_t count, int64_t *base, int64_t *end)
 {
 	struct wire_bytes request = { 0 };
 	struct wire_answer answer = { 0 };
 	int code;
 
-	wire_put_produce(&request, next_id(), topic, partition, ack, records, count);
-	if (ack == WIRE_NONE)
+	put_produce(&request, next_id(), topic, partition, offset, ack, records, count);
+	if (ack == WIRE_NONE && offset == NULL)
 		code = wire_send(fd, request.data, request.length);
 	else
 		code = wire_ask(fd, &request, &answer);
@@ -615,6 +632,20 @@ wire_produce(int fd, const char *topic, int32_t partition, int ack, const struct
 	wire_answer_free(&answer);
 	wire_bytes_free(&request);
 	return code;
+}
+
+int
+wire_produce(int fd, const char *topic, int32_t partition, int ack, const struct wire_record *records, size_t count,
+    int64_t *base, int64_t *end)
+{
+	return produce(fd, topic, partition, NULL, ack, records, count, base, end);
+}
+
+int
+wire_produce_at(int fd, const char *topic, int32_t partition, int64_t offset, int ack, const struct wire_record *records,
+    size_t count, int64_t *base, int64_t *end)
+{
+	return produce(fd, topic, partition, &offset, ack, records, count, base, end);
 }
 
 int

@@ -29,6 +29,7 @@ enum {
 	WIRE_UNSUPPORTED_VERSION = 4,
 	WIRE_CORRUPT_REQUEST = 5,
 	WIRE_STORAGE_FAILURE = 6,
+	WIRE_OFFSET_MISMATCH = 8,
 
 	WIRE_LOST = -1,		/* the connection has ended or was reset */
 	WIRE_LATE = -2,		/* the deadline has passed */
@@ -84,6 +85,8 @@ size_t wire_begin(struct wire_bytes *to, int api, int version, int32_t id);
 void wire_end(struct wire_bytes *to, size_t start);
 
 void wire_put_produce(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int ack,
+    const struct wire_record *records, size_t count);
+void wire_put_produce_at(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int64_t offset, int ack,
     const struct wire_record *records, size_t count);
 void wire_put_produce_one(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int ack,
     const void *payload, size_t length);
@@ -141,6 +144,8 @@ bool wire_next_answer(const struct wire_bytes *in, size_t *position, struct wire
 /* With WIRE_NONE nothing is read and 0 returned. base and end may be NULL. */
 int wire_produce(int fd, const char *topic, int32_t partition, int ack, const struct wire_record *records, size_t count,
     int64_t *base, int64_t *end);
+int wire_produce_at(int fd, const char *topic, int32_t partition, int64_t offset, int ack, const struct wire_record *records,
+    size_t count, int64_t *base, int64_t *end);
 int wire_produce_one(int fd, const char *topic, int32_t partition, int ack, const void *payload, size_t length,
     int64_t *base);
 

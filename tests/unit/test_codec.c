@@ -332,7 +332,7 @@ START_TEST(silence_whatever_is_wrong_behind_the_version)
 	ck_assert(!request.silent);
 	/* An unknown version comes first: nobody knows where its ack byte stands. */
 	begin_produce("t", 0, CODEC_ACK_NONE, 1);
-	bytes_put_i16(b.frame + 2, 2);
+	bytes_put_i16(b.frame + 2, 3);
 	put_record("a");
 	ck_assert_int_eq(parse(&request), CODEC_UNSUPPORTED_VERSION);
 	ck_assert(!request.silent);
@@ -496,7 +496,7 @@ START_TEST(keys_and_versions)
 {
 	for (int key = -1; key <= 20; key++)
 		for (int version = -1; version <= 4; version++) {
-			bool known = key >= 1 && key <= 4 && version >= 1 && version <= (key == CODEC_FIND ? 1 : key);
+			bool known = key >= 1 && key <= 4 && version >= 1 && version <= (key == CODEC_FIND ? 1 : key == CODEC_METADATA ? 3 : 2);
 			struct codec_request request;
 
 			/* A body that is corrupt for all of them: the version is looked at first. */
@@ -686,7 +686,8 @@ START_TEST(error_names)
 	ck_assert_str_eq(codec_error_name(5), "CORRUPT_REQUEST");
 	ck_assert_str_eq(codec_error_name(6), "STORAGE_FAILURE");
 	ck_assert_str_eq(codec_error_name(7), "ACCESS_DENIED");
-	ck_assert_str_eq(codec_error_name(8), "UNKNOWN_ERROR");
+	ck_assert_str_eq(codec_error_name(8), "OFFSET_MISMATCH");
+	ck_assert_str_eq(codec_error_name(9), "UNKNOWN_ERROR");
 	ck_assert_str_eq(codec_error_name(-1), "UNKNOWN_ERROR");
 }
 END_TEST

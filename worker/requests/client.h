@@ -23,6 +23,7 @@ struct reply {
 	int8_t ack;			/* enum codec_ack */
 	enum board_api api;
 	bool silent;
+	bool conditional;		/* a batch that names its offset */
 	bool queued;			/* in a lane's queue */
 	bool answered;
 	enum codec_error error;

@@ -60,6 +60,7 @@ struct lane {
 	uint8_t *staged;		/* records as they stand on disk, whole batches */
 	size_t staged_head, staged_tail, staged_capacity;
 	struct reply_queue to_write;	/* a reply for each staged batch */
+	int64_t staged_records;		/* in those batches */
 	struct index_draft draft;	/* of the batches staged since the last append began */
 	uint8_t *lent;			/* the buffer that the running append reads, or NULL; see stage_lend */
 	size_t lent_bytes;

@@ -77,13 +77,26 @@ encode_batch(uint8_t *to, struct lane *lane, const struct codec_request *request
 	return from == end;
 }
 
-/* Answers a batch that was not staged. A fault of the request takes precedence over one of the broker. */
+/* Returns why the batch cannot be staged, or CODEC_NONE. A failed log may reopen with another end, so it compares nothing. */
+static enum codec_error
+find_obstacle(const struct lane *lane, const struct codec_request *request)
+{
+	if (!request->conditional)
+		return lane->log == NULL ? CODEC_STORAGE_FAILURE : CODEC_NONE;
+	if (!lane_writable(lane))
+		return CODEC_STORAGE_FAILURE;
+	return request->expected_offset == stage_end(lane) ? CODEC_NONE : CODEC_OFFSET_MISMATCH;
+}
+
+/* Answers a batch that was not staged. A fault of the request takes precedence over the obstacle. */
 static void
-refuse_batch(struct lane *lane, struct reply *reply, const struct codec_request *request)
+refuse_batch(struct lane *lane, struct reply *reply, const struct codec_request *request, enum codec_error obstacle)
 {
 	enum codec_error error = check_batch(lane, *request);
 
-	if (error == CODEC_NONE && lane->log != NULL)
+	if (error == CODEC_NONE)
+		error = obstacle;
+	if (error == CODEC_NONE)
 		shortage_note(lane, ENOMEM);
 	index_draft_discard(&lane->draft);
 	stage_release(lane);
@@ -119,11 +132,16 @@ bool
 produce_execute(struct client *client, struct lane *lane, const struct codec_request *request)
 {
 	size_t bytes = encoded_bytes(lane, request);
+	enum codec_error obstacle;
 	struct reply *reply;
 	uint8_t *to = NULL;
 
-	if (lane->log != NULL) {
-		if (!room_to_stage(lane, bytes) || !pace_admit(lane, bytes))
+	/* Making room may refuse staged batches, so the comparison comes after it. */
+	if (lane->log != NULL && !room_to_stage(lane, bytes))
+		return false;
+	obstacle = find_obstacle(lane, request);
+	if (obstacle == CODEC_NONE) {
+		if (!pace_admit(lane, bytes))
 			return false;
 		to = stage_reserve(lane, bytes);
 	}
@@ -133,15 +151,17 @@ produce_execute(struct client *client, struct lane *lane, const struct codec_req
 		return true;
 	}
 	if (to == NULL || !encode_batch(to, lane, request)) {
-		refuse_batch(lane, reply, request);
+		refuse_batch(lane, reply, request, obstacle);
 		return true;
 	}
 	lane->staged_tail += bytes;
+	lane->staged_records += request->record_count;
 	stage_count(lane, (int64_t)bytes);
 	/* A producer that repeats a refused batch must not show a rate. */
 	roster_note_write(&client->ticket, lane->topic->first_number + lane->number,
 	    board_reported_shortage(lane->slot) == BOARD_NO_SHORTAGE ? request->record_count : 0, lane->worker->now_ns);
 	reply->staged_bytes = bytes;
+	reply->conditional = request->conditional;
 	reply->queued = true;
 	reply_queue_append(&lane->to_write, reply);
 	lane_wake(lane, JOBS_OF_WRITING);

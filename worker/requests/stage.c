@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "worker/requests/shortage.h"
 
@@ -107,6 +108,7 @@ stage_pop(struct lane *lane)
 		lane->staged_head += reply->staged_bytes;
 		index_draft_discard(&lane->draft);
 	}
+	lane->staged_records -= reply->record_count;
 	stage_count(lane, -(int64_t)reply->staged_bytes);
 	return reply;
 }
@@ -118,11 +120,27 @@ stage_resume_producers(struct worker *worker)
 	client_resume_all(worker);
 }
 
+/* Returns the number of batches up to and including the last conditional one. */
+static size_t
+count_through_conditional(const struct lane *lane)
+{
+	size_t seen = 0, count = 0;
+
+	for (const struct reply *reply = lane->to_write.first; reply != NULL; reply = reply->next) {
+		seen++;
+		if (reply->conditional)
+			count = seen;
+	}
+	return count;
+}
+
 void
 stage_refuse(struct lane *lane, size_t batches)
 {
 	if (lane->append_batches > 0)
 		return;
+	/* A conditional batch has counted on the records before it. */
+	batches = MAX(batches, count_through_conditional(lane));
 	while (batches-- > 0 && lane->to_write.first != NULL)
 		lane_answer(lane, stage_pop(lane), CODEC_STORAGE_FAILURE);
 }

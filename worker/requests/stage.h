@@ -10,6 +10,13 @@ stage_bytes(const struct lane *lane)
 	return lane->staged_tail - lane->staged_head + lane->lent_bytes;
 }
 
+/* The offset of the next batch, if all staged batches are written. The log must be open. */
+static inline int64_t
+stage_end(const struct lane *lane)
+{
+	return partition_log_end(lane->log) + lane->staged_records;
+}
+
 /* Call once at the start: makes malloc reuse the memory of large stages. */
 void stage_prepare_heap(void);
 
@@ -35,8 +42,9 @@ struct reply *stage_pop(struct lane *lane);
 void stage_resume_producers(struct worker *worker);
 
 /*
- * Answers the first `batches` batches (SIZE_MAX: all) with STORAGE_FAILURE. Does nothing while an append runs: if the partition
- * has failed, the end of that append removes its records from the file and then refuses all batches.
+ * Answers the first `batches` batches (SIZE_MAX: all), and all up to the last conditional one, with STORAGE_FAILURE. Does nothing
+ * while an append runs: if the partition has failed, the end of that append removes its records from the file and then refuses
+ * all batches.
  */
 void stage_refuse(struct lane *lane, size_t batches);
 /* Also publishes the shortage that the errno `error` means. */

@@ -56,6 +56,8 @@ void
 requests_parse(struct call *call, size_t bytes)
 {
 	call->error = codec_parse_fields(call->frame, bytes, &call->request);
+	if (call->error == CODEC_NONE && call->request.conditional)
+		call->error = CODEC_UNSUPPORTED_VERSION;
 	call->bad_records = call->error == CODEC_NONE && codec_check_records(&call->request) != CODEC_NONE;
 	if (call->error == CODEC_UNSUPPORTED_VERSION)
 		LOG_LIMITED(LOG_INFO, "a client asked for the unknown api %d version %d: is it a Kafka client?", call->request.api_key,

@@ -57,17 +57,30 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 	settle(call, error);
 }
 
-enum lb_code
-lb_connection_produce(struct lb_connection *connection, const char *topic, int32_t partition, enum lb_ack ack,
-    const struct lb_payload *records, size_t record_count, struct lb_produced *produced, struct lb_error *error)
+static enum lb_code
+call_produce(struct lb_connection *connection, const struct lb_append *append, struct lb_produced *produced, struct lb_error *error)
 {
 	struct call call = { .connection = connection, .error = error, .result = produced };
 	enum lb_code code;
 
 	if (lb_source_busy(&connection->source))
 		return refuse_inside_callback(connection, error);
-	code = lb_request_produce(connection, topic, partition, ack, records, record_count, true, on_produced, &call, error);
+	code = lb_request_produce(connection, append, true, on_produced, &call, error);
 	return code != LB_OK ? code : await(&call);
+}
+
+enum lb_code
+lb_connection_produce(struct lb_connection *connection, const char *topic, int32_t partition, enum lb_ack ack,
+    const struct lb_payload *records, size_t record_count, struct lb_produced *produced, struct lb_error *error)
+{
+	return call_produce(connection, &(struct lb_append){ topic, partition, NULL, ack, records, record_count }, produced, error);
+}
+
+enum lb_code
+lb_connection_produce_at(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset, enum lb_ack ack,
+    const struct lb_payload *records, size_t record_count, struct lb_produced *produced, struct lb_error *error)
+{
+	return call_produce(connection, &(struct lb_append){ topic, partition, &offset, ack, records, record_count }, produced, error);
 }
 
 /* The payload must outlive this callback: its memory is kept, and the connection receives into what was kept before. */

@@ -7,6 +7,7 @@
 #ifndef CLIENT_LIB_CONNECTION_STATE_H
 #define CLIENT_LIB_CONNECTION_STATE_H
 
+#include "client/lib/codec.h"
 #include "client/lib/connection/address.h"
 #include "client/lib/connection/connection.h"
 #include "client/lib/logbroker.h"
@@ -156,9 +157,8 @@ void lb_operation_describe(const struct operation *operation, int code, const ch
 /* ---- requests.c ---- */
 
 /* As the public submit calls; `unlimited`: whatever memory_bytes says. */
-enum lb_code lb_request_produce(struct lb_connection *connection, const char *topic, int32_t partition, enum lb_ack ack,
-    const struct lb_payload *records, size_t record_count, bool unlimited, lb_produced_cb *done, void *context,
-    struct lb_error *error);
+enum lb_code lb_request_produce(struct lb_connection *connection, const struct lb_append *append, bool unlimited,
+    lb_produced_cb *done, void *context, struct lb_error *error);
 enum lb_code lb_request_fetch(struct lb_connection *connection, const struct lb_fetch *fetch, bool unlimited,
     lb_fetched_cb *done, void *context, struct lb_error *error);
 enum lb_code lb_request_find(struct lb_connection *connection, const char *topic, int32_t partition, int64_t time_ms,

@@ -114,19 +114,19 @@ describe_metadata(const uint8_t *body, struct lb_error *error)
 }
 
 static void
-describe_records(const uint8_t *body, int16_t key, struct lb_error *error)
+describe_records(const uint8_t *body, int16_t key, int16_t version, struct lb_error *error)
 {
 	const uint8_t *partition = copy_topic(error, body);
 
 	error->partition = bytes_get_i32(partition);
-	if (key != CODEC_FETCH) {
+	if (key != CODEC_FETCH && version == 1) {
 		snprintf(error->text, sizeof(error->text), "%s %s/%d", key == CODEC_FIND ? "FIND in" : "PRODUCE to",
 		    error->topic, error->partition);
 		return;
 	}
 	error->offset = bytes_get_i64(partition + 4);
-	snprintf(error->text, sizeof(error->text), "FETCH of %s/%d at offset %lld", error->topic, error->partition,
-	    (long long)error->offset);
+	snprintf(error->text, sizeof(error->text), "%s %s/%d at offset %lld", key == CODEC_FETCH ? "FETCH of" : "PRODUCE to",
+	    error->topic, error->partition, (long long)error->offset);
 }
 
 void
@@ -140,7 +140,7 @@ lb_operation_describe(const struct operation *operation, int code, const char *r
 	if (key == CODEC_METADATA)
 		describe_metadata(body, error);
 	else
-		describe_records(body, key, error);
+		describe_records(body, key, bytes_get_i16(operation->frame + CODEC_LENGTH_BYTES + 2), error);
 	used = strlen(error->text);
 	snprintf(error->text + used, sizeof(error->text) - used, ": %s", reason);
 }

@@ -22,9 +22,14 @@ refuse_partition(const char *topic, int32_t partition, struct lb_error *error)
 }
 
 static enum lb_code
-refuse_produce(const char *topic, int32_t partition, enum lb_ack ack, const struct lb_payload *records, size_t record_count,
-    struct lb_error *error)
+refuse_produce(const struct lb_append *append, struct lb_error *error)
 {
+	const struct lb_payload *records = append->records;
+	size_t record_count = append->record_count;
+	const char *topic = append->topic;
+	int32_t partition = append->partition;
+	enum lb_ack ack = append->ack;
+
 	if (!lb_topic_name_valid(topic))
 		return lb_error_no_topic(error, topic);
 	if (partition < 0)
@@ -32,6 +37,10 @@ refuse_produce(const char *topic, int32_t partition, enum lb_ack ack, const stru
 	if (ack != LB_ACK_NONE && ack != LB_ACK_WRITTEN && ack != LB_ACK_FORCED)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
 		    "topic %s, partition %d: ack is %d; see enum lb_ack", topic, partition, (int)ack);
+	if (append->offset != NULL && (*append->offset < 0 || ack == LB_ACK_NONE))
+		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
+		    "topic %s, partition %d: a conditional PRODUCE needs an offset of at least 0 and an ack other than none", topic,
+		    partition);
 	if (records == NULL || record_count < 1)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, -1,
 		    "topic %s, partition %d: a PRODUCE needs at least one record", topic, partition);
@@ -165,30 +174,41 @@ finish_produce(void *context, const struct lb_answer *answer, const struct lb_er
 }
 
 enum lb_code
-lb_request_produce(struct lb_connection *connection, const char *topic, int32_t partition, enum lb_ack ack,
-    const struct lb_payload *records, size_t record_count, bool unlimited, lb_produced_cb *done, void *context,
-    struct lb_error *error)
+lb_request_produce(struct lb_connection *connection, const struct lb_append *append, bool unlimited, lb_produced_cb *done,
+    void *context, struct lb_error *error)
 {
-	size_t bytes = lb_encode_produce(NULL, 0, 0, topic, partition, ack, records, record_count);
+	size_t bytes = lb_encode_append(NULL, 0, 0, append);
 	struct operation *operation;
 	enum lb_code code;
 
+	if (done == NULL)
+		return refuse_no_callback(error);
 	if (bytes == 0)
-		return refuse_produce(topic, partition, ack, records, record_count, error);
+		return refuse_produce(append, error);
 	if ((code = begin(connection, bytes, unlimited, &operation, error)) != LB_OK)
 		return code;
-	lb_encode_produce(operation->frame, bytes, 0, topic, partition, ack, records, record_count);
+	lb_encode_append(operation->frame, bytes, 0, append);
 	operation->user.produced = done;
-	return submit(operation, ack == LB_ACK_NONE ? LB_FRAME_UNANSWERED : LB_FRAME_PRODUCE, finish_produce, context, error);
+	return submit(operation, append->ack == LB_ACK_NONE ? LB_FRAME_UNANSWERED : LB_FRAME_PRODUCE, finish_produce, context, error);
 }
 
 enum lb_code
 lb_connection_submit_produce(struct lb_connection *connection, const char *topic, int32_t partition, enum lb_ack ack,
     const struct lb_payload *records, size_t record_count, lb_produced_cb *done, void *context, struct lb_error *error)
 {
-	if (done == NULL)
-		return refuse_no_callback(error);
-	return lb_request_produce(connection, topic, partition, ack, records, record_count, false, done, context, error);
+	struct lb_append append = { topic, partition, NULL, ack, records, record_count };
+
+	return lb_request_produce(connection, &append, false, done, context, error);
+}
+
+enum lb_code
+lb_connection_submit_produce_at(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
+    enum lb_ack ack, const struct lb_payload *records, size_t record_count, lb_produced_cb *done, void *context,
+    struct lb_error *error)
+{
+	struct lb_append append = { topic, partition, &offset, ack, records, record_count };
+
+	return lb_request_produce(connection, &append, false, done, context, error);
 }
 
 /* ---- FETCH ---- */
