@@ -1,6 +1,7 @@
 /* logbroker clients and the metrics of readers. tests/unit/test_roster.c has the table's own limits and its rates. */
 #include <fcntl.h>
 #include <libgen.h>
+#include <netinet/in.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -315,9 +316,20 @@ START_TEST(a_reader_is_gone_when_it_ends_anywhere)
 }
 END_TEST
 
+static int
+find_own_port(int fd)
+{
+	struct sockaddr_in address = { 0 };
+
+	ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&address, &(socklen_t){ sizeof(address) }), 0);
+	return ntohs(address.sin_port);
+}
+
+/* The list is sorted by port, and a later connection may get a lower one. */
 START_TEST(http_clients_appear_once_and_with_their_own_address)
 {
 	struct web stream, poll;
+	bool poll_is_first;
 
 	if (!session_need_gateway())
 		return;
@@ -329,14 +341,15 @@ START_TEST(http_clients_appear_once_and_with_their_own_address)
 	admin_run(&broker, "logbroker restart-worker --all");
 	append_records(0, 2);
 	await_clients("read 0 5 0;");
-	web_close(&stream);
 	poll = web_open();
+	poll_is_first = find_own_port(poll.fd) < find_own_port(stream.fd);
+	web_close(&stream);
 	ck_assert_int_eq(web_send(&poll, "GET /topics/t/1?live=long-poll&offset=0", NULL, NULL, 0), 0);
-	await_clients("read 0 5 0;read 1 0 0;");
+	await_clients(poll_is_first ? "read 1 0 0;read 0 5 0;" : "read 0 5 0;read 1 0 0;");
 	append_records(1, 1);
 	ck_assert_int_eq(web_receive(&poll), 200);
 	ck_assert_int_eq(web_ask(&poll, "POST /topics/t/1", NULL, "x"), 204);
-	await_clients("read 0 5 0;read 1 1 1;write 1 - -;");
+	await_clients(poll_is_first ? "read 1 1 1;write 1 - -;read 0 5 0;" : "read 0 5 0;read 1 1 1;write 1 - -;");
 	ck_assert(broker_metric(&broker, READERS, NULL) == 2);
 	kill(broker_gateway(&broker), SIGKILL);
 	await_clients("");
@@ -389,7 +402,7 @@ START_TEST(an_http_reader_that_closes_after_each_answer_keeps_its_lag)
 		web_expect_answer(_i == 0 ? "GET /topics/t/0?framing=len32" : "GET /topics/t/records", NULL, NULL, 200, NULL);
 	ck_assert(broker_wait_metric(&broker, "logbroker_gateway_connections", NULL, 0, ADMIN_WAIT_MS));
 	append_records(0, 4);
-	ck_assert_str_eq(summarize_clients(), _i == 0 ? "read 0 3 4;" : "read 0 3 4;read 1 0 0;");
+	await_clients(_i == 0 ? "read 0 3 4;" : "read 0 3 4;read 1 0 0;");
 	ck_assert(broker_metric(&broker, LAG, T0) == 4);
 	finish_test();
 }
