@@ -194,6 +194,7 @@ struct client {
 	int large_every;	/* a request of hundreds of KiB among so many, and one of MiB among ten times as many */
 	bool may_be_cut;
 	bool unix_socket;
+	bool is_connected;	/* the test has set fd */
 
 	pthread_t thread;
 	int fd;
@@ -508,7 +509,8 @@ run_client(void *argument)
 {
 	struct client *client = argument;
 
-	client_connect(client);
+	if (!client->is_connected)
+		client_connect(client);
 	while (client->requests > 0 && *client->wrong == '\0')
 		do_batch(client);
 	check_silence(client);
@@ -522,7 +524,8 @@ start_client(struct client *client, uint32_t number, uint64_t *seed)
 {
 	client->number = number;
 	client->random = wire_random(seed);
-	client->fd = -1;
+	if (!client->is_connected)
+		client->fd = -1;
 	client->next_id = (int32_t)(number * 100000000);
 	client->group = -1;
 	for (int i = 0; i < partitions; i++)
@@ -1259,7 +1262,7 @@ START_TEST(D09_moves_go_on_with_a_full_table)
 	uint64_t seed = broker_seed("D09_moves_go_on_with_a_full_table");
 	struct baseline baseline;
 	const char *why;
-	int limit, newcomer;
+	int newcomer;
 
 	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
 		unit_skip(why);
@@ -1267,16 +1270,20 @@ START_TEST(D09_moves_go_on_with_a_full_table)
 	}
 	baseline = take_baseline();
 	learn_groups();
-	limit = procs_lowest_free_fd(broker.pid);
+	for (uint32_t c = 0; c < CLIENTS; c++) {
+		clients[c].fd = wire_connect_tcp(broker.port);
+		clients[c].is_connected = true;
+		ck_assert_int_eq(wire_high_watermark(clients[c].fd, "h", 0), 0);
+	}
+	/* Nothing moves yet. A limit that falls between the supervisor's check for room and its recvmsg costs a connection. */
+	ck_assert(descriptors_await(broker.pid, &baseline.supervisor, 0));
+	procs_set_fd_limit(broker.pid, procs_lowest_free_fd(broker.pid));
 	for (uint32_t c = 0; c < CLIENTS; c++) {
 		clients[c].requests = 400 * broker_scale();
 		clients[c].batch_max = c % 2 == 0 ? 1 : BATCH_MAX;
 		clients[c].large_every = 100;
 		start_client(&clients[c], c, &seed);
 	}
-	/* All are accepted: each has been answered. */
-	ck_assert(broker_wait_metric_least(&broker, "logbroker_connections", NULL, CLIENTS, 30000));
-	procs_set_fd_limit(broker.pid, limit);
 	newcomer = wire_connect_tcp(broker.port);
 	send_produce(newcomer, 7, 0);
 	join_clients(clients, CLIENTS);
