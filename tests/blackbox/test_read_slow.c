@@ -2,24 +2,25 @@
  * The tool on a slow link: an answer takes longer than --timeout, but its bytes keep arriving.
  */
 #include <string.h>
-#include <unistd.h>
 
 #include "tests/kit/clockhold.h"
 #include "tests/kit/peer.h"
+#include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/unit.h"
 
-enum { STEP_MS = 100, PAUSE_US = 5000 };
+enum { STEP_MS = 100 };
 
 static struct peer peer;
 
+/* The clock moves only after the tool has read the previous byte. */
 static void
 send_slowly(const struct wire_bytes *answer)
 {
 	for (size_t i = 0; i < answer->length; i++) {
-		peer_send(&peer, answer->data + i, 1);
-		usleep(PAUSE_US);
+		ck_assert(procs_wait_read(peer.fd, PEER_DEADLINE_MS));
 		clockhold_advance(STEP_MS);
+		peer_send(&peer, answer->data + i, 1);
 	}
 }
 

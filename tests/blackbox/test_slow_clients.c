@@ -400,6 +400,7 @@ START_TEST(trickling_clients_delay_a_large_batch_only_briefly)
 		ck_assert_int_eq(wire_send(fds[i], record, 1), 0);
 	wire_bytes_free(&request);
 	fd = session_connect();
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 0);	/* it is in the worker before the clock moves */
 	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, record, PART_BYTES);
 	session_send(fd, &request);
 	for (int second = 0; second < 15; second++)

@@ -50,7 +50,8 @@ static const struct script scripts[] = {
 	{ "a producer waits for space, and then stores each line once and in order",
 	    LIMIT_FILES
 	    "limit 300000; seq 200000 >in; logbroker produce --retry --wait-for-space --batch-records 100000 t2 in 2>err &\n"
-	    "await grep -q 'waiting for space' err; limit unlimited; wait $!; echo exit $?; cut -d ' ' -f 3-5 err\n"
+	    "await grep -q 'waiting for space' err; kill -STOP $!; limit unlimited; kill -CONT $!\n"
+	    "wait $!; echo exit $?; cut -d ' ' -f 3-5 err\n"
 	    "grep -c 'resent; they can be duplicates only if a flush failed' err\n"
 	    "for p in 0 1; do logbroker consume t2/$p | sort -nc; done; logbroker consume t2 | sort -n | cmp - in && echo same",
 	    "exit 0\nwaiting for space:\nthe broker takes\n1\nsame\n", NULL },

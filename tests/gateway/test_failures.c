@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "tests/kit/clockhold.h"
+#include "tests/kit/rest.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/web.h"
 
@@ -266,28 +267,55 @@ END_TEST
 
 /* ---- one partition's trouble ---- */
 
+/* Moves the held clock until an answer arrives. It moves only while the broker sleeps, so a stall uses up no patience. */
+static void
+await_answer(const struct web *web, pid_t gateway)
+{
+	const pid_t pids[] = { gateway, broker.pid, broker.workers[0], broker.workers[1], gateway };
+
+	for (int step = 0; wire_silent(web->fd, 10); step++) {
+		ck_assert_int_lt(step, 100);
+		for (size_t i = 0; i < sizeof(pids) / sizeof(pids[0]); i++)
+			rest_measure(pids[i], broker_fd_count);
+		clockhold_advance(50);
+		web_expect_answer("GET /nothing", NULL, NULL, 404, NULL);
+	}
+}
+
 /* Each worker is frozen in one row, so it is once the one that answers METADATA. New connections reach it in both. */
 START_TEST(a_frozen_worker_stops_only_its_own_partitions)
 {
 	const char *other = _i == 0 ? "u" : "t";
 	char line[WEB_TEXT_BYTES];
-	struct web stream;
-	pid_t frozen;
+	struct web post, stream;
+	pid_t frozen, gateway;
 
+	clockhold_stop();
+	clockhold_resume();
 	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 1\nu = 1\n", .in_memory = true,
 	    .sections = "[topic t]\ngroup = 0\n[topic u]\ngroup = 1\n" });
 	web_expect_answer("GET /topics", NULL, NULL, 200, NULL);
 	frozen = broker_worker_of(&broker, _i == 0 ? "t" : "u", 0);
+	gateway = broker_gateway(&broker);
+	clockhold_stop();
 	broker_freeze(frozen);
 	snprintf(line, sizeof(line), "POST /topics/%s/0", other);
-	web_expect_answer(line, NULL, "a", 204, NULL);
+	post = send_request(line, "a");
+	await_answer(&post, gateway);
+	expect_last(&post, 204, NULL);
 	snprintf(line, sizeof(line), "GET /topics/%s/0?offset=now&live=sse", other);
-	stream = web_require_stream(line, NULL);
+	stream = send_request(line, NULL);
+	await_answer(&stream, gateway);
+	web_expect(&stream, 200, "Content-Type: text/event-stream");
 	web_expect_event(&stream, "control", 1, "upToDate");
 	snprintf(line, sizeof(line), "POST /topics/%s/0?ack=forced", other);
-	web_expect_answer(line, NULL, "b", 204, NULL);
+	post = send_request(line, "b");
+	await_answer(&post, gateway);
+	expect_last(&post, 204, NULL);
+	await_answer(&stream, gateway);
 	web_expect_event(&stream, "data", 2, "b\n");
 	kill(frozen, SIGCONT);
+	clockhold_resume();
 	web_close(&stream);
 	session_end();
 }
@@ -323,7 +351,7 @@ END_TEST
 /* The worker needs 400 ms for each answer from t/0. */
 START_TEST(a_replay_from_a_slow_disk_delays_no_other_reader)
 {
-	enum { READERS = 4, RECORD_BYTES = 1000000 };
+	enum { READERS = 16, RECORD_BYTES = 1000000 };
 	char *record = calloc(RECORD_BYTES + 1, 1);
 	struct web readers[READERS];
 

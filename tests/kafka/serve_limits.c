@@ -120,6 +120,28 @@ START_TEST(tiny_records_take_bounded_memory_while_kafka_is_away)
 }
 END_TEST
 
+/* The clock of serve cannot be held. Returns false if this process was stalled for nearly the timeout of 1 s. */
+static bool
+send_slowly(int slow, int trickling, const struct wire_bytes *request)
+{
+	enum { STEPS = 8, STEP_BYTES = 5000, PAUSE_US = 200000, LONGEST_MS = 900 };
+	int64_t before_ms = wire_now_ms();
+
+	for (size_t step = 0; step < STEPS; step++) {
+		size_t at = step * STEP_BYTES;
+		int64_t began_ms = wire_now_ms();
+		int code = wire_send(slow, request->data + at, step + 1 < STEPS ? STEP_BYTES : request->length - at);
+
+		if (wire_now_ms() - before_ms > LONGEST_MS)
+			return false;
+		ck_assert_int_eq(code, 0);
+		before_ms = began_ms;
+		wire_send(trickling, request->data + step, 1);
+		usleep(step + 1 < STEPS ? PAUSE_US : 0);
+	}
+	return true;
+}
+
 START_TEST(a_slow_request_arrives_and_a_trickle_is_closed)
 {
 	static char value[8 * 5000];
@@ -128,14 +150,9 @@ START_TEST(a_slow_request_arrives_and_a_trickle_is_closed)
 
 	serve_configure("", "request_timeout = 1s");
 	slow = serve_start(NULL);
-	trickling = serve_connect();
 	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, value, sizeof(value));
-	for (size_t step = 0; step < 7; step++) {
-		ck_assert_int_eq(wire_send(slow, request.data + step * 5000, 5000), 0);
-		wire_send(trickling, request.data + step, 1);
-		usleep(200000);
-	}
-	ck_assert_int_eq(wire_send(slow, request.data + 35000, request.length - 35000), 0);
+	while (!send_slowly(slow, trickling = serve_connect(), &request))
+		slow = serve_connect();
 	ck_assert_int_eq(wire_expect(slow, 1), WIRE_OK);
 	ck_assert(wire_ended(trickling, WIRE_DEADLINE_MS));
 	wire_bytes_free(&request);
