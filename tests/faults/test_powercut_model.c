@@ -167,11 +167,16 @@ count_distinct(struct question *question, uint64_t hash)
 	question->hashes[question->distinct++] = hash;
 }
 
+/* Each '_' in the text stands for a zero byte. */
 static bool
 holds(const struct image_entry *entry, const char *text)
 {
-	return (size_t)entry->size == strlen(text)
-	    && (entry->size == 0 || memcmp(entry->bytes, text, (size_t)entry->size) == 0);
+	if ((size_t)entry->size != strlen(text))
+		return false;
+	for (int64_t i = 0; i < entry->size; i++)
+		if (entry->bytes[i] != (text[i] == '_' ? 0 : (uint8_t)text[i]))
+			return false;
+	return true;
 }
 
 static int
@@ -245,7 +250,7 @@ START_TEST(K_model_the_force_of_a_directory_does_not_make_bytes_durable)
 	create(ROOT, "a", LOG);
 	write_text(LOG, 0, "one");
 	force(ROOT);
-	ck_assert(may_be("a", "one") && may_be("a", "") && may_be("a", (const char[]){ 0 }) && cannot_be("a", NULL));
+	ck_assert(may_be("a", "one") && may_be("a", "") && may_be("a", "___") && cannot_be("a", NULL));
 	force(LOG);
 	ck_assert(must_be("a", "one"));
 }
