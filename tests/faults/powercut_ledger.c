@@ -11,6 +11,7 @@
 #include "worker/storage/manifest.h"
 
 enum { BASE_DIGITS = 20, ANSWER_HEAD_BYTES = 10, WHY_BYTES = 256, USUAL_PAYLOAD = 120, LOG_START_POSITION = 32 };
+enum { ID_POSITION = 1, NUMBER_POSITION = 5 };	/* in a payload of at least the usual size */
 
 /* A record in the tree. */
 struct node {
@@ -65,6 +66,10 @@ ledger_payload(int32_t id, int record, uint8_t *to, size_t *size)
 	for (size_t i = 0; i < *size; i++)
 		to[i] = (uint8_t)wire_random(&state);
 	to[0] |= 1;
+	if (id >= LEDGER_USUAL_FROM) {
+		wire_set_i32(to + ID_POSITION, id);
+		wire_set_i32(to + NUMBER_POSITION, record);
+	}
 }
 
 struct ledger *
@@ -159,6 +164,51 @@ take_record(struct ledger *ledger, int64_t offset, int before, const uint8_t *by
 	if (node == -1)
 		node = add_record(ledger, offset, before, bytes, size);
 	return ledger->current[offset] = node;
+}
+
+/* ---- conditions ---- */
+
+static bool
+has_payload(const struct ledger *ledger, const struct ledger_record *record, int32_t id, int number)
+{
+	uint8_t payload[LEDGER_PAYLOAD_MAX];
+	size_t size, head = record_header_bytes(ledger->settings.format);
+
+	ledger_payload(id, number, payload, &size);
+	return record->size == head + size && memcmp(record->bytes + head, payload, size) == 0;
+}
+
+/* Returns the conditional request that sent the record, and the record's number in it; or NULL. */
+static const struct ledger_request *
+find_condition(const struct ledger *ledger, const struct ledger_record *record, int *number)
+{
+	size_t head = record_header_bytes(ledger->settings.format);
+	int32_t id;
+
+	if (record->size < head + USUAL_PAYLOAD)
+		return NULL;
+	id = wire_get_i32(record->bytes + head + ID_POSITION);
+	*number = wire_get_i32(record->bytes + head + NUMBER_POSITION);
+	if (id < 0 || id >= ledger->settings.request_count || !ledger->settings.requests[id].conditional)
+		return NULL;
+	return has_payload(ledger, record, id, *number) ? &ledger->settings.requests[id] : NULL;
+}
+
+/* Checks the records of the tree from the number `first` on. */
+static int
+judge_conditions(struct ledger *ledger, size_t first)
+{
+	for (size_t i = first; i < ledger->node_count; i++) {
+		const struct ledger_record *record = &ledger->nodes[i].record;
+		int number;
+		const struct ledger_request *request = find_condition(ledger, record, &number);
+
+		if (request != NULL && request->mismatched)
+			return wrong(ledger, "refused for its offset, and written", record->offset);
+		if (request != NULL && record->offset != request->offset + number)
+			return wrong(ledger, "written at another offset than it names", record->offset);
+	}
+	return 0;
 }
 
 /* ---- segments ---- */
@@ -290,18 +340,14 @@ note_header(struct ledger *ledger, const struct model *model, const struct power
 static int
 note_appended(struct ledger *ledger, int32_t id, int64_t base, bool forced)
 {
-	uint8_t payload[LEDGER_PAYLOAD_MAX];
-	size_t size, head = record_header_bytes(ledger->settings.format);
-
 	for (int i = 0; i < ledger->settings.requests[id].count; i++) {
 		int node = ledger_at(ledger, base + i);
 		struct ledger_record *record;
 
-		ledger_payload(id, i, payload, &size);
 		if (node == -1)
 			return wrong(ledger, "acknowledged, and not written", base + i);
 		record = &ledger->nodes[node].record;
-		if (record->size != head + size || memcmp(record->bytes + head, payload, size) != 0)
+		if (!has_payload(ledger, record, id, i))
 			return wrong(ledger, "acknowledged as another record than the one that was written", base + i);
 		record->forced = record->forced || forced;
 	}
@@ -319,11 +365,15 @@ note_answer(struct ledger *ledger, const uint8_t *answer, int64_t length)
 	if (id < 0 || id >= ledger->settings.request_count)
 		return wrong(ledger, "an answer to nothing", id);
 	request = &ledger->settings.requests[id];
+	if (wire_get_i16(answer + 8) == WIRE_OFFSET_MISMATCH && (!request->conditional || request->right))
+		return wrong(ledger, "refused for its offset, and named no wrong one", id);
 	if (request->count == 0 || wire_get_i16(answer + 8) != 0)
 		return 0;
 	if (length != ANSWER_HEAD_BYTES + 16)
 		return wrong(ledger, "no answer of PRODUCE", id);
 	base = wire_get_i64(answer + ANSWER_HEAD_BYTES);
+	if (request->conditional && base != request->offset)
+		return wrong(ledger, "acknowledged with another offset than it names", base);
 	end = base + request->count;
 	forced = request->ack == WIRE_FORCED || ledger->settings.durable;
 	if (forced && end > ledger->forced_end)
@@ -404,6 +454,7 @@ note_sent(struct ledger *ledger, const struct powercut_event *event)
 int
 ledger_note(struct ledger *ledger, const struct model *model, const struct powercut_event *event, const char **why)
 {
+	size_t known = ledger->node_count;
 	int done = 0;
 
 	*why = ledger->why;
@@ -414,6 +465,7 @@ ledger_note(struct ledger *ledger, const struct model *model, const struct power
 	case POWERCUT_ZERO:
 		note_bytes(ledger, model, event);
 		note_header(ledger, model, event);
+		done = judge_conditions(ledger, known);
 		break;
 	case POWERCUT_UNLINK:
 		note_names(ledger, model);

@@ -5,6 +5,9 @@
  *
  * A batch that is refused can leave records behind which another one takes their offsets. So records make a tree: what a log
  * may hold is a way through it from the first record on, and a record behind one that it was not appended behind is none.
+ *
+ * No segment may ever hold a conditional batch at another offset than it names, or one that is refused for its offset. This
+ * covers every disk state, because a recovered log may hold only records of the tree.
  */
 #ifndef TESTS_POWERCUT_LEDGER_H
 #define TESTS_POWERCUT_LEDGER_H
@@ -21,6 +24,10 @@
 struct ledger_request {
 	int ack;		/* of tests/kit/wire.h */
 	int count;		/* records; 0: no PRODUCE */
+	bool conditional;	/* only from the id LEDGER_USUAL_FROM on, where a payload names its request */
+	int64_t offset;		/* that a conditional batch names */
+	bool right;		/* its sole writer knows that the log ends there */
+	bool mismatched;	/* it was answered with OFFSET_MISMATCH */
 };
 
 /* The payload of a request's record, of bytes that follow from both numbers. Never begins with a zero. */

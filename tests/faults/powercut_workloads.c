@@ -35,6 +35,7 @@ struct producers {
 	int count;
 	int unanswered[PRODUCERS_MAX];
 	int refused;		/* answers of STORAGE_FAILURE */
+	int64_t end;		/* of the acknowledged batches */
 };
 
 static void
@@ -54,35 +55,57 @@ disconnect_producers(struct producers *producers)
 		close(producers->fds[i]);
 }
 
+/* Numbers the request and appends its frame to `frames`. */
 static void
-produce(struct producers *producers, int who, int ack, int count)
+put_batch(struct producers *producers, int who, struct wire_bytes *frames, struct ledger_request request)
 {
 	static uint8_t payloads[LARGEST_BATCH][LEDGER_PAYLOAD_MAX];
 	struct recording *recording = producers->recording;
 	struct wire_record records[LARGEST_BATCH];
-	struct wire_bytes request = { 0 };
 	int32_t id = recording->request_count++;
 
 	ck_assert_int_lt(id, WORKLOAD_REQUESTS_MAX);
-	recording->requests[id] = (struct ledger_request){ ack, count };
-	for (int i = 0; i < count; i++) {
+	ck_assert(!request.conditional || id >= LEDGER_USUAL_FROM);
+	recording->requests[id] = request;
+	for (int i = 0; i < request.count; i++) {
 		ledger_payload(id, i, payloads[i], &records[i].length);
 		records[i].payload = payloads[i];
 	}
-	wire_put_produce(&request, id, "t", 0, ack, records, (size_t)count);
-	ck_assert_int_eq(wire_send(producers->fds[who], request.data, request.length), 0);
-	wire_bytes_free(&request);
-	producers->unanswered[who] += ack != WIRE_NONE;
+	if (request.conditional)
+		wire_put_produce_at(frames, id, "t", 0, request.offset, request.ack, records, (size_t)request.count);
+	else
+		wire_put_produce(frames, id, "t", 0, request.ack, records, (size_t)request.count);
+	producers->unanswered[who] += request.ack != WIRE_NONE;
+}
+
+/* Sends the frames with one call, so that the worker stages them together, and frees them. */
+static void
+send_batches(struct producers *producers, int who, struct wire_bytes *frames)
+{
+	ck_assert_int_eq(wire_send(producers->fds[who], frames->data, frames->length), 0);
+	wire_bytes_free(frames);
 }
 
 static void
-note_told(struct recording *recording, const struct wire_answer *answer)
+produce(struct producers *producers, int who, int ack, int count)
 {
+	struct wire_bytes frames = { 0 };
+
+	put_batch(producers, who, &frames, (struct ledger_request){ .ack = ack, .count = count });
+	send_batches(producers, who, &frames);
+}
+
+static void
+note_told(struct producers *producers, const struct wire_answer *answer)
+{
+	struct recording *recording = producers->recording;
 	const struct ledger_request *request = &recording->requests[answer->id];
 	int64_t end = wire_get_i64(answer->body) + request->count;
 
 	if ((request->ack == WIRE_FORCED || recording->settings.durable_only) && end > recording->told_end)
 		recording->told_end = end;
+	if (end > producers->end)
+		producers->end = end;
 }
 
 /* All answers that are owed to one of them. */
@@ -93,10 +116,11 @@ await_answers_of(struct producers *producers, int who)
 		struct wire_answer answer;
 
 		ck_assert_int_eq(wire_read_answer(producers->fds[who], &answer, WIRE_DEADLINE_MS), 0);
-		ck_assert(answer.error == WIRE_OK || answer.error == WIRE_STORAGE_FAILURE);
-		producers->refused += answer.error != WIRE_OK;
+		ck_assert(answer.error == WIRE_OK || answer.error == WIRE_STORAGE_FAILURE || answer.error == WIRE_OFFSET_MISMATCH);
+		producers->refused += answer.error == WIRE_STORAGE_FAILURE;
+		producers->recording->requests[answer.id].mismatched = answer.error == WIRE_OFFSET_MISMATCH;
 		if (answer.error == WIRE_OK)
-			note_told(producers->recording, &answer);
+			note_told(producers, &answer);
 		wire_answer_free(&answer);
 	}
 }
@@ -731,6 +755,93 @@ run_journal_trim(struct recording *recording)
 	disconnect_producers(&producers);
 }
 
+/* ---- conditional batches: the ledger judges their answers ---- */
+
+static struct ledger_request
+choose_batch(struct producers *producers, int64_t offset)
+{
+	return (struct ledger_request){ .ack = chance(producers->recording, 3) == 0 ? WIRE_WRITTEN : WIRE_FORCED,
+		.count = 1 + chance(producers->recording, 3), .conditional = true, .offset = offset };
+}
+
+/*
+ * A sole writer has many batches in flight, with right and wrong offsets. A plain or conditional batch of `first_count` records
+ * leads them. If the disk is full, that batch may fail, and then no later offset is certain.
+ */
+static void
+produce_in_flight(struct producers *producers, int first_count, bool full)
+{
+	enum { FIRST, RIGHT, STALE, LOW, HIGH, PLAIN };
+	static const int kinds[] = { FIRST, STALE, RIGHT, LOW, RIGHT, HIGH, PLAIN, RIGHT };
+	struct wire_bytes frames = { 0 };
+	int64_t next = producers->end;
+
+	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+		int kind = kinds[i];
+		struct ledger_request batch = choose_batch(producers, kind == STALE ? producers->end : next);
+
+		batch.offset += (kind == HIGH) - (kind == LOW);
+		batch.count = kind == FIRST ? first_count : batch.count;
+		batch.conditional = kind == FIRST ? chance(producers->recording, 2) == 0 : kind != PLAIN;
+		batch.right = kind == FIRST || (kind == RIGHT && !full);
+		put_batch(producers, 0, &frames, batch);
+		if (batch.offset == next)
+			next += batch.count;
+	}
+	send_batches(producers, 0, &frames);
+	await_answers(producers);
+}
+
+/* All producers name the same offset, and one of them must get it. */
+static void
+race_for_offset(struct producers *producers)
+{
+	int64_t end = producers->end;
+
+	for (int i = 0; i < producers->count; i++) {
+		struct wire_bytes frames = { 0 };
+
+		put_batch(producers, i, &frames, choose_batch(producers, end));
+		send_batches(producers, i, &frames);
+	}
+	await_answers(producers);
+	ck_assert_int_gt(producers->end, end);
+}
+
+/* The largest batch fails in its roll and a medium one in its write, while the small ones after them would still fit. */
+static void
+produce_after_failures(struct producers *producers)
+{
+	ck_assert_int_eq(producers->refused, 0);
+	give_room(producers->recording, 0);
+	produce_in_flight(producers, LARGEST_BATCH, true);
+	ck_assert_int_gt(producers->refused, 0);
+	for (int i = 0; i < 3; i++)
+		produce_in_flight(producers, BATCH_MAX - chance(producers->recording, BATCH_MAX / 2), true);
+	unlink(producers->recording->room_path);
+	await_recovery(producers);
+	producers->refused = 0;
+}
+
+static void
+run_conditional(struct recording *recording)
+{
+	struct producers producers;
+
+	recording->request_count = LEDGER_USUAL_FROM;
+	connect_producers(recording, &producers, 3);
+	if (recording->journaled)
+		produce_until_journal(&producers);
+	for (int round = 0; round < 12; round++) {
+		produce_in_flight(&producers, round == 6 ? LARGE_BATCH : 1 + chance(recording, 5), false);
+		race_for_offset(&producers);
+		if (round % 4 == 1)
+			produce_after_failures(&producers);
+	}
+	ck_assert_int_eq(producers.refused, 0);
+	disconnect_producers(&producers);
+}
+
 static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "first start", run_first_start, 4 * KIB, false, "off", "" },
 	{ "forced", run_forced, 4 * KIB, false, "off", "" },
@@ -745,6 +856,8 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "restart", run_restart, 64 * KIB, false, "off", "" },
 	{ "replace", run_replace, 16 * KIB, false, "off", "" },
 	{ "trim", run_trim, 4 * KIB, false, "off", "" },
+	{ "conditional", run_conditional, 8 * KIB, false, "off", "" },
+	{ "conditional durable", run_conditional, 8 * KIB, true, "off", "visibility = durable\n" },
 	{ "thread", run_thread, 292 * KIB, false, "off", "" },
 	{ "failing", run_failing, 64 * KIB, false, "off", "" },
 	{ "journal", run_journal, 24 * KIB, false, "off", "" },
@@ -752,6 +865,8 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "journal restart", run_journal_restart, 32 * KIB, false, "off", "" },
 	{ "journal failing", run_journal_failing, 32 * KIB, false, "off", "" },
 	{ "journal trim", run_journal_trim, 32 * KIB, true, "off", "visibility = durable\n" },
+	{ "journal conditional", run_conditional, 24 * KIB, false, "off", "" },
+	{ "journal conditional durable", run_conditional, 24 * KIB, true, "off", "visibility = durable\n" },
 };
 
 const char *

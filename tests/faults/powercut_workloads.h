@@ -34,7 +34,7 @@ struct recording {
 };
 
 /* The workloads after WORKLOAD_FAILING are about the journal. */
-enum { WORKLOAD_THREAD = 13, WORKLOAD_FAILING, WORKLOAD_COUNT = 20 };
+enum { WORKLOAD_CONDITIONAL = 13, WORKLOAD_CONDITIONAL_DURABLE, WORKLOAD_THREAD, WORKLOAD_FAILING, WORKLOAD_COUNT = 24 };
 
 const char *workload_name(int number);
 

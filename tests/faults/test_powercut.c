@@ -62,6 +62,8 @@ is_wanted(int workload, int mode)
 {
 	if (workload == WORKLOAD_THREAD)	/* its states are large, and mapped logs append in the loop */
 		return mode == 0 || ((mode & 1) == 0 && broker_scale() > 1);
+	if (workload == WORKLOAD_CONDITIONAL || workload == WORKLOAD_CONDITIONAL_DURABLE)	/* no mode changes the comparison */
+		return mode == 0 || mode == MODES - 1 || broker_scale() > 1;
 	return workload <= WORKLOAD_FAILING || ((mode & 2) == 0 && (mode < 4 || broker_scale() > 1));
 }
 

@@ -607,14 +607,21 @@ END_TEST
 
 /* ---- the ledger ---- */
 
-static const struct ledger_request requests[] = { { WIRE_FORCED, 1 }, { WIRE_WRITTEN, 1 }, { WIRE_FORCED, 2 } };
+enum { AT_0 = LEDGER_USUAL_FROM, AT_1, MISMATCHED, REQUESTS };
+
+static const struct ledger_request requests[REQUESTS] = {
+	{ .ack = WIRE_FORCED, .count = 1 }, { .ack = WIRE_WRITTEN, .count = 1 }, { .ack = WIRE_FORCED, .count = 2 },
+	[AT_0] = { .ack = WIRE_FORCED, .count = 2, .conditional = true, .offset = 0, .right = true },
+	[AT_1] = { .ack = WIRE_FORCED, .count = 1, .conditional = true, .offset = 1 },
+	[MISMATCHED] = { .ack = WIRE_FORCED, .count = 1, .conditional = true, .offset = 0, .mismatched = true },
+};
 static const char SEGMENT[] = "00000000000000000000.log";
 
 static void
 begin_ledger(bool durable)
 {
 	const struct ledger_settings settings = { .format = RECORD_CRC32C, .durable = durable, .directory = "d",
-		.requests = requests, .request_count = 3 };
+		.requests = requests, .request_count = REQUESTS };
 
 	begin();
 	ledger = ledger_new(&settings);
@@ -732,6 +739,44 @@ START_TEST(K_ledger_what_is_retired_is_told_by_names)
 	ck_assert_int_eq(ledger_start(ledger), 0);
 	unlink_name(DATA, SEGMENT);
 	ck_assert_int_eq(ledger_start(ledger), 1);
+	end();
+}
+END_TEST
+
+/* Records that are written at offset 0. */
+static const struct { int32_t id; int record, result; } first_records[] = {
+	{ AT_0, 0, 0 }, { AT_0, 1, -1 }, { AT_1, 0, -1 }, { MISMATCHED, 0, -1 },
+};
+
+START_TEST(K_ledger_a_conditional_batch_is_written_only_at_its_offset)
+{
+	uint8_t bytes[LEDGER_PAYLOAD_MAX + RECORD_HEADER_MAX_BYTES];
+	size_t size = encode(first_records[_i].id, first_records[_i].record, bytes);
+
+	begin_ledger(false);
+	ck_assert_int_eq(apply(&(struct powercut_event){ .kind = POWERCUT_WRITE, .file = LOG }, bytes, size),
+	    first_records[_i].result);
+	end();
+}
+END_TEST
+
+static int
+send_mismatch(int32_t id)
+{
+	uint8_t answer[10];
+
+	wire_set_i32(answer, 6);
+	wire_set_i32(answer + 4, id);
+	wire_set_i16(answer + 8, WIRE_OFFSET_MISMATCH);
+	return apply(&(struct powercut_event){ .kind = POWERCUT_SEND }, answer, sizeof(answer));
+}
+
+START_TEST(K_ledger_only_a_wrong_offset_is_a_mismatch)
+{
+	begin_ledger(false);
+	ck_assert_int_eq(send_mismatch(MISMATCHED), 0);
+	ck_assert_int_eq(send_mismatch(AT_0), -1);
+	ck_assert_int_eq(send_mismatch(0), -1);
 	end();
 }
 END_TEST
@@ -865,6 +910,9 @@ main(void)
 	tcase_add_test(rest, K_ledger_with_durable_written_and_published_are_promises);
 	tcase_add_test(rest, K_ledger_a_record_stands_behind_the_one_it_was_appended_behind);
 	tcase_add_test(rest, K_ledger_what_is_retired_is_told_by_names);
+	tcase_add_loop_test(rest, K_ledger_a_conditional_batch_is_written_only_at_its_offset, 0,
+	    sizeof(first_records) / sizeof(first_records[0]));
+	tcase_add_test(rest, K_ledger_only_a_wrong_offset_is_a_mismatch);
 	tcase_add_test(rest, K_recorder_tells_of_what_lies_below_its_root_alone);
 	tcase_add_test(rest, K_recorder_does_not_pass_over_what_it_cannot_tell);
 	suite_add_tcase(suite, rest);
