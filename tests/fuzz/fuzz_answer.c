@@ -4,10 +4,11 @@
  */
 #include <string.h>
 
+#include "client/lib/codec.h"
 #include "client/lib/logbroker.h"
 #include "tests/fuzz/fuzz_target.h"
 
-enum { PAYLOAD_BIT = 0x80, VERSION_BIT = 0x40, FORMAT_BIT = 0x20 };
+enum { PAYLOAD_BIT = 0x80, VERSION_BIT = 0x40, FORMAT_BIT = 0x20, NAMED_OFFSET = 41 };
 
 static void
 check_end(struct lb_walk *walk, enum lb_walk_result result, const struct lb_record *record)
@@ -91,6 +92,19 @@ check_metadata(int16_t version, const struct lb_answer *answer)
 	lb_metadata_free(metadata);
 }
 
+/* As the answer to a conditional PRODUCE, it is accepted only with the offset that the request names. */
+static void
+check_condition(const struct lb_answer *answer)
+{
+	const struct lb_payload record = { "x", 1 };
+	struct lb_produced plain, produced;
+	bool fits = lb_decode_produced(&plain, answer) == LB_OK && plain.base_offset == NAMED_OFFSET;
+	uint8_t frame[64];
+
+	require(lb_encode_produce_at(frame, sizeof(frame), 1, "t", 0, NAMED_OFFSET, LB_ACK_FORCED, &record, 1) > 0);
+	require((lb_read_produced(&produced, answer, frame) == LB_OK) == fits);
+}
+
 static void
 check_bodies(enum lb_record_format format, int16_t version, const struct lb_answer *answer)
 {
@@ -134,5 +148,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	require(answer.error_code == 0 || (answer.error_code > 0 && answer.body_bytes == 0));
 	require(lb_decode_answer(&less, data + 1, (size_t)bytes - 1) == 0);
 	check_bodies(format, version, &answer);
+	check_condition(&answer);
 	return 0;
 }
