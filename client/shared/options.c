@@ -263,6 +263,12 @@ set_on_bad_record(struct options *options, const char *value)
 }
 
 static const char *
+set_expect(struct options *options, const char *value)
+{
+	return read_whole_number(value, INT64_MAX, &options->expected_offset) == 0 ? NULL : "must be an offset in plain digits";
+}
+
+static const char *
 set_from(struct options *options, const char *value)
 {
 	static const char *const kcat_starts[] = { [OPTIONS_FROM_EARLIEST] = "beginning", [OPTIONS_FROM_LATEST] = "end", NULL };
@@ -502,6 +508,7 @@ static const struct option option_table[] = {
 	{ "--wait-for-space", NULL, VERB_PRODUCE, set_wait_for_space, NULL, "with --retry: wait while the broker's disk is full" },
 	{ "--on-bad-record", "WHAT", VERB_PRODUCE, set_on_bad_record, bad_records,
 	    "fail, or skip and count: a record that is too large or malformed [fail]" },
+	{ "--expect", "OFFSET", VERB_PRODUCE, set_expect, NULL, "append the whole input at OFFSET of one partition, or exit with 11" },
 	{ "--record-size", "SIZE", VERB_BENCH, set_record_size, NULL, "bytes in a record [100]" },
 	{ "--batch-records", "N", VERB_BENCH, set_batch_records, NULL, "records in a request [up to 100; with a rate: 1]" },
 	{ "--in-flight", "N", VERB_BENCH, set_in_flight, NULL, "unanswered requests per connection [up to 8; with a rate: 128]" },
@@ -716,7 +723,7 @@ set_defaults(struct options *options)
 		.partition = -1,
 		.format = -1,
 		.ack = LB_ACK_WRITTEN,
-		.batch_records = BATCH_RECORDS_MAX,
+		.expected_offset = -1,
 		.linger_ms = -1,
 		.framing = FRAMING_LINES,
 		.from = OPTIONS_FROM_EARLIEST,
@@ -746,7 +753,7 @@ set_verb_defaults(const struct verb *verb, struct options *options)
 		options->from_number = TAIL_RECORDS;
 	}
 	if (verb->bit == VERB_BENCH)
-		options->batch_records = options->max_bytes = 0;
+		options->max_bytes = 0;
 }
 
 void
@@ -777,6 +784,8 @@ complete(const struct verb *verb, struct options *options)
 	choose_control(options);
 	if (options->timeout_ms == 0)
 		options->timeout_ms = (verb->bit & VERB_ORDERS) != 0 ? ORDER_TIMEOUT_MS : OPTIONS_TIMEOUT_MS;
+	if (options->batch_records == 0 && verb->bit == VERB_PRODUCE)
+		options->batch_records = BATCH_RECORDS_MAX;
 	if (options->linger_ms < 0)
 		options->linger_ms = options->timeout_ms > LINGER_MS ? LINGER_MS : options->timeout_ms - 1;
 	if (options->checkpoint != NULL && !options->from_given && (verb->bit & VERB_RANGED) != 0)
@@ -789,6 +798,20 @@ complete(const struct verb *verb, struct options *options)
 		options->output = OPTIONS_OUTPUT_JSONL;
 }
 
+static const char *
+find_expect_contradiction(const struct options *options)
+{
+	if (options->partition < 0 || options->key != NULL || options->key_delimiter != NULL)
+		return "--expect needs one partition by number: TOPIC/N or -p N, and no key";
+	if (options->ack == LB_ACK_NONE)
+		return "--expect needs an answer from the broker; use -a written or -a forced";
+	if (options->retry || options->wait_for_space)
+		return "--expect never resends; leave out --retry and --wait-for-space, and read the log after a lost answer";
+	if (options->batch_records != 0 || options->linger_ms >= 0 || options->skip_bad_records)
+		return "--expect sends the whole input as one request; leave out --batch-records, --linger and --on-bad-record skip";
+	return NULL;
+}
+
 /* What is said of two options, or of one and the verb; NULL: nothing is wrong. */
 static const char *
 find_contradiction(const struct verb *verb, const struct options *options)
@@ -799,6 +822,8 @@ find_contradiction(const struct verb *verb, const struct options *options)
 
 	if (options->output == OPTIONS_OUTPUT_PROMETHEUS && options->checkpoint_count == 0)
 		return "-o prometheus is for topics --checkpoint FILE only; the broker serves its own metrics at /metrics";
+	if (options->expected_offset >= 0 && find_expect_contradiction(options) != NULL)
+		return find_expect_contradiction(options);
 	if (placements > 1)
 		return "only one of -p, -k and --key-delim can choose the partition";
 	if (options->offsets && options->ack == LB_ACK_NONE)

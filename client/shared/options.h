@@ -42,6 +42,7 @@ struct options {
 	bool retry;			/* send records again whose outcome is unknown */
 	bool wait_for_space;
 	bool skip_bad_records;
+	int64_t expected_offset;	/* -1: not given */
 
 	/* produce and the readers */
 	enum framing framing;

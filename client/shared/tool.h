@@ -21,6 +21,7 @@ enum tool_exit {
 	TOOL_RANGE = 8,
 	TOOL_BUSY = 9,
 	TOOL_COMMAND = 10,
+	TOOL_MISMATCH = 11,
 };
 
 extern const char *tool_name;	/* the prefix of messages; "logbroker" unless main sets it */

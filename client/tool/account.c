@@ -27,22 +27,29 @@ account_set_running(struct produce *produce)
 }
 
 static void
-print_offset(struct produce *produce, const struct lb_receipt *receipt)
+print_offset(struct produce *produce, int32_t partition, int64_t offset)
 {
 	struct output *output = &produce->offsets;
 
 	switch (produce->options->output) {
 	case OPTIONS_OUTPUT_TEXT:
-		output_print(output, "%d\t%" PRId64 "\n", receipt->partition, receipt->base_offset);
+		output_print(output, "%d\t%" PRId64 "\n", partition, offset);
 		break;
 	case OPTIONS_OUTPUT_JSON:
 		output_print(output, "%s{\"partition\":%d,\"offset\":%" PRId64 "}", produce->acknowledged == 0 ? "" : ",\n",
-		    receipt->partition, receipt->base_offset);
+		    partition, offset);
 		break;
 	default:
-		output_print(output, "{\"partition\":%d,\"offset\":%" PRId64 "}\n", receipt->partition,
-		    receipt->base_offset);
+		output_print(output, "{\"partition\":%d,\"offset\":%" PRId64 "}\n", partition, offset);
 	}
+}
+
+void
+account_acknowledge(struct produce *produce, int32_t partition, int64_t offset)
+{
+	if (produce->options->offsets)
+		print_offset(produce, partition, offset);
+	produce->acknowledged++;
 }
 
 void
@@ -200,13 +207,10 @@ account_take_receipt(void *context, const struct lb_receipt *receipt, const stru
 	struct underway_record *record = context;
 	struct produce *produce = running;
 
-	if (error != NULL) {
+	if (error != NULL)
 		note_failure(produce, record, receipt->partition, error);
-	} else {
-		if (produce->options->offsets)
-			print_offset(produce, receipt);
-		produce->acknowledged++;
-	}
+	else
+		account_acknowledge(produce, receipt->partition, receipt->base_offset);
 	underway_give_back(produce->underway, record);
 }
 

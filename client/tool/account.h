@@ -9,6 +9,8 @@
 #include "client/shared/options.h"
 #include "client/shared/output.h"
 
+enum { ACCOUNT_STOP_MS = 5000 };	/* replaces --timeout off after a signal */
+
 /* Records of one partition, refused one after the other for one reason: told in one line. */
 struct refusal {
 	int code;		/* 0: none to tell */
@@ -23,6 +25,7 @@ struct produce {
 	struct lb_producer *producer;	/* NULL: not yet, or given up */
 	struct lb_topic *topic;
 	struct underway *underway;
+	struct expect *expect;		/* NULL: without --expect */
 	struct output offsets;
 	int32_t fixed_partition;	/* -1: chosen record by record */
 	size_t unseen_bytes;		/* handed over since the last look at the connection */
@@ -45,6 +48,8 @@ struct produce {
 /* Sets the run that account_take_receipt updates. */
 void account_set_running(struct produce *produce);
 
+/* Counts a stored record, and prints its offset with --offsets. */
+void account_acknowledge(struct produce *produce, int32_t partition, int64_t offset);
 void account_note_skip(struct produce *produce, const char *where, const char *problem);
 void account_say_refusal(struct produce *produce);
 void account_say_retried(struct produce *produce);

@@ -159,7 +159,7 @@ offer_operands(const struct line *line)
 	if (line->options.operand_count >= line->verb->operands_max)
 		placeholder = "";
 	if (begins_with(placeholder, "TOPIC")) {
-		offer_topics(line, begins_with(placeholder, "TOPIC[/") && strchr(line->stem, '/') != NULL);
+		offer_topics(line, (begins_with(placeholder, "TOPIC[/") || line->verb->bit == VERB_PRODUCE) && strchr(line->stem, '/') != NULL);
 	} else if (begins_with(placeholder, "MODE")) {
 		offer_word(line, "produce", "");
 		offer_word(line, "fetch", "");

@@ -19,6 +19,7 @@ static const struct verb verbs[] = {
 	    "    logbroker produce --retry --wait-for-space --timeout off --on-bad-record skip -p 0 app-log\n"
 	    "      (tail keeps no position: lines that are written while it is not running are never sent)\n"
 	    "  logbroker produce --key-delim : -a forced orders orders.txt\n"
+	    "  logbroker produce --expect 41 accounts/0 event.json\n"
 	    "  logbroker produce --framing none -k thumb images cat.jpg dog.jpg\n"
 	    "  logbroker consume -o jsonl events/0 | logbroker produce --framing jsonl -p 0 copy\n",
 	    VERB_PRODUCE, 1, INT32_MAX, verb_produce },

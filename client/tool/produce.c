@@ -15,6 +15,7 @@
 #include "client/shared/output.h"
 #include "client/shared/verb.h"
 #include "client/tool/account.h"
+#include "client/tool/expect.h"
 #include "client/tool/underway.h"
 #include "common/clock.h"
 
@@ -23,7 +24,6 @@ enum {
 	PRODUCE_RETRY_MS = 100,				/* between two attempts to reach the broker at the start */
 	PRODUCE_ABSENT_MS = 2000,			/* covers an ordinary restart */
 	PRODUCE_OPEN_MS = 5000,				/* the most that lb_topic_open waits */
-	PRODUCE_STOP_MS = 5000,				/* replaces --timeout off after a signal */
 	PRODUCE_IN_FLIGHT = 32,				/* requests on a connection */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
@@ -186,7 +186,9 @@ take_record(struct produce *produce, const char *input, struct framing_record *r
 	produce->record_number++;
 	if (!has_key || (record->size == 0 && !fill_empty_record(produce, record)))
 		say_bad_record(produce, input, record, has_key);
-	else if (wait_for_link(produce))
+	else if (produce->expect != NULL && !expect_add(produce->expect, record->payload, record->size))
+		reject_record(produce, input, "with --expect, the whole input must fit one request of 8 MiB", false);
+	else if (produce->expect == NULL && wait_for_link(produce))
 		send_record(produce, record, key, key_bytes);
 }
 
@@ -341,7 +343,7 @@ await_receipts(struct produce *produce)
 		wait_for_event(produce, -1, -1);
 		if (account_outstanding(produce) < before || !tool_stopped() || !endless) {
 			progress_ns = clock_now_ns();
-		} else if ((clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= PRODUCE_STOP_MS) {
+		} else if ((clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= ACCOUNT_STOP_MS) {
 			produce->wait_stopped = produce->failure.code == LB_OK;
 			account_give_up(produce);
 		}
@@ -360,7 +362,7 @@ drain(struct produce *produce)
 	if (produce->producer == NULL)
 		return;
 	/* With LB_ACK_NONE it waits until the broker has read everything. Its error may be that of a skipped record. */
-	lb_producer_close(produce->producer, endless && tool_stopped() ? PRODUCE_STOP_MS : produce->options->timeout_ms, NULL,
+	lb_producer_close(produce->producer, endless && tool_stopped() ? ACCOUNT_STOP_MS : produce->options->timeout_ms, NULL,
 	    produce->failure.code == LB_OK && produce->refused == 0 ? &produce->failure : NULL);
 	produce->producer = NULL;
 }
@@ -459,7 +461,7 @@ open_topic(struct produce *produce)
 static int
 run(struct produce *produce)
 {
-	bool array = produce->options->output == OPTIONS_OUTPUT_JSON;
+	bool array = produce->options->output == OPTIONS_OUTPUT_JSON, conditional;
 	int result = open_topic(produce);
 
 	if (result != TOOL_DONE)
@@ -469,10 +471,15 @@ run(struct produce *produce)
 	send_inputs(produce);
 	drain(produce);
 	account_say_refusal(produce);
+	/* With --expect, the producer has only checked the topic, and an incomplete input is never sent. */
+	conditional = produce->expect != NULL && produce->ended;
+	if (conditional)
+		result = expect_append(produce->expect);
 	if (array)
 		output_put(&produce->offsets, "]\n", 2);
 	output_flush(&produce->offsets);
-	result = account_judge(produce);
+	if (!conditional)
+		result = account_judge(produce);
 	return result == TOOL_DONE && produce->offsets.failed ? TOOL_INTERNAL : result;
 }
 
@@ -480,6 +487,7 @@ int
 verb_produce(const struct options *options)
 {
 	struct produce produce = { .options = options, .topic_name = options->operands[0] };
+	bool allocated;
 	int result;
 
 	if (!tool_topic_valid(produce.topic_name, "name the topic alone, and choose its partition with -p N"))
@@ -490,15 +498,18 @@ verb_produce(const struct options *options)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
 	account_set_running(&produce);
 	produce.underway = underway_new();
-	if (produce.underway == NULL)
+	produce.expect = options->expected_offset >= 0 ? expect_new(&produce) : NULL;
+	allocated = produce.underway != NULL && (produce.expect != NULL || options->expected_offset < 0);
+	if (!allocated)
 		tool_say("out of memory");
-	if (produce.underway != NULL && output_open(&produce.offsets, STDOUT_FILENO) == 0)
+	if (allocated && output_open(&produce.offsets, STDOUT_FILENO) == 0)
 		result = run(&produce);
 	else
 		result = TOOL_INTERNAL;
 	lb_producer_free(produce.producer);
 	output_free(&produce.offsets);
 	underway_free(produce.underway);
+	free(produce.expect);
 	account_set_running(NULL);
 	return result;
 }

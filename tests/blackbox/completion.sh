@@ -57,6 +57,8 @@ tab_completes_in() {
 		logbroker consume --on|-gap
 		logbroker produce --on|-bad-record
 		logbroker produce --fro|
+		logbroker produce --ex|pect
+		logbroker produce --expect 4 orders/|0
 		logbroker produce -a f|orced
 		logbroker consume --from=e|arliest
 		logbroker consume --checkpoint=my|\\ file

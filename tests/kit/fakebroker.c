@@ -382,7 +382,7 @@ answer(struct fake *fake, int peer, struct request *request, struct wire_bytes *
 		wire_put(out, fake->faults.raw, fake->faults.raw_bytes);
 		return false;
 	}
-	if (request->api > WIRE_METADATA || (request->api == WIRE_PRODUCE && request->version > 1)) {
+	if (request->api > WIRE_METADATA || (request->api == WIRE_PRODUCE && request->version > 1 && !fake->faults.produce_v2)) {
 		put_error(out, fake, request->id, WIRE_UNSUPPORTED_VERSION);
 		return true;
 	}
@@ -398,6 +398,7 @@ answer(struct fake *fake, int peer, struct request *request, struct wire_bytes *
 		return true;
 	}
 	if (request->api == WIRE_PRODUCE) {
+		request->rest += request->version == 2 ? 8 : 0;
 		fake->partitions[request->partition].peer = peer;
 		return answer_produce(fake, request, out);
 	}

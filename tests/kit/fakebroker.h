@@ -18,6 +18,7 @@ enum { FAKE_PARTITIONS_MAX = 8, FAKE_RECORDS_MAX = 200000, FAKE_CONNECTIONS_MAX 
 struct fake_faults {
 	bool only_v1;			/* METADATA v2 and FETCH v2 are UNSUPPORTED_VERSION */
 	bool only_v2;			/* METADATA v3 is UNSUPPORTED_VERSION */
+	bool produce_v2;		/* PRODUCE v2 is accepted at any offset, instead of UNSUPPORTED_VERSION */
 	bool greets;			/* raw, id_shift and stalled spare the first request of a connection */
 	bool mute;			/* takes requests, never answers */
 	bool dribble;			/* answers byte by byte */

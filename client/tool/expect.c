@@ -1,0 +1,163 @@
+/* The conditional append of `logbroker produce`; see expect.h. */
+#include "client/tool/expect.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "client/shared/verb.h"
+#include "common/clock.h"
+
+enum { EXPECT_LENGTH_BYTES = sizeof(int32_t), EXPECT_POLL_MS = 100 };
+
+/* The arrays fit the largest request. Only the pages in use take memory. */
+struct expect {
+	struct produce *produce;
+	struct lb_connection *connection;
+	bool waiting;
+	struct lb_error error;	/* of the last request */
+	int64_t end;		/* from the last METADATA; -1: unknown */
+	size_t room_bytes, used_bytes, count;
+	struct lb_payload records[LB_FRAME_MAX_BYTES / (EXPECT_LENGTH_BYTES + 1)];
+	uint8_t payloads[LB_FRAME_MAX_BYTES];
+};
+
+struct expect *
+expect_new(struct produce *produce)
+{
+	struct expect *expect = calloc(1, sizeof(*expect));
+	size_t least_bytes = lb_encode_produce_at(NULL, 0, 0, produce->topic_name, 0, 0, LB_ACK_WRITTEN, &(struct lb_payload){ "", 1 }, 1);
+
+	if (expect == NULL)
+		return NULL;
+	expect->produce = produce;
+	/* The limit excludes the frame's own length, and the smallest frame includes a record of one byte. */
+	expect->room_bytes = LB_FRAME_MAX_BYTES + EXPECT_LENGTH_BYTES - (least_bytes - EXPECT_LENGTH_BYTES - 1);
+	return expect;
+}
+
+bool
+expect_add(struct expect *expect, const void *payload, size_t bytes)
+{
+	if (EXPECT_LENGTH_BYTES + bytes > expect->room_bytes)
+		return false;
+	expect->records[expect->count++] = (struct lb_payload){ memcpy(expect->payloads + expect->used_bytes, payload, bytes), bytes };
+	expect->used_bytes += bytes;
+	expect->room_bytes -= EXPECT_LENGTH_BYTES + bytes;
+	return true;
+}
+
+static void
+note_answer(struct expect *expect, const struct lb_error *error)
+{
+	expect->waiting = false;
+	expect->error = error != NULL ? *error : (struct lb_error){ .code = LB_OK };
+}
+
+static void
+take_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *error)
+{
+	struct expect *expect = context;
+	const struct produce *produce = expect->produce;
+	const struct lb_topic_metadata *topic = error == NULL ? lb_metadata_find(metadata, produce->topic_name) : NULL;
+
+	if (topic != NULL && produce->fixed_partition < topic->partition_count)
+		expect->end = topic->partitions[produce->fixed_partition].high_watermark;
+	lb_metadata_free(metadata);
+	note_answer(expect, error);
+}
+
+static void
+take_produced(void *context, const struct lb_produced *produced, const struct lb_error *error)
+{
+	struct expect *expect = context;
+
+	for (size_t i = 0; error == NULL && i < expect->count; i++)
+		account_acknowledge(expect->produce, expect->produce->fixed_partition, produced->base_offset + (int64_t)i);
+	note_answer(expect, error);
+}
+
+/* Waits for the request that was just submitted. With --timeout off, a signal ends the wait by closing the connection. */
+static void
+await_answer(struct expect *expect)
+{
+	int64_t since_ns = clock_now_ns();
+
+	for (expect->waiting = true; expect->waiting;) {
+		lb_source_poll(lb_connection_source(expect->connection), EXPECT_POLL_MS);
+		if (!tool_stopped() || expect->produce->options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS) {
+			since_ns = clock_now_ns();
+		} else if (expect->waiting && (clock_now_ns() - since_ns) / CLOCK_NS_PER_MS >= ACCOUNT_STOP_MS) {
+			lb_connection_free(expect->connection);
+			expect->connection = NULL;
+		}
+	}
+}
+
+static void
+ask_end(struct expect *expect)
+{
+	expect->end = -1;
+	if (lb_connection_submit_describe(expect->connection, &expect->produce->topic_name, 1, take_metadata, expect, &expect->error) == LB_OK)
+		await_answer(expect);
+}
+
+/* The refusal has no body, so a later METADATA gives the end. The exit status does not depend on it. */
+static int
+report_mismatch(struct expect *expect)
+{
+	const struct options *options = expect->produce->options;
+
+	ask_end(expect);
+	if (expect->end < 0)
+		tool_say("OFFSET_MISMATCH: %s/%d: nothing was written at offset %" PRId64 "; the end is unknown: %s", options->operands[0],
+		    options->partition, options->expected_offset, expect->error.code != LB_OK ? expect->error.text : "the partition is closed");
+	else
+		tool_say("OFFSET_MISMATCH: %s/%d: nothing was written at offset %" PRId64 "; the end is now %" PRId64 "%s", options->operands[0],
+		    options->partition, options->expected_offset, expect->end,
+		    expect->end == options->expected_offset ? ", but other records were not readable yet; read again" : "");
+	return TOOL_MISMATCH;
+}
+
+static int
+report_outcome(struct expect *expect)
+{
+	const struct options *options = expect->produce->options;
+	int code = expect->error.code, result;
+
+	if (code == LB_OK || code == LB_OFFSET_MISMATCH)
+		return code == LB_OK ? TOOL_DONE : report_mismatch(expect);
+	result = verb_report_failure(options, &expect->error);
+	if (code == LB_OUTCOME_UNKNOWN || code == LB_STORAGE_FAILURE || code > LB_OFFSET_MISMATCH)
+		tool_say("the outcome is unknown; to learn it, read %s/%d from offset %" PRId64, options->operands[0], options->partition,
+		    options->expected_offset);
+	else
+		tool_say("nothing was written%s", code == LB_UNSUPPORTED_VERSION ? "; --expect needs a newer broker" :
+		    code == LB_RECORD_TOO_LARGE ? "; with --expect, the whole input must fit the broker's max_frame_bytes" : "");
+	return result;
+}
+
+int
+expect_append(struct expect *expect)
+{
+	const struct options *options = expect->produce->options;
+	int result = TOOL_PARTLY;
+
+	if (expect->count == 0) {
+		tool_say("the input is empty; --expect needs at least one record");
+		return TOOL_USAGE;
+	}
+	if ((expect->connection = verb_open_connection(options, &result)) == NULL)
+		return result;
+	/* This enables the closing frame, which shows that a stopping broker or a frame limit left the request unexecuted. */
+	ask_end(expect);
+	if (tool_stopped()) {
+		tool_say("%s: interrupted; nothing was written", options->operands[0]);
+	} else {
+		if (expect->error.code == LB_OK && lb_connection_submit_produce_at(expect->connection, options->operands[0], options->partition,
+		    options->expected_offset, options->ack, expect->records, expect->count, take_produced, expect, &expect->error) == LB_OK)
+			await_answer(expect);
+		result = report_outcome(expect);
+	}
+	lb_connection_free(expect->connection);
+	return result;
+}
