@@ -18,6 +18,8 @@ enum {
 
 static struct lane {
 	int64_t next_offset, delivered_ns;	/* 0 until this producer has delivered a record */
+	int64_t idle_end;	/* the partition's end when it last had no write in flight */
+	int64_t undelivered;	/* records of the writes in flight, enqueued or not */
 	const struct write *split;	/* the unfinished write whose first record travels alone, or NULL */
 	size_t bytes;
 	int32_t records, writes;
@@ -29,7 +31,7 @@ static struct loop_job replacement;
 static TAILQ_HEAD(, write) writes = TAILQ_HEAD_INITIALIZER(writes);
 static struct waiters waiters = TAILQ_HEAD_INITIALIZER(waiters);
 static int32_t record_count, write_count;
-static int64_t batch_bytes, failed_ns, polled_ns;
+static int64_t batch_bytes, opened_ns, failed_ns, polled_ns;
 static bool offsets_missing;
 static int bell;
 
@@ -74,6 +76,11 @@ check_offset(struct write *write, struct lane *lane, int64_t offset)
 
 	if (offset < MAX(write->known_end, lane->next_offset)) {
 		served_report_loss(partition, offset);
+	} else if (write->delivered == 0 && write->request.conditional && offset != write->request.expected_offset) {
+		LOG_LIMITED(LOG_ERROR, "%s/%d has another writer: a conditional batch for offset %" PRId64 " is stored at %" PRId64
+		    ", and its client gets no answer; stop the other writer", partition->topic->name, partition->number,
+		    write->request.expected_offset, offset);
+		write->misplaced = true;
 	} else if (write->delivered > 0 && offset != lane->next_offset) {
 		LOG_LIMITED(LOG_ERROR, "%s/%d has another writer, which took offset %" PRId64 " inside a batch; the batch is stored, "
 		    "but its client gets no answer and may send it again; stop the other writer", partition->topic->name,
@@ -106,6 +113,8 @@ take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
 	}
 	check_offset(write, lane, message->offset);
 	lane->delivered_ns = polled_ns;
+	lane->undelivered--;
+	write->partition->confirmed_ns = MAX(write->partition->confirmed_ns, write->started_ns);
 	if (++write->delivered < write->request.record_count)
 		return;
 	write->base_offset = lane->next_offset - write->delivered;
@@ -198,6 +207,7 @@ static void
 resume_writing(void)
 {
 	memset(lanes, 0, (size_t)served.partition_count * sizeof(*lanes));
+	opened_ns = clock_now_ns();
 	failed_ns = 0;
 	offsets_missing = false;
 	eventfd_write(bell, 1);
@@ -239,11 +249,12 @@ take_reports(void *unused)
 }
 
 bool
-delivery_admit(const struct served_partition *partition, struct waiter *waiter)
+delivery_admit(const struct served_partition *partition, bool conditional, struct waiter *waiter)
 {
 	const struct lane *lane = &lanes[partition->index];
+	int32_t max_writes = conditional ? 1 : find_share(MAX_WRITES, write_count);
 
-	if (find_room(lane) > 0 && !lane->enqueuing && lane->bytes < PARTITION_BYTES && lane->writes < find_share(MAX_WRITES, write_count))
+	if (find_room(lane) > 0 && !lane->enqueuing && lane->bytes < PARTITION_BYTES && lane->writes < max_writes)
 		return true;
 	return loop_wait(waiter, &waiters);
 }
@@ -255,6 +266,9 @@ delivery_submit(struct write *write)
 
 	if (kafka_producer_is_forgotten(lane->delivered_ns))
 		lane->split = write;
+	if (lane->writes == 0)
+		lane->idle_end = write->partition->end;
+	lane->undelivered += write->request.record_count;
 	lane->bytes += write->request.records_bytes;
 	lane->writes++;
 	write_count++;
@@ -276,9 +290,30 @@ delivery_is_splitting(const struct served_partition *partition)
 }
 
 bool
+delivery_is_writing(const struct served_partition *partition)
+{
+	return lanes[partition->index].writes > 0;
+}
+
+bool
 delivery_is_idle(void)
 {
 	return write_count == 0;
+}
+
+/* Readers can raise the partition's end over records in flight, so those count from the lane's own offsets. */
+int64_t
+delivery_accepted_end(const struct served_partition *partition)
+{
+	const struct lane *lane = &lanes[partition->index];
+
+	return MAX(partition->end, MAX(lane->idle_end, lane->next_offset) + lane->undelivered);
+}
+
+int64_t
+delivery_opened_ns(void)
+{
+	return failed_ns == 0 ? opened_ns : 0;
 }
 
 void

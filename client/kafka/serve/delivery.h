@@ -35,13 +35,21 @@ struct write {
 };
 
 void delivery_open(void);
-/* Returns false if the waiter must wait. Otherwise the caller may submit one write. */
-bool delivery_admit(const struct served_partition *partition, struct waiter *waiter);
+/*
+ * Returns false if the waiter must wait. Otherwise the caller may submit one write. A conditional write waits for the earlier
+ * writes of its partition, because Kafka could store it in the place of one that fails.
+ */
+bool delivery_admit(const struct served_partition *partition, bool conditional, struct waiter *waiter);
 void delivery_submit(struct write *write);
 /* True if this process is the partition's writer, and so knows its end. */
 bool delivery_has_written(const struct served_partition *partition);
 /* True until the first write after a pause is done, which reaches Kafka in two parts. Its end wakes the readers. */
 bool delivery_is_splitting(const struct served_partition *partition);
+bool delivery_is_writing(const struct served_partition *partition);
 bool delivery_is_idle(void);
+/* The offset that the next write gets, counting those in flight. It is only as certain as the partition's end. */
+int64_t delivery_accepted_end(const struct served_partition *partition);
+/* When the present producer began, or 0 from its failure until it is replaced. */
+int64_t delivery_opened_ns(void);
 
 #endif

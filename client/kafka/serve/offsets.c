@@ -205,6 +205,14 @@ offsets_find_time(const struct served_partition *partition, int64_t time_ms, int
 	return kafka_handle_query_offset(uplink.handle, partition->topic->name, partition->number, time_ms, offset, UPLINK_TIMEOUT_MS);
 }
 
+/* Kafka reports the high watermark as the end, but a fetch is out of range only after the leader's last record. */
+bool
+offsets_confirm_end(const struct served_partition *partition, int64_t end)
+{
+	return kafka_handle_read_fingerprint(uplink.handle, partition->topic->name, partition->number, end + 1,
+	    &(struct kafka_fingerprint){ 0 }, UPLINK_TIMEOUT_MS) == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET;
+}
+
 void
 offsets_open(void)
 {

@@ -20,5 +20,7 @@ bool offsets_are_stale(const struct served_partition *partition);
 
 /* Finds the first record at or after a time, or -1. Blocks; any thread may call it. */
 rd_kafka_resp_err_t offsets_find_time(const struct served_partition *partition, int64_t time_ms, int64_t *offset);
+/* True if the leader has no record from `end` on, not even one that waits for a replica. Blocks; one thread at a time. */
+bool offsets_confirm_end(const struct served_partition *partition, int64_t end);
 
 #endif

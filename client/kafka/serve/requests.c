@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "client/kafka/serve/condition.h"
+
 enum { SESSION_WRITES = 1024 };
 
 static enum codec_error
@@ -38,9 +40,11 @@ execute_produce(struct session *session, struct served_partition *partition)
 	struct call *call = &session->call;
 	struct write *write;
 
+	if (error == CODEC_NONE && call->request.conditional && !condition_check(session, partition, &error))
+		return false;
 	if (error != CODEC_NONE)
 		return session_refuse(session, error);
-	if (session->write_count == SESSION_WRITES || !delivery_admit(partition, &session->waiter))
+	if (session->write_count == SESSION_WRITES || !delivery_admit(partition, call->request.conditional, &session->waiter))
 		return false;
 	write = loop_check(malloc(sizeof(*write)));
 	*write = (struct write){ partition, call->request, call->frame, call->loan, &session->waiter, .started_ns = clock_now_ns() };
@@ -56,8 +60,6 @@ void
 requests_parse(struct call *call, size_t bytes)
 {
 	call->error = codec_parse_fields(call->frame, bytes, &call->request);
-	if (call->error == CODEC_NONE && call->request.conditional)
-		call->error = CODEC_UNSUPPORTED_VERSION;
 	call->bad_records = call->error == CODEC_NONE && codec_check_records(&call->request) != CODEC_NONE;
 	if (call->error == CODEC_UNSUPPORTED_VERSION)
 		LOG_LIMITED(LOG_INFO, "a client asked for the unknown api %d version %d: is it a Kafka client?", call->request.api_key,

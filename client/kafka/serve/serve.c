@@ -1,7 +1,7 @@
 /*
  * The verb serve: the broker's protocol, with the records in Kafka. This file starts, listens and stops.
  *
- *   connections.c -> requests.c -> delivery.c                          PRODUCE
+ *   connections.c -> requests.c -> condition.c, delivery.c             PRODUCE
  *                               -> fetch.c -> cache.c <- streams.c     FETCH
  *                               -> metadata.c, find.c -> offsets.c     METADATA, FIND
  */
@@ -15,6 +15,7 @@
 
 #include <event2/listener.h>
 
+#include "client/kafka/serve/condition.h"
 #include "client/kafka/serve/connections.h"
 #include "client/kafka/serve/offsets.h"
 #include "client/kafka/serve/quota.h"
@@ -159,6 +160,7 @@ run_server(const struct kafka_options *options)
 	if (!options->read_only)
 		delivery_open();
 	offsets_open();
+	condition_open();
 	streams_open();
 	requests_open_find();
 	watch_signal(SIGTERM);
