@@ -1,7 +1,11 @@
 if HAVE_KAFKA
 test_helpers += tests/kafka/real/relay
+if HAVE_CHECK
+test_helpers += tests/kafka/real/counter
+endif
 endif
 EXTRA_DIST += \
+	tests/kafka/real/counter.sh \
 	tests/kafka/real/failover.sh \
 	tests/kafka/real/interruptions.sh \
 	tests/kafka/real/kills.sh \

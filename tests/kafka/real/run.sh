@@ -6,7 +6,7 @@
 #   LOGBROKER_TEST_KAFKA    the address of a disposable node; mirror, move, serve and speed then start none
 set -u
 
-parts=(mirror move serve security protocol kills interruptions failover speed)
+parts=(mirror move serve security protocol counter kills interruptions failover speed)
 [ $# -gt 0 ] || set -- "${parts[@]}"
 for part; do
 	if [[ " ${parts[*]} " != *" $part "* ]]; then
