@@ -148,10 +148,12 @@ log_refusal(const struct client *client, int status, const char *text)
 }
 
 void
-answer_send_error(struct client *client, int status, const char *text)
+answer_send_error(struct client *client, int status, const char *text, int64_t next_offset)
 {
 	log_refusal(client, status, text);
 	answer_begin(client, status);
+	if (next_offset >= 0)
+		answer_put_offset(&head, next_offset);
 	put_text("Content-Type: text/plain; charset=utf-8\r\n");
 	put_text(status == 503 ? "Retry-After: 1\r\n" : status == 405 ? "Allow: GET, HEAD, POST, OPTIONS\r\n" : "");
 	text_put_escaped(answer_begin_body(), text, strlen(text));

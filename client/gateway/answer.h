@@ -25,8 +25,8 @@ bool answer_send_chunk(struct client *client, const struct output *chunk);
 
 void answer_send_comment(struct client *client, const char *text);
 
-/* Sends `text` as one line of plain text, and logs it at a limited rate. */
-void answer_send_error(struct client *client, int status, const char *text);
+/* Sends `text` as one line of plain text, and logs it at a limited rate. `next_offset` is for a header; -1: none. */
+void answer_send_error(struct client *client, int status, const char *text, int64_t next_offset);
 
 /* Gives back what a large answer has needed. */
 void answer_free_buffers(void);

@@ -1,22 +1,35 @@
 /*
  * See append.h. A 503 promises that nothing was stored. So a batch is sent only on a confirmed connection: the partition's worker
  * has answered on it, and it will get a closing frame that says what a stopping broker has not executed.
+ * A body with ?expect is always one batch, and every attempt names the offset.
  */
 #include "client/gateway/append.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "client/gateway/answer.h"
 #include "client/gateway/catalog.h"
 #include "client/gateway/site.h"
+#include "common/codec.h"
 
 /* After a failed flush the records may be in the log. The partition is then not open for longer than this. */
 enum { FAILED_MS = TOPICS_REOPEN_MS * 9 / 10 };
 
+/* A 409 waits this long for the present end. */
+enum { END_MS = 3000 };
+
 static void send_waiting(int fd, short events, void *context);
 static void examine_failure(struct exchange *exchange);
+static void ask_for_end(struct exchange *exchange);
+
+static bool
+is_conditional(const struct exchange *exchange)
+{
+	return exchange->query.expect >= 0;
+}
 
 static void
 acknowledge(struct exchange *exchange, int64_t next_offset)
@@ -63,7 +76,11 @@ check_rules(struct exchange *exchange)
 static void
 report_unknown(struct exchange *exchange)
 {
-	exchange_fail(exchange, 502, "the broker did not confirm the append, so a retry may store records twice");
+	if (is_conditional(exchange))
+		exchange_fail(exchange, 502, "the broker did not confirm the append; read from offset %" PRId64 " to learn if it was stored",
+		    exchange->query.expect);
+	else
+		exchange_fail(exchange, 502, "the broker did not confirm the append, so a retry may store records twice");
 }
 
 static void
@@ -92,6 +109,59 @@ examine_failure(struct exchange *exchange)
 		exchange_wait(exchange, exchange->append.sent_ns + SITE_MS(FAILED_MS), report_unknown);
 	else
 		report_unknown(exchange);
+}
+
+/* `end` is -1 if it is unknown. It may equal the refused offset, while newer records are not visible yet. */
+static void
+report_mismatch(struct exchange *exchange, int64_t end)
+{
+	char now[64] = "", text[QUERY_PROBLEM_BYTES];
+
+	if (end >= 0)
+		snprintf(now, sizeof(now), "; its visible end is now %" PRId64, end);
+	snprintf(text, sizeof(text), "the partition did not end at offset %" PRId64 "%s; nothing was stored, read on and try again",
+	    exchange->query.expect, now);
+	answer_send_error(exchange->client, 409, text, end);
+	exchange_end(exchange);
+}
+
+static void
+report_mismatch_without_end(struct exchange *exchange)
+{
+	report_mismatch(exchange, -1);
+}
+
+static void
+take_end(void *context, struct lb_metadata *metadata, const struct lb_error *error)
+{
+	struct exchange *exchange = context;
+	bool repeats = catalog_note_answer(error);
+
+	if (exchange_resume(exchange)) {
+		if (repeats)
+			ask_for_end(exchange);
+		else if (error == NULL && exchange->query.partition < metadata->topics->partition_count)
+			report_mismatch(exchange, metadata->topics->partitions[exchange->query.partition].high_watermark);
+		else
+			report_mismatch_without_end(exchange);
+	}
+	lb_metadata_free(metadata);
+}
+
+/* Not catalog_describe: after an error, that would repeat the append or answer with another status. */
+static void
+ask_for_end(struct exchange *exchange)
+{
+	exchange->calling = catalog_ask(exchange->query.topic, take_end, exchange, &(struct lb_error){ 0 }) == LB_OK;
+	if (!exchange->calling)
+		report_mismatch_without_end(exchange);
+}
+
+static void
+examine_mismatch(struct exchange *exchange)
+{
+	exchange_wait(exchange, clock_now_ns() + SITE_MS(END_MS), report_mismatch_without_end);
+	ask_for_end(exchange);
 }
 
 static void
@@ -139,28 +209,57 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 		return;
 	if (error == NULL)
 		take_acknowledgement(exchange, produced->base_offset);
+	else if (error->code == LB_OFFSET_MISMATCH && is_conditional(exchange))
+		examine_mismatch(exchange);
+	else if (error->code == LB_UNSUPPORTED_VERSION && is_conditional(exchange))
+		exchange_fail(exchange, 501, "the broker is too old for expect; nothing was stored, upgrade the broker");
 	else if (error->code == LB_OUTCOME_UNKNOWN || error->code > LB_ACCESS_DENIED)
 		report_unknown(exchange);
 	else if (error->code == LB_STORAGE_FAILURE)
 		examine_failure(exchange);
-	else if (error->code == LB_RECORD_TOO_LARGE && exchange->append.batch.count > 1)
+	else if (error->code == LB_RECORD_TOO_LARGE && exchange->append.batch.count > 1 && !is_conditional(exchange))
 		retry_in_halves(exchange);
 	else
 		exchange_take_error(exchange, error);
 }
 
+/* Returns the bytes that a request has for records and their lengths. */
+static size_t
+find_batch_limit(const struct exchange *exchange)
+{
+	enum { FIXED_BYTES = 19 };	/* of a PRODUCE, without its length, its topic and its records */
+
+	return (size_t)MIN(site.rules->max_frame_bytes, LB_FRAME_MAX_BYTES) - FIXED_BYTES - strlen(exchange->query.topic) -
+	    (is_conditional(exchange) ? CODEC_CONDITION_BYTES : 0);
+}
+
+static enum lb_code
+submit_batch(struct exchange *exchange, struct lb_connection *connection, const struct body_batch *batch, struct lb_error *error)
+{
+	const struct query *query = &exchange->query;
+
+	if (is_conditional(exchange))
+		return lb_connection_submit_produce_at(connection, query->topic, query->partition, query->expect, query->ack, batch->records,
+		    batch->count, on_produced, exchange, error);
+	return lb_connection_submit_produce(connection, query->topic, query->partition, query->ack, batch->records, batch->count,
+	    on_produced, exchange, error);
+}
+
 static void
 send_batch(struct exchange *exchange, struct lb_connection *connection)
 {
-	enum { FIXED_BYTES = 19 };	/* of a PRODUCE, without its length, its topic and its records */
-	const struct query *query = &exchange->query;
-	size_t limit = (size_t)MIN(site.rules->max_frame_bytes, LB_FRAME_MAX_BYTES) - FIXED_BYTES - strlen(query->topic);
-	size_t halved = exchange->append.refused_bytes / 2;
+	size_t limit = find_batch_limit(exchange), halved = exchange->append.refused_bytes / 2;
 	struct body_batch batch = body_cut(&exchange->append.body, halved > 0 ? MIN(halved, limit) : limit);
 	struct lb_error error;
-	enum lb_code code = lb_connection_submit_produce(connection, query->topic, query->partition, query->ack, batch.records,
-	    batch.count, on_produced, exchange, &error);
+	enum lb_code code;
 
+	if (is_conditional(exchange) && ((int64_t)batch.count < exchange->append.body.record_count || batch.bytes > limit)) {
+		free(batch.records);
+		exchange_fail(exchange, 413, "with expect, the records must fit one batch of %zu bytes, counting 4 more for each; "
+		    "nothing was stored, send fewer or raise max_frame_bytes", limit);
+		return;
+	}
+	code = submit_batch(exchange, connection, &batch, &error);
 	free(batch.records);
 	batch.records = NULL;
 	exchange->append.batch = batch;
@@ -237,6 +336,10 @@ check_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
 		return false;
 	}
 	status = body_check(&exchange->append.body, limit > 0 ? (size_t)limit : LB_FETCH_MAX_BYTES - 2 * LB_TOPIC_NAME_MAX, problem);
+	if (status == 0 && exchange->append.body.record_count == 0 && is_conditional(exchange)) {
+		exchange_fail(exchange, 400, "expect needs at least one record; HEAD gives the end without an append");
+		return false;
+	}
 	if (status != 0)
 		exchange_fail(exchange, status, "%s; nothing was stored", problem);
 	return status == 0;

@@ -90,11 +90,11 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 	} else if (exchange->append.stored > 0) {
 		snprintf(text, sizeof(text), "%s; the first %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
 		    why, exchange->append.stored, exchange->append.body.record_count);
-		answer_send_error(exchange->client, 502, text);
+		answer_send_error(exchange->client, 502, text, -1);
 	} else {
 		snprintf(text, sizeof(text), "%s%s", why, status != 503 ? "" :
 		    exchange->append.body.buffer.size > 0 ? "; nothing was stored, try again" : "; try again");
-		answer_send_error(exchange->client, status, text);
+		answer_send_error(exchange->client, status, text, -1);
 	}
 	exchange_end(exchange);
 }

@@ -350,8 +350,8 @@ http_reason(int status)
 		[200] = "OK", [204] = "No Content", [304] = "Not Modified", [400] = "Bad Request", [403] = "Forbidden", [404] = "Not Found",
 		[405] = "Method Not Allowed", [408] = "Request Timeout", [409] = "Conflict", [410] = "Gone", [412] = "Precondition Failed",
 		[413] = "Payload Too Large", [415] = "Unsupported Media Type", [416] = "Range Not Satisfiable",
-		[431] = "Request Header Fields Too Large", [500] = "Internal Server Error", [502] = "Bad Gateway",
-		[503] = "Service Unavailable",
+		[431] = "Request Header Fields Too Large", [500] = "Internal Server Error", [501] = "Not Implemented",
+		[502] = "Bad Gateway", [503] = "Service Unavailable",
 	};
 
 	return (size_t)status < sizeof(reasons) / sizeof(reasons[0]) && reasons[status] != NULL ? reasons[status] : "";

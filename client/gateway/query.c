@@ -59,6 +59,13 @@ set_ack(struct query *query, const struct query_value *value)
 }
 
 static const char *
+set_expect(struct query *query, const struct query_value *value)
+{
+	query->expect = query_parse_number(value->text, INT64_MAX);
+	return query->expect >= 0 ? NULL : "must be the offset that the first record will get, such as 0 for a new partition";
+}
+
+static const char *
 set_key(struct query *query, const struct query_value *value)
 {
 	query->has_key = true;
@@ -160,7 +167,7 @@ static const struct {
 	{ "key", true, false, set_key }, { "ack", true, false, set_ack }, { "framing", true, true, set_framing },
 	{ "offset", false, true, set_offset }, { "since", false, true, set_since }, { "live", false, true, set_live },
 	{ "timeout", false, true, set_timeout }, { "cursor", false, true, set_cursor }, { "lastEventId", false, true, set_last_id },
-	{ "last", false, true, set_last }, { "partitions", false, true, set_partitions },
+	{ "last", false, true, set_last }, { "partitions", false, true, set_partitions }, { "expect", true, true, set_expect },
 };
 
 void
@@ -212,7 +219,7 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 		return 0;
 	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
 	    (int)name_size, text,
-	    appends ? "a POST takes ack, key and framing, with a partition in its path" :
+	    appends ? "a POST takes ack, expect, key and framing, with a partition in its path" :
 	    "a GET takes offset, since, last, partitions, live, timeout and framing");
 }
 
@@ -259,13 +266,15 @@ query_parse(struct query *query, const char *target, bool appends, const char *i
 	int status;
 
 	*query = (struct query){ .partition = -1, .form = QUERY_NO_FORM, .ack = LB_ACK_WRITTEN, .offset = QUERY_LOG_START,
-		.since_ms = -1, .last = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1 };
+		.expect = -1, .since_ms = -1, .last = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1 };
 	status = parse_path(query, target, problem);
 	for (; status == 0 && next != NULL; next = strchr(next + 1, '&')) {
 		size_t size = strcspn(next + 1, "&");
 
 		status = size == 0 ? 0 : take_parameter(query, next + 1, size, appends, ignored, &seen, problem);
 	}
+	if (status == 0 && query->expect >= 0 && (!appends || query->partition < 0))
+		return REFUSE(400, "expect applies only to POST /topics/TOPIC/PARTITION");
 	if (status == 0 && !appends && seen != 0 && query->partition < 0 && !query->whole)
 		return REFUSE(400, "this path only lists; read records from /topics/%s/records", query->topic[0] != '\0' ? query->topic : "TOPIC");
 	if (status == 0 && query->since_ms >= 0 && query->last >= 0)

@@ -26,6 +26,7 @@ struct query {
 	int form;
 	/* Appending: */
 	enum lb_ack ack;
+	int64_t expect;		/* the offset that the first record must get; -1: any */
 	bool has_key;
 	struct query_value key;
 	/* Reading: */

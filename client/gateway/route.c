@@ -11,6 +11,7 @@
 #include "client/gateway/site.h"
 
 #define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
+#define CONDITION_HINT "; for a conditional append, use POST /topics/TOPIC/PARTITION?expect=OFFSET"
 
 static const char *
 find_header(const struct exchange *exchange, const char *name)
@@ -55,14 +56,18 @@ check_append_headers(struct exchange *exchange)
 		{ "If-Match", "*", 412 }, { "If-None-Match", NULL, 412 }, { "If-Unmodified-Since", NULL, 412 }, { "If", NULL, 412 },
 		{ "Content-Range", NULL, 400 }, { "Upload-Offset", NULL, 400 },
 	};
+	const char *expect = find_header(exchange, "Expect");
 
+	if (expect != NULL && query_parse_number(expect, INT64_MAX) >= 0)
+		return REFUSE(412, "the header Expect takes no offset; nothing was stored" CONDITION_HINT);
 	if (has_value(exchange, "Stream-Closed", "true"))
 		return REFUSE(405, "a partition cannot be closed; nothing was stored");
 	for (size_t i = 0; i < sizeof(unsupported) / sizeof(unsupported[0]); i++) {
 		const char *value = find_header(exchange, unsupported[i].name);
 
 		if (value != NULL && (unsupported[i].harmless == NULL || strcasecmp(value, unsupported[i].harmless) != 0))
-			return REFUSE(unsupported[i].status, "%s is not supported; nothing was stored", unsupported[i].name);
+			return REFUSE(unsupported[i].status, "%s is not supported; nothing was stored%s", unsupported[i].name,
+			    unsupported[i].status == 412 ? CONDITION_HINT : "");
 	}
 	return true;
 }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "tests/kit/clockhold.h"
+#include "tests/kit/fakebroker.h"
 #include "tests/kit/rest.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/web.h"
@@ -420,18 +421,25 @@ write_settings(const char *topics)
 	    broker.unix_path, broker.data_dir, topics));
 }
 
-/* The broker must have been prepared. Its Unix socket stays the same across restarts. */
+/* The broker must have been prepared. */
 static void
-start_alone(const char *topics)
+start_alone_for(const char *topics, const char *scheme, const char *address)
 {
 	char program[BROKER_PATH_BYTES], command[4 * BROKER_PATH_BYTES];
 
 	write_settings(topics);
 	broker_build_path("loggateway", program, sizeof(program));
-	snprintf(command, sizeof(command), "-f %s/alone.ini -b unix:%s", broker.directory, broker.unix_path);
+	snprintf(command, sizeof(command), "-f %s/alone.ini -b %s%s", broker.directory, scheme, address);
 	run_start_program(&alone, program, command, -1, -1);
 	ck_assert(broker_wait(has_logged, (char[]){ " pid=" }, WIRE_DEADLINE_MS));
 	broker.gateway_port = alone_port;
+}
+
+/* The broker's Unix socket stays the same across restarts. */
+static void
+start_alone(const char *topics)
+{
+	start_alone_for(topics, "unix:", broker.unix_path);
 }
 
 static void
@@ -537,17 +545,64 @@ START_TEST(a_reload_during_an_append_applies_to_the_next_batch)
 END_TEST
 
 /* This also happens after a reload, until the workers are replaced. */
-START_TEST(a_batch_above_the_brokers_frame_limit_is_split)
+START_TEST(a_batch_above_the_brokers_frame_limit_is_split_unless_it_has_a_condition)
 {
 	char body[1600];
 
 	broker_start(&broker, &(struct broker_config){ .broker = "max_frame_bytes = 1KiB\n", .in_memory = true });
 	start_alone("t = 1\n");
 	snprintf(body, sizeof(body), "%0700d\n%0700d\n", 1, 2);
+	web_expect_answer("POST /topics/t/0?expect=0", NULL, body, 413, "max_frame_bytes");
 	web_expect_answer("POST /topics/t/0", NULL, body, 204, "Stream-Next-Offset: 00000000000000000002");
 	web_expect_answer("GET /topics/t/0", NULL, NULL, 200, body);
 	stop_alone();
 	session_end();
+}
+END_TEST
+
+/* The answer to the fourth request of a connection: after METADATA, FIND and a plain PRODUCE. */
+#define REFUSAL(code) .raw = "\0\0\0\6\0\0\0\3\0" code, .raw_bytes = 10
+
+/* An old broker; a lost answer; an unknown error; OFFSET_MISMATCH, after which METADATA fails or is never answered. */
+static const struct { struct fake_faults faults; int status; const char *text; } failings[] = {
+	{ { .raw = NULL }, 501, "too old for expect" },
+	{ { .raw = "" }, 502, "read from offset 5" },
+	{ { REFUSAL("\x63") }, 502, "read from offset 5" },
+	{ { REFUSAL("\x08") }, 409, "offset 5; nothing was stored" },
+	{ { REFUSAL("\x08"), .stalled = true }, 409, "offset 5; nothing was stored" },
+};
+
+/* The clock is held, so the description from the first append serves the second. */
+START_TEST(a_conditional_append_that_fails_is_not_sent_again)
+{
+	static struct fake fake;
+	bool stalls = failings[_i].faults.stalled;
+	struct web web;
+
+	broker_prepare(&broker, &(struct broker_config){ .in_memory = true });
+	fake_start(&fake, 1, false);
+	clockhold_stop();
+	clockhold_preload();
+	start_alone_for("t = 1\n", "", fake.address);
+	web_expect_answer("POST /topics/t/0", NULL, "a", 204, NULL);
+	fake_wait_idle(&fake);
+	/* A stalled connection takes one more request. */
+	fake_change(&fake, &(struct fake_faults){ .stalled = stalls });
+	web_expect_answer("GET /topics", NULL, NULL, 200, NULL);
+	fake_change(&fake, &failings[_i].faults);
+	web = send_request("POST /topics/t/0?expect=5", "b");
+	while (stalls && wire_silent(web.fd, 10)) {
+		clockhold_advance(100);
+		web_expect_answer("OPTIONS /topics", NULL, NULL, 204, NULL);
+	}
+	web_expect(&web, failings[_i].status, failings[_i].text);
+	ck_assert_int_eq(web_number(&web, "Stream-Next-Offset"), -1);
+	web_close(&web);
+	clockhold_resume();
+	stop_alone();
+	fake_stop(&fake);
+	ck_assert_int_eq(fake.produces, 1);
+	broker_end(&broker);
 }
 END_TEST
 
@@ -567,7 +622,8 @@ main(void)
 	tcase_add_loop_test(failures, a_reload_during_an_append_applies_to_the_next_batch, 0, 2);
 	tcase_add_test(failures, a_stop_lets_a_reader_finish_its_answer);
 	tcase_add_test(failures, only_the_client_above_max_connections_is_refused);
-	tcase_add_test(failures, a_batch_above_the_brokers_frame_limit_is_split);
+	tcase_add_test(failures, a_batch_above_the_brokers_frame_limit_is_split_unless_it_has_a_condition);
+	tcase_add_loop_test(failures, a_conditional_append_that_fails_is_not_sent_again, 0, sizeof(failings) / sizeof(failings[0]));
 	tcase_add_test(failures, followers_of_many_partitions_leave_connections_for_others);
 	tcase_add_test(failures, text_that_is_compressed_wide_or_binary_is_refused);
 	tcase_add_loop_test(failures, a_frozen_worker_stops_only_its_own_partitions, 0, 2);

@@ -20,7 +20,7 @@
 
 enum { MIB = 1024 * 1024, BODY_MAX_BYTES = 16 * MIB };
 
-static const struct broker_config config = { .gateway = "ignore_parameters = token, _ a[] ack\n", .in_memory = true,
+static const struct broker_config config = { .gateway = "ignore_parameters = token, _ a[] ack expect\n", .in_memory = true,
 	.topics = "t = 1\nj = 1\nb = 1\nl = 1\nodd = 1\nmany = 4\n",
 	.sections = "[topic j]\ncontent_type = application/json\n[topic b]\ncontent_type = image/png\n"
 	    "[topic l]\ncontent_type = text/plain;charset=iso-8859-1\n" };
@@ -163,9 +163,22 @@ static const struct append_row {
 	{ "t/0", "Stream-Seq: 1\r\n", BYTES("a"), 405, "Stream-Seq" },
 	{ "t/0", "Producer-Id: p\r\n", BYTES("a"), 405, "Producer-Id" },
 	{ "t/0", "Stream-Closed: true\r\n", BYTES("a"), 405, "cannot be closed" },
-	{ "t/0", "If-Match: \"0:0:0\"\r\n", BYTES("a"), 412, "If-Match" },
+	{ "t/0", "If-Match: \"0:0:0\"\r\n", BYTES("a"), 412, "If-Match is not supported; nothing was stored; for a conditional append, use" },
 	{ "t/0", "If-None-Match: *\r\n", BYTES("a"), 412, "If-None-Match" },
 	{ "t/0", "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT\r\n", BYTES("a"), 412, "If-Unmodified-Since" },
+	{ "t/0", "Expect: 0\r\n", BYTES("a"), 412, "?expect=" },
+	{ "t/0?expect=0", NULL, BYTES("a"), 409, "did not end at offset 0" },
+	{ "t/0?expect=9223372036854775807", NULL, BYTES("a"), 409, "did not end at offset 9223372036854775807" },
+	{ "t/0?expect=9223372036854775808", NULL, BYTES("a"), 400, "expect: must be the offset" },
+	{ "t/0?expect=-1", NULL, BYTES("a"), 400, "expect: must be the offset" },
+	{ "t/0?expect=", NULL, BYTES("a"), 400, "expect: must be the offset" },
+	{ "t/0?expect", NULL, BYTES("a"), 400, "expect: must be the offset" },
+	{ "t/0?expect=1&expect=1", NULL, BYTES("a"), 400, "twice" },
+	{ "t/0?expect=1&ack=none", NULL, BYTES("a"), 400, "written or forced" },
+	{ "t/0?expect=1", NULL, BYTES(""), 400, "at least one record" },
+	{ "j/0?expect=1", NULL, BYTES("[]"), 400, "at least one record" },
+	{ "t?expect=1", NULL, BYTES("a"), 400, "only to POST /topics/TOPIC/PARTITION" },
+	{ "t/records?key=k&expect=1", NULL, BYTES("a"), 400, "only to POST /topics/TOPIC/PARTITION" },
 	{ "t/0", "Content-Range: bytes 5-5/6\r\n", BYTES("a"), 400, "Content-Range" },
 	{ "t/0", "X-HTTP-Method-Override: DELETE\r\n", BYTES("a"), 405, "X-HTTP-Method-Override" },
 	{ "t/0", "If-Match: *\r\nIf-Modified-Since: 0\r\nX-HTTP-Method-Override: POST\r\n", BYTES("a"), 204, "a|" },
