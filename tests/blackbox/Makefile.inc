@@ -29,7 +29,7 @@ suites += %D%/test_access %D%/test_access_clients %D%/test_gateway_life %D%/test
 suites += %D%/test_backup %D%/test_backup_repair %D%/test_backup_system %D%/test_restore
 EXTRA_DIST += %D%/backup_script.h
 
-suites += %D%/test_replace_idle %D%/test_retention_turns %D%/test_trim %D%/test_slow_clients
+suites += %D%/test_replace_idle %D%/test_retention_turns %D%/test_trim %D%/test_slow_clients %D%/test_counter
 
 test_helpers += %D%/conformance %D%/fake_worker
 %C%_conformance_LDADD = liblogbroker.la

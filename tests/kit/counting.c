@@ -274,6 +274,8 @@ raise_counter(struct writer *writer)
 	struct attempt attempt = { .offset = writer->end };
 	char lines[BATCH_MAX * (RECORD_BYTES + 1) + 1] = "", text[RECORD_BYTES];
 
+	if (writer->value != writer->end)
+		report_wrong(writer, &attempt, "a log whose last value is", writer->value);
 	attempt.count = 1 + (int)(wire_random(&writer->seed) % BATCH_MAX);
 	attempt.ack = wire_random(&writer->seed) % 4 == 0 ? LB_ACK_FORCED : LB_ACK_WRITTEN;
 	for (int i = 0; i < attempt.count; i++) {
