@@ -297,3 +297,18 @@ cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topi
 	}
 	return true;
 }
+
+bool
+cursor_is_behind(const struct cursor *cursor)
+{
+	return !cursor->closed && (cursor->watermark < 0 || cursor->place->offset < cursor->watermark);
+}
+
+bool
+cursor_all_up_to_date(const struct exchange *exchange)
+{
+	CURSOR_FOREACH(cursor, exchange)
+		if (cursor_is_behind(cursor) && !exchange->read.only_end)
+			return false;
+	return true;
+}

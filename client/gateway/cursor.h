@@ -47,6 +47,10 @@ bool cursor_can_place_all(const struct exchange *exchange, const struct lb_topic
 /* Adds cursors for new partitions, and restarts all that do not follow. No call may be in flight. */
 bool cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topic);
 
+/* Is the partition open, and may it have records from the place on? */
+bool cursor_is_behind(const struct cursor *cursor);
+bool cursor_all_up_to_date(const struct exchange *exchange);
+
 /* Resolves the place to `back` records before `end`. */
 void cursor_resolve(struct cursor *cursor, int64_t start, int64_t end);
 

@@ -1,8 +1,8 @@
 /*
  * loggateway: appending and reading over HTTP. This file starts, listens, reloads and stops.
  *
- *   client.c -> route.c -> append.c  (body.c)    -> exchange.c -> answer.c    to the client
- *   (http.c)   (query.c)   read.c    (render.c)  -> uplink.c                  to the broker
+ *   client.c -> route.c -> append.c  (body.c)             -> exchange.c -> answer.c    to the client
+ *   (http.c)   (query.c)   read.c    (reply.c, render.c)  -> uplink.c                  to the broker
  *                          catalog.c (cursor.c, position.c)
  */
 #include <errno.h>

@@ -14,9 +14,8 @@
 #include "client/gateway/answer.h"
 #include "client/gateway/catalog.h"
 #include "client/gateway/cursor.h"
-#include "client/gateway/render.h"
+#include "client/gateway/reply.h"
 #include "client/gateway/site.h"
-#include "common/crc32c.h"
 
 enum {
 	ANSWER_BYTES = 1024 * 1024,
@@ -28,193 +27,11 @@ enum {
 	LOOK_MS = 500,					/* see look_again */
 	HEAD_MS = 3000,					/* then a stream begins without the broker, and loses its chance of a status */
 	PROBE_BYTES = 4096,				/* for a record of unknown size */
-	CURSOR_EPOCH_S = 1728432000,
-	CURSOR_INTERVAL_S = 20,
 };
 
 static void advance_reading(struct exchange *exchange);
 
-/* ---- answering ---- */
-
-/* Clients echo the cursor. It must grow, so that a cache never sees the same URL twice. */
-static int64_t
-make_cursor(const struct query *query)
-{
-	int64_t interval = (clock_wall_ms() / 1000 - CURSOR_EPOCH_S) / CURSOR_INTERVAL_S;
-
-	return MAX(interval, query->cursor + 1);
-}
-
-static const char *
-find_content_type(const struct query *query)
-{
-	const char *own = site_find_topic(query->topic)->content_type;
-
-	if (query->form == QUERY_JSON)
-		return "application/json";
-	if (query->form == query_form_of_type(own))
-		return own;
-	return query->form == FRAMING_LINES ? "text/plain" : query->form == FRAMING_JSONL ? "application/x-ndjson" :
-	    "application/octet-stream";
-}
-
-/* The text is valid until the next call. */
-static const char *
-format_position(const struct exchange *exchange)
-{
-	static char text[POSITION_TEXT_BYTES];
-
-	if (exchange->query.whole)
-		return position_format(&exchange->read.position, exchange->query.topic, text);
-	snprintf(text, sizeof(text), "%020" PRId64, exchange->read.position.places->offset);
-	return text;
-}
-
-/* A position may be too long for output_print. */
-static void
-put_position(struct output *output, const char *before, const char *position)
-{
-	output_put(output, before, strlen(before));
-	output_put(output, position, strlen(position));
-}
-
-static bool
-is_behind(const struct cursor *cursor)
-{
-	return !cursor->closed && (cursor->watermark < 0 || cursor->place->offset < cursor->watermark);
-}
-
-static bool
-is_up_to_date(const struct exchange *exchange)
-{
-	CURSOR_FOREACH(cursor, exchange)
-		if (is_behind(cursor) && !exchange->read.only_end)
-			return false;
-	return true;
-}
-
-static struct output *
-begin_answer(struct exchange *exchange, int status, bool up_to_date)
-{
-	struct output *head = answer_begin(exchange->client, status);
-	const char *separator = "\r\nLogbroker-Closed-Partitions: ";
-
-	put_position(head, "Stream-Next-Offset: ", format_position(exchange));
-	CURSOR_FOREACH(cursor, exchange) {
-		if (cursor->closed) {
-			output_print(head, "%s%d", separator, cursor->place->partition);
-			separator = ",";
-		}
-	}
-	output_print(head, "\r\n");
-	if (status == 200)
-		answer_put_type(head, find_content_type(&exchange->query));
-	if (up_to_date)
-		output_print(head, "Stream-Up-To-Date: true\r\n");
-	if (exchange->query.live == QUERY_LONG_POLL)
-		output_print(head, "Stream-Cursor: %" PRId64 "\r\n", make_cursor(&exchange->query));
-	return head;
-}
-
-static void
-send_head(struct exchange *exchange, int status, bool up_to_date)
-{
-	begin_answer(exchange, status, up_to_date);
-	answer_send(exchange->client, NULL);
-	exchange_end(exchange);
-}
-
-static void
-end_long_poll(struct exchange *exchange)
-{
-	send_head(exchange, 204, true);
-}
-
-/* Continues the answer in the shared body, after the part that is held. */
-static struct render
-resume_answer(struct exchange *exchange)
-{
-	struct output *body = answer_begin_body();
-
-	if (exchange->query.live == QUERY_SSE)
-		output_print(body, "event: data\n");
-	if (exchange->read.held_records == 0)
-		return render_begin(&exchange->query, body);
-	return (struct render){ .query = &exchange->query, .output = body, .count = exchange->read.held_records };
-}
-
-static void
-hold_answer(struct exchange *exchange, const struct render *render)
-{
-	if (render->output->failed || !buffer_force(&exchange->read.held, render->output->buffer, render->output->used))
-		site_check(NULL);
-	exchange->read.held_records = render->count;
-}
-
-static void
-send_answer(struct exchange *exchange, struct render render)
-{
-	const char *known = http_header(exchange->client->http, "If-None-Match"), *position = format_position(exchange);
-	const struct place *place = exchange->read.position.places;
-	struct output body;
-	char tag[64];
-	bool unchanged;
-
-	render_end(&render);
-	body = *render.output;
-	if (exchange->read.held_records > 0) {
-		hold_answer(exchange, &render);
-		body = (struct output){ .buffer = exchange->read.held.bytes, .used = exchange->read.held.size };
-	}
-	if (exchange->query.whole)
-		snprintf(tag, sizeof(tag), "\"%.20s:%08x:%" PRId64 "\"", position, crc32c(position, strlen(position)), render.count);
-	else
-		snprintf(tag, sizeof(tag), "\"%d:%" PRId64 ":%" PRId64 "\"", place->partition, place->offset - render.count, place->offset);
-	site.board->records_read += render.count;
-	unchanged = known != NULL && strcmp(known, tag) == 0;
-	output_print(begin_answer(exchange, unchanged ? 304 : 200, is_up_to_date(exchange)), "ETag: %s\r\n", tag);
-	answer_send(exchange->client, unchanged ? NULL : &body);
-	exchange_end(exchange);
-}
-
-static void
-begin_stream(struct exchange *exchange)
-{
-	if (exchange->read.streaming)
-		return;
-	output_print(answer_begin(exchange->client, 200), "%s",
-	    render_is_binary(exchange->query.form) ? "Stream-SSE-Data-Encoding: base64\r\n" : "");
-	answer_begin_stream(exchange->client);
-	exchange->read.streaming = true;
-}
-
-static void
-send_comment(struct exchange *exchange, const char *text)
-{
-	begin_stream(exchange);
-	answer_send_comment(exchange->client, text);
-}
-
-/* Both events have the position as their id, so a client resumes correctly after either. */
-static void
-send_events(struct exchange *exchange, struct output *events)
-{
-	const char *position = format_position(exchange);
-
-	begin_stream(exchange);
-	exchange->read.announced = is_up_to_date(exchange);
-	CURSOR_FOREACH(cursor, exchange)
-		cursor->loose = false;
-	if (events->used > 0)
-		put_position(events, "id: ", position);
-	output_print(events, "%sevent: control\n", events->used > 0 ? "\n\n" : "");
-	put_position(events, "data: {\"streamNextOffset\":\"", position);
-	output_print(events, "\",\"streamCursor\":\"%" PRId64 "\"%s}\n", make_cursor(&exchange->query),
-	    exchange->read.announced ? ",\"upToDate\":true" : "");
-	put_position(events, "id: ", position);
-	output_print(events, "\n\n");
-	answer_send_chunk(exchange->client, events);
-}
+/* ---- delivering ---- */
 
 /* A stream is paused until the client has drained. */
 static bool
@@ -245,7 +62,7 @@ send_records(struct cursor *cursor, struct lb_walk *walk, struct lb_record *reco
 {
 	struct exchange *exchange = cursor->exchange;
 	size_t room = find_room(exchange);
-	struct render render = resume_answer(exchange);
+	struct render render = reply_resume(exchange);
 	struct lb_record last = { 0 };
 
 	render.partition = cursor->place->partition;
@@ -261,15 +78,15 @@ send_records(struct cursor *cursor, struct lb_walk *walk, struct lb_record *reco
 	if (exchange->query.live == QUERY_SSE) {
 		render_end(&render);
 		site.board->records_read += render.count;
-		cursor->doubted = !cursor->queued && is_behind(cursor) && last.bytes <= PROBE_BYTES;
-		send_events(exchange, render.output);
+		cursor->doubted = !cursor->queued && cursor_is_behind(cursor) && last.bytes <= PROBE_BYTES;
+		reply_send_events(exchange, render.output);
 		if (is_paused(exchange))
 			cursor_dequeue(cursor);
-	} else if (is_behind(cursor) || is_up_to_date(exchange) || render.output->used + PROBE_BYTES > room) {
-		send_answer(exchange, render);
+	} else if (cursor_is_behind(cursor) || cursor_all_up_to_date(exchange) || render.output->used + PROBE_BYTES > room) {
+		reply_send(exchange, render);
 		return;
 	} else {
-		hold_answer(exchange, &render);
+		reply_hold(exchange, &render);
 	}
 	advance_reading(exchange);
 }
@@ -285,7 +102,7 @@ take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *w
 		send_records(cursor, walk, record);
 	} else if (exchange->read.held_records > 0) {
 		exchange->read.position.turn = cursor->place->partition;
-		send_answer(exchange, resume_answer(exchange));
+		reply_send(exchange, reply_resume(exchange));
 	} else if (result == LB_WALK_CORRUPT) {
 		exchange_fail(exchange, 500, "the record at offset %" PRId64 " is damaged in partition %d; run logbroker verify, or %s",
 		    record->offset, cursor->place->partition, exchange->query.whole ? "leave it out with partitions=" : "go on at the next offset");
@@ -344,7 +161,7 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 		take_record(cursor, result, &walk, &record);
 		return;
 	}
-	if (is_behind(cursor))
+	if (cursor_is_behind(cursor))
 		cursor_dequeue(cursor);
 	advance_reading(cursor->exchange);
 }
@@ -553,7 +370,7 @@ attempt_reading(struct exchange *exchange)
 	exchange->read.resting = true;
 	if (exchange->query.live == QUERY_SSE && !exchange->read.streaming && exchange->cause != NULL &&
 	    clock_now_ns() > exchange->read.began_ns + SITE_MS(HEAD_MS))
-		send_comment(exchange, exchange->cause);
+		reply_send_comment(exchange, exchange->cause);
 	if (exchange->calling)
 		exchange_retry(exchange, EXCHANGE_BROKER_AWAY);
 	else
@@ -614,7 +431,7 @@ report_closed(struct exchange *exchange)
 		if (!cursor->closed || cursor->reported || exchange->query.live != QUERY_SSE)
 			continue;
 		snprintf(text, sizeof(text), "partition %d is closed; the broker's log says why", cursor->place->partition);
-		send_comment(exchange, text);
+		reply_send_comment(exchange, text);
 		cursor->reported = true;
 	}
 	return count;
@@ -625,15 +442,15 @@ static struct cursor *
 choose_cursor(struct exchange *exchange)
 {
 	bool follows = exchange->query.live == QUERY_SSE ||
-	    (exchange->query.live == QUERY_LONG_POLL && exchange->read.held_records == 0 && is_up_to_date(exchange));
+	    (exchange->query.live == QUERY_LONG_POLL && exchange->read.held_records == 0 && cursor_all_up_to_date(exchange));
 	struct cursor *chosen = NULL;
 
 	CURSOR_FOREACH(cursor, exchange) {
 		if (cursor->closed || cursor->queued || exchange->read.only_end)
 			continue;
-		if (follows && !cursor->doubted && !is_behind(cursor))
+		if (follows && !cursor->doubted && !cursor_is_behind(cursor))
 			follow_partition(cursor);
-		if ((cursor->doubted || is_behind(cursor)) && comes_first(cursor, chosen))
+		if ((cursor->doubted || cursor_is_behind(cursor)) && comes_first(cursor, chosen))
 			chosen = cursor;
 	}
 	return chosen;
@@ -648,16 +465,16 @@ finish_reading(struct exchange *exchange, int closed)
 	if (closed == exchange->read.count && query->live != QUERY_SSE && exchange->read.held_records == 0) {
 		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
 	} else if (strcmp(http_head(exchange->client->http)->method, "HEAD") == 0) {
-		send_head(exchange, 200, false);
+		reply_send_head(exchange, 200, false);
 	} else if (query->live == QUERY_ONCE || exchange->read.held_records > 0) {
-		send_answer(exchange, resume_answer(exchange));
+		reply_send(exchange, reply_resume(exchange));
 	} else {
 		if (query->live == QUERY_SSE && !exchange->read.announced && (query->whole || closed == 0))
-			send_events(exchange, answer_begin_body());
+			reply_send_events(exchange, answer_begin_body());
 		if (closed > 0 && exchange->read.look_ns < exchange->read.quiet_ns)
 			exchange_wait(exchange, exchange->read.look_ns, look_again);
 		else
-			exchange_wait(exchange, exchange->read.quiet_ns, end_long_poll);
+			exchange_wait(exchange, exchange->read.quiet_ns, reply_end_long_poll);
 	}
 }
 
@@ -713,14 +530,16 @@ void
 read_keep_alive(struct exchange *exchange)
 {
 	if (exchange->query.live == QUERY_SSE)
-		send_comment(exchange, exchange->read.streaming ? "" : exchange->cause != NULL ? exchange->cause : EXCHANGE_BROKER_AWAY);
+		reply_send_comment(exchange, exchange->read.streaming ? "" : exchange->cause != NULL ? exchange->cause :
+		    EXCHANGE_BROKER_AWAY);
 }
 
 void
 read_stop(struct exchange *exchange)
 {
-	if (exchange->query.live == QUERY_LONG_POLL && exchange->read.checked && exchange->read.held_records == 0 && is_up_to_date(exchange)) {
-		end_long_poll(exchange);
+	if (exchange->query.live == QUERY_LONG_POLL && exchange->read.checked && exchange->read.held_records == 0 &&
+	    cursor_all_up_to_date(exchange)) {
+		reply_end_long_poll(exchange);
 	} else if (exchange->query.live == QUERY_SSE) {
 		/* A stream that has not begun gets no answer, because browsers do not retry after a 503. */
 		if (exchange->read.streaming) {

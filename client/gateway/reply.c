@@ -1,0 +1,177 @@
+/* See reply.h. */
+#include "client/gateway/reply.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "client/gateway/answer.h"
+#include "client/gateway/cursor.h"
+#include "client/gateway/site.h"
+#include "common/crc32c.h"
+
+enum { CURSOR_EPOCH_S = 1728432000, CURSOR_INTERVAL_S = 20 };
+
+/* Clients echo the cursor. It must grow, so that a cache never sees the same URL twice. */
+static int64_t
+make_cursor(const struct query *query)
+{
+	int64_t interval = (clock_wall_ms() / 1000 - CURSOR_EPOCH_S) / CURSOR_INTERVAL_S;
+
+	return MAX(interval, query->cursor + 1);
+}
+
+static const char *
+find_content_type(const struct query *query)
+{
+	const char *own = site_find_topic(query->topic)->content_type;
+
+	if (query->form == QUERY_JSON)
+		return "application/json";
+	if (query->form == query_form_of_type(own))
+		return own;
+	return query->form == FRAMING_LINES ? "text/plain" : query->form == FRAMING_JSONL ? "application/x-ndjson" :
+	    "application/octet-stream";
+}
+
+/* The text is valid until the next call. */
+static const char *
+format_position(const struct exchange *exchange)
+{
+	static char text[POSITION_TEXT_BYTES];
+
+	if (exchange->query.whole)
+		return position_format(&exchange->read.position, exchange->query.topic, text);
+	snprintf(text, sizeof(text), "%020" PRId64, exchange->read.position.places->offset);
+	return text;
+}
+
+/* A position may be too long for output_print. */
+static void
+put_position(struct output *output, const char *before, const char *position)
+{
+	output_put(output, before, strlen(before));
+	output_put(output, position, strlen(position));
+}
+
+static struct output *
+begin_answer(struct exchange *exchange, int status, bool up_to_date)
+{
+	struct output *head = answer_begin(exchange->client, status);
+	const char *separator = "\r\nLogbroker-Closed-Partitions: ";
+
+	put_position(head, "Stream-Next-Offset: ", format_position(exchange));
+	CURSOR_FOREACH(cursor, exchange) {
+		if (cursor->closed) {
+			output_print(head, "%s%d", separator, cursor->place->partition);
+			separator = ",";
+		}
+	}
+	output_print(head, "\r\n");
+	if (status == 200)
+		answer_put_type(head, find_content_type(&exchange->query));
+	if (up_to_date)
+		output_print(head, "Stream-Up-To-Date: true\r\n");
+	if (exchange->query.live == QUERY_LONG_POLL)
+		output_print(head, "Stream-Cursor: %" PRId64 "\r\n", make_cursor(&exchange->query));
+	return head;
+}
+
+void
+reply_send_head(struct exchange *exchange, int status, bool up_to_date)
+{
+	begin_answer(exchange, status, up_to_date);
+	answer_send(exchange->client, NULL);
+	exchange_end(exchange);
+}
+
+void
+reply_end_long_poll(struct exchange *exchange)
+{
+	reply_send_head(exchange, 204, true);
+}
+
+struct render
+reply_resume(struct exchange *exchange)
+{
+	struct output *body = answer_begin_body();
+
+	if (exchange->query.live == QUERY_SSE)
+		output_print(body, "event: data\n");
+	if (exchange->read.held_records == 0)
+		return render_begin(&exchange->query, body);
+	return (struct render){ .query = &exchange->query, .output = body, .count = exchange->read.held_records };
+}
+
+void
+reply_hold(struct exchange *exchange, const struct render *render)
+{
+	if (render->output->failed || !buffer_force(&exchange->read.held, render->output->buffer, render->output->used))
+		site_check(NULL);
+	exchange->read.held_records = render->count;
+}
+
+void
+reply_send(struct exchange *exchange, struct render render)
+{
+	const char *known = http_header(exchange->client->http, "If-None-Match"), *position = format_position(exchange);
+	const struct place *place = exchange->read.position.places;
+	struct output body;
+	char tag[64];
+	bool unchanged;
+
+	render_end(&render);
+	body = *render.output;
+	if (exchange->read.held_records > 0) {
+		reply_hold(exchange, &render);
+		body = (struct output){ .buffer = exchange->read.held.bytes, .used = exchange->read.held.size };
+	}
+	if (exchange->query.whole)
+		snprintf(tag, sizeof(tag), "\"%.20s:%08x:%" PRId64 "\"", position, crc32c(position, strlen(position)), render.count);
+	else
+		snprintf(tag, sizeof(tag), "\"%d:%" PRId64 ":%" PRId64 "\"", place->partition, place->offset - render.count, place->offset);
+	site.board->records_read += render.count;
+	unchanged = known != NULL && strcmp(known, tag) == 0;
+	output_print(begin_answer(exchange, unchanged ? 304 : 200, cursor_all_up_to_date(exchange)), "ETag: %s\r\n", tag);
+	answer_send(exchange->client, unchanged ? NULL : &body);
+	exchange_end(exchange);
+}
+
+static void
+begin_stream(struct exchange *exchange)
+{
+	if (exchange->read.streaming)
+		return;
+	output_print(answer_begin(exchange->client, 200), "%s",
+	    render_is_binary(exchange->query.form) ? "Stream-SSE-Data-Encoding: base64\r\n" : "");
+	answer_begin_stream(exchange->client);
+	exchange->read.streaming = true;
+}
+
+void
+reply_send_comment(struct exchange *exchange, const char *text)
+{
+	begin_stream(exchange);
+	answer_send_comment(exchange->client, text);
+}
+
+/* Both events have the position as their id, so a client resumes correctly after either. */
+void
+reply_send_events(struct exchange *exchange, struct output *events)
+{
+	const char *position = format_position(exchange);
+
+	begin_stream(exchange);
+	exchange->read.announced = cursor_all_up_to_date(exchange);
+	CURSOR_FOREACH(cursor, exchange)
+		cursor->loose = false;
+	if (events->used > 0)
+		put_position(events, "id: ", position);
+	output_print(events, "%sevent: control\n", events->used > 0 ? "\n\n" : "");
+	put_position(events, "data: {\"streamNextOffset\":\"", position);
+	output_print(events, "\",\"streamCursor\":\"%" PRId64 "\"%s}\n", make_cursor(&exchange->query),
+	    exchange->read.announced ? ",\"upToDate\":true" : "");
+	put_position(events, "id: ", position);
+	output_print(events, "\n\n");
+	answer_send_chunk(exchange->client, events);
+}

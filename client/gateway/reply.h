@@ -1,0 +1,23 @@
+/* What a read sends: its headers, its position, its records and its events. Calls no broker, and does not choose the next step. */
+#ifndef GATEWAY_REPLY_H
+#define GATEWAY_REPLY_H
+
+#include "client/gateway/exchange.h"
+#include "client/gateway/render.h"
+
+/* Continues the answer in the shared body, after the part that is held. */
+struct render reply_resume(struct exchange *exchange);
+
+/* Keeps the rendered records until the next partition has its turn. */
+void reply_hold(struct exchange *exchange, const struct render *render);
+
+/* These answer, and end the exchange. */
+void reply_send(struct exchange *exchange, struct render render);
+void reply_send_head(struct exchange *exchange, int status, bool up_to_date);
+void reply_end_long_poll(struct exchange *exchange);
+
+/* These begin the event stream if necessary. `events` is empty or has a data event; a control event follows it. */
+void reply_send_events(struct exchange *exchange, struct output *events);
+void reply_send_comment(struct exchange *exchange, const char *text);
+
+#endif
