@@ -346,6 +346,7 @@ http_header(const struct http *http, const char *name)
 const char *
 http_reason(int status)
 {
+	/* The supervisor's gateway_answers_total lists the same codes. */
 	static const char *const reasons[] = {
 		[200] = "OK", [204] = "No Content", [304] = "Not Modified", [400] = "Bad Request", [403] = "Forbidden", [404] = "Not Found",
 		[405] = "Method Not Allowed", [408] = "Request Timeout", [409] = "Conflict", [410] = "Gone", [412] = "Precondition Failed",

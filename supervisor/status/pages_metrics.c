@@ -170,7 +170,7 @@ put_service(struct page *page, const struct pages_view *view)
 static void
 put_gateway(struct page *page, const struct gateway_report *gateway)
 {
-	static const int codes[] = { 200, 204, 304, 400, 403, 404, 405, 408, 410, 413, 415, 416, 431, 500, 502, 503 };
+	static const int codes[] = { 200, 204, 304, 400, 403, 404, 405, 408, 409, 410, 412, 413, 415, 416, 431, 500, 501, 502, 503 };
 	int64_t value;
 
 	if (gateway->board == NULL)

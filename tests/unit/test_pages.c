@@ -258,7 +258,7 @@ render_text_without_rates(const struct pages_view *of, struct evbuffer *to)
 START_TEST(the_gateway_is_shown_only_when_it_is_on)
 {
 	static struct gateway_board board = { .connections = 3, .followers = 2, .buffer_bytes = 2048, .records_appended = 7,
-		.records_read = 8, .answers[503] = 9 };
+		.records_read = 8, .answers[409] = 5, .answers[412] = 6, .answers[501] = 1, .answers[503] = 9 };
 	static const struct {
 		int (*page)(const struct pages_view *view, struct evbuffer *to);
 		const char *text;
@@ -266,6 +266,9 @@ START_TEST(the_gateway_is_shown_only_when_it_is_on)
 		{ pages_metrics, "\nlogbroker_gateway_up 0\n" },
 		{ pages_metrics, "\nlogbroker_gateway_restarts_total 4\n" },
 		{ pages_metrics, "\nlogbroker_gateway_records_read_total 8\n" },
+		{ pages_metrics, "\nlogbroker_gateway_answers_total{code=\"409\"} 5\n" },
+		{ pages_metrics, "\nlogbroker_gateway_answers_total{code=\"412\"} 6\n" },
+		{ pages_metrics, "\nlogbroker_gateway_answers_total{code=\"501\"} 1\n" },
 		{ pages_metrics, "\nlogbroker_gateway_answers_total{code=\"503\"} 9\n" },
 		{ pages_status_json, ",\"gateway\":{\"listen\":[\"unix:/x\"],\"state\":\"down\",\"pid\":null,\"restarts\":4,"
 		    "\"connections\":3,\"followers\":2,\"buffer_bytes\":2048,\"records_appended\":7,\"records_read\":8}," },
