@@ -178,6 +178,8 @@ on_followed(void *context, const struct lb_fetched *fetched, const struct lb_err
 
 	(void)error;
 	link->asking = false;
+	if (fetched != NULL)
+		link->progress_ns = clock_now_ns();
 	if (fetched != NULL && uplink_enlarge(link, fetched->payload_bytes)) {
 		uplink_wake(link, 0, fetch_for_followers);
 		return;

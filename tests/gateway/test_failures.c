@@ -322,6 +322,49 @@ START_TEST(a_frozen_worker_stops_only_its_own_partitions)
 }
 END_TEST
 
+/* After two round trips, the gateway has finished the loop turn that was due before them. */
+static void
+pass_gateway_turn(void)
+{
+	for (int i = 0; i < 2; i++)
+		web_expect_answer("OPTIONS /topics", NULL, NULL, 204, NULL);
+}
+
+/* The gateway checks a new connection after 200 ms. A FETCH is unread then, but earlier ones were answered. */
+START_TEST(a_followers_connection_that_has_answered_is_kept)
+{
+	struct web stream;
+	int fd;
+
+	clockhold_stop();
+	clockhold_resume();
+	fd = session_open(&(struct broker_config){ .gateway = "", .workers = 1, .in_memory = true });
+	clockhold_stop();
+	stream = follow_end(0);
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "a", 1, NULL), WIRE_OK);
+	web_expect_event(&stream, "data", 1, "a\n");
+	web_expect_event(&stream, "control", 1, "upToDate");
+	pass_gateway_turn();
+	broker_freeze(broker_gateway(&broker));
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "b", 1, NULL), WIRE_OK);
+	for (int i = 0; i < 2; i++)	/* until the worker has answered the FETCH */
+		ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 2);
+	broker_freeze(broker.workers[0]);
+	kill(broker_gateway(&broker), SIGCONT);
+	web_expect_event(&stream, "data", 2, "b\n");
+	web_expect_event(&stream, "control", 2, "upToDate");
+	pass_gateway_turn();
+	clockhold_advance(210);
+	pass_gateway_turn();
+	kill(broker.workers[0], SIGCONT);
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "c", 1, NULL), WIRE_OK);
+	web_expect_event(&stream, "data", 3, "c\n");	/* a retry would wait for the clock */
+	clockhold_resume();
+	web_close(&stream);
+	session_close(fd);
+}
+END_TEST
+
 /* Without flushes, the worker pauses the shippers of t/0. */
 START_TEST(a_paused_partition_delays_no_other_append)
 {
@@ -627,6 +670,7 @@ main(void)
 	tcase_add_test(failures, followers_of_many_partitions_leave_connections_for_others);
 	tcase_add_test(failures, text_that_is_compressed_wide_or_binary_is_refused);
 	tcase_add_loop_test(failures, a_frozen_worker_stops_only_its_own_partitions, 0, 2);
+	tcase_add_test(failures, a_followers_connection_that_has_answered_is_kept);
 	tcase_add_test(failures, a_paused_partition_delays_no_other_append);
 	tcase_add_test(failures, a_replay_from_a_slow_disk_delays_no_other_reader);
 	tcase_add_test(failures, idle_connections_to_the_broker_are_closed_without_a_warning);
