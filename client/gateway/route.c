@@ -58,7 +58,7 @@ check_append_headers(struct exchange *exchange)
 	};
 	const char *expect = find_header(exchange, "Expect");
 
-	if (expect != NULL && query_parse_number(expect, INT64_MAX) >= 0)
+	if (expect != NULL && strpbrk(expect, "0123456789") != NULL && strcasestr(expect, "100-continue") != expect)
 		return REFUSE(412, "the header Expect takes no offset; nothing was stored" CONDITION_HINT);
 	if (has_value(exchange, "Stream-Closed", "true"))
 		return REFUSE(405, "a partition cannot be closed; nothing was stored");

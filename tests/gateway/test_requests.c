@@ -167,6 +167,7 @@ static const struct append_row {
 	{ "t/0", "If-None-Match: *\r\n", BYTES("a"), 412, "If-None-Match" },
 	{ "t/0", "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT\r\n", BYTES("a"), 412, "If-Unmodified-Since" },
 	{ "t/0", "Expect: 0\r\n", BYTES("a"), 412, "?expect=" },
+	{ "t/0", "Expect: \"0\"\r\n", BYTES("a"), 412, "?expect=" },
 	{ "t/0?expect=0", NULL, BYTES("a"), 409, "did not end at offset 0" },
 	{ "t/0?expect=9223372036854775807", NULL, BYTES("a"), 409, "did not end at offset 9223372036854775807" },
 	{ "t/0?expect=9223372036854775808", NULL, BYTES("a"), 400, "expect: must be the offset" },
