@@ -1,6 +1,6 @@
 /*
  * Access lists, and the identity of a socket's peer. The kernel keeps that identity with the socket, so every process that
- * receives a connection finds the same one. supervisor/config/allow.h has the notation of the lists.
+ * receives a connection finds the same one. common/config/allow.h has the notation of the lists.
  */
 #ifndef COMMON_ACCESS_H
 #define COMMON_ACCESS_H

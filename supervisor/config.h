@@ -5,7 +5,7 @@
 #define SUPERVISOR_CONFIG_H
 
 #include "supervisor/options.h"
-#include "supervisor/config/settings.h"
+#include "common/config/settings.h"
 
 /*
  * Reads the file, sets the log level and checks the settings against the data directory. Returns 0, or the exit status after

@@ -8,10 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/config/address.h"
+#include "common/config/values.h"
 #include "common/log.h"
 #include "common/topics.h"
-#include "supervisor/config/address.h"
-#include "supervisor/config/values.h"
 #include "supervisor/welcome.h"
 
 enum { OPEN_DIRECTORIES = 8 };

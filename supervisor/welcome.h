@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "supervisor/config/settings.h"
+#include "common/config/settings.h"
 
 /* True if the path needs no quotes. */
 bool welcome_is_plain(const char *path);

@@ -25,9 +25,9 @@
 #include "client/gateway/site.h"
 #include "client/shared/tool.h"
 #include "common/channel.h"
+#include "common/config/gateway_rules.h"
 #include "common/container.h"
 #include "supervisor/clients/endpoint.h"
-#include "supervisor/config/gateway_rules.h"
 #include "supervisor/process.h"
 #include "supervisor/status/notify.h"
 

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "supervisor/config/settings.h"
+#include "common/config/settings.h"
 
 struct endpoint {
 	int descriptor;		/* listening, non-blocking, close-on-exec; -1 when somebody else has taken it over */

@@ -15,10 +15,10 @@
 
 #include "common/channel.h"
 #include "common/clock.h"
+#include "common/config/gateway_rules.h"
 #include "common/log.h"
 #include "common/roster.h"
 #include "supervisor/clients/listener.h"
-#include "supervisor/config/gateway_rules.h"
 #include "supervisor/workers/heartbeat.h"
 #include "supervisor/workers/restart.h"
 #include "supervisor/workers/spawn.h"

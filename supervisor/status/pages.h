@@ -9,9 +9,9 @@
 #include <stdint.h>
 
 #include "common/board.h"
+#include "common/config/pending.h"
 #include "common/topics.h"
 #include "supervisor/clients/gateway.h"
-#include "supervisor/config/pending.h"
 #include "supervisor/workers/replace.h"
 #include "supervisor/workers/restart.h"
 

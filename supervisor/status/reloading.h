@@ -5,7 +5,7 @@
 #ifndef SUPERVISOR_RELOADING_H
 #define SUPERVISOR_RELOADING_H
 
-#include "supervisor/config/reload.h"
+#include "common/config/reload.h"
 #include "supervisor/status/notify.h"
 #include "supervisor/workers/orders.h"
 

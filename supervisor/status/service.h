@@ -10,7 +10,7 @@
 #include "supervisor/workers/crew.h"
 #include "supervisor/clients/handover.h"
 #include "supervisor/status/notify.h"
-#include "supervisor/config/pending.h"
+#include "common/config/pending.h"
 
 struct event_base;
 struct service;

@@ -10,7 +10,7 @@
 #include "common/channel.h"
 #include "common/topics.h"
 #include "supervisor/workers/boards.h"
-#include "supervisor/config/settings.h"
+#include "common/config/settings.h"
 
 /* All borrowed. */
 struct setup {

@@ -3,7 +3,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "supervisor/config/settings.h"
+#include "common/config/settings.h"
 #include "tests/fuzz/fuzz_target.h"
 
 int

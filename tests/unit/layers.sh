@@ -7,16 +7,16 @@ set -u
 . "$(dirname "$0")/../kit/shell.sh"
 top=$(cd "$(dirname "$0")/../.." && pwd)
 
-# What each folder may include besides itself and common/, as a regular expression.
+# What each folder may include besides itself and the top of common/, as a regular expression.
 declare -A may_include=(
-	[common]='common/'
-	[supervisor]='supervisor/|event2/'
-	[supervisor/config]='ini.h'
-	[supervisor/workers]='supervisor/config/settings.h|event2/'
-	[supervisor/clients]='supervisor/(workers/|config/(settings|gateway_rules).h)|event2/'
-	[supervisor/status]='supervisor/(config|workers|clients)/|event2/'
+	[common]='$'
+	[common/config]='ini.h'
+	[supervisor]='supervisor/|common/|event2/'
+	[supervisor/workers]='common/config/settings.h|event2/'
+	[supervisor/clients]='supervisor/workers/|common/config/(settings|gateway_rules).h|event2/'
+	[supervisor/status]='supervisor/(workers|clients)/|common/config/|event2/'
 	[worker]='worker/|event2/'
-	[worker/storage]='common/'
+	[worker/storage]='$'
 	[worker/recovery]='worker/storage/'
 	[worker/requests]='worker/(storage|recovery)/'
 	[worker/loop]='worker/(requests/|storage/slice.h)|event2/'
@@ -30,10 +30,10 @@ declare -A may_include=(
 	[client/backup]='worker/(storage|recovery)/|client/shared/'
 	[client/bench]='logbroker.h|client/shared/'
 	[client/shipper]='logbroker.h'
-	[client/gateway]='client/shared/|logbroker|supervisor/(config/|clients/endpoint.h|process.h|status/notify.h)|event2/'
+	[client/gateway]='client/shared/|logbroker|common/config/|supervisor/(clients/endpoint.h|process.h|status/notify.h)|event2/'
 	[client/kafka]='librdkafka/'
 	[client/kafka/mirror]='client/kafka/[a-z]*[.]h|librdkafka/|logbroker.h'
-	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|supervisor/(config/|clients/endpoint.h|process.h|status/notify.h)|worker/(recovery/stop_marker|storage/(file|segment)).h|event2/'
+	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|common/config/|supervisor/(clients/endpoint.h|process.h|status/notify.h)|worker/(recovery/stop_marker|storage/(file|segment)).h|event2/'
 	[client/examples]='logbroker|event2/'
 )
 
@@ -44,7 +44,7 @@ expect_nothing() {
 
 folder_keeps_its_rules() {
 	cd "$top"
-	awk -F '["<>]' -v allowed="^(common/|$1/[^/]*$|${may_include[$1]})" \
+	awk -F '["<>]' -v allowed="^(common/[^/]*$|$1/[^/]*$|${may_include[$1]})" \
 	    '/^#include ("|<(event2|ini\.h|logbroker|librdkafka))/ && $2 !~ allowed { print FILENAME " may not include " $2 }' "$1"/*.[ch] |
 	    expect_nothing
 	[ "$(find "$1" -maxdepth 1 -name '*.c' | wc -l)" -le 30 ]

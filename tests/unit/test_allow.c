@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "supervisor/config/allow.h"
+#include "common/config/allow.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 

@@ -1,5 +1,5 @@
 /* The limits in faked cgroup trees, and the settings that follow from them. Each test has a directory of its own. */
-#include "supervisor/config/cgroup.h"
+#include "common/config/cgroup.h"
 
 #include <sched.h>
 #include <stdlib.h>
@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "supervisor/config/placement.h"
-#include "supervisor/config/reload.h"
+#include "common/config/placement.h"
+#include "common/config/reload.h"
 #include "tests/kit/unit.h"
 
 #define MIB INT64_C(1048576)

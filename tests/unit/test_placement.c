@@ -1,5 +1,5 @@
 /* Dealing partitions out to groups. */
-#include "supervisor/config/placement.h"
+#include "common/config/placement.h"
 
 #include <check.h>
 #include <errno.h>

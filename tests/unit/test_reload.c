@@ -2,7 +2,7 @@
  * A changed broker.ini against the settings in force: each key's class, what is told, what is taken over and what is not.
  * In a directory of its own, which each test begins with the file `first`.
  */
-#include "supervisor/config/reload.h"
+#include "common/config/reload.h"
 
 #include <check.h>
 #include <errno.h>
@@ -11,11 +11,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/config/cgroup.h"
+#include "common/config/defaults.h"
+#include "common/config/gateway_rules.h"
+#include "common/config/placement.h"
 #include "common/log.h"
-#include "supervisor/config/cgroup.h"
-#include "supervisor/config/defaults.h"
-#include "supervisor/config/gateway_rules.h"
-#include "supervisor/config/placement.h"
 #include "tests/kit/unit.h"
 
 #define FILE_NAME "broker.ini"

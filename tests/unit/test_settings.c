@@ -3,7 +3,7 @@
  * silently for something else. Runs in a directory of its own; compares man/broker.ini.5 and etc/broker.ini (found by
  * $srcdir, else in the directory it was started in) with what the program knows.
  */
-#include "supervisor/config/settings.h"
+#include "common/config/settings.h"
 
 #include <check.h>
 #include <dirent.h>
@@ -17,9 +17,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/config/cgroup.h"
+#include "common/config/defaults.h"
 #include "common/log.h"
-#include "supervisor/config/cgroup.h"
-#include "supervisor/config/defaults.h"
 #include "tests/kit/unit.h"
 
 #define FILE_NAME "broker.ini"

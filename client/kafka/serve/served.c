@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #include "client/kafka/serve/takeover.h"
-#include "supervisor/config/placement.h"
+#include "common/config/placement.h"
 
 enum {
 	REFRESH_MS = 2000,

@@ -7,8 +7,8 @@
 
 #include "client/kafka/exit.h"
 #include "client/kafka/serve/loop.h"
-#include "supervisor/config/address.h"
-#include "supervisor/config/parser.h"
+#include "common/config/address.h"
+#include "common/config/parser.h"
 
 struct settings setup;
 

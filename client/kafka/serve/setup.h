@@ -4,7 +4,7 @@
 
 #include "client/kafka/options.h"
 #include "client/kafka/settings.h"
-#include "supervisor/config/settings.h"
+#include "common/config/settings.h"
 
 extern struct settings setup;
 

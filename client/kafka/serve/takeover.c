@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "client/kafka/serve/loop.h"
-#include "supervisor/config/defaults.h"
+#include "common/config/defaults.h"
 #include "worker/recovery/stop_marker.h"
 #include "worker/storage/file.h"
 #include "worker/storage/segment.h"

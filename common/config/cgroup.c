@@ -1,0 +1,118 @@
+/* See cgroup.h. */
+#include "common/config/cgroup.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+const char *cgroup_process = "/proc/self";
+
+static FILE *
+open_file(const char *directory, const char *name)
+{
+	char path[PATH_MAX];
+
+	return snprintf(path, sizeof(path), "%s/%s", directory, name) < PATH_MAX ? fopen(path, "re") : NULL;
+}
+
+/* Returns the number after the first `label` in the file, or 0. */
+static int64_t
+read_number(const char *directory, const char *name, const char *label)
+{
+	FILE *file = open_file(directory, name);
+	char text[4096] = "", *found;
+
+	if (file == NULL)
+		return 0;
+	found = fread(text, 1, sizeof(text) - 1, file) > 0 ? strstr(text, label) : NULL;
+	fclose(file);
+	return found != NULL ? strtoll(found + strlen(label), NULL, 10) : 0;
+}
+
+/* The kernel writes "no limit" as "max", as -1, or as almost INT64_MAX. */
+static void
+lower_limit(int64_t *limit, int64_t value)
+{
+	if (value > 0 && value < INT64_MAX / 2 && (*limit == 0 || value < *limit))
+		*limit = value;
+}
+
+static void
+read_group(const char *directory, struct cgroup_limits *limits)
+{
+	/* A group has the files of only one version. */
+	int64_t quota = read_number(directory, "cpu.max", "") + read_number(directory, "cpu.cfs_quota_us", "");
+	int64_t period = read_number(directory, "cpu.max", " ") + read_number(directory, "cpu.cfs_period_us", "");
+
+	if (quota > 0 && period > 0)
+		lower_limit(&limits->processors, (quota - 1) / period + 1);
+	lower_limit(&limits->memory_bytes, read_number(directory, "memory.max", ""));
+	lower_limit(&limits->memory_bytes, read_number(directory, "memory.high", ""));
+	lower_limit(&limits->memory_bytes, read_number(directory, "memory.limit_in_bytes", ""));
+	/* This includes the ancestors that a container cannot see. Only v1 has it. */
+	lower_limit(&limits->memory_bytes, read_number(directory, "memory.stat", "hierarchical_memory_limit "));
+}
+
+/* The mount at `point` shows the groups from `root` down. In a container, `root` is often the process's own group. */
+static void
+read_ancestors(const char *group, const char *root, const char *point, struct cgroup_limits *limits)
+{
+	size_t hidden = strcmp(root, "/") == 0 ? 0 : strlen(root);
+	char path[PATH_MAX];
+
+	if (strncmp(group, root, hidden) != 0 || (group[hidden] != '/' && group[hidden] != '\0') ||
+	    strncmp(group + hidden, "/../", 4) == 0 || snprintf(path, sizeof(path), "%s%s/", point, group + hidden) >= PATH_MAX)
+		return;
+	for (char *slash; (slash = strrchr(path + strlen(point), '/')) != NULL;) {
+		*slash = '\0';
+		read_group(path, limits);
+	}
+}
+
+/* mountinfo writes a blank or a backslash as a backslash and three octal digits. */
+static void
+unescape_path(char *path)
+{
+	for (char *at = path; (at = strchr(at, '\\')) != NULL && strlen(at) >= 4; at++) {
+		*at = (char)strtol((char[]){ at[1], at[2], at[3], '\0' }, NULL, 8);
+		memmove(at + 1, at + 4, strlen(at + 4) + 1);
+	}
+}
+
+/*
+ * A line of `groups` is "ID:CONTROLLERS:GROUP". In v2 it has no controllers; in v1 they are among the options of their mount.
+ * "cpu" also matches the mount of cpuset, which has none of the files.
+ */
+static void
+read_mount(const char *mount, FILE *groups, struct cgroup_limits *limits)
+{
+	const char *type = strstr(mount, " - cgroup");
+	char root[4096], point[4096], line[4096], controllers[256], group[4096];
+
+	if (type == NULL || sscanf(mount, "%*s %*s %*s %4095s %4095s", root, point) != 2)
+		return;
+	unescape_path(root);
+	unescape_path(point);
+	rewind(groups);
+	while (fgets(line, sizeof(line), groups) != NULL)
+		if (strstr(type, " - cgroup2 ") == type ? sscanf(line, "0::%4095[^\n]", group) == 1 :
+		    sscanf(line, "%*[0-9]:%255[^:]:%4095[^\n]", controllers, group) == 2 && strstr(type, controllers) != NULL)
+			read_ancestors(group, root, point, limits);
+}
+
+struct cgroup_limits
+cgroup_read_limits(void)
+{
+	FILE *mounts = open_file(cgroup_process, "mountinfo"), *groups = open_file(cgroup_process, "cgroup");
+	struct cgroup_limits limits = { 0 };
+	char line[4096];
+
+	while (mounts != NULL && groups != NULL && fgets(line, sizeof(line), mounts) != NULL)
+		read_mount(line, groups, &limits);
+	if (mounts != NULL)
+		fclose(mounts);
+	if (groups != NULL)
+		fclose(groups);
+	return limits;
+}

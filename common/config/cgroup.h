@@ -1,0 +1,18 @@
+/* The limits of this process's control groups and their ancestors, in cgroup v1 and v2. Knows nothing of the settings. */
+#ifndef COMMON_CGROUP_H
+#define COMMON_CGROUP_H
+
+#include <stdint.h>
+
+/* 0 means that there is no limit, or that it cannot be read. */
+struct cgroup_limits {
+	int64_t memory_bytes;
+	int64_t processors;	/* the CPU quota, rounded up */
+};
+
+/* "/proc/self". Tests set another directory with the files cgroup and mountinfo. */
+extern const char *cgroup_process;
+
+struct cgroup_limits cgroup_read_limits(void);
+
+#endif

@@ -1,0 +1,127 @@
+/* Every key of broker.ini with its default and its limits; see defaults.h. */
+#include "common/config/defaults.h"
+
+#include <fcntl.h>
+#include <sched.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/config/settings.h"
+#include "common/log.h"
+
+#define KIB INT64_C(1024)
+#define MIB (1024 * KIB)
+#define GIB (1024 * MIB)
+#define TIB (1024 * GIB)
+#define SECOND_MS INT64_C(1000)
+#define SECOND_US INT64_C(1000000)
+#define DAY_MS (86400 * SECOND_MS)
+#define DAY_US (86400 * SECOND_US)
+#define MEMBER(type, name) offsetof(struct type, name), sizeof(((struct type *)0)->name)
+#define BROKER(name) IN_BROKER, MEMBER(settings, name)
+#define BROKER_TEXT IN_BROKER, 0, 0
+#define LOG(name) IN_LOG, MEMBER(log_settings, name)
+#define GATEWAY(name) IN_GATEWAY, MEMBER(settings, name)
+#define TOPIC(name) IN_TOPIC, MEMBER(settings_topic, name)
+
+/* name, default, { kind, minimum, maximum, words }, what a change needs, section and member */
+static const struct key keys[] = {
+	[KEY_GROUP] = { "group", NULL, { VALUE_COUNT, 0, TOPICS_GROUPS_MAX - 1, NULL }, CHANGES_WITH_SERVICE, TOPIC(group) },
+
+	[KEY_LISTEN] = { "listen", "127.0.0.1:9092", { VALUE_ADDRESSES, 0, 0, NULL }, CHANGES_WITH_SERVICE, BROKER_TEXT },
+	[KEY_DATA_DIR] = { "data_dir", "/var/lib/logbroker", { VALUE_PATH, 0, 0, NULL }, CHANGES_WITH_SERVICE, BROKER_TEXT },
+	[KEY_WORKERS] = { "workers", "auto", { VALUE_COUNT, 1, TOPICS_GROUPS_MAX, "auto" }, CHANGES_WITH_SERVICE,
+	    BROKER(workers_asked) },
+	[KEY_CONTROL] = { "control", NULL, { VALUE_SOCKET_PATH, 0, 0, "off" }, CHANGES_WITH_SERVICE, BROKER_TEXT },
+	[KEY_HTTP] = { "http", "127.0.0.1:9093", { VALUE_ADDRESS, 0, 0, "off" }, CHANGES_WITH_SERVICE, BROKER_TEXT },
+	[KEY_MAX_CONNECTIONS] = { "max_connections", "10000", { VALUE_COUNT, 1, 1000000, NULL }, CHANGES_AT_ONCE,
+	    BROKER(max_connections) },
+	[KEY_MAX_FRAME_BYTES] = { "max_frame_bytes", "8MiB", { VALUE_SIZE, KIB, GIB, NULL }, CHANGES_WITH_WORKERS,
+	    BROKER(max_frame_bytes) },
+	[KEY_BUFFER_BYTES] = { "buffer_bytes", "256MiB", { VALUE_SIZE, 4 * KIB, TIB, NULL }, CHANGES_WITH_WORKERS,
+	    BROKER(buffer_bytes) },
+	{ "max_fetch_wait", "60s", { VALUE_TIME_MS, 1, DAY_MS, NULL }, CHANGES_WITH_WORKERS, BROKER(max_fetch_wait_ms) },
+	{ "request_timeout", "30s", { VALUE_TIME_MS, 1, DAY_MS, NULL }, CHANGES_WITH_WORKERS, BROKER(request_timeout_ms) },
+	{ "idle_timeout", "off", { VALUE_TIME_MS, 1, 365 * DAY_MS, "off" }, CHANGES_WITH_WORKERS, BROKER(idle_timeout_ms) },
+	{ "drain_timeout", "10s", { VALUE_TIME_MS, 1, DAY_MS, NULL }, CHANGES_WITH_WORKERS, BROKER(drain_timeout_ms) },
+	{ "log_level", "info", { VALUE_CHOICE, 0, 0, "error|warning|info|debug" }, CHANGES_WITH_WORKERS, BROKER(log_level) },
+
+	{ "write_mode", "file", { VALUE_CHOICE, 0, 0, "file|mapped" }, CHANGES_WITH_WORKERS, LOG(write_mode) },
+	{ "record_format", "crc32c", { VALUE_CHOICE, 0, 0, "plain|crc32c" }, CHANGES_WITH_SERVICE, LOG(record_format) },
+	[KEY_SEGMENT_BYTES] = { "segment_bytes", "512MiB", { VALUE_SIZE, KIB, TIB, "auto" }, CHANGES_WITH_WORKERS,
+	    LOG(segment_bytes) },
+	{ "segment_age", "off", { VALUE_TIME_MS, SECOND_MS, 36500 * DAY_MS, "off" }, CHANGES_WITH_WORKERS, LOG(segment_age_ms) },
+	{ "index_interval_bytes", "4KiB", { VALUE_SIZE, 64, GIB, NULL }, CHANGES_WITH_WORKERS, LOG(index_interval_bytes) },
+	{ "flush_interval", "1s", { VALUE_TIME_US, 1000, DAY_US, "off" }, CHANGES_WITH_WORKERS, LOG(flush_interval_us) },
+	{ "flush_records", "off", { VALUE_COUNT, 1, INT32_MAX, "off" }, CHANGES_WITH_WORKERS, LOG(flush_records) },
+	{ "visibility", "written", { VALUE_CHOICE, 0, 0, "written|durable" }, CHANGES_WITH_WORKERS, LOG(visibility) },
+	{ "retention_bytes", "off", { VALUE_SIZE, 1, 1024 * 1024 * TIB, "off" }, CHANGES_WITH_WORKERS, LOG(retention_bytes) },
+	{ "retention_age", "off", { VALUE_TIME_MS, SECOND_MS, 36500 * DAY_MS, "off" }, CHANGES_WITH_WORKERS,
+	    LOG(retention_age_ms) },
+	{ "retention_check_interval", "30s", { VALUE_TIME_MS, 1, DAY_MS, NULL }, CHANGES_WITH_WORKERS,
+	    LOG(retention_check_interval_ms) },
+	[KEY_ALLOW_READ] = { "allow_read", "all", { VALUE_ACCESS, 0, 0, NULL }, CHANGES_WITH_WORKERS, LOG(allow_read) },
+	[KEY_ALLOW_WRITE] = { "allow_write", "all", { VALUE_ACCESS, 0, 0, NULL }, CHANGES_WITH_WORKERS, LOG(allow_write) },
+	[KEY_CONTENT_TYPE] = { "content_type", "text/plain", { VALUE_MEDIA_TYPE, 0, 0, NULL }, CHANGES_AT_ONCE, IN_LOG, 0, 0 },
+
+	[KEY_GATEWAY_LISTEN] = { "listen", "off", { VALUE_ADDRESSES, 0, 0, "off" }, CHANGES_WITH_SERVICE, IN_GATEWAY, 0, 0 },
+	[KEY_ALLOW_ORIGIN] = { "allow_origin", "none", { VALUE_ORIGINS, 0, 0, "none" }, CHANGES_AT_ONCE, GATEWAY(allow_origin) },
+	[KEY_ALLOW_HOST] = { "allow_host", "none", { VALUE_HOSTS, 0, 0, "none" }, CHANGES_AT_ONCE, GATEWAY(allow_host) },
+	[KEY_IGNORE_PARAMETERS] = { "ignore_parameters", "none", { VALUE_PARAMETERS, 0, 0, "none" }, CHANGES_AT_ONCE,
+	    GATEWAY(ignore_parameters) },
+	[KEY_GATEWAY_BUFFER_BYTES] = { "buffer_bytes", "256MiB", { VALUE_SIZE, 64 * MIB, TIB, NULL }, CHANGES_AT_ONCE,
+	    GATEWAY(gateway_buffer_bytes) },
+};
+
+_Static_assert(sizeof(keys) / sizeof(keys[0]) == KEY_COUNT, "KEY_COUNT is the number of rows");
+_Static_assert(LOG_ERROR == 0 && LOG_WARNING == 1 && LOG_INFO == 2 && LOG_DEBUG == 3, "log_level's words are in order");
+_Static_assert(LOG_WRITE_FILE == 0 && LOG_WRITE_MAPPED == 1, "write_mode's words are in order");
+_Static_assert(LOG_VISIBLE_WRITTEN == 0 && LOG_VISIBLE_DURABLE == 1, "visibility's words are in order");
+_Static_assert(RECORD_PLAIN == 0 && RECORD_CRC32C == 1, "record_format's words are in order");
+
+const struct key *
+defaults_key(int index)
+{
+	return &keys[index];
+}
+
+void
+defaults_store(void *base, const struct key *key, int64_t number)
+{
+	int32_t small = (int32_t)number;
+
+	memcpy((char *)base + key->offset, key->size == sizeof(small) ? (void *)&small : &number, key->size);
+}
+
+void
+defaults_copy(void *base, const void *from_base, const struct key *key)
+{
+	memcpy((char *)base + key->offset, (const char *)from_base + key->offset, key->size);
+}
+
+/* How many processors this process may use. */
+int32_t
+defaults_count_workers(void)
+{
+	for (int most = 1024; most <= 1024 * 1024; most *= 4) {
+		size_t size = CPU_ALLOC_SIZE(most);
+		cpu_set_t *set = CPU_ALLOC(most);
+		int count = 0;
+
+		if (set != NULL && sched_getaffinity(0, size, set) == 0)
+			count = CPU_COUNT_S(size, set);
+		CPU_FREE(set);
+		if (count > 0)
+			return count < TOPICS_GROUPS_MAX ? count : TOPICS_GROUPS_MAX;
+	}
+	return 1;
+}
+
+char *
+defaults_find_control(const char *data_dir)
+{
+	bool has_run_dir = faccessat(AT_FDCWD, "/run/logbroker/.", W_OK | X_OK, AT_EACCESS) == 0;
+	char *path;
+
+	return asprintf(&path, "%s/control.sock", has_run_dir ? "/run/logbroker" : data_dir) < 0 ? NULL : path;
+}

@@ -1,0 +1,298 @@
+/* Checks combinations of values, and derives the settings that depend on others. The defaults are in defaults.c. */
+#include "common/config/settings.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/config/address.h"
+#include "common/config/cgroup.h"
+#include "common/config/defaults.h"
+#include "common/config/parser.h"
+
+enum {
+	MIB = 1024 * 1024,
+	BUFFER_MAX_BYTES = 256 * MIB,	/* both defaults in defaults.c */
+	WORKER_BYTES = 96 * MIB,	/* a worker with the largest default frames, and its share of the gateway */
+};
+
+static void
+check_buffer(const struct settings *settings, struct problems *problems)
+{
+	const struct settings_source *buffer = &settings->sources[KEY_BUFFER_BYTES], *frame = &settings->sources[KEY_MAX_FRAME_BYTES];
+	char texts[3][32];
+
+	if (buffer->text == NULL || frame->text == NULL || settings->buffer_bytes / 4 >= settings->max_frame_bytes)
+		return;
+	value_print_size(settings->buffer_bytes, texts[0], sizeof(texts[0]));
+	value_print_size(settings->max_frame_bytes, texts[1], sizeof(texts[1]));
+	value_print_size(4 * settings->max_frame_bytes, texts[2], sizeof(texts[2]));
+	problems_add(problems, buffer->line != 0 ? buffer->line : frame->line,
+	    "buffer_bytes: %s%s is less than four frames of max_frame_bytes, %s%s (raise it to at least %s)", texts[0],
+	    buffer->line != 0 ? "" : ", the default,", texts[1], frame->line != 0 ? "" : ", the default", texts[2]);
+}
+
+/* No more workers than partitions, but a group that a topic asks for has its worker. */
+static int32_t
+effective_workers(const struct settings *settings)
+{
+	int64_t partitions = 0;
+	int32_t least_workers = 1;
+
+	for (int32_t i = 0; i < settings->topic_count; i++) {
+		partitions += settings->topics[i].partition_count;
+		if (settings->topics[i].group >= least_workers)
+			least_workers = settings->topics[i].group + 1;
+	}
+	if (partitions > least_workers)
+		least_workers = partitions < TOPICS_GROUPS_MAX ? (int32_t)partitions : TOPICS_GROUPS_MAX;
+	return settings->workers_asked < least_workers ? settings->workers_asked : least_workers;
+}
+
+/* A limit lowers `workers = auto`, but not below what the groups need. */
+static void
+limit_workers(struct settings *settings, int64_t allowed, const char *reason)
+{
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		if (settings->topics[i].group >= allowed) {
+			allowed = settings->topics[i].group + 1;
+			reason = "a group needs them";
+		}
+	if (allowed < settings->workers_asked) {
+		settings->workers_asked = (int32_t)allowed;
+		settings->workers_reason = reason;
+	}
+}
+
+static void
+derive_workers(struct settings *settings, int64_t quota, struct problems *problems)
+{
+	bool automatic = settings->workers_asked == 0;
+	int32_t asked = automatic ? defaults_count_workers() : settings->workers_asked;
+
+	settings->workers_asked = asked;
+	settings->workers_reason = automatic ? "one for each processor" : NULL;
+	if (automatic && quota > 0)
+		limit_workers(settings, quota, "the CPU quota allows no more");
+	if (automatic && settings->memory_limit > 0)
+		limit_workers(settings, MAX(settings->memory_limit / WORKER_BYTES, 1), "the memory limit allows no more");
+	settings->workers = effective_workers(settings);
+	for (int32_t i = 0; i < settings->topic_count && settings->sources[KEY_WORKERS].text != NULL; i++) {
+		const struct settings_topic *topic = &settings->topics[i];
+
+		if (topic->group >= asked)
+			problems_add(problems, topic->sources[KEY_GROUP].line,
+			    "group: '%d' is not below workers, which is %d%s (allowed: 0 to %d, or raise workers to %d)",
+			    topic->group, asked, automatic ? ", the number of processors" : "", asked - 1, topic->group + 1);
+	}
+}
+
+static void
+derive_control(struct settings *settings, struct problems *problems)
+{
+	struct settings_source *source = &settings->sources[KEY_CONTROL];
+
+	if (source->line != 0 || settings->data_dir == NULL)
+		return;
+	settings->control = source->text = problems_check_memory(problems, defaults_find_control(settings->data_dir));
+	if (settings->control != NULL && strlen(settings->control) > VALUE_SOCKET_PATH_MAX)
+		problems_add(problems, settings->sources[KEY_DATA_DIR].line,
+		    "data_dir: '%s', the default control socket, is too long for a Unix socket "
+		    "(set control to a path of at most %d bytes, or to off)", settings->control, VALUE_SOCKET_PATH_MAX);
+}
+
+static bool
+is_set(const struct settings_source *sources, int key)
+{
+	return sources != NULL && sources[key].line != 0;
+}
+
+static int64_t
+choose_buffer(int64_t share, int64_t least)
+{
+	return MIN(MAX(share / MIB * MIB, least), BUFFER_MAX_BYTES);
+}
+
+/* From a limit of 256 MiB on, a quarter is left for staged records, copies of batches and the kernel. */
+void
+settings_fit_buffers(struct settings *settings, int32_t workers)
+{
+	int64_t limit = settings->memory_limit;
+
+	if (limit > 0 && !is_set(settings->sources, KEY_BUFFER_BYTES))
+		settings->buffer_bytes = choose_buffer(limit / 2 / MAX(workers, 1), MAX(4 * settings->max_frame_bytes, MIB));
+	if (limit > 0 && !is_set(settings->sources, KEY_GATEWAY_BUFFER_BYTES))
+		settings->gateway_buffer_bytes = choose_buffer(limit / 4, defaults_key(KEY_GATEWAY_BUFFER_BYTES)->rule.min);
+}
+
+/* With retention_bytes, the default of segment_bytes is auto. */
+static void
+derive_segments(struct settings *settings)
+{
+	if (is_set(settings->sources, KEY_SEGMENT_BYTES))
+		return;
+	if (settings->log.retention_bytes > 0)
+		settings->log.segment_bytes = 0;
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		if (settings->topics[i].log.retention_bytes > 0 && !is_set(settings->topics[i].sources, KEY_SEGMENT_BYTES))
+			settings->topics[i].log.segment_bytes = 0;
+}
+
+static bool
+is_among(const struct settings_address *address, const struct settings_address *list, int count)
+{
+	for (int i = 0; i < count; i++)
+		if (address_collides(address, &list[i]))
+			return true;
+	return false;
+}
+
+static void
+check_addresses(const struct settings *settings, struct problems *problems)
+{
+	int line = settings->sources[KEY_LISTEN].line, http_line = settings->sources[KEY_HTTP].line;
+
+	for (int i = 0; i < settings->listen_count; i++) {
+		const struct settings_address *address = &settings->listen[i];
+
+		if (is_among(address, settings->listen, i))
+			problems_add(problems, line, "listen: '%s' is listed twice (remove one)", address->text);
+		if (address->path != NULL && settings->control != NULL && strcmp(settings->control, address->path) == 0)
+			problems_add(problems, settings->sources[KEY_CONTROL].line,
+			    "control: '%s' is also in listen (use another path)", settings->control);
+	}
+	if (settings->http.text != NULL && is_among(&settings->http, settings->listen, settings->listen_count))
+		problems_add(problems, http_line != 0 ? http_line : line,
+		    "http: '%s' is also in listen (use another port)", settings->http.text);
+}
+
+/* Returns the name of what else binds to address `i` of [gateway], or NULL. */
+static const char *
+find_rival(const struct settings *settings, int i)
+{
+	const struct settings_address *address = &settings->gateway_listen[i];
+
+	if (is_among(address, settings->listen, settings->listen_count))
+		return "listen of [broker]";
+	if (settings->http.text != NULL && address_collides(address, &settings->http))
+		return "http of [broker]";
+	if (address->path != NULL && settings->control != NULL && strcmp(settings->control, address->path) == 0)
+		return "control of [broker]";
+	return is_among(address, settings->gateway_listen, i) ? "an earlier entry" : NULL;
+}
+
+static void
+check_gateway(const struct settings *settings, struct problems *problems)
+{
+	int line = settings->sources[KEY_GATEWAY_LISTEN].line;
+
+	if (settings->gateway_listen_count > GATEWAY_LISTENERS_MAX)
+		problems_add(problems, line, "listen: %d addresses are too many for the gateway (allowed: up to %d)",
+		    settings->gateway_listen_count, GATEWAY_LISTENERS_MAX);
+	for (int i = 0; i < settings->gateway_listen_count; i++) {
+		const char *rival = find_rival(settings, i);
+
+		if (rival != NULL)
+			problems_add(problems, line, "listen: '%s' is already used by %s (give the gateway another address)",
+			    settings->gateway_listen[i].text, rival);
+	}
+}
+
+int
+settings_read(const char *path, struct settings *settings, FILE *errors)
+{
+	struct problems problems = { 0 };
+
+	memset(settings, 0, sizeof(*settings));
+	if (parser_read(path, settings, &problems) == 0) {
+		struct cgroup_limits limits = cgroup_read_limits();
+
+		settings->memory_limit = limits.memory_bytes;
+		check_buffer(settings, &problems);
+		check_addresses(settings, &problems);
+		derive_workers(settings, limits.processors, &problems);
+		settings_fit_buffers(settings, settings->workers);
+		derive_control(settings, &problems);
+		check_gateway(settings, &problems);
+		derive_segments(settings);
+	}
+	if (problems.count > 0 || problems.no_memory)
+		settings_free(settings);
+	return problems_report(&problems, path, errors);
+}
+
+bool
+settings_is_mistake(int error)
+{
+	return error == EINVAL || error == ENOENT || error == EACCES || error == EISDIR || error == ENOTDIR || error == ELOOP ||
+	    error == ENAMETOOLONG;
+}
+
+/* `topic` is NULL for [log]. */
+static void
+warn_of_retention(const struct log_settings *log, const char *topic, const char *path, FILE *warnings)
+{
+	char segment[32], retention[32];
+
+	if (log->retention_bytes == 0 || log->segment_bytes <= log->retention_bytes)
+		return;
+	value_print_size(log->segment_bytes, segment, sizeof(segment));
+	value_print_size(log->retention_bytes, retention, sizeof(retention));
+	fprintf(warnings, "%s: [%s%s]: segment_bytes (%s) exceeds retention_bytes (%s); segments are removed whole, "
+	    "so a partition can exceed the limit by %s (set segment_bytes = auto)\n", path, topic != NULL ? "topic " : "log",
+	    topic != NULL ? topic : "", segment, retention, segment);
+}
+
+static void
+warn_of_memory(const struct settings *settings, const char *path, FILE *warnings)
+{
+	int64_t workers = settings->buffer_bytes * settings->workers;
+	int64_t gateway = settings->gateway_listen_count > 0 ? settings->gateway_buffer_bytes : 0;
+
+	if (settings->memory_limit > 0 && workers + gateway > settings->memory_limit)
+		fprintf(warnings, "%s: the memory limit is %lldMiB, but buffers can take %lldMiB, so the kernel may kill a process under "
+		    "load (raise the limit, or lower %sbuffer_bytes and max_frame_bytes%s)\n", path,
+		    (long long)(settings->memory_limit / MIB), (long long)howmany(workers + gateway, MIB),
+		    settings->workers > 1 ? "workers, or " : "", gateway > 0 ? ", or set listen = off in [gateway]" : "");
+}
+
+void
+settings_warn(const struct settings *settings, const char *path, FILE *warnings)
+{
+	bool inherited = false;
+
+	for (int32_t i = 0; i < settings->topic_count; i++) {
+		const struct log_settings *log = &settings->topics[i].log;
+
+		if (log->segment_bytes == settings->log.segment_bytes && log->retention_bytes == settings->log.retention_bytes)
+			inherited = true;
+		else
+			warn_of_retention(log, settings->topics[i].name, path, warnings);
+	}
+	if (inherited)
+		warn_of_retention(&settings->log, NULL, path, warnings);
+	warn_of_memory(settings, path, warnings);
+}
+
+const char *
+settings_find_open_topic(const struct settings *settings)
+{
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		if (!is_set(settings->sources, KEY_ALLOW_WRITE) && !is_set(settings->topics[i].sources, KEY_ALLOW_WRITE))
+			return settings->topics[i].name;
+	return NULL;
+}
+
+void
+settings_free(struct settings *settings)
+{
+	address_free_list(settings->listen, settings->listen_count);
+	address_free_list(settings->gateway_listen, settings->gateway_listen_count);
+	free(settings->http.text);
+	parser_free_sources(settings->sources);
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		parser_free_sources(settings->topics[i].sources);
+	free(settings->topics);
+	memset(settings, 0, sizeof(*settings));
+}
