@@ -8,7 +8,7 @@ AM_LDFLAGS = -pthread -static
 
 sbin_PROGRAMS = logsupervisor
 logsupervisor_CPPFLAGS = $(AM_CPPFLAGS) -DLIBEXECDIR='"$(pkglibexecdir)"' -DSBINDIR='"$(sbindir)"'
-logsupervisor_LDADD = libsupervisor.a libconfig.a libcommon.a $(EVENT_LIBS) $(INIH_LIBS)
+logsupervisor_LDADD = libsupervisor.a libservice.a libconfig.a libcommon.a $(EVENT_LIBS) $(INIH_LIBS)
 
 pkglibexec_PROGRAMS = logworker
 logworker_LDADD = libworker.a libstorage.a libcommon.a $(EVENT_LIBS)
@@ -20,7 +20,7 @@ logbroker_SOURCES =
 logbroker_LDADD = libclient.a liboffline.a libstorage.a liblogbroker.la libcommon.a
 
 # Archives, so that tests can link single modules.
-noinst_LIBRARIES = libcommon.a libconfig.a libstorage.a libworker.a libsupervisor.a liboffline.a libclient.a
+noinst_LIBRARIES = libcommon.a libconfig.a libservice.a libstorage.a libworker.a libsupervisor.a liboffline.a libclient.a
 libcommon_a_SOURCES =
 libstorage_a_SOURCES =
 libworker_a_SOURCES =
@@ -36,6 +36,7 @@ EXTRA_DIST = COPYING HACKING NEWS README quickstart runtests .ci/run .clang-tidy
 
 include common/Makefile.inc
 include common/config/Makefile.inc
+include common/service/Makefile.inc
 include supervisor/Makefile.inc
 include supervisor/workers/Makefile.inc
 include supervisor/clients/Makefile.inc

@@ -7,7 +7,7 @@
 #include <sysexits.h>
 
 #include "common/log.h"
-#include "supervisor/clients/sandbox.h"
+#include "common/service/sandbox.h"
 
 /* Lines for the log, or for plain stderr. */
 struct messages {

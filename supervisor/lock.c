@@ -12,7 +12,7 @@
 #include "common/lockfile.h"
 #include "common/log.h"
 #include "common/room.h"
-#include "supervisor/clients/sandbox.h"
+#include "common/service/sandbox.h"
 
 /*
  * Forces the name of the data directory, at each start: it may have been made just before a crash of an earlier one, and

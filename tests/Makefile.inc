@@ -5,8 +5,8 @@ suites =
 test_scripts =
 test_helpers =
 
-LDADD = tests/kit/libkit.a libworker.a liboffline.a libsupervisor.a libconfig.a libstorage.a liblogbroker-event.la liblogbroker.la \
-	libcommon.a $(EVENT_LIBS) $(INIH_LIBS) $(CHECK_LIBS)
+LDADD = tests/kit/libkit.a libworker.a liboffline.a libsupervisor.a libservice.a libconfig.a libstorage.a \
+	liblogbroker-event.la liblogbroker.la libcommon.a $(EVENT_LIBS) $(INIH_LIBS) $(CHECK_LIBS)
 check_PROGRAMS = $(test_helpers)
 if HAVE_CHECK
 check_PROGRAMS += $(slow_suites) $(suites) $(replay_programs)

@@ -27,9 +27,9 @@
 #include "common/channel.h"
 #include "common/config/gateway_rules.h"
 #include "common/container.h"
-#include "supervisor/clients/endpoint.h"
-#include "supervisor/process.h"
-#include "supervisor/status/notify.h"
+#include "common/service/endpoint.h"
+#include "common/service/notify.h"
+#include "common/service/process.h"
 
 enum { SWEEP_MS = 1000, STOP_CHECK_MS = 10, UPLINK_DESCRIPTORS = 512, REUSED_BYTES = 4 * 1024 * 1024 };
 

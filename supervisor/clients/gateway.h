@@ -8,7 +8,7 @@
 #include <stdbool.h>
 
 #include "common/gateway.h"
-#include "supervisor/clients/endpoint.h"
+#include "common/service/endpoint.h"
 #include "supervisor/clients/handover.h"
 
 struct event_base;

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-#include "supervisor/clients/endpoint.h"
+#include "common/service/endpoint.h"
 #include "supervisor/workers/reserve.h"
 
 struct event_base;

@@ -6,7 +6,7 @@
 #define SUPERVISOR_RELOADING_H
 
 #include "common/config/reload.h"
-#include "supervisor/status/notify.h"
+#include "common/service/notify.h"
 #include "supervisor/workers/orders.h"
 
 /*

@@ -9,7 +9,7 @@
 #include "supervisor/workers/boards.h"
 #include "supervisor/workers/crew.h"
 #include "supervisor/clients/handover.h"
-#include "supervisor/status/notify.h"
+#include "common/service/notify.h"
 #include "common/config/pending.h"
 
 struct event_base;

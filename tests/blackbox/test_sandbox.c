@@ -4,7 +4,7 @@
 
 #include "tests/kit/admin.h"
 #include "tests/kit/procs.h"
-#include "supervisor/clients/sandbox.h"
+#include "common/service/sandbox.h"
 #include "tests/kit/unit.h"
 
 static const struct {

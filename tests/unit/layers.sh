@@ -11,10 +11,11 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 declare -A may_include=(
 	[common]='$'
 	[common/config]='ini.h'
+	[common/service]='common/config/settings.h'
 	[supervisor]='supervisor/|common/|event2/'
 	[supervisor/workers]='common/config/settings.h|event2/'
-	[supervisor/clients]='supervisor/workers/|common/config/(settings|gateway_rules).h|event2/'
-	[supervisor/status]='supervisor/(workers|clients)/|common/config/|event2/'
+	[supervisor/clients]='supervisor/workers/|common/config/(settings|gateway_rules).h|common/service/endpoint.h|event2/'
+	[supervisor/status]='supervisor/(workers|clients)/|common/|event2/'
 	[worker]='worker/|event2/'
 	[worker/storage]='$'
 	[worker/recovery]='worker/storage/'
@@ -30,10 +31,10 @@ declare -A may_include=(
 	[client/backup]='worker/(storage|recovery)/|client/shared/'
 	[client/bench]='logbroker.h|client/shared/'
 	[client/shipper]='logbroker.h'
-	[client/gateway]='client/shared/|logbroker|common/config/|supervisor/(clients/endpoint.h|process.h|status/notify.h)|event2/'
+	[client/gateway]='client/shared/|logbroker|common/|event2/'
 	[client/kafka]='librdkafka/'
 	[client/kafka/mirror]='client/kafka/[a-z]*[.]h|librdkafka/|logbroker.h'
-	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|common/config/|supervisor/(clients/endpoint.h|process.h|status/notify.h)|worker/(recovery/stop_marker|storage/(file|segment)).h|event2/'
+	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|common/|worker/(recovery/stop_marker|storage/(file|segment)).h|event2/'
 	[client/examples]='logbroker|event2/'
 )
 

@@ -21,9 +21,9 @@
 #include "client/kafka/serve/quota.h"
 #include "client/kafka/serve/requests.h"
 #include "client/kafka/serve/streams.h"
-#include "supervisor/clients/endpoint.h"
-#include "supervisor/process.h"
-#include "supervisor/status/notify.h"
+#include "common/service/endpoint.h"
+#include "common/service/notify.h"
+#include "common/service/process.h"
 
 enum { KAFKA_DESCRIPTORS = 512, ACCEPT_RETRY_MS = 250, STOP_CHECK_MS = 10 };
 

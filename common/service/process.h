@@ -2,8 +2,8 @@
  * What a process inherits and must put in order before it does anything else: descriptors and their limit. Knows
  * nothing of brokers.
  */
-#ifndef SUPERVISOR_PROCESS_H
-#define SUPERVISOR_PROCESS_H
+#ifndef COMMON_PROCESS_H
+#define COMMON_PROCESS_H
 
 #include <stdint.h>
 

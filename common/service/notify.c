@@ -1,5 +1,5 @@
 /* Saying it; see notify.h. */
-#include "supervisor/status/notify.h"
+#include "common/service/notify.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "supervisor/status/systemd.h"
+#include "common/service/systemd.h"
 
 enum { TEXT_BYTES = 1024 };
 

@@ -2,8 +2,8 @@
  * Listening sockets: TCP on both families, Unix sockets with their files, and those that systemd has opened. Knows
  * nothing of who accepts on them. What cannot be opened is told in an error line that names the address.
  */
-#ifndef SUPERVISOR_ENDPOINT_H
-#define SUPERVISOR_ENDPOINT_H
+#ifndef COMMON_ENDPOINT_H
+#define COMMON_ENDPOINT_H
 
 #include <stdbool.h>
 #include <sys/types.h>

@@ -1,5 +1,5 @@
 /* Putting in order what was inherited; see process.h. */
-#include "supervisor/process.h"
+#include "common/service/process.h"
 
 #include <fcntl.h>
 #include <sys/resource.h>

@@ -3,8 +3,8 @@
  * WATCHDOG_USEC; see notify.h). The variables that are meant for this process alone are taken out of the environment, so
  * that no worker sees them.
  */
-#ifndef SUPERVISOR_SYSTEMD_H
-#define SUPERVISOR_SYSTEMD_H
+#ifndef COMMON_SYSTEMD_H
+#define COMMON_SYSTEMD_H
 
 #include <stdbool.h>
 #include <stdint.h>

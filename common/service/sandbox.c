@@ -1,5 +1,5 @@
 /* Names the setting of the unit that hides or protects a path; see sandbox.h. */
-#include "supervisor/clients/sandbox.h"
+#include "common/service/sandbox.h"
 
 #include <errno.h>
 #include <libgen.h>

@@ -1,6 +1,6 @@
 /* Explains what the sandbox of the systemd unit does to a path in broker.ini. For the start only: it looks up paths. */
-#ifndef SUPERVISOR_SANDBOX_H
-#define SUPERVISOR_SANDBOX_H
+#ifndef COMMON_SANDBOX_H
+#define COMMON_SANDBOX_H
 
 /* Returns advice to append to the message that `path` could not be used, or "". Keeps errno. */
 const char *sandbox_advice(const char *path, int error);

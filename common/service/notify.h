@@ -3,8 +3,8 @@
  * NOTIFY_SOCKET names, by its path or, behind a '@', in the abstract namespace. Never waits for the manager. Without the
  * variable nothing is said. Knows how things are said; no workers, no event loop, and not when it is time.
  */
-#ifndef SUPERVISOR_NOTIFY_H
-#define SUPERVISOR_NOTIFY_H
+#ifndef COMMON_NOTIFY_H
+#define COMMON_NOTIFY_H
 
 #include <stdbool.h>
 #include <stdint.h>

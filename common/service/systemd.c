@@ -1,5 +1,5 @@
 /* The service manager's environment; see systemd.h. */
-#include "supervisor/status/systemd.h"
+#include "common/service/systemd.h"
 
 #include <limits.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Opening listening sockets; see endpoint.h. */
-#include "supervisor/clients/endpoint.h"
+#include "common/service/endpoint.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,7 +21,7 @@
 
 #include "common/log.h"
 #include "common/room.h"
-#include "supervisor/clients/sandbox.h"
+#include "common/service/sandbox.h"
 
 enum {
 	KEEPALIVE_IDLE_S = 60,
