@@ -17,10 +17,10 @@ logworker_LDFLAGS = $(AM_LDFLAGS) -Wl,--export-dynamic-symbol=syscalls
 
 bin_PROGRAMS = logbroker
 logbroker_SOURCES =
-logbroker_LDADD = libclient.a liboffline.a libstorage.a liblogbroker.la libcommon.a
+logbroker_LDADD = libverb.a libclient.a liboffline.a libstorage.a liblogbroker.la libcommon.a
 
 # Archives, so that tests can link single modules.
-noinst_LIBRARIES = libcommon.a libconfig.a libservice.a libstorage.a libworker.a libsupervisor.a liboffline.a libclient.a
+noinst_LIBRARIES = libcommon.a libconfig.a libservice.a libstorage.a libworker.a libsupervisor.a liboffline.a libverb.a libclient.a
 libcommon_a_SOURCES =
 libstorage_a_SOURCES =
 libworker_a_SOURCES =
@@ -52,9 +52,9 @@ include client/lib/producer/Makefile.inc
 include client/lib/subscription/Makefile.inc
 include client/shared/Makefile.inc
 include client/tool/Makefile.inc
-include client/offline/Makefile.inc
-include client/backup/Makefile.inc
-include client/bench/Makefile.inc
+include client/tool/offline/Makefile.inc
+include client/tool/backup/Makefile.inc
+include client/tool/bench/Makefile.inc
 include etc/Makefile.inc
 include debian/Makefile.inc
 include client/shipper/Makefile.inc

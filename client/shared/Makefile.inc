@@ -1,5 +1,4 @@
 # An archive, so that a program links only the modules that it uses.
 libclient_a_SOURCES = \
-	%D%/control.c %D%/control.h %D%/framing.c %D%/framing.h %D%/json.c %D%/json.h %D%/moment.c %D%/moment.h %D%/options.c \
-	%D%/options.h %D%/options_table.h %D%/output.c %D%/output.h %D%/text.c %D%/text.h %D%/tool.c %D%/tool.h %D%/verb.c \
-	%D%/verb.h %D%/selection.c %D%/selection.h
+	%D%/framing.c %D%/framing.h %D%/json.c %D%/json.h %D%/moment.c %D%/moment.h %D%/output.c %D%/output.h %D%/text.c \
+	%D%/text.h %D%/tool.c %D%/tool.h

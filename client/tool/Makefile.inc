@@ -1,7 +1,10 @@
+# What all verbs use: the command line and the control socket.
+libverb_a_SOURCES = \
+	%D%/control.c %D%/control.h %D%/options.c %D%/options.h %D%/options_table.h %D%/selection.c %D%/selection.h %D%/verb.c \
+	%D%/verb.h
 # The verbs that talk to a broker.
 logbroker_SOURCES += \
-	%D%/account.c %D%/account.h %D%/clients.c \
-	%D%/checkpoint.c %D%/checkpoint.h %D%/command.c %D%/command.h %D%/complete.c %D%/complete.h %D%/consume.c \
-	%D%/expect.c %D%/expect.h \
-	%D%/init.c %D%/init.h %D%/logbroker.c %D%/operate.c %D%/produce.c %D%/progress.c %D%/progress.h %D%/topics.c \
-	%D%/textfile.c %D%/textfile.h %D%/underway.c %D%/underway.h %D%/waiting.c %D%/waiting.h
+	%D%/account.c %D%/account.h %D%/checkpoint.c %D%/checkpoint.h %D%/clients.c %D%/command.c %D%/command.h %D%/complete.c \
+	%D%/complete.h %D%/consume.c %D%/expect.c %D%/expect.h %D%/init.c %D%/init.h %D%/logbroker.c %D%/operate.c %D%/produce.c \
+	%D%/progress.c %D%/progress.h %D%/textfile.c %D%/textfile.h %D%/topics.c %D%/underway.c %D%/underway.h %D%/waiting.c \
+	%D%/waiting.h

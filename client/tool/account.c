@@ -10,8 +10,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/shared/verb.h"
 #include "client/tool/underway.h"
+#include "client/tool/verb.h"
 #include "common/clock.h"
 
 enum { ACCOUNT_SKIPS_NAMED = 10 };	/* after so many, one message per second at most */

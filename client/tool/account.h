@@ -6,8 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/shared/options.h"
 #include "client/shared/output.h"
+#include "client/tool/options.h"
 
 enum { ACCOUNT_STOP_MS = 5000 };	/* replaces --timeout off after a signal */
 

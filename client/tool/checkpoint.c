@@ -31,8 +31,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/shared/selection.h"
 #include "client/shared/tool.h"
+#include "client/tool/selection.h"
 #include "common/signature.h"
 
 enum { PARTITION_MAX = 99998, LINE_BYTES = 320, LINES_MAX = 1000000 };

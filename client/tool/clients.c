@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/shared/control.h"
 #include "client/shared/text.h"
-#include "client/shared/verb.h"
+#include "client/tool/control.h"
+#include "client/tool/verb.h"
 
 enum { HTTP_OK = 200, HTTP_NOT_FOUND = 404, LINE_BYTES = 512, NAME_BYTES = 64 };
 

@@ -7,8 +7,8 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "client/shared/options_table.h"
-#include "client/shared/selection.h"
+#include "client/tool/options_table.h"
+#include "client/tool/selection.h"
 
 enum { BROKER_WAIT_US = 500000 };
 

@@ -2,7 +2,7 @@
 #ifndef CLIENT_COMPLETE_H
 #define CLIENT_COMPLETE_H
 
-#include "client/shared/options.h"
+#include "client/tool/options.h"
 
 /*
  * `words` are the arguments up to the cursor, without quotes: at least one, then NULL. Prints the candidates for the last

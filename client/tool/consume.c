@@ -15,11 +15,11 @@
 
 #include "client/shared/framing.h"
 #include "client/shared/output.h"
-#include "client/shared/selection.h"
 #include "client/shared/text.h"
-#include "client/shared/verb.h"
 #include "client/tool/command.h"
 #include "client/tool/progress.h"
+#include "client/tool/selection.h"
+#include "client/tool/verb.h"
 #include "client/tool/waiting.h"
 #include "common/clock.h"
 

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "client/shared/verb.h"
+#include "client/tool/verb.h"
 #include "common/clock.h"
 
 enum { EXPECT_LENGTH_BYTES = sizeof(int32_t), EXPECT_POLL_MS = 100 };

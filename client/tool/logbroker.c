@@ -8,9 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/shared/verb.h"
 #include "client/tool/complete.h"
 #include "client/tool/init.h"
+#include "client/tool/verb.h"
 
 static const struct verb verbs[] = {
 	{ "produce", "TOPIC [FILE...]", "send records, from files or standard input",

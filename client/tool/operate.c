@@ -10,9 +10,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/shared/control.h"
 #include "client/shared/output.h"
-#include "client/shared/verb.h"
+#include "client/tool/control.h"
+#include "client/tool/verb.h"
 
 enum {
 	OK = 200,

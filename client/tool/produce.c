@@ -13,10 +13,10 @@
 
 #include "client/shared/framing.h"
 #include "client/shared/output.h"
-#include "client/shared/verb.h"
 #include "client/tool/account.h"
 #include "client/tool/expect.h"
 #include "client/tool/underway.h"
+#include "client/tool/verb.h"
 #include "common/clock.h"
 
 enum {

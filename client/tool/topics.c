@@ -15,11 +15,11 @@
 #include <unistd.h>
 
 #include "client/shared/output.h"
-#include "client/shared/selection.h"
 #include "client/shared/text.h"
-#include "client/shared/verb.h"
 #include "client/tool/checkpoint.h"
+#include "client/tool/selection.h"
 #include "client/tool/textfile.h"
+#include "client/tool/verb.h"
 #include "common/clock.h"
 
 struct topics {

@@ -4,7 +4,7 @@
 #ifndef CLIENT_WAITING_H
 #define CLIENT_WAITING_H
 
-#include "client/shared/options.h"
+#include "client/tool/options.h"
 
 struct waiting {
 	bool answered;		/* the broker has answered at least once; the caller sets it too */

@@ -9,7 +9,7 @@
 #include <sys/epoll.h>
 #include <sys/param.h>
 
-#include "client/bench/tally.h"
+#include "client/tool/bench/tally.h"
 #include "tests/kit/wire.h"
 
 enum {

@@ -5,7 +5,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "client/offline/look.h"
+#include "client/tool/offline/look.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "worker/storage/scan.h"
 

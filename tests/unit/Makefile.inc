@@ -22,7 +22,7 @@ suites += \
 suites += %D%/test_history
 %C%_test_checkpoint_SOURCES = \
 	%D%/test_checkpoint.c client/tool/checkpoint.h client/tool/checkpoint.c client/shared/tool.h client/shared/tool.c \
-	client/shared/selection.h client/shared/selection.c
+	client/tool/selection.h client/tool/selection.c
 %C%_test_framing_SOURCES = \
 	%D%/test_framing.c client/shared/framing.h client/shared/framing.c client/shared/json.h client/shared/json.c \
 	client/shared/output.h client/shared/output.c client/shared/text.h client/shared/text.c client/shared/tool.h \
@@ -47,8 +47,8 @@ suites += %D%/test_alarm %D%/test_allow
 suites += %D%/test_search
 %C%_test_search_LDFLAGS = $(%C%_test_steps_LDFLAGS)
 suites += %D%/test_bench_math
-%C%_test_bench_math_SOURCES = %D%/test_bench_math.c client/bench/plan.c client/bench/tally.c
-%C%_test_bench_math_LDADD = libclient.a $(LDADD)
+%C%_test_bench_math_SOURCES = %D%/test_bench_math.c client/tool/bench/plan.c client/tool/bench/tally.c
+%C%_test_bench_math_LDADD = libverb.a libclient.a $(LDADD)
 suites += %D%/test_lib_loans
 suites += %D%/test_moment
 %C%_test_moment_SOURCES = %D%/test_moment.c client/shared/moment.c

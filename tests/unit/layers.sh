@@ -27,9 +27,9 @@ declare -A may_include=(
 	[client/lib/subscription]='client/lib/([a-z]*|connection/(address|connection|watch))[.]h'
 	[client/shared]='logbroker.h'
 	[client/tool]='client/shared/|logbroker.h'
-	[client/offline]='worker/(storage|recovery)/|client/shared/'
-	[client/backup]='worker/(storage|recovery)/|client/shared/'
-	[client/bench]='logbroker.h|client/shared/'
+	[client/tool/offline]='worker/(storage|recovery)/|client/shared/|client/tool/(control|options|verb).h'
+	[client/tool/backup]='worker/(storage|recovery)/|client/shared/|client/tool/(control|options|verb).h'
+	[client/tool/bench]='logbroker.h|client/shared/|client/tool/(control|options|verb).h'
 	[client/shipper]='logbroker.h'
 	[client/gateway]='client/shared/|logbroker|common/|event2/'
 	[client/kafka]='librdkafka/'
@@ -64,14 +64,6 @@ modules_form_no_circle() {
 		END { for (use in used) { split(use, part); if (part[2] in home) print part[1], home[part[2]] } }' | tsort >/dev/null
 }
 
-# A new program has its own options and verbs, so it must be able to link these modules without those of logbroker.
-shared_modules_need_no_options() {
-	cd "$top"/client/shared
-	awk -v own='(control|options[a-z_]*|verb)[.][ch]' \
-	    'FILENAME !~ own && /^#include/ && $0 ~ own { print FILENAME ": " $0 }' ./*.[ch] | expect_nothing
-}
-
-check shared_modules_need_no_options
 for folder in $(cd "$top" && find common supervisor worker client -name '*.c' -printf '%h\n' | sort -u); do
 	check folder_keeps_its_rules "$folder"
 done

@@ -1,9 +1,9 @@
 /*
  * The arithmetic of logbroker bench: percentiles, the worst second, stamps, and the partitions of a connection.
  */
-#include "client/bench/plan.h"
-#include "client/bench/stamp.h"
-#include "client/bench/tally.h"
+#include "client/tool/bench/plan.h"
+#include "client/tool/bench/stamp.h"
+#include "client/tool/bench/tally.h"
 #include "common/clock.h"
 #include "tests/kit/unit.h"
 

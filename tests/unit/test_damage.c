@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/offline/examine.h"
+#include "client/tool/offline/examine.h"
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"

@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/offline/examine.h"
-#include "client/offline/look.h"
+#include "client/tool/offline/examine.h"
+#include "client/tool/offline/look.h"
 #include "common/bytes.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"

@@ -2,7 +2,7 @@
 #include <check.h>
 #include <fcntl.h>
 
-#include "client/offline/loss.h"
+#include "client/tool/offline/loss.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 

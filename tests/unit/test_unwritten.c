@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/offline/examine.h"
+#include "client/tool/offline/examine.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/storage/direct.h"

@@ -1,0 +1,283 @@
+/* `logbroker backup`: asks the broker for its paths and a flush, copies each log, then replaces the backup's list. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/tool/backup/destination.h"
+#include "client/tool/backup/snapshot.h"
+#include "client/tool/backup/source.h"
+#include "client/tool/backup/stored.h"
+#include "client/tool/backup/summary.h"
+#include "client/tool/verb.h"
+#include "worker/recovery/replay.h"
+
+struct backup {
+	const struct options *options;
+	struct source source;
+	struct folder data, destination;
+	struct catalog previous, next;
+	struct journal_set journals;
+	int incomplete;		/* the exit code for what is missing or damaged */
+	bool copied_plain;
+};
+
+static void
+note_incomplete(struct backup *backup, int code)
+{
+	backup->incomplete = code > backup->incomplete ? code : backup->incomplete;
+}
+
+static int
+list_logs(struct backup *backup)
+{
+	bool valid = catalog_add_dir(&backup->next, ".", 0, 0) != NULL;
+
+	for (size_t i = 0; valid && i < backup->source.count; i++) {
+		const struct source_log *log = &backup->source.logs[i];
+
+		valid = catalog_add_dir(&backup->next, log->name, log->start, log->durable_end) != NULL;
+	}
+	if (!valid)
+		tool_say("%s: cannot list the broker's logs: a name is invalid, or memory is short", backup->options->control);
+	return valid ? TOOL_DONE : TOOL_INTERNAL;
+}
+
+/* The last component of `path` need not exist. */
+static bool
+is_inside(const char *path, const char *directory)
+{
+	char copy[PATH_MAX], inner[PATH_MAX], outer[PATH_MAX];
+	size_t length;
+
+	snprintf(copy, sizeof(copy), "%s", path);
+	if (realpath(directory, outer) == NULL || (realpath(path, inner) == NULL && realpath(dirname(copy), inner) == NULL))
+		return false;
+	length = strlen(outer);
+	return strncmp(inner, outer, length) == 0 && (inner[length] == '/' || inner[length] == '\0');
+}
+
+/* Asks the broker separately, so that a refused destination is never created. */
+static int
+check_destination(const struct options *options)
+{
+	struct source probe = { 0 };
+	int result = source_ask(&probe, options);
+
+	if (result == TOOL_DONE && is_inside(options->operands[0], probe.data_dir)) {
+		tool_say("%s is inside the data directory %s; choose a destination outside it", options->operands[0], probe.data_dir);
+		result = TOOL_USAGE;
+	}
+	source_free(&probe);
+	return result;
+}
+
+static int
+open_data(struct backup *backup)
+{
+	struct stat lock;
+
+	if (folder_open(&backup->data, NULL, backup->source.data_dir, 0) == TOOL_DONE &&
+	    fstatat(backup->data.fd, "lock", &lock, 0) == 0 && source_has_lock(&backup->source, &lock))
+		return TOOL_DONE;
+	tool_say("cannot reach the broker's files at %s; run the backup as its user and in its container, and check logbroker status",
+	    backup->source.data_dir);
+	return TOOL_INTERNAL;
+}
+
+/* A person gives up the copy of a log by removing its directory. */
+static const struct catalog_dir *
+find_previous(const struct backup *backup, const char *name)
+{
+	const struct catalog_dir *dir = catalog_find_dir(&backup->previous, name);
+
+	return dir != NULL && dir->end != -1 && (faccessat(backup->destination.fd, name, F_OK, 0) == 0 || errno != ENOENT) ? dir : NULL;
+}
+
+/* A broker has no identity of its own. It is the same one if it has one of the backup's logs. */
+static int
+check_origin(const struct backup *backup)
+{
+	bool has_logs = false;
+
+	for (size_t i = 0; i < backup->previous.count; i++) {
+		const struct catalog_dir *dir = &backup->previous.dirs[i];
+
+		if (!catalog_is_log(dir) || find_previous(backup, dir->name) == NULL)
+			continue;
+		if (snapshot_has_origin(dir, backup->data.fd))
+			return TOOL_DONE;
+		has_logs = true;
+	}
+	if (has_logs)
+		tool_say("%s holds another broker's backup, or the logs in %s were repaired or their manifests rebuilt or lost; "
+		    "keep it, and back up to a new directory", backup->destination.path, backup->data.path);
+	return has_logs ? TOOL_RANGE : TOOL_DONE;
+}
+
+/* Without the broker.ini that the broker has loaded, keeps its previous copy. */
+static int
+take_shared_files(struct backup *backup, struct snapshot *snapshot)
+{
+	const struct catalog_file *old = catalog_find_file(snapshot->previous, "broker.ini");
+	int result = snapshot_take_file(snapshot, backup->source.config, "broker.ini");
+	bool differs = snapshot->dir->count > 0 && backup->source.has_config_sum &&
+	    snapshot->dir->files[0].sum != backup->source.config_sum;
+
+	if (result != TOOL_INTERNAL && (snapshot->dir->count == 0 || differs)) {
+		if (differs)
+			tool_say("broker.ini was not copied: %s is not what the broker has loaded; "
+			    "after an edit, run logbroker reload; in another container, mount the broker's file", backup->source.config);
+		else
+			tool_say("broker.ini was not copied: the broker's -f does not name a readable file");
+		snapshot->dir->count = 0;
+		note_incomplete(backup, TOOL_PARTLY);
+		result = old == NULL ? TOOL_DONE : catalog_add_file(snapshot->dir, old);
+	}
+	if (result == TOOL_DONE)
+		result = snapshot_take_file(snapshot, "clock.steps", "clock.steps");
+	return result == TOOL_DONE ? result : TOOL_INTERNAL;
+}
+
+/* After a power cut, a broker without disk space serves records from the journal. Returns the first such offset, or INT64_MAX. */
+static int64_t
+find_unreplayed(const struct backup *backup, const char *name)
+{
+	for (const struct journal_run *run = NULL; (run = journal_set_next(&backup->journals, name, run)) != NULL;)
+		if (replay_judge(backup->data.fd, &run->entry) == REPLAY_NEEDED)
+			return run->entry.offset;
+	return INT64_MAX;
+}
+
+/* Copies the records that the segments have, unless the previous copy has more. */
+static int
+take_log(struct backup *backup, struct snapshot *s)
+{
+	struct catalog_dir *dir = s->dir;
+	int64_t unreplayed = find_unreplayed(backup, dir->name);
+	int result;
+
+	if (unreplayed < dir->end) {
+		tool_say("%s: cannot copy the records from offset %" PRId64 " on: only the broker's journal has them until "
+		    "%s has free space; see logbroker status, then back up again", dir->name, unreplayed, backup->data.path);
+		note_incomplete(backup, TOOL_PARTLY);
+		dir->end = unreplayed;
+		return s->previous != NULL && s->previous->end > unreplayed ? TOOL_PARTLY : snapshot_take_log(s);
+	}
+	result = snapshot_take_log(s);
+	if (result == TOOL_DONE && source_report_lack(&backup->source, dir->name, dir->end))
+		note_incomplete(backup, TOOL_PARTLY);
+	return result;
+}
+
+/* A log that cannot be copied keeps its previous copy, and does not stop the others. */
+static int
+take_directory(struct backup *backup, struct catalog_dir *dir)
+{
+	struct snapshot s = { .from.fd = -1, .to.fd = -1, .run = backup->next.run, .dir = dir,
+		.previous = find_previous(backup, dir->name), .options = backup->options };
+	int result = TOOL_PARTLY;
+
+	if (dir->end < 0)
+		tool_say("%s is not open; see logbroker status and the broker's log", dir->name);
+	else if (folder_open(&s.from, &backup->data, dir->name, 0) == TOOL_DONE)
+		result = folder_open(&s.to, &backup->destination, dir->name, O_CREAT | O_NOFOLLOW);
+	if (result == TOOL_DONE)
+		result = catalog_is_log(dir) ? take_log(backup, &s) : take_shared_files(backup, &s);
+	folder_close(&s.from);
+	folder_close(&s.to);
+	backup->copied_plain |= s.plain && dir->copied_bytes > 0;
+	if (s.damaged)
+		note_incomplete(backup, TOOL_CORRUPTION);
+	if (result == TOOL_DONE || result == TOOL_INTERNAL)
+		return result;
+	tool_say("%s was skipped; the backup %s", dir->name, s.previous != NULL ? "keeps its previous copy" : "has no copy of it");
+	note_incomplete(backup, result);
+	return catalog_assign(dir, s.previous);
+}
+
+static int
+keep_removed_logs(struct backup *backup)
+{
+	size_t served = backup->next.count;
+
+	catalog_sort(&backup->next);
+	for (size_t i = 0; i < backup->previous.count; i++) {
+		const struct catalog sorted = { .dirs = backup->next.dirs, .count = served };
+		const struct catalog_dir *old = &backup->previous.dirs[i];
+		struct catalog_dir *kept;
+
+		if (catalog_find_dir(&sorted, old->name) != NULL || find_previous(backup, old->name) == NULL)
+			continue;
+		tool_say("the broker no longer serves %s; its copy stays until you remove %s/%s", old->name,
+		    backup->destination.path, old->name);
+		if (!backup->options->quick)
+			note_incomplete(backup, stored_verify_dir(&backup->destination, old));
+		kept = catalog_add_dir(&backup->next, old->name, 0, 0);
+		if (kept == NULL || catalog_assign(kept, old) != TOOL_DONE)
+			return folder_fail(&backup->destination, "list", old->name);
+	}
+	return TOOL_DONE;
+}
+
+static int
+update_destination(struct backup *backup)
+{
+	int result = TOOL_DONE;
+
+	journal_set_read(&backup->journals, backup->data.fd, NULL);	/* after an error, missing records count as damage */
+	backup->next.run = backup->previous.run + 1;
+	for (size_t i = 0; result == TOOL_DONE && i < backup->next.count; i++)
+		result = take_directory(backup, &backup->next.dirs[i]);
+	if (result == TOOL_DONE)
+		result = keep_removed_logs(backup);
+	if (result == TOOL_DONE)
+		result = stored_flush(&backup->destination, &backup->next, STORED_IN_BACKUP);
+	if (result == TOOL_DONE && backup->previous.run == 0)
+		result = folder_flush(&backup->destination, "..");
+	if (result == TOOL_DONE)
+		result = catalog_write(&backup->next, &backup->destination);
+	if (result == TOOL_DONE)
+		return destination_prune(&backup->destination, &backup->next, &backup->next);
+	destination_prune(&backup->destination, &backup->previous, &backup->next);
+	tool_say("the backup failed; %s %s", backup->destination.path,
+	    backup->previous.run > 0 ? "still holds the previous one" : "holds none");
+	return result;
+}
+
+/* The lock comes before the question, so that no run has older ends than the previous one. */
+int
+verb_backup(const struct options *options)
+{
+	struct backup backup = { .options = options, .data.fd = -1, .destination.fd = -1 };
+	int result = check_destination(options);
+
+	if (result == TOOL_DONE)
+		result = destination_open(&backup.destination, options->operands[0], true, &backup.previous);
+	if (result == TOOL_DONE)
+		result = source_flush(&backup.source, options);
+	if (result == TOOL_DONE)
+		result = list_logs(&backup);
+	if (result == TOOL_DONE)
+		result = open_data(&backup);
+	if (result == TOOL_DONE)
+		result = check_origin(&backup);
+	if (result == TOOL_DONE)
+		result = update_destination(&backup);
+	if (result == TOOL_DONE && backup.copied_plain)
+		tool_say("records with record_format = plain have no checksums; only their lengths were verified");
+	if (result == TOOL_DONE)
+		result = summary_print(&backup.next, options->output);
+	folder_close(&backup.data);
+	folder_close(&backup.destination);
+	source_free(&backup.source);
+	journal_set_free(&backup.journals);
+	catalog_free(&backup.previous);
+	catalog_free(&backup.next);
+	return result == TOOL_DONE ? backup.incomplete : result;
+}

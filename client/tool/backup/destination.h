@@ -1,0 +1,13 @@
+/* The directory of a backup: its lock, and the removal of unlisted files. Results are reported, and are an enum tool_exit. */
+#ifndef CLIENT_DESTINATION_H
+#define CLIENT_DESTINATION_H
+
+#include "client/tool/backup/catalog.h"
+
+/* Locks the directory until it is closed, and reads its list. For writing, a missing or empty one becomes an empty backup. */
+int destination_open(struct folder *backup, const char *path, bool writing, struct catalog *catalog);
+
+/* Makes the list in place, `listed`, durable. Then removes the copies that it does not name from the directories of `visited`. */
+int destination_prune(const struct folder *backup, const struct catalog *listed, const struct catalog *visited);
+
+#endif

@@ -1,0 +1,152 @@
+/* See folder.h. */
+#include "client/tool/backup/folder.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/shared/tool.h"
+#include "common/clock.h"
+#include "worker/storage/file.h"
+
+int
+folder_open(struct folder *folder, const struct folder *parent, const char *name, int flags)
+{
+	int at = parent == NULL ? AT_FDCWD : parent->fd;
+
+	if (parent == NULL || strcmp(name, ".") == 0)
+		snprintf(folder->path, PATH_MAX, "%s", parent == NULL ? name : parent->path);
+	else
+		snprintf(folder->path, PATH_MAX, "%.*s/%.*s", PATH_MAX - NAME_MAX - 2, parent->path, NAME_MAX, name);
+	folder->fd = -1;
+	if ((flags & O_CREAT) == 0 || mkdirat(at, name, FOLDER_MODE) == 0 || errno == EEXIST)
+		folder->fd = openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | (flags & O_NOFOLLOW));
+	return folder->fd == -1 ? folder_fail(folder, (flags & O_CREAT) != 0 ? "create or open" : "open", "") : TOOL_DONE;
+}
+
+void
+folder_close(struct folder *folder)
+{
+	if (folder->fd != -1)
+		close(folder->fd);
+	folder->fd = -1;
+}
+
+int
+folder_fail(const struct folder *folder, const char *action, const char *name)
+{
+	tool_say("cannot %s %s%s%s: %s", action, folder->path, *name == '\0' ? "" : "/", name, tool_explain(errno));
+	return TOOL_INTERNAL;
+}
+
+static bool
+is_unsupported(int error)
+{
+	return error == EINVAL || error == ENOTSUP || error == ENOSYS;
+}
+
+/* Takes and returns the result of setting a mode or time. */
+static int
+accept_refusal(const struct folder *folder, int result)
+{
+	static bool reported;
+
+	if (result == 0 || (errno != EPERM && errno != EACCES && !is_unsupported(errno)))
+		return result;
+	if (!reported)
+		tool_say("cannot set modes or times in %s: %s; continuing without them. The times are in backup.list; check who may "
+		    "read the files", folder->path, strerror(errno));
+	reported = true;
+	return 0;
+}
+
+int
+folder_create_file(const struct folder *folder, const char *name)
+{
+	int flags = O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW;
+	int fd = openat(folder->fd, name, flags, SEGMENT_FILE_MODE);
+
+	if (fd == -1 && errno == EEXIST && unlinkat(folder->fd, name, 0) == 0)
+		fd = openat(folder->fd, name, flags, SEGMENT_FILE_MODE);
+	return fd == -1 || accept_refusal(folder, fchmod(fd, SEGMENT_FILE_MODE)) == 0 ? fd : file_close(fd, -1);
+}
+
+int
+folder_set_time(const struct folder *folder, int fd, int64_t modified_ns)
+{
+	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, { modified_ns / CLOCK_NS_PER_S, modified_ns % CLOCK_NS_PER_S } };
+
+	return accept_refusal(folder, futimens(fd, times));
+}
+
+/* Some network file systems cannot flush a directory, and a parent directory may be unreadable. */
+static int
+flush_directory(const struct folder *folder, const char *name)
+{
+	static atomic_bool reported;
+	int fd = openat(folder->fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd != -1 && file_close(fd, fsync(fd)) == 0)
+		return TOOL_DONE;
+	if (errno != EACCES && !is_unsupported(errno))
+		return folder_fail(folder, "flush", name);
+	if (!atomic_exchange(&reported, true))
+		tool_say("cannot flush the directory %s/%s: %s; a power cut soon after this run may lose new names in it", folder->path,
+		    name, strerror(errno));
+	return TOOL_DONE;
+}
+
+/* CIFS passes a flush to the server only for a file that is open for writing. */
+int
+folder_flush(const struct folder *folder, const char *name)
+{
+	int fd;
+
+	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+		return flush_directory(folder, name);
+	fd = segment_open_regular(folder->fd, name, O_WRONLY);
+	if (fd == -1)
+		fd = segment_open_regular(folder->fd, name, O_RDONLY);
+	return fd != -1 && file_close(fd, fsync(fd)) == 0 ? TOOL_DONE : folder_fail(folder, "flush", name);
+}
+
+DIR *
+folder_list(const struct folder *folder, const char *name)
+{
+	int fd = openat(folder->fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
+	DIR *dir = fd == -1 ? NULL : fdopendir(fd);
+
+	if (dir == NULL && fd != -1)
+		close(fd);
+	return dir;
+}
+
+static bool
+is_ignored(const char *name, const char *allowed)
+{
+	return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "lost+found") == 0 || strcmp(name, allowed) == 0;
+}
+
+int
+folder_expect_empty(const struct folder *folder, const char *allowed, const char *advice)
+{
+	DIR *dir = folder_list(folder, ".");
+	const struct dirent *entry;
+	int result = TOOL_USAGE;
+
+	if (dir == NULL)
+		return folder_fail(folder, "read", "");
+	errno = 0;
+	while ((entry = readdir(dir)) != NULL && is_ignored(entry->d_name, allowed))
+		continue;
+	if (entry != NULL)
+		tool_say("%s is not empty%s", folder->path, advice);
+	else
+		result = errno == 0 ? TOOL_DONE : folder_fail(folder, "read", "");
+	closedir(dir);
+	return result;
+}

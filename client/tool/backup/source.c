@@ -1,0 +1,216 @@
+/* See source.h. The broker answers every request at once, so the tool does the waiting. */
+#include "client/tool/backup/source.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/shared/tool.h"
+#include "client/tool/control.h"
+#include "common/clock.h"
+#include "worker/storage/array.h"
+
+enum { HTTP_OK = 200, HTTP_NOT_FOUND = 404 };
+enum { FIRST_PAUSE_US = 1000, LONGEST_PAUSE_US = 32000 };
+enum { OWN_FLUSH_MS = 3000 };	/* the wait for a broker that cannot be asked; its default flush_interval is 1 s */
+
+void
+source_free(struct source *source)
+{
+	free(source->logs);
+	memset(source, 0, sizeof(*source));
+}
+
+/* A log begins with its name. */
+static int
+compare_names(const void *a, const void *b)
+{
+	return strverscmp(a, b);
+}
+
+static struct source_log *
+find_log(const struct source *source, const char *name)
+{
+	return source->count == 0 ? NULL : bsearch(name, source->logs, source->count, sizeof(*source->logs), compare_names);
+}
+
+/* Reads a line of /paths, and ignores unknown ones. A watermark follows the line of its log. */
+static bool
+parse_path_line(struct source *source, const char *line)
+{
+	struct source_log log = { 0 }, *last = source->count == 0 ? NULL : &source->logs[source->count - 1];
+	intmax_t seconds;
+
+	if (sscanf(line, "log %255s %" SCNd64 " %" SCNd64, log.name, &log.start, &log.durable_end) == 3) {
+		log.watermark = log.durable_end;
+		if (array_reserve(&source->logs, &source->capacity, source->count + 1, sizeof(log)) == -1)
+			return false;
+		source->logs[source->count++] = log;
+		return true;
+	}
+	if (last != NULL && sscanf(line, "unflushed %*s %" SCNd64, &last->watermark) != 1)
+		last->failed |= sscanf(line, "failed %*s %" SCNd64, &last->watermark) == 1;
+	if (sscanf(line, "lock_modified %jd.%ld", &seconds, &source->lock_modified.tv_nsec) == 2)
+		source->lock_modified.tv_sec = (time_t)seconds;
+	sscanf(line, "config %4095[^\n]", source->config);
+	source->has_config_sum |= sscanf(line, "sum_of_config %" SCNu32, &source->config_sum) == 1;
+	sscanf(line, "data_dir %4095[^\n]", source->data_dir);
+	sscanf(line, "lock_inode %ju", &source->lock_inode);
+	return true;
+}
+
+/* A broker that cannot be asked for a flush has its watermarks only in its metrics. */
+static bool
+parse_metric_line(struct source *source, const char *line)
+{
+	char topic[NAME_MAX + 1], name[2 * NAME_MAX];
+	struct source_log *log;
+	int64_t watermark;
+	int partition;
+
+	if (sscanf(line, "logbroker_partition_high_watermark{topic=\"%255[^\"]\",partition=\"%d\"} %" SCNd64, topic, &partition,
+	    &watermark) != 3)
+		return true;
+	snprintf(name, sizeof(name), "%s-%d", topic, partition);
+	if ((log = find_log(source, name)) != NULL)
+		log->watermark = watermark;
+	return true;
+}
+
+static int
+parse_answer(struct source *source, const struct options *options, const struct control_answer *answer,
+    bool (*parse_line)(struct source *, const char *))
+{
+	bool valid = answer->status == HTTP_OK;
+	char line[PATH_MAX + 16];
+
+	for (const char *text = answer->body, *end; valid && (end = strchr(text, '\n')) != NULL; text = end + 1) {
+		snprintf(line, sizeof(line), "%.*s", (int)(end - text), text);
+		valid = parse_line(source, line);
+	}
+	if (source->count > 0)
+		qsort(source->logs, source->count, sizeof(*source->logs), compare_names);
+	if (valid && source->data_dir[0] != '\0')
+		return TOOL_DONE;
+	tool_say("%s: the broker does not report its paths (HTTP status %d); after an upgrade, restart it", options->control,
+	    answer->status);
+	return TOOL_REFUSED;
+}
+
+static int
+get_page(struct source *source, const struct options *options, const char *path, bool (*parse_line)(struct source *, const char *))
+{
+	struct control_answer answer = { 0 };
+	int result = control_ask(options, "GET", path, false, &answer);
+
+	if (result == TOOL_DONE)
+		result = parse_answer(source, options, &answer, parse_line);
+	control_free(&answer);
+	return result;
+}
+
+int
+source_ask(struct source *source, const struct options *options)
+{
+	source_free(source);
+	return get_page(source, options, "/paths", parse_path_line);
+}
+
+static int
+request_flush(struct source *source, const struct options *options)
+{
+	struct control_answer answer = { 0 };
+	int result = control_ask(options, "POST", "/flush", false, &answer);
+
+	if (result == TOOL_DONE && answer.status != HTTP_NOT_FOUND) {
+		result = parse_answer(source, options, &answer, parse_path_line);
+	} else if (result == TOOL_DONE && (result = source_ask(source, options)) == TOOL_DONE) {
+		source->cannot_flush = true;
+		result = get_page(source, options, "/metrics", parse_metric_line);
+	}
+	control_free(&answer);
+	return result;
+}
+
+/* Sets the wanted ends from the `first` answer. Returns the number of logs that have not reached theirs, but still can. */
+static size_t
+count_pending(struct source *now, const struct source *first)
+{
+	size_t pending = 0;
+
+	now->cannot_flush = first->cannot_flush;
+	for (size_t i = 0; i < now->count; i++) {
+		struct source_log *log = &now->logs[i];
+		const struct source_log *before = find_log(first, log->name);
+
+		log->wanted_end = before == NULL ? -1 : before->watermark;
+		if (!first->cannot_flush && log->watermark < log->wanted_end)
+			log->failed = true;	/* it was reopened with fewer records */
+		pending += log->durable_end != -1 && log->durable_end < log->wanted_end && !log->failed;
+	}
+	return pending;
+}
+
+/* Each log that completes its flush is progress, and restarts the timeout. */
+static int
+await_flush(struct source *source, const struct source *first, const struct options *options)
+{
+	int64_t limit_ms = first->cannot_flush && options->timeout_ms > OWN_FLUSH_MS ? OWN_FLUSH_MS : options->timeout_ms;
+	int64_t progress_ns = 0;
+	size_t fewest = SIZE_MAX, pending;
+	int result;
+
+	for (unsigned pause_us = FIRST_PAUSE_US; (result = source_ask(source, options)) == TOOL_DONE;) {
+		pending = count_pending(source, first);
+		if (pending < fewest) {
+			fewest = pending;
+			progress_ns = clock_now_ns();
+		}
+		if (pending == 0 || (clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= limit_ms)
+			break;
+		tool_show_progress("waiting for the broker to flush %zu partition%s", pending, tool_plural((int64_t)pending));
+		usleep(pause_us);
+		pause_us = pause_us < LONGEST_PAUSE_US ? 2 * pause_us : pause_us;
+	}
+	return result;
+}
+
+int
+source_flush(struct source *source, const struct options *options)
+{
+	struct source first = { 0 };
+	int result = request_flush(&first, options);
+
+	if (result == TOOL_DONE)
+		result = await_flush(source, &first, options);
+	source_free(&first);
+	return result;
+}
+
+bool
+source_report_lack(const struct source *source, const char *name, int64_t end)
+{
+	const struct source_log *log = find_log(source, name);
+	const char *why = "the broker did not flush within --timeout; see logbroker status, then back up again";
+
+	if (log == NULL || end >= log->wanted_end)
+		return false;
+	if (source->cannot_flush)
+		why = "this broker is too old to flush on request; restart it after the upgrade, or back up again later";
+	else if (log->failed)
+		why = "the partition has failed; see logbroker status and the broker's log";
+	tool_say("%s: the backup lacks %" PRId64 " acknowledged record%s from offset %" PRId64 " on: %s", name, log->wanted_end - end,
+	    tool_plural(log->wanted_end - end), end, why);
+	return true;
+}
+
+bool
+source_has_lock(const struct source *source, const struct stat *lock)
+{
+	const struct timespec *modified = &source->lock_modified;
+
+	return lock->st_ino == source->lock_inode &&
+	    (modified->tv_sec == 0 || (lock->st_mtim.tv_sec == modified->tv_sec && lock->st_mtim.tv_nsec == modified->tv_nsec));
+}

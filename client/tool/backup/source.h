@@ -1,0 +1,45 @@
+/* Asks the broker for its paths and for a flush. Functions that return int report their errors and return an enum tool_exit. */
+#ifndef CLIENT_SOURCE_H
+#define CLIENT_SOURCE_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/stat.h>
+
+#include "client/tool/options.h"
+
+struct source_log {
+	char name[NAME_MAX + 1];
+	int64_t start, durable_end, watermark;	/* -1: the log is not open */
+	bool failed;				/* its durable end will not reach the watermark */
+	int64_t wanted_end;			/* the watermark when the flush was requested */
+};
+
+/* Begins zeroed. */
+struct source {
+	char config[PATH_MAX], data_dir[PATH_MAX];
+	uint32_t config_sum;		/* of the file as the broker loaded it */
+	bool has_config_sum;		/* older brokers do not report it */
+	uintmax_t lock_inode;
+	struct timespec lock_modified;	/* zero: the broker does not report it */
+	bool cannot_flush;		/* the broker is too old */
+	struct source_log *logs;	/* sorted by name */
+	size_t count, capacity;
+};
+
+int source_ask(struct source *source, const struct options *options);
+
+/* The same, after the acknowledged records have become durable. A flush that fails or times out is no error. */
+int source_flush(struct source *source, const struct options *options);
+
+/* Returns true, after a message, if a copy of the log that ends at `end` lacks acknowledged records. */
+bool source_report_lack(const struct source *source, const char *name, int64_t end);
+
+/* Is this the status of the broker's lock file? Inode numbers alone repeat in other file systems. */
+bool source_has_lock(const struct source *source, const struct stat *lock);
+
+void source_free(struct source *source);
+
+#endif

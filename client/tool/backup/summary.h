@@ -1,0 +1,11 @@
+/* The output of backup and restore. */
+#ifndef CLIENT_SUMMARY_H
+#define CLIENT_SUMMARY_H
+
+#include "client/tool/backup/catalog.h"
+#include "client/tool/options.h"
+
+/* Prints the offsets of each log that the backup has a copy of. Returns an enum tool_exit. */
+int summary_print(const struct catalog *catalog, enum options_output form);
+
+#endif

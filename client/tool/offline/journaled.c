@@ -1,0 +1,134 @@
+/* See journaled.h. */
+#include "client/tool/offline/journaled.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+
+#include "worker/recovery/cut.h"
+#include "worker/recovery/replay.h"
+#include "worker/storage/segment.h"
+
+/* All logs of a data directory share its journals. A broker writes only to journals that it has created. */
+struct cache {
+	struct stat directory;
+	struct journal_set set;
+};
+
+static void
+add_finding(struct journaled *journaled, struct finding finding, const char *journal)
+{
+	finding.why = journal;
+	finding.error = errno;
+	journaled->failed |= finding.kind == FINDING_JOURNAL_FAILED;
+	if (journaled->count < JOURNALED_FINDINGS_MAX)
+		journaled->findings[journaled->count++] = finding;
+}
+
+static void
+update_cache(struct cache *cache, int data_fd)
+{
+	struct stat now = { 0 };
+
+	if (fstat(data_fd, &now) == 0 && now.st_dev == cache->directory.st_dev && now.st_ino == cache->directory.st_ino &&
+	    file_modified_ns(&now) == file_modified_ns(&cache->directory))
+		return;
+	cache->directory = now;
+	journal_set_free(&cache->set);
+	journal_set_read(&cache->set, data_fd, NULL);
+}
+
+static int
+copy_aside(int dir_fd, const struct journal_entry *run)
+{
+	char name[SEGMENT_NAME_BYTES];
+	int fd = memfd_create("run", MFD_CLOEXEC);
+
+	if (fd == -1)
+		return -1;
+	file_copy_owner(fd, dir_fd);
+	if (segment_write(fd, run->records, run->bytes, 0) == -1)
+		return file_close(fd, -1);
+	return file_close(fd, cut_copy_aside(dir_fd, fd, run->offset, 0, (int64_t)run->bytes, name));
+}
+
+/* from_disk also flushes records that are present. They would lose their journal if repair gave the log a new identity. */
+static enum replay_verdict
+restore_run(int data_fd, int dir_fd, const struct journal_entry *run)
+{
+	enum replay_verdict verdict = replay_apply(data_fd, run, &(struct replay_options){ .from_disk = true, .published_end = -1 });
+
+	if (verdict == REPLAY_GAP || verdict == REPLAY_NO_SEGMENT)
+		return copy_aside(dir_fd, run) == 0 ? verdict : REPLAY_ERROR;
+	return verdict;
+}
+
+static void
+note_run(struct journaled *journaled, const struct journal_entry *run, enum replay_verdict verdict, const char *journal, bool restore)
+{
+	enum finding_kind kind = FINDING_JOURNAL_FAILED;
+
+	if (verdict == REPLAY_NEEDED && restore) {
+		kind = FINDING_REPLAYED;
+	} else if (verdict == REPLAY_NEEDED) {
+		kind = FINDING_JOURNALED;
+		journaled->from = run->position;
+		journaled->to = run->position + (int64_t)run->bytes;
+	} else if (verdict == REPLAY_GAP || verdict == REPLAY_NO_SEGMENT) {
+		kind = restore ? FINDING_SAVED : FINDING_STRANDED;
+		journaled->lost_end = run->end_offset;
+	} else if (verdict != REPLAY_ERROR) {
+		return;
+	}
+	add_finding(journaled, finding_of_range(kind, run->offset, run->end_offset), journal);
+}
+
+/* A damaged journal may have held records of any log. */
+static void
+note_files(struct journaled *journaled, const struct journal_set *set)
+{
+	if ((errno = set->error) != 0)
+		add_finding(journaled, finding_new(FINDING_JOURNAL_FAILED), set->unread);
+	for (size_t i = 0; i < set->file_count; i++)
+		if (set->files[i].damage_position != -1)
+			add_finding(journaled, finding_new(FINDING_BAD_JOURNAL), set->files[i].name);
+}
+
+/* A log that is a symbolic link has two data directories, and a name in each. */
+static void
+search_data_dirs(struct journaled *journaled, const struct offline_log *log, bool restore)
+{
+	static struct cache caches[2];
+	char real[PATH_MAX];
+	const char *paths[2] = { log->path, realpath(log->path, real) };
+
+	for (int i = 0; i < 2 && paths[i] != NULL; i++) {
+		const struct journal_set *set = &caches[i].set;
+		int data_fd = open(log->data_dirs[i], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+		if (data_fd == -1)
+			continue;
+		update_cache(&caches[i], data_fd);
+		note_files(journaled, set);
+		for (const struct journal_run *run = NULL; (run = journal_set_next(set, basename(paths[i]), run)) != NULL;)
+			note_run(journaled, &run->entry, restore ? restore_run(data_fd, log->dir_fd, &run->entry) :
+			    replay_judge(data_fd, &run->entry), set->files[run->file].name, restore);
+		close(data_fd);
+	}
+}
+
+void
+journaled_find(struct journaled *journaled, const struct offline_log *log)
+{
+	*journaled = (struct journaled){ 0 };
+	if (!offline_is_running((void *)(uintptr_t)log))
+		search_data_dirs(journaled, log, false);
+}
+
+void
+journaled_restore(struct journaled *journaled, const struct offline_log *log)
+{
+	*journaled = (struct journaled){ 0 };
+	search_data_dirs(journaled, log, true);
+}

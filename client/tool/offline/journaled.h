@@ -1,0 +1,25 @@
+/* Finds the records that the journals of a crashed broker hold for a log. After a power cut they may exist only there. */
+#ifndef CLIENT_JOURNALED_H
+#define CLIENT_JOURNALED_H
+
+#include "client/tool/offline/finding.h"
+#include "client/tool/offline/offline.h"
+
+enum { JOURNALED_FINDINGS_MAX = 8 };
+
+/* Zeroed: the journals have nothing for the log. */
+struct journaled {
+	int64_t from, to;	/* positions in the active segment that the next start restores */
+	int64_t lost_end;	/* end offset of records that cannot be restored, because earlier ones are lost; else 0 */
+	bool failed;		/* the result is incomplete, so the log must not be changed */
+	struct finding findings[JOURNALED_FINDINGS_MAX];	/* valid until the next call */
+	int count;
+};
+
+/* Changes nothing. Finds nothing beside a running broker, whose segments show all records. */
+void journaled_find(struct journaled *journaled, const struct offline_log *log);
+
+/* Durably copies the records into the segment, or into a .cut file if they cannot be restored. The caller holds the lock. */
+void journaled_restore(struct journaled *journaled, const struct offline_log *log);
+
+#endif

@@ -1,0 +1,958 @@
+/*
+ * The command line.
+ */
+#include "client/tool/options.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "client/shared/moment.h"
+#include "client/shared/tool.h"
+#include "client/tool/options_table.h"
+#include "client/tool/selection.h"
+#include "common/clock.h"
+#include "common/record.h"
+#include "common/units.h"
+
+enum {
+	LINGER_MAX_MS = 60000,
+	ORDER_TIMEOUT_MS = 120000,
+	LINGER_MS = 5,
+	TAIL_RECORDS = 10,
+	BATCH_RECORDS_MAX = 1000000,
+};
+
+/* The keywords of options, for their setters and for completion. */
+static const char *const outputs[] = { "text", "json", "jsonl", NULL };
+static const char *const acks[] = { [LB_ACK_NONE] = "none", [LB_ACK_WRITTEN] = "written", [LB_ACK_FORCED] = "forced", NULL };
+static const char *const starts[] = { [OPTIONS_FROM_EARLIEST] = "earliest", [OPTIONS_FROM_LATEST] = "latest",
+	[OPTIONS_FROM_CHECKPOINT] = "checkpoint", NULL };
+static const char *const ends[] = { [OPTIONS_TO_END] = "end", [OPTIONS_TO_NEVER] = "never", NULL };
+static const char *const gaps[] = { [LB_GAP_FAIL] = "fail", [LB_GAP_EARLIEST] = "earliest", [LB_GAP_LATEST] = "latest", NULL };
+static const char *const timeouts[] = { "off", NULL };
+static const char *const bad_records[] = { "fail", "skip", NULL };
+static const char *const formats[] = { "crc32c", "plain", NULL };
+
+/* Digits only, so that no sign, blank or "0x" slips through. Returns 0, or -1. */
+static int
+read_number(const char *text, size_t length, int64_t max, int64_t *number)
+{
+	int64_t value = 0;
+
+	if (length == 0)
+		return -1;
+	for (size_t i = 0; i < length; i++) {
+		int digit = text[i] - '0';
+
+		if (digit < 0 || digit > 9 || value > (max - digit) / 10)
+			return -1;
+		value = value * 10 + digit;
+	}
+	*number = value;
+	return 0;
+}
+
+static int
+read_whole_number(const char *text, int64_t max, int64_t *number)
+{
+	return read_number(text, strlen(text), max, number);
+}
+
+/* Reads a number from 1 to max. */
+static bool
+read_positive(const char *text, int32_t max, int32_t *result)
+{
+	int64_t number;
+
+	if (read_whole_number(text, max, &number) != 0 || number == 0)
+		return false;
+	*result = (int32_t)number;
+	return true;
+}
+
+/* The place of `word` among the words, which end with NULL; -1 when it is none of them. */
+static int
+find_word(const char *const *words, const char *word)
+{
+	for (int i = 0; words[i] != NULL; i++)
+		if (strcmp(word, words[i]) == 0)
+			return i;
+	return -1;
+}
+
+/* Setters: each returns NULL, or what is wrong with the value ("must be ..."). */
+
+static const char *
+set_address(struct options *options, const char *value)
+{
+	options->address = value;	/* the library tells what is wrong with it */
+	return NULL;
+}
+
+/* Parses a time and rounds it up to milliseconds. Returns 0, or -1. */
+static int
+read_time(const char *value, enum units_default bare, int *ms)
+{
+	int64_t us;
+
+	if (units_parse_time(value, bare, &us) != 0 || us > INT32_MAX / 4 * (int64_t)UNITS_MILLISECONDS)
+		return -1;
+	*ms = (int)((us + UNITS_MILLISECONDS - 1) / UNITS_MILLISECONDS);
+	return 0;
+}
+
+static const char *
+set_timeout(struct options *options, const char *value)
+{
+	if (strcmp(value, "off") == 0 || strcmp(value, "never") == 0 || strcmp(value, "infinity") == 0)
+		options->timeout_ms = OPTIONS_TIMEOUT_OFF_MS;
+	else if (read_time(value, UNITS_SECONDS, &options->timeout_ms) != 0 || options->timeout_ms == 0)
+		return "must be a time above 0, up to 6 days, such as 30 (seconds), 500ms or 1h30min; or off";
+	return NULL;
+}
+
+static const char *
+set_linger(struct options *options, const char *value)
+{
+	if (read_time(value, UNITS_MILLISECONDS, &options->linger_ms) != 0 || options->linger_ms > LINGER_MAX_MS)
+		return "must be a time up to 1min, such as 5 (milliseconds) or 0.5s";
+	return NULL;
+}
+
+static const char *
+set_output(struct options *options, const char *value)
+{
+	int form = strcmp(value, "prometheus") == 0 ? OPTIONS_OUTPUT_PROMETHEUS : find_word(outputs, value);
+
+	if (form < 0)
+		return "must be text, json or jsonl; with topics --checkpoint, also prometheus";
+	options->output = (enum options_output)form;
+	return NULL;
+}
+
+static const char *
+set_partition(struct options *options, const char *value)
+{
+	int64_t number;
+
+	if (read_whole_number(value, 99998, &number) != 0)
+		return "must be a partition number, 0 to 99998";
+	options->partition = (int32_t)number;
+	return NULL;
+}
+
+static const char *
+set_selection(struct options *options, const char *value)
+{
+	options->selection = value;
+	return selection_count(value) > 0 ? NULL : "must be a partition number, 0 to 99998, or a list of different ones, such as 0,2,4";
+}
+
+static const char *
+set_key(struct options *options, const char *value)
+{
+	options->key = value;
+	return NULL;
+}
+
+static const char *
+set_key_delimiter(struct options *options, const char *value)
+{
+	options->key_delimiter = value;
+	return value[0] == '\0' ? "must not be empty" : NULL;
+}
+
+static const char *
+set_ack(struct options *options, const char *value)
+{
+	int ack = find_word(acks, value);
+
+	if (ack < 0)
+		return "must be none, written or forced";
+	options->ack = (enum lb_ack)ack;
+	options->ack_given = true;
+	return NULL;
+}
+
+static const char *
+set_framing(struct options *options, const char *value)
+{
+	int framing = framing_parse(value);
+
+	if (framing < 0)
+		return "must be lines, nul, len32, jsonl or none";
+	options->framing = (enum framing)framing;
+	options->framed = true;
+	return NULL;
+}
+
+static const char *
+set_batch_records(struct options *options, const char *value)
+{
+	return read_positive(value, BATCH_RECORDS_MAX, &options->batch_records) ? NULL : "must be a number of records, 1 to 1000000";
+}
+
+static const char *
+set_connections(struct options *options, const char *value)
+{
+	return read_positive(value, 100000, &options->connections) ? NULL : "must be a number, 1 to 100000";
+}
+
+static const char *
+set_in_flight(struct options *options, const char *value)
+{
+	return read_positive(value, 100000, &options->in_flight) ? NULL : "must be a number of requests, 1 to 100000";
+}
+
+static const char *
+set_rate(struct options *options, const char *value)
+{
+	return read_positive(value, 1000000000, &options->rate) ? NULL : "must be a number of records per second, 1 to 1000000000";
+}
+
+static const char *
+set_duration(struct options *options, const char *value)
+{
+	if (read_time(value, UNITS_SECONDS, &options->duration_ms) != 0 || options->duration_ms == 0)
+		return "must be a time above 0, up to 6 days, such as 10 (seconds), 500ms or 1min";
+	return NULL;
+}
+
+static const char *
+set_record_size(struct options *options, const char *value)
+{
+	int64_t bytes;
+
+	if (units_parse_size(value, &bytes) != 0 || bytes == 0 || bytes >= LB_FRAME_MAX_BYTES)
+		return "must be a size above 0 and below 8MiB, such as 100, 4K or 1MiB";
+	options->record_bytes = (int32_t)bytes;
+	return NULL;
+}
+
+static const char *
+set_offsets(struct options *options, const char *value)
+{
+	(void)value;
+	options->offsets = true;
+	return NULL;
+}
+
+static const char *
+set_retry(struct options *options, const char *value)
+{
+	(void)value;
+	options->retry = true;
+	return NULL;
+}
+
+static const char *
+set_wait_for_space(struct options *options, const char *value)
+{
+	(void)value;
+	options->wait_for_space = true;
+	return NULL;
+}
+
+static const char *
+set_on_bad_record(struct options *options, const char *value)
+{
+	options->skip_bad_records = strcmp(value, "skip") == 0;
+	return find_word(bad_records, value) < 0 ? "must be fail or skip" : NULL;
+}
+
+static const char *
+set_expect(struct options *options, const char *value)
+{
+	return read_whole_number(value, INT64_MAX, &options->expected_offset) == 0 ? NULL : "must be an offset in plain digits";
+}
+
+static const char *
+set_from(struct options *options, const char *value)
+{
+	static const char *const kcat_starts[] = { [OPTIONS_FROM_EARLIEST] = "beginning", [OPTIONS_FROM_LATEST] = "end", NULL };
+	int from = MAX(find_word(starts, value), find_word(kcat_starts, value));
+
+	if (from >= 0) {
+		options->from = (enum options_from)from;
+	} else {
+		options->from = value[0] == '-' ? OPTIONS_FROM_LAST : OPTIONS_FROM_OFFSET;
+		if (read_whole_number(value + (value[0] == '-'), INT64_MAX, &options->from_number) != 0)
+			return "must be earliest, latest, checkpoint, an offset, or -N for the last N records";
+	}
+	options->from_given = true;
+	return NULL;
+}
+
+static const char *
+set_to(struct options *options, const char *value)
+{
+	int to = find_word(ends, value);
+
+	if (to >= 0)
+		options->to = (enum options_to)to;
+	else if (read_whole_number(value, INT64_MAX, &options->to_offset) == 0)
+		options->to = OPTIONS_TO_OFFSET;
+	else
+		return "must be end, never or an offset";
+	return NULL;
+}
+
+static const char *
+set_since(struct options *options, const char *value)
+{
+	options->since_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
+	return moment_explain(options->since_ms);
+}
+
+static const char *
+set_until(struct options *options, const char *value)
+{
+	options->until_ms = moment_parse(value, options->now_ms, MOMENT_LATER);
+	return moment_explain(options->until_ms);
+}
+
+/* A bare number is an offset or a mistake, although moment_parse would take it for a time. */
+static const char *
+set_before(struct options *options, const char *value)
+{
+	static const char wrong[] = "must be an offset in plain digits, or a time such as 7d (ago), 2026-01-31 or @1769868300";
+	const char *digits = value + strspn(value, " \t\n+-");
+
+	options->before_offset = options->before_ms = -1;
+	if (digits[strspn(digits, "0123456789., \t\n\r")] == '\0')
+		return read_whole_number(value, INT64_MAX - 1, &options->before_offset) == 0 ? NULL : wrong;
+	options->before_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
+	return options->before_ms == MOMENT_INVALID ? wrong : moment_explain(options->before_ms);
+}
+
+static const char *
+set_count(struct options *options, const char *value)
+{
+	if (read_whole_number(value, INT64_MAX - 1, &options->count) != 0 || options->count == 0)
+		return "must be a number of records, 1 or more";
+	return NULL;
+}
+
+static const char *
+set_last(struct options *options, const char *value)
+{
+	if (read_whole_number(value, INT64_MAX - 1, &options->from_number) != 0)
+		return "must be a number of records, 0 or more";
+	return NULL;
+}
+
+static const char *
+set_following(struct options *options, const char *value)
+{
+	(void)value;
+	options->to = OPTIONS_TO_NEVER;
+	return NULL;
+}
+
+static const char *
+set_checkpoint(struct options *options, const char *value)
+{
+	options->checkpoint = value;
+	return value[0] == '\0' ? "must be a file" : NULL;
+}
+
+static const char *
+add_checkpoint(struct options *options, const char *value)
+{
+	if (options->checkpoint_count == OPTIONS_CHECKPOINTS_MAX)
+		return "is one too many; one command shows at most 256 files";
+	options->checkpoints[options->checkpoint_count++] = value;
+	return value[0] == '\0' ? "must be a file" : NULL;
+}
+
+static const char *
+set_exec(struct options *options, const char *value)
+{
+	options->exec = value;
+	return value[strspn(value, " \t\n")] == '\0' ? "must be a shell command" : NULL;
+}
+
+static const char *
+set_memory(struct options *options, const char *value)
+{
+	int64_t bytes;
+
+	if (units_parse_size(value, &bytes) != 0 || bytes < LB_SUBSCRIPTION_MEMORY_MIN_BYTES || (uint64_t)bytes > SIZE_MAX / 2)
+		return "must be a size of at least 64KiB, such as 16MiB";
+	options->memory_bytes = (size_t)bytes;
+	return NULL;
+}
+
+static const char *
+set_max_bytes(struct options *options, const char *value)
+{
+	int64_t bytes;
+
+	if (units_parse_size(value, &bytes) != 0 || bytes == 0 || bytes > LB_FETCH_MAX_BYTES)
+		return "must be a size of 1 to 8388590 bytes, such as 4096, 64K or 1.5MiB";
+	options->max_bytes = (int32_t)bytes;
+	options->max_bytes_given = true;
+	return NULL;
+}
+
+static const char *
+set_on_gap(struct options *options, const char *value)
+{
+	int gap = find_word(gaps, value);
+
+	if (gap < 0)
+		return "must be fail, earliest or latest";
+	options->on_gap = (enum lb_gap)gap;
+	return NULL;
+}
+
+static const char *
+set_from_offset(struct options *options, const char *value)
+{
+	options->from = OPTIONS_FROM_OFFSET;
+	if (read_whole_number(value, INT64_MAX, &options->from_number) != 0)
+		return "must be an offset";
+	return NULL;
+}
+
+static const char *
+set_format(struct options *options, const char *value)
+{
+	options->format = strcmp(value, "plain") == 0 ? RECORD_PLAIN : RECORD_CRC32C;
+	return find_word(formats, value) < 0 ? "must be crc32c or plain" : NULL;
+}
+
+static const char *
+set_payload(struct options *options, const char *value)
+{
+	(void)value;
+	options->payload = true;
+	return NULL;
+}
+
+/* With what else dump tells of a record in JSON nobody needs another way to say -o jsonl. */
+static const char *
+set_dump_framing(struct options *options, const char *value)
+{
+	return set_framing(options, value) == NULL && options->framing != FRAMING_JSONL ? NULL :
+	    "must be lines, nul, len32 or none";
+}
+
+static const char *
+set_apply(struct options *options, const char *value)
+{
+	(void)value;
+	options->apply = true;
+	return NULL;
+}
+
+static const char *
+set_quick(struct options *options, const char *value)
+{
+	(void)value;
+	options->quick = true;
+	return NULL;
+}
+
+static const char *
+set_keep_damaged(struct options *options, const char *value)
+{
+	(void)value;
+	options->keep_damaged = true;
+	return NULL;
+}
+
+static const char *
+set_control(struct options *options, const char *value)
+{
+	options->control = value;
+	return value[0] == '\0' ? "must be the path of a socket" : NULL;
+}
+
+static const char *
+set_watch(struct options *options, const char *value)
+{
+	(void)value;
+	options->watch = true;
+	return NULL;
+}
+
+static const char *
+set_check(struct options *options, const char *value)
+{
+	(void)value;
+	options->check = true;
+	return NULL;
+}
+
+static const char *
+set_all(struct options *options, const char *value)
+{
+	(void)value;
+	options->all = true;
+	return NULL;
+}
+
+static const struct option option_table[] = {
+	{ "-p", "N", VERB_PRODUCE, set_partition, NULL, "all records go to partition N" },
+	{ "-k", "KEY", VERB_PRODUCE, set_key, NULL, "all records go to the partition of KEY" },
+	{ "--key-delim", "STRING", VERB_PRODUCE, set_key_delimiter, NULL,
+	    "use the text before STRING as the record's key; the key is not sent" },
+	{ "-a", "ACK", VERB_PRODUCE | VERB_BENCH, set_ack, acks, "none, written or forced [written]" },
+	{ "--batch-records", "N", VERB_PRODUCE, set_batch_records, NULL, "at most N records in a request" },
+	{ "--linger", "TIME", VERB_PRODUCE, set_linger, NULL, "wait up to TIME to fill a batch [5ms]" },
+	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, NULL, "print partition and offset of each acknowledged record" },
+	{ "--retry", NULL, VERB_PRODUCE, set_retry, NULL, "after a broker crash, send unanswered records again: at least once" },
+	{ "--wait-for-space", NULL, VERB_PRODUCE, set_wait_for_space, NULL, "with --retry: wait while the broker's disk is full" },
+	{ "--on-bad-record", "WHAT", VERB_PRODUCE, set_on_bad_record, bad_records,
+	    "fail, or skip and count: a record that is too large or malformed [fail]" },
+	{ "--expect", "OFFSET", VERB_PRODUCE, set_expect, NULL, "append the whole input at OFFSET of one partition, or exit with 11" },
+	{ "--record-size", "SIZE", VERB_BENCH, set_record_size, NULL, "bytes in a record [100]" },
+	{ "--batch-records", "N", VERB_BENCH, set_batch_records, NULL, "records in a request [up to 100; with a rate: 1]" },
+	{ "--in-flight", "N", VERB_BENCH, set_in_flight, NULL, "unanswered requests per connection [up to 8; with a rate: 128]" },
+	{ "--rate", "N", VERB_BENCH, set_rate, NULL, "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
+	{ "--connections", "N", VERB_BENCH, set_connections, NULL, "producing connections [one per worker]; fetch: readers [1]" },
+	{ "-p", "N", VERB_BENCH, set_partition, NULL, "use only partition N [all]" },
+	{ "-p", "N,...", VERB_READERS, set_selection, NULL, "read only these partitions, such as 0,2,4 [all]" },
+	{ "--duration", "TIME", VERB_BENCH, set_duration, NULL, "stop after TIME [5s; with -n: no limit]" },
+	{ "-f", NULL, VERB_TAIL, set_following, NULL, "keep waiting for new records" },
+	{ "-n", "N", VERB_TAIL, set_last, NULL, "begin with the last N records of each partition [10]" },
+	{ "--from", "WHERE", VERB_RANGED, set_from, starts,
+	    "earliest, latest, checkpoint, an offset, or -N: the last N [earliest; follow: latest]" },
+	{ "--to", "WHERE", VERB_RANGED, set_to, ends, "end (as it is at the start), never, or an offset [end; follow: never]" },
+	{ "--since", "WHEN", VERB_RANGED, set_since, NULL, "begin at a time: 10m (ago), 14:05, yesterday, ISO 8601 or @SECONDS" },
+	{ "--until", "WHEN", VERB_RANGED, set_until, NULL, "stop at a time; follow waits for it" },
+	{ "--from", "OFFSET", VERB_DUMP, set_from_offset, NULL, "begin with the record at OFFSET" },
+	{ "-n", "MAX", VERB_RANGED | VERB_DUMP | VERB_BENCH, set_count, NULL, "stop after MAX records" },
+	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, NULL, "keep the position in FILE; without --from, begin there" },
+	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, NULL, "save the position in FILE, but do not start from it" },
+	{ "--checkpoint", "FILE", VERB_TOPICS, add_checkpoint, NULL, "show the positions saved in FILE, and the lag; may be repeated" },
+	{ "--exec", "COMMAND", VERB_READERS, set_exec, NULL, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
+	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, NULL, "bytes to ask for at a time [1MiB]" },
+	{ "--memory", "SIZE", VERB_READERS, set_memory, NULL, "for fetched records of all partitions [64MiB]" },
+	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap, gaps,
+	    "fail, earliest or latest: when the wanted offset is gone [fail]" },
+	{ "--framing", "FRAMING", VERB_PRODUCE | VERB_READERS, set_framing, framing_names, "lines, nul, len32, jsonl or none [lines]" },
+	{ "--payload", NULL, VERB_DUMP, set_payload, NULL, "show the payloads too" },
+	{ "--framing", "FRAMING", VERB_DUMP, set_dump_framing, framing_names,
+	    "write the payloads and nothing else: lines, nul, len32 or none" },
+	{ "--format", "FORMAT", VERB_OFFLINE, set_format, formats, "record format: crc32c or plain [detected from the log]" },
+	{ "--apply", NULL, VERB_REPAIR, set_apply, NULL, "change the files; without it, only show the plan" },
+	{ "--before", "LIMIT", VERB_TRIM, set_before, NULL, "records before an offset, or a time: 7d (ago), yesterday or @SECONDS" },
+	{ "--all", NULL, VERB_TRIM, set_all, NULL, "all records that exist now" },
+	{ "--apply", NULL, VERB_TRIM, set_apply, NULL, "remove the records; without it, only show what would go" },
+	{ "--quick", NULL, VERB_BACKUP, set_quick, NULL, "do not verify what earlier runs have copied" },
+	{ "--keep-damaged", NULL, VERB_BACKUP, set_keep_damaged, NULL, "also copy a log with damaged records; the exit status stays 6" },
+	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
+	{ "--check", NULL, VERB_STATUS, set_check, NULL, "for monitoring: print ok, or print the problem and exit with 3" },
+	{ "--check", NULL, VERB_PING, set_check, NULL, "for monitoring: exit with 3 unless every partition is open" },
+	{ "--all", NULL, VERB_RESTART_WORKER, set_all, NULL, "all workers, one after the other" },
+	{ "-b", "ADDR", VERB_ONLINE, set_address, NULL, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
+	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_CLIENTS | VERB_BACKUP, set_timeout, timeouts,
+	    "give up after TIME without progress; off: keep waiting [30s]" },
+	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, timeouts, "stop waiting after TIME; the broker continues the operation [2min]" },
+	{ "-o", "FORMAT", VERB_ALL, set_output, outputs, "text, json or jsonl [text]" },
+	{ "--control", "PATH", VERB_CONTROL, set_control, NULL,
+	    "the broker's control socket [/run/logbroker/control.sock]" },
+	{ "-h", NULL, VERB_ALL, NULL, NULL, "this help" },
+	{ "--version", NULL, VERB_ALL, NULL, NULL, "name and version" },
+};
+enum { OPTION_COUNT = sizeof(option_table) / sizeof(option_table[0]) };
+
+static const struct {
+	const char *letter, *word;
+} long_names[] = {
+	{ "-a", "--ack" }, { "-b", "--broker" }, { "-f", "--follow" }, { "-k", "--key" }, { "-o", "--output" }, { "-p", "--partition" },
+};
+
+/* Does `text` begin with this name? *attached becomes the value that is written in the same word, or NULL. */
+static bool
+has_name(const char *text, const char *name, const char **attached)
+{
+	size_t length = strlen(name);
+	bool is_word = name[1] == '-';
+
+	if (strncmp(text, name, length) != 0)
+		return false;
+	if (text[length] != '\0' && is_word && text[length] != '=')
+		return false;
+	*attached = text[length] == '\0' ? NULL : text + length + is_word;
+	return true;
+}
+
+static bool
+is_option(const struct option *option, const char *text, const char **attached)
+{
+	for (size_t i = 0; i < sizeof(long_names) / sizeof(long_names[0]); i++)
+		if (strcmp(option->name, long_names[i].letter) == 0 && has_name(text, long_names[i].word, attached))
+			return true;
+	return has_name(text, option->name, attached);
+}
+
+/* That of the verb (NULL: any), or another verb's of that name. */
+const struct option *
+options_find(const char *text, const struct verb *verb, const char **attached)
+{
+	const struct option *found = NULL;
+
+	for (size_t i = 0; i < OPTION_COUNT; i++) {
+		const struct option *option = &option_table[i];
+		bool fits = verb == NULL || (option->verbs & verb->bit) != 0;
+
+		if ((fits || found == NULL) && is_option(option, text, attached))
+			found = option;
+		if (fits && found == option)
+			break;
+	}
+	return found;
+}
+
+/* May it stand ahead of the verb? */
+static bool
+is_for_all(const struct option *option)
+{
+	return (option->verbs & VERB_ONLINE) == VERB_ONLINE || (option->verbs & VERB_CONTROL) == VERB_CONTROL;
+}
+
+const struct verb *
+options_find_verb(const struct verb *verbs, const char *name)
+{
+	for (const struct verb *verb = verbs; verb->name != NULL; verb++) {
+		if (strcmp(verb->name, name) == 0)
+			return verb;
+	}
+	return NULL;
+}
+
+static enum options_wish
+choose_verb(const struct verb *verbs, const char *name, const struct verb **verb)
+{
+	*verb = options_find_verb(verbs, name);
+	if (*verb == NULL)
+		tool_say("there is no verb '%s'; logbroker -h lists them", name);
+	return *verb == NULL ? OPTIONS_WRONG : OPTIONS_RUN;
+}
+
+static bool
+is_help(const char *word)
+{
+	return strcmp(word, "-h") == 0 || strcmp(word, "--help") == 0 || strcmp(word, "help") == 0;
+}
+
+/* "help VERB" or "-h VERB". `words` begins with the request for help and ends with NULL. */
+static enum options_wish
+choose_help(const struct verb *verbs, char **words, const struct verb **verb)
+{
+	if (words[1] == NULL || words[1][0] == '-' || is_help(words[1]))
+		return OPTIONS_HELP;
+	if (words[0][0] == '-')
+		*verb = options_find_verb(verbs, words[1]);
+	else if (choose_verb(verbs, words[1], verb) != OPTIONS_RUN)
+		return OPTIONS_WRONG;
+	return OPTIONS_HELP;
+}
+
+static enum options_wish
+apply_option(const struct option *option, const char *value, struct options *options)
+{
+	const char *problem = option->set(options, value);
+
+	if (problem == NULL)
+		return OPTIONS_RUN;
+	tool_say("%s '%s': %s", option->name, value, problem);
+	return OPTIONS_WRONG;
+}
+
+/*
+ * The last of two values wins, because aliases and scripts rely on that; but not in silence. `given` has the values so far, at
+ * the first row of each name. Returns false if the command must not run.
+ */
+static bool
+check_repetition(const struct option *option, const char *value, const char **given)
+{
+	const char *unused, **slot = &given[options_find(option->name, NULL, &unused) - option_table], *earlier = *slot;
+
+	*slot = value;
+	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || option->set == add_checkpoint)
+		return true;
+	if (option->set == set_selection) {
+		tool_say("-p is given twice; list the partitions in one, such as -p 0,2,4");
+		return false;
+	}
+	tool_say("%s is given twice; using '%s' and ignoring '%s'", option->name, value, earlier);
+	return true;
+}
+
+/* One option at argv[*i]; *i moves over its value. */
+static enum options_wish
+read_option(char **argv, int argc, int *i, const struct verb *verb, struct options *options, const char **given)
+{
+	const char *attached = NULL;
+	const struct option *option = options_find(argv[*i], verb, &attached);
+
+	if (is_help(argv[*i]))
+		return OPTIONS_HELP;
+	if (strcmp(argv[*i], "--version") == 0)
+		return OPTIONS_VERSION;
+	if (option == NULL || (verb != NULL && (option->verbs & verb->bit) == 0) ||
+	    (verb == NULL && !is_for_all(option))) {
+		tool_say("%s%sthere is no option '%s'%s", verb != NULL ? verb->name : "", verb != NULL ? ": " : "",
+		    argv[*i], verb != NULL || option == NULL ? "" : " before the verb; put it after the verb");
+		return OPTIONS_WRONG;
+	}
+	if (option->argument == NULL && attached != NULL) {
+		tool_say("%s takes no value", option->name);
+		return OPTIONS_WRONG;
+	}
+	if (option->argument != NULL && attached == NULL) {
+		if (*i + 1 == argc) {
+			tool_say("%s needs a value: %s %s", option->name, option->name, option->argument);
+			return OPTIONS_WRONG;
+		}
+		attached = argv[++*i];
+	}
+	return check_repetition(option, attached, given) ? apply_option(option, attached, options) : OPTIONS_WRONG;
+}
+
+static void
+set_defaults(struct options *options)
+{
+	*options = (struct options){
+		.partition = -1,
+		.format = -1,
+		.ack = LB_ACK_WRITTEN,
+		.expected_offset = -1,
+		.linger_ms = -1,
+		.framing = FRAMING_LINES,
+		.from = OPTIONS_FROM_EARLIEST,
+		.from_unkept = OPTIONS_FROM_EARLIEST,
+		.to = OPTIONS_TO_END,
+		.since_ms = -1,
+		.until_ms = -1,
+		.before_offset = -1,
+		.before_ms = -1,
+		.now_ms = clock_wall_ms(),
+		.count = INT64_MAX,
+		.max_bytes = 1024 * 1024,
+		.on_gap = LB_GAP_FAIL,
+	};
+}
+
+/* The readers are one with different defaults; what stands on the command line is set afterwards. */
+static void
+set_verb_defaults(const struct verb *verb, struct options *options)
+{
+	if (verb->bit == VERB_FOLLOW) {
+		options->from = options->from_unkept = OPTIONS_FROM_LATEST;
+		options->to = OPTIONS_TO_NEVER;
+	}
+	if (verb->bit == VERB_TAIL) {
+		options->from = OPTIONS_FROM_LAST;
+		options->from_number = TAIL_RECORDS;
+	}
+	if (verb->bit == VERB_BENCH)
+		options->max_bytes = 0;
+}
+
+void
+options_choose_address(struct options *options)
+{
+	const char *variable = getenv("LOGBROKER_ADDR");
+
+	if (options->address != NULL)
+		return;
+	options->address_inherited = variable != NULL && variable[0] != '\0';
+	options->address = options->address_inherited ? variable : "127.0.0.1:9092";
+}
+
+static void
+choose_control(struct options *options)
+{
+	const char *variable = getenv("LOGBROKER_CONTROL");
+
+	if (options->control == NULL)
+		options->control = variable != NULL && variable[0] != '\0' ? variable : "/run/logbroker/control.sock";
+}
+
+/* What was not given, from what was. */
+static void
+complete(const struct verb *verb, struct options *options)
+{
+	options_choose_address(options);
+	choose_control(options);
+	if (options->timeout_ms == 0)
+		options->timeout_ms = (verb->bit & VERB_ORDERS) != 0 ? ORDER_TIMEOUT_MS : OPTIONS_TIMEOUT_MS;
+	if (options->batch_records == 0 && verb->bit == VERB_PRODUCE)
+		options->batch_records = BATCH_RECORDS_MAX;
+	if (options->linger_ms < 0)
+		options->linger_ms = options->timeout_ms > LINGER_MS ? LINGER_MS : options->timeout_ms - 1;
+	if (options->checkpoint != NULL && !options->from_given && (verb->bit & VERB_RANGED) != 0)
+		options->from = OPTIONS_FROM_CHECKPOINT;
+	if ((verb->bit & VERB_READERS) == 0)
+		return;
+	if (options->output == OPTIONS_OUTPUT_JSONL)
+		options->framing = FRAMING_JSONL;
+	else if (options->framing == FRAMING_JSONL)
+		options->output = OPTIONS_OUTPUT_JSONL;
+}
+
+static const char *
+find_expect_contradiction(const struct options *options)
+{
+	if (options->partition < 0 || options->key != NULL || options->key_delimiter != NULL)
+		return "--expect needs one partition by number: TOPIC/N or -p N, and no key";
+	if (options->ack == LB_ACK_NONE)
+		return "--expect needs an answer from the broker; use -a written or -a forced";
+	if (options->retry || options->wait_for_space)
+		return "--expect never resends; leave out --retry and --wait-for-space, and read the log after a lost answer";
+	if (options->batch_records != 0 || options->linger_ms >= 0 || options->skip_bad_records)
+		return "--expect sends the whole input as one request; leave out --batch-records, --linger and --on-bad-record skip";
+	return NULL;
+}
+
+/* What is said of two options, or of one and the verb; NULL: nothing is wrong. */
+static const char *
+find_contradiction(const struct verb *verb, const struct options *options)
+{
+	int placements = (options->partition >= 0) + (options->key != NULL) + (options->key_delimiter != NULL);
+	bool offline = (verb->bit & (VERB_OFFLINE | VERB_RESTORE)) != 0, reader = (verb->bit & VERB_READERS) != 0;
+	bool text = options->output == OPTIONS_OUTPUT_TEXT;
+
+	if (options->output == OPTIONS_OUTPUT_PROMETHEUS && options->checkpoint_count == 0)
+		return "-o prometheus is for topics --checkpoint FILE only; the broker serves its own metrics at /metrics";
+	if (options->expected_offset >= 0 && find_expect_contradiction(options) != NULL)
+		return find_expect_contradiction(options);
+	if (placements > 1)
+		return "only one of -p, -k and --key-delim can choose the partition";
+	if (options->offsets && options->ack == LB_ACK_NONE)
+		return "--offsets needs answers from the broker; use -a written or -a forced";
+	if (options->wait_for_space && !options->retry)
+		return "--wait-for-space needs --retry: after a failed flush, a refused record may be in the log";
+	if (options->wait_for_space && options->ack == LB_ACK_NONE)
+		return "--wait-for-space needs answers from the broker; use -a written or -a forced";
+	if (options->linger_ms >= (options->timeout_ms != 0 ? options->timeout_ms : OPTIONS_TIMEOUT_MS))
+		return "--linger must be less than --timeout";
+	if (verb->bit == VERB_PRODUCE && !text && !options->offsets)
+		return "with produce, -o needs --offsets; to read JSON records, use --framing jsonl";
+	if (offline && (options->address != NULL || options->timeout_ms != 0))
+		return "-b and --timeout do not apply to a verb that reads files";
+	if (options->control != NULL && (verb->bit & VERB_CONTROL) == 0)
+		return "--control is for backup, clients, status, restart-worker, reload and trim only";
+	if ((verb->bit & VERB_CONTROL) != 0 && options->address != NULL)
+		return "this verb talks to the broker's control socket: --control PATH instead of -b";
+	if (options->watch && options->check)
+		return "--watch and --check cannot be combined; choose one";
+	if (verb->bit == VERB_RESTART_WORKER && options->all == (options->operand_count > 0))
+		return "restart-worker needs the number of one worker, or --all";
+	if (verb->bit == VERB_TRIM && options->all == (options->before_offset >= 0 || options->before_ms >= 0))
+		return "trim needs either --before OFFSET, --before TIME or --all";
+	if (offline && options->framed && (options->payload || !text))
+		return "--framing writes only payloads; leave out --payload and -o";
+	if (reader && options->framed && !text && options->framing != FRAMING_JSONL)
+		return "-o json and -o jsonl write records as JSON; leave out --framing";
+	if (reader && options->framing == FRAMING_JSONL && options->output == OPTIONS_OUTPUT_JSON)
+		return "--framing jsonl and -o json cannot be combined; choose one";
+	if (options->since_ms >= 0 && options->from_given && options->from != OPTIONS_FROM_CHECKPOINT)
+		return "--since and --from cannot be combined; choose one";
+	if (options->until_ms >= 0 && options->until_ms < options->since_ms)
+		return "--until is before --since; 10m means ten minutes ago, and 14:05 means today";
+	if (options->from == OPTIONS_FROM_CHECKPOINT && options->checkpoint == NULL)
+		return "--from checkpoint needs --checkpoint FILE";
+	return NULL;
+}
+
+static enum options_wish
+check_together(const struct verb *verb, const struct options *options)
+{
+	const char *contradiction = find_contradiction(verb, options);
+
+	if (contradiction != NULL)
+		tool_say("%s", contradiction);
+	else if (options->operand_count < verb->operands_min || options->operand_count > verb->operands_max)
+		tool_say("usage: logbroker %s [options]%s%s (see logbroker %s -h)", verb->name,
+		    verb->operands[0] != '\0' ? " " : "", verb->operands, verb->name);
+	else
+		return OPTIONS_RUN;
+	return OPTIONS_WRONG;
+}
+
+/* Turns TOPIC/N into TOPIC and -p N, for produce, bench and trim. Leaves anything else to the check of the topic's name. */
+static enum options_wish
+split_partition(char *topic, struct options *options)
+{
+	char *slash = strchr(topic, '/');
+	int32_t given = options->partition;
+
+	if (slash == NULL || slash == topic || set_partition(options, slash + 1) != NULL)
+		return OPTIONS_RUN;
+	if (given >= 0 && given != options->partition) {
+		tool_say("'%s' and -p %d name different partitions; leave out one", topic, given);
+		return OPTIONS_WRONG;
+	}
+	*slash = '\0';
+	return OPTIONS_RUN;
+}
+
+enum options_wish
+options_read(int argc, char **argv, const struct verb *verbs, const struct verb **verb, struct options *options)
+{
+	enum options_wish wish = OPTIONS_RUN;
+	const char *given[OPTION_COUNT] = { NULL };
+	bool only_operands = false;
+
+	*verb = NULL;
+	set_defaults(options);
+	options->operands = argv + 1;
+	for (int i = 1; i < argc && wish == OPTIONS_RUN; i++) {
+		if (!only_operands && strcmp(argv[i], "--") == 0) {
+			only_operands = true;
+		} else if (*verb == NULL && is_help(argv[i])) {
+			wish = choose_help(verbs, argv + i, verb);
+		} else if (*verb == NULL && strcmp(argv[i], "version") == 0) {
+			wish = OPTIONS_VERSION;
+		} else if (!only_operands && argv[i][0] == '-' && argv[i][1] != '\0') {
+			wish = read_option(argv, argc, &i, *verb, options, given);
+		} else if (*verb == NULL) {
+			wish = choose_verb(verbs, argv[i], verb);
+			if (wish == OPTIONS_RUN)
+				set_verb_defaults(*verb, options);
+		} else {
+			argv[1 + options->operand_count++] = argv[i];
+		}
+	}
+	if (wish != OPTIONS_RUN)
+		return wish;
+	if (*verb == NULL) {
+		tool_say("usage: logbroker [options] VERB ... (logbroker -h lists the verbs)");
+		return OPTIONS_WRONG;
+	}
+	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH | VERB_TRIM)) != 0 && options->operand_count >= (*verb)->operands_min)
+		wish = split_partition(options->operands[(*verb)->operands_min - 1], options);
+	if (wish == OPTIONS_RUN)
+		wish = check_together(*verb, options);
+	complete(*verb, options);
+	return wish;
+}
+
+const struct option *
+options_next(const struct verb *verb, const struct option *previous)
+{
+	for (const struct option *option = previous == NULL ? option_table : previous + 1; option < option_table + OPTION_COUNT; option++)
+		if (verb == NULL ? is_for_all(option) : (option->verbs & verb->bit) != 0)
+			return option;
+	return NULL;
+}
+
+void
+options_print(const struct verb *verb)
+{
+	for (const struct option *option = options_next(verb, NULL); option != NULL; option = options_next(verb, option)) {
+		char left[32];
+
+		snprintf(left, sizeof(left), "%s%s%s", option->name, option->argument != NULL ? " " : "",
+		    option->argument != NULL ? option->argument : "");
+		printf("  %-22s %s\n", left, option->help);
+	}
+}

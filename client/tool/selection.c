@@ -1,0 +1,39 @@
+/* See selection.h. */
+#include "client/tool/selection.h"
+
+#include <stdlib.h>
+
+enum { PARTITION_MAX = 99998 };
+
+int32_t
+selection_next(const char **text)
+{
+	char *end;
+	long number = strtol(*text, &end, 10);
+
+	if (**text < '0' || **text > '9' || number > PARTITION_MAX)
+		return -1;
+	*text = end + (end[0] == ',' && end[1] != '\0');
+	return (int32_t)number;
+}
+
+size_t
+selection_count(const char *text)
+{
+	size_t count = 0;
+
+	for (int32_t partition; (partition = selection_next(&text)) >= 0; count++)
+		if (selection_has(text, partition))
+			return 0;
+	return *text == '\0' ? count : 0;
+}
+
+bool
+selection_has(const char *text, int32_t partition)
+{
+	int32_t listed = partition;
+
+	while (text != NULL && (listed = selection_next(&text)) >= 0 && listed != partition)
+		continue;
+	return listed >= 0;
+}
