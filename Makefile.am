@@ -41,6 +41,7 @@ include supervisor/Makefile.inc
 include supervisor/workers/Makefile.inc
 include supervisor/clients/Makefile.inc
 include supervisor/status/Makefile.inc
+include supervisor/control/Makefile.inc
 include worker/Makefile.inc
 include worker/storage/Makefile.inc
 include worker/recovery/Makefile.inc

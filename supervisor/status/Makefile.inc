@@ -1,9 +1,8 @@
-# Status pages, control socket, service manager.
+# Status pages, their server, and reports to the service manager.
 libsupervisor_a_SOURCES += \
-	%D%/answer.c %D%/answer.h %D%/control.c %D%/control.h %D%/counters.c %D%/counters.h %D%/http.c %D%/http.h %D%/page.c \
-	%D%/page.h %D%/pages.c %D%/pages.h %D%/pages_json.c %D%/pages_metrics.c %D%/pages_text.c %D%/paths.c %D%/paths.h \
-	%D%/rates.c %D%/rates.h %D%/readers.c %D%/readers.h %D%/reloading.c %D%/reloading.h %D%/service.c %D%/service.h \
-	%D%/spare.c %D%/spare.h %D%/status.c %D%/status.h %D%/trimming.c %D%/trimming.h
+	%D%/counters.c %D%/counters.h %D%/http.c %D%/http.h %D%/page.c %D%/page.h %D%/pages.c %D%/pages.h %D%/pages_json.c \
+	%D%/pages_metrics.c %D%/pages_text.c %D%/rates.c %D%/rates.h %D%/readers.c %D%/readers.h %D%/service.c %D%/service.h \
+	%D%/spare.c %D%/spare.h %D%/status.c %D%/status.h
 
 # The live page. embed.sh gives each file in live_files its route.
 libsupervisor_a_SOURCES += %D%/history.c %D%/history.h %D%/live.h

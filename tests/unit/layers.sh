@@ -16,6 +16,7 @@ declare -A may_include=(
 	[supervisor/workers]='common/config/settings.h|event2/'
 	[supervisor/clients]='supervisor/workers/|common/config/(settings|gateway_rules).h|common/service/endpoint.h|event2/'
 	[supervisor/status]='supervisor/(workers|clients)/|common/|event2/'
+	[supervisor/control]='supervisor/(workers|status)/|common/|event2/'
 	[worker]='worker/|event2/'
 	[worker/storage]='$'
 	[worker/recovery]='worker/storage/'

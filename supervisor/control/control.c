@@ -1,5 +1,5 @@
 /* See control.h. */
-#include "supervisor/status/control.h"
+#include "supervisor/control/control.h"
 
 #include <errno.h>
 #include <event2/buffer.h>
@@ -9,12 +9,12 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "supervisor/status/answer.h"
+#include "supervisor/control/answer.h"
+#include "supervisor/control/paths.h"
+#include "supervisor/control/trimming.h"
 #include "supervisor/status/pages.h"
-#include "supervisor/status/paths.h"
 #include "supervisor/status/readers.h"
 #include "supervisor/status/status.h"
-#include "supervisor/status/trimming.h"
 
 /* Somebody waits for a sign of life of every worker. */
 struct check {

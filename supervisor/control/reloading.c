@@ -1,5 +1,5 @@
 /* Runs a reload; see reloading.h. Every line of its report is in the log, too. */
-#include "supervisor/status/reloading.h"
+#include "supervisor/control/reloading.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 
 #include "supervisor/status/http.h"
 #include "supervisor/workers/orders.h"
-#include "supervisor/status/reloading.h"
+#include "supervisor/control/reloading.h"
 
 struct control;
 struct event_base;

@@ -1,5 +1,5 @@
 /* See answer.h. */
-#include "supervisor/status/answer.h"
+#include "supervisor/control/answer.h"
 
 #include <event2/buffer.h>
 

@@ -1,5 +1,5 @@
 /* See paths.h. logsupervisor(8) describes the lines. */
-#include "supervisor/status/paths.h"
+#include "supervisor/control/paths.h"
 
 #include <event2/buffer.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 /* See trimming.h. */
-#include "supervisor/status/trimming.h"
+#include "supervisor/control/trimming.h"
 
 #include <event2/buffer.h>
 #include <event2/event.h>
@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/roster.h"
-#include "supervisor/status/answer.h"
+#include "supervisor/control/answer.h"
 #include "supervisor/status/status.h"
 
 enum { TEXT_BYTES = 512 };
