@@ -15,39 +15,40 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/placement.h"
+#include "common/config/reload.h"
+#include "common/config/settings.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "common/roster.h"
-#include "supervisor/status/counters.h"
-#include "supervisor/workers/boards.h"
-#include "supervisor/config.h"
-#include "supervisor/control/control.h"
-#include "supervisor/workers/crew.h"
-#include "supervisor/dev.h"
 #include "common/service/endpoint.h"
+#include "common/service/notify.h"
+#include "common/service/process.h"
+#include "common/service/systemd.h"
 #include "supervisor/clients/gateway.h"
 #include "supervisor/clients/handover.h"
+#include "supervisor/clients/listener.h"
+#include "supervisor/clients/parking.h"
+#include "supervisor/config.h"
+#include "supervisor/control/control.h"
+#include "supervisor/control/reloading.h"
+#include "supervisor/dev.h"
+#include "supervisor/lock.h"
+#include "supervisor/options.h"
+#include "supervisor/sockets.h"
+#include "supervisor/status/counters.h"
 #include "supervisor/status/http.h"
 #include "supervisor/status/live.h"
-#include "supervisor/clients/listener.h"
-#include "supervisor/lock.h"
-#include "common/service/notify.h"
-#include "supervisor/options.h"
-#include "supervisor/workers/orders.h"
-#include "supervisor/clients/parking.h"
-#include "common/config/placement.h"
-#include "common/service/process.h"
-#include "common/config/reload.h"
-#include "supervisor/control/reloading.h"
-#include "supervisor/workers/reserve.h"
 #include "supervisor/status/service.h"
-#include "common/config/settings.h"
-#include "supervisor/workers/setup.h"
-#include "supervisor/workers/spawn.h"
 #include "supervisor/status/spare.h"
 #include "supervisor/status/status.h"
-#include "common/service/systemd.h"
 #include "supervisor/welcome.h"
+#include "supervisor/workers/boards.h"
+#include "supervisor/workers/crew.h"
+#include "supervisor/workers/orders.h"
+#include "supervisor/workers/reserve.h"
+#include "supervisor/workers/setup.h"
+#include "supervisor/workers/spawn.h"
 
 enum {
 	EXIT_HELD = 75,		/* the data directory, by another broker */
@@ -58,8 +59,6 @@ enum {
 	SERVERS_MAX = 8,	/* of pages: `http` (a name can have several addresses) and `control` */
 };
 
-static const char unix_prefix[] = "unix:";
-
 struct broker {
 	struct dev dev;
 	struct settings settings;
@@ -67,7 +66,7 @@ struct broker {
 	struct boards boards;
 	struct lock lock;
 	struct reserve reserve;
-	struct endpoints listen, web, control, gateway_listen;
+	struct sockets sockets;
 	char program[PATH_MAX], gateway_program[PATH_MAX];
 	struct setup setup;
 	struct reload reload;
@@ -161,79 +160,6 @@ take_lock(struct broker *broker)
 	}
 }
 
-/* Who may open the control socket is decided by the mode of its file. */
-static int
-adopt_control(struct broker *broker, int descriptor)
-{
-	const struct endpoint *adopted;
-
-	if (endpoints_adopt(&broker->control, descriptor) != 0)
-		return -1;
-	adopted = &broker->control.list[broker->control.count - 1];
-	if (strncmp(adopted->text, unix_prefix, strlen(unix_prefix)) == 0)
-		return 0;
-	log_error("descriptor %d, passed by the service manager as 'control', is %s: it must be a Unix socket", descriptor,
-	    adopted->text);
-	return -1;
-}
-
-/* Sockets of the service manager stand in for what the settings say of the same purpose. */
-static int
-adopt_sockets(struct broker *broker)
-{
-	int count = systemd_socket_count();
-
-	for (int i = 0; i < count; i++) {
-		int descriptor = SYSTEMD_FIRST_FD + i;
-		int result;
-
-		if (systemd_socket_named(i, "control"))
-			result = adopt_control(broker, descriptor);
-		else if (systemd_socket_named(i, "gateway"))
-			result = endpoints_adopt(&broker->gateway_listen, descriptor);
-		else
-			result = endpoints_adopt(systemd_socket_named(i, "http") ? &broker->web : &broker->listen, descriptor);
-		if (result != 0)
-			return EXIT_FAILURE;
-	}
-	systemd_forget();
-	return 0;
-}
-
-/* Does nothing if the service manager has passed sockets for this purpose. */
-static int
-open_list(struct broker *broker, struct endpoints *endpoints, const struct settings_address *list, int count)
-{
-	if (endpoints->count == 0)
-		for (int i = 0; i < count; i++)
-			if (endpoints_open(endpoints, &list[i], ENDPOINT_LISTEN_MODE) != 0)
-				return -1;
-	endpoints_warn_exposed(endpoints, &broker->settings);
-	return 0;
-}
-
-static int
-open_sockets(struct broker *broker)
-{
-	struct settings *settings = &broker->settings;
-	struct settings_address control = { .text = settings->control, .path = settings->control };
-	bool dev = broker->dev.directory[0] != '\0';
-
-	broker->listen.setting = dev ? "--listen" : "listen in [broker]";
-	broker->gateway_listen.setting = dev ? "--gateway" : "listen in [gateway]";
-	broker->web.setting = dev ? "--http" : "http in [broker]";
-	if (adopt_sockets(broker) != 0 || open_list(broker, &broker->listen, settings->listen, settings->listen_count) != 0 ||
-	    open_list(broker, &broker->gateway_listen, settings->gateway_listen, settings->gateway_listen_count) != 0)
-		return EXIT_FAILURE;
-	if (broker->web.count == 0 && settings->http.text != NULL &&
-	    endpoints_open(&broker->web, &settings->http, ENDPOINT_LISTEN_MODE) != 0)
-		return EXIT_FAILURE;
-	if (broker->control.count == 0 && settings->control != NULL &&
-	    endpoints_open(&broker->control, &control, ENDPOINT_CONTROL_MODE) != 0)
-		return EXIT_FAILURE;
-	return 0;
-}
-
 static int
 prepare_workers(struct broker *broker)
 {
@@ -259,12 +185,12 @@ find_gateway(struct broker *broker)
 static int
 check_gateway(struct broker *broker)
 {
-	if (broker->gateway_listen.count > GATEWAY_LISTENERS_MAX) {
+	if (broker->sockets.gateway.count > GATEWAY_LISTENERS_MAX) {
 		log_error("cannot start: the gateway has %d addresses; at most %d are allowed in listen of [gateway]",
-		    broker->gateway_listen.count, GATEWAY_LISTENERS_MAX);
+		    broker->sockets.gateway.count, GATEWAY_LISTENERS_MAX);
 		return EX_CONFIG;
 	}
-	if (broker->gateway_listen.count == 0 || find_gateway(broker))
+	if (broker->sockets.gateway.count == 0 || find_gateway(broker))
 		return 0;
 	log_error("cannot start: no loggateway next to logsupervisor or at %s: %s; install it, or set listen = off in [gateway]",
 	    broker->gateway_program, strerror(errno));
@@ -335,27 +261,17 @@ on_replaced(void *context, const char *why, int64_t pause_ns)
 }
 
 static void
-print_endpoints(FILE *to, const char *key, const struct endpoints *endpoints)
-{
-	fprintf(to, " %s=%s", key, endpoints->count == 0 ? "off" : "");
-	for (int i = 0; i < endpoints->count; i++)
-		fprintf(to, "%s%s", i > 0 ? "," : "", endpoints->list[i].text);
-}
-
-static void
 put_ready(FILE *to, const struct broker *broker)
 {
-	const struct endpoints *control = &broker->control;
-
 	fputs("ready:", to);
-	print_endpoints(to, "listen", &broker->listen);
-	print_endpoints(to, "http", &broker->web);
-	fprintf(to, " control=%s", control->count == 0 ? "off" : control->list[0].text + strlen(unix_prefix));
+	sockets_print(to, "listen", &broker->sockets.listen);
+	sockets_print(to, "http", &broker->sockets.web);
+	sockets_print_control(to, &broker->sockets);
 	fprintf(to, " workers=%d partitions=%lld pid=%ld\n", (int)broker->topics.group_count,
 	    (long long)placement_partitions(&broker->topics), (long)getpid());
 	if (broker->gateway != NULL) {
 		fputs("gateway:", to);
-		print_endpoints(to, "address", &broker->gateway_listen);
+		sockets_print(to, "address", &broker->sockets.gateway);
 		fputs("\n", to);
 	}
 }
@@ -401,8 +317,8 @@ stop(struct broker *broker)
 	broker->stopping = true;
 	tell_stopping(broker);
 	listener_stop(broker->listener);
-	endpoints_close(&broker->listen);
-	endpoints_close(&broker->gateway_listen);
+	endpoints_close(&broker->sockets.listen);
+	endpoints_close(&broker->sockets.gateway);
 	crew_announce_stop(broker->crew);
 	if (!gateway_stop(broker->gateway))
 		stop_workers(broker);
@@ -422,8 +338,8 @@ on_ready(void *context)
 	if (listener_start(broker->listener) == 0 && gateway_start(broker->gateway) == 0) {
 		print_ready(broker);
 		if (is_temporary(broker))
-			welcome_print(&broker->settings, broker->dev.directory, broker->listen.list[0].text, broker->web.list[0].text,
-			    broker->gateway != NULL ? broker->gateway_listen.list[0].text : NULL);
+			welcome_print(&broker->settings, broker->dev.directory, broker->sockets.listen.list[0].text,
+			    broker->sockets.web.list[0].text, broker->gateway != NULL ? broker->sockets.gateway.list[0].text : NULL);
 		notify_ready(&broker->notify);
 		reloading_resume(&broker->reloading);
 		service_look(broker->service);
@@ -552,10 +468,10 @@ new_base(void)
 static int
 assemble_gateway(struct broker *broker)
 {
-	if (broker->gateway_listen.count == 0)
+	if (broker->sockets.gateway.count == 0)
 		return 0;
 	broker->gateway = gateway_new(&(struct gateway_site){ broker->base, broker->gateway_program, &broker->settings,
-	    &broker->gateway_listen, &broker->reserve, broker->handover, stop_workers, broker });
+	    &broker->sockets.gateway, &broker->reserve, broker->handover, stop_workers, broker });
 	return broker->gateway != NULL ? 0 : -1;
 }
 
@@ -585,7 +501,7 @@ assemble(struct broker *broker)
 	if (broker->handover == NULL || broker->crew == NULL)
 		return fail("workers");
 	handover_set_crew(broker->handover, broker->crew);
-	broker->listener = listener_new(broker->base, &broker->listen, &broker->reserve, on_accepted, broker);
+	broker->listener = listener_new(broker->base, &broker->sockets.listen, &broker->reserve, on_accepted, broker);
 	if (broker->listener == NULL)
 		return fail("listener");
 	if (assemble_gateway(broker) != 0)
@@ -605,8 +521,8 @@ assemble(struct broker *broker)
 	broker->calls = control_new(broker->base, broker->orders, &broker->reloading, &broker->status);
 	if (broker->calls == NULL)
 		return fail("control");
-	if (status_init(&broker->status, broker->base) != 0 || serve_pages(broker, &broker->web, NULL) != 0 ||
-	    serve_pages(broker, &broker->control, control_calls()) != 0)
+	if (status_init(&broker->status, broker->base) != 0 || serve_pages(broker, &broker->sockets.web, NULL) != 0 ||
+	    serve_pages(broker, &broker->sockets.control, control_calls()) != 0)
 		return fail("HTTP");
 	return 0;
 }
@@ -626,7 +542,7 @@ set_up(struct broker *broker)
 	announce(broker);
 	status = take_lock(broker);
 	if (status == 0)
-		status = open_sockets(broker);
+		status = sockets_open(&broker->sockets, &broker->settings, is_temporary(broker));
 	if (status == 0)
 		status = check_gateway(broker);
 	if (status == 0)
@@ -670,10 +586,7 @@ tear_down(struct broker *broker)
 			event_free(broker->signals[i]);
 	if (broker->base != NULL)
 		event_base_free(broker->base);
-	endpoints_close(&broker->listen);
-	endpoints_close(&broker->gateway_listen);
-	endpoints_close(&broker->web);
-	endpoints_close(&broker->control);
+	sockets_close(&broker->sockets);
 	reserve_release(&broker->reserve);
 	spare_end();
 	boards_free(&broker->boards);

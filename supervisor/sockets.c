@@ -1,0 +1,103 @@
+#include "supervisor/sockets.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/log.h"
+#include "common/service/systemd.h"
+
+static const char unix_prefix[] = "unix:";
+
+/* Who may open the control socket is decided by the mode of its file. */
+static int
+adopt_control(struct sockets *sockets, int descriptor)
+{
+	const struct endpoint *adopted;
+
+	if (endpoints_adopt(&sockets->control, descriptor) != 0)
+		return -1;
+	adopted = &sockets->control.list[sockets->control.count - 1];
+	if (strncmp(adopted->text, unix_prefix, strlen(unix_prefix)) == 0)
+		return 0;
+	log_error("descriptor %d, passed by the service manager as 'control', is %s: it must be a Unix socket", descriptor,
+	    adopted->text);
+	return -1;
+}
+
+/* Sockets of the service manager stand in for what the settings say of the same purpose. */
+static int
+adopt_sockets(struct sockets *sockets)
+{
+	int count = systemd_socket_count();
+
+	for (int i = 0; i < count; i++) {
+		int descriptor = SYSTEMD_FIRST_FD + i;
+		int result;
+
+		if (systemd_socket_named(i, "control"))
+			result = adopt_control(sockets, descriptor);
+		else if (systemd_socket_named(i, "gateway"))
+			result = endpoints_adopt(&sockets->gateway, descriptor);
+		else
+			result = endpoints_adopt(systemd_socket_named(i, "http") ? &sockets->web : &sockets->listen, descriptor);
+		if (result != 0)
+			return EXIT_FAILURE;
+	}
+	systemd_forget();
+	return 0;
+}
+
+/* Does nothing if the service manager has passed sockets for this purpose. */
+static int
+open_list(const struct settings *settings, struct endpoints *endpoints, const struct settings_address *list, int count)
+{
+	if (endpoints->count == 0)
+		for (int i = 0; i < count; i++)
+			if (endpoints_open(endpoints, &list[i], ENDPOINT_LISTEN_MODE) != 0)
+				return -1;
+	endpoints_warn_exposed(endpoints, settings);
+	return 0;
+}
+
+int
+sockets_open(struct sockets *sockets, const struct settings *settings, bool dev)
+{
+	struct settings_address control = { .text = settings->control, .path = settings->control };
+
+	sockets->listen.setting = dev ? "--listen" : "listen in [broker]";
+	sockets->gateway.setting = dev ? "--gateway" : "listen in [gateway]";
+	sockets->web.setting = dev ? "--http" : "http in [broker]";
+	if (adopt_sockets(sockets) != 0 || open_list(settings, &sockets->listen, settings->listen, settings->listen_count) != 0 ||
+	    open_list(settings, &sockets->gateway, settings->gateway_listen, settings->gateway_listen_count) != 0)
+		return EXIT_FAILURE;
+	if (sockets->web.count == 0 && settings->http.text != NULL &&
+	    endpoints_open(&sockets->web, &settings->http, ENDPOINT_LISTEN_MODE) != 0)
+		return EXIT_FAILURE;
+	if (sockets->control.count == 0 && settings->control != NULL &&
+	    endpoints_open(&sockets->control, &control, ENDPOINT_CONTROL_MODE) != 0)
+		return EXIT_FAILURE;
+	return 0;
+}
+
+void
+sockets_close(struct sockets *sockets)
+{
+	endpoints_close(&sockets->listen);
+	endpoints_close(&sockets->gateway);
+	endpoints_close(&sockets->web);
+	endpoints_close(&sockets->control);
+}
+
+void
+sockets_print(FILE *to, const char *key, const struct endpoints *endpoints)
+{
+	fprintf(to, " %s=%s", key, endpoints->count == 0 ? "off" : "");
+	for (int i = 0; i < endpoints->count; i++)
+		fprintf(to, "%s%s", i > 0 ? "," : "", endpoints->list[i].text);
+}
+
+void
+sockets_print_control(FILE *to, const struct sockets *sockets)
+{
+	fprintf(to, " control=%s", sockets->control.count == 0 ? "off" : sockets->control.list[0].text + strlen(unix_prefix));
+}
