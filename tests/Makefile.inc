@@ -15,7 +15,7 @@ else
 TESTS = $(test_scripts)
 endif
 EXTRA_DIST += %D%/run %D%/vm %D%/container %D%/slowdisk %D%/links
-EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/vectors
+EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/releases %D%/vectors
 EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh %D%/alerts/fetch.sh
 
 # The gateway's real clients; ./runtests clients runs them.
