@@ -6,7 +6,7 @@ liblogbroker_la_SOURCES = \
 	%D%/pool.h %D%/source.c %D%/source.h common/bytes.h common/clock.c common/clock.h common/crc32c.c common/crc32c.h \
 	common/record.c common/record.h common/alarm.c common/alarm.h
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) -include $(top_srcdir)/%D%/namespace.h
-liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 1:0:1 \
+liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 2:0:2 \
 	-Wl,--version-script=$(srcdir)/%D%/liblogbroker.map
 liblogbroker_la_DEPENDENCIES = %D%/liblogbroker.map
 liblogbroker_event_la_SOURCES = %D%/logbroker-event.h %D%/event.c

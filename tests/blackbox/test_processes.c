@@ -1532,7 +1532,7 @@ START_TEST(command_line)
 	expect_exit("--nonsense -f INI", 64, NULL);
 	expect_exit("-f INI surplus", 64, NULL);
 	expect_exit("-h", 0, "-f");
-	expect_exit("--version", 0, "0.");
+	expect_exit("--version", 0, " " PACKAGE_VERSION);
 	expect_exit("-t -f INI", 0, NULL);
 	expect_exit("-t -f /nonexistent/broker.ini", 78, "/nonexistent/broker.ini");
 	expect_exit("-f /nonexistent/broker.ini", 78, "/nonexistent/broker.ini");
