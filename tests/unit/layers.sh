@@ -6,6 +6,7 @@ set -u
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
 top=$(cd "$(dirname "$0")/../.." && pwd)
+read -ra nm <<<"${NM:-nm}"	# libtool adds an option for another format
 
 # What each folder may include besides itself and the top of common/, as a regular expression.
 declare -A may_include=(
@@ -54,8 +55,7 @@ folder_keeps_its_rules() {
 
 # modules_form_no_circle FOLDER...: tsort names the objects that use each other's symbols.
 modules_form_no_circle() {
-	local source nm
-	read -ra nm <<<"${NM:-nm}"	# libtool adds an option for another format
+	local source
 	cd "$build"
 	for source in $(cd "$top" && find "$@" -name '*.c'); do
 		source=${source%.c}
@@ -65,6 +65,34 @@ modules_form_no_circle() {
 		END { for (use in used) { split(use, part); if (part[2] in home) print part[1], home[part[2]] } }' | tsort >/dev/null
 }
 
+# Prints the objects and archives of this tree that a program links.
+list_linked() {
+	local name=${1//-/_}
+	MAKEFLAGS='' "${MAKE:-make}" -s --no-print-directory --eval "linked: ; @printf '%s\\n' \$(${name}_OBJECTS) \$(${name}_LDADD)" linked |
+	    sed -n 's|^\(.*\)\.la$|.libs/\1.a|; /^[^-/].*\.[ao]$/p' | sort -u
+}
+
+# The linker takes the first of two definitions in archives, and reports nothing.
+program_defines_each_symbol_once() {
+	cd "$build"
+	list_linked "$1" | xargs "${nm[0]}" -APg |
+	    awk '$3 ~ /[TDBR]/ { if ($2 in home) print $2 " is in " home[$2] " and " $1; home[$2] = $1 }
+		END { if (!("main" in home)) print "no main" }' | expect_nothing
+}
+
+program_links_nothing_of_the_supervisor() {
+	cd "$build"
+	list_linked "$1" | sed -n '/supervisor/p' | expect_nothing
+}
+
+programs='logworker logbroker logbroker-journal'
+[ "${WITH_GATEWAY:-yes}" = no ] || programs+=' loggateway'
+[ "${WITH_KAFKA:-yes}" = no ] || programs+=' logbroker-kafka'
+check program_defines_each_symbol_once logsupervisor
+for program in $programs; do
+	check program_defines_each_symbol_once "$program"
+	check program_links_nothing_of_the_supervisor "$program"
+done
 for folder in $(cd "$top" && find common supervisor worker client -name '*.c' -printf '%h\n' | sort -u); do
 	check folder_keeps_its_rules "$folder"
 done
