@@ -2,9 +2,6 @@
 # Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff on Python, and shellcheck on shell files.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
-#
-# The analyzer searches named files to its full depth. In a run over all files it takes fewer steps in each function, because a
-# few long ones would take most of CI's time. So name the files that you change.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
@@ -38,12 +35,8 @@ lint_python() {
 }
 
 lint_c() {
-	local steps=225000
-	if [ -n "$whole_tree" ]; then
-		[[ $1 == tests/* ]] && steps=20000 || steps=60000
-	fi
 	clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -DSBINDIR='"/"' \
-	    -I. -Iclient/lib -Xclang -analyzer-config -Xclang max-nodes=$steps
+	    -I. -Iclient/lib
 }
 
 lint() {
@@ -76,9 +69,7 @@ lint_files() {
 }
 
 files=("$@")
-whole_tree=
 if [ $# -eq 0 ]; then
-	whole_tree=yes
 	mapfile -t files < <(list_files | grep -vxFf tests/lint-exempt | sort)
 fi
 mapfile -t javascript < <(printf '%s\n' "${files[@]}" | grep '\.js$')
