@@ -1,5 +1,5 @@
 #!/bin/bash
-# The first steps of loggateway(8) as printed, apart from the port: curl, Python's standard library and Chromium.
+# The examples of loggateway(8) as printed, apart from the port: curl, Python's standard library and Chromium.
 set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
@@ -38,12 +38,67 @@ python_follows_over_several_answers() {
 	stop_broker
 }
 
+# Prints how buy.py ended. Its first append waits until the file "go" exists.
+buy_after_go() {
+	python3 - "$1" <<-'END' 2>&1 && echo bought
+	import os, runpy, sys, time, urllib.request
+	plain = urllib.request.urlopen
+	def held(url, *body):
+	    if body:
+	        open(f"waiting-{sys.argv[1]}", "w").close()
+	        while not os.path.exists("go"):
+	            time.sleep(0.02)
+	    return plain(url, *body)
+	urllib.request.urlopen = held
+	runpy.run_path("buy.py")
+	END
+}
+
+# All three buyers read the same stock of two, so two of them must get 409 and read again.
+python_sells_each_item_once() {
+	local buyer buyers=()
+	start_gateway
+	print_example 'expect=' | sed s,/stock/,/events/, >buy.py
+	echo 2 | logbroker produce events
+	for buyer in 1 2 3; do
+		buy_after_go $buyer >"buyer-$buyer" &
+		buyers+=($!)
+		await test -e "waiting-$buyer"
+	done
+	touch go
+	wait "${buyers[@]}" || :
+	[ "$(sort buyer-? | xargs)" = 'bought bought none left' ]
+	[ "$(logbroker consume events | xargs)" = '2 1 0' ]
+	stop_broker
+}
+
+# Opens the recipe's HTML in place of a script, and logs the text that it adds to its element.
+show_page() {
+	run_in_page <<-END
+	new MutationObserver(changes => changes.filter(change => change.target.id === "log")
+	    .forEach(change => console.log(change.addedNodes[0].data))).observe(document, {childList: true, subtree: true});
+	</script>$(print_example EventSource)<script>
+	END
+}
+
+the_page_shows_every_partition() {
+	start_browser
+	partitions=3 start_gateway
+	show_page
+	await test -e connected
+	seq 30 | logbroker produce events
+	await has_lines 30 chromium.out
+	stop_browser
+	sort -n chromium.out | cmp - <(seq 30)
+	stop_broker
+}
+
 # The browser waits three seconds before it connects again, and misses records meanwhile.
 event_source_gets_each_record_once_across_a_kill() {
 	start_browser
 	start_gateway
 	echo old | logbroker produce events
-	print_example EventSource | run_in_page
+	show_page
 	await test -e connected
 	seq 100 | logbroker produce events
 	await has_lines 100 chromium.out
@@ -78,7 +133,9 @@ a_page_stores_json_by_fetch_and_by_beacon() {
 
 check curl_appends_reads_and_follows
 check python_follows_over_several_answers
+check python_sells_each_item_once
 need_browser
+check the_page_shows_every_partition
 check event_source_gets_each_record_once_across_a_kill
 check a_page_stores_json_by_fetch_and_by_beacon
 finish

@@ -4,9 +4,10 @@ set -u
 # shellcheck source=tests/clients/followers.sh
 . "$(dirname "$0")/followers.sh"
 
+# Also adds the user. No broker runs yet.
 make_certificate() {
-	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=proxy -addext "subjectAltName=IP:$host" \
-	    -keyout logbroker.key -out logbroker.crt 2>openssl.log
+	LOGBROKER_ADDR='' print_example 'openssl passwd' |
+	    sed "/apt install/d; s/^# //; s/DNS:\$(hostname)/IP:$host/; s/passwd -6/& secret/" | sh -e 2>openssl.log
 	export {CURL_CA_BUNDLE,SSL_CERT_FILE,NODE_EXTRA_CA_CERTS}="$PWD/logbroker.crt"
 }
 
@@ -15,7 +16,6 @@ start_proxy() {
 	local listen
 	listen=$host:$(python3 -c 'import socket, sys; print(socket.create_server((sys.argv[1], 0)).getsockname()[1])' "$host")
 	proxy=https://$listen
-	print_example 'openssl passwd' | sed "s/^# //; s/passwd -6/& secret/; s|/etc/nginx|$PWD|" | sh
 	cat >nginx.conf <<-END
 	daemon off; master_process off; pid nginx.pid; error_log stderr;
 	events {}
@@ -66,6 +66,11 @@ only_a_preflight_passes_without_the_password() {
 	[ "$(<answer)" = known ]
 }
 
+the_trial_lists_the_topics() {
+	print_example cacert | sed -n "s|/etc/nginx|$PWD|; s/-u ann/&:secret/; s|https://\$(hostname)|$proxy|; s/^\$ //p" |
+	    env -u CURL_CA_BUNDLE -u SSL_CERT_FILE sh 2>curl.err | grep -q '"events"'
+}
+
 a_post_of_15_mb_is_stored_over_http_2() {
 	seq -f %099g 150000 >lines
 	[ "$(curl -sS -m 120 -u ann:secret --data-binary @lines -w '%{http_code} %{http_version}' "$proxy/topics/events/0")" = '204 2' ]
@@ -109,6 +114,7 @@ followers_get_each_record_once_across_an_outage_of_10_s() {
 
 install_once debian "$here/debian.list"
 check behind_proxy only_a_preflight_passes_without_the_password
+check behind_proxy the_trial_lists_the_topics
 check behind_proxy a_post_of_15_mb_is_stored_over_http_2
 check behind_proxy a_topic_for_local_readers_stays_closed 'allow_read = 127.0.0.1'
 check behind_proxy an_append_fails_while_the_broker_is_away
