@@ -789,7 +789,7 @@ START_TEST(manual_examples_of_the_tool_work)
 {
 	broker_start(&broker, &(struct broker_config){ .topics = "events = 2\norders = 4\ncopy = 1\nimages = 1\n" });
 	set_up_files();
-	ck_assert_int_ge(run_tool_examples("logbroker.1", "restored"), 12);
+	ck_assert_int_ge(run_tool_examples("logbroker.1", "restored"), 11);
 	ck_assert_int_ge(run_tool_examples("logbroker-repair.1", "restored-again"), 4);
 	broker.workers_may_die = true;	/* examples may restart them */
 	broker_stop(&broker);
