@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the programs of each release with those of this build, in both directions. Needs the git history, from which it builds
+# Runs the programs of each release in tests/releases with those of this build, in both directions. Needs the git history, from which it builds
 # the releases in ../releases, once.
 #
 # shellcheck disable=SC2317 # check calls the functions
@@ -9,19 +9,21 @@ set -u
 # shellcheck source=tests/kit/skip.sh
 . "$(dirname "$0")/../kit/skip.sh"
 
-# The commit of each release, and its data format. Format 2 brought time marks and backups.
-declare -A releases=(
-	[8d33f30]=1
-	[c4b929b]=2
-)
 top=$(cd "$(dirname "$0")/../.." && pwd)
+newest=$(awk '/^[^#]/ { commit = $2 } END { print commit }' "$top/tests/releases")
 
 # The checks read the release's sources and run its programs, both in $release.
 build_release() (
 	mkdir -p "$release" && cd "$release" && git -C "$top" archive "$1" | tar -x && autoreconf -i &&
 	    CONFIG_SHELL=/bin/sh ./configure -q --disable-dependency-tracking CFLAGS=-O0 &&
-	    make -s -j2 logsupervisor logworker logbroker liblogbroker-event.la && touch built
+	    make -s -j2 logsupervisor logworker logbroker liblogbroker-event.la &&
+	    { [ ! -d client/gateway ] || make -s -j2 loggateway; } && touch built
 )
+
+# release_has FOLDER TEXT: whether the release's sources there contain the text.
+release_has() {
+	grep -rqsF --include='*.[ch]' "$2" "$release/$1"
+}
 
 # tool_works_with_broker TOOL_DIRECTORY BROKER_DIRECTORY
 tool_works_with_broker() {
@@ -122,6 +124,84 @@ backup_names_what_an_old_broker_has_not_flushed() {
 	stop_broker
 }
 
+# The offset is the right one, so a broker that ignored the condition would append.
+an_old_broker_refuses_a_conditional_append() {
+	local status=0
+	supervisor=$release/logsupervisor start_broker
+	echo first | logbroker produce t/0
+	echo second | logbroker produce --expect 1 t/0 2>produce.err || status=$?
+	[ "$status" -eq 3 ]
+	grep -q 'nothing was written.*newer broker' produce.err
+	start_gateway "$build"
+	[ "$(echo third | ask_gateway '/topics/t/0?expect=1' --data-binary @- -o /dev/null -w '%{http_code}')" -eq 501 ]
+	stop_gateway
+	echo last | logbroker produce t/0
+	[ "$(logbroker consume t)" = $'first\nlast' ]
+	stop_broker
+}
+
+# start_gateway PROGRAMS: alone, in front of the running broker.
+start_gateway() {
+	cat broker.ini - <<<"$(print_gateway_section)" >gateway.ini
+	: >gateway.err
+	"$1/loggateway" -f gateway.ini -b "$address" 2>>gateway.err &
+	gateway=$!
+	await grep -q '^ready:' gateway.err
+}
+
+stop_gateway() {
+	kill "$gateway"
+	wait "$gateway"
+}
+
+print_gateway_section() {
+	printf '[gateway]\nlisten = unix:%s\n' "$PWD/gateway.sock"
+}
+
+ask_gateway() {
+	curl -sS --noproxy '*' --unix-socket gateway.sock "${@:2}" "http://localhost$1"
+}
+
+# Each line is a target and curl's options.
+gateway_requests='/topics/t/0 --data-binary one
+/topics/t/0?ack=forced --json [2,{"a":3}]
+/topics/t?key=k --data-binary four
+/topics
+/topics/t
+/topics/t/0 --head
+/topics/t/0?offset=-1
+/topics/t/0?offset=1&framing=jsonl
+/topics/t/0?offset=now
+/topics/t/0?since=1h
+/topics/t/0?offset=2&live=long-poll
+/topics/t/0?offset=99
+/topics/t/0?offset=x
+/topics/t/9
+/topics/t -X PUT'
+
+# list_gateway_answers GATEWAY_DIRECTORY BROKER_DIRECTORY: the status, each header, and each line or JSON member of the body.
+# The wording of an error may change.
+list_gateway_answers() {
+	local -a words
+	rm -rf data
+	supervisor=$2/logsupervisor start_broker
+	start_gateway "$1"
+	while read -ra words; do
+		ask_gateway "${words[@]}" --include | tr -d '\r' | tr ',{}' '\n' | awk -v request="${words[*]}" '
+		    NR == 1 { failed = $2 >= 400; print request, $2; next }
+		    !failed && !/^(Content-Length|Stream-Cursor):/ { sub(/; charset=utf-8/, ""); print request, $1, $2 }'
+	done <<<"$gateway_requests"
+	stop_gateway
+	stop_broker
+}
+
+# gateway_answers_as_released GATEWAY_DIRECTORY BROKER_DIRECTORY
+gateway_answers_as_released() {
+	list_gateway_answers "$release" "$release" >released
+	list_gateway_answers "$1" "$2" >current
+	keeps_released_lines '/topics/t/0?offset=-1 one'
+}
+
 # released_examples_run HEADERS LIBRARIES: builds them with these directories, and runs them with this build's libraries.
 released_examples_run() {
 	for example in produce follow relay; do
@@ -143,9 +223,24 @@ list_symbols() {
 	nm -D --defined-only "$1"/.libs/liblogbroker{,-event}.so.0 | awk 'NF == 3 { print $2, $3 }'
 }
 
+# A function that joined a released symbol version would let a new program start with the old library, and fail at the call.
+# library.sh checks that the library exports exactly the functions of its header.
+new_functions_have_new_symbol_versions() {
+	list_symbols "$release" | sort >released
+	list_symbols "$build" | sort | comm -13 released - >added
+	grep -q '@@LOGBROKER_' released
+	awk -F @@ 'NR == FNR { old[$2]; next } NF == 2 && $2 in old' released added | diff - /dev/null
+}
+
+# The topics, and the gateway if the release has one.
+print_all_sections() {
+	printf 't = 1\n[topic t]\ngroup = 0\n'
+	[ ! -d "$release/client/gateway" ] || print_gateway_section
+}
+
 # With their sections.
 list_ini_keys() {
-	printf '[broker]\ndata_dir = %s\n[topics]\nt = 1\n[topic t]\ngroup = 0\n' "$PWD/data" >broker.ini
+	printf '[broker]\ndata_dir = %s\n[topics]\n%s\n' "$PWD/data" "$(print_all_sections)" >broker.ini
 	"$1/logsupervisor" -T -f broker.ini | awk '/^\[/ { section = $0 } $2 == "=" { print section, $1 }'
 }
 
@@ -155,7 +250,7 @@ request() {
 
 # With their types and the names of their labels.
 list_metrics() {
-	supervisor=$1/logsupervisor start_broker
+	topics=$(print_all_sections) supervisor=$1/logsupervisor start_broker
 	request /metrics --fail | sed -E '/^# HELP/d; /^[^#]/s/="[^"]*"| [^ ]*$//g'
 	stop_broker
 }
@@ -170,12 +265,17 @@ list_routes() {
 	stop_broker
 }
 
-# still_has LIST EXAMPLE: this build has each line that the release has. The example shows that the list works.
+# keeps_released_lines EXAMPLE: the file current has each line of the file released. The example shows that the list works.
+keeps_released_lines() {
+	grep -qF "$1" released
+	comm -23 <(sort -u released) <(sort -u current) | diff - /dev/null
+}
+
+# still_has LIST EXAMPLE
 still_has() {
 	"$1" "$release" >released
 	"$1" "$build" >current
-	grep -qF "$2" released
-	comm -23 <(sort -u released) <(sort -u current) | diff - /dev/null
+	keeps_released_lines "$2"
 }
 
 # check_release COMMIT DATA_FORMAT
@@ -202,25 +302,34 @@ check_release() {
 	check released_examples_run "$release" "$release" # binary compatibility
 	check released_examples_run "$top" "$build" # source compatibility
 	check still_has list_symbols 'T lb_'
+	[ "$1" != "$newest" ] || check new_functions_have_new_symbol_versions
 	check still_has list_ini_keys '[log] segment_bytes'
 	check still_has list_metrics '# TYPE logbroker_'
 	check still_has list_routes /metrics
 	if [ "$2" -ge 2 ]; then
 		check backups_and_times_work_across "$release" "$build"
 		check backups_and_times_work_across "$build" "$release"
-		check backup_names_what_an_old_broker_has_not_flushed
+		release_has supervisor '"/flush"' || check backup_names_what_an_old_broker_has_not_flushed
 	fi
+	if [ -d "$release/client/gateway" ]; then
+		check gateway_answers_as_released "$build" "$build"
+		check gateway_answers_as_released "$build" "$release"
+		check gateway_answers_as_released "$release" "$build"
+	fi
+	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append
 	finish
 }
 
 # The checks mostly wait for heartbeats, so the releases run side by side.
 declare -A pids
-for commit in "${!releases[@]}"; do
-	check_release "$commit" "${releases[$commit]}" >"$scratch/$commit.log" 2>&1 &
+commits=()
+while read -r _ commit format; do
+	check_release "$commit" "$format" </dev/null >"$scratch/$commit.log" 2>&1 &
 	pids[$commit]=$!
-done
+	commits+=("$commit")
+done < <(grep '^[^#]' "$top/tests/releases")
 status=0
-for commit in "${!releases[@]}"; do
+for commit in "${commits[@]}"; do
 	wait "${pids[$commit]}" || status=1
 	echo "Release $commit"
 	cat "$scratch/$commit.log"
