@@ -1,5 +1,5 @@
 #!/bin/bash
-# What the releases have stored (tests/vectors/format*) opens with the same offsets, bytes, times and log start.
+# What the releases have stored (tests/vectors/format*/COMMIT) opens with the same offsets, bytes, times and log start.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -63,7 +63,7 @@ old_data_opens_whole() {
 	logbroker verify data >verify.err
 }
 
-# Shows that format2/killed tests the replay.
+# Shows that the killed broker's archive tests the replay.
 last_records_are_only_in_the_journal() {
 	unpack "$1"
 	rm data/*.journal
@@ -113,14 +113,45 @@ old_backup_continues() {
 	stop_without_errors
 }
 
-check old_data_opens_whole format1/stopped unchanged
-check old_data_opens_whole format1/killed unchanged
-check old_data_opens_whole format1/killed bare
-check old_data_opens_whole format1/stopped padded
-check old_data_opens_whole format2/stopped unchanged
-check old_data_opens_whole format2/killed unchanged
-check last_records_are_only_in_the_journal format2/killed
-check old_backup_restores format2
-check damage_in_an_old_backup_is_found format2
-check old_backup_continues format2
+old_checkpoint_resumes() {
+	unpack "$1/checkpoint"
+	unpack "$1/stopped"
+	topics=$(<topics.ini) start_broker
+	logbroker consume --checkpoint position file_crc32c_all | cmp - <(seq -f %0300g 50 87)
+	logbroker consume --checkpoint position file_crc32c_all | cmp - /dev/null
+	stop_without_errors
+}
+
+# Shows that the release's fingerprints are still read.
+old_checkpoint_notices_a_different_log() {
+	local status=0
+	unpack "$1/checkpoint"
+	topics='file_crc32c_all = 2' start_broker
+	seq 60 | logbroker produce -p 0 file_crc32c_all
+	logbroker consume --checkpoint position file_crc32c_all >consume.err 2>&1 || status=$?
+	[ $status -eq 8 ]
+	stop_without_errors
+}
+
+# check_release COMMIT DATA_FORMAT
+check_release() {
+	local folder=format$2/$1
+	check old_data_opens_whole "$folder/stopped" unchanged
+	check old_data_opens_whole "$folder/killed" unchanged
+	if [ "$2" -eq 1 ]; then
+		check old_data_opens_whole "$folder/killed" bare
+		check old_data_opens_whole "$folder/stopped" padded
+		return
+	fi
+	check last_records_are_only_in_the_journal "$folder/killed"
+	check old_backup_restores "$folder"
+	check damage_in_an_old_backup_is_found "$folder"
+	check old_backup_continues "$folder"
+	check old_checkpoint_resumes "$folder"
+	check old_checkpoint_notices_a_different_log "$folder"
+}
+
+while read -r _ commit format; do
+	check_release "$commit" "$format" </dev/null
+done < <(grep '^[^#]' "$vectors/../releases")
 finish

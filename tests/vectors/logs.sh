@@ -41,8 +41,9 @@ read_all_by_time() {
 	done
 }
 
-# pack ARCHIVE FILE...: into the folder of the calling script.
+# pack ARCHIVE FILE...: into the folder $archives.
 pack() {
+	mkdir -p "${archives:?}"
 	tar --format=posix --pax-option=delete=atime,delete=ctime --owner=0 --group=0 --numeric-owner --sort=name \
-	    -c "${@:2}" | gzip -9n >"${here:?}/$1.tar.gz"
+	    -c "${@:2}" | gzip -9n >"$archives/$1.tar.gz"
 }

@@ -2,7 +2,7 @@
 # Makes stopped.tar.gz and killed.tar.gz: data directories of the first release, which tests/blackbox/old_data.sh opens.
 # They are archives because the clean-stop marker refers to modification times, which git does not keep.
 #
-#   LOGBROKER_BUILD=/path/to/a/build/of/8d33f30 tests/vectors/format1/make.sh
+#   LOGBROKER_BUILD=/path/to/a/build/of/COMMIT tests/vectors/format1/make.sh COMMIT
 #
 #   data/          a topic for each write mode and record format, with and without retention; partition 1 is empty
 #   topics.ini     their settings, without retention
@@ -15,6 +15,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../kit/shell.sh"
 # shellcheck source=tests/vectors/logs.sh
 . "$here/../logs.sh"
+archives=$here/${1:?usage: $0 COMMIT}
 
 # make_archive NAME COMMAND: the command ends the broker.
 make_archive() {

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Makes the archives of data format 2, which tests/blackbox/old_data.sh opens. Needs the package faketime.
 #
-#   LOGBROKER_BUILD=/path/to/a/build/of/c4b929b tests/vectors/format2/make.sh
+#   LOGBROKER_BUILD=/path/to/a/build/of/COMMIT tests/vectors/format2/make.sh COMMIT
 #
 # stopped.tar.gz and killed.tar.gz hold what those of format 1 hold, and:
 #
@@ -14,6 +14,8 @@
 #   backup.expected   every record that they had then
 #   backup.by_time    the reads by time, as the release served them from a restored copy
 #
+# checkpoint.tar.gz holds position, a checkpoint of file_crc32c_all at offset 50, and the files that the release keeps beside it.
+#
 # shellcheck disable=SC2317,SC2119 # check calls the functions; consume_all needs no options
 set -u
 here=$(cd "$(dirname "$0")" && pwd)
@@ -21,6 +23,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../kit/shell.sh"
 # shellcheck source=tests/vectors/logs.sh
 . "$here/../logs.sh"
+archives=$here/${1:?usage: $0 COMMIT}
 
 libfaketime=$(faketime now printenv LD_PRELOAD) || exit 1
 
@@ -93,12 +96,14 @@ answer_by_time() (
 	rm -r "$PWD"
 )
 
-make_stopped_and_backup() {
+make_stopped_backup_and_checkpoint() {
 	produce_for_three_hours
 	start_at_hour 12 "$(<topics.ini)"
 	produce 85 87 written
 	consume_all >expected
+	logbroker consume --checkpoint position -n 50 file_crc32c_all >/dev/null
 	stop_broker
+	pack checkpoint position*
 	answer_by_time data >by_time
 	pack stopped data topics.ini expected by_time
 	logbroker restore backup restored >restore.err 2>&1
@@ -114,6 +119,6 @@ make_killed() {
 	pack killed data topics.ini expected by_time
 }
 
-check make_stopped_and_backup
+check make_stopped_backup_and_checkpoint
 check make_killed
 finish
