@@ -11,10 +11,10 @@
 #include "client/gateway/site.h"
 #include "common/crc32c.h"
 
-enum { PREFIX_BYTES = 20 + 3, CHECK_BYTES = 4, DIGIT_BITS = 5, MORE = 1 << DIGIT_BITS };
+enum { PREFIX_BYTES = 20 + 3, CHECK_BYTES = 4, DIGIT_BITS = 5, MORE = 1 << DIGIT_BITS, DIGITS = 2 * MORE };
 
 /* A number begins with its lowest bits. The second half of the digits says that more follow. */
-static const char digits[2 * MORE] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+static const char digits[DIGITS + 1] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 static int
 compare_partitions(const void *partition, const void *place)
@@ -61,8 +61,8 @@ seal_text(char *text, size_t size, const char *topic)
 {
 	uint32_t check = crc32c_extend(crc32c(topic, strlen(topic)), text, size);
 
-	for (int i = 0; i < CHECK_BYTES; i++, check /= sizeof(digits))
-		text[size++] = digits[check % sizeof(digits)];
+	for (int i = 0; i < CHECK_BYTES; i++, check /= DIGITS)
+		text[size++] = digits[check % DIGITS];
 	text[size] = '\0';
 	return text;
 }
@@ -100,7 +100,7 @@ take_number(const char **next, const char *end, int64_t max)
 	uint64_t number = 0;
 
 	for (int shift = 0; *next < end && shift < 64; shift += DIGIT_BITS) {
-		const char *digit = memchr(digits, *(*next)++, sizeof(digits));
+		const char *digit = memchr(digits, *(*next)++, DIGITS);
 		uint64_t value = digit != NULL ? (uint64_t)(digit - digits) : 0;
 
 		number |= value % MORE << shift;

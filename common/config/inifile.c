@@ -62,10 +62,10 @@ strip_end(char *text, size_t length)
 }
 
 /* A blank and a `mark` behind it, as they stand in front of a comment; or NULL. */
-static char *
+static const char *
 find_behind_blank(const char *text, char mark)
 {
-	for (char *p = strchr(text, mark); p != NULL; p = strchr(p + 1, mark)) {
+	for (const char *p = strchr(text, mark); p != NULL; p = strchr(p + 1, mark)) {
 		if (p > text && is_blank(p[-1]))
 			return p - 1;
 	}
@@ -73,7 +73,7 @@ find_behind_blank(const char *text, char mark)
 }
 
 /* Returns NULL unless the value begins with a quote that is closed. */
-static char *
+static const char *
 find_closing_quote(const char *value)
 {
 	return *value == '"' || *value == '\'' ? strchr(value + 1, *value) : NULL;
@@ -92,10 +92,11 @@ count_quotes(const char *value)
 static void
 strip_comment(char *text)
 {
-	char *comment = find_behind_blank(text, ';'), *equals, *closing = NULL;
+	const char *comment = find_behind_blank(text, ';'), *closing = NULL;
+	char *equals;
 
 	if (comment != NULL)
-		*comment = '\0';
+		text[comment - text] = '\0';
 	comment = find_behind_blank(text, '#');
 	equals = strchr(text, '=');
 	if (comment != NULL && equals != NULL && equals < comment)
@@ -193,8 +194,10 @@ names_existing_file(const char *line)
 	if (found == NULL || path == NULL || found < path)
 		return false;
 	path = skip_blanks(path + 1);
-	if (count_quotes(path) > 0)
-		*find_closing_quote(path++) = '\0';
+	if (count_quotes(path) > 0) {
+		path[find_closing_quote(path) - path] = '\0';
+		path++;
+	}
 	found[strcspn(found, "/")] = '\0';
 	return access(strstr(path, "unix:") != NULL ? strstr(path, "unix:") + 5 : path, F_OK) == 0;
 }

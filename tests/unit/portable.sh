@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds for other systems: arm64, a big-endian processor, and the headers and autoconf of RHEL 9 (Ubuntu 22.04 has newer ones).
+# Builds for other systems: arm64, a big-endian processor, the headers and autoconf of RHEL 9, and the string functions of glibc 2.43.
 # Start it at the top of the tree, after autoreconf. CC and HEADER_FLAGS are optional. Ends with a summary line like Check's.
 set -u
 work=$(mktemp -d) || exit 1
@@ -56,6 +56,26 @@ the_sources_compile_with_older_headers() {
 	    xargs ${CC:-cc} -std=c11 -D_GNU_SOURCE -I. -Iclient/lib ${HEADER_FLAGS:-} -include "$work/older.h" -fsyntax-only
 }
 
+# In glibc 2.43, as in C23, a search in constant memory returns a pointer to const. The macros give older headers these types.
+searches_keep_const_as_in_newer_headers() {
+	cat >"$work/newer.h" <<-EOF
+		#include <stdlib.h>
+		#include <string.h>
+		#ifndef strchr
+		#define strchr(text, ...) ((__typeof__(&*(text)))strchr(text, __VA_ARGS__))
+		#define strrchr(text, ...) ((__typeof__(&*(text)))strrchr(text, __VA_ARGS__))
+		#define strpbrk(text, ...) ((__typeof__(&*(text)))strpbrk(text, __VA_ARGS__))
+		#define strstr(text, ...) ((__typeof__(&*(text)))strstr(text, __VA_ARGS__))
+		#define memchr(bytes, ...) ((__typeof__(1 ? (bytes) : (void *)1))memchr(bytes, __VA_ARGS__))
+		#define bsearch(key, array, ...) ((__typeof__(1 ? (array) : (void *)1))bsearch(key, array, __VA_ARGS__))
+		#endif
+	EOF
+	# shellcheck disable=SC2086 # CC and HEADER_FLAGS may be several words.
+	grep -rlE --include='*.c' '\<(strr?chr|strpbrk|strstr|memchr|bsearch)\(' client common supervisor worker |
+	    xargs ${CC:-cc} -std=c11 -D_GNU_SOURCE -I. -Iclient/lib ${HEADER_FLAGS:-} -include "$work/newer.h" -fsyntax-only \
+	    -Wwrite-strings -Werror -DPACKAGE_VERSION='""' -DLIBEXECDIR='""' -DSBINDIR='""'
+}
+
 autoconf_2_69_generates_configure() {
 	cp configure.ac aclocal.m4 "$work" && (cd "$work" && autoconf2.69 -W none && sh -n configure)
 }
@@ -82,6 +102,7 @@ run_test x86_64_checksums_match_the_table_with_and_without_sse4_2 x86_64-linux-g
 run_test arm64_escapes_json aarch64-linux-gnu-gcc qemu-aarch64
 run_test x86_64_escapes_json_with_and_without_ssse3 x86_64-linux-gnu-gcc qemu-x86_64
 run_test the_sources_compile_with_older_headers
+run_test searches_keep_const_as_in_newer_headers
 run_test autoconf_2_69_generates_configure autoconf2.69
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
 [ $failures -eq 0 ]
