@@ -11,6 +11,7 @@
 #include "common/config/address.h"
 #include "common/config/values.h"
 #include "common/log.h"
+#include "common/number.h"
 #include "common/topics.h"
 #include "supervisor/welcome.h"
 
@@ -21,12 +22,9 @@ static long
 count_partitions(const char *argument)
 {
 	const char *equals = strchr(argument, '=');
-	long count;
+	int64_t count = equals == NULL ? 1 : number_parse(equals + 1, TOPICS_PARTITIONS_MAX);
 
-	if (equals == NULL)
-		return 1;
-	count = strtol(equals + 1, NULL, 10);
-	return equals[1 + strspn(equals + 1, "0123456789")] == '\0' && count <= TOPICS_PARTITIONS_MAX ? count : 0;
+	return count < 0 ? 0 : (long)count;
 }
 
 static const char *

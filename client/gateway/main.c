@@ -27,6 +27,7 @@
 #include "common/channel.h"
 #include "common/config/gateway_rules.h"
 #include "common/container.h"
+#include "common/number.h"
 #include "common/service/endpoint.h"
 #include "common/service/notify.h"
 #include "common/service/process.h"
@@ -273,7 +274,7 @@ parse_options(int argc, char **argv)
 
 	while ((option = getopt_long(argc, argv, "f:b:h", names, NULL)) == 'f' || option == 'b' || option == 'S') {
 		if (option == 'S')
-			listener_count = (int)query_parse_number(optarg, GATEWAY_LISTENERS_MAX);
+			listener_count = (int)number_parse(optarg, GATEWAY_LISTENERS_MAX);
 		else
 			*(option == 'f' ? &config_path : &site.broker) = optarg;
 	}

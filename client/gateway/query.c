@@ -9,23 +9,11 @@
 #include "client/gateway/guard.h"
 #include "client/shared/moment.h"
 #include "common/clock.h"
+#include "common/number.h"
 
 enum { TIMEOUT_DEFAULT_S = 20, TIMEOUT_MAX_S = 3600 };
 
 #define REFUSE(status, ...) (snprintf(problem, QUERY_PROBLEM_BYTES, __VA_ARGS__), status)
-
-int64_t
-query_parse_number(const char *text, int64_t max)
-{
-	int64_t number = 0;
-
-	do {
-		if (!isdigit((unsigned char)*text) || number > (max - (*text - '0')) / 10)
-			return -1;
-		number = number * 10 + (*text - '0');
-	} while (*++text != '\0');
-	return number;
-}
 
 /* Returns NULL, or what is wrong; so do the functions that set a parameter. */
 static const char *
@@ -61,7 +49,7 @@ set_ack(struct query *query, const struct query_value *value)
 static const char *
 set_expect(struct query *query, const struct query_value *value)
 {
-	query->expect = query_parse_number(value->text, INT64_MAX);
+	query->expect = number_parse(value->text, INT64_MAX);
 	return query->expect >= 0 ? NULL : "must be the offset that the first record will get, such as 0 for a new partition";
 }
 
@@ -87,7 +75,7 @@ set_offset(struct query *query, const struct query_value *value)
 		return NULL;
 	if (strcmp(value->text, "now") == 0)
 		query->offset = QUERY_NOW;
-	else if (strcmp(value->text, "-1") != 0 && (query->whole || (query->offset = query_parse_number(value->text, INT64_MAX)) < 0))
+	else if (strcmp(value->text, "-1") != 0 && (query->whole || (query->offset = number_parse(value->text, INT64_MAX)) < 0))
 		return query->whole ? "must be a position, -1 for the log start, or now" : "must be an offset, -1 for the log start, or now";
 	return NULL;
 }
@@ -112,7 +100,7 @@ set_since(struct query *query, const struct query_value *value)
 static const char *
 set_last(struct query *query, const struct query_value *value)
 {
-	query->last = query_parse_number(value->text, INT64_MAX - 1);
+	query->last = number_parse(value->text, INT64_MAX - 1);
 	return query->last >= 0 ? NULL : "must be a number of records";
 }
 
@@ -122,7 +110,7 @@ set_partitions(struct query *query, const struct query_value *value)
 	struct query_value copy = *value;
 
 	for (char *rest = copy.text; rest != NULL;) {
-		int32_t partition = (int32_t)query_parse_number(strsep(&rest, ","), INT32_MAX - 1);
+		int32_t partition = (int32_t)number_parse(strsep(&rest, ","), INT32_MAX - 1);
 		int at = query->partition_count;
 
 		if (partition < 0 || at == POSITION_PLACES_MAX)
@@ -147,7 +135,7 @@ set_live(struct query *query, const struct query_value *value)
 static const char *
 set_timeout(struct query *query, const struct query_value *value)
 {
-	query->timeout_s = query_parse_number(value->text, TIMEOUT_MAX_S);
+	query->timeout_s = number_parse(value->text, TIMEOUT_MAX_S);
 	return query->timeout_s >= 0 ? NULL : "must be a whole number of seconds from 0 to 3600";
 }
 
@@ -155,7 +143,7 @@ set_timeout(struct query *query, const struct query_value *value)
 static const char *
 set_cursor(struct query *query, const struct query_value *value)
 {
-	query->cursor = query_parse_number(value->text, INT64_MAX - 1);
+	query->cursor = number_parse(value->text, INT64_MAX - 1);
 	return NULL;
 }
 
@@ -248,7 +236,7 @@ parse_path(struct query *query, const char *path, char *problem)
 		memcpy(query->topic, segment.text, segment.size + 1);
 		if (take_segment(&path, &segment))
 			valid = (query->whole = strcmp(segment.text, "records") == 0) ||
-			    (query->partition = (int32_t)query_parse_number(segment.text, INT32_MAX)) >= 0;
+			    (query->partition = (int32_t)number_parse(segment.text, INT32_MAX)) >= 0;
 	}
 	path += *path == '/';
 	if (valid && (*path == '\0' || *path == '?'))

@@ -50,9 +50,6 @@ int query_parse(struct query *query, const char *target, bool appends, const cha
 
 void query_set_position(struct query *query, const char *text, size_t size);
 
-/* Returns a decimal number of any length up to `max`, or -1. */
-int64_t query_parse_number(const char *text, int64_t max);
-
 /* Returns QUERY_NO_FORM for NULL and for the type that curl sends by default. */
 int query_form_of_type(const char *content_type);
 

@@ -9,6 +9,7 @@
 #include "client/gateway/guard.h"
 #include "client/gateway/read.h"
 #include "client/gateway/site.h"
+#include "common/number.h"
 
 #define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
 #define CONDITION_HINT "; for a conditional append, use POST /topics/TOPIC/PARTITION?expect=OFFSET"
@@ -103,7 +104,7 @@ check_query(struct exchange *exchange)
 		return true;
 	if (query->whole)
 		query_set_position(query, last_id, strlen(last_id));
-	else if ((query->offset = query_parse_number(last_id, INT64_MAX)) < 0)
+	else if ((query->offset = number_parse(last_id, INT64_MAX)) < 0)
 		return REFUSE(400, "Last-Event-ID must be an offset");
 	return true;
 }

@@ -17,6 +17,8 @@
 #define crc32c_check_three lb_common_crc32c_check_three
 #define crc32c_copy lb_common_crc32c_copy
 #define crc32c_extend lb_common_crc32c_extend
+#define number_parse lb_common_number_parse
+#define number_take lb_common_number_take
 #define record_format_name lb_common_record_format_name
 #define record_put lb_common_record_put
 #define record_verdict_text lb_common_record_verdict_text

@@ -33,6 +33,7 @@
 
 #include "client/shared/tool.h"
 #include "client/tool/selection.h"
+#include "common/number.h"
 #include "common/signature.h"
 
 enum { PARTITION_MAX = 99998, LINE_BYTES = 320, LINES_MAX = 1000000 };
@@ -148,13 +149,9 @@ say_wrong(const struct checkpoint *checkpoint, const struct line *line, const ch
 static bool
 take_number(const char **text, char end, int64_t max, int64_t *number)
 {
-	char *behind;
-
-	errno = 0;
-	*number = strtoll(*text, &behind, 10);
-	if ((*text)[0] < '0' || (*text)[0] > '9' || errno != 0 || *number > max || *behind != end)
+	if ((*number = number_take(text, max)) < 0 || **text != end)
 		return false;
-	*text = end == '\0' ? behind : behind + 1;
+	*text += end != '\0';
 	return true;
 }
 

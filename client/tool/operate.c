@@ -13,6 +13,7 @@
 #include "client/shared/output.h"
 #include "client/tool/control.h"
 #include "client/tool/verb.h"
+#include "common/number.h"
 
 enum {
 	OK = 200,
@@ -116,7 +117,7 @@ verb_restart_worker(const struct options *options)
 	const char *number = options->operand_count > 0 ? options->operands[0] : NULL;
 	char path[64];
 
-	if (number != NULL && (number[0] == '\0' || strlen(number) > 9 || number[strspn(number, "0123456789")] != '\0')) {
+	if (number != NULL && (strlen(number) > 9 || number_parse(number, INT64_MAX) < 0)) {
 		tool_say("'%s' is not a worker's number; logbroker status lists them", number);
 		return TOOL_USAGE;
 	}

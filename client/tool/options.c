@@ -13,6 +13,7 @@
 #include "client/tool/options_table.h"
 #include "client/tool/selection.h"
 #include "common/clock.h"
+#include "common/number.h"
 #include "common/record.h"
 #include "common/units.h"
 
@@ -35,29 +36,15 @@ static const char *const timeouts[] = { "off", NULL };
 static const char *const bad_records[] = { "fail", "skip", NULL };
 static const char *const formats[] = { "crc32c", "plain", NULL };
 
-/* Digits only, so that no sign, blank or "0x" slips through. Returns 0, or -1. */
-static int
-read_number(const char *text, size_t length, int64_t max, int64_t *number)
-{
-	int64_t value = 0;
-
-	if (length == 0)
-		return -1;
-	for (size_t i = 0; i < length; i++) {
-		int digit = text[i] - '0';
-
-		if (digit < 0 || digit > 9 || value > (max - digit) / 10)
-			return -1;
-		value = value * 10 + digit;
-	}
-	*number = value;
-	return 0;
-}
-
 static int
 read_whole_number(const char *text, int64_t max, int64_t *number)
 {
-	return read_number(text, strlen(text), max, number);
+	int64_t value = number_parse(text, max);
+
+	if (value < 0)
+		return -1;
+	*number = value;
+	return 0;
 }
 
 /* Reads a number from 1 to max. */

@@ -1,19 +1,18 @@
 /* See selection.h. */
 #include "client/tool/selection.h"
 
-#include <stdlib.h>
+#include "common/number.h"
 
 enum { PARTITION_MAX = 99998 };
 
 int32_t
 selection_next(const char **text)
 {
-	char *end;
-	long number = strtol(*text, &end, 10);
+	const char *end = *text;
+	int64_t number = number_take(&end, PARTITION_MAX);
 
-	if (**text < '0' || **text > '9' || number > PARTITION_MAX)
-		return -1;
-	*text = end + (end[0] == ',' && end[1] != '\0');
+	if (number >= 0)
+		*text = end + (end[0] == ',' && end[1] != '\0');
 	return (int32_t)number;
 }
 

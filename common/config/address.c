@@ -6,20 +6,21 @@
 #include <string.h>
 
 #include "common/config/values.h"
+#include "common/number.h"
 
 static const char *
 parse_port(char *text, struct settings_address *address)
 {
-	size_t digits = strspn(text, "0123456789");
+	const char *end = text;
 
 	if (*text == '\0')
 		return "names no port";
-	if (digits > 0 && strtol(text, NULL, 10) > 65535)
+	if (number_take(&end, 65535) < 0 && end > text)
 		return "has a port above 65535";
-	while (text[0] == '0' && digits > 1)
-		text++, digits--;
+	while (text[0] == '0' && text + 1 < end)
+		text++;
 	address->port = text;
-	return text[digits] != '\0' ? "has a port that is not a number" : NULL;
+	return *end != '\0' ? "has a port that is not a number" : NULL;
 }
 
 /* A zone ("%eth0") may follow the address. */

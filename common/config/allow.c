@@ -9,25 +9,19 @@
 #include <string.h>
 
 #include "common/config/values.h"
+#include "common/number.h"
 
 const char allow_lookup_failed[] = "cannot be looked up, because the name service fails";
-
-static bool
-parse_number(const char *text, int64_t max, int64_t *number)
-{
-	return value_parse(&(struct value_rule){ VALUE_COUNT, 0, max, NULL }, text, number) == NULL;
-}
 
 static const char *
 parse_id(enum access_kind kind, const char *name, struct access_entry *entry)
 {
 	const struct passwd *user;
 	const struct group *group;
-	int64_t id;
-	bool is_number = parse_number(name, UINT32_MAX - 1, &id);
+	int64_t id = number_parse(name, UINT32_MAX - 1);
 
 	errno = 0;
-	if (is_number)
+	if (id >= 0)
 		*entry = access_make_id(kind, (uint32_t)id);
 	else if (kind == ACCESS_USER && (user = getpwnam(name)) != NULL)
 		*entry = access_make_id(kind, user->pw_uid);
@@ -53,7 +47,7 @@ parse_network(const char *word, struct access_entry *entry)
 	snprintf(host, sizeof(host), "%.*s", length, word);
 	if (inet_pton(is_v4 ? AF_INET : AF_INET6, host, address) != 1)
 		return "is not a user, group or network";
-	if (word[length] == '/' && !parse_number(word + length + 1, bits, &bits))
+	if (word[length] == '/' && (bits = number_parse(word + length + 1, bits)) < 0)
 		return "has an invalid prefix length";
 	for (int64_t bit = bits; bit < 128; bit++)
 		if (address[bit / 8] & (0x80 >> bit % 8))

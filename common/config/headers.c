@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/gateway.h"
+#include "common/number.h"
 
 #define ALPHANUMERIC "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
@@ -35,7 +36,6 @@ check_host(const char *word)
 static const char *
 check_origin(const char *word)
 {
-	static const struct value_rule ports = { VALUE_COUNT, 1, 65535, NULL };
 	size_t scheme = strspn(word, ALPHANUMERIC "+-.");
 	const char *host, *rest;
 	int64_t port;
@@ -52,7 +52,7 @@ check_origin(const char *word)
 		return "has a trailing slash or a path, which browsers do not send; remove it";
 	if (*rest == '\0')
 		return NULL;
-	if (rest[1] == '0' || value_parse(&ports, rest + 1, &port) != NULL)
+	if (rest[1] == '0' || (port = number_parse(rest + 1, 65535)) < 0)
 		return "has an invalid port";
 	if ((port == 80 && strncasecmp(word, "http:", 5) == 0) || (port == 443 && strncasecmp(word, "https:", 6) == 0))
 		return "has the default port, which browsers do not send; remove it";

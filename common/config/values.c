@@ -9,6 +9,7 @@
 #include <sys/un.h>
 
 #include "common/access.h"
+#include "common/number.h"
 #include "common/units.h"
 
 _Static_assert(VALUE_SOCKET_PATH_MAX == sizeof(((struct sockaddr_un *)0)->sun_path) - 1, "a path and its NUL");
@@ -48,23 +49,6 @@ find_unit(const struct unit *units, const char *name)
 	return NULL;
 }
 
-/* Reads digits and moves *text behind them; false when there are none. A number that does not fit becomes INT64_MAX. */
-static bool
-take_digits(const char **text, int64_t *number)
-{
-	const char *p = *text;
-
-	*number = 0;
-	for (; *p >= '0' && *p <= '9'; p++) {
-		if (__builtin_mul_overflow(*number, 10, number) || __builtin_add_overflow(*number, *p - '0', number))
-			*number = INT64_MAX;
-	}
-	if (p == *text)
-		return false;
-	*text = p;
-	return true;
-}
-
 static const char *
 check_range(const struct value_rule *rule, int64_t number)
 {
@@ -74,9 +58,12 @@ check_range(const struct value_rule *rule, int64_t number)
 static const char *
 parse_count(const struct value_rule *rule, const char *text, int64_t *number)
 {
-	if (!take_digits(&text, number) || *text != '\0')
+	const char *end = text;
+
+	*number = number_take(&end, INT64_MAX);
+	if (end == text || *end != '\0')
 		return "is not a number";
-	return check_range(rule, *number);
+	return *number < 0 ? "is too large" : check_range(rule, *number);
 }
 
 static const char *

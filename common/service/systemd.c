@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/number.h"
+
 static const int64_t WATCHDOG_MAX_US = INT64_MAX / 1000;	/* so that it can be counted in nanoseconds */
 
 /* A decimal number from 0 to `most`, nothing else; -1. */
@@ -13,13 +15,8 @@ static int64_t
 number_in(const char *variable, int64_t most)
 {
 	const char *text = getenv(variable);
-	char *end;
-	long long n;
 
-	if (text == NULL || *text < '0' || *text > '9')
-		return -1;
-	n = strtoll(text, &end, 10);
-	return *end != '\0' || n > most ? -1 : n;
+	return text == NULL ? -1 : number_parse(text, most);
 }
 
 int

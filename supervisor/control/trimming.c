@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/number.h"
 #include "common/roster.h"
 #include "supervisor/control/answer.h"
 #include "supervisor/status/status.h"
@@ -264,16 +265,6 @@ ask_workers(struct trimming *t)
 
 /* ---- The request ---- */
 
-/* Digits only. Returns -1 for anything else. */
-static int64_t
-parse_number(const char *text)
-{
-	char *end;
-	int64_t number = strtoll(text, &end, 10);
-
-	return text[0] < '0' || text[0] > '9' || *end != '\0' || number == INT64_MAX ? -1 : number;
-}
-
 /* Returns false unless the query has exactly one limit, and that is valid. */
 static bool
 read_order(const struct http_request *request, struct message_trim *order)
@@ -288,7 +279,7 @@ read_order(const struct http_request *request, struct message_trim *order)
 		if (!http_text(request, names[kind], value, sizeof(value)))
 			continue;
 		order->kind = kind;
-		order->before = parse_number(value);
+		order->before = number_parse(value, INT64_MAX - 1);
 		given++;
 	}
 	return given == 1 && (order->kind == MESSAGE_TRIM_ALL ? order->before == 1 : order->before >= 0);
@@ -300,7 +291,7 @@ find_partitions(struct trimming *t)
 {
 	size_t length = strcspn(t->name, "/");
 	bool whole = t->name[length] == '\0';
-	int64_t first = whole ? 0 : parse_number(t->name + length + 1);
+	int64_t first = whole ? 0 : number_parse(t->name + length + 1, INT32_MAX);
 
 	t->topic = topics_find(t->status->topics, (struct codec_name){ t->name, length });
 	if (t->topic == NULL || first < 0 || first >= t->topic->partition_count)

@@ -23,6 +23,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/number.h"
 #include "supervisor/status/spare.h"
 
 enum { NUMBER_DIGITS = 9 };
@@ -277,17 +278,15 @@ static bool
 path_fits(const char *pattern, const char *path, int64_t *number)
 {
 	for (; *pattern != '\0'; pattern++) {
-		size_t digits = strspn(path, "0123456789");
+		const char *start = path;
 
 		if (*pattern != '#') {
 			if (*pattern != *path++)
 				return false;
 			continue;
 		}
-		if (digits == 0 || digits > NUMBER_DIGITS)
+		if ((*number = number_take(&path, INT64_MAX)) < 0 || path - start > NUMBER_DIGITS)
 			return false;
-		*number = strtoll(path, NULL, 10);
-		path += digits;
 	}
 	return *path == '\0';
 }
@@ -422,10 +421,7 @@ http_number(const struct http_request *request, const char *name)
 {
 	char text[NUMBER_DIGITS + 2];
 
-	if (!http_text(request, name, text, sizeof(text)) || text[0] == '\0' || strlen(text) > NUMBER_DIGITS ||
-	    text[strspn(text, "0123456789")] != '\0')
-		return -1;
-	return strtoll(text, NULL, 10);
+	return http_text(request, name, text, sizeof(text)) && strlen(text) <= NUMBER_DIGITS ? number_parse(text, INT64_MAX) : -1;
 }
 
 /* Its place is swept again; from now on the client has as much time as one that has just come. */

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/number.h"
 #include "worker/storage/direct.h"
 #include "worker/storage/mapping.h"
 #include "worker/storage/syscalls.h"
@@ -42,15 +43,10 @@ segment_temporary_name(char *to, int64_t base)
 int64_t
 segment_parse_base(const char *name)
 {
-	int64_t base = 0;
+	char digits[SEGMENT_BASE_DIGITS + 1];
+	int length = snprintf(digits, sizeof(digits), "%.*s", SEGMENT_BASE_DIGITS, name);
 
-	for (int i = 0; i < SEGMENT_BASE_DIGITS; i++) {
-		if (name[i] < '0' || name[i] > '9')
-			return -1;
-		if (__builtin_mul_overflow(base, 10, &base) || __builtin_add_overflow(base, name[i] - '0', &base))
-			return -1;
-	}
-	return base;
+	return length == SEGMENT_BASE_DIGITS ? number_parse(digits, INT64_MAX) : -1;
 }
 
 struct segment *

@@ -16,13 +16,12 @@
 #include <string.h>
 
 #include "client/lib/error.h"
+#include "common/number.h"
 
 #define ADDRESS_DEFAULT_HOST "127.0.0.1"
 #define ADDRESS_DEFAULT_PORT "9092"
 
 enum { ADDRESS_HOST_BYTES = 256, ADDRESS_PORT_BYTES = 6 };
-
-static const char digits[] = "0123456789";
 
 struct address_parts {
 	const char *path;	/* of a Unix socket; NULL: host and port */
@@ -50,11 +49,7 @@ check_path(const char *path)
 static const char *
 check_port(const char *port)
 {
-	size_t length = strspn(port, digits);
-
-	if (length == 0 || port[length] != '\0' || length >= ADDRESS_PORT_BYTES || atoi(port) < 1 || atoi(port) > 65535)
-		return "the port must be a number from 1 to 65535";
-	return NULL;
+	return strlen(port) >= ADDRESS_PORT_BYTES || number_parse(port, 65535) < 1 ? "the port must be a number from 1 to 65535" : NULL;
 }
 
 static bool
@@ -95,7 +90,7 @@ split_at_port(struct address_parts *parts)
 		*end++ = '\0';
 	} else if (strchr(text, ':') != strrchr(text, ':')) {
 		return check_colons(text);
-	} else if (text[0] == ':' || text[strspn(text, digits)] == '\0') {
+	} else if (text[0] == ':' || text[strspn(text, "0123456789")] == '\0') {
 		parts->host = ADDRESS_DEFAULT_HOST;
 		parts->port = skip_prefix(text, ":");
 		return check_port(parts->port);
