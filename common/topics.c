@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/number.h"
+
 enum {
 	AUTO_SEGMENTS = 8,		/* in retention_bytes */
 	AUTO_MIN_BYTES = 64 * 1024,	/* each new segment costs several flushes */
@@ -150,4 +152,14 @@ void
 topics_directory(const struct topic *topic, int32_t partition, char *to)
 {
 	snprintf(to, TOPICS_DIRECTORY_BYTES, "%s-%d", topic->name, (int)partition);
+}
+
+int32_t
+topics_parse_directory(const char *name)
+{
+	const char *dash = strrchr(name, '-');
+
+	if (dash == NULL || !codec_topic_name_valid(name, (size_t)(dash - name)) || (dash[1] == '0' && dash[2] != '\0'))
+		return -1;
+	return (int32_t)number_parse(dash + 1, TOPICS_PARTITIONS_MAX - 1);
 }

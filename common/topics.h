@@ -93,5 +93,7 @@ int32_t topics_slot(const struct topics *topics, const struct topic *topic, int3
 
 /* Writes "<topic>-<partition>" into a buffer of TOPICS_DIRECTORY_BYTES. */
 void topics_directory(const struct topic *topic, int32_t partition, char *to);
+/* Returns the partition of such a name, or -1 for any other name. */
+int32_t topics_parse_directory(const char *name);
 
 #endif

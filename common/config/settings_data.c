@@ -31,21 +31,11 @@ struct strays {
 static bool
 parse_directory(const char *name, struct stray *found)
 {
-	const char *dash = strrchr(name, '-'), *digits;
-	size_t length = dash == NULL ? 0 : (size_t)(dash - name);
-
-	if (dash == NULL || !codec_topic_name_valid(name, length))
+	*found = (struct stray){ .partition = topics_parse_directory(name) };
+	if (found->partition < 0)
 		return false;
-	digits = dash + 1;
-	if (strlen(digits) < 1 || strlen(digits) > 5 || strspn(digits, "0123456789") != strlen(digits))
-		return false;
-	if (digits[0] == '0' && digits[1] != '\0')
-		return false;
-	memset(found, 0, sizeof(*found));
-	memcpy(found->topic, name, length);
-	for (; *digits != '\0'; digits++)
-		found->partition = found->partition * 10 + (*digits - '0');
-	return found->partition < TOPICS_PARTITIONS_MAX;
+	memcpy(found->topic, name, (size_t)(strrchr(name, '-') - name));
+	return true;
 }
 
 static bool

@@ -16,19 +16,6 @@
 #include "common/topics.h"
 #include "worker/storage/segment.h"
 
-/* Does a directory of that name hold a partition? Stores its number. */
-static bool
-parse_partition(const char *name, int32_t *number)
-{
-	const char *dash = strrchr(name, '-');
-	size_t digits = dash == NULL ? 0 : strspn(dash + 1, "0123456789");
-
-	if (digits == 0 || digits > 5 || dash[1 + digits] != '\0' || (dash[1] == '0' && digits > 1))
-		return false;
-	*number = (int32_t)strtol(dash + 1, NULL, 10);
-	return *number < TOPICS_PARTITIONS_MAX && codec_topic_name_valid(name, (size_t)(dash - name));
-}
-
 static const char *
 last_component(const char *path)
 {
@@ -111,11 +98,10 @@ static int
 note_entry(struct offline *offline, struct content *content, int dir_fd, const char *name)
 {
 	struct stat st;
-	int32_t number;
 
 	if (fstatat(dir_fd, name, &st, 0) == -1)
 		return 0;	/* a link that leads nowhere, or gone */
-	if (S_ISDIR(st.st_mode) && parse_partition(name, &number)) {
+	if (S_ISDIR(st.st_mode) && topics_parse_directory(name) >= 0) {
 		content->logs = content->logs || holds_segment(dir_fd, name);
 		return add_partition(offline, name);
 	}
@@ -128,12 +114,10 @@ static int
 compare_names(const void *a, const void *b)
 {
 	const char *left = *(char *const *)a, *right = *(char *const *)b;
-	int32_t left_number = 0, right_number = 0;
+	int32_t left_number = topics_parse_directory(left), right_number = topics_parse_directory(right);
 	size_t left_topic = (size_t)(strrchr(left, '-') - left), right_topic = (size_t)(strrchr(right, '-') - right);
 	int order = memcmp(left, right, left_topic < right_topic ? left_topic : right_topic);
 
-	parse_partition(left, &left_number);
-	parse_partition(right, &right_number);
 	if (order == 0)
 		order = (left_topic > right_topic) - (left_topic < right_topic);
 	return order != 0 ? order : (left_number > right_number) - (left_number < right_number);
@@ -163,10 +147,9 @@ static bool
 has_partitions_name(const char *path)
 {
 	char real[PATH_MAX];
-	int32_t number;
 
-	return parse_partition(last_component(path), &number)
-	    || (realpath(path, real) != NULL && parse_partition(last_component(real), &number));
+	return topics_parse_directory(last_component(path)) >= 0
+	    || (realpath(path, real) != NULL && topics_parse_directory(last_component(real)) >= 0);
 }
 
 static int
