@@ -5,15 +5,16 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/config/values.h"
+
 enum { NAME_BYTES = 256 };
 
 bool
 guard_is_listed(const char *list, const char *word)
 {
-	static const char separators[] = ", \t";
 	size_t size;
 
-	for (; (size = strcspn(list += strspn(list, separators), separators)) > 0; list += size)
+	for (; (size = value_find_word(&list)) > 0; list += size)
 		if (strlen(word) == size && strncasecmp(list, word, size) == 0)
 			return true;
 	return false;

@@ -76,14 +76,13 @@ add_entry(struct access_list *list, const char *word)
 const char *
 allow_parse(const char *text, struct access_list *list, char *word)
 {
-	static const char separators[] = ", \t";
 	size_t length;
 
 	*list = (struct access_list){ .restricted = strcasecmp(text, "all") != 0 };
 	*word = '\0';
 	if (!list->restricted || strcasecmp(text, "none") == 0)
 		return NULL;
-	for (; (length = strcspn(text += strspn(text, separators), separators)) > 0; text += length) {
+	for (; (length = value_find_word(&text)) > 0; text += length) {
 		const char *wrong;
 
 		snprintf(word, ALLOW_TEXT_BYTES, "%.*s", (int)length, text);

@@ -82,14 +82,13 @@ check_media_type(const char *text)
 const char *
 headers_check(enum value_kind kind, const char *text, char *word)
 {
-	static const char separators[] = ", \t";
 	const char *wrong = "is empty";
 	size_t length;
 
 	snprintf(word, GATEWAY_TEXT_BYTES, "%s", text);
 	if (kind == VALUE_MEDIA_TYPE)
 		return check_media_type(text);
-	for (; (length = strcspn(text += strspn(text, separators), separators)) > 0; text += length) {
+	for (; (length = value_find_word(&text)) > 0; text += length) {
 		snprintf(word, GATEWAY_TEXT_BYTES, "%.*s", (int)length, text);
 		wrong = kind == VALUE_ORIGINS ? check_origin(word) : kind == VALUE_HOSTS ? check_host(word) : check_parameter(word);
 		if (wrong != NULL)

@@ -51,10 +51,9 @@ struct value {
 static const char *
 parse_addresses(struct parser *p, bool only_one, const char **text, struct value *value)
 {
-	static const char separators[] = ", \t";
 	size_t length;
 
-	for (const char *next = *text; (length = strcspn(next += strspn(next, separators), separators)) > 0; next += length) {
+	for (const char *next = *text; (length = value_find_word(&next)) > 0; next += length) {
 		struct settings_address *address =
 		    problems_grow(p->problems, value->addresses, (size_t)value->address_count, sizeof(*address));
 		const char *wrong;

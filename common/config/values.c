@@ -276,3 +276,10 @@ value_allowed(const struct value_rule *rule, char *to)
 		break;
 	}
 }
+
+size_t
+value_find_word(const char **list)
+{
+	*list += strspn(*list, ", \t");
+	return strcspn(*list, ", \t");
+}

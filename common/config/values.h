@@ -53,4 +53,7 @@ const char *value_normalize(const struct value_rule *rule, const char *text, int
 /* Writes a number of bytes in its largest whole unit ("512MiB"). */
 void value_print_size(int64_t bytes, char *to, size_t room);
 
+/* Moves *list past commas and blanks. Returns the length of the word there, or 0 at the end of the list. */
+size_t value_find_word(const char **list);
+
 #endif

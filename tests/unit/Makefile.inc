@@ -54,6 +54,7 @@ suites += %D%/test_moment
 %C%_test_moment_SOURCES = %D%/test_moment.c client/shared/moment.c
 suites += %D%/test_number
 suites += %D%/test_directory_names
+suites += %D%/test_lists
 if HAVE_GATEWAY
 suites += %D%/test_position
 %C%_test_position_LDADD = libgateway.a $(LDADD)
