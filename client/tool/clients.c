@@ -16,7 +16,7 @@
 #include "client/tool/control.h"
 #include "client/tool/verb.h"
 
-enum { HTTP_OK = 200, HTTP_NOT_FOUND = 404, LINE_BYTES = 512, NAME_BYTES = 64 };
+enum { HTTP_OK = 200, LINE_BYTES = 512, NAME_BYTES = 64 };
 
 struct row {
 	char role[8], topic[LB_TOPIC_NAME_MAX + 1], protocol[8], peer[NAME_BYTES];
@@ -86,12 +86,12 @@ parse_line(struct listing *listing, const char *line)
 static int
 explain_refusal(const struct control_answer *answer, const char *topic)
 {
-	if (answer->status != HTTP_NOT_FOUND)
-		tool_say("the broker cannot list its clients: %.*s", (int)strcspn(answer->body, "\n"), answer->body);
+	if (control_is_too_old(answer))
+		tool_say("the running broker is too old to list its clients; restart the service after the upgrade");
 	else if (topic != NULL && strcmp(answer->body, "unknown topic\n") == 0)
 		tool_say("unknown topic '%s'; logbroker status lists the topics", topic);
 	else
-		tool_say("the running broker is too old to list its clients; restart the service after the upgrade");
+		tool_say("the broker cannot list its clients: %.*s", (int)strcspn(answer->body, "\n"), answer->body);
 	return TOOL_REFUSED;
 }
 

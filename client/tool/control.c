@@ -205,6 +205,12 @@ control_ask(const struct options *options, const char *method, const char *path,
 	return result;
 }
 
+bool
+control_is_too_old(const struct control_answer *answer)
+{
+	return answer->status == 404 && strcmp(answer->body, "no such page\n") == 0;
+}
+
 void
 control_free(struct control_answer *answer)
 {

@@ -101,7 +101,7 @@ order(const struct options *options, const char *path)
 	if (result != TOOL_DONE)
 		return result;
 	result = exit_code(&answer);
-	if (strcmp(answer.body, "no such page\n") == 0)
+	if (control_is_too_old(&answer))
 		tool_say("the running broker is too old for this command; restart the service after the upgrade");
 	else if (result == TOOL_DONE || wants_json(options))
 		printed = print_once(answer.body, answer.body_bytes);

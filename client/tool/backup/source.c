@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "worker/storage/array.h"
 
-enum { HTTP_OK = 200, HTTP_NOT_FOUND = 404 };
+enum { HTTP_OK = 200 };
 enum { FIRST_PAUSE_US = 1000, LONGEST_PAUSE_US = 32000 };
 enum { OWN_FLUSH_MS = 3000 };	/* the wait for a broker that cannot be asked; its default flush_interval is 1 s */
 
@@ -124,7 +124,7 @@ request_flush(struct source *source, const struct options *options)
 	struct control_answer answer = { 0 };
 	int result = control_ask(options, "POST", "/flush", false, &answer);
 
-	if (result == TOOL_DONE && answer.status != HTTP_NOT_FOUND) {
+	if (result == TOOL_DONE && !control_is_too_old(&answer)) {
 		result = parse_answer(source, options, &answer, parse_path_line);
 	} else if (result == TOOL_DONE && (result = source_ask(source, options)) == TOOL_DONE) {
 		source->cannot_flush = true;
