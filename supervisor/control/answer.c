@@ -3,17 +3,33 @@
 
 #include <event2/buffer.h>
 
-void
-answer_page(struct http_request *request, int status, struct page *page)
-{
-	const char *type = http_wants_json(request) ? "application/json" : "text/plain; charset=utf-8";
+static const char text_type[] = "text/plain; charset=utf-8";
 
-	if (page->to == NULL || page_end(page) != 0)
-		http_answer_text(request, status == ANSWER_DONE ? status : ANSWER_UNAVAILABLE, "no memory for the reply");
-	else
+/* Frees the page's buffer. Returns false, and sends nothing, if memory ran out. */
+static bool
+send_page(struct http_request *request, int status, const char *type, struct page *page)
+{
+	bool complete = page_end(page) == 0;
+
+	if (complete)
 		http_answer(request, status, type, page->to);
 	if (page->to != NULL)
 		evbuffer_free(page->to);
+	return complete;
+}
+
+void
+answer_page(struct http_request *request, int status, struct page *page)
+{
+	if (!send_page(request, status, http_wants_json(request) ? "application/json" : text_type, page))
+		http_answer_text(request, status == ANSWER_DONE ? status : ANSWER_UNAVAILABLE, "no memory for the reply");
+}
+
+void
+answer_listing(struct http_request *request, struct page *page)
+{
+	if (!send_page(request, ANSWER_DONE, text_type, page))
+		http_answer_text(request, ANSWER_UNAVAILABLE, "no memory");
 }
 
 void

@@ -18,6 +18,8 @@ enum {
 
 /* Sends the page and frees its buffer. If memory ran out, the answer says so instead. */
 void answer_page(struct http_request *request, int status, struct page *page);
+/* The same for a listing: it is always text, and a lack of memory is a failure. */
+void answer_listing(struct http_request *request, struct page *page);
 void answer_refusal(struct http_request *request, int status, const char *why);
 
 #endif

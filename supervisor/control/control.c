@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "supervisor/control/answer.h"
@@ -294,11 +295,23 @@ report_paths(void *context, struct http_request *request, int64_t number)
 static void
 report_clients(void *context, struct http_request *request, int64_t number)
 {
+	struct status *status = ((const struct control *)context)->status;
+	char name[CODEC_TOPIC_NAME_MAX + 2];
+	bool is_named = http_text(request, "topic", name, sizeof(name));
+	const struct topic *only = is_named ? topics_find(status->topics, (struct codec_name){ name, strlen(name) }) : NULL;
+	int64_t from = http_number(request, "from");
+	struct page page = { 0 };
 	struct pages_view view;
 
 	(void)number;
-	status_collect(((const struct control *)context)->status, &view);
-	readers_answer(&view, request);
+	if (is_named && only == NULL) {
+		http_answer_text(request, ANSWER_NOT_FOUND, "unknown topic");
+		return;
+	}
+	status_collect(status, &view);
+	page.to = evbuffer_new();
+	readers_put_rows(&page, &view, only, (uint32_t)MIN(MAX(from, 0), ROSTER_ROWS));
+	answer_listing(request, &page);
 }
 
 static void

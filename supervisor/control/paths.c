@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "supervisor/control/answer.h"
 #include "supervisor/status/counters.h"
-#include "supervisor/status/page.h"
 
 /* Leaves out a path that is unknown or does not fit on one line. */
 static void
@@ -46,10 +46,6 @@ paths_answer(struct status *status, const char *config, uint32_t config_sum, str
 	char absolute[PATH_MAX];
 	struct stat lock;
 
-	if (page.to == NULL) {
-		http_answer_text(request, 503, "no memory");
-		return;
-	}
 	status_collect(status, &view);
 	put_path(&page, "config", realpath(config, absolute));
 	page_print(&page, "sum_of_config %" PRIu32 "\n", config_sum);
@@ -59,9 +55,5 @@ paths_answer(struct status *status, const char *config, uint32_t config_sum, str
 		    (intmax_t)lock.st_mtim.tv_sec, lock.st_mtim.tv_nsec);
 	for (int32_t i = 0; i < view.topics->count; i++)
 		put_topic(&page, &view, &view.topics->list[i]);
-	if (page_end(&page) == 0)
-		http_answer(request, 200, "text/plain; charset=utf-8", page.to);
-	else
-		http_answer_text(request, 503, "no memory");
-	evbuffer_free(page.to);
+	answer_listing(request, &page);
 }

@@ -1,7 +1,6 @@
 /* See readers.h. */
 #include "supervisor/status/readers.h"
 
-#include <event2/buffer.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +11,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "supervisor/status/counters.h"
-#include "supervisor/status/page.h"
 
 enum { ANSWER_ROWS = 500 };	/* so that an answer stops the loop for less than a millisecond */
 enum { LOGGED_READERS = 10 };	/* in one check */
@@ -87,8 +85,8 @@ put_row(struct page *page, const struct pages_view *view, const struct topic *to
 	    entry->records_per_s, entry->idle_ns / CLOCK_NS_PER_MS, entry->needs < slot.log_start ? " overtaken" : "");
 }
 
-static void
-put_rows(struct page *page, const struct pages_view *view, const struct topic *only, uint32_t cursor)
+void
+readers_put_rows(struct page *page, const struct pages_view *view, const struct topic *only, uint32_t cursor)
 {
 	struct roster_entry entry;
 	struct stat namespace;
@@ -108,27 +106,4 @@ put_rows(struct page *page, const struct pages_view *view, const struct topic *o
 	}
 	if (count == ANSWER_ROWS)
 		page_print(page, "next %" PRIu32 "\n", cursor);
-}
-
-void
-readers_answer(const struct pages_view *view, struct http_request *request)
-{
-	char name[CODEC_TOPIC_NAME_MAX + 2];
-	bool is_named = http_text(request, "topic", name, sizeof(name));
-	const struct topic *only = is_named ? topics_find(view->topics, (struct codec_name){ name, strlen(name) }) : NULL;
-	int64_t from = http_number(request, "from");
-	struct page page = { 0 };
-
-	if (is_named && only == NULL) {
-		http_answer_text(request, 404, "unknown topic");
-		return;
-	}
-	page.to = evbuffer_new();
-	put_rows(&page, view, only, (uint32_t)MIN(MAX(from, 0), ROSTER_ROWS));
-	if (page_end(&page) == 0)
-		http_answer(request, 200, "text/plain; charset=utf-8", page.to);
-	else
-		http_answer_text(request, 503, "no memory");
-	if (page.to != NULL)
-		evbuffer_free(page.to);
 }

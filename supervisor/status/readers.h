@@ -3,7 +3,7 @@
 #define SUPERVISOR_READERS_H
 
 #include "common/roster.h"
-#include "supervisor/status/http.h"
+#include "supervisor/status/page.h"
 #include "supervisor/status/pages.h"
 
 /* Fills `sums`, which has an element for each of `count` partitions. */
@@ -12,7 +12,7 @@ void readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns);
 /* Returns the number of readers before the log start. Counts and logs each once, because a hung one gets no refusal. */
 int64_t readers_check(const struct pages_view *view);
 
-/* Answers GET /clients with a part of the rows. logsupervisor(8) describes the lines. */
-void readers_answer(const struct pages_view *view, struct http_request *request);
+/* Prints a part of the rows from `cursor` on, of one topic or of all (NULL). logsupervisor(8) describes the lines. */
+void readers_put_rows(struct page *page, const struct pages_view *view, const struct topic *only, uint32_t cursor);
 
 #endif
