@@ -264,14 +264,14 @@ static void
 put_ready(FILE *to, const struct broker *broker)
 {
 	fputs("ready:", to);
-	sockets_print(to, "listen", &broker->sockets.listen);
-	sockets_print(to, "http", &broker->sockets.web);
+	endpoints_print(to, "listen", &broker->sockets.listen);
+	endpoints_print(to, "http", &broker->sockets.web);
 	sockets_print_control(to, &broker->sockets);
 	fprintf(to, " workers=%d partitions=%lld pid=%ld\n", (int)broker->topics.group_count,
 	    (long long)placement_partitions(&broker->topics), (long)getpid());
 	if (broker->gateway != NULL) {
 		fputs("gateway:", to);
-		sockets_print(to, "address", &broker->sockets.gateway);
+		endpoints_print(to, "address", &broker->sockets.gateway);
 		fputs("\n", to);
 	}
 }

@@ -89,14 +89,6 @@ sockets_close(struct sockets *sockets)
 }
 
 void
-sockets_print(FILE *to, const char *key, const struct endpoints *endpoints)
-{
-	fprintf(to, " %s=%s", key, endpoints->count == 0 ? "off" : "");
-	for (int i = 0; i < endpoints->count; i++)
-		fprintf(to, "%s%s", i > 0 ? "," : "", endpoints->list[i].text);
-}
-
-void
 sockets_print_control(FILE *to, const struct sockets *sockets)
 {
 	fprintf(to, " control=%s", sockets->control.count == 0 ? "off" : sockets->control.list[0].text + strlen(unix_prefix));

@@ -15,8 +15,7 @@ struct sockets {
 int sockets_open(struct sockets *sockets, const struct settings *settings, bool dev);
 void sockets_close(struct sockets *sockets);
 
-/* Each prints one field of the ready line, " KEY=ADDRESS,..." or " KEY=off". */
-void sockets_print(FILE *to, const char *key, const struct endpoints *endpoints);
+/* Prints one field of the ready line, " control=PATH" or " control=off". */
 void sockets_print_control(FILE *to, const struct sockets *sockets);
 
 #endif

@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #include <event2/event.h>
-#include <event2/listener.h>
 
 #include "client/gateway/answer.h"
 #include "client/gateway/catalog.h"
@@ -28,8 +27,7 @@
 #include "common/config/gateway_rules.h"
 #include "common/container.h"
 #include "common/number.h"
-#include "common/service/endpoint.h"
-#include "common/service/notify.h"
+#include "common/service/acceptor.h"
 #include "common/service/process.h"
 
 enum { SWEEP_MS = 1000, STOP_CHECK_MS = 10, UPLINK_DESCRIPTORS = 512, REUSED_BYTES = 4 * 1024 * 1024 };
@@ -47,8 +45,6 @@ static const char usage[] =
 
 static const char *config_path;		/* NULL under a supervisor */
 static struct channel *channel;		/* NULL without one */
-static struct endpoints endpoints;
-static struct evconnlistener **listeners;
 static struct event *events[5], *sweeping;
 static int event_count;
 static int64_t max_clients;		/* by the limit on descriptors */
@@ -72,46 +68,14 @@ repeat_sweep(int interval_ms)
 
 /* ---- listening ---- */
 
-static void
-on_accept_error(struct evconnlistener *listener, void *unused)
+static int
+take_client(int fd)
 {
-	(void)unused;
-	LOG_LIMITED(LOG_WARNING, "cannot accept clients: %s; check the limit on open files", strerror(errno));
-	evconnlistener_disable(listener);
-}
-
-static void
-on_accept(struct evconnlistener *listener, evutil_socket_t fd, struct sockaddr *address, int length, void *unused)
-{
-	(void)address, (void)length;
 	client_add(fd);
-	errno = EMFILE;
-	if (client_count() >= max_clients)
-		on_accept_error(listener, unused);
+	return client_count() >= max_clients ? EMFILE : 0;
 }
 
-static void
-begin_listening(void)
-{
-	listeners = site_check(calloc((size_t)endpoints.count, sizeof(struct evconnlistener *)));
-	for (int i = 0; i < endpoints.count; i++) {
-		listeners[i] = site_check(evconnlistener_new(site.base, on_accept, NULL, LEV_OPT_CLOSE_ON_EXEC, 0,
-		    endpoints.list[i].descriptor));
-		evconnlistener_set_error_cb(listeners[i], on_accept_error);
-	}
-	site.board->heartbeat_ns = clock_now_ns();
-	repeat_sweep(SWEEP_MS);
-}
-
-static void
-end_listening(void)
-{
-	for (int i = 0; listeners != NULL && i < endpoints.count; i++)
-		evconnlistener_free(listeners[i]);
-	free(listeners);
-	listeners = NULL;
-	endpoints_close(&endpoints);
-}
+static struct acceptor acceptor = { .take = take_client, .advice = "; check the limit on open files" };
 
 static void
 on_sweep(evutil_socket_t fd, short what, void *unused)
@@ -127,8 +91,8 @@ on_sweep(evutil_socket_t fd, short what, void *unused)
 	uplink_sweep();
 	answer_free_buffers();
 	buffer_sweep();
-	for (int i = 0; i < endpoints.count && client_count() < max_clients; i++)
-		evconnlistener_enable(listeners[i]);
+	if (client_count() < max_clients)
+		acceptor_resume(&acceptor);
 }
 
 static void
@@ -136,7 +100,7 @@ on_terminate(evutil_socket_t number, short what, void *unused)
 {
 	(void)number, (void)what, (void)unused;
 	site.stopping = true;
-	end_listening();
+	acceptor_close(&acceptor);
 	repeat_sweep(STOP_CHECK_MS);
 }
 
@@ -150,8 +114,11 @@ apply_rules(struct gateway_rules *rules)
 	site.rules = rules;
 	log_open("gateway", (enum log_level)rules->log_level);
 	client_visit(route_check_again);
-	if (listeners == NULL && !site.stopping)
-		begin_listening();
+	if (acceptor.listeners == NULL && !site.stopping) {
+		acceptor_start(&acceptor, site.base, site_check);
+		site.board->heartbeat_ns = clock_now_ns();
+		repeat_sweep(SWEEP_MS);
+	}
 }
 
 static struct gateway_rules *
@@ -210,27 +177,13 @@ start_supervised(int listener_count)
 		log_warning("cannot map the table of clients: %s; HTTP clients are not listed until the service restarts", strerror(errno));
 	site.board->connections = site.board->followers = site.board->buffer_bytes = 0;
 	for (int i = 0; i < listener_count; i++)
-		if (endpoints_adopt(&endpoints, GATEWAY_FIRST_LISTENER_FD + i) != 0)
+		if (endpoints_adopt(&acceptor.endpoints, GATEWAY_FIRST_LISTENER_FD + i) != 0)
 			return EXIT_FAILURE;
 	channel = site_check(channel_new(GATEWAY_CHANNEL_FD));
 	watch_event(GATEWAY_CHANNEL_FD, EV_READ, on_message);
 	signal(SIGINT, SIG_IGN);
 	signal(SIGHUP, SIG_IGN);
 	return 0;
-}
-
-static void
-announce_ready(void)
-{
-	struct notify notify;
-
-	fputs("ready: listen=", stderr);
-	for (int i = 0; i < endpoints.count; i++)
-		fprintf(stderr, "%s%s", i > 0 ? "," : "", endpoints.list[i].text);
-	fprintf(stderr, " pid=%d\n", (int)getpid());
-	notify_init(&notify);
-	notify_ready(&notify);
-	notify_free(&notify);
 }
 
 static int
@@ -250,15 +203,15 @@ start_alone(struct settings *settings)
 	if (lb_connection_open(&trial, site.broker, NULL, &error) == LB_INVALID_ARGUMENT)
 		log_fatal(EX_USAGE, "%s; name the broker with -b", error.text);
 	lb_connection_free(trial);
-	endpoints.setting = "listen in [gateway]";
+	acceptor.endpoints.setting = "listen in [gateway]";
 	for (int i = 0; i < settings->gateway_listen_count; i++)
-		if (endpoints_open(&endpoints, &settings->gateway_listen[i], ENDPOINT_LISTEN_MODE) != 0)
+		if (endpoints_open(&acceptor.endpoints, &settings->gateway_listen[i], ENDPOINT_LISTEN_MODE) != 0)
 			return EXIT_FAILURE;
-	endpoints_warn_exposed(&endpoints, settings);
+	endpoints_warn_exposed(&acceptor.endpoints, settings);
 	watch_event(SIGINT, EV_SIGNAL, on_terminate);
 	watch_event(SIGHUP, EV_SIGNAL, on_hangup);
 	apply_rules(site_check(gateway_rules_build(settings)));
-	announce_ready();
+	acceptor_announce(&acceptor, "");
 	return 0;
 }
 
@@ -292,7 +245,7 @@ parse_options(int argc, char **argv)
 static void
 tear_down(void)
 {
-	end_listening();
+	acceptor_close(&acceptor);
 	client_close_all();
 	uplink_free_all();
 	catalog_forget();

@@ -415,3 +415,11 @@ endpoints_close(struct endpoints *endpoints)
 	free(endpoints->list);
 	memset(endpoints, 0, sizeof(*endpoints));
 }
+
+void
+endpoints_print(FILE *to, const char *key, const struct endpoints *endpoints)
+{
+	fprintf(to, " %s=%s", key, endpoints->count == 0 ? "off" : "");
+	for (int i = 0; i < endpoints->count; i++)
+		fprintf(to, "%s%s", i > 0 ? "," : "", endpoints->list[i].text);
+}

@@ -6,6 +6,7 @@
 #define COMMON_ENDPOINT_H
 
 #include <stdbool.h>
+#include <stdio.h>
 #include <sys/types.h>
 
 #include "common/config/settings.h"
@@ -46,6 +47,9 @@ int endpoints_adopt(struct endpoints *endpoints, int descriptor);
 
 /* Logs one warning if other machines can reach a topic that has no access rules. */
 void endpoints_warn_exposed(const struct endpoints *endpoints, const struct settings *settings);
+
+/* Prints one field of the ready line, " KEY=ADDRESS,..." or " KEY=off". */
+void endpoints_print(FILE *to, const char *key, const struct endpoints *endpoints);
 
 /* Closes all, and removes the socket files that are still ours. */
 void endpoints_close(struct endpoints *endpoints);

@@ -58,6 +58,7 @@ suites += %D%/test_lists
 suites += %D%/test_too_old
 %C%_test_too_old_LDADD = libverb.a libclient.a $(LDADD)
 suites += %D%/test_answer
+suites += %D%/test_acceptor
 if HAVE_GATEWAY
 suites += %D%/test_position
 %C%_test_position_LDADD = libgateway.a $(LDADD)

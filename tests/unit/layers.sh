@@ -12,7 +12,7 @@ read -ra nm <<<"${NM:-nm}"	# libtool adds an option for another format
 declare -A may_include=(
 	[common]='$'
 	[common/config]='ini.h'
-	[common/service]='common/config/settings.h'
+	[common/service]='event2/listener.h|common/config/settings.h'
 	[supervisor]='supervisor/|common/|event2/'
 	[supervisor/workers]='common/config/settings.h|event2/'
 	[supervisor/clients]='supervisor/workers/|common/config/(settings|gateway_rules).h|common/service/endpoint.h|event2/'

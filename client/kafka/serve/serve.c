@@ -5,7 +5,6 @@
  *                               -> fetch.c -> cache.c <- streams.c     FETCH
  *                               -> metadata.c, find.c -> offsets.c     METADATA, FIND
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <malloc.h>
 #include <signal.h>
@@ -13,67 +12,54 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include <event2/listener.h>
-
 #include "client/kafka/serve/condition.h"
 #include "client/kafka/serve/connections.h"
 #include "client/kafka/serve/offsets.h"
 #include "client/kafka/serve/quota.h"
 #include "client/kafka/serve/requests.h"
 #include "client/kafka/serve/streams.h"
-#include "common/service/endpoint.h"
-#include "common/service/notify.h"
+#include "common/service/acceptor.h"
 #include "common/service/process.h"
 
 enum { KAFKA_DESCRIPTORS = 512, ACCEPT_RETRY_MS = 250, STOP_CHECK_MS = 10 };
 
-static struct endpoints endpoints;
-static struct evconnlistener **listeners;
 static int64_t max_connections, stop_deadline_ns;
 
-static void
-on_accept(struct evconnlistener *listener, evutil_socket_t fd, struct sockaddr *address, int length, void *unused)
+static int
+take_client(int fd)
 {
-	(void)listener, (void)address, (void)length, (void)unused;
 	if (connections_count() < max_connections) {
 		connections_add(fd);
-		return;
+		return 0;
 	}
 	LOG_LIMITED(LOG_WARNING, "refused a client: %" PRId64 " connections are open; raise %s", max_connections,
 	    max_connections < setup.max_connections ? "the limit on open files" : "max_connections");
 	close(fd);
+	return 0;
 }
 
-static void
-on_accept_error(struct evconnlistener *listener, void *unused)
-{
-	(void)unused;
-	LOG_LIMITED(LOG_WARNING, "cannot accept clients: %s", strerror(errno));
-	evconnlistener_disable(listener);
-}
+static struct acceptor acceptor = { .take = take_client, .advice = "" };
 
 static void
 resume_accepting(void)
 {
-	for (int i = 0; i < endpoints.count; i++)
-		evconnlistener_enable(listeners[i]);
+	acceptor_resume(&acceptor);
 }
 
 static int
-open_listeners(void)
+begin_listening(void)
 {
+	char fields[32];
+
 	for (int i = 0; i < setup.listen_count; i++)
-		if (endpoints_open(&endpoints, &setup.listen[i], ENDPOINT_LISTEN_MODE) != 0)
+		if (endpoints_open(&acceptor.endpoints, &setup.listen[i], ENDPOINT_LISTEN_MODE) != 0)
 			return -1;
 	if (!served.options->read_only)
-		endpoints_warn_exposed(&endpoints, &setup);
-	listeners = loop_check(calloc((size_t)endpoints.count, sizeof(struct evconnlistener *)));
-	for (int i = 0; i < endpoints.count; i++) {
-		listeners[i] = loop_check(evconnlistener_new(loop_base, on_accept, NULL, LEV_OPT_CLOSE_ON_EXEC, 0,
-		    endpoints.list[i].descriptor));
-		evconnlistener_set_error_cb(listeners[i], on_accept_error);
-	}
+		endpoints_warn_exposed(&acceptor.endpoints, &setup);
+	acceptor_start(&acceptor, loop_base, loop_check);
 	loop_repeat(resume_accepting, ACCEPT_RETRY_MS);
+	snprintf(fields, sizeof(fields), " partitions=%d", served.partition_count);
+	acceptor_announce(&acceptor, fields);
 	return 0;
 }
 
@@ -93,9 +79,7 @@ on_signal(evutil_socket_t number, short what, void *unused)
 		connections_wake();
 	} else if (stop_deadline_ns == 0) {
 		log_info("stopping");
-		for (int i = 0; i < endpoints.count; i++)
-			evconnlistener_free(listeners[i]);
-		endpoints_close(&endpoints);
+		acceptor_close(&acceptor);
 		connections_stop();
 		stop_deadline_ns = clock_now_ns() + MS(setup.drain_timeout_ms);
 		loop_repeat(check_stopped, STOP_CHECK_MS);
@@ -106,24 +90,6 @@ static void
 watch_signal(int number)
 {
 	event_add(loop_check(evsignal_new(loop_base, number, on_signal, NULL)), NULL);
-}
-
-static void
-announce_ready(void)
-{
-	struct notify notify;
-	char *addresses;
-	size_t length;
-	FILE *list = loop_check(open_memstream(&addresses, &length));
-
-	for (int i = 0; i < endpoints.count; i++)
-		fprintf(list, "%s%s", i > 0 ? "," : "", endpoints.list[i].text);
-	fclose(list);
-	fprintf(stderr, "ready: listen=%s partitions=%d pid=%d\n", addresses, served.partition_count, (int)getpid());
-	free(addresses);
-	notify_init(&notify);
-	notify_ready(&notify);
-	notify_free(&notify);
 }
 
 /* Only the quotas shrink: the cache and librdkafka must hold the largest records. */
@@ -165,9 +131,8 @@ run_server(const struct kafka_options *options)
 	requests_open_find();
 	watch_signal(SIGTERM);
 	watch_signal(SIGINT);
-	if (open_listeners() != 0)
+	if (begin_listening() != 0)
 		return KAFKA_EXIT_INTERNAL;
-	announce_ready();
 	if (event_base_dispatch(loop_base) < 0)
 		return KAFKA_EXIT_INTERNAL;
 	if (!delivery_is_idle())
@@ -181,6 +146,6 @@ kafka_verb_serve(const struct kafka_options *options)
 {
 	int status = run_server(options);
 
-	endpoints_close(&endpoints);
+	acceptor_close(&acceptor);
 	_Exit(status);
 }
