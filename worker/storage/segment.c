@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/number.h"
@@ -47,6 +48,12 @@ segment_parse_base(const char *name)
 	int length = snprintf(digits, sizeof(digits), "%.*s", SEGMENT_BASE_DIGITS, name);
 
 	return length == SEGMENT_BASE_DIGITS ? number_parse(digits, INT64_MAX) : -1;
+}
+
+bool
+segment_is_name(const char *name)
+{
+	return segment_parse_base(name) != -1 && strcmp(name + SEGMENT_BASE_DIGITS, ".log") == 0;
 }
 
 struct segment *

@@ -50,6 +50,7 @@ void segment_temporary_name(char *to, int64_t base);
 
 /* The offset that a name begins with; -1 when its first 20 characters are not the digits of one. */
 int64_t segment_parse_base(const char *name);
+bool segment_is_name(const char *name);
 
 /* A segment without records, with one reference, the caller's. Takes over fd, of which from now on the kernel reads only
  * what is asked for, without a note of the time; or NULL, and fd stays the caller's. */

@@ -58,7 +58,7 @@ is_obsolete(const struct catalog_dir *listed, const char *stored)
 
 	if (catalog_find_file(listed, stored) != NULL)
 		return false;
-	if (segment_parse_base(stored) != -1 && strcmp(stored + SEGMENT_BASE_DIGITS, ".log") == 0)
+	if (segment_is_name(stored))
 		return true;
 	snprintf(name, sizeof(name), "%s", stored);
 	if (strrchr(name, '.') != NULL)

@@ -57,7 +57,7 @@ note_entry(void *with, enum listing_kind kind, const char *entry, const char *wh
 
 	if ((kind == LISTING_LEFTOVER && is_running(e)) || fstatat(e->dir_fd, entry, &st, AT_SYMLINK_NOFOLLOW) == -1)
 		return;
-	if (S_ISREG(st.st_mode) && segment_parse_base(entry) != -1 && strcmp(entry + SEGMENT_BASE_DIGITS, ".log") == 0)
+	if (S_ISREG(st.st_mode) && segment_is_name(entry))
 		return;
 	finding.bytes = st.st_size;
 	finding.why = why;

@@ -55,12 +55,6 @@ struct content {
 };
 
 static bool
-is_segments_name(const char *name)
-{
-	return segment_parse_base(name) != -1 && strcmp(name + SEGMENT_BASE_DIGITS, ".log") == 0;
-}
-
-static bool
 holds_segment(int parent_fd, const char *name)
 {
 	int fd = openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -74,7 +68,7 @@ holds_segment(int parent_fd, const char *name)
 		return false;
 	}
 	while (!holds && (entry = readdir(dir)) != NULL)
-		holds = is_segments_name(entry->d_name);
+		holds = segment_is_name(entry->d_name);
 	closedir(dir);
 	return holds;
 }
@@ -106,7 +100,7 @@ note_entry(struct offline *offline, struct content *content, int dir_fd, const c
 		return add_partition(offline, name);
 	}
 	content->lock |= S_ISREG(st.st_mode) && strcmp(name, "lock") == 0;
-	content->segments |= S_ISREG(st.st_mode) && is_segments_name(name);
+	content->segments |= S_ISREG(st.st_mode) && segment_is_name(name);
 	return 0;
 }
 
@@ -184,7 +178,7 @@ open_file(struct offline *offline)
 		snprintf(offline->path, sizeof(offline->path), "%s", real);
 	name = last_component(offline->path);
 	offline->base = segment_parse_base(name);
-	if (is_segments_name(name))
+	if (segment_is_name(name))
 		offline->kind = OFFLINE_SEGMENT;
 	else
 		offline->base = -1;
