@@ -1,14 +1,14 @@
 EXTRA_DIST += %D%/changelog %D%/control %D%/copyright %D%/liblogbroker-dev.install %D%/liblogbroker0.install \
 	%D%/liblogbroker0.symbols %D%/logbroker.docs %D%/logbroker.install %D%/logbroker.postrm %D%/logbroker.prerm \
-	%D%/logbroker.dirs %D%/logbroker.postinst \
+	%D%/logbroker.dirs %D%/logbroker.postinst %D%/logbroker.preinst \
 	%D%/logbroker-kafka.install %D%/not-installed %D%/rules %D%/source/format \
-	tests/packages/checks.sh tests/packages/previous.sh tests/packages/run.sh
+	tests/packages/checks.sh tests/packages/previous.sh tests/packages/run.sh tests/packages/upgrades.sh
 
 if !HAVE_KAFKA
 deb_profiles = pkg.logbroker.nokafka
 endif
 
-# Builds the packages from the archive, in build-deb, and replaces the .deb files in the build directory.
+# Builds the packages from the archive, in build-deb, and moves them to the build directory. Other versions stay there, for going back.
 # The options and variables of this make must not reach the package build.
 .PHONY: deb
 deb: dist
@@ -17,4 +17,5 @@ deb: dist
 	rm -rf build-deb && mkdir build-deb && tar -C build-deb -xf $(distdir).tar.xz
 	cd build-deb/$(distdir) && env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL DEB_BUILD_PROFILES="$${DEB_BUILD_PROFILES-} $(deb_profiles)" \
 	  DEB_BUILD_OPTIONS="$${DEB_BUILD_OPTIONS-noautodbgsym terse}" dpkg-buildpackage --build=binary --no-sign
-	rm -f logbroker[_-]*.deb liblogbroker*.deb && mv build-deb/*.deb . && rm -rf build-deb
+	version=$$(dpkg-parsechangelog -l $(srcdir)/%D%/changelog -S Version) && rm -f ./*logbroker*_"$$version"_*.deb
+	mv build-deb/*.deb . && rm -rf build-deb

@@ -1,6 +1,6 @@
 #!/bin/bash
-# The checks of run.sh, which provides /tmp/source, /tmp/README and /tmp/previous. They build on each other, so the first
-# failure ends the run.
+# The checks of run.sh, which provides /tmp/source, /tmp/previous, and README and the manual in /tmp. They build on each other,
+# so the first failure ends the run.
 # No systemd runs here: tests/vm covers the start of the service and an upgrade under load.
 set -euo pipefail
 if [ $$ -ne 1 ]; then
@@ -9,6 +9,8 @@ if [ $$ -ne 1 ]; then
 fi
 way=$1
 configuration=/etc/logbroker/broker.ini
+# shellcheck source=tests/packages/upgrades.sh
+. /tmp/upgrades.sh
 
 as_user() {
 	setpriv --reuid=nobody --regid=nogroup --clear-groups env PATH=/usr/bin "$@"
@@ -48,9 +50,26 @@ stop_broker() {
 	wait "$broker"
 }
 
+# apt fails on an empty file: one is a later version, the other is left from an earlier build of this version.
 a_normal_user_builds_packages_that_install() {
+	version=$(dpkg-parsechangelog -S Version)
+	as_user mkdir build
+	as_user cp /tmp/previous/*.deb build
+	as_user touch build/logbroker_99_all.deb "build/logbroker-kafka_${version}_all.deb"
 	read_commands 'install the packages' | run_commands
-	cp build/*.deb /tmp
+	cp build/*_"$version"_*.deb /tmp
+}
+
+make_deb_keeps_the_packages_of_other_versions() {
+	local package
+	for package in /tmp/previous/*.deb; do
+		cmp "$package" "build/${package##*/}"
+	done
+	mv build /tmp/build
+}
+
+the_units_are_where_pkg_config_says() {
+	[ "$(dpkg -L logbroker | sed -n 's|/[^/]*\.service$||p' | uniq)" = "$(pkg-config --variable=systemdsystemunitdir systemd)" ]
 }
 
 the_source_builds_and_installs() {
@@ -141,41 +160,6 @@ a_broken_configuration_does_not_block_a_purge() {
 	grep -q 'by default /var/lib/logbroker' output
 }
 
-# Version 0.1.0 shipped broker.ini as a conffile with four partitions and no gateway.
-the_previous_release_stores_records() {
-	rm -rf /var/lib/logbroker
-	dpkg -i previous/*.deb
-	cp $configuration previous.ini
-	start_service
-	seq 4 | logbroker produce events
-	logbroker consume --checkpoint position events
-	seq 5 8 | logbroker produce -a forced events
-	stop_broker
-}
-
-apt_upgrades_it_and_keeps_records_partitions_and_ports() {
-	local version
-	version=$(dpkg-deb -f logbroker_*.deb Version)
-	dpkg --compare-versions "$version" gt "$(dpkg-deb -f previous/logbroker_*.deb Version)"
-	apt-get install -qy ./logbroker_*.deb ./liblogbroker*.deb </dev/null
-	[ "$(logbroker --version)" = "logbroker $version" ]
-	dpkg -L logbroker | grep -x /usr/share/doc/logbroker/NEWS.gz
-	cmp $configuration previous.ini
-	start_service
-	[ "$(list_ports)" = '127.0.0.1:9092 127.0.0.1:9093' ]
-	[ "$(logbroker consume --checkpoint position events | sort | xargs)" = '5 6 7 8' ]
-	stop_broker
-}
-
-a_new_installation_serves_the_partitions_that_a_purge_kept() {
-	dpkg --purge logbroker
-	[ ! -e /etc/logbroker ]
-	dpkg -i next.deb
-	start_service
-	[ "$(logbroker consume events | wc -l)" -eq 8 ]
-	stop_broker
-}
-
 lintian_has_no_complaint() {
 	as_user lintian --pedantic --fail-on error,warning,pedantic ./*logbroker*.deb
 }
@@ -189,20 +173,22 @@ report() {
 plan=(the_six_commands_work_without_the_source the_topic_has_one_partition the_broker_listens_only_on_loopback
 	the_gateway_serves_the_topic an_installed_example_links_with_both_libraries man_finds_every_function)
 if [ "$way" = package ]; then
-	plan=(a_normal_user_builds_packages_that_install "${plan[@]}" only_the_broker_is_enabled
-		the_kafka_package_is_optional_and_enables_nothing
+	plan=(a_normal_user_builds_packages_that_install make_deb_keeps_the_packages_of_other_versions "${plan[@]}"
+		the_units_are_where_pkg_config_says only_the_broker_is_enabled the_kafka_package_is_optional_and_enables_nothing
 		an_upgrade_keeps_records_and_configuration a_purge_keeps_the_records_and_names_their_directory
-		a_broken_configuration_does_not_block_a_purge the_previous_release_stores_records
-		apt_upgrades_it_and_keeps_records_partitions_and_ports
-		a_new_installation_serves_the_partitions_that_a_purge_kept lintian_has_no_complaint)
+		a_broken_configuration_does_not_block_a_purge)
+	plan_upgrades
+	plan+=(lintian_has_no_complaint)
 else
 	plan=(the_source_builds_and_installs "${plan[@]}")
 fi
+# Otherwise each run of dpkg indexes all manual pages of the machine.
+rm -f /var/lib/man-db/auto-update
 cd /tmp/source
 checks=0
 trap report EXIT
 for check in "${plan[@]}"; do
 	echo "== $check"
 	checks=$((checks + 1))
-	"$check"
+	$check
 done

@@ -32,8 +32,8 @@ copy_source() {
 		tar -C "$root/tmp/source" --strip-components=1 -xf "$archive"
 	fi
 	chown -R nobody: "$root/tmp/source"
-	cp "$root/tmp/source/README" "$top/tests/packages/checks.sh" "$root/tmp"
-	install -Dm 644 -t "$root/tmp/previous" "$previous"/*.deb
+	cp "$root/tmp/source"/{README,man/logbroker-operations.7} "$top/tests/packages"/{checks,upgrades}.sh "$root/tmp"
+	install -Dm 644 -t "$root/tmp/previous" "$previous"/{*.deb,versions}
 }
 
 run_checks() {

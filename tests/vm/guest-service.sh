@@ -98,8 +98,8 @@ a_producer_continues_across_a_restart() {
 	under_load systemctl restart logbroker
 }
 
-a_producer_continues_across_the_upgrade_from_the_previous_release() {
-	apt-get install -qy ./previous-*.deb
+a_producer_continues_across_the_upgrade_from() {
+	apt-get install -qy ./previous-*_"$1"_*.deb
 	configure topics 'busy = 1'
 	systemctl restart logbroker
 	cp /etc/logbroker/broker.ini previous.ini
@@ -109,6 +109,14 @@ a_producer_continues_across_the_upgrade_from_the_previous_release() {
 	expect '/logsupervisor$' readlink "/proc/$(property MainPID)/exe"
 	cmp previous.ini /etc/logbroker/broker.ini
 	logbroker consume events | sort | cmp - <(seq 8)
+	the_broker_is_healthy_and_has_its_records
+}
+
+going_back_starts_the_service_of() {
+	systemctl stop logbroker
+	logbroker verify /var/lib/logbroker
+	apt-get install -qy --allow-downgrades ./previous-*_"$1"_*.deb
+	expect "^logbroker $1\$" logbroker --version
 	the_broker_is_healthy_and_has_its_records
 }
 

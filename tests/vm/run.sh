@@ -60,6 +60,7 @@ kill_during_forced_writes() {
 : "${2:?usage: run.sh PREVIOUS PACKAGE...}"
 [ -d "$image" ] || timeout 30m "$here/image.sh" "$image"
 work=$(mktemp -d -t logbroker-vm.XXXXXX)
+mapfile -t releases <"$1/versions"
 for package in "$1"/*.deb; do
 	cp "$package" "$work/previous-${package##*/}"
 done
@@ -71,9 +72,14 @@ machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here/../../man/logb
 trap machine_kill EXIT
 
 check machine_start
-check guest a_producer_continues_across_the_upgrade_from_the_previous_release
-check guest the_tutorial_works_as_printed
-check guest remove_the_installation
+for release in "${releases[@]}"; do
+	check guest a_producer_continues_across_the_upgrade_from "$release"
+	if [ "$release" = "${releases[-1]}" ]; then
+		check guest the_tutorial_works_as_printed
+		check guest going_back_starts_the_service_of "$release"
+	fi
+	check guest remove_the_installation
+done
 
 check guest the_installed_service_runs_unprivileged_on_loopback
 check guest the_commands_of_the_readme_work
