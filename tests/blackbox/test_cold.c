@@ -286,6 +286,19 @@ hot_goes_on(void)
 	close(reader);
 }
 
+static void
+open_old_segments(void)
+{
+	int64_t bases[SEGMENTS_MAX];
+	int count = broker_segments(&broker, "old", 0, bases, SEGMENTS_MAX), fd = session_connect();
+
+	for (int i = 0; i < count; i++) {
+		send_fetch(fd, i, bases[i], RECORD_BYTES);
+		expect_fetched(fd, i, bases[i]);
+	}
+	close(fd);
+}
+
 /* What is read for the readers: places in the log; places in segments that must be opened, too; what is to be sent. */
 enum { PLACES, SEGMENTS, ANSWERS, KINDS };
 
@@ -295,8 +308,9 @@ START_TEST(bug_E2_a_cold_read_stops_nobody_else)
 	int64_t offsets[READERS] = { 0, 1, 5003, 6001, 10102, 16999 };
 
 	start(NULL, NULL);
-	if (_i == SEGMENTS)
-		restart();
+	restart();	/* stores the recovery point, whose read would otherwise be held too on a slow machine */
+	if (_i != SEGMENTS)
+		open_old_segments();
 	if (!(_i == ANSWERS ? evict_all_but_the_first_page() : evict_old())) {
 		unit_skip("this file system has no disk");
 		finish();
