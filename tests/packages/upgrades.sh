@@ -32,7 +32,7 @@ describe_configuration() {
 
 the_configuration_is_kept() {
 	describe_configuration | diff described -
-	[ ! -e "$configuration.upgrade" ]
+	[ ! -e "$configuration.dpkg-upgrade" ]
 }
 
 dpkg_lists_no_conffile() {
