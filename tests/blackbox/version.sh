@@ -26,6 +26,11 @@ each_page_leaves_its_version_open() {
 	{ grep -Lx '\.Os' "$srcdir"/man/*.[1-8] || :; } | diff /dev/null -
 }
 
+# file_installs_this_version FILE: its command names the packages by their version.
+file_installs_this_version() {
+	grep -q "apt install .*_${VERSION}_" "$srcdir/$1"
+}
+
 echo "Running suite(s): version"
 for program in logbroker logsupervisor logworker; do
 	check program_prints_the_version $program
@@ -34,6 +39,8 @@ done
 [ "$WITH_KAFKA" = no ] || check program_prints_the_version logbroker-kafka
 check file_starts_with debian/changelog "logbroker ($VERSION) "
 check file_starts_with NEWS "logbroker $VERSION"
+check file_installs_this_version README
+check file_installs_this_version man/logbroker-operations.7
 check each_symbol_names_a_released_version
 check each_page_leaves_its_version_open
 finish
