@@ -15,7 +15,7 @@ plan_upgrades() {
 	done
 	plan+=(an_aborted_upgrade_keeps_the_configuration an_installation_after_a_removal_ends_the_conffile
 		an_unfinished_upgrade_can_be_repeated_undone_or_purged an_upgrade_keeps_a_configuration_written_meanwhile
-		an_upgrade_does_not_bring_back_a_deleted_configuration)
+		an_upgrade_keeps_the_copy_of_an_interrupted_one an_upgrade_does_not_bring_back_a_deleted_configuration)
 }
 
 # run_manual_command OPTION [SED_SCRIPT]: runs the manual's apt command with that option, and accepts each default answer.
@@ -158,6 +158,14 @@ an_upgrade_keeps_a_configuration_written_meanwhile() {
 	echo '; new' >"$configuration"
 	dpkg --configure logbroker
 	[ "$(<"$configuration")" = '; new' ]
+	a_purge_leaves_no_configuration
+}
+
+an_upgrade_keeps_the_copy_of_an_interrupted_one() {
+	install_releases unchanged 0.1.0
+	echo '; saved' >"$configuration.dpkg-upgrade"
+	dpkg -i logbroker_*.deb
+	grep -rqx '; saved' /etc/logbroker
 	a_purge_leaves_no_configuration
 }
 
