@@ -1,13 +1,13 @@
 #!/bin/sh
 # coverage.sh BUILD FILE...: what programs built with gcc --coverage below BUILD have gone through of these source files, lines
 # and branches, all objects of a file together: a table, and every branch that was never taken. Needs gcov alone. A file is named
-# with the last folder of its path (worker/storage/roll.c).
+# by its path in the tree (worker/storage/roll.c). Fails if one of them has no counts.
 set -u
-build=$1
+cd "$1" || exit 1	# gcov finds the sources from there
 shift
 for file in "$@"; do
 	name=$(basename "$file" .c)
-	find "$build" \( -name "$name.gcno" -o -name "*-$name.gcno" \) -exec sh -c '
+	find . \( -name "$name.gcno" -o -name "*-$name.gcno" \) -exec sh -c '
 		for notes in "$@"; do gcov -b -c -t -o "$(dirname "$notes")" "$notes" 2>/dev/null; done' sh {} +
 done | awk -v files="$*" '
 function add(sum, n) {
@@ -20,9 +20,8 @@ BEGIN {
 		wanted[names[i]] = 1
 }
 /^ +-: +0:Source:/ {
-	n = split($0, path, "/")
-	file = path[n - 1] "/" path[n]
-	sub(/.*Source:/, "", file)
+	file = $0
+	sub(/.*Source:(\.\.\/)*/, "", file)
 	next
 }
 !(file in wanted) { next }
@@ -49,7 +48,7 @@ BEGIN {
 	source[file, line] = text
 }
 END {
-	printf "%-24s %-26s %s\n", "", "  lines executed", "  branches taken"
+	printf "%-30s %-26s %s\n", "", "  lines executed", "  branches taken"
 	for (i = 1; i <= file_count; i++) {
 		f = names[i]
 		lines = done = all = taken = 0
@@ -66,8 +65,10 @@ END {
 					    executed[f, l] > 0 ? "" : ", never reached", source[f, l])
 			}
 		}
-		printf "%-24s %s %s\n", f, add(done, lines), add(taken, all)
+		printf "%-30s %s %s\n", f, add(done, lines), add(taken, all)
+		missing += lines == 0
 		sums[1] += done; sums[2] += lines; sums[3] += taken; sums[4] += all
 	}
-	printf "%-24s %s %s\n\nbranches not taken:\n%s", "all", add(sums[1], sums[2]), add(sums[3], sums[4]), list
+	printf "%-30s %s %s\n\nbranches not taken:\n%s", "all", add(sums[1], sums[2]), add(sums[3], sums[4]), list
+	exit missing > 0
 }'

@@ -192,12 +192,13 @@ run_with_coverage() {
 part_coverage() {
 	export LOGBROKER_TEST_SAMPLE=${LOGBROKER_TEST_SAMPLE:-1}
 	configure coverage gcc '-g -O0 --coverage' &&
-	    build coverage logsupervisor logworker $(list coverage preloads) $(list coverage covering) || return
+	    build coverage logsupervisor logworker logbroker $(list coverage preloads) $(list coverage covering) || return
 	find build/coverage -name '*.gcda' -delete
 	run test_failed-on-disk build/coverage/tests/unit/test_failed	# O_DIRECT needs a disk
 	work_in_memory
 	run_each run_with_coverage $(list coverage covering)
-	tests/coverage.sh build/coverage $(list coverage covered) | tee build/coverage.txt
+	run report tests/coverage.sh build/coverage $(list coverage covered)
+	tee build/coverage.txt <"$logs/report.log"
 }
 
 part_long() {
