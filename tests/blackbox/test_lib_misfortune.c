@@ -401,9 +401,8 @@ END_TEST
 static pid_t
 fork_idle(void)
 {
-	pid_t pid = fork();
+	pid_t pid = unit_fork();
 
-	ck_assert_int_ge(pid, 0);
 	while (pid == 0)
 		pause();
 	return pid;

@@ -594,8 +594,7 @@ start_behind(struct start *start, int number, const int *gate)
 	snprintf(ini, sizeof ini, "%s/broker.ini", broker.directory);
 	snprintf(start->log, sizeof start->log, "%s/log.%d", broker.directory, number);
 	fflush(NULL);
-	start->pid = fork();
-	ck_assert_int_ge(start->pid, 0);
+	start->pid = unit_fork();
 	if (start->pid != 0)
 		return;
 	close(gate[1]);

@@ -252,10 +252,9 @@ START_TEST(a_spinning_or_deadlocked_loop_does_not_wait_for_the_disk)
 {
 	struct board_worker board = { .disk_call_ns = loops[_i].in_disk_call };
 	int64_t until_ms = wire_now_ms() + ADMIN_WAIT_MS;
-	pid_t pid = fork();
+	pid_t pid = unit_fork();
 	int in_a_row = 0;
 
-	ck_assert_int_ge(pid, 0);
 	if (pid == 0)
 		for (;;)
 			if (!loops[_i].spins)

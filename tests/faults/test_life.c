@@ -603,9 +603,8 @@ static int
 end_at(int at)
 {
 	int status;
-	pid_t child = fork();
+	pid_t child = unit_fork();
 
-	ck_assert_int_ne(child, -1);
 	if (child == 0) {
 		logkit_set_fault((struct logkit_fault){ .call = LOGKIT_ANY, .at = at, .error = LOGKIT_EXIT, .aim = LOGKIT_AT_ALL });
 		live(false);

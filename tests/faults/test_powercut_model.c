@@ -831,9 +831,8 @@ static int
 end_of(void (*does)(int fd), int fd)
 {
 	int status;
-	pid_t child = fork();
+	pid_t child = unit_fork();
 
-	ck_assert_int_ne(child, -1);
 	if (child == 0) {
 		does(fd);
 		_exit(0);

@@ -427,9 +427,7 @@ broker_launch(struct broker *broker)
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		ck_abort_msg("pipe2: %s", strerror(errno));
 	fflush(NULL);
-	broker->child = fork();
-	if (broker->child < 0)
-		ck_abort_msg("fork: %s", strerror(errno));
+	broker->child = unit_fork();
 	if (broker->child == 0)
 		execute(broker, serve != NULL ? serve : program, ends[1]);
 	close(ends[1]);

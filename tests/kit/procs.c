@@ -63,8 +63,7 @@ procs_run(const char *const *argv, char **text, int deadline_ms)
 
 	ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
 	fflush(NULL);
-	pid = fork();
-	ck_assert_int_ge(pid, 0);
+	pid = unit_fork();
 	if (pid == 0) {
 		int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 
@@ -315,8 +314,7 @@ procs_trace(struct procs_tracer *tracer, const struct broker *broker, pid_t pid,
 		argv[count++] = word;
 	argv[count] = NULL;
 	fflush(NULL);
-	tracer->pid = fork();
-	ck_assert_int_ge(tracer->pid, 0);
+	tracer->pid = unit_fork();
 	if (tracer->pid == 0) {
 		close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);
 		execvp(argv[0], (char *const *)argv);
@@ -449,8 +447,7 @@ procs_set_fd_limit(pid_t pid, int soft)
 	snprintf(path, sizeof path, "/proc/%d", (int)pid);
 	ck_assert_int_eq(stat(path, &owner), 0);
 	fflush(NULL);
-	child = fork();
-	ck_assert_int_ge(child, 0);
+	child = unit_fork();
 	if (child == 0) {
 		if (owner.st_uid != geteuid() && (setresgid(owner.st_gid, owner.st_gid, owner.st_gid) < 0 ||
 		    setresuid(owner.st_uid, owner.st_uid, owner.st_uid) < 0))

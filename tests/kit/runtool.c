@@ -85,8 +85,7 @@ start_program(struct run *run, const char *program, const char *address, const c
 	run->output = output_fd >= 0 ? fcntl(output_fd, F_DUPFD_CLOEXEC, 0) : run_file("", 0);
 	run->errors = run_file("", 0);
 	fflush(NULL);
-	run->pid = fork();
-	ck_assert_int_ge(run->pid, 0);
+	run->pid = unit_fork();
 	if (run->pid == 0)
 		become_tool(program, address, command, input_fd, run->output, run->errors);
 	if (ends[0] >= 0)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 FILE *
 unit_open_vectors(const char *name)
@@ -61,6 +62,16 @@ unit_sample(void)
 	int every = text != NULL ? atoi(text) : 1;
 
 	return every >= 1 ? every : 1;
+}
+
+pid_t
+unit_fork(void)
+{
+	pid_t pid = fork();
+
+	if (pid < 0)
+		ck_abort_msg("cannot fork");
+	return pid;
 }
 
 int

@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/types.h>
 
 enum { UNIT_TIMEOUT_S = 60 };
 
@@ -22,6 +23,12 @@ uint32_t unit_random(uint32_t *state);
 /* Of exhaustive tables every n-th entry is tried, of random rounds as many fewer: LOGBROKER_TEST_SAMPLE, or 1. Only where
  * another run tries all. */
 int unit_sample(void);
+
+/*
+ * fork(), which fails the test on an error. The child must not assert the result itself: even a true assertion allocates, and
+ * another thread may have held a lock of the sanitizer's allocator during the fork.
+ */
+pid_t unit_fork(void);
 
 /* Descriptors that are open in this process. */
 int unit_open_descriptors(void);

@@ -410,8 +410,7 @@ START_TEST(too_many_descriptors_in_flight_means_later)
 	pid_t child;
 
 	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, go), 0);
-	child = fork();
-	ck_assert_int_ge(child, 0);
+	child = unit_fork();
 	if (child == 0) {
 		if (write(go[0], "", 1) == 1 && read(go[0], &byte, 1) == 1)
 			meet_too_many_references();
@@ -485,9 +484,8 @@ END_TEST
 START_TEST(what_a_dead_peer_has_sent_is_read_to_the_end)
 {
 	int status;
-	pid_t child = fork();
+	pid_t child = unit_fork();
 
-	ck_assert_int_ge(child, 0);
 	if (child == 0) {
 		for (uint32_t i = 0; i < 20; i++) {
 			ino_t inode;

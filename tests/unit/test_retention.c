@@ -783,8 +783,7 @@ START_TEST(what_was_published_does_not_come_back_when_the_worker_dies)
 		begin(5, 5);
 		reopen_keeping(1500, 0);
 		logkit_close(&kit);
-		child = fork();
-		ck_assert_int_ne(child, -1);
+		child = unit_fork();
 		if (child == 0) {
 			logkit_open(&kit);
 			if (retire_at(clock_now_ns()) != 3)
@@ -834,8 +833,7 @@ START_TEST(a_power_cut_at_any_step_leaves_no_gap)
 			logkit_segment_path(&kit, 10 * i, path);
 			copies[i] = logkit_read_file(path, &copy_bytes[i]);
 		}
-		child = fork();
-		ck_assert_int_ne(child, -1);
+		child = unit_fork();
 		if (child == 0) {
 			kit.settings.retention_bytes = 1;
 			logkit_open(&kit);
