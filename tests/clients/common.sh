@@ -24,9 +24,16 @@ install_npm() {
 	    npm ci --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error
 }
 
+install_requirements() {
+	python3 -m pip install -q --disable-pip-version-check --no-deps --no-compile --only-binary :all: --target . -r "$1"
+}
+
 install_python() {
-	python3 -m pip install -q --disable-pip-version-check --no-deps --no-compile --only-binary :all: --target . \
-	    -r "$here/requirements.txt"
+	install_requirements "$here/requirements.txt"
+}
+
+install_pandas() {
+	install_requirements "$here/pandas.txt"
 }
 
 # Installing these packages would replace the system logger, rotate the system's logs and start a web server, so only unpack them.

@@ -15,8 +15,23 @@ client_appends_and_reads() {
 	stop_broker
 }
 
+# CAVEATS in loggateway(8) warns of this. Remove the warning when a new version of the client reports the refusal.
+the_idempotent_producer_of_npm_stores_nothing_and_succeeds() {
+	start_gateway
+	(cd "$tools/npm" && timeout 120 node --input-type=module - "http://$gateway/topics/events/0") <<-'END'
+	import { DurableStream, IdempotentProducer } from "@durable-streams/client";
+	const producer = new IdempotentProducer(await DurableStream.connect({ url: process.argv[2] }), "producer");
+	producer.append("lost\n");
+	await producer.flush();
+	END
+	await grep -q ' 405' broker.err
+	logbroker consume events | cmp - /dev/null
+	stop_broker
+}
+
 install_once python "$here/requirements.txt"
 check client_appends_and_reads python3 "$here/library.py"
 need_npm library.js
 check client_appends_and_reads node "$tools/npm/library.js"
+check the_idempotent_producer_of_npm_stores_nothing_and_succeeds
 finish
