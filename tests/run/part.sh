@@ -153,6 +153,12 @@ part_clients() {
 	grep '^conformance: [0-9]* pass' "$logs/clients.log"
 }
 
+part_examples() {
+	build_gcc && work_in_memory || return
+	run examples tests/examples/run.py
+	grep '^| ' "$logs/examples.log"
+}
+
 # Installing node-llhttp would bring Node.js with it, so only unpack it.
 build_llhttp() (
 	mkdir -p build/llhttp/library && cd build/llhttp/library && rm -f ./*.deb &&

@@ -1,0 +1,187 @@
+"""One cell of the table: a broker behind a relay, and the processes of the example. It runs inside the case's namespaces."""
+
+import configparser
+import fcntl
+import json
+import os
+import signal
+import socket
+import struct
+import subprocess
+import time
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from relay import Relay
+from table import Row
+
+NATIVE_PORT, HTTP_PORT = 19092, 19094  # the broker's own ports, which bypass the relay
+PATIENCE_SECONDS = 60
+
+
+class Failure(Exception):
+    """The case has failed; the text says why."""
+
+
+def wait_for(condition: Callable[[], object], seconds: float) -> bool:
+    deadline = time.monotonic() + seconds
+    pause = 0.02
+    while not condition():
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(pause)
+        pause = min(pause * 1.5, 0.5)
+    return True
+
+
+def require(condition: Callable[[], object], what: str) -> None:
+    if not wait_for(condition, PATIENCE_SECONDS):
+        raise Failure(f"waited {PATIENCE_SECONDS} s for {what}")
+
+
+def run(*command: str, stdin: bytes = b"") -> bytes:
+    done = subprocess.run(command, input=stdin, capture_output=True)
+    if done.returncode != 0:
+        raise Failure(f"{' '.join(command)}: status {done.returncode}: {done.stderr.decode(errors='replace')}")
+    return done.stdout
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def list_processes(sessions: Iterable[int]) -> dict[int, list[str]]:
+    """The fields of /proc/PID/stat after the name, for each process of these sessions."""
+    found, wanted = {}, set(map(str, sessions))
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(OSError, IndexError):
+            fields = path.read_text().rpartition(")")[2].split()
+            if fields[3] in wanted:
+                found[int(path.parent.name)] = fields
+    return found
+
+
+class Broker:
+    """Its methods bypass the relay."""
+
+    def __init__(self, row: Row, disk_size: str) -> None:
+        Path("disk").mkdir()
+        run("mount", "-t", "tmpfs", "-o", f"size={disk_size}", "none", "disk")
+        self.data = Path("disk/data").resolve()
+        ini = configparser.ConfigParser(interpolation=None)
+        ini.optionxform = str  # type: ignore[assignment,method-assign]
+        ini.read_dict({
+            "broker": {"listen": f"127.0.0.1:{NATIVE_PORT}", "http": "off", "data_dir": str(self.data), "workers": "1"},
+            "topics": {row.topic: str(row.partitions)},
+            "gateway": {"listen": f"127.0.0.1:{HTTP_PORT}"},
+        })
+        ini.read_string(row.ini)
+        with open("broker.ini", "w") as file:
+            ini.write(file)
+
+    def start(self) -> None:
+        with open("broker.err", "ab") as log:
+            starts = self.log().count("\ngateway: ")
+            self.process = subprocess.Popen(["logsupervisor", "-f", "broker.ini"], stderr=log, start_new_session=True)
+        require(lambda: self.log().count("\ngateway: ") > starts or self.has_ended(), "the broker's start")
+        if self.has_ended():
+            raise Failure("the broker did not start")
+
+    def log(self) -> str:
+        return Path("broker.err").read_text(errors="replace")
+
+    def has_ended(self) -> bool:
+        return self.process.poll() is not None
+
+    def signal_all(self, number: signal.Signals) -> None:
+        for pid in list_processes([self.process.pid]):
+            with suppress(ProcessLookupError):
+                os.kill(pid, number)
+
+    def await_end(self) -> None:
+        require(self.has_ended, "the broker's end")
+        require(lambda: all(fields[0] == "Z" for fields in list_processes([self.process.pid]).values()), "the workers' end")
+        with open(self.data / "lock") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+
+    def tool(self, *arguments: str, stdin: bytes = b"") -> bytes:
+        return run("logbroker", "-b", f"127.0.0.1:{NATIVE_PORT}", *arguments, stdin=stdin)
+
+    def append(self, topic: str, partition: int, records: list[bytes]) -> None:
+        framed = b"".join(struct.pack(">I", len(record)) + record for record in records)
+        self.tool("produce", "--framing", "len32", f"{topic}/{partition}", stdin=framed)
+
+    def read(self, topic: str) -> list[tuple[int, bytes]]:
+        """Each record with its partition. The records must be text."""
+        lines = self.tool("consume", "-o", "jsonl", topic).splitlines()
+        return [(record["partition"], record["payload"].encode()) for record in map(json.loads, lines)]
+
+    def count(self, topic: str) -> int:
+        return sum(int(line.split()[3]) for line in self.tool("topics", topic).splitlines()[1:])
+
+
+class Case:
+    def __init__(self, row: Row, mishap: str) -> None:
+        self.row, self.mishap = row, mishap
+        self.processes: list[subprocess.Popen[bytes]] = []
+        self._isolate()
+        self.broker = Broker(row, "32m" if mishap == "full" else "1g")
+        self.relay = Relay({9092: NATIVE_PORT, 9094: HTTP_PORT})
+        self.broker.start()
+        self.relay.open()
+        if row.setup:
+            row.setup(self)
+
+    @staticmethod
+    def _isolate() -> None:
+        run("ip", "link", "set", "lo", "up", "mtu", "9000")
+        run("mount", "-t", "tmpfs", "none", "/run")
+        Path("/run/logbroker").mkdir()
+        for name in "tcp_rmem", "tcp_wmem":  # or the buffers would hide a slow or held link
+            Path("/proc/sys/net/ipv4", name).write_text("4096 65536 131072")
+        for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+            del os.environ[name]
+
+    def serve(self, command: str, port: int) -> None:
+        """Starts a server that the example needs, such as a proxy, and waits until it listens on 127.0.0.1."""
+        with open("servers.err", "ab") as log:
+            subprocess.Popen(["bash", "-c", command], stdout=log, stderr=log, start_new_session=True)
+        require(lambda: is_listening(port), f"port {port} of '{command}'")
+
+    def start(self, stdin: int = subprocess.DEVNULL, **environment: str) -> subprocess.Popen[bytes]:
+        """Starts the example, or one more copy of it."""
+        with open("stdout", "ab") as stdout, open("stderr", "ab") as stderr:
+            self.processes.append(subprocess.Popen(["bash", "-c", self.row.command], stdin=stdin, stdout=stdout, stderr=stderr,
+                                                   env=os.environ | environment, start_new_session=True))
+        return self.processes[-1]
+
+    def has_ended(self) -> bool:
+        return all(process.poll() is not None for process in self.processes)
+
+    def status(self) -> int | None:
+        """The first failing status, 0, or None while the example runs."""
+        return next((process.returncode for process in self.processes if process.returncode), 0) if self.has_ended() else None
+
+    def stdout(self) -> bytes:
+        return Path("stdout").read_bytes()
+
+    def stderr(self) -> str:
+        return Path("stderr").read_text(errors="replace")
+
+    def processor_seconds(self) -> float:
+        processes = list_processes(process.pid for process in self.processes)
+        return sum(int(ticks) for fields in processes.values() for ticks in fields[11:15]) / os.sysconf("SC_CLK_TCK")
+
+    def count_requests(self) -> int:
+        """Requests through the relay, and connections that were refused."""
+        names, values = (line.split() for line in Path("/proc/net/snmp").read_text().splitlines() if line.startswith("Tcp:"))
+        return self.relay.requests + int(values[names.index("AttemptFails")])
+
+    def await_work(self, is_done: Callable[[], object], progress: Callable[[], object]) -> None:
+        """Waits until the work is done, the example has ended, or `progress` stays the same for too long."""
+        while True:
+            before = progress()
+            if wait_for(lambda: self.has_ended() or is_done(), self.row.timeout + 30) or progress() == before:
+                return

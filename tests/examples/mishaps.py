@@ -1,0 +1,141 @@
+"""The columns of the table. Each mishap begins while the relay holds the example in the middle of its work."""
+
+import os
+import shutil
+import signal
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+from case import Case, Failure, require, run, wait_for
+from relay import Connection
+from roles import Reader, Role
+
+RESTART_SECONDS = 2
+FULL_SECONDS = 4
+SLOW_BYTES_PER_SECOND = 10_000_000 / 8
+SPIN_SHARE = 0.3  # of a processor, beyond the first second
+SPIN_REQUESTS_PER_SECOND = 100
+
+
+def catch_at_work(case: Case, role: Role) -> Connection:
+    role.begin(case)
+    require(lambda: case.relay.held or case.has_ended(), "the example to begin its work")
+    if not case.relay.held:
+        raise Failure(f"it ended with status {case.status()} before the mishap")
+    return case.relay.held
+
+
+def endure(case: Case, role: Role, seconds: float) -> None:
+    """Lets the mishap last, unless the example ends. The example must not spin meanwhile."""
+    began, processor, requests = time.monotonic(), case.processor_seconds(), case.count_requests()
+    role.press(case)
+    if wait_for(case.has_ended, seconds):
+        seconds = max(time.monotonic() - began, 1)
+    else:
+        seconds = time.monotonic() - began
+    processor, requests = case.processor_seconds() - processor, case.count_requests() - requests
+    if processor > 1 + SPIN_SHARE * seconds or requests > SPIN_REQUESTS_PER_SECOND * seconds:
+        raise Failure(f"it spins: {requests} requests and {processor:.1f} s of processor time in {seconds:.1f} s")
+
+
+def end_broker(case: Case, number: signal.Signals) -> None:
+    case.relay.close()
+    if number == signal.SIGKILL:
+        case.broker.signal_all(signal.SIGSTOP)  # or one process would notice the death of another
+    case.broker.signal_all(number)
+    wait_for(case.broker.has_ended, 1)  # a clean stop may wait for the traffic that is held
+    case.relay.release()
+    case.broker.await_end()
+
+
+def start_again(case: Case) -> None:
+    case.broker.start()
+    case.relay.open()
+
+
+def calm(case: Case, role: Role) -> None:
+    """No mishap."""
+    catch_at_work(case, role)
+    case.relay.release()
+
+
+def restart(case: Case, role: Role) -> None:
+    """A clean stop and a start."""
+    catch_at_work(case, role)
+    end_broker(case, signal.SIGTERM)
+    endure(case, role, RESTART_SECONDS)
+    start_again(case)
+
+
+def kill(case: Case, role: Role) -> None:
+    """SIGKILL to all processes, and a start after a longer outage."""
+    catch_at_work(case, role)
+    end_broker(case, signal.SIGKILL)
+    endure(case, role, case.row.outage)
+    start_again(case)
+
+
+def frozen(case: Case, role: Role) -> None:
+    """All processes stand still for longer than the example's timeout. The kernel still accepts connections."""
+    catch_at_work(case, role)
+    case.broker.signal_all(signal.SIGSTOP)
+    case.relay.release()
+    endure(case, role, case.row.timeout + 5)
+    case.broker.signal_all(signal.SIGCONT)
+
+
+def slow(case: Case, role: Role) -> None:
+    """A backlog at 10 Mbit/s."""
+    case.relay.bytes_per_second = SLOW_BYTES_PER_SECOND
+    calm(case, role)
+
+
+def lost(case: Case, role: Role) -> None:
+    """The broker appends, but the connection ends instead of the answer."""
+    connection = catch_at_work(case, role)
+    before = case.broker.count(role.target(case))
+    connection.mute = True
+    case.relay.release()
+    role.press(case)
+    require(lambda: connection.dropped_bytes and case.broker.count(role.target(case)) > before, "an answer to lose")
+    connection.cut()
+
+
+def full(case: Case, role: Role) -> None:
+    """The disk fills, refuses an append, and is freed."""
+    catch_at_work(case, role)
+    with open("disk/filler", "wb", buffering=0) as filler, suppress(OSError):
+        while True:
+            filler.write(bytes(1 << 20))
+    case.relay.release()
+    role.press(case)
+    require(lambda: "No space left" in case.broker.log(), "the full disk to refuse an append")
+    endure(case, role, FULL_SECONDS)
+    os.remove("disk/filler")
+
+
+def retention(case: Case, role: Role) -> None:
+    """The log start of one partition passes the reader."""
+    assert isinstance(role, Reader)
+    catch_at_work(case, role)
+    role.overtake(case)
+    case.relay.release()
+
+
+def restore(case: Case, role: Role) -> None:
+    """A backup replaces the log, and new records take the offsets that the reader has seen."""
+    assert isinstance(role, Reader)
+    catch_at_work(case, role)
+    role.keep_copy(case)
+    end_broker(case, signal.SIGTERM)
+    shutil.rmtree(case.broker.data)
+    run("logbroker", "restore", "backup", str(case.broker.data))
+    case.broker.start()
+    role.refill(case)
+    case.relay.open()
+
+
+MISHAPS: dict[str, Callable[[Case, Role], None]] = {
+    mishap.__name__: mishap for mishap in (calm, restart, kill, frozen, slow, lost, full, retention, restore)
+}

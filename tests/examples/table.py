@@ -1,0 +1,97 @@
+"""A row of the table, and the results that it can expect."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from manual import Source, read_page
+
+if TYPE_CHECKING:
+    from case import Case
+    from roles import Role
+
+
+@dataclass(frozen=True)
+class Expected:
+    """The results that pass. Join them with | where the result depends on timing."""
+
+    results: frozenset[str]
+    message: str = r"\S"
+    stated: tuple[str, str] | None = None
+
+    def __or__(self, other: Expected) -> Expected:
+        message = other.message if self.message == Expected.message else self.message
+        return Expected(self.results | other.results, message, self.stated or other.stated)
+
+    def saying(self, pattern: str) -> Expected:
+        """If the example ends or reports, its standard error must match this regular expression."""
+        return replace(self, message=pattern)
+
+    def __str__(self) -> str:
+        return "|".join(sorted(self.results - {"survives"} if "repeats" in self.results else self.results))
+
+
+SURVIVES = Expected(frozenset({"survives"}))  # each record once and in order
+REPEATS = Expected(frozenset({"survives", "repeats"}))  # the same, but records may be doubled
+ENDS = Expected(frozenset({"ends"}))  # a message and a failing status; a reader has skipped nothing before
+REPORTS = Expected(frozenset({"reports"}))  # a message about the records that retention took; all others arrive
+
+
+def limit(page: str, sentence: str) -> Expected:
+    """Records may be lost, because `page` says so in `sentence`."""
+    return Expected(frozenset({"survives", "limit"}), stated=(page, sentence))
+
+
+def expect(**results: Expected) -> dict[str, Expected]:
+    """A result for each mishap of the role, except "calm", which every example must survive."""
+    return results
+
+
+@dataclass(eq=False)
+class Row:
+    """One example. Commands are for bash, and have $TOP, $LOGBROKER_BUILD, and the build's programs in $PATH."""
+
+    name: str
+    source: Source
+    role: Role
+    results: dict[str, Expected]
+    file: str = "example"  # the name under which the text is saved
+    command: str = "sh example"  # its status, standard output and standard error are the example's
+    edits: dict[str, str] = field(default_factory=dict)  # old and new text; the old must occur in the source or in `files`
+    files: dict[str, Source | str] = field(default_factory=dict)  # further files, from the manual or as text
+    build: str = ""  # runs once, outside the namespaces; each case gets a copy of the directory
+    setup: Callable[[Case], None] | None = None  # runs before the example; see Case.serve for a proxy
+    needs: tuple[str, ...] = ()  # without these programs, the row is skipped
+    topic: str = "events"
+    partitions: int = 8
+    ini: str = ""  # keys for broker.ini, under their sections; they are merged into the defaults
+    timeout: float = 30  # seconds for which the example bears silence; "frozen" lasts longer
+    outage: float = 8  # seconds for which the broker stays away after "kill"
+
+    def expected(self, mishap: str) -> Expected:
+        return SURVIVES if mishap == "calm" else self.results[mishap]
+
+    def sources(self) -> list[Source]:
+        return [self.source, *(source for source in self.files.values() if not isinstance(source, str))]
+
+    def texts(self) -> dict[str, str]:
+        """The text of each file, after the edits."""
+        files = {self.file: self.source} | self.files
+        texts = {name: source.text() for name, source in files.items() if not isinstance(source, str)}
+        for old, new in self.edits.items():
+            if not any(old in text for text in texts.values()):
+                raise LookupError(f"the example no longer contains '{old}', which its row replaces")
+            texts = {name: text.replace(old, new) for name, text in texts.items()}
+        return texts | {name: text for name, text in files.items() if isinstance(text, str)}
+
+    def check(self) -> None:
+        if {"calm", *self.results} != set(self.role.mishaps):
+            raise LookupError(f"the row must expect a result for exactly these: {', '.join(self.role.mishaps[1:])}")
+        for page, sentence in (result.stated for result in self.results.values() if result.stated):
+            if sentence not in " ".join(read_page(page).split()):
+                raise LookupError(f"{page} no longer states the limit '{sentence}'")
+
+    def estimate_seconds(self, mishap: str) -> float:
+        return {"frozen": self.timeout + 5, "kill": self.outage, "slow": self.role.backlog / 1000}.get(mishap, 0)
