@@ -139,6 +139,35 @@ START_TEST(time_in_the_caller_does_not_count_toward_giving_up)
 }
 END_TEST
 
+static void
+note_stop(void *stopped, const struct lb_error *cause)
+{
+	*(struct lb_error *)stopped = *cause;
+}
+
+START_TEST(giving_up_on_a_silent_broker_is_a_timeout_only_once)
+{
+	struct lb_subscription_options options = lb_subscription_defaults();
+	struct lb_error stopped = { 0 };
+
+	options.timeout_ms = 200;
+	options.give_up_ms = 400;
+	options.stopped = note_stop;
+	options.context = &stopped;
+	fake_change(&fake, &(struct fake_faults){ .mute = true });
+	lb_subscription_free(subscription);
+	ck_assert_int_eq(lb_subscription_open(&subscription, fake.address, "t", &options, NULL), LB_OK);
+	while (stopped.code == LB_OK)
+		ck_assert_int_eq(lb_subscription_next(subscription, 20, &batch, NULL), LB_TIMED_OUT);
+	ck_assert_int_eq(stopped.code, LB_TIMED_OUT);
+	for (int i = 0; i < 2; i++) {
+		ck_assert_int_eq(lb_subscription_next(subscription, DEADLINE_MS, &batch, &error), LB_LOST);
+		ck_assert_int_eq(error.code, LB_LOST);
+		ck_assert_str_eq(error.text, stopped.text);
+	}
+}
+END_TEST
+
 START_TEST(a_batch_that_the_caller_made_is_read)
 {
 	static const char records[] = "\0\0\0\1x\0\0\0\2yz";
@@ -199,6 +228,7 @@ main(void)
 	tcase_add_loop_test(tcase, a_stale_record_starts_at_the_first_record, 2, 4);
 	tcase_add_test(tcase, a_batch_delivered_again_from_the_same_buffer_starts_over);
 	tcase_add_test(tcase, a_batch_that_the_caller_made_is_read);
+	tcase_add_test(tcase, giving_up_on_a_silent_broker_is_a_timeout_only_once);
 	tcase_add_test(tcase, null_arguments_are_refused);
 	tcase_add_loop_test(tcase, a_timeout_carries_the_last_error, 0, 2);
 	tcase_add_loop_test(tcase, time_in_the_caller_does_not_count_toward_giving_up, 0, 2);

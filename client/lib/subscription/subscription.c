@@ -457,6 +457,19 @@ report_timeout(const struct lb_subscription *subscription, struct lb_error *erro
 	    cause.text);
 }
 
+/* Callers repeat the call after LB_TIMED_OUT, so a stop reports that code only once. */
+static enum lb_code
+report_stop(struct lb_subscription *subscription, struct lb_error *error)
+{
+	enum lb_code code = (enum lb_code)subscription->error.code;
+
+	if (error != NULL)
+		*error = subscription->error;
+	if (code == LB_TIMED_OUT)
+		subscription->error.code = LB_LOST;
+	return code;
+}
+
 /* What there is at this moment; LB_TIMED_OUT: nothing. */
 static enum lb_code
 take_next(struct lb_subscription *subscription, const struct lb_batch **batch, struct lb_error *error)
@@ -469,11 +482,7 @@ take_next(struct lb_subscription *subscription, const struct lb_batch **batch, s
 		return lb_error_set(error, LB_CLOSED, NULL, -1, -1, "the subscription was freed");
 	if (*batch != NULL)
 		return LB_OK;
-	if (!subscription->stopped)
-		return report_timeout(subscription, error);
-	if (error != NULL)
-		*error = subscription->error;
-	return (enum lb_code)subscription->error.code;
+	return subscription->stopped ? report_stop(subscription, error) : report_timeout(subscription, error);
 }
 
 enum lb_code
