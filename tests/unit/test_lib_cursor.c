@@ -259,6 +259,41 @@ START_TEST(a_position_above_the_watermark_is_final)
 END_TEST
 
 /* The broker says that the position is out of range, and METADATA that it is not: asked again with back-off, not for ever. */
+static const struct {
+	enum lb_stop stop;
+	int give_up_ms;
+	int64_t high_watermark;
+	int limit_s;	/* 0: it keeps waiting */
+} short_logs[] = {
+	{ LB_STOP_AT_WATERMARK, 0, 5, 10 },
+	{ LB_STOP_AT_WATERMARK, 30000, 5, 30 },
+	{ LB_STOP_AT_WATERMARK, -1, 5, 0 },
+	{ LB_STOP_AT_WATERMARK, 0, 9, 0 },
+	{ LB_STOP_AT_OFFSET, 0, 5, 0 },
+	{ LB_STOP_NEVER, 0, 5, 0 },
+};
+
+START_TEST(a_replay_gives_up_on_an_end_that_the_log_has_lost)
+{
+	int waited_s = 0;
+
+	options.stop = short_logs[_i].stop;
+	options.stop_offset = 9;
+	options.give_up_ms = short_logs[_i].give_up_ms;
+	place_kept(0, 9, 5);
+	for (; waited_s < 60; waited_s++, now += S) {
+		fetched(short_logs[_i].high_watermark);
+		if (cursor.state != LB_CURSOR_FETCHING)
+			break;
+	}
+	ck_assert_int_eq(waited_s % 60, short_logs[_i].limit_s);
+	if (short_logs[_i].limit_s > 0)
+		expect_failed(LB_TIMED_OUT, 5);
+	else
+		expect(LB_CURSOR_FETCHING, 5);
+}
+END_TEST
+
 START_TEST(a_contradiction_does_not_spin)
 {
 	int64_t begun = now;
@@ -677,6 +712,7 @@ suite(void)
 	tcase_add_test(tc, C02_start_moves_behind_the_stop);
 	tcase_add_test(tc, J3_a_gap_is_never_silent);
 	tcase_add_test(tc, a_position_above_the_watermark_is_final);
+	tcase_add_loop_test(tc, a_replay_gives_up_on_an_end_that_the_log_has_lost, 0, sizeof(short_logs) / sizeof(short_logs[0]));
 	tcase_add_test(tc, a_contradiction_does_not_spin);
 	tcase_add_test(tc, storage_failures_are_asked_again_for_ten_seconds);
 	tcase_add_test(tc, storage_failures_that_heal_begin_anew);

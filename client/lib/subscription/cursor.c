@@ -87,11 +87,20 @@ lb_cursor_backlog_bytes(const struct lb_cursor *cursor)
 	return (size_t)MIN(MIN(end - cursor->next_offset, INT32_MAX) * record_bytes, INT32_MAX);
 }
 
+/* The log has lost its end since the replay began, and the caller has set a limit for waiting. */
+static bool
+misses_end(const struct lb_cursor *cursor)
+{
+	return cursor->options->stop == LB_STOP_AT_WATERMARK && cursor->options->give_up_ms >= 0 &&
+	    cursor->high_watermark < cursor->stop_offset;
+}
+
 /* What is known to be there is not waited for: the end of a replay is seldom min_bytes away. */
 void
 lb_cursor_fetch(const struct lb_cursor *cursor, struct lb_fetch *fetch)
 {
-	bool waits = cursor->fetch_version >= 2 && cursor->high_watermark < cursor->stop_offset && !lb_cursor_waits(cursor);
+	bool waits = cursor->fetch_version >= 2 && cursor->high_watermark < cursor->stop_offset && !lb_cursor_waits(cursor) &&
+	    !misses_end(cursor);
 
 	*fetch = (struct lb_fetch){ .topic = cursor->topic, .partition = cursor->partition, .offset = cursor->next_offset,
 		.max_bytes = request_bytes(cursor), .max_wait_ms = waits ? (int32_t)MIN(cursor->options->max_wait_ms, cursor->left_ms) : 0,
@@ -368,6 +377,12 @@ grow(struct lb_cursor *cursor, size_t record_bytes, size_t payload_bytes)
 static void
 pause_idle(struct lb_cursor *cursor, int64_t asked_ns)
 {
+	int64_t limit_ns = MAX(SICK_NS, (int64_t)cursor->options->give_up_ms * CLOCK_NS_PER_MS);
+
+	if (cursor->idle_ns == 0)
+		cursor->idle_since_ns = asked_ns;
+	if (misses_end(cursor) && asked_ns - cursor->idle_since_ns >= limit_ns)
+		fail(cursor, LB_TIMED_OUT, "the log is shorter than at the start of the replay; it was restored or lost its end");
 	cursor->idle_ns = cursor->idle_ns == 0 ? IDLE_FIRST_NS : cursor->idle_ns * 2;
 	if (cursor->idle_ns > IDLE_LONGEST_NS)
 		cursor->idle_ns = IDLE_LONGEST_NS;

@@ -53,6 +53,7 @@ struct lb_cursor {
 	int32_t first_bytes;	/* what its first record needs; 0 = unknown */
 	int64_t not_before_ns;	/* of the next question */
 	int64_t idle_ns;	/* the pause behind an empty answer that came at once; 0 = the last was not empty */
+	int64_t idle_since_ns;	/* when the first of these empty answers was requested */
 	struct lb_backoff sick;	/* while the broker refuses what may heal */
 	int64_t sick_since_ns;
 	bool closed;		/* according to the last METADATA */
