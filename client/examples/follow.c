@@ -2,7 +2,8 @@
  * Follows a topic from where it stopped the last time: writes a batch out, then saves its position in a file. A crash between the two
  * brings that batch again: at least once, never less. Where positions are kept is the application's decision; here it is
  * a file per partition, replaced as a whole so that it always holds a position: write aside, force, rename, force the
- * directory.
+ * directory. Its second line identifies the last record, so that the next run stops if the log was restored or replaced.
+ * It also stops if retention has removed unread records. To go on, remove the partition's file: it then reads from the log start.
  *
  *   cc follow.c $(pkg-config --cflags --libs liblogbroker) -o follow
  *   mkdir positions
@@ -23,6 +24,8 @@
 #include <logbroker.h>
 
 struct follower {
+	struct lb_subscription *subscription;
+	struct lb_fingerprint last;	/* of the batch whose position is saved next; bytes 0: none */
 	int positions_fd;	/* the directory */
 	size_t waiting;		/* partitions that could not be read at the last check */
 	int stopped;
@@ -40,9 +43,10 @@ static int64_t
 load(void *context, const char *topic, int32_t partition)
 {
 	struct follower *follower = context;
-	char name[LB_TOPIC_NAME_MAX + 32], text[32] = "";
+	char name[LB_TOPIC_NAME_MAX + 32], text[96] = "";
+	struct lb_fingerprint last;
 	int64_t next_offset;
-	int fd;
+	int fd, fields;
 
 	position_name(name, sizeof(name), topic, partition, "");
 	fd = openat(follower->positions_fd, name, O_RDONLY | O_CLOEXEC);
@@ -52,7 +56,10 @@ load(void *context, const char *topic, int32_t partition)
 		perror(name);
 	if (fd >= 0)
 		close(fd);
-	if (sscanf(text, "%" SCNd64, &next_offset) != 1 || next_offset < 0)
+	fields = sscanf(text, "%" SCNd64 " %" SCNd64 " %" SCNu32 " %" SCNx32, &next_offset, &last.offset, &last.bytes, &last.crc);
+	if ((fields != 1 && fields != 4) || next_offset < 0)
+		return -2;
+	if (fields == 4 && lb_subscription_expect(follower->subscription, partition, &last, NULL) != LB_OK)
 		return -2;
 	return next_offset;
 }
@@ -73,11 +80,16 @@ static int
 save(void *context, const char *topic, int32_t partition, int64_t next_offset)
 {
 	struct follower *follower = context;
-	char name[LB_TOPIC_NAME_MAX + 32], aside[LB_TOPIC_NAME_MAX + 32], text[32];
+	char name[LB_TOPIC_NAME_MAX + 32], aside[LB_TOPIC_NAME_MAX + 32], text[96];
 
 	position_name(name, sizeof(name), topic, partition, "");
 	position_name(aside, sizeof(aside), topic, partition, ".new");
-	snprintf(text, sizeof(text), "%" PRId64 "\n", next_offset);
+	if (follower->last.bytes == 0)
+		snprintf(text, sizeof(text), "%" PRId64 "\n", next_offset);
+	else
+		snprintf(text, sizeof(text), "%" PRId64 "\n%" PRId64 " %" PRIu32 " %" PRIx32 "\n", next_offset,
+		    follower->last.offset, follower->last.bytes, follower->last.crc);
+	follower->last = (struct lb_fingerprint){ 0 };
 	if (write_forced(follower->positions_fd, aside, text) == 0 &&
 	    renameat(follower->positions_fd, aside, follower->positions_fd, name) == 0 && fsync(follower->positions_fd) == 0)
 		return 0;
@@ -97,13 +109,15 @@ force_output(void)
 static int
 on_batch(void *context, const struct lb_batch *batch)
 {
+	struct follower *follower = context;
 	struct lb_record record = { 0 };
 
-	(void)context;
 	while (lb_batch_next(batch, &record)) {
 		printf("%s/%d %" PRId64 ": ", batch->topic, (int)batch->partition, record.offset);
 		fwrite(record.data, 1, record.bytes, stdout);	/* bytes, no string */
 		putchar('\n');
+		if (record.offset == batch->next_offset - 1)
+			follower->last = lb_record_fingerprint(&record);
 	}
 	if (force_output() == 0)
 		return 0;
@@ -138,7 +152,6 @@ static int
 follow(struct follower *follower, const char *address, const char *topic, enum lb_stop stop)
 {
 	struct lb_subscription_options options = lb_subscription_defaults();
-	struct lb_subscription *subscription;
 	struct lb_error error;
 
 	options.stop = stop;
@@ -147,15 +160,15 @@ follow(struct follower *follower, const char *address, const char *topic, enum l
 	options.handler = on_batch;
 	options.stopped = on_stopped;
 	options.context = follower;
-	if (lb_subscription_open(&subscription, address, topic, &options, &error) != LB_OK) {
+	if (lb_subscription_open(&follower->subscription, address, topic, &options, &error) != LB_OK) {
 		fprintf(stderr, "%s\n", error.text);
 		return 1;
 	}
 	while (!follower->stopped) {
-		report_waiting(follower, subscription);
-		lb_source_poll(lb_subscription_source(subscription), 60000);
+		report_waiting(follower, follower->subscription);
+		lb_source_poll(lb_subscription_source(follower->subscription), 60000);
 	}
-	lb_subscription_free(subscription);
+	lb_subscription_free(follower->subscription);
 	return follower->failed;
 }
 

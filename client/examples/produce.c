@@ -7,7 +7,7 @@
  *   cc produce.c $(pkg-config --cflags --libs liblogbroker) -o produce
  *   ./produce 127.0.0.1:9092 orders <orders.txt
  *
- * Exit code 1: not all of it was acknowledged. Blank lines are passed over: there are no empty records.
+ * It stops reading when a record fails. Exit code 1: not all of it was acknowledged. Blank lines are passed over: there are no empty records.
  */
 #include <errno.h>
 #include <poll.h>
@@ -41,6 +41,15 @@ on_receipt(void *context, const struct lb_receipt *receipt, const struct lb_erro
 		fprintf(stderr, "line %lld: %s\n", line, error->text);
 }
 
+static bool
+has_failed(const struct sending *sending)
+{
+	struct lb_totals totals;
+
+	lb_producer_totals(sending->producer, &totals);
+	return sending->failures + totals.refused + totals.not_sent + totals.unknown > 0;
+}
+
 static void
 send_line(struct sending *sending, const char *line, size_t bytes)
 {
@@ -53,8 +62,10 @@ send_line(struct sending *sending, const char *line, size_t bytes)
 	if (bytes == 0)
 		return;
 	/* Read ahead only what the link carries in a few seconds. */
-	while (lb_producer_is_ahead(sending->producer))
+	while (lb_producer_is_ahead(sending->producer) && !has_failed(sending))
 		lb_source_poll(lb_producer_source(sending->producer), 1000);
+	if (has_failed(sending))
+		return;
 	/* Would block: too much is on its way. This line once more when some of it has arrived. */
 	while ((code = lb_topic_send(sending->topic, line, key_bytes, line, bytes, on_receipt, (void *)sending->line, &error)) ==
 	    LB_WOULD_BLOCK)
@@ -83,20 +94,24 @@ send_lines(struct sending *sending, char *buffer, size_t bytes)
 	return bytes;
 }
 
-/* Waits for input, in which time the library works. As read(2). */
+/* Waits for input, in which time the library works. As read(2), but 0 after a record has failed. */
 static ssize_t
-read_input(struct lb_source *source, char *to, size_t room)
+read_input(struct sending *sending, char *to, size_t room)
 {
-	for (;;) {
+	struct lb_source *source = lb_producer_source(sending->producer);
+
+	while (!has_failed(sending)) {
 		struct lb_wants wants = lb_source_wants(source);
 		struct pollfd fds[2] = { { .fd = STDIN_FILENO, .events = POLLIN }, { .fd = wants.fd, .events = wants.events } };
 
+		fflush(stdout);
 		if (poll(fds, 2, wants.timeout_ms) < 0 && errno != EINTR)
 			return -1;
 		lb_source_process(source);
 		if (fds[0].revents != 0)
 			return read(STDIN_FILENO, to, room);
 	}
+	return 0;
 }
 
 /* 0, or -1: the input could not be read to its end. */
@@ -107,7 +122,7 @@ send_input(struct sending *sending)
 	size_t held = 0;
 	ssize_t bytes;
 
-	while ((bytes = read_input(lb_producer_source(sending->producer), buffer + held, sizeof(buffer) - held)) > 0) {
+	while ((bytes = read_input(sending, buffer + held, sizeof(buffer) - held)) > 0) {
 		held = send_lines(sending, buffer, held + (size_t)bytes);
 		if (held == sizeof(buffer)) {
 			fprintf(stderr, "line %lld is longer than %d bytes\n", (long long)sending->line + 1, LINE_MAX_BYTES);
@@ -159,6 +174,10 @@ main(int argc, char **argv)
 	if (lb_producer_close(sending.producer, 10000, &totals, &error) != LB_OK) {
 		fprintf(stderr, "%llu of %llu records not acknowledged: %s\n",
 		    (unsigned long long)(totals.accepted - totals.acknowledged), (unsigned long long)totals.accepted, error.text);
+		failed = 1;
+	}
+	if (fflush(stdout) != 0 || ferror(stdout)) {
+		fprintf(stderr, "cannot write the receipts to standard output\n");
 		failed = 1;
 	}
 	return failed;

@@ -114,6 +114,7 @@ begin(struct relay *relay, char **argv)
 	struct lb_error error;
 
 	options.stop = LB_STOP_AT_WATERMARK;
+	options.give_up_ms = 30000;	/* as long as the producer waits for the broker */
 	options.handler = on_batch;
 	options.stopped = on_stopped;
 	options.context = relay;

@@ -304,6 +304,43 @@ START_TEST(A18_produce_says_what_was_refused)
 }
 END_TEST
 
+START_TEST(produce_ends_at_a_refused_record_although_its_input_stays_open)
+{
+	static char line[100000];
+	char arguments[BROKER_PATH_BYTES * 2];
+	int input[2];
+
+	start("t = 1\n", "segment_bytes = 64KiB\n");
+	snprintf(arguments, sizeof arguments, "%s t", address);
+	ck_assert_int_eq(pipe2(input, O_CLOEXEC), 0);
+	begin_into("produce", arguments, input[0], -1);
+	line[sizeof line - 1] = '\n';
+	ck_assert_int_eq(write(input[1], line, sizeof line), sizeof line);
+	run_end(&run);
+	ck_assert_int_eq(run.code, 1);
+	ck_assert_ptr_nonnull(strstr(run.err, "1 of 1 records not acknowledged"));
+	close(input[0]);
+	close(input[1]);
+	finish();
+}
+END_TEST
+
+START_TEST(produce_fails_if_it_cannot_write_its_receipts)
+{
+	char arguments[BROKER_PATH_BYTES * 2];
+	int input = run_file("a b\n", 4), full = open("/dev/full", O_WRONLY | O_CLOEXEC);
+
+	start("t = 1\n", NULL);
+	snprintf(arguments, sizeof arguments, "%s t", address);
+	begin_into("produce", arguments, input, full);
+	close(input);
+	close(full);
+	run_end(&run);
+	expect_refusal("cannot write the receipts");
+	finish();
+}
+END_TEST
+
 /* ---- follow ---- */
 
 /* Records that are no strings, and name their partition and offset. */
@@ -360,7 +397,7 @@ position_path(int partition, const char *suffix, char path[BROKER_PATH_BYTES * 2
 	snprintf(path, BROKER_PATH_BYTES * 2, "%s/t-%d%s", positions, partition, suffix);
 }
 
-/* "" = there is no file. */
+/* Its first line; "" = there is no file. */
 static void
 expect_position(int partition, const char *expected)
 {
@@ -374,7 +411,7 @@ expect_position(int partition, const char *expected)
 		return;
 	}
 	text = procs_read_file(path, &length);
-	ck_assert_str_eq(text, expected);
+	ck_assert_msg(strncmp(text, expected, strlen(expected)) == 0, "%s", text);
 	free(text);
 }
 
@@ -548,6 +585,31 @@ START_TEST(C04_follow_refuses_positions_that_cannot_be)
 	run_end(&run);
 	ck_assert_int_eq(run.code, 1);
 	ck_assert_ptr_nonnull(strstr(run.err, "t-0: Is a directory\n"));
+	finish();
+}
+END_TEST
+
+/* The second broker stands for a restored log with new records, which is longer than the saved position. */
+START_TEST(follow_refuses_a_log_that_was_replaced_between_two_runs)
+{
+	char path[BROKER_PATH_BYTES * 2], *saved;
+	size_t length;
+
+	start("t = 1\n", NULL);
+	send_numbered("t", 0, 0, 3);
+	begin_follow("t", "end");
+	run_end(&run);
+	position_path(0, "", path);
+	saved = procs_read_file(path, &length);
+	finish();
+	start("t = 1\n", NULL);
+	send_numbered("t", 0, 1, 5);
+	put_position(0, saved);
+	begin_follow("t", "end");
+	run_end(&run);
+	expect_refusal("the log was replaced");
+	expect_position(0, saved);
+	free(saved);
 	finish();
 }
 END_TEST
@@ -775,6 +837,9 @@ main(void)
 	tcase_add_test(produce, C08_produce_sends_a_line_while_it_waits_for_the_next);
 	tcase_add_test(produce, C05_produce_sends_more_than_its_memory_holds);
 	tcase_add_test(produce, A18_produce_says_what_was_refused);
+	tcase_add_test(produce, produce_ends_at_a_refused_record_although_its_input_stays_open);
+	tcase_add_test(produce, produce_fails_if_it_cannot_write_its_receipts);
+	tcase_add_test(follow, follow_refuses_a_log_that_was_replaced_between_two_runs);
 	tcase_add_test(follow, C01_follow_goes_on_from_where_it_ended);
 	tcase_add_test(follow, C03_follow_does_not_end);
 	tcase_add_test(follow, C04_follow_killed_between_output_and_position_gets_the_batch_again);
