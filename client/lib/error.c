@@ -92,7 +92,7 @@ meaning(int code)
 	case LB_ACCESS_DENIED:
 		return "see allow_read and allow_write in broker.ini; user: and group: match only on a Unix socket";
 	case LB_OFFSET_MISMATCH:
-		return "the log does not end there, so nothing was written; read to its end and decide again";
+		return "the log does not end there, so nothing was written; if this was a resend, check the record there";
 	default:
 		return "this library does not know that error; it may be older than the broker";
 	}

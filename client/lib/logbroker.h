@@ -362,6 +362,10 @@ enum lb_code lb_connection_submit_describe(struct lb_connection *connection, con
  * Appends the records only if the first one gets `offset`; otherwise LB_OFFSET_MISMATCH, and nothing is written. A negative offset
  * and LB_ACK_NONE are LB_INVALID_ARGUMENT. An older broker gives LB_UNSUPPORTED_VERSION. Only the sole writer of a partition may
  * have several of these in flight.
+ *
+ * After LB_OUTCOME_UNKNOWN or LB_STORAGE_FAILURE the records may still arrive, so an empty read proves nothing, and
+ * LB_OFFSET_MISMATCH for a resend may be caused by the first attempt. Give each record a unique ID, and repeat the same append until
+ * a record is readable at `offset`. If that record has your ID, it was stored.
  */
 enum lb_code lb_connection_produce_at(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
     enum lb_ack ack, const struct lb_payload *records, size_t record_count, struct lb_produced *produced, struct lb_error *error);
@@ -535,6 +539,8 @@ struct lb_threaded;
  */
 enum lb_code lb_threaded_open(struct lb_threaded **threaded, const char *address, const char *topic,
     const struct lb_producer_options *options, struct lb_error *error);
+/* Like lb_producer_limit_silence, for delivery_timeout_ms and lb_threaded_close. A backlog then outlasts a slow link or disk. */
+void lb_threaded_limit_silence(struct lb_threaded *threaded);
 
 /*
  * Like lb_topic_send and lb_topic_send_to. When memory_bytes is used up, they wait up to timeout_ms (0: not at all) and then
@@ -642,7 +648,8 @@ struct lb_subscription_options {
 	int32_t max_wait_ms;		/* 30000: below what routers and firewalls give an idle connection */
 	int32_t min_bytes;		/* 1 */
 	int timeout_ms;			/* 5000: for connecting, and for silence beyond a wait; then the connection is given up */
-	int give_up_ms;			/* -1 (never): how long a partition may be without a connection before the subscription stops */
+	int give_up_ms;			/* -1 (never): how long a partition may be without a connection before the subscription stops.
+					 * A replay waits as long, but at least 10 s, for an end that the log has lost */
 	struct lb_checkpoints checkpoints;	/* load, save NULL: not done. A position that load knows goes before start; where it knows none,
 						 * the one that start comes to is saved at once, so that the next run begins there
 						 * even if nothing came. Each batch's next offset is saved after its handler
@@ -692,6 +699,7 @@ void lb_subscription_deliver_skips(struct lb_subscription *subscription);
  * lb_subscription_next says that it was handled (its position is saved then). LB_TIMED_OUT: nothing came; its text has the
  * error of lb_subscription_waiting, if any.
  * LB_ENDED: everything up to the stop was delivered. Otherwise what it has stopped with, each time until a seek.
+ * If that is LB_TIMED_OUT (see give_up_ms), only the first call returns it, and later ones return LB_LOST with the same text.
  */
 enum lb_code lb_subscription_next(struct lb_subscription *subscription, int timeout_ms, const struct lb_batch **batch,
     struct lb_error *error);

@@ -155,9 +155,11 @@ manual_programs_send_and_read_a_record() {
 	bash -c '. "$1/tests/kit/shell.sh"
 		send_and_read() {
 			topics="events = 2" start_broker
-			LD_LIBRARY_PATH=$2 "$1/producer" "$address"
+			printf "hello\n\n" | LD_LIBRARY_PATH=$2 "$1/producer" "$address"
 			LD_LIBRARY_PATH=$2 "$1/consumer" "$address" >printed
 			echo hello | cmp - printed
+			LD_LIBRARY_PATH=$2 "$1/consumer" "$address" >/dev/full 2>said && fail "exit status 0 with a full disk"
+			grep -q "No space left" said
 			stop_broker
 		}
 		check send_and_read "$2" "$3"

@@ -14,6 +14,7 @@
 #include "tests/kit/unit.h"
 
 enum { LONG_MS = 20000, NEVER_MS = 600000, SENDERS = 4, RECORDS_EACH = 500, LARGE_BYTES = 6000 };
+enum { SILENCE_MS = 2000, SLOW_RECORD_MS = 10, BACKLOG_RECORDS = 400 };
 
 static struct fake fake;
 static struct lb_threaded *threaded;
@@ -253,6 +254,49 @@ START_TEST(close_and_free_complete_records_that_got_no_answer)
 }
 END_TEST
 
+/* Lets the broker answer one more record, as over a slow link. */
+static void
+answer_slowly(void *context, const struct lb_receipt *receipt, const struct lb_error *failure)
+{
+	count_outcome(context, receipt, failure);
+	fake_change(&fake, &(struct fake_faults){ .stall_at = completed + 1 });
+	usleep(failure == NULL ? SLOW_RECORD_MS * 1000 : 0);
+}
+
+/* Bit 0 of _i: limit silence. Bit 1: the inner producer is full before the queue is, so records also wait in the queue. */
+START_TEST(a_backlog_outlasts_the_timeouts_only_if_they_measure_silence)
+{
+	bool limits = (_i & 1) != 0;
+
+	options.batch_records = options.in_flight = 1;
+	options.delivery_timeout_ms = SILENCE_MS;
+	if ((_i & 2) != 0)
+		options.memory_bytes = BACKLOG_RECORDS * 100;
+	fake_change(&fake, &(struct fake_faults){ .stall_at = 1 });
+	open_threaded(fake.address, "t");
+	if (limits)
+		lb_threaded_limit_silence(threaded);
+	for (int i = 0; i < BACKLOG_RECORDS; i++)
+		send_small(answer_slowly);
+	ck_assert_int_eq(lb_threaded_close(threaded, SILENCE_MS, &totals, NULL) == LB_OK, limits);
+	ck_assert_int_eq(totals.acknowledged == BACKLOG_RECORDS, limits);
+}
+END_TEST
+
+/* The record times out (0), or the close does (1). */
+START_TEST(a_silent_broker_ends_a_timeout_that_measures_silence)
+{
+	if (_i == 0)
+		options.delivery_timeout_ms = SILENCE_MS;
+	fake_change(&fake, &(struct fake_faults){ .silent = true });
+	open_threaded(fake.address, "t");
+	lb_threaded_limit_silence(threaded);
+	send_small(NULL);
+	ck_assert(fake_wait_produces(&fake, 1));
+	close_threaded(_i == 0 ? NEVER_MS : 20, LB_OUTCOME_UNKNOWN);
+}
+END_TEST
+
 static void
 call_from_callback(void *context, const struct lb_receipt *receipt, const struct lb_error *failure)
 {
@@ -327,6 +371,7 @@ START_TEST(invalid_arguments_are_refused_at_once)
 	ck_assert_int_eq(lb_threaded_open(&threaded, NULL, "t", NULL, NULL), LB_INVALID_ARGUMENT);
 	ck_assert_int_eq(send_large(0), LB_INVALID_ARGUMENT);
 	lb_threaded_free(NULL);
+	lb_threaded_limit_silence(NULL);
 	close_threaded(0, LB_OK);
 	open_threaded(fake.address, "t");
 	ck_assert_int_eq(send_large(-1), LB_INVALID_ARGUMENT);
@@ -374,6 +419,8 @@ main(void)
 	tcase_add_test(tests, without_a_broker_a_record_fails_with_the_cause);
 	tcase_add_loop_test(tests, an_unknown_topic_or_partition_is_the_outcome, 0, 2);
 	tcase_add_loop_test(tests, close_and_free_complete_records_that_got_no_answer, 0, sizeof(endings) / sizeof(endings[0]));
+	tcase_add_loop_test(tests, a_backlog_outlasts_the_timeouts_only_if_they_measure_silence, 0, 4);
+	tcase_add_loop_test(tests, a_silent_broker_ends_a_timeout_that_measures_silence, 0, 2);
 	tcase_add_loop_test(tests, a_callback_may_send_and_free_but_never_waits, 0, 2);
 	tcase_add_test(tests, signals_are_blocked_in_the_thread_only);
 	tcase_add_test(tests, a_forked_child_is_refused_and_leaves_the_parent_alone);

@@ -143,6 +143,17 @@ lb_threaded_open(struct lb_threaded **opened, const char *address, const char *t
 	return code;
 }
 
+void
+lb_threaded_limit_silence(struct lb_threaded *t)
+{
+	if (check_call(t, 0, NULL) != LB_OK)
+		return;
+	pthread_mutex_lock(&t->mutex);
+	t->orders.limits_silence = true;
+	eventfd_write(t->wake_fd, 1);
+	pthread_mutex_unlock(&t->mutex);
+}
+
 /* Call with the mutex held. An empty producer has room for any record. */
 static enum lb_code
 wait_for_room(struct lb_threaded *t, size_t bytes, int64_t deadline_ns, struct lb_error *error)
@@ -268,7 +279,8 @@ order_end(struct lb_threaded *t, enum lb_threaded_phase phase, int timeout_ms)
 
 	pthread_mutex_lock(&t->mutex);
 	first = t->orders.phase == LB_THREADED_RUNNING;
-	t->orders = (struct lb_threaded_orders){ phase, deadline_after(timeout_ms), t->totals.accepted };
+	t->orders = (struct lb_threaded_orders){ phase, timeout_ms, deadline_after(timeout_ms), t->totals.accepted,
+		t->orders.limits_silence };
 	eventfd_write(t->wake_fd, 1);
 	pthread_mutex_unlock(&t->mutex);
 	return first;

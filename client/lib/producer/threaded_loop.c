@@ -7,8 +7,10 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 
 #include "client/lib/error.h"
+#include "client/lib/producer/producer_state.h"
 #include "client/lib/producer/topic.h"
 #include "client/lib/source.h"
 #include "common/clock.h"
@@ -53,13 +55,26 @@ fail_first_queued(struct lb_threaded *t, const struct lb_error *error)
 	complete_record(record, &receipt, error);
 }
 
+/* Progress restarts a timeout that measures silence. */
+static int64_t
+extend_deadline(const struct lb_threaded *t, int64_t deadline_ns, int timeout_ms)
+{
+	return MAX(deadline_ns, t->progress_ns + (int64_t)timeout_ms * CLOCK_NS_PER_MS);
+}
+
+static int64_t
+queue_deadline_ns(const struct lb_threaded *t)
+{
+	return extend_deadline(t, STAILQ_FIRST(&t->queue)->deadline_ns, t->options.delivery_timeout_ms);
+}
+
 /* Fails the queued records whose deadline is not after `until_ns`. */
 static void
 fail_queued(struct lb_threaded *t, int64_t until_ns, int code, const char *reason)
 {
 	struct lb_error error;
 
-	while (!STAILQ_EMPTY(&t->queue) && STAILQ_FIRST(&t->queue)->deadline_ns <= until_ns) {
+	while (!STAILQ_EMPTY(&t->queue) && queue_deadline_ns(t) <= until_ns) {
 		lb_error_set(&error, code, t->topic_name, STAILQ_FIRST(&t->queue)->partition, -1,
 		    "a record for %s was not sent %s (%s)", t->topic_name, reason,
 		    t->obstacle.code != LB_OK ? t->obstacle.text : t->address);
@@ -168,6 +183,8 @@ run_turn(struct lb_threaded *t, uint64_t flush_number)
 	else
 		lb_source_process(lb_producer_source(t->producer));
 	send_queued(t);
+	if (t->producer != NULL)
+		t->progress_ns = t->producer->progress_ns;
 	fail_queued(t, clock_now_ns(), t->obstacle.code == LB_CANNOT_CONNECT ? LB_CANNOT_CONNECT : LB_TIMED_OUT,
 	    "within delivery_timeout_ms");
 	if (t->producer != NULL && t->flushed_number < flush_number) {
@@ -187,7 +204,7 @@ queue_timeout_ms(const struct lb_threaded *t)
 		return -1;
 	if (t->topic != NULL && !t->producer_full)
 		return 0;
-	due_ns = STAILQ_FIRST(&t->queue)->deadline_ns;
+	due_ns = queue_deadline_ns(t);
 	if (t->topic == NULL && t->probe == NULL && t->backoff.due_ns < due_ns)
 		due_ns = t->backoff.due_ns;
 	return lb_wait_ms(due_ns, clock_now_ns());
@@ -227,13 +244,17 @@ lb_threaded_loop_run(struct lb_threaded *t)
 	while ((orders = take_incoming(t)).phase != LB_THREADED_FREEING) {
 		int left_ms = -1;
 
+		if (orders.limits_silence)
+			lb_producer_limit_silence(t->producer);
 		run_turn(t, orders.flush_number);
 		if (t->producer == NULL)
 			return;
 		if (orders.phase == LB_THREADED_CLOSING)
-			left_ms = lb_wait_ms(orders.close_deadline_ns, clock_now_ns());
+			left_ms = lb_wait_ms(extend_deadline(t, orders.close_deadline_ns, orders.close_timeout_ms), clock_now_ns());
 		if (left_ms == 0 || (left_ms > 0 && STAILQ_EMPTY(&t->queue))) {
-			lb_producer_close(t->producer, left_ms, NULL, t->first_failure.code == LB_OK ? &t->first_failure : NULL);
+			int timeout_ms = orders.limits_silence && left_ms > 0 ? orders.close_timeout_ms : left_ms;
+
+			lb_producer_close(t->producer, timeout_ms, NULL, t->first_failure.code == LB_OK ? &t->first_failure : NULL);
 			t->producer = NULL;
 			break;
 		}

@@ -34,8 +34,10 @@ enum lb_threaded_phase { LB_THREADED_RUNNING, LB_THREADED_CLOSING, LB_THREADED_F
 /* What the callers ask of the thread. */
 struct lb_threaded_orders {
 	enum lb_threaded_phase phase;
+	int close_timeout_ms;
 	int64_t close_deadline_ns;
 	uint64_t flush_number;	/* records up to this one do not linger */
+	bool limits_silence;
 };
 
 struct lb_threaded {
@@ -65,6 +67,7 @@ struct lb_threaded {
 	struct lb_error obstacle;	/* why the topic is not open; code 0: no attempt has failed */
 	struct lb_pending_queue queue;	/* records that the producer has not taken yet */
 	uint64_t handed_number, flushed_number;
+	int64_t progress_ns;		/* of the producer, at the last turn; 0 unless it limits silence */
 	struct lb_error first_failure;
 	bool producer_full;
 	bool detached;			/* freed inside a callback: the thread releases the memory */
