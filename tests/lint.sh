@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff on Python, and shellcheck on shell files.
+# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff and mypy on Python, gofmt and go vet on Go,
+# and shellcheck on shell files. Tests are not type-checked.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
 set -u
@@ -8,7 +9,7 @@ cd "$(dirname "$0")/.." || exit 1
 list_files() {
 	local file
 	find common client supervisor worker tests -name node_modules -prune -o \
-	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' -o -name '*.py' \) -print
+	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' -o -name '*.mjs' -o -name '*.go' -o -name '*.py' \) -print
 	# Deeper folders of debian/ hold the output of a package build.
 	{ find etc -type f; printf '%s\n' runtests .ci/run debian/* debian/tests/*; } | while read -r file; do
 		[ -f "$file" ] || continue
@@ -18,20 +19,36 @@ list_files() {
 	done
 }
 
-# Both tools start slowly, so each gets all files at once. Tests are not type-checked.
+# check_types SUFFIX [OPTION...]: runs tsc on the files with this suffix.
+check_types() {
+	printf '%s\n' "${javascript[@]}" | grep -vE '(^|/)tests/' | grep "\\.$1\$" |
+	    xargs -r tests/page/node_modules/.bin/tsc --allowJs --checkJs --strict --noEmit --skipLibCheck --target es2022 "${@:2}"
+}
+
+# Both tools start slowly, so each gets all files at once. Outside the tests, .js is for browsers and .mjs for Node.js.
 lint_javascript() {
-	local tools=tests/page/node_modules/.bin typed
-	tests/page/tools.sh && $tools/eslint -c tests/page/eslint.config.js --max-warnings 0 "$@" || return
-	mapfile -t typed < <(printf '%s\n' "$@" | grep -vE '(^|/)tests/')
-	[ ${#typed[@]} -eq 0 ] || $tools/tsc --allowJs --checkJs --strict --noEmit --skipLibCheck --target es2022 "${typed[@]}"
+	tests/page/tools.sh && tests/page/node_modules/.bin/eslint -c tests/page/eslint.config.js --max-warnings 0 "${javascript[@]}" &&
+	    check_types js && check_types mjs --module node16 --lib es2022 --typeRoots tests/page/node_modules/@types --types node
+}
+
+# run_python_tool NAME VERSION ARGUMENT...: installs it into build/ at its first use.
+run_python_tool() {
+	local directory=build/$1-$2
+	mkdir -p build
+	(
+		flock 9
+		[ -x "$directory/bin/$1" ] || python3 -m pip install -q --disable-pip-version-check --target "$directory" "$1==$2"
+	) 9<build && PYTHONPATH=$directory "$directory/bin/$1" "${@:3}"
 }
 
 lint_python() {
-	local version=0.17.8
-	local ruff=build/ruff-$version/bin/ruff
-	mkdir -p build
-	[ -x $ruff ] || flock build python3 -m pip install -q --disable-pip-version-check --target "${ruff%/bin/*}" ruff==$version || return
-	$ruff check --isolated --no-cache --line-length 132 --target-version py311 --select ANN,B,E,F,I,UP,W "$1"
+	run_python_tool ruff 0.17.8 check --isolated --no-cache --line-length 132 --target-version py311 --select ANN,B,E,F,I,UP,W "$1" ||
+	    return
+	[[ /$1 == */tests/* ]] || run_python_tool mypy 2.5.0 --strict --python-version 3.11 --cache-dir /dev/null "$1"
+}
+
+lint_go() {
+	! gofmt -d "$1" 2>&1 | grep . && go vet "$1"
 }
 
 lint_c() {
@@ -41,7 +58,8 @@ lint_c() {
 
 lint() {
 	case $1 in
-	JavaScript) lint_javascript "${javascript[@]}" ;;
+	JavaScript) lint_javascript ;;
+	*.go) lint_go "$1" ;;
 	*.py) lint_python "$1" ;;
 	*.[ch]) lint_c "$1" ;;
 	*) shellcheck -x "$1" ;;
@@ -72,8 +90,8 @@ files=("$@")
 if [ $# -eq 0 ]; then
 	mapfile -t files < <(list_files | grep -vxFf tests/lint-exempt | sort)
 fi
-mapfile -t javascript < <(printf '%s\n' "${files[@]}" | grep '\.js$')
-mapfile -t files < <(printf '%s\n' "${files[@]}" | sed 's/.*\.js$/JavaScript/' | sort -u)
+mapfile -t javascript < <(printf '%s\n' "${files[@]}" | grep -E '\.m?js$')
+mapfile -t files < <(printf '%s\n' "${files[@]}" | sed -E 's/.*\.m?js$/JavaScript/' | sort -u)
 reports=$(mktemp -d) || exit 1
 trap 'rm -rf "$reports"' EXIT
 lint_files || exit 1

@@ -52,6 +52,8 @@ wanted() {
 644 $EXAMPLESDIR/follow.c
 644 $EXAMPLESDIR/relay.c
 644 $EXAMPLESDIR/records.py
+644 $EXAMPLESDIR/records.go
+644 $EXAMPLESDIR/records.mjs
 644 $SYSCONFDIR/logbroker/broker.ini
 644 $SYSUSERSDIR/logbroker.conf
 644 $DATADIR/logbroker/prometheus-alerts.yml

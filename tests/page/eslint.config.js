@@ -4,9 +4,7 @@ import globals from "globals";
 
 export default [
 	js.configs.recommended,
-	{
-		languageOptions: { globals: globals.browser },
-		rules: { eqeqeq: "error", "no-shadow": "error", "no-var": "error", "prefer-const": "error" },
-	},
-	{ files: ["tests/**/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
+	{ rules: { eqeqeq: "error", "no-shadow": "error", "no-var": "error", "prefer-const": "error" } },
+	{ files: ["**/*.js"], languageOptions: { globals: globals.browser } },
+	{ files: ["tests/**/*.js", "**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
 ];
