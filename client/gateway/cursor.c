@@ -23,15 +23,15 @@ note_state(struct cursor *cursor, enum roster_state state)
 void
 cursor_note_reader(struct cursor *cursor)
 {
-	if (!cursor->exchange->read.only_end)
-		note_state(cursor, cursor->queued ? ROSTER_WAITING : ROSTER_ACTIVE);
+	if (cursor->exchange->read.kind != READ_END)
+		note_state(cursor, cursor_is_following(cursor) ? ROSTER_WAITING : ROSTER_ACTIVE);
 }
 
 void
 cursor_enqueue(struct cursor *cursor, struct uplink *link)
 {
 	cursor->link = link;
-	cursor->queued = true;
+	cursor->activity = CURSOR_FOLLOWING;
 	TAILQ_INSERT_TAIL(&link->followers, cursor, entry);
 	cursor_note_reader(cursor);
 }
@@ -39,10 +39,10 @@ cursor_enqueue(struct cursor *cursor, struct uplink *link)
 void
 cursor_dequeue(struct cursor *cursor)
 {
-	if (!cursor->queued)
+	if (!cursor_is_following(cursor))
 		return;
 	TAILQ_REMOVE(&cursor->link->followers, cursor, entry);
-	cursor->queued = false;
+	cursor->activity = CURSOR_IDLE;
 	cursor_note_reader(cursor);
 }
 
@@ -64,14 +64,16 @@ cursor_pass(struct cursor *cursor, const struct lb_record *last)
 	struct lb_fingerprint print = lb_record_fingerprint(last);
 
 	*cursor->place = (struct place){ cursor->place->partition, print.offset + 1, print.bytes, print.crc, -1, -1 };
-	cursor->incomparable = cursor->loose = cursor->reported = false;
+	cursor->check = CURSOR_TRUSTED;
+	cursor->loose = cursor->reported = false;
 	cursor->record_bytes = 0;
 }
 
 void
 cursor_doubt(struct cursor *cursor)
 {
-	cursor->doubted |= cursor->place->bytes > 0 && !cursor->incomparable;
+	if (cursor->place->bytes > 0 && cursor->check == CURSOR_TRUSTED)
+		cursor->check = CURSOR_DOUBTED;
 }
 
 bool
@@ -82,14 +84,15 @@ cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct l
 	bool is_whole = result == LB_WALK_RECORD;
 
 	if (result == LB_WALK_CORRUPT)
-		cursor->incomparable = true;
+		cursor->check = CURSOR_INCOMPARABLE;
 	else if (place->bytes == 0 && is_whole)
 		cursor_pass(cursor, record);
 	else if (place->bytes == 0)
 		cursor->record_bytes = record->bytes;
 	else if (record->bytes > 0 && (record->bytes != place->bytes || (is_whole && lb_record_fingerprint(record).crc != place->crc)))
 		return REFUSE(409, "partition %d has another record at offset %" PRId64 " now: " OTHER_LOG, place->partition, record->offset);
-	cursor->doubted = !is_whole && !cursor->incomparable;
+	if (is_whole)
+		cursor->check = CURSOR_TRUSTED;
 	return true;
 }
 
@@ -102,13 +105,12 @@ cursor_take_error(struct cursor *cursor, enum lb_code code)
 	cursor->misplaced = code == LB_OFFSET_OUT_OF_RANGE;
 	if (code != LB_STORAGE_FAILURE)
 		return;
-	if (!cursor->doubted || trial == CURSOR_TRY_PLACE) {
+	if (!cursor_is_doubted(cursor) || trial == CURSOR_TRY_PLACE) {
 		cursor->closed = true;
 	} else if (trial == CURSOR_NO_TRIAL) {
 		cursor->trial = CURSOR_TRY_PLACE;
 	} else {
-		cursor->doubted = false;
-		cursor->incomparable = true;
+		cursor->check = CURSOR_INCOMPARABLE;
 	}
 }
 
@@ -131,9 +133,10 @@ cursor_refuse_end(struct cursor *cursor, int64_t watermark)
 static void
 ask_fingerprint(struct cursor *cursor, int64_t start)
 {
-	const struct query *query = &cursor->exchange->query;
+	const struct exchange *exchange = cursor->exchange;
 
-	cursor->doubted = cursor->place->offset > start && (query->whole || query->live == QUERY_SSE);
+	if (cursor->place->offset > start && (exchange->query.whole || exchange->read.kind == READ_EVENTS))
+		cursor->check = CURSOR_DOUBTED;
 }
 
 void
@@ -159,7 +162,7 @@ place_cursor(struct cursor *cursor, const struct lb_topic_metadata *topic)
 		place->since_ms = clock_wall_ms();
 	if (!cursor->closed && place->since_ms < 0)
 		cursor_resolve(cursor, log->log_start_offset, place->back < 0 ? log->log_start_offset : log->high_watermark);
-	if (cursor->exchange->read.only_end)
+	if (cursor->exchange->read.kind == READ_END)
 		cursor->watermark = place->offset;
 }
 
@@ -172,12 +175,13 @@ explain_range(struct cursor *cursor, const struct lb_partition_metadata *log)
 	cursor->misplaced = false;
 	if (log->high_watermark < 0) {
 		cursor->closed = true;
-	} else if (cursor->doubted && (place->bytes == 0 || place->offset == log->log_start_offset)) {
-		cursor->incomparable = true;
+	} else if (cursor_is_doubted(cursor) && (place->bytes == 0 || place->offset == log->log_start_offset)) {
+		cursor->check = CURSOR_INCOMPARABLE;
 	} else if (place->offset >= log->log_start_offset) {
 		return cursor_refuse_end(cursor, log->high_watermark);
 	} else if (cursor->loose) {
-		place->offset = log->log_start_offset;
+		*place = (struct place){ place->partition, log->log_start_offset, .since_ms = -1, .back = -1 };
+		cursor->check = CURSOR_TRUSTED;
 	} else {
 		roster_note_overtaken(&exchange->client->ticket, exchange_number_topic(exchange) + place->partition, place->offset,
 		    false, clock_now_ns());
@@ -185,7 +189,6 @@ explain_range(struct cursor *cursor, const struct lb_partition_metadata *log)
 		    log->log_start_offset, place->partition, exchange->query.whole ?
 		    "; offset=-1 reads all partitions again, and since=TIME repeats less" : "");
 	}
-	cursor->doubted &= cursor->closed;
 	return true;
 }
 
@@ -239,7 +242,6 @@ cursor_begin_all(struct exchange *exchange)
 	const struct query *query = &exchange->query;
 	struct place start = find_start(query);
 
-	exchange->read.only_end = query->offset == QUERY_NOW && query->live == QUERY_ONCE;
 	if (!query->whole)
 		position_add(&exchange->read.position, query->partition, &start);
 	if (query->offset != QUERY_POSITION ||
@@ -285,7 +287,7 @@ cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topi
 		const struct lb_partition_metadata *log = &topic->partitions[cursor->place->partition];
 
 		cursor->group = log->group;
-		if (cursor->queued)
+		if (cursor_is_following(cursor))
 			continue;
 		cursor->closed = false;
 		cursor->watermark = -1;
@@ -308,7 +310,7 @@ bool
 cursor_all_up_to_date(const struct exchange *exchange)
 {
 	CURSOR_FOREACH(cursor, exchange)
-		if (cursor_is_behind(cursor) && !exchange->read.only_end)
+		if (cursor_is_behind(cursor) && exchange->read.kind != READ_END)
 			return false;
 	return true;
 }

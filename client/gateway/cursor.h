@@ -17,26 +17,49 @@
  */
 enum cursor_trial { CURSOR_NO_TRIAL, CURSOR_TRY_PLACE, CURSOR_TRY_AGAIN };
 
+enum cursor_activity {
+	CURSOR_IDLE,
+	CURSOR_CALLING,		/* its own FETCH or FIND is in flight */
+	CURSOR_FOLLOWING,	/* in link->followers */
+};
+
+/* What is known about the record before the place. */
+enum cursor_check {
+	CURSOR_TRUSTED,
+	CURSOR_DOUBTED,		/* it must be fetched, to compare or to learn its fingerprint */
+	CURSOR_INCOMPARABLE,	/* it is removed, damaged or unreadable */
+};
+
 struct cursor {
 	struct exchange *exchange;
 	struct place *place;		/* in the exchange's position */
 	struct uplink *link;		/* of its call, or the one that it follows */
 	TAILQ_ENTRY(cursor) entry;
 	int32_t group;
+	enum cursor_activity activity;
+	enum cursor_check check;
 	enum cursor_trial trial;
 	int64_t watermark;		/* -1: unknown */
 	size_t record_bytes;		/* of the next record to fetch, if an answer or the budget was too small for it */
 	size_t asked_bytes;		/* by the FETCH in flight */
-	bool calling;
 	bool probing;			/* that call only checks the place */
-	bool queued;			/* in link->followers */
-	bool doubted;			/* the record before the place must be fetched, to compare or to learn its fingerprint */
-	bool incomparable;		/* that record is removed, damaged or unreadable */
 	bool misplaced;			/* the broker has refused the offset; the next description says why */
 	bool loose;			/* the client does not know the offset yet, so it may move up to the log start */
 	bool closed, reported;		/* the partition is closed, and an event stream has said so */
 	bool listed;			/* in the roster */
 };
+
+static inline bool
+cursor_is_following(const struct cursor *cursor)
+{
+	return cursor->activity == CURSOR_FOLLOWING;
+}
+
+static inline bool
+cursor_is_doubted(const struct cursor *cursor)
+{
+	return cursor->check == CURSOR_DOUBTED;
+}
 
 /* Takes the start from the request. */
 bool cursor_begin_all(struct exchange *exchange);

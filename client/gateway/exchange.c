@@ -82,7 +82,7 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 	va_start(arguments, format);
 	vsnprintf(why, sizeof(why), format, arguments);
 	va_end(arguments);
-	if (exchange->read.streaming) {
+	if (exchange->read.sent != SENT_NOTHING) {
 		/* Without its last chunk, the answer counts as failed. The client's next request gets the status. */
 		snprintf(text, sizeof(text), "%d %s", status, why);
 		answer_send_comment(exchange->client, text);

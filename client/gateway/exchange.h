@@ -17,6 +17,21 @@ struct exchange;
 
 typedef void exchange_step(struct exchange *exchange);
 
+/* What a read answers with. */
+enum read_kind {
+	READ_BATCH,		/* the next records, about 1 MiB */
+	READ_END,		/* only the position of the end: HEAD and offset=now */
+	READ_LONG_POLL,
+	READ_EVENTS,
+};
+
+/* How much of an answer in chunks has been sent. */
+enum read_sent {
+	SENT_NOTHING,		/* an error still gets its status */
+	SENT_HEAD,		/* an error cuts the answer */
+	SENT_UP_TO_DATE,	/* also a last event that says so */
+};
+
 struct exchange {
 	struct client *client;		/* NULL when it has ended, but the broker's answer is still due */
 	struct query query;
@@ -42,6 +57,8 @@ struct exchange {
 		int64_t stored, first_offset, sent_ns;
 	} append;
 	struct {
+		enum read_kind kind;
+		enum read_sent sent;
 		struct position position;
 		struct cursor *cursors;
 		int count;			/* of cursors */
@@ -51,12 +68,9 @@ struct exchange {
 		int64_t quiet_ns;		/* the end of a long poll */
 		int64_t look_ns;		/* the next look at the topic, if a partition is closed or polled */
 		bool polled;
-		bool only_end;			/* the answer has no records */
 		bool fresh;			/* the next attempt needs a new description */
 		bool resting;			/* until that attempt has its description */
 		bool checked;			/* the probes have passed */
-		bool streaming;			/* the head of an event stream has been sent */
-		bool announced;			/* its last event said "up to date" */
 	} read;
 };
 

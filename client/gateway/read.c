@@ -37,7 +37,7 @@ static void advance_reading(struct exchange *exchange);
 static bool
 is_paused(const struct exchange *exchange)
 {
-	return exchange->read.streaming && (exchange->client->unsent.size > 0 || exchange->client->state == CLIENT_BROKEN);
+	return exchange->read.sent != SENT_NOTHING && (exchange->client->unsent.size > 0 || exchange->client->state == CLIENT_BROKEN);
 }
 
 static size_t
@@ -72,13 +72,14 @@ send_records(struct cursor *cursor, struct lb_walk *walk, struct lb_record *reco
 	}
 	if (last.data != NULL)
 		cursor_pass(cursor, &last);
-	if (!cursor->queued)
+	if (!cursor_is_following(cursor))
 		exchange->read.position.turn = cursor->place->partition + (last.data != NULL);
 	cursor_note_reader(cursor);
-	if (exchange->query.live == QUERY_SSE) {
+	if (exchange->read.kind == READ_EVENTS) {
 		render_end(&render);
 		site.board->records_read += render.count;
-		cursor->doubted = !cursor->queued && cursor_is_behind(cursor) && last.bytes <= PROBE_BYTES;
+		if (!cursor_is_following(cursor) && cursor_is_behind(cursor) && last.bytes <= PROBE_BYTES)
+			cursor_doubt(cursor);
 		reply_send_events(exchange, render.output);
 		if (is_paused(exchange))
 			cursor_dequeue(cursor);
@@ -119,7 +120,7 @@ take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *w
 static bool
 needs_probe(const struct cursor *cursor)
 {
-	return !cursor->closed && (cursor->doubted || cursor->watermark < 0);
+	return !cursor->closed && (cursor_is_doubted(cursor) || cursor->watermark < 0);
 }
 
 /* Have the probes passed? The first FETCH does not wait for them, and is repeated if it ends before they do. */
@@ -141,7 +142,7 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 	struct lb_record record;
 	struct lb_walk walk;
 
-	if (!cursor->queued && offset > fetched->high_watermark) {
+	if (!cursor_is_following(cursor) && offset > fetched->high_watermark) {
 		cursor_refuse_end(cursor, fetched->high_watermark);
 		return;
 	}
@@ -150,14 +151,14 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 	while ((result = lb_walk_next(&walk, &record)) == LB_WALK_RECORD && record.offset < offset - 1)
 		continue;
 	/* Asking again would give the same part of the record. */
-	if (result == LB_WALK_EXCEEDS && !cursor->queued && record.bytes + RECORD_HEADER_BYTES <= cursor->asked_bytes)
+	if (result == LB_WALK_EXCEEDS && !cursor_is_following(cursor) && record.bytes + RECORD_HEADER_BYTES <= cursor->asked_bytes)
 		result = LB_WALK_CORRUPT;
-	if (record.offset == offset - 1 && cursor->doubted && !cursor_compare(cursor, result, &record))
+	if (record.offset == offset - 1 && cursor_is_doubted(cursor) && !cursor_compare(cursor, result, &record))
 		return;
 	if (record.offset < offset && result == LB_WALK_RECORD)
 		result = lb_walk_next(&walk, &record);
-	if (record.offset == offset && result != LB_WALK_END && !cursor->doubted && !cursor->probing && is_checked(cursor->exchange) &&
-	    !(cursor->queued && is_paused(cursor->exchange))) {
+	if (record.offset == offset && result != LB_WALK_END && !cursor_is_doubted(cursor) && !cursor->probing &&
+	    is_checked(cursor->exchange) && !(cursor_is_following(cursor) && is_paused(cursor->exchange))) {
 		take_record(cursor, result, &walk, &record);
 		return;
 	}
@@ -252,7 +253,7 @@ take_result(struct cursor *cursor, const struct lb_error *error)
 {
 	struct exchange *exchange = cursor->exchange;
 
-	cursor->calling = false;
+	cursor->activity = CURSOR_IDLE;
 	if (error == NULL)
 		cursor->link->progress_ns = clock_now_ns();
 	if (!exchange_resume(exchange))
@@ -282,7 +283,7 @@ on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_erro
 	if (cursor->trial == CURSOR_TRY_AGAIN)
 		advance_reading(cursor->exchange);
 	else
-		deliver_fetched(cursor, cursor->place->offset - cursor->doubted, fetched);
+		deliver_fetched(cursor, cursor->place->offset - cursor_is_doubted(cursor), fetched);
 }
 
 static void
@@ -302,7 +303,7 @@ submit_call(struct cursor *cursor, struct lb_error *error)
 {
 	const struct place *place = cursor->place;
 	const char *topic = cursor->exchange->query.topic;
-	bool compares = cursor->doubted && cursor->trial != CURSOR_TRY_PLACE;
+	bool compares = cursor_is_doubted(cursor) && cursor->trial != CURSOR_TRY_PLACE;
 	struct lb_fetch fetch = { topic, place->partition, place->offset - compares, (int32_t)cursor->asked_bytes, 0, 0 };
 	struct lb_connection *connection = uplink_connect(cursor->link, error);
 
@@ -322,7 +323,7 @@ fetch_records(struct cursor *cursor, bool probing)
 {
 	struct exchange *exchange = cursor->exchange;
 	size_t last_bytes = cursor->place->bytes > 0 ? cursor->place->bytes : PROBE_BYTES;
-	size_t record_bytes = MAX(cursor->record_bytes, cursor->doubted ? last_bytes : 0);
+	size_t record_bytes = MAX(cursor->record_bytes, cursor_is_doubted(cursor) ? last_bytes : 0);
 	bool is_large = record_bytes > BUFFER_SMALL_BYTES;
 	struct uplink *link = is_large ? uplink_find(UPLINK_LARGE, "", cursor->group) : uplink_choose(UPLINK_READ, cursor->group,
 	    exchange_number_topic(exchange) + (probing ? 0 : cursor->place->partition), probing ? record_bytes : ANSWER_BYTES);
@@ -334,7 +335,7 @@ fetch_records(struct cursor *cursor, bool probing)
 			retry_reading(exchange, BUFFER_USED_UP);
 		return false;
 	}
-	cursor->probing = probing || (cursor->doubted && is_large) || cursor->trial == CURSOR_TRY_PLACE;
+	cursor->probing = probing || (cursor_is_doubted(cursor) && is_large) || cursor->trial == CURSOR_TRY_PLACE;
 	cursor->asked_bytes = MAX(cursor->probing ? 0 : room, record_bytes + RECORD_HEADER_BYTES);
 	exchange->link = cursor->link = link;
 	exchange->read.resting = true;
@@ -342,7 +343,8 @@ fetch_records(struct cursor *cursor, bool probing)
 		return false;
 	exchange->read.resting = false;
 	link->unanswered_bytes += cursor->asked_bytes;
-	return cursor->calling = true;
+	cursor->activity = CURSOR_CALLING;
+	return true;
 }
 
 /* ---- choosing the next step ---- */
@@ -370,7 +372,7 @@ static void
 attempt_reading(struct exchange *exchange)
 {
 	exchange->read.resting = true;
-	if (exchange->query.live == QUERY_SSE && !exchange->read.streaming && exchange->cause != NULL &&
+	if (exchange->read.kind == READ_EVENTS && exchange->read.sent == SENT_NOTHING && exchange->cause != NULL &&
 	    clock_now_ns() > exchange->read.began_ns + SITE_MS(HEAD_MS))
 		reply_send_comment(exchange, exchange->cause);
 	if (exchange->calling)
@@ -417,7 +419,7 @@ check_cursors(struct exchange *exchange)
 		if (cursor != first && needs_probe(cursor) && !fetch_records(cursor, true))
 			return true;
 	if (first != NULL && needs_probe(first))
-		fetch_records(first, exchange->read.only_end);
+		fetch_records(first, exchange->read.kind == READ_END);
 	return true;
 }
 
@@ -430,7 +432,7 @@ report_closed(struct exchange *exchange)
 
 	CURSOR_FOREACH(cursor, exchange) {
 		count += cursor->closed;
-		if (!cursor->closed || cursor->reported || exchange->query.live != QUERY_SSE)
+		if (!cursor->closed || cursor->reported || exchange->read.kind != READ_EVENTS)
 			continue;
 		snprintf(text, sizeof(text), "partition %d is closed; the broker's log says why", cursor->place->partition);
 		reply_send_comment(exchange, text);
@@ -443,16 +445,16 @@ report_closed(struct exchange *exchange)
 static struct cursor *
 choose_cursor(struct exchange *exchange)
 {
-	bool follows = exchange->query.live == QUERY_SSE ||
-	    (exchange->query.live == QUERY_LONG_POLL && exchange->read.held_records == 0 && cursor_all_up_to_date(exchange));
+	bool follows = exchange->read.kind == READ_EVENTS ||
+	    (exchange->read.kind == READ_LONG_POLL && exchange->read.held_records == 0 && cursor_all_up_to_date(exchange));
 	struct cursor *chosen = NULL;
 
 	CURSOR_FOREACH(cursor, exchange) {
-		if (cursor->closed || cursor->queued || exchange->read.only_end)
+		if (cursor->closed || cursor_is_following(cursor) || exchange->read.kind == READ_END)
 			continue;
-		if (follows && !cursor->doubted && !cursor_is_behind(cursor))
+		if (follows && !cursor_is_doubted(cursor) && !cursor_is_behind(cursor))
 			follow_partition(cursor);
-		if ((cursor->doubted || cursor_is_behind(cursor)) && comes_first(cursor, chosen))
+		if ((cursor_is_doubted(cursor) || cursor_is_behind(cursor)) && comes_first(cursor, chosen))
 			chosen = cursor;
 	}
 	return chosen;
@@ -462,16 +464,16 @@ choose_cursor(struct exchange *exchange)
 static void
 finish_reading(struct exchange *exchange, int closed)
 {
-	const struct query *query = &exchange->query;
+	enum read_kind kind = exchange->read.kind;
 
-	if (closed == exchange->read.count && query->live != QUERY_SSE && exchange->read.held_records == 0) {
+	if (closed == exchange->read.count && kind != READ_EVENTS && exchange->read.held_records == 0) {
 		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
 	} else if (strcmp(http_head(exchange->client->http)->method, "HEAD") == 0) {
 		reply_send_head(exchange, 200, false);
-	} else if (query->live == QUERY_ONCE || exchange->read.held_records > 0) {
+	} else if (kind == READ_BATCH || kind == READ_END || exchange->read.held_records > 0) {
 		reply_send(exchange, reply_resume(exchange));
 	} else {
-		if (query->live == QUERY_SSE && !exchange->read.announced && (query->whole || closed == 0))
+		if (kind == READ_EVENTS && exchange->read.sent != SENT_UP_TO_DATE && (exchange->query.whole || closed == 0))
 			reply_send_events(exchange, answer_begin_body());
 		if (closed > 0 && exchange->read.look_ns < exchange->read.quiet_ns)
 			exchange_wait(exchange, exchange->read.look_ns, look_again);
@@ -487,12 +489,12 @@ advance_reading(struct exchange *exchange)
 	int closed;
 
 	CURSOR_FOREACH(cursor, exchange)
-		if (cursor->calling)
+		if (cursor->activity == CURSOR_CALLING)
 			exchange->link = cursor->link;	/* its progress extends the deadline */
 	if (exchange->calling || exchange->read.resting || is_paused(exchange) || check_cursors(exchange))
 		return;
 	closed = report_closed(exchange);
-	if ((closed > 0 || exchange->read.polled) && exchange->query.live == QUERY_SSE && clock_now_ns() >= exchange->read.look_ns)
+	if ((closed > 0 || exchange->read.polled) && exchange->read.kind == READ_EVENTS && clock_now_ns() >= exchange->read.look_ns)
 		look_again(exchange);
 	else if ((next = choose_cursor(exchange)) != NULL)
 		fetch_records(next, false);
@@ -500,11 +502,20 @@ advance_reading(struct exchange *exchange)
 		finish_reading(exchange, closed);
 }
 
+static enum read_kind
+choose_kind(const struct query *query)
+{
+	if (query->live != QUERY_ONCE)
+		return query->live == QUERY_SSE ? READ_EVENTS : READ_LONG_POLL;
+	return query->offset == QUERY_NOW ? READ_END : READ_BATCH;
+}
+
 void
 read_begin(struct exchange *exchange)
 {
 	const struct query *query = &exchange->query;
 
+	exchange->read.kind = choose_kind(query);
 	if (!cursor_begin_all(exchange))
 		return;
 	exchange->attempt = attempt_reading;
@@ -520,10 +531,10 @@ read_begin(struct exchange *exchange)
 void
 read_resume(struct exchange *exchange)
 {
-	if (!exchange->read.streaming)
+	if (exchange->read.sent == SENT_NOTHING)
 		return;
 	CURSOR_FOREACH(cursor, exchange)
-		if (!cursor->queued && !cursor->calling)
+		if (cursor->activity == CURSOR_IDLE)
 			cursor_doubt(cursor);
 	advance_reading(exchange);
 }
@@ -531,20 +542,20 @@ read_resume(struct exchange *exchange)
 void
 read_keep_alive(struct exchange *exchange)
 {
-	if (exchange->query.live == QUERY_SSE)
-		reply_send_comment(exchange, exchange->read.streaming ? "" : exchange->cause != NULL ? exchange->cause :
+	if (exchange->read.kind == READ_EVENTS)
+		reply_send_comment(exchange, exchange->read.sent != SENT_NOTHING ? "" : exchange->cause != NULL ? exchange->cause :
 		    EXCHANGE_BROKER_AWAY);
 }
 
 void
 read_stop(struct exchange *exchange)
 {
-	if (exchange->query.live == QUERY_LONG_POLL && exchange->read.checked && exchange->read.held_records == 0 &&
+	if (exchange->read.kind == READ_LONG_POLL && exchange->read.checked && exchange->read.held_records == 0 &&
 	    cursor_all_up_to_date(exchange)) {
 		reply_end_long_poll(exchange);
-	} else if (exchange->query.live == QUERY_SSE) {
+	} else if (exchange->read.kind == READ_EVENTS) {
 		/* A stream that has not begun gets no answer, because browsers do not retry after a 503. */
-		if (exchange->read.streaming) {
+		if (exchange->read.sent != SENT_NOTHING) {
 			answer_send_comment(exchange->client, "the gateway is stopping");
 			answer_send_chunk(exchange->client, answer_begin_body());
 		}

@@ -72,7 +72,7 @@ begin_answer(struct exchange *exchange, int status, bool up_to_date)
 		answer_put_type(head, find_content_type(&exchange->query));
 	if (up_to_date)
 		output_print(head, "Stream-Up-To-Date: true\r\n");
-	if (exchange->query.live == QUERY_LONG_POLL)
+	if (exchange->read.kind == READ_LONG_POLL)
 		output_print(head, "Stream-Cursor: %" PRId64 "\r\n", make_cursor(&exchange->query));
 	return head;
 }
@@ -96,7 +96,7 @@ reply_resume(struct exchange *exchange)
 {
 	struct output *body = answer_begin_body();
 
-	if (exchange->query.live == QUERY_SSE)
+	if (exchange->read.kind == READ_EVENTS)
 		output_print(body, "event: data\n");
 	if (exchange->read.held_records == 0)
 		return render_begin(&exchange->query, body);
@@ -140,12 +140,12 @@ reply_send(struct exchange *exchange, struct render render)
 static void
 begin_stream(struct exchange *exchange)
 {
-	if (exchange->read.streaming)
+	if (exchange->read.sent != SENT_NOTHING)
 		return;
 	output_print(answer_begin(exchange->client, 200), "%s",
 	    render_is_binary(exchange->query.form) ? "Stream-SSE-Data-Encoding: base64\r\n" : "");
 	answer_begin_stream(exchange->client);
-	exchange->read.streaming = true;
+	exchange->read.sent = SENT_HEAD;
 }
 
 void
@@ -162,7 +162,7 @@ reply_send_events(struct exchange *exchange, struct output *events)
 	const char *position = format_position(exchange);
 
 	begin_stream(exchange);
-	exchange->read.announced = cursor_all_up_to_date(exchange);
+	exchange->read.sent = cursor_all_up_to_date(exchange) ? SENT_UP_TO_DATE : SENT_HEAD;
 	CURSOR_FOREACH(cursor, exchange)
 		cursor->loose = false;
 	if (events->used > 0)
@@ -170,7 +170,7 @@ reply_send_events(struct exchange *exchange, struct output *events)
 	output_print(events, "%sevent: control\n", events->used > 0 ? "\n\n" : "");
 	put_position(events, "data: {\"streamNextOffset\":\"", position);
 	output_print(events, "\",\"streamCursor\":\"%" PRId64 "\"%s}\n", make_cursor(&exchange->query),
-	    exchange->read.announced ? ",\"upToDate\":true" : "");
+	    exchange->read.sent == SENT_UP_TO_DATE ? ",\"upToDate\":true" : "");
 	put_position(events, "id: ", position);
 	output_print(events, "\n\n");
 	answer_send_chunk(exchange->client, events);
