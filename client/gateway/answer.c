@@ -51,7 +51,8 @@ answer_begin(const struct client *client, int status)
 		put_text(guard_is_listed(site.rules->allow_origin, origin) && strcmp(origin, "*") != 0 ?
 		    "\r\nAccess-Control-Allow-Credentials: true" : "");
 		put_text("\r\nVary: Origin\r\nAccess-Control-Expose-Headers: Stream-Next-Offset, Stream-Up-To-Date, Stream-Cursor, "
-		    "Stream-SSE-Data-Encoding, ETag, Retry-After, Logbroker-Partition, Logbroker-First-Offset, Logbroker-Closed-Partitions\r\n");
+		    "Stream-SSE-Data-Encoding, ETag, Retry-After, Logbroker-Partition, Logbroker-First-Offset, "
+		    "Logbroker-Closed-Partitions, Logbroker-Skipped\r\n");
 	}
 	return &head;
 }
@@ -100,12 +101,11 @@ answer_send(struct client *client, const struct output *body)
 void
 answer_begin_stream(struct client *client)
 {
-	/* A stream ends only by a cut. After "Connection: close", Node.js would take a cut for the end of the last event. */
+	/* After a "Connection: close" that it has not asked for, Node.js would take a cut for the end of the body. */
 	put_text(client->keep_alive ? "" : "Connection: close\r\n");
-	client->keep_alive = false;
 	put_text(http_head(client->http)->is_1_0 ? "" : "Transfer-Encoding: chunked\r\n");
-	/* The second header keeps nginx from holding events back. */
-	put_text("Content-Type: text/event-stream; charset=utf-8\r\nX-Accel-Buffering: no\r\n\r\n");
+	/* Otherwise nginx would hold events back, and copy a long answer to its disk. */
+	put_text("X-Accel-Buffering: no\r\n\r\n");
 	send_pieces(client, &(struct iovec){ head.buffer, head.used }, 1);
 }
 
@@ -120,6 +120,13 @@ answer_send_chunk(struct client *client, const struct output *chunk)
 }
 
 void
+answer_cut_stream(struct client *client)
+{
+	client->keep_alive = false;
+	client_finish(client);
+}
+
+void
 answer_send_comment(struct client *client, const char *text)
 {
 	output_print(answer_begin_body(), ":%s%.400s\n\n", text[0] != '\0' ? " " : "", text);
@@ -130,8 +137,8 @@ answer_send_comment(struct client *client, const char *text)
  * Many senders ignore answers. Each status has its own allowance, and so have appends, so that a browser's search for an icon hides
  * no lost records. The parameters are left out, because they may hold a secret.
  */
-static void
-log_refusal(const struct client *client, int status, const char *text)
+void
+answer_log_error(const struct client *client, int status, const char *verb, const char *text)
 {
 	static struct log_limit allowances[GATEWAY_STATUS_LIMIT - 400][2];
 	const struct http_head *request = http_head(client->http);
@@ -142,7 +149,7 @@ log_refusal(const struct client *client, int status, const char *text)
 		return;
 	output_print(answer_begin_body(), "%s%s", method, path[0] != '\0' ? " " : "");
 	text_put_escaped(&content, path, MIN(strcspn(path, "?#"), LOG_PATH_BYTES));
-	output_print(&content, " from %s got %d: ", access_describe(&client->peer.self, peer), status);
+	output_print(&content, " from %s %s %d: ", access_describe(&client->peer.self, peer), verb, status);
 	text_put_escaped(&content, text, strlen(text));
 	log_info("%.*s%s", (int)content.used, content.buffer, more);
 }
@@ -150,7 +157,7 @@ log_refusal(const struct client *client, int status, const char *text)
 void
 answer_send_error(struct client *client, int status, const char *text, int64_t next_offset)
 {
-	log_refusal(client, status, text);
+	answer_log_error(client, status, "got", text);
 	answer_begin(client, status);
 	if (next_offset >= 0)
 		answer_put_offset(&head, next_offset);

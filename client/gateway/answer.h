@@ -1,4 +1,4 @@
-/* Writes answers: their heads, error texts, and the chunks of an event stream. Does not end the exchange. */
+/* Writes answers: their heads, error texts, and the chunks of a stream. Does not end the exchange. */
 #ifndef GATEWAY_ANSWER_H
 #define GATEWAY_ANSWER_H
 
@@ -23,9 +23,15 @@ void answer_begin_stream(struct client *client);
 /* Returns true if the socket has taken all of it. An empty chunk ends the stream in order. */
 bool answer_send_chunk(struct client *client, const struct output *chunk);
 
+/* Finishes the request without the last chunk, so that the client sees a failure. */
+void answer_cut_stream(struct client *client);
+
 void answer_send_comment(struct client *client, const char *text);
 
-/* Sends `text` as one line of plain text, and logs it at a limited rate. `next_offset` is for a header; -1: none. */
+/* Logs "METHOD PATH from CLIENT `verb` STATUS: `text`" at a limited rate. */
+void answer_log_error(const struct client *client, int status, const char *verb, const char *text);
+
+/* Sends `text` as one line of plain text, and logs it. `next_offset` is for a header; -1: none. */
 void answer_send_error(struct client *client, int status, const char *text, int64_t next_offset);
 
 /* Gives back what a large answer has needed. */

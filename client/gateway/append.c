@@ -77,8 +77,8 @@ static void
 report_unknown(struct exchange *exchange)
 {
 	if (is_conditional(exchange))
-		exchange_fail(exchange, 502, "the broker did not confirm the append; read from offset %" PRId64 " to learn if it was stored",
-		    exchange->query.expect);
+		exchange_fail(exchange, 502, "the broker did not confirm the append; repeat it until offset %" PRId64
+		    " has a record, which shows if it was stored", exchange->query.expect);
 	else
 		exchange_fail(exchange, 502, "the broker did not confirm the append, so a retry may store records twice");
 }
@@ -119,8 +119,8 @@ report_mismatch(struct exchange *exchange, int64_t end)
 
 	if (end >= 0)
 		snprintf(now, sizeof(now), "; its visible end is now %" PRId64, end);
-	snprintf(text, sizeof(text), "the partition did not end at offset %" PRId64 "%s; nothing was stored, read on and try again",
-	    exchange->query.expect, now);
+	snprintf(text, sizeof(text), "the partition did not end at offset %" PRId64 "%s; nothing was stored now. "
+	    "Read the record at that offset: it is yours if your client has sent this request twice", exchange->query.expect, now);
 	answer_send_error(exchange->client, 409, text, end);
 	exchange_end(exchange);
 }

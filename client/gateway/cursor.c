@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "client/gateway/range.h"
 #include "client/gateway/site.h"
 
 #define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
@@ -23,7 +24,7 @@ note_state(struct cursor *cursor, enum roster_state state)
 void
 cursor_note_reader(struct cursor *cursor)
 {
-	if (cursor->exchange->read.kind != READ_END)
+	if (!cursor_all_seek_end(cursor->exchange))
 		note_state(cursor, cursor_is_following(cursor) ? ROSTER_WAITING : ROSTER_ACTIVE);
 }
 
@@ -58,7 +59,15 @@ cursor_end_all(struct exchange *exchange)
 
 /* ---- the record before the place ---- */
 
-void
+static bool
+refuse_record(struct cursor *cursor, int64_t offset)
+{
+	struct exchange *exchange = cursor->exchange;
+
+	return REFUSE(409, "partition %d has another record at offset %" PRId64 " now: " OTHER_LOG, cursor->place->partition, offset);
+}
+
+bool
 cursor_pass(struct cursor *cursor, const struct lb_record *last)
 {
 	struct lb_fingerprint print = lb_record_fingerprint(last);
@@ -67,6 +76,7 @@ cursor_pass(struct cursor *cursor, const struct lb_record *last)
 	cursor->check = CURSOR_TRUSTED;
 	cursor->loose = cursor->reported = false;
 	cursor->record_bytes = 0;
+	return !range_has_other_end(cursor->exchange, cursor->place) || refuse_record(cursor, last->offset);
 }
 
 void
@@ -79,18 +89,17 @@ cursor_doubt(struct cursor *cursor)
 bool
 cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct lb_record *record)
 {
-	struct exchange *exchange = cursor->exchange;
 	const struct place *place = cursor->place;
 	bool is_whole = result == LB_WALK_RECORD;
 
 	if (result == LB_WALK_CORRUPT)
 		cursor->check = CURSOR_INCOMPARABLE;
 	else if (place->bytes == 0 && is_whole)
-		cursor_pass(cursor, record);
+		return cursor_pass(cursor, record);
 	else if (place->bytes == 0)
 		cursor->record_bytes = record->bytes;
 	else if (record->bytes > 0 && (record->bytes != place->bytes || (is_whole && lb_record_fingerprint(record).crc != place->crc)))
-		return REFUSE(409, "partition %d has another record at offset %" PRId64 " now: " OTHER_LOG, place->partition, record->offset);
+		return refuse_record(cursor, record->offset);
 	if (is_whole)
 		cursor->check = CURSOR_TRUSTED;
 	return true;
@@ -129,13 +138,13 @@ cursor_refuse_end(struct cursor *cursor, int64_t watermark)
 
 /* ---- placing ---- */
 
-/* A plain offset has no fingerprint, so only a stream on such a route needs one. */
+/* A plain offset has no fingerprint, so on such a route only an answer in chunks needs one. */
 static void
 ask_fingerprint(struct cursor *cursor, int64_t start)
 {
 	const struct exchange *exchange = cursor->exchange;
 
-	if (cursor->place->offset > start && (exchange->query.whole || exchange->read.kind == READ_EVENTS))
+	if (cursor->place->offset > start && (exchange->query.whole || exchange->read.kind == READ_EVENTS || exchange->query.until_ms >= 0))
 		cursor->check = CURSOR_DOUBTED;
 }
 
@@ -145,7 +154,7 @@ cursor_resolve(struct cursor *cursor, int64_t start, int64_t end)
 	struct place *place = cursor->place;
 
 	place->offset = MAX(start, end - MAX(place->back, 0));
-	cursor->loose = place->back != 0;
+	cursor->loose = place->back != 0 || cursor->exchange->read.kind == READ_RANGE_END;
 	ask_fingerprint(cursor, start);
 }
 
@@ -154,23 +163,47 @@ place_cursor(struct cursor *cursor, const struct lb_topic_metadata *topic)
 {
 	struct place *place = cursor->place;
 	const struct lb_partition_metadata *log = &topic->partitions[place->partition];
-	bool whole = cursor->exchange->query.whole;
+	const struct exchange *exchange = cursor->exchange;
+	bool whole = exchange->query.whole;
+	int64_t end = log->high_watermark;
 
+	if (exchange->query.until_ms == QUERY_UNTIL_NOW)
+		end = MIN(end, range_find_end(exchange, place->partition));
 	/* The last known end of a closed partition may not survive its recovery. A time keeps the start until then. */
 	cursor->closed = log->high_watermark < 0 || (whole && lb_metadata_status(topic, place->partition) == LB_PARTITION_CLOSED);
 	if (cursor->closed && whole && place->since_ms < 0 && place->back >= 0)
 		place->since_ms = clock_wall_ms();
 	if (!cursor->closed && place->since_ms < 0)
-		cursor_resolve(cursor, log->log_start_offset, place->back < 0 ? log->log_start_offset : log->high_watermark);
-	if (cursor->exchange->read.kind == READ_END)
+		cursor_resolve(cursor, log->log_start_offset, place->back < 0 ? log->log_start_offset : end);
+	if (cursor_all_seek_end(exchange))
 		cursor->watermark = place->offset;
 }
 
+/* The place is before the log start. A range can report a skip only in its head. */
 static bool
-explain_range(struct cursor *cursor, const struct lb_partition_metadata *log)
+pass_gap(struct cursor *cursor, int64_t log_start)
 {
 	struct exchange *exchange = cursor->exchange;
 	struct place *place = cursor->place;
+	bool is_too_late = exchange->read.kind == READ_RANGE && exchange->read.sent != SENT_NOTHING;
+
+	if (!cursor->loose && (!exchange->query.skips_gaps || is_too_late)) {
+		roster_note_overtaken(&exchange->client->ticket, exchange_number_topic(exchange) + place->partition, place->offset,
+		    false, clock_now_ns());
+		return REFUSE(410, "offset %" PRId64 " is gone; the log starts at %" PRId64 " in partition %d%s", place->offset,
+		    log_start, place->partition, is_too_late ? "" : "; add on_gap=earliest to skip the removed records");
+	}
+	if (!cursor->loose)
+		exchange->read.skipped += log_start - place->offset;
+	*place = (struct place){ place->partition, log_start, .since_ms = -1, .back = -1 };
+	cursor->check = CURSOR_TRUSTED;
+	return true;
+}
+
+static bool
+explain_refusal(struct cursor *cursor, const struct lb_partition_metadata *log)
+{
+	const struct place *place = cursor->place;
 
 	cursor->misplaced = false;
 	if (log->high_watermark < 0) {
@@ -179,22 +212,19 @@ explain_range(struct cursor *cursor, const struct lb_partition_metadata *log)
 		cursor->check = CURSOR_INCOMPARABLE;
 	} else if (place->offset >= log->log_start_offset) {
 		return cursor_refuse_end(cursor, log->high_watermark);
-	} else if (cursor->loose) {
-		*place = (struct place){ place->partition, log->log_start_offset, .since_ms = -1, .back = -1 };
-		cursor->check = CURSOR_TRUSTED;
 	} else {
-		roster_note_overtaken(&exchange->client->ticket, exchange_number_topic(exchange) + place->partition, place->offset,
-		    false, clock_now_ns());
-		return REFUSE(410, "offset %" PRId64 " is gone; the log starts at %" PRId64 " in partition %d%s", place->offset,
-		    log->log_start_offset, place->partition, exchange->query.whole ?
-		    "; offset=-1 reads all partitions again, and since=TIME repeats less" : "");
+		return pass_gap(cursor, log->log_start_offset);
 	}
 	return true;
 }
 
 static struct place
-find_start(const struct query *query)
+find_start(const struct exchange *exchange)
 {
+	const struct query *query = &exchange->query;
+
+	if (exchange->read.kind == READ_RANGE_END)
+		return (struct place){ .offset = -1, .since_ms = query->until_ms == QUERY_UNTIL_NOW ? -1 : query->until_ms, .back = 0 };
 	if (query->offset == QUERY_LOG_START)
 		return (struct place){ .offset = -1, .since_ms = query->since_ms, .back = query->last };
 	return (struct place){ .offset = MAX(query->offset, -1), .since_ms = -1, .back = 0 };
@@ -218,7 +248,7 @@ choose_partitions(struct exchange *exchange, int count)
 {
 	const struct query *query = &exchange->query;
 	struct position *position = &exchange->read.position;
-	struct place start = position->count == 0 ? find_start(query) : (struct place){ .offset = -1, .since_ms = -1, .back = -1 };
+	struct place start = position->count == 0 ? find_start(exchange) : (struct place){ .offset = -1, .since_ms = -1, .back = -1 };
 
 	cursor_end_all(exchange);
 	exchange->read.count = 0;
@@ -240,11 +270,11 @@ bool
 cursor_begin_all(struct exchange *exchange)
 {
 	const struct query *query = &exchange->query;
-	struct place start = find_start(query);
+	struct place start = find_start(exchange);
 
 	if (!query->whole)
 		position_add(&exchange->read.position, query->partition, &start);
-	if (query->offset != QUERY_POSITION ||
+	if (query->offset != QUERY_POSITION || exchange->read.kind == READ_RANGE_END ||
 	    position_parse(&exchange->read.position, query->topic, query->position, query->position_bytes))
 		return true;
 	return REFUSE(400, "that is not a position of this topic; use -1, now, or the whole Stream-Next-Offset or event id of a GET "
@@ -291,7 +321,7 @@ cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topi
 			continue;
 		cursor->closed = false;
 		cursor->watermark = -1;
-		if (cursor->misplaced && !explain_range(cursor, log))
+		if (cursor->misplaced && !explain_refusal(cursor, log))
 			return false;
 		if (cursor->place->offset < 0)
 			place_cursor(cursor, topic);
@@ -301,8 +331,16 @@ cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topi
 }
 
 bool
+cursor_all_seek_end(const struct exchange *exchange)
+{
+	return exchange->read.kind == READ_END || exchange->read.kind == READ_RANGE_END;
+}
+
+bool
 cursor_is_behind(const struct cursor *cursor)
 {
+	if (cursor->exchange->read.kind == READ_RANGE)
+		return cursor->place->offset < range_find_end(cursor->exchange, cursor->place->partition);
 	return !cursor->closed && (cursor->watermark < 0 || cursor->place->offset < cursor->watermark);
 }
 
@@ -310,7 +348,7 @@ bool
 cursor_all_up_to_date(const struct exchange *exchange)
 {
 	CURSOR_FOREACH(cursor, exchange)
-		if (cursor_is_behind(cursor) && exchange->read.kind != READ_END)
+		if (cursor_is_behind(cursor) && !cursor_all_seek_end(exchange))
 			return false;
 	return true;
 }

@@ -70,7 +70,10 @@ bool cursor_can_place_all(const struct exchange *exchange, const struct lb_topic
 /* Adds cursors for new partitions, and restarts all that do not follow. No call may be in flight. */
 bool cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topic);
 
-/* Is the partition open, and may it have records from the place on? */
+/* Does the read want only the position, and no records? */
+bool cursor_all_seek_end(const struct exchange *exchange);
+
+/* Is the partition open, and may it have records for this read from the place on? */
 bool cursor_is_behind(const struct cursor *cursor);
 bool cursor_all_up_to_date(const struct exchange *exchange);
 
@@ -89,8 +92,8 @@ void cursor_take_error(struct cursor *cursor, enum lb_code code);
 /* Answers that the offset is beyond the end. */
 bool cursor_refuse_end(struct cursor *cursor, int64_t watermark);
 
-/* Moves the place past a record. */
-void cursor_pass(struct cursor *cursor, const struct lb_record *last);
+/* Moves the place past a record. Refuses if a range ends there with another one. */
+bool cursor_pass(struct cursor *cursor, const struct lb_record *last);
 void cursor_note_reader(struct cursor *cursor);
 void cursor_enqueue(struct cursor *cursor, struct uplink *link);
 void cursor_dequeue(struct cursor *cursor);

@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <event2/event.h>
 
@@ -53,6 +54,7 @@ free_if_unused(struct exchange *exchange)
 	if (exchange->calling)
 		return;
 	free(exchange->read.position.places);
+	free(exchange->read.end.places);
 	free(exchange->read.cursors);
 	free(exchange);
 }
@@ -83,10 +85,12 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 	vsnprintf(why, sizeof(why), format, arguments);
 	va_end(arguments);
 	if (exchange->read.sent != SENT_NOTHING) {
-		/* Without its last chunk, the answer counts as failed. The client's next request gets the status. */
 		snprintf(text, sizeof(text), "%d %s", status, why);
-		answer_send_comment(exchange->client, text);
-		client_finish(exchange->client);
+		if (exchange->read.kind == READ_EVENTS)
+			answer_send_comment(exchange->client, text);
+		else
+			answer_log_error(exchange->client, status, "was cut off by", why);
+		answer_cut_stream(exchange->client);
 	} else if (exchange->append.stored > 0) {
 		snprintf(text, sizeof(text), "%s; the first %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
 		    why, exchange->append.stored, exchange->append.body.record_count);
@@ -102,7 +106,9 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 void
 exchange_renew(struct exchange *exchange)
 {
-	exchange->deadline_ns = exchange->query.live == QUERY_SSE ? INT64_MAX : clock_now_ns() + SITE_MS(PATIENCE_MS);
+	int64_t patience_ms = exchange->read.sent == SENT_NOTHING ? PATIENCE_MS : MAX(PATIENCE_MS, site.rules->request_timeout_ms);
+
+	exchange->deadline_ns = exchange->query.live == QUERY_SSE ? INT64_MAX : clock_now_ns() + SITE_MS(patience_ms);
 }
 
 void

@@ -23,6 +23,8 @@ enum read_kind {
 	READ_END,		/* only the position of the end: HEAD and offset=now */
 	READ_LONG_POLL,
 	READ_EVENTS,
+	READ_RANGE_END,		/* nothing yet: a read with until looks for its end; see range.h */
+	READ_RANGE,		/* all records before that end, in chunks */
 };
 
 /* How much of an answer in chunks has been sent. */
@@ -60,10 +62,13 @@ struct exchange {
 		enum read_kind kind;
 		enum read_sent sent;
 		struct position position;
+		struct position end;		/* of READ_RANGE */
 		struct cursor *cursors;
 		int count;			/* of cursors */
 		struct buffer held;		/* the first part of an answer with several partitions */
 		int64_t held_records;
+		int64_t sent_records;		/* of READ_RANGE */
+		int64_t skipped;		/* by on_gap, and not reported yet */
 		int64_t began_ns;
 		int64_t quiet_ns;		/* the end of a long poll */
 		int64_t look_ns;		/* the next look at the topic, if a partition is closed or polled */
@@ -83,10 +88,10 @@ int32_t exchange_number_topic(const struct exchange *exchange);
 /* Without an answer. */
 void exchange_end(struct exchange *exchange);
 
-/* Answers with an error. An append that has stored records gets 502 instead, and an event stream is cut off. */
+/* Answers with an error. An append that has stored records gets 502 instead, and an answer in chunks is cut off. */
 void exchange_fail(struct exchange *exchange, int status, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Sets the deadline, so that the client gets its 503 within 4 s from now. */
+/* Sets the deadline, so that the client gets its 503 within 4 s from now. A range that has begun waits for request_timeout. */
 void exchange_renew(struct exchange *exchange);
 
 /* Replaces the timer. INT64_MAX: none. */

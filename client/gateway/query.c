@@ -97,6 +97,23 @@ set_since(struct query *query, const struct query_value *value)
 	return moment_explain(query->since_ms);
 }
 
+/* A read with until does not wait, so a future time is now. */
+static const char *
+set_until(struct query *query, const struct query_value *value)
+{
+	int64_t now_ms = clock_wall_ms(), until_ms = moment_parse(value->text, now_ms, MOMENT_LATER);
+
+	query->until_ms = until_ms >= now_ms ? QUERY_UNTIL_NOW : until_ms;
+	return moment_explain(until_ms);
+}
+
+static const char *
+set_on_gap(struct query *query, const struct query_value *value)
+{
+	query->skips_gaps = strcmp(value->text, "earliest") == 0;
+	return query->skips_gaps || strcmp(value->text, "fail") == 0 ? NULL : "must be earliest or fail";
+}
+
 static const char *
 set_last(struct query *query, const struct query_value *value)
 {
@@ -156,6 +173,7 @@ static const struct {
 	{ "offset", false, true, set_offset }, { "since", false, true, set_since }, { "live", false, true, set_live },
 	{ "timeout", false, true, set_timeout }, { "cursor", false, true, set_cursor }, { "lastEventId", false, true, set_last_id },
 	{ "last", false, true, set_last }, { "partitions", false, true, set_partitions }, { "expect", true, true, set_expect },
+	{ "until", false, true, set_until }, { "on_gap", false, true, set_on_gap },
 };
 
 void
@@ -186,6 +204,14 @@ set_parameter(struct query *query, unsigned index, const char *text, size_t size
 	    parameters[index].set(query, &value);
 }
 
+/* Release 1.1.0 did not know these two, so a broker.ini may have declared them as someone else's. */
+static bool
+is_still_ignored(unsigned index, const char *ignored)
+{
+	return (parameters[index].set == set_until || parameters[index].set == set_on_gap) &&
+	    guard_is_listed(ignored, parameters[index].name);
+}
+
 /* An unknown name is an error, because a mistyped ack would weaken a promise unnoticed. */
 static int
 take_parameter(struct query *query, const char *text, size_t size, bool appends, const char *ignored, unsigned *seen, char *problem)
@@ -196,7 +222,7 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 
 	for (unsigned i = 0; i < sizeof(parameters) / sizeof(parameters[0]); i++) {
 		if (strlen(parameters[i].name) != name_size || memcmp(parameters[i].name, text, name_size) != 0 ||
-		    !(appends ? parameters[i].appending : parameters[i].reading))
+		    !(appends ? parameters[i].appending : parameters[i].reading) || is_still_ignored(i, ignored))
 			continue;
 		wrong = (*seen & 1U << i) != 0 ? "is given twice" : set_parameter(query, i, text + skipped, size - skipped);
 		*seen |= 1U << i;
@@ -208,7 +234,7 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
 	    (int)name_size, text,
 	    appends ? "a POST takes ack, expect, key and framing, with a partition in its path" :
-	    "a GET takes offset, since, last, partitions, live, timeout and framing");
+	    "a GET takes offset, since, last, until, on_gap, partitions, live, timeout and framing");
 }
 
 /* Moves *path past the next segment. Returns false if there is none. */
@@ -254,7 +280,7 @@ query_parse(struct query *query, const char *target, bool appends, const char *i
 	int status;
 
 	*query = (struct query){ .partition = -1, .form = QUERY_NO_FORM, .ack = LB_ACK_WRITTEN, .offset = QUERY_LOG_START,
-		.expect = -1, .since_ms = -1, .last = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1 };
+		.expect = -1, .since_ms = -1, .last = -1, .until_ms = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1 };
 	status = parse_path(query, target, problem);
 	for (; status == 0 && next != NULL; next = strchr(next + 1, '&')) {
 		size_t size = strcspn(next + 1, "&");
@@ -267,6 +293,10 @@ query_parse(struct query *query, const char *target, bool appends, const char *i
 		return REFUSE(400, "this path only lists; read records from /topics/%s/records", query->topic[0] != '\0' ? query->topic : "TOPIC");
 	if (status == 0 && query->since_ms >= 0 && query->last >= 0)
 		return REFUSE(400, "since and last both say where to start; leave one out");
+	if (status == 0 && query->until_ms >= 0 && query->live != QUERY_ONCE)
+		return REFUSE(400, "until does not wait for records; leave out until or live");
+	if (status == 0 && query->until_ms >= 0 && query->until_ms < query->since_ms)
+		return REFUSE(400, "until is before since");
 	return status;
 }
 

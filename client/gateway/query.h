@@ -12,6 +12,8 @@ enum { QUERY_PROBLEM_BYTES = 400, QUERY_VALUE_MAX_BYTES = 1024, QUERY_LOG_START 
 /* A form is an enum framing, or one of these. */
 enum { QUERY_NO_FORM = -1, QUERY_JSON = FRAMING_NONE + 1 };
 
+#define QUERY_UNTIL_NOW INT64_MAX
+
 enum query_live { QUERY_ONCE, QUERY_LONG_POLL, QUERY_SSE };
 
 struct query_value {
@@ -35,6 +37,8 @@ struct query {
 	size_t position_bytes;
 	bool resumes;		/* the offset is from lastEventId */
 	int64_t since_ms, last;	/* -1: none */
+	int64_t until_ms;	/* or QUERY_UNTIL_NOW; -1: none */
+	bool skips_gaps;
 	int32_t partitions[POSITION_PLACES_MAX];	/* ascending */
 	int partition_count;	/* 0: all */
 	enum query_live live;

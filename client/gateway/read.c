@@ -14,6 +14,7 @@
 #include "client/gateway/answer.h"
 #include "client/gateway/catalog.h"
 #include "client/gateway/cursor.h"
+#include "client/gateway/range.h"
 #include "client/gateway/reply.h"
 #include "client/gateway/site.h"
 
@@ -56,33 +57,61 @@ retry_reading(struct exchange *exchange, const char *why)
 	exchange_retry(exchange, why);
 }
 
-/* `record` is the first to send. A stream's next FETCH includes the last one if that is cheap, so no restart goes unnoticed. */
+/* Renders from `record` on while there is room, but at least one record for an answer or a chunk. Returns the last, if any. */
+static struct lb_record
+render_records(const struct cursor *cursor, struct render *render, struct lb_walk *walk, struct lb_record *record, size_t room)
+{
+	int64_t end = range_find_end(cursor->exchange, cursor->place->partition);
+	struct lb_record last = { 0 };
+
+	render->partition = cursor->place->partition;
+	for (; record->data != NULL && record->offset < end; lb_walk_next(walk, record)) {
+		if (render->output->used + record->bytes > room && render->count > cursor->exchange->read.sent_records)
+			break;
+		render_record(render, record);
+		last = *record;
+	}
+	return last;
+}
+
+/* The next FETCH includes the last record if that is cheap, so that no restart goes unnoticed. */
+static void
+send_chunk(struct cursor *cursor, struct render *render)
+{
+	struct exchange *exchange = cursor->exchange;
+
+	if (!cursor_is_following(cursor) && cursor_is_behind(cursor) && cursor->place->bytes <= PROBE_BYTES)
+		cursor_doubt(cursor);
+	if (exchange->read.kind == READ_RANGE) {
+		reply_send_part(exchange, render);
+		return;
+	}
+	render_end(render);
+	site.board->records_read += render->count;
+	reply_send_events(exchange, render->output);
+	if (is_paused(exchange))
+		cursor_dequeue(cursor);
+}
+
+/* `record` is the first to send. */
 static void
 send_records(struct cursor *cursor, struct lb_walk *walk, struct lb_record *record)
 {
 	struct exchange *exchange = cursor->exchange;
 	size_t room = find_room(exchange);
-	struct render render = reply_resume(exchange);
-	struct lb_record last = { 0 };
+	struct render render;
+	struct lb_record last;
 
-	render.partition = cursor->place->partition;
-	for (; record->data != NULL && (render.count == 0 || render.output->used + record->bytes <= room); lb_walk_next(walk, record)) {
-		render_record(&render, record);
-		last = *record;
-	}
-	if (last.data != NULL)
-		cursor_pass(cursor, &last);
+	reply_prepare(exchange);
+	render = reply_resume(exchange);
+	last = render_records(cursor, &render, walk, record, room);
+	if (last.data != NULL && !cursor_pass(cursor, &last))
+		return;
 	if (!cursor_is_following(cursor))
 		exchange->read.position.turn = cursor->place->partition + (last.data != NULL);
 	cursor_note_reader(cursor);
-	if (exchange->read.kind == READ_EVENTS) {
-		render_end(&render);
-		site.board->records_read += render.count;
-		if (!cursor_is_following(cursor) && cursor_is_behind(cursor) && last.bytes <= PROBE_BYTES)
-			cursor_doubt(cursor);
-		reply_send_events(exchange, render.output);
-		if (is_paused(exchange))
-			cursor_dequeue(cursor);
+	if (exchange->read.kind == READ_EVENTS || exchange->read.kind == READ_RANGE) {
+		send_chunk(cursor, &render);
 	} else if (cursor_is_behind(cursor) || cursor_all_up_to_date(exchange) || render.output->used + PROBE_BYTES > room) {
 		reply_send(exchange, render);
 		return;
@@ -146,6 +175,10 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 		cursor_refuse_end(cursor, fetched->high_watermark);
 		return;
 	}
+	if (cursor->exchange->read.kind == READ_RANGE && fetched->payload_bytes == 0 && cursor_is_behind(cursor)) {
+		retry_reading(cursor->exchange, "a partition has lost its end");
+		return;
+	}
 	cursor->watermark = fetched->payload_bytes > 0 ? fetched->high_watermark : first;
 	lb_walk_begin(&walk, cursor->exchange->format, first, fetched->payload, fetched->payload_bytes);
 	while ((result = lb_walk_next(&walk, &record)) == LB_WALK_RECORD && record.offset < offset - 1)
@@ -158,7 +191,7 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 	if (record.offset < offset && result == LB_WALK_RECORD)
 		result = lb_walk_next(&walk, &record);
 	if (record.offset == offset && result != LB_WALK_END && !cursor_is_doubted(cursor) && !cursor->probing &&
-	    is_checked(cursor->exchange) && !(cursor_is_following(cursor) && is_paused(cursor->exchange))) {
+	    cursor_is_behind(cursor) && is_checked(cursor->exchange) && !(cursor_is_following(cursor) && is_paused(cursor->exchange))) {
 		take_record(cursor, result, &walk, &record);
 		return;
 	}
@@ -294,7 +327,7 @@ on_found(void *context, const struct lb_found *found, const struct lb_error *err
 	cursor->link->unanswered_bytes -= cursor->asked_bytes;
 	if (!take_result(cursor, error))
 		return;
-	cursor_resolve(cursor, 0, found->lower);
+	cursor_resolve(cursor, 0, cursor->exchange->read.kind == READ_RANGE_END ? found->upper : found->lower);
 	advance_reading(cursor->exchange);
 }
 
@@ -419,7 +452,7 @@ check_cursors(struct exchange *exchange)
 		if (cursor != first && needs_probe(cursor) && !fetch_records(cursor, true))
 			return true;
 	if (first != NULL && needs_probe(first))
-		fetch_records(first, exchange->read.kind == READ_END);
+		fetch_records(first, cursor_all_seek_end(exchange));
 	return true;
 }
 
@@ -441,16 +474,24 @@ report_closed(struct exchange *exchange)
 	return count;
 }
 
+/* Would the answer have anything to say? */
+static bool
+has_news(const struct exchange *exchange)
+{
+	return exchange->read.held_records > 0 || exchange->read.skipped > 0;
+}
+
 /* Lets the cursors at the end follow, if the answer may wait. Returns the one whose turn it is to fetch, or NULL. */
 static struct cursor *
 choose_cursor(struct exchange *exchange)
 {
 	bool follows = exchange->read.kind == READ_EVENTS ||
-	    (exchange->read.kind == READ_LONG_POLL && exchange->read.held_records == 0 && cursor_all_up_to_date(exchange));
+	    (exchange->read.kind == READ_LONG_POLL && !has_news(exchange) && cursor_all_up_to_date(exchange));
 	struct cursor *chosen = NULL;
 
 	CURSOR_FOREACH(cursor, exchange) {
-		if (cursor->closed || cursor_is_following(cursor) || exchange->read.kind == READ_END)
+		if (cursor->closed || cursor_is_following(cursor) || cursor_all_seek_end(exchange) ||
+		    (exchange->read.kind == READ_RANGE && !cursor_is_behind(cursor)))
 			continue;
 		if (follows && !cursor_is_doubted(cursor) && !cursor_is_behind(cursor))
 			follow_partition(cursor);
@@ -458,6 +499,27 @@ choose_cursor(struct exchange *exchange)
 			chosen = cursor;
 	}
 	return chosen;
+}
+
+/* A range that lacks a partition must not look complete. Returns false if it has answered. */
+static bool
+check_range(struct exchange *exchange)
+{
+	CURSOR_FOREACH(cursor, exchange) {
+		if (cursor->closed && exchange->query.until_ms >= 0) {
+			exchange_fail(exchange, 503, "partition %d is closed; the broker's log says why", cursor->place->partition);
+			return false;
+		}
+	}
+	return true;
+}
+
+static void
+begin_range(struct exchange *exchange)
+{
+	range_keep_end(exchange);
+	if (cursor_begin_all(exchange))
+		attempt_reading(exchange);
 }
 
 /* No open partition has anything more. */
@@ -470,9 +532,16 @@ finish_reading(struct exchange *exchange, int closed)
 		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
 	} else if (strcmp(http_head(exchange->client->http)->method, "HEAD") == 0) {
 		reply_send_head(exchange, 200, false);
+	} else if (kind == READ_RANGE_END) {
+		begin_range(exchange);
+	} else if (kind == READ_RANGE) {
+		reply_end_range(exchange);
 	} else if (kind == READ_BATCH || kind == READ_END || exchange->read.held_records > 0) {
 		reply_send(exchange, reply_resume(exchange));
+	} else if (kind == READ_LONG_POLL && has_news(exchange)) {
+		reply_end_long_poll(exchange);
 	} else {
+		reply_prepare(exchange);
 		if (kind == READ_EVENTS && exchange->read.sent != SENT_UP_TO_DATE && (exchange->query.whole || closed == 0))
 			reply_send_events(exchange, answer_begin_body());
 		if (closed > 0 && exchange->read.look_ns < exchange->read.quiet_ns)
@@ -488,6 +557,8 @@ advance_reading(struct exchange *exchange)
 	struct cursor *next;
 	int closed;
 
+	if (!check_range(exchange))
+		return;
 	CURSOR_FOREACH(cursor, exchange)
 		if (cursor->activity == CURSOR_CALLING)
 			exchange->link = cursor->link;	/* its progress extends the deadline */
@@ -507,6 +578,8 @@ choose_kind(const struct query *query)
 {
 	if (query->live != QUERY_ONCE)
 		return query->live == QUERY_SSE ? READ_EVENTS : READ_LONG_POLL;
+	if (query->until_ms >= 0)
+		return READ_RANGE_END;
 	return query->offset == QUERY_NOW ? READ_END : READ_BATCH;
 }
 
@@ -520,7 +593,7 @@ read_begin(struct exchange *exchange)
 		return;
 	exchange->attempt = attempt_reading;
 	exchange->on_end = cursor_end_all;
-	exchange->read.fresh = query->offset == QUERY_NOW || query->offset == QUERY_LOG_START;
+	exchange->read.fresh = query->offset == QUERY_NOW || query->offset == QUERY_LOG_START || query->until_ms >= 0;
 	exchange->read.began_ns = clock_now_ns();
 	exchange->read.quiet_ns = query->live == QUERY_SSE ? INT64_MAX : clock_now_ns() + SITE_MS(query->timeout_s * 1000);
 	exchange->client->follows = query->live != QUERY_ONCE;
@@ -536,6 +609,7 @@ read_resume(struct exchange *exchange)
 	CURSOR_FOREACH(cursor, exchange)
 		if (cursor->activity == CURSOR_IDLE)
 			cursor_doubt(cursor);
+	exchange_renew(exchange);
 	advance_reading(exchange);
 }
 
@@ -561,5 +635,7 @@ read_stop(struct exchange *exchange)
 		}
 		client_finish(exchange->client);
 		exchange_end(exchange);
+	} else if (exchange->query.until_ms >= 0) {
+		exchange_fail(exchange, 503, "the gateway is stopping");
 	}
 }

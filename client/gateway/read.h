@@ -1,4 +1,4 @@
-/* GET and HEAD of a partition or a whole topic: one answer, a long poll, or a stream of events. */
+/* GET and HEAD of a partition or a whole topic: one answer, a long poll, a stream of events, or a range (until). */
 #ifndef GATEWAY_READ_H
 #define GATEWAY_READ_H
 
@@ -6,13 +6,13 @@
 
 void read_begin(struct exchange *exchange);
 
-/* Continues an event stream that was paused. Any other exchange is waiting for something else. */
+/* Continues an answer in chunks that was paused. Any other exchange is waiting for something else. */
 void read_resume(struct exchange *exchange);
 
 /* Shows an event stream that its connection still works. */
 void read_keep_alive(struct exchange *exchange);
 
-/* Ends a long poll or an event stream in order, because the gateway stops. */
+/* Ends a long poll or an event stream in order, and cuts a range, because the gateway stops. */
 void read_stop(struct exchange *exchange);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "client/gateway/answer.h"
 #include "client/gateway/cursor.h"
+#include "client/gateway/range.h"
 #include "client/gateway/site.h"
 #include "common/crc32c.h"
 
@@ -39,10 +40,11 @@ static const char *
 format_position(const struct exchange *exchange)
 {
 	static char text[POSITION_TEXT_BYTES];
+	const struct position *position = exchange->read.kind == READ_RANGE ? &exchange->read.end : &exchange->read.position;
 
 	if (exchange->query.whole)
-		return position_format(&exchange->read.position, exchange->query.topic, text);
-	snprintf(text, sizeof(text), "%020" PRId64, exchange->read.position.places->offset);
+		return position_format(position, exchange->query.topic, text);
+	snprintf(text, sizeof(text), "%020" PRId64, position->places->offset);
 	return text;
 }
 
@@ -68,6 +70,8 @@ begin_answer(struct exchange *exchange, int status, bool up_to_date)
 		}
 	}
 	output_print(head, "\r\n");
+	if (exchange->read.skipped > 0)
+		output_print(head, "Logbroker-Skipped: %" PRId64 "\r\n", exchange->read.skipped);
 	if (status == 200)
 		answer_put_type(head, find_content_type(&exchange->query));
 	if (up_to_date)
@@ -95,12 +99,13 @@ struct render
 reply_resume(struct exchange *exchange)
 {
 	struct output *body = answer_begin_body();
+	int64_t count = exchange->read.held_records + exchange->read.sent_records;
 
 	if (exchange->read.kind == READ_EVENTS)
 		output_print(body, "event: data\n");
-	if (exchange->read.held_records == 0)
+	if (count == 0)
 		return render_begin(&exchange->query, body);
-	return (struct render){ .query = &exchange->query, .output = body, .count = exchange->read.held_records };
+	return (struct render){ .query = &exchange->query, .output = body, .count = count };
 }
 
 void
@@ -137,12 +142,64 @@ reply_send(struct exchange *exchange, struct render render)
 	exchange_end(exchange);
 }
 
+/* ---- answers in chunks ---- */
+
+/* The client has a position now, so a later gap must be reported. */
+static void
+fix_cursors(struct exchange *exchange)
+{
+	CURSOR_FOREACH(cursor, exchange)
+		cursor->loose = false;
+	exchange->read.skipped = 0;
+}
+
+void
+reply_prepare(struct exchange *exchange)
+{
+	if (exchange->read.kind == READ_EVENTS && exchange->read.skipped > 0) {
+		/* A client that resumes at the id of the data event would miss a control event after it. */
+		reply_send_events(exchange, answer_begin_body());
+	} else if (exchange->read.kind == READ_RANGE && exchange->read.sent == SENT_NOTHING) {
+		range_settle_end(exchange);
+		begin_answer(exchange, 200, exchange->query.until_ms == QUERY_UNTIL_NOW);
+		answer_begin_stream(exchange->client);
+		exchange->read.sent = SENT_HEAD;
+		fix_cursors(exchange);
+	}
+}
+
+/* The time in which the client reads does not count against the broker. */
+void
+reply_send_part(struct exchange *exchange, const struct render *render)
+{
+	site.board->records_read += render->count - exchange->read.sent_records;
+	exchange->read.sent_records = render->count;
+	if (render->output->used > 0)
+		answer_send_chunk(exchange->client, render->output);
+	exchange_renew(exchange);
+	exchange_wait(exchange, INT64_MAX, NULL);
+}
+
+void
+reply_end_range(struct exchange *exchange)
+{
+	struct render render;
+
+	reply_prepare(exchange);
+	render = reply_resume(exchange);
+	render_end(&render);
+	reply_send_part(exchange, &render);
+	answer_send_chunk(exchange->client, answer_begin_body());
+	client_finish(exchange->client);
+	exchange_end(exchange);
+}
+
 static void
 begin_stream(struct exchange *exchange)
 {
 	if (exchange->read.sent != SENT_NOTHING)
 		return;
-	output_print(answer_begin(exchange->client, 200), "%s",
+	output_print(answer_begin(exchange->client, 200), "Content-Type: text/event-stream; charset=utf-8\r\n%s",
 	    render_is_binary(exchange->query.form) ? "Stream-SSE-Data-Encoding: base64\r\n" : "");
 	answer_begin_stream(exchange->client);
 	exchange->read.sent = SENT_HEAD;
@@ -163,15 +220,16 @@ reply_send_events(struct exchange *exchange, struct output *events)
 
 	begin_stream(exchange);
 	exchange->read.sent = cursor_all_up_to_date(exchange) ? SENT_UP_TO_DATE : SENT_HEAD;
-	CURSOR_FOREACH(cursor, exchange)
-		cursor->loose = false;
 	if (events->used > 0)
 		put_position(events, "id: ", position);
 	output_print(events, "%sevent: control\n", events->used > 0 ? "\n\n" : "");
 	put_position(events, "data: {\"streamNextOffset\":\"", position);
-	output_print(events, "\",\"streamCursor\":\"%" PRId64 "\"%s}\n", make_cursor(&exchange->query),
-	    exchange->read.sent == SENT_UP_TO_DATE ? ",\"upToDate\":true" : "");
+	output_print(events, "\",\"streamCursor\":\"%" PRId64 "\"", make_cursor(&exchange->query));
+	if (exchange->read.skipped > 0)
+		output_print(events, ",\"skipped\":%" PRId64, exchange->read.skipped);
+	output_print(events, "%s}\n", exchange->read.sent == SENT_UP_TO_DATE ? ",\"upToDate\":true" : "");
 	put_position(events, "id: ", position);
 	output_print(events, "\n\n");
 	answer_send_chunk(exchange->client, events);
+	fix_cursors(exchange);
 }

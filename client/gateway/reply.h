@@ -5,16 +5,23 @@
 #include "client/gateway/exchange.h"
 #include "client/gateway/render.h"
 
-/* Continues the answer in the shared body, after the part that is held. */
+/* Call it before a cursor passes records. Sends what must come first: the head of a range, or the event of a skip. */
+void reply_prepare(struct exchange *exchange);
+
+/* Continues the answer in the shared body, after the part that is held or sent. */
 struct render reply_resume(struct exchange *exchange);
 
 /* Keeps the rendered records until the next partition has its turn. */
 void reply_hold(struct exchange *exchange, const struct render *render);
 
+/* Sends the rendered records of a range as one chunk. */
+void reply_send_part(struct exchange *exchange, const struct render *render);
+
 /* These answer, and end the exchange. */
 void reply_send(struct exchange *exchange, struct render render);
 void reply_send_head(struct exchange *exchange, int status, bool up_to_date);
 void reply_end_long_poll(struct exchange *exchange);
+void reply_end_range(struct exchange *exchange);
 
 /* These begin the event stream if necessary. `events` is empty or has a data event; a control event follows it. */
 void reply_send_events(struct exchange *exchange, struct output *events);

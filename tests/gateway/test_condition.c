@@ -19,7 +19,7 @@ START_TEST(a_mismatch_names_the_end_and_that_end_is_accepted)
 	ck_assert_int_eq(web_ask(&web, "POST /topics/t/0?expect=2", "Origin: http://page\r\n", "late"), 409);
 	ck_assert_int_eq(web_number(&web, "Stream-Next-Offset"), 3);
 	ck_assert_ptr_nonnull(strstr(web.head, "Access-Control-Expose-Headers: Stream-Next-Offset,"));
-	ck_assert_ptr_nonnull(strstr((char *)web.body.data, "offset 2; its visible end is now 3; nothing was stored"));
+	ck_assert_ptr_nonnull(strstr((char *)web.body.data, "offset 2; its visible end is now 3; nothing was stored now. Read the record at that offset"));
 	snprintf(line, sizeof(line), "POST /topics/t/0?ack=forced&expect=%.20s", strstr(web.head, "Next-Offset: ") + strlen("Next-Offset: "));
 	ck_assert_int_eq(web_ask(&web, line, NULL, "d"), 204);
 	ck_assert_int_eq(web_number(&web, "Logbroker-First-Offset"), 3);

@@ -609,8 +609,8 @@ END_TEST
 /* An old broker; a lost answer; an unknown error; OFFSET_MISMATCH, after which METADATA fails or is never answered. */
 static const struct { struct fake_faults faults; int status; const char *text; } failings[] = {
 	{ { .raw = NULL }, 501, "too old for expect" },
-	{ { .raw = "" }, 502, "read from offset 5" },
-	{ { REFUSAL("\x63") }, 502, "read from offset 5" },
+	{ { .raw = "" }, 502, "repeat it until offset 5 has a record" },
+	{ { REFUSAL("\x63") }, 502, "repeat it until offset 5 has a record" },
 	{ { REFUSAL("\x08") }, 409, "offset 5; nothing was stored" },
 	{ { REFUSAL("\x08"), .stalled = true }, 409, "offset 5; nothing was stored" },
 };

@@ -1,121 +1,11 @@
 /* /topics/T/records: reading a whole topic, from a position that notices a different log. */
 #include <signal.h>
-#include <stdarg.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "tests/gateway/topic_kit.h"
 #include "tests/kit/admin.h"
-#include "tests/kit/runtool.h"
-#include "tests/kit/web.h"
-
-enum { KIB = 1024, MIB = KIB * KIB };
-
-static const struct broker_config three = { .gateway = "", .topics = "t = 3\n", .in_memory = true };
-
-static struct web web;
-static char position[WEB_HEAD_BYTES];	/* from the last answer or event */
-static char filler[2 * MIB];
-
-static __attribute__((format(printf, 1, 2))) const char *
-format_text(const char *format, ...)
-{
-	static char texts[4][2 * WEB_HEAD_BYTES];
-	static int next;
-	char *text = texts[next++ % 4];
-	va_list arguments;
-
-	va_start(arguments, format);
-	vsnprintf(text, sizeof(texts[0]), format, arguments);
-	va_end(arguments);
-	return text;
-}
-
-static void
-append_text(int partition, const char *text)
-{
-	web_expect_answer(format_text("POST /topics/t/%d", partition), NULL, text, 204, NULL);
-}
-
-static const char *
-make_record(char letter, size_t bytes)
-{
-	filler[bytes] = '\0';
-	return memset(filler, letter, bytes);
-}
-
-static void
-keep_position(const struct web *from)
-{
-	const char *header = strstr(from->head, "Stream-Next-Offset: ");
-
-	if (header != NULL)
-		ck_assert_int_eq(sscanf(header, "%*s %4000s", position), 1);
-}
-
-/* Returns the body. */
-static const char *
-expect_request(const char *line, int status)
-{
-	web_close(&web);
-	web = web_open();
-	web_ask(&web, line, NULL, NULL);
-	ck_assert_msg(web.status == status, "%.300s: %s%.300s", line, web.head, web.body.data);
-	keep_position(&web);
-	return web.body.data != NULL ? (char *)web.body.data : "";
-}
-
-static const char *
-read_topic(const char *parameters, int status)
-{
-	return expect_request(format_text("GET /topics/t/records?%s", parameters), status);
-}
-
-static const char *
-read_further(const char *parameters, int status)
-{
-	return read_topic(format_text("offset=%s&%s", position, parameters), status);
-}
-
-static void
-expect_text(const char *text, const char *part)
-{
-	ck_assert_msg(strstr(text, part) != NULL, "'%s' is not in: %.600s", part, text);
-}
-
-/* Skips other events until one has that name and contains `part`. No records may be skipped. */
-static void
-await_event(struct web *stream, const char *name, const char *part)
-{
-	struct web_event event = { 0 };
-	bool found = false;
-
-	while (!found) {
-		ck_assert_int_eq(web_next_event(stream, &event), 1);
-		found = strcmp(event.name, name) == 0 && strstr((char *)event.data.data, part) != NULL;
-		ck_assert_msg(found || strcmp(event.name, "data") != 0, "unexpected records: %.300s", event.data.data);
-		if (event.id >= 0)
-			memcpy(position, event.id_text, sizeof(position));
-	}
-	wire_bytes_free(&event.data);
-}
-
-static void
-start_filled(const struct broker_config *config)
-{
-	broker_start(&broker, config);
-	web = web_open();
-	append_text(0, "a0\na1\na2\n");
-	append_text(2, "c0\nc1\n");
-}
-
-static void
-end_test(void)
-{
-	web_close(&web);
-	session_end();
-}
 
 /* ---- requests ---- */
 
@@ -365,14 +255,6 @@ START_TEST(an_added_partition_is_read_from_its_start)
 }
 END_TEST
 
-static void
-restart_after(const char *command)
-{
-	broker_stop(&broker);
-	admin_run(&broker, command);
-	broker_restart(&broker, NULL);
-}
-
 START_TEST(a_closed_partition_holds_up_no_other)
 {
 	char checked[WEB_HEAD_BYTES], unresolved[WEB_HEAD_BYTES], from_start[WEB_HEAD_BYTES];
@@ -433,42 +315,6 @@ END_TEST
 
 /* ---- streams that outlive the broker ---- */
 
-static bool
-has_port(void *context)
-{
-	char log[WEB_HEAD_BYTES] = "";
-	const char *ready;
-
-	if (pread(((struct run *)context)->errors, log, sizeof(log) - 1, 0) <= 0 || strstr(log, " pid=") == NULL ||
-	    (ready = strstr(log, "listen=127.0.0.1:")) == NULL)
-		return false;
-	broker.gateway_port = (int)strtol(strchr(ready, ':') + 1, NULL, 10);
-	return true;
-}
-
-/* With 3 connections, the gateway polls. */
-static void
-start_alone(struct run *alone, int max_connections)
-{
-	const char *settings = format_text("[broker]\nlisten = unix:%s\ndata_dir = %s\nmax_connections = %d\n[gateway]\n"
-	    "listen = 127.0.0.1:0\n[topics]\nt = 3\n", broker.unix_path, broker.data_dir, max_connections);
-	char program[BROKER_PATH_BYTES];
-
-	procs_write_file(format_text("%s/alone.ini", broker.directory), settings, strlen(settings));
-	broker_build_path("loggateway", program, sizeof(program));
-	run_start_program(alone, program, format_text("-f %s/alone.ini", broker.directory), -1, -1);
-	ck_assert(broker_wait(has_port, alone, WIRE_DEADLINE_MS));
-}
-
-static void
-stop_alone(struct run *alone)
-{
-	kill(alone->pid, SIGTERM);
-	run_end(alone);
-	ck_assert_msg(alone->code == 0, "%.1500s", alone->err);
-	run_free(alone);
-}
-
 START_TEST(a_stream_reads_a_closed_partition_when_it_opens)
 {
 	struct run alone = { 0 };
@@ -476,7 +322,7 @@ START_TEST(a_stream_reads_a_closed_partition_when_it_opens)
 
 	start_filled(&three);
 	restart_after("mkdir away && mv data/t-0/*.log away");
-	start_alone(&alone, 100);
+	start_alone(&alone, "");
 	whole = web_require_stream("GET /topics/t/records?live=sse", NULL);
 	single = web_require_stream("GET /topics/t/0?live=sse&last=1", NULL);
 	await_event(&whole, "data", "c0\nc1\n");
@@ -503,7 +349,7 @@ START_TEST(an_open_stream_compares_after_it_has_lost_the_broker)
 
 	start_filled(&three);
 	append_text(2, "c2");
-	start_alone(&alone, polls ? 3 : 100);
+	start_alone(&alone, polls ? "max_connections = 3\n" : "");
 	for (int i = 0; i < 3; i++) {
 		streams[i] = web_require_stream(lines[i], NULL);
 		await_event(&streams[i], i == 2 ? "data" : "control", "");
@@ -558,153 +404,11 @@ START_TEST(an_idle_follower_of_8_partitions_takes_at_most_16_kib)
 }
 END_TEST
 
-/* ---- random reads ---- */
-
-enum { PARTITIONS = 5 };
-enum form { LINES, NUL, LEN32, NONE, JSONL, ARRAY, FORM_COUNT };
-
-static uint32_t state;
-static struct wire_bytes received[PARTITIONS];
-
-static uint32_t
-choose_below(uint32_t limit)
-{
-	return unit_random(&state) % limit;
-}
-
-/* A record is a JSON number: 1, its partition, its serial number and zeros, then ".5". */
-static void
-append_randomly(void)
-{
-	static const uint32_t max_zeros[] = { 1, 1, 100, 100, 100, 9 * KIB, 100 * KIB, 700 * KIB };
-	static int serial;
-	int partition = (int)choose_below(PARTITIONS);
-	struct wire_bytes body = { 0 };
-
-	for (uint32_t count = 1 + choose_below(12); count > 0; count--) {
-		const char *head = format_text("1%d%d", partition, serial++);
-		size_t zeros = choose_below(60) == 0 ? MIB + KIB : choose_below(max_zeros[choose_below(8)]);
-
-		wire_put(&body, head, strlen(head));
-		wire_put(&body, make_record('0', zeros), zeros);
-		wire_put(&body, ".5\n", 4);
-		body.length--;
-	}
-	append_text(partition, (char *)body.data);
-	wire_bytes_free(&body);
-}
-
-/* Returns the end of the text, which must be at `at`. */
-static const char *
-pass_text(const char *at, const char *text)
-{
-	if (strncmp(at, text, strlen(text)) != 0)
-		ck_abort_msg("expected %s at %.80s", text, at);
-	return at + strlen(text);
-}
-
-static void
-take_records(const struct wire_bytes *body, enum form form)
-{
-	static int64_t counts[PARTITIONS];
-	const char *at = (char *)body->data, *end = at + body->length - (form == ARRAY);
-
-	for (at += form == ARRAY; at < end; at += form != LEN32 && form != NONE) {
-		const char *record = form == JSONL ? strstr(at, "d\":\"") + 4 : at + (form == LEN32 ? 4 : 0);
-		size_t bytes = strcspn(record, ".") + 2;
-		int partition = record[1] - '0';
-
-		ck_assert(record[0] == '1' && partition >= 0 && partition < PARTITIONS);
-		if (form == JSONL)
-			pass_text(at, format_text("{\"topic\":\"t\",\"partition\":%d,\"offset\":%lld,", partition, (long long)counts[partition]));
-		counts[partition]++;
-		wire_put(&received[partition], record, bytes);
-		wire_put(&received[partition], "\n", 1);
-		at = pass_text(record + bytes, form == JSONL ? "\"}" : "");
-	}
-}
-
-static void
-read_events(const char *parameters, enum form form)
-{
-	struct web stream = web_require_stream(format_text("GET /topics/t/records?live=sse&%s", parameters),
-	    format_text("Last-Event-ID: %s\r\n", position));
-	struct web_event event = { 0 };
-
-	do {
-		ck_assert_int_eq(web_next_event(&stream, &event), 1);
-		if (strcmp(event.name, "data") == 0)
-			take_records(&event.data, form);
-		if (event.id >= 0)
-			memcpy(position, event.id_text, sizeof(position));
-		if (choose_below(8) == 0)
-			append_randomly();
-	} while (strstr((char *)event.data.data, "upToDate") == NULL && choose_below(6) != 0);
-	wire_bytes_free(&event.data);
-	web_close(&stream);
-}
-
-/* Returns true if the answer is up to date. */
-static bool
-read_randomly(bool is_last)
-{
-	static const char *const framings[FORM_COUNT] = { "framing=lines", "framing=nul", "framing=len32", "framing=none", "framing=jsonl", "" };
-	enum form form = choose_below(FORM_COUNT);
-	uint32_t subset = is_last || choose_below(2) == 0 ? 0 : choose_below(1 << PARTITIONS), way = is_last ? 0 : choose_below(3);
-	char parameters[WEB_TEXT_BYTES], before[WEB_HEAD_BYTES];
-	int size = snprintf(parameters, sizeof(parameters), "%s%s", framings[form], subset != 0 ? "&partitions=" : "");
-
-	for (int i = 0; i < PARTITIONS; i++)
-		if (subset & 1U << i)
-			size += snprintf(parameters + size, sizeof(parameters) - (size_t)size, "%d%s", i, subset >> i > 1 ? "," : "");
-	memcpy(before, position, sizeof(before));
-	if (way == 2 && (form == LINES || form >= JSONL)) {
-		read_events(parameters, form);
-	} else {
-		web_ask(&web, format_text("GET /topics/t/records?offset=%s&%s%s", position[0] != '\0' ? position : "-1", parameters,
-		    way == 0 ? "" : "&live=long-poll&timeout=0"), NULL, NULL);
-		ck_assert_msg(web.status == 200 || (web.status == 204 && way > 0), "%s%.300s", web.head, web.body.data);
-		keep_position(&web);
-		if (web.status == 200)
-			take_records(&web.body, form);
-	}
-	ck_assert_str_ge(position, before);
-	return strstr(web.head, "Stream-Up-To-Date") != NULL;
-}
-
-START_TEST(any_sequence_of_reads_returns_what_consume_does)
-{
-	struct run run = { 0 };
-
-	state = (uint32_t)broker_seed(tcase_name()) | 1;
-	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 5\n", .in_memory = true,
-	    .log = _i == 0 ? "content_type = application/json\nsegment_bytes = 2MiB\n" : "content_type = application/json\nrecord_format = plain\n" });
-	web = web_open();
-	for (int step = 0; step < 150 * broker_scale(); step++) {
-		if (choose_below(3) == 0)
-			append_randomly();
-		else
-			read_randomly(false);
-	}
-	while (!read_randomly(true))
-		continue;
-	for (int i = 0; i < PARTITIONS; i++) {
-		run_tool(&run, format_text("127.0.0.1:%d", broker.port), format_text("consume t -p %d", i), NULL, 0);
-		ck_assert_msg(run.code == 0 && run.out_bytes == received[i].length, "partition %d: %zu bytes, not %zu %s", i, received[i].length,
-		    run.out_bytes, run.err);
-		ck_assert(run.out_bytes == 0 || memcmp(run.out, received[i].data, run.out_bytes) == 0);
-		wire_bytes_free(&received[i]);
-	}
-	run_free(&run);
-	end_test();
-}
-END_TEST
-
 int
 main(void)
 {
 	Suite *suite = suite_create("gateway_topic");
-	TCase *topic = unit_add_case(suite, "topic", 120 * broker_scale());
+	TCase *topic = unit_add_case(suite, "topic", 120);
 
 	tcase_add_test(topic, each_request_gets_its_answer);
 	tcase_add_test(topic, one_url_gives_the_end_appends_and_reads_an_array);
@@ -719,6 +423,5 @@ main(void)
 	tcase_add_test(topic, a_stream_reads_a_closed_partition_when_it_opens);
 	tcase_add_loop_test(topic, an_open_stream_compares_after_it_has_lost_the_broker, 0, 4);
 	tcase_add_test(topic, an_idle_follower_of_8_partitions_takes_at_most_16_kib);
-	tcase_add_loop_test(topic, any_sequence_of_reads_returns_what_consume_does, 0, 2);
 	return broker_main(suite);
 }

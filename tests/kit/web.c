@@ -156,9 +156,8 @@ web_number(const struct web *web, const char *name)
 	return found != NULL ? strtoll(found + size, NULL, 10) : -1;
 }
 
-/* Adds to the body of a stream. Returns like web_next_event. */
-static int
-wait_chunk(struct web *web)
+int
+web_receive_chunk(struct web *web)
 {
 	size_t line_size = 0, size;
 	int result = web->chunked ? wait_text(web, "\r\n", &line_size) : wait_bytes(web, 1);
@@ -173,6 +172,16 @@ wait_chunk(struct web *web)
 		return WIRE_MALFORMED;
 	drop_first(&web->input, web->chunked ? 2 : 0);
 	return size > 0;
+}
+
+int
+web_receive_chunks(struct web *web)
+{
+	int result;
+
+	while ((result = web_receive_chunk(web)) == 1)
+		continue;
+	return result;
 }
 
 /* A browser also ends a line at a CR, so none may occur. */
@@ -203,7 +212,7 @@ web_next_event(struct web *web, struct web_event *event)
 	int result;
 
 	while ((last = memmem(web->body.data, web->body.length, "\n\n", 2)) == NULL)
-		if ((result = wait_chunk(web)) != 1)
+		if ((result = web_receive_chunk(web)) != 1)
 			return result;
 	*event = (struct web_event){ .id = -1, .data = event->data };
 	event->data.length = 0;

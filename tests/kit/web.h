@@ -37,9 +37,13 @@ void web_close(struct web *web);
  */
 int web_send(struct web *web, const char *line, const char *headers, const void *body, size_t size);
 
-/* Receives one answer. Of an event stream and after HEAD, that is only the head. */
+/* Receives one answer. Of an answer in chunks and after HEAD, that is only the head. */
 int web_receive(struct web *web);
 int web_receive_head(struct web *web);
+
+/* For an answer in chunks. The first adds one to the body, and returns like web_next_event. The second adds all, and returns 0. */
+int web_receive_chunk(struct web *web);
+int web_receive_chunks(struct web *web);
 
 /* Sends a request whose body is a string or NULL, and receives the answer. */
 int web_ask(struct web *web, const char *line, const char *headers, const char *body);
