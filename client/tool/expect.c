@@ -114,7 +114,8 @@ report_mismatch(struct expect *expect)
 	else
 		tool_say("OFFSET_MISMATCH: %s/%d: nothing was written at offset %" PRId64 "; the end is now %" PRId64 "%s", options->operands[0],
 		    options->partition, options->expected_offset, expect->end,
-		    expect->end == options->expected_offset ? ", but other records were not readable yet; read again" : "");
+		    expect->end == options->expected_offset ? ", but other records were not readable yet; try again" :
+		    expect->end > options->expected_offset ? "; after an earlier attempt, check if the record at that offset is yours" : "");
 	return TOOL_MISMATCH;
 }
 
@@ -128,8 +129,8 @@ report_outcome(struct expect *expect)
 		return code == LB_OK ? TOOL_DONE : report_mismatch(expect);
 	result = verb_report_failure(options, &expect->error);
 	if (code == LB_OUTCOME_UNKNOWN || code == LB_STORAGE_FAILURE || code > LB_OFFSET_MISMATCH)
-		tool_say("the outcome is unknown; to learn it, read %s/%d from offset %" PRId64, options->operands[0], options->partition,
-		    options->expected_offset);
+		tool_say("the outcome is unknown; repeat the same append until %s/%d has a record at offset %" PRId64
+		    ", then check if that record is yours", options->operands[0], options->partition, options->expected_offset);
 	else
 		tool_say("nothing was written%s", code == LB_UNSUPPORTED_VERSION ? "; --expect needs a newer broker" :
 		    code == LB_RECORD_TOO_LARGE ? "; with --expect, the whole input must fit the broker's max_frame_bytes" : "");

@@ -26,7 +26,8 @@ only_the_end_is_accepted() {
 	start_broker
 	echo a >first
 	[ "$(echo b | logbroker produce --expect 0 --offsets t/1 first -)" = $'1\t0\n1\t1' ]
-	fails 11 'OFFSET_MISMATCH: t/1: nothing was written at offset 1; the end is now 2' --expect 1 --offsets t/1 first
+	fails 11 'OFFSET_MISMATCH: t/1: nothing was written at offset 1; the end is now 2; after an earlier attempt, check' \
+	    --expect 1 --offsets t/1 first
 	fails 11 'the end is now 2' --expect 9223372036854775807 t/1 first
 	[ "$(logbroker produce --expect=2 -a forced --offsets -o json -p 1 t first)" = '[{"partition":1,"offset":2}]' ]
 	holds 'a b a'
@@ -124,7 +125,7 @@ the_example_of_the_manual_sells_each_item_once() {
 	echo 4 | logbroker produce stock/0
 	seq 6 | xargs -P 6 -n 1 sh -c 'sh buy; echo $?' >statuses 2>buyers.err
 	[ "$(sort statuses | xargs)" = '0 0 0 0 1 1' ]
-	[ "$(logbroker consume stock/0 | xargs)" = '4 3 2 1 0' ]
+	[ "$(logbroker consume stock/0 | cut -d ' ' -f 1 | xargs)" = '4 3 2 1 0' ]
 	stop_broker
 }
 

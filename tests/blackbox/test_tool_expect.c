@@ -17,7 +17,7 @@ static const struct {
 	int code, produces;
 	const char *message;
 } failures[] = {
-	{ { .close_at_produce = 1 }, 7, 1, "the outcome is unknown; to learn it, read t/0 from offset 0" },
+	{ { .close_at_produce = 1 }, 7, 1, "the outcome is unknown; repeat the same append until t/0 has a record at offset 0" },
 	{ { .cut_produces = 1, .cut_bytes = 12 }, 7, 1, "the outcome is unknown" },
 	{ { .produce_error = LB_STORAGE_FAILURE, .produce_error_at = 1 }, 3, 1, "the outcome is unknown" },
 	{ { .produce_error = 99, .produce_error_at = 1 }, 3, 1, "the outcome is unknown" },
