@@ -241,6 +241,38 @@ case_router() {
 
 case_nat() {
 	start_near 1 10 150 0 30
+	pause_between_records "$1"
+}
+
+case_tls() {
+	start_near 1 10 150 0 30
+	start_tunnel
+	pause_between_records "$1"
+}
+
+# print_tunnel_end TEXT: the display of broker.ini(5) that has TEXT. Its first two lines make a certificate.
+print_tunnel_end() {
+	awk -v RS='[.][BE]d[^\n]*\n' "/$1/" "$here/../../man/broker.ini.5" |
+	    sed "s/\\\\e/\\\\/; s/broker.example.org/$near/; s/TCP:127.0.0.1:9092/TCP:$address/"
+}
+
+# Afterwards, the tool on the far side reaches the broker through TLS.
+start_tunnel() {
+	print_tunnel_end OPENSSL-LISTEN >broker.sh
+	print_tunnel_end TCP-LISTEN >client.sh
+	head -qn 2 broker.sh client.sh | sh 2>openssl.err
+	tail -n +3 broker.sh | sh 2>>client.err &
+	tail -n +3 client.sh | "${far[@]}" sh 2>>client.err &
+	far+=(env LOGBROKER_ADDR=127.0.0.1:9095)
+	within 30 'the tunnel' is_reachable
+}
+
+is_reachable() {
+	"${far[@]}" logbroker ping &>/dev/null
+}
+
+# pause_between_records CLIENT: for longer than the NAT remembers an idle connection.
+pause_between_records() {
 	print_records 1 2 >sent
 	start_fed_client "$1"
 	pass_record "$1" 1

@@ -12,6 +12,7 @@
 #   dead-CLIENT          the link is dead for a while; also with retry (produce --retry), follow and events (an event stream)
 #   router-CLIENT        a router loses its table
 #   nat-CLIENT           a NAT forgets a connection after 30 idle seconds
+#   tls-CLIENT           the same through the socat recipe of broker.ini(5)
 #   gone                 the link stays dead, and produce reports that after its timeout
 #   paused               a silent broker that acknowledges TCP gets no record twice from --retry
 #   vanished             a reader whose machine vanishes leaves the list of clients
@@ -34,7 +35,7 @@ export LOGBROKER_BUILD
 . "$here/link.sh"
 
 cases=(forward backlog-{produce,put,consume,get,relay}-{1,2,10,lossy} single-{consume,get} record-{produce,post,consume,get}
-    dead-{produce,put,retry,follow,events} router-{produce,retry,follow} nat-{produce,put,follow}
+    dead-{produce,put,retry,follow,events} router-{produce,retry,follow} nat-{produce,put,follow} tls-{produce,follow}
     gone paused vanished trickle beside-{flood,replay} limit-{memory,cpu} trips)
 case_seconds=200
 
