@@ -54,12 +54,19 @@ class Display:
     def text(self) -> str:
         return self.display()
 
+    def parts(self) -> list[str]:
+        """The texts that this source stands for."""
+        return [self.display(), *split_commands(self.display())]
+
 
 class Session(Display):
     """Only the commands of that display that contain `containing`, without prompts and output."""
 
     def text(self) -> str:
-        return "".join(command for command in split_commands(self.display()) if self.containing in command)
+        return "".join(self.parts())
+
+    def parts(self) -> list[str]:
+        return [command for command in split_commands(self.display()) if self.containing in command]
 
 
 @dataclass(frozen=True)

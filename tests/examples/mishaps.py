@@ -97,8 +97,8 @@ def lost(case: Case, role: Role) -> None:
     before = case.broker.count(role.target(case))
     connection.mute = True
     case.relay.release()
-    role.press(case)
     require(lambda: connection.dropped_bytes and case.broker.count(role.target(case)) > before, "an answer to lose")
+    role.press(case)
     connection.cut()
 
 

@@ -178,7 +178,11 @@ class Counter(Role):
         # With two headers of 8 bytes, the log fills a page, so that a full disk refuses the next record.
         case.broker.append(case.row.topic, 0, [self.first.ljust(4096 - 16 - len(self.first)), self.first])
         case.relay.hold_at(is_append, upstream=True)
-        for _ in range(self.buyers):
+        for _ in range(1 if case.mishap == "lost" else self.buyers):  # the lost answer must be that of a success
+            case.start()
+
+    def press(self, case: Case) -> None:
+        while len(case.processes) < self.buyers:
             case.start()
 
     def finish(self, case: Case) -> Observed:
@@ -265,6 +269,8 @@ class Reader(Role):
             firsts = list(dict.fromkeys(number for number in numbers if number in members))
             disordered |= not is_ordered(firsts)
             skipped |= all(firsts != history[: len(firsts)] for history in histories)
+        if self.copy_to and case.mishap not in FOR_READERS:
+            skipped = False  # a writer that fails may have stored later requests
         if case.mishap == "retention" and not missing:
             raise Failure("retention did not overtake the example")
         return Observed(status, case.stderr(), endless, missing=len(missing - self.removed), removed=len(missing & self.removed),

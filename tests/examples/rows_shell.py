@@ -1,21 +1,104 @@
 """The shell recipes of the manual."""
 
-from manual import Display, Session
-from roles import Counter, Follower, OneShot, Writer
-from table import ENDS, REPEATS, SURVIVES, Row, expect
+import threading
+from pathlib import Path
 
-OPERATIONS = "logbroker-operations.7"
+from case import Case, run
+from manual import Display, Session
+from roles import Counter, Fixed, Follower, OneShot, Writer, after_marks, make_record
+from table import ENDS, REPEATS, SURVIVES, Expected, Row, expect
+
+TOOL, OPERATIONS, JOURNAL = "logbroker.1", "logbroker-operations.7", "logbroker-journal.8"
+JOURNAL_REMOTE = "/lib/systemd/systemd-journal-remote"
+GAP = ENDS.saying("records are gone")
+OTHER_LOG = ENDS.saying("not the log that the position was taken from")
+
+
+def as_service(command: str) -> str:
+    """Restarts the command as its unit does. Three failures stand for a unit that keeps failing."""
+    return f"for run in 1 2; do {command}; sleep 5; done; {command}"
+
+
+class JournalWriter(Writer):
+    """The records are the entries of journal/."""
+
+    def begin(self, case: Case) -> None:
+        self.count, size = (self.backlog, 1000) if case.mishap == "slow" else (self.records, 200)
+        self.pressed = self.over = threading.Event()
+        entry = "__REALTIME_TIMESTAMP=17{0:014}\n__MONOTONIC_TIMESTAMP={0}\n_BOOT_ID={1:032}\nMESSAGE={2}\n\n"
+        Path("journal").mkdir()
+        Path("entries").write_text("".join(entry.format(n + 1, 1, make_record(n, size)) for n in range(self.count)))
+        run(JOURNAL_REMOTE, "--compress=no", "-o", str(Path("journal/test.journal").resolve()), "entries")
+        case.relay.hold_at(after_marks(self.count // 4), upstream=True)
+        case.start()
+
+
+def make_salvage(count: int) -> list[bytes]:
+    return [make_record(number, 1000).encode() for number in range(count)]
+
+
+class Salvager(Fixed):
+    """The records are in a file that has the format of a segment."""
+
+    def begin(self, case: Case) -> None:
+        case.broker.append("old", 0, self.makes(self.backlog if case.mishap == "slow" else self.records))
+        Path("00000000000000004711.cut").write_bytes(next(case.broker.data.glob("old-0/*.log")).read_bytes())
+        super().begin(case)
+
+
+def start_tunnel(case: Case) -> None:
+    case.serve("tail -n +3 broker.sh | sh", 9096)
+    case.serve("tail -n +3 client.sh | sh", 9095)
+
+
+def through_tls(name: str, role: Writer | Follower, command: str, results: dict[str, Expected]) -> Row:
+    return Row(name, Display("broker.ini.5", "OPENSSL-LISTEN"), role, results, file="broker.sh",
+               files={"client.sh": Display("broker.ini.5", "TCP-LISTEN")}, edits={"broker.example.org": "localhost"},
+               build="head -qn 2 broker.sh client.sh | sh", setup=start_tunnel, needs=("openssl", "socat"),
+               command=f"logbroker -b 127.0.0.1:9095 {command}")
+
 
 ROWS = [
+    Row("stock", Display(TOOL, "--expect"), Counter(),
+        expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES | ENDS, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
+        topic="stock", ini="[log]\nvisibility = durable", needs=("jq",)),
+    Row("batches", Session(TOOL, "--exec 'gzip"), OneShot(),
+        expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
+        command="sh example; status=$?; zcat all.gz; exit $status"),
+    Row("copy", Session(TOOL, "copy/0"), OneShot(copy_to="copy"),
+        expect(restart=SURVIVES, kill=REPEATS, frozen=ENDS | REPEATS, slow=SURVIVES, lost=REPEATS, full=ENDS, retention=GAP,
+               restore=OTHER_LOG),
+        partitions=1, ini="[topics]\ncopy = 1"),
     Row("shipper", Session(OPERATIONS, "tail -n 0 -F"), Writer(into="app.log", endless=True),
         expect(restart=SURVIVES, kill=REPEATS, frozen=SURVIVES, slow=SURVIVES, lost=REPEATS, full=SURVIVES)),
-    Row("batches", Session("logbroker.1", "--exec 'gzip"), OneShot(),
-        expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=ENDS, restore=ENDS),
-        command="sh example; status=$?; zcat all.gz; exit $status"),
-    Row("stock", Display("logbroker.1", "--expect"), Counter(),
-        expect(restart=ENDS, kill=ENDS, frozen=ENDS, slow=SURVIVES, lost=ENDS, full=ENDS), topic="stock", needs=("jq",)),
     Row("forward", Display(OPERATIONS, "--checkpoint events.pos"), Follower(copy_to="copy"),
-        expect(restart=SURVIVES, kill=REPEATS, frozen=ENDS | SURVIVES, slow=SURVIVES, lost=REPEATS, full=SURVIVES,
-               retention=ENDS, restore=ENDS),
+        expect(restart=SURVIVES, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES, retention=GAP,
+               restore=OTHER_LOG),
+        files={"unit": Display(OPERATIONS, "ExecStart=/usr/local/bin/forward-events")}, command=as_service("sh example"),
         edits={"central:": "localhost:", '_PARTITION" events': '_PARTITION" copy'}, ini="[topics]\ncopy = 8"),
+    Row("share", Session(OPERATIONS, "--exec ./job"), Follower(),
+        expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
+        files={"job": "flock job cat"}, build="chmod +x job", command=". ./example; wait -n", partitions=4),
+    Row("salvage", Session("logbroker-repair.1", "dump --framing len32"), Salvager(makes=make_salvage),
+        expect(restart=SURVIVES, kill=ENDS, frozen=ENDS, slow=SURVIVES, lost=ENDS, full=ENDS),
+        topic="orders", ini="[topics]\nold = 1"),
+    Row("journal", Session(JOURNAL, "enable --now"), JournalWriter(endless=True),
+        expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
+        edits={"systemctl enable --now logbroker-journal": "logbroker-journal 127.0.0.1:9092 journal --directory=journal"},
+        command="while :; do sh example; sleep 5; done", topic="journal", partitions=1, needs=(JOURNAL_REMOTE, "journalctl")),
+    through_tls("tls-produce", Writer(), "produce --retry --wait-for-space events",
+                expect(restart=SURVIVES, kill=REPEATS, frozen=ENDS, slow=SURVIVES, lost=REPEATS, full=SURVIVES)),
+    through_tls("tls-follow", Follower(), "follow --from earliest events",
+                expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG)),
 ]
+
+EXEMPT = {
+    Session(TOOL, "| cmp - access.log"): "a comparison, which fails if a record is missing",
+    Session(TOOL, "tail -n 100"): "shows an option to a person at a terminal",
+    Session(JOURNAL, "| jq -r .MESSAGE"): "shows records to a person at a terminal",
+    Session(JOURNAL, "journalctl -n 1"): "a person stores one record, and sees the producer's status",
+    Session("logbroker-kafka.8", "while logbroker-kafka status"): "waits for a lag of 0, and reads no record",
+    Session("logbroker-kafka.8", "logbroker-kafka mirror"): "needs Kafka; tests/kafka has the mirror's mishaps",
+    Display("logbroker-protocol.7", "for each byte"): "the definition of a hash",
+    Display("logsupervisor.8", "until grep"): "waits for the broker, and reads no record",
+}

@@ -2,6 +2,7 @@
 """Runs each example of README, the manual and client/examples through each mishap.
 
     LOGBROKER_BUILD=DIR tests/examples/run.py [--keep] [--list] [ROW | ROW:MISHAP | :MISHAP]...
+    tests/examples/run.py guard
 
 ROW may be a pattern, as in 'records-*'. --keep keeps the directory of each case, with the files stdout, stderr and broker.err.
 
@@ -16,6 +17,7 @@ waiting for ever fail, whatever the row expects. The rows are the lists ROWS in 
     roles.py     the work that an example gets: Writer, Fixed, Counter, Follower, OneShot
     mishaps.py   the columns
     verdict.py   the result, from what the log holds and what the example printed
+    guard.py     which examples need a row
 
 Each case has its own directory and its own network, mount and process namespaces. So an example uses the addresses that it
 prints, localhost:9092 and localhost:9094, any other port is free, and no process outlives the case. A relay on those two ports
@@ -25,6 +27,7 @@ holds the traffic in the middle of the example's work, and the mishap begins the
 import argparse
 import importlib
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -33,10 +36,12 @@ import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from fnmatch import fnmatch
 from pathlib import Path
+from types import ModuleType
 
 sys.dont_write_bytecode = True
 
 from case import Case, Failure  # noqa: E402
+from guard import check_rules, find_strays  # noqa: E402
 from manual import TOP  # noqa: E402
 from mishaps import MISHAPS  # noqa: E402
 from table import Row  # noqa: E402
@@ -49,8 +54,16 @@ CASE_SECONDS = 600
 CASES_PER_PROCESSOR = 14  # they mostly wait
 
 
-def load_rows() -> list[Row]:
-    return [row for path in sorted(HERE.glob("rows_*.py")) for row in importlib.import_module(path.stem).ROWS]
+def load_families() -> list[ModuleType]:
+    return [importlib.import_module(path.stem) for path in sorted(HERE.glob("rows_*.py"))]
+
+
+def run_guard(families: list[ModuleType]) -> list[tuple[str, str]]:
+    """Returns one failure if an example has no row."""
+    sources = [source for family in families for row in family.ROWS for source in row.sources()]
+    sources += [source for family in families for source in getattr(family, "EXEMPT", {})]
+    messages = [*check_rules(), *find_strays(sources)]
+    return [("guard", "\nFAIL ".join(["see below", *messages]))] if messages else []
 
 
 def run_inside(name: str) -> int:
@@ -58,13 +71,15 @@ def run_inside(name: str) -> int:
     row_name, mishap = name.split(":")
     module = importlib.import_module(os.environ["ROWS_MODULE"])
     row = next(row for row in module.ROWS if row.name == row_name)
+    expected = row.expected(mishap)
     try:
         case = Case(row, mishap)
         MISHAPS[mishap](case, row.role)
-        print(judge(row.expected(mishap), row.role.finish(case)))
+        print(judge(expected, row.role.finish(case)))
     except Failure as failure:
-        print(failure)
-        return 1
+        is_planted = "caught" in expected.results and re.search(expected.message, str(failure))
+        print("caught" if is_planted else failure)
+        return 0 if is_planted else 1
     return 0
 
 
@@ -126,7 +141,7 @@ def print_table(cells: dict[tuple[str, str], str]) -> None:
 
 
 def choose_cases(rows: list[Row], patterns: list[str]) -> list[tuple[Row, str]]:
-    cases = [(row, mishap) for row in rows for mishap in row.role.mishaps]
+    cases = [(row, mishap) for row in rows for mishap in row.mishaps()]
     chosen: set[tuple[str, str]] = set()
     for pattern in patterns or ["*"]:
         rows_wanted, _, wanted = pattern.partition(":")
@@ -154,6 +169,7 @@ def set_environment() -> None:
 
 def run_table(cases: list[tuple[Row, str]], keep: bool) -> list[tuple[str, str]]:
     """Prints the table and the skipped cases. Returns the name and reason of each failure."""
+    set_environment()
     isolated = subprocess.run([*ISOLATE, "true"], stderr=subprocess.DEVNULL).returncode == 0
     for row, mishap in cases:
         if obstacle := find_obstacle(row, isolated):
@@ -179,15 +195,17 @@ def main() -> int:
     options = parser.parse_args()
     if options.inside:
         return run_inside(options.inside)
-    cases = choose_cases(load_rows(), options.cases)
+    families = load_families()
+    guards = options.cases == ["guard"]
+    cases = [] if options.cases == ["guard"] else choose_cases([row for family in families for row in family.ROWS], options.cases)
     if options.list:
         print_table({(row.name, mishap): str(row.expected(mishap)) for row, mishap in cases})
         return 0
-    set_environment()
-    failures = run_table(cases, options.keep)
+    failures = (run_guard(families) if guards else []) + (run_table(cases, options.keep) if cases else [])
+    checks = len(cases) + 1 if guards else len(cases)
     for name, reason in failures:
         print(f"tests/examples/run.py:1:F:examples:{name}:0: {reason}")
-    print(f"{100 - 100 * len(failures) // len(cases)}%: Checks: {len(cases)}, Failures: {len(failures)}, Errors: 0")
+    print(f"{100 - 100 * len(failures) // checks}%: Checks: {checks}, Failures: {len(failures)}, Errors: 0")
     return 1 if failures else 0
 
 

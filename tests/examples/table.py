@@ -44,6 +44,11 @@ def limit(page: str, sentence: str) -> Expected:
     return Expected(frozenset({"survives", "limit"}), stated=(page, sentence))
 
 
+def caught(pattern: str) -> Expected:
+    """For a planted mistake: the case must fail, with a reason that matches."""
+    return Expected(frozenset({"caught"}), pattern)
+
+
 def expect(**results: Expected) -> dict[str, Expected]:
     """A result for each mishap of the role, except "calm", which every example must survive."""
     return results
@@ -54,7 +59,7 @@ class Row:
     """One example. Commands are for bash, and have $TOP, $LOGBROKER_BUILD, and the build's programs in $PATH."""
 
     name: str
-    source: Source
+    source: Source | str  # only a planted mistake is given as text
     role: Role
     results: dict[str, Expected]
     file: str = "example"  # the name under which the text is saved
@@ -74,7 +79,10 @@ class Row:
         return SURVIVES if mishap == "calm" else self.results[mishap]
 
     def sources(self) -> list[Source]:
-        return [self.source, *(source for source in self.files.values() if not isinstance(source, str))]
+        return [source for source in (self.source, *self.files.values()) if not isinstance(source, str)]
+
+    def mishaps(self) -> tuple[str, ...]:
+        return tuple(self.results) if isinstance(self.source, str) else self.role.mishaps
 
     def texts(self) -> dict[str, str]:
         """The text of each file, after the edits."""
@@ -87,7 +95,7 @@ class Row:
         return texts | {name: text for name, text in files.items() if isinstance(text, str)}
 
     def check(self) -> None:
-        if {"calm", *self.results} != set(self.role.mishaps):
+        if {"calm", *self.results} != {"calm", *self.mishaps()}:
             raise LookupError(f"the row must expect a result for exactly these: {', '.join(self.role.mishaps[1:])}")
         for page, sentence in (result.stated for result in self.results.values() if result.stated):
             if sentence not in " ".join(read_page(page).split()):
