@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from relay import Relay
-from table import Row
+from table import VARIANTS, Row
 
 NATIVE_PORT, HTTP_PORT = 19092, 19094  # the broker's own ports, which bypass the relay
 PATIENCE_SECONDS = 60
@@ -95,10 +95,12 @@ class Broker:
     def has_ended(self) -> bool:
         return self.process.poll() is not None
 
-    def signal_all(self, number: signal.Signals) -> None:
+    def signal_all(self, number: signal.Signals, program: str = "") -> None:
+        """Signals each of its processes, or those of one program."""
         for pid in list_processes([self.process.pid]):
-            with suppress(ProcessLookupError):
-                os.kill(pid, number)
+            with suppress(ProcessLookupError, FileNotFoundError):
+                if Path(f"/proc/{pid}/comm").read_text().startswith(program):
+                    os.kill(pid, number)
 
     def await_end(self) -> None:
         require(self.has_ended, "the broker's end")
@@ -124,7 +126,7 @@ class Broker:
 
 class Case:
     def __init__(self, row: Row, mishap: str) -> None:
-        self.row, self.mishap = row, mishap
+        self.row, self.mishap = row, VARIANTS.get(mishap, mishap)
         self.processes: list[subprocess.Popen[bytes]] = []
         self._isolate()
         self.broker = Broker(row, "32m" if mishap == "full" else "1g")

@@ -3,6 +3,7 @@
 import os
 import shutil
 import signal
+import socket
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -13,6 +14,8 @@ from roles import Reader, Role
 
 RESTART_SECONDS = 2
 FULL_SECONDS = 4
+STALL_SECONDS = 12
+LATE_SECONDS = 2
 SLOW_BYTES_PER_SECOND = 10_000_000 / 8
 SPIN_SHARE = 0.3  # of a processor, beyond the first second
 SPIN_REQUESTS_PER_SECOND = 100
@@ -30,10 +33,8 @@ def endure(case: Case, role: Role, seconds: float) -> None:
     """Lets the mishap last, unless the example ends. The example must not spin meanwhile."""
     began, processor, requests = time.monotonic(), case.processor_seconds(), case.count_requests()
     role.press(case)
-    if wait_for(case.has_ended, seconds):
-        seconds = max(time.monotonic() - began, 1)
-    else:
-        seconds = time.monotonic() - began
+    wait_for(case.has_ended, seconds)
+    seconds = max(time.monotonic() - began, 1)
     processor, requests = case.processor_seconds() - processor, case.count_requests() - requests
     if processor > 1 + SPIN_SHARE * seconds or requests > SPIN_REQUESTS_PER_SECOND * seconds:
         raise Failure(f"it spins: {requests} requests and {processor:.1f} s of processor time in {seconds:.1f} s")
@@ -126,16 +127,63 @@ def retention(case: Case, role: Role) -> None:
 def restore(case: Case, role: Role) -> None:
     """A backup replaces the log, and new records take the offsets that the reader has seen."""
     assert isinstance(role, Reader)
+    go_back_to_backup(case, role)
+    role.refill(case)
+    case.relay.open()
+
+
+def go_back_to_backup(case: Case, role: Reader) -> None:
     catch_at_work(case, role)
     role.keep_copy(case)
     end_broker(case, signal.SIGTERM)
     shutil.rmtree(case.broker.data)
     run("logbroker", "restore", "backup", str(case.broker.data))
     case.broker.start()
-    role.refill(case)
+
+
+def worker(case: Case, role: Role) -> None:
+    """SIGKILL to the worker alone."""
+    catch_at_work(case, role)
+    case.broker.signal_all(signal.SIGKILL, "logworker")
+    case.relay.release()
+    endure(case, role, RESTART_SECONDS)
+
+
+def stalled(case: Case, role: Role) -> None:
+    """The worker stands still until the supervisor replaces it. The gateway goes on answering."""
+    catch_at_work(case, role)
+    case.broker.signal_all(signal.SIGSTOP, "logworker")
+    case.relay.release()
+    endure(case, role, STALL_SECONDS)
+
+
+def cut(case: Case, role: Role) -> None:
+    """A connection ends in the middle of the traffic, and the broker stays."""
+    catch_at_work(case, role).cut()
+    case.relay.release()
+    role.press(case)
+
+
+def late(case: Case, role: Role) -> None:
+    """The connection ends for the example, and its append reaches the broker later."""
+    connection = catch_at_work(case, role)
+    connection.late_seconds = LATE_SECONDS
+    connection.client.shutdown(socket.SHUT_RDWR)
+    case.relay.release()
+    role.press(case)
+    require(lambda: not connection.late_seconds, "the late request")
+
+
+def shorter(case: Case, role: Role) -> None:
+    """As restore, but the reader meets the log before it has grown again."""
+    assert isinstance(role, Reader)
+    go_back_to_backup(case, role)
     case.relay.open()
+    endure(case, role, FULL_SECONDS)
+    role.refill(case)
 
 
 MISHAPS: dict[str, Callable[[Case, Role], None]] = {
-    mishap.__name__: mishap for mishap in (calm, restart, kill, frozen, slow, lost, full, retention, restore)
+    mishap.__name__: mishap
+    for mishap in (calm, restart, kill, frozen, slow, lost, full, retention, restore, worker, stalled, cut, late, shorter)
 }

@@ -17,6 +17,7 @@ class Connection:
         self.answered = True
         self.mute = False  # drop the answers
         self.dropped_bytes = 0
+        self.late_seconds = 0.0  # delays the next chunk of a request
 
     def cut(self) -> None:
         for end in self.client, self.server:
@@ -82,6 +83,9 @@ class Relay:
                     self.requests += 1
                 connection.answered = False
                 self._wait_for_turn(connection, chunk, upstream=True)
+                if connection.late_seconds:
+                    time.sleep(connection.late_seconds)
+                    connection.late_seconds = 0
                 connection.server.sendall(chunk)
         with suppress(OSError):
             connection.server.shutdown(socket.SHUT_WR)

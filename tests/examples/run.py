@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs each example of README, the manual and client/examples through each mishap.
 
-    LOGBROKER_BUILD=DIR tests/examples/run.py [--keep] [--list] [ROW | ROW:MISHAP | :MISHAP]...
+    LOGBROKER_BUILD=DIR tests/examples/run.py [--keep] [--list] [--variants] [ROW | ROW:MISHAP | :MISHAP]...
     tests/examples/run.py guard
 
 ROW may be a pattern, as in 'records-*'. --keep keeps the directory of each case, with the files stdout, stderr and broker.err.
@@ -134,14 +134,15 @@ def run_cases(cases: list[tuple[Row, str]], scratch: Path) -> dict[tuple[str, st
 
 def print_table(cells: dict[tuple[str, str], str]) -> None:
     names = dict.fromkeys(name for name, _ in cells)
-    lines = [["example", *MISHAPS]] + [[name] + [cells.get((name, mishap), "") for mishap in MISHAPS] for name in names]
+    columns = [mishap for mishap in MISHAPS if any(mishap == column for _, column in cells)]
+    lines = [["example", *columns]] + [[name] + [cells.get((name, mishap), "") for mishap in columns] for name in names]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     for line in lines:
         print("|", "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
 
 
-def choose_cases(rows: list[Row], patterns: list[str]) -> list[tuple[Row, str]]:
-    cases = [(row, mishap) for row in rows for mishap in row.mishaps()]
+def choose_cases(rows: list[Row], patterns: list[str], variants: bool) -> list[tuple[Row, str]]:
+    cases = [(row, mishap) for row in rows for mishap in (row.variants() if variants else row.mishaps())]
     chosen: set[tuple[str, str]] = set()
     for pattern in patterns or ["*"]:
         rows_wanted, _, wanted = pattern.partition(":")
@@ -190,6 +191,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keep", action="store_true", help="keep the directories of the cases")
     parser.add_argument("--list", action="store_true", help="print the expected results, and run nothing")
+    parser.add_argument("--variants", action="store_true", help="run the further mishaps of table.py instead")
     parser.add_argument("--inside", help=argparse.SUPPRESS)
     parser.add_argument("cases", nargs="*", metavar="ROW:MISHAP")
     options = parser.parse_args()
@@ -197,7 +199,8 @@ def main() -> int:
         return run_inside(options.inside)
     families = load_families()
     guards = options.cases == ["guard"]
-    cases = [] if options.cases == ["guard"] else choose_cases([row for family in families for row in family.ROWS], options.cases)
+    rows = [row for family in families for row in family.ROWS]
+    cases = [] if options.cases == ["guard"] else choose_cases(rows, options.cases, options.variants)
     if options.list:
         print_table({(row.name, mishap): str(row.expected(mishap)) for row, mishap in cases})
         return 0

@@ -13,6 +13,10 @@ if TYPE_CHECKING:
     from roles import Role
 
 
+# Further mishaps, each with the column that it resembles. An example gets the same work as there, and may also end.
+VARIANTS = {"worker": "kill", "stalled": "kill", "cut": "kill", "late": "lost", "shorter": "restore"}
+
+
 @dataclass(frozen=True)
 class Expected:
     """The results that pass. Join them with | where the result depends on timing."""
@@ -76,6 +80,9 @@ class Row:
     outage: float = 8  # seconds for which the broker stays away after "kill"
 
     def expected(self, mishap: str) -> Expected:
+        if mishap in VARIANTS:
+            like = self.results[VARIANTS[mishap]] | self.results.get("lost", SURVIVES)
+            return (like | SURVIVES | ENDS).saying(Expected.message)
         return SURVIVES if mishap == "calm" else self.results[mishap]
 
     def sources(self) -> list[Source]:
@@ -83,6 +90,9 @@ class Row:
 
     def mishaps(self) -> tuple[str, ...]:
         return tuple(self.results) if isinstance(self.source, str) else self.role.mishaps
+
+    def variants(self) -> tuple[str, ...]:
+        return () if isinstance(self.source, str) else tuple(name for name, like in VARIANTS.items() if like in self.results)
 
     def texts(self) -> dict[str, str]:
         """The text of each file, after the edits."""

@@ -159,6 +159,12 @@ part_examples() {
 	grep '^| ' "$logs/examples.log"
 }
 
+part_variants() {
+	build_gcc && work_in_memory || return
+	run variants tests/examples/run.py --variants
+	grep '^| ' "$logs/variants.log"
+}
+
 # Installing node-llhttp would bring Node.js with it, so only unpack it.
 build_llhttp() (
 	mkdir -p build/llhttp/library && cd build/llhttp/library && rm -f ./*.deb &&
