@@ -46,6 +46,7 @@ install_debian() {
 	for package in *.deb; do
 		dpkg-deb -x "$package" . || return
 	done
+	cp -a lib usr || return
 	# syslog-ng's other modules need more libraries.
 	mkdir usr/modules && mv usr/lib/syslog-ng/*/lib{affile,disk-buffer,http,syslogformat}.so usr/modules
 }

@@ -4,9 +4,12 @@ set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 
+print_library_path() {
+	printf %s: "$unpacked"/lib/*/
+}
+
 start_shipper() {
-	local libraries=("$unpacked"/lib/*/)
-	env -u NOTIFY_SOCKET LD_LIBRARY_PATH="$(IFS=:; echo "${libraries[*]}")" "$unpacked/sbin/syslog-ng" --foreground --stderr \
+	env -u NOTIFY_SOCKET LD_LIBRARY_PATH="$(print_library_path)" "$unpacked/sbin/syslog-ng" --foreground --stderr \
 	    --no-caps --module-path="$unpacked/modules" --cfgfile="$PWD/syslog-ng.conf" --persist-file="$PWD/state/persist" \
 	    --pidfile="$PWD/state/pid" --control="$PWD/state/control" 2>>syslog-ng.err &
 	shipper=$!
@@ -26,7 +29,7 @@ write_lines() {
 rotate_file() {
 	printf '%s {\nrotate 9\ncreate\n}\n' "$PWD/app.log" >logrotate.conf
 	chmod 644 logrotate.conf
-	"$unpacked/sbin/logrotate" --force --state logrotate.state logrotate.conf
+	LD_LIBRARY_PATH=$(print_library_path) "$unpacked/sbin/logrotate" --force --state logrotate.state logrotate.conf
 }
 
 has_last_line() {
