@@ -2,8 +2,8 @@
 //
 //   node console.js LOOPBACK_ADDRESS
 //
-// Writes the file "origin", and loads the page when the file "script.js" exists. Creates "connected" when an EventSource has
-// an answer. If the script leaves the page, this prints the text that the tab shows. Ends on SIGTERM.
+// Writes the file "origin", and loads the page when the file "script.js" exists.
+// If the script leaves the page, this prints the text that the tab shows. Ends on SIGTERM.
 import { once } from "node:events";
 import fs from "node:fs";
 import http from "node:http";
@@ -31,7 +31,6 @@ const page = await context.newPage();
 
 page.on("console", (message) => message.type() === "log" ? process.stdout.write(message.text()) : console.error(message.text()));
 page.on("pageerror", (error) => console.error(error));
-page.on("response", (response) => response.request().resourceType() === "eventsource" && fs.writeFileSync("connected", ""));
 page.on("load", async () => page.url().startsWith(origin) || process.stdout.write(await page.locator("pre").textContent()));
 process.on("SIGTERM", () => browser.close().then(() => process.exit()));
 fs.writeFileSync("origin", origin);

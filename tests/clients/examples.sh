@@ -1,12 +1,13 @@
 #!/bin/bash
 # The examples of loggateway(8) as printed, apart from the port: curl, Python's standard library and Chromium.
+# tests/examples/rows_gateway.py puts the complete programs through mishaps.
 set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 
 # run_command N: the n-th curl command. It replaces the calling shell, so that a job's ID is that of curl.
 run_command() {
-	eval "exec $(print_example 'curl --data-binary' | sed -n "$1s/^\$ //p")"
+	eval "exec $(print_example @app.log | sed -n "$1s/^\$ //p")"
 }
 
 curl_appends_reads_and_follows() {
@@ -24,31 +25,17 @@ curl_appends_reads_and_follows() {
 	stop_broker
 }
 
-python_follows_over_several_answers() {
-	start_gateway
-	seq -f %0100g 25000 >lines
-	logbroker produce events <lines
-	print_example urlopen >follow.py
-	python3 follow.py >followed 2>python.err &
-	await has_lines 25000 followed
-	echo last | tee -a lines | logbroker produce events
-	await has_lines 25001 followed
-	cmp lines followed
-	kill $!
-	stop_broker
-}
-
 # Prints how buy.py ended. Its first append waits until the file "go" exists.
 buy_after_go() {
 	python3 - "$1" <<-'END' 2>&1 && echo bought
 	import os, runpy, sys, time, urllib.request
 	plain = urllib.request.urlopen
-	def held(url, *body):
+	def held(url, body, **options):
 	    if body:
 	        open(f"waiting-{sys.argv[1]}", "w").close()
 	        while not os.path.exists("go"):
 	            time.sleep(0.02)
-	    return plain(url, *body)
+	    return plain(url, body, **options)
 	urllib.request.urlopen = held
 	runpy.run_path("buy.py")
 	END
@@ -67,49 +54,51 @@ python_sells_each_item_once() {
 	done
 	touch go
 	wait "${buyers[@]}" || :
-	[ "$(sort buyer-? | xargs)" = 'bought bought none left' ]
-	[ "$(logbroker consume events | xargs)" = '2 1 0' ]
+	[ "$(grep -hv '^retrying: HTTP Error 409' buyer-? | sort | xargs)" = 'bought bought none left' ]
+	[ "$(logbroker consume events | cut -d ' ' -f 1 | xargs)" = '2 1 0' ]
 	stop_broker
 }
 
-# Opens the recipe's HTML in place of a script, and logs the text that it adds to its element.
-show_page() {
-	run_in_page <<-END
-	new MutationObserver(changes => changes.filter(change => change.target.id === "log")
-	    .forEach(change => console.log(change.addedNodes[0].data))).observe(document, {childList: true, subtree: true});
-	</script>$(print_example EventSource)<script>
-	END
+# open_page BROWSER [SED_SCRIPT]: its records go to the file "shown", and its states to page.err.
+open_page() {
+	print_example '<script' | sed "s|//localhost:|//$host:|; ${2:-}" >index.html
+	timeout 120 "$top/tests/examples/browser.py" "$1" index.html >shown 2>page.err &
+	page=$!
 }
 
-the_page_shows_every_partition() {
-	start_browser
-	partitions=3 start_gateway
-	show_page
-	await test -e connected
-	seq 30 | logbroker produce events
-	await has_lines 30 chromium.out
-	stop_browser
-	sort -n chromium.out | cmp - <(seq 30)
+close_page() {
+	kill "$page"
+	wait "$page"
+}
+
+# the_page_stops_at BROWSER SED_SCRIPT LOG_KEYS MESSAGE
+the_page_stops_at() {
+	local status=0
+	choose_own_address
+	origin='*' log_keys=$3 start_gateway
+	open_page "$1" "$2"
+	wait "$page" || status=$?
+	[ $status = 1 ]
+	grep -q "^Stopped: .*$4" page.err
 	stop_broker
 }
 
-# The browser waits three seconds before it connects again, and misses records meanwhile.
-event_source_gets_each_record_once_across_a_kill() {
-	start_browser
+# The page cannot read this 403, so it retries. It also needs its position before the first record, which comes in an outage.
+the_page_names_allow_origin_and_misses_no_first_record() {
+	choose_own_address
 	start_gateway
 	echo old | logbroker produce events
-	show_page
-	await test -e connected
-	seq 100 | logbroker produce events
-	await has_lines 100 chromium.out
-	seq 101 20000 | logbroker produce events
-	kill_gateway
-	seq 20001 20100 | logbroker produce events
-	await slowly grep -qx 20100 chromium.out
-	echo 20101 | logbroker produce events
-	await grep -qx 20101 chromium.out
-	stop_browser
-	seq 20101 | cmp - chromium.out
+	open_page "$1"
+	await slowly grep -qs '^Retrying.*allow_origin' page.err
+	stop_broker
+	origin='*' start_gateway
+	await slowly grep -qx Following page.err
+	stop_broker
+	(gateway=off start_gateway && echo first | logbroker produce events && stop_broker)
+	origin='*' start_gateway
+	await slowly has_lines 1 shown
+	close_page
+	[ "$(<shown)" = first ]
 	stop_broker
 }
 
@@ -132,10 +121,10 @@ a_page_stores_json_by_fetch_and_by_beacon() {
 }
 
 check curl_appends_reads_and_follows
-check python_follows_over_several_answers
 check python_sells_each_item_once
 need_browser
-check the_page_shows_every_partition
-check event_source_gets_each_record_once_across_a_kill
+check the_page_stops_at chromium s,/events/,/evnets/, '' evnets
+check the_page_stops_at chromium '' 'allow_read = 127.0.0.2' allow_read
+check the_page_names_allow_origin_and_misses_no_first_record chromium
 check a_page_stores_json_by_fetch_and_by_beacon
 finish

@@ -61,6 +61,35 @@ an_append_fails_while_the_broker_is_away() {
 	start_gateway
 }
 
+until_is_refused_over_http_1_0() {
+	expect_status 505 --http1.0 --no-alpn -u ann:secret "$proxy/topics/events/records?until=now"
+	expect_status 200 --http1.0 --no-alpn -u ann:secret "$proxy/topics/events/records"
+}
+
+# The page of loggateway(8), with the credentials that the recipe asks for. The console gets what the page shows.
+the_page_follows_from_another_origin() {
+	choose_own_address
+	make_certificate
+	start_browser
+	start_gateway
+	start_proxy
+	printf %s "${proxy/\/\////ann:secret@}/topics" >login
+	run_in_page <<-END
+	new MutationObserver(changes => changes.filter(change => change.target.id && change.addedNodes.length > 0)
+	    .forEach(change => console.log(change.addedNodes[0].data + "\n"))).observe(document, {childList: true, subtree: true});
+	</script>$(print_example '<script' | sed "s|http://localhost:[0-9]*|$proxy|; /await fetch/s/);/, {credentials: 'include'});/")<script>
+	END
+	await slowly grep -qx Following chromium.out
+	stop_broker
+	await slowly grep -q ^Retrying chromium.out
+	start_gateway
+	echo after-outage | logbroker produce events
+	await slowly grep -qx after-outage chromium.out
+	stop_browser
+	stop_proxy
+	stop_broker
+}
+
 # The page is on another port than the proxy. The browser retries every three seconds, so it meets the outage several times.
 followers_get_each_record_once_across_an_outage_of_10_s() {
 	choose_own_address
@@ -89,6 +118,8 @@ check behind_proxy the_trial_lists_the_topics
 check behind_proxy a_post_of_15_mb_is_stored_over_http_2
 check behind_proxy a_topic_for_local_readers_stays_closed 'allow_read = 127.0.0.1'
 check behind_proxy an_append_fails_while_the_broker_is_away
+check behind_proxy until_is_refused_over_http_1_0
 need_followers
+check the_page_follows_from_another_origin
 check followers_get_each_record_once_across_an_outage_of_10_s
 finish

@@ -1,0 +1,158 @@
+#!/bin/bash
+# curl and pandas read a whole topic of eight partitions with until=now. A record begins with its partition's number.
+set -u
+# shellcheck source=tests/clients/common.sh
+. "$(dirname "$0")/common.sh"
+# shellcheck source=tests/clients/nginx-recipe.sh
+. "$here/nginx-recipe.sh"
+partitions=8
+worker_count=2
+others=()	# the processes besides the broker
+
+# Each reader takes a URL, writes the file "headers", and takes the body when the file "go" exists.
+read_with_curl() {
+	curl -fsS -m 300 -u ann:secret -D headers "$@" | { await slowly test -e go; cat; }
+}
+
+curl_http_1() {
+	read_with_curl --http1.1 "$1"
+}
+
+curl_http_2() {
+	read_with_curl --http2 "$1"
+}
+
+pandas_json() {
+	PYTHONPATH=$tools/pandas timeout 300 python3 "$here/dataframe.py" "$1" "Basic $(printf ann:secret | base64)"
+}
+
+pandas_lines() {
+	pandas_json "$1&framing=jsonl"
+}
+
+# fill_topic TOPIC FORMAT: 32 MB, which is more than the sockets on the way can hold.
+fill_topic() {
+	local partition
+	for partition in {0..7}; do
+		seq -f "${2/P/$partition}" 4000 | logbroker produce -p "$partition" "$1"
+	done
+}
+
+# Appends to all partitions in turn until the file "stop" exists.
+keep_writing() {
+	local round
+	for ((round = 0; ; round++)); do
+		[ ! -e stop ] || return 0
+		seq -f "$((round % 8)) round $round %g" 10 | logbroker produce -p $((round % 8)) events
+		echo $round >>rounds
+	done
+}
+
+by_partition() {
+	sort -s -n -k 1,1 "$@"
+}
+
+# begin_reading READER BASE_URL: returns in mid-answer.
+begin_reading() {
+	"$1" "$2/topics/events/records?until=now" >body 2>reader.err &
+	reader=$!
+	await slowly grep -qsi '^stream-next-offset:' headers
+}
+
+stop_others() {
+	local process
+	for process in "${others[@]}"; do
+		kill "$process"
+		wait "$process"
+	done
+}
+
+# choose_route direct|nginx: sets $base.
+choose_route() {
+	base=http://$gateway
+	[ "$1" = nginx ] || return 0
+	make_certificate
+	start_proxy
+	others+=("$nginx")
+	base=$proxy
+}
+
+# gets_each_record_up_to_the_position READER ROUTE
+gets_each_record_up_to_the_position() {
+	local writer position
+	choose_own_address
+	start_gateway
+	choose_route "$2"
+	fill_topic events 'P %0998g'
+	: >rounds
+	keep_writing &
+	writer=$!
+	await has_lines 8 rounds
+	begin_reading "$1" "$base"
+	await has_lines $(($(wc -l <rounds) + 9)) rounds
+	touch go
+	wait "$reader"
+	touch stop
+	wait $writer
+	position=$(tr -d '\r' <headers | sed -n 's/^stream-next-offset: //Ip')
+	curl -fsS -m 120 "http://$gateway/topics/events/records?offset=$position&until=now" >rest
+	has_lines $((32000 + 80)) body
+	has_lines 80 rest
+	cmp <(by_partition body rest) <(logbroker consume events | by_partition)
+	stop_others
+	stop_broker
+}
+
+pandas_reads_a_json_topic_as_rows() {
+	start_gateway
+	fill_topic json '{"payload":"P %098g"}'
+	touch go
+	pandas_json "http://$gateway/topics/json/records?until=now" >body
+	cmp <(by_partition body) <(logbroker consume json | cut -d '"' -f 4 | by_partition)
+	stop_broker
+}
+
+start_supervised() {
+	start_gateway
+}
+
+# The gateway outlives the broker, as on another machine. It waits for the broker until its request_timeout.
+start_alone() {
+	start_gateway
+	stop_broker
+	sed '/^\[broker]/a request_timeout = 5s' broker.ini >alone.ini
+	gateway=off start_gateway
+	loggateway -f alone.ini -b "$LOGBROKER_ADDR" 2>alone.err &
+	others+=($!)
+	await grep -qs '^ready:' alone.err
+	gateway=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' alone.err)
+}
+
+# fails_when_the_broker_is_killed READER ROUTE supervised|alone
+fails_when_the_broker_is_killed() {
+	choose_own_address
+	"start_$3"
+	choose_route "$2"
+	fill_topic events 'P %0998g'
+	begin_reading "$1" "$base"
+	[ "$1" != curl_http_2 ] || grep -q '^HTTP/2 200' headers
+	kill_broker
+	touch go
+	if wait "$reader"; then
+		echo "$1 succeeded with $(wc -l <body) records"
+		return 1
+	fi
+	grep -qE '^curl: \((18|56|92)\)|IncompleteRead|ConnectionResetError' reader.err
+	stop_others
+}
+
+install_once debian "$here/debian.list"
+install_once pandas "$here/pandas.txt"
+check pandas_reads_a_json_topic_as_rows
+for way in 'curl_http_1 direct' 'pandas_lines direct' 'curl_http_1 nginx' 'curl_http_2 nginx' 'pandas_lines nginx'; do
+	read -r client route <<<"$way"
+	check gets_each_record_up_to_the_position "$client" "$route"
+	check fails_when_the_broker_is_killed "$client" "$route" supervised
+	check fails_when_the_broker_is_killed "$client" "$route" alone
+done
+finish

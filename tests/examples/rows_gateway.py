@@ -1,0 +1,118 @@
+"""The programs and recipes of loggateway(8)."""
+
+import re
+from dataclasses import dataclass, replace
+
+from case import Case, Failure
+from manual import Display, File, Session
+from roles import Counter, Follower, OneShot, Writer
+from table import ENDS, REPEATS, REPORTS, SURVIVES, Row, expect
+from verdict import Observed
+
+PAGE = "loggateway.8"
+BROWSERS = {"chromium": "chromium", "firefox": "firefox-esr"}
+ORIGIN = "[gateway]\nallow_origin = http://localhost:3000"
+UNPACK = 'bash "$TOP/tests/clients/unpack.sh"'
+UNPACKED = '"$TOP"/build/clients/debian/usr'
+NGINX_CONF = """daemon off; master_process off; user root; pid nginx.pid; error_log stderr;
+events {}
+http {
+    access_log off;
+    client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; uwsgi_temp_path temp; scgi_temp_path temp;
+    include site.conf;
+}
+"""
+# Like Caddy and HAProxy, and unlike the recipe, this proxy answers every request with 502 while the gateway is away.
+PLAIN_PROXY = "server { listen 8080; location / { proxy_pass http://127.0.0.1:9094; proxy_set_header Host localhost; } }"
+SYSLOG_NG = f"""libraries=({UNPACKED}/lib/*/)
+LD_LIBRARY_PATH=$(IFS=:; echo "${{libraries[*]}}") exec {UNPACKED}/sbin/syslog-ng --foreground --stderr --no-caps \
+    --module-path={UNPACKED}/modules --cfgfile="$PWD/syslog-ng.conf" --persist-file="$PWD/persist" --pidfile="$PWD/pid" \
+    --control="$PWD/control"
+"""
+
+
+@dataclass(kw_only=True)
+class Page(Follower):
+    """The page reports removed records between the others. It must give their number."""
+
+    from_now: bool = True
+
+    def finish(self, case: Case) -> Observed:
+        seen = super().finish(case)
+        counts = [int(count) for count in re.findall(rb"Retention removed (\d+) records", case.stdout())]
+        if sum(counts) != seen.removed:
+            raise Failure(f"retention took {seen.removed} records, but the page reports {counts}")
+        return replace(seen, stderr=seen.stderr + "Retention removed" * len(counts))
+
+
+# A browser is costly, so these two roles take only the mishap that their rows add.
+class ProxiedPage(Page):
+    mishaps = ("calm", "kill")
+
+
+class FetchingBuyer(Counter):
+    mishaps = ("calm", "lost")
+
+
+def start_nginx(case: Case, port: int = 443) -> None:
+    case.serve(f'exec {UNPACKED}/sbin/nginx -p "$PWD" -c nginx.conf -e stderr', port)
+
+
+def list_browser_rows(name: str, program: str) -> list[Row]:
+    page = Row(f"page-{name}", Display(PAGE, "<script"), Page(),
+               expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
+                      retention=REPORTS.saying("Retention removed"), restore=ENDS.saying("Stopped: .*restored")),
+               command=f'exec "$TOP/tests/examples/browser.py" {name} example 3000', needs=(program,), ini=ORIGIN, timeout=20,
+               outage=12)
+    return [
+        page,
+        replace(page, name=f"page-{name}-502", role=ProxiedPage(), results=expect(kill=SURVIVES), edits={":9094": ":8080"},
+                files={"nginx.conf": NGINX_CONF, "site.conf": PLAIN_PROXY}, build=UNPACK,
+                setup=lambda case: start_nginx(case, 8080)),
+        replace(page, name=f"stock-fetch-{name}", source=File("tests/examples/buy.html"), role=FetchingBuyer(buyers=1),
+                results=expect(lost=SURVIVES), topic="stock"),
+    ]
+
+
+def behind_nginx(row: Row) -> Row:
+    """The same row through the recipe, with TLS and a password."""
+    recipe = {"site.conf": Display(PAGE, "proxy_pass"), "certificate.sh": Session(PAGE, "openssl req"),
+              "user.sh": Session(PAGE, "openssl passwd"), "nginx.conf": NGINX_CONF}
+    edits = {"/etc/nginx/": "", "$(hostname)": "localhost", "passwd -6": "passwd -6 secret"}
+    return replace(row, name=f"nginx-{row.name}", files=row.files | recipe, edits=row.edits | edits, setup=start_nginx,
+                   build=f"{UNPACK}; sh certificate.sh; sh user.sh", needs=(*row.needs, "openssl"),
+                   command=f"export {{CURL_CA_BUNDLE,SSL_CERT_FILE}}=logbroker.crt; {row.command}")
+
+
+NGINX_URL = "https://ann:secret@localhost"
+RECORDS_PY = File("client/examples/records.py")
+UNTIL = Row("until", Session(PAGE, "records?until=now"), OneShot(),
+            expect(restart=ENDS, kill=ENDS, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=ENDS, restore=ENDS),
+            needs=("curl",), timeout=5)
+
+ROWS = [
+    *(row for name, program in BROWSERS.items() for row in list_browser_rows(name, program)),
+    Row("stock-python", Display(PAGE, "expect="), Counter(),
+        expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
+        command="python3 example", topic="stock", timeout=10),
+    Row("post", Session(PAGE, "@app.log"), Writer(),
+        expect(restart=ENDS | SURVIVES, kill=ENDS, frozen=ENDS | SURVIVES, slow=SURVIVES, lost=ENDS, full=ENDS),
+        command="cat >app.log; sh example", needs=("curl",), timeout=5),
+    UNTIL,
+    behind_nginx(replace(UNTIL, edits={"localhost:9094/topics": f"{NGINX_URL}/topics"})),
+    behind_nginx(Row("produce", RECORDS_PY, Writer(line="{key}\t{record}\n"),
+                     expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES),
+                     command=f"python3 example produce {NGINX_URL}/topics/events", timeout=40)),
+    behind_nginx(Row("follow", RECORDS_PY, Follower(),
+                     expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, retention=REPORTS, restore=ENDS),
+                     command=f"python3 example follow {NGINX_URL}/topics/events position", timeout=40)),
+    Row("syslog-ng", Display(PAGE, "flow-control"), Writer(into="app.log", endless=True),
+        expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES),
+        edits={"log {": "@version: 3.38\nlog {", "/var/log/": "./", "/var/lib/syslog-ng": "."},
+        file="syslog-ng.conf", command=SYSLOG_NG, build=UNPACK, timeout=10),
+]
+
+EXEMPT = {
+    Display(PAGE, "fetch(url, {method"): "a single call that shows a header",
+    Display(PAGE, "systemctl reload nginx"): "commands that a person types once; tests/clients/nginx.sh runs the trial",
+}
