@@ -56,7 +56,7 @@ def start_again(case: Case) -> None:
 
 
 def calm(case: Case, role: Role) -> None:
-    """No mishap."""
+    """No mishap. It runs only when it is named, and helps with a new row."""
     catch_at_work(case, role)
     case.relay.release()
 

@@ -146,7 +146,8 @@ def choose_cases(rows: list[Row], patterns: list[str], variants: bool) -> list[t
     chosen: set[tuple[str, str]] = set()
     for pattern in patterns or ["*"]:
         rows_wanted, _, wanted = pattern.partition(":")
-        found = {(row.name, mishap) for row, mishap in cases if fnmatch(row.name, rows_wanted or "*") and wanted in ("", mishap)}
+        columns = {wanted} if wanted else MISHAPS.keys() - {"calm"}
+        found = {(row.name, mishap) for row, mishap in cases if fnmatch(row.name, rows_wanted or "*") and mishap in columns}
         if not found:
             sys.exit(f"run.py: no case matches '{pattern}'; --list shows the table")
         chosen |= found

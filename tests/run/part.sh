@@ -224,6 +224,7 @@ part_long() {
 	run restarts env LOGBROKER_TEST_SCALE="${scale:-40}" CK_RUN_CASE=restarts $blackbox/test_lib_follow
 	run campaigns env LOGBROKER_TEST_SCALE="${scale:-5}" $blackbox/test_campaigns
 	run gateway env LOGBROKER_TEST_SCALE="${scale:-12}" build/gcc/tests/gateway/test_load
+	run range env LOGBROKER_TEST_FILE_MB=5000 CK_RUN_CASE=size build/gcc/tests/gateway/test_range
 	announce handover
 	wait $!
 	count handover $? "$logs/handover.log"
