@@ -327,7 +327,7 @@ while read -r _ commit format; do
 	check_release "$commit" "$format" </dev/null >"$scratch/$commit.log" 2>&1 &
 	pids[$commit]=$!
 	commits+=("$commit")
-done < <(grep '^[^#]' "$top/tests/releases")
+done <<<"$(grep '^[^#]' "$top/tests/releases")" # with <(...), bash 5.2 hangs when a later command reuses that process ID
 status=0
 for commit in "${commits[@]}"; do
 	wait "${pids[$commit]}" || status=1

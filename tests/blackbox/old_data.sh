@@ -153,5 +153,5 @@ check_release() {
 
 while read -r _ commit format; do
 	check_release "$commit" "$format" </dev/null
-done < <(grep '^[^#]' "$vectors/../releases")
+done <<<"$(grep '^[^#]' "$vectors/../releases")"
 finish
