@@ -16,6 +16,7 @@ struct options {
 	bool print;		/* -T */
 	bool verbose;		/* -v */
 	bool dev;		/* --dev */
+	bool json;		/* --json */
 	const char *listen, *http, *gateway;	/* its addresses, unchecked; NULL if not given */
 	char *const *topics;	/* its TOPIC[=N] arguments, unchecked; ends with NULL */
 };

@@ -56,7 +56,7 @@ begin_command(const char *input, const char *tool)
 	printf("%s ", quote);
 }
 
-static const char *
+static const struct settings_topic *
 find_first_topic(const struct settings *settings)
 {
 	const struct settings_topic *first = settings->topics;
@@ -64,7 +64,13 @@ find_first_topic(const struct settings *settings)
 	for (int32_t i = 1; i < settings->topic_count; i++)
 		if (settings->topics[i].line < first->line)
 			first = &settings->topics[i];
-	return first->name;
+	return first;
+}
+
+static bool
+holds_json(const struct settings_topic *topic)
+{
+	return strcmp(topic->content_type, "application/json") == 0;
 }
 
 /* Each command names this broker, so that a line pasted alone cannot reach the installed service. */
@@ -72,9 +78,10 @@ static void
 print_commands(const struct settings *settings, const char *address)
 {
 	char path[PATH_MAX];
-	const char *tool = find_tool(path), *topic = find_first_topic(settings), *dashes = topic[0] == '-' ? "-- " : "";
+	const struct settings_topic *first = find_first_topic(settings);
+	const char *tool = find_tool(path), *topic = first->name, *dashes = topic[0] == '-' ? "-- " : "";
 
-	begin_command("echo hello | ", tool);
+	begin_command(holds_json(first) ? "echo '{\"hello\":1}' | " : "echo hello | ", tool);
 	printf("-b %s produce %s%s\n", address, dashes, topic);
 	begin_command("", tool);
 	printf("-b %s consume %s%s\n", address, dashes, topic);
@@ -84,12 +91,13 @@ print_commands(const struct settings *settings, const char *address)
 	printf("--control %s status\n", settings->control);
 }
 
-/* Without a key, an append may go to any partition, so both commands name one. */
 static void
-print_curl(const char *topic, const char *gateway)
+print_curl(const struct settings_topic *topic, const char *gateway)
 {
-	printf("\nOr over HTTP:\n\n  curl --data-binary 'hello over HTTP' http://%s/topics/%s/0\n", gateway, topic);
-	printf("  curl http://%s/topics/%s/0\n", gateway, topic);
+	const char *body = holds_json(topic) ? "[{\"hello\":2},{\"hello\":3}]" : "hello over HTTP";
+
+	printf("\nOr over HTTP:\n\n  curl --data-binary '%s' http://%s/topics/%s\n", body, gateway, topic->name);
+	printf("  curl -f 'http://%s/topics/%s/records?until=now'\n", gateway, topic->name);
 }
 
 void

@@ -75,6 +75,7 @@ tab_completes_in() {
 		logbroker -b unix:/nonexistent tail or|
 		logbroker produce -k "\$(touch ran)" or|ders
 		logsupervisor --d|ev
+		logsupervisor --dev --j|son
 		logsupervisor -tf my|\\ file
 		logsupervisor --dev my|
 	END

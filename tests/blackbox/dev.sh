@@ -68,6 +68,28 @@ the_curl_commands_work() {
 	stop_broker
 }
 
+# The records fill both partitions, and more than one plain answer.
+the_printed_read_gets_the_whole_topic() {
+	start_dev a orders=2
+	sh -ec "$(grep '^  export' a.out); seq -f %0100g 25000 | tee sent | logbroker produce orders"
+	no_proxy='*' sh -ec "$(grep '^  curl.*/records' a.out)" 2>curl.err | sort | cmp - sent
+	stop_broker
+}
+
+the_commands_for_a_json_topic_store_and_return_json() {
+	start_dev a --json
+	sh -ec "$(grep '^  echo' a.out)"
+	[ "$(no_proxy='*' sh -ec "$(grep '^  curl' a.out)" 2>curl.err | tr -d '\n')" = '[{"hello":1},{"hello":2},{"hello":3}]' ]
+	stop_broker
+}
+
+json_applies_to_every_topic() {
+	start_dev a --json orders clicks=2
+	no_proxy='*' curl -fsSI "$(sed -n 's/^gateway: address=//p' a.err)"/topics/{orders,clicks}/records >headers
+	[ "$(grep -c '^Content-Type: application/json' headers)" = 2 ]
+	stop_broker
+}
+
 # Sets $host to a loopback address that no other test uses.
 choose_host() {
 	host=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256))
@@ -80,7 +102,7 @@ the_first_commands_of_the_readme_work() {
 	TMPDIR=. sh -c "exec $(head -n 1 commands)" >a.out 2>a.err &
 	broker=$!
 	await grep -qs '^Ctrl-C' a.out
-	[ "$(no_proxy='*' sh -ec "$(tail -n +2 commands)" 2>curl.err | xargs)" = 'hello world' ]
+	[ "$(no_proxy='*' sh -ec "$(tail -n +2 commands)" 2>curl.err | xargs)" = 'hello world hello world' ]
 	stop_broker
 }
 
@@ -149,11 +171,11 @@ has_two_workers() {
 	[ "$(list_workers | wc -l)" = 2 ]
 }
 
-addresses_need_dev() {
+option_needs_dev() {
 	local status=0
-	logsupervisor --listen 127.0.0.1:0 -f missing.ini 2>a.err || status=$?
+	logsupervisor "$1" -f missing.ini 2>a.err || status=$?
 	[ $status = 64 ]
-	grep -q 'need --dev' a.err
+	grep -qE 'needs? --dev' a.err
 }
 
 the_removal_follows_no_link() {
@@ -206,10 +228,16 @@ check commands_work_and_a_signal_removes_the_data HUP "$(printf %0150d 0)" "$(pr
 check commands_work_and_a_signal_removes_the_data TERM $'two\n  lines' -- -x=2
 check two_run_at_once_on_loopback_with_their_own_topics
 check the_page_and_the_exported_variables_work
-[ ! -x "$build/loggateway" ] || check the_curl_commands_work
-[ ! -x "$build/loggateway" ] || check the_first_commands_of_the_readme_work
+if [ -x "$build/loggateway" ]; then
+	check the_curl_commands_work
+	check the_printed_read_gets_the_whole_topic
+	check the_commands_for_a_json_topic_store_and_return_json
+	check json_applies_to_every_topic
+	check the_first_commands_of_the_readme_work
+fi
 check it_takes_fixed_addresses
-check addresses_need_dev
+check option_needs_dev --listen=127.0.0.1:0
+check option_needs_dev --json
 check the_removal_follows_no_link
 check a_normal_user_runs_it_from_a_prefix_with_odd_characters
 check closing_the_terminal_removes_the_data
