@@ -1,19 +1,138 @@
 #!/bin/bash
-# The Python programs of logbroker-tutorial(7) as printed, apart from the ports.
+# PROGRAMS of logbroker-tutorial(7) as printed, apart from ports and paths. tests/examples runs the same programs through mishaps.
 # shellcheck disable=SC2317 # check calls the functions
 set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 page=logbroker-tutorial.7
 
-the_page_names_the_tested_package() {
-	grep -qF "pip install $(grep '^booblik==' "$here/requirements.txt") " "$top/man/$page"
+# print_program TEXT: the page's example, with the topics of start_gateway.
+print_program() {
+	print_example "$1" $page | sed 's/orders/events/; s/clicks/json/'
+}
+
+start_with_records_py() {
+	cp "$top/client/examples/records.py" .
+	partitions=2 start_gateway
+}
+
+# The page's two producers send the same records and keys.
+topic_has_the_orders_by_key() {
+	logbroker consume -o jsonl events | sort >stored
+	[ "$(wc -l <stored)" = 1000 ]
+	seq 0 999 | awk '{ print $1 % 10 ":order " $1 }' | logbroker produce --key-delim : binary
+	logbroker consume -o jsonl binary | sed 's/"binary"/"events"/' | sort | cmp - stored
+}
+
+the_commands_produce_and_follow() {
+	start_with_records_py
+	print_program 'records.py produce' | sed 's/^\$ //; $s/^/exec /' >commands
+	sh -e commands >followed 2>python.err &
+	await grep -qsP '^\d\t0\treturned$' followed
+	await test -s shipping.pos
+	kill $!
+	stop_broker
+}
+
+the_producer_stores_all_and_the_follower_resumes() {
+	start_with_records_py
+	print_program 'import Producer' >producer.py
+	print_program 'import follow' >follower.py
+	timeout 120 python3 producer.py
+	topic_has_the_orders_by_key
+	python3 follower.py >first 2>python.err &
+	await test -s audit.pos
+	kill $!
+	wait $! || :
+	echo new | logbroker produce events
+	python3 follower.py >second 2>python.err &
+	await grep -qs "b'new'$" second
+	await eval "cat first second | has_lines 1001 /dev/stdin"
+	kill $!
+	sed "s/.*b'//; s/'$//" first second | sort | cmp - <(logbroker consume events | sort)
+	stop_broker
+}
+
+the_pipe_stores_all() {
+	partitions=2 start_gateway
+	print_program os.popen >pipe.py
+	timeout 120 python3 pipe.py
+	topic_has_the_orders_by_key
+	stop_broker
+}
+
+# This tool reads all of its input first, so only its status shows the failure.
+the_pipe_fails_when_the_tool_fails() {
+	local status=0
+	printf '#!/bin/sh\ncat >/dev/null\nexit 4\n' >logbroker
+	chmod +x logbroker
+	LOGBROKER_ADDR=unused gateway=unused print_program os.popen >pipe.py
+	PATH=$PWD:$PATH python3 pipe.py 2>python.err || status=$?
+	[ $status = 1 ]
+	grep -q 'may be missing' python.err
+}
+
+pandas_loads_more_than_one_plain_answer_holds() {
+	partitions=4 start_gateway
+	seq -f '{"n":%g,"text":"a line that is long enough to fill several answers"}' 50000 | logbroker produce json
+	{ print_program read_json; echo 'assert sorted(table["n"]) == list(range(1, 50001))'; } >load.py
+	PYTHONPATH=$tools/pandas timeout 120 python3 load.py
+	stop_broker
+}
+
+# write_test BODY: a program that uses the fixture.
+write_test() {
+	mkdir tmp
+	LOGBROKER_ADDR=unused gateway=unused print_example contextmanager $page | sed "s|/usr/sbin/|$build/|" >test.py
+	printf 'import os\nfrom urllib.request import urlopen\nwith topic() as url:\n    %s\n' "$1" >>test.py
+}
+
+# The broker removes its directory last.
+the_broker_has_stopped() {
+	[ -z "$(ls tmp)" ]
+}
+
+the_fixture_yields_a_json_topic() {
+	write_test 'urlopen(url, b"[1,2]"); print(urlopen(url).read().decode().replace("\n", ""))'
+	TMPDIR=tmp no_proxy='*' timeout 120 python3 test.py >printed 2>python.err
+	grep -qxF '[1,2]' printed
+	the_broker_has_stopped
+}
+
+# the_fixture_stops_the_broker_after STATEMENT STATUS
+the_fixture_stops_the_broker_after() {
+	local status=0
+	write_test "print(os.listdir('tmp'), flush=True); $1"
+	{ TMPDIR=tmp timeout 120 python3 test.py >printed || status=$?; } 2>python.err
+	[ $status = "$2" ]
+	grep -q "^\['logbroker-dev" printed
+	await the_broker_has_stopped
+}
+
+the_fixture_shows_why_the_broker_did_not_start() {
+	local status=0
+	write_test pass
+	TMPDIR=missing timeout 120 python3 test.py 2>python.err || status=$?
+	[ $status = 1 ]
+	grep -q 'set TMPDIR' python.err
+}
+
+the_page_names_the_tested_version_of_booblik() {
+	grep -qF "Python client $(sed -n 's/^booblik==//p' "$here/requirements.txt");" "$top/man/$page"
 }
 
 booblik_appends_and_follows() {
 	start_gateway
 	echo old | logbroker produce events
-	print_example 'from booblik' $page >follow.py
+	cat >follow.py <<-END
+	from booblik import AckPolicy, Connection
+	with Connection.connect("$LOGBROKER_ADDR") as broker:
+	    broker.produce("events", 0, [b"one", b"two"], AckPolicy.FORCED)
+	    consumer = broker.consumer("events", 0, broker.metadata("events")["events"][0].log_start_offset)
+	    while True:
+	        for record in consumer.poll():
+	            print(record.decode(), flush=True)
+	END
 	PYTHONPATH=$tools/python python3 follow.py >followed 2>python.err &
 	await grep -qsx two followed
 	echo new | logbroker produce events
@@ -24,18 +143,17 @@ booblik_appends_and_follows() {
 	stop_broker
 }
 
-python_reads_the_last_five_minutes_over_several_answers() {
-	start_gateway
-	print_example since=5m $page >recent.py
-	timeout 120 python3 recent.py | cmp - /dev/null
-	seq -f %0100g 25000 >lines
-	logbroker produce events <lines
-	timeout 120 python3 recent.py | cmp - lines
-	stop_broker
-}
-
 install_once python "$here/requirements.txt"
-check the_page_names_the_tested_package
+install_once pandas "$here/pandas.txt"
+check the_commands_produce_and_follow
+check the_producer_stores_all_and_the_follower_resumes
+check the_pipe_stores_all
+check the_pipe_fails_when_the_tool_fails
+check pandas_loads_more_than_one_plain_answer_holds
+check the_fixture_yields_a_json_topic
+check the_fixture_stops_the_broker_after 'assert False' 1
+check the_fixture_stops_the_broker_after 'os.kill(os.getpid(), 9)' 137
+check the_fixture_shows_why_the_broker_did_not_start
+check the_page_names_the_tested_version_of_booblik
 check booblik_appends_and_follows
-check python_reads_the_last_five_minutes_over_several_answers
 finish

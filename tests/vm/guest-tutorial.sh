@@ -3,7 +3,7 @@
 
 # Prints the commands, each with its prompt, and the output that the page shows for them.
 print_first_steps() {
-	sed -n '/^\.Sh FIRST STEPS/,/^\.Sh OTHER/{ /^\.Bd/,/^\.Ed/{ /^\./!p } }' logbroker-tutorial.7 |
+	sed -n '/^\.Sh FIRST STEPS/,/^\.Sh PROGRAMS/{ /^\.Bd/,/^\.Ed/{ /^\./!p } }' logbroker-tutorial.7 |
 	    sed "s/\\\\(aq/'/g; s/\\\\(ha/^/g; s/\\\\e/\\\\/g"
 }
 
