@@ -77,7 +77,7 @@ the_page_follows_from_another_origin() {
 	run_in_page <<-END
 	new MutationObserver(changes => changes.filter(change => change.target.id && change.addedNodes.length > 0)
 	    .forEach(change => console.log(change.addedNodes[0].data + "\n"))).observe(document, {childList: true, subtree: true});
-	</script>$(print_example '<script' | sed "s|http://localhost:[0-9]*|$proxy|; /await fetch/s/);/, {credentials: 'include'});/")<script>
+	</script>$(print_example '<script' | sed "s|http://localhost:[0-9]*|$proxy|; s/signal:/credentials: 'include', &/")<script>
 	END
 	await slowly grep -qx Following chromium.out
 	stop_broker

@@ -45,7 +45,11 @@ class Page(Follower):
         return replace(seen, stderr=seen.stderr + "Retention removed" * len(counts))
 
 
-# A browser is costly, so these two roles take only the mishap that their rows add.
+# A browser is costly, so these roles take only the mishaps that their rows add.
+class FirefoxPage(Page):
+    mishaps = ("calm", "kill", "restore")
+
+
 class ProxiedPage(Page):
     mishaps = ("calm", "kill")
 
@@ -62,15 +66,17 @@ def list_browser_rows(name: str, program: str) -> list[Row]:
     page = Row(f"page-{name}", Display(PAGE, "<script"), Page(),
                expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
                       retention=REPORTS.saying("Retention removed"), restore=ENDS.saying("Stopped: .*restored")),
-               command=f'exec "$TOP/tests/examples/browser.py" {name} example 3000', needs=(program,), ini=ORIGIN, timeout=20,
-               outage=12)
+               command=f'exec "$TOP/tests/examples/browser.py" {name} example 3000', needs=(program,), ini=ORIGIN, outage=12,
+               edits={"120000": "25000"}, timeout=25)
+    if name == "firefox":
+        page = replace(page, role=FirefoxPage(), results=expect(kill=SURVIVES, restore=page.results["restore"]))
     return [
         page,
-        replace(page, name=f"page-{name}-502", role=ProxiedPage(), results=expect(kill=SURVIVES), edits={":9094": ":8080"},
-                files={"nginx.conf": NGINX_CONF, "site.conf": PLAIN_PROXY}, build=UNPACK,
-                setup=lambda case: start_nginx(case, 8080)),
+        replace(page, name=f"page-{name}-502", role=ProxiedPage(), results=expect(kill=SURVIVES),
+                edits=page.edits | {":9094": ":8080"}, files={"nginx.conf": NGINX_CONF, "site.conf": PLAIN_PROXY},
+                build=UNPACK, setup=lambda case: start_nginx(case, 8080)),
         replace(page, name=f"stock-fetch-{name}", source=File("tests/examples/buy.html"), role=FetchingBuyer(buyers=1),
-                results=expect(lost=SURVIVES), topic="stock"),
+                results=expect(lost=SURVIVES), topic="stock", edits={}, timeout=10),
     ]
 
 
@@ -95,7 +101,7 @@ ROWS = [
     Row("stock-python", Display(PAGE, "expect="), Counter(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
         command="python3 example", topic="stock", timeout=10),
-    Row("post", Session(PAGE, "@app.log"), Writer(),
+    Row("post", Session(PAGE, "@app.log"), Writer(records=200),
         expect(restart=ENDS | SURVIVES, kill=ENDS, frozen=ENDS | SURVIVES, slow=SURVIVES, lost=ENDS, full=ENDS),
         command="cat >app.log; sh example", needs=("curl",), timeout=5),
     UNTIL,
