@@ -199,7 +199,7 @@ def main() -> int:
     if options.inside:
         return run_inside(options.inside)
     families = load_families()
-    guards = options.cases == ["guard"]
+    guards = options.cases in ([], ["guard"])
     rows = [row for family in families for row in family.ROWS]
     cases = [] if options.cases == ["guard"] else choose_cases(rows, options.cases, options.variants)
     if options.list:
