@@ -87,6 +87,29 @@ row_topic_get() {
 	done
 }
 
+# get_until_now: one answer, read by curl.
+get_until_now() {
+	need curl
+	timed curl -fsS --noproxy '*' "127.0.0.1:$port/topics/t/records?until=now"
+}
+
+compare_until() {
+	fill 5000000
+	alternate 'timed logbroker consume t' get_until_now
+	awk '$2 == "elapsed_us" { print $1, "records_per_s", 5000000 * 1e6 / $3 }' samples >rates && mv rates samples
+}
+
+row_until() {
+	local partitions
+	for partitions in 1 8; do
+		with_gateway $partitions compare_until
+		title "reads 5 M cached records of 100 B from $partitions partitions, as lines to /dev/null"
+		figure records_per_s Mrec/s 1e6
+		show 1 'logbroker consume'
+		show 2 'curl, until=now' 1 '>=0.5x'
+	done
+}
+
 # watch_topic FOLLOWERS: the partitions have records, so that the positions have fingerprints.
 watch_topic() {
 	fill 16000
