@@ -632,21 +632,29 @@ put_text(struct wire_bytes *to, const char *text)
 	wire_put(to, text, strlen(text));
 }
 
+/* Returns the entry whose text begins `line`, or NULL. */
+static const struct stand_in *
+find_stand_in(const struct stand_in *table, const char *line)
+{
+	for (; table->told != NULL; table++)
+		if (strncmp(line, table->told, strlen(table->told)) == 0)
+			return table;
+	return NULL;
+}
+
 /* A line of the page: without the prompt and the escapes of mdoc, with stand-ins. */
 static void
 put_line(struct wire_bytes *to, const char *line, const struct stand_in *stand_ins)
 {
-	const struct stand_in *s;
+	static const struct stand_in escapes[] = { { "\\&", "" }, { "\\e", "\\" }, { "\\(aq", "'" }, { NULL, NULL } };
 
 	line += strncmp(line, "$ ", 2) == 0 ? 2 : 0;
 	while (*line != '\0') {
-		for (s = stand_ins; s->told != NULL && strncmp(line, s->told, strlen(s->told)) != 0; s++)
-			;
-		if (s->told != NULL) {
+		const struct stand_in *s = find_stand_in(*line == '\\' ? escapes : stand_ins, line);
+
+		if (s != NULL) {
 			put_text(to, s->real);
 			line += strlen(s->told);
-		} else if (strncmp(line, "\\&", 2) == 0) {
-			line += 2;
 		} else {
 			wire_put(to, line++, 1);
 		}
