@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "tests/gateway/topic_kit.h"
 #include "tests/kit/admin.h"
 #include "tests/kit/clockhold.h"
@@ -103,6 +104,28 @@ START_TEST(a_time_ends_the_range_and_the_position_never_goes_back)
 	memcpy(last, position, sizeof(last));
 	ck_assert_str_eq(read_further(format_text("until=@%lld", (long long)between), 200), "");
 	ck_assert_str_eq(position, last);
+	end_test();
+}
+END_TEST
+
+static bool
+has_passed_ms(void *moment_ms)
+{
+	return clock_wall_ms() > *(int64_t *)moment_ms;
+}
+
+/* The broker knows the time of a record only roughly. In doubt, the range includes it. */
+START_TEST(a_record_from_just_before_the_time_is_included)
+{
+	start_filled(&three);
+	for (int i = 0; i < 5; i++) {
+		int64_t until_ms;
+
+		append_text(1, "b");
+		until_ms = clock_wall_ms();
+		ck_assert(broker_wait(has_passed_ms, &until_ms, WIRE_DEADLINE_MS));
+		ck_assert_str_eq(expect_request(format_text("GET /topics/t/1?offset=%d&until=%lld", i, (long long)until_ms), 200), "b\n");
+	}
 	end_test();
 }
 END_TEST
@@ -326,6 +349,7 @@ main(void)
 	tcase_add_test(range, an_array_spans_the_partitions_and_the_connection_stays);
 	tcase_add_test(range, a_broker_ini_that_ignores_the_names_still_does);
 	tcase_add_test(range, a_time_ends_the_range_and_the_position_never_goes_back);
+	tcase_add_test(range, a_record_from_just_before_the_time_is_included);
 	tcase_add_test(range, the_position_of_a_range_notices_a_different_log);
 	tcase_add_test(range, a_closed_partition_gives_503);
 	tcase_add_test(range, a_range_outlasts_its_readers_pause_and_leaves_out_later_records);
