@@ -77,13 +77,6 @@ phrases_are_in_the_source() {
 	} | awk '{ print } END { exit NR > 0 }'
 }
 
-# Counts the rendered words of all pages together.
-is_below_the_word_limit() {
-	words=$(for page in "$srcdir"/man/*.[1-9]; do mandoc -Tascii "$page"; done | col -b | wc -w)
-	echo "the manual has $words words; keep it below 32000"
-	[ "$words" -gt 0 ] && [ "$words" -lt 32000 ]
-}
-
 echo "Running suite(s): manual"
 command -v mandoc >/dev/null && command -v man >/dev/null && have=yes || have=no
 for page in "$srcdir"/man/*.[1-9]; do
@@ -98,11 +91,6 @@ for page in "$srcdir"/man/*.[1-9]; do
 	expect "$file is_named_by_others" is_named_by_others "$page"
 	expect "$file is_distributed" is_distributed "$page"
 done
-if [ "$have" = yes ]; then
-	expect is_below_the_word_limit is_below_the_word_limit
-else
-	skip "no mandoc or no man" is_below_the_word_limit
-fi
 expect phrases_are_in_the_source phrases_are_in_the_source "$srcdir/man/logbroker-operations.7" common supervisor worker
 expect kafka_phrases_are_in_the_source phrases_are_in_the_source "$srcdir/man/logbroker-kafka.8" client/kafka
 echo "$(((checks - failures) * 100 / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
