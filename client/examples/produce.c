@@ -7,7 +7,8 @@
  *   cc produce.c $(pkg-config --cflags --libs liblogbroker) -o produce
  *   ./produce 127.0.0.1:9092 orders <orders.txt
  *
- * It stops reading when a record fails. Exit code 1: not all of it was acknowledged. Blank lines are passed over: there are no empty records.
+ * It stops reading when a record fails. Exit code 1: not all of it was acknowledged.
+ * Blank lines are passed over: there are no empty records.
  */
 #include <errno.h>
 #include <poll.h>
