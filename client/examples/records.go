@@ -398,17 +398,20 @@ func printRecords(records []Record) error {
 	if err := output.Flush(); err != nil {
 		return err
 	}
-	info, err := os.Stdout.Stat()
-	if err == nil && info.Mode().IsRegular() { // the records must reach the disk before their position
-		return os.Stdout.Sync()
+	if info, err := os.Stdout.Stat(); err != nil || !info.Mode().IsRegular() {
+		return err
 	}
-	// Go replaces a closed descriptor with a readable /dev/null.
+	return os.Stdout.Sync() // the records must reach the disk before their position
+}
+
+// Newer versions of Go replace a closed descriptor with a readable /dev/null.
+func isClosed(output *os.File) bool {
+	info, err := output.Stat()
 	if null, _ := os.Stat(os.DevNull); os.SameFile(info, null) {
-		if _, err := os.Stdout.Read(make([]byte, 1)); err == io.EOF {
-			return errors.New("standard output is closed")
-		}
+		_, err = output.Read(make([]byte, 1))
+		return err == io.EOF
 	}
-	return err
+	return err != nil
 }
 
 func main() {
@@ -420,6 +423,9 @@ func main() {
 	if len(os.Args) == 3 && os.Args[1] == "produce" {
 		err = produce(signalled, os.Args[2])
 	} else if len(os.Args) == 4 && os.Args[1] == "follow" {
+		if isClosed(os.Stdout) {
+			log.Fatal("standard output is closed")
+		}
 		go func() { log.Fatal(Follow(context.Background(), os.Args[2], os.Args[3], printRecords)) }()
 		<-signalled.Done()
 		err = errors.New("stopped by a signal")

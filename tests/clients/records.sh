@@ -265,7 +265,8 @@ a_producer_outlasts_the_faults_of_a_proxy() {
 	make_lines 1 20000 | tee input | "${impatient[@]}" produce "$proxy" 2>records.err
 	logbroker produce --key-delim $'\t' binary input
 	cmp <(list_first_copies events) <(list_first_copies binary)
-	has_lines 6 proxy.out
+	has_lines 7 proxy.out
+	grep -qx reset proxy.out
 	has_records 20001
 	stop_proxy
 }
@@ -284,7 +285,7 @@ the_position_is_not_saved_if_the_output_fails() {
 	make_lines 1 2000 | logbroker produce events/0
 	expect_failure 'space' "${records[@]}" follow "$url" position >/dev/full
 	expect_failure 'pipe' "${records[@]}" follow "$url" position > >(:)
-	expect_failure 'closed|descriptor' bash -c 'exec "$@" >&-' - "${records[@]}" follow "$url" position
+	expect_failure 'closed|descriptor|stdout' bash -c 'exec "$@" >&-' - "${records[@]}" follow "$url" position
 	expect_failure 'large' bash -c 'trap "" XFSZ; ulimit -f 200; exec "$@" >followed' - "${records[@]}" follow "$url" position
 	[ ! -e position ]
 }

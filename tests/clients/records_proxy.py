@@ -2,7 +2,7 @@
 
 502, 504 or another number: answers with this status.
 head, body: forwards the request, and cuts the answer after Stream-Next-Offset or before its last line.
-late: never answers, and forwards the request after two later ones.
+late: never answers, and forwards the request after two later ones. Prints "reset" if the client discards what it has not sent.
 """
 import http.server
 import re
@@ -33,7 +33,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.send_error(int(fault))
         elif fault == "late":
             self.late += [b"", request]
-            self.rfile.read()
+            try:
+                self.rfile.read()
+            except ConnectionResetError:
+                print("reset", flush=True)
         else:
             answer = forward(request)
             if self.late and (delayed := self.late.pop(0)):
