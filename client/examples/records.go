@@ -96,6 +96,7 @@ func (t *topic) request(ctx context.Context, method, suffix string, body []byte)
 			if answer.StatusCode == 204 || answer.StatusCode == 200 && method == "GET" {
 				return answer, content, nil
 			}
+			content, _, _ = bytes.Cut(content, []byte("; nothing was"))
 			err = fmt.Errorf("%d %.500s", answer.StatusCode, bytes.Join(bytes.Fields(content), []byte(" ")))
 			if !temporary[answer.StatusCode] {
 				return nil, nil, fmt.Errorf("%s: %w", t.name, err)
@@ -141,15 +142,17 @@ func ChoosePartition(key []byte, partitions int) int {
 // A batch has a body for each partition. Its channels report its progress.
 type batch struct {
 	bodies               map[int][]byte
-	size                 int
+	size, count          int
 	hurry, taken, stored chan struct{}
 }
 
 // A Producer sends batches in the background, one at a time, so each key keeps its order. Goroutines may share it.
 // A retry can store a batch twice. If a proxy delays a request, that second copy can follow newer records.
+// Restart it after partitions are added.
 type Producer struct {
 	Done       chan struct{} // closed when the producer has ended; Flush then reports a failure
 	err        error         // why it has ended
+	stored     int           // records
 	topic      *topic
 	cancel     context.CancelFunc
 	queue      chan *batch
@@ -204,7 +207,7 @@ func (p *Producer) Flush() error {
 	last := p.last
 	p.mutex.Unlock()
 	if last != nil && !p.await(last, last.stored) {
-		return fmt.Errorf("%w; some records are not acknowledged", p.err)
+		return p.err
 	}
 	return nil
 }
@@ -222,7 +225,7 @@ func (p *Producer) add(partition int, record []byte) *batch {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
 	if p.open == nil {
-		p.open = &batch{map[int][]byte{}, 0, make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
+		p.open = &batch{map[int][]byte{}, 0, 0, make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
 		p.last = p.open
 		p.queue <- p.open
 	} else if p.open.size+4+len(record) > bufferBytes {
@@ -230,6 +233,7 @@ func (p *Producer) add(partition int, record []byte) *batch {
 	}
 	p.open.bodies[partition] = append(binary.BigEndian.AppendUint32(p.open.bodies[partition], uint32(len(record))), record...)
 	p.open.size += 4 + len(record)
+	p.open.count++
 	return nil
 }
 
@@ -262,9 +266,10 @@ func (p *Producer) store(ctx context.Context, b *batch) error {
 	close(b.taken)
 	for partition, body := range b.bodies { // add &ack=forced to survive a power cut
 		if _, _, err := p.topic.request(ctx, "POST", fmt.Sprintf("/%d?framing=len32", partition), body); err != nil {
-			return err
+			return fmt.Errorf("%w; the first %d records are stored, and later ones may be", err, p.stored)
 		}
 	}
+	p.stored += b.count
 	close(b.stored)
 	return nil
 }
@@ -287,6 +292,10 @@ func Follow(ctx context.Context, address, positionFile string, handle func([]Rec
 	} else if !regexp.MustCompile(`^[!-~]+\n$`).Match(saved) {
 		return fmt.Errorf("%s is empty or damaged; restore it, or remove it to read from the start", positionFile)
 	}
+	if err := os.WriteFile(positionFile+".new", nil, 0o666); err != nil { // fail before any record is handled
+		return err
+	}
+	os.Remove(positionFile + ".new")
 	t, err := openTopic(ctx, address)
 	for position, live, closed := strings.TrimSpace(string(saved)), "", ""; err == nil; {
 		query := "/records?framing=jsonl&on_gap=earliest&offset=" + url.QueryEscape(position) + live
@@ -342,12 +351,22 @@ func savePosition(path, position string) error {
 
 // The rest is the command. As in logbroker(1), a lone newline stands for an empty record.
 
-func sendLines(p *Producer) error {
+var errSignal = errors.New("stopped by a signal")
+
+func sendLines(signalled context.Context, p *Producer) error {
 	input := bufio.NewReaderSize(os.Stdin, recordBytes-1)
 	for number := 1; ; number++ {
 		line, err := input.ReadSlice('\n')
+		if number == 1 {
+			line = bytes.TrimPrefix(line, []byte("\uFEFF"))
+		}
+		if err == io.EOF { // Ctrl-C ends the writer too, perhaps within a line, and its signal may come later
+			time.Sleep(2 * lingerTime)
+		}
 		key, record, hasTab := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte("\t"))
-		if err == bufio.ErrBufferFull || len(line) > 0 && !hasTab {
+		if signalled.Err() != nil {
+			return errSignal
+		} else if err == bufio.ErrBufferFull || len(line) > 0 && !hasTab {
 			return fmt.Errorf("line %d must be KEY, a tab and RECORD, in less than 8 MiB; the lines before it are stored", number)
 		} else if err != nil && err != io.EOF {
 			return err
@@ -373,13 +392,12 @@ func produce(signalled context.Context, address string) error {
 		return err
 	}
 	result := make(chan error, 1)
-	go func() { result <- sendLines(p) }()
+	go func() { result <- sendLines(signalled, p) }()
 	select {
 	case err = <-result:
 	case <-signalled.Done():
-		err = errors.New("stopped by a signal")
+		err = errSignal
 	case <-p.Done:
-		err = p.err
 	}
 	if failure := p.Close(); failure != nil {
 		return failure
@@ -389,16 +407,17 @@ func produce(signalled context.Context, address string) error {
 
 func printRecords(records []Record) error {
 	output := bufio.NewWriter(os.Stdout)
+	before, err := os.Stdout.Stat()
 	for _, r := range records {
 		if string(r.Data) == "\n" {
 			r.Data = nil
 		}
 		fmt.Fprintf(output, "%d\t%d\t%s\n", r.Partition, r.Offset, r.Data)
 	}
-	if err := output.Flush(); err != nil {
-		return err
-	}
-	if info, err := os.Stdout.Stat(); err != nil || !info.Mode().IsRegular() {
+	if err != nil || !before.Mode().IsRegular() {
+		return output.Flush()
+	} else if err = output.Flush(); err != nil {
+		os.Stdout.Truncate(before.Size()) // leave no half line
 		return err
 	}
 	return os.Stdout.Sync() // the records must reach the disk before their position
@@ -428,7 +447,7 @@ func main() {
 		}
 		go func() { log.Fatal(Follow(context.Background(), os.Args[2], os.Args[3], printRecords)) }()
 		<-signalled.Done()
-		err = errors.New("stopped by a signal")
+		err = errSignal
 	}
 	if errors.Is(err, context.Canceled) {
 		log.Fatal("stopped by a signal; some records are not acknowledged")

@@ -59,7 +59,7 @@ class Topic {
 			} else {
 				this.answered = true;
 				if (answer.status === 204 || (answer.status === 200 && method === "GET")) return answer;
-				problem = `${answer.status} ${answer.body.slice(0, 500).replace(/\s+/g, " ").trim()}`;
+				problem = `${answer.status} ${answer.body.slice(0, 500).replace(/\s+/g, " ").split("; nothing was")[0].trim()}`;
 				if (!TEMPORARY.includes(answer.status)) throw new Error(`${this.name}: ${problem}`);
 			}
 			warn(`${this.name}: ${problem}; retrying`);
@@ -104,7 +104,8 @@ function toBytes(value) {
 }
 
 /** Sends batches one at a time, so each key keeps its order.
- * A retry can store a batch twice. If a proxy delays a request, that second copy can follow newer records. */
+ * A retry can store a batch twice. If a proxy delays a request, that second copy can follow newer records.
+ * Restart it after partitions are added. */
 export class Producer {
 	/** @type {{bodies: Buffer[][], size: number, hurry: () => void} | undefined} the batch that takes more records */
 	#open;
@@ -112,6 +113,7 @@ export class Producer {
 	#room = Promise.resolve(); // when at most two batches are left
 	#previous = Promise.resolve(); // when at most one is left
 	#count = 0; // of the batches that are not acknowledged
+	#acknowledged = 0; // records
 	/** @type {Error | undefined} */
 	#failure;
 
@@ -162,7 +164,10 @@ export class Producer {
 		this.#stored = this.#stored.then(() => lingered).then(async () => {
 			if (this.#open === batch) this.#open = undefined;
 			for (const [partition, records] of Object.entries(batch.bodies)) // add &ack=forced to survive a power cut
-				await this.topic.request("POST", `/${partition}?framing=len32`, Buffer.concat(records));
+				await this.topic.request("POST", `/${partition}?framing=len32`, Buffer.concat(records)).catch((error) => {
+					throw new Error(`${error.message}; the first ${this.#acknowledged} records are stored, and later ones may be`);
+				});
+			this.#acknowledged += batch.bodies.flat().length;
 			this.#count--;
 		});
 		this.#stored.catch((error) => this.#failure || this.onFailure(this.#failure = error));
@@ -177,6 +182,8 @@ export async function* follow(url, positionFile) {
 	const saved = fs.statSync(positionFile, { throwIfNoEntry: false }) ? fs.readFileSync(positionFile, "latin1") : "-1\n";
 	if (!/^[!-~]+\n$/.test(saved))
 		throw new Error(`${positionFile} is empty or damaged; restore it, or remove it to read from the start`);
+	fs.writeFileSync(`${positionFile}.new`, ""); // fail before any record is handled
+	fs.rmSync(`${positionFile}.new`);
 	const topic = new Topic(url);
 	await topic.countPartitions();
 	for (let position = saved.trim(), live = "", closed; ; live = "&live=long-poll") {
@@ -215,30 +222,31 @@ let stop = () => fail(new Error("stopped by a signal"));
 /** @param {string} url */
 async function produce(url) {
 	const producer = await Producer.open(url, fail);
-	const input = fs.fstatSync(0).isDirectory() ? fs.createReadStream("", { fd: 0 }) : process.stdin; // that would look empty
+	if (fs.fstatSync(0).isDirectory()) throw new Error("standard input is a directory");
 	let rest = Buffer.alloc(0), number = 0, stopped = false;
 	stop = () => {
 		stopped = true;
-		input.destroy(new Error("stopped by a signal"));
+		process.stdin.destroy(new Error("stopped by a signal"));
 		setTimeout(fail, STOP_MS, new Error("stopped by a signal; some records are not acknowledged")).unref();
 	};
 	const sendLine = (/** @type {Buffer} */ line) => {
+		if (++number === 1 && line.toString("utf8", 0, 3) === "\uFEFF") line = line.subarray(3);
 		const tab = line.indexOf(9);
-		number++;
 		if (stopped) throw new Error("stopped by a signal");
 		if (tab < 0 || line.length + 1 >= RECORD_BYTES)
 			throw new Error(`line ${number} must be KEY, a tab and RECORD, in less than 8 MiB; the lines before it are stored`);
 		return producer.send(line.subarray(0, tab), tab + 1 < line.length ? line.subarray(tab + 1) : "\n");
 	};
 	try {
-		for await (const chunk of input) {
+		for await (const chunk of process.stdin) {
 			const text = Buffer.concat([rest, chunk]);
 			let start = 0;
 			for (let end; (end = text.indexOf(10, start)) >= 0; start = end + 1) await sendLine(text.subarray(start, end));
 			rest = text.subarray(start);
 			if (rest.length >= RECORD_BYTES) break;
 		}
-		if (rest.length > 0) await sendLine(rest);
+		await sleep(2 * LINGER_MS); // Ctrl-C ends the writer too, perhaps within a line, and its signal may come later
+		if (rest.length > 0 || stopped) await sendLine(rest);
 	} finally {
 		await producer.flush();
 	}
@@ -255,7 +263,13 @@ async function print(url, positionFile) {
 	for await (const batch of follow(url, positionFile)) {
 		const lines = batch.map((r) => `${r.partition}\t${r.offset}\t${r.data.toString("latin1").replace(/^\n$/, "")}\n`).join("");
 		if (output.isFile()) { // process.stdout would ignore a short write
-			fs.writeFileSync(1, lines, "latin1");
+			const { size } = fs.fstatSync(1);
+			try {
+				fs.writeFileSync(1, lines, "latin1");
+			} catch (error) {
+				fs.ftruncateSync(1, size); // leave no half line
+				throw error;
+			}
 			fs.fsyncSync(1); // the records must reach the disk before their position
 		} else {
 			await new Promise((resolve) => process.stdout.write(lines, "latin1", (error) => error ? fail(error) : resolve(null)));

@@ -72,7 +72,7 @@ class Topic:
                 self.answered = time.monotonic()
                 if answer.status == 204 or (answer.status, method) == (200, "GET"):
                     return answer, content
-                problem = f"{answer.status} {' '.join(content[:500].decode(errors='replace').split())}"
+                problem = f"{answer.status} {' '.join(content[:500].decode(errors='replace').split())}".split("; nothing was")[0]
                 if answer.status not in TEMPORARY:
                     raise Error(f"{self.host}{self.path}: {problem}")
             except (OSError, http.client.HTTPException) as error:
@@ -110,7 +110,7 @@ class Producer:
     """Sends batches from a thread, one at a time, so each key keeps its order. Threads may share it; processes cannot.
 
     A retry can store a batch twice. If a proxy delays a request, that second copy can follow newer records.
-    A final failure goes to on_failure at once, and every later call raises it.
+    A final failure goes to on_failure at once, and every later call raises it. Restart it after partitions are added.
     """
 
     def __init__(self, url: str, on_failure: Callable[[Exception], object] = log.error) -> None:
@@ -120,8 +120,8 @@ class Producer:
         self._bytes = self._accepted = self._acknowledged = 0
         self._hurry = False
         self._ended = ""  # why nothing more is sent
-        self._pid = os.getpid()
-        threading.Thread(target=self._run, daemon=True).start()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread.start()
         atexit.register(self.close, STOP_SECONDS)
 
     def send(self, key: bytes, record: bytes) -> None:
@@ -129,13 +129,11 @@ class Producer:
         if not 0 < len(record) < RECORD_BYTES:
             raise ValueError("a record must have at least 1 byte and less than 8 MiB")
         partition, framed = choose_partition(key, self._topic.partitions), len(record).to_bytes(4, "big") + record
-        if self._pid != os.getpid():
-            raise Error("create the producer after the fork")
         with self._changed:
             if self._batches and self._bytes + len(framed) > BUFFER_BYTES:
                 self._wait(lambda: not self._batches or self._bytes + len(framed) <= BUFFER_BYTES)
-            if self._ended:
-                raise Error(self._ended)
+            if self._ended or not self._thread.is_alive():
+                raise Error(self._ended or "create the producer after the fork")
             if not self._batches:
                 self._changed.notify_all()
             self._batches.setdefault(partition, []).append(framed)
@@ -148,7 +146,7 @@ class Producer:
             goal = self._accepted
             self._wait(lambda: self._acknowledged >= goal, timeout)
             if self._acknowledged < goal:
-                raise Error(f"{self._ended or 'timed out'}; records not acknowledged: {goal - self._acknowledged}")
+                raise Error(self._ended or f"timed out; records not acknowledged: {goal - self._acknowledged}")
 
     def close(self, timeout: float | None = None) -> None:
         """Flush, and end the thread."""
@@ -188,16 +186,19 @@ class Producer:
                     self._acknowledged = taken
                     self._changed.notify_all()
         except Exception as error:
+            why = f"{error}; the first {self._acknowledged} records are stored, and later ones may be"
             try:
-                self._on_failure(error)
+                self._on_failure(Error(why))
             finally:
-                self._end(str(error))
+                self._end(why)
         self._topic.connection.close()
 
 
 def follow(url: str, position_file: str) -> Iterator[list[Record]]:
     """Yield batches without end, from the saved position or else the start. Asking for the next batch saves the position."""
-    path = Path(position_file)
+    path, new = Path(position_file), Path(f"{position_file}.new")
+    new.touch()  # fail before any record is handled
+    new.unlink()
     saved = path.read_text(errors="replace") if path.exists() else "-1\n"
     if not re.fullmatch(r"[!-~]+\n", saved):
         raise Error(f"{path} is empty or damaged; restore it, or remove it to read from the start")
@@ -217,10 +218,10 @@ def follow(url: str, position_file: str) -> Iterator[list[Record]]:
         if body:
             yield [_decode(line) for line in body.splitlines()]
         if position != (position := answer.headers["Stream-Next-Offset"]):
-            with open(f"{path}.new", "w") as file:
+            with new.open("w") as file:
                 print(position, file=file, flush=True)
                 os.fsync(file.fileno())
-            os.replace(f"{path}.new", path)
+            new.replace(path)
 
 
 def _decode(line: bytes) -> Record:
@@ -237,18 +238,23 @@ def _produce(url: str) -> None:
             key, tab, record = line.removesuffix(b"\n").partition(b"\t")
             if not tab or len(line) == RECORD_BYTES:
                 raise Error(f"line {number} must be KEY, a tab and RECORD, in less than 8 MiB; the lines before it are stored")
-            producer.send(key, record or b"\n")
+            producer.send(key.removeprefix(b"\xef\xbb\xbf") if number == 1 else key, record or b"\n")
         producer.flush()
 
 
 def _print(url: str, position_file: str) -> None:
-    with open(1, "wb", buffering=0) as output:
-        for batch in follow(url, position_file):
-            text = b"".join(b"%d\t%d\t%s\n" % (r.partition, r.offset, b"" if r.data == b"\n" else r.data) for r in batch)
+    is_file = stat.S_ISREG(os.fstat(1).st_mode)
+    for batch in follow(url, position_file):
+        text = b"".join(b"%d\t%d\t%s\n" % (r.partition, r.offset, b"" if r.data == b"\n" else r.data) for r in batch)
+        size = os.fstat(1).st_size
+        try:
             while text:
                 text = text[os.write(1, text):]
-            if stat.S_ISREG(os.fstat(1).st_mode):  # the records must reach the disk before their position
-                os.fsync(output)
+        finally:
+            if is_file and text:  # leave no half line
+                os.ftruncate(1, size)
+        if is_file:  # the records must reach the disk before their position
+            os.fsync(1)
 
 
 def _fail(problem: object) -> None:

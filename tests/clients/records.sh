@@ -138,6 +138,7 @@ has_retried() {
 
 keys_keep_their_order_through_a_restart_and_a_kill() {
 	local producer interrupt retries key
+	: >records.err
 	{
 		make_lines 1 20000
 		await test -e stop_broker
@@ -166,7 +167,7 @@ keys_keep_their_order_through_a_restart_and_a_kill() {
 
 odd_lines_are_stored_as_the_tool_stores_them() {
 	{
-		printf '\357\273\277mark\tfirst\n\tempty key\nempty record\t\ncr\tends in CR\r\ncr\r\t\r\ntabs\t\ta\tb\t\n'
+		printf 'a\t\357\273\277\n\tempty key\nempty record\t\ncr\tends in CR\r\ncr\r\t\r\ntabs\t\ta\tb\t\n'
 		printf '\0\t\0\n\200\t\377\376\n\377\t\355\240\200\n\360\237\232\200\t\357\273\277"\\\342\200\250\302\205\n'
 		printf 'large\t%0*d\n%02000d\tlong key\nlast\tno newline' $((7 << 20)) 1 1
 	} >input
@@ -228,6 +229,29 @@ a_signal_ends_an_idle_producer() {
 	expect_end $producer 'stopped by a signal'
 }
 
+a_signal_to_a_pipeline_stores_no_half_line() {
+	start_producer
+	printf 'key\thalf' >&3
+	kill -STOP $producer
+	exec 3>&-
+	kill $producer
+	kill -CONT $producer
+	expect_end $producer 'stopped by a signal'
+	[ "$(logbroker consume events)" = lone ]
+}
+
+a_byte_order_mark_is_no_part_of_the_first_key() {
+	printf '\357\273\277key\t1\nkey\t2\n' | "${records[@]}" produce "$url"
+	printf '1\n2\n' | logbroker produce -k key binary
+	expect_same_bytes events binary
+}
+
+a_refusal_counts_the_stored_records() {
+	{ make_lines 1 20000; printf 'k\t%08388600d\n' 1; } |
+	    expect_failure '413 [^;]*; the first 20000 records are stored, and later ones may be$' "${records[@]}" produce "$url"
+	has_records 20000
+}
+
 a_refusal_ends_the_producer_while_its_input_is_open() {
 	start_proxy 403
 	mkfifo input
@@ -286,7 +310,9 @@ the_position_is_not_saved_if_the_output_fails() {
 	expect_failure 'space' "${records[@]}" follow "$url" position >/dev/full
 	expect_failure 'pipe' "${records[@]}" follow "$url" position > >(:)
 	expect_failure 'closed|descriptor|stdout' bash -c 'exec "$@" >&-' - "${records[@]}" follow "$url" position
-	expect_failure 'large' bash -c 'trap "" XFSZ; ulimit -f 200; exec "$@" >followed' - "${records[@]}" follow "$url" position
+	echo earlier >followed
+	expect_failure 'large' bash -c 'trap "" XFSZ; ulimit -f 200; exec "$@" >>followed' - "${records[@]}" follow "$url" position
+	[ "$(<followed)" = earlier ]
 	[ ! -e position ]
 }
 
@@ -302,6 +328,7 @@ a_bad_position_is_an_error() {
 		[ ! -s followed ]
 	done
 	expect_failure 'no such file' "${records[@]}" follow "$url" missing/position >followed
+	[ ! -s followed ]
 	stop_broker
 	rm -r data
 	start_gateway
@@ -319,7 +346,7 @@ a_closed_partition_is_reported() {
 	echo open | logbroker produce events/0
 	"${records[@]}" follow "$url" position >followed 2>records.err &
 	follower=$!
-	await grep -q 'closed partitions.*3' records.err
+	await grep -qs 'closed partitions.*3' records.err
 	await grep -q open followed
 	kill $follower
 	expect_end $follower signal
@@ -330,6 +357,7 @@ build_programs "$scratch/impatient" 's/((SILENCE|silence)\w+ += )40/\12/; s/((ST
 for language in python go node; do
 	for test in keys_keep_their_order_through_a_restart_and_a_kill odd_lines_are_stored_as_the_tool_stores_them \
 	    a_program_copies_exact_bytes_with_their_keys memory_is_bounded_while_the_broker_is_away a_signal_ends_an_idle_producer \
+	    a_signal_to_a_pipeline_stores_no_half_line a_byte_order_mark_is_no_part_of_the_first_key a_refusal_counts_the_stored_records \
 	    a_refusal_ends_the_producer_while_its_input_is_open bad_input_ends_the_producer_after_the_lines_before_it \
 	    a_wrong_url_is_an_error a_producer_outlasts_the_faults_of_a_proxy a_follower_outlasts_cut_answers_and_resumes \
 	    the_position_is_not_saved_if_the_output_fails a_bad_position_is_an_error a_closed_partition_is_reported; do
