@@ -153,6 +153,42 @@ START_TEST(only_a_flush_that_no_producer_awaits_waits_for_its_turn)
 }
 END_TEST
 
+/* Appends a record to another partition of the worker, and starts its flush. */
+static void
+flush_neighbour(struct lane *neighbour, struct logkit *its_kit)
+{
+	ck_assert_int_eq(logkit_try_append(its_kit, 1, PAYLOAD_BYTES), 0);
+	commit_written(&neighbour->commit, partition_log_end(neighbour->log), false, worker.now_ns);
+	commit_want_written(&neighbour->commit);
+	flush_start_due(neighbour);
+}
+
+START_TEST(a_flush_gets_its_turn_each_time_that_it_waits)
+{
+	static struct board_partition its_slot;
+	struct logkit its_kit;
+	struct lane neighbour;
+
+	logkit_begin(&its_kit, RECORD_CRC32C, SEGMENT_BYTES);
+	logkit_open(&its_kit);
+	open_large();
+	neighbour = (struct lane){ .worker = &worker, .topic = &topic, .log = its_kit.p, .slot = &its_slot, .name = "t-1" };
+	commit_init(&neighbour.commit, 0, 0, 0);
+	worker.idle_flushes = JOBS_THREADS_MAX - 3;	/* leaves one turn */
+	for (int round = 1; round <= 3; round++) {
+		produce(1, CODEC_ACK_WRITTEN);
+		run_all();
+		flush_neighbour(&neighbour, &its_kit);
+		flush_request_all(&worker);
+		turn();
+		ck_assert(lane.flush_queued);
+		run_all();
+		ck_assert_int_eq(partition_durable_end(lane.log), round);
+	}
+	logkit_end(&its_kit);
+}
+END_TEST
+
 static const struct {
 	int64_t batch_ns;	/* between the producer's batches */
 	int64_t disk_ns;	/* to flush a byte */
@@ -339,6 +375,7 @@ main(void)
 	tcase_add_test(tests, a_small_batch_passes_a_paused_producer_only_while_its_log_is_quiet);
 	tcase_add_test(tests, a_pause_flushes_a_log_that_gets_no_more_records);
 	tcase_add_loop_test(tests, only_a_flush_that_no_producer_awaits_waits_for_its_turn, 0, 2);
+	tcase_add_test(tests, a_flush_gets_its_turn_each_time_that_it_waits);
 	tcase_add_loop_test(tests, no_append_waits_for_a_large_flush, 0, sizeof(loads) / sizeof(loads[0]));
 	tcase_add_loop_test(tests, a_busy_log_reserves_its_next_segment_until_that_is_sealed, 0, 2);
 	tcase_add_loop_test(tests, an_idle_log_returns_its_reserved_blocks, 0, sizeof(returns) / sizeof(returns[0]));
