@@ -1,4 +1,4 @@
-/* Retention in a real broker whose wall clock steps. */
+/* Retention and trim in a real broker whose wall clock steps. */
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
 enum { SOON_MS = 20000, DAY_S = 86400, PAYLOAD_BYTES = 20000 };
@@ -124,6 +125,76 @@ START_TEST(a_step_ages_no_record_and_downtime_does)
 }
 END_TEST
 
+static void
+boot_after_step(int64_t days)
+{
+	broker_stop(&broker);
+	step_clock(days);
+	broker_restart(&broker, NULL);
+}
+
+/* The tool runs on the real clock. Returns the new log start. */
+static int64_t
+trim_before(const char *limit)
+{
+	static struct run run;
+	char command[BROKER_PATH_BYTES + 80];
+	int fd = session_connect();
+	int64_t start;
+
+	snprintf(command, sizeof(command), "trim t --control %s --before %s --apply", broker.control_path, limit);
+	run_tool(&run, broker.control_path, command, "", 0);
+	ck_assert_msg(run.code == 0, "%s", run.err);
+	start = wire_log_start(fd, "t", 0);
+	close(fd);
+	return start;
+}
+
+/* The last row has no event after the step. */
+START_TEST(a_trim_keeps_fresh_records_that_a_late_clock_dated)
+{
+	char yesterday[32];
+
+	start_broker();
+	boot_after_step(-30);
+	produce(4);
+	step_clock(30);
+	if ((size_t)_i < sizeof(events) / sizeof(events[0]))
+		events[_i]();
+	produce(2);
+	snprintf(yesterday, sizeof(yesterday), "@%lld", (long long)time(NULL) - DAY_S);
+	ck_assert_int_eq(trim_before("7d"), 0);
+	ck_assert_int_eq(trim_before(yesterday), 0);
+	session_end();
+}
+END_TEST
+
+START_TEST(a_trim_counts_downtime_but_no_step)
+{
+	start_broker();
+	boot_after_step(-33);
+	produce(3);
+	boot_after_step(3);
+	produce(3);
+	step_clock(30);
+	ck_assert_int_eq(trim_before("4d"), 0);
+	ck_assert_int_eq(trim_before("2d"), 3);
+	session_end();
+}
+END_TEST
+
+START_TEST(a_boot_with_a_late_clock_ages_no_earlier_record)
+{
+	start_broker();
+	produce(2);
+	boot_after_step(-30);
+	produce(2);
+	boot_after_step(30);
+	produce(2);
+	session_end();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -131,5 +202,8 @@ main(void)
 	TCase *tests = unit_add_case(suite, "steps_broker", 120);
 
 	tcase_add_loop_test(tests, a_step_ages_no_record_and_downtime_does, 0, 2 * (sizeof(events) / sizeof(events[0])));
+	tcase_add_loop_test(tests, a_trim_keeps_fresh_records_that_a_late_clock_dated, 0, sizeof(events) / sizeof(events[0]) + 1);
+	tcase_add_test(tests, a_trim_counts_downtime_but_no_step);
+	tcase_add_test(tests, a_boot_with_a_late_clock_ages_no_earlier_record);
 	return broker_main(suite);
 }

@@ -16,6 +16,7 @@
 
 enum { EVENTS = 400, RECORDS_MAX = EVENTS * 50, PAYLOAD_BYTES = 192, SEGMENT_BYTES = 4096, HOUR_MS = 3600000 };
 
+static const int64_t DAY_MS = 24 * HOUR_MS;
 static struct logkit kit;
 static int64_t now_ns, wall_ms, appended_ms[RECORDS_MAX];
 static uint32_t seed;
@@ -280,6 +281,51 @@ START_TEST(a_search_without_descriptors_fails)
 }
 END_TEST
 
+/* A, B: the clock goes 30 days ahead or back    d: a day passes    o: a roll    S, K: a new boot after s or k */
+static void
+play_clock_event(char event)
+{
+	if (event == 'A' || event == 'B') {
+		wall_ms += (event == 'A' ? 30 : -30) * DAY_MS;
+	} else if (event == 'd') {
+		pass_time(DAY_MS);
+	} else if (event == 'o') {
+		ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
+	} else if (event == 'S' || event == 'K') {
+		steps_load(kit.data_fd, ++now_ns, wall_ms);
+		restart_log(event == 'S' ? 's' : 'k');
+	} else {
+		play_event(event);
+		steps_save(kit.data_fd, 0);
+	}
+}
+
+static const struct {
+	const char *events;
+	int64_t age_days;	/* of the segment with the last record */
+} boots[] = {
+	{ "aBSaodAS", 1 },
+	{ "aBSdddaodAS", 1 },
+	{ "aBSadASo", 1 },
+	{ "aBSaSdaodAS", 1 },
+	{ "adBaodAS", 1 },		/* the broker saw the step back */
+	{ "adBaodS", 1 },		/* and the clock stays there */
+	{ "adBaAfdaodS", 1 },
+	{ "aBfdAfBfBfAfdaodS", 1 },
+	{ "ASaoBSaoddS", 2 },		/* a clock that was ahead spoils no later segment */
+};
+
+START_TEST(a_wrong_clock_makes_no_segment_older)
+{
+	open_log(SEGMENT_BYTES);
+	for (const char *event = boots[_i].events; *event != '\0'; event++)
+		play_clock_event(*event);
+	ck_assert_int_eq((now_ns - kit.p->sealed[kit.p->sealed_count - 1].last_append_ns) / CLOCK_NS_PER_MS / DAY_MS,
+	    boots[_i].age_days);
+	close_log();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -291,5 +337,6 @@ main(void)
 	tcase_add_test(tests, a_slow_log_keeps_its_marks_on_disk_and_not_in_memory);
 	tcase_add_test(tests, an_index_without_time_marks_is_continued);
 	tcase_add_test(tests, a_search_without_descriptors_fails);
+	tcase_add_loop_test(tests, a_wrong_clock_makes_no_segment_older, 0, sizeof(boots) / sizeof(boots[0]));
 	return unit_run(suite);
 }

@@ -121,7 +121,28 @@ START_TEST(no_sequence_of_steps_makes_a_record_older)
 		play_event('s', (int64_t)(unit_random(&random) % 61) - 30);
 		play(i % 2 == 0 ? "w h" : "h b");
 		ck_assert_int_le(steps_age_ms(stored_ms), (now_ns - stored_ns) / CLOCK_NS_PER_MS);
+		ck_assert_int_le(steps_find_lowest_reading(wall_ms - (now_ns - stored_ns) / CLOCK_NS_PER_MS - 1), stored_ms);
 	}
+}
+END_TEST
+
+static const struct {
+	const char *events;
+	bool older;	/* than 7 days */
+} trims[] = {
+	{ "a t3 s30", false },
+	{ "a t8 s30", true },
+	{ "s30 h a t8", true },
+	{ "s-30 h a t3 s30", false },
+	{ "a t3 s9000 h s-9000", false },
+	{ "a t8 s9000 h s-9000", true },
+	{ "a t3 s-30 h s30 h t8", true },
+};
+
+START_TEST(a_trim_selects_a_record_by_its_age)
+{
+	play(trims[_i].events);
+	ck_assert_int_eq(stored_ms < steps_find_lowest_reading(wall_ms - 7 * DAY_MS), trims[_i].older);
 }
 END_TEST
 
@@ -147,6 +168,7 @@ main(void)
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_loop_test(tests, time_ages_a_record_and_steps_do_not, 0, sizeof(histories) / sizeof(histories[0]));
 	tcase_add_test(tests, no_sequence_of_steps_makes_a_record_older);
+	tcase_add_loop_test(tests, a_trim_selects_a_record_by_its_age, 0, sizeof(trims) / sizeof(trims[0]));
 	tcase_add_test(tests, many_small_steps_do_not_displace_a_large_one);
 	suite_add_tcase(suite, tests);
 	return unit_run(suite);

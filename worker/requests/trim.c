@@ -6,6 +6,7 @@
 
 #include "worker/requests/fetch.h"
 #include "worker/requests/rolling.h"
+#include "worker/storage/steps.h"
 
 enum { REOPEN_S = 5 };
 
@@ -74,7 +75,7 @@ finish_search(struct job *job)
 static void
 start_search(struct lane *lane, int64_t time_ms)
 {
-	lane->trim.search = search_begin(lane->log, time_ms);
+	lane->trim.search = search_begin(lane->log, steps_find_lowest_reading(time_ms));
 	if (lane->trim.search == NULL) {
 		finish_trim(lane, MESSAGE_TRIM_ERROR, errno);
 		return;

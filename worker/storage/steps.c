@@ -87,7 +87,8 @@ read_clock(void)
 	} while (clock_now_ns() / CLOCK_NS_PER_MS - monotonic_ms > READING_MAX_MS);
 	shift_ms = now_ms - monotonic_ms - steps.skew_ms;
 	if (steps.watching && llabs(shift_ms) > STEP_MIN_MS) {
-		log_info("the clock stepped by %+.0f s; retention does not count the step", (double)shift_ms / 1000);
+		log_info("the clock stepped by %+.0f s; retention and trim do not count the step, but reads by time use the "
+		    "old clock for earlier records", (double)shift_ms / 1000);
 		add_step(now_ms - shift_ms, now_ms);
 		steps.skew_ms += shift_ms;
 	}
@@ -138,6 +139,35 @@ steps_age_ms(int64_t stored_ms)
 	age_ms = now_ms - translate_time(stored_ms < 0 ? 0 : stored_ms, now_ms);
 	pthread_mutex_unlock(&lock);
 	return age_ms;
+}
+
+int64_t
+steps_choose_later(int64_t a_ms, int64_t b_ms)
+{
+	return steps_age_ms(b_ms) < steps_age_ms(a_ms) ? b_ms : a_ms;
+}
+
+int64_t
+steps_date_append(int64_t now_ms, int64_t expected_ms)
+{
+	/* After several steps, the expected time can translate to the past. */
+	return expected_ms > now_ms + STEP_MIN_MS && steps_age_ms(expected_ms) < STEP_MIN_MS ? expected_ms : now_ms;
+}
+
+int64_t
+steps_find_lowest_reading(int64_t time_ms)
+{
+	int64_t lowest_ms = time_ms;
+
+	pthread_mutex_lock(&lock);
+	read_clock();
+	/* Undo the steps after that moment, newest first. */
+	for (size_t i = steps.count; i-- > 0 && time_ms < steps.list[i].to_ms;) {
+		time_ms -= get_shift_ms(i);
+		lowest_ms = MIN(lowest_ms, MIN(time_ms, steps.list[i].to_ms - NOTICE_MAX_MS));
+	}
+	pthread_mutex_unlock(&lock);
+	return MAX(lowest_ms, 0);
 }
 
 void

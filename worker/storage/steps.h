@@ -26,6 +26,18 @@ void steps_load(int data_fd, int64_t started_ns, int64_t started_wall_ms);
  */
 int64_t steps_age_ms(int64_t stored_ms);
 
+/* Returns the stored time with the smaller age. */
+int64_t steps_choose_later(int64_t a_ms, int64_t b_ms);
+
+/*
+ * Returns the time to store as a segment's last append. `expected_ms` is its previous time plus the time that has passed.
+ * A clock that reads less may be behind, and would age the whole segment when a later boot corrects it.
+ */
+int64_t steps_date_append(int64_t now_ms, int64_t expected_ms);
+
+/* Takes a moment on the present clock. Returns the lowest reading since then: at most `time_ms`, and at least 0. */
+int64_t steps_find_lowest_reading(int64_t time_ms);
+
 /* Takes an earlier and a later reading of the clock, and widens them to all that it may have read in between. */
 void steps_widen(int64_t *earliest_ms, int64_t *latest_ms);
 
