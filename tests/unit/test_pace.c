@@ -320,6 +320,28 @@ restart_and_wait(void)
 	wait_four_seconds();
 }
 
+static void
+replace_as_mapped(void)
+{
+	struct stop_state state;
+
+	ck_assert_int_eq(partition_release(kit.p, &state), 0);
+	kit.known.stopped = &state;
+	kit.known.released = true;
+	kit.known.durable_end = partition_durable_end(kit.p);
+	kit.settings.mapped = true;
+	logkit_reopen(&kit);
+	kit.known.stopped = NULL;
+	lane.log = kit.p;
+}
+
+static void
+restart_as_mapped(void)
+{
+	kit.settings.mapped = true;
+	restart_and_wait();
+}
+
 static const struct {
 	void (*event)(void);
 	bool empty;
@@ -328,6 +350,9 @@ static const struct {
 	{ wait_four_seconds, true },
 	{ stop_cleanly, false },
 	{ restart_and_wait, false },
+	{ replace_as_mapped, false },
+	{ replace_as_mapped, true },
+	{ restart_as_mapped, false },
 };
 
 START_TEST(an_idle_log_returns_its_reserved_blocks)

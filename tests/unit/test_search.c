@@ -308,6 +308,7 @@ static const struct {
 	{ "aBSdddaodAS", 1 },
 	{ "aBSadASo", 1 },
 	{ "aBSaSdaodAS", 1 },
+	{ "afuBSadAKo", 1 },		/* a crash leaves only the late modification time */
 	{ "adBaodAS", 1 },		/* the broker saw the step back */
 	{ "adBaodS", 1 },		/* and the clock stays there */
 	{ "adBaAfdaodS", 1 },
