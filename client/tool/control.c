@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
+#include "client/tool/listeners.h"
 
 enum { FIRST_BYTES = 16 * 1024, ANSWER_MAX_BYTES = 1024 * 1024 * 1024, REQUEST_BYTES = 512 };
 
@@ -181,9 +182,8 @@ parse(struct control_answer *answer, size_t used)
 	return strtoull(length, &digits_end, 10) == answer->body_bytes && answer->status >= 100 ? 0 : -1;
 }
 
-int
-control_ask(const struct options *options, const char *method, const char *path, bool json,
-    struct control_answer *answer)
+static int
+exchange(const struct options *options, const char *method, const char *path, bool json, struct control_answer *answer)
 {
 	size_t used = 0;
 	int fd, result;
@@ -203,6 +203,40 @@ control_ask(const struct options *options, const char *method, const char *path,
 	if (result != TOOL_DONE)
 		control_free(answer);
 	return result;
+}
+
+/*
+ * A user who has set LOGBROKER_ADDR may expect every verb to go there. Scripts continue, because an edge host may export the
+ * address of a central broker. An older broker does not list its addresses.
+ */
+static int
+check_broker(const struct options *options, struct control_answer *answer)
+{
+	int result = exchange(options, "GET", "/paths", false, answer);
+	const char *first = answer->status == 200 ? strstr(answer->body, "\nlisten ") : NULL;
+
+	if (first == NULL || listeners_include(answer->body, options->address))
+		return result;
+	first += strlen("\nlisten ");
+	tool_say("this command goes to the broker at %.*s (control socket %s), not to LOGBROKER_ADDR=%s",
+	    (int)strcspn(first, "\n"), first, options->control, options->address);
+	if (!options->apply || !isatty(STDIN_FILENO))
+		return TOOL_DONE;
+	tool_say("nothing was removed; choose the broker with --control PATH");
+	return TOOL_USAGE;
+}
+
+int
+control_ask(const struct options *options, const char *method, const char *path, bool json,
+    struct control_answer *answer)
+{
+	static bool checked;
+	int result = TOOL_DONE;
+
+	if (!checked && options->control_default && options->address_inherited)
+		result = check_broker(options, answer);
+	checked = true;
+	return result == TOOL_DONE ? exchange(options, method, path, json, answer) : result;
 }
 
 bool

@@ -759,8 +759,10 @@ choose_control(struct options *options)
 {
 	const char *variable = getenv("LOGBROKER_CONTROL");
 
-	if (options->control == NULL)
-		options->control = variable != NULL && variable[0] != '\0' ? variable : "/run/logbroker/control.sock";
+	if (options->control != NULL)
+		return;
+	options->control_default = variable == NULL || variable[0] == '\0';
+	options->control = options->control_default ? "/run/logbroker/control.sock" : variable;
 }
 
 /* What was not given, from what was. */

@@ -27,6 +27,7 @@ struct options {
 	const char *address;
 	bool address_inherited;		/* from LOGBROKER_ADDR */
 	const char *control;		/* the path of the control socket */
+	bool control_default;		/* neither --control nor LOGBROKER_CONTROL is set */
 	int timeout_ms;
 	enum options_output output;	/* of readers: JSONL is FRAMING_JSONL */
 
