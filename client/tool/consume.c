@@ -51,6 +51,7 @@ struct consume {
 	int64_t left;			/* records that may still be delivered */
 	int64_t written;		/* records in the output; with --exec, in this batch */
 	bool wait_said;
+	bool spread_said;		/* that an offset of --from applies to several partitions */
 	bool stopped;			/* the subscription has; `failure` tells why, with code 0 at its good end */
 	struct lb_error failure;
 	struct output output;
@@ -298,6 +299,34 @@ note_stop(void *context, const struct lb_error *error)
 
 /* ---- checkpoints ---- */
 
+/* An offset usually comes from one partition, and skips unrelated records in the others. */
+static void
+say_spread(struct consume *consume)
+{
+	const struct options *options = consume->options;
+
+	if (options->from == OPTIONS_FROM_OFFSET && options->from_number > 0 && !consume->spread_said)
+		tool_say("--from %" PRId64 " applies to each partition; for only one, write %s/N", options->from_number, consume->topic);
+	consume->spread_said = true;
+}
+
+/* --from and tail override a saved position. A service that always passes --from loses its backlog at each restart. */
+static void
+say_move(const struct consume *consume, int32_t partition, int64_t start)
+{
+	const struct options *options = consume->options;
+	int64_t saved = checkpoint_get(&consume->progress.checkpoint, partition), count = imaxabs(start - saved);
+
+	if (options->from == OPTIONS_FROM_CHECKPOINT || saved < 0 || count == 0)
+		return;
+	tool_say("%s/%d: %s moves the position in %s from %" PRId64 " to %" PRId64 " and %s %" PRId64 " record%s; %s",
+	    consume->topic, partition, options->from_given ? "--from" : "tail", options->checkpoint, saved, start,
+	    start > saved ? "skips" : "repeats", count, tool_plural(count),
+	    !options->from_given ? "consume and follow resume instead" :
+	    options->from == OPTIONS_FROM_LATEST ? "to start only the first run at the end, use follow without --from" :
+	    "to resume, leave out --from after the first run");
+}
+
 static int64_t
 load_position(void *context, const char *topic, int32_t partition)
 {
@@ -308,6 +337,8 @@ load_position(void *context, const char *topic, int32_t partition)
 	(void)topic;
 	if (!consume->selection_valid)
 		consume->result = note_selection(consume);
+	else
+		say_spread(consume);
 	consume->selection_valid = consume->starting = consume->waiting.answered = true;
 	if (next >= 0)
 		lb_subscription_expect(consume->subscription, partition, &checkpoint->positions[partition].last, NULL);
@@ -324,7 +355,10 @@ keep_start(void *context, const char *topic, int32_t partition, int64_t next_off
 	struct consume *consume = context;
 
 	(void)topic;
-	if (!consume->starting || progress_start(&consume->progress, partition, next_offset) == 0)
+	if (!consume->starting)
+		return 0;
+	say_move(consume, partition, next_offset);
+	if (progress_start(&consume->progress, partition, next_offset) == 0)
 		return 0;
 	consume->result = TOOL_INTERNAL;
 	return -1;

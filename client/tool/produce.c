@@ -18,12 +18,15 @@
 #include "client/tool/underway.h"
 #include "client/tool/verb.h"
 #include "common/clock.h"
+#include "common/signature.h"
 
 enum {
 	PRODUCE_TURN_BYTES = 64 * 1024,			/* of input between two looks at the connection */
 	PRODUCE_RETRY_MS = 100,				/* between two attempts to reach the broker at the start */
 	PRODUCE_ABSENT_MS = 2000,			/* covers an ordinary restart */
 	PRODUCE_OPEN_MS = 5000,				/* the most that lb_topic_open waits */
+	PRODUCE_RECOUNT_MS = 2000,			/* between two requests for the number of partitions */
+	PRODUCE_BRIEF_MS = 100,				/* a shorter run needs no such request */
 	PRODUCE_IN_FLIGHT = 32,				/* requests on a connection */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
@@ -37,6 +40,51 @@ going(const struct produce *produce)
 
 /* ---- the connection's turns ---- */
 
+/* Returns LB_OK if the broker answers within left_ms, even with a refusal. Sets *count (unless NULL) if it lists the topic. */
+static enum lb_code
+probe_broker(const struct produce *produce, int left_ms, int32_t *count, struct lb_error *error)
+{
+	struct lb_connection_options how = lb_connection_defaults();
+	struct lb_connection *connection;
+	struct lb_metadata *metadata = NULL;
+	enum lb_code code;
+
+	how.timeout_ms = left_ms;
+	code = lb_connection_open(&connection, produce->options->address, &how, error);
+	if (code == LB_OK)
+		code = lb_connection_describe(connection, &produce->topic_name, 1, &metadata, error);
+	if (code == LB_OK && count != NULL && metadata->topic_count > 0)
+		*count = metadata->topics[0].partition_count;
+	lb_metadata_free(metadata);
+	lb_connection_free(connection);
+	return (int)code < 0 ? code : LB_OK;
+}
+
+static bool
+needs_recount(const struct produce *produce)
+{
+	return produce->count_watched && produce->acknowledged > produce->counted_records && produce->producer != NULL &&
+	    !tool_stopped();
+}
+
+/* The library keeps the number of partitions of its start, and hides the restart that changes it. So ask while records flow. */
+static void
+recount_partitions(struct produce *produce, int interval_ms)
+{
+	int32_t used, count;
+
+	if (!needs_recount(produce) || (clock_now_ns() - produce->counted_ns) / CLOCK_NS_PER_MS < interval_ms)
+		return;
+	used = count = lb_topic_partition_count(produce->topic);
+	if (probe_broker(produce, MIN(PRODUCE_RECOUNT_MS / 2, produce->options->timeout_ms), &count, NULL) == LB_OK)
+		produce->counted_records = produce->acknowledged;
+	produce->counted_ns = clock_now_ns();
+	produce->count_watched = count == used;
+	if (count != used)
+		tool_say("%s now has %d partition%s, but this run still divides keys among %d; restart it to choose like new producers",
+		    produce->topic_name, count, tool_plural(count), used);
+}
+
 static void
 process(struct produce *produce)
 {
@@ -45,6 +93,7 @@ process(struct produce *produce)
 		lb_source_process(lb_producer_source(produce->producer));
 	account_say_refusal(produce);
 	account_say_retried(produce);
+	recount_partitions(produce, PRODUCE_RECOUNT_MS);
 }
 
 /* Waits for one of the two descriptors (-1: none), or for something to process, and processes it. */
@@ -58,25 +107,36 @@ wait_for_event(struct produce *produce, int input_fd, int stop_fd)
 		{ .fd = wants.fd, .events = wants.events },
 	};
 
+	if (needs_recount(produce) && (wants.timeout_ms < 0 || wants.timeout_ms > PRODUCE_RECOUNT_MS))
+		wants.timeout_ms = PRODUCE_RECOUNT_MS;
 	poll(fds, 3, wants.timeout_ms);
 	process(produce);
 }
 
 /* ---- records ---- */
 
+/* A text file may begin with a byte order mark, and after cat(1) so may any line. The other framings carry exact bytes. */
+static size_t
+measure_bom(enum framing framing, const struct framing_record *record)
+{
+	bool may_begin_file = framing == FRAMING_LINES || (record->position == 0 && (framing == FRAMING_NUL || framing == FRAMING_NONE));
+
+	return may_begin_file ? signature_bom_bytes(record->payload, record->size) : 0;
+}
+
 /* Cuts off the key of --key-delim. False: there is none. */
 static bool
 split_key(const struct produce *produce, struct framing_record *record, const uint8_t **key, size_t *key_bytes)
 {
 	const char *delimiter = produce->options->key_delimiter;
-	const uint8_t *found = memmem(record->payload, record->size, delimiter, strlen(delimiter));
-	size_t skip;
+	size_t mark = measure_bom(produce->options->framing, record), skip;
+	const uint8_t *found = memmem(record->payload + mark, record->size - mark, delimiter, strlen(delimiter));
 
 	if (found == NULL)
 		return false;
-	*key = record->payload;
-	*key_bytes = (size_t)(found - record->payload);
-	skip = *key_bytes + strlen(delimiter);
+	*key = record->payload + mark;
+	*key_bytes = (size_t)(found - *key);
+	skip = mark + *key_bytes + strlen(delimiter);
 	record->payload += skip;
 	record->size -= skip;
 	return true;
@@ -361,28 +421,11 @@ drain(struct produce *produce)
 	await_receipts(produce);
 	if (produce->producer == NULL)
 		return;
+	recount_partitions(produce, PRODUCE_BRIEF_MS);
 	/* With LB_ACK_NONE it waits until the broker has read everything. Its error may be that of a skipped record. */
 	lb_producer_close(produce->producer, endless && tool_stopped() ? ACCOUNT_STOP_MS : produce->options->timeout_ms, NULL,
 	    produce->failure.code == LB_OK && produce->refused == 0 ? &produce->failure : NULL);
 	produce->producer = NULL;
-}
-
-/* Returns LB_OK if the broker answers within left_ms, even with a refusal. */
-static enum lb_code
-probe_broker(const struct produce *produce, int left_ms, struct lb_error *error)
-{
-	struct lb_connection_options how = lb_connection_defaults();
-	struct lb_connection *connection;
-	struct lb_metadata *metadata = NULL;
-	enum lb_code code;
-
-	how.timeout_ms = left_ms;
-	code = lb_connection_open(&connection, produce->options->address, &how, error);
-	if (code == LB_OK)
-		code = lb_connection_describe(connection, &produce->topic_name, 1, &metadata, error);
-	lb_metadata_free(metadata);
-	lb_connection_free(connection);
-	return (int)code < 0 ? code : LB_OK;
 }
 
 /*
@@ -412,7 +455,8 @@ reach_topic(struct produce *produce, struct lb_error *error)
 		if (first)
 			tool_say("waiting for the broker: %s", error->text);
 		poll(&stop, 1, PRODUCE_RETRY_MS);
-		code = left_ms < PRODUCE_OPEN_MS ? probe_broker(produce, MAX((int)left_ms - PRODUCE_RETRY_MS, PRODUCE_RETRY_MS), error) : LB_OK;
+		code = left_ms >= PRODUCE_OPEN_MS ? LB_OK :
+		    probe_broker(produce, MAX((int)left_ms - PRODUCE_RETRY_MS, PRODUCE_RETRY_MS), NULL, error);
 		if (code == LB_OK)
 			code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
 	}
@@ -449,6 +493,8 @@ open_topic(struct produce *produce)
 	count = lb_topic_partition_count(produce->topic);
 	produce->fixed_partition = options->key == NULL ? options->partition :
 	    lb_partition_of_key(options->key, strlen(options->key), count);
+	produce->count_watched = options->key != NULL || options->key_delimiter != NULL;
+	produce->counted_ns = clock_now_ns();
 	if (produce->fixed_partition < 0)
 		name_closed_partitions(produce);
 	if (produce->fixed_partition < count)

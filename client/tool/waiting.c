@@ -3,10 +3,15 @@
  */
 #include "client/tool/waiting.h"
 
+#include <sys/param.h>
+
+#include <stdio.h>
+
 #include "client/shared/tool.h"
 #include "common/clock.h"
 
 enum { SILENCE_S = 2 };		/* after which a port that does not answer is reported */
+enum { DROPS_LISTED = 32 };
 
 static bool
 report_unreadable(const struct lb_subscription *subscription, const char *prefix)
@@ -41,6 +46,51 @@ report_outage(struct waiting *waiting, const struct options *options, const char
 	waiting->outage_reported = true;
 }
 
+static void
+report_drops(const struct waiting *waiting, const struct lb_subscription *subscription)
+{
+	char list[DROPS_LISTED * sizeof("2147483647,")] = "";
+	struct lb_error cause;
+	size_t n, used = 0;
+
+	for (n = 0; n < DROPS_LISTED && lb_subscription_waiting(subscription, waiting->unreadable + n, &cause) != LB_OK; n++)
+		used += (size_t)snprintf(list + used, sizeof(list) - used, "%s%d", n > 0 ? "," : "", (int)cause.partition);
+	tool_say("%s: waiting for a connection for %zu partition%s (%s%s); each needs its own, so check the broker's max_connections; "
+	    "last error: %s", cause.topic, waiting->dropped, tool_plural((int64_t)waiting->dropped), list,
+	    n < waiting->dropped ? ",..." : "", cause.text);
+}
+
+/*
+ * One lost connection is routine. A full broker accepts and closes each new one, so the error disappears briefly at each retry.
+ * Time that the caller spends elsewhere, without retries, counts only in part.
+ */
+static void
+watch_drops(struct waiting *waiting, const struct lb_subscription *subscription, bool dropping)
+{
+	int64_t now_ns = clock_now_ns(), passed_ns = now_ns - waiting->looked_ns;
+	bool complete;
+
+	waiting->calm_ns = waiting->dropping ? 0 : waiting->calm_ns + passed_ns;
+	if (waiting->dropping)
+		waiting->dropped_ns += MIN(passed_ns, CLOCK_NS_PER_S / 2);
+	if (waiting->calm_ns >= CLOCK_NS_PER_S) {
+		waiting->dropped = 0;
+		waiting->dropped_ns = 0;
+		waiting->drops_reported = false;
+	}
+	waiting->looked_ns = now_ns;
+	waiting->dropping = dropping;
+	if (!dropping || waiting->drops_reported)
+		return;
+	while (lb_subscription_waiting(subscription, waiting->unreadable + waiting->dropped, NULL) == LB_LOST)
+		waiting->dropped++;
+	/* Prefer a moment between the retries, when the list is complete. */
+	complete = lb_subscription_waiting(subscription, waiting->unreadable + waiting->dropped - 1, NULL) == LB_LOST;
+	waiting->drops_reported = waiting->dropped_ns / CLOCK_NS_PER_S >= (complete ? SILENCE_S : 3 * SILENCE_S);
+	if (waiting->drops_reported)
+		report_drops(waiting, subscription);
+}
+
 void
 waiting_report(struct waiting *waiting, const struct lb_subscription *subscription, const struct options *options,
     int64_t waited_ns)
@@ -54,8 +104,9 @@ waiting_report(struct waiting *waiting, const struct lb_subscription *subscripti
 	if (unreadable > waiting->unreadable)
 		waiting->answered = report_unreadable(subscription, "retrying");
 	waiting->unreadable = unreadable;
-	if (code == LB_LOST && waiting->answered)
-		return;		/* routine, unless the next attempt fails */
+	watch_drops(waiting, subscription, code == LB_LOST && waiting->answered);
+	if (waiting->dropping)
+		return;
 	if (code == LB_TIMED_OUT && options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS)
 		return;		/* the wait is over, and the reader is about to report that */
 	if (code != LB_OK)

@@ -10,6 +10,12 @@ struct waiting {
 	bool answered;		/* the broker has answered at least once; the caller sets it too */
 	bool outage_reported;
 	size_t unreadable;	/* partitions that were reported */
+	/* Connections that the broker keeps closing. */
+	size_t dropped;		/* the most partitions at one time */
+	int64_t dropped_ns;	/* for how long */
+	int64_t looked_ns;	/* the last call */
+	int64_t calm_ns;	/* how long none has been closed */
+	bool dropping, drops_reported;
 };
 
 /* Reports what is new. waited_ns: how long the caller has waited for the broker. */

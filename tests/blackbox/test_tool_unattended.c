@@ -21,6 +21,14 @@
 	"limit() { for pid in $(logbroker --control control.sock status -o json | grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n'); do\n" \
 	"  prlimit --pid $pid --fsize=$1:; done; }\n"
 
+/* `serve PARTITIONS [SETTING]` starts a second broker with the topic g, and `quit` stops it. */
+#define OWN_BROKER \
+	"export LOGBROKER_ADDR=unix:$PWD/own.sock\n" \
+	"serve() { printf '[broker]\\nlisten = %s\\nhttp = off\\ncontrol = off\\ndata_dir = %s\\nworkers = 1\\n%s\\n[topics]\\ng = %s\\n' \\\n" \
+	"    $LOGBROKER_ADDR $PWD/own \"$2\" $1 >own.ini; mkdir -p own; : >own.log\n" \
+	"  logsupervisor -f own.ini >>own.log 2>&1 & own=$!; await grep -q ^ready: own.log || cat own.log; }\n" \
+	"quit() { kill $own; wait $own; }\n"
+
 static const struct script scripts[] = {
 	{ "a line that is too long is skipped and counted",
 	    "(echo a; head -c 20000000 /dev/zero; echo; echo b) | logbroker produce --on-bad-record skip t; echo exit $?\n"
@@ -76,6 +84,43 @@ static const struct script scripts[] = {
 	    "pids=$(logbroker --control control.sock status -o json | grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n')\n"
 	    "kill -STOP $pids; wait $!; echo exit $?; kill -CONT $pids; grep -c 'waiting up to' err",
 	    "exit 5\n0\n", NULL },
+	{ "each saved position that --from or tail moves is reported",
+	    "run() { logbroker \"$@\" --checkpoint cp t2 2>&1 >/dev/null; }\n"
+	    "run consume --from latest; seq 5 | logbroker produce t2/1; run consume --from latest; run consume\n"
+	    "run consume --from earliest; seq 3 | logbroker produce t2/0; run tail -n 2; positions",
+	    "logbroker: t2/1: --from moves the position in cp from 0 to 5 and skips 5 records; "
+	    "to start only the first run at the end, use follow without --from\n"
+	    "logbroker: t2/1: --from moves the position in cp from 5 to 0 and repeats 5 records; "
+	    "to resume, leave out --from after the first run\n"
+	    "logbroker: t2/0: tail moves the position in cp from 0 to 1 and skips 1 record; consume and follow resume instead\n"
+	    "logbroker: t2/1: tail moves the position in cp from 5 to 3 and repeats 2 records; consume and follow resume instead\n"
+	    "3\n5\n", NULL },
+	{ "an offset for several partitions gets a notice",
+	    "seq 6 | logbroker produce t2; for what in '2 t2' '2 t2/0' '0 t2'; do logbroker consume --from $what 2>&1 >/dev/null; done",
+	    "logbroker: --from 2 applies to each partition; for only one, write t2/N\n", NULL },
+	{ "a byte order mark is not part of a key",
+	    OWN_BROKER
+	    "serve 7; send() { logbroker produce --offsets --key-delim : \"$@\" | cut -f 1; }; mark='\\357\\273\\277'\n"
+	    "printf \"${mark}k:a\\n\" >marked; printf \"${mark}k:a\\0\" >nul\n"
+	    "{ echo k:a | send g; send g marked marked; cat marked marked | send g; send --framing nul g nul; send --framing none g marked\n"
+	    "} | uniq -c | awk '{ print $1 }'; printf \"\\0\\0\\0\\6${mark}k:a\" | send --framing len32 g >exact\n"
+	    "echo a | logbroker produce --offsets -k \"$(printf ${mark}k)\" g | cut -f 1 | cmp - exact; quit",
+	    "7\n", NULL },
+	{ "producers with keys report new partitions once",
+	    OWN_BROKER
+	    "serve 2; mkfifo a b c; logbroker produce --offsets --key-delim : g a >a.out 2>a.err & a=$!\n"
+	    "logbroker produce --offsets -k k g b >b.out 2>b.err & b=$!; logbroker produce --offsets -p 0 g c >c.out 2>c.err & c=$!\n"
+	    "exec 3>a 4>b 5>c; put() { for fd in 3 4 5; do echo k:v >&$fd; done; }\n"
+	    "put; for job in a b c; do await test -s $job.out; done; quit; serve 7 3>&- 4>&- 5>&-\n"
+	    "put; await grep -q 'now has' a.err; put; exec 3>&- 4>&- 5>&-; wait $a && wait $b && wait $c; echo exit $?\n"
+	    "grep -c 'g now has 7 partitions, but this run still divides keys among 2' a.err b.err c.err; quit",
+	    "exit 0\na.err:1\nb.err:1\nc.err:0\n", NULL },
+	{ "a follower reports the partitions that get no connection",
+	    OWN_BROKER
+	    "serve 12 'max_connections = 10'; logbroker follow --timeout off g 2>err & await test -s err; kill $!; wait $!; quit\n"
+	    "sed 's/([0-9]*,[0-9]*)/(N,N)/; s/; last error.*//' err",
+	    "logbroker: g: waiting for a connection for 2 partitions (N,N); each needs its own, so check the broker's max_connections\n",
+	    NULL },
 	{ "the first process reaps orphans",
 	    START_FIRST
 	    "echo a | logbroker produce t\n"
