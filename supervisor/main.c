@@ -517,6 +517,7 @@ assemble(struct broker *broker)
 		return fail("notification");
 	broker->status = (struct status){ .crew = broker->crew, .handover = broker->handover, .parking = broker->parking,
 		.listener = broker->listener, .gateway = broker->gateway, .topics = &broker->topics, .boards = &broker->boards,
+		.endpoints = &broker->sockets.listen,
 		.pending = &broker->reloading.pending, .data_dir = broker->lock.data_dir, .data_descriptor = broker->lock.descriptor };
 	broker->calls = control_new(broker->base, broker->orders, &broker->reloading, &broker->status);
 	if (broker->calls == NULL)

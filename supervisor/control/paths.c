@@ -4,6 +4,7 @@
 #include <event2/buffer.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -20,6 +21,18 @@ put_path(struct page *page, const char *key, const char *path)
 	page_print(page, "%s ", key);
 	page_put_text(page, path);
 	page_put_text(page, "\n");
+}
+
+/* A socket from the service manager may take IPv4 connections on [::] too. */
+static void
+put_endpoint(struct page *page, const struct endpoint *endpoint)
+{
+	int v6_only = 1;
+
+	put_path(page, "listen", endpoint->text);
+	getsockopt(endpoint->descriptor, IPPROTO_IPV6, IPV6_V6ONLY, &v6_only, &(socklen_t){ sizeof(v6_only) });
+	if (!v6_only && strncmp(endpoint->text, "[::]", strlen("[::]")) == 0)
+		page_print(page, "listen 0.0.0.0%s\n", strrchr(endpoint->text, ':'));
 }
 
 static void
@@ -53,6 +66,8 @@ paths_answer(struct status *status, const char *config, uint32_t config_sum, str
 	if (fstat(status->data_descriptor, &lock) == 0)
 		page_print(&page, "lock_inode %ju\nlock_modified %jd.%09ld\n", (uintmax_t)lock.st_ino,
 		    (intmax_t)lock.st_mtim.tv_sec, lock.st_mtim.tv_nsec);
+	for (int i = 0; i < status->endpoints->count; i++)
+		put_endpoint(&page, &status->endpoints->list[i]);
 	for (int32_t i = 0; i < view.topics->count; i++)
 		put_topic(&page, &view, &view.topics->list[i]);
 	answer_listing(request, &page);

@@ -16,6 +16,7 @@ struct status {
 	const struct handover *handover;
 	const struct parking *parking;
 	const struct listener *listener;
+	const struct endpoints *endpoints;	/* of the listener */
 	const struct gateway *gateway;	/* NULL if it is off */
 	const struct topics *topics;
 	const struct boards *boards;

@@ -21,7 +21,7 @@ suites += \
 %C%_test_lib_misfortune_SOURCES = %D%/test_lib_misfortune.c tests/kit/allocations.h tests/kit/allocations.c
 suites += %D%/test_lib_memory %D%/test_read_batches %D%/test_live
 
-test_scripts += %D%/dev.sh %D%/completion.sh %D%/version.sh %D%/quiet.sh
+test_scripts += %D%/dev.sh %D%/completion.sh %D%/version.sh %D%/quiet.sh %D%/default_control.sh
 
 suites += %D%/test_bench_verb %D%/test_tool_unattended %D%/test_tool_expect
 test_scripts += %D%/expect.sh
