@@ -275,7 +275,8 @@ START_TEST(an_accepted_gap_is_reported_once_and_blames_no_file)
 	logkit_expect(&kit, 36, 40, 100);
 	lines = logkit_caught_lines();
 	ck_assert_int_eq(logkit_count_lines(lines), 1);
-	ck_assert_ptr_nonnull(strstr(lines, "t-0: offsets 27 to 35 are lost (accepted by repair); continue with --from 36"));
+	ck_assert_ptr_nonnull(strstr(lines, "t-0: offsets 27 to 35 are lost (accepted by repair); "
+	    "read this partition alone (TOPIC/N) with --from 36"));
 	free(lines);
 }
 END_TEST

@@ -247,7 +247,7 @@ static const struct {
 	[FINDING_WRONG_LIST] = { "wrong_list", FINDING_NOTE, NULL, store_anew, "the manifest is damaged" },
 	[FINDING_RESIZED] = { "wrong_list", FINDING_NOTE, NULL, "compare it with a backup",
 	    "its records are valid, but the manifest lists another size" },
-	[FINDING_ACCEPTED] = { "accepted_loss", FINDING_NOTE, say_accepted, "consumers skip them with --from", NULL },
+	[FINDING_ACCEPTED] = { "accepted_loss", FINDING_NOTE, say_accepted, "to skip them, read TOPIC/N with --from", NULL },
 	[FINDING_CONTINUED] = { "continued", FINDING_NOTE, say_continued, "rewind any consumer that has read further", NULL },
 	[FINDING_JOURNALED] = { "journaled", FINDING_NOTE, say_journaled, "start the broker, or run logbroker repair --apply", NULL },
 	[FINDING_REPLAYED] = { "replayed", FINDING_NOTE, say_journaled, "", NULL },
