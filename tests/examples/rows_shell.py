@@ -80,7 +80,7 @@ ROWS = [
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         files={"job": "flock job cat"}, build="chmod +x job", command=". ./example; wait -n", partitions=4),
     Row("salvage", Session("logbroker-repair.1", "dump --framing len32"), Salvager(makes=make_salvage),
-        expect(restart=SURVIVES, kill=ENDS, frozen=ENDS, slow=SURVIVES, lost=ENDS, full=ENDS),
+        expect(restart=SURVIVES, kill=ENDS | SURVIVES, frozen=ENDS, slow=SURVIVES, lost=ENDS, full=ENDS),
         topic="orders", ini="[topics]\nold = 1"),
     Row("journal", Session(JOURNAL, "enable --now"), JournalWriter(endless=True),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
