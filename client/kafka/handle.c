@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 #include <time.h>
 
 #include "client/kafka/exit.h"
@@ -69,6 +70,21 @@ forward_log(const rd_kafka_t *handle, int level, const char *facility, const cha
 		log_warning("librdkafka: %s%s%s", text, find_hint(message), more);
 }
 
+/*
+ * The kernel discards unsent data when this socket closes, even if the process is killed. Otherwise it would retransmit a
+ * write for minutes, and Kafka could store it after the next producer has looked up the partition's end.
+ */
+static int
+open_socket(int domain, int type, int protocol, void *unused)
+{
+	int fd = socket(domain, type | SOCK_CLOEXEC, protocol);
+
+	(void)unused;
+	if (fd >= 0)
+		setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 }, sizeof(struct linger));
+	return fd;
+}
+
 rd_kafka_t *
 kafka_handle_open(rd_kafka_type_t type, rd_kafka_conf_t *conf)
 {
@@ -76,6 +92,7 @@ kafka_handle_open(rd_kafka_type_t type, rd_kafka_conf_t *conf)
 	rd_kafka_t *handle;
 
 	rd_kafka_conf_set_log_cb(conf, forward_log);
+	rd_kafka_conf_set_socket_cb(conf, open_socket);
 	if ((handle = rd_kafka_new(type, conf, reason, sizeof(reason))) == NULL) {
 		log_error("cannot use the Kafka settings: %s%s", kafka_secrets_hide(reason),
 		    strstr(reason, "sasl.kerberos") != NULL ? "; unless you use Kerberos, set sasl.mechanism" : "");

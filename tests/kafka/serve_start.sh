@@ -176,6 +176,19 @@ clients_cannot_take_the_descriptors_that_kafka_needs() {
 	stop_serve
 }
 
+# A socket that outlives the process would retransmit its writes after the next start. real/loss.sh shows the damage.
+a_killed_serve_leaves_no_socket_to_kafka() {
+	prepare 't = 2'
+	start_serve -f broker.ini
+	logbroker produce -b "$address" t <<<record
+	ss -Htn state established dst "$kafka_servers" | awk '{ print $3 }' >sockets
+	[ -s sockets ]
+	kill -KILL "$serve"
+	wait "$serve" 2>/dev/null || :
+	ss -Htan dst "$kafka_servers" >remaining
+	! grep -wFf sockets remaining
+}
+
 check the_start_is_refused '2 partitions in Kafka but 3' 't = 3'
 check the_start_is_refused cleanup.policy=delete 't = 2' cleanup.policy=compact
 check the_start_is_refused 'copy it first' 'old = 1'
@@ -191,4 +204,5 @@ check a_check_fails_while_kafka_is_away
 check a_new_topic_is_created_and_unnamed_ones_are_left_out
 check without_a_file_kafka_gives_the_partition_count
 check clients_cannot_take_the_descriptors_that_kafka_needs
+check a_killed_serve_leaves_no_socket_to_kafka
 finish

@@ -10,6 +10,7 @@ EXTRA_DIST += \
 	tests/kafka/real/interruptions.sh \
 	tests/kafka/real/kills.sh \
 	tests/kafka/real/kit.sh \
+	tests/kafka/real/loss.sh \
 	tests/kafka/real/mirror.sh \
 	tests/kafka/real/move.sh \
 	tests/kafka/real/protocol.sh \

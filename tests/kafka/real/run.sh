@@ -1,12 +1,12 @@
 #!/bin/bash
-# run.sh [PART...]: tests logbroker-kafka against Apache Kafka on loopback. Needs Java 17, Maven, kcat, jq and openssl.
+# run.sh [PART...]: tests logbroker-kafka against Apache Kafka on this machine. Needs Java 17, Maven, kcat, jq, openssl and nftables.
 # Each part is a script in this folder. Lines that begin with "kafka: " hold figures.
 #
 #   LOGBROKER_BUILD         the build directory (default: the current one)
 #   LOGBROKER_TEST_KAFKA    the address of a disposable node; mirror, move, serve and speed then start none
 set -u
 
-parts=(mirror move serve security protocol counter kills interruptions failover speed)
+parts=(mirror move serve security protocol counter kills interruptions loss failover speed)
 [ $# -gt 0 ] || set -- "${parts[@]}"
 for part; do
 	if [[ " ${parts[*]} " != *" $part "* ]]; then
