@@ -38,5 +38,5 @@ test_helpers += %D%/conformance %D%/fake_worker
 test_scripts += %D%/pipeline.sh %D%/old_data.sh %D%/manual.sh %D%/library.sh %D%/install.sh
 EXTRA_DIST += %D%/compat.sh
 
-test_scripts += %D%/shipper.sh %D%/examples.sh
+test_scripts += %D%/shipper.sh %D%/examples.sh %D%/packet_loss.sh
 EXTRA_DIST += %D%/shipper/journalctl

@@ -3,6 +3,7 @@
  */
 #include "client/lib/connection/connection.h"
 
+#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 
@@ -155,6 +156,41 @@ lb_connection_expects_closing(const struct lb_connection *connection)
 	return connection->closing_asked && connection->metadata_version >= 3;
 }
 
+/* ---- unsent data at the close ---- */
+
+static void
+close_normally(struct lb_connection *connection)
+{
+	setsockopt(connection->fd, SOL_SOCKET, SO_LINGER, &(struct linger){ 0 }, sizeof(struct linger));
+}
+
+/*
+ * An unanswered PRODUCE must not arrive after its retry. So from the first PRODUCE on, the kernel discards unsent data at the
+ * close, even if the process is killed. Ack none relies on a normal close, so one such request ends this for the connection.
+ */
+static void
+prepare_close(struct lb_connection *connection, const struct operation *operation)
+{
+	if (connection->state != CONNECTION_OPEN || operation->kind == LB_FRAME_QUESTION)
+		return;
+	if (operation->kind != LB_FRAME_PRODUCE)
+		close_normally(connection);
+	else if (!connection->produced)
+		lb_connection_discard_unsent(connection);
+	connection->produced = true;
+}
+
+/* Avoids a reset if there is nothing to discard. */
+static void
+shut_down_socket(struct lb_connection *connection)
+{
+	int unsent_bytes;
+
+	if (connection->produced && ioctl(connection->fd, TIOCOUTQ, &unsent_bytes) == 0 && unsent_bytes == 0)
+		close_normally(connection);
+	shutdown(connection->fd, SHUT_RDWR);
+}
+
 /* ---- turns ---- */
 
 /* The operation at *link has run out of time. Returns the link to go on from. */
@@ -301,6 +337,18 @@ send_requests(struct lb_connection *connection)
 		shutdown(connection->fd, SHUT_WR);
 }
 
+static void
+continue_connecting(struct lb_connection *connection)
+{
+	struct lb_error cause;
+
+	if (lb_connecting_process(connection, &cause) != LB_OK)
+		end_connection(connection, cause.code, cause.text);
+	if (connection->state == CONNECTION_OPEN)
+		for (const struct operation *o = connection->unsent.first; o != NULL; o = o->next)
+			prepare_close(connection, o);
+}
+
 /*
  * Receives before it sends: a frame that would go to a broker that has closed already has then certainly not been
  * executed.
@@ -308,12 +356,10 @@ send_requests(struct lb_connection *connection)
 void
 lb_connection_turn(struct lb_connection *connection)
 {
-	struct lb_error cause;
-
 	connection->transferred = connection->received = false;
 	lb_connecting_forget_retired(connection);
-	if (connection->state == CONNECTION_CONNECTING && lb_connecting_process(connection, &cause) != LB_OK)
-		end_connection(connection, cause.code, cause.text);
+	if (connection->state == CONNECTION_CONNECTING)
+		continue_connecting(connection);
 	receive_answers(connection);
 	if (connection->ends_when_mute && lb_connection_is_mute(connection, clock_now_ns())) {
 		lb_connection_discard_unsent(connection);
@@ -391,7 +437,7 @@ lb_connection_submit(struct lb_connection *connection, struct operation *operati
 	if (operation->timeout_ms < 1)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, NULL, -1, -1, "timeout_ms is %d; it must be at least 1",
 		    operation->timeout_ms);
-	connection->produced |= operation->kind != LB_FRAME_QUESTION;
+	prepare_close(connection, operation);
 	operation->id = connection->next_id;
 	connection->next_id = connection->next_id == INT32_MAX ? 0 : connection->next_id + 1;
 	bytes_put_i32(operation->frame + CONNECTION_ID_AT, operation->id);
@@ -439,7 +485,7 @@ end_connection(struct lb_connection *connection, int code, const char *reason)
 	lb_error_set(&connection->failure, code, NULL, -1, -1, "%.200s: %s", connection->address, reason);
 	connection->state = CONNECTION_ENDED;
 	if (connection->fd >= 0)
-		shutdown(connection->fd, SHUT_RDWR);
+		shut_down_socket(connection);
 	complete_outstanding(connection);
 }
 
