@@ -479,6 +479,8 @@ void lb_producer_free(struct lb_producer *producer);
 enum lb_code lb_topic_open(struct lb_topic **topic, struct lb_producer *producer, const char *name, struct lb_error *error);
 const char *lb_topic_name(const struct lb_topic *topic);
 int32_t lb_topic_partition_count(const struct lb_topic *topic);
+/* As the broker reported it last. The handle keeps the number of its start, so a new producer may send a key elsewhere. */
+int32_t lb_topic_latest_partition_count(const struct lb_topic *topic);
 /* As the broker reported it last. Round robin skips partitions that are not open; a key or a number still goes there. */
 enum lb_partition_status lb_topic_partition_status(const struct lb_topic *topic, int32_t partition);
 

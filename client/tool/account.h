@@ -29,8 +29,6 @@ struct produce {
 	struct output offsets;
 	int32_t fixed_partition;	/* -1: chosen record by record */
 	bool count_watched;		/* keys choose the partitions, and no change of their number has been reported */
-	int64_t counted_ns;		/* when the broker last gave that number */
-	int64_t counted_records;	/* `acknowledged` at that time */
 	size_t unseen_bytes;		/* handed over since the last look at the connection */
 	int64_t record_number;		/* of the last record read, from 1, over all inputs */
 	bool input_bad;			/* said */

@@ -25,8 +25,6 @@ enum {
 	PRODUCE_RETRY_MS = 100,				/* between two attempts to reach the broker at the start */
 	PRODUCE_ABSENT_MS = 2000,			/* covers an ordinary restart */
 	PRODUCE_OPEN_MS = 5000,				/* the most that lb_topic_open waits */
-	PRODUCE_RECOUNT_MS = 2000,			/* between two requests for the number of partitions */
-	PRODUCE_BRIEF_MS = 100,				/* a shorter run needs no such request */
 	PRODUCE_IN_FLIGHT = 32,				/* requests on a connection */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
@@ -40,45 +38,16 @@ going(const struct produce *produce)
 
 /* ---- the connection's turns ---- */
 
-/* Returns LB_OK if the broker answers within left_ms, even with a refusal. Sets *count (unless NULL) if it lists the topic. */
-static enum lb_code
-probe_broker(const struct produce *produce, int left_ms, int32_t *count, struct lb_error *error)
-{
-	struct lb_connection_options how = lb_connection_defaults();
-	struct lb_connection *connection;
-	struct lb_metadata *metadata = NULL;
-	enum lb_code code;
-
-	how.timeout_ms = left_ms;
-	code = lb_connection_open(&connection, produce->options->address, &how, error);
-	if (code == LB_OK)
-		code = lb_connection_describe(connection, &produce->topic_name, 1, &metadata, error);
-	if (code == LB_OK && count != NULL && metadata->topic_count > 0)
-		*count = metadata->topics[0].partition_count;
-	lb_metadata_free(metadata);
-	lb_connection_free(connection);
-	return (int)code < 0 ? code : LB_OK;
-}
-
-static bool
-needs_recount(const struct produce *produce)
-{
-	return produce->count_watched && produce->acknowledged > produce->counted_records && produce->producer != NULL &&
-	    !tool_stopped();
-}
-
-/* The library keeps the number of partitions of its start, and hides the restart that changes it. So ask while records flow. */
+/* The library keeps the number of partitions of its start, so that each key keeps its order. */
 static void
-recount_partitions(struct produce *produce, int interval_ms)
+say_partition_count(struct produce *produce)
 {
 	int32_t used, count;
 
-	if (!needs_recount(produce) || (clock_now_ns() - produce->counted_ns) / CLOCK_NS_PER_MS < interval_ms)
+	if (!produce->count_watched || produce->producer == NULL)
 		return;
-	used = count = lb_topic_partition_count(produce->topic);
-	if (probe_broker(produce, MIN(PRODUCE_RECOUNT_MS / 2, produce->options->timeout_ms), &count, NULL) == LB_OK)
-		produce->counted_records = produce->acknowledged;
-	produce->counted_ns = clock_now_ns();
+	used = lb_topic_partition_count(produce->topic);
+	count = lb_topic_latest_partition_count(produce->topic);
 	produce->count_watched = count == used;
 	if (count != used)
 		tool_say("%s now has %d partition%s, but this run still divides keys among %d; restart it to choose like new producers",
@@ -93,7 +62,7 @@ process(struct produce *produce)
 		lb_source_process(lb_producer_source(produce->producer));
 	account_say_refusal(produce);
 	account_say_retried(produce);
-	recount_partitions(produce, PRODUCE_RECOUNT_MS);
+	say_partition_count(produce);
 }
 
 /* Waits for one of the two descriptors (-1: none), or for something to process, and processes it. */
@@ -107,8 +76,6 @@ wait_for_event(struct produce *produce, int input_fd, int stop_fd)
 		{ .fd = wants.fd, .events = wants.events },
 	};
 
-	if (needs_recount(produce) && (wants.timeout_ms < 0 || wants.timeout_ms > PRODUCE_RECOUNT_MS))
-		wants.timeout_ms = PRODUCE_RECOUNT_MS;
 	poll(fds, 3, wants.timeout_ms);
 	process(produce);
 }
@@ -421,11 +388,28 @@ drain(struct produce *produce)
 	await_receipts(produce);
 	if (produce->producer == NULL)
 		return;
-	recount_partitions(produce, PRODUCE_BRIEF_MS);
 	/* With LB_ACK_NONE it waits until the broker has read everything. Its error may be that of a skipped record. */
 	lb_producer_close(produce->producer, endless && tool_stopped() ? ACCOUNT_STOP_MS : produce->options->timeout_ms, NULL,
 	    produce->failure.code == LB_OK && produce->refused == 0 ? &produce->failure : NULL);
 	produce->producer = NULL;
+}
+
+/* Returns LB_OK if the broker answers within left_ms, even with a refusal. */
+static enum lb_code
+probe_broker(const struct produce *produce, int left_ms, struct lb_error *error)
+{
+	struct lb_connection_options how = lb_connection_defaults();
+	struct lb_connection *connection;
+	struct lb_metadata *metadata = NULL;
+	enum lb_code code;
+
+	how.timeout_ms = left_ms;
+	code = lb_connection_open(&connection, produce->options->address, &how, error);
+	if (code == LB_OK)
+		code = lb_connection_describe(connection, &produce->topic_name, 1, &metadata, error);
+	lb_metadata_free(metadata);
+	lb_connection_free(connection);
+	return (int)code < 0 ? code : LB_OK;
 }
 
 /*
@@ -455,8 +439,7 @@ reach_topic(struct produce *produce, struct lb_error *error)
 		if (first)
 			tool_say("waiting for the broker: %s", error->text);
 		poll(&stop, 1, PRODUCE_RETRY_MS);
-		code = left_ms >= PRODUCE_OPEN_MS ? LB_OK :
-		    probe_broker(produce, MAX((int)left_ms - PRODUCE_RETRY_MS, PRODUCE_RETRY_MS), NULL, error);
+		code = left_ms < PRODUCE_OPEN_MS ? probe_broker(produce, MAX((int)left_ms - PRODUCE_RETRY_MS, PRODUCE_RETRY_MS), error) : LB_OK;
 		if (code == LB_OK)
 			code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
 	}
@@ -494,7 +477,6 @@ open_topic(struct produce *produce)
 	produce->fixed_partition = options->key == NULL ? options->partition :
 	    lb_partition_of_key(options->key, strlen(options->key), count);
 	produce->count_watched = options->key != NULL || options->key_delimiter != NULL;
-	produce->counted_ns = clock_now_ns();
 	if (produce->fixed_partition < 0)
 		name_closed_partitions(produce);
 	if (produce->fixed_partition < count)

@@ -131,6 +131,7 @@ lb_groups_take(struct lb_topic *topic, const struct lb_topic_metadata *metadata)
 	int32_t max_record_bytes = lb_metadata_max_record_bytes(metadata);
 
 	topic->max_record_bytes = max_record_bytes < 0 ? LB_FRAME_MAX_BYTES : (size_t)max_record_bytes;
+	topic->latest_count = metadata->partition_count;
 	topic->open_count = 0;
 	for (int32_t i = 0; i < topic->partition_count; i++) {
 		topic->partitions[i].status = lb_metadata_status(metadata, i);

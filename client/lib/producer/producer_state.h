@@ -55,6 +55,7 @@ struct lb_topic {
 	int64_t refresh_ns;		/* when to ask for METADATA again; INT64_MAX: no need */
 	int32_t next_partition;		/* round robin */
 	int32_t partition_count;
+	int32_t latest_count;		/* of the broker's partitions */
 	struct lb_partition partitions[];
 };
 

@@ -134,6 +134,12 @@ lb_topic_partition_count(const struct lb_topic *topic)
 	return topic->partition_count;
 }
 
+int32_t
+lb_topic_latest_partition_count(const struct lb_topic *topic)
+{
+	return topic->latest_count;
+}
+
 enum lb_partition_status
 lb_topic_partition_status(const struct lb_topic *topic, int32_t partition)
 {
