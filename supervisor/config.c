@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sysexits.h>
 
+#include "common/config/values.h"
 #include "common/log.h"
 #include "common/service/sandbox.h"
 
@@ -70,6 +71,25 @@ check_data(const struct settings *settings, const char *path, FILE *errors, FILE
 	return status;
 }
 
+/* "logsupervisor -T" in a shell sees other limits than the service does. */
+static void
+log_limits(const struct settings *settings)
+{
+	char memory[32] = "none", processors[32] = "none", workers[32], gateway[32] = "off";
+
+	if (settings->memory_limit == 0 && settings->processor_limit == 0)
+		return;
+	if (settings->memory_limit > 0)
+		snprintf(memory, sizeof(memory), "%lldMiB", (long long)(settings->memory_limit >> 20));
+	if (settings->processor_limit > 0)
+		snprintf(processors, sizeof(processors), "%lld", (long long)settings->processor_limit);
+	value_print_size(settings->buffer_bytes, workers, sizeof(workers));
+	if (settings->gateway_listen_count > 0)
+		value_print_size(settings->gateway_buffer_bytes, gateway, sizeof(gateway));
+	log_info("cgroup limits: memory %s, CPUs %s; using %d worker%s, buffer_bytes %s each, gateway %s", memory, processors,
+	    (int)settings->workers, settings->workers == 1 ? "" : "s", workers, gateway);
+}
+
 static int
 read_and_check(const struct options *options, struct settings *settings, FILE *errors, FILE *warnings)
 {
@@ -80,6 +100,8 @@ read_and_check(const struct options *options, struct settings *settings, FILE *e
 	if (options->verbose)
 		settings->log_level = LOG_DEBUG;
 	log_open("supervisor", (enum log_level)settings->log_level);
+	if (!options->check)
+		log_limits(settings);
 	settings_warn(settings, options->config, warnings);
 	return check_data(settings, options->config, errors, warnings);
 }

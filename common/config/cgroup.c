@@ -116,3 +116,15 @@ cgroup_read_limits(void)
 		fclose(groups);
 	return limits;
 }
+
+const char *
+cgroup_advise_memory(void)
+{
+	static char text[80];
+	long long limit = cgroup_read_limits().memory_bytes;
+
+	if (limit == 0)
+		return "if the machine or container has memory to spare";
+	snprintf(text, sizeof(text), "but first raise the memory limit, which is %lldMiB", limit >> 20);
+	return text;
+}

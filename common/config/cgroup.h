@@ -15,4 +15,7 @@ extern const char *cgroup_process;
 
 struct cgroup_limits cgroup_read_limits(void);
 
+/* Returns what must follow advice to raise a buffer. The next call overwrites it. */
+const char *cgroup_advise_memory(void);
+
 #endif

@@ -1,6 +1,7 @@
 /* Every key of broker.ini with its default and its limits; see defaults.h. */
 #include "common/config/defaults.h"
 
+#include <ctype.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <string.h>
@@ -55,8 +56,9 @@ static const struct key keys[] = {
 	{ "flush_interval", "1s", { VALUE_TIME_US, 1000, DAY_US, "off" }, CHANGES_WITH_WORKERS, LOG(flush_interval_us) },
 	{ "flush_records", "off", { VALUE_COUNT, 1, INT32_MAX, "off" }, CHANGES_WITH_WORKERS, LOG(flush_records) },
 	{ "visibility", "written", { VALUE_CHOICE, 0, 0, "written|durable" }, CHANGES_WITH_WORKERS, LOG(visibility) },
-	{ "retention_bytes", "off", { VALUE_SIZE, 1, 1024 * 1024 * TIB, "off" }, CHANGES_WITH_WORKERS, LOG(retention_bytes) },
-	{ "retention_age", "off", { VALUE_TIME_MS, SECOND_MS, 36500 * DAY_MS, "off" }, CHANGES_WITH_WORKERS,
+	[KEY_RETENTION_BYTES] = { "retention_bytes", "off", { VALUE_SIZE, 1, 1024 * 1024 * TIB, "off" }, CHANGES_WITH_WORKERS,
+	    LOG(retention_bytes) },
+	[KEY_RETENTION_AGE] = { "retention_age", "off", { VALUE_TIME_MS, SECOND_MS, 36500 * DAY_MS, "off" }, CHANGES_WITH_WORKERS,
 	    LOG(retention_age_ms) },
 	{ "retention_check_interval", "30s", { VALUE_TIME_MS, 1, DAY_MS, NULL }, CHANGES_WITH_WORKERS,
 	    LOG(retention_check_interval_ms) },
@@ -97,6 +99,19 @@ void
 defaults_copy(void *base, const void *from_base, const struct key *key)
 {
 	memcpy((char *)base + key->offset, (const char *)from_base + key->offset, key->size);
+}
+
+/* The other sizes refuse a number this small or remove no records, and every time needs a unit. */
+const char *
+defaults_find_doubt(int index, const char *text, int64_t number)
+{
+	int last = *text != '\0' ? (unsigned char)text[strlen(text) - 1] : 0;
+
+	if (index == KEY_RETENTION_BYTES && isdigit(last) && number < KIB)
+		return "has no unit, so it means bytes, and nearly all records are removed (add a unit such as GiB, or B if you mean bytes)";
+	if (index == KEY_RETENTION_AGE && last == 'm')
+		return "is how long records are kept, because m means minutes (write min for minutes, or 30d for a month)";
+	return NULL;
 }
 
 /* How many processors this process may use. */

@@ -13,8 +13,9 @@ enum key_change { CHANGES_AT_ONCE = 1, CHANGES_WITH_WORKERS, CHANGES_WITH_SERVIC
 /* The rows of the table that code refers to. */
 enum {
 	KEY_GROUP, KEY_LISTEN, KEY_DATA_DIR, KEY_WORKERS, KEY_CONTROL, KEY_HTTP, KEY_MAX_CONNECTIONS, KEY_MAX_FRAME_BYTES,
-	KEY_BUFFER_BYTES, KEY_SEGMENT_BYTES = 16, KEY_ALLOW_READ = 25, KEY_ALLOW_WRITE, KEY_CONTENT_TYPE, KEY_GATEWAY_LISTEN,
-	KEY_ALLOW_ORIGIN, KEY_ALLOW_HOST, KEY_IGNORE_PARAMETERS, KEY_GATEWAY_BUFFER_BYTES, KEY_COUNT,
+	KEY_BUFFER_BYTES, KEY_SEGMENT_BYTES = 16, KEY_RETENTION_BYTES = 22, KEY_RETENTION_AGE, KEY_ALLOW_READ = 25, KEY_ALLOW_WRITE,
+	KEY_CONTENT_TYPE, KEY_GATEWAY_LISTEN, KEY_ALLOW_ORIGIN, KEY_ALLOW_HOST, KEY_IGNORE_PARAMETERS,
+	KEY_GATEWAY_BUFFER_BYTES, KEY_COUNT,
 };
 
 struct key {
@@ -31,6 +32,9 @@ const struct key *defaults_key(int index);
 /* `base` is a struct settings IN_BROKER and IN_GATEWAY, a struct log_settings IN_LOG, a struct settings_topic IN_TOPIC. */
 void defaults_store(void *base, const struct key *key, int64_t number);
 void defaults_copy(void *base, const void *from_base, const struct key *key);
+
+/* Returns why the valid value `text` of key `index` may remove more records than intended, or NULL. */
+const char *defaults_find_doubt(int index, const char *text, int64_t number);
 
 /* The defaults that depend on the machine. The caller frees the path; it is NULL if memory is out. */
 int32_t defaults_count_workers(void);

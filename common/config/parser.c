@@ -125,6 +125,7 @@ store_value(struct parser *p, int k, const char *text, struct value *value)
 	char normal[32], *copy = strdup(value_normalize(&key->rule, text, value->number, normal, sizeof(normal)));
 
 	find_source(p, k)->text = problems_check_memory(p->problems, copy);
+	find_source(p, k)->doubt = defaults_find_doubt(k, text, value->number);
 	if (k == KEY_LISTEN) {
 		settings->listen = value->addresses;
 		settings->listen_count = value->address_count;

@@ -2,6 +2,7 @@
 #include "common/config/reload.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -337,6 +338,9 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	compare_topics(&c);
 	take_log(&c);
 	reload->settings->file_sum = fresh.file_sum;
+	free(reload->settings->doubts);
+	reload->settings->doubts = fresh.doubts;
+	fresh.doubts = NULL;
 	settings_free(&fresh);
 	if (changes->at_once + changes->with_workers + changes->with_service.count == 0)
 		fprintf(report, "nothing has changed\n");

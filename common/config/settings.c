@@ -21,16 +21,18 @@ static void
 check_buffer(const struct settings *settings, struct problems *problems)
 {
 	const struct settings_source *buffer = &settings->sources[KEY_BUFFER_BYTES], *frame = &settings->sources[KEY_MAX_FRAME_BYTES];
-	char texts[3][32];
+	char texts[3][32], limit[64] = "";
 
 	if (buffer->text == NULL || frame->text == NULL || settings->buffer_bytes / 4 >= settings->max_frame_bytes)
 		return;
 	value_print_size(settings->buffer_bytes, texts[0], sizeof(texts[0]));
 	value_print_size(settings->max_frame_bytes, texts[1], sizeof(texts[1]));
 	value_print_size(4 * settings->max_frame_bytes, texts[2], sizeof(texts[2]));
+	if (settings->memory_limit > 0)
+		snprintf(limit, sizeof(limit), "; the memory limit is %lldMiB", (long long)(settings->memory_limit / MIB));
 	problems_add(problems, buffer->line != 0 ? buffer->line : frame->line,
-	    "buffer_bytes: %s%s is less than four frames of max_frame_bytes, %s%s (raise it to at least %s)", texts[0],
-	    buffer->line != 0 ? "" : ", the default,", texts[1], frame->line != 0 ? "" : ", the default", texts[2]);
+	    "buffer_bytes: %s%s is less than four frames of max_frame_bytes, %s%s (raise it to at least %s%s)", texts[0],
+	    buffer->line != 0 ? "" : ", the default,", texts[1], frame->line != 0 ? "" : ", the default", texts[2], limit);
 }
 
 /* No more workers than partitions, but a group that a topic asks for has its worker. */
@@ -199,6 +201,29 @@ check_gateway(const struct settings *settings, struct problems *problems)
 	}
 }
 
+static void
+print_doubts(const struct settings_source *sources, const char *path, FILE *to)
+{
+	for (int k = 0; sources != NULL && k < KEY_COUNT; k++)
+		if (sources[k].doubt != NULL && sources[k].text != NULL)
+			fprintf(to, "%s:%d: %s: '%s' %s\n", path, sources[k].line, defaults_key(k)->name, sources[k].text, sources[k].doubt);
+}
+
+static void
+collect_doubts(struct settings *settings, const char *path, struct problems *problems)
+{
+	size_t length;
+	FILE *to = open_memstream(&settings->doubts, &length);
+
+	if (to != NULL) {
+		print_doubts(settings->sources, path, to);
+		for (int32_t i = 0; i < settings->topic_count; i++)
+			print_doubts(settings->topics[i].sources, path, to);
+		fclose(to);
+	}
+	problems_check_memory(problems, settings->doubts);
+}
+
 int
 settings_read(const char *path, struct settings *settings, FILE *errors)
 {
@@ -209,6 +234,7 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 		struct cgroup_limits limits = cgroup_read_limits();
 
 		settings->memory_limit = limits.memory_bytes;
+		settings->processor_limit = limits.processors;
 		check_buffer(settings, &problems);
 		check_addresses(settings, &problems);
 		derive_workers(settings, limits.processors, &problems);
@@ -216,6 +242,7 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 		derive_control(settings, &problems);
 		check_gateway(settings, &problems);
 		derive_segments(settings);
+		collect_doubts(settings, path, &problems);
 	}
 	if (problems.count > 0 || problems.no_memory)
 		settings_free(settings);
@@ -262,6 +289,8 @@ settings_warn(const struct settings *settings, const char *path, FILE *warnings)
 {
 	bool inherited = false;
 
+	if (settings->doubts != NULL)
+		fputs(settings->doubts, warnings);
 	for (int32_t i = 0; i < settings->topic_count; i++) {
 		const struct log_settings *log = &settings->topics[i].log;
 
@@ -290,6 +319,7 @@ settings_free(struct settings *settings)
 	address_free_list(settings->listen, settings->listen_count);
 	address_free_list(settings->gateway_listen, settings->gateway_listen_count);
 	free(settings->http.text);
+	free(settings->doubts);
 	parser_free_sources(settings->sources);
 	for (int32_t i = 0; i < settings->topic_count; i++)
 		parser_free_sources(settings->topics[i].sources);

@@ -26,6 +26,7 @@ struct settings_address {
 struct settings_source {
 	int line;		/* 0 = not in the file */
 	char *text;		/* as -T prints it; NULL if the value is invalid or there is none */
+	const char *doubt;	/* why the value, as written, may remove more records than intended; or NULL */
 };
 
 struct settings_topic {
@@ -49,6 +50,7 @@ struct settings {
 	int32_t workers_asked;		/* as written, or what the host allows for auto */
 	const char *workers_reason;	/* what decided auto, for -T; NULL for a number */
 	int64_t memory_limit;		/* of the cgroup, in bytes; 0 = none */
+	int64_t processor_limit;	/* the cgroup's CPU quota, rounded up; 0 = none */
 	int64_t max_connections;
 	int64_t max_frame_bytes;
 	int64_t buffer_bytes;
@@ -66,6 +68,7 @@ struct settings {
 	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
 	struct settings_topic *topics;	/* sorted by name in byte order */
 	int32_t topic_count;
+	char *doubts;			/* the sources' doubts as lines, at the start or the last reload; may be NULL */
 	uint32_t file_sum;		/* CRC-32C of the file, at the start or the last reload */
 	struct settings_source *sources;	/* one per key in defaults.c; owns the texts of control and data_dir */
 };

@@ -155,6 +155,22 @@ START_TEST(defaults_follow_the_limits)
 }
 END_TEST
 
+START_TEST(advice_to_raise_a_buffer_names_the_memory_limit)
+{
+	char errors[1024] = "";
+	struct settings settings;
+	FILE *to = fmemopen(errors, sizeof(errors), "w");
+
+	ck_assert_ptr_nonnull(strstr(cgroup_advise_memory(), "memory to spare"));
+	set_limits(128, 0);
+	ck_assert_ptr_nonnull(strstr(cgroup_advise_memory(), "memory limit, which is 128MiB"));
+	write_file("broker.ini", "[broker]\nbuffer_bytes = 1MiB\n" TOPICS);
+	ck_assert_int_eq(settings_read("broker.ini", &settings, to), -1);
+	fclose(to);
+	ck_assert_ptr_nonnull(strstr(errors, "at least 32MiB; the memory limit is 128MiB)"));
+}
+END_TEST
+
 START_TEST(a_reload_shares_the_new_limit_among_the_running_workers)
 {
 	struct settings settings;
@@ -192,6 +208,7 @@ main(void)
 	tcase_add_checked_fixture(tcase, enter_directory, NULL);
 	tcase_add_loop_test(tcase, limits_are_read_from_the_tree, 0, sizeof(trees) / sizeof(trees[0]));
 	tcase_add_loop_test(tcase, defaults_follow_the_limits, 0, sizeof(hosts) / sizeof(hosts[0]));
+	tcase_add_test(tcase, advice_to_raise_a_buffer_names_the_memory_limit);
 	tcase_add_test(tcase, a_reload_shares_the_new_limit_among_the_running_workers);
 	status = unit_run(suite);
 	snprintf(command, sizeof(command), "rm -rf %s", directory);
