@@ -424,6 +424,16 @@ roster_close_http(const struct roster_ticket *ticket, int64_t now_ns)
 	roster_remove(ticket->root);
 }
 
+void
+roster_expire_http(int64_t now_ns)
+{
+	for (struct address *address = addresses; address < addresses + address_count; address++)
+		if (now_ns - address->closed_ns > SECONDS(ROSTER_CLOSED_S)) {
+			roster_remove(address->ticket.root);
+			address->ticket.root = 0;
+		}
+}
+
 /* ---- The supervisor ---- */
 
 /* Returns the first used row at or after *cursor, and moves the cursor past it; or NULL. */

@@ -148,6 +148,25 @@ START_TEST(a_producer_that_read_once_is_no_reader)
 }
 END_TEST
 
+START_TEST(expired_http_rows_make_room_for_other_readers)
+{
+	struct roster_ticket http = { .socket = ticket.socket, .is_http = true };
+
+	for (int i = 0; i < SMALL_ROWS / 2 - 1; i++)
+		roster_note_read(&http, i, 0, ROSTER_FINISHED, AT(0));
+	roster_close_http(&http, AT(0));
+	roster_expire_http(AT(ROSTER_CLOSED_S));
+	ck_assert_int_eq(count_rows(AT(ROSTER_CLOSED_S)), SMALL_ROWS / 2 - 1);
+	roster_expire_http(AT(100));
+	for (int i = 0; i < SMALL_ROWS - 1; i++)
+		roster_note_read(&ticket, i, 0, ROSTER_ACTIVE, AT(100));
+	/* The address must not free its former rows again. */
+	roster_expire_http(AT(101));
+	ck_assert_int_eq(count_rows(AT(101)), SMALL_ROWS - 1);
+	ck_assert(!roster_is_incomplete(AT(101)));
+}
+END_TEST
+
 START_TEST(a_full_table_is_reported_and_its_rows_are_reused)
 {
 	for (int round = 0; round < 2; round++) {
@@ -202,6 +221,7 @@ main(void)
 	tcase_add_test(roster, a_closed_http_reader_is_overtaken_only_when_it_returns);
 	tcase_add_test(roster, a_finished_request_is_shown_for_a_while);
 	tcase_add_test(roster, a_producer_that_read_once_is_no_reader);
+	tcase_add_test(roster, expired_http_rows_make_room_for_other_readers);
 	tcase_add_test(roster, a_full_table_is_reported_and_its_rows_are_reused);
 	tcase_add_loop_test(roster, nonsense_in_the_table_does_no_harm, 0, 2);
 	return unit_run(suite);
