@@ -495,7 +495,7 @@ assemble(struct broker *broker)
 	broker->parking = parking_new(broker->base, settings->request_timeout_ms * CLOCK_NS_PER_MS);
 	if (broker->parking == NULL)
 		return fail("parking");
-	broker->handover = handover_new(broker->parking, settings->max_connections);
+	broker->handover = handover_new(broker->parking, &broker->sockets.listen, settings->max_connections);
 	broker->crew = crew_new(&(struct incarnation_site){ broker->base, &broker->setup, broker->program,
 	    broker->lock.descriptor, broker->lock.directory, &broker->reserve }, &hooks);
 	if (broker->handover == NULL || broker->crew == NULL)
@@ -545,7 +545,7 @@ set_up(struct broker *broker)
 	if (status == 0)
 		status = sockets_open(&broker->sockets, &broker->settings, is_temporary(broker));
 	if (status == 0)
-		status = check_gateway(broker);
+		status = process_has_proc() ? check_gateway(broker) : EXIT_FAILURE;
 	if (status == 0)
 		status = prepare_workers(broker);
 	if (status == 0)

@@ -67,6 +67,7 @@ sockets_open(struct sockets *sockets, const struct settings *settings, bool dev)
 	sockets->listen.setting = dev ? "--listen" : "listen in [broker]";
 	sockets->gateway.setting = dev ? "--gateway" : "listen in [gateway]";
 	sockets->web.setting = dev ? "--http" : "http in [broker]";
+	sockets->control.setting = dev ? "TMPDIR" : "control in [broker]";
 	if (adopt_sockets(sockets) != 0 || open_list(settings, &sockets->listen, settings->listen, settings->listen_count) != 0 ||
 	    open_list(settings, &sockets->gateway, settings->gateway_listen, settings->gateway_listen_count) != 0)
 		return EXIT_FAILURE;

@@ -15,6 +15,8 @@
 #include <event2/event.h>
 
 #include "client/gateway/site.h"
+#include "common/config/cgroup.h"
+#include "common/service/peers.h"
 
 enum {
 	RECEIVE_BYTES = 256 * 1024,
@@ -238,6 +240,22 @@ is_on_loopback(int fd)
 	return local.any.sa_family == AF_INET && ntohl(local.v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
 }
 
+static const char *
+name_busiest_client(void)
+{
+	static char text[PEERS_TEXT_BYTES];
+	struct access_entry *peers = site_check(calloc((size_t)count_of_clients, sizeof(*peers)));
+	const struct client *client;
+	size_t count = 0;
+
+	LIST_FOREACH(client, &clients, entry)
+		if (!client->surplus)
+			peers[count++] = client->peer.self;
+	peers_name_busiest(peers, MAX(count, 1), text);
+	free(peers);
+	return text;
+}
+
 void
 client_add(int fd)
 {
@@ -253,7 +271,8 @@ client_add(int fd)
 	site.board->connections = ++count_of_clients;
 	client->surplus = count_of_clients > site.rules->max_connections;
 	if (client->surplus)
-		LOG_LIMITED(LOG_WARNING, "refusing a client: %" PRId64 " are connected; raise max_connections", count_of_clients - 1);
+		LOG_LIMITED(LOG_WARNING, "refusing a client: %" PRId64 " are connected; most connections: %s; "
+		    "look for a leak, or raise max_connections", count_of_clients - 1, name_busiest_client());
 	/* These fail on a Unix socket, which needs none of them. */
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 	setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ KERNEL_UNSENT_BYTES }, sizeof(int));
@@ -324,8 +343,9 @@ client_sweep(void)
 	bool lacks_memory = buffer_was_short();
 
 	if (lacks_memory)
-		LOG_LIMITED(LOG_WARNING, "%s; requests wait or get 503. If this lasts, raise buffer_bytes in [gateway]",
-		    "memory is short");
+		LOG_LIMITED(LOG_WARNING, "memory is short; requests wait or get 503. If this lasts, raise buffer_bytes in [gateway], %s",
+		    cgroup_advise_memory());
+	roster_expire_http(now_ns);
 	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
 		next = LIST_NEXT(client, entry);
 		sweep_client(client, now_ns, lacks_memory);

@@ -265,6 +265,19 @@ bind_unix(int fd, const struct sockaddr_un *name, mode_t mode, struct endpoint *
 	return -1;
 }
 
+static void
+complain_of_path(const struct endpoints *endpoints, const char *path, int error)
+{
+	if (error == EOPNOTSUPP || error == EPERM || error == EINVAL || error == ENOSYS || error == EIO)
+		log_error("cannot listen on unix:%s: %s; a shared folder or FAT cannot hold a socket: "
+		    "set %s to a path on another file system", path, strerror(error),
+		    endpoints->setting != NULL ? endpoints->setting : "this address");
+	else
+		log_error("cannot listen on unix:%s: %s%s%s", path, strerror(error), room_explain_path(path, error),
+		    error == EEXIST ? " and is not a socket: remove it, or choose another path" :
+		    error == EADDRINUSE ? " (another program listens there)" : sandbox_advice(path, error));
+}
+
 static int
 open_unix(struct endpoints *endpoints, const char *path, mode_t mode)
 {
@@ -293,9 +306,7 @@ open_unix(struct endpoints *endpoints, const char *path, mode_t mode)
 		close(lock);
 	return 0;
 fail:
-	log_error("cannot listen on unix:%s: %s%s%s", path, strerror(errno), room_explain_path(path, errno),
-	    errno == EEXIST ? " and is not a socket: remove it, or choose another path" :
-	    errno == EADDRINUSE ? " (another program listens there)" : sandbox_advice(path, errno));
+	complain_of_path(endpoints, path, errno);
 	if (lock >= 0)
 		close(lock);
 	if (fd >= 0)

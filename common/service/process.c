@@ -1,9 +1,14 @@
 /* Putting in order what was inherited; see process.h. */
 #include "common/service/process.h"
 
+#include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
+
+#include "common/log.h"
 
 enum {
 	/* Standard descriptors, event loop, lock, listening sockets, the reserve, a few HTTP clients. */
@@ -26,11 +31,23 @@ process_open_standard_descriptors(void)
 
 	do {
 		fd = open("/dev/null", O_RDWR);
-		if (fd < 0)
+		if (fd < 0) {
+			fprintf(stderr, "%s: cannot open /dev/null: %s; a chroot or container must provide it\n",
+			    program_invocation_short_name, strerror(errno));
 			return -1;
+		}
 	} while (fd <= STDERR_FILENO);
 	close(fd);
 	return 0;
+}
+
+bool
+process_has_proc(void)
+{
+	if (access("/proc/self/fd", F_OK) == 0)
+		return true;
+	log_error("cannot start: /proc/self/fd: %s; mount /proc in the chroot or container", strerror(errno));
+	return false;
 }
 
 int64_t

@@ -5,13 +5,17 @@
 #ifndef COMMON_PROCESS_H
 #define COMMON_PROCESS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Closes what the parent has left open, from descriptor `first` on. */
 void process_close_from(int first);
 
-/* Makes sure that 0, 1 and 2 are open (on /dev/null where not), so that no socket gets such a number. 0, or -1. */
+/* Makes sure that 0, 1 and 2 are open (on /dev/null where not), so that no socket gets such a number. 0, or -1 after a message. */
 int process_open_standard_descriptors(void);
+
+/* Logs an error if /proc is not mounted. */
+bool process_has_proc(void);
 
 /* Raises the soft limit of descriptors to the hard one; returns the limit that counts now. */
 int64_t process_raise_descriptor_limit(void);

@@ -8,9 +8,11 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/service/peers.h"
 
 struct handover {
 	struct parking *parking;
+	const struct endpoints *endpoints;
 	const struct crew *crew;
 	int64_t max_connections;
 	int32_t last;		/* the worker that got the last fresh connection */
@@ -20,13 +22,14 @@ struct handover {
 };
 
 struct handover *
-handover_new(struct parking *parking, int64_t max_connections)
+handover_new(struct parking *parking, const struct endpoints *endpoints, int64_t max_connections)
 {
 	struct handover *handover = calloc(1, sizeof(*handover));
 
 	if (handover == NULL)
 		return NULL;
 	handover->parking = parking;
+	handover->endpoints = endpoints;
 	handover->max_connections = max_connections;
 	handover->last = -1;
 	return handover;
@@ -58,6 +61,12 @@ handover_connections(const struct handover *handover)
 	for (int32_t i = 0; i < crew_count(handover->crew); i++)
 		sum += child_connections(crew_child(handover->crew, i));
 	return sum;
+}
+
+int64_t
+handover_max_connections(const struct handover *handover)
+{
+	return handover->max_connections;
 }
 
 const struct handover_counts *
@@ -141,7 +150,8 @@ void
 handover_fresh(struct handover *handover, int descriptor)
 {
 	struct connection connection = { .socket = descriptor, .memfd = -1 };
-	char more[LOG_MORE_BYTES];
+	char more[LOG_MORE_BYTES], text[PEERS_TEXT_BYTES];
+	const char *busiest;
 
 	handover->counts.accepted++;
 	if (handover_connections(handover) < handover->max_connections) {
@@ -150,9 +160,12 @@ handover_fresh(struct handover *handover, int descriptor)
 	}
 	handover->counts.refused++;
 	close(descriptor);
-	if (log_limit_pass(&handover->refused_limit, 60 * (int64_t)CLOCK_NS_PER_S, more))
-		log_warning("max_connections = %lld reached: refused a client; raise it in broker.ini and reload%s",
-		    (long long)handover->max_connections, more);
+	if (!log_limit_pass(&handover->refused_limit, 60 * (int64_t)CLOCK_NS_PER_S, more))
+		return;
+	busiest = peers_name_busiest_tcp(handover->endpoints, (size_t)handover_connections(handover), text);
+	log_warning("max_connections = %lld reached: refused a client; %s%s; look for a leak, or raise it in broker.ini and reload%s",
+	    (long long)handover->max_connections, busiest != NULL ? "most TCP connections: " : "",
+	    busiest != NULL ? busiest : "ss -xp lists the clients on Unix sockets", more);
 }
 
 void

@@ -8,6 +8,7 @@
 
 #include <stdint.h>
 
+#include "common/service/endpoint.h"
 #include "supervisor/workers/crew.h"
 #include "supervisor/clients/parking.h"
 
@@ -19,8 +20,8 @@ struct handover_counts {
 	int64_t dropped;	/* for want of memory, or since the broker stops */
 };
 
-/* `parking` and `crew` are borrowed; `crew` may be set later, before the first connection. NULL with errno. */
-struct handover *handover_new(struct parking *parking, int64_t max_connections);
+/* `parking`, `endpoints` and `crew` are borrowed; `crew` may be set later, before the first connection. NULL with errno. */
+struct handover *handover_new(struct parking *parking, const struct endpoints *endpoints, int64_t max_connections);
 void handover_set_crew(struct handover *handover, const struct crew *crew);
 /* With fewer than are there nobody is closed, and nobody new taken until there are fewer. */
 void handover_set_max_connections(struct handover *handover, int64_t max_connections);
@@ -40,6 +41,7 @@ void handover_stop(struct handover *handover);
 
 /* All connections: in the workers, on their way, parked. */
 int64_t handover_connections(const struct handover *handover);
+int64_t handover_max_connections(const struct handover *handover);
 const struct handover_counts *handover_counts(const struct handover *handover);
 
 #endif

@@ -129,6 +129,7 @@ counters_read_slot(const struct pages_view *view, const struct topic *topic, int
 	slot->readers = readers.count;
 	slot->reader_lag = readers.count > 0 && slot->high_watermark > readers.lowest_position ?
 	    slot->high_watermark - readers.lowest_position : 0;
+	slot->has_overtaken_reader = readers.count > 0 && readers.lowest_need < slot->log_start;
 	slot->overtaken = roster_overtaken(number);
 }
 

@@ -11,6 +11,7 @@ struct counters_slot {
 	bool opened;
 	int64_t log_start, high_watermark, durable_end, failed;
 	int64_t readers, reader_lag, overtaken;
+	bool has_overtaken_reader;
 };
 
 enum counters_source {

@@ -41,6 +41,7 @@ struct pages_worker {
 
 struct pages_readers {
 	int64_t count, lowest_position;
+	int64_t lowest_need;	/* see roster_entry.needs */
 };
 
 struct pages_view {
@@ -52,6 +53,7 @@ struct pages_view {
 	bool ready;
 	bool stopping;
 	int64_t data_free_bytes, data_total_bytes;	/* -1 = unknown */
+	int64_t max_connections;	/* of the workers together, and of the gateway */
 	int64_t connections, connections_parked, connections_accepted, connections_refused;
 	int64_t parked_timed_out, parked_hung_up, dropped;
 	int64_t accept_pauses;

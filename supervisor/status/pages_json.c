@@ -162,6 +162,7 @@ put_partition(struct page *page, const struct pages_view *view, const struct top
 		page_put_json(page, board_shortage_names[shortage]);
 	else
 		page_put_text(page, "null");
+	put_truth(page, "reader_overtaken", slot.has_overtaken_reader);
 	page_put(page, "}", 1);
 }
 
@@ -234,6 +235,7 @@ pages_status_json(const struct pages_view *view, struct evbuffer *to)
 		put_worker(&page, view, i);
 	page_put(&page, "]", 1);
 	put_gateway(&page, &view->gateway);
+	put_number(&page, "max_connections", view->max_connections);
 	put_pending(&page, &view->pending);
 	put_partitions(&page, view);
 	page_put(&page, "}\n", 2);

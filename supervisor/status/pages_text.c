@@ -212,6 +212,14 @@ put_space_users(struct tables *tables, bool with_other_files)
 	page_put_text(&tables->page, users[0].bytes > 0 ? "\n" : "");
 }
 
+static void
+put_connection_limit(struct tables *tables, const char *server, int64_t connections)
+{
+	if (connections > 0 && connections >= tables->view->max_connections)
+		page_print(&tables->page, "NOTICE       the %s refuses new connections: max_connections = %lld is reached; "
+		    "the log names the address with the most\n", server, (long long)tables->view->max_connections);
+}
+
 /* Conditions that need an operator although health is green. */
 static void
 put_notices(struct tables *tables)
@@ -229,6 +237,9 @@ put_notices(struct tables *tables)
 			    counts[i] == 1 ? "" : "s", shortage_texts[i]);
 	if (is_full || counts[BOARD_QUOTA] > 0)
 		put_space_users(tables, is_full);
+	put_connection_limit(tables, "broker", view->connections);
+	if (view->gateway.board != NULL)
+		put_connection_limit(tables, "gateway", view->gateway.board->connections);
 	if (view->pending.count > 0)
 		page_print(&tables->page, "NOTICE       %s\n", pending_describe(&view->pending, keys));
 	if (view->readers_overtaken > 0)

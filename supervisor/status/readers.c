@@ -24,8 +24,11 @@ readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns)
 	for (uint32_t cursor = 0; roster_next(&cursor, now_ns, &entry);) {
 		struct pages_readers *sum = &sums[entry.partition];
 
-		if (entry.role == ROSTER_READER && (sum->count++ == 0 || entry.position < sum->lowest_position))
-			sum->lowest_position = entry.position;
+		if (entry.role != ROSTER_READER)
+			continue;
+		sum->lowest_position = sum->count > 0 ? MIN(sum->lowest_position, entry.position) : entry.position;
+		sum->lowest_need = sum->count > 0 ? MIN(sum->lowest_need, entry.needs) : entry.needs;
+		sum->count++;
 	}
 }
 

@@ -154,6 +154,7 @@ status_collect(struct status *status, struct pages_view *view)
 		.data_free_bytes = status->data_free_bytes,
 		.data_total_bytes = status->data_total_bytes,
 		.connections = handover_connections(status->handover),
+		.max_connections = handover_max_connections(status->handover),
 		.connections_parked = parking->waiting,
 		.connections_accepted = handover->accepted,
 		.connections_refused = handover->refused,

@@ -1,7 +1,9 @@
 /* Warnings about settings and input that are valid but unlikely to be intended. */
+#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "tests/kit/admin.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
@@ -54,6 +56,67 @@ START_TEST(start_and_reload_warn_of_a_segment_above_the_retention_limit)
 }
 END_TEST
 
+static const struct {
+	const char *lines, *warning;
+} units[] = {
+	{ "[log]\nretention_bytes = 10\n", "retention_bytes: '10' has no unit" },
+	{ "[topic t]\nretention_bytes = 1023\n", "retention_bytes: '1023' has no unit" },
+	{ "[topic t]\nretention_age = 6m\n", "retention_age: '6min' .* m means minutes" },
+	{ "[log]\nretention_bytes = 10B\nretention_age = 6min\n[topic t]\nretention_bytes = 1024\n", NULL },
+};
+
+START_TEST(check_reload_and_start_warn_of_a_doubtful_unit_until_it_is_corrected)
+{
+	const char *warning = units[_i].warning != NULL ? units[_i].warning : "means";
+
+	broker_prepare(&broker, NULL);
+	snprintf(command, sizeof(command), "sed -i '/^.log.$/d' broker.ini; cp broker.ini good; printf '%s' | cat good - >new\n"
+	    "expect() { cat out; test $(grep -c \"ini:[0-9]*: .*%s\" out) = $1; }; count=%d\n"
+	    "cp new broker.ini; logsupervisor -t -f broker.ini 2>out; expect $count\n"
+	    "logsupervisor -f broker.ini 2>out & trap 'kill $!; wait $!' EXIT\n"
+	    "until grep -q ready: out; do kill -0 $!; sleep 0.05; done; expect $count; mv out log\n"
+	    "cp good broker.ini; logbroker reload >out; expect 0; cp new broker.ini; logbroker reload >out; expect $count",
+	    units[_i].lines, warning, units[_i].warning != NULL);
+	admin_run(&broker, command);
+	broker_end(&broker);
+}
+END_TEST
+
+/* Connects from 127.0.0.`host`. */
+static int
+connect_from(int host, int port)
+{
+	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK - 1 + (uint32_t)host) };
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
+	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+	address.sin_port = htons((uint16_t)port);
+	ck_assert_int_eq(connect(fd, (struct sockaddr *)&address, sizeof(address)), 0);
+	return fd;
+}
+
+/* Round 0 fills the broker, and round 1 the gateway. The refused client is not the one that leaks. */
+START_TEST(a_leak_of_connections_gets_a_notice_and_its_address_is_logged)
+{
+	static const int hosts[] = { 2, 3, 3, 4, 3, 2, 3, 3, 5 };
+	int fds[sizeof(hosts) / sizeof(hosts[0])];
+
+	if (_i == 1 && !session_need_gateway())
+		return;
+	broker_start(&broker, &(struct broker_config){ .broker = "max_connections = 8\n", .gateway = _i == 1 ? "" : NULL });
+	admin_run(&broker, "test $(logbroker status | grep -c max_connections) = 0");
+	for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++)
+		fds[i] = connect_from(hosts[i], _i == 0 ? broker.port : broker.gateway_port);
+	ck_assert(broker_wait_log(&broker, "connections: 127.0.0.3 has 5;", ADMIN_WAIT_MS));
+	admin_wait_page(&broker, "/status", _i == 0 ? "the broker refuses new connections" : "the gateway refuses new connections");
+	admin_run(&broker, "logbroker status --check");
+	session_disconnect(fds, sizeof(fds) / sizeof(fds[0]));
+	admin_run(&broker, "while logbroker status | grep max_connections; do sleep 0.05; done");
+	session_end();
+}
+END_TEST
+
 START_TEST(produce_names_zcat_and_sends_compressed_input_unchanged)
 {
 	static const char input[] = "\x1f\x8b\x08 and\nmore\n";
@@ -79,6 +142,9 @@ main(void)
 	tcase_add_loop_test(tests, a_check_warns_once_of_a_segment_above_the_retention_limit, 0,
 	    sizeof(limits) / sizeof(limits[0]));
 	tcase_add_test(tests, start_and_reload_warn_of_a_segment_above_the_retention_limit);
+	tcase_add_loop_test(tests, check_reload_and_start_warn_of_a_doubtful_unit_until_it_is_corrected, 0,
+	    sizeof(units) / sizeof(units[0]));
+	tcase_add_loop_test(tests, a_leak_of_connections_gets_a_notice_and_its_address_is_logged, 0, 2);
 	tcase_add_test(tests, produce_names_zcat_and_sends_compressed_input_unchanged);
 	return broker_main(suite);
 }

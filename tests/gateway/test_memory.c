@@ -175,6 +175,7 @@ START_TEST(a_large_record_waits_until_stalled_clients_are_disconnected)
 	web_close(&stream);
 	ck_assert_double_le(broker_metric(&broker, "logbroker_requests_total", "api=\"fetch\""), 4);
 	ck_assert_int_gt(broker_count_log(&broker, "memory is short; requests wait or get 503"), 0);
+	ck_assert_int_eq(broker_count_log(&broker, "raise buffer_bytes"), broker_count_log(&broker, "raise buffer_bytes in [gateway], "));
 	for (int i = 0; i < BODIES; i++)
 		web_close(&stalled[i]);
 	session_close(fd);

@@ -14,9 +14,10 @@ export class Broker {
 	 * Starts a broker that ends with the test.
 	 * @param {import("node:test").TestContext} test
 	 * @param {string} topics The lines of [topics].
+	 * @param {string} setting A line of [broker].
 	 */
-	static async create(test, topics) {
-		const broker = Object.assign(new Broker(), { topics, directory: await fs.mkdtemp(`${tmpdir()}/logbroker-page-`) });
+	static async create(test, topics, setting = "") {
+		const broker = Object.assign(new Broker(), { topics, setting, directory: await fs.mkdtemp(`${tmpdir()}/logbroker-page-`) });
 		test.after(async () => {
 			await broker.stop();
 			await fs.rm(broker.directory, { recursive: true });
@@ -40,8 +41,8 @@ export class Broker {
 	/** A second start keeps the HTTP port. */
 	async start() {
 		const config = `${this.directory}/broker.ini`;
-		await fs.writeFile(config, ["[broker]", "listen = 127.0.0.1:0", `http = ${this.http}`, "control = off", "workers = 2",
-			`data_dir = ${this.directory}/data`, "[topics]", this.topics, ""].join("\n"));
+		await fs.writeFile(config, ["[broker]", "listen = 127.0.0.1:0", `http = ${this.http}`, `control = ${this.directory}/control`,
+			"workers = 2", this.setting, `data_dir = ${this.directory}/data`, "[topics]", this.topics, ""].join("\n"));
 		this.process = spawn(`${this.directory}/logsupervisor`, ["-f", config], { stdio: ["ignore", "ignore", "pipe"] });
 		this.exited = once(this.process, "exit");
 		[, this.listen, this.http] = await new Promise((resolve, reject) => {
@@ -72,6 +73,12 @@ export class Broker {
 			["produce", "-b", this.listen, "-a", "forced", "-p", String(partition), topic]);
 		run.child.stdin.end("secret payload\n".repeat(records));
 		await run;
+	}
+
+	/** @param {string} topic */
+	async trim(topic) {
+		await promisify(execFile)(`${build}/logbroker`,
+			["trim", "--control", `${this.directory}/control`, topic, "--all", "--apply"]);
 	}
 
 	/**

@@ -28,7 +28,7 @@ for (const [name, logs, history, expected] of [
 	["refused writes need attention", [{ ...log(), writes_refused: "space" }], {}, /^full now.*attention: writes to 1 partition/],
 ]) {
 	test(name, () => {
-		const status = { ready: true, data_free_bytes: 3600e3, workers: [], partitions: logs, restart_pending: [] };
+		const status = { ready: true, data_free_bytes: 3600e3, workers: [], partitions: logs, restart_pending: [], connections: {} };
 		const snapshot = { status, logs, problems: [], history: { written_ms: 300000, samples: [], ...history } };
 		const forecast = forecastDisk(snapshot);
 		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast, [], []).sentence}`, expected);
@@ -43,7 +43,7 @@ for (const [name, cause, total, advice, state] of [
 	["a lack of memory blames no topic for its size", "memory", 920, "Affected topic: small.", "open"],
 ]) {
 	test(name, () => {
-		const status = { ready: true, data_free_bytes: 2 ** 20, workers: [], restart_pending: [] };
+		const status = { ready: true, data_free_bytes: 2 ** 20, workers: [], restart_pending: [], connections: {} };
 		const history = { written_ms: 0, data_total_bytes: total - 5 + 2 ** 20 };
 		const snapshot = { status, history, logs: [{ writes_refused: cause }], problems: [] };
 		const big = { name: "big", size: 900, shown: { text: "open", tone: "good" } };
@@ -56,7 +56,7 @@ for (const [name, cause, total, advice, state] of [
 }
 
 test("under 1 MiB free, the users of the space are named before any refusal", () => {
-	const status = { ready: true, data_free_bytes: 2 ** 20 - 1, workers: [], partitions: [], restart_pending: [] };
+	const status = { ready: true, data_free_bytes: 2 ** 20 - 1, workers: [], partitions: [], restart_pending: [], connections: {} };
 	const snapshot = { status, history: { written_ms: 0 }, logs: [], problems: [] };
 	const topics = [{ name: "big", size: 900, shown: { tone: "good" } }];
 	const health = judgeHealth(snapshot, forecastDisk(snapshot), topics, listSpaceUsers(snapshot, topics));

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import { connect } from "node:net";
 import { after, describe, it } from "node:test";
 import { Broker } from "./broker.js";
 import { PHONE, browser, readRow, see, takeScreenshot, withPage } from "./browser.js";
@@ -93,6 +94,38 @@ describe("the live page", { concurrency: true }, () => {
 			process.kill(gateway.pid, "SIGKILL");
 			await see(page, "#health.bad", "gateway is down");
 			await see(page, "#advice", /^Next step: read "journalctl -u logbroker -g gateway"/);
+		});
+	});
+
+	it("reports that the broker or the gateway refuses connections", async (test) => {
+		const broker = await Broker.create(test, "events = 1\n[gateway]\nlisten = 127.0.0.1:0", "max_connections = 8");
+		const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
+		await withPage(broker.url, {}, async (page) => {
+			for (const [server, address] of [["gateway", gateway.listen[0]], ["broker", broker.listen]]) {
+				const leaked = Array.from({ length: 8 }, () =>
+					connect(Number(address.split(":")[1]), "127.0.0.1").on("error", String));
+				await see(page, "#health.bad", `the ${server} refuses new connections (max_connections is 8)`);
+				await see(page, "#advice", "the address with the most connections");
+				await takeScreenshot(page, "connections");
+				leaked.forEach((socket) => socket.destroy());
+			}
+			await see(page, "#health.good", "Healthy");
+		});
+	});
+
+	it("marks the partition and the topic of an overtaken reader", async (test) => {
+		const broker = await Broker.create(test, "clicks = 1\norders = 2");
+		await broker.produce("orders", 1, 200000);
+		broker.follow(test, "--from", "earliest", "--max-bytes", "4KiB", "--memory", "1MiB", "orders/1");
+		await withPage(broker.url, {}, async (page) => {
+			await see(page, "#topics tbody tr:has-text('orders') [data-title=Readers]", /^1$/);
+			await see(page, "#health.good", "Healthy");
+			await broker.trim("orders");
+			await see(page, "#health.warning", "unread records of orders/1 were removed");
+			await see(page, "#advice", "logbroker clients");
+			await see(page, FIRST_ROW, /orders\/1reader overtaken/);
+			await see(page, FIRST_TOPIC, /ordersreader overtaken/);
+			await takeScreenshot(page, "overtaken");
 		});
 	});
 

@@ -6,12 +6,12 @@
  *     restarts: Record<string, number>, last_restart: ?{reason: string, unix_seconds: number}}} Worker
  * @typedef {{topic: string, partition: number, group: number, state: string, writes_refused: ?string, log_start: ?string,
  *     high_watermark: ?string, size_bytes: number, segments: number, unsynced_bytes: number, readers: ?number,
- *     reader_lag: ?number}} Partition
+ *     reader_lag: ?number, reader_overtaken: boolean}} Partition
  * @typedef {{listen: string[], state: string, pid: ?number, restarts: number, connections: number, followers: number,
  *     buffer_bytes: number, records_appended: number, records_read: number}} Gateway
  * @typedef {{version: string, uptime_seconds: number, ready: boolean, stopping: boolean, data_free_bytes: ?number,
  *     connections: {open: number}, restart_pending: string[], workers: Worker[], partitions: Partition[],
- *     gateway: ?Gateway}} Status
+ *     gateway: ?Gateway, max_connections: number}} Status
  * @typedef {{age_ms: number, duration_ms: number, produced_records: number, produced_bytes: number, fetched_bytes: number,
  *     fsync_mean_us: ?number, fsync_p99_us: ?number, reader_lag: ?number, size_bytes: number, data_free_bytes: ?number}} Sample
  * @typedef {{topic: string, segment_bytes: number, retention_bytes: number, retention_age_ms: number,

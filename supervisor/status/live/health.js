@@ -23,19 +23,24 @@ const NEXT_STEPS = [
 	[/^partition /, 'read "journalctl -u logbroker" for the cause, and look it up under Storage in logbroker-operations(7)'],
 	[/^gateway /, 'read "journalctl -u logbroker -g gateway" for the cause'],
 	[/^the disk|^writes .*(disk|inodes|quota)/, 'free disk space; see "Free a full disk" in logbroker-operations(7)'],
+	[/refuses new connections/, 'run "journalctl -u logbroker -g max_connections" for the address with the most connections'],
+	[/^unread records/, 'run "logbroker clients" to find the reader; make it faster, or keep records for longer'],
 	[/^/, 'run "logbroker status", and see "Health and status" in logbroker-operations(7)'],
 ];
 
 /**
- * /healthz does not list refused writes.
+ * /healthz does not list refused writes or connections.
  * @param {Snapshot} snapshot
  */
-function* listProblems({ problems, logs }) {
+function* listProblems({ status, problems, logs }) {
 	yield* problems.map((line) => line.replace(/^(gateway|\w+ \S+): (?=down|failing|waiting|closed|not |starting)/, "$1 is "));
 	const refusing = logs.filter((log) => log.writes_refused);
 	const causes = [...new Set(refusing.map((log) => log.writes_refused))].join(", ").replace("space", "full disk");
 	if (refusing.length > 0)
 		yield `writes to ${format.count(refusing.length, "partition")} are refused (${causes})`;
+	for (const [server, open] of Object.entries({ broker: status.connections.open, gateway: status.gateway?.connections ?? 0 }))
+		if (open >= status.max_connections)
+			yield `the ${server} refuses new connections (max_connections is ${format.number(status.max_connections)})`;
 }
 
 /**
@@ -45,6 +50,11 @@ function* listProblems({ problems, logs }) {
 function* listWarnings({ status, history, logs }, forecast) {
 	if (forecast.seconds < DISK_WARNING_S && !logs.some((log) => log.writes_refused === "space"))
 		yield forecast.seconds === 0 ? "the disk is full" : `the disk will be full in ${forecast.text}`;
+	const overtaken = logs.filter((log) => log.reader_overtaken).map((log) => `${log.topic}/${log.partition}`);
+	if (overtaken.length > 0) {
+		const place = overtaken.length === 1 ? overtaken[0] : format.count(overtaken.length, "partition");
+		yield `unread records of ${place} were removed: a reader was overtaken`;
+	}
 	for (const { worker, state, last_restart: last, old_settings: outdated } of status.workers) {
 		if (state === "serving" && last && last.reason !== "requested" && history.unix_ms / 1000 - last.unix_seconds < RECENT_S)
 			yield `worker ${worker} was restarted at ${format.clock(last.unix_seconds * 1000)} (${last.reason})`;
@@ -84,7 +94,8 @@ export function judgeHealth(snapshot, forecast, topics, users) {
 	const [first, ...details] = [...problems, ...listWarnings(snapshot, forecast)];
 	if (!ready)
 		return { tone: "warning", sentence: `The broker is ${stopping ? "stopping" : "starting"}.`, details: problems };
-	const advice = problems.length > 0 || users.length > 0 ? [...listAdvice(first, topics, users)] : [];
+	const hasAdvice = problems.length > 0 || users.length > 0 || first?.startsWith("unread records");
+	const advice = hasAdvice ? [...listAdvice(first, topics, users)] : [];
 	if (problems.length > 0)
 		return { tone: "bad", sentence: `Needs attention: ${first}.`, details, advice };
 	if (first)

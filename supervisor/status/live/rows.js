@@ -44,6 +44,8 @@ function describePartition(log, worker) {
 		return { text: worker.state === "serving" ? "worker stalled" : "worker down", tone: "bad" };
 	if (log.writes_refused)
 		return { text: `writes refused (${log.writes_refused})`, tone: "bad" };
+	if (log.reader_overtaken)
+		return { text: "reader overtaken", tone: "warning" };
 	return { text: "open", tone: "good" };
 }
 
@@ -85,7 +87,7 @@ function countRecords({ log_start: start, high_watermark: end }) {
 function describeTopic(rows) {
 	const bad = rows.filter((row) => row.shown.tone === "bad");
 	if (bad.length === 0)
-		return rows[0].shown;
+		return (rows.find((row) => row.shown.tone === "warning") ?? rows[0]).shown;
 	const text = [...new Set(bad.map((row) => row.shown.text))].join(", ");
 	return { text: bad.length < rows.length ? `${text} (${bad.length} of ${rows.length})` : text, tone: "bad" };
 }

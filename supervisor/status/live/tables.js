@@ -44,7 +44,8 @@ const GATEWAY_COLUMNS = [
 /** @type {Record<string, SortedColumn<Row>>} */
 const SHARED = {
 	name: { title: "", isText: true, key: (row) => row.index, cell: (row) => row.name },
-	state: { title: "State", isText: true, key: (row) => `${row.shown.tone} ${row.shown.text}`, cell: (row) => row.shown },
+	state: { title: "State", isText: true, cell: (row) => row.shown,
+		key: (row) => `${["bad", "warning", "good"].indexOf(row.shown.tone)} ${row.shown.text}` },
 	rate: { title: "Write rate", hint: "Mean over up to 5 minutes", key: (row) => row.rate ?? -1, cell: (row) => format.rate(row.rate) },
 	readers: { title: "Readers", hint: "Connected readers", key: (row) => row.readers ?? -1, cell: (row) => format.number(row.readers) },
 	lag: { title: "Largest lag", hint: "Records that the slowest connected reader has left to read",
