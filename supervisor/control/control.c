@@ -289,7 +289,7 @@ report_paths(void *context, struct http_request *request, int64_t number)
 	const struct control *control = context;
 
 	(void)number;
-	paths_answer(control->status, control->reloading->reload->path, control->reloading->reload->settings->file_sum, request);
+	paths_answer(control->status, control->reloading->reload->path, reloading_find_sum(control->reloading), request);
 }
 
 static void

@@ -2,11 +2,16 @@
 #include "supervisor/control/reloading.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/inifile.h"
+#include "common/crc32c.h"
 #include "common/log.h"
 
 /* Whole lines only are written between two calls. */
@@ -109,4 +114,55 @@ reloading_resume(struct reloading *reloading)
 		return;
 	if (reloading_start(reloading, NULL, NULL) != 0 && errno != ESHUTDOWN && errno != EINPROGRESS)
 		log_error("reload: cannot begin: %s", strerror(errno));
+}
+
+/* True if `path` is a regular file that could be a broker.ini, and has another CRC-32C than `sum`. */
+static bool
+is_edited(const char *path, uint32_t sum)
+{
+	struct stat st;
+	bool fits = stat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size <= INIFILE_MAX_MIB << 20;
+	int fd = fits ? open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1;
+	uint32_t found = 0;
+	char block[4096];
+
+	if (fd == -1)
+		return false;
+	for (ssize_t n; (n = read(fd, block, sizeof(block))) > 0;)
+		found = crc32c_extend(found, block, (size_t)n);
+	close(fd);
+	return found != sum;
+}
+
+static void *
+copy_array(const void *from, int32_t count, size_t size)
+{
+	void *to = calloc((size_t)count + 1, size);
+
+	return to == NULL || count == 0 ? to : memcpy(to, from, (size_t)count * size);
+}
+
+/* Tries the reload on a copy of the settings. */
+uint32_t
+reloading_find_sum(const struct reloading *reloading)
+{
+	struct reload trial = *reloading->reload;
+	struct settings settings = *trial.settings;
+	struct topics topics = *trial.topics;
+	struct reload_changes changes;
+	int64_t generation = 0;
+	FILE *report;
+
+	if (!is_edited(trial.path, settings.file_sum) || (report = fopen("/dev/null", "we")) == NULL)
+		return settings.file_sum;
+	settings.topics = copy_array(settings.topics, settings.topic_count, sizeof(*settings.topics));
+	topics.list = copy_array(topics.list, topics.count, sizeof(*topics.list));
+	trial = (struct reload){ trial.path, trial.verbose, trial.connections_allowed, &settings, &topics, &generation, NULL, NULL };
+	if (settings.topics == NULL || topics.list == NULL || reload_apply(&trial, report, &changes) != 0 ||
+	    changes.at_once + changes.with_workers + changes.with_service.count > 0)
+		settings.file_sum = reloading->reload->settings->file_sum;
+	fclose(report);
+	free(settings.topics);
+	free(topics.list);
+	return settings.file_sum;
 }

@@ -42,4 +42,7 @@ void reloading_ask(struct reloading *reloading);
 /* Starts a waiting reload. Call when the broker becomes ready and when an order ends. */
 void reloading_resume(struct reloading *reloading);
 
+/* Returns the CRC-32C of broker.ini as it is now if a reload would change nothing, and else as it was last loaded. */
+uint32_t reloading_find_sum(const struct reloading *reloading);
+
 #endif

@@ -112,6 +112,15 @@ backups_and_times_work_across() {
 	stop_broker
 }
 
+# a_comment_in_the_ini_does_not_fail_a_backup TOOL_DIRECTORY BROKER_DIRECTORY
+a_comment_in_the_ini_does_not_fail_a_backup() {
+	supervisor=$2/logsupervisor start_broker
+	echo '; a comment' >>broker.ini
+	"$1/logbroker" backup backup >backup.err
+	cmp broker.ini backup/broker.ini.1
+	stop_broker
+}
+
 # The release cannot be asked for a flush.
 backup_names_what_an_old_broker_has_not_flushed() {
 	local status=0
@@ -309,6 +318,10 @@ check_release() {
 	if [ "$2" -ge 2 ]; then
 		check backups_and_times_work_across "$release" "$build"
 		check backups_and_times_work_across "$build" "$release"
+		check a_comment_in_the_ini_does_not_fail_a_backup "$build" "$build"
+		check a_comment_in_the_ini_does_not_fail_a_backup "$release" "$build"
+		# A broker of 1.1.0 reports only the sum of the text that it has loaded.
+		release_has supervisor sum_of_config || check a_comment_in_the_ini_does_not_fail_a_backup "$build" "$release"
 		release_has supervisor '"/flush"' || check backup_names_what_an_old_broker_has_not_flushed
 	fi
 	if [ -d "$release/client/gateway" ]; then

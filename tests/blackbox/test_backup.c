@@ -77,9 +77,18 @@ static const struct script scripts[] = {
 	    "exit 7\n", "broker.ini was not copied" },
 	{ "a broker.ini that the broker has not loaded is not copied", SETUP
 	    "cp broker.ini saved; : >broker.ini; lb backup b; echo exit $?; ls b | grep -c broker.ini\n"
-	    "cp saved broker.ini; lb backup b; echo '; edited' >>broker.ini; lb backup b; echo exit $?\n"
-	    "lb restore b r; cmp saved r/broker.ini 2>&1; logbroker reload >out; lb backup b; echo exit $?",
+	    "cp saved broker.ini; lb backup b; printf '[topic t]\\nretention_age = 9d\\n' >>broker.ini; lb backup b; echo exit $?\n"
+	    "lb restore b r; cmp saved r/broker.ini 2>&1; broker reloads; logbroker reload >out; lb backup b; echo exit $?",
 	    "exit 7\n0\nexit 7\nexit 0\n", "is not what the broker has loaded" },
+	{ "an edited broker.ini with the same meaning is copied", SETUP
+	    "configure 'retention_age = 48h'; sed -i s/48h/2d/ broker.ini; printf '; note\\nwrite_mode = file\\n' >>broker.ini\n"
+	    "lb backup b; echo exit $?; lb restore b r; cmp broker.ini r/broker.ini 2>&1\n"
+	    "echo wrong >>broker.ini; lb backup b; echo exit $?",
+	    "exit 0\nexit 7\n", "is not what the broker has loaded" },
+	{ "a backup does not apply an edited broker.ini", SETUP
+	    "configure 'retention_age = 2d'; sed -i s/2d/3d/ broker.ini; lb backup b; echo exit $?\n"
+	    "broker reloads; logbroker reload | grep -c '2d -> 3d'",
+	    "exit 7\n1\n", "is not what the broker has loaded" },
 	{ "other files are never touched", SETUP
 	    "mkdir d; touch d/mine; try lb backup d; ls d; try lb backup data\n"
 	    "lb backup b; touch b/notes.1; lb backup b; ls b/notes.1 b/t-0/manifest*",

@@ -20,7 +20,7 @@ struct source_log {
 /* Begins zeroed. */
 struct source {
 	char config[PATH_MAX], data_dir[PATH_MAX];
-	uint32_t config_sum;		/* of the file as the broker loaded it */
+	uint32_t config_sum;		/* of a file with the settings that the broker has loaded */
 	bool has_config_sum;		/* older brokers do not report it */
 	uintmax_t lock_inode;
 	struct timespec lock_modified;	/* zero: the broker does not report it */
