@@ -25,6 +25,7 @@
 #include "common/service/notify.h"
 #include "common/service/process.h"
 #include "common/service/systemd.h"
+#include "supervisor/claims.h"
 #include "supervisor/clients/gateway.h"
 #include "supervisor/clients/handover.h"
 #include "supervisor/clients/listener.h"
@@ -65,6 +66,7 @@ struct broker {
 	struct topics topics;
 	struct boards boards;
 	struct lock lock;
+	struct claims claims;
 	struct reserve reserve;
 	struct sockets sockets;
 	char program[PATH_MAX], gateway_program[PATH_MAX];
@@ -160,6 +162,13 @@ take_lock(struct broker *broker)
 	}
 }
 
+/* The descriptors that neither the supervisor itself nor its connections need. */
+static int64_t
+count_spare_descriptors(const struct settings *settings)
+{
+	return process_raise_descriptor_limit() - process_descriptors_kept(settings->workers, 0) - 2 * settings->max_connections;
+}
+
 static int
 prepare_workers(struct broker *broker)
 {
@@ -172,6 +181,9 @@ prepare_workers(struct broker *broker)
 		return fail("boards (shared memory)");
 	if (roster_create((int32_t)counters_count_partitions(&broker->topics)) != 0)
 		return fail("table of clients (shared memory)");
+	if (claims_take(&broker->claims, broker->lock.directory, &broker->topics, &broker->boards,
+	    count_spare_descriptors(&broker->settings)) != 0)
+		return fail("locks of the partitions");
 	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.configured, 0 };
 	return 0;
 }
@@ -591,6 +603,7 @@ tear_down(struct broker *broker)
 	reserve_release(&broker->reserve);
 	spare_end();
 	boards_free(&broker->boards);
+	claims_free(&broker->claims);
 	lock_free(&broker->lock);
 	topics_free(&broker->topics);
 	settings_free(&broker->settings);

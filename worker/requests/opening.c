@@ -23,7 +23,7 @@ struct opening {
 	struct partition_known known;
 	struct stop_state released;	/* with known.released */
 	struct partition_opened opened;
-	bool was_forcing;
+	bool was_forcing, taken;
 	const char *own_journal;	/* the name of this worker's journal, if the log needs it */
 	struct journal_set journals;	/* that one, or a borrowed copy of worker->inherited */
 	struct openings *all;		/* NULL: again, after a failure */
@@ -303,6 +303,11 @@ run_opening(struct job *job)
 {
 	struct opening *o = (struct opening *)job;
 
+	if (o->taken) {
+		snprintf(o->opened.why, sizeof(o->opened.why), "its directory had another writer when the broker started; give "
+		    "each partition its own directory, then restart the broker");
+		return;
+	}
 	if (o->own_journal != NULL)
 		journal_set_read_file(&o->journals, o->data_fd, o->own_journal);
 	o->known.journals = &o->journals;
@@ -383,6 +388,7 @@ begin(struct lane *lane, struct openings *all)
 	o->job = (struct job){ run_opening, opening_done, NULL };
 	o->lane = lane;
 	o->all = all;
+	o->taken = lane->slot->taken != 0;
 	o->data_fd = lane->worker->data_fd;
 	o->settings = (struct partition_settings){
 		.record_format = (enum record_format)settings->record_format,

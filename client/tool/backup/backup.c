@@ -181,10 +181,15 @@ take_directory(struct backup *backup, struct catalog_dir *dir)
 {
 	struct snapshot s = { .from.fd = -1, .to.fd = -1, .run = backup->next.run, .dir = dir,
 		.previous = find_previous(backup, dir->name), .options = backup->options };
+	const char *conflict = destination_find_conflict(&backup->destination, &backup->previous, dir->name);
 	int result = TOOL_PARTLY;
 
+	if (conflict == NULL)
+		conflict = destination_find_conflict(&backup->destination, &backup->next, dir->name);
 	if (dir->end < 0)
 		tool_say("%s is not open; see logbroker status and the broker's log", dir->name);
+	else if (conflict != NULL)
+		tool_say("%s/%s: %s; choose another destination", backup->destination.path, dir->name, conflict);
 	else if (folder_open(&s.from, &backup->data, dir->name, 0) == TOOL_DONE)
 		result = folder_open(&s.to, &backup->destination, dir->name, O_CREAT | O_NOFOLLOW);
 	if (result == TOOL_DONE)

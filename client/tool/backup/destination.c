@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
+#include "common/lockfile.h"
 #include "worker/storage/manifest.h"
 #include "worker/storage/segment.h"
 
@@ -47,6 +48,22 @@ destination_open(struct folder *backup, const char *path, bool writing, struct c
 	if (faccessat(backup->fd, CATALOG_NAME, F_OK, 0) == 0 || errno != ENOENT)
 		return catalog_read(catalog, backup);
 	return writing ? claim_directory(backup, catalog) : TOOL_DONE;
+}
+
+const char *
+destination_find_conflict(const struct folder *backup, const struct catalog *catalog, const char *name)
+{
+	int fd = strcmp(name, ".") == 0 ? -1 : openat(backup->fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	bool ignores_case = faccessat(backup->fd, "BACKUP.LIST", F_OK, 0) == 0;
+
+	if (fd == -1)
+		return NULL;
+	if (file_close(fd, lockfile_is_held(fd)) == 1)
+		return "a broker uses this directory through a link or mount";
+	for (const struct catalog_dir *dir = catalog->dirs; ignores_case && dir < catalog->dirs + catalog->count; dir++)
+		if (dir->count > 0 && strcasecmp(dir->name, name) == 0 && strcmp(dir->name, name) != 0)
+			return "this disk ignores case, and a topic with another spelling has the directory";
+	return NULL;
 }
 
 /* A file that no run can have written is not obsolete. */
@@ -90,6 +107,7 @@ destination_prune(const struct folder *backup, const struct catalog *listed, con
 	int result = folder_flush(backup, ".");
 
 	for (size_t i = 0; result == TOOL_DONE && i < visited->count; i++)
-		result = prune_directory(backup, visited->dirs[i].name, catalog_find_dir(listed, visited->dirs[i].name));
+		if (destination_find_conflict(backup, listed, visited->dirs[i].name) == NULL)
+			result = prune_directory(backup, visited->dirs[i].name, catalog_find_dir(listed, visited->dirs[i].name));
 	return result;
 }

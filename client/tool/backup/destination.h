@@ -10,4 +10,7 @@ int destination_open(struct folder *backup, const char *path, bool writing, stru
 /* Makes the list in place, `listed`, durable. Then removes the copies that it does not name from the directories of `visited`. */
 int destination_prune(const struct folder *backup, const struct catalog *listed, const struct catalog *visited);
 
+/* Returns why the backup's directory `name` must not be changed, or NULL. */
+const char *destination_find_conflict(const struct folder *backup, const struct catalog *catalog, const char *name);
+
 #endif

@@ -96,6 +96,11 @@ stage_directory(struct restore *restore, struct catalog_dir *dir)
 	struct folder from, to = { .fd = -1 };
 	int result = folder_open(&from, &restore->backup, dir->name, O_NOFOLLOW);
 
+	if (result == TOOL_DONE && catalog_is_log(dir) && faccessat(restore->stage.fd, dir->name, F_OK, 0) == 0) {
+		tool_say("%s ignores case, so %s and another partition would share a directory; restore to another disk",
+		    restore->data.path, dir->name);
+		result = TOOL_USAGE;
+	}
 	if (result == TOOL_DONE)
 		result = folder_open(&to, &restore->stage, dir->name, O_CREAT | O_NOFOLLOW);
 	for (size_t i = 0; result == TOOL_DONE && i < dir->count; i++)

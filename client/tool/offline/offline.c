@@ -325,7 +325,7 @@ offline_is_running(void *with)
 		if (held != 0)
 			return true;
 	}
-	return false;
+	return lockfile_is_held(log->dir_fd) == 1;
 }
 
 void
@@ -399,5 +399,9 @@ offline_lock(struct offline_log *log)
 	for (int i = 0; i < 2 && result == TOOL_DONE; i++)
 		if (log->data_dirs[i][0] != '\0')
 			result = take_lock(log, i);
+	if (result == TOOL_DONE && lockfile_lock(log->dir_fd) == -1 && errno == EWOULDBLOCK) {
+		tool_say("%s: a broker uses this directory through a link or mount; stop it first", log->path);
+		return TOOL_BUSY;
+	}
 	return result;
 }

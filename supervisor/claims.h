@@ -1,0 +1,23 @@
+/*
+ * Gives the directory of each partition to one writer. The supervisor locks the directories, so the locks outlive its workers.
+ * It marks a partition on the board if another partition or process has the directory. The worker then keeps it closed.
+ */
+#ifndef SUPERVISOR_CLAIMS_H
+#define SUPERVISOR_CLAIMS_H
+
+#include "supervisor/workers/boards.h"
+
+/* Zero-initialise. */
+struct claims {
+	struct claim *list;	/* by the number of the partition among those of all topics */
+	int32_t count;
+	int64_t spare;		/* descriptors that locks may still take */
+	bool has_waited;	/* for a lock, in vain */
+};
+
+/* Creates missing directories and locks up to `spare`. Call it before any worker starts. Returns 0, or -1 with errno. */
+int claims_take(struct claims *claims, int data_fd, const struct topics *topics, struct boards *boards, int64_t spare);
+
+void claims_free(struct claims *claims);
+
+#endif
