@@ -192,7 +192,8 @@ say_journaled(const struct finding *f, char *to)
 }
 
 static const char restore[] =
-    "restore the file from a copy; until then the broker serves what it can reach around this place";
+    "restore the file from a copy, or see logbroker-operations(7); until then the broker serves what it can reach "
+    "around this place";
 static const char store_anew[] = "the broker rebuilds it";
 static const char restore_or_accept[] =
     "stop the broker, then restore the file from a backup or accept the loss with logbroker repair --apply";
