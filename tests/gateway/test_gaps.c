@@ -89,9 +89,11 @@ START_TEST(a_paused_stream_does_not_skip_in_silence)
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_gateway_buffer_bytes", NULL, 1, WIRE_DEADLINE_MS));
 	append_text(1, "b0\nb1\nb2\n");
 	trim_partition(1);
-	do
+	append_text(1, "b3\n");
+	do {
 		ck_assert_int_eq(web_next_event(&stream, &event), 1);
-	while (strstr((char *)event.data.data, _i == 0 ? "410 offset 0 is gone" : "\"skipped\":3") == NULL);
+		ck_assert_msg(strstr((char *)event.data.data, "b3\n") == NULL, "the record after the gap came without a report");
+	} while (strstr((char *)event.data.data, _i == 0 ? "410 offset 0 is gone" : "\"skipped\":3") == NULL);
 	wire_bytes_free(&event.data);
 	web_close(&stream);
 	end_test();
