@@ -1,7 +1,7 @@
 /* File signatures. */
 #include "common/signature.h"
 
-#include <stdbool.h>
+#include <string.h>
 
 struct signature {
 	const char *pattern;	/* '*' matches any ASCII character from tab upward */
@@ -26,6 +26,16 @@ static const struct signature decompressors[] = {
 	{ "BZh*1AY&SY", 10, "bzcat" },
 	{ "\x04\x22\x4d\x18", 4, "lz4cat" },
 	{ "PK\x03\x04", 4, "funzip" },
+	{ NULL, 0, NULL },
+};
+
+static const struct signature binary_files[] = {
+	{ "\x89PNG", 4, "PNG" },
+	{ "\xff\xd8\xff", 3, "JPEG" },
+	{ "%PDF-*.*\n", 9, "PDF" },
+	{ "%PDF-*.*\r", 9, "PDF" },
+	{ "%PDF-*.* %", 10, "PDF" },
+	{ "\x7f" "ELF", 4, "ELF" },
 	{ NULL, 0, NULL },
 };
 
@@ -69,4 +79,13 @@ const char *
 signature_decompressor(const void *start, size_t size)
 {
 	return find_name(decompressors, start, size);
+}
+
+bool
+signature_is_binary_file(const void *start, size_t size)
+{
+	/* Text can begin with these letters too, but every image has a NUL. */
+	static const struct signature gif = { "GIF8*a", 6, "GIF" };
+
+	return find_name(binary_files, start, size) != NULL || (match_signature(&gif, start, size) && memchr(start, 0, size) != NULL);
 }

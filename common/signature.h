@@ -1,7 +1,8 @@
-/* Recognizes a file's encoding or compression by its first bytes, so that a message can name it. Converts nothing. */
+/* Recognizes a file's encoding, compression or format by its first bytes, so that a message can name it. Converts nothing. */
 #ifndef COMMON_SIGNATURE_H
 #define COMMON_SIGNATURE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* Returns the length of a leading UTF-8 byte order mark, or 0. */
@@ -12,5 +13,8 @@ const char *signature_wide_encoding(const void *start, size_t size);
 
 /* Returns the command that decompresses the data ("zcat"), or NULL if it is not compressed. */
 const char *signature_decompressor(const void *start, size_t size);
+
+/* Recognizes PNG, JPEG, GIF, PDF and ELF. */
+bool signature_is_binary_file(const void *start, size_t size);
 
 #endif

@@ -7,11 +7,12 @@
 #include <sys/param.h>
 #include <zlib.h>
 
+#include "client/gateway/guard.h"
 #include "client/gateway/site.h"
 #include "client/shared/text.h"
 #include "common/signature.h"
 
-enum { UNPACK_BYTES = 64 * 1024, GZIP_WINDOW = 16 + MAX_WBITS, FIRST_RECORDS = 16, CHARSET_BYTES = 32, START_BYTES = 1024 };
+enum { UNPACK_BYTES = 64 * 1024, GZIP_WINDOW = 16 + MAX_WBITS, FIRST_RECORDS = 16, CHARSET_BYTES = 32, TYPE_BYTES = 64 };
 
 int
 body_add(struct body *body, const void *bytes, size_t size)
@@ -85,12 +86,27 @@ take_record(struct walk *walk, struct lb_payload *payload)
 	return result == FRAMING_RECORD;
 }
 
-/* Is the text JSON as a whole, but not line by line? Blank lines count as broken, unless an array would be split for them. */
+/* Is the text a sequence of complete JSON values? */
+static bool
+has_whole_values(const uint8_t *text, size_t size)
+{
+	struct json_cursor cursor = { 0 };
+	const uint8_t *value;
+	size_t value_bytes;
+
+	do {
+		if (json_next_value(&cursor, text, size, &value, &value_bytes) != NULL)
+			return false;
+	} while (value_bytes > 0);
+	return true;
+}
+
+/* Is the text JSON with a value that spans lines? Blank lines count too, unless another line would be split for them. */
 static bool
 is_indented_json(const struct body *body)
 {
 	struct walk walk = begin_walk(body);
-	bool broken = false, has_blank = false, has_array = false;
+	bool broken = false, has_blank = false, would_split = false;
 	struct lb_payload record;
 
 	while (!broken && take_record(&walk, &record)) {
@@ -99,11 +115,14 @@ is_indented_json(const struct body *body)
 		while (next < end && isspace(*next))
 			next++;
 		has_blank |= next == end;
-		has_array |= next < end && *next == '[';
-		broken = next < end && !json_is_value(record.data, record.bytes);
+		if (next < end && !json_is_value(record.data, record.bytes)) {
+			would_split = true;
+			broken = !has_whole_values(record.data, record.bytes);
+		}
+		would_split |= next < end && *next == '[';
 	}
 	framing_close(walk.reader);
-	if (!broken && (!has_blank || has_array))
+	if (!broken && (!has_blank || would_split))
 		return false;
 	for (walk = (struct walk){ .text = &body->buffer, .next = body->cursor }; take_record(&walk, &record);)
 		continue;
@@ -133,7 +152,7 @@ has_other_charset(const struct buffer *text, const char *type, const char *topic
 
 	find_charset(topic_type, "utf8", own);
 	find_charset(type, own, given);
-	if (strcmp(own, given) == 0)
+	if (strcmp(own, given) == 0 || given[0] == '\0' || guard_is_listed("ascii usascii binary unknown8bit", given))
 		return false;
 	while (ascii < text->size && text->bytes[ascii] < 0x80)
 		ascii++;
@@ -141,13 +160,17 @@ has_other_charset(const struct buffer *text, const char *type, const char *topic
 	    (strcmp(own, "utf8") == 0 ? text_utf8_bytes(text->bytes, text->size) : ascii) < text->size;
 }
 
-/* A log file may have zeros or Latin-1, but hardly both at its start. */
+/* These types mean lines only for a topic of JSON. Other topics store such a body as one record. */
 static bool
-looks_binary(const struct buffer *text)
+is_json_stream(const char *type, const char *topic_type)
 {
-	size_t size = MIN(text->size, START_BYTES);
+	char name[TYPE_BYTES];
 
-	return memchr(text->bytes, 0, size) != NULL && text_utf8_bytes(text->bytes, MIN(text->size, size + 3)) < size;
+	if (type == NULL || query_form_of_type(topic_type) == FRAMING_NONE || strcasestr(topic_type, "json") == NULL)
+		return false;
+	snprintf(name, sizeof(name), "%.*s", (int)strcspn(type, ";, \t"), type);
+	return guard_is_listed("application/stream+json application/x-json-stream application/jsonlines application/x-jsonlines "
+	    "application/json-lines application/x-jsonl application/x-ldjson", name);
 }
 
 const char *
@@ -156,15 +179,17 @@ body_examine(struct body *body, const char *type, const char *topic_type)
 	const struct buffer *text = &body->buffer;
 	int topic_form = query_form_of_type(topic_type);
 
-	if (type != NULL && strncasecmp(type, "multipart/", 10) == 0 && (topic_form == FRAMING_LINES || topic_form == QUERY_JSON))
+	if (type != NULL && strncasecmp(type, "multipart/form-data", 19) == 0 && (topic_form == FRAMING_LINES || topic_form == QUERY_JSON))
 		return "a multipart form would be stored with its envelope; send the file itself, as with curl --data-binary @FILE";
+	if (is_json_stream(type, topic_type))
+		body->form = FRAMING_LINES;
 	if (body->form == FRAMING_NONE || text->size == 0)
 		return NULL;
 	if (signature_decompressor(text->bytes, text->size) != NULL)
 		return "the body is compressed; unpack it, or send gzip with Content-Encoding: gzip";
 	if (signature_wide_encoding(text->bytes, text->size) != NULL && text->bytes[0] >= 0xFE)
 		return "the body is UTF-16 or UTF-32; convert it to UTF-8, for example with iconv";
-	if (body->form == FRAMING_LINES && (type == NULL || query_form_of_type(type) == QUERY_NO_FORM) && looks_binary(text))
+	if (body->form == FRAMING_LINES && query_form_of_type(type) == QUERY_NO_FORM && signature_is_binary_file(text->bytes, text->size))
 		return "the body is binary, but this topic takes lines; add ?framing=none to store it as one record";
 	if (body->form == FRAMING_LINES && has_other_charset(text, type, topic_type))
 		return "the body's charset is not the topic's, by default UTF-8; convert it, or add ?framing=lines to store its bytes";

@@ -27,7 +27,7 @@ int body_add(struct body *body, const void *bytes, size_t size);
 int body_unpack(struct body *body);
 
 /*
- * For a body whose form comes from its `type` (may be NULL) or its topic's, not from ?framing. May change the form to QUERY_JSON.
+ * For a body whose form comes from its `type` (may be NULL) or its topic's, not from ?framing. May change the form.
  * Returns NULL, or a sentence that says why the records would not be what the sender meant.
  */
 const char *body_examine(struct body *body, const char *type, const char *topic_type);

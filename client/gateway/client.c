@@ -327,7 +327,8 @@ sweep_client(struct client *client, int64_t now_ns, bool lacks_memory)
 		close_client(client);
 	} else if (client->state == CLIENT_RECEIVING && waited_ns > stalled_ns) {
 		LOG_LIMITED(LOG_INFO, "disconnected %s, which does not finish its request", access_describe(&client->peer.self, peer));
-		client_hooks->refuse(client, 408, "the rest of the request did not arrive in time");
+		client_hooks->refuse(client, 408, "the request stalled, and nothing was stored; send whole requests, "
+		    "or pipe an endless stream into logbroker produce");
 	} else if (client->state == CLIENT_BUSY && client->unsent.size == 0 && waited_ns > SITE_MS(SILENT_MS)) {
 		client_hooks->silent(client);
 	} else if ((client->state == CLIENT_LINGERING && waited_ns > SITE_MS(site.rules->request_timeout_ms)) ||

@@ -66,7 +66,7 @@ check_append_headers(struct exchange *exchange)
 	for (size_t i = 0; i < sizeof(unsupported) / sizeof(unsupported[0]); i++) {
 		const char *value = find_header(exchange, unsupported[i].name);
 
-		if (value != NULL && (unsupported[i].harmless == NULL || strcasecmp(value, unsupported[i].harmless) != 0))
+		if (value != NULL && *value != '\0' && (unsupported[i].harmless == NULL || strcasecmp(value, unsupported[i].harmless) != 0))
 			return REFUSE(unsupported[i].status, "%s is not supported; nothing was stored%s", unsupported[i].name,
 			    unsupported[i].status == 412 ? CONDITION_HINT : "");
 	}
@@ -144,7 +144,8 @@ static void
 refuse_body(struct exchange *exchange, int status)
 {
 	exchange_fail(exchange, status, "%s", status == 503 ? BUFFER_USED_UP : status == 400 ? "the body is not complete gzip data" :
-	    "a body may have 16 MiB, also when unpacked; send the records in several requests, or a file with logbroker produce");
+	    "a body may have 16 MiB, also when unpacked; nothing was stored; send the records in several requests, "
+	    "or a file with logbroker produce");
 }
 
 static void

@@ -211,6 +211,27 @@ gateway_answers_as_released() {
 	keeps_released_lines '/topics/t/0?offset=-1 one'
 }
 
+# gateway_stores BODY RECORDS [CURL_OPTION...]: the gateway appends the body, in printf's notation, as that many records.
+gateway_stores() {
+	printf %b "$1" >sent
+	start_broker
+	start_gateway "$build"
+	ask_gateway /topics/t/0 --fail --data-binary @sent "${@:3}" --dump-header head
+	grep -q "^Stream-Next-Offset: 0*$2"$'\r' head
+	logbroker consume t/0 | cmp - sent
+	stop_gateway
+	stop_broker
+}
+
+log_lines_with_binary_bytes_are_stored() {
+	gateway_stores 'GET / 200\n\x16\x03\x01\x00\xa5\x01 400\n' 2
+}
+
+an_ndjson_line_with_two_arrays_stays_a_record() {
+	topics=$'t = 1\n[topic t]\ncontent_type = application/json' \
+	    gateway_stores '[1,2]\n[3,4][5,6]\n' 2 -H 'Content-Type: application/x-ndjson'
+}
+
 # released_examples_run HEADERS LIBRARIES: builds them with these directories, and runs them with this build's libraries.
 released_examples_run() {
 	for example in produce follow relay; do
@@ -328,6 +349,8 @@ check_release() {
 		check gateway_answers_as_released "$build" "$build"
 		check gateway_answers_as_released "$build" "$release"
 		check gateway_answers_as_released "$release" "$build"
+		check log_lines_with_binary_bytes_are_stored
+		check an_ndjson_line_with_two_arrays_stays_a_record
 	fi
 	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append
 	finish

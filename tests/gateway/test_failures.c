@@ -70,7 +70,7 @@ START_TEST(idle_followers_get_a_comment_or_204_and_a_stalled_body_408)
 	pass_seconds(5, &stalled);
 	expect_last(&poll, 204, "Stream-Up-To-Date: true");
 	pass_seconds(11, &stalled);
-	expect_last(&stalled, 408, NULL);
+	expect_last(&stalled, 408, "nothing was stored; send whole requests");
 	clockhold_resume();
 	web_expect_answer("POST /topics/t/0", NULL, "new", 204, "Logbroker-First-Offset: 0\r\n");
 	expect_last(&patient, 200, "new\n");
@@ -259,7 +259,7 @@ START_TEST(text_that_is_compressed_wide_or_binary_is_refused)
 	web = web_open();
 	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, "\x89PNG\r\n\x1a\n\0\0", 10), 0);
 	web_expect(&web, 415, "framing=none");
-	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, "\0\0truncated log\n", 16), 0);
+	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, "\x16\x03\x01\0\xa5 400\nGET / 200\n", 20), 0);
 	web_expect(&web, 204, NULL);
 	web_close(&web);
 	session_end();
