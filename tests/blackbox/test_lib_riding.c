@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "client/lib/logbroker.h"
+#include "tests/kit/admin.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/libclock.h"
 #include "tests/kit/runtool.h"
@@ -26,6 +27,17 @@ open_producer(enum lb_ack ack, int timeout_ms)
 	options.delivery_timeout_ms = timeout_ms;
 	snprintf(address, sizeof(address), "unix:%s", broker.unix_path);
 	ck_assert_int_eq(lb_producer_open(&producer, address, &options, NULL), LB_OK);
+	ck_assert_int_eq(lb_topic_open(&topic, producer, "t", NULL), LB_OK);
+}
+
+static void
+open_waiting_for_space(const char *where)
+{
+	struct lb_producer_options options = lb_producer_defaults();
+
+	options.at_least_once = true;
+	ck_assert_int_eq(lb_producer_open(&producer, where, &options, NULL), LB_OK);
+	ck_assert_int_eq(lb_producer_wait_for_space(producer, NULL), LB_OK);
 	ck_assert_int_eq(lb_topic_open(&topic, producer, "t", NULL), LB_OK);
 }
 
@@ -117,6 +129,98 @@ START_TEST(only_the_oversized_record_is_refused)
 	}
 	finish(LB_RECORD_TOO_LARGE, 200);
 	ck_assert_uint_eq(totals.refused, 1);
+}
+END_TEST
+
+static const struct broker_config large_limits = { .broker = "max_frame_bytes = 1MiB\n", .log = "segment_bytes = 1MiB\n" };
+
+/* The producer has stored record 0, so it is connected and knows the old limits. */
+static void
+lower_limit(const char *key)
+{
+	char command[160];
+
+	send_numbered(0, 4);
+	ck_assert_int_eq(lb_producer_flush(producer, WIRE_DEADLINE_MS, NULL), LB_OK);
+	snprintf(command, sizeof(command), "sed -i '/^%s/s/1MiB/16KiB/' broker.ini && logbroker reload >/dev/null", key);
+	broker.workers_may_die = true;
+	admin_run(&broker, command);
+}
+
+static void
+check_receipt(void *context, const struct lb_receipt *receipt, const struct lb_error *error)
+{
+	ck_assert_msg(error == NULL, "%s", error->text);
+	ck_assert(receipt->base_offset == -1 || receipt->base_offset == (intptr_t)context);
+}
+
+START_TEST(batches_are_split_after_max_frame_bytes_is_lowered)
+{
+	enum { RECORDS = 5000 };
+
+	broker_start(&broker, &large_limits);
+	open_producer((enum lb_ack)_i, WIRE_DEADLINE_MS);
+	lower_limit("max_frame_bytes");
+	for (intptr_t i = 1; i < RECORDS; i++) {
+		memcpy(payload, &(int32_t){ (int32_t)i }, sizeof(int32_t));
+		ck_assert_int_eq(lb_topic_send(topic, NULL, 0, payload, 100 + (size_t)i % 99, check_receipt, (void *)i, NULL), LB_OK);
+	}
+	finish(LB_OK, RECORDS);
+	ck_assert_uint_eq(totals.acknowledged, RECORDS);
+}
+END_TEST
+
+START_TEST(after_a_limit_is_lowered_only_the_oversized_record_is_refused)
+{
+	broker_start(&broker, &large_limits);
+	snprintf(address, sizeof(address), "unix:%s", broker.unix_path);
+	open_waiting_for_space(address);
+	lower_limit(_i == 0 ? "max_frame_bytes" : "segment_bytes");
+	for (int32_t i = 1; i < 200; i++) {
+		if (i == 77)
+			send_numbered(-1, sizeof(payload));
+		send_numbered(i, 1000);
+	}
+	finish(LB_RECORD_TOO_LARGE, 200);
+	ck_assert_uint_eq(totals.refused, 1);
+}
+END_TEST
+
+START_TEST(a_batch_of_the_caller_is_never_split)
+{
+	const struct lb_payload records[] = { { payload, 10000 }, { payload, 10000 } };
+
+	broker_start(&broker, &large_limits);
+	open_producer(LB_ACK_WRITTEN, WIRE_DEADLINE_MS);
+	lower_limit("max_frame_bytes");
+	ck_assert_int_eq(lb_topic_send_batch(topic, 0, records, 2, NULL, NULL, NULL), LB_OK);
+	finish(LB_RECORD_TOO_LARGE, 1);
+}
+END_TEST
+
+START_TEST(no_record_overtakes_one_that_waits_for_space)
+{
+	static struct fake fake;
+	static const char letters[] = "abcd";
+	size_t size;
+
+	fake_start(&fake, 1, true);
+	fake_change(&fake, &(struct fake_faults){ .produce_error = LB_STORAGE_FAILURE, .produce_error_at = 2 });
+	open_waiting_for_space(fake.address);
+	ck_assert_int_eq(lb_topic_send(topic, NULL, 0, letters, 1, NULL, NULL, NULL), LB_OK);
+	ck_assert_int_eq(lb_producer_flush(producer, WIRE_DEADLINE_MS, NULL), LB_OK);
+	/* The refusal cannot arrive before the producer has had its chance to send the later records. */
+	pthread_mutex_lock(&fake.mutex);
+	for (int i = 1; i < 4; i++) {
+		ck_assert_int_eq(lb_topic_send(topic, NULL, 0, letters + i, 1, NULL, NULL, NULL), LB_OK);
+		ck_assert_int_eq(lb_producer_flush(producer, 0, NULL), LB_TIMED_OUT);
+	}
+	pthread_mutex_unlock(&fake.mutex);
+	ck_assert_int_eq(lb_producer_close(producer, WIRE_DEADLINE_MS, NULL, NULL), LB_OK);
+	ck_assert_int_eq(fake_end(&fake, 0), 4);
+	for (int i = 0; i < 4; i++)
+		ck_assert_int_eq(*fake_record(&fake, 0, i, &size), letters[i]);
+	fake_stop(&fake);
 }
 END_TEST
 
@@ -253,6 +357,10 @@ main(void)
 	tcase_add_loop_test(tcase, requests_in_flight_at_a_stop_arrive_once, LB_ACK_NONE, LB_ACK_FORCED + 1);
 	tcase_add_loop_test(tcase, after_a_crash_only_retry_sends_again, 0, sizeof(crashes) / sizeof(crashes[0]));
 	tcase_add_loop_test(tcase, only_the_oversized_record_is_refused, 0, 2);
+	tcase_add_loop_test(tcase, batches_are_split_after_max_frame_bytes_is_lowered, LB_ACK_NONE, LB_ACK_FORCED + 1);
+	tcase_add_loop_test(tcase, after_a_limit_is_lowered_only_the_oversized_record_is_refused, 0, 2);
+	tcase_add_test(tcase, a_batch_of_the_caller_is_never_split);
+	tcase_add_test(tcase, no_record_overtakes_one_that_waits_for_space);
 	tcase_add_test(tcase, round_robin_skips_a_closed_partition_until_it_is_back);
 	tcase_add_test(tcase, time_in_the_caller_causes_no_timeout);
 	tcase_add_test(tcase, a_record_leaves_in_the_call_that_connects);

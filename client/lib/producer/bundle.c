@@ -123,6 +123,30 @@ lb_bundle_receivers(const struct lb_bundle *bundle)
 	return bundle->together ? 1 : (size_t)bundle->record_count;
 }
 
+bool
+lb_bundle_split(struct lb_bundle *bundle, struct lb_bundle *rest, struct lb_pool *pool, size_t head_bytes)
+{
+	size_t kept = (size_t)bundle->record_count / 2, moved = (size_t)bundle->record_count - kept, cut = head_bytes;
+
+	for (size_t i = 0; i < kept; i++)
+		cut += LB_LENGTH_BYTES + (size_t)bytes_get_i32(bundle->frame + cut);
+	if (!lb_bundle_begin(rest, pool, head_bytes, head_bytes + bundle->frame_bytes - cut))
+		return false;
+	if (bundle->receivers != NULL) {
+		if (!grow_receivers(rest, pool, moved, 0)) {
+			lb_bundle_end(rest, pool);
+			return false;
+		}
+		memcpy(rest->receivers, bundle->receivers + kept, moved * sizeof(*rest->receivers));
+	}
+	memcpy(rest->frame + head_bytes, bundle->frame + cut, bundle->frame_bytes - cut);
+	rest->frame_bytes += bundle->frame_bytes - cut;
+	rest->record_count = (int32_t)moved;
+	bundle->frame_bytes = cut;
+	bundle->record_count = (int32_t)kept;
+	return true;
+}
+
 void
 lb_bundle_seal(struct lb_bundle *bundle, const char *topic, int32_t partition, enum lb_ack ack)
 {

@@ -36,6 +36,7 @@ struct lb_bundle {
 	/* Its way. */
 	struct lb_partition *partition;
 	uint64_t number;		/* of all bundles of the producer, in the order in which they were begun */
+	int32_t first_record;		/* the parts of a split bundle share its number; this orders them */
 	int64_t begun_ns;
 	int64_t expires_ns;		/* on the producer's stopwatch */
 	int64_t grows_until_ns;		/* on the same stopwatch */
@@ -72,6 +73,8 @@ bool lb_bundle_tell(struct lb_bundle *bundle, struct lb_pool *pool, lb_receipt_c
 size_t lb_bundle_receivers(const struct lb_bundle *bundle);
 /* Takes the record put last away again. */
 void lb_bundle_unput(struct lb_bundle *bundle, size_t bytes);
+/* Begins `rest`, and moves the later half of the records and their receivers there. false: no memory, `bundle` is unchanged. */
+bool lb_bundle_split(struct lb_bundle *bundle, struct lb_bundle *rest, struct lb_pool *pool, size_t head_bytes);
 /* Writes the head. No record is added from here on. */
 void lb_bundle_seal(struct lb_bundle *bundle, const char *topic, int32_t partition, enum lb_ack ack);
 /* Gives its memory back. */

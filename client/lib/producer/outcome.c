@@ -156,3 +156,14 @@ lb_outcome_recycle(struct lb_producer *producer, struct lb_bundle *bundle)
 	lb_bundle_end(bundle, &producer->pool);
 	TAILQ_INSERT_HEAD(&producer->unused, bundle, queue);
 }
+
+struct lb_bundle *
+lb_outcome_take_unused(struct lb_producer *producer)
+{
+	struct lb_bundle *bundle = TAILQ_FIRST(&producer->unused);
+
+	if (bundle == NULL)
+		return malloc(sizeof(*bundle));
+	TAILQ_REMOVE(&producer->unused, bundle, queue);
+	return bundle;
+}

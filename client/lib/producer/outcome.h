@@ -21,5 +21,7 @@ void lb_outcome_tell(struct lb_producer *producer);
 
 /* No connection has the bundle, and it has been told: its memory is used again. */
 void lb_outcome_recycle(struct lb_producer *producer, struct lb_bundle *bundle);
+/* Returns a recycled or a new bundle, or NULL without memory. */
+struct lb_bundle *lb_outcome_take_unused(struct lb_producer *producer);
 
 #endif

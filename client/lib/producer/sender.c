@@ -31,6 +31,30 @@ lb_sender_close(struct lb_bundle *bundle)
 	lb_groups_schedule(partition);
 }
 
+/* Puts the later half of the records into a bundle after this one. Returns false if they must stay together, or without memory. */
+static bool
+halve_bundle(struct lb_bundle *bundle)
+{
+	struct lb_partition *partition = bundle->partition;
+	struct lb_producer *producer = partition->topic->producer;
+	struct lb_bundle *rest;
+
+	if (bundle->together || bundle->record_count < 2 || (rest = lb_outcome_take_unused(producer)) == NULL)
+		return false;
+	*rest = *bundle;
+	if (!lb_bundle_split(bundle, rest, &producer->pool, partition->topic->head_bytes)) {
+		TAILQ_INSERT_HEAD(&producer->unused, rest, queue);
+		return false;
+	}
+	rest->first_record += bundle->record_count;
+	rest->charged_bytes = rest->frame_bytes - partition->topic->head_bytes;
+	bundle->charged_bytes -= rest->charged_bytes;
+	producer->refused_bundles += rest->waits_for_space;
+	TAILQ_INSERT_AFTER(&partition->bundles, bundle, rest, of_partition);
+	TAILQ_INSERT_AFTER(&producer->by_age, bundle, rest, by_age);
+	return true;
+}
+
 /* ---- answers ---- */
 
 /* The partition's status or the topic's limit may have changed: ask for METADATA soon. */
@@ -63,12 +87,25 @@ static void
 requeue(struct lb_bundle *bundle, bool sent)
 {
 	struct lb_partition *partition = bundle->partition;
+	const struct lb_bundle *unsent = partition->unsent;
 
 	if (sent && !bundle->maybe_sent)
 		partition->topic->producer->retried += (uint64_t)bundle->record_count;
 	bundle->maybe_sent |= sent;
-	if (partition->unsent == NULL || bundle->number < partition->unsent->number)
+	if (unsent == NULL || bundle->number < unsent->number ||
+	    (bundle->number == unsent->number && bundle->first_record < unsent->first_record))
 		partition->unsent = bundle;
+}
+
+/* A reload has lowered a limit. Call this only if the broker cannot have stored a later bundle of the partition. */
+static void
+retry_in_halves(struct lb_bundle *bundle)
+{
+	bundle->partition->topic->refresh_ns = 0;
+	if (halve_bundle(bundle))
+		requeue(bundle, false);
+	else
+		lb_outcome_refused(bundle, LB_RECORD_TOO_LARGE);
 }
 
 static void
@@ -124,10 +161,12 @@ on_answer(void *context, const struct lb_answer *answer, const struct lb_error *
 			lb_outcome_recycle(link->producer, bundle);
 	} else if (error == NULL && link->producer->waits_for_space && answer->error_code == LB_STORAGE_FAILURE) {
 		pause_partition(bundle);
+	} else if (error == NULL && answer != NULL && answer->error_code == LB_RECORD_TOO_LARGE && partition->in_flight == 0) {
+		retry_in_halves(bundle);
 	} else if (error == NULL) {
 		take_answer(bundle, answer);
 	} else if (error->code == LB_RECORD_TOO_LARGE) {
-		take_refusal(bundle, error->code);
+		retry_in_halves(bundle);
 	} else {
 		come_back(bundle, error);
 	}
@@ -135,6 +174,16 @@ on_answer(void *context, const struct lb_answer *answer, const struct lb_error *
 }
 
 /* ---- sending ---- */
+
+/* The limit was higher when the bundle was filled: see may_join in topic.c. */
+static bool
+exceeds_limit(const struct lb_bundle *bundle)
+{
+	const struct lb_topic *topic = bundle->partition->topic;
+
+	return codec_may_write(topic->max_record_bytes) &&
+	    bundle->frame_bytes - topic->head_bytes - LB_LENGTH_BYTES > topic->max_record_bytes;
+}
 
 /* The partition whose turn it is sends a bundle and stands at the end again. */
 static bool
@@ -154,6 +203,8 @@ send_next(struct lb_link *link, int64_t now_ns)
 		partition->growing = NULL;
 		partition->expected_bytes = bundle->frame_bytes;
 	}
+	while (exceeds_limit(bundle) && halve_bundle(bundle))
+		continue;
 	lb_bundle_seal(bundle, partition->topic->name, partition->number, ack);
 	/* Its time is ours to watch: an answer that is late is known for one. */
 	if (lb_connection_submit_frame(link->connection, kind, bundle->frame, bundle->frame_bytes, INT_MAX, on_answer, bundle,

@@ -199,17 +199,6 @@ check_limits(const struct lb_partition *partition, size_t charge_bytes, struct l
 
 /* ---- bundles ---- */
 
-static struct lb_bundle *
-take_unused(struct lb_producer *producer)
-{
-	struct lb_bundle *bundle = TAILQ_FIRST(&producer->unused);
-
-	if (bundle == NULL)
-		return malloc(sizeof(*bundle));
-	TAILQ_REMOVE(&producer->unused, bundle, queue);
-	return bundle;
-}
-
 static int64_t
 get_timeout_ns(const struct lb_producer *producer)
 {
@@ -221,7 +210,7 @@ static struct lb_bundle *
 begin_bundle(struct lb_partition *partition, size_t expected_bytes)
 {
 	struct lb_producer *producer = partition->topic->producer;
-	struct lb_bundle *bundle = take_unused(producer);
+	struct lb_bundle *bundle = lb_outcome_take_unused(producer);
 	int64_t reading_ns;
 
 	if (bundle == NULL)
@@ -232,6 +221,7 @@ begin_bundle(struct lb_partition *partition, size_t expected_bytes)
 	}
 	bundle->partition = partition;
 	bundle->number = ++producer->bundles_begun;
+	bundle->first_record = 0;
 	bundle->begun_ns = clock_now_ns();
 	if (TAILQ_EMPTY(&producer->by_age))
 		lb_stopwatch_turn(&producer->stopwatch, bundle->begun_ns);
