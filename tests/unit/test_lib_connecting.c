@@ -182,28 +182,59 @@ START_TEST(addresses_that_refuse_are_passed_over)
 }
 END_TEST
 
-/* It has its share of the time only. The descriptor changes, and the one before is not closed before the next turn. */
-START_TEST(an_address_that_is_silent_is_given_up)
+/* Half a second later, the connection watches another descriptor. */
+static void
+pass_turn(void)
+{
+	struct lb_source *source = lb_connection_source(connection);
+	int first = lb_source_wants(source).fd;
+
+	ck_assert_int_le(lb_source_wants(source).timeout_ms, 500);
+	libclock_advance(500);
+	lb_source_process(source);
+	ck_assert_int_ne(lb_source_wants(source).fd, first);
+}
+
+START_TEST(a_silent_address_delays_the_next_one_only_briefly)
 {
 	struct peer deaf;
 	int fillers[2];
-	int first, second;
+	int first;
 
 	peer_listen_at(&deaf, 2, peer_port(&peer));
 	peer_fill_backlog(&deaf, fillers);
 	open_several("21", 60000);
-	ck_assert_int_le(lb_source_wants(lb_connection_source(connection)).timeout_ms, 30000);
 	first = lb_source_wants(lb_connection_source(connection)).fd;
-	ck_assert_int_ge(first, 0);
-	libclock_advance(30000);
-	do {
-		lb_source_poll(lb_connection_source(connection), 1000);
-		second = lb_source_wants(lb_connection_source(connection)).fd;
-	} while (second == first);
+	pass_turn();
 	ck_assert_int_ge(fcntl(first, F_GETFD), 0);
+	expect_service();
 	lb_source_process(lb_connection_source(connection));
 	ck_assert_int_eq(fcntl(first, F_GETFD), -1);
-	expect_service();
+	lb_connection_free(connection);
+	peer_stop(&deaf);
+}
+END_TEST
+
+/* Address 1 answers after two thirds of the timeout, 2 never does, and 3 refuses. */
+START_TEST(a_slow_address_has_the_whole_timeout)
+{
+	static const char *const orders[] = { "1", "12", "21", "13", "212" };
+	struct peer deaf;
+	int fillers[2];
+
+	peer_listen_at(&deaf, 2, peer_port(&peer));
+	peer_fill_backlog(&deaf, fillers);
+	peer_fill_backlog(&peer, fillers);
+	open_several(orders[_i], 90000);
+	for (int i = 0; i < 60; i++) {
+		libclock_advance(1000);
+		lb_source_process(lb_connection_source(connection));
+	}
+	close(accept4(peer.listener, NULL, NULL, SOCK_CLOEXEC));
+	while (!lb_connection_is_open(connection)) {
+		ck_assert_ptr_null(lb_connection_failure(connection));
+		lb_source_poll(lb_connection_source(connection), 1000);
+	}
 	lb_connection_free(connection);
 	peer_stop(&deaf);
 }
@@ -409,7 +440,8 @@ connecting_suite(void)
 	tcase_add_test(core, a_unix_socket_is_an_address);
 	tcase_add_test(core, an_ipv6_address_stands_in_brackets);
 	tcase_add_test(core, addresses_that_refuse_are_passed_over);
-	tcase_add_test(core, an_address_that_is_silent_is_given_up);
+	tcase_add_test(core, a_silent_address_delays_the_next_one_only_briefly);
+	tcase_add_loop_test(core, a_slow_address_has_the_whole_timeout, 0, 5);
 	tcase_add_test(core, silence_everywhere_ends_with_the_deadline);
 	tcase_add_test(core, a_full_backlog_of_a_unix_socket_is_waited_for);
 	tcase_add_test(core, an_epoll_set_follows_a_connection);

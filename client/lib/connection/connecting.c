@@ -1,5 +1,6 @@
 /*
- * From addresses to an open connection: one address after the other, each for its share of the time.
+ * From addresses to an open connection: the addresses are tried in order. A socket that gets no answer is parked, and the kernel
+ * goes on connecting it. The caller can watch only one descriptor, so the sockets take turns until one is connected.
  */
 #include <sys/param.h>
 #include <sys/socket.h>
@@ -16,6 +17,7 @@
 #include "common/clock.h"
 
 enum { CONNECTING_BACKLOG_RETRY_MS = 10 };	/* a Unix socket's full backlog is told by EAGAIN, not by waiting */
+enum { CONNECTING_TURN_NS = 250 * CLOCK_NS_PER_MS };	/* the delay between attempts in RFC 8305 */
 
 /* The probes keep an idle connection in the table of a NAT. The kernel gives up after two minutes. */
 static void
@@ -87,6 +89,8 @@ lb_connecting_forget_retired(struct lb_connection *connection)
 	if (connection->retired_fd >= 0)
 		close(connection->retired_fd);
 	connection->retired_fd = -1;
+	while (connection->state != CONNECTION_CONNECTING && connection->parked_count > 0)
+		close(connection->parked_fds[--connection->parked_count]);
 }
 
 /*
@@ -98,25 +102,34 @@ replace_socket(struct lb_connection *connection, int fd)
 {
 	if (connection->retired_fd < 0)
 		connection->retired_fd = connection->fd;
-	else
+	else if (connection->fd >= 0)
 		close(connection->fd);
 	connection->fd = fd;
+}
+
+/* The only socket has all the time. */
+static void
+begin_turn(struct lb_connection *connection)
+{
+	int64_t share_ns = connection->timeout_ms * (int64_t)CLOCK_NS_PER_MS / (int64_t)connection->addresses.count;
+
+	connection->attempt_deadline_ns = connection->connect_deadline_ns;
+	if (connection->next_address < connection->addresses.count || connection->parked_count > 0)
+		connection->attempt_deadline_ns = MIN(connection->connect_deadline_ns, clock_now_ns() + MIN(share_ns, CONNECTING_TURN_NS));
 }
 
 static bool
 attempt(struct lb_connection *connection)
 {
-	int64_t now_ns = clock_now_ns();
 	size_t i = connection->next_address++;
-	int64_t left = (int64_t)(connection->addresses.count - i);
 	int fd = socket(connection->addresses.entries[i].ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 
 	if (fd < 0) {
 		connection->connect_errno = errno;
 		return false;
 	}
-	connection->attempt_deadline_ns = now_ns + (connection->connect_deadline_ns - now_ns) / left;
 	replace_socket(connection, fd);
+	begin_turn(connection);
 	return try_connect(connection);
 }
 
@@ -138,6 +151,13 @@ lb_connecting_begin(struct lb_connection *connection, struct lb_error *cause)
 	while (connection->next_address < count) {
 		if (attempt(connection))
 			return LB_OK;
+	}
+	if (connection->parked_count > 0) {
+		replace_socket(connection, connection->parked_fds[0]);
+		connection->parked_count--;
+		memmove(connection->parked_fds, connection->parked_fds + 1, connection->parked_count * sizeof(int));
+		begin_turn(connection);
+		return LB_OK;
 	}
 	error = connection->connect_errno;
 	return lb_error_set(cause, LB_CANNOT_CONNECT, NULL, -1, -1, "cannot connect%s: %s; %s",
@@ -172,11 +192,14 @@ lb_connecting_process(struct lb_connection *connection, struct lb_error *cause)
 		hope = look(connection);
 	else if (now_ns >= connection->attempt_again_ns)
 		hope = try_connect(connection);
-	if (now_ns >= connection->attempt_deadline_ns && connection->next_address == connection->addresses.count)
-		connection->attempt_deadline_ns = MAX(connection->attempt_deadline_ns, lb_progress_deadline_ns(connection));
 	if (hope && connection->state == CONNECTION_CONNECTING && now_ns >= connection->attempt_deadline_ns) {
+		connection->connect_deadline_ns = MAX(connection->connect_deadline_ns, lb_progress_deadline_ns(connection));
 		connection->connect_errno = ETIMEDOUT;
 		hope = false;
+		if (now_ns < connection->connect_deadline_ns && connection->parked_count < CONNECTION_PARKED_MAX) {
+			connection->parked_fds[connection->parked_count++] = connection->fd;
+			connection->fd = -1;
+		}
 	}
 	return hope ? LB_OK : lb_connecting_begin(connection, cause);
 }

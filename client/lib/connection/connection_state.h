@@ -14,6 +14,8 @@
 #include "client/lib/pool.h"
 #include "client/lib/source.h"
 
+enum { CONNECTION_PARKED_MAX = 8 };
+
 enum connection_state { CONNECTION_CONNECTING, CONNECTION_OPEN, CONNECTION_ENDED };
 
 struct operation {
@@ -71,6 +73,8 @@ struct lb_connection {
 
 	int fd;				/* stays open, but shut down, until the memory goes: see end_connection */
 	int retired_fd;			/* of the address before, for watchers that still hold it */
+	int parked_fds[CONNECTION_PARKED_MAX];	/* still connecting to other addresses; the first is watched next */
+	size_t parked_count;
 	struct lb_address_list addresses;
 	size_t next_address;
 	int connect_errno;		/* of the last address that did not take us */
