@@ -22,7 +22,7 @@ check_result(const struct target *target, enum lb_code code, const struct lb_err
 	if (code == LB_UNKNOWN_TOPIC_OR_PARTITION)
 		errx(EXIT_FAILURE, "%s/%d does not exist; add it to [topics] in broker.ini and restart the broker",
 		    target->topic, target->partition);
-	if (code == LB_LOST)
+	if (code == LB_LOST || code == LB_RECORD_TOO_LARGE)
 		errx(EXIT_FAILURE, "%s; the next start resumes after the last stored entry", error->text);
 	if (code != LB_OK)
 		errx(EXIT_FAILURE, "%s: %s", lb_code_name(code), error->text);
@@ -66,6 +66,7 @@ target_open(struct target *target, const char *address)
 	struct lb_connection_options options = lb_connection_defaults();
 	struct lb_error error;
 
+	target->address = address;
 	options.timeout_ms = TARGET_TIMEOUT_MS;
 	check_result(target, lb_connection_open(&target->connection, address, &options, &error), &error);
 	lb_connection_limit_silence(target->connection);
@@ -181,16 +182,40 @@ target_add_entry(struct target *target, const char *entry)
 	target->batch_bytes += bytes + RECORD_HEADER_MAX_BYTES;
 }
 
+/* After a refusal as too large: learns the limit on a new connection. Returns false if no reload has lowered it. */
+static bool
+resend_in_smaller_batches(struct target *target)
+{
+	struct target refused = *target;
+
+	lb_connection_free(target->connection);
+	target_open(target, target->address);
+	if (target->max_record_bytes >= refused.max_record_bytes)
+		return false;
+	target->end = refused.end;
+	target->batch_records = target->batch_bytes = 0;
+	for (size_t i = 0; i < refused.batch_records; i++) {
+		target_add_entry(target, refused.batch[i].data);
+		free((void *)refused.batch[i].data);
+	}
+	target_send_batch(target);
+	return true;
+}
+
 void
 target_send_batch(struct target *target)
 {
 	struct lb_produced produced;
 	struct lb_error error;
+	enum lb_code code;
 
 	if (target->batch_records == 0)
 		return;
-	check_result(target, lb_connection_produce(target->connection, target->topic, target->partition, LB_ACK_WRITTEN,
-	    target->batch, target->batch_records, &produced, &error), &error);
+	code = lb_connection_produce(target->connection, target->topic, target->partition, LB_ACK_WRITTEN, target->batch,
+	    target->batch_records, &produced, &error);
+	if (code == LB_RECORD_TOO_LARGE && resend_in_smaller_batches(target))
+		return;
+	check_result(target, code, &error);
 	if (produced.base_offset != target->end)
 		errx(EXIT_FAILURE, "%s/%d: appended at offset %" PRId64 " instead of %" PRId64 "; check for another producer",
 		    target->topic, target->partition, produced.base_offset, target->end);

@@ -13,6 +13,7 @@ enum { TARGET_BATCH_RECORDS = 256 };
 struct target {
 	const char *topic;
 	int32_t partition;
+	const char *address;
 	struct lb_connection *connection;
 	enum lb_record_format format;
 	int64_t start, end;	/* offsets */
@@ -21,7 +22,7 @@ struct target {
 	size_t batch_records, batch_bytes;
 };
 
-/* The caller sets topic and partition, and zeroes the rest. */
+/* The caller sets topic and partition, and zeroes the rest. The address must stay valid. */
 void target_open(struct target *target, const char *address);
 
 /*

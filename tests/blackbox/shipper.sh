@@ -92,6 +92,20 @@ long_and_binary_fields_arrive_and_an_oversized_entry_leaves_a_placeholder() {
 	stop_broker
 }
 
+a_lowered_max_frame_bytes_splits_the_batch() {
+	broker_keys='max_frame_bytes = 1MiB' start_broker
+	write_entries 1 2
+	start_shipper
+	await has_shipped 2
+	sed -i s/1MiB/8KiB/ broker.ini
+	logbroker reload >/dev/null
+	write_entries 3 99 "EXTRA=$(printf %03000d 0)"
+	await has_shipped 99
+	messages_are {1..99}
+	kill "$shipper"
+	stop_broker
+}
+
 # Entry 3 exceeds the file size limit; the entries after it would fit.
 a_refused_write_and_a_crash_leave_no_gap_and_no_duplicate() {
 	start_broker
@@ -343,6 +357,7 @@ if hash journalctl systemd-journal-remote jq; then
 	check it_ships_all_boots_and_resumes_despite_false_cursors_and_foreign_records
 	check a_vacuumed_cursor_gives_a_warning_and_skips_no_remaining_entry
 	check long_and_binary_fields_arrive_and_an_oversized_entry_leaves_a_placeholder
+	check a_lowered_max_frame_bytes_splits_the_batch
 	check a_refused_write_and_a_crash_leave_no_gap_and_no_duplicate
 	check it_follows_new_entries_and_reports_another_producer
 	check half_a_line_from_a_dying_journalctl_is_not_stored
