@@ -230,6 +230,7 @@ START_TEST(a_slow_address_has_the_whole_timeout)
 		libclock_advance(1000);
 		lb_source_process(lb_connection_source(connection));
 	}
+	close(fillers[1]);	/* or it could take the free place */
 	close(accept4(peer.listener, NULL, NULL, SOCK_CLOEXEC));
 	while (!lb_connection_is_open(connection)) {
 		ck_assert_ptr_null(lb_connection_failure(connection));
