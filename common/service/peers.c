@@ -6,6 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/clock.h"
+
+/* The kernel lists every socket of the host, which can take seconds. The caller's event loop waits meanwhile. */
+enum { SCAN_MAX_NS = 500 * CLOCK_NS_PER_MS };
+
 static int
 compare_peers(const void *a, const void *b)
 {
@@ -56,6 +61,7 @@ const char *
 peers_name_busiest_tcp(const struct endpoints *endpoints, size_t most, char *text)
 {
 	struct access_entry *peers = calloc(most, sizeof(*peers));
+	int64_t deadline_ns = clock_now_ns() + SCAN_MAX_NS;
 	const char *result;
 	char line[256];
 	size_t count = 0;
@@ -65,7 +71,7 @@ peers_name_busiest_tcp(const struct endpoints *endpoints, size_t most, char *tex
 
 		if (table == NULL)
 			continue;
-		while (count < most && fgets(line, sizeof(line), table) != NULL)
+		while (count < most && clock_now_ns() < deadline_ns && fgets(line, sizeof(line), table) != NULL)
 			if (parse_peer(line, endpoints, &peers[count]))
 				count++;
 		fclose(table);

@@ -165,7 +165,7 @@ handover_fresh(struct handover *handover, int descriptor)
 	busiest = peers_name_busiest_tcp(handover->endpoints, (size_t)handover_connections(handover), text);
 	log_warning("max_connections = %lld reached: refused a client; %s%s; look for a leak, or raise it in broker.ini and reload%s",
 	    (long long)handover->max_connections, busiest != NULL ? "most TCP connections: " : "",
-	    busiest != NULL ? busiest : "ss -xp lists the clients on Unix sockets", more);
+	    busiest != NULL ? busiest : "ss -ntxp lists the clients", more);
 }
 
 void

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "tests/kit/admin.h"
+#include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
@@ -117,6 +118,24 @@ START_TEST(a_leak_of_connections_gets_a_notice_and_its_address_is_logged)
 }
 END_TEST
 
+/* A sparse file plays the kernel's table of a host with very many sockets. */
+START_TEST(a_long_table_of_sockets_does_not_block_the_supervisor)
+{
+	if (!procs_may_mount()) {
+		unit_skip("cannot create namespaces");
+		return;
+	}
+	broker_prepare(&broker, &(struct broker_config){ .broker = "listen = 127.0.0.1:0\nhttp = off\nmax_connections = 1\n" });
+	admin_run(&broker, "mkdir net; truncate -s 1T net/tcp\n"
+	    "unshare -m sh -c 'mount --bind net /proc/$$/net; exec logsupervisor -f broker.ini' 2>err & pid=$!\n"
+	    "trap 'kill -KILL $pid' EXIT; until grep -q ^ready: err; do kill -0 $pid; sleep 0.05; done\n"
+	    "port=$(sed -n 's/^ready: listen=[^:]*:\\([0-9]*\\).*/\\1/p' err)\n"
+	    "bash -c 'exec 3<>$0 4<>$0; timeout 20 cat <&4' /dev/tcp/127.0.0.1/$port\n"
+	    "logbroker status --check; grep 'refused a client; ss ' err; trap - EXIT; kill $pid; wait $pid");
+	broker_end(&broker);
+}
+END_TEST
+
 START_TEST(produce_names_zcat_and_sends_compressed_input_unchanged)
 {
 	static const char input[] = "\x1f\x8b\x08 and\nmore\n";
@@ -145,6 +164,7 @@ main(void)
 	tcase_add_loop_test(tests, check_reload_and_start_warn_of_a_doubtful_unit_until_it_is_corrected, 0,
 	    sizeof(units) / sizeof(units[0]));
 	tcase_add_loop_test(tests, a_leak_of_connections_gets_a_notice_and_its_address_is_logged, 0, 2);
+	tcase_add_test(tests, a_long_table_of_sockets_does_not_block_the_supervisor);
 	tcase_add_test(tests, produce_names_zcat_and_sends_compressed_input_unchanged);
 	return broker_main(suite);
 }
