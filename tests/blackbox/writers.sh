@@ -170,7 +170,8 @@ too_few_descriptors_for_the_locks_do_not_stop_the_start() {
 	printf '#!/bin/sh\nsed -i "s/workers = 2/workers = 8/" broker.ini\nexec logsupervisor "$@"\n' >eight
 	chmod +x eight
 	topics='t = 80' supervisor=./eight start_broker
-	grep -q 'partitions are not locked against a second broker' broker.err
+	locked=$(find "/proc/$broker/fd" -lname '*/data/t-*' | wc -l)
+	grep -qw "$((80 - locked)) partitions are not locked against a second broker" broker.err
 	put t/79 last
 	exits_with 0 logbroker status --check
 	stop_broker
