@@ -17,6 +17,7 @@
 #define crc32c_check_three lb_common_crc32c_check_three
 #define crc32c_copy lb_common_crc32c_copy
 #define crc32c_extend lb_common_crc32c_extend
+#define hostport_parse lb_common_hostport_parse
 #define number_parse lb_common_number_parse
 #define number_take lb_common_number_take
 #define record_format_name lb_common_record_format_name

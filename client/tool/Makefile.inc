@@ -2,8 +2,6 @@
 libverb_a_SOURCES = \
 	%D%/control.c %D%/control.h %D%/listeners.c %D%/listeners.h %D%/options.c %D%/options.h %D%/options_table.h \
 	%D%/selection.c %D%/selection.h %D%/verb.c %D%/verb.h
-# The library does not export its address parser.
-libverb_a_SOURCES += client/lib/connection/address.c client/lib/error.c
 # The verbs that talk to a broker.
 logbroker_SOURCES += \
 	%D%/account.c %D%/account.h %D%/checkpoint.c %D%/checkpoint.h %D%/clients.c %D%/command.c %D%/command.h %D%/complete.c \

@@ -11,20 +11,20 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/lib/connection/address.h"
+#include "common/hostport.h"
 
 static bool
-has_path(const char *paths, const struct sockaddr_un *name)
+has_path(const char *paths, const char *name)
 {
-	char path[sizeof(name->sun_path) + 1];
+	char path[sizeof(struct sockaddr_un)];
 	struct stat wanted, found;
 
 	for (const char *line = paths; (line = strstr(line, "\nlisten unix:")) != NULL; line++) {
 		if (sscanf(line, "\nlisten unix:%108[^\n]", path) != 1)
 			continue;
-		if (path[0] == '@' && name->sun_path[0] == '\0' && strcmp(path + 1, name->sun_path + 1) == 0)
+		if (path[0] == '@' && strcmp(path, name) == 0)
 			return true;
-		if (stat(name->sun_path, &wanted) == 0 && stat(path, &found) == 0 && wanted.st_dev == found.st_dev &&
+		if (stat(name, &wanted) == 0 && stat(path, &found) == 0 && wanted.st_dev == found.st_dev &&
 		    wanted.st_ino == found.st_ino)
 			return true;
 	}
@@ -42,13 +42,13 @@ has_host(const char *paths, const char *host, const char *port)
 
 /* Connecting a UDP socket sends nothing. It shows the real destination, and a local one is its own source. */
 static bool
-has_port(const char *paths, const struct sockaddr_storage *address, socklen_t length)
+has_port(const char *paths, const struct sockaddr *address, socklen_t length)
 {
 	struct sockaddr_storage to, from;
 	char peer[NI_MAXHOST], source[NI_MAXHOST], port[NI_MAXSERV];
 	const char *host = peer;
-	int fd = socket(address->ss_family, SOCK_DGRAM, 0);
-	bool routed = connect(fd, (const struct sockaddr *)address, length) == 0 &&
+	int fd = socket(address->sa_family, SOCK_DGRAM, 0);
+	bool routed = connect(fd, address, length) == 0 &&
 	    getpeername(fd, (struct sockaddr *)&to, &length) == 0 && getsockname(fd, (struct sockaddr *)&from, &length) == 0 &&
 	    getnameinfo((struct sockaddr *)&to, length, peer, sizeof(peer), port, sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV) == 0 &&
 	    getnameinfo((struct sockaddr *)&from, length, source, sizeof(source), NULL, 0, NI_NUMERICHOST) == 0;
@@ -65,15 +65,19 @@ has_port(const char *paths, const struct sockaddr_storage *address, socklen_t le
 static bool
 has_address(const char *paths, const char *address)
 {
-	struct lb_address_list list;
+	struct hostport parts;
+	struct addrinfo *list;
 	bool found = false;
 
-	if (lb_address_resolve(address, &list, NULL) != LB_OK)
+	if (hostport_parse(address, &parts) != NULL)
 		return false;
-	for (size_t i = 0; i < list.count && !found; i++)
-		found = list.entries[i].ss_family == AF_UNIX ? has_path(paths, (const struct sockaddr_un *)&list.entries[i]) :
-		    has_port(paths, &list.entries[i], list.lengths[i]);
-	lb_address_free(&list);
+	if (parts.path != NULL)
+		return has_path(paths, parts.path);
+	if (getaddrinfo(parts.host, parts.port, &(struct addrinfo){ .ai_socktype = SOCK_STREAM }, &list) != 0)
+		return false;
+	for (const struct addrinfo *entry = list; entry != NULL && !found; entry = entry->ai_next)
+		found = has_port(paths, entry->ai_addr, entry->ai_addrlen);
+	freeaddrinfo(list);
 	return found;
 }
 
