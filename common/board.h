@@ -44,7 +44,7 @@ struct board_partition {
 	/* 1 while a force is under way, or the log is being opened: how a force ends, a worker that dies meanwhile does not
 	 * tell, and the kernel tells only once. */
 	_Atomic int32_t forcing;
-	int32_t taken;			/* constant; 1: another partition or process has its directory, so it stays closed */
+	_Atomic int32_t taken;		/* by the supervisor; 1: another partition or process has its directory, so it stays closed */
 	board_counter latched;		/* enum board_shortage: still reported, although a smaller write may have succeeded */
 	_Alignas(64) board_counter produced_records;
 	board_counter produced_bytes;

@@ -19,6 +19,8 @@ enum entry { ENTRY_DIRECTORY, ENTRY_MOUNT, ENTRY_LINK, ENTRY_NONE };
 
 struct claim {
 	char name[TOPICS_DIRECTORY_BYTES];
+	int32_t worker;
+	struct board_partition *slot;
 	enum entry entry;
 	bool ignores_case;	/* its name may lead to an entry with another spelling */
 	bool won;
@@ -95,9 +97,9 @@ lock_directory(struct claims *claims, int fd)
 
 /* The worker reports a directory that cannot be created or opened. */
 static void
-claim_directory(struct claims *claims, struct claim *claim, int data_fd)
+claim_directory(struct claims *claims, struct claim *claim)
 {
-	int fd = openat(data_fd, claim->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int fd = openat(claims->data_fd, claim->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	const struct claim *rival;
 	struct stat st;
 
@@ -105,14 +107,16 @@ claim_directory(struct claims *claims, struct claim *claim, int data_fd)
 		claim->device = st.st_dev;
 		claim->inode = st.st_ino;
 	}
+	claim->won = false;
 	rival = claim->entry == ENTRY_DIRECTORY ? NULL : find_rival(claims, claim);
 	claim->won = rival == NULL && (fd == -1 || lock_directory(claims, fd));
-	if (rival != NULL)
+	if (rival != NULL && !claim->slot->taken)
 		log_error("partition %s: has the same directory as partition %s; %s", claim->name, rival->name,
 		    claim->ignores_case ? "the disk ignores case, so rename one topic" : "remove the link or mount");
-	else if (!claim->won)
+	else if (!claim->won && !claim->slot->taken)
 		log_error("partition %s: another broker or a repair has locked its directory, through a link or mount (lslocks "
 		    "names the process)", claim->name);
+	claim->slot->taken = !claim->won;
 	if (claim->won && fd != -1 && claims->spare-- > 0)
 		claim->fd = fd;
 	else if (fd != -1)
@@ -126,11 +130,14 @@ claims_take(struct claims *claims, int data_fd, const struct topics *topics, str
 	if (claims->list == NULL)
 		return -1;
 	claims->spare = spare;
+	claims->data_fd = data_fd;
 	for (const struct topic *topic = topics->list; topic < topics->list + topics->count; topic++)
 		for (int32_t i = 0; i < topic->partition_count; i++) {
 			struct claim *claim = &claims->list[claims->count++];
 
 			claim->fd = -1;
+			claim->worker = topics_group(topics, topic, i);
+			claim->slot = &boards->maps[claim->worker].slots[topics_slot(topics, topic, i)];
 			topics_directory(topic, i, claim->name);
 		}
 	if (classify_entries(claims, data_fd) == -1)
@@ -138,15 +145,22 @@ claims_take(struct claims *claims, int data_fd, const struct topics *topics, str
 	for (enum entry entry = ENTRY_DIRECTORY; entry <= ENTRY_NONE; entry++)
 		for (int32_t i = 0; i < claims->count; i++)
 			if (claims->list[i].entry == entry)
-				claim_directory(claims, &claims->list[i], data_fd);
-	for (const struct topic *topic = topics->list; topic < topics->list + topics->count; topic++)
-		for (int32_t i = 0; i < topic->partition_count; i++)
-			boards->maps[topics_group(topics, topic, i)].slots[topics_slot(topics, topic, i)].taken =
-			    !claims->list[topic->first_number + i].won;
+				claim_directory(claims, &claims->list[i]);
+	claims->has_waited = true;
 	if (claims->spare < 0)
 		log_warning("%lld partitions are not locked against a second broker: too few descriptors (raise LimitNOFILE or "
 		    "ulimit -n)", (long long)-claims->spare);
 	return 0;
+}
+
+void
+claims_renew(void *context, int32_t worker)
+{
+	struct claims *claims = context;
+
+	for (struct claim *claim = claims->list; claim < claims->list + claims->count; claim++)
+		if (claim->worker == worker && (!claim->won || claim->inode == 0))
+			claim_directory(claims, claim);
 }
 
 void

@@ -184,7 +184,8 @@ prepare_workers(struct broker *broker)
 	if (claims_take(&broker->claims, broker->lock.directory, &broker->topics, &broker->boards,
 	    count_spare_descriptors(&broker->settings)) != 0)
 		return fail("locks of the partitions");
-	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.configured, 0 };
+	broker->setup = (struct setup){ &broker->settings, &broker->topics, &broker->boards, broker->lock.configured, 0,
+		claims_renew, &broker->claims };
 	return 0;
 }
 

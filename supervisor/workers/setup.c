@@ -79,8 +79,10 @@ queue_board(const struct boards *boards, int32_t group, struct channel *channel)
 int
 setup_queue(const struct setup *setup, int32_t worker, int32_t step, struct channel *channel)
 {
-	if (step == 0)
+	if (step == 0) {
+		setup->prepare(setup->context, worker);
 		return queue_settings(setup, worker, channel);
+	}
 	step -= 1;
 	if (step < setup->topics->count)
 		return queue_topic(&setup->topics->list[step], channel);

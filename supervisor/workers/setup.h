@@ -19,6 +19,8 @@ struct setup {
 	const struct boards *boards;
 	const char *data_dir;		/* absolute */
 	int64_t generation;		/* of what is told: grows when a reload changes it */
+	void (*prepare)(void *context, int32_t worker);	/* called before a new worker gets its settings */
+	void *context;
 };
 
 int32_t setup_steps(const struct setup *setup);

@@ -94,6 +94,32 @@ the_first_of_two_links_wins() {
 	stop_broker
 }
 
+a_directory_that_appears_later_gets_one_writer() {
+	mkdir data
+	ln -s ../disk data/a-0
+	ln -s ../disk data/b-0
+	topics=$'a = 1\nb = 1' start_broker
+	mkdir disk
+	: >broker.err
+	logbroker restart-worker --all >/dev/null
+	only_one_is_open a b
+	exits_with 1 flock -n disk true
+	stop_broker
+}
+
+a_new_worker_opens_a_directory_that_is_free_again() {
+	mkdir -p data/t-0
+	exec 3<data/t-0
+	flock 3
+	topics='t = 1' start_broker
+	exits_with 3 put t lost
+	exec 3<&-
+	logbroker restart-worker --all >/dev/null
+	put t stored
+	exits_with 1 flock -n data/t-0 true
+	stop_broker
+}
+
 a_directory_wins_over_its_mount() {
 	mkdir -p data/a-0 data/b-0
 	printf '#!/bin/sh\nexec unshare -m sh -c "mount --bind data/b-0 data/a-0 && exec logsupervisor $*"\n' >mounting
@@ -184,6 +210,8 @@ check twins_do_not_overwrite_each_other_in_a_backup
 check a_directory_wins_over_its_link
 check a_directory_wins_over_its_link nfs_preload # cannot lock a directory
 check the_first_of_two_links_wins
+check a_directory_that_appears_later_gets_one_writer
+check a_new_worker_opens_a_directory_that_is_free_again
 if unshare -m true 2>/dev/null; then
 	check a_directory_wins_over_its_mount
 else

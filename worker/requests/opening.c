@@ -304,8 +304,8 @@ run_opening(struct job *job)
 	struct opening *o = (struct opening *)job;
 
 	if (o->taken) {
-		snprintf(o->opened.why, sizeof(o->opened.why), "its directory had another writer when the broker started; give "
-		    "each partition its own directory, then restart the broker");
+		snprintf(o->opened.why, sizeof(o->opened.why), "its directory had another writer when this worker started; give "
+		    "each partition its own directory, then restart the worker");
 		return;
 	}
 	if (o->own_journal != NULL)
