@@ -220,7 +220,7 @@ check_broker(const struct options *options, struct control_answer *answer)
 	first += strlen("\nlisten ");
 	tool_say("this command goes to the broker at %.*s (control socket %s), not to LOGBROKER_ADDR=%s",
 	    (int)strcspn(first, "\n"), first, options->control, options->address);
-	if (!options->apply || !isatty(STDIN_FILENO))
+	if (!options->apply || !(isatty(STDIN_FILENO) || isatty(STDERR_FILENO)))
 		return TOOL_DONE;
 	tool_say("nothing was removed; choose the broker with --control PATH");
 	return TOOL_USAGE;

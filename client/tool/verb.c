@@ -86,7 +86,10 @@ verb_report_failure(const struct options *options, const struct lb_error *error)
 	tool_say("%s%s%s", error->text, named ? "" : ": ", named ? "" : lb_code_name(error->code));
 	if (error->code == LB_STORAGE_FAILURE)
 		tool_say("a partition cannot be opened, read or written; the broker's log names it and says why");
-	if (error->code == LB_CORRUPT_RECORD && error->offset >= 0)
+	if (error->code == LB_CORRUPT_RECORD && error->offset >= 0 && options->checkpoint != NULL)
+		tool_say("to skip this record, write 'partition %d %" PRId64 "' into %s; to list all damage, run logbroker verify "
+		    "on the data directory", (int)error->partition, error->offset + 1, options->checkpoint);
+	else if (error->code == LB_CORRUPT_RECORD && error->offset >= 0)
 		tool_say("to skip this record, read %s/%d --from %" PRId64 "; to list all damage, run logbroker verify "
 		    "on the data directory", error->topic, (int)error->partition, error->offset + 1);
 	return tool_exit_code(error->code);

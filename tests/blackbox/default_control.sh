@@ -56,6 +56,8 @@ trim_at_a_terminal_needs_the_socket() {
 	LOGBROKER_ADDR=:9093 script -qec 'logbroker trim t --all --apply' /dev/null </dev/null >said || status=$?
 	[ $status = 2 ]
 	grep -q -- --control said
+	LOGBROKER_ADDR=:9093 script -qc 'echo t | xargs logbroker trim --all --apply' /dev/null </dev/null >said
+	grep -q -- --control said
 	LOGBROKER_ADDR=:9093 script -qec 'logbroker trim t --all && logbroker status' /dev/null </dev/null >said
 	[ "$(logbroker consume t)" = kept ]
 	LOGBROKER_ADDR=:9093 script -qec "logbroker trim t --all --apply --control $control" /dev/null </dev/null >said

@@ -40,6 +40,7 @@ other_records_keep_their_offsets() {
 	grep -q 'records=' recipe || sed -i '/^rest=/d; /^dd /,/rm manifest/d' recipe # their number is unknown
 	(trap - ERR; set +e; eval "$(<recipe)") >recipe.err 2>&1
 	[ -e start ]
+	[ -d "events-0.$1" ]
 	start_broker
 	seq -f %092g 35 36 | logbroker produce -a forced events
 	logbroker backup backup >backup.err

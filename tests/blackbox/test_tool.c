@@ -841,6 +841,10 @@ START_TEST(bug_J2_replay_ends_at_the_watermark_of_its_start_while_the_topic_grow
 }
 END_TEST
 
+static void make_kept(void);
+static void remove_kept(void);
+static const char *with_kept(const char *text);
+
 START_TEST(bug_J1_exit_6_damaged_record_is_reported_after_the_good_ones)
 {
 	fake_start(&fake, 2, true);
@@ -852,6 +856,10 @@ START_TEST(bug_J1_exit_6_damaged_record_is_reported_after_the_good_ones)
 	expect_said("t/1 at offset 3: ");
 	expect_said("CORRUPT_RECORD");
 	expect_said("to skip this record, read t/1 --from 4; ");
+	make_kept();
+	run_tool(&run, fake.address, with_kept("consume --checkpoint %s t"), "", 0);
+	expect_said("to skip this record, write 'partition 1 4' into ");
+	remove_kept();
 	run_tool(&run, fake.address, "consume --from 4 t/1", "", 0);
 	expect_code(0);
 	expect_out("4\n5\n6\n7\n8\n9\n");
