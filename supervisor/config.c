@@ -76,17 +76,19 @@ static void
 log_limits(const struct settings *settings)
 {
 	char memory[32] = "none", processors[32] = "none", workers[32], gateway[32] = "off";
+	bool is_small = settings_is_machine_small(settings);
 
-	if (settings->memory_limit == 0 && settings->processor_limit == 0)
+	if (settings->memory_limit == 0 && settings->host.processors == 0)
 		return;
 	if (settings->memory_limit > 0)
 		snprintf(memory, sizeof(memory), "%lldMiB", (long long)(settings->memory_limit >> 20));
-	if (settings->processor_limit > 0)
-		snprintf(processors, sizeof(processors), "%lld", (long long)settings->processor_limit);
+	if (settings->host.processors > 0)
+		snprintf(processors, sizeof(processors), "%lld", (long long)settings->host.processors);
 	value_print_size(settings->buffer_bytes, workers, sizeof(workers));
 	if (settings->gateway_listen_count > 0)
 		value_print_size(settings->gateway_buffer_bytes, gateway, sizeof(gateway));
-	log_info("cgroup limits: memory %s, CPUs %s; using %d worker%s, buffer_bytes %s each, gateway %s", memory, processors,
+	log_info("%s %s, %s %s; using %d worker%s, buffer_bytes %s each, gateway %s",
+	    is_small ? "limits: machine memory" : "cgroup limits: memory", memory, is_small ? "CPU quota" : "CPUs", processors,
 	    (int)settings->workers, settings->workers == 1 ? "" : "s", workers, gateway);
 }
 

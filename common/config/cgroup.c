@@ -5,8 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+enum { SMALL_MACHINE_BYTES = 1024 * 1024 * 1024 };
 
 const char *cgroup_process = "/proc/self";
+int64_t cgroup_faked_machine_bytes;
 
 static FILE *
 open_file(const char *directory, const char *name)
@@ -105,9 +109,11 @@ struct cgroup_limits
 cgroup_read_limits(void)
 {
 	FILE *mounts = open_file(cgroup_process, "mountinfo"), *groups = open_file(cgroup_process, "cgroup");
-	struct cgroup_limits limits = { 0 };
+	struct cgroup_limits limits = { .machine_bytes = cgroup_faked_machine_bytes };
 	char line[4096];
 
+	if (limits.machine_bytes == 0)
+		lower_limit(&limits.machine_bytes, (int64_t)sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
 	while (mounts != NULL && groups != NULL && fgets(line, sizeof(line), mounts) != NULL)
 		read_mount(line, groups, &limits);
 	if (mounts != NULL)
@@ -121,10 +127,14 @@ const char *
 cgroup_advise_memory(void)
 {
 	static char text[80];
-	long long limit = cgroup_read_limits().memory_bytes;
+	struct cgroup_limits limits = cgroup_read_limits();
+	long long limit = limits.memory_bytes, machine = limits.machine_bytes;
 
-	if (limit == 0)
+	if (machine > 0 && machine < SMALL_MACHINE_BYTES && (limit == 0 || machine < limit))
+		snprintf(text, sizeof(text), "but first add memory to the machine, which has %lldMiB", machine >> 20);
+	else if (limit > 0)
+		snprintf(text, sizeof(text), "but first raise the memory limit, which is %lldMiB", limit >> 20);
+	else
 		return "if the machine or container has memory to spare";
-	snprintf(text, sizeof(text), "but first raise the memory limit, which is %lldMiB", limit >> 20);
 	return text;
 }

@@ -6,12 +6,16 @@
 
 /* 0 means that there is no limit, or that it cannot be read. */
 struct cgroup_limits {
+	int64_t machine_bytes;	/* the machine's own memory, which limits every group */
 	int64_t memory_bytes;
 	int64_t processors;	/* the CPU quota, rounded up */
 };
 
 /* "/proc/self". Tests set another directory with the files cgroup and mountinfo. */
 extern const char *cgroup_process;
+
+/* 0. Tests set the size of another machine's memory. */
+extern int64_t cgroup_faked_machine_bytes;
 
 struct cgroup_limits cgroup_read_limits(void);
 

@@ -308,6 +308,7 @@ adapt(const struct reload *reload, struct settings *fresh, FILE *report)
 		fresh->log_level = LOG_DEBUG;
 	/* A reload does not change the number of workers. */
 	settings_fit_buffers(fresh, reload->settings->workers);
+	reload->settings->host = fresh->host;
 	reload->settings->memory_limit = fresh->memory_limit;
 	if (fresh->max_connections <= reload->connections_allowed)
 		return;

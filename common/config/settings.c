@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "common/config/address.h"
-#include "common/config/cgroup.h"
 #include "common/config/defaults.h"
 #include "common/config/parser.h"
 
@@ -15,7 +14,29 @@ enum {
 	MIB = 1024 * 1024,
 	BUFFER_MAX_BYTES = 256 * MIB,	/* both defaults in defaults.c */
 	WORKER_BYTES = 96 * MIB,	/* a worker with the largest default frames, and its share of the gateway */
+	AUTO_WORKERS_MAX = 8,		/* more workers share fewer flushes, and each has a journal and connections */
 };
+
+bool
+settings_is_machine_small(const struct settings *settings)
+{
+	return settings->memory_limit != settings->host.memory_bytes;
+}
+
+const char *
+settings_name_memory(const struct settings *settings)
+{
+	return settings_is_machine_small(settings) ? "the machine's memory" : "the memory limit";
+}
+
+/* The lower of the cgroup's limit and the machine's memory; 0 if neither is known. */
+static int64_t
+find_memory(const struct cgroup_limits *host)
+{
+	if (host->memory_bytes > 0 && host->machine_bytes > 0)
+		return MIN(host->memory_bytes, host->machine_bytes);
+	return MAX(host->memory_bytes, host->machine_bytes);
+}
 
 static void
 check_buffer(const struct settings *settings, struct problems *problems)
@@ -29,7 +50,7 @@ check_buffer(const struct settings *settings, struct problems *problems)
 	value_print_size(settings->max_frame_bytes, texts[1], sizeof(texts[1]));
 	value_print_size(4 * settings->max_frame_bytes, texts[2], sizeof(texts[2]));
 	if (settings->memory_limit > 0)
-		snprintf(limit, sizeof(limit), "; the memory limit is %lldMiB", (long long)(settings->memory_limit / MIB));
+		snprintf(limit, sizeof(limit), "; %s is %lldMiB", settings_name_memory(settings), (long long)(settings->memory_limit / MIB));
 	problems_add(problems, buffer->line != 0 ? buffer->line : frame->line,
 	    "buffer_bytes: %s%s is less than four frames of max_frame_bytes, %s%s (raise it to at least %s%s)", texts[0],
 	    buffer->line != 0 ? "" : ", the default,", texts[1], frame->line != 0 ? "" : ", the default", texts[2], limit);
@@ -68,17 +89,21 @@ limit_workers(struct settings *settings, int64_t allowed, const char *reason)
 }
 
 static void
-derive_workers(struct settings *settings, int64_t quota, struct problems *problems)
+derive_workers(struct settings *settings, struct problems *problems)
 {
+	int64_t quota = settings->host.processors, memory = find_memory(&settings->host);
 	bool automatic = settings->workers_asked == 0;
 	int32_t asked = automatic ? defaults_count_workers() : settings->workers_asked;
 
 	settings->workers_asked = asked;
 	settings->workers_reason = automatic ? "one for each processor" : NULL;
+	if (automatic)
+		limit_workers(settings, AUTO_WORKERS_MAX, "auto starts no more");
 	if (automatic && quota > 0)
 		limit_workers(settings, quota, "the CPU quota allows no more");
-	if (automatic && settings->memory_limit > 0)
-		limit_workers(settings, MAX(settings->memory_limit / WORKER_BYTES, 1), "the memory limit allows no more");
+	if (automatic && memory > 0)
+		limit_workers(settings, MAX(memory / WORKER_BYTES, 1),
+		    memory == settings->host.memory_bytes ? "the memory limit allows no more" : "the machine's memory allows no more");
 	settings->workers = effective_workers(settings);
 	for (int32_t i = 0; i < settings->topic_count && settings->sources[KEY_WORKERS].text != NULL; i++) {
 		const struct settings_topic *topic = &settings->topics[i];
@@ -120,8 +145,10 @@ choose_buffer(int64_t share, int64_t least)
 void
 settings_fit_buffers(struct settings *settings, int32_t workers)
 {
-	int64_t limit = settings->memory_limit;
+	int64_t limit = find_memory(&settings->host);
+	bool shrinks = limit / 2 / MAX(workers, 1) < BUFFER_MAX_BYTES || limit / 4 < BUFFER_MAX_BYTES;
 
+	settings->memory_limit = shrinks ? limit : settings->host.memory_bytes;
 	if (limit > 0 && !is_set(settings->sources, KEY_BUFFER_BYTES))
 		settings->buffer_bytes = choose_buffer(limit / 2 / MAX(workers, 1), MAX(4 * settings->max_frame_bytes, MIB));
 	if (limit > 0 && !is_set(settings->sources, KEY_GATEWAY_BUFFER_BYTES))
@@ -231,14 +258,11 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 
 	memset(settings, 0, sizeof(*settings));
 	if (parser_read(path, settings, &problems) == 0) {
-		struct cgroup_limits limits = cgroup_read_limits();
-
-		settings->memory_limit = limits.memory_bytes;
-		settings->processor_limit = limits.processors;
-		check_buffer(settings, &problems);
+		settings->host = cgroup_read_limits();
 		check_addresses(settings, &problems);
-		derive_workers(settings, limits.processors, &problems);
+		derive_workers(settings, &problems);
 		settings_fit_buffers(settings, settings->workers);
+		check_buffer(settings, &problems);
 		derive_control(settings, &problems);
 		check_gateway(settings, &problems);
 		derive_segments(settings);
@@ -278,9 +302,10 @@ warn_of_memory(const struct settings *settings, const char *path, FILE *warnings
 	int64_t gateway = settings->gateway_listen_count > 0 ? settings->gateway_buffer_bytes : 0;
 
 	if (settings->memory_limit > 0 && workers + gateway > settings->memory_limit)
-		fprintf(warnings, "%s: the memory limit is %lldMiB, but buffers can take %lldMiB, so the kernel may kill a process under "
-		    "load (raise the limit, or lower %sbuffer_bytes and max_frame_bytes%s)\n", path,
+		fprintf(warnings, "%s: %s is %lldMiB, but buffers can take %lldMiB, so the kernel may kill a process under "
+		    "load (%s, or lower %sbuffer_bytes and max_frame_bytes%s)\n", path, settings_name_memory(settings),
 		    (long long)(settings->memory_limit / MIB), (long long)howmany(workers + gateway, MIB),
+		    settings_is_machine_small(settings) ? "add memory" : "raise the limit",
 		    settings->workers > 1 ? "workers, or " : "", gateway > 0 ? ", or set listen = off in [gateway]" : "");
 }
 

@@ -12,6 +12,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "common/config/cgroup.h"
 #include "common/gateway.h"
 #include "common/topics.h"
 
@@ -49,8 +50,8 @@ struct settings {
 	int32_t workers;		/* effective: no more than partitions, or than the highest group needs */
 	int32_t workers_asked;		/* as written, or what the host allows for auto */
 	const char *workers_reason;	/* what decided auto, for -T; NULL for a number */
-	int64_t memory_limit;		/* of the cgroup, in bytes; 0 = none */
-	int64_t processor_limit;	/* the cgroup's CPU quota, rounded up; 0 = none */
+	struct cgroup_limits host;
+	int64_t memory_limit;		/* the cgroup's, or the memory of a machine too small for the defaults, in bytes; 0 = none */
 	int64_t max_connections;
 	int64_t max_frame_bytes;
 	int64_t buffer_bytes;
@@ -77,12 +78,18 @@ struct settings {
  * Reads `path`. Returns 0 and fills *settings; or -1 after writing every error found, one a line as
  * "file:line: what is wrong (remedy)", to `errors` (then *settings needs no freeing). Also looks up the users and groups
  * of access rules, and checks whether /run/logbroker can be written, which decides the default of `control`. The
- * cgroup's limits decide `workers = auto` and the defaults of both `buffer_bytes`.
+ * host's limits decide `workers = auto` and the defaults of both `buffer_bytes`.
  */
 int settings_read(const char *path, struct settings *settings, FILE *errors);
 
-/* Sets each buffer_bytes that the file leaves out, so that this many workers and the gateway share settings->memory_limit. */
+/* Sets memory_limit, and each buffer_bytes that the file leaves out, so that this many workers and the gateway share it. */
 void settings_fit_buffers(struct settings *settings, int32_t workers);
+
+/* True if memory_limit is the machine's memory, not a cgroup's limit. */
+bool settings_is_machine_small(const struct settings *settings);
+
+/* Names the source of memory_limit for a message. */
+const char *settings_name_memory(const struct settings *settings);
 
 /* True if this errno of settings_read needs a change by a person, false if a retry may succeed. */
 bool settings_is_mistake(int error);

@@ -33,7 +33,8 @@ print_keys(const struct settings *settings, const struct settings_topic *topic, 
 		if (k == KEY_WORKERS)
 			fprintf(to, ", %d started%s%s", settings->workers, reason != NULL ? ": " : "", reason != NULL ? reason : "");
 		if (is_fitted)
-			fprintf(to, ", for a memory limit of %lldMiB", (long long)(settings->memory_limit >> 20));
+			fprintf(to, ", for a %s of %lldMiB", settings_is_machine_small(settings) ? "machine" : "memory limit",
+			    (long long)(settings->memory_limit >> 20));
 		fprintf(to, "\n");
 	}
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/sysinfo.h>
 #include <unistd.h>
 
 #include "common/config/placement.h"
@@ -18,6 +19,19 @@
 #define GATEWAY "[gateway]\nlisten = 127.0.0.1:0\n"
 
 static char directory[] = "/tmp/test_cgroup.XXXXXX";
+
+static int machine_processors;
+
+/* Replaces the C library's function. */
+int
+sched_getaffinity(pid_t pid, size_t size, cpu_set_t *set)
+{
+	(void)pid;
+	CPU_ZERO_S(size, set);
+	for (int i = 0; i < machine_processors; i++)
+		CPU_SET_S(i, size, set);
+	return 0;
+}
 
 static void
 write_file(const char *path, const char *text)
@@ -41,6 +55,8 @@ enter_directory(void)
 
 	ck_assert(chdir(directory) == 0 && mkdtemp(own) != NULL && chdir(own) == 0);
 	cgroup_process = ".";
+	cgroup_faked_machine_bytes = 65536 * MIB;
+	machine_processors = 2;
 }
 
 static const struct {
@@ -126,13 +142,8 @@ START_TEST(defaults_follow_the_limits)
 {
 	char warnings[1024] = "", printed[8192] = "";
 	struct settings settings;
-	cpu_set_t set;
 	FILE *to;
 
-	if (sched_getaffinity(0, sizeof(set), &set) == 0 && CPU_COUNT(&set) < 2) {
-		unit_skip("needs two processors");
-		return;
-	}
 	set_limits(hosts[_i].memory_mib, hosts[_i].processors);
 	write_file("broker.ini", hosts[_i].config);
 	ck_assert_int_eq(settings_read("broker.ini", &settings, stderr), 0);
@@ -155,6 +166,58 @@ START_TEST(defaults_follow_the_limits)
 }
 END_TEST
 
+static const struct {
+	int machine_mib, processors, cgroup_mib;
+	const char *config;
+	int workers, buffer_mib, gateway_mib, limit_mib;
+	const char *printed;
+} machines[] = {
+	{ 65536, 64, 0, TOPICS, 8, 256, 256, 0, "8 started: auto starts no more\n" },
+	{ 65536, 8, 0, TOPICS, 8, 256, 256, 0, "8 started: one for each processor\n" },
+	{ 65536, 64, 0, TOPICS "[topic t]\ngroup = 40\n", 41, 256, 256, 0, "41 started: a group needs them\n" },
+	{ 65536, 64, 0, "[broker]\nworkers = 64\n" TOPICS, 64, 256, 256, 0, "64 started\n" },
+	{ 378, 2, 0, TOPICS GATEWAY, 2, 94, 94, 378, "; default, for a machine of 378MiB\n" },
+	{ 378, 4, 0, TOPICS, 3, 63, 94, 378, "3 started: the machine's memory allows no more\n" },
+	{ 378, 2, 1024, TOPICS, 2, 94, 94, 378, "for a machine of 378MiB\n" },
+	{ 378, 2, 128, TOPICS, 1, 64, 64, 128, "for a memory limit of 128MiB\n" },
+	{ 4096, 2, 8192, TOPICS, 2, 256, 256, 8192, "for a memory limit of 8192MiB\n" },
+	{ 378, 1, 0, "[broker]\nbuffer_bytes = 5GiB\n" TOPICS, 1, 5120, 94, 378,
+	    "the machine's memory is 378MiB, but buffers can take 5120MiB, so the kernel may kill a process under load (add memory, " },
+};
+
+START_TEST(defaults_follow_the_machine)
+{
+	char printed[8192] = "";
+	struct settings settings;
+	FILE *to = fmemopen(printed, sizeof(printed), "w");
+
+	cgroup_faked_machine_bytes = machines[_i].machine_mib * MIB;
+	machine_processors = machines[_i].processors;
+	set_limits(machines[_i].cgroup_mib, 0);
+	write_file("broker.ini", machines[_i].config);
+	ck_assert_int_eq(settings_read("broker.ini", &settings, stderr), 0);
+	ck_assert_int_eq(settings.workers, machines[_i].workers);
+	ck_assert_int_eq(settings.buffer_bytes, machines[_i].buffer_mib * MIB);
+	ck_assert_int_eq(settings.gateway_buffer_bytes, machines[_i].gateway_mib * MIB);
+	ck_assert_int_eq(settings.memory_limit, machines[_i].limit_mib * MIB);
+	settings_warn(&settings, "broker.ini", to);
+	ck_assert_int_eq(settings_print("broker.ini", to, stderr), 0);
+	fclose(to);
+	ck_assert_msg(strstr(printed, machines[_i].printed) != NULL, "%s", printed);
+	settings_free(&settings);
+}
+END_TEST
+
+START_TEST(the_memory_of_this_machine_is_read)
+{
+	struct sysinfo info;
+
+	cgroup_faked_machine_bytes = 0;
+	ck_assert_int_eq(sysinfo(&info), 0);
+	ck_assert_int_eq(cgroup_read_limits().machine_bytes / MIB, (int64_t)info.totalram * info.mem_unit / MIB);
+}
+END_TEST
+
 START_TEST(advice_to_raise_a_buffer_names_the_memory_limit)
 {
 	char errors[1024] = "";
@@ -162,6 +225,8 @@ START_TEST(advice_to_raise_a_buffer_names_the_memory_limit)
 	FILE *to = fmemopen(errors, sizeof(errors), "w");
 
 	ck_assert_ptr_nonnull(strstr(cgroup_advise_memory(), "memory to spare"));
+	cgroup_faked_machine_bytes = 378 * MIB;
+	ck_assert_ptr_nonnull(strstr(cgroup_advise_memory(), "machine, which has 378MiB"));
 	set_limits(128, 0);
 	ck_assert_ptr_nonnull(strstr(cgroup_advise_memory(), "memory limit, which is 128MiB"));
 	write_file("broker.ini", "[broker]\nbuffer_bytes = 1MiB\n" TOPICS);
@@ -208,6 +273,8 @@ main(void)
 	tcase_add_checked_fixture(tcase, enter_directory, NULL);
 	tcase_add_loop_test(tcase, limits_are_read_from_the_tree, 0, sizeof(trees) / sizeof(trees[0]));
 	tcase_add_loop_test(tcase, defaults_follow_the_limits, 0, sizeof(hosts) / sizeof(hosts[0]));
+	tcase_add_loop_test(tcase, defaults_follow_the_machine, 0, sizeof(machines) / sizeof(machines[0]));
+	tcase_add_test(tcase, the_memory_of_this_machine_is_read);
 	tcase_add_test(tcase, advice_to_raise_a_buffer_names_the_memory_limit);
 	tcase_add_test(tcase, a_reload_shares_the_new_limit_among_the_running_workers);
 	status = unit_run(suite);

@@ -344,6 +344,7 @@ main(void)
 	tcase_add_test(tcase, max_connections_is_lowered_as_at_the_start);
 	suite_add_tcase(suite, tcase);
 	cgroup_process = "/nonexistent";	/* the limits of this machine must not change the defaults */
+	cgroup_faked_machine_bytes = INT64_MAX;
 	status = unit_run(suite);
 	rmdir(directory);
 	return status;

@@ -667,7 +667,7 @@ START_TEST(defaults)
 	ck_assert_str_eq(s.control, faccessat(AT_FDCWD, "/run/logbroker/.", W_OK | X_OK, AT_EACCESS) == 0 ?
 	    "/run/logbroker/control.sock" : "/var/lib/logbroker/control.sock");
 	ck_assert_int_eq(sched_getaffinity(0, sizeof(set), &set), 0);
-	ck_assert_int_eq(s.workers_asked, CPU_COUNT(&set));
+	ck_assert_int_eq(s.workers_asked, CPU_COUNT(&set) < 8 ? CPU_COUNT(&set) : 8);
 	ck_assert_int_eq(s.workers, s.workers_asked);
 	ck_assert_int_eq(s.max_connections, 10000);
 	ck_assert_int_eq(s.max_frame_bytes, 8 << 20);
@@ -1884,6 +1884,7 @@ main(void)
 		return EXIT_FAILURE;
 	}
 	cgroup_process = "/nonexistent";	/* the limits of this machine must not change the defaults */
+	cgroup_faked_machine_bytes = INT64_MAX;
 	status = unit_run(settings_suite());
 	snprintf(command, sizeof(command), "rm -rf %s", directory);
 	if (chdir("/") < 0 || system(command) != 0)

@@ -102,8 +102,8 @@ fit_memory(int64_t limit_mib)
 		return;
 	quota_requests.free_bytes = quota_requests.free_bytes / NEEDED_MIB * (size_t)limit_mib;
 	quota_answers.free_bytes = quota_answers.free_bytes / NEEDED_MIB * (size_t)limit_mib;
-	log_warning("the memory limit is %dMiB, so the kernel may kill the server under load (raise it to %dMiB)", (int)limit_mib,
-	    NEEDED_MIB);
+	log_warning("%s is %dMiB, so the kernel may kill the server under load (raise it to %dMiB)", settings_name_memory(&setup),
+	    (int)limit_mib, NEEDED_MIB);
 }
 
 static int
