@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -14,13 +15,13 @@
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
 
-enum { COPY_BYTES = 128 * 1024 };
+enum { COPY_BYTES = 128 * 1024 };	/* `buffer` holds two such pieces */
 
 /* Do the bytes from `from` to `to` of fd already stand in the file `name`? -1 with errno when that cannot be told. */
 static int
-holds_same(int dir_fd, const char *name, int fd, int64_t from, int64_t to, bool *same)
+holds_same(int dir_fd, const char *name, int fd, int64_t from, int64_t to, uint8_t *buffer, bool *same)
 {
-	uint8_t ours[COPY_BYTES], theirs[COPY_BYTES];
+	uint8_t *ours = buffer, *theirs = buffer + COPY_BYTES;
 	int other = syscalls.open(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0);
 	ssize_t n = 0;
 
@@ -44,14 +45,14 @@ holds_same(int dir_fd, const char *name, int fd, int64_t from, int64_t to, bool 
  * recovery came as far as that. Returns 0, or -1 with errno.
  */
 static int
-choose_name(int dir_fd, int fd, int64_t base, int64_t from, int64_t to, char *name, bool *there)
+choose_name(int dir_fd, int fd, int64_t base, int64_t from, int64_t to, uint8_t *buffer, char *name, bool *there)
 {
 	for (int n = 1;; n++) {
 		if (n == 1)
 			snprintf(name, SEGMENT_NAME_BYTES, "%020" PRId64 ".cut", base);
 		else
 			snprintf(name, SEGMENT_NAME_BYTES, "%020" PRId64 ".cut.%d", base, n);
-		if (holds_same(dir_fd, name, fd, from, to, there) == -1)
+		if (holds_same(dir_fd, name, fd, from, to, buffer, there) == -1)
 			return errno == ENOENT ? 0 : -1;
 		if (*there)
 			return 0;
@@ -59,10 +60,8 @@ choose_name(int dir_fd, int fd, int64_t base, int64_t from, int64_t to, char *na
 }
 
 static int
-copy_bytes(int to_fd, int from_fd, int64_t from, int64_t to)
+copy_bytes(int to_fd, int from_fd, int64_t from, int64_t to, uint8_t *bytes)
 {
-	uint8_t bytes[COPY_BYTES];
-
 	for (int64_t at = from; at < to;) {
 		ssize_t n = direct_read(from_fd, bytes, to - at < COPY_BYTES ? (size_t)(to - at) : COPY_BYTES, at);
 
@@ -77,7 +76,7 @@ copy_bytes(int to_fd, int from_fd, int64_t from, int64_t to)
 
 /* Copies the bytes into a new file, forced, under a temporary name first: a copy under its name is a whole one. */
 static int
-write_copy(int dir_fd, int fd, int64_t base, int64_t from, int64_t to, const char *name)
+write_copy(int dir_fd, int fd, int64_t base, int64_t from, int64_t to, uint8_t *buffer, const char *name)
 {
 	char temporary[SEGMENT_NAME_BYTES];
 	int copy, error;
@@ -87,7 +86,7 @@ write_copy(int dir_fd, int fd, int64_t base, int64_t from, int64_t to, const cha
 	if (copy == -1)
 		return -1;
 	file_copy_owner(copy, fd);
-	if (copy_bytes(copy, fd, from, to) == 0 && syscalls.rename(dir_fd, temporary, name) == 0) {
+	if (copy_bytes(copy, fd, from, to, buffer) == 0 && syscalls.rename(dir_fd, temporary, name) == 0) {
 		close(copy);
 		return 0;
 	}
@@ -101,11 +100,14 @@ write_copy(int dir_fd, int fd, int64_t base, int64_t from, int64_t to, const cha
 int
 cut_copy_aside(int dir_fd, int fd, int64_t base, int64_t from, int64_t to, char *name)
 {
+	uint8_t *buffer = malloc(2 * COPY_BYTES);
 	bool there = false;
+	int result = buffer == NULL ? -1 : choose_name(dir_fd, fd, base, from, to, buffer, name, &there);
 
-	if (choose_name(dir_fd, fd, base, from, to, name, &there) == -1)
-		return -1;
-	if (!there && write_copy(dir_fd, fd, base, from, to, name) == -1)
+	if (result == 0 && !there)
+		result = write_copy(dir_fd, fd, base, from, to, buffer, name);
+	free(buffer);
+	if (result == -1)
 		return -1;
 	/* Also for one that was there: the recovery that wrote it may have ended before this. */
 	return syscalls.fsync(dir_fd);
