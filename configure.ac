@@ -40,7 +40,15 @@ AC_LINK_IFELSE([AC_LANG_PROGRAM([[
   [AC_MSG_RESULT([no])
    AC_MSG_ERROR([logbroker needs a C11 compiler, glibc 2.34 and the headers of Linux 5.11, or later versions
 (Debian 12, Ubuntu 22.04, RHEL 9); config.log shows which is missing])])
+AC_MSG_CHECKING([whether 64-bit atomics need libatomic])
+AC_LINK_IFELSE([AC_LANG_PROGRAM([[_Atomic long long counter;]], [[return ++counter == 0;]])],
+  [AC_MSG_RESULT([no])],
+  [AC_MSG_RESULT([yes])
+   LIBS="$LIBS -latomic"])
 CFLAGS=$saved_CFLAGS
+dnl libevent takes a struct timeval, so time_t must have the size that the system's libraries were built with.
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <time.h>]], [[char wide[sizeof(time_t) >= 8 ? 1 : -1]; return sizeof(wide);]])], [],
+  [AC_MSG_WARN([this system's time_t has 32 bits, so the programs work only until January 2038])])
 
 m4_ifndef([PKG_PROG_PKG_CONFIG], [m4_fatal([install pkg-config, then run autoreconf again])])
 PKG_PROG_PKG_CONFIG

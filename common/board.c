@@ -116,9 +116,9 @@ board_publish(struct board_partition *slot, int64_t log_start, int64_t high_wate
 void
 board_read(const struct board_partition *slot, int64_t *log_start, int64_t *high_watermark, int64_t *durable_end)
 {
-	*log_start = atomic_load_explicit(&slot->log_start, memory_order_acquire);
-	*durable_end = atomic_load_explicit(&slot->durable_end, memory_order_acquire);
-	*high_watermark = atomic_load_explicit(&slot->high_watermark, memory_order_acquire);
+	*log_start = board_load(&slot->log_start, memory_order_acquire);
+	*durable_end = board_load(&slot->durable_end, memory_order_acquire);
+	*high_watermark = board_load(&slot->high_watermark, memory_order_acquire);
 }
 
 static enum board_shortage

@@ -153,10 +153,26 @@ board_set(board_counter *counter, int64_t value)
 	atomic_store_explicit(counter, value, memory_order_relaxed);
 }
 
+/* Also for a read-only board. On ARMv6 an atomic load of 64 bits writes, so there it reads until two values agree. */
+static inline int64_t
+board_load(const board_counter *counter, memory_order order)
+{
+	const volatile int64_t *plain = (const volatile int64_t *)counter;
+	int64_t value;
+
+	if (ATOMIC_LLONG_LOCK_FREE == 2)
+		return atomic_load_explicit(counter, order);
+	do {
+		value = *plain;
+		atomic_thread_fence(memory_order_acquire);
+	} while (value != *plain);
+	return value;
+}
+
 static inline int64_t
 board_get(const board_counter *counter)
 {
-	return atomic_load_explicit(counter, memory_order_relaxed);
+	return board_load(counter, memory_order_relaxed);
 }
 
 /* Always a valid value, whatever the slot holds. */

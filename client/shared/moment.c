@@ -1,4 +1,9 @@
 /* See moment.h. Each take_ function moves *text over what it accepts. */
+
+/* Dates after 2038 also parse on 32-bit systems. No time_t leaves this file. */
+#define _FILE_OFFSET_BITS 64
+#define _TIME_BITS 64
+
 #include "client/shared/moment.h"
 
 #include <ctype.h>

@@ -105,6 +105,9 @@ typedef uint64_t chunk_words __attribute__((vector_size(CHUNK)));
 #define COLLECT_BITS(matches) ((void)(matches), 0U)
 #endif
 
+/* i386 without SSE passes vectors in another way. Only static functions take them. */
+#pragma GCC diagnostic ignored "-Wpsabi"
+
 /* For each set of marks on eight bytes, the index of each output byte. Index 8 is the backslash. */
 static int8_t expansions[256][CHUNK];
 

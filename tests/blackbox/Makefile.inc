@@ -37,7 +37,7 @@ test_helpers += %D%/conformance %D%/fake_worker
 %C%_fake_worker_LDADD = libcommon.a
 
 test_scripts += %D%/pipeline.sh %D%/old_data.sh %D%/manual.sh %D%/library.sh %D%/install.sh
-EXTRA_DIST += %D%/compat.sh
+EXTRA_DIST += %D%/compat.sh %D%/narrow.sh
 
 test_scripts += %D%/shipper.sh %D%/examples.sh %D%/packet_loss.sh
 EXTRA_DIST += %D%/shipper/journalctl

@@ -117,8 +117,27 @@ part_fuzz() {
 	run_each run_fuzzer $(list fuzz fuzz)
 }
 
+# The programs use the cross compiler's C library. This build also limits the size of a stack frame.
+build_i386() {
+	local usr=$PWD/build/i386/libraries/usr libc=/usr/i686-linux-gnu/lib
+	[ -e build/i386/libraries/unpacked ] || run libraries tests/unit/i386_libraries.sh build/i386/libraries || return
+	configure i386 i686-linux-gnu-gcc '-O0 -Wstack-usage=81920' --host=i686-linux-gnu --without-kafka --with-gateway \
+	    --disable-shared CPPFLAGS="-I$usr/include" PKG_CONFIG=pkg-config PKG_CONFIG_LIBDIR="$usr/lib/i386-linux-gnu/pkgconfig" \
+	    LDFLAGS="-L$usr/lib/i386-linux-gnu -Wl,--dynamic-linker=$libc/ld-linux.so.2,-rpath,$libc" &&
+	    build i386 logsupervisor logworker logbroker loggateway
+}
+
+run_i386() {
+	if build/i386/logbroker --version; then
+		LOGBROKER_BUILD=$PWD/build/i386 tests/blackbox/narrow.sh build/gcc
+	else
+		echo 'SKIPPED narrow.sh: this kernel does not run i386 programs'
+	fi
+}
+
 part_portable() {
 	run portable tests/unit/portable.sh
+	build_gcc && build_i386 && run i386 run_i386
 }
 
 check_archive() {

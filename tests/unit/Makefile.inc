@@ -65,4 +65,4 @@ suites += %D%/test_position
 endif
 
 test_scripts += %D%/headers.sh %D%/layers.sh
-EXTRA_DIST += %D%/portable.sh %D%/byte_order.c %D%/checksums.c %D%/escapes.c
+EXTRA_DIST += %D%/portable.sh %D%/byte_order.c %D%/checksums.c %D%/escapes.c %D%/read_only_board.c %D%/i386_libraries.sh

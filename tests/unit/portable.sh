@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds for other systems: arm64, a big-endian processor, the headers and autoconf of RHEL 9, and the string functions of glibc 2.43.
+# Builds for other systems: arm64, ARMv6, a big-endian processor, the headers and autoconf of RHEL 9, and the string functions of glibc 2.43.
 # Start it at the top of the tree, after autoreconf. CC and HEADER_FLAGS are optional. Ends with a summary line like Check's.
 set -u
 work=$(mktemp -d) || exit 1
@@ -39,6 +39,11 @@ arm64_escapes_json() {
 
 x86_64_escapes_json_with_and_without_ssse3() {
 	build_escapes x86_64-linux-gnu-gcc && qemu-x86_64 -cpu Nehalem "$work/escapes" && qemu-x86_64 -cpu qemu64 "$work/escapes"
+}
+
+armv6_reads_a_read_only_board() {
+	arm-linux-gnueabi-gcc -march=armv6 -std=c11 -D_GNU_SOURCE -I. -static -o "$work/board" \
+	    tests/unit/read_only_board.c common/board.c -latomic && qemu-arm -cpu arm1176 "$work/board"
 }
 
 # Hides what Linux 5.14 and glibc 2.34 lack, and compiles each file that mentions it.
@@ -101,6 +106,7 @@ run_test arm64_checksums_match_the_table aarch64-linux-gnu-gcc qemu-aarch64
 run_test x86_64_checksums_match_the_table_with_and_without_sse4_2 x86_64-linux-gnu-gcc qemu-x86_64
 run_test arm64_escapes_json aarch64-linux-gnu-gcc qemu-aarch64
 run_test x86_64_escapes_json_with_and_without_ssse3 x86_64-linux-gnu-gcc qemu-x86_64
+run_test armv6_reads_a_read_only_board arm-linux-gnueabi-gcc qemu-arm
 run_test the_sources_compile_with_older_headers
 run_test searches_keep_const_as_in_newer_headers
 run_test autoconf_2_69_generates_configure autoconf2.69

@@ -74,7 +74,7 @@ direct_has_disk(int fd)
 {
 	struct statfs fs;
 
-	return fstatfs(fd, &fs) == -1 || (fs.f_type != TMPFS_MAGIC && fs.f_type != RAMFS_MAGIC);
+	return fstatfs(fd, &fs) == -1 || (fs.f_type != TMPFS_MAGIC && (uint32_t)fs.f_type != RAMFS_MAGIC);
 }
 
 /* How much to read at once, from an aligned place, so that what is wanted lies in it. */

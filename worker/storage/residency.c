@@ -9,26 +9,24 @@
 
 enum {
 	SMALLEST_PAGE_BYTES = 4096,
-	MAP_FIRST_BYTES = 16 * 1024 * 1024,	/* of addresses; no memory is behind them */
+	/* Takes addresses, not memory. All open segments share the address space. */
+	WINDOW_BYTES = (sizeof(void *) > 4 ? 256 : 2) * RESIDENCY_MAX_BYTES,
 	KNOWN_NS = 5 * CLOCK_NS_PER_MS,
 };
 
-/* Maps the file up to `end` at least. It may be shorter: a mapping may reach beyond the end of a file that grows. */
+/* Moves the window to the page at `from`, unless it holds the range. It may reach beyond the end of a file that grows. */
 static int
-map(struct residency *residency, int fd, int64_t end)
+map_window(struct residency *residency, int fd, int64_t from, int64_t end)
 {
-	size_t bytes = residency->map_bytes == 0 ? MAP_FIRST_BYTES : residency->map_bytes;
 	void *map;
 
-	if ((int64_t)residency->map_bytes >= end)
+	if (residency->map != NULL && from >= residency->map_position && end <= residency->map_position + WINDOW_BYTES)
 		return 0;
-	while ((int64_t)bytes < end)
-		bytes *= 2;
-	map = mmap(NULL, bytes, PROT_READ, MAP_SHARED, fd, 0);
+	map = mmap(NULL, WINDOW_BYTES, PROT_READ, MAP_SHARED, fd, from);
 	if (map == MAP_FAILED)
 		return -1;
 	residency_end(residency);
-	*residency = (struct residency){ .map = map, .map_bytes = bytes };
+	*residency = (struct residency){ .map = map, .map_position = from };
 	return 0;
 }
 
@@ -48,8 +46,8 @@ ask(struct residency *residency, int fd, int64_t position, int64_t bytes)
 	uint8_t pages[RESIDENCY_MAX_BYTES / SMALLEST_PAGE_BYTES + 1];
 
 	residency->known_end = 0;
-	if (map(residency, fd, first + (int64_t)count * page) == -1
-	    || syscalls.mincore(residency->map + first, count * (size_t)page, pages) == -1)
+	if (map_window(residency, fd, first, first + (int64_t)count * page) == -1
+	    || syscalls.mincore(residency->map + (first - residency->map_position), count * (size_t)page, pages) == -1)
 		return;
 	while (i < count && (pages[i] & 1) != 0)
 		i++;
@@ -73,6 +71,6 @@ void
 residency_end(struct residency *residency)
 {
 	if (residency->map != NULL)
-		munmap(residency->map, residency->map_bytes);
+		munmap(residency->map, WINDOW_BYTES);
 	memset(residency, 0, sizeof(*residency));
 }

@@ -22,7 +22,7 @@ enum { RESIDENCY_MAX_BYTES = 256 * 1024 };	/* are looked at in one call */
 
 struct residency {	/* of one file; zeroed = nothing mapped yet */
 	uint8_t *map;
-	size_t map_bytes;
+	int64_t map_position;		/* of map[0] in the file */
 	int64_t known_from, known_end;	/* positions: this was in memory, */
 	int64_t known_until_ns;		/* and is taken to be so until then */
 };
