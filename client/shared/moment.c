@@ -1,8 +1,8 @@
 /* See moment.h. Each take_ function moves *text over what it accepts. */
 
 /* Dates after 2038 also parse on 32-bit systems. No time_t leaves this file. */
-#define _FILE_OFFSET_BITS 64
-#define _TIME_BITS 64
+#define _FILE_OFFSET_BITS 64	/* NOLINT(bugprone-reserved-identifier) */
+#define _TIME_BITS 64		/* NOLINT(bugprone-reserved-identifier) */
 
 #include "client/shared/moment.h"
 

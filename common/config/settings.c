@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/resource.h>
 
 #include "common/config/address.h"
 #include "common/config/defaults.h"
@@ -88,22 +89,44 @@ limit_workers(struct settings *settings, int64_t allowed, const char *reason)
 	}
 }
 
+/* Fewer workers could lack descriptors: a partition takes two, and a third is left for connections. */
+static int64_t
+count_needed_workers(const struct settings *settings)
+{
+	struct rlimit limit;
+	rlim_t descriptors = 0;
+
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		descriptors += 3 * (rlim_t)settings->topics[i].partition_count;
+	return getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_max > 0 ? (int64_t)(descriptors / limit.rlim_max) + 1 : 1;
+}
+
+static void
+limit_auto_workers(struct settings *settings)
+{
+	const struct cgroup_limits *host = &settings->host;
+	int64_t needed = count_needed_workers(settings);
+
+	limit_workers(settings, MAX(AUTO_WORKERS_MAX, needed),
+	    needed > AUTO_WORKERS_MAX ? "the descriptor limit needs them" : "auto starts no more");
+	if (host->processors > 0)
+		limit_workers(settings, host->processors, "the CPU quota allows no more");
+	if (host->memory_bytes > 0)
+		limit_workers(settings, MAX(host->memory_bytes / WORKER_BYTES, 1), "the memory limit allows no more");
+	if (host->machine_bytes > 0)
+		limit_workers(settings, MAX(host->machine_bytes / WORKER_BYTES, needed), "the machine's memory allows no more");
+}
+
 static void
 derive_workers(struct settings *settings, struct problems *problems)
 {
-	int64_t quota = settings->host.processors, memory = find_memory(&settings->host);
 	bool automatic = settings->workers_asked == 0;
 	int32_t asked = automatic ? defaults_count_workers() : settings->workers_asked;
 
 	settings->workers_asked = asked;
 	settings->workers_reason = automatic ? "one for each processor" : NULL;
 	if (automatic)
-		limit_workers(settings, AUTO_WORKERS_MAX, "auto starts no more");
-	if (automatic && quota > 0)
-		limit_workers(settings, quota, "the CPU quota allows no more");
-	if (automatic && memory > 0)
-		limit_workers(settings, MAX(memory / WORKER_BYTES, 1),
-		    memory == settings->host.memory_bytes ? "the memory limit allows no more" : "the machine's memory allows no more");
+		limit_auto_workers(settings);
 	settings->workers = effective_workers(settings);
 	for (int32_t i = 0; i < settings->topic_count && settings->sources[KEY_WORKERS].text != NULL; i++) {
 		const struct settings_topic *topic = &settings->topics[i];

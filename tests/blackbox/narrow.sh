@@ -8,9 +8,9 @@ wide=$(cd "$1" && pwd) || exit
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
 
-# Prints the largest address space of a worker, in MiB.
+# Prints the largest address space of a worker, in KiB.
 measure_addresses() {
-	pgrep -P "$broker" -x logworker | sed 's|.*|/proc/&/status|' | xargs awk '/^VmSize/ { print int($2 / 1024) }' | sort -n | tail -n 1
+	pgrep -P "$broker" -x logworker | sed 's|.*|/proc/&/status|' | xargs grep -h ^VmSize | tr -cd '0-9\n' | sort -n | tail -n 1
 }
 
 the_programs_have_32_bits() {
@@ -26,7 +26,7 @@ one_consume_of_256_partitions_leaves_room_for_writes() {
 	stop_broker
 	topics=$'t = 256\n[topic t]\ngroup = 0\nwrite_mode = '$1 start_broker
 	logbroker consume t | sort -n | cmp - <(seq 25600)
-	[ "$(measure_addresses)" -lt 1024 ]
+	[ "$(measure_addresses)" -lt $((1024 * 1024)) ]
 	seq 25600 | logbroker produce t
 	stop_broker
 }

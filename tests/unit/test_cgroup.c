@@ -4,6 +4,7 @@
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/sysinfo.h>
 #include <unistd.h>
@@ -176,6 +177,7 @@ static const struct {
 	{ 65536, 8, 0, TOPICS, 8, 256, 256, 0, "8 started: one for each processor\n" },
 	{ 65536, 64, 0, TOPICS "[topic t]\ngroup = 40\n", 41, 256, 256, 0, "41 started: a group needs them\n" },
 	{ 65536, 64, 0, "[broker]\nworkers = 64\n" TOPICS, 64, 256, 256, 0, "64 started\n" },
+	{ 65536, 64, 0, "[topics]\nt = 5000\n", 15, 256, 256, 0, "15 started: the descriptor limit needs them\n" },
 	{ 378, 2, 0, TOPICS GATEWAY, 2, 94, 94, 378, "; default, for a machine of 378MiB\n" },
 	{ 378, 4, 0, TOPICS, 3, 63, 94, 378, "3 started: the machine's memory allows no more\n" },
 	{ 378, 2, 1024, TOPICS, 2, 94, 94, 378, "for a machine of 378MiB\n" },
@@ -207,6 +209,14 @@ START_TEST(defaults_follow_the_machine)
 	settings_free(&settings);
 }
 END_TEST
+
+/* Replaces the C library's function, because a process cannot raise its hard limit again. */
+int
+getrlimit(__rlimit_resource_t resource, struct rlimit *limit)
+{
+	*limit = (struct rlimit){ 1024, 1024 };
+	return resource == RLIMIT_NOFILE ? 0 : prlimit(0, resource, NULL, limit);
+}
 
 START_TEST(the_memory_of_this_machine_is_read)
 {
