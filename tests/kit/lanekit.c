@@ -49,7 +49,7 @@ client_schedule(struct client *client)
 	if (!output_empty(&conn->client.output))
 		expect_data(conn);
 	output_clear(&conn->client.output);
-	conn->state = IDLE;
+	conn->state = conn->state == PUT_OFF ? RESUMED : IDLE;
 }
 
 void

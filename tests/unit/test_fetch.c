@@ -12,6 +12,7 @@
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/requests/fetch.h"
+#include "worker/requests/find.h"
 #include "worker/storage/recent.h"
 
 enum { RECORD_BYTES = 108, PAYLOAD_BYTES = 100, SEGMENT_BYTES = 1080 };
@@ -33,7 +34,6 @@ static struct topic topic;
 static struct lane lane;
 static struct conn conns[3];
 static struct job *submitted;
-static int resumed;
 
 void
 client_schedule(struct client *client)
@@ -67,13 +67,6 @@ client_count(struct worker *of, enum board_api api, enum codec_error error)
 }
 
 void
-client_resume_all(struct worker *of)
-{
-	(void)of;
-	resumed++;
-}
-
-void
 jobs_submit_read(struct jobs *jobs, struct job *job)
 {
 	(void)jobs;
@@ -89,7 +82,6 @@ begin(void)
 	memset(&counters, 0, sizeof(counters));
 	memset(conns, 0, sizeof(conns));
 	submitted = NULL;
-	resumed = 0;
 	logkit_begin(&kit, RECORD_CRC32C, SEGMENT_BYTES);
 	logkit_open(&kit);
 	worker = (struct worker){ .counters = &counters, .max_fetch_wait_ns = INT64_C(60) * CLOCK_NS_PER_S };
@@ -132,7 +124,7 @@ run_job(void)
 	job->run(job);
 	submitted = NULL;
 	job->done(job);
-	ck_assert_uint_eq(lane.woken_for, JOB(SWAP));
+	ck_assert(job != &lane.load_job || lane.woken_for == JOB(SWAP));
 }
 
 static bool
@@ -392,7 +384,7 @@ START_TEST(a_cold_segment_is_opened_first)
 	ck_assert(!fetch(&conns[1], 12, 1000000, 0, 0));
 	ck_assert(output_empty(&conns[0].client.output));
 	run_job();
-	ck_assert_int_eq(resumed, 1);
+	ck_assert(conns[0].scheduled == 1 && conns[1].scheduled == 0);
 	ck_assert(fetch(&conns[0], 3, 1000000, 0, 0));
 	expect_answer(&conns[0], 25, 3 * RECORD_BYTES, 7 * RECORD_BYTES);
 	ck_assert(!fetch(&conns[1], 12, 1000000, 0, 0));
@@ -544,6 +536,57 @@ START_TEST(bug_C11_held_below_the_new_log_start)
 }
 END_TEST
 
+static bool
+read_own_segment(struct conn *conn, int number)
+{
+	return fetch(conn, number * (SEGMENT_BYTES / RECORD_BYTES), RECORD_BYTES, 0, 0);
+}
+
+static bool
+search_own_time(struct conn *conn, int number)
+{
+	return find_execute(&conn->client, &lane, &(struct codec_request){ .api_key = CODEC_FIND, .time_ms = number });
+}
+
+/* Each client needs its own job. Returns the number of wake-ups until all have their answers. */
+static int
+count_wakeups(int clients, bool (*execute)(struct conn *conn, int number))
+{
+	struct conn *crowd = calloc((size_t)clients, sizeof(*crowd));
+	int wakeups = 0;
+
+	logkit_reopen(&kit);
+	lane.log = kit.p;
+	for (int i = 0; i < clients; i++)
+		ck_assert(!execute(&crowd[i], i));
+	while (submitted != NULL) {
+		run_job();
+		for (int i = 0; i < clients; i++) {
+			wakeups += crowd[i].scheduled;
+			if (crowd[i].scheduled > 0)
+				execute(&crowd[i], i);
+			crowd[i].scheduled = 0;
+		}
+	}
+	for (int i = 0; i < clients; i++) {
+		ck_assert(!output_empty(&crowd[i].client.output));
+		output_clear(&crowd[i].client.output);
+	}
+	free(crowd);
+	return wakeups;
+}
+
+START_TEST(ten_times_the_waiting_clients_cost_ten_times_the_wakeups)
+{
+	enum { FEW = 3, MANY = 10 * FEW };
+	bool (*execute)(struct conn *, int) = _i == 0 ? read_own_segment : search_own_time;
+
+	append((MANY + 1) * (SEGMENT_BYTES / RECORD_BYTES));
+	ck_assert_int_eq(count_wakeups(FEW, execute), FEW);
+	ck_assert_int_eq(count_wakeups(MANY, execute), MANY);
+}
+END_TEST
+
 /* It waits until its segment is open; then there is no such segment any more. */
 START_TEST(bug_C1_a_reader_whose_segment_goes_while_it_is_opened)
 {
@@ -552,7 +595,7 @@ START_TEST(bug_C1_a_reader_whose_segment_goes_while_it_is_opened)
 	ck_assert(!fetch(&conns[0], 3, 1000, 1000, 0));
 	ck_assert_int_eq(partition_retire(kit.p, clock_now_ns()), 2);
 	run_job();
-	ck_assert_int_eq(resumed, 1);
+	ck_assert_int_eq(conns[0].scheduled, 1);
 	ck_assert(fetch(&conns[0], 3, 1000, 1000, 0));
 	expect_error(&conns[0], CODEC_OFFSET_OUT_OF_RANGE);
 	ck_assert_int_eq(board_get(&counters.storage_errors[BOARD_READ]), 0);
@@ -688,6 +731,7 @@ main(void)
 	tcase_add_test(tests, a_hold_whose_segment_cannot_be_opened);
 	tcase_add_test(tests, bug_C11_held_below_the_new_log_start);
 	tcase_add_test(tests, bug_C1_a_reader_whose_segment_goes_while_it_is_opened);
+	tcase_add_loop_test(tests, ten_times_the_waiting_clients_cost_ten_times_the_wakeups, 0, 2);
 	suite_add_tcase(suite, tests);
 	tcase_set_timeout(recent, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(recent, begin_with_large_segments, end);

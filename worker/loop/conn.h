@@ -33,7 +33,7 @@ enum blocked {
 	BLOCKED_ANSWERS,	/* until nothing is owed */
 	BLOCKED_OUTPUT,		/* until the output has room */
 	BLOCKED_MOVE,		/* until nothing is owed and all is sent; then it goes to the group move_to */
-	BLOCKED_LATER,		/* until client_resume_all */
+	BLOCKED_LATER,		/* until client_resume */
 	BLOCKED_MEMORY,		/* until ration_admit */
 };
 

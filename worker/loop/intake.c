@@ -125,7 +125,8 @@ execute_one(struct conn *conn, const uint8_t *p, size_t left)
 		return 0;
 	default:
 		conn->blocked = BLOCKED_LATER;
-		client_put_off(&conn->client);
+		if (conn->client.put_off_in == NULL)
+			client_put_off(&conn->client, &worker->later);
 		return 0;
 	}
 }
@@ -362,7 +363,7 @@ watch_half_frame(struct conn *conn, bool executed)
 static void
 unblock(struct conn *conn)
 {
-	if (conn->blocked == BLOCKED_LATER && !conn->client.is_later) {
+	if (conn->blocked == BLOCKED_LATER && conn->client.put_off_in == NULL) {
 		conn->blocked = NOT_BLOCKED;
 		conn->resumed = true;
 	}

@@ -14,30 +14,12 @@ client_schedule(struct client *client)
 }
 
 void
-client_put_off(struct client *client)
-{
-	client->is_later = true;
-	TAILQ_INSERT_TAIL(&client->worker->later, client, later);
-}
-
-void
-client_take_from_later(struct client *client)
-{
-	if (!client->is_later)
-		return;
-	client->is_later = false;
-	TAILQ_REMOVE(&client->worker->later, client, later);
-}
-
-void
 client_resume_all(struct worker *worker)
 {
 	struct client *client;
 
-	while ((client = TAILQ_FIRST(&worker->later)) != NULL) {
-		client_take_from_later(client);
-		client_schedule(client);
-	}
+	while ((client = TAILQ_FIRST(&worker->later)) != NULL)
+		client_resume(client);
 }
 
 void

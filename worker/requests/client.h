@@ -37,7 +37,9 @@ struct reply {
 struct client {
 	struct worker *worker;
 	TAILQ_ENTRY(client) ready, later;
-	bool is_ready, is_later;
+	bool is_ready;
+	struct client_list *put_off_in;	/* or NULL */
+	int64_t awaited;		/* in a lane's queue: the offset of its FETCH, or the time of its FIND */
 	bool ending;			/* it will send no more, so its FETCH must not wait */
 	bool gone;			/* it takes no more answers */
 	bool dead;			/* closed in this turn */
@@ -68,9 +70,33 @@ void client_schedule(struct client *client);
 /* Has the connection closed in this turn. */
 void client_abort(struct client *client);
 
-/* Clients that are put off wait for a segment or for room on a stage. client_resume_all schedules them, oldest first. */
-void client_put_off(struct client *client);
-void client_take_from_later(struct client *client);
+static inline void
+client_take_from_later(struct client *client)
+{
+	if (client->put_off_in != NULL)
+		TAILQ_REMOVE(client->put_off_in, client, later);
+	client->put_off_in = NULL;
+}
+
+/* Makes the client's next frame wait until client_resume. A zeroed queue is empty. */
+static inline void
+client_put_off(struct client *client, struct client_list *queue)
+{
+	client_take_from_later(client);
+	if (TAILQ_EMPTY(queue))
+		TAILQ_INIT(queue);
+	TAILQ_INSERT_TAIL(queue, client, later);
+	client->put_off_in = queue;
+}
+
+static inline void
+client_resume(struct client *client)
+{
+	client_take_from_later(client);
+	client_schedule(client);
+}
+
+/* Resumes the producers in worker->later, oldest first. Readers wait in the queues of their lane. */
 void client_resume_all(struct worker *worker);
 
 /* Appends a reply for this request behind those that are owed. NULL: no memory. */

@@ -19,7 +19,7 @@ enum dispatch_result {
 	DISPATCH_ELSEWHERE,	/* *group must execute it */
 	DISPATCH_BEHIND_APPENDS,	/* offer it again in the next round: reads run after the appends gathered before */
 	DISPATCH_WHEN_ANSWERED,	/* offer it again when nothing is owed on the connection */
-	DISPATCH_LATER,		/* offer it again after client_resume_all */
+	DISPATCH_LATER,		/* offer it again after client_resume */
 };
 
 /* Executes a whole frame (without its length word). */

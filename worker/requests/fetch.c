@@ -147,17 +147,34 @@ run_load(struct job *job)
 	partition_load_run(LANE_OF(job, load_job)->load);
 }
 
+static enum codec_error load(struct lane *lane, int64_t offset);
+
+/* Resumes the waiting readers up to the first that needs another load, and starts that load. */
+static void
+resume_readers(struct lane *lane, bool may_load)
+{
+	struct client *client;
+
+	while ((client = TAILQ_FIRST(&lane->load_queue)) != NULL) {
+		if (may_load && look(lane, client->awaited, false).cold && load(lane, client->awaited) == CODEC_NONE)
+			return;
+		client_resume(client);
+	}
+}
+
 static void
 load_done(struct job *job)
 {
 	struct lane *lane = LANE_OF(job, load_job);
+	bool failed = partition_load_finish(lane->log, lane->load) != 0;
 
-	if (partition_load_finish(lane->log, lane->load) != 0)
+	if (failed)
 		lane_count_error(lane, BOARD_READ);
 	lane->load = NULL;
 	lane_wake(lane, JOB(SWAP));
-	client_resume_all(lane->worker);
 	fetch_wake_due(lane);
+	/* A reopened log is swapped in between two loads. */
+	resume_readers(lane, !failed && lane->opened == NULL && lane->worker->state == WORKER_SERVING);
 }
 
 /* Has the segment of `offset` opened; one load per partition at a time, whoever needs another asks again. */
@@ -193,8 +210,11 @@ fetch_execute(struct client *client, struct lane *lane, const struct codec_reque
 		may_wait = false;
 	if (o.error == CODEC_NONE && o.cold) {
 		o.error = load(lane, request->fetch_offset);
-		if (o.error == CODEC_NONE)
+		if (o.error == CODEC_NONE) {
+			client->awaited = request->fetch_offset;
+			client_put_off(client, &lane->load_queue);
 			return false;
+		}
 	}
 	if (o.error == CODEC_NONE && request->max_wait_ms > 0 && o.place.bytes_behind <= RECENT_MAX_BYTES)
 		lane->followed = true;

@@ -12,16 +12,25 @@ run_search(struct job *job)
 	search_run(LANE_OF(job, find.job)->find.search);
 }
 
+static int start_search(struct client *client, struct lane *lane, int64_t time_ms);
+
+/* Resumes the client that has its result, and starts the search of the next one. */
 static void
 finish_search(struct job *job)
 {
 	struct lane *lane = LANE_OF(job, find.job);
 	struct find *find = &lane->find;
+	bool may_search = lane->log != NULL && lane->worker->state == WORKER_SERVING;
+	struct client *client;
 
 	find->error = search_finish(find->search, &find->bounds);
 	find->search = NULL;
 	find->finished++;
-	client_resume_all(lane->worker);
+	while ((client = TAILQ_FIRST(&find->queue)) != NULL) {
+		if (may_search && client->search_number != find->finished && start_search(client, lane, client->awaited) == 0)
+			return;
+		client_resume(client);
+	}
 }
 
 /* Starts the client's search unless one is running. Returns 0 or an errno. */
@@ -72,12 +81,15 @@ find_execute(struct client *client, struct lane *lane, const struct codec_reques
 	if (lane->log != NULL) {
 		int error = searched ? lane->find.error : start_search(client, lane, request->time_ms);
 
+		if (error == 0 && !searched) {
+			client->awaited = request->time_ms;
+			client_put_off(client, &lane->find.queue);
+			return false;
+		}
 		if (error != 0)
 			lane_report(lane, BOARD_READ, error, "cannot search by time", "check memory and the limit on open files");
-		else if (searched)
-			code = CODEC_NONE;
 		else
-			return false;
+			code = CODEC_NONE;
 	}
 	if (code == CODEC_NONE)
 		put_bounds(client, lane, request->correlation_id);

@@ -3,15 +3,16 @@
 #define WORKER_FIND_H
 
 #include "common/codec.h"
+#include "worker/requests/client.h"
 #include "worker/requests/jobs.h"
 #include "worker/storage/search.h"
 
-struct client;
 struct lane;
 
 /* A lane's searches. Zero-initialise. */
 struct find {
 	struct job job;
+	struct client_list queue;	/* the clients that wait; empty unless a search runs */
 	struct search *search;		/* NULL: none is running */
 	uint64_t finished;		/* number of searches; the result is that of the last one */
 	struct search_bounds bounds;

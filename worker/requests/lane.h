@@ -110,6 +110,7 @@ struct lane {
 	bool keeps_recent;		/* in worker->recent */
 	int64_t visible_bytes;		/* of the log, as its waiting readers know */
 	struct job load_job;
+	struct client_list load_queue;	/* FETCHes that wait for a load; empty unless one runs */
 	struct find find;
 	struct partition_load *load;	/* NULL: none is under way */
 	bool load_stores_nothing;	/* and so the log can be another's while it runs */

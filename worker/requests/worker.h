@@ -82,7 +82,7 @@ struct worker {
 	int64_t points_until_ns;	/* leaving: recovery points that cannot be stored by then are not waited for */
 
 	struct client_list ready;	/* to be worked on in this turn */
-	struct client_list later;	/* see client_put_off */
+	struct client_list later;	/* producers that wait; see client_resume_all */
 	struct reply *free_replies;
 	size_t free_reply_count;
 	struct lane *woken;		/* see lane_wake */
