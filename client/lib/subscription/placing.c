@@ -4,12 +4,15 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client/lib/error.h"
 #include "client/lib/subscription/subscription.h"
 #include "common/clock.h"
 
 enum { METADATA_TOPIC_BYTES = 320, METADATA_PARTITION_BYTES = 48 };	/* upper bounds */
+/* The readers share METADATA. The pause between two requests grows with their number, and so with the size of an answer. */
+enum { READERS_PER_PAUSE = 16, PAUSE_NS = 4 * CLOCK_NS_PER_MS, PAUSES_MAX = 500 };
 
 static bool
 grow_readers(struct lb_subscription *subscription)
@@ -38,6 +41,8 @@ lb_placing_add(struct lb_subscription *subscription, int32_t partition)
 	reader->start = subscription->placed ? LB_START_EARLIEST : subscription->options.start;
 	subscription->readers[subscription->reader_count++] = reader;
 	lb_budget_divide(&subscription->setting.budget, subscription->reader_count);
+	subscription->setting.metadata_pause_ns =
+	    (int64_t)MIN(subscription->reader_count / READERS_PER_PAUSE, PAUSES_MAX) * PAUSE_NS;
 	reader->cursor.since_ms = subscription->readers[0]->cursor.since_ms;
 	reader->cursor.until_ms = subscription->readers[0]->cursor.until_ms;
 	reader->cursor.delivers_skips = subscription->readers[0]->cursor.delivers_skips;

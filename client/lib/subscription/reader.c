@@ -39,6 +39,15 @@ lb_reader_init(struct lb_reader *reader, struct lb_reader_setting *setting, int3
 	lb_backoff_init(&reader->backoff, ~seed);
 }
 
+/* Of the next FETCH, or METADATA. */
+static enum lb_question
+question(const struct lb_reader *reader)
+{
+	enum lb_question wanted = lb_cursor_wants(&reader->cursor);
+
+	return wanted != LB_ASK_NOTHING && reader->look == LB_LOOK_NOW ? LB_ASK_METADATA : wanted;
+}
+
 /* ---- queues and time ---- */
 
 void
@@ -105,6 +114,7 @@ lb_reader_close(struct lb_reader *reader)
 	reader->connection = NULL;
 	reader->asked = LB_ASK_NOTHING;
 	reader->refusal.code = LB_OK;
+	lb_reader_set_queued(reader, LB_QUEUE_LISTENING, false);
 	lb_watch_end(&reader->watch);
 	lb_connection_free(connection);
 	return_buffer(reader, &reader->buffer);
@@ -374,11 +384,41 @@ note_partition(struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
 		lb_cursor_found(cursor, &topic->partitions[cursor->partition], clock_now_ns());
 }
 
+/* Returns true if the subscription must see this METADATA, to place readers. */
+static bool
+note_metadata(struct lb_reader *reader, const struct lb_metadata *metadata, const struct lb_error *error)
+{
+	if (reader->look == LB_LOOK_NOW)
+		reader->look = error != NULL ? LB_LOOK_LATER : LB_LOOK_NO;
+	else if (error != NULL)
+		lb_cursor_refused(&reader->cursor, error->code, clock_now_ns());
+	if (metadata != NULL && reader->cursor.partition >= 0)
+		note_partition(&reader->cursor, lb_metadata_find(metadata, reader->setting->topic));
+	return reader->first || reader->cursor.state == LB_CURSOR_UNPLACED;
+}
+
+/* An answer serves only the readers that waited before it was requested. An older one could misjudge their positions. */
+static bool
+share_metadata(const struct lb_reader *asker, const struct lb_metadata *metadata, const struct lb_error *error)
+{
+	struct lb_reader *reader;
+	bool places = false;
+
+	while ((reader = TAILQ_FIRST(&asker->setting->queues[LB_QUEUE_LISTENING])) != NULL &&
+	    reader->metadata_number <= asker->metadata_number) {
+		lb_reader_set_queued(reader, LB_QUEUE_LISTENING, false);
+		lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
+		if (question(reader) == LB_ASK_METADATA)
+			places |= note_metadata(reader, metadata, error);
+	}
+	return places;
+}
+
 static void
 on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct lb_reader *reader = context;
-	bool looked = reader->look == LB_LOOK_NOW;
+	bool places;
 
 	if (!note_answer(reader, error)) {
 		lb_metadata_free(metadata);
@@ -386,15 +426,9 @@ on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *
 	}
 	if (reader->cursor.state == LB_CURSOR_UNPLACED)
 		note_service(reader);
-	if (looked)
-		reader->look = error != NULL ? LB_LOOK_LATER : LB_LOOK_NO;
-	else if (error != NULL)
-		lb_cursor_refused(&reader->cursor, error->code, clock_now_ns());
-	if (metadata == NULL)
-		return;
-	if (reader->cursor.partition >= 0)
-		note_partition(&reader->cursor, lb_metadata_find(metadata, reader->setting->topic));
-	if (!reader->first && reader->cursor.state != LB_CURSOR_UNPLACED) {
+	places = note_metadata(reader, metadata, error);
+	places |= share_metadata(reader, metadata, error);
+	if (metadata == NULL || !places) {
 		lb_metadata_free(metadata);
 		return;
 	}
@@ -403,15 +437,6 @@ on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *
 }
 
 /* ---- questions ---- */
-
-/* Of the next FETCH, or METADATA. */
-static enum lb_question
-question(const struct lb_reader *reader)
-{
-	enum lb_question wanted = lb_cursor_wants(&reader->cursor);
-
-	return wanted != LB_ASK_NOTHING && reader->look == LB_LOOK_NOW ? LB_ASK_METADATA : wanted;
-}
 
 static bool
 may_ask_now(const struct lb_reader *reader, int64_t now_ns)
@@ -498,6 +523,11 @@ ask(struct lb_reader *reader, int64_t now_ns)
 	reader->asked = question(reader);
 	reader->asked_ns = now_ns;
 	reader->arrived_bytes = 0;
+	lb_reader_set_queued(reader, LB_QUEUE_LISTENING, false);
+	if (reader->asked == LB_ASK_METADATA) {
+		reader->metadata_number = ++reader->setting->metadata_count;
+		reader->setting->metadata_due_ns = now_ns + reader->setting->metadata_pause_ns;
+	}
 	if (reader->asked == LB_ASK_FETCH)
 		code = submit_fetch(reader, &error);
 	else if (reader->asked == LB_ASK_FIND)
@@ -524,6 +554,12 @@ connect_and_ask(struct lb_reader *reader, int64_t now_ns)
 		return true;
 	if (reader->cursor.until_ms >= 0)
 		lb_cursor_set_clock(&reader->cursor, clock_wall_ms());
+	if (question(reader) == LB_ASK_METADATA && !reader->first && now_ns < reader->setting->metadata_due_ns) {
+		if (!reader->queued[LB_QUEUE_LISTENING])
+			reader->metadata_number = reader->setting->metadata_count + 1;
+		lb_reader_set_queued(reader, LB_QUEUE_LISTENING, true);
+		return true;
+	}
 	if (lacks_memory(reader)) {
 		if (reader->asked_ns > 0 || question(reader) != LB_ASK_FETCH || lb_cursor_compares(&reader->cursor))
 			return false;
@@ -552,9 +588,11 @@ next_due_ns(const struct lb_reader *reader, bool may_ask, int64_t now_ns)
 		return due_ns;
 	if (reader->connection == NULL)
 		return reader->backoff.due_ns;
-	if (may_ask_now(reader, INT64_MAX))
-		return MIN(due_ns, reader->cursor.not_before_ns);
-	return due_ns;
+	if (!may_ask_now(reader, INT64_MAX))
+		return due_ns;
+	if (reader->queued[LB_QUEUE_LISTENING])
+		return MIN(due_ns, MAX(reader->cursor.not_before_ns, reader->setting->metadata_due_ns));
+	return MIN(due_ns, reader->cursor.not_before_ns);
 }
 
 void

@@ -28,6 +28,7 @@ enum lb_reader_queue {
 	LB_QUEUE_UNFINISHED,	/* with a batch, or not at the end */
 	LB_QUEUE_READING,	/* the same, without those that wait for a closed partition */
 	LB_QUEUE_TROUBLED,	/* retrying after an error */
+	LB_QUEUE_LISTENING,	/* waiting for the METADATA that another reader asks for */
 	LB_QUEUES,
 };
 
@@ -39,6 +40,9 @@ struct lb_reader_setting {
 	int epoll_fd;		/* where each has the descriptor of its connection, with itself as data */
 	struct lb_budget budget;
 	size_t metadata_bytes;	/* enough for the topic's METADATA */
+	uint64_t metadata_count;	/* requests so far */
+	int64_t metadata_due_ns;	/* until then, only the first reader may send the next one */
+	int64_t metadata_pause_ns;	/* between two of them */
 	struct alarms alarms;
 	TAILQ_HEAD(lb_reader_list, lb_reader) queues[LB_QUEUES];
 	int64_t away_ns;	/* all the time that the caller kept the subscription from working */
@@ -70,6 +74,7 @@ struct lb_reader {
 	bool first;
 	enum lb_start start;		/* where it begins without a checkpoint */
 	enum lb_reader_look look;
+	uint64_t metadata_number;	/* of its own request, or of the first one that is new enough for it */
 	/* the connection */
 	struct lb_connection *connection;	/* NULL while there is none */
 	struct lb_watch watch;

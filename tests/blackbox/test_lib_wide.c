@@ -1,0 +1,112 @@
+/* The readers of a wide topic share METADATA, whose size grows with the topic. */
+#include <logbroker.h>
+#include <stdio.h>
+
+#include "tests/kit/admin.h"
+#include "tests/kit/session.h"
+
+enum { FEW = 20, MANY = 10 * FEW };
+
+static struct lb_subscription *
+subscribe(const char *topic, enum lb_stop stop)
+{
+	struct lb_subscription_options options = lb_subscription_defaults();
+	struct lb_subscription *subscription;
+	char address[64];
+
+	options.stop = stop;
+	options.on_gap = LB_GAP_EARLIEST;
+	options.timeout_ms = WIRE_DEADLINE_MS;
+	snprintf(address, sizeof(address), "127.0.0.1:%d", broker.port);
+	ck_assert_int_eq(lb_subscription_open(&subscription, address, topic, &options, NULL), LB_OK);
+	return subscription;
+}
+
+/* Takes one batch for each partition. */
+static void
+expect_batches(struct lb_subscription *subscription, int partitions, size_t records, int64_t skipped)
+{
+	const struct lb_batch *batch;
+	struct lb_error error;
+
+	for (int i = 0; i < partitions; i++) {
+		ck_assert_msg(lb_subscription_next(subscription, WIRE_DEADLINE_MS, &batch, &error) == LB_OK, "%s", error.text);
+		ck_assert(batch->record_count == records && batch->skipped == skipped && batch->next_offset == 1);
+	}
+}
+
+static void
+read_period(const char *topic, int partitions, int64_t since_ms, int64_t until_ms)
+{
+	struct lb_subscription *subscription = subscribe(topic, LB_STOP_AT_WATERMARK);
+
+	ck_assert_int_eq(lb_subscription_set_times(subscription, since_ms, until_ms, NULL), LB_OK);
+	expect_batches(subscription, partitions, 1, 0);
+	lb_subscription_free(subscription);
+}
+
+static void
+read_since(const char *topic, int partitions)
+{
+	read_period(topic, partitions, 1, -1);
+}
+
+static void
+read_until(const char *topic, int partitions)
+{
+	read_period(topic, partitions, -1, INT64_MAX);
+}
+
+static void
+meet_gaps(const char *topic, int partitions)
+{
+	struct lb_subscription *subscription = subscribe(topic, LB_STOP_NEVER);
+	char command[64];
+
+	lb_subscription_deliver_skips(subscription);
+	expect_batches(subscription, partitions, 1, 0);
+	snprintf(command, sizeof(command), "logbroker trim %s --all --apply >/dev/null", topic);
+	admin_run(&broker, command);
+	for (int i = 0; i < partitions; i++)
+		ck_assert_int_eq(lb_subscription_seek(subscription, i, 0, NULL), LB_OK);
+	expect_batches(subscription, partitions, 0, 1);
+	lb_subscription_free(subscription);
+}
+
+static void (*const readings[])(const char *topic, int partitions) = { read_since, read_until, meet_gaps };
+
+static double
+count_requests(int fd, const char *topic, int partitions, int row)
+{
+	double before = broker_metric(&broker, "logbroker_requests_total", "api=\"metadata\"");
+
+	for (int i = 0; i < partitions; i++)
+		ck_assert_int_eq(wire_produce_one(fd, topic, i, WIRE_WRITTEN, "a", 1, NULL), WIRE_OK);
+	readings[row](topic, partitions);
+	session_settle("logbroker_connections", NULL, 1);
+	return broker_metric(&broker, "logbroker_requests_total", "api=\"metadata\"") - before;
+}
+
+/* A busy machine spreads the readers' questions over more requests, hence the allowance. */
+START_TEST(ten_times_the_partitions_need_no_more_metadata_requests)
+{
+	int fd = session_open(&(struct broker_config){ .topics = "few = 20\nmany = 200\n", .in_memory = true });
+	double few = count_requests(fd, "few", FEW, _i), many = count_requests(fd, "many", MANY, _i);
+
+	printf("row %d: %g and %g requests\n", _i, few, many);
+	ck_assert(few >= 2 && many >= 2);
+	ck_assert_double_le(many, few + FEW);
+	session_close(fd);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("lib_wide");
+	TCase *tests = unit_add_case(suite, "wide", 120);
+
+	tcase_add_loop_test(tests, ten_times_the_partitions_need_no_more_metadata_requests, 0,
+	    sizeof(readings) / sizeof(readings[0]));
+	return broker_main(suite);
+}
