@@ -3,7 +3,7 @@
  * one long FETCH serves all followers. A follower that cannot keep up fetches for itself again.
  *
  * A read of several partitions first probes all of them at once. Then they take turns, one FETCH at a time. Every event ends in
- * advance_reading, which chooses the next step.
+ * advance_reading, which chooses the next step. A probe takes memory, so a crowd of such reads waits in line on the uplink.
  */
 #include "client/gateway/read.h"
 
@@ -28,6 +28,7 @@ enum {
 	LOOK_MS = 500,					/* see look_again */
 	HEAD_MS = 3000,					/* then a stream begins without the broker, and loses its chance of a status */
 	PROBE_BYTES = 4096,				/* for a record of unknown size */
+	PROBES_MAX = 8 * POSITION_PLACES_MAX,		/* in flight on one uplink */
 };
 
 static void advance_reading(struct exchange *exchange);
@@ -280,6 +281,34 @@ follow_partition(struct cursor *cursor)
 
 /* ---- fetching ---- */
 
+static void
+admit_readers(int fd, short events, void *context)
+{
+	struct uplink *link = context;
+	struct exchange *exchange;
+
+	(void)fd, (void)events;
+	link->admitting = true;
+	while (link->probes <= PROBES_MAX / 2 && (exchange = TAILQ_FIRST(&link->waiting)) != NULL) {
+		exchange_dequeue(exchange);
+		advance_reading(exchange);
+	}
+	link->admitting = false;
+}
+
+/* Returns true if the uplink has no room for a probe. The exchange then waits for its own calls, or else in line. */
+static bool
+wait_for_room(struct exchange *exchange, struct uplink *link)
+{
+	if (link->probes < PROBES_MAX && (link->admitting || TAILQ_EMPTY(&link->waiting)))
+		return false;
+	if (!exchange->calling) {
+		exchange_enqueue(exchange, link);
+		exchange_watch_deadline(exchange);
+	}
+	return true;
+}
+
 /* First in the callback of a cursor's call. Returns false if that has nothing more to do. */
 static bool
 take_result(struct cursor *cursor, const struct lb_error *error)
@@ -287,6 +316,11 @@ take_result(struct cursor *cursor, const struct lb_error *error)
 	struct exchange *exchange = cursor->exchange;
 
 	cursor->activity = CURSOR_IDLE;
+	cursor->link->unanswered_bytes -= cursor->asked_bytes;
+	if (cursor->probing)
+		cursor->link->probes--;
+	if (cursor->link->probes <= PROBES_MAX / 2 && !TAILQ_EMPTY(&cursor->link->waiting))
+		uplink_wake(cursor->link, 0, admit_readers);
 	if (error == NULL)
 		cursor->link->progress_ns = clock_now_ns();
 	if (!exchange_resume(exchange))
@@ -308,7 +342,6 @@ on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_erro
 {
 	struct cursor *cursor = context;
 
-	cursor->link->unanswered_bytes -= cursor->asked_bytes;
 	if (!take_result(cursor, error))
 		return;
 	cursor_note_reader(cursor);
@@ -324,7 +357,6 @@ on_found(void *context, const struct lb_found *found, const struct lb_error *err
 {
 	struct cursor *cursor = context;
 
-	cursor->link->unanswered_bytes -= cursor->asked_bytes;
 	if (!take_result(cursor, error))
 		return;
 	cursor_resolve(cursor, 0, cursor->exchange->read.kind == READ_RANGE_END ? found->upper : found->lower);
@@ -363,6 +395,8 @@ fetch_records(struct cursor *cursor, bool probing)
 	size_t room = link->unanswered_bytes < QUEUE_BYTES ? find_room(exchange) : SHORT_ANSWER_BYTES;
 	struct lb_error error;
 
+	if (probing && wait_for_room(exchange, link))
+		return false;
 	if (is_large && !buffer_fits(link->unanswered_bytes + record_bytes)) {
 		if (!exchange->calling)
 			retry_reading(exchange, BUFFER_USED_UP);
@@ -376,6 +410,8 @@ fetch_records(struct cursor *cursor, bool probing)
 		return false;
 	exchange->read.resting = false;
 	link->unanswered_bytes += cursor->asked_bytes;
+	if (cursor->probing)
+		link->probes++;
 	cursor->activity = CURSOR_CALLING;
 	return true;
 }
@@ -551,18 +587,29 @@ finish_reading(struct exchange *exchange, int closed)
 	}
 }
 
+/* The progress of a call in flight extends the deadline. Answers come in order, so the search from the end is short. */
+static void
+watch_last_call(struct exchange *exchange)
+{
+	for (int i = exchange->read.count - 1; i >= 0; i--) {
+		if (exchange->read.cursors[i].activity == CURSOR_CALLING) {
+			exchange->link = exchange->read.cursors[i].link;
+			return;
+		}
+	}
+}
+
 static void
 advance_reading(struct exchange *exchange)
 {
 	struct cursor *next;
 	int closed;
 
-	if (!check_range(exchange))
+	if (exchange->calling) {
+		watch_last_call(exchange);
 		return;
-	CURSOR_FOREACH(cursor, exchange)
-		if (cursor->activity == CURSOR_CALLING)
-			exchange->link = cursor->link;	/* its progress extends the deadline */
-	if (exchange->calling || exchange->read.resting || is_paused(exchange) || check_cursors(exchange))
+	}
+	if (!check_range(exchange) || exchange->queued || exchange->read.resting || is_paused(exchange) || check_cursors(exchange))
 		return;
 	closed = report_closed(exchange);
 	if ((closed > 0 || exchange->read.polled) && exchange->read.kind == READ_EVENTS && clock_now_ns() >= exchange->read.look_ns)

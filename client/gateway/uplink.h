@@ -44,6 +44,8 @@ struct uplink {
 	bool confirmed;		/* false for each new connection */
 	bool asking;
 	size_t unanswered_bytes;
+	int probes;		/* unanswered */
+	bool admitting;		/* the reads in `waiting` are getting their turn */
 	int64_t offset;
 };
 
