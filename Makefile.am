@@ -69,6 +69,7 @@ include client/examples/Makefile.inc
 include tests/kit/Makefile.inc
 include tests/blackbox/Makefile.inc
 include tests/gateway/Makefile.inc
+include tests/memory/Makefile.inc
 include tests/faults/Makefile.inc
 include tests/unit/Makefile.inc
 include tests/fuzz/Makefile.inc

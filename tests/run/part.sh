@@ -284,6 +284,12 @@ part_slowdisk() {
 	grep '^| ' "$logs/slowdisk.log"
 }
 
+part_memory() {
+	build_gcc_tests tests/memory/helper || return
+	run memory tests/memory/run.sh
+	grep '^| ' "$logs/memory.log"
+}
+
 part_links() {
 	build_gcc_tests client/examples/{produce,follow,relay} || return
 	run links tests/links/run.sh
