@@ -4,7 +4,7 @@ noinst_PROGRAMS = %D%/probe
 	%D%/raw.c %D%/redis.c %D%/steady.c client/tool/bench/tally.c tests/kit/wire.c
 %C%_probe_LDADD = libcommon.a -lpthread
 EXTRA_DIST += %D%/KafkaLoad.java %D%/README %D%/broker.sh %D%/goals.sh %D%/http.sh %D%/method.sh %D%/peers.sh %D%/sizing.sh \
-	%D%/sustained.sh
+	%D%/stored.sh %D%/sustained.sh
 test_scripts += %D%/selftest.sh
 
 .PHONY: bench bench-peers

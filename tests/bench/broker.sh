@@ -95,6 +95,12 @@ show_builds() {
 	[ -z "$before_build" ] || show "before_$1" '  before' "${3:-}"
 }
 
+# show_change SIDE LABEL [GOAL]: the baseline is the same side on BENCH_BEFORE. Without that build there is no goal.
+show_change() {
+	show "$1" "$2" "${before_build:+before_$1}" "${before_build:+${3:-}}"
+	[ -z "$before_build" ] || show "before_$1" '  before'
+}
+
 # start_redis APPENDFSYNC: with an append-only file that is never rewritten, and no snapshots. Sets redis and port.
 start_redis() {
 	port=$(free_ports 1)

@@ -8,6 +8,8 @@
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/sizing.sh
 . "$(dirname "$0")/sizing.sh"
+# shellcheck source=tests/bench/stored.sh
+. "$(dirname "$0")/stored.sh"
 # shellcheck source=tests/bench/sustained.sh
 . "$(dirname "$0")/sustained.sh"
 # shellcheck source=tests/links/link.sh
@@ -338,8 +340,8 @@ if [ -z "${BENCH_ROWS:-}" ] && ! can_make_links; then
 fi
 http_rows='post post1 get sse topic_get topic_sse until'
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
-read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers backup clients \
-    P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
+read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers replay sequence random start \
+    backup clients P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"

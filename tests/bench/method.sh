@@ -5,6 +5,8 @@
 # prints the samples with `show`. A side is a command that prints lines of "KEY VALUE". The first error ends the row.
 set -u
 export LC_ALL=C
+# shellcheck source=tests/kit/cgroup.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../kit/cgroup.sh"
 
 rounds=${BENCH_ROUNDS:-5}
 seconds=${BENCH_SECONDS:-3}
@@ -30,6 +32,21 @@ need_disk() {
 	case $(stat -f -c %T .) in
 	tmpfs | ramfs) fail "$row needs a disk, but ${scratch%/*} is in memory; set BENCH_DIR" ;;
 	esac
+}
+
+# limit_memory MIB: puts the rest of the row into a memory cgroup. Returns 1 if it cannot make one.
+limit_memory() {
+	make_memory_cgroup "$1" >"$scratch/cgroup" 2>/dev/null && echo 0 >"$(<"$scratch/cgroup")/cgroup.procs"
+}
+
+# Killed processes take a moment to leave it.
+remove_cgroup() {
+	local deadline=$((SECONDS + 30))
+	[ -s "$scratch/cgroup" ] || return 0
+	until rmdir "$(<"$scratch/cgroup")" 2>/dev/null || [ $SECONDS -ge $deadline ]; do
+		sleep 0.01
+	done
+	rm "$scratch/cgroup"
 }
 
 # await_line PID FILE PATTERN: waits until the process has written a matching line to the file.
@@ -144,7 +161,7 @@ check_settings() {
 make_scratch() {
 	scratch=$(mktemp -d "$(realpath "${BENCH_DIR:-.}")/bench-XXXXXX") || exit 1
 	memory_scratch=/dev/shm/${scratch##*/}
-	trap 'kill_jobs; rm -rf "$scratch" "$memory_scratch"' EXIT
+	trap 'kill_jobs; remove_cgroup; rm -rf "$scratch" "$memory_scratch"' EXIT
 	trap 'exit 1' INT TERM HUP
 }
 
@@ -163,6 +180,7 @@ run_rows() {
 			"row_$row"
 		) &
 		wait $! || { title "not measured"; status=1; }
+		remove_cgroup
 		rm -rf "${scratch:?}/$row"
 	done
 	return $status

@@ -28,6 +28,8 @@ static const struct command {
 	{ "singles", raw_singles, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "fetch", raw_fetch, 2, "MS PORT" },
 	{ "fetches", raw_fetches, 4, "MS PORT CONNECTIONS PARTITIONS" },
+	{ "sequence", raw_sequence, 3, "MS PORT RECORDS" },
+	{ "random", raw_random, 3, "MS PORT RECORDS" },
 	{ "connect", raw_connect, 2, "MS PORT" },
 	{ "followers", followers_run, 3, "MS PORT FOLLOWERS" },
 	{ "hold", raw_hold, 2, "PORT CONNECTIONS" },

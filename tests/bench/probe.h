@@ -64,6 +64,8 @@ void raw_forced(const long *arguments);
 void raw_singles(const long *arguments);
 void raw_fetch(const long *arguments);
 void raw_fetches(const long *arguments);
+void raw_sequence(const long *arguments);
+void raw_random(const long *arguments);
 void raw_connect(const long *arguments);
 void raw_hold(const long *arguments);
 void raw_replay(const long *arguments);

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { BATCH_RECORDS = 100, IN_FLIGHT = 64, HOLD_MS = 3600 * 1000 };
+enum { BATCH_RECORDS = 100, IN_FLIGHT = 64, HOLD_MS = 3600 * 1000, SMALL_FETCH_BYTES = 16 * 1024 };
 enum { ERROR_AT = 8, PAYLOAD_LENGTH_AT = 18 };	/* positions in an answer */
 
 const uint8_t *
@@ -141,6 +141,44 @@ void
 raw_fetches(const long *arguments)
 {
 	load_run(&(struct load){ 1, put_fetch, receive_ack }, arguments);
+}
+
+/* Fetches 16 KiB at a time from a log of 100-byte records, with one request in flight. */
+static void
+fetch_small(const long *arguments, bool at_random)
+{
+	struct wire_bytes request = { 0 };
+	int fd = io_connect(arguments[1]);
+	int64_t start_us = wire_now_us(), offset = 0, fetches = 0;
+	uint64_t seed = 1;
+
+	for (; wire_now_us() - start_us < arguments[0] * 1000; fetches++) {
+		const uint8_t *answer;
+
+		request.length = 0;
+		wire_put_fetch(&request, 1, "t", 0, offset, SMALL_FETCH_BYTES, 0, 0);
+		io_send(fd, request.data, request.length);
+		answer = raw_check_answer(io_receive_frame(fd, 1));
+		offset += wire_get_i32(answer + PAYLOAD_LENGTH_AT) / (RECORD_BYTES + RECORD_HEADER_BYTES);
+		if (at_random)
+			offset = (int64_t)(wire_random(&seed) >> 1);
+		offset %= MAX(arguments[2], 1);
+	}
+	io_print_rate("fetches_per_s", fetches, start_us);
+	printf("fetch_us %.2f\n", (double)(wire_now_us() - start_us) / (double)fetches);
+	wire_bytes_free(&request);
+}
+
+void
+raw_sequence(const long *arguments)
+{
+	fetch_small(arguments, false);
+}
+
+void
+raw_random(const long *arguments)
+{
+	fetch_small(arguments, true);
 }
 
 /* Connects and sends one FETCH, again and again with short pauses. Prints the longest time to the answer. */

@@ -39,9 +39,18 @@ row_steady() {
 	show_builds broker 'max, broker' tmpfs
 }
 
+warm_up_ms=4000
+
+# The next writer gets the pages that this one frees.
+warm_up_pages() {
+	probe bare-full $warm_up_ms >/dev/null
+}
+
 # 100 MiB for each second of a round: 40 s give about as much as the broker retains.
 write_with_dd() {
-	local mib=$((long_ms / 10 + 1)) began=${EPOCHREALTIME/./}
+	local mib=$((long_ms / 10 + 1)) began
+	warm_up_pages
+	began=${EPOCHREALTIME/./}
 	dd if=/dev/zero of=zeros bs=1M count=$mib conv=fdatasync status=none
 	echo "log_bytes_per_s $((mib * 1048576 * 1000 / ((${EPOCHREALTIME/./} - began) / 1000 + 1)))"
 	rm zeros
@@ -49,18 +58,23 @@ write_with_dd() {
 }
 
 write_bare() {
+	warm_up_pages
 	probe bare-full "$long_ms"
 	sync .
 }
 
 write_at_full_load() {
-	ms=$long_ms fresh 1 produce written 1 64 100 100
+	ms=$warm_up_ms produce written 1 64 100 100 >/dev/null
+	ms=$long_ms produce written 1 64 100 100
 }
 
+# A virtual machine can be five times slower to give a page its first use. In a small cgroup, the page cache reuses pages.
 row_full() {
+	local memory='in 768 MiB'
 	need_disk
-	alternate_builds 'dd: write_with_dd' 'bare: write_bare' 'broker: write_at_full_load'
-	title "100 B x 100, written, 64 in flight, $long_seconds s"
+	limit_memory 768 || memory='without a memory cgroup (it needs root)'
+	alternate_builds 'dd: write_with_dd' 'bare: write_bare' 'broker: fresh 1 write_at_full_load'
+	title "100 B x 100, written, 64 in flight, $long_seconds s after 4 s of load, $memory"
 	figure log_bytes_per_s MB/s 1e6
 	show dd 'dd conv=fdatasync'
 	show bare 'mean, bare writer' dd
@@ -188,7 +202,7 @@ row_followers() {
 	show_builds broker 'broker CPU per answer' "${before_build:+before_broker}" '<=14.4'
 	figure answers_per_s k/s 1e3
 	show bare 'answers, bare server'
-	show_builds broker answers
+	show_change broker answers '>=0.9x'
 	figure p99_ms ms
 	show_builds broker p99
 }
