@@ -109,7 +109,7 @@ finish_case() {
 
 # consume_lines COUNT ARGUMENT...
 consume_lines() {
-	[ "$(logbroker consume "${@:2}" | wc -l)" -eq "$1" ]
+	[ "$(logbroker consume "${@:2}" 2>>consume.err | wc -l)" -eq "$1" ]
 }
 
 case_wide() {
