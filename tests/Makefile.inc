@@ -74,7 +74,8 @@ covered_sources = \
 	worker/storage/partition.c worker/storage/segment.c worker/storage/roll.c worker/recovery/recovery.c \
 	worker/recovery/cut.c worker/requests/commit.c worker/requests/produce.c worker/requests/lane.c \
 	worker/requests/opening.c worker/storage/direct.c worker/storage/store.c worker/storage/mapping.c \
-	worker/storage/index_file.c worker/storage/manifest.c worker/recovery/stop_marker.c \
+	worker/storage/index_file.c worker/storage/index_page.c worker/storage/index_writer.c \
+	worker/storage/manifest.c worker/recovery/stop_marker.c \
 	worker/storage/retention.c worker/storage/upkeep.c
 # For distcheck: the tests that read distributed files.
 dist_tests = %D%/blackbox/old_data.sh %D%/blackbox/manual.sh %D%/blackbox/library.sh %D%/blackbox/install.sh \

@@ -44,7 +44,8 @@ suites += %D%/test_backlog %D%/test_pace
 %C%_test_steps_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns -Wl,--wrap=clock_wall_ms
 
 suites += %D%/test_alarm %D%/test_allow
-suites += %D%/test_search
+suites += %D%/test_search %D%/test_index_pages
+%C%_test_index_pages_LDFLAGS = $(%C%_test_steps_LDFLAGS)
 %C%_test_search_LDFLAGS = $(%C%_test_steps_LDFLAGS)
 suites += %D%/test_bench_math
 %C%_test_bench_math_SOURCES = %D%/test_bench_math.c client/tool/bench/plan.c client/tool/bench/tally.c

@@ -18,7 +18,7 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/storage/index_file.h"
+#include "worker/storage/index_writer.h"
 #include "worker/storage/segment.h"
 
 static const enum record_format formats[] = { RECORD_PLAIN, RECORD_CRC32C };
@@ -99,7 +99,7 @@ try_append(int64_t from, const struct index_point *point)
 	for (int64_t i = from; i < point->end - base; i++)
 		if (i % PER_MARK == 0)
 			marks[count++] = mark_of(base + i);
-	return index_file_append(dir_fd, base, kit.settings.record_format, &file, point, marks, count);
+	return index_writer_append(dir_fd, base, kit.settings.record_format, &file, point, marks, count);
 }
 
 static void
@@ -408,14 +408,14 @@ START_TEST(what_cannot_be_is_not_believed)
 		case 13: other[1].position = 0; break;
 		}
 		file = (struct index_file){ 0 };
-		ck_assert_int_eq(index_file_append(dir_fd, 0, RECORD_CRC32C, &file, &bad, other, count), 0);
+		ck_assert_int_eq(index_writer_append(dir_fd, 0, RECORD_CRC32C, &file, &bad, other, count), 0);
 		expect_refused();
 	}
 	file = (struct index_file){ 0 };
-	ck_assert_int_eq(index_file_append(dir_fd, 0, RECORD_CRC32C, &file, &good, marks, 3), 0);
+	ck_assert_int_eq(index_writer_append(dir_fd, 0, RECORD_CRC32C, &file, &good, marks, 3), 0);
 	ck_assert_int_eq(read_file(), 0);
 	/* A chunk must lead on from the one before. */
-	ck_assert_int_eq(index_file_append(dir_fd, 0, RECORD_CRC32C, &file, &good, NULL, 0), 0);
+	ck_assert_int_eq(index_writer_append(dir_fd, 0, RECORD_CRC32C, &file, &good, NULL, 0), 0);
 	ck_assert_int_eq(read_file(), 0);
 	ck_assert_uint_eq(file_read.chunks, 1);
 	end();
@@ -540,7 +540,7 @@ START_TEST(a_last_record_of_a_few_bytes)
 	ck_assert_mem_eq(point.last_bytes + 5, "\0\0\0", 3);
 	ck_assert_int_eq(index_point_fits(&point, fd, 20), 1);
 	ck_assert_int_eq(index_point_fits(&point, fd, 15), 1);
-	ck_assert_int_eq(index_file_append(dir_fd, 0, RECORD_PLAIN, &file, &point, &mark, 1), 0);
+	ck_assert_int_eq(index_writer_append(dir_fd, 0, RECORD_PLAIN, &file, &point, &mark, 1), 0);
 	ck_assert_int_eq(read_file(), 0);
 	close(fd);
 	free(batch);
@@ -705,7 +705,7 @@ try_append_slow(int64_t at, bool marked)
 
 	ck_assert_int_eq(index_point_find_last(&point, fd, RECORD_PLAIN, mark), 0);
 	close(fd);
-	return index_file_append(dir_fd, 0, RECORD_PLAIN, &file, &point, &mark, marked);
+	return index_writer_append(dir_fd, 0, RECORD_PLAIN, &file, &point, &mark, marked);
 }
 
 /* A chunk for every record, and hardly a mark in them. */

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
+#include "worker/storage/index_writer.h"
 #include "worker/storage/partition_state.h"
 #include "worker/storage/retention.h"
 #include "worker/storage/search.h"
@@ -253,7 +254,7 @@ START_TEST(an_index_without_time_marks_is_continued)
 	open_log(SEGMENT_BYTES);
 	append_records(2);
 	point.first_append_ms = point.last_append_ms = wall_ms;
-	ck_assert_int_eq(index_file_rebuild(kit.p->dir_fd, kit.p->active, &kit.p->stored, &point), 0);
+	ck_assert_int_eq(index_writer_store(kit.p->dir_fd, kit.p->active, &kit.p->active->index, &kit.p->stored, &point, NULL), 0);
 	pass_time(HOUR_MS);
 	restart_log('k');
 	append_records(2);

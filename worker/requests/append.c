@@ -32,7 +32,7 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 {
 	int64_t durable_end = partition_durable_end(lane->log);
 	int64_t end_offset = partition_log_end(lane->log) - records;
-	bool wanted = false;
+	bool wanted = partition_wants_point(lane->log);
 
 	lane_publish(lane);
 	pace_count(lane);

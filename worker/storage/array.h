@@ -28,6 +28,19 @@ array_reserve(void *items_address, size_t *capacity, size_t count, size_t item_b
 	return 0;
 }
 
+/* Frees the room after `count` items, unless that is none or the allocator refuses. */
+static inline void
+array_shrink(void *items_address, size_t *capacity, size_t count, size_t item_bytes)
+{
+	void *items;
+
+	memcpy(&items, items_address, sizeof(items));
+	if (count == 0 || (items = realloc(items, count * item_bytes)) == NULL)
+		return;
+	memcpy(items_address, &items, sizeof(items));
+	*capacity = count;
+}
+
 /* The items are sorted by their first member, an int64_t. Returns the index of the first that has at least `key`, or `count`. */
 static inline size_t
 array_seek(const void *items, size_t count, size_t item_bytes, int64_t key)

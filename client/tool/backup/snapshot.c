@@ -285,7 +285,7 @@ take_active_index(struct snapshot *s, struct segment *segment)
 	int result = take_index(s, segment->base);
 	struct index_file index;
 
-	if (index_file_read(s->from.fd, segment->base, segment->format, &segment->index, &index, NULL) == 0) {
+	if (index_file_read(s->from.fd, segment->base, segment->format, NULL, &index, NULL) == 0) {
 		segment->end = index.point.end;
 		segment->bytes = index.point.position;
 	} else {

@@ -1,0 +1,27 @@
+/* Writes and compacts the files of index_file.h, through a buffer of fixed size. Blocking. */
+#ifndef WORKER_INDEX_WRITER_H
+#define WORKER_INDEX_WRITER_H
+
+#include "worker/storage/index_file.h"
+
+/*
+ * Adds a chunk with the `count` marks since the file's last one; where most of a file would be heads of chunks, writes it
+ * anew. Returns 0, or -1 with errno and *file as it was: then the next chunk may be tried at any time. ESTALE: the file is
+ * not what it was; *file is zeroed, and the next chunk must bring all marks.
+ */
+int index_writer_append(int dir_fd, int64_t base, enum record_format format, struct index_file *file,
+    const struct index_point *point, const struct index_mark *marks, size_t count);
+
+/* Returns true if the next chunk replaces the file instead of extending it. */
+bool index_writer_replaces(const struct index_file *file);
+
+/*
+ * Stores a point of the segment, of which `end`, `position` and the times are given. Finds its last record, and adds the marks
+ * that the file lacks. They come from `index`, the segment's own or a copy, and from the records where it has only pages.
+ * A stale file is begun anew. Unless `pages` is NULL, it receives the file's new pages for index_thin, or none.
+ * Returns 0, or -1 with errno.
+ */
+int index_writer_store(int dir_fd, const struct segment *segment, const struct index *index, struct index_file *file,
+    struct index_point *point, struct index_pages *pages);
+
+#endif
