@@ -185,18 +185,25 @@ START_TEST(an_append_does_not_take_the_last_thread)
 }
 END_TEST
 
-/* Compares the index of the active segment with one that is built from its file. */
+/* Compares the stored and the unstored marks of the active segment with an index that is built from its file. */
 static void
 expect_index_of_file(void)
 {
 	const struct segment *active = lane.log->active;
 	struct segment *read = segment_new(fcntl(active->fd, F_DUPFD_CLOEXEC, 0), active->base, active->format,
 	    active->index.interval_bytes);
+	struct index_file file;
+	struct index all;
 
+	index_init(&all, 1);
+	index_file_read(lane.log->dir_fd, active->base, active->format, &all, &file, NULL);
+	index_cut(&all, active->index.count > 0 ? index_count_below(&all, active->index.marks[0].offset) : 0);
+	for (size_t i = 0; i < active->index.count; i++)
+		ck_assert_int_eq(index_add(&all, active->index.marks[i].offset, active->index.marks[i].position), 0);
 	ck_assert_int_eq(segment_walk(read, active->bytes, INT64_MAX), 0);
-	ck_assert_uint_eq(active->index.count, read->index.count);
-	ck_assert(read->index.count == 0 ||
-	    memcmp(active->index.marks, read->index.marks, read->index.count * sizeof(struct index_mark)) == 0);
+	ck_assert_uint_eq(all.count, read->index.count);
+	ck_assert(all.count == 0 || memcmp(all.marks, read->index.marks, all.count * sizeof(struct index_mark)) == 0);
+	index_free(&all);
 	segment_drop(read);
 }
 

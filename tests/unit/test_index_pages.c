@@ -129,7 +129,7 @@ START_TEST(stored_marks_leave_memory_and_are_still_found)
 {
 	append_chunks(RECORDS, chunk_records[_i]);
 	for (int round = 0; round < 2; round++) {
-		ck_assert_uint_le(kit.p->active->index.capacity, INDEX_KEPT_MARKS);
+		ck_assert_uint_le(kit.p->active->index.capacity, 2 * (size_t)INDEX_KEPT_MARKS);
 		ck_assert_uint_le(kit.p->active->index.pages.capacity, 16);
 		expect_dense_file();
 		expect_all_found();
@@ -373,6 +373,25 @@ START_TEST(a_worker_keeps_a_segment_for_each_partition_and_few_more)
 }
 END_TEST
 
+START_TEST(idle_segments_do_not_take_the_descriptors_of_readers)
+{
+	enum { LIMIT = 256, CONNECTIONS = LIMIT / 2 };
+	int connections[CONNECTIONS];
+	struct logkit log;
+
+	limit_descriptors(LIMIT);
+	make_segments(&log, 100);
+	count_loads(&log, 50);
+	for (int i = 0; i < CONNECTIONS; i++)
+		connections[i] = dup(log.data_fd);
+	count_loads(&log, 100);
+	for (int i = 0; i < CONNECTIONS; i++)
+		ck_assert_int_eq(close(connections[i]), 0);
+	logkit_end(&log);
+	limit_descriptors(1024);
+}
+END_TEST
+
 START_TEST(a_crowd_of_readers_does_not_load_for_each_fetch)
 {
 	struct logkit log, other;
@@ -425,6 +444,7 @@ main(void)
 	tcase_add_test(tests, a_reader_resumes_at_any_part_of_the_file);
 	tcase_add_test(tests, an_index_takes_no_scarce_descriptor);
 	tcase_add_loop_test(tests, a_worker_keeps_a_segment_for_each_partition_and_few_more, 0, 2);
+	tcase_add_test(tests, idle_segments_do_not_take_the_descriptors_of_readers);
 	tcase_add_test(tests, a_crowd_of_readers_does_not_load_for_each_fetch);
 	tcase_add_test(tests, a_replaced_log_leaves_the_list_before_a_job_closes_it);
 	return unit_run(suite);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -642,9 +643,12 @@ END_TEST
 /* A reader that walks a log of many segments leaves a bounded number of them open, and can begin again. */
 START_TEST(many_segments_are_not_all_kept_open)
 {
-	enum { RECORDS = 200, SIZE = 500, OPEN_AT_MOST = 20 };
+	enum { RECORDS = 200, SIZE = 500, OPEN_AT_MOST = 20, DESCRIPTORS = 128 };
+	struct rlimit limit;
 	int before;
 
+	ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
+	ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ DESCRIPTORS, limit.rlim_max }), 0);
 	logkit_begin(&kit, RECORD_CRC32C, 1024);
 	logkit_open(&kit);
 	before = unit_open_descriptors();
@@ -655,6 +659,7 @@ START_TEST(many_segments_are_not_all_kept_open)
 		logkit_expect(&kit, 0, RECORDS, SIZE);
 		ck_assert_int_le(unit_open_descriptors() - before, OPEN_AT_MOST);
 	}
+	ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
 	logkit_end(&kit);
 }
 END_TEST

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -440,11 +441,14 @@ END_TEST
 /* However many others have been read since: what is being sent is still closed by a job, never by the sender. */
 START_TEST(bug_C3_one_that_is_sent_is_closed_by_the_job_after_others_were_read)
 {
-	enum { SEGMENTS = 40, SENT = 20 };
+	enum { SEGMENTS = 40, SENT = 20, DESCRIPTORS = 128 };	/* an eighth of them stays open */
 	struct partition_place place;
 	struct slice slices[SENT];
+	struct rlimit limit;
 	int fds;
 
+	ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
+	ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ DESCRIPTORS, limit.rlim_max }), 0);
 	begin(SEGMENTS, 5);
 	reopen_keeping(1, 0);
 	fds = unit_open_descriptors();
@@ -462,6 +466,7 @@ START_TEST(bug_C3_one_that_is_sent_is_closed_by_the_job_after_others_were_read)
 	ck_assert_int_eq(unit_open_descriptors(), fds + SENT);
 	run_jobs();
 	ck_assert_int_eq(unit_open_descriptors(), fds);
+	ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
 	logkit_end(&kit);
 }
 END_TEST
