@@ -80,7 +80,7 @@ append_records(int count)
 static void
 date_active_file(void)
 {
-	const struct timespec moment = { .tv_sec = appended_ms[partition_log_end(kit.p) - 1] / 1000 };
+	const struct timespec moment = { .tv_sec = appended_ms[MAX(partition_log_end(kit.p) - 1, 0)] / 1000 };
 
 	ck_assert_int_eq(futimens(kit.p->active->fd, (struct timespec[]){ moment, moment }), 0);
 }
