@@ -1,7 +1,8 @@
-/* The readers of a wide topic share METADATA, whose size grows with the topic. */
+/* A subscription to a wide topic costs what its partitions cost. */
 #include <logbroker.h>
 #include <stdio.h>
 
+#include "client/lib/subscription/reader.h"
 #include "tests/kit/admin.h"
 #include "tests/kit/session.h"
 
@@ -100,6 +101,56 @@ START_TEST(ten_times_the_partitions_need_no_more_metadata_requests)
 }
 END_TEST
 
+static int visits;
+
+const struct lb_error *find_trouble(const struct lb_reader *reader) __asm__("__real_lb_reader_trouble");
+const struct lb_error *count_visit(const struct lb_reader *reader) __asm__("__wrap_lb_reader_trouble");
+
+const struct lb_error *
+count_visit(const struct lb_reader *reader)
+{
+	visits++;
+	return find_trouble(reader);
+}
+
+/* Returns the number of waiting partitions. None may be listed twice. */
+static int
+list_waiting(const struct lb_subscription *subscription)
+{
+	bool listed[MANY] = { false };
+	struct lb_error cause;
+	int count = 0;
+
+	visits = 0;
+	for (; lb_subscription_waiting(subscription, (size_t)count, &cause) != LB_OK; count++) {
+		ck_assert(!listed[cause.partition]);
+		listed[cause.partition] = true;
+	}
+	return count;
+}
+
+START_TEST(listing_the_waiting_partitions_visits_each_once)
+{
+	int fd = session_open(&(struct broker_config){ .topics = "few = 20\nmany = 200\n", .in_memory = true });
+	const char *topic = _i == 0 ? "few" : "many";
+	int partitions = _i == 0 ? FEW : MANY;
+	struct lb_subscription *subscription = subscribe(topic, LB_STOP_NEVER);
+	const struct lb_batch *batch;
+
+	ck_assert_int_eq(wire_produce_one(fd, topic, 0, WIRE_WRITTEN, "a", 1, NULL), WIRE_OK);
+	expect_batches(subscription, 1, 1, 0);
+	session_close(fd);
+	while (list_waiting(subscription) < partitions)
+		ck_assert_int_eq(lb_subscription_next(subscription, 10, &batch, NULL), LB_TIMED_OUT);
+	ck_assert_int_eq(visits, partitions);
+	/* Any order gives the same list. */
+	ck_assert_int_ne(lb_subscription_waiting(subscription, 1, NULL), LB_OK);
+	ck_assert_int_eq(lb_subscription_waiting(subscription, (size_t)partitions, NULL), LB_OK);
+	ck_assert_int_ne(lb_subscription_waiting(subscription, (size_t)partitions - 1, NULL), LB_OK);
+	lb_subscription_free(subscription);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -108,5 +159,6 @@ main(void)
 
 	tcase_add_loop_test(tests, ten_times_the_partitions_need_no_more_metadata_requests, 0,
 	    sizeof(readings) / sizeof(readings[0]));
+	tcase_add_loop_test(tests, listing_the_waiting_partitions_visits_each_once, 0, 2);
 	return broker_main(suite);
 }

@@ -71,6 +71,7 @@ update_queues(struct lb_reader *reader)
 	lb_reader_set_queued(reader, LB_QUEUE_UNFINISHED, has_batch || !ended);
 	lb_reader_set_queued(reader, LB_QUEUE_READING, has_batch || (!ended && !reader->cursor.closed));
 	lb_reader_set_queued(reader, LB_QUEUE_TROUBLED, lb_reader_trouble(reader) != NULL);
+	reader->setting->listed = NULL;
 }
 
 /*

@@ -45,6 +45,8 @@ struct lb_reader_setting {
 	int64_t metadata_pause_ns;	/* between two of them */
 	struct alarms alarms;
 	TAILQ_HEAD(lb_reader_list, lb_reader) queues[LB_QUEUES];
+	const struct lb_reader *listed;	/* the last result of lb_subscription_waiting; NULL after a reader has changed */
+	size_t listed_number;		/* its n */
 	int64_t away_ns;	/* all the time that the caller kept the subscription from working */
 	uint64_t arrivals;	/* see lb_subscription_progress */
 	int64_t crowded_ns;	/* when a part of a slow answer last arrived: then the other readers may be starved */

@@ -424,18 +424,29 @@ lb_subscription_expect(struct lb_subscription *subscription, int32_t partition, 
 	return LB_OK;
 }
 
+/* Callers count n up, so the search continues from the last result. */
 enum lb_code
 lb_subscription_waiting(const struct lb_subscription *subscription, size_t n, struct lb_error *error)
 {
+	struct lb_reader_setting *setting;
 	const struct lb_reader *reader;
+	size_t number = 0;
 
 	if (subscription == NULL)
 		return LB_OK;
-	TAILQ_FOREACH(reader, &subscription->setting.queues[LB_QUEUE_TROUBLED], links[LB_QUEUE_TROUBLED]) {
+	setting = subscription->readers[0]->setting;
+	reader = TAILQ_FIRST(&setting->queues[LB_QUEUE_TROUBLED]);
+	if (setting->listed != NULL && n > setting->listed_number) {
+		reader = TAILQ_NEXT(setting->listed, links[LB_QUEUE_TROUBLED]);
+		number = setting->listed_number + 1;
+	}
+	for (; reader != NULL; reader = TAILQ_NEXT(reader, links[LB_QUEUE_TROUBLED])) {
 		const struct lb_error *trouble = lb_reader_trouble(reader);
 
-		if (trouble == NULL || n-- > 0)
+		if (trouble == NULL || number++ < n)
 			continue;
+		setting->listed = reader;
+		setting->listed_number = n;
 		if (error != NULL)
 			*error = *trouble;
 		return (enum lb_code)trouble->code;
