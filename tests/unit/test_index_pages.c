@@ -207,6 +207,24 @@ START_TEST(a_damaged_page_gives_no_wrong_position)
 }
 END_TEST
 
+START_TEST(a_torn_chunk_leaves_no_marks_in_the_pages)
+{
+	struct index_pages pages = { 0 };
+	struct index_file valid;
+	size_t marks = 0;
+
+	append_chunks(RECORDS, 40);
+	valid = kit.p->stored;
+	append_chunks(40, 40);
+	flip_index(kit.p->stored.bytes - 1);
+	index_file_follow(kit.p->dir_fd, kit.p->active, &(struct index_file){ 0 }, &valid, &pages);
+	for (size_t i = 0; i < pages.count; i++)
+		marks += pages.items[i].count;
+	ck_assert_uint_eq(marks, valid.marks);
+	free(pages.items);
+}
+END_TEST
+
 START_TEST(a_removed_index_is_written_anew_with_all_marks)
 {
 	append_chunks(RECORDS, 40);
@@ -322,6 +340,18 @@ limit_descriptors(rlim_t count)
 	ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
 }
 
+START_TEST(a_closed_segment_closes_its_index)
+{
+	int before = logkit_open_descriptors();
+
+	append_chunks(RECORDS, RECORDS);
+	expect_found(0);
+	ck_assert(kit.p->active->source.is_open);
+	logkit_reopen(&kit);
+	ck_assert_int_eq(logkit_open_descriptors(), before);
+}
+END_TEST
+
 START_TEST(an_index_takes_no_scarce_descriptor)
 {
 	int before;
@@ -369,6 +399,25 @@ START_TEST(a_worker_keeps_a_segment_for_each_partition_and_few_more)
 	ck_assert_uint_eq(second.p->loaded_count, 1 + (_i == 0 ? LOADED_EXTRA_MAX : 256 / 8));
 	logkit_end(&first);
 	logkit_end(&second);
+	limit_descriptors(1024);
+}
+END_TEST
+
+START_TEST(a_segment_that_is_being_sent_stays_open)
+{
+	struct partition_place place;
+	struct slice slice;
+	struct logkit log;
+
+	limit_descriptors(256);
+	make_segments(&log, 100);
+	ck_assert_int_eq(logkit_find(&log, 0, &place), PARTITION_FOUND);
+	partition_slice(&place, RECORD_BYTES, &slice);
+	count_loads(&log, 100);
+	ck_assert_ptr_null(log.p->sealed[1].segment);
+	ck_assert_ptr_eq(log.p->sealed[0].segment, slice.segment);
+	slice_release(&slice);
+	logkit_end(&log);
 	limit_descriptors(1024);
 }
 END_TEST
@@ -436,14 +485,17 @@ main(void)
 	tcase_add_test(tests, fetches_in_sequence_read_a_page_seldom);
 	tcase_add_loop_test(tests, a_damaged_length_costs_only_the_records_up_to_the_next_mark, 0, 8);
 	tcase_add_test(tests, a_damaged_page_gives_no_wrong_position);
+	tcase_add_test(tests, a_torn_chunk_leaves_no_marks_in_the_pages);
 	tcase_add_test(tests, a_removed_index_is_written_anew_with_all_marks);
 	tcase_add_test(tests, an_index_that_cannot_be_written_stays_small_and_catches_up);
 	tcase_add_loop_test(tests, a_segment_without_an_index_gets_pages, 0, 4);
 	tcase_add_test(tests, an_append_in_flight_keeps_its_marks);
 	tcase_add_test(tests, unstored_time_marks_call_for_a_flush);
 	tcase_add_test(tests, a_reader_resumes_at_any_part_of_the_file);
+	tcase_add_test(tests, a_closed_segment_closes_its_index);
 	tcase_add_test(tests, an_index_takes_no_scarce_descriptor);
 	tcase_add_loop_test(tests, a_worker_keeps_a_segment_for_each_partition_and_few_more, 0, 2);
+	tcase_add_test(tests, a_segment_that_is_being_sent_stays_open);
 	tcase_add_test(tests, idle_segments_do_not_take_the_descriptors_of_readers);
 	tcase_add_test(tests, a_crowd_of_readers_does_not_load_for_each_fetch);
 	tcase_add_test(tests, a_replaced_log_leaves_the_list_before_a_job_closes_it);
