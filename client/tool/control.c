@@ -236,6 +236,8 @@ control_ask(const struct options *options, const char *method, const char *path,
 	if (!checked && options->control_default && options->address_inherited)
 		result = check_broker(options, answer);
 	checked = true;
+	if (result != TOOL_DONE)
+		control_free(answer);
 	return result == TOOL_DONE ? exchange(options, method, path, json, answer) : result;
 }
 
