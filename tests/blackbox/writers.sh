@@ -8,8 +8,15 @@ set -u
 # shellcheck source=tests/kit/skip.sh
 . "$(dirname "$0")/../kit/skip.sh"
 
+# Only for our programs: other programs cannot load a library that was built with a sanitizer.
 preload() {
-	export LD_PRELOAD=$build/tests/faults/$1.so ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0
+	local bin program
+	bin=$(mktemp -d -p "$scratch")
+	for program in logsupervisor logbroker; do
+		printf '#!/bin/bash\nLD_PRELOAD=%q exec %q "$@"\n' "$build/tests/faults/$1.so" "$build/$program" >"$bin/$program"
+		chmod +x "$bin/$program"
+	done
+	export PATH=$bin:$PATH ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0
 }
 
 # exits_with STATUS COMMAND...

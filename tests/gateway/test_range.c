@@ -296,7 +296,8 @@ START_TEST(a_later_error_cuts_the_answer)
 	if (_i == GATEWAY_STOPS)
 		ck_assert(broker_wait(is_stopping, NULL, WIRE_DEADLINE_MS));
 	expect_cut(&range);
-	kill(alone.pid, SIGTERM);
+	if (_i != GATEWAY_STOPS)
+		kill(alone.pid, SIGTERM);
 	run_end(&alone);
 	ck_assert_int_eq(alone.code, 0);
 	expect_text(alone.err, format_text("was cut off by %s", logged[_i]));

@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
@@ -29,12 +30,32 @@ list_targets(pid_t pid, char *list, size_t size)
 	closedir(directory);
 }
 
+/* An open segment keeps one descriptor of its index once a page was read, so that one is not counted. */
+static int
+count_kept_indexes(const char *list)
+{
+	int count = 0;
+
+	for (const char *end = list; (end = strstr(end, ".index\n")) != NULL; end++) {
+		const char *path = end;
+		char segment[BROKER_PATH_BYTES + 8], index[BROKER_PATH_BYTES + 8];
+
+		while (path > list && path[-1] != ' ')
+			path--;
+		snprintf(segment, sizeof(segment), "%.*s.log\n", (int)(end - path), path);
+		snprintf(index, sizeof(index), "%.*s.index\n", (int)(end - path), path);
+		count += strstr(list, segment) != NULL && strstr(end, index) == NULL;
+	}
+	return count;
+}
+
 struct descriptors
 descriptors_take(pid_t pid)
 {
 	struct descriptors taken = { .count = broker_fd_count(pid) };
 
 	list_targets(pid, taken.list, sizeof(taken.list));
+	taken.count -= count_kept_indexes(taken.list);
 	return taken;
 }
 
@@ -53,7 +74,7 @@ await_count(pid_t pid, int least, int most)
 {
 	int64_t until_ms = wire_now_ms() + WIRE_DEADLINE_MS;
 
-	for (int count; (count = broker_fd_count(pid)) < least || count > most; usleep(2000))
+	for (int count; (count = descriptors_take(pid).count) < least || count > most; usleep(2000))
 		if (wire_now_ms() > until_ms)
 			return false;
 	return true;
@@ -74,5 +95,5 @@ descriptors_await_at_most(pid_t pid, const struct descriptors *baseline, int ext
 bool
 descriptors_are_unchanged(const struct descriptors *baseline)
 {
-	return broker_fd_count(getpid()) == baseline->count || descriptors_report(getpid(), baseline);
+	return descriptors_take(getpid()).count == baseline->count || descriptors_report(getpid(), baseline);
 }

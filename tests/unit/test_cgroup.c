@@ -23,9 +23,11 @@ static char directory[] = "/tmp/test_cgroup.XXXXXX";
 
 static int machine_processors;
 
-/* Replaces the C library's function. */
+/* Replaces the C library's function, but not for the sanitizers, which call it before they are ready. */
+int wrapped_affinity(pid_t pid, size_t size, cpu_set_t *set) __asm__("__wrap_sched_getaffinity");
+
 int
-sched_getaffinity(pid_t pid, size_t size, cpu_set_t *set)
+wrapped_affinity(pid_t pid, size_t size, cpu_set_t *set)
 {
 	(void)pid;
 	CPU_ZERO_S(size, set);

@@ -389,7 +389,7 @@ bring(int64_t position, int64_t bytes)
 static int
 pretend_mincore(void *address, size_t size, unsigned char *pages)
 {
-	size_t first = (size_t)((uint8_t *)address - segment->residency.map) / PAGE;
+	size_t first = (size_t)(segment->residency.map_position + ((uint8_t *)address - segment->residency.map)) / PAGE;
 
 	for (size_t i = 0; i * PAGE < size; i++)
 		pages[i] = in_memory[first + i];
