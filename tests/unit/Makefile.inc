@@ -12,7 +12,6 @@ suites += \
 	%D%/test_opening %D%/test_output %D%/test_produce %D%/test_record %D%/test_topics %D%/test_lib_caller \
 	%D%/test_lib_address %D%/test_lib_progress %D%/test_roster \
 	%D%/test_units %D%/test_input_forms %D%/test_unwritten %D%/test_steps
-%C%_test_cgroup_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=sched_getaffinity
 %C%_test_lib_caller_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_progress_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_connecting_LDFLAGS = $(libclock_ldflags)

@@ -21,16 +21,17 @@
 
 static char directory[] = "/tmp/test_cgroup.XXXXXX";
 
-static int machine_processors;
+static int machine_processors = 2;
 
-/* Replaces the C library's function, but not for the sanitizers, which call it before they are ready. */
-int wrapped_affinity(pid_t pid, size_t size, cpu_set_t *set) __asm__("__wrap_sched_getaffinity");
-
-int
-wrapped_affinity(pid_t pid, size_t size, cpu_set_t *set)
+/* Replaces the C library's function. The sanitizers call it before they are ready, so it must not use them or memset. */
+__attribute__((no_sanitize("address", "undefined"))) int
+sched_getaffinity(pid_t pid, size_t size, cpu_set_t *set)
 {
+	volatile unsigned char *bytes = (unsigned char *)set;
+
 	(void)pid;
-	CPU_ZERO_S(size, set);
+	for (size_t i = 0; i < size; i++)
+		bytes[i] = 0;
 	for (int i = 0; i < machine_processors; i++)
 		CPU_SET_S(i, size, set);
 	return 0;

@@ -60,9 +60,12 @@ destination_find_conflict(const struct folder *backup, const struct catalog *cat
 		return NULL;
 	if (file_close(fd, lockfile_is_held(fd)) == 1)
 		return "a broker uses this directory through a link or mount";
-	for (const struct catalog_dir *dir = catalog->dirs; ignores_case && dir < catalog->dirs + catalog->count; dir++)
+	for (size_t i = 0; ignores_case && i < (size_t)catalog->count; i++) {
+		const struct catalog_dir *dir = &catalog->dirs[i];
+
 		if (dir->count > 0 && strcasecmp(dir->name, name) == 0 && strcmp(dir->name, name) != 0)
 			return "this disk ignores case, and a topic with another spelling has the directory";
+	}
 	return NULL;
 }
 
