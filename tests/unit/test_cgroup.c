@@ -214,7 +214,7 @@ START_TEST(defaults_follow_the_machine)
 END_TEST
 
 /* Replaces the C library's function, because a process cannot raise its hard limit again. */
-int
+__attribute__((no_sanitize("address", "undefined"))) int
 getrlimit(__rlimit_resource_t resource, struct rlimit *limit)
 {
 	*limit = (struct rlimit){ 1024, 1024 };
