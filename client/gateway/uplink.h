@@ -25,8 +25,8 @@ struct uplink {
 	int32_t number;		/* of the group or partition */
 	char topic[LB_TOPIC_NAME_MAX + 1];
 	LIST_ENTRY(uplink) entry;
-	int lane;		/* among the links of this use and group */
 	struct uplink *next_lane;
+	int lane;		/* among the links of this use and group */
 	int32_t partition;	/* as given to uplink_choose */
 	struct lb_connection *connection;
 	struct event *turn, *watch;
@@ -41,10 +41,10 @@ struct uplink {
 	int64_t progress_ns;	/* set it at each answer */
 	TAILQ_HEAD(, exchange) waiting;
 	TAILQ_HEAD(, cursor) followers;
-	bool confirmed;		/* false for each new connection */
-	bool asking;
 	size_t unanswered_bytes;
 	int probes;		/* unanswered */
+	bool confirmed;		/* false for each new connection */
+	bool asking;
 	bool admitting;		/* the reads in `waiting` are getting their turn */
 	int64_t offset;
 };
