@@ -12,6 +12,7 @@ version_supported(int16_t api_key, int16_t api_version)
 {
 	switch (api_key) {
 	case CODEC_FIND:
+	case CODEC_TIMES:
 		return api_version == 1;
 	case CODEC_PRODUCE:
 	case CODEC_FETCH:
@@ -104,6 +105,18 @@ parse_find(struct bytes_reader *r, struct codec_request *request)
 }
 
 static void
+parse_times(struct bytes_reader *r, struct codec_request *request)
+{
+	take_topic_and_partition(r, request);
+	request->fetch_offset = bytes_take_i64(r);
+	request->max_marks = bytes_take_i32(r);
+	if (request->fetch_offset < 0 || request->max_marks < 1)
+		r->bad = true;
+	if (request->max_marks > CODEC_MARKS_MAX)
+		request->max_marks = CODEC_MARKS_MAX;
+}
+
+static void
 parse_metadata(struct bytes_reader *r, struct codec_request *request)
 {
 	request->topic_count = bytes_take_i32(r);
@@ -154,6 +167,8 @@ codec_parse_fields(const uint8_t *frame, size_t bytes, struct codec_request *req
 		parse_fetch(&r, request);
 	} else if (request->api_key == CODEC_FIND) {
 		parse_find(&r, request);
+	} else if (request->api_key == CODEC_TIMES) {
+		parse_times(&r, request);
 	} else {
 		parse_metadata(&r, request);
 	}
@@ -250,6 +265,20 @@ codec_put_fetch_answer(uint8_t *to, int32_t correlation_id, int64_t high_waterma
 	to = put_head(to, 12 + (size_t)payload_bytes, correlation_id, CODEC_NONE);
 	to = bytes_put_i64(to, high_watermark);
 	return bytes_put_i32(to, payload_bytes);
+}
+
+uint8_t *
+codec_put_times_answer(uint8_t *to, int32_t correlation_id, int64_t now_ms, int64_t end_offset, int32_t mark_count)
+{
+	to = put_head(to, 20 + (size_t)mark_count * CODEC_MARK_BYTES, correlation_id, CODEC_NONE);
+	to = bytes_put_i64(bytes_put_i64(to, now_ms), end_offset);
+	return bytes_put_i32(to, mark_count);
+}
+
+uint8_t *
+codec_put_mark(uint8_t *to, int64_t offset, int64_t time_ms)
+{
+	return bytes_put_i64(bytes_put_i64(to, offset), time_ms);
 }
 
 uint8_t *

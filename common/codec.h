@@ -22,6 +22,9 @@
  *   FIND v1      u16 nameLength | name | int32 partition | int64 timeMillis
  *   answer       int64 lower | int64 upper
  *
+ *   TIMES v1     u16 nameLength | name | int32 partition | int64 offset | int32 maxMarks
+ *   answer       int64 nowMillis | int64 endOffset | int32 markCount | markCount x ( int64 offset | int64 timeMillis )
+ *
  *   closing      int32 length = 6 | int32 correlationId of the last request executed | int16 reason, negative
  *
  * An answer with an error code other than 0 ends behind it. "Frame" below is what stands behind the length word.
@@ -56,6 +59,7 @@ enum codec_api {
 	CODEC_FETCH = 2,
 	CODEC_METADATA = 3,
 	CODEC_FIND = 4,
+	CODEC_TIMES = 5,
 };
 
 enum codec_error {
@@ -101,6 +105,9 @@ enum {
 	CODEC_CLOSING_GRACE_MS = 200,		/* how long a stopping broker waits for a silent client to close */
 	CODEC_PRODUCE_ANSWER_BYTES = 4 + 6 + 16,
 	CODEC_FIND_ANSWER_BYTES = 4 + 6 + 16,
+	CODEC_TIMES_ANSWER_HEADER_BYTES = 4 + 6 + 20,
+	CODEC_MARK_BYTES = 16,
+	CODEC_MARKS_MAX = 16384,		/* in one TIMES answer */
 	CODEC_FETCH_ANSWER_HEADER_BYTES = 4 + 6 + 12,
 	CODEC_FETCH_REQUEST_MAX_BYTES = CODEC_ROUTE_MAX_BYTES + 8 + 4 + 4 + 4,
 	CODEC_ANSWER_MAX_BYTES = 8 * 1024 * 1024,	/* the largest `length` that every client accepts */
@@ -119,8 +126,8 @@ struct codec_request {
 	int32_t correlation_id;	/* 0 when the header is not whole */
 	bool silent;		/* PRODUCE with ack NONE: no answer ever, a refusal neither */
 
-	struct codec_name topic;	/* PRODUCE, FETCH, FIND */
-	int32_t partition;		/* PRODUCE, FETCH, FIND */
+	struct codec_name topic;	/* all but METADATA */
+	int32_t partition;		/* all but METADATA */
 
 	bool conditional;		/* PRODUCE v2 */
 	int64_t expected_offset;	/* PRODUCE v2: the offset that the first record must get */
@@ -130,12 +137,13 @@ struct codec_request {
 	const uint8_t *records;		/* PRODUCE: record_count x ( int32 payloadSize | payload ) */
 	size_t records_bytes;		/* PRODUCE */
 
-	int64_t fetch_offset;		/* FETCH */
+	int64_t fetch_offset;		/* FETCH, TIMES */
 	int32_t max_bytes;		/* FETCH */
 	int32_t max_wait_ms;		/* FETCH v2, else 0 */
 	int32_t min_bytes;		/* FETCH v2, else 0 */
 
 	int64_t time_ms;		/* FIND: since 1970, not negative */
+	int32_t max_marks;		/* TIMES: already cut to CODEC_MARKS_MAX */
 
 	int32_t topic_count;		/* METADATA: 0 = all */
 	const uint8_t *names;		/* METADATA: what codec_next_name reads next */
@@ -186,6 +194,9 @@ uint8_t *codec_put_find_answer(uint8_t *to, int32_t correlation_id, int64_t lowe
 uint8_t *codec_put_closing(uint8_t *to, int32_t last_executed, enum codec_closing reason);
 /* The payload of `payload_bytes` follows by other means. */
 uint8_t *codec_put_fetch_answer(uint8_t *to, int32_t correlation_id, int64_t high_watermark, int32_t payload_bytes);
+/* The caller adds `mark_count` marks with codec_put_mark. */
+uint8_t *codec_put_times_answer(uint8_t *to, int32_t correlation_id, int64_t now_ms, int64_t end_offset, int32_t mark_count);
+uint8_t *codec_put_mark(uint8_t *to, int64_t offset, int64_t time_ms);
 
 /*
  * The FETCH v2 request that this is (topic, partition, correlation id, fetch_offset, max_bytes, max_wait_ms, min_bytes), as

@@ -496,7 +496,7 @@ START_TEST(keys_and_versions)
 {
 	for (int key = -1; key <= 20; key++)
 		for (int version = -1; version <= 4; version++) {
-			bool known = key >= 1 && key <= 4 && version >= 1 && version <= (key == CODEC_FIND ? 1 : key == CODEC_METADATA ? 3 : 2);
+			bool known = key >= 1 && key <= 5 && version >= 1 && version <= (key >= CODEC_FIND ? 1 : key == CODEC_METADATA ? 3 : 2);
 			struct codec_request request;
 
 			/* A body that is corrupt for all of them: the version is looked at first. */
