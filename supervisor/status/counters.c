@@ -92,7 +92,7 @@ const struct counter counters_partition[] = {
 	{ 0 },
 };
 
-const char *const counters_api_names[BOARD_API_COUNT] = { "produce", "fetch", "metadata", "find", "other" };
+const char *const counters_api_names[BOARD_API_COUNT] = { "produce", "fetch", "metadata", "find", "times", "other" };
 
 static int64_t
 read_board(const void *base, size_t offset)

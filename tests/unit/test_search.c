@@ -180,7 +180,7 @@ check_search(int64_t time_ms, int64_t excess_ms)
 	struct search *search = search_begin(kit.p, time_ms);
 
 	search_run(search);
-	ck_assert_int_eq(search_finish(search, &found), 0);
+	ck_assert_int_eq(search_finish(search, &found, NULL), 0);
 	ck_assert_msg(most.lower <= found.lower && found.lower <= least.lower && least.upper <= found.upper &&
 	    found.upper <= most.upper, "found %" PRId64 " to %" PRId64 ", exact is %" PRId64 " to %" PRId64, found.lower,
 	    found.upper, least.lower, least.upper);
@@ -276,7 +276,7 @@ START_TEST(a_search_without_descriptors_fails)
 	search = search_begin(kit.p, wall_ms);
 	ck_assert(!logkit_fault_hit());
 	search_run(search);
-	ck_assert_int_eq(search_finish(search, &(struct search_bounds){ 0 }), EMFILE);
+	ck_assert_int_eq(search_finish(search, &(struct search_bounds){ 0 }, NULL), EMFILE);
 	logkit_clear_fault();
 	close_log();
 }

@@ -39,7 +39,8 @@ struct client {
 	TAILQ_ENTRY(client) ready, later;
 	bool is_ready;
 	struct client_list *put_off_in;	/* or NULL */
-	int64_t awaited;		/* in a lane's queue: the offset of its FETCH, or the time of its FIND */
+	int64_t awaited;		/* in a lane's queue: the offset of its FETCH or TIMES, or the time of its FIND */
+	int32_t awaited_marks;		/* the limit of that TIMES; 0 for a FIND */
 	bool ending;			/* it will send no more, so its FETCH must not wait */
 	bool gone;			/* it takes no more answers */
 	bool dead;			/* closed in this turn */
@@ -51,8 +52,8 @@ struct client {
 	struct hold hold;
 	struct gather_producer gather;
 	int64_t held_until_ns;		/* its next frame is a FETCH that another worker held, with this deadline; or 0 */
-	uint64_t search_number;		/* its next frame is a FIND that has started this search of its lane; or 0 */
-	int64_t search_since_ns;	/* when that FIND arrived; or 0 */
+	uint64_t search_number;		/* its next frame is a FIND or TIMES that has started this search of its lane; or 0 */
+	int64_t search_since_ns;	/* when that request arrived; or 0 */
 	struct access_peer peer;	/* zeroed unless the worker has access rules */
 	struct roster_ticket ticket;
 };

@@ -47,6 +47,8 @@ api_of(const struct codec_request *request)
 		return BOARD_METADATA;
 	case CODEC_FIND:
 		return BOARD_FIND;
+	case CODEC_TIMES:
+		return BOARD_TIMES;
 	default:
 		return BOARD_OTHER;
 	}
@@ -126,7 +128,7 @@ execute_on_partition(struct worker *worker, struct client *client, struct codec_
 	if (!access_allows(writes ? &topic->log.allow_write : &topic->log.allow_read, &client->peer))
 		return refuse(worker, client, request, client_deny(client, topic, writes ? "allow_write" : "allow_read"));
 	lane = &worker->lanes[topics_slot(&worker->topics, topic, request->partition)];
-	if (request->api_key == CODEC_FIND)
+	if (request->api_key == CODEC_FIND || request->api_key == CODEC_TIMES)
 		return execute_find(client, lane, request);
 	return writes ? execute_produce(client, lane, request) : execute_fetch(client, lane, request);
 }

@@ -12,7 +12,7 @@ run_search(struct job *job)
 	search_run(LANE_OF(job, find.job)->find.search);
 }
 
-static int start_search(struct client *client, struct lane *lane, int64_t time_ms);
+static int start_search(struct client *client, struct lane *lane);
 
 /* Resumes the client that has its result, and starts the search of the next one. */
 static void
@@ -23,11 +23,12 @@ finish_search(struct job *job)
 	bool may_search = lane->log != NULL && lane->worker->state == WORKER_SERVING;
 	struct client *client;
 
-	find->error = search_finish(find->search, &find->bounds);
+	times_free(&find->marks);
+	find->error = search_finish(find->search, &find->bounds, &find->marks);
 	find->search = NULL;
 	find->finished++;
 	while ((client = TAILQ_FIRST(&find->queue)) != NULL) {
-		if (may_search && client->search_number != find->finished && start_search(client, lane, client->awaited) == 0)
+		if (may_search && client->search_number != find->finished && start_search(client, lane) == 0)
 			return;
 		client_resume(client);
 	}
@@ -35,13 +36,16 @@ finish_search(struct job *job)
 
 /* Starts the client's search unless one is running. Returns 0 or an errno. */
 static int
-start_search(struct client *client, struct lane *lane, int64_t time_ms)
+start_search(struct client *client, struct lane *lane)
 {
 	struct find *find = &lane->find;
 
 	if (find->search != NULL)
 		return 0;
-	find->search = search_begin(lane->log, time_ms);
+	if (client->awaited_marks > 0)
+		find->search = search_begin_listing(lane->log, client->awaited, (size_t)client->awaited_marks, &find->cache);
+	else
+		find->search = search_begin(lane->log, client->awaited);
 	if (find->search == NULL)
 		return errno;
 	client->search_number = find->finished + 1;
@@ -70,19 +74,54 @@ put_bounds(struct client *client, const struct lane *lane, int32_t correlation_i
 	output_put(&client->output, CODEC_FIND_ANSWER_BYTES);
 }
 
+static void
+put_marks(struct client *client, struct find *find, int32_t correlation_id)
+{
+	size_t bytes = CODEC_TIMES_ANSWER_HEADER_BYTES + find->marks.count * CODEC_MARK_BYTES;
+	uint8_t *to = output_reserve(&client->output, bytes);
+	int64_t now_ms = MAX(clock_wall_ms(), 0);
+
+	if (to == NULL) {
+		client_abort(client);
+		return;
+	}
+	to = codec_put_times_answer(to, correlation_id, now_ms, find->bounds.upper, (int32_t)find->marks.count);
+	/* This limits the bound of an undated mark to the present, and changes no other. */
+	for (size_t i = 0; i < find->marks.count; i++)
+		to = codec_put_mark(to, find->marks.marks[i].offset, MAX(find->marks.marks[i].ms, ~now_ms));
+	output_put(&client->output, bytes);
+	times_free(&find->marks);
+}
+
+/* A listing is repeated if records that it covers have left the log meanwhile. */
+static bool
+has_result(const struct client *client, const struct lane *lane)
+{
+	const struct search_bounds *bounds = &lane->find.bounds;
+
+	if (client->search_number == 0 || client->search_number != lane->find.finished)
+		return false;
+	return client->awaited_marks == 0 ||
+	    (clamp_offset(lane->log, bounds->lower) == bounds->lower && clamp_offset(lane->log, bounds->upper) == bounds->upper);
+}
+
 bool
 find_execute(struct client *client, struct lane *lane, const struct codec_request *request)
 {
-	bool searched = client->search_number != 0 && client->search_number == lane->find.finished;
+	enum board_api api = request->api_key == CODEC_TIMES ? BOARD_TIMES : BOARD_FIND;
 	enum codec_error code = CODEC_STORAGE_FAILURE;
 
 	if (client->search_since_ns == 0)
 		client->search_since_ns = lane->worker->now_ns;
-	if (lane->log != NULL) {
-		int error = searched ? lane->find.error : start_search(client, lane, request->time_ms);
+	client->awaited = api == BOARD_TIMES ? request->fetch_offset : request->time_ms;
+	client->awaited_marks = request->max_marks;
+	if (lane->log != NULL && api == BOARD_TIMES && request->fetch_offset > partition_visible_end(lane->log)) {
+		code = CODEC_OFFSET_OUT_OF_RANGE;
+	} else if (lane->log != NULL) {
+		bool searched = has_result(client, lane);
+		int error = searched ? lane->find.error : start_search(client, lane);
 
 		if (error == 0 && !searched) {
-			client->awaited = request->time_ms;
 			client_put_off(client, &lane->find.queue);
 			return false;
 		}
@@ -91,12 +130,14 @@ find_execute(struct client *client, struct lane *lane, const struct codec_reques
 		else
 			code = CODEC_NONE;
 	}
-	if (code == CODEC_NONE)
+	if (code == CODEC_NONE && api == BOARD_TIMES)
+		put_marks(client, &lane->find, request->correlation_id);
+	else if (code == CODEC_NONE)
 		put_bounds(client, lane, request->correlation_id);
 	else
 		client_put_error(client, request->correlation_id, code);
-	board_add(&lane->worker->counters->requests[BOARD_FIND][code], 1);
-	board_observe(&lane->worker->counters->request_duration[BOARD_FIND], clock_now_ns() - client->search_since_ns);
+	board_add(&lane->worker->counters->requests[api][code], 1);
+	board_observe(&lane->worker->counters->request_duration[api], clock_now_ns() - client->search_since_ns);
 	client->search_number = 0;
 	client->search_since_ns = 0;
 	return true;

@@ -1,4 +1,7 @@
-/* FIND: the offsets that enclose a time. Each request runs its own search on a thread, one per partition at a time. */
+/*
+ * FIND, the offsets that enclose a time, and TIMES, the times from an offset on. Each request runs its own search on a thread,
+ * one per partition at a time.
+ */
 #ifndef WORKER_FIND_H
 #define WORKER_FIND_H
 
@@ -16,7 +19,9 @@ struct find {
 	struct search *search;		/* NULL: none is running */
 	uint64_t finished;		/* number of searches; the result is that of the last one */
 	struct search_bounds bounds;
+	struct times marks;
 	int error;
+	struct search_cache cache;
 };
 
 /* Nothing is owed on the connection. Returns false if the frame must be executed again when the client is resumed. */
