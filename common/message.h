@@ -37,7 +37,7 @@
 #include "common/topics.h"
 
 enum {
-	MESSAGE_VERSION = 7,
+	MESSAGE_VERSION = 8,
 	MESSAGE_CHANNEL_FD = 3,
 	MESSAGE_BOARD_FD = 4,
 	MESSAGE_LOCK_FD = 5,
@@ -45,7 +45,8 @@ enum {
 	MESSAGE_ROSTER_FD = 7,
 	MESSAGE_INLINE_MAX_BYTES = 16 * 1024,
 	MESSAGE_PATH_BYTES = 4096,
-	MESSAGE_ENDS_MAX = 900,		/* in one message, of at most 64 KiB */
+	MESSAGE_ENDS_MAX = 100,		/* in one message, of at most 64 KiB */
+	MESSAGE_MARKS_MAX = 32,		/* of one partition; the worker has stored the earlier ones before its release */
 };
 
 enum message_type {
@@ -123,12 +124,13 @@ struct message_ends {
  */
 struct message_end {
 	int32_t slot;			/* on the group's board */
-	int32_t reserved;		/* 0 */
+	int32_t mark_count;
 	int64_t base;			/* of the active segment */
 	int64_t end;			/* offset behind the last record */
 	int64_t position;		/* where that is in the active segment */
 	int64_t file_bytes;		/* size of the active file */
 	int64_t modified_ns;		/* its modification, ns since 1970 */
+	struct { int64_t offset, ms; } marks[MESSAGE_MARKS_MAX];	/* the last time marks, which the index may lack */
 };
 
 /* supervisor -> worker: open the logs. Nothing follows, no descriptor. */

@@ -200,7 +200,7 @@ take_ends(struct worker *worker, const struct channel_message *message)
 		broken(message->type);
 	for (int32_t i = 0; i < head.count; i++) {
 		memcpy(&end, (const char *)message->payload + sizeof(head) + (size_t)i * sizeof(end), sizeof(end));
-		if (end.slot < 0 || end.slot >= slots)
+		if (end.slot < 0 || end.slot >= slots || end.mark_count < 0 || end.mark_count > MESSAGE_MARKS_MAX)
 			broken(message->type);
 		worker->handed[end.slot] = end;
 	}

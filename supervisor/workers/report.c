@@ -56,6 +56,11 @@ read_plain(const struct channel_message *message, const char *wrong, struct repo
 static bool
 end_valid(const struct message_end *end, int32_t slots)
 {
+	if (end->mark_count < 0 || end->mark_count > MESSAGE_MARKS_MAX)
+		return false;
+	for (int32_t i = 0; i < end->mark_count; i++)
+		if (end->marks[i].offset >= end->end || (i > 0 && end->marks[i].offset <= end->marks[i - 1].offset))
+			return false;
 	return end->slot >= 0 && end->slot < slots && end->base >= 0 && end->base <= end->end && end->position >= 0 &&
 	    end->position <= end->file_bytes;
 }

@@ -16,7 +16,7 @@
 
 enum { GROUPS = 3, SLOTS = 5 };
 
-_Static_assert(MESSAGE_VERSION == 7 && BOARD_VERSION == 8, "update bytes 6 and 10 of the seeds serve and release, then this line");
+_Static_assert(MESSAGE_VERSION == 8 && BOARD_VERSION == 8, "update bytes 6 and 10 of the seeds serve and release, then this line");
 _Static_assert(sizeof(struct message_connection) == 64, "resize CONNECTION in the seeds of report and inbox, then this line");
 
 static mode_t

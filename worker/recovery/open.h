@@ -3,6 +3,7 @@
 #define WORKER_OPEN_H
 
 #include "worker/storage/partition.h"
+#include "worker/storage/times.h"
 
 struct journal_set;
 
@@ -46,6 +47,7 @@ struct partition_known {
 	 * does not end there although the file is still so, it stays closed. */
 	bool released;
 	int64_t durable_end;		/* as published, like published_end; counts with released alone */
+	struct times marks;		/* with released: the last time marks of that process; borrowed */
 	const struct journal_set *journals;	/* to replay first; NULL = none */
 };
 

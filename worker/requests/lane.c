@@ -103,6 +103,16 @@ lane_leave_all(struct worker *worker)
 		replay_sweep(worker->data_fd, &worker->inherited, true);
 }
 
+/* An index takes marks only with a flush, which would lengthen the pause. So the successor stores them. */
+static void
+hand_over_marks(struct message_end *end, const struct times *times)
+{
+	for (size_t i = times->count > MESSAGE_MARKS_MAX ? times->count - MESSAGE_MARKS_MAX : 0; i < times->count; i++) {
+		end->marks[end->mark_count].offset = times->marks[i].offset;
+		end->marks[end->mark_count++].ms = times->marks[i].ms;
+	}
+}
+
 int32_t
 lane_release_all(struct worker *worker, struct message_end *ends)
 {
@@ -114,8 +124,9 @@ lane_release_all(struct worker *worker, struct message_end *ends)
 
 		if (lane->log == NULL || partition_release(lane->log, &state) != 0)
 			continue;
-		ends[count++] = (struct message_end){ .slot = i, .base = state.base, .end = state.end, .position = state.position,
+		ends[count] = (struct message_end){ .slot = i, .base = state.base, .end = state.end, .position = state.position,
 			.file_bytes = state.file_bytes, .modified_ns = state.modified_ns };
+		hand_over_marks(&ends[count++], partition_unstored_marks(lane->log));
 	}
 	return count;
 }

@@ -22,6 +22,7 @@ struct opening {
 	int data_fd;
 	struct partition_known known;
 	struct stop_state released;	/* with known.released */
+	struct time_mark marks[MESSAGE_MARKS_MAX];	/* of known.marks */
 	struct partition_opened opened;
 	bool was_forcing, taken;
 	const char *own_journal;	/* the name of this worker's journal, if the log needs it */
@@ -375,6 +376,9 @@ know_released(struct opening *o)
 		.file_bytes = end->file_bytes, .modified_ns = end->modified_ns };
 	o->known.stopped = &o->released;
 	o->known.released = true;
+	for (int32_t i = 0; i < end->mark_count; i++)
+		o->marks[i] = (struct time_mark){ end->marks[i].offset, end->marks[i].ms };
+	o->known.marks = (struct times){ .marks = o->marks, .count = (size_t)end->mark_count };
 }
 
 static void
