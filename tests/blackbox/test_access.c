@@ -102,6 +102,8 @@ try_each_request(int fd, const struct topic_row *topic, int32_t partition)
 	wire_put_i64(&request, 0);
 	wire_end(&request, 0);
 	expect_answer(fd, &request, topic->read);
+	wire_put_times(&request, 6, topic->name, partition, 0, 1);
+	expect_answer(fd, &request, topic->read);
 	for (int version = 1; version <= 3; version++) {
 		wire_put_metadata(&request, 5, version, topic->name);
 		expect_answer(fd, &request, topic->describe);

@@ -1,6 +1,8 @@
 /* FIND, and reading by time with the library and the tool. The broker's clock is faked. */
 #include <logbroker.h>
+#include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -153,6 +155,105 @@ START_TEST(concurrent_requests_get_their_own_answers_across_a_replacement)
 }
 END_TEST
 
+/* Returns the error code. Without an error, checks that the answer has the marks of the records from `offset` to before `end`. */
+static int
+check_marks(int fd, int32_t partition, int64_t offset, int32_t max_marks, int64_t end)
+{
+	struct wire_bytes request = { 0 };
+	struct wire_answer answer;
+	int code;
+
+	wire_put_times(&request, 7, "t", partition, offset, max_marks);
+	code = wire_ask(fd, &request, &answer);
+	wire_bytes_free(&request);
+	if (code != WIRE_OK)
+		return code;
+	ck_assert_uint_eq(answer.body_length, 20 + 16 * (size_t)(end - offset));
+	ck_assert(wire_get_i64(answer.body + 8) == end && wire_get_i32(answer.body + 16) == end - offset);
+	for (const uint8_t *mark = answer.body + 20; offset < end; offset++, mark += 16) {
+		ck_assert_int_eq(wire_get_i64(mark), offset);
+		ck_assert_int_eq((wire_get_i64(answer.body) - wire_get_i64(mark + 8)) / MINUTE_MS / 60, 3 - offset);
+	}
+	wire_answer_free(&answer);
+	return code;
+}
+
+START_TEST(times_are_listed_and_survive_a_replacement)
+{
+	int fd;
+
+	start_broker();
+	broker.workers_may_die = true;
+	fd = session_connect();
+	for (int32_t partition = 0; partition < 2; partition++) {
+		ck_assert_int_eq(check_marks(fd, partition, 0, INT32_MAX, 3), WIRE_OK);
+		ck_assert_int_eq(check_marks(fd, partition, 1, 1, 2), WIRE_OK);
+		ck_assert_int_eq(check_marks(fd, partition, 3, 1, 3), WIRE_OK);
+	}
+	ck_assert_int_eq(check_marks(fd, 0, 4, 1, 0), WIRE_OFFSET_OUT_OF_RANGE);
+	ck_assert_int_eq(check_marks(fd, 0, -1, 1, 0), WIRE_CORRUPT_REQUEST);
+	ck_assert_int_eq(check_marks(fd, 0, 0, 0, 0), WIRE_CORRUPT_REQUEST);
+	ck_assert_int_eq(check_marks(fd, 2, 0, 1, 0), WIRE_UNKNOWN_TOPIC_OR_PARTITION);
+	ck_assert(broker_wait_metric(&broker, "logbroker_requests_total", "api=\"times\"", 10, ADMIN_WAIT_MS));
+	admin_run(&broker, "logbroker restart-worker --all >/dev/null");
+	ck_assert_int_eq(check_marks(fd, 0, 0, 3, 3), WIRE_OK);
+	close(fd);
+	session_end();
+}
+END_TEST
+
+/* Counts the records from offset 3 on that have no time. */
+static int64_t
+count_undated_marks(int fd, int64_t end)
+{
+	int64_t count = 0;
+
+	for (int64_t offset = 3; offset < end;) {
+		struct wire_bytes request = { 0 };
+		struct wire_answer answer;
+
+		wire_put_times(&request, 7, "t", 0, offset, 1);
+		ck_assert_int_eq(wire_ask(fd, &request, &answer), WIRE_OK);
+		if (wire_get_i64(answer.body + 28) < 0)
+			count += wire_get_i64(answer.body + 8) - offset;
+		offset = wire_get_i64(answer.body + 8);
+		wire_answer_free(&answer);
+		wire_bytes_free(&request);
+	}
+	return count;
+}
+
+static atomic_bool is_producing;
+
+static void *
+produce_steadily(void *fd)
+{
+	while (is_producing && wire_produce_one(*(int *)fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL) == WIRE_OK)
+		continue;
+	return NULL;
+}
+
+START_TEST(a_replacement_under_load_loses_no_mark)
+{
+	pthread_t thread;
+	int fd;
+
+	start_broker();
+	broker.workers_may_die = true;
+	fd = session_connect();
+	is_producing = true;
+	ck_assert_int_eq(pthread_create(&thread, NULL, produce_steadily, &fd), 0);
+	for (int i = 0; i < 3; i++)
+		admin_run(&broker, "logbroker restart-worker --all >/dev/null");
+	is_producing = false;
+	pthread_join(thread, NULL);
+	ck_assert_int_gt(wire_high_watermark(fd, "t", 0), 3);
+	ck_assert_int_eq(count_undated_marks(fd, wire_high_watermark(fd, "t", 0)), 0);
+	close(fd);
+	session_end();
+}
+END_TEST
+
 START_TEST(a_connection_finds_offsets)
 {
 	struct lb_connection *connection;
@@ -193,6 +294,8 @@ main(void)
 	tcase_add_test(tests, a_follower_goes_on_before_its_end_time);
 	tcase_add_test(tests, an_idle_subscription_ends_at_its_time);
 	tcase_add_test(tests, concurrent_requests_get_their_own_answers_across_a_replacement);
+	tcase_add_test(tests, times_are_listed_and_survive_a_replacement);
+	tcase_add_test(tests, a_replacement_under_load_loses_no_mark);
 	tcase_add_test(tests, a_connection_finds_offsets);
 	tcase_add_test(tests, an_older_broker_fails_at_the_start);
 	return broker_main(suite);

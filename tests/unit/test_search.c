@@ -14,11 +14,13 @@
 #include "worker/storage/retention.h"
 #include "worker/storage/search.h"
 #include "worker/storage/steps.h"
+#include "worker/storage/syscalls.h"
 
 enum { EVENTS = 400, RECORDS_MAX = EVENTS * 50, PAYLOAD_BYTES = 192, SEGMENT_BYTES = 4096, HOUR_MS = 3600000 };
 
 static const int64_t DAY_MS = 24 * HOUR_MS;
 static struct logkit kit;
+static struct search_cache cache;
 static int64_t now_ns, wall_ms, appended_ms[RECORDS_MAX];
 static uint32_t seed;
 
@@ -65,6 +67,7 @@ static void
 close_log(void)
 {
 	free(logkit_caught_lines());
+	search_free_cache(&cache);
 	logkit_end(&kit);
 }
 
@@ -94,13 +97,19 @@ restart_log(char how)
 	date_active_file();
 	if (how == 's')
 		ck_assert(logkit_barrier(&kit) == 0 && partition_leave(kit.p, &state) == 0);
-	if (how == 'w')
+	if (how == 'w') {
+		const struct times *marks = partition_unstored_marks(kit.p);
+
 		ck_assert_int_eq(partition_release(kit.p, &state), 0);
+		for (size_t i = 0; i < marks->count; i++)
+			ck_assert_int_eq(times_add(&kit.known.marks, marks->marks[i].offset, marks->marks[i].ms), 0);
+	}
 	kit.known.stopped = how == 'k' ? NULL : &state;
 	kit.known.released = how == 'w';
 	kit.known.durable_end = partition_durable_end(kit.p);
 	logkit_reopen(&kit);
 	kit.known.stopped = NULL;
+	times_free(&kit.known.marks);
 }
 
 static void
@@ -186,11 +195,41 @@ check_search(int64_t time_ms, int64_t excess_ms)
 	    found.upper, least.lower, least.upper);
 }
 
+/* Returns the end of the listing. The caller frees the marks. */
+static int64_t
+list_marks(int64_t offset, size_t max_marks, struct times *marks)
+{
+	struct search *search = search_begin_listing(kit.p, offset, max_marks, &cache);
+	struct search_bounds bounds;
+
+	search_run(search);
+	ck_assert_int_eq(search_finish(search, &bounds, marks), 0);
+	ck_assert(marks->count >= 1 && marks->count <= max_marks && marks->marks[0].offset == MAX(offset, partition_log_start(kit.p)));
+	return bounds.upper;
+}
+
+static void
+check_listing(int64_t offset, bool may_be_undated)
+{
+	struct times marks;
+	int64_t end = list_marks(offset, 1 + (size_t)pick_below(8), &marks);
+
+	for (size_t i = 0; i < marks.count; i++) {
+		int64_t ms = marks.marks[i].ms, next = i + 1 < marks.count ? marks.marks[i + 1].offset : end;
+
+		ck_assert(marks.marks[i].offset < next && next <= partition_log_end(kit.p));
+		for (offset = marks.marks[i].offset; offset < next; offset++)
+			ck_assert_msg(ms >= 0 ? ms <= appended_ms[offset] && appended_ms[offset] < ms + 1000 :
+			    may_be_undated && appended_ms[offset] <= ~ms, "%" PRId64 " for %" PRId64, ms, appended_ms[offset]);
+	}
+	times_free(&marks);
+}
+
 static const struct {
 	const char *events;
 	int64_t excess_ms;
 } mixes[] = {
-	{ "aaaaaaaabttttttTffuurlsc", 999 },
+	{ "aaaaaaaabttttttTffuurlswc", 999 },
 	{ "aaaaaaaabttttttTffuurlswkx", INT64_MAX / 2 },
 	{ "aaaaaaaabttttttTffuurlswkxc", INT64_MAX / 2 },
 };
@@ -208,6 +247,9 @@ START_TEST(bounds_enclose_the_time_in_a_random_history)
 		play_event(events[pick_below((int64_t)strlen(events))]);
 		check_search(appended_ms[pick_offset()], mixes[_i % 3].excess_ms);
 		check_search(appended_ms[pick_offset()] + pick_below(4000) - 2000, mixes[_i % 3].excess_ms);
+		check_listing(pick_offset(), _i % 3 > 0);
+		check_listing(0, _i % 3 > 0);
+		check_listing(partition_log_end(kit.p) - 1, _i % 3 > 0);
 	}
 	close_log();
 	logkit_file_mode();
@@ -221,7 +263,7 @@ START_TEST(lost_marks_widen_only_the_bounds_near_them)
 		append_records(1);
 		pass_time(HOUR_MS);
 		if (i == 45)
-			play_event("kw"[_i]);
+			play_event('k');
 	}
 	logkit_remove_index(&kit, 0);
 	for (int i = 20; i < 100; i++)
@@ -262,6 +304,86 @@ START_TEST(an_index_without_time_marks_is_continued)
 	ck_assert_uint_eq(kit.p->stored.chunks, 2);
 	check_search(appended_ms[0], 0);
 	check_search(appended_ms[2], 0);
+	close_log();
+}
+END_TEST
+
+static int64_t read_bytes;
+static ssize_t (*real_pread)(int fd, void *to, size_t size, off_t position);
+
+static ssize_t
+count_pread(int fd, void *to, size_t size, off_t position)
+{
+	read_bytes += (int64_t)size;
+	return real_pread(fd, to, size, position);
+}
+
+/* Opens a log whose first segment has one chunk with `count` marks. Record N has the time N seconds. */
+static void
+open_quiet_log(int count)
+{
+	open_log(1 << 26);
+	for (int i = 0; i < count; i += 10000)
+		ck_assert_int_eq(logkit_try_append(&kit, 10000, 16), 0);
+	times_free(&kit.p->active->index.times);
+	for (int64_t i = 0; i < count; i++)
+		times_note(&kit.p->active->index.times, i, i * 1000);
+	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
+}
+
+static void
+check_quiet_marks(int64_t offset, size_t count)
+{
+	struct times marks;
+	size_t i = 0;
+
+	ck_assert_int_eq(list_marks(offset, count, &marks), offset + (int64_t)count);
+	while (i < marks.count && marks.marks[i].offset == offset + (int64_t)i && marks.marks[i].ms == marks.marks[i].offset * 1000)
+		i++;
+	ck_assert_uint_eq(i, count);
+	times_free(&marks);
+}
+
+/* Returns the bytes that two readers at different places need for the whole segment. */
+static int64_t
+measure_readers(int count)
+{
+	open_quiet_log(count);
+	real_pread = syscalls.pread;
+	syscalls.pread = count_pread;
+	read_bytes = 0;
+	check_quiet_marks(count - 1, 1);
+	ck_assert_int_lt(read_bytes, 100);
+	for (int offset = 0; offset < count; offset += 10000) {
+		check_quiet_marks(offset, 10000);
+		check_quiet_marks((offset + count / 2) % count, 10000);
+	}
+	syscalls.pread = real_pread;
+	close_log();
+	return read_bytes;
+}
+
+START_TEST(ten_times_the_marks_cost_readers_ten_times_the_bytes)
+{
+	int64_t few = measure_readers(100000), many = measure_readers(1000000);
+
+	ck_assert_int_lt(many, 12 * few);
+}
+END_TEST
+
+START_TEST(a_damaged_index_gives_no_time_even_after_it_was_listed)
+{
+	struct times marks;
+	int fd;
+
+	open_quiet_log(100000);
+	check_quiet_marks(50000, 10);
+	fd = index_file_open(kit.p->dir_fd, 0, O_WRONLY);
+	ck_assert_int_eq(pwrite(fd, "damaged mark 123", 16, segment_file_bytes(fd) - 50000 * 16), 16);
+	close(fd);
+	ck_assert_int_eq(list_marks(49990, 20, &marks), 100000);
+	ck_assert(marks.count == 1 && marks.marks[0].ms < 0);
+	times_free(&marks);
 	close_log();
 }
 END_TEST
@@ -335,7 +457,9 @@ main(void)
 	TCase *tests = unit_add_case(suite, "search", UNIT_TIMEOUT_S);
 
 	tcase_add_loop_test(tests, bounds_enclose_the_time_in_a_random_history, 0, MAX(6 / unit_sample(), 3));
-	tcase_add_loop_test(tests, lost_marks_widen_only_the_bounds_near_them, 0, 2);
+	tcase_add_test(tests, lost_marks_widen_only_the_bounds_near_them);
+	tcase_add_test(tests, ten_times_the_marks_cost_readers_ten_times_the_bytes);
+	tcase_add_test(tests, a_damaged_index_gives_no_time_even_after_it_was_listed);
 	tcase_add_test(tests, a_slow_log_keeps_its_marks_on_disk_and_not_in_memory);
 	tcase_add_test(tests, an_index_without_time_marks_is_continued);
 	tcase_add_test(tests, a_search_without_descriptors_fails);
