@@ -20,6 +20,7 @@ enum {
 };
 
 _Static_assert((int)LB_TOPIC_NAME_MAX == (int)CODEC_TOPIC_NAME_MAX, "the longest name of a topic");
+_Static_assert((int)LB_TIMES_MAX_MARKS == (int)CODEC_MARKS_MAX, "the most marks in an answer");
 
 /* ---- names and keys ---- */
 
@@ -231,6 +232,23 @@ lb_encode_find(void *to, size_t capacity_bytes, int32_t correlation_id, const ch
 	return bytes;
 }
 
+size_t
+lb_encode_times(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition, int64_t offset,
+    int32_t max_marks)
+{
+	size_t bytes;
+	uint8_t *next;
+
+	if (!lb_topic_name_valid(topic) || partition < 0 || offset < 0 || max_marks < 1)
+		return 0;
+	bytes = FRAME_BYTES + 2 + strlen(topic) + 4 + 8 + 4;
+	if (bytes > capacity_bytes)
+		return bytes;
+	next = put_name(put_header(to, bytes, CODEC_TIMES, 1, correlation_id), topic);
+	bytes_put_i32(bytes_put_i64(bytes_put_i32(next, partition), offset), max_marks);
+	return bytes;
+}
+
 /* ---- answers ---- */
 
 int64_t
@@ -315,6 +333,28 @@ lb_decode_found(struct lb_found *found, const struct lb_answer *answer)
 	if (r.bad || r.left != 0 || lower < 0 || upper < lower)
 		return LB_BAD_ANSWER;
 	*found = (struct lb_found){ lower, upper };
+	return LB_OK;
+}
+
+enum lb_code
+lb_decode_times(struct lb_times *times, struct lb_time_mark *marks, int32_t max_marks, const struct lb_answer *answer)
+{
+	struct bytes_reader r = read_body(answer);
+	int64_t now_ms = bytes_take_i64(&r);
+	int64_t end_offset = bytes_take_i64(&r);
+	int32_t count = bytes_take_i32(&r);
+	int64_t previous = -1;
+
+	if (r.bad || now_ms < 0 || end_offset < 0 || count < 0 || count > max_marks || count > LB_TIMES_MAX_MARKS ||
+	    r.left != (size_t)count * CODEC_MARK_BYTES)
+		return LB_BAD_ANSWER;
+	for (int32_t i = 0; i < count; i++, r.next += CODEC_MARK_BYTES) {
+		marks[i] = (struct lb_time_mark){ bytes_get_i64(r.next), bytes_get_i64(r.next + 8) };
+		if (marks[i].offset <= previous || marks[i].offset >= end_offset || ~marks[i].time_ms > now_ms)
+			return LB_BAD_ANSWER;
+		previous = marks[i].offset;
+	}
+	*times = (struct lb_times){ now_ms, end_offset, count };
 	return LB_OK;
 }
 
@@ -613,6 +653,21 @@ lb_read_fetched(struct lb_fetched *fetched, const struct lb_answer *answer, cons
 	if (fetched->high_watermark < fetch_offset || (fetched->high_watermark == fetch_offset && fetched->payload_bytes > 0))
 		return LB_BAD_ANSWER;
 	return LB_OK;
+}
+
+enum lb_code
+lb_read_times(struct lb_times *times, struct lb_time_mark **marks, const struct lb_answer *answer, const void *frame)
+{
+	struct bytes_reader r = read_request_body(frame);
+	int64_t offset = bytes_take_i64(&r);
+	int32_t max_marks = bytes_take_i32(&r);
+
+	*marks = malloc((answer->body_bytes / CODEC_MARK_BYTES + 1) * sizeof(**marks));
+	if (*marks == NULL)
+		return LB_NO_MEMORY;
+	if (lb_decode_times(times, *marks, max_marks, answer) != LB_OK)
+		return LB_BAD_ANSWER;
+	return (times->mark_count > 0 ? (*marks)->offset : times->end_offset) < offset ? LB_BAD_ANSWER : LB_OK;
 }
 
 static bool

@@ -128,6 +128,8 @@ size_t lb_encode_metadata(void *to, size_t capacity_bytes, int16_t version, int3
 /* time_ms: since 1970, not negative. */
 size_t lb_encode_find(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition,
     int64_t time_ms);
+size_t lb_encode_times(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition,
+    int64_t offset, int32_t max_marks);
 
 /* An answer; body points into what it was read from. error_code other than 0: no body. */
 struct lb_answer {
@@ -170,6 +172,24 @@ struct lb_found {
 	int64_t upper;		/* records from here up to the high watermark were appended after it */
 };
 
+/*
+ * The records from `offset` up to the next mark were appended at time_ms (since 1970) or less than a second later. A negative
+ * time_ms means that their time is unknown, but not later than ~time_ms.
+ */
+struct lb_time_mark {
+	int64_t offset;
+	int64_t time_ms;
+};
+
+enum { LB_TIMES_MAX_MARKS = 16384 };	/* in one answer */
+
+/* Describes an array of marks with rising offsets. The first is at the requested offset, or at the log start if that is higher. */
+struct lb_times {
+	int64_t now_ms;		/* the broker's clock */
+	int64_t end_offset;	/* the last mark's records end before it; ask again from there */
+	int32_t mark_count;	/* 0: there are no such records, and end_offset is the high watermark */
+};
+
 struct lb_partition_metadata {
 	int32_t partition;
 	int32_t group;		/* the worker that owns it; -1 from a broker that knows only METADATA v1 */
@@ -198,6 +218,8 @@ struct lb_metadata {
 enum lb_code lb_decode_produced(struct lb_produced *produced, const struct lb_answer *answer);
 enum lb_code lb_decode_fetched(struct lb_fetched *fetched, const struct lb_answer *answer);
 enum lb_code lb_decode_found(struct lb_found *found, const struct lb_answer *answer);
+/* `marks` has room for max_marks. An answer with more is LB_BAD_ANSWER. */
+enum lb_code lb_decode_times(struct lb_times *times, struct lb_time_mark *marks, int32_t max_marks, const struct lb_answer *answer);
 enum lb_code lb_decode_metadata(struct lb_metadata **metadata, int16_t version, const struct lb_answer *answer);
 void lb_metadata_free(struct lb_metadata *metadata);
 /* NULL: not in it. */
@@ -380,6 +402,17 @@ enum lb_code lb_connection_find(struct lb_connection *connection, const char *to
     struct lb_found *found, struct lb_error *error);
 enum lb_code lb_connection_submit_find(struct lb_connection *connection, const char *topic, int32_t partition, int64_t time_ms,
     lb_found_cb *done, void *context, struct lb_error *error);
+
+/*
+ * Gets the times of the records from `offset` on, in at most max_marks marks (at least 1). The synchronous call writes them to
+ * `marks`. An older broker gives LB_UNSUPPORTED_VERSION.
+ */
+typedef void lb_times_cb(void *context, const struct lb_times *times, const struct lb_time_mark *marks, const struct lb_error *error);
+
+enum lb_code lb_connection_times(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
+    int32_t max_marks, struct lb_times *times, struct lb_time_mark *marks, struct lb_error *error);
+enum lb_code lb_connection_submit_times(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
+    int32_t max_marks, lb_times_cb *done, void *context, struct lb_error *error);
 
 /* ---- producer ---- */
 

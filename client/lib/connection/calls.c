@@ -3,6 +3,8 @@
  * operation's. What else completes meanwhile calls back as ever, and may free the connection: then this operation
  * completes by that.
  */
+#include <string.h>
+
 #include "client/lib/connection/connection_state.h"
 #include "client/lib/error.h"
 
@@ -12,6 +14,7 @@ struct call {
 	enum lb_code code;
 	struct lb_error *error;		/* NULL: not wanted */
 	void *result;
+	struct lb_time_mark *marks;	/* the second result of TIMES */
 };
 
 static void
@@ -137,6 +140,31 @@ lb_connection_find(struct lb_connection *connection, const char *topic, int32_t 
 	if (lb_source_busy(&connection->source))
 		return refuse_inside_callback(connection, error);
 	code = lb_request_find(connection, topic, partition, time_ms, true, on_found, &call, error);
+	return code != LB_OK ? code : await(&call);
+}
+
+static void
+on_times(void *context, const struct lb_times *times, const struct lb_time_mark *marks, const struct lb_error *error)
+{
+	struct call *call = context;
+
+	if (times != NULL) {
+		*(struct lb_times *)call->result = *times;
+		memcpy(call->marks, marks, (size_t)times->mark_count * sizeof(*marks));
+	}
+	settle(call, error);
+}
+
+enum lb_code
+lb_connection_times(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset, int32_t max_marks,
+    struct lb_times *times, struct lb_time_mark *marks, struct lb_error *error)
+{
+	struct call call = { .connection = connection, .error = error, .result = times, .marks = marks };
+	enum lb_code code;
+
+	if (lb_source_busy(&connection->source))
+		return refuse_inside_callback(connection, error);
+	code = lb_request_times(connection, topic, partition, offset, max_marks, true, on_times, &call, error);
 	return code != LB_OK ? code : await(&call);
 }
 

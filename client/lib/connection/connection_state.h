@@ -38,6 +38,7 @@ struct operation {
 		lb_produced_cb *produced;
 		lb_fetched_cb *fetched;
 		lb_found_cb *found;
+		lb_times_cb *times;
 		lb_metadata_cb *metadata;
 	} user;
 	void *user_context;
@@ -167,6 +168,8 @@ enum lb_code lb_request_fetch(struct lb_connection *connection, const struct lb_
     lb_fetched_cb *done, void *context, struct lb_error *error);
 enum lb_code lb_request_find(struct lb_connection *connection, const char *topic, int32_t partition, int64_t time_ms,
     bool unlimited, lb_found_cb *done, void *context, struct lb_error *error);
+enum lb_code lb_request_times(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
+    int32_t max_marks, bool unlimited, lb_times_cb *done, void *context, struct lb_error *error);
 /* `newest`: the version to try first. */
 enum lb_code lb_request_metadata(struct lb_connection *connection, int16_t newest, const char *const *topics, size_t topic_count,
     bool unlimited, lb_metadata_cb *done, void *context, struct lb_error *error);

@@ -3,6 +3,7 @@
  * callbacks.
  */
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/lib/codec.h"
@@ -318,6 +319,61 @@ lb_connection_submit_find(struct lb_connection *connection, const char *topic, i
 	if (done == NULL)
 		return refuse_no_callback(error);
 	return lb_request_find(connection, topic, partition, time_ms, false, done, context, error);
+}
+
+/* ---- TIMES ---- */
+
+static void
+finish_times(void *context, const struct lb_answer *answer, const struct lb_error *error)
+{
+	struct operation *operation = context;
+	struct lb_time_mark *marks = NULL;
+	struct lb_times times;
+	struct lb_error own;
+	enum lb_code code;
+
+	if (error == NULL && answer->error_code != 0) {
+		explain_answer(operation, answer, &own);
+		error = &own;
+	} else if (error == NULL && (code = lb_read_times(&times, &marks, answer, operation->frame)) != LB_OK) {
+		if (code == LB_BAD_ANSWER)
+			lb_connection_reject(operation->connection, "an answer to a TIMES has a wrong size or invalid marks");
+		lb_operation_describe(operation, code, code == LB_NO_MEMORY ? "out of memory for its answer" :
+		    "its answer cannot be read; is this a logbroker port?", &own);
+		error = &own;
+	}
+	operation->user.times(operation->user_context, error == NULL ? &times : NULL, error == NULL ? marks : NULL, error);
+	free(marks);
+}
+
+enum lb_code
+lb_request_times(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset, int32_t max_marks,
+    bool unlimited, lb_times_cb *done, void *context, struct lb_error *error)
+{
+	size_t bytes = lb_encode_times(NULL, 0, 0, topic, partition, offset, max_marks);
+	struct operation *operation;
+	enum lb_code code;
+
+	if (!lb_topic_name_valid(topic))
+		return lb_error_no_topic(error, topic);
+	if (bytes == 0)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, topic, partition, offset,
+		    "topic %s: a TIMES with partition %d, offset %lld and max_marks %d; they must be at least 0, 0 and 1", topic,
+		    partition, (long long)offset, max_marks);
+	if ((code = begin(connection, bytes, unlimited, &operation, error)) != LB_OK)
+		return code;
+	lb_encode_times(operation->frame, bytes, 0, topic, partition, offset, max_marks);
+	operation->user.times = done;
+	return submit(operation, LB_FRAME_QUESTION, finish_times, context, error);
+}
+
+enum lb_code
+lb_connection_submit_times(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
+    int32_t max_marks, lb_times_cb *done, void *context, struct lb_error *error)
+{
+	if (done == NULL)
+		return refuse_no_callback(error);
+	return lb_request_times(connection, topic, partition, offset, max_marks, false, done, context, error);
 }
 
 /* ---- METADATA ---- */
