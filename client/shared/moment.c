@@ -24,6 +24,7 @@
 #define DIGITS "0123456789"
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define SPAN_MAX_MS 1e15	/* 30,000 years */
+#define LAST_FORMATTED_MS INT64_C(253402300799000)	/* the last second of 9999 */
 #ifndef _DATE_FMT		/* the format of date(1); only glibc has it */
 #define _DATE_FMT D_T_FMT
 #endif
@@ -458,4 +459,37 @@ moment_explain(int64_t result)
 		return "the time zone is unknown, or not in use on that date; write UTC, +01:00 or a name such as Europe/Berlin";
 	return result >= 0 ? NULL :
 	    "must be a time such as 10m (ago), 14:05, yesterday, '2026-01-31 14:05', 2026-01-31T14:05:00Z or @1769868300";
+}
+
+static void
+put_two_digits(char *to, unsigned number)
+{
+	to[0] = (char)('0' + number / 10);
+	to[1] = (char)('0' + number % 10);
+}
+
+/* A quiet topic needs this for each record, and gmtime_r with strftime would take longer than reading the record. */
+bool
+moment_format_mark(char text[MOMENT_MARK_BYTES], int64_t time_ms)
+{
+	static _Thread_local char date[MOMENT_MARK_BYTES];
+	static _Thread_local time_t midnight = -DAY_S;
+	time_t seconds;
+	unsigned of_day;
+
+	if (time_ms < 0 || time_ms > LAST_FORMATTED_MS) {
+		memcpy(text, "-", 2);
+		return false;
+	}
+	seconds = (time_ms + 999) / 1000;
+	if (seconds < midnight || seconds >= midnight + DAY_S) {
+		midnight = seconds - seconds % DAY_S;
+		strftime(date, sizeof(date), "%Y-%m-%dT00:00:00Z", gmtime_r(&midnight, &(struct tm){ 0 }));
+	}
+	of_day = (unsigned)(seconds - midnight);
+	memcpy(text, date, sizeof(date));
+	put_two_digits(text + 11, of_day / 3600);
+	put_two_digits(text + 14, of_day / 60 % 60);
+	put_two_digits(text + 17, of_day % 60);
+	return true;
 }

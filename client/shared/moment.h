@@ -1,7 +1,8 @@
-/* Parses the values of --since and --until. Local times follow TZ. */
+/* Parses the values of --since and --until, where local times follow TZ. Formats the times that --times shows. */
 #ifndef CLIENT_MOMENT_H
 #define CLIENT_MOMENT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Which meaning to take of a local time that a change of daylight saving time repeats or skips. */
@@ -21,5 +22,13 @@ int64_t moment_parse(const char *text, int64_t now_ms, enum moment_side side);
 
 /* Returns what is wrong and what to write instead, or NULL if that result of moment_parse is a time. */
 const char *moment_explain(int64_t result);
+
+enum { MOMENT_MARK_BYTES = sizeof("2026-01-31T14:05:00Z") };
+
+/*
+ * Writes the time of a struct lb_time_mark in UTC, rounded up to a second. Writes "-" and returns false if the mark has no
+ * time, or one after the year 9999.
+ */
+bool moment_format_mark(char text[MOMENT_MARK_BYTES], int64_t time_ms);
 
 #endif

@@ -227,6 +227,14 @@ set_offsets(struct options *options, const char *value)
 }
 
 static const char *
+set_times(struct options *options, const char *value)
+{
+	(void)value;
+	options->times = true;
+	return NULL;
+}
+
+static const char *
 set_retry(struct options *options, const char *value)
 {
 	(void)value;
@@ -516,6 +524,8 @@ static const struct option option_table[] = {
 	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, NULL, "keep the position in FILE; without --from, begin there" },
 	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, NULL, "save the position in FILE, but do not start from it" },
 	{ "--checkpoint", "FILE", VERB_TOPICS, add_checkpoint, NULL, "show the positions saved in FILE, and the lag; may be repeated" },
+	{ "--times", NULL, VERB_READERS, set_times, NULL, "show when each record was written, in UTC and to the second" },
+	{ "--times", NULL, VERB_TOPICS, set_times, NULL, "show the times of the oldest and newest records, and the lag in seconds" },
 	{ "--exec", "COMMAND", VERB_READERS, set_exec, NULL, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
 	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, NULL, "bytes to ask for at a time [1MiB]" },
 	{ "--memory", "SIZE", VERB_READERS, set_memory, NULL, "for fetched records of all partitions [64MiB]" },

@@ -49,6 +49,9 @@ struct options {
 	enum framing framing;
 	bool framed;			/* it was given */
 
+	/* topics and the readers */
+	bool times;
+
 	/* topics */
 	const char *checkpoints[OPTIONS_CHECKPOINTS_MAX];
 	int checkpoint_count;
