@@ -17,6 +17,7 @@
 #include "client/shared/output.h"
 #include "client/shared/text.h"
 #include "client/tool/command.h"
+#include "client/tool/dating.h"
 #include "client/tool/progress.h"
 #include "client/tool/selection.h"
 #include "client/tool/verb.h"
@@ -42,6 +43,9 @@ struct consume {
 	struct lb_subscription *subscription;
 	struct progress progress;
 	struct waiting waiting;
+	struct dating dating;
+	struct dating_stamp stamp;	/* of the current record, with --times */
+	size_t troubles;		/* changes when a partition's reading is interrupted or resumes */
 	struct rlimit descriptors;	/* the limit that we were started with */
 	bool starting;			/* the next position from the subscription is a partition's start */
 	int result;			/* enum tool_exit of a failure on our side */
@@ -135,6 +139,25 @@ put_json_head(struct consume *consume, const struct lb_batch *batch, int64_t off
 }
 
 static void
+put_time(struct consume *consume)
+{
+	struct output *output = &consume->output;
+	bool json = consume->options->output != OPTIONS_OUTPUT_TEXT;
+
+	if (!consume->stamp.known) {
+		output_put(output, json ? "\"time\":null," : "-\t", json ? 12 : 2);
+		return;
+	}
+	if (json)
+		output_put(output, "\"time\":\"", 8);
+	output_put(output, consume->stamp.text, MOMENT_MARK_BYTES - 1);
+	if (json)
+		output_put(output, "\",", 2);
+	else
+		output_put(output, "\t", 1);
+}
+
+static void
 put_json(struct consume *consume, const struct lb_batch *batch, const struct lb_record *record)
 {
 	struct output *output = &consume->output;
@@ -143,6 +166,8 @@ put_json(struct consume *consume, const struct lb_batch *batch, const struct lb_
 	if (array && consume->written > 0)
 		output_put(output, ",\n", 2);
 	put_json_head(consume, batch, record->offset);
+	if (consume->options->times)
+		put_time(consume);
 	text_put_payload(output, record->data, record->bytes);
 	if (array)
 		output_put(output, "}", 1);
@@ -160,6 +185,8 @@ put_record(struct consume *consume, const struct lb_batch *batch, const struct l
 		put_json(consume, batch, record);
 		return;
 	}
+	if (consume->options->times)
+		put_time(consume);
 	to = output_room(output, record->bytes + FRAMING_OVERHEAD_BYTES);
 	if (to != NULL)
 		output_advance(output, (size_t)(framing_put(to, consume->options->framing, record->data, record->bytes) - to));
@@ -210,9 +237,14 @@ write_batch(struct consume *consume, const struct lb_batch *batch)
 {
 	struct lb_record record = { 0 };
 
+	consume->stamp.end_offset = consume->options->times ? 0 : INT64_MAX;
 	while (consume->left > 0 && lb_batch_next(batch, &record)) {
 		if (tool_stopped())
 			return false;
+		if (record.offset >= consume->stamp.end_offset && !dating_stamp(&consume->dating, batch, record.offset, &consume->stamp)) {
+			consume->result = consume->dating.result;
+			return false;
+		}
 		put_record(consume, batch, &record);
 		consume->left--;
 		consume->written++;
@@ -335,6 +367,12 @@ load_position(void *context, const char *topic, int32_t partition)
 	int64_t next = consume->options->from == OPTIONS_FROM_CHECKPOINT ? checkpoint_get(checkpoint, partition) : -1;
 
 	(void)topic;
+	verb_end_lookup();
+	/* An older broker must fail before a position moves, and also for an empty topic. */
+	if (!consume->selection_valid && consume->options->times && !dating_check_broker(&consume->dating, partition)) {
+		consume->result = consume->dating.result;
+		return -2;
+	}
 	if (!consume->selection_valid)
 		consume->result = note_selection(consume);
 	else
@@ -528,6 +566,19 @@ note_arrivals(struct consume *consume)
 	consume->arrivals = arrivals;
 }
 
+/* After an outage, other records may have the offsets whose times were fetched ahead. */
+static void
+drop_stale_times(struct consume *consume)
+{
+	size_t troubles = consume->waiting.unreadable;
+
+	if (lb_subscription_waiting(consume->subscription, troubles, NULL) != LB_OK)
+		troubles++;
+	if (troubles != consume->troubles)
+		dating_reset(&consume->dating);
+	consume->troubles = troubles;
+}
+
 /* Returns TOOL_DONE at any good end. */
 static int
 turn(struct consume *consume)
@@ -542,6 +593,8 @@ turn(struct consume *consume)
 			return report_stall(consume);
 		waiting_report(&consume->waiting, consume->subscription, consume->options, consume->waited_ns);
 		say_quiet_wait(consume);
+		if (consume->options->times)
+			drop_stale_times(consume);
 		if (progress_update(&consume->progress, false) != 0)
 			return TOOL_INTERNAL;
 	}
@@ -654,7 +707,9 @@ verb_consume(const struct options *options)
 	raise_descriptor_limit(&consume.descriptors);
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
+	consume.dating = (struct dating){ .options = options, .topic = consume.topic, .output = &consume.output };
 	result = run(&consume);
+	dating_reset(&consume.dating);
 end:
 	free(consume.partitions);
 	output_free(&consume.output);

@@ -853,6 +853,8 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return "-o json and -o jsonl write records as JSON; leave out --framing";
 	if (reader && options->framing == FRAMING_JSONL && options->output == OPTIONS_OUTPUT_JSON)
 		return "--framing jsonl and -o json cannot be combined; choose one";
+	if (reader && options->times && (options->framing == FRAMING_LEN32 || options->framing == FRAMING_NONE))
+		return "--framing len32 and none have no place for --times; use lines, nul or jsonl";
 	if (options->since_ms >= 0 && options->from_given && options->from != OPTIONS_FROM_CHECKPOINT)
 		return "--since and --from cannot be combined; choose one";
 	if (options->until_ms >= 0 && options->until_ms < options->since_ms)

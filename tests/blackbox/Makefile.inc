@@ -7,7 +7,7 @@ suites += \
 	%D%/test_lib_texts %D%/test_lib_producer_broker %D%/test_lib_growth %D%/test_tool_broker %D%/test_operate \
 	%D%/test_processes %D%/test_quickfile %D%/test_limits %D%/test_cold %D%/test_conformance \
 	%D%/test_lib_broker %D%/test_closing %D%/test_lib_riding %D%/test_starts %D%/test_attacks %D%/test_regressions \
-	%D%/test_visibility %D%/test_journal_life %D%/test_manual %D%/test_read_times %D%/test_read_exec \
+	%D%/test_visibility %D%/test_journal_life %D%/test_manual %D%/test_read_times %D%/test_read_dated %D%/test_read_exec \
 	%D%/test_read_pipe %D%/test_read_slow %D%/test_tool_values %D%/test_checkpoint_files %D%/test_read_other_log %D%/test_read_waiting \
 	%D%/test_lib_threaded %D%/test_ini_spelling %D%/test_tool_listing %D%/test_tool_messages %D%/test_warnings \
 	%D%/test_data_dir %D%/test_abort %D%/test_manifest_files %D%/test_stall %D%/test_start_errors %D%/test_sandbox \

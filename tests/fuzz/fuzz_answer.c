@@ -2,6 +2,7 @@
  * libFuzzer: any bytes as what a broker sends. The first byte chooses what was asked for; the rest is an answer, or (with its
  * highest bit) the payload of a FETCH. What the library's codec believes must lie inside the bytes and hold what the header says.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/lib/codec.h"
@@ -105,6 +106,29 @@ check_condition(const struct lb_answer *answer)
 	require((lb_read_produced(&produced, answer, frame) == LB_OK) == fits);
 }
 
+/* As the answer to a request, it is accepted only if it also begins at or after the offset that the request names. */
+static void
+check_times(const struct lb_answer *answer)
+{
+	enum { MAX_MARKS = 4 };
+	struct lb_time_mark marks[MAX_MARKS], *allocated;
+	struct lb_times times;
+	bool fits = lb_decode_times(&times, marks, MAX_MARKS, answer) == LB_OK;
+	uint8_t frame[64];
+
+	if (fits) {
+		require(times.now_ms >= 0 && times.end_offset >= 0 && answer->body_bytes == 20 + 16 * (size_t)times.mark_count);
+		for (int32_t i = 0; i < times.mark_count; i++) {
+			require(marks[i].offset > (i > 0 ? marks[i - 1].offset : -1) && marks[i].offset < times.end_offset);
+			require(marks[i].time_ms >= 0 || ~marks[i].time_ms <= times.now_ms);
+		}
+		fits = (times.mark_count > 0 ? marks[0].offset : times.end_offset) >= NAMED_OFFSET;
+	}
+	require(lb_encode_times(frame, sizeof(frame), 1, "t", 0, NAMED_OFFSET, MAX_MARKS) > 0);
+	require((lb_read_times(&times, &allocated, answer, frame) == LB_OK) == fits);
+	free(allocated);
+}
+
 static void
 check_bodies(enum lb_record_format format, int16_t version, const struct lb_answer *answer)
 {
@@ -149,5 +173,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	require(lb_decode_answer(&less, data + 1, (size_t)bytes - 1) == 0);
 	check_bodies(format, version, &answer);
 	check_condition(&answer);
+	check_times(&answer);
 	return 0;
 }

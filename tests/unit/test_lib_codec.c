@@ -1242,6 +1242,72 @@ START_TEST(verifying_agrees_with_the_walk)
 }
 END_TEST
 
+/* ---- TIMES ---- */
+
+START_TEST(a_times_request_has_its_fields_and_limits)
+{
+	static const char expected[] = "\0\0\0\33" "\0\5" "\0\1" "\0\0\0\7" "\0\1t" "\0\0\0\2" "\0\0\0\0\0\0\0\3" "\0\0\0\4";
+	uint8_t frame[sizeof(expected) - 1] = { UNTOUCHED };
+
+	ck_assert_uint_eq(lb_encode_times(frame, sizeof(frame) - 1, 7, "t", 2, 3, 4), sizeof(frame));
+	ck_assert_int_eq(frame[0], UNTOUCHED);
+	ck_assert_uint_eq(lb_encode_times(frame, sizeof(frame), 7, "t", 2, 3, 4), sizeof(frame));
+	ck_assert_mem_eq(frame, expected, sizeof(frame));
+	ck_assert_uint_eq(lb_encode_times(NULL, 0, 7, "", 2, 3, 4), 0);
+	ck_assert_uint_eq(lb_encode_times(NULL, 0, 7, "t", -1, 3, 4), 0);
+	ck_assert_uint_eq(lb_encode_times(NULL, 0, 7, "t", 2, -1, 4), 0);
+	ck_assert_uint_eq(lb_encode_times(NULL, 0, 7, "t", 2, 3, 0), 0);
+}
+END_TEST
+
+/* Answers to a request for two marks from offset 10. */
+static const struct {
+	enum lb_code code;
+	int64_t now_ms, end_offset;
+	int32_t count;
+	size_t bytes;
+	struct lb_time_mark marks[3];
+} times_answers[] = {
+	{ LB_OK, 900, 20, 2, 52, { { 10, 950 }, { 19, ~900 } } },
+	{ LB_OK, 900, 20, 1, 36, { { 15, 0 } } },
+	{ LB_OK, 900, 10, 0, 20, { { 0 } } },
+	{ LB_BAD_ANSWER, 900, 9, 0, 20, { { 0 } } },
+	{ LB_BAD_ANSWER, -1, 10, 0, 20, { { 0 } } },
+	{ LB_BAD_ANSWER, 900, 10, 0, 19, { { 0 } } },
+	{ LB_BAD_ANSWER, 900, 10, -1, 20, { { 0 } } },
+	{ LB_BAD_ANSWER, 900, 20, 1, 35, { { 10, 1 } } },
+	{ LB_BAD_ANSWER, 900, 20, 1, 37, { { 10, 1 } } },
+	{ LB_BAD_ANSWER, 900, 20, 1, 36, { { 9, 1 } } },
+	{ LB_BAD_ANSWER, 900, 20, 1, 36, { { 20, 1 } } },
+	{ LB_BAD_ANSWER, 900, 20, 1, 36, { { 10, ~901 } } },
+	{ LB_BAD_ANSWER, 900, 20, 2, 52, { { 10, 1 }, { 10, 2 } } },
+	{ LB_BAD_ANSWER, 900, 20, 3, 68, { { 10, 1 }, { 11, 2 }, { 12, 3 } } },
+};
+
+START_TEST(a_times_answer_is_checked)
+{
+	uint8_t request[64], encoded[68], *to, *copy;
+	struct lb_time_mark *marks;
+	struct lb_times times;
+
+	to = bytes_put_i64(bytes_put_i64(encoded, times_answers[_i].now_ms), times_answers[_i].end_offset);
+	to = bytes_put_i32(to, times_answers[_i].count);
+	for (int n = 0; n < 3; n++)
+		to = codec_put_mark(to, times_answers[_i].marks[n].offset, times_answers[_i].marks[n].time_ms);
+	copy = exact_copy(encoded, times_answers[_i].bytes);
+	lb_encode_times(request, sizeof(request), 1, "t", 0, 10, 2);
+	ck_assert_int_eq(lb_read_times(&times, &marks, &(struct lb_answer){ 1, 0, copy, times_answers[_i].bytes }, request),
+	    times_answers[_i].code);
+	if (times_answers[_i].code == LB_OK) {
+		ck_assert(times.now_ms == 900 && times.end_offset == times_answers[_i].end_offset);
+		ck_assert_int_eq(times.mark_count, times_answers[_i].count);
+		ck_assert_mem_eq(marks, times_answers[_i].marks, (size_t)times.mark_count * sizeof(*marks));
+	}
+	free(marks);
+	free(copy);
+}
+END_TEST
+
 static void
 add_requests_and_answers(TCase *tests)
 {
@@ -1278,6 +1344,8 @@ add_metadata_and_walk(TCase *tests)
 	tcase_add_test(tests, golden_answers_fit_their_requests);
 	tcase_add_test(tests, produced_for_fewer_records_than_were_sent);
 	tcase_add_test(tests, fetched_that_was_not_asked_for);
+	tcase_add_test(tests, a_times_request_has_its_fields_and_limits);
+	tcase_add_loop_test(tests, a_times_answer_is_checked, 0, sizeof(times_answers) / sizeof(times_answers[0]));
 	tcase_add_loop_test(tests, metadata_without_a_topic_that_was_asked_for, 1, 3);
 	tcase_add_loop_test(tests, a_payload_cut_anywhere, LB_PLAIN, LB_CRC32C + 1);
 	tcase_add_loop_test(tests, every_bit_of_a_payload_flipped, LB_PLAIN, LB_CRC32C + 1);

@@ -99,6 +99,25 @@ START_TEST(a_named_zone_applies_to_one_time_only)
 }
 END_TEST
 
+START_TEST(a_mark_is_rounded_up_and_shown_in_utc)
+{
+	static const struct {
+		int64_t ms;
+		const char *text;
+	} marks[] = {
+		{ 0, "1970-01-01T00:00:00Z" }, { 1769868309000, "2026-01-31T14:05:09Z" }, { 1769868309001, "2026-01-31T14:05:10Z" },
+		{ 1769903999001, "2026-02-01T00:00:00Z" }, { 1769903999000, "2026-01-31T23:59:59Z" },
+		{ 253402300799000, "9999-12-31T23:59:59Z" }, { 253402300799001, "-" }, { INT64_MAX, "-" }, { -1, "-" },
+	};
+	char text[MOMENT_MARK_BYTES];
+
+	for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++) {
+		ck_assert_int_eq(moment_format_mark(text, marks[i].ms), marks[i].text[0] != '-');
+		ck_assert_str_eq(text, marks[i].text);
+	}
+}
+END_TEST
+
 int
 main(void)
 {
@@ -109,5 +128,6 @@ main(void)
 	tcase_add_loop_test(tests, a_time_has_its_meaning, 0, sizeof(valid) / sizeof(valid[0]));
 	tcase_add_test(tests, other_text_is_refused);
 	tcase_add_test(tests, a_named_zone_applies_to_one_time_only);
+	tcase_add_test(tests, a_mark_is_rounded_up_and_shown_in_utc);
 	return unit_run(suite);
 }
