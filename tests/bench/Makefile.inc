@@ -12,7 +12,7 @@ bench_programs = logsupervisor$(EXEEXT) logworker$(EXEEXT) logbroker$(EXEEXT) %D
 if HAVE_GATEWAY
 bench_programs += loggateway$(EXEEXT)
 endif
-bench: $(bench_programs)
+bench: $(bench_programs) tests/faults/wallclock.so
 	@$(srcdir)/%D%/goals.sh
 bench-peers: $(bench_programs)
 	@$(srcdir)/%D%/peers.sh

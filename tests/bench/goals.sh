@@ -297,6 +297,28 @@ row_P15() {
 	show 2 '-o jsonl' 1 '<=2x'
 }
 
+# The broker's clock gains a second at each reading, so each request to "near" gets a time mark.
+fill_quiet() {
+	stop_cleanly
+	LD_PRELOAD=$build/tests/faults/wallclock.so WALLCLOCK_RUSHES=1 start_broker
+	bench produce near -n "$1" --batch-records 1 --in-flight 1 >/dev/null
+	stop_cleanly
+	start_broker
+	[ "$(logbroker tail -n 100 --times near | cut -f 1 | uniq | wc -l)" = 100 ] || fail 'the quiet topic lacks time marks'
+}
+
+row_times() {
+	start_filled 1 1000000
+	fill_quiet 1000000
+	alternate 'timed logbroker consume '{t,near}{,' --times'}
+	title 'logbroker consume, 1 M records of 100 B, to /dev/null'
+	figure elapsed_us ms 1e3
+	show 1 'busy topic'
+	show 2 '--times' 1 '<=2x'
+	show 3 'a mark for each record'
+	show 4 '--times' 3 '<=2x'
+}
+
 # time_copy COMMAND...: the command creates the directory "copy".
 time_copy() {
 	rm -rf copy
@@ -341,7 +363,7 @@ fi
 http_rows='post post1 get sse topic_get topic_sse until'
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers replay sequence random start \
-    backup clients P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
+    backup clients times P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"

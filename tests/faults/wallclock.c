@@ -1,9 +1,11 @@
 /*
  * Preloaded into a broker under test: its wall clock is off by as many seconds as the file named by WALLCLOCK_FILE says (an int64_t,
  * which a test changes while the broker runs). CLOCK_MONOTONIC is what it is, as when somebody sets a machine's clock.
+ * With WALLCLOCK_RUSHES, the wall clock gains a second at each reading.
  * With CLOCKHOLD_FILE, the test controls CLOCK_MONOTONIC too: see tests/kit/clockhold.h.
  */
 #include <fcntl.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -16,6 +18,8 @@
 
 static const volatile int64_t *off_by;
 static struct clockhold *hold;
+static bool rushes;
+static atomic_int gained_s;
 
 /* Maps the file that the variable names. Returns NULL without one. */
 static void *
@@ -36,6 +40,7 @@ __attribute__((constructor)) static void
 begin(void)
 {
 	off_by = map_file("WALLCLOCK_FILE", sizeof(*off_by), O_RDONLY, PROT_READ);
+	rushes = getenv("WALLCLOCK_RUSHES") != NULL;
 	hold = map_file("CLOCKHOLD_FILE", sizeof(*hold), O_RDWR, PROT_READ | PROT_WRITE);
 }
 
@@ -60,6 +65,8 @@ clock_gettime(clockid_t clock, struct timespec *now)
 		*now = read_held_clock(now);
 	if (done == 0 && off_by != NULL && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE))
 		now->tv_sec += *off_by;
+	if (done == 0 && rushes && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE))
+		now->tv_sec += ++gained_s;
 	return done;
 }
 
