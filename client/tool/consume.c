@@ -656,7 +656,7 @@ set_times(const struct consume *consume)
 
 	if (options->since_ms >= 0 && !checkpoint_is_empty(&consume->progress.checkpoint))
 		tool_say("resuming from %s; --since applies only to partitions without a position there", options->checkpoint);
-	else if (options->since_ms > options->now_ms)
+	else if (options->since_ms > options->now_ms + 1000)	/* --times rounds up */
 		tool_say("--since is in the future; starting at the end of %s", consume->topic);
 	lb_subscription_set_times(consume->subscription, options->since_ms, options->until_ms, NULL);
 }

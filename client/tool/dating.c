@@ -99,11 +99,11 @@ take_metadata(void *context, struct lb_metadata *metadata, const struct lb_error
 	const struct lb_topic_metadata *topic = error == NULL ? lb_metadata_find(metadata, dating->topic) : NULL;
 
 	dating->describing = false;
-	if (topic != NULL && (dating->partitions = calloc((size_t)topic->partition_count, sizeof(*dating->partitions))) != NULL)
-		dating->partition_count = topic->partition_count;
-	else
+	dating->partitions = topic != NULL ? calloc((size_t)topic->partition_count, sizeof(*dating->partitions)) : NULL;
+	dating->partition_count = dating->partitions != NULL ? topic->partition_count : 0;
+	if (dating->partitions == NULL)
 		dating->error = error != NULL ? *error : no_memory;
-	for (int32_t i = 0; topic != NULL && i < dating->partition_count; i++) {
+	for (int32_t i = 0; i < dating->partition_count; i++) {
 		dating->partitions[i].dating = dating;
 		dating->partitions[i].connection = &dating->connections[(uint32_t)topic->partitions[i].group % DATING_CONNECTIONS];
 	}
@@ -221,7 +221,7 @@ load_window(struct dating *dating, int32_t number, int64_t offset)
 bool
 dating_check_broker(struct dating *dating, int32_t partition)
 {
-	return load_window(dating, partition, INT64_MAX);
+	return dating->result == TOOL_DONE && load_window(dating, partition, INT64_MAX);
 }
 
 static bool

@@ -274,9 +274,10 @@ START_TEST(an_older_broker_fails_also_for_an_empty_topic)
 {
 	static struct fake fake;
 
-	fake_start(&fake, 1, true);
+	fake_start(&fake, 3, true);
 	run_tool(&run, fake.address, _i == 0 ? "consume t --times" : "follow t --times", "", 0);
 	ck_assert_msg(run.code == 3 && strstr(run.err, "too old for --times") != NULL, "exit %d, %s", run.code, run.err);
+	ck_assert_ptr_eq(strchr(run.err, '\n'), run.err + run.err_bytes - 1);
 	fake_stop(&fake);
 }
 END_TEST
