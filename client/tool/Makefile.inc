@@ -9,3 +9,4 @@ logbroker_SOURCES += \
 	%D%/expect.c %D%/expect.h %D%/init.c %D%/init.h %D%/logbroker.c %D%/operate.c %D%/produce.c \
 	%D%/progress.c %D%/progress.h %D%/textfile.c %D%/textfile.h %D%/topics.c %D%/underway.c %D%/underway.h %D%/waiting.c \
 	%D%/waiting.h
+logbroker_SOURCES += %D%/ages.c %D%/ages.h

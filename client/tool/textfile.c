@@ -7,7 +7,7 @@
 
 #include "common/utf8.h"
 
-enum metric { OFFSET, LOG_START, LAG, TIMESTAMP, METRIC_COUNT };
+enum metric { OFFSET, LOG_START, LAG, AGE, TIMESTAMP, METRIC_COUNT };
 
 static const struct {
 	const char *name, *help;
@@ -15,6 +15,7 @@ static const struct {
 	[OFFSET] = { "logbroker_checkpoint_offset", "The next offset that the job reads." },
 	[LOG_START] = { "logbroker_checkpoint_log_start_offset", "Offset of the first readable record." },
 	[LAG] = { "logbroker_checkpoint_lag_records", "Records left to read, including those that are gone." },
+	[AGE] = { "logbroker_checkpoint_lag_seconds", "Age of the first unread record; 0 if the job has read all." },
 	[TIMESTAMP] = { "logbroker_checkpoint_report_timestamp_seconds", "When the checkpoint was compared with the log." },
 };
 
@@ -47,9 +48,18 @@ begin_series(struct output *output, enum metric metric, const struct checkpoint 
 	output_print(output, "\",topic=\"%s\"", checkpoint->topic);
 }
 
+/* Negative: unknown. */
+static int64_t
+get_value(enum metric metric, const struct lb_partition_metadata *partition, int64_t offset, const struct ages *ages)
+{
+	if (metric == AGE)
+		return ages_get(ages, partition, offset).age_s;
+	return metric == OFFSET ? offset : metric == LAG ? partition->high_watermark - offset : partition->log_start_offset;
+}
+
 static void
 put_checkpoint(struct output *output, enum metric metric, const struct checkpoint *checkpoint,
-    const struct lb_topic_metadata *topic)
+    const struct lb_topic_metadata *topic, const struct ages *ages)
 {
 	if (metric == TIMESTAMP) {
 		begin_series(output, metric, checkpoint);
@@ -59,12 +69,12 @@ put_checkpoint(struct output *output, enum metric metric, const struct checkpoin
 	for (int32_t i = 0; i < topic->partition_count; i++) {
 		const struct lb_partition_metadata *partition = &topic->partitions[i];
 		int64_t offset = checkpoint_resume_offset(checkpoint, partition);
+		int64_t value = offset >= 0 ? get_value(metric, partition, offset, ages) : -1;
 
-		if (offset < 0)
+		if (value < 0)
 			continue;
 		begin_series(output, metric, checkpoint);
-		output_print(output, ",partition=\"%d\"} %" PRId64 "\n", i,
-		    metric == OFFSET ? offset : metric == LAG ? partition->high_watermark - offset : partition->log_start_offset);
+		output_print(output, ",partition=\"%d\"} %" PRId64 "\n", i, value);
 	}
 }
 
@@ -79,13 +89,13 @@ is_repeated(const struct checkpoint *checkpoints, int index)
 
 void
 textfile_put(struct output *output, const struct checkpoint *checkpoints, const struct lb_topic_metadata *const *topics,
-    int count)
+    int count, const struct ages *ages)
 {
 	for (enum metric metric = 0; metric < METRIC_COUNT; metric++) {
 		output_print(output, "# HELP %s %s\n# TYPE %s gauge\n", metrics[metric].name, metrics[metric].help,
 		    metrics[metric].name);
 		for (int i = 0; i < count; i++)
 			if (!is_repeated(checkpoints, i))
-				put_checkpoint(output, metric, &checkpoints[i], topics[i]);
+				put_checkpoint(output, metric, &checkpoints[i], topics[i], ages);
 	}
 }

@@ -1,5 +1,5 @@
 /*
- * `logbroker topics` and `logbroker ping`: what METADATA alone can tell.
+ * `logbroker topics` and `logbroker ping`: what METADATA reports, and the times that ages.h asks for.
  *
  *   text    a table, a line for each partition
  *   json    {"topics":[{"topic":..., "record_format":..., "partitions":[{...}, ...]}, ...]}
@@ -10,13 +10,16 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "client/shared/moment.h"
 #include "client/shared/output.h"
 #include "client/shared/text.h"
 #include "client/tool/checkpoint.h"
+#include "client/tool/ages.h"
 #include "client/tool/selection.h"
 #include "client/tool/textfile.h"
 #include "client/tool/verb.h"
@@ -33,6 +36,7 @@ struct topics {
 	int32_t count;			/* of them; 0: all */
 	struct lb_metadata **answers;	/* one for all names, or one for each, of which some may be NULL */
 	int32_t answer_count;
+	struct ages ages;
 	struct output output;
 	int64_t printed;		/* partitions, or topics in JSON */
 };
@@ -92,6 +96,35 @@ position_of(const struct topics *topics, const struct lb_partition_metadata *par
 	return *position >= 0;
 }
 
+/* Puts a column of the table, or with a name a member of JSON. */
+static void
+print_time(struct topics *topics, const char *name, const struct lb_partition_metadata *partition, int64_t offset)
+{
+	char text[MOMENT_MARK_BYTES];
+	bool known = moment_format_mark(text, ages_get(&topics->ages, partition, offset).time_ms);
+
+	if (name == NULL)
+		output_print(&topics->output, " %20s", text);
+	else if (known)
+		output_print(&topics->output, ",\"%s\":\"%s\"", name, text);
+	else
+		output_print(&topics->output, ",\"%s\":null", name);
+}
+
+static void
+print_age(struct topics *topics, const struct lb_partition_metadata *partition, int64_t position)
+{
+	int64_t age_s = ages_get(&topics->ages, partition, position).age_s;
+	char text[24] = "";
+
+	if (age_s >= 0)
+		snprintf(text, sizeof(text), "%" PRId64, age_s);
+	if (topics->options->output == OPTIONS_OUTPUT_TEXT)
+		output_print(&topics->output, " %12s", age_s >= 0 ? text : "-");
+	else
+		output_print(&topics->output, ",\"lag_seconds\":%s", age_s >= 0 ? text : "null");
+}
+
 static void
 print_position(struct topics *topics, const struct lb_partition_metadata *partition)
 {
@@ -106,6 +139,8 @@ print_position(struct topics *topics, const struct lb_partition_metadata *partit
 		output_print(&topics->output, " %12" PRId64 " %12" PRId64, position, partition->high_watermark - position);
 	else
 		output_print(&topics->output, " %12" PRId64 " %12s", position, "-");
+	if (topics->options->times)
+		print_age(topics, partition, position);
 	if (topics->checkpoint_count > 1) {
 		output_put(&topics->output, " ", 1);
 		text_put_escaped(&topics->output, path, strlen(path));
@@ -128,6 +163,10 @@ print_row(struct topics *topics, const struct lb_topic_metadata *topic, const st
 		output_print(output, "%5d", partition->group);
 	else
 		output_print(output, "    -");
+	if (topics->options->times) {
+		print_time(topics, NULL, partition, partition->log_start_offset);
+		print_time(topics, NULL, partition, partition->high_watermark - 1);
+	}
 	print_position(topics, partition);
 	output_put(output, "\n", 1);
 }
@@ -153,11 +192,17 @@ print_members(struct topics *topics, const struct lb_topic_metadata *topic,
 		output_print(output, ",\"status\":\"%s\"", status_name(status));
 	if (durable_end >= 0)
 		output_print(output, ",\"durable_end\":%" PRId64, durable_end);
+	if (topics->options->times) {
+		print_time(topics, "oldest_time", partition, partition->log_start_offset);
+		print_time(topics, "newest_time", partition, partition->high_watermark - 1);
+	}
 	if (!position_of(topics, partition, &position))
 		return;
 	output_print(output, ",\"position\":%" PRId64, position);
 	if (has_offsets(partition))
 		output_print(output, ",\"lag\":%" PRId64, partition->high_watermark - position);
+	if (topics->options->times)
+		print_age(topics, partition, position);
 	if (position < partition->log_start_offset)
 		output_print(output, ",\"gone\":%" PRId64, partition->log_start_offset - position);
 }
@@ -337,6 +382,21 @@ width_of_names(const struct topics *topics)
 	return width;
 }
 
+static void
+print_heading(struct topics *topics, int width)
+{
+	struct output *output = &topics->output;
+
+	output_print(output, "%-*s %9s %12s %12s %12s %5s", width, "TOPIC", "PARTITION", "START", "WATERMARK", "RECORDS", "GROUP");
+	if (topics->options->times)
+		output_print(output, " %20s %20s", "OLDEST", "NEWEST");
+	if (topics->checkpoint_count > 0)
+		output_print(output, " %12s %12s", "POSITION", "LAG");
+	if (topics->checkpoint_count > 0 && topics->options->times)
+		output_print(output, " %12s", "LAG_SECONDS");
+	output_print(output, "%s\n", topics->checkpoint_count > 1 ? " CHECKPOINT" : "");
+}
+
 static int
 print_all(struct topics *topics)
 {
@@ -347,11 +407,7 @@ print_all(struct topics *topics)
 		return TOOL_INTERNAL;
 	switch (topics->options->output) {
 	case OPTIONS_OUTPUT_TEXT:
-		output_print(output, "%-*s %9s %12s %12s %12s %5s", width, "TOPIC", "PARTITION", "START", "WATERMARK",
-		    "RECORDS", "GROUP");
-		if (topics->checkpoint_count > 0)
-			output_print(output, " %12s %12s%s", "POSITION", "LAG", topics->checkpoint_count > 1 ? " CHECKPOINT" : "");
-		output_put(output, "\n", 1);
+		print_heading(topics, width);
 		print_topics(topics, width, print_topic_text);
 		break;
 	case OPTIONS_OUTPUT_JSON:
@@ -366,7 +422,10 @@ print_all(struct topics *topics)
 	return close_output(output);
 }
 
-/* Prints all checkpoints or nothing: a part of them would look like a healthy whole. Every topic must have its answer. */
+/*
+ * Prints all checkpoints or nothing: a part of them would look like a healthy whole. Every topic must have its answer.
+ * Only a lag in seconds may be missing, because the alerts on the lag in records still cover that job.
+ */
 static int
 print_metrics(struct topics *topics)
 {
@@ -385,9 +444,12 @@ print_metrics(struct topics *topics)
 	}
 	if (result != TOOL_DONE)
 		return result;
+	for (int i = 0; i < topics->checkpoint_count; i++)
+		ages_add_positions(&topics->ages, found[i], &topics->checkpoints[i]);
+	ages_ask(&topics->ages, &topics->connection);
 	if (output_open(&topics->output, STDOUT_FILENO) != 0)
 		return TOOL_INTERNAL;
-	textfile_put(&topics->output, topics->checkpoints, found, topics->checkpoint_count);
+	textfile_put(&topics->output, topics->checkpoints, found, topics->checkpoint_count, &topics->ages);
 	return close_output(&topics->output);
 }
 
@@ -475,6 +537,29 @@ nothing_to_list(const struct topics *topics)
 	return true;
 }
 
+static void
+add_to_ages(struct topics *topics, const struct lb_topic_metadata *topic)
+{
+	ages_add_ends(&topics->ages, topic);
+	for (int i = 0; i < topics->checkpoint_count; i++)
+		if (strcmp(topics->checkpoints[i].topic, topic->name) == 0)
+			ages_add_positions(&topics->ages, topic, &topics->checkpoints[i]);
+}
+
+/* A time that the broker does not give fails the command, but the others are listed. */
+static int
+print_with_times(struct topics *topics)
+{
+	int result;
+
+	for (int32_t i = 0; i < topics->answer_count; i++)
+		for (int32_t k = 0; topics->answers[i] != NULL && k < topics->answers[i]->topic_count; k++)
+			add_to_ages(topics, &topics->answers[i]->topics[k]);
+	ages_ask(&topics->ages, &topics->connection);
+	result = topics->ages.unsupported ? TOOL_DONE : print_all(topics);
+	return result != TOOL_DONE ? result : topics->ages.result;
+}
+
 static int
 list(struct topics *topics)
 {
@@ -483,7 +568,8 @@ list(struct topics *topics)
 	if (topics->options->output == OPTIONS_OUTPUT_PROMETHEUS)
 		printed = result == TOOL_DONE ? print_metrics(topics) : result;
 	else if (result == TOOL_DONE || !nothing_to_list(topics))
-		printed = print_all(topics);
+		printed = topics->options->times ? print_with_times(topics) : print_all(topics);
+	ages_free(&topics->ages);
 	for (int32_t i = 0; i < topics->answer_count; i++)
 		lb_metadata_free(topics->answers[i]);
 	free(topics->answers);
@@ -493,7 +579,7 @@ list(struct topics *topics)
 int
 verb_topics(const struct options *options)
 {
-	struct topics topics = { .options = options };
+	struct topics topics = { .options = options, .ages.options = options };
 	int result = choose_names(&topics);
 
 	if (result == TOOL_DONE && (topics.connection = verb_open_connection(options, &result)) != NULL)

@@ -51,7 +51,7 @@ static const struct script scripts[] = {
 	    "seq 3 | logbroker produce t; logbroker consume -n 2 --checkpoint cp t >out\n"
 	    "odd=$(printf 'a\"\\n\\\\\\377\\303\\251'); cp cp \"$odd\"\n"
 	    "logbroker topics -o prometheus --checkpoint cp --checkpoint \"$odd\" --checkpoint cp >out\n"
-	    "grep -v '^#\\|timestamp' out | grep '\"cp\"\\|lag'; grep -c '^[a-z_]*timestamp' out",
+	    "grep -v '^#\\|seconds' out | grep '\"cp\"\\|lag'; grep -c '^[a-z_]*timestamp' out",
 	    "logbroker_checkpoint_offset{checkpoint=\"cp\",topic=\"t\",partition=\"0\"} 2\n"
 	    "logbroker_checkpoint_log_start_offset{checkpoint=\"cp\",topic=\"t\",partition=\"0\"} 0\n"
 	    "logbroker_checkpoint_lag_records{checkpoint=\"cp\",topic=\"t\",partition=\"0\"} 1\n"

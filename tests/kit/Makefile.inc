@@ -10,4 +10,4 @@ endif
 	%D%/sickdisk.c %D%/sickdisk.h %D%/subscribing.c %D%/subscribing.h %D%/unit.c %D%/unit.h %D%/wire.c %D%/wire.h \
 	%D%/counting.c %D%/counting.h %D%/web.c %D%/web.h
 libclock_ldflags = $(AM_LDFLAGS) -Wl,--wrap=lb_common_clock_now_ns
-EXTRA_DIST += %D%/cgroup.sh %D%/kafka.sh %D%/shell.sh %D%/skip.sh
+EXTRA_DIST += %D%/cgroup.sh %D%/kafka.sh %D%/shell.sh %D%/skip.sh %D%/wallclock.sh

@@ -1,0 +1,46 @@
+/* Asks the broker when single records were written, for `logbroker topics`. Prints only errors. */
+#ifndef CLIENT_AGES_H
+#define CLIENT_AGES_H
+
+#include "client/tool/checkpoint.h"
+#include "client/tool/options.h"
+
+struct ages_record {
+	const char *topic;
+	const struct lb_partition_metadata *partition;
+	int64_t offset;		/* below the log start, it stands for the oldest record */
+	int64_t time_ms;	/* negative: it has no time, or there is no such record */
+	int64_t age_s;		/* 0 if there is no such record; a lower bound if it has no time; -1 without an answer */
+	struct ages *ages;
+};
+
+/* Zero it, and set `options`. The metadata that is added must outlive it. */
+struct ages {
+	const struct options *options;
+	struct ages_record *records;
+	size_t count, capacity;
+	int result;			/* the exit code of the last failure */
+	bool unsupported;		/* the broker is too old */
+	bool stuck;			/* a request on the connection got no answer */
+	size_t unanswered;
+	const struct ages_record *reported;	/* the last refusal */
+	enum lb_code reported_code;
+};
+
+/* Adds the oldest and the newest record of each partition. */
+void ages_add_ends(struct ages *ages, const struct lb_topic_metadata *topic);
+/* Adds the first unread record of each partition that the job reads. */
+void ages_add_positions(struct ages *ages, const struct lb_topic_metadata *topic, const struct checkpoint *checkpoint);
+
+/*
+ * Sends one request for each record. A silent worker costs one timeout, and *connection is then freed and replaced, or left NULL.
+ * Failures set `result`, and are reported if the options have --times.
+ */
+void ages_ask(struct ages *ages, struct lb_connection **connection);
+
+/* After ages_ask. A record that was not added has neither a time nor an age. */
+struct ages_record ages_get(const struct ages *ages, const struct lb_partition_metadata *partition, int64_t offset);
+
+void ages_free(struct ages *ages);
+
+#endif
