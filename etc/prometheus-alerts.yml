@@ -189,6 +189,15 @@ groups:
           summary: Retention has overtaken {{ or $labels.checkpoint "a reader" }} in {{ $labels.topic }} on {{ $labels.instance }}
           description: Unread records are gone. Continue with "--on-gap earliest", or restore them from a backup.
 
+      # 25 hours allow for a nightly job. A quiet topic has no unread record, so its lag is 0.
+      - alert: LogbrokerJobLate
+        expr: max without (partition) (logbroker_checkpoint_lag_seconds) > 25 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.checkpoint }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }} on {{ $labels.instance }}'
+          description: Check the job of the checkpoint. "logbroker topics --times --checkpoint FILE" shows each partition.
+
       # After a failed run, the previous file stays, and its lag looks healthy.
       - alert: LogbrokerCheckpointReportStale
         expr: time() - logbroker_checkpoint_report_timestamp_seconds > 600

@@ -74,6 +74,11 @@ warns ReaderOvertaken 2 'a read asks for removed records' logbroker_partition_re
 warns ReaderOvertaken 17 'the log start passes a checkpoint' $job_start '0 1000x16' $job_offset 500x17 $job_lag 6000x17
 quiet ReaderOvertaken 5 'the overtaken reads are old' logbroker_partition_reads_overtaken_total 3x5
 
+job_age=logbroker_checkpoint_lag_seconds
+warns JobLate 5 'two partitions pass 25 hours, and give one alert' \
+    "$job_age{partition=\"0\"}" 89900+60x5 "$job_age{partition=\"1\"}" 89900+60x5
+quiet JobLate 9 'a nightly job starts 50 minutes late' $job_age '89100+60x5 0+60x3'
+
 warns CheckpointReportStale 17 'the cron line fails' logbroker_checkpoint_report_timestamp_seconds 0x17
 quiet CheckpointReportStale 17 'the cron line fails for five minutes' logbroker_checkpoint_report_timestamp_seconds '0x5 360+60x11'
 

@@ -1,9 +1,12 @@
 #!/bin/bash
-# Tests the alert rules and the dashboard with promtool and against a broker's /metrics. Start it in the build directory.
+# Tests the alert rules and the dashboard with promtool, with Prometheus and against a broker's /metrics.
+# Start it in the build directory.
 set -u
 top=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=tests/kit/shell.sh
 . "$top/tests/kit/shell.sh"
+# shellcheck source=tests/kit/wallclock.sh
+. "$top/tests/kit/wallclock.sh"
 rules=$top/etc/prometheus-alerts.yml
 dashboard=$top/etc/grafana-dashboard.json
 cases=$top/tests/alerts/cases.sh
@@ -104,6 +107,61 @@ broker_and_tool_write_valid_metrics() {
 	promtool check metrics <"$metrics"
 }
 
+# Serves the directory www as node_exporter would. Prometheus gets the shipped rules and the manual's rule of ten minutes.
+start_prometheus() {
+	local host=${address%:*}
+	python3 -m http.server -b "$host" -d www 9100 >exporter.err 2>&1 &
+	{
+		printf 'groups:\n- name: manual\n  rules:\n'
+		grep -A 1 '^- alert: ' "$top/man/logbroker-operations.7" | sed 's/^/  /'
+	} >manual.yml
+	cat >prometheus.yml <<-END
+	global: {scrape_interval: 1s, evaluation_interval: 200ms}
+	rule_files: [$rules, manual.yml]
+	scrape_configs: [{job_name: node, metrics_path: /lag.txt, static_configs: [{targets: ["$host:9100"]}]}]
+	END
+	prometheus --config.file prometheus.yml --storage.tsdb.path tsdb --web.listen-address "$host:9090" 2>prometheus.err &
+}
+
+# firing_alerts_are 'ALERT:CHECKPOINT ...'
+firing_alerts_are() {
+	[ "$(curl -fs --noproxy '*' "http://${address%:*}:9090/api/v1/alerts" |
+	    jq -r '[.data.alerts[] | select(.state == "firing").labels | "\(.alertname):\(.checkpoint)"] | sort | join(" ")')" = "$1" ]
+}
+
+# write_each_minute FIRST LAST: then the job "running" reads all, and the cron line reports.
+write_each_minute() {
+	local minute
+	for ((minute = $1; minute <= $2; minute++)); do
+		shift_clock $((minute * 60))
+		logbroker produce events <<<"$minute"
+	done
+	logbroker consume --checkpoint running events >/dev/null
+	logbroker topics -o prometheus --checkpoint stopped --checkpoint running --checkpoint idle >lag.tmp
+	[ "$(grep -c '^logbroker_checkpoint_lag_seconds' lag.tmp)" -eq 3 ]
+	mv lag.tmp www/lag.txt
+}
+
+prometheus_alerts_for_a_stopped_job_and_not_for_a_quiet_topic() {
+	local address=''
+	mkdir www
+	shift_clock 0
+	topics=$'events = 1\nquiet = 1' start_broker
+	start_prometheus
+	echo first | logbroker produce events
+	echo only | logbroker produce quiet
+	logbroker consume --checkpoint stopped events >/dev/null
+	logbroker consume --checkpoint idle quiet >/dev/null
+	write_each_minute 1 $((24 * 60))
+	await firing_alerts_are EventsJobLate:stopped
+	write_each_minute $((24 * 60 + 1)) $((25 * 60 + 2))
+	await firing_alerts_are 'EventsJobLate:stopped LogbrokerJobLate:stopped'
+	logbroker consume --checkpoint stopped events >/dev/null
+	write_each_minute $((25 * 60 + 3)) $((25 * 60 + 3))
+	await firing_alerts_are ''
+	stop_broker
+}
+
 # require PATTERN: a line of /metrics begins with it.
 require() {
 	grep -qE "^$1" "$metrics" || { echo "error: /metrics has no line that matches $1"; return 1; }
@@ -142,12 +200,14 @@ dashboard_uses_only_real_names() {
 }
 
 "$top/tests/alerts/fetch.sh" promtool || exit
+"$top/tests/alerts/fetch.sh" prometheus || exit
 PATH=$PATH:${XDG_CACHE_HOME:-$HOME/.cache}/logbroker
 check alerts_fire_only_for_their_faults
 check each_alert_has_both_cases_and_a_manual_entry
 check storage_errors_advise_verify_only_where_data_may_be_damaged
 check dashboard_queries_parse
 check broker_and_tool_write_valid_metrics
+check prometheus_alerts_for_a_stopped_job_and_not_for_a_quiet_topic
 check rules_use_only_real_names
 check dashboard_uses_only_real_names
 finish

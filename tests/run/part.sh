@@ -163,7 +163,7 @@ part_compat() {
 }
 
 part_alerts() {
-	build_gcc && work_in_memory && run alerts tests/alerts/run.sh
+	build_gcc_tests tests/faults/wallclock.so && work_in_memory && run alerts tests/alerts/run.sh
 }
 
 part_clients() {
