@@ -149,6 +149,36 @@ an_old_broker_refuses_a_conditional_append() {
 	stop_broker
 }
 
+# needs_a_newer_broker ARGUMENT...
+needs_a_newer_broker() {
+	local status=0
+	logbroker "$@" >out 2>times.err || status=$?
+	[ "$status" -eq 3 ]
+	[ ! -s out ]
+	[ "$(wc -l <times.err)" -eq 1 ]
+	grep -q 'too old for --times' times.err
+}
+
+an_old_broker_refuses_times() {
+	supervisor=$release/logsupervisor start_broker
+	needs_a_newer_broker topics --times
+	seq 8 | logbroker produce t
+	needs_a_newer_broker topics --times -o json
+	needs_a_newer_broker consume --times t/0
+	stop_broker
+}
+
+an_old_broker_omits_only_the_lag_in_seconds() {
+	supervisor=$release/logsupervisor start_broker
+	seq 8 | logbroker produce t
+	logbroker consume -n 1 --checkpoint cp t >out
+	logbroker topics -o prometheus --checkpoint cp >metrics 2>topics.err
+	[ "$(grep -c '^logbroker_checkpoint_lag_records' metrics)" -eq 4 ]
+	awk '/^logbroker_checkpoint_lag_seconds/ { exit 1 }' metrics
+	[ ! -s topics.err ]
+	stop_broker
+}
+
 # start_gateway PROGRAMS: alone, in front of the running broker.
 start_gateway() {
 	cat broker.ini - <<<"$(print_gateway_section)" >gateway.ini
@@ -353,6 +383,10 @@ check_release() {
 		check an_ndjson_line_with_two_arrays_stays_a_record
 	fi
 	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append
+	if ! release_has client/lib lb_encode_times; then
+		check an_old_broker_refuses_times
+		check an_old_broker_omits_only_the_lag_in_seconds
+	fi
 	finish
 }
 

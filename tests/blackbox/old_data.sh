@@ -40,6 +40,16 @@ stop_healthy() {
 	stop_without_errors
 }
 
+# has_times OLDEST NEWEST: these patterns match the times of each log, and both verbs give the same ones.
+has_times() {
+	local oldest newest
+	for name in "${names[@]}"; do
+		read -r oldest newest <<<"$(logbroker topics --times "$name" | awk '$2 == 0 { print $7, $8 }')"
+		[[ $oldest =~ ^($1)$ && $newest =~ ^($2)$ ]]
+		[ "$(logbroker consume --times "$name/0" | cut -f 1 | sed -n '1p; $p' | xargs)" = "$oldest $newest" ]
+	done
+}
+
 # old_data_opens_whole ARCHIVE CHANGE: at the start that converts it, and at the next one.
 old_data_opens_whole() {
 	local end
@@ -51,6 +61,11 @@ old_data_opens_whole() {
 	start_broker
 	consume_all | cmp - expected
 	[[ $1 == format1/* ]] || read_all_by_time | diff - by_time
+	case $1 in
+	format1/*) has_times - - ;;
+	*/killed) has_times '2025-01-01T10:.*Z' '-|2025-01-01T12:.*Z' ;;
+	*) has_times '2025-01-01T10:.*Z' '2025-01-01T12:.*Z' ;;
+	esac
 	for name in "${names[@]}"; do
 		[ -s "data/$name-0/manifest" ]
 		printf '%03000d\n' "$end" | tee -a added | logbroker produce -p 0 "$name"
@@ -86,6 +101,7 @@ old_backup_restores() {
 	restore_and_start
 	consume_all | cmp - backup.expected
 	read_all_by_time | diff - backup.by_time
+	has_times '2025-01-01T10:.*Z' '2025-01-01T11:.*Z'
 	stop_without_errors
 }
 
