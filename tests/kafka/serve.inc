@@ -1,7 +1,7 @@
 test_scripts += %D%/serve_start.sh
 if HAVE_KAFKA
 slow_suites += %D%/serve_writes %D%/serve_reads
-suites += %D%/serve_limits %D%/serve_expect
+suites += %D%/serve_limits %D%/serve_expect %D%/serve_times
 endif
 %C%_logbroker_kafka_SOURCES += %D%/serve_rewind.c
 %C%_logbroker_kafka_LDFLAGS += -Wl,--wrap=rd_kafka_offsets_for_times
@@ -13,3 +13,5 @@ endif
 %C%_serve_limits_LDADD = $(LDADD) $(RDKAFKA_LIBS)
 %C%_serve_expect_SOURCES = %D%/serve_expect.c %D%/serve_kit.c
 %C%_serve_expect_LDADD = $(LDADD) $(RDKAFKA_LIBS)
+%C%_serve_times_SOURCES = %D%/serve_times.c %D%/serve_kit.c
+%C%_serve_times_LDADD = $(LDADD) $(RDKAFKA_LIBS)

@@ -131,16 +131,24 @@ serve_start(const char *option)
 }
 
 void
-serve_write_foreign(const char *value)
+serve_write_dated(const char *value, int64_t time_ms)
 {
 	rd_kafka_topic_t *topic = rd_kafka_topic_new(host, "t", NULL);
 	const struct rd_kafka_metadata *metadata;
+	size_t bytes = value != NULL ? strlen(value) : 0;
 
 	ck_assert_int_eq(rd_kafka_metadata(host, 0, topic, &metadata, WIRE_DEADLINE_MS), 0);
 	rd_kafka_metadata_destroy(metadata);
-	ck_assert_int_eq(rd_kafka_produce(topic, 0, 0, (void *)value, value != NULL ? strlen(value) : 0, NULL, 0, NULL), 0);
+	ck_assert_int_eq(rd_kafka_producev(host, RD_KAFKA_V_RKT(topic), RD_KAFKA_V_PARTITION(0), RD_KAFKA_V_TIMESTAMP(time_ms),
+	    RD_KAFKA_V_VALUE((void *)value, bytes), RD_KAFKA_V_END), 0);
 	ck_assert_int_eq(rd_kafka_flush(host, WIRE_DEADLINE_MS), 0);
 	rd_kafka_topic_destroy(topic);
+}
+
+void
+serve_write_foreign(const char *value)
+{
+	serve_write_dated(value, 0);
 }
 
 void

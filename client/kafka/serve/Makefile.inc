@@ -4,5 +4,5 @@ kafka_sources += \
 	%D%/find.c %D%/loop.c %D%/loop.h %D%/metadata.c %D%/offsets.c %D%/offsets.h %D%/quota.c \
 	%D%/quota.h %D%/requests.c %D%/requests.h %D%/serve.c %D%/served.c %D%/served.h %D%/session.c \
 	%D%/session.h %D%/setup.c %D%/setup.h %D%/streams.c %D%/streams.h %D%/takeover.c %D%/takeover.h \
-	%D%/uplink.c %D%/uplink.h
+	%D%/times.c %D%/uplink.c %D%/uplink.h
 kafka_libraries += libstorage.a libcommon.a

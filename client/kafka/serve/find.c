@@ -14,14 +14,17 @@ static struct {
 static struct loop_job job;
 static struct waiters waiters = TAILQ_HEAD_INITIALIZER(waiters);
 
-/* The mirror's timestamps can be late by 2 s and a thousandth of the record's age. The upper bound allows for that. */
+/*
+ * A time that was printed before the move is rounded up to a second. The lower bound allows for that.
+ * The mirror's timestamps can be late by 2 s and a thousandth of the record's age. The upper bound allows for that.
+ */
 static void
 run_search(void)
 {
 	int64_t age_ms = clock_wall_ms() - search.time_ms;
 
 	search.upper = -1;
-	search.error = offsets_find_time(search.partition, search.time_ms, &search.lower);
+	search.error = offsets_find_time(search.partition, MAX(search.time_ms - 999, 0), &search.lower);
 	if (search.error == 0 && age_ms >= 0)
 		search.error = offsets_find_time(search.partition, search.time_ms + 2001 + age_ms / 1000, &search.upper);
 }

@@ -87,5 +87,7 @@ requests_execute(struct session *session)
 		return session_refuse(session, session_deny(session, partition->topic, "allow_read"));
 	if (partition->lost)
 		return session_refuse(session, CODEC_STORAGE_FAILURE);
+	if (request->api_key == CODEC_TIMES)
+		return requests_times(session, partition);
 	return request->api_key == CODEC_FETCH ? requests_fetch(session, partition) : requests_find(session, partition);
 }

@@ -7,10 +7,11 @@
 void requests_parse(struct call *call, size_t bytes);
 bool requests_execute(struct session *session);
 
-/* In metadata.c, fetch.c and find.c. The session has no writes in flight. */
+/* In metadata.c, fetch.c, find.c and times.c. The session has no writes in flight. */
 bool requests_metadata(struct session *session);
 bool requests_fetch(struct session *session, struct served_partition *partition);
 bool requests_find(struct session *session, struct served_partition *partition);
+bool requests_times(struct session *session, struct served_partition *partition);
 
 void requests_open_find(void);
 /* The readers that are behind share the cache for reading ahead. */

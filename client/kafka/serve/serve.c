@@ -1,9 +1,9 @@
 /*
  * The verb serve: the broker's protocol, with the records in Kafka. This file starts, listens and stops.
  *
- *   connections.c -> requests.c -> condition.c, delivery.c             PRODUCE
- *                               -> fetch.c -> cache.c <- streams.c     FETCH
- *                               -> metadata.c, find.c -> offsets.c     METADATA, FIND
+ *   connections.c -> requests.c -> condition.c, delivery.c                     PRODUCE
+ *                               -> fetch.c, times.c -> cache.c <- streams.c    FETCH, TIMES
+ *                               -> metadata.c, find.c -> offsets.c             METADATA, FIND
  */
 #include <inttypes.h>
 #include <malloc.h>

@@ -76,12 +76,16 @@ stop_spent_streams(struct consumer *consumer)
 	}
 }
 
+/* `message` is the last unreadable one, or follows the gap. */
 static void
-skip_unreadable(struct stream *stream, int64_t end, const char *reason)
+skip_unreadable(struct stream *stream, int64_t end, const rd_kafka_message_t *message, const char *reason)
 {
+	int64_t time_ms;
+
 	if (end <= stream->next)
 		return;
-	cache_add_unreadable(stream->partition, stream->next, end, reason);
+	time_ms = rd_kafka_message_timestamp(message, NULL);
+	cache_add_unreadable(stream->partition, stream->next, end, reason, time_ms > 0 ? time_ms : clock_wall_ms());
 	stream->credit -= 64 * KIB;	/* readers stop here, so do not read far ahead */
 	stream->next = end;
 }
@@ -98,10 +102,11 @@ take_record(struct stream *stream, const rd_kafka_message_t *message)
 		return;
 	}
 	if (message->len == 0 || message->len > (size_t)record_max_payload(format)) {
-		skip_unreadable(stream, stream->next + 1, message->len == 0 ? "the value is empty" : "the value exceeds 8 MiB");
+		skip_unreadable(stream, stream->next + 1, message, message->len == 0 ? "the value is empty" : "the value exceeds 8 MiB");
 		return;
 	}
-	cache_add(&stream->filling, stream->partition, stream->next++, message->payload, message->len);
+	cache_add(&stream->filling, stream->partition, stream->next++, message->payload, message->len,
+	    rd_kafka_message_timestamp(message, NULL));
 	stream->credit -= (int64_t)(record_header_bytes(format) + message->len);
 }
 
@@ -135,7 +140,7 @@ take_message(rd_kafka_message_t *message, void *argument)
 		fail_stream(stream, message->err);
 		return;
 	}
-	skip_unreadable(stream, message->offset, "a transaction or compaction has left a gap");
+	skip_unreadable(stream, message->offset, message, "a transaction or compaction has left a gap");
 	if (message->err == 0 && message->offset == stream->next)
 		take_record(stream, message);
 	if (consumer == &consumers[HISTORY] && (message->err != 0 || (stream->contended && stream->next >= stream->partition->end)))
@@ -170,8 +175,10 @@ streams_load(struct served_partition *partition, int64_t offset, size_t bytes)
 		start_stream(consumer, stream, offset);
 	stream->used = true;
 	stream->contended |= stream != tail && stream->next != offset;
-	if (!stream->contended)
+	if (!stream->contended && bytes > 0)
 		stream->credit = stream->max_credit = (int64_t)MAX(bytes, MIN_CREDIT);
+	else if (!stream->contended)
+		stream->credit = MAX(stream->credit, 1);
 }
 
 void

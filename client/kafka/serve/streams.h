@@ -9,7 +9,10 @@
 
 void streams_open(void);
 
-/* Orders about `bytes` bytes from `offset` on. Repeat it after each wake-up: another reader may have had the turn. */
+/*
+ * Orders about `bytes` bytes from `offset` on, or one record if `bytes` is 0.
+ * Repeat it after each wake-up: another reader may have had the turn.
+ */
 void streams_load(struct served_partition *partition, int64_t offset, size_t bytes);
 /* A reader has taken `bytes` bytes at `offset`: keep reading ahead of it. */
 void streams_extend(const struct served_partition *partition, int64_t offset, size_t bytes);
