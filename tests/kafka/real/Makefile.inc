@@ -17,4 +17,5 @@ EXTRA_DIST += \
 	tests/kafka/real/run.sh \
 	tests/kafka/real/security.sh \
 	tests/kafka/real/serve.sh \
-	tests/kafka/real/speed.sh
+	tests/kafka/real/speed.sh \
+	tests/kafka/real/times.sh

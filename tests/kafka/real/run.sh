@@ -3,10 +3,10 @@
 # Each part is a script in this folder. Lines that begin with "kafka: " hold figures.
 #
 #   LOGBROKER_BUILD         the build directory (default: the current one)
-#   LOGBROKER_TEST_KAFKA    the address of a disposable node; mirror, move, serve and speed then start none
+#   LOGBROKER_TEST_KAFKA    the address of a disposable node; mirror, move, serve, times and speed then start none
 set -u
 
-parts=(mirror move serve security protocol counter kills interruptions loss failover speed)
+parts=(mirror move serve times security protocol counter kills interruptions loss failover speed)
 [ $# -gt 0 ] || set -- "${parts[@]}"
 for part; do
 	if [[ " ${parts[*]} " != *" $part "* ]]; then
