@@ -71,19 +71,21 @@ report_findings() {
 	report=$(lint "$1" 2>&1) || printf '%s\n%s:1:F:lint:%s:0: see above\n' "$report" "$1" "$1"
 }
 
-# One process on each processor takes every n-th file.
+# One process on each processor takes the next file. It claims the file by creating its report.
 lint_files() {
-	local first i processes pid pids=()
-	processes=$(nproc)
-	for ((first = 0; first < processes; first++)); do
-		for ((i = first; i < ${#files[@]}; i += processes)); do
-			report_findings "${files[i]}"
-		done >"$reports/$first" &
+	local i pid pids=()
+	for _ in $(seq "$(nproc)"); do
+		for i in "${!files[@]}"; do
+			if (set -C && : >"$reports/$i") 2>/dev/null; then
+				report_findings "${files[i]}" >"$reports/$i"
+			fi
+		done &
 		pids+=($!)
 	done
 	for pid in "${pids[@]}"; do
 		wait "$pid" || return
 	done
+	[ "$(find "$reports" -type f | wc -l)" -eq ${#files[@]} ]
 }
 
 files=("$@")
