@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "client/tool/verb.h"
+#include "worker/storage/array.h"
 
 enum { UNANSWERED_MAX = 256 };
 
@@ -14,17 +15,10 @@ add_record(struct ages *ages, const char *topic, const struct lb_partition_metad
 {
 	if (offset < 0 || offset > partition->high_watermark || ages->result != TOOL_DONE)
 		return;
-	if (ages->count == ages->capacity) {
-		size_t capacity = 2 * ages->capacity + 16;
-		struct ages_record *grown = reallocarray(ages->records, capacity, sizeof(*grown));
-
-		if (grown == NULL) {
-			tool_say("out of memory");
-			ages->result = TOOL_INTERNAL;
-			return;
-		}
-		ages->records = grown;
-		ages->capacity = capacity;
+	if (array_reserve(&ages->records, &ages->capacity, ages->count + 1, sizeof(*ages->records)) == -1) {
+		tool_say("out of memory");
+		ages->result = TOOL_INTERNAL;
+		return;
 	}
 	ages->records[ages->count++] = (struct ages_record){ topic, partition, offset, -1, -1, ages };
 }
@@ -75,11 +69,8 @@ note_failure(struct ages_record *record, const struct lb_error *error)
 	ages->reported = ages->stuck ? NULL : record;
 	ages->reported_code = error->code;
 	ages->result = tool_exit_code(error->code);
-	if (ages->options->times && ages->unsupported)
-		tool_say("the broker at %s is too old for --times (%s); upgrade it, or leave out --times", ages->options->address,
-		    lb_code_name(error->code));
-	else if (ages->options->times)
-		verb_report_failure(ages->options, error);
+	if (ages->options->times)
+		verb_report_times_failure(ages->options, error);
 }
 
 static void

@@ -5,6 +5,7 @@
 
 #include <poll.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/tool/verb.h"
 #include "common/clock.h"
@@ -179,11 +180,7 @@ try_window(struct dating *dating, int32_t number, int64_t offset)
 static bool
 report_failure(struct dating *dating, const struct lb_error *error)
 {
-	if (error->code == LB_UNSUPPORTED_VERSION)
-		tool_say("the broker at %s is too old for --times (%s); upgrade it, or leave out --times", dating->options->address,
-		    lb_code_name(error->code));
-	else
-		verb_report_failure(dating->options, error);
+	verb_report_times_failure(dating->options, error);
 	dating->result = error->code == LB_LOST ? TOOL_TIMEOUT : tool_exit_code(error->code);
 	return false;
 }

@@ -3,8 +3,8 @@
 #define CLIENT_TEXTFILE_H
 
 #include "client/shared/output.h"
-#include "client/tool/checkpoint.h"
 #include "client/tool/ages.h"
+#include "client/tool/checkpoint.h"
 
 /* topics[i] describes the topic of checkpoints[i], and has offsets for each of its positions. A repeated path is put once. */
 void textfile_put(struct output *output, const struct checkpoint *checkpoints, const struct lb_topic_metadata *const *topics,

@@ -95,6 +95,16 @@ verb_report_failure(const struct options *options, const struct lb_error *error)
 	return tool_exit_code(error->code);
 }
 
+void
+verb_report_times_failure(const struct options *options, const struct lb_error *error)
+{
+	if (error->code == LB_UNSUPPORTED_VERSION)
+		tool_say("the broker at %s is too old for --times (%s); upgrade it, or leave out --times", options->address,
+		    lb_code_name(error->code));
+	else
+		verb_report_failure(options, error);
+}
+
 int
 verb_report_not_opened(const struct options *options, const struct lb_error *error)
 {

@@ -18,6 +18,8 @@ struct lb_connection *verb_open_connection(const struct options *options, int *e
 int verb_report_failure(const struct options *options, const struct lb_error *error);
 /* The same after a failed open. It names LOGBROKER_ADDR if a malformed address comes from there. */
 int verb_report_not_opened(const struct options *options, const struct lb_error *error);
+/* Reports the error of a request for --times. */
+void verb_report_times_failure(const struct options *options, const struct lb_error *error);
 
 /* The verbs: each returns the program's exit code. */
 int verb_produce(const struct options *options);
