@@ -45,8 +45,9 @@ enum {
 	MESSAGE_ROSTER_FD = 7,
 	MESSAGE_INLINE_MAX_BYTES = 16 * 1024,
 	MESSAGE_PATH_BYTES = 4096,
-	MESSAGE_ENDS_MAX = 100,		/* in one message, of at most 64 KiB */
-	MESSAGE_MARKS_MAX = 32,		/* of one partition; the worker has stored the earlier ones before its release */
+	MESSAGE_ENDS_MAX = 500,		/* in one message, of at most 64 KiB */
+	MESSAGE_MARKS_MAX = 4,		/* in one struct message_end */
+	MESSAGE_REPEATS_MAX = 1024,	/* structs message_end of one partition */
 };
 
 enum message_type {
@@ -120,7 +121,7 @@ struct message_ends {
 
 /*
  * One partition: everything up to `end` is written, and will not be written again by the old worker. Where it begins and how
- * far it is forced stands on the board.
+ * far it is forced stands on the board. If its marks do not fit, the struct is repeated at once with the next ones.
  */
 struct message_end {
 	int32_t slot;			/* on the group's board */
@@ -130,7 +131,7 @@ struct message_end {
 	int64_t position;		/* where that is in the active segment */
 	int64_t file_bytes;		/* size of the active file */
 	int64_t modified_ns;		/* its modification, ns since 1970 */
-	struct { int64_t offset, ms; } marks[MESSAGE_MARKS_MAX];	/* the last time marks, which the index may lack */
+	struct { int64_t offset, ms; } marks[MESSAGE_MARKS_MAX];	/* time marks that the index may lack */
 };
 
 /* supervisor -> worker: open the logs. Nothing follows, no descriptor. */
@@ -178,7 +179,7 @@ struct message_drain {
 
 /* worker -> supervisor: the logs are the replacement's. Nothing follows, no descriptor. */
 struct message_released {
-	int32_t ends;			/* partitions told of in all ENDS */
+	int32_t ends;			/* structs message_end in all ENDS */
 	int32_t reserved;		/* 0 */
 };
 

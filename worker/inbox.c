@@ -13,6 +13,7 @@
 #include "common/message.h"
 #include "worker/loop/connections.h"
 #include "worker/requests/flush.h"
+#include "worker/storage/times.h"
 
 static void
 say(struct channel *channel, uint32_t type, const void *payload, size_t size)
@@ -203,6 +204,9 @@ take_ends(struct worker *worker, const struct channel_message *message)
 		if (end.slot < 0 || end.slot >= slots || end.mark_count < 0 || end.mark_count > MESSAGE_MARKS_MAX)
 			broken(message->type);
 		worker->handed[end.slot] = end;
+		for (int32_t k = 0; k < end.mark_count; k++)
+			if (times_add(&worker->handed_marks[end.slot], end.marks[k].offset, end.marks[k].ms) == -1)
+				log_fatal(1, "no memory for the ends of %d logs", slots);
 	}
 }
 
@@ -212,7 +216,8 @@ make_room_for_ends(struct worker *worker)
 	int32_t slots = worker->topics.slot_counts[worker->number];
 
 	worker->handed = calloc((size_t)slots + 1, sizeof(*worker->handed));
-	if (worker->handed == NULL)
+	worker->handed_marks = calloc((size_t)slots + 1, sizeof(*worker->handed_marks));
+	if (worker->handed == NULL || worker->handed_marks == NULL)
 		log_fatal(1, "no memory for the ends of %d logs", slots);
 	for (int32_t i = 0; i < slots; i++)
 		worker->handed[i].slot = -1;

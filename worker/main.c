@@ -312,7 +312,7 @@ static void
 release(struct process *p)
 {
 	struct worker *worker = &p->worker;
-	struct message_end *ends = calloc((size_t)worker->lane_count + 1, sizeof(*ends));
+	struct message_end *ends = calloc(lane_count_ends(worker) + 1, sizeof(*ends));
 	int32_t count;
 
 	worker_begin_disk_call(worker);

@@ -11,9 +11,8 @@ ends_init(struct ends *ends, int32_t slots)
 	size_t room = slots > 0 ? (size_t)slots : 1;
 
 	*ends = (struct ends){ .slots = slots };
-	ends->list = calloc(room, sizeof(*ends->list));
 	ends->told = calloc(room, sizeof(*ends->told));
-	if (ends->list != NULL && ends->told != NULL)
+	if (ends->told != NULL)
 		return 0;
 	ends_free(ends);
 	errno = ENOMEM;
@@ -28,15 +27,31 @@ ends_free(struct ends *ends)
 	*ends = (struct ends){ .slots = 0 };
 }
 
+/* Whether `end` only adds marks to the one before it. */
+static bool
+continues_last(const struct ends *ends, const struct message_end *end)
+{
+	const struct message_end *last = &ends->list[ends->count - 1];
+
+	return end->slot == last->slot && ends->told[end->slot] < MESSAGE_REPEATS_MAX && end->end == last->end &&
+	    last->mark_count == MESSAGE_MARKS_MAX && end->mark_count > 0 &&
+	    end->marks[0].offset > last->marks[MESSAGE_MARKS_MAX - 1].offset;
+}
+
 const char *
 ends_take(struct ends *ends, const struct message_end *list, int32_t count)
 {
+	struct message_end *grown = reallocarray(ends->list, (size_t)ends->count + (size_t)count, sizeof(*grown));
+
+	if (grown == NULL)
+		return "no memory for its ENDS";
+	ends->list = grown;
 	for (int32_t i = 0; i < count; i++) {
 		if (list[i].slot >= ends->slots)
 			return "ENDS of a partition that it does not have";
-		if (ends->told[list[i].slot])
+		if (ends->told[list[i].slot] > 0 && !continues_last(ends, &list[i]))
 			return "ENDS of a partition for the second time";
-		ends->told[list[i].slot] = true;
+		ends->told[list[i].slot]++;
 		ends->list[ends->count++] = list[i];
 	}
 	return NULL;

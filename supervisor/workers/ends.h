@@ -1,7 +1,7 @@
 /*
  * The ends of its logs that a worker has told before RELEASED, kept until its successor serves, and handed on to whoever
- * that is: a successor that dies is followed by another one. Checks that they are of this group and told once each; what
- * they mean is the workers' affair.
+ * that is: a successor that dies is followed by another one. Checks that they are of this group and repeated only for more time marks;
+ * what they mean is the workers' affair.
  */
 #ifndef SUPERVISOR_ENDS_H
 #define SUPERVISOR_ENDS_H
@@ -17,10 +17,10 @@ struct ends {
 	int32_t count;			/* told so far */
 	bool released;			/* all are told */
 	struct message_end *list;	/* in the order in which they were told */
-	bool *told;			/* by slot */
+	int32_t *told;			/* by slot: its number of items in the list */
 };
 
-/* Empty, with room for `slots`. Returns 0, or -1 with errno ENOMEM. ends_free may follow in any case, and repeatedly. */
+/* Empty, for `slots` partitions. Returns 0, or -1 with errno ENOMEM. ends_free may follow in any case, and repeatedly. */
 int ends_init(struct ends *ends, int32_t slots);
 void ends_free(struct ends *ends);
 

@@ -207,6 +207,45 @@ a_silent_worker_costs_one_timeout() {
 	kill_broker
 }
 
+# replace_during COMMAND...: runs it while the replacement of the only worker waits for a flush.
+replace_during() {
+	local other_preload=$build/tests/faults/stall.so replacement
+	shift_clock 0
+	topics=$topics$'\n[topic t]\ngroup = 0\nflush_interval = off' start_broker
+	echo first | logbroker produce -a written t/0
+	touch flush.sleep
+	logbroker restart-worker 0 >replacement.err 2>&1 &
+	replacement=$!
+	await test -d stalled
+	"$@"
+	rm flush.sleep
+	wait "$replacement"
+}
+
+write_daily() {
+	local number
+	for ((number = 1; number <= $1; number++)); do
+		shift_clock $((number * day))
+		echo record | logbroker produce -a written t/0
+	done
+}
+
+a_replacement_after_a_slow_flush_loses_no_mark() {
+	topics='t = 1' replace_during write_daily 41
+	[ "$(logbroker consume --times t | cut -f 1 | in_days)" = "$(seq 0 41 | xargs)" ]
+	stop_broker
+	topics='t = 1' start_broker
+	[ "$(logbroker consume --times t | cut -f 1 | in_days)" = "$(seq 0 41 | xargs)" ]
+	stop_broker
+}
+
+a_replacement_hands_over_the_marks_of_many_partitions() {
+	seq -f %g:record 30000 >keyed
+	topics='t = 1000' replace_during eval 'logbroker produce -a written --key-delim : t <keyed'
+	[ "$(logbroker topics --times | grep -c 'Z .*Z$')" -eq 1000 ]
+	stop_broker
+}
+
 count_bytes_read() {
 	pgrep -P "$broker" | sed 's|.*|/proc/&/io|' | xargs awk '$1 == "rchar:" { sum += $2 } END { print sum }'
 }
@@ -297,6 +336,8 @@ check an_undated_record_has_the_least_age_that_is_certain
 check a_refusal_omits_only_its_times
 check a_closed_partition_omits_only_its_times
 check a_silent_worker_costs_one_timeout
+check a_replacement_after_a_slow_flush_loses_no_mark
+check a_replacement_hands_over_the_marks_of_many_partitions
 check the_cost_follows_the_partitions_and_not_their_segments
 check times_survive_backup_and_restore_except_the_last
 check a_running_broker_stores_its_times_for_a_later_backup

@@ -15,6 +15,7 @@
 #include "tests/fuzz/packets.h"
 #include "worker/loop/connections.h"
 #include "worker/inbox.h"
+#include "worker/storage/times.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 _Noreturn void __wrap_log_fatal(int status, const char *format, ...);
@@ -89,6 +90,9 @@ free_worker(struct worker *worker)
 	free(worker->boards);
 	free(worker->data_dir);
 	free(worker->handed);
+	for (int32_t i = 0; worker->handed_marks != NULL && i < worker->topics.slot_counts[worker->number]; i++)
+		times_free(&worker->handed_marks[i]);
+	free(worker->handed_marks);
 	topics_free(&worker->topics);
 }
 

@@ -55,7 +55,7 @@ check_handed(const struct ends *ends)
 	int fds[2];
 	struct channel *channel;
 
-	require(ends->count >= 0 && ends->count <= SLOTS && channel_pair(fds) == 0);
+	require(ends->count >= 0 && ends->count <= SLOTS * MESSAGE_REPEATS_MAX && channel_pair(fds) == 0);
 	channel = channel_new(fds[0]);
 	require(channel != NULL && ends_queue(ends, channel) == 0);
 	while (channel_unqueue(channel, &message)) {

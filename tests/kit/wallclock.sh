@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# Fakes the wall clock of the brokers that shell.sh starts.
+# Fakes the wall clock of the brokers that shell.sh starts. They also preload $other_preload.
 
 supervisor_with_fake_clock() {
-	WALLCLOCK_FILE=$PWD/clock LD_PRELOAD=${build:?}/tests/faults/wallclock.so \
+	WALLCLOCK_FILE=$PWD/clock LD_PRELOAD="${build:?}/tests/faults/wallclock.so ${other_preload:-}" \
 	    ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 exec logsupervisor "$@"
 }
 

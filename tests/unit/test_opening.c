@@ -203,7 +203,8 @@ hand_over(void)
 	logkit_segment_path(&kit, 0, path);
 	ck_assert_int_eq(stat(path, &st), 0);
 	worker.handed = calloc(1, sizeof(*worker.handed));
-	ck_assert_ptr_nonnull(worker.handed);
+	worker.handed_marks = calloc(1, sizeof(*worker.handed_marks));
+	ck_assert(worker.handed != NULL && worker.handed_marks != NULL);
 	*worker.handed = (struct message_end){ .end = RECORDS, .position = RECORDS * RECORD_BYTES, .file_bytes = st.st_size,
 		.modified_ns = st.st_mtim.tv_sec * S + st.st_mtim.tv_nsec };
 }

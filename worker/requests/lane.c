@@ -103,14 +103,36 @@ lane_leave_all(struct worker *worker)
 		replay_sweep(worker->data_fd, &worker->inherited, true);
 }
 
-/* An index takes marks only with a flush, which would lengthen the pause. So the successor stores them. */
-static void
-hand_over_marks(struct message_end *end, const struct times *times)
+size_t
+lane_count_ends(const struct worker *worker)
 {
-	for (size_t i = times->count > MESSAGE_MARKS_MAX ? times->count - MESSAGE_MARKS_MAX : 0; i < times->count; i++) {
+	size_t count = (size_t)worker->lane_count;
+
+	for (const struct lane *lane = worker->lanes; lane < worker->lanes + worker->lane_count; lane++)
+		if (lane->log != NULL)
+			count += partition_unstored_marks(lane->log)->count / MESSAGE_MARKS_MAX;
+	return count;
+}
+
+/*
+ * An index takes marks only with a flush, which would lengthen the pause. So the successor stores them. Adds them to *first and
+ * to as many copies after it as they need. Returns the number of structs.
+ */
+static int32_t
+hand_over_marks(struct message_end *first, const struct times *times)
+{
+	const size_t limit = (size_t)MESSAGE_REPEATS_MAX * MESSAGE_MARKS_MAX;
+	struct message_end *end = first;
+
+	for (size_t i = times->count > limit ? times->count - limit : 0; i < times->count; i++) {
+		if (end->mark_count == MESSAGE_MARKS_MAX) {
+			*++end = *first;
+			end->mark_count = 0;
+		}
 		end->marks[end->mark_count].offset = times->marks[i].offset;
 		end->marks[end->mark_count++].ms = times->marks[i].ms;
 	}
+	return (int32_t)(end - first) + 1;
 }
 
 int32_t
@@ -126,7 +148,7 @@ lane_release_all(struct worker *worker, struct message_end *ends)
 			continue;
 		ends[count] = (struct message_end){ .slot = i, .base = state.base, .end = state.end, .position = state.position,
 			.file_bytes = state.file_bytes, .modified_ns = state.modified_ns };
-		hand_over_marks(&ends[count++], partition_unstored_marks(lane->log));
+		count += hand_over_marks(&ends[count], partition_unstored_marks(lane->log));
 	}
 	return count;
 }

@@ -186,10 +186,11 @@ void lane_free_all(struct worker *worker);
 void lane_leave_all(struct worker *worker);
 
 /*
- * Lets go of all logs for a worker that takes this one's place. Nothing is under way. Returns how many of them are told in `ends`,
- * which has room for all: a log that has failed, or could not be opened, is for the other to recover.
+ * Releases all logs for a replacement. No job may be running. Returns the number of items in `ends`, which needs room for
+ * lane_count_ends. It omits a log that has failed or could not be opened, so the replacement recovers that one.
  */
 int32_t lane_release_all(struct worker *worker, struct message_end *ends);
+size_t lane_count_ends(const struct worker *worker);
 
 /* Tells the board where the log stands. */
 void lane_publish(struct lane *lane);

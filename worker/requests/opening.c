@@ -22,7 +22,6 @@ struct opening {
 	int data_fd;
 	struct partition_known known;
 	struct stop_state released;	/* with known.released */
-	struct time_mark marks[MESSAGE_MARKS_MAX];	/* of known.marks */
 	struct partition_opened opened;
 	bool was_forcing, taken;
 	const char *own_journal;	/* the name of this worker's journal, if the log needs it */
@@ -273,6 +272,17 @@ note_created(struct openings *all, const struct lane *lane)
 		all->first_created = lane;
 }
 
+static void
+free_handed(struct worker *worker)
+{
+	for (int32_t i = 0; worker->handed_marks != NULL && i < worker->lane_count; i++)
+		times_free(&worker->handed_marks[i]);
+	free(worker->handed_marks);
+	worker->handed_marks = NULL;
+	free(worker->handed);
+	worker->handed = NULL;
+}
+
 /* One of them has ended, or the beginning of them. */
 static void
 count_down(struct openings *all)
@@ -283,8 +293,7 @@ count_down(struct openings *all)
 		report_created(all->first_created, all->created);
 	sweep_journals(all->worker);
 	stop_marker_free(&all->worker->left);
-	free(all->worker->handed);
-	all->worker->handed = NULL;
+	free_handed(all->worker);
 	all->done(all->context, all->opened, all->failed);
 	free(all);
 }
@@ -376,9 +385,7 @@ know_released(struct opening *o)
 		.file_bytes = end->file_bytes, .modified_ns = end->modified_ns };
 	o->known.stopped = &o->released;
 	o->known.released = true;
-	for (int32_t i = 0; i < end->mark_count; i++)
-		o->marks[i] = (struct time_mark){ end->marks[i].offset, end->marks[i].ms };
-	o->known.marks = (struct times){ .marks = o->marks, .count = (size_t)end->mark_count };
+	o->known.marks = worker->handed_marks[end->slot];
 }
 
 static void

@@ -63,6 +63,7 @@ struct worker {
 	struct connections *connections;
 	struct stop_marker left;	/* by the predecessor that stopped cleanly; until the logs have been opened */
 	struct message_end *handed;	/* by slot, as the predecessor that lives has released them; NULL = it has not. As long */
+	struct times *handed_marks;	/* by slot, with `handed` */
 	struct lane *lanes;		/* by slot */
 	int32_t lane_count;
 	struct journaling journaling;
