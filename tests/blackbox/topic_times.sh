@@ -292,18 +292,20 @@ restore_backup() {
 	start_broker
 }
 
-# The stop stores the earlier marks. That of the last record is only in memory, unless the machine is slow.
+# The stop stores the earlier marks. While the monotonic clock is held, only the first flush after a start stores marks.
 times_survive_backup_and_restore_except_the_last() {
 	start_with_history
 	stop_broker
-	start_broker
+	truncate -s 24 hold
+	CLOCKHOLD_FILE=$PWD/hold start_broker
+	printf '\1' 1<>hold
+	write_on 8 t/1
 	write_on 10 t/1
 	logbroker backup backup >backup.err
+	printf '\0' 1<>hold
 	restore_backup
-	case $(logbroker topics --times | awk '$2 == 1 { print $8 }') in
-	-) ends_are '1 6 1 - 1 3 - -' ;;
-	*) ends_are '1 6 1 10 1 3 - -' ;;
-	esac
+	ends_are '1 6 1 - 1 3 - -'
+	[ "$(logbroker consume --times t/0 | cut -f 1 | in_days)" = '1 3 6' ]
 	stop_broker
 }
 
