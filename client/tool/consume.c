@@ -671,6 +671,7 @@ run(struct consume *consume)
 	verb_limit_lookup(consume->options);
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
 		return verb_report_not_opened(consume->options, &error);
+	consume->dating.subscription = consume->subscription;
 	set_times(consume);
 	lb_subscription_deliver_skips(consume->subscription);
 	if (consume->options->memory_bytes > 0)

@@ -29,6 +29,8 @@ struct dating_partition {
 	struct lb_connection **connection;
 	struct window current, next;
 	bool asking;		/* for `next` */
+	bool asked;		/* at least once */
+	bool needed;		/* the reader has reached this partition, so its failures count */
 };
 
 static const struct lb_error no_memory = { .code = LB_NO_MEMORY, .text = "out of memory" };
@@ -80,13 +82,13 @@ await_answer(struct dating *dating, struct lb_connection *connection, const bool
 }
 
 static bool
-open_connection(struct dating *dating, struct lb_connection **connection)
+open_connection(const struct dating *dating, struct lb_connection **connection, struct lb_error *error)
 {
 	struct lb_connection_options how = lb_connection_defaults();
 	int timeout_ms = dating->options->timeout_ms;
 
 	how.timeout_ms = timeout_ms == OPTIONS_TIMEOUT_OFF_MS ? OPTIONS_TIMEOUT_MS : timeout_ms;
-	if (lb_connection_open(connection, dating->options->address, &how, &dating->error) != LB_OK)
+	if (lb_connection_open(connection, dating->options->address, &how, error) != LB_OK)
 		return false;
 	lb_connection_limit_silence(*connection);
 	lb_connection_end_when_mute(*connection);
@@ -118,7 +120,7 @@ describe_topic(struct dating *dating, int32_t partition)
 	struct lb_connection *connection;
 
 	dating_reset(dating);
-	if (!open_connection(dating, &connection))
+	if (!open_connection(dating, &connection, &dating->error))
 		return false;
 	dating->describing = lb_connection_submit_describe(connection, &dating->topic, 1, take_metadata, dating, &dating->error) == LB_OK;
 	if (await_answer(dating, connection, &dating->describing) && partition >= dating->partition_count)
@@ -135,7 +137,7 @@ take_marks(void *context, const struct lb_times *times, const struct lb_time_mar
 
 	partition->asking = false;
 	if (error != NULL) {
-		if (error->code != LB_OFFSET_OUT_OF_RANGE)
+		if (error->code != LB_OFFSET_OUT_OF_RANGE && partition->needed)
 			partition->dating->error = *error;
 	} else if ((copy = reallocarray(partition->next.marks, (size_t)times->mark_count + 1, sizeof(*marks))) == NULL) {
 		partition->dating->error = no_memory;
@@ -152,12 +154,26 @@ ask_for_marks(struct dating *dating, int32_t number, int64_t offset)
 	struct dating_partition *partition = &dating->partitions[number];
 	size_t memory = dating->options->memory_bytes > 0 ? dating->options->memory_bytes : LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES;
 	size_t share = memory / 4 / (size_t)dating->partition_count / (2 * sizeof(struct lb_time_mark));
+	struct lb_error *error = partition->needed ? &dating->error : NULL;
 
-	if (*partition->connection == NULL && !open_connection(dating, partition->connection))
+	partition->asked = true;
+	if (*partition->connection == NULL && !open_connection(dating, partition->connection, error))
 		return;
 	partition->asking = lb_connection_submit_times(*partition->connection, dating->topic, number, offset,
-	    (int32_t)MIN(MAX(share, MARKS_MIN), LB_TIMES_MAX_MARKS), take_marks, partition, &dating->error) == LB_OK;
+	    (int32_t)MIN(MAX(share, MARKS_MIN), LB_TIMES_MAX_MARKS), take_marks, partition, error) == LB_OK;
 	lb_source_process(lb_connection_source(*partition->connection));
+}
+
+/* Asks for the first marks of all other partitions, so that a backlog does not wait one round trip for each. */
+static void
+ask_for_others(struct dating *dating)
+{
+	for (int32_t i = 0; i < dating->partition_count; i++) {
+		int64_t position = dating->partitions[i].asked ? -1 : lb_subscription_position(dating->subscription, i);
+
+		if (position >= 0)
+			ask_for_marks(dating, i, position);
+	}
 }
 
 /* After success, the partition's next window covers the offset, unless the log ends before it. */
@@ -165,14 +181,21 @@ static bool
 try_window(struct dating *dating, int32_t number, int64_t offset)
 {
 	struct dating_partition *partition;
+	bool is_first;
 
 	if (number >= dating->partition_count && !describe_topic(dating, number))
 		return false;
 	partition = &dating->partitions[number];
+	partition->needed = true;
+	is_first = !partition->asked;
 	if (!await_answer(dating, *partition->connection, &partition->asking))
 		return false;
 	if (partition->next.end_offset <= offset)
 		ask_for_marks(dating, number, offset);
+	if (offset == INT64_MAX)
+		partition->asked = false;	/* the check of the broker gets no marks */
+	else if (is_first)
+		ask_for_others(dating);
 	return await_answer(dating, *partition->connection, &partition->asking) ||
 	    (offset == INT64_MAX && dating->error.code == LB_STORAGE_FAILURE);	/* that broker knows the request */
 }

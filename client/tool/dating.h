@@ -11,11 +11,12 @@
 
 enum { DATING_CONNECTIONS = 256 };	/* further workers share them */
 
-/* The caller sets the first three fields, and the others to zero. */
+/* The caller sets the first four fields, and the others to zero. */
 struct dating {
 	const struct options *options;
 	const char *topic;
 	const struct output *output;	/* a wait ends when its reader has gone */
+	const struct lb_subscription *subscription;
 	int result;			/* enum tool_exit of a failure that was reported */
 	struct lb_connection *connections[DATING_CONNECTIONS];
 	struct dating_partition *partitions;

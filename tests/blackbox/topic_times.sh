@@ -255,6 +255,17 @@ has_answered() {
 	    awk '/^logbroker_requests_total.api="times"/ { sum += $2 } END { print sum }')" -eq "$1" ]
 }
 
+# Only t/0 has unread records. The other requests are the check of the broker, and one ahead for each other partition.
+a_reader_asks_for_the_times_of_all_partitions_at_once() {
+	start_with_history
+	save job t 0 1 2 0
+	logbroker follow --times --checkpoint job t >out 2>follow.err &
+	await has_answered 5
+	kill $!
+	wait $! || :
+	stop_broker
+}
+
 # measure_cost PARTITIONS SEGMENTS: checks the requests of one listing after a start, and sets `bytes` to what the workers read.
 measure_cost() {
 	local topics="t = $1"$'\n'$small_segments partition
@@ -340,6 +351,7 @@ check a_closed_partition_omits_only_its_times
 check a_silent_worker_costs_one_timeout
 check a_replacement_after_a_slow_flush_loses_no_mark
 check a_replacement_hands_over_the_marks_of_many_partitions
+check a_reader_asks_for_the_times_of_all_partitions_at_once
 check the_cost_follows_the_partitions_and_not_their_segments
 check times_survive_backup_and_restore_except_the_last
 check a_running_broker_stores_its_times_for_a_later_backup
