@@ -204,6 +204,8 @@ static bool
 report_failure(struct dating *dating, const struct lb_error *error)
 {
 	verb_report_times_failure(dating->options, error);
+	if (error->code == LB_LOST)
+		tool_say("--times needs one more connection for each worker, so check the broker's max_connections");
 	dating->result = error->code == LB_LOST ? TOOL_TIMEOUT : tool_exit_code(error->code);
 	return false;
 }

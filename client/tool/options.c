@@ -550,7 +550,7 @@ static const struct option option_table[] = {
 	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_CLIENTS | VERB_BACKUP, set_timeout, timeouts,
 	    "give up after TIME without progress; off: keep waiting [30s]" },
 	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, timeouts, "stop waiting after TIME; the broker continues the operation [2min]" },
-	{ "-o", "FORMAT", VERB_ALL, set_output, outputs, "text, json or jsonl [text]" },
+	{ "-o", "FORMAT", VERB_ALL, set_output, outputs, "text, json or jsonl; for topics --checkpoint, also prometheus [text]" },
 	{ "--control", "PATH", VERB_CONTROL, set_control, NULL,
 	    "the broker's control socket [/run/logbroker/control.sock]" },
 	{ "-h", NULL, VERB_ALL, NULL, NULL, "this help" },

@@ -169,6 +169,18 @@ a_refusal_omits_only_its_times() {
 	stop_broker
 }
 
+a_reader_says_why_it_gets_no_times() {
+	local status=0
+	broker_keys='max_connections = 1' topics=$'t = 1\nu = 1\n[topic t]\nallow_read = none' start_broker
+	logbroker consume --times --timeout 1s u 2>report.err || status=$?
+	[ $status -eq 5 ]
+	grep -q max_connections report.err
+	sed -i '/max_connections/d' broker.ini
+	kill -HUP "$broker"
+	await eval "! logbroker consume --times t 2>report.err && grep -q 'TIMES of t/0: .*ACCESS_DENIED' report.err"
+	stop_broker
+}
+
 # A worker that finds a shorter log than its predecessor has published keeps the partition closed.
 a_closed_partition_omits_only_its_times() {
 	local workers
@@ -347,6 +359,7 @@ check text_and_json_have_no_times_without_the_option
 check an_overtaken_job_has_the_age_of_the_oldest_record
 check an_undated_record_has_the_least_age_that_is_certain
 check a_refusal_omits_only_its_times
+check a_reader_says_why_it_gets_no_times
 check a_closed_partition_omits_only_its_times
 check a_silent_worker_costs_one_timeout
 check a_replacement_after_a_slow_flush_loses_no_mark

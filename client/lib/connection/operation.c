@@ -119,15 +119,14 @@ describe_records(const uint8_t *body, int16_t key, int16_t version, struct lb_er
 	const uint8_t *partition = copy_topic(error, body);
 
 	error->partition = bytes_get_i32(partition);
-	if (key != CODEC_FETCH && key != CODEC_TIMES && version == 1) {
-		snprintf(error->text, sizeof(error->text), "%s %s/%d", key == CODEC_FIND ? "FIND in" : "PRODUCE to",
-		    error->topic, error->partition);
+	if (key != CODEC_FETCH && version == 1) {
+		snprintf(error->text, sizeof(error->text), "%s %s/%d",
+		    key == CODEC_FIND ? "FIND in" : key == CODEC_TIMES ? "TIMES of" : "PRODUCE to", error->topic, error->partition);
 		return;
 	}
 	error->offset = bytes_get_i64(partition + 4);
 	snprintf(error->text, sizeof(error->text), "%s %s/%d at offset %lld",
-	    key == CODEC_FETCH ? "FETCH of" : key == CODEC_TIMES ? "TIMES of" : "PRODUCE to",
-	    error->topic, error->partition, (long long)error->offset);
+	    key == CODEC_FETCH ? "FETCH of" : "PRODUCE to", error->topic, error->partition, (long long)error->offset);
 }
 
 void
