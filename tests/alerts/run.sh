@@ -113,7 +113,7 @@ start_prometheus() {
 	python3 -m http.server -b "$host" -d www 9100 >exporter.err 2>&1 &
 	{
 		printf 'groups:\n- name: manual\n  rules:\n'
-		grep -A 1 '^- alert: ' "$top/man/logbroker-operations.7" | sed 's/^/  /'
+		grep -A 2 '^- alert: ' "$top/man/logbroker-operations.7" | sed 's/^/  /'
 	} >manual.yml
 	cat >prometheus.yml <<-END
 	global: {scrape_interval: 1s, evaluation_interval: 200ms}
