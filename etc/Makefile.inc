@@ -33,3 +33,27 @@ install-data-local:
 uninstall-local:
 	if $(SED) '$(if_no_gateway)' $(srcdir)/etc/broker.ini | cmp -s - "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; then \
 	  rm -f "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; rmdir "$(DESTDIR)$(sysconfdir)/logbroker" || :; fi
+
+# An archive of programs that run from any directory and need only glibc. The objects are those of the normal build.
+EXTRA_DIST += etc/dist-binary.sh
+binary_tree = $(distdir)-linux-$(host_cpu)
+binary_step = tree=$(binary_tree) srcdir='$(srcdir)' LINK='$(CCLD) $(AM_CFLAGS) $(CFLAGS) $(LDFLAGS)' LIBS='$(LIBS)' \
+	READELF='$(READELF)' $(SHELL) $(srcdir)/etc/dist-binary.sh
+binary_places = DESTDIR=$(binary_tree) mandir=/share/man examplesdir=/examples pkgdatadir=/share/logbroker
+.PHONY: dist-binary
+if HAVE_GATEWAY
+dist-binary: logsupervisor$(EXEEXT) logworker$(EXEEXT) loggateway$(EXEEXT) logbroker$(EXEEXT) logbroker-journal$(EXEEXT)
+	$(AM_V_GEN)rm -rf $(binary_tree) $(binary_tree).tar.gz && $(MKDIR_P) $(binary_tree)/bin
+	$(AM_V_at)$(binary_step) link logsupervisor $(logsupervisor_OBJECTS) $(logsupervisor_LDADD)
+	$(AM_V_at)$(binary_step) link logworker $(logworker_OBJECTS) $(logworker_LDADD)
+	$(AM_V_at)$(binary_step) link loggateway $(loggateway_OBJECTS) $(loggateway_LDADD)
+	$(AM_V_at)$(binary_step) link logbroker $(logbroker_OBJECTS) $(logbroker_LDADD)
+	$(AM_V_at)$(binary_step) link logbroker-journal $(logbroker_journal_OBJECTS) $(logbroker_journal_LDADD)
+	$(AM_V_at)$(MAKE) $(binary_places) install-man install-dist_examplesDATA install-dist_pkgdataDATA >/dev/null
+	$(AM_V_at)$(MAKE) $(binary_places) install-data-hook >/dev/null
+	$(AM_V_at)rm -f $(binary_tree)/share/man/man8/logbroker-kafka.8
+	$(AM_V_at)$(binary_step) pack $(HTTP_PARSER_LIBS) $(LIBS)
+else
+dist-binary:
+	@echo 'dist-binary: this build has no loggateway; run configure --with-gateway, which names what is missing' >&2; exit 1
+endif

@@ -151,8 +151,14 @@ check_archive() {
 	    sed 's/^/error: not distributed: /' | grep .
 }
 
+build_binary() {
+	rm -f build/gcc/logbroker-*-linux-*.tar.gz
+	build_gcc && build gcc dist-binary
+}
+
 part_dist() {
-	build_gcc || return
+	build_binary || return
+	run binary tests/binary/archive.sh build/gcc/logbroker-*-linux-*.tar.gz
 	unset LOGBROKER_BUILD	# distcheck has its own build
 	work_in_memory
 	CONFIG_SHELL=/bin/sh XZ_OPT=-0 run distcheck as_one_test check_archive
@@ -276,6 +282,10 @@ part_vm() {
 part_container() {
 	run image tests/container/build.sh build/container && run container tests/container/run.sh build/container &&
 	    grep '^size: ' "$logs/image.log"
+}
+
+part_binary() {
+	build_binary && run minimal tests/binary/minimal.sh build/gcc/logbroker-*-linux-*.tar.gz build/binary
 }
 
 part_slowdisk() {

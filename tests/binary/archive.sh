@@ -1,0 +1,55 @@
+#!/bin/bash
+# archive.sh ARCHIVE: tests the archive of make dist-binary on this machine. Start it at the top of the tree.
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+# shellcheck source=tests/kit/shell.sh
+. tests/kit/shell.sh
+archive=$(realpath "$1")
+top="$scratch/with a space"
+mkdir "$top" && tar -C "$top" --strip-components=1 -xf "$archive" || exit
+
+the_archive_has_the_programs_and_texts() {
+	local file
+	[ "$(cd "$top/bin" && echo *)" = 'logbroker logbroker-journal loggateway logsupervisor logworker' ]
+	for file in README.md NEWS COPYING examples/records.{py,go,mjs} licenses/{libevent,inih,zlib}; do
+		[ -s "$top/$file" ]
+	done
+	[ -s "$top/licenses/http-parser" ] || [ -s "$top/licenses/llhttp" ]
+	[ "$(tar -tvf "$archive" | cut -d ' ' -f 2 | sort -u)" = 0/0 ]
+}
+
+the_programs_are_stripped_and_need_only_glibc() {
+	readelf -dSW "$top"/bin/* >elf
+	grep -q 'NEEDED.*libc\.so' elf
+	sed -nE '/\[(lib(c|dl|m|pthread|rt)\.so|ld)/d; /NEEDED|RPATH|RUNPATH|\.symtab/p' elf | diff /dev/null -
+}
+
+start_names_the_newest_glibc_symbol() {
+	grep -F "glibc $(nm -D "$top"/bin/* | grep -oP '@GLIBC_\K[0-9.]+' | sort -V | tail -n 1) or later" "$top/START"
+}
+
+man_finds_the_pages_through_path() {
+	[ "$(env -u MANPATH PATH="$top/bin:$PATH" man -w logbroker-tutorial)" = "$top/share/man/man7/logbroker-tutorial.7" ]
+}
+
+# PATH also has the programs of the normal build.
+a_linked_supervisor_runs_its_own_worker_and_gateway() {
+	local child
+	ln -s "$top/bin/logsupervisor" .
+	TMPDIR=$PWD PATH=$PWD:$PATH logsupervisor --dev >dev.out 2>dev.err &
+	broker=$!
+	await grep -qs '^Ctrl-C' dev.out
+	sh -ec "$(grep '^  ' dev.out)" >pasted
+	grep -q 'hello over HTTP' pasted
+	for child in $(pgrep -P $broker); do
+		readlink "/proc/$child/exe"
+	done | sort -u | diff - <(printf '%s\n' "$top"/bin/log{gateway,worker})
+	stop_broker
+}
+
+check the_archive_has_the_programs_and_texts
+check the_programs_are_stripped_and_need_only_glibc
+check start_names_the_newest_glibc_symbol
+check man_finds_the_pages_through_path
+check a_linked_supervisor_runs_its_own_worker_and_gateway
+finish
