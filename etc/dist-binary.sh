@@ -19,7 +19,8 @@ link_program() {
 	# LIBS has parts of glibc, which stay shared, and perhaps libatomic.
 	libs=$(echo "${LIBS-}" | sed 's/-latomic/-l:libatomic.a/')
 	# shellcheck disable=SC2086 # these are lists of words
-	$LINK -s -static-libgcc -o "$program" -Wl,-Bstatic,--start-group $inputs -Wl,--end-group,-Bdynamic $libs ||
+	$LINK -s -static-libgcc -o "$program" "$srcdir/etc/dist-random.c" \
+	    -Wl,-Bstatic,--start-group $inputs -Wl,--end-group,-Bdynamic $libs ||
 	    fail "cannot link ${program##*/}; each library needs its static archive (.a), and configure must not have --disable-static"
 	dynamic=$($READELF -d "$program")
 	others=$(echo "$dynamic" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p' | sed -E '/^(lib(c|dl|m|pthread|rt)\.so|ld[-.6])/d' | xargs)

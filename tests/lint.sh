@@ -8,10 +8,10 @@ cd "$(dirname "$0")/.." || exit 1
 
 list_files() {
 	local file
-	find common client supervisor worker tests -name node_modules -prune -o \
+	find common client etc supervisor worker tests -name node_modules -prune -o \
 	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' -o -name '*.mjs' -o -name '*.go' -o -name '*.py' \) -print
 	# Deeper folders of debian/ hold the output of a package build.
-	{ find etc -type f; printf '%s\n' runtests .ci/run debian/* debian/tests/*; } | while read -r file; do
+	{ find etc -type f ! -name '*.sh'; printf '%s\n' runtests .ci/run debian/* debian/tests/*; } | while read -r file; do
 		[ -f "$file" ] || continue
 		if [[ $file == *.sh || $file == *.bash ]] || head -n 1 "$file" | grep -qE '^#(!.*[/ ](ba|da)?sh\b| shellcheck )'; then
 			echo "$file"

@@ -28,6 +28,11 @@ start_names_the_newest_glibc_symbol() {
 	grep -F "glibc $(nm -D "$top"/bin/* | grep -oP '@GLIBC_\K[0-9.]+' | sort -V | tail -n 1) or later" "$top/START"
 }
 
+# Only these would make a build on Debian 12 too new for Ubuntu 22.04.
+the_programs_bring_their_own_arc4random() {
+	nm -Du "$top"/bin/* | sed -n /arc4random/p | diff /dev/null -
+}
+
 man_finds_the_pages_through_path() {
 	[ "$(env -u MANPATH PATH="$top/bin:$PATH" man -w logbroker-tutorial)" = "$top/share/man/man7/logbroker-tutorial.7" ]
 }
@@ -50,6 +55,7 @@ a_linked_supervisor_runs_its_own_worker_and_gateway() {
 check the_archive_has_the_programs_and_texts
 check the_programs_are_stripped_and_need_only_glibc
 check start_names_the_newest_glibc_symbol
+check the_programs_bring_their_own_arc4random
 check man_finds_the_pages_through_path
 check a_linked_supervisor_runs_its_own_worker_and_gateway
 finish
