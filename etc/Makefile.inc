@@ -6,6 +6,9 @@ dist_zshcompletion_DATA = etc/completion/zsh/_logbroker
 
 EXTRA_DIST += etc/Containerfile .dockerignore
 
+# README's picture. To make it anew: ./runtests page && cp build/gcc/screenshots/live-page.png etc
+EXTRA_DIST += etc/live-page.png
+
 # The service. Its unit names directories, which are known to make alone.
 EXTRA_DIST += etc/broker.ini etc/logbroker.service.in
 CLEANFILES = etc/logbroker.service

@@ -4,8 +4,10 @@
 set -u
 # shellcheck source=tests/kit/shell.sh
 . "${srcdir:-.}/tests/kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "${srcdir:-.}/tests/kit/skip.sh"
 as=()
-readme=$(realpath "${srcdir:-.}/README")
+top=$(realpath "${srcdir:-.}")
 
 # start_dev NAME [ARGUMENT...]: the output goes to NAME.out, and the data below ${tmp:-tmp}.
 start_dev() {
@@ -95,14 +97,35 @@ choose_host() {
 	host=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256))
 }
 
-the_first_commands_of_the_readme_work() {
+# Writes README's commands for the temporary broker to the file "commands", and starts the first.
+start_broker_of_the_readme() {
 	choose_host
 	ln -s "$build" build
-	sed -n "/^    .*127.0.0.1:919[24]/s/127.0.0.1/$host/gp" "$readme" >commands
+	sed -n "/^    .*127.0.0.1:919[24]/s/127.0.0.1/$host/gp" "$top/README.md" >commands
 	TMPDIR=. sh -c "exec $(head -n 1 commands)" >a.out 2>a.err &
 	broker=$!
 	await grep -qs '^Ctrl-C' a.out
+}
+
+the_first_commands_of_the_readme_work() {
+	start_broker_of_the_readme
 	[ "$(no_proxy='*' sh -ec "$(tail -n +2 commands)" 2>curl.err | xargs)" = 'hello world hello world' ]
+	stop_broker
+}
+
+the_program_of_the_readme_appends_follows_and_resumes() {
+	start_broker_of_the_readme
+	install -Dt client/examples "$top/client/examples/records.py"
+	sed -n "/^\`\`\`python/,/^\`\`\`$/{ /^\`/d; s/127.0.0.1/$host/; p }" "$top/README.md" >program.py
+	python3 program.py >first 2>python.err &
+	await grep -qsx "2 b'order 2'" first
+	await test -s events.pos
+	kill $!
+	wait $! || :
+	python3 program.py >second 2>python.err &
+	await grep -qsx "5 b'order 2'" second
+	kill $!
+	[ "$(cut -d' ' -f1 first second | xargs)" = '0 1 2 3 4 5' ]
 	stop_broker
 }
 
@@ -234,6 +257,11 @@ if [ -x "$build/loggateway" ]; then
 	check the_commands_for_a_json_topic_store_and_return_json
 	check json_applies_to_every_topic
 	check the_first_commands_of_the_readme_work
+	if python3 -c 'from typing import Self' 2>/dev/null; then
+		check the_program_of_the_readme_appends_follows_and_resumes
+	else
+		skip "no Python 3.11" the_program_of_the_readme_appends_follows_and_resumes
+	fi
 fi
 check it_takes_fixed_addresses
 check option_needs_dev --listen=127.0.0.1:0

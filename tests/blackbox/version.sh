@@ -39,7 +39,7 @@ done
 [ "$WITH_KAFKA" = no ] || check program_prints_the_version logbroker-kafka
 check file_starts_with debian/changelog "logbroker ($VERSION) "
 check file_starts_with NEWS "logbroker $VERSION"
-check file_installs_this_version README
+check file_installs_this_version README.md
 check file_installs_this_version man/logbroker-operations.7
 check each_symbol_names_a_released_version
 check each_page_leaves_its_version_open

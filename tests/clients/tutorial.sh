@@ -1,14 +1,47 @@
 #!/bin/bash
-# PROGRAMS of logbroker-tutorial(7) as printed, apart from ports and paths. tests/examples runs the same programs through mishaps.
+# FIRST STEPS and PROGRAMS of logbroker-tutorial(7) as printed, apart from addresses and topics. tests/examples runs the same
+# programs through mishaps.
 # shellcheck disable=SC2317 # check calls the functions
 set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 page=logbroker-tutorial.7
 
-# print_program TEXT: the page's example, with the topics of start_gateway.
+# print_program TEXT: the page's example, with the gateway and the topic of start_gateway.
 print_program() {
-	print_example "$1" $page | sed 's/orders/events/; s/clicks/json/'
+	print_example "$1" $page | sed "s/orders/json/; s/127.0.0.1:9194/$gateway/; s/\\\\(aq/'/g"
+}
+
+# Prints the displays of FIRST STEPS, for $host. Each command is one line.
+print_first_steps() {
+	sed -n '/^\.Sh FIRST STEPS/,/^\.Sh BASIC CONCEPTS/{ /^\.Bd/,/^\.Ed/{ /^\./!p } }' "$top/man/$page" |
+	    sed "/\\\\e\$/{ N; s/\\\\e\n// }; s/\\\\(aq/'/g; s/127.0.0.1/$host/g"
+}
+
+hide_times() {
+	sed -E 's/^[0-9-]{10}T[0-9:]{8}Z\s+/TIME /'
+}
+
+# Only the page's first command puts the programs into PATH. No topic and no port is replaced.
+a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas() {
+	local example python
+	python=$(python3 -c 'import sys; print(sys.executable)')
+	choose_own_address
+	ln -s "$build" build
+	cp "$top/client/examples/records.py" .
+	print_first_steps >steps
+	sed -n 's/^\$ //p' steps >commands
+	export PATH=/usr/bin:/bin no_proxy='*'
+	eval "$(sed -n 1p commands)"
+	TMPDIR=. sh -c "exec $(sed -n 2p commands)" >broker.out 2>broker.err &
+	broker=$!
+	await grep -qs '^Ctrl-C' broker.out
+	sh -ec "$(tail -n +3 commands)" | hide_times | diff <(grep -v '^\$ ' steps | hide_times) -
+	for example in 'import Producer' os.popen read_json; do
+		print_example "$example" $page | sed "s/127.0.0.1/$host/" | PYTHONPATH=$tools/pandas timeout 120 "$python" - >printed
+	done
+	grep -qxF '[2002 rows x 2 columns]' printed
+	stop_broker
 }
 
 start_with_records_py() {
@@ -18,17 +51,18 @@ start_with_records_py() {
 
 # The page's two producers send the same records and keys.
 topic_has_the_orders_by_key() {
-	logbroker consume -o jsonl events | sort >stored
+	logbroker consume -o jsonl json | sort >stored
 	[ "$(wc -l <stored)" = 1000 ]
-	seq 0 999 | awk '{ print $1 % 10 ":order " $1 }' | logbroker produce --key-delim : binary
-	logbroker consume -o jsonl binary | sed 's/"binary"/"events"/' | sort | cmp - stored
+	seq 0 999 | awk '{ printf "%d:{\"customer\": %d, \"order\": %d}\n", $1 % 10, $1 % 10, $1 }' |
+	    logbroker produce --key-delim : binary
+	logbroker consume -o jsonl binary | sed 's/"binary"/"json"/' | sort | cmp - stored
 }
 
 the_commands_produce_and_follow() {
 	start_with_records_py
 	print_program 'records.py produce' | sed 's/^\$ //; $s/^/exec /' >commands
 	sh -e commands >followed 2>python.err &
-	await grep -qsP '^\d\t0\treturned$' followed
+	await grep -qsP '^\d\t0\t{"customer":7,"order":3}$' followed
 	await test -s shipping.pos
 	kill $!
 	stop_broker
@@ -44,12 +78,12 @@ the_producer_stores_all_and_the_follower_resumes() {
 	await test -s audit.pos
 	kill $!
 	wait $! || :
-	echo new | logbroker produce events
+	echo null | logbroker produce json
 	python3 follower.py >second 2>python.err &
-	await grep -qs "b'new'$" second
+	await grep -qs "b'null'$" second
 	await eval "cat first second | has_lines 1001 /dev/stdin"
 	kill $!
-	sed "s/.*b'//; s/'$//" first second | sort | cmp - <(logbroker consume events | sort)
+	sed "s/.*b'//; s/'$//" first second | sort | cmp - <(logbroker consume json | sort)
 	stop_broker
 }
 
@@ -76,14 +110,14 @@ pandas_loads_more_than_one_plain_answer_holds() {
 	partitions=4 start_gateway
 	seq -f '{"n":%g,"text":"a line that is long enough to fill several answers"}' 50000 | logbroker produce json
 	{ print_program read_json; echo 'assert sorted(table["n"]) == list(range(1, 50001))'; } >load.py
-	PYTHONPATH=$tools/pandas timeout 120 python3 load.py
+	PYTHONPATH=$tools/pandas timeout 120 python3 load.py >printed
 	stop_broker
 }
 
 # write_test BODY: a program that uses the fixture.
 write_test() {
 	mkdir tmp
-	LOGBROKER_ADDR=unused gateway=unused print_example contextmanager $page | sed "s|/usr/sbin/|$build/|" >test.py
+	LOGBROKER_ADDR=unused gateway=unused print_example contextmanager $page >test.py
 	printf 'import os\nfrom urllib.request import urlopen\nwith topic() as url:\n    %s\n' "$1" >>test.py
 }
 
@@ -93,7 +127,7 @@ the_broker_has_stopped() {
 }
 
 the_fixture_yields_a_json_topic() {
-	write_test 'urlopen(url, b"[1,2]"); print(urlopen(url).read().decode().replace("\n", ""))'
+	write_test 'urlopen(url, b"[1,2]"); print(urlopen(url + "/records").read().decode().replace("\n", ""))'
 	TMPDIR=tmp no_proxy='*' timeout 120 python3 test.py >printed 2>python.err
 	grep -qxF '[1,2]' printed
 	the_broker_has_stopped
@@ -145,6 +179,7 @@ booblik_appends_and_follows() {
 
 install_once python "$here/requirements.txt"
 install_once pandas "$here/pandas.txt"
+check a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas
 check the_commands_produce_and_follow
 check the_producer_stores_all_and_the_follower_resumes
 check the_pipe_stores_all

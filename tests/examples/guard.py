@@ -30,7 +30,7 @@ def is_settings(display: str) -> bool:
 
 def find_programs(page: str, display: str) -> list[str]:
     """The parts of a display that need a row."""
-    if display.startswith(("$ ", "# ")) or page == "README" and not has(CODE, re.sub(r"\s# .*", "", display)):
+    if display.startswith(("$ ", "# ")) or page == "README.md" and not has(CODE, re.sub(r"\s# .*", "", display)):
         commands = split_commands(display)
         return [command for command in commands if has(LOOP, command) or has(CLIENT, command) and has(JOINED, command)]
     is_code = any(has(pattern, display) for pattern in (CLIENT, CODE, LOOP, "://"))
@@ -52,7 +52,7 @@ def find_strays(sources: list[Source]) -> Iterator[str]:
         except LookupError as error:
             yield str(error)
     advice = "give it a row in tests/examples/rows_*.py, or a reason in EXEMPT there"
-    for page in ["README", *sorted(path.name for path in TOP.glob("man/*.[1-9]"))]:
+    for page in ["README.md", *sorted(path.name for path in TOP.glob("man/*.[1-9]"))]:
         for program in (program for display in list_displays(page) for program in find_programs(page, display)):
             if not is_covered(page, program, present):
                 yield f"{page} has the example '{program.splitlines()[0]}'; {advice}"
@@ -87,6 +87,6 @@ PLAIN = [
 
 
 def check_rules() -> Iterator[str]:
-    for page in "README", "logbroker.1":
+    for page in "README.md", "logbroker.1":
         yield from (f"the guard misses {text!r} in {page}" for text in PROGRAMS if not find_programs(page, text))
         yield from (f"the guard wants a row for {text!r} in {page}" for text in PLAIN if find_programs(page, text))

@@ -9,7 +9,7 @@ ESCAPES = {r"\e": "\\", r"\&": "", r"\-": "-", r"\(aq": "'", r"\(dq": '"', r"\(h
 
 
 def read_page(page: str) -> str:
-    return (TOP / page if page == "README" else TOP / "man" / page).read_text()
+    return (TOP / page if page == "README.md" else TOP / "man" / page).read_text()
 
 
 def unescape(text: str) -> str:
@@ -17,10 +17,11 @@ def unescape(text: str) -> str:
 
 
 def list_displays(page: str) -> list[str]:
-    """The literal displays of a manual page, or the indented blocks of README."""
+    """The literal displays of a manual page, or the fenced and indented blocks of README."""
     text = read_page(page)
-    if page == "README":
-        return [re.sub(r"(?m)^    ", "", block) for block in re.findall(r"(?m)(?<=\n\n)    .*\n(?:\n*    .*\n)*", text)]
+    if page == "README.md":
+        blocks = re.findall(r"(?m)^```.*\n((?:.*\n)*?)```$|(?<=\n\n)(    .*\n(?:\n*    .*\n)*)", text)
+        return [fenced or re.sub(r"(?m)^    ", "", indented) for fenced, indented in blocks]
     return [unescape(block or line) for block, line in re.findall(r"(?ms)^\.Bd [^\n]*\n(.*?)^\.Ed|^\.Dl ([^\n]*\n)", text)]
 
 
@@ -40,7 +41,7 @@ def split_commands(display: str) -> list[str]:
 
 @dataclass(frozen=True)
 class Display:
-    """The one display of `page`, such as "logbroker.1" or "README", that contains `containing`."""
+    """The one display of `page`, such as "logbroker.1" or "README.md", that contains `containing`."""
 
     page: str
     containing: str

@@ -19,7 +19,7 @@ as_user() {
 # read_commands TEXT: prints the first indented block after the line of README that contains TEXT.
 read_commands() {
 	awk -v text="$1" 'found && sub(/^    /, "") { print; seen = 1; next }
-	    seen { exit } index($0, text) { found = 1 } END { exit !seen }' /tmp/README
+	    seen { exit } index($0, text) { found = 1 } END { exit !seen }' /tmp/README.md
 }
 
 # Runs each line of the input as a normal user, or as root after "sudo". Skips what needs the network or systemd.

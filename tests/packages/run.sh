@@ -32,7 +32,7 @@ copy_source() {
 		tar -C "$root/tmp/source" --strip-components=1 -xf "$archive"
 	fi
 	chown -R nobody: "$root/tmp/source"
-	cp "$root/tmp/source"/{README,man/logbroker-operations.7} "$top/tests/packages"/{checks,upgrades}.sh "$root/tmp"
+	cp "$root/tmp/source"/{README.md,man/logbroker-operations.7} "$top/tests/packages"/{checks,upgrades}.sh "$root/tmp"
 	install -Dm 644 -t "$root/tmp/previous" "$previous"/{*.deb,versions}
 }
 

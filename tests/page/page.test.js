@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { connect } from "node:net";
 import { after, describe, it } from "node:test";
-import { Broker } from "./broker.js";
+import { Broker, build } from "./broker.js";
 import { PHONE, browser, readRow, see, takeScreenshot, withPage } from "./browser.js";
 
 const FIRST_ROW = "#partitions tbody tr:first-child";
@@ -35,12 +35,12 @@ async function startProxy(test, broker, edits) {
 }
 
 /**
- * Invents 15 minutes with a slow disk in their middle.
+ * Invents 15 minutes, by default with a slow disk in their middle.
  * @param {string} body
  */
-function fillHistory(body) {
+function fillHistory(body, hasSlowDisk = true) {
 	const samples = Array.from({ length: 180 }, (_, i) => {
-		const slow = i > 80 && i < 100;
+		const slow = hasSlowDisk && i > 80 && i < 100;
 		const load = (slow ? 2 : 10 + 2 * Math.sin(i / 14) + Math.sin(i * i) / 2) * 5 * 2 ** 20;
 		return {
 			age_ms: (179 - i) * 5000, duration_ms: 5000, produced_records: load / 256, produced_bytes: load,
@@ -224,6 +224,24 @@ describe("the live page", { concurrency: true }, () => {
 			await takeScreenshot(page, "dark");
 			await broker.stop();
 			await see(page, "#health.lost", "HTTP 502");
+		});
+	});
+
+	it("shows a busy broker as healthy, in the picture for README", async (test) => {
+		const broker = await Broker.create(test, "clicks = 4\norders = 4");
+		const edits = {
+			"history.json": (body) => fillHistory(body, false),
+			"status.json": (body) => {
+				const status = JSON.parse(body);
+				return JSON.stringify({ ...status, uptime_seconds: 3 * 86400, connections: { ...status.connections, open: 24 } });
+			},
+		};
+		await withPage(await startProxy(test, broker, edits), { viewport: { width: 1000, height: 900 } }, async (page) => {
+			await see(page, "#health.good", "2 workers serve 8 partitions");
+			await see(page, "#charts", "10.5 MiB/s");
+			const { y: height } = await page.locator("#disk").boundingBox();
+			const clip = { x: 0, y: 0, width: 1000, height };
+			await page.screenshot({ path: `${build}/screenshots/live-page.png`, clip, caret: "initial" });
 		});
 	});
 
