@@ -12,8 +12,7 @@ logsupervisor_LDADD = libsupervisor.a libservice.a libconfig.a libcommon.a $(EVE
 
 pkglibexec_PROGRAMS = logworker
 logworker_LDADD = libworker.a libstorage.a libcommon.a $(EVENT_LIBS)
-# The power-cut tester records the calls that go through this table.
-logworker_LDFLAGS = $(AM_LDFLAGS) -Wl,--export-dynamic-symbol=syscalls
+logworker_LDFLAGS = $(AM_LDFLAGS) -Wl,--dynamic-list=$(srcdir)/worker/exports
 
 bin_PROGRAMS = logbroker
 logbroker_SOURCES =

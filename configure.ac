@@ -5,7 +5,18 @@ AC_CONFIG_AUX_DIR([build-aux])
 AM_INIT_AUTOMAKE([foreign subdir-objects 1.16 dist-xz no-dist-gzip -Wall])
 AM_SILENT_RULES([yes])
 
+use_container='etc/Containerfile builds a container instead; see logbroker-tutorial(7), IN A CONTAINER'
+AC_CANONICAL_HOST
+AS_CASE([$host_os], [linux*], [], [AC_MSG_ERROR([logbroker runs only on Linux, not on $host_os.
+$use_container])])
+
 AC_PROG_CC
+AC_MSG_CHECKING([for glibc 2.28])
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <limits.h>]], [[char recent[__GLIBC__ > 2 || __GLIBC_MINOR__ >= 28 ? 1 : -1]; return sizeof(recent);]])],
+  [AC_MSG_RESULT([yes])],
+  [AC_MSG_RESULT([no])
+   AC_MSG_ERROR([logbroker needs glibc 2.28 or later (Debian 10, RHEL 8); musl (Alpine) does not work.
+$use_container])])
 AM_PROG_AR
 LT_INIT
 AC_CHECK_TOOL([READELF], [readelf], [readelf])
@@ -28,18 +39,17 @@ WARNINGS="-Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wwrit
 AS_IF([test "x$enable_werror" = xyes], [WARNINGS="$WARNINGS -Werror"])
 AC_SUBST([WARNINGS])
 
-AC_MSG_CHECKING([for C11, glibc 2.34 and the headers of Linux 5.11])
+AC_MSG_CHECKING([for C11 and the headers of Linux])
 saved_CFLAGS=$CFLAGS
 CFLAGS="-std=c11 -D_GNU_SOURCE $CFLAGS"
 AC_LINK_IFELSE([AC_LANG_PROGRAM([[
 #include <linux/fiemap.h>
 #include <stdatomic.h>
-#include <unistd.h>
-]], [[return close_range(3, 3, CLOSE_RANGE_CLOEXEC);]])],
+]])],
   [AC_MSG_RESULT([yes])],
   [AC_MSG_RESULT([no])
-   AC_MSG_ERROR([logbroker needs a C11 compiler, glibc 2.34 and the headers of Linux 5.11, or later versions
-(Debian 12, Ubuntu 22.04, RHEL 9); config.log shows which is missing])])
+   AC_MSG_ERROR([logbroker needs a C11 compiler and the headers of Linux (Debian: gcc linux-libc-dev; Fedora, RHEL: gcc kernel-headers);
+config.log shows which is missing])])
 AC_MSG_CHECKING([whether 64-bit atomics need libatomic])
 AC_LINK_IFELSE([AC_LANG_PROGRAM([[_Atomic long long counter;]], [[return ++counter == 0;]])],
   [AC_MSG_RESULT([no])],
@@ -52,25 +62,32 @@ AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <time.h>]], [[char wide[sizeof(tim
 
 m4_ifndef([PKG_PROG_PKG_CONFIG], [m4_fatal([install pkg-config, then run autoreconf again])])
 PKG_PROG_PKG_CONFIG
-AS_IF([test -z "$PKG_CONFIG$EVENT_LIBS"], [AC_MSG_ERROR([pkg-config is missing (Debian: pkg-config; RHEL: pkgconf-pkg-config)])])
+AS_IF([test -z "$PKG_CONFIG$EVENT_LIBS"], [AC_MSG_ERROR([pkg-config is missing (Debian: pkg-config; Fedora, RHEL: pkgconf-pkg-config)])])
 PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1], [],
-  [AC_MSG_ERROR([libevent 2.1 or later is missing (Debian: libevent-dev; RHEL: libevent-devel)])])
+  [AC_MSG_ERROR([libevent 2.1 or later is missing (Debian: libevent-dev; Fedora, RHEL: libevent-devel)])])
 PKG_CHECK_MODULES([EVENT_CORE], [libevent_core >= 2.1])
-PKG_CHECK_MODULES([INIH], [inih], [], [AC_MSG_ERROR([inih is missing (Debian: libinih-dev; RHEL: inih-devel)])])
-PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
+PKG_CHECK_MODULES([INIH], [inih], [], [AC_MSG_ERROR([inih is missing (Debian: libinih-dev; Fedora, RHEL: inih-devel)])])
+
+AC_ARG_WITH([check],
+  [AS_HELP_STRING([--with-check], [build the test programs @<:@if Check is found@:>@])], [], [with_check=auto])
+check_needs='glibc 2.34 and Check 0.15 (Debian: check libsubunit-dev; Fedora, RHEL: check-devel)'
+have_check=no
+AS_IF([test "x$with_check" != xno],
+  [AC_CHECK_FUNC([close_range], [PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [:])])
+   AS_IF([test $have_check = yes], [],
+     [test "x$with_check" != xauto], [AC_MSG_ERROR([the tests need $check_needs])],
+     [AC_MSG_WARN([make check will run few tests: the others need $check_needs])])])
 dnl What Check does at each assertion is done in tests/kit/unit.c.
 CHECK_LIBS="$CHECK_LIBS -Wl,--wrap=_mark_point"
 AM_CONDITIONAL([HAVE_CHECK], [test $have_check = yes])
-AS_IF([test $have_check = no],
-  [AC_MSG_WARN([Check is missing: make check will run next to no test (Debian: check and libsubunit-dev)])])
 
 AC_ARG_WITH([kafka],
   [AS_HELP_STRING([--with-kafka], [build logbroker-kafka @<:@if librdkafka is found@:>@])], [], [with_kafka=auto])
 AS_IF([test "x$with_kafka" != xno],
   [PKG_CHECK_MODULES([RDKAFKA], [rdkafka >= 2.0.2], [with_kafka=yes],
     [AS_IF([test "x$with_kafka" != xauto],
-       [AC_MSG_ERROR([--with-kafka needs librdkafka 2.0.2 or later (Debian: librdkafka-dev)])])
-     AC_MSG_NOTICE([logbroker-kafka is left out: it needs librdkafka 2.0.2 or later (Debian: librdkafka-dev)])
+       [AC_MSG_ERROR([logbroker-kafka needs librdkafka 2.0.2 or later (Debian: librdkafka-dev; Fedora, RHEL: librdkafka-devel)])])
+     AC_MSG_NOTICE([logbroker-kafka is left out: it needs librdkafka 2.0.2 or later (Debian: librdkafka-dev; Fedora, RHEL: librdkafka-devel)])
      with_kafka=no])])
 AC_SUBST([with_kafka])
 AM_CONDITIONAL([HAVE_KAFKA], [test "x$with_kafka" = xyes])
@@ -82,18 +99,18 @@ AC_ARG_WITH([http-parser],
 AS_CASE([$with_http_parser], [auto], [],
   [llhttp | http-parser], [test "x$with_gateway" != xauto || with_gateway=yes],
   [AC_MSG_ERROR([--with-http-parser takes llhttp or http-parser])])
-gateway_needs='zlib, and llhttp 9.1.3 or http-parser 2.9 (Debian: zlib1g-dev libhttp-parser-dev; RHEL: llhttp-devel)'
+gateway_needs='zlib, and llhttp 9.1.3 or http-parser 2.9 (Debian: zlib1g-dev libhttp-parser-dev; Fedora, RHEL: zlib-devel llhttp-devel)'
 AS_IF([test "x$with_gateway" != xno],
   [have_gateway=yes
    have_llhttp=no
    AS_IF([test $with_http_parser != http-parser],
      [PKG_CHECK_MODULES([LLHTTP], [libllhttp >= 9.1.3], [have_llhttp=yes], [:])])
    AS_IF([test $have_llhttp = yes], [HTTP_PARSER_CFLAGS="-DHAVE_LLHTTP $LLHTTP_CFLAGS" HTTP_PARSER_LIBS=$LLHTTP_LIBS],
-     [test $with_http_parser = llhttp], [AC_MSG_ERROR([--with-http-parser=llhttp needs llhttp 9.1.3 or later (RHEL: llhttp-devel)])],
+     [test $with_http_parser = llhttp], [AC_MSG_ERROR([--with-http-parser=llhttp needs llhttp 9.1.3 or later (Fedora, RHEL: llhttp-devel)])],
      [AC_CHECK_LIB([http_parser], [http_parser_set_max_header_size], [HTTP_PARSER_LIBS=-lhttp_parser], [have_gateway=no])])
    AC_CHECK_LIB([z], [inflateReset], [:], [have_gateway=no])
    AS_IF([test $have_gateway = yes], [],
-     [test "x$with_gateway" != xauto], [AC_MSG_ERROR([--with-gateway needs $gateway_needs])],
+     [test "x$with_gateway" != xauto], [AC_MSG_ERROR([loggateway needs $gateway_needs])],
      [AC_MSG_NOTICE([loggateway is left out: it needs $gateway_needs])])
    with_gateway=$have_gateway])
 AC_SUBST([HTTP_PARSER_CFLAGS])

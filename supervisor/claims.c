@@ -14,6 +14,10 @@
 #include "common/lockfile.h"
 #include "common/log.h"
 
+#ifndef STATX_ATTR_MOUNT_ROOT	/* Linux 5.8. Older kernels report a mount as a plain directory. */
+#define STATX_ATTR_MOUNT_ROOT 0x2000
+#endif
+
 /* What data_dir lists under a partition's exact name. Of two partitions with one directory, the earlier kind wins. */
 enum entry { ENTRY_DIRECTORY, ENTRY_MOUNT, ENTRY_LINK, ENTRY_NONE };
 

@@ -546,6 +546,8 @@ set_up(struct broker *broker)
 {
 	int status;
 
+	if (!process_has_proc())
+		return EXIT_FAILURE;
 	/* Not before the configuration is read, which may come from a descriptor: -f /dev/fd/63. */
 	process_close_from(SYSTEMD_FIRST_FD + systemd_socket_count());
 	notify_init(&broker->notify);
@@ -558,7 +560,7 @@ set_up(struct broker *broker)
 	if (status == 0)
 		status = sockets_open(&broker->sockets, &broker->settings, is_temporary(broker));
 	if (status == 0)
-		status = process_has_proc() ? check_gateway(broker) : EXIT_FAILURE;
+		status = check_gateway(broker);
 	if (status == 0)
 		status = prepare_workers(broker);
 	if (status == 0)

@@ -1,10 +1,40 @@
-# Sourced by ./runtests and ./quickstart: installs Debian packages that are missing, or says which.
-#
-#   need_packages PACKAGE...
-#
-# As root it installs them by apt-get; otherwise, or where there is no apt-get, it names the command to run and fails.
+# Sourced by ./runtests and ./quickstart: checks that this system can build logbroker. macOS reads it with bash 3.2.
 
+need_linux() {
+	[ "$(uname -s)" = Linux ] && return 0
+	echo "logbroker runs only on Linux, not on $(uname -s). Build and run the container of etc/Containerfile instead;" >&2
+	echo "'man man/logbroker-tutorial.7' has the commands under IN A CONTAINER." >&2
+	return 1
+}
+
+# need_tools COMMAND...: names each missing one, with its package.
+need_tools() {
+	tools_status=0
+	for tool in "$@"; do
+		command -v "$tool" >/dev/null && continue
+		case $tool in
+		autoreconf) package='the package autoconf' ;;
+		libtoolize) package='the package libtool' ;;
+		pkg-config) package='the package pkg-config or pkgconf' ;;
+		cc) package='gcc or clang' ;;
+		cmp) package='the package diffutils' ;;
+		*) package="the package $tool" ;;
+		esac
+		echo "$tool is missing; install $package" >&2
+		tools_status=1
+	done
+	return $tools_status
+}
+
+# Other systems may have dpkg as a mere tool, with an empty database.
+uses_dpkg() {
+	dpkg-query -W dpkg >/dev/null 2>&1
+}
+
+# need_packages PACKAGE...: as root it installs the missing Debian packages; otherwise it prints the command and fails.
+# On a system without dpkg it does nothing, and configure names the missing libraries.
 need_packages() {
+	uses_dpkg || return 0
 	missing=
 	for package in "$@"; do
 		dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed || missing="$missing $package"

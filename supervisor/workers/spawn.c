@@ -6,11 +6,13 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/log.h"
 #include "common/message.h"
 #include "common/roster.h"
+#include "common/service/process.h"
 
 enum { EXIT_NO_EXEC = 127 };
 
@@ -47,27 +49,27 @@ spawn_find_program(const char *name, const char *directory, char *path, size_t s
 	return access(path, X_OK);
 }
 
-/* Closes everything from 3 on but the given descriptors: their numbers may stand in one another's way. */
+static bool
+is_among(int fd, const int *descriptors, int count)
+{
+	for (int i = 0; i < count; i++)
+		if (descriptors[i] == fd)
+			return true;
+	return false;
+}
+
+/* Closes all descriptors from 3 on, except the given ones. */
 static void
 close_others(const int *kept, int count)
 {
-	int sorted[SPAWN_DESCRIPTORS_MAX];
-	unsigned from = STDERR_FILENO + 1;
+	int highest = STDERR_FILENO;
 
-	memcpy(sorted, kept, (size_t)count * sizeof(*kept));
-	for (int i = 1; i < count; i++)
-		for (int k = i; k > 0 && sorted[k] < sorted[k - 1]; k--) {
-			int swapped = sorted[k];
-
-			sorted[k] = sorted[k - 1];
-			sorted[k - 1] = swapped;
-		}
-	for (int i = 0; i < count; i++) {
-		if ((unsigned)sorted[i] > from)
-			close_range(from, (unsigned)sorted[i] - 1, 0);
-		from = (unsigned)sorted[i] + 1;
-	}
-	close_range(from, ~0U, 0);
+	for (int i = 0; i < count; i++)
+		highest = MAX(highest, kept[i]);
+	for (int fd = STDERR_FILENO + 1; fd < highest; fd++)
+		if (!is_among(fd, kept, count))
+			close(fd);
+	process_close_from(highest + 1);
 }
 
 static int
@@ -86,11 +88,11 @@ arrange_descriptors(const int *handed, int count)
 	for (int i = 0; i < count; i++)
 		if (dup2(moved[i], SPAWN_FIRST_FD + i) < 0)
 			return -1;
-	close_range((unsigned)first_free, ~0U, 0);
+	process_close_from(first_free);
 	null = open("/dev/null", O_RDWR);
 	if (null < 0 || dup2(null, STDIN_FILENO) < 0)
 		return -1;
-	close_range((unsigned)first_free, ~0U, 0);
+	process_close_from(first_free);
 	return 0;
 }
 

@@ -67,7 +67,7 @@ is_segment(int fd, const char *part)
 static bool
 in_loop(void)
 {
-	return gettid() == getpid();
+	return syscall(SYS_gettid) == getpid();
 }
 
 static void

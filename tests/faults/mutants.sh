@@ -42,7 +42,7 @@ link() {
 			objects="$objects $1/$(basename "$file" .c).o" ;;
 		esac
 	done
-	${CC:-cc} -pthread -Wl,--export-dynamic-symbol=syscalls -o "$1/$2" $objects $4
+	${CC:-cc} -pthread -Wl,--dynamic-list="$srcdir/worker/exports" -o "$1/$2" $objects $4
 }
 
 # build DIRECTORY PATCH

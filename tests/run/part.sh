@@ -26,7 +26,7 @@ configure() {
 	mkdir -p "build/$1"
 	# shellcheck disable=SC2016 # the inner shell expands them
 	run configure flock "build/$1" env -C "build/$1" CONFIG_SHELL=/bin/sh sh -c '[ Makefile -nt "$0" ] || "$0" "$@"' \
-	    ../../configure -q --enable-werror --with-kafka CC="$2" CFLAGS="$3" "${@:4}"
+	    ../../configure -q --enable-werror --with-check --with-gateway --with-kafka CC="$2" CFLAGS="$3" "${@:4}"
 }
 
 # build BUILD TARGET...: waits while another part builds there.
@@ -121,7 +121,7 @@ part_fuzz() {
 build_i386() {
 	local usr=$PWD/build/i386/libraries/usr libc=/usr/i686-linux-gnu/lib
 	[ -e build/i386/libraries/unpacked ] || run libraries tests/unit/i386_libraries.sh build/i386/libraries || return
-	configure i386 i686-linux-gnu-gcc '-O0 -Wstack-usage=81920' --host=i686-linux-gnu --without-kafka --with-gateway \
+	configure i386 i686-linux-gnu-gcc '-O0 -Wstack-usage=81920' --host=i686-linux-gnu --without-kafka --without-check \
 	    --disable-shared CPPFLAGS="-I$usr/include" PKG_CONFIG=pkg-config PKG_CONFIG_LIBDIR="$usr/lib/i386-linux-gnu/pkgconfig" \
 	    LDFLAGS="-L$usr/lib/i386-linux-gnu -Wl,--dynamic-linker=$libc/ld-linux.so.2,-rpath,$libc" &&
 	    build i386 logsupervisor logworker logbroker loggateway
@@ -207,6 +207,26 @@ part_llhttp() {
 	configure llhttp gcc -O0 --without-kafka --with-http-parser=llhttp LLHTTP_CFLAGS="-I$library/usr/share/include/llhttp" \
 	    LLHTTP_LIBS="$library/libllhttp.a" && build llhttp logsupervisor logworker logbroker loggateway || return
 	build_tests llhttp -O0 $(list llhttp preloads) "${programs[@]}" && run_each run_with_llhttp "${programs[@]}"
+}
+
+# The old autotools write into a directory of links to the sources. The programs use the old C library and its loader.
+configure_oldlibc() (
+	local top=$PWD tools=$PWD/build/oldlibc/tools
+	local libc=$tools/compiler/x86_64-conda-linux-gnu/sysroot/lib64
+	mkdir -p build/oldlibc/source && cd build/oldlibc/source &&
+	    ln -sf "$top"/{client,common,debian,etc,man,supervisor,tests,worker,Makefile.am,configure.ac} . &&
+	    PATH=$tools/others/bin:$PATH ACLOCAL_PATH=/usr/share/aclocal autoreconf -i && cd .. || return
+	CONFIG_SHELL=/bin/sh source/configure -q --enable-werror --with-gateway --with-kafka --with-http-parser=http-parser \
+	    CC="$tools/compiler/bin/x86_64-conda-linux-gnu-gcc -B$tools/bin" CFLAGS=-O0 CPPFLAGS="-I$tools/include" \
+	    LDFLAGS="-L$tools -Wl,--dynamic-linker=$libc/ld-linux-x86-64.so.2,-rpath,$libc:$tools/compiler/lib:$tools/others/lib" \
+	    PKG_CONFIG_LIBDIR="$tools/compiler/lib/pkgconfig" INIH_CFLAGS=' ' INIH_LIBS=-linih \
+	    RDKAFKA_CFLAGS="-idirafter $tools/others/include" RDKAFKA_LIBS="$tools/others/lib/librdkafka.so"
+)
+
+part_oldlibc() {
+	[ -e build/oldlibc/tools/installed ] || run tools tests/unit/old_tools.sh build/oldlibc/tools || return
+	run configure configure_oldlibc && build oldlibc all tests/blackbox/linux_4_18 || return
+	run old_kernel env LOGBROKER_BUILD="$PWD/build/oldlibc" GLIBC=2.28 tests/blackbox/old_kernel.sh
 }
 
 part_lint() {

@@ -67,3 +67,4 @@ endif
 
 test_scripts += %D%/headers.sh %D%/layers.sh
 EXTRA_DIST += %D%/portable.sh %D%/byte_order.c %D%/checksums.c %D%/escapes.c %D%/read_only_board.c %D%/i386_libraries.sh
+EXTRA_DIST += %D%/old_tools.sh

@@ -1,0 +1,114 @@
+#!/bin/bash
+# What ./quickstart, ./runtests and configure say on systems other than Debian. PATH and uname are faked.
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+srcdir=$(realpath "${srcdir:-.}")
+# shellcheck source=tests/kit/shell.sh
+. "$srcdir/tests/kit/shell.sh"
+mkdir "$scratch/bin"
+cp -sn /usr/bin/* /bin/* "$scratch/bin" 2>/dev/null
+rm -f "$scratch"/bin/{dpkg*,apt*}
+
+# fake COMMAND SCRIPT
+fake() {
+	mkdir -p fakes
+	printf '#!/bin/sh\n%s\n' "$2" >"fakes/$1"
+	chmod +x "fakes/$1"
+}
+
+# Makes a source tree that has only the scripts and the real configure, which looks for the libraries in the directory pc.
+make_tree() {
+	mkdir -p tests pc
+	cp "$srcdir"/{quickstart,runtests,COPYING} .
+	cp -r "$srcdir"/tests/{packages.sh,run} tests
+	chmod -R u+w .
+	printf '#!/bin/sh\nPKG_CONFIG_LIBDIR="%s/pc" exec "%s/configure" "$@"\n' "$PWD" "$scratch/source" >configure
+	chmod +x configure
+	fake autoreconf :
+	fake automake :
+	fake libtoolize :
+}
+
+provide_libraries() {
+	local name
+	for name; do
+		printf 'Name: %s\nDescription: fake\nVersion: 99\n' "$name" >"pc/$name.pc"
+	done
+}
+
+# fails_with TEXT COMMAND...
+fails_with() {
+	local status=0
+	env -i PATH="$PWD/fakes:${bin:-$scratch/bin}" CONFIG_SHELL=/bin/sh "${@:2}" >out.err 2>&1 || status=$?
+	[ $status -ne 0 ]
+	grep -qF -- "$1" out.err
+}
+
+# Only dirname and uname exist, and declare is disabled because it differs in bash 3.2.
+another_kernel_gets_the_container() {
+	make_tree
+	fake uname 'echo Darwin'
+	ln -s "$scratch/bin/dirname" fakes
+	echo 'enable -n declare' >old_bash
+	bin=$PWD/fakes fails_with 'only on Linux, not on Darwin' BASH_ENV=old_bash "./$1"
+	grep -q etc/Containerfile out.err
+	[ "$(wc -l <out.err)" -eq 2 ]
+}
+
+each_missing_tool_is_named() {
+	local tool
+	make_tree
+	rm configure fakes/*
+	ln -s "$scratch"/bin/{dirname,uname,realpath,xargs,echo,tr,sort} fakes
+	bin=$PWD/fakes fails_with 'autoreconf is missing; install the package autoconf' "./$1"
+	for tool in automake libtoolize make cc pkg-config; do
+		grep -q "$tool is missing" out.err
+	done
+}
+
+quickstart_names_a_missing_parser() {
+	make_tree
+	provide_libraries libevent_core libevent_extra inih
+	fails_with 'RHEL: zlib-devel llhttp-devel' ac_cv_lib_http_parser_http_parser_set_max_header_size=no ./quickstart
+	grep -q 'error: loggateway needs' out.err
+}
+
+quickstart_refuses_a_build_without_the_gateway() {
+	make_tree
+	mkdir build
+	echo 'all:' >build/Makefile
+	fails_with 'configured without loggateway' ./quickstart
+}
+
+runtests_fails_without_check() {
+	make_tree
+	provide_libraries libevent_core libevent_extra inih
+	fails_with 'RHEL: check-devel' ./runtests
+	[ "$(tail -n 1 out.err)" = '0 passed, 1 failed, 0 skipped' ]
+}
+
+configure_refuses_another_kernel() {
+	fails_with 'only on Linux, not on darwin' "$scratch/source/configure" --build=x86_64-apple-darwin
+	grep -q etc/Containerfile out.err
+}
+
+configure_refuses_another_c_library() {
+	printf '#include_next <limits.h>\n#undef __GLIBC__\n' >limits.h
+	fails_with 'musl (Alpine) does not work' "$scratch/source/configure" CPPFLAGS=-I.
+}
+
+# configure refuses a source directory that is configured itself.
+mkdir "$scratch/source"
+ln -s "$srcdir"/{configure,build-aux,common} "$scratch/source"
+
+echo "Running suite(s): other systems"
+for script in quickstart runtests; do
+	check another_kernel_gets_the_container $script
+	check each_missing_tool_is_named $script
+done
+check quickstart_names_a_missing_parser
+check quickstart_refuses_a_build_without_the_gateway
+check runtests_fails_without_check
+check configure_refuses_another_kernel
+check configure_refuses_another_c_library
+finish
