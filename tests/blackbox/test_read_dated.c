@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "tests/kit/admin.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
@@ -33,7 +34,7 @@ static void
 move_clock(int64_t seconds)
 {
 	clock_off_s += seconds;
-	procs_patch_file("clock", 0, &clock_off_s, sizeof(clock_off_s));
+	clockhold_shift_wall("clock", clock_off_s);
 }
 
 static void

@@ -5,7 +5,6 @@
 
 #include "tests/kit/clockhold.h"
 #include "tests/kit/peer.h"
-#include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/unit.h"
 
@@ -18,7 +17,6 @@ static void
 send_slowly(const struct wire_bytes *answer)
 {
 	for (size_t i = 0; i < answer->length; i++) {
-		ck_assert(procs_wait_read(peer.fd, PEER_DEADLINE_MS));
 		clockhold_advance(STEP_MS);
 		peer_send(&peer, answer->data + i, 1);
 	}

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "tests/kit/admin.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
@@ -21,7 +22,7 @@ static struct run run;
 static void
 set_clock_back(int64_t hours)
 {
-	procs_patch_file("clock", 0, &(int64_t){ -hours * HOUR_S }, sizeof(int64_t));
+	clockhold_shift_wall("clock", -hours * HOUR_S);
 }
 
 static void

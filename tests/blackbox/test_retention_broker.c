@@ -187,17 +187,14 @@ preloads(void)
 	return environment;
 }
 
-/* Behind broker_prepare. The file is mapped by running processes: it is never shorter. */
+/* Behind broker_prepare. */
 static void
 set_clock(int64_t off_by_s)
 {
 	char path[BROKER_PATH_BYTES + 16];
 
 	snprintf(path, sizeof path, "%s/clock", broker.directory);
-	if (procs_file_size(path) == sizeof off_by_s)
-		procs_patch_file(path, 0, &off_by_s, sizeof off_by_s);
-	else
-		procs_write_file(path, &off_by_s, sizeof off_by_s);
+	clockhold_shift_wall(path, off_by_s);
 }
 
 static int

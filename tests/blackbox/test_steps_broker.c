@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
@@ -36,7 +37,7 @@ static void
 step_clock(int64_t days)
 {
 	clock_offset_s += days * DAY_S;
-	procs_patch_file(clock_path, 0, &clock_offset_s, sizeof(clock_offset_s));
+	clockhold_shift_wall(clock_path, clock_offset_s);
 }
 
 /* Appends records, three to a segment. The active file gets the time that a real step would give it. */

@@ -20,6 +20,7 @@
 #include "tests/kit/clockhold.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/rest.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/unit.h"
 
@@ -1919,42 +1920,6 @@ START_TEST(C08_produce_sends_a_full_batch_at_once_whatever_the_linger)
 }
 END_TEST
 
-static bool
-sleeps(pid_t pid)
-{
-	char path[64], state = '?';
-	FILE *file;
-
-	snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-	file = fopen(path, "r");
-	if (file == NULL)
-		return false;
-	if (fscanf(file, "%*d (%*[^)]) %c", &state) != 1)
-		state = '?';
-	fclose(file);
-	return state == 'S';
-}
-
-/* It has read what is in the pipe, and waits: all of it has been taken for records. */
-static bool
-is_read(int writing_end, pid_t pid)
-{
-	int left = 1;
-
-	for (int i = 0; i < 15000; i++, usleep(2000)) {
-		if (ioctl(writing_end, FIONREAD, &left) == 0 && left == 0 && sleeps(pid))
-			return true;
-	}
-	return false;
-}
-
-static bool
-has_handled_signal(void *unused)
-{
-	(void)unused;
-	return procs_signal_mask(run.pid, "ShdPnd") == 0 && sleeps(run.pid);
-}
-
 /* An end that takes long can be cut short: by a signal that is not the first one's companion. */
 START_TEST(a_later_signal_kills)
 {
@@ -1966,7 +1931,6 @@ START_TEST(a_later_signal_kills)
 	ck_assert_int_eq(write(run.input, "1\n", 2), 2);
 	ck_assert(fake_wait_produces(&fake, 1));
 	kill(run.pid, SIGTERM);
-	ck_assert(broker_wait(has_handled_signal, NULL, WIRE_DEADLINE_MS));
 	clockhold_advance(1100);	/* the second that the manual promises */
 	kill(run.pid, SIGTERM);
 	run_end(&run);
@@ -1981,7 +1945,7 @@ START_TEST(exit_7_a_signal_ends_produce_with_what_was_read)
 	fake_start(&fake, 1, true);
 	run_start(&run, fake.address, "produce --linger 20s t", -1);
 	ck_assert_int_eq(write(run.input, "1\n2\n3", 5), 5);
-	ck_assert(is_read(run.input, run.pid));
+	rest_await_programs();
 	kill(run.pid, SIGTERM);
 	waitid(P_PID, (id_t)run.pid, &(siginfo_t){ 0 }, WEXITED | WNOWAIT);
 	run_end(&run);

@@ -8,7 +8,6 @@
 
 #include "tests/kit/clockhold.h"
 #include "tests/kit/fakebroker.h"
-#include "tests/kit/rest.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/web.h"
 
@@ -270,14 +269,10 @@ END_TEST
 
 /* Moves the held clock until an answer arrives. It moves only while the broker sleeps, so a stall uses up no patience. */
 static void
-await_answer(const struct web *web, pid_t gateway)
+await_answer(const struct web *web)
 {
-	const pid_t pids[] = { gateway, broker.pid, broker.workers[0], broker.workers[1], gateway };
-
 	for (int step = 0; wire_silent(web->fd, 10); step++) {
 		ck_assert_int_lt(step, 100);
-		for (size_t i = 0; i < sizeof(pids) / sizeof(pids[0]); i++)
-			rest_measure(pids[i], broker_fd_count);
 		clockhold_advance(50);
 		web_expect_answer("GET /nothing", NULL, NULL, 404, NULL);
 	}
@@ -289,7 +284,7 @@ START_TEST(a_frozen_worker_stops_only_its_own_partitions)
 	const char *other = _i == 0 ? "u" : "t";
 	char line[WEB_TEXT_BYTES];
 	struct web post, stream;
-	pid_t frozen, gateway;
+	pid_t frozen;
 
 	clockhold_stop();
 	clockhold_resume();
@@ -297,23 +292,22 @@ START_TEST(a_frozen_worker_stops_only_its_own_partitions)
 	    .sections = "[topic t]\ngroup = 0\n[topic u]\ngroup = 1\n" });
 	web_expect_answer("GET /topics", NULL, NULL, 200, NULL);
 	frozen = broker_worker_of(&broker, _i == 0 ? "t" : "u", 0);
-	gateway = broker_gateway(&broker);
 	clockhold_stop();
 	broker_freeze(frozen);
 	snprintf(line, sizeof(line), "POST /topics/%s/0", other);
 	post = send_request(line, "a");
-	await_answer(&post, gateway);
+	await_answer(&post);
 	expect_last(&post, 204, NULL);
 	snprintf(line, sizeof(line), "GET /topics/%s/0?offset=now&live=sse", other);
 	stream = send_request(line, NULL);
-	await_answer(&stream, gateway);
+	await_answer(&stream);
 	web_expect(&stream, 200, "Content-Type: text/event-stream");
 	web_expect_event(&stream, "control", 1, "upToDate");
 	snprintf(line, sizeof(line), "POST /topics/%s/0?ack=forced", other);
 	post = send_request(line, "b");
-	await_answer(&post, gateway);
+	await_answer(&post);
 	expect_last(&post, 204, NULL);
-	await_answer(&stream, gateway);
+	await_answer(&stream);
 	web_expect_event(&stream, "data", 2, "b\n");
 	kill(frozen, SIGCONT);
 	clockhold_resume();
@@ -353,7 +347,6 @@ START_TEST(a_followers_connection_that_has_answered_is_kept)
 	kill(broker_gateway(&broker), SIGCONT);
 	web_expect_event(&stream, "data", 2, "b\n");
 	web_expect_event(&stream, "control", 2, "upToDate");
-	pass_gateway_turn();
 	clockhold_advance(210);
 	pass_gateway_turn();
 	kill(broker.workers[0], SIGCONT);

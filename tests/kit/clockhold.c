@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "tests/kit/procs.h"
+#include "tests/kit/rest.h"
 #include "tests/kit/wire.h"
 
 static struct clockhold *shared;
@@ -48,10 +49,22 @@ clockhold_resume(void)
 void
 clockhold_advance(int ms)
 {
+	rest_await_programs();
 	if (shared != NULL)
 		shared->latest_ns += ms * INT64_C(1000000);
 	else
 		usleep((useconds_t)ms * 1000);
+}
+
+void
+clockhold_shift_wall(const char *path, int64_t seconds)
+{
+	rest_await_programs();
+	/* Running programs map the file, so it must not be truncated. */
+	if (procs_file_size(path) == sizeof(seconds))
+		procs_patch_file(path, 0, &seconds, sizeof(seconds));
+	else
+		procs_write_file(path, &seconds, sizeof(seconds));
 }
 
 static void

@@ -20,8 +20,10 @@ struct clockhold {
 /* Holds the clock. The first call must come before the start of the broker that it is meant for. */
 void clockhold_stop(void);
 void clockhold_resume(void);
-/* Moves the held clock. A sleeping program notices that when it wakes, so send it a request. */
+/* Waits until the programs have taken their input (rest.h), and moves the held clock. They notice that when a request wakes them. */
 void clockhold_advance(int ms);
+/* Waits likewise, and sets the distance of the wall clock from the real time. `path` is the programs' WALLCLOCK_FILE. */
+void clockhold_shift_wall(const char *path, int64_t seconds);
 /* After clockhold_stop(): applies the clock to every program that this process starts. Brokers need no such call. */
 void clockhold_preload(void);
 

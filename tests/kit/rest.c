@@ -1,6 +1,7 @@
 #include "tests/kit/rest.h"
 
 #include <glob.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,25 +9,33 @@
 
 #include "tests/kit/wire.h"
 
-/* Returns how often the thread has gone to sleep, or -1 while it runs or waits for the disk. */
-static long
-count_thread_sleeps(const char *path)
+enum { AWAIT_MS = 5000, AWAIT_SLEEPS = 200 };
+
+/* The state of several threads. */
+struct census {
+	long sleeps;	/* how often they have gone to sleep */
+	bool busy;
+};
+
+/* Adds the thread with this status file. It is busy while it runs or waits for the disk, and when it has just ended. */
+static void
+count_thread(struct census *census, const char *path)
 {
 	static const char state[] = "State:\t", switches[] = "voluntary_ctxt_switches:";
 	FILE *file = fopen(path, "re");
 	char line[256];
-	long sleeps = -1;
 
-	if (file == NULL)
-		return -1;
+	if (file == NULL) {
+		census->busy = true;
+		return;
+	}
 	while (fgets(line, sizeof(line), file) != NULL) {
 		if (strncmp(line, state, strlen(state)) == 0 && strchr("RD", line[strlen(state)]) != NULL)
-			break;
+			census->busy = true;
 		if (strncmp(line, switches, strlen(switches)) == 0)
-			sleeps = strtol(line + strlen(switches), NULL, 10);
+			census->sleeps += strtol(line + strlen(switches), NULL, 10);
 	}
 	fclose(file);
-	return sleeps;
 }
 
 /* The sum of all threads, or -1 while one of them is busy. A process that is gone has 0. */
@@ -35,18 +44,15 @@ count_sleeps(pid_t pid)
 {
 	char pattern[64];
 	glob_t threads;
-	long sum = 0;
+	struct census census = { 0 };
 
 	snprintf(pattern, sizeof(pattern), "/proc/%d/task/*/status", (int)pid);
 	if (glob(pattern, GLOB_NOSORT, NULL, &threads) != 0)
 		return 0;
-	for (size_t i = 0; i < threads.gl_pathc && sum >= 0; i++) {
-		long sleeps = count_thread_sleeps(threads.gl_pathv[i]);
-
-		sum = sleeps < 0 ? -1 : sum + sleeps;
-	}
+	for (size_t i = 0; i < threads.gl_pathc && !census.busy; i++)
+		count_thread(&census, threads.gl_pathv[i]);
 	globfree(&threads);
-	return sum;
+	return census.busy ? -1 : census.sleeps;
 }
 
 int
@@ -60,4 +66,41 @@ rest_measure(pid_t pid, int (*measure)(pid_t))
 			return result;
 	}
 	return measure(pid);
+}
+
+static void
+count_descendants(struct census *census, pid_t parent)
+{
+	char path[64], child[16];
+	FILE *children;
+
+	snprintf(path, sizeof(path), "/proc/%d/task/%d/children", (int)parent, (int)parent);
+	if ((children = fopen(path, "re")) == NULL)
+		return;
+	while (fscanf(children, "%15s", child) == 1) {
+		snprintf(path, sizeof(path), "/proc/%s/status", child);
+		count_thread(census, path);
+		count_descendants(census, (pid_t)strtol(child, NULL, 10));
+	}
+	fclose(children);
+}
+
+/* One pass can miss a message on its way between two programs. Two passes with equal counts cannot. */
+void
+rest_await_programs(void)
+{
+	int64_t until_ms = wire_now_ms() + AWAIT_MS;
+	struct census first = { 0 }, last;
+
+	count_descendants(&first, getpid());
+	for (last = first; last.sleeps - first.sleeps < AWAIT_SLEEPS && wire_now_ms() < until_ms;) {
+		struct census now = { 0 };
+
+		if (last.busy)
+			usleep(200);
+		count_descendants(&now, getpid());
+		if (!last.busy && !now.busy && now.sleeps == last.sleeps)
+			return;
+		last = now;
+	}
 }

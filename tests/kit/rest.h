@@ -1,13 +1,20 @@
-/*
- * Measures a process while it sleeps. A running broker holds descriptors for a moment, for example two copies of its channel
- * before each receive. A count that includes them is never reached again.
- */
+/* Waits until the programs under test sleep. */
 #ifndef TESTS_KIT_REST_H
 #define TESTS_KIT_REST_H
 
 #include <sys/types.h>
 
-/* Repeats `measure` until no thread of the process has run during it. Measures the caller, or a process that never rests, as is. */
+/*
+ * Repeats `measure` until no thread of the process has run during it. Measures the caller, or a process that never rests, as is.
+ * A running broker holds descriptors for a moment. A count that includes them is never reached again.
+ */
 int rest_measure(pid_t pid, int (*measure)(pid_t));
+
+/*
+ * Waits until the main threads of all descendants of the caller sleep at the same time. A write or a signal wakes its receiver
+ * before the call returns, so each program has then taken all the input that it wants. A frozen or held program counts as asleep.
+ * The wait also ends if the programs keep waking up, or after a few seconds.
+ */
+void rest_await_programs(void);
 
 #endif

@@ -6,12 +6,34 @@ supervisor_with_fake_clock() {
 	    ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 exec logsupervisor "$@"
 }
 
+# is_asleep PID: whether neither the process nor a descendant runs or waits for the disk.
+is_asleep() {
+	local stat='' children=() child
+	{ read -r stat <"/proc/$1/stat"; read -ra children <"/proc/$1/task/$1/children"; } 2>/dev/null || :
+	[[ ${stat##*) } != [RD]* ]] || return 1
+	for child in "${children[@]}"; do
+		is_asleep "$child" || return 1
+	done
+}
+
+# Waits until the broker has taken its input, for about two seconds at most.
+await_sleeping_broker() {
+	local tries
+	for ((tries = 0; tries < 200; tries++)); do
+		if [ -z "${broker:-}" ] || is_asleep "$broker"; then
+			break
+		fi
+		sleep 0.01
+	done
+}
+
 # shift_clock SECONDS: from the real time. The first call must precede start_broker.
 shift_clock() {
 	local bits bytes=''
 	for bits in {0..56..8}; do
 		printf -v bytes '%s\\x%02x' "$bytes" $(($1 >> bits & 255))
 	done
+	await_sleeping_broker
 	printf %b "$bytes" 1<>clock
 	# shellcheck disable=SC2034 # start_broker reads it
 	supervisor=supervisor_with_fake_clock
