@@ -299,12 +299,6 @@ codec_put_fetch_request(uint8_t *to, const struct codec_request *request)
 	return bytes_put_i32(to, request->min_bytes);
 }
 
-int64_t
-codec_produce_payload_max(int64_t max_frame_bytes, size_t name_length)
-{
-	return max_frame_bytes - (CODEC_REQUEST_HEADER_BYTES + 2 + (int64_t)name_length + 4 + 1 + 4 + 4);
-}
-
 size_t
 codec_metadata_head_bytes(void)
 {

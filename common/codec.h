@@ -210,8 +210,12 @@ struct codec_partition {
 	int64_t log_start, high_watermark, durable_end;
 };
 
-/* The largest payload of a single record in a PRODUCE whose `length` is at most max_frame_bytes. */
-int64_t codec_produce_payload_max(int64_t max_frame_bytes, size_t name_length);
+/* The `length` of a PRODUCE, without the payloads of its records. max_frame_bytes limits the sum of both. */
+static inline size_t
+codec_produce_overhead_bytes(size_t name_length, bool conditional, size_t record_count)
+{
+	return CODEC_REQUEST_HEADER_BYTES + 2 + name_length + 4 + (conditional ? CODEC_CONDITION_BYTES : 0) + 1 + 4 + 4 * record_count;
+}
 
 /* METADATA answers are built in pieces; `length` of the whole is what codec_metadata_*_bytes add up to. */
 size_t codec_metadata_head_bytes(void);

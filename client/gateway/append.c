@@ -223,14 +223,12 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 		exchange_take_error(exchange, error);
 }
 
-/* Returns the bytes that a request has for records and their lengths. */
+/* Returns the bytes that a request has left after the lengths of `record_count` records. */
 static size_t
-find_batch_limit(const struct exchange *exchange)
+find_room(const struct exchange *exchange, size_t record_count)
 {
-	enum { FIXED_BYTES = 19 };	/* of a PRODUCE, without its length, its topic and its records */
-
-	return (size_t)MIN(site.rules->max_frame_bytes, LB_FRAME_MAX_BYTES) - FIXED_BYTES - strlen(exchange->query.topic) -
-	    (is_conditional(exchange) ? CODEC_CONDITION_BYTES : 0);
+	return (size_t)MIN(site.rules->max_frame_bytes, LB_FRAME_MAX_BYTES) -
+	    codec_produce_overhead_bytes(strlen(exchange->query.topic), is_conditional(exchange), record_count);
 }
 
 static enum lb_code
@@ -248,7 +246,7 @@ submit_batch(struct exchange *exchange, struct lb_connection *connection, const 
 static void
 send_batch(struct exchange *exchange, struct lb_connection *connection)
 {
-	size_t limit = find_batch_limit(exchange), halved = exchange->append.refused_bytes / 2;
+	size_t limit = find_room(exchange, 0), halved = exchange->append.refused_bytes / 2;
 	struct body_batch batch = body_cut(&exchange->append.body, halved > 0 ? MIN(halved, limit) : limit);
 	struct lb_error error;
 	enum lb_code code;
@@ -328,6 +326,7 @@ static bool
 check_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
 {
 	int32_t limit = lb_metadata_max_record_bytes(topic);
+	size_t max_bytes = limit > 0 ? (size_t)limit : LB_FETCH_MAX_BYTES - 2 * LB_TOPIC_NAME_MAX;
 	char problem[QUERY_PROBLEM_BYTES];
 	int status;
 
@@ -335,7 +334,7 @@ check_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
 		exchange_take_error(exchange, &(struct lb_error){ .code = LB_ACCESS_DENIED });
 		return false;
 	}
-	status = body_check(&exchange->append.body, limit > 0 ? (size_t)limit : LB_FETCH_MAX_BYTES - 2 * LB_TOPIC_NAME_MAX, problem);
+	status = body_check(&exchange->append.body, is_conditional(exchange) ? MIN(max_bytes, find_room(exchange, 1)) : max_bytes, problem);
 	if (status == 0 && exchange->append.body.record_count == 0 && is_conditional(exchange)) {
 		exchange_fail(exchange, 400, "expect needs at least one record; HEAD gives the end without an append");
 		return false;

@@ -72,12 +72,6 @@ grow(size_t *frame_bytes, size_t bytes)
 	return true;
 }
 
-size_t
-lb_produce_head_bytes(size_t topic_bytes)
-{
-	return FRAME_BYTES + 2 + topic_bytes + 4 + 1 + 4;
-}
-
 static uint8_t *
 put_append_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const struct lb_append *append)
 {
@@ -110,7 +104,7 @@ append_bytes(const struct lb_append *append)
 		return 0;
 	if (append->offset != NULL && (*append->offset < 0 || append->ack == LB_ACK_NONE))
 		return 0;
-	bytes = lb_produce_head_bytes(strlen(append->topic)) + (append->offset != NULL ? CODEC_CONDITION_BYTES : 0);
+	bytes = LB_LENGTH_BYTES + codec_produce_overhead_bytes(strlen(append->topic), append->offset != NULL, 0);
 	for (size_t i = 0; i < append->record_count; i++) {
 		if (records[i].data == NULL || records[i].bytes < 1 || !grow(&bytes, LB_LENGTH_BYTES) ||
 		    !grow(&bytes, records[i].bytes))

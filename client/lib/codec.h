@@ -10,9 +10,7 @@
 
 enum { LB_LENGTH_BYTES = 4 };	/* ahead of each frame, and of each record of a PRODUCE */
 
-/* Bytes of a PRODUCE frame ahead of its first record, which is ( int32 payloadSize | payload ), like all that follow. */
-size_t lb_produce_head_bytes(size_t topic_bytes);
-/* Writes that head for a frame of `frame_bytes` in all, the length word included. All arguments have been checked. */
+/* Writes what precedes the first record of a PRODUCE. `frame_bytes` includes the length word. All arguments have been checked. */
 void lb_put_produce_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const char *topic, int32_t partition,
     enum lb_ack ack, int32_t record_count);
 

@@ -6,8 +6,9 @@
 
 #include "client/tool/verb.h"
 #include "common/clock.h"
+#include "common/codec.h"
 
-enum { EXPECT_LENGTH_BYTES = sizeof(int32_t), EXPECT_POLL_MS = 100 };
+enum { EXPECT_POLL_MS = 100 };
 
 /* The arrays fit the largest request. Only the pages in use take memory. */
 struct expect {
@@ -16,8 +17,8 @@ struct expect {
 	bool waiting;
 	struct lb_error error;	/* of the last request */
 	int64_t end;		/* from the last METADATA; -1: unknown */
-	size_t room_bytes, used_bytes, count;
-	struct lb_payload records[LB_FRAME_MAX_BYTES / (EXPECT_LENGTH_BYTES + 1)];
+	size_t used_bytes, count;
+	struct lb_payload records[LB_FRAME_MAX_BYTES / (CODEC_LENGTH_BYTES + 1)];
 	uint8_t payloads[LB_FRAME_MAX_BYTES];
 };
 
@@ -25,24 +26,21 @@ struct expect *
 expect_new(struct produce *produce)
 {
 	struct expect *expect = calloc(1, sizeof(*expect));
-	size_t least_bytes = lb_encode_produce_at(NULL, 0, 0, produce->topic_name, 0, 0, LB_ACK_WRITTEN, &(struct lb_payload){ "", 1 }, 1);
 
-	if (expect == NULL)
-		return NULL;
-	expect->produce = produce;
-	/* The limit excludes the frame's own length, and the smallest frame includes a record of one byte. */
-	expect->room_bytes = LB_FRAME_MAX_BYTES + EXPECT_LENGTH_BYTES - (least_bytes - EXPECT_LENGTH_BYTES - 1);
+	if (expect != NULL)
+		expect->produce = produce;
 	return expect;
 }
 
 bool
 expect_add(struct expect *expect, const void *payload, size_t bytes)
 {
-	if (EXPECT_LENGTH_BYTES + bytes > expect->room_bytes)
+	size_t overhead_bytes = codec_produce_overhead_bytes(strlen(expect->produce->topic_name), true, expect->count + 1);
+
+	if (overhead_bytes + expect->used_bytes + bytes > LB_FRAME_MAX_BYTES)
 		return false;
 	expect->records[expect->count++] = (struct lb_payload){ memcpy(expect->payloads + expect->used_bytes, payload, bytes), bytes };
 	expect->used_bytes += bytes;
-	expect->room_bytes -= EXPECT_LENGTH_BYTES + bytes;
 	return true;
 }
 

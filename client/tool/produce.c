@@ -18,6 +18,7 @@
 #include "client/tool/underway.h"
 #include "client/tool/verb.h"
 #include "common/clock.h"
+#include "common/codec.h"
 #include "common/signature.h"
 
 enum {
@@ -268,22 +269,11 @@ send_records(struct produce *produce, const char *input, int fd, struct framing_
 	}
 }
 
-/*
- * What a record of this topic may have at most: what a request with a single byte in it leaves.
- */
-static size_t
-max_record(const struct produce *produce)
-{
-	struct lb_payload byte = { "", 1 };
-
-	return LB_FRAME_MAX_BYTES + sizeof(int32_t) + 1 -
-	    lb_encode_produce(NULL, 0, 0, produce->topic_name, 0, produce->options->ack, &byte, 1);
-}
-
 static void
 send_input(struct produce *produce, const char *input, int fd)
 {
-	struct framing_reader *reader = framing_open(produce->options->framing, fd, max_record(produce));
+	size_t overhead_bytes = codec_produce_overhead_bytes(strlen(produce->topic_name), produce->options->expected_offset >= 0, 1);
+	struct framing_reader *reader = framing_open(produce->options->framing, fd, LB_FRAME_MAX_BYTES - overhead_bytes);
 
 	if (reader == NULL) {
 		produce->failure = (struct lb_error){ .code = LB_NO_MEMORY, .text = "out of memory" };

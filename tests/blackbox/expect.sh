@@ -96,6 +96,7 @@ an_interrupted_input_sends_nothing() {
 the_largest_request_is_sent_whole() {
 	start_broker
 	head -c $((8388608 - 28 - 4 - 5)) /dev/zero >large
+	fails 2 $((8388608 - 28 - 4)) --expect 0 --framing none t/0 < <(cat large large)
 	fails 2 'must fit one request' --expect 0 --framing none t/0 large - < <(printf ab)
 	printf a | logbroker produce --expect 0 --framing none t/0 large -
 	[ "$(logbroker consume --from 1 t/0)" = a ]

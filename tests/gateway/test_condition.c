@@ -34,9 +34,11 @@ END_TEST
 /* A PRODUCE to "t" with a condition has 28 bytes, and 4 for each record. So 992 bytes fit as one record, and 988 as two. */
 START_TEST(a_body_is_never_split)
 {
-	static const struct { const char *parameter; int first, second, status; } rows[] = {
-		{ "expect=0", 993, 0, 413 }, { "expect=0", 1000, 0, 413 }, { "expect=0", 494, 495, 413 }, { "expect=0", 900, 900, 413 },
-		{ "expect=0", 992, 0, 204 }, { "expect=1", 494, 494, 204 }, { "", 1000, 0, 204 },
+	static const char record[] = "takes at most 992;", batch[] = "one batch of 996 bytes";
+	static const struct { const char *parameter; int first, second, status; const char *text; } rows[] = {
+		{ "expect=0", 1001, 0, 413, record }, { "expect=0", 993, 0, 413, record }, { "", 1001, 0, 413, "takes at most 1000;" },
+		{ "expect=0", 494, 495, 413, batch }, { "expect=0", 900, 900, 413, batch },
+		{ "expect=0", 992, 0, 204, NULL }, { "expect=1", 494, 494, 204, NULL }, { "", 1000, 0, 204, NULL },
 	};
 	int fd = session_open(&config);
 	char line[WEB_TEXT_BYTES], body[2048];
@@ -44,7 +46,7 @@ START_TEST(a_body_is_never_split)
 	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
 		snprintf(line, sizeof(line), "POST /topics/t/0?%s", rows[i].parameter);
 		snprintf(body, sizeof(body), "%0*d\n%.*d", rows[i].first, 0, rows[i].second, 0);
-		web_expect_answer(line, NULL, body, rows[i].status, rows[i].status == 413 ? "one batch of 996 bytes" : NULL);
+		web_expect_answer(line, NULL, body, rows[i].status, rows[i].text);
 	}
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 4);
 	session_close(fd);

@@ -82,7 +82,7 @@ static int32_t
 max_record_bytes(const struct worker *worker, const struct topic *topic)
 {
 	enum record_format format = (enum record_format)topic->log.record_format;
-	int64_t in_request = codec_produce_payload_max(worker->max_frame_bytes, strlen(topic->name));
+	int64_t in_request = worker->max_frame_bytes - (int64_t)codec_produce_overhead_bytes(strlen(topic->name), false, 1);
 	int64_t in_segment = topics_record_bytes(&topic->log) - (int64_t)record_header_bytes(format);
 
 	return (int32_t)MAX(0, MIN(MIN(in_request, in_segment), record_max_payload(format)));

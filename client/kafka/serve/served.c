@@ -52,7 +52,7 @@ served_max_record_bytes(const struct topic *topic)
 	int64_t header = (int64_t)record_header_bytes((enum record_format)topic->log.record_format);
 	int64_t bytes = MIN(topics_record_bytes(&topic->log), RECORD_MAX_BYTES) - header;
 
-	bytes = MIN(bytes, codec_produce_payload_max(setup.max_frame_bytes, strlen(topic->name)));
+	bytes = MIN(bytes, setup.max_frame_bytes - (int64_t)codec_produce_overhead_bytes(strlen(topic->name), false, 1));
 	bytes = MIN(bytes, served_max_batch_bytes(topic) - KAFKA_OVERHEAD_BYTES);
 	return (int32_t)MAX(bytes, 0);
 }

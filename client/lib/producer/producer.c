@@ -13,7 +13,6 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "client/lib/codec.h"
 #include "client/lib/connection/address.h"
 #include "client/lib/error.h"
 #include "client/lib/producer/flow.h"
@@ -22,6 +21,7 @@
 #include "client/lib/producer/outcome.h"
 #include "client/lib/producer/sender.h"
 #include "common/clock.h"
+#include "common/codec.h"
 
 enum {
 	EVENTS_AT_ONCE = 16,
@@ -53,7 +53,7 @@ invalid(struct lb_error *error, const char *option, int64_t value, const char *a
 static enum lb_code
 check_options(const struct lb_producer_options *options, struct lb_error *error)
 {
-	size_t batch_bytes_max = LB_LENGTH_BYTES + LB_FRAME_MAX_BYTES - lb_produce_head_bytes(LB_TOPIC_NAME_MAX);
+	size_t batch_bytes_max = LB_FRAME_MAX_BYTES - codec_produce_overhead_bytes(LB_TOPIC_NAME_MAX, false, 0);
 	char allowed[64];
 
 	if (options->ack != LB_ACK_NONE && options->ack != LB_ACK_WRITTEN && options->ack != LB_ACK_FORCED)

@@ -16,6 +16,7 @@
 #include "client/lib/producer/producer_state.h"
 #include "client/lib/producer/sender.h"
 #include "common/clock.h"
+#include "common/codec.h"
 
 enum { ROUND_TRIP_NS = 20000 };	/* sends check a full link for answers at most this often */
 enum { PREFETCH_TURNS = 4, CACHE_LINE_BYTES = 64 };
@@ -64,7 +65,7 @@ make_topic(struct lb_producer *producer, const struct lb_topic_metadata *metadat
 	}
 	topic->producer = producer;
 	memcpy(topic->name, metadata->name, strlen(metadata->name));
-	topic->head_bytes = lb_produce_head_bytes(strlen(metadata->name));
+	topic->head_bytes = LB_LENGTH_BYTES + codec_produce_overhead_bytes(strlen(metadata->name), false, 0);
 	topic->partition_count = metadata->partition_count;
 	/* Round robin starts anywhere, so that short-lived producers spread too. The factor mixes the bits of a coarse clock. */
 	topic->next_partition = (int32_t)(((uint64_t)clock_now_ns() * 0x9E3779B97F4A7C15 >> 32) % count);

@@ -19,7 +19,6 @@ enum {
 	MIB = 1024 * 1024,
 	BUFFERS_MAX_BYTES = 1024 * MIB,
 	BUFFERS_DEFAULT_BYTES = 64 * MIB,	/* the default of --in-flight stays within this */
-	REQUEST_OVERHEAD_BYTES = 300,		/* a header with the longest topic name */
 	SPARE_FILES = 16,
 };
 
@@ -100,7 +99,8 @@ choose_partitions(struct plan *plan, const struct lb_topic_metadata *topic)
 int64_t
 plan_count_request_bytes(const struct options *options)
 {
-	return REQUEST_OVERHEAD_BYTES + options->batch_records * (options->record_bytes + (int64_t)sizeof(int32_t));
+	return (int64_t)codec_produce_overhead_bytes(CODEC_TOPIC_NAME_MAX, false, (size_t)options->batch_records) +
+	    options->batch_records * (int64_t)options->record_bytes;
 }
 
 static void
