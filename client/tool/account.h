@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client/shared/framing.h"
 #include "client/shared/output.h"
 #include "client/tool/options.h"
 
@@ -22,11 +23,13 @@ struct refusal {
 struct produce {
 	const struct options *options;
 	const char *topic_name;
-	struct lb_producer *producer;	/* NULL: not yet, or given up */
+	void (*take)(struct produce *produce, const char *input, const struct framing_record *record, const uint8_t *key, size_t key_bytes);
+	struct lb_producer *producer;	/* NULL: not yet, given up, or with --expect */
 	struct lb_topic *topic;
 	struct underway *underway;
 	struct expect *expect;		/* NULL: without --expect */
 	struct output offsets;
+	int32_t partition_count;	/* at the start */
 	int32_t fixed_partition;	/* -1: chosen record by record */
 	bool count_watched;		/* keys choose the partitions, and no change of their number has been reported */
 	size_t unseen_bytes;		/* handed over since the last look at the connection */

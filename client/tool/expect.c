@@ -32,6 +32,14 @@ expect_new(struct produce *produce)
 	return expect;
 }
 
+void
+expect_free(struct expect *expect)
+{
+	if (expect != NULL)
+		lb_connection_free(expect->connection);
+	free(expect);
+}
+
 bool
 expect_add(struct expect *expect, const void *payload, size_t bytes)
 {
@@ -55,9 +63,10 @@ static void
 take_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct expect *expect = context;
-	const struct produce *produce = expect->produce;
+	struct produce *produce = expect->produce;
 	const struct lb_topic_metadata *topic = error == NULL ? lb_metadata_find(metadata, produce->topic_name) : NULL;
 
+	produce->partition_count = topic != NULL ? topic->partition_count : 0;
 	if (topic != NULL && produce->fixed_partition < topic->partition_count)
 		expect->end = topic->partitions[produce->fixed_partition].high_watermark;
 	lb_metadata_free(metadata);
@@ -74,15 +83,15 @@ take_produced(void *context, const struct lb_produced *produced, const struct lb
 	note_answer(expect, error);
 }
 
-/* Waits for the request that was just submitted. With --timeout off, a signal ends the wait by closing the connection. */
+/* Waits for the request that was just submitted. If it is `stoppable`, a signal ends the wait by closing the connection. */
 static void
-await_answer(struct expect *expect)
+await_answer(struct expect *expect, bool stoppable)
 {
 	int64_t since_ns = clock_now_ns();
 
 	for (expect->waiting = true; expect->waiting;) {
 		lb_source_poll(lb_connection_source(expect->connection), EXPECT_POLL_MS);
-		if (!tool_stopped() || expect->produce->options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS) {
+		if (!tool_stopped() || !stoppable) {
 			since_ns = clock_now_ns();
 		} else if (expect->waiting && (clock_now_ns() - since_ns) / CLOCK_NS_PER_MS >= ACCOUNT_STOP_MS) {
 			lb_connection_free(expect->connection);
@@ -96,7 +105,26 @@ ask_end(struct expect *expect)
 {
 	expect->end = -1;
 	if (lb_connection_submit_describe(expect->connection, &expect->produce->topic_name, 1, take_metadata, expect, &expect->error) == LB_OK)
-		await_answer(expect);
+		await_answer(expect, true);
+}
+
+/* METADATA also enables the closing frame, which shows that a stopping broker or a frame limit left the append unexecuted. */
+enum lb_code
+expect_connect(struct produce *produce, int left_ms, struct lb_error *error)
+{
+	struct expect *expect = produce->expect;
+	struct lb_connection_options how = lb_connection_defaults();
+
+	(void)left_ms;	/* the append needs the whole timeout on the same connection */
+	how.timeout_ms = produce->options->timeout_ms;
+	lb_connection_free(expect->connection);
+	if (lb_connection_open(&expect->connection, produce->options->address, &how, error) != LB_OK)
+		return error->code;
+	lb_connection_limit_silence(expect->connection);
+	ask_end(expect);
+	*error = expect->connection != NULL ? expect->error :
+	    (struct lb_error){ .code = LB_TIMED_OUT, .text = "stopped while waiting for the broker; nothing was written" };
+	return error->code;
 }
 
 /* The refusal has no body, so a later METADATA gives the end. The exit status does not depend on it. */
@@ -139,24 +167,17 @@ int
 expect_append(struct expect *expect)
 {
 	const struct options *options = expect->produce->options;
-	int result = TOOL_PARTLY;
 
 	if (expect->count == 0) {
 		tool_say("the input is empty; --expect needs at least one record");
 		return TOOL_USAGE;
 	}
-	if ((expect->connection = verb_open_connection(options, &result)) == NULL)
-		return result;
-	/* This enables the closing frame, which shows that a stopping broker or a frame limit left the request unexecuted. */
-	ask_end(expect);
 	if (tool_stopped()) {
 		tool_say("%s: interrupted; nothing was written", options->operands[0]);
-	} else {
-		if (expect->error.code == LB_OK && lb_connection_submit_produce_at(expect->connection, options->operands[0], options->partition,
-		    options->expected_offset, options->ack, expect->records, expect->count, take_produced, expect, &expect->error) == LB_OK)
-			await_answer(expect);
-		result = report_outcome(expect);
+		return TOOL_PARTLY;
 	}
-	lb_connection_free(expect->connection);
-	return result;
+	if (lb_connection_submit_produce_at(expect->connection, options->operands[0], options->partition, options->expected_offset,
+	    options->ack, expect->records, expect->count, take_produced, expect, &expect->error) == LB_OK)
+		await_answer(expect, options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS);
+	return report_outcome(expect);
 }

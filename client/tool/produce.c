@@ -11,7 +11,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/shared/framing.h"
 #include "client/shared/output.h"
 #include "client/tool/account.h"
 #include "client/tool/expect.h"
@@ -70,7 +69,8 @@ process(struct produce *produce)
 static void
 wait_for_event(struct produce *produce, int input_fd, int stop_fd)
 {
-	struct lb_wants wants = lb_source_wants(lb_producer_source(produce->producer));
+	struct lb_wants wants = produce->producer != NULL ? lb_source_wants(lb_producer_source(produce->producer)) :
+	    (struct lb_wants){ .fd = -1, .timeout_ms = -1 };
 	struct pollfd fds[] = {
 		{ .fd = input_fd, .events = POLLIN },
 		{ .fd = stop_fd, .events = POLLIN },
@@ -183,16 +183,18 @@ wait_for_link(struct produce *produce)
 
 /* Waits for room when there is none; the record may still be here when the work has failed meanwhile, or is to end. */
 static void
-send_record(struct produce *produce, const struct framing_record *record, const uint8_t *key, size_t key_bytes)
+send_record(struct produce *produce, const char *input, const struct framing_record *record, const uint8_t *key, size_t key_bytes)
 {
 	struct lb_error error;
-	enum lb_code code = hand_over(produce, record, key, key_bytes, &error);
+	enum lb_code code;
 
-	while (code == LB_WOULD_BLOCK) {
+	(void)input;
+	if (!wait_for_link(produce))
+		return;
+	while ((code = hand_over(produce, record, key, key_bytes, &error)) == LB_WOULD_BLOCK) {
 		wait_for_event(produce, -1, tool_stop_fd());
 		if (!going(produce))
 			return;
-		code = hand_over(produce, record, key, key_bytes, &error);
 	}
 	if (code != LB_OK) {
 		produce->failure = error;
@@ -205,6 +207,14 @@ send_record(struct produce *produce, const struct framing_record *record, const 
 }
 
 static void
+hold_record(struct produce *produce, const char *input, const struct framing_record *record, const uint8_t *key, size_t key_bytes)
+{
+	(void)key, (void)key_bytes;
+	if (!expect_add(produce->expect, record->payload, record->size))
+		reject_record(produce, input, "with --expect, the whole input must fit one request of 8 MiB", false);
+}
+
+static void
 take_record(struct produce *produce, const char *input, struct framing_record *record)
 {
 	const uint8_t *key = NULL;
@@ -214,10 +224,8 @@ take_record(struct produce *produce, const char *input, struct framing_record *r
 	produce->record_number++;
 	if (!has_key || (record->size == 0 && !fill_empty_record(produce, record)))
 		say_bad_record(produce, input, record, has_key);
-	else if (produce->expect != NULL && !expect_add(produce->expect, record->payload, record->size))
-		reject_record(produce, input, "with --expect, the whole input must fit one request of 8 MiB", false);
-	else if (produce->expect == NULL && wait_for_link(produce))
-		send_record(produce, record, key, key_bytes);
+	else
+		produce->take(produce, input, record, key, key_bytes);
 }
 
 /* ---- inputs ---- */
@@ -402,37 +410,54 @@ probe_broker(const struct produce *produce, int left_ms, struct lb_error *error)
 	return (int)code < 0 ? code : LB_OK;
 }
 
-/*
- * Waits up to the timeout for a broker that is starting. Without --retry or --timeout off, one that is not there gets only a short
- * time. lb_topic_open has a timeout of its own, so the last attempts begin with a probe.
- */
+/* lb_topic_open has a timeout of its own, so the last attempts begin with a probe. */
 static enum lb_code
-reach_topic(struct produce *produce, struct lb_error *error)
+open_topic(struct produce *produce, int left_ms, struct lb_error *error)
+{
+	enum lb_code code = left_ms < PRODUCE_OPEN_MS ? probe_broker(produce, MAX(left_ms - PRODUCE_RETRY_MS, PRODUCE_RETRY_MS), error) : LB_OK;
+
+	if (code == LB_OK)
+		code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
+	if (code == LB_OK)
+		produce->partition_count = lb_topic_partition_count(produce->topic);
+	return code;
+}
+
+/*
+ * Repeats `attempt` up to the timeout, for a broker that is starting, and checks the partition. Without --retry or --timeout off, an
+ * absent broker gets only a short time. Returns an exit status.
+ */
+static int
+reach_topic(struct produce *produce, enum lb_code (*attempt)(struct produce *produce, int left_ms, struct lb_error *error))
 {
 	const struct options *options = produce->options;
 	bool patient = options->retry || options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS;
 	int64_t began_ns = clock_now_ns();
 	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
+	struct lb_error error;
 	enum lb_code code;
 
 	verb_limit_lookup(options);
-	code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
+	code = attempt(produce, PRODUCE_OPEN_MS, &error);
 	verb_end_lookup();
-	for (bool first = true;; first = false) {
+	for (bool first = true; code != LB_OK; first = false) {
 		int64_t waited_ms = (clock_now_ns() - began_ns) / CLOCK_NS_PER_MS;
 		int64_t left_ms = options->timeout_ms - waited_ms;
 		bool absent = code == LB_CANNOT_CONNECT || code == LB_LOST;
 		bool passing = code == LB_TIMED_OUT || (absent && (patient || waited_ms < PRODUCE_ABSENT_MS));
 
 		if (!passing || left_ms <= 0 || tool_stopped())
-			return code;
+			return verb_report_not_opened(options, &error);
 		if (first)
-			tool_say("waiting for the broker: %s", error->text);
+			tool_say("waiting for the broker: %s", error.text);
 		poll(&stop, 1, PRODUCE_RETRY_MS);
-		code = left_ms < PRODUCE_OPEN_MS ? probe_broker(produce, MAX((int)left_ms - PRODUCE_RETRY_MS, PRODUCE_RETRY_MS), error) : LB_OK;
-		if (code == LB_OK)
-			code = lb_topic_open(&produce->topic, produce->producer, produce->topic_name, error);
+		code = attempt(produce, (int)left_ms, &error);
 	}
+	if (options->partition < produce->partition_count)
+		return TOOL_DONE;
+	tool_say("%s: topic %s has no partition %d; its highest partition is %d", lb_code_name(LB_UNKNOWN_TOPIC_OR_PARTITION),
+	    produce->topic_name, options->partition, produce->partition_count - 1);
+	return TOOL_REFUSED;
 }
 
 static void
@@ -444,12 +469,12 @@ name_closed_partitions(const struct produce *produce)
 }
 
 static int
-open_topic(struct produce *produce)
+open_producer(struct produce *produce)
 {
 	const struct options *options = produce->options;
 	struct lb_producer_options how = lb_producer_defaults();
 	struct lb_error error;
-	int32_t count;
+	int result;
 
 	how.ack = options->ack;
 	how.batch_records = options->batch_records;
@@ -459,53 +484,73 @@ open_topic(struct produce *produce)
 	how.at_least_once = options->retry;
 	how.delivery_timeout_ms = options->timeout_ms;
 	if (lb_producer_open(&produce->producer, options->address, &how, &error) != LB_OK ||
-	    (options->wait_for_space && lb_producer_wait_for_space(produce->producer, &error) != LB_OK) ||
-	    reach_topic(produce, &error) != LB_OK)
+	    (options->wait_for_space && lb_producer_wait_for_space(produce->producer, &error) != LB_OK))
 		return verb_report_not_opened(options, &error);
+	if ((result = reach_topic(produce, open_topic)) != TOOL_DONE)
+		return result;
 	lb_producer_limit_silence(produce->producer);
-	count = lb_topic_partition_count(produce->topic);
-	produce->fixed_partition = options->key == NULL ? options->partition :
-	    lb_partition_of_key(options->key, strlen(options->key), count);
+	if (options->key != NULL)
+		produce->fixed_partition = lb_partition_of_key(options->key, strlen(options->key), produce->partition_count);
 	produce->count_watched = options->key != NULL || options->key_delimiter != NULL;
 	if (produce->fixed_partition < 0)
 		name_closed_partitions(produce);
-	if (produce->fixed_partition < count)
-		return TOOL_DONE;
-	tool_say("%s: topic %s has no partition %d; its highest partition is %d", lb_code_name(LB_UNKNOWN_TOPIC_OR_PARTITION),
-	    produce->topic_name, produce->fixed_partition, count - 1);
-	return TOOL_REFUSED;
+	return TOOL_DONE;
+}
+
+static void
+put_bracket(struct produce *produce, const char *bracket)
+{
+	if (produce->options->output == OPTIONS_OUTPUT_JSON)
+		output_put(&produce->offsets, bracket, strlen(bracket));
 }
 
 static int
-run(struct produce *produce)
+report_no_memory(void)
 {
-	bool array = produce->options->output == OPTIONS_OUTPUT_JSON, conditional;
-	int result = open_topic(produce);
+	tool_say("out of memory");
+	return TOOL_INTERNAL;
+}
+
+static int
+run_stream(struct produce *produce)
+{
+	int result = (produce->underway = underway_new()) != NULL ? open_producer(produce) : report_no_memory();
 
 	if (result != TOOL_DONE)
 		return result;
-	if (array)
-		output_put(&produce->offsets, "[", 1);
+	produce->take = send_record;
+	put_bracket(produce, "[");
 	send_inputs(produce);
 	drain(produce);
 	account_say_refusal(produce);
-	/* With --expect, the producer has only checked the topic, and an incomplete input is never sent. */
-	conditional = produce->expect != NULL && produce->ended;
-	if (conditional)
-		result = expect_append(produce->expect);
-	if (array)
-		output_put(&produce->offsets, "]\n", 2);
+	put_bracket(produce, "]\n");
 	output_flush(&produce->offsets);
-	if (!conditional)
-		result = account_judge(produce);
-	return result == TOOL_DONE && produce->offsets.failed ? TOOL_INTERNAL : result;
+	return account_judge(produce);
+}
+
+/* Connects after the input has ended, because a connection might not survive a slow input. An incomplete input is never sent. */
+static int
+run_conditional(struct produce *produce)
+{
+	int result;
+
+	if ((produce->expect = expect_new(produce)) == NULL)
+		return report_no_memory();
+	produce->take = hold_record;
+	send_inputs(produce);
+	if (!tool_stopped() && (result = reach_topic(produce, expect_connect)) != TOOL_DONE)
+		return result;
+	put_bracket(produce, "[");
+	result = produce->ended ? expect_append(produce->expect) : account_judge(produce);
+	put_bracket(produce, "]\n");
+	output_flush(&produce->offsets);
+	return result;
 }
 
 int
 verb_produce(const struct options *options)
 {
-	struct produce produce = { .options = options, .topic_name = options->operands[0] };
-	bool allocated;
+	struct produce produce = { .options = options, .topic_name = options->operands[0], .fixed_partition = options->partition };
 	int result;
 
 	if (!tool_topic_valid(produce.topic_name, "name the topic alone, and choose its partition with -p N"))
@@ -515,19 +560,16 @@ verb_produce(const struct options *options)
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
 	account_set_running(&produce);
-	produce.underway = underway_new();
-	produce.expect = options->expected_offset >= 0 ? expect_new(&produce) : NULL;
-	allocated = produce.underway != NULL && (produce.expect != NULL || options->expected_offset < 0);
-	if (!allocated)
-		tool_say("out of memory");
-	if (allocated && output_open(&produce.offsets, STDOUT_FILENO) == 0)
-		result = run(&produce);
+	if (output_open(&produce.offsets, STDOUT_FILENO) != 0)
+		result = TOOL_INTERNAL;
 	else
+		result = options->expected_offset >= 0 ? run_conditional(&produce) : run_stream(&produce);
+	if (result == TOOL_DONE && produce.offsets.failed)
 		result = TOOL_INTERNAL;
 	lb_producer_free(produce.producer);
 	output_free(&produce.offsets);
 	underway_free(produce.underway);
-	free(produce.expect);
+	expect_free(produce.expect);
 	account_set_running(NULL);
 	return result;
 }

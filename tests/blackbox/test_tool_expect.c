@@ -45,6 +45,7 @@ START_TEST(a_failure_is_explained_and_nothing_is_resent)
 	ck_assert_ptr_null(strstr(run.err, "--retry"));
 	ck_assert_str_eq(run.out, failures[_i].produces > 0 ? "[]\n" : "");
 	ck_assert_int_eq(fake.produces, failures[_i].produces);
+	ck_assert_int_eq(fake.connections, 1);
 	run_free(&run);
 }
 END_TEST
