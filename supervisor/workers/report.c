@@ -20,15 +20,18 @@ static int
 read_hello(const struct channel_message *message, struct report_error *error)
 {
 	struct message_hello hello;
+	bool older;
 
 	if (message->size != sizeof(hello) || message->descriptor_count != 0)
 		return malformed(error, "malformed HELLO");
 	memcpy(&hello, message->payload, sizeof(hello));
 	if (hello.message_version == MESSAGE_VERSION && hello.board_version == BOARD_VERSION)
 		return 0;
+	older = hello.message_version < MESSAGE_VERSION || hello.board_version < BOARD_VERSION;
 	error->version = true;
-	snprintf(error->why, sizeof(error->why), "it is of another version (messages %u, board %u; this supervisor: %d, %d): "
-	    "install both programs", hello.message_version, hello.board_version, MESSAGE_VERSION, BOARD_VERSION);
+	snprintf(error->why, sizeof(error->why), "it is of another version (messages %u, board %u; this supervisor: %d, %d): %s",
+	    hello.message_version, hello.board_version, MESSAGE_VERSION, BOARD_VERSION,
+	    older ? "install both programs" : "restart the service to finish the upgrade");
 	return -1;
 }
 

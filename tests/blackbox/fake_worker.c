@@ -639,6 +639,8 @@ main(void)
 			pause();
 	if (strcmp(how, "version") == 0)
 		say_hello(MESSAGE_VERSION + 1, BOARD_VERSION);
+	else if (strcmp(how, "older") == 0)
+		say_hello(MESSAGE_VERSION - 1, BOARD_VERSION);
 	else if (strcmp(how, "board") == 0)
 		say_hello(MESSAGE_VERSION, BOARD_VERSION + 1);
 	else if (strcmp(how, "badhello") == 0)

@@ -565,8 +565,9 @@ END_TEST
 static const struct {
 	const char *mode, *reason, *said;
 } bad_starts[] = {
-	{ "version", "handshake", "another version" },
-	{ "board", "handshake", "another version" },
+	{ "version", "handshake", "restart the service to finish the upgrade; killing it" },
+	{ "board", "handshake", "restart the service to finish the upgrade; killing it" },
+	{ "older", "handshake", "install both programs" },
 	{ "badhello", "protocol", "malformed HELLO" },
 	{ "first", "protocol", "SERVING before START" },
 	{ "early", "protocol", "PREPARED before its settings" },
@@ -812,7 +813,7 @@ END_TEST
 static const struct {
 	const char *mode, *why;
 } bad_replacements[] = {
-	{ "version", "another version" },
+	{ "version", "restart the service to finish the upgrade; the old process keeps serving" },
 	{ "badhello", "malformed HELLO" },
 	{ "first", "SERVING before START" },
 	{ "early", "PREPARED before its settings" },
