@@ -144,7 +144,7 @@ ask_fingerprint(struct cursor *cursor, int64_t start)
 {
 	const struct exchange *exchange = cursor->exchange;
 
-	if (cursor->place->offset > start && (exchange->query.whole || exchange->read.kind == READ_EVENTS || exchange->query.until_ms >= 0))
+	if (cursor->place->offset > start && (exchange->query.whole || exchange->read.kind == READ_EVENTS || query_is_range(&exchange->query)))
 		cursor->check = CURSOR_DOUBTED;
 }
 

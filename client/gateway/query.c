@@ -293,9 +293,9 @@ query_parse(struct query *query, const char *target, bool appends, const char *i
 		return REFUSE(400, "this path only lists; read records from /topics/%s/records", query->topic[0] != '\0' ? query->topic : "TOPIC");
 	if (status == 0 && query->since_ms >= 0 && query->last >= 0)
 		return REFUSE(400, "since and last both say where to start; leave one out");
-	if (status == 0 && query->until_ms >= 0 && query->live != QUERY_ONCE)
+	if (status == 0 && query_is_range(query) && query->live != QUERY_ONCE)
 		return REFUSE(400, "until does not wait for records; leave out until or live");
-	if (status == 0 && query->until_ms >= 0 && query->until_ms < query->since_ms)
+	if (status == 0 && query_is_range(query) && query->until_ms < query->since_ms)
 		return REFUSE(400, "until is before since");
 	return status;
 }

@@ -57,4 +57,11 @@ void query_set_position(struct query *query, const char *text, size_t size);
 /* Returns QUERY_NO_FORM for NULL and for the type that curl sends by default. */
 int query_form_of_type(const char *content_type);
 
+/* Is it a read with ?until, in either of its phases? */
+static inline bool
+query_is_range(const struct query *query)
+{
+	return query->until_ms >= 0;
+}
+
 #endif

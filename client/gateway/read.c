@@ -542,7 +542,7 @@ static bool
 check_range(struct exchange *exchange)
 {
 	CURSOR_FOREACH(cursor, exchange) {
-		if (cursor->closed && exchange->query.until_ms >= 0) {
+		if (cursor->closed && query_is_range(&exchange->query)) {
 			exchange_fail(exchange, 503, "partition %d is closed; the broker's log says why", cursor->place->partition);
 			return false;
 		}
@@ -625,7 +625,7 @@ choose_kind(const struct query *query)
 {
 	if (query->live != QUERY_ONCE)
 		return query->live == QUERY_SSE ? READ_EVENTS : READ_LONG_POLL;
-	if (query->until_ms >= 0)
+	if (query_is_range(query))
 		return READ_RANGE_END;
 	return query->offset == QUERY_NOW ? READ_END : READ_BATCH;
 }
@@ -640,7 +640,7 @@ read_begin(struct exchange *exchange)
 		return;
 	exchange->attempt = attempt_reading;
 	exchange->on_end = cursor_end_all;
-	exchange->read.fresh = query->offset == QUERY_NOW || query->offset == QUERY_LOG_START || query->until_ms >= 0;
+	exchange->read.fresh = query->offset == QUERY_NOW || query->offset == QUERY_LOG_START || query_is_range(query);
 	exchange->read.began_ns = clock_now_ns();
 	exchange->read.quiet_ns = query->live == QUERY_SSE ? INT64_MAX : clock_now_ns() + SITE_MS(query->timeout_s * 1000);
 	exchange->client->follows = query->live != QUERY_ONCE;
@@ -682,7 +682,7 @@ read_stop(struct exchange *exchange)
 		}
 		client_finish(exchange->client);
 		exchange_end(exchange);
-	} else if (exchange->query.until_ms >= 0) {
+	} else if (query_is_range(&exchange->query)) {
 		exchange_fail(exchange, 503, "the gateway is stopping");
 	}
 }

@@ -101,7 +101,7 @@ check_query(struct exchange *exchange)
 		query->live = QUERY_ONCE;
 		query->until_ms = -1;
 	}
-	if (query->until_ms >= 0 && http_head(exchange->client->http)->is_1_0)
+	if (query_is_range(query) && http_head(exchange->client->http)->is_1_0)
 		return REFUSE(400, "until needs HTTP/1.1, because HTTP/1.0 cannot show that an answer was cut; "
 		    "in nginx, set proxy_http_version 1.1");
 	if (query->live != QUERY_SSE || last_id == NULL || last_id[0] == '\0')
