@@ -174,7 +174,7 @@ struct lb_found {
 
 /*
  * The records from `offset` up to the next mark were appended at time_ms (since 1970) or less than a second later. A negative
- * time_ms means that their time is unknown, but not later than ~time_ms.
+ * time_ms means that their time is unknown, but not later than -1 - time_ms.
  */
 struct lb_time_mark {
 	int64_t offset;
