@@ -13,6 +13,10 @@ list_descriptors() {
 	done
 }
 
+run_supervisor_with_descriptor_3() {
+	exec logsupervisor "$@" 3>inherited
+}
+
 # The last descriptor is above the limit, where a loop up to the limit would miss it.
 the_supervisor_closes_inherited_descriptors() {
 	local fd
@@ -20,7 +24,7 @@ the_supervisor_closes_inherited_descriptors() {
 		eval "exec $fd>inherited"
 	done
 	ulimit -n 800
-	start_broker
+	supervisor=run_supervisor_with_descriptor_3 start_broker
 	list_descriptors "$broker" >open
 	grep -q /data/lock open
 	sed -n /inherited/p open | diff /dev/null -
