@@ -301,7 +301,7 @@ func Follow(ctx context.Context, address, positionFile string, handle func([]Rec
 		query := "/records?framing=jsonl&on_gap=earliest&offset=" + url.QueryEscape(position) + live
 		answer, body, refusal := t.request(ctx, "GET", query, nil)
 		if refusal != nil {
-			return fmt.Errorf("%w (position file: %s)", refusal, positionFile)
+			return fmt.Errorf("%w (position file: %s; without it, reading begins at the start)", refusal, positionFile)
 		}
 		live = "&live=long-poll"
 		if skipped := answer.Header.Get("Logbroker-Skipped"); skipped != "" {

@@ -189,7 +189,7 @@ export async function* follow(url, positionFile) {
 	for (let position = saved.trim(), live = "", closed; ; live = "&live=long-poll") {
 		const query = `/records?framing=jsonl&on_gap=earliest&offset=${encodeURIComponent(position)}${live}`;
 		const { headers, body } = await topic.request("GET", query).catch((error) => {
-			throw new Error(`${error.message} (position file: ${positionFile})`);
+			throw new Error(`${error.message} (position file: ${positionFile}; without it, reading begins at the start)`);
 		});
 		if (headers["logbroker-skipped"]) warn(`skipped ${headers["logbroker-skipped"]} records that retention removed`);
 		if (closed !== (closed = headers["logbroker-closed-partitions"]))

@@ -207,7 +207,7 @@ def follow(url: str, position_file: str) -> Iterator[list[Record]]:
         try:
             answer, body = topic.request("GET", f"/records?framing=jsonl&on_gap=earliest&offset={quote(position)}{live}")
         except Error as error:
-            raise Error(f"{error} (position file: {path})") from None
+            raise Error(f"{error} (position file: {path}; without it, reading begins at the start)") from None
         live = "&live=long-poll" if answer.status == 200 else ""
         if not live:  # a 204 has no body to show that it is complete, so ask again without waiting
             continue
