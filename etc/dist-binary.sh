@@ -48,7 +48,10 @@ Start a temporary broker, which prints the commands to try:
 Or start one that keeps its records:
 
     printf '[broker]\\ndata_dir = %s/data\\n[topics]\\nevents = 1\\n' "\$PWD" >broker.ini
+    printf '[gateway]\\nlisten = 127.0.0.1:9094\\n' >>broker.ini
     logsupervisor -f broker.ini
+
+"logbroker status" then needs the option --control data/control.sock.
 
 Continue with "man logbroker-tutorial". examples/ has clients in Python, Go and
 Node.js. Those in C need liblogbroker, which is built from the source.

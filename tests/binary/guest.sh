@@ -43,7 +43,7 @@ the_configuration_in_start_keeps_records_across_a_restart() {
 	for record in one two; do
 		logsupervisor -f broker.ini 2>$record.log &
 		await grep -qs '^ready:' $record.log
-		echo $record | logbroker produce events
+		printf 'key\t%s\n' $record | timeout 120 python3 examples/records.py produce http://127.0.0.1:9094/topics/events
 		logbroker consume events >consumed
 		logbroker --control data/control.sock status --check
 		kill $!
