@@ -130,7 +130,7 @@ read_rules(int fd)
 	if (pread(fd, rules, (size_t)size, 0) != size || rules->version != GATEWAY_VERSION ||
 	    gateway_rules_bytes(rules->topic_count) != (size_t)size)
 		log_fatal(EXIT_FAILURE, "the supervisor has another version than this program; %s",
-		    rules->version > GATEWAY_VERSION ? "install both programs" : "restart the service");
+		    rules->version > GATEWAY_VERSION ? "install both programs, then restart the service" : "restart the service");
 	close(fd);
 	return rules;
 }

@@ -538,8 +538,10 @@ run_conditional(struct produce *produce)
 		return report_no_memory();
 	produce->take = hold_record;
 	send_inputs(produce);
-	if (!tool_stopped() && (result = reach_topic(produce, expect_connect)) != TOOL_DONE)
+	if (!tool_stopped() && (result = reach_topic(produce, expect_connect)) != TOOL_DONE) {
+		tool_say("nothing was written");
 		return result;
+	}
 	put_bracket(produce, "[");
 	result = produce->ended ? expect_append(produce->expect) : account_judge(produce);
 	put_bracket(produce, "]\n");

@@ -31,7 +31,7 @@ read_hello(const struct channel_message *message, struct report_error *error)
 	error->version = true;
 	snprintf(error->why, sizeof(error->why), "it is of another version (messages %u, board %u; this supervisor: %d, %d): %s",
 	    hello.message_version, hello.board_version, MESSAGE_VERSION, BOARD_VERSION,
-	    older ? "install both programs" : "restart the service to finish the upgrade");
+	    older ? "install both programs, then restart the service" : "restart the service to finish the upgrade");
 	return -1;
 }
 

@@ -74,6 +74,7 @@ unusable_input_sends_nothing() {
 	fails 2 '1 read and not sent' --expect 0 --framing jsonl t/0 good - <<<'{"payload":'
 	fails 3 'no partition 2' --expect 0 t/2 good
 	fails 3 "unknown topic 'u'" --expect 0 u/0 good
+	grep -q 'nothing was written' tool.err
 	holds ''
 	stop_broker
 }
