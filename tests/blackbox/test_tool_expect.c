@@ -88,6 +88,36 @@ START_TEST(a_signal_ends_an_endless_wait_with_an_unknown_outcome)
 }
 END_TEST
 
+static bool
+has_connection(void *unused)
+{
+	int connections;
+
+	(void)unused;
+	pthread_mutex_lock(&fake.mutex);
+	connections = fake.connections;
+	pthread_mutex_unlock(&fake.mutex);
+	return connections > 0;
+}
+
+START_TEST(a_signal_ends_an_endless_wait_for_the_first_answer)
+{
+	struct run run = { 0 };
+
+	start_fake((struct fake_faults){ .mute = true });
+	clockhold_stop();
+	clockhold_preload();
+	run_start(&run, fake.address, "produce --expect 0 --timeout off t/0", run_file("a\n", 2));
+	ck_assert(broker_wait(has_connection, NULL, WIRE_DEADLINE_MS));
+	ck_assert_int_eq(kill(run.pid, SIGTERM), 0);
+	ck_assert(broker_wait(ends_after_a_second, &run, WIRE_DEADLINE_MS));
+	run_end(&run);
+	fake_stop(&fake);
+	ck_assert_msg(run.code == 5 && strstr(run.err, "stopped while waiting for the broker") != NULL, "%d: %s", run.code, run.err);
+	run_free(&run);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -97,5 +127,6 @@ main(void)
 	tcase_add_loop_test(tcase, a_failure_is_explained_and_nothing_is_resent, 0, sizeof(failures) / sizeof(failures[0]));
 	tcase_add_test(tcase, a_mismatch_keeps_its_status_when_the_end_cannot_be_learned);
 	tcase_add_test(tcase, a_signal_ends_an_endless_wait_with_an_unknown_outcome);
+	tcase_add_test(tcase, a_signal_ends_an_endless_wait_for_the_first_answer);
 	return broker_main(suite);
 }
