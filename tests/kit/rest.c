@@ -85,6 +85,21 @@ count_descendants(struct census *census, pid_t parent)
 	fclose(children);
 }
 
+/* A fake broker is a thread of the test, and a program may sleep only until it answers. */
+static void
+count_programs(struct census *census)
+{
+	glob_t threads;
+
+	count_descendants(census, getpid());
+	if (glob("/proc/self/task/*/status", GLOB_NOSORT, NULL, &threads) != 0)
+		return;
+	for (size_t i = 0; i < threads.gl_pathc; i++)
+		if (strtol(threads.gl_pathv[i] + strlen("/proc/self/task/"), NULL, 10) != gettid())
+			count_thread(census, threads.gl_pathv[i]);
+	globfree(&threads);
+}
+
 /* One pass can miss a message on its way between two programs. Two passes with equal counts cannot. */
 void
 rest_await_programs(void)
@@ -92,13 +107,13 @@ rest_await_programs(void)
 	int64_t until_ms = wire_now_ms() + AWAIT_MS;
 	struct census first = { 0 }, last;
 
-	count_descendants(&first, getpid());
+	count_programs(&first);
 	for (last = first; last.sleeps - first.sleeps < AWAIT_SLEEPS && wire_now_ms() < until_ms;) {
 		struct census now = { 0 };
 
 		if (last.busy)
 			usleep(200);
-		count_descendants(&now, getpid());
+		count_programs(&now);
 		if (!last.busy && !now.busy && now.sleeps == last.sleeps)
 			return;
 		last = now;
