@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "client/tool/verb.h"
-#include "worker/storage/array.h"
+#include "common/array.h"
 
 enum { UNANSWERED_MAX = 256 };
 

@@ -6,9 +6,9 @@
 #include <fnmatch.h>
 #include <stdio.h>
 
+#include "common/array.h"
 #include "common/bytes.h"
 #include "common/crc32c.h"
-#include "worker/storage/array.h"
 #include "worker/storage/direct.h"
 #include "worker/storage/file.h"
 #include "worker/storage/syscalls.h"

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "worker/storage/array.h"
+#include "common/array.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/manifest.h"
 #include "worker/storage/syscalls.h"

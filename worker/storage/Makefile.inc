@@ -1,6 +1,6 @@
 # A running log.
 libstorage_a_SOURCES += \
-	%D%/array.h %D%/compat.h %D%/direct.c %D%/direct.h %D%/file.c %D%/file.h %D%/index.c %D%/index.h \
+	%D%/compat.h %D%/direct.c %D%/direct.h %D%/file.c %D%/file.h %D%/index.c %D%/index.h \
 	%D%/index_file.c %D%/index_file.h %D%/lookup.c %D%/mapping.c %D%/mapping.h %D%/partition.c %D%/partition.h \
 	%D%/index_layout.h %D%/index_page.c %D%/index_page.h %D%/index_writer.c %D%/index_writer.h \
 	%D%/journal.c %D%/journal.h %D%/shadow.c %D%/shadow.h %D%/tail.c %D%/tail.h \

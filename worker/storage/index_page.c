@@ -4,8 +4,8 @@
 #include <fcntl.h>
 #include <sys/param.h>
 
+#include "common/array.h"
 #include "common/crc32c.h"
-#include "worker/storage/array.h"
 #include "worker/storage/file.h"
 #include "worker/storage/index_layout.h"
 #include "worker/storage/syscalls.h"

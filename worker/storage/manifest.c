@@ -6,9 +6,9 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/bytes.h"
 #include "common/crc32c.h"
-#include "worker/storage/array.h"
 #include "worker/storage/file.h"
 #include "worker/storage/syscalls.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "worker/storage/array.h"
+#include "common/array.h"
 #include "worker/storage/file.h"
 #include "worker/storage/syscalls.h"
 

@@ -1,8 +1,8 @@
 /* Unflushed records in memory, see shadow.h. */
 #include "worker/storage/shadow.h"
 
+#include "common/array.h"
 #include "common/bytes.h"
-#include "worker/storage/array.h"
 
 int
 shadow_add(struct shadow *shadow, const uint8_t *records, struct index_mark begin, struct index_mark end)

@@ -3,7 +3,7 @@
 
 #include <sys/param.h>
 
-#include "worker/storage/array.h"
+#include "common/array.h"
 
 enum {
 	FIRST_CAPACITY = 16,		/* enough for the time between two recovery points */

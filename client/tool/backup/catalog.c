@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
+#include "common/array.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
-#include "worker/storage/array.h"
 #include "worker/storage/file.h"
 
 enum { LINE_BYTES = 512 };

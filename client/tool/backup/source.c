@@ -9,8 +9,8 @@
 
 #include "client/shared/tool.h"
 #include "client/tool/control.h"
+#include "common/array.h"
 #include "common/clock.h"
-#include "worker/storage/array.h"
 
 enum { HTTP_OK = 200 };
 enum { FIRST_PAUSE_US = 1000, LONGEST_PAUSE_US = 32000 };

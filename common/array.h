@@ -1,6 +1,6 @@
 /* Arrays that grow by doubling. */
-#ifndef WORKER_ARRAY_H
-#define WORKER_ARRAY_H
+#ifndef COMMON_ARRAY_H
+#define COMMON_ARRAY_H
 
 #include <stdint.h>
 #include <stdlib.h>
