@@ -128,9 +128,13 @@ read_rules(int fd)
 	struct gateway_rules *rules = site_check(calloc(1, (size_t)MAX(size, (off_t)sizeof(*rules))));
 
 	if (pread(fd, rules, (size_t)size, 0) != size || rules->version != GATEWAY_VERSION ||
-	    gateway_rules_bytes(rules->topic_count) != (size_t)size)
+	    gateway_rules_bytes(rules->topic_count) != (size_t)size) {
+		bool is_outdated = rules->version > GATEWAY_VERSION;
+
+		free(rules);
 		log_fatal(EXIT_FAILURE, "the supervisor has another version than this program; %s",
-		    rules->version > GATEWAY_VERSION ? "install both programs, then restart the service" : "restart the service");
+		    is_outdated ? "install both programs, then restart the service" : "restart the service");
+	}
 	close(fd);
 	return rules;
 }
