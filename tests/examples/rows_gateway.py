@@ -67,7 +67,7 @@ def list_browser_rows(name: str, program: str) -> list[Row]:
                expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
                       retention=REPORTS.saying("Retention removed"), restore=ENDS.saying("Stopped: .*restored")),
                command=f'exec "$TOP/tests/examples/browser.py" {name} example 3000', needs=(program,), ini=ORIGIN, outage=12,
-               edits={"120000": "25000"}, timeout=25)
+               edits={"120000": "25000"}, timeout=25, costly=True)
     if name == "firefox":
         page = replace(page, role=FirefoxPage(), results=expect(kill=SURVIVES, restore=page.results["restore"]))
     return [

@@ -68,6 +68,7 @@ def run_guard(families: list[ModuleType]) -> list[tuple[str, str]]:
 
 def run_inside(name: str) -> int:
     """Runs the case ROW:MISHAP as the first process of its namespaces, and prints its result."""
+    os.setsid()  # Linux shares the processors between sessions; in one session, all relays would starve together
     row_name, mishap = name.split(":")
     module = importlib.import_module(os.environ["ROWS_MODULE"])
     row = next(row for row in module.ROWS if row.name == row_name)
@@ -124,9 +125,11 @@ def run_cases(cases: list[tuple[Row, str]], scratch: Path) -> dict[tuple[str, st
     processors = len(os.sched_getaffinity(0))
     rows = {row.name: row for row, _ in cases}
     futures = {}
-    with ThreadPoolExecutor(processors) as builders, ThreadPoolExecutor(CASES_PER_PROCESSOR * processors) as runners:
+    with (ThreadPoolExecutor(processors) as builders, ThreadPoolExecutor(processors) as costly,
+          ThreadPoolExecutor(CASES_PER_PROCESSOR * processors) as cheap):
         prepared = {name: builders.submit(prepare, row, scratch / name) for name, row in rows.items()}
         for row, mishap in sorted(cases, key=lambda case: -case[0].estimate_seconds(case[1])):
+            runners = costly if row.costly else cheap
             futures[row.name, mishap] = runners.submit(run_case, row, mishap, scratch, prepared[row.name])
             time.sleep(0.15)  # spreads the work of their starts
     return {(row.name, mishap): futures[row.name, mishap].result() for row, mishap in cases}

@@ -73,6 +73,7 @@ class Row:
     build: str = ""  # runs once, outside the namespaces; each case gets a copy of the directory
     setup: Callable[[Case], None] | None = None  # runs before the example; see Case.serve for a proxy
     needs: tuple[str, ...] = ()  # without these programs, the row is skipped
+    costly: bool = False  # its start needs seconds of processor time, so only one such case runs on each processor
     topic: str = "events"
     partitions: int = 8
     ini: str = ""  # keys for broker.ini, under their sections; they are merged into the defaults
