@@ -3,8 +3,12 @@
 # and shellcheck on shell files. Tests are not type-checked.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
+#
+# clang-tidy needs ten minutes for all files, so it does not repeat a run that has passed with the same input.
 set -u
 cd "$(dirname "$0")/.." || exit 1
+passed=${XDG_CACHE_HOME:-~/.cache}/logbroker/lint
+c_flags=(-x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -DSBINDIR='"/"' -I. -Iclient/lib)
 
 list_files() {
 	local file
@@ -51,9 +55,19 @@ lint_go() {
 	! gofmt -d "$1" 2>&1 | grep . && go vet "$1"
 }
 
+# Prints a hash of all that clang-tidy's result depends on: the file, each header that it includes, the program and its settings.
+hash_inputs() (
+	set -o pipefail
+	cc -M -MT '' "${c_flags[@]}" "$1" | sed 's/[:\\]//g' |
+	    xargs sha256sum .clang-tidy tests/lint.sh | cat - <(stat -Lc '%s %Y' "$(command -v clang-tidy)") | sha256sum | cut -c-64
+)
+
 lint_c() {
-	clang-tidy --quiet "$1" -- -x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -DSBINDIR='"/"' \
-	    -I. -Iclient/lib
+	local hash
+	hash=$(hash_inputs "$1") || return
+	[ ! -e "$passed/$hash" ] || return 0
+	clang-tidy --quiet "$1" -- "${c_flags[@]}" || return
+	install -Dm 644 /dev/null "$passed/$hash" || true
 }
 
 lint() {

@@ -26,11 +26,12 @@ count() {
 	[ $bad -eq 0 ] || show_failure "$1" "$3"
 }
 
-# show_failure NAME LOG: the lines that report a failure, or else the end of the log.
+# show_failure NAME LOG: the lines that report a failure, or else the end of the log. ./runtests repeats them at its end.
 show_failure() {
 	local signs=':[FE]:|ERROR: [^0]|SUMMARY: |WARNING: ThreadSanitizer|error:|\*\*\*|^FAIL |^run again with '
 	signs+='|undefined reference|multiple definition'
-	printf 'FAILED %s %s; from %s:\n%s\n' "$part" "$1" "${2#"$PWD"/}" "$(grep -aE -m 20 "$signs" "$2" || tail -n 20 "$2")"
+	printf 'FAILED %s %s; from %s:\n%s\n' "$part" "$1" "${2#"$PWD"/}" "$(grep -aE -m 20 "$signs" "$2" || tail -n 20 "$2")" |
+	    tee -a "$logs/failures"
 }
 
 # run NAME COMMAND...: a test program, or a build, which counts only if it fails. Returns the command's status.
