@@ -76,14 +76,14 @@ row_topic_get() {
 	local partitions sides=()
 	for partitions in 1 8; do
 		sides+=("each$partitions: with_gateway $partitions get_cached_log http-read $partitions"
-		    "topic$partitions: with_gateway $partitions get_cached_log http-read-topic")
+		    "broker$partitions: with_gateway $partitions get_cached_log http-read-topic")
 	done
-	alternate "${sides[@]}"
+	alternate_builds "${sides[@]}"
 	title 'time for each of 2 M cached records of 100 B, 1 connection with 1 request in flight'
 	figure record_ns ns
 	for partitions in 1 8; do
 		show "each$partitions" "$partitions x /topics/T/P"
-		show "topic$partitions" '  /topics/T/records' "each$partitions" '<=1.2x'
+		show_builds "broker$partitions" '  /topics/T/records' "each$partitions" '<=1.2x'
 	done
 }
 
@@ -119,9 +119,9 @@ watch_topic() {
 row_topic_sse() {
 	local count
 	count=$(count_followers)
-	alternate "with_gateway 8 watch_streams $count" "with_gateway 8 watch_topic $count"
+	alternate_builds "one: with_gateway 8 watch_streams $count" "broker: with_gateway 8 watch_topic $count"
 	title "memory for each of $count idle SSE followers"
 	figure each_kib KiB
-	show 1 'of 1 partition'
-	show 2 'of 8 partitions' 1 '<=16'
+	show one 'of 1 partition'
+	show_builds broker 'of 8 partitions' one '<=16'
 }
