@@ -6,6 +6,7 @@
 What the page adds to its element "log" goes to standard output, and each text of its element "state" to standard error. A state
 that begins with "Stopped" means status 1, and "Done" 0. The page's origin is http://localhost:PORT, by default on a free port.
 The browser reaches only loopback addresses: its proxy for all others is this program, which forwards nothing.
+A browser that does not get as far as running the page is replaced. A page that has run gets no second try.
 """
 
 import json
@@ -21,7 +22,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 REPORTER = """<script>
-let reported = Promise.resolve();
+let reported = fetch("/started", { method: "POST", body: "" });
 const report = (id, text) => reported = reported.then(() => fetch(`/${id}`, { method: "POST", body: text }));
 new MutationObserver((changes) => {
     const added = (id) => changes.filter((change) => change.target.id === id).flatMap((change) => [...change.addedNodes]);
@@ -30,6 +31,9 @@ new MutationObserver((changes) => {
 }).observe(document, { childList: true, subtree: true });
 onerror = (message) => report("state", `Stopped by an exception: ${message}`);
 </script>"""
+NO_RESULT = 128 + signal.SIGABRT
+START_SECONDS, STARTS = 90, 3
+started = threading.Event()
 statuses: queue.Queue[int] = queue.Queue()
 
 
@@ -45,7 +49,9 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         text = self.rfile.read(int(self.headers["Content-Length"])).decode(errors="replace")
-        if self.path == "/log":
+        if self.path == "/started":
+            started.set()
+        elif self.path == "/log":
             print(text, end="", flush=True)
         elif self.path == "/state" and text != Handler.state:
             Handler.state = text
@@ -88,26 +94,37 @@ def prepare_firefox(profile: Path, port: int) -> list[str]:
 
 def report_end(browser: subprocess.Popen[bytes]) -> None:
     browser.wait()
-    statuses.put(128 + signal.SIGABRT)  # no result of the page
+    statuses.put(NO_RESULT)
 
 
-def main() -> int:
+def run_browser(port: int) -> int | None:
+    """Returns the page's status, or None if the page did not start."""
     prepare = {"chromium": prepare_chromium, "firefox": prepare_firefox}[sys.argv[1]]
-    server = ThreadingHTTPServer(("127.0.0.1", int(sys.argv[3]) if len(sys.argv) > 3 else 0), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     with tempfile.TemporaryDirectory(dir=".", ignore_cleanup_errors=True) as name, open("browser.err", "a") as log:
         profile = Path(name).resolve()
-        command = [*prepare(profile, server.server_port), "--headless", f"http://localhost:{server.server_port}/"]
+        command = [*prepare(profile, port), "--headless", f"http://localhost:{port}/"]
         # In a session of its own, the browser's background work does not count as spinning.
         browser = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], stdout=log, stderr=log, start_new_session=True,
                                    cwd=profile, env={"PATH": os.environ["PATH"], "HOME": str(profile), "TMPDIR": "."})
-        threading.Thread(target=report_end, args=(browser,), daemon=True).start()
         try:
+            if not started.wait(START_SECONDS):
+                print(f"browser.py: the page did not start in {START_SECONDS} s", file=log)
+                return None
+            threading.Thread(target=report_end, args=(browser,), daemon=True).start()
             return statuses.get()
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(browser.pid, signal.SIGKILL)
+
+
+def main() -> int:
+    server = ThreadingHTTPServer(("127.0.0.1", int(sys.argv[3]) if len(sys.argv) > 3 else 0), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
+    for _ in range(STARTS):
+        if (status := run_browser(server.server_port)) is not None:
+            return status
+    return NO_RESULT
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from relay import Relay
 from table import VARIANTS, Row
 
 NATIVE_PORT, HTTP_PORT = 19092, 19094  # the broker's own ports, which bypass the relay
-PATIENCE_SECONDS = 60
+PATIENCE_SECONDS = 300  # for the steps that set a mishap up; on a slow disk, the first start of a browser takes minutes
 
 
 class Failure(Exception):

@@ -99,8 +99,8 @@ def prepare(row: Row, directory: Path) -> str:
 
 def read_end(path: Path) -> str:
     lines = path.read_text(errors="replace").splitlines() if path.exists() else []
-    lines = [line for line in lines if path.name == "stderr" or " error " in line][-5:]
-    return "".join(f"\n    {path.name}: {line[:200]}" for line in lines)
+    lines = [line for line in lines if path.name != "broker.err" or " error " in line][-5:]
+    return "".join(f"\nFAIL {path.name}: {line[:200]}" for line in lines)
 
 
 def run_case(row: Row, mishap: str, scratch: Path, prepared: Future[str]) -> tuple[bool, str]:
@@ -118,7 +118,9 @@ def run_case(row: Row, mishap: str, scratch: Path, prepared: Future[str]) -> tup
     except subprocess.TimeoutExpired:
         passed, text = False, f"no end after {CASE_SECONDS} s"
     print(f"{row.name}:{mishap} took {time.monotonic() - began:.0f} s", flush=True)
-    return passed, text if passed else text + read_end(directory / "stderr") + read_end(directory / "broker.err")
+    if not passed:
+        text += "".join(read_end(directory / name) for name in ("stderr", "browser.err", "broker.err"))
+    return passed, text
 
 
 def run_cases(cases: list[tuple[Row, str]], scratch: Path) -> dict[tuple[str, str], tuple[bool, str]]:
