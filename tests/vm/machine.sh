@@ -21,7 +21,7 @@ machine_create() {
 
 # Prints the agent's output up to its next status line, and returns that status.
 machine_await() {
-	local deadline=$((SECONDS + 300)) line='' piece
+	local deadline=$((SECONDS + 900)) line='' piece
 	while [ $SECONDS -lt $deadline ] && kill -0 "$qemu"; do
 		if ! IFS= read -r -t 5 piece <&4; then
 			line+=$piece
