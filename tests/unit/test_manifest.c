@@ -127,6 +127,80 @@ START_TEST(only_a_full_disk_lets_retention_go_on_without_the_manifest)
 }
 END_TEST
 
+/* Removes all sealed segments while no write succeeds, and closes the log. */
+static void
+retire_without_space(void)
+{
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC, .sticky = true });
+	ck_assert_int_eq(logkit_retire(&kit), 0);
+	logkit_close(&kit);
+	logkit_clear_fault();
+	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
+	ck_assert_int_eq(logkit_file_bytes(path), -1);
+}
+
+static void
+replace_active_segment(const void *content, size_t bytes)
+{
+	logkit_remove_index(&kit, 36);
+	logkit_segment_path(&kit, 36, path);
+	logkit_write_file(path, content, bytes);
+}
+
+/* A torn crc32c record can read as plain records, with or without a torn one after them. */
+START_TEST(a_log_keeps_its_format_when_a_full_disk_takes_its_manifest)
+{
+	static const uint8_t torn[] = { 0, 0, 0, 1, 'a', 0, 0, 0, 2, 'b', 'c', 0, 0x6d, 0xc0, 0, 'd' };
+	char *lines;
+
+	logkit_open(&kit);
+	retire_without_space();
+	replace_active_segment(torn, _i == 0 ? sizeof(torn) : 11);
+	lines = logkit_open_with_lines(&kit);
+	ck_assert_ptr_null(strstr(lines, "manifest.old"));
+	free(lines);
+	ck_assert_int_eq(logkit_count_files(&kit, ".old"), 0);
+	logkit_append(&kit, 2, 100);
+	logkit_expect_start(&kit, NULL, 36, 38);
+}
+END_TEST
+
+START_TEST(without_its_manifest_a_log_changes_its_format_only_if_it_is_empty)
+{
+	logkit_open(&kit);
+	retire_without_space();
+	kit.settings.record_format = RECORD_PLAIN;
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "its records are crc32c"));
+	replace_active_segment("", 0);
+	logkit_open(&kit);
+	logkit_append(&kit, 2, 100);
+	logkit_expect_start(&kit, NULL, 36, 38);
+}
+END_TEST
+
+static int
+refuse_rename(int fd, const char *from, const char *to)
+{
+	(void)fd;
+	(void)from;
+	(void)to;
+	errno = ENOSPC;
+	return -1;
+}
+
+START_TEST(retention_goes_on_when_even_a_rename_lacks_space)
+{
+	struct syscalls working = syscalls;
+
+	logkit_open(&kit);
+	syscalls.rename = refuse_rename;
+	retire_without_space();
+	syscalls = working;
+	ck_assert_int_eq(logkit_count_files(&kit, ".old"), 0);
+	logkit_expect_start(&kit, "there was none", 36, 40);
+}
+END_TEST
+
 START_TEST(the_manifest_of_a_short_log_stays_within_one_block)
 {
 	logkit_open(&kit);
@@ -293,6 +367,9 @@ main(void)
 	tcase_add_loop_test(tests, a_manifest_of_a_later_version_closes_the_log, 0, 2);
 	tcase_add_test(tests, the_log_start_is_raised_in_place_before_the_first_unlink);
 	tcase_add_loop_test(tests, only_a_full_disk_lets_retention_go_on_without_the_manifest, 0, 2);
+	tcase_add_loop_test(tests, a_log_keeps_its_format_when_a_full_disk_takes_its_manifest, 0, 2);
+	tcase_add_test(tests, without_its_manifest_a_log_changes_its_format_only_if_it_is_empty);
+	tcase_add_test(tests, retention_goes_on_when_even_a_rename_lacks_space);
 	tcase_add_test(tests, the_manifest_of_a_short_log_stays_within_one_block);
 	tcase_add_loop_test(tests, a_failed_roll_keeps_its_segment_while_the_manifest_may_list_it, 0,
 	    sizeof(failed_appends) / sizeof(failed_appends[0]));

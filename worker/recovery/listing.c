@@ -115,7 +115,7 @@ add_entry(struct listing *listing, int dir_fd, const struct listener *listener, 
 		return find_leftover(listing, listener, name);
 	} else if (is_cut(suffix)) {
 		listener->note(listener->with, LISTING_CUT, name, NULL);
-	} else if (strcmp(name, MANIFEST_NAME) != 0) {
+	} else if (strcmp(name, MANIFEST_NAME) != 0 && strcmp(name, MANIFEST_OLD_NAME) != 0) {
 		listener->note(listener->with, LISTING_FOREIGN, name, "no segment has such a name");
 	}
 	return 0;

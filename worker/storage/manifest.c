@@ -134,6 +134,17 @@ manifest_read(int dir_fd, struct manifest *manifest, enum manifest_state *state)
 	return file_close(fd, done);
 }
 
+int
+manifest_read_old(int dir_fd, struct manifest *header)
+{
+	int fd = segment_open_regular(dir_fd, MANIFEST_OLD_NAME, O_RDONLY);
+
+	*header = (struct manifest){ .active_base = -1 };
+	if (fd == -1)
+		return errno == ENOENT ? 0 : -1;
+	return file_close(fd, read_header(fd, header));
+}
+
 /* ---- writing ---- */
 
 int
@@ -205,6 +216,15 @@ write_temporary(int dir_fd, const struct manifest *manifest)
 	return file_close(fd, syscalls.fdatasync(fd));
 }
 
+/* A file that cannot be removed does no harm: at worst, the next start builds the manifest again. */
+static int
+remove_obsolete(int dir_fd, const char *name)
+{
+	if (faccessat(dir_fd, name, F_OK, 0) == -1 || syscalls.unlink(dir_fd, name) == -1)
+		return 0;
+	return syscalls.fsync(dir_fd);
+}
+
 int
 manifest_write(int dir_fd, struct manifest *manifest)
 {
@@ -221,8 +241,16 @@ manifest_write(int dir_fd, struct manifest *manifest)
 	}
 	if (syscalls.fsync(dir_fd) == -1)
 		return -1;
-	if (faccessat(dir_fd, SEALED_LIST_NAME, F_OK, 0) == -1)
-		return 0;
-	/* A list that cannot be removed only makes the next start build the manifest again. */
-	return syscalls.unlink(dir_fd, SEALED_LIST_NAME) == 0 ? syscalls.fsync(dir_fd) : 0;
+	if (remove_obsolete(dir_fd, SEALED_LIST_NAME) == -1)
+		return -1;
+	return remove_obsolete(dir_fd, MANIFEST_OLD_NAME);
+}
+
+int
+manifest_set_aside(int dir_fd)
+{
+	if (syscalls.rename(dir_fd, MANIFEST_NAME, MANIFEST_OLD_NAME) == -1 &&
+	    syscalls.unlink(dir_fd, MANIFEST_NAME) == -1 && errno != ENOENT)
+		return -1;
+	return syscalls.fsync(dir_fd);
 }

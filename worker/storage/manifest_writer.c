@@ -128,10 +128,10 @@ store_start(struct manifest_writer *writer, int dir_fd)
 		return -1;
 	/*
 	 * The manifest is not current, or the file system copies on write. Retention must still free space. An outdated manifest
-	 * would report the unlinked segments as missing, so remove it until there is room.
+	 * would report the unlinked segments as missing, so set it aside until there is room.
 	 */
 	writer->file_bytes = -1;
-	return syscalls.unlink(dir_fd, MANIFEST_NAME) == -1 && errno != ENOENT ? -1 : syscalls.fsync(dir_fd);
+	return manifest_set_aside(dir_fd);
 }
 
 int
