@@ -147,19 +147,32 @@ replace_active_segment(const void *content, size_t bytes)
 	logkit_write_file(path, content, bytes);
 }
 
-/* A torn crc32c record can read as plain records, with or without a torn one after them. */
+/* A torn crc32c record can read as two plain records (11 bytes), and the start of a third. */
+static const uint8_t torn[] = { 0, 0, 0, 1, 'a', 0, 0, 0, 2, 'b', 'c', 0, 0x6d, 0xc0, 0, 'd' };
+
+START_TEST(a_log_keeps_its_format_when_its_manifest_is_torn)
+{
+	logkit_open(&kit);
+	ck_assert_int_eq(logkit_retire(&kit), 0);
+	logkit_close(&kit);
+	logkit_truncate(path, logkit_file_bytes(path) + 1);
+	replace_active_segment(torn, sizeof(torn));
+	logkit_open(&kit);
+	logkit_expect_start(&kit, NULL, 36, 36);
+}
+END_TEST
+
 START_TEST(a_log_keeps_its_format_when_a_full_disk_takes_its_manifest)
 {
-	static const uint8_t torn[] = { 0, 0, 0, 1, 'a', 0, 0, 0, 2, 'b', 'c', 0, 0x6d, 0xc0, 0, 'd' };
 	char *lines;
 
 	logkit_open(&kit);
 	retire_without_space();
 	replace_active_segment(torn, _i == 0 ? sizeof(torn) : 11);
 	lines = logkit_open_with_lines(&kit);
-	ck_assert_ptr_null(strstr(lines, "manifest.old"));
+	ck_assert_ptr_null(strstr(lines, "manifest.outdated"));
 	free(lines);
-	ck_assert_int_eq(logkit_count_files(&kit, ".old"), 0);
+	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 0);
 	logkit_append(&kit, 2, 100);
 	logkit_expect_start(&kit, NULL, 36, 38);
 }
@@ -175,6 +188,60 @@ START_TEST(without_its_manifest_a_log_changes_its_format_only_if_it_is_empty)
 	logkit_open(&kit);
 	logkit_append(&kit, 2, 100);
 	logkit_expect_start(&kit, NULL, 36, 38);
+}
+END_TEST
+
+/* Otherwise verify and repair would read new records in the old format. The manifest is in place, or set aside. */
+START_TEST(a_new_format_waits_for_space_for_its_manifest)
+{
+	logkit_open(&kit);
+	if (_i == 0)
+		ck_assert_int_eq(logkit_retire(&kit), 0);
+	else
+		retire_without_space();
+	logkit_close(&kit);
+	replace_active_segment("", 0);
+	kit.settings.record_format = RECORD_PLAIN;
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC, .sticky = true });
+	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
+	kit.p = kit.opened.partition;
+	ck_assert(kit.p != NULL && partition_awaits_space(kit.p));
+	logkit_clear_fault();
+	logkit_reopen(&kit);
+	logkit_append(&kit, 2, 100);
+	logkit_expect_start(&kit, NULL, 36, 38);
+}
+END_TEST
+
+START_TEST(setting_the_manifest_aside_is_durable_and_idempotent)
+{
+	logkit_trace_begin();
+	ck_assert_int_eq(manifest_set_aside(dir_fd), 0);
+	ck_assert_str_eq(logkit_trace(), "rename manifest.outdated;fsync t-0;");
+	ck_assert_int_eq(manifest_set_aside(dir_fd), 0);
+	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 1);
+}
+END_TEST
+
+/* A crash or an older version leaves both. */
+START_TEST(a_start_removes_an_outdated_manifest_beside_a_current_one)
+{
+	ck_assert_int_eq(linkat(dir_fd, MANIFEST_NAME, dir_fd, MANIFEST_OUTDATED_NAME, 0), 0);
+	logkit_expect_start(&kit, NULL, 0, 40);
+	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 0);
+}
+END_TEST
+
+START_TEST(an_unreadable_outdated_manifest_stops_a_start_only_in_a_shortage)
+{
+	struct manifest header;
+
+	ck_assert_int_eq(manifest_set_aside(dir_fd), 0);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = EMFILE });
+	ck_assert_int_eq(manifest_read_outdated(dir_fd, &header), -1);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PREAD, .at = 1, .error = EIO });
+	ck_assert_int_eq(manifest_read_outdated(dir_fd, &header), 0);
+	ck_assert_int_eq(header.active_base, -1);
 }
 END_TEST
 
@@ -196,7 +263,7 @@ START_TEST(retention_goes_on_when_even_a_rename_lacks_space)
 	syscalls.rename = refuse_rename;
 	retire_without_space();
 	syscalls = working;
-	ck_assert_int_eq(logkit_count_files(&kit, ".old"), 0);
+	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 0);
 	logkit_expect_start(&kit, "there was none", 36, 40);
 }
 END_TEST
@@ -367,8 +434,13 @@ main(void)
 	tcase_add_loop_test(tests, a_manifest_of_a_later_version_closes_the_log, 0, 2);
 	tcase_add_test(tests, the_log_start_is_raised_in_place_before_the_first_unlink);
 	tcase_add_loop_test(tests, only_a_full_disk_lets_retention_go_on_without_the_manifest, 0, 2);
+	tcase_add_test(tests, a_log_keeps_its_format_when_its_manifest_is_torn);
 	tcase_add_loop_test(tests, a_log_keeps_its_format_when_a_full_disk_takes_its_manifest, 0, 2);
 	tcase_add_test(tests, without_its_manifest_a_log_changes_its_format_only_if_it_is_empty);
+	tcase_add_loop_test(tests, a_new_format_waits_for_space_for_its_manifest, 0, 2);
+	tcase_add_test(tests, setting_the_manifest_aside_is_durable_and_idempotent);
+	tcase_add_test(tests, a_start_removes_an_outdated_manifest_beside_a_current_one);
+	tcase_add_test(tests, an_unreadable_outdated_manifest_stops_a_start_only_in_a_shortage);
 	tcase_add_test(tests, retention_goes_on_when_even_a_rename_lacks_space);
 	tcase_add_test(tests, the_manifest_of_a_short_log_stays_within_one_block);
 	tcase_add_loop_test(tests, a_failed_roll_keeps_its_segment_while_the_manifest_may_list_it, 0,

@@ -111,11 +111,13 @@ add_entry(struct listing *listing, int dir_fd, const struct listener *listener, 
 		return add_index(listing, base);
 	} else if (strcmp(name, SEALED_LIST_NAME) == 0) {
 		listing->has_list = true;
+	} else if (strcmp(name, MANIFEST_OUTDATED_NAME) == 0) {
+		return faccessat(dir_fd, MANIFEST_NAME, F_OK, 0) == 0 ? find_leftover(listing, listener, name) : 0;
 	} else if (is_temporary(name, suffix)) {
 		return find_leftover(listing, listener, name);
 	} else if (is_cut(suffix)) {
 		listener->note(listener->with, LISTING_CUT, name, NULL);
-	} else if (strcmp(name, MANIFEST_NAME) != 0 && strcmp(name, MANIFEST_OLD_NAME) != 0) {
+	} else if (strcmp(name, MANIFEST_NAME) != 0) {
 		listener->note(listener->with, LISTING_FOREIGN, name, "no segment has such a name");
 	}
 	return 0;

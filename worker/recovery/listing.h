@@ -4,7 +4,8 @@
  *
  *   <20 digits>.log          a segment (a regular file)
  *   <20 digits>.index        ours: a segment's index; without its segment a left-over
- *   manifest, sealed.list    ours, as is manifest.old: see manifest.h
+ *   manifest, sealed.list    ours: see manifest.h
+ *   manifest.outdated        ours; beside a manifest a left-over
  *   <20 digits>.log.tmp      ours: a segment that a crash has kept from its name
  *   <20 digits>.index.tmp    ours: such an index, manifest.tmp and sealed.list.tmp
  *   <20 digits>.cut[.N]      ours: what recovery has copied aside; not looked at again

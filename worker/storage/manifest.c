@@ -135,14 +135,14 @@ manifest_read(int dir_fd, struct manifest *manifest, enum manifest_state *state)
 }
 
 int
-manifest_read_old(int dir_fd, struct manifest *header)
+manifest_read_outdated(int dir_fd, struct manifest *header)
 {
-	int fd = segment_open_regular(dir_fd, MANIFEST_OLD_NAME, O_RDONLY);
+	int fd = segment_open_regular(dir_fd, MANIFEST_OUTDATED_NAME, O_RDONLY);
 
 	*header = (struct manifest){ .active_base = -1 };
-	if (fd == -1)
-		return errno == ENOENT ? 0 : -1;
-	return file_close(fd, read_header(fd, header));
+	if (fd != -1 && file_close(fd, read_header(fd, header)) == 0)
+		return 0;
+	return file_is_shortage(errno) ? -1 : 0;
 }
 
 /* ---- writing ---- */
@@ -216,7 +216,7 @@ write_temporary(int dir_fd, const struct manifest *manifest)
 	return file_close(fd, syscalls.fdatasync(fd));
 }
 
-/* A file that cannot be removed does no harm: at worst, the next start builds the manifest again. */
+/* If the file cannot be removed, the next start tries again. */
 static int
 remove_obsolete(int dir_fd, const char *name)
 {
@@ -243,13 +243,13 @@ manifest_write(int dir_fd, struct manifest *manifest)
 		return -1;
 	if (remove_obsolete(dir_fd, SEALED_LIST_NAME) == -1)
 		return -1;
-	return remove_obsolete(dir_fd, MANIFEST_OLD_NAME);
+	return remove_obsolete(dir_fd, MANIFEST_OUTDATED_NAME);
 }
 
 int
 manifest_set_aside(int dir_fd)
 {
-	if (syscalls.rename(dir_fd, MANIFEST_NAME, MANIFEST_OLD_NAME) == -1 &&
+	if (syscalls.rename(dir_fd, MANIFEST_NAME, MANIFEST_OUTDATED_NAME) == -1 &&
 	    syscalls.unlink(dir_fd, MANIFEST_NAME) == -1 && errno != ENOENT)
 		return -1;
 	return syscalls.fsync(dir_fd);

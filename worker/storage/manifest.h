@@ -29,7 +29,7 @@
 #define MANIFEST_NAME "manifest"
 #define MANIFEST_TEMPORARY_NAME "manifest.tmp"
 /* A manifest that a full disk has made outdated. Only its record format still holds. */
-#define MANIFEST_OLD_NAME "manifest.old"
+#define MANIFEST_OUTDATED_NAME "manifest.outdated"
 /* Format 1 kept this file. Beside a manifest, it shows that an older version has run since. */
 #define SEALED_LIST_NAME "sealed.list"
 
@@ -66,8 +66,11 @@ enum manifest_state {
 int manifest_read(int dir_fd, struct manifest *manifest, enum manifest_state *state);
 void manifest_free(struct manifest *manifest);
 
-/* Reads only the header of manifest.old; active_base is -1 if there is no valid one. Returns 0, or -1 with errno. */
-int manifest_read_old(int dir_fd, struct manifest *header);
+/*
+ * Reads the header of manifest.outdated, as a manifest without sealed segments. active_base is -1 if the file is absent or
+ * unreadable. Returns 0, or -1 with errno if memory or descriptors are short.
+ */
+int manifest_read_outdated(int dir_fd, struct manifest *header);
 
 /* Returns the size of a file with that many entries. */
 static inline int64_t
@@ -86,12 +89,12 @@ size_t manifest_seek(const struct manifest *manifest, int64_t base);
 int64_t manifest_base_at(const struct manifest *manifest, size_t at);
 
 /*
- * Replaces the file atomically and durably, then removes sealed.list and manifest.old. The segments and their names must be
+ * Replaces the file atomically and durably, then removes sealed.list and manifest.outdated. The segments and their names must be
  * durable already. Draws an identity if there is none. Root gives the file to the directory's owner. Returns 0, or -1 with errno.
  */
 int manifest_write(int dir_fd, struct manifest *manifest);
 
-/* Durably renames the file to manifest.old, or removes it if the rename fails. Returns 0, or -1 with errno. */
+/* Durably renames the file to manifest.outdated, or removes it if the rename fails. Returns 0, or -1 with errno. */
 int manifest_set_aside(int dir_fd);
 
 /* Writes the header and the entries from index `from` on to an empty file, without a flush. Returns 0, or -1 with errno. */
