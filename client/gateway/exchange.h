@@ -8,8 +8,8 @@
 
 #include "client/gateway/body.h"
 #include "client/gateway/client.h"
-#include "client/gateway/position.h"
 #include "client/gateway/uplink.h"
+#include "client/shared/position.h"
 
 #define EXCHANGE_BROKER_AWAY "the broker does not answer"
 

@@ -3,7 +3,7 @@
  *
  *   client.c -> route.c -> append.c  (body.c)             -> exchange.c -> answer.c    to the client
  *   (http.c)   (query.c)   read.c    (reply.c, render.c)  -> uplink.c                  to the broker
- *                          catalog.c (cursor.c, position.c)
+ *                          catalog.c (cursor.c)
  */
 #include <errno.h>
 #include <getopt.h>

@@ -4,8 +4,8 @@
 
 #include <logbroker.h>
 
-#include "client/gateway/position.h"
 #include "client/shared/framing.h"
+#include "client/shared/position.h"
 
 enum { QUERY_PROBLEM_BYTES = 400, QUERY_VALUE_MAX_BYTES = 1024, QUERY_LOG_START = -1, QUERY_NOW = -2, QUERY_POSITION = -3 };
 

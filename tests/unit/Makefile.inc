@@ -62,7 +62,7 @@ suites += %D%/test_answer
 suites += %D%/test_acceptor
 if HAVE_GATEWAY
 suites += %D%/test_position
-%C%_test_position_LDADD = libgateway.a $(LDADD)
+%C%_test_position_LDADD = libclient.a $(LDADD)
 endif
 
 test_scripts += %D%/headers.sh %D%/layers.sh

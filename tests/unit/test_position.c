@@ -4,7 +4,7 @@
 
 #include <logbroker.h>
 
-#include "client/gateway/position.h"
+#include "client/shared/position.h"
 #include "common/crc32c.h"
 #include "tests/kit/unit.h"
 

@@ -1,5 +1,5 @@
 /* See position.h. */
-#include "client/gateway/position.h"
+#include "client/shared/position.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,8 +8,8 @@
 
 #include <logbroker.h>
 
-#include "client/gateway/site.h"
 #include "common/crc32c.h"
+#include "common/log.h"
 
 enum { PREFIX_BYTES = 20 + 3, CHECK_BYTES = 4, DIGIT_BITS = 5, MORE = 1 << DIGIT_BITS, DIGITS = 2 * MORE };
 
@@ -38,7 +38,9 @@ position_add(struct position *position, int32_t partition, const struct place *s
 		return true;
 	if (at == POSITION_PLACES_MAX)
 		return false;
-	position->places = site_check(reallocarray(position->places, (size_t)++position->count, sizeof(*start)));
+	position->places = reallocarray(position->places, (size_t)++position->count, sizeof(*start));
+	if (position->places == NULL)
+		log_fatal(EXIT_FAILURE, "out of memory");
 	for (; at > 0 && position->places[at - 1].partition > partition; at--)
 		position->places[at] = position->places[at - 1];
 	position->places[at] = *start;
