@@ -120,8 +120,12 @@ answer_send_chunk(struct client *client, const struct output *chunk)
 }
 
 void
-answer_cut_stream(struct client *client)
+answer_cut_stream(struct client *client, bool within_chunk)
 {
+	char length[] = "1\r\n";
+
+	if (within_chunk)
+		client_send(client, &(struct iovec){ length, strlen(length) }, 1);
 	client->keep_alive = false;
 	client_finish(client);
 }

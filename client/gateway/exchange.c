@@ -90,7 +90,7 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 			answer_send_comment(exchange->client, text);
 		else
 			answer_log_error(exchange->client, status, "was cut off by", why);
-		answer_cut_stream(exchange->client);
+		answer_cut_stream(exchange->client, exchange->read.kind != READ_EVENTS);
 	} else if (exchange->append.stored > 0) {
 		snprintf(text, sizeof(text), "%s; the first %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
 		    why, exchange->append.stored, exchange->append.body.record_count);

@@ -122,6 +122,13 @@ set_last(struct query *query, const struct query_value *value)
 }
 
 static const char *
+set_limit(struct query *query, const struct query_value *value)
+{
+	query->limit = number_parse(value->text, QUERY_NO_LIMIT - 1);
+	return query->limit >= 0 ? NULL : "must be a number of records";
+}
+
+static const char *
 set_partitions(struct query *query, const struct query_value *value)
 {
 	struct query_value copy = *value;
@@ -173,7 +180,7 @@ static const struct {
 	{ "offset", false, true, set_offset }, { "since", false, true, set_since }, { "live", false, true, set_live },
 	{ "timeout", false, true, set_timeout }, { "cursor", false, true, set_cursor }, { "lastEventId", false, true, set_last_id },
 	{ "last", false, true, set_last }, { "partitions", false, true, set_partitions }, { "expect", true, true, set_expect },
-	{ "until", false, true, set_until }, { "on_gap", false, true, set_on_gap },
+	{ "until", false, true, set_until }, { "on_gap", false, true, set_on_gap }, { "limit", false, true, set_limit },
 };
 
 void
@@ -204,12 +211,11 @@ set_parameter(struct query *query, unsigned index, const char *text, size_t size
 	    parameters[index].set(query, &value);
 }
 
-/* Release 1.1.0 did not know these two, so a broker.ini may have declared them as someone else's. */
+/* An earlier release did not know these parameters, so a broker.ini may have declared them as someone else's. */
 static bool
 is_still_ignored(unsigned index, const char *ignored)
 {
-	return (parameters[index].set == set_until || parameters[index].set == set_on_gap) &&
-	    guard_is_listed(ignored, parameters[index].name);
+	return guard_is_listed("until on_gap limit", parameters[index].name) && guard_is_listed(ignored, parameters[index].name);
 }
 
 /* An unknown name is an error, because a mistyped ack would weaken a promise unnoticed. */
@@ -234,7 +240,7 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
 	    (int)name_size, text,
 	    appends ? "a POST takes ack, expect, key and framing, with a partition in its path" :
-	    "a GET takes offset, since, last, until, on_gap, partitions, live, timeout and framing");
+	    "a GET takes offset, since, last, until, limit, on_gap, partitions, live, timeout and framing");
 }
 
 /* Moves *path past the next segment. Returns false if there is none. */
@@ -280,7 +286,8 @@ query_parse(struct query *query, const char *target, bool appends, const char *i
 	int status;
 
 	*query = (struct query){ .partition = -1, .form = QUERY_NO_FORM, .ack = LB_ACK_WRITTEN, .offset = QUERY_LOG_START,
-		.expect = -1, .since_ms = -1, .last = -1, .until_ms = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1 };
+		.expect = -1, .since_ms = -1, .last = -1, .until_ms = -1, .timeout_s = TIMEOUT_DEFAULT_S, .cursor = -1,
+		.limit = QUERY_NO_LIMIT };
 	status = parse_path(query, target, problem);
 	for (; status == 0 && next != NULL; next = strchr(next + 1, '&')) {
 		size_t size = strcspn(next + 1, "&");
@@ -295,6 +302,8 @@ query_parse(struct query *query, const char *target, bool appends, const char *i
 		return REFUSE(400, "since and last both say where to start; leave one out");
 	if (status == 0 && query_is_range(query) && query->live != QUERY_ONCE)
 		return REFUSE(400, "until does not wait for records; leave out until or live");
+	if (status == 0 && query->limit != QUERY_NO_LIMIT && (query_is_range(query) || query->live == QUERY_SSE))
+		return REFUSE(400, "limit cannot be combined with until or live=sse; leave one out");
 	if (status == 0 && query_is_range(query) && query->until_ms < query->since_ms)
 		return REFUSE(400, "until is before since");
 	return status;

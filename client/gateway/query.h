@@ -13,6 +13,7 @@ enum { QUERY_PROBLEM_BYTES = 400, QUERY_VALUE_MAX_BYTES = 1024, QUERY_LOG_START 
 enum { QUERY_NO_FORM = -1, QUERY_JSON = FRAMING_NONE + 1 };
 
 #define QUERY_UNTIL_NOW INT64_MAX
+#define QUERY_NO_LIMIT INT64_MAX
 
 enum query_live { QUERY_ONCE, QUERY_LONG_POLL, QUERY_SSE };
 
@@ -38,6 +39,7 @@ struct query {
 	bool resumes;		/* the offset is from lastEventId */
 	int64_t since_ms, last;	/* -1: none */
 	int64_t until_ms;	/* or QUERY_UNTIL_NOW; -1: none */
+	int64_t limit;		/* the most records in the answer, or QUERY_NO_LIMIT */
 	bool skips_gaps;
 	int32_t partitions[POSITION_PLACES_MAX];	/* ascending */
 	int partition_count;	/* 0: all */

@@ -83,6 +83,15 @@ check_method(struct exchange *exchange)
 	return !is_method(exchange, "POST") || check_append_headers(exchange);
 }
 
+/* wget resumes a cut download in this way. */
+static bool
+asks_to_resume(const struct exchange *exchange)
+{
+	const char *range = find_header(exchange, "Range");
+
+	return range != NULL && strncasecmp(range, "bytes=", 6) == 0 && strncmp(range + 6, "0-", 2) != 0;
+}
+
 static bool
 check_query(struct exchange *exchange)
 {
@@ -104,6 +113,8 @@ check_query(struct exchange *exchange)
 	if (query_is_range(query) && http_head(exchange->client->http)->is_1_0)
 		return REFUSE(400, "until needs HTTP/1.1, because HTTP/1.0 cannot show that an answer was cut; "
 		    "in nginx, set proxy_http_version 1.1");
+	if (query_is_range(query) && asks_to_resume(exchange))
+		return REFUSE(400, "Range cannot resume an answer with until, because each answer differs; download it from the start");
 	if (query->live != QUERY_SSE || last_id == NULL || last_id[0] == '\0')
 		return true;
 	if (query->whole)
