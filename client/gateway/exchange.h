@@ -69,6 +69,7 @@ struct exchange {
 		int64_t held_records;
 		int64_t sent_records;		/* of READ_RANGE */
 		int64_t skipped;		/* by on_gap, and not reported yet */
+		int64_t misses;			/* answers of the broker that found a partition at its end */
 		int64_t began_ns;
 		int64_t quiet_ns;		/* the end of a long poll */
 		int64_t look_ns;		/* the next look at the topic, if a partition is closed or polled */

@@ -4,6 +4,9 @@
  *
  * A read of several partitions first probes all of them at once. Then they take turns, one FETCH at a time. Every event ends in
  * advance_reading, which chooses the next step. A probe takes memory, so a crowd of such reads waits in line on the uplink.
+ *
+ * A read with a limit may need few of its partitions. So it first probes only those whose place is incomplete. It checks each
+ * of the others at its turn, in the FETCH for its records.
  */
 #include "client/gateway/read.h"
 
@@ -29,6 +32,8 @@ enum {
 	HEAD_MS = 3000,					/* then a stream begins without the broker, and loses its chance of a status */
 	PROBE_BYTES = 4096,				/* for a record of unknown size */
 	PROBES_MAX = 8 * POSITION_PLACES_MAX,		/* in flight on one uplink */
+	GUESSED_BYTES = 256,				/* a read with a limit expects this of a record of unknown size */
+	PROBES_PER_MISS = 4,				/* see probe_ahead */
 };
 
 static void advance_reading(struct exchange *exchange);
@@ -50,6 +55,25 @@ find_room(const struct exchange *exchange)
 	return bytes - MIN(bytes, exchange->read.held.size);
 }
 
+static bool
+wants_records(const struct exchange *exchange)
+{
+	return !cursor_all_seek_end(exchange) && exchange->query.limit > 0;
+}
+
+static bool
+is_limited(const struct exchange *exchange)
+{
+	return wants_records(exchange) && exchange->query.limit != QUERY_NO_LIMIT;
+}
+
+/* Returns how many more records the answer may take. */
+static size_t
+count_missing(const struct exchange *exchange)
+{
+	return (size_t)MIN(exchange->query.limit - exchange->read.held_records, ANSWER_BYTES);
+}
+
 /* Nothing but following happens until the next attempt has its description. */
 static void
 retry_reading(struct exchange *exchange, const char *why)
@@ -66,7 +90,7 @@ render_records(const struct cursor *cursor, struct render *render, struct lb_wal
 	struct lb_record last = { 0 };
 
 	render->partition = cursor->place->partition;
-	for (; record->data != NULL && record->offset < end; lb_walk_next(walk, record)) {
+	for (; record->data != NULL && record->offset < end && render->count < render->query->limit; lb_walk_next(walk, record)) {
 		if (render->output->used + record->bytes > room && render->count > cursor->exchange->read.sent_records)
 			break;
 		render_record(render, record);
@@ -94,6 +118,17 @@ send_chunk(struct cursor *cursor, struct render *render)
 		cursor_dequeue(cursor);
 }
 
+/* `next` is what the walk has found after the rendered records. A FETCH of a guessed size may end too early. */
+static bool
+is_complete(const struct cursor *cursor, const struct render *render, const struct lb_record *next, size_t room)
+{
+	const struct exchange *exchange = cursor->exchange;
+	bool guessed_low = is_limited(exchange) && next->data == NULL && !cursor_is_following(cursor) && cursor->asked_bytes < room;
+
+	return render->count == exchange->query.limit || render->output->used + PROBE_BYTES > room ||
+	    (cursor_is_behind(cursor) && !guessed_low) || cursor_all_up_to_date(exchange);
+}
+
 /* `record` is the first to send. */
 static void
 send_records(struct cursor *cursor, struct lb_walk *walk, struct lb_record *record)
@@ -113,7 +148,7 @@ send_records(struct cursor *cursor, struct lb_walk *walk, struct lb_record *reco
 	cursor_note_reader(cursor);
 	if (exchange->read.kind == READ_EVENTS || exchange->read.kind == READ_RANGE) {
 		send_chunk(cursor, &render);
-	} else if (cursor_is_behind(cursor) || cursor_all_up_to_date(exchange) || render.output->used + PROBE_BYTES > room) {
+	} else if (is_complete(cursor, &render, record, room)) {
 		reply_send(exchange, render);
 		return;
 	} else {
@@ -128,10 +163,11 @@ take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *w
 {
 	struct exchange *exchange = cursor->exchange;
 	bool fits = result != LB_WALK_RECORD || buffer_fits(MAX(find_room(exchange), record->bytes));
+	bool guessed_low = is_limited(exchange) && result == LB_WALK_EXCEEDS && record->bytes < find_room(exchange);
 
 	if (result == LB_WALK_RECORD && fits) {
 		send_records(cursor, walk, record);
-	} else if (exchange->read.held_records > 0) {
+	} else if (exchange->read.held_records > 0 && !guessed_low) {
 		exchange->read.position.turn = cursor->place->partition;
 		reply_send(exchange, reply_resume(exchange));
 	} else if (result == LB_WALK_CORRUPT) {
@@ -148,9 +184,18 @@ take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *w
 }
 
 static bool
-needs_probe(const struct cursor *cursor)
+is_unknown(const struct cursor *cursor)
 {
 	return !cursor->closed && (cursor_is_doubted(cursor) || cursor->watermark < 0);
+}
+
+/* The position in the answer needs each offset and fingerprint, also if the limit leaves the partition out. */
+static bool
+needs_probe(const struct cursor *cursor)
+{
+	bool is_incomplete = cursor->place->offset < 0 || (cursor_is_doubted(cursor) && cursor->place->bytes == 0);
+
+	return is_unknown(cursor) && (is_incomplete || !is_limited(cursor->exchange));
 }
 
 /* Have the probes passed? The first FETCH does not wait for them, and is repeated if it ends before they do. */
@@ -198,6 +243,8 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 	}
 	if (cursor_is_behind(cursor))
 		cursor_dequeue(cursor);
+	else
+		cursor->exchange->read.misses++;
 	advance_reading(cursor->exchange);
 }
 
@@ -379,6 +426,17 @@ submit_call(struct cursor *cursor, struct lb_error *error)
 	return lb_connection_submit_fetch(connection, &fetch, on_fetched, cursor, error);
 }
 
+/* Expects records a little larger than the last one. Adding the held bytes doubles a guess that was too low. */
+static size_t
+guess_bytes(const struct cursor *cursor)
+{
+	const struct exchange *exchange = cursor->exchange;
+	uint64_t each = RECORD_HEADER_BYTES + (cursor->place->bytes > 0 ? cursor->place->bytes : GUESSED_BYTES);
+	uint64_t bytes = (count_missing(exchange) + 1) * (each + each / 8) + PROBE_BYTES + exchange->read.held.size;
+
+	return (size_t)MIN(bytes, ANSWER_BYTES);
+}
+
 /*
  * Makes the cursor's next call; returns false if the exchange must wait or has ended. A crowd of readers must not delay the
  * others. So a long queue gets short answers, and large records have their own. A topic's probes share a connection.
@@ -403,7 +461,7 @@ fetch_records(struct cursor *cursor, bool probing)
 		return false;
 	}
 	cursor->probing = probing || (cursor_is_doubted(cursor) && is_large) || cursor->trial == CURSOR_TRY_PLACE;
-	cursor->asked_bytes = MAX(cursor->probing ? 0 : room, record_bytes + RECORD_HEADER_BYTES);
+	cursor->asked_bytes = MAX(cursor->probing ? 0 : MIN(room, guess_bytes(cursor)), record_bytes + RECORD_HEADER_BYTES);
 	exchange->link = cursor->link = link;
 	exchange->read.resting = true;
 	if (!exchange_called(exchange, submit_call(cursor, &error), &error))
@@ -414,6 +472,23 @@ fetch_records(struct cursor *cursor, bool probing)
 		link->probes++;
 	cursor->activity = CURSOR_CALLING;
 	return true;
+}
+
+/* Empty partitions must not cost a round trip each. So the more of them a read has met, the more it probes at once. */
+static void
+probe_ahead(struct exchange *exchange, const struct cursor *next)
+{
+	uint64_t wanted = (uint64_t)exchange->read.misses * PROBES_PER_MISS * count_missing(exchange);
+
+	for (int i = 0; i < exchange->read.count && wanted > 0; i++) {
+		struct cursor *cursor = &exchange->read.cursors[(next - exchange->read.cursors + i) % exchange->read.count];
+
+		if (!is_unknown(cursor))
+			continue;
+		if (!fetch_records(cursor, true))
+			return;
+		wanted--;
+	}
 }
 
 /* ---- choosing the next step ---- */
@@ -488,7 +563,7 @@ check_cursors(struct exchange *exchange)
 		if (cursor != first && needs_probe(cursor) && !fetch_records(cursor, true))
 			return true;
 	if (first != NULL && needs_probe(first))
-		fetch_records(first, cursor_all_seek_end(exchange));
+		fetch_records(first, !wants_records(exchange));
 	return true;
 }
 
@@ -526,7 +601,7 @@ choose_cursor(struct exchange *exchange)
 	struct cursor *chosen = NULL;
 
 	CURSOR_FOREACH(cursor, exchange) {
-		if (cursor->closed || cursor_is_following(cursor) || cursor_all_seek_end(exchange) ||
+		if (cursor->closed || cursor_is_following(cursor) || !wants_records(exchange) ||
 		    (exchange->read.kind == READ_RANGE && !cursor_is_behind(cursor)))
 			continue;
 		if (follows && !cursor_is_doubted(cursor) && !cursor_is_behind(cursor))
@@ -614,16 +689,18 @@ advance_reading(struct exchange *exchange)
 	closed = report_closed(exchange);
 	if ((closed > 0 || exchange->read.polled) && exchange->read.kind == READ_EVENTS && clock_now_ns() >= exchange->read.look_ns)
 		look_again(exchange);
-	else if ((next = choose_cursor(exchange)) != NULL)
-		fetch_records(next, false);
-	else
+	else if ((next = choose_cursor(exchange)) == NULL)
 		finish_reading(exchange, closed);
+	else if (is_limited(exchange) && exchange->read.misses > 0 && is_unknown(next))
+		probe_ahead(exchange, next);
+	else
+		fetch_records(next, false);
 }
 
 static enum read_kind
 choose_kind(const struct query *query)
 {
-	if (query->live != QUERY_ONCE)
+	if (query->live != QUERY_ONCE && query->limit > 0)
 		return query->live == QUERY_SSE ? READ_EVENTS : READ_LONG_POLL;
 	if (query_is_range(query))
 		return READ_RANGE_END;

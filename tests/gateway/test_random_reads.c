@@ -120,6 +120,17 @@ read_events(const char *parameters, enum form form)
 
 enum way { PLAIN, LONG_POLL, EVENTS, UNTIL_NOW, UNTIL_THEN, WAY_COUNT };
 
+static int64_t
+count_unread(uint32_t subset)
+{
+	int64_t count = 0;
+
+	for (int i = 0; i < PARTITIONS; i++)
+		if (subset == 0 || subset & 1U << i)
+			count += log_ends[i] - next_offsets[i];
+	return count;
+}
+
 /* Records that are appended after the head of a range are not part of it. */
 static void
 read_answer(const char *parameters, enum form form, enum way way)
@@ -147,6 +158,24 @@ read_answer(const char *parameters, enum form form, enum way way)
 	}
 }
 
+static void
+read_limited(const char *parameters, enum form form, enum way way, uint32_t subset)
+{
+	uint32_t limit = choose_below(choose_below(3) == 0 ? 40 : 4);
+	int64_t due = count_unread(subset), count;
+	char limited[2 * WEB_TEXT_BYTES];
+
+	snprintf(limited, sizeof(limited), "%s&limit=%u", parameters, limit);
+	read_answer(limited, form, way);
+	count = due - count_unread(subset);
+	ck_assert_int_le(count, limit);
+	ck_assert(count > 0 || limit == 0 || due == 0);
+	if (strstr(web.head, "Stream-Up-To-Date") != NULL)
+		ck_assert_int_eq(count, due);
+	else
+		ck_assert(count == limit || count < due);
+}
+
 /* Returns true if the answer is up to date. */
 static bool
 read_randomly(bool is_last)
@@ -165,6 +194,8 @@ read_randomly(bool is_last)
 	memcpy(before, position, sizeof(before));
 	if (way == EVENTS && (form == LINES || form >= JSONL))
 		read_events(parameters, form);
+	else if (way < UNTIL_NOW && choose_below(3) != 0)
+		read_limited(parameters, form, way, subset);
 	else
 		read_answer(parameters, form, way);
 	ck_assert_str_ge(position, before);
@@ -180,7 +211,7 @@ START_TEST(any_sequence_of_reads_returns_each_record_once)
 	    .log = _i % 2 == 0 ? "content_type = application/json\nsegment_bytes = 2MiB\n" : "content_type = application/json\nrecord_format = plain\n" });
 	web = web_open();
 	if (trims)
-		read_topic("", 200);
+		read_topic(_i % 2 == 0 ? "" : "limit=0", 200);
 	for (int step = 0; step < 150 * broker_scale(); step++) {
 		if (choose_below(3) == 0)
 			append_randomly();
