@@ -5,8 +5,8 @@
  * read nothing. Numbers of variable length follow: the turn, and three or four for each place. The last characters check
  * the text and its topic, so that a typo does not pass for a different log.
  */
-#ifndef GATEWAY_POSITION_H
-#define GATEWAY_POSITION_H
+#ifndef CLIENT_POSITION_H
+#define CLIENT_POSITION_H
 
 #include <stdbool.h>
 #include <stddef.h>

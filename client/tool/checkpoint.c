@@ -36,7 +36,7 @@
 #include "common/number.h"
 #include "common/signature.h"
 
-enum { PARTITION_MAX = 99998, LINE_BYTES = 320, LINES_MAX = 1000000 };
+enum { PARTITION_MAX = CHECKPOINT_PARTITION_MAX, LINE_BYTES = 320, LINES_MAX = 1000000 };
 
 static const char first_line[] = "logbroker checkpoint 1";
 
@@ -239,6 +239,29 @@ accept_encoding(char line[LINE_BYTES])
 	return signature_wide_encoding(line, LINE_BYTES) == NULL;
 }
 
+/* An HTTP position begins with a number that is padded with zeros. A few of them suffice, so that a cut one is recognized too. */
+static bool
+begins_http_position(const struct line *line)
+{
+	struct line squeezed = *line;
+
+	squeeze_blanks(squeezed.text);
+	return line->filled == 0 && strspn(squeezed.text, "0") >= 4;
+}
+
+/* Keeps the text from `line` on, without the blanks around it. It can be longer than a line's buffer. */
+static int
+take_http_position(struct checkpoint *checkpoint, FILE *file, struct line *line)
+{
+	char text[POSITION_TEXT_BYTES + LINE_BYTES], *end = text;
+
+	do {
+		squeeze_blanks(line->text);
+		end = stpcpy(end, line->text);
+	} while (end < text + POSITION_TEXT_BYTES && line->number++ < LINES_MAX && read_line(file, line->text) > 0);
+	return !ferror(file) && (checkpoint->http_text = strdup(text)) != NULL ? TOOL_DONE : cannot_read(checkpoint);
+}
+
 static int
 take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
 {
@@ -253,6 +276,8 @@ take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
 			tool_say("%s: the file is in UTF-16 or UTF-32; save it as UTF-8", checkpoint->path);
 			return TOOL_USAGE;
 		}
+		if (begins_http_position(&line))
+			return take_http_position(checkpoint, file, &line);
 		if (strchr(line.text, '\n') == NULL && !is_last_text)
 			return say_wrong(checkpoint, &line, "the line is incomplete, too long or not text");
 		if (line.number > LINES_MAX)
@@ -328,7 +353,8 @@ read_selection(struct checkpoint *checkpoint)
 	good = fscanf(file, "%1000000ms ", &checkpoint->selection) == 1 && feof(file) && selection_count(checkpoint->selection) > 0;
 	fclose(file);
 	if (!good)
-		tool_say("%s: expected a list of partitions, such as 0,2,4; the job's next run replaces this file", name);
+		tool_say("%s: expected a list of partitions, such as 0,2,4%s", name,
+		    checkpoint->http_text == NULL ? "; the job's next run replaces this file" : "");
 	return good ? TOOL_DONE : TOOL_USAGE;
 }
 
@@ -647,6 +673,11 @@ checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *top
 		return cannot_read(checkpoint);
 	if (checkpoint->fd >= 0)
 		result = read_from(checkpoint, checkpoint->fd, topic);
+	if (checkpoint->http_text != NULL) {
+		tool_say("%s holds an HTTP position, which only topics --checkpoint reads; give this command a file of its own",
+		    path);
+		return TOOL_USAGE;
+	}
 	if (checkpoint->fd >= 0 && result == TOOL_DONE)
 		result = read_fingerprints(checkpoint);
 	return result == TOOL_DONE ? keep(checkpoint) : result;
@@ -672,11 +703,10 @@ void
 checkpoint_close(struct checkpoint *checkpoint)
 {
 	free(checkpoint->selection);
-	checkpoint->selection = NULL;
+	free(checkpoint->http_text);
+	free(checkpoint->http.places);
 	free(checkpoint->positions);
 	if (checkpoint->fd >= 0)
 		close(checkpoint->fd);
-	checkpoint->positions = NULL;
-	checkpoint->count = 0;
-	checkpoint->fd = -1;
+	*checkpoint = (struct checkpoint){ .path = checkpoint->path, .fd = -1 };
 }

@@ -11,6 +11,10 @@
 
 #include <logbroker.h>
 
+#include "client/shared/position.h"
+
+enum { CHECKPOINT_PARTITION_MAX = 99998 };
+
 struct checkpoint_position {
 	int64_t next;			/* the next offset to read; -1: none is kept */
 	struct lb_fingerprint last;	/* of the record before it, if known */
@@ -24,6 +28,8 @@ struct checkpoint {
 	struct checkpoint_position *positions;	/* by partition */
 	int32_t count;		/* of them */
 	char *selection;	/* the partitions that the job reads (selection.h); NULL: all */
+	char *http_text;	/* NULL unless the file holds an HTTP position; follower.h then sets the topic and the positions */
+	struct position http;	/* that text, decoded */
 };
 
 /*
@@ -31,7 +37,7 @@ struct checkpoint {
  * an empty checkpoint only with a topic. Returns an enum tool_exit, having said what is wrong; to be closed in any case.
  */
 int checkpoint_read(struct checkpoint *checkpoint, const char *path, const char *topic);
-/* The same, to be saved: locks it, and saves it, so that what would fail later fails now. */
+/* The same, to be saved: locks it, and saves it, so that what would fail later fails now. Refuses an HTTP position. */
 int checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *topic);
 /* Notes a selection (NULL: all) beside an open checkpoint. Returns an enum tool_exit. */
 int checkpoint_select(struct checkpoint *checkpoint, const char *selection);

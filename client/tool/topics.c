@@ -20,6 +20,7 @@
 #include "client/shared/text.h"
 #include "client/tool/ages.h"
 #include "client/tool/checkpoint.h"
+#include "client/tool/follower.h"
 #include "client/tool/selection.h"
 #include "client/tool/textfile.h"
 #include "client/tool/verb.h"
@@ -207,6 +208,19 @@ print_members(struct topics *topics, const struct lb_topic_metadata *topic,
 		output_print(output, ",\"gone\":%" PRId64, partition->log_start_offset - position);
 }
 
+static void
+report_no_position(const struct checkpoint *checkpoint, int32_t partition)
+{
+	const char *path = checkpoint->path;
+
+	if (checkpoint->http_text != NULL && position_find(&checkpoint->http, partition) == NULL)
+		tool_say("%s has no position for %s/%d, so its lag counts from the log start; if the follower uses partitions=, "
+		    "write that list to %s.partitions", path, checkpoint->topic, partition, path);
+	else
+		tool_say("%s has no position for %s/%d, so its lag counts from the log start until the job's next run", path,
+		    checkpoint->topic, partition);
+}
+
 /* Says where the checkpoint leaves open what its job reads. Returns false if the job selects a partition that does not exist. */
 static bool
 report_selection(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
@@ -215,11 +229,11 @@ report_selection(const struct checkpoint *checkpoint, const struct lb_topic_meta
 
 	for (int32_t i = 0; rest == NULL && i < topic->partition_count; i++)
 		if (checkpoint_get(checkpoint, i) < 0 && topic->partitions[i].high_watermark > topic->partitions[i].log_start_offset)
-			tool_say("%s has no position for %s/%d, so its lag counts from the log start until the job's next run",
-			    checkpoint->path, topic->name, i);
+			report_no_position(checkpoint, i);
 	for (int32_t i; rest != NULL && (i = selection_next(&rest)) >= 0;) {
 		if (i >= topic->partition_count && checkpoint_get(checkpoint, i) < 0) {
-			tool_say("%s: the job selects %s/%d, which does not exist; correct its -p", checkpoint->path, topic->name, i);
+			tool_say("%s: the job selects %s/%d, which does not exist; correct its %s", checkpoint->path, topic->name, i,
+			    checkpoint->http_text != NULL ? ".partitions file" : "-p");
 			return false;
 		}
 	}
@@ -245,8 +259,9 @@ report_positions(const struct checkpoint *checkpoint, const struct lb_topic_meta
 			    checkpoint->path, topic->name, i);
 		else if (position < partition->log_start_offset)
 			tool_say("%s: %s/%d: the unread records at offsets %" PRId64 " to %" PRId64 " are gone from the log; "
-			    "to continue after them, read with --on-gap earliest", checkpoint->path, topic->name, i, position,
-			    partition->log_start_offset - 1);
+			    "to continue after them, read with %s", checkpoint->path, topic->name, i, position,
+			    partition->log_start_offset - 1,
+			    checkpoint->http_text != NULL ? "on_gap=earliest" : "--on-gap earliest");
 		else if (has_offsets(partition) && position > partition->high_watermark)
 			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; check the broker's address and data",
 			    checkpoint->path, topic->name, i, position, partition->high_watermark);
@@ -422,6 +437,17 @@ print_all(struct topics *topics)
 	return close_output(output);
 }
 
+/* Returns NULL if the broker has not listed it. */
+static const struct lb_topic_metadata *
+find_topic(const struct topics *topics, const char *name)
+{
+	const struct lb_topic_metadata *topic = NULL;
+
+	for (int32_t i = 0; i < topics->answer_count && topic == NULL; i++)
+		topic = topics->answers[i] != NULL ? lb_metadata_find(topics->answers[i], name) : NULL;
+	return topic;
+}
+
 /*
  * Prints all checkpoints or nothing: a part of them would look like a healthy whole. Every topic must have its answer.
  * Only a lag in seconds may be missing, because the alerts on the lag in records still cover that job.
@@ -435,8 +461,7 @@ print_metrics(struct topics *topics)
 	for (int i = 0; i < topics->checkpoint_count; i++) {
 		const struct checkpoint *checkpoint = &topics->checkpoints[i];
 
-		for (int32_t k = 0; k < topics->answer_count && found[i] == NULL; k++)
-			found[i] = lb_metadata_find(topics->answers[k], checkpoint->topic);
+		found[i] = find_topic(topics, checkpoint->topic);
 		if (found[i] == NULL)
 			tool_say("%s: the broker did not list the topic %s; check its address", checkpoint->path, checkpoint->topic);
 		if (found[i] == NULL || !report_positions(checkpoint, found[i]))
@@ -471,6 +496,8 @@ add_checkpoint(struct topics *topics, const char *path)
 	struct checkpoint *checkpoint = &topics->checkpoints[topics->checkpoint_count++];
 	int result = checkpoint_read(checkpoint, path, NULL);
 
+	if (result == TOOL_DONE && checkpoint->http_text != NULL)
+		return follower_decode(checkpoint, topics->options);
 	if (result != TOOL_DONE || is_chosen(topics, checkpoint->topic))
 		return result;
 	if (topics->options->operand_count > 0) {
@@ -528,6 +555,22 @@ ask(struct topics *topics)
 	return result;
 }
 
+/* Returns the exit code. A broker that does not answer costs one timeout. */
+static int
+resolve_positions(struct topics *topics)
+{
+	int result = TOOL_DONE;
+
+	for (int i = 0; i < topics->checkpoint_count && (result == TOOL_DONE || result == TOOL_REFUSED); i++) {
+		struct checkpoint *checkpoint = &topics->checkpoints[i];
+		const struct lb_topic_metadata *topic = find_topic(topics, checkpoint->topic);
+		int resolved = topic != NULL ? follower_resolve(checkpoint, topic, topics->connection, topics->options) : TOOL_DONE;
+
+		result = resolved != TOOL_DONE ? resolved : result;
+	}
+	return result;
+}
+
 static bool
 nothing_to_list(const struct topics *topics)
 {
@@ -563,7 +606,8 @@ print_with_times(struct topics *topics)
 static int
 list(struct topics *topics)
 {
-	int result = ask(topics), printed = TOOL_DONE;
+	int asked = ask(topics), resolved = resolve_positions(topics);
+	int result = asked != TOOL_DONE ? asked : resolved, printed = TOOL_DONE;
 
 	if (topics->options->output == OPTIONS_OUTPUT_PROMETHEUS)
 		printed = result == TOOL_DONE ? print_metrics(topics) : result;

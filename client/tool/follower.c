@@ -1,0 +1,76 @@
+/* See follower.h. */
+#include "client/tool/follower.h"
+
+#include <sys/param.h>
+
+#include <stdio.h>
+#include <string.h>
+
+#include "client/tool/selection.h"
+#include "client/tool/verb.h"
+
+/* The text does not name its topic, but its check fits no other. */
+static bool
+find_topic(struct checkpoint *checkpoint, const struct options *options)
+{
+	struct position *position = &checkpoint->http;
+
+	for (int i = 0; i < options->operand_count; i++) {
+		position->count = 0;
+		snprintf(checkpoint->topic, sizeof(checkpoint->topic), "%s", options->operands[i]);
+		if (position_parse(position, checkpoint->topic, checkpoint->http_text, strlen(checkpoint->http_text)))
+			return position->places[position->count - 1].partition <= CHECKPOINT_PARTITION_MAX;
+	}
+	return false;
+}
+
+int
+follower_decode(struct checkpoint *checkpoint, const struct options *options)
+{
+	if (options->operand_count == 0) {
+		tool_say("%s holds an HTTP position, which does not name its topic; add the topic to the command", checkpoint->path);
+		return TOOL_USAGE;
+	}
+	if (!find_topic(checkpoint, options)) {
+		tool_say("%s: not an HTTP position of %s; check the topic, and that the file holds one whole Stream-Next-Offset of "
+		    "/topics/TOPIC/records", checkpoint->path, options->operand_count == 1 ? options->operands[0] : "these topics");
+		return TOOL_USAGE;
+	}
+	/* A position keeps the places of partitions that its follower no longer selects. */
+	for (int i = 0; i < checkpoint->http.count; i++) {
+		const struct place *place = &checkpoint->http.places[i];
+
+		if (selection_has(checkpoint->selection, place->partition) &&
+		    checkpoint_set(checkpoint, place->partition, place->offset) != 0)
+			return TOOL_INTERNAL;
+	}
+	return TOOL_DONE;
+}
+
+int
+follower_resolve(struct checkpoint *checkpoint, const struct lb_topic_metadata *topic, struct lb_connection *connection,
+    const struct options *options)
+{
+	int result = TOOL_DONE;
+
+	for (int32_t i = 0; i < topic->partition_count; i++) {
+		const struct lb_partition_metadata *log = &topic->partitions[i];
+		const struct place *place = position_find(&checkpoint->http, i);
+		struct lb_found found;
+		struct lb_error error;
+
+		if (place == NULL || place->offset >= 0 || log->high_watermark < 0 || !selection_has(checkpoint->selection, i))
+			continue;
+		found.lower = place->back < 0 ? log->log_start_offset : log->high_watermark;
+		if (place->since_ms >= 0 &&
+		    lb_connection_find(connection, topic->name, i, place->since_ms, &found, &error) != LB_OK) {
+			result = verb_report_failure(options, &error);
+			if (error.code < 0)
+				break;
+			continue;
+		}
+		found.lower = MIN(found.lower, log->high_watermark);	/* records that arrived after METADATA are not listed */
+		checkpoint->positions[i].next = MAX(log->log_start_offset, found.lower - MAX(place->back, 0));
+	}
+	return result;
+}

@@ -1,0 +1,213 @@
+#!/bin/bash
+# logbroker topics --checkpoint with the positions that a gateway gives to its followers.
+#
+# shellcheck disable=SC2317,SC2016 # check calls the functions; "$" in single quotes is for awk
+set -u
+[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+# shellcheck source=tests/kit/shell.sh
+. "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/wallclock.sh
+. "$(dirname "$0")/../kit/wallclock.sh"
+
+day=86400
+
+# start_with TOPICS
+start_with() {
+	topics="$1"$'\n[gateway]\nlisten = unix:'$PWD/gateway.sock start_broker
+}
+
+# get TOPIC QUERY [CURL_OPTION...]
+get() {
+	curl -sS --fail --noproxy '*' --unix-socket gateway.sock "${@:3}" "http://localhost/topics/$1/records?framing=jsonl&$2"
+}
+
+# save FILE TOPIC QUERY: stores the position after one read, as a follower does.
+save() {
+	get "$2" "$3" -o /dev/null -D - | tr -d '\r' | sed -n 's/^Stream-Next-Offset: //p' >"$1"
+}
+
+# write COUNT PARTITION...
+write() {
+	local partition
+	for partition in "${@:2}"; do
+		seq "$1" | logbroker produce -a forced "$partition"
+	done
+}
+
+# lags_are 'POSITION+LAG ...' FILE TOPIC: of each partition that the follower reads, in each form of the report.
+lags_are() {
+	local report=(logbroker topics --checkpoint "${@:2}")
+	[ "$("${report[@]}" 2>report.err | awk 'NR > 1 && $7 != "-" { print $7 "+" $8 }' | xargs)" = "$1" ]
+	[ "$("${report[@]}" -o json 2>report.err | sed -n 's/.*"position":\([0-9]*\),"lag":\([0-9]*\).*/\1+\2/p' | xargs)" = "$1" ]
+	[ "$("${report[@]}" -o prometheus 2>report.err |
+	    awk '/^[a-z_]*point_offset/ { at[n++] = $2 } /^[a-z_]*lag_records/ { print at[i++] "+" $2 }' | xargs)" = "$1" ]
+}
+
+# fails_with STATUS MESSAGE ARGUMENT...: the tool prints nothing else.
+fails_with() {
+	local status=0
+	logbroker "${@:3}" >out 2>report.err || status=$?
+	[ $status -eq "$1" ]
+	[ ! -s out ]
+	grep -qF -e "$2" report.err
+}
+
+a_position_has_its_lag_in_records_and_seconds() {
+	shift_clock 0
+	start_with 't = 2'
+	write 3 t/0
+	save pos t offset=-1
+	write 2 t/0
+	shift_clock $((2 * day + day / 2))
+	lags_are '3+2 0+0' pos t
+	[ ! -s report.err ]
+	[ "$(logbroker topics --times --checkpoint pos t | awk -v day=$day 'NR > 1 { print int($11 / day) }' | xargs)" = '2 0' ]
+	logbroker topics -o prometheus --checkpoint pos t >metrics
+	grep -qE '^logbroker_checkpoint_lag_seconds\{checkpoint="pos",topic="t",partition="0"\} 2[0-9]{5}$' metrics
+	stop_broker
+}
+
+each_of_several_files_finds_its_topic() {
+	start_with $'t = 1\nu = 1'
+	write 1 t/0 u/0
+	save of-t t offset=-1
+	write 2 t/0 u/0
+	save of-u u offset=-1
+	logbroker consume -n 2 --checkpoint job t >/dev/null
+	logbroker topics --checkpoint of-u --checkpoint job --checkpoint of-t t u >table
+	[ "$(awk 'NR > 1 { print $1, $8, $9 }' table | xargs)" = 't 1 job t 2 of-t u 0 of-u' ]
+	fails_with 2 'of-t holds an HTTP position, which does not name its topic' topics --checkpoint job --checkpoint of-t
+	fails_with 2 'of-t: not an HTTP position of u;' topics --checkpoint of-t u
+	stop_broker
+}
+
+a_partition_without_a_place_counts_unless_a_list_excludes_it() {
+	start_with 't = 3'
+	write 2 t/0 t/1 t/2
+	save pos t partitions=0,2
+	lags_are '2+0 0+2 2+0' pos t
+	grep -q 'no position for t/1.*write that list to pos.partitions' report.err
+	echo 0,2 >pos.partitions
+	lags_are '2+0 2+0' pos t
+	echo 1,2 >pos.partitions
+	lags_are '0+2 2+0' pos t
+	echo 2,3 >pos.partitions
+	fails_with 3 'correct its .partitions file' topics -o prometheus --checkpoint pos t
+	stop_broker
+}
+
+removed_records_count_as_lag() {
+	start_with $'t = 1\n[log]\nsegment_bytes = 4KiB\nretention_bytes = 4KiB\nretention_check_interval = 20ms'
+	save pos t offset=-1
+	for _ in 1 2 3 4; do
+		printf '%03000d\n' 0 | logbroker produce -a forced t
+	done
+	await eval "logbroker topics -o json --checkpoint pos t 2>report.err | grep -q '\"gone\":'"
+	lags_are 0+4 pos t
+	grep -q 'gone from the log.* on_gap=earliest' report.err
+	stop_broker
+}
+
+a_position_of_another_log_gives_no_metrics() {
+	start_with $'t = 1\nu = 2'
+	write 2 t/0
+	save of-t t offset=-1
+	save of-u u offset=-1
+	stop_broker
+	rm -r data
+	start_with $'t = 1\nu = 1'
+	fails_with 3 'position 2 is beyond the log end 0' topics -o prometheus --checkpoint of-t t
+	fails_with 3 'u/1, which does not exist' topics -o prometheus --checkpoint of-u u
+	stop_broker
+}
+
+# A worker that finds a shorter log than its predecessor has published keeps the partition closed, with its offsets.
+close_partition() {
+	rm "data/$1"/*.log
+	pgrep -P "$broker" | xargs kill -KILL
+	await eval "logbroker topics -o jsonl 2>report.err | grep -q '\"status\":\"closed\"'"
+}
+
+# Each row is the query of a follower that begins while the partition is closed, and its position and lag afterwards.
+late_starts='offset=-1 0+7
+offset=now 4+3
+last=1 3+4
+last=9 0+7
+since=24h 2+5'
+
+a_place_without_an_offset_is_where_the_gateway_starts() {
+	local query expected
+	shift_clock $((-2 * day))
+	start_with 't = 2'
+	write 2 t/1
+	shift_clock -$day
+	write 2 t/1
+	stop_broker
+	mv data/t-1 aside
+	touch data/t-1
+	shift_clock $((-day / 2))
+	start_with 't = 2'
+	while read -r query _; do
+		save "$query" t "$query"
+	done <<<"$late_starts"
+	fails_with 3 'partition 1 is closed' topics -o prometheus --checkpoint offset=now t
+	stop_broker
+	rm data/t-1
+	mv aside data/t-1
+	shift_clock $day
+	start_with 't = 2'
+	write 3 t/1
+	while read -r query expected; do
+		lags_are "0+0 $expected" "$query" t
+		[ "$(get t "offset=$(<"$query")" | wc -l)" -eq "${expected#*+}" ]
+	done <<<"$late_starts"
+	close_partition t-1
+	fails_with 3 STORAGE_FAILURE topics -o prometheus --checkpoint offset=now t
+	lags_are '0+0 0+7' offset=-1 t
+	stop_broker
+}
+
+# The position of 128 partitions is several times as long as a line of a checkpoint.
+white_space_is_ignored_and_any_other_change_is_refused() {
+	local position form
+	start_with 't = 128'
+	seq 128 | logbroker produce t
+	save pos t offset=-1
+	position=$(<pos)
+	[ ${#position} -gt 1000 ]
+	logbroker topics --checkpoint pos t >expected
+	for form in '%s' '%s\r\n' '\xef\xbb\xbf%s\r' '\n \t%s \n\n'; do
+		# shellcheck disable=SC2059 # the form is a format
+		logbroker topics --checkpoint <(printf "$form" "$position") t | cmp - expected
+	done
+	for form in "${position:0:10}" "${position:0:500}" "${position%?}" "${position:0:99}.${position:100}" \
+	    "$position"$'\n'"$position" "$position$(printf %09000d 0)"; do
+		echo "$form" >bad
+		fails_with 2 'bad: not an HTTP position of t;' topics --checkpoint bad t
+	done
+	stop_broker
+}
+
+the_consumers_leave_a_position_alone() {
+	local verb
+	start_with 't = 1'
+	write 1 t/0
+	save pos t offset=-1
+	cp pos before
+	for verb in consume follow tail; do
+		fails_with 2 'pos holds an HTTP position' "$verb" --checkpoint pos t
+		cmp pos before
+		[ "$(echo pos*)" = pos ]
+	done
+	stop_broker
+}
+
+check a_position_has_its_lag_in_records_and_seconds
+check each_of_several_files_finds_its_topic
+check a_partition_without_a_place_counts_unless_a_list_excludes_it
+check removed_records_count_as_lag
+check a_position_of_another_log_gives_no_metrics
+check a_place_without_an_offset_is_where_the_gateway_starts
+check white_space_is_ignored_and_any_other_change_is_refused
+check the_consumers_leave_a_position_alone
+finish
