@@ -17,6 +17,7 @@ struct attachment {
 	struct event *timer;
 	struct event *reading, *writing;	/* NULL without a descriptor */
 	int fd;					/* what they were made for; -1: none */
+	bool polled;				/* the last processing followed a poll of the loop */
 };
 
 static void
@@ -25,7 +26,7 @@ on_due(evutil_socket_t fd, short events, void *context)
 	struct attachment *attachment = context;
 
 	(void)fd;
-	(void)events;
+	attachment->polled = events != 0;
 	lb_source_process(attachment->source);
 }
 
@@ -59,6 +60,19 @@ follow_event(struct event *event, bool wanted)
 	return (wanted ? event_add(event, NULL) : event_del(event)) == 0;
 }
 
+/*
+ * A socket nearly always has room. So new output is sent at the end of the loop's turn, and the loop watches the socket only if
+ * something is left. A poll comes between two such attempts, so that callbacks that submit requests cannot starve other events.
+ */
+static bool
+follow_writing(struct attachment *attachment, bool wanted)
+{
+	if (!wanted || !attachment->polled || event_pending(attachment->writing, EV_WRITE, NULL))
+		return follow_event(attachment->writing, wanted);
+	event_active(attachment->writing, 0, 0);
+	return true;
+}
+
 static bool
 follow_descriptor(struct attachment *attachment, const struct lb_wants *wants)
 {
@@ -67,7 +81,7 @@ follow_descriptor(struct attachment *attachment, const struct lb_wants *wants)
 	if (wants->fd < 0)
 		return true;
 	return follow_event(attachment->reading, (wants->events & POLLIN) != 0) &&
-	    follow_event(attachment->writing, (wants->events & POLLOUT) != 0);
+	    follow_writing(attachment, (wants->events & POLLOUT) != 0);
 }
 
 /* False: out of memory. What could not be added is tried again by the timer. */

@@ -178,6 +178,34 @@ START_TEST(the_loop_follows_descriptors_from_address_to_address)
 }
 END_TEST
 
+static void
+send_on_other(void *context, const struct lb_produced *produced, const struct lb_error *error)
+{
+	struct lb_connection **pair = context, *next = pair[1];
+	const struct lb_payload record = { "x", 1 };
+
+	(void)produced;
+	if (error != NULL)
+		return;
+	pair[1] = pair[0];
+	pair[0] = next;
+	ck_assert_int_lt(seen[1].times++, 100);
+	ck_assert_int_eq(lb_connection_submit_produce(next, "t", 0, LB_ACK_NONE, &record, 1, send_on_other, pair, NULL), LB_OK);
+}
+
+/* Each request with ack none completes when it is sent, and its callback submits one on the other connection. */
+START_TEST(callbacks_that_submit_do_not_keep_the_loop_from_polling)
+{
+	struct lb_connection *pair[] = { open_attached(peer.address, 30000), open_attached(peer.address, 30000) };
+
+	send_on_other(pair, NULL, NULL);
+	while (seen[1].times < 20)
+		ck_assert_int_eq(event_base_loop(base, EVLOOP_ONCE), 0);
+	lb_connection_free(pair[0]);
+	lb_connection_free(pair[1]);
+}
+END_TEST
+
 START_TEST(an_attachment_without_memory_is_none)
 {
 	ck_assert_int_eq(lb_connection_open(&connection, peer.address, NULL, NULL), LB_OK);
@@ -367,6 +395,7 @@ event_suite(void)
 	tcase_add_test(core, the_loop_finds_everything);
 	tcase_add_test(core, the_loop_keeps_deadlines);
 	tcase_add_loop_test(core, the_loop_follows_descriptors_from_address_to_address, 0, 2);
+	tcase_add_test(core, callbacks_that_submit_do_not_keep_the_loop_from_polling);
 	tcase_add_test(core, an_attachment_without_memory_is_none);
 	tcase_add_loop_test(core, freed_inside_a_callback_from_the_loop, 0, 6);
 	tcase_add_loop_test(core, bug_G7_opened_again_inside_the_callback_of_a_loss, 0, 2);
