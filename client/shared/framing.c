@@ -498,6 +498,35 @@ framing_next(struct framing_reader *reader, struct framing_record *record)
 	return next_whole(reader, record);
 }
 
+/* A text file may begin with a byte order mark, and after cat(1) so may any line. The other framings carry exact bytes. */
+static size_t
+measure_bom(enum framing framing, const struct framing_record *record)
+{
+	bool may_begin_file = framing == FRAMING_LINES || (record->position == 0 && (framing == FRAMING_NUL || framing == FRAMING_NONE));
+
+	return may_begin_file ? signature_bom_bytes(record->payload, record->size) : 0;
+}
+
+bool
+framing_cut_key(enum framing framing, struct framing_record *record, const char *delimiter, size_t delimiter_bytes,
+    const uint8_t **key, size_t *key_bytes)
+{
+	const uint8_t *begin = record->payload + measure_bom(framing, record), *end = record->payload + record->size;
+	const uint8_t *found = memmem(begin, (size_t)(end - begin), delimiter, delimiter_bytes);
+
+	if (found == NULL)
+		return false;
+	*key = begin;
+	*key_bytes = (size_t)(found - begin);
+	record->payload = found + delimiter_bytes;
+	record->size = (size_t)(end - record->payload);
+	if (record->size == 0 && (framing == FRAMING_LINES || framing == FRAMING_NUL)) {
+		record->payload = framing == FRAMING_LINES ? &newline : &nul;
+		record->size = 1;
+	}
+	return true;
+}
+
 static uint8_t *
 put_delimited(uint8_t *to, uint8_t delimiter, const uint8_t *payload, size_t size)
 {

@@ -69,6 +69,13 @@ void framing_allow_skips(struct framing_reader *reader);
  */
 bool framing_skip(struct framing_reader *reader);
 
+/*
+ * Removes the key and the first delimiter from the front of `record`. Returns false if the record has no delimiter.
+ * If nothing follows the delimiter, lines and nul leave the blank record, and the other framings leave a size of 0.
+ */
+bool framing_cut_key(enum framing framing, struct framing_record *record, const char *delimiter, size_t delimiter_bytes,
+    const uint8_t **key, size_t *key_bytes);
+
 enum { FRAMING_OVERHEAD_BYTES = 4 };
 
 /*

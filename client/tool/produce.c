@@ -18,7 +18,6 @@
 #include "client/tool/verb.h"
 #include "common/clock.h"
 #include "common/codec.h"
-#include "common/signature.h"
 
 enum {
 	PRODUCE_TURN_BYTES = 64 * 1024,			/* of input between two looks at the connection */
@@ -82,44 +81,6 @@ wait_for_event(struct produce *produce, int input_fd, int stop_fd)
 }
 
 /* ---- records ---- */
-
-/* A text file may begin with a byte order mark, and after cat(1) so may any line. The other framings carry exact bytes. */
-static size_t
-measure_bom(enum framing framing, const struct framing_record *record)
-{
-	bool may_begin_file = framing == FRAMING_LINES || (record->position == 0 && (framing == FRAMING_NUL || framing == FRAMING_NONE));
-
-	return may_begin_file ? signature_bom_bytes(record->payload, record->size) : 0;
-}
-
-/* Cuts off the key of --key-delim. False: there is none. */
-static bool
-split_key(const struct produce *produce, struct framing_record *record, const uint8_t **key, size_t *key_bytes)
-{
-	const char *delimiter = produce->options->key_delimiter;
-	size_t mark = measure_bom(produce->options->framing, record), skip;
-	const uint8_t *found = memmem(record->payload + mark, record->size - mark, delimiter, strlen(delimiter));
-
-	if (found == NULL)
-		return false;
-	*key = record->payload + mark;
-	*key_bytes = (size_t)(found - *key);
-	skip = mark + *key_bytes + strlen(delimiter);
-	record->payload += skip;
-	record->size -= skip;
-	return true;
-}
-
-/* A key with nothing behind it: with lines and nul that is the blank record, elsewhere there is none. */
-static bool
-fill_empty_record(const struct produce *produce, struct framing_record *record)
-{
-	if (produce->options->framing != FRAMING_LINES && produce->options->framing != FRAMING_NUL)
-		return false;
-	record->payload = (const uint8_t *)(produce->options->framing == FRAMING_LINES ? "\n" : "\0");
-	record->size = 1;
-	return true;
-}
 
 static void
 reject_record(struct produce *produce, const char *input, const char *problem, bool skip)
@@ -217,12 +178,14 @@ hold_record(struct produce *produce, const char *input, const struct framing_rec
 static void
 take_record(struct produce *produce, const char *input, struct framing_record *record)
 {
+	const char *delimiter = produce->options->key_delimiter;
 	const uint8_t *key = NULL;
 	size_t key_bytes = 0;
-	bool has_key = produce->options->key_delimiter == NULL || split_key(produce, record, &key, &key_bytes);
+	bool has_key = delimiter == NULL ||
+	    framing_cut_key(produce->options->framing, record, delimiter, strlen(delimiter), &key, &key_bytes);
 
 	produce->record_number++;
-	if (!has_key || (record->size == 0 && !fill_empty_record(produce, record)))
+	if (!has_key || record->size == 0)
 		say_bad_record(produce, input, record, has_key);
 	else
 		produce->take(produce, input, record, key, key_bytes);
