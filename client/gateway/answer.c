@@ -52,7 +52,7 @@ answer_begin(const struct client *client, int status)
 		    "\r\nAccess-Control-Allow-Credentials: true" : "");
 		put_text("\r\nVary: Origin\r\nAccess-Control-Expose-Headers: Stream-Next-Offset, Stream-Up-To-Date, Stream-Cursor, "
 		    "Stream-SSE-Data-Encoding, ETag, Retry-After, Logbroker-Partition, Logbroker-First-Offset, "
-		    "Logbroker-Closed-Partitions, Logbroker-Skipped\r\n");
+		    "Logbroker-Closed-Partitions, Logbroker-Skipped, Logbroker-Stored\r\n");
 	}
 	return &head;
 }
@@ -161,8 +161,12 @@ answer_log_error(const struct client *client, int status, const char *verb, cons
 void
 answer_send_error(struct client *client, int status, const char *text, int64_t next_offset)
 {
+	const char *method = http_head(client->http)->method;
+
 	answer_log_error(client, status, "got", text);
 	answer_begin(client, status);
+	if (status != 502 && (method == NULL || strcmp(method, "POST") == 0))
+		put_text(ANSWER_NOT_STORED);
 	if (next_offset >= 0)
 		answer_put_offset(&head, next_offset);
 	put_text("Content-Type: text/plain; charset=utf-8\r\n");

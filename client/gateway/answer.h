@@ -5,6 +5,9 @@
 #include "client/gateway/client.h"
 #include "client/shared/output.h"
 
+/* Each answer to a POST that has certainly stored nothing has this header. A proxy's own 503 lacks it. */
+#define ANSWER_NOT_STORED "Logbroker-Stored: no\r\n"
+
 /* Begins an answer. Both buffers are shared by all clients, so it must be sent before another one begins. */
 struct output *answer_begin(const struct client *client, int status);
 struct output *answer_begin_body(void);
@@ -34,7 +37,10 @@ void answer_send_comment(struct client *client, const char *text);
 /* Logs "METHOD PATH from CLIENT `verb` STATUS: `text`" at a limited rate. */
 void answer_log_error(const struct client *client, int status, const char *verb, const char *text);
 
-/* Sends `text` as one line of plain text, and logs it. `next_offset` is for a header; -1: none. */
+/*
+ * Sends `text` as one line of plain text, and logs it. `next_offset` is for a header; -1: none.
+ * A POST that may have stored a record must get 502.
+ */
 void answer_send_error(struct client *client, int status, const char *text, int64_t next_offset);
 
 /* Gives back what a large answer has needed. */

@@ -39,6 +39,8 @@ acknowledge(struct exchange *exchange, int64_t next_offset)
 	answer_put_offset(head, next_offset);
 	output_print(head, "Logbroker-Partition: %d\r\nLogbroker-First-Offset: %" PRId64 "\r\n", exchange->query.partition,
 	    exchange->append.stored > 0 ? exchange->append.first_offset : next_offset);
+	if (exchange->append.stored == 0)
+		output_print(head, ANSWER_NOT_STORED);
 	answer_send(exchange->client, NULL);
 	exchange_end(exchange);
 }
@@ -52,8 +54,10 @@ acknowledge_nothing(struct exchange *exchange, const struct lb_metadata *metadat
 static void
 queue_batch(struct exchange *exchange)
 {
+	bool shares = exchange->append.shared_lane < 0;
 	struct uplink *link = uplink_choose(exchange->query.ack == LB_ACK_FORCED ? UPLINK_FORCED : UPLINK_WRITTEN, exchange->group,
-	    exchange_number_partition(exchange), exchange->append.body.buffer.size);
+	    shares ? exchange->append.shared_lane : exchange_number_partition(exchange),
+	    (shares ? exchange->parent : exchange)->append.body.buffer.size);
 
 	exchange_enqueue(exchange, link);
 	exchange_watch_deadline(exchange);
@@ -176,7 +180,10 @@ take_acknowledgement(struct exchange *exchange, int64_t base_offset)
 	site.board->records_appended += count;
 	roster_note_write(&exchange->client->ticket, exchange_number_partition(exchange), count, clock_now_ns());
 	if (exchange->append.stored == exchange->append.body.record_count) {
-		acknowledge(exchange, base_offset + count);
+		if (exchange->parent != NULL)
+			exchange_end(exchange);
+		else
+			acknowledge(exchange, base_offset + count);
 		return;
 	}
 	/* Giving up now would leave a part of the body stored, so wait longer. */
@@ -321,19 +328,26 @@ send_waiting(int fd, short events, void *context)
 	}
 }
 
+size_t
+append_find_limit(struct exchange *exchange, const struct lb_topic_metadata *topic)
+{
+	int32_t limit = lb_metadata_max_record_bytes(topic);
+
+	if (limit == 0)
+		exchange_take_error(exchange, &(struct lb_error){ .code = LB_ACCESS_DENIED });
+	return limit >= 0 ? (size_t)limit : LB_FETCH_MAX_BYTES - 2 * LB_TOPIC_NAME_MAX;
+}
+
 /* Returns false if it has answered. */
 static bool
 check_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
 {
-	int32_t limit = lb_metadata_max_record_bytes(topic);
-	size_t max_bytes = limit > 0 ? (size_t)limit : LB_FETCH_MAX_BYTES - 2 * LB_TOPIC_NAME_MAX;
+	size_t max_bytes = append_find_limit(exchange, topic);
 	char problem[QUERY_PROBLEM_BYTES];
 	int status;
 
-	if (limit == 0) {
-		exchange_take_error(exchange, &(struct lb_error){ .code = LB_ACCESS_DENIED });
+	if (max_bytes == 0)
 		return false;
-	}
 	status = body_check(&exchange->append.body, is_conditional(exchange) ? MIN(max_bytes, find_room(exchange, 1)) : max_bytes, problem);
 	if (status == 0 && exchange->append.body.record_count == 0 && is_conditional(exchange)) {
 		exchange_fail(exchange, 400, "expect needs at least one record; HEAD gives the end without an append");

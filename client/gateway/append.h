@@ -7,4 +7,7 @@
 /* An attempt. The body is complete and unpacked. */
 void append_attempt(struct exchange *exchange);
 
+/* Returns the size of the largest record that the topic takes. Returns 0 if it has answered. */
+size_t append_find_limit(struct exchange *exchange, const struct lb_topic_metadata *topic);
+
 #endif

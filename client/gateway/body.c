@@ -214,18 +214,18 @@ explain_json(const struct buffer *text, size_t at, const char *wrong, char *prob
 }
 
 static int
-check_records(struct body *body, struct walk *walk, size_t max_record_bytes, char *problem)
+visit_records(struct body *body, struct walk *walk, body_visitor *visit, void *context, char *problem)
 {
 	uint8_t *decoded = body->buffer.bytes;
 	struct lb_payload record;
+	int status;
 
 	while (take_record(walk, &record)) {
 		body->record_count++;
-		if (record.bytes > max_record_bytes) {
-			snprintf(problem, QUERY_PROBLEM_BYTES, "record %lld has %zu bytes, but this topic takes at most %zu",
-			    (long long)body->record_count, record.bytes, max_record_bytes);
-			return 413;
-		}
+		status = visit(context, &(struct framing_record){ .payload = record.data, .size = record.bytes,
+			.position = (int64_t)walk->last.at }, problem);
+		if (status != 0)
+			return status;
 		/* Decoding jsonl destroys it. Each record fits as len32 into the bytes that have been read. */
 		if (body->form == FRAMING_JSONL)
 			decoded = framing_put(decoded, FRAMING_LEN32, record.data, record.bytes);
@@ -244,11 +244,12 @@ check_records(struct body *body, struct walk *walk, size_t max_record_bytes, cha
 }
 
 int
-body_check(struct body *body, size_t max_record_bytes, char *problem)
+body_visit(struct body *body, body_visitor *visit, void *context, char *problem)
 {
 	struct walk walk;
 	int status;
 
+	body->record_count = 0;
 	if (body->buffer.size == 0)
 		return 0;
 	if (body->form == QUERY_JSON) {
@@ -259,9 +260,32 @@ body_check(struct body *body, size_t max_record_bytes, char *problem)
 		body->cursor.at = signature_bom_bytes(body->buffer.bytes, body->buffer.size);
 	}
 	walk = begin_walk(body);
-	status = check_records(body, &walk, max_record_bytes, problem);
+	status = visit_records(body, &walk, visit, context, problem);
 	framing_close(walk.reader);
 	return status;
+}
+
+struct size_check {
+	const struct body *body;
+	size_t max_bytes;
+};
+
+static int
+check_size(void *context, const struct framing_record *record, char *problem)
+{
+	const struct size_check *check = context;
+
+	if (record->size <= check->max_bytes)
+		return 0;
+	snprintf(problem, QUERY_PROBLEM_BYTES, "record %lld has %zu bytes, but this topic takes at most %zu",
+	    (long long)check->body->record_count, record->size, check->max_bytes);
+	return 413;
+}
+
+int
+body_check(struct body *body, size_t max_record_bytes, char *problem)
+{
+	return body_visit(body, check_size, &(struct size_check){ body, max_record_bytes }, problem);
 }
 
 struct body_batch

@@ -11,7 +11,7 @@ enum { BODY_MAX_BYTES = 16 * 1024 * 1024 };
 struct body {
 	struct buffer buffer;
 	int form;
-	int64_t record_count;		/* from body_check */
+	int64_t record_count;		/* from body_visit or body_check */
 	struct json_cursor cursor;	/* at the first record that is not stored yet; other forms use only `at` */
 };
 
@@ -32,7 +32,12 @@ int body_unpack(struct body *body);
  */
 const char *body_examine(struct body *body, const char *type, const char *topic_type);
 
-/* Call it once. Returns 0, or an HTTP status and a sentence in `problem`, of QUERY_PROBLEM_BYTES. */
+/* These return 0, or an HTTP status and a sentence in `problem`, of QUERY_PROBLEM_BYTES. */
+typedef int body_visitor(void *context, const struct framing_record *record, char *problem);
+
+/* Calls `visit` for each record until it fails, and counts them. Converts a body of jsonl to len32. Not for QUERY_PAIRS. */
+int body_visit(struct body *body, body_visitor *visit, void *context, char *problem);
+
 int body_check(struct body *body, size_t max_record_bytes, char *problem);
 
 /* Takes the records from the cursor on, at least one and otherwise at most `max_bytes`. Does not move the cursor. */

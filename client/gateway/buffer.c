@@ -15,13 +15,19 @@ static int64_t recent_peak, old_peak;	/* of their sum: since the last sweep, and
 static bool was_short;
 
 static bool
-may_grow(size_t from, size_t to)
+may_add(size_t bytes, bool within_half)
 {
 	int64_t budget = site.rules->buffer_bytes;
-	bool fits = used_bytes + (int64_t)(to - from) <= (to > BUFFER_SMALL_BYTES ? budget / 2 : budget - held_bytes);
+	bool fits = used_bytes + (int64_t)bytes <= (within_half ? budget / 2 : budget - held_bytes);
 
 	was_short |= !fits;
 	return fits;
+}
+
+static bool
+may_grow(size_t from, size_t to)
+{
+	return may_add(to - from, to > BUFFER_SMALL_BYTES);
 }
 
 bool
@@ -66,6 +72,12 @@ buffer_reserve(struct buffer *buffer, size_t capacity)
 }
 
 bool
+buffer_reserve_copy(struct buffer *buffer, size_t capacity)
+{
+	return may_add(capacity, false) && resize_buffer(buffer, capacity);
+}
+
+bool
 buffer_force(struct buffer *buffer, const void *bytes, size_t size)
 {
 	if (size == 0)
@@ -90,6 +102,12 @@ buffer_free(struct buffer *buffer)
 		count_bytes(&used_bytes, buffer->capacity, 0);
 	free(buffer->bytes);
 	*buffer = (struct buffer){ 0 };
+}
+
+void
+buffer_count(int64_t bytes)
+{
+	count_bytes(&used_bytes, (size_t)MAX(-bytes, 0), (size_t)MAX(bytes, 0));
 }
 
 bool

@@ -28,7 +28,13 @@ bool buffer_append(struct buffer *buffer, const void *bytes, size_t size);
 /* Appends even beyond the budget, for the rest of an answer that has begun. Returns false if memory is out. */
 bool buffer_force(struct buffer *buffer, const void *bytes, size_t size);
 
+/* Reserves exactly `capacity` for the copy of a buffer that the caller then frees at once. The copy may use the whole budget. */
+bool buffer_reserve_copy(struct buffer *buffer, size_t capacity);
+
 void buffer_free(struct buffer *buffer);
+
+/* Counts other memory of a request in the budget, or with a negative number releases it. Ask buffer_fits first. */
+void buffer_count(int64_t bytes);
 
 /*
  * For the memory that the library keeps for a connection to the broker. buffer_hold changes *held to `bytes`, even beyond the budget.

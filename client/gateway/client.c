@@ -217,6 +217,7 @@ on_readable(evutil_socket_t fd, short what, void *context)
 		return;
 	}
 	n = recv(fd, input, awaits_answer ? 1 : sizeof(input), awaits_answer ? MSG_PEEK : 0);
+	client->hung_up |= n == 0;
 	if (has_failed(n) || client->state == CLIENT_BROKEN || (n == 0 && (!awaits_answer || client->follows)))
 		close_client(client);
 	else if (n >= 0 && awaits_answer)

@@ -33,6 +33,7 @@ struct client {
 	bool on_loopback;		/* the address that the client has connected to */
 	bool surplus;			/* it came when max_connections were open */
 	bool keep_alive;
+	bool hung_up;			/* the client has closed at least its sending side */
 	bool follows;			/* the answer waits for records, so the end of the input ends it */
 	struct buffer pipelined;	/* input after the current request */
 	struct buffer unsent;

@@ -34,6 +34,18 @@ exchange_new(struct client *client)
 	return exchange;
 }
 
+struct exchange *
+exchange_new_part(struct exchange *parent)
+{
+	struct exchange *part = exchange_new(parent->client);
+
+	parent->client->exchange = parent;
+	part->parent = parent;
+	part->query = parent->query;
+	part->deadline_ns = parent->deadline_ns;
+	return part;
+}
+
 int32_t
 exchange_number_topic(const struct exchange *exchange)
 {
@@ -67,12 +79,29 @@ exchange_end(struct exchange *exchange)
 	exchange_dequeue(exchange);
 	if (exchange->on_end != NULL)
 		exchange->on_end(exchange);
-	exchange->client->exchange = NULL;
+	if (exchange->parent == NULL)
+		exchange->client->exchange = NULL;
 	exchange->client = NULL;
 	event_free(exchange->timer);
 	buffer_free(&exchange->append.body.buffer);
 	buffer_free(&exchange->read.held);
+	buffer_free(&exchange->spread.shares);
+	free(exchange->spread.why);
 	free_if_unused(exchange);
+}
+
+/* The parent keeps the first failure, unless a later part may have stored records. */
+static void
+report_to_parent(const struct exchange *part, int status, const char *why)
+{
+	struct exchange *parent = part->parent;
+
+	if (parent->spread.status == 502 || (parent->spread.status != 0 && status != 502))
+		return;
+	parent->spread.status = status;
+	free(parent->spread.why);
+	if (asprintf(&parent->spread.why, "partition %d: %s", part->query.partition, why) < 0)
+		site_check(NULL);
 }
 
 void
@@ -84,7 +113,9 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 	va_start(arguments, format);
 	vsnprintf(why, sizeof(why), format, arguments);
 	va_end(arguments);
-	if (exchange->read.sent != SENT_NOTHING) {
+	if (exchange->parent != NULL) {
+		report_to_parent(exchange, status, why);
+	} else if (exchange->read.sent != SENT_NOTHING) {
 		snprintf(text, sizeof(text), "%d %s", status, why);
 		if (exchange->read.kind == READ_EVENTS)
 			answer_send_comment(exchange->client, text);
@@ -92,8 +123,9 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 			answer_log_error(exchange->client, status, "was cut off by", why);
 		answer_cut_stream(exchange->client, exchange->read.kind != READ_EVENTS);
 	} else if (exchange->append.stored > 0) {
-		snprintf(text, sizeof(text), "%s; the first %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
-		    why, exchange->append.stored, exchange->append.body.record_count);
+		snprintf(text, sizeof(text), "%s; %s %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
+		    why, query_has_keys(&exchange->query) ? "at least" : "the first", exchange->append.stored,
+		    exchange->append.body.record_count);
 		answer_send_error(exchange->client, 502, text, -1);
 	} else {
 		snprintf(text, sizeof(text), "%s%s", why, status != 503 ? "" :
@@ -123,6 +155,15 @@ exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then)
 		site_check(NULL);
 }
 
+/* A part waits longer after other parts have stored records, because its failure would make the client store them again. */
+static int64_t
+find_extension_ns(const struct exchange *exchange)
+{
+	const struct exchange *parent = exchange->parent;
+
+	return parent != NULL && parent->append.stored > 0 && parent->spread.status == 0 ? SITE_MS(site.rules->request_timeout_ms) : 0;
+}
+
 /* A slow link, or a broker that paces, is not away. */
 static void
 give_up(struct exchange *exchange)
@@ -131,6 +172,8 @@ give_up(struct exchange *exchange)
 
 	if (until_ns > clock_now_ns())
 		exchange_wait(exchange, exchange->deadline_ns = until_ns, give_up);
+	else if (exchange->parent != NULL && exchange->deadline_ns + find_extension_ns(exchange) > clock_now_ns())
+		exchange_wait(exchange, clock_now_ns() + SITE_MS(RETRY_MS), give_up);
 	else
 		exchange_fail(exchange, 503, EXCHANGE_BROKER_AWAY);
 }
@@ -186,7 +229,7 @@ exchange_retry(struct exchange *exchange, const char *why)
 
 	exchange->cause = why;
 	exchange_dequeue(exchange);
-	if (next_ns + SITE_MS(RETRY_MS) > exchange->deadline_ns)
+	if (next_ns + SITE_MS(RETRY_MS) - find_extension_ns(exchange) > exchange->deadline_ns)
 		exchange_fail(exchange, 503, "%s", why);
 	else
 		exchange_wait(exchange, next_ns, exchange->attempt);

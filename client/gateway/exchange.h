@@ -51,13 +51,25 @@ struct exchange {
 	struct uplink *link;
 	bool queued;			/* in link->waiting */
 	TAILQ_ENTRY(exchange) entry;
+	struct exchange *parent;	/* NULL unless the exchange is a part; see spread.h */
+	LIST_ENTRY(exchange) sibling;
 
 	struct {
 		struct body body;
 		struct body_batch batch;	/* the one in flight, without its records */
 		size_t refused_bytes;		/* of a batch that was too large for the broker; 0: none */
 		int64_t stored, first_offset, sent_ns;
+		int32_t shared_lane;		/* if negative, it replaces the partition in uplink_choose */
 	} append;
+	struct {
+		struct buffer shares;		/* a struct keys_share for each partition; empty until the body is sorted */
+		int32_t next;			/* the share that begins next */
+		LIST_HEAD(, exchange) parts;
+		int part_count;
+		int64_t began_ns;		/* 0 until the first part begins */
+		int status;			/* the status of a failed part, or 0 */
+		char *why;
+	} spread;
 	struct {
 		enum read_kind kind;
 		enum read_sent sent;
@@ -81,6 +93,9 @@ struct exchange {
 };
 
 struct exchange *exchange_new(struct client *client);
+
+/* A part has the client and the query of its parent. It never answers: exchange_fail reports to the parent. */
+struct exchange *exchange_new_part(struct exchange *parent);
 
 /* The number in the roster of the query's partition, and of the topic's first. */
 int32_t exchange_number_partition(const struct exchange *exchange);

@@ -2,7 +2,8 @@
  * loggateway: appending and reading over HTTP. This file starts, listens, reloads and stops.
  *
  *   client.c -> route.c -> append.c  (body.c)             -> exchange.c -> answer.c    to the client
- *   (http.c)   (query.c)   read.c    (reply.c, render.c)  -> uplink.c                  to the broker
+ *   (http.c)   (query.c)   spread.c  (keys.c, append.c)   -> uplink.c                  to the broker
+ *                          read.c    (reply.c, render.c)
  *                          catalog.c (cursor.c)
  */
 #include <errno.h>
@@ -22,6 +23,7 @@
 #include "client/gateway/catalog.h"
 #include "client/gateway/route.h"
 #include "client/gateway/site.h"
+#include "client/gateway/spread.h"
 #include "client/shared/tool.h"
 #include "common/channel.h"
 #include "common/config/gateway_rules.h"
@@ -254,6 +256,7 @@ tear_down(void)
 	client_close_all();
 	uplink_free_all();
 	catalog_forget();
+	spread_free_marks();
 	answer_free_buffers();
 	while (event_count > 0)
 		event_free(events[--event_count]);

@@ -62,10 +62,18 @@ set_key(struct query *query, const struct query_value *value)
 }
 
 static const char *
+set_key_delim(struct query *query, const struct query_value *value)
+{
+	query->has_delimiter = true;
+	query->key = *value;
+	return value->size > 0 ? NULL : "must not be empty; a tab is %09, a space %20";
+}
+
+static const char *
 set_framing(struct query *query, const struct query_value *value)
 {
-	query->form = framing_parse(value->text);
-	return query->form >= 0 ? NULL : "must be lines, nul, len32, jsonl or none";
+	query->form = strcmp(value->text, "pairs") == 0 ? QUERY_PAIRS : framing_parse(value->text);
+	return query->form >= 0 ? NULL : "must be lines, nul, len32, jsonl or none, or in a POST pairs";
 }
 
 static const char *
@@ -181,6 +189,7 @@ static const struct {
 	{ "timeout", false, true, set_timeout }, { "cursor", false, true, set_cursor }, { "lastEventId", false, true, set_last_id },
 	{ "last", false, true, set_last }, { "partitions", false, true, set_partitions }, { "expect", true, true, set_expect },
 	{ "until", false, true, set_until }, { "on_gap", false, true, set_on_gap }, { "limit", false, true, set_limit },
+	{ "key_delim", true, false, set_key_delim },
 };
 
 void
@@ -196,6 +205,7 @@ static const char *
 set_parameter(struct query *query, unsigned index, const char *text, size_t size)
 {
 	bool resumes = parameters[index].set == set_last_id;
+	bool is_binary = parameters[index].set == set_key || parameters[index].set == set_key_delim;
 	struct query_value value;
 	const char *wrong;
 
@@ -207,15 +217,15 @@ set_parameter(struct query *query, unsigned index, const char *text, size_t size
 	}
 	if ((wrong = decode_value(&value, text, size)) != NULL)
 		return wrong;
-	return parameters[index].set != set_key && strlen(value.text) != value.size ? "contains a NUL byte" :
-	    parameters[index].set(query, &value);
+	return !is_binary && strlen(value.text) != value.size ? "contains a NUL byte" : parameters[index].set(query, &value);
 }
 
 /* An earlier release did not know these parameters, so a broker.ini may have declared them as someone else's. */
 static bool
 is_still_ignored(unsigned index, const char *ignored)
 {
-	return guard_is_listed("until on_gap limit", parameters[index].name) && guard_is_listed(ignored, parameters[index].name);
+	return guard_is_listed("until on_gap limit key_delim", parameters[index].name) &&
+	    guard_is_listed(ignored, parameters[index].name);
 }
 
 /* An unknown name is an error, because a mistyped ack would weaken a promise unnoticed. */
@@ -239,7 +249,7 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 		return 0;
 	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
 	    (int)name_size, text,
-	    appends ? "a POST takes ack, expect, key and framing, with a partition in its path" :
+	    appends ? "a POST takes ack, expect, key, key_delim and framing, with a partition in its path" :
 	    "a GET takes offset, since, last, until, limit, on_gap, partitions, live, timeout and framing");
 }
 
@@ -278,6 +288,28 @@ parse_path(struct query *query, const char *path, char *problem)
 	return REFUSE(404, "unknown path; use /topics, /topics/TOPIC, /topics/TOPIC/records or /topics/TOPIC/PARTITION, see loggateway(8)");
 }
 
+static int
+check_combination(const struct query *query, bool appends, bool has_parameters, char *problem)
+{
+	if (query->expect >= 0 && (!appends || query->partition < 0))
+		return REFUSE(400, "expect applies only to POST /topics/TOPIC/PARTITION");
+	if (query->form == QUERY_PAIRS && !appends)
+		return REFUSE(400, "keys are not stored, so framing=pairs applies only to a POST; read with framing=len32");
+	if (query_has_keys(query) && (query->partition >= 0 || query->has_key || (query->has_delimiter && query->form == QUERY_PAIRS)))
+		return REFUSE(400, "key, key_delim, framing=pairs and a number in the path each choose the partition; use only one");
+	if (!appends && has_parameters && query->partition < 0 && !query->whole)
+		return REFUSE(400, "this path only lists; read records from /topics/%s/records", query->topic[0] != '\0' ? query->topic : "TOPIC");
+	if (query->since_ms >= 0 && query->last >= 0)
+		return REFUSE(400, "since and last both say where to start; leave one out");
+	if (query_is_range(query) && query->live != QUERY_ONCE)
+		return REFUSE(400, "until does not wait for records; leave out until or live");
+	if (query->limit != QUERY_NO_LIMIT && (query_is_range(query) || query->live == QUERY_SSE))
+		return REFUSE(400, "limit cannot be combined with until or live=sse; leave one out");
+	if (query_is_range(query) && query->until_ms < query->since_ms)
+		return REFUSE(400, "until is before since");
+	return 0;
+}
+
 int
 query_parse(struct query *query, const char *target, bool appends, const char *ignored, char *problem)
 {
@@ -294,19 +326,7 @@ query_parse(struct query *query, const char *target, bool appends, const char *i
 
 		status = size == 0 ? 0 : take_parameter(query, next + 1, size, appends, ignored, &seen, problem);
 	}
-	if (status == 0 && query->expect >= 0 && (!appends || query->partition < 0))
-		return REFUSE(400, "expect applies only to POST /topics/TOPIC/PARTITION");
-	if (status == 0 && !appends && seen != 0 && query->partition < 0 && !query->whole)
-		return REFUSE(400, "this path only lists; read records from /topics/%s/records", query->topic[0] != '\0' ? query->topic : "TOPIC");
-	if (status == 0 && query->since_ms >= 0 && query->last >= 0)
-		return REFUSE(400, "since and last both say where to start; leave one out");
-	if (status == 0 && query_is_range(query) && query->live != QUERY_ONCE)
-		return REFUSE(400, "until does not wait for records; leave out until or live");
-	if (status == 0 && query->limit != QUERY_NO_LIMIT && (query_is_range(query) || query->live == QUERY_SSE))
-		return REFUSE(400, "limit cannot be combined with until or live=sse; leave one out");
-	if (status == 0 && query_is_range(query) && query->until_ms < query->since_ms)
-		return REFUSE(400, "until is before since");
-	return status;
+	return status != 0 ? status : check_combination(query, appends, seen != 0, problem);
 }
 
 int

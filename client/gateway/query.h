@@ -10,7 +10,7 @@
 enum { QUERY_PROBLEM_BYTES = 400, QUERY_VALUE_MAX_BYTES = 1024, QUERY_LOG_START = -1, QUERY_NOW = -2, QUERY_POSITION = -3 };
 
 /* A form is an enum framing, or one of these. */
-enum { QUERY_NO_FORM = -1, QUERY_JSON = FRAMING_NONE + 1 };
+enum { QUERY_NO_FORM = -1, QUERY_JSON = FRAMING_NONE + 1, QUERY_PAIRS };
 
 #define QUERY_UNTIL_NOW INT64_MAX
 #define QUERY_NO_LIMIT INT64_MAX
@@ -30,8 +30,8 @@ struct query {
 	/* Appending: */
 	enum lb_ack ack;
 	int64_t expect;		/* the offset that the first record must get; -1: any */
-	bool has_key;
-	struct query_value key;
+	bool has_key, has_delimiter;
+	struct query_value key;	/* the value of key or of key_delim */
 	/* Reading: */
 	int64_t offset;		/* or QUERY_LOG_START, QUERY_NOW, QUERY_POSITION */
 	const char *position;	/* unchecked; points into the request */
@@ -58,6 +58,13 @@ void query_set_position(struct query *query, const char *text, size_t size);
 
 /* Returns QUERY_NO_FORM for NULL and for the type that curl sends by default. */
 int query_form_of_type(const char *content_type);
+
+/* Does each record of the POST have its own key? */
+static inline bool
+query_has_keys(const struct query *query)
+{
+	return query->has_delimiter || query->form == QUERY_PAIRS;
+}
 
 /* Is it a read with ?until, in either of its phases? */
 static inline bool

@@ -9,6 +9,7 @@
 #include "client/gateway/guard.h"
 #include "client/gateway/read.h"
 #include "client/gateway/site.h"
+#include "client/gateway/spread.h"
 #include "common/number.h"
 
 #define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
@@ -248,11 +249,11 @@ begin_append(struct exchange *exchange)
 	int status = is_packed(exchange) ? body_unpack(&exchange->append.body) : 0;
 
 	choose_form(exchange);
-	exchange->attempt = append_attempt;
+	exchange->attempt = query_has_keys(&exchange->query) ? spread_attempt : append_attempt;
 	if (status != 0)
 		refuse_body(exchange, status);
 	else if (is_explicit || check_type(exchange))
-		append_attempt(exchange);
+		exchange->attempt(exchange);
 }
 
 static void
@@ -305,13 +306,27 @@ on_gone(struct client *client)
 const struct client_hooks route_hooks = { on_head, on_body, on_end, on_refuse, on_drained, on_silent, on_gone };
 
 /* A batch that is with the broker cannot be refused any more. */
+static void
+check_again(struct exchange *exchange)
+{
+	if (!(exchange->calling && exchange->append.batch.count > 0) && check_browser(exchange))
+		check_access(exchange);
+}
+
+/* A request that has parts must wait for their outcome, so only they are refused. */
 void
 route_check_again(struct client *client)
 {
-	struct exchange *exchange = client->exchange;
-
-	if (exchange != NULL && !(exchange->calling && exchange->append.batch.count > 0) && check_browser(exchange))
-		check_access(exchange);
+	if (client->exchange == NULL)
+		return;
+	if (client->exchange->spread.began_ns == 0) {
+		check_again(client->exchange);
+		return;
+	}
+	for (struct exchange *part = LIST_FIRST(&client->exchange->spread.parts), *next; part != NULL; part = next) {
+		next = LIST_NEXT(part, sibling);
+		check_again(part);
+	}
 }
 
 void

@@ -61,6 +61,31 @@ an_append_fails_while_the_broker_is_away() {
 	start_gateway
 }
 
+# Prints the status of an append, and its header Logbroker-Stored.
+show_outcome() {
+	curl -sS -m 120 -o answer -w '%{http_code} %header{logbroker-stored}' -u ann:secret -d record "$proxy/topics/$1"
+}
+
+has_unread_request() {
+	[ -n "$(ss -Htn state established src "$gateway" | awk '$1 > 0')" ]
+}
+
+only_an_append_that_was_not_sent_is_marked_as_not_stored() {
+	local frozen sender
+	[ "$(show_outcome events)" = '204 ' ]
+	[ "$(show_outcome unknown)" = '404 no' ]
+	frozen=$(pgrep -P "$broker" -x loggateway)
+	kill -STOP "$frozen"
+	show_outcome events >cut.out &
+	sender=$!
+	await has_unread_request
+	kill_broker
+	wait $sender
+	[ "$(<cut.out)" = '502 ' ]
+	[ "$(show_outcome events)" = '502 no' ]
+	start_gateway
+}
+
 until_is_refused_over_http_1_0() {
 	expect_status 505 --http1.0 --no-alpn -u ann:secret "$proxy/topics/events/records?until=now"
 	expect_status 200 --http1.0 --no-alpn -u ann:secret "$proxy/topics/events/records"
@@ -118,6 +143,7 @@ check behind_proxy the_trial_lists_the_topics
 check behind_proxy a_post_of_15_mb_is_stored_over_http_2
 check behind_proxy a_topic_for_local_readers_stays_closed 'allow_read = 127.0.0.1'
 check behind_proxy an_append_fails_while_the_broker_is_away
+check behind_proxy only_an_append_that_was_not_sent_is_marked_as_not_stored
 check behind_proxy until_is_refused_over_http_1_0
 need_followers
 check the_page_follows_from_another_origin

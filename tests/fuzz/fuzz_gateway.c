@@ -1,6 +1,6 @@
 /*
- * libFuzzer: the gateway's parsers and its renderer. The first byte chooses what the input is: requests or a position, a body, a
- * packed body, or records separated by '|'. The second byte chooses a size or a form.
+ * libFuzzer: the gateway's parsers and its renderer. The first byte chooses what the input is: requests or a position, a body with
+ * or without keys, a packed body, or records separated by '|'. The second byte chooses a size or a form.
  */
 #include <ctype.h>
 #include <string.h>
@@ -9,12 +9,13 @@
 #include "client/gateway/body.h"
 #include "client/gateway/guard.h"
 #include "client/gateway/http.h"
+#include "client/gateway/keys.h"
 #include "client/gateway/render.h"
 #include "client/gateway/site.h"
 #include "client/shared/text.h"
 #include "tests/fuzz/fuzz_target.h"
 
-enum { FORM_COUNT = QUERY_JSON + 1, LARGEST_BYTES = 1000 };
+enum { FORM_COUNT = QUERY_JSON + 1, LARGEST_BYTES = 1000, PARTITIONS = 5 };
 
 static void
 require_same(struct output *one, struct output *other)
@@ -51,7 +52,7 @@ note_head(const struct http *http, struct output *notes)
 
 	if (query_parse(&query, head->target, strcmp(head->method, "POST") == 0, "_, token", problem) == 0)
 		require((query.topic[0] == '\0' || lb_topic_name_valid(query.topic)) && query.offset >= QUERY_POSITION &&
-		    query.form < QUERY_JSON && query.timeout_s >= 0);
+		    query.form != QUERY_JSON && query.form <= QUERY_PAIRS && query.timeout_s >= 0);
 	if (query.offset == QUERY_POSITION)
 		try_position(query.position, query.position_bytes);
 	/* An answer repeats the origin. */
@@ -128,6 +129,42 @@ try_body(const uint8_t *data, size_t size, bool packed, uint8_t choice)
 		require_same(&whole, &pieces);
 	}
 	buffer_free(&body.buffer);
+}
+
+/* Sorts the body for `count` partitions. Returns the number of its records, or -1, and adds their bytes to *bytes. */
+static int64_t
+sort_body(const uint8_t *data, size_t size, uint8_t choice, int32_t count, size_t *bytes)
+{
+	static const struct query_value delimiter = { ":", 1 };
+	const struct keys_rules rules = { &delimiter, choice >= 128, LARGEST_BYTES, count };
+	struct body body = { .form = choice % (QUERY_PAIRS + 1) };
+	struct keys_share shares[PARTITIONS];
+	char problem[QUERY_PROBLEM_BYTES];
+	int64_t records = body_add(&body, data, size) == 0 && keys_sort(&body, &rules, shares, problem) == 0 ? 0 : -1;
+
+	for (int32_t i = 0; records >= 0 && i < count; i++) {
+		struct output cut = { .fd = -1 };
+
+		if (shares[i].record_count > 0) {
+			require(shares[i].at + shares[i].bytes <= body.buffer.size);
+			cut = cut_whole_body(keys_view_share(&body, &shares[i]), choice);
+		}
+		records += shares[i].record_count;
+		*bytes += cut.used;
+		output_free(&cut);
+	}
+	require(records < 0 || (records == body.record_count && body.buffer.size <= size));
+	buffer_free(&body.buffer);
+	return records;
+}
+
+static void
+try_keys(const uint8_t *data, size_t size, uint8_t choice)
+{
+	size_t whole_bytes = 0, shared_bytes = 0;
+
+	require(sort_body(data, size, choice, 1, &whole_bytes) == sort_body(data, size, choice, PARTITIONS, &shared_bytes));
+	require(whole_bytes == shared_bytes);
 }
 
 /* ---- rendering; this check of JSON shares no code with the product ---- */
@@ -242,6 +279,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		try_position((const char *)data + 2, size - 2);
 	} else if (data[0] % 4 < 3) {
 		try_body(data + 2, size - 2, data[0] % 4 == 2, data[1]);
+		try_keys(data + 2, size - 2, data[1]);
 	} else {
 		for (int i = 0; i < 2 * FORM_COUNT; i++)
 			try_rendering(data + 2, size - 2, &(struct query){ .topic = "t", .form = i / 2, .live = i % 2 ? QUERY_SSE : QUERY_ONCE });
