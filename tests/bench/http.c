@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 enum { BATCH_LINES = 1000, LINE_BYTES = RECORD_BYTES + 1, HEAD_BYTES = 2048, WHOLE_TOPIC = -1 };
+enum { KEYED_RECORDS = 500, KEY_BYTES = 8 };
 
 static char answer[2 * FETCH_BYTES];
 
@@ -31,17 +32,42 @@ receive_until(int fd, const char *mark)
 	return received;
 }
 
+/* `parameters` is empty, or begins with a question mark. */
+static void
+put_head(struct wire_bytes *to, long partition, const char *parameters, int body_bytes)
+{
+	char head[HEAD_BYTES], route[24] = "records";
+
+	if (partition != WHOLE_TOPIC)
+		snprintf(route, sizeof(route), "%ld", partition);
+	wire_put(to, head, (size_t)snprintf(head, sizeof(head), "POST /topics/t/%s%s HTTP/1.1\r\nHost: localhost\r\n"
+	    "Content-Type: text/plain\r\nContent-Length: %d\r\n\r\n", route, parameters, body_bytes));
+}
+
+static void
+put_key(struct wire_bytes *to, int number)
+{
+	char key[32];
+
+	wire_put(to, key, (size_t)snprintf(key, sizeof(key), "%0*d", KEY_BYTES, number));
+}
+
+static void
+put_record(struct wire_bytes *to)
+{
+	char record[RECORD_BYTES];
+
+	wire_put(to, memset(record, 'x', sizeof(record)), sizeof(record));
+}
+
 static void
 put_lines(struct wire_bytes *to, long partition, int count)
 {
-	char head[HEAD_BYTES], line[LINE_BYTES];
-
-	wire_put(to, head, (size_t)snprintf(head, sizeof(head), "POST /topics/t/%ld HTTP/1.1\r\nHost: localhost\r\n"
-	    "Content-Type: text/plain\r\nContent-Length: %d\r\n\r\n", partition, count * LINE_BYTES));
-	memset(line, 'x', RECORD_BYTES);
-	line[RECORD_BYTES] = '\n';
-	for (int i = 0; i < count; i++)
-		wire_put(to, line, sizeof(line));
+	put_head(to, partition, "", count * LINE_BYTES);
+	for (int i = 0; i < count; i++) {
+		put_record(to);
+		wire_put_i8(to, '\n');
+	}
 }
 
 static void
@@ -72,6 +98,94 @@ void
 http_post_singles(const long *arguments)
 {
 	load_run(&(struct load){ 1, put_single, receive_ack }, arguments);
+}
+
+static void
+put_plain_lines(struct wire_bytes *to, long unused)
+{
+	(void)unused;
+	put_lines(to, WHOLE_TOPIC, BATCH_LINES);
+}
+
+static void
+put_keyed_lines(struct wire_bytes *to, long unused)
+{
+	(void)unused;
+	put_head(to, WHOLE_TOPIC, "?key_delim=,", BATCH_LINES * (KEY_BYTES + 1 + LINE_BYTES));
+	for (int i = 0; i < BATCH_LINES; i++) {
+		put_key(to, i);
+		wire_put_i8(to, ',');
+		put_record(to);
+		wire_put_i8(to, '\n');
+	}
+}
+
+void
+http_post_lines(const long *arguments)
+{
+	load_run(&(struct load){ BATCH_LINES, put_plain_lines, receive_ack }, (long[]){ arguments[0], arguments[1], arguments[2], 1 });
+}
+
+void
+http_post_keyed_lines(const long *arguments)
+{
+	load_run(&(struct load){ BATCH_LINES, put_keyed_lines, receive_ack }, (long[]){ arguments[0], arguments[1], arguments[2], 1 });
+}
+
+/* Sends the requests of one batch in turn, repeatedly, and frees them. The first pass opens the gateway's connections. */
+static void
+repeat_batch(const long *arguments, struct wire_bytes *requests, long count)
+{
+	int fd = io_connect(arguments[1]);
+	int64_t start_us = 0, batches = -1;
+
+	for (; batches <= 0 || wire_now_us() - start_us < arguments[0] * 1000; batches++) {
+		if (batches == 0)
+			start_us = wire_now_us();
+		for (long i = 0; i < count; i++) {
+			io_send(fd, requests[i].data, requests[i].length);
+			receive_ack(fd);
+		}
+	}
+	io_print_rate("records_per_s", batches * KEYED_RECORDS, start_us);
+	for (long i = 0; i < count; i++)
+		wire_bytes_free(&requests[i]);
+}
+
+/* The client has split the batch evenly, and sends one POST to each partition. */
+void
+http_post_shares(const long *arguments)
+{
+	static struct wire_bytes requests[KEYED_RECORDS];
+	int count = (int)MIN(arguments[2], KEYED_RECORDS);
+
+	for (int partition = 0; partition < count; partition++) {
+		int records = (KEYED_RECORDS + partition) / count;
+
+		put_head(&requests[partition], partition, arguments[3] ? "?framing=len32&ack=forced" : "?framing=len32",
+		    records * (4 + RECORD_BYTES));
+		for (int i = 0; i < records; i++) {
+			wire_put_i32(&requests[partition], RECORD_BYTES);
+			put_record(&requests[partition]);
+		}
+	}
+	repeat_batch(arguments, requests, count);
+}
+
+void
+http_post_pairs(const long *arguments)
+{
+	struct wire_bytes request = { 0 };
+
+	put_head(&request, WHOLE_TOPIC, arguments[2] ? "?framing=pairs&ack=forced" : "?framing=pairs",
+	    KEYED_RECORDS * (4 + KEY_BYTES + 4 + RECORD_BYTES));
+	for (int i = 0; i < KEYED_RECORDS; i++) {
+		wire_put_i32(&request, KEY_BYTES);
+		put_key(&request, i);
+		wire_put_i32(&request, RECORD_BYTES);
+		put_record(&request);
+	}
+	repeat_batch(arguments, &request, 1);
 }
 
 /* `offset` ends at a CR, so that it can point into an answer. It may include further parameters. */
@@ -143,6 +257,29 @@ void
 http_read_topic(const long *arguments)
 {
 	read_backlogs(arguments, WHOLE_TOPIC, WHOLE_TOPIC);
+}
+
+/* Reads the topic with limit=1, each time from the last position. */
+void
+http_read_singles(const long *arguments)
+{
+	char offset[HEAD_BYTES] = "-1&limit=1";
+	int fd = io_connect(arguments[1]);
+	int64_t start_us = wire_now_us(), records = 0;
+
+	for (; wire_now_us() - start_us < arguments[0] * 1000; records++) {
+		const char *next;
+		size_t received;
+
+		send_get(fd, "t", WHOLE_TOPIC, offset);
+		received = receive_until(fd, "\r\n\r\n");
+		if (strtol(find_value("Content-Length: "), NULL, 10) != LINE_BYTES)
+			errx(1, "the answer does not have one record: %s", answer);
+		io_receive(fd, answer + received, (size_t)(find_value("\r\n\r\n") - answer) + LINE_BYTES - received);
+		next = find_value("Stream-Next-Offset: ");
+		snprintf(offset, sizeof(offset), "%.*s&limit=1", (int)strcspn(next, "\r"), next);
+	}
+	io_print_rate("records_per_s", records, start_us);
 }
 
 /* Follows the end with SSE on each connection. Prints "ready", then waits for a signal. */

@@ -39,6 +39,55 @@ row_post1() {
 	show_http krec/s 1e3 PRODUCE POST '>=0.4x'
 }
 
+# count_cpu METER COMMAND: the servers' processor time for each request of a client that sends one at a time.
+count_cpu() {
+	local before
+	before=$($1)
+	raw "$2" 1 1 >load.out
+	awk -v ns=$(($($1) - before)) '$1 == "answers" { print "request_ns", ns / $2 }' load.out
+}
+
+redis_cpu_ns() {
+	awk '{ sum += $1 } END { printf "%.0f\n", sum }' "/proc/$redis"/task/*/schedstat
+}
+
+count_bare_cpu() {
+	with_bare bare-relay '' count_cpu broker_cpu_ns http-singles
+}
+
+row_post_cpu() {
+	local sides=('bare: count_bare_cpu' 'broker: with_gateway 1 count_cpu broker_cpu_ns http-singles') baseline=
+	if type -P redis-server >/dev/null; then
+		baseline=redis
+		sides+=('redis: fresh_redis no count_cpu redis_cpu_ns redis-singles')
+	fi
+	alternate_builds "${sides[@]}"
+	title "100 B x 1, written, 1 in flight: the servers' processor time for each"
+	figure request_ns us 1e3
+	[ -z "$baseline" ] || show redis 'Redis, XADD'
+	show bare 'bare relay' "$baseline"
+	show_builds broker POST "$baseline" "${baseline:+<=1.8x}"
+}
+
+row_keyed() {
+	alternate 'each: with_gateway 64 raw http-shares 64 0' 'pairs: with_gateway 64 raw http-pairs 0' \
+	    'each_forced: with_gateway 64 raw http-shares 64 1' 'pairs_forced: with_gateway 64 raw http-pairs 1'
+	title '100 B x 500 with keys, over 64 partitions, 1 connection'
+	figure records_per_s krec/s 1e3
+	show each 'written, 64 POSTs'
+	show pairs '  framing=pairs' each '>=4x'
+	show each_forced 'forced, 64 POSTs'
+	show pairs_forced '  framing=pairs' each_forced '>=10x'
+}
+
+row_key_delim() {
+	alternate 'plain: with_gateway 8 raw http-lines 8' 'keyed: with_gateway 8 raw http-keyed-lines 8'
+	title '100 B x 1,000 lines, written, over 8 partitions, 8 connections'
+	figure records_per_s Mrec/s 1e6
+	show plain 'without keys'
+	show keyed key_delim plain '>=0.5x'
+}
+
 # get_cached_log COMMAND [ARGUMENT...]: a reader of the probe.
 get_cached_log() {
 	fill 2000000
@@ -85,6 +134,14 @@ row_topic_get() {
 		show "each$partitions" "$partitions x /topics/T/P"
 		show_builds "broker$partitions" '  /topics/T/records' "each$partitions" '<=1.2x'
 	done
+}
+
+row_limit() {
+	alternate 'one: with_gateway 1 get_cached_log http-read-singles' 'many: with_gateway 64 get_cached_log http-read-singles'
+	title 'GET with limit=1 from a cached topic, 1 connection'
+	figure records_per_s krec/s 1e3
+	show one '1 partition'
+	show many '64 partitions' one '>=0.5x'
 }
 
 # get_until_now: one answer, read by curl.

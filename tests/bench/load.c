@@ -2,6 +2,7 @@
 #include "tests/bench/probe.h"
 
 #include <err.h>
+#include <stdio.h>
 #include <sys/epoll.h>
 
 enum { CONNECTIONS_MAX = 64, WARM_UP_MAX_US = 500000 };
@@ -25,6 +26,7 @@ repeat_requests(const struct load *load, int epoll_fd, long busy, int64_t start_
 {
 	static struct tally tally;
 	struct epoll_event events[CONNECTIONS_MAX];
+	long answers = 0;	/* with those of the warm-up */
 
 	while (busy > 0) {
 		int ready = io_wait(epoll_fd, events, CONNECTIONS_MAX);
@@ -34,6 +36,7 @@ repeat_requests(const struct load *load, int epoll_fd, long busy, int64_t start_
 			int64_t now_us;
 
 			load->receive_answer(connection->fd);
+			answers++;
 			now_us = wire_now_us();
 			if (now_us >= start_us) {
 				tally_add_records(&tally, (now_us - start_us) * 1000, load->records, 0);
@@ -46,6 +49,7 @@ repeat_requests(const struct load *load, int epoll_fd, long busy, int64_t start_
 		}
 	}
 	io_print_tally(&tally, start_us);
+	printf("answers %ld\n", answers);
 }
 
 void

@@ -55,6 +55,7 @@ void bare_subscribe(const long *arguments);
 void commit_serve(const long *arguments);
 void commit_serve_partitions(const long *arguments);
 void followers_serve(const long *arguments);
+void relay_serve(const long *arguments);
 void steady_write(const long *arguments);
 
 /* Clients of the broker on plain sockets. */
@@ -74,6 +75,11 @@ void followers_run(const long *arguments);
 /* Clients of the gateway. */
 void http_post_batches(const long *arguments);
 void http_post_singles(const long *arguments);
+void http_post_lines(const long *arguments);
+void http_post_keyed_lines(const long *arguments);
+void http_post_shares(const long *arguments);
+void http_post_pairs(const long *arguments);
+void http_read_singles(const long *arguments);
 void http_read(const long *arguments);
 void http_read_topic(const long *arguments);
 void http_hold(const long *arguments);
@@ -83,6 +89,7 @@ void http_hold_topic(const long *arguments);
 void kafka_forced(const long *arguments);
 void kafka_produce(const long *arguments);
 void redis_forced(const long *arguments);
+void redis_singles(const long *arguments);
 void redis_produce(const long *arguments);
 void redis_read(const long *arguments);
 

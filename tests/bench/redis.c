@@ -81,6 +81,18 @@ redis_forced(const long *arguments)
 }
 
 static void
+put_single(struct wire_bytes *to, long partition)
+{
+	put_append(to, partition, RECORD_BYTES);
+}
+
+void
+redis_singles(const long *arguments)
+{
+	load_run(&(struct load){ 1, put_single, receive_id }, arguments);
+}
+
+static void
 put_pipeline(struct wire_bytes *to, long partition)
 {
 	for (int i = 0; i < PIPELINE_COMMANDS; i++)

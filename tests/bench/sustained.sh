@@ -96,7 +96,7 @@ bare_modes=(fdatasync dsync aio gather)	# in the order of commit.c
 
 # with_bare SERVER ARGUMENT COMMAND...: runs the command against a server of the probe, which takes the broker's place.
 with_bare() {
-	start_load ready probe "$1" "$2"
+	start_load ready probe "$1" ${2:+"$2"}
 	broker=$load port=$(cut -d ' ' -f 2 load.log) "${@:3}"
 	stop_load
 }
