@@ -155,6 +155,13 @@ exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then)
 		site_check(NULL);
 }
 
+void
+exchange_continue(struct exchange *exchange, exchange_step *then)
+{
+	exchange->on_timer = then;
+	event_active(exchange->timer, EV_TIMEOUT, 0);
+}
+
 /* A part waits longer after other parts have stored records, because its failure would make the client store them again. */
 static int64_t
 find_extension_ns(const struct exchange *exchange)

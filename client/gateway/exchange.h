@@ -113,6 +113,9 @@ void exchange_renew(struct exchange *exchange);
 /* Replaces the timer. INT64_MAX: none. */
 void exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then);
 
+/* Replaces the timer with a call later in this turn of the loop. Even an expired timer would wait for the clock's next tick. */
+void exchange_continue(struct exchange *exchange, exchange_step *then);
+
 /* Answers with 503 at the deadline, unless the timer is replaced before. */
 void exchange_watch_deadline(struct exchange *exchange);
 

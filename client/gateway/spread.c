@@ -121,7 +121,7 @@ end_part(struct exchange *part)
 	LIST_REMOVE(part, sibling);
 	buffer_count(-PART_BYTES);
 	part->append.body.buffer = (struct buffer){ 0 };
-	exchange_wait(exchange, 0, send_shares);
+	exchange_continue(exchange, send_shares);
 }
 
 static void

@@ -13,10 +13,12 @@ enum { CALLS_FOR_A_POST = 7 };
 /* Timers and the renewal of the topic's description add less than one call in this time. */
 enum { OTHER_CALL_MS = 20, OTHER_CALLS = 20 };
 
+static const char *const requests[] = { "POST /topics/t/0", "POST /topics/t?framing=lines&key_delim=," };
+
 static void
-post_record(struct web *web)
+post_record(struct web *web, const char *request)
 {
-	ck_assert_int_eq(web_ask(web, "POST /topics/t/0", NULL, "record"), 204);
+	ck_assert_int_eq(web_ask(web, request, NULL, "key,record"), 204);
 }
 
 /* Returns false if the test is skipped. */
@@ -40,11 +42,11 @@ START_TEST(a_post_takes_seven_calls)
 	if (!start_session())
 		return;
 	web = web_open();
-	post_record(&web);
+	post_record(&web, requests[_i]);
 	began_ms = wire_now_ms();
 	procs_trace(&tracer, &broker, broker_gateway(&broker), "-e trace=%network,/^epoll_");
 	for (int i = 0; i < POSTS; i++)
-		post_record(&web);
+		post_record(&web, requests[_i]);
 	procs_untrace(&tracer);
 	ck_assert_int_ge(procs_count_lines(tracer.path, "HTTP/1.1 204", NULL), POSTS - 1);
 	ck_assert_int_le(procs_count_lines(tracer.path, "(", NULL),
@@ -65,12 +67,12 @@ START_TEST(posts_that_arrive_together_share_a_write)
 	gateway = broker_gateway(&broker);
 	for (int i = 0; i < CLIENTS; i++) {
 		clients[i] = web_open();
-		post_record(&clients[i]);
+		post_record(&clients[i], requests[0]);
 	}
 	ck_assert_int_eq(kill(gateway, SIGSTOP), 0);
 	procs_trace(&tracer, &broker, gateway, "-s 200 -e trace=sendmsg");
 	for (int i = 0; i < CLIENTS; i++)
-		ck_assert_int_eq(web_send(&clients[i], "POST /topics/t/0", NULL, "together", 8), 0);
+		ck_assert_int_eq(web_send(&clients[i], requests[0], NULL, "together", 8), 0);
 	ck_assert_int_eq(kill(gateway, SIGCONT), 0);
 	for (int i = 0; i < CLIENTS; i++) {
 		web_expect(&clients[i], 204, NULL);
@@ -89,7 +91,7 @@ main(void)
 	Suite *suite = suite_create("gateway_calls");
 	TCase *tests = unit_add_case(suite, "calls", 120);
 
-	tcase_add_test(tests, a_post_takes_seven_calls);
+	tcase_add_loop_test(tests, a_post_takes_seven_calls, 0, sizeof(requests) / sizeof(requests[0]));
 	tcase_add_test(tests, posts_that_arrive_together_share_a_write);
 	return broker_main(suite);
 }
