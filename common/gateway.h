@@ -4,8 +4,8 @@
  *   loggateway --supervised COUNT -b unix:@NAME
  *
  * with a channel, a board, the roster and COUNT listening sockets on fixed descriptors. NAME is the private socket (see
- * access.h). The gateway accepts clients after the first GATEWAY_RULES. After SIGTERM or the end of the channel, it answers what
- * it has sent to the broker and exits with 0.
+ * access.h). The gateway accepts clients after the first GATEWAY_RULES. After SIGTERM or the end of the channel, it answers the
+ * requests of the clients that it has accepted, and exits with 0 within drain_timeout.
  */
 #ifndef COMMON_GATEWAY_H
 #define COMMON_GATEWAY_H
@@ -17,7 +17,7 @@
 #include "common/topics.h"
 
 enum {
-	GATEWAY_VERSION = 3,
+	GATEWAY_VERSION = 4,
 	GATEWAY_CHANNEL_FD = 3,
 	GATEWAY_BOARD_FD = 4,
 	GATEWAY_ROSTER_FD = 5,
@@ -43,7 +43,7 @@ struct gateway_rules {
 	int32_t version;
 	int32_t log_level;
 	int64_t buffer_bytes;		/* of [gateway] */
-	int64_t max_connections, max_frame_bytes, request_timeout_ms;	/* of [broker] */
+	int64_t max_connections, max_frame_bytes, request_timeout_ms, drain_timeout_ms;	/* of [broker] */
 	char allow_origin[GATEWAY_TEXT_BYTES], allow_host[GATEWAY_TEXT_BYTES];	/* separated by commas or blanks; "" for none */
 	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
 	int32_t topic_count;

@@ -24,7 +24,7 @@ enum {
 	IDLE_MS = 300000,			/* longer than the clients' own limits, so that they close first */
 	SILENT_MS = 15000,
 	READER_PATIENCE = 10,			/* times request_timeout: a slow reader's own buffer hides its progress */
-	SHORT_STALL_MS = 2000,			/* while memory is short, and at a stop */
+	SHORT_STALL_MS = 2000,			/* while memory is short */
 };
 
 const struct client_hooks *client_hooks;
@@ -177,7 +177,7 @@ take_input(struct client *client, const char *bytes, size_t size)
 	struct http_input input = { .next = bytes, .left = size };
 	enum http_event event;
 
-	if (silence_note_input(&client->silence, size) || client->state == CLIENT_IDLE)
+	if (silence_note_input(&client->silence, size) || client->state == CLIENT_IDLE || site.stopping)
 		client->active_ns = clock_now_ns();
 	client->state = CLIENT_RECEIVING;
 	while (client->state == CLIENT_RECEIVING && ((event = http_parse(client->http, &input)) != HTTP_GOT_NOTHING || input.left > 0)) {
@@ -287,17 +287,13 @@ client_count(void)
 	return count_of_clients;
 }
 
-int64_t
+void
 client_visit(void (*visit)(struct client *client))
 {
-	int64_t busy = 0, stalled_ns = clock_now_ns() - SITE_MS(SHORT_STALL_MS);
-
 	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
 		next = LIST_NEXT(client, entry);
-		busy += client->state == CLIENT_BUSY || (client->state == CLIENT_ANSWERED && client->active_ns > stalled_ns);
 		visit(client);
 	}
-	return busy;
 }
 
 /* A slow reader frees too little of the socket to make it writable, but its queue shrinks. */

@@ -60,8 +60,7 @@ extern const struct client_hooks *client_hooks;
 void client_add(int fd);
 int64_t client_count(void);
 
-/* Calls `visit` for each client, and returns how many are busy or are reading the rest of an answer. */
-int64_t client_visit(void (*visit)(struct client *client));
+void client_visit(void (*visit)(struct client *client));
 
 /* Sends what the socket takes, and keeps the rest. Returns true if nothing is left. */
 bool client_send(struct client *client, struct iovec *pieces, int count);

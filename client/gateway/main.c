@@ -21,6 +21,7 @@
 
 #include "client/gateway/answer.h"
 #include "client/gateway/catalog.h"
+#include "client/gateway/drain.h"
 #include "client/gateway/route.h"
 #include "client/gateway/site.h"
 #include "client/gateway/spread.h"
@@ -32,7 +33,7 @@
 #include "common/service/acceptor.h"
 #include "common/service/process.h"
 
-enum { SWEEP_MS = 1000, STOP_CHECK_MS = 10, UPLINK_DESCRIPTORS = 512, REUSED_BYTES = 4 * 1024 * 1024 };
+enum { UPLINK_DESCRIPTORS = 512, REUSED_BYTES = 4 * 1024 * 1024 };
 
 static const char usage[] =
     "usage: loggateway -f broker.ini [-b ADDRESS]\n"
@@ -62,12 +63,6 @@ watch_event(int number, short what, event_callback_fn callback)
 	return events[event_count++] = event;
 }
 
-static void
-repeat_sweep(int interval_ms)
-{
-	event_add(sweeping, &(struct timeval){ .tv_sec = interval_ms / 1000, .tv_usec = (suseconds_t)(interval_ms % 1000) * 1000 });
-}
-
 /* ---- listening ---- */
 
 static int
@@ -84,11 +79,6 @@ on_sweep(evutil_socket_t fd, short what, void *unused)
 {
 	(void)fd, (void)what, (void)unused;
 	site.board->heartbeat_ns = clock_now_ns();
-	if (site.stopping) {
-		if (client_visit(route_stop) == 0)
-			event_base_loopbreak(site.base);
-		return;
-	}
 	client_sweep();
 	uplink_sweep();
 	answer_free_buffers();
@@ -101,9 +91,8 @@ static void
 on_terminate(evutil_socket_t number, short what, void *unused)
 {
 	(void)number, (void)what, (void)unused;
-	site.stopping = true;
 	acceptor_close(&acceptor);
-	repeat_sweep(STOP_CHECK_MS);
+	drain_begin();
 }
 
 /* ---- rules ---- */
@@ -119,7 +108,7 @@ apply_rules(struct gateway_rules *rules)
 	if (acceptor.listeners == NULL && !site.stopping) {
 		acceptor_start(&acceptor, site.base, site_check);
 		site.board->heartbeat_ns = clock_now_ns();
-		repeat_sweep(SWEEP_MS);
+		event_add(sweeping, &(struct timeval){ .tv_sec = 1 });
 	}
 }
 

@@ -199,9 +199,7 @@ on_head(struct client *client)
 
 	if (!check_browser(exchange) || !check_method(exchange))
 		return;
-	if (site.stopping)
-		route_stop(client);
-	else if (client->surplus)
+	if (client->surplus)
 		exchange_fail(exchange, 503, "the gateway has max_connections clients");
 	else if (is_method(exchange, "OPTIONS"))
 		answer_preflight(exchange);
@@ -326,22 +324,5 @@ route_check_again(struct client *client)
 	for (struct exchange *part = LIST_FIRST(&client->exchange->spread.parts), *next; part != NULL; part = next) {
 		next = LIST_NEXT(part, sibling);
 		check_again(part);
-	}
-}
-
-void
-route_stop(struct client *client)
-{
-	struct exchange *exchange = client->exchange;
-
-	if (exchange == NULL)
-		return;
-	if (exchange->attempt != NULL) {
-		read_stop(exchange);
-	} else if (is_method(exchange, "POST")) {
-		exchange_fail(exchange, 503, "the gateway is stopping");
-	} else {
-		client_finish(client);
-		exchange_end(exchange);
 	}
 }

@@ -9,7 +9,4 @@ extern const struct client_hooks route_hooks;
 /* Ends the client's request if new rules forbid it. */
 void route_check_again(struct client *client);
 
-/* Ends the client's request unless the broker's answer is due, because the gateway stops. */
-void route_stop(struct client *client);
-
 #endif

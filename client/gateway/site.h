@@ -15,7 +15,7 @@ struct site {
 	const char *broker;
 	struct gateway_rules *rules;	/* a reload replaces them, so keep no pointer into them */
 	struct gateway_board *board;
-	bool stopping;
+	bool stopping;			/* see drain.h */
 };
 
 extern struct site site;

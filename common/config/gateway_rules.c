@@ -17,6 +17,7 @@ gateway_rules_build(const struct settings *settings)
 	rules->max_connections = settings->max_connections;
 	rules->max_frame_bytes = settings->max_frame_bytes;
 	rules->request_timeout_ms = settings->request_timeout_ms;
+	rules->drain_timeout_ms = settings->drain_timeout_ms;
 	memcpy(rules->allow_origin, settings->allow_origin, GATEWAY_TEXT_BYTES);
 	memcpy(rules->allow_host, settings->allow_host, GATEWAY_TEXT_BYTES);
 	memcpy(rules->ignore_parameters, settings->ignore_parameters, GATEWAY_TEXT_BYTES);

@@ -274,16 +274,6 @@ cause_mishap(enum mishap mishap, pid_t gateway)
 	}
 }
 
-static bool
-is_stopping(void *unused)
-{
-	int fd = wire_connect_tcp(broker.gateway_port);
-
-	(void)unused;
-	close(fd);
-	return fd < 0;
-}
-
 START_TEST(a_later_error_cuts_the_answer)
 {
 	struct run alone = { 0 };
@@ -294,7 +284,7 @@ START_TEST(a_later_error_cuts_the_answer)
 	range = begin_range();
 	cause_mishap(_i, alone.pid);
 	if (_i == GATEWAY_STOPS)
-		ck_assert(broker_wait(is_stopping, NULL, WIRE_DEADLINE_MS));
+		ck_assert(broker_wait_gone(alone.pid, WIRE_DEADLINE_MS));
 	expect_cut(&range);
 	if (_i != GATEWAY_STOPS)
 		kill(alone.pid, SIGTERM);
