@@ -138,3 +138,21 @@ cgroup_advise_memory(void)
 		return "if the machine or container has memory to spare";
 	return text;
 }
+
+const char *
+cgroup_name_service(void)
+{
+	static char line[PATH_MAX];
+	FILE *groups = open_file(cgroup_process, "cgroup");
+	const char *name = NULL;
+
+	while (name == NULL && groups != NULL && fgets(line, sizeof(line), groups) != NULL) {
+		if (strstr(line, ".service\n") != NULL && strstr(line, ":/system.slice/") != NULL) {
+			line[strcspn(line, "\n")] = '\0';
+			name = strrchr(line, '/') + 1;
+		}
+	}
+	if (groups != NULL)
+		fclose(groups);
+	return name;
+}

@@ -22,4 +22,7 @@ struct cgroup_limits cgroup_read_limits(void);
 /* Returns what must follow advice to raise a buffer. The next call overwrites it. */
 const char *cgroup_advise_memory(void);
 
+/* Returns the systemd service that this process runs in, such as "logbroker.service", or NULL. The next call overwrites it. */
+const char *cgroup_name_service(void);
+
 #endif

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/cgroup.h"
 #include "common/config/inifile.h"
 #include "common/crc32c.h"
 #include "common/log.h"
@@ -66,11 +67,25 @@ on_progress(void *context, const struct orders_progress *progress, const struct 
 	log_report(reloading, step->outcome == ORDERS_REPLACED ? LOG_INFO : LOG_ERROR);
 }
 
+/* Without notifications, the service would be another program's, such as that of the ssh server. */
+static void
+report_pending(struct reloading *reloading)
+{
+	const char *service = notify_wanted(reloading->notify) ? cgroup_name_service() : NULL;
+	char keys[PENDING_TEXT_BYTES];
+
+	fprintf(reloading->report, "%s; to apply them, ", pending_describe(&reloading->pending, keys));
+	if (service != NULL)
+		fprintf(reloading->report, "run: systemctl restart %s\n", service);
+	else
+		fprintf(reloading->report, "restart the service or container, or run: kill %ld, then logsupervisor -f %s\n", (long)getpid(),
+		    reloading->reload->path);
+}
+
 int
 reloading_start(struct reloading *reloading, reloading_done *done, void *context)
 {
 	struct reload_changes changes;
-	char keys[PENDING_TEXT_BYTES];
 	bool busy = orders_busy(reloading->orders, NULL);
 
 	if (busy || crew_stopping(reloading->crew) || !crew_ready(reloading->crew)) {
@@ -93,7 +108,7 @@ reloading_start(struct reloading *reloading, reloading_done *done, void *context
 	log_report(reloading, LOG_INFO);
 	reloading->pending = changes.with_service;
 	if (reloading->pending.count > 0)
-		log_warning("%s; restart the service to apply them", pending_describe(&reloading->pending, keys));
+		report_pending(reloading);
 	settings_warn(reloading->reload->settings, reloading->reload->path, reloading->report);
 	log_report(reloading, LOG_WARNING);
 	/* Cannot fail after the checks above. */

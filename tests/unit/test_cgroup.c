@@ -273,6 +273,22 @@ START_TEST(a_reload_shares_the_new_limit_among_the_running_workers)
 }
 END_TEST
 
+static const struct { const char *groups, *service; } services[] = {
+	{ "0::/system.slice/logbroker.service\n", "logbroker.service" },
+	{ "3:cpu:/\n1:name=systemd:/system.slice/system-logbroker.slice/logbroker@b.service\n", "logbroker@b.service" },
+	{ "0::/user.slice/user-1000.slice/user@1000.service/app.slice/broker.service\n", NULL },
+	{ "0::/system.slice/docker-1.scope\n", NULL },
+	{ "0::/\n", NULL },
+};
+
+START_TEST(only_a_system_service_is_named)
+{
+	ck_assert_ptr_null(cgroup_name_service());
+	write_file("cgroup", services[_i].groups);
+	ck_assert_pstr_eq(cgroup_name_service(), services[_i].service);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -290,6 +306,7 @@ main(void)
 	tcase_add_test(tcase, the_memory_of_this_machine_is_read);
 	tcase_add_test(tcase, advice_to_raise_a_buffer_names_the_memory_limit);
 	tcase_add_test(tcase, a_reload_shares_the_new_limit_among_the_running_workers);
+	tcase_add_loop_test(tcase, only_a_system_service_is_named, 0, sizeof(services) / sizeof(services[0]));
 	status = unit_run(suite);
 	snprintf(command, sizeof(command), "rm -rf %s", directory);
 	return system(command) == 0 ? status : EXIT_FAILURE;
