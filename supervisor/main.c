@@ -349,6 +349,8 @@ on_ready(void *context)
 	struct broker *broker = context;
 
 	if (listener_start(broker->listener) == 0 && gateway_start(broker->gateway) == 0) {
+		if (!is_temporary(broker))
+			sockets_store(&broker->sockets, &broker->notify);
 		print_ready(broker);
 		if (is_temporary(broker))
 			welcome_print(&broker->settings, broker->dev.directory, broker->sockets.listen.list[0].text,
@@ -582,7 +584,7 @@ mask_signals(int how)
 }
 
 static void
-tear_down(struct broker *broker)
+tear_down(struct broker *broker, bool failed)
 {
 	mask_signals(SIG_BLOCK);
 	orders_free(broker->orders);
@@ -602,7 +604,7 @@ tear_down(struct broker *broker)
 			event_free(broker->signals[i]);
 	if (broker->base != NULL)
 		event_base_free(broker->base);
-	sockets_close(&broker->sockets);
+	sockets_close(&broker->sockets, failed);
 	reserve_release(&broker->reserve);
 	spare_end();
 	boards_free(&broker->boards);
@@ -650,9 +652,12 @@ main(int argc, char **argv)
 		return EXIT_FAILURE;
 	umask(DIRECTORY_UMASK);
 	log_open("supervisor", LOG_INFO);
+	store_collect(&broker.sockets.store);
 	status = options_parse(&options, argc, argv);
-	if (status != OPTIONS_GO_ON)
+	if (status != OPTIONS_GO_ON) {
+		sockets_close(&broker.sockets, status != 0);
 		return status;
+	}
 	if (options.check)
 		return check_only(&options);
 	if (options.print)
@@ -670,6 +675,6 @@ main(int argc, char **argv)
 		status = set_up(&broker);
 	if (status == 0)
 		status = run(&broker);
-	tear_down(&broker);
+	tear_down(&broker, status != 0);
 	return dev_end(&broker.dev) == 0 ? status : EXIT_FAILURE;
 }

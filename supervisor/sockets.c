@@ -34,6 +34,8 @@ adopt_sockets(struct sockets *sockets)
 		int descriptor = SYSTEMD_FIRST_FD + i;
 		int result;
 
+		if (systemd_socket_named(i, STORE_SOCKET_NAME))
+			continue;
 		if (systemd_socket_named(i, "control"))
 			result = adopt_control(sockets, descriptor);
 		else if (systemd_socket_named(i, "gateway"))
@@ -68,9 +70,11 @@ sockets_open(struct sockets *sockets, const struct settings *settings, bool dev)
 	sockets->gateway.setting = dev ? "--gateway" : "listen in [gateway]";
 	sockets->web.setting = dev ? "--http" : "http in [broker]";
 	sockets->control.setting = dev ? "TMPDIR" : "control in [broker]";
+	sockets->listen.store = sockets->gateway.store = &sockets->store;
 	if (adopt_sockets(sockets) != 0 || open_list(settings, &sockets->listen, settings->listen, settings->listen_count) != 0 ||
 	    open_list(settings, &sockets->gateway, settings->gateway_listen, settings->gateway_listen_count) != 0)
 		return EXIT_FAILURE;
+	store_drop_untaken(&sockets->store, NULL);
 	if (sockets->web.count == 0 && settings->http.text != NULL &&
 	    endpoints_open(&sockets->web, &settings->http, ENDPOINT_LISTEN_MODE) != 0)
 		return EXIT_FAILURE;
@@ -80,9 +84,26 @@ sockets_open(struct sockets *sockets, const struct settings *settings, bool dev)
 	return 0;
 }
 
-void
-sockets_close(struct sockets *sockets)
+static void
+store_new_sockets(const struct endpoints *endpoints, struct notify *notify)
 {
+	for (int i = 0; i < endpoints->count; i++)
+		if (endpoints->list[i].storable)
+			notify_store(notify, STORE_SOCKET_NAME, endpoints->list[i].descriptor);
+}
+
+void
+sockets_store(struct sockets *sockets, struct notify *notify)
+{
+	store_new_sockets(&sockets->listen, notify);
+	store_new_sockets(&sockets->gateway, notify);
+	store_close(&sockets->store, false);
+}
+
+void
+sockets_close(struct sockets *sockets, bool failed)
+{
+	store_close(&sockets->store, failed);
 	endpoints_close(&sockets->listen);
 	endpoints_close(&sockets->gateway);
 	endpoints_close(&sockets->web);

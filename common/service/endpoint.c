@@ -108,10 +108,23 @@ add_described(struct endpoints *endpoints, int fd)
 	return 0;
 }
 
+/* A stored socket can be in the way, as after a change from 127.0.0.1 to 0.0.0.0. */
+static int
+bind_tcp(const struct endpoints *endpoints, int fd, const struct addrinfo *info)
+{
+	int result = bind(fd, info->ai_addr, info->ai_addrlen);
+
+	if (result == 0 || errno != EADDRINUSE || endpoints->store == NULL)
+		return result;
+	store_drop_untaken(endpoints->store, info->ai_addr);
+	return bind(fd, info->ai_addr, info->ai_addrlen);
+}
+
 static int
 open_one_tcp(struct endpoints *endpoints, const struct addrinfo *info)
 {
-	int fd = socket(info->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, info->ai_protocol);
+	int stored = endpoints->store != NULL ? store_take(endpoints->store, info->ai_addr, info->ai_addrlen) : -1;
+	int fd = stored >= 0 ? stored : socket(info->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, info->ai_protocol);
 	int error;
 
 	if (fd < 0)
@@ -120,9 +133,10 @@ open_one_tcp(struct endpoints *endpoints, const struct addrinfo *info)
 	if (info->ai_family == AF_INET6)
 		set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
 	set_tcp_options(fd);
-	if (bind(fd, info->ai_addr, info->ai_addrlen) == 0 && listen(fd, SOMAXCONN) == 0 &&
-	    add_described(endpoints, fd) == 0)
+	if ((stored >= 0 || bind_tcp(endpoints, fd, info) == 0) && listen(fd, SOMAXCONN) == 0 && add_described(endpoints, fd) == 0) {
+		endpoints->list[endpoints->count - 1].storable = stored < 0 && ((struct sockaddr_in *)(void *)info->ai_addr)->sin_port != 0;
 		return 0;
+	}
 	error = errno;
 	close(fd);
 	errno = error;

@@ -10,6 +10,7 @@
 #include <sys/types.h>
 
 #include "common/config/settings.h"
+#include "common/service/store.h"
 
 struct endpoint {
 	int descriptor;		/* listening, non-blocking, close-on-exec; -1 when somebody else has taken it over */
@@ -17,12 +18,14 @@ struct endpoint {
 	char *path;		/* the file of a Unix socket that we have made, else NULL */
 	dev_t device;		/* of that file */
 	ino_t inode;
+	bool storable;		/* The socket is new, and has a fixed TCP port. */
 };
 
 struct endpoints {
 	int count;
 	struct endpoint *list;
 	const char *setting;	/* where the user chooses the addresses, for errors; NULL: unknown */
+	struct store *store;	/* endpoints_open takes sockets from here before it creates one. May be NULL. */
 };
 
 enum {

@@ -142,6 +142,23 @@ notify_stopping(struct notify *notify, int64_t limit_ns)
 	notify_flush(notify);
 }
 
+/* If the message is lost, the next restart refuses clients for a moment, and the next start stores a new socket. */
+void
+notify_store(struct notify *notify, const char *name, int descriptor)
+{
+	_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(descriptor))] = { 0 };
+	char text[TEXT_BYTES];
+	struct iovec piece = { text, (size_t)snprintf(text, sizeof(text), "FDSTORE=1\nFDNAME=%s\n", name) };
+	struct msghdr message = { .msg_name = &notify->address, .msg_namelen = notify->address_length, .msg_iov = &piece,
+		.msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof(control) };
+	struct cmsghdr *rights = CMSG_FIRSTHDR(&message);
+
+	*rights = (struct cmsghdr){ .cmsg_len = CMSG_LEN(sizeof(descriptor)), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS };
+	memcpy(CMSG_DATA(rights), &descriptor, sizeof(descriptor));
+	if (notify->descriptor >= 0)
+		sendmsg(notify->descriptor, &message, MSG_NOSIGNAL);
+}
+
 bool
 notify_status(struct notify *notify, const char *text)
 {

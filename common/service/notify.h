@@ -43,4 +43,7 @@ bool notify_status(struct notify *notify, const char *text);	/* one line, for pe
 bool notify_watchdog(struct notify *notify);
 bool notify_extend(struct notify *notify, int64_t ns);		/* the start or stop goes on, and must say so again by then */
 
+/* Asks the service manager to keep the descriptor, and to pass it to the next start under this name. */
+void notify_store(struct notify *notify, const char *name, int descriptor);
+
 #endif
