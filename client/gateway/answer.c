@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <sys/param.h>
 #include <time.h>
 
@@ -119,13 +120,25 @@ answer_send_chunk(struct client *client, const struct output *chunk)
 	return http_head(client->http)->is_1_0 ? send_pieces(client, pieces + 1, 1) : send_pieces(client, pieces, 3);
 }
 
+/*
+ * Python's iteration over lines accepts an answer that ends between two chunks, and wget one that ends within a chunk's data.
+ * Both fail if the line end after the data is missing, so the next part brings it. If the gateway dies, the kernel sends a reset.
+ */
 void
-answer_cut_stream(struct client *client, bool within_chunk)
+answer_send_part(struct client *client, const struct output *part, bool is_first)
 {
-	char length[] = "1\r\n";
+	bool is_last = part->used == 0;
+	char length[32];
+	int size = snprintf(length, sizeof(length), "%s%zx\r\n%s", is_first ? "" : "\r\n", part->used, is_last ? "\r\n" : "");
 
-	if (within_chunk)
-		client_send(client, &(struct iovec){ length, strlen(length) }, 1);
+	if (is_first || is_last)
+		setsockopt(client->ticket.socket, SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = !is_last }, sizeof(struct linger));
+	send_pieces(client, (struct iovec[]){ { length, (size_t)size }, { part->buffer, part->used } }, 2);
+}
+
+void
+answer_cut_stream(struct client *client)
+{
 	client->keep_alive = false;
 	client_finish(client);
 }

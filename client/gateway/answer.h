@@ -26,11 +26,11 @@ void answer_begin_stream(struct client *client);
 /* Returns true if the socket has taken all of it. An empty chunk ends the stream in order. */
 bool answer_send_chunk(struct client *client, const struct output *chunk);
 
-/*
- * Finishes the request without the last chunk, so that the client sees a failure. `within_chunk` first begins another chunk,
- * because Python's iteration over lines accepts an answer that ends between two chunks.
- */
-void answer_cut_stream(struct client *client, bool within_chunk);
+/* Sends a chunk of an answer that must not look whole after a cut. An empty part ends it in order. */
+void answer_send_part(struct client *client, const struct output *part, bool is_first);
+
+/* Finishes the request without the last chunk, so that the client sees a failure. */
+void answer_cut_stream(struct client *client);
 
 void answer_send_comment(struct client *client, const char *text);
 

@@ -121,7 +121,7 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 			answer_send_comment(exchange->client, text);
 		else
 			answer_log_error(exchange->client, status, "was cut off by", why);
-		answer_cut_stream(exchange->client, exchange->read.kind != READ_EVENTS);
+		answer_cut_stream(exchange->client);
 	} else if (exchange->append.stored > 0) {
 		snprintf(text, sizeof(text), "%s; %s %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
 		    why, query_has_keys(&exchange->query) ? "at least" : "the first", exchange->append.stored,

@@ -161,11 +161,22 @@ reply_prepare(struct exchange *exchange)
 		reply_send_events(exchange, answer_begin_body());
 	} else if (exchange->read.kind == READ_RANGE && exchange->read.sent == SENT_NOTHING) {
 		range_settle_end(exchange);
+	}
+}
+
+/* The head waits for the first part, because some clients would accept a cut between them. */
+static void
+send_part(struct exchange *exchange, const struct output *part)
+{
+	bool is_first = exchange->read.sent == SENT_NOTHING;
+
+	if (is_first) {
 		begin_answer(exchange, 200, exchange->query.until_ms == QUERY_UNTIL_NOW);
 		answer_begin_stream(exchange->client);
 		exchange->read.sent = SENT_HEAD;
 		fix_cursors(exchange);
 	}
+	answer_send_part(exchange->client, part, is_first);
 }
 
 /* The time in which the client reads does not count against the broker. */
@@ -175,7 +186,7 @@ reply_send_part(struct exchange *exchange, const struct render *render)
 	site.board->records_read += render->count - exchange->read.sent_records;
 	exchange->read.sent_records = render->count;
 	if (render->output->used > 0)
-		answer_send_chunk(exchange->client, render->output);
+		send_part(exchange, render->output);
 	exchange_renew(exchange);
 	exchange_wait(exchange, INT64_MAX, NULL);
 }
@@ -189,7 +200,7 @@ reply_end_range(struct exchange *exchange)
 	render = reply_resume(exchange);
 	render_end(&render);
 	reply_send_part(exchange, &render);
-	answer_send_chunk(exchange->client, answer_begin_body());
+	send_part(exchange, answer_begin_body());
 	client_finish(exchange->client);
 	exchange_end(exchange);
 }

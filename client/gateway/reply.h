@@ -5,7 +5,7 @@
 #include "client/gateway/exchange.h"
 #include "client/gateway/render.h"
 
-/* Call it before a cursor passes records. Sends what must come first: the head of a range, or the event of a skip. */
+/* Call it before a cursor passes records. Settles the end of a range, or sends the event of a skip. */
 void reply_prepare(struct exchange *exchange);
 
 /* Continues the answer in the shared body, after the part that is held or sent. */
@@ -14,7 +14,7 @@ struct render reply_resume(struct exchange *exchange);
 /* Keeps the rendered records until the next partition has its turn. */
 void reply_hold(struct exchange *exchange, const struct render *render);
 
-/* Sends the rendered records of a range as one chunk. */
+/* Sends the rendered records of a range as one chunk, and the head before the first. */
 void reply_send_part(struct exchange *exchange, const struct render *render);
 
 /* These answer, and end the exchange. */

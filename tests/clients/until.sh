@@ -1,5 +1,6 @@
 #!/bin/bash
 # curl and pandas read a whole topic of eight partitions with until=now. A record begins with its partition's number.
+# Other clients only show that they notice a cut answer.
 set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
@@ -7,6 +8,7 @@ set -u
 . "$here/nginx-recipe.sh"
 partitions=8
 worker_count=2
+authorization="Basic $(printf ann:secret | base64)"
 others=()	# the processes besides the broker
 
 # Each reader takes a URL, writes the file "headers", and takes the body when the file "go" exists.
@@ -23,7 +25,7 @@ curl_http_2() {
 }
 
 pandas_json() {
-	PYTHONPATH=$tools/pandas timeout 300 python3 "$here/dataframe.py" "$1" "Basic $(printf ann:secret | base64)"
+	PYTHONPATH=$tools/pandas timeout 300 python3 "$here/dataframe.py" "$1" "$authorization"
 }
 
 pandas_lines() {
@@ -146,6 +148,70 @@ fails_when_the_broker_is_killed() {
 	stop_others
 }
 
+# These take a URL, and copy the body to standard output.
+copy_with_curl() {
+	curl -fsS -m 300 -u ann:secret "$1"
+}
+
+copy_with_wget() {
+	timeout 300 wget -nv --ca-certificate="${SSL_CERT_FILE:-/dev/null}" --header="Authorization: $authorization" -O - "$1"
+}
+
+copy_with_python_lines() {
+	timeout 300 python3 - "$1" "$authorization" <<-'END'
+	import sys
+	from urllib.request import Request, urlopen
+	for line in urlopen(Request(sys.argv[1], headers={"Authorization": sys.argv[2]})):
+	    sys.stdout.buffer.write(line)
+	END
+}
+
+copy_with_node() {
+	timeout 300 node --input-type=module - "$1" "$authorization" <<-'END'
+	const answer = await fetch(process.argv[2], { headers: { Authorization: process.argv[3] } });
+	for await (const part of answer.body) await new Promise((done) => process.stdout.write(part, done));
+	END
+}
+
+copy_with_go() {
+	cat >copy.go <<-'END'
+	package main
+	import ("io"; "log"; "net/http"; "os")
+	func main() {
+		answer, err := http.Get(os.Args[1])
+		if err == nil { _, err = io.Copy(os.Stdout, answer.Body) }
+		if err != nil { log.Fatal(err) }
+	}
+	END
+	timeout 300 go run copy.go "${1/:\/\//://ann:secret@}"
+}
+
+# The gateway cuts the answer after a whole chunk. The topic is full again, so a client that resumes would get another answer.
+replace_records() {
+	logbroker trim events --all --apply >/dev/null
+	fill_topic events 'P %0998g'
+}
+
+# notices_a_cut CLIENT ROUTE CAUSE ERROR
+notices_a_cut() {
+	choose_own_address
+	start_gateway
+	choose_route "$2"
+	fill_topic events 'P %0998g'
+	"copy_with_$1" "$base/topics/events/records?until=now" 2>reader.err | { head -c 1 >begun; await test -e go; cat >body; } &
+	reader=$!
+	await slowly test -s begun
+	"$3"
+	touch go
+	if wait "$reader"; then
+		echo "$1 succeeded with $(wc -l <body) records"
+		return 1
+	fi
+	grep -qE "$4" reader.err
+	stop_others
+	stop_broker
+}
+
 install_once debian "$here/debian.list"
 install_once pandas "$here/pandas.txt"
 check pandas_reads_a_json_topic_as_rows
@@ -154,5 +220,15 @@ for way in 'curl_http_1 direct' 'pandas_lines direct' 'curl_http_1 nginx' 'curl_
 	check gets_each_record_up_to_the_position "$client" "$route"
 	check fails_when_the_broker_is_killed "$client" "$route" supervised
 	check fails_when_the_broker_is_killed "$client" "$route" alone
+done
+for cause in replace_records kill_gateway; do
+	check notices_a_cut python_lines direct $cause 'IncompleteRead|ConnectionResetError'
+	check notices_a_cut wget direct $cause 'ERROR 400'
+done
+check notices_a_cut wget nginx replace_records 'ERROR 400'
+for route in direct nginx; do
+	check notices_a_cut curl $route replace_records '^curl: \((18|56|92)\)'
+	check notices_a_cut node $route replace_records terminated
+	check notices_a_cut go $route replace_records 'unexpected EOF|stream error'
 done
 finish

@@ -73,6 +73,18 @@ START_TEST(an_array_spans_the_partitions_and_the_connection_stays)
 }
 END_TEST
 
+/* wget would join two different answers. Players and some proxies ask for "0-" at first. */
+START_TEST(only_a_download_that_resumes_is_refused)
+{
+	start_filled(&three);
+	web_expect_answer("GET /topics/t/records?until=now", "Range: bytes=3-\r\n", NULL, 400, "download it from the start");
+	web_expect_answer("GET /topics/t/0?until=1s", "Range: BYTES=-3\r\n", NULL, 400, "download it from the start");
+	web_expect_answer("GET /topics/t/records?until=now", "Range: bytes=0-\r\n", NULL, 200, NULL);
+	web_expect_answer("GET /topics/t/0", "Range: bytes=3-\r\n", NULL, 200, "a0\na1\na2\n");
+	end_test();
+}
+END_TEST
+
 START_TEST(a_broker_ini_that_ignores_the_names_still_does)
 {
 	start_filled(&(struct broker_config){ .gateway = "ignore_parameters = until on_gap\n", .topics = "t = 3\n", .in_memory = true });
@@ -182,6 +194,19 @@ begin_range(void)
 	return range;
 }
 
+/* Leaves it unparsed, because its chunk ends only when the next begins. */
+static void
+receive_first_record(struct web *range)
+{
+	while (range->input.length < BACKLOG_RECORD_BYTES) {
+		char piece[64 * KIB];
+		long size = wire_receive(range->fd, piece, sizeof(piece), WIRE_DEADLINE_MS);
+
+		ck_assert_int_gt(size, 0);
+		wire_put(&range->input, piece, (size_t)size);
+	}
+}
+
 static void
 expect_whole(struct web *range)
 {
@@ -191,10 +216,18 @@ expect_whole(struct web *range)
 	web_close(range);
 }
 
+/* Python accepts a cut between two chunks, and wget one within the data. So a chunk must lack only its line end. */
 static void
-expect_cut(struct web *range)
+expect_cut(struct web *range, bool may_reset)
 {
-	ck_assert_int_eq(web_receive_chunks(range), WIRE_LOST);
+	size_t before;
+	int result;
+
+	do
+		before = range->body.length;
+	while ((result = web_receive_chunk(range)) == 1);
+	ck_assert_int_eq(result, WIRE_LOST);
+	ck_assert_msg(may_reset || (range->body.length > before && range->input.length == 0), "the cut is not before a line end");
 	ck_assert(range->body.length == 0 || range->body.data[range->body.length - 1] != ']');
 	web_close(range);
 }
@@ -232,7 +265,7 @@ START_TEST(a_range_outlasts_a_restart_that_adds_a_partition)
 	start_alone(&alone, "[log]\ncontent_type = application/json\n");
 	range = begin_range();
 	broker_kill(&broker);
-	ck_assert_int_eq(web_receive_chunk(&range), 1);
+	receive_first_record(&range);
 	four.topics = "t = 4\n";
 	broker_restart(&broker, &four);
 	append_text(3, "9");
@@ -285,7 +318,7 @@ START_TEST(a_later_error_cuts_the_answer)
 	cause_mishap(_i, alone.pid);
 	if (_i == GATEWAY_STOPS)
 		ck_assert(broker_wait_gone(alone.pid, WIRE_DEADLINE_MS));
-	expect_cut(&range);
+	expect_cut(&range, _i == GATEWAY_STOPS);
 	if (_i != GATEWAY_STOPS)
 		kill(alone.pid, SIGTERM);
 	run_end(&alone);
@@ -338,6 +371,7 @@ main(void)
 
 	tcase_add_test(range, each_request_gets_its_answer);
 	tcase_add_test(range, an_array_spans_the_partitions_and_the_connection_stays);
+	tcase_add_test(range, only_a_download_that_resumes_is_refused);
 	tcase_add_test(range, a_broker_ini_that_ignores_the_names_still_does);
 	tcase_add_test(range, a_time_ends_the_range_and_the_position_never_goes_back);
 	tcase_add_test(range, a_record_from_just_before_the_time_is_included);
