@@ -171,6 +171,24 @@ START_TEST(a_share_is_split_into_batches_and_a_large_record_is_refused)
 }
 END_TEST
 
+START_TEST(a_record_of_exactly_the_limit_is_stored)
+{
+	static const char before_limit[] = "takes at most ";
+	size_t limit;
+
+	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 4\n", .broker = "max_frame_bytes = 1KiB\n",
+	    .in_memory = true });
+	web = web_open();
+	post_bytes("t/0", NULL, make_record('x', KIB), KIB);
+	expect_nothing_stored(413, before_limit);
+	limit = strtoul(strstr((char *)web.body.data, before_limit) + strlen(before_limit), NULL, 10);
+	web_expect_answer("POST /topics/t?key_delim=:", NULL, format_text("a:%s", make_record('x', limit + 1)), 413, "line 1 has");
+	web_expect_answer("POST /topics/t?key_delim=:", NULL, format_text("a:%s", make_record('x', limit)), 204, NULL);
+	ck_assert_int_eq(find_end("t", 0), 1);
+	end_test();
+}
+END_TEST
+
 START_TEST(key_delim_in_ignore_parameters_stays_ignored)
 {
 	broker_start(&broker, &(struct broker_config){ .gateway = "ignore_parameters = key_delim\n", .in_memory = true });
@@ -387,6 +405,33 @@ START_TEST(a_share_waits_longer_after_others_are_stored)
 }
 END_TEST
 
+/* Only the first worker has a confirmed link. The other worker's shares fail with 503 before the first worker dies. */
+START_TEST(an_unknown_outcome_overrides_an_earlier_refusal)
+{
+	pid_t first, second;
+	int other;
+
+	start_with_clock(&two_groups);
+	first = broker_worker_of(&broker, "t", 0);
+	for (other = 1; broker_worker_of(&broker, "t", other) == first; other++)
+		continue;
+	second = broker_worker_of(&broker, "t", other);
+	clockhold_stop();
+	web_expect_answer("POST /topics/t?key_delim=:", NULL, "a:first", 204, NULL);
+	broker_freeze(first);
+	broker_freeze(second);
+	send_batch(1);
+	pass_time(4000);
+	kill(first, SIGKILL);
+	clockhold_resume();
+	web_expect(&web, 502, "did not confirm");
+	ck_assert_ptr_null(strstr(web.head, "Logbroker-Stored"));
+	kill(second, SIGCONT);
+	broker.workers_may_die = true;
+	end_test();
+}
+END_TEST
+
 /* Without flushes, the worker pauses the writers of partition 0. The first of them have the topic's shared link. */
 START_TEST(a_paused_partition_delays_other_keys_for_a_second_at_most)
 {
@@ -459,12 +504,14 @@ main(void)
 	tcase_add_loop_test(bodies, a_json_topic_takes_a_key_and_a_value_on_each_line, 0, 2);
 	tcase_add_test(bodies, a_bad_body_stores_nothing_and_the_answer_names_the_place);
 	tcase_add_test(bodies, a_share_is_split_into_batches_and_a_large_record_is_refused);
+	tcase_add_test(bodies, a_record_of_exactly_the_limit_is_stored);
 	tcase_add_test(bodies, key_delim_in_ignore_parameters_stays_ignored);
 	tcase_add_loop_test(bodies, a_million_records_for_1000_partitions_stay_within_the_budget, 0, 2);
 	tcase_add_test(retries, retries_store_nothing_while_a_partition_is_closed);
 	tcase_add_test(retries, retries_store_one_copy_while_a_partition_is_full);
 	tcase_add_loop_test(retries, retries_store_one_copy_while_a_worker_is_frozen, 0, 2);
 	tcase_add_test(retries, a_share_waits_longer_after_others_are_stored);
+	tcase_add_test(retries, an_unknown_outcome_overrides_an_earlier_refusal);
 	tcase_add_test(retries, a_paused_partition_delays_other_keys_for_a_second_at_most);
 	tcase_add_test(retries, a_reload_that_forbids_writing_gives_502_after_shares_are_stored);
 	return broker_main(suite);
