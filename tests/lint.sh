@@ -45,10 +45,14 @@ run_python_tool() {
 	) 9<build && PYTHONPATH=$directory "$directory/bin/$1" "${@:3}"
 }
 
+# The library must work with Python 3.9, for which mypy cannot check. mypy checks the whole library with its __init__.py.
 lint_python() {
-	run_python_tool ruff 0.17.8 check --isolated --no-cache --line-length 132 --target-version py311 --select ANN,B,E,F,I,UP,W "$1" ||
+	local version=py311
+	[[ $1 != client/python/* && $1 != tests/libraries/python/* ]] || version=py39
+	run_python_tool ruff 0.17.8 check --isolated --no-cache --line-length 132 --target-version $version --select ANN,B,E,F,I,UP,W "$1" ||
 	    return
-	[[ /$1 == */tests/* ]] || run_python_tool mypy 2.5.0 --strict --python-version 3.11 --cache-dir /dev/null "$1"
+	[[ /$1 == */tests/* || $1 == client/python/logbroker/_[a-z]* ]] ||
+	    run_python_tool mypy 2.5.0 --strict --python-version 3.11 --cache-dir /dev/null "$1"
 }
 
 lint_go() {

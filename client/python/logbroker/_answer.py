@@ -1,0 +1,94 @@
+"""Parses HTTP/1.1 answers. Does no I/O: each generator yields None until its buffer holds enough bytes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Generator, Iterator
+
+HEAD_BYTES = 64 << 10
+BODY_BYTES = 64 << 20  # A record of 8 MiB can take six times as much in JSON.
+
+_STATUS_LINE = re.compile(r"HTTP/1\.[01] ([1-5][0-9][0-9])[ \r]")
+_NUMBERS = {10: re.compile(r"[0-9]{1,12}"), 16: re.compile(r"[0-9a-fA-F]{1,12}")}
+
+
+class Malformed(ConnectionError):
+    def __init__(self, problem: str = "is not HTTP") -> None:
+        super().__init__(f"the answer {problem}")
+
+
+class Answer:
+    """Headers are looked up in the text of the head, because a call needs only a few of them."""
+
+    def __init__(self, head: str) -> None:
+        found = _STATUS_LINE.match(head)
+        if not found:
+            raise Malformed
+        self._head, self._lower = head, head.lower()
+        self.status = int(found[1])
+        self.body = b""
+        self.keeps_connection = head.startswith("HTTP/1.1") and "close" not in self.header("connection").lower()
+
+    def header(self, name: str) -> str:
+        """Return the value, or "". `name` is in lower case."""
+        start = self._lower.find(f"\r\n{name}:")
+        return "" if start < 0 else self._head[start + len(name) + 3:self._head.index("\r\n", start + 2)].strip()
+
+
+def _take_through(buffer: bytearray, mark: bytes) -> Generator[None, None, str]:
+    while (end := buffer.find(mark, 0, HEAD_BYTES)) < 0:
+        if len(buffer) >= HEAD_BYTES:
+            raise Malformed
+        yield
+    text = buffer[:end + len(mark)].decode("latin-1")
+    del buffer[:len(text)]
+    return text
+
+
+def _take(buffer: bytearray, size: int) -> Generator[None, None, bytes]:
+    while len(buffer) < size:
+        yield
+    data = bytes(buffer[:size])
+    del buffer[:size]
+    return data
+
+
+def _parse_size(text: str, base: int, room: int) -> int:
+    if not _NUMBERS[base].fullmatch(text):
+        raise Malformed
+    if int(text, base) > room:
+        raise Malformed("is too large")
+    return int(text, base)
+
+
+def _take_chunks(buffer: bytearray) -> Generator[None, None, bytes]:
+    body = bytearray()
+    while True:
+        line = yield from _take_through(buffer, b"\r\n")
+        size = _parse_size(line.partition(";")[0].strip(), 16, BODY_BYTES - len(body))
+        if size == 0:
+            break
+        body += yield from _take(buffer, size)
+        if (yield from _take(buffer, 2)) != b"\r\n":
+            raise Malformed
+    while (yield from _take_through(buffer, b"\r\n")) != "\r\n":  # trailers
+        pass
+    return bytes(body)
+
+
+def parse_answer(buffer: bytearray) -> Iterator[Answer | None]:
+    """Yield None until the answer is complete, then the answer. Its bytes are removed from the buffer."""
+    answer = Answer((yield from _take_through(buffer, b"\r\n\r\n")))
+    while answer.status < 200:
+        answer = Answer((yield from _take_through(buffer, b"\r\n\r\n")))
+    if answer.status in (204, 304):
+        pass
+    elif "chunked" in answer.header("transfer-encoding").lower():
+        answer.body = yield from _take_chunks(buffer)
+    elif length := answer.header("content-length"):
+        answer.body = yield from _take(buffer, _parse_size(length, 10, BODY_BYTES))
+    elif answer.status < 300:
+        raise Malformed("has no length, so it may be cut")
+    else:
+        answer.body, answer.keeps_connection = bytes(buffer), False
+    yield answer

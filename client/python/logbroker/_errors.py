@@ -1,0 +1,28 @@
+"""The errors and the logger."""
+
+import logging
+
+# The logger does not propagate, so that a handler of the root logger can send records. A warning about an outage would
+# otherwise wait for that handler's lock, or become one more record. Without a handler, warnings go to standard error.
+log = logging.getLogger("logbroker")
+log.propagate = False
+
+
+class Error(Exception):
+    """The base of this package's errors."""
+
+
+class Refused(Error):
+    """The call has stored nothing, and would fail again. `status` is the HTTP status."""
+
+    def __init__(self, message: str, status: int = 0) -> None:  # pickle needs the default
+        super().__init__(message)
+        self.status = status
+
+
+class Unavailable(Error):
+    """The call has stored nothing. Try again later."""
+
+
+class OutcomeUnknown(Error):
+    """The records may be stored, even after later ones. A retry may store them twice."""

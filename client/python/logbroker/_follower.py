@@ -1,0 +1,139 @@
+"""Follows a topic without end, and saves the position of a batch when the program asks for the next one."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator, Iterable, Iterator
+from pathlib import Path
+from urllib.parse import quote
+
+from ._errors import Error, Refused, log
+from ._gateway import Gateway
+from ._position_file import PositionFile
+from ._records import Batch, Since, check_partitions, format_partitions, format_start
+from ._waiting import AsyncWaiter, BlockingWaiter, Stopped, Waiter, finish
+
+
+class _Follower:
+    def __init__(self, gateway: Gateway, file: str | os.PathLike[str] | None, position: str | None, since: Since,
+                 partitions: Iterable[int] | None, limit: int) -> None:
+        if file is not None and position is not None:
+            raise ValueError("give a file or a position, not both")
+        if position is not None and not position.strip():
+            raise ValueError("the position must not be empty; without a position, give None")
+        if limit < 1:
+            raise ValueError("the limit must be at least 1")
+        self._gateway, self._path = gateway.copy(), None if file is None else Path(file).absolute()
+        self._position, self._start, self._limit = position and position.strip(), format_start(since), f"&limit={limit:d}"
+        self._target = "/records?framing=jsonl&on_gap=earliest" + format_partitions(check_partitions(partitions))
+        self._has_begun = self._is_stopped = False
+
+    def stop(self) -> None:
+        """End the loop after the current batch is saved. A signal handler or another thread may call this."""
+        self._is_stopped = True
+
+
+class _Loop:
+    """The one loop over a follower. It is a class, because an asynchronous generator would free the file too late after `break`."""
+
+    _file: PositionFile | None = None
+
+    def __init__(self, follower: _Follower, make_waiter: type[Waiter]) -> None:
+        self._follower, self._gateway, self._position = follower, follower._gateway, follower._position
+        self._has_ended = True
+        if follower._has_begun:
+            raise Error("a follower can be iterated only once; call follow() again")
+        follower._has_begun, self._has_ended = True, False
+        self._waiter, self._saver = make_waiter(None, lambda: follower._is_stopped), make_waiter()
+        self._handed_position: str | None = None
+        self._skipped, self._closed = 0, ""
+        self._live = ""  # The first request does not wait, so that closed partitions are reported at once.
+        if follower._path:
+            self._file = PositionFile(follower._path)
+            try:
+                self._position = self._file.open()
+            except BaseException:
+                self._end()
+                raise
+
+    def _end(self) -> None:
+        if not self._has_ended:
+            self._has_ended = True
+            self._gateway.close()
+            if self._file:
+                self._file.close()
+
+    __del__ = _end
+
+    async def _save(self, position: str) -> None:
+        if (file := self._file) and position != self._position:
+            await self._saver.call(lambda: file.save(position))
+        self._position = position
+
+    def _raise_refusal(self, error: Error) -> None:
+        if isinstance(error, Refused):
+            path = self._follower._path if self._position else None
+            raise Refused(f"{error} (the position is in {path})" if path else str(error), error.status) from None
+
+    async def _fetch(self) -> Batch:
+        """Without a position, fetch only the start. If that were not saved first, a restart could skip records."""
+        follower = self._follower
+        if self._position is None:
+            target = f"{follower._target}{follower._start}&limit=0"
+        else:
+            target = f"{follower._target}&offset={quote(self._position, '')}{follower._limit}{self._live}"
+        answer = await self._gateway.insist(target, None, self._waiter, self._raise_refusal)
+        batch, closed = self._gateway.decode_page(answer), answer.header("logbroker-closed-partitions")
+        if batch.skipped:
+            log.warning("%s: skipped %d records that retention has removed", self._gateway.name, batch.skipped)
+        if closed and closed != self._closed:
+            log.warning("%s: these partitions are closed, so their records come later: %s", self._gateway.name, closed)
+        self._skipped, self._closed, self._live = self._skipped + batch.skipped, closed, "&live=long-poll"
+        return batch
+
+    async def _advance(self) -> Batch | None:
+        if self._has_ended:
+            return None
+        try:
+            if self._handed_position:
+                await self._save(self._handed_position)
+            self._waiter.check()
+            while not (batch := await self._fetch()):
+                await self._save(batch.position)
+        except BaseException as error:
+            self._end()
+            if isinstance(error, Stopped):
+                return None
+            raise
+        self._handed_position, batch.skipped, self._skipped = batch.position, self._skipped, 0
+        return batch
+
+    def __iter__(self) -> _Loop:
+        return self
+
+    def __next__(self) -> Batch:
+        if (batch := finish(self._advance())) is None:
+            raise StopIteration
+        return batch
+
+    def __aiter__(self) -> _Loop:
+        return self
+
+    async def __anext__(self) -> Batch:
+        if (batch := await self._advance()) is None:
+            raise StopAsyncIteration
+        return batch
+
+
+class Follower(_Follower):
+    """Iterate over it once. Asking for the next batch saves the position; an exception or `break` saves nothing."""
+
+    def __iter__(self) -> Iterator[Batch]:
+        return _Loop(self, BlockingWaiter)
+
+
+class AsyncFollower(_Follower):
+    """A Follower for `async for`."""
+
+    def __aiter__(self) -> AsyncIterator[Batch]:
+        return _Loop(self, AsyncWaiter)

@@ -1,0 +1,58 @@
+"""Reads a topic up to the ends that it saw first. It asks for pages, so nothing stays open and no proxy can hide a cut."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from urllib.parse import quote
+
+from ._errors import Refused, Unavailable
+from ._gateway import Gateway
+from ._records import Record, Since, check_partitions, format_partitions, format_start
+from ._waiting import Waiter
+
+POSITION_PARTITIONS = 128  # A position holds this many, so a wider topic is read in sets.
+
+
+class Pages:
+    def __init__(self, gateway: Gateway, since: Since, partitions: Iterable[int] | None) -> None:
+        self._gateway, self._since, self._partitions = gateway, format_start(since), check_partitions(partitions)
+        self._start = ""
+        self._ends: dict[int, int] = {}  # It has the unfinished partitions of the current set.
+        self._later_ends: list[tuple[int, int]] | None = None
+
+    async def _fetch_ends(self, waiter: Waiter) -> list[tuple[int, int]]:
+        """Return the end of each wanted partition that has records."""
+        answer = await self._gateway.request("", None, waiter)
+        try:
+            listed = {item["partition"]: item for item in json.loads(answer.body)["partitions"]}
+            wanted = self._partitions or list(listed)
+            if unknown := [number for number in wanted if number not in listed]:
+                raise Refused(f"{self._gateway.name} has no partition {unknown[0]}; its last is {len(listed) - 1}", 404)
+            self._check_open(",".join(str(number) for number in wanted if listed[number]["status"] == "closed"))
+            return [(number, listed[number]["watermark"]) for number in wanted
+                    if listed[number]["start"] < listed[number]["watermark"]]
+        except (ValueError, LookupError, TypeError):
+            raise self._gateway.explain_stranger() from None
+
+    def _check_open(self, closed: str) -> None:
+        if closed:
+            raise Unavailable(f"{self._gateway.name}: these partitions are closed: {closed}; see the broker's log")
+
+    async def fetch(self, waiter: Waiter) -> list[Record] | None:
+        """Return the next page, which may be empty, or None at the end."""
+        if self._later_ends is None:
+            self._later_ends = await self._fetch_ends(waiter)
+            return []
+        if not self._ends:
+            self._ends, self._start = dict(self._later_ends[:POSITION_PARTITIONS]), self._since
+            del self._later_ends[:POSITION_PARTITIONS]
+        if not (ends := self._ends):
+            return None
+        answer = await self._gateway.request(f"/records?framing=jsonl{format_partitions(ends)}{self._start}", None, waiter)
+        self._check_open(answer.header("logbroker-closed-partitions"))
+        page = self._gateway.decode_page(answer)
+        reached = {record.partition: record.offset + 1 for record in page}
+        self._start = "&offset=" + quote(page.position, "")
+        self._ends = {} if answer.header("stream-up-to-date") else {n: end for n, end in ends.items() if reached.get(n, 0) < end}
+        return [record for record in page if record.offset < ends.get(record.partition, 0)]

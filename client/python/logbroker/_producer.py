@@ -1,0 +1,211 @@
+"""Sends records in the background, one batch at a time, and at least once."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+
+from ._errors import Error, OutcomeUnknown, Refused, Unavailable
+from ._fork import watch_forks
+from ._gateway import Gateway
+from ._records import PAIRS, PLAIN, Ack, Data, format_ack, frame_pair, frame_record
+from ._waiting import BlockingWaiter, Stopped, finish
+
+BATCH_BYTES = 256 << 10
+LINGER_SECONDS = 0.005  # A batch waits this long for more records.
+EXIT_SECONDS = 5
+
+_CLOSED = "the producer is closed"
+
+
+class _Batch:
+    def __init__(self) -> None:
+        self.records: dict[str, list[bytes]] = {PLAIN: [], PAIRS: []}
+        self.bytes = 0
+        self.is_taken = False
+
+
+class _Sender(threading.Thread):
+    """It is no daemon, so Python waits for it at the end, also in a child of multiprocessing, where atexit may not run."""
+
+
+def _is_exiting() -> bool:
+    """True after the program's own threads have ended."""
+    return not threading.main_thread().is_alive() and not any(
+        thread.is_alive() and not thread.daemon and not isinstance(thread, _Sender) for thread in threading.enumerate())
+
+
+def _report_loss(text: str) -> None:
+    """This avoids logging, which may be turned off, or may lead into the producer."""
+    with contextlib.suppress(OSError):
+        os.write(2, f"logbroker: {text}\n".encode())
+
+
+class Producer:
+    """Delivers many small records at least once. Threads may share it. It has a thread only while records wait."""
+
+    def __init__(self, gateway: Gateway, ack: Ack, buffer_bytes: int) -> None:
+        if buffer_bytes < 1:
+            raise ValueError("buffer_bytes must be at least 1")
+        self._gateway, self._ack, self._buffer_bytes = gateway.copy(), format_ack(ack), buffer_bytes
+        self._end_reason = ""
+        self._after_fork()
+        watch_forks(self)
+
+    def _after_fork(self) -> None:
+        """Begin with an empty queue, because the queued records belong to the parent."""
+        self._lock = threading.RLock()  # It is reentrant, so a signal handler can send and flush.
+        self._changed = threading.Condition(self._lock)
+        self._batches: deque[_Batch] = deque()
+        self._bytes = 0
+        # These count records from the start: all that `send` has queued, all that are done, and all that must not linger.
+        self._queued = self._settled = self._urgent = 0
+        self._sender: threading.Thread | None = None
+        self._last_error: Error | None = None
+        self._refusal: Refused | None = None
+        self._dropped = 0
+        self._give_up_at, self._pid = math.inf, os.getpid()
+
+    def send(self, record: Data, *, key: Data | None = None, timeout: float | None = 5) -> None:
+        """Queue a record. If the buffer stays full for `timeout` seconds, raise Unavailable; this record is then not queued."""
+        framed = frame_record(record) if key is None else frame_pair(key, record)
+        size = len(framed)
+        if self._pid != os.getpid():  # A server in C may fork without Python's hooks.
+            self._after_fork()
+        with self._lock:
+            if self._bytes + size > self._buffer_bytes:
+                self._wait_for_room(size, timeout)
+            if self._end_reason:
+                raise Error(self._end_reason)
+            if not self._batches or (batch := self._batches[-1]).is_taken or batch.bytes + size > BATCH_BYTES:
+                self._batches.append(batch := _Batch())
+            batch.records[PLAIN if key is None else PAIRS].append(framed)
+            batch.bytes += size
+            self._bytes += size
+            self._queued += 1
+            if self._sender or self._start_sender():
+                return
+            self._sender, self._urgent, self._give_up_at = threading.current_thread(), self._queued, time.monotonic() + EXIT_SECONDS
+        self._deliver_all()  # In an atexit function, Python would not wait for a new thread.
+
+    def flush(self, timeout: float | None = 5) -> None:
+        """Wait until all earlier records are stored. After OutcomeUnknown they stay queued. Refused reports dropped ones, once."""
+        if self._pid != os.getpid():
+            self._after_fork()
+        with self._lock:
+            goal = self._queued
+            self._wait(lambda: self._settled >= goal, timeout)
+            if self._settled < goal:
+                raise self._explain_backlog(goal)
+            refusal, dropped, self._refusal, self._dropped = self._refusal, self._dropped, None, 0
+        if refusal:
+            raise Refused(f"{refusal}; records dropped: {dropped}", refusal.status)
+
+    def close(self, timeout: float | None = 5) -> None:
+        """Flush, and give up the records that are left."""
+        if self._end_reason == _CLOSED:
+            return
+        try:
+            self.flush(timeout=timeout)
+        finally:
+            self._end(_CLOSED)
+            self._gateway.close()
+
+    def __enter__(self) -> Producer:
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self.close()
+
+    def _explain_backlog(self, goal: int) -> Error:
+        return OutcomeUnknown(f"{self._describe_trouble()}; records not acknowledged: {goal - self._settled}")
+
+    def _describe_trouble(self) -> str:
+        return str(self._last_error or f"{self._gateway.name}: timed out")
+
+    def _wait_for_room(self, size: int, timeout: float | None) -> None:
+        if not self._wait(lambda: self._bytes == 0 or self._bytes + size <= self._buffer_bytes, timeout):
+            raise Unavailable(f"the producer's buffer is full, so this record is not queued; {self._describe_trouble()}")
+
+    def _wait(self, is_done: Callable[[], bool], timeout: float | None) -> bool:
+        self._urgent = self._queued
+        self._changed.notify_all()
+        if self._batches and not self._sender and not self._end_reason:  # KeyboardInterrupt has ended a send halfway.
+            self._start_sender()
+        return self._changed.wait_for(lambda: bool(self._end_reason) or is_done(), timeout)
+
+    def _start_sender(self) -> bool:
+        if _is_exiting():
+            return False
+        sender = _Sender(target=self._deliver_all, name="logbroker", daemon=False)
+        try:
+            sender.start()
+        except RuntimeError:
+            return False
+        self._sender = sender
+        return True
+
+    def _end(self, reason: str) -> None:
+        with self._lock:
+            self._end_reason = reason
+            self._changed.notify_all()
+
+    def _is_stopped(self) -> bool:
+        if self._give_up_at == math.inf and _is_exiting():
+            self._give_up_at = time.monotonic() + EXIT_SECONDS
+        return bool(self._end_reason) or time.monotonic() >= self._give_up_at
+
+    def _deliver_all(self) -> None:
+        try:
+            while batch := self._take_batch():
+                for framing, records in batch.records.items():
+                    if records:
+                        self._deliver(framing, records)
+                with self._lock:
+                    self._batches.popleft()
+                    self._bytes -= batch.bytes
+                    self._settled += sum(map(len, batch.records.values()))
+                    self._changed.notify_all()
+        except Exception as error:
+            if not self._end_reason:
+                cause = "the program ends" if isinstance(error, Stopped) else repr(error)
+                self._end(f"{cause}: {self._explain_backlog(self._queued)}")
+                _report_loss(self._end_reason)
+
+    def _take_batch(self) -> _Batch | None:
+        with self._lock:
+            if self._sender is not threading.current_thread():
+                return None
+            if len(self._batches) == 1:
+                self._changed.wait_for(lambda: self._urgent > self._settled, LINGER_SECONDS)
+            if not self._batches:
+                self._sender, self._give_up_at = None, math.inf
+                return None
+            self._batches[0].is_taken = True
+            return self._batches[0]
+
+    def _note_error(self, error: Error) -> None:
+        """Only the size is the fault of a record. An operator or a proxy can undo every other refusal."""
+        if isinstance(error, Refused) and error.status == 413:
+            raise error
+        self._last_error = error
+
+    def _deliver(self, framing: str, records: list[bytes]) -> None:
+        """A refused request has stored nothing, so halving it finds the record that is too large."""
+        try:
+            finish(self._gateway.insist(framing + self._ack, b"".join(records), BlockingWaiter(None, self._is_stopped),
+                                        self._note_error))
+            self._last_error = None
+        except Refused as refusal:
+            if half := len(records) // 2:
+                self._deliver(framing, records[:half])
+                self._deliver(framing, records[half:])
+                return
+            _report_loss(f"{refusal}; dropped one record")
+            with self._lock:
+                self._refusal, self._dropped = refusal.with_traceback(None), self._dropped + 1

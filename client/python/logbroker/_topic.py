@@ -1,0 +1,172 @@
+"""Topic and AsyncTopic, from which every call starts."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import os
+import ssl
+import weakref
+from collections.abc import AsyncIterator, Iterable, Iterator
+from typing import Any
+from urllib.parse import quote
+
+from ._answer import Answer
+from ._errors import OutcomeUnknown, Unavailable
+from ._follower import AsyncFollower, Follower
+from ._gateway import CONNECTIONS, Gateway
+from ._pages import Pages
+from ._producer import Producer
+from ._records import PAIRS, PLAIN, Ack, Data, Place, Record, Since, check_key, format_ack, frame_many, frame_record
+from ._turns import TaskTurns, ThreadTurns
+from ._waiting import AsyncWaiter, BlockingWaiter, finish
+
+
+def _format_append(key: Data | None, partition: int | None, expect: int | None, ack: Ack) -> str:
+    if key is not None and partition is not None:
+        raise ValueError("give a key or a partition, not both")
+    if expect is not None and partition is None:
+        raise ValueError("expect needs a partition")
+    if (partition or 0) < 0 or (expect or 0) < 0:
+        raise ValueError("partition and expect must not be negative")
+    target = PLAIN + format_ack(ack)
+    if key is not None:
+        return f"{target}&key={quote(check_key(key), '')}"
+    if partition is not None:
+        return f"/{partition:d}{target}" + ("" if expect is None else f"&expect={expect:d}")
+    return target
+
+
+class _Topic:
+    def __init__(self, url: str, *, tls: ssl.SSLContext | None = None) -> None:
+        self._gateway, self._url, self._tls = Gateway(url, tls), url, tls
+
+    def __reduce__(self) -> tuple[Any, tuple[str]]:
+        """multiprocessing pickles the arguments of a process that it does not fork."""
+        return functools.partial(type(self), tls=self._tls), (self._url,)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self._gateway.name}>"
+
+    def _decode_place(self, answer: Answer) -> Place:
+        try:
+            return Place(int(answer.header("logbroker-partition")), int(answer.header("logbroker-first-offset")))
+        except ValueError:
+            raise OutcomeUnknown(str(self._gateway.explain_stranger())) from None
+
+    def _explain_crowd(self) -> Unavailable:
+        return Unavailable(f"{self._gateway.name}: timed out while {CONNECTIONS} other appends were waiting for their answers")
+
+
+class Topic(_Topic):
+    """A topic at a URL such as http://localhost:9094/topics/events. `tls` is for a private certificate.
+
+    It does no I/O until it is used. Threads and forked processes may share it. Timeouts are in seconds; None waits without end.
+    """
+
+    def __init__(self, url: str, *, tls: ssl.SSLContext | None = None) -> None:
+        super().__init__(url, tls=tls)
+        self._turns = ThreadTurns()
+
+    def _post(self, target: str, body: bytes, timeout: float | None) -> Answer:
+        waiter = BlockingWaiter(timeout)
+        if not self._turns.take(waiter):
+            raise self._explain_crowd()
+        try:
+            return finish(self._gateway.request(target, body, waiter))
+        finally:
+            self._turns.give_back()
+
+    def append(self, record: Data, *, key: Data | None = None, partition: int | None = None, expect: int | None = None,
+               ack: Ack = "written", timeout: float | None = 5) -> Place:
+        """Return when the record is stored, or raise Refused, Unavailable or OutcomeUnknown. It never stores a record twice."""
+        return self._decode_place(self._post(_format_append(key, partition, expect, ack), frame_record(record), timeout))
+
+    def append_many(self, records: Iterable[Data], *, keys: Iterable[Data] | None = None, ack: Ack = "written",
+                    timeout: float | None = 5) -> None:
+        """Append up to 16 MiB in one request, with one key for each record. Without keys, they fill one partition in order."""
+        target = (PLAIN if keys is None else PAIRS) + format_ack(ack)
+        if body := frame_many(records, keys):
+            self._post(target, body, timeout)
+
+    def read(self, *, since: Since = None, partitions: Iterable[int] | None = None, timeout: float | None = 5) -> Iterator[Record]:
+        """Yield all records up to the present end, or raise. The timeout applies to each page of about 1 MiB."""
+        return self._read(Pages(self._gateway, since, partitions), timeout)
+
+    def _read(self, pages: Pages, timeout: float | None) -> Iterator[Record]:
+        while (page := finish(pages.fetch(BlockingWaiter(timeout)))) is not None:
+            yield from page
+
+    def follow(self, file: str | os.PathLike[str] | None = None, *, position: str | None = None, since: Since = None,
+               partitions: Iterable[int] | None = None, limit: int = 500) -> Follower:
+        """Follow in batches of at most `limit` records, from the position in `file` or `position`, or else from `since`."""
+        return Follower(self._gateway, file, position, since, partitions, limit)
+
+    def producer(self, *, ack: Ack = "written", buffer_bytes: int = 8 << 20) -> Producer:
+        """Return a background producer, for many small records from a long-running program."""
+        return Producer(self._gateway, ack, buffer_bytes)
+
+    def close(self) -> None:
+        """Close the idle connections. Followers and producers have their own."""
+        self._gateway.close()
+
+    def __enter__(self) -> Topic:
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self.close()
+
+
+class AsyncTopic(_Topic):
+    """A Topic for asyncio. It belongs to no event loop. A cancelled append may be stored."""
+
+    def __init__(self, url: str, *, tls: ssl.SSLContext | None = None) -> None:
+        super().__init__(url, tls=tls)
+        self._turns: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, TaskTurns] = weakref.WeakKeyDictionary()
+
+    async def _post(self, target: str, body: bytes, timeout: float | None) -> Answer:
+        waiter, loop = AsyncWaiter(timeout), asyncio.get_running_loop()
+        turns = self._turns.get(loop) or self._turns.setdefault(loop, TaskTurns())
+        if not await turns.take(waiter):
+            raise self._explain_crowd()
+        try:
+            return await self._gateway.request(target, body, waiter)
+        finally:
+            turns.give_back()
+
+    async def append(self, record: Data, *, key: Data | None = None, partition: int | None = None, expect: int | None = None,
+                     ack: Ack = "written", timeout: float | None = 5) -> Place:
+        """See Topic.append."""
+        return self._decode_place(await self._post(_format_append(key, partition, expect, ack), frame_record(record), timeout))
+
+    async def append_many(self, records: Iterable[Data], *, keys: Iterable[Data] | None = None, ack: Ack = "written",
+                          timeout: float | None = 5) -> None:
+        """See Topic.append_many."""
+        target = (PLAIN if keys is None else PAIRS) + format_ack(ack)
+        if body := frame_many(records, keys):
+            await self._post(target, body, timeout)
+
+    def read(self, *, since: Since = None, partitions: Iterable[int] | None = None,
+             timeout: float | None = 5) -> AsyncIterator[Record]:
+        """See Topic.read."""
+        return self._read(Pages(self._gateway, since, partitions), timeout)
+
+    async def _read(self, pages: Pages, timeout: float | None) -> AsyncIterator[Record]:
+        while (page := await pages.fetch(AsyncWaiter(timeout))) is not None:
+            for record in page:
+                yield record
+
+    def follow(self, file: str | os.PathLike[str] | None = None, *, position: str | None = None, since: Since = None,
+               partitions: Iterable[int] | None = None, limit: int = 500) -> AsyncFollower:
+        """See Topic.follow."""
+        return AsyncFollower(self._gateway, file, position, since, partitions, limit)
+
+    async def close(self) -> None:
+        """Close the idle connections. Followers have their own."""
+        self._gateway.close()
+
+    async def __aenter__(self) -> AsyncTopic:
+        return self
+
+    async def __aexit__(self, *_error: object) -> None:
+        await self.close()

@@ -1,0 +1,151 @@
+"""The deadline of a call, and the two ways to wait: by blocking, and in asyncio.
+
+The rest of the package is written once, as coroutines. With a BlockingWaiter they never suspend, so `finish` runs them without
+an event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import select
+import socket
+import sys
+import threading
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Coroutine
+from concurrent import futures
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+# A follower or producer has no deadline. It gives up a request after this long without a byte, which exceeds a long poll.
+SILENCE_SECONDS = 40
+# A follower or producer checks this often whether it was stopped. A signal handler can set a flag, but must take no lock.
+CHECK_SECONDS = 0.1
+# A request that began with less time would probably turn Unavailable into OutcomeUnknown.
+ATTEMPT_SECONDS = 0.25
+
+
+class Stopped(Exception):
+    """The follower or producer no longer wants the result."""
+
+
+def finish(work: Coroutine[Any, Any, T]) -> T:
+    try:
+        work.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    raise AssertionError("a blocking call was suspended")
+
+
+def is_ready(sock: socket.socket, writing: bool, seconds: float) -> bool:
+    if sys.platform == "win32":
+        return any(select.select([] if writing else [sock], [sock] if writing else [], [sock], seconds))
+    poller = select.poll()  # select() fails above descriptor 1023.
+    poller.register(sock, select.POLLOUT if writing else select.POLLIN)
+    return bool(poller.poll(seconds * 1000))
+
+
+class Waiter(ABC):
+    """Waits for one call, until its timeout or until `is_stopped` returns true. Raises TimeoutError or Stopped."""
+
+    def __init__(self, timeout: float | None = None, is_stopped: Callable[[], bool] | None = None) -> None:
+        now = time.monotonic()
+        self.deadline = math.inf if timeout is None else now + timeout
+        self.last_attempt = math.inf if timeout is None else self.deadline - min(ATTEMPT_SECONDS, timeout / 4)
+        self._is_stopped = is_stopped
+
+    def check(self, end: float = math.inf) -> float:
+        """Return how long the next wait may take."""
+        if self._is_stopped and self._is_stopped():
+            raise Stopped
+        seconds = min(self.deadline, end) - time.monotonic()
+        if seconds <= 0:
+            raise TimeoutError("timed out")
+        return min(seconds, CHECK_SECONDS if self._is_stopped else SILENCE_SECONDS)
+
+    async def wait(self, sock: socket.socket, writing: bool, end: float = math.inf) -> None:
+        if self._is_stopped:
+            end = min(end, time.monotonic() + SILENCE_SECONDS)
+        while not await self._poll(sock, writing, self.check(end)):
+            pass
+
+    async def sleep(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        while (left := end - time.monotonic()) > 0:
+            await self._sleep(min(left, self.check()))
+
+    @abstractmethod
+    async def call(self, function: Callable[[], T]) -> T:
+        """Run a function that may block. At the deadline, it is left to run on."""
+
+    @abstractmethod
+    async def _poll(self, sock: socket.socket, writing: bool, seconds: float) -> bool: ...
+
+    @abstractmethod
+    async def _sleep(self, seconds: float) -> None: ...
+
+
+class BlockingWaiter(Waiter):
+    async def call(self, function: Callable[[], T]) -> T:
+        if self.deadline == math.inf and not self._is_stopped:
+            return function()
+        result: futures.Future[T] = futures.Future()
+
+        def run() -> None:
+            try:
+                result.set_result(function())
+            except Exception as error:
+                result.set_exception(error)
+
+        try:
+            threading.Thread(target=run, name="logbroker", daemon=True).start()
+        except RuntimeError:  # The interpreter is shutting down.
+            return function()
+        while not futures.wait([result], self.check()).done:
+            pass
+        return result.result()
+
+    async def _poll(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
+        return is_ready(sock, writing, seconds)
+
+    async def _sleep(self, seconds: float) -> None:
+        time.sleep(seconds)
+
+
+def settle(future: asyncio.Future[bool], value: bool) -> None:
+    if not future.done():
+        future.set_result(value)
+
+
+class AsyncWaiter(Waiter):
+    """It avoids asyncio.wait_for, which can lose a cancellation before Python 3.12."""
+
+    async def call(self, function: Callable[[], T]) -> T:
+        result = asyncio.get_running_loop().run_in_executor(None, function)
+        try:
+            while not result.done():
+                await asyncio.wait([result], timeout=self.check())
+            return result.result()
+        finally:
+            result.cancel()
+
+    async def _poll(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
+        loop, descriptor = asyncio.get_running_loop(), sock.fileno()
+        ready: asyncio.Future[bool] = loop.create_future()
+        try:
+            (loop.add_writer if writing else loop.add_reader)(descriptor, settle, ready, True)
+        except NotImplementedError:  # The default loop of Windows cannot watch a socket.
+            return await self.call(lambda: is_ready(sock, writing, min(seconds, CHECK_SECONDS)))
+        timer = loop.call_later(seconds, settle, ready, False)
+        try:
+            return await ready
+        finally:
+            timer.cancel()
+            (loop.remove_writer if writing else loop.remove_reader)(descriptor)
+
+    async def _sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)

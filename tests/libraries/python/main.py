@@ -1,0 +1,28 @@
+"""Runs the functions test_* of the modules below side by side, or only the named ones, and reports as Check does."""
+
+from __future__ import annotations
+
+import sys
+import traceback
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+import test_answers
+import test_processes
+
+
+def passes(test: Callable[[], None]) -> bool:
+    try:
+        test()
+    except Exception:
+        print(f"{traceback.format_exc()}{test.__module__}.py:1:F:python:{test.__name__}:0: failed", flush=True)
+        return False
+    return True
+
+
+tests = [test for module in (test_answers, test_processes) for name, test in vars(module).items()
+         if name.startswith("test_") and (name in sys.argv or len(sys.argv) == 1)]
+with ThreadPoolExecutor(8) as pool:
+    failures = list(pool.map(passes, tests)).count(False)
+print(f"{100 - 100 * failures // len(tests)}%: Checks: {len(tests)}, Failures: {failures}, Errors: 0")
+sys.exit(failures > 0)

@@ -1,0 +1,229 @@
+"""The library in forks, signal handlers, logging handlers and at the end of a program. Each test runs a program of its own."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import textwrap
+from collections.abc import Iterator
+
+import logbroker
+
+PRELUDE = """
+import asyncio, atexit, logging, multiprocessing, os, pickle, signal, socket, sys, threading, time
+import logbroker
+url = sys.argv[1]
+topic = logbroker.Topic(url)
+refusing = socket.socket()
+refusing.bind(("127.0.0.1", 0))
+away = logbroker.Topic(f"http://ann:secret@127.0.0.1:{refusing.getsockname()[1]}/topics/events")
+
+def fork(work):
+    if (pid := os.fork()) == 0:
+        work()
+        sys.exit(0)
+    return pid
+"""
+
+
+@contextlib.contextmanager
+def start_broker() -> Iterator[str]:
+    command = [os.environ["LOGBROKER_BUILD"] + "/logsupervisor", "--dev", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
+               "--gateway", "127.0.0.1:0"]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as broker:
+        try:
+            assert broker.stderr
+            address = next(found[1] for line in broker.stderr if (found := re.match(r"gateway: address=(\S+)", line)))
+            yield f"http://{address}/topics/events"
+        finally:
+            broker.terminate()
+            broker.communicate()
+
+
+def run(program: str) -> tuple[list[str], str]:
+    """Run the program after PRELUDE. Return the stored records, sorted, and its standard error."""
+    with start_broker() as url, tempfile.TemporaryDirectory() as directory:
+        result = subprocess.run([sys.executable, "-c", PRELUDE + textwrap.dedent(program), url], cwd=directory, timeout=120,
+                                capture_output=True, text=True)
+        assert result.returncode == 0 and "Traceback" not in result.stderr and "secret" not in result.stderr, result.stderr
+        with logbroker.Topic(url) as topic:
+            return sorted(record.data.decode() for record in topic.read(timeout=60)), result.stderr
+
+
+def test_forked_children_and_their_threads_get_their_own_answers() -> None:
+    records, _ = run("""
+        def append_all(name):
+            for n in range(20):
+                place = topic.append(f"{name}-{n}", partition=0, timeout=60)
+                assert [r.data for r in topic.read(timeout=60) if r[:2] == place] == [f"{name}-{n}".encode()]
+        def work():
+            threads = [threading.Thread(target=append_all, args=(f"{os.getpid()}-{i}",)) for i in range(2)]
+            [thread.start() for thread in threads]
+            [thread.join() for thread in threads]
+        topic.append("first", timeout=60)
+        children = [fork(work) for _ in range(2)]
+        work()
+        assert [os.waitpid(pid, 0)[1] for pid in children] == [0, 0]
+    """)
+    assert len(records) == len(set(records)) == 121
+
+
+def test_a_program_that_ends_without_close_delivers_from_every_place() -> None:
+    records, errors = run("""
+        producer = topic.producer()
+        def late():
+            threading.main_thread().join()
+            producer.send("thread")
+        child = multiprocessing.get_context("fork").Process(target=producer.send, args=("child",))
+        child.start()
+        child.join()
+        atexit.register(producer.send, "atexit")
+        threading.Thread(target=late).start()
+        producer.send("main")
+    """)
+    assert records == ["atexit", "child", "main", "thread"] and "logbroker" not in errors
+
+
+def test_a_forked_child_begins_with_an_empty_queue() -> None:
+    _, errors = run("""
+        producer = away.producer()
+        producer.send("a")
+        assert os.waitpid(fork(lambda: producer.flush(timeout=0)), 0)[1] == 0
+        producer.send("b")
+    """)
+    assert errors.count("the program ends") == 1 and "records not acknowledged: 2" in errors
+
+
+def test_the_five_seconds_begin_after_the_programs_own_threads() -> None:
+    _, errors = run("""
+        producer = away.producer()
+        def work():
+            time.sleep(5.5)
+            producer.send("b")
+        producer.send("a")
+        threading.Thread(target=work).start()
+    """)
+    assert "records not acknowledged: 2" in errors
+
+
+def test_a_producer_has_a_thread_only_while_records_wait() -> None:
+    run("""
+        producer = topic.producer()
+        assert threading.active_count() == 1
+        producer.send("a")
+        producer.flush(timeout=60)
+        [thread.join() for thread in threading.enumerate()[1:]]
+    """)
+
+
+def test_a_root_logging_handler_can_send_in_an_outage() -> None:
+    _, errors = run("""
+        producer, seen = away.producer(buffer_bytes=20), []
+        class Sink(logging.Handler):
+            def emit(self, record):
+                seen.append(record.name)
+                try:
+                    producer.send(self.format(record), timeout=0.2)
+                except logbroker.Unavailable:
+                    pass
+        logging.getLogger().addHandler(Sink())
+        for n in range(5):
+            logging.warning("line %d of the program", n)
+        try:
+            producer.close(timeout=0.5)
+        except logbroker.OutcomeUnknown:
+            assert seen == ["root"] * 5
+        else:
+            raise AssertionError
+    """)
+    assert "retrying" in errors
+
+
+def test_the_library_changes_no_signal_handler_or_global_setting() -> None:
+    run("""
+        def look():
+            return [signal.getsignal(n) for n in signal.valid_signals()], socket.getdefaulttimeout(), logging.root.handlers[:]
+        before = look()
+        assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL and before[1:] == (None, [])
+        with topic.producer() as producer:
+            producer.send("a")
+        next(iter(topic.follow("pos")))
+        assert look() == before
+    """)
+
+
+def test_a_signal_handler_stops_a_follower_and_appends() -> None:
+    records, _ = run("""
+        topic.append("a", timeout=60)
+        follower = topic.follow("pos")
+        signal.signal(signal.SIGALRM, lambda *_: (follower.stop(), topic.append("b", timeout=60)))
+        for batch in follower:
+            signal.setitimer(signal.ITIMER_REAL, 0.2)
+        assert open("pos").read() == batch.position + "\\n"
+    """)
+    assert records == ["a", "b"]
+
+
+def test_leaving_a_loop_frees_the_file_at_once_also_with_a_forked_child() -> None:
+    run("""
+        topic.append("a", timeout=60)
+        for _ in topic.follow("pos"):
+            child = fork(signal.pause)
+            break
+        async def leave():
+            for _ in range(2):
+                async for batch in logbroker.AsyncTopic(url).follow("pos"):
+                    break
+                try:
+                    async for batch in logbroker.AsyncTopic(url).follow("pos"):
+                        raise KeyError
+                except KeyError:
+                    assert batch[0].data == b"a"
+        try:
+            asyncio.run(leave())
+        finally:
+            os.kill(child, signal.SIGKILL)
+    """)
+
+
+def test_the_deadline_covers_a_name_lookup_that_hangs() -> None:
+    run("""
+        socket.getaddrinfo = lambda *_, **__: threading.Event().wait()
+        try:
+            logbroker.Topic("http://gateway.invalid/topics/events").append("a", timeout=0.2)
+        except logbroker.Unavailable as error:
+            assert "timed out" in str(error)
+        else:
+            raise AssertionError
+    """)
+
+
+def test_topics_and_errors_can_be_pickled_and_show_no_password() -> None:
+    records, _ = run("""
+        pickle.loads(pickle.dumps(topic)).append("a", timeout=60)
+        assert pickle.loads(pickle.dumps(logbroker.Refused("no", 403))).status == 403
+        print(away, file=sys.stderr)
+        try:
+            logbroker.Topic("http://ann:secret/x@localhost/topics/events")
+        except ValueError as error:
+            print(error, file=sys.stderr)
+    """)
+    assert records == ["a"]
+
+
+def test_an_async_topic_serves_several_event_loops_and_cancelled_calls() -> None:
+    records, _ = run("""
+        shared = logbroker.AsyncTopic(url)
+        async def work(name):
+            cancelled = [asyncio.ensure_future(shared.append("cancelled")) for _ in range(100)]
+            await asyncio.sleep(0)
+            [task.cancel() for task in cancelled]
+            await asyncio.gather(*(shared.append(f"{name}{n}", timeout=60) for n in range(200)))
+        for name in "ab":
+            asyncio.run(work(name))
+    """)
+    assert len([record for record in records if record != "cancelled"]) == 400
