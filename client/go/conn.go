@@ -1,0 +1,221 @@
+package logbroker
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file speaks HTTP on one connection. It does not use http.Transport, which cannot say whether a failed request was sent
+// whole, and which may notice too late that an idle connection is closed. Both would turn a safe retry into an unknown outcome.
+
+const (
+	maxErrorBytes = 500
+	writeBytes    = 64 << 10 // A write of this size counts as progress.
+)
+
+var topicPath = regexp.MustCompile(`^(/[^@]+)?/topics/[^/@]+/?$`) // An @ would be the end of a password with a slash.
+
+// An endpoint is a topic's URL, taken apart.
+type endpoint struct {
+	name    string // the URL without the user and the password
+	address string
+	path    string
+	header  string      // the lines that each request has
+	tls     *tls.Config // nil for http
+}
+
+type request struct {
+	target string // what follows the topic's path
+	body   []byte // nil for a GET
+}
+
+type answer struct {
+	status int
+	header http.Header
+	body   []byte
+}
+
+func parseEndpoint(text string, config *tls.Config) (*endpoint, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(text, "?# ") ||
+		!topicPath.MatchString(u.Path) {
+		return nil, invalid("the URL must be like http://localhost:9094/topics/events") // err may show the password.
+	}
+	e := &endpoint{path: strings.TrimSuffix(u.EscapedPath(), "/"), header: "Host: " + u.Host + "\r\n"}
+	e.name = u.Scheme + "://" + u.Host + e.path
+	if u.User != nil {
+		password, _ := u.User.Password()
+		e.header += "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)) + "\r\n"
+	}
+	port := "80"
+	if u.Scheme == "https" {
+		port = "443"
+		if e.tls = config.Clone(); e.tls == nil {
+			e.tls = &tls.Config{}
+		}
+		if e.tls.ServerName == "" {
+			e.tls.ServerName = u.Hostname()
+		}
+		e.tls.NextProtos = []string{"http/1.1"}
+	}
+	if u.Port() != "" {
+		port = u.Port()
+	}
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		return nil, invalid("the URL's port must be at most 65535")
+	}
+	e.address = net.JoinHostPort(u.Hostname(), port)
+	return e, nil
+}
+
+// A conn carries one request at a time.
+type conn struct {
+	*endpoint
+	socket    *net.TCPConn
+	stream    net.Conn // the socket, or TLS on top of it
+	input     *bufio.Reader
+	idleSince time.Time // zero unless the connection can take another request
+}
+
+// dial connects. Unless silence is 0, each step on the connection fails after that time without progress.
+func (e *endpoint) dial(ctx context.Context, silence time.Duration) (*conn, error) {
+	if silence > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, silence)
+		defer cancel()
+	}
+	stream, err := new(net.Dialer).DialContext(ctx, "tcp", e.address)
+	if err != nil {
+		return nil, err
+	}
+	socket := stream.(*net.TCPConn)
+	// Closing resets the connection. After a normal close, a frozen gateway would store an abandoned request later.
+	err = socket.SetLinger(0)
+	if silence > 0 {
+		stream = watchedConn{stream, silence}
+	}
+	if err == nil && e.tls != nil {
+		secure := tls.Client(stream, e.tls)
+		stream, err = secure, secure.HandshakeContext(ctx)
+	}
+	if err != nil {
+		socket.Close()
+		return nil, err
+	}
+	return &conn{endpoint: e, socket: socket, stream: stream, input: bufio.NewReader(stream)}, nil
+}
+
+// isFresh reports whether an idle connection is safe for a request that must not be repeated.
+func (c *conn) isFresh() bool {
+	limit := 200 * time.Millisecond // A stopping gateway waits 250 ms for one more request.
+	if c.tls != nil {
+		limit = 2 * time.Second // A proxy is in between, and a new connection costs more.
+	}
+	return time.Since(c.idleSince) < limit && c.input.Buffered() == 0 && isQuiet(c.socket)
+}
+
+// exchange sends a request and reads its answer. The gateway stores nothing unless the request was sent whole.
+func (c *conn) exchange(ctx context.Context, r request) (a *answer, sentWhole bool, err error) {
+	c.idleSince = time.Time{}
+	if err := ctx.Err(); err != nil {
+		return nil, false, err
+	}
+	stopWatching := c.closeWhenDone(ctx)
+	_, writeErr := c.stream.Write(c.format(r))
+	a, reusable, err := c.receive() // A refusal can come before the whole body is sent.
+	if closed := stopWatching(); reusable && writeErr == nil && !closed {
+		c.idleSince = time.Now()
+	}
+	if err != nil && ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	return a, writeErr == nil, err
+}
+
+// closeWhenDone closes the socket if ctx ends before the call of stop.
+func (c *conn) closeWhenDone(ctx context.Context) (stop func() (closed bool)) {
+	stopped := make(chan struct{}, 1)
+	closed := make(chan bool, 1)
+	go func() {
+		select {
+		case <-ctx.Done():
+			c.socket.Close()
+			closed <- true
+		case <-stopped:
+			closed <- false
+		}
+	}()
+	return func() bool {
+		close(stopped)
+		return <-closed
+	}
+}
+
+func (c *conn) format(r request) []byte {
+	method, length := "GET ", ""
+	if r.body != nil {
+		method, length = "POST ", "Content-Length: "+strconv.Itoa(len(r.body))+"\r\n"
+	}
+	head := method + c.path + r.target + " HTTP/1.1\r\n" + c.header + length + "\r\n"
+	return append(append(make([]byte, 0, len(head)+len(r.body)), head...), r.body...)
+}
+
+func (c *conn) receive() (a *answer, reusable bool, err error) {
+	response, err := http.ReadResponse(c.input, nil)
+	for err == nil && response.StatusCode < http.StatusOK {
+		response, err = http.ReadResponse(c.input, nil)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	a = &answer{status: response.StatusCode, header: response.Header}
+	switch {
+	case a.status >= http.StatusMultipleChoices:
+		a.body, _ = io.ReadAll(io.LimitReader(response.Body, maxErrorBytes)) // The status counts even if its text is cut.
+		return a, false, nil
+	case response.Body == http.NoBody:
+	case response.ContentLength < 0 && len(response.TransferEncoding) == 0:
+		return nil, false, errors.New("the answer has no length, so it may be cut")
+	default:
+		if a.body, err = io.ReadAll(response.Body); err != nil {
+			return nil, false, err
+		}
+	}
+	return a, !response.Close, nil
+}
+
+// A watchedConn fails after a time without progress, however long the whole transfer takes.
+type watchedConn struct {
+	net.Conn
+	silence time.Duration
+}
+
+func (c watchedConn) Read(data []byte) (int, error) {
+	c.SetReadDeadline(time.Now().Add(c.silence))
+	return c.Conn.Read(data)
+}
+
+func (c watchedConn) Write(data []byte) (written int, err error) {
+	for written < len(data) && err == nil {
+		piece := data[written:]
+		if len(piece) > writeBytes {
+			piece = piece[:writeBytes]
+		}
+		c.SetWriteDeadline(time.Now().Add(c.silence))
+		var n int
+		n, err = c.Conn.Write(piece)
+		written += n
+	}
+	return written, err
+}

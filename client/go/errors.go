@@ -1,0 +1,49 @@
+package logbroker
+
+import (
+	"errors"
+	"fmt"
+)
+
+// These are the kinds of Error. Test for them with errors.Is.
+var (
+	// ErrRefused means that the call stored nothing, and would fail again.
+	ErrRefused = errors.New("refused")
+	// ErrUnavailable means that the call stored nothing. Try again later.
+	ErrUnavailable = errors.New("unavailable")
+	// ErrOutcomeUnknown means that the records may be stored, even after later ones. A retry may store them twice.
+	ErrOutcomeUnknown = errors.New("outcome unknown")
+	// ErrInvalid means that an argument is wrong. The call did no I/O.
+	ErrInvalid = errors.New("invalid argument")
+)
+
+// Error is the type of this package's errors. It wraps its cause, such as context.Canceled. Its message never has a password.
+// A few errors have no kind, such as those of a position file.
+type Error struct {
+	Status int // the HTTP status with ErrRefused, and otherwise 0
+
+	kind  error // nil, or one of the four above
+	cause error
+}
+
+// Error returns the kind and the cause, which includes the gateway's own message.
+func (e *Error) Error() string {
+	if e.kind == nil {
+		return fmt.Sprintf("logbroker: %v", e.cause)
+	}
+	return fmt.Sprintf("logbroker: %v: %v", e.kind, e.cause)
+}
+
+// Is reports whether target is the error's kind.
+func (e *Error) Is(target error) bool { return target == e.kind }
+
+// Unwrap returns the cause.
+func (e *Error) Unwrap() error { return e.cause }
+
+func newError(kind error, format string, args ...any) *Error {
+	return &Error{kind: kind, cause: fmt.Errorf(format, args...)}
+}
+
+func invalid(format string, args ...any) error {
+	return newError(ErrInvalid, format, args...)
+}

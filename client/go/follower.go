@@ -1,0 +1,163 @@
+package logbroker
+
+import (
+	"context"
+	"net/url"
+	"strconv"
+	"sync"
+)
+
+// A Batch is what a Follower passes to the program.
+type Batch struct {
+	Records  []Record // never empty
+	Position string   // where to go on after these records; see WithPosition
+	Skipped  int64    // how many records retention removed before the Follower could read them, since the last Batch
+}
+
+// A Follower reads a topic without end, and delivers each record at least once.
+type Follower struct {
+	gateway  *gateway
+	options  *options
+	file     *positionFile // nil without WithFile
+	position string        // empty while there is none
+	live     bool          // whether the next request waits for records
+	closed   string        // the closed partitions of the last warning
+
+	mu      sync.Mutex
+	stopped bool
+	cancel  context.CancelFunc // nil before Run
+}
+
+// Follow returns a Follower. It does no I/O. The Follower starts at its position. While it has none, it starts at the time of
+// WithSince, or else at the oldest record.
+//
+// It takes the options WithFile or WithPosition, WithSince or WithSinceTime, WithPartitions and WithLimit.
+func (t *Topic) Follow(opts ...Option) (*Follower, error) {
+	o, err := collectOptions("Follow", opts, "WithFile", "WithPosition", "WithSince", "WithPartitions", "WithLimit")
+	if err != nil {
+		return nil, err
+	}
+	if o.file != "" && o.position != "" {
+		return nil, invalid("give WithFile or WithPosition, not both")
+	}
+	return &Follower{gateway: newGateway(t.gateway.endpoint, silenceTimeout), options: o, position: o.position}, nil
+}
+
+// Run calls handle for each batch. When handle returns nil, Run saves the position to the file, durably. When handle returns
+// an error, Run returns that error and saves nothing, so the next Follower gets the batch again.
+//
+// Run waits through outages, and logs warnings. It returns ErrRefused if waiting cannot help, as for a position from another
+// log. It returns nil after Stop or the end of ctx, which gets no default deadline.
+//
+// A Follower runs only once. Run fails if another Follower uses the file.
+func (f *Follower) Run(ctx context.Context, handle func(Batch) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if err := f.begin(cancel); err != nil {
+		return err
+	}
+	defer f.gateway.close()
+	if f.options.file != "" {
+		var err error
+		if f.file, f.position, err = openPositionFile(f.options.file); err != nil {
+			return &Error{cause: err}
+		}
+		defer f.file.close()
+	}
+	for skipped := int64(0); ; {
+		batch, err := f.fetch(ctx)
+		if ctx.Err() != nil {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if skipped += batch.Skipped; len(batch.Records) > 0 {
+			batch.Skipped, skipped = skipped, 0
+			if err := handle(batch); err != nil {
+				return err
+			}
+		}
+		if err := f.save(batch.Position); err != nil {
+			return &Error{cause: err}
+		}
+	}
+}
+
+// Stop makes Run return: at once if it is idle, and otherwise after the current batch is handled and saved. Stop does not wait.
+// Any goroutine may call it, and so may handle.
+func (f *Follower) Stop() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.stopped = true; f.cancel != nil {
+		f.cancel()
+	}
+}
+
+func (f *Follower) begin(cancel context.CancelFunc) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.cancel != nil {
+		return newError(nil, "a Follower runs only once; call Follow again")
+	}
+	if f.cancel = cancel; f.stopped {
+		cancel()
+	}
+	return nil
+}
+
+func (f *Follower) save(position string) error {
+	if position == f.position {
+		return nil
+	}
+	if f.position = position; f.file == nil {
+		return nil
+	}
+	return f.file.save(position)
+}
+
+// target returns the next request. Without a position it asks only for the start, which is then saved. Otherwise a restart
+// before the first batch would move the start.
+func (f *Follower) target() string {
+	target := "/records?framing=jsonl&on_gap=earliest" + partitionsQuery(f.options.partitions)
+	if f.position == "" {
+		return target + "&limit=0" + startQuery(f.options.since)
+	}
+	target += "&limit=" + strconv.Itoa(f.options.limit) + "&offset=" + url.QueryEscape(f.position)
+	if f.live {
+		target += "&live=long-poll"
+	}
+	return target
+}
+
+// fetch returns the next answer as a batch, which may be empty.
+func (f *Follower) fetch(ctx context.Context) (Batch, *Error) {
+	var warned string
+	a, err := f.gateway.insist(ctx, request{target: f.target()}, func(err *Error) bool {
+		if reason := err.cause.Error(); err.kind == ErrUnavailable && reason != warned {
+			warn("%s; retrying", reason)
+			warned = reason
+		}
+		return err.kind == ErrUnavailable
+	})
+	if err != nil {
+		if f.file != nil && f.position != "" {
+			err.cause = f.file.blame(err.cause)
+		}
+		return Batch{}, err
+	}
+	records, position, ok := decodePage(a)
+	if !ok {
+		return Batch{}, f.gateway.foreign(nil)
+	}
+	f.live = true // The first answer came at once, so that a closed partition gets its warning early.
+	if closed := a.header.Get("Logbroker-Closed-Partitions"); closed != f.closed {
+		if f.closed = closed; closed != "" {
+			warn("%s: closed partitions, whose records come later: %s", f.gateway.name, closed)
+		}
+	}
+	skipped, _ := strconv.ParseInt(a.header.Get("Logbroker-Skipped"), 10, 64)
+	if skipped > 0 {
+		warn("%s: skipped %d records that retention removed", f.gateway.name, skipped)
+	}
+	return Batch{records, position, skipped}, nil
+}

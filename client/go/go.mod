@@ -1,0 +1,3 @@
+module logbroker
+
+go 1.19

@@ -1,0 +1,97 @@
+package logbroker
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+var (
+	errLocked    = errors.New("locked")
+	positionText = regexp.MustCompile(`^[!-~]+$`)
+)
+
+// A positionFile holds a Follower's position as one line.
+type positionFile struct {
+	path string
+	lock io.Closer
+}
+
+// openPositionFile locks the file, and returns its position. The position is empty if the file does not exist.
+func openPositionFile(path string) (file *positionFile, position string, err error) {
+	if path, err = filepath.Abs(path); err != nil {
+		return nil, "", err
+	}
+	lock, err := lockFile(path + ".lock")
+	if err == errLocked {
+		return nil, "", fmt.Errorf("another follower uses %s", path)
+	} else if err != nil {
+		return nil, "", err
+	}
+	file = &positionFile{path, lock}
+	if position, err = file.load(); err != nil {
+		file.close()
+		return nil, "", err
+	}
+	return file, position, nil
+}
+
+func (f *positionFile) close() {
+	f.lock.Close()
+}
+
+func (f *positionFile) load() (string, error) {
+	// A file that cannot be saved must fail before any record is handled.
+	if err := os.WriteFile(f.path+".new", nil, 0o666); err != nil {
+		return "", err
+	}
+	if err := os.Remove(f.path + ".new"); err != nil {
+		return "", err
+	}
+	content, err := os.ReadFile(f.path)
+	if errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	position := strings.TrimSpace(string(content))
+	if !positionText.MatchString(position) {
+		return "", fmt.Errorf("%s is empty or damaged; restore it, or remove it to start again", f.path)
+	}
+	return position, nil
+}
+
+// save replaces the file. After a power cut, it has the old position or the new one.
+func (f *positionFile) save(position string) error {
+	file, err := os.Create(f.path + ".new")
+	if err != nil {
+		return err
+	}
+	if _, err = file.WriteString(position + "\n"); err == nil {
+		err = file.Sync()
+	}
+	if closeErr := file.Close(); err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(file.Name(), f.path); err != nil {
+		return err
+	}
+	// Some systems cannot flush a directory.
+	if directory, err := os.Open(filepath.Dir(f.path)); err == nil {
+		directory.Sync()
+		directory.Close()
+	}
+	return nil
+}
+
+// blame adds the file's name to an error that its position may have caused.
+func (f *positionFile) blame(err error) error {
+	return fmt.Errorf("%w (position file: %s)", err, f.path)
+}

@@ -1,0 +1,159 @@
+// Package logbroker appends records to a logbroker topic and reads them, through the broker's HTTP gateway.
+//
+//	events, err := logbroker.NewTopic("http://localhost:9094/topics/events")
+//	...
+//	place, err := events.Append(ctx, []byte("order 7"), logbroker.WithKey([]byte("alice")))
+//
+// A context without a deadline gets one of 5 seconds, except in Follower.Run. The deadline covers connecting, sending, the
+// answer and all retries. An error says whether the records may be stored; see ErrRefused, ErrUnavailable and
+// ErrOutcomeUnknown. Warnings go to the standard logger of package log.
+//
+// The manual page logbroker-libraries has the rules that this package shares with the libraries for other languages.
+package logbroker
+
+import (
+	"context"
+	"encoding/binary"
+	"math"
+	"net/url"
+	"strconv"
+)
+
+const maxKeyBytes = 1024
+
+// A Topic is safe for concurrent use. Make one for each topic, and share it: its calls use at most 32 connections. Each
+// Follower and each Producer has one more.
+type Topic struct {
+	gateway *gateway
+}
+
+// A Place is where a record is stored.
+type Place struct {
+	Partition int
+	Offset    int64
+}
+
+// NewTopic returns the topic at a URL such as http://localhost:9094/topics/events. It does no I/O. The URL may have https, a
+// user with a password, and a path prefix.
+//
+// It takes the option WithTLS.
+func NewTopic(url string, opts ...Option) (*Topic, error) {
+	o, err := collectOptions("NewTopic", opts, "WithTLS")
+	if err != nil {
+		return nil, err
+	}
+	e, err := parseEndpoint(url, o.tls)
+	if err != nil {
+		return nil, err
+	}
+	return &Topic{newGateway(e, 0)}, nil
+}
+
+// Close frees the topic's connections. It interrupts no call, Follower or Producer. The error is always nil.
+func (t *Topic) Close() error {
+	t.gateway.close()
+	return nil
+}
+
+// String returns the topic's URL without the user and the password.
+func (t *Topic) String() string {
+	return t.gateway.name
+}
+
+// Append stores one record, and returns when the broker has acknowledged it. It retries only what was certainly not stored,
+// so it never stores a record twice. Without a key or a partition, records go round robin.
+//
+// It takes the options WithKey or WithPartition, WithExpect and WithAck.
+func (t *Topic) Append(ctx context.Context, record []byte, opts ...Option) (Place, error) {
+	o, err := collectOptions("Append", opts, "WithKey", "WithPartition", "WithExpect", "WithAck")
+	if err != nil {
+		return Place{}, err
+	}
+	if err := checkRecord(record, o.key); err != nil {
+		return Place{}, err
+	}
+	target := appendTarget(false, o.ack)
+	switch {
+	case o.key != nil && o.partition != nil:
+		return Place{}, invalid("give WithKey or WithPartition, not both")
+	case o.expect != nil && o.partition == nil:
+		return Place{}, invalid("WithExpect needs WithPartition")
+	case o.key != nil:
+		target += "&key=" + url.QueryEscape(string(o.key))
+	case o.partition != nil:
+		target = "/" + strconv.Itoa(*o.partition) + target
+	}
+	if o.expect != nil {
+		target += "&expect=" + strconv.FormatInt(*o.expect, 10)
+	}
+	a, err := t.gateway.call(ctx, request{target: target, body: appendFrame(nil, record)})
+	if err != nil {
+		return Place{}, err
+	}
+	partition, partitionErr := strconv.Atoi(a.header.Get("Logbroker-Partition"))
+	offset, offsetErr := strconv.ParseInt(a.header.Get("Logbroker-First-Offset"), 10, 64)
+	if partitionErr != nil || offsetErr != nil {
+		return Place{}, t.gateway.foreign(ErrOutcomeUnknown)
+	}
+	return Place{partition, offset}, nil
+}
+
+// AppendMany is like Append for several records, in one request of at most 16 MiB. Without keys, they go to one partition, in
+// order. After ErrOutcomeUnknown, any part of them may be stored.
+//
+// It takes the options WithKeys and WithAck.
+func (t *Topic) AppendMany(ctx context.Context, records [][]byte, opts ...Option) error {
+	o, err := collectOptions("AppendMany", opts, "WithKeys", "WithAck")
+	if err != nil {
+		return err
+	}
+	keyed := o.keys != nil
+	if keyed && len(o.keys) != len(records) {
+		return invalid("there must be one key for each record, not %d for %d", len(o.keys), len(records))
+	}
+	var body, key []byte
+	for i, record := range records {
+		if keyed {
+			key = o.keys[i]
+			body = appendFrame(body, key)
+		}
+		if err := checkRecord(record, key); err != nil {
+			return err
+		}
+		body = appendFrame(body, record)
+	}
+	if body != nil {
+		_, err = t.gateway.call(ctx, request{target: appendTarget(keyed, o.ack), body: body})
+	}
+	return err
+}
+
+// checkRecord refuses what would make the gateway refuse a whole batch.
+func checkRecord(record, key []byte) error {
+	switch {
+	case len(record) == 0:
+		return invalid("a record must have at least 1 byte")
+	case int64(len(record)) > math.MaxInt32:
+		return invalid("a record must have less than 2 GiB")
+	case len(key) > maxKeyBytes:
+		return invalid("a key must have at most %d bytes, not %d", maxKeyBytes, len(key))
+	}
+	return nil
+}
+
+// appendFrame adds data to a body, after its length.
+func appendFrame(body, data []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(body, uint32(len(data))), data...)
+}
+
+// appendTarget returns the query for a body of frames. In a keyed body, each record follows its key.
+func appendTarget(keyed bool, ack Ack) string {
+	target := "?framing=len32"
+	if keyed {
+		target = "?framing=pairs"
+	}
+	if ack == Forced {
+		target += "&ack=forced"
+	}
+	return target
+}
