@@ -53,7 +53,7 @@ check_record(const struct sorting *sorting, size_t key_bytes, const struct frami
 		    record->size, sorting->rules->max_record_bytes);
 	if (sorting->rules->needs_json && !json_is_value(record->payload, record->size))
 		return refuse_record(body, record->position, 400, problem,
-		    "is not JSON after its key; with key_delim, send one key and one value on each line");
+		    "is not JSON after its key of %zu bytes; begin each line with a key and key_delim, then one value", key_bytes);
 	return 0;
 }
 

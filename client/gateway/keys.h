@@ -1,4 +1,4 @@
-/* Checks a body in which each record has a key, and sorts its records by partition. Knows no sockets and no broker. */
+/* Checks a body in which each record has a key, and sorts its records by partition. It uses no sockets and no broker. */
 #ifndef GATEWAY_KEYS_H
 #define GATEWAY_KEYS_H
 

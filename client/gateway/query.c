@@ -249,7 +249,7 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 		return 0;
 	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
 	    (int)name_size, text,
-	    appends ? "a POST takes ack, expect, key, key_delim and framing, with a partition in its path" :
+	    appends ? "a POST takes ack, expect, key, key_delim and framing" :
 	    "a GET takes offset, since, last, until, limit, on_gap, partitions, live, timeout and framing");
 }
 

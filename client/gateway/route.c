@@ -237,6 +237,8 @@ check_type(struct exchange *exchange)
 	const char *wrong = body_examine(&exchange->append.body, find_header(exchange, "Content-Type"),
 	    site_find_topic(exchange->query.topic)->content_type);
 
+	if (wrong == NULL && exchange->query.has_delimiter && exchange->append.body.form == FRAMING_NONE)
+		wrong = "with this type the whole body is one record, so key_delim would find one key; add framing=lines";
 	return wrong == NULL || REFUSE(415, "%s", wrong);
 }
 

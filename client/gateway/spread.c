@@ -3,7 +3,7 @@
  * retries from storing the other shares again:
  *
  *   - No part begins while a needed partition is not open.
- *   - A part that fails, or waits for a second, marks its partition. The needed partition with the newest mark goes first, alone.
+ *   - A part that fails, or waits for a second, marks its partition. One marked partition goes first, alone.
  *   - If that first part was slow and the client has hung up, the other shares are dropped.
  */
 #include "client/gateway/spread.h"
@@ -27,15 +27,18 @@ enum {
 	LANE_ROUNDS = 64,
 };
 
-/* For each partition by its number in the roster: when the last request began in which it failed, or 0. A reload keeps them. */
-static int64_t *marks;
+/* Each partition has a mark, at its number in the roster. A reload keeps the marks. */
+static struct mark {
+	int64_t time_ns;	/* The last failure had this time; 0 means no mark. A late part counts from the start of its request. */
+	size_t bytes;		/* The smallest marked share had this size. */
+} *marks;
 static size_t mark_count;
 
 static int32_t lane_round;	/* see number_shared_lane */
 
 static void send_shares(struct exchange *exchange);
 
-static int64_t *
+static struct mark *
 find_mark(int32_t number)
 {
 	size_t old_count = mark_count;
@@ -43,7 +46,7 @@ find_mark(int32_t number)
 	if (array_reserve(&marks, &mark_count, (size_t)number + 1, sizeof(*marks)) != 0)
 		site_check(NULL);
 	while (old_count < mark_count)
-		marks[old_count++] = 0;
+		marks[old_count++] = (struct mark){ 0 };
 	return &marks[number];
 }
 
@@ -54,20 +57,21 @@ spread_free_marks(void)
 }
 
 static void
-mark_partition(const struct exchange *part)
+mark_partition(const struct exchange *part, int64_t time_ns)
 {
-	int64_t *mark = find_mark(exchange_number_partition(part));
+	struct mark *mark = find_mark(exchange_number_partition(part));
+	size_t bytes = part->append.body.buffer.size;
 
-	*mark = MAX(*mark, part->parent->spread.began_ns);
+	*mark = (struct mark){ MAX(mark->time_ns, time_ns), mark->time_ns != 0 ? MIN(mark->bytes, bytes) : bytes };
 }
 
 static void
 clear_old_mark(const struct exchange *part)
 {
-	int64_t *mark = find_mark(exchange_number_partition(part));
+	struct mark *mark = find_mark(exchange_number_partition(part));
 
-	if (*mark != 0 && clock_now_ns() > *mark + SITE_MS(MARK_MS))
-		*mark = 0;
+	if (mark->time_ns != 0 && clock_now_ns() > mark->time_ns + SITE_MS(MARK_MS))
+		mark->time_ns = 0;
 }
 
 /* The client may give up and retry long before these parts fail. */
@@ -77,7 +81,7 @@ mark_late_parts(struct exchange *exchange)
 	struct exchange *part;
 
 	LIST_FOREACH(part, &exchange->spread.parts, sibling)
-		mark_partition(part);
+		mark_partition(part, exchange->spread.began_ns);
 	if (exchange->spread.next > 0)
 		lane_round = (lane_round + 1) % LANE_ROUNDS;
 }
@@ -114,7 +118,7 @@ end_part(struct exchange *part)
 		clear_old_mark(part);
 		exchange_renew(exchange);
 	} else {
-		mark_partition(part);
+		mark_partition(part, exchange->spread.status != 0 ? clock_now_ns() : exchange->spread.began_ns);
 	}
 	exchange->append.stored += part->append.stored;
 	exchange->spread.part_count--;
@@ -158,7 +162,7 @@ may_begin_part(const struct exchange *exchange)
 	return exchange->spread.status == 0 && (count == 0 || (count < PARTS_MAX && buffer_fits(PART_BYTES)));
 }
 
-/* When a frozen partition recovers, each request that its client has given up would otherwise store its other shares. */
+/* A frozen partition may recover after the client has given up. The request must not store its other shares then. */
 static bool
 is_abandoned(const struct exchange *exchange)
 {
@@ -238,20 +242,27 @@ check_partitions(struct exchange *exchange, const struct lb_topic_metadata *topi
 	return true;
 }
 
-/* Returns -1 if no needed partition has a mark. Of equal marks the lowest partition wins, because the others were sent after it. */
+/*
+ * Returns the needed partition with the newest mark, or -1. A share that is smaller than all that have failed there may fit into
+ * a full disk, so it ranks last. Of equal marks the lowest partition wins, because the others were sent after it.
+ */
 static int32_t
-find_newest_mark(const struct exchange *exchange)
+choose_first_share(const struct exchange *exchange)
 {
-	int32_t first_number = exchange_number_topic(exchange), newest = -1;
-	int64_t newest_ns = 0;
+	int32_t first_number = exchange_number_topic(exchange), best = -1;
+	int64_t best_rank = 0;
 
 	for (int32_t i = 0; i < count_shares(exchange); i++) {
-		if (get_share(exchange, i)->record_count > 0 && *find_mark(first_number + i) > newest_ns) {
-			newest_ns = *find_mark(first_number + i);
-			newest = i;
+		const struct keys_share *share = get_share(exchange, i);
+		const struct mark *mark = find_mark(first_number + i);
+		int64_t rank = share->bytes >= mark->bytes ? mark->time_ns : MIN(mark->time_ns, 1);
+
+		if (share->record_count > 0 && rank > best_rank) {
+			best_rank = rank;
+			best = i;
 		}
 	}
-	return newest;
+	return best;
 }
 
 static void
@@ -263,7 +274,7 @@ take_topic(struct exchange *exchange, const struct lb_metadata *metadata)
 		return;
 	exchange->spread.began_ns = clock_now_ns();
 	exchange->on_end = end_all_parts;
-	first = find_newest_mark(exchange);
+	first = choose_first_share(exchange);
 	if (first < 0) {
 		send_shares(exchange);
 		return;

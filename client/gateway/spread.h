@@ -7,7 +7,7 @@
 
 #include "client/gateway/exchange.h"
 
-/* An attempt. The body is complete and unpacked. */
+/* Starts or retries the request. The body must be complete and unpacked. */
 void spread_attempt(struct exchange *exchange);
 
 /* Call it before the exit. */

@@ -142,6 +142,8 @@ START_TEST(a_bad_body_stores_nothing_and_the_answer_names_the_place)
 		post_bytes(refusals[i].target, NULL, refusals[i].body, refusals[i].size);
 		expect_nothing_stored(refusals[i].status, refusals[i].text);
 	}
+	post_bytes("t?key_delim=:", "Content-Type: application/octet-stream\r\n", BYTES("a:1\nb:2\n"));
+	expect_nothing_stored(415, "add framing=lines");
 	body = format_text("a:1\n%s:2\n", make_record('k', 1025));
 	post_bytes("t?key_delim=:", NULL, body, strlen(body));
 	expect_nothing_stored(400, "line 2 has a key of 1025 bytes");
@@ -310,6 +312,75 @@ START_TEST(retries_store_nothing_while_a_partition_is_closed)
 }
 END_TEST
 
+/* Gives each partition from `first` to `last` a disk of 128 KiB. `path` gets the last one's. Returns false after a skip. */
+static bool
+start_with_small_disks(int first, int last, char *path)
+{
+	broker_prepare(&broker, &two_groups);
+	for (int i = first; i <= last; i++) {
+		broker_partition_path(&broker, "t", i, -1, path, BROKER_PATH_BYTES);
+		if (!procs_may_mount() || mkdir(path, 0750) != 0 || mount("none", path, "tmpfs", 0, "size=128k,mode=0750") != 0) {
+			unit_skip("cannot mount a tmpfs");
+			broker_end(&broker);
+			return false;
+		}
+	}
+	session_launch();
+	web = web_open();
+	return true;
+}
+
+/* Each client's large record fails in another partition, and its small record fits where the other client fails. */
+START_TEST(two_clients_that_retry_in_turn_store_one_copy_each)
+{
+	const char *large = make_record('x', 200 * KIB);
+	char path[BROKER_PATH_BYTES];
+
+	if (!start_with_small_disks(1, 2, path))
+		return;
+	for (int i = 0; i < RETRIES; i++) {
+		const char *small = i % 2 == 0 ? "a:1\nc:1\nb:" : "d:2\nb:2\nc:";
+
+		web_send(&web, "POST /topics/t?key_delim=:", format_text("Content-Length: %zu\r\n", strlen(small) + strlen(large)), small,
+		    strlen(small));
+		wire_send(web.fd, large, strlen(large));
+		ck_assert(web_receive(&web) == 503 || web.status == 502);
+	}
+	ck_assert_int_eq(find_end("t", 0), 1);
+	ck_assert_int_eq(find_end("t", 3), 1);
+	broker.workers_may_die = true;
+	end_test();
+}
+END_TEST
+
+/* All shares are late, because the workers stand still. Only the share of the full partition then fails. */
+START_TEST(a_partition_that_failed_goes_before_those_that_were_only_late)
+{
+	char path[BROKER_PATH_BYTES];
+
+	clockhold_stop();
+	clockhold_resume();
+	if (!start_with_small_disks(3, 3, path))
+		return;
+	send_batch(1);
+	web_expect(&web, 204, NULL);
+	clockhold_stop();
+	for (int i = 0; i < broker.worker_count; i++)
+		broker_freeze(broker.workers[i]);
+	send_batch(200 * KIB);
+	pass_time(1500);
+	for (int i = 0; i < broker.worker_count; i++)
+		kill(broker.workers[i], SIGCONT);
+	clockhold_resume();
+	ck_assert_int_eq(web_receive(&web), 502);
+	send_batch(200 * KIB);
+	ck_assert(web_receive(&web) == 503 || web.status == 502);
+	ck_assert_int_eq(find_end("t", 0), 2);
+	broker.workers_may_die = true;
+	end_test();
+}
+END_TEST
+
 /* Between the retries, another client's small record fits into the full partition, and the broker reloads. */
 START_TEST(retries_store_one_copy_while_a_partition_is_full)
 {
@@ -317,16 +388,8 @@ START_TEST(retries_store_one_copy_while_a_partition_is_full)
 	char path[BROKER_PATH_BYTES];
 	int small_count = 0;
 
-	broker_prepare(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 4\n" });
-	broker_partition_path(&broker, "t", BAD, -1, path, sizeof(path));
-	if (!procs_may_mount() || mkdir(broker.data_dir, 0750) != 0 || mkdir(path, 0750) != 0 ||
-	    mount("none", path, "tmpfs", 0, "size=128k,mode=0750") != 0) {
-		unit_skip("cannot mount a tmpfs");
-		broker_end(&broker);
+	if (!start_with_small_disks(BAD, BAD, path))
 		return;
-	}
-	session_launch();
-	web = web_open();
 	send_batch(RECORD_BYTES);
 	web_expect(&web, 502, "partition 1: ");
 	expect_text((char *)web.body.data, "at least 3 of 4 records were stored");
@@ -509,6 +572,8 @@ main(void)
 	tcase_add_loop_test(bodies, a_million_records_for_1000_partitions_stay_within_the_budget, 0, 2);
 	tcase_add_test(retries, retries_store_nothing_while_a_partition_is_closed);
 	tcase_add_test(retries, retries_store_one_copy_while_a_partition_is_full);
+	tcase_add_test(retries, two_clients_that_retry_in_turn_store_one_copy_each);
+	tcase_add_test(retries, a_partition_that_failed_goes_before_those_that_were_only_late);
 	tcase_add_loop_test(retries, retries_store_one_copy_while_a_worker_is_frozen, 0, 2);
 	tcase_add_test(retries, a_share_waits_longer_after_others_are_stored);
 	tcase_add_test(retries, an_unknown_outcome_overrides_an_earlier_refusal);
