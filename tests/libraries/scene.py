@@ -1,0 +1,145 @@
+"""A row of the table, and what it runs in: the broker and relay of tests/examples, a driver, and nginx or the scripted proxy."""
+
+import json
+import os
+import re
+import signal
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from case import Case, Failure, wait_for
+from drivers import PATIENCE, Driver, Handle
+from mishaps import start_again
+from proxy import Proxy
+from roles import Role
+from rows_gateway import start_nginx
+from table import Row
+
+LANGUAGES = ("python", "asyncio", "go", "node")
+WITH_PRODUCER = ("python", "go", "node")
+PASSWORD = "hush@hush:/"
+PREFIX = "/logs"
+DIRECT, NGINX, BOTH = ("",), ("nginx-",), ("", "nginx-")  # the ways to the gateway, as they begin the name of a case
+CRASH = r"DATA RACE|Traceback \(most|never retrieved|never awaited|\w+Warning: |^panic: "
+
+
+@dataclass(frozen=True)
+class Entry:
+    name: str
+    play: Callable[["Scene"], None]
+    ways: tuple[str, ...] = DIRECT
+    languages: tuple[str, ...] = LANGUAGES
+    partitions: int = 4
+    ini: str = ""
+    needs: tuple[str, ...] = ()  # without these programs, the row is skipped
+    seconds: float = 0  # roughly how long it waits; long rows start first
+    sample: bool = False  # the everyday tests run it
+    mishap: str = ""
+
+
+TABLE: list[Entry] = []
+
+
+def rule(number: int, **fields: Any) -> Callable[[Callable[["Scene"], None]], None]:  # noqa: ANN401
+    """Makes the function a row for that rule, with these fields of Entry. Rule 0 is the interface itself."""
+    return lambda play: TABLE.append(Entry(f"{number:02}-{play.__name__}", play, **fields))
+
+
+def check(condition: object, complaint: str) -> None:
+    if not condition:
+        raise Failure(complaint)
+
+
+def same(found: object, expected: object, what: str) -> None:
+    check(found == expected, f"{what}: {str(found)[:300]}; expected {str(expected)[:300]}")
+
+
+def until(condition: Callable[[], object], what: str) -> None:
+    check(wait_for(condition, PATIENCE), f"waited {PATIENCE} s for {what}")
+
+
+def make_records(count: int, size: int = 0, first: int = 0) -> list[str]:
+    """Records that sort in their order."""
+    return [f"r{number:06}".ljust(size, "x") for number in range(first, first + count)]
+
+
+class Scene(Case):
+    def __init__(self, entry: Entry, language: str, way: str) -> None:
+        super().__init__(Row(entry.name, "", Role(), {}, partitions=entry.partitions, ini=entry.ini), entry.mishap)
+        self.language, self.has_nginx = language, way in NGINX
+        self.drivers: list[Driver] = []
+        self.origin = "http://localhost:9094"
+        Path("stdout").touch()
+        Path("stderr").touch()
+        if self.has_nginx:
+            start_nginx(self)
+            self.origin = f"https://ann:{quote(PASSWORD, safe='')}@localhost{PREFIX}"
+
+    def start_driver(self, *wrapper: str, **environment: str) -> Driver:
+        self.drivers.append(Driver([*wrapper, *json.loads(os.environ["DRIVERS"])[self.language]], environment))
+        return self.drivers[-1]
+
+    @cached_property
+    def driver(self) -> Driver:
+        return self.start_driver()
+
+    @cached_property
+    def proxy(self) -> Proxy:
+        return Proxy()
+
+    def open(self, origin: str = "", name: str = "events", driver: Driver | None = None) -> Handle:
+        trust = {"ca_file": "logbroker.crt"} if self.has_nginx else {}
+        return (driver or self.driver).create("topic", "topic", url=f"{origin or self.origin}/topics/{name}", **trust)
+
+    @cached_property
+    def topic(self) -> Handle:
+        return self.open()
+
+    @cached_property
+    def proxied(self) -> Handle:
+        """The topic through the scripted proxy."""
+        return self.open(self.proxy.origin)
+
+    def fill(self, records: list[str], partition: int = 0) -> None:
+        self.broker.append("events", partition, [record.encode("latin-1") for record in records])
+
+    def log(self) -> list[list[Any]]:
+        """Partition, offset and text of each record, as the tool reads them."""
+        lines = self.broker.tool("consume", "-o", "jsonl", "events").splitlines()
+        return sorted([record["partition"], record["offset"], record["payload"]] for record in map(json.loads, lines))
+
+    def holds(self, *records: str) -> None:
+        same(sorted(text for _, _, text in self.log()), sorted(records), "the log")
+
+    @contextmanager
+    def outage(self) -> Iterator[None]:
+        """Stops the broker cleanly, and starts it after the block."""
+        self.relay.close()
+        self.broker.process.send_signal(signal.SIGTERM)
+        self.broker.await_end()
+        yield
+        start_again(self)
+
+    def close_partition(self, partition: int) -> None:
+        """Takes its segments away. It must have records."""
+        with self.outage():
+            Path("disk/away").mkdir()
+            for path in self.broker.data.glob(f"events-{partition}/*.log"):
+                path.rename(f"disk/away/{path.name}")
+
+    def reopen_partition(self, partition: int) -> None:
+        with self.outage():
+            for path in Path("disk/away").iterdir():
+                path.rename(self.broker.data / f"events-{partition}" / path.name)
+
+    def check_output(self) -> None:
+        """What holds in every case."""
+        texts = [self.stderr(), *(message for driver in self.drivers for message in driver.messages)]
+        check(not any("hush" in text for text in texts), "a message shows the password")
+        if crash := re.search(CRASH, self.stderr(), re.MULTILINE):
+            raise Failure(f"standard error has '{crash[0]}'")
