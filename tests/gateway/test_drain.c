@@ -9,7 +9,8 @@
 
 enum { STEP_MS = 100, DRAIN_MS = 5000 };
 
-static const struct broker_config draining = { .gateway = "", .broker = "drain_timeout = 5s\n", .in_memory = true };
+static const struct broker_config draining = { .gateway = "", .topics = "t = 2\n", .broker = "drain_timeout = 5s\n",
+	.in_memory = true };
 static struct run alone;
 static pid_t gateway;
 
@@ -169,6 +170,9 @@ START_TEST(no_idle_slow_or_endless_client_delays_the_stop)
 	for (int ms = 0; ms <= lingerers[_i].limit_ms; ms += STEP_MS) {
 		if (lingerers[_i].continues && ms + STEP_MS < lingerers[_i].limit_ms)
 			send_text(&client, "x");
+		/* A second signal must not begin the wait anew. */
+		if (ms == 1500)
+			kill(gateway, SIGTERM);
 		pass_step();
 	}
 	if (lingerers[_i].status != 0) {
@@ -199,6 +203,38 @@ START_TEST(an_append_that_the_broker_holds_gets_502_before_drain_timeout)
 }
 END_TEST
 
+/* Each answer is too large for the sockets' buffers. One with until has only a second. */
+static const struct { const char *line; int pause_ms; } downloads[] = {
+	{ "GET /topics/t/1", 1900 },
+	{ "GET /topics/t/1?until=now", 900 },
+};
+
+START_TEST(a_download_that_pauses_may_finish)
+{
+	enum { RECORD_BYTES = 4000000 };
+	char *record = calloc(RECORD_BYTES + 1, 1);
+	struct web reader;
+
+	start_gateway(false);
+	clockhold_resume();
+	web_expect_answer("POST /topics/t/1", NULL, memset(record, 'x', RECORD_BYTES), 204, NULL);
+	free(record);
+	reader = web_open();
+	web_send(&reader, downloads[_i].line, NULL, NULL, 0);
+	ck_assert(!wire_silent(reader.fd, WIRE_DEADLINE_MS));
+	clockhold_stop();
+	begin_stop();
+	for (int ms = STEP_MS; ms < downloads[_i].pause_ms; ms += STEP_MS)
+		pass_step();
+	ck_assert_int_eq(web_receive(&reader), 200);
+	ck_assert(!reader.chunked || web_receive_chunks(&reader) == 0);
+	ck_assert_uint_eq(reader.body.length, RECORD_BYTES + 1);
+	web_close(&reader);
+	pass_step();
+	expect_end("first\n");
+}
+END_TEST
+
 int
 main(void)
 {
@@ -208,5 +244,6 @@ main(void)
 	tcase_add_loop_test(drain, each_accepted_connection_gets_one_more_answer, 0, 2);
 	tcase_add_loop_test(drain, no_idle_slow_or_endless_client_delays_the_stop, 0, sizeof(lingerers) / sizeof(lingerers[0]));
 	tcase_add_loop_test(drain, an_append_that_the_broker_holds_gets_502_before_drain_timeout, 0, 2);
+	tcase_add_loop_test(drain, a_download_that_pauses_may_finish, 0, sizeof(downloads) / sizeof(downloads[0]));
 	return broker_main(suite);
 }
