@@ -135,8 +135,8 @@ def run_cell(cell: Cell, scratch: Path) -> str:
         done = subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               text=True, errors="replace", timeout=CASE_SECONDS)
         reason = "\nFAIL ".join(done.stdout.splitlines()[-30:] or [f"status {done.returncode}"]) if done.returncode else ""
-    except subprocess.TimeoutExpired:
-        reason = f"no end after {CASE_SECONDS} s"
+    except (OSError, subprocess.TimeoutExpired) as error:
+        reason = str(error)
     print(f"{cell} {'failed after' if reason else 'took'} {time.monotonic() - began:.0f} s\n", end="", flush=True)
     return reason and reason + "".join(examples.read_end(directory / name) for name in ("stderr", "broker.err"))
 
