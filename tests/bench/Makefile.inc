@@ -5,6 +5,7 @@ noinst_PROGRAMS = %D%/probe
 %C%_probe_LDADD = libcommon.a -lpthread
 EXTRA_DIST += %D%/KafkaLoad.java %D%/README %D%/broker.sh %D%/goals.sh %D%/http.sh %D%/method.sh %D%/peers.sh %D%/sizing.sh \
 	%D%/stored.sh %D%/sustained.sh
+EXTRA_DIST += %D%/clients_python.py %D%/clients_python.sh
 test_scripts += %D%/selftest.sh
 
 .PHONY: bench bench-peers
