@@ -74,12 +74,12 @@ report_pending(struct reloading *reloading)
 	const char *service = notify_wanted(reloading->notify) ? cgroup_name_service() : NULL;
 	char keys[PENDING_TEXT_BYTES];
 
-	fprintf(reloading->report, "%s; to apply them, ", pending_describe(&reloading->pending, keys));
+	fprintf(reloading->report, "%s; ", pending_describe(&reloading->pending, keys));
 	if (service != NULL)
-		fprintf(reloading->report, "run: systemctl restart %s\n", service);
+		fprintf(reloading->report, "to apply the changes, run: systemctl restart %s\n", service);
 	else
-		fprintf(reloading->report, "restart the service or container, or run: kill %ld, then logsupervisor -f %s\n", (long)getpid(),
-		    reloading->reload->path);
+		fprintf(reloading->report, "restart the service or container; by hand, run \"kill %ld\", wait for the exit, "
+		    "and start logsupervisor again\n", (long)getpid());
 }
 
 int

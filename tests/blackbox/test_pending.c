@@ -32,7 +32,7 @@ START_TEST(keys_that_do_not_fit_the_line_are_counted)
 {
 	broker_start(&broker, NULL);
 	admin_run(&broker, "seq -f 'u%0199g = 1' 40 >>broker.ini; logbroker reload >report 2>&1; "
-	    "grep -q '38 more; to apply them, .*then logsupervisor -f /.*/broker.ini$' report");
+	    "grep -q '38 more; .* by hand, run .kill [1-9][0-9]*., wait' report");
 	admin_wait_page(&broker, "/status", "02 and 38 more\n");
 	session_end();
 }
