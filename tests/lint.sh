@@ -13,7 +13,7 @@ c_flags=(-x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' 
 list_files() {
 	local file
 	find common client etc supervisor worker tests -name node_modules -prune -o \
-	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' -o -name '*.mjs' -o -name '*.go' -o -name '*.py' \) -print
+	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' -o -name '*.[cm]js' -o -name '*.go' -o -name '*.py' \) -print
 	# Deeper folders of debian/ hold the output of a package build.
 	{ find etc -type f ! -name '*.sh'; printf '%s\n' runtests .ci/run debian/* debian/tests/*; } | while read -r file; do
 		[ -f "$file" ] || continue
@@ -29,10 +29,10 @@ check_types() {
 	    xargs -r tests/page/node_modules/.bin/tsc --allowJs --checkJs --strict --noEmit --skipLibCheck --target es2022 "${@:2}"
 }
 
-# Both tools start slowly, so each gets all files at once. Outside the tests, .js is for browsers and .mjs for Node.js.
+# Both tools start slowly, so each gets all files at once. Outside the tests, .js is for browsers, the rest for Node.js.
 lint_javascript() {
 	tests/page/tools.sh && tests/page/node_modules/.bin/eslint -c tests/page/eslint.config.js --max-warnings 0 "${javascript[@]}" &&
-	    check_types js && check_types mjs --module node16 --lib es2022 --typeRoots tests/page/node_modules/@types --types node
+	    check_types js && check_types '[cm]js' --module node16 --lib es2022 --typeRoots tests/page/node_modules/@types --types node
 }
 
 # run_python_tool NAME VERSION ARGUMENT...: installs it into build/ at its first use.
@@ -110,8 +110,8 @@ files=("$@")
 if [ $# -eq 0 ]; then
 	mapfile -t files < <(list_files | grep -vxFf tests/lint-exempt | sort)
 fi
-mapfile -t javascript < <(printf '%s\n' "${files[@]}" | grep -E '\.m?js$')
-mapfile -t files < <(printf '%s\n' "${files[@]}" | sed -E 's/.*\.m?js$/JavaScript/' | sort -u)
+mapfile -t javascript < <(printf '%s\n' "${files[@]}" | grep -E '\.[cm]?js$')
+mapfile -t files < <(printf '%s\n' "${files[@]}" | sed -E 's/.*\.[cm]?js$/JavaScript/' | sort -u)
 reports=$(mktemp -d) || exit 1
 trap 'rm -rf "$reports"' EXIT
 lint_files || exit 1

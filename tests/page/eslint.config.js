@@ -7,4 +7,5 @@ export default [
 	{ rules: { eqeqeq: "error", "no-shadow": "error", "no-var": "error", "prefer-const": "error" } },
 	{ files: ["**/*.js"], languageOptions: { globals: globals.browser } },
 	{ files: ["tests/**/*.js", "**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
+	{ files: ["**/*.cjs"], languageOptions: { globals: globals.node } },
 ];

@@ -1,0 +1,150 @@
+// The interface of the library. logbroker-libraries(3) has the rules.
+/// <reference types="node" />
+import type { ConnectionOptions } from "node:tls";
+
+/** A record or a key. Text is stored as UTF-8. A record has at least 1 byte, and a key at most 1,024. */
+export type Data = string | Uint8Array;
+
+/** A record that is "written" survives a crash of the broker. One that is "forced" also survives a power cut. */
+export type Ack = "written" | "forced";
+
+export interface TopicOptions {
+	/** Options for `tls.connect`, such as `ca` for a private certificate. */
+	tls?: ConnectionOptions | undefined;
+}
+
+export interface WaitOptions {
+	/** Milliseconds for the whole call, with all its retries. The default is 5000, and Infinity waits without end. */
+	timeout?: number | undefined;
+	/** Ends the call early, with Unavailable or OutcomeUnknown. The error's `cause` is the signal's reason. */
+	signal?: AbortSignal | undefined;
+}
+
+export interface AppendOptions extends WaitOptions {
+	/** Chooses the partition. Without a key or a partition, the gateway chooses round robin. */
+	key?: Data | undefined;
+	partition?: number | undefined;
+	/** Stores the record only if it gets this offset; otherwise the status is 409. It needs `partition`. */
+	expect?: number | undefined;
+	/** The default is "written". */
+	ack?: Ack | undefined;
+}
+
+export interface AppendManyOptions extends WaitOptions {
+	/** One key for each record. Without keys, all records go to one partition, in order. */
+	keys?: Iterable<Data> | undefined;
+	/** The default is "written". */
+	ack?: Ack | undefined;
+}
+
+export interface RangeOptions {
+	/** A Date, or text as in logbroker(1), such as "5m". "now" is the exact end. The default is the start of the log. */
+	since?: string | Date | undefined;
+	/** The default is all partitions. A follower can have at most 128. */
+	partitions?: Iterable<number> | undefined;
+}
+
+export interface ReadOptions extends RangeOptions, WaitOptions {}
+
+export interface FollowOptions extends RangeOptions {
+	/** The follower keeps its position in this file. `since` applies only while there is no position. */
+	file?: string | undefined;
+	/** The position of an earlier batch, for a program that keeps it itself. */
+	position?: string | undefined;
+	/** The most records in a batch. The default is 500. */
+	limit?: number | undefined;
+	/** Has the effect of `stop()`. */
+	signal?: AbortSignal | undefined;
+}
+
+export interface ProducerOptions {
+	/** The default is "written". */
+	ack?: Ack | undefined;
+	/** `send` waits while this many bytes are not acknowledged. The default is 8 MiB. */
+	bufferBytes?: number | undefined;
+}
+
+export interface SendOptions extends WaitOptions {
+	/** Chooses the partition. Records without a key go round robin by batch. */
+	key?: Data | undefined;
+}
+
+/** Where a record is stored. */
+export interface Place {
+	partition: number;
+	offset: number;
+}
+
+export interface StoredRecord extends Place {
+	data: Buffer;
+}
+
+/** A batch is never empty. */
+export interface Batch extends Array<StoredRecord> {
+	/** Where a follower goes on after these records. */
+	position: string;
+	/** How many records retention removed before the follower could read them. */
+	skipped: number;
+}
+
+/** One topic of a gateway. Make it once and share it. Its idle connections keep no program alive. */
+export class Topic {
+	/** Does no I/O. The URL is like http://localhost:9094/topics/events, and may have https, a password and a path prefix. */
+	constructor(url: string | URL, options?: TopicOptions);
+
+	/** Resolves when the record is stored. It never stores the record twice. */
+	append(record: Data, options?: AppendOptions): Promise<Place>;
+
+	/** Resolves when all records are stored. They travel in one request of at most 16 MiB. */
+	appendMany(records: Iterable<Data>, options?: AppendManyOptions): Promise<void>;
+
+	/** Yields the records up to the ends that it saw first, or throws. The timeout applies to each page. */
+	read(options?: ReadOptions): AsyncIterableIterator<StoredRecord>;
+
+	follow(options?: FollowOptions): Follower;
+
+	producer(options?: ProducerOptions): Producer;
+
+	/** Frees the idle connections. Followers and producers have their own, and go on. */
+	close(): void;
+}
+
+/**
+ * Yields batches without end, and waits through outages. It can be iterated once.
+ * Asking for the next batch saves the position. An exception or `break` saves nothing.
+ */
+export interface Follower extends AsyncIterable<Batch> {
+	/** Ends the loop after the current batch is saved, or at once if it is idle. */
+	stop(): void;
+}
+
+/** Sends records in the background, at least once. A program that ends without `close` first delivers for up to 5 s. */
+export interface Producer {
+	/** Resolves when the record is queued. If the buffer stays full, it rejects with Unavailable and queues nothing. */
+	send(record: Data, options?: SendOptions): Promise<void>;
+
+	/**
+	 * Resolves when all earlier records are stored. After OutcomeUnknown, they stay queued.
+	 * Refused reports, once, that records were too large and were dropped.
+	 */
+	flush(options?: WaitOptions): Promise<void>;
+
+	/** Flushes, and gives up the records that are left. */
+	close(options?: WaitOptions): Promise<void>;
+}
+
+/** The base of the library's errors. A bad argument is a TypeError or a RangeError instead. */
+export class LogbrokerError extends Error {}
+
+/** This call stored nothing, and would fail again. */
+export class Refused extends LogbrokerError {
+	constructor(message: string, status: number);
+	/** The HTTP status. */
+	status: number;
+}
+
+/** This call stored nothing. Try again later. */
+export class Unavailable extends LogbrokerError {}
+
+/** The records may be stored, even after later ones, so a retry may store them twice. */
+export class OutcomeUnknown extends LogbrokerError {}

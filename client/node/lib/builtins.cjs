@@ -1,0 +1,9 @@
+// The modules of Node.js that the library uses. package.json maps "#builtins" to this file, and for bundlers to builtins.mjs.
+"use strict";
+exports.crypto = require("node:crypto");
+exports.dns = require("node:dns/promises");
+exports.fs = require("node:fs/promises");
+exports.http = require("node:http");
+exports.net = require("node:net");
+exports.path = require("node:path");
+exports.tls = require("node:tls");

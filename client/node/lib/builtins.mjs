@@ -1,0 +1,8 @@
+// Bundlers take this file instead of builtins.cjs, because a bundle in ESM format cannot call `require`.
+export { default as crypto } from "node:crypto";
+export { default as dns } from "node:dns/promises";
+export { default as fs } from "node:fs/promises";
+export { default as http } from "node:http";
+export { default as net } from "node:net";
+export { default as path } from "node:path";
+export { default as tls } from "node:tls";

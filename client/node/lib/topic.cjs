@@ -1,0 +1,74 @@
+// The object that a program starts from. index.d.cts describes its methods.
+"use strict";
+const { Deadline } = require("./deadline.cjs");
+const { checkInteger, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray } = require("./encode.cjs");
+const { OutcomeUnknown } = require("./errors.cjs");
+const { Follower } = require("./follower.cjs");
+const { Gateway, parseEndpoint, retry } = require("./gateway.cjs");
+const { Producer } = require("./producer.cjs");
+const { read } = require("./read.cjs");
+
+/** @import * as api from "../index.cjs" */
+
+class Topic {
+	#endpoint;
+	#gateway;
+
+	/** @param {string | URL} url @param {api.TopicOptions} options */
+	constructor(url, { tls } = {}) {
+		this.#endpoint = parseEndpoint(url, tls);
+		this.#gateway = new Gateway(this.#endpoint);
+	}
+
+	/** @param {api.Data} record @param {api.AppendOptions} options */
+	async append(record, options = {}) {
+		const { key, partition, expect, ack } = options;
+		if (key !== undefined && partition !== undefined) throw new TypeError("give a key or a partition, not both");
+		if (expect !== undefined && partition === undefined) throw new TypeError("expect needs a partition");
+		let suffix = partition === undefined ? "" : `/${checkInteger("partition", partition)}`;
+		suffix += `?framing=len32${encodeAck(ack)}`;
+		if (key !== undefined) suffix += encodeKey(key);
+		if (expect !== undefined) suffix += `&expect=${checkInteger("expect", expect)}`;
+		const { headers } = await this.#post(suffix, frameRecord(record), options);
+		const place = { partition: Number(headers["logbroker-partition"]), offset: Number(headers["logbroker-first-offset"]) };
+		if (Number.isNaN(place.partition + place.offset))
+			throw new OutcomeUnknown(`${this.#gateway.name}: the answer has no offset; check the URL`);
+		return place;
+	}
+
+	/** @param {Iterable<api.Data>} records @param {api.AppendManyOptions} options */
+	async appendMany(records, options = {}) {
+		const frames = toArray("records", records).map(frameRecord);
+		const keys = options.keys === undefined ? undefined : toArray("keys", options.keys).map(frameKey);
+		if (keys && keys.length !== frames.length) throw new RangeError("there must be one key for each record");
+		const suffix = `?framing=${keys ? "pairs" : "len32"}${encodeAck(options.ack)}`;
+		if (frames.length > 0) await this.#post(suffix, Buffer.concat(keys?.flatMap((key, i) => [key, frames[i]]) ?? frames), options);
+	}
+
+	/** @param {api.ReadOptions} options */
+	read({ since, partitions, timeout, signal } = {}) {
+		return read(this.#gateway, encodeSince(since), checkPartitions(partitions), { timeout, signal });
+	}
+
+	/** @param {api.FollowOptions} options */
+	follow(options = {}) {
+		return new Follower(new Gateway(this.#endpoint), options);
+	}
+
+	/** @param {api.ProducerOptions} options */
+	producer(options = {}) {
+		return new Producer(new Gateway(this.#endpoint), options);
+	}
+
+	close() {
+		this.#gateway.close();
+	}
+
+	/** @param {string} suffix @param {Buffer} body @param {api.WaitOptions} wait */
+	#post(suffix, body, wait) {
+		const deadline = new Deadline(wait);
+		return retry(deadline, () => this.#gateway.attempt(suffix, body, deadline));
+	}
+}
+
+module.exports = { Topic };

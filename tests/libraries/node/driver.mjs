@@ -1,0 +1,94 @@
+// Lets the table of cases use the library. Each line of input is one call, and all calls run concurrently.
+import fs from "node:fs";
+import readline from "node:readline";
+import { LogbrokerError, Refused, Topic } from "../../../client/node/index.cjs";
+
+const topics = new Map(), readers = new Map(), followers = new Map(), producers = new Map(), controllers = new Map();
+
+const toBytes = (text) => typeof text === "string" ? Buffer.from(text, "latin1") : text ?? undefined;
+const toRow = ({ partition, offset, data }) => [partition, offset, data.toString("latin1")];
+const toMs = (seconds) => seconds === null ? Infinity : seconds && 1000 * seconds;
+
+/** Returns the options that all calls share. The library ignores those that a call does not have. */
+function makeOptions(call) {
+	const given = Object.fromEntries(Object.entries(call).filter(([, value]) => value !== null));
+	return {
+		...given,
+		key: toBytes(call.key),
+		keys: call.keys?.map(toBytes),
+		since: given.since_time === undefined ? given.since : new Date(1000 * given.since_time),
+		bufferBytes: given.buffer_bytes,
+		timeout: toMs(call.timeout),
+		signal: controllers.get(call.id).signal,
+	};
+}
+
+const operations = {
+	topic({ name, url, ca_file: caFile }) {
+		topics.set(name, new Topic(url, caFile ? { tls: { ca: fs.readFileSync(caFile) } } : {}));
+	},
+	close_topic: ({ topic }) => topics.get(topic).close(),
+	append: ({ topic, record }, options) => topics.get(topic).append(toBytes(record), options),
+	append_many: ({ topic, records }, options) => topics.get(topic).appendMany(records.map(toBytes), options),
+	read({ topic, name }, options) {
+		readers.set(name, topics.get(topic).read(options));
+	},
+	async take({ reader, count }) {
+		const rows = [];
+		while (rows.length < (count ?? Infinity)) {
+			const { done, value } = await readers.get(reader).next();
+			if (done) break;
+			rows.push(toRow(value));
+		}
+		return rows;
+	},
+	follow({ topic, name }, options) {
+		followers.set(name, { follower: topics.get(topic).follow(options) });
+	},
+	async next({ follower }) {
+		const state = followers.get(follower);
+		state.loop ??= state.follower[Symbol.asyncIterator]();
+		const { done, value: batch } = await state.loop.next();
+		return done ? null : { records: batch.map(toRow), position: batch.position, skipped: batch.skipped };
+	},
+	async leave({ follower }) {
+		const state = followers.get(follower);
+		await state.loop?.return();
+		state.loop = undefined;
+	},
+	stop: ({ follower }) => followers.get(follower).follower.stop(),
+	producer({ topic, name }, options) {
+		producers.set(name, topics.get(topic).producer(options));
+	},
+	async send({ producer, records }, { keys, timeout }) {
+		for (const [sent, record] of records.entries()) {
+			await producers.get(producer).send(toBytes(record), { key: keys?.[sent], timeout }).catch((error) => {
+				throw Object.assign(error, { sent });
+			});
+		}
+	},
+	flush: ({ producer }, options) => producers.get(producer).flush(options),
+	close: ({ producer }, options) => producers.get(producer).close(options),
+	cancel: ({ target }) => controllers.get(target)?.abort(),
+};
+
+function nameKind(error) {
+	if (error instanceof TypeError || error instanceof RangeError) return "BadArgument";
+	return error instanceof LogbrokerError && error.name !== "LogbrokerError" ? error.name : "Error";
+}
+
+async function perform(call) {
+	controllers.set(call.id, new AbortController());
+	try {
+		return { ok: await operations[call.op](call, makeOptions(call)) ?? null };
+	} catch (error) {
+		return { error: nameKind(error), status: error instanceof Refused ? error.status : null, message: error.message, sent: error.sent };
+	} finally {
+		controllers.delete(call.id);
+	}
+}
+
+readline.createInterface({ input: process.stdin }).on("line", async (line) => {
+	const call = JSON.parse(line);
+	console.log(JSON.stringify({ id: call.id, ...await perform(call) }));
+});
