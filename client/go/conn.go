@@ -20,8 +20,9 @@ import (
 // whole, and which may notice too late that an idle connection is closed. Both would turn a safe retry into an unknown outcome.
 
 const (
-	maxErrorBytes = 500
+	maxErrorBytes = 1000
 	writeBytes    = 64 << 10 // A write of this size counts as progress.
+	watchDelay    = 2 * time.Millisecond
 )
 
 var topicPath = regexp.MustCompile(`^(/[^@]+)?/topics/[^/@]+/?$`) // An @ would be the end of a password with a slash.
@@ -47,10 +48,13 @@ type answer struct {
 }
 
 func parseEndpoint(text string, config *tls.Config) (*endpoint, error) {
-	u, err := url.Parse(text)
+	u, err := url.Parse(text) // Its error may show the password.
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(text, "?# ") ||
 		!topicPath.MatchString(u.Path) {
-		return nil, invalid("the URL must be like http://localhost:9094/topics/events") // err may show the password.
+		return nil, invalid("the URL must be like http://localhost:9094/topics/events; in a password, write / as %%2F")
+	}
+	if config != nil && u.Scheme != "https" {
+		return nil, invalid("WithTLS needs a URL that begins with https")
 	}
 	e := &endpoint{path: strings.TrimSuffix(u.EscapedPath(), "/"), header: "Host: " + u.Host + "\r\n"}
 	e.name = u.Scheme + "://" + u.Host + e.path
@@ -143,11 +147,10 @@ func (c *conn) exchange(ctx context.Context, r request) (a *answer, sentWhole bo
 	return a, writeErr == nil, err
 }
 
-// closeWhenDone closes the socket if ctx ends before the call of stop.
+// closeWhenDone closes the socket if ctx ends before the call of stop. Most requests are too quick to need its goroutine.
 func (c *conn) closeWhenDone(ctx context.Context) (stop func() (closed bool)) {
-	stopped := make(chan struct{}, 1)
-	closed := make(chan bool, 1)
-	go func() {
+	stopped, closed := make(chan struct{}), make(chan bool)
+	watcher := time.AfterFunc(watchDelay, func() {
 		select {
 		case <-ctx.Done():
 			c.socket.Close()
@@ -155,10 +158,10 @@ func (c *conn) closeWhenDone(ctx context.Context) (stop func() (closed bool)) {
 		case <-stopped:
 			closed <- false
 		}
-	}()
+	})
 	return func() bool {
 		close(stopped)
-		return <-closed
+		return !watcher.Stop() && <-closed
 	}
 }
 

@@ -2,6 +2,7 @@ package logbroker
 
 import (
 	"context"
+	"fmt"
 	"net/url"
 	"strconv"
 	"sync"
@@ -131,17 +132,10 @@ func (f *Follower) target() string {
 
 // fetch returns the next answer as a batch, which may be empty.
 func (f *Follower) fetch(ctx context.Context) (Batch, *Error) {
-	var warned string
-	a, err := f.gateway.insist(ctx, request{target: f.target()}, func(err *Error) bool {
-		if reason := err.cause.Error(); err.kind == ErrUnavailable && reason != warned {
-			warn("%s; retrying", reason)
-			warned = reason
-		}
-		return err.kind == ErrUnavailable
-	})
+	a, err := f.gateway.insist(ctx, request{target: f.target()}, func(err *Error) bool { return err.kind == ErrUnavailable })
 	if err != nil {
 		if f.file != nil && f.position != "" {
-			err.cause = f.file.blame(err.cause)
+			err.cause = fmt.Errorf("%w (the position is in %s)", err.cause, f.file.path)
 		}
 		return Batch{}, err
 	}

@@ -7,21 +7,25 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
 	maxConnections = 32
+	maxWarnings    = 4
 	defaultTimeout = 5 * time.Second
-	silenceTimeout = 40 * time.Second       // This exceeds a long poll, and the gateway's own wait for the broker.
+	silenceTimeout = 40 * time.Second // This exceeds a long poll, and the gateway's own wait for the broker.
+	warningPause   = 10 * time.Second
 	attemptMargin  = 100 * time.Millisecond // A retry needs this much more time than the last attempt took.
 )
 
 // A gateway shares connections between requests, and decides what a failure means and whether to retry.
 type gateway struct {
 	*endpoint
-	silence time.Duration // 0 if the requests have deadlines
-	turns   chan struct{} // one element for each running request
+	silence  time.Duration // 0 if the requests have deadlines
+	turns    chan struct{} // one element for each running request
+	warnings atomic.Int32  // that wait for the logger
 
 	mu     sync.Mutex
 	idle   []*conn // the newest is last
@@ -128,7 +132,7 @@ func (g *gateway) attempt(ctx context.Context, r request) (*answer, *Error) {
 // judge returns the error for an answer. doubt is its kind if the answer does not say whether the request was stored.
 func (g *gateway) judge(r request, a *answer, doubt error) *Error {
 	line := strings.Join(strings.Fields(strings.ToValidUTF8(string(a.body), "?")), " ")
-	if line == "" {
+	if line == "" || strings.HasPrefix(a.header.Get("Content-Type"), "text/html") {
 		line = http.StatusText(a.status)
 	}
 	if a.status == http.StatusBadRequest && (strings.Contains(line, "unknown parameter 'limit'") ||
@@ -181,15 +185,26 @@ func retry(ctx context.Context, attempt func(context.Context) *Error) error {
 		if !sleep(ctx, pause) {
 			return newError(ErrUnavailable, "%v: %w", err.cause, ctx.Err())
 		}
+		if time.Until(deadline) < attemptMargin/2 { // A busy program may wake late.
+			return err
+		}
 	}
 }
 
 // insist repeats a request without a deadline, while goOn returns true for its error. It also stops when ctx ends.
 func (g *gateway) insist(ctx context.Context, r request, goOn func(*Error) bool) (*answer, *Error) {
+	var warned time.Time
 	for pause := 100 * time.Millisecond; ; pause = double(pause, time.Second) {
 		a, err := g.attempt(ctx, r)
-		if err == nil || ctx.Err() != nil || !goOn(err) || !sleep(ctx, pause) {
+		if err == nil || ctx.Err() != nil || !goOn(err) {
 			return a, err
+		}
+		if time.Since(warned) > warningPause {
+			g.warnLater("%v; retrying", err.cause)
+			warned = time.Now()
+		}
+		if !sleep(ctx, pause) {
+			return nil, err
 		}
 	}
 }
@@ -222,4 +237,17 @@ func double(pause, limit time.Duration) time.Duration {
 
 func warn(format string, args ...any) {
 	log.Printf("logbroker: "+format, args...)
+}
+
+// warnLater does not wait, because the logger's output may be a producer that needs this goroutine. It skips a warning while
+// the logger is blocked.
+func (g *gateway) warnLater(format string, args ...any) {
+	if g.warnings.Add(1) > maxWarnings {
+		g.warnings.Add(-1)
+		return
+	}
+	go func() {
+		defer g.warnings.Add(-1)
+		warn(format, args...)
+	}()
 }

@@ -90,8 +90,3 @@ func (f *positionFile) save(position string) error {
 	}
 	return nil
 }
-
-// blame adds the file's name to an error that its position may have caused.
-func (f *positionFile) blame(err error) error {
-	return fmt.Errorf("%w (position file: %s)", err, f.path)
-}

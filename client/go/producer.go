@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"sync/atomic"
 )
 
 const parcelBytes = 512 << 10
@@ -25,7 +24,6 @@ type Producer struct {
 	ctx         context.Context // ends when Close gives up
 	giveUp      context.CancelFunc
 	sender      sync.WaitGroup
-	warning     atomic.Bool // whether a warning is being logged
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced when a waiting call may go on
@@ -236,7 +234,7 @@ func (p *Producer) deliver(keyed bool, f frames) bool {
 	default:
 		p.update(func() {
 			if p.refusal == nil {
-				p.warn(fmt.Sprintf("%v; the record is dropped", err.cause))
+				p.gateway.warnLater("%v; the record is dropped", err.cause)
 			}
 			p.problem, p.refusal = nil, err
 			p.dropped++
@@ -250,21 +248,6 @@ func (p *Producer) noteProblem(err *Error) bool {
 	if err.Status == http.StatusRequestEntityTooLarge {
 		return false
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	before := p.reason()
-	if p.problem = err; p.reason() != before {
-		p.warn(p.reason() + "; retrying")
-	}
+	p.update(func() { p.problem = err })
 	return true
-}
-
-// warn does not wait, because the logger's output may be this producer. It skips a warning while the logger is blocked.
-func (p *Producer) warn(text string) {
-	if p.warning.CompareAndSwap(false, true) {
-		go func() {
-			defer p.warning.Store(false)
-			warn("%s", text)
-		}()
-	}
 }
