@@ -122,8 +122,9 @@ going_back_starts_the_service_of() {
 
 # The next test starts as on a new machine.
 remove_the_installation() {
-	apt-get purge -qy logbroker liblogbroker0 liblogbroker-dev
-	rm -r /var/lib/logbroker sent
+	apt-get purge -qy '?name(logbroker)'
+	rm -r /var/lib/logbroker
+	rm -f sent
 	userdel logbroker
 }
 

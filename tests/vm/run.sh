@@ -72,6 +72,17 @@ machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here/../../man/logb
 trap machine_kill EXIT
 
 check machine_start
+check guest the_restart_after_an_upgrade_fails_no_post
+check guest adding_topics_fails_no_post
+check guest a_reinstall_fails_no_post
+check guest changes_of_another_address_fail_no_post
+check guest a_killed_supervisor_comes_back_and_refuses_no_client
+check guest a_stopped_service_refuses_clients
+check guest a_start_with_a_bad_file_refuses_clients
+check guest starts_that_keep_failing_refuse_clients
+check guest going_back_needs_no_stop
+check guest remove_the_installation
+
 for release in "${releases[@]}"; do
 	check guest a_producer_continues_across_the_upgrade_from "$release"
 	if [ "$release" = "${releases[-1]}" ]; then
