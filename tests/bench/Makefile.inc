@@ -6,6 +6,7 @@ noinst_PROGRAMS = %D%/probe
 EXTRA_DIST += %D%/KafkaLoad.java %D%/README %D%/broker.sh %D%/goals.sh %D%/http.sh %D%/method.sh %D%/peers.sh %D%/sizing.sh \
 	%D%/stored.sh %D%/sustained.sh
 EXTRA_DIST += %D%/clients_python.py %D%/clients_python.sh
+EXTRA_DIST += %D%/clients_go.sh %D%/go/go.mod %D%/go/go.sum %D%/go/main.go
 test_scripts += %D%/selftest.sh
 
 .PHONY: bench bench-peers

@@ -6,6 +6,8 @@
 . "$(dirname "$0")/broker.sh"
 # shellcheck source=tests/bench/clients_python.sh
 . "$(dirname "$0")/clients_python.sh"
+# shellcheck source=tests/bench/clients_go.sh
+. "$(dirname "$0")/clients_go.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/sizing.sh
