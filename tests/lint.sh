@@ -55,8 +55,14 @@ lint_python() {
 	    run_python_tool mypy 2.5.0 --strict --python-version 3.11 --cache-dir /dev/null "$1"
 }
 
+# A file beside a go.mod is vetted with its package.
 lint_go() {
-	! gofmt -d "$1" 2>&1 | grep . && go vet "$1"
+	! gofmt -d "$1" 2>&1 | grep . || return
+	if [ -e "${1%/*}/go.mod" ]; then
+		env -C "${1%/*}" go vet .
+	else
+		go vet "$1"
+	fi
 }
 
 # Prints a hash of all that clang-tidy's result depends on: the file, each header that it includes, the program and its settings.
