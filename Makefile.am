@@ -46,6 +46,7 @@ include worker/storage/Makefile.inc
 include worker/recovery/Makefile.inc
 include worker/requests/Makefile.inc
 include worker/loop/Makefile.inc
+include client/Makefile.inc
 include client/lib/Makefile.inc
 include client/lib/connection/Makefile.inc
 include client/lib/producer/Makefile.inc

@@ -52,7 +52,7 @@ dist-binary: logsupervisor$(EXEEXT) logworker$(EXEEXT) loggateway$(EXEEXT) logbr
 	$(AM_V_at)$(binary_step) link loggateway $(loggateway_OBJECTS) $(loggateway_LDADD)
 	$(AM_V_at)$(binary_step) link logbroker $(logbroker_OBJECTS) $(logbroker_LDADD)
 	$(AM_V_at)$(binary_step) link logbroker-journal $(logbroker_journal_OBJECTS) $(logbroker_journal_LDADD)
-	$(AM_V_at)$(MAKE) $(binary_places) install-man install-dist_examplesDATA install-dist_pkgdataDATA >/dev/null
+	$(AM_V_at)$(MAKE) $(binary_places) install-man install-dist_examplesDATA install-dist_pkgdataDATA $(install_libraries) >/dev/null
 	$(AM_V_at)$(MAKE) $(binary_places) install-data-hook >/dev/null
 	$(AM_V_at)rm -f $(binary_tree)/share/man/man8/logbroker-kafka.8
 	$(AM_V_at)$(binary_step) pack $(HTTP_PARSER_LIBS) $(LIBS)

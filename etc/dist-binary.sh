@@ -53,8 +53,9 @@ Or start one that keeps its records:
 
 "logbroker status" then needs the option --control data/control.sock.
 
-Continue with "man logbroker-tutorial". examples/ has clients in Python, Go and
-Node.js. Those in C need liblogbroker, which is built from the source.
+Continue with "man logbroker-tutorial". share/logbroker has the libraries for
+Python, Go and Node.js; see "man logbroker-libraries". The C programs in
+examples/ need liblogbroker, which is built from the source.
 licenses/ has the licences of the libraries that the programs contain.
 END
 }

@@ -5,6 +5,7 @@ set -u
 # shellcheck source=tests/kit/shell.sh
 . tests/kit/shell.sh
 archive=$(realpath "$1")
+sources=$PWD
 top="$scratch/with a space"
 mkdir "$top" && tar -C "$top" --strip-components=1 -xf "$archive" || exit
 
@@ -16,6 +17,13 @@ the_archive_has_the_programs_and_texts() {
 	done
 	[ -s "$top/licenses/http-parser" ] || [ -s "$top/licenses/llhttp" ]
 	[ "$(tar -tvf "$archive" | cut -d ' ' -f 2 | sort -u)" = 0/0 ]
+}
+
+the_archive_has_the_libraries() {
+	local language
+	for language in python go node; do
+		diff -r -x __pycache__ "$sources/client/$language" "$top/share/logbroker/$language"
+	done
 }
 
 the_programs_are_stripped_and_need_only_glibc() {
@@ -53,6 +61,7 @@ a_linked_supervisor_runs_its_own_worker_and_gateway() {
 }
 
 check the_archive_has_the_programs_and_texts
+check the_archive_has_the_libraries
 check the_programs_are_stripped_and_need_only_glibc
 check start_names_the_newest_glibc_symbol
 check the_programs_bring_their_own_arc4random

@@ -59,6 +59,7 @@ wanted() {
 644 $DATADIR/logbroker/prometheus-alerts.yml
 644 $DATADIR/logbroker/grafana-dashboard.json
 LIST
+	(cd "$srcdir/client" && find python go node -name __pycache__ -prune -o -type f -printf "644 $DATADIR/logbroker/%p\n")
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker.service"
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker-journal.service"
 	[ "$WITH_GATEWAY" = no ] || echo "755 $SBINDIR/loggateway"

@@ -31,6 +31,11 @@ file_installs_this_version() {
 	grep -q "apt install .*_${VERSION}_" "$srcdir/$1"
 }
 
+# file_has FILE TEXT
+file_has() {
+	grep -qF "$2" "$srcdir/$1"
+}
+
 echo "Running suite(s): version"
 for program in logbroker logsupervisor logworker; do
 	check program_prints_the_version $program
@@ -41,6 +46,9 @@ check file_starts_with debian/changelog "logbroker ($VERSION) "
 check file_starts_with NEWS "logbroker $VERSION"
 check file_installs_this_version README.md
 check file_installs_this_version man/logbroker-operations.7
+check file_has client/python/pyproject.toml "version = \"$VERSION\""
+check file_has client/node/package.json "\"version\": \"$VERSION\""
+check file_has client/go/README.md "logbroker@v$VERSION "
 check each_symbol_names_a_released_version
 check each_page_leaves_its_version_open
 finish

@@ -112,6 +112,11 @@ the_http_examples_are_installed_uncompressed() {
 	ls /usr/share/doc/logbroker/examples/records.{py,go,mjs}
 }
 
+the_libraries_are_installed() {
+	ls /usr/share/logbroker/{python/pyproject.toml,go/go.mod,node/package.json}
+	PYTHONPATH=/usr/share/logbroker/python python3 -B -c 'from logbroker import Topic'
+}
+
 man_finds_every_function() {
 	nm -D --defined-only "$(pkg-config --variable=libdir liblogbroker)"/liblogbroker{,-event}.so | grep -o 'lb_[a-z0-9_]*' | xargs man -w
 }
@@ -176,7 +181,7 @@ report() {
 
 plan=(the_six_commands_work_without_the_source the_topic_has_one_partition the_broker_listens_only_on_loopback
 	the_gateway_serves_the_topic an_installed_example_links_with_both_libraries the_http_examples_are_installed_uncompressed
-	man_finds_every_function)
+	the_libraries_are_installed man_finds_every_function)
 if [ "$way" = package ]; then
 	plan=(a_normal_user_builds_packages_that_install make_deb_keeps_the_packages_of_other_versions "${plan[@]}"
 		the_units_are_where_pkg_config_says only_the_broker_is_enabled the_kafka_package_is_optional_and_enables_nothing

@@ -1,0 +1,26 @@
+# The libraries for Python, Go and Node.js. They are installed as sources, and their folders hold only what users get.
+library_pythondir = $(pkgdatadir)/python
+dist_library_python_DATA = %D%/python/README.md %D%/python/pyproject.toml
+library_python_modulesdir = $(library_pythondir)/logbroker
+dist_library_python_modules_DATA = %D%/python/logbroker/__init__.py %D%/python/logbroker/_answer.py \
+	%D%/python/logbroker/_connection.py %D%/python/logbroker/_errors.py %D%/python/logbroker/_follower.py \
+	%D%/python/logbroker/_fork.py %D%/python/logbroker/_gateway.py %D%/python/logbroker/_pages.py \
+	%D%/python/logbroker/_position_file.py %D%/python/logbroker/_producer.py %D%/python/logbroker/_records.py \
+	%D%/python/logbroker/_topic.py %D%/python/logbroker/_turns.py %D%/python/logbroker/_waiting.py %D%/python/logbroker/py.typed
+
+library_godir = $(pkgdatadir)/go
+dist_library_go_DATA = %D%/go/README.md %D%/go/go.mod %D%/go/conn.go %D%/go/errors.go %D%/go/follower.go %D%/go/gateway.go \
+	%D%/go/options.go %D%/go/position.go %D%/go/producer.go %D%/go/reader.go %D%/go/system_unix.go %D%/go/system_windows.go \
+	%D%/go/topic.go
+
+library_nodedir = $(pkgdatadir)/node
+dist_library_node_DATA = %D%/node/README.md %D%/node/package.json %D%/node/index.cjs %D%/node/index.d.cts
+library_node_modulesdir = $(library_nodedir)/lib
+dist_library_node_modules_DATA = %D%/node/lib/builtins.cjs %D%/node/lib/builtins.mjs %D%/node/lib/connection.cjs \
+	%D%/node/lib/deadline.cjs %D%/node/lib/encode.cjs %D%/node/lib/errors.cjs %D%/node/lib/follower.cjs \
+	%D%/node/lib/gateway.cjs %D%/node/lib/pool.cjs %D%/node/lib/position.cjs %D%/node/lib/producer.cjs %D%/node/lib/read.cjs \
+	%D%/node/lib/topic.cjs
+
+# For make dist-binary.
+install_libraries = install-dist_library_pythonDATA install-dist_library_python_modulesDATA install-dist_library_goDATA \
+	install-dist_library_nodeDATA install-dist_library_node_modulesDATA
