@@ -113,19 +113,10 @@ the_first_commands_of_the_readme_work() {
 	stop_broker
 }
 
-the_program_of_the_readme_appends_follows_and_resumes() {
+the_first_program_of_the_readme_appends_and_reads() {
 	start_broker_of_the_readme
-	install -Dt client/examples "$top/client/examples/records.py"
-	sed -n "/^\`\`\`python/,/^\`\`\`$/{ /^\`/d; s/127.0.0.1/$host/; p }" "$top/README.md" >program.py
-	python3 program.py >first 2>python.err &
-	await grep -qsx "2 b'order 2'" first
-	await test -s events.pos
-	kill $!
-	wait $! || :
-	python3 program.py >second 2>python.err &
-	await grep -qsx "5 b'order 2'" second
-	kill $!
-	[ "$(cut -d' ' -f1 first second | xargs)" = '0 1 2 3 4 5' ]
+	sed -n "/^\`\`\`python/,\${ /^\`\`\`$/q; /^\`/d; s/127.0.0.1/$host/; p }" "$top/README.md" >program.py
+	[ "$(PYTHONPATH=$top/client/python python3 -B program.py)" = "0 b'order 7'" ]
 	stop_broker
 }
 
@@ -257,10 +248,10 @@ if [ -x "$build/loggateway" ]; then
 	check the_commands_for_a_json_topic_store_and_return_json
 	check json_applies_to_every_topic
 	check the_first_commands_of_the_readme_work
-	if python3 -c 'from typing import Self' 2>/dev/null; then
-		check the_program_of_the_readme_appends_follows_and_resumes
+	if python3 -c 'list[int]' 2>/dev/null; then
+		check the_first_program_of_the_readme_appends_and_reads
 	else
-		skip "no Python 3.11" the_program_of_the_readme_appends_follows_and_resumes
+		skip "no Python 3.9" the_first_program_of_the_readme_appends_and_reads
 	fi
 fi
 check it_takes_fixed_addresses

@@ -1,6 +1,6 @@
 #!/bin/bash
 # FIRST STEPS and PROGRAMS of logbroker-tutorial(7) as printed, apart from addresses and topics. tests/examples runs the same
-# programs through mishaps.
+# programs through mishaps, and services.sh runs the web view and the consumer service.
 # shellcheck disable=SC2317 # check calls the functions
 set -u
 # shellcheck source=tests/clients/common.sh
@@ -9,7 +9,7 @@ page=logbroker-tutorial.7
 
 # print_program TEXT: the page's example, with the gateway and the topic of start_gateway.
 print_program() {
-	print_example "$1" $page | sed "s/orders/json/; s/127.0.0.1:9194/$gateway/; s/\\\\(aq/'/g"
+	print_example "$1" $page | sed "s,/orders,/json,; s/: orders/: json/; s/127.0.0.1:9194/$gateway/; s/\\\\(aq/'/g"
 }
 
 # Prints the displays of FIRST STEPS, for $host. Each command is one line.
@@ -28,7 +28,7 @@ a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas() {
 	python=$(python3 -c 'import sys; print(sys.executable)')
 	choose_own_address
 	ln -s "$build" build
-	cp "$top/client/examples/records.py" .
+	ln -s "$top/client" client
 	print_first_steps >steps
 	sed -n 's/^\$ //p' steps >commands
 	export PATH=/usr/bin:/bin no_proxy='*'
@@ -37,19 +37,16 @@ a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas() {
 	broker=$!
 	await grep -qs '^Ctrl-C' broker.out
 	sh -ec "$(tail -n +3 commands)" | hide_times | diff <(grep -v '^\$ ' steps | hide_times) -
-	for example in 'import Producer' os.popen read_json; do
-		print_example "$example" $page | sed "s/127.0.0.1/$host/" | PYTHONPATH=$tools/pandas timeout 120 "$python" - >printed
+	eval "$(print_example PYTHONPATH $page | sed 's/^\$ //')"
+	for example in 'key=str(key)' os.popen read_json; do
+		print_example "$example" $page | sed "s/127.0.0.1/$host/" |
+		    PYTHONPATH=$PYTHONPATH:$tools/pandas timeout 120 "$python" -B - >printed
 	done
 	grep -qxF '[2002 rows x 2 columns]' printed
 	stop_broker
 }
 
-start_with_records_py() {
-	cp "$top/client/examples/records.py" .
-	partitions=2 start_gateway
-}
-
-# The page's two producers send the same records and keys.
+# The page's two programs send the same records and keys.
 topic_has_the_orders_by_key() {
 	logbroker consume -o jsonl json | sort >stored
 	[ "$(wc -l <stored)" = 1000 ]
@@ -58,32 +55,10 @@ topic_has_the_orders_by_key() {
 	logbroker consume -o jsonl binary | sed 's/"binary"/"json"/' | sort | cmp - stored
 }
 
-the_commands_produce_and_follow() {
-	start_with_records_py
-	print_program 'records.py produce' | sed 's/^\$ //; $s/^/exec /' >commands
-	sh -e commands >followed 2>python.err &
-	await grep -qsP '^\d\t0\t{"customer":7,"order":3}$' followed
-	await test -s shipping.pos
-	kill $!
-	stop_broker
-}
-
-the_producer_stores_all_and_the_follower_resumes() {
-	start_with_records_py
-	print_program 'import Producer' >producer.py
-	print_program 'import follow' >follower.py
-	timeout 120 python3 producer.py
+append_stores_all() {
+	partitions=2 start_gateway
+	print_program 'key=str(key)' | PYTHONPATH=$top/client/python timeout 120 python3 -B -
 	topic_has_the_orders_by_key
-	python3 follower.py >first 2>python.err &
-	await test -s audit.pos
-	kill $!
-	wait $! || :
-	echo null | logbroker produce json
-	python3 follower.py >second 2>python.err &
-	await grep -qs "b'null'$" second
-	await eval "cat first second | has_lines 1001 /dev/stdin"
-	kill $!
-	sed "s/.*b'//; s/'$//" first second | sort | cmp - <(logbroker consume json | sort)
 	stop_broker
 }
 
@@ -180,8 +155,7 @@ booblik_appends_and_follows() {
 install_once python "$here/requirements.txt"
 install_once pandas "$here/pandas.txt"
 check a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas
-check the_commands_produce_and_follow
-check the_producer_stores_all_and_the_follower_resumes
+check append_stores_all
 check the_pipe_stores_all
 check the_pipe_fails_when_the_tool_fails
 check pandas_loads_more_than_one_plain_answer_holds

@@ -1,36 +1,26 @@
-"""The programs of logbroker-tutorial(7) and README."""
+"""The programs of logbroker-tutorial(7), logbroker-libraries(3) and README."""
 
-from manual import Display, File
+from manual import Display
 from roles import Follower, OneShot, Writer
 from table import ENDS, REPEATS, REPORTS, SURVIVES, Row, expect
 
 PAGE = "logbroker-tutorial.7"
-RECORDS_PY = File("client/examples/records.py")
-SILENCE_SECONDS = 40  # of records.py
-README = Display("README.md", "import Producer")
 GATEWAY = {"127.0.0.1:9194": "localhost:9094"}
-BESIDE_RECORDS_PY = GATEWAY | {"client.examples.": ""}
+WITH_LIBRARY = 'PYTHONPATH="$TOP/client/python" python3 -B example'
 FROM_INPUT = {"for n in range(1000):": "for line in open(0):", 'n % 10, {"customer": n % 10, "order": n}': "line.split()",
               "json.dumps(event)": "event"}
-PRODUCES = expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES)
+FAILS = ENDS.saying("Unavailable|OutcomeUnknown")
+APPENDS = expect(restart=SURVIVES | FAILS, kill=FAILS, frozen=FAILS, slow=SURVIVES, lost=FAILS, full=SURVIVES | FAILS)
 FOLLOWS = expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, retention=REPORTS.saying("skipped"),
                  restore=ENDS.saying("409"))
 INSTALL_PANDAS = """bash -c '. "$0"; install_once pandas "$here/pandas.txt"' "$TOP/tests/clients/common.sh" """
 CUT = ENDS.saying("IncompleteRead|ConnectionResetError")
 
 ROWS = [
-    # Each of these two rows runs one half of the program.
-    Row("readme-producer", README, Writer(line="{key} {record}\n"), PRODUCES,
-        edits=BESIDE_RECORDS_PY | {"for n in range(3):": "for line in open(0):", 'follow(url, "events.pos")': "[]",
-                                   'key=b"alice", record=b"order %d" % n': "*line.encode().split()"},
-        files={"records.py": RECORDS_PY}, command="python3 example", timeout=SILENCE_SECONDS),
-    Row("readme-follower", README, Follower(), FOLLOWS, edits=BESIDE_RECORDS_PY | {"range(3)": "[]"},
-        files={"records.py": RECORDS_PY}, command="python3 example", timeout=SILENCE_SECONDS),
-    Row("tutorial-producer", Display(PAGE, "import Producer"), Writer(line="{key} {record}\n"), PRODUCES,
-        edits=GATEWAY | FROM_INPUT,
-        files={"records.py": RECORDS_PY}, command="python3 example", topic="orders", timeout=SILENCE_SECONDS),
-    Row("tutorial-follower", Display(PAGE, "import follow"), Follower(), FOLLOWS, edits=GATEWAY,
-        files={"records.py": RECORDS_PY}, command="python3 example", topic="orders", timeout=SILENCE_SECONDS),
+    Row("tutorial-append", Display(PAGE, "key=str(key)"), Writer(line="{key} {record}\n", records=400, backlog=200), APPENDS,
+        edits=GATEWAY | FROM_INPUT, command=WITH_LIBRARY, topic="orders", timeout=5),
+    Row("tutorial-follower", Display(PAGE, "orders.follow"), Follower(), FOLLOWS, edits=GATEWAY, command=WITH_LIBRARY,
+        topic="orders", timeout=40),
     Row("tutorial-pipe", Display(PAGE, "os.popen"), Writer(line="{key} {record}\n"),
         expect(restart=SURVIVES, kill=REPEATS, frozen=ENDS, slow=SURVIVES, lost=REPEATS, full=ENDS),
         edits=FROM_INPUT, command="python3 example", topic="orders"),
@@ -42,4 +32,14 @@ ROWS = [
         ini="[topic orders]\ncontent_type = application/json"),
 ]
 
-EXEMPT = {Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it"}
+LIBRARIES = "logbroker-libraries.3"
+SERVICES = [
+    Display(PAGE, "Flask"), Display("README.md", "Flask"), Display("README.md", "events.follow"),
+    *(Display(LIBRARIES, text) for text in ("async for", "for await", "follower.Run", "as producer", "stopping", "NewProducer")),
+]
+EXEMPT = {
+    Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",
+    Display("README.md", "events.read"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
+    Display(LIBRARIES, "tls=None"): "a list of calls",
+    **dict.fromkeys(SERVICES, "tests/clients/services.sh runs it, and tests/libraries has the mishaps"),
+}

@@ -115,6 +115,7 @@ the_http_examples_are_installed_uncompressed() {
 the_libraries_are_installed() {
 	ls /usr/share/logbroker/{python/pyproject.toml,go/go.mod,node/package.json}
 	PYTHONPATH=/usr/share/logbroker/python python3 -B -c 'from logbroker import Topic'
+	[ "$way" != package ] || dpkg -L logbroker | grep /man3/logbroker-libraries.3
 }
 
 man_finds_every_function() {

@@ -1,0 +1,141 @@
+#!/bin/bash
+# The web views, consumer services and producers of README, logbroker-tutorial(7) and logbroker-libraries(3), as printed apart
+# from addresses and topics.
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+# shellcheck source=tests/clients/common.sh
+. "$(dirname "$0")/common.sh"
+tutorial=logbroker-tutorial.7
+libraries=logbroker-libraries.3
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$top/client/python:$tools/python
+
+# print_display PAGE TEXT: the display that contains TEXT, for $gateway and the topic "events".
+print_display() {
+	PYTHONPATH=$top/tests/examples python3 -c 'import sys, manual; print(manual.Display(*sys.argv[1:]).text(), end="")' "$@" |
+	    sed -E "s,//[a-z0-9.]+:9[01]94/topics/[a-z]+,//$gateway/topics/events,"
+}
+
+# install_library TEXT: runs the manual's commands, with the folders of the source tree.
+install_library() {
+	print_display $libraries "$1" | sed "s/^\\$ //; s,/usr/share/logbroker,'$top/client'," | sh -e >installed
+}
+
+# prepare LANGUAGE PAGE TEXT: starts a broker, and sets the command $program.
+prepare() {
+	choose_own_address
+	start_gateway
+	case $1 in
+	python)
+		print_display "$2" "$3" >program.py
+		program=(python3 program.py)
+		;;
+	node)
+		echo '{}' >package.json
+		npm_config_offline=true install_library 'npm install'
+		print_display "$2" "$3" >program.mjs
+		program=(node program.mjs)
+		;;
+	go)
+		printf 'module program\ngo 1.19\n' >go.mod
+		install_library 'go mod edit'
+		print_display "$2" "$3" >program.go
+		go build -trimpath -o program program.go
+		program=(./program)
+		;;
+	esac
+}
+
+# expect_answer STATUS: the tutorial's request must get it.
+expect_answer() {
+	local command
+	command=$(print_display $tutorial 'curl -d order' | sed -n "s/127.0.0.1/$host/; s/^\\$ //p")
+	[ "$($command -sS -m 60 -o answer -w '%{http_code}')" = "$1" ]
+}
+
+# the_view_says_whether_the_order_is_stored PAGE
+the_view_says_whether_the_order_is_stored() {
+	local site frozen
+	prepare python "$1" Flask
+	mv program.py shop.py
+	FLASK_RUN_HOST=$host python3 -m flask --app shop run >flask.out 2>flask.err &
+	site=$!
+	await grep -qs 'Running on' flask.err
+	expect_answer 201
+	[ "$(<answer)" = stored ]
+	stop_broker
+	expect_answer 503
+	start_gateway
+	expect_answer 201
+	[ "$(logbroker consume events | grep -c '7.*3')" = 2 ]
+	frozen=$(pgrep -P "$broker" -x loggateway)
+	kill -STOP "$frozen"
+	expect_answer 504
+	kill -CONT "$frozen"
+	kill $site
+	stop_broker
+}
+
+# The pipe holds less than one batch, so the first signal comes in the middle of a batch. The second finds the service idle.
+the_service_stops_after_its_batch_and_repeats_nothing() {
+	local service line
+	prepare "$@"
+	seq -f 'record-%01000g' 1200 | logbroker produce events
+	mkfifo output
+	"${program[@]}" >output 2>program.err &
+	service=$!
+	{ read -r line; kill $service; echo "$line"; cat; } <output >first
+	wait $service
+	echo record-last | logbroker produce events
+	"${program[@]}" >second 2>program.err &
+	service=$!
+	await grep -qs record-last second
+	kill $service
+	wait $service
+	grep -oh 'record-[0-9a-z]*' first second | cmp - <(logbroker consume events)
+	stop_broker
+}
+
+# The program is paused while the broker starts, so its records are still queued when the signal comes.
+the_producer_delivers_its_queue_after_sigterm() {
+	local producer
+	prepare "$@"
+	stop_broker
+	"${program[@]}" 2>program.err &
+	producer=$!
+	await grep -qs retrying program.err
+	kill -STOP $producer
+	start_gateway
+	kill -TERM $producer
+	kill -CONT $producer
+	wait $producer
+	logbroker consume events >stored
+	has_lines 1 stored
+	seq -f 'tick %g' 0 $(($(wc -l <stored) - 1)) | cmp - stored
+	stop_broker
+}
+
+the_manual_shows_the_lag_of_a_stopped_follower() {
+	prepare python $libraries 'async for'
+	"${program[@]}" &
+	await test -s events.pos
+	kill $!
+	wait $!
+	seq 37 | logbroker produce events
+	print_display $libraries --checkpoint | sed 's/^\$ //' | sh -e >lag
+	[ "$(awk 'NR == 1 { for (i = 1; i <= NF; i++) if ($i == "LAG") column = i } NR == 2 { print $column }' lag)" = 37 ]
+	stop_broker
+}
+
+install_once python "$here/requirements.txt"
+check the_view_says_whether_the_order_is_stored README.md
+check the_view_says_whether_the_order_is_stored $tutorial
+check the_service_stops_after_its_batch_and_repeats_nothing python README.md events.follow
+check the_service_stops_after_its_batch_and_repeats_nothing python $tutorial orders.follow
+check the_service_stops_after_its_batch_and_repeats_nothing python $libraries 'async for'
+check the_service_stops_after_its_batch_and_repeats_nothing node $libraries 'for await'
+check the_service_stops_after_its_batch_and_repeats_nothing go $libraries follower.Run
+check the_producer_delivers_its_queue_after_sigterm python $libraries 'as producer'
+check the_producer_delivers_its_queue_after_sigterm node $libraries stopping
+check the_producer_delivers_its_queue_after_sigterm go $libraries NewProducer
+check the_manual_shows_the_lag_of_a_stopped_follower
+finish
