@@ -73,7 +73,8 @@ class _Loop:
     def _raise_refusal(self, error: Error) -> None:
         if isinstance(error, Refused):
             path = self._follower._path if self._position else None
-            raise Refused(f"{error} (the position is in {path})" if path else str(error), error.status) from None
+            hint = "; delete that file to start again" if error.status == 409 else ""
+            raise Refused(f"{error} (the position is in {path}{hint})" if path else str(error), error.status) from None
 
     async def _fetch(self) -> Batch:
         """Without a position, fetch only the start. If that were not saved first, a restart could skip records."""
