@@ -101,6 +101,7 @@ class _Loop:
             self._waiter.check()
             while not (batch := await self._fetch()):
                 await self._save(batch.position)
+            self._waiter.check()  # A stop during the last wait must not begin another batch.
         except BaseException as error:
             self._end()
             if isinstance(error, Stopped):

@@ -168,6 +168,18 @@ def test_a_signal_handler_stops_a_follower_and_appends() -> None:
     assert records == ["a", "b"]
 
 
+def test_a_follower_that_was_stopped_while_idle_begins_no_further_batch() -> None:
+    run("""
+        logbroker._waiting.CHECK_SECONDS = 30  # The next record then arrives in the same wait as the stop.
+        topic.append("a", timeout=60)
+        follower = topic.follow()
+        signal.signal(signal.SIGALRM, lambda *_: (follower.stop(), topic.append("b", timeout=60)))
+        for batch in follower:
+            assert batch[0].data == b"a"
+            signal.setitimer(signal.ITIMER_REAL, 0.2)
+    """)
+
+
 def test_leaving_a_loop_frees_the_file_at_once_also_with_a_forked_child() -> None:
     run("""
         topic.append("a", timeout=60)
