@@ -28,11 +28,13 @@ function parseEndpoint(text, tls) {
 	/** @type {Record<string, string>} */
 	const headers = { Host: url.host, Connection: "keep-alive" };
 	if (url.username || url.password) {
-		const login = `${url.username}:${url.password}`.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+		const login = `${url.username}:${url.password}`
+			.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 		headers.Authorization = `Basic ${Buffer.from(login, "latin1").toString("base64")}`;
 	}
 	const host = url.hostname.replace(/^\[|\]$/g, "");
-	return { host, port: Number(url.port || (isSecure ? 443 : 80)), tls: isSecure ? { ...tls } : undefined, name: url.host + path, path, headers };
+	const port = Number(url.port || (isSecure ? 443 : 80));
+	return { host, port, tls: isSecure ? { ...tls } : undefined, name: url.host + path, path, headers };
 }
 
 /**
@@ -40,14 +42,16 @@ function parseEndpoint(text, tls) {
  * @param {string} name @param {Answer} answer @param {boolean} isPost @param {boolean} isSent
  */
 function makeError(name, { status, headers, body }, isPost, isSent) {
-	const line = body.slice(0, 500).replace(/[\s\p{Cc}]+/gu, " ").trim();
-	const text = `${name}: ${status} ${line}`.trim();
+	// A proxy's page says it all in its title.
+	const title = headers["content-type"]?.includes("html") ? /<title>(?:\d{3} )?([^<]*)/.exec(body)?.[1] : undefined;
+	const line = `${status} ${(title ?? body).slice(0, 500)}`.replace(/[\s\p{Cc}]+/gu, " ").trim();
+	const text = `${name}: ${line}`;
 	if (status === 408 || status === 429) return new Unavailable(text);
 	if (isPost && (status < 300 || status >= 500) && headers["logbroker-stored"] !== "no")
-		return isSent ? new OutcomeUnknown(text) : new Unavailable(text);
+		return isSent ? new OutcomeUnknown(`${text}; the append may be stored`) : new Unavailable(text);
 	if (status >= 502 && status <= 504) return new Unavailable(text);
 	if (status === 400 && /unknown parameter 'limit'|framing: must be lines, (?!.*pairs)/.test(line))
-		return new Refused(`${name}: the gateway is too old; this call needs 1.3.0 or later (${status} ${line})`, status);
+		return new Refused(`${name}: the gateway is too old; this call needs 1.3.0 or later (${line})`, status);
 	return new Refused(text, status);
 }
 
@@ -72,12 +76,14 @@ class Gateway {
 			connection = await this.#pool.acquire(deadline);
 			answer = await connection.exchange(this.#endpoint.path + suffix, this.#endpoint.headers, body, deadline);
 		} catch (cause) {
-			const Failure = body && connection?.isSent ? OutcomeUnknown : Unavailable;
-			throw new Failure(`${this.name}: ${describe(cause)}`, { cause });
+			const text = `${this.name}: ${describe(cause)}`;
+			if (body && connection?.isSent) throw new OutcomeUnknown(`${text}; the append may be stored`, { cause });
+			throw new Unavailable(text, { cause });
 		} finally {
 			if (connection) this.#pool.release(connection);
 		}
-		if (answer.status !== 204 && (body || answer.status !== 200)) throw makeError(this.name, answer, Boolean(body), connection.isSent);
+		if (answer.status !== 204 && (body || answer.status !== 200))
+			throw makeError(this.name, answer, Boolean(body), connection.isSent);
 		if (answer.status === 200 && !answer.headers["content-length"] && !answer.headers["transfer-encoding"])
 			throw new Unavailable(`${this.name}: the answer has no length, so it may be cut`);
 		return answer;
@@ -101,8 +107,9 @@ async function retry(deadline, attempt) {
 		} catch (error) {
 			const needed = pause + (performance.now() - began) + LAST_CHANCE_MS;
 			if (!(error instanceof Unavailable) || deadline.isAborted || deadline.left < needed) throw error;
+			await deadline.sleep(pause);
+			if (deadline.left < LAST_CHANCE_MS) throw error; // A busy program may wake late.
 		}
-		await deadline.sleep(pause);
 	}
 }
 

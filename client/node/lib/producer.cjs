@@ -43,6 +43,8 @@ class Producer {
 	#problem;
 	/** @type {{ refusal: Refused, count: number } | undefined} The next flush reports these records. */
 	#dropped;
+	/** @type {NodeJS.Timeout | undefined} */
+	#exitTimer;
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {ProducerOptions} options */
 	constructor(gateway, { ack, bufferBytes = 8 << 20 }) {
@@ -66,7 +68,18 @@ class Producer {
 
 	/** @param {WaitOptions} options */
 	async flush(options = {}) {
+		await this.#flush(new Deadline(options));
+	}
+
+	/** @param {WaitOptions} options */
+	async close(options = {}) {
 		const deadline = new Deadline(options);
+		this.#isClosed = true;
+		await this.#flush(deadline).finally(() => this.#giveUp());
+	}
+
+	/** @param {Deadline} deadline */
+	async #flush(deadline) {
 		const number = this.#lastNumber;
 		let wake = () => {}, cause;
 		if (!this.#isDelivered(number) && !this.#background.isAborted) {
@@ -80,16 +93,6 @@ class Producer {
 			const { refusal, count } = this.#dropped;
 			this.#dropped = undefined;
 			throw new Refused(`${refusal.message}; records dropped: ${count}`, refusal.status);
-		}
-	}
-
-	/** @param {WaitOptions} options */
-	async close(options) {
-		this.#isClosed = true;
-		try {
-			await this.flush(options);
-		} finally {
-			this.#giveUp();
 		}
 	}
 
@@ -143,9 +146,6 @@ class Producer {
 		if (!exitHooks.has(this.#onExit)) this.#run();
 	}
 
-	/** @type {NodeJS.Timeout | undefined} */
-	#exitTimer;
-
 	/** The delivery keeps no program alive. When the program has nothing else to do, this timer does. */
 	#onExit = () => {
 		this.#exitTimer ??= setTimeout(() => {
@@ -187,7 +187,10 @@ class Producer {
 		for (const [wake, number] of this.#flushes) if (this.#isDelivered(number)) wake();
 	}
 
-	/** A request that gets 413 has stored nothing, so halving it finds the record at fault. @param {string} framing @param {Buffer[]} records */
+	/**
+	 * A request that gets 413 has stored nothing, so halving it finds the record at fault.
+	 * @param {string} framing @param {Buffer[]} records
+	 */
 	async #deliver(framing, records) {
 		if (records.length === 0) return;
 		const body = Buffer.concat(records);
