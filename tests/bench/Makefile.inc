@@ -7,6 +7,7 @@ EXTRA_DIST += %D%/KafkaLoad.java %D%/README %D%/broker.sh %D%/goals.sh %D%/http.
 	%D%/stored.sh %D%/sustained.sh
 EXTRA_DIST += %D%/clients_python.py %D%/clients_python.sh
 EXTRA_DIST += %D%/clients_go.sh %D%/go/go.mod %D%/go/go.sum %D%/go/main.go
+EXTRA_DIST += %D%/clients_node.mjs %D%/clients_node.sh
 test_scripts += %D%/selftest.sh
 
 .PHONY: bench bench-peers

@@ -8,6 +8,8 @@
 . "$(dirname "$0")/clients_python.sh"
 # shellcheck source=tests/bench/clients_go.sh
 . "$(dirname "$0")/clients_go.sh"
+# shellcheck source=tests/bench/clients_node.sh
+. "$(dirname "$0")/clients_node.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/sizing.sh
