@@ -1,5 +1,6 @@
 // The time that one call may take, and the signal that ends it early.
 "use strict";
+const { checkOptions } = require("./encode.cjs");
 
 const TIMER_MAX_MS = 2 ** 31 - 1;
 
@@ -29,7 +30,9 @@ class Deadline {
 	 * @param {import("../index.cjs").WaitOptions} options
 	 * @param {boolean} isBackground The waits of background work keep no program alive.
 	 */
-	constructor({ timeout = 5000, signal }, isBackground = false) {
+	constructor(options, isBackground = false) {
+		checkOptions(options);
+		const { timeout = 5000, signal } = options;
 		if (typeof timeout !== "number" || !(timeout >= 0))
 			throw new RangeError("timeout must be a number of milliseconds, or Infinity");
 		if (signal !== undefined && typeof signal?.aborted !== "boolean") throw new TypeError("signal must be an AbortSignal");

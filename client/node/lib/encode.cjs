@@ -5,6 +5,12 @@ const KEY_BYTES_MAX = 1024;
 
 /** @import { Ack, Data } from "../index.cjs" */
 
+/** Without this check, `append(record, key)` would silently drop the key. @param {unknown} options */
+function checkOptions(options) {
+	if (typeof options !== "object" || Object(options)[Symbol.iterator] || options instanceof Date)
+		throw new TypeError("options must be an object with named fields");
+}
+
 /** @param {string} name @param {number} value @param {number} min */
 function checkInteger(name, value, min = 0) {
 	if (!Number.isSafeInteger(value) || value < min) throw new RangeError(`${name} must be a whole number of at least ${min}`);
@@ -79,4 +85,4 @@ function checkPartitions(partitions) {
 	return [...new Set(numbers)];
 }
 
-module.exports = { checkInteger, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray };
+module.exports = { checkInteger, checkOptions, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray };

@@ -1,7 +1,7 @@
 // Follows a topic without end, and saves the position after each batch.
 "use strict";
 const { Deadline } = require("./deadline.cjs");
-const { checkInteger, checkPartitions, encodeSince } = require("./encode.cjs");
+const { checkInteger, checkOptions, checkPartitions, encodeSince } = require("./encode.cjs");
 const { LogbrokerError, Refused, Unavailable, warn } = require("./errors.cjs");
 const { insist } = require("./gateway.cjs");
 const { PositionFile, isPosition } = require("./position.cjs");
@@ -26,7 +26,7 @@ class Follower {
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {import("../index.cjs").FollowOptions} options */
 	constructor(gateway, options) {
-		if (typeof options !== "object") throw new TypeError('follow takes an object, such as { file: "events.pos" }');
+		checkOptions(options);
 		const { file, position, since, partitions, limit = 500, signal } = options;
 		if (file !== undefined && position !== undefined) throw new TypeError("give a file or a position, not both");
 		if (file === "") throw new TypeError("file must not be empty");

@@ -1,7 +1,9 @@
 // The object that a program starts from. index.d.cts describes its methods.
 "use strict";
 const { Deadline } = require("./deadline.cjs");
-const { checkInteger, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray } = require("./encode.cjs");
+const {
+	checkInteger, checkOptions, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray,
+} = require("./encode.cjs");
 const { OutcomeUnknown } = require("./errors.cjs");
 const { Follower } = require("./follower.cjs");
 const { Gateway, parseEndpoint, retry } = require("./gateway.cjs");
@@ -38,6 +40,7 @@ class Topic {
 
 	/** @param {Iterable<api.Data>} records @param {api.AppendManyOptions} options */
 	async appendMany(records, options = {}) {
+		checkOptions(options);
 		const frames = toArray("records", records).map(frameRecord);
 		const keys = options.keys === undefined ? undefined : toArray("keys", options.keys).map(frameKey);
 		if (keys && keys.length !== frames.length) throw new RangeError("there must be one key for each record");
@@ -46,7 +49,9 @@ class Topic {
 	}
 
 	/** @param {api.ReadOptions} options */
-	read({ since, partitions, timeout, signal } = {}) {
+	read(options = {}) {
+		checkOptions(options);
+		const { since, partitions, timeout, signal } = options;
 		return read(this.#gateway, encodeSince(since), checkPartitions(partitions), { timeout, signal });
 	}
 
@@ -57,6 +62,7 @@ class Topic {
 
 	/** @param {api.ProducerOptions} options */
 	producer(options = {}) {
+		checkOptions(options);
 		return new Producer(new Gateway(this.#endpoint), options);
 	}
 

@@ -1,0 +1,148 @@
+// The parts of a call that are special in Node.js: its modules, types, signals and sockets.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import fs from "node:fs";
+import http from "node:http";
+import { createRequire } from "node:module";
+import net from "node:net";
+import test from "node:test";
+import tls from "node:tls";
+import { inspect } from "node:util";
+import * as logbroker from "../../../client/node/index.cjs";
+import { library, listen, makeDirectory, serveGateway } from "./kit.mjs";
+
+const { OutcomeUnknown, Topic, Unavailable } = logbroker;
+const require = createRequire(import.meta.url);
+const patient = { timeout: 60_000 };
+
+test("import and require give the same classes", () => {
+	const required = require(library);
+	assert.deepEqual(Object.keys(required).sort(), ["LogbrokerError", "OutcomeUnknown", "Refused", "Topic", "Unavailable"]);
+	for (const name of Object.keys(required)) assert.equal(logbroker[name], required[name]);
+});
+
+test("a bundler gets the same built-in modules as Node.js", async () => {
+	assert.deepEqual({ ...await import("../../../client/node/lib/builtins.mjs") }, require("../../../client/node/lib/builtins.cjs"));
+});
+
+test("a value of the wrong type is refused before any request", async (t) => {
+	const { url, server } = await serveGateway(t);
+	server.on("connection", () => assert.fail("a call has connected"));
+	const topic = new Topic(url);
+	const calls = [
+		() => topic.append({ user: "ann" }),
+		() => topic.append("a", "key"),
+		() => topic.append("a", { key: 7 }),
+		() => topic.append("a", { partition: "1" }),
+		() => topic.append("a", { timeout: "5s" }),
+		() => topic.append("a", { timeout: NaN }),
+		() => topic.append("a", { signal: new AbortController() }),
+		() => topic.appendMany("abc"),
+		() => topic.appendMany(Buffer.from("abc")),
+		() => topic.appendMany(["a"], { keys: "k" }),
+		() => topic.read("5m"),
+		() => topic.read({ since: Date.now() }),
+		() => topic.read({ since: new Date(NaN) }),
+		() => topic.follow("events.pos"),
+		() => topic.producer().send("a", "key"),
+		() => topic.producer().flush(1000),
+	];
+	for (const call of calls)
+		await assert.rejects(async () => call(), (error) => error instanceof TypeError || error instanceof RangeError, String(call));
+});
+
+test("neither a logged topic nor the error for a bad URL shows the password", () => {
+	const topic = new Topic("http://ann:secret@localhost/topics/events");
+	assert.doesNotMatch(inspect([topic, topic.follow(), topic.producer()], { depth: null, showHidden: true }), /secret|Basic/);
+	for (const url of ["http://ann:secret@[/topics/events", "http://ann:1/secret@localhost/topics/events"])
+		assert.throws(() => new Topic(url), (error) => error instanceof TypeError && !inspect(error).includes("secret"));
+});
+
+test("a call with an aborted signal sends nothing, and wraps the reason", async (t) => {
+	const { url, frames } = await serveGateway(t);
+	const topic = new Topic(url), producer = topic.producer(), options = { signal: AbortSignal.abort("enough") };
+	for (const call of [() => topic.append("a", options), () => topic.read(options).next(), () => producer.send("a", options)])
+		await assert.rejects(call, (error) => error instanceof Unavailable && error.cause === "enough");
+	await producer.close();
+	assert.deepEqual(frames, []);
+});
+
+test("many calls on one signal and one connection cause no warning of a leak", async (t) => {
+	const topic = new Topic((await serveGateway(t)).url), options = { ...patient, signal: new AbortController().signal };
+	const warnings = [];
+	process.on("warning", (warning) => warnings.push(warning));
+	for (let i = 0; i < 30; i++) await topic.append("a", options);
+	await Promise.all(Array.from({ length: 100 }, () => topic.append("a", options)));
+	await Promise.all(Array.from({ length: 30 }, () => topic.producer()).map((p) => p.send("a").then(() => p.close(options))));
+	assert.deepEqual(warnings, []);
+});
+
+for (const scheme of ["http", "https"]) {
+	test(`an abandoned ${scheme} request ends with a reset`, async (t) => {
+		const directory = makeDirectory(t);
+		execFileSync("openssl", ["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=test", "-keyout", "key", "-out", "cert",
+			"-addext", "subjectAltName=IP:127.0.0.1"], { cwd: directory, stdio: "ignore" });
+		const [key, cert] = ["key", "cert"].map((name) => fs.readFileSync(`${directory}/${name}`));
+		const server = scheme === "https" ? tls.createServer({ key, cert }) : net.createServer();
+		const topic = new Topic(await listen(t, server, scheme), { tls: { ca: cert } }), controller = new AbortController();
+		const append = topic.append("a", { ...patient, signal: controller.signal });
+		const [socket] = await once(server, scheme === "https" ? "secureConnection" : "connection");
+		await once(socket, "data");
+		// A write that is still pending, such as a TLS session ticket, would take the error away from the read.
+		await new Promise((resolve) => socket.write("HTTP/1.1 ", resolve));
+		const end = once(socket, "end");
+		controller.abort("enough");
+		await assert.rejects(append, (error) => error instanceof OutcomeUnknown && error.cause === "enough");
+		await assert.rejects(end, { code: "ECONNRESET" });
+	});
+}
+
+test("a large request is Unavailable before its last byte, and OutcomeUnknown after it", async (t) => {
+	const server = http.createServer(), topic = new Topic(await listen(t, server));
+	for (const Failure of [Unavailable, OutcomeUnknown]) {
+		const controller = new AbortController();
+		const append = topic.append(Buffer.alloc(64 << 20), { ...patient, signal: controller.signal });
+		const [request] = await once(server, "request");
+		if (Failure === OutcomeUnknown) await once(request.resume(), "end");
+		controller.abort();
+		await assert.rejects(append, Failure);
+	}
+});
+
+test("an append notices a close that arrived while the event loop was busy", async (t) => {
+	const { url, server, frames } = await serveGateway(t);
+	const topic = new Topic(url);
+	await topic.append("a", patient);
+	server.closeAllConnections();
+	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+	await topic.append("b", patient);
+	assert.deepEqual(frames, ["a", "b"]);
+});
+
+test("sends that are not awaited keep their order and their bytes, and close waits for them", async (t) => {
+	const { url, frames } = await serveGateway(t);
+	const producer = new Topic(url).producer({ bufferBytes: 30 }), reused = Buffer.alloc(20);
+	const records = Array.from({ length: 40 }, (_, i) => `${i}`.padEnd(i % 3 ? 2 : 20, "."));
+	for (const record of records) producer.send(reused.subarray(0, reused.write(record)), patient);
+	await producer.close(patient);
+	assert.deepEqual(frames, records);
+});
+
+test("close with a bad argument gives up no record", async (t) => {
+	const { url, frames } = await serveGateway(t);
+	const producer = new Topic(url).producer();
+	await producer.send("a");
+	await assert.rejects(producer.close({ timeout: -1 }), RangeError);
+	await producer.close(patient);
+	assert.deepEqual(frames, ["a"]);
+});
+
+test("a follower's signal ends the loop after the batch is saved", async (t) => {
+	const file = `${makeDirectory(t)}/events.pos`, controller = new AbortController();
+	for await (const batch of new Topic((await serveGateway(t)).url).follow({ file, signal: controller.signal })) {
+		assert.equal(batch.position, "end");
+		controller.abort();
+	}
+	assert.equal(fs.readFileSync(file, "utf8"), "end\n");
+});
