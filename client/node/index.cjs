@@ -3,5 +3,4 @@
 const { LogbrokerError, OutcomeUnknown, Refused, Unavailable } = require("./lib/errors.cjs");
 const { Topic } = require("./lib/topic.cjs");
 
-/** @type {typeof import("./index.cjs")} */
 module.exports = { Topic, LogbrokerError, Refused, Unavailable, OutcomeUnknown };

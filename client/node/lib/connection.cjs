@@ -87,7 +87,8 @@ class Connection {
 		deadline.throwIfOver();
 		this.#isBusy = true;
 		return deadline.race(new Promise((resolve, reject) => {
-			const request = http.request({ method: body ? "POST" : "GET", path, headers, createConnection: () => this.#socket });
+			const method = body ? "POST" : "GET";
+			const request = http.request({ method, path, headers, createConnection: () => this.#socket });
 			request.on("error", reject).on("response", (response) => {
 				/** @type {Buffer[]} */
 				const chunks = [];

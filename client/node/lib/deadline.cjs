@@ -35,7 +35,8 @@ class Deadline {
 		const { timeout = 5000, signal } = options;
 		if (typeof timeout !== "number" || !(timeout >= 0))
 			throw new RangeError("timeout must be a number of milliseconds, or Infinity");
-		if (signal !== undefined && typeof signal?.aborted !== "boolean") throw new TypeError("signal must be an AbortSignal");
+		if (signal !== undefined && typeof signal?.aborted !== "boolean")
+			throw new TypeError("signal must be an AbortSignal");
 		this.#end = performance.now() + timeout;
 		this.#signal = signal;
 		this.isBackground = isBackground;

@@ -73,7 +73,8 @@ function encodeSince(since) {
 	if (since === undefined) return "";
 	if (since === "now") return "&offset=now"; // As a time, "now" would be exact only to a second.
 	if (typeof since === "string" && since !== "") return `&since=${encodeURIComponent(since)}`;
-	if (since instanceof Date && !Number.isNaN(since.getTime())) return `&since=%40${(Math.max(0, since.getTime()) / 1000).toFixed(3)}`;
+	if (since instanceof Date && !Number.isNaN(since.getTime()))
+		return `&since=%40${(Math.max(0, since.getTime()) / 1000).toFixed(3)}`;
 	throw new TypeError('since must be a valid Date, or text such as "5m"');
 }
 

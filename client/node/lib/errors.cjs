@@ -1,10 +1,13 @@
 // The library's errors and warnings. index.d.cts says what each error means.
 "use strict";
 
+/** @import * as api from "../index.cjs" */
+
 class LogbrokerError extends Error {
 	name = "LogbrokerError";
 }
 
+/** @implements {api.Refused} */
 class Refused extends LogbrokerError {
 	name = "Refused";
 

@@ -64,7 +64,8 @@ class Follower {
 	async *#readBatches() {
 		let skipped = 0;
 		for (let page; (page = await this.#nextPage());) {
-			if (page.skipped > 0) warn(`${this.#gateway.name}: skipped ${page.skipped} records that retention removed`);
+			if (page.skipped > 0)
+				warn(`${this.#gateway.name}: skipped ${page.skipped} records that retention removed`);
 			if (page.closed !== this.#closed)
 				warn(`${this.#gateway.name}: closed partitions, whose records come later: ${page.closed || "none"}`);
 			this.#closed = page.closed;
@@ -100,7 +101,8 @@ class Follower {
 
 	/** @param {LogbrokerError} error */
 	#noteFailure(error) {
-		if (error instanceof Refused && this.#file) throw new Refused(`${error.message} (position file: ${this.#file.path})`, error.status);
+		if (error instanceof Refused && this.#file)
+			throw new Refused(`${error.message} (position file: ${this.#file.path})`, error.status);
 		if (!(error instanceof Unavailable)) throw error;
 		this.#live = "";
 	}

@@ -40,7 +40,8 @@ class Pool {
 			for (let idle; (idle = this.#idle.pop());) {
 				// A busy program may not have seen yet that the gateway has closed the connection.
 				if (performance.now() - idle.since > 1) await poll();
-				if (idle.connection.isUsable && performance.now() - idle.since < this.#idleMs) return idle.connection;
+				if (idle.connection.isUsable && performance.now() - idle.since < this.#idleMs)
+					return idle.connection;
 				idle.connection.close();
 			}
 			return await Connection.open(this.#server, deadline);
@@ -74,7 +75,8 @@ class Pool {
 			await deadline.race(turn, Math.max(deadline.left - LAST_CHANCE_MS, deadline.left / 2));
 		} catch (error) {
 			if (!this.#waiting.delete(wake)) this.#passTurn();
-			throw deadline.isAborted ? error : new Error(`timed out while all ${CONNECTIONS_MAX} connections were busy`);
+			if (deadline.isAborted) throw error;
+			throw new Error(`timed out while all ${CONNECTIONS_MAX} connections were busy`);
 		}
 	}
 

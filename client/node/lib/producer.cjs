@@ -59,7 +59,8 @@ class Producer {
 		const deadline = new Deadline(options);
 		const bytes = key === undefined ? frameRecord(record) : Buffer.concat([frameKey(key), frameRecord(record)]);
 		if (this.#isClosed) throw new LogbrokerError(`${this.#gateway.name}: the producer is closed`);
-		if (signal?.aborted) throw new Unavailable(`${this.#gateway.name}: ${describe(signal.reason)}`, { cause: signal.reason });
+		if (signal?.aborted)
+			throw new Unavailable(`${this.#gateway.name}: ${describe(signal.reason)}`, { cause: signal.reason });
 		/** @type {Entry} */
 		const entry = { number: ++this.#lastNumber, framing: key === undefined ? "len32" : "pairs", bytes };
 		if (this.#blocked.size === 0 && this.#hasRoom(entry)) this.#queue(entry);
@@ -107,7 +108,8 @@ class Producer {
 	}
 
 	#describeBacklog() {
-		return `${this.#problem?.message ?? `${this.#gateway.name}: no answer yet`}; records not acknowledged: ${this.#queuedRecords}`;
+		const reason = this.#problem?.message ?? `${this.#gateway.name}: no answer yet`;
+		return `${reason}; records not acknowledged: ${this.#queuedRecords}`;
 	}
 
 	/** @param {Entry} entry @param {Deadline} deadline */
@@ -122,7 +124,8 @@ class Producer {
 				throw new Unavailable(`${this.#describeBacklog()}; the producer's buffer is full`, { cause });
 			}
 		}
-		if (!await admission) throw new Unavailable(`${this.#gateway.name}: the producer was closed while its buffer was full`);
+		if (!await admission)
+			throw new Unavailable(`${this.#gateway.name}: the producer was closed while its buffer was full`);
 	}
 
 	#admitBlocked() {

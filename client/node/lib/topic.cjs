@@ -12,6 +12,7 @@ const { read } = require("./read.cjs");
 
 /** @import * as api from "../index.cjs" */
 
+/** @implements {api.Topic} */
 class Topic {
 	#endpoint;
 	#gateway;
@@ -32,7 +33,10 @@ class Topic {
 		if (key !== undefined) suffix += encodeKey(key);
 		if (expect !== undefined) suffix += `&expect=${checkInteger("expect", expect)}`;
 		const { headers } = await this.#post(suffix, frameRecord(record), options);
-		const place = { partition: Number(headers["logbroker-partition"]), offset: Number(headers["logbroker-first-offset"]) };
+		const place = {
+			partition: Number(headers["logbroker-partition"]),
+			offset: Number(headers["logbroker-first-offset"]),
+		};
 		if (Number.isNaN(place.partition + place.offset))
 			throw new OutcomeUnknown(`${this.#gateway.name}: the answer has no offset; check the URL`);
 		return place;
@@ -45,7 +49,8 @@ class Topic {
 		const keys = options.keys === undefined ? undefined : toArray("keys", options.keys).map(frameKey);
 		if (keys && keys.length !== frames.length) throw new RangeError("there must be one key for each record");
 		const suffix = `?framing=${keys ? "pairs" : "len32"}${encodeAck(options.ack)}`;
-		if (frames.length > 0) await this.#post(suffix, Buffer.concat(keys?.flatMap((key, i) => [key, frames[i]]) ?? frames), options);
+		const body = Buffer.concat(keys?.flatMap((key, i) => [key, frames[i]]) ?? frames);
+		if (body.length > 0) await this.#post(suffix, body, options);
 	}
 
 	/** @param {api.ReadOptions} options */

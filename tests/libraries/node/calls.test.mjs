@@ -23,7 +23,8 @@ test("import and require give the same classes", () => {
 });
 
 test("a bundler gets the same built-in modules as Node.js", async () => {
-	assert.deepEqual({ ...await import("../../../client/node/lib/builtins.mjs") }, require("../../../client/node/lib/builtins.cjs"));
+	const forBundlers = await import("../../../client/node/lib/builtins.mjs");
+	assert.deepEqual({ ...forBundlers }, require("../../../client/node/lib/builtins.cjs"));
 });
 
 test("a value of the wrong type is refused before any request", async (t) => {
@@ -49,7 +50,7 @@ test("a value of the wrong type is refused before any request", async (t) => {
 		() => topic.producer().flush(1000),
 	];
 	for (const call of calls)
-		await assert.rejects(async () => call(), (error) => error instanceof TypeError || error instanceof RangeError, String(call));
+		await assert.rejects(async () => call(), { name: /^(Type|Range)Error$/ }, String(call));
 });
 
 test("neither a logged topic nor the error for a bad URL shows the password", () => {
@@ -81,8 +82,8 @@ test("many calls on one signal and one connection cause no warning of a leak", a
 for (const scheme of ["http", "https"]) {
 	test(`an abandoned ${scheme} request ends with a reset`, async (t) => {
 		const directory = makeDirectory(t);
-		execFileSync("openssl", ["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=test", "-keyout", "key", "-out", "cert",
-			"-addext", "subjectAltName=IP:127.0.0.1"], { cwd: directory, stdio: "ignore" });
+		execFileSync("openssl", ["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=test", "-keyout", "key",
+			"-out", "cert", "-addext", "subjectAltName=IP:127.0.0.1"], { cwd: directory, stdio: "ignore" });
 		const [key, cert] = ["key", "cert"].map((name) => fs.readFileSync(`${directory}/${name}`));
 		const server = scheme === "https" ? tls.createServer({ key, cert }) : net.createServer();
 		const topic = new Topic(await listen(t, server, scheme), { tls: { ca: cert } }), controller = new AbortController();

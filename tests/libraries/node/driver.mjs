@@ -82,7 +82,8 @@ async function perform(call) {
 	try {
 		return { ok: await operations[call.op](call, makeOptions(call)) ?? null };
 	} catch (error) {
-		return { error: nameKind(error), status: error instanceof Refused ? error.status : null, message: error.message, sent: error.sent };
+		const status = error instanceof Refused ? error.status : null;
+		return { error: nameKind(error), status, message: error.message, sent: error.sent };
 	} finally {
 		controllers.delete(call.id);
 	}

@@ -17,7 +17,8 @@ const cases = {
 			const producer = topic.producer();
 			await producer.send("b");
 			await producer.flush({ timeout: Infinity });
-			setImmediate(() => console.log(process.getActiveResourcesInfo().filter((name) => !/Immediate|Pipe/.test(name))));
+			const list = () => process.getActiveResourcesInfo().filter((name) => !/Immediate|Pipe/.test(name));
+			setImmediate(() => console.log(list()));
 			process.on("exit", () => process.exitCode = process.listenerCount("beforeExit"));`);
 		assert.deepEqual(await ended, { status: 0, stdout: "[]\n", stderr: "" });
 	},
@@ -75,11 +76,20 @@ const cases = {
 		await loop.return();
 	},
 
+	async "one of three followers that start together gets the lock, also on a long path"(t) {
+		const topic = new Topic((await serveGateway(t)).url), file = `${makeDirectory(t)}/${"x".repeat(200)}`;
+		const loops = Array.from({ length: 3 }, () => topic.follow({ file })[Symbol.asyncIterator]());
+		const results = await Promise.allSettled(loops.map((loop) => loop.next()));
+		await Promise.all(loops.map((loop) => loop.return()));
+		assert.deepEqual(results.map(({ status }) => status).sort(), ["fulfilled", "rejected", "rejected"]);
+		assert.deepEqual(fs.readdirSync(`${file}.locks`), []);
+	},
+
 	async "only one worker of a cluster gets the lock"(t) {
 		const { ended } = start(t, (await serveGateway(t)).url, `
 			const cluster = require("node:cluster");
 			if (cluster.isPrimary) {
-				const reports = [cluster.fork(), cluster.fork()].map((worker) => require("node:events").once(worker, "message"));
+				const reports = [1, 2].map(() => require("node:events").once(cluster.fork(), "message"));
 				console.log((await Promise.all(reports)).map(([report]) => report).sort().join());
 				cluster.disconnect();
 			} else {
