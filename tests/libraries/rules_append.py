@@ -11,7 +11,7 @@ CANCELLING = ("asyncio", "go", "node")
 CONNECTIONS = 32
 
 
-@rule(7, sample=True)
+@rule(7)
 def it_retries_what_was_not_stored(scene: Scene) -> None:
     steps = [answer(408), answer(429), *(answer(status, NOT_STORED) for status in (502, 503, 504))]
     records = make_records(len(steps))
@@ -106,7 +106,7 @@ def it_skips_a_last_retry_that_cannot_finish(scene: Scene) -> None:
     scene.proxied.start("append", record="a", timeout=7).times_out(7, "Unavailable", saying="the proxy's reason")
 
 
-@rule(9, ways=BOTH, sample=True)
+@rule(9, ways=BOTH)
 def append_many_without_keys_fills_one_partition_in_order(scene: Scene) -> None:
     records = make_records(2000, 600)
     same(scene.topic.do("append_many", records=records), None, "the result")

@@ -94,7 +94,7 @@ def making_a_topic_does_no_io(scene: Scene) -> None:
     same((scene.proxy.connections, len(scene.proxy.requests)), (1, 1), "connections and requests")
 
 
-@rule(1, ways=BOTH, sample=True)
+@rule(1, ways=BOTH)
 def concurrent_calls_share_a_topic(scene: Scene) -> None:
     calls = {record: scene.topic.start("append", record=record, timeout=PATIENCE) for record in make_records(50)}
     places = sorted([call.result()["partition"], call.result()["offset"], record] for record, call in calls.items())
@@ -170,7 +170,7 @@ def read_has_a_deadline_for_each_page(scene: Scene) -> None:
     same(records + reader.do("take"), scene.log(), "read")
 
 
-@rule(4, sample=True)
+@rule(4)
 def bad_records_and_keys_fail_before_any_io(scene: Scene) -> None:
     long_key = "k" * 1025
     calls = [scene.proxied.start("append", record=""), scene.proxied.start("append", record="a", key=long_key),

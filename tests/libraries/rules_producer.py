@@ -95,7 +95,7 @@ def close_gives_the_records_up(scene: Scene) -> None:
     scene.holds()
 
 
-@rule(21, languages=WITH_PRODUCER, ways=BOTH, partitions=1, ini="[broker]\nmax_frame_bytes = 64KiB", sample=True)
+@rule(21, languages=WITH_PRODUCER, ways=BOTH, partitions=1, ini="[broker]\nmax_frame_bytes = 64KiB")
 def only_the_record_that_is_too_large_is_dropped(scene: Scene) -> None:
     producer, records = scene.topic.producer(), make_records(100)
     producer.do("send", records=[*records[:70], "x" * 100_000, *records[70:]])

@@ -43,7 +43,7 @@ def stop_in_time(follower: Handle, waiting: Call) -> None:
     check(time.monotonic() - began < 1 + SLACK, f"the loop ended {time.monotonic() - began:.1f} s after stop")
 
 
-@rule(12, ways=BOTH, sample=True)
+@rule(12, ways=BOTH)
 def read_ends_at_the_ends_that_it_saw_first(scene: Scene) -> None:
     same(scene.topic.read_all(), [], "an empty topic")
     log, reader = fill_pages(scene), scene.topic.read(timeout=PATIENCE)
@@ -200,7 +200,7 @@ def the_next_batch_counts_what_retention_took(scene: Scene) -> None:
          [(["a"], 37), (["b"], 0)], "batches and their losses")
 
 
-@rule(14, ways=BOTH, sample=True)
+@rule(14, ways=BOTH)
 def the_start_is_saved_first_and_since_applies_only_without_it(scene: Scene) -> None:
     scene.fill(["old"])
     scene.topic.follow(file=FILE.name, since="now").start("next")
@@ -246,7 +246,7 @@ def a_position_that_cannot_be_saved_is_an_error(scene: Scene) -> None:
     follower.start("next").fails("Error", saying="position")
 
 
-@rule(16, ways=BOTH, sample=True)
+@rule(16, ways=BOTH)
 def stop_ends_the_loop_after_the_current_batch_and_saves_it(scene: Scene) -> None:
     scene.fill(["a", "b"])
     follower = scene.topic.follow(file=FILE.name, limit=1)

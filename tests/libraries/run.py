@@ -25,6 +25,7 @@ import argparse
 import importlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -135,6 +136,7 @@ def run_cell(cell: Cell, scratch: Path) -> str:
         done = subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               text=True, errors="replace", timeout=CASE_SECONDS)
         reason = "\nFAIL ".join(done.stdout.splitlines()[-30:] or [f"status {done.returncode}"]) if done.returncode else ""
+        print("".join(re.findall(r"(?m)^SKIPPED .*\n", done.stdout)), end="")
     except (OSError, subprocess.TimeoutExpired) as error:
         reason = str(error)
     print(f"{cell} {'failed after' if reason else 'took'} {time.monotonic() - began:.0f} s\n", end="", flush=True)
@@ -158,7 +160,7 @@ def run_cells(cells: list[Cell], scratch: Path, with_race: bool) -> dict[Cell, s
             futures[cell] = runners.submit(run_cell, cell, scratch)
             # The start of a case is most of its work, so the next one waits a little while the processors are busy.
             time.sleep(0.03)
-            wait_for(lambda: count_runnable() <= 3 * processors, 0.5)
+            wait_for(lambda: count_runnable() <= 3 * processors, 0.2)
     return {cell: futures[cell].result() for cell in cells}
 
 
