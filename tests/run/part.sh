@@ -184,10 +184,15 @@ part_examples() {
 	grep '^| ' "$logs/examples.log"
 }
 
+part_libraries() {
+	build_gcc && work_in_memory && run libraries tests/libraries/run.py
+}
+
 part_variants() {
 	build_gcc && work_in_memory || return
 	run variants tests/examples/run.py --variants
 	grep '^| ' "$logs/variants.log"
+	run libraries tests/libraries/run.py --variants
 }
 
 # Installing node-llhttp would bring Node.js with it, so only unpack it.
