@@ -188,6 +188,12 @@ part_libraries() {
 	build_gcc && work_in_memory && run libraries tests/libraries/run.py
 }
 
+part_sites() {
+	build_gcc && work_in_memory || return
+	run sites tests/sites/run.sh build/gcc
+	grep '^| ' "$logs/sites.log"
+}
+
 part_variants() {
 	build_gcc && work_in_memory || return
 	run variants tests/examples/run.py --variants
