@@ -35,7 +35,7 @@ class Gateway:
             self._host, self._port = parts.hostname or "", parts.port or (443 if self._is_secure else 80)
             login, _, host = parts.netloc.rpartition("@")
             self._headers = f"Host: {host.encode('idna').decode()}\r\n"
-            if not _URL.fullmatch(url) or not self._host:
+            if not _URL.fullmatch(url) or not self._host or "@" in parts.path:
                 raise ValueError
         except ValueError:  # Its text could contain the password.
             raise ValueError("the URL must be like http://localhost:9094/topics/events; in a password, write / as %2F") from None

@@ -18,6 +18,7 @@ class Pages:
     def __init__(self, gateway: Gateway, since: Since, partitions: Iterable[int] | None) -> None:
         self._gateway, self._since, self._partitions = gateway, format_start(since), check_partitions(partitions)
         self._start = ""
+        self._later_starts: dict[int, str] = {}  # The key is the first partition of a set.
         self._ends: dict[int, int] = {}  # It has the unfinished partitions of the current set.
         self._later_ends: list[tuple[int, int]] | None = None
 
@@ -39,13 +40,23 @@ class Pages:
         if closed:
             raise Unavailable(f"{self._gateway.name}: these partitions are closed: {closed}; see the broker's log")
 
+    async def _fetch_later_starts(self, ends: list[tuple[int, int]], waiter: Waiter) -> None:
+        """A time such as "5m" would move while the earlier sets are read."""
+        for first in range(POSITION_PARTITIONS, len(ends), POSITION_PARTITIONS):
+            partitions = format_partitions(dict(ends[first:first + POSITION_PARTITIONS]))
+            answer = await self._gateway.request(f"/records?framing=jsonl{partitions}{self._since}&limit=0", None, waiter)
+            self._later_starts[ends[first][0]] = "&offset=" + quote(self._gateway.decode_page(answer).position, "")
+
     async def fetch(self, waiter: Waiter) -> list[Record] | None:
         """Return the next page, which may be empty, or None at the end."""
         if self._later_ends is None:
             self._later_ends = await self._fetch_ends(waiter)
+            if self._since:
+                await self._fetch_later_starts(self._later_ends, waiter)
             return []
         if not self._ends:
-            self._ends, self._start = dict(self._later_ends[:POSITION_PARTITIONS]), self._since
+            self._ends = dict(self._later_ends[:POSITION_PARTITIONS])
+            self._start = self._later_starts.get(min(self._ends, default=-1), self._since)
             del self._later_ends[:POSITION_PARTITIONS]
         if not (ends := self._ends):
             return None

@@ -53,7 +53,7 @@ class Producer:
         if buffer_bytes < 1:
             raise ValueError("buffer_bytes must be at least 1")
         self._gateway, self._ack, self._buffer_bytes = gateway.copy(), format_ack(ack), buffer_bytes
-        self._end_reason = ""
+        self._end_reason, self._is_closing = "", False
         self._after_fork()
         watch_forks(self)
 
@@ -80,14 +80,17 @@ class Producer:
         with self._lock:
             if self._bytes + size > self._buffer_bytes:
                 self._wait_for_room(size, timeout)
-            if self._end_reason:
-                raise Error(self._end_reason)
-            if not self._batches or (batch := self._batches[-1]).is_taken or batch.bytes + size > BATCH_BYTES:
-                self._batches.append(batch := _Batch())
-            batch.records[PLAIN if key is None else PAIRS].append(framed)
+            if self._end_reason or self._is_closing:
+                raise Error(self._end_reason or _CLOSED)
+            # A signal handler can run after any call, and may flush. So no call comes between these changes.
+            is_new = not self._batches or self._batches[-1].is_taken or self._batches[-1].bytes + size > BATCH_BYTES
+            batch = _Batch() if is_new else self._batches[-1]
+            batch.records[PLAIN if key is None else PAIRS] += (framed,)
             batch.bytes += size
             self._bytes += size
             self._queued += 1
+            if is_new:
+                self._batches.append(batch)
             if self._sender or self._start_sender():
                 return
             self._sender, self._urgent, self._give_up_at = threading.current_thread(), self._queued, time.monotonic() + EXIT_SECONDS
@@ -110,6 +113,7 @@ class Producer:
         """Flush, and give up the records that are left."""
         if self._end_reason == _CLOSED:
             return
+        self._is_closing = True
         try:
             self.flush(timeout=timeout)
         finally:
@@ -137,7 +141,7 @@ class Producer:
         self._changed.notify_all()
         if self._batches and not self._sender and not self._end_reason:  # KeyboardInterrupt has ended a send halfway.
             self._start_sender()
-        return self._changed.wait_for(lambda: bool(self._end_reason) or is_done(), timeout)
+        return self._changed.wait_for(lambda: bool(self._end_reason) or is_done(), None if timeout == math.inf else timeout)
 
     def _start_sender(self) -> bool:
         if _is_exiting():
@@ -147,7 +151,8 @@ class Producer:
             sender.start()
         except RuntimeError:
             return False
-        self._sender = sender
+        if self._batches and not self._sender:  # If a signal handler has flushed meanwhile, the thread may have ended.
+            self._sender = sender
         return True
 
     def _end(self, reason: str) -> None:
@@ -179,6 +184,7 @@ class Producer:
 
     def _take_batch(self) -> _Batch | None:
         with self._lock:
+            self._sender = self._sender or threading.current_thread()  # Of several new threads, the first one delivers.
             if self._sender is not threading.current_thread():
                 return None
             if len(self._batches) == 1:

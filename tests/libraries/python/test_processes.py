@@ -219,10 +219,11 @@ def test_topics_and_errors_can_be_pickled_and_show_no_password() -> None:
         pickle.loads(pickle.dumps(topic)).append("a", timeout=60)
         assert pickle.loads(pickle.dumps(logbroker.Refused("no", 403))).status == 403
         print(away, file=sys.stderr)
-        try:
-            logbroker.Topic("http://ann:secret/x@localhost/topics/events")
-        except ValueError as error:
-            print(error, file=sys.stderr)
+        for login in "ann:secret/x", "ann:/secret":
+            try:
+                print(logbroker.Topic(f"http://{login}@localhost/topics/events"), file=sys.stderr)
+            except ValueError as error:
+                print(error, file=sys.stderr)
     """)
     assert records == ["a"]
 
@@ -239,3 +240,52 @@ def test_an_async_topic_serves_several_event_loops_and_cancelled_calls() -> None
             asyncio.run(work(name))
     """)
     assert len([record for record in records if record != "cancelled"]) == 400
+
+
+def test_a_flush_in_a_signal_handler_during_the_start_of_the_thread_stops_nothing() -> None:
+    records, _ = run("""
+        producer, start = topic.producer(), threading.Thread.start
+        def start_with_signal(thread):
+            start(thread)
+            threading.Thread.start = start
+            producer.flush(timeout=60)
+            with producer._changed:
+                while thread.is_alive():
+                    producer._changed.wait(0.01)
+        threading.Thread.start = start_with_signal
+        producer.send("a")
+        producer.send("b")
+        producer.close(timeout=20)
+    """)
+    assert records == ["a", "b"]
+
+
+def test_a_send_during_close_is_refused_or_stored() -> None:
+    run("""
+        producer, accepted = topic.producer(), []
+        def work():
+            try:
+                while True:
+                    producer.send("a")
+                    accepted.append(1)
+            except logbroker.Error:
+                pass
+        thread = threading.Thread(target=work)
+        thread.start()
+        while not accepted:
+            time.sleep(0.001)
+        producer.close(timeout=float("inf"))
+        thread.join()
+        assert len(list(topic.read(timeout=60))) == len(accepted)
+    """)
+
+
+def test_a_connection_that_a_stopping_gateway_might_close_is_not_reused() -> None:
+    run("""
+        opened = []
+        sys.addaudithook(lambda event, _: event == "socket.connect" and opened.append(1))
+        topic.append("a", timeout=60)
+        time.sleep(0.25)
+        topic.append("b", timeout=60)
+        assert len(opened) >= 2
+    """)
