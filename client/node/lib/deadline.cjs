@@ -75,9 +75,10 @@ class Deadline {
 				waits?.delete(fail);
 			};
 			// A wait without end needs a timer too, to keep the program alive.
+			// setImmediate first lets the loop read an answer that arrived while it was blocked.
 			const timer = ms > TIMER_MAX_MS
 				? setInterval(() => {}, TIMER_MAX_MS)
-				: setTimeout(() => fail(makeTimeoutError()), Math.max(1, Math.ceil(ms)));
+				: setTimeout(() => setImmediate(fail, makeTimeoutError()), Math.max(1, Math.ceil(ms)));
 			if (this.isBackground) timer.unref();
 			waits?.add(fail);
 			promise.then((value) => {

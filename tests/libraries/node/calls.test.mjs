@@ -10,7 +10,7 @@ import test from "node:test";
 import tls from "node:tls";
 import { inspect } from "node:util";
 import * as logbroker from "../../../client/node/index.cjs";
-import { library, listen, makeDirectory, serveGateway } from "./kit.mjs";
+import { library, listen, makeDirectory, serveGateway, start } from "./kit.mjs";
 
 const { OutcomeUnknown, Topic, Unavailable } = logbroker;
 const require = createRequire(import.meta.url);
@@ -146,4 +146,19 @@ test("a follower's signal ends the loop after the batch is saved", async (t) => 
 		controller.abort();
 	}
 	assert.equal(fs.readFileSync(file, "utf8"), "end\n");
+});
+
+test("an answer that arrives while the event loop is blocked counts, also after the deadline", async (t) => {
+	const server = http.createServer();
+	const { child, ended } = start(t, await listen(t, server), `
+		process.stdin.once("data", () => setImmediate(() => {
+			require("node:fs").writeSync(1, "blocked ");
+			Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5000);
+		}));
+		console.log((await topic.append("a", { timeout: 5000 })).offset);`);
+	const [, response] = await once(server, "request");
+	child.stdin.end("go");
+	await once(child.stdout, "data");
+	response.writeHead(204, { "Logbroker-Partition": 0, "Logbroker-First-Offset": 7 }).end();
+	assert.equal((await ended).stdout, "blocked 7\n");
 });
