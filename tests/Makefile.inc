@@ -18,8 +18,8 @@ EXTRA_DIST += %D%/run %D%/vm %D%/container %D%/binary %D%/slowdisk %D%/links %D%
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/releases %D%/vectors
 EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh %D%/alerts/fetch.sh
 
-# The libraries in web servers; ./runtests sites runs them.
-EXTRA_DIST += %D%/sites
+# The libraries in web servers and outside the checkout; ./runtests sites installs runs them.
+EXTRA_DIST += %D%/sites %D%/installs
 
 # The gateway's real clients; ./runtests clients runs them.
 EXTRA_DIST += %D%/clients

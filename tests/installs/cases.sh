@@ -1,0 +1,232 @@
+#!/bin/bash
+# The cases of run.sh, which starts this script in an empty directory and in namespaces without a network.
+# Each case is a function that runs with "set -e" in a project folder of its own, and fails if a command fails.
+#
+#   cases.sh BUILD PATTERN
+#
+# shellcheck disable=SC2317 # the functions are called by name
+set -u
+build=$1 pattern=$2 scratch=$PWD
+here=$(realpath "$(dirname "$0")")
+top=${here%/tests/*}
+tools=$scratch/tools
+shared=/usr/share/logbroker
+system_python=$(python3 -c 'import sys; print(sys.executable)')
+declare -A cases_of=(
+	[python]='git wheel folder types own'
+	[node]='esm commonjs bundle folder types own'
+	[go]='module folder own'
+)
+
+# The ordinary user may have no access to the build, so the tools get a second place.
+mount_folders() {
+	mkdir "$tools" && mount --bind "${build%/*}/installs" "$tools" && install -d -o nobody "$tools/user-cache" &&
+	    mount -t overlay -o "ro,lowerdir=$scratch/package/usr/share:/usr/share" none /usr/share
+}
+
+start_broker() {
+	printf '%s\n' '[broker]' "data_dir = $scratch/data" 'listen = 127.0.0.1:9092' 'control = off' 'http = off' 'workers = 1' \
+	    '[gateway]' 'listen = 127.0.0.1:9094' '[topics]' 'events = 2' >broker.ini
+	ip link set lo up || return
+	"$build/logsupervisor" -f broker.ini 2>broker.err &
+	until grep -q '^gateway: ' broker.err; do
+		kill -0 $! || { cat broker.err; return 1; }
+		sleep 0.1
+	done
+}
+
+as_user() {
+	chown -R nobody .
+	setpriv --reuid nobody --regid nogroup --clear-groups env GOCACHE="$tools/user-cache" "$@"
+}
+
+# print_block LANGUAGE MARK: the README's block of code that has this mark.
+print_block() {
+	sed -n "/^\`\`\`$2\$/,/^\`\`\`\$/{/^\`\`\`/!p}" "$shared/$1/README.md" | grep .
+}
+
+# print_commands LANGUAGE: the README's indented commands.
+print_commands() {
+	sed -n '/^```/q; s/^    //p' "$shared/$1/README.md" | grep .
+}
+
+list_records() {
+	"$build/logbroker" -b 127.0.0.1:9092 consume events
+}
+
+# check_program COMMAND...: a README's program appends one record, prints its place, and prints each record. It warns of nothing.
+check_program() {
+	local before after output
+	before=$(list_records | wc -l)
+	output=$("$@" 2>&1) || { echo "$output"; return 1; }
+	echo "$output"
+	after=$(list_records | wc -l)
+	[ "$after" -eq $((before + 1)) ]
+	[[ $output == stored\ *offset\ [0-9]* ]]
+	[ "$(wc -l <<<"$output")" -eq $((after + 1)) ]
+	[ "$(grep -cFf <(list_records) <<<"$output")" -eq "$after" ]
+}
+
+# check_rejected FILE COMMAND...: the type checker reports exactly the lines of the file that end with "wrong".
+check_rejected() {
+	"${@:2}" "$1" | tee findings
+	diff <(grep -n 'wrong$' "$1" | cut -d: -f1) <(sed -nE "s/^$1[:(]([0-9]+).*error.*/\1/p" findings | uniq)
+}
+
+install_with_pip() {
+	python3 -m venv .venv
+	.venv/bin/pip install "$@"
+	print_block python python >program.py
+}
+
+python_git() {
+	mkdir -p repository/client
+	cp -r "$top/client/python" repository/client
+	git -C repository init -q
+	git -C repository add .
+	git -C repository -c user.name=test -c user.email=test@localhost commit -qm test
+	install_with_pip "git+file://$PWD/repository#subdirectory=client/python"
+	check_program .venv/bin/python -W error program.py
+}
+
+python_wheel() {
+	python3 -m pip wheel "$shared/python"
+	install_with_pip logbroker-*-py3-none-any.whl
+	check_program .venv/bin/python -W error program.py
+}
+
+python_folder() {
+	as_user sh -ec "$(print_commands python)"
+	print_block python python >program.py
+	check_program as_user .venv/bin/python -W error program.py
+}
+
+python_types() {
+	local mypy=(env PYTHONPATH="$tools/mypy" "$system_python" -m mypy --strict --python-executable .venv/bin/python)
+	install_with_pip "$shared/python"
+	cp "$here/typed.py" .
+	grep -v 'wrong$' typed.py >right.py
+	"${mypy[@]}" program.py right.py
+	check_rejected typed.py "${mypy[@]}"
+}
+
+python_own() {
+	"$top/tests/libraries/python/run.sh" "$build"
+}
+
+install_tarball() {
+	echo '{}' >package.json
+	npm pack "$shared/node"
+	npm install ./logbroker-*.tgz
+	print_block node js >events.mjs
+}
+
+node_esm() {
+	install_tarball
+	check_program node events.mjs
+}
+
+# CommonJS has no await at the top level, so the program becomes a function.
+write_commonjs() {
+	sed -E '1s/^import (.*) from (.*);$/const \1 = require(\2); (async () => {/; $a})();' events.mjs >events.cjs
+}
+
+node_commonjs() {
+	install_tarball
+	write_commonjs
+	check_program node events.cjs
+}
+
+node_bundle() {
+	local esbuild=("$tools/npm/node_modules/.bin/esbuild" --bundle --platform=node --log-level=warning)
+	install_tarball
+	write_commonjs
+	"${esbuild[@]}" --format=esm --minify --outfile=bundle.mjs events.mjs
+	"${esbuild[@]}" --format=cjs --outfile=bundle.cjs events.cjs
+	rm -r node_modules
+	check_program node bundle.mjs
+	check_program node bundle.cjs
+}
+
+node_folder() {
+	echo '{}' >package.json
+	as_user sh -ec "$(print_commands node | sed "s|/path/to/client/node|$shared/node|")"
+	print_block node js >events.mjs
+	check_program as_user node events.mjs
+}
+
+node_types() {
+	local modules=$tools/npm/node_modules
+	local tsc=("$modules/.bin/tsc" --strict --noEmit --target es2022 --typeRoots "$modules/@types")
+	install_tarball
+	cp "$here/typed.mts" .
+	grep -v 'wrong$' typed.mts | tee right.cts >right.mts
+	"${tsc[@]}" --module node16 --allowJs --checkJs events.mjs right.mts right.cts
+	"${tsc[@]}" --module esnext --moduleResolution bundler right.mts
+	check_rejected typed.mts "${tsc[@]}" --module node16
+}
+
+# The test runner of Node.js 18.3 is not complete, so a later release of 18 runs these tests.
+node_own() {
+	[[ $(node --version) != v18.* ]] || PATH=$tools/node-18.20/bin:$PATH
+	"$top/tests/libraries/node/run.sh" "$build"
+}
+
+go_module() {
+	cp -r "$top/client/go" logbroker
+	go mod init project
+	sh -ec "$(print_block go sh)"
+	print_block go go >main.go
+	go vet
+	check_program go run .
+}
+
+go_folder() {
+	go mod init project
+	sh -ec "$(print_block go sh | sed "s|=./logbroker|=$shared/go|")"
+	print_block go go >main.go
+	check_program as_user go run .
+}
+
+go_own() {
+	CGO_ENABLED=1 "$top/tests/libraries/go/run.sh" "$build"
+}
+
+# run_case LANGUAGE AGE CASE
+run_case() (
+	exec {BASH_XTRACEFD}>&2	# keeps the trace out of the output that a case captures
+	set -ex
+	mkdir "$1-$2-$3"
+	cd "$1-$2-$3"
+	[ -d "$tools/$1-$2/bin" ]
+	export PATH=$tools/$1-$2/bin:$PATH HOME=$PWD
+	"$1_$3"
+)
+
+unset GOROOT GOPATH GOFLAGS GOMODCACHE NODE_PATH PYTHONPATH XDG_CACHE_HOME
+export PIP_NO_INDEX=1 PIP_FIND_LINKS=$tools/wheels PIP_DISABLE_PIP_VERSION_CHECK=1
+export npm_config_offline=true npm_config_audit=false npm_config_update_notifier=false
+export GOCACHE=$tools/cache GOPROXY=off GOTOOLCHAIN=local CC=gcc
+mount_folders && start_broker || exit 1
+checks=0 failures=0
+for language in python node go; do
+	for age in oldest newest; do
+		for case in ${cases_of[$language]}; do
+			name=$language-$age:$case began=$SECONDS
+			# shellcheck disable=SC2053 # it is a pattern
+			[[ $name == $pattern ]] || continue
+			checks=$((checks + 1))
+			# In a condition, the shell would ignore the case's "set -e".
+			run_case $language $age "$case" >case.log 2>&1 </dev/null
+			status=$?
+			echo "$name took $((SECONDS - began)) s"
+			[ $status -ne 0 ] || continue
+			failures=$((failures + 1))
+			tail -n 30 case.log | sed 's/Checks:/checks:/'
+			echo "tests/installs/cases.sh:1:F:installs:$name:0: see above"
+		done
+	done
+done
+[ $checks -gt 0 ] || { echo "error: no case matches '$pattern'" >&2; exit 1; }
+echo "$((100 - 100 * failures / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
+[ $failures -eq 0 ]

@@ -1,0 +1,25 @@
+// A user's program. tsc must reject each line that is marked, and accept the program without them.
+import { Refused, Topic } from "logbroker";
+
+export async function store(events: Topic): Promise<number> {
+	await events.append(7); // wrong
+	await events.append("order 7", { ack: "flushed" }); // wrong
+	console.log(events.append("order 7").offset); // wrong
+	await events.appendMany([Buffer.from("one"), "two"], { keys: ["alice", "bob"], ack: "forced" });
+	const producer = events.producer();
+	await producer.send("order 7", { key: "alice" });
+	await producer.send("order 7", { partition: 1 }); // wrong
+	try {
+		return (await events.append("order 7", { signal: AbortSignal.timeout(100) })).offset;
+	} catch (error) {
+		if (error instanceof Refused) return error.status;
+		throw error;
+	}
+}
+
+export async function load(events: Topic): Promise<void> {
+	for await (const batch of events.follow({ file: "sink.pos", since: new Date() })) {
+		console.log(batch.position.trim(), batch.skipped + 1, batch[0].data.toString("hex"));
+		console.log(batch[0].payload); // wrong
+	}
+}
