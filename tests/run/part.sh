@@ -240,6 +240,10 @@ part_oldlibc() {
 	run old_kernel env LOGBROKER_BUILD="$PWD/build/oldlibc" GLIBC=2.28 tests/blackbox/old_kernel.sh
 }
 
+part_installs() {
+	build_gcc && run installs tests/installs/run.sh build/gcc
+}
+
 part_lint() {
 	run lint nice -n 19 env $huge_pages tests/lint.sh
 }
