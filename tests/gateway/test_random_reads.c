@@ -158,6 +158,7 @@ read_answer(const char *parameters, enum form form, enum way way)
 	}
 }
 
+/* An answer that is full, by its limit or its size, has not asked the other partitions. So it need not say that it is up to date. */
 static void
 read_limited(const char *parameters, enum form form, enum way way, uint32_t subset)
 {
@@ -173,7 +174,7 @@ read_limited(const char *parameters, enum form form, enum way way, uint32_t subs
 	if (strstr(web.head, "Stream-Up-To-Date") != NULL)
 		ck_assert_int_eq(count, due);
 	else
-		ck_assert(count == limit || count < due);
+		ck_assert(count == limit || count < due || web.body.length + 4 * (size_t)KIB > MIB);
 }
 
 /* Returns true if the answer is up to date. */
