@@ -4,6 +4,8 @@
 //	go run records.go follow URL POSITION_FILE   prints lines of PARTITION, a tab, OFFSET, a tab, RECORD
 //
 // URL is like http://localhost:9094/topics/events. Both wait during an outage, and deliver each record at least once.
+//
+// For a new program, use the library in client/go or /usr/share/logbroker/go instead; see logbroker-libraries(3).
 package main
 
 import (
@@ -342,8 +344,11 @@ func savePosition(path, position string) error {
 	if err != nil {
 		return err
 	}
-	defer file.Close()
-	if _, err = fmt.Fprintln(file, position); err != nil {
+	_, err = fmt.Fprintln(file, position)
+	if closeErr := file.Close(); err == nil { // Windows cannot rename an open file
+		err = closeErr
+	}
+	if err != nil {
 		return err
 	}
 	return os.Rename(path+".new", path)

@@ -4,6 +4,8 @@
 //     node records.mjs follow URL POSITION_FILE     prints lines of PARTITION, a tab, OFFSET, a tab, RECORD
 //
 // URL is like http://localhost:9094/topics/events. Both wait during an outage, and deliver each record at least once.
+//
+// For a new program, use the library in client/node or /usr/share/logbroker/node instead; see logbroker-libraries(3).
 import fs from "node:fs";
 import http from "node:http";
 import https from "node:https";
@@ -277,8 +279,15 @@ async function print(url, positionFile) {
 	}
 }
 
+/** @param {string} program */
+function isThisFile(program) {
+	if (!import.meta.url || !fs.existsSync(program) || fs.realpathSync(program) !== fileURLToPath(import.meta.url)) return false;
+	// Keep this comment: a bundle has the same URL as its program, but lacks this line.
+	return /^\s*\/\/ Keep this comment: a bundle/m.test(fs.readFileSync(program, "utf8"));
+}
+
 const [, program = "", command, ...operands] = process.argv;
-if (fs.existsSync(program) && fs.realpathSync(program) === fileURLToPath(import.meta.url)) {
+if (isThisFile(program)) {
 	process.on("SIGINT", () => stop()).on("SIGTERM", () => stop());
 	if (command === "produce" && operands.length === 1) produce(operands[0]).catch(fail);
 	else if (command === "follow" && operands.length === 2) print(operands[0], operands[1]).catch(fail);

@@ -5,6 +5,8 @@
     python3 records.py follow URL POSITION_FILE     prints lines of PARTITION, a tab, OFFSET, a tab, RECORD
 
 URL is like http://localhost:9094/topics/events. Both wait during an outage, and deliver each record at least once.
+
+For a new program, use the library in client/python or /usr/share/logbroker/python instead; see logbroker-libraries(3).
 """
 import atexit
 import base64
@@ -33,6 +35,7 @@ BUFFER_BYTES = 512 << 10  # this much waits, while as much again is being sent
 RECORD_BYTES = 8 << 20  # the broker's limit
 TEMPORARY = (408, 429, 502, 503, 504)
 log = logging.getLogger("records")
+log.propagate = False  # a root handler that sends records would deadlock in an outage
 
 
 class Error(Exception):
@@ -264,6 +267,7 @@ def _fail(problem: object) -> None:
 
 if __name__ == "__main__":
     logging.basicConfig(format="records: %(message)s")
+    log.propagate = True
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         match sys.argv[1:]:

@@ -352,6 +352,57 @@ a_closed_partition_is_reported() {
 	expect_end $follower signal
 }
 
+# The producer's warning must not wait for the handler, whose lock the main thread holds during flush.
+a_logging_handler_outlasts_an_outage() {
+	local program
+	cat >program.py <<-'END'
+	import logging, sys
+	from records import Producer
+	class Handler(logging.Handler):
+	    def emit(self, record):
+	        producer.send(b"key", record.getMessage().encode())
+	        producer.flush()
+	with Producer(sys.argv[1]) as producer:
+	    logging.root.addHandler(Handler())
+	    logging.error(input())
+	    logging.error(input())
+	END
+	mkfifo input
+	python3 program.py "$url" <>input 2>records.err &
+	program=$!
+	echo before >input
+	await eval 'logbroker consume events | grep -q before'
+	stop_broker
+	echo during >input
+	await grep -q retrying records.err
+	start_gateway
+	await test ! -e "/proc/$program"
+	wait $program
+	[ "$(logbroker consume events | uniq | xargs)" = 'before during' ]
+}
+
+# a_bundle_does_not_run_the_command FORMAT SUFFIX
+a_bundle_does_not_run_the_command() {
+	cat >program.mjs <<-END
+	import { Producer } from "$examples/records.mjs";
+	Producer.open("$url").then(async (producer) => { await producer.send("key", "bundled"); await producer.flush(); });
+	END
+	"$tools/npm/node_modules/.bin/esbuild" --bundle --platform=node --format="$1" --outfile="bundle.$2" program.mjs 2>esbuild.err
+	timeout 120 node "bundle.$2" 2>records.err
+	[ "$(logbroker consume events)" = bundled ]
+}
+
+# Windows cannot rename an open file. With -D, the follower keeps the process ID that follow_all signals.
+the_position_file_is_closed_before_its_rename() {
+	echo one | logbroker produce events
+	records=(strace -D -f -y -o calls -e 'trace=/^(close|rename)' "${records[@]}")
+	follow_all "$url"
+	await grep -q exited calls
+	grep -q 'rename.*position\.new' calls
+	sed -n '/close(.*\/position>/p' calls | diff /dev/null -
+}
+
+install_once npm "$here/package-lock.json"
 build_programs "$scratch/plain" && build_go_library || exit
 build_programs "$scratch/impatient" 's/((SILENCE|silence)\w+ += )40/\12/; s/((START|start)\w+ += )10/\15/' || exit
 for language in python go node; do
@@ -364,6 +415,10 @@ for language in python go node; do
 		check in_language $language $test
 	done
 done
+check in_language python a_logging_handler_outlasts_an_outage
+check in_language node a_bundle_does_not_run_the_command esm mjs
+check in_language node a_bundle_does_not_run_the_command cjs cjs
+check in_language go the_position_file_is_closed_before_its_rename
 check in_language python a_record_costs_a_tenth_of_a_post
 check in_language node a_record_costs_a_tenth_of_a_post
 finish
