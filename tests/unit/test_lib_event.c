@@ -45,6 +45,7 @@ setup(void)
 {
 	for (size_t i = 0; i < sizeof(seen) / sizeof(seen[0]); i++)
 		completion_init(&seen[i]);
+	events_that_fail = 0;
 	completions_begin();
 	peer_listen(&peer);
 	base = event_base_new();
