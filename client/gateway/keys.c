@@ -65,7 +65,7 @@ place_record(struct sorting *sorting, const uint8_t *key, size_t key_bytes, cons
 	uint8_t *begin;
 
 	if (sorting->sorted.bytes == NULL) {
-		share->bytes += (uint32_t)record->size + (form == FRAMING_LEN32 ? FRAMING_OVERHEAD_BYTES : 1);
+		share->bytes += (uint32_t)framing_measure(form, record->payload, record->size);
 		share->record_count++;
 		return check_record(sorting, key_bytes, record, problem);
 	}

@@ -527,10 +527,25 @@ framing_cut_key(enum framing framing, struct framing_record *record, const char 
 	return true;
 }
 
+/* A blank line is stored as a record that holds only the delimiter. */
+static bool
+is_blank(uint8_t delimiter, const uint8_t *payload, size_t size)
+{
+	return size == 1 && payload[0] == delimiter;
+}
+
+size_t
+framing_measure(enum framing framing, const uint8_t *payload, size_t size)
+{
+	if (framing == FRAMING_LINES || framing == FRAMING_NUL)
+		return is_blank(framing == FRAMING_LINES ? newline : nul, payload, size) ? 1 : size + 1;
+	return framing == FRAMING_LEN32 ? FRAMING_LENGTH_BYTES + size : size;
+}
+
 static uint8_t *
 put_delimited(uint8_t *to, uint8_t delimiter, const uint8_t *payload, size_t size)
 {
-	if (size != 1 || payload[0] != delimiter) {
+	if (!is_blank(delimiter, payload, size)) {
 		memcpy(to, payload, size);
 		to += size;
 	}

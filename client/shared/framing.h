@@ -78,6 +78,9 @@ bool framing_cut_key(enum framing framing, struct framing_record *record, const 
 
 enum { FRAMING_OVERHEAD_BYTES = 4 };
 
+/* Returns the number of bytes that framing_put writes. */
+size_t framing_measure(enum framing framing, const uint8_t *payload, size_t size);
+
 /*
  * Writes a record the way `framing` (other than jsonl) has it: at most size + FRAMING_OVERHEAD_BYTES bytes. Returns the byte
  * behind. With len32, the payload may lie in the same buffer, at or after its new place.
