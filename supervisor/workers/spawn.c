@@ -6,7 +6,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/log.h"
@@ -58,18 +57,13 @@ is_among(int fd, const int *descriptors, int count)
 	return false;
 }
 
-/* Closes all descriptors from 3 on, except the given ones. */
+/* Frees `count` descriptors from `first` on, because the supervisor may have used up all that the limit allows. */
 static void
-close_others(const int *kept, int count)
+make_room(int first, const int *kept, int count)
 {
-	int highest = STDERR_FILENO;
-
-	for (int i = 0; i < count; i++)
-		highest = MAX(highest, kept[i]);
-	for (int fd = STDERR_FILENO + 1; fd < highest; fd++)
+	for (int fd = first; fd < first + 2 * count; fd++)
 		if (!is_among(fd, kept, count))
 			close(fd);
-	process_close_from(highest + 1);
 }
 
 static int
@@ -79,7 +73,7 @@ arrange_descriptors(const int *handed, int count)
 	int moved[SPAWN_DESCRIPTORS_MAX];
 	int null;
 
-	close_others(handed, count);
+	make_room(first_free, handed, count);
 	for (int i = 0; i < count; i++) {
 		moved[i] = fcntl(handed[i], F_DUPFD, first_free);
 		if (moved[i] < 0)

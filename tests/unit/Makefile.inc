@@ -60,6 +60,8 @@ suites += %D%/test_too_old
 %C%_test_too_old_LDADD = libverb.a libclient.a $(LDADD)
 suites += %D%/test_answer
 suites += %D%/test_acceptor
+suites += %D%/test_spawn
+%C%_test_spawn_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=close
 if HAVE_GATEWAY
 suites += %D%/test_position
 %C%_test_position_LDADD = libclient.a $(LDADD)
