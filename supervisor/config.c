@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sysexits.h>
 
+#include "common/config/capacity.h"
 #include "common/config/values.h"
 #include "common/log.h"
 #include "common/service/sandbox.h"
@@ -104,6 +105,7 @@ read_and_check(const struct options *options, struct settings *settings, FILE *e
 	log_open("supervisor", (enum log_level)settings->log_level);
 	if (!options->check)
 		log_limits(settings);
+	capacity_check(settings, options->config);
 	settings_warn(settings, options->config, warnings);
 	return check_data(settings, options->config, errors, warnings);
 }

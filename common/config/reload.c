@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/config/allow.h"
+#include "common/config/capacity.h"
 #include "common/config/defaults.h"
 #include "common/log.h"
 
@@ -114,6 +115,16 @@ count_change(struct reload_changes *changes, enum key_change change, const char 
 	}
 }
 
+/* True if the file leaves this key to the machine, as it did before. Then the value of the start stays, and nothing is pending. */
+static bool
+is_left_to_machine(const struct settings *used, const struct settings *fresh, int key)
+{
+	if (key == KEY_WORKERS)
+		return used->workers_reason != NULL && fresh->workers_reason != NULL;
+	return key == KEY_CONTROL && used->sources[key].line == 0 && fresh->sources[key].line == 0 &&
+	    strcmp(used->data_dir, fresh->data_dir) == 0;
+}
+
 static void
 compare_section(const struct comparison *c, enum key_place place, const char *section)
 {
@@ -123,7 +134,7 @@ compare_section(const struct comparison *c, enum key_place place, const char *se
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct key *key = defaults_key(k);
 
-		if (key->place != place)
+		if (key->place != place || is_left_to_machine(used, c->fresh, k))
 			continue;
 		print_value(used, k, before);
 		print_value(c->fresh, k, after);
@@ -306,7 +317,9 @@ adapt(const struct reload *reload, struct settings *fresh, FILE *report)
 {
 	if (reload->verbose)
 		fresh->log_level = LOG_DEBUG;
-	/* A reload does not change the number of workers. */
+	/* A reload does not change the number of workers, but the file may now say auto for the same number, or the reverse. */
+	if (fresh->workers_asked == reload->settings->workers_asked)
+		reload->settings->workers_reason = fresh->workers_reason;
 	settings_fit_buffers(fresh, reload->settings->workers);
 	reload->settings->host = fresh->host;
 	reload->settings->memory_limit = fresh->memory_limit;
@@ -333,6 +346,8 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 		return -1;
 	}
 	adapt(reload, &fresh, report);
+	if (reload->applied != NULL)
+		capacity_check(&fresh, reload->path);
 	compare_section(&c, IN_BROKER, "");
 	compare_section(&c, IN_GATEWAY, "[gateway]");
 	compare_log(&c);

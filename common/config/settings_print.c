@@ -56,7 +56,8 @@ settings_print(const char *path, FILE *to, FILE *errors)
 
 	if (settings_read(path, &settings, errors) != 0)
 		return -1;
-	fprintf(to, "[broker]\n");
+	/* Scripts search the output, so this line names no key. */
+	fprintf(to, "[broker]\n; These values follow the user and the limits of this command. A service or container may have others.\n");
 	print_keys(&settings, NULL, IN_BROKER, path, to);
 	fprintf(to, "\n[topics]\n");
 	for (topic = settings.topics; topic < settings.topics + settings.topic_count; topic++)

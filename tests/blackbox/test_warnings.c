@@ -1,5 +1,6 @@
 /* Warnings about settings and input that are valid but unlikely to be intended. */
 #include <netinet/in.h>
+#include <sched.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -12,7 +13,7 @@
 #define EXCEEDS "segment_bytes (512MiB) exceeds retention_bytes (1MiB)"
 
 static struct run run;
-static char command[2 * BROKER_PATH_BYTES];
+static char command[8 * BROKER_PATH_BYTES];
 
 static const struct {
 	const char *log, *sections, *warning;
@@ -80,6 +81,96 @@ START_TEST(check_reload_and_start_warn_of_a_doubtful_unit_until_it_is_corrected)
 	    units[_i].lines, warning, units[_i].warning != NULL);
 	admin_run(&broker, command);
 	broker_end(&broker);
+}
+END_TEST
+
+#define LIMIT "[log]\nretention_bytes = "
+
+/* The disk has 64 MiB. `prepare` runs on it, and data_dir is disk/data. */
+static const struct {
+	const char *prepare, *lines, *warning;
+} disks[] = {
+	{ "", "t = 8\n", NULL },
+	{ "", "t = 8\n" LIMIT "4MiB\n", NULL },
+	{ "", "t = 8\n" LIMIT "32MiB\n", "8 partitions can take 3..MiB .* has 64MiB (set retention_bytes = 5MiB where it is higher)" },
+	{ "", "t = 8\n" LIMIT "7680KiB\n", "8 partitions" },
+	{ "", "t = 1\n" LIMIT "16MiB\nsegment_bytes = 1KiB\n", "1 partition can" },
+	{ "", "t = 2\n" LIMIT "32MiB\nsegment_bytes = 32MiB\n", "and segment_bytes = auto)" },
+	{ "", "t = 2\nu = 1\n[topic t]\nretention_bytes = 1048576TiB\n", "2 partitions .* such as .u., need space too" },
+	{ "", "t = 2000\n" LIMIT "1MiB\n", "use a larger disk" },
+	{ "fallocate -l 40M other", "t = 8\n" LIMIT "4MiB\n", "has 64MiB, of which the partitions can use 24MiB" },
+	{ "mkdir -p data/t-0; fallocate -l 40M data/t-0/own", "t = 8\n" LIMIT "4MiB\n", NULL },
+	{ "mkdir -p data/t-1; mount -t tmpfs -o size=64M none data/t-1", "t = 2\n" LIMIT "32MiB\n", NULL },
+	{ "mkdir data small; mount -t tmpfs -o size=8M none small; ln -s ../small data/t-1", "t = 2\n" LIMIT "16MiB\n",
+	    "1 partition can take 18MiB .*data/t-1. has 8MiB" },
+};
+
+/* Runs `script` where "disk" is a file system of 64 MiB, and broker.ini ends with [topics] and `lines`. */
+static void
+run_on_small_disk(const char *prepare, const char *lines, const char *script)
+{
+	if (!procs_may_mount()) {
+		unit_skip("cannot create namespaces");
+		return;
+	}
+	broker_prepare(&broker, NULL);
+	snprintf(command, sizeof(command), "mkdir disk; unshare -m sh -e <<'END'\n"
+	    "mount -t tmpfs -o size=64M none disk; cd disk; %s\ncd ..\n"
+	    "printf '[broker]\nlisten = 127.0.0.1:0\nhttp = off\ncontrol = sock\ndata_dir = disk/data\nworkers = 2\n"
+	    "[topics]\n%s' >broker.ini\n%s\nEND", prepare, lines, script);
+	admin_run(&broker, command);
+	broker_end(&broker);
+}
+
+START_TEST(a_check_warns_of_limits_above_the_disk_and_proposes_one_that_passes)
+{
+	char script[1024] = "logsupervisor -t -f broker.ini 2>out; cat out; test ! -s out";
+
+	if (disks[_i].warning != NULL)
+		snprintf(script, sizeof(script), "logsupervisor -t -f broker.ini 2>out; cat out; grep -q '%s' out\n"
+		    "for key in retention_bytes segment_bytes; do\n"
+		    "  new=$(grep -o \"$key = [0-9A-Za-z]*\" out) && sed -i \"s/^$key.*/$new/\" broker.ini\n"
+		    "done\n"
+		    "grep -q 'larger disk' out || test -z \"$(logsupervisor -t -f broker.ini 2>&1 >/dev/null)\"", disks[_i].warning);
+	run_on_small_disk(disks[_i].prepare, disks[_i].lines, script);
+}
+END_TEST
+
+START_TEST(start_and_reload_warn_of_limits_above_the_disk_also_for_pending_partitions)
+{
+	run_on_small_disk("", "t = 8\n" LIMIT "32MiB\n", ": >log; logsupervisor -f broker.ini 2>>log & trap 'kill $!; wait $!' EXIT\n"
+	    "until grep -q ready: log; do kill -0 $!; sleep 0.05; done; grep '8 partitions can take' log\n"
+	    "reload() { sed -i \"$1\" broker.ini; logbroker reload --control sock >out; test $(grep -c 'can take' out) = $2; }\n"
+	    "reload s/32MiB/16MiB/ 1; reload s/16MiB/4MiB/ 0; reload 's/t = 8/t = 16/' 1");
+}
+END_TEST
+
+START_TEST(the_printed_settings_say_whose_limits_they_show)
+{
+	broker_prepare(&broker, NULL);
+	admin_run(&broker, "logsupervisor -T -f broker.ini | grep '^; [^=]*limits of this command[^=]*$'");
+	broker_end(&broker);
+}
+END_TEST
+
+/* Round 0 gives the supervisor more processors, and round 1 a directory for the default control socket. */
+START_TEST(a_reload_leaves_nothing_pending_when_only_the_machine_has_changed)
+{
+	char script[1024];
+	cpu_set_t set;
+
+	if (_i == 0 && (sched_getaffinity(0, sizeof(set), &set) != 0 || CPU_COUNT(&set) < 2)) {
+		unit_skip("needs two processors");
+		return;
+	}
+	snprintf(script, sizeof(script), "mount -t tmpfs none /run; sed -i '/^workers/d; /^control/d' broker.ini\n"
+	    "all=$(taskset -pc $$ | sed 's/.* //'); : >log\n"
+	    "taskset -c ${all%%%%[,-]*} logsupervisor -f broker.ini 2>>log & trap 'kill $!; wait $!' EXIT\n"
+	    "until grep -q ready: log; do kill -0 $!; sleep 0.05; done; %s\n"
+	    "reload() { logbroker reload --control disk/data/control.sock; }; reload | grep 'nothing has changed'\n"
+	    "sed -i '1a workers = 3' broker.ini; reload | grep 'restart pending: workers;'",
+	    _i == 0 ? "taskset -pc $all $!" : "mkdir /run/logbroker");
+	run_on_small_disk("", "t = 8\n", script);
 }
 END_TEST
 
@@ -163,6 +254,11 @@ main(void)
 	tcase_add_test(tests, start_and_reload_warn_of_a_segment_above_the_retention_limit);
 	tcase_add_loop_test(tests, check_reload_and_start_warn_of_a_doubtful_unit_until_it_is_corrected, 0,
 	    sizeof(units) / sizeof(units[0]));
+	tcase_add_loop_test(tests, a_check_warns_of_limits_above_the_disk_and_proposes_one_that_passes, 0,
+	    sizeof(disks) / sizeof(disks[0]));
+	tcase_add_test(tests, start_and_reload_warn_of_limits_above_the_disk_also_for_pending_partitions);
+	tcase_add_test(tests, the_printed_settings_say_whose_limits_they_show);
+	tcase_add_loop_test(tests, a_reload_leaves_nothing_pending_when_only_the_machine_has_changed, 0, 2);
 	tcase_add_loop_test(tests, a_leak_of_connections_gets_a_notice_and_its_address_is_logged, 0, 2);
 	tcase_add_test(tests, a_long_table_of_sockets_does_not_block_the_supervisor);
 	tcase_add_test(tests, produce_names_zcat_and_sends_compressed_input_unchanged);

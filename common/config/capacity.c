@@ -1,0 +1,243 @@
+/* See capacity.h. Sizes are doubles, because the sum of the limits can overflow 64 bits. */
+#include "common/config/capacity.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include "common/config/values.h"
+
+enum {
+	MIB = 1024 * 1024,
+	JOURNAL_BYTES = 8 * MIB,	/* the most that each of a worker's two journal files takes */
+	MARK_BYTES = 16,		/* of an index entry */
+	PROPOSAL_MIN_BYTES = 64 * 1024,
+	SPARE_SHARE = 8,		/* a proposal leaves this part free, for new batches and segments that await removal */
+	TEXT_BYTES = 96,
+};
+
+/* A partition with retention_bytes. */
+struct place {
+	dev_t device;
+	const struct settings_topic *topic;
+	int32_t partition;
+};
+
+struct disk {
+	const struct settings *settings;
+	const struct place *places, *end;
+	bool has_journals;
+	double block;
+	double room;	/* the free bytes, and those that the journals and these partitions hold now */
+};
+
+static int64_t
+count_partitions(const struct settings *settings)
+{
+	int64_t count = 0;
+
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		count += settings->topics[i].partition_count;
+	return count;
+}
+
+static void
+name_place(const struct settings *settings, const struct place *place, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/%s-%d", settings->data_dir, place->topic->name, (int)place->partition);
+}
+
+/* Returns the device of `path`, or 0 if it is unknown. A path that does not exist yet is cut to its nearest parent. */
+static dev_t
+find_device(char *path)
+{
+	struct stat st;
+
+	while (stat(path, &st) != 0) {
+		char *slash = strrchr(path, '/');
+
+		if (errno != ENOENT || strcmp(path, ".") == 0 || strcmp(path, "/") == 0)
+			return 0;
+		if (slash == NULL)
+			memcpy(path, ".", sizeof("."));
+		else
+			slash[slash == path ? 1 : 0] = '\0';
+	}
+	return st.st_dev;
+}
+
+static double
+measure_files(const char *path)
+{
+	DIR *dir = opendir(path);
+	double bytes = 0;
+	struct stat st;
+
+	if (dir == NULL)
+		return 0;
+	for (struct dirent *entry; (entry = readdir(dir)) != NULL;)
+		if (fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode))
+			bytes += (double)st.st_blocks * S_BLKSIZE;
+	closedir(dir);
+	return bytes;
+}
+
+/*
+ * The most that the partitions hold if no limit is above `cap`. Each exceeds its limit by one segment, which also covers
+ * preallocation. A segment and its index each end with a partial block. A journal is no larger than its active segments.
+ */
+static double
+sum_limits(const struct disk *disk, int64_t cap, bool auto_segments)
+{
+	double sum = 0, active = 0, journals = (double)disk->settings->workers * JOURNAL_BYTES;
+	int64_t others = count_partitions(disk->settings) - (disk->end - disk->places);
+
+	for (const struct place *place = disk->places; place < disk->end; place++) {
+		const struct log_settings *own = &place->topic->log;
+		struct log_settings log = { .retention_bytes = MIN(own->retention_bytes, cap),
+			.segment_bytes = auto_segments ? 0 : own->segment_bytes };
+		double segment = (double)topics_segment_bytes(&log), records = (double)log.retention_bytes + segment;
+
+		sum += records + records / (double)own->index_interval_bytes * MARK_BYTES + (records / segment + 2) * 2 * disk->block;
+		active += segment;
+	}
+	return disk->has_journals ? sum + 2 * MIN(active + (double)others * JOURNAL_BYTES, journals) : sum;
+}
+
+/* Returns the largest round limit that fits: 4 to 7 times a power of two. Returns 0 if there is none. */
+static int64_t
+propose_limit(const struct disk *disk, bool auto_segments)
+{
+	for (int64_t unit = INT64_C(1) << 50; 4 * unit >= PROPOSAL_MIN_BYTES; unit /= 2)
+		for (int64_t cap = 7 * unit; cap >= 4 * unit; cap -= unit)
+			if (sum_limits(disk, cap, auto_segments) <= disk->room - disk->room / SPARE_SHARE)
+				return cap;
+	return 0;
+}
+
+static void
+print_advice(const struct disk *disk, FILE *to)
+{
+	int64_t limit = propose_limit(disk, false);
+	bool auto_segments = false;
+	char text[TEXT_BYTES];
+
+	for (const struct place *place = disk->places; place < disk->end; place++)
+		if (place->topic->log.segment_bytes > limit || limit == 0)
+			auto_segments = true;
+	if (auto_segments)
+		limit = propose_limit(disk, true);
+	value_print_size(limit, text, sizeof(text));
+	if (limit == 0)
+		fputs("free some space, or use a larger disk", to);
+	else
+		fprintf(to, "set retention_bytes = %s where it is higher%s", text, auto_segments ? ", and segment_bytes = auto" : "");
+	for (int32_t i = 0; i < disk->settings->topic_count; i++)
+		if (disk->settings->topics[i].log.retention_bytes == 0) {
+			fprintf(to, "; topics without the key, such as '%s', need space too", disk->settings->topics[i].name);
+			break;
+		}
+}
+
+static const char *
+format_bytes(double bytes, char text[TEXT_BYTES])
+{
+	bool is_large = bytes >= 10240.0 * MIB;
+
+	snprintf(text, TEXT_BYTES, "%.0f%s", is_large ? bytes / MIB / 1024 : bytes / MIB, is_large ? "GiB" : "MiB");
+	return text;
+}
+
+static void
+check_disk(struct disk *disk, const char *config, FILE *to)
+{
+	char path[PATH_MAX], other[PATH_MAX], sum_text[TEXT_BYTES], size[TEXT_BYTES], room[TEXT_BYTES];
+	struct statvfs fs;
+	double sum;
+
+	snprintf(path, sizeof(path), "%s", disk->settings->data_dir);
+	disk->has_journals = find_device(path) == disk->places->device;
+	if (!disk->has_journals)
+		name_place(disk->settings, disk->places, path);
+	if (disk->places->device == 0 || statvfs(path, &fs) != 0 || fs.f_blocks == 0)
+		return;
+	disk->block = (double)fs.f_frsize;
+	disk->room = (double)fs.f_bavail * disk->block;
+	sum = sum_limits(disk, INT64_MAX, false);
+	if (disk->has_journals && sum > disk->room)
+		disk->room += measure_files(disk->settings->data_dir);
+	for (const struct place *place = disk->places; place < disk->end && sum > disk->room; place++) {
+		name_place(disk->settings, place, other);
+		disk->room += measure_files(other);
+	}
+	if (sum <= disk->room)
+		return;
+	fprintf(to, "%s: retention_bytes applies to each partition, so %td partition%s can take %s with active segments, indexes "
+	    "and journals, but the file system of '%s' has %s", config, disk->end - disk->places,
+	    disk->end - disk->places == 1 ? "" : "s", format_bytes(sum, sum_text), path,
+	    format_bytes((double)fs.f_blocks * disk->block, size));
+	if (strcmp(format_bytes(disk->room, room), size) != 0)
+		fprintf(to, ", of which the partitions can use %s", room);
+	fputs(" (", to);
+	print_advice(disk, to);
+	fputs(")\n", to);
+}
+
+static int
+compare_places(const void *a, const void *b)
+{
+	const struct place *x = a, *y = b;
+
+	return x->device < y->device ? -1 : x->device > y->device;
+}
+
+/* Returns the partitions that have a limit, sorted by device. Returns NULL without memory. */
+static struct place *
+list_places(const struct settings *settings, size_t *count)
+{
+	struct place *places = calloc((size_t)count_partitions(settings) + 1, sizeof(*places));
+	char path[PATH_MAX];
+
+	if (places == NULL)
+		return NULL;
+	for (const struct settings_topic *topic = settings->topics; topic < settings->topics + settings->topic_count; topic++)
+		for (int32_t p = 0; p < topic->partition_count && topic->log.retention_bytes > 0; p++) {
+			struct place *place = &places[(*count)++];
+
+			*place = (struct place){ .topic = topic, .partition = p };
+			name_place(settings, place, path);
+			place->device = find_device(path);
+		}
+	qsort(places, *count, sizeof(*places), compare_places);
+	return places;
+}
+
+void
+capacity_check(struct settings *settings, const char *path)
+{
+	size_t count = 0, length;
+	struct place *places = list_places(settings, &count);
+	char *lines = NULL;
+	FILE *to = count > 0 ? open_memstream(&lines, &length) : NULL;
+
+	if (to != NULL) {
+		fputs(settings->doubts, to);
+		for (size_t first = 0, end = 1; end <= count; end++)
+			if (end == count || places[end].device != places[first].device) {
+				check_disk(&(struct disk){ .settings = settings, .places = places + first, .end = places + end }, path, to);
+				first = end;
+			}
+		fclose(to);
+	}
+	if (lines != NULL) {
+		free(settings->doubts);
+		settings->doubts = lines;
+	}
+	free(places);
+}
