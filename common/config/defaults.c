@@ -87,6 +87,16 @@ defaults_key(int index)
 	return &keys[index];
 }
 
+/* A plain word, such as "visibility", is a likely name for a topic. */
+bool
+defaults_is_log_key(const char *name)
+{
+	for (int k = 0; k < KEY_COUNT; k++)
+		if (keys[k].place == IN_LOG && strcasecmp(keys[k].name, name) == 0)
+			return strchr(name, '_') != NULL;
+	return false;
+}
+
 void
 defaults_store(void *base, const struct key *key, int64_t number)
 {

@@ -2,6 +2,8 @@
 #ifndef COMMON_DEFAULTS_H
 #define COMMON_DEFAULTS_H
 
+#include <stdbool.h>
+
 #include "common/config/values.h"
 
 /* The section of a key. [topic NAME] also accepts the keys of [log]. */
@@ -28,6 +30,9 @@ struct key {
 };
 
 const struct key *defaults_key(int index);
+
+/* True if a topic with this name is probably a key of [log] in the wrong section. */
+bool defaults_is_log_key(const char *name);
 
 /* `base` is a struct settings IN_BROKER and IN_GATEWAY, a struct log_settings IN_LOG, a struct settings_topic IN_TOPIC. */
 void defaults_store(void *base, const struct key *key, int64_t number);

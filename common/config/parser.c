@@ -211,8 +211,11 @@ take_topic(struct parser *p, int line, const char *name, const char *text)
 	if (!codec_topic_name_valid(name, strlen(name)))
 		problems_add(p->problems, line, "'%s' is not a valid topic name (1 to %d characters from A-Z a-z 0-9 . _ -, "
 		    "and neither '.' nor '..')", name, CODEC_TOPIC_NAME_MAX);
-	if (!parse_value(p, line, name, &rule, text, &count))
+	if (!parse_value(p, line, name, &rule, text, &count)) {
 		count.number = 1;
+		if (defaults_is_log_key(name))
+			problems_add(p->problems, line, "'%s' is a key of [log], but this line is in [topics] (move it to [log])", name);
+	}
 	if (topic == NULL)
 		return;
 	topic->partition_count = (int32_t)count.number;

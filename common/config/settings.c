@@ -16,6 +16,7 @@ enum {
 	BUFFER_MAX_BYTES = 256 * MIB,	/* both defaults in defaults.c */
 	WORKER_BYTES = 96 * MIB,	/* a worker with the largest default frames, and its share of the gateway */
 	AUTO_WORKERS_MAX = 8,		/* more workers share fewer flushes, and each has a journal and connections */
+	HARMLESS_INTERVAL_MS = 60000,	/* a retention_check_interval up to this gets no warning */
 };
 
 bool
@@ -260,6 +261,25 @@ print_doubts(const struct settings_source *sources, const char *path, FILE *to)
 }
 
 static void
+print_topic_doubts(const struct settings_topic *topic, const char *path, FILE *to)
+{
+	const struct value_rule *rule = &defaults_key(KEY_RETENTION_AGE)->rule;
+	int64_t age_ms = topic->log.retention_age_ms, interval_ms = topic->log.retention_check_interval_ms;
+	char age[32], interval[32];
+
+	print_doubts(topic->sources, path, to);
+	if (defaults_is_log_key(topic->name))
+		fprintf(to, "%s:%d: '%s' in [topics] is a topic with %d partitions (if you mean the key, move it to [log])\n", path,
+		    topic->line, topic->name, topic->partition_count);
+	if (age_ms == 0 || interval_ms <= MAX(age_ms, HARMLESS_INTERVAL_MS))
+		return;
+	value_print(rule, age_ms, age, sizeof(age));
+	value_print(rule, interval_ms, interval, sizeof(interval));
+	fprintf(to, "%s: topic '%s': retention_check_interval (%s) exceeds retention_age (%s), so expired records can stay for "
+	    "another %s (lower the interval)\n", path, topic->name, interval, age, interval);
+}
+
+static void
 collect_doubts(struct settings *settings, const char *path, struct problems *problems)
 {
 	size_t length;
@@ -268,7 +288,7 @@ collect_doubts(struct settings *settings, const char *path, struct problems *pro
 	if (to != NULL) {
 		print_doubts(settings->sources, path, to);
 		for (int32_t i = 0; i < settings->topic_count; i++)
-			print_doubts(settings->topics[i].sources, path, to);
+			print_topic_doubts(&settings->topics[i], path, to);
 		fclose(to);
 	}
 	problems_check_memory(problems, settings->doubts);

@@ -145,6 +145,28 @@ START_TEST(start_and_reload_warn_of_limits_above_the_disk_also_for_pending_parti
 }
 END_TEST
 
+static const struct {
+	const char *lines, *message;
+} ineffective[] = {
+	{ "retention_age = 7\n", "ini:3: .retention_age. in .topics. is a topic with 7 partitions" },
+	{ "retention_bytes = 1GiB\n", "ini:3: .retention_bytes. is a key of .log." },
+	{ "[log]\nretention_age = 1h\nretention_check_interval = 1d\n", "retention_check_interval (1d) exceeds retention_age (1h)" },
+	{ "visibility = 1\n[log]\nretention_age = 1s\n", NULL },
+};
+
+START_TEST(a_check_names_a_retention_key_that_would_not_take_effect)
+{
+	const char *message = ineffective[_i].message;
+
+	broker_prepare(&broker, NULL);
+	snprintf(command, sizeof(command), "printf '[topics]\nt = 1\n%s[broker]\ndata_dir = data\n' >broker.ini\n"
+	    "test $(logsupervisor -t -f broker.ini 2>&1 | grep -c '%s') = %d", ineffective[_i].lines,
+	    message != NULL ? message : "retention\\|visibility", message != NULL);
+	admin_run(&broker, command);
+	broker_end(&broker);
+}
+END_TEST
+
 START_TEST(the_printed_settings_say_whose_limits_they_show)
 {
 	broker_prepare(&broker, NULL);
@@ -257,6 +279,8 @@ main(void)
 	tcase_add_loop_test(tests, a_check_warns_of_limits_above_the_disk_and_proposes_one_that_passes, 0,
 	    sizeof(disks) / sizeof(disks[0]));
 	tcase_add_test(tests, start_and_reload_warn_of_limits_above_the_disk_also_for_pending_partitions);
+	tcase_add_loop_test(tests, a_check_names_a_retention_key_that_would_not_take_effect, 0,
+	    sizeof(ineffective) / sizeof(ineffective[0]));
 	tcase_add_test(tests, the_printed_settings_say_whose_limits_they_show);
 	tcase_add_loop_test(tests, a_reload_leaves_nothing_pending_when_only_the_machine_has_changed, 0, 2);
 	tcase_add_loop_test(tests, a_leak_of_connections_gets_a_notice_and_its_address_is_logged, 0, 2);
