@@ -11,18 +11,18 @@
 
 enum { CONNECTIONS = 500, FEW_CALLS = 20 };
 
-int __real_close(int fd);
-int __wrap_close(int fd);
+int real_close(int fd) __asm__("__real_close");
+int count_close(int fd) __asm__("__wrap_close");
 
 /* The child shares this counter until its exec. */
 static int *close_calls;
 
 int
-__wrap_close(int fd)
+count_close(int fd)
 {
 	if (close_calls != NULL)
 		++*close_calls;
-	return __real_close(fd);
+	return real_close(fd);
 }
 
 /* The child must have the pipe as descriptor 3, a directory as 4, and no other of ours. */
