@@ -274,6 +274,8 @@ verb_backup(const struct options *options)
 		result = check_origin(&backup);
 	if (result == TOOL_DONE)
 		result = update_destination(&backup);
+	if (result == TOOL_DONE)
+		result = folder_check_path(&backup.destination);
 	if (result == TOOL_DONE && backup.copied_plain)
 		tool_say("records with record_format = plain have no checksums; only their lengths were verified");
 	if (result == TOOL_DONE)

@@ -37,6 +37,19 @@ folder_close(struct folder *folder)
 }
 
 int
+folder_check_path(const struct folder *folder)
+{
+	struct stat opened, named;
+
+	if (fstat(folder->fd, &opened) == 0 && stat(folder->path, &named) == 0 && opened.st_dev == named.st_dev &&
+	    opened.st_ino == named.st_ino)
+		return TOOL_DONE;
+	tool_say("%s was moved, removed or unmounted during the run, so the copy is not there; check the path and run again",
+	    folder->path);
+	return TOOL_INTERNAL;
+}
+
+int
 folder_fail(const struct folder *folder, const char *action, const char *name)
 {
 	tool_say("cannot %s %s%s%s: %s", action, folder->path, *name == '\0' ? "" : "/", name, tool_explain(errno));

@@ -17,6 +17,9 @@ struct folder {
 int folder_open(struct folder *folder, const struct folder *parent, const char *name, int flags);
 void folder_close(struct folder *folder);
 
+/* Fails if the path no longer leads to the open directory. */
+int folder_check_path(const struct folder *folder);
+
 /* Reports "cannot ACTION PATH/NAME" with errno. */
 int folder_fail(const struct folder *folder, const char *action, const char *name);
 

@@ -226,6 +226,8 @@ verb_restore(const struct options *options)
 	if (result == TOOL_DONE)
 		result = fill_data(&restore);
 	if (result == TOOL_DONE)
+		result = folder_check_path(&restore.data);
+	if (result == TOOL_DONE)
 		result = report_result(&restore, options->output);
 	folder_close(&restore.stage);
 	folder_close(&restore.data);
