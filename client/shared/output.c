@@ -4,6 +4,7 @@
 #include "client/shared/output.h"
 
 #include <sys/ioctl.h>
+#include <sys/stat.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -50,6 +51,27 @@ note_failure(struct output *output, int error)
 	output->failed = true;
 	tool_say("cannot write to %s: %s", output->fd == STDOUT_FILENO ? "standard output" : "the command's input",
 	    tool_explain(error));
+}
+
+void
+output_watch_name(struct output *output)
+{
+	struct stat file;
+
+	output->named = fstat(STDOUT_FILENO, &file) == 0 && S_ISREG(file.st_mode) && file.st_nlink > 0;
+}
+
+int
+output_check_name(struct output *output)
+{
+	struct stat file;
+
+	if (output->named && !output->removed && fstat(STDOUT_FILENO, &file) == 0 && file.st_nlink == 0) {
+		output->removed = output->failed = true;
+		tool_say("the file of standard output was removed or replaced, so the last records may be missing; "
+		    "run again with a new file, and see \"Rotating the output\" in logbroker(1)");
+	}
+	return output->removed ? -1 : 0;
 }
 
 int
@@ -115,6 +137,8 @@ output_flush(struct output *output)
 			note_failure(output, errno);
 		}
 	}
+	if (output->fd == STDOUT_FILENO && from != output->buffer)
+		output_check_name(output);
 	output->used = 0;
 	return output->closed || output->failed ? -1 : 0;
 }

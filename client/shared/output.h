@@ -20,6 +20,8 @@ struct output {
 	int64_t written_bytes;
 	bool closed, failed;
 	bool abandoned;		/* closed because the reader stalled after a signal */
+	bool named;		/* see output_watch_name */
+	bool removed;		/* failed because the file has lost its last name */
 };
 
 /* Returns 0, or -1: out of memory (said). The descriptor stays the caller's. With -1, the buffer grows and is never written. */
@@ -57,6 +59,11 @@ void output_print(struct output *output, const char *format, ...) __attribute__(
 
 /* Returns 0, or -1 when nothing that is put can arrive any more (closed or failed). */
 int output_flush(struct output *output);
+
+/* If standard output is a file with a name now, writing to it fails once it is removed. For records, not for reports. */
+void output_watch_name(struct output *output);
+/* Returns 0, or -1 if that file was removed (said once). */
+int output_check_name(struct output *output);
 
 /* Bytes that are still in the pipe; 0 for other kinds of output. */
 int output_unread_bytes(const struct output *output);

@@ -4,6 +4,7 @@
  */
 #include <sys/param.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 
 #include <errno.h>
 #include <inttypes.h>
@@ -258,6 +259,21 @@ write_batch(struct consume *consume, const struct lb_batch *batch)
 	return output_flush(&consume->output) == 0;
 }
 
+/* The command inherits standard output. The removal of that file matters only if the command has written to it. */
+static int
+run_command(struct consume *consume, const struct lb_batch *batch)
+{
+	struct stat before = { 0 }, after = { 0 };
+	int result;
+
+	fstat(STDOUT_FILENO, &before);
+	result = command_run(consume->options->exec, consume->output.fd, batch, consume->written, &consume->descriptors);
+	fstat(STDOUT_FILENO, &after);
+	if (result == TOOL_DONE && after.st_size != before.st_size && output_check_name(&consume->output) != 0)
+		return TOOL_INTERNAL;
+	return result;
+}
+
 /* Returns true if the command has processed the batch. */
 static bool
 exec_batch(struct consume *consume, const struct lb_batch *batch)
@@ -276,7 +292,7 @@ exec_batch(struct consume *consume, const struct lb_batch *batch)
 	put_bracket(consume, "]\n");
 	whole = output_flush(output) == 0 && whole;
 	if (whole)
-		consume->result = command_run(consume->options->exec, output->fd, batch, consume->written, &consume->descriptors);
+		consume->result = run_command(consume, batch);
 	close(output->fd);
 	output->fd = -1;
 	if (whole && consume->result == TOOL_DONE)
@@ -584,6 +600,7 @@ static int
 turn(struct consume *consume)
 {
 	while (!is_over(consume) && wait_for_event(consume)) {
+		consume->dating.waited_ns = 0;
 		lb_source_process(lb_subscription_source(consume->subscription));
 		verb_end_lookup();
 		if (is_over(consume))
@@ -705,6 +722,7 @@ verb_consume(const struct options *options)
 		result = TOOL_INTERNAL;
 	if (result != TOOL_DONE)
 		goto end;
+	output_watch_name(&consume.output);
 	raise_descriptor_limit(&consume.descriptors);
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));

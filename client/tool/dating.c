@@ -15,6 +15,7 @@ enum {
 	GRACE_MS = 1000,	/* for a new connection after a silent one */
 	REPORT_MS = 1000,	/* a shorter outage is routine */
 	MARKS_MIN = 64,
+	REQUEST_NS = 50000,	/* a generous estimate of the work for one request */
 };
 
 /* One answer. Records before its first mark have been removed. */
@@ -30,7 +31,7 @@ struct dating_partition {
 	struct window current, next;
 	bool asking;		/* for `next` */
 	bool asked;		/* at least once */
-	bool needed;		/* the reader has reached this partition, so its failures count */
+	bool needed;		/* the request is for a batch that has arrived, so its failure counts */
 };
 
 static const struct lb_error no_memory = { .code = LB_NO_MEMORY, .text = "out of memory" };
@@ -60,6 +61,7 @@ wait_briefly(struct dating *dating, struct lb_wants wants)
 	int64_t began_ns = clock_now_ns(), waited_ms;
 
 	poll(fds, 3, wants.timeout_ms < 0 ? PAUSE_MS : MIN(wants.timeout_ms, PAUSE_MS));
+	dating->waited_ns += clock_now_ns() - began_ns;
 	waited_ms = (clock_now_ns() - began_ns) / CLOCK_NS_PER_MS;
 	if (dating->outage_ms >= 0 && dating->options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS)
 		dating->outage_ms += MIN(waited_ms, PAUSE_MS);
@@ -164,16 +166,40 @@ ask_for_marks(struct dating *dating, int32_t number, int64_t offset)
 	lb_source_process(lb_connection_source(*partition->connection));
 }
 
-/* Asks for the first marks of all other partitions, so that a backlog does not wait one round trip for each. */
+/* Sends and receives on all connections, without waiting. */
 static void
-ask_for_others(struct dating *dating)
+process_connections(struct dating *dating)
 {
-	for (int32_t i = 0; i < dating->partition_count; i++) {
-		int64_t position = dating->partitions[i].asked ? -1 : lb_subscription_position(dating->subscription, i);
+	for (int i = 0; i < DATING_CONNECTIONS; i++)
+		if (dating->connections[i] != NULL)
+			lb_source_process(lb_connection_source(dating->connections[i]));
+}
 
-		if (position >= 0)
-			ask_for_marks(dating, i, position);
+/*
+ * Asks for the newest marks of all other partitions, so that their batches do not wait one round trip each. A partition with
+ * many unused marks is in a backlog, and keeps them.
+ */
+static void
+ask_for_others(struct dating *dating, int32_t number)
+{
+	dating->waited_ns = 0;
+	process_connections(dating);
+	for (int32_t i = 0; i < dating->partition_count; i++) {
+		struct dating_partition *other = &dating->partitions[i];
+		int64_t position = lb_subscription_position(dating->subscription, i);
+
+		if (i == number || position < 0 || other->asking || other->next.count >= MARKS_MIN)
+			continue;
+		other->needed = false;
+		ask_for_marks(dating, i, MAX(position, other->current.end_offset));
 	}
+}
+
+/* Asking for all partitions pays once the batches that arrived together have waited longer than those requests take. */
+static bool
+has_waited_long(const struct dating *dating)
+{
+	return dating->waited_ns >= (int64_t)dating->partition_count * REQUEST_NS;
 }
 
 /* After success, the partition's next window covers the offset, unless the log ends before it. */
@@ -181,21 +207,21 @@ static bool
 try_window(struct dating *dating, int32_t number, int64_t offset)
 {
 	struct dating_partition *partition;
-	bool is_first;
+	bool asks_all;
 
 	if (number >= dating->partition_count && !describe_topic(dating, number))
 		return false;
 	partition = &dating->partitions[number];
 	partition->needed = true;
-	is_first = !partition->asked;
+	asks_all = !partition->asked || has_waited_long(dating);
 	if (!await_answer(dating, *partition->connection, &partition->asking))
 		return false;
 	if (partition->next.end_offset <= offset)
 		ask_for_marks(dating, number, offset);
 	if (offset == INT64_MAX)
 		partition->asked = false;	/* the check of the broker gets no marks */
-	else if (is_first)
-		ask_for_others(dating);
+	else if (asks_all && partition->asking)
+		ask_for_others(dating, number);
 	return await_answer(dating, *partition->connection, &partition->asking) ||
 	    (offset == INT64_MAX && dating->error.code == LB_STORAGE_FAILURE);	/* that broker knows the request */
 }

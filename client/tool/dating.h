@@ -24,6 +24,7 @@ struct dating {
 	bool describing;
 	struct lb_error error;		/* of the current attempt */
 	int64_t outage_ms;		/* waited since the first failed attempt; -1: none has failed */
+	int64_t waited_ns;		/* for single partitions; the caller zeroes it before it processes the subscription */
 };
 
 struct dating_stamp {

@@ -21,7 +21,7 @@ struct pending_record {
 };
 
 int
-progress_open(struct progress *progress, const char *path, const char *topic, const struct output *output)
+progress_open(struct progress *progress, const char *path, const char *topic, struct output *output)
 {
 	*progress = (struct progress){ .checkpoint.fd = -1, .output = output, .due_ns = INT64_MAX };
 	return path == NULL ? TOOL_DONE : checkpoint_open(&progress->checkpoint, path, topic);
@@ -97,12 +97,14 @@ move_positions(struct progress *progress, int unread_bytes)
 static int
 save_positions(struct progress *progress)
 {
-	const struct output *output = progress->output;
+	struct output *output = progress->output;
 
 	if (output->fd >= 0 && output->written_bytes > 0 && fdatasync(output->fd) != 0 && errno != EINVAL) {
 		tool_say("cannot flush standard output: %s; %s keeps its positions", strerror(errno), progress->checkpoint.path);
 		progress->flush_failed = true;
 	}
+	if (output->fd >= 0 && output->written_bytes > 0 && output_check_name(output) != 0)
+		return -1;
 	return progress->flush_failed ? -1 : checkpoint_save(&progress->checkpoint);
 }
 

@@ -12,7 +12,7 @@
 
 struct progress {
 	struct checkpoint checkpoint;	/* its path is NULL without --checkpoint */
-	const struct output *output;
+	struct output *output;
 	struct pending_record *pending;	/* oldest first */
 	size_t count, capacity;
 	bool unsaved;			/* the checkpoint differs from its file */
@@ -21,7 +21,7 @@ struct progress {
 };
 
 /* path may be NULL. Returns an enum tool_exit; call progress_close in any case. */
-int progress_open(struct progress *progress, const char *path, const char *topic, const struct output *output);
+int progress_open(struct progress *progress, const char *path, const char *topic, struct output *output);
 void progress_close(struct progress *progress);
 
 /* Reading begins at an offset that does not come from the checkpoint. The next update saves it. */

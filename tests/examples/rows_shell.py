@@ -65,6 +65,9 @@ ROWS = [
     Row("batches", Session(TOOL, "--exec 'gzip"), OneShot(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         command="sh example; status=$?; zcat all.gz; exit $status"),
+    Row("rotation", Session(TOOL, "conv=fsync"), Follower(from_now=True),
+        expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
+        edits={"/var/log/events.log": "/dev/stdout"}),
     Row("copy", Session(TOOL, "copy/0"), OneShot(copy_to="copy"),
         expect(restart=SURVIVES, kill=REPEATS, frozen=ENDS | REPEATS, slow=SURVIVES, lost=REPEATS, full=ENDS, retention=GAP,
                restore=OTHER_LOG),
@@ -95,6 +98,7 @@ ROWS = [
 EXEMPT = {
     Session(TOOL, "| cmp - access.log"): "a comparison, which fails if a record is missing",
     Session(TOOL, "tail -n 100"): "shows an option to a person at a terminal",
+    Display(TOOL, "delaycompress"): "settings, which tests/blackbox/rotation.sh gives to logrotate",
     Session(JOURNAL, "| jq -r .MESSAGE"): "shows records to a person at a terminal",
     Session(JOURNAL, "journalctl -n 1"): "a person stores one record, and sees the producer's status",
     Session("logbroker-kafka.8", "while logbroker-kafka status"): "waits for a lag of 0, and reads no record",

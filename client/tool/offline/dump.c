@@ -481,6 +481,7 @@ verb_dump(const struct options *options)
 
 	if (output_open(&dump.output, STDOUT_FILENO) != 0)
 		return TOOL_INTERNAL;
+	output_watch_name(&dump.output);
 	if (options->output == OPTIONS_OUTPUT_JSON)
 		output_print(&dump.output, "{\"records\":[");
 	for (int32_t i = 0; i < options->operand_count && !is_over(&dump); i++)
