@@ -53,9 +53,12 @@ catalog_ask(const char *topic, lb_metadata_cb *done, void *context, struct lb_er
 {
 	struct uplink *link = uplink_find(UPLINK_DESCRIBE, "", 0);
 
-	link->asking = uplink_connect(link, error) != NULL &&
-	    lb_connection_submit_describe(link->connection, &topic, topic[0] != '\0', done, context, error) == LB_OK;
-	return link->asking ? LB_OK : error->code;
+	if (uplink_connect(link, error) == NULL ||
+	    lb_connection_submit_describe(link->connection, &topic, topic[0] != '\0', done, context, error) != LB_OK)
+		return error->code;
+	link->probes++;
+	link->asking = true;
+	return LB_OK;
 }
 
 bool
@@ -63,9 +66,10 @@ catalog_note_answer(const struct lb_error *error)
 {
 	struct uplink *link = uplink_find(UPLINK_DESCRIBE, "", 0);
 
-	link->asking = false;
+	link->probes--;
+	link->asking = link->probes > 0;
 	if (error == NULL)
-		link->progress_ns = clock_now_ns();
+		uplink_note_answer(link);
 	return error != NULL && error->code == LB_CLOSED;
 }
 
@@ -107,6 +111,7 @@ on_described(void *context, struct lb_metadata *metadata, const struct lb_error 
 		exchange->on_described(exchange, metadata);
 		lb_metadata_free(metadata);
 	} else {
+		exchange_note_progress(exchange);
 		remember_topic(metadata);
 		pass_on(exchange, metadata);
 	}

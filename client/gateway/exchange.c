@@ -144,6 +144,13 @@ exchange_renew(struct exchange *exchange)
 }
 
 void
+exchange_note_progress(struct exchange *exchange)
+{
+	if (exchange->cause == NULL)
+		exchange->deadline_ns = MAX(exchange->deadline_ns, clock_now_ns() + SITE_MS(PATIENCE_MS));
+}
+
+void
 exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then)
 {
 	struct timeval wait = clock_until(until_ns == INT64_MAX ? 0 : until_ns);

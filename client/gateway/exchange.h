@@ -109,6 +109,8 @@ void exchange_fail(struct exchange *exchange, int status, const char *format, ..
 
 /* Sets the deadline, so that the client gets its 503 within 4 s from now. A range that has begun waits for request_timeout. */
 void exchange_renew(struct exchange *exchange);
+/* Extends the deadline after an answer, because the next step may need a new connection. After a retry, the deadline stays. */
+void exchange_note_progress(struct exchange *exchange);
 
 /* Replaces the timer. INT64_MAX: none. */
 void exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then);

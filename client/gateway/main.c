@@ -190,6 +190,7 @@ start_alone(struct settings *settings)
 	struct lb_error error;
 
 	site.board = &board;
+	site.runs_alone = true;
 	if (settings_read(config_path, settings, stderr) != 0)
 		return settings_is_mistake(errno) ? EX_CONFIG : EXIT_FAILURE;
 	if (settings->gateway_listen_count == 0)

@@ -372,8 +372,10 @@ take_result(struct cursor *cursor, const struct lb_error *error)
 		cursor->link->progress_ns = clock_now_ns();
 	if (!exchange_resume(exchange))
 		return false;
-	if (error == NULL)
+	if (error == NULL) {
+		exchange_note_progress(exchange);
 		return true;
+	}
 	cursor_take_error(cursor, error->code);
 	if (cursor->misplaced || error->code == LB_STORAGE_FAILURE) {
 		advance_reading(exchange);

@@ -18,6 +18,8 @@
 
 enum {
 	TIMEOUT_MIN_MS = 30000, DAY_MS = 86400000, IDLE_MS = 5000, PATIENCE_MIN_MS = 200,
+	OPENING_TRIPS = 3,		/* until the first answer through a tunnel: TCP, TLS and the request */
+	DISTANT_PATIENCE_MS = 2500,	/* A request gets 503 after 3 s, so this leaves time to try another worker. */
 	LANES = 32, LARGE_LANES = 24,	/* the others are kept for small requests */
 	SMALL_FETCH_BYTES = 15 * 1024, LARGE_FETCH_BYTES = 1024 * 1024,
 };
@@ -26,6 +28,7 @@ static void *tree;
 static LIST_HEAD(, uplink) links;
 static int64_t following;	/* connections of UPLINK_FOLLOW */
 static int64_t further_lanes;	/* of all groups */
+static int64_t round_trip_ms = DISTANT_PATIENCE_MS;	/* of the last METADATA; long until it is known */
 
 static int
 compare_links(const void *one, const void *other)
@@ -164,7 +167,25 @@ times_silence(const struct uplink *link)
 
 static void watch_worker(struct uplink *link);
 
-/* A Unix socket shows what is unread. TCP shows only that the broker's machine has it, which is enough for METADATA. */
+/* The near end of a tunnel acknowledges at once. So only the time of earlier answers shows how long a healthy worker needs. */
+static int
+find_patience_ms(const struct uplink *link)
+{
+	int distance_ms = site.runs_alone ? (int)MIN(2 * round_trip_ms * OPENING_TRIPS, DISTANT_PATIENCE_MS) : 0;
+
+	return MAX(link->patience_ms, distance_ms);
+}
+
+void
+uplink_note_answer(struct uplink *link)
+{
+	link->progress_ns = clock_now_ns();
+	if (link->timed_trips > 0)
+		round_trip_ms = (link->progress_ns - link->asked_ns) / SITE_MS(link->timed_trips);
+	link->timed_trips = 0;
+}
+
+/* A Unix socket shows what is unread. TCP shows only that the peer's machine has it, which is enough for METADATA. */
 static bool
 is_ignored(const struct uplink *link)
 {
@@ -186,7 +207,7 @@ check_worker(evutil_socket_t fd, short events, void *context)
 
 	(void)fd, (void)events;
 	if (is_ignored(link)) {
-		link->patience_ms = MIN(2 * link->patience_ms, TIMEOUT_MIN_MS);
+		link->patience_ms = MIN(2 * find_patience_ms(link), TIMEOUT_MIN_MS);
 		close_connection(link);
 		return;
 	}
@@ -198,7 +219,7 @@ check_worker(evutil_socket_t fd, short events, void *context)
 static void
 watch_worker(struct uplink *link)
 {
-	struct timeval wait = clock_until((link->watched_ns = clock_now_ns()) + SITE_MS(link->patience_ms));
+	struct timeval wait = clock_until((link->watched_ns = clock_now_ns()) + SITE_MS(find_patience_ms(link)));
 
 	if (link->watch == NULL)
 		link->watch = site_check(evtimer_new(site.base, check_worker, link));
@@ -215,8 +236,11 @@ uplink_connect(struct uplink *link, struct lb_error *error)
 		link->busy_ns = clock_now_ns();
 	if (has_ended(link))
 		close_connection(link);
-	if (link->connection == NULL || (link->use == UPLINK_DESCRIBE && !link->asking))
+	if (link->connection == NULL || (link->use == UPLINK_DESCRIBE && !link->asking)) {
+		link->asked_ns = clock_now_ns();
+		link->timed_trips = link->connection == NULL ? OPENING_TRIPS : 1;
 		watch_worker(link);
+	}
 	if (link->connection != NULL || lb_connection_open(&link->connection, site.broker, &options, error) != LB_OK)
 		return link->connection;
 	following += link->use == UPLINK_FOLLOW;

@@ -32,6 +32,8 @@ struct uplink {
 	struct event *turn, *watch;
 	int patience_ms;	/* for a worker to take a request; `watch` checks it */
 	int64_t watched_ns;
+	int64_t asked_ns;	/* when a request was sent with none before it */
+	int timed_trips;	/* the round trips until its answer; 0 after that answer */
 	int64_t busy_ns;	/* when the connection was last idle; for UPLINK_FOLLOW, its last large answer */
 	size_t held_bytes;	/* of the budget, until the connection is closed */
 	struct silence silence;
@@ -60,6 +62,9 @@ struct uplink *uplink_choose(enum uplink_use use, int32_t group, int32_t partiti
 
 /* Returns the connection, a new one if the last has ended, or NULL. */
 struct lb_connection *uplink_connect(struct uplink *link, struct lb_error *error);
+
+/* Call it for each answer on the link of UPLINK_DESCRIBE. It notes the progress, and measures the round trip. */
+void uplink_note_answer(struct uplink *link);
 
 /* Followers may take a quarter of the broker's max_connections, so that they cannot lock other clients out. */
 bool uplink_may_follow(const struct uplink *link);

@@ -8,6 +8,7 @@ suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored
 endif
 %C%_test_crowds_SOURCES = %D%/test_crowds.c %D%/topic_kit.c
 %C%_test_drain_SOURCES = %D%/test_drain.c %D%/topic_kit.c
+%C%_test_failures_SOURCES = %D%/test_failures.c %D%/tunnel.c %D%/tunnel.h
 %C%_test_restarts_SOURCES = %D%/test_restarts.c %D%/manager.c %D%/manager.h
 %C%_test_gaps_SOURCES = %D%/test_gaps.c %D%/topic_kit.c %D%/topic_kit.h
 %C%_test_keys_SOURCES = %D%/test_keys.c %D%/topic_kit.c

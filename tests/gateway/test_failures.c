@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/gateway/tunnel.h"
 #include "tests/kit/clockhold.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/runtool.h"
@@ -642,6 +643,98 @@ START_TEST(a_conditional_append_that_fails_is_not_sent_again)
 }
 END_TEST
 
+/* ---- running alone, behind a tunnel ---- */
+
+static struct tunnel tunnel;
+
+/* Only the gateway gets the held clock. */
+static void
+start_distant_broker(void)
+{
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 4\n", .workers = 2, .in_memory = true });
+	clockhold_stop();
+	clockhold_preload();
+}
+
+static void
+start_behind_tunnel(int round_trip_ms, bool is_unix)
+{
+	tunnel_open(&tunnel, round_trip_ms, is_unix);
+	start_alone_for("t = 4\n", "", tunnel.address);
+}
+
+static void
+stop_behind_tunnel(void)
+{
+	tunnel_close(&tunnel);
+	kill(alone.pid, SIGKILL);	/* a drain would wait for the clock */
+	run_end(&alone);
+	run_free(&alone);
+}
+
+/* Returns the time until the answer began, by the held clock. */
+static int
+ask_through_tunnel(const char *line, int status)
+{
+	struct web web = send_request(line, *line == 'P' ? "a:1\nb:2\nc:3\nd:4\ne:5\n" : NULL);
+	int waited_ms = 0;
+
+	for (; wire_silent(web.fd, 0); waited_ms += TUNNEL_STEP_MS) {
+		ck_assert_int_lt(waited_ms, 30000);
+		clockhold_advance(TUNNEL_STEP_MS);
+		web_expect_answer("OPTIONS /topics", NULL, NULL, 204, NULL);
+		tunnel_step(&tunnel);
+	}
+	ck_assert_msg(web_receive(&web) == status, "%s: %d after %d ms", line, web.status, waited_ms);
+	web_close(&web);
+	return waited_ms;
+}
+
+static const struct {
+	int round_trip_ms;
+	bool is_unix;
+} tunnels[] = { { 150, false }, { 300, false }, { 600, false }, { 300, true } };
+
+/* Each request meets a new gateway, and then open connections. */
+START_TEST(a_long_round_trip_is_not_taken_for_a_stuck_worker)
+{
+	static const char *const lines[] = { "POST /topics/t/0", "POST /topics/t?key_delim=:", "GET /topics", "GET /topics/t/records",
+		"GET /topics/t/records?live=long-poll&offset=-1", "GET /topics/t/records?until=now", "GET /topics/t/records?since=1h&live=sse" };
+
+	start_distant_broker();
+	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+		start_behind_tunnel(tunnels[_i].round_trip_ms, tunnels[_i].is_unix);
+		for (int round = 0; round < 2; round++) {
+			ask_through_tunnel(lines[i], *lines[i] == 'P' ? 204 : 200);
+			ck_assert_msg(tunnel.dropped == 0, "%s: the gateway dropped a connection", lines[i]);
+			if (strstr(lines[i], "sse") != NULL)
+				break;	/* the end of a stream drops its FETCH */
+		}
+		stop_behind_tunnel();
+	}
+	session_end();
+}
+END_TEST
+
+START_TEST(a_stuck_worker_behind_a_tunnel_is_noticed)
+{
+	start_distant_broker();
+	start_behind_tunnel(tunnels[_i].round_trip_ms, false);
+	ask_through_tunnel("POST /topics/t/0", 204);
+	for (int i = 0; i < tunnel.count; i++)
+		tunnel.connections[i].is_stuck = true;
+	ask_through_tunnel("GET /topics", 200);
+	ck_assert_int_eq(tunnel.dropped, 1);
+	for (int i = 0; i < 2; i++)
+		broker_freeze(broker.workers[i]);
+	ck_assert_int_le(ask_through_tunnel("GET /topics", 503), 4000);
+	for (int i = 0; i < 2; i++)
+		kill(broker.workers[i], SIGCONT);
+	stop_behind_tunnel();
+	session_end();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -667,5 +760,7 @@ main(void)
 	tcase_add_test(failures, a_paused_partition_delays_no_other_append);
 	tcase_add_test(failures, a_replay_from_a_slow_disk_delays_no_other_reader);
 	tcase_add_test(failures, idle_connections_to_the_broker_are_closed_without_a_warning);
+	tcase_add_loop_test(failures, a_long_round_trip_is_not_taken_for_a_stuck_worker, 0, sizeof(tunnels) / sizeof(tunnels[0]));
+	tcase_add_loop_test(failures, a_stuck_worker_behind_a_tunnel_is_noticed, 0, 2);
 	return broker_main(suite);
 }
