@@ -208,6 +208,16 @@ groups:
           summary: The lag of {{ $labels.checkpoint }} on {{ $labels.instance }} is {{ $value | humanizeDuration }} old
           description: Run the command of its cron line, "logbroker topics -o prometheus", and read the error.
 
+      # The other alerts cannot see a partition that has no series.
+      - alert: LogbrokerCheckpointReportIncomplete
+        expr: logbroker_checkpoint_report_incomplete == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The lag of {{ $labels.checkpoint }} on {{ $labels.instance }} is unknown in a part of {{ $labels.topic }}
+          description: Run the command of its cron line, "logbroker topics -o prometheus", and read the error.
+
       - alert: LogbrokerRestartPending
         expr: logbroker_restart_pending == 1
         for: 1h

@@ -5,9 +5,10 @@
 #include <string.h>
 #include <time.h>
 
+#include "client/tool/selection.h"
 #include "common/utf8.h"
 
-enum metric { OFFSET, LOG_START, LAG, AGE, TIMESTAMP, METRIC_COUNT };
+enum metric { OFFSET, LOG_START, LAG, AGE, INCOMPLETE, TIMESTAMP, METRIC_COUNT };
 
 static const struct {
 	const char *name, *help;
@@ -16,6 +17,7 @@ static const struct {
 	[LOG_START] = { "logbroker_checkpoint_log_start_offset", "Offset of the first readable record." },
 	[LAG] = { "logbroker_checkpoint_lag_records", "Records left to read, including those that are gone." },
 	[AGE] = { "logbroker_checkpoint_lag_seconds", "Age of the first unread record; 0 if the job has read all." },
+	[INCOMPLETE] = { "logbroker_checkpoint_report_incomplete", "1 if the lag of a partition is unknown; otherwise absent." },
 	[TIMESTAMP] = { "logbroker_checkpoint_report_timestamp_seconds", "When the checkpoint was compared with the log." },
 };
 
@@ -57,45 +59,69 @@ get_value(enum metric metric, const struct lb_partition_metadata *partition, int
 	return metric == OFFSET ? offset : metric == LAG ? partition->high_watermark - offset : partition->log_start_offset;
 }
 
-static void
-put_checkpoint(struct output *output, enum metric metric, const struct checkpoint *checkpoint,
-    const struct lb_topic_metadata *topic, const struct ages *ages)
+/* An HTTP position can have a place without an offset. It is unresolved if the broker has refused to find that offset. */
+static bool
+has_lag(const struct checkpoint *checkpoint, const struct lb_partition_metadata *partition)
 {
-	if (metric == TIMESTAMP) {
-		begin_series(output, metric, checkpoint);
-		output_print(output, "} %" PRId64 "\n", (int64_t)time(NULL));
-		return;
-	}
-	for (int32_t i = 0; i < topic->partition_count; i++) {
-		const struct lb_partition_metadata *partition = &topic->partitions[i];
-		int64_t offset = checkpoint_resume_offset(checkpoint, partition);
-		int64_t value = offset >= 0 ? get_value(metric, partition, offset, ages) : -1;
+	int64_t offset = checkpoint_resume_offset(checkpoint, partition);
+	bool is_unresolved = checkpoint_get(checkpoint, partition->partition) < 0 &&
+	    position_find(&checkpoint->http, partition->partition) != NULL;
+
+	return offset >= 0 && offset <= partition->high_watermark && !is_unresolved;
+}
+
+static bool
+is_complete(const struct textfile_job *job)
+{
+	for (int32_t i = 0; job->fits_log && i < job->topic->partition_count; i++)
+		if (selection_has(job->checkpoint->selection, i) && !has_lag(job->checkpoint, &job->topic->partitions[i]))
+			return false;
+	return job->fits_log;
+}
+
+static void
+put_partitions(struct output *output, enum metric metric, const struct textfile_job *job, const struct ages *ages)
+{
+	for (int32_t i = 0; job->topic != NULL && i < job->topic->partition_count; i++) {
+		const struct lb_partition_metadata *partition = &job->topic->partitions[i];
+		int64_t offset = checkpoint_resume_offset(job->checkpoint, partition);
+		int64_t value = has_lag(job->checkpoint, partition) ? get_value(metric, partition, offset, ages) : -1;
 
 		if (value < 0)
 			continue;
-		begin_series(output, metric, checkpoint);
+		begin_series(output, metric, job->checkpoint);
 		output_print(output, ",partition=\"%d\"} %" PRId64 "\n", i, value);
 	}
 }
 
+static void
+put_job(struct output *output, enum metric metric, const struct textfile_job *job, const struct ages *ages)
+{
+	if (metric != TIMESTAMP && metric != INCOMPLETE) {
+		put_partitions(output, metric, job, ages);
+	} else if (metric == TIMESTAMP || !is_complete(job)) {
+		begin_series(output, metric, job->checkpoint);
+		output_print(output, "} %" PRId64 "\n", metric == TIMESTAMP ? (int64_t)time(NULL) : 1);
+	}
+}
+
 static bool
-is_repeated(const struct checkpoint *checkpoints, int index)
+is_repeated(const struct textfile_job *jobs, int index)
 {
 	for (int i = 0; i < index; i++)
-		if (strcmp(checkpoints[i].path, checkpoints[index].path) == 0)
+		if (strcmp(jobs[i].checkpoint->path, jobs[index].checkpoint->path) == 0)
 			return true;
 	return false;
 }
 
 void
-textfile_put(struct output *output, const struct checkpoint *checkpoints, const struct lb_topic_metadata *const *topics,
-    int count, const struct ages *ages)
+textfile_put(struct output *output, const struct textfile_job *jobs, int count, const struct ages *ages)
 {
 	for (enum metric metric = 0; metric < METRIC_COUNT; metric++) {
 		output_print(output, "# HELP %s %s\n# TYPE %s gauge\n", metrics[metric].name, metrics[metric].help,
 		    metrics[metric].name);
 		for (int i = 0; i < count; i++)
-			if (!is_repeated(checkpoints, i))
-				put_checkpoint(output, metric, &checkpoints[i], topics[i], ages);
+			if (!is_repeated(jobs, i))
+				put_job(output, metric, &jobs[i], ages);
 	}
 }

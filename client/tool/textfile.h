@@ -6,8 +6,13 @@
 #include "client/tool/ages.h"
 #include "client/tool/checkpoint.h"
 
-/* topics[i] describes the topic of checkpoints[i], and has offsets for each of its positions. A repeated path is put once. */
-void textfile_put(struct output *output, const struct checkpoint *checkpoints, const struct lb_topic_metadata *const *topics,
-    int count, const struct ages *ages);
+struct textfile_job {
+	const struct checkpoint *checkpoint;
+	const struct lb_topic_metadata *topic;	/* NULL: the broker did not list it */
+	bool fits_log;				/* the topic has all its partitions and positions */
+};
+
+/* Leaves out the partitions whose lag is unknown, and marks their job as incomplete. A repeated path is put once. */
+void textfile_put(struct output *output, const struct textfile_job *jobs, int count, const struct ages *ages);
 
 #endif

@@ -449,33 +449,33 @@ find_topic(const struct topics *topics, const char *name)
 }
 
 /*
- * Prints all checkpoints or nothing: a part of them would look like a healthy whole. Every topic must have its answer.
- * Only a lag in seconds may be missing, because the alerts on the lag in records still cover that job.
+ * Prints each lag that is known. Returns the exit code; `result` is that of the earlier steps.
+ * A missing lag in seconds is no failure, because the alerts on the lag in records still cover that job.
  */
 static int
-print_metrics(struct topics *topics)
+print_metrics(struct topics *topics, int result)
 {
-	const struct lb_topic_metadata *found[OPTIONS_CHECKPOINTS_MAX] = { NULL };
-	int result = TOOL_DONE;
+	struct textfile_job jobs[OPTIONS_CHECKPOINTS_MAX] = { 0 };
+	int closed;
 
 	for (int i = 0; i < topics->checkpoint_count; i++) {
 		const struct checkpoint *checkpoint = &topics->checkpoints[i];
+		const struct lb_topic_metadata *topic = find_topic(topics, checkpoint->topic);
 
-		found[i] = find_topic(topics, checkpoint->topic);
-		if (found[i] == NULL)
+		jobs[i] = (struct textfile_job){ checkpoint, topic, .fits_log = topic != NULL && report_positions(checkpoint, topic) };
+		if (topic != NULL)
+			ages_add_positions(&topics->ages, topic, checkpoint);
+		else if (result == TOOL_DONE)
 			tool_say("%s: the broker did not list the topic %s; check its address", checkpoint->path, checkpoint->topic);
-		if (found[i] == NULL || !report_positions(checkpoint, found[i]))
+		if (!jobs[i].fits_log && result == TOOL_DONE)
 			result = TOOL_REFUSED;
 	}
-	if (result != TOOL_DONE)
-		return result;
-	for (int i = 0; i < topics->checkpoint_count; i++)
-		ages_add_positions(&topics->ages, found[i], &topics->checkpoints[i]);
 	ages_ask(&topics->ages, &topics->connection);
 	if (output_open(&topics->output, STDOUT_FILENO) != 0)
 		return TOOL_INTERNAL;
-	textfile_put(&topics->output, topics->checkpoints, found, topics->checkpoint_count, &topics->ages);
-	return close_output(&topics->output);
+	textfile_put(&topics->output, jobs, topics->checkpoint_count, &topics->ages);
+	closed = close_output(&topics->output);
+	return closed != TOOL_DONE ? closed : result;
 }
 
 /* ---- asking ---- */
@@ -609,9 +609,11 @@ list(struct topics *topics)
 	int asked = ask(topics), resolved = resolve_positions(topics);
 	int result = asked != TOOL_DONE ? asked : resolved, printed = TOOL_DONE;
 
-	if (topics->options->output == OPTIONS_OUTPUT_PROMETHEUS)
-		printed = result == TOOL_DONE ? print_metrics(topics) : result;
-	else if (result == TOOL_DONE || !nothing_to_list(topics))
+	if (nothing_to_list(topics))
+		printed = result;
+	else if (topics->options->output == OPTIONS_OUTPUT_PROMETHEUS)
+		printed = print_metrics(topics, result);
+	else
 		printed = topics->options->times ? print_with_times(topics) : print_all(topics);
 	ages_free(&topics->ages);
 	for (int32_t i = 0; i < topics->answer_count; i++)

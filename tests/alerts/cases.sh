@@ -82,6 +82,9 @@ quiet JobLate 9 'a nightly job starts 50 minutes late' $job_age '89100+60x5 0+60
 warns CheckpointReportStale 17 'the cron line fails' logbroker_checkpoint_report_timestamp_seconds 0x17
 quiet CheckpointReportStale 17 'the cron line fails for five minutes' logbroker_checkpoint_report_timestamp_seconds '0x5 360+60x11'
 
+warns CheckpointReportIncomplete 17 'a position stays beyond the end' logbroker_checkpoint_report_incomplete 1x17
+quiet CheckpointReportIncomplete 17 'a partition opens after five minutes' logbroker_checkpoint_report_incomplete '1x5 stale'
+
 every 1 5
 warns DiskFilling 75 'the disk is full in ten hours' logbroker_data_free_bytes 60e9-1e8x75
 warns DiskFilling 100 'retention frees less than producers write' \

@@ -57,13 +57,14 @@ static const struct script scripts[] = {
 	    "logbroker_checkpoint_lag_records{checkpoint=\"cp\",topic=\"t\",partition=\"0\"} 1\n"
 	    "logbroker_checkpoint_lag_records{checkpoint=\"a\\\"\\\\x0a\\\\x5c\\\\xff\303\251\",topic=\"t\",partition=\"0\"} 1\n"
 	    "2\n", NULL },
-	{ "one bad checkpoint gives an error and no metrics",
+	{ "an unreadable checkpoint gives no metrics, and one that does not fit the log hides no other",
 	    "save() { printf 'logbroker checkpoint 1\\ntopic %s\\npartition %s\\nend\\n' $2 \"$3\" >$1; }\n"
 	    "save good t '0 0'; save topic unknown '0 0'; save partition t '9 0'; save beyond t '0 1'; head -n 3 good >cut\n"
 	    "for bad in missing cut topic partition beyond; do\n"
-	    "  logbroker topics -o prometheus --checkpoint good --checkpoint $bad 2>err; echo $? $(grep -c $bad err)\n"
+	    "  logbroker topics -o prometheus --checkpoint good --checkpoint $bad >out 2>err\n"
+	    "  echo $? $(grep -c $bad err) $(grep -c 'lag_records.*good' out) $(grep -c \"^log.*incomplete.*$bad\" out)\n"
 	    "done",
-	    "2 1\n2 1\n3 1\n3 1\n3 1\n", NULL },
+	    "2 1 0 0\n2 1 0 0\n3 1 1 1\n3 1 1 1\n3 1 1 1\n", NULL },
 	{ "the mode stays",
 	    "seq 3 | logbroker produce t; logbroker consume -n 2 --checkpoint cp t >out\n"
 	    "for mode in 600 664; do chmod $mode cp; logbroker consume --checkpoint cp t >out; stat -c %a cp* | uniq; done",

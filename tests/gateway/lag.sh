@@ -10,6 +10,7 @@ set -u
 . "$(dirname "$0")/../kit/wallclock.sh"
 
 day=86400
+manual=$(realpath "$(dirname "$0")/../../man/logbroker-operations.7")
 
 # start_with TOPICS
 start_with() {
@@ -52,6 +53,17 @@ fails_with() {
 	grep -qF -e "$2" report.err
 }
 
+# reports_only 'PARTITION ...' MESSAGE FILE TOPIC: the metrics have these partitions, and are marked as incomplete.
+reports_only() {
+	local status=0
+	logbroker topics -o prometheus --checkpoint "${@:3}" >out 2>report.err || status=$?
+	[ $status -eq 3 ]
+	grep -qF -e "$2" report.err
+	[ "$(sed -n 's/.*partition="\([0-9]*\)".*/\1/p' out | sort -u | xargs)" = "$1" ]
+	[ "$(sed -n '/partition=/p' out | wc -l)" -eq $((4 * $(wc -w <<<"$1"))) ]
+	grep -qxF "logbroker_checkpoint_report_incomplete{checkpoint=\"$3\",topic=\"$4\"} 1" out
+}
+
 a_position_has_its_lag_in_records_and_seconds() {
 	shift_clock 0
 	start_with 't = 2'
@@ -92,7 +104,7 @@ a_partition_without_a_place_counts_unless_a_list_excludes_it() {
 	echo 1,2 >pos.partitions
 	lags_are '0+2 2+0' pos t
 	echo 2,3 >pos.partitions
-	fails_with 3 'correct its .partitions file' topics -o prometheus --checkpoint pos t
+	reports_only 2 'correct its .partitions file' pos t
 	stop_broker
 }
 
@@ -108,7 +120,7 @@ removed_records_count_as_lag() {
 	stop_broker
 }
 
-a_position_of_another_log_gives_no_metrics() {
+a_position_of_another_log_is_marked_as_incomplete() {
 	start_with $'t = 1\nu = 2'
 	write 2 t/0
 	save of-t t offset=-1
@@ -116,8 +128,8 @@ a_position_of_another_log_gives_no_metrics() {
 	stop_broker
 	rm -r data
 	start_with $'t = 1\nu = 1'
-	fails_with 3 'position 2 is beyond the log end 0' topics -o prometheus --checkpoint of-t t
-	fails_with 3 'u/1, which does not exist' topics -o prometheus --checkpoint of-u u
+	reports_only '' 'position 2 is beyond the log end 0' of-t t
+	reports_only 0 'u/1, which does not exist' of-u u
 	stop_broker
 }
 
@@ -150,7 +162,7 @@ a_place_without_an_offset_is_where_the_gateway_starts() {
 	while read -r query _; do
 		save "$query" t "$query"
 	done <<<"$late_starts"
-	fails_with 3 'partition 1 is closed' topics -o prometheus --checkpoint offset=now t
+	reports_only 0 'partition 1 is closed' offset=now t
 	stop_broker
 	rm data/t-1
 	mv aside data/t-1
@@ -162,9 +174,35 @@ a_place_without_an_offset_is_where_the_gateway_starts() {
 		[ "$(get t "offset=$(<"$query")" | wc -l)" -eq "${expected#*+}" ]
 	done <<<"$late_starts"
 	close_partition t-1
-	fails_with 3 STORAGE_FAILURE topics -o prometheus --checkpoint offset=now t
+	reports_only 0 STORAGE_FAILURE offset=now t
 	lags_are '0+0 0+7' offset=-1 t
 	stop_broker
+}
+
+# Runs the manual's cron line in this directory.
+run_cron_line() {
+	sed -n '/^\* \* \* \* \* job /,/^\.Ed/p' "$manual" | sed '$d; s/^\*.* job //; s|/var/lib/job/||' | tr '\n' ' ' |
+	    OUT=lag.prom sh 2>report.err
+}
+
+the_cron_line_publishes_the_partitions_that_have_opened() {
+	start_with 't = 3'
+	write 2 t/0 t/1 t/2
+	logbroker consume --checkpoint events t >out
+	logbroker consume --checkpoint even -p 0,2 t >out
+	stop_broker
+	mv data/t-1 aside
+	touch data/t-1
+	start_with 't = 3'
+	reports_only '0 2' 'partition 1 is closed' events t
+	logbroker topics -o prometheus --checkpoint even >out 2>report.err || [ $? -eq 3 ]
+	[ "$(grep -c '^logbroker.*\(lag_records\|incomplete\)' out)" -eq 2 ]
+	run_cron_line
+	[ "$(grep -c '^logbroker.*lag_records' lag.prom)" -eq 2 ]
+	cp lag.prom before
+	stop_broker
+	run_cron_line || :
+	cmp lag.prom before
 }
 
 # The position of 128 partitions is several times as long as a line of a checkpoint.
@@ -206,8 +244,9 @@ check a_position_has_its_lag_in_records_and_seconds
 check each_of_several_files_finds_its_topic
 check a_partition_without_a_place_counts_unless_a_list_excludes_it
 check removed_records_count_as_lag
-check a_position_of_another_log_gives_no_metrics
+check a_position_of_another_log_is_marked_as_incomplete
 check a_place_without_an_offset_is_where_the_gateway_starts
+check the_cron_line_publishes_the_partitions_that_have_opened
 check white_space_is_ignored_and_any_other_change_is_refused
 check the_consumers_leave_a_position_alone
 finish
