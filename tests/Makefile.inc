@@ -14,7 +14,7 @@ TESTS = $(slow_suites) $(test_scripts) $(suites) $(replay_programs)
 else
 TESTS = $(test_scripts)
 endif
-EXTRA_DIST += %D%/run %D%/vm %D%/container %D%/binary %D%/slowdisk %D%/links %D%/examples %D%/libraries
+EXTRA_DIST += %D%/run %D%/vm %D%/container %D%/binary %D%/slowdisk %D%/btrfs %D%/links %D%/examples %D%/libraries
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/releases %D%/vectors
 EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh %D%/alerts/fetch.sh
 

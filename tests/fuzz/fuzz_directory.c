@@ -5,7 +5,7 @@
  *
  *   bytes   byte: 1 = crc32c, 2 = mapped, 4 = in the other mode next time, 8 = read from the disk, 16 = a force has failed
  *           byte: the end that was published, when the next bit says so | byte: 1 = that, 2 = visibility durable,
- *           4 = nothing is appended, 8 = the manifest gets valid checksums
+ *           4 = nothing is appended, 8 = the manifests get valid checksums
  *           then for each file a byte for its name, one for its offset or kind, uint16 length, and its content
  */
 #include <fcntl.h>
@@ -43,8 +43,8 @@ name_file(uint8_t which, int64_t offset, char *name)
 {
 	static const char *const endings[] = { ".log", ".index", ".log.tmp", ".index.tmp", ".cut", ".cut.2", ".cut.tmp", ".LOG" };
 	static const char *const others[] = { "sealed.list", "sealed.list.tmp", "foreign", marker_name, MANIFEST_NAME,
-		MANIFEST_TEMPORARY_NAME };
-	unsigned n = which % 14;
+		MANIFEST_TEMPORARY_NAME, MANIFEST_OUTDATED_NAME };
+	unsigned n = which % 15;
 
 	if (n < 8)
 		snprintf(name, NAME_BYTES, "%020lld%s", (long long)offset, endings[n]);
@@ -90,9 +90,9 @@ put_files(const uint8_t *data, size_t size)
 
 /* Lets mutated numbers pass the checksums. */
 static void
-correct_manifest_sums(void)
+correct_manifest_sums(const char *name)
 {
-	int fd = openat(log_fd, MANIFEST_NAME, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+	int fd = openat(log_fd, name, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
 	uint8_t part[MANIFEST_ENTRY_BYTES];
 	size_t size = MANIFEST_HEADER_BYTES;
 
@@ -209,8 +209,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		known.published_end = known.shown_end = data[1];
 	appends = (data[2] & NO_APPEND_BIT) == 0;
 	put_files(data + HEAD_BYTES, size - HEAD_BYTES);
-	if (data[2] & SUMS_BIT)
-		correct_manifest_sums();
+	if (data[2] & SUMS_BIT) {
+		correct_manifest_sums(MANIFEST_NAME);
+		correct_manifest_sums(MANIFEST_OUTDATED_NAME);
+	}
 	stop_marker_take(&marker, root_fd, 0, 1);
 	known.stopped = stop_marker_find(&marker, "t-0");
 	first = open_once(&settings, &known, &start);

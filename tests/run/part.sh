@@ -329,6 +329,10 @@ part_slowdisk() {
 	grep '^| ' "$logs/slowdisk.log"
 }
 
+part_btrfs() {
+	build_gcc && run btrfs tests/btrfs/run.sh
+}
+
 part_memory() {
 	build_gcc_tests tests/memory/helper || return
 	run memory tests/memory/run.sh

@@ -10,7 +10,8 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
-#include "worker/storage/manifest_writer.h"
+#include "worker/storage/partition_state.h"
+#include "worker/storage/retention.h"
 #include "worker/storage/syscalls.h"
 
 enum { CHANGES = 300 };
@@ -127,11 +128,17 @@ START_TEST(only_a_full_disk_lets_retention_go_on_without_the_manifest)
 }
 END_TEST
 
+static void
+fill_disk(void)
+{
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC, .sticky = true });
+}
+
 /* Removes all sealed segments while no write succeeds, and closes the log. */
 static void
 retire_without_space(void)
 {
-	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC, .sticky = true });
+	fill_disk();
 	ck_assert_int_eq(logkit_retire(&kit), 0);
 	logkit_close(&kit);
 	logkit_clear_fault();
@@ -202,7 +209,7 @@ START_TEST(a_new_format_waits_for_space_for_its_manifest)
 	logkit_close(&kit);
 	replace_active_segment("", 0);
 	kit.settings.record_format = RECORD_PLAIN;
-	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC, .sticky = true });
+	fill_disk();
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	kit.p = kit.opened.partition;
 	ck_assert(kit.p != NULL && partition_awaits_space(kit.p));
@@ -265,6 +272,102 @@ START_TEST(retention_goes_on_when_even_a_rename_lacks_space)
 	syscalls = working;
 	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 0);
 	logkit_expect_start(&kit, "there was none", 36, 40);
+}
+END_TEST
+
+static void
+trim_below(int64_t offset)
+{
+	kit.settings.retention_bytes = kit.p->settings.retention_bytes = 0;
+	ck_assert_int_gt(partition_trim(kit.p, offset), 0);
+	ck_assert_int_eq(logkit_retire(&kit), 0);
+}
+
+/* Runs the job that retention starts when the next try is due. */
+static void
+retry_manifest(void)
+{
+	ck_assert(partition_lacks_manifest(kit.p));
+	kit.p->manifest_retry_ns = 1;
+	ck_assert_int_eq(logkit_retire(&kit), 0);
+}
+
+/*
+ * F: the disk fills    N: renames fail too    R: there is room again    1, 2: a trim to offset 9 or 18
+ * c: the same to 9, but it ends before its first unlink    t: the next try    k: a crash    s, w: a clean stop, a replacement
+ */
+static void
+play_event(char event)
+{
+	struct stop_state state;
+
+	if (event == 'F') {
+		fill_disk();
+	} else if (event == 'N') {
+		syscalls.rename = refuse_rename;
+	} else if (event == 'R') {
+		logkit_clear_fault();
+		syscalls.rename = kernel.rename;
+	} else if (event == '1' || event == '2') {
+		trim_below(event == '1' ? 9 : 18);
+	} else if (event == 'c') {
+		ck_assert_int_eq(manifest_writer_raise(&kit.p->manifest, dir_fd, 9), 0);
+	} else if (event == 't') {
+		retry_manifest();
+	} else {
+		if (event != 'k')
+			ck_assert_int_eq(event == 's' ? partition_leave(kit.p, &state) : partition_release(kit.p, &state), 0);
+		logkit_reopen(&kit);
+	}
+}
+
+static const struct {
+	const char *events;
+	int64_t log_start;
+} full_disks[] = {
+	{ "F1Rk", 9 }, { "F12Rk", 18 }, { "F1k2Rk", 18 }, { "F1RkF2Rk", 18 }, { "FcRk", 0 },
+	{ "F1tRt", 9 }, { "F1kRt", 9 },
+	{ "FN1Rt", 9 }, { "FN1Rs", 9 }, { "FN1Rw", 9 },
+};
+
+/* Repair has accepted the loss of the offsets 27 to 35. A backup continues only a log with the same identity. */
+START_TEST(a_full_disk_changes_only_the_log_start_in_the_manifest)
+{
+	struct manifest before = read_current(), after;
+
+	before.count--;
+	ck_assert_int_eq(manifest_write(dir_fd, &before), 0);
+	logkit_remove_index(&kit, 27);
+	logkit_segment_path(&kit, 27, path);
+	ck_assert_int_eq(unlink(path), 0);
+	logkit_open(&kit);
+	for (const char *event = full_disks[_i].events; *event != '\0'; event++)
+		play_event(*event);
+	after = read_current();
+	ck_assert_mem_eq(after.identity, before.identity, MANIFEST_IDENTITY_BYTES);
+	ck_assert_int_eq(after.log_start, full_disks[_i].log_start);
+	ck_assert_int_eq(after.active_base, 36);
+	ck_assert_mem_eq(&after.sealed[after.count - 1], &before.sealed[2], sizeof(*after.sealed));
+	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 0);
+	ck_assert(!partition_lacks_manifest(kit.p));
+	manifest_free(&before);
+	manifest_free(&after);
+}
+END_TEST
+
+START_TEST(setting_the_manifest_aside_is_logged_once)
+{
+	char *lines;
+
+	logkit_open(&kit);
+	logkit_catch_lines();
+	for (const char *event = _i == 0 ? "F12R" : "FN12R"; *event != '\0'; event++)
+		play_event(*event);
+	lines = logkit_caught_lines();
+	ck_assert_int_eq(logkit_count_lines(lines), 1);
+	ck_assert_ptr_nonnull(strstr(lines, _i == 0 ? "t-0/manifest: the disk is full; renamed it to manifest.outdated" :
+	    "t-0/manifest: the disk is full; removed it"));
+	free(lines);
 }
 END_TEST
 
@@ -334,7 +437,8 @@ seal_often(struct manifest_writer *writer, int64_t from)
 	enum manifest_failure failure;
 
 	for (int64_t base = from; base < from + CHANGES; base++)
-		ck_assert_int_eq(manifest_writer_seal(writer, dir_fd, &(struct manifest_entry){ base, base + 1, 9, 0 }, 1, &failure), 0);
+		ck_assert_int_eq(manifest_writer_seal(writer, dir_fd, &(struct manifest_entry){ base, base + 1, 9, 0 }, 1,
+		    &failure), 0);
 }
 
 START_TEST(rolls_and_retention_may_run_at_the_same_time)
@@ -442,6 +546,9 @@ main(void)
 	tcase_add_test(tests, a_start_removes_an_outdated_manifest_beside_a_current_one);
 	tcase_add_test(tests, an_unreadable_outdated_manifest_stops_a_start_only_in_a_shortage);
 	tcase_add_test(tests, retention_goes_on_when_even_a_rename_lacks_space);
+	tcase_add_loop_test(tests, a_full_disk_changes_only_the_log_start_in_the_manifest, 0,
+	    sizeof(full_disks) / sizeof(full_disks[0]));
+	tcase_add_loop_test(tests, setting_the_manifest_aside_is_logged_once, 0, 2);
 	tcase_add_test(tests, the_manifest_of_a_short_log_stays_within_one_block);
 	tcase_add_loop_test(tests, a_failed_roll_keeps_its_segment_while_the_manifest_may_list_it, 0,
 	    sizeof(failed_appends) / sizeof(failed_appends[0]));

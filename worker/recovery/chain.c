@@ -208,7 +208,7 @@ find_start(const struct chain *c)
 	int64_t reached = c->stored->active_base > c->list.active_base ? c->stored->active_base : c->list.active_base;
 	int64_t first = find_file(c, c->stored->log_start, 1);
 
-	if (c->stored->active_base != -1 && !c->downgraded)
+	if (c->stored->active_base != -1 && !c->outdated)
 		return c->stored->log_start;
 	if (first == NONE)
 		first = find_file(c, reached, 0);

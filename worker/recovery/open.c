@@ -147,6 +147,8 @@ new_partition(const struct recovery *r)
 	p->device = find_device(r->dir_fd);
 	p->may_journal = may_journal(r, p->device);
 	manifest_writer_init(&p->manifest, &r->survey->manifest, r->survey->file_bytes);
+	if (r->survey->file_bytes == -1)
+		p->manifest_retry_ns = clock_now_ns() + CLOCK_NS_PER_S;
 	report_future(p);
 	partition_note_index(p, r->index_error);
 	return p;

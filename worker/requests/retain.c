@@ -129,13 +129,19 @@ retire_done(struct job *job)
 	}
 }
 
+static bool
+needs_job(const struct lane *lane)
+{
+	return partition_retiring(lane->log) || partition_lacks_manifest(lane->log);
+}
+
 /* Begins a job when there is something to remove and a place for it. */
 static void
 remove_files(struct lane *lane)
 {
 	struct worker *worker = lane->worker;
 
-	if (!rules_may_start(lane, JOB_RETIRE) || lane->remove_ns > worker->now_ns || !partition_retiring(lane->log))
+	if (!rules_may_start(lane, JOB_RETIRE) || lane->remove_ns > worker->now_ns || !needs_job(lane))
 		return;
 	if (worker->retiring >= JOBS_AT_ONCE_MAX) {
 		if (STAILQ_EMPTY(&worker->retire_queue))
@@ -170,7 +176,7 @@ retain_start_due(struct lane *lane)
 		tell_removed(lane);
 	}
 	remove_files(lane);
-	if (partition_retiring(lane->log))
+	if (needs_job(lane))
 		lane_wake_at(lane, lane->remove_ns);
 }
 

@@ -116,10 +116,10 @@ read_entries(int fd, struct manifest *manifest, enum manifest_state *state)
 	return 0;
 }
 
-int
-manifest_read(int dir_fd, struct manifest *manifest, enum manifest_state *state)
+static int
+read_file(int dir_fd, const char *name, struct manifest *manifest, enum manifest_state *state)
 {
-	int fd = segment_open_regular(dir_fd, MANIFEST_NAME, O_RDONLY);
+	int fd = segment_open_regular(dir_fd, name, O_RDONLY);
 	int done;
 
 	*manifest = (struct manifest){ .active_base = -1 };
@@ -135,14 +135,17 @@ manifest_read(int dir_fd, struct manifest *manifest, enum manifest_state *state)
 }
 
 int
-manifest_read_outdated(int dir_fd, struct manifest *header)
+manifest_read(int dir_fd, struct manifest *manifest, enum manifest_state *state)
 {
-	int fd = segment_open_regular(dir_fd, MANIFEST_OUTDATED_NAME, O_RDONLY);
+	return read_file(dir_fd, MANIFEST_NAME, manifest, state);
+}
 
-	*header = (struct manifest){ .active_base = -1 };
-	if (fd != -1 && file_close(fd, read_header(fd, header)) == 0)
-		return 0;
-	return file_is_shortage(errno) ? -1 : 0;
+int
+manifest_read_outdated(int dir_fd, struct manifest *manifest)
+{
+	enum manifest_state state;
+
+	return read_file(dir_fd, MANIFEST_OUTDATED_NAME, manifest, &state) == -1 && file_is_shortage(errno) ? -1 : 0;
 }
 
 /* ---- writing ---- */

@@ -28,7 +28,7 @@
 
 #define MANIFEST_NAME "manifest"
 #define MANIFEST_TEMPORARY_NAME "manifest.tmp"
-/* A manifest that a full disk has made outdated. Only its record format still holds. */
+/* A manifest that a full disk has made outdated. Its log start is too low, and it may lack the newest segments. */
 #define MANIFEST_OUTDATED_NAME "manifest.outdated"
 /* Format 1 kept this file. Beside a manifest, it shows that an older version has run since. */
 #define SEALED_LIST_NAME "sealed.list"
@@ -67,10 +67,10 @@ int manifest_read(int dir_fd, struct manifest *manifest, enum manifest_state *st
 void manifest_free(struct manifest *manifest);
 
 /*
- * Reads the header of manifest.outdated, as a manifest without sealed segments. active_base is -1 if the file is absent or
- * unreadable. Returns 0, or -1 with errno if memory or descriptors are short.
+ * Reads the valid prefix of manifest.outdated. active_base is -1 if the file is absent or unreadable. Returns 0, or -1 with
+ * errno and nothing to free if memory or descriptors are short.
  */
-int manifest_read_outdated(int dir_fd, struct manifest *header);
+int manifest_read_outdated(int dir_fd, struct manifest *manifest);
 
 /* Returns the size of a file with that many entries. */
 static inline int64_t

@@ -163,3 +163,18 @@ manifest_writer_forget(struct manifest_writer *writer, int dir_fd, int64_t base)
 		writer->file_bytes = manifest_bytes(manifest->count);
 	pthread_mutex_unlock(&writer->lock);
 }
+
+bool
+manifest_writer_retry(struct manifest_writer *writer, int dir_fd)
+{
+	bool is_current;
+	int fd;
+
+	pthread_mutex_lock(&writer->lock);
+	/* The kernel reports a failed flush once to each descriptor, and a running roll must get that report. */
+	if (writer->file_bytes == -1 && (fd = syscalls.open(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0)) != -1)
+		file_close(fd, replace_file(writer, fd));
+	is_current = writer->file_bytes != -1;
+	pthread_mutex_unlock(&writer->lock);
+	return is_current;
+}

@@ -3,7 +3,8 @@
  * never does, because it waits for the disk.
  *
  * If the disk has no room for a whole manifest, the log runs without a current one, so that retention can free space. Each
- * change tries again, and a start in between builds the manifest from the directory.
+ * change tries again, and so does manifest_writer_retry. A start in between builds the manifest from manifest.outdated and the
+ * directory.
  */
 #ifndef WORKER_MANIFEST_WRITER_H
 #define WORKER_MANIFEST_WRITER_H
@@ -38,5 +39,8 @@ int manifest_writer_raise(struct manifest_writer *writer, int dir_fd, int64_t lo
 
 /* Drops the entries below `base`, whose files are durably unlinked. Rewrites the file when most of it is obsolete. */
 void manifest_writer_forget(struct manifest_writer *writer, int dir_fd, int64_t base);
+
+/* Replaces the file if it is not current. Returns true if it is current now. */
+bool manifest_writer_retry(struct manifest_writer *writer, int dir_fd);
 
 #endif

@@ -61,6 +61,9 @@ enum partition_excess partition_excess(const struct partition *partition);
 /* Are there files left of segments taken out: to be unlinked, or unlinked and still open? */
 bool partition_retiring(const struct partition *partition);
 
+/* Returns true if a full disk has left the log without a current manifest. The job below tries to write one, once a second. */
+bool partition_lacks_manifest(const struct partition *partition);
+
 /*
  * A job that removes such files, as many as it can in about RETENTION_JOB_MS; one at a time per partition, beside any other
  * job. Returns NULL when there is nothing that it could do now: readers have those that are open; or without memory.

@@ -1,0 +1,97 @@
+#!/bin/bash
+# Backs up a broker whose btrfs fills. After a snapshot, even an overwrite of the manifest needs a free block.
+# It needs root and a loop device.
+#
+#   LOGBROKER_BUILD=DIR tests/btrfs/run.sh
+#
+# shellcheck disable=SC2317 # functions are called by name
+set -u
+here=$(dirname "$(realpath "$0")")
+LOGBROKER_BUILD=$(realpath "${LOGBROKER_BUILD:-.}")
+export LOGBROKER_BUILD
+PATH+=:/usr/sbin:/sbin
+
+# In namespaces of its own, the processes, mounts and loop devices end with the script.
+if [ $$ -ne 1 ] && [ -w /dev/loop-control ] && unshare --mount --pid --fork true; then
+	exec unshare --mount --pid --mount-proc --kill-child "$0"
+fi
+# shellcheck source=tests/kit/shell.sh
+. "$here/../kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$here/../kit/skip.sh"
+
+mount_disk() {
+	truncate -s 256M image
+	mkfs.btrfs -q image >/dev/null
+	mkdir disk
+	mount -o loop image disk
+	trap 'jobs -p | xargs -r kill -KILL 2>/dev/null; umount -l disk' EXIT
+	mkdir disk/data
+	ln -s disk/data data
+}
+
+# A flush releases space that was only reserved, so it takes several rounds.
+fill_disk() {
+	local size
+	for size in 1M 4k 4k 4k; do
+		dd if=/dev/zero of=disk/filler bs=$size oflag=append conv=notrunc 2>/dev/null || :
+		sync -f disk
+	done
+}
+
+free_space() {
+	rm disk/filler
+	sync -f disk
+}
+
+restart() {
+	free_space
+	stop_broker
+	start_broker
+}
+
+crash() {
+	kill_broker
+	free_space
+	start_broker
+}
+
+keep_running() {
+	free_space
+	await test -e data/t-0/manifest
+}
+
+# a_backup_goes_on_after_a_full_disk STEP: the step frees space.
+a_backup_goes_on_after_a_full_disk() {
+	mount_disk
+	start_broker
+	seq 30000 | logbroker produce --ack forced t
+	logbroker backup backup >backup.err 2>&1
+	btrfs -q subvolume snapshot -r disk disk/snapshot
+	fill_disk
+	logbroker trim --before 20000 --apply t/0 >trim.err 2>&1
+	test -e data/t-0/manifest.outdated
+	cp broker.err full.err
+	"$1"
+	seq 30001 31000 | logbroker produce --ack forced --retry t
+	logbroker backup backup >backup.err 2>&1
+	grep -q 't-0/manifest: the disk is full; renamed it to manifest.outdated' full.err
+	logbroker consume t >expected
+	stop_broker
+	rm data
+	logbroker restore backup data >restore.err 2>&1
+	start_broker
+	logbroker consume t | cmp - expected
+	[ "$(tail -n 11000 expected)" = "$(seq 20001 31000)" ]
+	stop_broker
+}
+
+topics=$'t = 1\n[topic t]\nsegment_bytes = 64KiB'
+for step in restart crash keep_running; do
+	if [ $$ -eq 1 ] && { grep -qw btrfs /proc/filesystems || modprobe -q btrfs; }; then
+		check a_backup_goes_on_after_a_full_disk $step
+	else
+		skip 'needs root, loop devices and a kernel with btrfs' $step
+	fi
+done
+finish
