@@ -437,7 +437,7 @@ seal_often(struct manifest_writer *writer, int64_t from)
 	enum manifest_failure failure;
 
 	for (int64_t base = from; base < from + CHANGES; base++)
-		ck_assert_int_eq(manifest_writer_seal(writer, dir_fd, &(struct manifest_entry){ base, base + 1, 9, 0 }, 1,
+		ck_assert_int_eq(manifest_writer_seal(writer, dir_fd, &(struct manifest_entry){ base, base + 1, 9, 0, 0 }, 1,
 		    &failure), 0);
 }
 

@@ -189,6 +189,7 @@ check_search(int64_t time_ms, int64_t excess_ms)
 	struct search *search = search_begin(kit.p, time_ms);
 
 	search_run(search);
+	search_note_spans(search, kit.p);
 	ck_assert_int_eq(search_finish(search, &found, NULL), 0);
 	ck_assert_msg(most.lower <= found.lower && found.lower <= least.lower && least.upper <= found.upper &&
 	    found.upper <= most.upper, "found %" PRId64 " to %" PRId64 ", exact is %" PRId64 " to %" PRId64, found.lower,
@@ -371,6 +372,77 @@ START_TEST(ten_times_the_marks_cost_readers_ten_times_the_bytes)
 }
 END_TEST
 
+/* Returns the opens and reads of a search for the time of the record at `offset`. */
+static int
+count_search(int64_t offset, int64_t excess_ms)
+{
+	logkit_set_fault((struct logkit_fault){ .aim = LOGKIT_AT_ALL });
+	check_search(appended_ms[offset], excess_ms);
+	return logkit_calls(CALL_OPEN) + logkit_calls(CALL_PREAD);
+}
+
+static const struct {
+	int step_ms;		/* between two appends */
+	int batch;		/* each record fills a segment */
+	char event;		/* after a third of the log. k: a crash    B: the clock goes back */
+	char last_event;	/* see play_event */
+} long_logs[] = {
+	{ 2000, 1, 0, 'f' }, { 2000, 1, 'k', 'k' }, { 2000, 1, 'B', 'w' }, { 0, 1, 0, 's' },
+	{ 2000, 100, 0, 'f' }, { 2000, 100, 0, 's' },
+};
+
+static void
+open_long_log(int row, int count)
+{
+	open_log(PAYLOAD_BYTES + 8);
+	for (int i = 0; i < count; i += long_logs[row].batch) {
+		pass_time(long_logs[row].step_ms);
+		append_records(long_logs[row].batch);
+		if (i == count / 3 && long_logs[row].event == 'k')
+			play_event('k');
+		if (i == count / 3 && long_logs[row].event == 'B')
+			wall_ms -= 60000;
+	}
+	play_event(long_logs[row].last_event);
+}
+
+/* The first search counts, for the newest record, the middle one and the oldest. */
+START_TEST(a_search_reads_no_more_in_ten_times_the_segments)
+{
+	int64_t excess_ms = long_logs[_i].event == 'k' ? 120000 : 999;
+	int calls[2][3];
+
+	for (int i = 0, count = 300; i < 2; i++, count *= 10) {
+		open_long_log(_i, count);
+		for (int place = 0; place < 3; place++)
+			calls[i][place] = count_search((count - 1) * (2 - place) / 2, excess_ms);
+		check_search(appended_ms[count / 3 + 1], excess_ms);
+		logkit_clear_fault();
+		close_log();
+	}
+	for (int place = 0; place < 3; place++)
+		ck_assert_int_le(calls[1][place], calls[0][place] + 10);
+}
+END_TEST
+
+/* Earlier releases stored no spans. */
+START_TEST(only_the_first_search_reads_every_index_of_an_older_log)
+{
+	struct manifest *manifest;
+
+	open_long_log(0, 300);
+	manifest = &kit.p->manifest.manifest;
+	for (size_t i = 0; i < manifest->count; i++)
+		manifest->sealed[i].span_ms = 0;
+	ck_assert_int_eq(manifest_write(kit.p->dir_fd, manifest), 0);
+	restart_log('s');
+	ck_assert_int_gt(count_search(299, 0), 300);
+	ck_assert_int_lt(count_search(150, 0), 20);
+	logkit_clear_fault();
+	close_log();
+}
+END_TEST
+
 START_TEST(a_damaged_index_gives_no_time_even_after_it_was_listed)
 {
 	struct times marks;
@@ -459,6 +531,8 @@ main(void)
 	tcase_add_loop_test(tests, bounds_enclose_the_time_in_a_random_history, 0, MAX(6 / unit_sample(), 3));
 	tcase_add_test(tests, lost_marks_widen_only_the_bounds_near_them);
 	tcase_add_test(tests, ten_times_the_marks_cost_readers_ten_times_the_bytes);
+	tcase_add_loop_test(tests, a_search_reads_no_more_in_ten_times_the_segments, 0, sizeof(long_logs) / sizeof(long_logs[0]));
+	tcase_add_test(tests, only_the_first_search_reads_every_index_of_an_older_log);
 	tcase_add_test(tests, a_damaged_index_gives_no_time_even_after_it_was_listed);
 	tcase_add_test(tests, a_slow_log_keeps_its_marks_on_disk_and_not_in_memory);
 	tcase_add_test(tests, an_index_without_time_marks_is_continued);

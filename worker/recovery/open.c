@@ -83,6 +83,7 @@ take_sealed(struct partition *p, const struct survey *survey, int64_t published_
 		struct sealed *sealed = partition_add_sealed(p, entry->base, file == NULL ? 0 : file->bytes);
 
 		sealed->last_append_ms = entry->last_append_ms;
+		sealed->span_ms = (int32_t)entry->span_ms;
 		sealed->last_append_ns = monotonic_ns(entry->last_append_ms);
 		sealed->reported = survey->sealed[i] == SURVEY_MISSING;
 		if (survey->sealed[i] == SURVEY_INTACT && entry->end < manifest_base_at(manifest, i + 1))

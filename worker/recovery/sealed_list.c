@@ -24,7 +24,8 @@ read_entries(int fd, struct manifest *list)
 	if (!read_checked(fd, p, HEADER_BYTES, 0) || memcmp(p, "lbsealed\0\0\0\1", HEADER_BYTES - 4) != 0)
 		return 0;
 	for (int64_t position = HEADER_BYTES; read_checked(fd, p, ENTRY_BYTES, position); position += ENTRY_BYTES) {
-		struct manifest_entry entry = { bytes_get_i64(p), bytes_get_i64(p + 8), bytes_get_i64(p + 16), bytes_get_i64(p + 24) };
+		struct manifest_entry entry = { bytes_get_i64(p), bytes_get_i64(p + 8), bytes_get_i64(p + 16),
+			bytes_get_i64(p + 24), 0 };
 
 		if (entry.base < 0 || entry.end < entry.base || entry.end - entry.base > entry.bytes / SMALLEST_RECORD_BYTES)
 			break;

@@ -23,6 +23,8 @@ finish_search(struct job *job)
 	bool may_search = lane->log != NULL && lane->worker->state == WORKER_SERVING;
 	struct client *client;
 
+	if (lane->log != NULL)
+		search_note_spans(find->search, lane->log);
 	times_free(&find->marks);
 	find->error = search_finish(find->search, &find->bounds, &find->marks);
 	find->search = NULL;

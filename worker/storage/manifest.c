@@ -77,14 +77,15 @@ read_header(int fd, struct manifest *manifest)
 static int
 take_entry(struct manifest *manifest, const uint8_t *p, enum manifest_state *state)
 {
-	const struct manifest_entry entry = { bytes_get_i64(p), bytes_get_i64(p + 8), bytes_get_i64(p + 16), bytes_get_i64(p + 24) };
+	const struct manifest_entry entry = { bytes_get_i64(p), bytes_get_i64(p + 8), bytes_get_i64(p + 16), bytes_get_i64(p + 24),
+		bytes_get_u32(p + 40) >> 1 };
 	int64_t next_base = bytes_get_i64(p + 32);
 	bool follows = manifest->count > 0 ? entry.base == manifest->active_base : entry.base <= manifest->log_start;
 
 	if (!has_valid_sum(p, MANIFEST_ENTRY_BYTES)) {
 		*state = MANIFEST_STALE;
 	} else if (*state == MANIFEST_STALE) {
-		*state = bytes_get_u32(p + 40) == 1 ? MANIFEST_STALE : MANIFEST_DAMAGED;
+		*state = (bytes_get_u32(p + 40) & 1) != 0 ? MANIFEST_STALE : MANIFEST_DAMAGED;
 	} else if (!follows || entry.base < 0 || entry.end <= entry.base || next_base < entry.end || entry.bytes < 0) {
 		*state = MANIFEST_DAMAGED;
 	} else {
@@ -174,7 +175,7 @@ put_entry(uint8_t *to, const struct manifest *manifest, size_t at, bool continue
 	p = bytes_put_i64(p, entry->bytes);
 	p = bytes_put_i64(p, entry->last_append_ms);
 	p = bytes_put_i64(p, manifest_base_at(manifest, at + 1));
-	p = bytes_put_u32(p, continues);
+	p = bytes_put_u32(p, (uint32_t)entry->span_ms << 1 | (continues ? 1 : 0));
 	return bytes_put_u32(p, crc32c(to, MANIFEST_ENTRY_BYTES - SUM_BYTES));
 }
 

@@ -6,7 +6,7 @@
  *
  *   header     8 bytes "lbmanif\n" | int32 version 2 | int32 record format | 16 bytes identity | int64 log start | checksum
  *   entry      int64 base | int64 end | int64 bytes | int64 last append, ms | int64 base of the next segment |
- *              int32 1 if one write appended this entry and the previous one, else 0 | checksum
+ *              31 bits span, ms | 1 bit: one write appended this entry and the previous one | checksum
  *
  * Every version keeps the 44-byte header and its checksum, so that a reader can distinguish a later version or record format
  * from damage.
@@ -40,6 +40,7 @@ struct manifest_entry {
 	int64_t end;		/* above base. Offsets from here to the next base are a loss that repair has accepted */
 	int64_t bytes;		/* of the file, with any padding; 0: the range had no file when the manifest was built */
 	int64_t last_append_ms;	/* by the wall clock */
+	int64_t span_ms;	/* see times_measure_span; 0 if an earlier version wrote the entry, or a start built it */
 };
 
 struct manifest {

@@ -45,6 +45,9 @@ struct search *search_begin_listing(const struct partition *partition, int64_t o
 /* Blocking; any thread. A missing or unreadable index only widens the bounds, or leaves records undated. */
 void search_run(struct search *search);
 
+/* Owning thread, after the run. Gives the partition the spans that its manifest lacks, so that the next search reads less. */
+void search_note_spans(const struct search *search, struct partition *partition);
+
 /*
  * Frees the job. The bounds may lie outside the readable part of the log. Returns 0, or an errno if memory or descriptors
  * were short. Unless `marks` is NULL, it receives those of a listing, and the caller frees them.

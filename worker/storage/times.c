@@ -85,3 +85,12 @@ times_extend_range(struct times_range *range, int64_t ms)
 	range->latest_ms = ms < 0 || ms > INT64_MAX / 2 ? INT64_MAX : MAX(range->latest_ms, ms + TIMES_SPAN_MS - 1);
 	range->last_ms = ms;
 }
+
+int32_t
+times_measure_span(const struct times_range *range, int64_t last_append_ms)
+{
+	if (range->earliest_ms <= 0 || range->earliest_ms > last_append_ms || last_append_ms > INT64_MAX / 2 ||
+	    range->latest_ms >= last_append_ms + TIMES_SPAN_MS || last_append_ms - range->earliest_ms >= INT32_MAX)
+		return 0;
+	return (int32_t)(last_append_ms - range->earliest_ms + 1);
+}

@@ -52,4 +52,10 @@ int times_copy(struct times *to, const struct times *from, int64_t begin, int64_
 /* Adds a mark's `ms` to a range, which starts zeroed. */
 void times_extend_range(struct times_range *range, int64_t ms);
 
+/*
+ * A span is a range in short form: all marks lie in the last `span` milliseconds up to and including a segment's last append.
+ * Returns 0 if there is no such span: a record is undated, the clock went back, or the marks cover more than 24 days.
+ */
+int32_t times_measure_span(const struct times_range *range, int64_t last_append_ms);
+
 #endif
