@@ -72,6 +72,9 @@ a_backup_goes_on_after_a_full_disk() {
 	logbroker trim --before 20000 --apply t/0 >trim.err 2>&1
 	test -e data/t-0/manifest.outdated
 	cp broker.err full.err
+	logbroker backup backup >early.err 2>&1 || echo "exit $?" >>early.err
+	grep -q 'check the free disk space' early.err
+	grep -qx 'exit 6' early.err
 	"$1"
 	seq 30001 31000 | logbroker produce --ack forced --retry t
 	logbroker backup backup >backup.err 2>&1

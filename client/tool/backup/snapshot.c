@@ -53,7 +53,7 @@ snapshot_has_origin(const struct catalog_dir *dir, int data_fd)
 
 	if (fd == -1)
 		return false;
-	if (read_manifest(fd, &manifest) == 0) {
+	if (read_manifest(fd, &manifest) == 0 || manifest_read_outdated(fd, &manifest) == 0) {
 		format_identity(&manifest, identity);
 		manifest_free(&manifest);
 	}
