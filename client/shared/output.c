@@ -68,8 +68,8 @@ output_check_name(struct output *output)
 
 	if (output->named && !output->removed && fstat(STDOUT_FILENO, &file) == 0 && file.st_nlink == 0) {
 		output->removed = output->failed = true;
-		tool_say("the file of standard output was removed or replaced, so the last records may be missing; "
-		    "run again with a new file, and see \"Rotating the output\" in logbroker(1)");
+		tool_say("the file of standard output was removed or replaced, so the last records may be missing there; "
+		    "run again with a new file and the same checkpoint, if any, and see \"Rotating the output\" in logbroker(1)");
 	}
 	return output->removed ? -1 : 0;
 }

@@ -124,20 +124,25 @@ propose_limit(const struct disk *disk, bool auto_segments)
 static void
 print_advice(const struct disk *disk, FILE *to)
 {
-	int64_t limit = propose_limit(disk, false);
+	int64_t limit = propose_limit(disk, false), highest = 0;
 	bool auto_segments = false;
 	char text[TEXT_BYTES];
 
-	for (const struct place *place = disk->places; place < disk->end; place++)
+	for (const struct place *place = disk->places; place < disk->end; place++) {
+		highest = MAX(highest, place->topic->log.retention_bytes);
 		if (place->topic->log.segment_bytes > limit || limit == 0)
 			auto_segments = true;
+	}
 	if (auto_segments)
 		limit = propose_limit(disk, true);
 	value_print_size(limit, text, sizeof(text));
 	if (limit == 0)
 		fputs("free some space, or use a larger disk", to);
+	else if (limit >= highest)
+		fputs("set segment_bytes = auto", to);
 	else
-		fprintf(to, "set retention_bytes = %s where it is higher%s", text, auto_segments ? ", and segment_bytes = auto" : "");
+		fprintf(to, "set retention_bytes = %s in each section that has a higher one%s", text,
+		    auto_segments ? ", and segment_bytes = auto" : "");
 	for (int32_t i = 0; i < disk->settings->topic_count; i++)
 		if (disk->settings->topics[i].log.retention_bytes == 0) {
 			fprintf(to, "; topics without the key, such as '%s', need space too", disk->settings->topics[i].name);

@@ -92,10 +92,12 @@ static const struct {
 } disks[] = {
 	{ "", "t = 8\n", NULL },
 	{ "", "t = 8\n" LIMIT "4MiB\n", NULL },
-	{ "", "t = 8\n" LIMIT "32MiB\n", "8 partitions can take 3..MiB .* has 64MiB (set retention_bytes = 5MiB where it is higher)" },
+	{ "", "t = 8\n" LIMIT "32MiB\n",
+	    "8 partitions can take 3..MiB .* has 64MiB (set retention_bytes = 5MiB in each section that has a higher one)" },
 	{ "", "t = 8\n" LIMIT "7680KiB\n", "8 partitions" },
 	{ "", "t = 1\n" LIMIT "16MiB\nsegment_bytes = 1KiB\n", "1 partition can" },
 	{ "", "t = 2\n" LIMIT "32MiB\nsegment_bytes = 32MiB\n", "and segment_bytes = auto)" },
+	{ "", "t = 4\n" LIMIT "8MiB\nsegment_bytes = 8MiB\n", "(set segment_bytes = auto)" },
 	{ "", "t = 2\nu = 1\n[topic t]\nretention_bytes = 1048576TiB\n", "2 partitions .* such as .u., need space too" },
 	{ "", "t = 2000\n" LIMIT "1MiB\n", "use a larger disk" },
 	{ "fallocate -l 40M other", "t = 8\n" LIMIT "4MiB\n", "has 64MiB, of which the partitions can use 24MiB" },
