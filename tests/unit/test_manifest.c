@@ -239,6 +239,23 @@ START_TEST(a_start_removes_an_outdated_manifest_beside_a_current_one)
 }
 END_TEST
 
+/* A new log would replace segment 0, or use the offsets again. The active segment is lost, or all segments are. */
+START_TEST(an_outdated_manifest_shows_that_the_active_segment_is_missing)
+{
+	int64_t first_lost = _i == 0 ? 36 : 0;
+
+	ck_assert_int_eq(manifest_set_aside(dir_fd), 0);
+	for (int64_t base = first_lost; base <= 36; base += 9) {
+		logkit_remove_index(&kit, base);
+		logkit_segment_path(&kit, base, path);
+		ck_assert_int_eq(unlink(path), 0);
+	}
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "00000000000000000036.log"));
+	ck_assert_int_eq(logkit_count_files(&kit, ".log"), first_lost / 9);
+	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 1);
+}
+END_TEST
+
 START_TEST(an_unreadable_outdated_manifest_stops_a_start_only_in_a_shortage)
 {
 	struct manifest header;
@@ -544,6 +561,7 @@ main(void)
 	tcase_add_loop_test(tests, a_new_format_waits_for_space_for_its_manifest, 0, 2);
 	tcase_add_test(tests, setting_the_manifest_aside_is_durable_and_idempotent);
 	tcase_add_test(tests, a_start_removes_an_outdated_manifest_beside_a_current_one);
+	tcase_add_loop_test(tests, an_outdated_manifest_shows_that_the_active_segment_is_missing, 0, 2);
 	tcase_add_test(tests, an_unreadable_outdated_manifest_stops_a_start_only_in_a_shortage);
 	tcase_add_test(tests, retention_goes_on_when_even_a_rename_lacks_space);
 	tcase_add_loop_test(tests, a_full_disk_changes_only_the_log_start_in_the_manifest, 0,

@@ -158,6 +158,19 @@ START_TEST(a_log_without_an_identity_is_restored_and_one_with_another_is_not)
 }
 END_TEST
 
+/* Version 1.2.0 draws a new identity for such a log, and cannot store it while the disk is full. */
+START_TEST(a_log_with_an_outdated_manifest_is_restored_under_any_identity)
+{
+	int dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	cut_power(FLUSHED * RECORD);
+	ck_assert_int_eq(manifest_set_aside(dir_fd), 0);
+	close(dir_fd);
+	set.runs[0].entry.identity[0] ^= 1;
+	expect_log(END);
+}
+END_TEST
+
 START_TEST(a_full_journal_is_reset_and_its_old_frames_do_not_count)
 {
 	while (journal_record())
@@ -262,6 +275,7 @@ main(void)
 		tcase_add_test(tests, the_recovery_point_and_a_stop_ignore_what_only_the_journal_has);
 		tcase_add_loop_test(tests, newer_records_are_not_overwritten, 0, 2);
 		tcase_add_loop_test(tests, a_log_without_an_identity_is_restored_and_one_with_another_is_not, 0, 2);
+		tcase_add_test(tests, a_log_with_an_outdated_manifest_is_restored_under_any_identity);
 		tcase_add_test(tests, a_full_journal_is_reset_and_its_old_frames_do_not_count);
 		tcase_add_test(tests, an_entry_needs_all_records_after_the_durable_end);
 		tcase_add_loop_test(tests, a_failed_replay_is_repeated, 0, 2);

@@ -273,6 +273,26 @@ START_TEST(lost_marks_widen_only_the_bounds_near_them)
 }
 END_TEST
 
+/* Both clocks go back, so the step is not recorded. Only the sealed segment's last mark reveals it. */
+START_TEST(undated_records_after_an_unrecorded_step_back_are_found)
+{
+	open_log(SEGMENT_BYTES);
+	pass_time(2 * HOUR_MS);
+	append_records(1);
+	pass_time(10 * HOUR_MS);
+	append_records(1);
+	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
+	pass_time(-11 * HOUR_MS);
+	append_records(1);
+	pass_time(2 * HOUR_MS);
+	append_records(1);
+	logkit_remove_index(&kit, 2);
+	restart_log('k');
+	check_search(appended_ms[2], DAY_MS);
+	close_log();
+}
+END_TEST
+
 START_TEST(a_slow_log_keeps_its_marks_on_disk_and_not_in_memory)
 {
 	open_log(1 << 20);
@@ -530,6 +550,7 @@ main(void)
 
 	tcase_add_loop_test(tests, bounds_enclose_the_time_in_a_random_history, 0, MAX(6 / unit_sample(), 3));
 	tcase_add_test(tests, lost_marks_widen_only_the_bounds_near_them);
+	tcase_add_test(tests, undated_records_after_an_unrecorded_step_back_are_found);
 	tcase_add_test(tests, ten_times_the_marks_cost_readers_ten_times_the_bytes);
 	tcase_add_loop_test(tests, a_search_reads_no_more_in_ten_times_the_segments, 0, sizeof(long_logs) / sizeof(long_logs[0]));
 	tcase_add_test(tests, only_the_first_search_reads_every_index_of_an_older_log);
