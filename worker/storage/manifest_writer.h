@@ -1,6 +1,6 @@
 /*
  * Keeps the manifest of a running log up to date. A roll and a retention job may call it at the same time; the event loop
- * never does, because it waits for the disk.
+ * calls it only when the worker ends, because it waits for the disk.
  *
  * If the disk has no room for a whole manifest, the log runs without a current one, so that retention can free space. Each
  * change tries again, and so does manifest_writer_retry. A start in between builds the manifest from manifest.outdated and the
