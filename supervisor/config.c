@@ -105,7 +105,7 @@ read_and_check(const struct options *options, struct settings *settings, FILE *e
 	log_open("supervisor", (enum log_level)settings->log_level);
 	if (!options->check)
 		log_limits(settings);
-	capacity_check(settings, options->config);
+	capacity_check(settings, options->config, true);
 	settings_warn(settings, options->config, warnings);
 	return check_data(settings, options->config, errors, warnings);
 }

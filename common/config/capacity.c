@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -32,7 +33,7 @@ struct place {
 struct disk {
 	const struct settings *settings;
 	const struct place *places, *end;
-	bool has_journals;
+	bool may_list, has_journals;
 	double block;
 	double room;	/* the free bytes, and those that the journals and these partitions hold now */
 };
@@ -72,6 +73,7 @@ find_device(char *path)
 	return st.st_dev;
 }
 
+/* Returns INFINITY if the directory exists but cannot be read. */
 static double
 measure_files(const char *path)
 {
@@ -80,7 +82,7 @@ measure_files(const char *path)
 	struct stat st;
 
 	if (dir == NULL)
-		return 0;
+		return errno == ENOENT ? 0 : INFINITY;
 	for (struct dirent *entry; (entry = readdir(dir)) != NULL;)
 		if (fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode))
 			bytes += (double)st.st_blocks * S_BLKSIZE;
@@ -159,10 +161,26 @@ format_bytes(double bytes, char text[TEXT_BYTES])
 	return text;
 }
 
+/* Stops when it has found room for `sum`. If the broker's own files are unknown, all files count as its own. */
+static double
+measure_room(const struct disk *disk, const struct statvfs *fs, double sum)
+{
+	double room = disk->may_list ? (double)fs->f_bavail * disk->block : INFINITY;
+	char path[PATH_MAX];
+
+	if (disk->has_journals && sum > room)
+		room += measure_files(disk->settings->data_dir);
+	for (const struct place *place = disk->places; place < disk->end && sum > room; place++) {
+		name_place(disk->settings, place, path);
+		room += measure_files(path);
+	}
+	return MIN(room, (double)(fs->f_blocks - fs->f_bfree + fs->f_bavail) * disk->block);
+}
+
 static void
 check_disk(struct disk *disk, const char *config, FILE *to)
 {
-	char path[PATH_MAX], other[PATH_MAX], sum_text[TEXT_BYTES], size[TEXT_BYTES], room[TEXT_BYTES];
+	char path[PATH_MAX], sum_text[TEXT_BYTES], size[TEXT_BYTES], room[TEXT_BYTES];
 	struct statvfs fs;
 	double sum;
 
@@ -173,14 +191,8 @@ check_disk(struct disk *disk, const char *config, FILE *to)
 	if (disk->places->device == 0 || statvfs(path, &fs) != 0 || fs.f_blocks == 0)
 		return;
 	disk->block = (double)fs.f_frsize;
-	disk->room = (double)fs.f_bavail * disk->block;
 	sum = sum_limits(disk, INT64_MAX, false);
-	if (disk->has_journals && sum > disk->room)
-		disk->room += measure_files(disk->settings->data_dir);
-	for (const struct place *place = disk->places; place < disk->end && sum > disk->room; place++) {
-		name_place(disk->settings, place, other);
-		disk->room += measure_files(other);
-	}
+	disk->room = measure_room(disk, &fs, sum);
 	if (sum <= disk->room)
 		return;
 	fprintf(to, "%s: retention_bytes applies to each partition, so %td partition%s can take %s with active segments, indexes "
@@ -224,7 +236,7 @@ list_places(const struct settings *settings, size_t *count)
 }
 
 void
-capacity_check(struct settings *settings, const char *path)
+capacity_check(struct settings *settings, const char *path, bool may_list)
 {
 	size_t count = 0, length;
 	struct place *places = list_places(settings, &count);
@@ -235,7 +247,8 @@ capacity_check(struct settings *settings, const char *path)
 		fputs(settings->doubts, to);
 		for (size_t first = 0, end = 1; end <= count; end++)
 			if (end == count || places[end].device != places[first].device) {
-				check_disk(&(struct disk){ .settings = settings, .places = places + first, .end = places + end }, path, to);
+				check_disk(&(struct disk){ .settings = settings, .places = places + first, .end = places + end,
+					.may_list = may_list }, path, to);
 				first = end;
 			}
 		fclose(to);

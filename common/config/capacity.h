@@ -6,8 +6,9 @@
 
 /*
  * Adds a line to settings->doubts for each file system that the limits can fill. Skips what it cannot measure.
- * Reads the partitions' directories only if the free space alone is too small.
+ * With `may_list`, it reads the partitions' directories if the free space alone is too small, to learn what other files take.
+ * Without it, it needs only the inodes of those directories. A running broker holds them open, so the disk is not read.
  */
-void capacity_check(struct settings *settings, const char *path);
+void capacity_check(struct settings *settings, const char *path, bool may_list);
 
 #endif

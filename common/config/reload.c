@@ -347,7 +347,7 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	}
 	adapt(reload, &fresh, report);
 	if (reload->applied != NULL)
-		capacity_check(&fresh, reload->path);
+		capacity_check(&fresh, reload->path, false);
 	compare_section(&c, IN_BROKER, "");
 	compare_section(&c, IN_GATEWAY, "[gateway]");
 	compare_log(&c);

@@ -38,8 +38,8 @@ struct reload_changes {
  *   0: *changes, and a line for each, "key: old -> new (applied)", or "nothing has changed". What can be is in force now.
  *  -1: every error, one a line, as at the start; or in one line why the file cannot be read again. Nothing is applied.
  * Reads that file; the data directory too (as at the start) if topics or data_dir differ, and only then: the supervisor
- * does not wait for a sick disk on behalf of an answer that it knows already. The exception is capacity_check,
- * which needs a topic with retention_bytes, and is left out in a trial: a reload without `applied`.
+ * does not wait for a sick disk on behalf of an answer that it knows already.
+ * A trial, which is a reload without `applied`, leaves out capacity_check.
  */
 int reload_apply(const struct reload *reload, FILE *report, struct reload_changes *changes);
 

@@ -147,6 +147,24 @@ START_TEST(start_and_reload_warn_of_limits_above_the_disk_also_for_pending_parti
 }
 END_TEST
 
+/* A listing can take seconds on a slow disk, and the supervisor serves nothing meanwhile. Each listing sets the access time. */
+START_TEST(a_reload_lists_no_partition)
+{
+	run_on_small_disk("mount -o remount,strictatime .; mkdir -p data/t-0", "t = 8\n" LIMIT "32MiB\n",
+	    ": >log; logsupervisor -f broker.ini 2>>log & trap 'kill $!; wait $!' EXIT\n"
+	    "until grep -q ready: log; do kill -0 $!; sleep 0.05; done; touch -a -d @1000 disk/data/t-0\n"
+	    "logbroker reload --control sock | grep 'can take'; test $(stat -c %X disk/data/t-0) = 1000");
+}
+END_TEST
+
+START_TEST(a_check_does_not_take_unreadable_partitions_for_other_files)
+{
+	run_on_small_disk("mkdir -p data/t-0; fallocate -l 40M data/t-0/own; chmod 0 data/t-0", "t = 8\n" LIMIT "4MiB\n",
+	    "setpriv --bounding-set -all logsupervisor -t -f broker.ini >out 2>&1 || :\n"
+	    "cat out; grep -q 'configuration ok' out; test $(grep -c 'can take' out) = 0");
+}
+END_TEST
+
 static const struct {
 	const char *lines, *message;
 } ineffective[] = {
@@ -281,6 +299,8 @@ main(void)
 	tcase_add_loop_test(tests, a_check_warns_of_limits_above_the_disk_and_proposes_one_that_passes, 0,
 	    sizeof(disks) / sizeof(disks[0]));
 	tcase_add_test(tests, start_and_reload_warn_of_limits_above_the_disk_also_for_pending_partitions);
+	tcase_add_test(tests, a_reload_lists_no_partition);
+	tcase_add_test(tests, a_check_does_not_take_unreadable_partitions_for_other_files);
 	tcase_add_loop_test(tests, a_check_names_a_retention_key_that_would_not_take_effect, 0,
 	    sizeof(ineffective) / sizeof(ineffective[0]));
 	tcase_add_test(tests, the_printed_settings_say_whose_limits_they_show);
