@@ -259,19 +259,23 @@ write_batch(struct consume *consume, const struct lb_batch *batch)
 	return output_flush(&consume->output) == 0;
 }
 
-/* The command inherits standard output. The removal of that file matters only if the command has written to it. */
+/*
+ * The command inherits standard output. The removal of that file matters only if the command has written results to it.
+ * A file that is also standard error holds messages.
+ */
 static int
 run_command(struct consume *consume, const struct lb_batch *batch)
 {
-	struct stat before = { 0 }, after = { 0 };
+	struct stat before = { 0 }, after = { 0 }, errors = { 0 };
 	int result;
 
 	fstat(STDOUT_FILENO, &before);
 	result = command_run(consume->options->exec, consume->output.fd, batch, consume->written, &consume->descriptors);
 	fstat(STDOUT_FILENO, &after);
-	if (result == TOOL_DONE && after.st_size != before.st_size && output_check_name(&consume->output) != 0)
-		return TOOL_INTERNAL;
-	return result;
+	fstat(STDERR_FILENO, &errors);
+	if (result != TOOL_DONE || after.st_size == before.st_size || (after.st_dev == errors.st_dev && after.st_ino == errors.st_ino))
+		return result;
+	return output_check_name(&consume->output) == 0 ? TOOL_DONE : TOOL_INTERNAL;
 }
 
 /* Returns true if the command has processed the batch. */

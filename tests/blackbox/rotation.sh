@@ -84,6 +84,14 @@ a_command_that_prints_nothing_needs_no_output() {
 	stop_broker
 }
 
+a_command_outlives_its_file_of_messages() {
+	start_broker
+	seq 2 | logbroker produce t
+	logbroker consume --checkpoint pos --exec 'rm out; cat >>kept; echo done' t >out 2>&1
+	position_is 2
+	stop_broker
+}
+
 an_output_without_a_name_works() {
 	start_broker
 	seq 2 | logbroker produce t
@@ -181,6 +189,7 @@ check a_removed_output_ends_a_follower rm
 check unsaved_records_of_a_removed_output_repeat
 check a_renamed_output_gets_the_records
 check a_command_that_prints_nothing_needs_no_output
+check a_command_outlives_its_file_of_messages
 check an_output_without_a_name_works
 check a_removed_checkpoint_returns_but_not_its_directory
 if strace -o /dev/null true 2>/dev/null; then
