@@ -24,6 +24,7 @@
 #include "common/service/endpoint.h"
 #include "common/service/notify.h"
 #include "common/service/process.h"
+#include "common/service/ready.h"
 #include "common/service/systemd.h"
 #include "supervisor/claims.h"
 #include "supervisor/clients/gateway.h"
@@ -274,36 +275,14 @@ on_replaced(void *context, const char *why, int64_t pause_ns)
 }
 
 static void
-put_ready(FILE *to, const struct broker *broker)
+put_ready_fields(FILE *to, const void *context)
 {
-	fputs("ready:", to);
-	endpoints_print(to, "listen", &broker->sockets.listen);
+	const struct broker *broker = context;
+
 	endpoints_print(to, "http", &broker->sockets.web);
 	sockets_print_control(to, &broker->sockets);
-	fprintf(to, " workers=%d partitions=%lld pid=%ld\n", (int)broker->topics.group_count,
-	    (long long)placement_partitions(&broker->topics), (long)getpid());
-	if (broker->gateway != NULL) {
-		fputs("gateway:", to);
-		endpoints_print(to, "address", &broker->sockets.gateway);
-		fputs("\n", to);
-	}
-}
-
-/* Scripts read these lines: their form is fixed, and no log level hides them. In one piece, unless memory is out. */
-static void
-print_ready(const struct broker *broker)
-{
-	char *line = NULL;
-	size_t length;
-	FILE *to = open_memstream(&line, &length);
-
-	if (to != NULL)
-		put_ready(to, broker);
-	if (to == NULL || fclose(to) != 0 || line == NULL)
-		put_ready(stderr, broker);
-	else if (write(STDERR_FILENO, line, length) < 0)
-		log_debug("stderr is closed");
-	free(line);
+	fprintf(to, " workers=%d partitions=%lld", (int)broker->topics.group_count,
+	    (long long)placement_partitions(&broker->topics));
 }
 
 static void
@@ -351,7 +330,8 @@ on_ready(void *context)
 	if (listener_start(broker->listener) == 0 && gateway_start(broker->gateway) == 0) {
 		if (!is_temporary(broker))
 			sockets_store(&broker->sockets, &broker->notify);
-		print_ready(broker);
+		ready_print(&(struct ready_line){ &broker->sockets.listen, put_ready_fields, broker,
+		    broker->gateway != NULL ? &broker->sockets.gateway : NULL });
 		if (is_temporary(broker))
 			welcome_print(&broker->settings, broker->dev.directory, broker->sockets.listen.list[0].text,
 			    broker->sockets.web.list[0].text, broker->gateway != NULL ? broker->sockets.gateway.list[0].text : NULL);

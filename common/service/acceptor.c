@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/log.h"
 #include "common/service/notify.h"
+#include "common/service/ready.h"
 
 static void
 pause_listener(struct evconnlistener *listener, void *acceptor)
@@ -51,21 +51,18 @@ acceptor_close(struct acceptor *acceptor)
 	endpoints_close(&acceptor->endpoints);
 }
 
-/* Scripts read the line, so it is written in one piece unless memory is out. */
+static void
+put_fields(FILE *to, const void *fields)
+{
+	fputs(fields, to);
+}
+
 void
 acceptor_announce(const struct acceptor *acceptor, const char *fields)
 {
 	struct notify notify;
-	char *line = NULL;
-	size_t length;
-	FILE *memory = open_memstream(&line, &length), *to = memory != NULL ? memory : stderr;
 
-	fputs("ready:", to);
-	endpoints_print(to, "listen", &acceptor->endpoints);
-	fprintf(to, "%s pid=%d\n", fields, (int)getpid());
-	if (memory != NULL && fclose(memory) == 0 && line != NULL)
-		fputs(line, stderr);
-	free(line);
+	ready_print(&(struct ready_line){ &acceptor->endpoints, put_fields, fields, NULL });
 	notify_init(&notify);
 	notify_ready(&notify);
 	notify_free(&notify);
