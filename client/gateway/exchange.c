@@ -23,23 +23,28 @@ on_timer(evutil_socket_t fd, short what, void *context)
 	exchange->on_timer(exchange);
 }
 
-struct exchange *
-exchange_new(struct client *client)
+static struct exchange *
+allocate_exchange(struct client *client)
 {
 	struct exchange *exchange = site_check(calloc(1, sizeof(*exchange)));
 
 	exchange->timer = site_check(evtimer_new(site.base, on_timer, exchange));
 	exchange->client = client;
-	client->exchange = exchange;
 	return exchange;
+}
+
+struct exchange *
+exchange_new(struct client *client)
+{
+	client->exchange = allocate_exchange(client);
+	return client->exchange;
 }
 
 struct exchange *
 exchange_new_part(struct exchange *parent)
 {
-	struct exchange *part = exchange_new(parent->client);
+	struct exchange *part = allocate_exchange(parent->client);
 
-	parent->client->exchange = parent;
 	part->parent = parent;
 	part->query = parent->query;
 	part->deadline_ns = parent->deadline_ns;
@@ -171,11 +176,13 @@ exchange_continue(struct exchange *exchange, exchange_step *then)
 
 /* A part waits longer after other parts have stored records, because its failure would make the client store them again. */
 static int64_t
-find_extension_ns(const struct exchange *exchange)
+find_deadline_ns(const struct exchange *exchange)
 {
 	const struct exchange *parent = exchange->parent;
 
-	return parent != NULL && parent->append.stored > 0 && parent->spread.status == 0 ? SITE_MS(site.rules->request_timeout_ms) : 0;
+	if (parent != NULL && parent->append.stored > 0 && parent->spread.status == 0)
+		return exchange->deadline_ns + SITE_MS(site.rules->request_timeout_ms);
+	return exchange->deadline_ns;
 }
 
 /* A slow link, or a broker that paces, is not away. */
@@ -186,7 +193,7 @@ give_up(struct exchange *exchange)
 
 	if (until_ns > clock_now_ns())
 		exchange_wait(exchange, exchange->deadline_ns = until_ns, give_up);
-	else if (exchange->parent != NULL && exchange->deadline_ns + find_extension_ns(exchange) > clock_now_ns())
+	else if (exchange->parent != NULL && find_deadline_ns(exchange) > clock_now_ns())
 		exchange_wait(exchange, clock_now_ns() + SITE_MS(RETRY_MS), give_up);
 	else
 		exchange_fail(exchange, 503, EXCHANGE_BROKER_AWAY);
@@ -243,7 +250,7 @@ exchange_retry(struct exchange *exchange, const char *why)
 
 	exchange->cause = why;
 	exchange_dequeue(exchange);
-	if (next_ns + SITE_MS(RETRY_MS) - find_extension_ns(exchange) > exchange->deadline_ns)
+	if (next_ns + SITE_MS(RETRY_MS) > find_deadline_ns(exchange))
 		exchange_fail(exchange, 503, "%s", why);
 	else
 		exchange_wait(exchange, next_ns, exchange->attempt);
