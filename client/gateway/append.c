@@ -88,7 +88,7 @@ report_unknown(struct exchange *exchange)
 }
 
 static void
-judge_failure(void *context, struct lb_metadata *metadata, const struct lb_error *error)
+classify_failure(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct exchange *exchange = context;
 	bool repeats = catalog_note_answer(error);
@@ -108,7 +108,7 @@ judge_failure(void *context, struct lb_metadata *metadata, const struct lb_error
 static void
 examine_failure(struct exchange *exchange)
 {
-	exchange->calling = catalog_ask(exchange->query.topic, judge_failure, exchange, &(struct lb_error){ 0 }) == LB_OK;
+	exchange->calling = catalog_ask(exchange->query.topic, classify_failure, exchange, &(struct lb_error){ 0 }) == LB_OK;
 	if (exchange->calling)
 		exchange_wait(exchange, exchange->append.sent_ns + SITE_MS(FAILED_MS), report_unknown);
 	else

@@ -83,11 +83,11 @@ struct exchange {
 		int64_t skipped;		/* by on_gap, and not reported yet */
 		int64_t misses;			/* answers of the broker that found a partition at its end */
 		int64_t began_ns;
-		int64_t quiet_ns;		/* the end of a long poll */
-		int64_t look_ns;		/* the next look at the topic, if a partition is closed or polled */
+		int64_t poll_end_ns;		/* the end of a long poll */
+		int64_t refresh_ns;		/* the next look at the topic, if a partition is closed or polled */
 		bool polled;
 		bool fresh;			/* the next attempt needs a new description */
-		bool resting;			/* until that attempt has its description */
+		bool suspended;			/* until that attempt has its description */
 		bool checked;			/* the probes have passed */
 	} read;
 };

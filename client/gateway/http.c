@@ -29,7 +29,7 @@ struct http {
 	bool has_line;		/* for llhttp: the request line has ended */
 	char last;		/* for llhttp: the last byte outside the data of a body */
 	size_t other_bytes;	/* taken since the last event */
-	char due;		/* CR or LF if that byte must come next, else 0 */
+	char expected;		/* CR or LF if that byte must come next, else 0 */
 	enum http_event event;
 };
 
@@ -278,9 +278,9 @@ static bool
 check_line_ends(struct http *http, const char *text, const char *end, bool in_chunks)
 {
 	for (; text < end; text++) {
-		if (http->due != 0 ? *text != http->due : *text == '\0' || (*text == '\n' && in_chunks))
+		if (http->expected != 0 ? *text != http->expected : *text == '\0' || (*text == '\n' && in_chunks))
 			return false;
-		http->due = *text == '\r' ? '\n' : 0;
+		http->expected = *text == '\r' ? '\n' : 0;
 	}
 	return true;
 }
@@ -297,7 +297,7 @@ check_taken(struct http *http, const struct http_input *input, const char *first
 		return check_line_ends(http, first, input->next, true);
 	if (!check_line_ends(http, first, input->piece, true))
 		return false;
-	http->due = http->parser.content_length == 0 ? '\r' : 0;
+	http->expected = http->parser.content_length == 0 ? '\r' : 0;
 	return check_line_ends(http, input->piece + input->piece_bytes, input->next, true);
 }
 

@@ -28,7 +28,7 @@ enum {
 	RECORD_HEADER_BYTES = 8,
 	FOLLOW_WAIT_MS = 10000,
 	POLL_MS = 200,					/* for a partition that gets no connection of its own */
-	LOOK_MS = 500,					/* see look_again */
+	REFRESH_MS = 500,					/* see refresh_topic */
 	HEAD_MS = 3000,					/* then a stream begins without the broker, and loses its chance of a status */
 	PROBE_BYTES = 4096,				/* for a record of unknown size */
 	PROBES_MAX = 8 * POSITION_PLACES_MAX,		/* in flight on one uplink */
@@ -78,7 +78,7 @@ count_missing(const struct exchange *exchange)
 static void
 retry_reading(struct exchange *exchange, const char *why)
 {
-	exchange->read.resting = true;
+	exchange->read.suspended = true;
 	exchange_retry(exchange, why);
 }
 
@@ -284,7 +284,7 @@ on_followed(void *context, const struct lb_fetched *fetched, const struct lb_err
 static void
 fetch_for_followers(int fd, short events, void *context)
 {
-	struct uplink *link = context, *way = link;
+	struct uplink *link = context, *carrier = link;
 	struct lb_fetch fetch = { link->topic, link->number, INT64_MAX, 0, FOLLOW_WAIT_MS, 0 };
 	struct cursor *cursor;
 	bool was_lost;
@@ -295,19 +295,19 @@ fetch_for_followers(int fd, short events, void *context)
 	was_lost = link->connection != NULL && lb_source_wants(lb_connection_source(link->connection)).fd == -1;
 	fetch.max_bytes = uplink_size_fetch(link);
 	if (!uplink_may_follow(link)) {
-		way = uplink_find(UPLINK_READ, "", TAILQ_FIRST(&link->followers)->group);
+		carrier = uplink_find(UPLINK_READ, "", TAILQ_FIRST(&link->followers)->group);
 		fetch.max_wait_ms = 0;
 	}
 	TAILQ_FOREACH(cursor, &link->followers, entry) {
 		fetch.offset = MIN(fetch.offset, cursor->place->offset);
-		if (way != link)
+		if (carrier != link)
 			cursor_doubt(cursor);
-		cursor->exchange->read.polled |= way != link;
+		cursor->exchange->read.polled |= carrier != link;
 	}
 	link->offset = fetch.offset;
 	link->asking = true;
-	if (uplink_connect(way, NULL) == NULL || was_lost ||
-	    lb_connection_submit_fetch(way->connection, &fetch, on_followed, link, NULL) != LB_OK)
+	if (uplink_connect(carrier, NULL) == NULL || was_lost ||
+	    lb_connection_submit_fetch(carrier->connection, &fetch, on_followed, link, NULL) != LB_OK)
 		on_followed(link, NULL, NULL);
 }
 
@@ -380,7 +380,7 @@ take_result(struct cursor *cursor, const struct lb_error *error)
 	if (cursor->misplaced || error->code == LB_STORAGE_FAILURE) {
 		advance_reading(exchange);
 	} else {
-		exchange->read.resting = exchange->read.fresh = true;
+		exchange->read.suspended = exchange->read.fresh = true;
 		exchange_take_error(exchange, error);
 	}
 	return false;
@@ -465,10 +465,10 @@ fetch_records(struct cursor *cursor, bool probing)
 	cursor->probing = probing || (cursor_is_doubted(cursor) && is_large) || cursor->trial == CURSOR_TRY_PLACE;
 	cursor->asked_bytes = MAX(cursor->probing ? 0 : MIN(room, guess_bytes(cursor)), record_bytes + RECORD_HEADER_BYTES);
 	exchange->link = cursor->link = link;
-	exchange->read.resting = true;
+	exchange->read.suspended = true;
 	if (!exchange_called(exchange, submit_call(cursor, &error), &error))
 		return false;
-	exchange->read.resting = false;
+	exchange->read.suspended = false;
 	link->unanswered_bytes += cursor->asked_bytes;
 	if (cursor->probing)
 		link->probes++;
@@ -499,8 +499,8 @@ static void
 take_topic(struct exchange *exchange, const struct lb_metadata *metadata)
 {
 	exchange->format = metadata->topics->record_format;
-	exchange->read.resting = exchange->read.fresh = false;
-	exchange->read.look_ns = clock_now_ns() + SITE_MS(LOOK_MS);
+	exchange->read.suspended = exchange->read.fresh = false;
+	exchange->read.refresh_ns = clock_now_ns() + SITE_MS(REFRESH_MS);
 	if (cursor_place_all(exchange, metadata->topics))
 		advance_reading(exchange);
 }
@@ -517,7 +517,7 @@ take_old_topic(struct exchange *exchange, const struct lb_metadata *metadata)
 static void
 attempt_reading(struct exchange *exchange)
 {
-	exchange->read.resting = true;
+	exchange->read.suspended = true;
 	if (exchange->read.kind == READ_EVENTS && exchange->read.sent == SENT_NOTHING && exchange->cause != NULL &&
 	    clock_now_ns() > exchange->read.began_ns + SITE_MS(HEAD_MS))
 		reply_send_comment(exchange, exchange->cause);
@@ -529,7 +529,7 @@ attempt_reading(struct exchange *exchange)
 
 /* For closed partitions, and for those that a restart between two polls has added. */
 static void
-look_again(struct exchange *exchange)
+refresh_topic(struct exchange *exchange)
 {
 	exchange_renew(exchange);
 	attempt_reading(exchange);
@@ -589,7 +589,7 @@ report_closed(struct exchange *exchange)
 
 /* Would the answer have anything to say? */
 static bool
-has_news(const struct exchange *exchange)
+has_content(const struct exchange *exchange)
 {
 	return exchange->read.held_records > 0 || exchange->read.skipped > 0;
 }
@@ -599,7 +599,7 @@ static struct cursor *
 choose_cursor(struct exchange *exchange)
 {
 	bool follows = exchange->read.kind == READ_EVENTS ||
-	    (exchange->read.kind == READ_LONG_POLL && !has_news(exchange) && cursor_all_up_to_date(exchange));
+	    (exchange->read.kind == READ_LONG_POLL && !has_content(exchange) && cursor_all_up_to_date(exchange));
 	struct cursor *chosen = NULL;
 
 	CURSOR_FOREACH(cursor, exchange) {
@@ -651,16 +651,16 @@ finish_reading(struct exchange *exchange, int closed)
 		reply_end_range(exchange);
 	} else if (kind == READ_BATCH || kind == READ_END || exchange->read.held_records > 0) {
 		reply_send(exchange, reply_resume(exchange));
-	} else if (kind == READ_LONG_POLL && has_news(exchange)) {
+	} else if (kind == READ_LONG_POLL && has_content(exchange)) {
 		reply_end_long_poll(exchange);
 	} else {
 		reply_prepare(exchange);
 		if (kind == READ_EVENTS && exchange->read.sent != SENT_UP_TO_DATE && (exchange->query.whole || closed == 0))
 			reply_send_events(exchange, answer_begin_body());
-		if (closed > 0 && exchange->read.look_ns < exchange->read.quiet_ns)
-			exchange_wait(exchange, exchange->read.look_ns, look_again);
+		if (closed > 0 && exchange->read.refresh_ns < exchange->read.poll_end_ns)
+			exchange_wait(exchange, exchange->read.refresh_ns, refresh_topic);
 		else
-			exchange_wait(exchange, exchange->read.quiet_ns, reply_end_long_poll);
+			exchange_wait(exchange, exchange->read.poll_end_ns, reply_end_long_poll);
 	}
 }
 
@@ -686,11 +686,11 @@ advance_reading(struct exchange *exchange)
 		watch_last_call(exchange);
 		return;
 	}
-	if (!check_range(exchange) || exchange->queued || exchange->read.resting || is_paused(exchange) || check_cursors(exchange))
+	if (!check_range(exchange) || exchange->queued || exchange->read.suspended || is_paused(exchange) || check_cursors(exchange))
 		return;
 	closed = report_closed(exchange);
-	if ((closed > 0 || exchange->read.polled) && exchange->read.kind == READ_EVENTS && clock_now_ns() >= exchange->read.look_ns)
-		look_again(exchange);
+	if ((closed > 0 || exchange->read.polled) && exchange->read.kind == READ_EVENTS && clock_now_ns() >= exchange->read.refresh_ns)
+		refresh_topic(exchange);
 	else if ((next = choose_cursor(exchange)) == NULL)
 		finish_reading(exchange, closed);
 	else if (is_limited(exchange) && exchange->read.misses > 0 && is_unknown(next))
@@ -721,7 +721,7 @@ read_begin(struct exchange *exchange)
 	exchange->on_end = cursor_end_all;
 	exchange->read.fresh = query->offset == QUERY_NOW || query->offset == QUERY_LOG_START || query_is_range(query);
 	exchange->read.began_ns = clock_now_ns();
-	exchange->read.quiet_ns = query->live == QUERY_SSE ? INT64_MAX : clock_now_ns() + SITE_MS(query->timeout_s * 1000);
+	exchange->read.poll_end_ns = query->live == QUERY_SSE ? INT64_MAX : clock_now_ns() + SITE_MS(query->timeout_s * 1000);
 	exchange->client->follows = query->live != QUERY_ONCE;
 	site.board->followers += exchange->client->follows;
 	attempt_reading(exchange);

@@ -146,7 +146,7 @@ reply_send(struct exchange *exchange, struct render render)
 
 /* The client has a position now, so a later gap must be reported. */
 static void
-fix_cursors(struct exchange *exchange)
+pin_cursors(struct exchange *exchange)
 {
 	CURSOR_FOREACH(cursor, exchange)
 		cursor->loose = false;
@@ -174,7 +174,7 @@ send_part(struct exchange *exchange, const struct output *part)
 		begin_answer(exchange, 200, exchange->query.until_ms == QUERY_UNTIL_NOW);
 		answer_begin_stream(exchange->client);
 		exchange->read.sent = SENT_HEAD;
-		fix_cursors(exchange);
+		pin_cursors(exchange);
 	}
 	answer_send_part(exchange->client, part, is_first);
 }
@@ -242,5 +242,5 @@ reply_send_events(struct exchange *exchange, struct output *events)
 	put_position(events, "id: ", position);
 	output_print(events, "\n\n");
 	answer_send_chunk(exchange->client, events);
-	fix_cursors(exchange);
+	pin_cursors(exchange);
 }

@@ -160,7 +160,7 @@ find_timeout_ms(void)
 
 /* The library's timeout limits a whole call, so uplink_sweep replaces it on links that carry large or many calls. */
 static bool
-times_silence(const struct uplink *link)
+has_silence_timeout(const struct uplink *link)
 {
 	return link->use != UPLINK_DESCRIBE && link->use != UPLINK_FOLLOW;
 }
@@ -187,7 +187,7 @@ uplink_note_answer(struct uplink *link)
 
 /* A Unix socket shows what is unread. TCP shows only that the peer's machine has it, which is enough for METADATA. */
 static bool
-is_ignored(const struct uplink *link)
+is_worker_stalled(const struct uplink *link)
 {
 	struct tcp_info info;
 	int unread = 0;
@@ -206,7 +206,7 @@ check_worker(evutil_socket_t fd, short events, void *context)
 	struct uplink *link = context;
 
 	(void)fd, (void)events;
-	if (is_ignored(link)) {
+	if (is_worker_stalled(link)) {
 		link->patience_ms = MIN(2 * find_patience_ms(link), TIMEOUT_MIN_MS);
 		close_connection(link);
 		return;
@@ -229,7 +229,7 @@ watch_worker(struct uplink *link)
 struct lb_connection *
 uplink_connect(struct uplink *link, struct lb_error *error)
 {
-	const struct lb_connection_options options = { .timeout_ms = times_silence(link) ? DAY_MS : find_timeout_ms(),
+	const struct lb_connection_options options = { .timeout_ms = has_silence_timeout(link) ? DAY_MS : find_timeout_ms(),
 		.memory_bytes = 2 * UPLINK_WINDOW_BYTES + LB_FRAME_MAX_BYTES };
 
 	if (link->unanswered_bytes == 0 && !link->asking)

@@ -244,7 +244,7 @@ capacity_check(struct settings *settings, const char *path, bool may_list)
 	FILE *to = count > 0 ? open_memstream(&lines, &length) : NULL;
 
 	if (to != NULL) {
-		fputs(settings->doubts, to);
+		fputs(settings->warnings, to);
 		for (size_t first = 0, end = 1; end <= count; end++)
 			if (end == count || places[end].device != places[first].device) {
 				check_disk(&(struct disk){ .settings = settings, .places = places + first, .end = places + end,
@@ -254,8 +254,8 @@ capacity_check(struct settings *settings, const char *path, bool may_list)
 		fclose(to);
 	}
 	if (lines != NULL) {
-		free(settings->doubts);
-		settings->doubts = lines;
+		free(settings->warnings);
+		settings->warnings = lines;
 	}
 	free(places);
 }

@@ -5,7 +5,7 @@
 #include "common/config/settings.h"
 
 /*
- * Adds a line to settings->doubts for each file system that the limits can fill. Skips what it cannot measure.
+ * Adds a line to settings->warnings for each file system that the limits can fill. Skips what it cannot measure.
  * With `may_list`, it reads the partitions' directories if the free space alone is too small, to learn what other files take.
  * Without it, it needs only the inodes of those directories. A running broker holds them open, so the disk is not read.
  */

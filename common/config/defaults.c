@@ -113,7 +113,7 @@ defaults_copy(void *base, const void *from_base, const struct key *key)
 
 /* The other sizes refuse a number this small or remove no records, and every time needs a unit. */
 const char *
-defaults_find_doubt(int index, const char *text, int64_t number)
+defaults_find_warning(int index, const char *text, int64_t number)
 {
 	int last = *text != '\0' ? (unsigned char)text[strlen(text) - 1] : 0;
 

@@ -125,7 +125,7 @@ store_value(struct parser *p, int k, const char *text, struct value *value)
 	char normal[32], *copy = strdup(value_normalize(&key->rule, text, value->number, normal, sizeof(normal)));
 
 	find_source(p, k)->text = problems_check_memory(p->problems, copy);
-	find_source(p, k)->doubt = defaults_find_doubt(k, text, value->number);
+	find_source(p, k)->warning = defaults_find_warning(k, text, value->number);
 	if (k == KEY_LISTEN) {
 		settings->listen = value->addresses;
 		settings->listen_count = value->address_count;
@@ -411,7 +411,7 @@ take_entry(void *user, int line, const char *name, const char *text)
 
 /* Reports a malformed line. Its key or topic counts as given, so that it causes no second error. */
 static void
-take_wrong(void *user, int line, const char *name, const char *text)
+take_malformed(void *user, int line, const char *name, const char *text)
 {
 	struct parser *p = user;
 	int k = name != NULL ? find_key(p, name) : -1;
@@ -450,7 +450,7 @@ open_file(const char *path)
 static int
 read_file(struct parser *p, const char *path)
 {
-	static const struct inifile_handler handler = { take_section, take_entry, take_wrong };
+	static const struct inifile_handler handler = { take_section, take_entry, take_malformed };
 	FILE *file = open_file(path);
 	const char *encoding = NULL;
 	int result = file != NULL ? inifile_read(file, &handler, p, &encoding, &p->settings->file_sum) : -1;

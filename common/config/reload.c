@@ -354,9 +354,9 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	compare_topics(&c);
 	take_log(&c);
 	reload->settings->file_sum = fresh.file_sum;
-	free(reload->settings->doubts);
-	reload->settings->doubts = fresh.doubts;
-	fresh.doubts = NULL;
+	free(reload->settings->warnings);
+	reload->settings->warnings = fresh.warnings;
+	fresh.warnings = NULL;
 	settings_free(&fresh);
 	if (changes->at_once + changes->with_workers + changes->with_service.count == 0)
 		fprintf(report, "nothing has changed\n");

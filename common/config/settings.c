@@ -253,21 +253,21 @@ check_gateway(const struct settings *settings, struct problems *problems)
 }
 
 static void
-print_doubts(const struct settings_source *sources, const char *path, FILE *to)
+print_warnings(const struct settings_source *sources, const char *path, FILE *to)
 {
 	for (int k = 0; sources != NULL && k < KEY_COUNT; k++)
-		if (sources[k].doubt != NULL && sources[k].text != NULL)
-			fprintf(to, "%s:%d: %s: '%s' %s\n", path, sources[k].line, defaults_key(k)->name, sources[k].text, sources[k].doubt);
+		if (sources[k].warning != NULL && sources[k].text != NULL)
+			fprintf(to, "%s:%d: %s: '%s' %s\n", path, sources[k].line, defaults_key(k)->name, sources[k].text, sources[k].warning);
 }
 
 static void
-print_topic_doubts(const struct settings_topic *topic, const char *path, FILE *to)
+print_topic_warnings(const struct settings_topic *topic, const char *path, FILE *to)
 {
 	const struct value_rule *rule = &defaults_key(KEY_RETENTION_AGE)->rule;
 	int64_t age_ms = topic->log.retention_age_ms, interval_ms = topic->log.retention_check_interval_ms;
 	char age[32], interval[32];
 
-	print_doubts(topic->sources, path, to);
+	print_warnings(topic->sources, path, to);
 	if (defaults_is_log_key(topic->name))
 		fprintf(to, "%s:%d: '%s' in [topics] is a topic with %d partitions (if you mean the key, move it to [log])\n", path,
 		    topic->line, topic->name, topic->partition_count);
@@ -280,18 +280,18 @@ print_topic_doubts(const struct settings_topic *topic, const char *path, FILE *t
 }
 
 static void
-collect_doubts(struct settings *settings, const char *path, struct problems *problems)
+collect_warnings(struct settings *settings, const char *path, struct problems *problems)
 {
 	size_t length;
-	FILE *to = open_memstream(&settings->doubts, &length);
+	FILE *to = open_memstream(&settings->warnings, &length);
 
 	if (to != NULL) {
-		print_doubts(settings->sources, path, to);
+		print_warnings(settings->sources, path, to);
 		for (int32_t i = 0; i < settings->topic_count; i++)
-			print_topic_doubts(&settings->topics[i], path, to);
+			print_topic_warnings(&settings->topics[i], path, to);
 		fclose(to);
 	}
-	problems_check_memory(problems, settings->doubts);
+	problems_check_memory(problems, settings->warnings);
 }
 
 int
@@ -309,7 +309,7 @@ settings_read(const char *path, struct settings *settings, FILE *errors)
 		derive_control(settings, &problems);
 		check_gateway(settings, &problems);
 		derive_segments(settings);
-		collect_doubts(settings, path, &problems);
+		collect_warnings(settings, path, &problems);
 	}
 	if (problems.count > 0 || problems.no_memory)
 		settings_free(settings);
@@ -357,8 +357,8 @@ settings_warn(const struct settings *settings, const char *path, FILE *warnings)
 {
 	bool inherited = false;
 
-	if (settings->doubts != NULL)
-		fputs(settings->doubts, warnings);
+	if (settings->warnings != NULL)
+		fputs(settings->warnings, warnings);
 	for (int32_t i = 0; i < settings->topic_count; i++) {
 		const struct log_settings *log = &settings->topics[i].log;
 
@@ -387,7 +387,7 @@ settings_free(struct settings *settings)
 	address_free_list(settings->listen, settings->listen_count);
 	address_free_list(settings->gateway_listen, settings->gateway_listen_count);
 	free(settings->http.text);
-	free(settings->doubts);
+	free(settings->warnings);
 	parser_free_sources(settings->sources);
 	for (int32_t i = 0; i < settings->topic_count; i++)
 		parser_free_sources(settings->topics[i].sources);

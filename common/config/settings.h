@@ -27,7 +27,7 @@ struct settings_address {
 struct settings_source {
 	int line;		/* 0 = not in the file */
 	char *text;		/* as -T prints it; NULL if the value is invalid or there is none */
-	const char *doubt;	/* why the value, as written, may remove more records than intended; or NULL */
+	const char *warning;	/* why the value, as written, may remove more records than intended; or NULL */
 };
 
 struct settings_topic {
@@ -69,7 +69,7 @@ struct settings {
 	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
 	struct settings_topic *topics;	/* sorted by name in byte order */
 	int32_t topic_count;
-	char *doubts;			/* warnings of the sources and of capacity.h, as of the last reload; may be NULL */
+	char *warnings;			/* warnings of the sources and of capacity.h, as of the last reload; may be NULL */
 	uint32_t file_sum;		/* CRC-32C of the file, at the start or the last reload */
 	struct settings_source *sources;	/* one per key in defaults.c; owns the texts of control and data_dir */
 };

@@ -172,7 +172,7 @@ reloading_find_sum(const struct reloading *reloading)
 		return settings.file_sum;
 	settings.topics = copy_array(settings.topics, settings.topic_count, sizeof(*settings.topics));
 	topics.list = copy_array(topics.list, topics.count, sizeof(*topics.list));
-	settings.doubts = NULL;
+	settings.warnings = NULL;
 	trial = (struct reload){ trial.path, trial.verbose, trial.connections_allowed, &settings, &topics, &generation, NULL, NULL };
 	if (settings.topics == NULL || topics.list == NULL || reload_apply(&trial, report, &changes) != 0 ||
 	    changes.at_once + changes.with_workers + changes.with_service.count > 0)
@@ -180,6 +180,6 @@ reloading_find_sum(const struct reloading *reloading)
 	fclose(report);
 	free(settings.topics);
 	free(topics.list);
-	free(settings.doubts);
+	free(settings.warnings);
 	return settings.file_sum;
 }
