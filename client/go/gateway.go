@@ -114,23 +114,23 @@ func (g *gateway) attempt(ctx context.Context, r request) (*answer, *Error) {
 	}
 	defer g.release(c)
 	a, sentWhole, err := c.exchange(ctx, r)
-	doubt := ErrUnavailable
+	fallback := ErrUnavailable
 	if sentWhole && r.body != nil {
-		doubt = ErrOutcomeUnknown
+		fallback = ErrOutcomeUnknown
 	}
 	switch {
 	case err == io.ErrUnexpectedEOF:
-		return nil, newError(doubt, "%s: the connection ended before the whole answer", g.name)
+		return nil, newError(fallback, "%s: the connection ended before the whole answer", g.name)
 	case err != nil:
-		return nil, newError(doubt, "%s: %w", g.name, err)
+		return nil, newError(fallback, "%s: %w", g.name, err)
 	case a.status == http.StatusNoContent, a.status == http.StatusOK && r.body == nil:
 		return a, nil
 	}
-	return nil, g.judge(r, a, doubt)
+	return nil, g.classify(r, a, fallback)
 }
 
-// judge returns the error for an answer. doubt is its kind if the answer does not say whether the request was stored.
-func (g *gateway) judge(r request, a *answer, doubt error) *Error {
+// classify returns the error for an answer. fallback is its kind if the answer does not say whether the request was stored.
+func (g *gateway) classify(r request, a *answer, fallback error) *Error {
 	line := strings.Join(strings.Fields(strings.ToValidUTF8(string(a.body), "?")), " ")
 	if line == "" || strings.HasPrefix(a.header.Get("Content-Type"), "text/html") {
 		line = http.StatusText(a.status)
@@ -142,9 +142,9 @@ func (g *gateway) judge(r request, a *answer, doubt error) *Error {
 	err := newError(ErrRefused, "%s: %d %s", g.name, a.status, line)
 	switch {
 	case a.status < 300:
-		return g.foreign(doubt)
+		return g.foreign(fallback)
 	case a.status >= 500 && r.body != nil && a.header.Get("Logbroker-Stored") != "no":
-		err.kind = doubt
+		err.kind = fallback
 	case a.status == 408, a.status == 429, a.status >= 502 && a.status <= 504:
 		err.kind = ErrUnavailable
 	default:

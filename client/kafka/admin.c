@@ -12,12 +12,12 @@
 enum { RETRY_US = 100 * 1000 };
 
 /* Settings of a new topic that a cluster may not know or allow. Kafka 3.6 split the first limit into the next two. */
-enum { WISH_DIFFERENCE, WISH_BEFORE, WISH_AFTER, WISH_FLUSH, WISHES };
-static const struct kafka_setting wishes[WISHES] = {
-	[WISH_DIFFERENCE] = { "message.timestamp.difference.max.ms", KAFKA_UNLIMITED },
-	[WISH_BEFORE] = { "message.timestamp.before.max.ms", KAFKA_UNLIMITED },
-	[WISH_AFTER] = { "message.timestamp.after.max.ms", KAFKA_UNLIMITED },
-	[WISH_FLUSH] = { "flush.messages", "1" },
+enum { OPTIONAL_DIFFERENCE, OPTIONAL_BEFORE, OPTIONAL_AFTER, OPTIONAL_FLUSH, OPTIONAL_COUNT };
+static const struct kafka_setting optional_settings[OPTIONAL_COUNT] = {
+	[OPTIONAL_DIFFERENCE] = { "message.timestamp.difference.max.ms", KAFKA_UNLIMITED },
+	[OPTIONAL_BEFORE] = { "message.timestamp.before.max.ms", KAFKA_UNLIMITED },
+	[OPTIONAL_AFTER] = { "message.timestamp.after.max.ms", KAFKA_UNLIMITED },
+	[OPTIONAL_FLUSH] = { "flush.messages", "1" },
 };
 
 /* One request and its answer. */
@@ -160,7 +160,7 @@ replicates_by_default(rd_kafka_t *handle, int timeout_ms)
 }
 
 static int
-request_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, const bool wanted[WISHES], int timeout_ms,
+request_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, const bool wanted[OPTIONAL_COUNT], int timeout_ms,
     struct kafka_error *error)
 {
 	char text[256];
@@ -175,9 +175,9 @@ request_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, const b
 	rd_kafka_NewTopic_set_config(request, "retention.ms", "-1");
 	rd_kafka_NewTopic_set_config(request, "retention.bytes", "-1");
 	rd_kafka_NewTopic_set_config(request, "max.message.bytes", KAFKA_MESSAGE_BYTES);
-	for (int i = 0; i < WISHES; i++)
+	for (int i = 0; i < OPTIONAL_COUNT; i++)
 		if (wanted[i])
-			rd_kafka_NewTopic_set_config(request, wishes[i].key, wishes[i].value);
+			rd_kafka_NewTopic_set_config(request, optional_settings[i].key, optional_settings[i].value);
 	call = begin_call(handle, timeout_ms);
 	rd_kafka_CreateTopics(handle, &request, 1, call.options, call.queue);
 	rd_kafka_NewTopic_destroy(request);
@@ -191,20 +191,20 @@ request_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, const b
 
 /* Drops the wish that a refusal names, or else the last one. Returns false if another request cannot help. */
 static bool
-drop_wish(bool wanted[WISHES], const struct kafka_error *error)
+drop_optional_setting(bool wanted[OPTIONAL_COUNT], const struct kafka_error *error)
 {
 	int dropped = -1;
 
 	if (error->code != RD_KAFKA_RESP_ERR_INVALID_CONFIG && error->code != RD_KAFKA_RESP_ERR_POLICY_VIOLATION)
 		return false;
-	for (int i = 0; i < WISHES && (dropped < 0 || strstr(error->text, wishes[dropped].key) == NULL); i++)
+	for (int i = 0; i < OPTIONAL_COUNT && (dropped < 0 || strstr(error->text, optional_settings[dropped].key) == NULL); i++)
 		if (wanted[i])
 			dropped = i;
 	if (dropped < 0)
 		return false;
-	log_info("%s; trying without %s", error->text, wishes[dropped].key);
+	log_info("%s; trying without %s", error->text, optional_settings[dropped].key);
 	wanted[dropped] = false;
-	wanted[WISH_DIFFERENCE] |= dropped == WISH_BEFORE;
+	wanted[OPTIONAL_DIFFERENCE] |= dropped == OPTIONAL_BEFORE;
 	return true;
 }
 
@@ -212,11 +212,11 @@ int
 kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, struct kafka_topic *description,
     int timeout_ms, struct kafka_error *error)
 {
-	bool wanted[WISHES] = { [WISH_BEFORE] = true, [WISH_AFTER] = true, [WISH_FLUSH] = !replicates_by_default(handle, timeout_ms) };
+	bool wanted[OPTIONAL_COUNT] = { [OPTIONAL_BEFORE] = true, [OPTIONAL_AFTER] = true, [OPTIONAL_FLUSH] = !replicates_by_default(handle, timeout_ms) };
 
 	while (request_topic(handle, topic, partitions, wanted, timeout_ms, error) != 0 &&
 	    error->code != RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS)
-		if (!drop_wish(wanted, error))
+		if (!drop_optional_setting(wanted, error))
 			return -1;
 	return await_topic(handle, topic, description, timeout_ms, error);
 }

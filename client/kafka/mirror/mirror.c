@@ -38,7 +38,7 @@ request_stop(int number)
 static bool
 is_overdue(const struct mirror *mirror, int64_t since_ns)
 {
-	return (clock_now_ns() - since_ns) / CLOCK_NS_PER_MS > writer_get_patience_ms(mirror);
+	return (clock_now_ns() - since_ns) / CLOCK_NS_PER_MS > writer_get_ack_timeout_ms(mirror);
 }
 
 static bool
@@ -49,9 +49,9 @@ is_unacknowledged(const struct mirror *mirror, const struct pair *pair)
 
 /* True until Kafka is known to have the records of an interrupted writer. */
 static bool
-is_owed(const struct pair *pair)
+is_unconfirmed(const struct pair *pair)
 {
-	return pair->target.uncertain || pair->target.end < pair->target.owed_end;
+	return pair->target.uncertain || pair->target.end < pair->target.unconfirmed_end;
 }
 
 /* Warns once each time a partition stalls. */
@@ -61,7 +61,7 @@ report_stall(struct mirror *mirror, struct pair *pair)
 	const char *stall = NULL;
 
 	if (is_unacknowledged(mirror, pair) ||
-	    (is_owed(pair) && pair->target.acknowledged_ns == 0 && is_overdue(mirror, pair->target.owed_ns)))
+	    (is_unconfirmed(pair) && pair->target.acknowledged_ns == 0 && is_overdue(mirror, pair->target.unconfirmed_ns)))
 		stall = "Kafka does not acknowledge records";
 	else if (pair->origin.status == LB_PARTITION_CLOSED)
 		stall = "the partition is closed; see the broker's log";
@@ -83,8 +83,8 @@ copy_records(struct copier *copier, struct pair *pair, int64_t offset, int64_t e
 	struct lb_walk rest;
 	int code = origin_fetch(&copier->mirror, pair, offset, &record, &rest);
 
-	while (code == 0 && (code = origin_date(&copier->mirror, pair, record.offset)) == 0 &&
-	    (code = writer_send(&copier->writer, pair, &record, pair->origin.dated_ms)) == 0) {
+	while (code == 0 && (code = origin_find_timestamp(&copier->mirror, pair, record.offset)) == 0 &&
+	    (code = writer_send(&copier->writer, pair, &record, pair->origin.timestamp_ms)) == 0) {
 		last = record;
 		if (record.offset + 1 == end || lb_walk_next(&rest, &record) != LB_WALK_RECORD)
 			break;
@@ -115,7 +115,7 @@ copy_partitions(struct copier *copier)
 		int64_t end = MIN(pair->origin.durable_end, offset + writer_get_allowance(&copier->writer, pair));
 
 		if (stopping)
-			end = MIN(end, pair->target.owed_end);
+			end = MIN(end, pair->target.unconfirmed_end);
 		idle++;
 		if (offset >= end || !has_backlog(pair))
 			continue;
@@ -252,10 +252,10 @@ start_copy(struct copier *copier)
 }
 
 static bool
-owes_records(const struct mirror *mirror)
+has_unconfirmed(const struct mirror *mirror)
 {
 	for (const struct pair *pair = mirror->pairs; pair < mirror->pairs + mirror->count; pair++)
-		if (pair->target.uncertain || (is_owed(pair) && !fill_is_needed(pair)))
+		if (pair->target.uncertain || (is_unconfirmed(pair) && !fill_is_needed(pair)))
 			return true;
 	return mirror->interrupted_ns != 0;
 }
@@ -266,7 +266,7 @@ must_drain(const struct copier *copier, int code)
 {
 	if (copier->writer.failure != 0 || copier->fill.writer.failure != 0)
 		return false;
-	return has_queued(copier) || (code == 0 && owes_records(&copier->mirror));
+	return has_queued(copier) || (code == 0 && has_unconfirmed(&copier->mirror));
 }
 
 /* Delivers the records that were sent, also after a failure `code`. Logs and returns the outcome. */
@@ -285,7 +285,7 @@ drain_writers(struct copier *copier, int code)
 			log_error("Kafka has not acknowledged the last records; the next start continues at Kafka's end");
 			return code != 0 ? code : KAFKA_EXIT_PARTLY;
 		}
-		result = code == 0 && owes_records(&copier->mirror) ? copy_step(copier) : poll_writers(copier, PAUSE_MS);
+		result = code == 0 && has_unconfirmed(&copier->mirror) ? copy_step(copier) : poll_writers(copier, PAUSE_MS);
 		if (result == KAFKA_EXIT_UNREACHABLE) {
 			usleep(RETRY_US);
 		} else if (result != 0) {

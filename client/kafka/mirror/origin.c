@@ -161,13 +161,13 @@ get_precision_ms(const struct mirror *mirror, int64_t time_ms)
 
 /* Records carry no time, so this searches with FIND: in growing steps from the previous result, then by bisection. */
 int
-origin_date(struct mirror *mirror, struct pair *pair, int64_t offset)
+origin_find_timestamp(struct mirror *mirror, struct pair *pair, int64_t offset)
 {
-	int64_t early_ms = pair->origin.dated_ms, late_ms = mirror->described_ms, end = pair->origin.end;
+	int64_t early_ms = pair->origin.timestamp_ms, late_ms = mirror->described_ms, end = pair->origin.end;
 	struct lb_found found;
 	struct lb_error error;
 
-	if (offset < pair->origin.dated_end)
+	if (offset < pair->origin.timestamp_end)
 		return 0;
 	for (int64_t step_ms = get_precision_ms(mirror, early_ms); late_ms - early_ms > get_precision_ms(mirror, early_ms);) {
 		int64_t time_ms = early_ms + MIN(step_ms, (late_ms - early_ms) / 2);
@@ -182,7 +182,7 @@ origin_date(struct mirror *mirror, struct pair *pair, int64_t offset)
 			early_ms = time_ms;
 		}
 	}
-	pair->origin.dated_ms = late_ms;
-	pair->origin.dated_end = end;
+	pair->origin.timestamp_ms = late_ms;
+	pair->origin.timestamp_end = end;
 	return 0;
 }

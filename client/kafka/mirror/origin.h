@@ -11,9 +11,9 @@ int origin_describe(struct mirror *mirror);
 int origin_fetch(struct mirror *mirror, struct pair *pair, int64_t offset, struct lb_record *first, struct lb_walk *rest);
 
 /*
- * Sets origin.dated_ms to a timestamp for the record. It is never before the append. If the broker has a time mark, it is
+ * Sets origin.timestamp_ms to a timestamp for the record. It is never before the append. If the broker has a time mark, it is
  * late by at most 2 s plus a thousandth of the record's age. FIND in serve relies on both limits. Offsets must ascend.
  */
-int origin_date(struct mirror *mirror, struct pair *pair, int64_t offset);
+int origin_find_timestamp(struct mirror *mirror, struct pair *pair, int64_t offset);
 
 #endif

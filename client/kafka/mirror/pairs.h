@@ -24,7 +24,7 @@ struct pair {
 		enum lb_partition_status status;
 		int64_t start, durable_end, end;
 		int64_t unreadable_ns;		/* the first of the current series of storage failures, or 0 */
-		int64_t dated_end, dated_ms;	/* records below this offset were appended before this time */
+		int64_t timestamp_end, timestamp_ms;	/* records below this offset were appended before this time */
 		int64_t flushed_ns;		/* when the durable end last moved or equalled the end */
 	} origin;
 	struct {
@@ -34,7 +34,7 @@ struct pair {
 		int64_t queued, queued_bytes;	/* sent and not yet acknowledged */
 		int64_t busy_ns;		/* since when the queue has not been empty */
 		int64_t acknowledged_ns;	/* 0: never, for the current writer */
-		int64_t owed_end, owed_ns;	/* a closed writer had sent the records up to here, and waited since then */
+		int64_t unconfirmed_end, unconfirmed_ns;	/* a closed writer had sent the records up to here, and waited since then */
 		bool uncertain;			/* Kafka may have some of those, so `end` is unknown */
 		int64_t surveyed_ns;		/* when the uncertain end was read; 0: not yet */
 	} target;

@@ -68,9 +68,9 @@ resume_forget_queue(struct mirror *mirror, struct pair *pair)
 {
 	(void)mirror;
 	if (pair->target.queued > 0) {
-		if (pair->target.owed_end <= pair->target.end || pair->target.acknowledged_ns != 0)
-			pair->target.owed_ns = MAX(pair->target.busy_ns, pair->target.acknowledged_ns);
-		pair->target.owed_end = MAX(pair->target.owed_end, pair->target.end + pair->target.queued);
+		if (pair->target.unconfirmed_end <= pair->target.end || pair->target.acknowledged_ns != 0)
+			pair->target.unconfirmed_ns = MAX(pair->target.busy_ns, pair->target.acknowledged_ns);
+		pair->target.unconfirmed_end = MAX(pair->target.unconfirmed_end, pair->target.end + pair->target.queued);
 		pair->target.uncertain = true;
 	}
 	pair->target.queued = pair->target.queued_bytes = pair->target.acknowledged_ns = 0;
@@ -84,7 +84,7 @@ fail_silent(struct mirror *mirror, const struct pair *pair)
 	int32_t partitions, replicas;
 	struct kafka_error error;
 
-	if ((clock_now_ns() - pair->target.owed_ns) / CLOCK_NS_PER_S >= MISSING_S &&
+	if ((clock_now_ns() - pair->target.unconfirmed_ns) / CLOCK_NS_PER_S >= MISSING_S &&
 	    kafka_handle_query_partitions(mirror->consumer, pair->topic, &partitions, &replicas, LOOKUP_MS, &error) != 0)
 		return pairs_fail_kafka(mirror, &error);
 	return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka does not report its end offset");

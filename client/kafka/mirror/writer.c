@@ -14,7 +14,7 @@ enum {
 	QUEUE_BYTES = 64 * 1024 * 1024,
 	PARTITION_QUEUE_BYTES = QUEUE_BYTES / 4,	/* a partition without a leader leaves room for the others */
 	MESSAGE_BYTES = 200,				/* librdkafka's memory for a record, without the payload */
-	PATIENCE_MS = 10000,
+	ACK_TIMEOUT_MS = 10000,
 	RESEND_MS = 300000,				/* librdkafka's longest pause before a retry */
 	PRODUCE_API_KEY = 0,
 };
@@ -78,9 +78,9 @@ writer_interrupt(struct mirror *mirror)
 }
 
 int
-writer_get_patience_ms(const struct mirror *mirror)
+writer_get_ack_timeout_ms(const struct mirror *mirror)
 {
-	return MIN(mirror->options->timeout_ms, PATIENCE_MS);
+	return MIN(mirror->options->timeout_ms, ACK_TIMEOUT_MS);
 }
 
 /* Runs on librdkafka's threads. It sees lost connections, but not the errors inside an answer. */
@@ -127,7 +127,7 @@ prevent_retries(rd_kafka_conf_t *conf, struct mirror *mirror)
 {
 	set_number(conf, "retry.backoff.ms", RESEND_MS);
 	set_number(conf, "retry.backoff.max.ms", RESEND_MS);	/* since librdkafka 2.3 */
-	limit_number(conf, "linger.ms", writer_get_patience_ms(mirror) / 2);
+	limit_number(conf, "linger.ms", writer_get_ack_timeout_ms(mirror) / 2);
 	rd_kafka_conf_interceptor_add_on_new(conf, "mirror", watch_responses, mirror);
 }
 

@@ -33,6 +33,6 @@ int writer_poll(struct writer *writer, int timeout_ms);
 /* Stops both writers: they drop their queues, and wait only for the requests in flight. Any thread may call it. */
 void writer_interrupt(struct mirror *mirror);
 /* How long a partition may wait for an acknowledgement before the caller must interrupt the writers. */
-int writer_get_patience_ms(const struct mirror *mirror);
+int writer_get_ack_timeout_ms(const struct mirror *mirror);
 
 #endif

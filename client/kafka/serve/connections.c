@@ -56,7 +56,7 @@ clear_call(struct connection *connection)
 
 	loop_wait(&session->waiter, NULL);
 	free(session->call.frame);
-	quota_repay(&session->call.loan);
+	quota_release(&session->call.allocation);
 	session->call = (struct call){ 0 };
 	connection->received = 0;
 }
@@ -135,7 +135,7 @@ send_output(struct connection *connection)
 	free(session->output);
 	session->output = NULL;
 	session->output_bytes = connection->sent = 0;
-	quota_repay(&session->output_loan);
+	quota_release(&session->output_allocation);
 	return true;
 }
 
@@ -177,7 +177,7 @@ receive_request(struct connection *connection)
 		return false;
 	}
 	if (call->frame == NULL) {
-		if (!quota_borrow(&quota_requests, &call->loan, bytes, &connection->session.waiter))
+		if (!quota_acquire(&quota_requests, &call->allocation, bytes, &connection->session.waiter))
 			return false;
 		call->frame = loop_check(malloc(bytes));
 	}
@@ -198,9 +198,9 @@ execute_request(struct connection *connection)
 
 	if (requests_execute(session))
 		return true;
-	if (session->call.held_until_ns == 0 || session->hurried || poll(&end, 1, 0) <= 0)
+	if (session->call.held_until_ns == 0 || session->skips_hold || poll(&end, 1, 0) <= 0)
 		return false;
-	session->hurried = true;
+	session->skips_hold = true;
 	return requests_execute(session);
 }
 
@@ -281,13 +281,13 @@ find_deadline(const struct connection *connection)
 	if (connection->phase == LINGERING)
 		return stopping ? connection->active_ns + MS(CODEC_CLOSING_GRACE_MS) : connection->begun_ns + timeout_ns;
 	if (session->output_bytes > 0)
-		return quota_is_wanted(&session->output_loan) ? stall_ns : connection->active_ns + timeout_ns;
+		return quota_has_waiters(&session->output_allocation) ? stall_ns : connection->active_ns + timeout_ns;
 	if (session->write_count > 0)
 		return STAILQ_FIRST(&session->writes)->started_ns + MS(served.options->timeout_ms);
 	if (session->call.started_ns != 0)
 		return MAX(session->call.started_ns, session->call.held_until_ns) + MS(served.options->timeout_ms);
 	if (connection->received > 0)
-		return MIN(connection->begun_ns + timeout_ns, quota_is_wanted(&session->call.loan) ? stall_ns : INT64_MAX);
+		return MIN(connection->begun_ns + timeout_ns, quota_has_waiters(&session->call.allocation) ? stall_ns : INT64_MAX);
 	return setup.idle_timeout_ms > 0 ? connection->active_ns + MS(setup.idle_timeout_ms) : INT64_MAX;
 }
 
@@ -327,7 +327,7 @@ schedule_turn(struct connection *connection, bool at_once)
 	}
 	if (connection->silence.check_ns != 0)
 		next_ns = MIN(next_ns, connection->silence.check_ns);
-	if (session->output_bytes > 0 || session->call.loan.quota != NULL)
+	if (session->output_bytes > 0 || session->call.allocation.quota != NULL)
 		next_ns = MIN(next_ns, now_ns + MS(CHECK_MS));
 	if (session->call.retry_ns != 0)
 		next_ns = MIN(next_ns, session->call.retry_ns);
@@ -345,7 +345,7 @@ close_connection(struct connection *connection)
 	clear_call(connection);
 	requests_set_behind(session, false);
 	free(session->output);
-	quota_repay(&session->output_loan);
+	quota_release(&session->output_allocation);
 	access_free_peer(&session->peer);
 	event_free(session->waiter.event);
 	event_free(connection->timer);
@@ -361,7 +361,7 @@ on_turn(evutil_socket_t fd, short what, void *argument)
 	struct connection *connection = argument;
 
 	(void)fd, (void)what;
-	connection->session.hurried |= stopping;
+	connection->session.skips_hold |= stopping;
 	connection->session.call.retry_ns = 0;
 	schedule_turn(connection, make_progress(connection));
 	if (connection->phase == CLOSED)

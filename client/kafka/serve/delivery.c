@@ -33,7 +33,7 @@ static struct waiters waiters = TAILQ_HEAD_INITIALIZER(waiters);
 static int32_t record_count, write_count;
 static int64_t batch_bytes, opened_ns, failed_ns, polled_ns;
 static bool offsets_missing;
-static int bell;
+static int wake_fd;
 
 static void
 finish_write(struct write *write, enum write_outcome outcome)
@@ -49,7 +49,7 @@ finish_write(struct write *write, enum write_outcome outcome)
 	write_count--;
 	TAILQ_REMOVE(&writes, write, entry);
 	free(write->frame);
-	quota_repay(&write->loan);
+	quota_release(&write->allocation);
 	write->outcome = outcome;
 	if (write->owner != NULL)
 		loop_wake(write->owner);
@@ -65,7 +65,7 @@ fail_producer(const struct served_partition *partition, rd_kafka_resp_err_t erro
 		    error != 0 ? rd_kafka_err2str(error) : "the acknowledgement has no offset");
 	if (failed_ns == 0) {
 		failed_ns = clock_now_ns();
-		eventfd_write(bell, 1);
+		eventfd_write(wake_fd, 1);
 	}
 }
 
@@ -200,7 +200,7 @@ open_producer(void)
 	rd_kafka_conf_set_dr_msg_cb(conf, take_report);
 	if (uplink.handle != NULL)
 		uplink_close(&uplink);
-	uplink_open(&uplink, RD_KAFKA_PRODUCER, conf, fixed, bell);
+	uplink_open(&uplink, RD_KAFKA_PRODUCER, conf, fixed, wake_fd);
 }
 
 static void
@@ -210,7 +210,7 @@ resume_writing(void)
 	opened_ns = clock_now_ns();
 	failed_ns = 0;
 	offsets_missing = false;
-	eventfd_write(bell, 1);
+	eventfd_write(wake_fd, 1);
 }
 
 /* Replaces a failed producer as soon as it has returned all records. */
@@ -320,7 +320,7 @@ void
 delivery_open(void)
 {
 	lanes = loop_check(calloc((size_t)served.partition_count, sizeof(*lanes)));
-	bell = loop_add_bell(take_reports, NULL);
+	wake_fd = loop_add_wakeup(take_reports, NULL);
 	loop_init_job(&replacement, open_producer, resume_writing);
 	loop_repeat(recover_producer, PURGE_MS / 2);
 	choose_batch_size();

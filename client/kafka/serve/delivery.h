@@ -20,7 +20,7 @@ struct write {
 	struct served_partition *partition;
 	struct codec_request request;
 	uint8_t *frame;		/* this module frees it and repays the loan */
-	struct loan loan;
+	struct allocation allocation;
 	struct waiter *owner;	/* woken at the end; if it is NULL, this module frees the write */
 	STAILQ_ENTRY(write) in_owner;
 	int64_t started_ns;

@@ -36,7 +36,7 @@ put_answer(struct session *session, struct served_partition *partition, size_t b
 	size_t room = MAX(quota_answers.free_bytes * 3 / 8, SHARE_MIN_BYTES);
 	uint8_t length[CODEC_LENGTH_BYTES], *to;
 
-	if (bytes > room && quota_answers.overdrawn) {
+	if (bytes > room && quota_answers.exceeded) {
 		cache_read(partition, request->fetch_offset, length, sizeof(length));
 		room = MAX(room, RECORD_HEADER_MAX_BYTES + bytes_get_u32(length));
 		bytes = MIN(bytes, room);
@@ -114,7 +114,7 @@ read_records(struct session *session, struct served_partition *partition, int64_
 
 	if (span.bytes == max_bytes || (span.bytes >= find_share() && span.next < partition->end))
 		return put_answer(session, partition, span.bytes);
-	if (enough || now_ns >= call->held_until_ns || session->hurried)
+	if (enough || now_ns >= call->held_until_ns || session->skips_hold)
 		return complete_answer(session, partition, span, now_ns);
 	call->retry_ns = call->held_until_ns;
 	return load_records(session, partition, span);

@@ -7,7 +7,7 @@
 
 #include "client/kafka/options.h"
 
-struct bell {
+struct wakeup {
 	void (*callback)(void *);
 	void *argument;
 };
@@ -58,24 +58,24 @@ loop_repeat(void (*callback)(void), int interval_ms)
 }
 
 static void
-on_bell(evutil_socket_t fd, short what, void *argument)
+on_wakeup(evutil_socket_t fd, short what, void *argument)
 {
-	struct bell *bell = argument;
+	struct wakeup *wakeup = argument;
 	eventfd_t count;
 
 	(void)what;
 	if (eventfd_read(fd, &count) == 0)
-		bell->callback(bell->argument);
+		wakeup->callback(wakeup->argument);
 }
 
 int
-loop_add_bell(void (*callback)(void *), void *argument)
+loop_add_wakeup(void (*callback)(void *), void *argument)
 {
-	struct bell *bell = loop_check(malloc(sizeof(*bell)));
+	struct wakeup *wakeup = loop_check(malloc(sizeof(*wakeup)));
 	int fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 
-	*bell = (struct bell){ callback, argument };
-	if (fd < 0 || event_add(loop_check(event_new(loop_base, fd, EV_READ | EV_PERSIST, on_bell, bell)), NULL) != 0)
+	*wakeup = (struct wakeup){ callback, argument };
+	if (fd < 0 || event_add(loop_check(event_new(loop_base, fd, EV_READ | EV_PERSIST, on_wakeup, wakeup)), NULL) != 0)
 		exit_for("create an eventfd", errno);
 	return fd;
 }
@@ -86,7 +86,7 @@ run_job(void *argument)
 	struct loop_job *job = argument;
 
 	job->run();
-	eventfd_write(job->bell, 1);
+	eventfd_write(job->wake_fd, 1);
 	return NULL;
 }
 
@@ -103,7 +103,7 @@ finish_job(void *argument)
 void
 loop_init_job(struct loop_job *job, void (*run)(void), void (*finish)(void))
 {
-	*job = (struct loop_job){ .run = run, .finish = finish, .bell = loop_add_bell(finish_job, job) };
+	*job = (struct loop_job){ .run = run, .finish = finish, .wake_fd = loop_add_wakeup(finish_job, job) };
 }
 
 void

@@ -28,7 +28,7 @@ struct loop_job {
 	void (*run)(void);	/* on a thread */
 	void (*finish)(void);	/* afterwards, in the loop */
 	bool running;
-	int bell;
+	int wake_fd;
 	pthread_t thread;
 };
 
@@ -39,7 +39,7 @@ void loop_open(void);
 void *loop_check(void *allocated) __attribute__((returns_nonnull));
 void loop_repeat(void (*callback)(void), int interval_ms);
 /* Returns an eventfd. After any thread writes to it, the loop calls `callback`. */
-int loop_add_bell(void (*callback)(void *), void *argument);
+int loop_add_wakeup(void (*callback)(void *), void *argument);
 void loop_init_job(struct loop_job *job, void (*run)(void), void (*finish)(void));
 /* Does nothing while the job is running. */
 void loop_start_job(struct loop_job *job);

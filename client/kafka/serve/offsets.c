@@ -19,7 +19,7 @@ static struct query {
 
 static struct uplink uplink;
 static struct loop_job job;
-static int bell;
+static int wake_fd;
 static int64_t begun_ns;
 static bool ordered, stale, failed;	/* reasons for a query; the last two wait for the timer */
 struct waiters offsets_waiters = TAILQ_HEAD_INITIALIZER(offsets_waiters);
@@ -167,7 +167,7 @@ offsets_refresh(const struct served_partition *partition, int64_t since_ns)
 	query->needed_ns = since_ns;
 	if (!ordered && !(job.running && query->asked && begun_ns >= since_ns)) {
 		ordered = true;
-		eventfd_write(bell, 1);	/* the requests of this loop turn share the query */
+		eventfd_write(wake_fd, 1);	/* the requests of this loop turn share the query */
 	}
 	return false;
 }
@@ -218,7 +218,7 @@ offsets_open(void)
 {
 	queries = loop_check(calloc((size_t)served.partition_count, sizeof(*queries)));
 	uplink_open(&uplink, RD_KAFKA_CONSUMER, setup_build_consumer(NULL), NULL, -1);
-	bell = loop_add_bell(start_queries, NULL);
+	wake_fd = loop_add_wakeup(start_queries, NULL);
 	loop_init_job(&job, run_queries, finish_queries);
 	loop_repeat(retry_queries, RETRY_MS);
 	for (int32_t i = 0; i < served.partition_count; i++)

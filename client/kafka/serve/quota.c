@@ -8,33 +8,33 @@ struct quota quota_answers = { 24 * MIB, false, TAILQ_HEAD_INITIALIZER(quota_ans
  * One loan at a time may overdraw the quota, so small loans cannot starve large ones.
  */
 bool
-quota_borrow(struct quota *quota, struct loan *loan, size_t bytes, struct waiter *waiter)
+quota_acquire(struct quota *quota, struct allocation *allocation, size_t bytes, struct waiter *waiter)
 {
 	bool fits = bytes <= quota->free_bytes / 2;
 
 	if (bytes <= QUOTA_SMALL_BYTES)
 		return true;
-	if (!fits && quota->overdrawn)
+	if (!fits && quota->exceeded)
 		return loop_wait(waiter, &quota->waiters);
-	*loan = (struct loan){ quota, fits ? bytes : 0 };
-	quota->free_bytes -= loan->bytes;
-	quota->overdrawn |= !fits;
+	*allocation = (struct allocation){ quota, fits ? bytes : 0 };
+	quota->free_bytes -= allocation->bytes;
+	quota->exceeded |= !fits;
 	return true;
 }
 
 void
-quota_repay(struct loan *loan)
+quota_release(struct allocation *allocation)
 {
-	if (loan->quota == NULL)
+	if (allocation->quota == NULL)
 		return;
-	loan->quota->free_bytes += loan->bytes;
-	loan->quota->overdrawn &= loan->bytes != 0;
-	loop_wake_all(&loan->quota->waiters);
-	loan->quota = NULL;
+	allocation->quota->free_bytes += allocation->bytes;
+	allocation->quota->exceeded &= allocation->bytes != 0;
+	loop_wake_all(&allocation->quota->waiters);
+	allocation->quota = NULL;
 }
 
 bool
-quota_is_wanted(const struct loan *loan)
+quota_has_waiters(const struct allocation *allocation)
 {
-	return loan->quota != NULL && !TAILQ_EMPTY(&loan->quota->waiters);
+	return allocation->quota != NULL && !TAILQ_EMPTY(&allocation->quota->waiters);
 }

@@ -8,12 +8,12 @@ enum { QUOTA_SMALL_BYTES = KIB };
 
 struct quota {
 	size_t free_bytes;
-	bool overdrawn;
+	bool exceeded;
 	struct waiters waiters;
 };
 
 /* Zeroed: no loan. */
-struct loan {
+struct allocation {
 	struct quota *quota;
 	size_t bytes;	/* 0 for the overdraft */
 };
@@ -21,9 +21,9 @@ struct loan {
 extern struct quota quota_requests, quota_answers;
 
 /* Returns false if the waiter must wait. */
-bool quota_borrow(struct quota *quota, struct loan *loan, size_t bytes, struct waiter *waiter);
-void quota_repay(struct loan *loan);
+bool quota_acquire(struct quota *quota, struct allocation *allocation, size_t bytes, struct waiter *waiter);
+void quota_release(struct allocation *allocation);
 /* True if other connections wait for this memory. */
-bool quota_is_wanted(const struct loan *loan);
+bool quota_has_waiters(const struct allocation *allocation);
 
 #endif

@@ -47,9 +47,9 @@ execute_produce(struct session *session, struct served_partition *partition)
 	if (session->write_count == SESSION_WRITES || !delivery_admit(partition, call->request.conditional, &session->waiter))
 		return false;
 	write = loop_check(malloc(sizeof(*write)));
-	*write = (struct write){ partition, call->request, call->frame, call->loan, &session->waiter, .started_ns = clock_now_ns() };
+	*write = (struct write){ partition, call->request, call->frame, call->allocation, &session->waiter, .started_ns = clock_now_ns() };
 	call->frame = NULL;
-	call->loan = (struct loan){ 0 };
+	call->allocation = (struct allocation){ 0 };
 	STAILQ_INSERT_TAIL(&session->writes, write, in_owner);
 	session->write_count++;
 	delivery_submit(write);

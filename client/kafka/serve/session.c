@@ -5,7 +5,7 @@
 uint8_t *
 session_reserve(struct session *session, size_t bytes)
 {
-	if (!quota_borrow(&quota_answers, &session->output_loan, bytes, &session->waiter))
+	if (!quota_acquire(&quota_answers, &session->output_allocation, bytes, &session->waiter))
 		return NULL;
 	session->output_bytes += bytes;
 	session->output = loop_check(realloc(session->output, session->output_bytes));

@@ -7,7 +7,7 @@
 /* The request at the head of a connection. It is executed again after each wake-up, until it is done. */
 struct call {
 	uint8_t *frame;
-	struct loan loan;
+	struct allocation allocation;
 	struct codec_request request;
 	enum codec_error error;		/* of parsing */
 	bool bad_records;		/* reported after the access check */
@@ -24,7 +24,7 @@ struct session {
 	struct access_peer peer;
 	struct call call;
 	int64_t arrived_ns;	/* the client had sent the current request by this time */
-	bool hurried;		/* hold no FETCH: the client has shut down its side, or serve is stopping */
+	bool skips_hold;		/* hold no FETCH: the client has shut down its side, or serve is stopping */
 	bool wants_closing_frame;
 	bool behind;		/* its last FETCH did not reach the end */
 	const struct served_partition *gap_partition;	/* the last FETCH met offsets that the protocol cannot carry, or NULL */
@@ -33,7 +33,7 @@ struct session {
 	int write_count;
 	uint8_t *output;
 	size_t output_bytes;
-	struct loan output_loan;
+	struct allocation output_allocation;
 };
 
 /* Appends room to the output. Returns NULL if the session must wait for memory, which a small answer never does. */

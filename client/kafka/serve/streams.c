@@ -249,7 +249,7 @@ open_consumer(struct consumer *consumer)
 	for (int32_t i = 0; i < served.partition_count; i++)
 		consumer->streams[i].partition = &served.partitions[i];
 	uplink_open(&consumer->uplink, RD_KAFKA_CONSUMER, setup_build_consumer(defaults), fixed,
-	    loop_add_bell(take_messages, consumer));
+	    loop_add_wakeup(take_messages, consumer));
 }
 
 void

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 void
-uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct kafka_setting *fixed, int bell)
+uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct kafka_setting *fixed, int wake_fd)
 {
 	const struct rd_kafka_metadata *metadata;
-	uint64_t ring = 1;
+	uint64_t one = 1;
 
 	for (; fixed != NULL && fixed->key != NULL; fixed++)
 		rd_kafka_conf_set(conf, fixed->key, fixed->value, NULL, 0);
@@ -14,7 +14,7 @@ uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, 
 	if (uplink->handle == NULL)
 		_Exit(uplink->topics == NULL ? KAFKA_EXIT_USAGE : KAFKA_EXIT_INTERNAL);	/* the settings worked before */
 	uplink->queue = type == RD_KAFKA_PRODUCER ? rd_kafka_queue_get_main(uplink->handle) : rd_kafka_queue_new(uplink->handle);
-	rd_kafka_queue_io_event_enable(uplink->queue, bell, &ring, sizeof(ring));
+	rd_kafka_queue_io_event_enable(uplink->queue, wake_fd, &one, sizeof(one));
 	uplink->topics = loop_check(reallocarray(uplink->topics, (size_t)served.topics.count, sizeof(rd_kafka_topic_t *)));
 	for (int32_t i = 0; i < served.topics.count; i++)
 		uplink->topics[i] = loop_check(rd_kafka_topic_new(uplink->handle, served.topics.list[i].name, NULL));

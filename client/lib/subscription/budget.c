@@ -18,17 +18,17 @@ lb_budget_reserve_bytes(const struct lb_budget *budget)
 }
 
 size_t
-lb_budget_lendable_bytes(const struct lb_budget *budget)
+lb_budget_free_bytes(const struct lb_budget *budget)
 {
 	size_t limit = budget->half_bytes - (budget->stalled_ns > 0 ? 0 : lb_budget_reserve_bytes(budget));
 
-	return limit - MIN(budget->lent_bytes, limit);
+	return limit - MIN(budget->used_bytes, limit);
 }
 
 bool
-lb_budget_can_lend(const struct lb_budget *budget, size_t bytes)
+lb_budget_has_room(const struct lb_budget *budget, size_t bytes)
 {
-	return budget->lent_bytes == 0 || bytes <= lb_budget_lendable_bytes(budget);
+	return budget->used_bytes == 0 || bytes <= lb_budget_free_bytes(budget);
 }
 
 int64_t
@@ -36,7 +36,7 @@ lb_budget_stall_ns(const struct lb_budget *budget)
 {
 	if (budget->stalled_ns > 0 || budget->answered_bytes > 0)
 		return INT64_MAX;
-	return budget->lent_ns + LB_BUDGET_STALL_MS * (int64_t)CLOCK_NS_PER_MS;
+	return budget->taken_ns + LB_BUDGET_STALL_MS * (int64_t)CLOCK_NS_PER_MS;
 }
 
 /* Frees spares until one has a size in this range, and returns that one. */
@@ -63,17 +63,17 @@ lb_budget_free_spares(struct lb_buffer *spares)
 struct lb_buffer
 lb_budget_take(struct lb_budget *budget, struct lb_buffer *shares, size_t bytes)
 {
-	bool lends = bytes > budget->share_bytes;
-	size_t most = lends ? MIN(2 * bytes, lb_budget_lendable_bytes(budget)) : budget->share_bytes;
-	struct lb_buffer buffer = find_spare(lends ? &budget->spares : shares, bytes, bytes > most ? 2 * bytes : most);
+	bool is_large = bytes > budget->share_bytes;
+	size_t most = is_large ? MIN(2 * bytes, lb_budget_free_bytes(budget)) : budget->share_bytes;
+	struct lb_buffer buffer = find_spare(is_large ? &budget->spares : shares, bytes, bytes > most ? 2 * bytes : most);
 
 	if (buffer.memory == NULL)
 		buffer = (struct lb_buffer){ .memory = malloc(bytes), .bytes = bytes };
-	if (lends) {
-		buffer.loan_bytes = buffer.bytes;
+	if (is_large) {
+		buffer.large_bytes = buffer.bytes;
 		buffer.stalled_ns = budget->stalled_ns;
-		budget->lent_bytes += buffer.bytes;
-		budget->lent_ns = clock_now_ns();
+		budget->used_bytes += buffer.bytes;
+		budget->taken_ns = clock_now_ns();
 	}
 	return buffer;
 }
@@ -81,10 +81,10 @@ lb_budget_take(struct lb_budget *budget, struct lb_buffer *shares, size_t bytes)
 void
 lb_budget_return(struct lb_budget *budget, struct lb_buffer *shares, struct lb_buffer *buffer)
 {
-	struct lb_buffer *spares = buffer->loan_bytes > 0 ? &budget->spares : shares;
+	struct lb_buffer *spares = buffer->large_bytes > 0 ? &budget->spares : shares;
 
-	budget->lent_bytes -= buffer->loan_bytes;
-	if (buffer->loan_bytes > 0 && buffer->stalled_ns != budget->stalled_ns)
+	budget->used_bytes -= buffer->large_bytes;
+	if (buffer->large_bytes > 0 && buffer->stalled_ns != budget->stalled_ns)
 		budget->stalled_ns = 0;
 	if (buffer->memory != NULL) {
 		*(struct lb_buffer *)buffer->memory = *spares;

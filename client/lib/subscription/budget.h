@@ -24,29 +24,29 @@ enum {
 struct lb_buffer {
 	void *memory;		/* NULL while a connection has it */
 	size_t bytes;
-	size_t loan_bytes;	/* 0 for a share */
+	size_t large_bytes;	/* 0 for a share */
 	int64_t stalled_ns;	/* the budget's, at the time of the loan */
 };
 
 struct lb_budget {
 	size_t half_bytes;
 	size_t share_bytes;
-	size_t lent_bytes;
+	size_t used_bytes;
 	size_t answered_bytes;	/* the loans that are in batches */
-	int64_t lent_ns;	/* the time of the last loan */
+	int64_t taken_ns;	/* the time of the last loan */
 	int64_t stalled_ns;	/* when the stall began; 0 = none. It ends when an older loan returns */
 	struct lb_buffer spares;
 };
 
 void lb_budget_divide(struct lb_budget *budget, size_t partition_count);
 size_t lb_budget_reserve_bytes(const struct lb_budget *budget);
-size_t lb_budget_lendable_bytes(const struct lb_budget *budget);
-bool lb_budget_can_lend(const struct lb_budget *budget, size_t bytes);
+size_t lb_budget_free_bytes(const struct lb_budget *budget);
+bool lb_budget_has_room(const struct lb_budget *budget, size_t bytes);
 /* When a stall begins if nothing changes. */
 int64_t lb_budget_stall_ns(const struct lb_budget *budget);
 void lb_budget_free_spares(struct lb_buffer *spares);
 /*
- * Returns a share, or else a loan that lb_budget_can_lend has allowed. `shares` is the partition's stack of spares.
+ * Returns a share, or else a loan that lb_budget_has_room has allowed. `shares` is the partition's stack of spares.
  * Allocates only when no spare is left, which keeps spares within the budget. Out of memory: `memory` is NULL.
  */
 struct lb_buffer lb_budget_take(struct lb_budget *budget, struct lb_buffer *shares, size_t bytes);

@@ -292,7 +292,7 @@ keep_batch(struct lb_reader *reader, const struct lb_batch *batch)
 		return;
 	}
 	reader->batches[reader->batch_count++] = (struct lb_reader_batch){ *batch, reader->buffer };
-	reader->setting->budget.answered_bytes += reader->buffer.loan_bytes;
+	reader->setting->budget.answered_bytes += reader->buffer.large_bytes;
 	reader->buffer = (struct lb_buffer){ 0 };
 }
 
@@ -482,7 +482,7 @@ lacks_memory(struct lb_reader *reader)
 
 	reader->wanted_bytes = plan_buffer(reader);
 	return reader->wanted_bytes > budget->share_bytes &&
-	    ((first != NULL && first != reader) || !lb_budget_can_lend(budget, reader->wanted_bytes));
+	    ((first != NULL && first != reader) || !lb_budget_has_room(budget, reader->wanted_bytes));
 }
 
 /* If the allocation fails, the connection tries its own and reports the failure. */
@@ -503,7 +503,7 @@ submit_fetch(struct lb_reader *reader, struct lb_error *error)
 
 	reader->cursor.verified = (struct lb_verified){ 0 };
 	lb_cursor_fetch(&reader->cursor, &fetch);
-	if (reader->buffer.loan_bytes > 0)
+	if (reader->buffer.large_bytes > 0)
 		fetch.max_wait_ms = fetch.min_bytes = 0;
 	bytes = lb_encode_fetch(reader->frame, sizeof(reader->frame), reader->cursor.fetch_version, 0, fetch.topic,
 	    fetch.partition, fetch.offset, fetch.max_bytes, fetch.max_wait_ms, fetch.min_bytes);
@@ -631,7 +631,7 @@ lb_reader_borrowers_due_ns(const struct lb_reader_setting *setting)
 
 	if (first == NULL)
 		return INT64_MAX;
-	return lb_budget_can_lend(&setting->budget, first->wanted_bytes) ? 0 : lb_budget_stall_ns(&setting->budget);
+	return lb_budget_has_room(&setting->budget, first->wanted_bytes) ? 0 : lb_budget_stall_ns(&setting->budget);
 }
 
 void
@@ -675,7 +675,7 @@ lb_reader_batch(const struct lb_reader *reader)
 static void
 give_back(struct lb_reader *reader, struct lb_reader_batch *batch)
 {
-	reader->setting->budget.answered_bytes -= batch->buffer.loan_bytes;
+	reader->setting->budget.answered_bytes -= batch->buffer.large_bytes;
 	return_buffer(reader, &batch->buffer);
 }
 

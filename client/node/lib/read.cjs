@@ -12,7 +12,7 @@ const POSITION_PARTITIONS_MAX = 128;
  */
 
 /** @param {Gateway} gateway @param {unknown} [cause] */
-function makeStrangerError(gateway, cause) {
+function makeForeignAnswerError(gateway, cause) {
 	return new LogbrokerError(`${gateway.name}: the answer is not from a topic of loggateway; check the URL`, { cause });
 }
 
@@ -26,7 +26,7 @@ function parseRecord(line) {
 async function fetchPage(gateway, query, deadline) {
 	const { headers, body } = await gateway.attempt(`/records?framing=jsonl${query}`, undefined, deadline);
 	const position = headers["stream-next-offset"];
-	if (typeof position !== "string") throw makeStrangerError(gateway);
+	if (typeof position !== "string") throw makeForeignAnswerError(gateway);
 	try {
 		return {
 			records: body === "" ? [] : body.trimEnd().split("\n").map(parseRecord),
@@ -36,7 +36,7 @@ async function fetchPage(gateway, query, deadline) {
 			isUpToDate: "stream-up-to-date" in headers,
 		};
 	} catch (cause) {
-		throw makeStrangerError(gateway, cause);
+		throw makeForeignAnswerError(gateway, cause);
 	}
 }
 
@@ -53,7 +53,7 @@ async function fetchEnds(gateway, partitions, deadline) {
 		for (const { partition, status, watermark } of JSON.parse(body).partitions)
 			ends.set(partition, status === "closed" ? undefined : watermark);
 	} catch (cause) {
-		throw makeStrangerError(gateway, cause);
+		throw makeForeignAnswerError(gateway, cause);
 	}
 	const wanted = partitions ?? [...ends.keys()];
 	const closed = wanted.filter((partition) => ends.has(partition) && ends.get(partition) === undefined);

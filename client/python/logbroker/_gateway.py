@@ -154,13 +154,13 @@ class Gateway:
         try:
             page = decode_records(answer.body)
         except (ValueError, LookupError, TypeError, AttributeError):
-            raise self.explain_stranger() from None
+            raise self.explain_foreign_answer() from None
         page.position = answer.header("stream-next-offset")
         skipped = answer.header("logbroker-skipped") or "0"
         if not page.position or not skipped.isdecimal():
-            raise self.explain_stranger()
+            raise self.explain_foreign_answer()
         page.skipped = int(skipped)
         return page
 
-    def explain_stranger(self) -> Error:
+    def explain_foreign_answer(self) -> Error:
         return Error(f"{self.name}: the answer is not from a topic of loggateway; check the URL")

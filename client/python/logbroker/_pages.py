@@ -34,7 +34,7 @@ class Pages:
             return [(number, listed[number]["watermark"]) for number in wanted
                     if listed[number]["start"] < listed[number]["watermark"]]
         except (ValueError, LookupError, TypeError):
-            raise self._gateway.explain_stranger() from None
+            raise self._gateway.explain_foreign_answer() from None
 
     def _check_open(self, closed: str) -> None:
         if closed:

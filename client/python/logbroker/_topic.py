@@ -52,9 +52,9 @@ class _Topic:
         try:
             return Place(int(answer.header("logbroker-partition")), int(answer.header("logbroker-first-offset")))
         except ValueError:
-            raise OutcomeUnknown(str(self._gateway.explain_stranger())) from None
+            raise OutcomeUnknown(str(self._gateway.explain_foreign_answer())) from None
 
-    def _explain_crowd(self) -> Unavailable:
+    def _explain_busy(self) -> Unavailable:
         return Unavailable(f"{self._gateway.name}: timed out while {CONNECTIONS} other appends were waiting for their answers")
 
 
@@ -71,7 +71,7 @@ class Topic(_Topic):
     def _post(self, target: str, body: bytes, timeout: float | None) -> Answer:
         waiter = BlockingWaiter(timeout)
         if not self._turns.take(waiter):
-            raise self._explain_crowd()
+            raise self._explain_busy()
         try:
             return finish(self._gateway.request(target, body, waiter))
         finally:
@@ -128,7 +128,7 @@ class AsyncTopic(_Topic):
         waiter, loop = AsyncWaiter(timeout), asyncio.get_running_loop()
         turns = self._turns.get(loop) or self._turns.setdefault(loop, TaskTurns())
         if not await turns.take(waiter):
-            raise self._explain_crowd()
+            raise self._explain_busy()
         try:
             return await self._gateway.request(target, body, waiter)
         finally:

@@ -24,13 +24,13 @@ static const struct {
 	{ 0, 2 * RESERVE, 2, 1, true, HEAD + 2 * RESERVE },	/* too large for the reserve: keeps its turn */
 };
 
-START_TEST(a_partition_borrows_only_what_it_can_use)
+START_TEST(a_partition_takes_only_what_it_can_use)
 {
 	struct lb_subscription_options options = lb_subscription_defaults();
 	static struct fake fake;
 	struct lb_reader_setting setting = { .options = &options,
 		.address = fake.address, .topic = "t", .epoll_fd = epoll_create1(0),
-		.budget = { .half_bytes = HALF, .share_bytes = SHARE, .lent_bytes = HALF, .stalled_ns = plans[_i].stalled_ns } };
+		.budget = { .half_bytes = HALF, .share_bytes = SHARE, .used_bytes = HALF, .stalled_ns = plans[_i].stalled_ns } };
 	struct lb_reader reader;
 
 	for (int queue = 0; queue < LB_QUEUES; queue++)
@@ -51,18 +51,18 @@ START_TEST(a_partition_borrows_only_what_it_can_use)
 }
 END_TEST
 
-START_TEST(the_reserve_is_open_until_a_stalled_loan_returns)
+START_TEST(the_reserve_is_open_until_a_stalled_buffer_returns)
 {
 	struct lb_budget budget = { .half_bytes = HALF, .share_bytes = SHARE };
-	struct lb_buffer shares = { 0 }, stalled = lb_budget_take(&budget, &shares, HALF - RESERVE), loan;
+	struct lb_buffer shares = { 0 }, stalled = lb_budget_take(&budget, &shares, HALF - RESERVE), large;
 
-	ck_assert(!lb_budget_can_lend(&budget, RECORD));
+	ck_assert(!lb_budget_has_room(&budget, RECORD));
 	budget.stalled_ns = 1;
-	loan = lb_budget_take(&budget, &shares, RECORD);
-	lb_budget_return(&budget, &shares, &loan);
-	ck_assert_uint_eq(lb_budget_lendable_bytes(&budget), RESERVE);
+	large = lb_budget_take(&budget, &shares, RECORD);
+	lb_budget_return(&budget, &shares, &large);
+	ck_assert_uint_eq(lb_budget_free_bytes(&budget), RESERVE);
 	lb_budget_return(&budget, &shares, &stalled);
-	ck_assert_uint_eq(lb_budget_lendable_bytes(&budget), HALF - RESERVE);
+	ck_assert_uint_eq(lb_budget_free_bytes(&budget), HALF - RESERVE);
 	lb_budget_free_spares(&budget.spares);
 }
 END_TEST
@@ -70,10 +70,10 @@ END_TEST
 int
 main(void)
 {
-	Suite *suite = suite_create("lib_loans");
-	TCase *tests = unit_add_case(suite, "loans", UNIT_TIMEOUT_S);
+	Suite *suite = suite_create("lib_budget");
+	TCase *tests = unit_add_case(suite, "budget", UNIT_TIMEOUT_S);
 
-	tcase_add_loop_test(tests, a_partition_borrows_only_what_it_can_use, 0, sizeof(plans) / sizeof(plans[0]));
-	tcase_add_test(tests, the_reserve_is_open_until_a_stalled_loan_returns);
+	tcase_add_loop_test(tests, a_partition_takes_only_what_it_can_use, 0, sizeof(plans) / sizeof(plans[0]));
+	tcase_add_test(tests, the_reserve_is_open_until_a_stalled_buffer_returns);
 	return unit_run(suite);
 }
