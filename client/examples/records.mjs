@@ -61,7 +61,8 @@ class Topic {
 			} else {
 				this.answered = true;
 				if (answer.status === 204 || (answer.status === 200 && method === "GET")) return answer;
-				problem = `${answer.status} ${answer.body.slice(0, 500).replace(/\s+/g, " ").split("; nothing was")[0].trim()}`;
+				const text = answer.body.slice(0, 500).replace(/\s+/g, " ").split("; nothing was")[0].trim();
+				problem = `${answer.status} ${text}`;
 				if (!TEMPORARY.includes(answer.status)) throw new Error(`${this.name}: ${problem}`);
 			}
 			warn(`${this.name}: ${problem}; retrying`);
@@ -167,7 +168,8 @@ export class Producer {
 			if (this.#open === batch) this.#open = undefined;
 			for (const [partition, records] of Object.entries(batch.bodies)) // add &ack=forced to survive a power cut
 				await this.topic.request("POST", `/${partition}?framing=len32`, Buffer.concat(records)).catch((error) => {
-					throw new Error(`${error.message}; the first ${this.#acknowledged} records are stored, and later ones may be`);
+					const outcome = `the first ${this.#acknowledged} records are stored, and later ones may be`;
+					throw new Error(`${error.message}; ${outcome}`);
 				});
 			this.#acknowledged += batch.bodies.flat().length;
 			this.#count--;

@@ -62,12 +62,13 @@ class Follower {
 	}
 
 	async *#readBatches() {
+		const { name } = this.#gateway;
 		let skipped = 0;
 		for (let page; (page = await this.#nextPage());) {
 			if (page.skipped > 0)
-				warn(`${this.#gateway.name}: skipped ${page.skipped} records that retention removed`);
+				warn(`${name}: skipped ${page.skipped} records that retention removed`);
 			if (page.closed !== this.#closed)
-				warn(`${this.#gateway.name}: closed partitions, whose records come later: ${page.closed || "none"}`);
+				warn(`${name}: closed partitions, whose records come later: ${page.closed || "none"}`);
 			this.#closed = page.closed;
 			skipped += page.skipped;
 			if (page.records.length > 0) {
