@@ -44,6 +44,7 @@ include supervisor/control/Makefile.inc
 include worker/Makefile.inc
 include worker/storage/Makefile.inc
 include worker/recovery/Makefile.inc
+include worker/search/Makefile.inc
 include worker/requests/Makefile.inc
 include worker/loop/Makefile.inc
 include client/Makefile.inc

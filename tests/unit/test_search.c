@@ -9,10 +9,11 @@
 #include "common/clock.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
+#include "worker/search/search.h"
+#include "worker/search/timeline.h"
 #include "worker/storage/index_writer.h"
 #include "worker/storage/partition_state.h"
 #include "worker/storage/retention.h"
-#include "worker/storage/search.h"
 #include "worker/storage/steps.h"
 #include "worker/storage/syscalls.h"
 
@@ -20,7 +21,7 @@ enum { EVENTS = 400, RECORDS_MAX = EVENTS * 50, PAYLOAD_BYTES = 192, SEGMENT_BYT
 
 static const int64_t DAY_MS = 24 * HOUR_MS;
 static struct logkit kit;
-static struct search_cache cache;
+static struct timeline_cache cache;
 static int64_t now_ns, wall_ms, appended_ms[RECORDS_MAX];
 static uint32_t seed;
 
@@ -67,7 +68,7 @@ static void
 close_log(void)
 {
 	free(logkit_caught_lines());
-	search_free_cache(&cache);
+	timeline_free_cache(&cache);
 	logkit_end(&kit);
 }
 
@@ -190,7 +191,7 @@ check_search(int64_t time_ms, int64_t excess_ms)
 
 	search_run(search);
 	search_note_spans(search, kit.p);
-	ck_assert_int_eq(search_finish(search, &found, NULL), 0);
+	ck_assert_int_eq(search_finish(search, &found), 0);
 	ck_assert_msg(most.lower <= found.lower && found.lower <= least.lower && least.upper <= found.upper &&
 	    found.upper <= most.upper, "found %" PRId64 " to %" PRId64 ", exact is %" PRId64 " to %" PRId64, found.lower,
 	    found.upper, least.lower, least.upper);
@@ -200,13 +201,13 @@ check_search(int64_t time_ms, int64_t excess_ms)
 static int64_t
 list_marks(int64_t offset, size_t max_marks, struct times *marks)
 {
-	struct search *search = search_begin_listing(kit.p, offset, max_marks, &cache);
-	struct search_bounds bounds;
+	struct timeline *timeline = timeline_begin(kit.p, offset, max_marks, &cache);
+	int64_t begin, end;
 
-	search_run(search);
-	ck_assert_int_eq(search_finish(search, &bounds, marks), 0);
+	timeline_run(timeline);
+	ck_assert_int_eq(timeline_finish(timeline, &begin, &end, marks), 0);
 	ck_assert(marks->count >= 1 && marks->count <= max_marks && marks->marks[0].offset == MAX(offset, partition_log_start(kit.p)));
-	return bounds.upper;
+	return end;
 }
 
 static void
@@ -490,7 +491,7 @@ START_TEST(a_search_without_descriptors_fails)
 	search = search_begin(kit.p, wall_ms);
 	ck_assert(!logkit_fault_hit());
 	search_run(search);
-	ck_assert_int_eq(search_finish(search, &(struct search_bounds){ 0 }, NULL), EMFILE);
+	ck_assert_int_eq(search_finish(search, &(struct search_bounds){ 0 }), EMFILE);
 	logkit_clear_fault();
 	close_log();
 }

@@ -9,7 +9,12 @@
 static void
 run_search(struct job *job)
 {
-	search_run(LANE_OF(job, find.job)->find.search);
+	struct find *find = &LANE_OF(job, find.job)->find;
+
+	if (find->search != NULL)
+		search_run(find->search);
+	else
+		timeline_run(find->timeline);
 }
 
 static int start_search(struct client *client, struct lane *lane);
@@ -23,10 +28,14 @@ finish_search(struct job *job)
 	bool may_search = lane->log != NULL && lane->worker->state == WORKER_SERVING;
 	struct client *client;
 
-	if (lane->log != NULL)
+	if (find->search != NULL && lane->log != NULL)
 		search_note_spans(find->search, lane->log);
 	times_free(&find->marks);
-	find->error = search_finish(find->search, &find->bounds, &find->marks);
+	if (find->search != NULL)
+		find->error = search_finish(find->search, &find->bounds);
+	else
+		find->error = timeline_finish(find->timeline, &find->bounds.lower, &find->bounds.upper, &find->marks);
+	find->timeline = NULL;
 	find->search = NULL;
 	find->finished++;
 	while ((client = TAILQ_FIRST(&find->queue)) != NULL) {
@@ -42,13 +51,13 @@ start_search(struct client *client, struct lane *lane)
 {
 	struct find *find = &lane->find;
 
-	if (find->search != NULL)
+	if (find->search != NULL || find->timeline != NULL)
 		return 0;
 	if (client->awaited_marks > 0)
-		find->search = search_begin_listing(lane->log, client->awaited, (size_t)client->awaited_marks, &find->cache);
+		find->timeline = timeline_begin(lane->log, client->awaited, (size_t)client->awaited_marks, &find->cache);
 	else
 		find->search = search_begin(lane->log, client->awaited);
-	if (find->search == NULL)
+	if (find->search == NULL && find->timeline == NULL)
 		return errno;
 	client->search_number = find->finished + 1;
 	find->job = (struct job){ run_search, finish_search, NULL };

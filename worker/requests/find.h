@@ -8,7 +8,8 @@
 #include "common/codec.h"
 #include "worker/requests/client.h"
 #include "worker/requests/jobs.h"
-#include "worker/storage/search.h"
+#include "worker/search/search.h"
+#include "worker/search/timeline.h"
 
 struct lane;
 
@@ -16,12 +17,13 @@ struct lane;
 struct find {
 	struct job job;
 	struct client_list queue;	/* the clients that wait; empty unless a search runs */
-	struct search *search;		/* NULL: none is running */
+	struct search *search;		/* the running search for a FIND, or NULL */
+	struct timeline *timeline;	/* the same for a TIMES */
 	uint64_t finished;		/* number of searches; the result is that of the last one */
 	struct search_bounds bounds;
 	struct times marks;
 	int error;
-	struct search_cache cache;
+	struct timeline_cache cache;
 };
 
 /* Nothing is owed on the connection. Returns false if the frame must be executed again when the client is resumed. */

@@ -161,7 +161,7 @@ lane_free_all(struct worker *worker)
 		partition_close(worker->lanes[i].opened);
 		free(worker->lanes[i].staged);
 		times_free(&worker->lanes[i].find.marks);
-		search_free_cache(&worker->lanes[i].find.cache);
+		timeline_free_cache(&worker->lanes[i].find.cache);
 		index_draft_discard(&worker->lanes[i].draft);
 	}
 	for (int i = 0; i < JOURNALING_FILES; i++)

@@ -61,7 +61,7 @@ finish_search(struct job *job)
 {
 	struct lane *lane = LANE_OF(job, trim.job);
 	struct search_bounds bounds;
-	int error = search_finish(lane->trim.search, &bounds, NULL);
+	int error = search_finish(lane->trim.search, &bounds);
 
 	if (lane->trim.answer.outcome != MESSAGE_TRIM_DONE)
 		finish_trim(lane, (enum message_trim_outcome)lane->trim.answer.outcome, 0);

@@ -31,4 +31,10 @@ index_layout_get_mark(const uint8_t *p)
 	return (struct index_mark){ bytes_get_i64(p), bytes_get_i64(p + 8) };
 }
 
+static inline struct time_mark
+index_layout_get_time_mark(const uint8_t *p)
+{
+	return (struct time_mark){ bytes_get_i64(p), bytes_get_i64(p + 8) };
+}
+
 #endif

@@ -126,7 +126,7 @@ copy_runs(struct writing *w, enum index_part wanted)
 			continue;
 		put_bytes(w, run.bytes, (size_t)run.count * MARK_BYTES);
 		for (size_t i = 0; part == INDEX_TIMES && i < run.count; i++)
-			times_extend_range(&w->file.range, bytes_get_i64(run.bytes + i * MARK_BYTES + 8));
+			times_extend_range(&w->file.range, index_layout_get_time_mark(run.bytes + i * MARK_BYTES).ms);
 	}
 	if (w->error == 0 && !index_file_is_same(&r.at.file, w->copied))
 		w->error = ESTALE;

@@ -1,0 +1,206 @@
+/*
+ * See search.h. Times are not sorted after a step of the clock, so the search visits every segment. The span in the
+ * manifest usually decides without a read. Otherwise the search reads the range at the end of the index, and the marks only
+ * where that range contains the time.
+ */
+#include "worker/search/search.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "worker/search/snapshot.h"
+#include "worker/storage/index_layout.h"
+#include "worker/storage/segments.h"
+#include "worker/storage/steps.h"
+
+struct search {
+	struct snapshot log;
+	int64_t time_ms;
+	int64_t previous_ms;	/* of the last dated mark visited, or 0 */
+	struct search_bounds bounds;
+	int error;
+	size_t sealed_count;
+	struct snapshot_extent extents[];	/* the sealed segments, then the active one */
+};
+
+struct search *
+search_begin(const struct partition *p, int64_t time_ms)
+{
+	struct search *search = calloc(1, sizeof(*search) + (p->sealed_count + 1) * sizeof(search->extents[0]));
+
+	if (search == NULL || snapshot_take(&search->log, p, clock_wall_ms()) == -1) {
+		free(search);
+		return NULL;
+	}
+	search->time_ms = time_ms;
+	search->sealed_count = p->sealed_count;
+	for (size_t i = 0; i < p->sealed_count; i++)
+		search->extents[i] = snapshot_get_extent(p, &p->sealed[i]);
+	search->extents[p->sealed_count] = search->log.active;
+	search->bounds = (struct search_bounds){ .lower = search->log.log_end, .upper = search->extents[0].base };
+	return search;
+}
+
+/* The times at which the records of the next mark may have been appended. */
+static struct times_range
+date_mark(const struct search *search, int64_t ms)
+{
+	struct times_range range = { 0 };
+
+	if (ms >= 0) {
+		times_extend_range(&range, ms);
+		return range;
+	}
+	/* If the limits contradict each other, the clock went back by an unknown amount. */
+	range.earliest_ms = search->previous_ms <= ~ms ? search->previous_ms : 0;
+	range.latest_ms = MAX(~ms, search->previous_ms);
+	range.last_ms = search->previous_ms;
+	steps_widen(&range.earliest_ms, &range.latest_ms);
+	return range;
+}
+
+static void
+visit_records(struct search *search, int64_t begin, int64_t end, struct times_range range)
+{
+	if (begin >= end)
+		return;
+	if (range.latest_ms >= search->time_ms)
+		search->bounds.lower = MIN(search->bounds.lower, begin);
+	if (range.earliest_ms <= search->time_ms)
+		search->bounds.upper = end;
+	search->previous_ms = range.last_ms;
+}
+
+static void
+visit_marks(struct search *search, const struct times *times, int64_t end)
+{
+	for (size_t i = 0; i < times->count; i++) {
+		const struct time_mark *mark = &times->marks[i];
+
+		visit_records(search, mark->offset, i + 1 < times->count ? MIN(mark[1].offset, end) : end,
+		    date_mark(search, mark->ms));
+	}
+}
+
+/* Visits the records of *last and of each mark but the last one, which replaces it. Offset INT64_MAX: there is no mark yet. */
+static void
+visit_run(struct search *search, const struct index_run *run, int64_t end, struct time_mark *last)
+{
+	for (size_t i = 0; i < run->count; i++) {
+		struct time_mark mark = index_layout_get_time_mark(run->bytes + i * MARK_BYTES);
+
+		visit_records(search, last->offset, MIN(mark.offset, end), date_mark(search, last->ms));
+		*last = mark;
+	}
+}
+
+/* Visits the records that the file's valid chunks cover. Returns their end. */
+static int64_t
+visit_chunks(struct search *search, struct index_reader *reader, int64_t end)
+{
+	struct search trial = *search;	/* a chunk counts only after its sum has proved right */
+	struct time_mark last = { .offset = INT64_MAX }, trial_last = last;
+	struct index_run run;
+	int part;
+
+	while ((part = index_file_next(reader, &run)) > INDEX_END) {
+		if (part == INDEX_TIMES) {
+			visit_run(&trial, &run, MIN(end, reader->at.chunk.point.end), &trial_last);
+		} else if (part == INDEX_CHUNK) {
+			search->bounds = trial.bounds;
+			search->previous_ms = trial.previous_ms;
+			last = trial_last;
+		}
+	}
+	end = MIN(end, reader->at.file.point.end);
+	visit_records(search, last.offset, end, date_mark(search, last.ms));
+	return end;
+}
+
+static void
+visit_index(struct search *search, const struct snapshot_extent *extent)
+{
+	struct index_reader reader;
+	int64_t end = extent->base;
+
+	if (index_file_begin(&reader, search->log.dir_fd, extent->base, search->log.format, NULL) == 0) {
+		end = visit_chunks(search, &reader, extent->end);
+		index_file_finish(&reader, 0);
+	} else if (errno == ENOMEM || errno == EMFILE || errno == ENFILE) {
+		search->error = errno;
+	}
+	visit_records(search, end, extent->end, date_mark(search, extent->undated_ms));
+}
+
+/* Returns false if the span does not settle both bounds, or the next segment may need this one's last mark. */
+static bool
+visit_span(struct search *search, const struct snapshot_extent *extent)
+{
+	struct times_range range = { 0 };
+
+	if (extent->span_ms == 0 || extent->last_append_ms < extent->span_ms)
+		return false;
+	times_extend_range(&range, extent->last_append_ms);
+	search->previous_ms = extent->last_append_ms - extent->span_ms + 1;
+	times_extend_range(&range, search->previous_ms);
+	if (extent[1].span_ms == 0 || (range.earliest_ms <= search->time_ms && search->time_ms <= range.latest_ms &&
+	    (search->time_ms < extent->last_append_ms || search->bounds.lower > extent->base)))
+		return false;
+	visit_records(search, extent->base, extent->end, range);
+	return true;
+}
+
+static void
+visit_sealed(struct search *search, struct snapshot_extent *extent)
+{
+	struct times_range range;
+	bool worth_reading = true;
+
+	if (visit_span(search, extent))
+		return;
+	if (index_file_read_range(search->log.dir_fd, extent->base, extent->end, &range)) {
+		extent->span_ms = times_measure_span(&range, extent->last_append_ms);
+	} else {
+		range = date_mark(search, extent->undated_ms);
+		/* The indexes of an older version can improve only the lower bound. */
+		worth_reading = search->previous_ms > 0 || search->bounds.lower > extent->base;
+	}
+	if (worth_reading && range.earliest_ms <= search->time_ms && search->time_ms <= range.latest_ms)
+		visit_index(search, extent);
+	else
+		visit_records(search, extent->base, extent->end, range);
+}
+
+void
+search_run(struct search *search)
+{
+	for (size_t i = 0; i < search->sealed_count; i++)
+		visit_sealed(search, &search->extents[i]);
+	visit_index(search, &search->extents[search->sealed_count]);
+	visit_marks(search, &search->log.unstored, search->log.log_end);
+}
+
+void
+search_note_spans(const struct search *search, struct partition *p)
+{
+	for (size_t i = 0; i < search->sealed_count; i++) {
+		const struct snapshot_extent *extent = &search->extents[i];
+		struct sealed *sealed = partition_find_sealed(p, extent->base);
+
+		if (sealed != NULL && sealed->span_ms == 0 && sealed->last_append_ms == extent->last_append_ms)
+			sealed->span_ms = extent->span_ms;
+	}
+}
+
+int
+search_finish(struct search *search, struct search_bounds *bounds)
+{
+	int error = search->error;
+
+	*bounds = search->bounds;
+	snapshot_free(&search->log);
+	free(search);
+	return error;
+}
