@@ -203,9 +203,11 @@ take_ends(struct worker *worker, const struct channel_message *message)
 		memcpy(&end, (const char *)message->payload + sizeof(head) + (size_t)i * sizeof(end), sizeof(end));
 		if (end.slot < 0 || end.slot >= slots || end.mark_count < 0 || end.mark_count > MESSAGE_MARKS_MAX)
 			broken(message->type);
-		worker->handed[end.slot] = end;
+		worker->handed[end.slot].is_released = true;
+		worker->handed[end.slot].state = (struct stop_state){ .base = end.base, .end = end.end, .position = end.position,
+			.file_bytes = end.file_bytes, .modified_ns = end.modified_ns };
 		for (int32_t k = 0; k < end.mark_count; k++)
-			if (times_add(&worker->handed_marks[end.slot], end.marks[k].offset, end.marks[k].ms) == -1)
+			if (times_add(&worker->handed[end.slot].marks, end.marks[k].offset, end.marks[k].ms) == -1)
 				log_fatal(1, "no memory for the ends of %d logs", slots);
 	}
 }
@@ -216,11 +218,8 @@ make_room_for_ends(struct worker *worker)
 	int32_t slots = worker->topics.slot_counts[worker->number];
 
 	worker->handed = calloc((size_t)slots + 1, sizeof(*worker->handed));
-	worker->handed_marks = calloc((size_t)slots + 1, sizeof(*worker->handed_marks));
-	if (worker->handed == NULL || worker->handed_marks == NULL)
+	if (worker->handed == NULL)
 		log_fatal(1, "no memory for the ends of %d logs", slots);
-	for (int32_t i = 0; i < slots; i++)
-		worker->handed[i].slot = -1;
 }
 
 void

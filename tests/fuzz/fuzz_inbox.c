@@ -66,7 +66,7 @@ static void
 check_handed(const struct worker *worker)
 {
 	for (int32_t i = 0; worker->handed != NULL && i < worker->topics.slot_counts[worker->number]; i++)
-		require(worker->handed[i].slot == -1 || worker->handed[i].slot == i);
+		require(worker->handed[i].is_released || worker->handed[i].marks.count == 0);
 }
 
 static void
@@ -89,10 +89,9 @@ free_worker(struct worker *worker)
 		board_unmap(&worker->boards[i]);
 	free(worker->boards);
 	free(worker->data_dir);
+	for (int32_t i = 0; worker->handed != NULL && i < worker->topics.slot_counts[worker->number]; i++)
+		times_free(&worker->handed[i].marks);
 	free(worker->handed);
-	for (int32_t i = 0; worker->handed_marks != NULL && i < worker->topics.slot_counts[worker->number]; i++)
-		times_free(&worker->handed_marks[i]);
-	free(worker->handed_marks);
 	topics_free(&worker->topics);
 }
 

@@ -203,9 +203,9 @@ hand_over(void)
 	logkit_segment_path(&kit, 0, path);
 	ck_assert_int_eq(stat(path, &st), 0);
 	worker.handed = calloc(1, sizeof(*worker.handed));
-	worker.handed_marks = calloc(1, sizeof(*worker.handed_marks));
-	ck_assert(worker.handed != NULL && worker.handed_marks != NULL);
-	*worker.handed = (struct message_end){ .end = RECORDS, .position = RECORDS * RECORD_BYTES, .file_bytes = st.st_size,
+	ck_assert(worker.handed != NULL);
+	worker.handed->is_released = true;
+	worker.handed->state = (struct stop_state){ .end = RECORDS, .position = RECORDS * RECORD_BYTES, .file_bytes = st.st_size,
 		.modified_ns = st.st_mtim.tv_sec * S + st.st_mtim.tv_nsec };
 }
 
@@ -221,7 +221,7 @@ START_TEST(D03_a_released_log_is_forced_as_far_as_the_board_says)
 	board(BOARD_OPEN, RECORDS, RECORDS - 2, _i == 1);
 	hand_over();
 	if (_i == 2)
-		worker.handed->slot = -1;
+		worker.handed->is_released = false;
 	start();
 	ck_assert_int_eq(told_opened, 1);
 	ck_assert_ptr_null(worker.handed);

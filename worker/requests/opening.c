@@ -21,7 +21,6 @@ struct opening {
 	struct partition_settings settings;
 	int data_fd;
 	struct partition_known known;
-	struct stop_state released;	/* with known.released */
 	struct partition_opened opened;
 	bool was_forcing, taken;
 	const char *own_journal;	/* the name of this worker's journal, if the log needs it */
@@ -275,10 +274,8 @@ note_created(struct openings *all, const struct lane *lane)
 static void
 free_handed(struct worker *worker)
 {
-	for (int32_t i = 0; worker->handed_marks != NULL && i < worker->lane_count; i++)
-		times_free(&worker->handed_marks[i]);
-	free(worker->handed_marks);
-	worker->handed_marks = NULL;
+	for (int32_t i = 0; worker->handed != NULL && i < worker->lane_count; i++)
+		times_free(&worker->handed[i].marks);
 	free(worker->handed);
 	worker->handed = NULL;
 }
@@ -377,15 +374,13 @@ static void
 know_released(struct opening *o)
 {
 	const struct worker *worker = o->lane->worker;
-	const struct message_end *end = worker->handed == NULL ? NULL : &worker->handed[o->lane - worker->lanes];
+	const struct handed_log *log = worker->handed == NULL ? NULL : &worker->handed[o->lane - worker->lanes];
 
-	if (end == NULL || end->slot < 0 || o->known.from_disk)
+	if (log == NULL || !log->is_released || o->known.from_disk)
 		return;
-	o->released = (struct stop_state){ .base = end->base, .end = end->end, .position = end->position,
-		.file_bytes = end->file_bytes, .modified_ns = end->modified_ns };
-	o->known.stopped = &o->released;
+	o->known.stopped = &log->state;
 	o->known.released = true;
-	o->known.marks = worker->handed_marks[end->slot];
+	o->known.marks = log->marks;
 }
 
 static void

@@ -25,9 +25,17 @@
 #include "worker/requests/pace.h"
 #include "worker/recovery/journal_set.h"
 #include "worker/recovery/stop_marker.h"
+#include "worker/storage/times.h"
 
 struct connections;
 struct lane;
+
+/* A log as the previous worker of a replacement has released it. */
+struct handed_log {
+	bool is_released;	/* false: that worker reported nothing about this log */
+	struct stop_state state;
+	struct times marks;	/* the time marks that the index may lack */
+};
 
 TAILQ_HEAD(client_list, client);
 
@@ -62,8 +70,7 @@ struct worker {
 	struct jobs *jobs;
 	struct connections *connections;
 	struct stop_marker left;	/* by the predecessor that stopped cleanly; until the logs have been opened */
-	struct message_end *handed;	/* by slot, as the predecessor that lives has released them; NULL = it has not. As long */
-	struct times *handed_marks;	/* by slot, with `handed` */
+	struct handed_log *handed;	/* by slot, as the predecessor that lives has released them; NULL = it has not. As long */
 	struct lane *lanes;		/* by slot */
 	int32_t lane_count;
 	struct journaling journaling;
