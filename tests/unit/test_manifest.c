@@ -177,7 +177,7 @@ START_TEST(a_log_keeps_its_format_when_a_full_disk_takes_its_manifest)
 	retire_without_space();
 	replace_active_segment(torn, _i == 0 ? sizeof(torn) : 11);
 	lines = logkit_open_with_lines(&kit);
-	ck_assert_ptr_null(strstr(lines, "manifest.outdated"));
+	ck_assert_ptr_null(strstr(lines, "t-0/manifest.outdated"));
 	free(lines);
 	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 0);
 	logkit_append(&kit, 2, 100);
@@ -227,6 +227,7 @@ START_TEST(setting_the_manifest_aside_is_durable_and_idempotent)
 	ck_assert_str_eq(logkit_trace(), "rename manifest.outdated;fsync t-0;");
 	ck_assert_int_eq(manifest_set_aside(dir_fd), 0);
 	ck_assert_int_eq(logkit_count_files(&kit, ".outdated"), 1);
+	logkit_expect_start(&kit, "built it from the directory and manifest.outdated", 0, 40);
 }
 END_TEST
 

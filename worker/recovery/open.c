@@ -289,6 +289,9 @@ report_survey(const char *name, const struct survey *survey)
 		log_warning("%s/" MANIFEST_NAME ": none of its segments exists; rebuilt it from the later ones, and the log starts at "
 		    "offset %" PRId64 ". Unless an older version's retention removed them, restore the directory from a backup", name,
 		    survey->manifest.log_start);
+	else if (survey->set_aside)
+		log_info("%s/" MANIFEST_NAME ": a full disk made it outdated; built it from the directory and "
+		    MANIFEST_OUTDATED_NAME, name);
 	else if (survey->state != MANIFEST_CURRENT && survey->verdict != SURVEY_NEW)
 		log_info("%s/" MANIFEST_NAME ": %s; built it from the directory", name,
 		    survey->state == MANIFEST_ABSENT ? "there was none" : "it was out of date");
