@@ -73,7 +73,7 @@ covering_programs = \
 	%D%/unit/test_hold %D%/unit/test_fetch %D%/unit/test_jobs %D%/unit/test_unwritten
 covered_sources = \
 	worker/requests/append.c worker/requests/drain.c worker/requests/flush.c worker/requests/rolling.c \
-	worker/requests/rules.c worker/requests/stage.c worker/requests/step.c worker/requests/tending.c \
+	worker/requests/rules.c worker/requests/stage.c worker/requests/step.c worker/requests/upkeep_job.c \
 	worker/storage/partition.c worker/storage/segment.c worker/storage/roll.c worker/recovery/recovery.c \
 	worker/recovery/cut.c worker/requests/commit.c worker/requests/produce.c worker/requests/lane.c \
 	worker/requests/opening.c worker/storage/direct.c worker/storage/store.c worker/storage/mapping.c \

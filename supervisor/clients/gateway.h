@@ -31,7 +31,7 @@ struct gateway_report {
 	const struct endpoints *endpoints;
 	const char *state;	/* "starting", "serving", "not responding", "down" or "stopping" */
 	bool up;		/* the state is "serving" */
-	bool unwell;		/* it has not served for HEARTBEAT_SILENT_S, or is down after repeated deaths */
+	bool unhealthy;		/* it has not served for HEARTBEAT_SILENT_S, or is down after repeated deaths */
 	int64_t pid;		/* 0: no process */
 	int64_t restarts;
 };

@@ -172,7 +172,7 @@ pages_check(const struct pages_view *view, int64_t since_ns, struct evbuffer *to
 	data_dir_health(&page, &count, view);
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		worker_health(&page, &count, view, i, since_ns);
-	if (view->gateway.unwell)
+	if (view->gateway.unhealthy)
 		reason(&page, &count, "gateway: %s; only HTTP clients are affected", view->gateway.state);
 	for (int32_t i = 0; i < view->topics->count; i++)
 		for (int32_t partition = 0; partition < view->topics->list[i].partition_count; partition++)

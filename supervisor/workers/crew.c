@@ -82,7 +82,7 @@ on_watch(evutil_socket_t fd, short what, void *context)
 {
 	struct crew *crew = context;
 	int64_t now_ns = clock_now_ns();
-	enum heartbeat_licence licence = heartbeat_note_check(&crew->watcher, now_ns);
+	enum heartbeat_permission licence = heartbeat_note_check(&crew->watcher, now_ns);
 
 	(void)fd;
 	(void)what;

@@ -28,7 +28,7 @@ heartbeat_judge(int64_t beat_ns, int64_t now_ns)
 }
 
 /* If the supervisor was paused, the whole machine may have been: give the other processes time to resume. */
-enum heartbeat_licence
+enum heartbeat_permission
 heartbeat_note_check(struct heartbeat_watcher *watcher, int64_t now_ns)
 {
 	bool paused = now_ns - watcher->checked_ns > HEARTBEAT_PAUSE_S * (int64_t)CLOCK_NS_PER_S;

@@ -31,9 +31,9 @@ struct heartbeat_watcher {
 	int64_t checked_ns, grace_until_ns;
 };
 
-enum heartbeat_licence { HEARTBEAT_SKIP, HEARTBEAT_REPORT_ONLY, HEARTBEAT_MAY_KILL };
+enum heartbeat_permission { HEARTBEAT_SKIP, HEARTBEAT_REPORT_ONLY, HEARTBEAT_MAY_KILL };
 
 /* Call it once a second. Returns what this check may do about an old heartbeat. */
-enum heartbeat_licence heartbeat_note_check(struct heartbeat_watcher *watcher, int64_t now_ns);
+enum heartbeat_permission heartbeat_note_check(struct heartbeat_watcher *watcher, int64_t now_ns);
 
 #endif

@@ -287,7 +287,7 @@ START_TEST(the_gateway_is_shown_only_when_it_is_on)
 		free(page);
 	}
 	free(render(pages_health, 200));
-	view.gateway.unwell = true;
+	view.gateway.unhealthy = true;
 	free(render(pages_health, 503));
 	free(render(pages_ready, 200));
 }

@@ -115,7 +115,7 @@ START_TEST(what_cannot_tell_its_holes_has_none)
 	int pipe_fds[2];
 
 	ck_assert_int_eq(pipe(pipe_fds), 0);
-	ck_assert_int_eq(segment_behind_hole(pipe_fds[0], 7, 100), 7);
+	ck_assert_int_eq(segment_skip_hole(pipe_fds[0], 7, 100), 7);
 	close(pipe_fds[0]);
 	close(pipe_fds[1]);
 }

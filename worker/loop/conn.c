@@ -167,7 +167,7 @@ conn_begin_finish(struct conn *conn)
 {
 	conn->phase = FINISHING;
 	conn->blocked = NOT_BLOCKED;
-	client_take_from_later(&conn->client);
+	client_leave_queue(&conn->client);
 	conn->frame_started_ns = 0;
 	conn_end_ration(conn);
 	conn_drop_kept(conn);

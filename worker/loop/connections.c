@@ -376,10 +376,10 @@ send_back(struct conn *conn)
 		conn->frame_started_ns = 0;
 	if (conn->blocked != BLOCKED_MOVE)
 		conn->move_to = conn_worker(conn)->number;
-	client_take_from_later(&conn->client);
+	client_leave_queue(&conn->client);
 	conn_end_ration(conn);
 	conn->blocked = BLOCKED_MOVE;
-	client_settle(&conn->client);
+	client_put_answers(&conn->client);
 	conn_schedule_flush(conn);
 }
 
@@ -390,7 +390,7 @@ work(struct conn *conn)
 {
 	if (is_left_behind(conn))
 		send_back(conn);
-	client_settle(&conn->client);
+	client_put_answers(&conn->client);
 	if (conn_is_held(conn) && conn->edge)
 		intake_look_for_end(conn);
 	if (conn_is_held(conn) && conn->client.ending)

@@ -146,7 +146,7 @@ execute(struct conn *conn, const uint8_t *bytes, size_t size)
 		conn->frames++;
 		conn->client.deferred = false;
 		conn->client.held_until_ns = 0;
-		client_settle(&conn->client);
+		client_put_answers(&conn->client);
 		if (conn->resumed) {
 			conn->resumed = false;
 			client_schedule(&conn->client);

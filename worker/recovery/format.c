@@ -48,8 +48,8 @@ judge_plain(const struct reading *plain, int64_t file_bytes, bool sealed)
 	if (end == file_bytes || (plain->whole && !plain->blank && end % TORN_BYTES != 0))
 		return FORMAT_PLAIN;
 	if (plain->scan.verdict == RECORD_END && !plain->whole && plain->scan.records < RECORDS_BEFORE_HOLE)
-		return FORMAT_DOUBTFUL;
-	return plain->scan.records - plain->blank > 1 ? FORMAT_PLAIN : FORMAT_DOUBTFUL;
+		return FORMAT_AMBIGUOUS;
+	return plain->scan.records - plain->blank > 1 ? FORMAT_PLAIN : FORMAT_AMBIGUOUS;
 }
 
 /* A valid first checksum means crc32c, unless a plain payload imitates it: then only plain leads to the end. */

@@ -8,7 +8,7 @@
 enum format_found {
 	FORMAT_EMPTY,		/* no segment has content */
 	FORMAT_UNKNOWN,
-	FORMAT_DOUBTFUL,	/* one plain record, or a torn one in crc32c */
+	FORMAT_AMBIGUOUS,	/* one plain record, or a torn one in crc32c */
 	FORMAT_PLAIN,
 	FORMAT_CRC32C,
 };

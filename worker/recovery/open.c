@@ -157,7 +157,7 @@ new_partition(const struct recovery *r)
 
 /* Of the active segment only what lies below `offset` is known to be forced. Returns 0, or -1 with errno. */
 static int
-force_ends_at(struct partition *p, int64_t offset)
+set_durable_end(struct partition *p, int64_t offset)
 {
 	struct segment *active = p->active;
 	struct index_mark at;
@@ -209,7 +209,7 @@ end_at_forced(struct partition *p, const struct partition_known *known)
 	if (end_in_sealed(p, known->published_end) == -1)
 		return -1;
 	p->active->cut_position = 0;
-	if (force_ends_at(p, known->published_end) == -1)
+	if (set_durable_end(p, known->published_end) == -1)
 		return -1;
 	p->active->cut_position = p->durable_position;
 	return 0;
@@ -242,7 +242,7 @@ make_partition(const struct recovery *r, bool done, bool awaits_space, struct pa
 	else if (!done)
 		placed = end_at_forced(opened->partition, r->known);
 	else if (r->known->released && r->as_left)
-		placed = force_ends_at(opened->partition, r->known->durable_end);
+		placed = set_durable_end(opened->partition, r->known->durable_end);
 	if (placed == 0)
 		return;
 	if (done)
@@ -310,7 +310,7 @@ report_survey(const char *name, const struct survey *survey)
 
 /* What has been removed as a whole leaves nothing that tells of it but the marker of the stop before. */
 static void
-report_less(const char *name, const struct partition *p, const struct stop_state *left)
+report_shorter_log(const char *name, const struct partition *p, const struct stop_state *left)
 {
 	if (p != NULL && left != NULL && left->end > p->active->end)
 		log_warning("%s: the log ended at offset %" PRId64 " when its worker stopped, and ends at %" PRId64
@@ -334,19 +334,19 @@ is_as_left(const struct recovery *r, const struct stop_state *stopped)
 
 /* What is known, given what stands in the directory. */
 static struct partition_known
-what_counts(const struct partition_known *known, const struct recovery *r)
+check_known(const struct partition_known *known, const struct recovery *r)
 {
-	struct partition_known counts = *known;
+	struct partition_known checked = *known;
 
 	if (!known->failed && is_as_left(r, known->stopped))
-		counts.from_disk = false;
+		checked.from_disk = false;
 	else
-		counts.stopped = NULL;
-	if (counts.released && counts.stopped == NULL) {
+		checked.stopped = NULL;
+	if (checked.released && checked.stopped == NULL) {
 		log_warning("%s: the log changed after the previous worker released it; running recovery", r->name);
-		counts.released = false;
+		checked.released = false;
 	}
-	return counts;
+	return checked;
 }
 
 /* Returns 0, or -1 with the reason in `r`. Recovery itself reports a missing segment. */
@@ -499,14 +499,14 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 {
 	struct survey survey;
 	struct partition_settings bounded = *settings;
-	struct partition_known counts = *known;
-	struct recovery recovery = { .data_fd = data_fd, .name = name, .settings = &bounded, .known = &counts,
+	struct partition_known checked = *known;
+	struct recovery recovery = { .data_fd = data_fd, .name = name, .settings = &bounded, .known = &checked,
 		.survey = &survey, .why = opened->why };
 	bool replayed, awaits_space;
 	int done;
 
 	*opened = (struct partition_opened){ 0 };
-	replayed = replay_journals(&recovery, &counts) == 0;
+	replayed = replay_journals(&recovery, &checked) == 0;
 	recovery.dir_fd = open_and_survey(&recovery, opened);
 	opened->failed = opened->failed || recovery.failed;
 	if (recovery.dir_fd == -1)
@@ -514,10 +514,10 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 	/* A mark takes 16 bytes of memory for each open segment, and as much on the disk. */
 	if (bounded.index_interval_bytes < bounded.segment_bytes / PARTITION_MARKS_MAX)
 		bounded.index_interval_bytes = bounded.segment_bytes / PARTITION_MARKS_MAX;
-	counts = what_counts(&counts, &recovery);
+	checked = check_known(&checked, &recovery);
 	done = replayed ? recovery_run(&recovery) : -1;
 	awaits_space = done == -1 && look_without_space(&recovery);
-	if (!replayed && recovery.failed && counts.from_disk && counts.published_end >= 0)
+	if (!replayed && recovery.failed && checked.from_disk && checked.published_end >= 0)
 		look_without_replay(&recovery);
 	if (done == 0)
 		report_survey(name, &survey);
@@ -526,7 +526,7 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 	else
 		close(recovery.dir_fd);
 	if (done == 0)
-		report_less(name, opened->partition, known->stopped);
+		report_shorter_log(name, opened->partition, known->stopped);
 	opened->truncated_bytes = recovery.truncated_bytes;
 	opened->created = recovery.created;
 	opened->failed = recovery.failed;

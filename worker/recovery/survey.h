@@ -46,7 +46,7 @@ struct survey {
 	bool overtaken;			/* stale: no listed segment exists, but later ones do */
 	bool format_known;		/* the manifest or the files show the format */
 	bool format_changed;		/* the stored manifest names another format */
-	bool doubtful;			/* the log is too short to rule out the other format */
+	bool format_ambiguous;		/* the log is too short to rule out the other format */
 };
 
 /*

@@ -6,5 +6,5 @@ libworker_a_SOURCES += \
 	%D%/gather.c %D%/gather.h %D%/journaling.c %D%/journaling.h %D%/pace.c %D%/pace.h \
 	%D%/metadata.h %D%/opening.c %D%/opening.h %D%/output.c %D%/output.h %D%/produce.c %D%/produce.h %D%/retain.c \
 	%D%/retain.h %D%/rolling.c %D%/rolling.h %D%/rules.c %D%/rules.h %D%/shortage.c %D%/shortage.h %D%/stage.c \
-	%D%/stage.h %D%/step.c %D%/step.h %D%/tending.c %D%/tending.h %D%/worker.h %D%/find.c %D%/find.h \
+	%D%/stage.h %D%/step.c %D%/step.h %D%/upkeep_job.c %D%/upkeep_job.h %D%/worker.h %D%/find.c %D%/find.h \
 	%D%/trim.c %D%/trim.h %D%/backlog.c %D%/backlog.h

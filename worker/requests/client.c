@@ -159,7 +159,7 @@ pop_reply(struct client *client)
 }
 
 void
-client_settle(struct client *client)
+client_put_answers(struct client *client)
 {
 	while (client->first_reply != NULL && client->first_reply->answered) {
 		struct reply *reply = pop_reply(client);
@@ -190,5 +190,5 @@ client_clear(struct client *client)
 	roster_remove(client->ticket.root);
 	if (client->is_ready)
 		TAILQ_REMOVE(&worker->ready, client, ready);
-	client_take_from_later(client);
+	client_leave_queue(client);
 }

@@ -72,7 +72,7 @@ void client_schedule(struct client *client);
 void client_abort(struct client *client);
 
 static inline void
-client_take_from_later(struct client *client)
+client_leave_queue(struct client *client)
 {
 	if (client->put_off_in != NULL)
 		TAILQ_REMOVE(client->put_off_in, client, later);
@@ -83,7 +83,7 @@ client_take_from_later(struct client *client)
 static inline void
 client_put_off(struct client *client, struct client_list *queue)
 {
-	client_take_from_later(client);
+	client_leave_queue(client);
 	if (TAILQ_EMPTY(queue))
 		TAILQ_INIT(queue);
 	TAILQ_INSERT_TAIL(queue, client, later);
@@ -93,7 +93,7 @@ client_put_off(struct client *client, struct client_list *queue)
 static inline void
 client_resume(struct client *client)
 {
-	client_take_from_later(client);
+	client_leave_queue(client);
 	client_schedule(client);
 }
 
@@ -114,7 +114,7 @@ void client_count(struct worker *worker, enum board_api api, enum codec_error er
 enum codec_error client_deny(const struct client *client, const struct topic *topic, const char *key);
 
 /* Moves the answers that are due into the output. */
-void client_settle(struct client *client);
+void client_put_answers(struct client *client);
 
 /* The connection ends: drops its hold, replies and output, and removes it from the worker's lists. */
 void client_clear(struct client *client);

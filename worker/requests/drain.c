@@ -1,7 +1,7 @@
 #include "worker/requests/drain.h"
 
 #include "worker/requests/flush.h"
-#include "worker/requests/tending.h"
+#include "worker/requests/upkeep_job.h"
 
 enum { POINTS_NS = CLOCK_NS_PER_S };	/* the longest wait for recovery points */
 
@@ -18,7 +18,7 @@ drain_begin_pass(struct worker *worker)
 
 /* Long jobs end first, while clients are still served. The recovery point is skipped if other jobs leave no gap for it. */
 static void
-go_on_with_pass(struct lane *lane)
+advance_pass(struct lane *lane)
 {
 	bool late = lane->worker->now_ns >= lane->worker->points_until_ns;
 
@@ -32,7 +32,7 @@ go_on_with_pass(struct lane *lane)
 		flush_start(lane);
 	} else if (lane->passage == LANE_FORCED_TO && rules_may_start(lane, JOB_IDLE_UPKEEP)) {
 		partition_ask_point(lane->log);
-		tending_start(lane, 0);
+		upkeep_job_start(lane, 0);
 		lane->passage = LANE_POINT_STORED;
 	} else if (late) {
 		lane->passage = LANE_PASSED;
@@ -48,7 +48,7 @@ drain_force_pass(struct worker *worker)
 	bool passed = journaling_finish(worker);
 
 	for (int32_t i = 0; i < worker->lane_count; i++) {
-		go_on_with_pass(&worker->lanes[i]);
+		advance_pass(&worker->lanes[i]);
 		passed = passed && worker->lanes[i].passage == LANE_PASSED;
 	}
 	return passed;

@@ -292,7 +292,7 @@ is_nearly_full(const struct journal *journal)
 
 /* Returns false if no member is left to flush. Thousands of partitions on a slow disk must not take too long. */
 static bool
-go_on_closing(const struct worker *worker, struct journaling_file *file)
+advance_closing(const struct worker *worker, struct journaling_file *file)
 {
 	bool late = worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
 
@@ -326,7 +326,7 @@ step_file(struct worker *worker, struct journaling_file *file, bool gathers)
 
 	if (file->busy)
 		return;
-	if (file->state == JOURNALING_CLOSING && !go_on_closing(worker, file))
+	if (file->state == JOURNALING_CLOSING && !advance_closing(worker, file))
 		file->state = JOURNALING_EMPTYING;
 	if (file->state != JOURNALING_ABSENT && !serving)
 		file->state = JOURNALING_EMPTYING;

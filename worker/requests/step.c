@@ -6,7 +6,7 @@
 #include "worker/requests/retain.h"
 #include "worker/requests/rolling.h"
 #include "worker/requests/stage.h"
-#include "worker/requests/tending.h"
+#include "worker/requests/upkeep_job.h"
 
 /* Writes the staged batches, or starts the job that the first one must wait for. */
 static void
@@ -30,7 +30,7 @@ write_lane(struct lane *lane)
 			flush_start(lane);
 			return;
 		case PARTITION_AHEAD:
-			tending_start(lane, (int64_t)stage_bytes(lane));
+			upkeep_job_start(lane, (int64_t)stage_bytes(lane));
 			return;
 		case PARTITION_ROLL:
 		case PARTITION_ALONE:
@@ -71,7 +71,7 @@ step(struct lane *lane, unsigned jobs)
 	if (jobs & JOB(FLUSH))
 		journaling_flush_due(lane);
 	if ((jobs & JOB(IDLE_UPKEEP)) && !has_waiting_batch(lane) && rolling_due_ns(lane) > lane->worker->now_ns)
-		tending_start(lane, 0);
+		upkeep_job_start(lane, 0);
 }
 
 void

@@ -73,7 +73,7 @@ segment_whole_bytes(int fd, int64_t bytes)
 }
 
 int64_t
-segment_behind_hole(int fd, int64_t position, int64_t file_bytes)
+segment_skip_hole(int fd, int64_t position, int64_t file_bytes)
 {
 	off_t data = lseek(fd, position, SEEK_DATA);
 

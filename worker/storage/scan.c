@@ -97,7 +97,7 @@ scan_content_end(int fd, int64_t position, int64_t file_bytes)
 		position += n;
 		/* What is preallocated can be a terabyte. */
 		if (content == 0)
-			position = segment_behind_hole(fd, position, file_bytes);
+			position = segment_skip_hole(fd, position, file_bytes);
 	}
 	free(bytes);
 	return n == -1 ? -1 : end;

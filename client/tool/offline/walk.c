@@ -180,7 +180,7 @@ skip_hole(struct walk *walk, struct search *search)
 
 	if (zeros(piece_at(piece, search->at), left) < left)
 		return;
-	data = segment_behind_hole(piece->fd, end, piece->file_bytes);
+	data = segment_skip_hole(piece->fd, end, piece->file_bytes);
 	if (data - 3 <= end)
 		return;
 	search->at = data - 3;

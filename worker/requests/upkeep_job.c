@@ -1,4 +1,4 @@
-#include "worker/requests/tending.h"
+#include "worker/requests/upkeep_job.h"
 
 #include <errno.h>
 
@@ -35,7 +35,7 @@ upkeep_done(struct job *job)
 }
 
 void
-tending_start(struct lane *lane, int64_t room_bytes)
+upkeep_job_start(struct lane *lane, int64_t room_bytes)
 {
 	if (!rules_may_start(lane, room_bytes > 0 ? JOB_UPKEEP : JOB_IDLE_UPKEEP) ||
 	    !partition_upkeep_begin(lane->log, room_bytes, lane->worker->now_ns, &lane->upkeep))
