@@ -1,32 +1,27 @@
 /*
- * `logbroker consume`, `replay`, `follow` and `tail`: a subscription, with different defaults, whose batches go to standard
- * output or to the command of --exec. progress.c keeps the checkpoint.
+ * `logbroker consume`, `replay`, `follow` and `tail`: a subscription, with different defaults, whose batches go to
+ * printer.c. progress.c keeps the checkpoint.
  */
 #include <sys/param.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
 
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "client/shared/framing.h"
 #include "client/shared/output.h"
-#include "client/shared/text.h"
-#include "client/tool/command.h"
-#include "client/tool/dating.h"
+#include "client/tool/printer.h"
 #include "client/tool/progress.h"
 #include "client/tool/selection.h"
+#include "client/tool/timestamps.h"
 #include "client/tool/verb.h"
 #include "client/tool/waiting.h"
 #include "common/clock.h"
 
 enum {
-	CONSUME_WRITE_BYTES = 64 * 1024,	/* limits what is still written after a signal */
 	CONSUME_POLL_MS = 250,		/* limits how much of a suspension (Ctrl-Z) counts as waiting */
 	CONSUME_ASKED_MS = 10000,	/* for so long the library asks a broker again that cannot read its files */
 	CONSUME_RECONNECT_MS = 1000,	/* for a new connection after a silent one */
@@ -44,24 +39,19 @@ struct consume {
 	struct lb_subscription *subscription;
 	struct progress progress;
 	struct waiting waiting;
-	struct dating dating;
-	struct dating_stamp stamp;	/* of the current record, with --times */
+	struct timestamps timestamps;
+	struct printer printer;
 	size_t troubles;		/* changes when a partition's reading is interrupted or resumes */
-	struct rlimit descriptors;	/* the limit that we were started with */
 	bool starting;			/* the next position from the subscription is a partition's start */
 	int result;			/* enum tool_exit of a failure on our side */
 	int64_t waited_ns;		/* for the broker, since the last batch or part of an answer */
 	uint64_t arrivals;		/* the last result of lb_subscription_progress */
 	int64_t silent_ns;		/* waited since a request timed out */
-	int64_t left;			/* records that may still be delivered */
-	int64_t written;		/* records in the output; with --exec, in this batch */
 	bool wait_said;
 	bool spread_said;		/* that an offset of --from applies to several partitions */
 	bool stopped;			/* the subscription has; `failure` tells why, with code 0 at its good end */
 	struct lb_error failure;
 	struct output output;
-	char json_head[LB_TOPIC_NAME_MAX + 80];	/* a record's JSON up to the last two digits of its offset */
-	size_t json_head_bytes;
 };
 
 /* TOPIC or TOPIC/PARTITION. */
@@ -118,81 +108,6 @@ note_selection(struct consume *consume)
 
 /* ---- a batch ---- */
 
-/* A hundred consecutive records share one call of snprintf. */
-static void
-put_json_head(struct consume *consume, const struct lb_batch *batch, int64_t offset)
-{
-	unsigned low = (unsigned)((uint64_t)offset % 100);
-	uint8_t *room = output_room(&consume->output, sizeof(consume->json_head)), *to;
-
-	if (room == NULL)
-		return;
-	/* A precision of 0 prints no digit for 0. */
-	if (offset == batch->base_offset || low == 0)
-		consume->json_head_bytes = (size_t)snprintf(consume->json_head, sizeof(consume->json_head),
-		    "{\"topic\":\"%s\",\"partition\":%d,\"offset\":%.0" PRId64, batch->topic, batch->partition, offset / 100);
-	to = mempcpy(room, consume->json_head, consume->json_head_bytes);
-	if (offset >= 10)
-		*to++ = (uint8_t)('0' + low / 10);
-	*to++ = (uint8_t)('0' + low % 10);
-	*to++ = ',';
-	output_advance(&consume->output, (size_t)(to - room));
-}
-
-static void
-put_time(struct consume *consume)
-{
-	struct output *output = &consume->output;
-	bool json = consume->options->output != OPTIONS_OUTPUT_TEXT;
-
-	if (!consume->stamp.known) {
-		output_put(output, json ? "\"time\":null," : "-\t", json ? 12 : 2);
-		return;
-	}
-	if (json)
-		output_put(output, "\"time\":\"", 8);
-	output_put(output, consume->stamp.text, MOMENT_MARK_BYTES - 1);
-	if (json)
-		output_put(output, "\",", 2);
-	else
-		output_put(output, "\t", 1);
-}
-
-static void
-put_json(struct consume *consume, const struct lb_batch *batch, const struct lb_record *record)
-{
-	struct output *output = &consume->output;
-	bool array = consume->options->output == OPTIONS_OUTPUT_JSON;
-
-	if (array && consume->written > 0)
-		output_put(output, ",\n", 2);
-	put_json_head(consume, batch, record->offset);
-	if (consume->options->times)
-		put_time(consume);
-	text_put_payload(output, record->data, record->bytes);
-	if (array)
-		output_put(output, "}", 1);
-	else
-		output_put(output, "}\n", 2);
-}
-
-static void
-put_record(struct consume *consume, const struct lb_batch *batch, const struct lb_record *record)
-{
-	struct output *output = &consume->output;
-	uint8_t *to;
-
-	if (consume->options->output != OPTIONS_OUTPUT_TEXT) {
-		put_json(consume, batch, record);
-		return;
-	}
-	if (consume->options->times)
-		put_time(consume);
-	to = output_room(output, record->bytes + FRAMING_OVERHEAD_BYTES);
-	if (to != NULL)
-		output_advance(output, (size_t)(framing_put(to, consume->options->framing, record->data, record->bytes) - to));
-}
-
 static void
 say_skipped(const struct lb_batch *batch)
 {
@@ -225,115 +140,26 @@ say_quiet_wait(struct consume *consume)
 	tool_say("%s: --to is %" PRId64 ": waiting for more records", consume->topic, consume->options->to_offset);
 }
 
-static void
-put_bracket(struct consume *consume, const char *bracket)
-{
-	if (consume->options->output == OPTIONS_OUTPUT_JSON)
-		output_put(&consume->output, bracket, strlen(bracket));
-}
-
-/* Returns false if a signal or a failure ended the batch early. A signal takes effect between two records. */
-static bool
-write_batch(struct consume *consume, const struct lb_batch *batch)
-{
-	struct lb_record record = { 0 };
-
-	consume->stamp.end_offset = consume->options->times ? 0 : INT64_MAX;
-	while (consume->left > 0 && lb_batch_next(batch, &record)) {
-		if (tool_stopped())
-			return false;
-		if (record.offset >= consume->stamp.end_offset && !dating_stamp(&consume->dating, batch, record.offset, &consume->stamp)) {
-			consume->result = consume->dating.result;
-			return false;
-		}
-		put_record(consume, batch, &record);
-		consume->left--;
-		consume->written++;
-		if (progress_add(&consume->progress, batch->partition, &record) != 0) {
-			consume->result = TOOL_INTERNAL;
-			return false;
-		}
-		if (consume->output.used >= CONSUME_WRITE_BYTES && output_flush(&consume->output) != 0)
-			return false;
-	}
-	return output_flush(&consume->output) == 0;
-}
-
-/*
- * The command inherits standard output. The removal of that file matters only if the command has written results to it.
- * A file that is also standard error holds messages.
- */
-static int
-run_command(struct consume *consume, const struct lb_batch *batch)
-{
-	struct stat before = { 0 }, after = { 0 }, errors = { 0 };
-	int result;
-
-	fstat(STDOUT_FILENO, &before);
-	result = command_run(consume->options->exec, consume->output.fd, batch, consume->written, &consume->descriptors);
-	fstat(STDOUT_FILENO, &after);
-	fstat(STDERR_FILENO, &errors);
-	if (result != TOOL_DONE || after.st_size == before.st_size || (after.st_dev == errors.st_dev && after.st_ino == errors.st_ino))
-		return result;
-	return output_check_name(&consume->output) == 0 ? TOOL_DONE : TOOL_INTERNAL;
-}
-
-/* Returns true if the command has processed the batch. */
-static bool
-exec_batch(struct consume *consume, const struct lb_batch *batch)
-{
-	struct output *output = &consume->output;
-	bool whole;
-
-	output->fd = command_open_input();
-	if (output->fd < 0) {
-		consume->result = TOOL_INTERNAL;
-		return false;
-	}
-	consume->written = 0;
-	put_bracket(consume, "[");
-	whole = write_batch(consume, batch);
-	put_bracket(consume, "]\n");
-	whole = output_flush(output) == 0 && whole;
-	if (whole)
-		consume->result = run_command(consume, batch);
-	close(output->fd);
-	output->fd = -1;
-	if (whole && consume->result == TOOL_DONE)
-		return true;
-	progress_discard(&consume->progress);
-	return false;
-}
-
-/* A batch without records only moves the position, after the records that are still in the pipe. */
-static bool
-pass_skip(struct consume *consume, const struct lb_batch *batch)
-{
-	struct lb_record last = { .offset = batch->next_offset - 1, .data = "" };
-
-	if (progress_add(&consume->progress, batch->partition, &last) != 0)
-		consume->result = TOOL_INTERNAL;
-	return consume->result == TOOL_DONE && output_flush(&consume->output) == 0;
-}
-
 /* The subscription's handler. */
 static int
 deliver(void *context, const struct lb_batch *batch)
 {
 	struct consume *consume = context;
-	bool exec = consume->options->exec != NULL;
 
 	verb_end_lookup();
 	consume->starting = false;
 	consume->waited_ns = 0;
 	say_skipped(batch);
-	if (!(batch->record_count == 0 ? pass_skip(consume, batch) : exec ? exec_batch(consume, batch) : write_batch(consume, batch)))
+	if (!printer_deliver(&consume->printer, batch)) {
+		if (consume->printer.result != TOOL_DONE)
+			consume->result = consume->printer.result;
 		return -1;
-	if (progress_update(&consume->progress, exec) != 0) {
+	}
+	if (progress_update(&consume->progress, consume->options->exec != NULL) != 0) {
 		consume->result = TOOL_INTERNAL;
 		return -1;
 	}
-	if (consume->left == 0)
+	if (consume->printer.left == 0)
 		lb_subscription_pause(consume->subscription, true);
 	say_wait(consume, batch);
 	return 0;
@@ -389,8 +215,8 @@ load_position(void *context, const char *topic, int32_t partition)
 	(void)topic;
 	verb_end_lookup();
 	/* An older broker must fail before a position moves, and also for an empty topic. */
-	if (!consume->selection_valid && consume->options->times && !dating_check_broker(&consume->dating, partition)) {
-		consume->result = consume->dating.result;
+	if (!consume->selection_valid && consume->options->times && !timestamps_check_broker(&consume->timestamps, partition)) {
+		consume->result = consume->timestamps.result;
 		return -2;
 	}
 	if (!consume->selection_valid)
@@ -559,7 +385,7 @@ wait_for_event(struct consume *consume)
 static bool
 is_over(const struct consume *consume)
 {
-	return consume->stopped || consume->left == 0 || consume->result != TOOL_DONE;
+	return consume->stopped || consume->printer.left == 0 || consume->result != TOOL_DONE;
 }
 
 static int
@@ -595,7 +421,7 @@ drop_stale_times(struct consume *consume)
 	if (lb_subscription_waiting(consume->subscription, troubles, NULL) != LB_OK)
 		troubles++;
 	if (troubles != consume->troubles)
-		dating_reset(&consume->dating);
+		timestamps_reset(&consume->timestamps);
 	consume->troubles = troubles;
 }
 
@@ -604,7 +430,7 @@ static int
 turn(struct consume *consume)
 {
 	while (!is_over(consume) && wait_for_event(consume)) {
-		consume->dating.waited_ns = 0;
+		consume->timestamps.waited_ns = 0;
 		lb_source_process(lb_subscription_source(consume->subscription));
 		verb_end_lookup();
 		if (is_over(consume))
@@ -692,20 +518,17 @@ run(struct consume *consume)
 	verb_limit_lookup(consume->options);
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
 		return verb_report_not_opened(consume->options, &error);
-	consume->dating.subscription = consume->subscription;
+	consume->timestamps.subscription = consume->subscription;
 	set_times(consume);
 	lb_subscription_deliver_skips(consume->subscription);
 	if (consume->options->memory_bytes > 0)
 		lb_subscription_set_memory(consume->subscription, consume->options->memory_bytes, NULL);
 	if (!consume->options->max_bytes_given && consume->options->exec == NULL)
 		lb_subscription_grow_fetches(consume->subscription);
-	if (consume->options->exec == NULL)
-		put_bracket(consume, "[");
+	printer_begin(&consume->printer);
 	result = turn(consume);
 	verb_end_lookup();
-	if (consume->options->exec == NULL)
-		put_bracket(consume, "]\n");
-	output_flush(&consume->output);
+	printer_end(&consume->printer);
 	result = judge(consume, result);
 	lb_subscription_free(consume->subscription);
 	return progress_finish(&consume->progress) == 0 ? result : TOOL_INTERNAL;
@@ -714,7 +537,7 @@ run(struct consume *consume)
 int
 verb_consume(const struct options *options)
 {
-	struct consume consume = { .options = options, .left = options->count };
+	struct consume consume = { .options = options };
 	int result = read_operand(&consume, options->operands[0]);
 
 	if (result != TOOL_DONE)
@@ -727,12 +550,14 @@ verb_consume(const struct options *options)
 	if (result != TOOL_DONE)
 		goto end;
 	output_watch_name(&consume.output);
-	raise_descriptor_limit(&consume.descriptors);
+	consume.printer = (struct printer){ .options = options, .output = &consume.output, .progress = &consume.progress,
+		.timestamps = &consume.timestamps, .left = options->count };
+	raise_descriptor_limit(&consume.printer.descriptors);
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
-	consume.dating = (struct dating){ .options = options, .topic = consume.topic, .output = &consume.output };
+	consume.timestamps = (struct timestamps){ .options = options, .topic = consume.topic, .output = &consume.output };
 	result = run(&consume);
-	dating_reset(&consume.dating);
+	timestamps_reset(&consume.timestamps);
 end:
 	free(consume.partitions);
 	output_free(&consume.output);

@@ -2,24 +2,24 @@
  * The times of the records that a reader delivers, for --times. It keeps a connection to each worker beside the subscription,
  * and asks for a partition's next marks while the current ones are in use. It waits for an absent broker up to --timeout.
  */
-#ifndef CLIENT_DATING_H
-#define CLIENT_DATING_H
+#ifndef CLIENT_TIMESTAMPS_H
+#define CLIENT_TIMESTAMPS_H
 
 #include "client/shared/moment.h"
 #include "client/shared/output.h"
 #include "client/tool/options.h"
 
-enum { DATING_CONNECTIONS = 256 };	/* further workers share them */
+enum { TIMESTAMPS_CONNECTIONS = 256 };	/* further workers share them */
 
 /* The caller sets the first four fields, and the others to zero. */
-struct dating {
+struct timestamps {
 	const struct options *options;
 	const char *topic;
 	const struct output *output;	/* a wait ends when its reader has gone */
 	const struct lb_subscription *subscription;
 	int result;			/* enum tool_exit of a failure that was reported */
-	struct lb_connection *connections[DATING_CONNECTIONS];
-	struct dating_partition *partitions;
+	struct lb_connection *connections[TIMESTAMPS_CONNECTIONS];
+	struct timestamps_partition *partitions;
 	int32_t partition_count;
 	bool describing;
 	struct lb_error error;		/* of the current attempt */
@@ -27,18 +27,18 @@ struct dating {
 	int64_t waited_ns;		/* for single partitions; the caller zeroes it before it processes the subscription */
 };
 
-struct dating_stamp {
+struct timestamp {
 	int64_t end_offset;		/* it applies to the records before this offset */
 	bool known;
 	char text[MOMENT_MARK_BYTES];	/* "-" if not known */
 };
 
 /* These two return false after a failure, which sets `result`, after a signal, and when the output's reader has gone. */
-bool dating_check_broker(struct dating *dating, int32_t partition);
+bool timestamps_check_broker(struct timestamps *timestamps, int32_t partition);
 /* Within a partition, the offsets must rise from call to call. */
-bool dating_stamp(struct dating *dating, const struct lb_batch *batch, int64_t offset, struct dating_stamp *stamp);
+bool timestamps_get(struct timestamps *timestamps, const struct lb_batch *batch, int64_t offset, struct timestamp *stamp);
 
 /* Frees the connections and all marks. The next call starts again. */
-void dating_reset(struct dating *dating);
+void timestamps_reset(struct timestamps *timestamps);
 
 #endif
