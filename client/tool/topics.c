@@ -21,7 +21,7 @@
 #include "client/tool/ages.h"
 #include "client/tool/checkpoint.h"
 #include "client/tool/follower.h"
-#include "client/tool/selection.h"
+#include "client/tool/mismatch.h"
 #include "client/tool/textfile.h"
 #include "client/tool/verb.h"
 #include "common/clock.h"
@@ -208,88 +208,6 @@ print_members(struct topics *topics, const struct lb_topic_metadata *topic,
 		output_print(output, ",\"gone\":%" PRId64, partition->log_start_offset - position);
 }
 
-static void
-report_no_position(const struct checkpoint *checkpoint, int32_t partition)
-{
-	const char *path = checkpoint->path;
-
-	if (checkpoint->http_text != NULL && position_find(&checkpoint->http, partition) == NULL)
-		tool_say("%s has no position for %s/%d, so its lag counts from the log start; if the follower uses partitions=, "
-		    "write that list to %s.partitions", path, checkpoint->topic, partition, path);
-	else
-		tool_say("%s has no position for %s/%d, so its lag counts from the log start until the job's next run", path,
-		    checkpoint->topic, partition);
-}
-
-/* Says where the checkpoint leaves open what its job reads. Returns false if the job selects a partition that does not exist. */
-static bool
-report_selection(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
-{
-	const char *rest = checkpoint->selection;
-
-	for (int32_t i = 0; rest == NULL && i < topic->partition_count; i++)
-		if (checkpoint_get(checkpoint, i) < 0 && topic->partitions[i].high_watermark > topic->partitions[i].log_start_offset)
-			report_no_position(checkpoint, i);
-	for (int32_t i; rest != NULL && (i = selection_next(&rest)) >= 0;) {
-		if (i >= topic->partition_count && checkpoint_get(checkpoint, i) < 0) {
-			tool_say("%s: the job selects %s/%d, which does not exist; correct its %s", checkpoint->path, topic->name, i,
-			    checkpoint->http_text != NULL ? ".partitions file" : "-p");
-			return false;
-		}
-	}
-	return true;
-}
-
-/* Names each position from which a consumer cannot continue. Returns false if one has no lag, because the log does not reach it. */
-static bool
-report_positions(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
-{
-	bool reached = report_selection(checkpoint, topic);
-
-	for (int32_t i = 0; i < checkpoint->count; i++) {
-		const struct lb_partition_metadata *partition = i < topic->partition_count ? &topic->partitions[i] : NULL;
-		int64_t position = checkpoint_get(checkpoint, i);
-
-		if (position < 0)
-			continue;
-		if (partition == NULL || position > partition->high_watermark)
-			reached = false;
-		if (partition == NULL)
-			tool_say("%s has a position for %s/%d, which does not exist; check the broker's address and broker.ini",
-			    checkpoint->path, topic->name, i);
-		else if (position < partition->log_start_offset)
-			tool_say("%s: %s/%d: the unread records at offsets %" PRId64 " to %" PRId64 " are gone from the log; "
-			    "to continue after them, read with %s", checkpoint->path, topic->name, i, position,
-			    partition->log_start_offset - 1,
-			    checkpoint->http_text != NULL ? "on_gap=earliest" : "--on-gap earliest");
-		else if (has_offsets(partition) && position > partition->high_watermark)
-			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; check the broker's address and data",
-			    checkpoint->path, topic->name, i, position, partition->high_watermark);
-	}
-	return reached;
-}
-
-/* Names the first partition with records that the topic's checkpoints all leave out. */
-static void
-report_left_out(const struct topics *topics, const struct lb_topic_metadata *topic)
-{
-	for (int32_t p = 0; p < topic->partition_count; p++) {
-		const struct lb_partition_metadata *partition = &topic->partitions[p];
-		bool has_job = false, is_read = false;
-
-		for (int i = 0; i < topics->checkpoint_count; i++) {
-			if (strcmp(topics->checkpoints[i].topic, topic->name) != 0)
-				continue;
-			has_job = true;
-			is_read |= checkpoint_resume_offset(&topics->checkpoints[i], partition) >= 0;
-		}
-		if (has_job && !is_read && partition->high_watermark > partition->log_start_offset) {
-			tool_say("%s/%d has records, but none of the given checkpoints selects it", topic->name, p);
-			return;
-		}
-	}
-}
-
 /* ---- topics ---- */
 
 static void
@@ -355,13 +273,13 @@ typedef void topic_printer(struct topics *topics, const struct lb_topic_metadata
 static void
 print_per_checkpoint(struct topics *topics, const struct lb_topic_metadata *topic, int width, topic_printer *print)
 {
-	report_left_out(topics, topic);
+	mismatch_report_left_out(topics->checkpoints, topics->checkpoint_count, topic);
 	topics->shown = NULL;
 	for (int i = 0; i < topics->checkpoint_count; i++) {
 		if (strcmp(topics->checkpoints[i].topic, topic->name) != 0)
 			continue;
 		topics->shown = &topics->checkpoints[i];
-		report_positions(topics->shown, topic);
+		mismatch_report_positions(topics->shown, topic);
 		print(topics, topic, width);
 	}
 	if (topics->shown == NULL)
@@ -462,7 +380,8 @@ print_metrics(struct topics *topics, int result)
 		const struct checkpoint *checkpoint = &topics->checkpoints[i];
 		const struct lb_topic_metadata *topic = find_topic(topics, checkpoint->topic);
 
-		jobs[i] = (struct textfile_job){ checkpoint, topic, .fits_log = topic != NULL && report_positions(checkpoint, topic) };
+		jobs[i] = (struct textfile_job){ checkpoint, topic,
+			.fits_log = topic != NULL && mismatch_report_positions(checkpoint, topic) };
 		if (topic != NULL)
 			ages_add_positions(&topics->ages, topic, checkpoint);
 		else if (result == TOOL_DONE)

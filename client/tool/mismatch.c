@@ -1,0 +1,91 @@
+/* See mismatch.h. */
+#include "client/tool/mismatch.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "client/shared/tool.h"
+#include "client/tool/selection.h"
+
+static void
+report_no_position(const struct checkpoint *checkpoint, int32_t partition)
+{
+	const char *path = checkpoint->path;
+
+	if (checkpoint->http_text != NULL && position_find(&checkpoint->http, partition) == NULL)
+		tool_say("%s has no position for %s/%d, so its lag counts from the log start; if the follower uses partitions=, "
+		    "write that list to %s.partitions", path, checkpoint->topic, partition, path);
+	else
+		tool_say("%s has no position for %s/%d, so its lag counts from the log start until the job's next run", path,
+		    checkpoint->topic, partition);
+}
+
+/*
+ * Without a selection, warns about each partition that has records but no position. With one, returns false if it names a
+ * partition that does not exist.
+ */
+static bool
+report_selection(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
+{
+	const char *rest = checkpoint->selection;
+
+	for (int32_t i = 0; rest == NULL && i < topic->partition_count; i++)
+		if (checkpoint_get(checkpoint, i) < 0 && topic->partitions[i].high_watermark > topic->partitions[i].log_start_offset)
+			report_no_position(checkpoint, i);
+	for (int32_t i; rest != NULL && (i = selection_next(&rest)) >= 0;) {
+		if (i >= topic->partition_count && checkpoint_get(checkpoint, i) < 0) {
+			tool_say("%s: the job selects %s/%d, which does not exist; correct its %s", checkpoint->path, topic->name, i,
+			    checkpoint->http_text != NULL ? ".partitions file" : "-p");
+			return false;
+		}
+	}
+	return true;
+}
+
+bool
+mismatch_report_positions(const struct checkpoint *checkpoint, const struct lb_topic_metadata *topic)
+{
+	bool reached = report_selection(checkpoint, topic);
+
+	for (int32_t i = 0; i < checkpoint->count; i++) {
+		const struct lb_partition_metadata *partition = i < topic->partition_count ? &topic->partitions[i] : NULL;
+		int64_t position = checkpoint_get(checkpoint, i);
+
+		if (position < 0)
+			continue;
+		if (partition == NULL || position > partition->high_watermark)
+			reached = false;
+		if (partition == NULL)
+			tool_say("%s has a position for %s/%d, which does not exist; check the broker's address and broker.ini",
+			    checkpoint->path, topic->name, i);
+		else if (position < partition->log_start_offset)
+			tool_say("%s: %s/%d: the unread records at offsets %" PRId64 " to %" PRId64 " are gone from the log; "
+			    "to continue after them, read with %s", checkpoint->path, topic->name, i, position,
+			    partition->log_start_offset - 1,
+			    checkpoint->http_text != NULL ? "on_gap=earliest" : "--on-gap earliest");
+		else if (partition->high_watermark >= 0 && position > partition->high_watermark)
+			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; check the broker's address and data",
+			    checkpoint->path, topic->name, i, position, partition->high_watermark);
+	}
+	return reached;
+}
+
+void
+mismatch_report_left_out(const struct checkpoint *checkpoints, int count, const struct lb_topic_metadata *topic)
+{
+	for (int32_t p = 0; p < topic->partition_count; p++) {
+		const struct lb_partition_metadata *partition = &topic->partitions[p];
+		bool has_job = false, is_read = false;
+
+		for (int i = 0; i < count; i++) {
+			if (strcmp(checkpoints[i].topic, topic->name) != 0)
+				continue;
+			has_job = true;
+			is_read |= checkpoint_resume_offset(&checkpoints[i], partition) >= 0;
+		}
+		if (has_job && !is_read && partition->high_watermark > partition->log_start_offset) {
+			tool_say("%s/%d has records, but none of the given checkpoints selects it", topic->name, p);
+			return;
+		}
+	}
+}
