@@ -36,7 +36,7 @@
 #include "common/number.h"
 #include "common/signature.h"
 
-enum { PARTITION_MAX = CHECKPOINT_PARTITION_MAX, LINE_BYTES = 320, LINES_MAX = 1000000 };
+enum { LINE_BYTES = 320, LINES_MAX = 1000000 };
 
 static const char first_line[] = "logbroker checkpoint 1";
 
@@ -161,7 +161,8 @@ take_position(struct checkpoint *checkpoint, const struct line *line)
 	const char *text = line->text + strlen("partition ");
 	int64_t partition, next;
 
-	if (!take_number(&text, ' ', PARTITION_MAX, &partition) || !take_number(&text, '\0', INT64_MAX - 1, &next))
+	if (!take_number(&text, ' ', CHECKPOINT_PARTITION_MAX, &partition) ||
+	    !take_number(&text, '\0', INT64_MAX - 1, &next))
 		return say_wrong(checkpoint, line, "expected a partition number and an offset");
 	if (checkpoint_get(checkpoint, (int32_t)partition) >= 0)
 		return say_wrong(checkpoint, line, "the partition is listed twice");
@@ -387,7 +388,7 @@ take_fingerprint(struct checkpoint *checkpoint, char *line)
 	squeeze_blanks(line);
 	if (line[0] == '\0')
 		return true;
-	if (!take_number(&text, ' ', PARTITION_MAX, &partition) || !take_number(&text, ' ', INT64_MAX - 1, &offset) ||
+	if (!take_number(&text, ' ', CHECKPOINT_PARTITION_MAX, &partition) || !take_number(&text, ' ', INT64_MAX - 1, &offset) ||
 	    !take_number(&text, ' ', LB_FETCH_MAX_BYTES, &bytes) || !take_number(&text, '\0', UINT32_MAX, &crc))
 		return false;
 	if (checkpoint_get(checkpoint, (int32_t)partition) == offset + 1)
