@@ -153,7 +153,7 @@ cursor_resolve(struct cursor *cursor, int64_t start, int64_t end)
 {
 	struct place *place = cursor->place;
 
-	place->offset = MAX(start, end - MAX(place->back, 0));
+	place->offset = position_resolve(place, start, end);
 	cursor->loose = place->back != 0 || cursor->exchange->read.kind == READ_RANGE_END;
 	ask_fingerprint(cursor, start);
 }
@@ -174,7 +174,7 @@ place_cursor(struct cursor *cursor, const struct lb_topic_metadata *topic)
 	if (cursor->closed && whole && place->since_ms < 0 && place->back >= 0)
 		place->since_ms = clock_wall_ms();
 	if (!cursor->closed && place->since_ms < 0)
-		cursor_resolve(cursor, log->log_start_offset, place->back < 0 ? log->log_start_offset : end);
+		cursor_resolve(cursor, log->log_start_offset, end);
 	if (cursor_all_seek_end(exchange))
 		cursor->watermark = place->offset;
 }

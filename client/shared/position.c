@@ -1,6 +1,8 @@
 /* See position.h. */
 #include "client/shared/position.h"
 
+#include <sys/param.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -46,6 +48,14 @@ position_add(struct position *position, int32_t partition, const struct place *s
 	position->places[at] = *start;
 	position->places[at].partition = partition;
 	return true;
+}
+
+int64_t
+position_resolve(const struct place *place, int64_t start, int64_t end)
+{
+	if (place->since_ms < 0 && place->back < 0)
+		return start;
+	return MAX(start, end - MAX(place->back, 0));
 }
 
 static char *

@@ -37,6 +37,12 @@ struct place *position_find(const struct position *position, int32_t partition);
 /* Adds a copy of `start` unless the partition has a place. Moves the other places. Returns false if the position is full. */
 bool position_add(struct position *position, int32_t partition, const struct place *start);
 
+/*
+ * Returns the offset at which an unresolved place starts, which is at least `start`, the log start. `end` is the offset that was
+ * found for the place's time, or the end of the log if it has no time.
+ */
+int64_t position_resolve(const struct place *place, int64_t start, int64_t end);
+
 /* `text` has POSITION_TEXT_BYTES, and is returned. */
 char *position_format(const struct position *position, const char *topic, char *text);
 

@@ -56,12 +56,11 @@ follower_resolve(struct checkpoint *checkpoint, const struct lb_topic_metadata *
 	for (int32_t i = 0; i < topic->partition_count; i++) {
 		const struct lb_partition_metadata *log = &topic->partitions[i];
 		const struct place *place = position_find(&checkpoint->http, i);
-		struct lb_found found;
+		struct lb_found found = { .lower = log->high_watermark };
 		struct lb_error error;
 
 		if (place == NULL || place->offset >= 0 || log->high_watermark < 0 || !selection_has(checkpoint->selection, i))
 			continue;
-		found.lower = place->back < 0 ? log->log_start_offset : log->high_watermark;
 		if (place->since_ms >= 0 &&
 		    lb_connection_find(connection, topic->name, i, place->since_ms, &found, &error) != LB_OK) {
 			result = verb_report_failure(options, &error);
@@ -70,7 +69,7 @@ follower_resolve(struct checkpoint *checkpoint, const struct lb_topic_metadata *
 			continue;
 		}
 		found.lower = MIN(found.lower, log->high_watermark);	/* records that arrived after METADATA are not listed */
-		checkpoint->positions[i].next = MAX(log->log_start_offset, found.lower - MAX(place->back, 0));
+		checkpoint->positions[i].next = position_resolve(place, log->log_start_offset, found.lower);
 	}
 	return result;
 }
