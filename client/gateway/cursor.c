@@ -74,16 +74,16 @@ cursor_pass(struct cursor *cursor, const struct lb_record *last)
 
 	*cursor->place = (struct place){ cursor->place->partition, print.offset + 1, print.bytes, print.crc, -1, -1 };
 	cursor->check = CURSOR_TRUSTED;
-	cursor->loose = cursor->reported = false;
+	cursor->tentative = cursor->reported = false;
 	cursor->record_bytes = 0;
 	return !range_has_other_end(cursor->exchange, cursor->place) || refuse_record(cursor, last->offset);
 }
 
 void
-cursor_doubt(struct cursor *cursor)
+cursor_require_check(struct cursor *cursor)
 {
 	if (cursor->place->bytes > 0 && cursor->check == CURSOR_TRUSTED)
-		cursor->check = CURSOR_DOUBTED;
+		cursor->check = CURSOR_UNCHECKED;
 }
 
 bool
@@ -114,7 +114,7 @@ cursor_take_error(struct cursor *cursor, enum lb_code code)
 	cursor->misplaced = code == LB_OFFSET_OUT_OF_RANGE;
 	if (code != LB_STORAGE_FAILURE)
 		return;
-	if (!cursor_is_doubted(cursor) || trial == CURSOR_TRY_PLACE) {
+	if (!cursor_needs_check(cursor) || trial == CURSOR_TRY_PLACE) {
 		cursor->closed = true;
 	} else if (trial == CURSOR_NO_TRIAL) {
 		cursor->trial = CURSOR_TRY_PLACE;
@@ -145,7 +145,7 @@ ask_fingerprint(struct cursor *cursor, int64_t start)
 	const struct exchange *exchange = cursor->exchange;
 
 	if (cursor->place->offset > start && (exchange->query.whole || exchange->read.kind == READ_EVENTS || query_is_range(&exchange->query)))
-		cursor->check = CURSOR_DOUBTED;
+		cursor->check = CURSOR_UNCHECKED;
 }
 
 void
@@ -154,7 +154,7 @@ cursor_resolve(struct cursor *cursor, int64_t start, int64_t end)
 	struct place *place = cursor->place;
 
 	place->offset = position_resolve(place, start, end);
-	cursor->loose = place->back != 0 || cursor->exchange->read.kind == READ_RANGE_END;
+	cursor->tentative = place->back != 0 || cursor->exchange->read.kind == READ_RANGE_END;
 	ask_fingerprint(cursor, start);
 }
 
@@ -187,13 +187,13 @@ pass_gap(struct cursor *cursor, int64_t log_start)
 	struct place *place = cursor->place;
 	bool is_too_late = exchange->read.kind == READ_RANGE && exchange->read.sent != SENT_NOTHING;
 
-	if (!cursor->loose && (!exchange->query.skips_gaps || is_too_late)) {
+	if (!cursor->tentative && (!exchange->query.skips_gaps || is_too_late)) {
 		roster_note_overtaken(&exchange->client->ticket, exchange_number_topic(exchange) + place->partition, place->offset,
 		    false, clock_now_ns());
 		return REFUSE(410, "offset %" PRId64 " is gone; the log starts at %" PRId64 " in partition %d%s", place->offset,
 		    log_start, place->partition, is_too_late ? "" : "; add on_gap=earliest to skip the removed records");
 	}
-	if (!cursor->loose)
+	if (!cursor->tentative)
 		exchange->read.skipped += log_start - place->offset;
 	*place = (struct place){ place->partition, log_start, .since_ms = -1, .back = -1 };
 	cursor->check = CURSOR_TRUSTED;
@@ -208,7 +208,7 @@ explain_refusal(struct cursor *cursor, const struct lb_partition_metadata *log)
 	cursor->misplaced = false;
 	if (log->high_watermark < 0) {
 		cursor->closed = true;
-	} else if (cursor_is_doubted(cursor) && (place->bytes == 0 || place->offset == log->log_start_offset)) {
+	} else if (cursor_needs_check(cursor) && (place->bytes == 0 || place->offset == log->log_start_offset)) {
 		cursor->check = CURSOR_INCOMPARABLE;
 	} else if (place->offset >= log->log_start_offset) {
 		return cursor_refuse_end(cursor, log->high_watermark);
@@ -325,7 +325,7 @@ cursor_place_all(struct exchange *exchange, const struct lb_topic_metadata *topi
 			return false;
 		if (cursor->place->offset < 0)
 			place_cursor(cursor, topic);
-		cursor_doubt(cursor);
+		cursor_require_check(cursor);
 	}
 	return true;
 }

@@ -26,7 +26,7 @@ enum cursor_activity {
 /* What is known about the record before the place. */
 enum cursor_check {
 	CURSOR_TRUSTED,
-	CURSOR_DOUBTED,		/* it must be fetched, to compare or to learn its fingerprint */
+	CURSOR_UNCHECKED,		/* it must be fetched, to compare or to learn its fingerprint */
 	CURSOR_INCOMPARABLE,	/* it is removed, damaged or unreadable */
 };
 
@@ -44,7 +44,7 @@ struct cursor {
 	size_t asked_bytes;		/* by the FETCH in flight */
 	bool probing;			/* that call only checks the place */
 	bool misplaced;			/* the broker has refused the offset; the next description says why */
-	bool loose;			/* the client does not know the offset yet, so it may move up to the log start */
+	bool tentative;			/* the client does not know the offset yet, so it may move up to the log start */
 	bool closed, reported;		/* the partition is closed, and an event stream has said so */
 	bool listed;			/* in the roster */
 };
@@ -56,9 +56,9 @@ cursor_is_following(const struct cursor *cursor)
 }
 
 static inline bool
-cursor_is_doubted(const struct cursor *cursor)
+cursor_needs_check(const struct cursor *cursor)
 {
-	return cursor->check == CURSOR_DOUBTED;
+	return cursor->check == CURSOR_UNCHECKED;
 }
 
 /* Takes the start from the request. */
@@ -81,7 +81,7 @@ bool cursor_all_up_to_date(const struct exchange *exchange);
 void cursor_resolve(struct cursor *cursor, int64_t start, int64_t end);
 
 /* Call it when the log may have changed unnoticed. */
-void cursor_doubt(struct cursor *cursor);
+void cursor_require_check(struct cursor *cursor);
 
 /* Takes what a walk has found at the offset before the place. The cursor stays doubted if the record is incomplete. */
 bool cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct lb_record *record);

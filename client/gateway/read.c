@@ -106,7 +106,7 @@ send_chunk(struct cursor *cursor, struct render *render)
 	struct exchange *exchange = cursor->exchange;
 
 	if (!cursor_is_following(cursor) && cursor_is_behind(cursor) && cursor->place->bytes <= PROBE_BYTES)
-		cursor_doubt(cursor);
+		cursor_require_check(cursor);
 	if (exchange->read.kind == READ_RANGE) {
 		reply_send_part(exchange, render);
 		return;
@@ -186,14 +186,14 @@ take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *w
 static bool
 is_unknown(const struct cursor *cursor)
 {
-	return !cursor->closed && (cursor_is_doubted(cursor) || cursor->watermark < 0);
+	return !cursor->closed && (cursor_needs_check(cursor) || cursor->watermark < 0);
 }
 
 /* The position in the answer needs each offset and fingerprint, also if the limit leaves the partition out. */
 static bool
 needs_probe(const struct cursor *cursor)
 {
-	bool is_incomplete = cursor->place->offset < 0 || (cursor_is_doubted(cursor) && cursor->place->bytes == 0);
+	bool is_incomplete = cursor->place->offset < 0 || (cursor_needs_check(cursor) && cursor->place->bytes == 0);
 
 	return is_unknown(cursor) && (is_incomplete || !is_limited(cursor->exchange));
 }
@@ -232,11 +232,11 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 	/* Asking again would give the same part of the record. */
 	if (result == LB_WALK_EXCEEDS && !cursor_is_following(cursor) && record.bytes + RECORD_HEADER_BYTES <= cursor->asked_bytes)
 		result = LB_WALK_CORRUPT;
-	if (record.offset == offset - 1 && cursor_is_doubted(cursor) && !cursor_compare(cursor, result, &record))
+	if (record.offset == offset - 1 && cursor_needs_check(cursor) && !cursor_compare(cursor, result, &record))
 		return;
 	if (record.offset < offset && result == LB_WALK_RECORD)
 		result = lb_walk_next(&walk, &record);
-	if (record.offset == offset && result != LB_WALK_END && !cursor_is_doubted(cursor) && !cursor->probing &&
+	if (record.offset == offset && result != LB_WALK_END && !cursor_needs_check(cursor) && !cursor->probing &&
 	    cursor_is_behind(cursor) && is_checked(cursor->exchange) && !(cursor_is_following(cursor) && is_paused(cursor->exchange))) {
 		take_record(cursor, result, &walk, &record);
 		return;
@@ -301,7 +301,7 @@ fetch_for_followers(int fd, short events, void *context)
 	TAILQ_FOREACH(cursor, &link->followers, entry) {
 		fetch.offset = MIN(fetch.offset, cursor->place->offset);
 		if (carrier != link)
-			cursor_doubt(cursor);
+			cursor_require_check(cursor);
 		cursor->exchange->read.polled |= carrier != link;
 	}
 	link->offset = fetch.offset;
@@ -398,7 +398,7 @@ on_fetched(void *context, const struct lb_fetched *fetched, const struct lb_erro
 	if (cursor->trial == CURSOR_TRY_AGAIN)
 		advance_reading(cursor->exchange);
 	else
-		deliver_fetched(cursor, cursor->place->offset - cursor_is_doubted(cursor), fetched);
+		deliver_fetched(cursor, cursor->place->offset - cursor_needs_check(cursor), fetched);
 }
 
 static void
@@ -417,7 +417,7 @@ submit_call(struct cursor *cursor, struct lb_error *error)
 {
 	const struct place *place = cursor->place;
 	const char *topic = cursor->exchange->query.topic;
-	bool compares = cursor_is_doubted(cursor) && cursor->trial != CURSOR_TRY_PLACE;
+	bool compares = cursor_needs_check(cursor) && cursor->trial != CURSOR_TRY_PLACE;
 	struct lb_fetch fetch = { topic, place->partition, place->offset - compares, (int32_t)cursor->asked_bytes, 0, 0 };
 	struct lb_connection *connection = uplink_connect(cursor->link, error);
 
@@ -448,7 +448,7 @@ fetch_records(struct cursor *cursor, bool probing)
 {
 	struct exchange *exchange = cursor->exchange;
 	size_t last_bytes = cursor->place->bytes > 0 ? cursor->place->bytes : PROBE_BYTES;
-	size_t record_bytes = MAX(cursor->record_bytes, cursor_is_doubted(cursor) ? last_bytes : 0);
+	size_t record_bytes = MAX(cursor->record_bytes, cursor_needs_check(cursor) ? last_bytes : 0);
 	bool is_large = record_bytes > BUFFER_SMALL_BYTES;
 	struct uplink *link = is_large ? uplink_find(UPLINK_LARGE, "", cursor->group) : uplink_choose(UPLINK_READ, cursor->group,
 	    exchange_number_topic(exchange) + (probing ? 0 : cursor->place->partition), probing ? record_bytes : ANSWER_BYTES);
@@ -462,7 +462,7 @@ fetch_records(struct cursor *cursor, bool probing)
 			retry_reading(exchange, BUFFER_USED_UP);
 		return false;
 	}
-	cursor->probing = probing || (cursor_is_doubted(cursor) && is_large) || cursor->trial == CURSOR_TRY_PLACE;
+	cursor->probing = probing || (cursor_needs_check(cursor) && is_large) || cursor->trial == CURSOR_TRY_PLACE;
 	cursor->asked_bytes = MAX(cursor->probing ? 0 : MIN(room, guess_bytes(cursor)), record_bytes + RECORD_HEADER_BYTES);
 	exchange->link = cursor->link = link;
 	exchange->read.suspended = true;
@@ -606,9 +606,9 @@ choose_cursor(struct exchange *exchange)
 		if (cursor->closed || cursor_is_following(cursor) || !wants_records(exchange) ||
 		    (exchange->read.kind == READ_RANGE && !cursor_is_behind(cursor)))
 			continue;
-		if (follows && !cursor_is_doubted(cursor) && !cursor_is_behind(cursor))
+		if (follows && !cursor_needs_check(cursor) && !cursor_is_behind(cursor))
 			follow_partition(cursor);
-		if ((cursor_is_doubted(cursor) || cursor_is_behind(cursor)) && comes_first(cursor, chosen))
+		if ((cursor_needs_check(cursor) || cursor_is_behind(cursor)) && comes_first(cursor, chosen))
 			chosen = cursor;
 	}
 	return chosen;
@@ -734,7 +734,7 @@ read_resume(struct exchange *exchange)
 		return;
 	CURSOR_FOREACH(cursor, exchange)
 		if (cursor->activity == CURSOR_IDLE)
-			cursor_doubt(cursor);
+			cursor_require_check(cursor);
 	exchange_renew(exchange);
 	advance_reading(exchange);
 }

@@ -149,7 +149,7 @@ static void
 pin_cursors(struct exchange *exchange)
 {
 	CURSOR_FOREACH(cursor, exchange)
-		cursor->loose = false;
+		cursor->tentative = false;
 	exchange->read.skipped = 0;
 }
 

@@ -67,18 +67,18 @@ report_drops(const struct waiting *waiting, const struct lb_subscription *subscr
 static void
 watch_drops(struct waiting *waiting, const struct lb_subscription *subscription, bool dropping)
 {
-	int64_t now_ns = clock_now_ns(), passed_ns = now_ns - waiting->looked_ns;
+	int64_t now_ns = clock_now_ns(), passed_ns = now_ns - waiting->checked_ns;
 	bool complete;
 
-	waiting->calm_ns = waiting->dropping ? 0 : waiting->calm_ns + passed_ns;
+	waiting->stable_ns = waiting->dropping ? 0 : waiting->stable_ns + passed_ns;
 	if (waiting->dropping)
 		waiting->dropped_ns += MIN(passed_ns, CLOCK_NS_PER_S / 2);
-	if (waiting->calm_ns >= CLOCK_NS_PER_S) {
+	if (waiting->stable_ns >= CLOCK_NS_PER_S) {
 		waiting->dropped = 0;
 		waiting->dropped_ns = 0;
 		waiting->drops_reported = false;
 	}
-	waiting->looked_ns = now_ns;
+	waiting->checked_ns = now_ns;
 	waiting->dropping = dropping;
 	if (!dropping || waiting->drops_reported)
 		return;

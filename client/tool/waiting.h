@@ -13,8 +13,8 @@ struct waiting {
 	/* Connections that the broker keeps closing. */
 	size_t dropped;		/* the most partitions at one time */
 	int64_t dropped_ns;	/* for how long */
-	int64_t looked_ns;	/* the last call */
-	int64_t calm_ns;	/* how long none has been closed */
+	int64_t checked_ns;	/* the last call */
+	int64_t stable_ns;	/* how long none has been closed */
 	bool dropping, drops_reported;
 };
 

@@ -30,9 +30,9 @@ void
 hole_judge(struct look *look, int fd)
 {
 	struct finding *first = &look->found[0];
-	bool index_doubted = look->note.kind != FINDING_KINDS;
+	bool index_is_suspect = look->note.kind != FINDING_KINDS;
 
-	if (first->kind != FINDING_BAD_RECORD || !first->last || index_doubted ||
+	if (first->kind != FINDING_BAD_RECORD || !first->last || index_is_suspect ||
 	    !has_unwritten_sector(fd, first->position, first->position + first->bytes))
 		return;
 	first->kind = FINDING_HOLE;
