@@ -203,17 +203,6 @@ END_TEST
 
 /* ---- memory ---- */
 
-static long
-read_peak_kib(pid_t pid)
-{
-	char status[4096] = "";
-	FILE *file = fopen(format_text("/proc/%d/status", (int)pid), "re");
-
-	ck_assert(file != NULL && fread(status, 1, sizeof(status) - 1, file) > 0);
-	fclose(file);
-	return strtol(strstr(status, "VmHWM:") + strlen("VmHWM:"), NULL, 10);
-}
-
 /* Each line and each pair has 16 bytes. The budget is the smallest that broker.ini allows. */
 START_TEST(a_million_records_for_1000_partitions_stay_within_the_budget)
 {
@@ -235,8 +224,8 @@ START_TEST(a_million_records_for_1000_partitions_stay_within_the_budget)
 	for (size_t i = 0; i < topics.count; i++)
 		stored += topics.list[i].high_watermark;
 	ck_assert_int_eq(stored, RECORDS);
-	printf("a million records: peak of %ld MiB\n", read_peak_kib(broker_gateway(&broker)) / KIB);
-	ck_assert(broker_is_asan() || read_peak_kib(broker_gateway(&broker)) < BUDGET_MIB * KIB);
+	printf("a million records: peak of %ld MiB\n", session_read_peak_kib(broker_gateway(&broker)) / KIB);
+	ck_assert(broker_is_asan() || session_read_peak_kib(broker_gateway(&broker)) < BUDGET_MIB * KIB);
 	ck_assert(broker_wait_metric(&broker, "logbroker_gateway_buffer_bytes", NULL, 0, WIRE_DEADLINE_MS));
 	wire_topics_free(&topics);
 	wire_bytes_free(&body);

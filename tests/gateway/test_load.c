@@ -10,6 +10,7 @@
 
 #include "tests/kit/admin.h"
 #include "tests/kit/web.h"
+#include "tests/kit/writers.h"
 
 enum { PARTITIONS = 2, WRITERS = 6, FOLLOWERS = 3 * PARTITIONS, RECORDS = 3, ROUNDS = 2, PAUSE_US = 3000 };
 enum trouble { REPLACE_WORKER, KILL_WORKER, RESTART_BROKER, KILL_GATEWAY, TROUBLE_COUNT };
@@ -136,23 +137,16 @@ follow_records(void *context)
 	return NULL;
 }
 
-static bool
-has_progressed(void *before)
+static long
+count_acks(int writer)
 {
-	for (int i = 0; i < WRITERS; i++)
-		if (writers[i].acknowledged < ((long *)before)[i] + 5L * broker_scale())
-			return false;
-	return true;
+	return writers[writer].acknowledged;
 }
 
 static void
 wait_progress(void)
 {
-	long before[WRITERS];
-
-	for (int i = 0; i < WRITERS; i++)
-		before[i] = writers[i].acknowledged;
-	ck_assert(broker_wait(has_progressed, before, WIRE_DEADLINE_MS));
+	writers_wait_progress(WRITERS, count_acks, 5L * broker_scale(), WIRE_DEADLINE_MS);
 }
 
 static void

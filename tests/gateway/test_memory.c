@@ -41,16 +41,10 @@ open_capped(void)
 static void
 close_capped(int fd)
 {
-	char path[64], status[4096] = "";
-	FILE *file;
 	long peak_kib;
 
 	ck_assert_int_eq(broker_gateway(&broker), gateway);
-	snprintf(path, sizeof(path), "/proc/%d/status", (int)gateway);
-	file = fopen(path, "re");
-	ck_assert(file != NULL && fread(status, 1, sizeof(status) - 1, file) > 0);
-	fclose(file);
-	peak_kib = strtol(strstr(status, "VmHWM:") + strlen("VmHWM:"), NULL, 10);
+	peak_kib = session_read_peak_kib(gateway);
 	printf("%s: peak of %ld MiB\n", tcase_name(), peak_kib / KIB);
 	ck_assert(broker_is_asan() || peak_kib < CAP_BYTES / KIB);
 	session_close(fd);

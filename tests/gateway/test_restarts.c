@@ -9,6 +9,7 @@
 
 #include "tests/gateway/manager.h"
 #include "tests/kit/web.h"
+#include "tests/kit/writers.h"
 
 enum { BROKER_PORT = 9092, GATEWAY_PORT = 9094, WRITERS = 6, RESTARTS = 50, PAUSE_US = 2000, KEPT_MS = 200 };
 
@@ -62,46 +63,29 @@ write_records(void *context)
 	return NULL;
 }
 
-static bool
-has_progressed(void *before)
+static long
+count_acks(int writer)
 {
-	for (int i = 0; i < WRITERS; i++)
-		if (writers[i].sent < ((long *)before)[i] + 3 && writers[i].failure == 0)
-			return false;
-	return true;
+	return writers[writer].failure == 0 ? writers[writer].sent : -1;
 }
 
 static void
 wait_progress(void)
 {
-	long before[WRITERS];
-
-	for (int i = 0; i < WRITERS; i++)
-		before[i] = writers[i].sent;
-	ck_assert(broker_wait(has_progressed, before, WIRE_DEADLINE_MS));
+	writers_wait_progress(WRITERS, count_acks, 3, WIRE_DEADLINE_MS);
 	for (int i = 0; i < WRITERS; i++)
 		ck_assert_msg(writers[i].failure == 0, "a POST of writer %d failed with %d", i, (int)writers[i].failure);
 }
 
 /* Each writer uses one partition, so its records are there in order, each once. */
 static void
-check_log(int fd, int partition)
+check_record(const char *text)
 {
-	int64_t end = wire_high_watermark(fd, "t", partition);
-	struct wire_bytes log = { 0 };
-	struct wire_record record;
-	char text[WEB_TEXT_BYTES], *next;
+	char *next;
+	struct writer *writer = &writers[strtol(text, &next, 10)];
 
-	ck_assert_int_eq(wire_read_log(fd, "t", partition, 0, end, 1 << 20, true, &log), end);
-	for (size_t position = 0; wire_next_record(log.data, log.length, &position, true, &record, NULL);) {
-		struct writer *writer;
-
-		snprintf(text, sizeof(text), "%.*s", (int)record.length, (const char *)record.payload);
-		writer = &writers[strtol(text, &next, 10)];
-		if (strtol(next, NULL, 10) != writer->found++)
-			ck_abort_msg("the record '%s' is doubled or out of order", text);
-	}
-	wire_bytes_free(&log);
+	if (strtol(next, NULL, 10) != writer->found++)
+		ck_abort_msg("the record '%s' is doubled or out of order", text);
 }
 
 /* Counts the descriptors of the processes that get the sockets, and of the manager, after one request. */
@@ -144,8 +128,8 @@ START_TEST(no_post_fails_or_is_doubled_in_50_restarts)
 	ck_assert_int_eq(manager_start(NULL), 0);
 	ck_assert_int_eq(count_descriptors(), descriptors);
 	fd = wire_connect_tcp(BROKER_PORT);
-	check_log(fd, 0);
-	check_log(fd, 1);
+	writers_visit_log(fd, 0, check_record);
+	writers_visit_log(fd, 1, check_record);
 	for (int i = 0; i < WRITERS; i++) {
 		ck_assert_int_eq(writers[i].found, writers[i].sent);
 		sent += writers[i].sent;

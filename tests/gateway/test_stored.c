@@ -10,6 +10,7 @@
 
 #include "tests/kit/admin.h"
 #include "tests/kit/web.h"
+#include "tests/kit/writers.h"
 
 #define UNTIL_NOT_BUSY(command) "until " command " >/dev/null; do [ $? = 9 ] || exit; sleep 0.05; done"
 
@@ -74,23 +75,16 @@ write_records(void *context)
 	return NULL;
 }
 
-static bool
-has_progressed(void *before)
+static long
+count_acks(int writer)
 {
-	for (int i = 0; i < WRITERS; i++)
-		if (writers[i].acknowledged < ((long *)before)[i] + 2)
-			return false;
-	return true;
+	return writers[writer].acknowledged;
 }
 
 static void
 wait_progress(void)
 {
-	long before[WRITERS];
-
-	for (int i = 0; i < WRITERS; i++)
-		before[i] = writers[i].acknowledged;
-	ck_assert(broker_wait(has_progressed, before, 3 * WIRE_DEADLINE_MS));
+	writers_wait_progress(WRITERS, count_acks, 2, 3 * WIRE_DEADLINE_MS);
 }
 
 static void
@@ -145,22 +139,12 @@ cause_trouble(enum trouble trouble, int partition)
 }
 
 static void
-count_records(int fd, int partition)
+count_record(const char *text)
 {
-	int64_t end = wire_high_watermark(fd, "t", partition);
-	struct wire_bytes log = { 0 };
-	struct wire_record record;
-	char text[WEB_TEXT_BYTES], *next;
+	char *next;
+	struct writer *writer = &writers[strtoul(strchr(text, ':') != NULL ? strchr(text, ':') + 1 : text, &next, 10)];
 
-	ck_assert_int_eq(wire_read_log(fd, "t", partition, 0, end, 1 << 20, true, &log), end);
-	for (size_t position = 0; wire_next_record(log.data, log.length, &position, true, &record, NULL);) {
-		struct writer *writer;
-
-		snprintf(text, sizeof(text), "%.*s", (int)record.length, (const char *)record.payload);
-		writer = &writers[strtoul(strchr(text, ':') != NULL ? strchr(text, ':') + 1 : text, &next, 10)];
-		((struct outcome *)writer->outcomes.data)[strtoul(next, NULL, 10)].found++;
-	}
-	wire_bytes_free(&log);
+	((struct outcome *)writer->outcomes.data)[strtoul(next, NULL, 10)].found++;
 }
 
 static bool
@@ -221,7 +205,7 @@ START_TEST(no_answer_that_denies_follows_a_stored_record)
 		pthread_join(writers[i].thread, NULL);
 	fd = session_connect();
 	for (int i = 0; i < PARTITIONS; i++)
-		count_records(fd, i);
+		writers_visit_log(fd, i, count_record);
 	session_close(fd);
 	check_outcomes();
 }

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "tests/kafka/serve_kit.h"
-#include "tests/kit/procs.h"
+#include "tests/kit/session.h"
 
 enum { CLIENTS = 500, LIMIT_KIB = 256 * 1024, TINY_RECORDS = 200000 };
 
@@ -15,17 +15,8 @@ extern int __sanitizer_get_ownership(const void *) __attribute__((weak));	/* NOL
 static void
 expect_bounded_memory(void)
 {
-	char line[256];
-	long peak_kib = 0;
-	FILE *status;
+	long peak_kib = session_read_peak_kib(serve_pid);
 
-	snprintf(line, sizeof(line), "/proc/%d/status", (int)serve_pid);
-	status = fopen(line, "r");
-	ck_assert_ptr_nonnull(status);
-	while (fgets(line, sizeof(line), status) != NULL)
-		if (strncmp(line, "VmHWM:", 6) == 0)
-			peak_kib = strtol(line + 6, NULL, 10);
-	fclose(status);
 	if (__sanitizer_get_ownership != NULL)
 		unit_skip("a sanitizer adds to the memory");
 	else

@@ -6,8 +6,9 @@ endif
 	%D%/admin.c %D%/admin.h %D%/broker.c %D%/broker.h %D%/completions.c %D%/completions.h %D%/crowd.c %D%/crowd.h \
 	%D%/device.c %D%/device.h %D%/fakebroker.c %D%/fakebroker.h %D%/ledger.c %D%/ledger.h %D%/logkit.c %D%/logkit.h \
 	%D%/peer.c %D%/peer.h %D%/procs.c %D%/procs.h %D%/runtool.c %D%/runtool.h %D%/script.c %D%/script.h \
-	%D%/clockhold.c %D%/clockhold.h %D%/descriptors.c %D%/descriptors.h %D%/libclock.c %D%/libclock.h %D%/rest.c %D%/rest.h %D%/session.c %D%/session.h \
+	%D%/clockhold.c %D%/clockhold.h %D%/descriptors.c %D%/descriptors.h %D%/libclock.c %D%/libclock.h \
 	%D%/sickdisk.c %D%/sickdisk.h %D%/subscribing.c %D%/subscribing.h %D%/unit.c %D%/unit.h %D%/wire.c %D%/wire.h \
-	%D%/counting.c %D%/counting.h %D%/web.c %D%/web.h
+	%D%/counting.c %D%/counting.h %D%/web.c %D%/web.h %D%/writers.c %D%/writers.h \
+	%D%/rest.c %D%/rest.h %D%/session.c %D%/session.h
 libclock_ldflags = $(AM_LDFLAGS) -Wl,--wrap=lb_common_clock_now_ns
 EXTRA_DIST += %D%/cgroup.sh %D%/kafka.sh %D%/shell.sh %D%/skip.sh %D%/wallclock.sh

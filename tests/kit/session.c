@@ -2,6 +2,7 @@
 #include "tests/kit/session.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -118,4 +119,18 @@ session_settle(const char *metric, const char *labels, double value)
 		await_loop_turns();
 	else
 		ck_assert(broker_wait_metric(&broker, metric, labels, value, WIRE_DEADLINE_MS));
+}
+
+long
+session_read_peak_kib(pid_t pid)
+{
+	char path[64], status[4096] = "";
+	FILE *file;
+
+	snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
+	file = fopen(path, "re");
+	ck_assert(file != NULL && fread(status, 1, sizeof(status) - 1, file) > 0);
+	fclose(file);
+	ck_assert_ptr_nonnull(strstr(status, "VmHWM:"));
+	return strtol(strstr(status, "VmHWM:") + strlen("VmHWM:"), NULL, 10);
 }

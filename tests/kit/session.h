@@ -44,4 +44,7 @@ void session_send(int fd, struct wire_bytes *bytes);
  */
 void session_settle(const char *metric, const char *labels, double value);
 
+/* Returns the largest resident memory that the process has had (VmHWM). */
+long session_read_peak_kib(pid_t pid);
+
 #endif
