@@ -89,7 +89,10 @@ find_rival(const struct claims *claims, const struct claim *claim)
 	return NULL;
 }
 
-/* Waits as for the data directory, but in vain only once. A file system without locks refuses nothing. */
+/*
+ * Waits for the lock as for the data directory's, but after one timeout no longer waits. Returns true on a file system without
+ * locks.
+ */
 static bool
 lock_directory(struct claims *claims, int fd)
 {

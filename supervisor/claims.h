@@ -13,7 +13,7 @@ struct claims {
 	int32_t count;
 	int data_fd;		/* borrowed */
 	int64_t spare;		/* descriptors that locks may still take */
-	bool has_waited;	/* for a lock, in vain; or the start is over */
+	bool has_waited;	/* a wait for a lock has timed out, or the start is over */
 };
 
 /* Creates missing directories and locks up to `spare`. Call it before any worker starts. Returns 0, or -1 with errno. */

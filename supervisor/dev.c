@@ -88,7 +88,8 @@ check_pair(const char *option, const char *text, const char *other)
 
 	free(a.text);
 	free(b.text);
-	return collide ? refuse_argument(option, text, "the address is given twice; --listen, --http and --gateway each need a port") : 0;
+	return collide ?
+	    refuse_argument(option, text, "the address is given twice; --listen, --http and --gateway each need a port") : 0;
 }
 
 static int
@@ -98,7 +99,8 @@ check_arguments(const struct options *options, bool with_gateway)
 	if (check_address("--listen", options->listen) != 0 || check_address("--http", options->http) != 0 ||
 	    check_address("--gateway", options->gateway) != 0 || check_topics(options->topics) != 0)
 		return -1;
-	if (check_pair("--http", options->http, options->listen) != 0 || check_pair("--gateway", options->gateway, options->listen) != 0 ||
+	if (check_pair("--http", options->http, options->listen) != 0 ||
+	    check_pair("--gateway", options->gateway, options->listen) != 0 ||
 	    check_pair("--gateway", options->gateway, options->http) != 0)
 		return -1;
 	if (options->gateway != NULL && !with_gateway)

@@ -8,7 +8,7 @@
 
 static const char unix_prefix[] = "unix:";
 
-/* Who may open the control socket is decided by the mode of its file. */
+/* The control socket must be a Unix socket, because the mode of its file controls access. */
 static int
 adopt_control(struct sockets *sockets, int descriptor)
 {
@@ -24,7 +24,7 @@ adopt_control(struct sockets *sockets, int descriptor)
 	return -1;
 }
 
-/* Sockets of the service manager stand in for what the settings say of the same purpose. */
+/* A socket from the service manager replaces the configured addresses for the same purpose. */
 static int
 adopt_sockets(struct sockets *sockets)
 {

@@ -20,8 +20,8 @@ int sockets_open(struct sockets *sockets, const struct settings *settings, bool 
 void sockets_store(struct sockets *sockets, struct notify *notify);
 
 /*
- * A start that has `failed` also shuts down the stored sockets. systemd keeps them while it repeats the start, so clients would wait
- * without end.
+ * A start that has `failed` also shuts down the stored sockets. systemd keeps them while it repeats the start, so clients would
+ * otherwise wait without end.
  */
 void sockets_close(struct sockets *sockets, bool failed);
 

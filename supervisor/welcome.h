@@ -14,6 +14,7 @@ bool welcome_is_plain(const char *path);
 void welcome_put_text(FILE *to, const char *text);
 
 /* Prints to stdout. The last three are bound addresses; `gateway` may be NULL. The control socket's path must be plain. */
-void welcome_print(const struct settings *settings, const char *directory, const char *address, const char *http, const char *gateway);
+void welcome_print(const struct settings *settings, const char *directory, const char *address, const char *http,
+    const char *gateway);
 
 #endif

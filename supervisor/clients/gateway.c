@@ -44,7 +44,7 @@ struct gateway {
 	int64_t started_ns;		/* of this process */
 	int64_t served_ns;		/* the last heartbeat of earlier processes, else the first start; 0 before that */
 	int64_t restarts;
-	int failures;			/* short lives in a row */
+	int failures;			/* consecutive processes that ended soon after their start */
 	bool stopping;
 };
 
@@ -167,8 +167,8 @@ on_watch(evutil_socket_t fd, short what, void *context)
 
 	(void)fd;
 	(void)what;
-	if (heartbeat_note_check(&gateway->watcher, now_ns) != HEARTBEAT_MAY_KILL || gateway->channel == NULL || gateway->stopping ||
-	    heartbeat_judge(MAX(beat_ns, gateway->started_ns), now_ns) != HEARTBEAT_HUNG)
+	if (heartbeat_note_check(&gateway->watcher, now_ns) != HEARTBEAT_MAY_KILL || gateway->channel == NULL ||
+	    gateway->stopping || heartbeat_judge(MAX(beat_ns, gateway->started_ns), now_ns) != HEARTBEAT_HUNG)
 		return;
 	log_error("the gateway is not responding (%d s): killing it", HEARTBEAT_HUNG_S);
 	kill_process(gateway);
@@ -188,8 +188,8 @@ on_accepted(void *context, int descriptor)
 		return;
 	}
 	if (log_limit_pass(&gateway->stranger_limit, 60 * (int64_t)CLOCK_NS_PER_S, more))
-		log_info("refused process %d on the gateway's private socket; clients must use an address in listen%s", (int)peer.pid,
-		    more);
+		log_info("refused process %d on the gateway's private socket; clients must use an address in listen%s",
+		    (int)peer.pid, more);
 	close(descriptor);
 }
 
@@ -200,7 +200,8 @@ create_board(struct gateway *gateway)
 	int fd = gateway->board_fd = memfd_create("logbroker-gateway", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 	void *map;
 
-	if (fd < 0 || ftruncate(fd, sizeof(*gateway->board)) != 0 || fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) != 0)
+	if (fd < 0 || ftruncate(fd, sizeof(*gateway->board)) != 0 ||
+	    fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) != 0)
 		return -1;
 	map = mmap(NULL, sizeof(*gateway->board), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	if (map == MAP_FAILED)

@@ -14,7 +14,7 @@
 struct event_base;
 struct gateway;
 
-/* All borrowed. */
+/* The gateway borrows all these pointers. */
 struct gateway_site {
 	struct event_base *base;
 	const char *program;

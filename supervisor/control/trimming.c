@@ -20,9 +20,9 @@ enum { TEXT_BYTES = 512 };
 
 struct part {
 	struct child *child;
-	pid_t pid;		/* of the worker that owes the answer; 0: none does */
+	pid_t pid;		/* of the worker that has yet to answer; 0: no answer is pending */
 	struct message_trimmed answer;
-	struct evbuffer *readers;	/* those that would lose records, as they appear in the answer; NULL: none */
+	struct evbuffer *readers;	/* the answer's text about readers that would lose records; NULL: none */
 };
 
 struct trimming {
@@ -42,7 +42,8 @@ static void
 explain_failure(const struct message_trimmed *answer, char *why)
 {
 	static const char *const texts[MESSAGE_TRIM_OUTCOMES][2] = {
-		[MESSAGE_TRIM_INTERRUPTED] = { "its worker is down, stopping or being replaced, so --apply may have done only a part",
+		[MESSAGE_TRIM_INTERRUPTED] = {
+		    "its worker is down, stopping or being replaced, so --apply may have done only a part",
 		    "repeat the command when logbroker status shows the worker serving" },
 		[MESSAGE_TRIM_CLOSED] = { "the partition is closed", "the broker's log says why" },
 		[MESSAGE_TRIM_FAILED] = { "the partition is read-only after a disk error",
@@ -50,13 +51,14 @@ explain_failure(const struct message_trimmed *answer, char *why)
 		[MESSAGE_TRIM_ERROR] = { "cannot find the segments", "check memory and the limit on open files" },
 		[MESSAGE_TRIM_NOT_SEALED] = { "the active segment stays, because it cannot be sealed",
 		    "free some space or inodes, for example by trimming another topic, then repeat the command" },
-		[MESSAGE_TRIM_NOT_REMOVED] = { "cannot flush the new log start or remove the files, so a restart may bring records back",
+		[MESSAGE_TRIM_NOT_REMOVED] = {
+		    "cannot flush the new log start or remove the files, so a restart may bring records back",
 		    "check the disk and the broker's log, then repeat the command" },
 	};
 
 	if (answer->outcome == MESSAGE_TRIM_BEYOND_END)
-		snprintf(why, TEXT_BYTES, "the offset is beyond the end, %" PRId64 "; use --all for all records, or @SECONDS for a time",
-		    answer->end);
+		snprintf(why, TEXT_BYTES,
+		    "the offset is beyond the end, %" PRId64 "; use --all for all records, or @SECONDS for a time", answer->end);
 	else
 		snprintf(why, TEXT_BYTES, "%s%s%s; %s", texts[answer->outcome][0], answer->error != 0 ? ": " : "",
 		    answer->error != 0 ? strerror(answer->error) : "", texts[answer->outcome][1]);
@@ -81,13 +83,18 @@ add_reader(const struct trimming *t, struct part *part, const struct roster_entr
 	else
 		snprintf(pid, sizeof(pid), "%s", json ? "null" : "");
 	if (json)
-		return evbuffer_add_printf(part->readers, "%s{\"client\":\"%s\",\"pid\":%s,\"position\":%" PRId64 ",\"loses\":%" PRId64 "}",
+		return evbuffer_add_printf(part->readers,
+		    "%s{\"client\":\"%s\",\"pid\":%s,\"position\":%" PRId64 ",\"loses\":%" PRId64 "}",
 		    separator, peer, pid, reader->position, lost) > 0;
-	return evbuffer_add_printf(part->readers, "%s/%d: reader %s%s at offset %" PRId64 " would lose up to %" PRId64 " record%s\n",
+	return evbuffer_add_printf(part->readers,
+	    "%s/%d: reader %s%s at offset %" PRId64 " would lose up to %" PRId64 " record%s\n",
 	    t->topic->name, (int)a->partition, peer, pid, reader->position, lost, lost == 1 ? "" : "s") > 0;
 }
 
-/* One pass for all partitions. Only for a preview: after a trim, the readers that it has overtaken may be gone. */
+/*
+ * Finds the affected readers of all partitions in one pass. Only a preview lists them: after a trim, the overtaken readers may
+ * have disconnected.
+ */
 static void
 find_readers(struct page *page, const struct trimming *t, bool json)
 {
@@ -127,7 +134,8 @@ put_part_text(struct page *page, const struct trimming *t, const struct message_
 		page_print(page, "%s\n", why);
 	else if (a->new_start < a->limit)
 		page_print(page, "offsets %" PRId64 " to %" PRId64 " stay, because their segment also has later records%s\n",
-		    a->new_start, a->limit - 1, a->new_start == a->old_start ? " (use --all, or set segment_age for finer trims)" : "");
+		    a->new_start, a->limit - 1,
+		    a->new_start == a->old_start ? " (use --all, or set segment_age for finer trims)" : "");
 	else
 		page_print(page, "the log %s at offset %" PRId64 "\n", t->order.apply ? "starts" : "would start", a->new_start);
 	put_readers(page, t, a);
@@ -169,8 +177,8 @@ sum_up(const struct trimming *t)
 		progress |= a->outcome == MESSAGE_TRIM_DONE || (a->outcome == MESSAGE_TRIM_NOT_SEALED && a->segments > 0);
 	}
 	if (t->order.apply)
-		log_info("trim of %s: removed %" PRIu64 " segment%s with %" PRIu64 " bytes; %d of %d partition%s done", t->name, segments,
-		    segments == 1 ? "" : "s", bytes, (int)(t->count - failed), (int)t->count, t->count == 1 ? "" : "s");
+		log_info("trim of %s: removed %" PRIu64 " segment%s with %" PRIu64 " bytes; %d of %d partition%s done", t->name,
+		    segments, segments == 1 ? "" : "s", bytes, (int)(t->count - failed), (int)t->count, t->count == 1 ? "" : "s");
 	if (t->parts[0].answer.outcome == MESSAGE_TRIM_BEYOND_END)
 		return ANSWER_RANGE;
 	return failed == 0 ? ANSWER_DONE : progress ? ANSWER_PARTLY : ANSWER_FAILED;
@@ -199,8 +207,8 @@ answer_request(struct trimming *t)
 	if (json)
 		page_print(&page, "]%s}\n", unlisted ? ",\"readers_incomplete\":true" : "");
 	else if (!t->order.apply)
-		page_print(&page, "%sreaders that are not connected, or have read ahead of their checkpoint, may lose records too; see "
-		    "topics --checkpoint\nnothing was changed; --apply removes the records for good\n",
+		page_print(&page, "%sreaders that are not connected, or have read ahead of their checkpoint, may lose records "
+		    "too; see topics --checkpoint\nnothing was changed; --apply removes the records for good\n",
 		    unlisted ? "the broker has too many clients to list them all\n" : "");
 	else if (status == ANSWER_PARTLY)
 		page_put_text(&page, "the trim is only partly done; repeating it is safe\n");
@@ -319,13 +327,16 @@ trimming_begin(struct trimming *t, struct http_request *request)
 	if (t->request != NULL) {
 		answer_refusal(request, ANSWER_BUSY, "busy: another trim is running; repeat the command later");
 	} else if (!http_text(request, "topic", t->name, sizeof(t->name)) || !read_order(request, &t->order)) {
-		answer_refusal(request, ANSWER_WRONG, "the query needs topic=TOPIC[/PARTITION] and one of offset=N, time_ms=N and all=1");
+		answer_refusal(request, ANSWER_WRONG,
+		    "the query needs topic=TOPIC[/PARTITION] and one of offset=N, time_ms=N and all=1");
 	} else if (!find_partitions(t)) {
 		refuse_name(t, request);
 	} else if (t->order.kind == MESSAGE_TRIM_OFFSET && t->count > 1) {
-		answer_refusal(request, ANSWER_WRONG, "each partition has its own offsets; name one as TOPIC/PARTITION, or give a time");
+		answer_refusal(request, ANSWER_WRONG,
+		    "each partition has its own offsets; name one as TOPIC/PARTITION, or give a time");
 	} else if (t->order.kind == MESSAGE_TRIM_TIME && t->order.before > clock_wall_ms()) {
-		answer_refusal(request, ANSWER_WRONG, "the time is in the future; 14:05 means today, and --all removes all records");
+		answer_refusal(request, ANSWER_WRONG,
+		    "the time is in the future; 14:05 means today, and --all removes all records");
 	} else if (evtimer_add(t->timer, &interval) != 0 || (t->parts = calloc((size_t)t->count, sizeof(*t->parts))) == NULL) {
 		evtimer_del(t->timer);
 		answer_refusal(request, ANSWER_UNAVAILABLE, "no memory");

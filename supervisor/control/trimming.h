@@ -7,7 +7,7 @@
 struct status;
 struct trimming;
 
-/* All borrowed. Returns NULL with errno. */
+/* Borrows both arguments. Returns NULL with errno. */
 struct trimming *trimming_new(struct event_base *base, const struct status *status);
 
 /* Answers a running command as interrupted. NULL is allowed. */

@@ -64,8 +64,10 @@ _Static_assert(BOARD_WAKEUP_COUNT == 6 && BOARD_OPERATION_COUNT == 6, "each caus
 const struct counter counters_gateway[] = {
 	{ GATEWAY(connections), "gateway_connections", .help = "Open connections of HTTP clients.", .json = "connections" },
 	{ GATEWAY(followers), "gateway_followers", .help = "Long polls and event streams.", .json = "followers" },
-	{ GATEWAY(buffer_bytes), "gateway_buffer_bytes", .help = "Bytes of request bodies and unsent answers.", .json = "buffer_bytes" },
-	{ GATEWAY(records_appended), "gateway_records_appended_total", .help = "Records appended over HTTP.", .json = "records_appended" },
+	{ GATEWAY(buffer_bytes), "gateway_buffer_bytes", .help = "Bytes of request bodies and unsent answers.",
+	    .json = "buffer_bytes" },
+	{ GATEWAY(records_appended), "gateway_records_appended_total", .help = "Records appended over HTTP.",
+	    .json = "records_appended" },
 	{ GATEWAY(records_read), "gateway_records_read_total", .help = "Records read over HTTP.", .json = "records_read" },
 	{ 0 },
 };
@@ -88,7 +90,8 @@ const struct counter counters_partition[] = {
 	{ SLOT(readers), "partition_readers", .help = "Open connections that read the partition.", .json = "readers" },
 	{ SLOT(reader_lag), "partition_reader_lag_records", .json = "reader_lag",
 	    .help = "Largest lag of a connected reader; 0 without readers." },
-	{ SLOT(overtaken), "partition_reads_overtaken_total", .help = "Reads of removed records, and readers that the log start passed." },
+	{ SLOT(overtaken), "partition_reads_overtaken_total",
+	    .help = "Reads of removed records, and readers that the log start passed." },
 	{ 0 },
 };
 

@@ -14,7 +14,10 @@ struct sample {
 	int64_t fetch_held, reader_lag, size_bytes, data_free_bytes;
 };
 
-/* A value at the last two marks. Two marks give each partition a rate without a ring of its own. */
+/*
+ * A value at the last two marks, which are HISTORY_MARK_SAMPLES apart. They give each partition a rate without a ring of
+ * samples.
+ */
 struct marks {
 	uint64_t older, newer;
 };

@@ -155,7 +155,8 @@ put_service(struct page *page, const struct pages_view *view)
 	if (view->data_free_bytes >= 0)
 		put_single(page, "data_free_bytes", "Free space of the data directory's file system.", view->data_free_bytes);
 	put_single(page, "ready", "1 while the broker accepts connections.", view->ready && !view->stopping);
-	put_single(page, "restart_pending", "1 while changes in broker.ini need a restart of the service.", view->pending.count > 0);
+	put_single(page, "restart_pending", "1 while changes in broker.ini need a restart of the service.",
+	    view->pending.count > 0);
 	put_head(page, "restart_pending_key", "1 for each changed key of broker.ini that needs a restart of the service.");
 	if (view->pending.named == 0)
 		page_put_text(page, "logbroker_restart_pending_key{key=\"\"} 0\n");
@@ -170,7 +171,8 @@ put_service(struct page *page, const struct pages_view *view)
 static void
 put_gateway(struct page *page, const struct gateway_report *gateway)
 {
-	static const int codes[] = { 200, 204, 304, 400, 403, 404, 405, 408, 409, 410, 412, 413, 415, 416, 431, 500, 501, 502, 503 };
+	static const int codes[] = { 200, 204, 304, 400, 403, 404, 405, 408, 409, 410, 412, 413, 415, 416, 431,
+		500, 501, 502, 503 };
 	int64_t value;
 
 	if (gateway->board == NULL)

@@ -13,7 +13,7 @@
 #include "supervisor/status/counters.h"
 
 enum { ANSWER_ROWS = 500 };	/* so that an answer stops the loop for less than a millisecond */
-enum { LOGGED_READERS = 10 };	/* in one check */
+enum { LOGGED_READERS = 10 };	/* each check logs at most this many */
 
 void
 readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns)
@@ -64,9 +64,9 @@ readers_check(const struct pages_view *view)
 			continue;
 		if (entry.peer.pid != 0)
 			snprintf(pid, sizeof(pid), " (pid %d)", (int)entry.peer.pid);
-		log_warning("%s/%d: the log start %" PRId64 " has overtaken reader %s%s at offset %" PRId64 "; its unread records are removed",
-		    topic->name, (int)(entry.partition - topic->first_number), slot.log_start, roster_describe(&entry.peer, peer), pid,
-		    entry.position);
+		log_warning("%s/%d: the log start %" PRId64 " has overtaken reader %s%s at offset %" PRId64 "; its unread "
+		    "records are removed", topic->name, (int)(entry.partition - topic->first_number), slot.log_start,
+		    roster_describe(&entry.peer, peer), pid, entry.position);
 	}
 	if (fresh > LOGGED_READERS)
 		log_warning("overtaken readers not logged: %" PRId64 "; run logbroker clients", fresh - LOGGED_READERS);
@@ -82,9 +82,10 @@ put_row(struct page *page, const struct pages_view *view, const struct topic *to
 	struct counters_slot slot;
 
 	counters_read_slot(view, topic, partition, &slot);
-	page_print(page, "%s %s %d %" PRId64 " %s %s %d %" PRId64 " %" PRId64 " %.1f %" PRId64 "%s\n", reads ? "read" : "write", topic->name,
-	    (int)partition, entry->connection, entry->peer.is_http ? "http" : "native", roster_describe(&entry->peer, peer),
-	    (int)entry->peer.pid, reads ? entry->position : -1, reads ? MAX(slot.high_watermark, entry->position) - entry->position : -1,
+	page_print(page, "%s %s %d %" PRId64 " %s %s %d %" PRId64 " %" PRId64 " %.1f %" PRId64 "%s\n", reads ? "read" : "write",
+	    topic->name, (int)partition, entry->connection, entry->peer.is_http ? "http" : "native",
+	    roster_describe(&entry->peer, peer), (int)entry->peer.pid, reads ? entry->position : -1,
+	    reads ? MAX(slot.high_watermark, entry->position) - entry->position : -1,
 	    entry->records_per_s, entry->idle_ns / CLOCK_NS_PER_MS, entry->needs < slot.log_start ? " overtaken" : "");
 }
 

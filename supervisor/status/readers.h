@@ -9,7 +9,10 @@
 /* Fills `sums`, which has an element for each of `count` partitions. */
 void readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns);
 
-/* Returns the number of readers before the log start. Counts and logs each once, because a hung one gets no refusal. */
+/*
+ * Returns the number of readers that the log start has overtaken. Also counts and logs each of them once, because a hung reader
+ * sends no FETCH that a worker could refuse.
+ */
 int64_t readers_check(const struct pages_view *view);
 
 /* Prints a part of the rows from `cursor` on, of one topic or of all (NULL). logsupervisor(8) describes the lines. */

@@ -12,7 +12,7 @@ enum {
 	HEARTBEAT_GRACE_S = 5,	/* after such a pause it kills no worker for this long */
 };
 
-/* In order of age. */
+/* The verdicts, ordered by the age of the heartbeat. */
 enum heartbeat_verdict {
 	HEARTBEAT_NONE,		/* the process has not started, or is about to exit */
 	HEARTBEAT_FRESH,

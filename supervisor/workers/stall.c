@@ -14,14 +14,14 @@
 #include "common/log.h"
 #include "supervisor/workers/heartbeat.h"
 
-enum { REPORT_MS = 1500 };	/* the third probe: 4 to 5 s into the wait, before the worker counts as silent */
-enum { SLOW_MS = 3500 };	/* the fourth probe after the disk's last progress: as long */
+enum { REPORT_MS = 1500 };	/* reports at the third probe: 4 to 5 s into the wait, before the worker counts as silent */
+enum { SLOW_MS = 3500 };	/* the same delay for a slow disk: the fourth probe after its last progress */
 enum { STAT_READS = 0, STAT_WRITES = 4, STAT_DISCARDS = 11 };	/* columns of a block device's file "stat" */
 
 struct threads {
 	bool blocked;		/* any thread sleeps uninterruptibly */
 	bool loop_sleeps;
-	bool jobs_sleep;	/* all other threads */
+	bool jobs_sleep;	/* all other threads sleep */
 };
 
 /* `line` holds zeros, and keeps them if the file cannot be read. */
@@ -90,7 +90,10 @@ has_slow_job(const struct board_worker *board, int64_t now_ns)
 	return is_recent(board_get(&board->slow_job_ns), now_ns);
 }
 
-/* Block devices and NFS make a thread sleep uninterruptibly. On FUSE it sleeps like a deadlocked one; the board tells. */
+/*
+ * Block devices and NFS make a thread sleep uninterruptibly. On FUSE it sleeps like a deadlocked thread, so the hints on the
+ * board decide.
+ */
 bool
 stall_probe(pid_t pid, const struct board_worker *board, int64_t now_ns)
 {

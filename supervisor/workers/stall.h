@@ -1,9 +1,10 @@
 /*
- * Tells a worker that waits for the disk from one that hangs. Killing the first kind would only cut its clients: the next
- * process would wait for the same disk. Reads thread states in /proc and hints on the board, never the disk.
+ * Distinguishes a worker that waits for the disk from one that hangs. Killing the first kind would only disconnect its
+ * clients: the next process would wait for the same disk.
+ * Reads thread states in /proc and hints on the board, never the disk.
  *
- * It also tells a slow disk from a stalled one. The disk is slow if a thread sleeps uninterruptibly, and the block device has
- * completed a request or the worker a flush since the last probe. Only a stalled disk is reported.
+ * It also distinguishes a slow disk from a stalled one. The disk is slow if a thread sleeps uninterruptibly, but a request of
+ * the block device or a flush of the worker has completed since the last probe. Only a stalled disk is reported.
  */
 #ifndef SUPERVISOR_STALL_H
 #define SUPERVISOR_STALL_H
@@ -16,7 +17,7 @@
 
 enum { STALL_OPERATION_MAX_S = 120 };	/* a longer job or call is stalled, even if the device serves others */
 
-/* Of one process. Zero-initialise. */
+/* The disk waits of one process. Zero-initialise. */
 struct stall {
 	int64_t since_ns;	/* when the current wait was first seen; 0: none */
 	int64_t seen_ns;	/* when the process was last seen waiting; 0: never */
@@ -26,7 +27,7 @@ struct stall {
 	bool reported;		/* the current wait is long enough for the log and for health */
 };
 
-/* Does the process wait for the disk at this moment? `board` is NULL unless the process owns the board. */
+/* Returns true if the process is waiting for the disk. `board` is NULL unless the process owns the board. */
 bool stall_probe(pid_t pid, const struct board_worker *board, int64_t now_ns);
 
 /* Probes a process of `worker`, and logs a stall and its end. `device` holds the data directory. Call once a second. */

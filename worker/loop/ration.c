@@ -8,8 +8,8 @@
 
 enum {
 	SMALL_FRAME_BYTES = 64 * 1024,
-	AHEAD_BYTES = 8 * 1024,		/* read of a frame whose length is not known yet */
-	PATIENCE_MS = 1000,		/* then slow senders no longer delay the waiting ones */
+	AHEAD_BYTES = 8 * 1024,		/* this much of a frame may be read before its length is known */
+	PATIENCE_MS = 1000,		/* after this time, slow senders no longer delay the waiting ones */
 	WIDTH_MAX = 1 << 16,
 };
 
@@ -35,8 +35,8 @@ ration_limit_read(struct conn *conn, size_t size)
 }
 
 /*
- * Their frames are still read, but count against buffer_bytes alone. The turns double until a frame is executed;
- * otherwise many clients that only trickle would delay a producer for minutes.
+ * Takes the shares from slow senders. Their frames are still read, but count only against buffer_bytes. The room for shares
+ * doubles each time until a frame is executed; otherwise many slow clients would delay a producer for minutes.
  */
 static void
 take_back_shares(struct connections *set)

@@ -91,7 +91,7 @@ add_entry(struct chain *c, const struct manifest_entry *entry)
 	return manifest_add(c->result, entry);
 }
 
-/* Adds the range up to `end`. Without a file, it is missing. */
+/* Adds the range up to `end`. If `file` is NULL, the range counts as missing. */
 static int
 add_range(struct chain *c, const struct listing_segment *file, int64_t end)
 {

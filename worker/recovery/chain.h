@@ -14,7 +14,7 @@ struct chain {
 	const struct manifest *stored;	/* as manifest_read returned it */
 	bool trusted;			/* `stored` is whole: unlisted segments count only if they continue the log without a gap */
 	bool outdated;			/* an older version or a full disk has let retention pass the log start of `stored` */
-	struct manifest *result;	/* without entries; the caller sets its format, and frees it */
+	struct manifest *result;	/* must have no entries; the caller sets its format, and frees it */
 	int64_t beyond_base;		/* result: the first unlisted segment beyond the log end, or -1 */
 	struct manifest list;		/* private: sealed.list */
 };

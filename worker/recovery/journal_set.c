@@ -146,7 +146,8 @@ join_runs(struct journal_set *set, size_t from, uint8_t *content)
 		struct journal_entry *run = count > from ? &set->runs[count - 1].entry : NULL;
 		bool same_log = run != NULL && strcmp(run->name, entry.name) == 0;
 
-		if (same_log && entry.continues && entry.base == run->base && entry.position == run->position + (int64_t)run->bytes) {
+		if (same_log && entry.continues && entry.base == run->base &&
+		    entry.position == run->position + (int64_t)run->bytes) {
 			run->bytes += entry.bytes;
 			run->end_offset = entry.end_offset;
 		} else {

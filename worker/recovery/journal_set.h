@@ -16,7 +16,7 @@ struct journal_run {
 	size_t file;			/* index in `files` */
 };
 
-/* Zeroed: empty. */
+/* A zeroed set is empty. */
 struct journal_set {
 	struct journal_file *files;
 	size_t file_count, file_capacity;

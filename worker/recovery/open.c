@@ -20,12 +20,12 @@
 
 enum { DIRECTORY_MODE = 0750 };
 
-enum { CLOCK_SLACK_MS = 1000 };	/* a clock that is kept by the network may be set back a little at any time */
+enum { CLOCK_SLACK_MS = 1000 };	/* NTP may set the clock back a little at any time */
 
 /* Two hundred years in nanoseconds are still an int64_t; retention_age has at most one hundred. */
 static const int64_t AGE_MAX_MS = INT64_C(200) * 365 * 86400 * 1000;
 
-/* When was that by CLOCK_MONOTONIC? A time in the future is now, one longer ago than anybody keeps records is that. */
+/* Converts a stored append time to CLOCK_MONOTONIC. Limits its age to between 0 and AGE_MAX_MS. */
 static int64_t
 monotonic_ns(int64_t ms)
 {
@@ -44,13 +44,13 @@ open_directory(int data_fd, const char *name)
 
 	if (fd != -1 || errno != ENOENT)
 		return fd;
-	/* Before it is opened: under a strict umask its owner could not do that either. */
+	/* Set the mode before the open: under a strict umask, even the owner could not open the directory. */
 	if (syscalls.mkdir(data_fd, name, DIRECTORY_MODE) == -1 || fchmodat(data_fd, name, DIRECTORY_MODE, 0) == -1)
 		return -1;
 	return syscalls.open(data_fd, name, flags, 0);
 }
 
-/* Times in the future make segments look younger than they are: said once, of all of them. */
+/* Logs one warning for all segments with an append time in the future, which makes them look younger than they are. */
 static void
 report_future(const struct partition *p)
 {
@@ -127,7 +127,10 @@ may_journal(const struct recovery *r, dev_t device)
 	    device == find_device(r->data_fd);
 }
 
-/* The log as recovery has found it. Takes over dir_fd and the active segment; NULL with neither when memory is out. */
+/*
+ * Builds the partition from the result of recovery, and takes over dir_fd and the active segment. Without memory, returns NULL
+ * and takes over neither.
+ */
 static struct partition *
 new_partition(const struct recovery *r)
 {
@@ -155,7 +158,7 @@ new_partition(const struct recovery *r)
 	return p;
 }
 
-/* Of the active segment only what lies below `offset` is known to be forced. Returns 0, or -1 with errno. */
+/* Marks the active segment as flushed only below `offset`. Returns 0, or -1 with errno. */
 static int
 set_durable_end(struct partition *p, int64_t offset)
 {
@@ -172,8 +175,8 @@ set_durable_end(struct partition *p, int64_t offset)
 }
 
 /*
- * Nobody has been told that the log is forced up to a sealed segment's end: a roll has failed there, and could not be
- * undone. That segment is the last one then, up to where it is known to be forced. Returns 0, or -1 with errno.
+ * If the durable end `offset` lies in a sealed segment, a roll has failed there and could not be undone. Makes that segment the
+ * active one, up to `offset`. Returns 0, or -1 with errno.
  */
 static int
 end_in_sealed(struct partition *p, int64_t offset)
@@ -200,7 +203,7 @@ end_in_sealed(struct partition *p, int64_t offset)
 	return segment_walk(segment, sealed->bytes, offset);
 }
 
-/* A log that could not be opened, to be read as far as it is known to be forced. Returns 0, or -1. */
+/* Makes a log whose recovery has failed readable up to its known durable end. Returns 0, or -1. */
 static int
 end_at_forced(struct partition *p, const struct partition_known *known)
 {
@@ -223,7 +226,7 @@ await_space(struct partition *p)
 	p->active->cut_position = p->durable_position;
 }
 
-/* Takes over the directory and what recovery has left in it; `done`: it came to its end. */
+/* Sets opened->partition, and takes over the directory and the active segment. `done`: recovery has succeeded. */
 static void
 make_partition(const struct recovery *r, bool done, bool awaits_space, struct partition_opened *opened)
 {
@@ -255,7 +258,8 @@ static void
 report_foreign(void *name, enum listing_kind kind, const char *entry, const char *why)
 {
 	if (kind == LISTING_FOREIGN)
-		log_warning("%s/%s does not belong to this log (%s): it is ignored; move it elsewhere", (const char *)name, entry, why);
+		log_warning("%s/%s does not belong to this log (%s): it is ignored; move it elsewhere", (const char *)name, entry,
+		    why);
 }
 
 /* Opens the directory and surveys it. Returns its descriptor, or -1 with the reason in `opened`. */
@@ -273,7 +277,8 @@ open_and_survey(const struct recovery *r, struct partition_opened *opened)
 	if (dir_fd == -1)
 		snprintf(opened->why, sizeof(opened->why), "cannot open its directory: %s", strerror(errno));
 	else if (errno == ENOTSUP)
-		snprintf(opened->why, sizeof(opened->why), "%s/" MANIFEST_NAME " is from a later version; run that version", r->name);
+		snprintf(opened->why, sizeof(opened->why), "%s/" MANIFEST_NAME " is from a later version; run that version",
+		    r->name);
 	else
 		snprintf(opened->why, sizeof(opened->why), "cannot read %s/" MANIFEST_NAME " or the files beside it: %s. Check the "
 		    "disk and the permissions", r->name, strerror(errno));
@@ -286,9 +291,9 @@ report_survey(const char *name, const struct survey *survey)
 	if (survey->state == MANIFEST_DAMAGED)
 		log_warning("%s/" MANIFEST_NAME ": it is damaged; rebuilt it from the segments. Check the disk", name);
 	else if (survey->overtaken)
-		log_warning("%s/" MANIFEST_NAME ": none of its segments exists; rebuilt it from the later ones, and the log starts at "
-		    "offset %" PRId64 ". Unless an older version's retention removed them, restore the directory from a backup", name,
-		    survey->manifest.log_start);
+		log_warning("%s/" MANIFEST_NAME ": none of its segments exists; rebuilt it from the later ones, and the log "
+		    "starts at offset %" PRId64 ". Unless an older version's retention removed them, restore the directory "
+		    "from a backup", name, survey->manifest.log_start);
 	else if (survey->set_aside)
 		log_info("%s/" MANIFEST_NAME ": a full disk made it outdated; built it from the directory and "
 		    MANIFEST_OUTDATED_NAME, name);
@@ -304,11 +309,12 @@ report_survey(const char *name, const struct survey *survey)
 		else if (survey->sealed[i] == SURVEY_RESIZED)
 			log_error("%s/%020" PRId64 ".log: it has %" PRId64 " bytes, but was sealed with %" PRId64 ": it is damaged "
 			    "(offsets %" PRId64 " to %" PRId64 "). " RECOVERY_ADVICE, name,
-			    entry->base, listing_find(&survey->listing, entry->base)->bytes, entry->bytes, entry->base, entry->end - 1);
+			    entry->base, listing_find(&survey->listing, entry->base)->bytes, entry->bytes, entry->base,
+			    entry->end - 1);
 	}
 }
 
-/* What has been removed as a whole leaves nothing that tells of it but the marker of the stop before. */
+/* Warns if the log is shorter than at the last stop. If a whole log was removed, only the clean-stop marker shows it. */
 static void
 report_shorter_log(const char *name, const struct partition *p, const struct stop_state *left)
 {
@@ -318,7 +324,7 @@ report_shorter_log(const char *name, const struct partition *p, const struct sto
 		    "consumers' offsets", name, left->end, p->active->end);
 }
 
-/* Is the active file still as a clean stop has left it? */
+/* Returns true if the active file is unchanged since the stop or release. */
 static bool
 is_as_left(const struct recovery *r, const struct stop_state *stopped)
 {
@@ -332,7 +338,7 @@ is_as_left(const struct recovery *r, const struct stop_state *stopped)
 	    && file_modified_ns(&st) == stopped->modified_ns;
 }
 
-/* What is known, given what stands in the directory. */
+/* Returns `known`, corrected for whether the active file has changed since the stop or release. */
 static struct partition_known
 check_known(const struct partition_known *known, const struct recovery *r)
 {
@@ -364,7 +370,8 @@ replay_run(struct recovery *r, struct partition_known *known, const struct journ
 		    run->base, file, strerror(errno), r->short_of != 0 ? "" : ". Check the disk and the permissions");
 		return -1;
 	case REPLAY_GAP:
-		snprintf(r->why, PARTITION_WHY_BYTES, "%s/%020" PRId64 ".log ends before offset %" PRId64 ", where %s continues it: "
+		snprintf(r->why, PARTITION_WHY_BYTES,
+		    "%s/%020" PRId64 ".log ends before offset %" PRId64 ", where %s continues it: "
 		    "acknowledged records are lost. " RECOVERY_ADVICE, r->name, run->base, run->offset, file);
 		return -1;
 	case REPLAY_FOREIGN:
@@ -372,7 +379,8 @@ replay_run(struct recovery *r, struct partition_known *known, const struct journ
 		    "them. Check the consumers' offsets", r->name, run->offset, run->end_offset - 1, file);
 		return 0;
 	case REPLAY_NEEDED:
-		log_info("%s: restored offsets %" PRId64 " to %" PRId64 " from %s", r->name, run->offset, run->end_offset - 1, file);
+		log_info("%s: restored offsets %" PRId64 " to %" PRId64 " from %s", r->name, run->offset, run->end_offset - 1,
+		    file);
 		known->stopped = NULL;
 		return 0;
 	default:
@@ -461,7 +469,7 @@ find_live_run(const struct recovery *r, const struct journal_entry **live)
 	return set != NULL && set->error != 0 ? -1 : 0;
 }
 
-/* Retention may write the manifest. With a new identity, the log would lose its claim to the run. */
+/* Keeps the run's identity in the manifest that retention may write. With a new identity, replay would ignore the run. */
 static void
 prepare_manifest(struct survey *survey, const struct journal_entry *run)
 {
@@ -511,7 +519,7 @@ partition_open(int data_fd, const char *name, const struct partition_settings *s
 	opened->failed = opened->failed || recovery.failed;
 	if (recovery.dir_fd == -1)
 		return;
-	/* A mark takes 16 bytes of memory for each open segment, and as much on the disk. */
+	/* Limit the number of index marks: each takes 16 bytes on the disk, and in memory until it is stored. */
 	if (bounded.index_interval_bytes < bounded.segment_bytes / PARTITION_MARKS_MAX)
 		bounded.index_interval_bytes = bounded.segment_bytes / PARTITION_MARKS_MAX;
 	checked = check_known(&checked, &recovery);

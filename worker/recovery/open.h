@@ -10,52 +10,63 @@ struct journal_set;
 enum { PARTITION_WHY_BYTES = 512 };
 
 struct partition_opened {
-	/* NULL: it stays closed. When it is known what had been forced, this may be a log that has failed: there is nothing to
-	 * do with it but to read that, until the log can be opened. If only disk space is missing, see partition_awaits_space. */
+	/*
+	 * NULL: the partition stays closed. If the durable end is known, this may be a failed log, which serves only reads up to
+	 * that end until it is reopened. If only disk space is missing, see partition_awaits_space.
+	 */
 	struct partition *partition;
 	int64_t truncated_bytes;		/* what recovery has cut */
 	bool created;				/* there was no log: a new one begins at offset 0 */
-	/* When it could not be opened: a force has failed, or the disk could not be read or written past the page cache. To be
-	 * opened again later, as `failed`. */
+	/* The open failed because a flush failed, or direct I/O did. The caller tries again later with known->failed. */
 	bool failed;
-	/* Or memory, descriptors or room on the disk were out: to be opened again later, as before. */
+	/* The open lacked memory, descriptors or disk space. The caller tries again later in the same way. */
 	int short_of;	/* the errno, or 0 */
-	char why[PARTITION_WHY_BYTES];		/* when it could not be opened: what is wrong, where, what to do */
+	char why[PARTITION_WHY_BYTES];		/* after a failure: what is wrong, where, what to do */
 };
 
-/* What is known of the log from before it is opened. */
+/* What the caller knows about the log before it is opened. */
 struct partition_known {
-	/* The high watermark that has been published since the machine's page cache was last lost; -1 = none. A log that
-	 * comes back with less has lost acknowledged data and stays closed. */
+	/*
+	 * The high watermark that was published since the machine last lost its page cache; -1 = none. A log that ends below it
+	 * has lost acknowledged records and stays closed.
+	 */
 	int64_t published_end;
-	/* The log start that has been published since the broker was started, 0 = none: what lies below does not come back, and
-	 * unlinking it is finished by retention. */
+	/*
+	 * The log start that was published since the broker started; 0 = none. Records below it stay removed, and retention
+	 * unlinks their remaining files.
+	 */
 	int64_t log_start;
-	/* The page cache may show what the disk does not have: a force may have failed without anybody knowing. The end is
-	 * read from the disk itself (O_DIRECT), and what the cache shows otherwise is put right. Then published_end says what
-	 * had been forced, which alone must come back. */
+	/*
+	 * A flush may have failed unnoticed, so the page cache may differ from the disk. Recovery reads the end of the log with
+	 * O_DIRECT and corrects the cache. published_end is then the durable end: only records below it must be found.
+	 */
 	bool from_disk;
-	/* And a force has failed: a force says nothing any more about what was written before, so that is written once more;
-	 * first of all the disk must take something new. Not without from_disk. */
+	/*
+	 * A flush has failed, so a later flush proves nothing about earlier writes. Recovery first checks that the disk accepts
+	 * a new write, then writes that data again. Requires from_disk.
+	 */
 	bool failed;
 	int64_t shown_end;	/* with from_disk: the high watermark, which stays published until the log is open */
-	/* How a clean stop has left it, with everything forced; NULL: nobody knows. While its file is still so (size and time of
-	 * modification tell) the page cache is believed, and nothing is looked for behind its end or forced again. */
+	/*
+	 * The state at a clean stop, which flushed everything; NULL: unknown. If the file still has that size and modification
+	 * time, recovery trusts the page cache, reads nothing after the end, and does not flush again.
+	 */
 	const struct stop_state *stopped;
-	/* It was no clean stop: a process that lives has released the log so, with partition_release, and only what lies below
-	 * durable_end has been forced. It is opened without a force: the rest is unforced in the log that has been opened. When it
-	 * does not end there although the file is still so, it stays closed. */
+	/*
+	 * `stopped` comes from partition_release in a running worker, not from a clean stop. Only records below durable_end are
+	 * flushed. The open does not flush, so the rest stays unflushed. If the file is unchanged but the log ends elsewhere,
+	 * the partition stays closed.
+	 */
 	bool released;
-	int64_t durable_end;		/* as published, like published_end; counts with released alone */
+	int64_t durable_end;		/* with released: the published durable end */
 	struct times marks;		/* with released: the last time marks of that process; borrowed */
 	const struct journal_set *journals;	/* to replay first; NULL = none */
 };
 
 /*
- * Opens the log in directory `name` below `data_fd`, creating it when it is not there, and recovers it: the longest
- * valid prefix of the last segment is kept, what lies behind it is removed durably, and everything kept is forced.
- * Blocking; any thread; `data_fd`, `settings` and `known` are borrowed for the call. What was repaired or is foreign is
- * logged.
+ * Opens or creates the log in directory `name` below `data_fd`, and recovers it. Recovery keeps and flushes the longest valid
+ * prefix of the last segment, and durably removes the rest. Logs repairs and foreign files. Blocking; any thread; borrows
+ * `data_fd`, `settings` and `known` for the call.
  */
 void partition_open(int data_fd, const char *name, const struct partition_settings *settings,
     const struct partition_known *known, struct partition_opened *opened);

@@ -28,7 +28,7 @@ struct replay_options {
 /* Compares a run with its log. Changes nothing. */
 enum replay_verdict replay_judge(int data_fd, const struct journal_entry *run);
 
-/* The same, but with REPLAY_NEEDED it has written and flushed the records. Only for the owner of the log. */
+/* Like replay_judge, but writes and flushes the records before it returns REPLAY_NEEDED. Only for the owner of the log. */
 enum replay_verdict replay_apply(int data_fd, const struct journal_entry *run, const struct replay_options *options);
 
 /* Removes the files that no log needs; a damaged one gets the suffix ".damaged" instead. `report`: logs why a file stays. */

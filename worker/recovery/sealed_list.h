@@ -1,5 +1,5 @@
 /*
- * Reads the sealed.list of format 1, which spares a conversion from reading the segments.
+ * Reads the sealed.list of format 1, so that a conversion need not read the segments.
  *
  *   header   8 bytes "lbsealed" | int32 version 1 | CRC-32C                     integers are big-endian
  *   entry    int64 base | int64 end | int64 bytes | int64 last append, ms | CRC-32C

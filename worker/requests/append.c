@@ -9,7 +9,7 @@
 #include "worker/requests/stage.h"
 
 enum {
-	LONG_WRITE_BYTES = 256 * 1024,	/* delays other partitions by 0.1 ms or more */
+	LONG_WRITE_BYTES = 256 * 1024,	/* a write of this size delays other partitions by 0.1 ms or more */
 	LONG_FLUSH_BYTES = 1024 * 1024,
 };
 

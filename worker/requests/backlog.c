@@ -8,10 +8,10 @@
 enum {
 	WINDOW_NS = 1200 * CLOCK_NS_PER_MS,	/* a shorter one makes the flushes of many logs too small */
 	ALLOWANCE_MIN_BYTES = 2 * 1024 * 1024,
-	ALLOWANCE_MAX_BYTES = 128 * 1024 * 1024,	/* more gains nothing, and takes long if the disk slows down */
-	QUIET_BYTES = 32 * 1024,	/* of each log do not count: a smaller flush would take as long */
-	EXCESS_SHARE = 8,		/* producers have the disk's speed when the excess is this part of the allowance */
-	TRICKLE_S = 128,		/* they may add the backlog again in this time, so that they do not time out */
+	ALLOWANCE_MAX_BYTES = 128 * 1024 * 1024,	/* a larger one gains nothing, and flushes slowly if the disk slows */
+	QUIET_BYTES = 32 * 1024,	/* this many bytes of each log are not counted: a smaller flush takes as long */
+	EXCESS_SHARE = 8,		/* producers slow to the disk's speed at an excess of 1/8 of the allowance */
+	TRICKLE_S = 128,		/* paced producers may write one backlog in this time, so they do not time out */
 	TIMER_SLACK_NS = 5 * CLOCK_NS_PER_MS,	/* an alarm may be this late without making the pauses longer */
 };
 
@@ -24,7 +24,7 @@ find_flushed_bytes(const struct backlog *backlog, int64_t now_ns)
 	return backlog->flushed_bytes / (1 + age + age * age / 2);
 }
 
-/* In bytes for each window. */
+/* Returns the disk's speed in bytes per WINDOW_NS. */
 static double
 find_speed(const struct backlog *backlog, int64_t now_ns)
 {
@@ -49,7 +49,7 @@ backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int6
 	backlog->flushed_ns = now_ns;
 }
 
-/* Below half of the average, or of an equal share of the allowance. */
+/* A log is quiet below half of the average backlog of busy logs. The backlog counts only up to the allowance. */
 bool
 backlog_is_quiet(const struct backlog *backlog, int64_t log_bytes, int64_t now_ns)
 {

@@ -17,17 +17,20 @@ struct backlog_pause {
 	int64_t bytes;
 };
 
-/* Zeroed: empty, on an unknown disk. */
+/* A zeroed backlog is empty, and the speed of its disk is unknown. */
 struct backlog {
-	int64_t bytes;		/* of busy logs */
+	int64_t bytes;		/* unflushed bytes of the busy logs */
 	int64_t busy_logs;
 	int64_t staged_bytes;	/* admitted, but not written yet; the caller counts them */
-	double flushed_bytes;	/* a sum in which each flush fades; as of flushed_ns */
+	double flushed_bytes;	/* recently flushed bytes as of flushed_ns; older flushes count less */
 	int64_t flushed_ns;
 	struct backlog_pause pause;
 };
 
-/* A log's unflushed bytes have changed. A decrease is a flush that took `flush_ns`; of a long one, only the end counts. */
+/*
+ * Notes a change of a log's unflushed bytes. A decrease is a flush that took `flush_ns`. Of a flush longer than the window, only
+ * the last window's share counts.
+ */
 void backlog_count(struct backlog *backlog, int64_t before_bytes, int64_t bytes, int64_t flush_ns, int64_t now_ns);
 
 /* Returns true if a log with this many unflushed bytes has little of the backlog. Such a log does not pause. */

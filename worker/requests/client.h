@@ -12,13 +12,13 @@
 #include "worker/requests/worker.h"
 
 /*
- * A PRODUCE on its way, or any answer that stands behind one: answers leave in the order of the requests. Belongs to
- * its connection until answered; when that has gone before, to the lane whose queue it stands in.
+ * The pending answer to a PRODUCE, or to any request after one: answers are sent in request order. The connection owns the
+ * reply. If the connection ends before the answer, the lane that has queued the reply owns it.
  */
 struct reply {
 	struct reply *next_of_client;
-	struct reply *next;		/* in the lane's queue; or free */
-	struct client *client;		/* NULL: it has gone, nobody will be answered */
+	struct reply *next;		/* in the lane's queue, or in the free list */
+	struct client *client;		/* NULL: the connection has ended, and no answer is sent */
 	int32_t correlation_id;
 	int8_t ack;			/* enum codec_ack */
 	enum board_api api;
@@ -41,8 +41,8 @@ struct client {
 	struct client_list *put_off_in;	/* or NULL */
 	int64_t awaited;		/* in a lane's queue: the offset of its FETCH or TIMES, or the time of its FIND */
 	int32_t awaited_marks;		/* the limit of that TIMES; 0 for a FIND */
-	bool ending;			/* it will send no more, so its FETCH must not wait */
-	bool gone;			/* it takes no more answers */
+	bool ending;			/* the peer sends no more requests, so its FETCH must not wait */
+	bool gone;			/* the peer accepts no more answers */
 	bool dead;			/* closed in this turn */
 	bool deferred;			/* its next frame has already waited for one round of appends */
 	enum codec_closing closing;	/* the reason for its closing frame; 0 = it asked for none */
@@ -58,7 +58,7 @@ struct client {
 	struct roster_ticket ticket;
 };
 
-/* Is there a request whose answer is not in the output yet? */
+/* Returns true if the answer to a request is not in the output yet. */
 static inline bool
 client_owes(const struct client *client)
 {
@@ -68,7 +68,7 @@ client_owes(const struct client *client)
 /* Queues the connection for processing in this loop turn. */
 void client_schedule(struct client *client);
 
-/* Has the connection closed in this turn. */
+/* Makes the loop close the connection in this turn. */
 void client_abort(struct client *client);
 
 static inline void
@@ -100,20 +100,20 @@ client_resume(struct client *client)
 /* Resumes the producers in worker->later, oldest first. Readers wait in the queues of their lane. */
 void client_resume_all(struct worker *worker);
 
-/* Appends a reply for this request behind those that are owed. NULL: no memory. */
+/* Adds a reply for this request after the pending ones. Returns NULL without memory. */
 struct reply *client_add_reply(struct client *client, const struct codec_request *request, enum board_api api);
 
-/* The answer is known; it leaves when those before it have. Frees the reply if its connection has gone. */
+/* Completes the reply, which is sent after all earlier ones. Frees it if its connection has ended. */
 void client_answer(struct worker *worker, struct reply *reply, enum codec_error error);
 
-/* For answers that go straight to the output: an error, and the counting of any. */
+/* For answers without a struct reply: the first writes an error to the output, and the second counts a request. */
 void client_put_error(struct client *client, int32_t correlation_id, enum codec_error error);
 void client_count(struct worker *worker, enum board_api api, enum codec_error error);
 
 /* Counts and logs a refusal by the rule `key` of the topic. Returns CODEC_ACCESS_DENIED. */
 enum codec_error client_deny(const struct client *client, const struct topic *topic, const char *key);
 
-/* Moves the answers that are due into the output. */
+/* Moves completed replies into the output, up to the first pending one. */
 void client_put_answers(struct client *client);
 
 /* The connection ends: drops its hold, replies and output, and removes it from the worker's lists. */

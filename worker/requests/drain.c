@@ -37,7 +37,7 @@ advance_pass(struct lane *lane)
 	} else if (late) {
 		lane->passage = LANE_PASSED;
 	}
-	/* At once, when there was nothing to store: then no job's end would bring the next turn. */
+	/* If there was no point to store, the lane passes at once: no job would end and wake the loop. */
 	if (lane->passage == LANE_POINT_STORED && !lane->upkeep_running)
 		lane->passage = LANE_PASSED;
 }

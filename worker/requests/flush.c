@@ -100,7 +100,7 @@ flush_start(struct lane *lane)
 		submit_barrier(lane, barrier_done);
 }
 
-/* The next lane starts before this one can ask again. */
+/* Starts the flush of the next queued lane before this lane can request another. */
 static void
 idle_barrier_done(struct job *job)
 {

@@ -17,7 +17,7 @@ enum {
 	GATHER_PROMPT_NS = 1000 * 1000,	/* otherwise many paced producers would keep a round open for their whole period */
 };
 
-/* Zeroed, both are ready for use. */
+/* Zero-initialise this struct and the next. */
 struct gather {
 	uint64_t round;
 	int64_t round_ends_ns;	/* INT64_MAX until gather_end_turn */

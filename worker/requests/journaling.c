@@ -7,12 +7,12 @@
 #include "worker/requests/flush.h"
 
 enum {
-	CREATE_AFTER_FLUSHES = 64,	/* they cost about as much as filling the file */
+	CREATE_AFTER_FLUSHES = 64,	/* this many flushes cost about as much as filling the file */
 	CREATE_AGAIN_S = 10,
 	ENTRY_AGE_S = 2,
 	CLOSING_SHARE = 4,		/* the last quarter of a file is for the frames while it closes */
-	CLOSING_FLUSHES = 1,		/* at once; each delays the frames */
-	EMPTYING_FLUSHES = JOBS_THREADS_MAX / 2,	/* at once; producers need the other threads */
+	CLOSING_FLUSHES = 1,		/* concurrent flushes; each delays the frames */
+	EMPTYING_FLUSHES = JOBS_THREADS_MAX / 2,	/* concurrent flushes; producers need the other threads */
 };
 
 static struct journaling_file *
@@ -33,8 +33,8 @@ submit_job(struct worker *worker, struct journaling_file *file, void (*run)(stru
 /* ---- The files ---- */
 
 /*
- * While the inherited journals are unread, the next attempt would take the new file for one of them. One lane needs no second
- * file: it waits for the flush of its segment in any case.
+ * No file is created while the inherited journals are unread, because the next read would take it for one of them. A single lane
+ * needs no second file: it waits for the flush of its segment in any case.
  */
 static bool
 is_creation_due(const struct worker *worker, const struct journaling_file *file)
@@ -48,7 +48,7 @@ is_creation_due(const struct worker *worker, const struct journaling_file *file)
 	return j->small_flushes >= CREATE_AFTER_FLUSHES && worker->now_ns >= j->create_ns && worker->inherited.error == 0;
 }
 
-/* No larger than the active segments together. */
+/* A journal is no larger than the worker's active segments together. */
 static int64_t
 choose_size(const struct worker *worker)
 {
@@ -123,7 +123,7 @@ end_job(struct journaling_file *file)
 	}
 }
 
-/* The file is created, reset or removed. */
+/* Ends a job that has created, reset or removed the file. */
 static void
 finish_file_job(struct job *job)
 {

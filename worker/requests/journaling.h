@@ -42,7 +42,7 @@ struct journaling_file {
 	int64_t duration_ns;
 };
 
-/* Zeroed, and with an owner, it is ready for use. */
+/* Zero-initialise, and set the owner. */
 struct journaling {
 	struct journal_owner owner;
 	int64_t small_flushes;		/* since a file was last removed or could not be created */

@@ -19,7 +19,7 @@ struct lane;
 
 enum { PACE_DISKS_MAX = 16 };	/* further file systems share the last entry */
 
-/* Zeroed: unused. */
+/* A zeroed entry is unused. */
 struct pace_disk {
 	dev_t device;
 	struct backlog backlog;
@@ -27,7 +27,7 @@ struct pace_disk {
 	int64_t sweep_ns;	/* idle logs are not checked for a due flush before then */
 };
 
-/* Zeroed: no pause. */
+/* The pacing of one lane. Zero-initialise. */
 struct pace {
 	struct pace_disk *disk;	/* NULL until the log is first counted or written */
 	int64_t counted_bytes;	/* in that disk's backlog */

@@ -57,7 +57,10 @@ roll_done(struct job *job)
 	flush_ended(lane);
 }
 
-/* The first staged batch is larger than a segment and gets segments of its own. A copy: the stage moves meanwhile. */
+/*
+ * Begins a roll for a first staged batch that is larger than a segment, and gets segments of its own. Copies the batch, because
+ * the stage may move while the job runs.
+ */
 static struct partition_roll *
 roll_with_batch(struct lane *lane)
 {

@@ -28,7 +28,7 @@ enum lane_job {
 #define JOB(name) (1U << JOB_##name)
 #define JOBS_OF_WRITING (JOB(APPEND) | JOB(AGE_ROLL) | JOB(FLUSH) | JOB(IDLE_UPKEEP))
 
-/* Do the lane's running jobs and the worker's state allow `job`? Does not check whether it is due. */
+/* Returns true if the lane's running jobs and the worker's state allow `job`. Does not check whether it is due. */
 bool rules_may_start(const struct lane *lane, enum lane_job job);
 
 #endif

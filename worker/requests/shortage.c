@@ -10,8 +10,8 @@
 
 enum {
 	MARGIN_BYTES = 64 * 1024,	/* cutting the remains of a failed write frees a few blocks, which ends no shortage */
-	FULL_BYTES = 1024 * 1024,	/* a disk with less free space is full, */
-	FULL_SHARE = 16,		/* unless that is more than this part of it */
+	FULL_BYTES = 1024 * 1024,	/* a disk with less free space is full */
+	FULL_SHARE = 16,		/* on a small disk, this fraction of its size is the limit instead */
 	QUIET_S = 60,			/* a latch that cannot be measured ends this long after writing has resumed */
 };
 

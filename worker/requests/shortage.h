@@ -8,13 +8,13 @@
 
 #include "worker/requests/lane.h"
 
-/* The lane refuses writes because of `error`. Call it while the refused records are still staged. */
+/* Reports that the lane refuses writes because of `error`. Call it while the refused records are still staged. */
 void shortage_note(struct lane *lane, int error);
 
 /* True if the lane refuses writes for lack of space, inodes or quota, or if almost no space is left. */
 bool shortage_is_disk_full(struct lane *lane);
 
-/* The lane takes writes. */
+/* Reports that the lane accepts writes. */
 void shortage_clear(struct lane *lane);
 
 /* The same, after a write of `bytes`, which count towards the end of the latch. */

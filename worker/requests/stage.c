@@ -36,7 +36,7 @@ replace_buffer(struct lane *lane, size_t size)
 {
 	size_t capacity = lane->staged_capacity == 0 ? STAGED_FIRST_BYTES : lane->staged_capacity;
 	size_t kept = lane->staged_tail - lane->staged_head;
-	bool grows = lane->staged_head == 0;	/* then nothing of it is lent */
+	bool grows = lane->staged_head == 0;	/* then no part of the buffer is lent */
 	uint8_t *bytes;
 
 	while (capacity - kept < size)
@@ -139,7 +139,7 @@ stage_refuse(struct lane *lane, size_t batches)
 {
 	if (lane->append_batches > 0)
 		return;
-	/* A conditional batch has counted on the records before it. */
+	/* The offset of a conditional batch depends on the batches before it, so it is refused with them. */
 	batches = MAX(batches, count_through_conditional(lane));
 	while (batches-- > 0 && lane->to_write.first != NULL)
 		lane_answer(lane, stage_pop(lane), CODEC_STORAGE_FAILURE);

@@ -47,9 +47,9 @@ void stage_resume_producers(struct worker *worker);
  * all batches.
  */
 void stage_refuse(struct lane *lane, size_t batches);
-/* Also publishes the shortage that the errno `error` means. */
+/* Like stage_refuse, and publishes the shortage that the errno `error` means. */
 void stage_refuse_for_error(struct lane *lane, size_t batches, int error);
-/* Also logs and counts a failed write. */
+/* Like stage_refuse_for_error, and logs and counts a failed write. */
 void stage_refuse_write(struct lane *lane, size_t batches, int error);
 
 #endif

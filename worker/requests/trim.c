@@ -116,7 +116,7 @@ needs_seal(const struct lane *lane)
 static void
 seal_active(struct lane *lane)
 {
-	/* The records of a running append would keep the active segment, so they go too. */
+	/* With --all, wait for a running append and remove its records too; otherwise they would keep the active segment. */
 	if (lane->trim.all && lane->append_batches > 0)
 		return;
 	if (lane->trim.all)
@@ -183,7 +183,7 @@ trim_step(struct lane *lane)
 		trim->answer.outcome = (int32_t)obstacle;
 	else if (obstacle != MESSAGE_TRIM_DONE)
 		finish_trim(lane, obstacle, 0);
-	/* The next log is built from the files and the log start as they are now. */
+	/* Wait while the log is reopened: the new log is built from the present files and log start. */
 	if (lane->opening || lane->opened != NULL)
 		return;
 	if (trim->phase == TRIM_REOPENING && (lane_writable(lane) || lane->worker->now_ns >= trim->reopen_until_ns))

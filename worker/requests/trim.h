@@ -14,7 +14,7 @@ struct lane;
 enum trim_phase {
 	TRIM_IDLE,
 	TRIM_SEARCHING,		/* for the offset of a time */
-	TRIM_SEALING,		/* waits for running jobs; no append starts, or the active segment could not go */
+	TRIM_SEALING,		/* waits for running jobs; appends are held, so that the active segment can be removed */
 	TRIM_ROLLING,
 	TRIM_REMOVING,
 	TRIM_REOPENING,		/* the removal may have freed the space that the log awaits */
@@ -29,7 +29,7 @@ struct trim {
 	struct job job;
 	struct search *search;
 	int roll_error, remove_error;	/* errno, set by the lane's jobs */
-	bool freed;			/* segments have gone since the last try to seal */
+	bool freed;			/* segments were removed since the last attempt to seal */
 	int64_t reopen_until_ns;
 };
 

@@ -100,7 +100,7 @@ visit_run(struct search *search, const struct index_run *run, int64_t end, struc
 static int64_t
 visit_chunks(struct search *search, struct index_reader *reader, int64_t end)
 {
-	struct search trial = *search;	/* a chunk counts only after its sum has proved right */
+	struct search trial = *search;	/* a chunk counts only after its checksum is verified */
 	struct time_mark last = { .offset = INT64_MAX }, trial_last = last;
 	struct index_run run;
 	int part;

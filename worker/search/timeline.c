@@ -79,8 +79,8 @@ add_stop(struct timeline_guide *guide, const struct timeline_stop *stop)
 }
 
 /*
- * Lists the marks from the reader's place on, which is before the stop `next`. `last` is the mark before that place. Returns
- * the offset up to which the marks have proved valid, or -1 if nothing has. The caller discards those from there on.
+ * Lists the marks from the reader's place on, which is before the stop `next`. `last` is the mark before that place. Returns the
+ * offset up to which the marks are verified, or -1 if none is. The caller discards the marks from there on.
  */
 static int64_t
 list_chunks(struct timeline *t, struct index_reader *reader, struct timeline_guide *guide, size_t next, struct time_mark last)
@@ -93,7 +93,7 @@ list_chunks(struct timeline *t, struct index_reader *reader, struct timeline_gui
 	while (valid_end < t->end && (part = index_file_next(reader, &run)) > INDEX_END) {
 		for (size_t i = 0; part == INDEX_TIMES && i < run.count; i++) {
 			last = index_layout_get_time_mark(run.bytes + i * MARK_BYTES);
-			/* A damaged mark must not replace one that has proved valid. */
+			/* A damaged mark must not replace a verified one. */
 			list_mark(t, (struct time_mark){ MAX(last.offset, valid_end), last.ms });
 		}
 		if (next < valid_stops && reader->at.place >= guide->stops[next].at.place) {

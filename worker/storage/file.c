@@ -15,7 +15,7 @@ segment_open_regular(int dir_fd, const char *name, int flags)
 	struct stat st;
 	int fd, error = 0;
 
-	/* O_NONBLOCK: a pipe put there since the listing must not hold us up. It means nothing to a regular file. */
+	/* O_NONBLOCK keeps the open from blocking if a FIFO has replaced the file. It has no effect on a regular file. */
 	fd = syscalls.open(dir_fd, name, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0);
 	if (fd == -1)
 		return -1;
@@ -151,7 +151,7 @@ file_can_spare(int fd, int64_t bytes)
 	return room_measure(fd).bytes / FREE_SPACE_FACTOR >= bytes;
 }
 
-/* Wraps beyond the year 2262, which is of no consequence: it is only compared. */
+/* The result wraps after the year 2262. That is harmless, because it is only compared for equality. */
 int64_t
 file_modified_ns(const struct stat *st)
 {

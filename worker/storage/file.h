@@ -11,35 +11,34 @@
 
 enum { SEGMENT_FILE_MODE = 0640 };
 
-/* Opens a file of that name, which must be a regular one. Returns the descriptor, or -1 with errno (EIO: it is not). */
+/* Opens a regular file. Returns the descriptor, or -1 with errno; EIO if the file is not regular. */
 int segment_open_regular(int dir_fd, const char *name, int flags);
 
-/* Creates a file with mode 0640 for writing, in place of a left-over of that name. Returns its descriptor, or -1. */
+/* Creates a file with mode 0640 for writing, and replaces any file of that name. Returns its descriptor, or -1. */
 int segment_create_file(int dir_fd, const char *name);
 
 /* Size of an open file, or -1 with errno. */
 int64_t segment_file_bytes(int fd);
 
-/* The first place from `position` on that is not in a hole of the file: what is preallocated can be a terabyte. */
+/* Returns the first position from `position` on that is not in a hole. Preallocated space can be a terabyte. */
 int64_t segment_skip_hole(int fd, int64_t position, int64_t file_bytes);
 
-/* Writes all of it, in several calls if need be. Returns 0, or -1 with errno: an unknown part is then written. */
+/* Writes all bytes, in several calls if necessary. Returns 0, or -1 with errno; an unknown part is then written. */
 int segment_write(int fd, const void *from, size_t bytes, int64_t position);
 
-/* Reads until `bytes` are there or the file ends. Returns the number read, or -1 with errno. */
+/* Reads `bytes`, or up to the end of the file. Returns the number read, or -1 with errno. */
 ssize_t segment_read(int fd, void *to, size_t bytes, int64_t position);
 
 /* Cuts (or extends) the file. Returns 0, or -1 with errno. */
 int segment_truncate(int fd, int64_t bytes);
 
 /*
- * Size of an open segment with that many bytes of records, or -1 with errno: EIO, it ends before, or has no name any more, since
- * somebody else has cut, removed or replaced it under our hands. A short one is left so: to extend it would turn what is lost into
- * zeros.
+ * Returns the size of an open segment that should hold `bytes` of records, or -1 with errno. EIO: another process has truncated,
+ * removed or replaced the file. A short file stays short, because extending it would turn the lost records into zeros.
  */
 int64_t segment_whole_bytes(int fd, int64_t bytes);
 
-/* Cuts what stands behind `bytes`. Returns 0, or -1 with errno, as above. */
+/* Truncates the segment to `bytes`. Returns 0, or -1 with errno as segment_whole_bytes does. */
 int segment_cut(int fd, int64_t bytes);
 
 /* Returns true if the file system of `fd` can give `bytes` to something optional, which must not take a disk's last space. */

@@ -10,7 +10,7 @@
 #include "worker/storage/index_layout.h"
 #include "worker/storage/syscalls.h"
 
-enum { PAGE_MAX_BYTES = 16 * 1024 };	/* with the ends and heads of the chunks between its marks */
+enum { PAGE_MAX_BYTES = 16 * 1024 };	/* a page includes the ends and heads of the chunks between its marks */
 
 /* Returns how many marks from `place` on fit into the last page. */
 static int64_t

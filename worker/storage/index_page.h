@@ -15,8 +15,8 @@
 struct index_run {
 	const uint8_t *bytes;
 	uint32_t count;
-	int64_t place;		/* of the first in the file */
-	uint32_t in_chunk;	/* of its kind, from the first to the end of the chunk */
+	int64_t place;		/* file position of the first mark */
+	uint32_t in_chunk;	/* marks of this kind, from the first one to the end of the chunk */
 	uint32_t time_count;	/* of the whole chunk */
 };
 

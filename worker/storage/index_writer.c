@@ -16,7 +16,10 @@
 
 enum {
 	BUFFER_BYTES = 32 * 1024,
-	/* A slow log adds a chunk with hardly a mark every few seconds. Their heads may exceed the marks by so much. */
+	/*
+	 * A slow log adds an almost empty chunk every few seconds. The file is compacted when the heads exceed the marks by this
+	 * many bytes.
+	 */
 	HEADS_MAX_BYTES = 64 * 1024,
 };
 
@@ -277,7 +280,8 @@ store_rest(int dir_fd, const struct segment *segment, const struct index *index,
 	if (index->pages.end <= file->point.end)
 		return store_marks(dir_fd, segment, index, file, point);
 	index_init(&dense, index->interval_bytes);
-	done = restore_marks(&dense, segment, index, file->point.end) == -1 ? -1 : store_marks(dir_fd, segment, &dense, file, point);
+	done = restore_marks(&dense, segment, index, file->point.end) == -1 ? -1 :
+	    store_marks(dir_fd, segment, &dense, file, point);
 	index_free(&dense);
 	return done;
 }

@@ -5,9 +5,9 @@
 #include "worker/storage/index_file.h"
 
 /*
- * Adds a chunk with the `count` marks since the file's last one; where most of a file would be heads of chunks, writes it
- * anew. Returns 0, or -1 with errno and *file as it was: then the next chunk may be tried at any time. ESTALE: the file is
- * not what it was; *file is zeroed, and the next chunk must bring all marks.
+ * Adds a chunk with the `count` marks after the file's last one. Rewrites the file if most of it would be chunk heads. Returns
+ * 0, or -1 with errno and *file unchanged; the caller may then retry at any time. With ESTALE the file was changed from outside:
+ * *file is zeroed, and the next chunk must contain all marks.
  */
 int index_writer_append(int dir_fd, int64_t base, enum record_format format, struct index_file *file,
     const struct index_point *point, const struct index_mark *marks, size_t count);
@@ -16,10 +16,10 @@ int index_writer_append(int dir_fd, int64_t base, enum record_format format, str
 bool index_writer_replaces(const struct index_file *file);
 
 /*
- * Stores a point of the segment, of which `end`, `position` and the times are given. Finds its last record, and adds the marks
- * that the file lacks. They come from `index`, the segment's own or a copy, and from the records where it has only pages.
- * A stale file is begun anew. Unless `pages` is NULL, it receives the file's new pages for index_thin, or none.
- * Returns 0, or -1 with errno.
+ * Stores a recovery point of the segment; the caller sets its `end`, `position` and times. Finds its last record, and adds the
+ * marks that the file lacks. They come from `index`, which is the segment's own or a copy, or from the records where `index` has
+ * only pages. Rewrites a stale file. Unless `pages` is NULL, it receives the file's new pages for index_thin, or none. Returns
+ * 0, or -1 with errno.
  */
 int index_writer_store(int dir_fd, const struct segment *segment, const struct index *index, struct index_file *file,
     struct index_point *point, struct index_pages *pages);

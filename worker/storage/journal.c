@@ -138,5 +138,6 @@ void
 journal_remove(int data_fd, const char *name)
 {
 	if (syscalls.unlink(data_fd, name) == -1 ? errno != ENOENT : syscalls.fsync(data_fd) == -1)
-		log_warning("%s: cannot remove this obsolete journal: %s. Check the disk and the permissions", name, strerror(errno));
+		log_warning("%s: cannot remove this obsolete journal: %s. Check the disk and the permissions", name,
+		    strerror(errno));
 }

@@ -28,7 +28,7 @@ enum {
 	JOURNAL_BLOCK_BYTES = 4096,
 	JOURNAL_HEADER_BYTES = 32,
 	JOURNAL_FRAME_HEADER_BYTES = 16,
-	JOURNAL_RECORDS_MAX_BYTES = 32 * 1024,	/* of an entry; writing more twice costs more than it saves */
+	JOURNAL_RECORDS_MAX_BYTES = 32 * 1024,	/* of an entry; for more, the second write costs more than it saves */
 	JOURNAL_MIN_BYTES = 64 * 1024,
 	JOURNAL_MAX_BYTES = 8 * 1024 * 1024,
 };
@@ -74,7 +74,7 @@ int journal_commit(struct journal *journal);
 /* Durably drops all entries. Their segments must be flushed. Fails like journal_commit. */
 int journal_reset(struct journal *journal);
 
-/* Keeps the file. Idempotent. */
+/* Closes the journal, but does not remove its file. Idempotent. */
 void journal_close(struct journal *journal);
 
 /* Durably removes a journal whose segments are flushed. Logs a failure, which endangers no record. */

@@ -12,7 +12,7 @@ struct partition;
 
 enum { RECENT_MAX_BYTES = 16 * 1024 };
 
-/* Copies the append that has just succeeded, if it is small and there is memory. A full copy starts again with it. */
+/* Copies the append that has just succeeded, if it is small and there is memory. Empties a full cache first. */
 void recent_add(struct partition *partition, const uint8_t *records);
 
 void recent_free(struct partition *partition);

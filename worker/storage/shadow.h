@@ -11,7 +11,7 @@
 #include "common/record.h"
 #include "worker/storage/index.h"
 
-/* Zeroed: empty. */
+/* A zeroed shadow is empty. */
 struct shadow {
 	struct index_mark begin, end;
 	uint8_t *records;

@@ -9,7 +9,7 @@
 
 struct partition;
 
-/* Begins an empty tail. `keep`: copies later appends, until they exceed JOURNAL_RECORDS_MAX_BYTES. */
+/* Begins an empty tail. With `keep`, later appends are copied into it until they exceed JOURNAL_RECORDS_MAX_BYTES. */
 void partition_keep_tail(struct partition *partition, bool keep);
 
 /* Call after each successful append. */

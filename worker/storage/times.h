@@ -17,7 +17,7 @@ struct time_mark {
 	int64_t ms;
 };
 
-/* Sorted by offset. Zero-initialise. */
+/* A list of marks, sorted by offset. Zero-initialise. */
 struct times {
 	struct time_mark *marks;
 	size_t count, capacity;

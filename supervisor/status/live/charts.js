@@ -92,7 +92,8 @@ function chooseScale(chart, { width, height }) {
 function* drawAxes(chart, { x, y, step, width }) {
 	for (const value of [0, step, 2 * step]) {
 		yield createShape("path", { class: "grid", d: `M${MARGIN.left},${y(value)}H${width}` });
-		yield createShape("text", { x: MARGIN.left - 8, y: y(value) + 4, "text-anchor": "end" }, value ? chart.print(value) : "0");
+		yield createShape("text", { x: MARGIN.left - 8, y: y(value) + 4, "text-anchor": "end" },
+			value ? chart.print(value) : "0");
 	}
 	const tickMs = (width < 450 ? 5 : 3) * MINUTE_MS;
 	for (let age = nowMs % tickMs; age <= WINDOW_MS; age += tickMs) {

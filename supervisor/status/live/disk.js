@@ -26,7 +26,7 @@ function findRoom({ settings, rate, size_bytes: size }) {
 }
 
 /**
- * Bytes per second that other files take. The slower half of the time counts, so one large file is no trend.
+ * Bytes per second that other files take. The half of the period with less growth counts, so one large file is no trend.
  * @param {Sample[]} samples
  */
 function measureOtherFiles(samples) {

@@ -56,7 +56,8 @@ function* listWarnings({ status, history, logs }, forecast) {
 		yield `unread records of ${place} were removed: a reader was overtaken`;
 	}
 	for (const { worker, state, last_restart: last, old_settings: outdated } of status.workers) {
-		if (state === "serving" && last && last.reason !== "requested" && history.unix_ms / 1000 - last.unix_seconds < RECENT_S)
+		if (state === "serving" && last && last.reason !== "requested" &&
+			history.unix_ms / 1000 - last.unix_seconds < RECENT_S)
 			yield `worker ${worker} was restarted at ${format.clock(last.unix_seconds * 1000)} (${last.reason})`;
 		if (outdated)
 			yield `worker ${worker} has old settings`;
@@ -75,7 +76,7 @@ function* listAdvice(problem, topics, users) {
 	const more = names.length > NAMED_TOPICS ? ` and ${format.number(names.length - NAMED_TOPICS)} more` : "";
 	if (users.length > 0)
 		yield `Most space is used by ${users.map((user) => `${user.name} (${format.bytes(user.size)})`).join(", ")}.`;
-	// All topics share a full disk, so it is chance which of them had a write refused.
+	// All topics share a full disk, so a refused write does not show which topic is affected most.
 	if (names.length > 0 && (users.length === 0 || !problem.startsWith("writes ")))
 		yield `Affected ${names.length === 1 ? "topic" : "topics"}: ${names.slice(0, NAMED_TOPICS).join(", ")}${more}.`;
 	yield `Next step: ${NEXT_STEPS.find(([pattern]) => pattern.test(problem))?.[1]}.`;

@@ -32,7 +32,8 @@ const WORKER_COLUMNS = [
 const GATEWAY_COLUMNS = [
 	{ title: "Address", isText: true, cell: (row) => row.listen.join(", ") },
 	{ title: "State", isText: true, cell: ({ state }) =>
-		({ text: state, tone: state === "serving" ? "good" : ["starting", "stopping"].includes(state) ? "warning" : "bad" }) },
+		({ text: state,
+			tone: state === "serving" ? "good" : ["starting", "stopping"].includes(state) ? "warning" : "bad" }) },
 	{ title: "Restarts", cell: (row) => format.number(row.restarts) },
 	{ title: "Connections", cell: (row) => format.number(row.connections) },
 	{ title: "Followers", cell: (row) => format.number(row.followers) },
@@ -46,8 +47,10 @@ const SHARED = {
 	name: { title: "", isText: true, key: (row) => row.index, cell: (row) => row.name },
 	state: { title: "State", isText: true, cell: (row) => row.shown,
 		key: (row) => `${["bad", "warning", "good"].indexOf(row.shown.tone)} ${row.shown.text}` },
-	rate: { title: "Write rate", hint: "Mean over up to 5 minutes", key: (row) => row.rate ?? -1, cell: (row) => format.rate(row.rate) },
-	readers: { title: "Readers", hint: "Connected readers", key: (row) => row.readers ?? -1, cell: (row) => format.number(row.readers) },
+	rate: { title: "Write rate", hint: "Mean over up to 5 minutes",
+		key: (row) => row.rate ?? -1, cell: (row) => format.rate(row.rate) },
+	readers: { title: "Readers", hint: "Connected readers",
+		key: (row) => row.readers ?? -1, cell: (row) => format.number(row.readers) },
 	lag: { title: "Largest lag", hint: "Records that the slowest connected reader has left to read",
 		key: (row) => row.lag ?? -1, cell: (row) => format.number(row.lag) },
 };
@@ -60,7 +63,8 @@ const TOPIC_COLUMNS = [
 	{ title: "Records", key: (row) => row.records ?? -1, cell: (row) => format.number(row.records) },
 	{ title: "Size", key: (row) => row.size, cell: (row) => format.bytes(row.size) },
 	SHARED.rate,
-	{ title: "Retention", hint: "Limits of each partition; sorted by age, then by size", key: rankRetention, cell: describeRetention },
+	{ title: "Retention", hint: "Limits of each partition; sorted by age, then by size", key: rankRetention,
+		cell: describeRetention },
 	{ ...SHARED.readers, hint: "Connected readers of the partition that has the most" },
 	SHARED.lag,
 ];
@@ -149,7 +153,8 @@ class PagedTable {
 			head.classList.toggle("text", Boolean(column.isText));
 			setText(button, column.title);
 			button.title = column.hint ?? "";
-			button.onclick = () => this.show({ column, descending: column === view.column ? !view.descending : !column.isText, page: 0 });
+			button.onclick = () => this.show({ column,
+				descending: column === view.column ? !view.descending : !column.isText, page: 0 });
 		});
 		find("input", section).oninput = () => this.show({ page: 0 });
 		find(".previous", section).onclick = () => this.show({ page: view.page - 1 });
@@ -160,7 +165,8 @@ class PagedTable {
 		const { rows, column, descending } = this.view;
 		const words = /** @type {HTMLInputElement} */ (find("input", this.section)).value.toLowerCase().split(/\s+/);
 		return rows
-			.filter((row) => words.every((word) => `${row.name} ${row.aliases} ${row.shown.text}`.toLowerCase().includes(word)))
+			.filter((row) => words.every((word) =>
+				`${row.name} ${row.aliases} ${row.shown.text}`.toLowerCase().includes(word)))
 			.map((row) => ({ row, key: column.key(row) }))
 			.sort((a, b) => (Number(a.key > b.key) - Number(a.key < b.key)) * (descending ? -1 : 1))
 			.map(({ row }) => row);
@@ -182,7 +188,8 @@ class PagedTable {
 				head.removeAttribute("aria-sort");
 		});
 		const range = rows.length > pageRows ? `${format.number(first + 1)}–${format.number(end)} of ` : "";
-		setText(find(".count", section), rows.length > 0 ? range + format.count(rows.length, noun) : `No ${noun} matches the filter.`);
+		setText(find(".count", section),
+			rows.length > 0 ? range + format.count(rows.length, noun) : `No ${noun} matches the filter.`);
 		find("nav", section).hidden = rows.length <= pageRows;
 		// A disabled button would lose the focus.
 		find(".previous", section).setAttribute("aria-disabled", String(first === 0));
