@@ -64,7 +64,8 @@ refuse_record(struct cursor *cursor, int64_t offset)
 {
 	struct exchange *exchange = cursor->exchange;
 
-	return REFUSE(409, "partition %d has another record at offset %" PRId64 " now: " OTHER_LOG, cursor->place->partition, offset);
+	return REFUSE(409, "partition %d has another record at offset %" PRId64 " now: " OTHER_LOG, cursor->place->partition,
+	    offset);
 }
 
 bool
@@ -98,7 +99,8 @@ cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct l
 		return cursor_pass(cursor, record);
 	else if (place->bytes == 0)
 		cursor->record_bytes = record->bytes;
-	else if (record->bytes > 0 && (record->bytes != place->bytes || (is_whole && lb_record_fingerprint(record).crc != place->crc)))
+	else if (record->bytes > 0 &&
+	    (record->bytes != place->bytes || (is_whole && lb_record_fingerprint(record).crc != place->crc)))
 		return refuse_record(cursor, record->offset);
 	if (is_whole)
 		cursor->check = CURSOR_TRUSTED;
@@ -130,21 +132,22 @@ cursor_refuse_end(struct cursor *cursor, int64_t watermark)
 	const struct place *place = cursor->place;
 
 	if (exchange->query.whole)
-		return REFUSE(409, "offset %" PRId64 " was beyond the end of partition %d, now %" PRId64 ": " OTHER_LOG, place->offset,
-		    place->partition, watermark);
-	return REFUSE(416, "offset %" PRId64 " is beyond the end of the log, %" PRId64 "; it may belong to another log", place->offset,
-	    watermark);
+		return REFUSE(409, "offset %" PRId64 " was beyond the end of partition %d, now %" PRId64 ": " OTHER_LOG,
+		    place->offset, place->partition, watermark);
+	return REFUSE(416, "offset %" PRId64 " is beyond the end of the log, %" PRId64 "; it may belong to another log",
+	    place->offset, watermark);
 }
 
 /* ---- placing ---- */
 
-/* A plain offset has no fingerprint, so on such a route only an answer in chunks needs one. */
+/* A read of one partition returns a plain offset without a fingerprint. So it needs one only if it streams events or a range. */
 static void
 ask_fingerprint(struct cursor *cursor, int64_t start)
 {
 	const struct exchange *exchange = cursor->exchange;
 
-	if (cursor->place->offset > start && (exchange->query.whole || exchange->read.kind == READ_EVENTS || query_is_range(&exchange->query)))
+	if (cursor->place->offset > start &&
+	    (exchange->query.whole || exchange->read.kind == READ_EVENTS || query_is_range(&exchange->query)))
 		cursor->check = CURSOR_UNCHECKED;
 }
 
@@ -169,7 +172,7 @@ place_cursor(struct cursor *cursor, const struct lb_topic_metadata *topic)
 
 	if (exchange->query.until_ms == QUERY_UNTIL_NOW)
 		end = MIN(end, range_find_end(exchange, place->partition));
-	/* The last known end of a closed partition may not survive its recovery. A time keeps the start until then. */
+	/* The last known end of a closed partition may not survive its recovery. So the start is kept as a time. */
 	cursor->closed = log->high_watermark < 0 || (whole && lb_metadata_status(topic, place->partition) == LB_PARTITION_CLOSED);
 	if (cursor->closed && whole && place->since_ms < 0 && place->back >= 0)
 		place->since_ms = clock_wall_ms();
@@ -179,7 +182,7 @@ place_cursor(struct cursor *cursor, const struct lb_topic_metadata *topic)
 		cursor->watermark = place->offset;
 }
 
-/* The place is before the log start. A range can report a skip only in its head. */
+/* Handles a place before the log start. A range can report skipped records only in its HTTP headers. */
 static bool
 pass_gap(struct cursor *cursor, int64_t log_start)
 {
@@ -224,7 +227,8 @@ find_start(const struct exchange *exchange)
 	const struct query *query = &exchange->query;
 
 	if (exchange->read.kind == READ_RANGE_END)
-		return (struct place){ .offset = -1, .since_ms = query->until_ms == QUERY_UNTIL_NOW ? -1 : query->until_ms, .back = 0 };
+		return (struct place){ .offset = -1,
+		    .since_ms = query->until_ms == QUERY_UNTIL_NOW ? -1 : query->until_ms, .back = 0 };
 	if (query->offset == QUERY_LOG_START)
 		return (struct place){ .offset = -1, .since_ms = query->since_ms, .back = query->last };
 	return (struct place){ .offset = MAX(query->offset, -1), .since_ms = -1, .back = 0 };
@@ -242,25 +246,27 @@ count_partitions(const struct query *query, const struct lb_topic_metadata *topi
 	return !query->whole ? 1 : query->partition_count > 0 ? query->partition_count : topic->partition_count;
 }
 
-/* The query says where to start only if there is no position yet. A partition that comes later is read from its start. */
+/* The query sets the start only if there is no position yet. A partition that is added later is read from its log start. */
 static bool
 choose_partitions(struct exchange *exchange, int count)
 {
 	const struct query *query = &exchange->query;
 	struct position *position = &exchange->read.position;
-	struct place start = position->count == 0 ? find_start(exchange) : (struct place){ .offset = -1, .since_ms = -1, .back = -1 };
+	struct place start = position->count == 0 ? find_start(exchange) :
+	    (struct place){ .offset = -1, .since_ms = -1, .back = -1 };
 
 	cursor_end_all(exchange);
 	exchange->read.count = 0;
 	for (int i = 0; i < count; i++)
 		if (!position_add(position, find_partition(query, i), &start))
-			return REFUSE(400, "a position holds at most %d partitions; read each set of them separately, with partitions=0,1,2",
-			    POSITION_PLACES_MAX);
+			return REFUSE(400, "a position holds at most %d partitions; read each set of them separately, "
+			    "with partitions=0,1,2", POSITION_PLACES_MAX);
 	free(exchange->read.cursors);
 	exchange->read.cursors = site_check(calloc((unsigned)count, sizeof(struct cursor)));
 	exchange->read.count = count;
 	for (int i = 0; i < count; i++)
-		exchange->read.cursors[i] = (struct cursor){ exchange, position_find(position, find_partition(query, i)), .watermark = -1 };
+		exchange->read.cursors[i] =
+		    (struct cursor){ exchange, position_find(position, find_partition(query, i)), .watermark = -1 };
 	if (!query->whole)
 		ask_fingerprint(exchange->read.cursors, 0);
 	return true;
@@ -277,8 +283,8 @@ cursor_begin_all(struct exchange *exchange)
 	if (query->offset != QUERY_POSITION || exchange->read.kind == READ_RANGE_END ||
 	    position_parse(&exchange->read.position, query->topic, query->position, query->position_bytes))
 		return true;
-	return REFUSE(400, "that is not a position of this topic; use -1, now, or the whole Stream-Next-Offset or event id of a GET "
-	    "on this route. A plain offset needs /topics/TOPIC/PARTITION");
+	return REFUSE(400, "that is not a position of this topic; use -1, now, "
+	    "or the whole Stream-Next-Offset or event id of a GET on this route. A plain offset needs /topics/TOPIC/PARTITION");
 }
 
 bool
@@ -304,7 +310,8 @@ check_partitions(struct exchange *exchange, const struct lb_topic_metadata *topi
 	if (last >= topic->partition_count)
 		return REFUSE(404, "topic '%s' has no partition %d; its last is %d", topic->name, last, topic->partition_count - 1);
 	if (exchange->query.partition_count == 0 && position->count > 0 && position->places[position->count - 1].partition > last)
-		return REFUSE(409, "the topic has no partition %d now: " OTHER_LOG, position->places[position->count - 1].partition);
+		return REFUSE(409, "the topic has no partition %d now: " OTHER_LOG,
+		    position->places[position->count - 1].partition);
 	return count == exchange->read.count || choose_partitions(exchange, count);
 }
 

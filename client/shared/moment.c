@@ -36,7 +36,7 @@ struct calendar {
 	struct tm tm;
 	int ms;
 	bool dated;
-	int days_ahead;		/* of today, if not dated */
+	int days_ahead;		/* days after today, if not dated */
 };
 
 static bool
@@ -194,7 +194,7 @@ take_time_of_day(const char **text, struct tm *tm, int *ms)
 	return !take_one_of(text, ".,") || take_fraction(text, ms);
 }
 
-/* Takes all but the zone. "14:05-15:00" and "2026-01-31-08:00" are refused: the user hardly means an offset from UTC. */
+/* Takes all but the zone. "14:05-15:00" and "2026-01-31-08:00" are refused: they are unlikely to mean an offset from UTC. */
 static bool
 take_calendar(const char **text, struct calendar *calendar)
 {
@@ -285,7 +285,7 @@ get_east_s(time_t moment)
 	return localtime_r(&moment, &tm) != NULL ? tm.tm_gmtoff : 0;
 }
 
-/* The zone's offset at a local time. mktime would choose either meaning of an ambiguous one. */
+/* Returns the zone's offset at a local time. mktime would choose either meaning of an ambiguous one. */
 static long
 choose_east_s(time_t local, enum moment_side side)
 {
@@ -312,7 +312,7 @@ find_abbreviation(time_t local, const char *abbreviation, long *east_s)
 	return false;
 }
 
-/* Places the calendar time in the current zone. `abbreviation` may be NULL. */
+/* Converts the calendar time in the current zone to milliseconds since 1970. `abbreviation` may be NULL. */
 static int64_t
 place_locally(struct calendar calendar, const char *abbreviation, time_t now, enum moment_side side)
 {
@@ -397,8 +397,8 @@ rewrite_date(const char *text, const char *format, char plain[TEXT_BYTES])
 	length = mark != NULL ? strspn(zone, CAPITALS DIGITS "+-:") : 0;
 	if ((text = strptime(zone + length, mark != NULL ? mark + 2 : "", &tm)) == NULL || *text != '\0' || tm.tm_year < 0)
 		return false;
-	return snprintf(plain, TEXT_BYTES, "%d-%02d-%02d %d:%02d:%02d %.*s", tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday, tm.tm_hour,
-	    tm.tm_min, tm.tm_sec, (int)length, zone) < TEXT_BYTES;
+	return snprintf(plain, TEXT_BYTES, "%d-%02d-%02d %d:%02d:%02d %.*s", tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday,
+	    tm.tm_hour, tm.tm_min, tm.tm_sec, (int)length, zone) < TEXT_BYTES;
 }
 
 static bool
@@ -416,7 +416,7 @@ rewrite_local_date(const char *text, char plain[TEXT_BYTES])
 	return rewritten;
 }
 
-/* Takes the English forms, also of date -R, and that of the user's locale. */
+/* Accepts the English formats of date and date -R, and the format of the user's locale. */
 static bool
 rewrite_any_date(const char *text, char plain[TEXT_BYTES])
 {
@@ -454,7 +454,8 @@ const char *
 moment_explain(int64_t result)
 {
 	if (result == MOMENT_UNKNOWN_TZ)
-		return "TZ in the environment names no installed time zone; correct it, install tzdata, or add UTC or +01:00 to the time";
+		return "TZ in the environment names no installed time zone; correct it, install tzdata, "
+		    "or add UTC or +01:00 to the time";
 	if (result == MOMENT_UNKNOWN_ZONE)
 		return "the time zone is unknown, or not in use on that date; write UTC, +01:00 or a name such as Europe/Berlin";
 	return result >= 0 ? NULL :
@@ -468,7 +469,10 @@ put_two_digits(char *to, unsigned number)
 	to[1] = (char)('0' + number % 10);
 }
 
-/* A quiet topic needs this for each record, and gmtime_r with strftime would take longer than reading the record. */
+/*
+ * Caches the date. On a quiet topic each record has its own time, and gmtime_r with strftime would take longer than reading
+ * the record.
+ */
 bool
 moment_format_mark(char text[MOMENT_MARK_BYTES], int64_t time_ms)
 {

@@ -5,18 +5,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Which meaning to take of a local time that a change of daylight saving time repeats or skips. */
+/* A change of daylight saving time repeats or skips local times. This chooses one of the two meanings of such a time. */
 enum moment_side { MOMENT_EARLIER, MOMENT_LATER };
 
 enum {
 	MOMENT_INVALID = -1,
-	MOMENT_UNKNOWN_ZONE = -2,	/* in the text */
-	MOMENT_UNKNOWN_TZ = -3,		/* in the environment, for a local time */
+	MOMENT_UNKNOWN_ZONE = -2,	/* the text names an unknown zone */
+	MOMENT_UNKNOWN_TZ = -3,		/* the text is a local time, and TZ names an unknown zone */
 };
 
 /*
  * Parses the forms under "Reading by time" in logbroker(1). Returns milliseconds since 1970, 0 for anything earlier, or one of the
- * errors above. Changes TZ meanwhile, so no other thread may run.
+ * errors above. Changes TZ temporarily, so no other thread may run.
  */
 int64_t moment_parse(const char *text, int64_t now_ms, enum moment_side side);
 

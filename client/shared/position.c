@@ -15,7 +15,7 @@
 
 enum { PREFIX_BYTES = 20 + 3, CHECK_BYTES = 4, DIGIT_BITS = 5, MORE = 1 << DIGIT_BITS, DIGITS = 2 * MORE };
 
-/* A number begins with its lowest bits. The second half of the digits says that more follow. */
+/* A number begins with its lowest bits. A digit from the second half of this list means that more digits follow. */
 static const char digits[DIGITS + 1] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 static int
@@ -67,7 +67,7 @@ put_number(char *to, int64_t number)
 	return to + 1;
 }
 
-/* Appends the check of the text and its topic. */
+/* Appends a checksum of the text and its topic. */
 static char *
 seal_text(char *text, size_t size, const char *topic)
 {
@@ -122,7 +122,7 @@ take_number(const char **next, const char *end, int64_t max)
 	return number <= (uint64_t)max ? (int64_t)number : 0;
 }
 
-/* A wrong character, number or length gives a position with another text. */
+/* Validates by formatting the result again: a wrong character, number or length gives a different text. */
 bool
 position_parse(struct position *position, const char *topic, const char *text, size_t size)
 {
@@ -138,7 +138,8 @@ position_parse(struct position *position, const char *topic, const char *text, s
 		if (step % 2 == 0)
 			place.back = take_number(&next, end, INT64_MAX) - 1;
 		else
-			place = (struct place){ .offset = first, .bytes = (uint32_t)take_number(&next, end, first > 0 ? LB_FETCH_MAX_BYTES : 0) };
+			place = (struct place){ .offset = first,
+			    .bytes = (uint32_t)take_number(&next, end, first > 0 ? LB_FETCH_MAX_BYTES : 0) };
 		place.crc = place.bytes > 0 ? (uint32_t)take_number(&next, end, UINT32_MAX) : 0;
 		if ((partition += step / 2) >= INT32_MAX || !position_add(position, (int32_t)partition, &place))
 			return false;

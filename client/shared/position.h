@@ -1,5 +1,5 @@
 /*
- * Where a reader of a whole topic is, and the text that its client keeps. Pure.
+ * The position of a reader in a whole topic, and its text form, which the client stores. This module does no I/O.
  *
  * The text begins with two decimal numbers that only grow, so that it sorts: the sum of the offsets, and a rank for steps that
  * read nothing. Numbers of variable length follow: the turn, and three or four for each place. The last characters check
@@ -19,8 +19,8 @@ enum {
 
 struct place {
 	int32_t partition;
-	int64_t offset;		/* the next to send; -1: unresolved */
-	uint32_t bytes, crc;	/* of the record before it; 0 bytes: unknown */
+	int64_t offset;		/* the next offset to send; -1: unresolved */
+	uint32_t bytes, crc;	/* fingerprint of the record before the offset; 0 bytes: unknown */
 	/* An unresolved place is `back` records before the end, or before `since_ms`. Each may be -1; both: the log start. */
 	int64_t since_ms, back;
 };
@@ -43,10 +43,10 @@ bool position_add(struct position *position, int32_t partition, const struct pla
  */
 int64_t position_resolve(const struct place *place, int64_t start, int64_t end);
 
-/* `text` has POSITION_TEXT_BYTES, and is returned. */
+/* Writes the position into `text`, which holds POSITION_TEXT_BYTES, and returns `text`. */
 char *position_format(const struct position *position, const char *topic, char *text);
 
-/* `position` must be empty. Returns false unless position_format has written the text for this topic. */
+/* `position` must be empty. Returns false unless position_format wrote the text for this topic. */
 bool position_parse(struct position *position, const char *topic, const char *text, size_t size);
 
 #endif

@@ -9,7 +9,7 @@
 enum { BOOTS_IDLE_PER_SWEEP = 2 };
 
 struct sequence {
-	struct cursor position;	/* the last entry that is done; only boot and machine are set if there is none */
+	struct cursor position;	/* the last entry copied or skipped; only boot and machine are set if there is none */
 	bool stored;		/* the partition has, or had during this run, one of its entries */
 };
 
@@ -128,7 +128,7 @@ add_new_sequences(const struct boots *boots, struct boot *boot)
 		find_sequence(boot, cursor.machine);
 }
 
-/* Nothing shows whether a sequence without stored entries is new or has been removed by retention. */
+/* Warns about a sequence without stored entries, because it may be new or may have been removed by retention. */
 static void
 copy_entry(struct boots *boots, struct sequence *sequence, const char *entry, const struct cursor *cursor)
 {
@@ -196,7 +196,8 @@ copy_sequence(struct boots *boots, struct sequence *sequence)
 	const struct cursor *position = &sequence->position;
 	struct cursor end;
 
-	if (!find_in_sequence(boots, position, (struct entries_query){ .backwards = true }, &end) || cursor_is_before(&end, position))
+	if (!find_in_sequence(boots, position, (struct entries_query){ .backwards = true }, &end) ||
+	    cursor_is_before(&end, position))
 		return false;
 	if (!cursor_is_same(&end, position))
 		copy_until(boots, sequence, &end);
@@ -259,14 +260,15 @@ complete_boot(const struct boots *boots, struct boot *boot)
 		*sequence = unnamed;
 }
 
-/* True after retention, and if the user has stored an entry to start there. */
+/* Returns true if retention has removed records, or if the user has stored an entry to make the copy start there. */
 static bool
 starts_after_the_journal(const struct boots *boots)
 {
 	struct cursor oldest;
 
 	return boots->target->start > 0 ||
-	    (find_in_sequence(boots, &boots->first, (struct entries_query){ 0 }, &oldest) && cursor_is_before(&oldest, &boots->first));
+	    (find_in_sequence(boots, &boots->first, (struct entries_query){ 0 }, &oldest) &&
+	    cursor_is_before(&oldest, &boots->first));
 }
 
 /* Gives each sequence without a stored entry a position at the time of the first stored entry. */

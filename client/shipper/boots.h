@@ -1,5 +1,5 @@
 /*
- * The position in each sequence. A sequence is the entries of one machine in one boot; containers share their host's boot.
+ * Tracks the position in each sequence. A sequence is the entries of one machine in one boot; containers share their host's boot.
  * journalctl orders sequences by time, and skips an entry that it sorts before the one it printed last. So only a journalctl
  * that reads a single sequence is sure to skip nothing.
  */
@@ -17,7 +17,7 @@ struct boots {
 	size_t machine_count;
 	size_t turn;		/* the idle boot that boots_sweep checks next */
 	struct cursor first;	/* the oldest stored entry */
-	struct cursor last;	/* the newest stored entry at the start; then the last that boots_take_entry got */
+	struct cursor last;	/* at the start, the newest stored entry; later, the last one passed to boots_take_entry */
 };
 
 /* Finds the positions in the partition. The caller sets target and arguments, and zeroes the rest. */

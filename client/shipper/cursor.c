@@ -54,7 +54,7 @@ share_sequence(const struct cursor *a, const struct cursor *b)
 	return strncmp(a->text, b->text, strcspn(a->text, ";") + 1) == 0;
 }
 
-/* Repeated lines can differ in their number alone. */
+/* Entries with the same message and time can differ only in their sequence number. */
 bool
 cursor_is_same(const struct cursor *a, const struct cursor *b)
 {

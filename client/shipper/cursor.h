@@ -25,7 +25,7 @@ bool cursor_find(struct cursor *cursor, const char *data, size_t bytes);
 
 bool cursor_is_same(const struct cursor *a, const struct cursor *b);
 
-/* For two entries of one boot and machine. False if their times are equal and their sequences differ. */
+/* Orders two entries of one boot and machine. Returns false if their times are equal and their sequences differ. */
 bool cursor_is_before(const struct cursor *a, const struct cursor *b);
 
 #endif

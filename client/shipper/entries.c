@@ -97,7 +97,7 @@ await_output(const struct entries *entries)
 		relay_messages();
 }
 
-/* Frees the command. */
+/* Starts journalctl, and frees the command. */
 static void
 start_child(struct entries *entries, struct command *command)
 {
@@ -145,14 +145,14 @@ group_admits_machine(char **group, const char *machine)
 	return !names_others;
 }
 
-/* No match selects entries that lack a field, so entries_read has to do that. */
+/* journalctl cannot match entries that lack a field, so entries_read selects those without a machine. */
 static bool
 has_machine_matches(const struct entries_query *query)
 {
 	return query->machines != NULL && query->machines[0][0] != '\0';
 }
 
-/* Matches of one field are alternatives. So ours replace the user's machine matches, and "none" stands for an empty set. */
+/* journalctl joins matches of one field with OR, so ours replace the user's machine matches. "none" matches no machine. */
 static void
 restrict_group(struct command *command, const struct entries_query *query, char **group)
 {
@@ -206,10 +206,12 @@ entries_open_values(struct entries *entries, char **arguments, const char *optio
 	add_argument(&command, "--quiet");
 	add_argument(&command, "%s", option);
 	for (; *arguments != NULL; arguments++) {
-		if (matches_option("@(-[DMi]|--@(directory|file|root|image|namespace|machine))", *arguments) && arguments[1] != NULL) {
+		if (matches_option("@(-[DMi]|--@(directory|file|root|image|namespace|machine))", *arguments) &&
+		    arguments[1] != NULL) {
 			add_argument(&command, "%s", *arguments++);
 			add_argument(&command, "%s", *arguments);
-		} else if (matches_option("@(-[DMi]*|--@(directory|file|root|image|namespace|machine)=*|--system|--user)", *arguments)) {
+		} else if (matches_option("@(-[DMi]*|--@(directory|file|root|image|namespace|machine)=*|--system|--user)",
+		    *arguments)) {
 			add_argument(&command, "%s", *arguments);
 		}
 	}

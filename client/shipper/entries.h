@@ -20,8 +20,8 @@ struct entries_query {
 	char **arguments;	/* the user's; ends with NULL */
 	const char *boot;	/* NULL: all boots */
 	const char **machines;	/* NULL: all. Ends with NULL; "" selects entries that name no machine. Requires boot. */
-	const char *cursor;	/* begins with this entry; NULL or "": with the oldest */
-	uint64_t before_us;	/* not 0: only entries before this wall-clock time; excludes cursor */
+	const char *cursor;	/* the first entry to read; NULL or "": the oldest */
+	uint64_t before_us;	/* not 0: only entries before this wall-clock time; cursor is then ignored */
 	bool backwards, follow;
 };
 
@@ -36,7 +36,7 @@ bool entries_wait(struct entries *entries, int timeout_ms);
 /* Returns the next line without its newline, valid until the next call; NULL after the last whole line. */
 char *entries_read_line(struct entries *entries);
 
-/* The same for an entry. */
+/* Like entries_read_line, but returns the next selected entry and sets *cursor. */
 char *entries_read(struct entries *entries, struct cursor *cursor);
 
 /* Call it after the last line. Exits if journalctl has failed. */

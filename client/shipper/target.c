@@ -78,8 +78,8 @@ struct scan {
 	target_cursor_cb *note;
 	void *context;
 	int64_t offset;
-	int64_t last_entry;	/* its offset; -1: none */
-	bool overtaken;		/* by retention */
+	int64_t last_entry;	/* offset of the last journal entry; -1: none */
+	bool overtaken;		/* retention has removed the next record */
 };
 
 /* Reads one answer. Returns false if the record at the scan's offset is damaged. */
@@ -143,14 +143,14 @@ target_read_cursors(struct target *target, target_cursor_cb *note, void *context
 	if (scan.overtaken)
 		return false;
 	if (target->end > target->start && scan.last_entry < MAX(target->start, target->end - TARGET_SEARCH_RECORDS))
-		errx(EXIT_FAILURE, "%s/%d: the last records are not journal entries; use another topic, or see logbroker-journal(8)",
-		    target->topic, target->partition);
+		errx(EXIT_FAILURE, "%s/%d: the last records are not journal entries; use another topic, "
+		    "or see logbroker-journal(8)", target->topic, target->partition);
 	if (target->end == target->start && target->end > 0)
 		warnx("%s/%d: retention has removed all records; entries may repeat", target->topic, target->partition);
 	return true;
 }
 
-/* No warning about a placeholder: it would become another entry, which could be too large again. */
+/* Prints no warning for a placeholder, because the warning would become another entry, which could be too large again. */
 static char *
 make_record(const struct target *target, const char *entry)
 {
@@ -182,7 +182,7 @@ target_add_entry(struct target *target, const char *entry)
 	target->batch_bytes += bytes + RECORD_HEADER_MAX_BYTES;
 }
 
-/* After a refusal as too large: learns the limit on a new connection. Returns false if no reload has lowered it. */
+/* Handles RECORD_TOO_LARGE: reads the limit on a new connection and resends. Returns false if no reload has lowered the limit. */
 static bool
 resend_in_smaller_batches(struct target *target)
 {

@@ -35,7 +35,7 @@ bool target_read_cursors(struct target *target, target_cursor_cb *note, void *co
 /* Copies the entry, or a placeholder if it is too large. Sends the batch first if the entry does not fit. */
 void target_add_entry(struct target *target, const char *entry);
 
-/* Returns after the acknowledgement. */
+/* Sends the batch and waits for its acknowledgement. */
 void target_send_batch(struct target *target);
 
 #endif

@@ -1,8 +1,9 @@
 /*
- * The library batches and sends; each record's callback tells what became of it. The first one that was not acknowledged ends
- * the work: after a refusal what has been handed over is still sent and accounted for; when an outcome is unknown, or something
- * could not be sent, the producer is freed inside that very callback, so that nothing is sent over a new connection.
- * A clean restart of the broker is no failure: the library sends again what was not executed. With --retry, a crash is none either.
+ * The library batches and sends the records, and reports each outcome in a callback. The first record that is not acknowledged
+ * ends the run. After a refusal, the records that the library already has are still sent and counted. After an unknown outcome
+ * or a failure to send, the callback frees the producer, so that nothing is sent over a new connection.
+ * A clean restart of the broker is not a failure: the library resends the requests that were not executed. With --retry, a crash
+ * is not a failure either.
  * With --on-bad-record skip, a record that is too large or malformed is only counted.
  */
 #include "client/tool/account.h"
@@ -14,10 +15,10 @@
 #include "client/tool/verb.h"
 #include "common/clock.h"
 
-enum { ACCOUNT_SKIPS_NAMED = 10 };	/* after so many, one message per second at most */
+enum { ACCOUNT_SKIPS_NAMED = 10 };	/* further skips get at most one message per second */
 enum { ACCOUNT_OUTAGE_S = 5 };
 
-/* For account_take_receipt. Reading this from each record's context would cost a cache miss per record. */
+/* The run that account_take_receipt updates. Reading it from each record's context would cost a cache miss per record. */
 static struct produce *running;
 
 void
@@ -120,7 +121,7 @@ note_refusal(struct produce *produce, const struct underway_record *record, int3
 	}
 }
 
-/* Says when a wait for space begins and ends. `code` is that of lb_producer_waiting. */
+/* Reports when a wait for space begins and ends. `code` is that of lb_producer_waiting. */
 static void
 say_wait_for_space(struct produce *produce, enum lb_code code, const struct lb_error *cause)
 {
@@ -220,7 +221,7 @@ account_outstanding(const struct produce *produce)
 	return produce->accepted - produce->acknowledged - produce->refused - produce->unknown - produce->not_sent;
 }
 
-/* The account of an end that is not the good one. */
+/* Prints the totals of a run that has failed or was interrupted. */
 static void
 say_totals(const struct produce *produce)
 {
@@ -248,7 +249,8 @@ account_judge(struct produce *produce)
 	int code = produce->failure.code, result;
 
 	if (produce->skipped > 0)
-		tool_say("%s: %" PRId64 " bad record%s skipped", produce->topic_name, produce->skipped, tool_plural(produce->skipped));
+		tool_say("%s: %" PRId64 " bad record%s skipped", produce->topic_name, produce->skipped,
+		    tool_plural(produce->skipped));
 	if (code == LB_OK && produce->ended)
 		return produce->skipped > 0 ? TOOL_PARTLY : TOOL_DONE;
 	if (code == LB_OK && !produce->input_bad)
@@ -256,8 +258,10 @@ account_judge(struct produce *produce)
 	if (code == LB_STORAGE_FAILURE && !produce->options->wait_for_space)
 		tool_say("to wait while the disk is full, use --retry --wait-for-space");
 	if (produce->wait_stopped)
-		tool_say("%s: stopped while waiting for %s", produce->topic_name, produce->waits_for_space ? "space" : "the broker");
-	result = code < 0 && !produce->wait_stopped ? verb_report_failure(produce->options, &produce->failure) : tool_exit_code(code);
+		tool_say("%s: stopped while waiting for %s", produce->topic_name,
+		    produce->waits_for_space ? "space" : "the broker");
+	result = code < 0 && !produce->wait_stopped ? verb_report_failure(produce->options, &produce->failure) :
+	    tool_exit_code(code);
 	say_totals(produce);
 	if (code == LB_OK)
 		return delivered || !produce->input_bad ? TOOL_PARTLY : TOOL_USAGE;

@@ -12,9 +12,9 @@
 
 enum { ACCOUNT_STOP_MS = 5000 };	/* replaces --timeout off after a signal */
 
-/* Records of one partition, refused one after the other for one reason: told in one line. */
+/* Consecutive records of one partition that were refused for the same reason. One message reports them all. */
 struct refusal {
-	int code;		/* 0: none to tell */
+	int code;		/* 0: nothing to report */
 	int32_t partition;
 	int64_t count, first, last, largest_number;
 	size_t largest;
@@ -23,8 +23,9 @@ struct refusal {
 struct produce {
 	const struct options *options;
 	const char *topic_name;
-	void (*take)(struct produce *produce, const char *input, const struct framing_record *record, const uint8_t *key, size_t key_bytes);
-	struct lb_producer *producer;	/* NULL: not yet, given up, or with --expect */
+	void (*take)(struct produce *produce, const char *input, const struct framing_record *record, const uint8_t *key,
+	    size_t key_bytes);
+	struct lb_producer *producer;	/* NULL before connecting, after giving up, and with --expect */
 	struct lb_topic *topic;
 	struct underway *underway;
 	struct expect *expect;		/* NULL: without --expect */
@@ -32,21 +33,21 @@ struct produce {
 	int32_t partition_count;	/* at the start */
 	int32_t fixed_partition;	/* -1: chosen record by record */
 	bool count_watched;		/* keys choose the partitions, and no change of their number has been reported */
-	size_t unseen_bytes;		/* handed over since the last look at the connection */
-	int64_t record_number;		/* of the last record read, from 1, over all inputs */
-	bool input_bad;			/* said */
-	bool ended;			/* the input, to its end */
+	size_t unseen_bytes;		/* bytes passed to the library since the connection was last polled */
+	int64_t record_number;		/* number of the last record read; counts from 1 across all inputs */
+	bool input_bad;			/* bad input has been reported */
+	bool ended;			/* all input has been read */
 	int64_t accepted, acknowledged, refused, unknown, not_sent;
 	int64_t first_unknown;
 	int64_t skipped;		/* bad records; they also count as refused or as not sent */
 	int64_t skip_said_ns;
 	uint64_t retried;		/* records that may be doubled, as reported so far */
 	int64_t outage_due_ns;		/* when to report the present outage; 0: there is none */
-	bool waits_for_space;		/* as reported last */
+	bool waits_for_space;		/* a wait for disk space has been reported and has not ended */
 	bool wait_stopped;		/* a signal ended the wait for answers, and nothing had failed before */
 	bool denied;		/* ACCESS_DENIED has been reported */
 	struct refusal refusal;
-	struct lb_error failure;	/* the first thing that was not acknowledged */
+	struct lb_error failure;	/* the error of the first record that was not acknowledged */
 };
 
 /* Sets the run that account_take_receipt updates. */
@@ -58,15 +59,15 @@ void account_note_skip(struct produce *produce, const char *where, const char *p
 void account_say_refusal(struct produce *produce);
 void account_say_retried(struct produce *produce);
 
-/* Nothing more is to be sent; what is outstanding completes inside this call. */
+/* Frees the producer, so that nothing more is sent. The callbacks of all outstanding records run during this call. */
 void account_give_up(struct produce *produce);
 
-/* A record's callback. */
+/* The producer's callback: counts the outcome of one record. */
 void account_take_receipt(void *context, const struct lb_receipt *receipt, const struct lb_error *error);
 
 int64_t account_outstanding(const struct produce *produce);
 
-/* What the end of it all means, by the rules of the exit codes. */
+/* Reports how the run has ended, and returns the exit code. */
 int account_judge(struct produce *produce);
 
 #endif

@@ -42,7 +42,7 @@ ages_add_positions(struct ages *ages, const struct lb_topic_metadata *topic, con
 		add_record(ages, topic->name, &topic->partitions[i], checkpoint_resume_offset(checkpoint, &topic->partitions[i]));
 }
 
-/* By worker first, so that the connection moves to each worker once. */
+/* Sorts by worker first, so that the connection moves to each worker once. */
 static int
 compare_records(const void *left, const void *right)
 {

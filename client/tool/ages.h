@@ -8,13 +8,13 @@
 struct ages_record {
 	const char *topic;
 	const struct lb_partition_metadata *partition;
-	int64_t offset;		/* below the log start, it stands for the oldest record */
+	int64_t offset;		/* an offset below the log start means the oldest record */
 	int64_t time_ms;	/* negative: it has no time, or there is no such record */
 	int64_t age_s;		/* 0 if there is no such record; a lower bound if it has no time; -1 without an answer */
 	struct ages *ages;
 };
 
-/* Zero it, and set `options`. The metadata that is added must outlive it. */
+/* The caller zeroes this structure and sets `options`. Metadata that is added must outlive it. */
 struct ages {
 	const struct options *options;
 	struct ages_record *records;
@@ -38,7 +38,7 @@ void ages_add_positions(struct ages *ages, const struct lb_topic_metadata *topic
  */
 void ages_ask(struct ages *ages, struct lb_connection **connection);
 
-/* After ages_ask. A record that was not added has neither a time nor an age. */
+/* Call it after ages_ask. A record that was not added has neither a time nor an age. */
 struct ages_record ages_get(const struct ages *ages, const struct lb_partition_metadata *partition, int64_t offset);
 
 void ages_free(struct ages *ages);

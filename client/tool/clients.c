@@ -34,7 +34,7 @@ struct listing {
 	bool shares_pids;	/* the broker's process IDs are valid here */
 };
 
-/* An empty text is unknown. */
+/* An empty string means that the name is unknown. */
 struct names {
 	int64_t uid;		/* -1 on TCP */
 	char user[NAME_BYTES], command[NAME_BYTES];
@@ -71,8 +71,10 @@ parse_line(struct listing *listing, const char *line)
 	int fields;
 
 	_Static_assert(LB_TOPIC_NAME_MAX == 249 && NAME_BYTES == 64, "the widths in the format");
-	fields = sscanf(line, "%7s %249s %d %" SCNd64 " %7s %63s %d %" SCNd64 " %" SCNd64 " %lf %" SCNd64 " %15s", row.role, row.topic,
-	    &row.partition, &row.connection, row.protocol, row.peer, &row.pid, &row.position, &row.lag, &row.records_per_s, &row.idle_ms, mark);
+	fields = sscanf(line, "%7s %249s %d %" SCNd64 " %7s %63s %d %" SCNd64 " %" SCNd64 " %lf %" SCNd64 " %15s", row.role,
+	    row.topic,
+	    &row.partition, &row.connection, row.protocol, row.peer, &row.pid, &row.position, &row.lag, &row.records_per_s,
+	    &row.idle_ms, mark);
 	row.overtaken = strcmp(mark, "overtaken") == 0;
 	if (fields >= 11)
 		return add_row(listing, &row);
@@ -102,7 +104,8 @@ fetch_part(const struct options *options, const char *topic, struct listing *lis
 	char path[LINE_BYTES], *rest;
 	int result;
 
-	snprintf(path, sizeof(path), "/clients?from=%" PRId64 "%s%s", listing->next, topic != NULL ? "&topic=" : "", topic != NULL ? topic : "");
+	snprintf(path, sizeof(path), "/clients?from=%" PRId64 "%s%s", listing->next,
+	    topic != NULL ? "&topic=" : "", topic != NULL ? topic : "");
 	listing->next = -1;
 	result = control_ask(options, "GET", path, false, &answer);
 	if (result != TOOL_DONE)
@@ -149,7 +152,7 @@ read_command(int pid, char *command)
 	if (fd < 0)
 		return;
 	length = read(fd, command, NAME_BYTES);
-	command[length > 0 ? length - 1 : 0] = '\0';	/* in place of the final newline */
+	command[length > 0 ? length - 1 : 0] = '\0';	/* replaces the final newline */
 	close(fd);
 }
 
@@ -199,7 +202,7 @@ put_json_row(struct output *output, const struct row *row, const struct names *n
 	    (double)row->idle_ms / 1000, row->overtaken ? "true" : "false");
 }
 
-/* The client comes last, because its names have any length. */
+/* The client comes last, because its names can have any length. */
 static void
 put_text_row(struct output *output, const struct row *row, const struct names *names, int topic_width)
 {
@@ -227,7 +230,8 @@ put_listing(struct output *output, const struct listing *listing, enum options_o
 	for (size_t i = 0; i < listing->count; i++)
 		topic_width = MAX(topic_width, (int)strlen(listing->rows[i].topic));
 	if (form == OPTIONS_OUTPUT_TEXT)
-		output_print(output, "%-*s PARTITION ROLE      POSITION        LAG  RECORDS/S    IDLE PROTOCOL CLIENT\n", topic_width, "TOPIC");
+		output_print(output, "%-*s PARTITION ROLE      POSITION        LAG  RECORDS/S    IDLE PROTOCOL CLIENT\n",
+		    topic_width, "TOPIC");
 	output_print(output, "%s", form == OPTIONS_OUTPUT_JSON ? "[" : "");
 	for (size_t i = 0; i < listing->count; i++) {
 		const struct row *row = &listing->rows[i];

@@ -15,7 +15,7 @@ enum { BROKER_WAIT_US = 500000 };
 struct line {
 	struct options options;
 	const struct verb *verb;
-	const struct option *pending;	/* its value comes next */
+	const struct option *pending;	/* the option whose value comes next */
 	const char *topic;		/* the last operand so far; NULL: none */
 	bool only_operands;		/* after "--" */
 	const char *word;		/* at the cursor */
@@ -105,7 +105,7 @@ offer_topics(const struct line *line, bool partitions)
 	lb_metadata_free(metadata);
 }
 
-/* Completes the last number of -p. Before the topic is typed, the largest one sets the limit. */
+/* Completes the last number of -p. Without a topic, it offers the partitions of the largest topic. */
 static void
 offer_partitions(struct line line)
 {
@@ -143,7 +143,8 @@ offer_values(const struct line *line)
 static void
 offer_options(const struct line *line)
 {
-	for (const struct option *option = options_next(line->verb, NULL); option != NULL; option = options_next(line->verb, option))
+	for (const struct option *option = options_next(line->verb, NULL); option != NULL;
+	    option = options_next(line->verb, option))
 		offer_word(line, option->name, option->help);
 }
 
@@ -159,7 +160,8 @@ offer_operands(const struct line *line)
 	if (line->options.operand_count >= line->verb->operands_max)
 		placeholder = "";
 	if (begins_with(placeholder, "TOPIC")) {
-		offer_topics(line, (begins_with(placeholder, "TOPIC[/") || line->verb->bit == VERB_PRODUCE) && strchr(line->stem, '/') != NULL);
+		offer_topics(line,
+		    (begins_with(placeholder, "TOPIC[/") || line->verb->bit == VERB_PRODUCE) && strchr(line->stem, '/') != NULL);
 	} else if (begins_with(placeholder, "MODE")) {
 		offer_word(line, "produce", "");
 		offer_word(line, "fetch", "");

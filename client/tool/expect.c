@@ -47,7 +47,8 @@ expect_add(struct expect *expect, const void *payload, size_t bytes)
 
 	if (overhead_bytes + expect->used_bytes + bytes > LB_FRAME_MAX_BYTES)
 		return false;
-	expect->records[expect->count++] = (struct lb_payload){ memcpy(expect->payloads + expect->used_bytes, payload, bytes), bytes };
+	expect->records[expect->count++] =
+	    (struct lb_payload){ memcpy(expect->payloads + expect->used_bytes, payload, bytes), bytes };
 	expect->used_bytes += bytes;
 	return true;
 }
@@ -104,11 +105,15 @@ static void
 ask_end(struct expect *expect)
 {
 	expect->end = -1;
-	if (lb_connection_submit_describe(expect->connection, &expect->produce->topic_name, 1, take_metadata, expect, &expect->error) == LB_OK)
+	if (lb_connection_submit_describe(expect->connection, &expect->produce->topic_name, 1, take_metadata, expect,
+	    &expect->error) == LB_OK)
 		await_answer(expect, true);
 }
 
-/* METADATA also enables the closing frame, which shows that a stopping broker or a frame limit left the append unexecuted. */
+/*
+ * The METADATA request also enables the closing frame. With that frame, a broker that stops or refuses a large frame shows that
+ * it has not executed the append.
+ */
 enum lb_code
 expect_connect(struct produce *produce, int left_ms, struct lb_error *error)
 {
@@ -127,7 +132,7 @@ expect_connect(struct produce *produce, int left_ms, struct lb_error *error)
 	return error->code;
 }
 
-/* The refusal has no body, so a later METADATA gives the end. The exit status does not depend on it. */
+/* The refusal has no body, so this asks for the log end with METADATA. The exit status does not depend on the answer. */
 static int
 report_mismatch(struct expect *expect)
 {
@@ -135,13 +140,15 @@ report_mismatch(struct expect *expect)
 
 	ask_end(expect);
 	if (expect->end < 0)
-		tool_say("OFFSET_MISMATCH: %s/%d: nothing was written at offset %" PRId64 "; the end is unknown: %s", options->operands[0],
-		    options->partition, options->expected_offset, expect->error.code != LB_OK ? expect->error.text : "the partition is closed");
+		tool_say("OFFSET_MISMATCH: %s/%d: nothing was written at offset %" PRId64 "; the end is unknown: %s",
+		    options->operands[0], options->partition, options->expected_offset,
+		    expect->error.code != LB_OK ? expect->error.text : "the partition is closed");
 	else
-		tool_say("OFFSET_MISMATCH: %s/%d: nothing was written at offset %" PRId64 "; the end is now %" PRId64 "%s", options->operands[0],
-		    options->partition, options->expected_offset, expect->end,
+		tool_say("OFFSET_MISMATCH: %s/%d: nothing was written at offset %" PRId64 "; the end is now %" PRId64 "%s",
+		    options->operands[0], options->partition, options->expected_offset, expect->end,
 		    expect->end == options->expected_offset ? ", but other records were not readable yet; try again" :
-		    expect->end > options->expected_offset ? "; after an earlier attempt, check if the record at that offset is yours" : "");
+		    expect->end > options->expected_offset ?
+		    "; after an earlier attempt, check if the record at that offset is yours" : "");
 	return TOOL_MISMATCH;
 }
 

@@ -11,7 +11,7 @@ void expect_free(struct expect *expect);
 /* Copies the record. Returns false if the request has no room for it. */
 bool expect_add(struct expect *expect, const void *payload, size_t bytes);
 
-/* One attempt to connect and to set produce->partition_count. */
+/* Makes one attempt to connect and to set produce->partition_count. */
 enum lb_code expect_connect(struct produce *produce, int left_ms, struct lb_error *error);
 
 /* Sends the records once, reports the outcome, and returns the exit status. */

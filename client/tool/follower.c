@@ -9,7 +9,7 @@
 #include "client/tool/selection.h"
 #include "client/tool/verb.h"
 
-/* The text does not name its topic, but its check fits no other. */
+/* The text does not name its topic, but its checksum matches only that topic. */
 static bool
 find_topic(struct checkpoint *checkpoint, const struct options *options)
 {
@@ -28,7 +28,8 @@ int
 follower_decode(struct checkpoint *checkpoint, const struct options *options)
 {
 	if (options->operand_count == 0) {
-		tool_say("%s holds an HTTP position, which does not name its topic; add the topic to the command", checkpoint->path);
+		tool_say("%s holds an HTTP position, which does not name its topic; add the topic to the command",
+		    checkpoint->path);
 		return TOOL_USAGE;
 	}
 	if (!find_topic(checkpoint, options)) {

@@ -40,7 +40,7 @@ has_host(const char *paths, const char *host, const char *port)
 	return strstr(paths, line) != NULL;
 }
 
-/* Connecting a UDP socket sends nothing. It shows the real destination, and a local one is its own source. */
+/* Connecting a UDP socket sends nothing. It shows the real destination, which is local if it equals the source. */
 static bool
 has_port(const char *paths, const struct sockaddr *address, socklen_t length)
 {
@@ -50,7 +50,8 @@ has_port(const char *paths, const struct sockaddr *address, socklen_t length)
 	int fd = socket(address->sa_family, SOCK_DGRAM, 0);
 	bool routed = connect(fd, address, length) == 0 &&
 	    getpeername(fd, (struct sockaddr *)&to, &length) == 0 && getsockname(fd, (struct sockaddr *)&from, &length) == 0 &&
-	    getnameinfo((struct sockaddr *)&to, length, peer, sizeof(peer), port, sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV) == 0 &&
+	    getnameinfo((struct sockaddr *)&to, length, peer, sizeof(peer), port, sizeof(port),
+	    NI_NUMERICHOST | NI_NUMERICSERV) == 0 &&
 	    getnameinfo((struct sockaddr *)&from, length, source, sizeof(source), NULL, 0, NI_NUMERICHOST) == 0;
 
 	close(fd);

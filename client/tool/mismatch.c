@@ -30,12 +30,13 @@ report_selection(const struct checkpoint *checkpoint, const struct lb_topic_meta
 	const char *rest = checkpoint->selection;
 
 	for (int32_t i = 0; rest == NULL && i < topic->partition_count; i++)
-		if (checkpoint_get(checkpoint, i) < 0 && topic->partitions[i].high_watermark > topic->partitions[i].log_start_offset)
+		if (checkpoint_get(checkpoint, i) < 0 &&
+		    topic->partitions[i].high_watermark > topic->partitions[i].log_start_offset)
 			report_no_position(checkpoint, i);
 	for (int32_t i; rest != NULL && (i = selection_next(&rest)) >= 0;) {
 		if (i >= topic->partition_count && checkpoint_get(checkpoint, i) < 0) {
-			tool_say("%s: the job selects %s/%d, which does not exist; correct its %s", checkpoint->path, topic->name, i,
-			    checkpoint->http_text != NULL ? ".partitions file" : "-p");
+			tool_say("%s: the job selects %s/%d, which does not exist; correct its %s", checkpoint->path, topic->name,
+			    i, checkpoint->http_text != NULL ? ".partitions file" : "-p");
 			return false;
 		}
 	}
@@ -64,7 +65,8 @@ mismatch_report_positions(const struct checkpoint *checkpoint, const struct lb_t
 			    partition->log_start_offset - 1,
 			    checkpoint->http_text != NULL ? "on_gap=earliest" : "--on-gap earliest");
 		else if (partition->high_watermark >= 0 && position > partition->high_watermark)
-			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; check the broker's address and data",
+			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; "
+			    "check the broker's address and data",
 			    checkpoint->path, topic->name, i, position, partition->high_watermark);
 	}
 	return reached;

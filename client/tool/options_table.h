@@ -14,7 +14,7 @@ struct option {
 	const char *help;
 };
 
-/* Iterates over the options of `verb` (NULL: those allowed before the verb). Begins and ends with NULL. */
+/* Iterates over the options of `verb` (NULL: those allowed before the verb). Pass NULL first; returns NULL at the end. */
 const struct option *options_next(const struct verb *verb, const struct option *previous);
 
 /* Finds the option in `text`, preferably one of `verb`. *attached becomes the value in the same word, or NULL. */

@@ -15,7 +15,7 @@
 enum { SAVE_INTERVAL_NS = CLOCK_NS_PER_S, PIPE_CHECK_MS = 10 };
 
 struct pending_record {
-	int64_t end_bytes;	/* where it ends in the output */
+	int64_t end_bytes;	/* the output position after the record */
 	int32_t partition;
 	struct lb_fingerprint fingerprint;
 };
@@ -74,7 +74,7 @@ progress_discard(struct progress *progress)
 	progress->count = 0;
 }
 
-/* Counts all that was written as read, except for the last unread_bytes. */
+/* Counts the written records as read, except for those in the last unread_bytes. */
 static int
 move_positions(struct progress *progress, int unread_bytes)
 {

@@ -17,20 +17,20 @@ struct progress {
 	size_t count, capacity;
 	bool unsaved;			/* the checkpoint differs from its file */
 	bool flush_failed;		/* output may be lost: save nothing more */
-	int64_t due_ns;			/* of the next save; INT64_MAX: nothing is pending or unsaved */
+	int64_t due_ns;			/* time of the next save; INT64_MAX: nothing is pending or unsaved */
 };
 
 /* path may be NULL. Returns an enum tool_exit; call progress_close in any case. */
 int progress_open(struct progress *progress, const char *path, const char *topic, struct output *output);
 void progress_close(struct progress *progress);
 
-/* Reading begins at an offset that does not come from the checkpoint. The next update saves it. */
+/* Notes a start offset that does not come from the checkpoint. The next update saves it. */
 int progress_start(struct progress *progress, int32_t partition, int64_t offset);
 /* Notes the record that was just put into the output, or the last skipped offset as a record of 0 bytes. */
 int progress_add(struct progress *progress, int32_t partition, const struct lb_record *record);
 /* Forgets the pending records, so that the next run reads them again. */
 void progress_discard(struct progress *progress);
-/* Moves the positions past the records that were read. Saves them once a second, or at once. */
+/* Moves the positions past the records that were read. Saves them once a second, or now if `at_once`. */
 int progress_update(struct progress *progress, bool at_once);
 /* Waits until the pipe is empty, or its reader is gone or stalled; then saves. */
 int progress_finish(struct progress *progress);

@@ -50,7 +50,7 @@ begin_series(struct output *output, enum metric metric, const struct checkpoint 
 	output_print(output, "\",topic=\"%s\"", checkpoint->topic);
 }
 
-/* Negative: unknown. */
+/* Returns a negative number if the value is unknown. */
 static int64_t
 get_value(enum metric metric, const struct lb_partition_metadata *partition, int64_t offset, const struct ages *ages)
 {

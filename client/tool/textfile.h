@@ -9,10 +9,10 @@
 struct textfile_job {
 	const struct checkpoint *checkpoint;
 	const struct lb_topic_metadata *topic;	/* NULL: the broker did not list it */
-	bool fits_log;				/* the topic has all its partitions and positions */
+	bool fits_log;				/* the topic has all of the job's partitions, and reaches its positions */
 };
 
-/* Leaves out the partitions whose lag is unknown, and marks their job as incomplete. A repeated path is put once. */
+/* Leaves out the partitions whose lag is unknown, and marks their job as incomplete. A repeated path is printed once. */
 void textfile_put(struct output *output, const struct textfile_job *jobs, int count, const struct ages *ages);
 
 #endif

@@ -12,13 +12,13 @@
 
 enum {
 	PAUSE_MS = 250,		/* between attempts; also limits how much of a suspension (Ctrl-Z) counts as waiting */
-	GRACE_MS = 1000,	/* for a new connection after a silent one */
-	REPORT_MS = 1000,	/* a shorter outage is routine */
+	GRACE_MS = 1000,	/* extra time to replace a silent connection */
+	REPORT_MS = 1000,	/* a shorter outage is not reported */
 	MARKS_MIN = 64,
 	REQUEST_NS = 50000,	/* a generous estimate of the work for one request */
 };
 
-/* One answer. Records before its first mark have been removed. */
+/* The marks of one answer. Records before its first mark have been removed. */
 struct window {
 	struct lb_time_mark *marks;
 	int32_t count, passed;
@@ -29,8 +29,8 @@ struct timestamps_partition {
 	struct timestamps *timestamps;
 	struct lb_connection **connection;
 	struct window current, next;
-	bool asking;		/* for `next` */
-	bool asked;		/* at least once */
+	bool asking;		/* a request for `next` is in flight */
+	bool asked;		/* marks have been requested at least once */
 	bool needed;		/* the request is for a batch that has arrived, so its failure counts */
 };
 
@@ -110,7 +110,8 @@ take_metadata(void *context, struct lb_metadata *metadata, const struct lb_error
 		timestamps->error = error != NULL ? *error : no_memory;
 	for (int32_t i = 0; i < timestamps->partition_count; i++) {
 		timestamps->partitions[i].timestamps = timestamps;
-		timestamps->partitions[i].connection = &timestamps->connections[(uint32_t)topic->partitions[i].group % TIMESTAMPS_CONNECTIONS];
+		timestamps->partitions[i].connection =
+		    &timestamps->connections[(uint32_t)topic->partitions[i].group % TIMESTAMPS_CONNECTIONS];
 	}
 	lb_metadata_free(metadata);
 }
@@ -124,10 +125,13 @@ describe_topic(struct timestamps *timestamps, int32_t partition)
 	timestamps_reset(timestamps);
 	if (!open_connection(timestamps, &connection, &timestamps->error))
 		return false;
-	timestamps->describing = lb_connection_submit_describe(connection, &timestamps->topic, 1, take_metadata, timestamps, &timestamps->error) == LB_OK;
+	timestamps->describing = lb_connection_submit_describe(connection, &timestamps->topic, 1, take_metadata, timestamps,
+	    &timestamps->error) == LB_OK;
 	if (await_answer(timestamps, connection, &timestamps->describing) && partition >= timestamps->partition_count)
-		timestamps->error = (struct lb_error){ .code = LB_UNKNOWN_TOPIC_OR_PARTITION, .text = "the topic has lost partitions" };
-	*(partition < timestamps->partition_count ? timestamps->partitions[partition].connection : timestamps->connections) = connection;
+		timestamps->error = (struct lb_error){ .code = LB_UNKNOWN_TOPIC_OR_PARTITION,
+		    .text = "the topic has lost partitions" };
+	*(partition < timestamps->partition_count ? timestamps->partitions[partition].connection : timestamps->connections) =
+	    connection;
 	return partition < timestamps->partition_count;
 }
 
@@ -154,7 +158,8 @@ static void
 ask_for_marks(struct timestamps *timestamps, int32_t number, int64_t offset)
 {
 	struct timestamps_partition *partition = &timestamps->partitions[number];
-	size_t memory = timestamps->options->memory_bytes > 0 ? timestamps->options->memory_bytes : LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES;
+	size_t memory = timestamps->options->memory_bytes > 0 ? timestamps->options->memory_bytes :
+	    LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES;
 	size_t share = memory / 4 / (size_t)timestamps->partition_count / (2 * sizeof(struct lb_time_mark));
 	struct lb_error *error = partition->needed ? &timestamps->error : NULL;
 
@@ -195,7 +200,7 @@ ask_for_others(struct timestamps *timestamps, int32_t number)
 	}
 }
 
-/* Asking for all partitions pays once the batches that arrived together have waited longer than those requests take. */
+/* Asking for all partitions is cheaper once the batches of this loop turn have waited longer than those requests would take. */
 static bool
 has_waited_long(const struct timestamps *timestamps)
 {
@@ -223,7 +228,7 @@ try_window(struct timestamps *timestamps, int32_t number, int64_t offset)
 	else if (asks_all && partition->asking)
 		ask_for_others(timestamps, number);
 	return await_answer(timestamps, *partition->connection, &partition->asking) ||
-	    (offset == INT64_MAX && timestamps->error.code == LB_STORAGE_FAILURE);	/* that broker knows the request */
+	    (offset == INT64_MAX && timestamps->error.code == LB_STORAGE_FAILURE);	/* so the broker supports the request */
 }
 
 static bool
@@ -265,7 +270,7 @@ load_window(struct timestamps *timestamps, int32_t number, int64_t offset)
 	return true;
 }
 
-/* No log has this offset, so the broker answers without reading a file. */
+/* No log has the offset INT64_MAX, so the broker answers without reading a file. */
 bool
 timestamps_check_broker(struct timestamps *timestamps, int32_t partition)
 {
@@ -297,7 +302,8 @@ timestamps_get(struct timestamps *timestamps, const struct lb_batch *batch, int6
 {
 	struct window *window;
 
-	if ((batch->partition >= timestamps->partition_count || offset >= timestamps->partitions[batch->partition].current.end_offset) &&
+	if ((batch->partition >= timestamps->partition_count ||
+	    offset >= timestamps->partitions[batch->partition].current.end_offset) &&
 	    !advance_window(timestamps, batch, offset))
 		return false;
 	window = &timestamps->partitions[batch->partition].current;

@@ -9,13 +9,13 @@
 #include "client/shared/output.h"
 #include "client/tool/options.h"
 
-enum { TIMESTAMPS_CONNECTIONS = 256 };	/* further workers share them */
+enum { TIMESTAMPS_CONNECTIONS = 256 };	/* any further workers share these connections */
 
 /* The caller sets the first four fields, and the others to zero. */
 struct timestamps {
 	const struct options *options;
 	const char *topic;
-	const struct output *output;	/* a wait ends when its reader has gone */
+	const struct output *output;	/* a wait ends when the output's reader exits */
 	const struct lb_subscription *subscription;
 	int result;			/* enum tool_exit of a failure that was reported */
 	struct lb_connection *connections[TIMESTAMPS_CONNECTIONS];
@@ -23,19 +23,19 @@ struct timestamps {
 	int32_t partition_count;
 	bool describing;
 	struct lb_error error;		/* of the current attempt */
-	int64_t outage_ms;		/* waited since the first failed attempt; -1: none has failed */
-	int64_t waited_ns;		/* for single partitions; the caller zeroes it before it processes the subscription */
+	int64_t outage_ms;		/* time waited since the first failed attempt; -1: none has failed */
+	int64_t waited_ns;		/* time waited for single partitions; the caller zeroes it in each loop turn */
 };
 
 struct timestamp {
-	int64_t end_offset;		/* it applies to the records before this offset */
+	int64_t end_offset;		/* the time applies to the records before this offset */
 	bool known;
 	char text[MOMENT_MARK_BYTES];	/* "-" if not known */
 };
 
-/* These two return false after a failure, which sets `result`, after a signal, and when the output's reader has gone. */
+/* These two return false after a failure, which sets `result`, after a signal, and when the output's reader has exited. */
 bool timestamps_check_broker(struct timestamps *timestamps, int32_t partition);
-/* Within a partition, the offsets must rise from call to call. */
+/* Sets *stamp to the time of a record. Within a partition, the offsets must rise from call to call. */
 bool timestamps_get(struct timestamps *timestamps, const struct lb_batch *batch, int64_t offset, struct timestamp *stamp);
 
 /* Frees the connections and all marks. The next call starts again. */

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { LOOKUP_GRACE_MS = 500 };	/* the library's own timeout comes first, because it knows more */
+enum { LOOKUP_GRACE_MS = 500 };	/* lets the library time out first, because its error is more precise */
 
 static char lookup_message[512];	/* empty: no limit is set */
 
@@ -68,7 +68,8 @@ report_unknown_topic(const struct options *options, const char *topic)
 		for (; listed < all->topic_count && listed < LISTED_MAX && used < LB_TOPIC_NAME_MAX; listed++)
 			used += snprintf(known + used, sizeof(known) - (size_t)used, "%s%s", listed > 0 ? ", " : "",
 			    all->topics[listed].name);
-		tool_say("%s: unknown topic '%s' at %s (known: %s%s); to add it, edit [topics] in broker.ini and restart the broker",
+		tool_say("%s: unknown topic '%s' at %s (known: %s%s); to add it, "
+		    "edit [topics] in broker.ini and restart the broker",
 		    lb_code_name(LB_UNKNOWN_TOPIC_OR_PARTITION), topic, options->address, known,
 		    listed < all->topic_count ? ", ...; see logbroker topics" : "");
 	}

@@ -6,8 +6,8 @@
 #include "client/tool/options.h"
 
 /*
- * The library cannot interrupt the lookup of a host name. Between these two calls, the program exits with TOOL_TIMEOUT soon after the
- * timeout. So use them only before any record is sent or read. Ending is idempotent.
+ * The library cannot interrupt the lookup of a host name. Between these two calls, the program exits with TOOL_TIMEOUT soon after
+ * the timeout. So use them only before any record is sent or read. verb_end_lookup is idempotent.
  */
 void verb_limit_lookup(const struct options *options);
 void verb_end_lookup(void);
@@ -16,7 +16,7 @@ void verb_end_lookup(void);
 struct lb_connection *verb_open_connection(const struct options *options, int *exit_code);
 /* Reports the error and returns the exit code. For an unknown topic, it asks the broker for the known ones. */
 int verb_report_failure(const struct options *options, const struct lb_error *error);
-/* The same after a failed open. It names LOGBROKER_ADDR if a malformed address comes from there. */
+/* Like verb_report_failure, after a failed open. It names LOGBROKER_ADDR if a malformed address comes from there. */
 int verb_report_not_opened(const struct options *options, const struct lb_error *error);
 /* Reports the error of a request for --times. */
 void verb_report_times_failure(const struct options *options, const struct lb_error *error);

@@ -10,7 +10,7 @@
 #include "client/shared/tool.h"
 #include "common/clock.h"
 
-enum { SILENCE_S = 2 };		/* after which a port that does not answer is reported */
+enum { SILENCE_S = 2 };		/* a broker that is silent for this long is reported */
 enum { DROPS_LISTED = 32 };
 
 static bool
@@ -55,7 +55,8 @@ report_drops(const struct waiting *waiting, const struct lb_subscription *subscr
 
 	for (n = 0; n < DROPS_LISTED && lb_subscription_waiting(subscription, waiting->unreadable + n, &cause) != LB_OK; n++)
 		used += (size_t)snprintf(list + used, sizeof(list) - used, "%s%d", n > 0 ? "," : "", (int)cause.partition);
-	tool_say("%s: waiting for a connection for %zu partition%s (%s%s); each needs its own, so check the broker's max_connections; "
+	tool_say("%s: waiting for a connection for %zu partition%s (%s%s); each needs its own, "
+	    "so check the broker's max_connections; "
 	    "last error: %s", cause.topic, waiting->dropped, tool_plural((int64_t)waiting->dropped), list,
 	    n < waiting->dropped ? ",..." : "", cause.text);
 }
@@ -108,7 +109,7 @@ waiting_report(struct waiting *waiting, const struct lb_subscription *subscripti
 	if (waiting->dropping)
 		return;
 	if (code == LB_TIMED_OUT && options->timeout_ms != OPTIONS_TIMEOUT_OFF_MS)
-		return;		/* the wait is over, and the reader is about to report that */
+		return;		/* the caller is about to report the timeout */
 	if (code != LB_OK)
 		report_outage(waiting, options, "", cause.text);
 	else if (waiting->answered)

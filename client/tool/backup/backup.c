@@ -23,7 +23,7 @@ struct backup {
 	struct folder data, destination;
 	struct catalog previous, next;
 	struct journal_set journals;
-	int incomplete;		/* the exit code for what is missing or damaged */
+	int incomplete;		/* the exit code for missing or damaged data */
 	bool copied_plain;
 };
 
@@ -70,7 +70,8 @@ check_destination(const struct options *options)
 	int result = source_ask(&probe, options);
 
 	if (result == TOOL_DONE && is_inside(options->operands[0], probe.data_dir)) {
-		tool_say("%s is inside the data directory %s; choose a destination outside it", options->operands[0], probe.data_dir);
+		tool_say("%s is inside the data directory %s; choose a destination outside it", options->operands[0],
+		    probe.data_dir);
 		result = TOOL_USAGE;
 	}
 	source_free(&probe);
@@ -85,18 +86,19 @@ open_data(struct backup *backup)
 	if (folder_open(&backup->data, NULL, backup->source.data_dir, 0) == TOOL_DONE &&
 	    fstatat(backup->data.fd, "lock", &lock, 0) == 0 && source_has_lock(&backup->source, &lock))
 		return TOOL_DONE;
-	tool_say("cannot reach the broker's files at %s; run the backup as its user and in its container, and check logbroker status",
-	    backup->source.data_dir);
+	tool_say("cannot reach the broker's files at %s; run the backup as its user and in its container, "
+	    "and check logbroker status", backup->source.data_dir);
 	return TOOL_INTERNAL;
 }
 
-/* A person gives up the copy of a log by removing its directory. */
+/* Returns the log's previous copy, or NULL. The user can discard a copy by removing its directory. */
 static const struct catalog_dir *
 find_previous(const struct backup *backup, const char *name)
 {
 	const struct catalog_dir *dir = catalog_find_dir(&backup->previous, name);
 
-	return dir != NULL && dir->end != -1 && (faccessat(backup->destination.fd, name, F_OK, 0) == 0 || errno != ENOENT) ? dir : NULL;
+	return dir != NULL && dir->end != -1 &&
+	    (faccessat(backup->destination.fd, name, F_OK, 0) == 0 || errno != ENOENT) ? dir : NULL;
 }
 
 /* A broker has no identity of its own. It is the same one if it has one of the backup's logs. */
@@ -120,7 +122,7 @@ check_origin(const struct backup *backup)
 	return has_logs ? TOOL_RANGE : TOOL_DONE;
 }
 
-/* Without the broker.ini that the broker has loaded, keeps its previous copy. */
+/* Copies broker.ini and clock.steps. Keeps the previous broker.ini if the file is unreadable or differs from the loaded one. */
 static int
 take_shared_files(struct backup *backup, struct snapshot *snapshot)
 {
@@ -132,7 +134,8 @@ take_shared_files(struct backup *backup, struct snapshot *snapshot)
 	if (result != TOOL_INTERNAL && (snapshot->dir->count == 0 || differs)) {
 		if (differs)
 			tool_say("broker.ini was not copied: %s is not what the broker has loaded; "
-			    "after an edit, run logbroker reload; in another container, mount the broker's file", backup->source.config);
+			    "after an edit, run logbroker reload; in another container, mount the broker's file",
+			    backup->source.config);
 		else
 			tool_say("broker.ini was not copied: the broker's -f does not name a readable file");
 		snapshot->dir->count = 0;
@@ -255,7 +258,7 @@ update_destination(struct backup *backup)
 	return result;
 }
 
-/* The lock comes before the question, so that no run has older ends than the previous one. */
+/* Locks the destination before it asks for the log ends, so that no run has older ends than the previous one. */
 int
 verb_backup(const struct options *options)
 {

@@ -202,7 +202,8 @@ print_lines(const struct catalog *catalog, FILE *stream)
 	for (size_t i = 0; i < catalog->count; i++) {
 		const struct catalog_dir *dir = &catalog->dirs[i];
 
-		print_line(stream, &sum, "directory %s %s %" PRId64 " %" PRId64 "\n", dir->name, dir->identity, dir->start, dir->end);
+		print_line(stream, &sum, "directory %s %s %" PRId64 " %" PRId64 "\n", dir->name, dir->identity, dir->start,
+		    dir->end);
 		for (size_t k = 0; k < dir->count; k++)
 			print_line(stream, &sum, "file %s %" PRId64 " %" PRId64 " %" PRId64 " %" PRIu32 "\n", dir->files[k].name,
 			    dir->files[k].run, dir->files[k].bytes, dir->files[k].modified_ns, dir->files[k].sum);

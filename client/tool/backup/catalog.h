@@ -1,5 +1,5 @@
 /*
- * backup.list, which alone says what belongs to a backup. It is text with decimal numbers; the sums are CRC-32C.
+ * Reads and writes backup.list, which alone defines what belongs to a backup. It is text with decimal numbers; sums are CRC-32C.
  *
  *   logbroker-backup 1 RUN                   version; number of the run that wrote it, 0 until the first one ends
  *   directory NAME IDENTITY START END        a log, or "." for the files beside the logs
@@ -35,7 +35,7 @@ struct catalog_dir {
 	char name[NAME_MAX + 1];
 	char identity[CATALOG_WORD_BYTES];	/* "-": none */
 	int64_t start, end;			/* -1: the backup has no copy of this log */
-	int64_t copied_bytes;			/* of segments, by this run; not stored */
+	int64_t copied_bytes;			/* segment bytes that this run has copied; not stored */
 	struct catalog_file *files;
 	size_t count, capacity;
 };

@@ -88,7 +88,7 @@ copy_report_damage(const struct copy *copy, const char *advice)
 
 	if (records == NULL || records->damage == NULL)
 		return false;
-	tool_say("%s/%s is damaged at offset %" PRId64 " (byte %" PRId64 "): %s; %s", copy->folder->path, copy->name, records->offset,
-	    records->position, records->damage, advice);
+	tool_say("%s/%s is damaged at offset %" PRId64 " (byte %" PRId64 "): %s; %s", copy->folder->path, copy->name,
+	    records->offset, records->position, records->damage, advice);
 	return true;
 }

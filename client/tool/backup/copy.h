@@ -1,4 +1,4 @@
-/* Copies, sums and verifies one file, and shows progress on a terminal. Results are reported, and are an enum tool_exit. */
+/* Copies, sums and verifies one file, and shows progress on a terminal. Reports errors and returns an enum tool_exit. */
 #ifndef CLIENT_COPY_H
 #define CLIENT_COPY_H
 
@@ -12,16 +12,16 @@ struct copy {
 	const char *name;
 	int fd;
 	int64_t position;		/* how far the source was read */
-	uint32_t sum;			/* of the bytes before it */
-	struct records *records;	/* sees the bytes that are read; NULL: none */
+	uint32_t sum;			/* CRC-32C of the bytes before `position` */
+	struct records *records;	/* verifies the bytes that are read; NULL: no check */
 };
 
-/* Reads on up to the position `end`. TOOL_CORRUPTION: the source is shorter or unreadable. */
+/* Reads up to the position `end`. Returns TOOL_CORRUPTION if the source is shorter or unreadable. */
 int copy_read(struct copy *copy, int64_t end);
 
 /*
- * The same, and writes the bytes at the same positions of the file `name`, which then ends at `end`. From position 0, it
- * creates the file. Does not flush. TOOL_INTERNAL: writing failed.
+ * Like copy_read, and writes the bytes at the same positions of the file `name`, which then ends at `end`. From position 0, it
+ * creates the file. Does not flush. Returns TOOL_INTERNAL if writing fails.
  */
 int copy_write(struct copy *copy, int64_t end, const struct folder *to, const char *name, int64_t modified_ns);
 

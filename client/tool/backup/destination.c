@@ -25,7 +25,7 @@ take_lock(const struct folder *backup, bool writing)
 	return TOOL_BUSY;
 }
 
-/* The empty list lets the next run use the directory if this one is killed. */
+/* Writes an empty list, so that the next run accepts the directory if this run is killed. */
 static int
 claim_directory(const struct folder *backup, struct catalog *catalog)
 {
@@ -69,7 +69,7 @@ destination_find_conflict(const struct folder *backup, const struct catalog *cat
 	return NULL;
 }
 
-/* A file that no run can have written is not obsolete. */
+/* A file whose name a backup never uses belongs to the user, and is not obsolete. */
 static bool
 is_obsolete(const struct catalog_dir *listed, const char *stored)
 {

@@ -1,4 +1,4 @@
-/* The directory of a backup: its lock, and the removal of unlisted files. Results are reported, and are an enum tool_exit. */
+/* The directory of a backup: its lock, and the removal of unlisted files. Reports errors and returns an enum tool_exit. */
 #ifndef CLIENT_DESTINATION_H
 #define CLIENT_DESTINATION_H
 
@@ -7,7 +7,10 @@
 /* Locks the directory until it is closed, and reads its list. For writing, a missing or empty one becomes an empty backup. */
 int destination_open(struct folder *backup, const char *path, bool writing, struct catalog *catalog);
 
-/* Makes the list in place, `listed`, durable. Then removes the copies that it does not name from the directories of `visited`. */
+/*
+ * Makes the current backup.list durable; `listed` is its content. Then removes the files that it does not name from the
+ * directories of `visited`.
+ */
 int destination_prune(const struct folder *backup, const struct catalog *listed, const struct catalog *visited);
 
 /* Returns why the backup's directory `name` must not be changed, or NULL. */

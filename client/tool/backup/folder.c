@@ -62,7 +62,7 @@ is_unsupported(int error)
 	return error == EINVAL || error == ENOTSUP || error == ENOSYS;
 }
 
-/* Takes and returns the result of setting a mode or time. */
+/* Takes the result of setting a mode or time. Returns 0 instead if the file system refuses, and reports that once. */
 static int
 accept_refusal(const struct folder *folder, int result)
 {
@@ -71,8 +71,8 @@ accept_refusal(const struct folder *folder, int result)
 	if (result == 0 || (errno != EPERM && errno != EACCES && !is_unsupported(errno)))
 		return result;
 	if (!reported)
-		tool_say("cannot set modes or times in %s: %s; continuing without them. The times are in backup.list; check who may "
-		    "read the files", folder->path, strerror(errno));
+		tool_say("cannot set modes or times in %s: %s; continuing without them. The times are in backup.list; "
+		    "check who may read the files", folder->path, strerror(errno));
 	reported = true;
 	return 0;
 }
@@ -108,8 +108,8 @@ flush_directory(const struct folder *folder, const char *name)
 	if (errno != EACCES && !is_unsupported(errno))
 		return folder_fail(folder, "flush", name);
 	if (!atomic_exchange(&reported, true))
-		tool_say("cannot flush the directory %s/%s: %s; a power cut soon after this run may lose new names in it", folder->path,
-		    name, strerror(errno));
+		tool_say("cannot flush the directory %s/%s: %s; a power cut soon after this run may lose new names in it",
+		    folder->path, name, strerror(errno));
 	return TOOL_DONE;
 }
 

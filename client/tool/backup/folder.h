@@ -24,13 +24,13 @@ int folder_check_path(const struct folder *folder);
 int folder_fail(const struct folder *folder, const char *action, const char *name);
 
 /*
- * Create a file in place of an old one, and set its time. They return its descriptor or 0, or -1 with errno and without a message.
- * A file system that refuses modes or times causes one notice.
+ * folder_create_file replaces any old file and returns the descriptor. folder_set_time returns 0. On failure both return -1 with
+ * errno and print nothing. A file system that refuses modes or times causes one notice.
  */
 int folder_create_file(const struct folder *folder, const char *name);
 int folder_set_time(const struct folder *folder, int fd, int64_t modified_ns);
 
-/* Flushes a file, "." or "..". Any thread. */
+/* Flushes a file, "." or "..". Thread-safe. */
 int folder_flush(const struct folder *folder, const char *name);
 
 /* Opens a subdirectory or "." for readdir, without following a link. Returns NULL with errno. */

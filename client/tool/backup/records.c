@@ -7,7 +7,8 @@ pass_whole_records(struct records *records, const uint8_t *bytes, size_t size)
 {
 	size_t at = 0, record_bytes;
 
-	while (records->offset < records->end && record_check(records->format, bytes + at, size - at, &record_bytes) == RECORD_VALID) {
+	while (records->offset < records->end &&
+	    record_check(records->format, bytes + at, size - at, &record_bytes) == RECORD_VALID) {
 		at += record_bytes;
 		records->offset++;
 	}
@@ -65,7 +66,8 @@ pass_next(struct records *records, const uint8_t *bytes, size_t size)
 		return used;
 	if (records->offset >= records->end)
 		return pass_padding(records, bytes, size);
-	return records->seen < record_header_bytes(records->format) ? pass_header(records, bytes) : pass_payload(records, bytes, size);
+	return records->seen < record_header_bytes(records->format) ? pass_header(records, bytes) :
+	    pass_payload(records, bytes, size);
 }
 
 void

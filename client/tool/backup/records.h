@@ -1,4 +1,4 @@
-/* Verifies the records of a segment while its bytes pass, in blocks of any size. Knows no files and prints nothing. */
+/* Verifies the records of a segment as it is read, in blocks of any size. Does no I/O. */
 #ifndef CLIENT_RECORDS_H
 #define CLIENT_RECORDS_H
 
@@ -12,11 +12,11 @@ struct records {
 	int64_t offset;		/* of the current record; begins as the segment's base */
 	int64_t end;		/* only zeros may follow the records below this offset */
 	int64_t position;	/* of the current record */
-	const char *damage;	/* what is wrong with it; NULL: nothing so far */
+	const char *damage;	/* what is wrong with the current record; NULL: nothing so far */
 
 	uint8_t header[RECORD_HEADER_MAX_BYTES];
 	size_t seen;		/* bytes of the current record, with its header */
-	uint32_t sum;		/* of its payload so far */
+	uint32_t sum;		/* CRC-32C of its payload so far */
 };
 
 /* Does nothing after the first damage. */

@@ -50,7 +50,8 @@ set_owner(const struct restore *restore, const struct folder *folder, const char
 	const struct stat *owner = &restore->owner;
 	struct stat st;
 
-	if (geteuid() != 0 || (fstatat(folder->fd, name, &st, 0) == 0 && st.st_uid == owner->st_uid && st.st_gid == owner->st_gid) ||
+	if (geteuid() != 0 ||
+	    (fstatat(folder->fd, name, &st, 0) == 0 && st.st_uid == owner->st_uid && st.st_gid == owner->st_gid) ||
 	    fchownat(folder->fd, name, owner->st_uid, owner->st_gid, AT_SYMLINK_NOFOLLOW) == 0)
 		return TOOL_DONE;
 	return folder_fail(folder, "set the owner of", name);
@@ -66,7 +67,7 @@ stage_file(struct restore *restore, const struct folder *from, const struct cata
 	return result == TOOL_DONE ? set_owner(restore, to, file->name) : result;
 }
 
-/* The manifest is in `to` already. It has the format and the offsets with which the records are verified. */
+/* The manifest is already in `to`. Its format and offsets are used to verify the records. */
 static int
 stage_segments(struct restore *restore, struct catalog_dir *dir, const struct folder *from, const struct folder *to)
 {

@@ -1,4 +1,4 @@
-/* See snapshot.h. The log's manifest names the segments. Only retention changes what is durable in them. */
+/* See snapshot.h. The log's manifest names the segments. Only retention changes their durable records. */
 #include "client/tool/backup/snapshot.h"
 
 #include <errno.h>
@@ -69,9 +69,11 @@ report_unreadable(const struct snapshot *s, const char *name)
 		return TOOL_PARTLY;
 	}
 	if (errno == ENOENT && strcmp(name, MANIFEST_NAME) == 0)
-		tool_say("%s/%s is missing; check the free disk space, then run logbroker restart-worker --all", s->from.path, name);
+		tool_say("%s/%s is missing; check the free disk space, then run logbroker restart-worker --all", s->from.path,
+		    name);
 	else
-		tool_say("%s/%s is %s; run logbroker verify %s", s->from.path, name, errno == ENOENT ? "missing" : "damaged", s->from.path);
+		tool_say("%s/%s is %s; run logbroker verify %s", s->from.path, name,
+		    errno == ENOENT ? "missing" : "damaged", s->from.path);
 	return TOOL_CORRUPTION;
 }
 
@@ -107,8 +109,8 @@ report_damage(struct snapshot *s, const struct copy *copy)
 
 enum earlier_copy {
 	EARLIER_ABSENT,
-	EARLIER_SPOILED,	/* its bytes are not those that were copied */
-	EARLIER_PREFIX,		/* the source must be compared with it */
+	EARLIER_SPOILED,	/* the copy is damaged */
+	EARLIER_PREFIX,		/* the source must be compared with the copy */
 	EARLIER_CURRENT,
 };
 
@@ -359,7 +361,7 @@ check_previous(const struct snapshot *s, const struct manifest *manifest)
 	return TOOL_DONE;
 }
 
-/* The active segment comes first, so that retention cannot overtake the whole copy. */
+/* Copies the active segment first, so that retention cannot overtake the whole copy. */
 static int
 take_segments(struct snapshot *s, const struct manifest *manifest)
 {

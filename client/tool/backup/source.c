@@ -14,7 +14,7 @@
 
 enum { HTTP_OK = 200 };
 enum { FIRST_PAUSE_US = 1000, LONGEST_PAUSE_US = 32000 };
-enum { OWN_FLUSH_MS = 3000 };	/* the wait for a broker that cannot be asked; its default flush_interval is 1 s */
+enum { OWN_FLUSH_MS = 3000 };	/* how long to wait for a broker without /flush; its default flush_interval is 1 s */
 
 void
 source_free(struct source *source)
@@ -23,7 +23,7 @@ source_free(struct source *source)
 	memset(source, 0, sizeof(*source));
 }
 
-/* A log begins with its name. */
+/* A struct source_log begins with its name. */
 static int
 compare_names(const void *a, const void *b)
 {
@@ -61,7 +61,7 @@ parse_path_line(struct source *source, const char *line)
 	return true;
 }
 
-/* A broker that cannot be asked for a flush has its watermarks only in its metrics. */
+/* A broker without /flush reports its watermarks only in its metrics. */
 static bool
 parse_metric_line(struct source *source, const char *line)
 {
@@ -201,8 +201,8 @@ source_report_lack(const struct source *source, const char *name, int64_t end)
 		why = "this broker is too old to flush on request; restart it after the upgrade, or back up again later";
 	else if (log->failed)
 		why = "the partition has failed; see logbroker status and the broker's log";
-	tool_say("%s: the backup lacks %" PRId64 " acknowledged record%s from offset %" PRId64 " on: %s", name, log->wanted_end - end,
-	    tool_plural(log->wanted_end - end), end, why);
+	tool_say("%s: the backup lacks %" PRId64 " acknowledged record%s from offset %" PRId64 " on: %s", name,
+	    log->wanted_end - end, tool_plural(log->wanted_end - end), end, why);
 	return true;
 }
 

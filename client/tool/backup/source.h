@@ -17,10 +17,10 @@ struct source_log {
 	int64_t wanted_end;			/* the watermark when the flush was requested */
 };
 
-/* Begins zeroed. */
+/* The caller zeroes a new source. */
 struct source {
 	char config[PATH_MAX], data_dir[PATH_MAX];
-	uint32_t config_sum;		/* of a file with the settings that the broker has loaded */
+	uint32_t config_sum;		/* checksum of a file with the settings that the broker has loaded */
 	bool has_config_sum;		/* older brokers do not report it */
 	uintmax_t lock_inode;
 	struct timespec lock_modified;	/* zero: the broker does not report it */
@@ -31,13 +31,13 @@ struct source {
 
 int source_ask(struct source *source, const struct options *options);
 
-/* The same, after the acknowledged records have become durable. A flush that fails or times out is no error. */
+/* Like source_ask, after the acknowledged records have become durable. A flush that fails or times out is not an error. */
 int source_flush(struct source *source, const struct options *options);
 
 /* Returns true, after a message, if a copy of the log that ends at `end` lacks acknowledged records. */
 bool source_report_lack(const struct source *source, const char *name, int64_t end);
 
-/* Is this the status of the broker's lock file? Inode numbers alone repeat in other file systems. */
+/* Returns true if `lock` describes the broker's lock file. Also compares the time, because inode numbers repeat elsewhere. */
 bool source_has_lock(const struct source *source, const struct stat *lock);
 
 void source_free(struct source *source);

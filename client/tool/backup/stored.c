@@ -98,8 +98,8 @@ flush_dirs(void *context)
 }
 
 /*
- * syncfs writes everything at once, but cannot replace the single flushes: on FUSE it does nothing. Each of those still waits for
- * the device, so many of them run side by side.
+ * syncfs writes everything at once, but cannot replace the single flushes: on FUSE it does nothing. Each single flush still waits
+ * for the device, so they run in parallel.
  */
 int
 stored_flush(const struct folder *top, const struct catalog *catalog, enum stored_names names)

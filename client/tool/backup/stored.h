@@ -1,4 +1,4 @@
-/* Reads and flushes the files that a list names. Results are reported, and are an enum tool_exit. */
+/* Reads and flushes the files that a list names. Reports errors and returns an enum tool_exit. */
 #ifndef CLIENT_STORED_H
 #define CLIENT_STORED_H
 
@@ -6,8 +6,8 @@
 #include "client/tool/backup/records.h"
 
 /*
- * Compares the file with its sum, and copies it unless `to` is NULL. `records` may be NULL. Damage that it finds in a file with
- * the right sum is reported, but is no error.
+ * Compares the file with its sum, and copies it unless `to` is NULL. `records` may be NULL. A damaged record in a file with
+ * the right sum is reported, but is not an error.
  */
 int stored_read_file(const struct folder *from, const struct catalog_file *file, const struct folder *to, struct records *records);
 

@@ -12,7 +12,7 @@
 #include "client/tool/verb.h"
 #include "common/clock.h"
 
-enum { TICK_NS = CLOCK_NS_PER_S / 4 };	/* for the progress line and the timeout */
+enum { TICK_NS = CLOCK_NS_PER_S / 4 };	/* interval of the progress line and the timeout check */
 enum { SHORT_LOG_MB = 100 };
 
 static int64_t
@@ -54,7 +54,8 @@ run_load(struct trial *trial, struct senders *senders, struct receiver *receiver
 
 	while (trial_may_continue(trial)) {
 		int64_t now_ns = clock_now_ns();
-		int64_t next_ns = trial->plan->mode == PLAN_FETCH ? find_fetch_end(trial, now_ns) : senders_send_due(senders, now_ns);
+		int64_t next_ns = trial->plan->mode == PLAN_FETCH ? find_fetch_end(trial, now_ns) :
+		    senders_send_due(senders, now_ns);
 
 		if (next_ns == INT64_MAX && senders->in_flight == 0 && trial->tally.records >= trial->sent_records) {
 			senders_finish(senders);
@@ -103,13 +104,14 @@ report_caveats(const struct trial *trial)
 	const struct plan *plan = trial->plan;
 
 	if (plan->mode == PLAN_FETCH && is_short_log_repeated(trial))
-		tool_say("%s was read repeatedly, and each pass reconnects; for full speed, read a log of %d MB or more", plan->topic,
-		    SHORT_LOG_MB);
+		tool_say("%s was read repeatedly, and each pass reconnects; for full speed, read a log of %d MB or more",
+		    plan->topic, SHORT_LOG_MB);
 	if (plan->senders > 0 && plan->senders < plan->group_count)
 		tool_say("moving connections between the workers of %s is slow; use --connections %d or more, or -p", plan->topic,
 		    plan->group_count);
 	if (plan->mode == PLAN_E2E && plan->options.ack == LB_ACK_FORCED)
-		tool_say("e2e latency includes the flush only with visibility = durable; bench produce -a forced always includes it");
+		tool_say("e2e latency includes the flush only with visibility = durable; "
+		    "bench produce -a forced always includes it");
 }
 
 /* Returns the exit code. */
@@ -124,11 +126,11 @@ report_result(struct trial *trial)
 	if (trial->elapsed_ns > 0 && figures_print(trial) != TOOL_DONE)
 		return TOOL_INTERNAL;
 	if (trial->unsent_records > 0)
-		tool_say("the rate was not reached (%" PRId64 " record%s not sent); lower --rate, or raise --batch-records or --in-flight",
-		    trial->unsent_records, tool_plural(trial->unsent_records));
+		tool_say("the rate was not reached (%" PRId64 " record%s not sent); lower --rate, "
+		    "or raise --batch-records or --in-flight", trial->unsent_records, tool_plural(trial->unsent_records));
 	if (trial->foreign_records > 0)
-		tool_say("ignored %" PRId64 " record%s from other producers in %s; their load affects the figures", trial->foreign_records,
-		    tool_plural(trial->foreign_records), trial->plan->topic);
+		tool_say("ignored %" PRId64 " record%s from other producers in %s; their load affects the figures",
+		    trial->foreign_records, tool_plural(trial->foreign_records), trial->plan->topic);
 	if (trial->tally.records > 0)
 		report_caveats(trial);
 	return trial->exit_code;

@@ -24,10 +24,10 @@ static const struct percentile {
 struct row {
 	int step;
 	int64_t limit_ns, count;
-	int64_t total;		/* with the earlier rows */
+	int64_t total;		/* samples in this row and all earlier ones */
 };
 
-/* Walks from the first row with samples to the last one. Start with zeros. */
+/* Walks from the first row with samples to the last one. `row` must be zeroed before the first call. */
 static bool
 find_next_row(const struct tally *tally, struct row *row)
 {
@@ -92,7 +92,8 @@ print_text(struct output *output, const struct trial *trial)
 	double seconds = divide(trial->elapsed_ns, CLOCK_NS_PER_S), megabytes = divide(tally->bytes, 1000000);
 
 	print_text_plan(output, trial->plan);
-	output_print(output, "total         %" PRId64 " record%s, %.*f MB in %.3f s%s\n", tally->records, tool_plural(tally->records),
+	output_print(output, "total         %" PRId64 " record%s, %.*f MB in %.3f s%s\n", tally->records,
+	    tool_plural(tally->records),
 	    choose_decimals(megabytes), megabytes, seconds, trial->exit_code == TOOL_DONE ? "" : " (ended early)");
 	output_print(output, "throughput    %.0f records/s, %.*f MB/s\n", (double)tally->records / seconds,
 	    choose_decimals(megabytes / seconds), megabytes / seconds);
@@ -140,7 +141,8 @@ print_json(struct output *output, const struct trial *trial)
 	output_print(output, ",\"client_cpu_seconds\":%.6f,\"unsent_records\":%" PRId64 ",\"foreign_records\":%" PRId64,
 	    divide(trial->cpu_ns, CLOCK_NS_PER_S), trial->unsent_records, trial->foreign_records);
 	for (const struct percentile *p = percentiles; p->label != NULL; p++)
-		print_json_number(output, p->key, tally->samples > 0, 4, divide(tally_percentile_ns(tally, p->per_mille), CLOCK_NS_PER_MS));
+		print_json_number(output, p->key, tally->samples > 0, 4,
+		    divide(tally_percentile_ns(tally, p->per_mille), CLOCK_NS_PER_MS));
 	output_print(output, ",\"histogram\":[");
 	for (struct row row = { 0 }; find_next_row(tally, &row);)
 		output_print(output, "{\"below_ms\":%g,\"count\":%" PRId64 "}%s", divide(row.limit_ns, CLOCK_NS_PER_MS), row.count,

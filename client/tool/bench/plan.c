@@ -123,7 +123,8 @@ set_defaults(struct plan *plan)
 	set_default(&options->max_bytes, MIB);
 	set_default(&options->record_bytes, 100);
 	set_default(&options->batch_records,
-	    MIN(options->rate > 0 ? 1 : 100, MIN(MIB / 4, plan->max_record_bytes) / (options->record_bytes + (int)sizeof(int32_t))));
+	    MIN(options->rate > 0 ? 1 : 100,
+	    MIN(MIB / 4, plan->max_record_bytes) / (options->record_bytes + (int)sizeof(int32_t))));
 	set_default(&options->in_flight,
 	    MIN(options->rate > 0 ? 128 : 8, BUFFERS_DEFAULT_BYTES / options->connections / plan_count_request_bytes(options)));
 	plan->duration_ns = options->duration_ms > 0 ? options->duration_ms * (int64_t)CLOCK_NS_PER_MS : PLAN_NEVER_NS;
@@ -152,12 +153,13 @@ check_topic(const struct plan *plan, const struct lb_topic_metadata *topic)
 		return TOOL_USAGE;
 	}
 	if (plan->senders > 0 && !codec_may_write(plan->max_record_bytes)) {
-		tool_say("%s: topic %s: this client is not in allow_write in broker.ini", lb_code_name(LB_ACCESS_DENIED), plan->topic);
+		tool_say("%s: topic %s: this client is not in allow_write in broker.ini", lb_code_name(LB_ACCESS_DENIED),
+		    plan->topic);
 		return TOOL_REFUSED;
 	}
 	if (plan->senders > 0 && plan->options.record_bytes > plan->max_record_bytes) {
-		tool_say("%s accepts records of up to %d bytes; lower --record-size, or see max_frame_bytes and segment_bytes in broker.ini",
-		    plan->topic, plan->max_record_bytes);
+		tool_say("%s accepts records of up to %d bytes; lower --record-size, "
+		    "or see max_frame_bytes and segment_bytes in broker.ini", plan->topic, plan->max_record_bytes);
 		return TOOL_REFUSED;
 	}
 	return TOOL_DONE;
@@ -173,7 +175,8 @@ check_buffers(const struct plan *plan)
 	if (request_bytes > LB_FRAME_MAX_BYTES && options->batch_records > 1)
 		tool_say("a request would exceed 8 MiB; lower --batch-records or --record-size");
 	else if (request_bytes * options->in_flight * plan->senders > BUFFERS_MAX_BYTES)
-		tool_say("the requests in flight would exceed 1 GiB; lower --connections, --in-flight, --batch-records or --record-size");
+		tool_say("the requests in flight would exceed 1 GiB; lower --connections, --in-flight, "
+		    "--batch-records or --record-size");
 	else if (answers_bytes * plan->receivers > BUFFERS_MAX_BYTES)
 		tool_say("the answers in flight would exceed 1 GiB; lower --connections or --max-bytes");
 	else
@@ -224,7 +227,8 @@ plan_make(struct plan *plan, const struct options *options)
 		return code;
 	lb_connection_describe(connection, &plan->topic, 1, &metadata, &error);
 	lb_connection_free(connection);
-	code = metadata != NULL ? fit_to_topic(plan, lb_metadata_find(metadata, plan->topic)) : verb_report_failure(options, &error);
+	code = metadata != NULL ? fit_to_topic(plan, lb_metadata_find(metadata, plan->topic)) :
+	    verb_report_failure(options, &error);
 	lb_metadata_free(metadata);
 	return code;
 }

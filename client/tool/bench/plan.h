@@ -16,7 +16,7 @@ struct plan {
 	const char *mode_name, *topic;
 	int64_t duration_ns;		/* or PLAN_NEVER_NS */
 	int32_t max_record_bytes;	/* the broker's limit */
-	int32_t senders, receivers;	/* producing connections; subscriptions */
+	int32_t senders, receivers;	/* numbers of producing connections and of subscriptions */
 	struct lb_partition_metadata *partitions;	/* sorted by group */
 	int32_t partition_count, group_count;
 };
@@ -30,9 +30,9 @@ struct plan_share {
 int plan_make(struct plan *plan, const struct options *options);
 void plan_free(struct plan *plan);
 
-/* The size of a full PRODUCE request, rounded up. */
+/* Returns the size of a full PRODUCE request, rounded up. */
 int64_t plan_count_request_bytes(const struct options *options);
-/* The partitions of one sender. They belong to one worker, unless there are fewer senders than workers. */
+/* Returns the partitions of one sender. They belong to one worker, unless there are fewer senders than workers. */
 struct plan_share plan_find_share(const struct plan *plan, int32_t sender);
 
 #endif

@@ -66,7 +66,8 @@ on_stopped(void *context, const struct lb_error *error)
 	for (int32_t i = 0; i < plan->partition_count && error == NULL; i++) {
 		const struct lb_partition_metadata *partition = &plan->partitions[i];
 
-		if (lb_subscription_seek(receiver->subscription, partition->partition, partition->log_start_offset, &refusal) != LB_OK)
+		if (lb_subscription_seek(receiver->subscription, partition->partition, partition->log_start_offset,
+		    &refusal) != LB_OK)
 			error = &refusal;
 	}
 	if (error != NULL)
@@ -104,7 +105,7 @@ open_receiver(struct receiver *receiver, struct trial *trial)
 		trial_fail(trial, &error);
 }
 
-/* Once the positions are known, no record is missed. The pause after that keeps connecting out of the first latencies. */
+/* Once the positions are known, no record is missed. A pause follows, so that the first latencies exclude connecting. */
 static void
 await_follower(const struct receiver *receiver, struct trial *trial)
 {

@@ -1,5 +1,5 @@
 /*
- * The subscriptions of a benchmark: the readers of fetch, or the follower of e2e. Failures go to the trial.
+ * The subscriptions of a benchmark: the readers of fetch, or the follower of e2e. Failures are reported through trial_fail.
  */
 #ifndef BENCH_RECEIVERS_H
 #define BENCH_RECEIVERS_H

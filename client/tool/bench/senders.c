@@ -29,7 +29,7 @@ struct sender {
 
 static void on_produced(void *context, const struct lb_produced *produced, const struct lb_error *error);
 
-/* The time of a record in the open loop. */
+/* Returns the time at which a record is due in an open loop, which is a run with a rate. */
 static int64_t
 schedule_record(const struct trial *trial, int64_t record)
 {
@@ -38,14 +38,14 @@ schedule_record(const struct trial *trial, int64_t record)
 	return trial->start_ns + record / rate * CLOCK_NS_PER_S + howmany(record % rate * CLOCK_NS_PER_S, rate);
 }
 
-/* The records of the open loop whose time has been reached. */
+/* Counts the records that are due in an open loop. */
 static int64_t
 count_scheduled(int64_t rate, int64_t elapsed_ns)
 {
 	return elapsed_ns / CLOCK_NS_PER_S * rate + elapsed_ns % CLOCK_NS_PER_S * rate / CLOCK_NS_PER_S + 1;
 }
 
-/* Nothing is sent after this time. An open loop gets up to a second to catch up, so that a stall at its end is measured. */
+/* Returns the time when sending stops. An open loop gets up to a second to catch up, so that a stall at its end is measured. */
 static int64_t
 find_cutoff(const struct trial *trial)
 {
@@ -115,7 +115,8 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 	}
 	trial->progress_ns = now_ns;
 	if (trial->plan->mode == PLAN_PRODUCE) {
-		tally_add_records(&trial->tally, now_ns - trial->start_ns, request->records, request->records * options->record_bytes);
+		tally_add_records(&trial->tally, now_ns - trial->start_ns, request->records,
+		    request->records * options->record_bytes);
 		tally_add_latency(&trial->tally, now_ns - request->due_ns);
 	}
 	fill_window(sender, now_ns);
@@ -150,7 +151,8 @@ senders_send_due(struct senders *senders, int64_t now_ns)
 	if (options->rate == 0) {
 		announce_requests(senders, options->connections);
 	} else {
-		announce_requests(senders, howmany(count_scheduled(options->rate, now_ns - trial->start_ns), options->batch_records));
+		announce_requests(senders,
+		    howmany(count_scheduled(options->rate, now_ns - trial->start_ns), options->batch_records));
 		next_ns = schedule_record(trial, MIN(senders->announced * options->batch_records, senders->limit_records));
 	}
 	/* While all windows are full, only an answer lets a request out. */
@@ -160,7 +162,7 @@ senders_send_due(struct senders *senders, int64_t now_ns)
 	return next_ns > now_ns ? MIN(next_ns, cutoff_ns) : INT64_MAX;
 }
 
-/* A FETCH of one byte: it takes the connection to the sender's worker and is answered after all earlier requests. */
+/* Returns a FETCH of one byte. It moves the connection to the sender's worker, and is answered after all earlier requests. */
 static struct lb_fetch
 make_probe(const struct plan *plan, const struct sender *sender)
 {

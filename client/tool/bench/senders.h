@@ -1,5 +1,5 @@
 /*
- * The producing connections of a benchmark. Failures go to the trial.
+ * The producing connections of a benchmark. Failures are reported through trial_fail.
  */
 #ifndef BENCH_SENDERS_H
 #define BENCH_SENDERS_H
@@ -11,7 +11,7 @@ struct senders {
 	struct sender *each;
 	uint8_t *payload;
 	struct lb_payload *batch;	/* every record points to the payload */
-	int64_t limit_records;		/* to send at most */
+	int64_t limit_records;		/* the most records to send */
 	int64_t announced;		/* requests for which a sender was woken */
 	int64_t in_flight;
 };

@@ -8,7 +8,7 @@
 
 enum { TALLY_STEP_BITS = 7, TALLY_STEPS = 1 << TALLY_STEP_BITS };	/* buckets per power of two */
 
-/* Starts as zeros. */
+/* The caller zeroes a new tally. */
 struct tally {
 	int64_t records, bytes;
 	int64_t whole_seconds;
@@ -22,9 +22,9 @@ struct tally {
 void tally_add_records(struct tally *tally, int64_t at_ns, int64_t records, int64_t bytes);
 void tally_add_latency(struct tally *tally, int64_t latency_ns);
 
-/* The latency that this share of the samples does not exceed, rounded up by less than 1 %. 0 without samples. */
+/* Returns the latency that this share of the samples does not exceed, rounded up by less than 1 %; 0 without samples. */
 int64_t tally_percentile_ns(const struct tally *tally, int per_mille);
-/* The samples below limit_ns, which is rounded down by less than 1 %. */
+/* Counts the samples below limit_ns, which is rounded down by less than 1 %. */
 int64_t tally_count_below(const struct tally *tally, int64_t limit_ns);
 
 #endif

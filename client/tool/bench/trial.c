@@ -67,7 +67,8 @@ trial_open(struct trial *trial, const struct plan *plan)
 {
 	*trial = (struct trial){ .plan = plan, .epoll_fd = epoll_create1(EPOLL_CLOEXEC),
 		.timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC) };
-	if (trial->epoll_fd < 0 || trial->timer_fd < 0 || tool_catch_stop() != 0 || getrandom(&trial->tag, sizeof(trial->tag), 0) < 0)
+	if (trial->epoll_fd < 0 || trial->timer_fd < 0 || tool_catch_stop() != 0 ||
+	    getrandom(&trial->tag, sizeof(trial->tag), 0) < 0)
 		fail_with_errno(trial, "start");
 	watch_fd(trial, EPOLL_CTL_ADD, trial->timer_fd, EPOLLIN, NULL);
 	watch_fd(trial, EPOLL_CTL_ADD, tool_stop_fd(), EPOLLIN, NULL);

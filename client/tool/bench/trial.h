@@ -10,7 +10,7 @@
 #include "client/tool/bench/plan.h"
 #include "client/tool/bench/tally.h"
 
-/* A subscription or an established connection, so that its descriptor stays the same. */
+/* A subscription or a connection. A connection must be established, so that its descriptor does not change. */
 struct trial_source {
 	struct lb_source *source;
 	short events;		/* as registered with epoll */
@@ -39,11 +39,11 @@ void trial_close(struct trial *trial);
 void trial_fail(struct trial *trial, const struct lb_error *error);
 /* Like calloc. */
 void *trial_allocate(struct trial *trial, size_t count, size_t bytes);
-/* False after a failure, SIGINT or SIGTERM. */
+/* Returns false after a failure, SIGINT or SIGTERM. */
 bool trial_may_continue(const struct trial *trial);
 
 void trial_add_source(struct trial *trial, struct trial_source *entry, struct lb_source *source);
-/* Lets a source work now. Call it after submitting a request outside the source's callbacks. */
+/* Processes a source now. Call it after submitting a request outside the source's callbacks. */
 void trial_process_source(struct trial *trial, struct trial_source *entry);
 /* Sleeps until a source has work, or until until_ns at the latest, and does that work. */
 void trial_turn(struct trial *trial, int64_t until_ns);

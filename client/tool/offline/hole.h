@@ -5,8 +5,8 @@
 #include "client/tool/offline/look.h"
 
 /*
- * `look` is of the active segment `fd` of a stopped broker, and has a finding. If its first one is such a hole, the log ends there,
- * as it will after the next start, and one note replaces all findings.
+ * `look` describes the active segment `fd` of a stopped broker, and has at least one finding. If the first finding is a hole, this
+ * ends the log there, as the next start will, and replaces all findings with one note.
  */
 void hole_judge(struct look *look, int fd);
 

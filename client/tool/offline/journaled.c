@@ -57,7 +57,8 @@ copy_aside(int dir_fd, const struct journal_entry *run)
 static enum replay_verdict
 restore_run(int data_fd, int dir_fd, const struct journal_entry *run)
 {
-	enum replay_verdict verdict = replay_apply(data_fd, run, &(struct replay_options){ .from_disk = true, .published_end = -1 });
+	enum replay_verdict verdict = replay_apply(data_fd, run,
+	    &(struct replay_options){ .from_disk = true, .published_end = -1 });
 
 	if (verdict == REPLAY_GAP || verdict == REPLAY_NO_SEGMENT)
 		return copy_aside(dir_fd, run) == 0 ? verdict : REPLAY_ERROR;
@@ -65,7 +66,8 @@ restore_run(int data_fd, int dir_fd, const struct journal_entry *run)
 }
 
 static void
-note_run(struct journaled *journaled, const struct journal_entry *run, enum replay_verdict verdict, const char *journal, bool restore)
+note_run(struct journaled *journaled, const struct journal_entry *run, enum replay_verdict verdict, const char *journal,
+    bool restore)
 {
 	enum finding_kind kind = FINDING_JOURNAL_FAILED;
 

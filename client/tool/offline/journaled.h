@@ -7,7 +7,7 @@
 
 enum { JOURNALED_FINDINGS_MAX = 8 };
 
-/* Zeroed: the journals have nothing for the log. */
+/* All fields are zero if the journals have no records for the log. */
 struct journaled {
 	int64_t from, to;	/* positions in the active segment that the next start restores */
 	int64_t lost_end;	/* end offset of records that cannot be restored, because earlier ones are lost; else 0 */
@@ -16,7 +16,7 @@ struct journaled {
 	int count;
 };
 
-/* Changes nothing. Finds nothing beside a running broker, whose segments show all records. */
+/* Changes nothing. Finds nothing while the broker runs, because its segments then show all records. */
 void journaled_find(struct journaled *journaled, const struct offline_log *log);
 
 /* Durably copies the records into the segment, or into a .cut file if they cannot be restored. The caller holds the lock. */

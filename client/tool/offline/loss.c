@@ -57,7 +57,7 @@ trim_file(const struct examine *e, int fd, struct manifest_entry *entry, bool ac
 		return -1;
 	for (int i = 0; i < look.count; i++)
 		if ((errno = look.found[i].error) != 0)
-			return -1;	/* a read error may pass, so it cuts nothing */
+			return -1;	/* a read error may be temporary, so do not cut the file */
 	later_records = look.records - (look.prefix_end - look.base);
 	entry->bytes = look.file_bytes;
 	if (later_records == 0 && look.prefix_end <= entry->end) {
@@ -97,7 +97,7 @@ get_entry(const struct survey *survey, size_t at)
 	return (struct manifest_entry){ .base = survey->manifest.active_base, .end = survey->flushed_end };
 }
 
-/* Lists what is left of the first `count` segments. A lost active segment is sealed. */
+/* Lists the remaining records of the first `count` segments. A lost active segment is sealed. */
 static int
 list_remains(const struct examine *e, const struct survey *survey, size_t count, struct manifest *result)
 {
@@ -166,7 +166,7 @@ report_gaps(struct examine *e, const struct survey *survey, size_t count, const 
 		examine_report(e, &finding, result->active_base);
 }
 
-/* The manifest precedes the new segment: after a crash between the two, that segment is missing and the next run creates it. */
+/* Writes the manifest before it creates the new segment. After a crash between the two, the next run creates the segment. */
 int
 loss_accept(struct examine *e, const struct survey *survey)
 {
