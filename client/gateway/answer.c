@@ -95,14 +95,15 @@ answer_send(struct client *client, const struct output *body)
 	if (body != NULL)
 		output_print(&head, "Content-Length: %zu\r\n", body->used);
 	put_text(client_will_stay(client) ? "\r\n" : "Connection: close\r\n\r\n");
-	send_pieces(client, (struct iovec[]){ { head.buffer, head.used }, { omitted ? NULL : body->buffer, omitted ? 0 : body->used } }, 2);
+	send_pieces(client, (struct iovec[]){ { head.buffer, head.used },
+	    { omitted ? NULL : body->buffer, omitted ? 0 : body->used } }, 2);
 	client_finish(client);
 }
 
 void
 answer_begin_stream(struct client *client)
 {
-	/* After a "Connection: close" that it has not asked for, Node.js would take a cut for the end of the body. */
+	/* After a "Connection: close" that it did not ask for, Node.js would treat a truncated body as complete. */
 	put_text(client->keep_alive ? "" : "Connection: close\r\n");
 	put_text(http_head(client->http)->is_1_0 ? "" : "Transfer-Encoding: chunked\r\n");
 	/* Otherwise nginx would hold events back, and copy a long answer to its disk. */
@@ -121,8 +122,8 @@ answer_send_chunk(struct client *client, const struct output *chunk)
 }
 
 /*
- * Python's iteration over lines accepts an answer that ends between two chunks, and wget one that ends within a chunk's data.
- * Both fail if the line end after the data is missing, so the next part brings it. If the gateway dies, the kernel sends a reset.
+ * Python's iteration over lines accepts an answer that ends between two chunks, and wget one that ends within a chunk's data. Both
+ * fail if the line end after the data is missing, so it is sent with the next part. If the gateway dies, the kernel sends a reset.
  */
 void
 answer_send_part(struct client *client, const struct output *part, bool is_first)
@@ -132,7 +133,8 @@ answer_send_part(struct client *client, const struct output *part, bool is_first
 	int size = snprintf(length, sizeof(length), "%s%zx\r\n%s", is_first ? "" : "\r\n", part->used, is_last ? "\r\n" : "");
 
 	if (is_first || is_last)
-		setsockopt(client->ticket.socket, SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = !is_last }, sizeof(struct linger));
+		setsockopt(client->ticket.socket, SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = !is_last },
+		    sizeof(struct linger));
 	send_pieces(client, (struct iovec[]){ { length, (size_t)size }, { part->buffer, part->used } }, 2);
 }
 
@@ -151,15 +153,16 @@ answer_send_comment(struct client *client, const char *text)
 }
 
 /*
- * Many senders ignore answers. Each status has its own allowance, and so have appends, so that a browser's search for an icon hides
- * no lost records. The parameters are left out, because they may hold a secret.
+ * Many senders ignore answers, so errors are logged. Each status has one rate limit for appends and one for other requests, so that
+ * a browser's requests for an icon cannot hide lost records. The parameters are left out, because they may hold a secret.
  */
 void
 answer_log_error(const struct client *client, int status, const char *verb, const char *text)
 {
 	static struct log_limit allowances[GATEWAY_STATUS_LIMIT - 400][2];
 	const struct http_head *request = http_head(client->http);
-	const char *method = request->method != NULL ? request->method : "request", *path = request->method != NULL ? request->target : "";
+	const char *method = request->method != NULL ? request->method : "request",
+	    *path = request->method != NULL ? request->target : "";
 	char more[LOG_MORE_BYTES], peer[ACCESS_TEXT_BYTES];
 
 	if (!log_limit_pass(&allowances[status - 400][strcmp(method, "POST") == 0], SITE_MS(LOG_INTERVAL_MS), more))

@@ -23,10 +23,10 @@ void answer_send(struct client *client, const struct output *body);
 /* Ends and sends the head of an answer whose body follows in chunks. */
 void answer_begin_stream(struct client *client);
 
-/* Returns true if the socket has taken all of it. An empty chunk ends the stream in order. */
+/* Returns true if the socket has taken all of it. An empty chunk ends the stream normally. */
 bool answer_send_chunk(struct client *client, const struct output *chunk);
 
-/* Sends a chunk of an answer that must not look whole after a cut. An empty part ends it in order. */
+/* Sends a chunk of an answer that must not look complete if it is truncated. An empty part ends the answer normally. */
 void answer_send_part(struct client *client, const struct output *part, bool is_first);
 
 /* Finishes the request without the last chunk, so that the client sees a failure. */
@@ -43,7 +43,7 @@ void answer_log_error(const struct client *client, int status, const char *verb,
  */
 void answer_send_error(struct client *client, int status, const char *text, int64_t next_offset);
 
-/* Gives back what a large answer has needed. */
+/* Frees the shared buffers, which a large answer may have enlarged. */
 void answer_free_buffers(void);
 
 #endif

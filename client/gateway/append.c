@@ -15,10 +15,13 @@
 #include "client/gateway/site.h"
 #include "common/codec.h"
 
-/* After a failed flush the records may be in the log. The partition is then not open for longer than this. */
+/*
+ * After a failed flush, the records may be in the log, and the partition stays closed or read-only for longer than this. So a
+ * partition that is open within this time has had a failed write, which stores nothing.
+ */
 enum { FAILED_MS = TOPICS_REOPEN_MS * 9 / 10 };
 
-/* A 409 waits this long for the present end. */
+/* A 409 answer waits this long for the broker to report the partition's current end. */
 enum { END_MS = 3000 };
 
 static void send_waiting(int fd, short events, void *context);
@@ -64,7 +67,7 @@ queue_batch(struct exchange *exchange)
 	uplink_wake(link, 0, send_waiting);
 }
 
-/* A reload may have come while a batch was with the broker. Returns false if it has answered. */
+/* A reload may have changed the access rules while a batch was in flight. Returns false if it has answered. */
 static bool
 check_rules(struct exchange *exchange)
 {
@@ -152,7 +155,7 @@ take_end(void *context, struct lb_metadata *metadata, const struct lb_error *err
 	lb_metadata_free(metadata);
 }
 
-/* Not catalog_describe: after an error, that would repeat the append or answer with another status. */
+/* This avoids catalog_describe, which after an error would repeat the append or answer with another status. */
 static void
 ask_for_end(struct exchange *exchange)
 {
@@ -244,8 +247,8 @@ submit_batch(struct exchange *exchange, struct lb_connection *connection, const 
 	const struct query *query = &exchange->query;
 
 	if (is_conditional(exchange))
-		return lb_connection_submit_produce_at(connection, query->topic, query->partition, query->expect, query->ack, batch->records,
-		    batch->count, on_produced, exchange, error);
+		return lb_connection_submit_produce_at(connection, query->topic, query->partition, query->expect, query->ack,
+		    batch->records, batch->count, on_produced, exchange, error);
 	return lb_connection_submit_produce(connection, query->topic, query->partition, query->ack, batch->records, batch->count,
 	    on_produced, exchange, error);
 }
@@ -348,7 +351,8 @@ check_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
 
 	if (max_bytes == 0)
 		return false;
-	status = body_check(&exchange->append.body, is_conditional(exchange) ? MIN(max_bytes, find_room(exchange, 1)) : max_bytes, problem);
+	status = body_check(&exchange->append.body, is_conditional(exchange) ? MIN(max_bytes, find_room(exchange, 1)) : max_bytes,
+	    problem);
 	if (status == 0 && exchange->append.body.record_count == 0 && is_conditional(exchange)) {
 		exchange_fail(exchange, 400, "expect needs at least one record; HEAD gives the end without an append");
 		return false;

@@ -4,7 +4,7 @@
 
 #include "client/gateway/exchange.h"
 
-/* An attempt. The body is complete and unpacked. */
+/* Starts or retries the append. The body must be complete and unpacked. */
 void append_attempt(struct exchange *exchange);
 
 /* Returns the size of the largest record that the topic takes. Returns 0 if it has answered. */

@@ -1,4 +1,7 @@
-/* See body.h. The records are found twice, because a list of all of them could be sixteen times as large as the body. */
+/*
+ * See body.h. The body is parsed twice, to check it and to cut batches, because a list of all records could be sixteen times as
+ * large as the body.
+ */
 #include "client/gateway/body.h"
 
 #include <ctype.h>
@@ -31,7 +34,7 @@ body_unpack(struct body *body)
 	uint8_t piece[UNPACK_BYTES];
 
 	body->buffer = (struct buffer){ 0 };
-	/* A gzip file may be several in a row. */
+	/* A gzip file may consist of several concatenated members. */
 	while (status == 0 && (stream.avail_in > 0 || result != Z_STREAM_END)) {
 		if (result == Z_STREAM_END)
 			inflateReset(&stream);
@@ -48,7 +51,7 @@ body_unpack(struct body *body)
 	return status;
 }
 
-/* Goes through the records of a body. */
+/* An iterator over the records of a body. */
 struct walk {
 	const struct buffer *text;
 	struct framing_reader *reader;	/* NULL for QUERY_JSON */
@@ -63,7 +66,8 @@ begin_walk(const struct body *body)
 	struct walk walk = { .text = &body->buffer, .first = body->cursor.at, .next = body->cursor };
 
 	if (body->form != QUERY_JSON)
-		walk.reader = site_check(framing_open_memory(body->form, body->buffer.bytes + walk.first, body->buffer.size - walk.first));
+		walk.reader = site_check(framing_open_memory(body->form, body->buffer.bytes + walk.first,
+		    body->buffer.size - walk.first));
 	return walk;
 }
 
@@ -101,7 +105,10 @@ has_whole_values(const uint8_t *text, size_t size)
 	return true;
 }
 
-/* Is the text JSON with a value that spans lines? Blank lines count too, unless another line would be split for them. */
+/*
+ * Returns true if the body is JSON with a value that spans lines. Also returns true for JSON with blank lines, unless parsing it as
+ * JSON would split a line into several records.
+ */
 static bool
 is_indented_json(const struct body *body)
 {
@@ -179,7 +186,8 @@ body_examine(struct body *body, const char *type, const char *topic_type)
 	const struct buffer *text = &body->buffer;
 	int topic_form = query_form_of_type(topic_type);
 
-	if (type != NULL && strncasecmp(type, "multipart/form-data", 19) == 0 && (topic_form == FRAMING_LINES || topic_form == QUERY_JSON))
+	if (type != NULL && strncasecmp(type, "multipart/form-data", 19) == 0 &&
+	    (topic_form == FRAMING_LINES || topic_form == QUERY_JSON))
 		return "a multipart form would be stored with its envelope; send the file itself, as with curl --data-binary @FILE";
 	if (is_json_stream(type, topic_type))
 		body->form = FRAMING_LINES;
@@ -189,10 +197,12 @@ body_examine(struct body *body, const char *type, const char *topic_type)
 		return "the body is compressed; unpack it, or send gzip with Content-Encoding: gzip";
 	if (signature_wide_encoding(text->bytes, text->size) != NULL && text->bytes[0] >= 0xFE)
 		return "the body is UTF-16 or UTF-32; convert it to UTF-8, for example with iconv";
-	if (body->form == FRAMING_LINES && query_form_of_type(type) == QUERY_NO_FORM && signature_is_binary_file(text->bytes, text->size))
+	if (body->form == FRAMING_LINES && query_form_of_type(type) == QUERY_NO_FORM &&
+	    signature_is_binary_file(text->bytes, text->size))
 		return "the body is binary, but this topic takes lines; add ?framing=none to store it as one record";
 	if (body->form == FRAMING_LINES && has_other_charset(text, type, topic_type))
-		return "the body's charset is not the topic's, by default UTF-8; convert it, or add ?framing=lines to store its bytes";
+		return "the body's charset is not the topic's, by default UTF-8; convert it, "
+		    "or add ?framing=lines to store its bytes";
 	if (body->form == FRAMING_LINES && topic_form == QUERY_JSON) {
 		body->cursor.at = signature_bom_bytes(text->bytes, text->size);
 		body->form = is_indented_json(body) ? QUERY_JSON : FRAMING_LINES;
@@ -226,7 +236,7 @@ visit_records(struct body *body, struct walk *walk, body_visitor *visit, void *c
 			.position = (int64_t)walk->last.at }, problem);
 		if (status != 0)
 			return status;
-		/* Decoding jsonl destroys it. Each record fits as len32 into the bytes that have been read. */
+		/* Decoding overwrites the jsonl text, so store each record as len32. It fits into the bytes already read. */
 		if (body->form == FRAMING_JSONL)
 			decoded = framing_put(decoded, FRAMING_LEN32, record.data, record.bytes);
 	}
@@ -295,7 +305,8 @@ body_cut(const struct body *body, size_t max_bytes)
 	struct walk walk = begin_walk(body);
 	struct lb_payload record;
 
-	while (take_record(&walk, &record) && (batch.count == 0 || batch.bytes + FRAMING_OVERHEAD_BYTES + record.bytes <= max_bytes)) {
+	while (take_record(&walk, &record) &&
+	    (batch.count == 0 || batch.bytes + FRAMING_OVERHEAD_BYTES + record.bytes <= max_bytes)) {
 		if (batch.count == batch.capacity) {
 			batch.capacity = MAX(FIRST_RECORDS, 2 * batch.capacity);
 			batch.records = site_check(realloc(batch.records, batch.capacity * sizeof(record)));

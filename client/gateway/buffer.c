@@ -10,8 +10,8 @@
 
 enum { FIRST_BYTES = 512, TRIM_BYTES = 4 * 1024 * 1024 };
 
-static int64_t used_bytes, held_bytes;	/* by buffers, and by connections to the broker */
-static int64_t recent_peak, old_peak;	/* of their sum: since the last sweep, and since the last trim */
+static int64_t used_bytes, held_bytes;	/* memory of buffers, and of connections to the broker */
+static int64_t recent_peak, old_peak;	/* the highest total since the last sweep, and since the last trim */
 static bool was_short;
 
 static bool

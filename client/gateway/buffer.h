@@ -37,8 +37,8 @@ void buffer_free(struct buffer *buffer);
 void buffer_count(int64_t bytes);
 
 /*
- * For the memory that the library keeps for a connection to the broker. buffer_hold changes *held to `bytes`, even beyond the budget.
- * Connections may hold a quarter of it; reading ones stop at an eighth.
+ * These two account for the memory that the library keeps for a connection to the broker. buffer_hold changes *held to `bytes`,
+ * even beyond the budget. Connections may hold a quarter of it; connections for reads stop at an eighth.
  */
 bool buffer_may_hold(size_t held, size_t bytes, bool writes);
 void buffer_hold(size_t *held, size_t bytes);

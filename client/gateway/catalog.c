@@ -18,7 +18,7 @@ struct entry {
 
 static struct entry *entries;	/* one for each topic of the rules */
 
-/* An exchange whose topic leaves the rules ends at once, so the topic is there. */
+/* The topic is always in the rules, because an exchange ends at once when a reload removes its topic. */
 static struct entry *
 find_entry(const char *topic)
 {
@@ -44,8 +44,8 @@ pass_on(struct exchange *exchange, const struct lb_metadata *metadata)
 	if (exchange->query.partition < topic->partition_count)
 		exchange->on_described(exchange, metadata);
 	else
-		exchange_fail(exchange, 404, "topic '%s' has no partition %d; its last is %d", topic->name, exchange->query.partition,
-		    topic->partition_count - 1);
+		exchange_fail(exchange, 404, "topic '%s' has no partition %d; its last is %d", topic->name,
+		    exchange->query.partition, topic->partition_count - 1);
 }
 
 enum lb_code

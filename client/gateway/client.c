@@ -24,7 +24,7 @@ enum {
 	IDLE_MS = 300000,			/* longer than the clients' own limits, so that they close first */
 	SILENT_MS = 15000,
 	READER_PATIENCE = 10,			/* times request_timeout: a slow reader's own buffer hides its progress */
-	SHORT_STALL_MS = 2000,			/* while memory is short */
+	SHORT_STALL_MS = 2000,			/* the stall timeout while memory is short */
 };
 
 const struct client_hooks *client_hooks;
@@ -164,7 +164,7 @@ take_end(struct client *client, const struct http_input *input)
 	client->state = CLIENT_BUSY;
 	client->keep_alive = buffer_append(&client->pipelined, input->next, input->left) && head->keep_alive && !head->is_1_0 &&
 	    !client->surplus;
-	/* Only now, so that refusing a request without a body does not cost the connection. */
+	/* A request without a body is checked only at its end, so that a refusal can keep the connection open. */
 	if (head->length == 0)
 		client_hooks->head(client);
 	if (client->state == CLIENT_BUSY)
@@ -180,7 +180,8 @@ take_input(struct client *client, const char *bytes, size_t size)
 	if (silence_note_input(&client->silence, size) || client->state == CLIENT_IDLE || site.stopping)
 		client->active_ns = clock_now_ns();
 	client->state = CLIENT_RECEIVING;
-	while (client->state == CLIENT_RECEIVING && ((event = http_parse(client->http, &input)) != HTTP_GOT_NOTHING || input.left > 0)) {
+	while (client->state == CLIENT_RECEIVING &&
+	    ((event = http_parse(client->http, &input)) != HTTP_GOT_NOTHING || input.left > 0)) {
 		if (event == HTTP_GOT_HEAD && http_head(client->http)->length != 0)
 			client_hooks->head(client);
 		else if (event == HTTP_GOT_BODY)
@@ -296,7 +297,7 @@ client_visit(void (*visit)(struct client *client))
 	}
 }
 
-/* A slow reader frees too little of the socket to make it writable, but its queue shrinks. */
+/* A slow reader may free too little to make the socket writable. So a shorter send queue counts as progress too. */
 static void
 notice_slow_reading(struct client *client, int64_t now_ns)
 {
@@ -323,7 +324,8 @@ sweep_client(struct client *client, int64_t now_ns, bool lacks_memory)
 		setsockopt(get_socket(client), SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 }, sizeof(struct linger));
 		close_client(client);
 	} else if (client->state == CLIENT_RECEIVING && waited_ns > stalled_ns) {
-		LOG_LIMITED(LOG_INFO, "disconnected %s, which does not finish its request", access_describe(&client->peer.self, peer));
+		LOG_LIMITED(LOG_INFO, "disconnected %s, which does not finish its request",
+		    access_describe(&client->peer.self, peer));
 		client_hooks->refuse(client, 408, "the request stalled, and nothing was stored; send whole requests, "
 		    "or pipe an endless stream into logbroker produce");
 	} else if (client->state == CLIENT_BUSY && client->unsent.size == 0 && waited_ns > SITE_MS(SILENT_MS)) {
@@ -341,8 +343,8 @@ client_sweep(void)
 	bool lacks_memory = buffer_was_short();
 
 	if (lacks_memory)
-		LOG_LIMITED(LOG_WARNING, "memory is short; requests wait or get 503. If this lasts, raise buffer_bytes in [gateway], %s",
-		    cgroup_advise_memory());
+		LOG_LIMITED(LOG_WARNING, "memory is short; requests wait or get 503. If this lasts, "
+		    "raise buffer_bytes in [gateway], %s", cgroup_advise_memory());
 	roster_expire_http(now_ns);
 	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
 		next = LIST_NEXT(client, entry);

@@ -28,22 +28,22 @@ struct client {
 	struct access_peer peer;
 	struct roster_ticket ticket;
 	struct http *http;
-	struct exchange *exchange;	/* of the current request; this module does not look at it */
+	struct exchange *exchange;	/* the current request; opaque to this module */
 	enum client_state state;
-	bool on_loopback;		/* the address that the client has connected to */
-	bool surplus;			/* it came when max_connections were open */
+	bool on_loopback;		/* the client has connected to a loopback address */
+	bool surplus;			/* the client connected while max_connections were open */
 	bool keep_alive;
 	bool hung_up;			/* the client has closed at least its sending side */
-	bool follows;			/* the answer waits for records, so the end of the input ends it */
+	bool follows;			/* the answer waits for new records; EOF from the client cancels it */
 	struct buffer pipelined;	/* input after the current request */
 	struct buffer unsent;
-	size_t sent_bytes;		/* of `unsent` */
+	size_t sent_bytes;		/* how much of `unsent` has been sent */
 	struct silence silence;
-	int queued_bytes;		/* in the socket, at the last sweep */
+	int queued_bytes;		/* the socket's send queue at the last sweep */
 	int64_t active_ns;
 };
 
-/* What happens to a request. None is called after client_finish, until the next request. */
+/* Callbacks for the events of a request. None is called after client_finish, until the next request. */
 struct client_hooks {
 	void (*head)(struct client *client);
 	void (*body)(struct client *client, const char *bytes, size_t size);
@@ -65,10 +65,10 @@ void client_visit(void (*visit)(struct client *client));
 /* Sends what the socket takes, and keeps the rest. Returns true if nothing is left. */
 bool client_send(struct client *client, struct iovec *pieces, int count);
 
-/* Is the connection kept after the answer? Not if a part of the request is unread. */
+/* Returns true if the connection stays open after the answer. It does not if a part of the request is unread. */
 bool client_will_stay(const struct client *client);
 
-/* The answer is complete. */
+/* Marks the answer as complete. The next request is read after the answer has been sent. */
 void client_finish(struct client *client);
 
 /* Applies the timeouts. Call it every second. */

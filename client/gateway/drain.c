@@ -12,9 +12,9 @@ enum {
 	CHECK_MS = 10,
 	NEXT_REQUEST_MS = 250,		/* A client that has had an answer gets this long to send again, or to close. */
 	FIRST_REQUEST_MS = 1000,	/* A new client gets this long to begin its request. */
-	RANGE_MS = 1000,		/* An answer with until is cut after this time, because new clients wait for the next start. */
-	STALL_MS = 2000,		/* A request or an answer that does not move for this long is given up. */
-	MARGIN_MS = 500,		/* The last answers leave this long before drain_timeout, when the supervisor kills the gateway. */
+	RANGE_MS = 1000,		/* A read with until is cut off after this time, because new clients are waiting. */
+	STALL_MS = 2000,		/* A request or an answer without progress for this long is abandoned. */
+	MARGIN_MS = 500,		/* Last answers are sent this long before the supervisor's kill at drain_timeout. */
 };
 
 static int64_t began_ns, deadline_ns;
@@ -30,7 +30,8 @@ give_up_request(struct client *client)
 	bool may_store = exchange->attempt != NULL && exchange->append.body.buffer.size > 0;
 
 	if (may_store)
-		exchange_fail(exchange, 502, "the gateway stopped before the broker confirmed the append, so a retry may store records twice");
+		exchange_fail(exchange, 502, "the gateway stopped before the broker confirmed the append, "
+		    "so a retry may store records twice");
 	else
 		exchange_fail(exchange, 503, "the gateway is stopping");
 }
@@ -60,7 +61,8 @@ check_client(struct client *client)
 
 	if (client->state == CLIENT_BUSY && (!query_is_range(&client->exchange->query) || now_ns >= began_ns + SITE_MS(RANGE_MS)))
 		read_stop(client->exchange);
-	if ((client->state == CLIENT_BUSY || client->state == CLIENT_RECEIVING) && (now_ns >= deadline_ns || !is_worth_waiting(client, now_ns)))
+	if ((client->state == CLIENT_BUSY || client->state == CLIENT_RECEIVING) &&
+	    (now_ns >= deadline_ns || !is_worth_waiting(client, now_ns)))
 		give_up_request(client);
 	waits |= now_ns < deadline_ns && is_worth_waiting(client, now_ns);
 }

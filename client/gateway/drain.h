@@ -1,5 +1,5 @@
 /*
- * The stop of the gateway. It serves the connections that it has accepted, each for one more request, and ends within
+ * Stops the gateway gracefully. The gateway serves the connections that it has accepted, each for one more request, and ends within
  * drain_timeout. The caller has stopped accepting.
  */
 #ifndef GATEWAY_DRAIN_H

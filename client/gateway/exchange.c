@@ -185,7 +185,7 @@ find_deadline_ns(const struct exchange *exchange)
 	return exchange->deadline_ns;
 }
 
-/* A slow link, or a broker that paces, is not away. */
+/* Fails the request at its deadline. Progress on the link extends it, because a slow link or a pacing broker still works. */
 static void
 give_up(struct exchange *exchange)
 {

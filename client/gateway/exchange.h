@@ -23,30 +23,30 @@ enum read_kind {
 	READ_END,		/* only the position of the end: HEAD and offset=now */
 	READ_LONG_POLL,
 	READ_EVENTS,
-	READ_RANGE_END,		/* nothing yet: a read with until looks for its end; see range.h */
+	READ_RANGE_END,		/* nothing yet: a read with until is finding its end; see range.h */
 	READ_RANGE,		/* all records before that end, in chunks */
 };
 
 /* How much of an answer in chunks has been sent. */
 enum read_sent {
-	SENT_NOTHING,		/* an error still gets its status */
-	SENT_HEAD,		/* an error cuts the answer */
-	SENT_UP_TO_DATE,	/* also a last event that says so */
+	SENT_NOTHING,		/* an error can still set the HTTP status */
+	SENT_HEAD,		/* an error truncates the answer */
+	SENT_UP_TO_DATE,	/* the head is sent, and the last event had upToDate */
 };
 
 struct exchange {
-	struct client *client;		/* NULL when it has ended, but the broker's answer is still due */
+	struct client *client;		/* NULL if the exchange has ended but a broker call is in flight */
 	struct query query;
 	int32_t group;			/* from the broker's description of the topic */
 	enum lb_record_format format;
 
-	exchange_step *attempt;		/* begins the work anew */
+	exchange_step *attempt;		/* starts or retries the request */
 	int64_t deadline_ns;		/* no attempt begins after it; INT64_MAX for events */
 	struct event *timer;
 	exchange_step *on_timer;
 	exchange_step *on_end;		/* may be NULL */
-	const char *cause;		/* of the last retry */
-	int calling;			/* answers of the broker that are due */
+	const char *cause;		/* the reason for the last retry */
+	int calling;			/* the number of broker calls in flight */
 	void (*on_described)(struct exchange *exchange, const struct lb_metadata *metadata);
 	struct uplink *link;
 	bool queued;			/* in link->waiting */
@@ -77,17 +77,17 @@ struct exchange {
 		struct position end;		/* of READ_RANGE */
 		struct cursor *cursors;
 		int count;			/* of cursors */
-		struct buffer held;		/* the first part of an answer with several partitions */
+		struct buffer held;		/* records rendered so far for an answer from several partitions */
 		int64_t held_records;
 		int64_t sent_records;		/* of READ_RANGE */
-		int64_t skipped;		/* by on_gap, and not reported yet */
+		int64_t skipped;		/* records that on_gap has skipped, not reported yet */
 		int64_t misses;			/* answers of the broker that found a partition at its end */
 		int64_t began_ns;
-		int64_t poll_end_ns;		/* the end of a long poll */
-		int64_t refresh_ns;		/* the next look at the topic, if a partition is closed or polled */
+		int64_t poll_end_ns;		/* when a long poll times out */
+		int64_t refresh_ns;		/* when to describe the topic again, if a partition is closed or polled */
 		bool polled;
 		bool fresh;			/* the next attempt needs a new description */
-		bool suspended;			/* until that attempt has its description */
+		bool suspended;			/* the read starts no call until an attempt has its description */
 		bool checked;			/* the probes have passed */
 	} read;
 };
@@ -97,11 +97,11 @@ struct exchange *exchange_new(struct client *client);
 /* A part has the client and the query of its parent. It never answers: exchange_fail reports to the parent. */
 struct exchange *exchange_new_part(struct exchange *parent);
 
-/* The number in the roster of the query's partition, and of the topic's first. */
+/* These return the roster's number for the query's partition, and for the topic's first partition. */
 int32_t exchange_number_partition(const struct exchange *exchange);
 int32_t exchange_number_topic(const struct exchange *exchange);
 
-/* Without an answer. */
+/* Ends the exchange without sending an answer. */
 void exchange_end(struct exchange *exchange);
 
 /* Answers with an error. An append that has stored records gets 502 instead, and an answer in chunks is cut off. */
@@ -112,7 +112,7 @@ void exchange_renew(struct exchange *exchange);
 /* Extends the deadline after an answer, because the next step may need a new connection. After a retry, the deadline stays. */
 void exchange_note_progress(struct exchange *exchange);
 
-/* Replaces the timer. INT64_MAX: none. */
+/* Replaces the timer, so that `then` is called at `until_ns`. INT64_MAX cancels the timer. */
 void exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *then);
 
 /* Replaces the timer with a call later in this turn of the loop. Even an expired timer would wait for the clock's next tick. */
@@ -127,7 +127,7 @@ void exchange_dequeue(struct exchange *exchange);
 /* Takes the result of submitting a request to the broker, and handles a refusal. Returns true if the request was accepted. */
 bool exchange_called(struct exchange *exchange, enum lb_code code, const struct lb_error *error);
 
-/* First in each callback of such a request. Returns false if the exchange has ended meanwhile; the last callback frees it. */
+/* Call it first in each callback of a broker request. Returns false if the exchange has ended; the last callback frees it. */
 bool exchange_resume(struct exchange *exchange);
 
 /* Makes another attempt soon, or answers with 503 and `why` if there is no time left. */

@@ -1,4 +1,4 @@
-/* Keeps web pages away from the gateway: the checks of Origin and Host, against lists from broker.ini. Pure. */
+/* Checks Origin and Host against the lists in broker.ini, so that foreign web pages cannot use the gateway. Has no state. */
 #ifndef GATEWAY_GUARD_H
 #define GATEWAY_GUARD_H
 
@@ -9,7 +9,7 @@ bool guard_is_listed(const char *list, const char *word);
 
 bool guard_allows_origin(const char *allow_origin, const char *origin);
 
-/* For a request to a loopback address. A page can point its own name there, and then needs no Origin to read. */
+/* Checks the Host of a request to a loopback address. With DNS rebinding, a page could read from there without an Origin. */
 bool guard_allows_host(const char *allow_host, const char *host);
 
 #endif

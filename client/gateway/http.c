@@ -28,14 +28,15 @@ struct http {
 	bool in_name, no_memory;
 	bool has_line;		/* for llhttp: the request line has ended */
 	char last;		/* for llhttp: the last byte outside the data of a body */
-	size_t other_bytes;	/* taken since the last event */
+	size_t other_bytes;	/* bytes parsed since the last event */
 	char expected;		/* CR or LF if that byte must come next, else 0 */
 	enum http_event event;
 };
 
 /*
- * The library. run_parser returns the number of bytes taken, and sets http->problem after an error. http-parser pauses before the
- * last byte of a head or a body, llhttp after it. So only llhttp can have an event left when the input is used up.
+ * Adapters for the two parser libraries. run_parser returns the number of bytes taken, and sets http->problem after an error.
+ * http-parser pauses before the last byte of a head or a body, llhttp after it. So only llhttp can have an event left when the
+ * input is used up.
  */
 
 #ifdef HAVE_LLHTTP
@@ -82,7 +83,8 @@ feed_head(struct http *http, const char *text, size_t left)
 	if (*text == '\n') {
 		feed_parser(http, http->last == '\r' ? "\n" : "\r\n", http->last == '\r' ? 1 : 2);
 		http->has_line = http->strings.size > 0;
-	} else if (http->last == '\n' && isblank((unsigned char)*text) && kept > 0 && memchr(http->strings.bytes, '\0', kept) != NULL) {
+	} else if (http->last == '\n' && isblank((unsigned char)*text) && kept > 0 &&
+	    memchr(http->strings.bytes, '\0', kept) != NULL) {
 		llhttp_set_lenient_headers(&http->parser, 1);
 		feed_parser(http, text, 1);
 		llhttp_set_lenient_headers(&http->parser, 0);
@@ -99,7 +101,7 @@ feed_head(struct http *http, const char *text, size_t left)
 	return size;
 }
 
-/* llhttp is stricter than http-parser, but must take the same requests. So it does not see the extensions of chunks either. */
+/* llhttp is stricter than http-parser, but must accept the same requests. So this also hides chunk extensions from it. */
 static size_t
 run_parser(struct http *http, const char *text, size_t size)
 {
@@ -272,7 +274,7 @@ http_reset(struct http *http)
 
 /*
  * Checks bytes that are not part of a body. The parsers are lenient: they skip line ends unseen and let a NUL into a
- * value. A proxy could then see other requests or headers in the same bytes than the gateway.
+ * value. A proxy and the gateway could then parse the same bytes as different requests or headers.
  */
 static bool
 check_line_ends(struct http *http, const char *text, const char *end, bool in_chunks)
@@ -290,7 +292,8 @@ static bool
 check_taken(struct http *http, const struct http_input *input, const char *first, enum http_event event)
 {
 	if (event == HTTP_GOT_HEAD || http->head.method == NULL)
-		return check_line_ends(http, first, input->next, false) && (event != HTTP_GOT_HEAD || !PAUSES_EARLY || *input->next == '\n');
+		return check_line_ends(http, first, input->next, false) &&
+		    (event != HTTP_GOT_HEAD || !PAUSES_EARLY || *input->next == '\n');
 	if (http->head.length >= 0)
 		return true;
 	if (event != HTTP_GOT_BODY)
@@ -320,7 +323,8 @@ http_parse(struct http *http, struct http_input *input)
 		return http->event;
 	}
 	input->status = http->no_memory ? 503 : http->other_bytes > HTTP_HEAD_MAX_BYTES ? 431 : 400;
-	input->piece = http->strings.size == 0 && *first == TLS_HANDSHAKE ? "it is TLS; use http://, or put a proxy in front" : http->problem;
+	input->piece = http->strings.size == 0 && *first == TLS_HANDSHAKE ? "it is TLS; use http://, or put a proxy in front" :
+	    http->problem;
 	return HTTP_GOT_ERROR;
 }
 
@@ -348,11 +352,11 @@ http_reason(int status)
 {
 	/* The supervisor's gateway_answers_total lists the same codes. */
 	static const char *const reasons[] = {
-		[200] = "OK", [204] = "No Content", [304] = "Not Modified", [400] = "Bad Request", [403] = "Forbidden", [404] = "Not Found",
-		[405] = "Method Not Allowed", [408] = "Request Timeout", [409] = "Conflict", [410] = "Gone", [412] = "Precondition Failed",
-		[413] = "Payload Too Large", [415] = "Unsupported Media Type", [416] = "Range Not Satisfiable",
-		[431] = "Request Header Fields Too Large", [500] = "Internal Server Error", [501] = "Not Implemented",
-		[502] = "Bad Gateway", [503] = "Service Unavailable",
+		[200] = "OK", [204] = "No Content", [304] = "Not Modified", [400] = "Bad Request", [403] = "Forbidden",
+		[404] = "Not Found", [405] = "Method Not Allowed", [408] = "Request Timeout", [409] = "Conflict", [410] = "Gone",
+		[412] = "Precondition Failed", [413] = "Payload Too Large", [415] = "Unsupported Media Type",
+		[416] = "Range Not Satisfiable", [431] = "Request Header Fields Too Large", [500] = "Internal Server Error",
+		[501] = "Not Implemented", [502] = "Bad Gateway", [503] = "Service Unavailable",
 	};
 
 	return (size_t)status < sizeof(reasons) / sizeof(reasons[0]) && reasons[status] != NULL ? reasons[status] : "";

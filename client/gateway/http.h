@@ -33,7 +33,7 @@ void http_free(struct http *http);
 /* Prepares for the next request. */
 void http_reset(struct http *http);
 
-/* Advances the input up to the next event at most. Call it until the input is used up and the result is HTTP_GOT_NOTHING. */
+/* Parses the input, and stops at the next event. Call it until the input is used up and the result is HTTP_GOT_NOTHING. */
 enum http_event http_parse(struct http *http, struct http_input *input);
 
 /* The method is NULL while the head is incomplete. */

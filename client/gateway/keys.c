@@ -47,7 +47,8 @@ check_record(const struct sorting *sorting, size_t key_bytes, const struct frami
 		return refuse_record(body, record->position, 400, problem, "has a key of %zu bytes; the limit is %d", key_bytes,
 		    QUERY_VALUE_MAX_BYTES);
 	if (record->size == 0)
-		return refuse_record(body, record->position, 400, problem, "is empty after its key; a record needs at least one byte");
+		return refuse_record(body, record->position, 400, problem,
+		    "is empty after its key; a record needs at least one byte");
 	if (record->size > sorting->rules->max_record_bytes)
 		return refuse_record(body, record->position, 413, problem, "has %zu bytes, but this topic takes at most %zu",
 		    record->size, sorting->rules->max_record_bytes);

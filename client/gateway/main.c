@@ -47,17 +47,17 @@ static const char usage[] =
     "See loggateway(8).\n";
 
 static const char *config_path;		/* NULL under a supervisor */
-static struct channel *channel;		/* NULL without one */
+static struct channel *channel;		/* NULL without a supervisor */
 static struct event *events[5], *sweeping;
 static int event_count;
-static int64_t max_clients;		/* by the limit on descriptors */
+static int64_t max_clients;		/* follows from the limit on descriptors */
 
 static struct event *
 watch_event(int number, short what, event_callback_fn callback)
 {
 	struct event *event = site_check(event_new(site.base, number, (short)(what | EV_PERSIST), callback, NULL));
 
-	/* New rules come before the requests that were sent after them. */
+	/* The high priority applies new rules before any request that was sent after them. */
 	event_priority_set(event, 0);
 	event_add(event, NULL);
 	return events[event_count++] = event;
@@ -170,7 +170,8 @@ start_supervised(int listener_count)
 	if (site.board == MAP_FAILED || site.broker == NULL)
 		log_fatal(EX_USAGE, "--supervised is for logsupervisor; use -f broker.ini");
 	if (roster_attach(GATEWAY_ROSTER_FD) != 0)
-		log_warning("cannot map the table of clients: %s; HTTP clients are not listed until the service restarts", strerror(errno));
+		log_warning("cannot map the table of clients: %s; HTTP clients are not listed until the service restarts",
+		    strerror(errno));
 	site.board->connections = site.board->followers = site.board->buffer_bytes = 0;
 	for (int i = 0; i < listener_count; i++)
 		if (endpoints_adopt(&acceptor.endpoints, GATEWAY_FIRST_LISTENER_FD + i) != 0)

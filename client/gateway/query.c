@@ -84,7 +84,8 @@ set_offset(struct query *query, const struct query_value *value)
 	if (strcmp(value->text, "now") == 0)
 		query->offset = QUERY_NOW;
 	else if (strcmp(value->text, "-1") != 0 && (query->whole || (query->offset = number_parse(value->text, INT64_MAX)) < 0))
-		return query->whole ? "must be a position, -1 for the log start, or now" : "must be an offset, -1 for the log start, or now";
+		return query->whole ? "must be a position, -1 for the log start, or now" :
+		    "must be an offset, -1 for the log start, or now";
 	return NULL;
 }
 
@@ -220,7 +221,7 @@ set_parameter(struct query *query, unsigned index, const char *text, size_t size
 	return !is_binary && strlen(value.text) != value.size ? "contains a NUL byte" : parameters[index].set(query, &value);
 }
 
-/* An earlier release did not know these parameters, so a broker.ini may have declared them as someone else's. */
+/* An earlier release did not know these parameters, so a broker.ini may list them in ignore_parameters. */
 static bool
 is_still_ignored(unsigned index, const char *ignored)
 {
@@ -245,10 +246,11 @@ take_parameter(struct query *query, const char *text, size_t size, bool appends,
 		return wrong == NULL ? 0 : REFUSE(400, "%s: %s%s", parameters[i].name, wrong,
 		    memchr(text, '+', size) != NULL ? " (in a URL, write + as %2B)" : "");
 	}
-	if (decode_value(&value, text, name_size) == NULL && strlen(value.text) == value.size && guard_is_listed(ignored, value.text))
+	if (decode_value(&value, text, name_size) == NULL && strlen(value.text) == value.size &&
+	    guard_is_listed(ignored, value.text))
 		return 0;
-	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others", name_size > 40 ? 40 :
-	    (int)name_size, text,
+	return REFUSE(400, "unknown parameter '%.*s'; %s, and ignore_parameters in broker.ini may list others",
+	    name_size > 40 ? 40 : (int)name_size, text,
 	    appends ? "a POST takes ack, expect, key, key_delim and framing" :
 	    "a GET takes offset, since, last, until, limit, on_gap, partitions, live, timeout and framing");
 }
@@ -285,7 +287,8 @@ parse_path(struct query *query, const char *path, char *problem)
 		return 0;
 	if (subscribes)
 		return REFUSE(405, "subscriptions are not supported; read with live=sse or live=long-poll");
-	return REFUSE(404, "unknown path; use /topics, /topics/TOPIC, /topics/TOPIC/records or /topics/TOPIC/PARTITION, see loggateway(8)");
+	return REFUSE(404, "unknown path; use /topics, /topics/TOPIC, /topics/TOPIC/records or /topics/TOPIC/PARTITION, "
+	    "see loggateway(8)");
 }
 
 static int
@@ -295,10 +298,13 @@ check_combination(const struct query *query, bool appends, bool has_parameters, 
 		return REFUSE(400, "expect applies only to POST /topics/TOPIC/PARTITION");
 	if (query->form == QUERY_PAIRS && !appends)
 		return REFUSE(400, "keys are not stored, so framing=pairs applies only to a POST; read with framing=len32");
-	if (query_has_keys(query) && (query->partition >= 0 || query->has_key || (query->has_delimiter && query->form == QUERY_PAIRS)))
-		return REFUSE(400, "key, key_delim, framing=pairs and a number in the path each choose the partition; use only one");
+	if (query_has_keys(query) &&
+	    (query->partition >= 0 || query->has_key || (query->has_delimiter && query->form == QUERY_PAIRS)))
+		return REFUSE(400, "key, key_delim, framing=pairs and a number in the path each choose the partition; "
+		    "use only one");
 	if (!appends && has_parameters && query->partition < 0 && !query->whole)
-		return REFUSE(400, "this path only lists; read records from /topics/%s/records", query->topic[0] != '\0' ? query->topic : "TOPIC");
+		return REFUSE(400, "this path only lists; read records from /topics/%s/records",
+		    query->topic[0] != '\0' ? query->topic : "TOPIC");
 	if (query->since_ms >= 0 && query->last >= 0)
 		return REFUSE(400, "since and last both say where to start; leave one out");
 	if (query_is_range(query) && query->live != QUERY_ONCE)
@@ -334,7 +340,8 @@ query_form_of_type(const char *content_type)
 {
 	static const struct { const char *name; int form; } types[] = {
 		{ "", QUERY_NO_FORM }, { "application/x-www-form-urlencoded", QUERY_NO_FORM }, { "application/json", QUERY_JSON },
-		{ "application/x-ndjson", FRAMING_LINES }, { "application/ndjson", FRAMING_LINES }, { "application/jsonl", FRAMING_LINES },
+		{ "application/x-ndjson", FRAMING_LINES }, { "application/ndjson", FRAMING_LINES },
+		{ "application/jsonl", FRAMING_LINES },
 	};
 	size_t size;
 

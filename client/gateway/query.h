@@ -1,4 +1,4 @@
-/* The path and parameters of a request, and what a content type means. Pure, apart from time zones. */
+/* Parses the path and parameters of a request, and maps content types to forms. Has no state, but uses the clock and time zone. */
 #ifndef GATEWAY_QUERY_H
 #define GATEWAY_QUERY_H
 

@@ -11,7 +11,7 @@ range_keep_end(struct exchange *exchange)
 	exchange->read.checked = false;
 }
 
-/* The start has every partition of the end, and also those that the request leaves out. */
+/* The start position has every partition of the end position, and also those that the request leaves out. */
 void
 range_settle_end(struct exchange *exchange)
 {
@@ -45,5 +45,6 @@ range_has_other_end(const struct exchange *exchange, const struct place *place)
 {
 	const struct place *end = position_find(&exchange->read.end, place->partition);
 
-	return end != NULL && end->offset == place->offset && end->bytes > 0 && (end->bytes != place->bytes || end->crc != place->crc);
+	return end != NULL && end->offset == place->offset && end->bytes > 0 &&
+	    (end->bytes != place->bytes || end->crc != place->crc);
 }

@@ -24,12 +24,12 @@
 enum {
 	ANSWER_BYTES = 1024 * 1024,
 	SHORT_ANSWER_BYTES = BUFFER_SMALL_BYTES / 2,	/* while memory is short, or the queue is long */
-	QUEUE_BYTES = 32 * ANSWER_BYTES,		/* asked of one worker, and not yet answered */
+	QUEUE_BYTES = 32 * ANSWER_BYTES,		/* above this many requested bytes, an uplink's queue counts as long */
 	RECORD_HEADER_BYTES = 8,
 	FOLLOW_WAIT_MS = 10000,
 	POLL_MS = 200,					/* for a partition that gets no connection of its own */
 	REFRESH_MS = 500,					/* see refresh_topic */
-	HEAD_MS = 3000,					/* then a stream begins without the broker, and loses its chance of a status */
+	HEAD_MS = 3000,					/* an event stream then sends 200 without waiting for the broker */
 	PROBE_BYTES = 4096,				/* for a record of unknown size */
 	PROBES_MAX = 8 * POSITION_PLACES_MAX,		/* in flight on one uplink */
 	GUESSED_BYTES = 256,				/* a read with a limit expects this of a record of unknown size */
@@ -44,7 +44,8 @@ static void advance_reading(struct exchange *exchange);
 static bool
 is_paused(const struct exchange *exchange)
 {
-	return exchange->read.sent != SENT_NOTHING && (exchange->client->unsent.size > 0 || exchange->client->state == CLIENT_BROKEN);
+	return exchange->read.sent != SENT_NOTHING &&
+	    (exchange->client->unsent.size > 0 || exchange->client->state == CLIENT_BROKEN);
 }
 
 static size_t
@@ -74,7 +75,7 @@ count_missing(const struct exchange *exchange)
 	return (size_t)MIN(exchange->query.limit - exchange->read.held_records, ANSWER_BYTES);
 }
 
-/* Nothing but following happens until the next attempt has its description. */
+/* Schedules a retry. Until that attempt has the topic's description, only following cursors continue. */
 static void
 retry_reading(struct exchange *exchange, const char *why)
 {
@@ -157,7 +158,7 @@ send_records(struct cursor *cursor, struct lb_walk *walk, struct lb_record *reco
 	advance_reading(exchange);
 }
 
-/* Takes what a walk has found at the cursor's offset. */
+/* Handles the result of the walk at the cursor's offset: a record, a part of one, or damage. */
 static void
 take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *walk, struct lb_record *record)
 {
@@ -171,8 +172,9 @@ take_record(struct cursor *cursor, enum lb_walk_result result, struct lb_walk *w
 		exchange->read.position.turn = cursor->place->partition;
 		reply_send(exchange, reply_resume(exchange));
 	} else if (result == LB_WALK_CORRUPT) {
-		exchange_fail(exchange, 500, "the record at offset %" PRId64 " is damaged in partition %d; run logbroker verify, or %s",
-		    record->offset, cursor->place->partition, exchange->query.whole ? "leave it out with partitions=" : "go on at the next offset");
+		exchange_fail(exchange, 500, "the record at offset %" PRId64 " is damaged in partition %d; "
+		    "run logbroker verify, or %s", record->offset, cursor->place->partition,
+		    exchange->query.whole ? "leave it out with partitions=" : "go on at the next offset");
 	} else {
 		cursor->record_bytes = record->bytes;
 		cursor_dequeue(cursor);
@@ -208,7 +210,7 @@ is_checked(struct exchange *exchange)
 	return exchange->read.checked = true;
 }
 
-/* The answer to a FETCH from `first`, which may be before the cursor's offset. */
+/* Handles the answer to a FETCH from offset `first`, which may be before the cursor's offset. */
 static void
 deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *fetched)
 {
@@ -237,7 +239,8 @@ deliver_fetched(struct cursor *cursor, int64_t first, const struct lb_fetched *f
 	if (record.offset < offset && result == LB_WALK_RECORD)
 		result = lb_walk_next(&walk, &record);
 	if (record.offset == offset && result != LB_WALK_END && !cursor_needs_check(cursor) && !cursor->probing &&
-	    cursor_is_behind(cursor) && is_checked(cursor->exchange) && !(cursor_is_following(cursor) && is_paused(cursor->exchange))) {
+	    cursor_is_behind(cursor) && is_checked(cursor->exchange) &&
+	    !(cursor_is_following(cursor) && is_paused(cursor->exchange))) {
 		take_record(cursor, result, &walk, &record);
 		return;
 	}
@@ -277,10 +280,11 @@ on_followed(void *context, const struct lb_fetched *fetched, const struct lb_err
 		cursor->exchange->read.fresh = true;
 		retry_reading(cursor->exchange, EXCHANGE_BROKER_AWAY);
 	}
-	uplink_wake(link, link->connection == NULL && fetched != NULL && fetched->payload_bytes == 0 ? POLL_MS : 0, fetch_for_followers);
+	uplink_wake(link, link->connection == NULL && fetched != NULL && fetched->payload_bytes == 0 ? POLL_MS : 0,
+	    fetch_for_followers);
 }
 
-/* The broker may restart between two polls without an error, so polled followers compare before they go on. */
+/* The broker may restart between two polls without an error, so polled followers verify their last record first. */
 static void
 fetch_for_followers(int fd, short events, void *context)
 {
@@ -316,7 +320,7 @@ follow_partition(struct cursor *cursor)
 {
 	struct uplink *link = uplink_find(UPLINK_FOLLOW, cursor->exchange->query.topic, cursor->place->partition);
 
-	/* The others have received newer records meanwhile. */
+	/* The FETCH in flight starts after this cursor's offset, so the cursor must fetch for itself first. */
 	if (link->asking && cursor->place->offset < link->offset) {
 		cursor->watermark = -1;
 		return;
@@ -356,7 +360,7 @@ wait_for_room(struct exchange *exchange, struct uplink *link)
 	return true;
 }
 
-/* First in the callback of a cursor's call. Returns false if that has nothing more to do. */
+/* Call it first in the callback of a cursor's call. Returns false if the callback has nothing more to do. */
 static bool
 take_result(struct cursor *cursor, const struct lb_error *error)
 {
@@ -441,7 +445,7 @@ guess_bytes(const struct cursor *cursor)
 
 /*
  * Makes the cursor's next call; returns false if the exchange must wait or has ended. A crowd of readers must not delay the
- * others. So a long queue gets short answers, and large records have their own. A topic's probes share a connection.
+ * others. So a long queue gets short answers, and large records have their own connection. A topic's probes share a connection.
  */
 static bool
 fetch_records(struct cursor *cursor, bool probing)
@@ -476,7 +480,7 @@ fetch_records(struct cursor *cursor, bool probing)
 	return true;
 }
 
-/* Empty partitions must not cost a round trip each. So the more of them a read has met, the more it probes at once. */
+/* Empty partitions must not cost a round trip each. So the more empty ones a read has found, the more it probes at once. */
 static void
 probe_ahead(struct exchange *exchange, const struct cursor *next)
 {
@@ -527,7 +531,7 @@ attempt_reading(struct exchange *exchange)
 		catalog_describe(exchange, exchange->read.fresh, exchange->read.fresh ? take_topic : take_old_topic);
 }
 
-/* For closed partitions, and for those that a restart between two polls has added. */
+/* Describes the topic again, to find partitions that have reopened, or that a restart between two polls has added. */
 static void
 refresh_topic(struct exchange *exchange)
 {
@@ -587,7 +591,7 @@ report_closed(struct exchange *exchange)
 	return count;
 }
 
-/* Would the answer have anything to say? */
+/* Returns true if the answer has records or a skip to report. */
 static bool
 has_content(const struct exchange *exchange)
 {
@@ -635,7 +639,7 @@ begin_range(struct exchange *exchange)
 		attempt_reading(exchange);
 }
 
-/* No open partition has anything more. */
+/* Answers, or waits for new records. Call it when no open partition has more records to fetch. */
 static void
 finish_reading(struct exchange *exchange, int closed)
 {
@@ -686,10 +690,12 @@ advance_reading(struct exchange *exchange)
 		watch_last_call(exchange);
 		return;
 	}
-	if (!check_range(exchange) || exchange->queued || exchange->read.suspended || is_paused(exchange) || check_cursors(exchange))
+	if (!check_range(exchange) || exchange->queued || exchange->read.suspended || is_paused(exchange) ||
+	    check_cursors(exchange))
 		return;
 	closed = report_closed(exchange);
-	if ((closed > 0 || exchange->read.polled) && exchange->read.kind == READ_EVENTS && clock_now_ns() >= exchange->read.refresh_ns)
+	if ((closed > 0 || exchange->read.polled) && exchange->read.kind == READ_EVENTS &&
+	    clock_now_ns() >= exchange->read.refresh_ns)
 		refresh_topic(exchange);
 	else if ((next = choose_cursor(exchange)) == NULL)
 		finish_reading(exchange, closed);

@@ -9,10 +9,10 @@ void read_begin(struct exchange *exchange);
 /* Continues an answer in chunks that was paused. Any other exchange is waiting for something else. */
 void read_resume(struct exchange *exchange);
 
-/* Shows an event stream that its connection still works. */
+/* Sends a keep-alive comment on an event stream. */
 void read_keep_alive(struct exchange *exchange);
 
-/* Ends a long poll or an event stream in order, and cuts a range, because the gateway stops. */
+/* Ends a long poll or an event stream normally, and cuts off a range, because the gateway stops. */
 void read_stop(struct exchange *exchange);
 
 #endif

@@ -1,4 +1,4 @@
-/* Records as the body of an answer, or as the data lines of one event. No record can break the form. Pure. */
+/* Formats records as the body of an answer, or as the data lines of one event. No record can break the framing. Does no I/O. */
 #ifndef GATEWAY_RENDER_H
 #define GATEWAY_RENDER_H
 
@@ -6,9 +6,9 @@
 #include "client/shared/output.h"
 
 struct render {
-	const struct query *query;	/* with its form */
+	const struct query *query;	/* query->form selects the format */
 	struct output *output;
-	size_t first_byte;		/* of the output */
+	size_t first_byte;		/* where the records begin in the output */
 	int64_t count;
 	int32_t partition;		/* of the next record */
 };

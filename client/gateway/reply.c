@@ -132,9 +132,11 @@ reply_send(struct exchange *exchange, struct render render)
 		body = (struct output){ .buffer = exchange->read.held.bytes, .used = exchange->read.held.size };
 	}
 	if (exchange->query.whole)
-		snprintf(tag, sizeof(tag), "\"%.20s:%08x:%" PRId64 "\"", position, crc32c(position, strlen(position)), render.count);
+		snprintf(tag, sizeof(tag), "\"%.20s:%08x:%" PRId64 "\"", position, crc32c(position, strlen(position)),
+		    render.count);
 	else
-		snprintf(tag, sizeof(tag), "\"%d:%" PRId64 ":%" PRId64 "\"", place->partition, place->offset - render.count, place->offset);
+		snprintf(tag, sizeof(tag), "\"%d:%" PRId64 ":%" PRId64 "\"", place->partition, place->offset - render.count,
+		    place->offset);
 	site.board->records_read += render.count;
 	unchanged = known != NULL && strcmp(known, tag) == 0;
 	output_print(begin_answer(exchange, unchanged ? 304 : 200, cursor_all_up_to_date(exchange)), "ETag: %s\r\n", tag);
@@ -179,7 +181,7 @@ send_part(struct exchange *exchange, const struct output *part)
 	answer_send_part(exchange->client, part, is_first);
 }
 
-/* The time in which the client reads does not count against the broker. */
+/* Renews the deadline, so that the time that the client takes to read does not count as a delay of the broker. */
 void
 reply_send_part(struct exchange *exchange, const struct render *render)
 {

@@ -1,4 +1,4 @@
-/* What a read sends: its headers, its position, its records and its events. Calls no broker, and does not choose the next step. */
+/* Sends the answer to a read: headers, position, records and events. Calls no broker, and does not choose the next step. */
 #ifndef GATEWAY_REPLY_H
 #define GATEWAY_REPLY_H
 

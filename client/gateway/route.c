@@ -53,8 +53,9 @@ static bool
 check_append_headers(struct exchange *exchange)
 {
 	static const struct { const char *name, *harmless; int status; } unsupported[] = {
-		{ "Stream-Seq", NULL, 405 }, { "Producer-Id", NULL, 405 }, { "Producer-Epoch", NULL, 405 }, { "Producer-Seq", NULL, 405 },
-		{ "X-HTTP-Method-Override", "POST", 405 }, { "X-HTTP-Method", "POST", 405 }, { "X-Method-Override", "POST", 405 },
+		{ "Stream-Seq", NULL, 405 }, { "Producer-Id", NULL, 405 }, { "Producer-Epoch", NULL, 405 },
+		{ "Producer-Seq", NULL, 405 }, { "X-HTTP-Method-Override", "POST", 405 }, { "X-HTTP-Method", "POST", 405 },
+		{ "X-Method-Override", "POST", 405 },
 		{ "If-Match", "*", 412 }, { "If-None-Match", NULL, 412 }, { "If-Unmodified-Since", NULL, 412 }, { "If", NULL, 412 },
 		{ "Content-Range", NULL, 400 }, { "Upload-Offset", NULL, 400 },
 	};
@@ -67,7 +68,8 @@ check_append_headers(struct exchange *exchange)
 	for (size_t i = 0; i < sizeof(unsupported) / sizeof(unsupported[0]); i++) {
 		const char *value = find_header(exchange, unsupported[i].name);
 
-		if (value != NULL && *value != '\0' && (unsupported[i].harmless == NULL || strcasecmp(value, unsupported[i].harmless) != 0))
+		if (value != NULL && *value != '\0' &&
+		    (unsupported[i].harmless == NULL || strcasecmp(value, unsupported[i].harmless) != 0))
 			return REFUSE(unsupported[i].status, "%s is not supported; nothing was stored%s", unsupported[i].name,
 			    unsupported[i].status == 412 ? CONDITION_HINT : "");
 	}
@@ -79,7 +81,8 @@ check_method(struct exchange *exchange)
 {
 	if (is_method(exchange, "PUT"))
 		return REFUSE(405, "topics are created in broker.ini; to append, use POST");
-	if (!is_method(exchange, "GET") && !is_method(exchange, "POST") && !is_method(exchange, "HEAD") && !is_method(exchange, "OPTIONS"))
+	if (!is_method(exchange, "GET") && !is_method(exchange, "POST") && !is_method(exchange, "HEAD") &&
+	    !is_method(exchange, "OPTIONS"))
 		return REFUSE(405, "records can only be appended, with POST, and read, with GET");
 	return !is_method(exchange, "POST") || check_append_headers(exchange);
 }
@@ -115,7 +118,8 @@ check_query(struct exchange *exchange)
 		return REFUSE(400, "until needs HTTP/1.1, because HTTP/1.0 cannot show that an answer was cut; "
 		    "in nginx, set proxy_http_version 1.1");
 	if (query_is_range(query) && asks_to_resume(exchange))
-		return REFUSE(400, "Range cannot resume an answer with until, because each answer differs; download it from the start");
+		return REFUSE(400, "Range cannot resume an answer with until, because each answer differs; "
+		    "download it from the start");
 	if (query->live != QUERY_SSE || last_id == NULL || last_id[0] == '\0')
 		return true;
 	if (query->whole)
@@ -139,7 +143,8 @@ check_access(struct exchange *exchange)
 		return true;
 	if (topic == NULL)
 		return REFUSE(404, "unknown topic '%s'; GET /topics lists the topics, which are set in broker.ini", query->topic);
-	if (access_allows(writes ? &topic->allow_write : &topic->allow_read, peer) || (lists && access_allows(&topic->allow_write, peer)))
+	if (access_allows(writes ? &topic->allow_write : &topic->allow_read, peer) ||
+	    (lists && access_allows(&topic->allow_write, peer)))
 		return true;
 	access_describe(&peer->self, who);
 	LOG_LIMITED(LOG_INFO, "access denied: %s is not in %s of topic '%s'", who, rule, query->topic);
@@ -155,7 +160,8 @@ is_packed(const struct exchange *exchange)
 static void
 refuse_body(struct exchange *exchange, int status)
 {
-	exchange_fail(exchange, status, "%s", status == 503 ? BUFFER_USED_UP : status == 400 ? "the body is not complete gzip data" :
+	exchange_fail(exchange, status, "%s", status == 503 ? BUFFER_USED_UP :
+	    status == 400 ? "the body is not complete gzip data" :
 	    "a body may have 16 MiB, also when unpacked; nothing was stored; send the records in several requests, "
 	    "or a file with logbroker produce");
 }
@@ -216,7 +222,7 @@ on_body(struct client *client, const char *bytes, size_t size)
 		refuse_body(client->exchange, status);
 }
 
-/* The parameter comes first, then the type of a body, then the topic's type. */
+/* The parameter framing takes precedence over the body's type, and that over the topic's type. */
 static void
 choose_form(struct exchange *exchange)
 {
@@ -281,7 +287,8 @@ on_refuse(struct client *client, int status, const char *why)
 	if (status == 400)
 		exchange_fail(exchange, status, "this is not a valid HTTP request: %s", why);
 	else
-		exchange_fail(exchange, status, "%s", status == 431 ? "the headers exceed 64 KiB" : status == 503 ? BUFFER_USED_UP : why);
+		exchange_fail(exchange, status, "%s",
+		    status == 431 ? "the headers exceed 64 KiB" : status == 503 ? BUFFER_USED_UP : why);
 }
 
 static void
@@ -305,7 +312,7 @@ on_gone(struct client *client)
 
 const struct client_hooks route_hooks = { on_head, on_body, on_end, on_refuse, on_drained, on_silent, on_gone };
 
-/* A batch that is with the broker cannot be refused any more. */
+/* A batch that has been sent to the broker can no longer be refused. */
 static void
 check_again(struct exchange *exchange)
 {
@@ -313,7 +320,7 @@ check_again(struct exchange *exchange)
 		check_access(exchange);
 }
 
-/* A request that has parts must wait for their outcome, so only they are refused. */
+/* A request that has parts must wait for their outcome, so only the parts are refused. */
 void
 route_check_again(struct client *client)
 {

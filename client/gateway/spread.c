@@ -23,14 +23,14 @@ enum {
 	PARTS_MAX = 128,	/* A request runs this many parts at once. */
 	PART_BYTES = sizeof(struct exchange) + 512,	/* A part also has a timer and a call to the broker. */
 	LATE_MS = 1000,
-	MARK_MS = 60000,	/* An earlier success clears no mark, because a full disk still takes small records. */
+	MARK_MS = 60000,	/* A success clears only older marks, because a full disk still takes small records. */
 	LANE_ROUNDS = 64,
 };
 
 /* Each partition has a mark, at its number in the roster. A reload keeps the marks. */
 static struct mark {
-	int64_t time_ns;	/* The last failure had this time; 0 means no mark. A late part counts from the start of its request. */
-	size_t bytes;		/* The smallest marked share had this size. */
+	int64_t time_ns;	/* The time of the last failure, or of the request's start for a late part; 0: no mark. */
+	size_t bytes;		/* The size of the smallest marked share. */
 } *marks;
 static size_t mark_count;
 
@@ -167,7 +167,8 @@ static bool
 is_abandoned(const struct exchange *exchange)
 {
 	return exchange->client->hung_up && exchange->spread.next == 0 && exchange->spread.status == 0 &&
-	    exchange->append.stored < exchange->append.body.record_count && clock_now_ns() > exchange->spread.began_ns + SITE_MS(LATE_MS);
+	    exchange->append.stored < exchange->append.body.record_count &&
+	    clock_now_ns() > exchange->spread.began_ns + SITE_MS(LATE_MS);
 }
 
 static void
@@ -270,7 +271,8 @@ take_topic(struct exchange *exchange, const struct lb_metadata *metadata)
 {
 	int32_t first;
 
-	if ((count_shares(exchange) == 0 && !sort_body(exchange, metadata->topics)) || !check_partitions(exchange, metadata->topics))
+	if ((count_shares(exchange) == 0 && !sort_body(exchange, metadata->topics)) ||
+	    !check_partitions(exchange, metadata->topics))
 		return;
 	exchange->spread.began_ns = clock_now_ns();
 	exchange->on_end = end_all_parts;

@@ -10,7 +10,7 @@
 /* Starts or retries the request. The body must be complete and unpacked. */
 void spread_attempt(struct exchange *exchange);
 
-/* Call it before the exit. */
+/* Frees the marks of failed partitions. Call it before the exit. */
 void spread_free_marks(void);
 
 #endif

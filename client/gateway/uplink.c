@@ -26,8 +26,8 @@ enum {
 
 static void *tree;
 static LIST_HEAD(, uplink) links;
-static int64_t following;	/* connections of UPLINK_FOLLOW */
-static int64_t further_lanes;	/* of all groups */
+static int64_t following;	/* the number of UPLINK_FOLLOW connections */
+static int64_t further_lanes;	/* the number of lanes after each group's first */
 static int64_t round_trip_ms = DISTANT_PATIENCE_MS;	/* of the last METADATA; long until it is known */
 
 static int
@@ -84,7 +84,8 @@ estimate_memory(const struct uplink *link, size_t bytes)
 {
 	if (link->lane == 0)
 		return 0;
-	return writes(link) ? MIN(link->unanswered_bytes + bytes, UPLINK_WINDOW_BYTES + (size_t)site.rules->max_frame_bytes) : bytes;
+	return writes(link) ?
+	    MIN(link->unanswered_bytes + bytes, UPLINK_WINDOW_BYTES + (size_t)site.rules->max_frame_bytes) : bytes;
 }
 
 static struct uplink *
@@ -142,7 +143,8 @@ get_socket(const struct uplink *link)
 static bool
 has_ended(const struct uplink *link)
 {
-	return link->connection != NULL && get_socket(link) == -1 && lb_source_wants(lb_connection_source(link->connection)).timeout_ms == -1;
+	return link->connection != NULL && get_socket(link) == -1 &&
+	    lb_source_wants(lb_connection_source(link->connection)).timeout_ms == -1;
 }
 
 static bool
@@ -158,7 +160,7 @@ find_timeout_ms(void)
 	return (int)MAX(site.rules->request_timeout_ms, TIMEOUT_MIN_MS);
 }
 
-/* The library's timeout limits a whole call, so uplink_sweep replaces it on links that carry large or many calls. */
+/* The library's timeout limits a whole call, so on links with large or many calls, uplink_sweep times silence instead. */
 static bool
 has_silence_timeout(const struct uplink *link)
 {
@@ -185,7 +187,10 @@ uplink_note_answer(struct uplink *link)
 	link->timed_trips = 0;
 }
 
-/* A Unix socket shows what is unread. TCP shows only that the peer's machine has it, which is enough for METADATA. */
+/*
+ * Returns true if the worker has not taken the request. A Unix socket reports unread bytes. TCP reports only that the peer's
+ * machine has received them, which is enough for METADATA.
+ */
 static bool
 is_worker_stalled(const struct uplink *link)
 {
@@ -199,7 +204,7 @@ is_worker_stalled(const struct uplink *link)
 	return ioctl(get_socket(link), SIOCOUTQ, &unread) == 0 && unread > 0;
 }
 
-/* METADATA and new connections go to any worker, also to one that has just stopped. The next connection gets another. */
+/* METADATA and new connections go to any worker, also to one that has just stopped. A reconnect reaches another worker. */
 static void
 check_worker(evutil_socket_t fd, short events, void *context)
 {

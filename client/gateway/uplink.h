@@ -15,7 +15,7 @@
 enum { UPLINK_WINDOW_BYTES = 4 * 1024 * 1024 };
 
 enum uplink_use {
-	UPLINK_DESCRIBE,						/* one */
+	UPLINK_DESCRIBE,						/* one link in all */
 	UPLINK_READ, UPLINK_LARGE, UPLINK_WRITTEN, UPLINK_FORCED,	/* for a group; see uplink_choose */
 	UPLINK_FOLLOW,							/* one for a partition */
 };
@@ -30,14 +30,14 @@ struct uplink {
 	int32_t partition;	/* as given to uplink_choose */
 	struct lb_connection *connection;
 	struct event *turn, *watch;
-	int patience_ms;	/* for a worker to take a request; `watch` checks it */
+	int patience_ms;	/* how long a worker may leave a request unread; `watch` checks it */
 	int64_t watched_ns;
-	int64_t asked_ns;	/* when a request was sent with none before it */
+	int64_t asked_ns;	/* when a request was sent while none was in flight */
 	int timed_trips;	/* the round trips until its answer; 0 after that answer */
 	int64_t busy_ns;	/* when the connection was last idle; for UPLINK_FOLLOW, its last large answer */
-	size_t held_bytes;	/* of the budget, until the connection is closed */
+	size_t held_bytes;	/* counted in the memory budget until the connection is closed */
 	struct silence silence;
-	uint64_t moved_bytes;	/* by TCP, at the last check */
+	uint64_t moved_bytes;	/* bytes that TCP had transferred at the last check */
 	bool had_backlog;	/* unsent bytes in the socket, at the last check */
 	/* For the user of the link: */
 	int64_t progress_ns;	/* set it at each answer */
@@ -45,7 +45,7 @@ struct uplink {
 	TAILQ_HEAD(, cursor) followers;
 	size_t unanswered_bytes;
 	int probes;		/* unanswered */
-	bool confirmed;		/* false for each new connection */
+	bool confirmed;		/* the worker has answered on this connection; see append.c */
 	bool asking;
 	bool admitting;		/* the reads in `waiting` are getting their turn */
 	int64_t offset;
