@@ -38,7 +38,8 @@ access_describe(const struct access_entry *entry, char *text)
 	bool is_v4 = entry->kind == ACCESS_IPV4;
 
 	if (entry->kind == ACCESS_USER || entry->kind == ACCESS_GROUP) {
-		snprintf(text, ACCESS_TEXT_BYTES, "%s:%u", entry->kind == ACCESS_USER ? "user" : "group", bytes_get_u32(entry->bytes));
+		snprintf(text, ACCESS_TEXT_BYTES, "%s:%u", entry->kind == ACCESS_USER ? "user" : "group",
+		    bytes_get_u32(entry->bytes));
 		return text;
 	}
 	inet_ntop(is_v4 ? AF_INET : AF_INET6, entry->bytes, text, ACCESS_TEXT_BYTES);

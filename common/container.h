@@ -1,4 +1,4 @@
-/* Running as the first process of a container. The kernel drops every signal for which that process has no handler. */
+/* Supports running as process 1 of a container. The kernel drops every signal for which that process has no handler. */
 #ifndef COMMON_CONTAINER_H
 #define COMMON_CONTAINER_H
 

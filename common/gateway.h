@@ -56,10 +56,10 @@ gateway_rules_bytes(int32_t topic_count)
 	return sizeof(struct gateway_rules) + (size_t)topic_count * sizeof(struct gateway_topic);
 }
 
-/* Shared memory that the gateway writes. The counters go on across its restarts. */
+/* Shared memory that the gateway writes. The counters survive its restarts. */
 struct gateway_board {
 	_Atomic int64_t heartbeat_ns;	/* CLOCK_MONOTONIC; set when it begins to accept, then every second */
-	_Atomic int64_t connections, followers, buffer_bytes;	/* now */
+	_Atomic int64_t connections, followers, buffer_bytes;	/* current values */
 	_Atomic int64_t records_appended, records_read;
 	_Atomic int64_t answers[GATEWAY_STATUS_LIMIT];		/* by HTTP status */
 };

@@ -36,7 +36,8 @@ check_path(const char *path)
 static const char *
 check_port(const char *port)
 {
-	return strlen(port) >= HOSTPORT_PORT_BYTES || number_parse(port, 65535) < 1 ? "the port must be a number from 1 to 65535" : NULL;
+	return strlen(port) >= HOSTPORT_PORT_BYTES || number_parse(port, 65535) < 1 ?
+	    "the port must be a number from 1 to 65535" : NULL;
 }
 
 static bool

@@ -10,7 +10,8 @@ number_take(const char **text, int64_t max)
 	bool overflow = false;
 
 	for (; **text >= '0' && **text <= '9'; ++*text)
-		overflow = overflow || __builtin_mul_overflow(number, 10, &number) || __builtin_add_overflow(number, **text - '0', &number);
+		overflow = overflow || __builtin_mul_overflow(number, 10, &number) ||
+		    __builtin_add_overflow(number, **text - '0', &number);
 	return *text == start || overflow || number > max ? -1 : number;
 }
 

@@ -9,7 +9,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { FEW_INODES = 4 };	/* a failed roll gives back the files that it could create */
+enum { FEW_INODES = 4 };	/* above 0, because a failed roll frees the inodes that it got */
 
 struct room
 room_measure(int fd)

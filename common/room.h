@@ -1,4 +1,4 @@
-/* Free space and inodes of a file system, and which of them an error means. Any thread; the calls may block. */
+/* Measures the free space and inodes of a file system, and explains which of them ran out. Any thread; the calls may block. */
 #ifndef COMMON_ROOM_H
 #define COMMON_ROOM_H
 

@@ -1,5 +1,5 @@
 /*
- * See roster.h. The rows of a connection form a binary tree, in which the bits of a key's hash choose the way. So a look-up is
+ * See roster.h. The rows of a connection form a binary tree, in which the bits of a key's hash choose the path. So a look-up is
  * short even with thousands of partitions. A row counts only while its root has the same connection number. One store therefore
  * removes a connection, and a process that dies at any point leaves no visible row.
  */
@@ -33,7 +33,7 @@ struct row {
 	int64_t since_ns, mark_ns;			/* times of activity, at least ROSTER_RATE_S apart; equal at first */
 	int64_t closed_ns;				/* 0: the connection is open */
 	int64_t sent_end;				/* see roster_note_sent */
-	_Atomic uint32_t counted;			/* as overtaken; the only field that the supervisor writes too */
+	_Atomic uint32_t counted;			/* who counted it as overtaken; the supervisor writes this too */
 	uint32_t root;
 	pid_t holder;					/* only in a root */
 	struct roster_peer peer;
@@ -264,22 +264,23 @@ find_hint(uint32_t key, int64_t position)
 	return &hints[((uint64_t)position * ROSTER_ROWS + key) % HINTS];
 }
 
-/* An HTTP client may go on over another connection. Returns the row of its previous request, open or closed, or NULL. */
+/* An HTTP client may continue on another connection. Returns the row of its previous request, open or closed, or NULL. */
 static struct row *
 find_previous(const struct row *row, int64_t position, int64_t now_ns)
 {
 	struct row *other = get_row(*find_hint(row->key, position));
 	struct address *address;
 
-	if (other != NULL && other->connection != 0 && other->peer.is_http && other->state == ROSTER_FINISHED && other->key == row->key &&
-	    other->position == position && memcmp(&other->peer.self, &row->peer.self, sizeof(row->peer.self)) == 0)
+	if (other != NULL && other->connection != 0 && other->peer.is_http && other->state == ROSTER_FINISHED &&
+	    other->key == row->key && other->position == position &&
+	    memcmp(&other->peer.self, &row->peer.self, sizeof(row->peer.self)) == 0)
 		return other;
 	address = find_address(&row->peer.self, false, now_ns);
 	other = address != NULL ? get_row(*find_link(&address->ticket, row->key)) : NULL;
 	return other != NULL && other->state != ROSTER_HIDDEN ? other : NULL;
 }
 
-/* Returns the key's row, or NULL. It begins anew if it is hidden, or has finished at another position. */
+/* Returns the key's row, or NULL. The row is reset if it is hidden, or has finished at another position. */
 static struct row *
 open_row(struct roster_ticket *ticket, uint32_t key, int64_t position, int64_t now_ns)
 {
@@ -478,7 +479,8 @@ copy_row(const struct row *row, struct row *copy)
 	atomic_thread_fence(memory_order_acquire);
 	return connection > 0 && row->connection == connection && get_row(copy->root) != NULL &&
 	    get_row(copy->root)->connection == connection && copy->key / 2 < partition_count && copy->peer.pid >= 0 &&
-	    (copy->position | copy->active_ns | copy->since_ns | copy->mark_ns | copy->closed_ns | copy->records | copy->earlier_records) >= 0;
+	    (copy->position | copy->active_ns | copy->since_ns | copy->mark_ns | copy->closed_ns | copy->records |
+	    copy->earlier_records) >= 0;
 }
 
 static bool
@@ -489,7 +491,7 @@ is_listed(const struct row *row, int64_t now_ns)
 	return row->peer.is_http || row->state != ROSTER_FINISHED || now_ns - row->active_ns <= SECONDS(ROSTER_LINGER_S);
 }
 
-/* The rate holds during a pause as long as the last period. Then it falls, and after two periods it is 0. */
+/* During a pause, the rate stays constant for the length of the last period. Then it falls, and after two periods it is 0. */
 static double
 compute_rate(const struct row *row, int64_t now_ns)
 {

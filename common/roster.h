@@ -14,17 +14,17 @@
 enum {
 	ROSTER_ROWS = 128 * 1024,	/* writers get none when half of them are in use, so that readers have room */
 	ROSTER_LINGER_S = 10,
-	ROSTER_CLOSED_S = 60,		/* the rows of an HTTP connection stay this long after it */
-	ROSTER_RATE_S = 5,		/* a rate covers at least this, from one activity to another */
+	ROSTER_CLOSED_S = 60,		/* the rows of an HTTP connection stay this long after it closes */
+	ROSTER_RATE_S = 5,		/* the shortest period of a rate, from one activity to another */
 };
 
 enum roster_role { ROSTER_READER, ROSTER_WRITER };
 
 enum roster_state {
 	ROSTER_ACTIVE,
-	ROSTER_WAITING,		/* for new records, so it is not idle */
+	ROSTER_WAITING,		/* the reader waits for new records, so it is not idle */
 	ROSTER_FINISHED,	/* between HTTP requests; a native row is left out after ROSTER_LINGER_S without activity */
-	ROSTER_HIDDEN,		/* new, or the client went on over another connection */
+	ROSTER_HIDDEN,		/* new, or the client continued on another connection */
 };
 
 /* A connection's key to its rows. It begins as { .socket = fd }. */
@@ -50,7 +50,7 @@ struct roster_entry {
 	int64_t position;	/* of a reader: the offset of the next record that it needs */
 	int64_t idle_ns;
 	double records_per_s;
-	int64_t needs;		/* a log start above this offset has overtaken it */
+	int64_t needs;		/* a log start above this offset has overtaken the reader */
 };
 
 /* ---- The supervisor ---- */
@@ -60,7 +60,7 @@ int roster_create(int32_t partition_count);
 int roster_attach(int fd);
 int roster_descriptor(void);
 
-/* Names the process that holds the connection; 0 is the supervisor. roster_remove_holder follows the death of a process. */
+/* Sets the process that holds the connection; 0 is the supervisor. Call roster_remove_holder after a process has died. */
 void roster_set_holder(uint32_t root, pid_t pid);
 void roster_remove_holder(pid_t pid);
 

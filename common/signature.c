@@ -87,5 +87,6 @@ signature_is_binary_file(const void *start, size_t size)
 	/* Text can begin with these letters too, but every image has a NUL. */
 	static const struct signature gif = { "GIF8*a", 6, "GIF" };
 
-	return find_name(binary_files, start, size) != NULL || (match_signature(&gif, start, size) && memchr(start, 0, size) != NULL);
+	return find_name(binary_files, start, size) != NULL ||
+	    (match_signature(&gif, start, size) && memchr(start, 0, size) != NULL);
 }

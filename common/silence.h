@@ -1,4 +1,4 @@
-/* How the servers tell a slow client from a silent one. Reads no clock. */
+/* Lets the servers distinguish a slow client from a silent one. Reads no clock. */
 #ifndef COMMON_SILENCE_H
 #define COMMON_SILENCE_H
 
@@ -13,7 +13,7 @@ struct silence {
 	size_t received_bytes;	/* since the last progress */
 	int64_t check_ns;	/* when silence_has_vanished is due; 0 = the peer has acknowledged everything */
 	int64_t heard_ns;	/* the last check that found the peer alive */
-	uint32_t segments;	/* received until then */
+	uint32_t segments;	/* TCP segments received until the last check */
 };
 
 /* Counts input. Returns true if the request's timeout starts again. */
@@ -30,7 +30,10 @@ silence_note_input(struct silence *silence, size_t bytes)
 /* Begins to watch for the acknowledgement of output. */
 void silence_note_output(struct silence *silence, int64_t now_ns, int64_t timeout_ns);
 
-/* Has TCP repeated output for `timeout_ns` without any reply? Unlike TCP_USER_TIMEOUT, this spares a peer with a zero window. */
+/*
+ * Returns true if TCP has retransmitted for `timeout_ns` without any reply. Unlike with TCP_USER_TIMEOUT, a peer that advertises a
+ * zero window counts as alive.
+ */
 bool silence_has_vanished(struct silence *silence, int fd, int64_t now_ns, int64_t timeout_ns);
 
 #endif

@@ -91,8 +91,8 @@ measure_files(const char *path)
 }
 
 /*
- * The most that the partitions hold if no limit is above `cap`. Each exceeds its limit by one segment, which also covers
- * preallocation. A segment and its index each end with a partial block. A journal is no larger than its active segments.
+ * Returns the most bytes that the partitions can take if no limit is above `cap`. Each exceeds its limit by one segment, which also
+ * covers preallocation. A segment and its index each end with a partial block. A journal is no larger than its active segments.
  */
 static double
 sum_limits(const struct disk *disk, int64_t cap, bool auto_segments)
@@ -106,7 +106,8 @@ sum_limits(const struct disk *disk, int64_t cap, bool auto_segments)
 			.segment_bytes = auto_segments ? 0 : own->segment_bytes };
 		double segment = (double)topics_segment_bytes(&log), records = (double)log.retention_bytes + segment;
 
-		sum += records + records / (double)own->index_interval_bytes * MARK_BYTES + (records / segment + 2) * 2 * disk->block;
+		sum += records + records / (double)own->index_interval_bytes * MARK_BYTES +
+		    (records / segment + 2) * 2 * disk->block;
 		active += segment;
 	}
 	return disk->has_journals ? sum + 2 * MIN(active + (double)others * JOURNAL_BYTES, journals) : sum;

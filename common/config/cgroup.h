@@ -11,15 +11,15 @@ struct cgroup_limits {
 	int64_t processors;	/* the CPU quota, rounded up */
 };
 
-/* "/proc/self". Tests set another directory with the files cgroup and mountinfo. */
+/* The default is "/proc/self". Tests set another directory with the files cgroup and mountinfo. */
 extern const char *cgroup_process;
 
-/* 0. Tests set the size of another machine's memory. */
+/* The default is 0. Tests set it to fake the size of the machine's memory. */
 extern int64_t cgroup_faked_machine_bytes;
 
 struct cgroup_limits cgroup_read_limits(void);
 
-/* Returns what must follow advice to raise a buffer. The next call overwrites it. */
+/* Returns a clause about available memory, to append to advice to raise a buffer size. The next call overwrites it. */
 const char *cgroup_advise_memory(void);
 
 /* Returns the systemd service that this process runs in, such as "logbroker.service", or NULL. The next call overwrites it. */

@@ -111,20 +111,21 @@ defaults_copy(void *base, const void *from_base, const struct key *key)
 	memcpy((char *)base + key->offset, (const char *)from_base + key->offset, key->size);
 }
 
-/* The other sizes refuse a number this small or remove no records, and every time needs a unit. */
+/* Only two keys need a warning: the other sizes refuse a number this small or remove no records, and every time needs a unit. */
 const char *
 defaults_find_warning(int index, const char *text, int64_t number)
 {
 	int last = *text != '\0' ? (unsigned char)text[strlen(text) - 1] : 0;
 
 	if (index == KEY_RETENTION_BYTES && isdigit(last) && number < KIB)
-		return "has no unit, so it means bytes, and nearly all records are removed (add a unit such as GiB, or B if you mean bytes)";
+		return "has no unit, so it means bytes, and nearly all records are removed (add a unit such as GiB, "
+		    "or B if you mean bytes)";
 	if (index == KEY_RETENTION_AGE && last == 'm')
 		return "is how long records are kept, because m means minutes (write min for minutes, or 30d for a month)";
 	return NULL;
 }
 
-/* How many processors this process may use. */
+/* Returns the number of processors that this process may use, at most TOPICS_GROUPS_MAX. */
 int32_t
 defaults_count_workers(void)
 {

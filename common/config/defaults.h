@@ -34,7 +34,7 @@ const struct key *defaults_key(int index);
 /* True if a topic with this name is probably a key of [log] in the wrong section. */
 bool defaults_is_log_key(const char *name);
 
-/* `base` is a struct settings IN_BROKER and IN_GATEWAY, a struct log_settings IN_LOG, a struct settings_topic IN_TOPIC. */
+/* The key's place gives the type of `base`: struct log_settings for IN_LOG, settings_topic for IN_TOPIC, else settings. */
 void defaults_store(void *base, const struct key *key, int64_t number);
 void defaults_copy(void *base, const void *from_base, const struct key *key);
 

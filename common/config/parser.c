@@ -23,8 +23,8 @@ struct parser {
 	struct problems *problems;
 	struct settings_topic *sections;	/* each [topic NAME]; they may come before [topics] */
 	int32_t section_count;
-	size_t metadata_bytes;		/* of a METADATA reply for the topics so far */
-	int first_lines[IN_TOPIC];	/* of the sections that have no name */
+	size_t metadata_bytes;		/* the size of a METADATA reply for the topics so far */
+	int first_lines[IN_TOPIC];	/* the header line of each section other than [topic NAME] */
 
 	/* The current section. */
 	enum key_place place;		/* NOWHERE if its header is invalid */
@@ -77,7 +77,8 @@ parse_addresses(struct parser *p, bool only_one, const char **text, struct value
 static bool
 is_header(const struct value_rule *rule)
 {
-	return rule->kind == VALUE_ORIGINS || rule->kind == VALUE_HOSTS || rule->kind == VALUE_PARAMETERS || rule->kind == VALUE_MEDIA_TYPE;
+	return rule->kind == VALUE_ORIGINS || rule->kind == VALUE_HOSTS || rule->kind == VALUE_PARAMETERS ||
+	    rule->kind == VALUE_MEDIA_TYPE;
 }
 
 /* Returns false after reporting the key, the value and what is allowed. */
@@ -179,7 +180,8 @@ add_topic(struct parser *p, struct settings_topic **list, int32_t *count, int li
 {
 	struct settings_topic *topic;
 
-	if (strlen(name) > CODEC_TOPIC_NAME_MAX || (topic = problems_grow(p->problems, *list, (size_t)*count, sizeof(*topic))) == NULL)
+	if (strlen(name) > CODEC_TOPIC_NAME_MAX ||
+	    (topic = problems_grow(p->problems, *list, (size_t)*count, sizeof(*topic))) == NULL)
 		return NULL;
 	*list = topic;
 	topic += (*count)++;
@@ -214,7 +216,8 @@ take_topic(struct parser *p, int line, const char *name, const char *text)
 	if (!parse_value(p, line, name, &rule, text, &count)) {
 		count.number = 1;
 		if (defaults_is_log_key(name))
-			problems_add(p->problems, line, "'%s' is a key of [log], but this line is in [topics] (move it to [log])", name);
+			problems_add(p->problems, line, "'%s' is a key of [log], but this line is in [topics] (move it to [log])",
+			    name);
 	}
 	if (topic == NULL)
 		return;
@@ -426,7 +429,7 @@ take_malformed(void *user, int line, const char *name, const char *text)
 
 /* ---- the file ---- */
 
-/* Opens what can be read to an end: a directory reads as an empty file, a device perhaps for ever. */
+/* Opens only a regular file or a FIFO. A directory would read as an empty file, and a device might never end. */
 static FILE *
 open_file(const char *path)
 {
@@ -463,7 +466,8 @@ read_file(struct parser *p, const char *path)
 		    "path after -f)", INIFILE_MAX_MIB);
 	else if (result < 0) {
 		p->problems->read_error = errno;
-		problems_add(p->problems, PROBLEMS_WHOLE_FILE, "cannot be read: %s", errno == EINVAL ? "Not a file" : strerror(errno));
+		problems_add(p->problems, PROBLEMS_WHOLE_FILE, "cannot be read: %s",
+		    errno == EINVAL ? "Not a file" : strerror(errno));
 	}
 	if (file != NULL)
 		fclose(file);
@@ -480,7 +484,8 @@ finish_file(struct parser *p)
 	if (p->settings->topic_count > 0)
 		finish_topics(p);
 	else if (p->first_lines[IN_TOPICS] == 0)
-		problems_add(p->problems, PROBLEMS_WHOLE_FILE, "no topics (add a section [topics] with a line 'NAME = partitions')");
+		problems_add(p->problems, PROBLEMS_WHOLE_FILE,
+		    "no topics (add a section [topics] with a line 'NAME = partitions')");
 }
 
 int

@@ -13,7 +13,7 @@ enum {
 /* Zero-initialise. */
 struct pending {
 	int count;
-	int named;	/* the first keys; the others are only counted */
+	int named;	/* how many keys are in `keys`; the others are only counted */
 	char keys[PENDING_NAMED_MAX][PENDING_KEY_BYTES];
 };
 

@@ -81,7 +81,7 @@ problems_report(struct problems *problems, const char *path, FILE *errors)
 	return problems->count == 0 && !problems->no_memory ? 0 : -1;
 }
 
-/* How many letters must be added, taken away or changed, whatever their case. */
+/* Returns the Levenshtein distance, ignoring case. */
 static int
 edit_distance(const char *a, const char *b)
 {
@@ -111,5 +111,6 @@ problems_suggest(const char *name, const char *candidate, const char *best)
 {
 	int distance = edit_distance(name, candidate);
 
-	return 3 * distance < (int)strlen(candidate) + 2 && (best == NULL || distance < edit_distance(name, best)) ? candidate : best;
+	return 3 * distance < (int)strlen(candidate) + 2 && (best == NULL || distance < edit_distance(name, best)) ?
+	    candidate : best;
 }

@@ -10,19 +10,22 @@ print_keys(const struct settings *settings, const struct settings_topic *topic, 
 {
 	const struct settings_source *own = topic != NULL ? topic->sources : settings->sources;
 	const struct log_settings *log = topic != NULL ? &topic->log : &settings->log;
-	const char *reason = settings->workers < settings->workers_asked ? "there are no more partitions" : settings->workers_reason;
+	const char *reason = settings->workers < settings->workers_asked ? "there are no more partitions" :
+	    settings->workers_reason;
 
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct settings_source *source = own[k].line != 0 ? &own[k] : &settings->sources[k];
 		const char *text = k == KEY_SEGMENT_BYTES && log->segment_bytes == 0 ? "auto" : source->text, *quote;
-		bool is_fitted = (k == KEY_BUFFER_BYTES || k == KEY_GATEWAY_BUFFER_BYTES) && source->line == 0 && settings->memory_limit > 0;
+		bool is_fitted = (k == KEY_BUFFER_BYTES || k == KEY_GATEWAY_BUFFER_BYTES) && source->line == 0 &&
+		    settings->memory_limit > 0;
 		char size[32];
 		int width;
 
 		if (defaults_key(k)->place != place || text == NULL)
 			continue;
 		if (is_fitted) {
-			value_print_size(k == KEY_BUFFER_BYTES ? settings->buffer_bytes : settings->gateway_buffer_bytes, size, sizeof(size));
+			value_print_size(k == KEY_BUFFER_BYTES ? settings->buffer_bytes : settings->gateway_buffer_bytes, size,
+			    sizeof(size));
 			text = size;
 		}
 		quote = inifile_quote_for(text);
@@ -31,7 +34,8 @@ print_keys(const struct settings *settings, const struct settings_topic *topic, 
 		if (source->line != 0)
 			fprintf(to, ":%d", source->line);
 		if (k == KEY_WORKERS)
-			fprintf(to, ", %d started%s%s", settings->workers, reason != NULL ? ": " : "", reason != NULL ? reason : "");
+			fprintf(to, ", %d started%s%s", settings->workers, reason != NULL ? ": " : "",
+			    reason != NULL ? reason : "");
 		if (is_fitted)
 			fprintf(to, ", for a %s of %lldMiB", settings_is_machine_small(settings) ? "machine" : "memory limit",
 			    (long long)(settings->memory_limit >> 20));
@@ -57,7 +61,8 @@ settings_print(const char *path, FILE *to, FILE *errors)
 	if (settings_read(path, &settings, errors) != 0)
 		return -1;
 	/* Scripts search the output, so this line names no key. */
-	fprintf(to, "[broker]\n; These values follow the user and the limits of this command. A service or container may have others.\n");
+	fprintf(to, "[broker]\n; These values follow the user and the limits of this command. "
+	    "A service or container may have others.\n");
 	print_keys(&settings, NULL, IN_BROKER, path, to);
 	fprintf(to, "\n[topics]\n");
 	for (topic = settings.topics; topic < settings.topics + settings.topic_count; topic++)
@@ -71,7 +76,7 @@ settings_print(const char *path, FILE *to, FILE *errors)
 		print_keys(&settings, topic, IN_LOG, path, to);
 		print_keys(&settings, topic, IN_TOPIC, path, to);
 	}
-	/* Its keys have the same names as others, which would confuse a script that does not know the section. */
+	/* Print [gateway] only if the file sets it. Its keys repeat names from [broker], which would confuse older scripts. */
 	if (sets_gateway(&settings)) {
 		fprintf(to, "\n[gateway]\n");
 		print_keys(&settings, NULL, IN_GATEWAY, path, to);

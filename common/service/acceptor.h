@@ -9,7 +9,7 @@
 struct acceptor {
 	struct endpoints endpoints;	/* the server opens them */
 	int (*take)(int fd);		/* owns fd; returns 0, or an errno that pauses the listener */
-	const char *advice;		/* ends the warning about a pause */
+	const char *advice;		/* appended to the warning that a listener pauses */
 	struct evconnlistener **listeners;	/* NULL unless started */
 };
 

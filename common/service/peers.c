@@ -48,12 +48,13 @@ parse_peer(const char *line, const struct endpoints *endpoints, struct access_en
 	char remote[33], port[5], state[3], inode[2], word[9] = "";
 	uint32_t address[4] = { 0 };
 
-	if (sscanf(line, "%*s %*[^:]:%4s %32[^:]:%*s %2s %*s %*s %*s %*s %*s %1s", port, remote, state, inode) != 4 || *inode == '0' ||
-	    strtoul(state, NULL, 16) == TCP_LISTEN || !has_port(endpoints, strtoul(port, NULL, 16)))
+	if (sscanf(line, "%*s %*[^:]:%4s %32[^:]:%*s %2s %*s %*s %*s %*s %*s %1s", port, remote, state, inode) != 4 ||
+	    *inode == '0' || strtoul(state, NULL, 16) == TCP_LISTEN || !has_port(endpoints, strtoul(port, NULL, 16)))
 		return false;
 	for (size_t i = 0; i < strlen(remote) / 8; i++)
 		address[i] = (uint32_t)strtoul(memcpy(word, remote + 8 * i, 8), NULL, 16);
-	*peer = strlen(remote) == 8 ? access_make_network(ACCESS_IPV4, address, 32) : access_make_network(ACCESS_IPV6, address, 128);
+	*peer = strlen(remote) == 8 ? access_make_network(ACCESS_IPV4, address, 32) :
+	    access_make_network(ACCESS_IPV6, address, 128);
 	return true;
 }
 
