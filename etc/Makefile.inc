@@ -6,10 +6,10 @@ dist_zshcompletion_DATA = etc/completion/zsh/_logbroker
 
 EXTRA_DIST += etc/Containerfile .dockerignore
 
-# README's picture. To make it anew: ./runtests page && cp build/gcc/screenshots/live-page.png etc
+# README's picture. To regenerate it: ./runtests page && cp build/gcc/screenshots/live-page.png etc
 EXTRA_DIST += etc/live-page.png
 
-# The service. Its unit names directories, which are known to make alone.
+# The service. make generates its unit, because only make knows the installation directories.
 EXTRA_DIST += etc/broker.ini etc/logbroker.service.in
 CLEANFILES = etc/logbroker.service
 etc/logbroker.service: etc/logbroker.service.in Makefile
@@ -25,14 +25,14 @@ endif
 if !HAVE_GATEWAY
 if_no_gateway = s/^listen = 127.0.0.1:9094$$/listen = off/
 endif
-# The sample configuration, never over one that is there. Its topic keeps the partitions that an earlier installation left.
+# Installs the sample configuration unless one exists. Its topic keeps the partitions that an earlier installation left.
 install-data-local:
 	$(MKDIR_P) "$(DESTDIR)$(sysconfdir)/logbroker"
 	file="$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; count=1; \
 	while test -d "$(DESTDIR)/var/lib/logbroker/events-$$count"; do count=$$((count + 1)); done; \
 	test -e "$$file" || { $(INSTALL_DATA) $(srcdir)/etc/broker.ini "$$file" && \
 	  $(SED) -i -e '$(if_no_gateway)' -e "s/^events = 1$$/events = $$count/" "$$file"; }
-# make distcheck wants nothing left; a configuration that was changed stays.
+# Removes the configuration only if it is unchanged. make distcheck fails if a file is left.
 uninstall-local:
 	if $(SED) '$(if_no_gateway)' $(srcdir)/etc/broker.ini | cmp -s - "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; then \
 	  rm -f "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; rmdir "$(DESTDIR)$(sysconfdir)/logbroker" || :; fi
@@ -52,7 +52,8 @@ dist-binary: logsupervisor$(EXEEXT) logworker$(EXEEXT) loggateway$(EXEEXT) logbr
 	$(AM_V_at)$(binary_step) link loggateway $(loggateway_OBJECTS) $(loggateway_LDADD)
 	$(AM_V_at)$(binary_step) link logbroker $(logbroker_OBJECTS) $(logbroker_LDADD)
 	$(AM_V_at)$(binary_step) link logbroker-journal $(logbroker_journal_OBJECTS) $(logbroker_journal_LDADD)
-	$(AM_V_at)$(MAKE) $(binary_places) install-man install-dist_examplesDATA install-dist_pkgdataDATA $(install_libraries) >/dev/null
+	$(AM_V_at)$(MAKE) $(binary_places) install-man install-dist_examplesDATA install-dist_pkgdataDATA \
+	  $(install_libraries) >/dev/null
 	$(AM_V_at)$(MAKE) $(binary_places) install-data-hook >/dev/null
 	$(AM_V_at)rm -f $(binary_tree)/share/man/man8/logbroker-kafka.8
 	$(AM_V_at)$(binary_step) pack $(HTTP_PARSER_LIBS) $(LIBS)

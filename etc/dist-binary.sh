@@ -21,9 +21,11 @@ link_program() {
 	# shellcheck disable=SC2086 # these are lists of words
 	$LINK -s -static-libgcc -o "$program" "$srcdir/etc/dist-random.c" \
 	    -Wl,-Bstatic,--start-group $inputs -Wl,--end-group,-Bdynamic $libs ||
-	    fail "cannot link ${program##*/}; each library needs its static archive (.a), and configure must not have --disable-static"
+	    fail \
+	    "cannot link ${program##*/}; each library needs its static archive (.a), and configure must not have --disable-static"
 	dynamic=$($READELF -d "$program")
-	others=$(echo "$dynamic" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p' | sed -E '/^(lib(c|dl|m|pthread|rt)\.so|ld[-.6])/d' | xargs)
+	others=$(echo "$dynamic" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p' |
+	    sed -E '/^(lib(c|dl|m|pthread|rt)\.so|ld[-.6])/d' | xargs)
 	[ -z "$others" ] || fail "${program##*/} needs $others besides glibc; check LDFLAGS and LIBS, and build without sanitizers"
 }
 
@@ -31,7 +33,8 @@ link_program() {
 copy_license() {
 	text=/usr/share/doc/$2/copyright
 	[ -z "${LICENSE_DIR-}" ] || text=$LICENSE_DIR/$1
-	[ -s "$text" ] || fail "the licence of $1 is missing ($text); put it into a file DIR/$1, and run make dist-binary LICENSE_DIR=DIR"
+	[ -s "$text" ] ||
+	    fail "the licence of $1 is missing ($text); put it into a file DIR/$1, and run make dist-binary LICENSE_DIR=DIR"
 	cp "$text" "$tree/licenses/$1"
 }
 

@@ -31,7 +31,7 @@ groups:
           summary: Worker {{ $labels.worker }} of {{ $labels.instance }} is down
           description: Its clients wait. Run "logbroker status" and read the journal.
 
-      # Three or more deaths; increase() extrapolates, so two count as a little more than 2.
+      # The alert needs three or more deaths; increase() extrapolates, so two count as a little more than 2.
       - alert: LogbrokerWorkerFlapping
         expr: sum without (reason) (increase(logbroker_worker_restarts_total{reason!="requested"}[15m])) > 2.9
         labels:
@@ -94,7 +94,7 @@ groups:
           summary: The disk of {{ $labels.instance }} will be full within 12 hours ({{ $value | humanize1024 }}B free)
           description: Enlarge the file system, or remove old records with logbroker trim. Set retention so that it does not recur.
 
-      # Two segments of the default size.
+      # The threshold is two segments of the default size.
       - alert: LogbrokerDiskLow
         expr: logbroker_data_free_bytes < 2^30
         for: 5m
@@ -140,7 +140,8 @@ groups:
         expr: |
           max without (partition) (
               logbroker_checkpoint_lag_records > logbroker_checkpoint_lag_records offset 25h
-                and logbroker_checkpoint_offset < logbroker_checkpoint_offset offset 25h + logbroker_checkpoint_lag_records offset 25h
+                and logbroker_checkpoint_offset < logbroker_checkpoint_offset offset 25h
+                  + logbroker_checkpoint_lag_records offset 25h
                 unless logbroker_checkpoint_lag_records < logbroker_checkpoint_lag_records offset 15m
             or
               logbroker_partition_reader_lag_records > logbroker_partition_reader_lag_records offset 15m
@@ -151,7 +152,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ or $labels.checkpoint "A reader" }} falls behind in {{ $labels.topic }} on {{ $labels.instance }} ({{ $value | humanize }} records)'
+          summary: '{{ or $labels.checkpoint "A reader" }} falls behind in {{ $labels.topic }} on {{ $labels.instance }}
+            ({{ $value | humanize }} records)'
           description: Check the job of the checkpoint, or find the reader with "logbroker clients {{ $labels.topic }}".
 
       # The reader is not catching up, and is in the older half of the log; retention_age can remove half of a log at once.
@@ -173,8 +175,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Retention is about to overtake {{ or $labels.checkpoint "a reader" }} in {{ $labels.topic }} on {{ $labels.instance }}
-          description: Raise retention_bytes or retention_age and reload. Then check the job, or run "logbroker clients {{ $labels.topic }}".
+          summary: Retention is about to overtake {{ or $labels.checkpoint "a reader" }} in {{ $labels.topic }}
+            on {{ $labels.instance }}
+          description: Raise retention_bytes or retention_age and reload. Then check the job,
+            or run "logbroker clients {{ $labels.topic }}".
 
       - alert: LogbrokerReaderOvertaken
         expr: |
@@ -186,7 +190,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Retention has overtaken {{ or $labels.checkpoint "a reader" }} in {{ $labels.topic }} on {{ $labels.instance }}
+          summary: Retention has overtaken {{ or $labels.checkpoint "a reader" }} in {{ $labels.topic }}
+            on {{ $labels.instance }}
           description: Unread records are gone. Continue with "--on-gap earliest", or restore them from a backup.
 
       # 25 hours allow for a nightly job. A quiet topic has no unread record, so its lag is 0.
@@ -195,7 +200,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.checkpoint }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }} on {{ $labels.instance }}'
+          summary: '{{ $labels.checkpoint }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}
+            on {{ $labels.instance }}'
           description: Check the job of the checkpoint. "logbroker topics --times --checkpoint FILE" shows each partition.
 
       # After a failed run, the previous file stays, and its lag looks healthy.

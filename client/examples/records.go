@@ -34,16 +34,17 @@ import (
 const (
 	silenceTime = 40 * time.Second      // longer than a long poll, and than the gateway waits for the broker
 	startTime   = 10 * time.Second      // a URL that has never answered may be wrong
-	stopTime    = 5 * time.Second       // for the last acknowledgements after a signal
-	lingerTime  = 50 * time.Millisecond // for more records to join a batch
-	bufferBytes = 512 << 10             // this much waits, while as much again is being sent
+	stopTime    = 5 * time.Second       // the wait for the last acknowledgements after a signal
+	lingerTime  = 50 * time.Millisecond // a batch waits this long for more records
+	bufferBytes = 512 << 10             // the limit of a batch; one fills while another is sent
 	recordBytes = 8 << 20               // the broker's limit
 )
 
 var temporary = map[int]bool{408: true, 429: true, 502: true, 503: true, 504: true}
 
 var gateway = &http.Client{
-	Transport:     &http.Transport{DialContext: dialGateway, IdleConnTimeout: 2 * time.Second}, // an idle connection may be dead
+	// An idle connection may be dead.
+	Transport:     &http.Transport{DialContext: dialGateway, IdleConnTimeout: 2 * time.Second},
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
 
@@ -89,7 +90,7 @@ func openTopic(ctx context.Context, address string) (*topic, error) {
 	return t, err
 }
 
-// request repeats a request until it succeeds or is refused for good.
+// request repeats a request until it succeeds or is refused permanently.
 func (t *topic) request(ctx context.Context, method, suffix string, body []byte) (*http.Response, []byte, error) {
 	for began, pause := time.Now(), 100*time.Millisecond; ctx.Err() == nil; {
 		answer, content, err := t.attempt(ctx, method, suffix, body)
@@ -372,7 +373,8 @@ func sendLines(signalled context.Context, p *Producer) error {
 		if signalled.Err() != nil {
 			return errSignal
 		} else if err == bufio.ErrBufferFull || len(line) > 0 && !hasTab {
-			return fmt.Errorf("line %d must be KEY, a tab and RECORD, in less than 8 MiB; the lines before it are stored", number)
+			return fmt.Errorf(
+				"line %d must be KEY, a tab and RECORD, in less than 8 MiB; the lines before it are stored", number)
 		} else if err != nil && err != io.EOF {
 			return err
 		} else if len(line) == 0 {

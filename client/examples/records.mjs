@@ -14,10 +14,10 @@ import { fileURLToPath } from "node:url";
 
 const SILENCE_MS = 40_000; // longer than a long poll, and than the gateway waits for the broker
 const START_MS = 10_000; // a URL that has never answered may be wrong
-const STOP_MS = 5_000; // for the last acknowledgements after a signal
-const LINGER_MS = 50; // for more records to join a batch
-const BUFFER_BYTES = 512 << 10; // this much waits, while as much again is being sent
-const BATCHES_MAX = 128; // for callers that do not await send
+const STOP_MS = 5_000; // the wait for the last acknowledgements after a signal
+const LINGER_MS = 50; // a batch waits this long for more records
+const BUFFER_BYTES = 512 << 10; // the limit of a batch; one fills while another is sent
+const BATCHES_MAX = 128; // limits the queue of a caller that does not await send
 const RECORD_BYTES = 8 << 20; // the broker's limit
 const TEMPORARY = [408, 429, 502, 503, 504];
 const EVERY_ADDRESS = { autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 5000 }; // Node.js 18 would try only one
@@ -48,7 +48,7 @@ class Topic {
 		}
 	}
 
-	/** Repeats a request until it succeeds or is refused for good.
+	/** Repeats a request until it succeeds or is refused permanently.
 	 * @param {string} method @param {string} suffix @param {Buffer} [content] */
 	async request(method, suffix, content) {
 		for (let began = performance.now(), pause = 100; ; pause = Math.min(2 * pause, 3000)) {
@@ -78,7 +78,8 @@ class Topic {
 			const request = this.client.request(this.url + suffix, options, (answer) => {
 				let body = "";
 				answer.setEncoding("utf8").on("data", (text) => body += text).on("error", resolve);
-				answer.on("end", () => resolve({ status: Number(answer.statusCode), headers: answer.headers, body }));
+				answer.on("end", () =>
+					resolve({ status: Number(answer.statusCode), headers: answer.headers, body }));
 			});
 			request.on("error", resolve).on("timeout", () => {
 				resolve(new Error("timed out"));
@@ -112,10 +113,10 @@ function toBytes(value) {
 export class Producer {
 	/** @type {{bodies: Buffer[][], size: number, hurry: () => void} | undefined} the batch that takes more records */
 	#open;
-	#stored = Promise.resolve(); // when the last batch is acknowledged
-	#room = Promise.resolve(); // when at most two batches are left
-	#previous = Promise.resolve(); // when at most one is left
-	#count = 0; // of the batches that are not acknowledged
+	#stored = Promise.resolve(); // resolves when the last batch is acknowledged
+	#room = Promise.resolve(); // resolves when at most two batches are left
+	#previous = Promise.resolve(); // resolves when at most one is left
+	#count = 0; // batches that are not acknowledged
 	#acknowledged = 0; // records
 	/** @type {Error | undefined} */
 	#failure;
@@ -167,7 +168,8 @@ export class Producer {
 		this.#stored = this.#stored.then(() => lingered).then(async () => {
 			if (this.#open === batch) this.#open = undefined;
 			for (const [partition, records] of Object.entries(batch.bodies)) // add &ack=forced to survive a power cut
-				await this.topic.request("POST", `/${partition}?framing=len32`, Buffer.concat(records)).catch((error) => {
+				await this.topic.request("POST", `/${partition}?framing=len32`,
+					Buffer.concat(records)).catch((error) => {
 					const outcome = `the first ${this.#acknowledged} records are stored, and later ones may be`;
 					throw new Error(`${error.message}; ${outcome}`);
 				});
@@ -193,7 +195,8 @@ export async function* follow(url, positionFile) {
 	for (let position = saved.trim(), live = "", closed; ; live = "&live=long-poll") {
 		const query = `/records?framing=jsonl&on_gap=earliest&offset=${encodeURIComponent(position)}${live}`;
 		const { headers, body } = await topic.request("GET", query).catch((error) => {
-			throw new Error(`${error.message} (position file: ${positionFile}; without it, reading begins at the start)`);
+			throw new Error(
+				`${error.message} (position file: ${positionFile}; without it, reading begins at the start)`);
 		});
 		if (headers["logbroker-skipped"]) warn(`skipped ${headers["logbroker-skipped"]} records that retention removed`);
 		if (closed !== (closed = headers["logbroker-closed-partitions"]))
@@ -238,14 +241,16 @@ async function produce(url) {
 		const tab = line.indexOf(9);
 		if (stopped) throw new Error("stopped by a signal");
 		if (tab < 0 || line.length + 1 >= RECORD_BYTES)
-			throw new Error(`line ${number} must be KEY, a tab and RECORD, in less than 8 MiB; the lines before it are stored`);
+			throw new Error(
+				`line ${number} must be KEY, a tab and RECORD, in less than 8 MiB; the lines before it are stored`);
 		return producer.send(line.subarray(0, tab), tab + 1 < line.length ? line.subarray(tab + 1) : "\n");
 	};
 	try {
 		for await (const chunk of process.stdin) {
 			const text = Buffer.concat([rest, chunk]);
 			let start = 0;
-			for (let end; (end = text.indexOf(10, start)) >= 0; start = end + 1) await sendLine(text.subarray(start, end));
+			for (let end; (end = text.indexOf(10, start)) >= 0; start = end + 1)
+				await sendLine(text.subarray(start, end));
 			rest = text.subarray(start);
 			if (rest.length >= RECORD_BYTES) break;
 		}
@@ -265,7 +270,8 @@ async function print(url, positionFile) {
 		throw new Error("standard output is closed");
 	process.stdout.on("error", fail);
 	for await (const batch of follow(url, positionFile)) {
-		const lines = batch.map((r) => `${r.partition}\t${r.offset}\t${r.data.toString("latin1").replace(/^\n$/, "")}\n`).join("");
+		const lines = batch.map((r) =>
+			`${r.partition}\t${r.offset}\t${r.data.toString("latin1").replace(/^\n$/, "")}\n`).join("");
 		if (output.isFile()) { // process.stdout would ignore a short write
 			const { size } = fs.fstatSync(1);
 			try {
@@ -276,14 +282,16 @@ async function print(url, positionFile) {
 			}
 			fs.fsyncSync(1); // the records must reach the disk before their position
 		} else {
-			await new Promise((resolve) => process.stdout.write(lines, "latin1", (error) => error ? fail(error) : resolve(null)));
+			await new Promise((resolve) =>
+				process.stdout.write(lines, "latin1", (error) => error ? fail(error) : resolve(null)));
 		}
 	}
 }
 
 /** @param {string} program */
 function isThisFile(program) {
-	if (!import.meta.url || !fs.existsSync(program) || fs.realpathSync(program) !== fileURLToPath(import.meta.url)) return false;
+	if (!import.meta.url || !fs.existsSync(program) || fs.realpathSync(program) !== fileURLToPath(import.meta.url))
+		return false;
 	// Keep this comment: a bundle has the same URL as its program, but lacks this line.
 	return /^\s*\/\/ Keep this comment: a bundle/m.test(fs.readFileSync(program, "utf8"));
 }

@@ -29,9 +29,9 @@ from urllib.parse import quote, unquote_to_bytes, urlsplit
 
 SILENCE_SECONDS = 40  # longer than a long poll, and than the gateway waits for the broker
 START_SECONDS = 10  # a URL that has never answered may be wrong
-STOP_SECONDS = 5  # for the last acknowledgements after a signal
-LINGER_SECONDS = 0.05  # for more records to join a batch
-BUFFER_BYTES = 512 << 10  # this much waits, while as much again is being sent
+STOP_SECONDS = 5  # the wait for the last acknowledgements after a signal
+LINGER_SECONDS = 0.05  # a batch waits this long for more records
+BUFFER_BYTES = 512 << 10  # the limit of a batch; one fills while another is sent
 RECORD_BYTES = 8 << 20  # the broker's limit
 TEMPORARY = (408, 429, 502, 503, 504)
 log = logging.getLogger("records")
@@ -39,7 +39,7 @@ log.propagate = False  # a root handler that sends records would deadlock in an 
 
 
 class Error(Exception):
-    """A failure that a retry cannot cure."""
+    """A failure that a retry cannot fix."""
 
 
 class Record(NamedTuple):
@@ -67,7 +67,7 @@ class Topic:
             raise Error(f"{self.host}{self.path} is not a topic of loggateway") from None
 
     def request(self, method: str, suffix: str, body: bytes = b"") -> tuple[http.client.HTTPResponse, bytes]:
-        """Repeat a request until it succeeds or is refused for good."""
+        """Repeat a request until it succeeds or is refused permanently."""
         began, pause = time.monotonic(), 0.1
         while True:
             try:

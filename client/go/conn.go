@@ -27,7 +27,7 @@ const (
 
 var topicPath = regexp.MustCompile(`^(/[^@]+)?/topics/[^/@]+/?$`) // An @ would be the end of a password with a slash.
 
-// An endpoint is a topic's URL, taken apart.
+// An endpoint is a topic's parsed URL.
 type endpoint struct {
 	name    string // the URL without the user and the password
 	address string
@@ -60,7 +60,8 @@ func parseEndpoint(text string, config *tls.Config) (*endpoint, error) {
 	e.name = u.Scheme + "://" + u.Host + e.path
 	if u.User != nil {
 		password, _ := u.User.Password()
-		e.header += "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)) + "\r\n"
+		e.header += "Authorization: Basic " +
+			base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)) + "\r\n"
 	}
 	port := "80"
 	if u.Scheme == "https" {
@@ -147,7 +148,7 @@ func (c *conn) exchange(ctx context.Context, r request) (a *answer, sentWhole bo
 	return a, writeErr == nil, err
 }
 
-// closeWhenDone closes the socket if ctx ends before the call of stop. Most requests are too quick to need its goroutine.
+// closeWhenDone closes the socket if ctx ends before stop is called. Its goroutine starts late, so most requests need none.
 func (c *conn) closeWhenDone(ctx context.Context) (stop func() (closed bool)) {
 	stopped, closed := make(chan struct{}), make(chan bool)
 	watcher := time.AfterFunc(watchDelay, func() {

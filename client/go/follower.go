@@ -11,7 +11,7 @@ import (
 // A Batch is what a Follower passes to the program.
 type Batch struct {
 	Records  []Record // never empty
-	Position string   // where to go on after these records; see WithPosition
+	Position string   // where to continue after these records; see WithPosition
 	Skipped  int64    // how many records retention removed before the Follower could read them, since the last Batch
 }
 

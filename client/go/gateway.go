@@ -25,7 +25,7 @@ type gateway struct {
 	*endpoint
 	silence  time.Duration // 0 if the requests have deadlines
 	turns    chan struct{} // one element for each running request
-	warnings atomic.Int32  // that wait for the logger
+	warnings atomic.Int32  // warnings that wait for the logger
 
 	mu     sync.Mutex
 	idle   []*conn // the newest is last
@@ -129,7 +129,7 @@ func (g *gateway) attempt(ctx context.Context, r request) (*answer, *Error) {
 	return nil, g.classify(r, a, fallback)
 }
 
-// classify returns the error for an answer. fallback is its kind if the answer does not say whether the request was stored.
+// classify returns the error for an answer. Its kind is fallback if the answer does not say whether the request was stored.
 func (g *gateway) classify(r request, a *answer, fallback error) *Error {
 	line := strings.Join(strings.Fields(strings.ToValidUTF8(string(a.body), "?")), " ")
 	if line == "" || strings.HasPrefix(a.header.Get("Content-Type"), "text/html") {

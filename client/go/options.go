@@ -117,7 +117,7 @@ func WithPosition(position string) Option {
 	return option("WithPosition", true, "", func(o *options) { o.position = position })
 }
 
-// WithLimit sets the most records in a Batch. The default is 500.
+// WithLimit sets the maximum number of records in a Batch. The default is 500.
 func WithLimit(records int) Option {
 	return option("WithLimit", records > 0, "a number from 1", func(o *options) { o.limit = records })
 }

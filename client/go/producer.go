@@ -26,9 +26,9 @@ type Producer struct {
 	sender      sync.WaitGroup
 
 	mu       sync.Mutex
-	changed  chan struct{} // closed and replaced when a waiting call may go on
+	changed  chan struct{} // closed and replaced when a waiting call may continue
 	queue    []*parcel     // the parcels that are not being sent yet
-	bytes    int           // of all records that are not settled; the sender runs while there are any
+	bytes    int           // the size of all unsettled records; the sender runs while there are any
 	accepted int64         // records
 	settled  int64         // records that are acknowledged or dropped
 	problem  *Error        // why the current batch is not acknowledged yet
@@ -112,7 +112,8 @@ func (p *Producer) Flush(ctx context.Context) error {
 	if p.refusal == nil {
 		return nil
 	}
-	refusal := &Error{Status: p.refusal.Status, kind: ErrRefused, cause: fmt.Errorf("%w; records dropped: %d", p.refusal.cause, p.dropped)}
+	refusal := &Error{Status: p.refusal.Status, kind: ErrRefused,
+		cause: fmt.Errorf("%w; records dropped: %d", p.refusal.cause, p.dropped)}
 	p.refusal, p.dropped = nil, 0
 	return refusal
 }
@@ -230,7 +231,8 @@ func (p *Producer) deliver(keyed bool, f frames) bool {
 	case err.Status != http.StatusRequestEntityTooLarge:
 		return false
 	case half > 0:
-		return p.deliver(keyed, frames{f.body[:f.starts[half]], f.starts[:half]}) && p.deliver(keyed, frames{f.body, f.starts[half:]})
+		return p.deliver(keyed, frames{f.body[:f.starts[half]], f.starts[:half]}) &&
+			p.deliver(keyed, frames{f.body, f.starts[half:]})
 	default:
 		p.update(func() {
 			if p.refusal == nil {
@@ -243,7 +245,7 @@ func (p *Producer) deliver(keyed bool, f frames) bool {
 	return true
 }
 
-// noteProblem reports whether to repeat the same request. An operator or a proxy can undo even a 400, 403 or 404.
+// noteProblem reports whether to repeat the same request. Even a 400, 403 or 404 may end when an operator fixes its cause.
 func (p *Producer) noteProblem(err *Error) bool {
 	if err.Status == http.StatusRequestEntityTooLarge {
 		return false

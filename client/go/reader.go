@@ -30,7 +30,7 @@ type Reader struct {
 	gateway *gateway
 	since   string
 	ends    map[int]int64 // nil before the first page
-	waiting []int         // the partitions that are not begun
+	waiting []int         // the partitions whose reading has not begun
 	current []int         // the partitions that the next page asks for
 	start   string        // the parameter that says where the next page begins
 	page    []Record
@@ -106,7 +106,7 @@ func (r *Reader) fetchEnds(ctx context.Context) *Error {
 	return nil
 }
 
-// choosePartitions reports whether any partition is left. It begins no more at a time than a position can hold.
+// choosePartitions reports whether any partition is left. It selects at most as many as a position can hold.
 func (r *Reader) choosePartitions() bool {
 	if len(r.current) == 0 {
 		count := len(r.waiting)

@@ -25,7 +25,8 @@ func lockFile(path string) (io.Closer, error) {
 		return nil, &os.PathError{Op: "lock", Path: path, Err: err}
 	}
 	const noSharing = 0
-	handle, err := syscall.CreateFile(name, syscall.GENERIC_WRITE, noSharing, nil, syscall.OPEN_ALWAYS, syscall.FILE_ATTRIBUTE_NORMAL, 0)
+	handle, err := syscall.CreateFile(name, syscall.GENERIC_WRITE, noSharing, nil,
+		syscall.OPEN_ALWAYS, syscall.FILE_ATTRIBUTE_NORMAL, 0)
 	if err == errSharingViolation {
 		return nil, errLocked
 	} else if err != nil {

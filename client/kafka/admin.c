@@ -32,14 +32,15 @@ struct call {
 static struct call
 begin_call(rd_kafka_t *handle, int timeout_ms)
 {
-	struct call call = { .options = rd_kafka_AdminOptions_new(handle, RD_KAFKA_ADMIN_OP_ANY), .queue = rd_kafka_queue_new(handle) };
+	struct call call = { .options = rd_kafka_AdminOptions_new(handle, RD_KAFKA_ADMIN_OP_ANY),
+		.queue = rd_kafka_queue_new(handle) };
 
 	rd_kafka_AdminOptions_set_request_timeout(call.options, timeout_ms, NULL, 0);
 	rd_kafka_AdminOptions_set_operation_timeout(call.options, timeout_ms, NULL, 0);
 	return call;
 }
 
-/* librdkafka answers by itself after the timeout. After true, the caller sets `code` from the topic's own result. */
+/* librdkafka enforces the timeout. If this returns true, the caller sets `code` from the topic's own result. */
 static bool
 await_answer(struct call *call)
 {
@@ -137,7 +138,7 @@ await_topic(rd_kafka_t *handle, const char *topic, struct kafka_topic *descripti
 	return 0;
 }
 
-/* Whether the cluster's defaults put each acknowledged record on two nodes. False if it does not show them. */
+/* True if the cluster's defaults put each acknowledged record on two nodes; false also if they cannot be read. */
 static bool
 replicates_by_default(rd_kafka_t *handle, int timeout_ms)
 {
@@ -189,7 +190,7 @@ request_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, const b
 	return finish_call(&call, "create", topic, error);
 }
 
-/* Drops the wish that a refusal names, or else the last one. Returns false if another request cannot help. */
+/* Drops the setting that a refusal names, or else the last one. Returns false if another request cannot help. */
 static bool
 drop_optional_setting(bool wanted[OPTIONAL_COUNT], const struct kafka_error *error)
 {
@@ -212,7 +213,8 @@ int
 kafka_admin_create_topic(rd_kafka_t *handle, const char *topic, int32_t partitions, struct kafka_topic *description,
     int timeout_ms, struct kafka_error *error)
 {
-	bool wanted[OPTIONAL_COUNT] = { [OPTIONAL_BEFORE] = true, [OPTIONAL_AFTER] = true, [OPTIONAL_FLUSH] = !replicates_by_default(handle, timeout_ms) };
+	bool wanted[OPTIONAL_COUNT] = { [OPTIONAL_BEFORE] = true, [OPTIONAL_AFTER] = true,
+		[OPTIONAL_FLUSH] = !replicates_by_default(handle, timeout_ms) };
 
 	while (request_topic(handle, topic, partitions, wanted, timeout_ms, error) != 0 &&
 	    error->code != RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS)

@@ -140,7 +140,8 @@ kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t *pa
 	if (reference == NULL)
 		return kafka_error_set(error, rd_kafka_last_error(), "open", topic, NULL);
 	if ((code = rd_kafka_metadata(handle, 0, reference, &metadata, timeout_ms)) == 0) {
-		code = metadata->topic_cnt == 1 ? count_partitions(metadata->topics, partitions, replicas) : RD_KAFKA_RESP_ERR__BAD_MSG;
+		code = metadata->topic_cnt == 1 ?
+		    count_partitions(metadata->topics, partitions, replicas) : RD_KAFKA_RESP_ERR__BAD_MSG;
 		rd_kafka_metadata_destroy(metadata);
 	}
 	rd_kafka_topic_destroy(reference);
@@ -148,7 +149,8 @@ kafka_handle_query_partitions(rd_kafka_t *handle, const char *topic, int32_t *pa
 }
 
 rd_kafka_resp_err_t
-kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t time_ms, int64_t *offset, int timeout_ms)
+kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t time_ms, int64_t *offset,
+    int timeout_ms)
 {
 	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
 	rd_kafka_resp_err_t code;
@@ -162,10 +164,12 @@ kafka_handle_query_offset(rd_kafka_t *handle, const char *topic, int32_t partiti
 }
 
 rd_kafka_resp_err_t
-kafka_handle_query_watermarks(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *start, int64_t *end, int timeout_ms)
+kafka_handle_query_watermarks(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *start, int64_t *end,
+    int timeout_ms)
 {
 	int64_t began_ns = clock_now_ns();
-	rd_kafka_resp_err_t code = kafka_handle_query_offset(handle, topic, partition, RD_KAFKA_OFFSET_BEGINNING, start, timeout_ms);
+	rd_kafka_resp_err_t code = kafka_handle_query_offset(handle, topic, partition, RD_KAFKA_OFFSET_BEGINNING, start,
+	    timeout_ms);
 
 	timeout_ms -= (int)((clock_now_ns() - began_ns) / CLOCK_NS_PER_MS);
 	if (code == 0)
@@ -173,7 +177,7 @@ kafka_handle_query_watermarks(rd_kafka_t *handle, const char *topic, int32_t par
 	return code == 0 && (*start < 0 || *end < *start) ? RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE : code;
 }
 
-/* After its queue was full, librdkafka fetches nothing for up to a second. Any request to the leader ends that pause. */
+/* After its queue has been full, librdkafka fetches nothing for up to a second. Any request to the leader ends that pause. */
 rd_kafka_message_t *
 kafka_handle_await_message(rd_kafka_t *handle, rd_kafka_topic_t *topic, int32_t partition, int timeout_ms)
 {
@@ -238,7 +242,8 @@ kafka_error_set(struct kafka_error *error, rd_kafka_resp_err_t code, const char 
 	else if (code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART && detail == NULL)
 		detail = "it does not exist; check the name; before the move, mirror it first";
 	snprintf(reason, sizeof(reason), "%s", detail != NULL && detail[0] != '\0' ? detail : rd_kafka_err2str(code));
-	snprintf(error->text, sizeof(error->text), "cannot %s Kafka topic '%s': %s%s", action, topic, kafka_secrets_hide(reason), advice);
+	snprintf(error->text, sizeof(error->text), "cannot %s Kafka topic '%s': %s%s", action, topic, kafka_secrets_hide(reason),
+	    advice);
 	error->code = code;
 	return -1;
 }

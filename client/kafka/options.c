@@ -141,7 +141,8 @@ check_topics(char **topics, size_t count)
 	for (size_t i = 0; i < count; i++) {
 		if (!codec_topic_name_valid(topics[i], strlen(topics[i])))
 			log_fatal(KAFKA_EXIT_USAGE, "topic number %zu is not a valid name (letters, digits, '.', '_' and '-')%s",
-			    i + 1, strchr(topics[i], '=') != NULL ? "; put -X before each setting" : "; separate topics with spaces");
+			    i + 1, strchr(topics[i], '=') != NULL ? "; put -X before each setting" :
+			    "; separate topics with spaces");
 		for (size_t j = 0; j < i; j++)
 			if (strcmp(topics[i], topics[j]) == 0)
 				log_fatal(KAFKA_EXIT_USAGE, "topic '%s' is named twice", topics[i]);

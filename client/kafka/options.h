@@ -19,7 +19,7 @@ struct kafka_options {
 	size_t topic_count;
 };
 
-/* Also opens the log and passes -F and -X to settings.h. Exits after --help, --version or a usage error. */
+/* Fills `options`, opens the log and passes -F and -X to settings.h. Exits after --help, --version or a usage error. */
 void kafka_options_parse(struct kafka_options *options, int argc, char **argv);
 
 /* Each verb returns an enum kafka_exit. SIGPIPE is ignored; the verb handles the other signals. */

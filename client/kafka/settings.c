@@ -58,7 +58,7 @@ static const struct kafka_setting ignored[] = {
 	{ NULL, NULL },
 };
 
-/* Otherwise a consumer would ask for a producer id, which needs the permission to write. */
+/* With idempotence, a consumer would ask for a producer id, which needs the permission to write. */
 static const struct kafka_setting consumer_overrides[] = {
 	{ "enable.gapless.guarantee", "false" },
 	{ "enable.idempotence", "false" },
@@ -139,7 +139,8 @@ kafka_settings_read_file(const char *path)
 	if (file == NULL || text == NULL || ferror(file))
 		log_fatal(KAFKA_EXIT_USAGE, "cannot read the Kafka settings in %s: %s", path, strerror(errno));
 	if (bytes > FILE_BYTES)
-		log_fatal(KAFKA_EXIT_USAGE, "%s is larger than 1 MiB; -F needs a file of Kafka settings, one KEY=VALUE a line", path);
+		log_fatal(KAFKA_EXIT_USAGE,
+		    "%s is larger than 1 MiB; -F needs a file of Kafka settings, one KEY=VALUE a line", path);
 	text[bytes] = '\n';
 	for (char *line = text; line < text + bytes; line = end + 1) {
 		end = rawmemchr(line, '\n');
@@ -166,7 +167,8 @@ apply_list(rd_kafka_conf_t *conf, const struct kafka_setting *list)
 	char reason[TEXT_BYTES];
 
 	for (; list != NULL && list->key != NULL; list++)
-		if (list->value != NULL && rd_kafka_conf_set(conf, list->key, list->value, reason, sizeof(reason)) != RD_KAFKA_CONF_OK)
+		if (list->value != NULL &&
+		    rd_kafka_conf_set(conf, list->key, list->value, reason, sizeof(reason)) != RD_KAFKA_CONF_OK)
 			log_fatal(KAFKA_EXIT_USAGE, "librdkafka refuses %s=%s: %s", list->key, list->value, reason);
 }
 
@@ -187,8 +189,8 @@ refuse_unknown(const struct entry *entry)
 
 	if (is_safe_to_name(entry))
 		snprintf(name, sizeof(name), " '%.80s'", entry->key);
-	log_fatal(KAFKA_EXIT_USAGE, "%s: unknown setting%s; librdkafka's CONFIGURATION.md lists the keys, in lower case", entry->place,
-	    kafka_secrets_hide(name));
+	log_fatal(KAFKA_EXIT_USAGE, "%s: unknown setting%s; librdkafka's CONFIGURATION.md lists the keys, in lower case",
+	    entry->place, kafka_secrets_hide(name));
 }
 
 static void
@@ -267,8 +269,10 @@ kafka_settings_check(void)
 
 	rd_kafka_conf_destroy(conf);
 	if (servers[0] == '\0')
-		log_fatal(KAFKA_EXIT_USAGE, "Kafka's address is missing; set bootstrap.servers=HOST:PORT with -X or in the file of -F");
+		log_fatal(KAFKA_EXIT_USAGE,
+		    "Kafka's address is missing; set bootstrap.servers=HOST:PORT with -X or in the file of -F");
 	/* librdkafka would look up each word of a comment, or USER:PASSWORD@HOST, as a host name, and log it. */
 	if (strpbrk(servers, "#;\"'@=") != NULL)
-		log_fatal(KAFKA_EXIT_USAGE, "bootstrap.servers must be HOST:PORT[,HOST:PORT...], without quotes, a user or a comment");
+		log_fatal(KAFKA_EXIT_USAGE,
+		    "bootstrap.servers must be HOST:PORT[,HOST:PORT...], without quotes, a user or a comment");
 }

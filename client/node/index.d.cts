@@ -51,7 +51,7 @@ export interface FollowOptions extends RangeOptions {
 	file?: string | undefined;
 	/** The position of an earlier batch, for a program that keeps it itself. */
 	position?: string | undefined;
-	/** The most records in a batch. The default is 500. */
+	/** The maximum number of records in a batch. The default is 500. */
 	limit?: number | undefined;
 	/** Has the effect of `stop()`. */
 	signal?: AbortSignal | undefined;
@@ -81,7 +81,7 @@ export interface StoredRecord extends Place {
 
 /** A batch is never empty. */
 export interface Batch extends Array<StoredRecord> {
-	/** Where a follower goes on after these records. */
+	/** Where a follower continues after these records. */
 	position: string;
 	/** How many records retention removed before the follower could read them. */
 	skipped: number;
@@ -95,7 +95,7 @@ export class Topic {
 	/** Resolves when the record is stored. It never stores the record twice. */
 	append(record: Data, options?: AppendOptions): Promise<Place>;
 
-	/** Resolves when all records are stored. They travel in one request of at most 16 MiB. */
+	/** Resolves when all records are stored. They are sent in one request of at most 16 MiB. */
 	appendMany(records: Iterable<Data>, options?: AppendManyOptions): Promise<void>;
 
 	/** Yields the records up to the ends that it saw first, or throws. The timeout applies to each page. */
@@ -105,7 +105,7 @@ export class Topic {
 
 	producer(options?: ProducerOptions): Producer;
 
-	/** Frees the idle connections. Followers and producers have their own, and go on. */
+	/** Frees the idle connections. Followers and producers have their own, and keep running. */
 	close(): void;
 }
 

@@ -1,4 +1,4 @@
-/* How much a partition borrows from a subscription's memory, and when the reserve is open. */
+/* Tests how much of a subscription's memory a partition takes, and when the reserve is available. */
 #include <sys/epoll.h>
 #include <unistd.h>
 
@@ -19,7 +19,7 @@ static const struct {
 	{ 0, 0, 0, 0, false, HEAD + 4 },			/* the first request does not wait */
 	{ 0, RECORD, 0, 1, true, RESERVE },			/* no stall */
 	{ 0, RECORD, 2, 1, true, HEAD + 4 },			/* no answer since the stall began */
-	{ 0, RECORD, 2, 3, false, HEAD + 4 },			/* none on this connection */
+	{ 0, RECORD, 2, 3, false, HEAD + 4 },			/* no answer on this connection */
 	{ 0, RECORD, 2, 3, true, RESERVE },			/* the worker answers */
 	{ 0, 2 * RESERVE, 2, 1, true, HEAD + 2 * RESERVE },	/* too large for the reserve: keeps its turn */
 };

@@ -1,4 +1,4 @@
-/* The verbs status and verify. They change nothing, and succeed only if Kafka has reached the broker's end everywhere. */
+/* The verbs status and verify. They change nothing, and succeed only if Kafka has reached the end of each partition. */
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
@@ -21,7 +21,7 @@ survey_pairs(struct mirror *mirror)
 	return origin_describe(mirror);
 }
 
-/* Looks only at the first record, and takes a filler there as a fill in progress. */
+/* Reads only Kafka's first record. If that is a filler, a fill is assumed to be in progress. */
 static int
 check_pair(struct mirror *mirror, struct pair *pair)
 {
@@ -61,7 +61,8 @@ compare_record(struct mirror *mirror, struct pair *pair, const rd_kafka_message_
 
 	if (lb_walk_next(walk, &record) != LB_WALK_RECORD)
 		code = origin_fetch(mirror, pair, message->offset, &record, walk);
-	if (code == 0 && (message->key != NULL || message->len != record.bytes || memcmp(message->payload, record.data, record.bytes) != 0))
+	if (code == 0 &&
+	    (message->key != NULL || message->len != record.bytes || memcmp(message->payload, record.data, record.bytes) != 0))
 		return pairs_fail_different(mirror, pair, message->offset);
 	return code;
 }
@@ -93,7 +94,8 @@ verify_records(struct mirror *mirror, struct pair *pair)
 	printf("%s/%d: %" PRId64 " records from offset %" PRId64 " are equal\n", pair->topic, pair->partition,
 	    MAX(pair->target.end - start, 0), start);
 	if (pair->target.start > pair->origin.start)
-		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "Kafka starts at offset %" PRId64 ", after the broker's start %" PRId64
+		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE,
+		    "Kafka starts at offset %" PRId64 ", after the broker's start %" PRId64
 		    "; check the Kafka topic's retention.ms and retention.bytes", pair->target.start, pair->origin.start);
 	/* A comparison takes time, in which retention and producers move the broker's offsets. */
 	return origin_describe(mirror);
@@ -104,11 +106,12 @@ verify_end(struct mirror *mirror, struct pair *pair)
 {
 	if (pair->target.end == pair->origin.end)
 		return 0;
-	return pairs_fail(mirror, pair, KAFKA_EXIT_PARTLY, "Kafka ends at offset %" PRId64 ", the broker at %" PRId64 " (flushed up to %"
-	    PRId64 "); stop the producers and wait for lag 0", pair->target.end, pair->origin.end, pair->origin.durable_end);
+	return pairs_fail(mirror, pair, KAFKA_EXIT_PARTLY, "Kafka ends at offset %" PRId64 ", the broker at %" PRId64
+	    " (flushed up to %" PRId64 "); stop the producers and wait for lag 0",
+	    pair->target.end, pair->origin.end, pair->origin.durable_end);
 }
 
-/* Logs the finding of each pair, unless a server is away. Any other exit code overrides KAFKA_EXIT_PARTLY. */
+/* Logs each pair's result, until a server is unreachable. Any other exit code overrides KAFKA_EXIT_PARTLY. */
 static int
 report_pairs(struct mirror *mirror, int (*report)(struct mirror *, struct pair *))
 {

@@ -54,7 +54,8 @@ send_fillers(struct fill *fill, struct pair *pair)
 	int code = 0;
 
 	for (; pair->target.filler_end < end && code == 0; pair->target.filler_end++, fill->sent++)
-		code = writer_send(&fill->writer, pair, &(struct lb_record){ pair->target.filler_end, "-", 1 }, FILLER_TIMESTAMP_MS);
+		code = writer_send(&fill->writer, pair, &(struct lb_record){ pair->target.filler_end, "-", 1 },
+		    FILLER_TIMESTAMP_MS);
 	return code != 0 ? code : writer_poll(&fill->writer, 100);
 }
 
@@ -68,13 +69,15 @@ finish_round(struct fill *fill, struct mirror *mirror, struct pair *pair)
 	int64_t start = fill->round_end - (count_missing(pair) > 0 ? 1 : 0);
 	struct kafka_error error;
 
-	if (kafka_admin_delete_records(mirror->consumer, pair->topic, pair->partition, start, mirror->options->timeout_ms, &error) != 0)
+	if (kafka_admin_delete_records(mirror->consumer, pair->topic, pair->partition, start, mirror->options->timeout_ms,
+	    &error) != 0)
 		return pairs_fail_kafka(mirror, &error);
 	pair->target.start = start;
 	pair->target.acknowledged_ns = 0;
 	fill->pair = NULL;
 	if (!fill_is_needed(pair))
-		log_info("%s/%d: fillers deleted; Kafka starts at offset %" PRId64, pair->topic, pair->partition, pair->target.start);
+		log_info("%s/%d: fillers deleted; Kafka starts at offset %" PRId64, pair->topic, pair->partition,
+		    pair->target.start);
 	return 0;
 }
 

@@ -7,10 +7,10 @@
 
 #include "client/kafka/mirror/writer.h"
 
-/* Zero-initialise, and close the writer at the end. */
+/* The caller zeroes this structure, and closes its writer at the end. */
 struct fill {
 	struct writer writer;
-	struct pair *pair;	/* of the current round, or NULL */
+	struct pair *pair;	/* the pair that the current round fills, or NULL */
 	int64_t round_end;
 	int64_t sent, began_ns, reported_ns;
 };

@@ -18,7 +18,7 @@ struct copier {
 	struct mirror mirror;
 	struct writer writer;
 	struct fill fill;
-	size_t turn;	/* counts the partitions' turns */
+	size_t turn;	/* round-robin counter over the partitions */
 };
 
 static volatile sig_atomic_t copying, stopping;
@@ -102,7 +102,7 @@ has_backlog(const struct pair *pair)
 	    pair->target.end + pair->target.queued < pair->origin.durable_end;
 }
 
-/* Gives the partitions turns for up to a second, or until none can send. The next call continues after the last sender. */
+/* Copies the partitions round robin for up to a second, or until none can send. The next call continues the rotation. */
 static int
 copy_partitions(struct copier *copier)
 {
@@ -212,7 +212,7 @@ survey_kafka(struct copier *copier)
 	return resume_survey_kafka(&copier->mirror);
 }
 
-/* Repeats the step while the broker or Kafka is away. A single failure, such as an idle timeout, is not worth a warning. */
+/* Repeats the step while the broker or Kafka is unreachable. A single failure, such as an idle timeout, is not logged. */
 static int
 retry_step(struct copier *copier, int (*step)(struct copier *))
 {
@@ -260,7 +260,7 @@ has_unconfirmed(const struct mirror *mirror)
 	return mirror->interrupted_ns != 0;
 }
 
-/* After a failure `code`, the mirror waits only for what is still queued. */
+/* If `code` is a failure, the mirror waits only for the records that are still queued. */
 static bool
 must_drain(const struct copier *copier, int code)
 {
@@ -269,7 +269,7 @@ must_drain(const struct copier *copier, int code)
 	return has_queued(copier) || (code == 0 && has_unconfirmed(&copier->mirror));
 }
 
-/* Delivers the records that were sent, also after a failure `code`. Logs and returns the outcome. */
+/* Delivers the records that were sent, even if `code` is a failure. Logs and returns the outcome. */
 static int
 drain_writers(struct copier *copier, int code)
 {

@@ -15,7 +15,8 @@ fail_request(struct mirror *mirror, const struct lb_error *error)
 {
 	int code = KAFKA_EXIT_UNREACHABLE;
 
-	if (error->code == LB_UNKNOWN_TOPIC_OR_PARTITION || error->code == LB_ACCESS_DENIED || error->code == LB_UNSUPPORTED_VERSION)
+	if (error->code == LB_UNKNOWN_TOPIC_OR_PARTITION || error->code == LB_ACCESS_DENIED ||
+	    error->code == LB_UNSUPPORTED_VERSION)
 		code = KAFKA_EXIT_REFUSED;
 	else if (error->code == LB_INVALID_ARGUMENT)
 		code = KAFKA_EXIT_USAGE;
@@ -27,7 +28,7 @@ fail_request(struct mirror *mirror, const struct lb_error *error)
 	    error->code == LB_UNKNOWN_TOPIC_OR_PARTITION ? " ('logbroker topics' lists the names)" : "");
 }
 
-/* The broker that answers next may have another log. */
+/* The next connection may reach a broker with a different log, so the pairs must be compared again. */
 static void
 reset_connections(struct mirror *mirror)
 {
@@ -57,7 +58,8 @@ add_pairs(struct mirror *mirror, const char *topic, int32_t partition_count)
 	if ((mirror->pairs = reallocarray(mirror->pairs, mirror->count + (size_t)partition_count, sizeof(*mirror->pairs))) == NULL)
 		log_fatal(KAFKA_EXIT_INTERNAL, "out of memory");
 	for (int32_t i = 0; i < partition_count; i++)
-		mirror->pairs[mirror->count++] = (struct pair){ .topic = topic, .partition = i, .partition_count = partition_count };
+		mirror->pairs[mirror->count++] = (struct pair){ .topic = topic, .partition = i,
+			.partition_count = partition_count };
 }
 
 static void

@@ -7,7 +7,7 @@
 /* Updates the offsets of all pairs. The first successful call creates the pairs. */
 int origin_describe(struct mirror *mirror);
 
-/* Fetches the record at `offset`, whatever its size. `rest` walks the records after it. Both last until the next fetch. */
+/* Fetches the record at `offset`, whatever its size. `rest` walks the records after it. Both are valid until the next fetch. */
 int origin_fetch(struct mirror *mirror, struct pair *pair, int64_t offset, struct lb_record *first, struct lb_walk *rest);
 
 /*

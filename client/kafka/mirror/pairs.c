@@ -30,9 +30,9 @@ pairs_check_offsets(struct mirror *mirror, const struct pair *pair)
 	int64_t end = pair->target.end + pair->target.queued;
 
 	if (end > pair->origin.end)
-		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "Kafka ends at offset %" PRId64 ", after the broker's end %" PRId64
-		    "; if the topic has moved to Kafka, stop this broker; otherwise check the addresses, and look for another writer",
-		    end, pair->origin.end);
+		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "Kafka ends at offset %" PRId64 ", after the broker's end %"
+		    PRId64 "; if the topic has moved to Kafka, stop this broker; otherwise check the addresses, and look for "
+		    "another writer", end, pair->origin.end);
 	if (end < pair->origin.start && end > pair->target.filler_end)
 		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "Kafka ends at offset %" PRId64 ", but retention has moved the "
 		    "broker's start to %" PRId64 "; " PAIRS_START_OVER, end, pair->origin.start);

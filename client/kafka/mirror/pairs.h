@@ -23,8 +23,9 @@ struct pair {
 		enum lb_record_format format;
 		enum lb_partition_status status;
 		int64_t start, durable_end, end;
-		int64_t unreadable_ns;		/* the first of the current series of storage failures, or 0 */
-		int64_t timestamp_end, timestamp_ms;	/* records below this offset were appended before this time */
+		int64_t unreadable_ns;		/* when the current series of storage failures began, or 0 */
+		/* The records below timestamp_end were appended before timestamp_ms. */
+		int64_t timestamp_end, timestamp_ms;
 		int64_t flushed_ns;		/* when the durable end last moved or equalled the end */
 	} origin;
 	struct {
@@ -32,13 +33,14 @@ struct pair {
 		int64_t filler_end;		/* all records from the start to here are fillers; 0: none read or sent */
 		int64_t max_message_bytes;
 		int64_t queued, queued_bytes;	/* sent and not yet acknowledged */
-		int64_t busy_ns;		/* since when the queue has not been empty */
-		int64_t acknowledged_ns;	/* 0: never, for the current writer */
-		int64_t unconfirmed_end, unconfirmed_ns;	/* a closed writer had sent the records up to here, and waited since then */
-		bool uncertain;			/* Kafka may have some of those, so `end` is unknown */
+		int64_t busy_ns;		/* when the queue last became non-empty */
+		int64_t acknowledged_ns;	/* the current writer's last acknowledgement, or 0 */
+		int64_t unconfirmed_end;	/* a closed writer had sent the records up to this offset */
+		int64_t unconfirmed_ns;		/* when it began to wait for their acknowledgement */
+		bool uncertain;			/* Kafka may have some of these records, so `end` is unknown */
 		int64_t surveyed_ns;		/* when the uncertain end was read; 0: not yet */
 	} target;
-	struct kafka_fingerprint last;	/* of the last record that Kafka has or was sent */
+	struct kafka_fingerprint last;	/* the last record that is in Kafka or was sent to it */
 	bool compared;			/* `last` was checked on the current connection to the broker */
 	bool distinct;			/* on that connection, the broker had a record that Kafka lacked */
 	const char *stall;		/* the reason of the current warning, or NULL */
@@ -52,14 +54,14 @@ struct mirror {
 	bool disconnected;
 	int64_t described_ms;				/* the wall clock after the last METADATA */
 	rd_kafka_t *consumer;
-	_Atomic int64_t interrupted_ns;			/* since when the writers must be replaced, or 0; librdkafka's threads set it too */
+	_Atomic int64_t interrupted_ns;			/* when the writers were interrupted, or 0; any thread may set it */
 	size_t survey_turn;
 	char error[1280];
 };
 
 /* Calls `visit` for each pair, until one fails. */
 int pairs_visit(struct mirror *mirror, int (*visit)(struct mirror *, struct pair *));
-/* Also closes the connections. */
+/* Frees the pairs and closes the connections. */
 void pairs_free(struct mirror *mirror);
 
 /* Fails if offsets alone show that Kafka cannot become a copy: it is longer, or retention has left a gap. */

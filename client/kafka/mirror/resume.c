@@ -46,7 +46,8 @@ resume_lock_topics(struct mirror *mirror)
 	rd_kafka_conf_get(rd_kafka_conf(mirror->consumer), "bootstrap.servers", servers, &(size_t){ sizeof(servers) });
 	for (size_t i = 0; i < mirror->options->topic_count; i++)
 		if (lock_topic(servers, mirror->options->topics[i]) != 0)
-			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "cannot lock topic '%s': %s", mirror->options->topics[i],
+			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED,
+			    "cannot lock topic '%s': %s", mirror->options->topics[i],
 			    errno == EADDRINUSE ? "another mirror copies it to this Kafka; stop that one first" : strerror(errno));
 	return 0;
 }
@@ -58,7 +59,7 @@ resume_survey_kafka(struct mirror *mirror)
 
 	if (code != 0 || (code = pairs_visit(mirror, target_read_ends)) != 0)
 		return code;
-	/* Requests of a killed mirror may still be on their way. */
+	/* Requests of a killed mirror may still be in flight. */
 	sleep(SETTLE_S);
 	return pairs_visit(mirror, target_confirm_end);
 }
@@ -77,7 +78,7 @@ resume_forget_queue(struct mirror *mirror, struct pair *pair)
 	return 0;
 }
 
-/* A topic that was deleted does not come back by waiting. */
+/* After a long silence, checks that the topic still exists, because retries cannot help if it was deleted. */
 static int
 fail_silent(struct mirror *mirror, const struct pair *pair)
 {
@@ -90,7 +91,7 @@ fail_silent(struct mirror *mirror, const struct pair *pair)
 	return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka does not report its end offset");
 }
 
-/* The first query is short, because the other partitions wait for it. A failure leaves the pair as it was. */
+/* The first query is short, because the other partitions wait for it. A failure leaves the pair unchanged. */
 static int
 read_uncertain_end(struct mirror *mirror, struct pair *pair)
 {
@@ -175,8 +176,8 @@ check_distinct(struct mirror *mirror, struct pair *pair)
 	if ((end = target_query_end(mirror, pair, MIN(mirror->options->timeout_ms, QUERY_MS))) < 0)
 		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "Kafka does not report its end offset");
 	if (end > sent_end)
-		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "another writer has moved Kafka's end from offset %" PRId64 " to %"
-		    PRId64 "; if it is serve, leave the mirror stopped; otherwise stop it and run verify", sent_end, end);
+		return pairs_fail(mirror, pair, KAFKA_EXIT_RANGE, "another writer has moved Kafka's end from offset %" PRId64
+		    " to %" PRId64 "; if it is serve, leave the mirror stopped; otherwise stop it and run verify", sent_end, end);
 	pair->distinct = true;
 	return 0;
 }

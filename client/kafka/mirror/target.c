@@ -9,7 +9,7 @@
 
 enum { CONFIRM_MS = 5000 };
 
-/* librdkafka retries a wrong password or address as it does an outage, so only a first answer shows that they are right. */
+/* librdkafka retries a wrong password or address as it does an outage, so only an answer proves the settings right. */
 static int
 await_first_answer(struct mirror *mirror)
 {
@@ -31,7 +31,8 @@ target_open(struct mirror *mirror)
 		{ "enable.partition.eof", "false" }, { NULL, NULL } };
 
 	mirror->consumer = kafka_handle_open(RD_KAFKA_CONSUMER, kafka_settings_build(RD_KAFKA_CONSUMER, defaults, required));
-	return mirror->consumer != NULL ? await_first_answer(mirror) : pairs_fail(mirror, NULL, KAFKA_EXIT_USAGE, "check the Kafka settings");
+	return mirror->consumer != NULL ? await_first_answer(mirror) :
+	    pairs_fail(mirror, NULL, KAFKA_EXIT_USAGE, "check the Kafka settings");
 }
 
 static int
@@ -66,7 +67,8 @@ target_check_topics(struct mirror *mirror, bool create_missing)
 			    "broker; make the counts equal", pair->topic, topic.partitions, pair->partition_count);
 		if (create_missing && pair->partition == 0 && (topic.retention_ms >= 0 || topic.retention_bytes >= 0))
 			log_warning("Kafka topic '%s' has retention.ms=%" PRId64 " and retention.bytes=%" PRId64 "; records keep "
-			    "their age, so Kafka may remove old ones at once", pair->topic, topic.retention_ms, topic.retention_bytes);
+			    "their age, so Kafka may remove old ones at once", pair->topic, topic.retention_ms,
+			    topic.retention_bytes);
 		pair->target.max_message_bytes = topic.max_message_bytes;
 	}
 	return 0;
@@ -79,8 +81,8 @@ target_query_offsets(struct mirror *mirror, struct pair *pair)
 	    &pair->target.start, &pair->target.end, mirror->options->timeout_ms);
 
 	if (error != 0)
-		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE, "cannot get Kafka's offsets: %s; check the partition's leader",
-		    rd_kafka_err2str(error));
+		return pairs_fail(mirror, pair, KAFKA_EXIT_UNREACHABLE,
+		    "cannot get Kafka's offsets: %s; check the partition's leader", rd_kafka_err2str(error));
 	pair->target.filler_end = 0;
 	return 0;
 }
@@ -114,7 +116,8 @@ target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t en
 		return 0;
 	topic = rd_kafka_topic_new(mirror->consumer, pair->topic, NULL);
 	if (topic == NULL || rd_kafka_consume_start(topic, pair->partition, offset) != 0)
-		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", pair->topic, rd_kafka_err2str(rd_kafka_last_error()));
+		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", pair->topic,
+		    rd_kafka_err2str(rd_kafka_last_error()));
 	for (; offset < end && code == 0; offset++) {
 		rd_kafka_message_t *message = kafka_handle_await_message(mirror->consumer, topic, pair->partition,
 		    mirror->options->timeout_ms);
@@ -165,7 +168,8 @@ target_read_ends(struct mirror *mirror, struct pair *pair)
 	    mirror->options->timeout_ms);
 	if (error != 0)
 		return fail_read(mirror, pair, last, error);
-	return pair->last.offset != last || pair->last.bytes == 0 || pair->last.keyed ? pairs_fail_different(mirror, pair, last) : 0;
+	return pair->last.offset != last || pair->last.bytes == 0 || pair->last.keyed ?
+	    pairs_fail_different(mirror, pair, last) : 0;
 }
 
 /*

@@ -83,13 +83,14 @@ writer_get_ack_timeout_ms(const struct mirror *mirror)
 	return MIN(mirror->options->timeout_ms, ACK_TIMEOUT_MS);
 }
 
-/* Runs on librdkafka's threads. It sees lost connections, but not the errors inside an answer. */
+/* Runs on librdkafka's threads. It detects lost connections, but not the errors inside an answer. */
 static rd_kafka_resp_err_t
 check_response(rd_kafka_t *handle, int fd, const char *node, int32_t node_id, int16_t api_key, int16_t version, int32_t id,
     size_t bytes, int64_t round_trip_us, rd_kafka_resp_err_t error, void *mirror)
 {
 	(void)handle, (void)fd, (void)node, (void)node_id, (void)version, (void)id, (void)bytes, (void)round_trip_us;
-	if (api_key == PRODUCE_API_KEY && error != 0 && error != RD_KAFKA_RESP_ERR__PURGE_QUEUE && error != RD_KAFKA_RESP_ERR__DESTROY)
+	if (api_key == PRODUCE_API_KEY && error != 0 && error != RD_KAFKA_RESP_ERR__PURGE_QUEUE &&
+	    error != RD_KAFKA_RESP_ERR__DESTROY)
 		writer_interrupt(mirror);
 	return RD_KAFKA_RESP_ERR_NO_ERROR;
 }
@@ -121,7 +122,7 @@ limit_number(rd_kafka_conf_t *conf, const char *key, int64_t limit)
 		set_number(conf, key, limit);
 }
 
-/* An idempotent producer cannot turn retries off. So they wait for minutes, and the mirror interrupts the writer long before. */
+/* An idempotent producer cannot disable retries. So they are delayed by minutes, and the mirror interrupts the writer first. */
 static void
 prevent_retries(rd_kafka_conf_t *conf, struct mirror *mirror)
 {
@@ -134,11 +135,13 @@ prevent_retries(rd_kafka_conf_t *conf, struct mirror *mirror)
 int
 writer_open(struct writer *writer, struct mirror *mirror, bool fillers)
 {
-	static const struct kafka_setting required[] = { { "message.timeout.ms", "0" }, { "message.send.max.retries", "2147483647" },
-		{ "queue.buffering.max.messages", "1000000" }, { "queue.buffering.max.kbytes", "1048576" }, { NULL, NULL } };
-	/* Lingering makes batches full, which saves processor time. A fill would pay it twice for each partition. */
-	const struct kafka_setting defaults[] = { { "message.max.bytes", KAFKA_MESSAGE_BYTES }, { "linger.ms", fillers ? "5" : "50" },
-		{ "compression.codec", fillers ? "lz4" : "none" }, { "topic.metadata.refresh.fast.interval.ms", "250" }, { NULL, NULL } };
+	static const struct kafka_setting required[] = { { "message.timeout.ms", "0" },
+		{ "message.send.max.retries", "2147483647" }, { "queue.buffering.max.messages", "1000000" },
+		{ "queue.buffering.max.kbytes", "1048576" }, { NULL, NULL } };
+	/* Lingering makes batches full, which saves processor time. A fill lingers less: it waits twice per partition. */
+	const struct kafka_setting defaults[] = { { "message.max.bytes", KAFKA_MESSAGE_BYTES },
+		{ "linger.ms", fillers ? "5" : "50" }, { "compression.codec", fillers ? "lz4" : "none" },
+		{ "topic.metadata.refresh.fast.interval.ms", "250" }, { NULL, NULL } };
 	rd_kafka_conf_t *conf = kafka_settings_build(RD_KAFKA_PRODUCER, defaults, required);
 
 	/* Kafka applies max.message.bytes to whole batches, and librdkafka has one batch size for all topics. */
@@ -152,7 +155,8 @@ writer_open(struct writer *writer, struct mirror *mirror, bool fillers)
 		return pairs_fail(mirror, NULL, KAFKA_EXIT_USAGE, "check the Kafka settings");
 	writer->topics = calloc(mirror->count, sizeof(rd_kafka_topic_t *));
 	for (size_t i = 0; i < mirror->count; i++)
-		if (writer->topics == NULL || (writer->topics[i] = rd_kafka_topic_new(writer->handle, mirror->pairs[i].topic, NULL)) == NULL)
+		if (writer->topics == NULL ||
+		    (writer->topics[i] = rd_kafka_topic_new(writer->handle, mirror->pairs[i].topic, NULL)) == NULL)
 			return pairs_fail(mirror, NULL, KAFKA_EXIT_INTERNAL, "out of memory");
 	return 0;
 }
@@ -187,7 +191,8 @@ writer_send(struct writer *writer, struct pair *pair, const struct lb_record *re
 	rd_kafka_resp_err_t error;
 
 	if (bytes + KAFKA_OVERHEAD_BYTES > pair->target.max_message_bytes)
-		return pairs_fail(writer->mirror, pair, KAFKA_EXIT_REFUSED, "the record at offset %" PRId64 " has %" PRId64 " bytes; "
+		return pairs_fail(writer->mirror, pair, KAFKA_EXIT_REFUSED,
+		    "the record at offset %" PRId64 " has %" PRId64 " bytes; "
 		    "raise the Kafka topic's max.message.bytes from %" PRId64 " to at least %" PRId64 " and start again",
 		    record->offset, bytes, pair->target.max_message_bytes, bytes + KAFKA_OVERHEAD_BYTES);
 	error = rd_kafka_producev(writer->handle, RD_KAFKA_V_RKT(writer->topics[pair - writer->mirror->pairs]),
@@ -195,7 +200,8 @@ writer_send(struct writer *writer, struct pair *pair, const struct lb_record *re
 	    RD_KAFKA_V_KEY((writer->fillers ? KAFKA_FILLER_KEY : NULL), (writer->fillers ? strlen(KAFKA_FILLER_KEY) : 0)),
 	    RD_KAFKA_V_TIMESTAMP(timestamp_ms), RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY), RD_KAFKA_V_OPAQUE(pair), RD_KAFKA_V_END);
 	if (error == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE)
-		return pairs_fail(writer->mirror, pair, KAFKA_EXIT_REFUSED, "the record at offset %" PRId64 " has %" PRId64 " bytes; "
+		return pairs_fail(writer->mirror, pair, KAFKA_EXIT_REFUSED,
+		    "the record at offset %" PRId64 " has %" PRId64 " bytes; "
 		    "remove message.max.bytes from the Kafka settings", record->offset, bytes);
 	if (error != 0)
 		return pairs_fail(writer->mirror, pair, KAFKA_EXIT_INTERNAL, "cannot send offset %" PRId64 " to Kafka: %s",
@@ -221,7 +227,8 @@ writer_poll(struct writer *writer, int timeout_ms)
 		rd_kafka_purge(writer->handle, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_NON_BLOCKING);
 		return writer->failure;
 	}
-	if (writer->failure == 0 && writer->queued_bytes == 0 && (error = rd_kafka_fatal_error(writer->handle, text, sizeof(text))) != 0)
+	if (writer->failure == 0 && writer->queued_bytes == 0 &&
+	    (error = rd_kafka_fatal_error(writer->handle, text, sizeof(text))) != 0)
 		writer->failure = pairs_fail(writer->mirror, NULL, choose_exit_code(error), "cannot write to Kafka: %s",
 		    kafka_secrets_hide(text));
 	return writer->failure;

@@ -2,7 +2,7 @@
  * An idempotent Kafka producer that checks each delivered offset, and never sends a batch again.
  *
  * Kafka expires a producer by the timestamps of its records, and these are old. So it may store a repeated batch twice.
- * After a failed request the mirror closes its writers, and finds Kafka's end as at a start.
+ * After a failed request the mirror closes its writers, and looks up Kafka's end as it does at startup.
  */
 #ifndef CLIENT_KAFKA_MIRROR_WRITER_H
 #define CLIENT_KAFKA_MIRROR_WRITER_H
@@ -13,7 +13,7 @@ struct writer {
 	struct mirror *mirror;
 	rd_kafka_t *handle;
 	rd_kafka_topic_t **topics;	/* one for each pair */
-	bool fillers;			/* it compresses, and sets the fillers' key */
+	bool fillers;			/* this writer sends fillers: compressed, and with their key */
 	int64_t queued_bytes;
 	int64_t polled_ns;		/* saves reading the clock for each record */
 	int failure;			/* the exit code of the first failed delivery */
@@ -23,7 +23,7 @@ int writer_open(struct writer *writer, struct mirror *mirror, bool fillers);
 /* Drops the queued records, and zeroes the writer. Accepts a zeroed writer. */
 void writer_close(struct writer *writer);
 
-/* How many records the pair may send now: 0, 1, or WRITER_BURST, which must not exceed one fetch in size. */
+/* Returns how many records the pair may send now: 0, 1 or WRITER_BURST. Their total size must not exceed one fetch. */
 enum { WRITER_BURST = 120000 };
 int64_t writer_get_allowance(const struct writer *writer, const struct pair *pair);
 /* Copies and queues the pair's next record. */

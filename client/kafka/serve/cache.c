@@ -87,7 +87,8 @@ cache_add(struct cache_chunk **filling, const struct served_partition *partition
 	size_t encoded = record_header_bytes(format) + bytes, needed = encoded + sizeof(struct stamp);
 	struct cache_chunk *chunk = *filling;
 
-	if (chunk == NULL || chunk->end != offset || chunk->bytes + needed + chunk->stamp_count * sizeof(struct stamp) > chunk->capacity) {
+	if (chunk == NULL || chunk->end != offset ||
+	    chunk->bytes + needed + chunk->stamp_count * sizeof(struct stamp) > chunk->capacity) {
 		size_t capacity = chunk == NULL ? CHUNK_MIN_BYTES : MIN(2 * chunk->capacity, CHUNK_MAX_BYTES);
 
 		chunk = add_chunk(partition, offset, MAX(capacity, roundup(needed, sizeof(struct stamp))));
@@ -162,7 +163,7 @@ cache_read(const struct served_partition *partition, int64_t offset, uint8_t *to
 	return span;
 }
 
-/* A gap at the log's end has no bound, because a job that stays before it has read all records. */
+/* A gap at the log's end gets no time bound, because a reader that stops before it has read all records. */
 static struct cache_run
 find_run(const struct served_partition *partition, struct cache_chunk *chunk, int64_t offset)
 {

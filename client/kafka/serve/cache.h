@@ -28,7 +28,7 @@ void cache_add(struct cache_chunk **filling, const struct served_partition *part
 /* `reason` must be a constant. The offsets were written by `latest_ms`. */
 void cache_add_unreadable(const struct served_partition *partition, int64_t offset, int64_t end, const char *reason,
     int64_t latest_ms);
-/* The first offset from `offset` on that is not known to be unreadable. */
+/* Returns the first offset from `offset` on that is not known to be unreadable. */
 int64_t cache_skip_unreadable(const struct served_partition *partition, int64_t offset);
 
 /* Copies consecutive records, cut at `max_bytes`. With `to` NULL it only measures them. */

@@ -4,14 +4,14 @@
 
 #include "client/kafka/serve/offsets.h"
 
-enum { SETTLE_MS = 1000 };	/* how long requests of the previous producer may still be on their way */
+enum { SETTLE_MS = 1000 };	/* how long requests of the previous producer may still be in flight */
 
 /* Asks Kafka whether it has records after `end`. */
 static struct probe {
 	struct served_partition *partition;
 	int64_t end, begun_ns;
 	bool confirmed;
-} probe, last_probe;	/* the first belongs to the running job */
+} probe, last_probe;	/* `probe` belongs to the running job */
 
 static struct loop_job job;
 
@@ -61,7 +61,8 @@ condition_check(struct session *session, struct served_partition *partition, enu
 	int64_t opened_ns = delivery_opened_ns(), settled_ns = opened_ns + MS(SETTLE_MS);
 
 	if (opened_ns != 0 && partition->confirmed_ns >= settled_ns) {
-		*error = session->call.request.expected_offset == delivery_accepted_end(partition) ? CODEC_NONE : CODEC_OFFSET_MISMATCH;
+		*error = session->call.request.expected_offset == delivery_accepted_end(partition) ?
+		    CODEC_NONE : CODEC_OFFSET_MISMATCH;
 		return true;
 	}
 	if (opened_ns != 0 && pursue_end(session, partition, settled_ns))

@@ -1,6 +1,6 @@
 /*
  * Compares the offset that a conditional PRODUCE names with the end of its partition. Kafka cannot compare, so serve must know
- * where the next record goes. A new producer does not: Kafka may hold records of the previous one that it does not report yet.
+ * where the next record goes. With a new producer it does not: Kafka may hold unreported records of the previous one.
  */
 #ifndef CLIENT_KAFKA_SERVE_CONDITION_H
 #define CLIENT_KAFKA_SERVE_CONDITION_H

@@ -35,11 +35,11 @@ struct connection {
 	enum codec_closing reason;
 	int32_t last_executed;
 	uint8_t length[CODEC_LENGTH_BYTES];
-	size_t received;	/* of the current frame, with its length */
+	size_t received;	/* bytes of the current frame, including its length field */
 	int arrived;		/* unread bytes that were in the socket at session.arrived_ns */
 	size_t sent;
 	int queued;		/* unsent bytes in the socket at the last check */
-	int64_t begun_ns;	/* of lingering, or the last progress of the current frame */
+	int64_t begun_ns;	/* when lingering began, or the last progress of the current frame */
 	int64_t active_ns;	/* the last progress */
 	struct silence silence;
 	bool is_reader;
@@ -71,7 +71,7 @@ stop_executing(struct connection *connection, enum codec_closing reason)
 	clear_call(connection);
 }
 
-/* Without answers and a closing frame, the client knows that the outcome of its writes is unknown. */
+/* Ends the connection without answers or a closing frame, so the client treats the outcome of its writes as unknown. */
 static void
 abandon_writes(struct connection *connection)
 {
@@ -189,7 +189,7 @@ receive_request(struct connection *connection)
 	return true;
 }
 
-/* The socket is not read during a hold, so its end needs a separate check. */
+/* The socket is not read while a FETCH is held, so poll() checks whether the client has shut it down. */
 static bool
 execute_request(struct connection *connection)
 {
@@ -204,7 +204,7 @@ execute_request(struct connection *connection)
 	return requests_execute(session);
 }
 
-/* Returns true if the turn ended before the requests did. */
+/* Returns true if it stopped at TURN_REQUESTS, so more requests may be ready. */
 static bool
 execute_requests(struct connection *connection)
 {
@@ -223,7 +223,7 @@ execute_requests(struct connection *connection)
 	return true;
 }
 
-/* Returns true if there may be more. */
+/* Returns true if more input may be waiting. */
 static bool
 discard_input(struct connection *connection)
 {
@@ -248,7 +248,8 @@ make_progress(struct connection *connection)
 	again = execute_requests(connection);
 	if (connection->phase == ENDING && session->write_count == 0) {
 		if (session->wants_closing_frame)
-			codec_put_closing(session_reserve(session, CODEC_CLOSING_BYTES), connection->last_executed, connection->reason);
+			codec_put_closing(session_reserve(session, CODEC_CLOSING_BYTES), connection->last_executed,
+			    connection->reason);
 		connection->phase = FLUSHING;
 	}
 	again |= session->output_bytes > QUOTA_SMALL_BYTES;
@@ -262,7 +263,7 @@ make_progress(struct connection *connection)
 	return connection->phase == LINGERING ? discard_input(connection) : again;
 }
 
-/* A slow reader drains the socket for a long time before it is writable again. */
+/* Counts a change of the send queue as progress, because a slow reader takes long to make the socket writable again. */
 static void
 note_slow_reading(struct connection *connection, int64_t now_ns)
 {

@@ -20,7 +20,7 @@ static struct lane {
 	int64_t next_offset, delivered_ns;	/* 0 until this producer has delivered a record */
 	int64_t idle_end;	/* the partition's end when it last had no write in flight */
 	int64_t undelivered;	/* records of the writes in flight, enqueued or not */
-	const struct write *split;	/* the unfinished write whose first record travels alone, or NULL */
+	const struct write *split;	/* the unfinished write whose first record is sent alone, or NULL */
 	size_t bytes;
 	int32_t records, writes;
 	bool enqueuing;		/* librdkafka has only a part of the last write */
@@ -82,9 +82,9 @@ check_offset(struct write *write, struct lane *lane, int64_t offset)
 		    write->request.expected_offset, offset);
 		write->misplaced = true;
 	} else if (write->delivered > 0 && offset != lane->next_offset) {
-		LOG_LIMITED(LOG_ERROR, "%s/%d has another writer, which took offset %" PRId64 " inside a batch; the batch is stored, "
-		    "but its client gets no answer and may send it again; stop the other writer", partition->topic->name,
-		    partition->number, lane->next_offset);
+		LOG_LIMITED(LOG_ERROR, "%s/%d has another writer, which took offset %" PRId64 " inside a batch; "
+		    "the batch is stored, but its client gets no answer and may send it again; stop the other writer",
+		    partition->topic->name, partition->number, lane->next_offset);
 		write->misplaced = true;
 	} else if (lane->next_offset != 0 && offset != lane->next_offset) {
 		LOG_LIMITED(LOG_WARNING, "%s/%d has another writer: expected offset %" PRId64 ", got %" PRId64
@@ -122,14 +122,14 @@ take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
 	finish_write(write, write->misplaced || write->partition->lost ? WRITE_UNKNOWN : WRITE_STORED);
 }
 
-/* A partition may hold as much of a limit as is free, and always 1. So partitions without a leader leave room for the others. */
+/* A partition may use at most as much of a limit as is still free, but at least 1. So a leaderless one leaves room for others. */
 static int32_t
 find_share(int32_t limit, int32_t used)
 {
 	return MAX(limit - used, 1);
 }
 
-/* How many records the partition may enqueue now; none if negative. */
+/* Returns how many records the partition may enqueue now. A negative result means none. */
 static int32_t
 find_room(const struct lane *lane)
 {
@@ -301,7 +301,7 @@ delivery_is_idle(void)
 	return write_count == 0;
 }
 
-/* Readers can raise the partition's end over records in flight, so those count from the lane's own offsets. */
+/* Readers can move the partition's end past records in flight, so these records are added to the lane's own offsets. */
 int64_t
 delivery_accepted_end(const struct served_partition *partition)
 {

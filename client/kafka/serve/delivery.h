@@ -19,9 +19,9 @@ enum write_outcome {
 struct write {
 	struct served_partition *partition;
 	struct codec_request request;
-	uint8_t *frame;		/* this module frees it and repays the loan */
+	uint8_t *frame;		/* this module frees it and releases the allocation */
 	struct allocation allocation;
-	struct waiter *owner;	/* woken at the end; if it is NULL, this module frees the write */
+	struct waiter *owner;	/* woken when the write ends; if it is NULL, this module frees the write */
 	STAILQ_ENTRY(write) in_owner;
 	int64_t started_ns;
 	enum write_outcome outcome;
@@ -43,13 +43,13 @@ bool delivery_admit(const struct served_partition *partition, bool conditional, 
 void delivery_submit(struct write *write);
 /* True if this process is the partition's writer, and so knows its end. */
 bool delivery_has_written(const struct served_partition *partition);
-/* True until the first write after a pause is done, which reaches Kafka in two parts. Its end wakes the readers. */
+/* True during the first write after a pause, which reaches Kafka in two parts. The readers are woken when it ends. */
 bool delivery_is_splitting(const struct served_partition *partition);
 bool delivery_is_writing(const struct served_partition *partition);
 bool delivery_is_idle(void);
 /* The offset that the next write gets, counting those in flight. It is only as certain as the partition's end. */
 int64_t delivery_accepted_end(const struct served_partition *partition);
-/* When the present producer began, or 0 from its failure until it is replaced. */
+/* Returns when the current producer was opened, or 0 if it has failed and is not yet replaced. */
 int64_t delivery_opened_ns(void);
 
 #endif

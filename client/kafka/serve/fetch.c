@@ -49,7 +49,7 @@ put_answer(struct session *session, struct served_partition *partition, size_t b
 	return true;
 }
 
-/* Clients know one kind of gap, that of retention. So the session's next METADATA reports the gap's end as the log start. */
+/* Clients only handle gaps from retention. So the session's next METADATA reports the gap's end as the log start. */
 static bool
 report_gap(struct session *session, const struct served_partition *partition, struct cache_span span)
 {
@@ -60,7 +60,7 @@ report_gap(struct session *session, const struct served_partition *partition, st
 	return session_refuse(session, CODEC_OFFSET_OUT_OF_RANGE);
 }
 
-/* Kafka's refusal may mean that retention has removed the offset. New offsets decide that. */
+/* Kafka's refusal may mean that retention has removed the offset. A new offset query shows whether it has. */
 static bool
 load_records(struct session *session, struct served_partition *partition, struct cache_span span)
 {
@@ -88,7 +88,7 @@ complete_answer(struct session *session, struct served_partition *partition, str
 {
 	struct call *call = &session->call;
 	bool knows_end = delivery_has_written(partition) || (call->request.max_wait_ms > 0 && streams_is_following(partition));
-	/* While Kafka is away, an empty answer keeps a follower running. Other readers would take it for the end. */
+	/* While Kafka is unreachable, an empty answer keeps a follower running. Other readers would mistake it for the end. */
 	bool settles = offsets_are_overdue(partition) && (call->request.max_wait_ms > 0 || !served.options->read_only);
 
 	if (!knows_end && span.next >= partition->end && !offsets_refresh(partition, session->arrived_ns) && !settles)

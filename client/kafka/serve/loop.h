@@ -17,7 +17,7 @@ enum { KIB = 1024, MIB = 1024 * KIB };
 
 TAILQ_HEAD(waiters, waiter);
 
-/* A connection. It is in at most one list, until that list is woken. */
+/* A connection that can wait. It is in at most one list, and leaves that list when the list is woken. */
 struct waiter {
 	struct event *event;
 	struct waiters *list;

@@ -49,7 +49,7 @@ put_topic(uint8_t *to, const struct session *session, const struct topic *topic)
 		int64_t start = has_offsets(partition) ? partition->start : -1, end = start < 0 ? -1 : partition->end;
 		int64_t durable_end = served_is_durable(topic) ? end : start;
 
-		/* A durable end below the log start shows that this gap is not one of retention. */
+		/* A durable end below the log start shows that retention did not cause this gap. */
 		if (partition == session->gap_partition && start >= 0) {
 			durable_end = start;
 			start = MAX(start, session->gap_end);
@@ -73,7 +73,8 @@ put_answer(struct session *session, const bool *asked)
 
 	for (int32_t i = 0; i < served.topics.count; i++)
 		if (asked[i]) {
-			bytes += codec_metadata_topic_bytes(request->api_version, strlen(topics[i].name), topics[i].partition_count);
+			bytes += codec_metadata_topic_bytes(request->api_version, strlen(topics[i].name),
+			    topics[i].partition_count);
 			count++;
 		}
 	if (bytes - CODEC_LENGTH_BYTES > CODEC_ANSWER_MAX_BYTES)

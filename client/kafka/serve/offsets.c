@@ -12,7 +12,7 @@ enum { RETRY_MS = 100, STALE_MS = 1000, OVERDUE_MS = 3000 };
 static struct query {
 	int64_t needed_ns, checked_ns;	/* a query is due while needed_ns > checked_ns */
 	int64_t due_since_ns;
-	int64_t known_end;		/* when the query began */
+	int64_t known_end;		/* the partition's end when the query began */
 	bool asked, leaderless;		/* these and the results belong to the running job */
 	int64_t start, end;
 } *queries;
@@ -27,12 +27,13 @@ struct waiters offsets_waiters = TAILQ_HEAD_INITIALIZER(offsets_waiters);
 static struct query *
 find_query(const char *name, int32_t number)
 {
-	struct served_partition *partition = served_find(topics_find(&served.topics, (struct codec_name){ name, strlen(name) }), number);
+	struct served_partition *partition = served_find(topics_find(&served.topics, (struct codec_name){ name, strlen(name) }),
+	    number);
 
 	return partition != NULL ? &queries[partition->index] : NULL;
 }
 
-/* One partition without a leader would fail the query for all. */
+/* Marks the partitions without a leader, because one of them would fail the query for all. */
 static void
 check_leaders(void)
 {
@@ -113,8 +114,9 @@ take_result(struct served_partition *partition, struct query *query)
 		if (partition->out_of_range > query->end)
 			served_report_loss(partition, query->end);
 		else
-			LOG_LIMITED(LOG_WARNING, "%s/%d: Kafka's end went back from %" PRId64 " to %" PRId64 "; waiting for it to recover",
-			    partition->topic->name, partition->number, query->known_end, query->end);
+			LOG_LIMITED(LOG_WARNING, "%s/%d: Kafka's end went back from %" PRId64 " to %" PRId64
+			    "; waiting for it to recover", partition->topic->name, partition->number,
+			    query->known_end, query->end);
 		return false;
 	}
 	if (offsets_are_overdue(partition))
@@ -137,7 +139,8 @@ finish_queries(void)
 			continue;
 		failed = true;
 		if (queries[i].end < 0 && offsets_are_overdue(&served.partitions[i]))
-			LOG_LIMITED(LOG_WARNING, "%s/%d is closed until Kafka reports its offsets; check that it exists and has a leader",
+			LOG_LIMITED(LOG_WARNING,
+			    "%s/%d is closed until Kafka reports its offsets; check that it exists and has a leader",
 			    served.partitions[i].topic->name, served.partitions[i].number);
 	}
 	loop_wake_all(&offsets_waiters);
@@ -202,7 +205,8 @@ offsets_are_stale(const struct served_partition *partition)
 rd_kafka_resp_err_t
 offsets_find_time(const struct served_partition *partition, int64_t time_ms, int64_t *offset)
 {
-	return kafka_handle_query_offset(uplink.handle, partition->topic->name, partition->number, time_ms, offset, UPLINK_TIMEOUT_MS);
+	return kafka_handle_query_offset(uplink.handle, partition->topic->name, partition->number, time_ms, offset,
+	    UPLINK_TIMEOUT_MS);
 }
 
 /* Kafka reports the high watermark as the end, but a fetch is out of range only after the leader's last record. */

@@ -9,13 +9,13 @@ extern struct waiters offsets_waiters;
 
 void offsets_open(void);
 
-/* True if a query that began at or after `since_ns` has succeeded. Otherwise orders one. */
+/* True if a query that began at or after `since_ns` has succeeded. Otherwise schedules one. */
 bool offsets_refresh(const struct served_partition *partition, int64_t since_ns);
 /* Refreshes offsets that are older than a second, with the next query. */
 void offsets_keep_fresh(const struct served_partition *partition);
-/* True if the ordered query has had no success for some seconds. */
+/* True if the scheduled query has not succeeded for some seconds. */
 bool offsets_are_overdue(const struct served_partition *partition);
-/* True if another process may have written since the last answer from Kafka, and no new answer is in sight. */
+/* True if another process may have written since the last answer from Kafka, and a new answer is overdue. */
 bool offsets_are_stale(const struct served_partition *partition);
 
 /* Finds the first record at or after a time, or -1. Blocks; any thread may call it. */

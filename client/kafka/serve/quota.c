@@ -4,8 +4,8 @@ struct quota quota_requests = { 40 * MIB, false, TAILQ_HEAD_INITIALIZER(quota_re
 struct quota quota_answers = { 24 * MIB, false, TAILQ_HEAD_INITIALIZER(quota_answers.waiters) };
 
 /*
- * A loan takes at most half of the free memory, so large loans cannot block small ones.
- * One loan at a time may overdraw the quota, so small loans cannot starve large ones.
+ * An allocation takes at most half of the free memory, so large allocations cannot block small ones.
+ * One allocation at a time may exceed the quota, so small allocations cannot starve large ones.
  */
 bool
 quota_acquire(struct quota *quota, struct allocation *allocation, size_t bytes, struct waiter *waiter)

@@ -1,4 +1,4 @@
-/* Limits the memory of requests and of answers. Small ones need no loan. */
+/* Limits the memory of requests and of answers. Those of at most QUOTA_SMALL_BYTES are not counted. */
 #ifndef CLIENT_KAFKA_SERVE_QUOTA_H
 #define CLIENT_KAFKA_SERVE_QUOTA_H
 
@@ -12,10 +12,10 @@ struct quota {
 	struct waiters waiters;
 };
 
-/* Zeroed: no loan. */
+/* Memory that counts against a quota. A zeroed allocation holds none. */
 struct allocation {
 	struct quota *quota;
-	size_t bytes;	/* 0 for the overdraft */
+	size_t bytes;	/* 0 for the allocation that exceeds the quota */
 };
 
 extern struct quota quota_requests, quota_answers;

@@ -47,7 +47,8 @@ execute_produce(struct session *session, struct served_partition *partition)
 	if (session->write_count == SESSION_WRITES || !delivery_admit(partition, call->request.conditional, &session->waiter))
 		return false;
 	write = loop_check(malloc(sizeof(*write)));
-	*write = (struct write){ partition, call->request, call->frame, call->allocation, &session->waiter, .started_ns = clock_now_ns() };
+	*write = (struct write){ partition, call->request, call->frame, call->allocation, &session->waiter,
+		.started_ns = clock_now_ns() };
 	call->frame = NULL;
 	call->allocation = (struct allocation){ 0 };
 	STAILQ_INSERT_TAIL(&session->writes, write, in_owner);
@@ -62,8 +63,8 @@ requests_parse(struct call *call, size_t bytes)
 	call->error = codec_parse_fields(call->frame, bytes, &call->request);
 	call->bad_records = call->error == CODEC_NONE && codec_check_records(&call->request) != CODEC_NONE;
 	if (call->error == CODEC_UNSUPPORTED_VERSION)
-		LOG_LIMITED(LOG_INFO, "a client asked for the unknown api %d version %d: is it a Kafka client?", call->request.api_key,
-		    call->request.api_version);
+		LOG_LIMITED(LOG_INFO, "a client asked for the unknown api %d version %d: is it a Kafka client?",
+		    call->request.api_key, call->request.api_version);
 }
 
 bool
@@ -80,7 +81,8 @@ requests_execute(struct session *session)
 		return requests_metadata(session);
 	partition = served_find(topics_find(&served.topics, request->topic), request->partition);
 	if (partition == NULL)
-		return session_refuse(session, session->call.bad_records ? CODEC_CORRUPT_REQUEST : CODEC_UNKNOWN_TOPIC_OR_PARTITION);
+		return session_refuse(session,
+		    session->call.bad_records ? CODEC_CORRUPT_REQUEST : CODEC_UNKNOWN_TOPIC_OR_PARTITION);
 	if (request->api_key == CODEC_PRODUCE)
 		return execute_produce(session, partition);
 	if (!access_allows(&partition->topic->log.allow_read, &session->peer))

@@ -14,7 +14,7 @@ bool requests_find(struct session *session, struct served_partition *partition);
 bool requests_times(struct session *session, struct served_partition *partition);
 
 void requests_open_find(void);
-/* The readers that are behind share the cache for reading ahead. */
+/* Counts the readers that have not reached the end. They share the cache for reading ahead. */
 void requests_set_behind(struct session *session, bool behind);
 
 #endif

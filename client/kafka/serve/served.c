@@ -119,7 +119,8 @@ static void
 report_changes(const struct settings_topic *topic, const struct kafka_topic *old, const struct kafka_topic *new)
 {
 	if (is_durable(new) != is_durable(old))
-		log_info("Kafka topic '%s' has changed: ack forced is now %s", topic->name, is_durable(new) ? "accepted" : "refused");
+		log_info("Kafka topic '%s' has changed: ack forced is now %s", topic->name,
+		    is_durable(new) ? "accepted" : "refused");
 	else if (new->partitions == old->partitions && new->compacted == old->compacted)
 		return;
 	if (!check_topic(topic, new))
@@ -206,7 +207,8 @@ int
 served_open(const struct kafka_options *options)
 {
 	/* takeover_check() reads the partitions one after another, so a fetch that waits delays the next one. */
-	static const struct kafka_setting defaults[] = { { "fetch.wait.max.ms", "1" }, { "fetch.max.bytes", "1000" }, { NULL, NULL } };
+	static const struct kafka_setting defaults[] = { { "fetch.wait.max.ms", "1" }, { "fetch.max.bytes", "1000" },
+		{ NULL, NULL } };
 	int status = takeover_open(options);
 
 	if (status != KAFKA_EXIT_DONE)

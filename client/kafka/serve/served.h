@@ -11,10 +11,10 @@
 struct served_partition {
 	const struct topic *topic;
 	int32_t number;
-	int32_t index;		/* in served.partitions; modules keep their own state by it */
+	int32_t index;		/* in served.partitions; other modules index their own state with it */
 	int64_t start, end;	/* -1 until Kafka has reported them; they never decrease */
 	int64_t out_of_range;	/* an offset that Kafka has refused since the last offset query, or 0 */
-	int64_t confirmed_ns;	/* `end` or a delivery report has covered all that Kafka had received by this time */
+	int64_t confirmed_ns;	/* all records that Kafka had received by this time are below `end` or have been reported */
 	bool lost;		/* Kafka has lost records: closed until a restart */
 	struct waiters readers;
 };

@@ -9,7 +9,7 @@ struct call {
 	uint8_t *frame;
 	struct allocation allocation;
 	struct codec_request request;
-	enum codec_error error;		/* of parsing */
+	enum codec_error error;		/* the result of parsing */
 	bool bad_records;		/* reported after the access check */
 	int64_t started_ns;		/* when the frame was complete */
 	int64_t held_until_ns;		/* FETCH */
@@ -38,7 +38,7 @@ struct session {
 
 /* Appends room to the output. Returns NULL if the session must wait for memory, which a small answer never does. */
 uint8_t *session_reserve(struct session *session, size_t bytes);
-/* Answers the current request with an error. Returns false while earlier answers are owed. */
+/* Answers the current request with an error. Returns false while earlier writes are unanswered. */
 bool session_refuse(struct session *session, enum codec_error error);
 /* Logs the rule that refuses the client, and returns CODEC_ACCESS_DENIED. */
 enum codec_error session_deny(const struct session *session, const struct topic *topic, const char *rule);

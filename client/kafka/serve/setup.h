@@ -14,7 +14,7 @@ int setup_read(const struct kafka_options *options);
 /* Reads broker.ini again and applies its access rules to `topics`. Logs the result. */
 void setup_reload_rules(const struct kafka_options *options, struct topics *topics);
 
-/* The configuration of a consumer handle. `defaults` may be NULL. */
+/* Returns the configuration for a consumer handle. `defaults` may be NULL. */
 rd_kafka_conf_t *setup_build_consumer(const struct kafka_setting *defaults);
 
 #endif

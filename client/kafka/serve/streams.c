@@ -33,7 +33,7 @@ static struct consumer {
 	struct uplink uplink;
 	struct stream *streams;
 	LIST_HEAD(, stream) running;
-	struct stream *last;	/* of the previous message */
+	struct stream *last;	/* the stream of the previous message */
 	size_t taken_bytes;
 } consumers[CONSUMERS];
 
@@ -76,7 +76,7 @@ stop_spent_streams(struct consumer *consumer)
 	}
 }
 
-/* `message` is the last unreadable one, or follows the gap. */
+/* Marks the offsets up to `end` as unreadable. `message` is the last unreadable one, or follows the gap. */
 static void
 skip_unreadable(struct stream *stream, int64_t end, const rd_kafka_message_t *message, const char *reason)
 {
@@ -102,7 +102,8 @@ take_record(struct stream *stream, const rd_kafka_message_t *message)
 		return;
 	}
 	if (message->len == 0 || message->len > (size_t)record_max_payload(format)) {
-		skip_unreadable(stream, stream->next + 1, message, message->len == 0 ? "the value is empty" : "the value exceeds 8 MiB");
+		skip_unreadable(stream, stream->next + 1, message,
+		    message->len == 0 ? "the value is empty" : "the value exceeds 8 MiB");
 		return;
 	}
 	cache_add(&stream->filling, stream->partition, stream->next++, message->payload, message->len,
@@ -161,14 +162,16 @@ take_messages(void *argument)
 	/* librdkafka sleeps for up to a second after it has found its queue full. A seek wakes it. */
 	if (count >= QUEUE_RECORDS || consumer->taken_bytes >= QUEUE_KBYTES * 1000)
 		LIST_FOREACH(stream, &consumer->running, entry)
-			rd_kafka_seek(uplink_topic(&consumer->uplink, stream->partition), stream->partition->number, stream->next, 0);
+			rd_kafka_seek(uplink_topic(&consumer->uplink, stream->partition), stream->partition->number,
+			    stream->next, 0);
 }
 
 void
 streams_load(struct served_partition *partition, int64_t offset, size_t bytes)
 {
 	const struct stream *tail = &consumers[TAIL].streams[partition->index];
-	struct consumer *consumer = &consumers[offset >= partition->end || (tail->running && tail->next == offset) ? TAIL : HISTORY];
+	struct consumer *consumer = &consumers[offset >= partition->end || (tail->running && tail->next == offset) ?
+	    TAIL : HISTORY];
 	struct stream *stream = &consumer->streams[partition->index];
 
 	if (!stream->running)

@@ -10,11 +10,11 @@
 void streams_open(void);
 
 /*
- * Orders about `bytes` bytes from `offset` on, or one record if `bytes` is 0.
- * Repeat it after each wake-up: another reader may have had the turn.
+ * Starts to load about `bytes` bytes from `offset` on, or one record if `bytes` is 0.
+ * Call it again after each wake-up, because the stream may have served another reader.
  */
 void streams_load(struct served_partition *partition, int64_t offset, size_t bytes);
-/* A reader has taken `bytes` bytes at `offset`: keep reading ahead of it. */
+/* Extends the read-ahead after a reader has taken `bytes` bytes at `offset`. */
 void streams_extend(const struct served_partition *partition, int64_t offset, size_t bytes);
 bool streams_is_following(const struct served_partition *partition);
 /* When Kafka last refused to fetch at `offset`, or 0. */

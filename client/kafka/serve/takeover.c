@@ -49,7 +49,8 @@ ends_with(const struct old_log *log, int segment_fd, const struct kafka_fingerpr
 	size_t header = record_header_bytes(format), bytes = header + record->bytes, found;
 	uint8_t *tail = loop_check(malloc(bytes));
 	bool equal = segment_read(segment_fd, tail, bytes, log->state->position - (int64_t)bytes) == (ssize_t)bytes &&
-	    record_check(format, tail, bytes, &found) == RECORD_VALID && kafka_fingerprint_matches(record, tail + header, found - header);
+	    record_check(format, tail, bytes, &found) == RECORD_VALID &&
+	    kafka_fingerprint_matches(record, tail + header, found - header);
 
 	free(tail);
 	return equal;
@@ -162,8 +163,8 @@ refuse_data_dir(const char *reason)
 	char *base = setup.data_dir[0] != '/' ? getcwd(NULL, 0) : NULL;
 
 	log_error("cannot check that Kafka has all records of data_dir %s%s%s: %s; start serve as the broker's user%s; "
-	    "if there are no old logs, add --no-old-data", base != NULL ? base : "", base != NULL ? "/" : "", setup.data_dir, reason,
-	    base != NULL ? " and in its working directory" : " and with its disks mounted");
+	    "if there are no old logs, add --no-old-data", base != NULL ? base : "", base != NULL ? "/" : "",
+	    setup.data_dir, reason, base != NULL ? " and in its working directory" : " and with its disks mounted");
 	free(base);
 	return KAFKA_EXIT_REFUSED;
 }
@@ -188,7 +189,8 @@ takeover_open(const struct kafka_options *options)
 		return KAFKA_EXIT_DONE;
 	if (options->config == NULL) {
 		if (!options->no_old_data)
-			log_warning("without -f, serve checks no old logs; if a broker had these topics, use -f with its broker.ini");
+			log_warning("without -f, serve checks no old logs; "
+			    "if a broker had these topics, use -f with its broker.ini");
 		return KAFKA_EXIT_DONE;
 	}
 	if ((data_fd = open(setup.data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
@@ -216,7 +218,8 @@ takeover_check(rd_kafka_t *handle, int timeout_ms)
 	}
 	for (int32_t i = 0; i < setup.topic_count; i++)
 		for (int32_t number = 0; number < setup.topics[i].partition_count && status == KAFKA_EXIT_DONE; number++)
-			status = check_partition(handle, timeout_ms, (struct old_log){ .topic = &setup.topics[i], .number = number });
+			status = check_partition(handle, timeout_ms,
+			    (struct old_log){ .topic = &setup.topics[i], .number = number });
 	for (int i = 0; i < TOPICS_GROUPS_MAX; i++)
 		stop_marker_free(&markers[i]);
 	close(data_fd);

@@ -8,7 +8,7 @@
 /* Opens the data_dir of `setup` if this run must check its logs. Logs, and returns an enum kafka_exit. */
 int takeover_open(const struct kafka_options *options);
 bool takeover_has_topic(const struct settings_topic *topic);
-/* Covers the topics of `setup` that have a log there, and closes the directory. Blocks, logs, and returns an enum kafka_exit. */
+/* Checks the topics of `setup` that have a log in data_dir, and closes it. Blocks, logs, and returns an enum kafka_exit. */
 int takeover_check(rd_kafka_t *handle, int timeout_ms);
 
 #endif

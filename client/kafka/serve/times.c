@@ -15,7 +15,7 @@ put_answer(struct session *session, const struct cache_run *runs, int32_t count,
 	if (to == NULL)
 		return false;
 	to = codec_put_times_answer(to, session->call.request.correlation_id, now_ms, end, count);
-	/* MAX changes only a bound in the future. */
+	/* MAX lowers a bound that is in the future to now. Bounds are stored as ~time. */
 	for (int32_t i = 0; i < count; i++)
 		to = codec_put_mark(to, runs[i].first, MAX(runs[i].time_ms, ~now_ms));
 	return true;

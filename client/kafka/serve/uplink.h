@@ -13,8 +13,12 @@ struct uplink {
 	rd_kafka_topic_t **topics;
 };
 
-/* `fixed` silently replaces the user's settings, which the other verbs may need. Events are signalled on `wake_fd`, unless it is -1. */
-void uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct kafka_setting *fixed, int wake_fd);
+/*
+ * `fixed` overrides the user's settings without an error, because the other verbs may need them.
+ * librdkafka signals events on `wake_fd`, unless it is -1.
+ */
+void uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct kafka_setting *fixed,
+    int wake_fd);
 void uplink_close(struct uplink *uplink);
 rd_kafka_topic_t *uplink_topic(const struct uplink *uplink, const struct served_partition *partition);
 

@@ -1,6 +1,6 @@
 /*
- * Progress: a byte has arrived, or the peer's TCP has acknowledged more of ours. The kernel is asked only when a time
- * limit is reached or a few times per second, so a fast link pays nothing.
+ * A connection makes progress when a byte arrives, or when the peer's TCP acknowledges more bytes. The kernel is queried only
+ * when a time limit is reached or a few times per second, so this does not slow down a fast link.
  */
 #include <sys/ioctl.h>
 #include <sys/param.h>
@@ -12,12 +12,12 @@
 #include "client/lib/connection/connection_state.h"
 #include "common/clock.h"
 
-/* By then, three keepalive probes are unanswered: see connecting.c. */
+/* After MUTE_MS of silence, three keepalive probes are unanswered; see connecting.c. */
 enum { MUTE_MS = 15000, MUTE_PROBES = 3, MUTE_RETRANSMISSIONS = 2 };
 /* A starved connection may not retransmit for minutes. Once the link is free, a new one is faster. */
 enum { STARVED_MS = 5000 };
 
-/* All zero for a Unix socket. */
+/* Returns all zeros for a Unix socket. */
 static struct tcp_info
 read_tcp_info(const struct lb_connection *connection)
 {

@@ -5,10 +5,10 @@
 #include "common/clock.h"
 
 enum {
-	FLOW_FIRST_BYTES = 512 * 1024,	/* of read-ahead, before any answer */
+	FLOW_FIRST_BYTES = 512 * 1024,	/* the read-ahead before the first answer */
 	FLOW_RECENT_MS = 3000,
 	FLOW_LINGER_MS = 100,
-	FLOW_LOSSES_MAX = 1,		/* of connections in a row; a request that fails again and again makes no progress */
+	FLOW_LOSSES_MAX = 1,		/* after more lost connections in a row, sending again is not progress */
 };
 
 void
@@ -17,7 +17,7 @@ lb_producer_limit_silence(struct lb_producer *producer)
 	producer->limits_silence = true;
 }
 
-/* Waiting would make no room soon while the broker is away or full, or while all batches are in a long linger. */
+/* Returns false if waiting would not make room soon: the broker is unreachable or full, or all batches have a long linger. */
 bool
 lb_producer_is_ahead(const struct lb_producer *producer)
 {
@@ -44,7 +44,7 @@ note_progress(struct lb_link *link)
 	producer->progress_ns = producer->stopwatch.turn_ns;
 }
 
-/* The sum fades as time passes, so at a steady rate it is what FLOW_RECENT_MS carry. */
+/* recent_bytes decays over time, so at a steady rate it equals the bytes answered in FLOW_RECENT_MS. */
 void
 lb_flow_note_answer(const struct lb_bundle *bundle)
 {
@@ -60,7 +60,7 @@ lb_flow_note_answer(const struct lb_bundle *bundle)
 	note_progress(link);
 }
 
-/* Later requests do not count: the kernel of a hung broker accepts them too. */
+/* Only the oldest request counts, because the kernel of a hung broker also accepts later ones. */
 void
 lb_flow_watch_links(struct lb_producer *producer)
 {

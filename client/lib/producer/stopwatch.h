@@ -20,9 +20,9 @@ struct lb_stopwatch lb_stopwatch_new(int timeout_ms);
 int64_t lb_stopwatch_read_max(const struct lb_stopwatch *watch);
 int64_t lb_stopwatch_read(const struct lb_stopwatch *watch, int64_t now_ns);
 void lb_stopwatch_turn(struct lb_stopwatch *watch, int64_t now_ns);
-/* The time since the last turn was spent in callbacks and does not count. */
+/* Discards the time since the last turn, which was spent in callbacks. */
 void lb_stopwatch_skip(struct lb_stopwatch *watch, int64_t now_ns);
-/* CLOCK_MONOTONIC of the next turn on the way to this reading. */
+/* Returns the CLOCK_MONOTONIC time of the next turn: when `reading_ns` is reached, or after one tick at most. */
 int64_t lb_stopwatch_due_ns(const struct lb_stopwatch *watch, int64_t reading_ns);
 
 #endif

@@ -271,7 +271,7 @@ lb_threaded_totals(struct lb_threaded *t, struct lb_totals *totals)
 	pthread_mutex_unlock(&t->mutex);
 }
 
-/* Returns false if an earlier call has ordered the end; that call releases the memory. */
+/* Returns false if an earlier call has requested the shutdown; that call releases the memory. */
 static bool
 order_end(struct lb_threaded *t, enum lb_threaded_phase phase, int timeout_ms)
 {

@@ -55,7 +55,7 @@ fail_first_queued(struct lb_threaded *t, const struct lb_error *error)
 	complete_record(record, &receipt, error);
 }
 
-/* Progress restarts a timeout that measures silence. */
+/* If the producer limits silence, progress restarts the timeout. */
 static int64_t
 extend_deadline(const struct lb_threaded *t, int64_t deadline_ns, int timeout_ms)
 {
@@ -150,7 +150,7 @@ send_record(struct lb_topic *topic, struct lb_pending *record, struct lb_error *
 		code = lb_topic_send(topic, NULL, 0, record->data, record->bytes, complete_record, record, error);
 	else
 		code = lb_topic_send_to(topic, partition, record->data, record->bytes, complete_record, record, error);
-	/* Close returns the first outcome that failed, and LB_INVALID_ARGUMENT from it must mean that nothing was freed. */
+	/* lb_threaded_close returns the first failure, and its LB_INVALID_ARGUMENT must mean that nothing was freed. */
 	if (code == LB_INVALID_ARGUMENT)
 		error->code = partition >= lb_topic_partition_count(topic) ? LB_UNKNOWN_TOPIC_OR_PARTITION : LB_RECORD_TOO_LARGE;
 	return code;

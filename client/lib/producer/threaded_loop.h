@@ -18,7 +18,7 @@ struct lb_pending {
 	STAILQ_ENTRY(lb_pending) in_queue;
 	struct lb_threaded *owner;
 	uint64_t number;	/* from 1, in the order of acceptance */
-	int64_t deadline_ns;	/* for leaving the queue */
+	int64_t deadline_ns;	/* the record fails if it is still queued at this time */
 	lb_receipt_cb *done;
 	void *context;
 	int32_t partition;	/* LB_ANY_PARTITION: by key, or round robin */
@@ -58,7 +58,7 @@ struct lb_threaded {
 	struct lb_totals totals;
 	struct lb_threaded_orders orders;
 
-	/* The thread's own. */
+	/* Used only by the producer's thread. */
 	struct lb_producer *producer;	/* NULL: stopped */
 	struct lb_topic *topic;		/* NULL: not opened yet */
 	struct lb_connection *probe;	/* asks for the topic's metadata; lb_topic_open would block the thread */
@@ -67,13 +67,13 @@ struct lb_threaded {
 	struct lb_error obstacle;	/* why the topic is not open; code 0: no attempt has failed */
 	struct lb_pending_queue queue;	/* records that the producer has not taken yet */
 	uint64_t handed_number, flushed_number;
-	int64_t progress_ns;		/* of the producer, at the last turn; 0 unless it limits silence */
+	int64_t progress_ns;		/* the producer's progress_ns at the last turn; 0 unless it limits silence */
 	struct lb_error first_failure;
 	bool producer_full;
 	bool detached;			/* freed inside a callback: the thread releases the memory */
 };
 
-/* What a record counts toward memory_bytes. */
+/* Returns how much of memory_bytes a record uses. */
 static inline size_t
 lb_pending_bytes(const struct lb_pending *record)
 {
@@ -83,7 +83,7 @@ lb_pending_bytes(const struct lb_pending *record)
 /* Delivers records until the producer is closed or freed. Every record has completed when it returns. */
 void lb_threaded_loop_run(struct lb_threaded *threaded);
 
-/* Completes every record at once; queued ones fail with `code`. Only in the thread, and not while LB_THREADED_RUNNING. */
+/* Completes every record at once; queued ones fail with `code`. Call it only in the thread, after LB_THREADED_RUNNING. */
 void lb_threaded_loop_stop(struct lb_threaded *threaded, enum lb_code code);
 
 #endif

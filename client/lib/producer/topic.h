@@ -1,4 +1,4 @@
-/* Topic handles, for the threaded producer. The rest of topic.c is in logbroker.h. */
+/* Topic handles, for the threaded producer. logbroker.h declares the other functions of topic.c. */
 #ifndef CLIENT_LIB_TOPIC_H
 #define CLIENT_LIB_TOPIC_H
 

@@ -36,7 +36,7 @@ take_mark(const struct lb_batch *batch)
 	return true;
 }
 
-/* Buffers and offsets are both reused, so a record of the previous delivery can look like one of this. */
+/* Buffers and offsets are both reused, so a record of the previous delivery can look like one of the current delivery. */
 static bool
 has_record(const struct lb_batch *batch, const struct lb_record *record)
 {

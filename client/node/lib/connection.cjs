@@ -48,7 +48,7 @@ class Connection {
 	#tcp;
 	#socket;
 	#isBusy = false;
-	/** This is true from the moment at which the last byte of the current request may leave. */
+	/** True as soon as the last byte of the current request may have been sent. */
 	isSent = false;
 
 	/** @param {Server} server @param {Deadline} deadline */
@@ -109,7 +109,7 @@ class Connection {
 	}
 
 	/**
-	 * Node.js reports a finished write late, so a large body keeps its last byte back until the rest has left.
+	 * Node.js reports a finished write late, so the last byte of a large body is held back until the rest is sent.
 	 * The gateway stores nothing without that byte.
 	 * @param {ClientRequest} request @param {Buffer | undefined} body @param {boolean} isBackground
 	 */

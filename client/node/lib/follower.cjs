@@ -92,7 +92,7 @@ class Follower {
 		}
 	}
 
-	/** Without a position, the page has only the start. Unless that is saved first, a restart would move it. */
+	/** Without a position, this fetches only the start position. It is saved first, so that a restart cannot move it. */
 	#fetchPage() {
 		const range = this.#position === NO_POSITION
 			? `${this.#since}&limit=0`

@@ -38,11 +38,11 @@ function parseEndpoint(text, tls) {
 }
 
 /**
- * Returns the error for an answer that is no success.
+ * Returns the error for an unsuccessful answer.
  * @param {string} name @param {Answer} answer @param {boolean} isPost @param {boolean} isSent
  */
 function makeError(name, { status, headers, body }, isPost, isSent) {
-	// A proxy's page says it all in its title.
+	// The title of a proxy's error page is enough.
 	const title = headers["content-type"]?.includes("html") ? /<title>(?:\d{3} )?([^<]*)/.exec(body)?.[1] : undefined;
 	const line = `${status} ${(title ?? body).slice(0, 500)}`.replace(/[\s\p{Cc}]+/gu, " ").trim();
 	const text = `${name}: ${line}`;
@@ -95,7 +95,7 @@ class Gateway {
 }
 
 /**
- * Repeats an attempt while it has stored nothing for certain, and while another one has time to finish.
+ * Repeats an attempt while it has certainly stored nothing, and while another one has time to finish.
  * @template T
  * @param {Deadline} deadline @param {() => Promise<T>} attempt
  */

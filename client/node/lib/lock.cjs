@@ -16,7 +16,7 @@ function listen(name) {
 	return new Promise((resolve, reject) => server.on("error", reject).listen(options, () => resolve(server)));
 }
 
-/** Removes the socket if its process has died. @param {string} name @returns {Promise<boolean>} */
+/** Returns false, and removes the socket, if its process has died. @param {string} name @returns {Promise<boolean>} */
 async function isAlive(name) {
 	const socket = net.connect(name);
 	const failure = await new Promise((resolve) => socket.on("connect", resolve).on("error", resolve));
@@ -72,7 +72,7 @@ async function tryLock(file) {
 	}
 }
 
-/** Two followers that start together may both give way, so each tries again after a random pause. @param {string} file */
+/** Two followers that start together may both fail, so each tries again after a random pause. @param {string} file */
 async function lock(file) {
 	for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
 		if (attempt > 0) await new Promise((resolve) => setTimeout(resolve, 40 * attempt * Math.random()));

@@ -11,7 +11,7 @@ const LAST_CHANCE_MS = 100;
 
 /** @import { Deadline } from "./deadline.cjs" */
 
-/** Resolves after the event loop has looked at its sockets. The first callback may run before it does. */
+/** Resolves after the event loop has polled its sockets. The first callback may run before it does. */
 const poll = () => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
 
 class Pool {

@@ -1,4 +1,4 @@
-// Queues records, and delivers them in the background. One batch travels at a time, so each key keeps its order.
+// Queues records, and delivers them in the background. One batch is in flight at a time, so each key keeps its order.
 "use strict";
 const { Deadline } = require("./deadline.cjs");
 const { checkInteger, encodeAck, frameKey, frameRecord } = require("./encode.cjs");
@@ -97,7 +97,7 @@ class Producer {
 		}
 	}
 
-	/** A record that is larger than the buffer may have it alone. @param {Entry} entry */
+	/** An empty buffer accepts any record, even one that is larger than the buffer. @param {Entry} entry */
 	#hasRoom({ bytes }) {
 		return this.#queuedBytes === 0 || this.#queuedBytes + bytes.length <= this.#bufferBytes;
 	}
@@ -149,7 +149,7 @@ class Producer {
 		if (!exitHooks.has(this.#onExit)) this.#run();
 	}
 
-	/** The delivery keeps no program alive. When the program has nothing else to do, this timer does. */
+	/** Background delivery does not keep a program alive. When the program would exit, this timer delays the exit. */
 	#onExit = () => {
 		this.#exitTimer ??= setTimeout(() => {
 			warn(`the program ends: ${this.#describeBacklog()}`);

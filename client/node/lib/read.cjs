@@ -1,4 +1,4 @@
-// Reads pages of records, and with them a topic up to its present end.
+// Reads a topic in pages, up to its current end.
 "use strict";
 const { Deadline } = require("./deadline.cjs");
 const { LogbrokerError, Unavailable } = require("./errors.cjs");
@@ -72,7 +72,7 @@ function readPage(gateway, ends, query, wait) {
 }
 
 /**
- * Unlike one answer with until=now, pages survive a restart, a slow loop and a proxy that hides a cut.
+ * Unlike one answer with until=now, pages survive a restart, a slow loop and a proxy that hides a truncated answer.
  * @param {Gateway} gateway @param {string} since @param {number[] | undefined} partitions @param {WaitOptions} wait
  */
 async function* read(gateway, since, partitions, wait) {

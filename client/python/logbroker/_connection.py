@@ -80,7 +80,7 @@ class Connection:
         while answer is None:
             await waiter.wait(self._socket, writing)
             try:
-                piece = self._socket.recv(RECEIVE_BYTES)  # This exceeds a TLS record, so TLS keeps no rest that poll would miss.
+                piece = self._socket.recv(RECEIVE_BYTES)  # This exceeds a TLS record, so TLS buffers no bytes that poll would miss.
             except _WOULD_BLOCK as error:
                 writing = isinstance(error, ssl.SSLWantWriteError)
                 continue

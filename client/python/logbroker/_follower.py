@@ -34,7 +34,7 @@ class _Follower:
 
 
 class _Loop:
-    """The one loop over a follower. It is a class, because an asynchronous generator would free the file too late after `break`."""
+    """A follower's iterator. It is a class, because an asynchronous generator would unlock the file too late after `break`."""
 
     _file: PositionFile | None = None
 

@@ -26,7 +26,7 @@ _TOO_OLD = re.compile(r"unknown parameter 'limit'|^framing: must be")
 
 
 class Gateway:
-    """It has no lock, so neither a fork nor a signal handler can find one held."""
+    """This class uses no lock, so a fork or a signal handler cannot cause a deadlock."""
 
     def __init__(self, url: str, tls: ssl.SSLContext | None) -> None:
         try:
@@ -108,7 +108,7 @@ class Gateway:
 
     def _explain_status(self, answer: Answer, may_store: bool) -> Error:
         status, text = answer.status, answer.body[:1000].decode(errors="replace")
-        if "html" in answer.header("content-type"):  # A proxy's page says it all in its title.
+        if "html" in answer.header("content-type"):  # The title of a proxy's error page is enough.
             text = text.partition("<title>")[2].partition("</title>")[0].removeprefix(str(status))
         cause = " ".join([str(status), *text.split()])
         if may_store and not 300 <= status < 500 and answer.header("logbroker-stored") != "no":

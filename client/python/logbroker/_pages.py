@@ -1,4 +1,4 @@
-"""Reads a topic up to the ends that it saw first. It asks for pages, so nothing stays open and no proxy can hide a cut."""
+"""Reads a topic up to the ends that it saw first. With pages, nothing stays open and no proxy can hide a truncated answer."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Pages:
         self._gateway, self._since, self._partitions = gateway, format_start(since), check_partitions(partitions)
         self._start = ""
         self._later_starts: dict[int, str] = {}  # The key is the first partition of a set.
-        self._ends: dict[int, int] = {}  # It has the unfinished partitions of the current set.
+        self._ends: dict[int, int] = {}  # The keys are the unfinished partitions of the current set.
         self._later_ends: list[tuple[int, int]] | None = None
 
     async def _fetch_ends(self, waiter: Waiter) -> list[tuple[int, int]]:
@@ -41,7 +41,7 @@ class Pages:
             raise Unavailable(f"{self._gateway.name}: these partitions are closed: {closed}; see the broker's log")
 
     async def _fetch_later_starts(self, ends: list[tuple[int, int]], waiter: Waiter) -> None:
-        """A time such as "5m" would move while the earlier sets are read."""
+        """Fetch the starts of the later sets now, because a time such as "5m" would move while the earlier sets are read."""
         for first in range(POSITION_PARTITIONS, len(ends), POSITION_PARTITIONS):
             partitions = format_partitions(dict(ends[first:first + POSITION_PARTITIONS]))
             answer = await self._gateway.request(f"/records?framing=jsonl{partitions}{self._since}&limit=0", None, waiter)

@@ -31,7 +31,7 @@ class _Batch:
 
 
 class _Sender(threading.Thread):
-    """It is no daemon, so Python waits for it at the end, also in a child of multiprocessing, where atexit may not run."""
+    """This thread is not a daemon, so Python waits for it at exit, even in a multiprocessing child, where atexit may not run."""
 
 
 def _is_exiting() -> bool:
@@ -41,7 +41,7 @@ def _is_exiting() -> bool:
 
 
 def _report_loss(text: str) -> None:
-    """This avoids logging, which may be turned off, or may lead into the producer."""
+    """Write to standard error, because logging may be turned off, or may send its records to this producer."""
     with contextlib.suppress(OSError):
         os.write(2, f"logbroker: {text}\n".encode())
 
@@ -196,7 +196,7 @@ class Producer:
             return self._batches[0]
 
     def _note_error(self, error: Error) -> None:
-        """Only the size is the fault of a record. An operator or a proxy can undo every other refusal."""
+        """Give up only on a record that is too large. Any other refusal may end when an operator fixes its cause."""
         if isinstance(error, Refused) and error.status == 413:
             raise error
         self._last_error = error

@@ -1,4 +1,4 @@
-"""Limits the appends that run at once, and with them the connections. Each `take` waits until the waiter's last attempt."""
+"""Limits the number of concurrent appends, and so of connections. `take` waits at most until `waiter.last_attempt`."""
 
 from __future__ import annotations
 

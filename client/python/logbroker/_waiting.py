@@ -80,7 +80,7 @@ class Waiter(ABC):
 
     @abstractmethod
     async def call(self, function: Callable[[], T]) -> T:
-        """Run a function that may block. At the deadline, it is left to run on."""
+        """Run a function that may block. After the deadline, it keeps running in the background."""
 
     @abstractmethod
     async def _poll(self, sock: socket.socket, writing: bool, seconds: float) -> bool: ...
@@ -122,7 +122,7 @@ def settle(future: asyncio.Future[bool], value: bool) -> None:
 
 
 class AsyncWaiter(Waiter):
-    """It avoids asyncio.wait_for, which can lose a cancellation before Python 3.12."""
+    """This class avoids asyncio.wait_for, which can lose a cancellation before Python 3.12."""
 
     async def call(self, function: Callable[[], T]) -> T:
         result = asyncio.get_running_loop().run_in_executor(None, function)
