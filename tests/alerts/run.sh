@@ -90,7 +90,7 @@ dashboard_queries_parse() {
 	promtool check rules queries.yml
 }
 
-# Leaves $metrics for the later checks.
+# Leaves the file $metrics for the later checks.
 broker_and_tool_write_valid_metrics() {
 	printf '[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ncontrol = %s\ndata_dir = %s\nworkers = 2\n[topics]\nt = 2\n' \
 	    "$PWD/control.sock" "$PWD/data" >broker.ini
@@ -128,10 +128,11 @@ start_prometheus() {
 # firing_alerts_are 'ALERT:CHECKPOINT ...'
 firing_alerts_are() {
 	[ "$(curl -fs --noproxy '*' "http://${address%:*}:9090/api/v1/alerts" |
-	    jq -r '[.data.alerts[] | select(.state == "firing").labels | "\(.alertname):\(.checkpoint)"] | sort | join(" ")')" = "$1" ]
+	    jq -r '[.data.alerts[] | select(.state == "firing").labels | "\(.alertname):\(.checkpoint)"] | sort | join(" ")')" \
+	    = "$1" ]
 }
 
-# write_each_minute FIRST LAST: then the job "running" reads all, and the cron line reports.
+# write_each_minute FIRST LAST: appends one record a minute, lets the job "running" read them, and writes the lag metrics.
 write_each_minute() {
 	local minute
 	for ((minute = $1; minute <= $2; minute++)); do

@@ -99,8 +99,9 @@ public class KafkaLoad {
 		    "enable.idempotence", false, "batch.size", 256 << 10, "buffer.memory", 2L << 20, "linger.ms", 5,
 		    "send.buffer.bytes", -1), new ByteArraySerializer(), new ByteArraySerializer());
 		// A fetch at the end of the log must not delay the next pass.
-		var consumer = new KafkaConsumer<>(Map.<String, Object>of("bootstrap.servers", arguments[0], "max.poll.records", 10000,
-		    "receive.buffer.bytes", -1, "fetch.max.wait.ms", 0), new ByteArrayDeserializer(), new ByteArrayDeserializer());
+		var consumer = new KafkaConsumer<>(Map.<String, Object>of("bootstrap.servers", arguments[0],
+		    "max.poll.records", 10000, "receive.buffer.bytes", -1, "fetch.max.wait.ms", 0),
+		    new ByteArrayDeserializer(), new ByteArrayDeserializer());
 
 		for (var input = new Scanner(System.in); input.hasNext();) {
 			if (input.next().equals("produce"))

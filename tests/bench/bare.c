@@ -22,7 +22,7 @@ enum {
 	STORED_BYTES = RECORD_BYTES + RECORD_HEADER_BYTES,
 	FULL_BATCH_RECORDS = 100,
 	STEP_BYTES = 16 * 1024 * 1024,
-	CACHED_LOG_BYTES = 206 * FETCH_BYTES,	/* the two million records of the row subscription */
+	CACHED_LOG_BYTES = 206 * FETCH_BYTES,	/* the two million records that the row "subscription" reads */
 };
 
 static uint8_t buffer[FETCH_BYTES];
@@ -207,7 +207,8 @@ receive_verified(int fd)
 			struct crc32c_piece pieces[3];
 
 			for (int i = 0; i < 3; i++) {
-				pieces[i] = (struct crc32c_piece){ next + RECORD_HEADER_BYTES, bytes_get_u32(next), bytes_get_u32(next + 4) };
+				pieces[i] = (struct crc32c_piece){ next + RECORD_HEADER_BYTES,
+				    bytes_get_u32(next), bytes_get_u32(next + 4) };
 				next = pieces[i].data + pieces[i].size;
 			}
 			if (!crc32c_check_three(pieces))
@@ -217,7 +218,7 @@ receive_verified(int fd)
 	return count;
 }
 
-/* Goes from length to length, as the application in the row does after each batch. Returns the bytes passed. */
+/* Steps from record to record, as the row's application does after each batch. Returns the number of bytes visited. */
 static int64_t
 visit_records(int count)
 {

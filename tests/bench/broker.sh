@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The broker of a row, its clients, and what they use of the machine.
+# Starts the broker and the clients of a row, and measures the resources that they use.
 # shellcheck source=tests/bench/method.sh
 . "$(dirname "$0")/method.sh"
 # shellcheck source=tests/kit/kafka.sh
@@ -20,7 +20,7 @@ configure() {
 	[ "$1" -gt 1 ] || printf '%s\n' '[topic t]' group=0 >>broker.ini
 }
 
-# Sets broker to the supervisor's pid, port, and start_us to the time that the start took.
+# Sets $broker to the supervisor's pid, $port to its port, and $start_us to the time that the start took.
 start_broker() {
 	local line='' log began=${EPOCHREALTIME/./}
 	[ -p broker.pipe ] || mkfifo broker.pipe
@@ -101,7 +101,7 @@ show_change() {
 	[ -z "$before_build" ] || show "before_$1" '  before'
 }
 
-# start_redis APPENDFSYNC: with an append-only file that is never rewritten, and no snapshots. Sets redis and port.
+# start_redis APPENDFSYNC: Redis gets an append-only file that is never rewritten, and no snapshots. Sets $redis and $port.
 start_redis() {
 	port=$(free_ports 1)
 	mkdir redis
@@ -120,7 +120,7 @@ fresh_redis() {
 	sync .
 }
 
-# raw COMMAND [ARGUMENT...]: a client of the probe, for the server that was started last.
+# raw COMMAND [ARGUMENT...]: runs a client of the probe against the server that was started last.
 raw() {
 	probe "$1" "$ms" "$port" "${@:2}"
 }
@@ -137,10 +137,11 @@ bench() {
 
 # produce ACK CONNECTIONS IN_FLIGHT BATCH_RECORDS RECORD_BYTES [OPTION...]
 produce() {
-	bench produce t --duration "${ms}ms" -a "$1" --connections "$2" --in-flight "$3" --batch-records "$4" --record-size "$5" "${@:6}"
+	bench produce t --duration "${ms}ms" -a "$1" --connections "$2" --in-flight "$3" --batch-records "$4" \
+	    --record-size "$5" "${@:6}"
 }
 
-# forced PRODUCERS: each waits for one record at a time.
+# forced PRODUCERS: each producer sends one forced record at a time.
 forced() {
 	produce forced "$1" 1 1 128
 }

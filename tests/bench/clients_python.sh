@@ -12,7 +12,8 @@ run_python() {
 # compare_python TITLE PARTITIONS WORK PEER_WORK PEER_LABEL GOAL
 compare_python() {
 	need python3 redis-server
-	[ -d "$python_peer" ] || python3 -m pip install -q --disable-pip-version-check --target "$python_peer" redis==8.2.1 hiredis==3.5.0
+	[ -d "$python_peer" ] ||
+	    python3 -m pip install -q --disable-pip-version-check --target "$python_peer" redis==8.2.1 hiredis==3.5.0
 	alternate "redis: fresh_redis no run_python $4" "broker: with_gateway $2 run_python $3"
 	title "$1"
 	figure record_ns us 1e3

@@ -28,7 +28,7 @@ enum mode {
 	MODE_FDATASYNC,	/* the loop writes and flushes */
 	MODE_DSYNC,	/* the loop writes with RWF_DSYNC */
 	MODE_AIO,	/* the same write, but asynchronous */
-	MODE_GATHER,	/* a thread writes and flushes, after the producers just answered have sent again or stayed silent */
+	MODE_GATHER,	/* a thread writes and flushes, once the last group's producers have sent again or timed out */
 };
 
 static struct group {
@@ -60,7 +60,8 @@ prewrite_file(void)
 static void
 write_group(struct group *group)
 {
-	if (pwritev2(file, &(struct iovec){ group->data, group->bytes }, 1, group->position, mode == MODE_DSYNC ? RWF_DSYNC : 0) == -1)
+	if (pwritev2(file, &(struct iovec){ group->data, group->bytes }, 1, group->position,
+	    mode == MODE_DSYNC ? RWF_DSYNC : 0) == -1)
 		err(1, "write the scratch file");
 	if (mode != MODE_DSYNC)
 		io_flush(file);
@@ -159,7 +160,8 @@ static void
 run_turn(int epoll_fd, int listener)
 {
 	struct epoll_event events[GROUP_MAX];
-	int ready = can_flush() ? (int)syscall(SYS_epoll_pwait2, epoll_fd, events, GROUP_MAX, &(int64_t[]){ 0, SILENCE_NS }, NULL, 0) :
+	int ready = can_flush() ?
+	    (int)syscall(SYS_epoll_pwait2, epoll_fd, events, GROUP_MAX, &(int64_t[]){ 0, SILENCE_NS }, NULL, 0) :
 	    epoll_wait(epoll_fd, events, GROUP_MAX, -1);
 
 	if (ready == -1)
@@ -217,7 +219,8 @@ commit_serve(const long *arguments)
 void
 commit_serve_partitions(const long *arguments)
 {
-	int port, listener = io_listen(&port), files[WORKERS] = { prewrite_file(), prewrite_file() }, fds[GROUP_MAX], epoll_fd, worker;
+	int port, listener = io_listen(&port), files[WORKERS] = { prewrite_file(), prewrite_file() },
+	    fds[GROUP_MAX], epoll_fd, worker;
 	long count = MIN(arguments[0], GROUP_MAX);
 
 	printf("ready %d\n", port);

@@ -1,4 +1,4 @@
-/* Followers at the end of the empty partition t/0, while a producer appends 1,000 records a second, and their bare server. */
+/* Clients that follow the empty partition t/0 while a producer appends 1,000 records a second, and a bare server for them. */
 #include "tests/bench/probe.h"
 
 #include <endian.h>
@@ -121,7 +121,7 @@ send_answer(struct follower *follower, int64_t end)
 	follower->waits = false;
 }
 
-/* Returns the number of bytes. Closes the connection at its end. */
+/* Reads and discards input, and returns the number of bytes. Closes the connection at the end of its input. */
 static int64_t
 skip_input(int fd)
 {

@@ -21,7 +21,7 @@
 # shellcheck source=tests/links/link.sh
 . "$(dirname "$0")/../links/link.sh"
 
-# holding FETCHES COMMAND...: `holder` selects another command of the probe.
+# holding FETCHES COMMAND...: runs the command while so many fetches wait. $holder selects another client of the probe.
 holding() {
 	start_load ready probe "${holder:-hold}" "$port" "$1"
 	"${@:2}"
@@ -29,7 +29,8 @@ holding() {
 }
 
 row_P1() {
-	alternate_builds "bare: probe bare-write $ms 100 100 0" 'broker: fresh 1 raw produce' 'held: fresh 1 holding 1000 raw produce'
+	alternate_builds "bare: probe bare-write $ms 100 100 0" 'broker: fresh 1 raw produce' \
+	    'held: fresh 1 holding 1000 raw produce'
 	title 'PRODUCE, 100 B x 100, written, 64 in flight'
 	figure records_per_s Mrec/s 1e6
 	show bare 'bare pwrite'
@@ -37,7 +38,7 @@ row_P1() {
 	show held 'with 1,000 held FETCHes' bare '>=0.9x'
 }
 
-# The client matches the last entry of a full list.
+# The client matches only the last entry of an access list of maximum length.
 produce_with_rules() {
 	configure 1 "allow_write=$(echo 10.0.0.{1..15}) 127.0.0.1"
 	start_broker

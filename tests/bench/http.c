@@ -123,13 +123,15 @@ put_keyed_lines(struct wire_bytes *to, long unused)
 void
 http_post_lines(const long *arguments)
 {
-	load_run(&(struct load){ BATCH_LINES, put_plain_lines, receive_ack }, (long[]){ arguments[0], arguments[1], arguments[2], 1 });
+	load_run(&(struct load){ BATCH_LINES, put_plain_lines, receive_ack },
+	    (long[]){ arguments[0], arguments[1], arguments[2], 1 });
 }
 
 void
 http_post_keyed_lines(const long *arguments)
 {
-	load_run(&(struct load){ BATCH_LINES, put_keyed_lines, receive_ack }, (long[]){ arguments[0], arguments[1], arguments[2], 1 });
+	load_run(&(struct load){ BATCH_LINES, put_keyed_lines, receive_ack },
+	    (long[]){ arguments[0], arguments[1], arguments[2], 1 });
 }
 
 /* Sends the requests of one batch in turn, repeatedly, and frees them. The first pass opens the gateway's connections. */
@@ -219,7 +221,8 @@ read_backlog(int fd, long partition)
 	send_get(fd, "t", partition, "-1");
 	for (bool more = true; more;) {
 		size_t received = receive_until(fd, "\r\n\r\n");
-		size_t first = (size_t)(find_value("\r\n\r\n") - answer), end = first + strtoul(find_value("Content-Length: "), NULL, 10);
+		size_t first = (size_t)(find_value("\r\n\r\n") - answer),
+		    end = first + strtoul(find_value("Content-Length: "), NULL, 10);
 
 		if (end > sizeof(answer) || end < received)
 			errx(1, "an answer of %zu bytes does not match its request", end);

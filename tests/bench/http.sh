@@ -88,7 +88,7 @@ row_key_delim() {
 	show keyed key_delim plain '>=0.5x'
 }
 
-# get_cached_log COMMAND [ARGUMENT...]: a reader of the probe.
+# get_cached_log COMMAND [ARGUMENT...]: COMMAND is one of the probe's HTTP readers.
 get_cached_log() {
 	fill 2000000
 	raw "$@"
@@ -144,7 +144,7 @@ row_limit() {
 	show many '64 partitions' one '>=0.5x'
 }
 
-# get_until_now: one answer, read by curl.
+# get_until_now: curl reads the topic in one answer.
 get_until_now() {
 	need curl
 	timed curl -fsS --noproxy '*' "127.0.0.1:$port/topics/t/records?until=now"

@@ -26,7 +26,7 @@ repeat_requests(const struct load *load, int epoll_fd, long busy, int64_t start_
 {
 	static struct tally tally;
 	struct epoll_event events[CONNECTIONS_MAX];
-	long answers = 0;	/* with those of the warm-up */
+	long answers = 0;	/* including those of the warm-up */
 
 	while (busy > 0) {
 		int ready = io_wait(epoll_fd, events, CONNECTIONS_MAX);

@@ -39,7 +39,7 @@ limit_memory() {
 	make_memory_cgroup "$1" >"$scratch/cgroup" 2>/dev/null && echo 0 >"$(<"$scratch/cgroup")/cgroup.procs"
 }
 
-# Killed processes take a moment to leave it.
+# Killed processes take a moment to leave the cgroup.
 remove_cgroup() {
 	local deadline=$((SECONDS + 30))
 	[ -s "$scratch/cgroup" ] || return 0
@@ -124,7 +124,8 @@ show() {
 	values=$(summarize "$1")
 	[ -z "${3:-}" ] || baseline=$(summarize "$3")
 	awk -v label="$2" -v unit="$unit" -v goal="${4:-}" '
-	    function digits(x) { return sprintf(x >= 99.95 || x == 0 ? "%.0f" : x >= 9.995 ? "%.1f" : x >= 0.1 ? "%.2f" : "%.3f", x) }
+	    function digits(x) { return sprintf(x >= 99.95 || x == 0 ? "%.0f" : x >= 9.995 ? "%.1f" :'\
+' x >= 0.1 ? "%.2f" : "%.3f", x) }
 	    {
 		ratio = $4 > 0 ? $1 / $4 : 0
 		reached = goal ~ /x/ ? ratio : $1

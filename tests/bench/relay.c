@@ -8,7 +8,7 @@
 
 static char input[4096];
 
-/* Like a server, this waits in epoll, and without a timeout. Returns the descriptor that has filled `input`, or -1 at its end. */
+/* Waits in epoll without a timeout, as a server does. Reads into `input` and returns the descriptor, or -1 at end of input. */
 static int
 receive_next(int epoll_fd)
 {

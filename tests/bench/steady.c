@@ -32,7 +32,8 @@ run_flusher(void *unused)
 		int64_t end = log_end;
 
 		for (; started + WRITE_BACK_BYTES <= end; started += WRITE_BACK_BYTES)
-			sync_file_range(segments[started / SEGMENT_BYTES], started % SEGMENT_BYTES, WRITE_BACK_BYTES, SYNC_FILE_RANGE_WRITE);
+			sync_file_range(segments[started / SEGMENT_BYTES], started % SEGMENT_BYTES, WRITE_BACK_BYTES,
+			    SYNC_FILE_RANGE_WRITE);
 		for (; sealed < end / SEGMENT_BYTES; sealed++)
 			io_flush(segments[sealed]);
 		if (wire_now_ms() - flushed_ms > FLUSH_INTERVAL_MS) {
@@ -81,7 +82,8 @@ steady_write(const long *arguments)
 		int64_t due_us = start_us + i * BATCH_INTERVAL_US, now_us;
 
 		if (wire_now_us() < due_us)
-			clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &(struct timespec){ due_us / 1000000, due_us % 1000000 * 1000 }, NULL);
+			clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME,
+			    &(struct timespec){ due_us / 1000000, due_us % 1000000 * 1000 }, NULL);
 		append_batch(batch);
 		now_us = wire_now_us();
 		tally_add_records(&tally, (now_us - start_us) * 1000, BATCH_RECORDS, 0);

@@ -5,7 +5,7 @@
 
 stored_records=4900000
 
-# store_log SEGMENT_BYTES: the older build writes it, so that both can read it.
+# store_log SEGMENT_BYTES: the older build writes the log, so that both builds can read it.
 store_log() {
 	need_disk
 	broker_build=${before_build:-$build} start_filled 1 $stored_records "segment_bytes=$1"
@@ -72,7 +72,7 @@ weigh_start() {
 	stop_cleanly
 }
 
-# The partitions are hard links to one, so their index is always cached.
+# All partitions are hard links to the files of t/0, so their index is always cached.
 row_start() {
 	local partition
 	store_log 512MiB

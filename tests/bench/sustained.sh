@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The rows for what users meet over time: stalls, forced writes and readers. goals.sh sources this file.
+# The rows for long runs: stalls, forced writes and readers. goals.sh sources this file.
 #
 # shellcheck disable=SC2154,SC2034,SC2317 # variables shared with broker.sh; run_rows and alternate call the functions
 
@@ -41,12 +41,12 @@ row_steady() {
 
 warm_up_ms=4000
 
-# The next writer gets the pages that this one frees.
+# Uses and frees pages of memory, so that the next writer does not pay for their first use.
 warm_up_pages() {
 	probe bare-full $warm_up_ms >/dev/null
 }
 
-# 100 MiB for each second of a round: 40 s give about as much as the broker retains.
+# Writes 100 MiB for each second of a round. In a round of 40 s, that is about as much as the broker retains.
 write_with_dd() {
 	local mib=$((long_ms / 10 + 1)) began
 	warm_up_pages
@@ -68,7 +68,7 @@ write_at_full_load() {
 	ms=$long_ms produce written 1 64 100 100
 }
 
-# A virtual machine can be five times slower to give a page its first use. In a small cgroup, the page cache reuses pages.
+# In a virtual machine, the first use of a page can be five times slower. In a small cgroup, the page cache reuses pages.
 row_full() {
 	local memory='in 768 MiB'
 	need_disk
@@ -173,7 +173,8 @@ subscribe_to_cached_log() {
 }
 
 row_subscription() {
-	alternate_builds "bare: probe bare-sendfile $ms" "checked: probe bare-subscribe $ms" 'broker: fresh 1 subscribe_to_cached_log'
+	alternate_builds "bare: probe bare-sendfile $ms" "checked: probe bare-subscribe $ms" \
+	    'broker: fresh 1 subscribe_to_cached_log'
 	title 'reads 2 M cached records of 100 B, with checksums'
 	figure log_bytes_per_s GB/s 1e9
 	show bare 'bare sendfile'

@@ -36,7 +36,7 @@ start_names_the_newest_glibc_symbol() {
 	grep -F "glibc $(nm -D "$top"/bin/* | grep -oP '@GLIBC_\K[0-9.]+' | sort -V | tail -n 1) or later" "$top/START"
 }
 
-# Only these would make a build on Debian 12 too new for Ubuntu 22.04.
+# The arc4random functions are the only symbols that would make a build on Debian 12 too new for Ubuntu 22.04.
 the_programs_bring_their_own_arc4random() {
 	nm -Du "$top"/bin/* | sed -n /arc4random/p | diff /dev/null -
 }

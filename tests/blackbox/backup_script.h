@@ -20,7 +20,8 @@
 	"put() { seq -f %092g $1 $2 | logbroker produce -a forced --batch-records 5 --linger 20s t; }\n" \
 	"configure() { grep -q 'topic t' broker.ini || set -- '[topic t]' \"$@\"\n" \
 	"  printf '%s\\n' \"$@\" >>broker.ini; broker reloads; logbroker reload >out; }\n" \
-	"at() { call=$1 with=$2; shift 2; INTERRUPT_AT=$call INTERRUPT_WITH=$with LD_PRELOAD=$build/tests/faults/interrupt.so \\\n" \
+	"at() { call=$1 with=$2; shift 2; " \
+	"INTERRUPT_AT=$call INTERRUPT_WITH=$with LD_PRELOAD=$build/tests/faults/interrupt.so \\\n" \
 	"  ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 logbroker \"$@\" >out; }\n" \
 	"lb() { at 0 : \"$@\"; }\n" \
 	"try() { \"$@\"; code=$?; grep ^t/0 out; echo exit $code; }\n" \

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs the programs of each release in tests/releases with those of this build, in both directions. Needs the git history, from which it builds
-# the releases in ../releases, once.
+# Runs the programs of each release in tests/releases with those of this build, in both directions.
+# Needs the git history, from which it builds the releases in ../releases, once.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -20,7 +20,7 @@ build_release() (
 	    { [ ! -d client/gateway ] || make -s -j2 loggateway; } && touch built
 )
 
-# release_has FOLDER TEXT: whether the release's sources there contain the text.
+# release_has FOLDER TEXT: succeeds if the release's sources in that folder contain the text.
 release_has() {
 	grep -rqsF --include='*.[ch]' "$2" "$release/$1"
 }
@@ -60,10 +60,11 @@ has_at_most_segments() {
 }
 
 # append_and_retain PROGRAMS RECORDS SEGMENTS: starts a broker, appends, and waits until retention has left so many segments.
-# A segment holds four records. Every record is its offset.
+# A segment holds four records. Each record contains its offset.
 append_and_retain() {
 	local topics
-	printf -v topics 't = 1\n[log]\nwrite_mode = %s\nsegment_bytes = 4KiB\nretention_check_interval = 20ms\nretention_bytes = %s' \
+	printf -v topics \
+	    't = 1\n[log]\nwrite_mode = %s\nsegment_bytes = 4KiB\nretention_check_interval = 20ms\nretention_bytes = %s' \
 	    "$mode" $(($3 * 4032))
 	supervisor=$1/logsupervisor start_broker
 	for _ in $(seq $(($2 / 4))); do
@@ -121,7 +122,7 @@ a_comment_in_the_ini_does_not_fail_a_backup() {
 	stop_broker
 }
 
-# The release cannot be asked for a flush.
+# This release's broker has no request for a flush.
 backup_names_what_an_old_broker_has_not_flushed() {
 	local status=0
 	topics=$'t = 1\n[log]\nflush_interval = off' supervisor=$release/logsupervisor start_broker
@@ -179,7 +180,7 @@ an_old_broker_omits_only_the_lag_in_seconds() {
 	stop_broker
 }
 
-# start_gateway PROGRAMS: alone, in front of the running broker.
+# start_gateway PROGRAMS: starts a gateway without a supervisor, in front of the running broker.
 start_gateway() {
 	cat broker.ini - <<<"$(print_gateway_section)" >gateway.ini
 	: >gateway.err
@@ -292,13 +293,13 @@ new_functions_have_new_symbol_versions() {
 	awk -F @@ 'NR == FNR { old[$2]; next } NF == 2 && $2 in old' released added | diff - /dev/null
 }
 
-# The topics, and the gateway if the release has one.
+# Prints the sections for the topics, and for the gateway if the release has one.
 print_all_sections() {
 	printf 't = 1\n[topic t]\ngroup = 0\n'
 	[ ! -d "$release/client/gateway" ] || print_gateway_section
 }
 
-# With their sections.
+# Lists each key with its section.
 list_ini_keys() {
 	printf '[broker]\ndata_dir = %s\n[topics]\n%s\n' "$PWD/data" "$(print_all_sections)" >broker.ini
 	"$1/logsupervisor" -T -f broker.ini | awk '/^\[/ { section = $0 } $2 == "=" { print section, $1 }'
@@ -308,7 +309,7 @@ request() {
 	curl -sS --noproxy '*' --unix-socket control.sock "${@:2}" "http://localhost$1"
 }
 
-# With their types and the names of their labels.
+# Lists each metric with its type and the names of its labels.
 list_metrics() {
 	topics=$(print_all_sections) supervisor=$1/logsupervisor start_broker
 	request /metrics --fail | sed -E '/^# HELP/d; /^[^#]/s/="[^"]*"| [^ ]*$//g'

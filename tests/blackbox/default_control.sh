@@ -27,7 +27,7 @@ notices() {
 	[ "$(grep -c "goes to the broker at .*$control" tool.err || :)" = "$1" ]
 }
 
-# addresses_are_compared LISTEN SAME OTHER: the last two are lists.
+# addresses_are_compared LISTEN SAME OTHER: SAME and OTHER are lists of addresses.
 addresses_are_compared() {
 	ln -s . link
 	start_service "${1/HERE/$PWD}"
@@ -40,7 +40,8 @@ each_verb_names_the_broker_once() {
 	start_service 127.0.0.1:9092
 	notices 0 status
 	export LOGBROKER_ADDR=127.0.0.1:9093
-	for words in status 'status --check' clients reload 'restart-worker 0' 'trim t --all' 'trim t --all --apply' 'backup copy'; do
+	for words in status 'status --check' clients reload 'restart-worker 0' 'trim t --all' \
+	    'trim t --all --apply' 'backup copy'; do
 		# shellcheck disable=SC2086 # several words
 		notices 1 $words
 	done

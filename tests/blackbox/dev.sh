@@ -120,7 +120,7 @@ the_first_program_of_the_readme_appends_and_reads() {
 	stop_broker
 }
 
-# The first broker finds free ports.
+# The first broker serves only to find free ports.
 it_takes_fixed_addresses() {
 	local names=(listen http) options
 	choose_host
@@ -141,7 +141,8 @@ it_takes_fixed_addresses() {
 a_port_of_alertmanager_is_reported_with_the_key_to_change() {
 	choose_host
 	start_dev a --http "$host:9093"
-	printf '[broker]\nlisten = %s:0\nhttp = %s:9093\ncontrol = off\ndata_dir = data\n[topics]\nt = 1\n' "$host" "$host" >second.ini
+	printf '[broker]\nlisten = %s:0\nhttp = %s:9093\ncontrol = off\ndata_dir = data\n[topics]\nt = 1\n' \
+	    "$host" "$host" >second.ini
 	timeout 60 logsupervisor -f second.ini 2>second.err || :
 	grep -q 'Alertmanager.*change http in \[broker\]' second.err
 	stop_broker

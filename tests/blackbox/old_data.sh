@@ -50,7 +50,7 @@ has_times() {
 	done
 }
 
-# old_data_opens_whole ARCHIVE CHANGE: at the start that converts it, and at the next one.
+# old_data_opens_whole ARCHIVE CHANGE: checks the start that converts the data, and the next start.
 old_data_opens_whole() {
 	local end
 	unpack "$1"
@@ -105,7 +105,7 @@ old_backup_restores() {
 	stop_without_errors
 }
 
-# Plain records have no checksums, so only those of backup.list can find this.
+# Plain records have no checksums, so only the checksums in backup.list can reveal this damage.
 damage_in_an_old_backup_is_found() {
 	local status=0
 	unpack "$1/backup"

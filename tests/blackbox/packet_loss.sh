@@ -19,7 +19,7 @@ drop_packets() {
 	ip route add blackhole "${address%:*}" table local
 }
 
-# Does a socket hold data that the broker has not received? A FIN counts as one byte.
+# Succeeds if a socket holds data that the broker has not received. A FIN counts as one byte.
 has_unsent() {
 	ss -Htn dst "$address" | awk '$3 > 1 { found = 1 } END { exit !found }'
 }
@@ -97,7 +97,7 @@ a_killed_gateway_sends_nothing_later() {
 	expect_log_after_the_loss first
 }
 
-# Its next start would send the entry again. The shipper has connected when its journalctl opens the pipe.
+# The shipper's next start would send the entry again. The shipper has connected when its journalctl opens the pipe.
 a_killed_shipper_sends_nothing_later() {
 	start_broker
 	mkfifo output

@@ -17,11 +17,12 @@ positions_are() {
 	[ "$(sed -n 's/^partition //p' pos | tr ' ' : | xargs)" = "$1" ]
 }
 
-# lags_are 'PARTITION:LAG ...' [FILE]: in each form of the report.
+# lags_are 'PARTITION:LAG ...' [FILE]: checks the lags in each form of the report.
 lags_are() {
 	local report=(logbroker topics --checkpoint "${2:-pos}")
 	[ "$("${report[@]}" -o prometheus 2>report.err | sed -n 's/.*_lag_records{.*partition="\(.*\)"} /\1:/p' | xargs)" = "$1" ]
-	[ "$("${report[@]}" -o jsonl 2>report.err | sed -n 's/.*"partition":\([0-9]*\).*"lag":\([0-9]*\).*/\1:\2/p' | xargs)" = "$1" ]
+	[ "$("${report[@]}" -o jsonl 2>report.err |
+	    sed -n 's/.*"partition":\([0-9]*\).*"lag":\([0-9]*\).*/\1:\2/p' | xargs)" = "$1" ]
 	[ "$("${report[@]}" 2>report.err | awk 'NR > 1 && $8 != "-" { print $2 ":" $8 }' | xargs)" = "$1" ]
 }
 
@@ -82,7 +83,7 @@ the_wait_for_an_offset_is_reported_without_a_record() {
 	stop_broker
 }
 
-# Chance leaves a partition empty once in 10^9 runs.
+# By chance, a partition stays empty once in 10^9 runs.
 short_producers_spread() {
 	topics='t = 2' start_broker
 	for _ in $(seq 31); do

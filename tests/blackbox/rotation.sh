@@ -152,9 +152,10 @@ a_moved_destination_fails() {
 	resume_and_fail 'dest was moved'
 }
 
-# print_display TEXT: the manual's display that contains the text.
+# print_display TEXT: prints the manual's example that contains the text.
 print_display() {
-	awk -v text="$1" '/^\.Ed/ && index(lines, text) { printf "%s", lines } { lines = lines $0 "\n" } /^\.(Bd|Ed)/ { lines = "" }' "$manual" |
+	awk -v text="$1" \
+	    '/^\.Ed/ && index(lines, text) { printf "%s", lines } { lines = lines $0 "\n" } /^\.(Bd|Ed)/ { lines = "" }' "$manual" |
 	    sed "s|/var/log/|$PWD/|; s/\\\\e/\\\\/; s/\\\\(aq/'/g; s/^\\$ /exec /"
 }
 

@@ -11,7 +11,7 @@ systemctl() {
 	touch "$top/$1"
 }
 
-# print_recipe NUMBERS: they replace the example's.
+# print_recipe NUMBERS: prints the manual's commands with these numbers in place of the example's.
 print_recipe() {
 	sed -n '/^\.Ss Drop a damaged record/,/^\.Ed/p' "$manual" | sed -e '1,/^\.Bd/d; $d; s/^# //; s/\\e$/\\/' \
 	    -e "s|/var/lib/logbroker|$PWD/data|; s|/var/tmp|$PWD|; s/logbroker:/$(id -u)/; s/^file=.*/$1/"
@@ -29,7 +29,7 @@ flip_bit() {
 	printf %b "\\0$(printf %o $(($(od -An -tu1 -j$at -N1 "$file") ^ 2)))" | dd of="$file" bs=1 seek=$at conv=notrunc status=none
 }
 
-# other_records_keep_their_offsets OFFSET BYTE [WRITE_MODE]: every record is its offset.
+# other_records_keep_their_offsets OFFSET BYTE [WRITE_MODE]: each record contains its offset.
 other_records_keep_their_offsets() {
 	local top=$PWD topics=$'events = 1\n[log]\nsegment_bytes = 1KiB\nwrite_mode = '${3:-file}
 	start_broker
@@ -37,7 +37,7 @@ other_records_keep_their_offsets() {
 	stop_broker
 	flip_bit "$1" "$2"
 	print_recipe "$(read_numbers)" >recipe
-	grep -q 'records=' recipe || sed -i '/^rest=/d; /^dd /,/rm manifest/d' recipe # their number is unknown
+	grep -q 'records=' recipe || sed -i '/^rest=/d; /^dd /,/rm manifest/d' recipe # verify could not count the records
 	(trap - ERR; set +e; eval "$(<recipe)") >recipe.err 2>&1
 	[ -e start ]
 	[ -d "events-0.$1" ]
@@ -57,7 +57,7 @@ other_records_keep_their_offsets() {
 for offset in 0 10 13 19 30 32 34; do
 	check other_records_keep_their_offsets $offset 50
 done
-check other_records_keep_their_offsets 13 1 # its length
+check other_records_keep_their_offsets 13 1 # the record's length field
 check other_records_keep_their_offsets 32 1
 check other_records_keep_their_offsets 32 50 mapped
 finish

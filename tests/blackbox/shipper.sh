@@ -198,7 +198,7 @@ a_machine_filter_admits_no_other_machine_of_the_boot() {
 	stop_broker
 }
 
-# Placeholders of earlier releases are such records.
+# Earlier releases wrote placeholder records without a machine ID.
 it_resumes_after_a_record_that_names_no_machine() {
 	local boot=1
 	start_broker
@@ -256,7 +256,8 @@ it_goes_on_when_retention_overtakes_its_first_read() {
 
 # append_at_one_time MESSAGE...: journald gives all lines of one read the same time.
 append_at_one_time() {
-	printf '__REALTIME_TIMESTAMP=1700000000000001\n__MONOTONIC_TIMESTAMP=1\n_BOOT_ID=00000000000000000000000000000001\nMESSAGE=%s\n\n' \
+	printf '__REALTIME_TIMESTAMP=1700000000000001\n__MONOTONIC_TIMESTAMP=1\n'\
+'_BOOT_ID=00000000000000000000000000000001\nMESSAGE=%s\n\n' \
 	    "$@" | systemd-journal-remote -o "$PWD/journal/0.journal" - 2>remote.err
 }
 

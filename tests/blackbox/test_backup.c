@@ -90,7 +90,8 @@ static const struct script scripts[] = {
 	    "broker reloads; logbroker reload | grep -c '2d -> 3d'",
 	    "exit 7\n1\n", "is not what the broker has loaded" },
 	{ "an edit that waits for a restart is not copied", SETUP
-	    "sed -i '/^.topics.$/a new = 1' broker.ini; logsupervisor -t -f broker.ini >out 2>&1 || cat out; lb backup b; echo exit $?",
+	    "sed -i '/^.topics.$/a new = 1' broker.ini; logsupervisor -t -f broker.ini >out 2>&1 || cat out; "
+	    "lb backup b; echo exit $?",
 	    "exit 7\n", "is not what the broker has loaded" },
 	{ "other files are never touched", SETUP
 	    "mkdir d; touch d/mine; try lb backup d; ls d; try lb backup data\n"

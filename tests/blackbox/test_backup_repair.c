@@ -9,7 +9,8 @@ static const struct script scripts[] = {
 	    "keep any backup of this log, and back up to a new directory" },
 	{ "verify and repair leave a backup alone", SMALL_SEGMENTS
 	    "put 1 25; lb backup b; logbroker verify b b/t-0 | grep -c note; rm b/t-0/*10.log; cp -a b saved\n"
-	    "for p in b b/t-0; do try lb verify $p; grep -c 'this is a backup' out; try lb repair --apply $p; done; diff -r b saved",
+	    "for p in b b/t-0; do try lb verify $p; grep -c 'this is a backup' out; try lb repair --apply $p; done; "
+	    "diff -r b saved",
 	    "0\nexit 6\n1\nexit 2\nexit 6\n1\nexit 2\n", "b/t-0 is part of a backup" },
 	{ "verify advises repair, and repair does not advise itself", SMALL_SEGMENTS
 	    "put 1 15; broker stop; truncate -s 150 data/t-0/$first; rm data/t-0/*10.log\n"

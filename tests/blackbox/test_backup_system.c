@@ -25,7 +25,7 @@ run_script(const char *text)
 #define RETAINED "segment_bytes = 2KiB\nretention_bytes = 12KiB\nretention_check_interval = 5ms\n"
 static const char *const modes[] = { RETAINED, RETAINED "write_mode = mapped\nrecord_format = plain\n" };
 
-/* Each record is its own offset. "acked" grows by a line for every 50 acknowledged ones. */
+/* Each record contains its offset. The file "acked" grows by a line for every 50 acknowledged records. */
 START_TEST(killed_backups_under_load_restore_what_was_acknowledged)
 {
 	uint32_t state = (uint32_t)broker_seed("backup") | 1;
@@ -163,7 +163,8 @@ START_TEST(names_in_the_list_stay_inside_the_backup)
 {
 	char list[128], script[512];
 
-	snprintf(list, sizeof(list), "logbroker-backup 1 1\ndirectory %s - 0 0\nfile %s 0 0 0 0\n", lists[_i].directory, lists[_i].file);
+	snprintf(list, sizeof(list), "logbroker-backup 1 1\ndirectory %s - 0 0\nfile %s 0 0 0 0\n",
+	    lists[_i].directory, lists[_i].file);
 	snprintf(script, sizeof(script), "mkdir -p t-0 b/t-0; touch x t-0/x b/t-0/x; echo '%ssum %u' >b/backup.list\n"
 	    "exits %d lb restore b r", list, crc32c(list, strlen(list)), lists[_i].status);
 	broker_prepare(&broker, NULL);

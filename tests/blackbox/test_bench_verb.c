@@ -18,7 +18,8 @@ static const struct script scripts[] = {
 	    "bench produce -n 2 --record-size 1MiB -a none t; field bytes batch_records; ends t",
 	    "exit 0\n35 105 true\n0 20 15\nexit 0\n0 20 115\nabc\nexit 0\n2097152 1\n2\n", "they stay in the topic" },
 	{ "a run ends after its duration", FUNCTIONS
-	    "bench produce --duration 20ms --batch-records 1 t; holds \"$(field records) == $(ends t) && $(field seconds) >= 0.02\"\n"
+	    "bench produce --duration 20ms --batch-records 1 t; "
+	    "holds \"$(field records) == $(ends t) && $(field seconds) >= 0.02\"\n"
 	    "echo a | logbroker produce t; bench fetch --duration 20ms t; holds \"$(field seconds) >= 0.02\"",
 	    "exit 0\nexit 0\n", NULL },
 	{ "fetch repeats the log and prints a histogram", FUNCTIONS
@@ -30,7 +31,7 @@ static const struct script scripts[] = {
 	    "bench e2e --rate 500 -n 25 --connections 3 --batch-records 2 --record-size 10 t2\n"
 	    "field records unsent_records foreign_records; holds \"$(field seconds) >= 0.05\"",
 	    "exit 0\n25 0 0\n", NULL },
-	/* Counted from sending, these latencies could not add up to more than the run. */
+	/* If latency counted from the time of sending, the latencies could not add up to more than the run. */
 	{ "latency counts from the scheduled time", FUNCTIONS
 	    "for mode in produce e2e; do bench $mode --rate 1000000000 -n 1000 --in-flight 1 t\n"
 	    "holds \"$(field p90_ms) > 12 * $(field seconds) && $(field max_ms) < 1000 * $(field seconds) + 1\"; done",
@@ -43,7 +44,8 @@ static const struct script scripts[] = {
 	    "notes produce -n 2 t2; notes produce -n 2 --connections 1 t2; notes e2e -n 1 t; notes e2e -n 1 -a forced t\n"
 	    "kill $!; wait; broker start",
 	    "none\nnone\nrepeatedly\nnone\nconnections 2\nnone\nvisibility\n", NULL },
-	{ "a few kilobytes are not rounded to zero", "logbroker bench produce -n 20 t | grep -o '[0-9.]* MB in'", "0.002 MB in\n", NULL },
+	{ "a few kilobytes are not rounded to zero", "logbroker bench produce -n 20 t | grep -o '[0-9.]* MB in'",
+	    "0.002 MB in\n", NULL },
 	{ "a rate that is not reached is reported", FUNCTIONS
 	    "bench produce --rate 1000000000 --duration 10ms t; echo $(($(field unsent_records) + $(ends t)))",
 	    "exit 0\n10000000\n", "the rate was not reached" },

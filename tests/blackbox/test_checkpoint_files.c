@@ -45,7 +45,8 @@ static const struct script scripts[] = {
 	    "logbroker topics --checkpoint a --checkpoint b --checkpoint c 2>err | awk '{ print $1, $7, $8, $9 }'\n"
 	    "grep -o 'offsets 5 to 199 are gone\\|position 7 is beyond' err\n"
 	    "logbroker topics -o jsonl --checkpoint a --checkpoint c | grep -o '\"checkpoint\":\".\"\\|\"gone.*'",
-	    "TOPIC POSITION LAG CHECKPOINT\nt 5 195 a\nt 200 0 c\nt2 0 0 b\nt2 7 -7 b\noffsets 5 to 199 are gone\nposition 7 is beyond\n"
+	    "TOPIC POSITION LAG CHECKPOINT\nt 5 195 a\nt 200 0 c\nt2 0 0 b\nt2 7 -7 b\n"
+	    "offsets 5 to 199 are gone\nposition 7 is beyond\n"
 	    "\"checkpoint\":\"a\"\n\"gone\":195}\n\"checkpoint\":\"c\"\n", NULL },
 	{ "metrics have each position once, and file names stay text",
 	    "seq 3 | logbroker produce t; logbroker consume -n 2 --checkpoint cp t >out\n"

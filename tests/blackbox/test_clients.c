@@ -25,7 +25,7 @@ enum { RECORD_BYTES = 100, STORED_BYTES = RECORD_BYTES + 8, HOLD_MS = 600000, TE
 
 static struct run run;
 
-/* The partitions of t have different workers. The topic before it gives them numbers that differ from their own. */
+/* The partitions of t have different workers. Topic a comes first, so their broker-wide numbers are not 0 and 1. */
 static void
 start_broker(const char *gateway, const char *log)
 {
@@ -41,7 +41,7 @@ finish_test(void)
 	session_end();
 }
 
-/* Uses a connection of its own for each call, so that no writer stays. */
+/* Each call uses a new connection and closes it, so that no writer stays in the list. */
 static void
 append_records(int partition, int count)
 {
@@ -97,7 +97,8 @@ summarize_clients(void)
 	summary[0] = '\0';
 	for (const char *line = strchr(list_clients("t"), '\n'); line != NULL; line = strchr(line + 1, '\n'))
 		if (sscanf(line, " t %7s %7s %23s %23s", partition, role, position, lag) == 4)
-			used += snprintf(summary + used, sizeof(summary) - (size_t)used, "%s %s %s %s;", role, partition, position, lag);
+			used += snprintf(summary + used, sizeof(summary) - (size_t)used, "%s %s %s %s;",
+			    role, partition, position, lag);
 	ck_assert_msg(run.code == 0, "%s", run.err);
 	return summary;
 }
@@ -375,7 +376,7 @@ START_TEST(only_readers_that_lose_records_count_as_overtaken)
 	}
 	ck_assert_int_eq(wire_expect(held, 7), WIRE_OFFSET_OUT_OF_RANGE);
 	ck_assert(broker_metric(&broker, OVERTAKEN, T0) == 1);
-	/* A new reader that has aimed at the former log start. */
+	/* A new reader asks for the former log start. */
 	ck_assert_int_eq(fetch_records(fd, 0, 0, 1), WIRE_OFFSET_OUT_OF_RANGE);
 	ck_assert(broker_metric(&broker, OVERTAKEN, T0) == 1);
 	for (int i = 0; broker_metric(&broker, OVERTAKEN, T0) == 1; i++) {

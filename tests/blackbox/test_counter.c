@@ -79,7 +79,7 @@ kill_worker(void)
 	} while (counting_total(counting, COUNTING_UNKNOWN) == unknown);
 }
 
-/* The broker may free some blocks at any time, so each look takes the free space again. */
+/* The broker may free some blocks at any time, so each call fills the disk again. */
 static bool
 fill_until_refused(void *goal)
 {

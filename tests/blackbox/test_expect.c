@@ -146,15 +146,18 @@ START_TEST(the_library_appends_plain_and_submitted)
 
 	connect_library(broker.unix_path);
 	for (int i = 0; i < 2; i++)
-		ck_assert_int_eq(lb_connection_submit_produce_at(connection, "t", 1, 0, LB_ACK_FORCED, payloads, 2, keep_code, &codes[i],
-		    &error), LB_OK);
+		ck_assert_int_eq(lb_connection_submit_produce_at(connection, "t", 1, 0, LB_ACK_FORCED, payloads, 2,
+		    keep_code, &codes[i], &error), LB_OK);
 	ck_assert_int_eq(lb_connection_produce_at(connection, "t", 1, 2, LB_ACK_WRITTEN, payloads, 1, &produced, &error), LB_OK);
 	ck_assert(codes[0] == LB_OK && codes[1] == LB_OFFSET_MISMATCH && produced.base_offset == 2);
-	ck_assert_int_eq(lb_connection_produce_at(connection, "t", 1, 7, LB_ACK_WRITTEN, payloads, 1, NULL, &error), LB_OFFSET_MISMATCH);
+	ck_assert_int_eq(lb_connection_produce_at(connection, "t", 1, 7, LB_ACK_WRITTEN, payloads, 1, NULL, &error),
+	    LB_OFFSET_MISMATCH);
 	ck_assert(error.offset == 7 && error.partition == 1);
 	ck_assert_msg(strstr(error.text, "t/1 at offset 7") && strstr(error.text, "nothing was written"), "%s", error.text);
-	ck_assert_int_eq(lb_connection_produce_at(connection, "t", 1, -1, LB_ACK_WRITTEN, payloads, 1, NULL, &error), LB_INVALID_ARGUMENT);
-	ck_assert_int_eq(lb_connection_produce_at(connection, "t", 1, 3, LB_ACK_NONE, payloads, 1, NULL, &error), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_connection_produce_at(connection, "t", 1, -1, LB_ACK_WRITTEN, payloads, 1, NULL, &error),
+	    LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_connection_produce_at(connection, "t", 1, 3, LB_ACK_NONE, payloads, 1, NULL, &error),
+	    LB_INVALID_ARGUMENT);
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 1), 3);
 	lb_connection_free(connection);
 	session_close(fd);
@@ -167,7 +170,8 @@ START_TEST(the_codec_writes_version_2)
 	uint8_t frame[64];
 
 	wire_put_produce_at(&expected, 5, "t", 1, 1LL << 40, WIRE_FORCED, records, 2);
-	ck_assert_uint_eq(lb_encode_produce_at(frame, sizeof(frame), 5, "t", 1, 1LL << 40, LB_ACK_FORCED, payloads, 2), expected.length);
+	ck_assert_uint_eq(lb_encode_produce_at(frame, sizeof(frame), 5, "t", 1, 1LL << 40, LB_ACK_FORCED, payloads, 2),
+	    expected.length);
 	ck_assert_mem_eq(frame, expected.data, expected.length);
 	wire_bytes_free(&expected);
 }

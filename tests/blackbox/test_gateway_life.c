@@ -108,7 +108,7 @@ START_TEST(a_stalled_gateway_is_reported_and_killed)
 }
 END_TEST
 
-/* The name is the last argument of this broker's gateway. */
+/* Connects to the gateway's private socket. Its name is the gateway's last argument. */
 static int
 connect_private(void)
 {

@@ -31,7 +31,7 @@ count_files(const char *pattern)
 	return count;
 }
 
-/* Returns the number of logs whose last records are in a journal. `lose`: cuts them off the segments, like a power cut. */
+/* Returns the number of logs whose last records are in a journal. With `lose`, cuts those off the segments, like a power cut. */
 static int
 visit_journaled(bool lose)
 {
@@ -275,7 +275,8 @@ START_TEST(a_backup_names_the_records_that_only_the_journal_has)
 	if (!cut_power_and_fill_disk())
 		return;
 	fd = session_reopen(&config);
-	admin_run(&broker, "logbroker backup copy 2>err || status=$?; test $status = 7; grep 'a-0: .* only the broker.s journal' err");
+	admin_run(&broker,
+	    "logbroker backup copy 2>err || status=$?; test $status = 7; grep 'a-0: .* only the broker.s journal' err");
 	admin_run(&broker, "logbroker restore copy restored; logbroker verify restored; rm data/ballast");
 	write_again_and_stop();
 }

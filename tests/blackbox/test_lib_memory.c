@@ -43,7 +43,7 @@ fill_partitions(int first, int count, size_t bytes)
 		ck_assert_int_eq(wire_produce(producer, "t", partition, WIRE_WRITTEN, records, (size_t)count, &base, NULL), 0);
 }
 
-/* No timeout comes to the help of a starving partition. */
+/* The timeouts exceed the test's deadline, so they cannot hide a starving partition. */
 static void
 subscribe(bool pull, int32_t min_bytes)
 {
@@ -90,7 +90,7 @@ START_TEST(a_backlog_arrives_within_the_budget)
 }
 END_TEST
 
-/* The records exceed a share, so all reading happens by loans, one at a time. */
+/* The records exceed a partition's share of the budget, so the partitions must borrow memory, one at a time. */
 START_TEST(partitions_borrow_in_turn)
 {
 	fill_partitions(0, 20, 20000);
@@ -111,7 +111,7 @@ START_TEST(idle_partitions_leave_memory_for_a_large_record)
 }
 END_TEST
 
-/* With records that fit a share, and with larger ones. */
+/* The test runs with records that fit a partition's share of the budget, and with larger ones. */
 START_TEST(a_hanging_worker_does_not_stop_the_other_partitions)
 {
 	pid_t worker;

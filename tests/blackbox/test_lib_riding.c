@@ -78,7 +78,7 @@ START_TEST(requests_in_flight_at_a_stop_arrive_once)
 		send_numbered(i, 50);
 	kill(broker.pid, SIGTERM);
 	ck_assert(broker_wait_log(&broker, "stopping", WIRE_DEADLINE_MS));
-	free(broker_http_get(&broker, "/healthz", NULL));	/* answered after the order has left */
+	free(broker_http_get(&broker, "/healthz", NULL));	/* the supervisor answers after it has sent the stop order */
 	lb_source_poll(lb_producer_source(producer), 20);
 	kill(broker.workers[0], SIGCONT);
 	ck_assert_int_eq(broker_wait_exit(&broker, BROKER_STOP_MS), 0);
@@ -163,7 +163,8 @@ START_TEST(batches_are_split_after_max_frame_bytes_is_lowered)
 	lower_limit("max_frame_bytes");
 	for (intptr_t i = 1; i < RECORDS; i++) {
 		memcpy(payload, &(int32_t){ (int32_t)i }, sizeof(int32_t));
-		ck_assert_int_eq(lb_topic_send(topic, NULL, 0, payload, 100 + (size_t)i % 99, check_receipt, (void *)i, NULL), LB_OK);
+		ck_assert_int_eq(lb_topic_send(topic, NULL, 0, payload, 100 + (size_t)i % 99,
+		    check_receipt, (void *)i, NULL), LB_OK);
 	}
 	finish(LB_OK, RECORDS);
 	ck_assert_uint_eq(totals.acknowledged, RECORDS);
@@ -309,7 +310,7 @@ START_TEST(produce_that_starts_during_a_restart_waits)
 	run_start(&run, address, "produce t", run_file("a\n", 2));
 	while (pread(run.errors, &first, 1, 0) < 1)
 		usleep(1000);
-	kill(run.pid, SIGSTOP);		/* so that a slow start cannot use up its time */
+	kill(run.pid, SIGSTOP);		/* so that a slow restart cannot use up the program's timeout */
 	broker_restart(&broker, NULL);
 	kill(run.pid, SIGCONT);
 	run_end(&run);

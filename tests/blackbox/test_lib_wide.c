@@ -1,4 +1,4 @@
-/* A subscription to a wide topic costs what its partitions cost. */
+/* The cost of a subscription grows no faster than the number of its partitions. */
 #include <logbroker.h>
 #include <stdio.h>
 
@@ -88,7 +88,7 @@ count_requests(int fd, const char *topic, int partitions, int row)
 	return broker_metric(&broker, "logbroker_requests_total", "api=\"metadata\"") - before;
 }
 
-/* A busy machine spreads the readers' questions over more requests, hence the allowance. */
+/* The limit has slack, because a busy machine spreads the readers' queries over more requests. */
 START_TEST(ten_times_the_partitions_need_no_more_metadata_requests)
 {
 	int fd = session_open(&(struct broker_config){ .topics = "few = 20\nmany = 200\n", .in_memory = true });
@@ -143,7 +143,7 @@ START_TEST(listing_the_waiting_partitions_visits_each_once)
 	while (list_waiting(subscription) < partitions)
 		ck_assert_int_eq(lb_subscription_next(subscription, 10, &batch, NULL), LB_TIMED_OUT);
 	ck_assert_int_eq(visits, partitions);
-	/* Any order gives the same list. */
+	/* The list can be read in any order. */
 	ck_assert_int_ne(lb_subscription_waiting(subscription, 1, NULL), LB_OK);
 	ck_assert_int_eq(lb_subscription_waiting(subscription, (size_t)partitions, NULL), LB_OK);
 	ck_assert_int_ne(lb_subscription_waiting(subscription, (size_t)partitions - 1, NULL), LB_OK);

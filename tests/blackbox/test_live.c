@@ -11,7 +11,7 @@ enum { TEXT_BYTES = 64 * 1024 };
 
 static char answer[TEXT_BYTES];
 
-/* Closes the stream. */
+/* Reads the stream into `to`, and closes it. */
 static void
 read_text(FILE *from, char *to)
 {
@@ -20,7 +20,7 @@ read_text(FILE *from, char *to)
 	fclose(from);
 }
 
-/* Returns the rest of the answer. */
+/* Expects the text in the answer, and returns the rest of the answer. */
 static const char *
 expect_text(const char *text)
 {

@@ -19,11 +19,11 @@ enum { PAYLOAD_BYTES = 292, RECORD_BYTES = 300, CORRUPT = 6, CLOSED = -1 };
 static const struct row {
 	const char *name;
 	const char *change;	/* shell commands in the partition's directory, while the broker is stopped */
-	const char *kind;	/* of a finding of verify; NULL: there is none */
-	const char *logged;	/* once by the start; NULL: no warning and no error */
+	const char *kind;	/* the kind of finding that verify reports; NULL: none */
+	const char *logged;	/* text that the start logs once; NULL: no warning and no error */
 	const char *records;	/* per offset: + readable, x damaged, - before the log start; NULL: the partition is closed */
-	const char *remedy;	/* given exactly if verify finds corruption; makes verify succeed */
-	const char *remedied;	/* the records after it */
+	const char *remedy;	/* commands that make verify succeed; set only if verify finds corruption */
+	const char *remedied;	/* like `records`, after the remedy */
 } rows[] = {
 	{ "files that agree open", ":", .records = "++++++++" },
 	{ "a roll without its rename is undone", "cp " S0 ".log " S8 ".log.tmp", "leftover", .records = "++++++++" },

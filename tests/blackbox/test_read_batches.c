@@ -15,7 +15,8 @@ static const struct script scripts[] = {
 	{ "JSON escapes a character at every position",
 	    "for c in '\"' '\\\\' '\\037' '\\177' '\\302\\205' '\\303\\251'; do for n in $(seq 0 36) 4095 4096; do\n"
 	    "printf \"%${n}s$c%$((36 - n % 37))s\\n\"; done; done >in; logbroker produce -p 0 t2 <in\n"
-	    "LC_ALL=C sed 's/[\"\\\\]/\\\\&/; s/\\x1f/\\\\u001f/; s/\\x7f/\\\\u007f/; s/\\xc2\\x85/\\\\u0085/; s/.*/\"&\"}/' in >expected\n"
+	    "LC_ALL=C sed 's/[\"\\\\]/\\\\&/; s/\\x1f/\\\\u001f/; s/\\x7f/\\\\u007f/; s/\\xc2\\x85/\\\\u0085/; "
+	    "s/.*/\"&\"}/' in >expected\n"
 	    "logbroker replay -o jsonl t2 | cut -d: -f5 | cmp - expected && wc -l <expected",
 	    "234\n", "" },
 };

@@ -25,7 +25,7 @@ static int64_t clock_off_s = -3650 * (int64_t)DAY_S;
 static struct history {
 	struct append {
 		int64_t before_ms, after_ms;	/* by the broker's clock */
-		bool killed;			/* before the next clean stop */
+		bool killed;			/* the broker was killed before its next clean stop */
 	} appends[STEPS * BURST_MAX];
 	int64_t count, safe_count;
 } histories[PARTITIONS];
@@ -46,7 +46,8 @@ start_broker(const char *log)
 
 	broker_build_path("tests/faults/wallclock.so", library, sizeof(library));
 	snprintf(preload, sizeof(preload), "LD_PRELOAD=%s", library);
-	broker_prepare(&broker, &(struct broker_config){ .environment = environment, .topics = "t = 3\n", .log = log, .in_memory = true });
+	broker_prepare(&broker,
+	    &(struct broker_config){ .environment = environment, .topics = "t = 3\n", .log = log, .in_memory = true });
 	ck_assert_int_eq(chdir(broker.directory), 0);
 	procs_write_file("clock", &clock_off_s, sizeof(clock_off_s));
 	broker_restart(&broker, NULL);
@@ -91,7 +92,8 @@ check_since(const char *line, int partition, int64_t offset)
 	snprintf(command, sizeof(command), "consume t/%d --on-gap earliest --since %.*s", partition, TIME_BYTES, line);
 	snprintf(record, sizeof(record), "%d %" PRId64 " ", partition, offset);
 	run_tool(&since, address, command, "", 0);
-	ck_assert_msg(strstr(since.out, record) != NULL || is_removed(partition, offset), "%s lacks %s: %s", command, record, since.err);
+	ck_assert_msg(strstr(since.out, record) != NULL || is_removed(partition, offset),
+	    "%s lacks %s: %s", command, record, since.err);
 	run_free(&since);
 }
 
@@ -114,8 +116,8 @@ check_lines(bool with_since)
 		}
 		ck_assert_ptr_eq(strptime(line, "%Y-%m-%dT%H:%M:%SZ\t", &tm), line + TIME_BYTES + 1);
 		time_ms = (int64_t)timegm(&tm) * 1000;
-		ck_assert_msg(time_ms >= append->before_ms - 1000 && time_ms <= append->after_ms + 1000, "%.40s is off by %" PRId64 " ms",
-		    line, time_ms - append->before_ms);
+		ck_assert_msg(time_ms >= append->before_ms - 1000 && time_ms <= append->after_ms + 1000,
+		    "%.40s is off by %" PRId64 " ms", line, time_ms - append->before_ms);
 		if (with_since && strncmp(line, previous[partition], TIME_BYTES) != 0)
 			check_since(line, partition, offset);
 		previous[partition] = line;

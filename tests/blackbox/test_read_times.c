@@ -35,7 +35,7 @@ produce_to_both(char payload)
 	close(fd);
 }
 
-/* Each of two partitions gets the records "3", "2" and "1", so many hours ago. */
+/* Each of two partitions gets the records "3", "2" and "1". Each record states its age in hours. */
 static void
 start_broker(void)
 {

@@ -4,7 +4,7 @@
 #include "tests/kit/session.h"
 
 enum { CLIENTS = 200, WAIT_MS = 30000 };
-enum { SILENT, SPEAKING, BEHAVIOURS };	/* of the clients while the old worker ends */
+enum { SILENT, SPEAKING, BEHAVIOURS };	/* what the clients do while the old worker exits */
 
 static int clients[CLIENTS];
 

@@ -1,4 +1,4 @@
-/* The kit's waits for sleeping programs: before it counts descriptors, and before it moves a clock. */
+/* The test kit waits until programs are idle before it counts descriptors, and before it moves a clock. */
 #include <poll.h>
 #include <signal.h>
 #include <sys/prctl.h>
@@ -63,7 +63,7 @@ start_relay(int from, int to)
 	_exit(1);
 }
 
-/* A byte passes two programs. In the second row, the last one is frozen and must not hold up the clock for good. */
+/* A byte passes through two programs. In the second row, the last program is frozen and must not block the clock forever. */
 START_TEST(the_clock_moves_after_the_programs_have_taken_their_input)
 {
 	int in[2], between[2], out[2];

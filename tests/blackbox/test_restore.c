@@ -42,7 +42,8 @@ static const struct script scripts[] = {
 	    "for f in $(find p -printf '%f\\n'); do grep -qx \"fsync $f\" flushed || echo $f; done",
 	    "", NULL },
 	{ "a record that was copied with damage is restored and named", SMALL_SEGMENTS
-	    "put 1 25; flip data/t-0/$first 250; try lb backup --keep-damaged b; try lb restore b r; cmp data/t-0/$first r/t-0/$first\n"
+	    "put 1 25; flip data/t-0/$first 250; try lb backup --keep-damaged b; try lb restore b r; "
+	    "cmp data/t-0/$first r/t-0/$first\n"
 	    "put 26 26; try lb backup b; try lb backup --keep-damaged b",
 	    "t/0: start 0, end 25, 2500 bytes copied\nexit 6\nt/0: start 0, end 25, 2500 bytes copied\nexit 6\n"
 	    "t/0: start 0, end 25, 0 bytes copied\nexit 6\nt/0: start 0, end 26, 100 bytes copied\nexit 6\n",

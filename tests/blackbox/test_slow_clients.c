@@ -50,7 +50,8 @@ pass_ms(int ms)
 static void
 expect_metric(const char *name, double value)
 {
-	ck_assert_msg(broker_wait_metric(&broker, name, NULL, value, WIRE_DEADLINE_MS), "%s is %g", name, broker_metric(&broker, name, NULL));
+	ck_assert_msg(broker_wait_metric(&broker, name, NULL, value, WIRE_DEADLINE_MS),
+	    "%s is %g", name, broker_metric(&broker, name, NULL));
 }
 
 static int
@@ -75,7 +76,7 @@ read_slowly(int fd, size_t bytes)
 	}
 }
 
-/* One of the rows moves to the other worker. */
+/* In one of the rows, the connection moves to the other worker. */
 START_TEST(a_large_record_arrives_at_1_mbit)
 {
 	struct wire_bytes request = { 0 };
@@ -151,7 +152,7 @@ END_TEST
 
 /* ---- readers that vanish ---- */
 
-/* The socket drops all that arrives, so it acknowledges nothing. */
+/* Makes the socket drop all incoming packets, so that it acknowledges nothing. */
 static void
 vanish(int fd)
 {
@@ -351,7 +352,8 @@ START_TEST(producers_of_large_batches_are_slowed_and_not_closed)
 
 	clockhold_stop();
 	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 1, .in_memory = true,
-	    .broker = _i == 0 ? "buffer_bytes = 32MiB\nrequest_timeout = 2s\n" : "buffer_bytes = 32MiB\n", .log = "segment_bytes = 8MiB\n" });
+	    .broker = _i == 0 ? "buffer_bytes = 32MiB\nrequest_timeout = 2s\n" : "buffer_bytes = 32MiB\n",
+	    .log = "segment_bytes = 8MiB\n" });
 	near = session_connect();
 	procs_let_barriers(&broker, _i == 0 ? "hold" : "work");
 	wire_put_produce_one(&request, 1, "t", 1, WIRE_WRITTEN, record, RECORD_BYTES);
@@ -382,7 +384,7 @@ START_TEST(producers_of_large_batches_are_slowed_and_not_closed)
 }
 END_TEST
 
-/* They fill more than half of the buffer, and each then takes a turn that it does not use. */
+/* The trickling clients fill more than half of the buffer. Each then gets a turn to send, and does not use it. */
 START_TEST(trickling_clients_delay_a_large_batch_only_briefly)
 {
 	enum { CLIENTS = 200, PART_BYTES = 90000 };
@@ -400,7 +402,7 @@ START_TEST(trickling_clients_delay_a_large_batch_only_briefly)
 		ck_assert_int_eq(wire_send(fds[i], record, 1), 0);
 	wire_bytes_free(&request);
 	fd = session_connect();
-	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 0);	/* it is in the worker before the clock moves */
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 0);	/* the connection reaches the worker before the clock moves */
 	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, record, PART_BYTES);
 	session_send(fd, &request);
 	for (int second = 0; second < 15; second++)

@@ -106,7 +106,8 @@ static const char *const bare_places[] = {
 
 	"mkdir v2; echo 134217728 >v2/memory.max; echo 5 10 >v2/cpu.max; echo 0::/ >cgroup\n"
 	"echo \"1 1 0:1 / $PWD/v2 rw - cgroup2 none rw\" >mountinfo\n"
-	"unshare -m sh -c 'for f in cgroup mountinfo; do mount --bind $f /proc/$$/$f; done; exec logsupervisor -f broker.ini' 2>err &\n"
+	"unshare -m sh -c 'for f in cgroup mountinfo; do mount --bind $f /proc/$$/$f; done; "
+	"exec logsupervisor -f broker.ini' 2>err &\n"
 	"until logbroker status --check; do kill -0 $!; sleep 0.05; done; kill $!; wait $!\n"
 	"grep 'cgroup limits: memory 128MiB, CPUs 1; using 1 worker, buffer_bytes 64MiB each, gateway off' err",
 };
@@ -133,7 +134,7 @@ START_TEST(a_folder_that_cannot_hold_the_control_socket_is_explained)
 		unit_skip("no strace");
 		return;
 	}
-	/* The first bind is for listen. */
+	/* The first bind call is for the `listen` address, so the second one gets the error. */
 	snprintf(options, sizeof(options), "%s:when=2", shared_folders[_i]);
 	broker_prepare(&broker, &(struct broker_config){ .broker = "listen = 127.0.0.1:0\nhttp = off\n", .strace = options });
 	ck_assert_int_eq(broker_start_fails(&broker, NULL), 1);
@@ -187,7 +188,8 @@ main(void)
 	tcase_add_loop_test(tests, a_huge_file_is_refused, 0, sizeof(huge_files) / sizeof(huge_files[0]));
 	tcase_add_loop_test(tests, the_supervisor_works_as_the_first_process_of_a_container, 0,
 	    sizeof(first_processes) / sizeof(first_processes[0]));
-	tcase_add_loop_test(tests, the_start_names_what_a_container_lacks_or_limits, 0, sizeof(bare_places) / sizeof(bare_places[0]));
+	tcase_add_loop_test(tests, the_start_names_what_a_container_lacks_or_limits, 0,
+	    sizeof(bare_places) / sizeof(bare_places[0]));
 	tcase_add_loop_test(tests, a_folder_that_cannot_hold_the_control_socket_is_explained, 0,
 	    sizeof(shared_folders) / sizeof(shared_folders[0]));
 	return broker_main(suite);

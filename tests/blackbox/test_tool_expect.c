@@ -1,4 +1,4 @@
-/* `logbroker produce --expect` against a fake broker: the answers that a real one does not give on request. See also expect.sh. */
+/* `logbroker produce --expect` against a fake broker, for answers that a real one cannot be made to give. See also expect.sh. */
 #include <signal.h>
 #include <string.h>
 
@@ -21,7 +21,8 @@ static const struct {
 	{ { .cut_produces = 1, .cut_bytes = 12 }, 7, 1, "the outcome is unknown" },
 	{ { .produce_error = LB_STORAGE_FAILURE, .produce_error_at = 1 }, 3, 1, "the outcome is unknown" },
 	{ { .produce_error = 99, .produce_error_at = 1 }, 3, 1, "the outcome is unknown" },
-	{ { .produce_error = LB_UNSUPPORTED_VERSION, .produce_error_at = 1 }, 3, 1, "nothing was written; --expect needs a newer broker" },
+	{ { .produce_error = LB_UNSUPPORTED_VERSION, .produce_error_at = 1 }, 3, 1,
+	    "nothing was written; --expect needs a newer broker" },
 	{ { .produce_error = LB_OFFSET_MISMATCH, .produce_error_at = 1 }, 11, 1, "the end is now 0, but" },
 	{ { .metadata_error = LB_ACCESS_DENIED }, 3, 0, "ACCESS_DENIED" },
 };
@@ -113,7 +114,8 @@ START_TEST(a_signal_ends_an_endless_wait_for_the_first_answer)
 	ck_assert(broker_wait(ends_after_a_second, &run, WIRE_DEADLINE_MS));
 	run_end(&run);
 	fake_stop(&fake);
-	ck_assert_msg(run.code == 5 && strstr(run.err, "stopped while waiting for the broker") != NULL, "%d: %s", run.code, run.err);
+	ck_assert_msg(run.code == 5 && strstr(run.err, "stopped while waiting for the broker") != NULL,
+	    "%d: %s", run.code, run.err);
 	run_free(&run);
 }
 END_TEST

@@ -3,7 +3,7 @@
  */
 #include "tests/kit/script.h"
 
-/* Starts a command as process 1 and sets $first to its id outside. Without namespaces, an ordinary process must do. */
+/* Starts a command as process 1 and sets $first to its pid outside. Without namespaces, it starts an ordinary process. */
 #define START_FIRST \
 	"start() {\n" \
 	"  if unshare -rpf true; then unshare -rpf \"$@\" & await grep -q . /proc/$!/task/$!/children\n" \
@@ -18,13 +18,15 @@
 
 /* `limit BYTES` makes the worker's writes fail beyond that size of a file, as on a full disk. */
 #define LIMIT_FILES \
-	"limit() { for pid in $(logbroker --control control.sock status -o json | grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n'); do\n" \
+	"limit() { for pid in $(logbroker --control control.sock status -o json | " \
+	"grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n'); do\n" \
 	"  prlimit --pid $pid --fsize=$1:; done; }\n"
 
 /* `serve PARTITIONS [SETTING]` starts a second broker with the topic g, and `quit` stops it. */
 #define OWN_BROKER \
 	"export LOGBROKER_ADDR=unix:$PWD/own.sock\n" \
-	"serve() { printf '[broker]\\nlisten = %s\\nhttp = off\\ncontrol = off\\ndata_dir = %s\\nworkers = 1\\n%s\\n[topics]\\ng = %s\\n' \\\n" \
+	"serve() { printf '[broker]\\nlisten = %s\\nhttp = off\\ncontrol = off\\ndata_dir = %s\\n" \
+	"workers = 1\\n%s\\n[topics]\\ng = %s\\n' \\\n" \
 	"    $LOGBROKER_ADDR $PWD/own \"$2\" $1 >own.ini; mkdir -p own; : >own.log\n" \
 	"  logsupervisor -f own.ini >>own.log 2>&1 & own=$!; await grep -q ^ready: own.log || cat own.log; }\n" \
 	"quit() { kill $own; wait $own; }\n"
@@ -47,11 +49,13 @@ static const struct script scripts[] = {
 	    "logbroker consume t",
 	    "exit 7\na\nb\n", "record 2 with 8388584 bytes is too large" },
 	{ "without a timeout both ends wait for the broker",
-	    "broker stop; echo a | logbroker produce --timeout off t 2>sender & logbroker follow --timeout off --from 0 -n 1 t 2>reader &\n"
+	    "broker stop; echo a | logbroker produce --timeout off t 2>sender & "
+	    "logbroker follow --timeout off --from 0 -n 1 t 2>reader &\n"
 	    "await grep -q 'waiting for the broker' sender; await grep -q 'waiting for the broker' reader; broker start; wait",
 	    "a\n", NULL },
 	{ "a signal ends a producer that has no timeout",
-	    "mkfifo in; logbroker produce --retry --timeout off --offsets --on-bad-record skip --key-delim : t in >out 2>err & exec 3>in\n"
+	    "mkfifo in; logbroker produce --retry --timeout off --offsets --on-bad-record skip --key-delim : t in >out 2>err & "
+	    "exec 3>in\n"
 	    "echo k:a >&3; await test -s out; broker stop; printf 'k:b\\nbad\\n' >&3; await grep -q skipped err\n"
 	    "kill $!; wait $!; echo exit $?; grep -o '1 records acknowledged' err; broker start",
 	    "exit 7\n1 records acknowledged\n", NULL },
@@ -69,18 +73,21 @@ static const struct script scripts[] = {
 	    "logbroker produce --retry --wait-for-space t in 2>err & await grep -q 'waiting for space' err\n"
 	    "kill $!; wait $!; echo exit $?; limit unlimited; sed -n 2,3p err",
 	    "exit 3\nexit 7\nlogbroker: t: stopped while waiting for space\n"
-	    "logbroker: 0 records acknowledged, 0 refused, 1 sent without an answer, 0 read and not sent\n", "--retry --wait-for-space" },
+	    "logbroker: 0 records acknowledged, 0 refused, 1 sent without an answer, 0 read and not sent\n",
+	    "--retry --wait-for-space" },
 	{ "waiting for space needs --retry and acknowledgements",
 	    "for options in '' '--retry -a none'; do logbroker produce --wait-for-space $options t </dev/null; echo exit $?; done",
 	    "exit 2\nexit 2\n", "--wait-for-space needs --retry" },
 	{ "the timeout covers a name service that does not answer",
 	    "for verb in ping 'produce t' 'follow t'; do\n"
-	    "  (ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 timeout -s KILL 20 env LD_PRELOAD=$build/tests/faults/resolver.so \\\n"
+	    "  (ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 "
+	    "timeout -s KILL 20 env LD_PRELOAD=$build/tests/faults/resolver.so \\\n"
 	    "    logbroker -b broker.invalid:1 --timeout 100ms $verb; echo exit $?) &\n"
 	    "done; wait",
 	    "exit 5\nexit 5\nexit 5\n", "check the name service" },
 	{ "the timeout holds when the broker falls silent",
-	    "echo a | logbroker produce t; timeout -s KILL 25 logbroker follow --from 0 --timeout 2 t >out 2>err & await test -s out\n"
+	    "echo a | logbroker produce t; timeout -s KILL 25 logbroker follow --from 0 --timeout 2 t >out 2>err & "
+	    "await test -s out\n"
 	    "pids=$(logbroker --control control.sock status -o json | grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n')\n"
 	    "kill -STOP $pids; wait $!; echo exit $?; kill -CONT $pids; grep -c 'waiting up to' err",
 	    "exit 5\n0\n", NULL },
@@ -96,20 +103,23 @@ static const struct script scripts[] = {
 	    "logbroker: t2/1: tail moves the position in cp from 5 to 3 and repeats 2 records; consume and follow resume instead\n"
 	    "3\n5\n", NULL },
 	{ "an offset for several partitions gets a notice",
-	    "seq 6 | logbroker produce t2; for what in '2 t2' '2 t2/0' '0 t2'; do logbroker consume --from $what 2>&1 >/dev/null; done",
+	    "seq 6 | logbroker produce t2; "
+	    "for what in '2 t2' '2 t2/0' '0 t2'; do logbroker consume --from $what 2>&1 >/dev/null; done",
 	    "logbroker: --from 2 applies to each partition; for only one, write t2/N\n", NULL },
 	{ "a byte order mark is not part of a key",
 	    OWN_BROKER
 	    "serve 7; send() { logbroker produce --offsets --key-delim : \"$@\" | cut -f 1; }; mark='\\357\\273\\277'\n"
 	    "printf \"${mark}k:a\\n\" >marked; printf \"${mark}k:a\\0\" >nul\n"
-	    "{ echo k:a | send g; send g marked marked; cat marked marked | send g; send --framing nul g nul; send --framing none g marked\n"
+	    "{ echo k:a | send g; send g marked marked; cat marked marked | send g; "
+	    "send --framing nul g nul; send --framing none g marked\n"
 	    "} | uniq -c | awk '{ print $1 }'; printf \"\\0\\0\\0\\6${mark}k:a\" | send --framing len32 g >exact\n"
 	    "echo a | logbroker produce --offsets -k \"$(printf ${mark}k)\" g | cut -f 1 | cmp - exact; quit",
 	    "7\n", NULL },
 	{ "producers with keys report new partitions once",
 	    OWN_BROKER
 	    "serve 2; mkfifo a b c; logbroker produce --offsets --key-delim : g a >a.out 2>a.err & a=$!\n"
-	    "logbroker produce --offsets -k k g b >b.out 2>b.err & b=$!; logbroker produce --offsets -p 0 g c >c.out 2>c.err & c=$!\n"
+	    "logbroker produce --offsets -k k g b >b.out 2>b.err & b=$!; "
+	    "logbroker produce --offsets -p 0 g c >c.out 2>c.err & c=$!\n"
 	    "exec 3>a 4>b 5>c; put() { for fd in 3 4 5; do echo k:v >&$fd; done; }\n"
 	    "put; for job in a b c; do await test -s $job.out; done; quit; serve 7 3>&- 4>&- 5>&-\n"
 	    "put; await grep -q 'now has' a.err; put; exec 3>&- 4>&- 5>&-; wait $a && wait $b && wait $c; echo exit $?\n"
@@ -119,7 +129,8 @@ static const struct script scripts[] = {
 	    OWN_BROKER
 	    "serve 12 'max_connections = 10'; logbroker follow --timeout off g 2>err & await test -s err; kill $!; wait $!; quit\n"
 	    "sed 's/([0-9]*,[0-9]*)/(N,N)/; s/; last error.*//' err",
-	    "logbroker: g: waiting for a connection for 2 partitions (N,N); each needs its own, so check the broker's max_connections\n",
+	    "logbroker: g: waiting for a connection for 2 partitions (N,N); "
+	    "each needs its own, so check the broker's max_connections\n",
 	    NULL },
 	{ "the first process reaps orphans",
 	    START_FIRST

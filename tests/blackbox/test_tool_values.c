@@ -31,7 +31,8 @@ static const struct script scripts[] = {
 	    "for verb in consume produce 'bench fetch'; do logbroker $verb -p 1 t2/0 </dev/null; echo exit $?; done",
 	    "b\nb\nb\nexit 2\nexit 2\nexit 2\n", "different partitions" },
 	{ "help is a word too",
-	    "for words in help 'help produce' '--help tail' 'help nothing' version; do logbroker $words | head -n 1; done | cut -c -21 |\n"
+	    "for words in help 'help produce' '--help tail' 'help nothing' version; do logbroker $words | head -n 1; done | "
+	    "cut -c -21 |\n"
 	    "  sed 's/ [0-9].*//'",
 	    "usage: logbroker [opt\nusage: logbroker prod\nusage: logbroker tail\nlogbroker\n", "no verb 'nothing'" },
 	{ "a local time needs a known zone",

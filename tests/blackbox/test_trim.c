@@ -31,8 +31,10 @@ START_TEST(whole_segments_go_and_offsets_continue)
 	broker_start(&broker, &(struct broker_config){ .log = modes[_i], .in_memory = true });
 	run_script("put 0 34\n"
 	    "says 0 't/0: would remove offsets 0 to 19 (2 segments, 2000 bytes); offsets 20 to 28 stay' t --before 29\n"
-	    "says 0 'would remove offsets 0 to 34 (4 segments, 3500 bytes)' t --all; holds 0 34; [ $(ls data/t-0/*.log | wc -l) = 4 ]\n"
-	    "says 0 '\"limit\":29,\"old_start\":0,\"new_start\":20,\"segments\":2,\"bytes\":2000}' t/0 --before 29 --apply -o json\n"
+	    "says 0 'would remove offsets 0 to 34 (4 segments, 3500 bytes)' t --all; "
+	    "holds 0 34; [ $(ls data/t-0/*.log | wc -l) = 4 ]\n"
+	    "says 0 '\"limit\":29,\"old_start\":0,\"new_start\":20,\"segments\":2,\"bytes\":2000}' "
+	    "t/0 --before 29 --apply -o json\n"
 	    "says 0 'nothing to remove' t --before 29 --apply; says 0 'nothing to remove' t --before 3 --apply; holds 20 34\n"
 	    "says 0 'removed offsets 20 to 29 (1 segment, 1000 bytes); offsets 30 to 33 stay' t --before 34 --apply\n"
 	    "says 0 'removed offsets 30 to 34 (1 segment, 500 bytes); the log starts at offset 35' t --before 35 --apply\n"
@@ -125,7 +127,8 @@ END_TEST
 START_TEST(all_records_go_beside_running_appends)
 {
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 1, .in_memory = true });
-	run_script("logbroker bench produce t --record-size 1000 --batch-records 500 --rate 100000 --duration 1min >/dev/null 2>&1 &\n"
+	run_script("logbroker bench produce t --record-size 1000 --batch-records 500 --rate 100000 "
+	    "--duration 1min >/dev/null 2>&1 &\n"
 	    "load=$!; trap 'kill $load; wait' EXIT; await 'logbroker trim t --all | grep -q \"would remove\"'\n"
 	    "for i in $(seq 30); do says 0 'starts at' t --all --apply; [ $(grep -c 'starts at' said) = 2 ]; done");
 	session_end();

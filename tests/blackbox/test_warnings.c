@@ -133,14 +133,16 @@ START_TEST(a_check_warns_of_limits_above_the_disk_and_proposes_one_that_passes)
 		    "for key in retention_bytes segment_bytes; do\n"
 		    "  new=$(grep -o \"$key = [0-9A-Za-z]*\" out) && sed -i \"s/^$key.*/$new/\" broker.ini\n"
 		    "done\n"
-		    "grep -q 'larger disk' out || test -z \"$(logsupervisor -t -f broker.ini 2>&1 >/dev/null)\"", disks[_i].warning);
+		    "grep -q 'larger disk' out || test -z \"$(logsupervisor -t -f broker.ini 2>&1 >/dev/null)\"",
+		    disks[_i].warning);
 	run_on_small_disk(disks[_i].prepare, disks[_i].lines, script);
 }
 END_TEST
 
 START_TEST(start_and_reload_warn_of_limits_above_the_disk_also_for_pending_partitions)
 {
-	run_on_small_disk("", "t = 8\n" LIMIT "32MiB\n", ": >log; logsupervisor -f broker.ini 2>>log & trap 'kill $!; wait $!' EXIT\n"
+	run_on_small_disk("", "t = 8\n" LIMIT "32MiB\n",
+	    ": >log; logsupervisor -f broker.ini 2>>log & trap 'kill $!; wait $!' EXIT\n"
 	    "until grep -q ready: log; do kill -0 $!; sleep 0.05; done; grep '8 partitions can take' log\n"
 	    "reload() { sed -i \"$1\" broker.ini; logbroker reload --control sock >out; test $(grep -c 'can take' out) = $2; }\n"
 	    "reload s/32MiB/16MiB/ 1; reload s/16MiB/4MiB/ 0; reload 's/t = 8/t = 16/' 1");
@@ -170,7 +172,8 @@ static const struct {
 } ineffective[] = {
 	{ "retention_age = 7\n", "ini:3: .retention_age. in .topics. is a topic with 7 partitions" },
 	{ "retention_bytes = 1GiB\n", "ini:3: .retention_bytes. is a key of .log." },
-	{ "[log]\nretention_age = 1h\nretention_check_interval = 1d\n", "retention_check_interval (1d) exceeds retention_age (1h)" },
+	{ "[log]\nretention_age = 1h\nretention_check_interval = 1d\n",
+	    "retention_check_interval (1d) exceeds retention_age (1h)" },
 	{ "visibility = 1\n[log]\nretention_age = 1s\n", NULL },
 };
 
@@ -251,7 +254,7 @@ START_TEST(a_leak_of_connections_gets_a_notice_and_its_address_is_logged)
 }
 END_TEST
 
-/* A sparse file plays the kernel's table of a host with very many sockets. */
+/* A sparse file imitates the kernel's socket table on a host with very many sockets. */
 START_TEST(a_long_table_of_sockets_does_not_block_the_supervisor)
 {
 	if (!procs_may_mount()) {

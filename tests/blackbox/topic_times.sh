@@ -14,7 +14,7 @@ day=86400
 began=$EPOCHSECONDS
 small_segments=$'[log]\nsegment_bytes = 4KiB'
 
-# write_on DAY PARTITION...: appends a record of 1000 bytes to each.
+# write_on DAY PARTITION...: appends a record of 1000 bytes to each partition on that day.
 write_on() {
 	local partition
 	shift_clock $(($1 * day))
@@ -23,7 +23,7 @@ write_on() {
 	done
 }
 
-# save FILE TOPIC OFFSET...: a checkpoint with these positions, from partition 0 on.
+# save FILE TOPIC OFFSET...: writes a checkpoint with these positions, from partition 0 on.
 save() {
 	{
 		printf 'logbroker checkpoint 1\ntopic %s\n' "$2"
@@ -44,13 +44,13 @@ in_days() {
 	done | xargs
 }
 
-# ends_are 'OLDEST NEWEST ...': the days of each partition, as text and as JSON.
+# ends_are 'OLDEST NEWEST ...': checks the days of each partition, as text and as JSON.
 ends_are() {
 	[ "$(logbroker topics --times | awk 'NR > 1 { print $7; print $8 }' | in_days)" = "$1" ]
 	[ "$(logbroker topics --times -o json | grep -oP '"(old|new)est_time":"?\K[^",}]*' | in_days)" = "$1" ]
 }
 
-# lags_are 'DAYS ...' FILE: of each partition, in each form of the report.
+# lags_are 'DAYS ...' FILE: checks the lag of each partition, in each form of the report.
 lags_are() {
 	local report=(logbroker topics --checkpoint "$2")
 	[ "$("${report[@]}" --times 2>report.err | awk 'NR > 1 { print $11 }' | in_days)" = "$1" ]
@@ -65,7 +65,7 @@ fails_with() {
 	[ $status -eq "$1" ]
 }
 
-# list_series METRIC: its partitions in the file metrics.
+# list_series METRIC: prints the partitions that have this metric in the file "metrics".
 list_series() {
 	sed -n "s/^logbroker_checkpoint_$1{.*topic=\"\(.*\)\",partition=\"\(.*\)\"}.*/\1\/\2/p" metrics | xargs
 }
@@ -219,7 +219,7 @@ a_silent_worker_costs_one_timeout() {
 	kill_broker
 }
 
-# replace_during COMMAND...: runs it while the replacement of the only worker waits for a flush.
+# replace_during COMMAND...: runs the command while the replacement of the only worker waits for a flush.
 replace_during() {
 	local other_preload=$build/tests/faults/stall.so replacement
 	shift_clock 0
@@ -267,7 +267,7 @@ has_answered() {
 	    awk '/^logbroker_requests_total.api="times"/ { sum += $2 } END { print sum }')" -eq "$1" ]
 }
 
-# Only t/0 has unread records. The other requests are the check of the broker, and one ahead for each other partition.
+# Only t/0 has unread records. The reader also sends one request to check the broker, and one early for each other partition.
 a_reader_asks_for_the_times_of_all_partitions_at_once() {
 	start_with_history
 	save job t 0 1 2 0

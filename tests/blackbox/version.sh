@@ -21,7 +21,7 @@ each_symbol_names_a_released_version() {
 	awk '/^ / { print $2 }' "$srcdir/debian/liblogbroker0.symbols" | sort -u | comm -23 - released | diff /dev/null -
 }
 
-# The installation adds the version to this line.
+# The installation adds the version to the .Os line.
 each_page_leaves_its_version_open() {
 	{ grep -Lx '\.Os' "$srcdir"/man/*.[1-8] || :; } | diff /dev/null -
 }

@@ -8,7 +8,7 @@ set -u
 # shellcheck source=tests/kit/skip.sh
 . "$(dirname "$0")/../kit/skip.sh"
 
-# Only for our programs: other programs cannot load a library that was built with a sanitizer.
+# Preloads the library only into our programs, because others cannot load a library that was built with a sanitizer.
 preload() {
 	local bin program
 	bin=$(mktemp -d -p "$scratch")
@@ -147,7 +147,7 @@ second_broker_stays_out() (
 	stop_broker
 )
 
-# the_running_broker_keeps_its_partition COMMAND...: which makes copy/data/t-0 a link to the directory of data/t-0.
+# the_running_broker_keeps_its_partition COMMAND...: the command makes copy/data/t-0 a link to the directory of data/t-0.
 the_running_broker_keeps_its_partition() {
 	local topics='t = 2'
 	mkdir -p data copy/data

@@ -30,7 +30,7 @@ mount_disk() {
 	ln -s disk/data data
 }
 
-# A flush releases space that was only reserved, so it takes several rounds.
+# A flush releases space that was only reserved, so filling the disk takes several rounds.
 fill_disk() {
 	local size
 	for size in 1M 4k 4k 4k; do

@@ -9,7 +9,7 @@ unpacked=$tools/debian/usr
 . "$top/tests/kit/shell.sh"
 mkdir -p "$tools" || exit
 
-# install_once NAME FILE: calls install_NAME in an empty $tools/NAME, unless that has succeeded with today's FILE.
+# install_once NAME FILE: calls install_NAME in an empty $tools/NAME, unless that has succeeded since FILE last changed.
 install_once() {
 	local directory=$tools/$1
 	(
@@ -63,7 +63,7 @@ need_browser() {
 	"$top/tests/page/tools.sh" || exit
 }
 
-# Lets the gateway use a loopback address that no other test uses. Its port then stays free while the broker is away.
+# Lets the gateway use a loopback address that no other test uses. Its port then stays free while the broker is down.
 choose_own_address() {
 	host=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256))
 	gateway=$host:0
@@ -102,7 +102,7 @@ start_gateway() {
 	export LOGBROKER_ADDR no_proxy='*'
 }
 
-# slowly COMMAND...: a condition for a wait of seconds, in which await would use a processor.
+# slowly COMMAND...: pauses if the command fails, so that a long await does not keep a processor busy.
 slowly() {
 	"$@" || { sleep 0.3; return 1; }
 }
@@ -141,7 +141,7 @@ stop_browser() {
 	wait "$browser"
 }
 
-# print_example TEXT [PAGE]: the example of loggateway(8), or of PAGE, that contains TEXT, with this broker's ports.
+# print_example TEXT [PAGE]: prints the example of loggateway(8), or of PAGE, that contains TEXT, with this broker's ports.
 print_example() {
 	awk -v text="$1" '
 		/^\.Ed/ && index(example, text) { printf "%s", example; found = 1; exit }

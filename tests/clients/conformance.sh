@@ -8,8 +8,8 @@ set -u
 applicable_conformance_tests_pass() {
 	partitions=400 origin=https://example.com start_gateway
 	GATEWAY=$gateway NO_COLOR=1 timeout 300 env -C "$tools/npm" node_modules/.bin/vitest run --pool=threads --no-cache \
-	    --reporter=dot --disable-console-intercept --testTimeout=60000 --hookTimeout=300000 --sequence.concurrent --maxConcurrency=1000 \
-	    conformance.test.js
+	    --reporter=dot --disable-console-intercept --testTimeout=60000 --hookTimeout=300000 --sequence.concurrent \
+	    --maxConcurrency=1000 conformance.test.js
 	stop_broker
 }
 

@@ -47,7 +47,8 @@ let previous = Promise.resolve();
 
 // Tests run one by one, because some compute for longer than others wait. Only the two that wait 20 seconds run beside them.
 aroundEach((runTest, { task }) => {
-	const run = () => baseUrl.run(`${proxyUrl}/${findRule(task).action === "binary" ? "binary" : "events"}/${task.id}`, runTest);
+	const run = () =>
+		baseUrl.run(`${proxyUrl}/${findRule(task).action === "binary" ? "binary" : "events"}/${task.id}`, runTest);
 	return /support offset=now with long-poll/.test(task.name) ? run() : previous = previous.then(run, run);
 });
 
@@ -69,7 +70,8 @@ afterAll(() => {
 	proxy.close();
 	console.log(`\nconformance: ${unchanged.count} pass`);
 	for (const { action, count, reason } of rules)
-		console.log(`conformance: ${count} ${action === "skip" ? "do not apply" : "pass only on a binary topic"}: ${reason}`);
+		console.log(
+			`conformance: ${count} ${action === "skip" ? "do not apply" : "pass only on a binary topic"}: ${reason}`);
 	expect([...unused], "names in conformance.list that match no test").toEqual([]);
 });
 

@@ -22,7 +22,7 @@ follow_doomed_records() {
 	{ cat expected; echo refused; } >received
 }
 
-# reuse_offsets [PARTITION...]: on other ports. A follower that saw the short log would be refused for its offset alone.
+# reuse_offsets [PARTITION...]: appends on other ports. A follower that saw the short log would be refused for its offset alone.
 reuse_offsets() {
 	address='' gateway=off start_gateway
 	append_records new 80 "$@"

@@ -5,7 +5,7 @@ set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 
-# run_command N: the n-th curl command. It replaces the calling shell, so that a job's ID is that of curl.
+# run_command N: runs the n-th curl command. It replaces the calling shell, so that a job's ID is that of curl.
 run_command() {
 	eval "exec $(print_example @app.log | sed -n "$1s/^\$ //p")"
 }
@@ -59,7 +59,7 @@ python_sells_each_item_once() {
 	stop_broker
 }
 
-# open_page BROWSER [SED_SCRIPT]: its records go to the file "shown", and its states to page.err.
+# open_page BROWSER [SED_SCRIPT]: the page's records go to the file "shown", and its states to page.err.
 open_page() {
 	print_example '<script' | sed "s|//localhost:|//$host:|; ${2:-}" >index.html
 	timeout 120 "$top/tests/examples/browser.py" "$1" index.html >shown 2>page.err &

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Five followers of the topic "events": both Durable Streams clients with long polls and with events, and Chromium's EventSource.
-# Each prints to NAME.out. A record begins with its partition's number, and the file "expected" has all that they must get.
+# Each prints to NAME.out. A record begins with its partition's number. The file "expected" has the records that they must get.
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 followers=(python-long-poll python-sse npm-long-poll npm-sse chromium)
@@ -35,7 +35,7 @@ stop_followers() {
 	stop_browser
 }
 
-# append_records LABEL COUNT [PARTITION...]: that many records of 100 bytes to each partition, by default to all.
+# append_records LABEL COUNT [PARTITION...]: appends COUNT records of 100 bytes to each partition, by default to all.
 append_records() {
 	local partition
 	# shellcheck disable=SC2046 # one word for each partition
@@ -53,7 +53,7 @@ has_finished() {
 	has_lines "$(wc -l <expected)" "$1.out" || is_refused "$1"
 }
 
-# has_records FOLLOWER FILE: each record of the file once, in its partition's order, and nothing else.
+# has_records FOLLOWER FILE: the follower has each record of the file once, in its partition's order, and nothing else.
 has_records() {
 	cmp <(sort -s -n -k 1,1 "$1.out") <(sort -s -n -k 1,1 "$2") && return
 	echo "$1 has $(wc -l <"$1.out") lines instead of $(wc -l <"$2"); its last is: $(tail -n 1 "$1.out")"

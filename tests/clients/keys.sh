@@ -63,7 +63,8 @@ no_record_is_lost_and_each_key_keeps_its_order() {
 	done
 	[ "$(logbroker consume binary | wc -l)" = 100000 ]
 	echo probe | logbroker produce -k user7 events
-	[ "$(logbroker consume --framing jsonl events | grep -E '"(probe|user7 )' | grep -o '"partition":[0-9]*' | sort -u | wc -l)" = 1 ]
+	[ "$(logbroker consume --framing jsonl events | grep -E '"(probe|user7 )' |
+	    grep -o '"partition":[0-9]*' | sort -u | wc -l)" = 1 ]
 	stop_broker
 }
 

@@ -2,14 +2,14 @@
 # Sourced after common.sh. Runs the nginx recipe of loggateway(8) as printed, apart from addresses and paths, in a private instance.
 # shellcheck disable=SC2154,SC2034 # common.sh sets the variables, and the pieces use $proxy
 
-# Also adds the user. No broker runs yet.
+# Also creates the proxy's user. No broker runs yet.
 make_certificate() {
 	LOGBROKER_ADDR='' print_example 'openssl passwd' |
 	    sed "/apt install/d; s/^# //; s/DNS:\$(hostname)/IP:$host/; s/passwd -6/& secret/" | sh -e 2>openssl.log
 	export {CURL_CA_BUNDLE,SSL_CERT_FILE,NODE_EXTRA_CA_CERTS}="$PWD/logbroker.crt"
 }
 
-# Sets $proxy to its URL. nginx cannot take port 0, so it gets one that was just free on this test's address.
+# Sets $proxy to the proxy's URL. nginx cannot take port 0, so it gets one that was just free on this test's address.
 start_proxy() {
 	local listen
 	listen=$host:$(python3 -c 'import socket, sys; print(socket.create_server((sys.argv[1], 0)).getsockname()[1])' "$host")

@@ -44,7 +44,8 @@ the_trial_lists_the_topics() {
 
 a_post_of_15_mb_is_stored_over_http_2() {
 	seq -f %099g 150000 >lines
-	[ "$(curl -sS -m 120 -u ann:secret --data-binary @lines -w '%{http_code} %{http_version}' "$proxy/topics/events/0")" = '204 2' ]
+	[ "$(curl -sS -m 120 -u ann:secret --data-binary @lines -w '%{http_code} %{http_version}' \
+	    "$proxy/topics/events/0")" = '204 2' ]
 	logbroker consume events | cmp - lines
 }
 
@@ -91,7 +92,7 @@ until_is_refused_over_http_1_0() {
 	expect_status 200 --http1.0 --no-alpn -u ann:secret "$proxy/topics/events/records"
 }
 
-# The page of loggateway(8), with the credentials that the recipe asks for. The console gets what the page shows.
+# Runs the page of loggateway(8) with the credentials that the recipe asks for. The console gets what the page shows.
 the_page_follows_from_another_origin() {
 	choose_own_address
 	make_certificate

@@ -4,7 +4,7 @@ set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 examples=$top/client/examples
-partitions=7	# unlike with a power of two, all bits of the hash count
+partitions=7	# not a power of two, so that all bits of the hash count
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$examples
 
 # build_programs DIRECTORY [SED_SCRIPT]
@@ -17,9 +17,10 @@ build_programs() {
 	go build -o "$1/records" "$1/records.go"
 }
 
-# A copy of the file without its command, in a program that copies a topic as records_library.py does.
+# Builds records.go without its command, as part of a program that copies a topic as records_library.py does.
 build_go_library() {
-	sed -E '/^\/\/ The rest is the command/,$d; /^\t"(bufio|os\/signal|syscall)"$/d' "$examples/records.go" >"$scratch/library.go"
+	sed -E '/^\/\/ The rest is the command/,$d; /^\t"(bufio|os\/signal|syscall)"$/d' \
+	    "$examples/records.go" >"$scratch/library.go"
 	cat >>"$scratch/library.go" <<-'END'
 	func main() {
 		var left int
@@ -58,7 +59,7 @@ in_language() {
 	stop_broker
 }
 
-# start_proxy FAULT...: sets $proxy to the topic's URL there.
+# start_proxy FAULT...: sets $proxy to the topic's URL at the proxy.
 start_proxy() {
 	rm -f proxy.out
 	python3 "$here/records_proxy.py" "$gateway" "$@" >proxy.out 2>proxy.log &
@@ -72,12 +73,12 @@ stop_proxy() {
 	wait "$proxy_pid" || :
 }
 
-# make_lines FIRST LAST: numbered records with 50 keys.
+# make_lines FIRST LAST: prints numbered records with 50 keys.
 make_lines() {
 	seq "$1" "$2" | awk '{ printf "cl\303\251-%d\t%090d\n", $1 % 50, $1 }'
 }
 
-# list_topic TOPIC: partition, offset and record, as the followers print them.
+# list_topic TOPIC: prints partition, offset and record, as the followers do.
 list_topic() {
 	local partition
 	for ((partition = 0; partition < partitions; partition++)); do
@@ -108,7 +109,7 @@ expect_failure() {
 	[ $status -eq 1 ] && tail -n 1 failure.err | grep -qiE "^records: .*$1"
 }
 
-# expect_end PID PATTERN: the same for a job that writes to records.err.
+# expect_end PID PATTERN: like expect_failure, for a job that writes to records.err.
 expect_end() {
 	local status=0
 	await test ! -e "/proc/$1"
@@ -177,7 +178,7 @@ odd_lines_are_stored_as_the_tool_stores_them() {
 	follow_all "$url"
 }
 
-# The vectors' keys have every byte value. Each is its own record here.
+# The keys of the test vectors contain every byte value. Here each key is also the payload of its record.
 a_program_copies_exact_bytes_with_their_keys() {
 	local hex hash count=0
 	while read -r hex hash _; do
@@ -199,7 +200,7 @@ a_record_costs_a_tenth_of_a_post() {
 	awk "BEGIN { exit !(10 * $record <= $post) }"
 }
 
-# start_producer: it has stored one record, although its input on descriptor 3 stays open.
+# start_producer: returns when the producer has stored one record. Its input on descriptor 3 stays open.
 start_producer() {
 	mkfifo input
 	"${records[@]}" produce "$url" <input 2>records.err &
@@ -387,7 +388,8 @@ a_bundle_does_not_run_the_command() {
 	import { Producer } from "$examples/records.mjs";
 	Producer.open("$url").then(async (producer) => { await producer.send("key", "bundled"); await producer.flush(); });
 	END
-	"$tools/npm/node_modules/.bin/esbuild" --bundle --platform=node --format="$1" --outfile="bundle.$2" program.mjs 2>esbuild.err
+	"$tools/npm/node_modules/.bin/esbuild" --bundle --platform=node --format="$1" --outfile="bundle.$2" \
+	    program.mjs 2>esbuild.err
 	timeout 120 node "bundle.$2" 2>records.err
 	[ "$(logbroker consume events)" = bundled ]
 }
@@ -408,7 +410,8 @@ build_programs "$scratch/impatient" 's/((SILENCE|silence)\w+ += )40/\12/; s/((ST
 for language in python go node; do
 	for test in keys_keep_their_order_through_a_restart_and_a_kill odd_lines_are_stored_as_the_tool_stores_them \
 	    a_program_copies_exact_bytes_with_their_keys memory_is_bounded_while_the_broker_is_away a_signal_ends_an_idle_producer \
-	    a_signal_to_a_pipeline_stores_no_half_line a_byte_order_mark_is_no_part_of_the_first_key a_refusal_counts_the_stored_records \
+	    a_signal_to_a_pipeline_stores_no_half_line a_byte_order_mark_is_no_part_of_the_first_key \
+	    a_refusal_counts_the_stored_records \
 	    a_refusal_ends_the_producer_while_its_input_is_open bad_input_ends_the_producer_after_the_lines_before_it \
 	    a_wrong_url_is_an_error a_producer_outlasts_the_faults_of_a_proxy a_follower_outlasts_cut_answers_and_resumes \
 	    the_position_is_not_saved_if_the_output_fails a_bad_position_is_an_error a_closed_partition_is_reported; do

@@ -23,7 +23,8 @@ async function cost(url) {
 	const post = (key, body) => fetch(`${url}?key=${key}`, { method: "POST", body });
 	await measure(200, post); // loads and compiles fetch
 	const producer = await Producer.open(url);
-	console.log(await measure(1000, post), await measure(100_000, (key, record) => producer.send(key, record), () => producer.flush()));
+	console.log(await measure(1000, post),
+	    await measure(100_000, (key, record) => producer.send(key, record), () => producer.flush()));
 }
 
 await { copy, cost }[process.argv[2]](...process.argv.slice(3));

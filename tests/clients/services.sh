@@ -9,7 +9,7 @@ tutorial=logbroker-tutorial.7
 libraries=logbroker-libraries.3
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$top/client/python:$tools/python
 
-# print_display PAGE TEXT: the display that contains TEXT, for $gateway and the topic "events".
+# print_display PAGE TEXT: prints the page's example that contains TEXT, adapted to $gateway and the topic "events".
 print_display() {
 	PYTHONPATH=$top/tests/examples python3 -c 'import sys, manual; print(manual.Display(*sys.argv[1:]).text(), end="")' "$@" |
 	    sed -E "s,//[a-z0-9.]+:9[01]94/topics/[a-z]+,//$gateway/topics/events,"
@@ -45,7 +45,7 @@ prepare() {
 	esac
 }
 
-# expect_answer STATUS: the tutorial's request must get it.
+# expect_answer STATUS: the tutorial's request must get this status.
 expect_answer() {
 	local command
 	command=$(print_display $tutorial 'curl -d order' | sed -n "s/127.0.0.1/$host/; s/^\\$ //p")

@@ -7,7 +7,7 @@ set -u
 . "$(dirname "$0")/common.sh"
 page=logbroker-tutorial.7
 
-# print_program TEXT: the page's example, with the gateway and the topic of start_gateway.
+# print_program TEXT: prints the page's example that contains TEXT, with the gateway and the topic of start_gateway.
 print_program() {
 	print_example "$1" $page | sed "s,/orders,/json,; s/: orders/: json/; s/127.0.0.1:9194/$gateway/; s/\\\\(aq/'/g"
 }
@@ -70,7 +70,7 @@ the_pipe_stores_all() {
 	stop_broker
 }
 
-# This tool reads all of its input first, so only its status shows the failure.
+# The fake tool reads all of its input first, so only its status shows the failure.
 the_pipe_fails_when_the_tool_fails() {
 	local status=0
 	printf '#!/bin/sh\ncat >/dev/null\nexit 4\n' >logbroker
@@ -89,7 +89,7 @@ pandas_loads_more_than_one_plain_answer_holds() {
 	stop_broker
 }
 
-# write_test BODY: a program that uses the fixture.
+# write_test BODY: writes a program that uses the fixture.
 write_test() {
 	mkdir tmp
 	LOGBROKER_ADDR=unused gateway=unused print_example contextmanager $page >test.py

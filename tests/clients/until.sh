@@ -32,7 +32,7 @@ pandas_lines() {
 	pandas_json "$1&framing=jsonl"
 }
 
-# fill_topic TOPIC FORMAT: 32 MB, which is more than the sockets on the way can hold.
+# fill_topic TOPIC FORMAT: appends 32 MB, which is more than the socket buffers on the way can hold.
 fill_topic() {
 	local partition
 	for partition in {0..7}; do
@@ -54,7 +54,7 @@ by_partition() {
 	sort -s -n -k 1,1 "$@"
 }
 
-# begin_reading READER BASE_URL: returns in mid-answer.
+# begin_reading READER BASE_URL: returns while the answer is still incomplete.
 begin_reading() {
 	"$1" "$2/topics/events/records?until=now" >body 2>reader.err &
 	reader=$!
@@ -148,7 +148,7 @@ fails_when_the_broker_is_killed() {
 	stop_others
 }
 
-# These take a URL, and copy the body to standard output.
+# Each copy_with_ function takes a URL, and copies the body to standard output.
 copy_with_curl() {
 	curl -fsS -m 300 -u ann:secret "$1"
 }

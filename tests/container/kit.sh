@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# buildah with a store of its own in $directory, so that the machine's images and containers stay as they are.
+# Gives buildah a store of its own in $directory, so that the machine's images and containers stay as they are.
 # Where the kernel has no overlay file system, set STORAGE_DRIVER=vfs.
 : "${directory:?}"
 export image=localhost/logbroker

@@ -10,7 +10,7 @@ directory=$(realpath "$1")
 # shellcheck source=tests/container/kit.sh
 . "$(dirname "$0")/kit.sh"
 
-# Exists only in this network namespace. A socket that listens on 127.0.0.1 does not answer there.
+# This address exists only in this network namespace. A socket that listens on 127.0.0.1 does not answer on it.
 address=192.0.2.1
 work=$directory/work
 data=/var/lib/logbroker
@@ -34,7 +34,7 @@ expect() {
 	return 1
 }
 
-# setting TEMPLATE: prints from the configuration of the image.
+# setting TEMPLATE: prints a value from the configuration of the image.
 setting() {
 	buildah inspect --type image --format "{{with .Docker.Config}}$1{{end}}" "$image"
 }
@@ -55,7 +55,7 @@ as_process_1() {
 	    unshare --pid --fork --mount-proc --root "$work/root" --setuid 9092 --setgid 9092 "$@"
 }
 
-# new_volume NAME PATH: like an engine, takes the owner and mode from that path in the image.
+# new_volume NAME PATH: the volume gets the owner and mode of that path in the image, as with a container engine.
 new_volume() {
 	local owner mode
 	read -r owner mode < <(inside stat -c '%u:%g %a' "$2") && mkdir -m "$mode" "$work/$1" && chown "$owner" "$work/$1"

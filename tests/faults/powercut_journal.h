@@ -1,11 +1,11 @@
-/* What the power-cut tester knows about journals. */
+/* The power-cut tester's support for journals. */
 #ifndef TESTS_POWERCUT_JOURNAL_H
 #define TESTS_POWERCUT_JOURNAL_H
 
 #include "tests/faults/powercut_image.h"
 #include "worker/recovery/open.h"
 
-/* Also counts one that is being created. */
+/* A journal that is being created counts too. */
 bool powercut_journal_exists(const struct image *image);
 
 /*

@@ -45,7 +45,7 @@ has_segment_between(const struct image *image, int64_t above, int64_t below)
 	return false;
 }
 
-/* The first release and a rebuild have no manifest to go by. They need segments without gaps, and the release without padding. */
+/* The first release and a rebuild use no manifest. Both need segments without gaps. The release also needs them unpadded. */
 static const char *
 judge_sealed(const struct image *image, const struct manifest *manifest)
 {

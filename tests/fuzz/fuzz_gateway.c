@@ -55,7 +55,7 @@ note_head(const struct http *http, struct output *notes)
 		    query.form != QUERY_JSON && query.form <= QUERY_PAIRS && query.timeout_s >= 0);
 	if (query.offset == QUERY_POSITION)
 		try_position(query.position, query.position_bytes);
-	/* An answer repeats the origin. */
+	/* The gateway copies the origin into its answer. */
 	require(origin == NULL || (strpbrk(origin, "\r\n") == NULL && !guard_allows_origin("", origin)));
 	output_print(notes, "%s %s %s %d %d|", head->method, head->target, origin != NULL ? origin : "",
 	    host != NULL && guard_allows_host("a, b", host), query_form_of_type(http_header(http, "Content-Type")));
@@ -176,7 +176,8 @@ pass_string(const char *at)
 	for (; *at != '"'; at++) {
 		require((unsigned char)*at >= ' ');
 		if (*at == '\\')
-			require(*++at == 'u' ? strspn(at + 1, "0123456789abcdefABCDEF") >= 4 : *at != '\0' && strchr("\"\\/bfnrt", *at) != NULL);
+			require(*++at == 'u' ? strspn(at + 1, "0123456789abcdefABCDEF") >= 4 :
+			    *at != '\0' && strchr("\"\\/bfnrt", *at) != NULL);
 	}
 	return at + 1;
 }
@@ -273,7 +274,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size < 2)
 		return 0;
 	if (data[0] % 4 == 0) {
-		struct output whole = parse_in_pieces(data + 2, size - 2, size), pieces = parse_in_pieces(data + 2, size - 2, 1 + data[1] % 16);
+		struct output whole = parse_in_pieces(data + 2, size - 2, size),
+		    pieces = parse_in_pieces(data + 2, size - 2, 1 + data[1] % 16);
 
 		require_same(&whole, &pieces);
 		try_position((const char *)data + 2, size - 2);
@@ -282,7 +284,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		try_keys(data + 2, size - 2, data[1]);
 	} else {
 		for (int i = 0; i < 2 * FORM_COUNT; i++)
-			try_rendering(data + 2, size - 2, &(struct query){ .topic = "t", .form = i / 2, .live = i % 2 ? QUERY_SSE : QUERY_ONCE });
+			try_rendering(data + 2, size - 2,
+			    &(struct query){ .topic = "t", .form = i / 2, .live = i % 2 ? QUERY_SSE : QUERY_ONCE });
 	}
 	require(board.buffer_bytes == 0);
 	return 0;

@@ -42,7 +42,8 @@ write_journal(const uint8_t *data, size_t size)
 static int64_t
 start_worker(void)
 {
-	const struct partition_settings settings = { .record_format = RECORD_CRC32C, .segment_bytes = 4096, .index_interval_bytes = 64 };
+	const struct partition_settings settings = { .record_format = RECORD_CRC32C, .segment_bytes = 4096,
+	    .index_interval_bytes = 64 };
 	struct journal_set set = { 0 };
 	struct partition_opened opened;
 	int64_t end;

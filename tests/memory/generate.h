@@ -11,7 +11,7 @@ struct generate_shape {
 	int64_t records;
 	int64_t record_bytes;	/* with the header; from 9 to 4096 */
 	int64_t interval_bytes;	/* between the marks of the index */
-	int64_t small_chunks;	/* since the last compaction; one large chunk has all earlier records, at least one */
+	int64_t small_chunks;	/* chunks since the last compaction; one large chunk holds the earlier records, at least one */
 };
 
 void generate_segment(const char *directory, int64_t base, const struct generate_shape *shape);

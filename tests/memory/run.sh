@@ -33,7 +33,7 @@ quiet_start=1600000000	# as in generate.h
 address=127.0.0.1:0
 cgroup=
 
-# build_release COMMIT: only the broker, unless blackbox/compat.sh has built all of it.
+# build_release COMMIT: builds only the broker, unless blackbox/compat.sh has built the whole release.
 build_release() (
 	mkdir -p "$top/build/releases/$1" && cd "$top/build/releases/$1" || exit
 	[[ -e built || -e built-broker ]] || {
@@ -43,7 +43,7 @@ build_release() (
 	}
 )
 
-# need_full_log COMMIT: that release writes the log $scratch/COMMIT, once. Each record is its offset.
+# need_full_log COMMIT: that release writes the log $scratch/COMMIT, once. Each record contains its offset.
 need_full_log() {
 	local address=$address
 	[ ! -d "$scratch/$1" ] || return 0
@@ -129,7 +129,7 @@ case_wide() {
 	finish_case
 }
 
-# copy_quiet_end PARTITION: a segment that may get appends. It is a hole, except for its end.
+# copy_quiet_end PARTITION: makes a segment that may get appends. The file is sparse: only its end has data.
 copy_quiet_end() {
 	mkdir "data/t-$1"
 	cp "$scratch/quiet/$segment.index" "data/t-$1"
@@ -184,7 +184,7 @@ finish_limited_case() {
 	finish_case
 }
 
-# About one record a second for each quiet partition. It begins when the replay has learned where the logs end.
+# Writes about one record a second to each quiet partition. It begins when the replay has learned where the logs end.
 write_slowly() {
 	local partition
 	await test -e replaying
@@ -242,7 +242,8 @@ clean_up() {
 
 [ $# -gt 0 ] || set -- wide quiet replay deep
 for name; do
-	declare -F "case_$name" >/dev/null || { echo "$0: unknown case '$name'; the top of this file lists the cases" >&2; exit 64; }
+	declare -F "case_$name" >/dev/null ||
+	    { echo "$0: unknown case '$name'; the top of this file lists the cases" >&2; exit 64; }
 done
 [ -x "$helper" ] || { echo "$0: $helper is missing; run ./runtests memory" >&2; exit 64; }
 trap clean_up EXIT

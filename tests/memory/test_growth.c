@@ -1,4 +1,4 @@
-/* A worker's memory must not follow the size or the age of its logs. Each test compares a log with one ten times as large. */
+/* A worker's memory must not grow with the size or age of its logs. Each test compares a log with one ten times as large. */
 #include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -17,7 +17,7 @@ enum {
 	DENSE_BYTES = 64,	/* the smallest index_interval_bytes */
 	QUIET_SECONDS = 20000,
 	FIND_API = 4,
-	/* Threads and the allocator differ between runs. Anything that follows the log needs several times as much. */
+	/* Threads and the allocator differ between runs. Memory that grows with the log would be several times this slack. */
 	SLACK_KIB = 768,
 	TOUCHED_SLACK_KIB = 384,
 };
@@ -143,7 +143,8 @@ read_segments(int fd, int partitions, int segments, const struct generate_shape 
 		for (int segment = 0; segment < segments; segment++) {
 			int64_t offset = segment * shape->records + shape->records / 2;
 
-			ck_assert_int_eq(wire_fetch(fd, "t", partition, offset, (int32_t)shape->record_bytes, 0, 0, &fetched), WIRE_OK);
+			ck_assert_int_eq(wire_fetch(fd, "t", partition, offset, (int32_t)shape->record_bytes, 0, 0, &fetched),
+			    WIRE_OK);
 			ck_assert_int_eq(wire_count_records(fetched.payload, fetched.length, true), 1);
 			wire_fetched_free(&fetched);
 		}
@@ -177,7 +178,7 @@ measure_idle_partitions(int scale)
 	return read_heap_kib();
 }
 
-/* `small_part` of the index has not been compacted. */
+/* `small_part` is the fraction of the index that has not been compacted. */
 static void
 start_quiet_log(int scale, int segments, double small_part)
 {
@@ -195,7 +196,7 @@ measure_start(int scale)
 	return read_peak_kib();
 }
 
-/* In a sealed segment and in the active one. */
+/* Searches in a sealed segment and in the active one. */
 static long
 measure_find(int scale)
 {
@@ -280,7 +281,7 @@ expect_no_growth(long (*measure)(int scale), long slack_kib)
 		unit_skip("AddressSanitizer keeps freed memory: growth is not checked");
 		return;
 	}
-	/* The broker inherits this. A single huge page is larger than the slack. */
+	/* The broker inherits this setting. A single huge page is larger than the slack. */
 	ck_assert_int_eq(prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0), 0);
 	small_kib = measure(1);
 	session_end();

@@ -50,7 +50,7 @@ stop_broker() {
 	wait "$broker"
 }
 
-# apt fails on an empty file: one is a later version, the other is left from an earlier build of this version.
+# The empty packages make apt fail if README's command picks them: a later version, and a leftover of this version.
 a_normal_user_builds_packages_that_install() {
 	version=$(dpkg-parsechangelog -S Version)
 	as_user mkdir build
@@ -119,7 +119,8 @@ the_libraries_are_installed() {
 }
 
 man_finds_every_function() {
-	nm -D --defined-only "$(pkg-config --variable=libdir liblogbroker)"/liblogbroker{,-event}.so | grep -o 'lb_[a-z0-9_]*' | xargs man -w
+	nm -D --defined-only "$(pkg-config --variable=libdir liblogbroker)"/liblogbroker{,-event}.so |
+	    grep -o 'lb_[a-z0-9_]*' | xargs man -w
 }
 
 only_the_broker_is_enabled() {

@@ -7,7 +7,7 @@ current=$(dpkg-parsechangelog -l "$top/debian/changelog" -S Version)
 mkdir -p "${1:?usage: $0 DIRECTORY}"
 cd "$1"
 
-# build_release COMMIT: without optimization, to save time.
+# build_release COMMIT: builds without optimization, to save time.
 build_release() {
 	rm -rf source
 	mkdir source

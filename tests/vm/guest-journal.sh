@@ -9,7 +9,7 @@ has_shipped() {
 	logbroker consume journal >shipped && grep -q "$1" shipped
 }
 
-# Up to a new entry, the topic equals the journal.
+# The topic must equal the journal, up to an entry that this test adds.
 each_journal_entry_is_shipped_once() {
 	local mark=mark-$SRANDOM
 	logger "$mark"

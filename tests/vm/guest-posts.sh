@@ -7,7 +7,8 @@ send_post() {
 	local line status length=0
 	result=reset
 	closes=true
-	printf 'POST /topics/posts/0 HTTP/1.1\r\nHost: localhost\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s' "$2" ${#1} "$1" >&5 &&
+	printf 'POST /topics/posts/0 HTTP/1.1\r\nHost: localhost\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s' \
+	    "$2" ${#1} "$1" >&5 &&
 	    read -r -t 120 _ status _ <&5 || return 0
 	closes=false
 	while IFS=$'\r' read -r -t 120 line <&5 && [ -n "$line" ]; do
@@ -37,7 +38,7 @@ write_posts() {
 	done
 }
 
-# has_answers FIRST: from this line of "posts" on, new and kept connections have had successes.
+# has_answers FIRST: from this line of "posts" on, both new and kept connections have a successful POST.
 has_answers() {
 	awk -v first="$1" 'NR >= first && $2 == 204 { count[$3]++ } END { exit count["new"] < 4 || count["kept"] < 4 }' posts
 }

@@ -72,7 +72,7 @@ a_reinstall_fails_no_post() {
 	stores 2
 }
 
-# restart_at ADDRESSES COUNT: afterwards, systemd keeps COUNT sockets, with that of the broker.
+# restart_at ADDRESSES COUNT: afterwards, systemd keeps COUNT sockets, including the broker's.
 restart_at() {
 	listen_at "$1"
 	systemctl restart logbroker
@@ -137,7 +137,7 @@ has_retried() {
 	[ "$(property NRestarts)" -ge "$1" ]
 }
 
-# The taken port is the broker's first address, so no retry listens even for a moment.
+# The occupied port is the broker's first address, so no retry listens even for a moment.
 starts_that_keep_failing_refuse_clients() {
 	local retries
 	stores 2
