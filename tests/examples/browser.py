@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Opens a page in a headless browser, and acts like a program with the page's output.
+"""Opens a page in a headless browser, and passes on the page's output and status as its own.
 
     browser.py chromium|firefox FILE [PORT]
 

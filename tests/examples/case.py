@@ -64,7 +64,7 @@ def list_processes(sessions: Iterable[int]) -> dict[int, list[str]]:
 
 
 class Broker:
-    """Its methods bypass the relay."""
+    """The broker of a case. Its methods bypass the relay."""
 
     def __init__(self, row: Row, disk_size: str) -> None:
         Path("disk").mkdir()
@@ -96,7 +96,7 @@ class Broker:
         return self.process.poll() is not None
 
     def signal_all(self, number: signal.Signals, program: str = "") -> None:
-        """Signals each of its processes, or those of one program."""
+        """Signals each of the broker's processes, or only those of one program."""
         for pid in list_processes([self.process.pid]):
             with suppress(ProcessLookupError, FileNotFoundError):
                 if Path(f"/proc/{pid}/comm").read_text().startswith(program):
@@ -116,7 +116,7 @@ class Broker:
         self.tool("produce", "--framing", "len32", f"{topic}/{partition}", stdin=framed)
 
     def read(self, topic: str) -> list[tuple[int, bytes]]:
-        """Each record with its partition. The records must be text."""
+        """Returns each record with its partition. The records must be text."""
         lines = self.tool("consume", "-o", "jsonl", topic).splitlines()
         return [(record["partition"], record["payload"].encode()) for record in map(json.loads, lines)]
 
@@ -141,7 +141,7 @@ class Case:
         run("ip", "link", "set", "lo", "up", "mtu", "9000")
         run("mount", "-t", "tmpfs", "none", "/run")
         Path("/run/logbroker").mkdir()
-        for name in "tcp_rmem", "tcp_wmem":  # or the buffers would hide a slow or held link
+        for name in "tcp_rmem", "tcp_wmem":  # large buffers would hide a slow or held link
             Path("/proc/sys/net/ipv4", name).write_text("4096 65536 131072")
         for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
             del os.environ[name]
@@ -163,7 +163,7 @@ class Case:
         return all(process.poll() is not None for process in self.processes)
 
     def status(self) -> int | None:
-        """The first failing status, 0, or None while the example runs."""
+        """Returns the first failing status, 0, or None while the example runs."""
         return next((process.returncode for process in self.processes if process.returncode), 0) if self.has_ended() else None
 
     def stdout(self) -> bytes:
@@ -177,7 +177,7 @@ class Case:
         return sum(int(ticks) for fields in processes.values() for ticks in fields[11:15]) / os.sysconf("SC_CLK_TCK")
 
     def count_requests(self) -> int:
-        """Requests through the relay, and connections that were refused."""
+        """Counts the requests through the relay, plus the refused connections."""
         names, values = (line.split() for line in Path("/proc/net/snmp").read_text().splitlines() if line.startswith("Tcp:"))
         return self.relay.requests + int(values[names.index("AttemptFails")])
 

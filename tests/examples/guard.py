@@ -9,12 +9,12 @@ from collections.abc import Iterator
 
 from manual import TOP, Display, File, Source, list_displays, split_commands
 
-# Anything with which a text could reach the broker.
+# Matches any sign that an example uses the broker.
 CLIENT = r"""\blogbroker\ (?:\S+\ )*?(?:produce|consume|replay|follow|tail|dump)\b | \blogbroker-(?:journal|kafka\ mirror)\b
     | /topics\b | \brecords\.(?:py|go|mjs)\b | \b(?:python3?|node|socat|nc)\ """
 # Statements of a programming language.
 CODE = r"""\w\((?!\d\)).*\) | ^Exec | ^\s*(?:(?:import|from|require|package|\#include)\ |\#!) | <script | [;{]$"""
-# What makes a recipe of a command: a loop, a job, a script in its arguments, or a pipe whose first command can fail.
+# A command is a recipe if it has a loop, a job, a script in its arguments, or a pipe whose first command can fail.
 LOOP = r"""(?:^|[;&|(]\s*)(?:while|until|for|watch|xargs)\ | << | \ -[ce]\ ['"] | --exec\b"""
 JOINED = r"""(?<!&)&\s*(?:\#.*)?$ | \A(?!\s*(?:echo|printf)\ )[^\#]*?(?<!\|)\|(?!\|)"""
 

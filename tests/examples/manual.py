@@ -56,12 +56,12 @@ class Display:
         return self.display()
 
     def parts(self) -> list[str]:
-        """The texts that this source stands for."""
+        """Returns the texts that this source selects."""
         return [self.display(), *split_commands(self.display())]
 
 
 class Session(Display):
-    """Only the commands of that display that contain `containing`, without prompts and output."""
+    """The commands of a display that contain `containing`, without prompts and output."""
 
     def text(self) -> str:
         return "".join(self.parts())

@@ -43,7 +43,7 @@ def endure(case: Case, role: Role, seconds: float) -> None:
 def end_broker(case: Case, number: signal.Signals) -> None:
     case.relay.close()
     if number == signal.SIGKILL:
-        case.broker.signal_all(signal.SIGSTOP)  # or one process would notice the death of another
+        case.broker.signal_all(signal.SIGSTOP)  # so that no process notices the death of another
     case.broker.signal_all(number)
     wait_for(case.broker.has_ended, 1)  # a clean stop may wait for the traffic that is held
     case.relay.release()
@@ -78,7 +78,7 @@ def kill(case: Case, role: Role) -> None:
 
 
 def frozen(case: Case, role: Role) -> None:
-    """All processes stand still for longer than the example's timeout. The kernel still accepts connections."""
+    """All processes are frozen for longer than the example's timeout. The kernel still accepts connections."""
     catch_at_work(case, role)
     case.broker.signal_all(signal.SIGSTOP)
     case.relay.release()
@@ -150,7 +150,7 @@ def worker(case: Case, role: Role) -> None:
 
 
 def stalled(case: Case, role: Role) -> None:
-    """The worker stands still until the supervisor replaces it. The gateway goes on answering."""
+    """The worker is frozen until the supervisor replaces it. The gateway goes on answering."""
     catch_at_work(case, role)
     case.broker.signal_all(signal.SIGSTOP, "logworker")
     case.relay.release()
@@ -158,7 +158,7 @@ def stalled(case: Case, role: Role) -> None:
 
 
 def cut(case: Case, role: Role) -> None:
-    """A connection ends in the middle of the traffic, and the broker stays."""
+    """A connection ends in the middle of the traffic, and the broker keeps running."""
     catch_at_work(case, role).cut()
     case.relay.release()
     role.press(case)
@@ -175,7 +175,7 @@ def late(case: Case, role: Role) -> None:
 
 
 def shorter(case: Case, role: Role) -> None:
-    """As restore, but the reader meets the log before it has grown again."""
+    """Like restore, but the reader reconnects before the log has grown again."""
     assert isinstance(role, Reader)
     go_back_to_backup(case, role)
     case.relay.open()

@@ -58,7 +58,7 @@ class Role:
         return case.row.topic
 
     def begin(self, case: Case) -> None:
-        """Starts the example, and tells the relay where in its work to hold it."""
+        """Starts the example, and sets the point at which the relay holds its traffic."""
         raise NotImplementedError
 
     def press(self, case: Case) -> None:
@@ -74,8 +74,8 @@ class Writer(Role):
     """Appends the lines that it reads."""
 
     line: str = "{record}\n"  # with {key}, the records of each key must stay in one partition
-    into: str = ""  # a file that it follows, instead of standard input; it also gets lines that are not counted
-    endless: bool = False  # it does not exit at the end of its input
+    into: str = ""  # a file that the example follows instead of standard input; the file also gets uncounted lines
+    endless: bool = False  # the example does not exit at the end of its input
     ordered: bool = True  # each partition must have its records in the order of the input
     records: int = 2000  # of 200 bytes
 
@@ -102,7 +102,7 @@ class Writer(Role):
         sink.flush()
 
     def _feed(self, case: Case, sink: IO[bytes]) -> None:
-        """Half comes before the mishap, a quarter in it, and a quarter after it, unless the example waits for all its input."""
+        """Input is half before the mishap, a quarter during it and a quarter after it, unless the example waits for all of it."""
         half, step = self.count // 2, self.count // 40
         with suppress(BrokenPipeError), sink:
             self._write(sink, 0, half)
@@ -144,7 +144,7 @@ class Writer(Role):
 class Fixed(Role):
     """Appends records of its own, and exits. $RECORDS says how many, for an example whose send the row puts into a loop."""
 
-    makes: Callable[[int], list[bytes]]  # the records, given that number
+    makes: Callable[[int], list[bytes]]  # returns the records for that count
     records: int = 2000
 
     def begin(self, case: Case) -> None:
@@ -201,8 +201,8 @@ class Reader(Role):
     """Prints the records of the topic in any format that leaves their bytes together."""
 
     record: str = "{record}"  # what the log holds; '"{record}"' for a JSON topic
-    copy_to: str = ""  # it appends them to this topic instead, and so is a writer too; add the topic in Row.ini
-    output: Callable[[Case], bytes] = Case.stdout  # or they are here
+    copy_to: str = ""  # the example appends the records to this topic instead of printing them; add the topic in Row.ini
+    output: Callable[[Case], bytes] = Case.stdout  # returns the printed records
     backlog: int = 5000
     log: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list), init=False)  # the numbers in each partition
     old_log: dict[int, list[int]] = field(default_factory=dict, init=False)  # the same before a restore
@@ -249,7 +249,7 @@ class Reader(Role):
         return {number for partition, old in self.old_log.items() for number in self.append(case, partition, len(old), 200)}
 
     def keep_copy(self, case: Case) -> None:
-        """The copy is in the same broker, but a restore must not take it."""
+        """Saves the copied records before a restore, which would also remove them from the broker."""
         if self.copy_to:
             self.kept = self.read_output(case)
 
@@ -281,7 +281,7 @@ class Reader(Role):
 class Follower(Reader):
     """Runs until it is stopped, and flushes its output."""
 
-    from_now: bool = False  # it begins at the end of the log, and first gets records that are not counted
+    from_now: bool = False  # the example begins at the end of the log, and first gets uncounted records
 
     def begin(self, case: Case) -> None:
         if self.from_now:

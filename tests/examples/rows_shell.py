@@ -15,7 +15,7 @@ OTHER_LOG = ENDS.saying("not the log that the position was taken from")
 
 
 def as_service(command: str) -> str:
-    """Restarts the command as its unit does. Three failures stand for a unit that keeps failing."""
+    """Restarts the command as its unit does. After three failures, the unit counts as failed."""
     return f"for run in 1 2; do {command}; sleep 5; done; {command}"
 
 

@@ -51,7 +51,7 @@ HERE = Path(__file__).resolve().parent
 ISOLATE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
 ISOLATE += ["--map-root-user"] if os.geteuid() != 0 else []
 CASE_SECONDS = 600
-CASES_PER_PROCESSOR = 14  # they mostly wait
+CASES_PER_PROCESSOR = 14  # the cases mostly wait
 
 
 def load_families() -> list[ModuleType]:
@@ -133,7 +133,7 @@ def run_cases(cases: list[tuple[Row, str]], scratch: Path) -> dict[tuple[str, st
         for row, mishap in sorted(cases, key=lambda case: -case[0].estimate_seconds(case[1])):
             runners = costly if row.costly else cheap
             futures[row.name, mishap] = runners.submit(run_case, row, mishap, scratch, prepared[row.name])
-            time.sleep(0.15)  # spreads the work of their starts
+            time.sleep(0.15)  # staggers the starts of the cases
     return {(row.name, mishap): futures[row.name, mishap].result() for row, mishap in cases}
 
 

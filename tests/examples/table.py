@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from roles import Role
 
 
-# Further mishaps, each with the column that it resembles. An example gets the same work as there, and may also end.
+# Further mishaps, each with the column that it resembles. The work is that of the column, and the example may also end.
 VARIANTS = {"worker": "kill", "stalled": "kill", "cut": "kill", "late": "lost", "shorter": "restore"}
 
 
@@ -39,7 +39,7 @@ class Expected:
 
 SURVIVES = Expected(frozenset({"survives"}))  # each record once and in order
 REPEATS = Expected(frozenset({"survives", "repeats"}))  # the same, but records may be doubled
-ENDS = Expected(frozenset({"ends"}))  # a message and a failing status; a reader has skipped nothing before
+ENDS = Expected(frozenset({"ends"}))  # a message and a failing status; a reader must not have skipped a record
 REPORTS = Expected(frozenset({"reports"}))  # a message about the records that retention took; all others arrive
 
 
@@ -73,12 +73,12 @@ class Row:
     build: str = ""  # runs once, outside the namespaces; each case gets a copy of the directory
     setup: Callable[[Case], None] | None = None  # runs before the example; see Case.serve for a proxy
     needs: tuple[str, ...] = ()  # without these programs, the row is skipped
-    costly: bool = False  # its start needs seconds of processor time, so only one such case runs on each processor
+    costly: bool = False  # the start needs seconds of processor time, so only one such case runs on each processor
     topic: str = "events"
     partitions: int = 8
     ini: str = ""  # keys for broker.ini, under their sections; they are merged into the defaults
-    timeout: float = 30  # seconds for which the example bears silence; "frozen" lasts longer
-    outage: float = 8  # seconds for which the broker stays away after "kill"
+    timeout: float = 30  # seconds of silence that the example tolerates; "frozen" lasts longer
+    outage: float = 8  # seconds for which the broker is down after "kill"
 
     def expected(self, mishap: str) -> Expected:
         if mishap in VARIANTS:

@@ -11,8 +11,8 @@ from table import Expected
 class Observed:
     status: int | None  # None if the example still runs
     stderr: str
-    endless: bool = False  # it is meant to run on
-    missing: int = 0  # records that did not arrive, apart from these:
+    endless: bool = False  # the example is meant to keep running
+    missing: int = 0  # records that did not arrive, not counting `removed`
     removed: int = 0  # records that retention took first
     doubled: int = 0
     disordered: bool = False

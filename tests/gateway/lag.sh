@@ -35,7 +35,7 @@ write() {
 	done
 }
 
-# lags_are 'POSITION+LAG ...' FILE TOPIC: of each partition that the follower reads, in each form of the report.
+# lags_are 'POSITION+LAG ...' FILE TOPIC: checks each partition that the follower reads, in each form of the report.
 lags_are() {
 	local report=(logbroker topics --checkpoint "${@:2}")
 	[ "$("${report[@]}" 2>report.err | awk 'NR > 1 && $7 != "-" { print $7 "+" $8 }' | xargs)" = "$1" ]

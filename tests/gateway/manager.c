@@ -60,8 +60,8 @@ take_notifications(void)
 	for (;;) {
 		_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
 		char text[TEXT_BYTES] = "";
-		struct msghdr message = { .msg_iov = &(struct iovec){ text, sizeof(text) - 1 }, .msg_iovlen = 1, .msg_control = control,
-			.msg_controllen = sizeof(control) };
+		struct msghdr message = { .msg_iov = &(struct iovec){ text, sizeof(text) - 1 }, .msg_iovlen = 1,
+			.msg_control = control, .msg_controllen = sizeof(control) };
 
 		if (recvmsg(notifications, &message, MSG_CMSG_CLOEXEC) < 0)
 			return ready;
@@ -78,7 +78,8 @@ take_notifications(void)
 static void
 execute_supervisor(const char *program, const char *names, const char *count, const char *option)
 {
-	static const char script[] = "export LISTEN_PID=$$ LISTEN_FDS=$1 LISTEN_FDNAMES=$2 NOTIFY_SOCKET=$3; exec \"$0\" -f \"$4\" $5";
+	static const char script[] =
+	    "export LISTEN_PID=$$ LISTEN_FDS=$1 LISTEN_FDNAMES=$2 NOTIFY_SOCKET=$3; exec \"$0\" -f \"$4\" $5";
 
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	dup2(broker.log_fd, STDERR_FILENO);

@@ -1,6 +1,6 @@
 /*
- * Plays systemd for the session's broker: it keeps the descriptors that the supervisor stores, passes them to the next start, and
- * sends SIGTERM to all processes at once. Each function fails the test on an error.
+ * Simulates systemd for the session's broker: it keeps the descriptors that the supervisor stores, passes them to the next start,
+ * and sends SIGTERM to all processes at once. Each function fails the test on an error.
  */
 #ifndef TESTS_GATEWAY_MANAGER_H
 #define TESTS_GATEWAY_MANAGER_H

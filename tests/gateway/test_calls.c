@@ -7,7 +7,7 @@
 
 enum { POSTS = 200, CLIENTS = 20 };
 
-/* Twice the gateway waits, receives and sends. One more receive shows that the broker has not closed the connection. */
+/* The gateway waits, receives and sends twice. One more receive checks that the broker has not closed the connection. */
 enum { CALLS_FOR_A_POST = 7 };
 
 /* Timers and the renewal of the topic's description add less than one call in this time. */

@@ -14,13 +14,15 @@ START_TEST(a_mismatch_names_the_end_and_that_end_is_accepted)
 	char line[WEB_TEXT_BYTES];
 
 	ck_assert_int_eq(web_ask(&web, "POST /topics/t/0?expect=0", NULL, "a\nb\n"), 204);
-	/* The gateway has a description with the end 0, and must not use it. */
+	/* The gateway has cached a description of the topic with end offset 0, and must not use it. */
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "c", 1, NULL), WIRE_OK);
 	ck_assert_int_eq(web_ask(&web, "POST /topics/t/0?expect=2", "Origin: http://page\r\n", "late"), 409);
 	ck_assert_int_eq(web_number(&web, "Stream-Next-Offset"), 3);
 	ck_assert_ptr_nonnull(strstr(web.head, "Access-Control-Expose-Headers: Stream-Next-Offset,"));
-	ck_assert_ptr_nonnull(strstr((char *)web.body.data, "offset 2; its visible end is now 3; nothing was stored now. Read the record at that offset"));
-	snprintf(line, sizeof(line), "POST /topics/t/0?ack=forced&expect=%.20s", strstr(web.head, "Next-Offset: ") + strlen("Next-Offset: "));
+	ck_assert_ptr_nonnull(strstr((char *)web.body.data,
+	    "offset 2; its visible end is now 3; nothing was stored now. Read the record at that offset"));
+	snprintf(line, sizeof(line), "POST /topics/t/0?ack=forced&expect=%.20s",
+	    strstr(web.head, "Next-Offset: ") + strlen("Next-Offset: "));
 	ck_assert_int_eq(web_ask(&web, line, NULL, "d"), 204);
 	ck_assert_int_eq(web_number(&web, "Logbroker-First-Offset"), 3);
 	ck_assert_int_eq(web_ask(&web, "GET /topics/t/0?expect=4", NULL, NULL), 400);
@@ -36,7 +38,8 @@ START_TEST(a_body_is_never_split)
 {
 	static const char record[] = "takes at most 992;", batch[] = "one batch of 996 bytes";
 	static const struct { const char *parameter; int first, second, status; const char *text; } rows[] = {
-		{ "expect=0", 1001, 0, 413, record }, { "expect=0", 993, 0, 413, record }, { "", 1001, 0, 413, "takes at most 1000;" },
+		{ "expect=0", 1001, 0, 413, record }, { "expect=0", 993, 0, 413, record },
+		{ "", 1001, 0, 413, "takes at most 1000;" },
 		{ "expect=0", 494, 495, 413, batch }, { "expect=0", 900, 900, 413, batch },
 		{ "expect=0", 992, 0, 204, NULL }, { "expect=1", 494, 494, 204, NULL }, { "", 1000, 0, 204, NULL },
 	};
@@ -66,7 +69,8 @@ START_TEST(one_of_many_writers_wins_each_offset)
 	for (int round = 0; round < ROUNDS; round++) {
 		snprintf(line, sizeof(line), "POST /topics/t/0?expect=%d", round);
 		for (int i = 0; i < WRITERS; i++)
-			ck_assert_int_eq(web_send(&webs[(i + round) % WRITERS], line, NULL, &(char){ (char)('a' + (i + round) % WRITERS) }, 1), 0);
+			ck_assert_int_eq(web_send(&webs[(i + round) % WRITERS], line, NULL,
+			    &(char){ (char)('a' + (i + round) % WRITERS) }, 1), 0);
 		for (int i = 0; i < WRITERS; i++) {
 			if (web_receive(&webs[i]) == 409)
 				continue;
@@ -88,7 +92,8 @@ START_TEST(the_visible_end_may_equal_the_refused_offset)
 {
 	struct web first;
 
-	procs_start_with_badsync(&broker, &(struct broker_config){ .gateway = "", .log = "visibility = durable\n", .in_memory = true });
+	procs_start_with_badsync(&broker,
+	    &(struct broker_config){ .gateway = "", .log = "visibility = durable\n", .in_memory = true });
 	procs_let_barriers(&broker, "hold");
 	first = web_open();
 	ck_assert_int_eq(web_send(&first, "POST /topics/t/0?expect=0&ack=forced", NULL, "a", 1), 0);

@@ -69,7 +69,8 @@ static bool
 start_limited(const char *limit)
 {
 	static char wrapper[4 * BROKER_PATH_BYTES];
-	const struct broker_config config = { .broker = "workers = auto\n", .gateway = "", .topics = "t = 8\n", .wrapper = wrapper };
+	const struct broker_config config =
+	    { .broker = "workers = auto\n", .gateway = "", .topics = "t = 8\n", .wrapper = wrapper };
 
 	if (broker_is_asan()) {
 		unit_skip("AddressSanitizer rules out a limit on memory");

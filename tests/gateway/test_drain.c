@@ -54,7 +54,8 @@ count_sleeps(void)
 {
 	char status[4096] = "";
 	FILE *file = fopen(format_text("/proc/%d/status", (int)gateway), "re");
-	const char *line = file != NULL && fread(status, 1, sizeof(status) - 1, file) > 0 ? strstr(status, "\nvoluntary_ctxt") : NULL;
+	const char *line = file != NULL && fread(status, 1, sizeof(status) - 1, file) > 0 ?
+	    strstr(status, "\nvoluntary_ctxt") : NULL;
 
 	if (file != NULL)
 		fclose(file);
@@ -75,7 +76,7 @@ pass_step(void)
 	ck_assert(broker_wait(has_checked, &(long){ count_sleeps() }, WIRE_DEADLINE_MS));
 }
 
-/* The clock stays held, so the gateway ends without more time. Then the log must hold these lines. */
+/* Expects the gateway to exit while the clock is still held, and the log to have these lines. */
 static void
 expect_end(const char *lines)
 {
@@ -148,7 +149,7 @@ START_TEST(each_accepted_connection_gets_one_more_answer)
 }
 END_TEST
 
-/* A client that does only this keeps the gateway for at most so long. */
+/* A client that sends only `request` may delay the stop by at most `limit_ms`. */
 static const struct { const char *request; bool continues; int limit_ms, status; } lingerers[] = {
 	{ "", false, 1000, 0 },
 	{ "OPTIONS /topics HTTP/1.1\r\nHost: localhost\r\n\r\n", false, 250, 204 },
@@ -170,7 +171,7 @@ START_TEST(no_idle_slow_or_endless_client_delays_the_stop)
 	for (int ms = 0; ms <= lingerers[_i].limit_ms; ms += STEP_MS) {
 		if (lingerers[_i].continues && ms + STEP_MS < lingerers[_i].limit_ms)
 			send_text(&client, "x");
-		/* A second signal must not begin the wait anew. */
+		/* A second signal must not restart the wait. */
 		if (ms == 1500)
 			kill(gateway, SIGTERM);
 		pass_step();
@@ -203,7 +204,7 @@ START_TEST(an_append_that_the_broker_holds_gets_502_before_drain_timeout)
 }
 END_TEST
 
-/* Each answer is too large for the sockets' buffers. One with until has only a second. */
+/* Each answer is too large for the sockets' buffers. An answer to ?until may pause for only a second. */
 static const struct { const char *line; int pause_ms; } downloads[] = {
 	{ "GET /topics/t/1", 1900 },
 	{ "GET /topics/t/1?until=now", 900 },

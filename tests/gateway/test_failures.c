@@ -137,7 +137,8 @@ START_TEST(a_stop_answers_what_was_sent_to_the_broker)
 	struct web sent, unsent, stream, poll;
 	struct web_event event = { 0 };
 
-	procs_start_with_badsync(&broker, &(struct broker_config){ .gateway = "", .log = "visibility = durable\n", .in_memory = true });
+	procs_start_with_badsync(&broker,
+	    &(struct broker_config){ .gateway = "", .log = "visibility = durable\n", .in_memory = true });
 	stream = follow_end(0);
 	poll = send_request("GET /topics/t/0?live=long-poll", NULL);
 	unsent = web_open();
@@ -191,7 +192,7 @@ START_TEST(a_stop_lets_a_reader_finish_its_answer)
 	while (wire_silent(reader.fd, 10))
 		continue;
 	kill(broker.pid, SIGTERM);
-	/* Two checks of the stop: the first ends the stream, the second would exit. */
+	/* The stopping gateway checks twice: the first check ends the stream, and the second would exit. */
 	for (int i = 0; i < 2 || wire_silent(stream.fd, 0); i++) {
 		usleep(50000);
 		clockhold_advance(20);
@@ -268,7 +269,7 @@ END_TEST
 
 /* ---- one partition's trouble ---- */
 
-/* Moves the held clock until an answer arrives. It moves only while the broker sleeps, so a stall uses up no patience. */
+/* Moves the held clock until an answer arrives. The clock moves only while the broker sleeps, so a stall causes no timeout. */
 static void
 await_answer(const struct web *web)
 {
@@ -279,7 +280,7 @@ await_answer(const struct web *web)
 	}
 }
 
-/* Each worker is frozen in one row, so it is once the one that answers METADATA. New connections reach it in both. */
+/* Each row freezes another worker, so one row freezes the worker that answers METADATA. New connections reach it in both. */
 START_TEST(a_frozen_worker_stops_only_its_own_partitions)
 {
 	const char *other = _i == 0 ? "u" : "t";
@@ -359,7 +360,7 @@ START_TEST(a_followers_connection_that_has_answered_is_kept)
 }
 END_TEST
 
-/* Without flushes, the worker pauses the shippers of t/0. */
+/* Without flushes, the worker pauses the writers of t/0. */
 START_TEST(a_paused_partition_delays_no_other_append)
 {
 	enum { SHIPPERS = 6, BODY_BYTES = 2000000 };
@@ -367,7 +368,8 @@ START_TEST(a_paused_partition_delays_no_other_append)
 	struct web shippers[SHIPPERS];
 	int waiting = 0;
 
-	procs_start_with_badsync(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .workers = 1, .in_memory = true });
+	procs_start_with_badsync(&broker,
+	    &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .workers = 1, .in_memory = true });
 	procs_let_barriers(&broker, "hold");
 	for (int i = 0; i < SHIPPERS; i++)
 		shippers[i] = send_request("POST /topics/t/0", memset(body, 'x', BODY_BYTES));
@@ -499,8 +501,8 @@ stop_alone(void)
 /* In row 0 the broker has stopped; in row 1 it is frozen. The promise is 4 s, and the rest is a margin. */
 START_TEST(without_the_broker_streams_wait_and_others_get_503)
 {
-	static const char *const lines[] = { "POST /topics/t/0", "POST /topics/t?ack=forced", "GET /topics", "GET /topics/t/0?offset=0",
-		"GET /topics/t/0?live=long-poll" };
+	static const char *const lines[] = { "POST /topics/t/0", "POST /topics/t?ack=forced", "GET /topics",
+		"GET /topics/t/0?offset=0", "GET /topics/t/0?live=long-poll" };
 	enum { COUNT = sizeof(lines) / sizeof(lines[0]) };
 	struct web requests[COUNT], old, new;
 	int64_t began_ms;
@@ -695,11 +697,12 @@ static const struct {
 	bool is_unix;
 } tunnels[] = { { 150, false }, { 300, false }, { 600, false }, { 300, true } };
 
-/* Each request meets a new gateway, and then open connections. */
+/* Each request goes first to a new gateway, and then to one with open connections. */
 START_TEST(a_long_round_trip_is_not_taken_for_a_stuck_worker)
 {
-	static const char *const lines[] = { "POST /topics/t/0", "POST /topics/t?key_delim=:", "GET /topics", "GET /topics/t/records",
-		"GET /topics/t/records?live=long-poll&offset=-1", "GET /topics/t/records?until=now", "GET /topics/t/records?since=1h&live=sse" };
+	static const char *const lines[] = { "POST /topics/t/0", "POST /topics/t?key_delim=:", "GET /topics",
+		"GET /topics/t/records", "GET /topics/t/records?live=long-poll&offset=-1", "GET /topics/t/records?until=now",
+		"GET /topics/t/records?since=1h&live=sse" };
 
 	start_distant_broker();
 	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {

@@ -10,7 +10,7 @@ trim_partition(int partition)
 	admin_run(&broker, format_text("logbroker trim t/%d --all --apply >/dev/null", partition));
 }
 
-/* The reader has read all. Then two records of partition 0 come and are removed. */
+/* Reads the whole topic, then appends two records to partition 0 and trims them. */
 static void
 start_overtaken(void)
 {
@@ -115,7 +115,8 @@ END_TEST
 START_TEST(a_page_of_another_origin_may_read_the_count)
 {
 	start_filled(&(struct broker_config){ .gateway = "allow_origin = *\n", .topics = "t = 3\n", .in_memory = true });
-	web_expect_answer("GET /topics/t/records", "Origin: http://example.org\r\n", NULL, 200, ", Logbroker-Skipped, Logbroker-Stored\r\n");
+	web_expect_answer("GET /topics/t/records", "Origin: http://example.org\r\n", NULL, 200,
+	    ", Logbroker-Skipped, Logbroker-Stored\r\n");
 	expect_text(read_topic("on_gap=latest", 400), "earliest or fail");
 	end_test();
 }

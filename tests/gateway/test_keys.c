@@ -61,12 +61,14 @@ START_TEST(key_delim_stores_what_the_tool_stores)
 	broker_start(&broker, &four);
 	web = web_open();
 	procs_write_file(format_text("%s/input", broker.directory), tool_inputs[_i].body, tool_inputs[_i].size);
-	post_bytes(format_text("t?framing=%s&key_delim=%s", tool_inputs[_i].framing, tool_inputs[_i].encoded), NULL, tool_inputs[_i].body,
-	    tool_inputs[_i].size);
+	post_bytes(format_text("t?framing=%s&key_delim=%s", tool_inputs[_i].framing, tool_inputs[_i].encoded), NULL,
+	    tool_inputs[_i].body, tool_inputs[_i].size);
 	web_expect(&web, 204, NULL);
 	ck_assert(strstr(web.head, "Offset") == NULL && strstr(web.head, "Logbroker-Stored") == NULL);
-	admin_run(&broker, format_text("export LOGBROKER_ADDR=unix:./sock; logbroker produce --framing %s --key-delim '%s' u input && "
-	    "for p in 0 1 2 3; do logbroker consume --framing len32 t/$p >t$p && logbroker consume --framing len32 u/$p | cmp - t$p || exit; "
+	admin_run(&broker,
+	    format_text("export LOGBROKER_ADDR=unix:./sock; logbroker produce --framing %s --key-delim '%s' u input && "
+	    "for p in 0 1 2 3; do logbroker consume --framing len32 t/$p >t$p && "
+	    "logbroker consume --framing len32 u/$p | cmp - t$p || exit; "
 	    "done && test -n \"$(cat t?)\"", tool_inputs[_i].framing, tool_inputs[_i].delimiter));
 	end_test();
 }
@@ -96,7 +98,8 @@ START_TEST(a_json_topic_takes_a_key_and_a_value_on_each_line)
 {
 	broker_start(&broker, &four);
 	web = web_open();
-	post_bytes("j?key_delim=%09", _i == 0 ? NULL : "Content-Type: application/x-ndjson\r\n", BYTES("\xef\xbb\xbf" "a\t{\"n\":1}\na\t[2]\n"));
+	post_bytes("j?key_delim=%09", _i == 0 ? NULL : "Content-Type: application/x-ndjson\r\n",
+	    BYTES("\xef\xbb\xbf" "a\t{\"n\":1}\na\t[2]\n"));
 	web_expect(&web, 204, NULL);
 	ck_assert_str_eq(expect_request("GET /topics/j/0?framing=lines", 200), "{\"n\":1}\n[2]\n");
 	end_test();
@@ -109,7 +112,8 @@ static const struct { const char *target, *body; size_t size; int status; const 
 	{ "t?key_delim=:&framing=nul", BYTES("a:1\0b\0"), 400, "record 2 at byte 4 has no key" },
 	{ "t?key_delim=:&framing=len32", BYTES("\0\0\0\3a:1\0\0\0\2b:"), 400, "record 2 at byte 7 is empty" },
 	{ "t?key_delim=:&framing=len32", BYTES("\0\0\0\3a:1\0\0\0\7b:"), 400, "begins at byte 7" },
-	{ "t?key_delim=:&framing=jsonl", BYTES("{\"payload\":\"a:1\"}\n{\"payload\":\"b\"}"), 400, "record 2 at byte 18 has no key" },
+	{ "t?key_delim=:&framing=jsonl", BYTES("{\"payload\":\"a:1\"}\n{\"payload\":\"b\"}"), 400,
+	    "record 2 at byte 18 has no key" },
 	{ "j?key_delim=:", BYTES("a:1\nb:{\n"), 400, "line 2 is not JSON" },
 	{ "j?key_delim=:&framing=lines", BYTES("a:1\nb:\n"), 400, "line 2 is not JSON" },
 	{ "j?key_delim=:", BYTES("[{\"a\":1},{\"a\":2}]"), 400, "line 1 is not JSON" },
@@ -210,14 +214,16 @@ START_TEST(a_million_records_for_1000_partitions_stay_within_the_budget)
 	struct wire_bytes body = { 0 };
 	struct wire_topics topics;
 	int64_t stored = 0;
-	int fd = session_open(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 1000\n", .in_memory = true });
+	int fd = session_open(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 1000\n",
+	    .in_memory = true });
 
 	web = web_open();
 	for (int i = 0; i < RECORDS; i++)
 		if (_i == 0)
 			wire_put(&body, format_text("%03x:%011d\n", i % 4096, i), 16);
 		else
-			wire_put(&body, (char[]){ 0, 0, 0, 2, (char)(i >> 8), (char)i, 0, 0, 0, 6, 'r', 'e', 'c', 'o', 'r', 'd' }, 16);
+			wire_put(&body,
+			    (char[]){ 0, 0, 0, 2, (char)(i >> 8), (char)i, 0, 0, 0, 6, 'r', 'e', 'c', 'o', 'r', 'd' }, 16);
 	post_bytes(_i == 0 ? "t?key_delim=:" : "t?framing=pairs", NULL, body.data, body.length);
 	web_expect(&web, 204, NULL);
 	ck_assert_int_eq(wire_metadata(fd, 2, "t", &topics), WIRE_OK);
@@ -330,8 +336,8 @@ START_TEST(two_clients_that_retry_in_turn_store_one_copy_each)
 	for (int i = 0; i < RETRIES; i++) {
 		const char *small = i % 2 == 0 ? "a:1\nc:1\nb:" : "d:2\nb:2\nc:";
 
-		web_send(&web, "POST /topics/t?key_delim=:", format_text("Content-Length: %zu\r\n", strlen(small) + strlen(large)), small,
-		    strlen(small));
+		web_send(&web, "POST /topics/t?key_delim=:",
+		    format_text("Content-Length: %zu\r\n", strlen(small) + strlen(large)), small, strlen(small));
 		wire_send(web.fd, large, strlen(large));
 		ck_assert(web_receive(&web) == 503 || web.status == 502);
 	}
@@ -342,7 +348,7 @@ START_TEST(two_clients_that_retry_in_turn_store_one_copy_each)
 }
 END_TEST
 
-/* All shares are late, because the workers stand still. Only the share of the full partition then fails. */
+/* All shares are late, because the workers are frozen. Only the share of the full partition then fails. */
 START_TEST(a_partition_that_failed_goes_before_those_that_were_only_late)
 {
 	char path[BROKER_PATH_BYTES];
@@ -386,7 +392,8 @@ START_TEST(retries_store_one_copy_while_a_partition_is_full)
 	for (int i = 0; i < RETRIES; i++) {
 		small_count += web_ask(&web, "POST /topics/t?key_delim=:", NULL, "b:small") == 204;
 		if (i == RETRIES / 2)
-			admin_run(&broker, "printf '[log]\\nallow_read = 127.0.0.1\\n' >>broker.ini && logbroker reload >/dev/null");
+			admin_run(&broker,
+			    "printf '[log]\\nallow_read = 127.0.0.1\\n' >>broker.ini && logbroker reload >/dev/null");
 		send_batch(RECORD_BYTES);
 		ck_assert(web_receive(&web) == 503 || web.status == 502);
 	}
@@ -484,7 +491,7 @@ START_TEST(an_unknown_outcome_overrides_an_earlier_refusal)
 }
 END_TEST
 
-/* Without flushes, the worker pauses the writers of partition 0. The first of them have the topic's shared link. */
+/* Without flushes, the worker pauses the writers of partition 0. The first writers use the topic's shared link. */
 START_TEST(a_paused_partition_delays_other_keys_for_a_second_at_most)
 {
 	enum { WRITERS = 12 };
@@ -493,13 +500,15 @@ START_TEST(a_paused_partition_delays_other_keys_for_a_second_at_most)
 
 	clockhold_stop();
 	clockhold_resume();
-	procs_start_with_badsync(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 4\n", .workers = 1, .in_memory = true });
+	procs_start_with_badsync(&broker,
+	    &(struct broker_config){ .gateway = "", .topics = "t = 4\n", .workers = 1, .in_memory = true });
 	procs_let_barriers(&broker, "hold");
 	web_expect_answer("POST /topics/t?key_delim=:", NULL, "a:first", 204, NULL);
 	clockhold_stop();
 	for (int i = 0; i < WRITERS; i++) {
 		writers[i] = web_open();
-		web_send(&writers[i], "POST /topics/t?key_delim=:", format_text("Content-Length: %zu\r\n", 2 + strlen(record)), "a:", 2);
+		web_send(&writers[i], "POST /topics/t?key_delim=:",
+		    format_text("Content-Length: %zu\r\n", 2 + strlen(record)), "a:", 2);
 		wire_send(writers[i].fd, record, strlen(record));
 	}
 	pass_time(1200);

@@ -48,7 +48,8 @@ START_TEST(each_request_gets_its_answer)
 	for (const struct request_row *row = requests; row < requests + sizeof(requests) / sizeof(*row); row++) {
 		const char *body = expect_request(format_text("GET /topics/t/%s", row->target), row->status);
 
-		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL, "%s: %s", row->target, body);
+		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL,
+		    "%s: %s", row->target, body);
 		ck_assert_msg(is_up_to_date() == row->up_to_date, "%s: %s", row->target, web.head);
 	}
 	expect_request("GET /topics/t/0?limit=0&last=1", 200);
@@ -158,7 +159,8 @@ START_TEST(a_waiting_read_takes_only_its_limit)
 {
 	start_filled(&three);
 	read_topic("", 200);
-	ck_assert_int_eq(web_send(&web, format_text("GET /topics/t/records?offset=%s&live=long-poll&limit=2", position), NULL, NULL, 0), 0);
+	ck_assert_int_eq(web_send(&web,
+	    format_text("GET /topics/t/records?offset=%s&live=long-poll&limit=2", position), NULL, NULL, 0), 0);
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_gateway_followers", NULL, 1, WIRE_DEADLINE_MS));
 	append_text(1, "b0\nb1\nb2\n");
 	ck_assert_int_eq(web_receive(&web), 200);

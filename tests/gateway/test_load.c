@@ -16,7 +16,7 @@ enum { PARTITIONS = 2, WRITERS = 6, FOLLOWERS = 3 * PARTITIONS, RECORDS = 3, ROU
 enum trouble { REPLACE_WORKER, KILL_WORKER, RESTART_BROKER, KILL_GATEWAY, TROUBLE_COUNT };
 enum reading { BY_EVENTS, BY_LONG_POLL, BY_SLOW_EVENTS };
 
-/* What one request got, and what the log has of it. */
+/* The answer to one request, and how many of its records are in the log. */
 struct outcome {
 	int status;
 	int64_t first_offset;
@@ -162,11 +162,13 @@ static void
 cause_trouble(enum trouble trouble, int round)
 {
 	if (trouble == REPLACE_WORKER)
-		admin_run(&broker, round % 2 == 0 ? "logbroker restart-worker 0 >/dev/null" : "logbroker restart-worker 1 >/dev/null");
+		admin_run(&broker, round % 2 == 0 ? "logbroker restart-worker 0 >/dev/null" :
+		    "logbroker restart-worker 1 >/dev/null");
 	else if (trouble == RESTART_BROKER || round % 4 == 3)
 		session_restart();
 	else
-		kill_process(trouble == KILL_GATEWAY ? broker_gateway(&broker) : broker_worker_of(&broker, "t", round % PARTITIONS));
+		kill_process(trouble == KILL_GATEWAY ? broker_gateway(&broker) :
+		    broker_worker_of(&broker, "t", round % PARTITIONS));
 	broker.workers_may_die = true;
 }
 
@@ -179,7 +181,8 @@ note_record(const char *text, int64_t offset)
 	struct outcome *outcome = (struct outcome *)writers[number].outcomes.data + sequence;
 
 	if (index != outcome->found++ || (outcome->status == 204 && offset != outcome->first_offset + index))
-		ck_abort_msg("record %zu %zu %ld is doubled or misplaced at offset %lld", number, sequence, index, (long long)offset);
+		ck_abort_msg("record %zu %zu %ld is doubled or misplaced at offset %lld", number, sequence,
+		    index, (long long)offset);
 }
 
 static bool
@@ -218,13 +221,15 @@ check_outcomes(enum trouble trouble, int rounds)
 			const struct outcome *outcome = (struct outcome *)writer->outcomes.data + i;
 			int status = outcome->status;
 
-			if (status == 204 ? outcome->found != RECORDS : status == 503 ? outcome->found != 0 : status != 502 && status != WIRE_LOST)
+			if (status == 204 ? outcome->found != RECORDS :
+			    status == 503 ? outcome->found != 0 : status != 502 && status != WIRE_LOST)
 				ck_abort_msg("a request got %d, and the log has %d of its records", status, outcome->found);
 			++*(status == 204 ? &stored : status == 503 ? &refused : status == 502 ? &unknown : &lost);
 		}
 		wire_bytes_free(&writer->outcomes);
 	}
-	printf("trouble %d, %d times: %ld got 204, %ld 503, %ld 502, %ld no answer\n", trouble, rounds, stored, refused, unknown, lost);
+	printf("trouble %d, %d times: %ld got 204, %ld 503, %ld 502, %ld no answer\n", trouble, rounds, stored,
+	    refused, unknown, lost);
 	ck_assert(trouble != REPLACE_WORKER || refused + unknown + lost == 0);
 	ck_assert(trouble == KILL_WORKER || unknown == 0);
 }

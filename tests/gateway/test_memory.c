@@ -100,7 +100,7 @@ send_from_unix(const char *line, const char *headers, size_t body_bytes)
 	return web;
 }
 
-/* The large ones alone exceed their share of the budget. */
+/* The large bodies alone exceed their share of the budget. */
 static void
 stall_bodies(struct web *clients)
 {
@@ -169,7 +169,8 @@ START_TEST(a_large_record_waits_until_stalled_clients_are_disconnected)
 	web_close(&stream);
 	ck_assert_double_le(broker_metric(&broker, "logbroker_requests_total", "api=\"fetch\""), 4);
 	ck_assert_int_gt(broker_count_log(&broker, "memory is short; requests wait or get 503"), 0);
-	ck_assert_int_eq(broker_count_log(&broker, "raise buffer_bytes"), broker_count_log(&broker, "raise buffer_bytes in [gateway], "));
+	ck_assert_int_eq(broker_count_log(&broker, "raise buffer_bytes"),
+	    broker_count_log(&broker, "raise buffer_bytes in [gateway], "));
 	for (int i = 0; i < BODIES; i++)
 		web_close(&stalled[i]);
 	session_close(fd);
@@ -228,7 +229,7 @@ START_TEST(followers_at_the_end_share_one_fetch)
 }
 END_TEST
 
-/* Wakes the broker and the gateway, a second later by their clock. */
+/* Moves the clock by a second, and wakes the broker and the gateway. */
 static bool
 has_returned_memory(void *unused)
 {

@@ -13,7 +13,7 @@ static uint32_t state;
 static bool trims;
 static struct wire_bytes unread[PARTITIONS];	/* the records that are due, as lines */
 static int64_t next_offsets[PARTITIONS], log_ends[PARTITIONS];
-static int64_t missed, skipped;			/* by our count, and by the gateway's */
+static int64_t missed, skipped;			/* records, as counted by the test and by the gateway */
 
 static uint32_t
 choose_below(uint32_t limit)
@@ -135,12 +135,14 @@ count_unread(uint32_t subset)
 static void
 read_answer(const char *parameters, enum form form, enum way way)
 {
-	static const char *const ways[WAY_COUNT] = { "", "live=long-poll&timeout=0", "live=long-poll&timeout=0", "until=now", "until=1s" };
+	static const char *const ways[WAY_COUNT] =
+	    { "", "live=long-poll&timeout=0", "live=long-poll&timeout=0", "until=now", "until=1s" };
 	int64_t before = 0;
 
 	web_ask(&web, format_text("GET /topics/t/records?offset=%s&%s&%s", position[0] != '\0' ? position : "-1", parameters,
 	    ways[way]), NULL, NULL);
-	ck_assert_msg(web.status == 200 || (web.status == 204 && strstr(ways[way], "poll") != NULL), "%s%.300s", web.head, web.body.data);
+	ck_assert_msg(web.status == 200 || (web.status == 204 && strstr(ways[way], "poll") != NULL), "%s%.300s",
+	    web.head, web.body.data);
 	keep_position(&web);
 	skipped += MAX(web_number(&web, "Logbroker-Skipped"), 0);
 	for (int i = 0; i < PARTITIONS; i++)
@@ -158,7 +160,7 @@ read_answer(const char *parameters, enum form form, enum way way)
 	}
 }
 
-/* An answer that is full, by its limit or its size, has not asked the other partitions. So it need not say that it is up to date. */
+/* When an answer reaches its limit or size, the gateway skips the other partitions, and need not mark it as up to date. */
 static void
 read_limited(const char *parameters, enum form form, enum way way, uint32_t subset)
 {
@@ -181,7 +183,8 @@ read_limited(const char *parameters, enum form form, enum way way, uint32_t subs
 static bool
 read_randomly(bool is_last)
 {
-	static const char *const framings[FORM_COUNT] = { "framing=lines", "framing=nul", "framing=len32", "framing=none", "framing=jsonl", "" };
+	static const char *const framings[FORM_COUNT] =
+	    { "framing=lines", "framing=nul", "framing=len32", "framing=none", "framing=jsonl", "" };
 	enum form form = choose_below(FORM_COUNT);
 	uint32_t subset = is_last || choose_below(2) == 0 ? 0 : choose_below(1 << PARTITIONS);
 	enum way way = is_last ? PLAIN : choose_below(WAY_COUNT);
@@ -191,7 +194,8 @@ read_randomly(bool is_last)
 
 	for (int i = 0; i < PARTITIONS; i++)
 		if (subset & 1U << i)
-			size += snprintf(parameters + size, sizeof(parameters) - (size_t)size, "%d%s", i, subset >> i > 1 ? "," : "");
+			size += snprintf(parameters + size, sizeof(parameters) - (size_t)size, "%d%s", i,
+			    subset >> i > 1 ? "," : "");
 	memcpy(before, position, sizeof(before));
 	if (way == EVENTS && (form == LINES || form >= JSONL))
 		read_events(parameters, form);
@@ -203,13 +207,14 @@ read_randomly(bool is_last)
 	return strstr(web.head, "Stream-Up-To-Date") != NULL;
 }
 
-/* With trims, the reader first takes a position: without one, it has no claim to removed records. */
+/* With trims, the reader first takes a position: without one, removed records do not count as skipped. */
 START_TEST(any_sequence_of_reads_returns_each_record_once)
 {
 	trims = _i >= 2;
 	state = (uint32_t)broker_seed(tcase_name()) | 1;
 	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 5\n", .in_memory = true,
-	    .log = _i % 2 == 0 ? "content_type = application/json\nsegment_bytes = 2MiB\n" : "content_type = application/json\nrecord_format = plain\n" });
+	    .log = _i % 2 == 0 ? "content_type = application/json\nsegment_bytes = 2MiB\n" :
+	    "content_type = application/json\nrecord_format = plain\n" });
 	web = web_open();
 	if (trims)
 		read_topic(_i % 2 == 0 ? "" : "limit=0", 200);

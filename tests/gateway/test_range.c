@@ -49,7 +49,8 @@ START_TEST(each_request_gets_its_answer)
 	for (const struct request_row *row = requests; row < requests + sizeof(requests) / sizeof(*row); row++) {
 		const char *body = expect_request(format_text("GET /topics/t/%s", row->target), row->status);
 
-		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL, "%s: %s", row->target, body);
+		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL,
+		    "%s: %s", row->target, body);
 		ck_assert_int_eq(web.chunked, row->status == 200);
 	}
 	expect_request("HEAD /topics/t/0?until=now", 200);
@@ -87,7 +88,8 @@ END_TEST
 
 START_TEST(a_broker_ini_that_ignores_the_names_still_does)
 {
-	start_filled(&(struct broker_config){ .gateway = "ignore_parameters = until on_gap\n", .topics = "t = 3\n", .in_memory = true });
+	start_filled(&(struct broker_config){ .gateway = "ignore_parameters = until on_gap\n", .topics = "t = 3\n",
+	    .in_memory = true });
 	ck_assert_str_eq(read_topic("until=2001-01-01&on_gap=x&partitions=2", 200), "c0\nc1\n");
 	end_test();
 }
@@ -99,7 +101,7 @@ has_passed(void *moment)
 	return time(NULL) >= *(time_t *)moment;
 }
 
-/* A time is good to a second, so the records keep that distance from it. */
+/* Record times are accurate to a second, so the test keeps the records that far from the ?until time. */
 START_TEST(a_time_ends_the_range_and_the_position_never_goes_back)
 {
 	char last[WEB_HEAD_BYTES];
@@ -126,7 +128,7 @@ has_passed_ms(void *moment_ms)
 	return clock_wall_ms() > *(int64_t *)moment_ms;
 }
 
-/* The broker knows the time of a record only roughly. In doubt, the range includes it. */
+/* The broker knows the time of a record only roughly. The range includes a record that may be in it. */
 START_TEST(a_record_from_just_before_the_time_is_included)
 {
 	start_filled(&three);
@@ -136,7 +138,8 @@ START_TEST(a_record_from_just_before_the_time_is_included)
 		append_text(1, "b");
 		until_ms = clock_wall_ms();
 		ck_assert(broker_wait(has_passed_ms, &until_ms, WIRE_DEADLINE_MS));
-		ck_assert_str_eq(expect_request(format_text("GET /topics/t/1?offset=%d&until=%lld", i, (long long)until_ms), 200), "b\n");
+		ck_assert_str_eq(expect_request(format_text("GET /topics/t/1?offset=%d&until=%lld", i, (long long)until_ms), 200),
+		    "b\n");
 	}
 	end_test();
 }
@@ -194,7 +197,7 @@ begin_range(void)
 	return range;
 }
 
-/* Leaves it unparsed, because its chunk ends only when the next begins. */
+/* Leaves the record unparsed, because its chunk ends only when the next chunk begins. */
 static void
 receive_first_record(struct web *range)
 {
@@ -331,7 +334,7 @@ START_TEST(a_later_error_cuts_the_answer)
 }
 END_TEST
 
-/* ./runtests long sets 5 GB. The reader takes a break at each tenth, and the gateway must wait for it. */
+/* ./runtests long sets 5 GB. The reader pauses after each tenth, and the gateway must wait for it. */
 START_TEST(a_long_answer_to_a_slow_reader_stays_within_the_budget)
 {
 	enum { LINE_BYTES = 1000, LINES = 1000, BUDGET_MIB = 8 };

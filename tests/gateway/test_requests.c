@@ -54,7 +54,8 @@ check_answer(const struct web *web, const char *line, int status, const char *te
 	ck_assert(strstr(web->head, "Cache-Control: no-store\r\n") != NULL && strstr(web->head, ": nosniff\r\n") != NULL &&
 	    strstr(web->head, "Content-Security-Policy: sandbox") != NULL && strstr(web->head, "\r\nDate: ") != NULL);
 	if (status >= 400 && strncmp(line, "HEAD", 4) != 0)
-		ck_assert(strstr(web->head, "Content-Type: text/plain") != NULL && strchr(body, '\n') == body + web->body.length - 1);
+		ck_assert(strstr(web->head, "Content-Type: text/plain") != NULL &&
+		    strchr(body, '\n') == body + web->body.length - 1);
 }
 
 /* `result` is what is stored after 204, and otherwise a part of the answer. */
@@ -182,7 +183,8 @@ static const struct append_row {
 	{ "t/0", "Stream-Seq: 1\r\n", BYTES("a"), 405, "Stream-Seq" },
 	{ "t/0", "Producer-Id: p\r\n", BYTES("a"), 405, "Producer-Id" },
 	{ "t/0", "Stream-Closed: true\r\n", BYTES("a"), 405, "cannot be closed" },
-	{ "t/0", "If-Match: \"0:0:0\"\r\n", BYTES("a"), 412, "If-Match is not supported; nothing was stored; for a conditional append, use" },
+	{ "t/0", "If-Match: \"0:0:0\"\r\n", BYTES("a"), 412,
+	    "If-Match is not supported; nothing was stored; for a conditional append, use" },
 	{ "t/0", "If-Match:\r\n", BYTES("a"), 204, "a|" },
 	{ "t/0", "If-None-Match: *\r\n", BYTES("a"), 412, "If-None-Match" },
 	{ "t/0", "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT\r\n", BYTES("a"), 412, "If-Unmodified-Since" },
@@ -243,7 +245,8 @@ static int
 open_filled(void)
 {
 	static const char *const records[][2] = {
-		{ "t", "a" }, { "t", "b" }, { "t", "c" }, { "j", "{\"a\":\r\n1}" }, { "j", "no json" }, { "j", "1,2" }, { "b", "\xff\n" },
+		{ "t", "a" }, { "t", "b" }, { "t", "c" }, { "j", "{\"a\":\r\n1}" }, { "j", "no json" },
+		{ "j", "1,2" }, { "b", "\xff\n" },
 		{ "b", "bc" }, { "odd", "x\n\nevent: control" }, { "odd", "\n" }, { "odd", "y\rid: 9" }, { "odd", " \xff" },
 	};
 	int fd = session_open(&config);
@@ -273,7 +276,8 @@ static const struct read_row {
 	{ "GET /topics/t/0?since=10m", NULL, 200, NEXT(3), BYTES("a\nb\nc\n") },
 	{ "GET /topics/t/0?since=2100-01-01+00:00+UTC&offset=-1", NULL, 200, NEXT(3), BYTES("") },
 	{ "GET /topics/t/0?since=2100-01-01+00:00+UTC&offset=2", NULL, 200, NEXT(3), BYTES("c\n") },
-	{ "GET /topics/t/0?offset=2&live=long-poll&cursor=99999999999", NULL, 200, "Stream-Cursor: 100000000000\r\n", BYTES("c\n") },
+	{ "GET /topics/t/0?offset=2&live=long-poll&cursor=99999999999", NULL, 200,
+	    "Stream-Cursor: 100000000000\r\n", BYTES("c\n") },
 	{ "GET /topics/t/0?offset=now&live=long-poll&timeout=0", NULL, 204, NEXT(3) UP_TO_DATE, BYTES("") },
 	{ "HEAD /topics/t/0", NULL, 200, NEXT(3), BYTES("") },
 	{ "HEAD /topics/t/0?offset=0&live=sse", NULL, 200, NEXT(3), BYTES("") },
@@ -335,9 +339,10 @@ START_TEST(each_read_has_its_answer)
 	for (const struct read_row *row = reads; row < reads + sizeof(reads) / sizeof(*row); row++) {
 		web_ask(&web, row->line, row->headers, NULL);
 		check_answer(&web, row->line, row->status, row->text);
-		ck_assert_msg(row->body == NULL || (web.body.length == row->size && memcmp(web.body.data, row->body, row->size) == 0),
+		ck_assert_msg(row->body == NULL ||
+		    (web.body.length == row->size && memcmp(web.body.data, row->body, row->size) == 0),
 		    "%s: got '%s'", row->line, web.body.data);
-		/* Only these two kinds of request cost the connection. */
+		/* Only rows whose line has its own HTTP version make the gateway close the connection. */
 		if (strstr(row->line, " HTTP/") != NULL) {
 			ck_assert(wire_ended_orderly(web.fd, WIRE_DEADLINE_MS));
 			web_close(&web);
@@ -365,7 +370,8 @@ static const struct stream_row {
 	{ "GET /topics/j/0?live=sse", NULL, "[{\"a\":  1},\"no json\",\"1,2\"]", 3, false },
 	{ "GET /topics/b/0?live=sse", NULL, "/wpiYw==", 2, true },
 	{ "GET /topics/t/0?live=sse&framing=len32&offset=2", NULL, "AAAAAWM=", 3, true },
-	{ "GET /topics/odd/0?live=sse", NULL, "\"x\\u000a\\u000aevent: control\"\n\n\"y\\u000did: 9\"\n\" \xef\xbf\xbd\"\n", 4, false },
+	{ "GET /topics/odd/0?live=sse", NULL,
+	    "\"x\\u000a\\u000aevent: control\"\n\n\"y\\u000did: 9\"\n\" \xef\xbf\xbd\"\n", 4, false },
 	{ "GET /topics/odd/0?live=sse&framing=jsonl&offset=3", NULL,
 	    "{\"topic\":\"odd\",\"partition\":0,\"offset\":3,\"payload_base64\":\"IP8=\"}\n", 4, false },
 };
@@ -537,7 +543,8 @@ START_TEST(a_body_above_max_frame_bytes_goes_in_order)
 {
 	size_t size = _i == 0 ? BODY_MAX_BYTES : 100000;
 	char *lines = make_lines(size);
-	int fd = session_open(&(struct broker_config){ .gateway = "", .in_memory = true, .broker = _i == 0 ? "" : "max_frame_bytes = 4KiB\n" });
+	int fd = session_open(&(struct broker_config){ .gateway = "", .in_memory = true,
+	    .broker = _i == 0 ? "" : "max_frame_bytes = 4KiB\n" });
 	struct web web = web_open();
 
 	ck_assert_int_eq(web_ask(&web, "POST /topics/t/0", NULL, lines), 204);

@@ -19,7 +19,7 @@ enum { BROKER_PORT = 9092, GATEWAY_PORT = 9094, WRITERS = 6, RESTARTS = 50, PAUS
 static struct writer {
 	pthread_t thread;
 	atomic_long sent;	/* Each of these requests got 204. */
-	atomic_int failure;	/* the result of the request that did not */
+	atomic_int failure;	/* the result of the first request that failed, or 0 */
 	long found, stalls;
 } writers[WRITERS];
 static atomic_bool writing;

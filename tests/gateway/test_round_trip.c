@@ -35,7 +35,8 @@ put_text(struct wire_bytes *to, const char *text)
 static void
 make_value(struct wire_bytes *to, int depth)
 {
-	static const char *const plain[] = { "0", "-1.50e+3", "true", "null", "\"\"", "\"],[\\\"\"", "\"\\ud800\\\\\"", "\"\xc3\xa4\"" };
+	static const char *const plain[] =
+	    { "0", "-1.50e+3", "true", "null", "\"\"", "\"],[\\\"\"", "\"\\ud800\\\\\"", "\"\xc3\xa4\"" };
 	static const char *const blanks[] = { "", "", " ", "\r\n\t" };
 	size_t kind = depth < 0 ? 1 : pick(3), count = pick(4);
 
@@ -222,7 +223,8 @@ START_TEST(http_and_the_tool_agree_on_offsets_and_bytes)
 	struct web web;
 
 	state = broker_seed(tcase_name());
-	snprintf(settings, sizeof(settings), "content_type = %s\nrecord_format = %s\n", rows[_i].type, pick(2) == 0 ? "plain" : "crc32c");
+	snprintf(settings, sizeof(settings), "content_type = %s\nrecord_format = %s\n", rows[_i].type,
+	    pick(2) == 0 ? "plain" : "crc32c");
 	broker_start(&broker, &(struct broker_config){ .gateway = "", .log = settings, .in_memory = true });
 	web = web_open();
 	for (int round = 0; round < rounds; round++) {

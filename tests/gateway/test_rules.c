@@ -115,8 +115,8 @@ START_TEST(a_reload_ends_only_the_requests_that_it_forbids)
 }
 END_TEST
 
-static const char *const browser_settings[] = { "", "allow_origin = https://app.test, http://localhost:3000\nallow_host = proxy.test\n",
-	"allow_origin = *\n" };
+static const char *const browser_settings[] = { "",
+	"allow_origin = https://app.test, http://localhost:3000\nallow_host = proxy.test\n", "allow_origin = *\n" };
 
 /* Nothing connects to these names; they are only the values of headers. */
 static const struct browser_row {

@@ -15,7 +15,8 @@
 #define UNTIL_NOT_BUSY(command) "until " command " >/dev/null; do [ $? = 9 ] || exit; sleep 0.05; done"
 
 enum { PARTITIONS = 200, WRITERS = 6, ROUNDS = 12, PAUSE_US = 3000 };
-enum trouble { KILL_WORKER, KILL_GATEWAY, STOP_GATEWAY, RESTART_BROKER, REPLACE_WORKER, FORBID_WRITING, FORBID_WHILE_FROZEN, TROUBLE_COUNT };
+enum trouble { KILL_WORKER, KILL_GATEWAY, STOP_GATEWAY, RESTART_BROKER, REPLACE_WORKER, FORBID_WRITING,
+	FORBID_WHILE_FROZEN, TROUBLE_COUNT };
 
 struct outcome {
 	int status, sent, found;
@@ -44,10 +45,12 @@ send_request(struct writer *writer, struct web *web, struct outcome *outcome)
 
 	outcome->sent = sizes[choice % 4];
 	for (int i = 0; i < outcome->sent; i++)
-		wire_put(&body, text, (size_t)snprintf(text, sizeof(text), "%d:%d %zu\n", (int)(wire_random(&writer->random) % 10000),
-		    (int)(writer - writers), writer->outcomes.length / sizeof(*outcome)));
+		wire_put(&body, text, (size_t)snprintf(text, sizeof(text), "%d:%d %zu\n",
+		    (int)(wire_random(&writer->random) % 10000), (int)(writer - writers),
+		    writer->outcomes.length / sizeof(*outcome)));
 	wire_put_i8(&body, 0);
-	snprintf(text, sizeof(text), "POST /topics/t?ack=%s%s", choice & 4 ? "forced" : "written", choice & 24 ? "&key_delim=:" : "");
+	snprintf(text, sizeof(text), "POST /topics/t?ack=%s%s", choice & 4 ? "forced" : "written",
+	    choice & 24 ? "&key_delim=:" : "");
 	outcome->status = web_ask(web, text, NULL, (char *)body.data);
 	outcome->denies = outcome->status > 0 && strstr(web->head, "Logbroker-Stored: no\r\n") != NULL;
 	wire_bytes_free(&body);
@@ -106,7 +109,7 @@ refuses_writes(void *unused)
 	return status == 403;
 }
 
-/* `frozen` is a worker that stands still until the gateway has the new rule, or 0. */
+/* `frozen` is a worker to freeze until the gateway has the new rule, or 0. */
 static void
 forbid_writing(pid_t frozen)
 {
@@ -167,8 +170,8 @@ check_outcomes(void)
 			const struct outcome *outcome = (struct outcome *)writer->outcomes.data + i;
 
 			if (!agrees_with_log(outcome))
-				ck_abort_msg("a request got %d %s Logbroker-Stored, and the log has %d of its %d records", outcome->status,
-				    outcome->denies ? "with" : "without", outcome->found, outcome->sent);
+				ck_abort_msg("a request got %d %s Logbroker-Stored, and the log has %d of its %d records",
+				    outcome->status, outcome->denies ? "with" : "without", outcome->found, outcome->sent);
 			++*(outcome->status == 204 ? &stored : outcome->denies ? &denied : &unknown);
 		}
 		wire_bytes_free(&writer->outcomes);

@@ -44,7 +44,8 @@ START_TEST(each_request_gets_its_answer)
 	for (const struct request_row *row = requests; row < requests + sizeof(requests) / sizeof(*row); row++) {
 		const char *body = expect_request(format_text("GET /topics/t/%s", row->target), row->status);
 
-		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL, "%s: %s", row->target, body);
+		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL,
+		    "%s: %s", row->target, body);
 		ck_assert_int_eq(strstr(web.head, "Stream-Up-To-Date: true") != NULL, row->status < 300);
 	}
 	web_expect_answer("GET /topics/t/records?live=sse", "Last-Event-ID: now\r\n", NULL, 400, "not a position");
@@ -144,7 +145,7 @@ END_TEST
 
 enum change { RESTORE, LOSE_END, CRASH, CHANGE_COUNT };
 
-/* Takes partition 2 back to c0 and c1, unless it only crashes. */
+/* Kills the broker, and takes partition 2 back to c0 and c1 unless `change` is only a crash. */
 static void
 change_log(enum change change, int end_bytes)
 {
@@ -293,7 +294,8 @@ START_TEST(an_unreadable_record_is_not_compared)
 	char path[BROKER_PATH_BYTES], before[WEB_HEAD_BYTES];
 	struct web stream;
 
-	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .log = "segment_bytes = 2MiB\n", .in_memory = true });
+	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .log = "segment_bytes = 2MiB\n",
+	    .in_memory = true });
 	web = web_open();
 	for (int letter = 'a'; letter <= 'c'; letter++)
 		append_text(0, make_record((char)letter, MIB + KIB));
@@ -384,7 +386,8 @@ START_TEST(an_idle_follower_of_8_partitions_takes_at_most_16_kib)
 	ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &files), 0);
 	files.rlim_cur = files.rlim_max;
 	ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &files), 0);
-	start_filled(&(struct broker_config){ .gateway = "", .topics = "t = 8\n", .broker = "max_connections = 6000\n", .in_memory = true });
+	start_filled(&(struct broker_config){ .gateway = "", .topics = "t = 8\n", .broker = "max_connections = 6000\n",
+	    .in_memory = true });
 	for (int i = 0; i < 8; i++)
 		append_text(i, "x");
 	read_topic("", 200);

@@ -7,8 +7,8 @@
 
 enum { KIB = 1024, MIB = KIB * KIB };
 
-extern const struct broker_config three;	/* partitions */
-extern struct web web;				/* has the last answer */
+extern const struct broker_config three;	/* a topic with three partitions */
+extern struct web web;				/* holds the last answer */
 extern char position[WEB_HEAD_BYTES];		/* from the last answer or event */
 
 /* Partition 0 gets a0, a1 and a2; partition 2 gets c0 and c1. */
@@ -25,7 +25,7 @@ const char *make_record(char letter, size_t bytes);
 void append_text(int partition, const char *text);
 void keep_position(const struct web *from);
 
-/* These return the body. */
+/* These three functions return the body of the answer. */
 const char *expect_request(const char *line, int status);
 const char *read_topic(const char *parameters, int status);
 const char *read_further(const char *parameters, int status);

@@ -19,7 +19,8 @@ tunnel_open(struct tunnel *tunnel, int round_trip_ms, bool is_unix)
 	*tunnel = (struct tunnel){ .delay_steps = round_trip_ms / 2 / TUNNEL_STEP_MS };
 	tunnel->listener = socket(is_unix ? AF_UNIX : AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (is_unix) {
-		ck_assert_int_lt(snprintf(local.sun_path, sizeof(local.sun_path), "%s/tunnel", broker.directory), sizeof(local.sun_path));
+		ck_assert_int_lt(snprintf(local.sun_path, sizeof(local.sun_path), "%s/tunnel", broker.directory),
+		    sizeof(local.sun_path));
 		unlink(local.sun_path);
 		ck_assert_int_eq(bind(tunnel->listener, (struct sockaddr *)&local, sizeof(local)), 0);
 		snprintf(tunnel->address, sizeof(tunnel->address), "unix:%s", local.sun_path);
@@ -82,7 +83,7 @@ measure_nothing(pid_t pid)
 	return 0;
 }
 
-/* The jobs on a worker's threads must not take held time either. */
+/* The jobs on a worker's threads must also finish before the held clock moves. */
 static void
 await_broker(void)
 {
@@ -102,7 +103,8 @@ tunnel_step(struct tunnel *tunnel)
 	for (int fd; (fd = accept4(tunnel->listener, NULL, NULL, SOCK_CLOEXEC)) != -1;) {
 		ck_assert_int_lt(tunnel->count, TUNNEL_CONNECTIONS_MAX);
 		setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
-		tunnel->connections[tunnel->count++] = (struct tunnel_connection){ .fds = { fd, wire_connect_unix(broker.unix_path) },
+		tunnel->connections[tunnel->count++] = (struct tunnel_connection){
+			.fds = { fd, wire_connect_unix(broker.unix_path) },
 			.first_step = tunnel->step + 4 * tunnel->delay_steps };
 	}
 	for (int i = 0; i < 2 * tunnel->count; i++)

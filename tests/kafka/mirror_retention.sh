@@ -4,7 +4,7 @@
 # shellcheck source=tests/kafka/mirror_kit.sh
 . "$(dirname "$0")/mirror_kit.sh"
 
-# starts_at OFFSET: in all partitions.
+# starts_at OFFSET: succeeds if all partitions start at this offset.
 starts_at() {
 	[ "$(logbroker topics t | awk 'NR > 1 { print $3 }' | sort -u)" = "$1" ]
 }
@@ -58,7 +58,7 @@ serve_starts_after_fillers_that_kafka_still_has() {
 	logbroker consume -b "$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' serve.err)" t | cmp - <(printf '%04000d\n' 3)
 }
 
-# Retention removes those records next. The oversize one stops the mirror, and so shows the order.
+# Retention would remove the filled partition's records next. An oversize record stops the mirror, and so shows the order.
 a_filled_partition_is_copied_before_the_next_fill() {
 	local partition
 	start_both 2 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms
@@ -132,7 +132,7 @@ records_that_kafka_removed_fail_only_verify() {
 
 check_together fillers_are_deleted_and_records_are_kept
 check_together a_fill_continues_after_a_kill_and_follows_retention start.0=0	# killed before DeleteRecords
-check_together a_fill_continues_after_a_kill_and_follows_retention start.0=2	# and between two rounds
+check_together a_fill_continues_after_a_kill_and_follows_retention start.0=2	# killed between two rounds
 check_together serve_starts_after_fillers_that_kafka_still_has
 check_together a_filled_partition_is_copied_before_the_next_fill
 check_together verify_follows_retention

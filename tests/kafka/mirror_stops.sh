@@ -11,7 +11,7 @@ an_unsuitable_topic_is_refused() {
 	gives 3 "$1" mirror
 }
 
-# CODE PATTERN VERB VALUE...: the broker has 1, 2 and 3.
+# The arguments are CODE PATTERN VERB VALUE... Kafka has the values, and the broker has 1, 2 and 3.
 kafkas_records_are_compared() {
 	start_both 1
 	seq 3 | append 0

@@ -33,7 +33,8 @@ help_and_version_need_no_settings() {
 a_windows_file_is_read_and_later_settings_win() {
 	start_mock 1
 	mock_topic t 1
-	printf '\xEF\xBB\xBF# note\r\n\r\n\tclient.rack = a=b #c \r\nclient.id=first\r\ntopic.acks=-1\r\nenable.idempotence=1' >k.conf
+	printf '\xEF\xBB\xBF# note\r\n\r\n\tclient.rack = a=b #c \r\nclient.id=first\r\ntopic.acks=-1\r\nenable.idempotence=1' \
+	    >k.conf
 	logbroker-kafka serve -F kafka.conf -F k.conf -X client.id=second -X debug=conf --listen 127.0.0.1:0 t 2>run.err &
 	await grep -qs '^ready:' run.err
 	grep -q 'client.rack = a=b #c$' run.err

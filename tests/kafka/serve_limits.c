@@ -23,7 +23,7 @@ expect_bounded_memory(void)
 		ck_assert_msg(peak_kib > 0 && peak_kib < LIMIT_KIB, "the peak is %ld KiB", peak_kib);
 }
 
-/* Each client sends as much as serve takes. Requests on `fd` give serve the turns to read it. */
+/* Each client sends as much as serve takes. Requests on `fd` make serve run the loop turns that read the data. */
 static void
 flood_with(int fd, const uint8_t *request, size_t bytes)
 {
@@ -175,7 +175,8 @@ connect_tcp(void)
 
 START_TEST(a_vanished_reader_is_closed)
 {
-	static const char ini[] = "[topics]\nt = 4\n[broker]\nlisten = 127.0.0.1:0, unix:/proc/self/cwd/socket\nrequest_timeout = 300ms\n";
+	static const char ini[] =
+	    "[topics]\nt = 4\n[broker]\nlisten = 127.0.0.1:0, unix:/proc/self/cwd/socket\nrequest_timeout = 300ms\n";
 	struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
 	struct sock_fprog filter = { .len = 1, .filter = &drop };
 	int fd, reader;

@@ -58,7 +58,7 @@ writing_needs_a_stopped_broker_and_a_complete_copy() {
 	done
 }
 
-# FORMAT VALUE: as if the broker had run again after serve's first write.
+# The arguments are FORMAT VALUE. The logs look as if the broker had run again after serve's first write.
 a_log_that_ends_with_another_record_is_refused() {
 	prepare ''
 	topics=$'t = 2\n[log]\nrecord_format = '$1 start_broker

@@ -39,7 +39,8 @@ expect_times(int fd, int64_t offset, int32_t max_marks, const char *expected)
 		if (~time_ms == wire_get_i64(answer.body))
 			to += sprintf(to, "%" PRId64 "<now ", first);
 		else
-			to += sprintf(to, "%" PRId64 "%c%" PRId64 " ", first, time_ms < 0 ? '<' : '=', time_ms < 0 ? ~time_ms : time_ms);
+			to += sprintf(to, "%" PRId64 "%c%" PRId64 " ", first, time_ms < 0 ? '<' : '=',
+			    time_ms < 0 ? ~time_ms : time_ms);
 	}
 	sprintf(to, "%" PRId64, wire_get_i64(answer.body + 8));
 	ck_assert_str_eq(text, expected);

@@ -5,7 +5,8 @@
 make_memory_cgroup() {
 	local parent limit=memory.limit_in_bytes swap=memory.swappiness directory
 	parent=/sys/fs/cgroup/memory$(sed -nE 's/^[0-9]+:(.*,)?memory(,[^:]*)?://p' /proc/self/cgroup)
-	[ -d /sys/fs/cgroup/memory ] || parent=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup) limit=memory.max swap=memory.swap.max
+	[ -d /sys/fs/cgroup/memory ] ||
+	    parent=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup) limit=memory.max swap=memory.swap.max
 	directory=$(mktemp -d "$parent/logbroker-XXXXXX") || return
 	echo "$1M" >"$directory/$limit" || { rmdir "$directory"; return 1; }
 	[ ! -e "$directory/$swap" ] || echo 0 >"$directory/$swap"

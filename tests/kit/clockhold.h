@@ -20,7 +20,7 @@ struct clockhold {
 /* Holds the clock. The first call must come before the start of the broker that it is meant for. */
 void clockhold_stop(void);
 void clockhold_resume(void);
-/* Waits until the programs have taken their input (rest.h), and moves the held clock. They notice that when a request wakes them. */
+/* Waits until the programs have read their input (rest.h), and moves the held clock. They notice when a request wakes them. */
 void clockhold_advance(int ms);
 /* Waits likewise, and sets the distance of the wall clock from the real time. `path` is the programs' WALLCLOCK_FILE. */
 void clockhold_shift_wall(const char *path, int64_t seconds);

@@ -29,7 +29,7 @@ static const char *const kind_names[KINDS] = { "plain", "submitted", "HTTP" };
 static const char *const outcome_names[COUNTING_OUTCOMES] = { "acknowledged", "mismatched", "failed", "not executed", "unknown" };
 
 struct attempt {
-	int64_t offset;		/* the one that it named */
+	int64_t offset;		/* the expected offset */
 	int count;		/* records sent */
 	int found;		/* records in the log */
 	enum lb_ack ack;
@@ -44,8 +44,8 @@ struct writer {
 	uint64_t seed;
 	struct lb_connection *connection;
 	struct web web;
-	int64_t end;		/* of the log, as far as it has read */
-	int64_t value;		/* of the record before that end */
+	int64_t end;		/* the end of the log at the writer's last read */
+	int64_t value;		/* the counter in the last record read */
 	struct wire_bytes attempts;	/* an array of struct attempt */
 };
 
@@ -279,7 +279,8 @@ raise_counter(struct writer *writer)
 	attempt.count = 1 + (int)(wire_random(&writer->seed) % BATCH_MAX);
 	attempt.ack = wire_random(&writer->seed) % 4 == 0 ? LB_ACK_FORCED : LB_ACK_WRITTEN;
 	for (int i = 0; i < attempt.count; i++) {
-		snprintf(text, sizeof(text), "%" PRId64 " %d %" PRId64, writer->value + 1 + i, writer->number, count_attempts(writer));
+		snprintf(text, sizeof(text), "%" PRId64 " %d %" PRId64, writer->value + 1 + i, writer->number,
+		    count_attempts(writer));
 		snprintf(strchr(lines, '\0'), RECORD_BYTES + 2, "%-*s\n", RECORD_BYTES, text);
 	}
 	attempt.outcome = (writer->kind == HTTP ? append_by_http : append_by_library)(writer, &attempt, lines);
@@ -288,7 +289,7 @@ raise_counter(struct writer *writer)
 	return attempt.outcome != COUNTING_NOT_EXECUTED && attempt.outcome != COUNTING_UNKNOWN;
 }
 
-/* Without this, the library would win nearly every race against HTTP. */
+/* Limits the lead of one kind of writer. Otherwise the library would win nearly every race against HTTP. */
 static void
 yield_to_slower_kinds(struct writer *writer)
 {
@@ -308,7 +309,8 @@ run_writer(void *context)
 	while (!writer->counting->stopping) {
 		usleep((useconds_t)(wire_random(&writer->seed) % PAUSE_US));
 		yield_to_slower_kinds(writer);
-		if (connect_writer(writer) && (writer->kind == HTTP ? read_by_http : read_by_library)(writer) && raise_counter(writer))
+		if (connect_writer(writer) && (writer->kind == HTTP ? read_by_http : read_by_library)(writer) &&
+		    raise_counter(writer))
 			continue;
 		disconnect_writer(writer);
 		usleep(PAUSE_US);
@@ -426,10 +428,13 @@ check_record(struct counting *counting, const struct lb_record *stored)
 	struct attempt *attempt;
 
 	ck_assert_msg(stored->bytes == RECORD_BYTES && record.writer >= 0 && record.writer < WRITERS && record.attempt >= 0 &&
-	    record.attempt < count_attempts(&counting->writers[record.writer]), "no writer sent the record at %" PRId64, stored->offset);
-	ck_assert_msg(record.value == stored->offset + 1, "the log counts %" PRId64 " after %" PRId64, record.value, stored->offset);
+	    record.attempt < count_attempts(&counting->writers[record.writer]),
+	    "no writer sent the record at %" PRId64, stored->offset);
+	ck_assert_msg(record.value == stored->offset + 1, "the log counts %" PRId64 " after %" PRId64,
+	    record.value, stored->offset);
 	attempt = find_attempt(&counting->writers[record.writer], record.attempt);
-	ck_assert_msg(attempt->offset + attempt->found == stored->offset, "a batch that named offset %" PRId64 " has record %d at %" PRId64,
+	ck_assert_msg(attempt->offset + attempt->found == stored->offset,
+	    "a batch that named offset %" PRId64 " has record %d at %" PRId64,
 	    attempt->offset, attempt->found, stored->offset);
 	attempt->found++;
 }
@@ -438,7 +443,8 @@ check_record(struct counting *counting, const struct lb_record *stored)
 static int64_t
 check_log(struct counting *counting)
 {
-	struct lb_fetch fetch = { .topic = counting->topic, .max_bytes = FETCH_BYTES, .max_wait_ms = WIRE_DEADLINE_MS, .min_bytes = 1 };
+	struct lb_fetch fetch =
+	    { .topic = counting->topic, .max_bytes = FETCH_BYTES, .max_wait_ms = WIRE_DEADLINE_MS, .min_bytes = 1 };
 	int64_t end;
 	struct lb_connection *connection = describe_log(counting, &end);
 
@@ -465,13 +471,15 @@ check_attempts(const struct writer *writer)
 {
 	for (int64_t i = 0; i < count_attempts(writer); i++) {
 		const struct attempt *attempt = find_attempt(writer, i);
-		bool uncertain = attempt->outcome == COUNTING_UNKNOWN || (attempt->outcome == COUNTING_FAILED && writer->kind != HTTP);
+		bool uncertain = attempt->outcome == COUNTING_UNKNOWN ||
+		    (attempt->outcome == COUNTING_FAILED && writer->kind != HTTP);
 		int expected = attempt->outcome == COUNTING_ACKNOWLEDGED ? attempt->count : 0;
 
 		if (!uncertain && attempt->found != expected)
-			ck_abort_msg("a batch of writer %d (%s) for offset %" PRId64 " was %s, and %d of its %d records are in the log",
-			    writer->number, kind_names[writer->kind], attempt->offset, outcome_names[attempt->outcome], attempt->found,
-			    attempt->count);
+			ck_abort_msg("a batch of writer %d (%s) for offset %" PRId64
+			    " was %s, and %d of its %d records are in the log",
+			    writer->number, kind_names[writer->kind], attempt->offset,
+			    outcome_names[attempt->outcome], attempt->found, attempt->count);
 	}
 }
 

@@ -1,7 +1,7 @@
 /*
  * Sixteen writers, each a thread, raise one counter with conditional appends. A writer reads the last value from the log, and
  * appends the next one to three values at the end that it has seen. Four use the library's plain call, four its submitted call,
- * and eight HTTP. Every attempt is noted, and compared with the log at the end. Knows addresses, nothing of processes.
+ * and eight HTTP. Every attempt is noted, and compared with the log at the end. The module starts no processes.
  *
  * Call these functions from the test's own thread. They fail the test when a writer got an answer that is never allowed.
  */
@@ -30,7 +30,7 @@ struct counting *counting_start(const char *address, int http_port, const char *
  */
 void counting_redirect(struct counting *counting, const char *address, int http_port);
 
-/* Attempts with this outcome so far: of all writers, and of the kind of writer (plain, submitted, HTTP) that has the fewest. */
+/* These count the attempts with this outcome: of all writers, and of the kind (plain, submitted, HTTP) that has the fewest. */
 long counting_total(struct counting *counting, enum counting_outcome outcome);
 long counting_least(struct counting *counting, enum counting_outcome outcome);
 

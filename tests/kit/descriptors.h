@@ -10,11 +10,11 @@ struct descriptors {
 	char list[8192];	/* a line for each, with its target */
 };
 
-/* Waits until the process sleeps; see rest.h. */
+/* Lists the descriptors once the process sleeps; see rest.h. */
 struct descriptors descriptors_take(pid_t pid);
 /* Prints the baseline and the present descriptors to stderr. Returns false, so that it can end a failed condition. */
 bool descriptors_report(pid_t pid, const struct descriptors *baseline);
-/* Wait until the process has exactly, or at most, `extra` more descriptors than the baseline. Report and return false if late. */
+/* These wait for exactly, or at most, `extra` more descriptors than the baseline. On a timeout they report and return false. */
 bool descriptors_await(pid_t pid, const struct descriptors *baseline, int extra);
 bool descriptors_await_at_most(pid_t pid, const struct descriptors *baseline, int extra);
 /* The same as descriptors_await() for the calling process, without waiting. */

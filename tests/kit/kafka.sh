@@ -92,7 +92,8 @@ kafka_start() {
 	done
 	for ((node = 0; node < nodes; node++)); do
 		kafka_format_node "$directory/$node" "node.id=$node" "controller.quorum.voters=$voters" \
-		    "listeners=PLAINTEXT://${addresses[node]},CONTROLLER://${addresses[nodes + node]}${kafka_listener:+,$kafka_listener}" \
+		    "listeners=PLAINTEXT://${addresses[node]},\
+CONTROLLER://${addresses[nodes + node]}${kafka_listener:+,$kafka_listener}" \
 		    "offsets.topic.replication.factor=$nodes" "default.replication.factor=$nodes" "${@:3}" || return
 		kafka_launch_node $node
 	done

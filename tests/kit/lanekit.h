@@ -31,13 +31,13 @@ extern struct lane lane;
 extern struct conn conns[CONNS], producer;
 extern struct job *waiting[JOBS_MAX];
 extern size_t waiting_count, ran_count;
-extern size_t busy_threads;	/* with jobs of other partitions */
+extern size_t busy_threads;	/* threads that run jobs of other partitions */
 extern int64_t produced, refused, outstanding, given_up;
 extern enum codec_error last_refusal;
 extern bool no_reply;	/* client_add_reply fails */
 
 void open_lane(enum log_visibility visibility, int64_t retention_bytes, int64_t segment_age_ms);
-/* After open_lane: the disk has flushed 100 MiB in the last second. */
+/* Call it after open_lane. It pretends that the disk has flushed 100 MiB in the last second. */
 void assume_fast_disk(void);
 void lanekit_begin(void);
 void lanekit_end(void);

@@ -38,7 +38,7 @@ count_thread(struct census *census, const char *path)
 	fclose(file);
 }
 
-/* The sum of all threads, or -1 while one of them is busy. A process that is gone has 0. */
+/* Returns how often the process's threads have gone to sleep: -1 while one is busy, and 0 if the process is gone. */
 static long
 count_sleeps(pid_t pid)
 {

@@ -5,7 +5,7 @@
 #include <sys/types.h>
 
 /*
- * Repeats `measure` until no thread of the process has run during it. Measures the caller, or a process that never rests, as is.
+ * Repeats `measure` until no thread of the process has run during it. The caller and an ever-busy process are measured as is.
  * A running broker holds descriptors for a moment. A count that includes them is never reached again.
  */
 int rest_measure(pid_t pid, int (*measure)(pid_t));

@@ -17,7 +17,7 @@
 
 extern struct broker broker;
 
-/* broker_start() or broker_restart(), then session_connect(). */
+/* These call broker_start() or broker_restart(), then session_connect(). */
 int session_open(const struct broker_config *config);
 int session_reopen(const struct broker_config *config);
 /* Starts a prepared broker and waits for its ready line. */
@@ -30,7 +30,7 @@ void session_close(int fd);
 
 /* Returns a new connection. */
 int session_connect(void);
-/* The same to the gateway, which `.gateway = ""` turns on. Its port is broker.gateway_port. */
+/* Returns a new connection to the gateway, which `.gateway = ""` turns on. Its port is broker.gateway_port. */
 int session_connect_gateway(void);
 /* Skips the test and returns false in a build without loggateway. */
 bool session_need_gateway(void);

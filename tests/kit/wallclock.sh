@@ -27,7 +27,7 @@ await_sleeping_broker() {
 	done
 }
 
-# shift_clock SECONDS: from the real time. The first call must precede start_broker.
+# shift_clock SECONDS: sets the clock's distance from the real time. The first call must precede start_broker.
 shift_clock() {
 	local bits bytes=''
 	for bits in {0..56..8}; do

@@ -58,7 +58,8 @@ web_send(struct web *web, const char *line, const char *headers, const void *bod
 	put_text(&request, strstr(line, " HTTP/") != NULL ? "\r\n" : " HTTP/1.1\r\n");
 	put_text(&request, strstr(headers, "Host:") != NULL ? "" : "Host: localhost\r\n");
 	put_text(&request, headers);
-	put_text(&request, body == NULL || strstr(headers, "Content-Length") != NULL || strstr(headers, "Transfer-") != NULL ? "" : length);
+	put_text(&request,
+	    body == NULL || strstr(headers, "Content-Length") != NULL || strstr(headers, "Transfer-") != NULL ? "" : length);
 	put_text(&request, "\r\n");
 	if (body != NULL)
 		wire_put(&request, body, size);
@@ -199,7 +200,8 @@ take_field(struct web_event *event, const char *line, size_t size)
 	else if (strncmp(line, "event:", 6) == 0)
 		snprintf(event->name, sizeof(event->name), "%.*s", (int)(size - skipped), line + skipped);
 	else if (strncmp(line, "id:", 3) == 0)
-		event->id = strtoll(memcpy(event->id_text, line + skipped, MIN(size - skipped, sizeof(event->id_text) - 1)), NULL, 10);
+		event->id =
+		    strtoll(memcpy(event->id_text, line + skipped, MIN(size - skipped, sizeof(event->id_text) - 1)), NULL, 10);
 	else
 		return false;
 	return true;
@@ -232,7 +234,8 @@ expect_received(const struct web *web, const char *request, int status, const ch
 	const char *body = web->body.data != NULL ? (char *)web->body.data : "";
 
 	ck_assert_msg(web->status == status && (text == NULL || strstr(web->head, text) != NULL || strstr(body, text) != NULL),
-	    "%.200s: expected %d with '%s', got %d:\n%s%.400s", request, status, text != NULL ? text : "", web->status, web->head, body);
+	    "%.200s: expected %d with '%s', got %d:\n%s%.400s", request, status, text != NULL ? text : "",
+	    web->status, web->head, body);
 }
 
 void

@@ -37,11 +37,11 @@ void web_close(struct web *web);
  */
 int web_send(struct web *web, const char *line, const char *headers, const void *body, size_t size);
 
-/* Receives one answer. Of an answer in chunks and after HEAD, that is only the head. */
+/* Receives one answer. For a chunked answer, and after HEAD, only the head is received. */
 int web_receive(struct web *web);
 int web_receive_head(struct web *web);
 
-/* For an answer in chunks. The first adds one to the body, and returns like web_next_event. The second adds all, and returns 0. */
+/* The first appends one chunk to the body, and returns like web_next_event. The second appends all chunks, and returns 0. */
 int web_receive_chunk(struct web *web);
 int web_receive_chunks(struct web *web);
 
@@ -56,7 +56,7 @@ int web_next_event(struct web *web, struct web_event *event);
 
 /* Checks the status, and that the head or the body contains `text`, unless that is NULL. */
 void web_expect(struct web *web, int status, const char *text);
-/* The same for a request on a connection of its own. */
+/* Sends a request on a new connection, and checks the answer like web_expect. */
 void web_expect_answer(const char *line, const char *headers, const char *body, int status, const char *text);
 /* Checks the next event. Its data must equal `data`; for other events than "data", contain it. */
 void web_expect_event(struct web *web, const char *name, int64_t id, const char *data);

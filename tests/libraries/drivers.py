@@ -84,7 +84,7 @@ class Driver:
         with open("stderr", "ab") as stderr:
             self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr,
                                             env=os.environ | environment, start_new_session=True)
-        self.messages: list[str] = []  # of all errors
+        self.messages: list[str] = []  # the messages of all errors
         self._calls: dict[int, Call] = {}
         self._numbers = itertools.count(1)
         self._lock = threading.Lock()
@@ -141,7 +141,7 @@ class Handle:
         return self.driver.start(operation, **self._identity, **fields)
 
     def do(self, operation: str, **fields: object) -> Any:  # noqa: ANN401
-        """For a call that must succeed. It gets a timeout that a busy machine cannot reach."""
+        """Makes a call that must succeed. The call gets a timeout that a busy machine cannot reach."""
         if operation in ("append", "append_many", "send", "flush", "close"):
             fields.setdefault("timeout", PATIENCE)
         return self.start(operation, **fields).result()

@@ -107,11 +107,11 @@ def drip(request: Request) -> None:
 
 class Proxy:
     def __init__(self) -> None:
-        self.script: list[Step] = []  # for the next requests
+        self.script: list[Step] = []  # one step for each of the next requests
         self.otherwise: Step = forward
         self.requests: list[Request] = []
-        self.connections = 0  # all that were accepted
-        self.clients: set[socket.socket] = set()  # those that are open
+        self.connections = 0  # the number of accepted connections
+        self.clients: set[socket.socket] = set()  # the open connections
         self._listener = socket.create_server(("127.0.0.1", 0), backlog=4096)
         self.origin = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()

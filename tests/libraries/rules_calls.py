@@ -104,7 +104,7 @@ def concurrent_calls_share_a_topic(scene: Scene) -> None:
 @rule(2)
 def no_signal_handler_is_installed(scene: Scene) -> None:
     def list_handlers() -> list[int]:
-        """The C library takes signals above 31 for its threads."""
+        """Returns the masks of caught and ignored signals up to 31. The C library uses higher ones for its threads."""
         lines = Path(f"/proc/{scene.driver.process.pid}/status").read_text().splitlines()
         return [int(line.split()[1], 16) & 0x7FFFFFFF for line in lines if line.startswith(("SigCgt", "SigIgn"))]
 

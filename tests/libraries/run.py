@@ -52,7 +52,7 @@ from table import VARIANTS, Row  # noqa: E402
 PROGRAMS = {"python": "python3", "asyncio": "python3", "go": "go", "node": "node"}
 OWN = Entry("own", lambda _: None, languages=("python", "go", "node"), seconds=20)
 CASE_SECONDS = 400
-CASES_PER_PROCESSOR = 12  # they mostly wait
+CASES_PER_PROCESSOR = 12  # the cases mostly wait
 
 
 class Cell(NamedTuple):

@@ -126,7 +126,7 @@ class Scene(Case):
         start_again(self)
 
     def close_partition(self, partition: int) -> None:
-        """Takes its segments away. It must have records."""
+        """Closes the partition by moving its segments away. The partition must have records."""
         with self.outage():
             Path("disk/away").mkdir()
             for path in self.broker.data.glob(f"events-{partition}/*.log"):
@@ -138,7 +138,7 @@ class Scene(Case):
                 path.rename(self.broker.data / f"events-{partition}" / path.name)
 
     def check_output(self) -> None:
-        """What holds in every case."""
+        """Makes the checks of messages and standard error that apply to every case."""
         texts = [self.stderr(), *(message for driver in self.drivers for message in driver.messages)]
         check(not any("hush" in text for text in texts), "a message shows the password")
         if crash := re.search(CRASH, self.stderr(), re.MULTILINE):

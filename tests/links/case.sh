@@ -49,7 +49,7 @@ judge() {
 	printf '| %-22s %7d %8d %8d %8d%s\n' "$name" $((SECONDS - began)) "$(wc -l <sent)" "$missing" "$doubled" "${2:+  $2}"
 }
 
-# For a case that computes little, but must not wait for the processor while the others start.
+# Raises the priority of a case that computes little, but must not wait for the processor while the others start.
 raise_priority() {
 	renice -n -15 $$ &>/dev/null || :
 }
@@ -122,7 +122,7 @@ collect() {
 	esac >received
 }
 
-# start_transfer CLIENT: of the file "sent".
+# start_transfer CLIENT: starts to transfer the file "sent".
 start_transfer() {
 	is_writer "$1" || logbroker produce --batch-records 50 t sent
 	began=$SECONDS
@@ -271,7 +271,7 @@ is_reachable() {
 	"${far[@]}" logbroker ping &>/dev/null
 }
 
-# pause_between_records CLIENT: for longer than the NAT remembers an idle connection.
+# pause_between_records CLIENT: pauses for longer than the NAT remembers an idle connection.
 pause_between_records() {
 	print_records 1 2 >sent
 	start_fed_client "$1"
@@ -379,7 +379,7 @@ case_beside() {
 	finish_transfer follow once
 }
 
-# make_cgroup CONTROLLER V1_FILE V1_VALUE V2_FILE V2_VALUE: inside our own cgroup. run.sh removes it.
+# make_cgroup CONTROLLER V1_FILE V1_VALUE V2_FILE V2_VALUE: makes a cgroup inside our own. run.sh removes it.
 make_cgroup() {
 	local parent file=$2 value=$3
 	parent=/sys/fs/cgroup/$1$(sed -nE "s/^[0-9]+:(.*,)?$1(,[^:]*)?://p" /proc/self/cgroup)

@@ -72,7 +72,7 @@ has_more_than() {
 	[ "$(count_central)" -gt "$1" ]
 }
 
-# suffer COMMAND...: a fault, after which records must arrive again.
+# suffer COMMAND...: causes a fault, after which records must arrive again.
 suffer() {
 	"$@"
 	sleep 1
@@ -90,7 +90,7 @@ kill_all_in_outage() {
 	cut_link
 	sleep 4
 	await kill_matching .
-	forget_connections	# or the kernel would still deliver the rest
+	forget_connections	# otherwise the kernel would still deliver the rest
 	mend_link
 }
 

@@ -144,7 +144,7 @@ relay_packets(void)
 	struct pollfd devices[SIDES] = { { sides[NEAR].device, POLLIN, 0 }, { sides[FAR].device, POLLIN, 0 } };
 	double wait_s = deliver_packets(FAR, deliver_packets(NEAR, 0.5));
 
-	/* Rounded up to a millisecond, so that a fast link costs few wake-ups. */
+	/* The wait is rounded up to a millisecond, so that a fast link costs few wake-ups. */
 	poll(devices, SIDES, (int)(wait_s * 1000) + 1);
 	if (must_forget) {
 		must_forget = 0;

@@ -35,7 +35,7 @@ compile_rig() {
 }
 
 # start_link MBIT_PER_S ROUND_TRIP_MS [PERCENT_LOST [NAT_SECONDS]]: afterwards "${far[@]}" COMMAND runs on the far side.
-# That is no function, so that $! is the command's own process. $link_program may name a program that is built already.
+# `far` is not a function, so that $! is the command's own process. $link_program may name a program that is built already.
 start_link() {
 	local answer
 	[ $$ -eq 1 ] || { echo "$0: call enter_namespaces before start_link" >&2; exit 64; }

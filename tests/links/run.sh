@@ -94,7 +94,7 @@ compile_rig link || exit
 pids=()
 for ((number = 1; number <= $#; number++)); do
 	start_case $number "${!number}"
-	sleep 0.3	# spreads the work of their starts
+	sleep 0.3	# staggers the starts of the cases
 done
 echo '| case                   seconds  records  missing  doubled'
 for ((number = 1; number <= $#; number++)); do

@@ -17,7 +17,8 @@ export class Broker {
 	 * @param {string} setting A line of [broker].
 	 */
 	static async create(test, topics, setting = "") {
-		const broker = Object.assign(new Broker(), { topics, setting, directory: await fs.mkdtemp(`${tmpdir()}/logbroker-page-`) });
+		const broker = Object.assign(new Broker(),
+			{ topics, setting, directory: await fs.mkdtemp(`${tmpdir()}/logbroker-page-`) });
 		test.after(async () => {
 			await broker.stop();
 			await fs.rm(broker.directory, { recursive: true });
@@ -41,8 +42,9 @@ export class Broker {
 	/** A second start keeps the HTTP port. */
 	async start() {
 		const config = `${this.directory}/broker.ini`;
-		await fs.writeFile(config, ["[broker]", "listen = 127.0.0.1:0", `http = ${this.http}`, `control = ${this.directory}/control`,
-			"workers = 2", this.setting, `data_dir = ${this.directory}/data`, "[topics]", this.topics, ""].join("\n"));
+		await fs.writeFile(config, ["[broker]", "listen = 127.0.0.1:0", `http = ${this.http}`,
+			`control = ${this.directory}/control`, "workers = 2", this.setting,
+			`data_dir = ${this.directory}/data`, "[topics]", this.topics, ""].join("\n"));
 		this.process = spawn(`${this.directory}/logsupervisor`, ["-f", config], { stdio: ["ignore", "ignore", "pipe"] });
 		this.exited = once(this.process, "exit");
 		[, this.listen, this.http] = await new Promise((resolve, reject) => {

@@ -21,8 +21,10 @@ export async function withPage(url, options, use) {
 	const faults = [];
 	page.setDefaultTimeout(60000);
 	page.on("pageerror", (error) => faults.push(error.message));
-	page.on("console", (message) => /Content.Security.Policy|Trusted|attribute/.test(message.text()) && faults.push(message.text()));
-	page.on("request", (request) => (request.url().startsWith(url) && request.method() === "GET") || faults.push(request.url()));
+	page.on("console", (message) =>
+		/Content.Security.Policy|Trusted|attribute/.test(message.text()) && faults.push(message.text()));
+	page.on("request", (request) =>
+		(request.url().startsWith(url) && request.method() === "GET") || faults.push(request.url()));
 	try {
 		await page.goto(url);
 		await page.locator("main").waitFor();

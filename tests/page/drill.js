@@ -108,7 +108,8 @@ async function fillDisk() {
 	assert.throws(() => run("printf '%01000000d\\n' $(seq 8) | logbroker produce audit"), { status: 3 });
 	assert.deepEqual((await listCriticalAlerts()).map(({ labels }) => `${labels.alertname} ${labels.resource}`),
 		["LogbrokerWritesRefused space"]);
-	await waitUntil("the storage errors are reported", async () => JSON.stringify(await listAlerts()).includes("StorageErrors"));
+	await waitUntil("the storage errors are reported",
+		async () => JSON.stringify(await listAlerts()).includes("StorageErrors"));
 	assert.doesNotMatch(JSON.stringify(await listAlerts()), /verify/);
 	await lookAtPage("full", async (page) => {
 		await see(page, "#health.bad", /refused \(full disk\)/);

@@ -17,7 +17,8 @@ for (const [name, logs, history, expected] of [
 	["an idle broker fills nothing", [], {}, /^not filling.*Healthy/],
 	["a short history gives no estimate", [log()], { written_ms: 5000 }, /^measuring/],
 	["rates add up", [log(), log()], {}, /Serving, but the disk will be full in about 30 minutes/],
-	["retention by size ends the growth", [log({ retention_bytes: 3000e3 })], {}, /^limited.*nothing: about 60 minutes.*Healthy/],
+	["retention by size ends the growth", [log({ retention_bytes: 3000e3 })], {},
+		/^limited.*nothing: about 60 minutes.*Healthy/],
 	["a log exceeds its limit by a segment", [log({ retention_bytes: 3550e3 })], {}, /^about 60 minutes/],
 	["a log at its limit takes no more", [log({ retention_bytes: 9000e3 }, 9100e3)], {}, /^limited/],
 	["retention by age ends the growth", [log({ retention_age_ms: 3e6 })], {}, /^limited/],
@@ -25,10 +26,12 @@ for (const [name, logs, history, expected] of [
 	["a log without retention fills the rest", [log(), log({ retention_bytes: 500e3 })], {}, /^about 50 minutes/],
 	["other files that keep growing count", [], { samples: sample(3840, 3720, 3600) }, /^about 30 minutes/],
 	["one new file is no trend", [], { samples: sample(9000, 9000, 3600) }, /^not filling/],
-	["refused writes need attention", [{ ...log(), writes_refused: "space" }], {}, /^full now.*attention: writes to 1 partition/],
+	["refused writes need attention", [{ ...log(), writes_refused: "space" }], {},
+		/^full now.*attention: writes to 1 partition/],
 ]) {
 	test(name, () => {
-		const status = { ready: true, data_free_bytes: 3600e3, workers: [], partitions: logs, restart_pending: [], connections: {} };
+		const status = { ready: true, data_free_bytes: 3600e3, workers: [], partitions: logs,
+			restart_pending: [], connections: {} };
 		const snapshot = { status, logs, problems: [], history: { written_ms: 300000, samples: [], ...history } };
 		const forecast = forecastDisk(snapshot);
 		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast, [], []).sentence}`, expected);
@@ -56,9 +59,11 @@ for (const [name, cause, total, advice, state] of [
 }
 
 test("under 1 MiB free, the users of the space are named before any refusal", () => {
-	const status = { ready: true, data_free_bytes: 2 ** 20 - 1, workers: [], partitions: [], restart_pending: [], connections: {} };
+	const status = { ready: true, data_free_bytes: 2 ** 20 - 1, workers: [], partitions: [],
+		restart_pending: [], connections: {} };
 	const snapshot = { status, history: { written_ms: 0 }, logs: [], problems: [] };
 	const topics = [{ name: "big", size: 900, shown: { tone: "good" } }];
 	const health = judgeHealth(snapshot, forecastDisk(snapshot), topics, listSpaceUsers(snapshot, topics));
-	assert.deepEqual([health.sentence, health.advice[0]], ["Serving, but the disk is full.", "Most space is used by big (900 B)."]);
+	assert.deepEqual([health.sentence, health.advice[0]],
+		["Serving, but the disk is full.", "Most space is used by big (900 B)."]);
 });

@@ -23,7 +23,8 @@ async function startProxy(test, broker, edits) {
 		try {
 			const answer = await fetch(broker.url + route);
 			const body = (edits[route] ?? String)(await answer.text());
-			response.writeHead(answer.status, { ...Object.fromEntries(answer.headers), "content-length": Buffer.byteLength(body) });
+			response.writeHead(answer.status,
+				{ ...Object.fromEntries(answer.headers), "content-length": Buffer.byteLength(body) });
 			response.end(body);
 		} catch {
 			response.writeHead(502).end();
@@ -59,7 +60,8 @@ function fillHistory(body, hasSlowDisk = true) {
 function multiplyTopics(body) {
 	const status = JSON.parse(body);
 	const partitions = Array.from({ length: 1000 }, (_, i) =>
-		({ ...status.partitions[0], topic: `t${i}`, readers: 1, reader_lag: i, writes_refused: i < 400 ? null : "inodes" }));
+		({ ...status.partitions[0], topic: `t${i}`, readers: 1, reader_lag: i,
+			writes_refused: i < 400 ? null : "inodes" }));
 	return JSON.stringify({ ...status, partitions });
 }
 
@@ -152,8 +154,9 @@ describe("the live page", { concurrency: true }, () => {
 			await see(page, `${orders} [data-title=Readers]`, /^2$/);
 			assert.match(Object.values(await readRow(page, orders)).join("|"),
 				/^orders\|open\|2\|51,000\|1\.\d+ MiB\|[1-9][\d.,]* .iB\/s\|36 hours or 1 GiB\|2\|[1-9][\d,]*$/);
-			assert.deepEqual(await readRow(page, FIRST_TOPIC), { "Topic": "clicks", "State": "open", "Partitions": "2", "Records": "0",
-				"Size": "0 B", "Write rate": "0 B/s", "Retention": "unlimited", "Readers": "0", "Largest lag": "–" });
+			assert.deepEqual(await readRow(page, FIRST_TOPIC), { "Topic": "clicks", "State": "open", "Partitions": "2",
+				"Records": "0", "Size": "0 B", "Write rate": "0 B/s", "Retention": "unlimited", "Readers": "0",
+				"Largest lag": "–" });
 			await see(page, "figure:has-text('Largest lag') .reading", /^[1-9][\d,]* records/);
 			await see(page, "figure:first-child .when", /\d+ s mean/);
 			await see(page, "#topics .period", /mean of the last \d+ (second|minute)/);
@@ -200,7 +203,8 @@ describe("the live page", { concurrency: true }, () => {
 			await see(page, FIRST_ROW, "orders/0");
 
 			edits["status.json"] = multiplyTopics;
-			await see(page, "#advice", "Affected topics: t400, t401, t402, t403, t404 and 595 more.Next step: free disk space");
+			await see(page, "#advice",
+				"Affected topics: t400, t401, t402, t403, t404 and 595 more.Next step: free disk space");
 			assert.equal(await page.locator("#topics tbody tr").count(), 10);
 			await page.press("#topics .next", "Enter");
 			await see(page, "#topics .count", "11–20 of 1,000 topics");
@@ -233,7 +237,8 @@ describe("the live page", { concurrency: true }, () => {
 			"history.json": (body) => fillHistory(body, false),
 			"status.json": (body) => {
 				const status = JSON.parse(body);
-				return JSON.stringify({ ...status, uptime_seconds: 3 * 86400, connections: { ...status.connections, open: 24 } });
+				return JSON.stringify({ ...status, uptime_seconds: 3 * 86400,
+					connections: { ...status.connections, open: 24 } });
 			},
 		};
 		await withPage(await startProxy(test, broker, edits), { viewport: { width: 1000, height: 900 } }, async (page) => {

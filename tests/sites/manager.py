@@ -25,7 +25,7 @@ class ManagedBroker(Broker):
         self._notifications.bind(str(Path("notify").resolve()))
 
     def _take_notifications(self) -> bool:
-        """Returns true if READY=1 is among them."""
+        """Reads the pending notifications, and returns true if READY=1 is among them."""
         is_ready = False
         with suppress(BlockingIOError):
             while True:
@@ -50,7 +50,7 @@ class ManagedBroker(Broker):
             raise Failure("the broker did not start")
 
     def stop(self, number: signal.Signals = signal.SIGTERM) -> None:
-        """Signals all its processes, as KillMode=control-group does."""
+        """Signals all of the broker's processes, as KillMode=control-group does."""
         self._take_notifications()
         os.killpg(self.process.pid, number)
         self.await_end()

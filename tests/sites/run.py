@@ -28,7 +28,7 @@ from manager import ManagedBroker
 from visitors import VISITORS, Site, Visit
 
 APPEND_SECONDS = 5  # the libraries' default timeout
-SLACK_SECONDS = 3  # This allows for a busy machine, but not for a wait behind another append.
+SLACK_SECONDS = 3  # This allows for a busy machine, but not for waiting for another append.
 RECOVERY_SECONDS = 60
 RESTARTS, FROZEN_SECONDS, OUTAGE_SECONDS = 20, 15, 60
 FRAME_BYTES = 64 << 10
@@ -76,7 +76,7 @@ def restart_bare(broker: ManagedBroker) -> None:
 
 
 def kill(broker: ManagedBroker) -> None:
-    """Before some kills, the workers stand still for a second. The gateway then holds requests without an answer."""
+    """Before some kills, the workers are frozen for a second. The gateway then holds requests without an answer."""
     for seconds in 0, 1, 0, 1:
         broker.signal_all(signal.SIGSTOP, "logworker")
         time.sleep(seconds)

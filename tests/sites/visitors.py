@@ -32,7 +32,7 @@ class Site:
     slots: int = VISITORS + 1  # It serves at least this many requests at a time.
     pause: float = 0.2  # A visitor pauses for up to this many seconds.
     padding: int = 0  # Each record gets this many further bytes.
-    visits: list[list[Visit]] = field(default_factory=lambda: [[] for _ in range(VISITORS + 1)])  # The last one only reads.
+    visits: list[list[Visit]] = field(default_factory=lambda: [[] for _ in range(VISITORS + 1)])  # The last visitor only reads.
 
     def start(self) -> None:
         with open(f"{self.name}.err", "wb") as log:
@@ -73,7 +73,7 @@ class Site:
         return all(visits and visits[-1].began > since and visits[-1].outcome in ("home", outcome) for visits in self.visits)
 
     def list_visits(self, start: float, end: float) -> list[Visit]:
-        """Returns those that ended in this time."""
+        """Returns the visits that ended between `start` and `end`."""
         return [visit for visits in self.visits for visit in visits if start <= visit.began + visit.seconds < end]
 
     def list_processes(self) -> list[int]:

@@ -8,7 +8,7 @@ name=$1
 . "$here/../kit/shell.sh"
 trap 'echo "line $LINENO failed: $BASH_COMMAND"; tail -n 5 ./*.err' ERR
 
-# The disk, besides its rate.
+# The disk's limits other than its byte rate.
 requests_per_s=3000
 seconds_per_flush=0.001
 # Seconds of load before the measurement, of the measurement, and between the power cut and the stop.
@@ -106,7 +106,7 @@ take_sample() {
 	echo "{\"time\":$EPOCHREALTIME,${status#\{}"
 }
 
-# repeat PAUSE COMMAND...: until the file "cut" exists.
+# repeat PAUSE COMMAND...: repeats the command until the file "cut" exists.
 repeat() {
 	until [ -e cut ]; do
 		"${@:2}" || :
@@ -114,7 +114,7 @@ repeat() {
 	done
 }
 
-# has_settled: what is unflushed is within the promise.
+# has_settled: succeeds if the unflushed bytes are within the promised limit.
 has_settled() {
 	sleep 0.2
 	take_sample | jq -e "[.partitions[].unsynced_bytes] | add <= 3 * $dd" >/dev/null
@@ -183,7 +183,8 @@ drop_speed() {
 
 # case_backlog MB_PER_S PARTITIONS [drop]
 case_backlog() {
-	local from note='' oldest lost unflushed rate wait broken written_median written_max forced_median forced_max unhealthy watchers
+	local from note='' oldest lost unflushed rate wait broken \
+	    written_median written_max forced_median forced_max unhealthy watchers
 	start_disk "$1" 16G
 	measure_disk "$1"
 	start_topics "$2"
@@ -212,8 +213,8 @@ case_backlog() {
 	read -r forced_median forced_max < <(print_waits forced)
 	unhealthy=$(grep -cvx ok health.log || :)
 	printf '| %-15s %6.1f %5.1f %10.1f %5.1f %5.2f %5.1f %7.3f %5.2f %8.3f %5.2f %9.1f %7s%s\n' "$name" "$oldest" "$lost" \
-	    "$unflushed" "$(calculate "$dd / 1e6")" "$rate" "$stop" "$written_median" "$written_max" "$forced_median" "$forced_max" \
-	    "$wait" "$unhealthy/$(wc -l <health.log)" "$note"
+	    "$unflushed" "$(calculate "$dd / 1e6")" "$rate" "$stop" "$written_median" "$written_max" \
+	    "$forced_median" "$forced_max" "$wait" "$unhealthy/$(wc -l <health.log)" "$note"
 	expect 'the age of the oldest lost record' "$oldest" '<=' $loss_limit
 	expect 'the loss in seconds of the disk' "$lost" '<=' $loss_limit
 	expect 'the most unflushed in seconds of the disk' "$unflushed" '<=' $loss_limit
@@ -258,7 +259,7 @@ case_stall() {
 	is_running "$producer"
 }
 
-# 15 s of the disk, so the producer must wait for most of that time.
+# The records take the disk 15 s, so the producer must wait for most of that time.
 case_retry() {
 	local began seconds records=150000
 	start_disk 10 16G

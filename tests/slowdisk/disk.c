@@ -50,7 +50,7 @@ switch_speed(int number)
 	slow = number == SIGUSR1;
 }
 
-/* The disk makes up for at most 20 ms that a busy machine took from it. */
+/* Sleeps for the duration of a request. After a stall of the machine, the disk catches up by at most 20 ms. */
 static void
 spend_time(double seconds)
 {

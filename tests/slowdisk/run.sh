@@ -9,7 +9,7 @@
 #   retry           a producer with --retry is slowed, and each record arrives once
 #   http            large POSTs get no 503 for being slow, and delay no other topic; needs curl
 #   reserved-topic  reserved blocks do not refuse the records of another topic
-#   reserved-dd     nor the file of another program
+#   reserved-dd     reserved blocks do not refuse the file of another program
 #
 # case.sh has the cases and their limits, and figures.jq explains the columns. LOGBROKER_TEST_KEEP=1 keeps the logs and samples.
 set -u

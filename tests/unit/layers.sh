@@ -15,7 +15,8 @@ declare -A may_include=(
 	[common/service]='event2/listener.h|common/config/settings.h'
 	[supervisor]='supervisor/|common/|event2/'
 	[supervisor/workers]='common/config/settings.h|common/service/process.h|event2/'
-	[supervisor/clients]='supervisor/workers/|common/config/(settings|gateway_rules).h|common/service/(endpoint|peers).h|event2/'
+	[supervisor/clients]='supervisor/workers/|common/config/(settings|gateway_rules).h|'\
+'common/service/(endpoint|peers).h|event2/'
 	[supervisor/status]='supervisor/(workers|clients)/|common/|event2/'
 	[supervisor/control]='supervisor/(workers|status)/|common/|event2/'
 	[worker]='worker/|event2/'
@@ -37,7 +38,8 @@ declare -A may_include=(
 	[client/gateway]='client/shared/|logbroker|common/|event2/'
 	[client/kafka]='librdkafka/'
 	[client/kafka/mirror]='client/kafka/[a-z]*[.]h|librdkafka/|logbroker.h'
-	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|common/|worker/(recovery/stop_marker|storage/(file|segment)).h|event2/'
+	[client/kafka/serve]='client/kafka/[a-z]*[.]h|librdkafka/|common/|'\
+'worker/(recovery/stop_marker|storage/(file|segment)).h|event2/'
 	[client/examples]='logbroker|event2/'
 )
 
@@ -49,8 +51,8 @@ expect_nothing() {
 folder_keeps_its_rules() {
 	cd "$top"
 	awk -F '["<>]' -v allowed="^(common/[^/]*$|$1/[^/]*$|${may_include[$1]})" \
-	    '/^#include ("|<(event2|ini\.h|logbroker|librdkafka))/ && $2 !~ allowed { print FILENAME " may not include " $2 }' "$1"/*.[ch] |
-	    expect_nothing
+	    '/^#include ("|<(event2|ini\.h|logbroker|librdkafka))/ && $2 !~ allowed { print FILENAME " may not include " $2 }' \
+	    "$1"/*.[ch] | expect_nothing
 	[ "$(find "$1" -maxdepth 1 -name '*.c' | wc -l)" -le 30 ]
 }
 
@@ -63,13 +65,15 @@ modules_form_no_circle() {
 		find "${source%/*}" -maxdepth 1 \( -name "${source##*/}.o" -o -name "*-${source##*/}.o" \)
 	done | xargs "${nm[0]}" -APg |
 	    awk '$3 == "U" { used[$1 " " $2] } $3 ~ /[TDBR]/ { home[$2] = $1 }
-		END { for (use in used) { split(use, part); if (part[2] in home) print part[1], home[part[2]] } }' | tsort >/dev/null
+		END { for (use in used) { split(use, part); if (part[2] in home) print part[1], home[part[2]] } }' |
+	    tsort >/dev/null
 }
 
 # Prints the objects and archives of this tree that a program links.
 list_linked() {
 	local name=${1//-/_}
-	MAKEFLAGS='' "${MAKE:-make}" -s --no-print-directory --eval "linked: ; @printf '%s\\n' \$(${name}_OBJECTS) \$(${name}_LDADD)" linked |
+	MAKEFLAGS='' "${MAKE:-make}" -s --no-print-directory \
+	    --eval "linked: ; @printf '%s\\n' \$(${name}_OBJECTS) \$(${name}_LDADD)" linked |
 	    sed -n 's|^\(.*\)\.la$|.libs/\1.a|; /^[^-/].*\.[ao]$/p' | sort -u
 }
 

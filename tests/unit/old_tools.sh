@@ -17,7 +17,7 @@ ln -sf "$PWD"/others/x86_64-conda-linux-gnu/bin/{as,ld} bin
 libgcc=$(compiler/bin/x86_64-conda-linux-gnu-gcc -print-libgcc-file-name)
 strip -g -o stripped "$libgcc"
 mv stripped "$libgcc"
-# These come from the system. Its other headers must stay out of sight.
+# Copy these libraries from the system, so that the compiler does not see the system's other headers.
 cp /usr/include/{ini,http_parser,zlib,zconf}.h include
 cp /usr/lib/x86_64-linux-gnu/lib{inih,http_parser,z}.a .
 touch installed

@@ -25,7 +25,7 @@ static struct log {
 static int queued, next_log[WORKERS_MAX];
 static int64_t now_ns, disk_bytes;
 
-/* Of the last call of run. */
+/* The results of the last call of run(). */
 static struct figures {
 	int64_t admitted_bytes, most_bytes, longest_wait_ns;
 } figures;
@@ -70,7 +70,8 @@ start_flushes(const struct load *load)
 
 	for (struct log *log = logs; log < logs + load->logs; log++) {
 		bytes += log->bytes;
-		if (log->flushing_bytes == 0 && (log->bytes >= FLUSH_BYTES || backlog_wants_flush(log->backlog, log->bytes, now_ns))) {
+		if (log->flushing_bytes == 0 &&
+		    (log->bytes >= FLUSH_BYTES || backlog_wants_flush(log->backlog, log->bytes, now_ns))) {
 			log->flushing_bytes = log->bytes;
 			log->flush_began_ns = now_ns;
 			queue[queued++] = log;
@@ -202,7 +203,7 @@ START_TEST(a_long_flush_counts_with_its_speed_and_not_its_size)
 }
 END_TEST
 
-/* Pauses would only make their flushes smaller, and not fewer. */
+/* Pausing the producers of quiet logs would make the flushes smaller, but not fewer. */
 START_TEST(thousands_of_quiet_logs_pause_nobody)
 {
 	struct backlog backlog = { 0 };

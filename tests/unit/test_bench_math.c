@@ -63,7 +63,8 @@ START_TEST(senders_cover_all_partitions_and_keep_to_one_worker)
 			struct plan_share share = plan_find_share(&plan, i);
 
 			covered |= ((1U << share.count) - 1) << share.first;
-			ck_assert(plan.senders < 3 || partitions[share.first].group == partitions[share.first + share.count - 1].group);
+			ck_assert(plan.senders < 3 ||
+			    partitions[share.first].group == partitions[share.first + share.count - 1].group);
 			ck_assert(plan.senders < 7 || share.count == 1);
 		}
 		ck_assert_uint_eq(covered, 0x7f);

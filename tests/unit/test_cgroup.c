@@ -187,7 +187,8 @@ static const struct {
 	{ 378, 2, 128, TOPICS, 1, 64, 64, 128, "for a memory limit of 128MiB\n" },
 	{ 4096, 2, 8192, TOPICS, 2, 256, 256, 8192, "for a memory limit of 8192MiB\n" },
 	{ 378, 1, 0, "[broker]\nbuffer_bytes = 5GiB\n" TOPICS, 1, 5120, 94, 378,
-	    "the machine's memory is 378MiB, but buffers can take 5120MiB, so the kernel may kill a process under load (add memory, " },
+	    "the machine's memory is 378MiB, but buffers can take 5120MiB, "
+	    "so the kernel may kill a process under load (add memory, " },
 };
 
 START_TEST(defaults_follow_the_machine)

@@ -31,8 +31,8 @@ START_TEST(a_segment_has_twenty_digits_and_its_suffix)
 	};
 
 	for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
-		ck_assert_msg(segment_parse_base(files[i].name) == files[i].base && segment_is_name(files[i].name) == files[i].is_segment,
-		    "%s", files[i].name);
+		ck_assert_msg(segment_parse_base(files[i].name) == files[i].base &&
+		    segment_is_name(files[i].name) == files[i].is_segment, "%s", files[i].name);
 }
 END_TEST
 

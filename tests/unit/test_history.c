@@ -115,7 +115,7 @@ START_TEST(written_bytes_are_recent_and_include_record_headers)
 }
 END_TEST
 
-/* `fast` flushes of 800 microseconds, and a slow one. */
+/* Each row has `fast` flushes of 800 microseconds, and one slow flush. */
 static const struct {
 	int fast;
 	int64_t slow_ms;

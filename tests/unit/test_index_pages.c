@@ -122,7 +122,7 @@ flip_index(int64_t position)
 	logkit_flip(path, position);
 }
 
-/* Chunks without a mark, which are compacted; pages that span chunks; chunks that span pages. */
+/* The rows give chunks without a mark (which are compacted), pages that span chunks, and chunks that span pages. */
 static const int chunk_records[] = { 4, 40, RECORDS / 2 };
 
 START_TEST(stored_marks_leave_memory_and_are_still_found)

@@ -68,7 +68,8 @@ set_up(void)
 	worker.lane_count = LANES;
 	memset(producers, 0, sizeof(producers));
 	for (int i = 0; i < LANES; i++) {
-		lanes[i] = (struct lane){ .worker = &worker, .topic = &topic, .slot = &slot, .name = { (char)('a' + i), '-', '0' } };
+		lanes[i] = (struct lane){ .worker = &worker, .topic = &topic, .slot = &slot,
+			.name = { (char)('a' + i), '-', '0' } };
 		partition_open(kit.data_fd, lanes[i].name, &kit.settings, &kit.known, &kit.opened);
 		lanes[i].log = kit.opened.partition;
 	}
@@ -102,7 +103,7 @@ static const char *const stories[] = {
 	GATHERED "a . .[a] F a[a]",			/* silence ends the wait, and the silent producer is forgotten */
 	GATHERED ". a . b[ab]",				/* the silence counts from the last request */
 	GATHERED "a c[ac] F a[a]",			/* a newcomer does not wait and is not awaited */
-	GATHERED ". . a[a] b F[b] F a[a]",		/* neither are producers that have slowed down */
+	GATHERED ". . a[a] b F[b] F a[a]",		/* producers that have slowed down are not awaited */
 };
 
 /* The worker gets a turn only if its timer is due. */

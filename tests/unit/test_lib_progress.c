@@ -19,9 +19,9 @@ enum { DEADLINE_MS = 30000, TIMEOUT_MS = 5000, STEP_MS = 1000, STEPS = 20, MUTE_
 
 static struct fake fake;
 static const char payload[RECORD_BYTES];
-static _Thread_local bool throttled;	/* the fake broker's threads are not */
+static _Thread_local bool throttled;	/* only the test's thread, not the fake broker's threads */
 static size_t allowed_bytes;
-static int served_fd;			/* the first to receive while throttled; the others starve */
+static int served_fd;			/* the first socket to receive while throttled; the others starve */
 static struct tcp_info reported;
 static int outcome;			/* of the last request or record; -100: none yet */
 
@@ -148,7 +148,8 @@ START_TEST(acknowledged_bytes_are_progress_and_acknowledged_probes_are_not)
 	struct lb_connection *connection = open_throttled(true);
 	const struct lb_payload record = { payload, sizeof(payload) };
 
-	ck_assert_int_eq(lb_connection_submit_produce(connection, "t", 0, LB_ACK_WRITTEN, &record, 1, note_produced, NULL, NULL), LB_OK);
+	ck_assert_int_eq(lb_connection_submit_produce(connection, "t", 0, LB_ACK_WRITTEN, &record, 1, note_produced, NULL, NULL),
+	    LB_OK);
 	for (int i = 0; i < STEPS; i++) {
 		reported.tcpi_bytes_acked++;
 		pass_time(lb_connection_source(connection), STEP_MS);

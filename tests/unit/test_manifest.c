@@ -1,4 +1,4 @@
-/* How rolls and retention change the manifest, and what a start makes of a torn or damaged one. */
+/* How rolls and retention change the manifest, and how a start handles a torn or damaged manifest. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -198,7 +198,7 @@ START_TEST(without_its_manifest_a_log_changes_its_format_only_if_it_is_empty)
 }
 END_TEST
 
-/* Otherwise verify and repair would read new records in the old format. The manifest is in place, or set aside. */
+/* Without a new manifest, verify and repair would read new records in the old format. The old one is in place, or set aside. */
 START_TEST(a_new_format_waits_for_space_for_its_manifest)
 {
 	logkit_open(&kit);
@@ -231,7 +231,7 @@ START_TEST(setting_the_manifest_aside_is_durable_and_idempotent)
 }
 END_TEST
 
-/* A crash or an older version leaves both. */
+/* A crash or an older version can leave both manifests. */
 START_TEST(a_start_removes_an_outdated_manifest_beside_a_current_one)
 {
 	ck_assert_int_eq(linkat(dir_fd, MANIFEST_NAME, dir_fd, MANIFEST_OUTDATED_NAME, 0), 0);
@@ -499,7 +499,7 @@ START_TEST(damage_in_a_copy_is_not_taken_for_a_torn_append)
 }
 END_TEST
 
-/* It fails before or after its rename. */
+/* The compaction fails before its rename (row 0) or after it (row 1). */
 START_TEST(a_failed_compaction_keeps_the_manifest)
 {
 	struct manifest manifest = read_current();
@@ -508,7 +508,8 @@ START_TEST(a_failed_compaction_keeps_the_manifest)
 	manifest_writer_init(&writer, &manifest, manifest_bytes(4));
 	seal_often(&writer, 36);
 	ck_assert_int_eq(manifest_writer_raise(&writer, dir_fd, CHANGES), 0);
-	logkit_set_fault((struct logkit_fault){ .call = _i == 0 ? CALL_RENAME : CALL_FSYNC, .at = 1, .error = ENOSPC, .sticky = _i == 0 });
+	logkit_set_fault((struct logkit_fault){ .call = _i == 0 ? CALL_RENAME : CALL_FSYNC, .at = 1, .error = ENOSPC,
+	    .sticky = _i == 0 });
 	manifest_writer_forget(&writer, dir_fd, CHANGES);
 	ck_assert(logkit_fault_hit());
 	ck_assert_int_eq(manifest_writer_raise(&writer, dir_fd, CHANGES + 1), 0);

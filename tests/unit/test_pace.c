@@ -17,7 +17,7 @@
 
 enum { BATCH_BYTES = 128 * 1024, LOG_MIB = 64, TICK_NS = 125 * 1000 };
 
-/* The storage's clock stands still, so that a stall does not make a busy log look idle. */
+/* The storage's clock is held, so that a stall does not make a busy log look idle. */
 int
 clock_gettime(clockid_t id, struct timespec *now)
 {
@@ -34,7 +34,7 @@ open_large(void)
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 }
 
-/* Flushes and rolls stay waiting. */
+/* Runs the waiting jobs, except the lane's flush or roll. */
 static void
 run_other_jobs(void)
 {
@@ -61,7 +61,7 @@ pass_time(int64_t ns)
 	step_alarms(&worker);
 }
 
-/* The first connection stands for the producer: the fake client_resume_all marks it. */
+/* The first connection represents the producer: the fake client_resume_all marks it. */
 static void
 send_until_paused(void)
 {
@@ -139,7 +139,7 @@ START_TEST(a_pause_flushes_a_log_that_gets_no_more_records)
 }
 END_TEST
 
-/* Rows: the ack. */
+/* Row 0 uses ack written, and row 1 ack forced. */
 START_TEST(only_a_flush_that_no_producer_awaits_waits_for_its_turn)
 {
 	open_large();

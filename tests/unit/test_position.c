@@ -29,7 +29,8 @@ choose_position(uint32_t *state)
 		struct place place = { .offset = choose_number(state, 56) - 1 };
 
 		if (place.offset < 0)
-			place = (struct place){ .offset = -1, .since_ms = choose_number(state, 63) - 1, .back = choose_number(state, 63) - 1 };
+			place = (struct place){ .offset = -1, .since_ms = choose_number(state, 63) - 1,
+				.back = choose_number(state, 63) - 1 };
 		if (place.offset > 0 && (place.bytes = (uint32_t)choose_number(state, 22)) > 0)
 			place.crc = unit_random(state);
 		ck_assert(position_add(&position, (int32_t)choose_number(state, 17), &place));
@@ -59,7 +60,8 @@ START_TEST(a_position_survives_its_text_which_is_safe_in_a_url)
 		ck_assert_uint_eq(strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"), size);
 		ck_assert(position_parse(&read, "t", text, size) && read.count == written.count && read.turn == written.turn);
 		for (struct place *a = written.places, *b = read.places; a < written.places + written.count; a++, b++)
-			ck_assert(a->partition == b->partition && a->offset == b->offset && a->bytes == b->bytes && a->crc == b->crc &&
+			ck_assert(a->partition == b->partition && a->offset == b->offset &&
+			    a->bytes == b->bytes && a->crc == b->crc &&
 			    (a->offset >= 0 || (a->since_ms == b->since_ms && a->back == b->back)));
 		free(written.places);
 		free(read.places);
@@ -84,7 +86,7 @@ START_TEST(a_text_that_is_cut_or_extended_is_refused)
 }
 END_TEST
 
-/* Clients keep positions, so the first must stay valid. The others differ from it in one respect, but get a right check. */
+/* Clients keep positions, so the first text must stay valid. The others have one fault each, but get a valid checksum. */
 static const char *const texts[] = {
 	"00000000000000000150002AB2EFH", "00000000000000000151002AB2EFH", "00000000000000000150003AB2EFH",
 	"00000000000000000150002AB2EF=", "00000000000000000150002AB2EFnA", "00000000000000000150002AB2E_____BH",

@@ -130,7 +130,7 @@ START_TEST(the_recovery_point_and_a_stop_ignore_what_only_the_journal_has)
 }
 END_TEST
 
-/* _i: the version without journals has also stored a recovery point. */
+/* In row 1, the version without journals has also stored a recovery point. */
 START_TEST(newer_records_are_not_overwritten)
 {
 	cut_power(FLUSHED * RECORD);
@@ -279,7 +279,8 @@ main(void)
 		tcase_add_test(tests, a_full_journal_is_reset_and_its_old_frames_do_not_count);
 		tcase_add_test(tests, an_entry_needs_all_records_after_the_durable_end);
 		tcase_add_loop_test(tests, a_failed_replay_is_repeated, 0, 2);
-		tcase_add_loop_test(tests, a_shortage_fails_a_replay_only_in_its_flush, 0, sizeof(shortages) / sizeof(shortages[0]));
+		tcase_add_loop_test(tests, a_shortage_fails_a_replay_only_in_its_flush, 0,
+		    sizeof(shortages) / sizeof(shortages[0]));
 		tcase_add_test(tests, a_device_with_large_sectors_gets_a_journal_without_direct_writes);
 		tcase_add_test(tests, an_unreadable_journal_keeps_the_log_closed);
 		tcase_add_test(tests, the_journal_waits_for_a_directory_that_was_moved_away);

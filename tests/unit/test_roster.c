@@ -160,7 +160,7 @@ START_TEST(expired_http_rows_make_room_for_other_readers)
 	roster_expire_http(AT(100));
 	for (int i = 0; i < SMALL_ROWS - 1; i++)
 		roster_note_read(&ticket, i, 0, ROSTER_ACTIVE, AT(100));
-	/* The address must not free its former rows again. */
+	/* When the address expires, its former rows must not be freed again. */
 	roster_expire_http(AT(101));
 	ck_assert_int_eq(count_rows(AT(101)), SMALL_ROWS - 1);
 	ck_assert(!roster_is_incomplete(AT(101)));

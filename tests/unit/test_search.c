@@ -137,7 +137,8 @@ remove_an_index(void)
 {
 	size_t i = (size_t)pick_below((int64_t)kit.p->sealed_count + 1);
 
-	ck_assert_int_eq(index_file_remove(kit.p->dir_fd, i < kit.p->sealed_count ? kit.p->sealed[i].base : kit.p->active->base), 0);
+	ck_assert_int_eq(index_file_remove(kit.p->dir_fd,
+	    i < kit.p->sealed_count ? kit.p->sealed[i].base : kit.p->active->base), 0);
 }
 
 /*
@@ -186,7 +187,8 @@ ask_oracle(int64_t since_ms, int64_t until_ms)
 static void
 check_search(int64_t time_ms, int64_t excess_ms)
 {
-	struct search_bounds least = ask_oracle(time_ms, time_ms), most = ask_oracle(time_ms - excess_ms, time_ms + excess_ms), found;
+	struct search_bounds least = ask_oracle(time_ms, time_ms),
+	    most = ask_oracle(time_ms - excess_ms, time_ms + excess_ms), found;
 	struct search *search = search_begin(kit.p, time_ms);
 
 	search_run(search);
@@ -206,7 +208,8 @@ list_marks(int64_t offset, size_t max_marks, struct times *marks)
 
 	timeline_run(timeline);
 	ck_assert_int_eq(timeline_finish(timeline, &begin, &end, marks), 0);
-	ck_assert(marks->count >= 1 && marks->count <= max_marks && marks->marks[0].offset == MAX(offset, partition_log_start(kit.p)));
+	ck_assert(marks->count >= 1 && marks->count <= max_marks &&
+	    marks->marks[0].offset == MAX(offset, partition_log_start(kit.p)));
 	return end;
 }
 
@@ -427,7 +430,7 @@ open_long_log(int row, int count)
 	play_event(long_logs[row].last_event);
 }
 
-/* The first search counts, for the newest record, the middle one and the oldest. */
+/* The test counts the calls of a first search for the newest, the middle and the oldest record. */
 START_TEST(a_search_reads_no_more_in_ten_times_the_segments)
 {
 	int64_t excess_ms = long_logs[_i].event == 'k' ? 120000 : 999;
@@ -487,7 +490,8 @@ START_TEST(a_search_without_descriptors_fails)
 
 	open_log(SEGMENT_BYTES);
 	append_records(45);
-	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = EMFILE, .sticky = true, .aim = LOGKIT_AT_ALL });
+	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = EMFILE, .sticky = true,
+	    .aim = LOGKIT_AT_ALL });
 	search = search_begin(kit.p, wall_ms);
 	ck_assert(!logkit_fault_hit());
 	search_run(search);
@@ -526,7 +530,7 @@ static const struct {
 	{ "aBSaSdaodAS", 1 },
 	{ "afuBSadAKo", 1 },		/* a crash leaves only the late modification time */
 	{ "adBaodAS", 1 },		/* the broker saw the step back */
-	{ "adBaodS", 1 },		/* and the clock stays there */
+	{ "adBaodS", 1 },		/* the clock stays back */
 	{ "adBaAfdaodS", 1 },
 	{ "aBfdAfBfBfAfdaodS", 1 },
 	{ "ASaoBSaoddS", 2 },		/* a clock that was ahead spoils no later segment */

@@ -78,7 +78,8 @@ START_TEST(a_damaged_range_is_named_until_its_file_is_restored)
 	for (int start = 0; start < 2; start++) {
 		char *lines = logkit_open_with_lines(&kit);
 
-		ck_assert_msg(strstr(lines, damages[_i].line) != NULL && strstr(lines, "logbroker repair --apply") != NULL, "%s", lines);
+		ck_assert_msg(strstr(lines, damages[_i].line) != NULL && strstr(lines, "logbroker repair --apply") != NULL,
+		    "%s", lines);
 		free(lines);
 		logkit_expect(&kit, 0, base, 100);
 		logkit_expect_broken(&kit, base + (records > 0 ? records : 0), base + 9);

@@ -151,7 +151,7 @@ static const struct {
 	{ DIRTY, 2, -1 },
 	{ NO_MAP, 2, -1 },
 	{ UNWRITTEN, 20, -1 },	/* the recovery point contradicts the extent map */
-	{ UNWRITTEN, 2, 20 },	/* the board does */
+	{ UNWRITTEN, 2, 20 },	/* the board contradicts it */
 };
 
 START_TEST(a_lasting_read_error_without_proof_cuts_nothing)

@@ -36,7 +36,8 @@ read_all_by_time() {
 	for name in "${names[@]}"; do
 		for limit in --{since,until}=2025-01-01T{10,11}:30:00Z; do
 			logbroker consume "$limit" "$name/0" |
-			    awk -v read="$name $limit" 'NR == 1 { first = $0 + 0 } { last = $0 + 0 } END { print read, first, last }'
+			    awk -v read="$name $limit" \
+			    'NR == 1 { first = $0 + 0 } { last = $0 + 0 } END { print read, first, last }'
 		done
 	done
 }

@@ -12,7 +12,8 @@ interruptions=(kill_serve kill_kafka kill_serve stop_serve kill_serve kill_both 
 
 start_servers() {
 	mapfile -t ports < <(free_ports 2)
-	printf '[broker]\nlisten = 127.0.0.1:%s\n[gateway]\nlisten = 127.0.0.1:%s\n[topics]\n%s = 1\n' "${ports[@]}" "$topic" >broker.ini
+	printf '[broker]\nlisten = 127.0.0.1:%s\n[gateway]\nlisten = 127.0.0.1:%s\n[topics]\n%s = 1\n' \
+	    "${ports[@]}" "$topic" >broker.ini
 	restart_serve
 	: >gateway.err
 	loggateway -f broker.ini 2>>gateway.err &

@@ -18,7 +18,7 @@ start_node_with_relay() {
 	kafka_servers=127.0.0.1:$port
 }
 
-# The first interruptions then meet the fill.
+# With a log that starts after offset 0, the first interruptions happen during the fill.
 start_log_after_retention() {
 	new_topic 2 'segment_bytes = 64KiB' 'retention_bytes = 1MiB' 'retention_check_interval = 10ms'
 	start_broker_three_days_ago

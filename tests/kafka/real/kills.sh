@@ -27,7 +27,7 @@ kafka_exceeds() {
 	[ "$(kafka_bytes)" -gt "$1" ]
 }
 
-# Adds 8 MB to the steady load, and returns when Kafka has the first of them. So the kill meets requests in flight.
+# Adds 8 MB to the steady load, and returns when Kafka has the first of them. So requests are in flight at the kill.
 start_burst() {
 	local before
 	seq 80000 | sed "s/^/$(printf 'burst %088d ' "$1")/" >burst
@@ -67,7 +67,8 @@ kills_leave_the_same_offsets_and_bytes() {
 	stop_process "$mirror"
 	compare_with_kcat
 	run_verb verify >verify.err
-	echo "kafka: kills: $(sort killed | uniq -c | xargs); $(logbroker topics -o jsonl | jq -s 'map(.records) | add') equal records"
+	echo "kafka: kills: $(sort killed | uniq -c | xargs);" \
+	    "$(logbroker topics -o jsonl | jq -s 'map(.records) | add') equal records"
 	stop_broker
 	kafka_stop
 }

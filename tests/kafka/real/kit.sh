@@ -46,7 +46,8 @@ run_kcat() {
 
 # A full queue would pause kcat's fetching for up to a second.
 read_kafka() {
-	run_kcat -C -e -t "$topic" -X fetch.wait.max.ms=10 -X queued.min.messages=10000000 -X queued.max.messages.kbytes=2000000 "$@"
+	run_kcat -C -e -t "$topic" -X fetch.wait.max.ms=10 -X queued.min.messages=10000000 \
+	    -X queued.max.messages.kbytes=2000000 "$@"
 }
 
 # run_verb VERB [OPTION...]
@@ -133,7 +134,8 @@ compare_with_kcat() {
 	for ((partition = 0; partition < partitions; partition++)); do
 		logbroker consume -o jsonl "$topic/$partition" >expected
 		[ -s expected ]
-		read_kafka -p $partition -o beginning -f '{"topic":"%t","partition":%p,"offset":%o,"payload":"%s"}\n' | cmp - expected
+		read_kafka -p $partition -o beginning -f '{"topic":"%t","partition":%p,"offset":%o,"payload":"%s"}\n' |
+		    cmp - expected
 	done
 }
 

@@ -1,5 +1,6 @@
 #!/bin/bash
-# run.sh [PART...]: tests logbroker-kafka against Apache Kafka on this machine. Needs Java 17, Maven, kcat, jq, openssl and nftables.
+# run.sh [PART...]: tests logbroker-kafka against Apache Kafka on this machine.
+# Needs Java 17, Maven, kcat, jq, openssl and nftables.
 # Each part is a script in this folder. Lines that begin with "kafka: " hold figures.
 #
 #   LOGBROKER_BUILD         the build directory (default: the current one)

@@ -73,7 +73,7 @@ serve_read() {
 	stop_process "$serve"
 }
 
-# run_sides SUFFIX: no side pays for the write-back of the one before it.
+# run_sides SUFFIX: runs each side after a sync, so that earlier write-back does not slow it.
 run_sides() {
 	local side
 	run=$((run + 1))
@@ -99,7 +99,8 @@ all_sides_move_their_records() {
 		run_sides rates
 	done
 	stop_broker
-	echo "kafka: $round runs of $records records, $(nproc) cores, $(df --output=fstype . | tail -n 1); records/s, median (range)"
+	echo "kafka: $round runs of $records records, $(nproc) cores, $(df --output=fstype . | tail -n 1);" \
+	    "records/s, median (range)"
 }
 
 # summarize SIDE: prints "MEDIAN (LOWEST-HIGHEST)".

@@ -18,7 +18,7 @@ import (
 	"logbroker"
 )
 
-// latin1 is bytes. In JSON, each character is one byte.
+// latin1 holds bytes. Its JSON form has one character for each byte.
 type latin1 []byte
 
 func (b *latin1) UnmarshalJSON(data []byte) error {
@@ -150,7 +150,7 @@ func (c *command) newTopic() (*logbroker.Topic, error) {
 	return logbroker.NewTopic(c.URL, logbroker.WithTLS(&tls.Config{RootCAs: roots}))
 }
 
-// A reading remembers the command that has its timeout.
+// A reading is a Reader with the command that created it, whose timeout applies.
 type reading struct {
 	*logbroker.Reader
 	made *command
@@ -265,7 +265,8 @@ func (c *command) run(ctx context.Context, reply object) (any, error) {
 		return find[reading]("reader", c.Reader).take(c.Count)
 	case "follow":
 		made, err := topic().Follow(c.options()...)
-		f := &following{Follower: made, batches: make(chan logbroker.Batch), verdict: make(chan error), ended: make(chan error)}
+		f := &following{Follower: made, batches: make(chan logbroker.Batch),
+			verdict: make(chan error), ended: make(chan error)}
 		return keep("follower", c.Name, f, err)
 	case "next":
 		return follower().next()

@@ -55,7 +55,8 @@ func await(t *testing.T, what string, condition func() bool) {
 func expect(t *testing.T, err error, wanted ...error) {
 	t.Helper()
 	matches := map[error]bool{
-		logbroker.ErrRefused: false, logbroker.ErrUnavailable: false, logbroker.ErrOutcomeUnknown: false, logbroker.ErrInvalid: false,
+		logbroker.ErrRefused: false, logbroker.ErrUnavailable: false,
+		logbroker.ErrOutcomeUnknown: false, logbroker.ErrInvalid: false,
 	}
 	for _, target := range wanted {
 		matches[target] = true
