@@ -135,7 +135,7 @@ START_TEST(a_hanging_worker_does_not_stop_the_other_partitions)
 END_TEST
 
 /* A connection that is opened later could be given to a worker that hangs by then. */
-START_TEST(partitions_connect_before_they_get_a_loan)
+START_TEST(partitions_connect_before_they_get_a_large_buffer)
 {
 	int descriptors = broker_fd_count(getpid());
 
@@ -157,6 +157,6 @@ main(void)
 	tcase_add_test(tests, partitions_borrow_in_turn);
 	tcase_add_test(tests, idle_partitions_leave_memory_for_a_large_record);
 	tcase_add_loop_test(tests, a_hanging_worker_does_not_stop_the_other_partitions, 0, 2);
-	tcase_add_test(tests, partitions_connect_before_they_get_a_loan);
+	tcase_add_test(tests, partitions_connect_before_they_get_a_large_buffer);
 	return broker_main(suite);
 }

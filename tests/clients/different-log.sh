@@ -14,10 +14,10 @@ begin_log() {
 	stop_broker
 }
 
-# follow_doomed_records [PARTITION...]
-follow_doomed_records() {
+# follow_records_to_lose [PARTITION...]
+follow_records_to_lose() {
 	start_followers "http://$gateway"
-	append_records doomed 50 "$@"
+	append_records lost 50 "$@"
 	expect_each_record_once
 	{ cat expected; echo refused; } >received
 }
@@ -43,7 +43,7 @@ followers_are_refused_after_a_restore() {
 	begin_log
 	start_gateway
 	logbroker backup backup >/dev/null
-	follow_doomed_records
+	follow_records_to_lose
 	stop_broker
 	rm -r data
 	logbroker restore backup data >restore.err 2>&1
@@ -66,7 +66,7 @@ followers_are_refused_after_a_power_cut() {
 	await grep -qs '^ready:' alone.err
 	gateway=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' alone.err)
 	cp -a data disk
-	follow_doomed_records 5
+	follow_records_to_lose 5
 	[ "$(logbroker status -o json | grep -o '"unsynced_bytes":[1-9][0-9]*')" = "\"unsynced_bytes\":$((50 * (100 + 8)))" ]
 	kill_broker
 	rm -r data

@@ -30,11 +30,11 @@ def is_ordered(numbers: list[int]) -> bool:
 
 
 def name_result(seen: Observed, expected: Expected) -> str:
-    told = re.search(expected.message, seen.stderr)
+    reported = re.search(expected.message, seen.stderr)
     if seen.status is not None and seen.status != 0:
         if seen.status < 0 or seen.status > 128:
             raise Failure(f"a signal killed it (status {seen.status})")
-        if not told:
+        if not reported:
             raise Failure(f"it ended with status {seen.status}, but no message matches '{expected.message}'")
         if seen.skipped:
             raise Failure("it skipped records before it ended")
@@ -49,7 +49,7 @@ def name_result(seen: Observed, expected: Expected) -> str:
         raise Failure(f"{seen.missing} records are missing, but it {'runs on' if seen.status is None else 'exited with 0'}")
     if seen.disordered:
         raise Failure("the records are out of order")
-    if seen.removed and not told:
+    if seen.removed and not reported:
         raise Failure(f"retention took {seen.removed} records, but no message matches '{expected.message}'")
     if seen.removed:
         return "reports"

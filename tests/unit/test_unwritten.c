@@ -146,7 +146,7 @@ END_TEST
 static const struct {
 	enum block_state state;
 	int point, durable_end;
-} doubts[] = {
+} unproven[] = {
 	{ BAD_SECTOR, 2, -1 },
 	{ DIRTY, 2, -1 },
 	{ NO_MAP, 2, -1 },
@@ -156,10 +156,10 @@ static const struct {
 
 START_TEST(a_lasting_read_error_without_proof_cuts_nothing)
 {
-	if (!make_log(RECORD_CRC32C, doubts[_i].point))
+	if (!make_log(RECORD_CRC32C, unproven[_i].point))
 		return;
-	inject_fault(doubts[_i].state, 3);
-	kit.known.published_end = doubts[_i].durable_end;
+	inject_fault(unproven[_i].state, 3);
+	kit.known.published_end = unproven[_i].durable_end;
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	ck_assert(kit.opened.partition == NULL || partition_failed(kit.opened.partition));
 	partition_close(kit.opened.partition);
@@ -239,7 +239,7 @@ add_case(Suite *suite, const char *name, void (*set_mode)(void))
 	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, set_mode, NULL);
 	tcase_add_loop_test(tests, the_log_ends_before_an_unwritten_block, 0, 2 * (sizeof(losses) / sizeof(losses[0])));
-	tcase_add_loop_test(tests, a_lasting_read_error_without_proof_cuts_nothing, 0, sizeof(doubts) / sizeof(doubts[0]));
+	tcase_add_loop_test(tests, a_lasting_read_error_without_proof_cuts_nothing, 0, sizeof(unproven) / sizeof(unproven[0]));
 	tcase_add_loop_test(tests, a_passing_read_error_does_not_discard_the_recovery_point, 1, 6);
 	tcase_add_loop_test(tests, a_passing_read_error_does_not_let_repair_cut, 0, 2);
 	suite_add_tcase(suite, tests);
