@@ -1,7 +1,6 @@
 /*
- * What reviews found, so that it stays found: each test fails when the correction that it names is taken out. Connections
- * that were never closed, cut without a reason, forgotten, or counted wrongly; a worker without a free descriptor; a force
- * that failed in recovery; clients given to a worker that is about to end.
+ * Rare orders of events in a broker. The tests cover connections that stay open, are cut or are counted wrongly, a worker
+ * without a free descriptor, a flush that fails in recovery, and clients that are given to a worker that is about to end.
  *
  * The order of events decides in most of them. So a worker is frozen while both of two events happen, and wakes up to find
  * them together; and barriers take as long as the test says (badsync.c).
