@@ -22,10 +22,12 @@ work_in_memory() {
 }
 
 # configure BUILD CC CFLAGS [OPTION...]: sets up build/BUILD once. libtool is a third faster in dash than in bash.
+# It also regenerates a stale Makefile, because make would otherwise print those commands into the output of list().
 configure() {
 	mkdir -p "build/$1"
 	# shellcheck disable=SC2016 # the inner shell expands them
-	run configure flock "build/$1" env -C "build/$1" CONFIG_SHELL=/bin/sh sh -c '[ Makefile -nt "$0" ] || "$0" "$@"' \
+	run configure flock "build/$1" env -C "build/$1" CONFIG_SHELL=/bin/sh \
+	    sh -c 'if [ Makefile -nt "$0" ]; then make Makefile; else "$0" "$@"; fi' \
 	    ../../configure -q --enable-werror --with-check --with-gateway --with-kafka CC="$2" CFLAGS="$3" "${@:4}"
 }
 
