@@ -104,11 +104,18 @@ part_mutants() {
 	build_gcc_tests tests/faults/test_powercut tests/faults/powercut.so && run mutants make -s -C build/gcc mutants
 }
 
+# libFuzzer prints a failing input only up to 256 bytes, so this function replaces that line.
 run_fuzzer() {
-	local name=${1##*/}
+	local name=${1##*/} output status input
 	mkdir -p "build/fuzz/corpus-$name"
-	as_one_test "build/fuzz/$1" -max_total_time="$fuzz_seconds" -verbosity=0 -print_final_stats=1 \
-	    -artifact_prefix="build/fuzz/$name-" "build/fuzz/corpus-$name" "tests/fuzz/corpus/$name"
+	output=$(ASAN_OPTIONS=allow_addr2line=1 UBSAN_OPTIONS=print_stacktrace=1 as_one_test "build/fuzz/$1" \
+	    -max_total_time="$fuzz_seconds" -verbosity=0 -print_final_stats=1 -artifact_prefix="build/fuzz/$name-" \
+	    "build/fuzz/corpus-$name" "tests/fuzz/corpus/$name" 2>&1)
+	status=$?
+	grep -av '^Base64: ' <<<"$output"
+	input=$(sed -n 's/.*Test unit written to //p' <<<"$output" | head -n 1)
+	[ -z "$input" ] || echo "Base64: $(base64 -w 0 "$input")"
+	return $status
 }
 
 part_fuzz() {

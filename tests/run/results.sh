@@ -30,8 +30,13 @@ count() {
 show_failure() {
 	local signs=':[FE]:|ERROR: [^0]|SUMMARY: |WARNING: ThreadSanitizer|error:|\*\*\*|^FAIL |^run again with '
 	signs+='|undefined reference|multiple definition'
-	printf 'FAILED %s %s; from %s:\n%s\n' "$part" "$1" "${2#"$PWD"/}" "$(grep -aE -m 20 "$signs" "$2" || tail -n 20 "$2")" |
-	    tee -a "$logs/failures"
+	{
+		echo "FAILED $part $1; from ${2#"$PWD"/}:"
+		grep -aE -m 20 "$signs" "$2" || tail -n 20 "$2"
+		# A sanitizer's first stack frames in this tree, and a fuzzer's input.
+		grep -aE -m 4 '^ +#[0-9]+ 0x[0-9a-f]+ in .*\b(client|common|supervisor|tests|worker)/[^ ]*\.[ch]:' "$2"
+		grep -a '^Base64: ' "$2"
+	} | tee -a "$logs/failures"
 }
 
 # run NAME COMMAND...: a test program, or a build, which counts only if it fails. Returns the command's status.
