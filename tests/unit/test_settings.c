@@ -893,8 +893,8 @@ START_TEST(many_topics)
 			p[1] = 'u';
 	}
 	errors = errors_of_bytes(config, length);
-	/* Of a few of them one that is like it is named. */
-	error = many < 10000 ? format_text("[topic %s]: no such topic in [topics] (did you mean 'u", name)
+	/* The parser suggests a similar name only among 1,000 topics or fewer. */
+	error = many <= 1000 ? format_text("[topic %s]: no such topic in [topics] (did you mean 'u", name)
 	    : format_text("[topic %s]: no such topic in [topics] (add '%s = partitions' there)", name, name);
 	ck_assert_ptr_nonnull(strstr(errors, error));
 	free(error);
