@@ -1047,6 +1047,7 @@ START_TEST(D06_supervisor_killed_behind_a_release)
 	procs_let_barriers(&broker, "hold");
 	kill(old, SIGTERM);
 	ck_assert(broker_wait_log(&broker, "draining: a replacement is ready", LATE_MS));
+	procs_wait_held(&broker);
 	produce(fd, "t", 0, WIRE_WRITTEN, "behind what is being forced");
 	procs_let_barriers(&broker, "work");
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "reason=\"requested\"", 1, LATE_MS));
