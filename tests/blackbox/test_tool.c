@@ -51,6 +51,31 @@ expect_out(const char *text)
 	ck_assert_str_eq(run.out, text);
 }
 
+static bool
+has_ended_or_skip_pause(void *unused)
+{
+	siginfo_t ended = { 0 };
+
+	(void)unused;
+	clockhold_advance(5000);
+	ck_assert_int_eq(waitid(P_PID, (id_t)run.pid, &ended, WEXITED | WNOHANG | WNOWAIT), 0);
+	return ended.si_pid != 0;
+}
+
+/*
+ * Runs a reader that retries a refusal for 10 s, and moves the clock past each pause. The library counts only the pause that it
+ * has planned, so the reader makes as many attempts as with the real clock.
+ */
+static void
+run_through_retries(const char *command)
+{
+	clockhold_stop();
+	clockhold_preload();
+	run_start(&run, fake.address, command, -1);
+	ck_assert(broker_wait(has_ended_or_skip_pause, NULL, WIRE_DEADLINE_MS));
+	run_end(&run);
+}
+
 static void
 good_run(const char *command, const char *input)
 {
@@ -373,7 +398,11 @@ START_TEST(exit_3_metadata_refused_says_where_to_look)
 {
 	fake_start(&fake, 1, true);
 	fake.faults.metadata_error = WIRE_STORAGE_FAILURE;
-	run_tool(&run, fake.address, need_metadata[_i], "x\n", 2);
+	/* follow sleeps through each whole pause and would not notice a moved clock, so it waits for the real 10 s. */
+	if (strcmp(need_metadata[_i], "consume t") == 0)
+		run_through_retries(need_metadata[_i]);
+	else
+		run_tool(&run, fake.address, need_metadata[_i], "x\n", 2);
 	expect_code(3);
 	expect_said("STORAGE_FAILURE");
 	expect_said("the broker's log names it and says why");
@@ -945,7 +974,7 @@ START_TEST(exit_3_fetch_refusal_names_error_topic_partition_offset)
 	fake_start(&fake, 2, true);
 	append_numbers(1, 0, 3);
 	fake.faults.fetch_error = WIRE_STORAGE_FAILURE;
-	run_tool(&run, fake.address, "consume --from 1 t/1", "", 0);
+	run_through_retries("consume --from 1 t/1");
 	expect_code(3);
 	expect_said("t/1 at offset 1: ");
 	expect_said("STORAGE_FAILURE");
@@ -959,7 +988,7 @@ START_TEST(exit_8_contradicting_broker_ends_the_work)
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 3);
 	fake.faults.fetch_error = WIRE_OFFSET_OUT_OF_RANGE;
-	run_tool(&run, fake.address, "consume t/0", "", 0);
+	run_through_retries("consume t/0");
 	expect_code(8);
 	expect_said("OFFSET_OUT_OF_RANGE");
 	ck_assert_int_lt(fake.fetches, 20);
