@@ -1,7 +1,8 @@
 # Tests of the built programs. The slowest start first.
 slow_suites += \
-	%D%/test_handover %D%/test_supervisor %D%/test_retention_broker %D%/test_tool %D%/test_bugs %D%/test_examples \
-	%D%/test_protocol %D%/test_replace %D%/test_service %D%/test_scenarios %D%/test_campaigns
+	%D%/test_stall %D%/test_handover %D%/test_supervisor %D%/test_retention_broker %D%/test_tool %D%/test_bugs \
+	%D%/test_examples %D%/test_protocol %D%/test_replace %D%/test_service %D%/test_scenarios %D%/test_campaigns \
+	%D%/test_supervisor_connections %D%/test_supervisor_replacements %D%/test_supervisor_rules
 suites += \
 	%D%/test_lib_misfortune %D%/test_lib_producer %D%/test_offline %D%/test_lib_subscription %D%/test_lib_follow \
 	%D%/test_lib_texts %D%/test_lib_producer_broker %D%/test_lib_growth %D%/test_tool_broker %D%/test_operate \
@@ -10,8 +11,13 @@ suites += \
 	%D%/test_visibility %D%/test_journal_life %D%/test_manual %D%/test_read_times %D%/test_read_dated %D%/test_read_exec \
 	%D%/test_read_pipe %D%/test_read_slow %D%/test_tool_values %D%/test_checkpoint_files %D%/test_read_other_log %D%/test_read_waiting \
 	%D%/test_lib_threaded %D%/test_ini_spelling %D%/test_tool_listing %D%/test_tool_messages %D%/test_warnings \
-	%D%/test_data_dir %D%/test_abort %D%/test_manifest_files %D%/test_stall %D%/test_start_errors %D%/test_sandbox \
+	%D%/test_data_dir %D%/test_abort %D%/test_manifest_files %D%/test_start_errors %D%/test_sandbox \
 	%D%/test_pending %D%/test_shortage %D%/test_start_lines %D%/test_steps_broker %D%/test_rest %D%/test_expect
+supervised_sources = %D%/supervised.h %D%/supervised.c
+%C%_test_supervisor_SOURCES = %D%/test_supervisor.c $(supervised_sources)
+%C%_test_supervisor_connections_SOURCES = %D%/test_supervisor_connections.c $(supervised_sources)
+%C%_test_supervisor_replacements_SOURCES = %D%/test_supervisor_replacements.c $(supervised_sources)
+%C%_test_supervisor_rules_SOURCES = %D%/test_supervisor_rules.c $(supervised_sources)
 %C%_test_lib_producer_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_subscription_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_misfortune_LDFLAGS = $(libclock_ldflags)
