@@ -9,11 +9,21 @@ LDADD = tests/kit/libkit.a libworker.a liboffline.a libsupervisor.a libservice.a
 	liblogbroker-event.la liblogbroker.la libcommon.a $(EVENT_LIBS) $(INIH_LIBS) $(CHECK_LIBS)
 check_PROGRAMS = $(test_helpers)
 if HAVE_CHECK
-check_PROGRAMS += $(slow_suites) $(suites) $(replay_programs)
-TESTS = $(slow_suites) $(test_scripts) $(suites) $(replay_programs)
+check_PROGRAMS += $(slow_suites) %D%/faults/test_powercut $(suites) $(replay_programs)
+TESTS = %D%/faults/test_powercut $(everyday_tests) %D%/blackbox/old_data.sh $(tree_scripts)
 else
-TESTS = $(test_scripts)
+TESTS = $(test_scripts) %D%/blackbox/old_data.sh $(tree_scripts)
 endif
+
+# make check runs all tests. ./runtests divides them among its parts gcc, asan, tree and powercut.
+everyday_tests = $(slow_suites) $(test_scripts) $(suites) $(replay_programs)
+# library.sh also runs here, because it then tries clang and clang++, and the manual's programs with sanitizers.
+sanitized_tests = %D%/faults/test_powercut %D%/blackbox/old_data.sh %D%/blackbox/library.sh $(everyday_tests)
+# These scripts install, or check the sources.
+tree_scripts = %D%/blackbox/install.sh %D%/blackbox/library.sh %D%/blackbox/manual.sh %D%/blackbox/other_systems.sh \
+	%D%/unit/headers.sh %D%/unit/layers.sh
+
+EXTRA_DIST += $(tree_scripts) %D%/blackbox/old_data.sh
 EXTRA_DIST += %D%/run %D%/vm %D%/container %D%/binary %D%/slowdisk %D%/btrfs %D%/links %D%/examples %D%/libraries
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/releases %D%/vectors
 EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh %D%/alerts/fetch.sh
@@ -80,13 +90,18 @@ covered_sources = \
 	worker/storage/index_file.c worker/storage/index_page.c worker/storage/index_writer.c \
 	worker/storage/manifest.c worker/recovery/stop_marker.c \
 	worker/storage/retention.c worker/storage/upkeep.c
-# For distcheck: the tests that read distributed files.
-dist_tests = %D%/blackbox/old_data.sh %D%/blackbox/manual.sh %D%/blackbox/library.sh %D%/blackbox/install.sh \
-	$(replay_programs) %D%/blackbox/test_conformance %D%/blackbox/test_examples \
+# For distcheck: the programs that read distributed files.
+dist_tests = $(replay_programs) %D%/blackbox/test_conformance %D%/blackbox/test_examples \
 	%D%/blackbox/test_manual %D%/blackbox/test_protocol %D%/unit/test_codec %D%/unit/test_crc32c \
 	%D%/unit/test_lib_codec %D%/unit/test_settings
 list-tests:
 	@echo $(TESTS)
+list-everyday:
+	@echo $(everyday_tests)
+list-sanitized:
+	@echo $(sanitized_tests)
+list-tree:
+	@echo $(tree_scripts)
 list-preloads:
 	@printf '%s\n' $(test_helpers) | grep '\.so$$'
 list-unit:

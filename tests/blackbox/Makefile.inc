@@ -44,11 +44,11 @@ test_helpers += %D%/conformance %D%/fake_worker
 %C%_conformance_LDADD = liblogbroker.la
 %C%_fake_worker_LDADD = libcommon.a
 
-test_scripts += %D%/other_systems.sh %D%/old_kernel.sh
+test_scripts += %D%/old_kernel.sh
 test_helpers += %D%/linux_4_18
 %C%_linux_4_18_LDADD =
 
-test_scripts += %D%/pipeline.sh %D%/old_data.sh %D%/manual.sh %D%/library.sh %D%/install.sh
+test_scripts += %D%/pipeline.sh
 EXTRA_DIST += %D%/compat.sh %D%/narrow.sh
 
 test_scripts += %D%/shipper.sh %D%/examples.sh %D%/packet_loss.sh

@@ -57,20 +57,26 @@ build_gcc_tests() {
 	build_gcc && build_tests gcc '-g1 -Og' "$@"
 }
 
-# Tests mostly wait, so it takes several to keep a processor busy.
+# Tests mostly wait, so it takes several to keep a processor busy. asan and tables also run the cases with the tag "variant".
 part_gcc() {
-	build_gcc_tests && run_check gcc $((7 * jobs))
+	build_gcc_tests && CK_EXCLUDE_TAGS=variant run_check gcc $((7 * jobs)) everyday
 }
 
 part_tables() {
-	build_gcc_tests && LOGBROKER_TEST_SAMPLE=1 run_check gcc $((3 * jobs))
+	build_gcc_tests && LOGBROKER_TEST_SAMPLE=1 run_check gcc $((3 * jobs)) tests
+}
+
+# The prefix is not the default, so that a fixed path in an installed file fails. The scripts need no test program.
+part_tree() {
+	configure tree gcc '-g1 -O2' --prefix=/opt/logbroker && build tree all &&
+	    run_check tree $((2 * jobs)) tree check_PROGRAMS= check_LIBRARIES=
 }
 
 part_asan() {
 	local flags='-g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all'
 	configure asan clang "-O1 $flags" && build asan all && build_tests asan "-O0 $flags" check TESTS= || return
 	work_in_memory
-	CK_TIMEOUT_MULTIPLIER=3 ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 run_check asan $((4 * jobs))
+	CK_TIMEOUT_MULTIPLIER=3 ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 run_check asan $((4 * jobs)) sanitized
 }
 
 run_with_tsan() {
@@ -152,7 +158,7 @@ part_portable() {
 check_archive() {
 	# shellcheck disable=SC2016 # make expands them
 	if ! make -C build/gcc distcheck DISTCHECK_CONFIGURE_FLAGS='--enable-werror CFLAGS=-O0' AM_MAKEFLAGS=-j$((3 * jobs)) \
-	    TESTS='$(dist_tests)' check_PROGRAMS='$(test_helpers) $(filter-out %.sh,$(dist_tests))'; then
+	    TESTS='$(dist_tests)' check_PROGRAMS='$(test_helpers) $(dist_tests)'; then
 		find build/gcc -path '*/_build/*' -name '*.log' -exec grep -aE ':[FE]:|^FAIL ' {} +
 		return 1
 	fi

@@ -77,13 +77,14 @@ follow_check() {
 	done
 }
 
-# run_check BUILD AT_A_TIME: all of make check.
+# run_check BUILD AT_A_TIME LIST [VARIABLE=VALUE...]: runs make check on one of the lists of tests/Makefile.inc.
 run_check() {
 	local directory=build/$1 tests test status before=$failed
-	read -ra tests < <(make -s -C "$directory" list-tests)
+	read -ra tests < <(make -s -C "$directory" "list-$3")
 	rm -f "$directory"/tests/*/*.{log,trs}
 	announce "0 of ${#tests[@]} programs"
-	make -C "$directory" -k check AM_MAKEFLAGS="-k -j$2" 2>&1 </dev/null | follow_check ${#tests[@]} >"$logs/check.log"
+	make -C "$directory" -k check AM_MAKEFLAGS="-k -j$2" TESTS="${tests[*]}" "${@:4}" 2>&1 </dev/null |
+	    follow_check ${#tests[@]} >"$logs/check.log"
 	status=${PIPESTATUS[0]}
 	for test in "${tests[@]%.sh}"; do
 		[ -e "$directory/$test.trs" ] || { status=1; continue; }

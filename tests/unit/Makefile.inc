@@ -67,6 +67,5 @@ suites += %D%/test_position
 %C%_test_position_LDADD = libclient.a $(LDADD)
 endif
 
-test_scripts += %D%/headers.sh %D%/layers.sh
 EXTRA_DIST += %D%/portable.sh %D%/byte_order.c %D%/checksums.c %D%/escapes.c %D%/read_only_board.c %D%/i386_libraries.sh
 EXTRA_DIST += %D%/old_tools.sh
