@@ -28,7 +28,7 @@ count() {
 
 # show_failure NAME LOG: the lines that report a failure, or else the end of the log. ./runtests repeats them at its end.
 show_failure() {
-	local signs=':[FE]:|ERROR: [^0]|SUMMARY: |WARNING: ThreadSanitizer|error:|\*\*\*|^FAIL |^run again with '
+	local signs=':[FE]:|ERROR: [^0]|SUMMARY: |WARNING: ThreadSanitizer|error:|\*\*\* |^FAIL |^run again with '
 	signs+='|undefined reference|multiple definition'
 	{
 		echo "FAILED $part $1; from ${2#"$PWD"/}:"
