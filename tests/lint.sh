@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff and mypy on Python, gofmt and go vet on Go,
-# and shellcheck on shell files. Tests are not type-checked.
+# and shellcheck on shell files. Tests are not type-checked. No line may be wider than 132 columns.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
 #
@@ -8,6 +8,7 @@
 set -u
 cd "$(dirname "$0")/.." || exit 1
 passed=${XDG_CACHE_HOME:-~/.cache}/logbroker/lint
+tidy=(clang-tidy --quiet)
 c_flags=(-x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -DSBINDIR='"/"' -I. -Iclient/lib)
 
 list_files() {
@@ -17,7 +18,8 @@ list_files() {
 	# Deeper folders of debian/ hold the output of a package build.
 	{ find etc -type f ! -name '*.sh'; printf '%s\n' runtests .ci/run debian/* debian/tests/*; } | while read -r file; do
 		[ -f "$file" ] || continue
-		if [[ $file == *.sh || $file == *.bash ]] || head -n 1 "$file" | grep -qE '^#(!.*[/ ](ba|da)?sh\b| shellcheck )'; then
+		if [[ $file == *.sh || $file == *.bash ]] ||
+		    head -n 1 "$file" | grep -qE '^#(!.*[/ ](ba|da)?sh\b| shellcheck )'; then
 			echo "$file"
 		fi
 	done
@@ -31,8 +33,10 @@ check_types() {
 
 # Both tools start slowly, so each gets all files at once. Outside the tests, .js is for browsers, the rest for Node.js.
 lint_javascript() {
-	tests/page/tools.sh && tests/page/node_modules/.bin/eslint -c tests/page/eslint.config.js --max-warnings 0 "${javascript[@]}" &&
-	    check_types js && check_types '[cm]js' --module node16 --lib es2022 --typeRoots tests/page/node_modules/@types --types node
+	tests/page/tools.sh &&
+	    tests/page/node_modules/.bin/eslint -c tests/page/eslint.config.js --max-warnings 0 "${javascript[@]}" &&
+	    check_types js &&
+	    check_types '[cm]js' --module node16 --lib es2022 --typeRoots tests/page/node_modules/@types --types node
 }
 
 # run_python_tool NAME VERSION ARGUMENT...: installs it into build/ at its first use.
@@ -49,8 +53,8 @@ run_python_tool() {
 lint_python() {
 	local version=py311
 	[[ $1 != client/python/* && $1 != tests/libraries/python/* ]] || version=py39
-	run_python_tool ruff 0.17.8 check --isolated --no-cache --line-length 132 --target-version $version --select ANN,B,E,F,I,UP,W "$1" ||
-	    return
+	run_python_tool ruff 0.17.8 check --isolated --no-cache --line-length 132 --target-version $version \
+	    --select ANN,B,E,F,I,UP,W "$1" || return
 	[[ /$1 == */tests/* || $1 == client/python/logbroker/_[a-z]* ]] ||
 	    run_python_tool mypy 2.5.0 --strict --python-version 3.11 --cache-dir /dev/null "$1"
 }
@@ -68,19 +72,29 @@ lint_go() {
 # Prints a hash of all that clang-tidy's result depends on: the file, each header that it includes, the program and its settings.
 hash_inputs() (
 	set -o pipefail
-	cc -M -MT '' "${c_flags[@]}" "$1" | sed 's/[:\\]//g' |
-	    xargs sha256sum .clang-tidy tests/lint.sh | cat - <(stat -Lc '%s %Y' "$(command -v clang-tidy)") | sha256sum | cut -c-64
+	{
+		echo "${tidy[*]} -- ${c_flags[*]}"
+		stat -Lc '%s %Y' "$(command -v clang-tidy)"
+		cc -M -MT '' "${c_flags[@]}" "$1" | sed 's/[:\\]//g' | xargs sha256sum .clang-tidy
+	} | sha256sum | cut -c-64
 )
 
 lint_c() {
 	local hash
 	hash=$(hash_inputs "$1") || return
 	[ ! -e "$passed/$hash" ] || return 0
-	clang-tidy --quiet "$1" -- "${c_flags[@]}" || return
+	"${tidy[@]}" "$1" -- "${c_flags[@]}" || return
 	install -Dm 644 /dev/null "$passed/$hash" || true
 }
 
-lint() {
+# check_width FILE...: counts characters, with a tab stop at every eighth column.
+check_width() {
+	! perl -CSD -MText::Tabs -lne '$width = length expand $_;
+		print "$ARGV:$.: error: this line has $width columns; wrap it at 132" if $width > 132;
+		close ARGV if eof' "$@" 2>&1 | grep .
+}
+
+run_linter() {
 	case $1 in
 	JavaScript) lint_javascript ;;
 	*.go) lint_go "$1" ;;
@@ -88,6 +102,13 @@ lint() {
 	*.[ch]) lint_c "$1" ;;
 	*) shellcheck -x "$1" ;;
 	esac
+}
+
+lint() {
+	local sources=("$1") status=0
+	[ "$1" != JavaScript ] || sources=("${javascript[@]}")
+	check_width "${sources[@]}" || status=1
+	run_linter "$1" && return $status
 }
 
 report_findings() {

@@ -272,7 +272,8 @@ START_TEST(D03_successors_that_all_die)
 	fd = connect_to(&broker);
 	send_text(fd, "r");
 	/* The clock stops before the fourth try. */
-	for (int ms = 0; broker_count_log(&broker, "cannot be replaced: the new process exited (status 4), as others before it") == 0;
+	for (int ms = 0;
+	    broker_count_log(&broker, "cannot be replaced: the new process exited (status 4), as others before it") == 0;
 	    ms += 10) {
 		ck_assert_int_lt(ms, SOON_MS);
 		clockhold_advance(10);

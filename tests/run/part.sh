@@ -228,7 +228,8 @@ run_with_llhttp() {
 }
 
 part_llhttp() {
-	local library=$PWD/build/llhttp/library programs=(tests/gateway/test_{requests,rules,round_trip,failures,memory} tests/fuzz/replay_gateway)
+	local library=$PWD/build/llhttp/library
+	local programs=(tests/gateway/test_{requests,rules,round_trip,failures,memory} tests/fuzz/replay_gateway)
 	[ -e "$library/libllhttp.a" ] || run library build_llhttp || return
 	configure llhttp gcc -O0 --without-kafka --with-http-parser=llhttp LLHTTP_CFLAGS="-I$library/usr/share/include/llhttp" \
 	    LLHTTP_LIBS="$library/libllhttp.a" && build llhttp logsupervisor logworker logbroker loggateway || return
@@ -307,7 +308,8 @@ part_long() {
 
 part_pipeline() {
 	build_gcc || return
-	run pipeline env LOGBROKER_TEST_FILE_MB="${LOGBROKER_TEST_FILE_MB:-1024}" LOGBROKER_TEST_RESTARTS=50 tests/blackbox/pipeline.sh
+	run pipeline env LOGBROKER_TEST_FILE_MB="${LOGBROKER_TEST_FILE_MB:-1024}" LOGBROKER_TEST_RESTARTS=50 \
+	    tests/blackbox/pipeline.sh
 	grep '^ack ' "$logs/pipeline.log"
 }
 
