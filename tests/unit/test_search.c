@@ -484,6 +484,24 @@ START_TEST(a_damaged_index_gives_no_time_even_after_it_was_listed)
 }
 END_TEST
 
+START_TEST(a_listing_ends_at_the_last_visible_record)
+{
+	struct times marks;
+
+	open_log(SEGMENT_BYTES);
+	kit.settings.durable_only = true;
+	restart_log('s');
+	append_records(3);
+	ck_assert_int_eq(logkit_barrier(&kit), 0);
+	pass_time(HOUR_MS);
+	append_records(2);
+	ck_assert_int_eq(list_marks(0, 8, &marks), 3);
+	ck_assert_uint_eq(marks.count, 1);
+	times_free(&marks);
+	close_log();
+}
+END_TEST
+
 START_TEST(a_search_without_descriptors_fails)
 {
 	struct search *search;
@@ -562,6 +580,7 @@ main(void)
 	tcase_add_test(tests, a_damaged_index_gives_no_time_even_after_it_was_listed);
 	tcase_add_test(tests, a_slow_log_keeps_its_marks_on_disk_and_not_in_memory);
 	tcase_add_test(tests, an_index_without_time_marks_is_continued);
+	tcase_add_test(tests, a_listing_ends_at_the_last_visible_record);
 	tcase_add_test(tests, a_search_without_descriptors_fails);
 	tcase_add_loop_test(tests, a_wrong_clock_makes_no_segment_older, 0, sizeof(boots) / sizeof(boots[0]));
 	return unit_run(suite);
