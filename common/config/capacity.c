@@ -17,7 +17,7 @@
 enum {
 	MIB = 1024 * 1024,
 	JOURNAL_BYTES = 8 * MIB,	/* the most that each of a worker's two journal files takes */
-	MARK_BYTES = 16,		/* of an index entry */
+	MARK_BYTES = 16,		/* the size of an index entry */
 	PROPOSAL_MIN_BYTES = 64 * 1024,
 	SPARE_SHARE = 8,		/* a proposal leaves this part free, for new batches and segments that await removal */
 	TEXT_BYTES = 96,

@@ -42,7 +42,7 @@ struct survey {
 	struct listing listing;		/* all files; listing_find gives a segment's size */
 	int64_t flushed_end;		/* active segment missing or short: its recovery point, or its base */
 	int64_t beyond_base;		/* SURVEY_BEYOND_END: the first such file */
-	bool set_aside;			/* absent, but manifest.outdated was read instead */
+	bool set_aside;			/* the manifest is absent, and manifest.outdated was read instead */
 	bool overtaken;			/* stale: no listed segment exists, but later ones do */
 	bool format_known;		/* the manifest or the files show the format */
 	bool format_changed;		/* the stored manifest names another format */

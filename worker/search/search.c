@@ -18,7 +18,7 @@
 struct search {
 	struct snapshot log;
 	int64_t time_ms;
-	int64_t previous_ms;	/* of the last dated mark visited, or 0 */
+	int64_t previous_ms;	/* the time of the last dated mark visited, or 0 */
 	struct search_bounds bounds;
 	int error;
 	size_t sealed_count;
@@ -84,7 +84,10 @@ visit_marks(struct search *search, const struct times *times, int64_t end)
 	}
 }
 
-/* Visits the records of *last and of each mark but the last one, which replaces it. Offset INT64_MAX: there is no mark yet. */
+/*
+ * A mark's records end at the next mark, so the run's final mark is not visited. It waits in *last for the next call.
+ * Before the first mark, last->offset is INT64_MAX.
+ */
 static void
 visit_run(struct search *search, const struct index_run *run, int64_t end, struct time_mark *last)
 {

@@ -16,7 +16,7 @@
 #include "worker/storage/segments.h"
 #include "worker/storage/steps.h"
 
-enum { STOP_BYTES = 256 * 1024 };	/* of an index file between two stops */
+enum { STOP_BYTES = 256 * 1024 };	/* two stops in an index file are at least this far apart */
 
 struct timeline_stop {
 	struct index_cursor at;
@@ -160,7 +160,7 @@ take_guide(struct timeline_cache *cache, int64_t base)
 	return (struct timeline_guide){ .base = base };
 }
 
-/* Puts the guide first. The others move up to the first free place, or the last one is freed. */
+/* Puts the guide first and shifts the others back. If the cache is full, frees the least recently used guide. */
 static void
 keep_guide(struct timeline_cache *cache, struct timeline_guide guide)
 {
