@@ -17,8 +17,9 @@ endif
 
 # make check runs all tests. ./runtests divides them among its parts gcc, asan, tree and powercut.
 everyday_tests = $(slow_suites) $(test_scripts) $(suites) $(replay_programs)
-# library.sh also runs here, because it then tries clang and clang++, and the manual's programs with sanitizers.
-sanitized_tests = %D%/faults/test_powercut %D%/blackbox/old_data.sh %D%/blackbox/library.sh $(everyday_tests)
+# library.sh and headers.sh also run here, because they then try clang and clang++, and the manual's programs with sanitizers.
+sanitized_tests = %D%/faults/test_powercut %D%/blackbox/old_data.sh %D%/blackbox/library.sh %D%/unit/headers.sh \
+	$(everyday_tests)
 # These scripts install, or check the sources.
 tree_scripts = %D%/blackbox/install.sh %D%/blackbox/library.sh %D%/blackbox/manual.sh %D%/blackbox/other_systems.sh \
 	%D%/unit/headers.sh %D%/unit/layers.sh
