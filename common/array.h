@@ -28,7 +28,7 @@ array_reserve(void *items_address, size_t *capacity, size_t count, size_t item_b
 	return 0;
 }
 
-/* Frees the room after `count` items, unless that is none or the allocator refuses. */
+/* Shrinks the array to `count` items. Does nothing if `count` is 0 or realloc fails. */
 static inline void
 array_shrink(void *items_address, size_t *capacity, size_t count, size_t item_bytes)
 {

@@ -9,7 +9,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { FEW_INODES = 4 };	/* above 0, because a failed roll frees the inodes that it got */
+/* The threshold is above 0, because a failed roll frees the inodes that it allocated. */
+enum { FEW_INODES = 4 };
 
 struct room
 room_measure(int fd)

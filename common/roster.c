@@ -226,7 +226,7 @@ add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, const struct
 	return row;
 }
 
-/* With `adds`, a new address gets an entry if one is free. */
+/* Returns the entry of the address, or NULL. If `adds` is true, an unknown address gets a free entry if there is one. */
 static struct address *
 find_address(const struct access_entry *self, bool adds, int64_t now_ns)
 {
@@ -298,7 +298,10 @@ open_row(struct roster_ticket *ticket, uint32_t key, int64_t position, int64_t n
 	return row;
 }
 
-/* A period of the rate ends at an activity. A long pause is a period of its own, so an earlier burst does not count in it. */
+/*
+ * Records an activity. The rate is measured over periods that each end at an activity. A long pause forms a separate period, so its
+ * rate does not include the records before the pause.
+ */
 static void
 note_activity(struct row *row, uint64_t records, enum roster_state state, int64_t now_ns)
 {
@@ -338,7 +341,7 @@ roster_note_read(struct roster_ticket *ticket, int32_t partition, int64_t positi
 		return;
 	if (row->counted != UNCOUNTED && position != board_get(&row->position))
 		row->counted = UNCOUNTED;
-	/* An HTTP reader moves with the answer, so its rate is measured from answer to answer. */
+	/* An HTTP reader's position advances with each answer, so its rate is measured from answer to answer. */
 	if (ticket->is_http && state == ROSTER_ACTIVE && (row->state == ROSTER_FINISHED || row->state == ROSTER_HIDDEN))
 		row->state = state;
 	else
@@ -503,7 +506,10 @@ compute_rate(const struct row *row, int64_t now_ns)
 	return ((double)row->records + (double)row->earlier_records) * CLOCK_NS_PER_S / (double)MAX(span_ns, SECONDS(1));
 }
 
-/* A closed reader may never return. If it does, its refused read is counted. */
+/*
+ * A reader whose connection is closed does not count, because it may never return. If it does return, its refused read is counted
+ * instead.
+ */
 static bool
 can_be_overtaken(const struct row *row)
 {

@@ -12,10 +12,11 @@
 #include "common/access.h"
 
 enum {
-	ROSTER_ROWS = 128 * 1024,	/* writers get none when half of them are in use, so that readers have room */
+	/* Writers get no new row when half of the rows are in use, so that readers have room. */
+	ROSTER_ROWS = 128 * 1024,
 	ROSTER_LINGER_S = 10,
 	ROSTER_CLOSED_S = 60,		/* the rows of an HTTP connection stay this long after it closes */
-	ROSTER_RATE_S = 5,		/* the shortest period of a rate, from one activity to another */
+	ROSTER_RATE_S = 5,		/* a rate is measured over at least this time */
 };
 
 enum roster_role { ROSTER_READER, ROSTER_WRITER };
@@ -73,7 +74,7 @@ bool roster_count_overtaken(uint32_t cursor, const struct roster_entry *entry);
 /* Writes "user:1000", "10.0.0.1:4711" or "[::1]:4711" into `text`, of ACCESS_TEXT_BYTES, and returns it. */
 const char *roster_describe(const struct roster_peer *peer, char *text);
 
-/* Has a full table left out a row in the last minute? */
+/* Returns true if a row could not be added in the last minute because the table was full. */
 bool roster_is_incomplete(int64_t now_ns);
 int64_t roster_overtaken(int32_t partition);
 

@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 
 enum {
-	CHECKS = 8,		/* in one timeout */
+	CHECKS = 8,		/* the number of checks during one timeout */
 	LOST_PROBES = 3,	/* window probes are up to two minutes apart, so one loss must not count */
 };
 

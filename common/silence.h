@@ -6,7 +6,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SILENCE_PROGRESS_BYTES = 4096 };	/* otherwise a byte now and then would hold a request's memory forever */
+/*
+ * Only this much input restarts a request's timeout. Otherwise a client could hold the request's memory forever by sending single
+ * bytes.
+ */
+enum { SILENCE_PROGRESS_BYTES = 4096 };
 
 /* Zero-initialise it. */
 struct silence {

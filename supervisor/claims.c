@@ -18,7 +18,10 @@
 #define STATX_ATTR_MOUNT_ROOT 0x2000
 #endif
 
-/* What data_dir lists under a partition's exact name. Of two partitions with one directory, the earlier kind wins. */
+/*
+ * The kind of entry that data_dir has under a partition's exact name. If two partitions share a directory, the one whose kind comes
+ * first in this enum gets it.
+ */
 enum entry { ENTRY_DIRECTORY, ENTRY_MOUNT, ENTRY_LINK, ENTRY_NONE };
 
 struct claim {
@@ -90,8 +93,8 @@ find_rival(const struct claims *claims, const struct claim *claim)
 }
 
 /*
- * Waits for the lock as for the data directory's, but after one timeout no longer waits. Returns true on a file system without
- * locks.
+ * Locks the directory, and waits as long as for the lock of the data directory. After one timeout, later calls do not wait. Returns
+ * false only if the lock is already held, so a file system without locks gives true.
  */
 static bool
 lock_directory(struct claims *claims, int fd)

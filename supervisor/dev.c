@@ -95,7 +95,10 @@ check_pair(const char *option, const char *text, const char *other)
 static int
 check_arguments(const struct options *options, bool with_gateway)
 {
-	/* Addresses first: an option without its value takes the next one, whose value then looks like a topic. */
+	/*
+	 * Check the addresses first. If an option lacks its value, it consumes the next option, and the value of that option then
+	 * looks like a topic.
+	 */
 	if (check_address("--listen", options->listen) != 0 || check_address("--http", options->http) != 0 ||
 	    check_address("--gateway", options->gateway) != 0 || check_topics(options->topics) != 0)
 		return -1;

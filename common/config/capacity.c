@@ -19,7 +19,8 @@ enum {
 	JOURNAL_BYTES = 8 * MIB,	/* the most that each of a worker's two journal files takes */
 	MARK_BYTES = 16,		/* the size of an index entry */
 	PROPOSAL_MIN_BYTES = 64 * 1024,
-	SPARE_SHARE = 8,		/* a proposal leaves this part free, for new batches and segments that await removal */
+	/* A proposed limit leaves 1/8 of the room free, for new batches and for segments that await removal. */
+	SPARE_SHARE = 8,
 	TEXT_BYTES = 96,
 };
 
@@ -162,7 +163,10 @@ format_bytes(double bytes, char text[TEXT_BYTES])
 	return text;
 }
 
-/* Stops when it has found room for `sum`. If the broker's own files are unknown, all files count as its own. */
+/*
+ * Returns the bytes available to the broker: the free space plus its own files. Stops counting when it reaches `sum`. If it cannot
+ * list the broker's files, it assumes that all files on the file system are the broker's.
+ */
 static double
 measure_room(const struct disk *disk, const struct statvfs *fs, double sum)
 {

@@ -54,7 +54,7 @@ read_group(const char *directory, struct cgroup_limits *limits)
 	lower_limit(&limits->memory_bytes, read_number(directory, "memory.max", ""));
 	lower_limit(&limits->memory_bytes, read_number(directory, "memory.high", ""));
 	lower_limit(&limits->memory_bytes, read_number(directory, "memory.limit_in_bytes", ""));
-	/* This includes the ancestors that a container cannot see. Only v1 has it. */
+	/* This limit includes the ancestor groups that a container cannot see. Only cgroup v1 reports it. */
 	lower_limit(&limits->memory_bytes, read_number(directory, "memory.stat", "hierarchical_memory_limit "));
 }
 

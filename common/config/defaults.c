@@ -87,7 +87,7 @@ defaults_key(int index)
 	return &keys[index];
 }
 
-/* A plain word, such as "visibility", is a likely name for a topic. */
+/* Only keys with an underscore count, because a plain word such as "visibility" is a likely name for a topic. */
 bool
 defaults_is_log_key(const char *name)
 {
@@ -111,7 +111,10 @@ defaults_copy(void *base, const void *from_base, const struct key *key)
 	memcpy((char *)base + key->offset, (const char *)from_base + key->offset, key->size);
 }
 
-/* Only two keys need a warning: the other sizes refuse a number this small or remove no records, and every time needs a unit. */
+/*
+ * Only two keys need a warning about units. The other size keys either refuse such a small number or remove no records. A time
+ * without a unit is always refused.
+ */
 const char *
 defaults_find_warning(int index, const char *text, int64_t number)
 {

@@ -365,7 +365,7 @@ fits_section(const struct parser *p, int k)
 	return k >= 0 && (defaults_key(k)->place == p->place || (p->place == IN_TOPIC && defaults_key(k)->place == IN_LOG));
 }
 
-/* Returns the key's index, or -1. Of two keys with one name, that of the current section wins, else the first. */
+/* Returns the key's index, or -1. If two keys have the name, prefers the one of the current section, else the first. */
 static int
 find_key(const struct parser *p, const char *name)
 {

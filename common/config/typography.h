@@ -2,10 +2,10 @@
 #ifndef COMMON_TYPOGRAPHY_H
 #define COMMON_TYPOGRAPHY_H
 
-/* Returns the first such character, or NULL. */
+/* Returns the first typographic character in the text, or NULL. */
 char *typography_find(char *text);
 
-/* Replaces each with its ASCII form, or removes it. The text does not grow. */
+/* Replaces each typographic character with its ASCII form, or removes it. The text does not grow. */
 void typography_undo(char *text);
 
 #endif

@@ -15,8 +15,8 @@ struct sample {
 };
 
 /*
- * A value at the last two marks, which are HISTORY_MARK_SAMPLES apart. They give each partition a rate without a ring of
- * samples.
+ * A counter's value at the last two marks. A mark is taken every HISTORY_MARK_SAMPLES samples. The two values give a partition's
+ * rate, so it needs no ring of samples.
  */
 struct marks {
 	uint64_t older, newer;

@@ -164,7 +164,7 @@ put_service(struct page *page, const struct pages_view *view)
 		page_print(page, "logbroker_restart_pending_key{key=\"%s\"} 1\n", view->pending.keys[i]);
 	put_head(page, "build_info", "Always 1; the label has the version.");
 	page_put_text(page, "logbroker_build_info{version=");
-	page_put_json(page, view->version);	/* for printable text, JSON has the same escapes */
+	page_put_json(page, view->version);	/* JSON and metric labels escape printable text in the same way */
 	page_put_text(page, "} 1\n");
 }
 

@@ -12,7 +12,8 @@
 #include "common/log.h"
 #include "supervisor/status/counters.h"
 
-enum { ANSWER_ROWS = 500 };	/* so that an answer stops the loop for less than a millisecond */
+/* An answer has at most this many rows, so that it blocks the loop for less than a millisecond. */
+enum { ANSWER_ROWS = 500 };
 enum { LOGGED_READERS = 10 };	/* each check logs at most this many */
 
 void

@@ -14,8 +14,10 @@
 #include "common/log.h"
 #include "supervisor/workers/heartbeat.h"
 
-enum { REPORT_MS = 1500 };	/* reports at the third probe: 4 to 5 s into the wait, before the worker counts as silent */
-enum { SLOW_MS = 3500 };	/* the same delay for a slow disk: the fourth probe after its last progress */
+/* A stall is reported at the third probe, 4 to 5 s into the wait. That is before the worker counts as silent. */
+enum { REPORT_MS = 1500 };
+/* A slow disk is reported after the same delay: at the fourth probe after its last progress. */
+enum { SLOW_MS = 3500 };
 enum { STAT_READS = 0, STAT_WRITES = 4, STAT_DISCARDS = 11 };	/* columns of a block device's file "stat" */
 
 struct threads {

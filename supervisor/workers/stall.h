@@ -23,7 +23,7 @@ struct stall {
 	int64_t seen_ns;	/* when the process was last seen waiting; 0: never */
 	int64_t slow_ns;	/* the same, for a disk that made progress */
 	uint64_t completed;	/* the disk's progress at the last probe; only a change matters; 0: unknown */
-	int64_t recovered_bytes, recovered_ns;	/* from the board, and when that last changed */
+	int64_t recovered_bytes, recovered_ns;	/* recovery's progress on the board, and when it last changed */
 	bool reported;		/* the current wait is long enough for the log and for health */
 };
 

@@ -35,8 +35,8 @@ ration_limit_read(struct conn *conn, size_t size)
 }
 
 /*
- * Takes the shares from slow senders. Their frames are still read, but count only against buffer_bytes. The room for shares
- * doubles each time until a frame is executed; otherwise many slow clients would delay a producer for minutes.
+ * Takes the buffer shares back from slow senders. Their frames are still read, but count only against buffer_bytes. Each call
+ * doubles the room for shares, until a frame is executed. Otherwise many slow clients would delay a producer for minutes.
  */
 static void
 take_back_shares(struct connections *set)

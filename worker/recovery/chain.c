@@ -164,7 +164,10 @@ add_if_continued(struct chain *c, const struct listing_segment *file, int64_t ba
 	if (!c->trusted) {
 		if (extent.end > base && index_file_end(c->dir_fd, extent.end, c->result->format) > extent.end)
 			return add_range(c, file, extent.end);
-		/* The records up to an empty segment are damaged, or lost: format 1 went on at their recovery point. */
+		/*
+		 * The records between here and an empty segment are damaged or lost. After a loss, format 1 continued the log at
+		 * the recovery point.
+		 */
 		if (next != NONE && (next - extent.end <= extent.rest_bytes / smallest ||
 		    next == index_file_end(c->dir_fd, base, c->result->format)))
 			return add_range(c, file, next);

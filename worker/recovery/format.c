@@ -33,8 +33,9 @@ read_as(int fd, enum record_format format, int64_t file_bytes, struct reading *r
 }
 
 /*
- * A torn crc32c record can look like one plain record. So plain needs two records, or an end that no tear explains.
- * Content after a length of zero shows a power cut, which can leave any bytes in a block. Then plain needs more records.
+ * A torn crc32c record can look like one plain record. So the plain format is certain only with two records, or with an end that a
+ * torn write cannot explain. Data after a length of zero indicates a power cut, which can leave any bytes in a block. In that case
+ * more records are required.
  */
 static enum format_found
 judge_plain(const struct reading *plain, int64_t file_bytes, bool sealed)
@@ -52,7 +53,10 @@ judge_plain(const struct reading *plain, int64_t file_bytes, bool sealed)
 	return plain->scan.records - plain->blank > 1 ? FORMAT_PLAIN : FORMAT_AMBIGUOUS;
 }
 
-/* A valid first checksum means crc32c, unless a plain payload imitates it: then only plain leads to the end. */
+/*
+ * A valid first checksum means crc32c. A plain payload can imitate a checksum, but then only the plain format parses to the end of
+ * the file.
+ */
 int
 format_detect_file(int fd, int64_t file_bytes, bool sealed, enum record_format assumed, enum format_found *found)
 {
@@ -103,7 +107,7 @@ judge_file(int dir_fd, const struct listing_segment *file, bool sealed, enum rec
 	return file_close(fd, done);
 }
 
-/* Asks the sealed segments first, from the newest to the oldest, because only the last segment can be torn. */
+/* Checks the sealed segments first, from the newest to the oldest, because only the last segment can be torn. */
 int
 format_detect(int dir_fd, const struct listing *listing, enum record_format assumed, enum format_found *found)
 {

@@ -189,7 +189,7 @@ add_file(struct journal_set *set, int data_fd, const char *name)
 	if (fnmatch("*.tmp", name, 0) == 0)
 		return 0;
 	fd = direct_open_or_cached(data_fd, name);
-	/* Another worker may have found it obsolete. */
+	/* Another worker may have removed the file as obsolete. */
 	if (fd == -1)
 		return errno == ENOENT ? 0 : -1;
 	return file_close(fd, take_file(set, fd, file));

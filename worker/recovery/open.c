@@ -102,7 +102,10 @@ take_active(struct partition *p, const struct recovery *r)
 	p->last_append_ms = r->last_append_ms;
 	p->last_append_ns = monotonic_ns(p->last_append_ms);
 	p->stored = r->index.file;
-	/* A log that recovery could not change has stored no point. The marks of a released one are stored after its flush. */
+	/*
+	 * If recovery could not write to the log, it has stored no recovery point. The index marks of a released log are stored
+	 * after its next flush.
+	 */
 	if (!r->known->released)
 		index_thin(&p->active->index, &(struct index_pages){ 0 }, p->active->end);
 	p->reserved_bytes = p->settings.mapped ? 0 : roll_find_reserved_bytes(p->active);

@@ -72,7 +72,7 @@ begin_append(struct lane *lane)
 		append->count += r->record_count;
 		lane->append_batches++;
 	}
-	/* Draft and stage end with the same batch, so equal sizes mean equal records. */
+	/* The index draft and the stage end with the same batch, so they cover the same records if their sizes are equal. */
 	if (append->bytes == stage_bytes(lane) && append->bytes == (size_t)lane->draft.end.position)
 		append->draft = &lane->draft;
 	append->records = stage_lend(lane, append->bytes);
@@ -136,8 +136,9 @@ may_take_long(const struct lane *lane)
 }
 
 /*
- * An upkeep could replace a mapping under the thread. An append must not wait for a thread, or take the last one from the
- * journal. A roll by age needs a moment without a running append.
+ * Returns true if the append may run on a thread. It may not if it uses a mapping, which an upkeep job could replace meanwhile. It
+ * must not wait for a thread, or take the last one, which the journal needs. It also stays in the loop when a roll by age is due,
+ * because that roll cannot start while an append runs.
  */
 static bool
 may_use_thread(const struct lane *lane)

@@ -6,9 +6,11 @@
 #include "common/clock.h"
 
 enum {
-	WINDOW_NS = 1200 * CLOCK_NS_PER_MS,	/* a shorter one makes the flushes of many logs too small */
+	/* With a shorter window, the flushes become too small when many logs are written. */
+	WINDOW_NS = 1200 * CLOCK_NS_PER_MS,
 	ALLOWANCE_MIN_BYTES = 2 * 1024 * 1024,
-	ALLOWANCE_MAX_BYTES = 128 * 1024 * 1024,	/* a larger one gains nothing, and flushes slowly if the disk slows */
+	/* A larger allowance gains nothing, and takes long to flush if the disk slows down. */
+	ALLOWANCE_MAX_BYTES = 128 * 1024 * 1024,
 	QUIET_BYTES = 32 * 1024,	/* this many bytes of each log are not counted: a smaller flush takes as long */
 	EXCESS_SHARE = 8,		/* producers slow to the disk's speed at an excess of 1/8 of the allowance */
 	TRICKLE_S = 128,		/* paced producers may write one backlog in this time, so they do not time out */

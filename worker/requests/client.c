@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-enum { FREE_REPLIES_MAX = 16384 };	/* kept for the next requests */
+enum { FREE_REPLIES_MAX = 16384 };	/* at most this many unused replies are kept for reuse */
 
 void
 client_schedule(struct client *client)

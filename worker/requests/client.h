@@ -106,7 +106,9 @@ struct reply *client_add_reply(struct client *client, const struct codec_request
 /* Completes the reply, which is sent after all earlier ones. Frees it if its connection has ended. */
 void client_answer(struct worker *worker, struct reply *reply, enum codec_error error);
 
-/* For answers without a struct reply: the first writes an error to the output, and the second counts a request. */
+/*
+ * These two serve answers that have no struct reply. client_put_error writes an error to the output. client_count counts a request.
+ */
 void client_put_error(struct client *client, int32_t correlation_id, enum codec_error error);
 void client_count(struct worker *worker, enum board_api api, enum codec_error error);
 

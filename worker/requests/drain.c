@@ -37,7 +37,7 @@ advance_pass(struct lane *lane)
 	} else if (late) {
 		lane->passage = LANE_PASSED;
 	}
-	/* If there was no point to store, the lane passes at once: no job would end and wake the loop. */
+	/* If there was no recovery point to store, mark the lane as passed now: no job runs whose end would wake the loop. */
 	if (lane->passage == LANE_POINT_STORED && !lane->upkeep_running)
 		lane->passage = LANE_PASSED;
 }

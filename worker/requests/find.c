@@ -97,7 +97,7 @@ put_marks(struct client *client, struct find *find, int32_t correlation_id)
 		return;
 	}
 	to = codec_put_times_answer(to, correlation_id, now_ms, find->bounds.upper, (int32_t)find->marks.count);
-	/* This limits the bound of an undated mark to the present, and changes no other. */
+	/* MAX limits the time of an undated mark to the present. It leaves dated marks unchanged. */
 	for (size_t i = 0; i < find->marks.count; i++)
 		to = codec_put_mark(to, find->marks.marks[i].offset, MAX(find->marks.marks[i].ms, ~now_ms));
 	output_put(&client->output, bytes);

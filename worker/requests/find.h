@@ -26,7 +26,7 @@ struct find {
 	struct timeline_cache cache;
 };
 
-/* Nothing is owed on the connection. Returns false if the frame must be executed again when the client is resumed. */
+/* The connection must have no pending answers. Returns false if the frame must be executed again when the client is resumed. */
 bool find_execute(struct client *client, struct lane *lane, const struct codec_request *request);
 
 #endif

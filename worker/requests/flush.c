@@ -117,8 +117,8 @@ idle_barrier_done(struct job *job)
 }
 
 /*
- * Flushes that no producer awaits take turns here and not in the queue of jobs. So an awaited flush does not queue after them,
- * and a flush also covers the records that arrived while it waited.
+ * A flush that no producer waits for is queued here, not in the job queue. So it does not delay a flush that a producer waits for.
+ * It also covers the records that arrive while it is queued.
  */
 static void
 start_idle_flush(struct lane *lane)

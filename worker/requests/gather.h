@@ -14,7 +14,8 @@
 
 enum {
 	GATHER_SILENCE_NS = 150 * 1000,	/* covers two wake-ups, and a client that also serves another worker */
-	GATHER_PROMPT_NS = 1000 * 1000,	/* otherwise many paced producers would keep a round open for their whole period */
+	/* Without this limit, many paced producers would keep a round open for the whole time between their requests. */
+	GATHER_PROMPT_NS = 1000 * 1000,
 };
 
 /* Zero-initialise this struct and the next. */
@@ -26,7 +27,7 @@ struct gather {
 };
 
 struct gather_producer {
-	uint64_t round;		/* of its last answer; 0 = it has sent since */
+	uint64_t round;		/* the round of the producer's last answer; 0 = it has sent a request since */
 	int64_t answered_ns;
 	bool prompt;
 };

@@ -10,7 +10,7 @@ enum {
 	CREATE_AFTER_FLUSHES = 64,	/* this many flushes cost about as much as filling the file */
 	CREATE_AGAIN_S = 10,
 	ENTRY_AGE_S = 2,
-	CLOSING_SHARE = 4,		/* the last quarter of a file is for the frames while it closes */
+	CLOSING_SHARE = 4,		/* the last quarter of a file is reserved for frames written while it is CLOSING */
 	CLOSING_FLUSHES = 1,		/* concurrent flushes; each delays the frames */
 	EMPTYING_FLUSHES = JOBS_THREADS_MAX / 2,	/* concurrent flushes; producers need the other threads */
 };
@@ -177,7 +177,10 @@ run_commit(struct job *job)
 	file->duration_ns = clock_now_ns() - began_ns;
 }
 
-/* A producer with further requests is not awaited: the next frame could be waiting for it with one of them. */
+/*
+ * Notes the answered producers, so that the next frame can wait for them. Skips a producer that has more requests pending, because
+ * one of those may itself be waiting for the next frame.
+ */
 static void
 note_answers(struct lane *lane)
 {
@@ -290,7 +293,10 @@ is_nearly_full(const struct journal *journal)
 	return journal->file_bytes - journal->position <= journal->file_bytes / CLOSING_SHARE;
 }
 
-/* Returns false if no member is left to flush. Thousands of partitions on a slow disk must not take too long. */
+/*
+ * Flushes the segments of the file's members. After a second it runs more flushes at once, so that thousands of partitions on a
+ * slow disk do not take too long. Returns false if no member is left to flush.
+ */
 static bool
 advance_closing(const struct worker *worker, struct journaling_file *file)
 {
@@ -342,7 +348,7 @@ step_file(struct worker *worker, struct journaling_file *file, bool gathers)
 	}
 }
 
-/* The current file comes last, because the other one may pass it waiting lanes. */
+/* Steps the current file last, because the other file may move its waiting lanes to the current one. */
 void
 journaling_step(struct worker *worker)
 {

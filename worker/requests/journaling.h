@@ -29,7 +29,7 @@ enum journaling_state { JOURNALING_ABSENT, JOURNALING_OPEN, JOURNALING_CLOSING, 
 
 struct journaling_file {
 	enum journaling_state state;
-	int64_t empty_ns;		/* with members: when their segments are due for a flush */
+	int64_t empty_ns;		/* when the members' segments are due for a flush; unused without members */
 	STAILQ_HEAD(, lane) waiting;	/* for the next frame */
 	SLIST_HEAD(, lane) writing;	/* in the frame of the running job */
 	LIST_HEAD(, lane) members;	/* with entries in the file */
@@ -55,7 +55,7 @@ struct journaling {
 
 struct journaling_lane {
 	bool waits;
-	struct journaling_file *file;	/* of which it is a member, or NULL */
+	struct journaling_file *file;	/* the file of which the lane is a member, or NULL */
 	STAILQ_ENTRY(lane) waiting;
 	SLIST_ENTRY(lane) writing;
 	LIST_ENTRY(lane) members;

@@ -17,7 +17,10 @@ run_roll(struct job *job)
 	partition_roll_run(LANE_OF(job, job)->roll);
 }
 
-/* Refuses the batch that the roll carried, or all batches that need the new segment: each would meet the same full disk. */
+/*
+ * Refuses the batch that the roll was to write. If there was none, refuses all batches that need the new segment, because each
+ * would fail on the same full disk.
+ */
 static void
 roll_failed(struct lane *lane, bool with_batch, int error)
 {

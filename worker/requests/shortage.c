@@ -9,7 +9,8 @@
 #include "worker/requests/stage.h"
 
 enum {
-	MARGIN_BYTES = 64 * 1024,	/* cutting the remains of a failed write frees a few blocks, which ends no shortage */
+	/* Truncating a failed write frees a few blocks. This margin keeps them from ending the shortage. */
+	MARGIN_BYTES = 64 * 1024,
 	FULL_BYTES = 1024 * 1024,	/* a disk with less free space is full */
 	FULL_SHARE = 16,		/* on a small disk, this fraction of its size is the limit instead */
 	QUIET_S = 60,			/* a latch that cannot be measured ends this long after writing has resumed */

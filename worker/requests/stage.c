@@ -7,8 +7,10 @@
 #include "worker/requests/shortage.h"
 
 enum {
-	STAGED_FIRST_BYTES = 1024,	/* thousands of partitions may each stage one record in a turn */
-	STAGED_LARGE_BYTES = 1024 * 1024,	/* a smaller buffer grows faster, because each step may copy it */
+	/* The first buffer is small, because thousands of partitions may each stage one record in a turn. */
+	STAGED_FIRST_BYTES = 1024,
+	/* Below this size a buffer grows in larger steps, because each step may copy it. */
+	STAGED_LARGE_BYTES = 1024 * 1024,
 };
 
 /*

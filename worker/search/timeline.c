@@ -193,7 +193,10 @@ list_extent(struct timeline *t, const struct snapshot_extent *extent)
 		list_mark(t, (struct time_mark){ valid_end, extent->undated_ms });
 }
 
-/* The limit of an undated mark is one reading of the clock. Returns a limit that also holds across the clock's steps. */
+/*
+ * An undated mark has an upper time limit, which is one reading of the wall clock. Returns a limit that is still valid if the clock
+ * has stepped.
+ */
 static int64_t
 widen_limit(int64_t limit_ms)
 {

@@ -41,12 +41,14 @@ int64_t segment_whole_bytes(int fd, int64_t bytes);
 /* Truncates the segment to `bytes`. Returns 0, or -1 with errno as segment_whole_bytes does. */
 int segment_cut(int fd, int64_t bytes);
 
-/* Returns true if the file system of `fd` can give `bytes` to something optional, which must not take a disk's last space. */
+/* Returns true if the file system of `fd` has `bytes` to spare. Optional data must not use the last free space of a disk. */
 bool file_can_spare(int fd, int64_t bytes);
 
 int64_t file_modified_ns(const struct stat *st);
 
-/* Gives a file that root has created to the owner of `model_fd`, so that the broker can use it. Other users keep theirs. */
+/*
+ * If root has created the file, gives it to the owner of `model_fd`, so that the broker can use it. Does nothing for other users.
+ */
 void file_copy_owner(int fd, int model_fd);
 
 /* Closes the file, keeps errno and returns `result`. */

@@ -44,7 +44,10 @@ index_page_add(struct index_pages *pages, const struct index_run *run)
 	return 0;
 }
 
-/* Skips the ends and heads of chunks. Their numbers are unchecked, but wrong ones lead to a wrong sum. */
+/*
+ * Decodes the page's marks, and skips the chunk ends and heads between them. The counts in those heads are not validated here, but
+ * a wrong count makes the page's checksum fail.
+ */
 static bool
 decode_marks(const struct index_page *page, const uint8_t *bytes, struct index_mark *marks)
 {

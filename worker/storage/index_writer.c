@@ -28,9 +28,9 @@ struct writing {
 	int dir_fd;
 	int64_t base;
 	enum record_format format;
-	const struct index_mark *marks;	/* the new ones */
+	const struct index_mark *marks;	/* the marks to add */
 	size_t count;
-	struct times times;		/* the new ones */
+	struct times times;		/* the time marks to add */
 	const struct index_file *copied;	/* the marks of this file come first; NULL = none */
 	struct index_file file;		/* the result; `bytes` and `sum` follow the output */
 	int fd;

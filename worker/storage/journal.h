@@ -28,7 +28,8 @@ enum {
 	JOURNAL_BLOCK_BYTES = 4096,
 	JOURNAL_HEADER_BYTES = 32,
 	JOURNAL_FRAME_HEADER_BYTES = 16,
-	JOURNAL_RECORDS_MAX_BYTES = 32 * 1024,	/* of an entry; for more, the second write costs more than it saves */
+	/* The limit for the records of one entry. Above it, writing them twice costs more than the journal saves. */
+	JOURNAL_RECORDS_MAX_BYTES = 32 * 1024,
 	JOURNAL_MIN_BYTES = 64 * 1024,
 	JOURNAL_MAX_BYTES = 8 * 1024 * 1024,
 };

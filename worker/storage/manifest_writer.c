@@ -157,7 +157,10 @@ manifest_writer_forget(struct manifest_writer *writer, int dir_fd, int64_t base)
 	manifest->count -= gone;
 	if (gone > 0)
 		memmove(manifest->sealed, manifest->sealed + gone, manifest->count * sizeof(*manifest->sealed));
-	/* A failure before the rename leaves a current file current. After the rename, open_current notices the smaller size. */
+	/*
+	 * If the write fails before the rename, the old file is unchanged. If it fails after the rename, open_current notices the
+	 * smaller size.
+	 */
 	if ((writer->file_bytes == -1 || writer->file_bytes > manifest_bytes(2 * manifest->count + SLACK_ENTRIES)) &&
 	    manifest_write(dir_fd, manifest) == 0)
 		writer->file_bytes = manifest_bytes(manifest->count);

@@ -38,7 +38,10 @@ int64_t steps_date_append(int64_t now_ms, int64_t expected_ms);
 /* Takes a moment on the present clock. Returns the lowest reading since then: at most `time_ms`, and at least 0. */
 int64_t steps_find_lowest_reading(int64_t time_ms);
 
-/* Takes an earlier and a later reading of the clock, and widens them to all that it may have read in between. */
+/*
+ * Takes an earlier and a later reading of the clock. Widens that range to include every value that the clock may have shown between
+ * the two readings.
+ */
 void steps_widen(int64_t *earliest_ms, int64_t *latest_ms);
 
 /* Checks the clock for a new step. Returns true if the file lacks a step. */
