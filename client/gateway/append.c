@@ -155,7 +155,10 @@ take_end(void *context, struct lb_metadata *metadata, const struct lb_error *err
 	lb_metadata_free(metadata);
 }
 
-/* This avoids catalog_describe, which after an error would repeat the append or answer with another status. */
+/*
+ * Asks the broker for the partition's end. It does not use catalog_describe, because after an error that function would repeat
+ * the append or answer with another status.
+ */
 static void
 ask_for_end(struct exchange *exchange)
 {

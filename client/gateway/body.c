@@ -56,7 +56,7 @@ struct walk {
 	const struct buffer *text;
 	struct framing_reader *reader;	/* NULL for QUERY_JSON */
 	size_t first;			/* the byte at which the reader begins */
-	struct json_cursor next, last;	/* `last` leads to the record that was returned last */
+	struct json_cursor next, last;	/* parsing from `last` finds the most recently returned record again */
 	const char *problem;
 };
 
@@ -150,7 +150,10 @@ find_charset(const char *type, const char *otherwise, char *to)
 	to[size] = '\0';
 }
 
-/* A different label alone does no harm: the text may be ASCII, or UTF-8 from a library that labels everything as Latin-1. */
+/*
+ * Compares the body's charset with the topic's. Different names alone are not an error: the text may be ASCII, or UTF-8 from a
+ * library that labels everything as Latin-1.
+ */
 static bool
 has_other_charset(const struct buffer *text, const char *type, const char *topic_type)
 {

@@ -18,7 +18,7 @@ struct body {
 struct body_batch {
 	struct lb_payload *records;	/* the caller frees them; they point into the body */
 	size_t count, capacity;
-	size_t bytes;			/* in a request: each record with its length */
+	size_t bytes;			/* size of the records in a request, including their length fields */
 	struct json_cursor after;
 };
 

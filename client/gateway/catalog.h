@@ -11,7 +11,7 @@
 void catalog_describe(struct exchange *exchange, bool fresh,
     void (*then)(struct exchange *exchange, const struct lb_metadata *metadata));
 
-/* Asks the broker, for all topics if `topic` is "". `done` must call catalog_note_answer first. */
+/* Requests metadata from the broker, for all topics if `topic` is "". `done` must call catalog_note_answer first. */
 enum lb_code catalog_ask(const char *topic, lb_metadata_cb *done, void *context, struct lb_error *error);
 
 /* Returns true if the request should be repeated, because its connection was replaced. */

@@ -23,7 +23,8 @@ enum {
 	KERNEL_UNSENT_BYTES = 256 * 1024,	/* otherwise the kernel would keep megabytes for each stalled reader */
 	IDLE_MS = 300000,			/* longer than the clients' own limits, so that they close first */
 	SILENT_MS = 15000,
-	READER_PATIENCE = 10,			/* times request_timeout: a slow reader's own buffer hides its progress */
+	/* A reader may stall for this many times request_timeout, because its own buffer hides its progress. */
+	READER_PATIENCE = 10,
 	SHORT_STALL_MS = 2000,			/* the stall timeout while memory is short */
 };
 

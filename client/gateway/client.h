@@ -49,7 +49,7 @@ struct client_hooks {
 	void (*body)(struct client *client, const char *bytes, size_t size);
 	void (*end)(struct client *client);
 	void (*refuse)(struct client *client, int status, const char *why);	/* must answer */
-	void (*drained)(struct client *client);		/* the socket has taken the rest of client_send */
+	void (*drained)(struct client *client);		/* the socket has accepted all the data that client_send had kept */
 	void (*silent)(struct client *client);		/* a busy client has been sent nothing for 15 s */
 	void (*gone)(struct client *client);
 };

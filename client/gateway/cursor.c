@@ -140,7 +140,10 @@ cursor_refuse_end(struct cursor *cursor, int64_t watermark)
 
 /* ---- placing ---- */
 
-/* A read of one partition returns a plain offset without a fingerprint. So it needs one only if it streams events or a range. */
+/*
+ * Schedules a fetch of the previous record, to get its fingerprint. A read of one partition skips this unless it streams events
+ * or a range, because it returns a plain offset.
+ */
 static void
 ask_fingerprint(struct cursor *cursor, int64_t start)
 {

@@ -44,7 +44,7 @@ struct cursor {
 	size_t asked_bytes;		/* max_bytes of the FETCH in flight */
 	bool probing;			/* the FETCH in flight only checks the place */
 	bool misplaced;			/* the broker has refused the offset; the next METADATA shows why */
-	bool tentative;			/* the client does not know the offset yet, so it may move up to the log start */
+	bool tentative;			/* the client does not know the offset yet, so the cursor may advance to the log start */
 	bool closed, reported;		/* the partition is closed, and an event stream has said so */
 	bool listed;			/* the roster lists the cursor */
 };

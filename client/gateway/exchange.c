@@ -56,7 +56,7 @@ exchange_number_topic(const struct exchange *exchange)
 {
 	const struct gateway_topic *topic = site_find_topic(exchange->query.topic);
 
-	return topic != NULL ? topic->first_number : 0;	/* only a gateway without a roster loses topics */
+	return topic != NULL ? topic->first_number : 0;	/* A reload can remove a topic only if the gateway has no roster. */
 }
 
 int32_t
@@ -95,7 +95,10 @@ exchange_end(struct exchange *exchange)
 	free_if_unused(exchange);
 }
 
-/* The parent keeps the first failure, unless a later part may have stored records. */
+/*
+ * Stores a part's failure in its parent. The first failure is kept, except that a 502 replaces any other status, because 502
+ * means that records may be stored.
+ */
 static void
 report_to_parent(const struct exchange *part, int status, const char *why)
 {

@@ -56,8 +56,8 @@ struct exchange {
 
 	struct {
 		struct body body;
-		struct body_batch batch;	/* the one in flight, without its records */
-		size_t refused_bytes;		/* of a batch that was too large for the broker; 0: none */
+		struct body_batch batch;	/* the batch in flight, without its records */
+		size_t refused_bytes;		/* size of a batch that was too large for the broker; 0: none */
 		int64_t stored, first_offset, sent_ns;
 		int32_t shared_lane;		/* if negative, it replaces the partition in uplink_choose */
 	} append;
@@ -74,9 +74,9 @@ struct exchange {
 		enum read_kind kind;
 		enum read_sent sent;
 		struct position position;
-		struct position end;		/* of READ_RANGE */
+		struct position end;		/* where a READ_RANGE stops */
 		struct cursor *cursors;
-		int count;			/* of cursors */
+		int count;			/* the number of cursors */
 		struct buffer held;		/* records rendered so far for an answer from several partitions */
 		int64_t held_records;
 		int64_t sent_records;		/* of READ_RANGE */

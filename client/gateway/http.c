@@ -20,7 +20,7 @@ typedef llhttp_settings_t http_parser_settings;
 enum { TLS_HANDSHAKE = 0x16 };
 
 struct http {
-	http_parser parser;	/* first, so that a callback can cast it */
+	http_parser parser;	/* must be the first member: callbacks cast its address to struct http */
 	const http_parser_settings *callbacks;	/* for http-parser */
 	const char *problem;
 	struct http_head head;
@@ -74,7 +74,10 @@ is_raw(char byte)
 	return (unsigned char)byte >= 0x80 || byte == '\t' || byte == '\f';
 }
 
-/* Gives llhttp CR LF for a bare LF, and a letter for each raw byte of the target, which is then put back. Admits folded lines. */
+/*
+ * Passes a piece of the head to llhttp, and works around its strict syntax. A bare LF is passed as CR LF. A raw byte in the
+ * target is passed as a letter, and restored afterwards. Folded header lines are allowed.
+ */
 static size_t
 feed_head(struct http *http, const char *text, size_t left)
 {
@@ -192,7 +195,10 @@ on_target_or_value(http_parser *parser, const char *text, size_t size)
 	return take_text(parser, text, size, false);
 }
 
-/* A target may be a whole URL. Its host then replaces the header's, and is moved to the front to make room for a NUL. */
+/*
+ * Sets head.host. If the target is a whole URL, its host overrides the Host header. That host is moved to the start of the
+ * buffer, to make room for a NUL after it.
+ */
 static void
 find_host(struct http *http)
 {

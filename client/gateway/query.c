@@ -106,7 +106,7 @@ set_since(struct query *query, const struct query_value *value)
 	return moment_explain(query->since_ms);
 }
 
-/* A read with until does not wait, so a future time is now. */
+/* A read with until does not wait, so a time in the future is treated as the current time. */
 static const char *
 set_until(struct query *query, const struct query_value *value)
 {

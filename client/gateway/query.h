@@ -9,7 +9,7 @@
 
 enum { QUERY_PROBLEM_BYTES = 400, QUERY_VALUE_MAX_BYTES = 1024, QUERY_LOG_START = -1, QUERY_NOW = -2, QUERY_POSITION = -3 };
 
-/* A form is an enum framing, or one of these. */
+/* A form is the format of a body. Its value is an enum framing, or one of these constants. */
 enum { QUERY_NO_FORM = -1, QUERY_JSON = FRAMING_NONE + 1, QUERY_PAIRS };
 
 #define QUERY_UNTIL_NOW INT64_MAX
@@ -39,7 +39,7 @@ struct query {
 	bool resumes;		/* the offset is from lastEventId */
 	int64_t since_ms, last;	/* -1: none */
 	int64_t until_ms;	/* or QUERY_UNTIL_NOW; -1: none */
-	int64_t limit;		/* the most records in the answer, or QUERY_NO_LIMIT */
+	int64_t limit;		/* the maximum number of records in the answer, or QUERY_NO_LIMIT */
 	bool skips_gaps;
 	int32_t partitions[POSITION_PLACES_MAX];	/* ascending */
 	int partition_count;	/* 0: all */

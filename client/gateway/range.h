@@ -10,7 +10,7 @@
 /* Keeps the position as the end, and leaves the read without cursors. */
 void range_keep_end(struct exchange *exchange);
 
-/* Moves the end of each partition up to its start, if it is before it. Call it when the start is known. */
+/* Raises each partition's end to its start, if the end is lower. Call it when the start is known. */
 void range_settle_end(struct exchange *exchange);
 
 /* The offset at which the read of this partition stops; INT64_MAX for other kinds of read. */

@@ -200,7 +200,10 @@ needs_probe(const struct cursor *cursor)
 	return is_unknown(cursor) && (is_incomplete || !is_limited(cursor->exchange));
 }
 
-/* Have the probes passed? The first FETCH does not wait for them, and is repeated if it ends before they do. */
+/*
+ * Returns true if no cursor needs a probe any more. The first FETCH is sent without waiting for the probes. It is repeated if
+ * its answer arrives before theirs.
+ */
 static bool
 is_checked(struct exchange *exchange)
 {
@@ -432,7 +435,10 @@ submit_call(struct cursor *cursor, struct lb_error *error)
 	return lb_connection_submit_fetch(connection, &fetch, on_fetched, cursor, error);
 }
 
-/* Expects records a little larger than the last one. Adding the held bytes doubles a guess that was too low. */
+/*
+ * Estimates the size of a FETCH for a read with a limit. It assumes records a little larger than the last one. It adds the bytes
+ * collected so far, so the estimate doubles if it was too low.
+ */
 static size_t
 guess_bytes(const struct cursor *cursor)
 {
@@ -668,7 +674,10 @@ finish_reading(struct exchange *exchange, int closed)
 	}
 }
 
-/* The progress of a call in flight extends the deadline. Answers come in order, so the search from the end is short. */
+/*
+ * Points the exchange at the link of its last call in flight, so that progress on this link extends the deadline. Answers arrive
+ * in order, so the backward search is short.
+ */
 static void
 watch_last_call(struct exchange *exchange)
 {

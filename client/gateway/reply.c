@@ -166,7 +166,10 @@ reply_prepare(struct exchange *exchange)
 	}
 }
 
-/* The head waits for the first part, because some clients would accept a cut between them. */
+/*
+ * Sends one chunk of a range. The HTTP head is delayed until the first chunk, because some clients would treat an answer that
+ * ends after the head as complete.
+ */
 static void
 send_part(struct exchange *exchange, const struct output *part)
 {

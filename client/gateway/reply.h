@@ -5,7 +5,7 @@
 #include "client/gateway/exchange.h"
 #include "client/gateway/render.h"
 
-/* Call it before a cursor passes records. Settles the end of a range, or sends the event of a skip. */
+/* Call it before a cursor moves past records. It fixes the end of a range, or sends the event that reports skipped records. */
 void reply_prepare(struct exchange *exchange);
 
 /* Continues the answer in the shared body, after the part that is held or sent. */

@@ -222,7 +222,7 @@ on_body(struct client *client, const char *bytes, size_t size)
 		refuse_body(client->exchange, status);
 }
 
-/* The parameter framing takes precedence over the body's type, and that over the topic's type. */
+/* The form comes from ?framing if it is given, else from the body's content type, else from the topic's. */
 static void
 choose_form(struct exchange *exchange)
 {

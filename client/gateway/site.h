@@ -15,7 +15,7 @@ struct site {
 	const char *broker;
 	struct gateway_rules *rules;	/* a reload replaces them, so keep no pointer into them */
 	struct gateway_board *board;
-	bool runs_alone;		/* the broker may then be far away */
+	bool runs_alone;		/* there is no supervisor, so the broker may be on a distant machine */
 	bool stopping;			/* see drain.h */
 };
 

@@ -23,7 +23,7 @@ enum {
 	PARTS_MAX = 128,	/* A request runs this many parts at once. */
 	PART_BYTES = sizeof(struct exchange) + 512,	/* A part also has a timer and a call to the broker. */
 	LATE_MS = 1000,
-	MARK_MS = 60000,	/* A success clears only older marks, because a full disk still takes small records. */
+	MARK_MS = 60000,	/* A success clears only marks older than this, because a full disk still accepts small records. */
 	LANE_ROUNDS = 64,
 };
 
@@ -231,7 +231,7 @@ sort_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
 static bool
 check_partitions(struct exchange *exchange, const struct lb_topic_metadata *topic)
 {
-	static char why[80];	/* exchange_retry keeps the pointer */
+	static char why[80];	/* This is static because exchange_retry keeps the pointer. */
 
 	for (int32_t i = 0; i < count_shares(exchange); i++) {
 		if (get_share(exchange, i)->record_count > 0 && lb_metadata_status(topic, i) != LB_PARTITION_OPEN) {

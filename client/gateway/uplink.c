@@ -18,9 +18,9 @@
 
 enum {
 	TIMEOUT_MIN_MS = 30000, DAY_MS = 86400000, IDLE_MS = 5000, PATIENCE_MIN_MS = 200,
-	OPENING_TRIPS = 3,		/* until the first answer through a tunnel: TCP, TLS and the request */
+	OPENING_TRIPS = 3,		/* round trips before the first answer through a tunnel: TCP, TLS and the request */
 	DISTANT_PATIENCE_MS = 2500,	/* A request gets 503 after 3 s, so this leaves time to try another worker. */
-	LANES = 32, LARGE_LANES = 24,	/* the others are kept for small requests */
+	LANES = 32, LARGE_LANES = 24,	/* the remaining lanes are reserved for small requests */
 	SMALL_FETCH_BYTES = 15 * 1024, LARGE_FETCH_BYTES = 1024 * 1024,
 };
 
@@ -361,6 +361,6 @@ uplink_free_all(void)
 	struct uplink *link;
 
 	LIST_FOREACH(link, &links, entry)
-		close_connection(link);	/* its callbacks use the tree */
+		close_connection(link);	/* Closing runs callbacks that still use the tree. */
 	tdestroy(tree, free_link);
 }

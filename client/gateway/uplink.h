@@ -15,9 +15,9 @@
 enum { UPLINK_WINDOW_BYTES = 4 * 1024 * 1024 };
 
 enum uplink_use {
-	UPLINK_DESCRIBE,						/* one link in all */
-	UPLINK_READ, UPLINK_LARGE, UPLINK_WRITTEN, UPLINK_FORCED,	/* for a group; see uplink_choose */
-	UPLINK_FOLLOW,							/* one for a partition */
+	UPLINK_DESCRIBE,						/* all requests share one link */
+	UPLINK_READ, UPLINK_LARGE, UPLINK_WRITTEN, UPLINK_FORCED,	/* each group has its own links; see uplink_choose */
+	UPLINK_FOLLOW,							/* each partition has its own link */
 };
 
 struct uplink {
@@ -40,11 +40,11 @@ struct uplink {
 	uint64_t moved_bytes;	/* bytes that TCP had transferred at the last check */
 	bool had_backlog;	/* unsent bytes in the socket, at the last check */
 	/* For the user of the link: */
-	int64_t progress_ns;	/* set it at each answer */
+	int64_t progress_ns;	/* the user sets it at each answer */
 	TAILQ_HEAD(, exchange) waiting;
 	TAILQ_HEAD(, cursor) followers;
 	size_t unanswered_bytes;
-	int probes;		/* unanswered */
+	int probes;		/* the number of unanswered probes */
 	bool confirmed;		/* the worker has answered on this connection; see append.c */
 	bool asking;
 	bool admitting;		/* the reads in `waiting` are getting their turn */
@@ -76,7 +76,10 @@ bool uplink_may_follow(const struct uplink *link);
 int32_t uplink_size_fetch(struct uplink *link);
 bool uplink_enlarge(struct uplink *link, size_t answer_bytes);
 
-/* Calls `run` with the link after the delay, or later in this turn of the loop. A link has one such function and one such call. */
+/*
+ * Calls `run` with the link after the delay, or later in this turn of the loop. Always pass the same `run` for a link. At most
+ * one call is pending for each link.
+ */
 void uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short unused_events, void *link));
 
 /* Returns the time of the last answer, or of the last progress of a large request or answer, on any lane. */

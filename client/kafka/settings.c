@@ -196,7 +196,7 @@ refuse_unknown(const struct entry *entry)
 static void
 apply_entry(rd_kafka_conf_t *conf, const struct entry *entry)
 {
-	static const char prefix[] = "topic.";	/* kcat accepts it before topic settings */
+	static const char prefix[] = "topic.";	/* kcat accepts this prefix on topic settings. */
 	char reason[TEXT_BYTES];
 	rd_kafka_conf_res_t result = rd_kafka_conf_set(conf, entry->key, entry->value, reason, sizeof(reason));
 

@@ -11,7 +11,8 @@ enum {
 	ROUND_RECORDS = 2000000,
 	USUAL_RECORDS_PER_S = 700000,
 	REPORT_S = 5,
-	FILLER_TIMESTAMP_MS = 1,	/* a time after that of the first records would mislead Kafka's time index */
+	/* Fillers must not be newer than the first real records, or Kafka's time index would give wrong results. */
+	FILLER_TIMESTAMP_MS = 1,
 };
 
 static int64_t

@@ -128,7 +128,10 @@ copy_partitions(struct copier *copier)
 	return code;
 }
 
-/* A fill waits while any copy is in the older half of its log. Retention removes those records next, which would leave a gap. */
+/*
+ * Postpones the fill while any partition is still being copied from the older half of its log. Retention removes those records
+ * next, which would leave a gap.
+ */
 static int
 fill_when_safe(struct copier *copier)
 {
@@ -187,7 +190,7 @@ copy_step(struct copier *copier)
 	int64_t fillers = copier->fill.sent;
 	int code;
 
-	rd_kafka_poll(mirror->consumer, 0);	/* discards its error events */
+	rd_kafka_poll(mirror->consumer, 0);	/* Discard the consumer's error events. */
 	if ((code = poll_writers(copier, 0)) != 0 ||
 	    (code = replace_interrupted_writers(copier)) != 0 ||
 	    (code = resume_survey_uncertain(mirror)) != 0 ||

@@ -50,7 +50,8 @@ struct mirror {
 	const struct kafka_options *options;
 	struct pair *pairs;
 	size_t count;
-	struct lb_connection *fetches, *queries;	/* two, because any call invalidates the fetched records */
+	/* Queries have their own connection, because any call on a connection invalidates the records fetched on it. */
+	struct lb_connection *fetches, *queries;
 	bool disconnected;
 	int64_t described_ms;				/* the wall clock after the last METADATA */
 	rd_kafka_t *consumer;

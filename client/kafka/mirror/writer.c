@@ -12,7 +12,8 @@
 
 enum {
 	QUEUE_BYTES = 64 * 1024 * 1024,
-	PARTITION_QUEUE_BYTES = QUEUE_BYTES / 4,	/* a partition without a leader leaves room for the others */
+	/* This limit keeps a partition without a leader from filling the whole queue. */
+	PARTITION_QUEUE_BYTES = QUEUE_BYTES / 4,
 	MESSAGE_BYTES = 200,				/* librdkafka's memory for a record, without the payload */
 	ACK_TIMEOUT_MS = 10000,
 	RESEND_MS = 300000,				/* librdkafka's longest pause before a retry */

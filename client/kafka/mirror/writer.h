@@ -15,7 +15,7 @@ struct writer {
 	rd_kafka_topic_t **topics;	/* one for each pair */
 	bool fillers;			/* this writer sends fillers: compressed, and with their key */
 	int64_t queued_bytes;
-	int64_t polled_ns;		/* saves reading the clock for each record */
+	int64_t polled_ns;		/* the time of the last poll; it avoids reading the clock for each record */
 	int failure;			/* the exit code of the first failed delivery */
 };
 

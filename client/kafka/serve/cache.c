@@ -163,7 +163,7 @@ cache_read(const struct served_partition *partition, int64_t offset, uint8_t *to
 	return span;
 }
 
-/* A gap at the log's end gets no time bound, because a reader that stops before it has read all records. */
+/* A gap at the end of the log gets no time bound, because a reader that stops at this gap has already read all records. */
 static struct cache_run
 find_run(const struct served_partition *partition, struct cache_chunk *chunk, int64_t offset)
 {

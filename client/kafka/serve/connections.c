@@ -20,7 +20,7 @@ enum {
 
 enum phase {
 	SERVING,
-	ENDING,		/* executes nothing more, and waits for its writes */
+	ENDING,		/* the connection executes no more requests, and waits for its writes */
 	FLUSHING,	/* sends the last bytes */
 	LINGERING,	/* discards input, because closing with unread input resets the connection */
 	CLOSED,

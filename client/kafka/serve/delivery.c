@@ -8,7 +8,7 @@
 #include "client/kafka/serve/uplink.h"
 
 enum {
-	MAX_RECORDS = 120000,	/* librdkafka needs about 200 bytes for each */
+	MAX_RECORDS = 120000,	/* librdkafka needs about 200 bytes for each record */
 	MAX_WRITES = 8192,
 	PARTITION_BYTES = 12 * MIB,
 	SLICE_RECORDS = 1024,
@@ -122,7 +122,10 @@ take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
 	finish_write(write, write->misplaced || write->partition->lost ? WRITE_UNKNOWN : WRITE_STORED);
 }
 
-/* A partition may use at most as much of a limit as is still free, but at least 1. So a leaderless one leaves room for others. */
+/*
+ * Returns how much of a limit one partition may use: the amount that is still free, but at least 1. This keeps a partition
+ * without a leader from using up the limit.
+ */
 static int32_t
 find_share(int32_t limit, int32_t used)
 {

@@ -8,7 +8,7 @@
 #include "client/kafka/serve/streams.h"
 
 enum {
-	LOAD_MS = 2000,		/* after this time a short payload is better than none */
+	LOAD_MS = 2000,		/* after this time, a FETCH is answered with the records loaded so far, if any */
 	SHARE_MIN_BYTES = 64 * KIB,
 };
 
@@ -82,7 +82,10 @@ load_records(struct session *session, struct served_partition *partition, struct
 	return session_refuse(session, CODEC_STORAGE_FAILURE);
 }
 
-/* After the hold: loads the records that existed when it ended. Only the writer and followers know that end without a query. */
+/*
+ * Continues a FETCH after its wait for new records (the hold). It loads the records that existed when the hold ended. The
+ * partition's end is known if this process writes the partition, or follows it for a long poll. Otherwise Kafka is asked.
+ */
 static bool
 complete_answer(struct session *session, struct served_partition *partition, struct cache_span span, int64_t now_ns)
 {

@@ -25,8 +25,8 @@ struct waiter {
 };
 
 struct loop_job {
-	void (*run)(void);	/* on a thread */
-	void (*finish)(void);	/* afterwards, in the loop */
+	void (*run)(void);	/* runs on another thread */
+	void (*finish)(void);	/* runs in the event loop after `run` returns */
 	bool running;
 	int wake_fd;
 	pthread_t thread;

@@ -49,7 +49,10 @@ put_topic(uint8_t *to, const struct session *session, const struct topic *topic)
 		int64_t start = has_offsets(partition) ? partition->start : -1, end = start < 0 ? -1 : partition->end;
 		int64_t durable_end = served_is_durable(topic) ? end : start;
 
-		/* A durable end below the log start shows that retention did not cause this gap. */
+		/*
+		 * Report the gap's end as the log start. The durable end is then below it, which shows the client that retention
+		 * did not cause the gap.
+		 */
 		if (partition == session->gap_partition && start >= 0) {
 			durable_end = start;
 			start = MAX(start, session->gap_end);

@@ -21,7 +21,8 @@ static struct uplink uplink;
 static struct loop_job job;
 static int wake_fd;
 static int64_t begun_ns;
-static bool ordered, stale, failed;	/* reasons for a query; the last two wait for the timer */
+/* These flags request a query. `ordered` starts it at once; `stale` and `failed` start it at the next timer tick. */
+static bool ordered, stale, failed;
 struct waiters offsets_waiters = TAILQ_HEAD_INITIALIZER(offsets_waiters);
 
 static struct query *
@@ -151,7 +152,7 @@ finish_queries(void)
 static void
 retry_queries(void)
 {
-	rd_kafka_poll(uplink.handle, 0);	/* discards its error events */
+	rd_kafka_poll(uplink.handle, 0);	/* Discard the handle's error events. */
 	start_queries(NULL);
 	loop_wake_all(&offsets_waiters);	/* a query may have become overdue */
 }

@@ -9,7 +9,7 @@
 
 enum {
 	REFRESH_MS = 2000,
-	REFRESH_TOPICS = 50,		/* in one round */
+	REFRESH_TOPICS = 50,		/* the most topics that one refresh covers */
 };
 
 static struct topic_state {
@@ -139,7 +139,7 @@ finish_refresh(void)
 static void
 start_refresh(void)
 {
-	rd_kafka_poll(admin, 0);	/* discards its error events */
+	rd_kafka_poll(admin, 0);	/* Discard the handle's error events. */
 	loop_start_job(&refresh);
 }
 

@@ -12,11 +12,11 @@ struct call {
 	enum codec_error error;		/* the result of parsing */
 	bool bad_records;		/* reported after the access check */
 	int64_t started_ns;		/* when the frame was complete */
-	int64_t held_until_ns;		/* FETCH */
+	int64_t held_until_ns;		/* FETCH: when the wait for new records ends */
 	int64_t retry_ns;		/* execute it again at this time */
 	int64_t due_ns, due_end;	/* FETCH: after the hold, load until this time or offset */
 	int64_t failed_ns;		/* FETCH: when Kafka refused it */
-	uint64_t search;		/* FIND */
+	uint64_t search;		/* FIND: identifies the request's search */
 };
 
 struct session {

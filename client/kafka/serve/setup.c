@@ -87,7 +87,7 @@ setup_read(const struct kafka_options *options)
 	}
 	if ((options->config != NULL ? settings_read(options->config, &setup, stderr) : read_defaults(options)) != 0) {
 		if (!settings_is_mistake(errno))
-			exit(KAFKA_EXIT_INTERNAL);	/* systemd retries this one */
+			exit(KAFKA_EXIT_INTERNAL);	/* systemd restarts serve after this exit code */
 		return -1;
 	}
 	if (select_topics(options) != 0)
@@ -122,6 +122,7 @@ setup_build_consumer(const struct kafka_setting *defaults)
 	rd_kafka_conf_t *conf = kafka_settings_build(RD_KAFKA_CONSUMER, defaults, NULL);
 
 	rd_kafka_conf_set(conf, "isolation.level", "read_committed", NULL, 0);
-	rd_kafka_conf_set(conf, "message.max.bytes", "1000", NULL, 0);	/* here only a lower limit for fetch.max.bytes */
+	/* librdkafka requires fetch.max.bytes to be at least message.max.bytes. A low value here allows small fetches. */
+	rd_kafka_conf_set(conf, "message.max.bytes", "1000", NULL, 0);
 	return conf;
 }

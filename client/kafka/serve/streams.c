@@ -10,7 +10,8 @@
 enum { TAIL, HISTORY, CONSUMERS };
 enum {
 	UNUSED_MS = 10000,
-	MIN_CREDIT = 2 * MIB,	/* a stop discards the fetch in flight, so shorter runs would waste most of their bytes */
+	/* Stopping a stream discards the fetch in flight, so a smaller credit would waste most of the fetched bytes. */
+	MIN_CREDIT = 2 * MIB,
 };
 
 #define QUEUE_RECORDS 50000
@@ -226,7 +227,7 @@ stop_unused_streams(void)
 			stream->used = false;
 		}
 		stop_spent_streams(&consumers[i]);
-		rd_kafka_poll(consumers[i].uplink.handle, 0);	/* discards its error events */
+		rd_kafka_poll(consumers[i].uplink.handle, 0);	/* Discard the handle's error events. */
 	}
 }
 

@@ -27,7 +27,7 @@ struct old_log {
 	const struct settings_topic *topic;
 	int32_t number;
 	char name[PATH_MAX];
-	int fd;				/* of its directory */
+	int fd;				/* the partition's directory */
 	const struct stop_state *state;	/* NULL if no worker has closed it */
 };
 

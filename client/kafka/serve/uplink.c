@@ -12,7 +12,8 @@ uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, 
 		rd_kafka_conf_set(conf, fixed->key, fixed->value, NULL, 0);
 	uplink->handle = kafka_handle_open(type, conf);
 	if (uplink->handle == NULL)
-		_Exit(uplink->topics == NULL ? KAFKA_EXIT_USAGE : KAFKA_EXIT_INTERNAL);	/* the settings worked before */
+		/* If the handle was open before, the settings are valid, so the failure is not a usage error. */
+		_Exit(uplink->topics == NULL ? KAFKA_EXIT_USAGE : KAFKA_EXIT_INTERNAL);
 	uplink->queue = type == RD_KAFKA_PRODUCER ? rd_kafka_queue_get_main(uplink->handle) : rd_kafka_queue_new(uplink->handle);
 	rd_kafka_queue_io_event_enable(uplink->queue, wake_fd, &one, sizeof(one));
 	uplink->topics = loop_check(reallocarray(uplink->topics, (size_t)served.topics.count, sizeof(rd_kafka_topic_t *)));
