@@ -382,7 +382,10 @@ parse_calendar_time(const char *text, time_t now, enum moment_side side)
 
 /* ---- the output of date(1) ---- */
 
-/* Rewrites text of this strftime format as "2026-01-31 14:05:00 CET". strptime does not return the zone, so it reads around it. */
+/*
+ * Rewrites text of this strftime format as "2026-01-31 14:05:00 CET". strptime does not return the zone, so the parts before and
+ * after the zone are parsed separately.
+ */
 static bool
 rewrite_date(const char *text, const char *format, char plain[TEXT_BYTES])
 {

@@ -21,7 +21,10 @@ struct place {
 	int32_t partition;
 	int64_t offset;		/* the next offset to send; -1: unresolved */
 	uint32_t bytes, crc;	/* fingerprint of the record before the offset; 0 bytes: unknown */
-	/* An unresolved place is `back` records before the end, or before `since_ms`. Each may be -1; both: the log start. */
+	/*
+	 * An unresolved place starts `back` records before the time `since_ms`, or before the log end if there is no time. -1 means
+	 * not set. If neither is set, the place starts at the log start.
+	 */
 	int64_t since_ms, back;
 };
 

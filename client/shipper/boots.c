@@ -17,7 +17,7 @@ struct boot {
 	char id[CURSOR_ID_DIGITS + 1];
 	struct sequence *sequences;
 	size_t count;
-	bool active;		/* the last sweep found entries, or has not looked for a new boot or machine yet */
+	bool active;		/* the next sweep checks this boot: the last one found entries, or the boot or a machine is new */
 };
 
 static void *
@@ -232,7 +232,10 @@ forget_stored_entries(struct boots *boots)
 	boots->first = boots->last = (struct cursor){ 0 };
 }
 
-/* Placeholders of earlier releases name no machine. Takes it from their entry, or else from the nearest one. */
+/*
+ * Fills in a missing machine ID, which placeholders of earlier releases lack. The ID comes from the cursor's journal entry, or else
+ * from the nearest entry.
+ */
 static void
 complete_machine(const struct boots *boots, struct cursor *cursor)
 {

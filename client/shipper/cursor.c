@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Returns the text from the value of a field on, or "" without that field. */
+/* Returns the rest of the cursor's text, starting at the field's value. Returns "" if the field is missing. */
 static const char *
 find_field(const struct cursor *cursor, const char *name)
 {

@@ -101,7 +101,7 @@ note_refusal(struct produce *produce, const struct underway_record *record, int3
 	struct refusal *refusal = &produce->refusal;
 
 	produce->refused++;
-	/* The rules apply to the whole topic, so one line is enough. */
+	/* Access rules apply to the whole topic, so report the refusal only once. */
 	if (code == LB_ACCESS_DENIED) {
 		if (!produce->denied)
 			tool_say("%s: topic %s: this client is not in allow_write in broker.ini; "

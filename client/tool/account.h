@@ -10,7 +10,7 @@
 #include "client/shared/output.h"
 #include "client/tool/options.h"
 
-enum { ACCOUNT_STOP_MS = 5000 };	/* replaces --timeout off after a signal */
+enum { ACCOUNT_STOP_MS = 5000 };	/* after a signal, this timeout applies instead of --timeout off */
 
 /* Consecutive records of one partition that were refused for the same reason. One message reports them all. */
 struct refusal {
@@ -41,7 +41,7 @@ struct produce {
 	int64_t first_unknown;
 	int64_t skipped;		/* bad records; they also count as refused or as not sent */
 	int64_t skip_said_ns;
-	uint64_t retried;		/* records that may be doubled, as reported so far */
+	uint64_t retried;		/* number of possible duplicates that have been reported so far */
 	int64_t outage_due_ns;		/* when to report the present outage; 0: there is none */
 	bool waits_for_space;		/* a wait for disk space has been reported and has not ended */
 	bool wait_stopped;		/* a signal ended the wait for answers, and nothing had failed before */

@@ -93,7 +93,7 @@ offer_topics(const struct line *line, bool partitions)
 	for (int32_t i = 0; metadata != NULL && i < metadata->topic_count; i++) {
 		const struct lb_topic_metadata *topic = &metadata->topics[i];
 
-		/* bash inserts the name without quotes. */
+		/* Skip invalid names, because bash inserts a name without quoting it. */
 		if (!lb_topic_name_valid(topic->name))
 			continue;
 		offer_word(line, topic->name, "");

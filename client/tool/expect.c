@@ -111,8 +111,8 @@ ask_end(struct expect *expect)
 }
 
 /*
- * The METADATA request also enables the closing frame. With that frame, a broker that stops or refuses a large frame shows that
- * it has not executed the append.
+ * Connects and requests METADATA. That request also makes the broker send a closing frame when it stops or refuses a large frame.
+ * The closing frame proves that the broker has not executed the append.
  */
 enum lb_code
 expect_connect(struct produce *produce, int left_ms, struct lb_error *error)

@@ -224,11 +224,12 @@ try_window(struct timestamps *timestamps, int32_t number, int64_t offset)
 	if (partition->next.end_offset <= offset)
 		ask_for_marks(timestamps, number, offset);
 	if (offset == INT64_MAX)
-		partition->asked = false;	/* the check of the broker gets no marks */
+		partition->asked = false;	/* this request only checks for support and returns no marks */
 	else if (asks_all && partition->asking)
 		ask_for_others(timestamps, number);
+	/* In the check for support, STORAGE_FAILURE also shows that the broker knows the request. */
 	return await_answer(timestamps, *partition->connection, &partition->asking) ||
-	    (offset == INT64_MAX && timestamps->error.code == LB_STORAGE_FAILURE);	/* so the broker supports the request */
+	    (offset == INT64_MAX && timestamps->error.code == LB_STORAGE_FAILURE);
 }
 
 static bool

@@ -33,7 +33,10 @@ struct timestamp {
 	char text[MOMENT_MARK_BYTES];	/* "-" if not known */
 };
 
-/* These two return false after a failure, which sets `result`, after a signal, and when the output's reader has exited. */
+/*
+ * The next two functions return false after a signal, when the output's reader has exited, or after a failure. A failure also sets
+ * `result`.
+ */
 bool timestamps_check_broker(struct timestamps *timestamps, int32_t partition);
 /* Sets *stamp to the time of a record. Within a partition, the offsets must rise from call to call. */
 bool timestamps_get(struct timestamps *timestamps, const struct lb_batch *batch, int64_t offset, struct timestamp *stamp);

@@ -62,8 +62,9 @@ report_drops(const struct waiting *waiting, const struct lb_subscription *subscr
 }
 
 /*
- * One lost connection is routine. A full broker accepts and closes each new one, so the error disappears briefly at each retry.
- * Time that the caller spends elsewhere, without retries, counts only in part.
+ * Reports connections that the broker keeps closing; a single lost connection is routine. A broker at its connection limit accepts
+ * and closes each new connection, so the error disappears briefly at each retry. At most half a second counts between two calls,
+ * because no retries happen while the caller is busy elsewhere.
  */
 static void
 watch_drops(struct waiting *waiting, const struct lb_subscription *subscription, bool dropping)
@@ -85,7 +86,7 @@ watch_drops(struct waiting *waiting, const struct lb_subscription *subscription,
 		return;
 	while (lb_subscription_waiting(subscription, waiting->unreadable + waiting->dropped, NULL) == LB_LOST)
 		waiting->dropped++;
-	/* Prefer a moment between the retries, when the list is complete. */
+	/* Prefer to report between two retries, when the list of affected partitions is complete. */
 	complete = lb_subscription_waiting(subscription, waiting->unreadable + waiting->dropped - 1, NULL) == LB_LOST;
 	waiting->drops_reported = waiting->dropped_ns / CLOCK_NS_PER_S >= (complete ? SILENCE_S : 3 * SILENCE_S);
 	if (waiting->drops_reported)

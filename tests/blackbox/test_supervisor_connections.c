@@ -1,4 +1,4 @@
-/* The supervisor with fake workers (supervised.h): where connections go, also while a worker is silent or down. */
+/* Tests how the supervisor routes connections, also while a worker is silent or down. The workers are fakes (supervised.h). */
 #include <check.h>
 #include <signal.h>
 #include <stdio.h>
@@ -55,7 +55,7 @@ START_TEST(fresh_connections_go_round)
 }
 END_TEST
 
-/* One worker is slow to come back (it does not finish opening): what is for it waits, and the client notices nothing. */
+/* A worker is slow to restart. A connection for that worker waits, and the client sees no error. */
 START_TEST(a_connection_waits_for_its_worker)
 {
 	struct broker_config config = two_workers;
@@ -79,7 +79,7 @@ START_TEST(a_connection_waits_for_its_worker)
 }
 END_TEST
 
-/* What a worker gives back with its last breath is not lost with it. */
+/* A connection survives if its worker returns it to the supervisor and dies immediately afterwards. */
 START_TEST(given_back_and_dead_at_once)
 {
 	struct broker broker;
@@ -99,7 +99,7 @@ START_TEST(given_back_and_dead_at_once)
 }
 END_TEST
 
-/* What it was sent and has not even received does not die with it. */
+/* A connection survives if it was sent to a worker that dies before receiving it. */
 START_TEST(sent_to_a_worker_that_never_received_it)
 {
 	enum { COUNT = 300 };
@@ -115,7 +115,7 @@ START_TEST(sent_to_a_worker_that_never_received_it)
 		fds[i] = connect_to(&broker);
 		send_text(fds[i], i % 2 == 0 ? "g1i" : "m1i");
 	}
-	/* Those that went to worker 0 first have gone on; the others are fresh and may go to anyone. */
+	/* Connections that reached worker 0 first have moved on to worker 1. The others are new and may go to either worker. */
 	ck_assert(metric_becomes(&broker, "logbroker_connections", NULL, COUNT + 1));
 	kill(frozen, SIGKILL);
 	for (int i = 0; i < COUNT; i++) {
@@ -124,20 +124,20 @@ START_TEST(sent_to_a_worker_that_never_received_it)
 		ck_assert_int_ne(pid, frozen);
 		close(fds[i]);
 	}
-	ck_assert(wire_ended(holder, SOON_MS));	/* that one lived in it */
+	ck_assert(wire_ended(holder, SOON_MS));	/* the killed worker owned this connection */
 	close(holder);
 	ck_assert(metric_becomes(&broker, "logbroker_connections", NULL, 0));
 	stop(&broker);
 }
 END_TEST
 
-/* What worker 1 does that must not keep a fresh client waiting, and how long until it can be seen. */
+/* Each row makes worker 1 unable to take new clients. seen_ms is how long the supervisor needs to notice that. */
 static const struct {
 	const char *commands;
 	int seen_ms;
 } unhelpful[] = { { "g1oi", 0 }, { "g1i", 2200 } };
 
-/* One that is about to end, or hangs, gets no fresh clients while there is another. */
+/* A worker that hangs or is about to exit gets no new clients while another worker is available. */
 START_TEST(fresh_connections_avoid_a_worker_that_takes_none)
 {
 	struct broker broker;
@@ -149,7 +149,7 @@ START_TEST(fresh_connections_avoid_a_worker_that_takes_none)
 	ck_assert_int_eq(who_serves(holder, unhelpful[_i].commands, &pid), 1);
 	if (unhelpful[_i].seen_ms > 0) {
 		broker_freeze(pid);
-		usleep((useconds_t)unhelpful[_i].seen_ms * 1000);	/* its silence is what is tested */
+		usleep((useconds_t)unhelpful[_i].seen_ms * 1000);	/* the test needs the worker to be silent for this long */
 	}
 	for (int i = 0; i < 20; i++) {
 		fd = connect_to(&broker);
@@ -186,7 +186,10 @@ START_TEST(a_silent_worker_that_comes_back_is_left_alone)
 }
 END_TEST
 
-/* Health is red within seconds and names the worker; at last it is killed, and its clients are served by the next one. */
+/*
+ * When a worker hangs, /healthz fails within seconds and names it. The supervisor later kills the worker, and the next process
+ * serves the waiting clients.
+ */
 START_TEST(bug_L1_a_worker_that_is_stopped_is_seen_and_then_killed)
 {
 	struct broker broker;
@@ -207,7 +210,7 @@ START_TEST(bug_L1_a_worker_that_is_stopped_is_seen_and_then_killed)
 	ck_assert_ptr_nonnull(strstr(body, "worker 1: "));
 	free(body);
 	ck_assert_int_eq(who_serves(neighbour, "i", NULL), 0);
-	send_text(neighbour, "g1i");	/* waits for it */
+	send_text(neighbour, "g1i");	/* this connection waits for worker 1 */
 	snprintf(said, sizeof(said), "worker 1 (pid %d) is not responding (1", (int)pid);
 	ck_assert(broker_wait_log(&broker, said, SOON_MS));
 	ck_assert_int_eq(broker_count_log(&broker, "; killing it"), 1);
@@ -257,7 +260,7 @@ START_TEST(parked_at_most_request_timeout)
 	start_ms = wire_now_ms();
 	send_text(fd, "ih0i");
 	ck_assert_int_eq(wire_receive(fd, (char[64]){ 0 }, 63, SOON_MS) > 0, 1);
-	other = connect_to(&broker);	/* a fresh one waits no longer */
+	other = connect_to(&broker);	/* the same timeout applies to a new connection */
 	ck_assert(wire_ended(fd, SOON_MS));
 	ck_assert_int_ge(wire_now_ms() - start_ms, 700);
 	ck_assert(wire_ended(other, SOON_MS));
@@ -295,13 +298,13 @@ START_TEST(parked_and_half_closed_is_served)
 	pid_t pid;
 	int number, fd, fresh;
 
-	/* The worker stays down while the clock is held: its restart waits for 100 ms. */
+	/* The worker stays down while the clock is stopped, because its restart is delayed by 100 ms. */
 	clockhold_stop();
 	start(&broker, &config, "serve exit serve");
 	fd = connect_to(&broker);
 	send_text(fd, "h0ii");
 	ck_assert(metric_becomes(&broker, "logbroker_connections_parked", NULL, 1));
-	send_text(fd, "iii");	/* more data wakes nobody either */
+	send_text(fd, "iii");	/* more data must not wake the supervisor either */
 	ck_assert_int_eq(shutdown(fd, SHUT_WR), 0);
 	fresh = wire_connect_unix(broker.unix_path);
 	send_text(fresh, "i");

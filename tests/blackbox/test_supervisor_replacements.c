@@ -1,4 +1,4 @@
-/* The supervisor with fake workers (supervised.h): planned replacements, and each way in which they fail. */
+/* Tests planned replacements of workers, and each way in which they can fail. The workers are fakes (supervised.h). */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,7 +34,7 @@ children_become(const struct broker *broker, int count)
 	return broker_wait(are_children, &children, SOON_MS);
 }
 
-/* The number and the first end that a worker was handed by the one before it. */
+/* Returns how many log ends the worker received from the previous process, and stores the first one in *first_end. */
 static int
 handed_ends(int fd, pid_t *first_end)
 {
@@ -45,7 +45,7 @@ handed_ends(int fd, pid_t *first_end)
 	return count;
 }
 
-/* The connection lives on, in the next process, which was handed the ends. */
+/* The connection stays open and moves to the new process, which receives the log ends of the old one. */
 START_TEST(D03_a_worker_that_asks_is_replaced)
 {
 	struct broker broker;
@@ -78,7 +78,7 @@ START_TEST(D03_a_worker_that_asks_is_replaced)
 }
 END_TEST
 
-/* A replacement that does not come up: the old process goes on, and it is said why. */
+/* If a replacement fails to start, the old process keeps serving and the supervisor logs the reason. */
 static const struct {
 	const char *mode, *why;
 } bad_replacements[] = {
@@ -112,7 +112,7 @@ START_TEST(D03_a_replacement_that_fails_leaves_the_old_one)
 	who_serves(fd, "i", &same);
 	ck_assert_int_eq(same, pid);
 	ck_assert(metric_becomes(&broker, "logbroker_worker_restarts_total", NULL, 0));
-	/* The next try is the next process's. */
+	/* A second attempt starts another process, and succeeds. */
 	send_text(fd, "r");
 	ck_assert(broker_wait_log(&broker, "worker 0: replaced, pid ", SOON_MS));
 	who_serves(fd, "i", &same);
@@ -122,7 +122,7 @@ START_TEST(D03_a_replacement_that_fails_leaves_the_old_one)
 }
 END_TEST
 
-/* It answers DRAIN in a way that it must not, and is killed; the next one begins as after any death. */
+/* A worker that answers DRAIN incorrectly is killed. The next process starts without log ends, as after a crash. */
 static const struct {
 	const char *way, *reason, *said;
 } bad_drains[] = {
@@ -166,7 +166,7 @@ START_TEST(D03_one_that_does_not_release_its_logs)
 }
 END_TEST
 
-/* The logs are released, and the old one does not finish as it should: nobody else notices. */
+/* The old process misbehaves after it has released its logs. The other processes are not affected. */
 static const struct {
 	const char *way, *said;
 } bad_finishes[] = {
@@ -206,7 +206,7 @@ START_TEST(D03_one_that_does_not_finish)
 }
 END_TEST
 
-/* The successor dies with the logs, before it serves: others follow, with the same ends. */
+/* The successor gets the logs, but dies before it serves. The next successors receive the same log ends. */
 START_TEST(D03_a_successor_that_dies_is_followed_by_another)
 {
 	static const char *const scripts[] = { "serve dieopening serve", "serve dieopening dieopening serve" };
@@ -230,7 +230,7 @@ START_TEST(D03_a_successor_that_dies_is_followed_by_another)
 }
 END_TEST
 
-/* Nobody is woken by a takeover; but when clients have waited for five seconds, and not before. */
+/* A takeover makes /healthz fail only after clients have waited for five seconds, so a normal one raises no alert. */
 START_TEST(D03_a_successor_that_does_not_serve_is_reported)
 {
 	struct broker broker;
@@ -260,7 +260,7 @@ START_TEST(D03_a_successor_that_does_not_serve_is_reported)
 }
 END_TEST
 
-/* Whoever waits for it is told; the worker is as one that dies at every start. */
+/* If every successor dies, the supervisor reports that the replacement has failed, and /healthz shows the worker as failing. */
 START_TEST(D03_successors_that_all_die)
 {
 	struct broker broker;
@@ -271,7 +271,7 @@ START_TEST(D03_successors_that_all_die)
 	start(&broker, &one_worker, "serve dieopening");
 	fd = connect_to(&broker);
 	send_text(fd, "r");
-	/* The clock stops before the fourth try. */
+	/* Advance the clock in small steps, so that it stops before the fourth attempt. */
 	for (int ms = 0;
 	    broker_count_log(&broker, "cannot be replaced: the new process exited (status 4), as others before it") == 0;
 	    ms += 10) {
@@ -289,7 +289,7 @@ START_TEST(D03_successors_that_all_die)
 }
 END_TEST
 
-/* The old one dies while its replacement is on its way: that one takes its place, and recovers the logs. */
+/* The old process dies while its replacement is starting. The replacement takes over and recovers the logs. */
 START_TEST(D03_one_that_dies_during_its_replacement)
 {
 	struct broker broker;
@@ -315,7 +315,7 @@ START_TEST(D03_one_that_dies_during_its_replacement)
 }
 END_TEST
 
-/* Many of them, with connections that come and go: nothing is lost, nothing stays. */
+/* Many replacements, while clients connect and disconnect, lose no connection and leak no descriptors or memory. */
 START_TEST(D03_many_replacements_leak_nothing)
 {
 	enum { CLIENTS = 50, WARM = 3 };
@@ -357,7 +357,7 @@ START_TEST(D03_many_replacements_leak_nothing)
 }
 END_TEST
 
-/* The program that runs is the one on disk at that moment. */
+/* A replacement runs the program file that is on disk when it starts. */
 START_TEST(D03_a_binary_changed_on_disk_is_picked_up)
 {
 	struct broker broker;
@@ -384,19 +384,19 @@ START_TEST(D03_a_binary_changed_on_disk_is_picked_up)
 	n = readlink(link, program, sizeof(program) - 1);
 	ck_assert_int_gt(n, 0);
 	program[n] = '\0';
-	ck_assert_str_eq(program, path);	/* and not "... (deleted)" */
+	ck_assert_str_eq(program, path);	/* the path must not end in " (deleted)" */
 	ck_assert(status_tells(&broker, "\"old_program\":false"));
 	close(fd);
 	stop(&broker);
 }
 END_TEST
 
-/* A stop while a replacement is at any stage. */
+/* The broker can be stopped at each stage of a replacement. */
 START_TEST(D07_stops_during_a_replacement)
 {
 	static const struct {
 		const char *script, *commands;
-		int children, requested;	/* before the stop */
+		int children, requested;	/* the expected counts before the stop */
 	} stages[] = {
 		{ "serve silent", "r", 2, 0 },
 		{ "serve unprepared", "r", 2, 0 },

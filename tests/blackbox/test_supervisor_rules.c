@@ -1,4 +1,4 @@
-/* The supervisor with fake workers (supervised.h) that send malformed messages or fail to start. */
+/* Tests the supervisor with fake workers (supervised.h) that send malformed messages or fail to start. */
 #include <check.h>
 #include <errno.h>
 #include <stdio.h>
@@ -62,7 +62,7 @@ static const struct {
 	{ "silent", "handshake", "has not sent HELLO within 10 s" },
 };
 
-/* Each way to fail at the start, once; the second try serves. */
+/* The worker's first start fails in one of the ways in bad_starts. The second start succeeds. */
 START_TEST(a_bad_start_is_tried_again)
 {
 	struct broker broker;
@@ -100,7 +100,10 @@ START_TEST(D05_a_worker_that_dies_at_every_start)
 }
 END_TEST
 
-/* The program is gone, may not be executed, or is no program: told by name, slower and slower, and mended without a restart. */
+/*
+ * The worker's program is missing, is not executable, or has an invalid format. The supervisor logs its path and retries with
+ * growing delays. Once the file is restored, the worker starts without a restart of the broker.
+ */
 static const struct {
 	const char *spoil, *why;
 } bad_programs[] = {
@@ -139,7 +142,7 @@ START_TEST(D05_a_program_that_cannot_be_executed)
 	ck_assert_int_eq(status, 503);
 	ck_assert_int_eq(strncmp(body, "worker 1: failing, died ", 24), 0);
 	free(body);
-	send_text(neighbour, "g1i");	/* waits for it */
+	send_text(neighbour, "g1i");	/* this connection waits for worker 1 */
 	snprintf(command, sizeof(command), "mv '%s/kept' '%s/logworker'", programs, programs);
 	ck_assert_int_eq(system(command), 0);
 	read_identity(neighbour, &status, &next);
@@ -150,7 +153,10 @@ START_TEST(D05_a_program_that_cannot_be_executed)
 }
 END_TEST
 
-/* It serves and dies, again and again: at once twenty times, then slower; and it does not say so without end. */
+/*
+ * A worker repeatedly serves and dies. The supervisor restarts it immediately twenty times. After that, it delays the restarts and
+ * limits its log messages.
+ */
 START_TEST(at_once_twenty_times)
 {
 	struct broker broker;
@@ -175,7 +181,7 @@ START_TEST(at_once_twenty_times)
 }
 END_TEST
 
-/* What will not mend itself is told and counted as a start that failed, not tried for ever without a word. */
+/* If the supervisor cannot send a worker its settings, it logs the error and counts a failed start. It does not retry silently. */
 START_TEST(settings_that_cannot_be_sent)
 {
 	struct broker_config config = one_worker;
@@ -187,7 +193,7 @@ START_TEST(settings_that_cannot_be_sent)
 		unit_skip("no strace");
 		return;
 	}
-	/* No board can be opened for reading, whatever its descriptor's number is. */
+	/* Make every open of /proc/self/fd/N fail, so that no board can be opened for reading, whichever descriptor it has. */
 	used = (size_t)snprintf(options, sizeof(options), "-e trace=openat -e inject=openat:error=EACCES");
 	for (int i = 3; i < 40; i++)
 		used += (size_t)snprintf(options + used, sizeof(options) - used, " -P /proc/self/fd/%d", i);

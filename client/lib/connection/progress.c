@@ -14,7 +14,10 @@
 
 /* After MUTE_MS of silence, three keepalive probes are unanswered; see connecting.c. */
 enum { MUTE_MS = 15000, MUTE_PROBES = 3, MUTE_RETRANSMISSIONS = 2 };
-/* A starved connection may not retransmit for minutes. Once the link is free, a new one is faster. */
+/*
+ * A connection that others have starved of bandwidth may not retransmit for minutes. Once they are idle, reconnecting is faster
+ * than waiting.
+ */
 enum { STARVED_MS = 5000 };
 
 /* Returns all zeros for a Unix socket. */
@@ -57,7 +60,9 @@ lb_connection_progress_ns(struct lb_connection *connection)
 
 	if (!connection->produced || (info = read_tcp_info(connection)).tcpi_bytes_acked == connection->acked_bytes)
 		return connection->progress_ns;
-	/* The last acknowledgement may be that of a probe, and the last data may be a retransmission. */
+	/*
+	 * Take the older of the two times: the last acknowledgement may be for a probe, and the last data may be a retransmission.
+	 */
 	age_ms = MAX(info.tcpi_last_ack_recv, info.tcpi_last_data_sent);
 	connection->acked_bytes = info.tcpi_bytes_acked;
 	connection->progress_ns = MAX(connection->progress_ns, clock_now_ns() - age_ms * CLOCK_NS_PER_MS);
@@ -89,7 +94,8 @@ lb_connection_bytes_to_go(const struct lb_connection *connection)
 
 	for (int unsent = 0; unsent <= 1; unsent++)
 		for (const struct operation *o = queues[unsent]; o != NULL; o = o->next) {
-			bytes += (int64_t)o->frame_bytes * (unsent - found);	/* add all unsent, subtract all later ones */
+			/* Add every unsent frame, and subtract every frame after the oldest PRODUCE or QUESTION. */
+			bytes += (int64_t)o->frame_bytes * (unsent - found);
 			found |= o->kind == LB_FRAME_PRODUCE || o->kind == LB_FRAME_QUESTION;
 		}
 	ioctl(connection->fd, TIOCOUTQ, &in_kernel);

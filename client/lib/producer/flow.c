@@ -8,7 +8,7 @@ enum {
 	FLOW_FIRST_BYTES = 512 * 1024,	/* the read-ahead before the first answer */
 	FLOW_RECENT_MS = 3000,
 	FLOW_LINGER_MS = 100,
-	FLOW_LOSSES_MAX = 1,		/* after more lost connections in a row, sending again is not progress */
+	FLOW_LOSSES_MAX = 1,		/* after more lost connections in a row than this, resending does not count as progress */
 };
 
 void

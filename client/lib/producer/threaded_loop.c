@@ -24,7 +24,7 @@ complete_record(void *context, const struct lb_receipt *receipt, const struct lb
 	t->producer_full = false;
 	if (error != NULL && t->first_failure.code == LB_OK)
 		t->first_failure = *error;
-	/* The callback may reuse the record's share of the memory, but a flush waits until it has returned. */
+	/* Release the record's memory quota first, so that the callback can use it. A flush still waits for the callback. */
 	pthread_mutex_lock(&t->mutex);
 	t->held_bytes -= lb_pending_bytes(record);
 	if (error == NULL)
@@ -150,7 +150,10 @@ send_record(struct lb_topic *topic, struct lb_pending *record, struct lb_error *
 		code = lb_topic_send(topic, NULL, 0, record->data, record->bytes, complete_record, record, error);
 	else
 		code = lb_topic_send_to(topic, partition, record->data, record->bytes, complete_record, record, error);
-	/* lb_threaded_close returns the first failure, and its LB_INVALID_ARGUMENT must mean that nothing was freed. */
+	/*
+	 * Replace LB_INVALID_ARGUMENT. lb_threaded_close returns the first failure, and there this code means that nothing was
+	 * freed.
+	 */
 	if (code == LB_INVALID_ARGUMENT)
 		error->code = partition >= lb_topic_partition_count(topic) ? LB_UNKNOWN_TOPIC_OR_PARTITION : LB_RECORD_TOO_LARGE;
 	return code;

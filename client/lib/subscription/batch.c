@@ -63,7 +63,10 @@ lb_batch_next(const struct lb_batch *batch, struct lb_record *record)
 		at = batch->records;
 		record->offset = batch->base_offset;
 	}
-	/* Each length depends on the previous one, and a large batch has left the nearest caches. */
+	/*
+	 * Prefetch, because each record's address depends on the previous length, and a large batch is no longer in the fastest CPU
+	 * caches.
+	 */
 	__builtin_prefetch(at + PREFETCH_BYTES);
 	__builtin_prefetch(at + PREFETCH_BYTES + CACHE_LINE_BYTES);
 	record->bytes = bytes_get_u32(at);

@@ -62,7 +62,10 @@ is_inside(const char *path, const char *directory)
 	return strncmp(inner, outer, length) == 0 && (inner[length] == '/' || inner[length] == '\0');
 }
 
-/* Asks the broker separately, so that a refused destination is never created. */
+/*
+ * Refuses a destination inside the data directory. It sends its own request, so that the check runs before the destination is
+ * created.
+ */
 static int
 check_destination(const struct options *options)
 {
@@ -157,7 +160,7 @@ find_unreplayed(const struct backup *backup, const char *name)
 	return INT64_MAX;
 }
 
-/* Copies the records that the segments have, unless the previous copy has more. */
+/* Copies the records that are in the log's segments, unless the previous copy has more records. */
 static int
 take_log(struct backup *backup, struct snapshot *s)
 {
@@ -238,7 +241,8 @@ update_destination(struct backup *backup)
 {
 	int result = TOOL_DONE;
 
-	journal_set_read(&backup->journals, backup->data.fd, NULL);	/* after an error, missing records count as damage */
+	/* If a journal cannot be read, records that are missing from the segments count as damage. */
+	journal_set_read(&backup->journals, backup->data.fd, NULL);
 	backup->next.run = backup->previous.run + 1;
 	for (size_t i = 0; result == TOOL_DONE && i < backup->next.count; i++)
 		result = take_directory(backup, &backup->next.dirs[i]);

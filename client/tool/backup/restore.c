@@ -217,7 +217,7 @@ verb_restore(const struct options *options)
 		tool_say("%s holds no finished backup; name a directory that logbroker backup has written", restore.backup.path);
 		result = TOOL_USAGE;
 	}
-	/* Verifying takes long, so refuse a used directory before it as well. */
+	/* Verifying takes a long time, so also check before it that the data directory is empty. */
 	if (result == TOOL_DONE && access(path, F_OK) == 0)
 		result = open_data(&restore, path);
 	if (result == TOOL_DONE)

@@ -277,8 +277,8 @@ take_sealed(struct snapshot *s, const struct manifest_entry *entry, enum record_
 }
 
 /*
- * The copy of the active segment must reach the recovery point in the copy of its index. The point only rises, so it is read
- * after the index was copied. Sets the end of `segment` to it.
+ * Copies the active segment's index, and sets the end of `segment` to the recovery point. The segment's copy must reach the
+ * recovery point in the copied index. That point only rises, so it is safe to read it after the index was copied.
  */
 static int
 take_active_index(struct snapshot *s, struct segment *segment)
@@ -311,7 +311,7 @@ take_active(struct snapshot *s, const struct manifest *manifest)
 	if (result == TOOL_DONE && (result = open_segment(s, segment.base, &copy, &file)) == TOOL_DONE) {
 		segment.fd = copy.fd;
 		if (segment_walk(&segment, file.bytes, s->dir->end) == 0)
-			errno = EBADMSG;	/* if the file ends early */
+			errno = EBADMSG;	/* the error to report if the file ends early */
 		file.bytes = segment.bytes;
 		records.end = segment.end;
 		result = segment.end < s->dir->end ? report_unreadable(s, file.name) : update_file(s, &copy, &file, &records);

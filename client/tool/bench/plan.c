@@ -244,7 +244,7 @@ plan_find_share(const struct plan *plan, int32_t sender)
 {
 	int32_t groups = plan->senders < plan->group_count ? 1 : plan->group_count, group = sender % groups;
 	int32_t peers = howmany(plan->senders - group, groups), first = 0, count, from, to;
-	int64_t rank = sender / groups;		/* among the peers, the senders that share this group */
+	int64_t rank = sender / groups;		/* this sender's index among the senders of its group */
 
 	for (int32_t i = 0; i < group; i++)
 		first = find_group_end(plan, first);

@@ -8,7 +8,7 @@
 
 enum plan_mode { PLAN_PRODUCE, PLAN_FETCH, PLAN_E2E, PLAN_MODES };
 
-#define PLAN_NEVER_NS (INT64_MAX / 4)	/* leaves room for sums */
+#define PLAN_NEVER_NS (INT64_MAX / 4)	/* small enough that adding times cannot overflow */
 
 struct plan {
 	struct options options;

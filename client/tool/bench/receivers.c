@@ -105,7 +105,10 @@ open_receiver(struct receiver *receiver, struct trial *trial)
 		trial_fail(trial, &error);
 }
 
-/* Once the positions are known, no record is missed. A pause follows, so that the first latencies exclude connecting. */
+/*
+ * Waits until the follower has its start positions, so that it misses no record. Then pauses, so that the first latencies do not
+ * include the time to connect.
+ */
 static void
 await_follower(const struct receiver *receiver, struct trial *trial)
 {

@@ -155,7 +155,7 @@ senders_send_due(struct senders *senders, int64_t now_ns)
 		    howmany(count_scheduled(options->rate, now_ns - trial->start_ns), options->batch_records));
 		next_ns = schedule_record(trial, MIN(senders->announced * options->batch_records, senders->limit_records));
 	}
-	/* While all windows are full, only an answer lets a request out. */
+	/* While all windows are full, no request can be sent until an answer arrives. */
 	if (trial->sent_records < senders->limit_records &&
 	    (next_ns <= now_ns || senders->in_flight == (int64_t)options->connections * options->in_flight))
 		return cutoff_ns;
@@ -172,7 +172,10 @@ make_probe(const struct plan *plan, const struct sender *sender)
 		.max_bytes = 1 };
 }
 
-/* These refusals also come from the sender's worker. A sender needs no right to read. */
+/*
+ * Returns true for refusals that still prove that the probe reached the sender's worker. ACCESS_DENIED is one of them, because a
+ * sender needs no permission to read.
+ */
 static bool
 is_probe_answer(int code)
 {

@@ -123,7 +123,7 @@ process_due_sources(struct trial *trial, int64_t now_ns)
 	}
 }
 
-/* Setting the timer also clears its last expiry, so it is never read. */
+/* Setting the timer also clears its last expiry, so the loop never has to read timer_fd. */
 static void
 arm_timer(struct trial *trial, int64_t at_ns)
 {

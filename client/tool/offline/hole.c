@@ -7,8 +7,8 @@
 enum { SECTOR_BYTES = 512, LENGTH_BYTES = 4 };
 
 /*
- * An unwritten sector reads as zeros: all of it, or its part after the records that were flushed. A valid length may begin with
- * zeros too, so fewer bytes than a length prove nothing.
+ * An unwritten sector reads as zeros, either entirely or after the records that were flushed. A valid length field may also begin
+ * with zeros, so fewer than LENGTH_BYTES zeros do not prove a hole.
  */
 static bool
 has_unwritten_sector(int fd, int64_t position, int64_t end)

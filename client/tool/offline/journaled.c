@@ -53,7 +53,10 @@ copy_aside(int dir_fd, const struct journal_entry *run)
 	return file_close(fd, cut_copy_aside(dir_fd, fd, run->offset, 0, (int64_t)run->bytes, name));
 }
 
-/* from_disk also flushes records that are present. They would lose their journal if repair gave the log a new identity. */
+/*
+ * With from_disk, replay also flushes records that are already in the segment. Their journal entries would no longer apply if
+ * repair gave the log a new identity.
+ */
 static enum replay_verdict
 restore_run(int data_fd, int dir_fd, const struct journal_entry *run)
 {

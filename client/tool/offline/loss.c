@@ -10,7 +10,7 @@
 #include "worker/storage/scan.h"
 #include "worker/storage/syscalls.h"
 
-/* `at` is the index of a sealed segment, or their count for the active one. */
+/* `at` is the index of a sealed segment. An index equal to the number of sealed segments means the active segment. */
 static bool
 is_lost(const struct examine *e, const struct survey *survey, size_t at)
 {
@@ -66,7 +66,7 @@ trim_file(const struct examine *e, int fd, struct manifest_entry *entry, bool ac
 		entry->end = look.prefix_end;
 		entry->bytes = look.prefix_bytes;
 	} else if (active) {
-		entry->end += later_records;	/* they may all follow the recovery point */
+		entry->end += later_records;	/* these records may all be after the recovery point */
 	}
 	return syscalls.fdatasync(fd);
 }
@@ -175,7 +175,10 @@ loss_accept(struct examine *e, const struct survey *survey)
 	struct manifest result = survey->manifest;
 	int done = 0;
 
-	/* With the old identity, a backup would take a raised log start for retention and remove the only copy. */
+	/*
+	 * Drop the log's identity. Otherwise a backup would assume that retention has raised the log start, and would remove the
+	 * only copy of the lost records.
+	 */
 	memset(result.identity, 0, sizeof(result.identity));
 	result.sealed = NULL;
 	result.count = result.capacity = 0;
