@@ -109,14 +109,32 @@ broker_and_tool_write_valid_metrics() {
 	promtool check metrics <"$metrics"
 }
 
-# Serves the directory www as node_exporter would. Prometheus gets the shipped rules and the manual's rule of ten minutes.
+print_manual_rules() {
+	printf 'groups:\n- name: manual\n  rules:\n'
+	sed -n '/^- alert: /,/^\.Ed/ { /^\.Ed/d; s/^/  /p }' "$top/man/logbroker-operations.7"
+}
+
+# The cron job publishes nothing for twenty minutes, as if the consumer had never run.
+the_manuals_rules_notice_a_missing_report() {
+	print_manual_rules >manual.yml
+	cat >missing.yml <<-END
+	rule_files: [manual.yml]
+	tests:
+	- interval: 1m
+	  input_series: [{series: 'logbroker_checkpoint_lag_seconds{topic="events"}', values: _x20 0x20}]
+	  alert_rule_test:
+	  - {alertname: EventsJobUnknown, eval_time: 5m}
+	  - {alertname: EventsJobUnknown, eval_time: 15m, exp_alerts: [exp_labels: {topic: events, severity: warning}]}
+	  - {alertname: EventsJobUnknown, eval_time: 35m}
+	END
+	promtool test rules missing.yml
+}
+
+# Serves the directory www as node_exporter would. Prometheus gets the shipped rules and those of the manual.
 start_prometheus() {
 	local host=${address%:*}
 	python3 -m http.server -b "$host" -d www 9100 >exporter.err 2>&1 &
-	{
-		printf 'groups:\n- name: manual\n  rules:\n'
-		grep -A 2 '^- alert: ' "$top/man/logbroker-operations.7" | sed 's/^/  /'
-	} >manual.yml
+	print_manual_rules >manual.yml
 	cat >prometheus.yml <<-END
 	global: {scrape_interval: 1s, evaluation_interval: 200ms}
 	rule_files: [$rules, manual.yml]
@@ -210,6 +228,7 @@ check each_alert_has_both_cases_and_a_manual_entry
 check storage_errors_advise_verify_only_where_data_may_be_damaged
 check dashboard_queries_parse
 check broker_and_tool_write_valid_metrics
+check the_manuals_rules_notice_a_missing_report
 check prometheus_alerts_for_a_stopped_job_and_not_for_a_quiet_topic
 check rules_use_only_real_names
 check dashboard_uses_only_real_names
