@@ -64,7 +64,8 @@ wait_held(long count)
 static void
 expect_no_wait_in_the_loop(void)
 {
-	ck_assert_int_eq(reports("loop"), 0);
+	ck_assert_msg(reports("loop") == 0, "the loop risked a wait for the disk in %ld reads and %ld sends",
+	    reports("loop pread"), reports("loop sendfile"));
 }
 
 /* A record as it stands on disk; crc32c is the default. */
