@@ -4,7 +4,7 @@
 # no start-up counts. Readers are timed as whole commands.
 #
 #   BENCH_RECORDS    records in a run (2000000)
-#   BENCH_ROUNDS     measured runs of each side (11)
+#   BENCH_ROUNDS     measured runs of each side (31); with fewer, chance alone can move a ratio by a fifth
 #   BENCH_WARMUP     seconds of the same load before them (30)
 #   BENCH_SIDES      some of "kcat_write mirror_write serve_write kcat_read serve_read"; a reader needs kcat_write
 #
@@ -95,7 +95,7 @@ all_sides_move_their_records() {
 	while [ $SECONDS -lt $warm ]; do
 		run_sides warmup
 	done
-	for ((round = 0; round < ${BENCH_ROUNDS:-11}; round++)); do
+	for ((round = 0; round < ${BENCH_ROUNDS:-31}; round++)); do
 		run_sides rates
 	done
 	stop_broker
