@@ -100,25 +100,25 @@ park(struct handover *handover, const struct connection *connection)
 		drop(handover, connection, "no memory to keep it until its worker is back");
 }
 
-/* In turn, those that serve; one that is behind only when all others are no better. NULL: none. */
+/* In turn, those that serve; one that is slow or behind only when all others are no better. NULL: none. */
 static struct child *
 next_worker(struct handover *handover)
 {
+	enum { PROMPT, SLOW, BEHIND, NONE } best = NONE, rank;
 	int32_t count = crew_count(handover->crew);
 	int32_t found = -1;
 
-	for (int32_t i = 1; i <= count; i++) {
+	for (int32_t i = 1; i <= count && best != PROMPT; i++) {
 		int32_t number = (handover->last + i) % count;
 		const struct child *child = crew_child(handover->crew, number);
 
 		if (!child_serving(child))
 			continue;
-		if (!child_behind(child)) {
+		rank = child_behind(child) ? BEHIND : child_is_slow(child) ? SLOW : PROMPT;
+		if (rank < best) {
+			best = rank;
 			found = number;
-			break;
 		}
-		if (found < 0)
-			found = number;
 	}
 	if (found < 0)
 		return NULL;

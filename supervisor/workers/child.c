@@ -946,6 +946,12 @@ child_behind(const struct child *child)
 	return heartbeat_judge(heartbeat_ns, clock_now_ns()) != HEARTBEAT_FRESH;
 }
 
+bool
+child_is_slow(const struct child *child)
+{
+	return child->current != NULL && incarnation_unread_ns(child->current) > CLOCK_NS_PER_S / 10;
+}
+
 int
 child_give(struct child *child, const struct connection *connection)
 {

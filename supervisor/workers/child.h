@@ -96,6 +96,8 @@ int64_t child_takeover_ns(const struct child *child);
  * while, or it is about to end or to be replaced. The board is its own word, so this is a preference and no more.
  */
 bool child_behind(const struct child *child);
+/* The serving worker has not taken a connection for 100 ms. This shows a stall seconds before the heartbeat does. */
+bool child_is_slow(const struct child *child);
 
 /*
  * Gives it a connection; message.group becomes its own number. It should be serving: what cannot be sent comes back by

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -47,6 +48,7 @@ struct incarnation {
 	struct event *retry;		/* descriptors or memory were short */
 
 	int64_t given, returned;	/* connections */
+	int64_t unread_since_ns;	/* when a connection was last put into the empty channel */
 	struct log_limit set_up_limit;
 };
 
@@ -239,6 +241,20 @@ incarnation_tell_stop(struct incarnation *incarnation)
 	return 0;
 }
 
+static bool
+has_unread(const struct incarnation *incarnation)
+{
+	int bytes = 0;
+
+	return ioctl(incarnation->far_end, FIONREAD, &bytes) == 0 && bytes > 0;
+}
+
+int64_t
+incarnation_unread_ns(const struct incarnation *incarnation)
+{
+	return has_unread(incarnation) ? clock_now_ns() - incarnation->unread_since_ns : 0;
+}
+
 int
 incarnation_give(struct incarnation *incarnation, const struct connection *connection)
 {
@@ -258,6 +274,8 @@ incarnation_give(struct incarnation *incarnation, const struct connection *conne
 		message.descriptors[message.descriptor_count++] = connection->memfd;
 	if (channel_queue(incarnation->channel, &message) != 0)
 		return -1;
+	if (!has_unread(incarnation))
+		incarnation->unread_since_ns = clock_now_ns();
 	incarnation->given++;
 	roster_set_holder(head.roster_root, incarnation->pid);
 	flush(incarnation);

@@ -89,6 +89,7 @@ bool incarnation_started(const struct incarnation *incarnation);	/* was told STA
 bool incarnation_served(const struct incarnation *incarnation);
 bool incarnation_draining(const struct incarnation *incarnation);	/* was told DRAIN */
 bool incarnation_behind(const struct incarnation *incarnation);		/* messages wait because it does not read */
+int64_t incarnation_unread_ns(const struct incarnation *incarnation);	/* how long it has left a connection in its channel */
 /* What it was told of drain_timeout; the settings' generation. Before it was told anything: what it would be told now. */
 int64_t incarnation_drain_timeout_ms(const struct incarnation *incarnation);
 int64_t incarnation_generation(const struct incarnation *incarnation);
