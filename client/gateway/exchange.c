@@ -188,6 +188,18 @@ find_deadline_ns(const struct exchange *exchange)
 	return exchange->deadline_ns;
 }
 
+const char *
+exchange_name_silence(struct exchange *exchange)
+{
+	int32_t partition = exchange->read.count > 0 ? exchange->read.awaited : exchange->query.partition;
+
+	if (exchange->link == NULL)
+		return EXCHANGE_BROKER_AWAY;
+	snprintf(exchange->silence, sizeof(exchange->silence), EXCHANGE_BROKER_AWAY " for partition %d (worker %d)", partition,
+	    exchange->link->number);
+	return exchange->silence;
+}
+
 /* Fails the request at its deadline. Progress on the link extends it, because a slow link or a pacing broker still works. */
 static void
 give_up(struct exchange *exchange)
@@ -199,7 +211,7 @@ give_up(struct exchange *exchange)
 	else if (exchange->parent != NULL && find_deadline_ns(exchange) > clock_now_ns())
 		exchange_wait(exchange, clock_now_ns() + SITE_MS(RETRY_MS), give_up);
 	else
-		exchange_fail(exchange, 503, EXCHANGE_BROKER_AWAY);
+		exchange_fail(exchange, 503, "%s", exchange_name_silence(exchange));
 }
 
 void
@@ -274,6 +286,12 @@ exchange_take_error(struct exchange *exchange, const struct lb_error *error)
 		break;
 	case LB_STORAGE_FAILURE:
 		exchange_retry(exchange, "the broker cannot use this partition; see its log");
+		break;
+	case LB_CLOSED:
+		/* The uplink has closed a silent connection. The first one may have been with any worker, so it is not logged. */
+		if (exchange->cause == exchange->silence)
+			LOG_LIMITED(LOG_WARNING, "topic '%s': %s", exchange->query.topic, exchange_name_silence(exchange));
+		exchange_retry(exchange, exchange_name_silence(exchange));
 		break;
 	default:
 		LOG_LIMITED(LOG_WARNING, "cannot use the broker: %s", error->text);

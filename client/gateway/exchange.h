@@ -46,6 +46,7 @@ struct exchange {
 	exchange_step *on_timer;
 	exchange_step *on_end;		/* may be NULL */
 	const char *cause;		/* the reason for the last retry */
+	char silence[80];		/* holds that reason if it names a worker */
 	int calling;			/* the number of broker calls in flight */
 	void (*on_described)(struct exchange *exchange, const struct lb_metadata *metadata);
 	struct uplink *link;
@@ -77,6 +78,7 @@ struct exchange {
 		struct position end;		/* where a READ_RANGE stops */
 		struct cursor *cursors;
 		int count;			/* the number of cursors */
+		int32_t awaited;		/* the partition for which the read waits on `link` */
 		struct buffer held;		/* records rendered so far for an answer from several partitions */
 		int64_t held_records;
 		int64_t sent_records;		/* of READ_RANGE */
@@ -117,6 +119,9 @@ void exchange_wait(struct exchange *exchange, int64_t until_ns, exchange_step *t
 
 /* Replaces the timer with a call later in this turn of the loop. Even an expired timer would wait for the clock's next tick. */
 void exchange_continue(struct exchange *exchange, exchange_step *then);
+
+/* Returns a reason that names the worker and the partition of the last call. It lives as long as the exchange. */
+const char *exchange_name_silence(struct exchange *exchange);
 
 /* Answers with 503 at the deadline, unless the timer is replaced before. */
 void exchange_watch_deadline(struct exchange *exchange);

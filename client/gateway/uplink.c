@@ -328,7 +328,10 @@ should_close(struct uplink *link)
 		return TAILQ_EMPTY(&link->followers);
 	if (link->connection == NULL || find_own_progress(link) > limit_ns || link->busy_ns > limit_ns)
 		return link->connection == NULL && !has_work(link);
-	if (has_work(link))
+	if (has_work(link) && has_silence_timeout(link))
+		LOG_LIMITED(LOG_WARNING, "closing a connection to worker %d: no progress for %d ms", link->number,
+		    find_timeout_ms());
+	else if (has_work(link))
 		LOG_LIMITED(LOG_WARNING, "closing a connection to the broker: no progress for %d ms", find_timeout_ms());
 	return true;
 }

@@ -1,0 +1,78 @@
+/* What clients and the log learn while one of two workers stands still. */
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/kit/clockhold.h"
+#include "tests/kit/web.h"
+
+#define SILENT "does not answer for partition 1 (worker 1)"
+
+/* With _i, the gateway has used the worker before it stops. */
+START_TEST(errors_name_the_worker_and_the_partition)
+{
+	static const char *const lines[] = { "GET /topics/t/records?live=long-poll", "GET /topics/t/records?until=now",
+		"GET /topics/t/1", "POST /topics/t/1?ack=forced" };
+	enum { COUNT = sizeof(lines) / sizeof(lines[0]) };
+	struct web requests[COUNT];
+	pid_t worker;
+
+	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 3\n", .workers = 2, .in_memory = true });
+	web_expect_answer("POST /topics/t/1", NULL, "a", 204, NULL);
+	if (_i)
+		web_expect_answer("GET /topics/t/records", NULL, NULL, 200, "a\n");
+	worker = broker_worker_of(&broker, "t", 1);
+	broker_freeze(worker);
+	for (int i = 0; i < COUNT; i++) {
+		const char *body = *lines[i] == 'P' ? "b" : "";
+
+		requests[i] = web_open();
+		ck_assert_int_eq(web_send(&requests[i], lines[i], NULL, body, strlen(body)), 0);
+	}
+	for (int i = 0; i < COUNT; i++) {
+		web_expect(&requests[i], 503, SILENT);
+		web_close(&requests[i]);
+	}
+	kill(worker, SIGCONT);
+	ck_assert(broker_wait_log(&broker, SILENT, BROKER_STOP_MS));
+	ck_assert_int_eq(broker_count_log(&broker, "was freed"), 0);
+	session_end();
+}
+END_TEST
+
+/* New connections go to the workers in turn, so one of the first two meets the stopped worker. */
+START_TEST(new_clients_avoid_a_worker_that_takes_no_connection)
+{
+	pid_t worker;
+
+	clockhold_stop();
+	clockhold_resume();
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .in_memory = true });
+	worker = broker_worker_of(&broker, "t", 1);
+	clockhold_stop();
+	broker_freeze(worker);
+	for (int i = 0; i < 2; i++)
+		close(session_connect());
+	clockhold_advance(150);
+	for (int i = 0; i < 4; i++) {
+		int fd = session_connect();
+
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "a", 1, NULL), WIRE_OK);
+		close(fd);
+	}
+	kill(worker, SIGCONT);
+	clockhold_resume();
+	session_end();
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("gateway_stalls");
+	TCase *stalls = unit_add_case(suite, "stalls", 120);
+
+	tcase_add_test(stalls, new_clients_avoid_a_worker_that_takes_no_connection);
+	tcase_add_loop_test(stalls, errors_name_the_worker_and_the_partition, 0, 2);
+	return broker_main(suite);
+}
