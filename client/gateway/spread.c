@@ -21,6 +21,8 @@
 
 enum {
 	PARTS_MAX = 128,	/* A request runs this many parts at once. */
+	PARTS_CROWDED = 8,	/* This lower limit applies while all parts together fill PARTS_PERCENT of the budget. */
+	PARTS_PERCENT = 10,
 	PART_BYTES = sizeof(struct exchange) + 512,	/* A part also has a timer and a call to the broker. */
 	LATE_MS = 1000,
 	MARK_MS = 60000,	/* A success clears only marks older than this, because a full disk still accepts small records. */
@@ -35,6 +37,7 @@ static struct mark {
 static size_t mark_count;
 
 static int32_t lane_round;	/* see number_shared_lane */
+static int64_t running_parts;	/* of all requests */
 
 static void send_shares(struct exchange *exchange);
 
@@ -122,6 +125,7 @@ end_part(struct exchange *part)
 	}
 	exchange->append.stored += part->append.stored;
 	exchange->spread.part_count--;
+	running_parts--;
 	LIST_REMOVE(part, sibling);
 	buffer_count(-PART_BYTES);
 	part->append.body.buffer = (struct buffer){ 0 };
@@ -149,17 +153,23 @@ begin_part(struct exchange *exchange, int32_t partition, int32_t shared_lane)
 	part->on_end = end_part;
 	share->record_count = 0;
 	exchange->spread.part_count++;
+	running_parts++;
 	LIST_INSERT_HEAD(&exchange->spread.parts, part, sibling);
 	buffer_count(PART_BYTES);
 	append_attempt(part);
 }
 
+/*
+ * A part can be a hundred times as large as its records, and the library keeps the memory of its call until the link closes.
+ * So parts must not fill the budget. Each request still gets a few, because the others may all wait for a stalled worker.
+ */
 static bool
 may_begin_part(const struct exchange *exchange)
 {
-	int count = exchange->spread.part_count;
+	bool is_crowded = running_parts * PART_BYTES >= site.rules->buffer_bytes * PARTS_PERCENT / 100;
+	int count = exchange->spread.part_count, limit = is_crowded ? PARTS_CROWDED : PARTS_MAX;
 
-	return exchange->spread.status == 0 && (count == 0 || (count < PARTS_MAX && buffer_fits(PART_BYTES)));
+	return exchange->spread.status == 0 && (count == 0 || (count < limit && buffer_fits(PART_BYTES)));
 }
 
 /* A frozen partition may recover after the client has given up. The request must not store its other shares then. */

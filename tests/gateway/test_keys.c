@@ -240,6 +240,54 @@ START_TEST(a_million_records_for_1000_partitions_stay_within_the_budget)
 }
 END_TEST
 
+/* A very busy machine may make a request time out. A refusal for lack of memory fails the test. */
+static void
+expect_no_lack_of_memory(struct web *client)
+{
+	int status = web_receive(client);
+
+	ck_assert_msg(status == 204 || (status >= 502 && strstr((char *)client->body.data, "does not answer") != NULL), "%s%s",
+	    client->head, client->body.data);
+	web_close(client);
+}
+
+/* The gateway is frozen so that it finds all requests at once. In the second row, two large bodies come first. */
+START_TEST(a_crowd_of_posts_for_many_partitions_stays_within_the_budget)
+{
+	enum { CLIENTS = 300, KEYS = 200, BUDGET_KIB = 64 * KIB };
+	static struct web clients[CLIENTS];
+	struct wire_bytes body = { 0 };
+	pid_t gateway;
+	long grown_kib;
+
+	broker_start(&broker, &(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 1000\n",
+	    .in_memory = true });
+	web = web_open();
+	ck_assert_int_eq(web_ask(&web, "GET /topics/t", NULL, NULL), 200);
+	gateway = broker_gateway(&broker);
+	grown_kib = -broker_rss_kib(gateway);
+	for (int i = 0; i < MIB; i++)
+		wire_put(&body, format_text("%03x:%011d\n", i % KEYS, i), 16);
+	for (int i = 0; i < 2 * _i; i++) {
+		post_bytes("t?key_delim=:", NULL, body.data, body.length);
+		web_expect(&web, 204, NULL);
+	}
+	for (int i = 0; i < CLIENTS; i++)
+		clients[i] = web_open();
+	broker_freeze(gateway);
+	for (int i = 0; i < CLIENTS; i++)
+		ck_assert_int_eq(web_send(&clients[i], "POST /topics/t?key_delim=:", NULL, body.data, KEYS * 16), 0);
+	ck_assert_int_eq(kill(gateway, SIGCONT), 0);
+	for (int i = 0; i < CLIENTS; i++)
+		expect_no_lack_of_memory(&clients[i]);
+	grown_kib += session_read_peak_kib(gateway);
+	printf("a crowd of posts: grown by %ld MiB\n", grown_kib / KIB);
+	ck_assert(broker_is_asan() || grown_kib < BUDGET_KIB + BUDGET_KIB / 10);
+	wire_bytes_free(&body);
+	end_test();
+}
+END_TEST
+
 /* ---- retries while one partition is bad ---- */
 
 static const struct broker_config two_groups = { .gateway = "", .topics = "t = 4\n", .in_memory = true };
@@ -568,6 +616,7 @@ main(void)
 	tcase_add_test(bodies, a_record_of_exactly_the_limit_is_stored);
 	tcase_add_test(bodies, key_delim_in_ignore_parameters_stays_ignored);
 	tcase_add_loop_test(bodies, a_million_records_for_1000_partitions_stay_within_the_budget, 0, 2);
+	tcase_add_loop_test(bodies, a_crowd_of_posts_for_many_partitions_stays_within_the_budget, 0, 2);
 	tcase_add_test(retries, retries_store_nothing_while_a_partition_is_closed);
 	tcase_add_test(retries, retries_store_one_copy_while_a_partition_is_full);
 	tcase_add_test(retries, two_clients_that_retry_in_turn_store_one_copy_each);
