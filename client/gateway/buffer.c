@@ -42,13 +42,28 @@ count_bytes(int64_t *counter, size_t from, size_t to)
 	*counter += (int64_t)to - (int64_t)from;
 	site.board->buffer_bytes = used_bytes + held_bytes;
 	recent_peak = MAX(recent_peak, used_bytes + held_bytes);
+	old_peak = MAX(old_peak, used_bytes + held_bytes);
+}
+
+/* Returns free memory to the system if the use has fallen well below its peak, to `level`. */
+static void
+trim_heap(int64_t level)
+{
+	if (old_peak - level < TRIM_BYTES)
+		return;
+	malloc_trim(0);
+	old_peak = level;
 }
 
 static bool
 resize_buffer(struct buffer *buffer, size_t capacity)
 {
-	uint8_t *bytes = realloc(buffer->bytes, capacity);
+	uint8_t *bytes;
 
+	/* Large buffers may take half of the budget in new pages, because they do not fit the gaps that small ones have left. */
+	if (capacity > BUFFER_SMALL_BYTES && old_peak - (used_bytes + held_bytes) > site.rules->buffer_bytes / 2)
+		trim_heap(used_bytes + held_bytes);
+	bytes = realloc(buffer->bytes, capacity);
 	if (bytes == NULL) {
 		was_short = true;
 		return false;
@@ -127,11 +142,7 @@ buffer_hold(size_t *held, size_t bytes)
 void
 buffer_sweep(void)
 {
-	old_peak = MAX(old_peak, recent_peak);
-	if (old_peak - recent_peak >= TRIM_BYTES) {
-		malloc_trim(0);
-		old_peak = recent_peak;
-	}
+	trim_heap(recent_peak);
 	recent_peak = used_bytes + held_bytes;
 }
 

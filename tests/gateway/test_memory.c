@@ -177,6 +177,53 @@ START_TEST(a_large_record_waits_until_stalled_clients_are_disconnected)
 }
 END_TEST
 
+static bool
+has_dropped_bodies(void *unused)
+{
+	(void)unused;
+	return broker_metric(&broker, "logbroker_gateway_buffer_bytes", NULL) < 4 * MIB;
+}
+
+/* A few small bodies stay, so the free memory between them is of no use for the large one. */
+START_TEST(a_large_body_after_many_small_ones_stays_within_the_budget)
+{
+	enum { BODIES = 900, STAYING_STEP = 20, BUDGET_KIB = 64 * KIB };
+	static struct web stalled[BODIES];
+	struct wire_bytes body = { 0 };
+	int fd = session_open(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .broker = "request_timeout = 1h\n",
+	    .in_memory = true });
+	struct web web;
+	long before_kib;
+
+	web_expect_answer("HEAD /topics/t/0", NULL, NULL, 200, NULL);
+	gateway = broker_gateway(&broker);
+	before_kib = broker_rss_kib(gateway);
+	while (body.length < 15 * MIB) {
+		wire_put(&body, filler, KIB);
+		wire_put_i8(&body, '\n');
+	}
+	for (int i = 0; i < BODIES; i++) {
+		stalled[i] = web_open();
+		web_send(&stalled[i], "POST /topics/t/0", "Content-Length: 65000\r\n", filler, 63 * KIB);
+	}
+	ck_assert(broker_wait_metric_least(&broker, "logbroker_gateway_buffer_bytes", NULL, BODIES * 64 * KIB, WIRE_DEADLINE_MS));
+	for (int i = 0; i < BODIES; i++)
+		if (i % STAYING_STEP != 0)
+			web_close(&stalled[i]);
+	ck_assert(broker_wait(has_dropped_bodies, NULL, WIRE_DEADLINE_MS));
+	web = web_open();
+	web_send(&web, "POST /topics/t/0?framing=lines", NULL, body.data, body.length);
+	web_expect(&web, 204, NULL);
+	if (!broker_is_asan())
+		ck_assert_int_lt(session_read_peak_kib(gateway) - before_kib, BUDGET_KIB + BUDGET_KIB / 10);
+	for (int i = 0; i < BODIES; i += STAYING_STEP)
+		web_close(&stalled[i]);
+	web_close(&web);
+	wire_bytes_free(&body);
+	session_close(fd);
+}
+END_TEST
+
 START_TEST(a_paused_stream_goes_on_without_a_gap)
 {
 	enum { RECORDS = 40 };
@@ -287,6 +334,7 @@ main(void)
 	tcase_add_test(memory, a_body_that_unpacks_to_10_gb_is_refused);
 	tcase_add_loop_test(memory, others_are_served_beside_half_sent_bodies_and_stalled_readers, 0, unit_sample() > 1 ? 1 : 2);
 	tcase_add_test(memory, a_large_record_waits_until_stalled_clients_are_disconnected);
+	tcase_add_test(memory, a_large_body_after_many_small_ones_stays_within_the_budget);
 	tcase_add_test(memory, a_paused_stream_goes_on_without_a_gap);
 	tcase_add_test(memory, followers_at_the_end_share_one_fetch);
 	tcase_add_test(memory, followed_partitions_stay_within_the_budget_and_return_their_memory);
