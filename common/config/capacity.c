@@ -34,18 +34,19 @@ struct place {
 struct disk {
 	const struct settings *settings;
 	const struct place *places, *end;
+	size_t others;	/* the number of partitions that are not among the places */
 	bool may_list, has_journals;
 	double block;
 	double room;	/* the free bytes, and those that the journals and these partitions hold now */
 };
 
-static int64_t
+static size_t
 count_partitions(const struct settings *settings)
 {
-	int64_t count = 0;
+	size_t count = 0;
 
 	for (int32_t i = 0; i < settings->topic_count; i++)
-		count += settings->topics[i].partition_count;
+		count += (size_t)settings->topics[i].partition_count;
 	return count;
 }
 
@@ -99,7 +100,6 @@ static double
 sum_limits(const struct disk *disk, int64_t cap, bool auto_segments)
 {
 	double sum = 0, active = 0, journals = (double)disk->settings->workers * JOURNAL_BYTES;
-	int64_t others = count_partitions(disk->settings) - (disk->end - disk->places);
 
 	for (const struct place *place = disk->places; place < disk->end; place++) {
 		const struct log_settings *own = &place->topic->log;
@@ -111,7 +111,7 @@ sum_limits(const struct disk *disk, int64_t cap, bool auto_segments)
 		    (records / segment + 2) * 2 * disk->block;
 		active += segment;
 	}
-	return disk->has_journals ? sum + 2 * MIN(active + (double)others * JOURNAL_BYTES, journals) : sum;
+	return disk->has_journals ? sum + 2 * MIN(active + (double)disk->others * JOURNAL_BYTES, journals) : sum;
 }
 
 /* Returns the largest round limit that fits: 4 to 7 times a power of two. Returns 0 if there is none. */
@@ -219,32 +219,31 @@ compare_places(const void *a, const void *b)
 	return x->device < y->device ? -1 : x->device > y->device;
 }
 
-/* Returns the partitions that have a limit, sorted by device. Returns NULL without memory. */
-static struct place *
-list_places(const struct settings *settings, size_t *count)
+/* Fills `places` with the partitions that have a limit, sorted by device. Returns their number. */
+static size_t
+list_places(const struct settings *settings, struct place *places)
 {
-	struct place *places = calloc((size_t)count_partitions(settings) + 1, sizeof(*places));
 	char path[PATH_MAX];
+	size_t count = 0;
 
-	if (places == NULL)
-		return NULL;
 	for (const struct settings_topic *topic = settings->topics; topic < settings->topics + settings->topic_count; topic++)
 		for (int32_t p = 0; p < topic->partition_count && topic->log.retention_bytes > 0; p++) {
-			struct place *place = &places[(*count)++];
+			struct place *place = &places[count++];
 
 			*place = (struct place){ .topic = topic, .partition = p };
 			name_place(settings, place, path);
 			place->device = find_device(path);
 		}
-	qsort(places, *count, sizeof(*places), compare_places);
-	return places;
+	qsort(places, count, sizeof(*places), compare_places);
+	return count;
 }
 
 void
 capacity_check(struct settings *settings, const char *path, bool may_list)
 {
-	size_t count = 0, length;
-	struct place *places = list_places(settings, &count);
+	size_t total = count_partitions(settings), length;
+	struct place *places = calloc(total + 1, sizeof(*places));
+	size_t count = places != NULL ? list_places(settings, places) : 0;
 	char *lines = NULL;
 	FILE *to = count > 0 ? open_memstream(&lines, &length) : NULL;
 
@@ -253,7 +252,7 @@ capacity_check(struct settings *settings, const char *path, bool may_list)
 		for (size_t first = 0, end = 1; end <= count; end++)
 			if (end == count || places[end].device != places[first].device) {
 				check_disk(&(struct disk){ .settings = settings, .places = places + first, .end = places + end,
-					.may_list = may_list }, path, to);
+					.others = total - (end - first), .may_list = may_list }, path, to);
 				first = end;
 			}
 		fclose(to);
