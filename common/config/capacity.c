@@ -26,7 +26,7 @@ enum {
 
 /* A partition with retention_bytes. */
 struct place {
-	dev_t device;
+	dev_t device;	/* 0: unknown, so the partition is not checked */
 	const struct settings_topic *topic;
 	int32_t partition;
 };
@@ -35,7 +35,7 @@ struct disk {
 	const struct settings *settings;
 	const struct place *places, *end;
 	size_t others;	/* the number of partitions that are not among the places */
-	bool may_list, has_journals;
+	bool may_wait, has_journals;
 	double block;
 	double room;	/* the free bytes, and those that the journals and these partitions hold now */
 };
@@ -170,7 +170,7 @@ format_bytes(double bytes, char text[TEXT_BYTES])
 static double
 measure_room(const struct disk *disk, const struct statvfs *fs, double sum)
 {
-	double room = disk->may_list ? (double)fs->f_bavail * disk->block : INFINITY;
+	double room = disk->may_wait ? (double)fs->f_bavail * disk->block : INFINITY;
 	char path[PATH_MAX];
 
 	if (disk->has_journals && sum > room)
@@ -221,7 +221,7 @@ compare_places(const void *a, const void *b)
 
 /* Fills `places` with the partitions that have a limit, sorted by device. Returns their number. */
 static size_t
-list_places(const struct settings *settings, struct place *places)
+list_places(const struct settings *settings, struct place *places, bool may_wait)
 {
 	char path[PATH_MAX];
 	size_t count = 0;
@@ -232,18 +232,19 @@ list_places(const struct settings *settings, struct place *places)
 
 			*place = (struct place){ .topic = topic, .partition = p };
 			name_place(settings, place, path);
-			place->device = find_device(path);
+			if (may_wait || !settings_is_link_or_mount(settings, strrchr(path, '/') + 1))
+				place->device = find_device(path);
 		}
 	qsort(places, count, sizeof(*places), compare_places);
 	return count;
 }
 
 void
-capacity_check(struct settings *settings, const char *path, bool may_list)
+capacity_check(struct settings *settings, const char *path, bool may_wait)
 {
 	size_t total = count_partitions(settings), length;
 	struct place *places = calloc(total + 1, sizeof(*places));
-	size_t count = places != NULL ? list_places(settings, places) : 0;
+	size_t count = places != NULL ? list_places(settings, places, may_wait) : 0;
 	char *lines = NULL;
 	FILE *to = count > 0 ? open_memstream(&lines, &length) : NULL;
 
@@ -252,7 +253,7 @@ capacity_check(struct settings *settings, const char *path, bool may_list)
 		for (size_t first = 0, end = 1; end <= count; end++)
 			if (end == count || places[end].device != places[first].device) {
 				check_disk(&(struct disk){ .settings = settings, .places = places + first, .end = places + end,
-					.others = total - (end - first), .may_list = may_list }, path, to);
+					.others = total - (end - first), .may_wait = may_wait }, path, to);
 				first = end;
 			}
 		fclose(to);

@@ -6,9 +6,9 @@
 
 /*
  * Adds a line to settings->warnings for each file system that the limits can fill. Skips what it cannot measure.
- * With `may_list`, it reads the partitions' directories if the free space alone is too small, to learn what other files take.
- * Without it, it needs only the inodes of those directories. A running broker holds them open, so the disk is not read.
+ * With `may_wait`, it reads the partitions' directories if the free space alone is too small, to learn what other files take.
+ * Without it, it reads no directory, and skips partitions that are links or mounts, because their disks may hang.
  */
-void capacity_check(struct settings *settings, const char *path, bool may_list);
+void capacity_check(struct settings *settings, const char *path, bool may_wait);
 
 #endif

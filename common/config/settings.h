@@ -102,6 +102,13 @@ bool settings_is_mistake(int error);
  */
 int settings_check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings);
 
+/* The same for a reload, with the settings in force. It enters no link or mount, because its disk may hang. */
+int settings_recheck_data(const struct settings *settings, const struct settings *running, const char *path, FILE *errors,
+    FILE *warnings);
+
+/* True if the entry `name` of data_dir is a symbolic link or on another file system. Does not wait for that file system. */
+bool settings_is_link_or_mount(const struct settings *settings, const char *name);
+
 /* Writes one line for each valid combination of values that is unlikely to be intended. Does not touch the disk. */
 void settings_warn(const struct settings *settings, const char *path, FILE *warnings);
 

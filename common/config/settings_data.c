@@ -7,8 +7,10 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { BASE_OFFSET_DIGITS = 20 };
@@ -22,6 +24,7 @@ struct stray {
 };
 
 struct strays {
+	const struct settings *running;	/* NULL except in a reload */
 	struct stray *list;
 	size_t count;
 	size_t room;
@@ -84,6 +87,29 @@ find_topic(const struct settings *settings, const char *name)
 	    compare_name_to_topic);
 }
 
+static bool
+has_partition(const struct settings *settings, const struct stray *found)
+{
+	const struct settings_topic *topic = find_topic(settings, found->topic);
+
+	return topic != NULL && found->partition < topic->partition_count;
+}
+
+bool
+settings_is_link_or_mount(const struct settings *settings, const char *name)
+{
+	const int flags = AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT;
+	struct statx entry, parent;
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", settings->data_dir, name);
+	if (statx(AT_FDCWD, path, flags | AT_SYMLINK_NOFOLLOW, STATX_TYPE, &entry) != 0 ||
+	    statx(AT_FDCWD, settings->data_dir, flags, STATX_TYPE, &parent) != 0)
+		return false;
+	return S_ISLNK(entry.stx_mode) || entry.stx_dev_major != parent.stx_dev_major ||
+	    entry.stx_dev_minor != parent.stx_dev_minor;
+}
+
 static int
 add_stray(struct strays *strays, const struct stray *found)
 {
@@ -109,12 +135,14 @@ look_at(const struct settings *settings, struct strays *strays, int parent, cons
 	struct stray found;
 	int held;
 
-	if (!parse_directory(name, &found))
+	if (!parse_directory(name, &found) || has_partition(settings, &found))
 		return 0;
 	topic = find_topic(settings, found.topic);
-	if (topic != NULL && found.partition < topic->partition_count)
-		return 0;
-	held = holds_segment(parent, name);
+	/* A partition in use has a segment. The start has checked the other links and mounts. */
+	if (strays->running != NULL && settings_is_link_or_mount(settings, name))
+		held = has_partition(strays->running, &found);
+	else
+		held = holds_segment(parent, name);
 	if (held == 0)
 		return 0;
 	found.line = topic == NULL ? 0 : topic->line;
@@ -186,9 +214,10 @@ tell_topic(const struct settings *settings, const char *path, const struct stray
 }
 
 int
-settings_check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings)
+settings_recheck_data(const struct settings *settings, const struct settings *running, const char *path, FILE *errors,
+    FILE *warnings)
 {
-	struct strays strays = { 0 };
+	struct strays strays = { .running = running };
 	int error = 0;
 	size_t first = 0;
 
@@ -211,4 +240,10 @@ settings_check_data(const struct settings *settings, const char *path, FILE *err
 	free(strays.list);
 	errno = error;
 	return error == 0 ? 0 : -1;
+}
+
+int
+settings_check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings)
+{
+	return settings_recheck_data(settings, NULL, path, errors, warnings);
 }

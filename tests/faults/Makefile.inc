@@ -4,7 +4,7 @@ powercut_sources = \
 	%D%/powercut_ledger.c %D%/powercut_model.h %D%/powercut_model.c %D%/powercut_recorder.h %D%/powercut_recorder.c \
 	%D%/powercut_states.h %D%/powercut_states.c
 slow_suites += %D%/test_device %D%/test_storage_faults %D%/test_life %D%/test_order %D%/test_faults
-suites += %D%/test_powercut_model %D%/test_disks %D%/test_journal_files
+suites += %D%/test_powercut_model %D%/test_disks %D%/test_journal_files %D%/test_hung_mount
 %C%_test_storage_faults_SOURCES = %D%/test_storage_faults.c %D%/format1.h %D%/format1.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_life_SOURCES = %D%/test_life.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_powercut_SOURCES = \
