@@ -56,12 +56,20 @@ gateway_rules_bytes(int32_t topic_count)
 	return sizeof(struct gateway_rules) + (size_t)topic_count * sizeof(struct gateway_topic);
 }
 
-/* Shared memory that the gateway writes. The counters survive its restarts. */
+/* Long polls and event streams may take nine tenths of the connections, rounded, so that writers can still connect. */
+static inline int64_t
+gateway_max_followers(int64_t max_connections)
+{
+	return max_connections - (max_connections + 5) / 10;
+}
+
+/* Shared memory that the gateway writes. The counters survive its restarts. Add members at the end. */
 struct gateway_board {
 	_Atomic int64_t heartbeat_ns;	/* CLOCK_MONOTONIC; set when it begins to accept, then every second */
 	_Atomic int64_t connections, followers, buffer_bytes;	/* current values */
 	_Atomic int64_t records_appended, records_read;
 	_Atomic int64_t answers[GATEWAY_STATUS_LIMIT];		/* by HTTP status */
+	_Atomic int64_t refused, timed_out, accept_pauses, memory_short_s;
 };
 
 #endif

@@ -125,13 +125,21 @@ groups:
             {{- end }}
 
       - alert: LogbrokerConnectionsRefused
-        expr: increase(logbroker_connections_refused_total[5m]) > 0 or increase(logbroker_accept_pauses_total[5m]) > 0
+        expr: |
+          increase(logbroker_connections_refused_total[5m]) > 0 or increase(logbroker_accept_pauses_total[5m]) > 0
+            or increase(logbroker_connections_overflowed_total[5m]) > 0
+            or increase(logbroker_gateway_connections_refused_total[5m]) > 0
+            or increase(logbroker_gateway_accept_pauses_total[5m]) > 0
+            or (increase(logbroker_gateway_memory_short_seconds_total[5m]) > 0
+              and on (job, instance) increase(logbroker_gateway_answers_total{code="503"}[5m]) > 0)
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: The broker at {{ $labels.instance }} cannot accept all connections
-          description: Look for a client that leaks connections, or raise max_connections and LimitNOFILE.
+          summary: The broker at {{ $labels.instance }} or its gateway refuses clients
+          description: >-
+            The journal names the limit. Look for a client that leaks connections, or raise max_connections, LimitNOFILE
+            or buffer_bytes.
 
       # The next three alerts cover checkpoints first, then connected readers.
       # A job may run only daily, so it must be 25 hours behind; a connected reader 5 minutes.

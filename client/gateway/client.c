@@ -31,7 +31,7 @@ enum {
 const struct client_hooks *client_hooks;
 
 static LIST_HEAD(, client) clients;
-static int64_t count_of_clients;
+static int64_t count_of_clients, count_of_surplus;
 
 static int
 get_socket(const struct client *client)
@@ -48,6 +48,8 @@ close_client(struct client *client)
 	roster_close_http(&client->ticket, clock_now_ns());
 	LIST_REMOVE(client, entry);
 	site.board->connections = --count_of_clients;
+	if (client->surplus)
+		count_of_surplus--;
 	event_free(client->reading);
 	event_free(client->writing);
 	close(fd);
@@ -260,6 +262,15 @@ name_busiest_client(void)
 }
 
 void
+client_mark_surplus(struct client *client)
+{
+	client->surplus = true;
+	client->keep_alive = false;
+	count_of_surplus++;
+	site.board->refused++;
+}
+
+void
 client_add(int fd)
 {
 	struct client *client = site_check(calloc(1, sizeof(*client)));
@@ -272,10 +283,11 @@ client_add(int fd)
 	client->active_ns = clock_now_ns();
 	LIST_INSERT_HEAD(&clients, client, entry);
 	site.board->connections = ++count_of_clients;
-	client->surplus = count_of_clients > site.rules->max_connections;
-	if (client->surplus)
+	if (count_of_clients - count_of_surplus > site.rules->max_connections) {
+		client_mark_surplus(client);
 		LOG_LIMITED(LOG_WARNING, "refusing a client: %" PRId64 " are connected; most connections: %s; "
-		    "look for a leak, or raise max_connections", count_of_clients - 1, name_busiest_client());
+		    "look for a leak, or raise max_connections", count_of_clients - count_of_surplus, name_busiest_client());
+	}
 	/* These fail on a Unix socket, which needs none of them. */
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 	setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ KERNEL_UNSENT_BYTES }, sizeof(int));
@@ -322,11 +334,13 @@ sweep_client(struct client *client, int64_t now_ns, bool lacks_memory)
 	if ((client->unsent.size > 0 && waited_ns > stalled_ns) ||
 	    silence_has_vanished(&client->silence, get_socket(client), now_ns, SITE_MS(site.rules->request_timeout_ms))) {
 		LOG_LIMITED(LOG_INFO, "disconnected %s, which does not read its answer", access_describe(&client->peer.self, peer));
+		site.board->timed_out++;
 		setsockopt(get_socket(client), SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 }, sizeof(struct linger));
 		close_client(client);
 	} else if (client->state == CLIENT_RECEIVING && waited_ns > stalled_ns) {
 		LOG_LIMITED(LOG_INFO, "disconnected %s, which does not finish its request",
 		    access_describe(&client->peer.self, peer));
+		site.board->timed_out++;
 		client_hooks->refuse(client, 408, "the request stalled, and nothing was stored; send whole requests, "
 		    "or pipe an endless stream into logbroker produce");
 	} else if (client->state == CLIENT_BUSY && client->unsent.size == 0 && waited_ns > SITE_MS(SILENT_MS)) {
@@ -343,9 +357,11 @@ client_sweep(void)
 	int64_t now_ns = clock_now_ns();
 	bool lacks_memory = buffer_was_short();
 
-	if (lacks_memory)
+	if (lacks_memory) {
+		site.board->memory_short_s++;
 		LOG_LIMITED(LOG_WARNING, "memory is short; requests wait or get 503. If this lasts, "
 		    "raise buffer_bytes in [gateway], %s", cgroup_advise_memory());
+	}
 	roster_expire_http(now_ns);
 	for (struct client *client = LIST_FIRST(&clients), *next; client != NULL; client = next) {
 		next = LIST_NEXT(client, entry);

@@ -31,7 +31,7 @@ struct client {
 	struct exchange *exchange;	/* the current request; opaque to this module */
 	enum client_state state;
 	bool on_loopback;		/* the client has connected to a loopback address */
-	bool surplus;			/* the client connected while max_connections were open */
+	bool surplus;			/* see client_mark_surplus */
 	bool keep_alive;
 	bool hung_up;			/* the client has closed at least its sending side */
 	bool follows;			/* the answer waits for new records; EOF from the client cancels it */
@@ -59,6 +59,9 @@ extern const struct client_hooks *client_hooks;
 /* Takes over an accepted socket. */
 void client_add(int fd);
 int64_t client_count(void);
+
+/* Counts a refusal. The connection closes after its answer, and no longer counts toward max_connections. Call it once. */
+void client_mark_surplus(struct client *client);
 
 void client_visit(void (*visit)(struct client *client));
 

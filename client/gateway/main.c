@@ -50,7 +50,6 @@ static const char *config_path;		/* NULL under a supervisor */
 static struct channel *channel;		/* NULL without a supervisor */
 static struct event *events[5], *sweeping;
 static int event_count;
-static int64_t max_clients;		/* follows from the limit on descriptors */
 
 static struct event *
 watch_event(int number, short what, event_callback_fn callback)
@@ -69,7 +68,7 @@ static int
 take_client(int fd)
 {
 	client_add(fd);
-	return client_count() >= max_clients ? EMFILE : 0;
+	return client_count() >= site.max_clients ? EMFILE : 0;
 }
 
 static struct acceptor acceptor = { .take = take_client, .advice = "; check the limit on open files" };
@@ -79,11 +78,13 @@ on_sweep(evutil_socket_t fd, short what, void *unused)
 {
 	(void)fd, (void)what, (void)unused;
 	site.board->heartbeat_ns = clock_now_ns();
+	site.board->accept_pauses += acceptor.pauses;
+	acceptor.pauses = 0;
 	client_sweep();
 	uplink_sweep();
 	answer_free_buffers();
 	buffer_sweep();
-	if (client_count() < max_clients)
+	if (client_count() < site.max_clients)
 		acceptor_resume(&acceptor);
 }
 
@@ -273,7 +274,7 @@ main(int argc, char **argv)
 	/* New pages are slow, so buffers of usual sizes are reused. Larger ones go back to the system. */
 	mallopt(M_MMAP_THRESHOLD, REUSED_BYTES);
 	mallopt(M_TRIM_THRESHOLD, 4 * REUSED_BYTES);
-	max_clients = descriptors - MIN(UPLINK_DESCRIPTORS, descriptors / 2);
+	site.max_clients = descriptors - MIN(UPLINK_DESCRIPTORS, descriptors / 2);
 	client_hooks = &route_hooks;
 	site.base = site_check(event_base_new());
 	event_base_priority_init(site.base, 2);

@@ -2,6 +2,7 @@
 #include "client/gateway/route.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/gateway/answer.h"
 #include "client/gateway/append.h"
@@ -262,6 +263,19 @@ begin_append(struct exchange *exchange)
 		exchange->attempt(exchange);
 }
 
+static bool
+check_followers(struct exchange *exchange)
+{
+	int64_t limit = gateway_max_followers(MIN(site.rules->max_connections, site.max_clients));
+
+	if (exchange->query.live == QUERY_ONCE || site.board->followers < limit)
+		return true;
+	client_mark_surplus(exchange->client);
+	LOG_LIMITED(LOG_WARNING, "refusing a follower: the limit of %lld is reached; look for a leak, or raise %s",
+	    (long long)limit, site.max_clients < site.rules->max_connections ? "the limit on open files" : "max_connections");
+	return REFUSE(503, "the gateway has too many followers; they may take nine tenths of max_connections");
+}
+
 static void
 on_end(struct client *client)
 {
@@ -272,7 +286,8 @@ on_end(struct client *client)
 		begin_append(exchange);
 	} else if (exchange->query.partition >= 0 || exchange->query.whole) {
 		choose_form(exchange);
-		read_begin(exchange);
+		if (check_followers(exchange))
+			read_begin(exchange);
 	} else {
 		exchange->attempt = catalog_list;
 		catalog_list(exchange);

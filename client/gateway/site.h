@@ -15,6 +15,7 @@ struct site {
 	const char *broker;
 	struct gateway_rules *rules;	/* a reload replaces them, so keep no pointer into them */
 	struct gateway_board *board;
+	int64_t max_clients;		/* follows from the limit on descriptors */
 	bool runs_alone;		/* there is no supervisor, so the broker may be on a distant machine */
 	bool stopping;			/* see drain.h */
 };

@@ -13,6 +13,7 @@ pause_listener(struct evconnlistener *listener, void *acceptor)
 {
 	LOG_LIMITED(LOG_WARNING, "cannot accept clients: %s%s", strerror(errno), ((struct acceptor *)acceptor)->advice);
 	evconnlistener_disable(listener);
+	((struct acceptor *)acceptor)->pauses++;
 }
 
 static void

@@ -11,6 +11,7 @@ struct acceptor {
 	int (*take)(int fd);		/* owns fd; returns 0, or an errno that pauses the listener */
 	const char *advice;		/* appended to the warning that a listener pauses */
 	struct evconnlistener **listeners;	/* NULL unless started */
+	int64_t pauses;			/* the server may reset this count */
 };
 
 /* `check` returns its argument, or exits if that is NULL. After an error, a listener pauses until acceptor_resume. */

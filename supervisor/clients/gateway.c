@@ -330,6 +330,7 @@ gateway_report(const struct gateway *gateway, int64_t now_ns)
 	beat_ns = gateway->board->heartbeat_ns;
 	report = (struct gateway_report){ .board = gateway->board, .endpoints = gateway->site.endpoints, .pid = gateway->pid,
 		.state = name_state(gateway, heartbeat_judge(beat_ns, now_ns)), .restarts = gateway->restarts };
+	report.accept_pauses = listener_pauses(gateway->listener);
 	report.up = strcmp(report.state, "serving") == 0;
 	report.unhealthy = !report.up && !gateway->stopping && (gateway->failures >= RESTART_FAILING_AFTER ||
 	    heartbeat_judge(MAX(beat_ns, gateway->served_ns), now_ns) >= HEARTBEAT_SILENT);

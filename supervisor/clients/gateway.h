@@ -34,6 +34,7 @@ struct gateway_report {
 	bool unhealthy;		/* it has not served for HEARTBEAT_SILENT_S, or is down after repeated deaths */
 	int64_t pid;		/* 0: no process */
 	int64_t restarts;
+	int64_t accept_pauses;	/* of the private socket */
 };
 
 /* Starts no process. Returns NULL with errno. */

@@ -69,6 +69,11 @@ const struct counter counters_gateway[] = {
 	{ GATEWAY(records_appended), "gateway_records_appended_total", .help = "Records appended over HTTP.",
 	    .json = "records_appended" },
 	{ GATEWAY(records_read), "gateway_records_read_total", .help = "Records read over HTTP.", .json = "records_read" },
+	{ GATEWAY(refused), "gateway_connections_refused_total", .json = "refused",
+	    .help = "HTTP clients refused by max_connections, or by the followers' share of it." },
+	{ GATEWAY(timed_out), "gateway_connections_timed_out_total", .help = "HTTP clients disconnected because they stalled." },
+	{ GATEWAY(accept_pauses), "gateway_accept_pauses_total", .help = "Times accepting paused for lack of file descriptors." },
+	{ GATEWAY(memory_short_s), "gateway_memory_short_seconds_total", .help = "Seconds in which a request lacked memory." },
 	{ 0 },
 };
 

@@ -18,6 +18,12 @@
 struct evbuffer;
 struct rates;
 
+/* The processor time of a process and of those that it has replaced. */
+struct pages_cpu {
+	int64_t total_ns;
+	int64_t pid, process_ns;	/* the last sample */
+};
+
 struct pages_worker {
 	enum restart_state state;
 	bool failing;
@@ -29,6 +35,7 @@ struct pages_worker {
 	int64_t pid;			/* 0: no process */
 	enum replace_state replacement;
 	int64_t takeover_ns;		/* CLOCK_MONOTONIC: since when the next process takes over in order; 0: it does not */
+	struct pages_cpu cpu;
 	int64_t connections;
 	int64_t connections_ended;	/* with its processes, on no board */
 	bool old_settings;		/* it was told what is not in force any more */
@@ -59,6 +66,7 @@ struct pages_view {
 	int64_t accept_pauses;
 	int64_t readers_overtaken;	/* collected only for /status */
 	struct gateway_report gateway;
+	int64_t supervisor_cpu_ns, gateway_cpu_ns;
 	struct pending pending;
 	const struct topics *topics;
 	const struct pages_worker *workers;	/* topics->group_count of them */

@@ -188,6 +188,21 @@ put_gateway(struct page *page, const struct gateway_report *gateway)
 		    board_get(&gateway->board->answers[codes[i]]));
 }
 
+static void
+put_cpu(struct page *page, const struct pages_view *view)
+{
+	put_head(page, "supervisor_cpu_seconds_total", "Processor time of the supervisor.");
+	page_print(page, "logbroker_supervisor_cpu_seconds_total %.3f\n", (double)view->supervisor_cpu_ns / CLOCK_NS_PER_S);
+	put_head(page, "worker_cpu_seconds_total", "Processor time of the worker, with its threads.");
+	for (int i = 0; i < view->topics->group_count; i++)
+		page_print(page, "logbroker_worker_cpu_seconds_total{worker=\"%d\"} %.3f\n", i,
+		    (double)view->workers[i].cpu.total_ns / CLOCK_NS_PER_S);
+	if (view->gateway.board == NULL)
+		return;
+	put_head(page, "gateway_cpu_seconds_total", "Processor time of the HTTP gateway, which can use one core.");
+	page_print(page, "logbroker_gateway_cpu_seconds_total %.3f\n", (double)view->gateway_cpu_ns / CLOCK_NS_PER_S);
+}
+
 int
 pages_metrics(const struct pages_view *view, struct evbuffer *to)
 {
@@ -197,6 +212,7 @@ pages_metrics(const struct pages_view *view, struct evbuffer *to)
 	put_workers(&page, view);
 	put_service(&page, view);
 	put_gateway(&page, &view->gateway);
+	put_cpu(&page, view);
 	put_totals(&page, view, counters_load);
 	put_totals(&page, view, counters_work);
 	put_requests(&page, view);

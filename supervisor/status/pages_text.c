@@ -226,6 +226,7 @@ put_notices(struct tables *tables)
 {
 	const struct pages_view *view = tables->view;
 	int64_t counts[BOARD_SHORTAGE_COUNT] = { 0 };
+	int64_t followers = view->gateway.board != NULL ? view->gateway.board->followers : 0;
 	char keys[PENDING_TEXT_BYTES];
 	bool is_full;
 
@@ -240,6 +241,9 @@ put_notices(struct tables *tables)
 	put_connection_limit(tables, "broker", view->connections);
 	if (view->gateway.board != NULL)
 		put_connection_limit(tables, "gateway", view->gateway.board->connections);
+	if (followers > 0 && followers >= gateway_max_followers(view->max_connections))
+		page_print(&tables->page, "NOTICE       the gateway refuses new followers: they have nine tenths of "
+		    "max_connections = %lld\n", (long long)view->max_connections);
 	if (view->pending.count > 0)
 		page_print(&tables->page, "NOTICE       %s\n", pending_describe(&view->pending, keys));
 	if (view->readers_overtaken > 0)
@@ -262,9 +266,9 @@ put_gateway(struct tables *tables)
 	if (gateway->pid > 0)
 		page_print(&tables->page, ", pid %lld", (long long)gateway->pid);
 	page_print(&tables->page, ", %lld restarts\n             %lld connections, %lld followers, %s buffered; "
-	    "%lld records appended, %lld read\n", (long long)gateway->restarts, (long long)board->connections,
+	    "%lld records appended, %lld read; %lld refused\n", (long long)gateway->restarts, (long long)board->connections,
 	    (long long)board->followers, size(buffers, (double)board->buffer_bytes), (long long)board->records_appended,
-	    (long long)board->records_read);
+	    (long long)board->records_read, (long long)board->refused);
 }
 
 /* What /healthz says, when that is not "ok". */

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -104,6 +105,20 @@ runs_old_program(pid_t pid)
 	return length > (ssize_t)mark_length && memcmp(program + length - mark_length, mark, mark_length) == 0;
 }
 
+/* Returns `cpu` plus the time that the process has used since the last sample. `pid` is 0 if none runs. */
+static struct pages_cpu
+sample_cpu(struct pages_cpu cpu, int64_t pid)
+{
+	struct timespec used;
+	clockid_t clock;
+	int64_t used_ns;
+
+	if (pid <= 0 || clock_getcpuclockid((pid_t)pid, &clock) != 0 || clock_gettime(clock, &used) != 0)
+		return cpu;
+	used_ns = (int64_t)used.tv_sec * CLOCK_NS_PER_S + used.tv_nsec;
+	return (struct pages_cpu){ cpu.total_ns + used_ns - (pid == cpu.pid ? cpu.process_ns : 0), pid, used_ns };
+}
+
 static void
 collect_worker(const struct status *status, int32_t number)
 {
@@ -120,6 +135,7 @@ collect_worker(const struct status *status, int32_t number)
 		.restarts = child_restarts(child),
 		.board = &status->boards->maps[number],
 		.pid = child_pid(child),
+		.cpu = sample_cpu(status->workers[number].cpu, child_pid(child)),
 		.replacement = child_replacement(child)->state,
 		.takeover_ns = child_takeover_ns(child),
 		.connections = child_connections(child),
@@ -167,6 +183,10 @@ status_collect(struct status *status, struct pages_view *view)
 		.topics = status->topics,
 		.workers = status->workers,
 	};
+	view->accept_pauses += view->gateway.accept_pauses;
+	status->gateway_cpu = sample_cpu(status->gateway_cpu, view->gateway.pid);
+	view->gateway_cpu_ns = status->gateway_cpu.total_ns;
+	view->supervisor_cpu_ns = sample_cpu((struct pages_cpu){ 0 }, view->pid).total_ns;
 }
 
 static int

@@ -32,6 +32,7 @@ struct status {
 	int64_t started_ns;
 	int64_t data_free_bytes, data_total_bytes;
 	int64_t data_asked_ns;
+	struct pages_cpu gateway_cpu;
 };
 
 /* The pages; their context is a struct status. */

@@ -62,6 +62,13 @@ quiet StorageErrors 5 'the errors are old' 'logbroker_storage_errors_total{op="r
 
 warns ConnectionsRefused 12 'max_connections is too low' logbroker_connections_refused_total 0+1x12
 warns ConnectionsRefused 12 'descriptors run out' logbroker_accept_pauses_total 0+1x12
+warns ConnectionsRefused 12 'the workers lack memory' logbroker_connections_overflowed_total 0+1x12
+warns ConnectionsRefused 12 'the gateway is full' logbroker_gateway_connections_refused_total 0+1x12
+warns ConnectionsRefused 12 'the gateway lacks descriptors' logbroker_gateway_accept_pauses_total 0+1x12
+warns ConnectionsRefused 12 'the gateway lacks memory' logbroker_gateway_memory_short_seconds_total 0+1x12 \
+    'logbroker_gateway_answers_total{code="503"}' 0+1x12
+quiet ConnectionsRefused 12 'requests only wait for memory' logbroker_gateway_memory_short_seconds_total 0+1x12 \
+    'logbroker_gateway_answers_total{code="503"}' 3x12
 quiet ConnectionsRefused 20 'all clients reconnect at once' logbroker_connections_refused_total '0 500x20'
 
 warns RestartPending 62 'the restart is forgotten' logbroker_restart_pending '0 1x62'

@@ -115,6 +115,13 @@ describe("the live page", { concurrency: true }, () => {
 		});
 	});
 
+	it("reports that the gateway refuses followers", async (test) => {
+		const broker = await Broker.create(test, "events = 1\n[gateway]\nlisten = 127.0.0.1:0", "max_connections = 10");
+		const url = await startProxy(test, broker,
+			{ "status.json": (body) => body.replace('"followers":0', '"followers":9') });
+		await withPage(url, {}, (page) => see(page, "#health.bad", "the gateway refuses new followers"));
+	});
+
 	it("marks the partition and the topic of an overtaken reader", async (test) => {
 		const broker = await Broker.create(test, "clicks = 1\norders = 2");
 		await broker.produce("orders", 1, 200000);

@@ -258,7 +258,7 @@ render_text_without_rates(const struct pages_view *of, struct evbuffer *to)
 START_TEST(the_gateway_is_shown_only_when_it_is_on)
 {
 	static struct gateway_board board = { .connections = 3, .followers = 2, .buffer_bytes = 2048, .records_appended = 7,
-		.records_read = 8, .answers[409] = 5, .answers[412] = 6, .answers[501] = 1, .answers[503] = 9 };
+		.records_read = 8, .refused = 4, .answers[409] = 5, .answers[412] = 6, .answers[501] = 1, .answers[503] = 9 };
 	static const struct {
 		int (*page)(const struct pages_view *view, struct evbuffer *to);
 		const char *text;
@@ -271,9 +271,10 @@ START_TEST(the_gateway_is_shown_only_when_it_is_on)
 		{ pages_metrics, "\nlogbroker_gateway_answers_total{code=\"501\"} 1\n" },
 		{ pages_metrics, "\nlogbroker_gateway_answers_total{code=\"503\"} 9\n" },
 		{ pages_status_json, ",\"gateway\":{\"listen\":[\"unix:/x\"],\"state\":\"down\",\"pid\":null,\"restarts\":4,"
-		    "\"connections\":3,\"followers\":2,\"buffer_bytes\":2048,\"records_appended\":7,\"records_read\":8}," },
+		    "\"connections\":3,\"followers\":2,\"buffer_bytes\":2048,\"records_appended\":7,\"records_read\":8,"
+		    "\"refused\":4}," },
 		{ render_text_without_rates, "\ngateway      down on unix:/x, 4 restarts\n"
-		    "             3 connections, 2 followers, 2.0 KiB buffered; 7 records appended, 8 read\n" },
+		    "             3 connections, 2 followers, 2.0 KiB buffered; 7 records appended, 8 read; 4 refused\n" },
 	};
 	char address[] = "unix:/x", *page = render(pages_metrics, 0);
 	struct endpoints endpoints = { .count = 1, .list = &(struct endpoint){ .text = address } };

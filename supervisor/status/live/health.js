@@ -24,6 +24,7 @@ const NEXT_STEPS = [
 	[/^gateway /, 'read "journalctl -u logbroker -g gateway" for the cause'],
 	[/^the disk|^writes .*(disk|inodes|quota)/, 'free disk space; see "Free a full disk" in logbroker-operations(7)'],
 	[/refuses new connections/, 'run "journalctl -u logbroker -g max_connections" for the address with the most connections'],
+	[/refuses new followers/, 'run "logbroker clients" to look for a leak, or raise max_connections'],
 	[/^unread records/, 'run "logbroker clients" to find the reader; make it faster, or keep records for longer'],
 	[/^/, 'run "logbroker status", and see "Health and status" in logbroker-operations(7)'],
 ];
@@ -41,6 +42,9 @@ function* listProblems({ status, problems, logs }) {
 	for (const [server, open] of Object.entries({ broker: status.connections.open, gateway: status.gateway?.connections ?? 0 }))
 		if (open >= status.max_connections)
 			yield `the ${server} refuses new connections (max_connections is ${format.number(status.max_connections)})`;
+	// The same rule as gateway_max_followers in common/gateway.h.
+	if (status.gateway && status.gateway.followers >= status.max_connections - Math.round(status.max_connections / 10))
+		yield "the gateway refuses new followers (they have nine tenths of max_connections)";
 }
 
 /**
