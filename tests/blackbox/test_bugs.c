@@ -631,6 +631,7 @@ START_TEST(bug_F3_foreign_protocols)
 		{ "PROXY v2", proxy2, sizeof proxy2 - 1, "PROXY" },
 		{ "zeros", zeros, zeros_length, NULL },
 	};
+	char answer[1024];
 	struct sizes before;
 	long lines;
 	int healthy;
@@ -644,6 +645,8 @@ START_TEST(bug_F3_foreign_protocols)
 			int fd = session_connect();
 
 			ck_assert_int_eq(wire_send(fd, kinds[k].bytes, kinds[k].length), 0);
+			if (strncmp(kinds[k].name, "HTTP", 4) == 0)
+				ck_assert_int_gt(wire_receive(fd, answer, sizeof answer, 30000), 0);
 			ck_assert_msg(wire_ended_orderly(fd, 30000), "%s: not closed", kinds[k].name);
 			close(fd);
 		}

@@ -1046,6 +1046,50 @@ START_TEST(impossible_lengths_close_behind_the_answers)
 }
 END_TEST
 
+/* The client sends its whole body before it reads, as simple clients do. */
+static void
+check_http_refusal(const char *method, size_t body_bytes)
+{
+	int other = wire_connect_tcp(broker.port);
+	struct wire_bytes request = { 0 };
+	char head[128], answer[1024] = "", *body;
+	size_t size = 0;
+
+	snprintf(head, sizeof head, "%s /topics/t HTTP/1.1\r\nHost: localhost\r\nContent-Length: %zu\r\n\r\n", method, body_bytes);
+	wire_put(&request, head, strlen(head));
+	wire_put_zeros(&request, body_bytes);
+	ck_assert_int_eq(wire_send(other, request.data, request.length), 0);
+	for (long n; (n = wire_receive(other, answer + size, sizeof answer - 1 - size, 30000)) > 0;)
+		size += (size_t)n;
+	ck_assert_msg(strncmp(answer, "HTTP/1.1 400 ", 13) == 0, "%s got '%s'", method, answer);
+	ck_assert(strstr(answer, "\r\nLogbroker-Stored: no\r\n") != NULL);
+	body = strstr(answer, "\r\n\r\n");
+	ck_assert(body != NULL);
+	body += 4;
+	snprintf(head, sizeof head, "\r\nContent-Length: %zu\r\n", strlen(body));
+	if (strcmp(method, "HEAD") == 0)
+		ck_assert_str_eq(body, "");
+	else
+		ck_assert(strstr(body, "loggateway") != NULL && strstr(answer, head) != NULL);
+	ck_assert(wire_ended_orderly(other, 30000));
+	wire_bytes_free(&request);
+	close(other);
+}
+
+START_TEST(an_http_client_is_sent_to_the_gateway)
+{
+	static const char *const methods[] = { "GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH",
+	    "PROPFIND" };
+
+	fd = session_open(&table_config);
+	for (size_t i = 0; i < sizeof methods / sizeof *methods; i++)
+		check_http_refusal(methods[i], 0);
+	check_http_refusal("POST", 16 * 1024 * 1024);
+	ck_assert_int_eq(watermark("t", 0), 0);
+	session_close(fd);
+}
+END_TEST
+
 /* A PRODUCE whose frame length is exactly that. */
 static void
 put_produce_of_length(struct wire_bytes *frame, const char *topic, int32_t length)
@@ -1791,6 +1835,7 @@ main(void)
 	tcase_add_test(names, metadata_is_sorted_and_complete);
 	tcase_add_test(names, metadata_of_named_topics);
 
+	tcase_add_test(frames, an_http_client_is_sent_to_the_gateway);
 	tcase_add_test(frames, impossible_lengths_close_behind_the_answers);
 	tcase_add_test(frames, max_frame_bytes_is_the_limit);
 	tcase_add_test(frames, bug_F7_every_split_point);

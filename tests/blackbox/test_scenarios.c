@@ -1847,8 +1847,10 @@ START_TEST(bug_B9_refusals_do_not_flood_the_log)
 	ck_assert_uint_eq(wire_exchange(fd, frames.data, frames.length, REQUESTS, &answers, WIRE_DEADLINE_MS), REQUESTS);
 	for (int i = 0; i < 100; i++) {
 		int other = session_connect();
+		char refusal[1024];
 
 		wire_send(other, "GET / HTTP/1.0\r\n\r\n", 18);
+		ck_assert_int_gt(wire_receive(other, refusal, sizeof refusal, 30000), 0);
 		ck_assert(wire_ended(other, 30000));
 		close(other);
 	}

@@ -14,13 +14,12 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
+#include "common/foreign.h"
 #include "common/log.h"
 #include "common/silence.h"
 #include "worker/requests/client.h"
 
 enum { CONN_AREA_BYTES = 512 * 1024 };	/* one read of one connection */
-
-enum { FOREIGN_HTTP, FOREIGN_TLS, FOREIGN_PROXY, FOREIGN_KINDS };
 
 enum phase {
 	SERVING,

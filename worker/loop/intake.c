@@ -32,18 +32,20 @@ enum {
 	CORRELATION_ID_AT = 8,
 };
 
-/* HTTP, TLS or PROXY bytes announce an impossible length. */
-static int
-foreign_kind(const uint8_t *p)
+/* A client that has sent a request, to this worker or an earlier one, expects only frames. */
+static void
+answer_foreign(struct conn *conn, const uint8_t *p)
 {
-	static const char http[][5] = { "GET ", "POST", "PUT ", "HEAD", "OPTI", "DELE", "CONN", "PATC", "PRI " };
+	const char *answer = foreign_choose_answer(p);
+	uint8_t *to;
 
-	for (size_t i = 0; i < sizeof(http) / sizeof(http[0]); i++)
-		if (memcmp(p, http[i], 4) == 0)
-			return FOREIGN_HTTP;
-	if (p[0] == 0x16 && p[1] == 0x03)
-		return FOREIGN_TLS;
-	return memcmp(p, "PROX", 4) == 0 || memcmp(p, "\r\n\r\n", 4) == 0 ? FOREIGN_PROXY : FOREIGN_KINDS;
+	if (answer == NULL || conn->frames > 0 || conn->last_executed != 0 || conn->client.closing != 0)
+		return;
+	to = output_reserve(&conn->client.output, strlen(answer));
+	if (to == NULL)
+		return;
+	memcpy(to, answer, strlen(answer));
+	output_put(&conn->client.output, strlen(answer));
 }
 
 /* The operator is told of each kind once a minute; everything else that a client does wrong stays at debug. */
@@ -51,7 +53,7 @@ static void
 refuse_length(struct conn *conn, const uint8_t *p)
 {
 	static const char *const names[] = { "HTTP", "TLS", "the PROXY protocol" };
-	int kind = foreign_kind(p);
+	enum foreign_kind kind = foreign_identify(p);
 	char more[LOG_MORE_BYTES];
 
 	conn_blame(conn, "frame length is not between 1 and max_frame_bytes");
@@ -59,6 +61,7 @@ refuse_length(struct conn *conn, const uint8_t *p)
 	    (int64_t)FOREIGN_REPORT_S * CLOCK_NS_PER_S, more))
 		log_info("a client that speaks %s was closed: this port speaks the broker's own protocol%s",
 		    names[kind], more);
+	answer_foreign(conn, p);
 	if (conn->client.closing != 0)
 		conn->client.closing = CODEC_CLOSING_BAD_LENGTH;
 	conn_begin_finish(conn);

@@ -4,12 +4,14 @@
 #include <linux/sockios.h>
 #include <poll.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "client/kafka/serve/requests.h"
+#include "common/foreign.h"
 #include "common/silence.h"
 
 enum {
@@ -43,6 +45,7 @@ struct connection {
 	int64_t active_ns;	/* the last progress */
 	struct silence silence;
 	bool is_reader;
+	bool has_executed;
 };
 
 static LIST_HEAD(, connection) connections;
@@ -162,6 +165,17 @@ receive_part(struct connection *connection, uint8_t *to, size_t first, size_t en
 	return true;
 }
 
+static void
+refuse_length(struct connection *connection, size_t bytes)
+{
+	const char *answer = connection->has_executed ? NULL : foreign_choose_answer(connection->length);
+
+	LOG_LIMITED(LOG_INFO, "closing a connection: its frame length %zu is not between 1 and max_frame_bytes", bytes);
+	if (answer != NULL)
+		memcpy(session_reserve(&connection->session, strlen(answer)), answer, strlen(answer));
+	stop_executing(connection, CODEC_CLOSING_BAD_LENGTH);
+}
+
 static bool
 receive_request(struct connection *connection)
 {
@@ -172,8 +186,7 @@ receive_request(struct connection *connection)
 		return false;
 	bytes = bytes_get_u32(connection->length);
 	if (bytes < 1 || bytes > (size_t)setup.max_frame_bytes) {
-		LOG_LIMITED(LOG_INFO, "closing a connection: its frame length %zu is not between 1 and max_frame_bytes", bytes);
-		stop_executing(connection, CODEC_CLOSING_BAD_LENGTH);
+		refuse_length(connection, bytes);
 		return false;
 	}
 	if (call->frame == NULL) {
@@ -218,6 +231,7 @@ execute_requests(struct connection *connection)
 		if ((session->call.started_ns == 0 && !receive_request(connection)) || !execute_request(connection))
 			return false;
 		connection->last_executed = session->call.request.correlation_id;
+		connection->has_executed = true;
 		clear_call(connection);
 	}
 	return true;
