@@ -49,7 +49,7 @@ test_helpers += %D%/linux_4_18
 %C%_linux_4_18_LDADD =
 
 test_scripts += %D%/pipeline.sh
-EXTRA_DIST += %D%/compat.sh %D%/narrow.sh
+EXTRA_DIST += %D%/compat.sh %D%/compat_libraries.py %D%/narrow.sh
 
 test_scripts += %D%/shipper.sh %D%/examples.sh %D%/packet_loss.sh
 EXTRA_DIST += %D%/shipper/journalctl

@@ -195,7 +195,7 @@ stop_gateway() {
 }
 
 print_gateway_section() {
-	printf '[gateway]\nlisten = unix:%s\n' "$PWD/gateway.sock"
+	printf '[gateway]\nlisten = %s\n' "${gateway_address:-unix:$PWD/gateway.sock}"
 }
 
 ask_gateway() {
@@ -261,6 +261,26 @@ log_lines_with_binary_bytes_are_stored() {
 an_ndjson_line_with_two_arrays_stays_a_record() {
 	topics=$'t = 1\n[topic t]\ncontent_type = application/json' \
 	    gateway_stores '[1,2]\n[3,4][5,6]\n' 2 -H 'Content-Type: application/x-ndjson'
+}
+
+# released_library_works LANGUAGE
+released_library_works() {
+	topics=$'t = 4\nsmall = 1\n[topic small]\nsegment_bytes = 64KiB' start_broker
+	gateway_address=${address%:*}:0 start_gateway "$build"
+	python3 -B "$top/tests/blackbox/compat_libraries.py" "$release" "$1" "$(grep -oP '^ready:.*?=\K\S+' gateway.err)" "$gateway"
+	wait "$gateway"
+	stop_broker
+}
+
+check_libraries() {
+	local row
+	for row in python:python3 asyncio:python3 go:go node:node; do
+		if hash python3 "${row#*:}"; then
+			check released_library_works "${row%:*}"
+		else
+			skip "needs python3 and ${row#*:}" "released_library_works ${row%:*}"
+		fi
+	done
 }
 
 # released_examples_run HEADERS LIBRARIES: builds them with these directories, and runs them with this build's libraries.
@@ -383,6 +403,7 @@ check_release() {
 		check log_lines_with_binary_bytes_are_stored
 		check an_ndjson_line_with_two_arrays_stays_a_record
 	fi
+	[ ! -d "$release/tests/libraries" ] || check_libraries
 	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append
 	if ! release_has client/lib lb_encode_times; then
 		check an_old_broker_refuses_times

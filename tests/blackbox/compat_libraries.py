@@ -1,0 +1,125 @@
+"""Runs a released library against today's gateway. compat.sh starts the broker and the gateway; the last check stops the gateway.
+
+    compat_libraries.py RELEASE_DIRECTORY LANGUAGE GATEWAY_ADDRESS GATEWAY_PID
+
+Each library runs in the driver of its own source tree; see tests/libraries/drivers.py.
+"""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+TOP = Path(__file__).resolve().parents[2]
+sys.path[:0] = [str(TOP / "tests/examples"), str(TOP / "tests/libraries")]
+
+from drivers import PATIENCE, Driver, Handle  # noqa: E402
+from scene import WITH_PRODUCER, make_records, same, until  # noqa: E402
+
+RELEASE, LANGUAGE, GATEWAY, GATEWAY_PID = sys.argv[1:]
+KEYS = ["a", "b", "c", "d", "a b&c=%", "\xff"]
+
+
+def start_driver(tree: Path, name: str) -> Driver:
+    folder = tree / "tests/libraries"
+    if LANGUAGE == "node":
+        return Driver(["node", str(folder / "node/driver.mjs")], {})
+    if LANGUAGE == "go":
+        subprocess.run(["go", "build", "-buildvcs=false", "-o", Path.cwd() / name], cwd=folder / "go", check=True)
+        return Driver([f"./{name}"], {})
+    return Driver([sys.executable, str(folder / "python/driver.py"), *["--async"] * (LANGUAGE == "asyncio")], {})
+
+
+def open_topic(driver: Driver, name: str = "t", address: str = GATEWAY) -> Handle:
+    return driver.create("topic", "topic", url=f"http://{address}/topics/{name}")
+
+
+def read_log() -> list[list[Any]]:
+    lines = subprocess.check_output(["logbroker", "consume", "-o", "jsonl", "t"]).splitlines()
+    return sorted([record["partition"], record["offset"], record["payload"]] for record in map(json.loads, lines))
+
+
+def every_write_is_stored_by_its_key(topic: Handle) -> None:
+    records = make_records(len(KEYS))
+    homes = [(topic.do("append", record=record, key=key)["partition"], record) for record, key in zip(records, KEYS, strict=True)]
+    topic.do("append_many", records=records, keys=KEYS, ack="forced")
+    copies = 2
+    if LANGUAGE in WITH_PRODUCER:
+        producer = topic.producer()
+        producer.do("send", records=records, keys=KEYS)
+        producer.do("close")
+        copies += 1
+    same(sorted((partition, text) for partition, _, text in read_log()), sorted(homes * copies), "the log")
+
+
+def read_gives_every_page(topic: Handle) -> None:
+    before = len(read_log())
+    topic.do("append_many", records=make_records(120, 20_000))
+    log = read_log()
+    same(len(log), before + 120, "the number of records")
+    same(topic.read_all(), log, "the records")
+    same(topic.read_all(since="1h", partitions=[1]), [row for row in log if row[0] == 1], "partition 1")
+
+
+def followers_continue_each_other(*topics: Handle) -> None:
+    """Each saves the file after one batch. The last reads the rest, and then waits for a new record."""
+    seen, count = [], len(read_log())
+    for topic in topics[:-1]:
+        follower = topic.follow(file="position", limit=7)
+        seen += follower.do("next")["records"]
+        follower.do("stop")
+        same(follower.do("next"), None, "the batch after stop")
+    follower = topics[-1].follow(file="position")
+    while len(seen) < count:
+        seen += follower.do("next")["records"]
+    waiting = follower.start("next")
+    topics[-1].do("append", record="late")
+    same(sorted(seen + waiting.result()["records"]), read_log(), "the records of all followers")
+    follower.do("leave")
+
+
+def refusals_keep_their_status(driver: Driver) -> None:
+    small, absent, every_byte = open_topic(driver, "small"), open_topic(driver, "absent"), bytes(range(256)).decode("latin-1")
+    same(small.do("append", record=every_byte, partition=0, expect=0), {"partition": 0, "offset": 0}, "the place")
+    small.start("append", record="a", partition=0, expect=0, timeout=PATIENCE).fails("Refused", status=409)
+    small.start("append", record="x" * 100_000, timeout=PATIENCE).fails("Refused", status=413)
+    same(small.read_all(), [[0, 0, every_byte]], "the records")
+    absent.start("append", record="a", timeout=PATIENCE).fails("Refused", status=404)
+    absent.read(timeout=PATIENCE).start("take").fails("Refused", status=404)
+    absent.follow().start("next").fails("Refused", status=404)
+
+
+def the_brokers_own_port_names_the_gateway(driver: Driver) -> None:
+    topic = open_topic(driver, address=os.environ["LOGBROKER_ADDR"])
+    for size in 1, 8_000_000:
+        topic.start("append", record="x" * size, timeout=PATIENCE).fails("Refused", status=400, saying="loggateway")
+    topic.follow().start("next").fails("Refused", status=400, saying="loggateway")
+
+
+def an_outage_is_known_to_store_nothing(topic: Handle) -> None:
+    os.kill(int(GATEWAY_PID), signal.SIGTERM)
+    until(lambda: not Path("/proc", GATEWAY_PID).exists(), "the end of the gateway")
+    topic.start("append", record="a", timeout=0.3).fails("Unavailable")
+
+
+def main() -> None:
+    os.symlink("stderr", "drivers.err")  # compat.sh shows *.err after a failure
+    released, current = start_driver(Path(RELEASE), "released"), start_driver(TOP, "current")
+    try:
+        topic = open_topic(released)
+        every_write_is_stored_by_its_key(topic)
+        read_gives_every_page(topic)
+        followers_continue_each_other(topic, open_topic(current), topic)
+        refusals_keep_their_status(released)
+        the_brokers_own_port_names_the_gateway(released)
+        the_brokers_own_port_names_the_gateway(current)
+        an_outage_is_known_to_store_nothing(topic)
+    finally:
+        released.kill()
+        current.kill()
+
+
+main()
