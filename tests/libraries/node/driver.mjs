@@ -9,7 +9,7 @@ const toBytes = (text) => typeof text === "string" ? Buffer.from(text, "latin1")
 const toRow = ({ partition, offset, data }) => [partition, offset, data.toString("latin1")];
 const toMs = (seconds) => seconds === null ? Infinity : seconds && 1000 * seconds;
 
-/** Returns the options that all calls share. The library ignores those that a call does not have. */
+/** Returns the options that all calls share. */
 function makeOptions(call) {
 	const given = Object.fromEntries(Object.entries(call).filter(([, value]) => value !== null));
 	return {
@@ -24,8 +24,11 @@ function makeOptions(call) {
 }
 
 const operations = {
-	topic({ name, url, ca_file: caFile }) {
-		topics.set(name, new Topic(url, caFile ? { tls: { ca: fs.readFileSync(caFile) } } : {}));
+	topic({ name, url, ca_file: caFile, warn }) {
+		topics.set(name, new Topic(url, {
+			tls: caFile ? { ca: fs.readFileSync(caFile) } : undefined,
+			warn: warn ? (text) => fs.writeSync(2, `WARN ${text}\n`) : undefined,
+		}));
 	},
 	close_topic: ({ topic }) => topics.get(topic).close(),
 	append: ({ topic, record }, options) => topics.get(topic).append(toBytes(record), options),
