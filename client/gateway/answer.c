@@ -53,7 +53,7 @@ answer_begin(const struct client *client, int status)
 		    "\r\nAccess-Control-Allow-Credentials: true" : "");
 		put_text("\r\nVary: Origin\r\nAccess-Control-Expose-Headers: Stream-Next-Offset, Stream-Up-To-Date, Stream-Cursor, "
 		    "Stream-SSE-Data-Encoding, ETag, Retry-After, Logbroker-Partition, Logbroker-First-Offset, "
-		    "Logbroker-Closed-Partitions, Logbroker-Skipped, Logbroker-Stored\r\n");
+		    "Logbroker-Closed-Partitions, Logbroker-Skipped, Logbroker-Stored, Logbroker-Version\r\n");
 	}
 	return &head;
 }
@@ -185,7 +185,8 @@ answer_send_error(struct client *client, int status, const char *text, int64_t n
 		put_text(ANSWER_NOT_STORED);
 	if (next_offset >= 0)
 		answer_put_offset(&head, next_offset);
-	put_text("Content-Type: text/plain; charset=utf-8\r\n");
+	/* The version shows a client that the error is not a proxy's. */
+	put_text("Logbroker-Version: " PACKAGE_VERSION "\r\nContent-Type: text/plain; charset=utf-8\r\n");
 	put_text(status == 503 ? "Retry-After: 1\r\n" : status == 405 ? "Allow: GET, HEAD, POST, OPTIONS\r\n" : "");
 	text_put_escaped(answer_begin_body(), text, strlen(text));
 	output_put(&content, "\n", 1);

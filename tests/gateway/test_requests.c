@@ -53,6 +53,7 @@ check_answer(const struct web *web, const char *line, int status, const char *te
 	    "%s: expected %d with '%s', got\n%s%s", line, status, text, web->head, body);
 	ck_assert(strstr(web->head, "Cache-Control: no-store\r\n") != NULL && strstr(web->head, ": nosniff\r\n") != NULL &&
 	    strstr(web->head, "Content-Security-Policy: sandbox") != NULL && strstr(web->head, "\r\nDate: ") != NULL);
+	ck_assert_int_eq(strstr(web->head, "\r\nLogbroker-Version: " PACKAGE_VERSION "\r\n") != NULL, status >= 400);
 	if (status >= 400 && strncmp(line, "HEAD", 4) != 0)
 		ck_assert(strstr(web->head, "Content-Type: text/plain") != NULL &&
 		    strchr(body, '\n') == body + web->body.length - 1);
