@@ -1,6 +1,6 @@
 # The libraries for Python, Go and Node.js. They are installed as sources, and their folders hold only what users get.
 library_pythondir = $(pkgdatadir)/python
-dist_library_python_DATA = %D%/python/README.md %D%/python/pyproject.toml
+dist_library_python_DATA = %D%/python/COPYING %D%/python/README.md %D%/python/pyproject.toml
 library_python_modulesdir = $(library_pythondir)/logbroker
 dist_library_python_modules_DATA = %D%/python/logbroker/__init__.py %D%/python/logbroker/_answer.py \
 	%D%/python/logbroker/_connection.py %D%/python/logbroker/_errors.py %D%/python/logbroker/_follower.py \
@@ -12,9 +12,10 @@ library_godir = $(pkgdatadir)/go
 dist_library_go_DATA = %D%/go/README.md %D%/go/go.mod %D%/go/conn.go %D%/go/errors.go %D%/go/follower.go %D%/go/gateway.go \
 	%D%/go/options.go %D%/go/position.go %D%/go/producer.go %D%/go/reader.go %D%/go/system_unix.go %D%/go/system_windows.go \
 	%D%/go/topic.go
+dist_library_go_DATA += %D%/go/COPYING
 
 library_nodedir = $(pkgdatadir)/node
-dist_library_node_DATA = %D%/node/README.md %D%/node/package.json %D%/node/index.cjs %D%/node/index.d.cts
+dist_library_node_DATA = %D%/node/COPYING %D%/node/README.md %D%/node/package.json %D%/node/index.cjs %D%/node/index.d.cts
 library_node_modulesdir = $(library_nodedir)/lib
 dist_library_node_modules_DATA = %D%/node/lib/builtins.cjs %D%/node/lib/builtins.mjs %D%/node/lib/connection.cjs \
 	%D%/node/lib/deadline.cjs %D%/node/lib/encode.cjs %D%/node/lib/errors.cjs %D%/node/lib/follower.cjs \

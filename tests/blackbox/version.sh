@@ -48,7 +48,9 @@ check file_installs_this_version README.md
 check file_installs_this_version man/logbroker-operations.7
 check file_has client/python/pyproject.toml "version = \"$VERSION\""
 check file_has client/node/package.json "\"version\": \"$VERSION\""
-check file_has client/go/README.md "logbroker@v$VERSION "
+for language in python go node; do
+	check cmp "$srcdir/COPYING" "$srcdir/client/$language/COPYING"
+done
 check each_symbol_names_a_released_version
 check each_page_leaves_its_version_open
 finish
