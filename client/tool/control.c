@@ -199,6 +199,10 @@ exchange(const struct options *options, const char *method, const char *path, bo
 	if (result == TOOL_DONE && !tool_stopped() && parse(answer, used) != 0) {
 		tool_say("%s: the answer is incomplete or not HTTP; is this a broker's control socket?", options->control);
 		result = TOOL_INTERNAL;
+	} else if (result == TOOL_DONE && !tool_stopped() && strstr(answer->bytes, "\r\nLogbroker-Stored:") != NULL) {
+		tool_say("%s: this socket is for records; the key control in broker.ini names the control socket",
+		    options->control);
+		result = TOOL_UNREACHABLE;
 	}
 	if (result != TOOL_DONE)
 		control_free(answer);

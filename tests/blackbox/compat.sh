@@ -263,6 +263,15 @@ an_ndjson_line_with_two_arrays_stays_a_record() {
 	    gateway_stores '[1,2]\n[3,4][5,6]\n' 2 -H 'Content-Type: application/x-ndjson'
 }
 
+the_socket_for_records_is_no_control_socket() {
+	local address=unix:$PWD/records.sock status=0
+	start_broker
+	LOGBROKER_CONTROL=records.sock logbroker status 2>status.err || status=$?
+	[ $status -eq 4 ]
+	grep -q 'control socket' status.err
+	stop_broker
+}
+
 # released_library_works LANGUAGE
 released_library_works() {
 	topics=$'t = 4\nsmall = 1\n[topic small]\nsegment_bytes = 64KiB' start_broker
@@ -384,6 +393,7 @@ check_release() {
 	check released_examples_run "$top" "$build" # source compatibility
 	check still_has list_symbols 'T lb_'
 	[ "$1" != "$newest" ] || check new_functions_have_new_symbol_versions
+	[ "$1" != "$newest" ] || check the_socket_for_records_is_no_control_socket
 	check still_has list_ini_keys '[log] segment_bytes'
 	check still_has list_metrics '# TYPE logbroker_'
 	check still_has list_routes /metrics
