@@ -11,7 +11,7 @@ dist_library_python_modules_DATA = %D%/python/logbroker/__init__.py %D%/python/l
 library_godir = $(pkgdatadir)/go
 dist_library_go_DATA = %D%/go/README.md %D%/go/go.mod %D%/go/conn.go %D%/go/errors.go %D%/go/follower.go %D%/go/gateway.go \
 	%D%/go/options.go %D%/go/position.go %D%/go/producer.go %D%/go/reader.go %D%/go/system_unix.go %D%/go/system_windows.go \
-	%D%/go/topic.go
+	%D%/go/topic.go %D%/go/addresses.go %D%/go/warnings.go
 dist_library_go_DATA += %D%/go/COPYING
 
 library_nodedir = $(pkgdatadir)/node

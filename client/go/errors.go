@@ -1,6 +1,10 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
 package logbroker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 )
@@ -17,12 +21,26 @@ var (
 	ErrInvalid = errors.New("invalid argument")
 )
 
+// These are causes that an Error may wrap. Test for them with errors.Is.
+var (
+	// ErrClosed means that Close was called on the Producer.
+	ErrClosed = errors.New("the producer is closed")
+	// ErrFileInUse means that another follower uses the position file.
+	ErrFileInUse = errors.New("the position file is in use")
+)
+
+// A fileInUse is ErrFileInUse with a path.
+type fileInUse string
+
+func (path fileInUse) Error() string { return "another follower uses " + string(path) }
+func (fileInUse) Unwrap() error      { return ErrFileInUse }
+
 // Error is the type of this package's errors. It wraps its cause, such as context.Canceled. Its message never has a password.
 // A few errors have no kind, such as those of a position file.
 type Error struct {
 	Status int // the HTTP status with ErrRefused, and otherwise 0
 
-	kind  error // nil, or one of the four above
+	kind  error // nil, or one of the four kinds
 	cause error
 }
 
@@ -46,4 +64,12 @@ func newError(kind error, format string, args ...any) *Error {
 
 func invalid(format string, args ...any) error {
 	return newError(ErrInvalid, format, args...)
+}
+
+// blameContext returns the error of ctx if it has ended, and otherwise err.
+func blameContext(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return err
 }

@@ -1,31 +1,34 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
 package logbroker
 
 import (
 	"context"
 	"io"
-	"log"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
 const (
 	maxConnections = 32
-	maxWarnings    = 4
 	defaultTimeout = 5 * time.Second
 	silenceTimeout = 40 * time.Second // This exceeds a long poll, and the gateway's own wait for the broker.
 	warningPause   = 10 * time.Second
-	attemptMargin  = 100 * time.Millisecond // A retry needs this much more time than the last attempt took.
+	attemptMargin  = 250 * time.Millisecond
 )
+
+var urlLogin = regexp.MustCompile(`//[^?#]*@`)
 
 // A gateway shares connections between requests, and decides what a failure means and whether to retry.
 type gateway struct {
 	*endpoint
 	silence  time.Duration // 0 if the requests have deadlines
-	turns    chan struct{} // one element for each running request
-	warnings atomic.Int32  // warnings that wait for the logger
+	turns    chan struct{} // one element for each running request; a channel serves its senders in order
+	warnings warner
 
 	mu     sync.Mutex
 	idle   []*conn // the newest is last
@@ -33,7 +36,7 @@ type gateway struct {
 }
 
 func newGateway(e *endpoint, silence time.Duration) *gateway {
-	return &gateway{endpoint: e, silence: silence, turns: make(chan struct{}, maxConnections)}
+	return &gateway{endpoint: e, silence: silence, turns: make(chan struct{}, maxConnections), warnings: warner{output: e.warn}}
 }
 
 // close closes the idle connections now, and the others after their requests.
@@ -47,13 +50,13 @@ func (g *gateway) close() {
 }
 
 // takeIdle returns a fresh connection, or nil.
-func (g *gateway) takeIdle() *conn {
+func (g *gateway) takeIdle(r request) *conn {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for len(g.idle) > 0 {
 		c := g.idle[len(g.idle)-1]
 		g.idle = g.idle[:len(g.idle)-1]
-		if c.isFresh() {
+		if c.isFresh(r) {
 			return c
 		}
 		c.socket.Close()
@@ -71,6 +74,14 @@ func (g *gateway) release(c *conn) {
 	}
 }
 
+// lastAttempt returns the latest start of a request that can still finish by the deadline.
+func lastAttempt(deadline time.Time) time.Time {
+	if quarter := time.Until(deadline) / 4; quarter < attemptMargin {
+		return deadline.Add(-quarter)
+	}
+	return deadline.Add(-attemptMargin)
+}
+
 // awaitTurn waits until fewer than maxConnections requests run. It gives up shortly before the deadline, because a request
 // that starts then would end with an unknown outcome.
 func (g *gateway) awaitTurn(ctx context.Context) error {
@@ -80,12 +91,8 @@ func (g *gateway) awaitTurn(ctx context.Context) error {
 	default:
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		margin := attemptMargin
-		if half := time.Until(deadline) / 2; half < margin {
-			margin = half
-		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-margin))
+		ctx, cancel = context.WithDeadline(ctx, lastAttempt(deadline))
 		defer cancel()
 	}
 	select {
@@ -96,34 +103,41 @@ func (g *gateway) awaitTurn(ctx context.Context) error {
 	}
 }
 
+// send prefers a kept connection. If that ends before any answer, a GET goes to a new one.
+func (g *gateway) send(ctx context.Context, r request) (a *answer, sentWhole bool, err error) {
+	if c := g.takeIdle(r); c != nil {
+		a, sentWhole, err = c.exchange(ctx, r)
+		again := c.hungUp && r.body == nil && ctx.Err() == nil
+		if g.release(c); !again {
+			return a, sentWhole, err
+		}
+	}
+	c, err := g.dial(ctx, g.silence)
+	if err != nil {
+		return nil, false, err
+	}
+	defer g.release(c)
+	return c.exchange(ctx, r)
+}
+
 // attempt sends a request once.
 func (g *gateway) attempt(ctx context.Context, r request) (*answer, *Error) {
 	if err := g.awaitTurn(ctx); err != nil {
 		return nil, newError(ErrUnavailable, "%s: all %d connections are busy: %w", g.name, maxConnections, err)
 	}
 	defer func() { <-g.turns }()
-	c := g.takeIdle()
-	if c == nil {
-		var err error
-		if c, err = g.dial(ctx, g.silence); err != nil {
-			if ctx.Err() != nil {
-				err = ctx.Err()
-			}
-			return nil, newError(ErrUnavailable, "%s: %w", g.name, err)
-		}
-	}
-	defer g.release(c)
-	a, sentWhole, err := c.exchange(ctx, r)
+	a, sentWhole, err := g.send(ctx, r)
 	fallback := ErrUnavailable
 	if sentWhole && r.body != nil {
 		fallback = ErrOutcomeUnknown
 	}
 	switch {
-	case err == io.ErrUnexpectedEOF:
+	case err == io.EOF, err == io.ErrUnexpectedEOF:
 		return nil, newError(fallback, "%s: the connection ended before the whole answer", g.name)
 	case err != nil:
 		return nil, newError(fallback, "%s: %w", g.name, err)
 	case a.status == http.StatusNoContent, a.status == http.StatusOK && r.body == nil:
+		g.proven.Store(true)
 		return a, nil
 	}
 	return nil, g.classify(r, a, fallback)
@@ -139,13 +153,20 @@ func (g *gateway) classify(r request, a *answer, fallback error) *Error {
 		strings.Contains(line, "framing: must be") && !strings.Contains(line, "pairs")) {
 		line += "; the gateway is too old, and 1.3.0 or later is needed"
 	}
+	if target := a.header.Get("Location"); a.status/100 == 3 && target != "" {
+		line = "redirect to " + urlLogin.ReplaceAllString(target, "//") // The body may repeat the password.
+	}
+	fromGateway := a.header.Get("Logbroker-Version") != "" || a.header.Get("Logbroker-Stored") != ""
 	err := newError(ErrRefused, "%s: %d %s", g.name, a.status, line)
 	switch {
 	case a.status < 300:
 		return g.foreign(fallback)
 	case a.status >= 500 && r.body != nil && a.header.Get("Logbroker-Stored") != "no":
 		err.kind = fallback
-	case a.status == 408, a.status == 429, a.status >= 502 && a.status <= 504:
+	case a.status == 408, a.status == 429, a.status >= 502 && a.status <= 504, a.status >= 520 && a.status <= 530:
+		err.kind = ErrUnavailable
+	case a.status == 404 && g.proven.Load() && !fromGateway:
+		// A proxy has lost its route to the gateway.
 		err.kind = ErrUnavailable
 	default:
 		err.Status = a.status
@@ -155,7 +176,7 @@ func (g *gateway) classify(r request, a *answer, fallback error) *Error {
 
 // foreign returns the error for a successful answer that no gateway would send.
 func (g *gateway) foreign(kind error) *Error {
-	return newError(kind, "%s does not answer like a topic of loggateway; check the URL", g.name)
+	return newError(kind, "%s: the answer is not from a topic of loggateway; check the URL", g.name)
 }
 
 // call sends a request, and repeats it while that is safe and the deadline allows.
@@ -173,19 +194,20 @@ func retry(ctx context.Context, attempt func(context.Context) *Error) error {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
+	last := lastAttempt(deadline)
 	for pause := 20 * time.Millisecond; ; pause = double(pause, 250*time.Millisecond) {
 		began := time.Now()
 		err := attempt(ctx)
 		if err == nil {
 			return nil
 		}
-		if err.kind != ErrUnavailable || ctx.Err() != nil || time.Until(deadline) < pause+time.Since(began)+attemptMargin {
+		if err.kind != ErrUnavailable || ctx.Err() != nil || time.Until(last) < pause+time.Since(began) {
 			return err
 		}
 		if !sleep(ctx, pause) {
 			return newError(ErrUnavailable, "%v: %w", err.cause, ctx.Err())
 		}
-		if time.Until(deadline) < attemptMargin/2 { // A busy program may wake late.
+		if time.Now().After(last) { // A busy program may wake late.
 			return err
 		}
 	}
@@ -194,13 +216,21 @@ func retry(ctx context.Context, attempt func(context.Context) *Error) error {
 // insist repeats a request without a deadline, while goOn returns true for its error. It also stops when ctx ends.
 func (g *gateway) insist(ctx context.Context, r request, goOn func(*Error) bool) (*answer, *Error) {
 	var warned time.Time
-	for pause := 100 * time.Millisecond; ; pause = double(pause, time.Second) {
+	for pause := 50 * time.Millisecond; ; pause = double(pause, time.Second) {
 		a, err := g.attempt(ctx, r)
+		if err == nil && !warned.IsZero() {
+			g.warnings.post("%s: the gateway answers again", g.name)
+		}
 		if err == nil || ctx.Err() != nil || !goOn(err) {
 			return a, err
 		}
+		r.wait = "" // A long poll would hide the end of the outage.
 		if time.Since(warned) > warningPause {
-			g.warnLater("%v; retrying", err.cause)
+			if err.kind == ErrOutcomeUnknown {
+				g.warnings.post("%v; the append may be stored; retrying", err.cause)
+			} else {
+				g.warnings.post("%v; retrying", err.cause)
+			}
 			warned = time.Now()
 		}
 		if !sleep(ctx, pause) {
@@ -233,21 +263,4 @@ func double(pause, limit time.Duration) time.Duration {
 		return limit
 	}
 	return 2 * pause
-}
-
-func warn(format string, args ...any) {
-	log.Printf("logbroker: "+format, args...)
-}
-
-// warnLater does not wait, because the logger's output may be a producer that needs this goroutine. It skips a warning while
-// the logger is blocked.
-func (g *gateway) warnLater(format string, args ...any) {
-	if g.warnings.Add(1) > maxWarnings {
-		g.warnings.Add(-1)
-		return
-	}
-	go func() {
-		defer g.warnings.Add(-1)
-		warn(format, args...)
-	}()
 }

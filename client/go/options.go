@@ -1,3 +1,6 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
 package logbroker
 
 import (
@@ -29,6 +32,7 @@ type Option struct {
 
 type options struct {
 	tls         *tls.Config
+	warn        func(string)
 	key         []byte   // nil only without WithKey
 	keys        [][]byte // nil only without WithKeys
 	partition   *int
@@ -45,6 +49,12 @@ type options struct {
 // WithTLS sets the configuration for https, such as the RootCAs for a private certificate.
 func WithTLS(config *tls.Config) Option {
 	return option("WithTLS", true, "", func(o *options) { o.tls = config })
+}
+
+// WithWarn passes the warnings of a Topic, its followers and its producers to warn, instead of package log. Each is one line of
+// text. Several goroutines may call warn at once. It may use this package.
+func WithWarn(warn func(string)) Option {
+	return option("WithWarn", warn != nil, "a function", func(o *options) { o.warn = warn })
 }
 
 // WithKey chooses the partition by a key of at most 1024 bytes, which is not stored. An empty or nil key is a key too.
@@ -136,7 +146,7 @@ func option(name string, valid bool, needs string, apply func(*options)) Option 
 }
 
 func collectOptions(call string, opts []Option, allowed ...string) (*options, error) {
-	o := &options{ack: Written, limit: 500, bufferBytes: 8 << 20}
+	o := &options{warn: logWarning, ack: Written, limit: 500, bufferBytes: 8 << 20}
 	for _, opt := range opts {
 		switch {
 		case opt.apply == nil:

@@ -1,3 +1,6 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
 package logbroker
 
 import (
@@ -8,12 +11,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 )
 
-var (
-	errLocked    = errors.New("locked")
-	positionText = regexp.MustCompile(`^[!-~]+$`)
-)
+var positionText = regexp.MustCompile(`^[!-~]+$`)
 
 // A positionFile holds a Follower's position as one line.
 type positionFile struct {
@@ -27,8 +28,8 @@ func openPositionFile(path string) (file *positionFile, position string, err err
 		return nil, "", err
 	}
 	lock, err := lockFile(path + ".lock")
-	if err == errLocked {
-		return nil, "", fmt.Errorf("another follower uses %s", path)
+	if err == ErrFileInUse {
+		return nil, "", fileInUse(path)
 	} else if err != nil {
 		return nil, "", err
 	}
@@ -46,9 +47,11 @@ func (f *positionFile) close() {
 
 func (f *positionFile) load() (string, error) {
 	// A file that cannot be saved must fail before any record is handled.
-	if err := os.WriteFile(f.path+".new", nil, 0o666); err != nil {
+	probe, err := f.createNew()
+	if err != nil {
 		return "", err
 	}
+	probe.Close()
 	if err := os.Remove(f.path + ".new"); err != nil {
 		return "", err
 	}
@@ -58,16 +61,29 @@ func (f *positionFile) load() (string, error) {
 	} else if err != nil {
 		return "", err
 	}
-	position := strings.TrimSpace(string(content))
+	position := strings.TrimSpace(strings.TrimPrefix(string(content), "\uFEFF"))
+	if strings.HasPrefix(position, "logbroker checkpoint ") {
+		return "", fmt.Errorf("%s is a checkpoint of the logbroker tool, not a follower's position; "+
+			"give the follower its own file", f.path)
+	}
 	if !positionText.MatchString(position) {
-		return "", fmt.Errorf("%s is empty or damaged; restore it, or remove it to start again", f.path)
+		return "", fmt.Errorf("%s is empty or damaged; restore it, or remove it to begin again", f.path)
 	}
 	return position, nil
 }
 
+// createNew creates the file that will replace the position file. A leftover may belong to root, or be a symbolic link.
+func (f *positionFile) createNew() (*os.File, error) {
+	if err := syscall.Unlink(f.path + ".new"); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, &os.PathError{Op: "remove", Path: f.path + ".new", Err: err}
+	}
+	old, _ := os.Stat(f.path)
+	return createFile(f.path+".new", old)
+}
+
 // save replaces the file. After a power cut, it has the old position or the new one.
 func (f *positionFile) save(position string) error {
-	file, err := os.Create(f.path + ".new")
+	file, err := f.createNew()
 	if err != nil {
 		return err
 	}

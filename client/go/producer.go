@@ -1,15 +1,22 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
 package logbroker
 
 import (
+	"bytes"
+	"container/list"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"sync"
 )
 
-const parcelBytes = 512 << 10
+const (
+	parcelBytes = 256 << 10
+	droppedText = "; dropped one record"
+)
 
 // A Producer sends many small records in the background, in batches. It is safe for concurrent use.
 //
@@ -24,9 +31,11 @@ type Producer struct {
 	ctx         context.Context // ends when Close gives up
 	giveUp      context.CancelFunc
 	sender      sync.WaitGroup
+	countLoss   sync.Once
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced when a waiting call may continue
+	waiting  list.List     // of *waitingSend, in order of arrival
 	queue    []*parcel     // the parcels that are not being sent yet
 	bytes    int           // the size of all unsettled records; the sender runs while there are any
 	accepted int64         // records
@@ -35,6 +44,13 @@ type Producer struct {
 	refusal  *Error        // why records were dropped since the last Flush
 	dropped  int
 	closed   bool
+}
+
+// A waitingSend is a call of Send that waits for room in the buffer.
+type waitingSend struct {
+	record, key []byte
+	size        int
+	queued      bool
 }
 
 // A parcel has the records of consecutive calls of Send. One request cannot mix records with and without keys.
@@ -69,7 +85,7 @@ func (t *Topic) NewProducer(opts ...Option) (*Producer, error) {
 }
 
 // Send queues a copy of a record. Only Flush and Close confirm that it is stored. If the buffer stays full until the end of
-// ctx, Send returns ErrUnavailable, and the record is not queued.
+// ctx, Send returns ErrUnavailable, and the record is not queued. Calls that wait are served in order.
 //
 // It takes the option WithKey.
 func (p *Producer) Send(ctx context.Context, record []byte, opts ...Option) error {
@@ -86,13 +102,40 @@ func (p *Producer) Send(ctx context.Context, record []byte, opts ...Option) erro
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.await(ctx, func() bool { return p.closed || p.bytes == 0 || size <= p.bufferBytes-p.bytes }); err != nil {
-		return newError(ErrUnavailable, "%s; the producer's buffer is full: %w", p.reason(), err)
-	}
-	if p.closed {
-		return newError(nil, "the producer is closed")
+	if p.waiting.Len() > 0 || !p.accepts(size) {
+		return p.awaitRoom(ctx, &waitingSend{record: record, key: o.key, size: size})
 	}
 	p.enqueue(record, o.key, size)
+	return nil
+}
+
+// accepts reports whether a record of this size can be queued now. The caller holds p.mu.
+func (p *Producer) accepts(size int) bool {
+	return !p.closed && (p.bytes == 0 || size <= p.bufferBytes-p.bytes)
+}
+
+// awaitRoom waits until wake has queued the record. The caller holds p.mu.
+func (p *Producer) awaitRoom(ctx context.Context, send *waitingSend) error {
+	place := p.waiting.PushBack(send)
+	err := p.await(ctx, func() bool { return send.queued || p.closed })
+	if send.queued {
+		return nil
+	}
+	p.waiting.Remove(place)
+	if p.nextSend() != nil {
+		p.wake()
+	}
+	if err != nil {
+		return newError(ErrUnavailable, "%s; the producer's buffer is full: %w", p.reason(), err)
+	}
+	return &Error{cause: ErrClosed}
+}
+
+// nextSend returns the first waiting call if it has room, or nil. The caller holds p.mu.
+func (p *Producer) nextSend() *list.Element {
+	if first := p.waiting.Front(); first != nil && p.accepts(first.Value.(*waitingSend).size) {
+		return first
+	}
 	return nil
 }
 
@@ -105,7 +148,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 	err := p.await(ctx, func() bool { return p.settled >= goal || p.ctx.Err() != nil })
 	if p.settled < goal {
 		if err == nil {
-			err = errors.New("the producer is closed")
+			err = ErrClosed
 		}
 		return newError(ErrOutcomeUnknown, "%s; records not acknowledged: %d: %w", p.reason(), goal-p.settled, err)
 	}
@@ -118,13 +161,26 @@ func (p *Producer) Flush(ctx context.Context) error {
 	return refusal
 }
 
-// Close is like Flush, but then gives up the records that are left. Later calls of Send fail.
+// Close is like Flush, but then gives up the records that are left, and counts them in a warning. It waits up to one more
+// second for a blocked logger. Later calls of Send return ErrClosed.
+//
+// Close needs a live context, such as context.Background(). With one that a signal has ended, it gives up at once.
 func (p *Producer) Close(ctx context.Context) error {
 	p.update(func() { p.closed = true })
 	err := p.Flush(ctx)
 	p.update(func() { p.giveUp(); p.queue = nil })
 	p.sender.Wait()
 	p.gateway.close()
+	p.countLoss.Do(func() { // The sender has ended, so the counts are final.
+		if lost, name := p.accepted-p.settled, p.gateway.name; lost > 0 {
+			cause := strings.TrimPrefix(p.reason(), name+": ")
+			if ctx.Err() == context.Canceled {
+				cause += "; the context of Close was canceled"
+			}
+			p.gateway.warnings.post("%s: %d records may not be stored: %s", name, lost, cause)
+		}
+	})
+	p.gateway.warnings.flush()
 	return err
 }
 
@@ -133,6 +189,16 @@ func (p *Producer) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	change()
+	p.wake()
+}
+
+// wake queues the waiting records that have room, and wakes the calls that wait. The caller holds p.mu.
+func (p *Producer) wake() {
+	for next := p.nextSend(); next != nil; next = p.nextSend() {
+		send := p.waiting.Remove(next).(*waitingSend)
+		p.enqueue(send.record, send.key, send.size)
+		send.queued = true
+	}
 	close(p.changed)
 	p.changed = make(chan struct{})
 }
@@ -191,7 +257,8 @@ func (p *Producer) enqueue(record, key []byte, size int) {
 	p.accepted++
 }
 
-// run sends one parcel at a time, which keeps the order. The next parcel fills meanwhile.
+// run sends one parcel at a time, which keeps the order. The next parcel fills meanwhile. Unlike in Python, none waits for
+// more records, because sending does not hold up the program.
 func (p *Producer) run() {
 	defer p.sender.Done()
 	for more := true; more; {
@@ -224,7 +291,8 @@ func (p *Producer) deliver(keyed bool, f frames) bool {
 	if len(f.starts) == 0 {
 		return true
 	}
-	_, err := p.gateway.insist(p.ctx, request{appendTarget(keyed, p.ack), f.body[f.starts[0]:]}, p.noteProblem)
+	r := request{target: appendTarget(keyed, p.ack), body: f.body[f.starts[0]:]}
+	_, err := p.gateway.insist(p.ctx, r, p.noteProblem)
 	switch half := len(f.starts) / 2; {
 	case err == nil:
 		p.update(func() { p.problem = nil })
@@ -234,10 +302,10 @@ func (p *Producer) deliver(keyed bool, f frames) bool {
 		return p.deliver(keyed, frames{f.body[:f.starts[half]], f.starts[:half]}) &&
 			p.deliver(keyed, frames{f.body, f.starts[half:]})
 	default:
+		if !bytes.Contains(r.body, []byte(droppedText)) { // A logger that writes to this producer would never end.
+			p.gateway.warnings.post("%v%s", err.cause, droppedText)
+		}
 		p.update(func() {
-			if p.refusal == nil {
-				p.gateway.warnLater("%v; the record is dropped", err.cause)
-			}
 			p.problem, p.refusal = nil, err
 			p.dropped++
 		})

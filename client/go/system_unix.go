@@ -1,3 +1,6 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
 //go:build unix
 
 package logbroker
@@ -6,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
@@ -23,18 +27,52 @@ func isQuiet(socket *net.TCPConn) bool {
 	return quiet
 }
 
+// createFile creates a file that must not exist, so it follows no symbolic link. The file gets the mode and the owner of old, as
+// far as permitted. If old is nil, root gives it to the directory's owner, who may run the program next.
+func createFile(path string, old os.FileInfo) (*os.File, error) {
+	mode := os.FileMode(0o666)
+	if old != nil {
+		mode = 0o600
+	}
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return nil, err
+	}
+	if old != nil {
+		copyPermissions(file, old)
+	} else if directory, err := os.Stat(filepath.Dir(path)); err == nil && os.Geteuid() == 0 {
+		owner := directory.Sys().(*syscall.Stat_t)
+		file.Chown(int(owner.Uid), int(owner.Gid))
+	}
+	return file, nil
+}
+
+func copyPermissions(file *os.File, old os.FileInfo) {
+	owner, mode := old.Sys().(*syscall.Stat_t), old.Mode().Perm()
+	if file.Chown(-1, int(owner.Gid)) != nil {
+		mode &= 0o707 | mode<<3 // Our own group gets no more rights than others had.
+	}
+	file.Chmod(mode)
+	file.Chown(int(owner.Uid), -1)
+}
+
 type fileLock struct{ file *os.File }
 
-// lockFile creates a file and locks it until Close, or the end of the process. It returns errLocked if the lock is taken.
+// lockFile creates a file and locks it until Close, or the end of the process. It returns ErrFileInUse if the lock is taken.
 func lockFile(path string) (io.Closer, error) {
-	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
+	file, err := createFile(path, nil)
+	if os.IsExist(err) {
+		if file, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666); os.IsPermission(err) {
+			file, err = os.Open(path) // The file may belong to root. Only NFS needs write access for a lock.
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		file.Close()
 		if err == syscall.EWOULDBLOCK {
-			return nil, errLocked
+			return nil, ErrFileInUse
 		}
 		return nil, &os.PathError{Op: "lock", Path: path, Err: err}
 	}

@@ -1,3 +1,6 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
 package logbroker
 
 import (
@@ -18,7 +21,12 @@ func isQuiet(socket *net.TCPConn) bool {
 	return os.IsTimeout(err)
 }
 
-// lockFile creates a file and locks it until Close, or the end of the process. It returns errLocked if the lock is taken.
+// createFile creates a file that must not exist. It inherits the rights of its directory.
+func createFile(path string, _ os.FileInfo) (*os.File, error) {
+	return os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o666)
+}
+
+// lockFile creates a file and locks it until Close, or the end of the process. It returns ErrFileInUse if the lock is taken.
 func lockFile(path string) (io.Closer, error) {
 	name, err := syscall.UTF16PtrFromString(path)
 	if err != nil {
@@ -28,7 +36,7 @@ func lockFile(path string) (io.Closer, error) {
 	handle, err := syscall.CreateFile(name, syscall.GENERIC_WRITE, noSharing, nil,
 		syscall.OPEN_ALWAYS, syscall.FILE_ATTRIBUTE_NORMAL, 0)
 	if err == errSharingViolation {
-		return nil, errLocked
+		return nil, ErrFileInUse
 	} else if err != nil {
 		return nil, &os.PathError{Op: "lock", Path: path, Err: err}
 	}

@@ -1,3 +1,6 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
 // Package logbroker appends records to a logbroker topic and reads them, through the broker's HTTP gateway.
 //
 //	events, err := logbroker.NewTopic("http://localhost:9094/topics/events")
@@ -6,7 +9,7 @@
 //
 // A context without a deadline gets one of 5 seconds, except in Follower.Run. The deadline covers connecting, sending, the
 // answer and all retries. An error says whether the records may be stored; see ErrRefused, ErrUnavailable and
-// ErrOutcomeUnknown. Warnings go to the standard logger of package log.
+// ErrOutcomeUnknown. Warnings go to the standard logger of package log, or to the function of WithWarn.
 //
 // The manual page logbroker-libraries has the rules that this package shares with the libraries for other languages.
 package logbroker
@@ -36,9 +39,9 @@ type Place struct {
 // NewTopic returns the topic at a URL such as http://localhost:9094/topics/events. It does no I/O. The URL may have https, a
 // user with a password, and a path prefix.
 //
-// It takes the option WithTLS.
+// It takes the options WithTLS and WithWarn.
 func NewTopic(url string, opts ...Option) (*Topic, error) {
-	o, err := collectOptions("NewTopic", opts, "WithTLS")
+	o, err := collectOptions("NewTopic", opts, "WithTLS", "WithWarn")
 	if err != nil {
 		return nil, err
 	}
@@ -46,6 +49,7 @@ func NewTopic(url string, opts ...Option) (*Topic, error) {
 	if err != nil {
 		return nil, err
 	}
+	e.warn = o.warn
 	return &Topic{newGateway(e, 0)}, nil
 }
 
@@ -57,7 +61,7 @@ func (t *Topic) Close() error {
 
 // String returns the topic's URL without the user and the password.
 func (t *Topic) String() string {
-	return t.gateway.name
+	return t.gateway.scheme + "://" + t.gateway.name
 }
 
 // Append stores one record, and returns when the broker has acknowledged it. It retries only what was certainly not stored,

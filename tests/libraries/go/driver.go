@@ -46,6 +46,7 @@ type command struct {
 	Op, Name, URL, Topic, Reader, Follower string
 	Producer                               string
 	CAFile                                 string `json:"ca_file"`
+	Warn                                   bool
 	Record, Key                            latin1
 	Records, Keys                          []latin1
 	Ack, Since, File, Position             *string
@@ -138,8 +139,12 @@ func (c *command) limit(ctx context.Context) (context.Context, context.CancelFun
 }
 
 func (c *command) newTopic() (*logbroker.Topic, error) {
+	var warn logbroker.Option
+	if c.Warn {
+		warn = logbroker.WithWarn(func(text string) { os.Stderr.WriteString("WARN " + text + "\n") })
+	}
 	if c.CAFile == "" {
-		return logbroker.NewTopic(c.URL)
+		return logbroker.NewTopic(c.URL, warn)
 	}
 	certificate, err := os.ReadFile(c.CAFile)
 	if err != nil {
@@ -147,7 +152,7 @@ func (c *command) newTopic() (*logbroker.Topic, error) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(certificate)
-	return logbroker.NewTopic(c.URL, logbroker.WithTLS(&tls.Config{RootCAs: roots}))
+	return logbroker.NewTopic(c.URL, warn, logbroker.WithTLS(&tls.Config{RootCAs: roots}))
 }
 
 // A reading is a Reader with the command that created it, whose timeout applies.

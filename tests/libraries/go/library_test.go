@@ -334,7 +334,7 @@ func TestCloseEndsTheCallsThatWait(t *testing.T) {
 	go func() { sent <- producer.Send(patient(t), record) }()
 	go func() { flushed <- producer.Flush(patient(t)) }()
 	expect(t, producer.Close(ctx), logbroker.ErrOutcomeUnknown, context.Canceled)
-	expect(t, <-sent)
+	expect(t, <-sent, logbroker.ErrClosed)
 	err := <-flushed
 	if expect(t, err, logbroker.ErrOutcomeUnknown); errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)

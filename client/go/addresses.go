@@ -1,0 +1,145 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
+package logbroker
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	lookupPause       = 10 * time.Second
+	urgentLookupPause = time.Second            // This applies while no address answers.
+	addressDelay      = 250 * time.Millisecond // The next address is tried after this time.
+)
+
+// An addressBook keeps a host's addresses, so that a slow or failed lookup stops no call.
+type addressBook struct {
+	host, port string
+
+	mu        sync.Mutex
+	addresses []string
+	preferred string        // the address to try first
+	began     time.Time     // of the last lookup
+	running   chan struct{} // nil unless a lookup runs; closed at its end
+	failure   error         // of the last lookup
+}
+
+// refresh starts a lookup, unless one runs or the addresses are younger than pause. While there are no addresses, it returns a
+// channel to wait on.
+func (b *addressBook) refresh(pause time.Duration) <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if net.ParseIP(b.host) != nil {
+		b.addresses = []string{b.host}
+	} else if b.running == nil && (b.addresses == nil || time.Since(b.began) > pause) {
+		b.began, b.running = time.Now(), make(chan struct{})
+		go b.lookUp(net.DefaultResolver)
+	}
+	if b.addresses != nil {
+		return nil
+	}
+	return b.running
+}
+
+func (b *addressBook) lookUp(resolver *net.Resolver) {
+	found, err := resolver.LookupHost(context.Background(), b.host)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(found) > 0 {
+		b.addresses = found
+	}
+	close(b.running)
+	b.running, b.failure = nil, err
+}
+
+// await returns nil as soon as there are addresses.
+func (b *addressBook) await(ctx context.Context) error {
+	if running := b.refresh(lookupPause); running != nil {
+		select {
+		case <-running:
+		case <-ctx.Done():
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.addresses == nil {
+		return fmt.Errorf("cannot look up %s: %w", b.host, blameContext(ctx, b.failure))
+	}
+	return nil
+}
+
+// choose returns the next address, or "" if all are tried.
+func (b *addressBook) choose(tried []string) (next string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, address := range b.addresses {
+		if !contains(tried, address) && (next == "" || address == b.preferred) {
+			next = address
+		}
+	}
+	return next
+}
+
+func (b *addressBook) prefer(address string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.preferred = address
+}
+
+type dialResult struct {
+	address string
+	socket  net.Conn
+	err     error
+}
+
+// connect returns the first connection that succeeds. Earlier tries go on beside later ones, so a slow link still connects.
+func (b *addressBook) connect(ctx context.Context) (net.Conn, error) {
+	if err := b.await(ctx); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	delay := addressDelay
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*delay {
+		delay = time.Until(deadline) / 2 // Otherwise a short deadline would never get past a silent address.
+	}
+	results := make(chan dialResult)
+	var tried []string
+	var failures []error
+	for ctx.Err() == nil {
+		if address := b.choose(tried); address != "" {
+			tried = append(tried, address)
+			go b.tryAddress(ctx, address, results)
+		} else if b.refresh(urgentLookupPause); len(failures) == len(tried) {
+			return nil, blameContext(ctx, failures[0])
+		}
+		select {
+		case result := <-results:
+			if result.err == nil {
+				b.prefer(result.address)
+				return result.socket, nil
+			}
+			failures = append(failures, result.err)
+		case <-time.After(delay):
+		case <-ctx.Done():
+			b.refresh(urgentLookupPause)
+		}
+	}
+	return nil, ctx.Err()
+}
+
+func (b *addressBook) tryAddress(ctx context.Context, address string, results chan<- dialResult) {
+	socket, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(address, b.port))
+	select {
+	case results <- dialResult{address, socket, err}:
+	case <-ctx.Done():
+		if err == nil {
+			socket.Close()
+		}
+	}
+}
