@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Generator, Iterator
 
+from ._errors import Failed
+
 HEAD_BYTES = 64 << 10
 BODY_BYTES = 64 << 20  # A record of 8 MiB can take six times as much in JSON.
 
@@ -12,7 +14,7 @@ _STATUS_LINE = re.compile(r"HTTP/1\.[01] ([1-5][0-9][0-9])[ \r]")
 _NUMBERS = {10: re.compile(r"[0-9]{1,12}"), 16: re.compile(r"[0-9a-fA-F]{1,12}")}
 
 
-class Malformed(ConnectionError):
+class Malformed(Failed):
     def __init__(self, problem: str = "is not HTTP") -> None:
         super().__init__(f"the answer {problem}")
 

@@ -26,3 +26,11 @@ class Unavailable(Error):
 
 class OutcomeUnknown(Error):
     """The records may be stored, even after later ones. A retry may store them twice."""
+
+
+class Failed(ConnectionError):
+    """A request got no answer. Only this OSError is retried, because any other may come from the program's signal handler."""
+
+
+class TimedOut(Failed, TimeoutError):
+    """A Waiter's time has ended."""

@@ -63,13 +63,14 @@ class Producer:
         self._changed = threading.Condition(self._lock)
         self._batches: deque[_Batch] = deque()
         self._bytes = 0
+        self._line: deque[int] = deque()  # The threads that wait for room, in order of arrival.
         # These count records from the start: all that `send` has queued, all that are done, and all that must not linger.
         self._queued = self._settled = self._urgent = 0
         self._sender: threading.Thread | None = None
         self._last_error: Error | None = None
         self._refusal: Refused | None = None
         self._dropped = 0
-        self._give_up_at, self._pid = math.inf, os.getpid()
+        self._give_up_at, self._pid, self._get_ident = math.inf, os.getpid(), threading.get_ident
 
     def send(self, record: Data, *, key: Data | None = None, timeout: float | None = 5) -> None:
         """Queue a record. If the buffer stays full for `timeout` seconds, raise Unavailable; this record is then not queued."""
@@ -77,8 +78,10 @@ class Producer:
         size = len(framed)
         if self._pid != os.getpid():  # A server in C may fork without Python's hooks.
             self._after_fork()
+        elif not self._queued and self._get_ident is not threading.get_ident:  # gevent has patched since the lock was made.
+            self._after_fork()
         with self._lock:
-            if self._bytes + size > self._buffer_bytes:
+            if self._line or self._bytes + size > self._buffer_bytes:
                 self._wait_for_room(size, timeout)
             if self._end_reason or self._is_closing:
                 raise Error(self._end_reason or _CLOSED)
@@ -117,8 +120,11 @@ class Producer:
         try:
             self.flush(timeout=timeout)
         finally:
-            self._end(_CLOSED)
+            lost = self._end(_CLOSED)
             self._gateway.close()
+            if lost:
+                cause = self._describe_trouble().removeprefix(f"{self._gateway.name}: ")
+                self._gateway.warn(f"{self._gateway.name}: {lost} records may not be stored: {cause}", _report_loss)
 
     def __enter__(self) -> Producer:
         return self
@@ -133,10 +139,21 @@ class Producer:
         return str(self._last_error or f"{self._gateway.name}: timed out")
 
     def _wait_for_room(self, size: int, timeout: float | None) -> None:
-        if not self._wait(lambda: self._bytes == 0 or self._bytes + size <= self._buffer_bytes, timeout):
-            raise Unavailable(f"the producer's buffer is full, so this record is not queued; {self._describe_trouble()}")
+        line, me = self._line, threading.get_ident()
+        is_new = me not in line  # A signal handler shares the place of the send that it interrupts.
+        try:
+            if is_new:
+                line.append(me)
+            if not self._wait(lambda: line[0] == me and (self._bytes == 0 or self._bytes + size <= self._buffer_bytes), timeout):
+                raise Unavailable(f"the producer's buffer is full, so this record is not queued; {self._describe_trouble()}")
+        finally:
+            if is_new:
+                line.remove(me)
+                self._changed.notify_all()
 
     def _wait(self, is_done: Callable[[], bool], timeout: float | None) -> bool:
+        if self._sender is threading.current_thread():  # The function for warnings would wait for its own thread.
+            timeout = 0
         self._urgent = self._queued
         self._changed.notify_all()
         if self._batches and not self._sender and not self._end_reason:  # KeyboardInterrupt has ended a send halfway.
@@ -155,10 +172,12 @@ class Producer:
             self._sender = sender
         return True
 
-    def _end(self, reason: str) -> None:
+    def _end(self, reason: str) -> int:
+        """Return the number of records that this call gives up."""
         with self._lock:
-            self._end_reason = reason
+            lost, self._end_reason = 0 if self._end_reason else self._queued - self._settled, reason
             self._changed.notify_all()
+            return lost
 
     def _is_stopped(self) -> bool:
         if self._give_up_at == math.inf and _is_exiting():
@@ -180,7 +199,7 @@ class Producer:
             if not self._end_reason:
                 cause = "the program ends" if isinstance(error, Stopped) else repr(error)
                 self._end(f"{cause}: {self._explain_backlog(self._queued)}")
-                _report_loss(self._end_reason)
+                self._gateway.warn(self._end_reason, _report_loss)
 
     def _take_batch(self) -> _Batch | None:
         with self._lock:
@@ -212,6 +231,6 @@ class Producer:
                 self._deliver(framing, records[:half])
                 self._deliver(framing, records[half:])
                 return
-            _report_loss(f"{refusal}; dropped one record")
+            self._gateway.warn(f"{refusal}; dropped one record", _report_loss)
             with self._lock:
                 self._refusal, self._dropped = refusal.with_traceback(None), self._dropped + 1

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import math
 import os
-import queue
+import threading
 import time
 from collections import deque
+from collections.abc import Iterator
 
 from ._gateway import CONNECTIONS
 from ._waiting import Waiter, settle
@@ -18,28 +20,27 @@ def _find_timeout(waiter: Waiter) -> float | None:
 
 
 class ThreadTurns:
-    """A SimpleQueue holds the free turns, because a signal handler could deadlock on a Semaphore."""
+    """The first calls in a line have the turns.
+
+    Each call waits on a new lock. A shared one could deadlock a signal handler, or be older than the patches of gevent.
+    """
 
     def __init__(self) -> None:
-        self._reset()
+        self._lines: dict[int, list[threading.Lock]] = {}  # The key is the process, because no thread survives a fork.
 
-    def _reset(self) -> None:
-        self._free: queue.SimpleQueue[None] = queue.SimpleQueue()
-        self._pid = os.getpid()
-        for _ in range(CONNECTIONS):
-            self._free.put(None)
-
-    def take(self, waiter: Waiter) -> bool:
-        if self._pid != os.getpid():  # The threads that held turns do not exist after a fork.
-            self._reset()
+    @contextlib.contextmanager
+    def take(self, waiter: Waiter) -> Iterator[bool]:
+        line, ticket, timeout = self._lines.setdefault(os.getpid(), []), threading.Lock(), _find_timeout(waiter)
+        ticket.acquire()
         try:
-            self._free.get(timeout=_find_timeout(waiter))
-        except queue.Empty:
-            return False
-        return True
-
-    def give_back(self) -> None:
-        self._free.put(None)
+            line.append(ticket)
+            yield ticket in line[:CONNECTIONS] or ticket.acquire(timeout=-1 if timeout is None else timeout)
+        finally:
+            line.remove(ticket)
+            for other in line[:CONNECTIONS]:
+                if other.locked():
+                    with contextlib.suppress(RuntimeError):  # Another thread has released it meanwhile.
+                        other.release()
 
 
 class TaskTurns:

@@ -11,12 +11,13 @@ import math
 import select
 import socket
 import sys
-import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from concurrent import futures
 from typing import Any, TypeVar
+
+from ._errors import TimedOut
 
 T = TypeVar("T")
 
@@ -42,7 +43,7 @@ def finish(work: Coroutine[Any, Any, T]) -> T:
 
 
 def is_ready(sock: socket.socket, writing: bool, seconds: float) -> bool:
-    if sys.platform == "win32":
+    if sys.platform == "win32" or not hasattr(select, "poll"):  # eventlet removes poll.
         return any(select.select([] if writing else [sock], [sock] if writing else [], [sock], seconds))
     poller = select.poll()  # select() fails above descriptor 1023.
     poller.register(sock, select.POLLOUT if writing else select.POLLIN)
@@ -50,7 +51,7 @@ def is_ready(sock: socket.socket, writing: bool, seconds: float) -> bool:
 
 
 class Waiter(ABC):
-    """Waits for one call, until its timeout or until `is_stopped` returns true. Raises TimeoutError or Stopped."""
+    """Waits for one call, until its timeout or until `is_stopped` returns true. Raises TimedOut or Stopped."""
 
     def __init__(self, timeout: float | None = None, is_stopped: Callable[[], bool] | None = None) -> None:
         now = time.monotonic()
@@ -64,7 +65,7 @@ class Waiter(ABC):
             raise Stopped
         seconds = min(self.deadline, end) - time.monotonic()
         if seconds <= 0:
-            raise TimeoutError("timed out")
+            raise TimedOut("timed out")
         return min(seconds, CHECK_SECONDS if self._is_stopped else SILENCE_SECONDS)
 
     async def wait(self, sock: socket.socket, writing: bool, end: float = math.inf) -> None:
@@ -80,7 +81,7 @@ class Waiter(ABC):
 
     @abstractmethod
     async def call(self, function: Callable[[], T]) -> T:
-        """Run a function that may block. After the deadline, it keeps running in the background."""
+        """Run a function that may block. A deadline does not end it, and a cancellation waits for its end."""
 
     @abstractmethod
     async def _poll(self, sock: socket.socket, writing: bool, seconds: float) -> bool: ...
@@ -91,23 +92,7 @@ class Waiter(ABC):
 
 class BlockingWaiter(Waiter):
     async def call(self, function: Callable[[], T]) -> T:
-        if self.deadline == math.inf and not self._is_stopped:
-            return function()
-        result: futures.Future[T] = futures.Future()
-
-        def run() -> None:
-            try:
-                result.set_result(function())
-            except Exception as error:
-                result.set_exception(error)
-
-        try:
-            threading.Thread(target=run, name="logbroker", daemon=True).start()
-        except RuntimeError:  # The interpreter is shutting down.
-            return function()
-        while not futures.wait([result], self.check()).done:
-            pass
-        return result.result()
+        return function()
 
     async def _poll(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
         return is_ready(sock, writing, seconds)
@@ -125,13 +110,17 @@ class AsyncWaiter(Waiter):
     """This class avoids asyncio.wait_for, which can lose a cancellation before Python 3.12."""
 
     async def call(self, function: Callable[[], T]) -> T:
-        result = asyncio.get_running_loop().run_in_executor(None, function)
-        try:
+        cancellation = None
+        with futures.ThreadPoolExecutor(1, "logbroker") as pool:  # The program's pool may be busy.
+            result = asyncio.wrap_future(pool.submit(function))
             while not result.done():
-                await asyncio.wait([result], timeout=self.check())
-            return result.result()
-        finally:
-            result.cancel()
+                try:
+                    await asyncio.wait([result])
+                except asyncio.CancelledError as error:
+                    cancellation = error
+        if cancellation:
+            raise cancellation from result.exception()
+        return result.result()
 
     async def _poll(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
         loop, descriptor = asyncio.get_running_loop(), sock.fileno()

@@ -71,7 +71,8 @@ class Operations:
     @staticmethod
     async def topic(c: Command) -> None:
         tls = ssl.create_default_context(cafile=c["ca_file"]) if c.get("ca_file") else None
-        objects[c["name"]] = (logbroker.AsyncTopic if IS_ASYNC else logbroker.Topic)(c["url"], tls=tls)
+        options = {"warn": lambda text: os.write(2, f"WARN {text}\n".encode())} if c.get("warn") else {}
+        objects[c["name"]] = (logbroker.AsyncTopic if IS_ASYNC else logbroker.Topic)(c["url"], tls=tls, **options)
 
     @staticmethod
     async def close_topic(c: Command) -> None:

@@ -1,0 +1,142 @@
+"""Opens connections to the gateway's host. A Topic shares the addresses and the TLS context with its followers and producers."""
+
+from __future__ import annotations
+
+import contextlib
+import ipaddress
+import math
+import os
+import socket
+import ssl
+import threading
+import time
+from collections.abc import Callable
+from typing import Generic
+
+from ._connection import Address, Connection
+from ._errors import Failed, TimedOut
+from ._waiting import SILENCE_SECONDS, T, Waiter
+
+LOOKUP_SECONDS, FAILED_LOOKUP_SECONDS = 10, 1  # The least time between lookups, while an address works and while none does.
+ADDRESS_SECONDS = 0.25  # The next address is tried after this time, while the earlier tries go on.
+POLL_SECONDS = 0.02  # A call checks this often on a lookup, and on its earlier tries.
+
+
+class _Cache(Generic[T]):
+    """The last result of a slow function. It uses no lock, and a thread of its own, because the program's pool may be busy."""
+
+    def __init__(self, function: Callable[[], T], failure: str, value: T | None) -> None:
+        self._function, self._failure, self.value = function, failure, value
+        self._began = -math.inf
+        self._error: Exception | None = None
+        self._threads: dict[int, threading.Thread] = {}  # The key is the process, because no thread survives a fork.
+
+    def _run(self) -> None:
+        try:
+            self.value = self._function()
+        except Exception as error:
+            self._error = error
+        finally:
+            self._threads.pop(os.getpid(), None)
+
+    def refresh(self, age: float) -> None:
+        """Start the function, unless it runs or began less than `age` seconds ago."""
+        if time.monotonic() - self._began < age:
+            return
+        thread = threading.Thread(target=self._run, name="logbroker", daemon=True)
+        try:
+            if self._threads.setdefault(os.getpid(), thread) is thread:
+                self._began = time.monotonic()
+                thread.start()
+        except BaseException as error:
+            self._threads.pop(os.getpid(), None)
+            if not isinstance(error, RuntimeError):
+                raise
+            if not self.value:  # No thread can start while the interpreter shuts down.
+                self._run()
+
+    async def get(self, waiter: Waiter, end: float) -> T:
+        if not self.value:
+            self.refresh(0)
+        pause, thread = 0.001, self._threads.get(os.getpid())
+        try:
+            while not self.value and thread and self._threads.get(os.getpid()) is thread:
+                await waiter.sleep(min(pause, waiter.check(end)))
+                pause = min(2 * pause, POLL_SECONDS)
+        except TimedOut as error:
+            raise TimedOut(f"{self._failure}: {error}") from None
+        if not self.value:
+            raise Failed(f"{self._failure}: {self._error}") from self._error
+        return self.value
+
+
+def _parse_addresses(name: str, port: int) -> list[Address] | None:
+    """Return the addresses of a name that needs no lookup."""
+    if name == "localhost":
+        return [(socket.AF_INET, ("127.0.0.1", port)), (socket.AF_INET6, ("::1", port))]
+    try:
+        family = socket.AF_INET if ipaddress.ip_address(name).version == 4 else socket.AF_INET6
+    except ValueError:
+        return None
+    return None if "%" in name else [(family, (name, port))]
+
+
+class Host:
+    def __init__(self, name: str, port: int, is_secure: bool, tls: ssl.SSLContext | None) -> None:
+        def look_up() -> list[Address]:
+            return [(found[0], found[4]) for found in socket.getaddrinfo(name, port, type=socket.SOCK_STREAM)]
+
+        self._addresses = _Cache(look_up, f"cannot look up {name}", _parse_addresses(name, port))
+        self._name, self._needs_lookups = name, not self._addresses.value
+        self._tls = _Cache(lambda: ssl.create_default_context(), "cannot load the certificates", tls) if is_secure else None
+        self._last_good: Address | None = None
+        self.has_answered = False  # True after the first good answer, which proves the URL.
+
+    def _refresh(self, age: float) -> None:
+        if self._needs_lookups:
+            self._addresses.refresh(age)
+
+    async def connect(self, waiter: Waiter) -> Connection:
+        end = time.monotonic() + SILENCE_SECONDS if waiter.deadline == math.inf else math.inf
+        await self._addresses.get(waiter, end)
+        self._refresh(LOOKUP_SECONDS)
+        tls = await self._tls.get(waiter, end) if self._tls else None
+        tries: list[Connection] = []
+        try:
+            connection = await self._race(tries, waiter, end)
+            if tls:
+                await connection.secure(tls, self._name, waiter)
+            self._last_good = connection.address
+            tries.remove(connection)
+            return connection
+        except Failed:
+            self._refresh(FAILED_LOOKUP_SECONDS)
+            raise
+        finally:
+            for other in tries:
+                other.close()
+
+    async def _race(self, tries: list[Connection], waiter: Waiter, end: float) -> Connection:
+        """Return the first of `tries` that connects, or raise the first error. New addresses from a lookup join the race."""
+        tried: list[Address] = []
+        errors: list[Failed] = []
+        next_try = 0.0
+        while True:
+            waiter.check(end)
+            left = [address for address in self._addresses.value or () if address not in tried]
+            if not left and not tries:
+                raise errors.pop(0)
+            try:
+                if left and time.monotonic() >= next_try:
+                    tried.append(self._last_good if self._last_good in left else left[0])
+                    tries.append(Connection(tried[-1]))
+                    next_try = time.monotonic() + ADDRESS_SECONDS
+                elif time.monotonic() >= next_try:
+                    self._refresh(FAILED_LOOKUP_SECONDS)
+                with contextlib.suppress(TimedOut):
+                    await tries[-1].wait_for_connect(waiter, time.monotonic() + POLL_SECONDS)
+                if winner := next(filter(Connection.check_connect, tries), None):
+                    return winner
+            except Failed as error:
+                errors.append(error)
+                tries[:], next_try = filter(Connection.is_open, tries), 0

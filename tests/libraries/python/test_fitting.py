@@ -1,0 +1,181 @@
+"""The library beside green threads, alarms, cancellations, busy pools and slow name servers."""
+
+from __future__ import annotations
+
+import textwrap
+from pathlib import Path
+
+import logbroker
+import test_processes
+
+HELPERS = """
+def fail(kind, function, *arguments, **options):
+    try:
+        function(*arguments, **options)
+    except kind as error:
+        return error
+    raise AssertionError(f"no {kind}")
+
+def wait_until(condition):
+    while not condition():
+        time.sleep(0.005)
+
+silent = socket.create_server(("127.0.0.1", 0), backlog=100)
+silent_url, away_url = (f"http://127.0.0.1:{s.getsockname()[1]}/topics/events" for s in (silent, refusing))
+named_url, look_up = url.replace("127.0.0.1", "gateway.invalid"), socket.getaddrinfo
+socket.getaddrinfo = lambda _, *rest, **options: look_up("127.0.0.1", *rest, **options)
+"""
+
+
+def run(program: str) -> tuple[list[str], str]:
+    return test_processes.run(HELPERS + textwrap.dedent(program))
+
+
+def test_the_user_agent_has_the_version_of_the_package() -> None:
+    assert f'version = "{logbroker._gateway.VERSION}"' in (Path(logbroker.__file__).parents[1] / "pyproject.toml").read_text()
+
+
+def test_calls_work_without_poll_as_under_eventlet() -> None:
+    run("""
+        del sys.modules["select"].poll
+        topic.append("a", timeout=60)
+        assert next(iter(topic.follow()))[0] == next(topic.read(timeout=60))
+    """)
+
+
+def test_appends_wait_in_order_on_locks_that_gevent_has_patched_since() -> None:
+    run("""
+        hung, waiting, make_lock = logbroker.Topic(silent_url), threading.Semaphore(0), threading.Lock
+        class Patched:
+            def __init__(self):
+                self.lock = make_lock()
+                self.release, self.locked = self.lock.release, self.lock.locked
+            def acquire(self, timeout=-1):
+                if self.locked():
+                    waiting.release()
+                return self.lock.acquire(timeout=timeout)
+        threads = [threading.Thread(target=fail, args=(logbroker.Error, hung.append, f"n{n}"), kwargs={"timeout": 99}, daemon=True)
+                   for n in range(36)]
+        threading.Lock = Patched
+        peers = [thread.start() or silent.accept()[0] for thread in threads[:32]]
+        for thread in threads[32:]:
+            thread.start()
+            assert waiting.acquire(timeout=30)
+        peers[-1].recv(1000)
+        for n in range(32, 36):
+            peers[-1].close()
+            peers[-1] = silent.accept()[0]
+            assert peers[-1].recv(1000).endswith(b"n%d" % n)
+        os._exit(0)
+    """)
+
+
+def test_a_producer_uses_the_locks_that_gevent_has_patched_since() -> None:
+    run("""
+        producer, made, get_ident, make_lock = topic.producer(), [], threading.get_ident, threading.RLock
+        threading.get_ident, threading.RLock = lambda: get_ident(), lambda: made.append(1) or make_lock()
+        producer.send("a")
+        producer.close(timeout=60)
+        assert made
+    """)
+
+
+def test_the_error_of_an_alarm_passes_through_every_call() -> None:
+    run("""
+        socket.getaddrinfo = lambda name, *rest, **more: look_up(name, *rest, **more) if name[0] == "1" else time.sleep(999)
+        def ring(*_):
+            raise TimeoutError("mine")
+        signal.signal(signal.SIGALRM, ring)
+        for other in map(logbroker.Topic, (silent_url, away_url, named_url)):
+            reader, batches = other.read(timeout=20), iter(other.follow())
+            logging.disable()  # A handler of logging would catch the error.
+            for call in lambda: other.append("a", timeout=20), reader.__next__, batches.__next__:
+                signal.setitimer(signal.ITIMER_REAL, 0.25)
+                assert str(fail(TimeoutError, call)) == "mine"
+    """)
+
+
+def test_an_iterator_does_not_end_quietly_after_a_failed_step() -> None:
+    run("""
+        async def work(steps):
+            try:
+                await asyncio.wait_for(steps.__anext__(), 0.1)
+            except asyncio.TimeoutError:
+                await steps.__anext__()
+        hung = logbroker.AsyncTopic(silent_url)
+        for steps in hung.follow().__aiter__(), hung.read(timeout=60):
+            assert "an earlier step" in str(fail(logbroker.Error, asyncio.run, work(steps)))
+        reader = away.read(timeout=0.1)
+        fail(logbroker.Unavailable, next, reader)
+        fail(logbroker.Error, next, reader)
+    """)
+
+
+def test_a_cancelled_follower_keeps_its_lock_until_the_save_has_ended() -> None:
+    run("""
+        saving, proceed = threading.Event(), threading.Event()
+        os.fsync = lambda _: (saving.set(), proceed.wait())
+        async def work():
+            task = asyncio.ensure_future(logbroker.AsyncTopic(url).follow("pos").__aiter__().__anext__())
+            await asyncio.to_thread(saving.wait)
+            try:
+                for _ in range(5):
+                    task.cancel()
+                    await asyncio.sleep(0)
+                    fail(logbroker.Error, iter, topic.follow("pos"))
+            finally:
+                proceed.set()
+            await asyncio.wait([task])
+            assert task.cancelled() and os.path.exists("pos") and iter(topic.follow("pos"))
+        asyncio.run(work())
+    """)
+
+
+def test_lookups_and_saves_do_not_need_the_programs_pool() -> None:
+    run("""
+        async def work():
+            asyncio.get_running_loop().run_in_executor = None
+            await logbroker.AsyncTopic(url).append("a", timeout=60)
+            await logbroker.AsyncTopic(url).follow("pos").__aiter__().__anext__()
+            await logbroker.AsyncTopic(named_url).append("a", timeout=60)
+        assert "allow_host" in str(fail(logbroker.Refused, asyncio.run, work()))  # The gateway has answered.
+    """)
+
+
+def test_a_child_does_not_wait_for_the_lookup_of_its_parent() -> None:
+    run("""
+        named, quick = logbroker.Topic(named_url), socket.getaddrinfo
+        socket.getaddrinfo = lambda *_, **__: time.sleep(999)
+        assert "cannot look up gateway.invalid: timed out" in str(fail(logbroker.Unavailable, named.append, "a", timeout=0.1))
+        socket.getaddrinfo = quick
+        assert os.waitpid(fork(lambda: fail(logbroker.Refused, named.append, "a", timeout=60)), 0)[1] == 0  # by allow_host
+    """)
+
+
+def test_concurrent_calls_load_the_certificates_once() -> None:
+    run("""
+        import ssl
+        loads = []
+        ssl.create_default_context = lambda: loads.append(time.sleep(0.1)) or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        async def work():
+            secure = logbroker.AsyncTopic(away_url.replace("http", "https"))
+            await asyncio.gather(*(secure.append("a", timeout=0.5) for _ in range(5)), return_exceptions=True)
+        asyncio.run(work())
+        wait_until(lambda: loads)
+        assert len(loads) == 1
+    """)
+
+
+def test_a_function_for_warnings_may_use_its_producer_and_raise() -> None:
+    _, errors = run("""
+        fail(TypeError, logbroker.Topic, url, warn=asyncio.sleep)
+        seen = []
+        def warn(text):
+            seen.append(fail(logbroker.Error, producer.flush, timeout=None))
+            raise KeyError
+        producer = logbroker.Topic(away_url, warn=warn).producer()
+        producer.send("a")
+        wait_until(lambda: seen)
+        fail(logbroker.OutcomeUnknown, producer.close, timeout=0)
+    """)
+    assert "; retrying" in errors and errors.count("/topics/events: 1 records may not be stored: ") == 1
