@@ -63,7 +63,7 @@ class Producer:
         self._changed = threading.Condition(self._lock)
         self._batches: deque[_Batch] = deque()
         self._bytes = 0
-        self._line: deque[int] = deque()  # The threads that wait for room, in order of arrival.
+        self._line: dict[int, int] = {}  # The threads that wait for room, in order of arrival, and the bytes that each needs.
         # These count records from the start: all that `send` has queued, all that are done, and all that must not linger.
         self._queued = self._settled = self._urgent = 0
         self._sender: threading.Thread | None = None
@@ -81,7 +81,8 @@ class Producer:
         elif not self._queued and self._get_ident is not threading.get_ident:  # gevent has patched since the lock was made.
             self._after_fork()
         with self._lock:
-            if self._line or self._bytes + size > self._buffer_bytes:
+            # With room for all, a send does not join the line, which would then cost a thread switch for each record.
+            if self._bytes + size + (sum(self._line.values()) if self._line else 0) > self._buffer_bytes:
                 self._wait_for_room(size, timeout)
             if self._end_reason or self._is_closing:
                 raise Error(self._end_reason or _CLOSED)
@@ -142,13 +143,12 @@ class Producer:
         line, me = self._line, threading.get_ident()
         is_new = me not in line  # A signal handler shares the place of the send that it interrupts.
         try:
-            if is_new:
-                line.append(me)
-            if not self._wait(lambda: line[0] == me and (self._bytes == 0 or self._bytes + size <= self._buffer_bytes), timeout):
+            line.setdefault(me, size)
+            if not self._wait(lambda: next(iter(line)) == me and self._bytes <= max(self._buffer_bytes - size, 0), timeout):
                 raise Unavailable(f"the producer's buffer is full, so this record is not queued; {self._describe_trouble()}")
         finally:
             if is_new:
-                line.remove(me)
+                line.pop(me, None)
                 self._changed.notify_all()
 
     def _wait(self, is_done: Callable[[], bool], timeout: float | None) -> bool:

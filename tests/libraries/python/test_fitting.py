@@ -6,7 +6,7 @@ import textwrap
 from pathlib import Path
 
 import logbroker
-import test_processes
+from test_processes import run as run_program
 
 HELPERS = """
 def fail(kind, function, *arguments, **options):
@@ -28,7 +28,7 @@ socket.getaddrinfo = lambda _, *rest, **options: look_up("127.0.0.1", *rest, **o
 
 
 def run(program: str) -> tuple[list[str], str]:
-    return test_processes.run(HELPERS + textwrap.dedent(program))
+    return run_program(HELPERS + textwrap.dedent(program))
 
 
 def test_the_user_agent_has_the_version_of_the_package() -> None:
