@@ -21,7 +21,8 @@ library_node_modulesdir = $(library_nodedir)/lib
 dist_library_node_modules_DATA = %D%/node/lib/builtins.cjs %D%/node/lib/builtins.mjs %D%/node/lib/connection.cjs \
 	%D%/node/lib/deadline.cjs %D%/node/lib/encode.cjs %D%/node/lib/errors.cjs %D%/node/lib/follower.cjs \
 	%D%/node/lib/gateway.cjs %D%/node/lib/pool.cjs %D%/node/lib/position.cjs %D%/node/lib/producer.cjs %D%/node/lib/read.cjs \
-	%D%/node/lib/lock.cjs %D%/node/lib/topic.cjs
+	%D%/node/lib/lock.cjs %D%/node/lib/topic.cjs %D%/node/lib/answer.cjs %D%/node/lib/clock.cjs \
+	%D%/node/lib/dispose.cjs %D%/node/lib/options.cjs %D%/node/lib/server.cjs
 
 # For make dist-binary.
 install_libraries = install-dist_library_pythonDATA install-dist_library_python_modulesDATA install-dist_library_goDATA \

@@ -2,15 +2,28 @@
 /// <reference types="node" />
 import type { ConnectionOptions } from "node:tls";
 
+// Older releases of TypeScript and of @types/node lack these symbols.
+declare global {
+	interface SymbolConstructor {
+		readonly dispose: unique symbol;
+		readonly asyncDispose: unique symbol;
+	}
+}
+
 /** A record or a key. Text is stored as UTF-8. A record has at least 1 byte, and a key at most 1,024. */
 export type Data = string | Uint8Array;
 
 /** A record that is "written" survives a crash of the broker. One that is "forced" also survives a power cut. */
 export type Ack = "written" | "forced";
 
+/** Gets one line of text. If it throws or rejects, the line goes to standard error. */
+export type Warn = (text: string) => unknown;
+
 export interface TopicOptions {
-	/** Options for `tls.connect`, such as `ca` for a private certificate. */
+	/** Options for `tls.connect`, such as `ca` for a private certificate. They need a URL with https. */
 	tls?: ConnectionOptions | undefined;
+	/** Gets the warnings of the topic, its followers and its producers. The default writes to descriptor 2. */
+	warn?: Warn | undefined;
 }
 
 export interface WaitOptions {
@@ -22,7 +35,7 @@ export interface WaitOptions {
 
 export interface AppendOptions extends WaitOptions {
 	/** Chooses the partition. Without a key or a partition, the gateway chooses round robin. */
-	key?: Data | undefined;
+	key?: Data | null | undefined;
 	partition?: number | undefined;
 	/** Stores the record only if it gets this offset; otherwise the status is 409. It needs `partition`. */
 	expect?: number | undefined;
@@ -50,10 +63,10 @@ export interface FollowOptions extends RangeOptions {
 	/** The follower keeps its position in this file. `since` applies only while there is no position. */
 	file?: string | undefined;
 	/** The position of an earlier batch, for a program that keeps it itself. */
-	position?: string | undefined;
+	position?: string | null | undefined;
 	/** The maximum number of records in a batch. The default is 500. */
 	limit?: number | undefined;
-	/** Has the effect of `stop()`. */
+	/** Has the effect of `stop()`. Do not give the same signal to the work on a batch, because that work must finish. */
 	signal?: AbortSignal | undefined;
 }
 
@@ -66,7 +79,7 @@ export interface ProducerOptions {
 
 export interface SendOptions extends WaitOptions {
 	/** Chooses the partition. Records without a key go round robin by batch. */
-	key?: Data | undefined;
+	key?: Data | null | undefined;
 }
 
 /** Where a record is stored. */
@@ -107,15 +120,23 @@ export class Topic {
 
 	/** Frees the idle connections. Followers and producers have their own, and keep running. */
 	close(): void;
+	[Symbol.dispose](): void;
+	[Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
  * Yields batches without end, and waits through outages. It can be iterated once.
  * Asking for the next batch saves the position. An exception or `break` saves nothing.
+ *
+ * Do not give it to `pipeline` or `Readable.from`. Streams read ahead, so a restart would skip batches that were not handled.
+ * Write `for await (const batch of follower) await store(batch);` instead.
  */
 export interface Follower extends AsyncIterable<Batch> {
 	/** Ends the loop after the current batch is saved, or at once if it is idle. */
 	stop(): void;
+
+	/** Ends the loop like `break`, and frees the position file. */
+	[Symbol.asyncDispose](): Promise<void>;
 }
 
 /** Sends records in the background, at least once. A program that ends without `close` first delivers for up to 5 s. */
@@ -129,12 +150,16 @@ export interface Producer {
 	 */
 	flush(options?: WaitOptions): Promise<void>;
 
-	/** Flushes, and gives up the records that are left. */
+	/** Flushes, and gives up the records that are left. A warning counts them. */
 	close(options?: WaitOptions): Promise<void>;
+	[Symbol.asyncDispose](): Promise<void>;
 }
 
 /** The base of the library's errors. A bad argument is a TypeError or a RangeError instead. */
-export class LogbrokerError extends Error {}
+export class LogbrokerError extends Error {
+	/** "PRODUCER_CLOSED" from `send`, or "FILE_IN_USE" if another follower has the position file. */
+	code?: string;
+}
 
 /** This call stored nothing, and would fail again. */
 export class Refused extends LogbrokerError {

@@ -17,6 +17,15 @@ export async function store(events: Topic): Promise<number> {
 	}
 }
 
+export async function dispose(url: string, key: string | null): Promise<void> {
+	await using events = new Topic(url, { warn: (text) => console.warn(text.trim()) });
+	await using producer = events.producer();
+	await using follower = events.follow({ position: null });
+	await producer.send("order 7", { key });
+	await events.appendMany(["order 7"], { key }); // wrong
+	follower.stop();
+}
+
 export async function load(events: Topic): Promise<void> {
 	for await (const batch of events.follow({ file: "sink.pos", since: new Date() })) {
 		console.log(batch.position.trim(), batch.skipped + 1, batch[0].data.toString("hex"));

@@ -3,7 +3,10 @@
 exports.crypto = require("node:crypto");
 exports.dns = require("node:dns/promises");
 exports.fs = require("node:fs/promises");
-exports.http = require("node:http");
+exports.fsSync = require("node:fs");
 exports.net = require("node:net");
 exports.path = require("node:path");
+exports.perfHooks = require("node:perf_hooks");
+exports.timerPromises = require("node:timers/promises");
+exports.timers = require("node:timers");
 exports.tls = require("node:tls");

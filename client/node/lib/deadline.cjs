@@ -1,23 +1,33 @@
 // The time that one call may take, and the signal that ends it early.
 "use strict";
-const { checkOptions } = require("./encode.cjs");
+const { clearTimeout, now, setImmediate, setInterval, setTimeout } = require("./clock.cjs");
 
 const TIMER_MAX_MS = 2 ** 31 - 1;
+const ATTEMPT_MS = 250;
 
 /**
  * All waits on one signal share one listener, because Node.js warns of a leak above ten.
- * @type {WeakMap<AbortSignal, Set<(reason: unknown) => void>>}
+ * @type {WeakMap<AbortSignal, { waits: Set<(reason: unknown) => void>, listener: () => void }>}
  */
 const waitsBySignal = new WeakMap();
 
-/** @param {AbortSignal} signal */
-function getWaits(signal) {
-	const known = waitsBySignal.get(signal);
-	if (known) return known;
-	const waits = new Set();
-	waitsBySignal.set(signal, waits);
-	signal.addEventListener("abort", () => waits.forEach((reject) => reject(signal.reason)), { once: true });
-	return waits;
+/**
+ * Calls `wait` when the signal aborts, and returns a function that undoes this. A listener that stayed would keep the signal alive.
+ * @param {AbortSignal} signal @param {(reason: unknown) => void} wait
+ */
+function watch(signal, wait) {
+	const known = waitsBySignal.get(signal), waits = known?.waits ?? new Set();
+	const listener = known?.listener ?? (() => waits.forEach((each) => each(signal.reason)));
+	if (!known) {
+		waitsBySignal.set(signal, { waits, listener });
+		signal.addEventListener("abort", listener);
+	}
+	waits.add(wait);
+	return () => {
+		if (!waits.delete(wait) || waits.size > 0) return;
+		waitsBySignal.delete(signal);
+		signal.removeEventListener("abort", listener);
+	};
 }
 
 const makeTimeoutError = () => new DOMException("timed out", "TimeoutError");
@@ -31,20 +41,21 @@ class Deadline {
 	 * @param {boolean} isBackground The waits of background work keep no program alive.
 	 */
 	constructor(options, isBackground = false) {
-		checkOptions(options);
 		const { timeout = 5000, signal } = options;
 		if (typeof timeout !== "number" || !(timeout >= 0))
 			throw new RangeError("timeout must be a number of milliseconds, or Infinity");
 		if (signal !== undefined && typeof signal?.aborted !== "boolean")
 			throw new TypeError("signal must be an AbortSignal");
-		this.#end = performance.now() + timeout;
+		this.#end = now() + timeout;
 		this.#signal = signal;
 		this.isBackground = isBackground;
+		/** A request that began with fewer milliseconds left would probably turn Unavailable into OutcomeUnknown. */
+		this.reserve = Math.min(ATTEMPT_MS, timeout / 4);
 	}
 
 	/** The milliseconds that are left. */
 	get left() {
-		return this.#end - performance.now();
+		return this.#end - now();
 	}
 
 	get isAborted() {
@@ -64,7 +75,6 @@ class Deadline {
 	 */
 	race(promise, ms = this.left) {
 		return new Promise((resolve, reject) => {
-			const waits = this.#signal && getWaits(this.#signal);
 			/** @param {unknown} reason */
 			const fail = (reason) => {
 				release();
@@ -72,7 +82,7 @@ class Deadline {
 			};
 			const release = () => {
 				clearTimeout(timer);
-				waits?.delete(fail);
+				unwatch?.();
 			};
 			// A wait without end needs a timer too, to keep the program alive.
 			// setImmediate first lets the loop read an answer that arrived while it was blocked.
@@ -80,7 +90,7 @@ class Deadline {
 				? setInterval(() => {}, TIMER_MAX_MS)
 				: setTimeout(() => setImmediate(fail, makeTimeoutError()), Math.max(1, Math.ceil(ms)));
 			if (this.isBackground) timer.unref();
-			waits?.add(fail);
+			const unwatch = this.#signal && watch(this.#signal, fail);
 			promise.then((value) => {
 				release();
 				resolve(value);
@@ -95,4 +105,4 @@ class Deadline {
 	}
 }
 
-module.exports = { Deadline };
+module.exports = { Deadline, makeTimeoutError, watch };

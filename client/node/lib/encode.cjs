@@ -5,12 +5,6 @@ const KEY_BYTES_MAX = 1024;
 
 /** @import { Ack, Data } from "../index.cjs" */
 
-/** Without this check, `append(record, key)` would silently drop the key. @param {unknown} options */
-function checkOptions(options) {
-	if (typeof options !== "object" || Object(options)[Symbol.iterator] || options instanceof Date)
-		throw new TypeError("options must be an object with named fields");
-}
-
 /** @param {string} name @param {number} value @param {number} min */
 function checkInteger(name, value, min = 0) {
 	if (!Number.isSafeInteger(value) || value < min) throw new RangeError(`${name} must be a whole number of at least ${min}`);
@@ -86,4 +80,11 @@ function checkPartitions(partitions) {
 	return [...new Set(numbers)];
 }
 
-module.exports = { checkInteger, checkOptions, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray };
+/** Copies bytes out of the pool of Node.js, where a small Buffer keeps a whole slab alive. @param {Buffer} bytes */
+function unpool(bytes, capacity = bytes.length) {
+	const copy = Buffer.allocUnsafeSlow(capacity);
+	bytes.copy(copy);
+	return copy;
+}
+
+module.exports = { checkInteger, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray, unpool };

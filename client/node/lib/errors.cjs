@@ -1,5 +1,6 @@
 // The library's errors and warnings. index.d.cts says what each error means.
 "use strict";
+const { fsSync } = require("#builtins");
 
 /** @import * as api from "../index.cjs" */
 
@@ -31,9 +32,31 @@ function describe(error) {
 	return String(Object(error).message ?? error).trim();
 }
 
-/** @param {string} text */
-function warn(text) {
-	console.error(`logbroker: ${text}`);
+/** True in a listener for "exit", after which the event loop does not turn again. */
+const isExiting = () => Boolean(Object(process)._exiting);
+
+/** Writes to the descriptor, because the console of a worker thread loses its last lines at exit. @param {string} text */
+function printWarning(text) {
+	try {
+		fsSync.writeSync(2, `logbroker: ${text}\n`);
+	} catch (error) {
+		if (Object(error).code === "EAGAIN") console.error(`logbroker: ${text}`); // The console waits for a full pipe.
+	}
 }
 
-module.exports = { LogbrokerError, Refused, Unavailable, OutcomeUnknown, describe, warn };
+/** Returns a function that never throws, and prints what the program's function fails to take. @param {api.Warn} warn */
+function guardWarn(warn = printWarning) {
+	if (typeof warn !== "function") throw new TypeError("warn must be a function");
+	return async (/** @type {string} */ text) => {
+		const line = text.replace(/\s*\n\s*/g, " ");
+		try {
+			const result = warn(line);
+			if (result instanceof Promise && isExiting()) printWarning(line);
+			await result;
+		} catch {
+			printWarning(line);
+		}
+	};
+}
+
+module.exports = { LogbrokerError, Refused, Unavailable, OutcomeUnknown, describe, guardWarn, isExiting };

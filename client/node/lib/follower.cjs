@@ -1,13 +1,15 @@
 // Follows a topic without end, and saves the position after each batch.
 "use strict";
-const { Deadline } = require("./deadline.cjs");
-const { checkInteger, checkOptions, checkPartitions, encodeSince } = require("./encode.cjs");
-const { LogbrokerError, Refused, Unavailable, warn } = require("./errors.cjs");
-const { insist } = require("./gateway.cjs");
+const { Deadline, watch } = require("./deadline.cjs");
+const symbols = require("./dispose.cjs");
+const { checkInteger, checkPartitions, encodeSince } = require("./encode.cjs");
+const { LogbrokerError, Refused, Unavailable } = require("./errors.cjs");
+const { checkOptions } = require("./options.cjs");
 const { PositionFile, isPosition } = require("./position.cjs");
 const { encodePosition, fetchPage } = require("./read.cjs");
 
 const NO_POSITION = "-1";
+const LONG_POLL_SECONDS = 10; // Some proxies end a request after 15 s.
 
 class Follower {
 	#gateway;
@@ -19,15 +21,15 @@ class Follower {
 	#signal;
 	#stopping = new AbortController();
 	#deadline = new Deadline({ timeout: Infinity, signal: this.#stopping.signal });
-	#isUsed = false;
+	/** @type {AsyncGenerator<import("../index.cjs").Batch, void> | undefined} */
+	#loop;
 	/** The first request, and the first after a failure, do not wait for records. So they report closed partitions at once. */
 	#live = "";
 	#closed = "";
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {import("../index.cjs").FollowOptions} options */
 	constructor(gateway, options) {
-		checkOptions(options);
-		const { file, position, since, partitions, limit = 500, signal } = options;
+		const { file, position, since, partitions, limit = 500, signal } = checkOptions("follow", options);
 		if (file !== undefined && position !== undefined) throw new TypeError("give a file or a position, not both");
 		if (file === "") throw new TypeError("file must not be empty");
 		if (position !== undefined && (typeof position !== "string" || !isPosition(position.trim())))
@@ -45,30 +47,49 @@ class Follower {
 		this.#stopping.abort();
 	}
 
-	async *[Symbol.asyncIterator]() {
-		if (this.#isUsed) throw new LogbrokerError("a follower can be iterated only once; call follow again");
-		this.#isUsed = true;
-		const stop = () => this.stop();
-		this.#signal?.addEventListener("abort", stop);
-		if (this.#signal?.aborted) stop();
+	async [symbols.asyncDispose]() {
+		this.stop();
+		await this.#loop?.return();
+	}
+
+	[Symbol.asyncIterator]() {
+		/** @type {AsyncGenerator<import("../index.cjs").Batch, void>} */
+		const loop = this.#iterate(() => { this.#loop = loop; });
+		// A generator runs these methods only after a pending `next`, which does not end while the topic is idle.
+		for (const name of /** @type {const} */ (["return", "throw"])) {
+			const leave = loop[name].bind(loop);
+			loop[name] = (/** @type {undefined} */ value) => {
+				if (this.#loop === loop) this.stop();
+				return leave(value);
+			};
+		}
+		return loop;
+	}
+
+	/** @param {() => void} onStart */
+	async *#iterate(onStart) {
+		if (this.#loop) throw new LogbrokerError("a follower can be iterated only once; call follow again");
+		onStart();
+		const unwatch = this.#signal && watch(this.#signal, () => this.stop());
+		if (this.#signal?.aborted) this.stop();
 		try {
 			this.#position = await this.#file?.open() ?? this.#position;
 			yield* this.#readBatches();
 		} finally {
-			this.#signal?.removeEventListener("abort", stop);
+			unwatch?.();
 			this.#gateway.close();
 			await this.#file?.close();
 		}
 	}
 
 	async *#readBatches() {
-		const { name } = this.#gateway;
+		const { name, warn } = this.#gateway;
 		let skipped = 0;
 		for (let page; (page = await this.#nextPage());) {
 			if (page.skipped > 0)
-				warn(`${name}: skipped ${page.skipped} records that retention removed`);
-			if (page.closed !== this.#closed)
-				warn(`${name}: closed partitions, whose records come later: ${page.closed || "none"}`);
+				warn(`${name}: skipped ${page.skipped} records that retention has removed`);
+			if (page.closed && page.closed !== this.#closed)
+				warn(`${name}: these partitions are closed, so their records come later: ${page.closed}`);
 			this.#closed = page.closed;
 			skipped += page.skipped;
 			if (page.records.length > 0) {
@@ -83,8 +104,9 @@ class Follower {
 	/** Returns nothing after `stop`. */
 	async #nextPage() {
 		try {
-			const page = await insist(this.#deadline, () => this.#fetchPage(), (error) => this.#noteFailure(error));
-			this.#live = "&live=long-poll";
+			const page = await this.#gateway.insist(this.#deadline,
+				() => this.#fetchPage(), (error) => this.#noteFailure(error));
+			this.#live = `&live=long-poll&timeout=${LONG_POLL_SECONDS}`;
 			return page;
 		} catch (error) {
 			if (this.#deadline.isAborted) return undefined;
@@ -102,8 +124,10 @@ class Follower {
 
 	/** @param {LogbrokerError} error */
 	#noteFailure(error) {
-		if (error instanceof Refused && this.#file)
-			throw new Refused(`${error.message} (position file: ${this.#file.path})`, error.status);
+		if (error instanceof Refused && this.#file && this.#position !== NO_POSITION) {
+			const hint = error.status === 409 ? "; delete that file to start again" : "";
+			throw new Refused(`${error.message} (the position is in ${this.#file.path}${hint})`, error.status);
+		}
 		if (!(error instanceof Unavailable)) throw error;
 		this.#live = "";
 	}

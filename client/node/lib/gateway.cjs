@@ -1,20 +1,24 @@
 // The requests for one topic: what an answer means, and when a request is repeated.
 "use strict";
-const { LogbrokerError, OutcomeUnknown, Refused, Unavailable, describe, warn } = require("./errors.cjs");
-const { LAST_CHANCE_MS, Pool } = require("./pool.cjs");
+const { now } = require("./clock.cjs");
+const { LogbrokerError, OutcomeUnknown, Refused, Unavailable, describe, guardWarn } = require("./errors.cjs");
+const { Pool } = require("./pool.cjs");
+const { Server } = require("./server.cjs");
+
+const VERSION = "1.3.0";
+const WARNING_MS = 10_000;
 
 /**
- * @import { Answer, Server } from "./connection.cjs"
+ * @import { Answer } from "./answer.cjs"
  * @import { Deadline } from "./deadline.cjs"
- * @typedef {Server & { name: string, path: string, headers: Record<string, string> }} Endpoint
+ * @typedef {ReturnType<typeof parseEndpoint>} Endpoint A Topic shares this with its followers and producers.
  */
 
 /**
  * No error shows the URL, because it may have a password. The endpoint's name has none.
- * @param {string | URL} text @param {Server["tls"]} tls
- * @returns {Endpoint}
+ * @param {string | URL} text @param {import("../index.cjs").TopicOptions} options
  */
-function parseEndpoint(text, tls) {
+function parseEndpoint(text, { tls, warn }) {
 	let url;
 	try {
 		url = new URL(text);
@@ -24,32 +28,41 @@ function parseEndpoint(text, tls) {
 	if (!url || !/^https?:$/.test(url.protocol) || !/^[^@]*\/topics\/[^/@]+\/?$/.test(url.pathname) || url.search || url.hash)
 		throw new TypeError("the URL must be like http://localhost:9094/topics/events");
 	const isSecure = url.protocol === "https:";
+	if (tls && !isSecure) throw new TypeError("tls needs a URL that begins with https");
 	const path = url.pathname.replace(/\/$/, "");
-	/** @type {Record<string, string>} */
-	const headers = { Host: url.host, Connection: "keep-alive" };
+	let headers = `Host: ${url.host}\r\nUser-Agent: logbroker-node/${VERSION}\r\nAccept-Encoding: identity\r\n`;
 	if (url.username || url.password) {
 		const login = `${url.username}:${url.password}`
 			.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
-		headers.Authorization = `Basic ${Buffer.from(login, "latin1").toString("base64")}`;
+		headers += `Authorization: Basic ${Buffer.from(login, "latin1").toString("base64")}\r\n`;
 	}
 	const host = url.hostname.replace(/^\[|\]$/g, "");
 	const port = Number(url.port || (isSecure ? 443 : 80));
-	return { host, port, tls: isSecure ? { ...tls } : undefined, name: url.host + path, path, headers };
+	const server = new Server(host, port, isSecure ? { ...tls } : undefined);
+	return { server, name: url.host + path, path, headers, warn: guardWarn(warn), hasAnswered: false };
+}
+
+/** Returns one line about an unsuccessful answer. @param {Answer} answer */
+function summarize({ status, headers, body }) {
+	let text = body.toString("utf8", 0, 1000);
+	// The title of a proxy's error page is enough.
+	if (headers["content-type"]?.includes("html")) text = /<title>(?:\d{3} )?([^<]*)/.exec(text)?.[1] ?? text;
+	if (status >= 300 && status < 400 && headers.location) text = `redirect to ${headers.location.replace(/\/\/.*@/, "//")}`;
+	return `${status} ${text}`.replace(/[\s\p{Cc}]+/gu, " ").trim();
 }
 
 /**
  * Returns the error for an unsuccessful answer.
- * @param {string} name @param {Answer} answer @param {boolean} isPost @param {boolean} isSent
+ * @param {Endpoint} endpoint @param {Answer} answer @param {boolean} isPost @param {boolean} isSent
  */
-function makeError(name, { status, headers, body }, isPost, isSent) {
-	// The title of a proxy's error page is enough.
-	const title = headers["content-type"]?.includes("html") ? /<title>(?:\d{3} )?([^<]*)/.exec(body)?.[1] : undefined;
-	const line = `${status} ${(title ?? body).slice(0, 500)}`.replace(/[\s\p{Cc}]+/gu, " ").trim();
-	const text = `${name}: ${line}`;
-	if (status === 408 || status === 429) return new Unavailable(text);
+function makeError({ name, hasAnswered }, answer, isPost, isSent) {
+	const { status, headers } = answer, line = summarize(answer), text = `${name}: ${line}`;
+	// A proxy may have no route while the gateway restarts.
+	const isRouteLost = status === 404 && hasAnswered && !headers["logbroker-version"] && !headers["logbroker-stored"];
+	if (status === 408 || status === 429 || isRouteLost) return new Unavailable(text);
 	if (isPost && (status < 300 || status >= 500) && headers["logbroker-stored"] !== "no")
 		return isSent ? new OutcomeUnknown(`${text}; the append may be stored`) : new Unavailable(text);
-	if (status >= 502 && status <= 504) return new Unavailable(text);
+	if ((status >= 502 && status <= 504) || (status >= 520 && status <= 530)) return new Unavailable(text);
 	if (status === 400 && /unknown parameter 'limit'|framing: must be lines, (?!.*pairs)/.test(line))
 		return new Refused(`${name}: the gateway is too old; this call needs 1.3.0 or later (${line})`, status);
 	return new Refused(text, status);
@@ -58,24 +71,31 @@ function makeError(name, { status, headers, body }, isPost, isSent) {
 class Gateway {
 	#endpoint;
 	#pool;
+	#isInOutage = false;
 
 	/** @param {Endpoint} endpoint */
 	constructor(endpoint) {
 		this.#endpoint = endpoint;
-		this.#pool = new Pool(endpoint);
+		this.#pool = new Pool(endpoint.server);
 		this.name = endpoint.name;
+		this.warn = endpoint.warn;
 	}
 
 	/**
 	 * Makes one request: a POST if there is a body, or else a GET. The suffix follows the topic's path.
 	 * @param {string} suffix @param {Buffer | undefined} body @param {Deadline} deadline
+	 * @returns {Promise<Answer>}
 	 */
 	async attempt(suffix, body, deadline) {
 		let connection, answer;
 		try {
-			connection = await this.#pool.acquire(deadline);
+			connection = await this.#pool.acquire(deadline, Boolean(body));
 			answer = await connection.exchange(this.#endpoint.path + suffix, this.#endpoint.headers, body, deadline);
 		} catch (cause) {
+			if (!body && connection?.isStale) {
+				this.#pool.close();
+				return this.attempt(suffix, body, deadline);
+			}
 			const text = `${this.name}: ${describe(cause)}`;
 			if (body && connection?.isSent) throw new OutcomeUnknown(`${text}; the append may be stored`, { cause });
 			throw new Unavailable(text, { cause });
@@ -83,10 +103,39 @@ class Gateway {
 			if (connection) this.#pool.release(connection);
 		}
 		if (answer.status !== 204 && (body || answer.status !== 200))
-			throw makeError(this.name, answer, Boolean(body), connection.isSent);
-		if (answer.status === 200 && !answer.headers["content-length"] && !answer.headers["transfer-encoding"])
-			throw new Unavailable(`${this.name}: the answer has no length, so it may be cut`);
+			throw makeError(this.#endpoint, answer, Boolean(body), connection.isSent);
+		this.#endpoint.hasAnswered = true;
 		return answer;
+	}
+
+	/**
+	 * Repeats an attempt, with warnings, until it succeeds, `onFailure` throws or the signal aborts.
+	 * @template T
+	 * @param {Deadline} deadline @param {() => Promise<T>} attempt @param {(error: LogbrokerError) => void} onFailure
+	 */
+	async insist(deadline, attempt, onFailure) {
+		for (let pause = 50, quietUntil = 0; ; pause = Math.min(2 * pause, 1000)) {
+			try {
+				const result = await attempt();
+				if (this.#isInOutage) this.warn(`${this.name}: the gateway answers again`);
+				this.#isInOutage = false;
+				return result;
+			} catch (error) {
+				if (!(error instanceof LogbrokerError) || deadline.isAborted) throw error;
+				onFailure(error);
+				this.#isInOutage = true;
+				if (now() >= quietUntil) {
+					this.warn(`${error.message}; retrying`);
+					quietUntil = now() + WARNING_MS;
+				}
+			}
+			await deadline.sleep(pause);
+		}
+	}
+
+	/** @param {AbortSignal | undefined} signal */
+	throwIfAborted(signal) {
+		if (signal?.aborted) throw new Unavailable(`${this.name}: ${describe(signal.reason)}`, { cause: signal.reason });
 	}
 
 	close() {
@@ -101,35 +150,16 @@ class Gateway {
  */
 async function retry(deadline, attempt) {
 	for (let pause = 20; ; pause = Math.min(2 * pause, 250)) {
-		const began = performance.now();
+		const began = now();
 		try {
 			return await attempt();
 		} catch (error) {
-			const needed = pause + (performance.now() - began) + LAST_CHANCE_MS;
+			const needed = pause + (now() - began) + deadline.reserve;
 			if (!(error instanceof Unavailable) || deadline.isAborted || deadline.left < needed) throw error;
 			await deadline.sleep(pause);
-			if (deadline.left < LAST_CHANCE_MS) throw error; // A busy program may wake late.
+			if (deadline.left < deadline.reserve) throw error; // A busy program may wake late.
 		}
 	}
 }
 
-/**
- * Repeats an attempt until it succeeds, `onFailure` throws or the signal aborts. It warns once of each new reason.
- * @template T
- * @param {Deadline} deadline @param {() => Promise<T>} attempt @param {(error: LogbrokerError) => void} onFailure
- */
-async function insist(deadline, attempt, onFailure) {
-	for (let pause = 100, reason = ""; ; pause = Math.min(2 * pause, 1000)) {
-		try {
-			return await attempt();
-		} catch (error) {
-			if (!(error instanceof LogbrokerError) || deadline.isAborted) throw error;
-			onFailure(error);
-			if (error.message !== reason) warn(`${error.message}; retrying`);
-			reason = error.message;
-		}
-		await deadline.sleep(pause);
-	}
-}
-
-module.exports = { Gateway, insist, parseEndpoint, retry };
+module.exports = { Gateway, parseEndpoint, retry };

@@ -1,12 +1,25 @@
 // Keeps a second follower away from a position file. The death of the process frees each kind of lock.
 "use strict";
 const { crypto, fs, net, path } = require("#builtins");
+const { setTimeout } = require("./clock.cjs");
 const { LogbrokerError } = require("./errors.cjs");
 
 const O_EXLOCK = 0x20; // macOS and the BSDs have this flag, but Node.js has no name for it.
 const ATTEMPTS = 6;
 
 /** @typedef {{ close(): unknown }} Lock */
+
+/** Returns a handler that rethrows all other errors. @param {string[]} codes @returns {(error: unknown) => undefined} */
+const tolerate = (...codes) => (error) => {
+	if (!codes.includes(Object(error).code)) throw error;
+};
+
+/** Root gives a new file to the owner of its directory, so that a run with sudo locks no service out. @param {string} name */
+async function giveAway(name) {
+	if (process.geteuid?.() !== 0) return;
+	const { uid, gid } = await fs.stat(path.dirname(name));
+	await fs.lchown(name, uid, gid).catch(() => {}); // Some file systems have no owners.
+}
 
 /** @param {string} name @returns {Promise<import("node:net").Server>} */
 function listen(name) {
@@ -21,9 +34,31 @@ async function isAlive(name) {
 	const socket = net.connect(name);
 	const failure = await new Promise((resolve) => socket.on("connect", resolve).on("error", resolve));
 	socket.destroy();
+	// The socket of another user may forbid connections. The kernel lists those of this network namespace.
+	if (failure?.code === "EACCES") return (await fs.readFile("/proc/net/unix", "latin1")).includes(path.basename(name));
 	if (!["ECONNREFUSED", "ENOENT"].includes(failure?.code)) return true;
-	await fs.rm(name, { force: true });
+	await fs.unlink(name).catch(tolerate("ENOENT", "EACCES"));
 	return false;
+}
+
+/** @param {string} directory @param {string} [own] */
+async function hasOtherFollower(directory, own) {
+	const others = (await fs.readdir(directory)).filter((name) => name !== own && /^[\da-f-]{36}$/.test(name));
+	return (await Promise.all(others.map((name) => isAlive(`${directory}/${name}`)))).includes(true);
+}
+
+/** Removes or renames another user's directory of sockets, unless it is in use. @param {string} name */
+async function evict(name) {
+	if (await fs.rmdir(name).then(() => true, tolerate("ENOTEMPTY"))) return;
+	const directory = await fs.open(name);
+	try {
+		const { ino, uid } = await directory.stat();
+		if (uid === process.geteuid?.() || await hasOtherFollower(`/proc/self/fd/${directory.fd}`)) return;
+		// Two followers choose the same new name, so the slower one cannot move the fresh directory of the faster one.
+		await fs.rename(name, `${name}.${ino}`).catch(tolerate("ENOTEMPTY"));
+	} finally {
+		await directory.close();
+	}
 }
 
 /**
@@ -32,19 +67,26 @@ async function isAlive(name) {
  * @param {string} file @returns {Promise<Lock | undefined>}
  */
 async function lockOnLinux(file) {
-	await fs.mkdir(`${file}.locks`).catch((error) => {
-		if (error.code !== "EEXIST") throw error;
+	const name = `${file}.locks`;
+	await fs.mkdir(name).then(() => giveAway(name), tolerate("EEXIST"));
+	return lockDirectory(name).catch(async (error) => {
+		if (error.code !== "EACCES" || (await fs.stat(name)).uid === process.geteuid?.()) throw error;
+		await evict(name).catch(tolerate("ENOENT"));
+		return undefined;
 	});
-	const directory = await fs.open(`${file}.locks`);
+}
+
+/** @param {string} name @returns {Promise<Lock | undefined>} */
+async function lockDirectory(name) {
+	const directory = await fs.open(name);
 	const base = `/proc/self/fd/${directory.fd}`; // The path of a socket has at most 107 bytes.
 	const own = crypto.randomUUID();
 	let server, isHeld = false;
 	try {
 		server = await listen(`${base}/${own}`);
-		const others = (await fs.readdir(base)).filter((name) => name !== own);
-		const answers = await Promise.all(others.map((name) => isAlive(`${base}/${name}`)));
+		await giveAway(`${base}/${own}`);
 		// Another follower may have removed our socket just before we began to listen.
-		isHeld = !answers.includes(true) && (await fs.readdir(base)).includes(own);
+		isHeld = !await hasOtherFollower(base, own) && (await fs.readdir(base)).includes(own);
 		return isHeld ? server.on("close", () => directory.close()) : undefined;
 	} finally {
 		if (!isHeld) {
@@ -65,7 +107,9 @@ async function tryLock(file) {
 	try {
 		if (process.platform === "win32") return await lockOnWindows(file);
 		if (!/darwin|bsd/.test(process.platform)) return await lockOnLinux(file);
-		return await fs.open(`${file}.lock`, fs.constants.O_CREAT | fs.constants.O_NONBLOCK | O_EXLOCK);
+		const held = await fs.open(`${file}.lock`, fs.constants.O_CREAT | fs.constants.O_NONBLOCK | O_EXLOCK);
+		await giveAway(`${file}.lock`);
+		return held;
 	} catch (error) {
 		if (["EADDRINUSE", "EAGAIN"].includes(Object(error).code)) return undefined;
 		throw error;
@@ -79,7 +123,7 @@ async function lock(file) {
 		const held = await tryLock(file);
 		if (held) return held;
 	}
-	throw new LogbrokerError(`another follower uses ${file}; stop it, or give each follower its own file`);
+	throw Object.assign(new LogbrokerError(`another follower uses ${file}`), { code: "FILE_IN_USE" });
 }
 
-module.exports = { lock };
+module.exports = { giveAway, lock, tolerate };

@@ -1,28 +1,48 @@
 // Queues records, and delivers them in the background. One batch is in flight at a time, so each key keeps its order.
 "use strict";
+const { clearTimeout, setTimeout } = require("./clock.cjs");
 const { Deadline } = require("./deadline.cjs");
-const { checkInteger, encodeAck, frameKey, frameRecord } = require("./encode.cjs");
-const { LogbrokerError, OutcomeUnknown, Refused, Unavailable, describe, warn } = require("./errors.cjs");
-const { insist } = require("./gateway.cjs");
+const symbols = require("./dispose.cjs");
+const { checkInteger, encodeAck, frameKey, frameRecord, unpool } = require("./encode.cjs");
+const { LogbrokerError, OutcomeUnknown, Refused, Unavailable, describe, isExiting } = require("./errors.cjs");
+const { checkOptions } = require("./options.cjs");
 
-const BATCH_BYTES = 512 << 10;
+const BATCH_BYTES = 256 << 10;
 const LINGER_MS = 5; // More records can join a batch in this time.
 const EXIT_MS = 5000;
 
 /**
  * @import { Data, ProducerOptions, SendOptions, WaitOptions } from "../index.cjs"
  * @typedef {{ number: number, framing: "len32" | "pairs", bytes: Buffer }} Entry Entries are numbered in the order of `send`.
- * @typedef {{ first: number, size: number, isTaken: boolean, len32: Buffer[], pairs: Buffer[] }} Batch
+ * @typedef {{ first: number, size: number, isTaken: boolean, len32: Body, pairs: Body }} Batch
  */
 
-/** @type {Set<() => void>} The producers that have records share one listener for the end of the program. */
-const exitHooks = new Set();
-const runExitHooks = () => exitHooks.forEach((hook) => hook());
+/** The records of one request, in a buffer of their own. */
+class Body {
+	bytes = Buffer.alloc(0);
+	/** Record i lies between bounds i and i + 1. */
+	bounds = [0];
+
+	/** @param {Buffer} record */
+	push(record) {
+		const start = this.bounds[this.bounds.length - 1], end = start + record.length;
+		if (end > this.bytes.length) this.bytes = unpool(this.bytes, Math.max(end, Math.min(2 * start, BATCH_BYTES)));
+		this.bytes.set(record, start);
+		this.bounds.push(end);
+	}
+}
 
 /** @param {unknown} error @returns {error is Refused} */
 const isTooLarge = (error) => error instanceof Refused && error.status === 413;
+/** @param {LogbrokerError} error */
+const markClosed = (error) => Object.assign(error, { code: "PRODUCER_CLOSED" });
 
 class Producer {
+	/** @type {Set<Producer>} The producers that have records share the listeners for the end of the program. */
+	static #running = new Set();
+	static #onBeforeExit = () => this.#running.forEach((producer) => producer.#delayExit());
+	static #onExit = () => this.#running.forEach((producer) => producer.#giveUpAtExit());
+
 	#gateway;
 	#ack;
 	#bufferBytes;
@@ -55,28 +75,38 @@ class Producer {
 
 	/** @param {Data} record @param {SendOptions} options */
 	async send(record, options = {}) {
-		const { key, signal } = options;
-		const deadline = new Deadline(options);
-		const bytes = key === undefined ? frameRecord(record) : Buffer.concat([frameKey(key), frameRecord(record)]);
-		if (this.#isClosed) throw new LogbrokerError(`${this.#gateway.name}: the producer is closed`);
-		if (signal?.aborted)
-			throw new Unavailable(`${this.#gateway.name}: ${describe(signal.reason)}`, { cause: signal.reason });
+		const { key, timeout, signal } = checkOptions("send", options, this.#ack !== "");
+		const deadline = new Deadline({ timeout, signal });
+		let bytes = key === undefined ? frameRecord(record) : Buffer.concat([frameKey(key), frameRecord(record)]);
+		if (this.#isClosed) throw markClosed(new LogbrokerError(`${this.#gateway.name}: the producer is closed`));
+		this.#gateway.throwIfAborted(signal);
+		const mustWait = this.#blocked.size > 0 || !this.#hasRoom(bytes);
+		if (mustWait) bytes = unpool(bytes);
 		/** @type {Entry} */
 		const entry = { number: ++this.#lastNumber, framing: key === undefined ? "len32" : "pairs", bytes };
-		if (this.#blocked.size === 0 && this.#hasRoom(entry)) this.#queue(entry);
-		else await this.#waitForRoom(entry, deadline);
+		if (mustWait) await this.#waitForRoom(entry, deadline);
+		else this.#queue(entry);
 	}
 
 	/** @param {WaitOptions} options */
 	async flush(options = {}) {
-		await this.#flush(new Deadline(options));
+		await this.#flush(new Deadline(checkOptions("flush", options, this.#ack !== "")));
 	}
 
 	/** @param {WaitOptions} options */
 	async close(options = {}) {
-		const deadline = new Deadline(options);
+		const deadline = new Deadline(checkOptions("close", options, this.#ack !== ""));
 		this.#isClosed = true;
-		await this.#flush(deadline).finally(() => this.#giveUp());
+		await this.#flush(deadline).finally(() => {
+			const { name } = this.#gateway;
+			const cause = this.#problem?.message.replace(`${name}: `, "")
+				?? describe(options?.signal?.reason ?? "timed out");
+			this.#giveUp(`${name}: ${this.#queuedRecords} records may not be stored: ${cause}`);
+		});
+	}
+
+	[symbols.asyncDispose]() {
+		return this.close();
 	}
 
 	/** @param {Deadline} deadline */
@@ -97,8 +127,8 @@ class Producer {
 		}
 	}
 
-	/** An empty buffer accepts any record, even one that is larger than the buffer. @param {Entry} entry */
-	#hasRoom({ bytes }) {
+	/** An empty buffer accepts any record, even one that is larger than the buffer. @param {Buffer} bytes */
+	#hasRoom(bytes) {
 		return this.#queuedBytes === 0 || this.#queuedBytes + bytes.length <= this.#bufferBytes;
 	}
 
@@ -108,7 +138,7 @@ class Producer {
 	}
 
 	#describeBacklog() {
-		const reason = this.#problem?.message ?? `${this.#gateway.name}: no answer yet`;
+		const reason = this.#problem?.message ?? `${this.#gateway.name}: timed out`;
 		return `${reason}; records not acknowledged: ${this.#queuedRecords}`;
 	}
 
@@ -124,13 +154,14 @@ class Producer {
 				throw new Unavailable(`${this.#describeBacklog()}; the producer's buffer is full`, { cause });
 			}
 		}
+		const { name } = this.#gateway;
 		if (!await admission)
-			throw new Unavailable(`${this.#gateway.name}: the producer was closed while its buffer was full`);
+			throw markClosed(new Unavailable(`${name}: the producer was closed while its buffer was full`));
 	}
 
 	#admitBlocked() {
 		for (const [entry, resolve] of this.#blocked) {
-			if (!this.#hasRoom(entry)) break;
+			if (!this.#hasRoom(entry.bytes)) break;
 			this.#blocked.delete(entry);
 			this.#queue(entry);
 			resolve(true);
@@ -140,27 +171,32 @@ class Producer {
 	/** @param {Entry} entry */
 	#queue({ number, framing, bytes }) {
 		let batch = this.#batches.at(-1);
-		if (!batch || batch.isTaken || batch.size + bytes.length > BATCH_BYTES)
-			this.#batches.push(batch = { first: number, size: 0, isTaken: false, len32: [], pairs: [] });
+		if (!batch || batch.isTaken || batch.size + bytes.length > BATCH_BYTES) {
+			batch = { first: number, size: 0, isTaken: false, len32: new Body(), pairs: new Body() };
+			this.#batches.push(batch);
+		}
 		batch[framing].push(bytes);
 		batch.size += bytes.length;
 		this.#queuedBytes += bytes.length;
 		this.#queuedRecords++;
-		if (!exitHooks.has(this.#onExit)) this.#run();
+		if (Producer.#running.has(this)) return;
+		if (isExiting()) this.#giveUpAtExit();
+		else this.#run();
 	}
 
 	/** Background delivery does not keep a program alive. When the program would exit, this timer delays the exit. */
-	#onExit = () => {
-		this.#exitTimer ??= setTimeout(() => {
-			warn(`the program ends: ${this.#describeBacklog()}`);
-			this.#giveUp();
-		}, EXIT_MS);
-	};
+	#delayExit() {
+		this.#exitTimer ??= setTimeout(() => this.#giveUpAtExit(), EXIT_MS);
+	}
+
+	#giveUpAtExit() {
+		this.#giveUp(`the program ends: ${this.#describeBacklog()}`);
+	}
 
 	/** Runs while there are batches. */
 	async #run() {
-		if (exitHooks.size === 0) process.on("beforeExit", runExitHooks);
-		exitHooks.add(this.#onExit);
+		if (Producer.#running.size === 0) process.on("beforeExit", Producer.#onBeforeExit).on("exit", Producer.#onExit);
+		Producer.#running.add(this);
 		try {
 			while (this.#batches.length > 0) await this.#deliverBatch(this.#batches[0]);
 		} catch (error) {
@@ -168,8 +204,9 @@ class Producer {
 		} finally {
 			clearTimeout(this.#exitTimer);
 			this.#exitTimer = undefined;
-			exitHooks.delete(this.#onExit);
-			if (exitHooks.size === 0) process.off("beforeExit", runExitHooks);
+			Producer.#running.delete(this);
+			if (Producer.#running.size === 0)
+				process.off("beforeExit", Producer.#onBeforeExit).off("exit", Producer.#onExit);
 		}
 	}
 
@@ -192,38 +229,42 @@ class Producer {
 
 	/**
 	 * A request that gets 413 has stored nothing, so halving it finds the record at fault.
-	 * @param {string} framing @param {Buffer[]} records
+	 * @param {string} framing @param {{ bytes: Buffer, bounds: number[] }} records
 	 */
-	async #deliver(framing, records) {
-		if (records.length === 0) return;
-		const body = Buffer.concat(records);
+	async #deliver(framing, { bytes, bounds }) {
+		const count = bounds.length - 1, half = count >> 1;
+		if (count === 0) return;
+		const body = bytes.subarray(bounds[0], bounds[count]);
 		const post = () => this.#gateway.attempt(`?framing=${framing}${this.#ack}`, body, this.#background);
 		try {
-			await insist(this.#background, post, (error) => {
+			await this.#gateway.insist(this.#background, post, (error) => {
 				if (isTooLarge(error)) throw error;
 				this.#problem = error;
 			});
 		} catch (error) {
 			if (!isTooLarge(error)) throw error;
-			if (records.length > 1) {
-				await this.#deliver(framing, records.slice(0, records.length >> 1));
-				await this.#deliver(framing, records.slice(records.length >> 1));
+			if (count > 1) {
+				await this.#deliver(framing, { bytes, bounds: bounds.slice(0, half + 1) });
+				await this.#deliver(framing, { bytes, bounds: bounds.slice(half) });
 				return;
 			}
 			this.#dropped = { refusal: error, count: (this.#dropped?.count ?? 0) + 1 };
-			warn(`${error.message}; dropped one record`);
+			this.#gateway.warn(`${error.message}; dropped one record`);
 		}
 		this.#problem = undefined;
-		this.#queuedRecords -= records.length;
+		this.#queuedRecords -= count;
 	}
 
-	#giveUp() {
+	/** @param {string} warning It is given only if records are left. */
+	#giveUp(warning) {
+		if (this.#background.isAborted) return;
 		this.#isClosed = true;
 		this.#givingUp.abort();
 		this.#gateway.close();
 		for (const resolve of this.#blocked.values()) resolve(false);
 		this.#blocked.clear();
 		for (const wake of this.#flushes.keys()) wake();
+		if (this.#queuedRecords > 0) this.#gateway.warn(warning);
 	}
 }
 

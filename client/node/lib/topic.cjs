@@ -1,12 +1,14 @@
 // The object that a program starts from. index.d.cts describes its methods.
 "use strict";
 const { Deadline } = require("./deadline.cjs");
+const symbols = require("./dispose.cjs");
 const {
-	checkInteger, checkOptions, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray,
+	checkInteger, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray,
 } = require("./encode.cjs");
 const { OutcomeUnknown } = require("./errors.cjs");
 const { Follower } = require("./follower.cjs");
 const { Gateway, parseEndpoint, retry } = require("./gateway.cjs");
+const { checkOptions } = require("./options.cjs");
 const { Producer } = require("./producer.cjs");
 const { read } = require("./read.cjs");
 
@@ -18,21 +20,21 @@ class Topic {
 	#gateway;
 
 	/** @param {string | URL} url @param {api.TopicOptions} options */
-	constructor(url, { tls } = {}) {
-		this.#endpoint = parseEndpoint(url, tls);
+	constructor(url, options = {}) {
+		this.#endpoint = parseEndpoint(url, checkOptions("Topic", options, false));
 		this.#gateway = new Gateway(this.#endpoint);
 	}
 
 	/** @param {api.Data} record @param {api.AppendOptions} options */
 	async append(record, options = {}) {
-		const { key, partition, expect, ack } = options;
+		const { key, partition, expect, ack, timeout, signal } = checkOptions("append", options);
 		if (key !== undefined && partition !== undefined) throw new TypeError("give a key or a partition, not both");
 		if (expect !== undefined && partition === undefined) throw new TypeError("expect needs a partition");
 		let suffix = partition === undefined ? "" : `/${checkInteger("partition", partition)}`;
 		suffix += `?framing=len32${encodeAck(ack)}`;
 		if (key !== undefined) suffix += encodeKey(key);
 		if (expect !== undefined) suffix += `&expect=${checkInteger("expect", expect)}`;
-		const { headers } = await this.#post(suffix, frameRecord(record), options);
+		const { headers } = await this.#post(suffix, frameRecord(record), { timeout, signal });
 		const place = {
 			partition: Number(headers["logbroker-partition"]),
 			offset: Number(headers["logbroker-first-offset"]),
@@ -44,7 +46,7 @@ class Topic {
 
 	/** @param {Iterable<api.Data>} records @param {api.AppendManyOptions} options */
 	async appendMany(records, options = {}) {
-		checkOptions(options);
+		options = checkOptions("appendMany", options);
 		const frames = toArray("records", records).map(frameRecord);
 		const keys = options.keys === undefined ? undefined : toArray("keys", options.keys).map(frameKey);
 		if (keys && keys.length !== frames.length) throw new RangeError("there must be one key for each record");
@@ -55,8 +57,7 @@ class Topic {
 
 	/** @param {api.ReadOptions} options */
 	read(options = {}) {
-		checkOptions(options);
-		const { since, partitions, timeout, signal } = options;
+		const { since, partitions, timeout, signal } = checkOptions("read", options);
 		return read(this.#gateway, encodeSince(since), checkPartitions(partitions), { timeout, signal });
 	}
 
@@ -67,12 +68,19 @@ class Topic {
 
 	/** @param {api.ProducerOptions} options */
 	producer(options = {}) {
-		checkOptions(options);
-		return new Producer(new Gateway(this.#endpoint), options);
+		return new Producer(new Gateway(this.#endpoint), checkOptions("producer", options));
 	}
 
 	close() {
 		this.#gateway.close();
+	}
+
+	[symbols.dispose]() {
+		this.close();
+	}
+
+	async [symbols.asyncDispose]() {
+		this.close();
 	}
 
 	/** @param {string} suffix @param {Buffer} body @param {api.WaitOptions} wait */

@@ -48,6 +48,17 @@ test("a value of the wrong type is refused before any request", async (t) => {
 		() => topic.follow("events.pos"),
 		() => topic.producer().send("a", "key"),
 		() => topic.producer().flush(1000),
+		() => topic.append("a", { keys: ["k"] }),
+		() => topic.appendMany(["a"], { key: "k" }),
+		() => topic.appendMany(["a"], { partition: 0, expect: 0 }),
+		() => topic.read({ position: "start" }),
+		() => topic.follow({ partition: 0 }),
+		() => topic.producer({ key: "k" }),
+		() => topic.producer().send("a", { ack: "forced" }),
+		() => topic.producer().flush({ ack: "forced" }),
+		() => new Topic(url, { ack: "forced" }),
+		() => new Topic(url, { tls: { ca: "a" } }),
+		() => new Topic(url, { warn: console }),
 	];
 	for (const call of calls)
 		await assert.rejects(async () => call(), { name: /^(Type|Range)Error$/ }, String(call));
@@ -86,7 +97,8 @@ for (const scheme of ["http", "https"]) {
 			"-out", "cert", "-addext", "subjectAltName=IP:127.0.0.1"], { cwd: directory, stdio: "ignore" });
 		const [key, cert] = ["key", "cert"].map((name) => fs.readFileSync(`${directory}/${name}`));
 		const server = scheme === "https" ? tls.createServer({ key, cert }) : net.createServer();
-		const topic = new Topic(await listen(t, server, scheme), { tls: { ca: cert } }), controller = new AbortController();
+		const topic = new Topic(await listen(t, server, scheme), scheme === "https" ? { tls: { ca: cert } } : {});
+		const controller = new AbortController();
 		const append = topic.append("a", { ...patient, signal: controller.signal });
 		const [socket] = await once(server, scheme === "https" ? "secureConnection" : "connection");
 		await once(socket, "data");

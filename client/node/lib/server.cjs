@@ -1,0 +1,103 @@
+// Opens sockets to the host of a Topic. It keeps the addresses and the TLS context, so that a new connection costs little.
+"use strict";
+const { dns, net, tls } = require("#builtins");
+const { now } = require("./clock.cjs");
+const { makeTimeoutError } = require("./deadline.cjs");
+const { describe } = require("./errors.cjs");
+
+const LOOKUP_MS = 10_000; // A new connection repeats a lookup that is older than this.
+const URGENT_LOOKUP_MS = 1000; // This age applies when all addresses fail.
+const ADDRESS_MS = 250; // The next address is tried after this time, while earlier tries go on.
+
+/**
+ * @import { Socket } from "node:net"
+ * @import { Deadline } from "./deadline.cjs"
+ */
+
+class Server {
+	#host;
+	#port;
+	#tls;
+	/** @type {string[]} */
+	#addresses = [];
+	#lastGood = "";
+	/** @type {Promise<void> | undefined} */
+	#lookup;
+	#lookupBegan = -Infinity;
+
+	/** @param {string} host @param {number} port @param {import("node:tls").ConnectionOptions | undefined} tlsOptions */
+	constructor(host, port, tlsOptions) {
+		this.#host = host;
+		this.#port = port;
+		this.#tls = tlsOptions;
+		if (net.isIP(host)) this.#addresses = [host];
+		if (host === "localhost") this.#addresses = ["127.0.0.1", "::1"];
+	}
+
+	/** Returns a TCP socket. The addresses get `ms` to answer. @param {Deadline} deadline @param {number} ms */
+	async connect(deadline, ms) {
+		this.#refresh(this.#addresses.length > 0 ? LOOKUP_MS : 0);
+		if (this.#addresses.length === 0 && this.#lookup) {
+			await deadline.race(this.#lookup, Math.min(deadline.left, ms)).catch((cause) => {
+				if (deadline.isAborted) throw cause;
+				throw Object.assign(new Error(`cannot look up ${this.#host}: ${describe(cause)}`, { cause }),
+					{ code: cause.code });
+			});
+		}
+		/** @type {Map<string, Socket>} */
+		const tries = new Map();
+		let winner;
+		try {
+			[this.#lastGood, winner] = await this.#race(tries, deadline, Math.min(deadline.left, ms));
+			return winner;
+		} finally {
+			for (const socket of tries.values()) if (socket !== winner) socket.destroy();
+			if (!winner) this.#refresh(URGENT_LOOKUP_MS);
+		}
+	}
+
+	/** Begins the TLS handshake, if the URL has https. @param {Socket} socket */
+	secure(socket) {
+		if (!this.#tls) return undefined;
+		this.#tls.secureContext ??= tls.createSecureContext(this.#tls);
+		const servername = net.isIP(this.#host) ? undefined : this.#host;
+		return tls.connect({ host: this.#host, servername, ...this.#tls, socket });
+	}
+
+	/**
+	 * Returns the first try that connects. Addresses that a lookup finds meanwhile are tried too.
+	 * @param {Map<string, Socket>} tries @param {Deadline} deadline @param {number} ms
+	 */
+	async #race(tries, deadline, ms) {
+		let wake = () => {};
+		for (const began = now(); now() - began < ms;) {
+			const untried = this.#addresses.filter((address) => !tries.has(address)), sockets = [...tries.values()];
+			if (untried.length > 0) {
+				const host = untried.includes(this.#lastGood) ? this.#lastGood : untried[0];
+				const socket = net.connect({ host, port: this.#port, noDelay: true }).unref();
+				tries.set(host, socket.on("connect", () => wake()).on("error", () => wake()));
+			} else if (sockets.every((socket) => socket.destroyed)) {
+				throw sockets[0].errored ?? new Error("the connection ended");
+			} else if (now() - began > URGENT_LOOKUP_MS) {
+				this.#refresh(URGENT_LOOKUP_MS);
+			}
+			const change = new Promise((resolve) => { wake = () => resolve(null); });
+			await deadline.race(change, Math.min(ADDRESS_MS, deadline.left)).catch(() => deadline.throwIfOver());
+			const connected = [...tries].find(([, socket]) => !socket.connecting && !socket.destroyed);
+			if (connected) return connected;
+		}
+		throw makeTimeoutError();
+	}
+
+	/** Starts a lookup if the last one is this old. Node.js cannot cancel it, so it can delay the exit. @param {number} ms */
+	#refresh(ms) {
+		if (this.#lookup || now() - this.#lookupBegan < ms || net.isIP(this.#host)) return;
+		this.#lookupBegan = now();
+		this.#lookup = dns.lookup(this.#host, { all: true })
+			.then((found) => { this.#addresses = found.map(({ address }) => address); })
+			.finally(() => { this.#lookup = undefined; });
+		this.#lookup.catch(() => {}); // The old addresses stay.
+	}
+}
+
+module.exports = { Server };

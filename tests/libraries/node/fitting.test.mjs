@@ -1,0 +1,149 @@
+// The library inside a program that patches modules, fakes timers, uses streams or ends abruptly.
+import assert from "node:assert/strict";
+import dns from "node:dns/promises";
+import { getEventListeners, once } from "node:events";
+import fs from "node:fs";
+import http from "node:http";
+import net from "node:net";
+import { Readable } from "node:stream";
+import test from "node:test";
+import tls from "node:tls";
+import { Topic } from "../../../client/node/index.cjs";
+import { library, listen, makeDirectory, serveGateway, start } from "./kit.mjs";
+
+const patient = { timeout: 60_000 };
+
+const endings = {
+	"an exception": 'await topic.producer().send("a"); throw new Error("bug");',
+	"a send in an exit listener": 'process.on("exit", () => topic.producer().send("a"));',
+	"the exit of a worker thread": `const { isMainThread, Worker } = require("node:worker_threads");
+		if (isMainThread) return new Worker(__filename);
+		await topic.producer().send("a");
+		process.exit();`,
+};
+for (const [name, body] of Object.entries(endings)) {
+	test(`the loss is counted after ${name}`, async (t) => {
+		const { ended } = start(t, (await serveGateway(t)).url, body);
+		assert.match((await ended).stderr, /the program ends: .*records not acknowledged: 1\n/);
+	});
+}
+
+test("a warning goes to standard error if its function throws or rejects", async (t) => {
+	const { url } = await serveGateway(t);
+	const { ended } = start(t, url, `for (const warn of [() => {}, () => { throw 1; }, async () => { throw 1; }]) {
+		const producer = new Topic("${url}", { warn }).producer();
+		await producer.send("a");
+		await producer.close({ signal: AbortSignal.abort("enough") }).catch(() => {});
+	}`);
+	assert.match((await ended).stderr, /^(logbroker: \S+ 1 records may not be stored: enough\n){2}$/);
+});
+
+test("a call leaves no listener on its signal", async (t) => {
+	const { signal } = new AbortController();
+	await new Topic((await serveGateway(t)).url).append("a", { ...patient, signal });
+	assert.deepEqual(getEventListeners(signal, "abort"), []);
+});
+
+test("a request passes a patched node:http, and has the version of the package", async (t) => {
+	const { url, server } = await serveGateway(t), request = once(server, "request");
+	t.mock.method(http, "request", () => assert.fail("the mock has the request"));
+	await new Topic(url).append("a", patient);
+	const { version } = JSON.parse(fs.readFileSync(library.replace("index.cjs", "package.json")));
+	assert.equal((await request)[0].headers["user-agent"], `logbroker-node/${version}`);
+});
+
+test("fake timers stop no call", async (t) => {
+	const { url, frames } = await serveGateway(t);
+	await start(t, url, `for (const owner of [globalThis, require("node:timers")])
+			owner.setTimeout = owner.setInterval = owner.setImmediate = () => 1;
+		await topic.append("a", { timeout: 60000 });
+		await topic.append("b", { timeout: 60000 });
+		await topic.producer().send("c");`).ended;
+	assert.deepEqual(frames, ["a", "b", "c"]);
+});
+
+test("queued and waiting records keep no slabs of the Buffer pool", async (t) => {
+	const { ended } = start(t, await listen(t, net.createServer({ pauseOnConnect: true })), `
+		require("node:v8").setFlagsFromString("--expose-gc");
+		const gc = require("node:vm").runInNewContext("gc"), producer = topic.producer({ bufferBytes: 10000 });
+		for (let i = 0; i < 4000; i++) {
+			producer.send("a");
+			for (let j = 0; j < 3; j++) Buffer.allocUnsafe(3000);
+		}
+		gc();
+		gc();
+		process.exit(process.memoryUsage().arrayBuffers < 4 << 20 ? 0 : 1);`);
+	assert.equal((await ended).status, 0);
+});
+
+test("null and a harmless option of another call are ignored", async (t) => {
+	const { url, frames } = await serveGateway(t), options = { ...patient, key: null, signal: null, ack: "forced" };
+	const topic = new Topic(url), producer = topic.producer(options);
+	await topic.append("a", options);
+	await producer.send("b", options);
+	await producer.close(options);
+	assert.deepEqual(frames, ["a", "b"]);
+});
+
+test("disposal delivers the records, and frees the file without a save", async (t) => {
+	const { url, frames } = await serveGateway(t), file = `${makeDirectory(t)}/pos`;
+	const topic = new Topic(url), producer = topic.producer(), follower = topic.follow({ file });
+	await follower[Symbol.asyncIterator]().next();
+	await assert.rejects(topic.follow({ file })[Symbol.asyncIterator]().next(), { code: "FILE_IN_USE" });
+	await producer.send("a");
+	for (const resource of [producer, follower, topic]) await resource[Symbol.asyncDispose]();
+	assert.deepEqual([frames, fs.readdirSync(`${file}.locks`), fs.readFileSync(file, "utf8")], [["a"], [], "start\n"]);
+	await assert.rejects(producer.send("b"), { code: "PRODUCER_CLOSED" });
+});
+
+test("destroying a stream stops its idle follower", async (t) => {
+	const { url, server } = await serveGateway(t), file = `${makeDirectory(t)}/pos`;
+	fs.writeFileSync(file, "end\n");
+	for (const error of [undefined, new Error("enough")]) {
+		const stream = Readable.from(new Topic(url).follow({ file })).on("error", () => {}).resume();
+		await once(server, "request");
+		await new Promise((resolve) => stream.on("close", resolve).destroy(error));
+		assert.deepEqual(fs.readdirSync(`${file}.locks`), []);
+	}
+});
+
+test("a position file may be in UTF-16", async (t) => {
+	const topic = new Topic((await serveGateway(t)).url), file = `${makeDirectory(t)}/pos`, text = "\ufeffstart\r\n";
+	for (const bytes of [Buffer.from(text, "utf16le"), Buffer.from(text, "utf16le").swap16()]) {
+		fs.writeFileSync(file, bytes);
+		const loop = topic.follow({ file })[Symbol.asyncIterator]();
+		assert.equal((await loop.next()).value.position, "end");
+		await loop.return();
+	}
+});
+
+test("a signal ends a read in the middle of a page", async (t) => {
+	const ends = '{"partitions":[{"partition":0,"watermark":2}]}', controller = new AbortController();
+	const page = [0, 1].map((offset) => JSON.stringify({ partition: 0, offset, payload: "a" })).join("\n");
+	const server = http.createServer(({ url }, response) =>
+		response.setHeader("Stream-Next-Offset", "end").end(url.includes("records") ? page : ends));
+	const records = new Topic(await listen(t, server)).read({ ...patient, signal: controller.signal });
+	await records.next();
+	controller.abort("enough");
+	await assert.rejects(records.next(), { name: "Unavailable", cause: "enough" });
+});
+
+test("only the first connection waits for a lookup", async (t) => {
+	const topic = new Topic((await serveGateway(t)).url.replace("127.0.0.1", "broker.test"));
+	const { mock } = t.mock.method(dns, "lookup", async () => [{ address: "127.0.0.1" }]);
+	await Promise.all([topic.append("a", patient), topic.append("b", patient)]);
+	assert.equal(mock.callCount(), 1);
+	mock.mockImplementation(() => new Promise(() => {}));
+	topic.close();
+	await topic.append("c", patient);
+	await assert.rejects(new Topic("http://broker.test/topics/t").append("a", { timeout: 500 }), /look up broker.test: timed/);
+});
+
+test("all connections of a topic share one TLS context", async (t) => {
+	const controller = new AbortController(), { mock } = t.mock.method(tls, "createSecureContext");
+	let count = 0;
+	const server = net.createServer((socket) => ++count < 3 ? socket.destroy() : controller.abort());
+	const topic = new Topic(await listen(t, server, "https"));
+	await assert.rejects(topic.append("a", { ...patient, signal: controller.signal }));
+	assert.equal(mock.callCount(), 1);
+});
