@@ -10,6 +10,7 @@ are the library's arguments, and an absent one gets its default. Each character 
       producer                    send (records, keys; its error has "sent"), flush, close
     cancel (target)               cancels the append with that id
 
+With "warn": true, a topic gets a function for warnings, which writes "WARN TEXT" to standard error.
 At the end of its input, a driver runs to its end without closing anything.
 """
 

@@ -11,6 +11,7 @@ from typing import BinaryIO
 from case import HTTP_PORT
 
 NOT_STORED = {"Logbroker-Stored": "no"}
+FROM_GATEWAY = {"Logbroker-Version": "1.3.0"}
 
 
 class Request:
@@ -106,19 +107,25 @@ def drip(request: Request) -> None:
 
 
 class Proxy:
-    def __init__(self) -> None:
+    def __init__(self, address: str = "127.0.0.1", port: int = 0) -> None:
         self.script: list[Step] = []  # one step for each of the next requests
         self.otherwise: Step = forward
         self.requests: list[Request] = []
         self.connections = 0  # the number of accepted connections
         self.clients: set[socket.socket] = set()  # the open connections
-        self._listener = socket.create_server(("127.0.0.1", 0), backlog=4096)
-        self.origin = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
+        self._listener = socket.create_server((address, port), backlog=4096)
+        self.origin = f"http://{address}:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
+
+    def stop_listening(self) -> None:
+        self._listener.shutdown(socket.SHUT_RDWR)
 
     def _accept(self) -> None:
         while True:
-            client = self._listener.accept()[0]
+            try:
+                client = self._listener.accept()[0]
+            except OSError:
+                return
             self.connections += 1
             self.clients.add(client)
             threading.Thread(target=self._serve, args=(client,), daemon=True).start()

@@ -186,6 +186,17 @@ def bad_records_and_keys_fail_before_any_io(scene: Scene) -> None:
     same(scene.proxy.connections, 0, "connections")
 
 
+@rule(4, languages=("go", "node"))
+def an_option_of_another_call_is_a_bad_argument(scene: Scene) -> None:
+    """Python itself refuses an unknown keyword."""
+    scene.topic.start("append", record="a", keys=["k"]).fails("BadArgument")
+    for option in {"key": "k"}, {"partition": 1}, {"expect": 0}:
+        scene.topic.start("append_many", records=["a"], **option).fails("BadArgument")
+    for operation in "read", "follow", "producer":
+        scene.topic.start(operation, name=operation, partition=1).fails("BadArgument")
+    scene.holds()
+
+
 @rule(5, seconds=3)
 def an_abandoned_request_ends_with_a_reset(scene: Scene) -> None:
     scene.proxy.otherwise = hang
@@ -221,6 +232,12 @@ def a_wrong_certificate_gets_no_record(scene: Scene) -> None:
     for call in [topic.start("append", record="a") for topic in (untrusted, other_name)]:
         call.fails("Unavailable", "Refused", "Error", saying="ertificate")
     scene.holds()
+
+
+@rule(6, ways=NGINX)
+def a_certificate_with_an_http_url_is_a_bad_argument(scene: Scene) -> None:
+    url = f"{scene.origin.replace('https:', 'http:')}/topics/events"
+    scene.driver.start("topic", name="plain", url=url, ca_file="logbroker.crt").fails("BadArgument", saying="https")
 
 
 @rule(6)

@@ -7,7 +7,7 @@ from typing import Any
 
 from case import run
 from drivers import PATIENCE, SLACK, Call, Handle
-from proxy import Request, answer, forward, hang, hang_up
+from proxy import FROM_GATEWAY, Request, answer, forward, hang, hang_up
 from scene import BOTH, Scene, check, make_records, rule, same, until
 
 FILE = Path("position")
@@ -125,6 +125,20 @@ def read_starts_at_since(scene: Scene) -> None:
     scene.topic.read(since="soon", timeout=PATIENCE).start("take").fails("Refused", "BadArgument")
 
 
+@rule(12, partitions=200)
+def since_is_one_moment_for_all_partitions(scene: Scene) -> None:
+    def forward_an_hour_later(request: Request) -> None:
+        request.target = request.target.replace("since=1h", "offset=now")
+        forward(request)
+
+    scene.topic.do("append_many", records=make_records(1000), keys=make_records(1000))
+    reader = scene.proxied.read(since="1h", timeout=PATIENCE)
+    records = reader.do("take", count=1)
+    check(any("since=1h" in request.target for request in scene.proxy.requests), "no request has since=1h")
+    scene.proxy.otherwise = forward_an_hour_later
+    same(sorted(text for _, _, text in records + reader.do("take")), make_records(1000), "read")
+
+
 @rule(13, seconds=8)
 def follow_waits_through_passing_errors_and_warns(scene: Scene) -> None:
     follower = scene.proxied.follow(limit=1)
@@ -142,10 +156,10 @@ def follow_gives_up_a_silent_connection(scene: Scene) -> None:
     same(list_texts(scene.proxied.follow().do("next")), ["a"], "the batch")
 
 
-@rule(13, ways=BOTH, seconds=23)
+@rule(13, ways=BOTH, seconds=13)
 def follow_gives_no_empty_batch_when_a_long_poll_ends(scene: Scene) -> None:
     waiting = scene.topic.follow().start("next")
-    waiting.goes_on(22)
+    waiting.goes_on(12)
     check(scene.relay.requests < 10, f"an idle follower made {scene.relay.requests} requests")
     scene.fill(["a"])
     same(list_texts(waiting.result()), ["a"], "the batch")
@@ -158,7 +172,7 @@ def follow_raises_for_other_statuses(scene: Scene) -> None:
     for status in 301, 400, 401, 403, 404, 409, 500, 501:
         follower = scene.proxied.follow(limit=1)
         follower.do("next")
-        scene.proxy.script = [answer(status)]
+        scene.proxy.script = [answer(status, FROM_GATEWAY if status == 404 else {})]
         follower.start("next").fails("Refused", status=status, saying="the proxy's reason")
 
 

@@ -5,7 +5,7 @@
 
 LANGUAGE is python, asyncio, go or node. CASE may be a pattern:
 
-    07-*            the rows for rule 7; rule 0 is the interface itself
+    07-*            the rows for rule 7 of README; rule 0 is the interface itself
     follow-kill     append, append_many, producer, read or follow in a mishap of tests/examples/mishaps.py
     nginx-*         the same rows through the recipe of loggateway(8), with TLS, a password and a path prefix
     own             LANGUAGE/run.sh: what only one language has, such as fork (rule 1), logging (2), signals (16) and exit (23)
@@ -17,6 +17,7 @@ The drivers use python3, go and node from PATH. --keep keeps the directory of ea
     scene.py        the fields of a row, and the broker, relay and nginx that it gets
     drivers.py      how a row calls a library
     proxy.py        a proxy that gives scripted answers
+    name_server.py  a name server that a row controls
 
 As in tests/examples, each case has its own network, mount and process namespaces.
 """
@@ -167,6 +168,8 @@ def run_cells(cells: list[Cell], scratch: Path, with_race: bool) -> dict[Cell, s
 def find_obstacle(cell: Cell, isolated: bool) -> str:
     if not isolated:
         return "needs root or user namespaces"
+    if cell.entry.needs_root and os.geteuid() != 0:
+        return "needs root"
     needs = PROGRAMS[cell.language], "ip", *cell.entry.needs, *["openssl"] * (cell.way in NGINX)
     return ", ".join(f"no {program}" for program in needs if not shutil.which(program))
 

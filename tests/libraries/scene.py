@@ -37,6 +37,7 @@ class Entry:
     partitions: int = 4
     ini: str = ""
     needs: tuple[str, ...] = ()  # without these programs, the row is skipped
+    needs_root: bool = False  # it uses a second user, which a user namespace lacks
     seconds: float = 0  # roughly how long it waits; long rows start first
     sample: bool = False  # the everyday tests run it
     mishap: str = ""
@@ -92,9 +93,9 @@ class Scene(Case):
     def proxy(self) -> Proxy:
         return Proxy()
 
-    def open(self, origin: str = "", name: str = "events", driver: Driver | None = None) -> Handle:
+    def open(self, origin: str = "", name: str = "events", driver: Driver | None = None, **fields: object) -> Handle:
         trust = {"ca_file": "logbroker.crt"} if self.has_nginx else {}
-        return (driver or self.driver).create("topic", "topic", url=f"{origin or self.origin}/topics/{name}", **trust)
+        return (driver or self.driver).create("topic", "topic", url=f"{origin or self.origin}/topics/{name}", **trust, **fields)
 
     @cached_property
     def topic(self) -> Handle:

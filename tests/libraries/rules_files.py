@@ -1,0 +1,111 @@
+"""Rule 28, for position files."""
+
+import os
+import stat
+from pathlib import Path
+
+from drivers import PATIENCE, Handle
+from scene import Scene, check, make_records, rule, same
+
+FILE = Path("state/position")
+USER, GROUP = 1234, 2345
+# The service may read every file, because the checkout and Python may be in the home of root.
+AS_SERVICE = ("setpriv", f"--reuid={USER}", f"--regid={GROUP}", "--clear-groups", "--inh-caps=+dac_read_search",
+              "--ambient-caps=+dac_read_search")
+
+
+def prepare(scene: Scene) -> None:
+    scene.fill(make_records(10))
+    FILE.parent.mkdir()
+
+
+def handle_record(topic: Handle) -> int:
+    """Follows for one record, saves the position, and returns the record's offset."""
+    follower = topic.follow(file=str(FILE), limit=1)
+    offset = follower.do("next")["records"][0][1]
+    follower.do("stop")
+    follower.do("next")
+    return offset
+
+
+def read_owner(path: Path) -> tuple[int, int]:
+    return path.lstat().st_uid, path.lstat().st_gid
+
+
+@rule(28)
+def a_save_keeps_the_mode(scene: Scene) -> None:
+    prepare(scene)
+    follower = scene.topic.follow(file=str(FILE), limit=1)
+    follower.do("next")
+    for mode in 0o644, 0o600, 0o666:
+        FILE.chmod(mode)
+        follower.do("next")
+        same(oct(stat.S_IMODE(FILE.stat().st_mode)), oct(mode), "the mode")
+
+
+@rule(28, needs_root=True)
+def root_keeps_the_owner_and_gives_new_files_to_the_owner_of_the_directory(scene: Scene) -> None:
+    prepare(scene)
+    os.chown(FILE.parent, USER, GROUP)
+    follower = scene.topic.follow(file=str(FILE), limit=1)
+    follower.do("next")
+    for path in FILE.parent.iterdir():
+        same(read_owner(path), (USER, GROUP), f"the owner of {path}")
+    os.chown(FILE, USER + 1, GROUP + 1)
+    follower.do("next")
+    same(read_owner(FILE), (USER + 1, GROUP + 1), "the owner after a save")
+
+
+@rule(28, needs_root=True)
+def files_that_root_left_do_not_stop_the_service(scene: Scene) -> None:
+    prepare(scene)
+    handle_record(scene.topic)
+    scene.topic.follow(file=str(FILE)).do("next")
+    Path(f"{FILE}.new").touch()
+    os.chown(FILE.parent, USER, GROUP)
+    service = scene.open(driver=scene.start_driver(*AS_SERVICE))
+    service.follow(file=str(FILE)).start("next").fails("Error", saying="another follower uses")
+    scene.driver.kill()
+    same([handle_record(service), handle_record(service)], [1, 2], "the offsets")
+
+
+@rule(28, needs_root=True)
+def root_changes_no_file_through_a_link_beside_the_position(scene: Scene) -> None:
+    prepare(scene)
+    os.chown(FILE.parent, USER, GROUP)
+    other = Path("other").resolve()
+    other.write_text("text")
+    owner = read_owner(other)
+    for suffix in "new", "lock":
+        Path(f"{FILE}-{suffix}.{suffix}").symlink_to(other)
+        scene.topic.follow(file=f"{FILE}-{suffix}").start("next").ended.wait(PATIENCE)  # it may refuse the link
+        same((other.read_text(), read_owner(other)), ("text", owner), f"the target of FILE.{suffix}")
+
+
+@rule(28)
+def a_byte_order_mark_is_ignored(scene: Scene) -> None:
+    prepare(scene)
+    handle_record(scene.topic)
+    FILE.write_text(FILE.read_text(), "utf-8-sig")
+    same(handle_record(scene.topic), 1, "the offset")
+
+
+@rule(28)
+def an_error_says_what_the_file_is(scene: Scene) -> None:
+    def expect_error(text: str) -> None:
+        before = FILE.read_bytes()
+        scene.topic.follow(file=str(path)).start("next").fails("Error", saying=text)
+        check(FILE.read_bytes() == before, "the file has changed")
+
+    prepare(scene)
+    path = FILE.resolve()
+    for source in "events", "events/0":
+        scene.broker.tool("consume", "--checkpoint", str(FILE), source)
+        expect_error(f"{path} is a checkpoint of the logbroker tool, not a follower's position; give the follower its own file")
+        FILE.unlink()
+    for content in b"", b"two words\n", b"\0" * 20, b"\xff\n":
+        FILE.write_bytes(content)
+        expect_error(f"{path} is empty or damaged; restore it, or remove it to begin again")
+    FILE.unlink()
+    scene.topic.follow(file=str(path)).do("next")
+    expect_error(f"another follower uses {path}")

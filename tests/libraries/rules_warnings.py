@@ -1,0 +1,95 @@
+"""Rule 25, for warnings. The rows compare whole texts, so that the languages agree."""
+
+import re
+
+from case import run
+from drivers import PATIENCE, Handle
+from proxy import NOT_STORED, Request, answer, forward, hang
+from scene import WITH_PRODUCER, Scene, check, make_records, rule, same, until
+
+OUTAGE = answer(503, NOT_STORED)
+RETRYING, AGAIN = "NAME: 503 the proxy's reason; retrying", "NAME: the gateway answers again"
+
+
+def open_topic(scene: Scene, warn: bool = True) -> Handle:
+    return scene.open(scene.proxy.origin.replace("//", "//ann:hush@"), warn=warn)
+
+
+def list_lines(scene: Scene) -> list[str]:
+    return scene.stderr().replace(f"{scene.proxy.origin.removeprefix('http://')}/topics/events", "NAME").splitlines()
+
+
+def expect_warnings(scene: Scene, *texts: str) -> None:
+    """The program's function must get these texts, and nothing may bypass it."""
+    expected = [f"WARN {text}" for text in texts]
+    until(lambda: list_lines(scene) not in [expected[:count] for count in range(len(expected))], f"the warning '{texts[-1]}'")
+    same(list_lines(scene), expected, "standard error")
+
+
+def queue_in_outage(scene: Scene, warn: bool = True) -> Handle:
+    scene.proxy.otherwise = OUTAGE
+    producer = open_topic(scene, warn).producer()
+    producer.do("send", records=make_records(137))
+    until(lambda: "retrying" in scene.stderr(), "a warning")
+    return producer
+
+
+@rule(25)
+def an_idle_follower_reports_an_outage_and_its_end(scene: Scene) -> None:
+    def hold_long_polls(request: Request) -> None:
+        (hang if "long-poll" in request.target and "timeout=0" not in request.target else forward)(request)
+
+    scene.fill(["a"])
+    follower = open_topic(scene).follow()
+    follower.do("next")
+    scene.proxy.script, scene.proxy.otherwise = [OUTAGE, OUTAGE], hold_long_polls
+    follower.start("next")
+    expect_warnings(scene, RETRYING, AGAIN)
+
+
+@rule(25)
+def a_follower_reports_retention_and_closed_partitions(scene: Scene) -> None:
+    def close_partitions(request: Request) -> None:
+        request.client.sendall(request.ask_gateway().replace(b"\r\n", b"\r\nLogbroker-Closed-Partitions: 1,3\r\n", 1))
+
+    scene.fill(make_records(38))
+    follower = open_topic(scene).follow(limit=1)
+    follower.do("next")
+    run("logbroker", "trim", "--all", "--apply", "events/0")
+    scene.fill(["a", "b", "c"])
+    follower.do("next")
+    scene.proxy.otherwise = close_partitions
+    follower.do("next")
+    follower.do("next")
+    expect_warnings(scene, "NAME: skipped 37 records that retention has removed",
+                    "NAME: these partitions are closed, so their records come later: 1,3")
+
+
+@rule(25, languages=WITH_PRODUCER)
+def a_producer_reports_an_outage_its_end_and_a_dropped_record(scene: Scene) -> None:
+    scene.proxy.script = [OUTAGE, OUTAGE, forward, forward, answer(413)]
+    producer = open_topic(scene).producer()
+    for record in "a", "b":
+        producer.do("send", records=[record])
+        producer.do("flush")
+    producer.do("send", records=["too large"])
+    producer.start("close", timeout=PATIENCE).fails("Refused", status=413)
+    expect_warnings(scene, RETRYING, AGAIN, "NAME: 413 the proxy's reason; dropped one record")
+
+
+@rule(25, languages=WITH_PRODUCER)
+def a_close_that_fails_counts_the_loss_once(scene: Scene) -> None:
+    for warn in True, False:
+        queue_in_outage(scene, warn).start("close", timeout=0.1).fails("OutcomeUnknown")
+    scene.driver.end_input()
+    lines = [line for line in list_lines(scene) if "retrying" not in line]
+    same(lines[:1], ["WARN NAME: 137 records may not be stored: 503 the proxy's reason"], "the function's warning")
+    check(len(lines) == 2 and re.match("(?!WARN).*NAME: 137 records may not be stored: ", lines[1]), f"by default: {lines[1:]}")
+
+
+@rule(25, languages=("python", "node"), seconds=6)
+def the_end_of_the_program_counts_the_loss_once(scene: Scene) -> None:
+    queue_in_outage(scene)
+    scene.driver.end_input()
+    same([line for line in list_lines(scene) if line != f"WARN {RETRYING}"],
+         ["WARN the program ends: NAME: 503 the proxy's reason; records not acknowledged: 137"], "standard error")
