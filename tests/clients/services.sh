@@ -36,8 +36,8 @@ prepare() {
 		program=(node program.mjs)
 		;;
 	go)
-		printf 'module program\ngo 1.19\n' >go.mod
-		install_library 'go mod edit'
+		printf 'module example.com/shop\ngo 1.19\n' >go.mod
+		install_library 'mkdir -p internal'
 		print_display "$2" "$3" >program.go
 		go build -trimpath -o program program.go
 		program=(./program)

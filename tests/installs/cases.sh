@@ -15,7 +15,7 @@ system_python=$(python3 -c 'import sys; print(sys.executable)')
 declare -A cases_of=(
 	[python]='git wheel folder types own'
 	[node]='esm commonjs bundle folder types own'
-	[go]='module folder own'
+	[go]='upgrade workspace released own'
 )
 
 # The ordinary user may have no access to the build, so the tools get a second place.
@@ -85,7 +85,9 @@ python_git() {
 	git -C repository init -q
 	git -C repository add .
 	git -C repository -c user.name=test -c user.email=test@localhost commit -qm test
-	install_with_pip "git+file://$PWD/repository#subdirectory=client/python"
+	git -C repository tag TAG
+	grep -o 'logbroker @ git+[^ `]*' "$shared/python/README.md" | sed "s|https://[^@]*|file://$PWD/repository|" >requirements.txt
+	install_with_pip -r requirements.txt
 	check_program .venv/bin/python -W error program.py
 }
 
@@ -150,7 +152,9 @@ node_bundle() {
 
 node_folder() {
 	echo '{}' >package.json
-	as_user sh -ec "$(print_commands node | sed "s|/path/to/client/node|$shared/node|")"
+	as_user sh -ec "$(print_commands node)"
+	as_user npm ci
+	cmp "$top/COPYING" node_modules/logbroker/COPYING
 	print_block node js >events.mjs
 	check_program as_user node events.mjs
 }
@@ -172,20 +176,38 @@ node_own() {
 	"$top/tests/libraries/node/run.sh" "$build"
 }
 
-go_module() {
-	cp -r "$top/client/go" logbroker
-	go mod init project
+# install_go_files NAME: makes the module example.com/NAME in this directory.
+install_go_files() {
+	go mod init "example.com/$1"
 	sh -ec "$(print_block go sh)"
-	print_block go go >main.go
-	go vet
-	check_program go run .
+	print_block go go | sed "s,example.com/shop,example.com/$1," >main.go
 }
 
-go_folder() {
-	go mod init project
-	sh -ec "$(print_block go sh | sed "s|=./logbroker|=$shared/go|")"
-	print_block go go >main.go
+go_upgrade() {
+	install_go_files shop
+	echo 'old code' >internal/logbroker/topic.go
+	as_user sh -ec "$(print_block go sh)"
+	go mod verify
+	go vet
 	check_program as_user go run .
+}
+
+go_workspace() {
+	mkdir shop mail
+	(cd shop && install_go_files shop)
+	(cd mail && install_go_files mail)
+	go work init shop mail
+	check_program go run ./shop
+	check_program go run ./mail
+}
+
+# The manual of 1.3.0 shows this way.
+go_released() {
+	go mod init project
+	cp -r "$shared/go" logbroker
+	go mod edit -require logbroker@v1.3.0 -replace logbroker=./logbroker
+	print_block go go | sed s,example.com/shop/internal/,, >main.go
+	check_program go run .
 }
 
 go_own() {
