@@ -175,7 +175,7 @@ answer_log_error(const struct client *client, int status, const char *verb, cons
 }
 
 void
-answer_send_error(struct client *client, int status, const char *text, int64_t next_offset)
+answer_send_error(struct client *client, int status, const char *text, int64_t next_offset, int32_t partition)
 {
 	const char *method = http_head(client->http)->method;
 
@@ -185,6 +185,8 @@ answer_send_error(struct client *client, int status, const char *text, int64_t n
 		put_text(ANSWER_NOT_STORED);
 	if (next_offset >= 0)
 		answer_put_offset(&head, next_offset);
+	if (partition >= 0)
+		output_print(&head, "Logbroker-Partition: %d\r\n", partition);
 	/* The version shows a client that the error is not a proxy's. */
 	put_text("Logbroker-Version: " PACKAGE_VERSION "\r\nContent-Type: text/plain; charset=utf-8\r\n");
 	put_text(status == 503 ? "Retry-After: 1\r\n" : status == 405 ? "Allow: GET, HEAD, POST, OPTIONS\r\n" : "");

@@ -38,10 +38,10 @@ void answer_send_comment(struct client *client, const char *text);
 void answer_log_error(const struct client *client, int status, const char *verb, const char *text);
 
 /*
- * Sends `text` as one line of plain text, and logs it. `next_offset` is for a header; -1: none.
+ * Sends `text` as one line of plain text, and logs it. `next_offset` and `partition` are for headers; -1: none.
  * A POST that may have stored a record must get 502.
  */
-void answer_send_error(struct client *client, int status, const char *text, int64_t next_offset);
+void answer_send_error(struct client *client, int status, const char *text, int64_t next_offset, int32_t partition);
 
 /* Frees the shared buffers, which a large answer may have enlarged. */
 void answer_free_buffers(void);

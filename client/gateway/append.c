@@ -128,7 +128,7 @@ report_mismatch(struct exchange *exchange, int64_t end)
 		snprintf(now, sizeof(now), "; its visible end is now %" PRId64, end);
 	snprintf(text, sizeof(text), "the partition did not end at offset %" PRId64 "%s; nothing was stored now. "
 	    "Read the record at that offset: it is yours if your client has sent this request twice", exchange->query.expect, now);
-	answer_send_error(exchange->client, 409, text, end);
+	answer_send_error(exchange->client, 409, text, end, -1);
 	exchange_end(exchange);
 }
 

@@ -40,6 +40,7 @@ struct cursor {
 	enum cursor_check check;
 	enum cursor_trial trial;
 	int64_t watermark;		/* -1: unknown */
+	int64_t passed;			/* the number of its records in the answer */
 	size_t record_bytes;		/* size of the next record, if an answer or the budget was too small for it */
 	size_t asked_bytes;		/* max_bytes of the FETCH in flight */
 	bool probing;			/* the FETCH in flight only checks the place */
@@ -97,6 +98,9 @@ bool cursor_pass(struct cursor *cursor, const struct lb_record *last);
 void cursor_note_reader(struct cursor *cursor);
 void cursor_enqueue(struct cursor *cursor, struct uplink *link);
 void cursor_dequeue(struct cursor *cursor);
+
+/* Lets the roster also list the partitions that the answer has not reached. Call it before the exchange ends. */
+void cursor_list_all(struct exchange *exchange);
 
 /* Removes all cursors from their uplinks, and marks them as finished in the roster. */
 void cursor_end_all(struct exchange *exchange);

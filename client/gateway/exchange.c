@@ -134,11 +134,12 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 		snprintf(text, sizeof(text), "%s; %s %" PRId64 " of %" PRId64 " records were stored, and a retry stores them again",
 		    why, query_has_keys(&exchange->query) ? "at least" : "the first", exchange->append.stored,
 		    exchange->append.body.record_count);
-		answer_send_error(exchange->client, 502, text, -1);
+		answer_send_error(exchange->client, 502, text, -1, -1);
 	} else {
 		snprintf(text, sizeof(text), "%s%s", why, status != 503 ? "" :
 		    exchange->append.body.buffer.size > 0 ? "; nothing was stored, try again" : "; try again");
-		answer_send_error(exchange->client, status, text, -1);
+		answer_send_error(exchange->client, status, text, -1, exchange->read.refused != NULL ?
+		    exchange->read.refused->partition : -1);
 	}
 	exchange_end(exchange);
 }

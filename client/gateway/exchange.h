@@ -79,6 +79,7 @@ struct exchange {
 		struct cursor *cursors;
 		int count;			/* the number of cursors */
 		int32_t awaited;		/* the partition for which the read waits on `link` */
+		const struct place *refused;	/* set it before exchange_fail, for the header Logbroker-Partition */
 		struct buffer held;		/* records rendered so far for an answer from several partitions */
 		int64_t held_records;
 		int64_t sent_records;		/* of READ_RANGE */

@@ -110,6 +110,8 @@ check_query(struct exchange *exchange)
 		return REFUSE(status, "%s", problem);
 	if (is_method(exchange, "POST") && query->topic[0] == '\0')
 		return REFUSE(405, "name a topic to append to: POST /topics/TOPIC");
+	if (query->wants_offsets)
+		return true;
 	if (is_method(exchange, "HEAD")) {
 		query->offset = QUERY_NOW;
 		query->live = QUERY_ONCE;

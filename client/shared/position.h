@@ -1,9 +1,11 @@
 /*
- * The position of a reader in a whole topic, and its text form, which the client stores. This module does no I/O.
+ * The position of a reader in a whole topic, and its two text forms, which the client stores. This module does no I/O.
  *
- * The text begins with two decimal numbers that only grow, so that it sorts: the sum of the offsets, and a rank for steps that
- * read nothing. Numbers of variable length follow: the turn, and three or four for each place. The last characters check
+ * The opaque text begins with two decimal numbers that only grow, so that it sorts: the sum of the offsets, and a rank for steps
+ * that read nothing. Numbers of variable length follow: the turn, and three or four for each place. The last characters check
  * the text and its topic, so that a typo does not pass for a different log.
+ *
+ * The plain text is like 0:17,1:250:98:9f3c21aa,2:@1769868300123; see loggateway(8). It is not bound to a topic.
  */
 #ifndef CLIENT_POSITION_H
 #define CLIENT_POSITION_H
@@ -14,7 +16,9 @@
 
 enum {
 	POSITION_PLACES_MAX = 128,	/* at most 3 KiB in practice; by default, nginx takes 4 KiB of headers in an answer */
-	POSITION_TEXT_BYTES = 64 + 40 * POSITION_PLACES_MAX,
+	POSITION_PLACE_BYTES = 96,
+	POSITION_TEXT_BYTES = POSITION_PLACE_BYTES * POSITION_PLACES_MAX,
+	POSITION_PROBLEM_BYTES = 400,
 };
 
 struct place {
@@ -51,5 +55,17 @@ char *position_format(const struct position *position, const char *topic, char *
 
 /* `position` must be empty. Returns false unless position_format wrote the text for this topic. */
 bool position_parse(struct position *position, const char *topic, const char *text, size_t size);
+
+/* Writes one place of the plain form into `text`, which holds POSITION_PLACE_BYTES. An unresolved place must not count back. */
+char *position_format_place(const struct place *place, char *text);
+
+/* Is the text meant as a plain position, even a wrong one? */
+bool position_is_plain(const char *text);
+
+/*
+ * `position` must be empty. A time such as 5m counts from `now_ms`; see moment_parse. Returns false, and names the wrong place in
+ * `problem`, of POSITION_PROBLEM_BYTES.
+ */
+bool position_parse_plain(struct position *position, const char *text, int64_t now_ms, char *problem);
 
 #endif

@@ -27,12 +27,31 @@ require_same(struct output *one, struct output *other)
 
 /* ---- requests ---- */
 
+/* The gateway must accept each place that it writes. */
+static void
+write_and_parse(const struct place *place)
+{
+	char text[POSITION_PLACE_BYTES], again[POSITION_PLACE_BYTES], problem[POSITION_PROBLEM_BYTES];
+	struct position position = { 0 };
+
+	require(position_parse_plain(&position, position_format_place(place, text), 0, problem));
+	require(position.count == 1 && strcmp(position_format_place(position.places, again), text) == 0);
+	free(position.places);
+}
+
 static void
 try_position(const char *text, size_t size)
 {
+	struct query query = { .topic = "t", .position = text, .position_bytes = size, .position_is_in_url = true };
 	struct position position = { 0 };
+	char problem[QUERY_PROBLEM_BYTES];
 
-	if (position_parse(&position, "t", text, size)) {
+	if (query_parse_position(&query, &position, problem) != 0) {
+		require(strncmp(problem, "place ", 6) == 0 ? strtol(problem + 6, NULL, 10) == position.count + 1 :
+		    strstr(problem, "is not a position") != NULL);
+	} else {
+		for (int i = 0; i < position.count; i++)
+			write_and_parse(&position.places[i]);
 		require(position.count > 0 && position.count <= POSITION_PLACES_MAX && position.turn >= 0);
 		for (const struct place *place = position.places; place < position.places + position.count; place++)
 			require(position_find(&position, place->partition) == place && place->partition >= 0 &&
@@ -52,7 +71,7 @@ note_head(const struct http *http, struct output *notes)
 
 	if (query_parse(&query, head->target, strcmp(head->method, "POST") == 0, "_, token", problem) == 0)
 		require((query.topic[0] == '\0' || lb_topic_name_valid(query.topic)) && query.offset >= QUERY_POSITION &&
-		    query.form != QUERY_JSON && query.form <= QUERY_PAIRS && query.timeout_s >= 0);
+		    query.form != QUERY_JSON && query.form <= QUERY_BINARY && query.timeout_s >= 0);
 	if (query.offset == QUERY_POSITION)
 		try_position(query.position, query.position_bytes);
 	/* The gateway copies the origin into its answer. */

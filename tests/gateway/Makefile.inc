@@ -1,7 +1,7 @@
 # What loggateway does over HTTP. blackbox/test_gateway_life.c tests its supervision, and reports a build without it as a skip.
 if HAVE_GATEWAY
 test_scripts += %D%/lag.sh tests/libraries/sample.sh
-suites += %D%/test_calls %D%/test_refusals
+suites += %D%/test_calls %D%/test_offsets %D%/test_refusals
 suites += %D%/test_container %D%/test_failures %D%/test_load %D%/test_memory %D%/test_requests %D%/test_round_trip %D%/test_rules
 suites += %D%/test_condition %D%/test_crowds %D%/test_gaps %D%/test_limit %D%/test_random_reads %D%/test_range %D%/test_topic
 suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored %D%/test_stalls
@@ -13,6 +13,7 @@ endif
 %C%_test_gaps_SOURCES = %D%/test_gaps.c %D%/topic_kit.c %D%/topic_kit.h
 %C%_test_keys_SOURCES = %D%/test_keys.c %D%/topic_kit.c
 %C%_test_limit_SOURCES = %D%/test_limit.c %D%/topic_kit.c
+%C%_test_offsets_SOURCES = %D%/test_offsets.c %D%/topic_kit.c
 %C%_test_random_reads_SOURCES = %D%/test_random_reads.c %D%/topic_kit.c
 %C%_test_range_SOURCES = %D%/test_range.c %D%/topic_kit.c
 %C%_test_refusals_SOURCES = %D%/test_refusals.c %D%/topic_kit.c

@@ -7,13 +7,14 @@
 #include "tests/kit/admin.h"
 
 enum { PARTITIONS = 5 };
-enum form { LINES, NUL, LEN32, NONE, JSONL, ARRAY, FORM_COUNT };
+enum form { LINES, NUL, LEN32, NONE, BINARY, JSONL, ARRAY, FORM_COUNT };
 
 static uint32_t state;
 static bool trims;
 static struct wire_bytes unread[PARTITIONS];	/* the records that are due, as lines */
 static int64_t next_offsets[PARTITIONS], log_ends[PARTITIONS];
 static int64_t missed, skipped;			/* records, as counted by the test and by the gateway */
+static char own_places[PARTITIONS][64];		/* the place after the last record of each partition, as a client makes it */
 
 static uint32_t
 choose_below(uint32_t limit)
@@ -74,13 +75,34 @@ pass_text(const char *at, const char *text)
 	return at + strlen(text);
 }
 
+static uint64_t
+get_number(const char *at, int size)
+{
+	uint64_t number = 0;
+
+	for (int i = 0; i < size; i++)
+		number = number << 8 | (uint8_t)at[i];
+	return number;
+}
+
+/* `head` is NULL unless the framing is binary. The gateway checks the CRC when it gets the place back. */
+static void
+note_place(int partition, const char *head, size_t bytes)
+{
+	if (head != NULL)
+		ck_assert(get_number(head, 4) == (uint64_t)partition &&
+		    get_number(head + 4, 8) == (uint64_t)next_offsets[partition] && get_number(head + 16, 4) == bytes);
+	snprintf(own_places[partition], sizeof(own_places[0]), "%d:%lld%.30s", partition, (long long)next_offsets[partition] + 1,
+	    head != NULL ? format_text(":%zu:%08x", bytes, (unsigned)get_number(head + 12, 4)) : "");
+}
+
 static void
 take_records(const struct wire_bytes *body, enum form form)
 {
 	const char *at = (char *)body->data, *end = at + body->length - (form == ARRAY);
 
-	for (at += form == ARRAY; at < end; at += form != LEN32 && form != NONE) {
-		const char *record = form == JSONL ? strstr(at, "d\":\"") + 4 : at + (form == LEN32 ? 4 : 0);
+	for (at += form == ARRAY; at < end; at += form != LEN32 && form != NONE && form != BINARY) {
+		const char *record = form == JSONL ? strstr(at, "d\":\"") + 4 : at + (form == LEN32 ? 4 : form == BINARY ? 20 : 0);
 		size_t bytes = strcspn(record, ".") + 2;
 		int partition = record[1] - '0';
 
@@ -90,6 +112,7 @@ take_records(const struct wire_bytes *body, enum form form)
 			    (long long)next_offsets[partition]));
 		ck_assert_msg(unread[partition].length > bytes && memcmp(unread[partition].data, record, bytes) == 0,
 		    "offset %lld of partition %d is not %.20s", (long long)next_offsets[partition], partition, record);
+		note_place(partition, form == BINARY ? at : NULL, bytes);
 		drop_unread(partition);
 		at = pass_text(record + bytes, form == JSONL ? "\"}" : "");
 	}
@@ -179,12 +202,32 @@ read_limited(const char *parameters, enum form form, enum way way, uint32_t subs
 		ck_assert(count == limit || count < due || web.body.length + 4 * (size_t)KIB > MIB);
 }
 
+/* Replaces the position with a plain one. The records alone do not show a skip, so with trims it comes from the gateway. */
+static void
+make_position_plain(void)
+{
+	uint32_t first = choose_below(PARTITIONS);
+	size_t size = 0;
+
+	if (trims || (position[0] != '\0' && choose_below(3) == 0)) {
+		const char *line = expect_request(format_text("GET /topics/t/offsets?on_gap=earliest&offset=%s", position), 200);
+
+		ck_assert_int_eq(sscanf(line, "%4000s", position), 1);
+		skipped += MAX(web_number(&web, "Logbroker-Skipped"), 0);
+		return;
+	}
+	for (uint32_t i = first; i < first + PARTITIONS; i++)
+		if (own_places[i % PARTITIONS][0] != '\0')
+			size += (size_t)snprintf(position + size, sizeof(position) - size, "%s%s", size > 0 ? "," : "",
+			    own_places[i % PARTITIONS]);
+}
+
 /* Returns true if the answer is up to date. */
 static bool
 read_randomly(bool is_last)
 {
 	static const char *const framings[FORM_COUNT] =
-	    { "framing=lines", "framing=nul", "framing=len32", "framing=none", "framing=jsonl", "" };
+	    { "framing=lines", "framing=nul", "framing=len32", "framing=none", "framing=binary", "framing=jsonl", "" };
 	enum form form = choose_below(FORM_COUNT);
 	uint32_t subset = is_last || choose_below(2) == 0 ? 0 : choose_below(1 << PARTITIONS);
 	enum way way = is_last ? PLAIN : choose_below(WAY_COUNT);
@@ -197,6 +240,10 @@ read_randomly(bool is_last)
 			size += snprintf(parameters + size, sizeof(parameters) - (size_t)size, "%d%s", i,
 			    subset >> i > 1 ? "," : "");
 	memcpy(before, position, sizeof(before));
+	if (choose_below(3) == 0) {
+		make_position_plain();
+		before[20] = '\0';	/* Only the sum of the offsets must still grow, because untouched places may be missing. */
+	}
 	if (way == EVENTS && (form == LINES || form >= JSONL))
 		read_events(parameters, form);
 	else if (way < UNTIL_NOW && choose_below(3) != 0)

@@ -33,7 +33,7 @@ static const struct request_row {
 	{ "records?last=-1", 400, "number of records" },
 	{ "records?last=1&since=1h", 400, "leave one out" },
 	{ "records?offset=00000000000000000003", 400, "not a position" },
-	{ "records?offset=%33", 400, "must be a position" },
+	{ "records?offset=%33", 400, "'3' is not a position" },
 	{ "records?live=sse&lastEventId=7", 400, "not a position" },
 	{ "records/0", 404, "/topics/TOPIC/records" },
 };
@@ -224,6 +224,7 @@ START_TEST(a_removed_or_damaged_record_is_not_compared)
 	ck_assert_str_eq(read_topic("partitions=0,2", 200), "a0\na1\n");
 	ck_assert_str_eq(read_further("", 200), "c0\nc1\n");
 	expect_text(read_further("", 500), "damaged in partition 0");
+	ck_assert_int_eq(web_number(&web, "Logbroker-Partition"), 0);
 	read_topic("offset=now", 200);
 	admin_run(&broker, "logbroker trim t --all --apply >/dev/null");
 	append_text(2, "c2");
