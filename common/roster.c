@@ -2,6 +2,8 @@
  * See roster.h. The rows of a connection form a binary tree, in which the bits of a key's hash choose the path. So a look-up is
  * short even with thousands of partitions. A row counts only while its root has the same connection number. One store therefore
  * removes a connection, and a process that dies at any point leaves no visible row.
+ *
+ * The root of a named reader is a hidden row that holds only the name. A supervisor that knows no names skips it.
  */
 #include "common/roster.h"
 
@@ -18,8 +20,10 @@
 
 #include "common/board.h"
 #include "common/clock.h"
+#include "common/crc32c.h"
 
-enum { WORD_BITS = 64, KEY_BITS = 32, PRIVATE_ROOT = ROSTER_ROWS, INCOMPLETE_S = 60, ADDRESSES = 4096, HINTS = 4093 };
+enum { WORD_BITS = 64, KEY_BITS = 32, PRIVATE_ROOT = ROSTER_ROWS, INCOMPLETE_S = 60, ADDRESSES = 4096, HINT_BITS = 16 };
+enum { NAME_KEY = INT32_MAX - 1 };	/* a reader's key that no partition has */
 enum { UNCOUNTED, COUNTED_BY_SUPERVISOR, COUNTED_AT_REFUSAL };
 
 #define SECONDS(s) ((s) * (int64_t)CLOCK_NS_PER_S)
@@ -28,8 +32,13 @@ struct row {
 	_Alignas(64) _Atomic int64_t connection;	/* 0: unused; stored last */
 	uint32_t key, children[2];
 	uint32_t state;					/* enum roster_state */
-	board_counter position, active_ns;
-	board_counter records, earlier_records;		/* after mark_ns, and from since_ns to mark_ns */
+	union {
+		struct {
+			board_counter position, active_ns;
+			board_counter records, earlier_records;	/* after mark_ns, and from since_ns to mark_ns */
+		};
+		char name[ROSTER_NAME_BYTES];		/* with NAME_KEY; padded with zeros */
+	};
 	int64_t since_ns, mark_ns;			/* times of activity, at least ROSTER_RATE_S apart; equal at first */
 	int64_t closed_ns;				/* 0: the connection is open */
 	int64_t sent_end;				/* see roster_note_sent */
@@ -39,6 +48,8 @@ struct row {
 	struct roster_peer peer;
 };
 
+_Static_assert(sizeof(struct row) == 128, "during an upgrade, processes of two releases share the rows");
+
 struct table {
 	uint32_t row_count;		/* a multiple of 2 * WORD_BITS; row 0 is never used */
 	_Atomic int64_t last_connection, full_ns;
@@ -46,14 +57,14 @@ struct table {
 	struct row rows[];		/* followed by each partition's counter of overtaken reads */
 };
 
-/* The gateway's rows of closed connections: one tree for each address. */
+/* The gateway's rows of closed connections: one tree for each address and name. */
 static struct address {
 	struct access_entry self;
 	struct roster_ticket ticket;
 	int64_t closed_ns;
 } addresses[ADDRESSES];
 static size_t address_count;
-static uint32_t hints[HINTS];	/* rows of finished HTTP reads, by key and position */
+static uint32_t hints[1 << HINT_BITS];	/* rows of finished HTTP reads, by name, key and position */
 
 static struct table *table;
 static _Atomic int64_t *overtaken;
@@ -122,6 +133,16 @@ static struct row *
 get_row(uint32_t index)
 {
 	return index > 0 && index < row_count ? &table->rows[index] : NULL;
+}
+
+/* Returns ROSTER_NAME_BYTES bytes, which need not end with a zero. */
+static const char *
+get_name(const struct row *row)
+{
+	static const char none[ROSTER_NAME_BYTES];
+	const struct row *root = get_row(row->root);
+
+	return root != NULL && root->key == NAME_KEY ? root->name : none;
 }
 
 /* Takes the lowest free row below `limit`, so that the used pages stay few. Returns 0 if there is none. */
@@ -226,15 +247,43 @@ add_row(struct roster_ticket *ticket, uint32_t *link, uint32_t key, const struct
 	return row;
 }
 
-/* Returns the entry of the address, or NULL. If `adds` is true, an unknown address gets a free entry if there is one. */
-static struct address *
-find_address(const struct access_entry *self, bool adds, int64_t now_ns)
+/* Returns the key's row, and adds it if necessary; see add_row. */
+static struct row *
+ensure_row(struct roster_ticket *ticket, uint32_t key, const struct roster_peer *known, int64_t now_ns)
 {
+	uint32_t *link;
+
+	if (ticket->root == 0 && ticket->name[0] != '\0') {
+		struct row *root = add_row(ticket, &ticket->root, NAME_KEY, known, now_ns);
+
+		if (root == NULL)
+			return NULL;
+		memcpy(root->name, ticket->name, ROSTER_NAME_BYTES);
+	}
+	link = find_link(ticket, key);
+	return get_row(*link) != NULL ? get_row(*link) : add_row(ticket, link, key, known, now_ns);
+}
+
+static bool
+belongs_to(const struct row *row, const struct access_entry *self, const char *name)
+{
+	return memcmp(&row->peer.self, self, sizeof(*self)) == 0 && memcmp(get_name(row), name, ROSTER_NAME_BYTES) == 0;
+}
+
+/* Returns the entry of the row's address and name, or NULL. If `adds` is true, a new pair gets a free entry if there is one. */
+static struct address *
+find_address(const struct row *row, bool adds, int64_t now_ns)
+{
+	static struct address *latest;	/* a read asks again for each of its partitions */
 	struct address *spare = addresses + address_count;
 
+	if (latest != NULL && belongs_to(row, &latest->self, latest->ticket.name))
+		return latest;
 	for (struct address *address = addresses; address < addresses + address_count; address++) {
-		if (memcmp(&address->self, self, sizeof(*self)) == 0)
+		if (belongs_to(row, &address->self, address->ticket.name)) {
+			latest = address;
 			return address;
+		}
 		if (now_ns - address->closed_ns > SECONDS(ROSTER_CLOSED_S))
 			spare = address;
 	}
@@ -242,7 +291,8 @@ find_address(const struct access_entry *self, bool adds, int64_t now_ns)
 		return NULL;
 	address_count += spare == addresses + address_count;
 	roster_remove(spare->ticket.root);
-	*spare = (struct address){ .self = *self };
+	*spare = (struct address){ .self = row->peer.self };
+	memcpy(spare->ticket.name, get_name(row), ROSTER_NAME_BYTES);
 	return spare;
 }
 
@@ -255,27 +305,35 @@ copy_progress(struct row *to, const struct row *from)
 	board_set(&to->earlier_records, from->earlier_records);
 	to->since_ns = from->since_ns;
 	to->mark_ns = from->mark_ns;
+	to->sent_end = from->sent_end;
 	to->counted = from->counted;
 }
 
 static uint32_t *
-find_hint(uint32_t key, int64_t position)
+find_hint(const struct roster_ticket *ticket, uint32_t key, int64_t position)
 {
-	return &hints[((uint64_t)position * ROSTER_ROWS + key) % HINTS];
+	uint64_t number = ((uint64_t)ticket->name_hash << 32) + (uint64_t)position * ROSTER_ROWS + key;
+
+	return &hints[number * UINT64_C(0x9e3779b97f4a7c15) >> (64 - HINT_BITS)];
+}
+
+static bool
+continues_at(const struct row *row, int64_t position)
+{
+	return position == row->position || (row->peer.is_http && position > row->position && position <= row->sent_end);
 }
 
 /* An HTTP client may continue on another connection. Returns the row of its previous request, open or closed, or NULL. */
 static struct row *
-find_previous(const struct row *row, int64_t position, int64_t now_ns)
+find_previous(const struct roster_ticket *ticket, const struct row *row, int64_t position, int64_t now_ns)
 {
-	struct row *other = get_row(*find_hint(row->key, position));
+	struct row *other = get_row(*find_hint(ticket, row->key, position));
 	struct address *address;
 
 	if (other != NULL && other->connection != 0 && other->peer.is_http && other->state == ROSTER_FINISHED &&
-	    other->key == row->key && other->position == position &&
-	    memcmp(&other->peer.self, &row->peer.self, sizeof(row->peer.self)) == 0)
+	    other->key == row->key && continues_at(other, position) && belongs_to(other, &row->peer.self, ticket->name))
 		return other;
-	address = find_address(&row->peer.self, false, now_ns);
+	address = find_address(row, false, now_ns);
 	other = address != NULL ? get_row(*find_link(&address->ticket, row->key)) : NULL;
 	return other != NULL && other->state != ROSTER_HIDDEN ? other : NULL;
 }
@@ -284,14 +342,13 @@ find_previous(const struct row *row, int64_t position, int64_t now_ns)
 static struct row *
 open_row(struct roster_ticket *ticket, uint32_t key, int64_t position, int64_t now_ns)
 {
-	uint32_t *link = find_link(ticket, key);
-	struct row *row = get_row(*link) != NULL ? get_row(*link) : add_row(ticket, link, key, NULL, now_ns), *previous;
+	struct row *row = ensure_row(ticket, key, NULL, now_ns), *previous;
 
-	if (row == NULL || (row->state != ROSTER_HIDDEN && (row->state != ROSTER_FINISHED || row->position == position)))
+	if (row == NULL || (row->state != ROSTER_HIDDEN && (row->state != ROSTER_FINISHED || continues_at(row, position))))
 		return row;
-	previous = ticket->is_http ? find_previous(row, position, now_ns) : NULL;
+	previous = ticket->is_http ? find_previous(ticket, row, position, now_ns) : NULL;
 	copy_progress(row, &(struct row){ .position = position, .active_ns = now_ns, .since_ns = now_ns, .mark_ns = now_ns });
-	if (previous != NULL && previous->position == position)
+	if (previous != NULL && continues_at(previous, position))
 		copy_progress(row, previous);
 	if (previous != NULL)
 		previous->state = ROSTER_HIDDEN;
@@ -321,7 +378,7 @@ note_activity(struct row *row, uint64_t records, enum roster_state state, int64_
 }
 
 static void
-move_reader(struct row *row, int64_t position, enum roster_state state, int64_t now_ns)
+move_reader(const struct roster_ticket *ticket, struct row *row, int64_t position, enum roster_state state, int64_t now_ns)
 {
 	int64_t before = board_get(&row->position);
 
@@ -329,7 +386,7 @@ move_reader(struct row *row, int64_t position, enum roster_state state, int64_t 
 	row->sent_end = 0;
 	note_activity(row, position > before ? (uint64_t)position - (uint64_t)before : 0, state, now_ns);
 	if (state == ROSTER_FINISHED)
-		*find_hint(row->key, position) = (uint32_t)(row - table->rows);
+		*find_hint(ticket, row->key, position) = (uint32_t)(row - table->rows);
 }
 
 void
@@ -342,10 +399,11 @@ roster_note_read(struct roster_ticket *ticket, int32_t partition, int64_t positi
 	if (row->counted != UNCOUNTED && position != board_get(&row->position))
 		row->counted = UNCOUNTED;
 	/* An HTTP reader's position advances with each answer, so its rate is measured from answer to answer. */
-	if (ticket->is_http && state == ROSTER_ACTIVE && (row->state == ROSTER_FINISHED || row->state == ROSTER_HIDDEN))
+	if (ticket->is_http && state == ROSTER_ACTIVE && position == row->position &&
+	    (row->state == ROSTER_FINISHED || row->state == ROSTER_HIDDEN))
 		row->state = state;
 	else
-		move_reader(row, position, state, now_ns);
+		move_reader(ticket, row, position, state, now_ns);
 }
 
 void
@@ -355,6 +413,8 @@ roster_note_sent(struct roster_ticket *ticket, int32_t partition, int64_t end)
 
 	if (row != NULL)
 		row->sent_end = end;
+	if (row != NULL && ticket->is_http)
+		*find_hint(ticket, row->key, end) = (uint32_t)(row - table->rows);
 }
 
 void
@@ -387,7 +447,7 @@ roster_note_overtaken(struct roster_ticket *ticket, int32_t partition, int64_t o
 	row = open_row(ticket, key, offset, now_ns);
 	is_counted = row != NULL && atomic_exchange(&row->counted, COUNTED_AT_REFUSAL) == COUNTED_BY_SUPERVISOR;
 	if (row != NULL)
-		move_reader(row, offset, ticket->is_http ? ROSTER_FINISHED : ROSTER_ACTIVE, now_ns);
+		move_reader(ticket, row, offset, ticket->is_http ? ROSTER_FINISHED : ROSTER_ACTIVE, now_ns);
 	if (!is_counted && ticket->root != PRIVATE_ROOT && (uint32_t)partition < partition_count)
 		overtaken[partition]++;
 }
@@ -397,16 +457,14 @@ keep_tree(uint32_t index, struct roster_ticket *to, int depth, int64_t now_ns)
 {
 	const struct row *row = get_row(index);
 	struct row *kept;
-	uint32_t *link;
 
 	if (row == NULL || depth > KEY_BITS)
 		return;
 	keep_tree(row->children[0], to, depth + 1, now_ns);
 	keep_tree(row->children[1], to, depth + 1, now_ns);
-	link = find_link(to, row->key);
-	if (row->state == ROSTER_HIDDEN || (get_row(*link) == NULL && add_row(to, link, row->key, &row->peer, now_ns) == NULL))
+	kept = row->state != ROSTER_HIDDEN ? ensure_row(to, row->key, &row->peer, now_ns) : NULL;
+	if (kept == NULL)
 		return;
-	kept = &table->rows[*link];
 	copy_progress(kept, row);
 	kept->peer = row->peer;
 	kept->closed_ns = now_ns;
@@ -417,7 +475,7 @@ void
 roster_close_http(const struct roster_ticket *ticket, int64_t now_ns)
 {
 	const struct row *root = get_row(ticket->root);
-	struct address *address = root != NULL ? find_address(&root->peer.self, true, now_ns) : NULL;
+	struct address *address = root != NULL ? find_address(root, true, now_ns) : NULL;
 
 	if (address != NULL) {
 		address->closed_ns = now_ns;
@@ -426,6 +484,18 @@ roster_close_http(const struct roster_ticket *ticket, int64_t now_ns)
 		board_set(&table->full_ns, now_ns);
 	}
 	roster_remove(ticket->root);
+}
+
+void
+roster_set_name(struct roster_ticket *ticket, const char *name, int64_t now_ns)
+{
+	size_t size = strnlen(name, ROSTER_NAME_BYTES);
+
+	if (strcmp(ticket->name, name) == 0)
+		return;
+	roster_close_http(ticket, now_ns);
+	*ticket = (struct roster_ticket){ .socket = ticket->socket, .is_http = true, .name_hash = crc32c(name, size) };
+	memcpy(ticket->name, name, size);
 }
 
 void
@@ -472,13 +542,14 @@ roster_remove_holder(pid_t pid)
 			roster_remove(cursor - 1);
 }
 
-/* Returns false if the row is unused, malformed, or was reused during the copy. */
+/* Returns false if the row is unused, malformed, or was reused during the copy. `name` holds ROSTER_NAME_BYTES. */
 static bool
-copy_row(const struct row *row, struct row *copy)
+copy_row(const struct row *row, struct row *copy, char *name)
 {
 	int64_t connection = row->connection;
 
 	*copy = *row;
+	memcpy(name, get_name(copy), ROSTER_NAME_BYTES);
 	atomic_thread_fence(memory_order_acquire);
 	return connection > 0 && row->connection == connection && get_row(copy->root) != NULL &&
 	    get_row(copy->root)->connection == connection && copy->key / 2 < partition_count && copy->peer.pid >= 0 &&
@@ -519,15 +590,18 @@ can_be_overtaken(const struct row *row)
 bool
 roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry)
 {
+	char name[ROSTER_NAME_BYTES];
 	struct row copy;
 
 	for (const struct row *row; (row = next_used_row(cursor)) != NULL;) {
-		if (!copy_row(row, &copy) || !is_listed(&copy, now_ns))
+		if (!copy_row(row, &copy, name) || !is_listed(&copy, now_ns))
 			continue;
 		*entry = (struct roster_entry){ copy.connection, copy.peer, (int32_t)(copy.key / 2), copy.key % 2, copy.position,
 			.idle_ns = copy.state == ROSTER_WAITING ? 0 : MAX(now_ns - copy.active_ns, 0),
 			.records_per_s = compute_rate(&copy, now_ns),
 			.needs = can_be_overtaken(&copy) ? MAX(copy.position, copy.sent_end) : INT64_MAX };
+		for (int i = 0; i < ROSTER_NAME_BYTES && name[i] > ' ' && name[i] <= '~'; i++)
+			entry->name[i] = name[i];
 		return true;
 	}
 	return false;

@@ -17,6 +17,7 @@ enum {
 	ROSTER_LINGER_S = 10,
 	ROSTER_CLOSED_S = 60,		/* the rows of an HTTP connection stay this long after it closes */
 	ROSTER_RATE_S = 5,		/* a rate is measured over at least this time */
+	ROSTER_NAME_BYTES = 32,
 };
 
 enum roster_role { ROSTER_READER, ROSTER_WRITER };
@@ -33,6 +34,8 @@ struct roster_ticket {
 	int socket;		/* borrowed */
 	uint32_t root;		/* its first row, or 0; travels with the connection */
 	bool is_http;
+	char name[ROSTER_NAME_BYTES + 1];	/* see roster_set_name; padded with zeros */
+	uint32_t name_hash;
 };
 
 struct roster_peer {
@@ -52,6 +55,7 @@ struct roster_entry {
 	int64_t idle_ns;
 	double records_per_s;
 	int64_t needs;		/* a log start above this offset has overtaken the reader */
+	char name[ROSTER_NAME_BYTES + 1];	/* printable ASCII without spaces; "": none */
 };
 
 /* ---- The supervisor ---- */
@@ -80,11 +84,17 @@ int64_t roster_overtaken(int32_t partition);
 
 /* ---- The holder of a connection ---- */
 
+/* Names the HTTP reader of the next notes; "" is no name. A change of name counts as the close of a connection and a new one. */
+void roster_set_name(struct roster_ticket *ticket, const char *name, int64_t now_ns);
+
 /* A forward step of the position counts as records read. Connections on the private socket get no rows. */
 void roster_note_read(struct roster_ticket *ticket, int32_t partition, int64_t position, enum roster_state state, int64_t now_ns);
 void roster_note_write(struct roster_ticket *ticket, int32_t partition, int64_t records, int64_t now_ns);
 
-/* The answer to the last read has all records before `end`, so their removal does not overtake the reader. */
+/*
+ * The answer to the last read has all records before `end`, so their removal does not overtake the reader. An HTTP read that
+ * begins at `end` continues that reader.
+ */
 void roster_note_sent(struct roster_ticket *ticket, int32_t partition, int64_t end);
 
 /* Counts a read below the log start. With `only_known`, it counts only if the connection has read the partition before. */
@@ -93,10 +103,10 @@ void roster_note_overtaken(struct roster_ticket *ticket, int32_t partition, int6
 /* Removes the rows of a connection that ends. */
 void roster_remove(uint32_t root);
 
-/* The same for the gateway. A copy stays for ROSTER_CLOSED_S: the latest of each address, partition and role. */
+/* The same for the gateway. A copy stays for ROSTER_CLOSED_S: the latest of each address, name, partition and role. */
 void roster_close_http(const struct roster_ticket *ticket, int64_t now_ns);
 
-/* Frees the copies of each address that has closed no connection for ROSTER_CLOSED_S. */
+/* Frees the copies of each address and name that has closed no connection for ROSTER_CLOSED_S. */
 void roster_expire_http(int64_t now_ns);
 
 #endif

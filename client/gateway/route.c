@@ -283,6 +283,8 @@ on_end(struct client *client)
 {
 	struct exchange *exchange = client->exchange;
 
+	_Static_assert(sizeof(exchange->query.reader) == sizeof(client->ticket.name), "the roster holds a whole name");
+	roster_set_name(&client->ticket, exchange->query.reader, clock_now_ns());
 	exchange_renew(exchange);
 	if (is_method(exchange, "POST")) {
 		begin_append(exchange);

@@ -19,7 +19,7 @@
 enum { HTTP_OK = 200, LINE_BYTES = 512, NAME_BYTES = 64 };
 
 struct row {
-	char role[8], topic[LB_TOPIC_NAME_MAX + 1], protocol[8], peer[NAME_BYTES];
+	char role[8], topic[LB_TOPIC_NAME_MAX + 1], protocol[8], peer[NAME_BYTES], reader[NAME_BYTES];
 	int partition, pid;
 	int64_t connection, position, lag, idle_ms;	/* a writer has -1 as position and lag */
 	double records_per_s;
@@ -65,7 +65,7 @@ static int
 parse_line(struct listing *listing, const char *line)
 {
 	struct stat namespace;
-	struct row row;
+	struct row row = { 0 };
 	uintmax_t inode;
 	char mark[16] = "";
 	int fields;
@@ -78,6 +78,8 @@ parse_line(struct listing *listing, const char *line)
 	row.overtaken = strcmp(mark, "overtaken") == 0;
 	if (fields >= 11)
 		return add_row(listing, &row);
+	if (listing->count > 0 && sscanf(line, "name%*[ ]%63s", listing->rows[listing->count - 1].reader) == 1)
+		return TOOL_DONE;
 	if (sscanf(line, "pid_namespace %ju", &inode) == 1)
 		listing->shares_pids = stat("/proc/self/ns/pid", &namespace) == 0 && namespace.st_ino == inode;
 	else if (sscanf(line, "next %" SCNd64, &listing->next) != 1)
@@ -134,6 +136,7 @@ compare_rows(const void *left, const void *right)
 	const struct row *a = left, *b = right;
 	int order = compare_clients(a, b);
 
+	order = order != 0 ? order : strverscmp(a->reader, b->reader);
 	order = order != 0 ? order : strcmp(a->topic, b->topic);
 	order = order != 0 ? order : (a->partition > b->partition) - (a->partition < b->partition);
 	order = order != 0 ? order : strcmp(a->role, b->role);
@@ -198,8 +201,10 @@ put_json_row(struct output *output, const struct row *row, const struct names *n
 	put_json_number(output, "partition", row->partition);
 	put_json_number(output, "position", row->position);
 	put_json_number(output, "lag", row->lag);
-	output_print(output, ",\"records_per_second\":%.1f,\"idle_seconds\":%.3f,\"overtaken\":%s}", row->records_per_s,
+	output_print(output, ",\"records_per_second\":%.1f,\"idle_seconds\":%.3f,\"overtaken\":%s", row->records_per_s,
 	    (double)row->idle_ms / 1000, row->overtaken ? "true" : "false");
+	put_json_text(output, "reader", row->reader);
+	output_print(output, "}");
 }
 
 /* The client comes last, because its names can have any length. */
@@ -218,6 +223,8 @@ put_text_row(struct output *output, const struct row *row, const struct names *n
 	if (row->pid > 0)
 		output_print(output, " pid %d%s", row->pid, names->command[0] != '\0' ? " " : "");
 	text_put_escaped(output, names->command, strlen(names->command));
+	if (row->reader[0] != '\0')
+		output_print(output, " reader %s", row->reader);
 	output_print(output, "%s", row->overtaken ? " (overtaken)" : "");
 }
 

@@ -65,9 +65,9 @@ readers_check(const struct pages_view *view)
 			continue;
 		if (entry.peer.pid != 0)
 			snprintf(pid, sizeof(pid), " (pid %d)", (int)entry.peer.pid);
-		log_warning("%s/%d: the log start %" PRId64 " has overtaken reader %s%s at offset %" PRId64 "; its unread "
+		log_warning("%s/%d: the log start %" PRId64 " has overtaken reader %s%s%s%s at offset %" PRId64 "; its unread "
 		    "records are removed", topic->name, (int)(entry.partition - topic->first_number), slot.log_start,
-		    roster_describe(&entry.peer, peer), pid, entry.position);
+		    roster_describe(&entry.peer, peer), pid, entry.name[0] != '\0' ? " named " : "", entry.name, entry.position);
 	}
 	if (fresh > LOGGED_READERS)
 		log_warning("overtaken readers not logged: %" PRId64 "; run logbroker clients", fresh - LOGGED_READERS);
@@ -88,6 +88,8 @@ put_row(struct page *page, const struct pages_view *view, const struct topic *to
 	    roster_describe(&entry->peer, peer), (int)entry->peer.pid, reads ? entry->position : -1,
 	    reads ? MAX(slot.high_watermark, entry->position) - entry->position : -1,
 	    entry->records_per_s, entry->idle_ns / CLOCK_NS_PER_MS, entry->needs < slot.log_start ? " overtaken" : "");
+	if (entry->name[0] != '\0')
+		page_print(page, "name %s\n", entry->name);
 }
 
 void

@@ -1,5 +1,6 @@
 /* The roster: rates, idle times, a full table, and memory that another process has spoiled. */
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -128,6 +129,37 @@ START_TEST(a_closed_http_reader_is_overtaken_only_when_it_returns)
 }
 END_TEST
 
+/* Notes a read with a limit, whose answer has 100 records. */
+static void
+read_batch(struct roster_ticket *http, const char *name, int64_t from, int64_t second)
+{
+	roster_set_name(http, name, AT(second));
+	roster_note_read(http, 0, from, ROSTER_ACTIVE, AT(second));
+	roster_note_read(http, 0, from, ROSTER_FINISHED, AT(second));
+	roster_note_sent(http, 0, from + 100);
+}
+
+/* Three readers at the same position take turns on _i connections, as behind a proxy. */
+START_TEST(each_name_keeps_one_row_and_its_rate_in_a_pool)
+{
+	static const char *const names[] = { "", "a", "a-name-with-thirty-two-character" };
+	struct roster_ticket pool[8];
+
+	for (int i = 0; i < _i; i++)
+		pool[i] = (struct roster_ticket){ .socket = ticket.socket, .is_http = true };
+	for (int64_t second = 0; second < SMALL_ROWS; second++) {
+		size_t lengths = 0;
+
+		for (int i = 0; i < 3; i++)
+			read_batch(&pool[(second * 3 + i) % _i], names[i], second * 100, second);
+		ck_assert_int_eq(count_rows(AT(second)), 3);
+		for (uint32_t cursor = 0; roster_next(&cursor, AT(second), &last); lengths += strlen(last.name))
+			ck_assert(last.position == second * 100 && (second == 0 || last.records_per_s == 100));
+		ck_assert_uint_eq(lengths, 1 + ROSTER_NAME_BYTES);
+	}
+}
+END_TEST
+
 START_TEST(a_finished_request_is_shown_for_a_while)
 {
 	roster_note_read(&ticket, 0, 0, ROSTER_FINISHED, AT(0));
@@ -219,6 +251,7 @@ main(void)
 	tcase_add_loop_test(roster, an_http_reader_has_one_row_over_many_connections, 0, 2);
 	tcase_add_test(roster, an_http_reader_stays_while_it_is_open_and_a_minute_longer);
 	tcase_add_test(roster, a_closed_http_reader_is_overtaken_only_when_it_returns);
+	tcase_add_loop_test(roster, each_name_keeps_one_row_and_its_rate_in_a_pool, 1, 9);
 	tcase_add_test(roster, a_finished_request_is_shown_for_a_while);
 	tcase_add_test(roster, a_producer_that_read_once_is_no_reader);
 	tcase_add_test(roster, expired_http_rows_make_room_for_other_readers);
