@@ -240,14 +240,26 @@ accept_encoding(char line[LINE_BYTES])
 	return signature_wide_encoding(line, LINE_BYTES) == NULL;
 }
 
-/* An HTTP position begins with a number that is padded with zeros. A few of them suffice, so that a cut one is recognized too. */
+/* Any place suffices, so that a position with a wrong first place is recognized too. */
+static bool
+has_plain_place(const char *text)
+{
+	for (; text != NULL; text = strchr(text, ',')) {
+		text += strspn(text, ", ");
+		if (number_take(&text, INT64_MAX) >= 0 && *text == ':')
+			return true;
+	}
+	return false;
+}
+
+/* An opaque position begins with a number that is padded with zeros. A few of them suffice, so that a cut one is recognized too. */
 static bool
 begins_http_position(const struct line *line)
 {
 	struct line squeezed = *line;
 
 	squeeze_blanks(squeezed.text);
-	return line->filled == 0 && strspn(squeezed.text, "0") >= 4;
+	return line->filled == 0 && (strspn(squeezed.text, "0") >= 4 || has_plain_place(squeezed.text));
 }
 
 /* Keeps the text from `line` on, without the blanks around it. It can be longer than a line's buffer. */
@@ -255,11 +267,14 @@ static int
 take_http_position(struct checkpoint *checkpoint, FILE *file, struct line *line)
 {
 	char text[POSITION_TEXT_BYTES + LINE_BYTES], *end = text;
+	bool is_plain = position_is_plain(line->text);
 
 	do {
-		squeeze_blanks(line->text);
+		if (!is_plain)	/* a plain position has no checksum, so joined lines could pass for another offset */
+			squeeze_blanks(line->text);
 		end = stpcpy(end, line->text);
 	} while (end < text + POSITION_TEXT_BYTES && line->number++ < LINES_MAX && read_line(file, line->text) > 0);
+	squeeze_blanks(text);
 	return !ferror(file) && (checkpoint->http_text = strdup(text)) != NULL ? TOOL_DONE : cannot_read(checkpoint);
 }
 

@@ -8,10 +8,11 @@
 
 #include "client/tool/selection.h"
 #include "client/tool/verb.h"
+#include "common/clock.h"
 
-/* The text does not name its topic, but its checksum matches only that topic. */
+/* An opaque text does not name its topic, but its checksum matches only that topic. */
 static bool
-find_topic(struct checkpoint *checkpoint, const struct options *options)
+decode_opaque(struct checkpoint *checkpoint, const struct options *options)
 {
 	struct position *position = &checkpoint->http;
 
@@ -19,8 +20,22 @@ find_topic(struct checkpoint *checkpoint, const struct options *options)
 		position->count = 0;
 		snprintf(checkpoint->topic, sizeof(checkpoint->topic), "%s", options->operands[i]);
 		if (position_parse(position, checkpoint->topic, checkpoint->http_text, strlen(checkpoint->http_text)))
-			return position->places[position->count - 1].partition <= CHECKPOINT_PARTITION_MAX;
+			return true;
 	}
+	tool_say("%s: not an HTTP position of %s; check the topic, and that the file holds one whole Stream-Next-Offset of "
+	    "/topics/TOPIC/records", checkpoint->path, options->operand_count == 1 ? options->operands[0] : "these topics");
+	return false;
+}
+
+static bool
+decode_plain(struct checkpoint *checkpoint, const struct options *options)
+{
+	char problem[POSITION_PROBLEM_BYTES] = "a plain position fits any topic; give only its own topic to the command";
+
+	snprintf(checkpoint->topic, sizeof(checkpoint->topic), "%s", options->operands[0]);
+	if (options->operand_count == 1 && position_parse_plain(&checkpoint->http, checkpoint->http_text, clock_wall_ms(), problem))
+		return true;
+	tool_say("%s: %s", checkpoint->path, problem);
 	return false;
 }
 
@@ -32,15 +47,16 @@ follower_decode(struct checkpoint *checkpoint, const struct options *options)
 		    checkpoint->path);
 		return TOOL_USAGE;
 	}
-	if (!find_topic(checkpoint, options)) {
-		tool_say("%s: not an HTTP position of %s; check the topic, and that the file holds one whole Stream-Next-Offset of "
-		    "/topics/TOPIC/records", checkpoint->path, options->operand_count == 1 ? options->operands[0] : "these topics");
+	if (position_is_plain(checkpoint->http_text) ? !decode_plain(checkpoint, options) : !decode_opaque(checkpoint, options))
 		return TOOL_USAGE;
-	}
 	/* A position keeps the places of partitions that its follower no longer selects. */
 	for (int i = 0; i < checkpoint->http.count; i++) {
 		const struct place *place = &checkpoint->http.places[i];
 
+		if (place->partition > CHECKPOINT_PARTITION_MAX) {
+			tool_say("%s: no topic has a partition %d; correct that place", checkpoint->path, (int)place->partition);
+			return TOOL_USAGE;
+		}
 		if (selection_has(checkpoint->selection, place->partition) &&
 		    checkpoint_set(checkpoint, place->partition, place->offset) != 0)
 			return TOOL_INTERNAL;

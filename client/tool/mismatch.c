@@ -52,7 +52,8 @@ mismatch_report_positions(const struct checkpoint *checkpoint, const struct lb_t
 		const struct lb_partition_metadata *partition = i < topic->partition_count ? &topic->partitions[i] : NULL;
 		int64_t position = checkpoint_get(checkpoint, i);
 
-		if (position < 0)
+		if (position < 0 && (partition != NULL || checkpoint->selection != NULL ||
+		    position_find(&checkpoint->http, i) == NULL))
 			continue;
 		if (partition == NULL || position > partition->high_watermark)
 			reached = false;

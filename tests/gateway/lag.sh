@@ -1,5 +1,5 @@
 #!/bin/bash
-# logbroker topics --checkpoint with the positions that a gateway gives to its followers.
+# The lag of HTTP readers: logbroker topics --checkpoint with their positions, and logbroker clients with their names.
 #
 # shellcheck disable=SC2317,SC2016 # check calls the functions; "$" in single quotes is for awk
 set -u
@@ -240,6 +240,87 @@ the_consumers_leave_a_position_alone() {
 	stop_broker
 }
 
+a_plain_position_has_its_lag() {
+	local form
+	start_with $'t = 3\nwide = 128'
+	write 3 t/0 t/1 t/2
+	for form in '%s' '%s\r\n' '\xef\xbb\xbf%s\r' '\n \t%s \n\n'; do
+		# shellcheck disable=SC2059 # the form is a format
+		printf "$form" 2:3,1:2:1:9f3c21aa >pos
+		lags_are '0+3 2+1 3+0' pos t
+	done
+	echo "0:@0,1:@24h,2:@$((EPOCHSECONDS + day))000" >pos
+	lags_are '0+3 0+3 3+0' pos t
+	seq -s , -f '%g:@2020-01-01 10:00' 0 127 >pos
+	lags_are "$(seq 128 | sed 's/.*/0+0/' | xargs)" pos wide
+	fails_with 2 'pos: a plain position fits any topic' topics --checkpoint pos t wide
+	fails_with 2 'pos holds an HTTP position' consume --checkpoint pos t
+	for form in 0:1,1:1,2:1,3:1 0:1,1:1,2:1,3:@0; do
+		echo $form >pos
+		reports_only '0 1 2' 't/3, which does not exist' pos t
+	done
+	stop_broker
+}
+
+a_wrong_place_is_named() {
+	local text message
+	start_with 't = 2'
+	while read -r text message; do
+		printf '%b\n' "$text" >pos
+		fails_with 2 "pos: $message" topics --checkpoint pos t
+	done <<-'END'
+		0:1,1:x place 2 of the position, '1:x'
+		x:1,1:1 place 1 of the position, 'x:1'
+		0:1,0:2 place 2 of the position, '0:2'
+		0:@soon place 1 of the position, '0:@soon'
+		0:1\n7 place 1 of the position, '0:1 7'
+		2000000000:1 no topic has a partition 2000000000
+	END
+	stop_broker
+}
+
+# readers_are 'NAME/PARTITION+LAG ...': checks the table and the JSON of logbroker clients.
+readers_are() {
+	[ "$(logbroker clients | awk '$3 == "read" { print ($(NF - 1) == "reader" ? $NF : "null") "/" $2 "+" $5 }' |
+	    sort | xargs)" = "$1" ] &&
+	    [ "$(logbroker clients -o jsonl | sed -n 's|.*"partition":\([0-9]*\).*"lag":\([0-9]\+\).*"reader":\(.*\)}|\3/\1+\2|p' |
+	    xargs -n 1 | sort | xargs)" = "$1" ]
+}
+
+lag_metrics_are() {
+	[ "$(curl -sS --noproxy '*' --unix-socket control.sock http://localhost/metrics |
+	    awk '/^logbroker.*reader.*lag/ { print $2 }' | xargs)" = "$1" ]
+}
+
+a_job_that_crashes_on_its_first_batch_shows_its_lag() {
+	start_with 't = 2'
+	write 3 t/0 t/1
+	for limit in 1 100; do
+		save pos t "reader=job&limit=$limit"
+		await readers_are 'job/0+3 job/1+3'
+		await lag_metrics_are '3 3'
+	done
+	get t "reader=other&limit=100&offset=$(<pos)"
+	await readers_are 'job/0+3 job/1+3 other/0+0 other/1+0'
+	get t "reader=job&limit=100&offset=$(<pos)"
+	await readers_are 'job/0+0 job/1+0 other/0+0 other/1+0'
+	await lag_metrics_are '0 0'
+	stop_broker
+}
+
+one_connection_carries_several_names() {
+	start_with 't = 1'
+	write 9 t/0
+	get t 'limit=1&offset=0:{1&reader=a,5&reader=b,8,2&reader=a}' -o 'out#1' -w '%{num_connects}' >connects
+	[ "$(<connects)" = 1000 ]
+	await readers_are 'a/0+7 b/0+4 null/0+1'
+	stop_broker
+}
+
+check a_plain_position_has_its_lag
+check a_wrong_place_is_named
+check a_job_that_crashes_on_its_first_batch_shows_its_lag
+check one_connection_carries_several_names
 check a_position_has_its_lag_in_records_and_seconds
 check each_of_several_files_finds_its_topic
 check a_partition_without_a_place_counts_unless_a_list_excludes_it
