@@ -86,7 +86,8 @@ python_git() {
 	git -C repository add .
 	git -C repository -c user.name=test -c user.email=test@localhost commit -qm test
 	git -C repository tag TAG
-	grep -o 'logbroker @ git+[^ `]*' "$shared/python/README.md" | sed "s|https://[^@]*|file://$PWD/repository|" >requirements.txt
+	grep -o 'logbroker @ git+[^ `]*' "$shared/python/README.md" |
+	    sed "s|https://[^@]*|file://localhost$PWD/repository|" >requirements.txt
 	install_with_pip -r requirements.txt
 	check_program .venv/bin/python -W error program.py
 }
@@ -98,7 +99,7 @@ python_wheel() {
 }
 
 python_folder() {
-	as_user sh -ec "$(print_commands python)"
+	as_user sh -ec "$(print_commands python | grep -v '^logbroker @')"
 	print_block python python >program.py
 	check_program as_user .venv/bin/python -W error program.py
 }
