@@ -25,6 +25,15 @@ curl_appends_reads_and_follows() {
 	stop_broker
 }
 
+curl_finds_offsets_and_reads_from_them() {
+	partitions=2 start_gateway
+	seq 0 17 | logbroker produce events/0
+	seq 0 251 | logbroker produce events/1
+	[ "$(print_example offset=0:17 | sed -n 's/^\$ //p' | sh 2>curl.err | xargs)" = '17 250 251' ]
+	[ "$(print_example /offsets | sed -n 's/^\$ //p' | sh 2>curl.err)" = 0:0,1:0 ]
+	stop_broker
+}
+
 # Prints how buy.py ended. Its first append waits until the file "go" exists.
 buy_after_go() {
 	python3 - "$1" <<-'END' 2>&1 && echo bought
@@ -121,6 +130,7 @@ a_page_stores_json_by_fetch_and_by_beacon() {
 }
 
 check curl_appends_reads_and_follows
+check curl_finds_offsets_and_reads_from_them
 check python_sells_each_item_once
 need_browser
 check the_page_stops_at chromium s,/events/,/evnets/, '' evnets
