@@ -44,6 +44,7 @@ struct cursor {
 	size_t record_bytes;		/* size of the next record, if an answer or the budget was too small for it */
 	size_t asked_bytes;		/* max_bytes of the FETCH in flight */
 	bool probing;			/* the FETCH in flight only checks the place */
+	bool recalled;			/* only the remembered end of `link` has confirmed the place; see follow.h */
 	bool misplaced;			/* the broker has refused the offset; the next METADATA shows why */
 	bool tentative;			/* the client does not know the offset yet, so the cursor may advance to the log start */
 	bool closed, reported;		/* the partition is closed, and an event stream has said so */
@@ -96,7 +97,7 @@ bool cursor_refuse_end(struct cursor *cursor, int64_t watermark);
 /* Moves the place past a record. Refuses the read if its range ends there and expects a different record. */
 bool cursor_pass(struct cursor *cursor, const struct lb_record *last);
 void cursor_note_reader(struct cursor *cursor);
-void cursor_enqueue(struct cursor *cursor, struct uplink *link);
+void cursor_enqueue(struct cursor *cursor, struct uplink *link, int64_t now_ns);
 void cursor_dequeue(struct cursor *cursor);
 
 /* Lets the roster also list the partitions that the answer has not reached. Call it before the exchange ends. */

@@ -78,6 +78,7 @@ struct exchange {
 		struct position end;		/* where a READ_RANGE stops */
 		struct cursor *cursors;
 		int count;			/* the number of cursors */
+		int32_t first_number;		/* the result of exchange_number_topic, which is too slow for each cursor */
 		int32_t awaited;		/* the partition for which the read waits on `link` */
 		const struct place *refused;	/* set it before exchange_fail, for the header Logbroker-Partition */
 		struct buffer held;		/* records rendered so far for an answer from several partitions */
@@ -92,6 +93,8 @@ struct exchange {
 		bool fresh;			/* the next attempt needs a new description */
 		bool suspended;			/* the read starts no call until an attempt has its description */
 		bool checked;			/* the probes have passed */
+		/* Takes the answer to a shared FETCH from offset `first`, or NULL after an error. */
+		void (*on_followed)(struct cursor *cursor, int64_t first, const struct lb_fetched *fetched);
 	} read;
 };
 

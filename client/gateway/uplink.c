@@ -66,6 +66,14 @@ uplink_find(enum uplink_use use, const char *topic, int32_t number)
 	return find_lane(use, topic, number, 0);
 }
 
+struct uplink *
+uplink_find_next(struct uplink *link, int32_t number)
+{
+	if (link->neighbor == NULL || link->neighbor->number != number)
+		link->neighbor = uplink_find(link->use, link->topic, number);
+	return link->neighbor;
+}
+
 static bool
 writes(const struct uplink *link)
 {
@@ -325,7 +333,7 @@ should_close(struct uplink *link)
 	int64_t limit_ns = clock_now_ns() - SITE_MS(has_work(link) ? find_timeout_ms() : IDLE_MS);
 
 	if (link->use == UPLINK_FOLLOW)
-		return TAILQ_EMPTY(&link->followers);
+		return TAILQ_EMPTY(&link->followers) && link->wanted_ns < clock_now_ns() - SITE_MS(IDLE_MS);
 	if (link->connection == NULL || find_own_progress(link) > limit_ns || link->busy_ns > limit_ns)
 		return link->connection == NULL && !has_work(link);
 	if (has_work(link) && has_silence_timeout(link))
@@ -341,9 +349,12 @@ uplink_sweep(void)
 {
 	struct uplink *link;
 
-	LIST_FOREACH(link, &links, entry)
+	LIST_FOREACH(link, &links, entry) {
+		if (link->knows_end && !TAILQ_EMPTY(&link->followers))
+			link->wanted_ns = clock_now_ns();
 		if (should_close(link))
 			close_connection(link);
+	}
 }
 
 static void

@@ -9,6 +9,7 @@
 
 #include <logbroker.h>
 
+#include "client/shared/position.h"
 #include "common/silence.h"
 
 /* New batches are sent while less than this is unanswered. */
@@ -26,6 +27,7 @@ struct uplink {
 	char topic[LB_TOPIC_NAME_MAX + 1];
 	LIST_ENTRY(uplink) entry;
 	struct uplink *next_lane;
+	struct uplink *neighbor;	/* the last result of uplink_find_next */
 	int lane;		/* among the links of this use and group */
 	int32_t partition;	/* as given to uplink_choose */
 	struct lb_connection *connection;
@@ -48,11 +50,17 @@ struct uplink {
 	bool confirmed;		/* the worker has answered on this connection; see append.c */
 	bool asking;
 	bool admitting;		/* the reads in `waiting` are getting their turn */
-	int64_t offset;
+	bool knows_end;		/* `end` is valid; see follow.h */
+	struct place end;
+	int64_t offset;		/* of the followers' FETCH */
+	int64_t wanted_ns;	/* an UPLINK_FOLLOW link stays open for some seconds after this time */
 };
 
 /* `topic` is "" except for UPLINK_FOLLOW. The link lives until uplink_free_all. */
 struct uplink *uplink_find(enum uplink_use use, const char *topic, int32_t number);
+
+/* Like uplink_find with the use and topic of `link`. A repeated walk over the same numbers needs no search. */
+struct uplink *uplink_find_next(struct uplink *link, int32_t number);
 
 /*
  * Returns a link of the group on which no other partition's requests wait, as far as connections and memory allow. `partition` is

@@ -4,7 +4,7 @@ test_scripts += %D%/lag.sh tests/libraries/sample.sh
 suites += %D%/test_calls %D%/test_offsets %D%/test_refusals
 suites += %D%/test_container %D%/test_failures %D%/test_load %D%/test_memory %D%/test_requests %D%/test_round_trip %D%/test_rules
 suites += %D%/test_condition %D%/test_crowds %D%/test_gaps %D%/test_limit %D%/test_random_reads %D%/test_range %D%/test_topic
-suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored %D%/test_stalls
+suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored %D%/test_stalls %D%/test_polls
 endif
 %C%_test_crowds_SOURCES = %D%/test_crowds.c %D%/topic_kit.c
 %C%_test_drain_SOURCES = %D%/test_drain.c %D%/topic_kit.c
@@ -16,5 +16,6 @@ endif
 %C%_test_offsets_SOURCES = %D%/test_offsets.c %D%/topic_kit.c
 %C%_test_random_reads_SOURCES = %D%/test_random_reads.c %D%/topic_kit.c
 %C%_test_range_SOURCES = %D%/test_range.c %D%/topic_kit.c
+%C%_test_polls_SOURCES = %D%/test_polls.c %D%/topic_kit.c
 %C%_test_refusals_SOURCES = %D%/test_refusals.c %D%/topic_kit.c
 %C%_test_topic_SOURCES = %D%/test_topic.c %D%/topic_kit.c
