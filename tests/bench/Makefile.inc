@@ -1,7 +1,7 @@
 # Benchmarks, run by hand. See README in this folder.
 noinst_PROGRAMS = %D%/probe
 %C%_probe_SOURCES = %D%/bare.c %D%/commit.c %D%/followers.c %D%/http.c %D%/io.c %D%/kafka.c %D%/load.c %D%/probe.c %D%/probe.h \
-	%D%/raw.c %D%/redis.c %D%/relay.c %D%/steady.c client/tool/bench/tally.c tests/kit/wire.c
+	%D%/polls.c %D%/raw.c %D%/redis.c %D%/relay.c %D%/steady.c client/tool/bench/tally.c tests/kit/wire.c
 %C%_probe_LDADD = libcommon.a -lpthread
 EXTRA_DIST += %D%/KafkaLoad.java %D%/README %D%/broker.sh %D%/goals.sh %D%/http.sh %D%/method.sh %D%/peers.sh %D%/sizing.sh \
 	%D%/stored.sh %D%/sustained.sh

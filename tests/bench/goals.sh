@@ -367,7 +367,7 @@ if [ -z "${BENCH_ROWS:-}" ] && ! can_make_links; then
 	echo 'bench: the row link is left out; it needs access to /dev/net/tun, and root or user namespaces' >&2
 	link_row=
 fi
-http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until'
+http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls'
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers replay sequence random start \
     backup clients times P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { BATCH_LINES = 1000, LINE_BYTES = RECORD_BYTES + 1, HEAD_BYTES = 2048, WHOLE_TOPIC = -1 };
+enum { BATCH_LINES = 1000, LINE_BYTES = RECORD_BYTES + 1, HEAD_BYTES = 4096, WHOLE_TOPIC = -1 };
 enum { KEYED_RECORDS = 500, KEY_BYTES = 8 };
 
 static char answer[2 * FETCH_BYTES];
@@ -283,6 +283,59 @@ http_read_singles(const long *arguments)
 		snprintf(offset, sizeof(offset), "%.*s&limit=1", (int)strcspn(next, "\r"), next);
 	}
 	io_print_rate("records_per_s", records, start_us);
+}
+
+static char poll_position[HEAD_BYTES];
+
+static void
+append_record(int fd, long partition)
+{
+	struct wire_bytes request = { 0 };
+
+	put_single(&request, partition);
+	io_send(fd, request.data, request.length);
+	receive_ack(fd);
+	wire_bytes_free(&request);
+}
+
+static void
+keep_position(void)
+{
+	const char *next = find_value("Stream-Next-Offset: ");
+
+	snprintf(poll_position, sizeof(poll_position), "%.*s", (int)strcspn(next, "\r"), next);
+}
+
+static void
+find_end(int fd)
+{
+	send_get(fd, "t", WHOLE_TOPIC, "now");
+	receive_ack(fd);
+	keep_position();
+}
+
+/* The libraries' poll, with a framing that every release has. */
+static void
+put_poll(struct wire_bytes *to, long unused)
+{
+	char head[2 * HEAD_BYTES];
+
+	(void)unused;
+	wire_put(to, head, (size_t)snprintf(head, sizeof(head), "GET /topics/t/records?offset=%s&framing=jsonl&limit=500&"
+	    "live=long-poll&timeout=10&on_gap=earliest HTTP/1.1\r\nHost: localhost\r\n\r\n", poll_position));
+}
+
+static void
+receive_record(int fd)
+{
+	receive_until(fd, "}\n");
+	keep_position();
+}
+
+void
+http_poll(const long *arguments)
+{
+	polls_run(&(struct polls){ append_record, find_end, put_poll, receive_record }, arguments);
 }
 
 /* Follows the end with SSE on each connection. Prints "ready", then waits for a signal. */

@@ -39,11 +39,11 @@ row_post1() {
 	show_http krec/s 1e3 PRODUCE POST '>=0.4x'
 }
 
-# count_cpu METER COMMAND: the servers' processor time for each request of a client that sends one at a time.
+# count_cpu METER COMMAND [CONNECTIONS PARTITIONS]: the servers' processor time for each answer.
 count_cpu() {
 	local before
 	before=$($1)
-	raw "$2" 1 1 >load.out
+	raw "$2" "${3:-1}" "${4:-1}" >load.out
 	awk -v ns=$(($($1) - before)) '$1 == "answers" { print "request_ns", ns / $2 }' load.out
 }
 
@@ -67,6 +67,20 @@ row_post_cpu() {
 	[ -z "$baseline" ] || show redis 'Redis, XADD'
 	show bare 'bare relay' "$baseline"
 	show_builds broker POST "$baseline" "${baseline:+<=1.8x}"
+}
+
+row_polls() {
+	local partitions sides baseline=
+	! type -P redis-server >/dev/null || baseline=redis
+	for partitions in 1 16 128; do
+		sides=("broker: with_gateway $partitions count_cpu broker_cpu_ns http-poll 100 $partitions")
+		[ -z "$baseline" ] || sides+=("redis: fresh_redis no count_cpu redis_cpu_ns redis-poll 100 $partitions")
+		alternate_builds "${sides[@]}"
+		title "100 followers of $partitions partitions, 100 B x 1: the servers' processor time for each delivered record"
+		figure request_ns us 1e3
+		[ -z "$baseline" ] || show redis 'Redis, XREAD BLOCK'
+		show_builds broker 'long polls' "$baseline" "${baseline:+<=1.0x}"
+	done
 }
 
 row_keyed() {

@@ -44,6 +44,7 @@ static const struct command {
 	{ "http-read-singles", http_read_singles, 2, "MS PORT" },
 	{ "http-read", http_read, 3, "MS PORT PARTITIONS" },
 	{ "http-read-topic", http_read_topic, 2, "MS PORT" },
+	{ "http-poll", http_poll, 4, "MS PORT FOLLOWERS PARTITIONS" },
 	{ "http-hold", http_hold, 2, "PORT CONNECTIONS" },
 	{ "http-hold-topic", http_hold_topic, 2, "PORT CONNECTIONS" },
 	{ "kafka-forced", kafka_forced, 4, "MS PORT CONNECTIONS PARTITIONS" },
@@ -51,6 +52,7 @@ static const struct command {
 	{ "redis-forced", redis_forced, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ "redis-singles", redis_singles, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ "redis-produce", redis_produce, 4, "MS PORT CONNECTIONS STREAMS" },
+	{ "redis-poll", redis_poll, 4, "MS PORT FOLLOWERS STREAMS" },
 	{ "redis-read", redis_read, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ 0 },
 };

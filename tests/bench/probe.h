@@ -47,6 +47,19 @@ struct load {
 /* The arguments are MS PORT CONNECTIONS PARTITIONS. A warm-up of a quarter of MS, at most half a second, comes first. */
 void load_run(const struct load *load, const long *arguments);
 
+/* polls.c: all followers are at the same place, so they send the same request. */
+enum { POLLS_PARTITIONS_MAX = 128 };
+
+struct polls {
+	void (*append_record)(int fd, long partition);
+	void (*find_end)(int fd);	/* may be NULL */
+	void (*put_poll)(struct wire_bytes *to, long partitions);
+	void (*receive_record)(int fd);
+};
+
+/* The arguments are MS PORT FOLLOWERS PARTITIONS. */
+void polls_run(const struct polls *polls, const long *arguments);
+
 /* The baselines. */
 void bare_write(const long *arguments);
 void bare_full(const long *arguments);
@@ -82,6 +95,7 @@ void http_post_pairs(const long *arguments);
 void http_read_singles(const long *arguments);
 void http_read(const long *arguments);
 void http_read_topic(const long *arguments);
+void http_poll(const long *arguments);
 void http_hold(const long *arguments);
 void http_hold_topic(const long *arguments);
 
@@ -91,6 +105,7 @@ void kafka_produce(const long *arguments);
 void redis_forced(const long *arguments);
 void redis_singles(const long *arguments);
 void redis_produce(const long *arguments);
+void redis_poll(const long *arguments);
 void redis_read(const long *arguments);
 
 #endif

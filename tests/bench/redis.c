@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 enum { PIPELINE_COMMANDS = 500, RANGE_ENTRIES = 1000 };
-enum { ID_LINES = 2, ENTRY_LINES = 8 };	/* in an answer */
+enum { ID_LINES = 2, STREAM_LINES = 4, ENTRY_LINES = 8 };	/* in an answer */
 
 /* `words` ends with NULL. */
 static void
@@ -132,4 +132,52 @@ void
 redis_read(const long *arguments)
 {
 	load_run(&(struct load){ RANGE_ENTRIES, put_range, receive_range }, arguments);
+}
+
+static struct stream {
+	char key[32], last_id[32];
+	long entries;
+} streams[POLLS_PARTITIONS_MAX];
+
+/* The producer chooses the IDs, so the followers need not parse them. */
+static void
+append_record(int fd, long partition)
+{
+	struct stream *stream = &streams[partition];
+	struct wire_bytes request = { 0 };
+	char value[RECORD_BYTES + 1] = { 0 };
+
+	stream->entries++;
+	snprintf(stream->key, sizeof(stream->key), "t%ld", partition);
+	snprintf(stream->last_id, sizeof(stream->last_id), "%ld-0", stream->entries);
+	memset(value, 'x', RECORD_BYTES);
+	put_command(&request, (const char *[]){ "XADD", stream->key, stream->last_id, "v", value, NULL });
+	io_send(fd, request.data, request.length);
+	receive_id(fd);
+	wire_bytes_free(&request);
+}
+
+static void
+put_poll(struct wire_bytes *to, long count)
+{
+	enum { FIRST_KEY = 6 };
+	const char *words[FIRST_KEY + 2 * POLLS_PARTITIONS_MAX + 1] = { "XREAD", "COUNT", "500", "BLOCK", "10000", "STREAMS" };
+
+	for (long i = 0; i < count; i++) {
+		words[FIRST_KEY + i] = streams[i].key;
+		words[FIRST_KEY + count + i] = streams[i].last_id;
+	}
+	put_command(to, words);
+}
+
+static void
+receive_record(int fd)
+{
+	receive_lines(fd, 1 + STREAM_LINES + ENTRY_LINES);
+}
+
+void
+redis_poll(const long *arguments)
+{
+	polls_run(&(struct polls){ append_record, NULL, put_poll, receive_record }, arguments);
 }
