@@ -5,7 +5,7 @@ const { LogbrokerError, OutcomeUnknown, Refused, Unavailable, describe, guardWar
 const { Pool } = require("./pool.cjs");
 const { Server } = require("./server.cjs");
 
-const VERSION = "1.3.0";
+const VERSION = "1.4.0";
 const WARNING_MS = 10_000;
 
 /**
