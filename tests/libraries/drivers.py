@@ -4,11 +4,16 @@ A driver reads one JSON object a line, such as {"id": 1, "op": "append", "topic"
 beside the others. It answers {"id": 1, "ok": RESULT} or {"id": 1, "error": KIND, "status": NUMBER, "message": TEXT}. The fields
 are the library's arguments, and an absent one gets its default. Each character of a record or key stands for one byte.
 
-    topic (name, url, ca_file)    append, append_many, close_topic, and these three, which take the name of a new object:
+    topic (name, url, ca_file)    append, append_many, append_batch, offsets, close_topic, and these, which name a new object:
       read                        take (count; absent: all)
       follow                      next (null at the end), leave (as with break), stop
+      consumer                    run (ledger, fail_on, hold_on, pause), stop
       producer                    send (records, keys; its error has "sent"), flush, close
     cancel (target)               cancels the append with that id
+
+The library's option `name` is the field "label". A consumer's function raises "bad record" (kind Function) for the text
+fail_on. Otherwise it adds "PARTITION OFFSET TEXT" to the file `ledger`, waits for the file "release" if the text is hold_on,
+and sleeps for `pause` seconds.
 
 With "warn": true, a topic gets a function for warnings, which writes "WARN TEXT" to standard error.
 At the end of its input, a driver runs to its end without closing anything.
@@ -133,7 +138,7 @@ class Driver:
 
 
 class Handle:
-    """A topic, reader, follower or producer in a driver."""
+    """A topic, reader, follower, consumer or producer in a driver."""
 
     def __init__(self, driver: Driver, identity: dict[str, str]) -> None:
         self.driver, self._identity = driver, identity
@@ -143,7 +148,7 @@ class Handle:
 
     def do(self, operation: str, **fields: object) -> Any:  # noqa: ANN401
         """Makes a call that must succeed. The call gets a timeout that a busy machine cannot reach."""
-        if operation in ("append", "append_many", "send", "flush", "close"):
+        if operation in ("append", "append_many", "append_batch", "offsets", "send", "flush", "close"):
             fields.setdefault("timeout", PATIENCE)
         return self.start(operation, **fields).result()
 
@@ -155,6 +160,9 @@ class Handle:
 
     def follow(self, **fields: object) -> "Handle":
         return self.driver.create("follow", "follower", **self._identity, **fields)
+
+    def consumer(self, **fields: object) -> "Handle":
+        return self.driver.create("consumer", "consumer", **self._identity, **fields)
 
     def producer(self, **fields: object) -> "Handle":
         return self.driver.create("producer", "producer", **self._identity, **fields)

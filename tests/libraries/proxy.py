@@ -2,6 +2,7 @@
 
 import http.client
 import socket
+import struct
 import threading
 import time
 from collections.abc import Callable
@@ -11,7 +12,8 @@ from typing import BinaryIO
 from case import HTTP_PORT
 
 NOT_STORED = {"Logbroker-Stored": "no"}
-FROM_GATEWAY = {"Logbroker-Version": "1.3.0"}
+FROM_GATEWAY = {"Logbroker-Version": "1.4.0"}
+RECORD_HEAD = struct.Struct(">iqIi")  # of the binary framing: partition, offset, CRC and size
 
 
 class Request:
@@ -97,9 +99,9 @@ def hang(request: Request) -> None:
 
 
 def drip(request: Request) -> None:
-    """Sends five bytes a second of the answer to a POST, and of the records in other answers."""
+    """Sends five bytes a second of the answer to a POST, and of other answers from the first record of make_records."""
     whole = request.ask_gateway()
-    at_once = 0 if request.method == "POST" else len(whole.partition(b'"payload')[0])
+    at_once = 0 if request.method == "POST" else len(whole.partition(b"r000")[0])
     request.client.sendall(whole[:at_once])
     for byte in whole[at_once:]:
         request.client.sendall(bytes([byte]))

@@ -7,7 +7,7 @@ from typing import Any
 
 from case import run
 from drivers import PATIENCE, SLACK, Call, Handle
-from proxy import FROM_GATEWAY, Request, answer, forward, hang, hang_up
+from proxy import FROM_GATEWAY, RECORD_HEAD, Request, answer, forward, hang, hang_up
 from scene import BOTH, Scene, check, make_records, rule, same, until
 
 FILE = Path("position")
@@ -73,7 +73,7 @@ def read_repeats_a_page_that_was_cut(scene: Scene) -> None:
             request.client.sendall(whole)
             return
         targets.add(request.target)
-        request.client.sendall(whole[: whole.rindex(b"\n", 0, -1) + 1])
+        request.client.sendall(whole[: -RECORD_HEAD.size - 20_000])  # between two records
         hang_up(request)
 
     log, scene.proxy.otherwise = fill_pages(scene), cut_each_page_once
