@@ -269,13 +269,14 @@ static bool
 check_followers(struct exchange *exchange)
 {
 	int64_t limit = gateway_max_followers(MIN(site.rules->max_connections, site.max_clients));
+	const char *cause = site.max_clients < site.rules->max_connections ? "the limit on open files" : "max_connections";
 
 	if (exchange->query.live == QUERY_ONCE || site.board->followers < limit)
 		return true;
 	client_mark_surplus(exchange->client);
 	LOG_LIMITED(LOG_WARNING, "refusing a follower: the limit of %lld is reached; look for a leak, or raise %s",
-	    (long long)limit, site.max_clients < site.rules->max_connections ? "the limit on open files" : "max_connections");
-	return REFUSE(503, "the gateway has too many followers; they may take nine tenths of max_connections");
+	    (long long)limit, cause);
+	return REFUSE(503, "the gateway has too many followers; they may take nine tenths of %s", cause);
 }
 
 static void

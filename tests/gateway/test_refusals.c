@@ -54,6 +54,27 @@ START_TEST(followers_leave_a_tenth_of_the_connections)
 }
 END_TEST
 
+/* Half of so few descriptors are for the connections to the broker. */
+START_TEST(followers_leave_a_tenth_of_the_descriptors)
+{
+	enum { FILES = 100, LIMIT = 45 };
+	static struct web webs[LIMIT];
+	struct run alone = { 0 };
+
+	start_filled(&three);
+	ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ FILES, FILES }), 0);
+	start_alone(&alone, "");
+	for (int i = 0; i < LIMIT; i++)
+		webs[i] = web_require_stream(follow[0], NULL);
+	web_expect_answer(follow[0], NULL, NULL, 503, "nine tenths of the limit on open files");
+	append_text(0, "a");
+	for (int i = 0; i < LIMIT; i++)
+		web_close(&webs[i]);
+	stop_alone(&alone);
+	end_test();
+}
+END_TEST
+
 START_TEST(each_client_above_max_connections_is_counted)
 {
 	start_with("max_connections = 1\n");
@@ -142,6 +163,7 @@ main(void)
 	TCase *tests = unit_add_case(suite, "refusals", 120);
 
 	tcase_add_loop_test(tests, followers_leave_a_tenth_of_the_connections, 0, sizeof(shares) / sizeof(shares[0]));
+	tcase_add_test(tests, followers_leave_a_tenth_of_the_descriptors);
 	tcase_add_test(tests, each_client_above_max_connections_is_counted);
 	tcase_add_test(tests, a_stalled_request_is_counted);
 	tcase_add_test(tests, a_lack_of_descriptors_is_counted);
