@@ -68,4 +68,7 @@ bool position_is_plain(const char *text);
  */
 bool position_parse_plain(struct position *position, const char *text, int64_t now_ms, char *problem);
 
+/* Parses the part of a plain place after its partition, which the caller sets. Returns NULL, or what is wrong. */
+const char *position_parse_offset(struct place *place, const char *text, int64_t now_ms);
+
 #endif

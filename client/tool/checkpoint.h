@@ -29,7 +29,8 @@ struct checkpoint {
 	int32_t count;		/* of them */
 	char *selection;	/* the partitions that the job reads (selection.h); NULL: all */
 	char *http_text;	/* NULL unless the file holds an HTTP position; follower.h then sets the topic and the positions */
-	struct position http;	/* that text, decoded */
+	struct position http;	/* that text, decoded; or the places of a directory */
+	bool is_directory;	/* see shares.h */
 };
 
 /*

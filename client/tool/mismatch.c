@@ -62,9 +62,9 @@ mismatch_report_positions(const struct checkpoint *checkpoint, const struct lb_t
 			    checkpoint->path, topic->name, i);
 		else if (position < partition->log_start_offset)
 			tool_say("%s: %s/%d: the unread records at offsets %" PRId64 " to %" PRId64 " are gone from the log; "
-			    "to continue after them, read with %s", checkpoint->path, topic->name, i, position,
-			    partition->log_start_offset - 1,
-			    checkpoint->http_text != NULL ? "on_gap=earliest" : "--on-gap earliest");
+			    "to continue after them, %s", checkpoint->path, topic->name, i, position,
+			    partition->log_start_offset - 1, checkpoint->is_directory ? "run the consumer" :
+			    checkpoint->http_text != NULL ? "read with on_gap=earliest" : "read with --on-gap earliest");
 		else if (partition->high_watermark >= 0 && position > partition->high_watermark)
 			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; "
 			    "check the broker's address and data",

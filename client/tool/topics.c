@@ -22,6 +22,7 @@
 #include "client/tool/checkpoint.h"
 #include "client/tool/follower.h"
 #include "client/tool/mismatch.h"
+#include "client/tool/shares.h"
 #include "client/tool/textfile.h"
 #include "client/tool/verb.h"
 #include "common/clock.h"
@@ -413,7 +414,7 @@ static int
 add_checkpoint(struct topics *topics, const char *path)
 {
 	struct checkpoint *checkpoint = &topics->checkpoints[topics->checkpoint_count++];
-	int result = checkpoint_read(checkpoint, path, NULL);
+	int result = shares_is_directory(path) ? shares_read(checkpoint, path) : checkpoint_read(checkpoint, path, NULL);
 
 	if (result == TOOL_DONE && checkpoint->http_text != NULL)
 		return follower_decode(checkpoint, topics->options);

@@ -279,6 +279,56 @@ a_wrong_place_is_named() {
 	stop_broker
 }
 
+# Partition 3 has a file from an unfinished attempt, which the file "topic" does not count yet.
+a_consumers_directory_has_the_lag_of_all_partitions() {
+	start_with $'t = 5\nu = 1'
+	write 5 t/0 t/1 t/2 t/3 t/4
+	mkdir job
+	echo 't 3' >job/topic
+	printf '%-63s\n' '4:1:9f3c21aa 5be01c77' >job/0
+	printf '\xef\xbb\xbf 2\r\n' >job/1
+	echo @9769868300123 >job/2
+	echo 5 >job/3
+	lags_are '4+1 2+3 5+0 0+5 0+5' job
+	rm job/1
+	echo @0 >job/2
+	lags_are '4+1 0+5 0+5 0+5 0+5' job/ t
+	grep -q 'no position for t/1' report.err
+	fails_with 2 'of the topic t' topics --checkpoint job u
+	echo 6 >job/1
+	reports_only '0 2 3 4' 'beyond the log end' job t
+	for text in '' x -1 1,2:3 1:2 @5m; do
+		echo "$text" >job/1
+		fails_with 2 'job/1 has no offset' topics --checkpoint job
+	done
+	echo 12 | iconv -t UTF-16LE >job/1
+	fails_with 2 'job/1: the file is in UTF-16' topics --checkpoint job
+	echo t >job/topic
+	fails_with 2 'job/topic is damaged' topics --checkpoint job
+	rm job/topic
+	fails_with 2 'job/topic: the file is missing' topics --checkpoint job
+	stop_broker
+}
+
+# The rule LogbrokerJobLate compares this metric with 25 hours.
+the_cron_line_reports_a_late_follower_or_consumer() {
+	shift_clock 0
+	start_with 't = 1'
+	write 2 t/0
+	save pos t limit=1
+	mkdir job
+	echo 't 1' >job/topic
+	printf 1 >job/0
+	shift_clock $((2 * day))
+	for name in pos job; do
+		ln -sfn $name events
+		rm -f lag.prom
+		run_cron_line
+		awk '/^logbroker_checkpoint_lag_seconds/ && $2 > 25 * 3600' lag.prom | grep -q .
+	done
+	stop_broker
+}
+
 # readers_are 'NAME/PARTITION+LAG ...': checks the table and the JSON of logbroker clients.
 readers_are() {
 	[ "$(logbroker clients | awk '$3 == "read" { print ($(NF - 1) == "reader" ? $NF : "null") "/" $2 "+" $5 }' |
@@ -318,6 +368,8 @@ one_connection_carries_several_names() {
 }
 
 check a_plain_position_has_its_lag
+check a_consumers_directory_has_the_lag_of_all_partitions
+check the_cron_line_reports_a_late_follower_or_consumer
 check a_wrong_place_is_named
 check a_job_that_crashes_on_its_first_batch_shows_its_lag
 check one_connection_carries_several_names

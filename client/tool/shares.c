@@ -1,0 +1,134 @@
+/* See shares.h. */
+#include "client/tool/shares.h"
+
+#include <sys/stat.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/shared/tool.h"
+#include "common/number.h"
+#include "common/signature.h"
+
+enum { TEXT_BYTES = 4096, READINGS_MAX = 10 };
+
+struct file {
+	char path[PATH_MAX + 16];
+	char text[TEXT_BYTES + 1];
+	char *next;	/* the text after the last word that was taken */
+};
+
+bool
+shares_is_directory(const char *path)
+{
+	struct stat status;
+
+	return stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+}
+
+/* A save overwrites the file in place and can overlap a read, so this reads until two readings agree. Returns 0, or an errno. */
+static int
+read_file(struct file *file)
+{
+	int fd = open(file->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), error = 0;
+
+	if (fd < 0)
+		return errno;
+	for (int i = 0; i < READINGS_MAX && error == 0; i++) {
+		char text[sizeof(file->text)] = "";
+
+		if (pread(fd, text, TEXT_BYTES, 0) < 0)
+			error = errno;
+		else if (i > 0 && memcmp(text, file->text, sizeof(text)) == 0)
+			break;
+		memcpy(file->text, text, sizeof(text));
+	}
+	close(fd);
+	file->next = file->text + signature_bom_bytes(file->text, TEXT_BYTES);
+	return error == 0 && signature_wide_encoding(file->text, TEXT_BYTES) != NULL ? EILSEQ : error;
+}
+
+static int
+report_error(const struct file *file, int error)
+{
+	tool_say("%s: %s", file->path, error == EILSEQ ? "the file is in UTF-16 or UTF-32; save it as UTF-8" :
+	    error == ENOENT ? "the file is missing; give the directory of a consumer that has run" : tool_explain(error));
+	return error == EIO ? TOOL_INTERNAL : TOOL_USAGE;
+}
+
+/* Returns "" at the end. */
+static const char *
+take_word(struct file *file)
+{
+	const char *word = strtok_r(file->next, " \t\r\n", &file->next);
+
+	return word != NULL ? word : "";
+}
+
+static int
+read_topic(struct checkpoint *checkpoint, int32_t *count)
+{
+	struct file file = { .next = file.text };
+	const char *name;
+	int error;
+
+	snprintf(file.path, sizeof(file.path), "%s/topic", checkpoint->path);
+	error = read_file(&file);
+	if (error != 0)
+		return report_error(&file, error);
+	name = take_word(&file);
+	*count = (int32_t)number_parse(take_word(&file), CHECKPOINT_PARTITION_MAX + 1);
+	if (!lb_topic_name_valid(name) || *count < 0) {
+		tool_say("%s is damaged; write the topic's name and the number of partition files into it", file.path);
+		return TOOL_USAGE;
+	}
+	snprintf(checkpoint->topic, sizeof(checkpoint->topic), "%s", name);
+	return TOOL_DONE;
+}
+
+/* A partition without a file gets no position. */
+static int
+read_place(struct checkpoint *checkpoint, int32_t partition)
+{
+	struct file file = { .next = file.text };
+	struct place place = { .partition = partition };
+	const char *word;
+	int error;
+
+	snprintf(file.path, sizeof(file.path), "%s/%d", checkpoint->path, partition);
+	error = read_file(&file);
+	if (error != 0)
+		return error == ENOENT ? TOOL_DONE : report_error(&file, error);
+	word = take_word(&file);
+	if ((*word == '@' && number_parse(word + 1, INT64_MAX) < 0) || position_parse_offset(&place, word, 0) != NULL) {
+		tool_say("%s has no offset; restore it, or write the next offset into it", file.path);
+		return TOOL_USAGE;
+	}
+	checkpoint->http.places[checkpoint->http.count++] = place;
+	return checkpoint_set(checkpoint, partition, place.offset) == 0 ? TOOL_DONE : TOOL_INTERNAL;
+}
+
+int
+shares_read(struct checkpoint *checkpoint, const char *path)
+{
+	int32_t count = 0;
+	int result;
+
+	*checkpoint = (struct checkpoint){ .path = path, .fd = -1, .is_directory = true };
+	result = read_topic(checkpoint, &count);
+	if (result != TOOL_DONE)
+		return result;
+	checkpoint->http.places = calloc((size_t)count + 1, sizeof(struct place));
+	if (checkpoint->http.places == NULL) {
+		tool_say("out of memory");
+		return TOOL_INTERNAL;
+	}
+	for (int32_t partition = 0; partition < count && result == TOOL_DONE; partition++)
+		result = read_place(checkpoint, partition);
+	return result;
+}
