@@ -9,13 +9,12 @@ import socket
 import ssl
 import struct
 import sys
-import time
 from typing import Any, NoReturn
 
 from ._answer import Answer, parse_answer
 from ._errors import Failed
 from ._fork import watch_forks
-from ._waiting import Waiter, is_ready
+from ._waiting import Waiter, clock, is_ready
 
 # A stopping gateway closes a connection 250 ms after its last answer, and a POST that meets this close has an unknown
 # outcome. With TLS, the peer is a proxy that outlasts the gateway, and a new connection costs more.
@@ -94,7 +93,7 @@ class Connection:
     def is_reusable(self, is_get: bool) -> bool:
         """An idle connection that has input was closed by its peer."""
         limit = GET_IDLE_SECONDS if is_get else TLS_IDLE_SECONDS if self._is_secure else IDLE_SECONDS
-        return self.is_open() and not is_ready(self._socket, False, 0) and time.monotonic() < self._idle_since + limit
+        return self.is_open() and not is_ready(self._socket, False, 0) and clock() < self._idle_since + limit
 
     async def send(self, request: bytes, waiter: Waiter) -> bool:
         """Return False if the peer closed first. A proxy may have refused the request before its end."""
@@ -131,5 +130,5 @@ class Connection:
             self._input += piece
             self.is_answering = True
             answer, writing = next(parser), False
-        self._idle_since = time.monotonic() if answer.keeps_connection and not self._input else -math.inf
+        self._idle_since = clock() if answer.keeps_connection and not self._input else -math.inf
         return answer

@@ -9,13 +9,12 @@ import os
 import socket
 import ssl
 import threading
-import time
 from collections.abc import Callable
 from typing import Generic
 
 from ._connection import Address, Connection
 from ._errors import Failed, TimedOut
-from ._waiting import SILENCE_SECONDS, T, Waiter
+from ._waiting import SILENCE_SECONDS, T, Waiter, clock
 
 LOOKUP_SECONDS, FAILED_LOOKUP_SECONDS = 10, 1  # The least time between lookups, while an address works and while none does.
 ADDRESS_SECONDS = 0.25  # The next address is tried after this time, while the earlier tries go on.
@@ -41,12 +40,12 @@ class _Cache(Generic[T]):
 
     def refresh(self, age: float) -> None:
         """Start the function, unless it runs or began less than `age` seconds ago."""
-        if time.monotonic() - self._began < age:
+        if clock() - self._began < age:
             return
         thread = threading.Thread(target=self._run, name="logbroker", daemon=True)
         try:
             if self._threads.setdefault(os.getpid(), thread) is thread:
-                self._began = time.monotonic()
+                self._began = clock()
                 thread.start()
         except BaseException as error:
             self._threads.pop(os.getpid(), None)
@@ -97,7 +96,7 @@ class Host:
             self._addresses.refresh(age)
 
     async def connect(self, waiter: Waiter) -> Connection:
-        end = time.monotonic() + SILENCE_SECONDS if waiter.deadline == math.inf else math.inf
+        end = clock() + SILENCE_SECONDS if waiter.deadline == math.inf else math.inf
         await self._addresses.get(waiter, end)
         self._refresh(LOOKUP_SECONDS)
         tls = await self._tls.get(waiter, end) if self._tls else None
@@ -127,14 +126,14 @@ class Host:
             if not left and not tries:
                 raise errors.pop(0)
             try:
-                if left and time.monotonic() >= next_try:
+                if left and clock() >= next_try:
                     tried.append(self._last_good if self._last_good in left else left[0])
                     tries.append(Connection(tried[-1]))
-                    next_try = time.monotonic() + ADDRESS_SECONDS
-                elif time.monotonic() >= next_try:
+                    next_try = clock() + min(ADDRESS_SECONDS, (waiter.deadline - clock()) / 2)
+                elif clock() >= next_try:
                     self._refresh(FAILED_LOOKUP_SECONDS)
                 with contextlib.suppress(TimedOut):
-                    await tries[-1].wait_for_connect(waiter, time.monotonic() + POLL_SECONDS)
+                    await tries[-1].wait_for_connect(waiter, clock() + POLL_SECONDS)
                 if winner := next(filter(Connection.check_connect, tries), None):
                     return winner
             except Failed as error:

@@ -6,7 +6,6 @@ import contextlib
 import math
 import os
 import threading
-import time
 from collections import deque
 from collections.abc import Callable
 
@@ -14,13 +13,14 @@ from ._errors import Error, OutcomeUnknown, Refused, Unavailable
 from ._fork import watch_forks
 from ._gateway import Gateway
 from ._records import PAIRS, PLAIN, Ack, Data, format_ack, frame_pair, frame_record
-from ._waiting import BlockingWaiter, Stopped, finish
+from ._waiting import BlockingWaiter, Stopped, clock, finish
 
 BATCH_BYTES = 256 << 10
 LINGER_SECONDS = 0.005  # A batch waits this long for more records.
 EXIT_SECONDS = 5
 
 _CLOSED = "the producer is closed"
+_DROPPED = "; dropped one record"
 
 
 class _Batch:
@@ -97,7 +97,7 @@ class Producer:
                 self._batches.append(batch)
             if self._sender or self._start_sender():
                 return
-            self._sender, self._urgent, self._give_up_at = threading.current_thread(), self._queued, time.monotonic() + EXIT_SECONDS
+            self._sender, self._urgent, self._give_up_at = threading.current_thread(), self._queued, clock() + EXIT_SECONDS
         self._deliver_all()  # In an atexit function, Python would not wait for a new thread.
 
     def flush(self, timeout: float | None = 5) -> None:
@@ -181,8 +181,8 @@ class Producer:
 
     def _is_stopped(self) -> bool:
         if self._give_up_at == math.inf and _is_exiting():
-            self._give_up_at = time.monotonic() + EXIT_SECONDS
-        return bool(self._end_reason) or time.monotonic() >= self._give_up_at
+            self._give_up_at = clock() + EXIT_SECONDS
+        return bool(self._end_reason) or clock() >= self._give_up_at
 
     def _deliver_all(self) -> None:
         try:
@@ -231,6 +231,7 @@ class Producer:
                 self._deliver(framing, records[:half])
                 self._deliver(framing, records[half:])
                 return
-            self._gateway.warn(f"{refusal}; dropped one record", _report_loss)
+            if _DROPPED.encode() not in records[0]:  # Warnings that go to this producer would never end.
+                self._gateway.warn(f"{refusal}{_DROPPED}", _report_loss)
             with self._lock:
                 self._refusal, self._dropped = refusal.with_traceback(None), self._dropped + 1

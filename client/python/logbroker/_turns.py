@@ -7,16 +7,15 @@ import contextlib
 import math
 import os
 import threading
-import time
 from collections import deque
 from collections.abc import Iterator
 
 from ._gateway import CONNECTIONS
-from ._waiting import Waiter, settle
+from ._waiting import Waiter, clock, settle
 
 
 def _find_timeout(waiter: Waiter) -> float | None:
-    return None if waiter.last_attempt == math.inf else max(waiter.last_attempt - time.monotonic(), 0)
+    return None if waiter.last_attempt == math.inf else max(waiter.last_attempt - clock(), 0)
 
 
 class ThreadTurns:

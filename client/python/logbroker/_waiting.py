@@ -7,6 +7,7 @@ an event loop.
 from __future__ import annotations
 
 import asyncio
+import functools
 import math
 import select
 import socket
@@ -27,6 +28,12 @@ SILENCE_SECONDS = 40
 CHECK_SECONDS = 0.1
 # A request that began with less time would probably turn Unavailable into OutcomeUnknown.
 ATTEMPT_SECONDS = 0.25
+
+# Deadlines must pass while a program's test has replaced time.monotonic, as freezegun does.
+if sys.platform == "linux":
+    clock = functools.partial(time.clock_gettime, time.CLOCK_MONOTONIC)
+else:
+    clock = functools.partial(time.monotonic)
 
 
 class Stopped(Exception):
@@ -54,7 +61,7 @@ class Waiter(ABC):
     """Waits for one call, until its timeout or until `is_stopped` returns true. Raises TimedOut or Stopped."""
 
     def __init__(self, timeout: float | None = None, is_stopped: Callable[[], bool] | None = None) -> None:
-        now = time.monotonic()
+        now = clock()
         self.deadline = math.inf if timeout is None else now + timeout
         self.last_attempt = math.inf if timeout is None else self.deadline - min(ATTEMPT_SECONDS, timeout / 4)
         self._is_stopped = is_stopped
@@ -63,20 +70,20 @@ class Waiter(ABC):
         """Return how long the next wait may take."""
         if self._is_stopped and self._is_stopped():
             raise Stopped
-        seconds = min(self.deadline, end) - time.monotonic()
+        seconds = min(self.deadline, end) - clock()
         if seconds <= 0:
             raise TimedOut("timed out")
         return min(seconds, CHECK_SECONDS if self._is_stopped else SILENCE_SECONDS)
 
     async def wait(self, sock: socket.socket, writing: bool, end: float = math.inf) -> None:
         if self._is_stopped:
-            end = min(end, time.monotonic() + SILENCE_SECONDS)
+            end = min(end, clock() + SILENCE_SECONDS)
         while not await self._poll(sock, writing, self.check(end)):
             pass
 
     async def sleep(self, seconds: float) -> None:
-        end = time.monotonic() + seconds
-        while (left := end - time.monotonic()) > 0:
+        end = clock() + seconds
+        while (left := end - clock()) > 0:
             await self._sleep(min(left, self.check()))
 
     @abstractmethod

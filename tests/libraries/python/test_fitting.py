@@ -179,3 +179,45 @@ def test_a_function_for_warnings_may_use_its_producer_and_raise() -> None:
         fail(logbroker.OutcomeUnknown, producer.close, timeout=0)
     """)
     assert "; retrying" in errors and errors.count("/topics/events: 1 records may not be stored: ") == 1
+
+
+def test_calls_end_while_a_test_has_frozen_the_clock() -> None:
+    run("""
+        signal.alarm(30)
+        quick, time.monotonic = socket.getaddrinfo, lambda: 7.0
+        socket.getaddrinfo = lambda *rest, **options: time.sleep(0.02) or quick(*rest, **options)
+        fail(logbroker.Refused, logbroker.Topic(named_url).append, "a", timeout=60)  # by allow_host
+        fail(logbroker.Unavailable, away.append, "a", timeout=0.3)
+    """)
+
+
+def test_a_read_that_times_out_within_a_page_advises_a_longer_timeout() -> None:
+    run("""
+        def serve():
+            with silent.accept()[0] as peer:
+                peer.sendall(b"HTTP/1.1 200 OK\\r\\nContent-Length: 9\\r\\n\\r\\n")
+                time.sleep(999)
+        threading.Thread(target=serve, daemon=True).start()
+        assert "longer timeout" in str(fail(logbroker.Unavailable, next, logbroker.Topic(silent_url).read(timeout=3)))
+    """)
+
+
+def test_a_failed_save_names_the_file() -> None:
+    run("""
+        os.fsync = lambda _: os.close(-1)
+        assert "sink.pos" in str(fail(OSError, next, iter(topic.follow("sink.pos"))))
+    """)
+
+
+def test_a_warning_that_is_too_large_for_its_producer_causes_no_further_warning() -> None:
+    run("""
+        seen, large = [], "x" * (9 << 20)
+        producer = logbroker.Topic(url, warn=lambda text: seen.append(producer.send(text + large))).producer(buffer_bytes=1 << 30)
+        producer.send(large)
+        for _ in range(2):
+            try:
+                producer.flush(timeout=60)
+            except logbroker.Refused:
+                pass
+        os._exit(len(seen) != 1)
+    """)

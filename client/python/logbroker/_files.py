@@ -1,0 +1,127 @@
+"""Creates, locks and replaces the files of followers and consumers. Has what differs between operating systems."""
+
+from __future__ import annotations
+
+import codecs
+import contextlib
+import os
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import BinaryIO
+
+from ._fork import watch_forks
+
+if sys.platform == "win32":
+    import msvcrt
+else:
+    import fcntl
+
+
+@contextlib.contextmanager
+def name_errors(path: str | Path) -> Iterator[None]:
+    """Add the path to the error of a call on a descriptor."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno and not error.filename:
+            error.filename = str(path)
+        raise
+
+
+def decode_text(data: bytes) -> str:
+    return data.decode("utf-16" if data.startswith((codecs.BOM_LE, codecs.BOM_BE)) else "utf-8-sig", "replace").strip()
+
+
+def _set_rights(descriptor: int, name: str | Path, old: os.stat_result | None = None) -> None:
+    """Copy the owner and mode of `old`, as far as permitted. Without `old`, root gives the file to the directory's owner."""
+    if sys.platform != "win32" and (old or os.geteuid() == 0):
+        model = old or Path(name).parent.stat()
+        with contextlib.suppress(OSError):
+            os.fchown(descriptor, -1, model.st_gid)
+        if old:
+            allowed = 0o777 if os.fstat(descriptor).st_gid == old.st_gid else 0o707 | (old.st_mode & 0o7) << 3
+            with contextlib.suppress(OSError):
+                os.fchmod(descriptor, old.st_mode & allowed)  # Another group gains no rights.
+        with contextlib.suppress(OSError):
+            os.fchown(descriptor, model.st_uid, -1)  # This comes last, because only the owner may set the mode.
+
+
+def _create(name: str, flags: int, old: os.stat_result | None = None) -> int:
+    descriptor = os.open(name, flags | os.O_CREAT | os.O_EXCL, 0o600 if old else 0o666)
+    _set_rights(descriptor, name, old)
+    return descriptor
+
+
+def create_anew(path: Path, old: os.stat_result | None = None) -> BinaryIO:
+    path.unlink(missing_ok=True)  # It may be another user's, or a link.
+    return open(str(path), "wb", opener=lambda name, flags: _create(name, flags, old))
+
+
+def write_file(path: Path, data: bytes, old: os.stat_result | None = None) -> None:
+    with name_errors(path), create_anew(path, old) as file:
+        file.write(data)
+        file.flush()
+        os.fsync(file.fileno())
+
+
+def flush_directory(path: Path) -> None:
+    if sys.platform != "win32":
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            with name_errors(path):
+                os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+
+
+def replace_file(path: Path, line: str) -> None:
+    """After a power cut, the file has its old or its new content. The caller must hold a lock."""
+    new = Path(f"{path}.new")
+    write_file(new, f"{line}\n".encode(), path.stat() if path.exists() else None)
+    os.replace(new, path)
+    flush_directory(path.parent)
+
+
+def open_lock(name: str) -> int:
+    with contextlib.suppress(FileExistsError):
+        return _create(name, os.O_RDWR)
+    # It may be a link to a file that a reboot has removed. Root must not create the target of another user's link.
+    may_create = sys.platform == "win32" or os.geteuid() != 0 or os.lstat(name).st_uid == 0
+    try:
+        return os.open(name, os.O_RDWR | (os.O_CREAT if may_create else 0), 0o666)
+    except PermissionError:  # Root has left the file. Only NFS needs write access for a lock.
+        return os.open(name, os.O_RDONLY)
+
+
+class LockedFile:
+    """Owns a descriptor and its lock."""
+
+    def __init__(self, name: str) -> None:
+        self.name, self._descriptor, self._pid = name, -1, os.getpid()
+        watch_forks(self)
+
+    def try_lock(self, descriptor: int, byte: int = 0) -> bool:
+        """Call `close` after any result. Windows locks one byte, which other processes then cannot read."""
+        self._descriptor = descriptor
+        with contextlib.suppress(BlockingIOError, PermissionError), name_errors(self.name):
+            if sys.platform == "win32":
+                os.lseek(descriptor, byte, os.SEEK_SET)
+                msvcrt.locking(descriptor, msvcrt.LK_NBLCK, 1)
+            else:
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return True
+        return False
+
+    def close(self) -> None:
+        if sys.platform != "win32" and self._descriptor >= 0 and self._pid == os.getpid():
+            with contextlib.suppress(OSError):
+                fcntl.flock(self._descriptor, fcntl.LOCK_UN)  # A child that was just forked may still have the descriptor.
+        self._close_descriptor()
+
+    def _close_descriptor(self) -> None:
+        descriptor, self._descriptor = self._descriptor, -1
+        if descriptor >= 0:
+            os.close(descriptor)
+
+    _after_fork = _close_descriptor  # A forked child would keep the lock after its parent's death.
