@@ -15,6 +15,8 @@ class Error(Exception):
 class Refused(Error):
     """The call has stored nothing, and would fail again. `status` is the HTTP status."""
 
+    _partition = ""  # The gateway names the partition whose place it refuses.
+
     def __init__(self, message: str, status: int = 0) -> None:  # pickle needs the default
         super().__init__(message)
         self.status = status

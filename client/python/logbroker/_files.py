@@ -14,8 +14,20 @@ from ._fork import watch_forks
 
 if sys.platform == "win32":
     import msvcrt
+
+    READ_WRITE = os.O_RDWR | os.O_BINARY
+
+    def read_at(descriptor: int, size: int, offset: int) -> bytes:
+        os.lseek(descriptor, offset, os.SEEK_SET)
+        return os.read(descriptor, size)
+
+    def write_at(descriptor: int, data: bytes, offset: int) -> int:
+        os.lseek(descriptor, offset, os.SEEK_SET)
+        return os.write(descriptor, data)
 else:
     import fcntl
+
+    READ_WRITE, read_at, write_at = os.O_RDWR, os.pread, os.pwrite
 
 
 @contextlib.contextmanager
@@ -63,6 +75,17 @@ def write_file(path: Path, data: bytes, old: os.stat_result | None = None) -> No
         file.write(data)
         file.flush()
         os.fsync(file.fileno())
+
+
+def make_directory(path: Path) -> None:
+    with contextlib.suppress(FileExistsError):
+        path.mkdir()
+        if sys.platform != "win32":
+            descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+            try:
+                _set_rights(descriptor, path)
+            finally:
+                os.close(descriptor)
 
 
 def flush_directory(path: Path) -> None:

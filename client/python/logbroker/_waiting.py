@@ -14,7 +14,7 @@ import socket
 import sys
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent import futures
 from typing import Any, TypeVar
 
@@ -37,7 +37,7 @@ else:
 
 
 class Stopped(Exception):
-    """The follower or producer no longer wants the result."""
+    """The follower, consumer or producer no longer wants the result."""
 
 
 def finish(work: Coroutine[Any, Any, T]) -> T:
@@ -60,6 +60,8 @@ def is_ready(sock: socket.socket, writing: bool, seconds: float) -> bool:
 class Waiter(ABC):
     """Waits for one call, until its timeout or until `is_stopped` returns true. Raises TimedOut or Stopped."""
 
+    chore: Callable[[], Awaitable[None]] | None = None  # It runs every CHECK_SECONDS of a wait, and its error ends the wait.
+
     def __init__(self, timeout: float | None = None, is_stopped: Callable[[], bool] | None = None) -> None:
         now = clock()
         self.deadline = math.inf if timeout is None else now + timeout
@@ -79,12 +81,15 @@ class Waiter(ABC):
         if self._is_stopped:
             end = min(end, clock() + SILENCE_SECONDS)
         while not await self._poll(sock, writing, self.check(end)):
-            pass
+            if self.chore:
+                await self.chore()
 
     async def sleep(self, seconds: float) -> None:
         end = clock() + seconds
         while (left := end - clock()) > 0:
             await self._sleep(min(left, self.check()))
+            if self.chore:
+                await self.chore()
 
     @abstractmethod
     async def call(self, function: Callable[[], T]) -> T:

@@ -15,6 +15,8 @@ import os
 import ssl
 import sys
 import threading
+import time
+from collections.abc import Iterator
 from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
@@ -45,7 +47,7 @@ async def advance(iterator: Any) -> Any:  # noqa: ANN401
 
 
 def pick(command: Command, *names: str) -> dict[str, Any]:
-    options = {name: command[name] for name in names if name in command}
+    options = {"name" if name == "label" else name: command[name] for name in names if name in command}
     if options.get("key") is not None:
         options["key"] = options["key"].encode("latin-1")
     if options.get("keys") is not None:
@@ -65,6 +67,24 @@ def pick_start(command: Command) -> dict[str, Any]:
     if "since_time" in command:
         return {"since": datetime.fromtimestamp(command["since_time"], timezone.utc), **pick(command, "partitions")}
     return pick(command, "since", "partitions")
+
+
+class BadRecord(Exception):
+    pass
+
+
+def handle(command: Command, record: logbroker.Record) -> Iterator[float]:
+    """Do the work of a consumer's function, and yield its pauses."""
+    text = record.data.decode("latin-1")
+    if text == command.get("fail_on"):
+        raise BadRecord("bad record")
+    if command.get("ledger"):
+        with open(command["ledger"], "ab", buffering=0) as ledger:
+            ledger.write(b"%d %d %s\n" % record)
+    while text == command.get("hold_on") and not Path("release").exists():
+        yield 0.01
+    if command.get("pause"):
+        yield command["pause"]
 
 
 class Operations:
@@ -88,8 +108,17 @@ class Operations:
         await resolve(objects[c["topic"]].append_many(encode(c["records"]), **pick(c, "keys", "ack", "timeout")))
 
     @staticmethod
+    async def append_batch(c: Command) -> dict[str, int]:
+        options = pick(c, "key", "partition", "expect", "ack", "timeout")
+        return (await resolve(objects[c["topic"]].append_batch(encode(c["records"]), **options)))._asdict()
+
+    @staticmethod
+    async def offsets(c: Command) -> dict[int, int]:
+        return await resolve(objects[c["topic"]].offsets(**pick(c, "at", "timeout")))
+
+    @staticmethod
     async def read(c: Command) -> None:
-        objects[c["name"]] = objects[c["topic"]].read(**pick_start(c), **pick(c, "timeout"))
+        objects[c["name"]] = objects[c["topic"]].read(**pick_start(c), **pick(c, "timeout", "offsets", "until"))
 
     @staticmethod
     async def take(c: Command) -> list[Any]:
@@ -100,7 +129,8 @@ class Operations:
 
     @staticmethod
     async def follow(c: Command) -> None:
-        objects[c["name"]] = objects[c["topic"]].follow(**pick_start(c), **pick(c, "file", "position", "limit"))
+        options = pick(c, "file", "position", "limit", "offsets", "label")
+        objects[c["name"]] = objects[c["topic"]].follow(**pick_start(c), **options)
 
     @staticmethod
     async def next(c: Command) -> dict[str, Any] | None:
@@ -117,7 +147,24 @@ class Operations:
 
     @staticmethod
     async def stop(c: Command) -> None:
-        objects[c["follower"]].stop()
+        objects[c.get("follower") or c["consumer"]].stop()
+
+    @staticmethod
+    async def consumer(c: Command) -> None:
+        options = pick(c, "share", "position", "until", "label")
+        objects[c["name"]] = objects[c["topic"]].consumer(c["directory"], **pick_start(c), **options)
+
+    @staticmethod
+    async def run(c: Command) -> None:
+        def work(record: logbroker.Record) -> None:
+            for seconds in handle(c, record):
+                time.sleep(seconds)
+
+        async def work_async(record: logbroker.Record) -> None:
+            for seconds in handle(c, record):
+                await asyncio.sleep(seconds)
+
+        await resolve(objects[c["consumer"]].run(work_async if IS_ASYNC else work))
 
     @staticmethod
     async def producer(c: Command) -> None:
@@ -146,6 +193,8 @@ class Operations:
 def name_error(error: BaseException) -> str:
     if isinstance(error, (logbroker.Error, OSError)):
         return type(error).__name__ if isinstance(error, logbroker.Error) else "Error"
+    if isinstance(error, BadRecord):
+        return "Function"
     if isinstance(error, (ValueError, TypeError)):
         return "BadArgument"
     return "Cancelled" if isinstance(error, asyncio.CancelledError) else repr(error)

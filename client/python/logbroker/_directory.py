@@ -1,0 +1,136 @@
+"""A consumer's directory: one file for each partition, `topic` with their number, and `lock` for adding files."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from pathlib import Path
+
+from . import _files
+from ._errors import Error
+from ._offsets import PLACE
+
+FILE_BYTES = 64  # A save lies within one sector, so a power cut leaves it whole.
+READ_BYTES = 64 << 10
+LOCKED_BYTE = 1 << 30  # On Windows, the lock lies after the content, which so stays readable.
+
+
+def _format_save(place: str, tag: str) -> bytes:
+    return f"{place} {tag}".ljust(FILE_BYTES - 1).encode() + b"\n"
+
+
+class PlaceFile(_files.LockedFile):
+    """The file of one partition."""
+
+    def __init__(self, name: str, tag: str) -> None:
+        super().__init__(name)
+        self._tag, self._content, self.place, self.is_flushed = tag, b"", "", True
+
+    def take(self) -> bool:
+        """Return False if another consumer has the lock. It saves at once, so that a full disk fails before the first record."""
+        try:
+            if not self.try_lock(os.open(self.name, _files.READ_WRITE), LOCKED_BYTE):
+                return False
+        except FileNotFoundError:
+            raise Error(f"{self.name} is missing; restore it, or write the next offset into it") from None
+        with _files.name_errors(self.name):
+            self._identity = os.fstat(self._descriptor)
+            words = _files.decode_text(_files.read_at(self._descriptor, READ_BYTES, 0)).lower().split()
+            if not words or not PLACE.fullmatch(words[0]):
+                raise Error(f"{self.name} has no offset; restore it, or write the next offset into it")
+            self._write(words[0])
+            os.ftruncate(self._descriptor, FILE_BYTES)
+        self.flush()
+        return True
+
+    def check(self) -> None:
+        """Raise Error unless the name leads to this file, and the file holds the last save."""
+        try:
+            if (os.path.samestat(os.stat(self.name), self._identity)
+                    and _files.read_at(self._descriptor, FILE_BYTES + 1, 0) == self._content):
+                return
+        except FileNotFoundError:
+            pass
+        except OSError:
+            with _files.name_errors(self.name):
+                raise
+        raise Error(f"{self.name} was changed while this consumer held it; the next start continues from its new content")
+
+    def save(self, place: str) -> None:
+        if self._pid != os.getpid():
+            raise Error(f"{self.name} belongs to the parent process; a forked child must not return to its consumer")
+        self.check()
+        self._write(place)
+
+    def _write(self, place: str) -> None:
+        content, self.is_flushed = _format_save(place, self._tag), False
+        try:
+            written = _files.write_at(self._descriptor, content, 0)
+        except OSError:
+            with _files.name_errors(self.name):
+                raise
+        if written < FILE_BYTES:
+            raise Error(f"{self.name}: only {written} of {FILE_BYTES} bytes were written; check the disk and the file")
+        self._content, self.place = content, place
+
+    def flush(self) -> None:
+        if not self.is_flushed:
+            self.is_flushed = True  # After an error, a second fsync would prove nothing.
+            with _files.name_errors(self.name):
+                os.fsync(self._descriptor)
+
+
+class Directory:
+    """Its calls may wait for the disk, but never for a lock."""
+
+    def __init__(self, path: Path, topic: str) -> None:
+        self.path, self._topic, self._tag = path, topic, os.urandom(4).hex()
+        self.held: dict[int, PlaceFile] = {}
+
+    def count_files(self) -> int:
+        """Return the number in `topic`, or 0 before the first start."""
+        path = self.path / "topic"
+        has_files = any(name.isdecimal() for name in os.listdir(self.path))  # Look first: another process may be adding them.
+        try:
+            found = re.fullmatch(r"(\S+)\s+([0-9]{1,9})", _files.decode_text(path.read_bytes()))
+        except FileNotFoundError:
+            if not has_files:
+                return 0
+            found = None
+        if not found:
+            raise Error(f"{path} is missing or damaged; write the topic's name and the number of partition files into it")
+        if found[1] != self._topic:
+            raise Error(f"{path} belongs to the topic {found[1]}; give each topic its own directory")
+        return int(found[2])
+
+    def add_files(self, count: int, places: dict[int, str]) -> int:
+        """Add files after the first `count`, unless another process has done so or has the lock. Return the number of files."""
+        with contextlib.closing(_files.LockedFile(str(self.path / "lock"))) as lock:
+            if lock.try_lock(_files.open_lock(lock.name)) and self.count_files() == count:
+                if count == 0:
+                    with contextlib.suppress(PermissionError):  # A service may not be allowed to read the parent.
+                        _files.flush_directory(self.path.parent)
+                    _files.replace_file(self.path / "topic", f"{self._topic} 0")
+                for number, place in places.items():
+                    _files.write_file(self.path / str(number), _format_save(place, self._tag))
+                _files.flush_directory(self.path)
+                _files.replace_file(self.path / "topic", f"{self._topic} {count + len(places)}")
+        return self.count_files()
+
+    def take(self, numbers: list[int]) -> None:
+        for number in numbers:
+            file = self.held[number] = PlaceFile(str(self.path / str(number)), self._tag)
+            if not file.take():
+                self.release([number])
+
+    def is_flushed(self) -> bool:
+        return all(file.is_flushed for file in self.held.values())
+
+    def flush(self) -> None:
+        for file in self.held.values():
+            file.flush()
+
+    def release(self, numbers: list[int]) -> None:
+        for number in numbers:
+            self.held.pop(number).close()

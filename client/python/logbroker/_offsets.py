@@ -1,0 +1,91 @@
+"""Asks for a topic's partitions and offsets. A place is the text for one partition in a plain position."""
+
+from __future__ import annotations
+
+import json
+import operator
+import re
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple, Union
+
+from ._gateway import Gateway, Get
+from ._records import Since, format_partitions, join_numbers
+
+Offsets = Union[Mapping[int, int], Mapping[str, int], None]  # JSON turns the keys into strings.
+
+POSITION_PARTITIONS = 128  # A position holds this many, so a wider topic is read in sets.
+PLACE = re.compile(r"[0-9]{1,19}(:[0-9]{1,10}:[0-9a-f]{8})?|@[0-9]{1,19}")
+
+
+class Partition(NamedTuple):
+    start: int
+    end: int
+
+
+def check_offsets(offsets: Offsets, since: Since, partitions: list[int] | None) -> dict[int, int]:
+    """Return the offsets of the selected partitions."""
+    if offsets is None:
+        return {}
+    if since is not None:
+        raise ValueError("give since or offsets, not both")
+    try:
+        numbers = {int(key) if isinstance(key, str) and key.isdecimal() else operator.index(key):  # type: ignore[arg-type]
+                   operator.index(offset) for key, offset in offsets.items()}
+    except (AttributeError, TypeError):
+        raise TypeError("offsets must map partitions to whole numbers, as in {0: 17, 1: 250}") from None
+    if any(number < 0 or offset < 0 for number, offset in numbers.items()):
+        raise ValueError("partitions and offsets must not be negative")
+    return {number: offset for number, offset in sorted(numbers.items()) if partitions is None or number in partitions}
+
+
+def format_places(places: Mapping[int, object], partitions: Iterable[int]) -> str:
+    """The first of the partitions has the turn."""
+    text = ",".join(f"{number:d}:{places[number]}" for number in partitions if number in places)
+    return text and f"&offset={text}"
+
+
+def find_offset(place: str) -> int:
+    """Return -1 for a time, which is the place of a partition that was closed."""
+    return -1 if place[0] == "@" else int(place.partition(":")[0])
+
+
+def split_into_sets(partitions: Iterable[int]) -> list[list[int]]:
+    numbers = list(partitions)
+    return [numbers[first:first + POSITION_PARTITIONS] for first in range(0, len(numbers), POSITION_PARTITIONS)]
+
+
+class Survey:
+    def __init__(self, gateway: Gateway, get: Get) -> None:
+        self._gateway, self._get = gateway, get
+
+    async def list_partitions(self) -> dict[int, Partition | None]:
+        """A closed partition has None."""
+        answer = await self._get("")
+        try:
+            return {item["partition"]: None if item["status"] == "closed" else Partition(int(item["start"]), int(item["watermark"]))
+                    for item in json.loads(answer.body)["partitions"]}
+        except (ValueError, LookupError, TypeError):
+            raise self._gateway.explain_foreign_answer() from None
+
+    async def fetch_set(self, numbers: Iterable[int], parameters: str) -> dict[int, str]:
+        """Send one request, whose answer must have the places of these partitions. Warn of a skip."""
+        answer = await self._get("/offsets?" + parameters.removeprefix("&"))
+        found = dict(item.partition(":")[::2] for item in answer.body.decode("latin-1").strip().split(","))
+        places = {number: found.get(str(number), "") for number in numbers}
+        if not all(map(PLACE.fullmatch, places.values())):
+            raise self._gateway.explain_foreign_answer()
+        self._gateway.warn_of_skip(answer)
+        return places
+
+    async def fetch_places(self, partitions: Iterable[int], parameters: str) -> dict[int, str]:
+        places = {}
+        for numbers in split_into_sets(partitions):
+            places.update(await self.fetch_set(numbers, format_partitions(numbers) + parameters))
+        return places
+
+    async def fetch_offsets(self, partitions: Iterable[int] | None, parameters: str) -> dict[int, int]:
+        """None means all partitions. Raise Unavailable for a closed one."""
+        places = await self.fetch_places(await self.list_partitions() if partitions is None else partitions, parameters)
+        offsets = {number: find_offset(place) for number, place in places.items()}
+        self._gateway.check_open(join_numbers(number for number, offset in offsets.items() if offset < 0))
+        return offsets
