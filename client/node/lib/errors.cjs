@@ -32,6 +32,16 @@ function describe(error) {
 	return String(Object(error).message ?? error).trim();
 }
 
+/** Adds the name to an error of the system, which lacks it for an open file. @param {unknown} error @param {string} name */
+function nameFile(error, name) {
+	const failure = Object(error);
+	if (failure.syscall && !failure.message.includes(name)) {
+		const message = `${failure.message} '${name}'`;
+		Object.assign(failure, { stack: failure.stack?.replace(failure.message, () => message), message, path: name });
+	}
+	return error;
+}
+
 /** True in a listener for "exit", after which the event loop does not turn again. */
 const isExiting = () => Boolean(Object(process)._exiting);
 
@@ -59,4 +69,4 @@ function guardWarn(warn = printWarning) {
 	};
 }
 
-module.exports = { LogbrokerError, Refused, Unavailable, OutcomeUnknown, describe, guardWarn, isExiting };
+module.exports = { LogbrokerError, Refused, Unavailable, OutcomeUnknown, describe, guardWarn, isExiting, nameFile };

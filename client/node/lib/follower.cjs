@@ -23,15 +23,15 @@ class Follower {
 	#deadline = new Deadline({ timeout: Infinity, signal: this.#stopping.signal });
 	/** @type {AsyncGenerator<import("../index.cjs").Batch, void> | undefined} */
 	#loop;
-	/** The first request, and the first after a failure, do not wait for records. So they report closed partitions at once. */
-	#live = "";
+	/** The first request does not wait for records, so it reports closed partitions at once. */
+	#pollSeconds = 0;
 	#closed = "";
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {import("../index.cjs").FollowOptions} options */
 	constructor(gateway, options) {
 		const { file, position, since, partitions, limit = 500, signal } = checkOptions("follow", options);
 		if (file !== undefined && position !== undefined) throw new TypeError("give a file or a position, not both");
-		if (file === "") throw new TypeError("file must not be empty");
+		if (file === "" || options?.file === null) throw new TypeError("file must not be empty or null");
 		if (position !== undefined && (typeof position !== "string" || !isPosition(position.trim())))
 			throw new TypeError("position must be the position of an earlier batch");
 		this.#gateway = gateway;
@@ -105,8 +105,8 @@ class Follower {
 	async #nextPage() {
 		try {
 			const page = await this.#gateway.insist(this.#deadline,
-				() => this.#fetchPage(), (error) => this.#noteFailure(error));
-			this.#live = `&live=long-poll&timeout=${LONG_POLL_SECONDS}`;
+				(live) => this.#fetchPage(live), (error) => this.#noteFailure(error), this.#pollSeconds);
+			this.#pollSeconds = LONG_POLL_SECONDS;
 			return page;
 		} catch (error) {
 			if (this.#deadline.isAborted) return undefined;
@@ -114,11 +114,14 @@ class Follower {
 		}
 	}
 
-	/** Without a position, this fetches only the start position. It is saved first, so that a restart cannot move it. */
-	#fetchPage() {
+	/**
+	 * Without a position, this fetches only the start position. It is saved first, so that a restart cannot move it.
+	 * @param {string} live
+	 */
+	#fetchPage(live) {
 		const range = this.#position === NO_POSITION
 			? `${this.#since}&limit=0`
-			: `${encodePosition(this.#position)}&limit=${this.#limit}${this.#live}`;
+			: `${encodePosition(this.#position)}&limit=${this.#limit}${live}`;
 		return fetchPage(this.#gateway, `&on_gap=earliest${this.#partitions}${range}`, this.#deadline);
 	}
 
@@ -129,7 +132,6 @@ class Follower {
 			throw new Refused(`${error.message} (the position is in ${this.#file.path}${hint})`, error.status);
 		}
 		if (!(error instanceof Unavailable)) throw error;
-		this.#live = "";
 	}
 }
 

@@ -7,6 +7,8 @@ const { Server } = require("./server.cjs");
 
 const VERSION = "1.4.0";
 const WARNING_MS = 10_000;
+const FIRST_PAUSE_MS = 50;
+const OWN_404 = /unknown topic '|has no partition|has no such topic/; // A gateway of 1.3.0 sends no Logbroker-Version.
 
 /**
  * @import { Answer } from "./answer.cjs"
@@ -58,7 +60,8 @@ function summarize({ status, headers, body }) {
 function makeError({ name, hasAnswered }, answer, isPost, isSent) {
 	const { status, headers } = answer, line = summarize(answer), text = `${name}: ${line}`;
 	// A proxy may have no route while the gateway restarts.
-	const isRouteLost = status === 404 && hasAnswered && !headers["logbroker-version"] && !headers["logbroker-stored"];
+	const isFromProxy = !headers["logbroker-version"] && !headers["logbroker-stored"] && !OWN_404.test(line);
+	const isRouteLost = status === 404 && hasAnswered && isFromProxy;
 	if (status === 408 || status === 429 || isRouteLost) return new Unavailable(text);
 	if (isPost && (status < 300 || status >= 500) && headers["logbroker-stored"] !== "no")
 		return isSent ? new OutcomeUnknown(`${text}; the append may be stored`) : new Unavailable(text);
@@ -71,7 +74,9 @@ function makeError({ name, hasAnswered }, answer, isPost, isSent) {
 class Gateway {
 	#endpoint;
 	#pool;
-	#isInOutage = false;
+	#pause = FIRST_PAUSE_MS;
+	#quietUntil = 0;
+	#hasWarned = false;
 
 	/** @param {Endpoint} endpoint */
 	constructor(endpoint) {
@@ -111,25 +116,30 @@ class Gateway {
 	/**
 	 * Repeats an attempt, with warnings, until it succeeds, `onFailure` throws or the signal aborts.
 	 * @template T
-	 * @param {Deadline} deadline @param {() => Promise<T>} attempt @param {(error: LogbrokerError) => void} onFailure
+	 * @param {Deadline} deadline @param {(live: string) => Promise<T>} attempt
+	 * @param {(error: LogbrokerError) => void} onFailure
+	 * @param {number} seconds Only the first attempt is a long poll of this length, so the end of an outage shows at once.
 	 */
-	async insist(deadline, attempt, onFailure) {
-		for (let pause = 50, quietUntil = 0; ; pause = Math.min(2 * pause, 1000)) {
+	async insist(deadline, attempt, onFailure, seconds = 0) {
+		for (let live = seconds > 0 ? `&live=long-poll&timeout=${seconds}` : ""; ; live = "") {
 			try {
-				const result = await attempt();
-				if (this.#isInOutage) this.warn(`${this.name}: the gateway answers again`);
-				this.#isInOutage = false;
+				const result = await attempt(live);
+				// A full gateway refuses only long polls, which must not flood it or the log.
+				if (live || seconds === 0) [this.#pause, this.#quietUntil] = [FIRST_PAUSE_MS, 0];
+				if (this.#hasWarned) this.warn(`${this.name}: the gateway answers again`);
+				this.#hasWarned = false;
 				return result;
 			} catch (error) {
 				if (!(error instanceof LogbrokerError) || deadline.isAborted) throw error;
 				onFailure(error);
-				this.#isInOutage = true;
-				if (now() >= quietUntil) {
+				if (now() >= this.#quietUntil) {
 					this.warn(`${error.message}; retrying`);
-					quietUntil = now() + WARNING_MS;
+					this.#quietUntil = now() + WARNING_MS;
+					this.#hasWarned = true;
 				}
 			}
-			await deadline.sleep(pause);
+			await deadline.sleep(this.#pause);
+			this.#pause = Math.min(2 * this.#pause, 1000);
 		}
 	}
 

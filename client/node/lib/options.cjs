@@ -1,15 +1,14 @@
 // Checks the options of each call.
 "use strict";
 
-const PLACEMENT = ["key", "keys", "partition", "partitions", "expect"];
 /** These options belong to other calls, and ignoring them would change the result. Harmless ones pass, so calls can share them. */
 const FOREIGN = {
-	Topic: [...PLACEMENT, "since", "file", "position"],
+	Topic: [],
 	append: ["keys", "partitions"],
 	appendMany: ["key", "partition", "partitions", "expect"],
 	read: ["key", "keys", "partition", "file", "position", "limit"],
 	follow: ["key", "keys", "partition"],
-	producer: PLACEMENT,
+	producer: ["keys", "partition", "partitions", "expect"],
 	send: ["keys", "partition", "partitions", "expect"],
 	flush: [],
 	close: [],

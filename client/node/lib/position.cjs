@@ -1,7 +1,7 @@
 // The file in which a follower keeps its position.
 "use strict";
 const { fs, path } = require("#builtins");
-const { LogbrokerError } = require("./errors.cjs");
+const { LogbrokerError, nameFile } = require("./errors.cjs");
 const { giveAway, lock, tolerate } = require("./lock.cjs");
 
 /** @param {string} text */
@@ -21,10 +21,11 @@ function decode(bytes) {
  * @param {import("node:fs/promises").FileHandle} file @param {import("node:fs").Stats} old
  */
 async function copyPermissions(file, { uid, gid, mode }) {
-	await file.chown(uid, gid).catch(() => file.chown(-1, gid)).catch(() => {
+	await file.chown(-1, gid).catch(() => {
 		mode &= ~0o070 | (mode & 0o007) << 3; // Our own group gains no rights.
 	});
 	await file.chmod(mode & 0o777).catch(() => {});
+	await file.chown(uid, -1).catch(() => {}); // This comes last, because it may end our right to change the mode.
 }
 
 class PositionFile {
@@ -63,6 +64,8 @@ class PositionFile {
 			await (old ? copyPermissions(file, old) : giveAway(`${this.path}.new`));
 			await file.writeFile(`${position}\n`);
 			await file.sync();
+		} catch (error) {
+			throw nameFile(error, this.path);
 		} finally {
 			await file.close();
 		}

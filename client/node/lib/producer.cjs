@@ -10,6 +10,7 @@ const { checkOptions } = require("./options.cjs");
 const BATCH_BYTES = 256 << 10;
 const LINGER_MS = 5; // More records can join a batch in this time.
 const EXIT_MS = 5000;
+const DROPPED = "; dropped one record";
 
 /**
  * @import { Data, ProducerOptions, SendOptions, WaitOptions } from "../index.cjs"
@@ -45,6 +46,7 @@ class Producer {
 
 	#gateway;
 	#ack;
+	#expectsKeys;
 	#bufferBytes;
 	/** @type {Batch[]} */
 	#batches = [];
@@ -66,16 +68,18 @@ class Producer {
 	/** @type {NodeJS.Timeout | undefined} */
 	#exitTimer;
 
-	/** @param {import("./gateway.cjs").Gateway} gateway @param {ProducerOptions} options */
-	constructor(gateway, { ack, bufferBytes = 8 << 20 }) {
+	/** @param {import("./gateway.cjs").Gateway} gateway @param {ProducerOptions & SendOptions} options */
+	constructor(gateway, { ack, key, bufferBytes = 8 << 20 }) {
 		this.#gateway = gateway;
 		this.#ack = encodeAck(ack);
+		this.#expectsKeys = key !== undefined;
 		this.#bufferBytes = checkInteger("bufferBytes", bufferBytes, 1);
 	}
 
 	/** @param {Data} record @param {SendOptions} options */
 	async send(record, options = {}) {
 		const { key, timeout, signal } = checkOptions("send", options, this.#ack !== "");
+		if (this.#expectsKeys && key === undefined) throw new TypeError('producer has no option "key"; give it to send');
 		const deadline = new Deadline({ timeout, signal });
 		let bytes = key === undefined ? frameRecord(record) : Buffer.concat([frameKey(key), frameRecord(record)]);
 		if (this.#isClosed) throw markClosed(new LogbrokerError(`${this.#gateway.name}: the producer is closed`));
@@ -249,7 +253,8 @@ class Producer {
 				return;
 			}
 			this.#dropped = { refusal: error, count: (this.#dropped?.count ?? 0) + 1 };
-			this.#gateway.warn(`${error.message}; dropped one record`);
+			// A logger that writes to this producer would otherwise never end.
+			if (!body.includes(DROPPED)) this.#gateway.warn(error.message + DROPPED);
 		}
 		this.#problem = undefined;
 		this.#queuedRecords -= count;

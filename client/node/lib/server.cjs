@@ -7,7 +7,7 @@ const { describe } = require("./errors.cjs");
 
 const LOOKUP_MS = 10_000; // A new connection repeats a lookup that is older than this.
 const URGENT_LOOKUP_MS = 1000; // This age applies when all addresses fail.
-const ADDRESS_MS = 250; // The next address is tried after this time, while earlier tries go on.
+const ADDRESS_MS = 250; // The next address is tried after this time or half of what is left, while earlier tries go on.
 
 /**
  * @import { Socket } from "node:net"
@@ -31,7 +31,7 @@ class Server {
 		this.#port = port;
 		this.#tls = tlsOptions;
 		if (net.isIP(host)) this.#addresses = [host];
-		if (host === "localhost") this.#addresses = ["127.0.0.1", "::1"];
+		if (host === "localhost") this.#addresses = ["127.0.0.1", "::1"]; // A busy thread pool would delay the lookup.
 	}
 
 	/** Returns a TCP socket. The addresses get `ms` to answer. @param {Deadline} deadline @param {number} ms */
@@ -82,7 +82,7 @@ class Server {
 				this.#refresh(URGENT_LOOKUP_MS);
 			}
 			const change = new Promise((resolve) => { wake = () => resolve(null); });
-			await deadline.race(change, Math.min(ADDRESS_MS, deadline.left)).catch(() => deadline.throwIfOver());
+			await deadline.race(change, Math.min(ADDRESS_MS, deadline.left / 2)).catch(() => deadline.throwIfOver());
 			const connected = [...tries].find(([, socket]) => !socket.connecting && !socket.destroyed);
 			if (connected) return connected;
 		}

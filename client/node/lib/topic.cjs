@@ -21,7 +21,7 @@ class Topic {
 
 	/** @param {string | URL} url @param {api.TopicOptions} options */
 	constructor(url, options = {}) {
-		this.#endpoint = parseEndpoint(url, checkOptions("Topic", options, false));
+		this.#endpoint = parseEndpoint(url, checkOptions("Topic", options));
 		this.#gateway = new Gateway(this.#endpoint);
 	}
 

@@ -53,10 +53,10 @@ test("a value of the wrong type is refused before any request", async (t) => {
 		() => topic.appendMany(["a"], { partition: 0, expect: 0 }),
 		() => topic.read({ position: "start" }),
 		() => topic.follow({ partition: 0 }),
-		() => topic.producer({ key: "k" }),
+		() => topic.producer({ key: "k" }).send("a"),
 		() => topic.producer().send("a", { ack: "forced" }),
 		() => topic.producer().flush({ ack: "forced" }),
-		() => new Topic(url, { ack: "forced" }),
+		() => topic.follow({ file: null }),
 		() => new Topic(url, { tls: { ca: "a" } }),
 		() => new Topic(url, { warn: console }),
 	];

@@ -147,3 +147,35 @@ test("all connections of a topic share one TLS context", async (t) => {
 	await assert.rejects(topic.append("a", { ...patient, signal: controller.signal }));
 	assert.equal(mock.callCount(), 1);
 });
+
+test("one object may have the options of a topic, its producer and a send", async (t) => {
+	const { url, frames } = await serveGateway(t), options = { ...patient, key: "k", ack: "forced", file: "pos", since: "5m" };
+	const producer = new Topic(url, options).producer(options);
+	await producer.send("a", options);
+	await producer.close(options);
+	assert.deepEqual(frames, ["k", "a"]);
+});
+
+test("a warning that is too large for its own producer causes no further warning", async (t) => {
+	const url = await listen(t, http.createServer((_, response) => response.writeHead(413).end()));
+	let count = 0;
+	const producer = new Topic(url, { warn: (text) => ++count < 3 && producer.send(text) }).producer();
+	await producer.send("a");
+	for (let i = 0; i < 3; i++) await producer.flush(patient).catch(() => {});
+	assert.equal(count, 1);
+});
+
+test("a save gives another group no rights, and its error names the file", async (t) => {
+	const topic = new Topic((await serveGateway(t)).url), file = `${makeDirectory(t)}/pos`;
+	const handle = await fs.promises.open(file, "w"), methods = Object.getPrototypeOf(handle);
+	await handle.chmod(0o664).finally(() => handle.close());
+	const saveDespite = async (syscall) => {
+		t.mock.method(methods, syscall, () => Promise.reject(Object.assign(new Error("failed"), { syscall })));
+		fs.writeFileSync(file, "start\n");
+		const follower = topic.follow({ file });
+		for await (const batch of follower) if (batch.position === "end") follower.stop();
+	};
+	await saveDespite("chown");
+	assert.equal(fs.statSync(file).mode & 0o777, 0o644);
+	await assert.rejects(saveDespite("sync"), ({ message }) => message.includes(file));
+});
