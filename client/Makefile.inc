@@ -23,7 +23,8 @@ dist_library_node_modules_DATA = %D%/node/lib/builtins.cjs %D%/node/lib/builtins
 	%D%/node/lib/deadline.cjs %D%/node/lib/encode.cjs %D%/node/lib/errors.cjs %D%/node/lib/follower.cjs \
 	%D%/node/lib/gateway.cjs %D%/node/lib/pool.cjs %D%/node/lib/position.cjs %D%/node/lib/producer.cjs %D%/node/lib/read.cjs \
 	%D%/node/lib/lock.cjs %D%/node/lib/topic.cjs %D%/node/lib/answer.cjs %D%/node/lib/clock.cjs \
-	%D%/node/lib/dispose.cjs %D%/node/lib/options.cjs %D%/node/lib/server.cjs
+	%D%/node/lib/dispose.cjs %D%/node/lib/options.cjs %D%/node/lib/server.cjs %D%/node/lib/consumer.cjs \
+	%D%/node/lib/directory.cjs %D%/node/lib/offsets.cjs %D%/node/lib/page.cjs %D%/node/lib/place.cjs
 
 # For make dist-binary.
 install_libraries = install-dist_library_pythonDATA install-dist_library_python_modulesDATA install-dist_library_goDATA \

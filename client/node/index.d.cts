@@ -22,7 +22,7 @@ export type Warn = (text: string) => unknown;
 export interface TopicOptions {
 	/** Options for `tls.connect`, such as `ca` for a private certificate. They need a URL with https. */
 	tls?: ConnectionOptions | undefined;
-	/** Gets the warnings of the topic, its followers and its producers. The default writes to descriptor 2. */
+	/** Gets the warnings of the topic, and of its consumers, followers and producers. The default writes to descriptor 2. */
 	warn?: Warn | undefined;
 }
 
@@ -50,20 +50,50 @@ export interface AppendManyOptions extends WaitOptions {
 	ack?: Ack | undefined;
 }
 
+/** The next offset of each partition, such as `{ 0: 17, 1: 250 }`. It survives JSON. */
+export type Offsets = Record<number, number>;
+
+export interface OffsetsOptions extends WaitOptions {
+	/** A time like `since`. "now" gives the ends. The default gives the log starts. */
+	at?: string | Date | undefined;
+}
+
 export interface RangeOptions {
+	/** Where to start, instead of `since`. A missing partition is read from its log start. A position overrides it. */
+	offsets?: Offsets | null | undefined;
 	/** A Date, or text as in logbroker(1), such as "5m". "now" is the exact end. The default is the start of the log. */
 	since?: string | Date | undefined;
 	/** The default is all partitions. A follower can have at most 128. */
 	partitions?: Iterable<number> | undefined;
 }
 
-export interface ReadOptions extends RangeOptions, WaitOptions {}
+export interface ReadOptions extends RangeOptions, WaitOptions {
+	/** A time like `since`, at which the read ends. A future time means now. */
+	until?: string | Date | undefined;
+}
+
+export interface ConsumerOptions {
+	/** [1, 3] selects the partitions P with P % 3 === 1, at most 128. The default is all partitions. */
+	share?: readonly [index: number, count: number] | undefined;
+	/** Where a new directory starts: a Date, or text such as "5m" or "now". The default is the start of the log. */
+	since?: string | Date | undefined;
+	/** A follower's position, at which a new directory starts. It cannot be combined with `share`. */
+	position?: string | null | undefined;
+	/** `run` ends at the offsets of this time. It rejects for a closed partition, or after 30 s without progress. */
+	until?: string | Date | undefined;
+	/** `logbroker clients` shows this name. The default is the last part of the directory's path. */
+	name?: string | undefined;
+	/** Has the effect of `stop()`. Do not give the same signal to the work on a record, because that work must finish. */
+	signal?: AbortSignal | undefined;
+}
 
 export interface FollowOptions extends RangeOptions {
 	/** The follower keeps its position in this file. `since` applies only while there is no position. */
 	file?: string | undefined;
 	/** The position of an earlier batch, for a program that keeps it itself. */
 	position?: string | null | undefined;
+	/** `logbroker clients` shows this name. The default is the last part of `file`. */
+	name?: string | undefined;
 	/** The maximum number of records in a batch. The default is 500. */
 	limit?: number | undefined;
 	/** Has the effect of `stop()`. Do not give the same signal to the work on a batch, because that work must finish. */
@@ -108,20 +138,41 @@ export class Topic {
 	/** Resolves when the record is stored. It never stores the record twice. */
 	append(record: Data, options?: AppendOptions): Promise<Place>;
 
+	/** Stores the records in one partition, and gives the first one's place. After OutcomeUnknown, a part may be stored. */
+	appendBatch(records: Iterable<Data>, options?: AppendOptions): Promise<Place>;
+
 	/** Resolves when all records are stored. They are sent in one request of at most 16 MiB. */
 	appendMany(records: Iterable<Data>, options?: AppendManyOptions): Promise<void>;
 
 	/** Yields the records up to the ends that it saw first, or throws. The timeout applies to each page. */
 	read(options?: ReadOptions): AsyncIterableIterator<StoredRecord>;
 
+	/** Rejects with Unavailable if a partition is closed. */
+	offsets(options?: OffsetsOptions): Promise<Offsets>;
+
+	/** Does no I/O. The directory gets one file for each partition. The processes of one machine can share it. */
+	consumer(directory: string, options?: ConsumerOptions): Consumer;
+
 	follow(options?: FollowOptions): Follower;
 
 	producer(options?: ProducerOptions): Producer;
 
-	/** Frees the idle connections. Followers and producers have their own, and keep running. */
+	/** Frees the idle connections. Consumers, followers and producers have their own, and keep running. */
 	close(): void;
 	[Symbol.dispose](): void;
 	[Symbol.asyncDispose](): Promise<void>;
+}
+
+/** Handles one record at a time, and waits through outages. After a crash of the program, only the current record repeats. */
+export interface Consumer {
+	/**
+	 * Awaits the function for each record, and then saves the place. It can be called once.
+	 * If the function fails, `run` rejects with that error, and the next start begins with the same record.
+	 */
+	run(handle: (record: StoredRecord) => unknown): Promise<void>;
+
+	/** Ends `run` after the current record is saved, or at once if it is idle. */
+	stop(): void;
 }
 
 /**

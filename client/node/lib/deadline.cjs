@@ -30,6 +30,12 @@ function watch(signal, wait) {
 	};
 }
 
+/** @param {AbortSignal | undefined} signal */
+function checkSignal(signal) {
+	if (signal !== undefined && typeof signal?.aborted !== "boolean") throw new TypeError("signal must be an AbortSignal");
+	return signal;
+}
+
 const makeTimeoutError = () => new DOMException("timed out", "TimeoutError");
 
 class Deadline {
@@ -44,10 +50,8 @@ class Deadline {
 		const { timeout = 5000, signal } = options;
 		if (typeof timeout !== "number" || !(timeout >= 0))
 			throw new RangeError("timeout must be a number of milliseconds, or Infinity");
-		if (signal !== undefined && typeof signal?.aborted !== "boolean")
-			throw new TypeError("signal must be an AbortSignal");
 		this.#end = now() + timeout;
-		this.#signal = signal;
+		this.#signal = checkSignal(signal);
 		this.isBackground = isBackground;
 		/** A request that began with fewer milliseconds left would probably turn Unavailable into OutcomeUnknown. */
 		this.reserve = Math.min(ATTEMPT_MS, timeout / 4);
@@ -105,4 +109,4 @@ class Deadline {
 	}
 }
 
-module.exports = { Deadline, makeTimeoutError, watch };
+module.exports = { Deadline, checkSignal, makeTimeoutError, watch };

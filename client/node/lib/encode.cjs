@@ -1,9 +1,10 @@
 // Checks the caller's arguments, and turns them into bodies and query parameters.
 "use strict";
+const { path } = require("#builtins");
 
 const KEY_BYTES_MAX = 1024;
 
-/** @import { Ack, Data } from "../index.cjs" */
+/** @import { Ack, Data, Offsets } from "../index.cjs" */
 
 /** @param {string} name @param {number} value @param {number} min */
 function checkInteger(name, value, min = 0) {
@@ -62,14 +63,52 @@ function encodeAck(ack = "written") {
 	return ack === "forced" ? "&ack=forced" : "";
 }
 
-/** @param {string | Date | undefined} since */
-function encodeSince(since) {
-	if (since === undefined) return "";
-	if (since === "now") return "&offset=now"; // As a time, "now" would be exact only to a second.
-	if (typeof since === "string" && since !== "") return `&since=${encodeURIComponent(since)}`;
-	if (since instanceof Date && !Number.isNaN(since.getTime()))
-		return `&since=%40${(Math.max(0, since.getTime()) / 1000).toFixed(3)}`;
-	throw new TypeError('since must be a valid Date, or text such as "5m"');
+/** @param {string} parameter @param {string | Date | undefined} time @param {string} option Its name for the caller. */
+function encodeTime(parameter, time, option = parameter) {
+	if (time === undefined) return "";
+	if (time === "now") return "&offset=now"; // As a time, "now" would be exact only to a second.
+	if (typeof time === "string" && time !== "") return `&${parameter}=${encodeURIComponent(time)}`;
+	if (time instanceof Date && !Number.isNaN(time.getTime()))
+		return `&${parameter}=%40${(Math.max(0, time.getTime()) / 1000).toFixed(3)}`;
+	throw new TypeError(`${option} must be a valid Date, or text such as "5m"`);
+}
+
+/** @param {string} position */
+function encodePosition(position) {
+	return `&offset=${encodeURIComponent(position)}`;
+}
+
+/** @param {Offsets | undefined} offsets @param {unknown} since */
+function checkOffsets(offsets, since) {
+	if (offsets === undefined) return undefined;
+	if (since !== undefined) throw new TypeError("give offsets or since, not both");
+	// A Map or a promise has no fields, so it would silently mean the log starts.
+	if (Object.prototype.toString.call(offsets) !== "[object Object]")
+		throw new TypeError("offsets must be a plain object, such as { 0: 17, 1: 250 }");
+	return new Map(Object.entries(offsets).map(([key, offset]) =>
+		[checkInteger("a partition", /^\d+$/.test(key) ? Number(key) : NaN), checkInteger("an offset", offset)]));
+}
+
+/** @param {Map<number, number> | undefined} offsets @param {number[] | undefined} partitions Only their places are sent. */
+function encodeOffsets(offsets, partitions) {
+	const places = [...offsets ?? []].filter(([partition]) => partitions?.includes(partition) ?? true);
+	return places.length === 0 ? "" : `&offset=${places.map((place) => place.join(":"))}`;
+}
+
+/** @param {string | undefined} name @param {string} file Its last part is the default name. */
+function encodeReader(name, file = "") {
+	if (name !== undefined && (typeof name !== "string" || !/^[\w.-]{1,32}$/.test(name)))
+		throw new TypeError("name must have 1 to 32 letters, digits, dots, hyphens or underscores");
+	name ??= path.basename(file).replace(/[^\w.-]/gu, "_").slice(0, 32);
+	return name && `&reader=${name}`;
+}
+
+/** @param {readonly number[]} share */
+function checkShare(share = [0, 1]) {
+	const isPair = Array.isArray(share) && share.length === 2 && share.every(Number.isSafeInteger);
+	if (!isPair || share[0] < 0 || share[0] >= share[1])
+		throw new RangeError("share must be like [0, 3]: two whole numbers, the first from 0 and less than the second");
+	return [...share];
 }
 
 /** @param {Iterable<number> | undefined} partitions */
@@ -87,4 +126,7 @@ function unpool(bytes, capacity = bytes.length) {
 	return copy;
 }
 
-module.exports = { checkInteger, checkPartitions, encodeAck, encodeKey, encodeSince, frameKey, frameRecord, toArray, unpool };
+module.exports = {
+	checkInteger, checkOffsets, checkPartitions, checkShare, encodeAck, encodeKey, encodeOffsets, encodePosition, encodeReader,
+	encodeTime, frameKey, frameRecord, toArray, unpool,
+};

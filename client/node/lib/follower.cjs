@@ -2,20 +2,23 @@
 "use strict";
 const { Deadline, watch } = require("./deadline.cjs");
 const symbols = require("./dispose.cjs");
-const { checkInteger, checkPartitions, encodeSince } = require("./encode.cjs");
+const {
+	checkInteger, checkOffsets, checkPartitions, encodeOffsets, encodePosition, encodeReader, encodeTime,
+} = require("./encode.cjs");
 const { LogbrokerError, Refused, Unavailable } = require("./errors.cjs");
 const { checkOptions } = require("./options.cjs");
-const { PositionFile, isPosition } = require("./position.cjs");
-const { encodePosition, fetchPage } = require("./read.cjs");
+const { LONG_POLL_SECONDS, Pages } = require("./page.cjs");
+const { PositionFile, checkPosition } = require("./position.cjs");
 
 const NO_POSITION = "-1";
-const LONG_POLL_SECONDS = 10; // Some proxies end a request after 15 s.
 
 class Follower {
 	#gateway;
 	#file;
 	#position;
-	#since;
+	#pages;
+	#start;
+	#hasOffsets;
 	#partitions;
 	#limit;
 	#signal;
@@ -25,20 +28,20 @@ class Follower {
 	#loop;
 	/** The first request does not wait for records, so it reports closed partitions at once. */
 	#pollSeconds = 0;
-	#closed = "";
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {import("../index.cjs").FollowOptions} options */
 	constructor(gateway, options) {
-		const { file, position, since, partitions, limit = 500, signal } = checkOptions("follow", options);
+		const { file, position, since, offsets, partitions, limit = 500, name, signal } = checkOptions("follow", options);
 		if (file !== undefined && position !== undefined) throw new TypeError("give a file or a position, not both");
 		if (file === "" || options?.file === null) throw new TypeError("file must not be empty or null");
-		if (position !== undefined && (typeof position !== "string" || !isPosition(position.trim())))
-			throw new TypeError("position must be the position of an earlier batch");
+		const selected = checkPartitions(partitions);
 		this.#gateway = gateway;
 		this.#file = file === undefined ? undefined : new PositionFile(file);
-		this.#position = position?.trim() ?? NO_POSITION;
-		this.#since = encodeSince(since);
-		this.#partitions = partitions === undefined ? "" : `&partitions=${checkPartitions(partitions)}`;
+		this.#pages = new Pages(gateway, encodeReader(name, file));
+		this.#position = position === undefined ? NO_POSITION : checkPosition(position);
+		this.#start = encodeTime("since", since) + encodeOffsets(checkOffsets(offsets, since), selected);
+		this.#hasOffsets = offsets !== undefined;
+		this.#partitions = selected ? `&partitions=${selected}` : "";
 		this.#limit = checkInteger("limit", limit, 1);
 		this.#signal = signal;
 	}
@@ -83,14 +86,9 @@ class Follower {
 	}
 
 	async *#readBatches() {
-		const { name, warn } = this.#gateway;
 		let skipped = 0;
 		for (let page; (page = await this.#nextPage());) {
-			if (page.skipped > 0)
-				warn(`${name}: skipped ${page.skipped} records that retention has removed`);
-			if (page.closed && page.closed !== this.#closed)
-				warn(`${name}: these partitions are closed, so their records come later: ${page.closed}`);
-			this.#closed = page.closed;
+			this.#pages.report(page);
 			skipped += page.skipped;
 			if (page.records.length > 0) {
 				yield Object.assign(page.records, { position: page.position, skipped });
@@ -120,9 +118,10 @@ class Follower {
 	 */
 	#fetchPage(live) {
 		const range = this.#position === NO_POSITION
-			? `${this.#since}&limit=0`
+			? `${this.#start}&limit=0`
 			: `${encodePosition(this.#position)}&limit=${this.#limit}${live}`;
-		return fetchPage(this.#gateway, `&on_gap=earliest${this.#partitions}${range}`, this.#deadline);
+		const mayBeOld = !this.#hasOffsets || this.#position !== NO_POSITION;
+		return this.#pages.fetch(`&on_gap=earliest${this.#partitions}${range}`, this.#deadline, mayBeOld);
 	}
 
 	/** @param {LogbrokerError} error */

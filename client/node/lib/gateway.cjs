@@ -9,6 +9,16 @@ const VERSION = "1.4.0";
 const WARNING_MS = 10_000;
 const FIRST_PAUSE_MS = 50;
 const OWN_404 = /unknown topic '|has no partition|has no such topic/; // A gateway of 1.3.0 sends no Logbroker-Version.
+const BEFORE_1_3 = /^400 .*(unknown parameter 'limit'|framing: must be lines, (?!.*pairs))/;
+const BEFORE_1_4 = /^400 (unknown parameter 'reader'|framing: must be |.*that is not a position)|^404 unknown path; use \/topics/;
+
+/** @type {WeakMap<Error, number>} The partition that a refusal is about. It is no part of the interface. */
+const refusedPartitions = new WeakMap();
+
+/** @param {string} version */
+const describeAge = (version) => `the gateway is too old; this call needs ${version} or later`;
+/** @param {unknown} error */
+const needsNewerGateway = (error) => error instanceof Refused && error.message.includes(describeAge("1.4.0"));
 
 /**
  * @import { Answer } from "./answer.cjs"
@@ -55,10 +65,12 @@ function summarize({ status, headers, body }) {
 
 /**
  * Returns the error for an unsuccessful answer.
- * @param {Endpoint} endpoint @param {Answer} answer @param {boolean} isPost @param {boolean} isSent
+ * @param {Endpoint} endpoint @param {string} suffix @param {Answer} answer @param {boolean} isPost @param {boolean} isSent
  */
-function makeError({ name, hasAnswered }, answer, isPost, isSent) {
+function makeError({ name, hasAnswered }, suffix, answer, isPost, isSent) {
 	const { status, headers } = answer, line = summarize(answer), text = `${name}: ${line}`;
+	if (/^\/offsets|framing=binary/.test(suffix) && !headers["logbroker-version"] && BEFORE_1_4.test(line))
+		return new Refused(`${name}: ${describeAge("1.4.0")} (${line})`, status);
 	// A proxy may have no route while the gateway restarts.
 	const isFromProxy = !headers["logbroker-version"] && !headers["logbroker-stored"] && !OWN_404.test(line);
 	const isRouteLost = status === 404 && hasAnswered && isFromProxy;
@@ -66,9 +78,9 @@ function makeError({ name, hasAnswered }, answer, isPost, isSent) {
 	if (isPost && (status < 300 || status >= 500) && headers["logbroker-stored"] !== "no")
 		return isSent ? new OutcomeUnknown(`${text}; the append may be stored`) : new Unavailable(text);
 	if ((status >= 502 && status <= 504) || (status >= 520 && status <= 530)) return new Unavailable(text);
-	if (status === 400 && /unknown parameter 'limit'|framing: must be lines, (?!.*pairs)/.test(line))
-		return new Refused(`${name}: the gateway is too old; this call needs 1.3.0 or later (${line})`, status);
-	return new Refused(text, status);
+	const refusal = new Refused(BEFORE_1_3.test(line) ? `${name}: ${describeAge("1.3.0")} (${line})` : text, status);
+	if (headers["logbroker-partition"]) refusedPartitions.set(refusal, Number(headers["logbroker-partition"]));
+	return refusal;
 }
 
 class Gateway {
@@ -108,7 +120,7 @@ class Gateway {
 			if (connection) this.#pool.release(connection);
 		}
 		if (answer.status !== 204 && (body || answer.status !== 200))
-			throw makeError(this.#endpoint, answer, Boolean(body), connection.isSent);
+			throw makeError(this.#endpoint, suffix, answer, Boolean(body), connection.isSent);
 		this.#endpoint.hasAnswered = true;
 		return answer;
 	}
@@ -172,4 +184,4 @@ async function retry(deadline, attempt) {
 	}
 }
 
-module.exports = { Gateway, parseEndpoint, retry };
+module.exports = { Gateway, needsNewerGateway, parseEndpoint, refusedPartitions, retry };

@@ -1,8 +1,8 @@
-// Keeps a second follower away from a position file. The death of the process frees each kind of lock.
+// Keeps a second follower or consumer away from a file. The death of the process frees each kind of lock.
 "use strict";
 const { crypto, fs, net, path } = require("#builtins");
 const { setTimeout } = require("./clock.cjs");
-const { LogbrokerError } = require("./errors.cjs");
+const { LogbrokerError, nameFile } = require("./errors.cjs");
 
 const O_EXLOCK = 0x20; // macOS and the BSDs have this flag, but Node.js has no name for it.
 const ATTEMPTS = 6;
@@ -20,6 +20,9 @@ async function giveAway(name) {
 	const { uid, gid } = await fs.stat(path.dirname(name));
 	await fs.lchown(name, uid, gid).catch(() => {}); // Some file systems have no owners.
 }
+
+/** @param {string} name */
+const makeDirectory = (name) => fs.mkdir(name).then(() => giveAway(name), tolerate("EEXIST"));
 
 /** @param {string} name @returns {Promise<import("node:net").Server>} */
 function listen(name) {
@@ -68,7 +71,7 @@ async function evict(name) {
  */
 async function lockOnLinux(file) {
 	const name = `${file}.locks`;
-	await fs.mkdir(name).then(() => giveAway(name), tolerate("EEXIST"));
+	await makeDirectory(name);
 	return lockDirectory(name).catch(async (error) => {
 		if (error.code !== "EACCES" || (await fs.stat(name)).uid === process.geteuid?.()) throw error;
 		await evict(name).catch(tolerate("ENOENT"));
@@ -112,7 +115,7 @@ async function tryLock(file) {
 		return held;
 	} catch (error) {
 		if (["EADDRINUSE", "EAGAIN"].includes(Object(error).code)) return undefined;
-		throw error;
+		throw nameFile(error, file);
 	}
 }
 
@@ -126,4 +129,4 @@ async function lock(file) {
 	throw Object.assign(new LogbrokerError(`another follower uses ${file}`), { code: "FILE_IN_USE" });
 }
 
-module.exports = { giveAway, lock, tolerate };
+module.exports = { giveAway, lock, makeDirectory, tolerate, tryLock };

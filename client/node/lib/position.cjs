@@ -1,4 +1,4 @@
-// The file in which a follower keeps its position.
+// The file in which a follower keeps its position, and the durable writes that a consumer needs too.
 "use strict";
 const { fs, path } = require("#builtins");
 const { LogbrokerError, nameFile } = require("./errors.cjs");
@@ -7,6 +7,13 @@ const { giveAway, lock, tolerate } = require("./lock.cjs");
 /** @param {string} text */
 function isPosition(text) {
 	return /^[!-~]+$/.test(text);
+}
+
+/** @param {string} position */
+function checkPosition(position) {
+	if (typeof position !== "string" || !isPosition(position.trim()))
+		throw new TypeError("position must be the position of an earlier batch");
+	return position.trim();
 }
 
 /** Drops white space and a byte order mark. Windows PowerShell writes UTF-16. @param {Buffer} bytes */
@@ -28,6 +35,39 @@ async function copyPermissions(file, { uid, gid, mode }) {
 	await file.chown(uid, -1).catch(() => {}); // This comes last, because it may end our right to change the mode.
 }
 
+/** An old file may be another user's, or a symbolic link, so it is never opened. @param {string} name @param {number} mode */
+async function openNew(name, mode) {
+	await fs.unlink(name).catch(tolerate("ENOENT"));
+	return fs.open(name, "wx", mode);
+}
+
+/** @param {string} name @param {string} line @param {import("node:fs").Stats} [old] The file gets its permissions. */
+async function createFile(name, line, old) {
+	const file = await openNew(name, old ? 0o600 : 0o666);
+	try {
+		await (old ? copyPermissions(file, old) : giveAway(name));
+		await file.writeFile(`${line}\n`);
+		await file.sync();
+	} catch (error) {
+		throw nameFile(error, name);
+	} finally {
+		await file.close();
+	}
+}
+
+/** @param {string} name @param {string} line */
+async function replaceFile(name, line) {
+	await createFile(`${name}.new`, line, await fs.stat(name).catch(tolerate("ENOENT")));
+	await fs.rename(`${name}.new`, name);
+}
+
+/** @param {string} name */
+async function flushDirectory(name) {
+	if (process.platform === "win32") return;
+	const directory = await fs.open(name);
+	await directory.sync().catch((error) => { throw nameFile(error, name); }).finally(() => directory.close());
+}
+
 class PositionFile {
 	/** @type {import("./lock.cjs").Lock | undefined} */
 	#lock;
@@ -42,7 +82,7 @@ class PositionFile {
 	async open() {
 		this.#lock = await lock(this.path);
 		// A directory that is not writable must fail before any record is handled.
-		await (await this.#createNew(0o600)).close();
+		await (await openNew(`${this.path}.new`, 0o600)).close();
 		await fs.unlink(`${this.path}.new`);
 		const text = await fs.readFile(this.path).then(decode, tolerate("ENOENT"));
 		if (text === undefined) return undefined;
@@ -58,30 +98,10 @@ class PositionFile {
 
 	/** @param {string} position */
 	async save(position) {
-		const old = await fs.stat(this.path).catch(tolerate("ENOENT"));
-		const file = await this.#createNew(old ? 0o600 : 0o666);
-		try {
-			await (old ? copyPermissions(file, old) : giveAway(`${this.path}.new`));
-			await file.writeFile(`${position}\n`);
-			await file.sync();
-		} catch (error) {
-			throw nameFile(error, this.path);
-		} finally {
-			await file.close();
-		}
-		await fs.rename(`${this.path}.new`, this.path);
+		await replaceFile(this.path, position);
 		// If a power cut undoes a later rename, records repeat. If it undid the first one, `since` would skip records.
-		if (!this.#exists && process.platform !== "win32") {
-			const directory = await fs.open(path.dirname(this.path));
-			await directory.sync().finally(() => directory.close());
-		}
+		if (!this.#exists) await flushDirectory(path.dirname(this.path));
 		this.#exists = true;
-	}
-
-	/** An old FILE.new may belong to another user, or be a symbolic link, so it is never opened. @param {number} mode */
-	async #createNew(mode) {
-		await fs.unlink(`${this.path}.new`).catch(tolerate("ENOENT"));
-		return fs.open(`${this.path}.new`, "wx", mode);
 	}
 
 	async close() {
@@ -89,4 +109,4 @@ class PositionFile {
 	}
 }
 
-module.exports = { PositionFile, isPosition };
+module.exports = { PositionFile, checkPosition, createFile, decode, flushDirectory, replaceFile };

@@ -1,9 +1,13 @@
 // Lets the table of cases use the library. Each line of input is one call, and all calls run concurrently.
 import fs from "node:fs";
 import readline from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { LogbrokerError, Refused, Topic } from "../../../client/node/index.cjs";
 
-const topics = new Map(), readers = new Map(), followers = new Map(), producers = new Map(), controllers = new Map();
+const topics = new Map(), readers = new Map(), followers = new Map(), producers = new Map(), consumers = new Map();
+const controllers = new Map();
+
+class FunctionError extends Error {}
 
 const toBytes = (text) => typeof text === "string" ? Buffer.from(text, "latin1") : text ?? undefined;
 const toRow = ({ partition, offset, data }) => [partition, offset, data.toString("latin1")];
@@ -12,11 +16,15 @@ const toMs = (seconds) => seconds === null ? Infinity : seconds && 1000 * second
 /** Returns the options that all calls share. */
 function makeOptions(call) {
 	const given = Object.fromEntries(Object.entries(call).filter(([, value]) => value !== null));
+	const getTime = (name) => `${name}_time` in given ? new Date(1000 * given[`${name}_time`]) : given[name];
 	return {
 		...given,
+		name: given.label,
 		key: toBytes(call.key),
 		keys: call.keys?.map(toBytes),
-		since: given.since_time === undefined ? given.since : new Date(1000 * given.since_time),
+		since: getTime("since"),
+		until: getTime("until"),
+		at: getTime("at"),
 		bufferBytes: given.buffer_bytes,
 		timeout: toMs(call.timeout),
 		signal: controllers.get(call.id).signal,
@@ -33,6 +41,8 @@ const operations = {
 	close_topic: ({ topic }) => topics.get(topic).close(),
 	append: ({ topic, record }, options) => topics.get(topic).append(toBytes(record), options),
 	append_many: ({ topic, records }, options) => topics.get(topic).appendMany(records.map(toBytes), options),
+	append_batch: ({ topic, records }, options) => topics.get(topic).appendBatch(records.map(toBytes), options),
+	offsets: ({ topic }, options) => topics.get(topic).offsets(options),
 	read({ topic, name }, options) {
 		readers.set(name, topics.get(topic).read(options));
 	},
@@ -59,7 +69,20 @@ const operations = {
 		await state.loop?.return();
 		state.loop = undefined;
 	},
-	stop: ({ follower }) => followers.get(follower).follower.stop(),
+	stop: ({ follower, consumer }) => (consumers.get(consumer) ?? followers.get(follower).follower).stop(),
+	consumer({ topic, name, directory }, options) {
+		consumers.set(name, topics.get(topic).consumer(directory, options));
+	},
+	run({ consumer, ledger, fail_on: failOn, hold_on: holdOn, pause }, { signal }) {
+		signal.addEventListener("abort", () => consumers.get(consumer).stop());
+		return consumers.get(consumer).run(async (record) => {
+			const [partition, offset, text] = toRow(record);
+			if (text === failOn) throw new FunctionError("bad record");
+			if (ledger) fs.appendFileSync(ledger, `${partition} ${offset} ${text}\n`, "latin1");
+			while (text === holdOn && !fs.existsSync("release")) await sleep(10);
+			if (pause) await sleep(1000 * pause);
+		});
+	},
 	producer({ topic, name }, options) {
 		producers.set(name, topics.get(topic).producer(options));
 	},
@@ -76,6 +99,7 @@ const operations = {
 };
 
 function nameKind(error) {
+	if (error instanceof FunctionError) return "Function";
 	if (error instanceof TypeError || error instanceof RangeError) return "BadArgument";
 	return error instanceof LogbrokerError && error.name !== "LogbrokerError" ? error.name : "Error";
 }

@@ -9,7 +9,7 @@ import { Readable } from "node:stream";
 import test from "node:test";
 import tls from "node:tls";
 import { Topic } from "../../../client/node/index.cjs";
-import { library, listen, makeDirectory, serveGateway, start } from "./kit.mjs";
+import { library, listen, makeDirectory, makePage, serveGateway, start } from "./kit.mjs";
 
 const patient = { timeout: 60_000 };
 
@@ -119,7 +119,7 @@ test("a position file may be in UTF-16", async (t) => {
 
 test("a signal ends a read in the middle of a page", async (t) => {
 	const ends = '{"partitions":[{"partition":0,"watermark":2}]}', controller = new AbortController();
-	const page = [0, 1].map((offset) => JSON.stringify({ partition: 0, offset, payload: "a" })).join("\n");
+	const page = makePage([0, 1]);
 	const server = http.createServer(({ url }, response) =>
 		response.setHeader("Stream-Next-Offset", "end").end(url.includes("records") ? page : ends));
 	const records = new Topic(await listen(t, server)).read({ ...patient, signal: controller.signal });

@@ -25,6 +25,11 @@ export async function listen(test, server, scheme = "http") {
 	return `${scheme}://127.0.0.1:${server.address().port}/topics/events`;
 }
 
+/** Returns a binary page with the record "a" at these offsets of partition 0. */
+export function makePage(offsets) {
+	return Buffer.from(offsets.map((offset) => `${offset.toString(16).padStart(24, "0")}c1d043300000000161`).join(""), "hex");
+}
+
 /** Acknowledges each POST and keeps its frames as text. A follower gets one record, and then waits. */
 export async function serveGateway(test) {
 	const frames = [];
@@ -37,7 +42,7 @@ export async function serveGateway(test) {
 		else if (request.url.includes("limit=0"))
 			response.writeHead(200, { "Stream-Next-Offset": "start" }).end();
 		else if (request.url.includes("offset=start"))
-			response.writeHead(200, { "Stream-Next-Offset": "end" }).end('{"partition":0,"offset":0,"payload":"a"}\n');
+			response.writeHead(200, { "Stream-Next-Offset": "end" }).end(makePage([0]));
 	});
 	return { url: await listen(test, server), frames, server };
 }

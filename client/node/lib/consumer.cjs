@@ -1,0 +1,314 @@
+// Runs a function for each record of a share of the partitions, and saves the place after each.
+"use strict";
+const { now, poll } = require("./clock.cjs");
+const { Deadline, checkSignal, watch } = require("./deadline.cjs");
+const { Directory } = require("./directory.cjs");
+const { checkShare, encodePosition, encodeReader, encodeTime } = require("./encode.cjs");
+const { LogbrokerError, Refused, Unavailable } = require("./errors.cjs");
+const { refusedPartitions } = require("./gateway.cjs");
+const { POSITION_PARTITIONS_MAX, fetchOffsets, fetchPartitions, fetchPlaces, throwIfClosed, toOffset } = require("./offsets.cjs");
+const { checkOptions } = require("./options.cjs");
+const { LONG_POLL_SECONDS, Pages, makeForeignAnswerError } = require("./page.cjs");
+const { checkPosition } = require("./position.cjs");
+
+const PAGE_RECORDS = 100;
+const BUSY_MS = 1; // After this much work, the event loop gets a turn, so that a signal handler can call stop.
+const FLUSH_MS = 1000;
+const LOCK_MS = 1000;
+const JITTER_MS = 100; // Two consumers that try a lock together may both fail, so their pauses must differ.
+const COUNT_MS = 10_000;
+const PATIENCE_MS = 30_000;
+const WARNING_MS = 60_000;
+const CLOSED = /: closed partitions: |: 503 .*(is closed|cannot use this partition)/;
+
+/**
+ * @import { ConsumerOptions, StoredRecord } from "../index.cjs"
+ * @typedef {(record: StoredRecord) => unknown} Handler
+ */
+
+/** Leaves the loop after `stop`. No error of the program's function can be mistaken for it. */
+class Stopped extends Error {}
+
+class Consumer {
+	#gateway;
+	#directory;
+	#pages;
+	#share;
+	#start;
+	#until;
+	#signal;
+	#stopping = new AbortController();
+	#lifetime = new Deadline({ timeout: Infinity, signal: this.#stopping.signal });
+	#hasRun = false;
+	/** @type {number[]} The partitions of the share, without those that have reached their ends. */
+	#wanted = [];
+	/** @type {Map<number, number>} It is empty without `until`. */
+	#ends = new Map();
+	/** @type {Set<number>} The gateway has accepted the places of these partitions. */
+	#checked = new Set();
+	/** The next page begins with this partition, so that none starves. */
+	#turn = 0;
+	#mayPoll = false;
+	#due = { count: 0, locks: 0, warning: Infinity, failure: Infinity };
+
+	/** @param {import("./gateway.cjs").Gateway} gateway @param {string} directory @param {ConsumerOptions} options */
+	constructor(gateway, directory, options) {
+		const { share, since, position, until, name, signal } = checkOptions("consumer", options);
+		if (typeof directory !== "string" || directory === "") throw new TypeError("directory must be a path");
+		if (share !== undefined && position !== undefined) throw new TypeError("give a position or a share, not both");
+		this.#gateway = gateway;
+		this.#directory = new Directory(directory, decodeURIComponent(gateway.name.replace(/.*\//, "")));
+		this.#pages = new Pages(gateway, encodeReader(name, this.#directory.path));
+		this.#share = checkShare(share);
+		this.#start = encodeTime("since", since);
+		if (position !== undefined) this.#start = `&on_gap=earliest${encodePosition(checkPosition(position))}`;
+		this.#until = encodeTime("until", until);
+		this.#signal = checkSignal(signal);
+	}
+
+	stop() {
+		this.#stopping.abort();
+	}
+
+	/** @param {Handler} handle */
+	async run(handle) {
+		if (typeof handle !== "function" || /GeneratorFunction/.test(Object(handle)[Symbol.toStringTag]))
+			throw new TypeError("run needs a function that handles one record, and is no generator");
+		if (this.#hasRun) throw new LogbrokerError("a consumer can run only once");
+		this.#hasRun = true;
+		if (this.#signal?.aborted || this.#lifetime.isAborted) return;
+		const unwatch = this.#signal && watch(this.#signal, () => this.stop());
+		const tasks = [this.#consume(handle), this.#keepFlushing()];
+		const results = await Promise.allSettled(tasks.map((task) => task.finally(() => this.stop())));
+		unwatch?.();
+		this.#gateway.close();
+		results.push(...await Promise.allSettled([this.#directory.callAll("close")]));
+		for (const result of results)
+			if (result.status === "rejected" && !(result.reason instanceof Stopped)) throw result.reason;
+	}
+
+	async #keepFlushing() {
+		while (!this.#lifetime.isAborted) {
+			await this.#lifetime.sleep(FLUSH_MS);
+			await this.#directory.callAll("flush");
+		}
+	}
+
+	/** @param {Handler} handle */
+	async #consume(handle) {
+		this.#noteProgress();
+		await this.#findShare();
+		if (this.#until)
+			this.#ends = await this.#ask((wait) => fetchOffsets(this.#gateway, this.#wanted, () => this.#until, wait));
+		while (!this.#lifetime.isAborted) {
+			if (!this.#until && now() >= this.#due.count) await this.#findShare();
+			await this.#takeLocks();
+			await this.#settle(this.#held.filter((partition) => this.#isUnsettled(partition)));
+			this.#wanted = this.#wanted.filter((partition) => !this.#isDone(partition));
+			if (this.#until && this.#wanted.length === 0) return;
+			if (now() >= this.#due.failure) throw new Unavailable(this.#describeWait());
+			if (this.#held.length > 0) await this.#handlePage(await this.#fetchPage(), handle);
+			else await this.#lifetime.sleep(this.#due.locks - now());
+		}
+	}
+
+	#noteProgress() {
+		if (this.#until) this.#due.failure = now() + PATIENCE_MS;
+	}
+
+	/** Gives each partition a file, also those of other shares. */
+	async #findShare() {
+		const { name } = this.#gateway, [index, count] = this.#share;
+		this.#due.count = now() + COUNT_MS;
+		for (;;) {
+			const known = await this.#directory.readCount();
+			const all = [...(await this.#ask((wait) => fetchPartitions(this.#gateway, wait))).keys()];
+			const share = all.filter((partition) => partition % count === index);
+			if (known > all.length) throw this.#makeOtherLogError(this.#directory.topicFile);
+			if (share.length > POSITION_PARTITIONS_MAX) {
+				throw new LogbrokerError(`${name}: a consumer can read at most ${POSITION_PARTITIONS_MAX} `
+					+ `partitions, not ${share.length}; divide them into more shares`);
+			}
+			if (known < all.length && !await this.#addFiles(known, all.slice(known))) continue;
+			const text = `${name}: the share (${index}, ${count}) has none of the ${all.length} partitions`;
+			if (share.length === 0) this.#remind(text, 0);
+			if (share.length > this.#wanted.length) this.#due.locks = 0;
+			this.#wanted = share;
+			return;
+		}
+	}
+
+	/** Returns false if another process was faster. @param {number} known @param {number[]} partitions */
+	async #addFiles(known, partitions) {
+		const start = known === 0 ? this.#start : "";
+		const answer = await this.#ask((wait) => fetchPlaces(this.#gateway, partitions, () => start, wait));
+		this.#pages.report(answer);
+		while (!await this.#directory.addFiles(known, answer.places)) {
+			await this.#lifetime.sleep(JITTER_MS * Math.random());
+			if (this.#lifetime.isAborted) throw new Stopped();
+			if (await this.#directory.readCount() !== known) return false;
+			const text = `${this.#gateway.name}: another consumer of ${this.#directory.path} is still adding files`;
+			if (now() >= this.#due.failure) throw new Unavailable(text);
+			this.#remind(text, COUNT_MS);
+		}
+		this.#noteProgress();
+		return true;
+	}
+
+	get #held() {
+		return this.#wanted.filter((partition) => this.#directory.files.has(partition));
+	}
+
+	get #lacking() {
+		return this.#wanted.filter((partition) => !this.#directory.files.has(partition));
+	}
+
+	/** Tries the missing locks, if that is due. */
+	async #takeLocks() {
+		if (now() < this.#due.locks) return;
+		for (const partition of this.#lacking)
+			if (!this.#lifetime.isAborted && await this.#directory.take(partition)) this.#noteProgress();
+		this.#due.locks = now() + LOCK_MS - JITTER_MS * Math.random();
+		if (this.#lacking.length > 0) this.#remind(this.#describeWait(), LOCK_MS / 2);
+		else if (this.#wanted.length > 0) this.#due.warning = Infinity;
+	}
+
+	#describeWait() {
+		const { name } = this.#gateway;
+		return this.#lacking.length > 0
+			? `${name}: another consumer of ${this.#directory.path} holds these partitions: ${this.#lacking}`
+			: `${name}: timed out before the ends of these partitions: ${this.#wanted}`;
+	}
+
+	/** Warns of a state that has lasted for `ms`, and then once a minute. @param {string} text @param {number} ms */
+	#remind(text, ms) {
+		if (this.#due.warning === Infinity) this.#due.warning = now() + ms;
+		if (now() < this.#due.warning || this.#lifetime.isAborted) return;
+		this.#due.warning = now() + WARNING_MS;
+		this.#gateway.warn(text);
+	}
+
+	/** @param {number} partition */
+	#getFile(partition) {
+		const file = this.#directory.files.get(partition);
+		if (!file) throw makeForeignAnswerError(this.#gateway);
+		return file;
+	}
+
+	/** @param {number} partition */
+	#isAtEnd(partition, offset = toOffset(this.#getFile(partition).place)) {
+		return offset >= (this.#ends.get(partition) ?? Infinity);
+	}
+
+	/** @param {number} partition */
+	#isDone(partition) {
+		return this.#checked.has(partition) && this.#isAtEnd(partition);
+	}
+
+	/** A time must become an offset. A place that needs no page may still belong to another log. @param {number} partition */
+	#isUnsettled(partition) {
+		if (toOffset(this.#getFile(partition).place) < 0) return !this.#pages.closed.split(",").includes(`${partition}`);
+		return this.#isAtEnd(partition) && !this.#checked.has(partition);
+	}
+
+	/** @param {number[]} partitions */
+	#encodePlaces(partitions) {
+		return `&offset=${partitions.map((partition) => `${partition}:${this.#getFile(partition).place}`)}`;
+	}
+
+	/** Lets the gateway check the places, resolve times and pass removed records. @param {number[]} partitions */
+	async #settle(partitions) {
+		if (partitions.length === 0) return;
+		const query = `&on_gap=earliest${this.#encodePlaces(partitions)}`;
+		const answer = await this.#ask((wait) => fetchPlaces(this.#gateway, partitions, () => query, wait));
+		this.#pages.report(answer);
+		for (const [partition, place] of answer.places) {
+			const file = this.#getFile(partition);
+			if (place !== file.place) file.save(place);
+			this.#checked.add(partition);
+		}
+		this.#noteProgress();
+	}
+
+	/** Only #settle skips records, so each skip is counted once. */
+	async #fetchPage() {
+		const held = this.#held, order = [...held.filter((p) => p >= this.#turn), ...held.filter((p) => p < this.#turn)];
+		const query = `&limit=${PAGE_RECORDS}&partitions=${held}${this.#encodePlaces(order)}`;
+		const seconds = this.#lacking.length > 0 ? LOCK_MS / 1000 : LONG_POLL_SECONDS;
+		try {
+			const page = await this.#ask((wait, live) => this.#pages.fetch(query + live, wait, false),
+				this.#mayPoll ? seconds : 0);
+			if (this.#until) throwIfClosed(this.#gateway, page.closed);
+			this.#pages.report(page);
+			this.#mayPoll = !this.#until || page.records.length === 0; // A long poll reports a closed partition late.
+			return page;
+		} catch (error) {
+			if (!(error instanceof Refused) || error.status !== 410 || !refusedPartitions.has(error)) throw error;
+			await this.#settle(held);
+			return { records: [], checksums: [] };
+		}
+	}
+
+	/** @param {import("./page.cjs").Records} page @param {Handler} handle */
+	async #handlePage({ records, checksums }, handle) {
+		let justSaved, busySince = now();
+		for (const [i, record] of records.entries()) {
+			const { partition, offset, data: { length } } = record, file = this.#getFile(partition);
+			if (this.#lifetime.isAborted) return;
+			if (this.#isAtEnd(partition, offset)) continue;
+			if (file !== justSaved) file.check(); // A save includes the check.
+			await handle(record);
+			file.save(`${offset + 1}:${length}:${(checksums[i] >>> 0).toString(16).padStart(8, "0")}`);
+			justSaved = file;
+			this.#checked.add(partition);
+			this.#turn = partition + 1;
+			if (now() - busySince < BUSY_MS) continue;
+			await poll();
+			await this.#takeLocks();
+			[justSaved, busySince] = [undefined, now()];
+		}
+		if (records.length > 0) this.#noteProgress();
+	}
+
+	/**
+	 * Repeats an attempt through an outage, and tries the missing locks meanwhile.
+	 * @template T
+	 * @param {(deadline: Deadline, live: string) => Promise<T>} attempt
+	 */
+	async #ask(attempt, pollSeconds = 0) {
+		let isRetry = false;
+		const { signal } = this.#stopping;
+		return this.#gateway.insist(this.#lifetime, async (live) => {
+			if (isRetry) await this.#takeLocks();
+			// The last attempt still gets some time, so that the error has the real cause.
+			const timeout = Math.max(this.#due.failure - now(), 2 * LOCK_MS);
+			return attempt(new Deadline({ timeout, signal }), live);
+		}, (error) => {
+			if (error instanceof Refused) throw this.#explain(error);
+			if (!(error instanceof Unavailable) || now() >= this.#due.failure) throw error;
+			if (this.#until && CLOSED.test(error.message)) throw error;
+			isRetry = true;
+		}, pollSeconds).catch((error) => {
+			throw signal.aborted && error instanceof Unavailable ? new Stopped() : error;
+		});
+	}
+
+	/** Replaces the gateway's advice, which does not know the files. @param {Refused} error */
+	#explain(error) {
+		const file = this.#directory.files.get(refusedPartitions.get(error) ?? -1);
+		const [damage, offset] = /^.* 500 the record at offset (\d+) is damaged in partition \d+/.exec(error.message) ?? [];
+		if (file && damage)
+			return new Refused(`${damage}; to step over it, write ${Number(offset) + 1} into ${file.path}`, 500);
+		if (file && error.status === 409) return this.#makeOtherLogError(file.path);
+		const hasShrunk = error.status === 404 && error.message.includes("has no partition");
+		return hasShrunk ? this.#makeOtherLogError(this.#directory.topicFile) : error;
+	}
+
+	/** @param {string} file */
+	#makeOtherLogError(file) {
+		return new Refused(`${this.#gateway.name}: 409 ${file} belongs to another log, or is beyond its end; `
+			+ 'see "Rewind consumers" in logbroker-operations(7)', 409);
+	}
+}
+
+module.exports = { Consumer };

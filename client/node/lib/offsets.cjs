@@ -1,0 +1,69 @@
+// Asks the gateway for partitions and places. A place is an offset with an optional fingerprint, or "@" and a time.
+"use strict";
+const { Unavailable } = require("./errors.cjs");
+const { makeForeignAnswerError } = require("./page.cjs");
+
+const POSITION_PARTITIONS_MAX = 128;
+
+/**
+ * @import { Deadline } from "./deadline.cjs"
+ * @import { Gateway } from "./gateway.cjs"
+ * @typedef {(set: number[]) => string} Query Returns the parameters for one set of partitions.
+ */
+
+const isPlace = (/** @type {string} */ text) => /^(\d{1,19}(:\d{1,10}:[\da-f]{8})?|@\d{1,19})$/i.test(text);
+/** Returns -1 for a time. */
+const toOffset = (/** @type {string} */ place) => place.startsWith("@") ? -1 : parseInt(place, 10);
+
+/** Returns sets that each fit a position. @param {number[]} partitions */
+function divide(partitions) {
+	const rest = [...partitions], sets = [];
+	while (rest.length > 0) sets.push(rest.splice(0, POSITION_PARTITIONS_MAX));
+	return sets;
+}
+
+/** @param {Gateway} gateway @param {number[] | string} closed */
+function throwIfClosed(gateway, closed) {
+	if (closed.length > 0) throw new Unavailable(`${gateway.name}: closed partitions: ${closed}`);
+}
+
+/** Returns the end of each partition, or -1 if it is closed. @param {Gateway} gateway @param {Deadline} deadline */
+async function fetchPartitions(gateway, deadline) {
+	const { body } = await gateway.attempt("", undefined, deadline);
+	/** @type {Map<number, number>} */
+	const ends = new Map();
+	try {
+		for (const { partition, status, watermark } of JSON.parse(body.toString()).partitions)
+			ends.set(partition, status === "closed" ? -1 : watermark ?? -1);
+	} catch (cause) {
+		throw makeForeignAnswerError(gateway, cause);
+	}
+	return ends;
+}
+
+/**
+ * Makes one attempt. A time such as "5m" moves, so it asks for all sets at once.
+ * @param {Gateway} gateway @param {number[]} partitions @param {Query} query @param {Deadline} deadline
+ */
+async function fetchPlaces(gateway, partitions, query, deadline) {
+	const answers = await Promise.all(divide(partitions).map((set) =>
+		gateway.attempt(`/offsets?partitions=${set}${query(set)}`, undefined, deadline)));
+	const words = answers.flatMap(({ body }) => body.toString().trim().split(","));
+	const found = new Map(words.map((word) => [parseInt(word, 10), /^\d+:(.*)$/.exec(word)?.[1]]));
+	const places = new Map(partitions.map((partition) => [partition, found.get(partition) ?? ""]));
+	if (![...places.values()].every(isPlace)) throw makeForeignAnswerError(gateway);
+	return { places, skipped: answers.reduce((sum, { headers }) => sum + Number(headers["logbroker-skipped"] ?? 0), 0) };
+}
+
+/**
+ * Like fetchPlaces, but returns numbers, so a closed partition is an error.
+ * @param {Gateway} gateway @param {number[]} partitions @param {Query} query @param {Deadline} deadline
+ */
+async function fetchOffsets(gateway, partitions, query, deadline) {
+	const { places } = await fetchPlaces(gateway, partitions, query, deadline);
+	const offsets = new Map([...places].map(([partition, place]) => [partition, toOffset(place)]));
+	throwIfClosed(gateway, partitions.filter((partition) => offsets.get(partition) === -1));
+	return offsets;
+}
+
+module.exports = { POSITION_PARTITIONS_MAX, divide, fetchOffsets, fetchPartitions, fetchPlaces, isPlace, throwIfClosed, toOffset };

@@ -1,0 +1,104 @@
+// The file in which a consumer keeps its place in one partition.
+// Checks and saves are synchronous: they reach only the page cache, and the thread pool would take far longer.
+"use strict";
+const { crypto, fs, fsSync } = require("#builtins");
+const { LogbrokerError, nameFile } = require("./errors.cjs");
+const { tolerate } = require("./lock.cjs");
+const { isPlace } = require("./offsets.cjs");
+const { decode } = require("./position.cjs");
+
+const FILE_BYTES = 64;
+const ADVICE = "restore it, or write the next offset into it";
+
+/**
+ * @import { FileHandle } from "node:fs/promises"
+ * @import { Lock } from "./lock.cjs"
+ */
+
+/** The tag shows whether another consumer has written to a file. */
+const makeTag = () => crypto.randomBytes(4).toString("hex");
+
+class PlaceFile {
+	#handle;
+	#lock;
+	#tag;
+	#inode;
+	#saved = "";
+	#found = Buffer.alloc(FILE_BYTES + 1);
+	place = "";
+	isFlushed = true;
+
+	/** Saves the place again, so that a full disk fails here. @param {string} name @param {Lock} lock @param {string} tag */
+	static async open(name, lock, tag) {
+		let handle;
+		try {
+			handle = await fs.open(name, "r+").catch(tolerate("ENOENT"));
+			if (!handle) throw new LogbrokerError(`${name} is missing; ${ADVICE}`);
+			const file = new PlaceFile(name, handle, lock, tag);
+			const [place] = decode(fsSync.readFileSync(handle.fd)).split(/\s/, 1);
+			if (!isPlace(place)) throw new LogbrokerError(`${name} has no offset; ${ADVICE}`);
+			file.#write(place);
+			fsSync.ftruncateSync(handle.fd, FILE_BYTES);
+			await file.flush();
+			return file;
+		} catch (error) {
+			await Promise.allSettled([handle?.close(), lock.close()]);
+			throw nameFile(error, name);
+		}
+	}
+
+	/** @param {string} name @param {FileHandle} handle @param {Lock} lock @param {string} tag */
+	constructor(name, handle, lock, tag) {
+		this.path = name;
+		this.#handle = handle;
+		this.#lock = lock;
+		this.#tag = tag;
+		// BigInt is slower, but some file systems need it.
+		const { ino } = fsSync.fstatSync(handle.fd, { bigint: true });
+		this.#inode = ino > Number.MAX_SAFE_INTEGER ? ino : Number(ino);
+	}
+
+	/** Throws unless the name still leads to this file, and the file has our last save. */
+	check() {
+		try {
+			const stat = fsSync.statSync(this.path, { bigint: typeof this.#inode === "bigint", throwIfNoEntry: false });
+			const size = fsSync.readSync(this.#handle.fd, this.#found, 0, this.#found.length, 0);
+			if (stat?.ino === this.#inode && this.#found.toString("latin1", 0, size) === this.#saved) return;
+		} catch (error) {
+			throw nameFile(error, this.path);
+		}
+		throw new LogbrokerError(`${this.path} was changed while this consumer held it; `
+			+ "the next start continues from its new content");
+	}
+
+	/** @param {string} place */
+	save(place) {
+		this.check();
+		this.#write(place);
+	}
+
+	async flush() {
+		if (this.isFlushed) return;
+		this.isFlushed = true;
+		await this.#handle.datasync().catch((error) => { throw nameFile(error, this.path); });
+	}
+
+	close() {
+		return this.flush().finally(() => this.#handle.close()).finally(() => this.#lock.close());
+	}
+
+	/** @param {string} place */
+	#write(place) {
+		this.place = place;
+		this.isFlushed = false;
+		this.#saved = `${place} ${this.#tag}`.padEnd(FILE_BYTES - 1) + "\n";
+		try {
+			if (fsSync.writeSync(this.#handle.fd, this.#saved, 0, "latin1") === FILE_BYTES) return;
+		} catch (error) {
+			throw nameFile(error, this.path);
+		}
+		throw new LogbrokerError(`${this.path} was written only in part; check the disk, and the offset in that file`);
+	}
+}
+
+module.exports = { PlaceFile, makeTag };

@@ -1,0 +1,107 @@
+// The consumer and the binary framing beside the event loop, signals, clusters and fake timers.
+import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
+import fs from "node:fs";
+import http from "node:http";
+import test from "node:test";
+import { Topic } from "../../../client/node/index.cjs";
+import { listen, makeDirectory, makePage, start } from "./kit.mjs";
+
+const readPlace = (directory) => fs.readFileSync(`${directory}/0`, "utf8").split(" ")[0];
+
+/** Serves one partition with `end` records. A read at the end waits. */
+function serveLog(t, end = 3, edit = (page) => page) {
+	return listen(t, http.createServer(({ url }, response) => {
+		const first = url.includes("offset=now") ? end : Number(/offset=0:(\d+)/.exec(url)?.[1] ?? 0);
+		response.setHeader("Stream-Next-Offset", "end");
+		if (url.includes("/offsets")) response.end(`0:${first}\n`);
+		else if (!url.includes("/records")) response.end(`{"partitions":[{"partition":0,"watermark":${end}}]}`);
+		else if (first < end) response.end(edit(makePage([...Array(end).keys()].slice(first))));
+	}));
+}
+
+test("the handler of SIGTERM runs between two slow synchronous records", async (t) => {
+	const directory = makeDirectory(t);
+	const { ended } = start(t, await serveLog(t), `const consumer = topic.consumer("${directory}");
+		process.on("SIGTERM", () => consumer.stop());
+		await consumer.run(({ offset }) => {
+			process.kill(process.pid, "SIGTERM");
+			Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+			console.log(offset);
+		});`);
+	assert.deepEqual(await ended, { status: 0, stdout: "0\n", stderr: "" });
+	assert.equal(readPlace(directory), "1:1:c1d04330");
+});
+
+test("the workers of a cluster handle each record once, also with fake timers", async (t) => {
+	const { ended } = start(t, await serveLog(t), `const cluster = require("node:cluster");
+		if (cluster.isPrimary) return [1, 2].forEach(() => cluster.fork());
+		for (const owner of [globalThis, require("node:timers")])
+			owner.setTimeout = owner.setInterval = owner.setImmediate = () => 1;
+		Date.now = performance.now = () => 0;
+		await topic.consumer(__dirname + "/mailer", { until: "now" }).run(({ offset }) => {
+			Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+			console.log(offset);
+		});
+		console.log("done");
+		cluster.worker.disconnect();`);
+	assert.equal((await ended).stdout, "0\n1\n2\ndone\ndone\n");
+});
+
+test("a signal stops a consumer after the save, and no listener or lock stays", async (t) => {
+	const directory = makeDirectory(t), controller = new AbortController(), { signal } = controller;
+	await new Topic(await serveLog(t)).consumer(directory, { signal }).run((record) => {
+		Object.assign(record, { offset: 7, data: "changed" });
+		controller.abort();
+	});
+	assert.equal(readPlace(directory), "1:1:c1d04330");
+	assert.deepEqual([getEventListeners(signal, "abort"), fs.readdirSync(`${directory}/locks/0.locks`)], [[], []]);
+});
+
+test("any rejection of the function passes unchanged, also after stop", async (t) => {
+	const directory = makeDirectory(t), consumer = new Topic(await serveLog(t)).consumer(directory);
+	await assert.rejects(consumer.run(() => Promise.reject(consumer.stop())), (reason) => reason === undefined);
+	assert.equal(readPlace(directory), "0");
+});
+
+test("a flush runs during a long poll, and its failure ends the consumer", async (t) => {
+	const directory = makeDirectory(t), handle = await fs.promises.open(directory);
+	await handle.close();
+	const fail = () => Promise.reject(Object.assign(new Error("EIO"), { syscall: "fdatasync" }));
+	const consumer = new Topic(await serveLog(t, 1)).consumer(directory);
+	const run = consumer.run(() => t.mock.method(Object.getPrototypeOf(handle), "datasync", fail));
+	await assert.rejects(run, { message: `EIO '${directory}/0'` });
+});
+
+test("a value that would silently change the result is refused", async (t) => {
+	const topic = new Topic(await serveLog(t)), directory = makeDirectory(t);
+	const calls = [
+		() => topic.read({ offsets: new Map([[0, 1]]) }),
+		() => topic.follow({ offsets: Promise.resolve({ 0: 1 }) }),
+		() => topic.follow({ until: "now" }),
+		() => topic.offsets("now"),
+		() => topic.offsets({ since: "now" }),
+		() => topic.appendBatch("abc"),
+		() => topic.consumer(directory, { share: ["1", 3] }),
+		() => topic.consumer(directory, { partitions: [1] }),
+		() => topic.consumer(directory, { signal: new AbortController() }),
+		() => topic.consumer(directory, { until: "now" }).run(async function* (record) { yield record; }),
+	];
+	for (const call of calls) await assert.rejects(async () => call(), { name: /^(Type|Range)Error$/ }, String(call));
+});
+
+test("a page that is cut in a header or a payload yields no record", async (t) => {
+	for (const cut of [1, 2, 20]) {
+		const topic = new Topic(await serveLog(t, 3, (page) => page.subarray(0, -cut)));
+		await assert.rejects(topic.read({ timeout: 60_000 }).next(), { name: "LogbrokerError" });
+	}
+});
+
+test("a record does not keep its whole page in memory", async (t) => {
+	const texts = [];
+	for await (const { data } of new Topic(await serveLog(t, 2000)).read({ timeout: 60_000 })) {
+		assert.ok(data.buffer.byteLength <= 8192);
+		texts.push(data.toString());
+	}
+	assert.equal(texts.join(""), "a".repeat(2000));
+});
