@@ -28,3 +28,19 @@ async def copy(events: logbroker.AsyncTopic) -> None:
     async for record in events.read():
         print((await events.append(record.data)).partition + 1)
         print(record.data + "text")  # wrong
+
+
+def consume(events: logbroker.Topic) -> None:
+    ends = events.offsets("now")
+    ends[0] = events.append_batch(["one", "two"], partition=0).offset
+    events.read(offsets=ends, until="now")
+    events.read(until=5)  # wrong
+    events.follow(offsets={"0": 17}, name="sink")
+    events.consumer("mailer", share=1)  # wrong
+    consumer: logbroker.Consumer = events.consumer("mailer", share=(1, 3))
+    consumer.run(lambda record: print(record.data))
+    consumer.run(lambda record: print(record.payload))  # wrong
+
+
+async def forward(events: logbroker.AsyncTopic) -> None:
+    await events.consumer("copier", until="now").run(lambda record: events.append(record.data))

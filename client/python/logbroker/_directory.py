@@ -38,11 +38,14 @@ class PlaceFile(_files.LockedFile):
             self._identity = os.fstat(self._descriptor)
             words = _files.decode_text(_files.read_at(self._descriptor, READ_BYTES, 0)).lower().split()
             if not words or not PLACE.fullmatch(words[0]):
-                raise Error(f"{self.name} has no offset; restore it, or write the next offset into it")
+                raise self.explain_no_offset()
             self._write(words[0])
             os.ftruncate(self._descriptor, FILE_BYTES)
         self.flush()
         return True
+
+    def explain_no_offset(self) -> Error:
+        return Error(f"{self.name} has no offset; restore it, or write the next offset into it")
 
     def check(self) -> None:
         """Raise Error unless the name leads to this file, and the file holds the last save."""

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import test_answers
+import test_consumer
 import test_fitting
 import test_processes
 
@@ -21,7 +22,7 @@ def passes(test: Callable[[], None]) -> bool:
     return True
 
 
-tests = [test for module in (test_answers, test_fitting, test_processes) for name, test in vars(module).items()
+tests = [test for module in (test_answers, test_consumer, test_fitting, test_processes) for name, test in vars(module).items()
          if name.startswith("test_") and (name in sys.argv or len(sys.argv) == 1)]
 with ThreadPoolExecutor(8) as pool:
     failures = list(pool.map(passes, tests)).count(False)
