@@ -29,6 +29,11 @@ var (
 	ErrFileInUse = errors.New("the position file is in use")
 )
 
+var (
+	errTooOld   = errors.New("the gateway is too old")
+	errTooLarge = errors.New("the answer is too large")
+)
+
 // A fileInUse is ErrFileInUse with a path.
 type fileInUse string
 

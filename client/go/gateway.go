@@ -18,10 +18,14 @@ const (
 	defaultTimeout = 5 * time.Second
 	silenceTimeout = 40 * time.Second // This exceeds a long poll, and the gateway's own wait for the broker.
 	warningPause   = 10 * time.Second
+	firstPause     = 50 * time.Millisecond
 	attemptMargin  = 250 * time.Millisecond
 )
 
-var urlLogin = regexp.MustCompile(`//[^?#]*@`)
+var (
+	urlLogin    = regexp.MustCompile(`//[^?#]*@`)
+	ownNotFound = regexp.MustCompile(`^unknown topic '|^topic '.*' has no partition`) // 1.3.0 marks these with no header.
+)
 
 // A gateway shares connections between requests, and decides what a failure means and whether to retry.
 type gateway struct {
@@ -29,10 +33,18 @@ type gateway struct {
 	silence  time.Duration // 0 if the requests have deadlines
 	turns    chan struct{} // one element for each running request; a channel serves its senders in order
 	warnings warner
+	outage   outage
 
 	mu     sync.Mutex
 	idle   []*conn // the newest is last
 	closed bool
+}
+
+// An outage paces the retries and warnings of the one goroutine that waits through it.
+type outage struct {
+	pause     time.Duration // 0 outside an outage
+	warned    time.Time
+	announced bool // whether its end needs a warning
 }
 
 func newGateway(e *endpoint, silence time.Duration) *gateway {
@@ -149,29 +161,39 @@ func (g *gateway) classify(r request, a *answer, fallback error) *Error {
 	if line == "" || strings.HasPrefix(a.header.Get("Content-Type"), "text/html") {
 		line = http.StatusText(a.status)
 	}
-	if a.status == http.StatusBadRequest && (strings.Contains(line, "unknown parameter 'limit'") ||
-		strings.Contains(line, "framing: must be") && !strings.Contains(line, "pairs")) {
-		line += "; the gateway is too old, and 1.3.0 or later is needed"
-	}
 	if target := a.header.Get("Location"); a.status/100 == 3 && target != "" {
 		line = "redirect to " + urlLogin.ReplaceAllString(target, "//") // The body may repeat the password.
 	}
 	fromGateway := a.header.Get("Logbroker-Version") != "" || a.header.Get("Logbroker-Stored") != ""
 	err := newError(ErrRefused, "%s: %d %s", g.name, a.status, line)
-	switch {
+	switch needed := neededVersion(r, a.status, line); {
+	case needed != "":
+		err = newError(ErrRefused, "%s: %w; this call needs %s or later (%d %s)", g.name, errTooOld, needed, a.status, line)
+		err.Status = a.status
 	case a.status < 300:
 		return g.foreign(fallback)
 	case a.status >= 500 && r.body != nil && a.header.Get("Logbroker-Stored") != "no":
 		err.kind = fallback
 	case a.status == 408, a.status == 429, a.status >= 502 && a.status <= 504, a.status >= 520 && a.status <= 530:
 		err.kind = ErrUnavailable
-	case a.status == 404 && g.proven.Load() && !fromGateway:
+	case a.status == 404 && g.proven.Load() && !fromGateway && !ownNotFound.MatchString(line):
 		// A proxy has lost its route to the gateway.
 		err.kind = ErrUnavailable
 	default:
 		err.Status = a.status
 	}
 	return err
+}
+
+// neededVersion returns the release that a request needs, if the refusal shows that the gateway is older.
+func neededVersion(r request, status int, line string) string {
+	has := strings.Contains
+	switch {
+	case status != http.StatusBadRequest:
+	case has(line, "unknown parameter 'limit'"), has(line, "framing: must be") && r.body != nil:
+		return "1.3.0"
+	}
+	return ""
 }
 
 // foreign returns the error for a successful answer that no gateway would send.
@@ -215,27 +237,42 @@ func retry(ctx context.Context, attempt func(context.Context) *Error) error {
 
 // insist repeats a request without a deadline, while goOn returns true for its error. It also stops when ctx ends.
 func (g *gateway) insist(ctx context.Context, r request, goOn func(*Error) bool) (*answer, *Error) {
-	var warned time.Time
-	for pause := 50 * time.Millisecond; ; pause = double(pause, time.Second) {
+	for wait := r.wait; ; r.wait = "" { // A long poll would hide the end of the outage.
 		a, err := g.attempt(ctx, r)
-		if err == nil && !warned.IsZero() {
-			g.warnings.post("%s: the gateway answers again", g.name)
+		if err == nil {
+			g.noteAnswer(r.wait == wait)
 		}
-		if err == nil || ctx.Err() != nil || !goOn(err) {
+		if err == nil || ctx.Err() != nil || !goOn(err) || !g.backOff(ctx, err) {
 			return a, err
 		}
-		r.wait = "" // A long poll would hide the end of the outage.
-		if time.Since(warned) > warningPause {
-			if err.kind == ErrOutcomeUnknown {
-				g.warnings.post("%v; the append may be stored; retrying", err.cause)
-			} else {
-				g.warnings.post("%v; retrying", err.cause)
-			}
-			warned = time.Now()
+	}
+}
+
+// backOff warns of a failure, and waits before the retry. It returns false if ctx ends first.
+func (g *gateway) backOff(ctx context.Context, err *Error) bool {
+	o := &g.outage
+	if time.Since(o.warned) > warningPause {
+		if err.kind == ErrOutcomeUnknown {
+			g.warnings.post("%v; the append may be stored; retrying", err.cause)
+		} else {
+			g.warnings.post("%v; retrying", err.cause)
 		}
-		if !sleep(ctx, pause) {
-			return nil, err
-		}
+		o.warned, o.announced = time.Now(), true
+	}
+	if o.pause = double(o.pause, time.Second); o.pause == 0 {
+		o.pause = firstPause
+	}
+	return sleep(ctx, o.pause)
+}
+
+// noteAnswer reports the end of an outage. A full gateway refuses only long polls. So the pauses go on unless the request was
+// complete, with its long poll.
+func (g *gateway) noteAnswer(complete bool) {
+	if g.outage.announced {
+		g.warnings.post("%s: the gateway answers again", g.name)
+	}
+	if g.outage.announced = false; complete {
+		g.outage = outage{}
 	}
 }
 

@@ -4,6 +4,7 @@
 package logbroker
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+	"unicode/utf16"
 )
 
 var positionText = regexp.MustCompile(`^[!-~]+$`)
@@ -61,7 +63,7 @@ func (f *positionFile) load() (string, error) {
 	} else if err != nil {
 		return "", err
 	}
-	position := strings.TrimSpace(strings.TrimPrefix(string(content), "\uFEFF"))
+	position := strings.TrimSpace(decodeText(content))
 	if strings.HasPrefix(position, "logbroker checkpoint ") {
 		return "", fmt.Errorf("%s is a checkpoint of the logbroker tool, not a follower's position; "+
 			"give the follower its own file", f.path)
@@ -70,6 +72,20 @@ func (f *positionFile) load() (string, error) {
 		return "", fmt.Errorf("%s is empty or damaged; restore it, or remove it to begin again", f.path)
 	}
 	return position, nil
+}
+
+// decodeText drops a byte order mark. PowerShell writes UTF-16.
+func decodeText(content []byte) string {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if len(content) > 0 && len(content)%2 == 0 && order.Uint16(content) == 0xFEFF {
+			var units []uint16
+			for at := 2; at < len(content); at += 2 {
+				units = append(units, order.Uint16(content[at:]))
+			}
+			return string(utf16.Decode(units))
+		}
+	}
+	return strings.TrimPrefix(string(content), "\uFEFF")
 }
 
 // createNew creates the file that will replace the position file. A leftover may belong to root, or be a symbolic link.

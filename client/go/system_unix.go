@@ -62,7 +62,7 @@ type fileLock struct{ file *os.File }
 func lockFile(path string) (io.Closer, error) {
 	file, err := createFile(path, nil)
 	if os.IsExist(err) {
-		if file, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666); os.IsPermission(err) {
+		if file, err = os.OpenFile(path, os.O_RDWR, 0); os.IsPermission(err) {
 			file, err = os.Open(path) // The file may belong to root. Only NFS needs write access for a lock.
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -128,4 +129,11 @@ func TestAFileInUseWorksWithIs(t *testing.T) {
 	expect(t, must(topic.Follow(file)).Run(patient(t), func(logbroker.Batch) error {
 		return must(topic.Follow(file)).Run(patient(t), func(logbroker.Batch) error { return io.EOF })
 	}), logbroker.ErrFileInUse)
+}
+
+func TestALockThatIsADanglingLinkCreatesNothing(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "pos")
+	succeed(t, os.Symlink("target", path+".lock"))
+	follower := must(serve(t, count).Follow(logbroker.WithFile(path)))
+	expect(t, follower.Run(patient(t), func(logbroker.Batch) error { return io.EOF }), os.ErrNotExist)
 }
