@@ -14,7 +14,7 @@ library_godir = $(pkgdatadir)/go
 dist_library_go_DATA = %D%/go/README.md %D%/go/go.mod %D%/go/conn.go %D%/go/errors.go %D%/go/follower.go %D%/go/gateway.go \
 	%D%/go/options.go %D%/go/position.go %D%/go/producer.go %D%/go/reader.go %D%/go/system_unix.go %D%/go/system_windows.go \
 	%D%/go/topic.go %D%/go/addresses.go %D%/go/warnings.go
-dist_library_go_DATA += %D%/go/COPYING
+dist_library_go_DATA += %D%/go/COPYING %D%/go/consumer.go %D%/go/directory.go %D%/go/offsets.go %D%/go/pages.go %D%/go/share.go
 
 library_nodedir = $(pkgdatadir)/node
 dist_library_node_DATA = %D%/node/COPYING %D%/node/README.md %D%/node/package.json %D%/node/index.cjs %D%/node/index.d.cts

@@ -30,8 +30,10 @@ var (
 )
 
 var (
-	errTooOld   = errors.New("the gateway is too old")
-	errTooLarge = errors.New("the answer is too large")
+	errTooOld          = errors.New("the gateway is too old")
+	errPartitionClosed = errors.New("closed")
+	errNoProgress      = errors.New("no progress for 30 s")
+	errTooLarge        = errors.New("the answer is too large")
 )
 
 // A fileInUse is ErrFileInUse with a path.
@@ -65,6 +67,18 @@ func (e *Error) Unwrap() error { return e.cause }
 
 func newError(kind error, format string, args ...any) *Error {
 	return &Error{kind: kind, cause: fmt.Errorf(format, args...)}
+}
+
+func refusal(status int, format string, args ...any) *Error {
+	return &Error{status, ErrRefused, fmt.Errorf(format, args...)}
+}
+
+// wrap returns an Error without a kind, or nil.
+func wrap(err error) *Error {
+	if err == nil {
+		return nil
+	}
+	return &Error{cause: err}
 }
 
 func invalid(format string, args ...any) error {

@@ -30,10 +30,11 @@ var (
 // A gateway shares connections between requests, and decides what a failure means and whether to retry.
 type gateway struct {
 	*endpoint
-	silence  time.Duration // 0 if the requests have deadlines
-	turns    chan struct{} // one element for each running request; a channel serves its senders in order
-	warnings warner
-	outage   outage
+	silence          time.Duration // 0 if the requests have deadlines
+	turns            chan struct{} // one element for each running request; a channel serves its senders in order
+	warnings         warner
+	outage           outage
+	closedPartitions string // as in the last warning
 
 	mu     sync.Mutex
 	idle   []*conn // the newest is last
@@ -132,7 +133,7 @@ func (g *gateway) send(ctx context.Context, r request) (a *answer, sentWhole boo
 	return c.exchange(ctx, r)
 }
 
-// attempt sends a request once.
+// attempt sends a request once. An error status gives both the answer and an error.
 func (g *gateway) attempt(ctx context.Context, r request) (*answer, *Error) {
 	if err := g.awaitTurn(ctx); err != nil {
 		return nil, newError(ErrUnavailable, "%s: all %d connections are busy: %w", g.name, maxConnections, err)
@@ -152,7 +153,7 @@ func (g *gateway) attempt(ctx context.Context, r request) (*answer, *Error) {
 		g.proven.Store(true)
 		return a, nil
 	}
-	return nil, g.classify(r, a, fallback)
+	return a, g.classify(r, a, fallback)
 }
 
 // classify returns the error for an answer. Its kind is fallback if the answer does not say whether the request was stored.
@@ -168,8 +169,7 @@ func (g *gateway) classify(r request, a *answer, fallback error) *Error {
 	err := newError(ErrRefused, "%s: %d %s", g.name, a.status, line)
 	switch needed := neededVersion(r, a.status, line); {
 	case needed != "":
-		err = newError(ErrRefused, "%s: %w; this call needs %s or later (%d %s)", g.name, errTooOld, needed, a.status, line)
-		err.Status = a.status
+		return refusal(a.status, "%s: %w; this call needs %s or later (%d %s)", g.name, errTooOld, needed, a.status, line)
 	case a.status < 300:
 		return g.foreign(fallback)
 	case a.status >= 500 && r.body != nil && a.header.Get("Logbroker-Stored") != "no":
@@ -189,8 +189,13 @@ func (g *gateway) classify(r request, a *answer, fallback error) *Error {
 func neededVersion(r request, status int, line string) string {
 	has := strings.Contains
 	switch {
+	case status == http.StatusNotFound && has(r.target, "/offsets?") && has(line, "unknown path") && !has(line, "/offsets"):
+		return "1.4.0"
 	case status != http.StatusBadRequest:
-	case has(line, "unknown parameter 'limit'"), has(line, "framing: must be") && r.body != nil:
+	case has(line, "framing: must be") && r.body == nil, has(line, "unknown parameter 'reader'"),
+		has(line, "that is not a position") && has(r.target, ":"):
+		return "1.4.0"
+	case has(line, "unknown parameter 'limit'"), has(line, "framing: must be"):
 		return "1.3.0"
 	}
 	return ""
@@ -200,6 +205,9 @@ func neededVersion(r request, status int, line string) string {
 func (g *gateway) foreign(kind error) *Error {
 	return newError(kind, "%s: the answer is not from a topic of loggateway; check the URL", g.name)
 }
+
+// An asker sends a request as attempt does, perhaps with retries or other work meanwhile.
+type asker func(context.Context, request) (*answer, *Error)
 
 // call sends a request, and repeats it while that is safe and the deadline allows.
 func (g *gateway) call(ctx context.Context, r request) (a *answer, err error) {

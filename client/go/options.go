@@ -7,10 +7,16 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net/url"
+	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 )
+
+const maxNameBytes = 32
+
+var notInName = regexp.MustCompile(`[^A-Za-z0-9._-]`)
 
 // An Ack says when the broker acknowledges a record.
 type Ack string
@@ -31,19 +37,23 @@ type Option struct {
 }
 
 type options struct {
-	tls         *tls.Config
-	warn        func(string)
-	key         []byte   // nil only without WithKey
-	keys        [][]byte // nil only without WithKeys
-	partition   *int
-	expect      *int64
-	ack         Ack
-	since       string
-	partitions  []int
-	file        string
-	position    string
-	limit       int
-	bufferBytes int
+	tls           *tls.Config
+	warn          func(string)
+	key           []byte   // nil only without WithKey
+	keys          [][]byte // nil only without WithKeys
+	partition     *int
+	expect        *int64
+	ack           Ack
+	since         string
+	until         string
+	offsets       map[int]int64
+	share, shares int // both 0 without WithShare
+	name          string
+	partitions    []int
+	file          string
+	position      string
+	limit         int
+	bufferBytes   int
 }
 
 // WithTLS sets the configuration for https, such as the RootCAs for a private certificate.
@@ -51,8 +61,8 @@ func WithTLS(config *tls.Config) Option {
 	return option("WithTLS", true, "", func(o *options) { o.tls = config })
 }
 
-// WithWarn passes the warnings of a Topic, its followers and its producers to warn, instead of package log. Each is one line of
-// text. Several goroutines may call warn at once. It may use this package.
+// WithWarn passes the warnings of a Topic, its consumers, followers and producers to warn, instead of package log. Each is one
+// line of text. Several goroutines may call warn at once. It may use this package.
 func WithWarn(warn func(string)) Option {
 	return option("WithWarn", warn != nil, "a function", func(o *options) { o.warn = warn })
 }
@@ -96,11 +106,40 @@ func WithSince(when string) Option {
 
 // WithSinceTime is WithSince for a time.Time. A time before 1970 means the oldest record.
 func WithSinceTime(when time.Time) Option {
-	ms := when.UnixMilli()
-	if ms < 0 {
-		ms = 0
+	return WithSince(formatTime(when))
+}
+
+// WithUntil ends at a time like that of WithSince. It never waits, so a future time means "now". Two periods that meet can
+// share the records of about a second. The gateway reads both texts in its own time zone.
+func WithUntil(when string) Option {
+	return option("WithUntil", when != "", `a time such as "now"`, func(o *options) { o.until = when })
+}
+
+// WithUntilTime is WithUntil for a time.Time.
+func WithUntilTime(when time.Time) Option {
+	return WithUntil(formatTime(when))
+}
+
+// WithOffsets starts each partition at its offset, and any other at its oldest record. It selects nothing; see WithPartitions.
+// A Follower's position overrides it. Unlike a position, it cannot notice another log.
+func WithOffsets(offsets map[int]int64) Option {
+	copied, valid := map[int]int64{}, true
+	for partition, offset := range offsets {
+		copied[partition], valid = offset, valid && partition >= 0 && offset >= 0
 	}
-	return WithSince(fmt.Sprintf("@%d.%03d", ms/1000, ms%1000))
+	return option("WithOffsets", valid, "partitions and offsets from 0", func(o *options) { o.offsets = copied })
+}
+
+// WithShare gives a Consumer the partitions P with P mod count = index, also those that are added later. These may be at most 128.
+func WithShare(index, count int) Option {
+	return option("WithShare", index >= 0 && index < count, "an index from 0 that is less than the count",
+		func(o *options) { o.share, o.shares = index, count })
+}
+
+// WithName names a Consumer or Follower in the list of "logbroker clients". The default is the name of its directory or file.
+func WithName(name string) Option {
+	return option("WithName", name != "" && len(name) <= maxNameBytes && !notInName.MatchString(name),
+		"1 to 32 letters, digits, dots, hyphens or underscores", func(o *options) { o.name = name })
 }
 
 // WithPartitions reads only these partitions. A Follower needs it if the topic has more than 128.
@@ -121,7 +160,7 @@ func WithFile(path string) Option {
 	return option("WithFile", path != "", "a path", func(o *options) { o.file = path })
 }
 
-// WithPosition starts a Follower at the Position of an earlier Batch. An empty position means that there is none yet.
+// WithPosition starts a Follower or a new Consumer at the Position of an earlier Batch. An empty position means none.
 func WithPosition(position string) Option {
 	position = strings.TrimSpace(position)
 	return option("WithPosition", true, "", func(o *options) { o.position = position })
@@ -158,29 +197,58 @@ func collectOptions(call string, opts []Option, allowed ...string) (*options, er
 			opt.apply(o)
 		}
 	}
+	if o.offsets != nil && o.since != "" {
+		return nil, invalid("give WithOffsets or WithSince, not both")
+	}
 	return o, nil
 }
 
-// startQuery returns the parameters for a read that has no position yet.
-func startQuery(since string) string {
-	switch since {
+func formatTime(when time.Time) string {
+	ms := when.UnixMilli()
+	if ms < 0 {
+		ms = 0
+	}
+	return fmt.Sprintf("@%d.%03d", ms/1000, ms%1000)
+}
+
+// readerName returns the name of WithName, or else one that is made from path.
+func (o *options) readerName(path string) string {
+	if o.name != "" || path == "" {
+		return o.name
+	}
+	return fmt.Sprintf("%.*s", maxNameBytes, notInName.ReplaceAllString(filepath.Base(path), "_"))
+}
+
+// startQuery returns the parameters for a read that has no position yet. No partitions means all.
+func (o *options) startQuery(partitions []int) string {
+	switch o.since {
 	case "":
-		return ""
+		start := places{}
+		for partition, offset := range o.offsets {
+			if partitions == nil || contains(partitions, partition) {
+				start[partition] = place{offset, strconv.FormatInt(offset, 10)}
+			}
+		}
+		return start.query(0)
 	case "now": // The parameter since is exact only to a second.
 		return "&offset=now"
 	}
-	return "&since=" + url.QueryEscape(since)
+	return "&since=" + url.QueryEscape(o.since)
 }
 
 func partitionsQuery(partitions []int) string {
 	if len(partitions) == 0 {
 		return ""
 	}
+	return "&partitions=" + joinNumbers(partitions)
+}
+
+func joinNumbers(partitions []int) string {
 	numbers := make([]string, len(partitions))
 	for i, partition := range partitions {
 		numbers[i] = strconv.Itoa(partition)
 	}
-	return "&partitions=" + strings.Join(numbers, ",")
+	return strings.Join(numbers, ",")
 }
 
 func contains[T comparable](list []T, wanted T) bool {

@@ -49,7 +49,7 @@ func (f *positionFile) close() {
 
 func (f *positionFile) load() (string, error) {
 	// A file that cannot be saved must fail before any record is handled.
-	probe, err := f.createNew()
+	probe, err := createAnew(f.path+".new", nil)
 	if err != nil {
 		return "", err
 	}
@@ -88,37 +88,68 @@ func decodeText(content []byte) string {
 	return strings.TrimPrefix(string(content), "\uFEFF")
 }
 
-// createNew creates the file that will replace the position file. A leftover may belong to root, or be a symbolic link.
-func (f *positionFile) createNew() (*os.File, error) {
-	if err := syscall.Unlink(f.path + ".new"); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, &os.PathError{Op: "remove", Path: f.path + ".new", Err: err}
-	}
-	old, _ := os.Stat(f.path)
-	return createFile(f.path+".new", old)
+func (f *positionFile) save(position string) error {
+	return replaceFile(f.path, position+"\n")
 }
 
-// save replaces the file. After a power cut, it has the old position or the new one.
-func (f *positionFile) save(position string) error {
-	file, err := f.createNew()
+// createAnew is createFile after it has removed a leftover, which may belong to root, or be a symbolic link.
+func createAnew(path string, old os.FileInfo) (*os.File, error) {
+	if err := syscall.Unlink(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, &os.PathError{Op: "remove", Path: path, Err: err}
+	}
+	return createFile(path, old)
+}
+
+// writeFile creates a file anew, and flushes it.
+func writeFile(path string, old os.FileInfo, content string) error {
+	file, err := createAnew(path, old)
 	if err != nil {
 		return err
 	}
-	if _, err = file.WriteString(position + "\n"); err == nil {
+	if _, err = file.WriteString(content); err == nil {
 		err = file.Sync()
 	}
 	if closeErr := file.Close(); err == nil {
 		err = closeErr
 	}
-	if err != nil {
+	return err
+}
+
+// replaceFile leaves the old content or the new one, even after a power cut.
+func replaceFile(path, content string) error {
+	old, _ := os.Stat(path)
+	if err := writeFile(path+".new", old, content); err != nil {
 		return err
 	}
-	if err := os.Rename(file.Name(), f.path); err != nil {
+	if err := os.Rename(path+".new", path); err != nil {
 		return err
 	}
-	// Some systems cannot flush a directory.
-	if directory, err := os.Open(filepath.Dir(f.path)); err == nil {
-		directory.Sync()
+	return flushDirectory(filepath.Dir(path))
+}
+
+// flushDirectory reports only a failure of the disk, because some systems cannot flush a directory.
+func flushDirectory(path string) error {
+	directory, err := os.Open(path)
+	if err == nil {
+		err = directory.Sync()
 		directory.Close()
 	}
+	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC) {
+		return err
+	}
 	return nil
+}
+
+// createAndLock is lockOpenFile for a file that may not exist yet.
+func createAndLock(path string) (io.Closer, error) {
+	file, err := createFile(path, nil)
+	if os.IsExist(err) {
+		if file, err = os.OpenFile(path, os.O_RDWR, 0); os.IsPermission(err) {
+			file, err = os.Open(path) // The file may belong to root. Only NFS needs write access for a lock.
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return lockOpenFile(file, 0)
 }

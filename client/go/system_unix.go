@@ -40,11 +40,30 @@ func createFile(path string, old os.FileInfo) (*os.File, error) {
 	}
 	if old != nil {
 		copyPermissions(file, old)
-	} else if directory, err := os.Stat(filepath.Dir(path)); err == nil && os.Geteuid() == 0 {
+	} else {
+		inheritOwner(file)
+	}
+	return file, nil
+}
+
+// createDirectory chooses the owner as createFile does.
+func createDirectory(path string) error {
+	if err := os.Mkdir(path, 0o777); err != nil {
+		return err
+	}
+	directory, err := os.OpenFile(path, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	inheritOwner(directory)
+	return directory.Close()
+}
+
+func inheritOwner(file *os.File) {
+	if directory, err := os.Stat(filepath.Dir(file.Name())); err == nil && os.Geteuid() == 0 {
 		owner := directory.Sys().(*syscall.Stat_t)
 		file.Chown(int(owner.Uid), int(owner.Gid))
 	}
-	return file, nil
 }
 
 func copyPermissions(file *os.File, old os.FileInfo) {
@@ -60,21 +79,17 @@ type fileLock struct{ file *os.File }
 
 // lockFile creates a file and locks it until Close, or the end of the process. It returns ErrFileInUse if the lock is taken.
 func lockFile(path string) (io.Closer, error) {
-	file, err := createFile(path, nil)
-	if os.IsExist(err) {
-		if file, err = os.OpenFile(path, os.O_RDWR, 0); os.IsPermission(err) {
-			file, err = os.Open(path) // The file may belong to root. Only NFS needs write access for a lock.
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
+	return createAndLock(path)
+}
+
+// lockOpenFile is lockFile for an open file. The file is closed with the lock, or after an error.
+func lockOpenFile(file *os.File, _ uint32) (io.Closer, error) {
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		file.Close()
 		if err == syscall.EWOULDBLOCK {
 			return nil, ErrFileInUse
 		}
-		return nil, &os.PathError{Op: "lock", Path: path, Err: err}
+		return nil, &os.PathError{Op: "lock", Path: file.Name(), Err: err}
 	}
 	return fileLock{file}, nil
 }

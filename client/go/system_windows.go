@@ -9,9 +9,15 @@ import (
 	"os"
 	"syscall"
 	"time"
+	"unsafe"
 )
 
-const errSharingViolation syscall.Errno = 32
+const (
+	errSharingViolation syscall.Errno = 32
+	errLockViolation    syscall.Errno = 33
+)
+
+var lockFileEx = syscall.NewLazyDLL("kernel32.dll").NewProc("LockFileEx")
 
 // isQuiet reports whether an idle socket is open and has nothing to read. A deadline in the past would skip the read.
 func isQuiet(socket *net.TCPConn) bool {
@@ -41,4 +47,22 @@ func lockFile(path string) (io.Closer, error) {
 		return nil, &os.PathError{Op: "lock", Path: path, Err: err}
 	}
 	return os.NewFile(uintptr(handle), path), nil
+}
+
+// lockOpenFile is lockFile for one byte of an open file. The file is closed with the lock, or after an error.
+func lockOpenFile(file *os.File, lockedByte uint32) (io.Closer, error) {
+	const exclusiveAtOnce = 3
+	ok, _, err := lockFileEx.Call(file.Fd(), exclusiveAtOnce, 0, 1, 0,
+		uintptr(unsafe.Pointer(&syscall.Overlapped{Offset: lockedByte})))
+	if ok != 0 {
+		return file, nil
+	}
+	if file.Close(); err == errLockViolation {
+		return nil, ErrFileInUse
+	}
+	return nil, &os.PathError{Op: "lock", Path: file.Name(), Err: err}
+}
+
+func createDirectory(path string) error {
+	return os.Mkdir(path, 0o777)
 }

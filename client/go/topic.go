@@ -7,7 +7,7 @@
 //	...
 //	place, err := events.Append(ctx, []byte("order 7"), logbroker.WithKey([]byte("alice")))
 //
-// A context without a deadline gets one of 5 seconds, except in Follower.Run. The deadline covers connecting, sending, the
+// A context without a deadline gets one of 5 seconds, except in Run. The deadline covers connecting, sending, the
 // answer and all retries. An error says whether the records may be stored; see ErrRefused, ErrUnavailable and
 // ErrOutcomeUnknown. Warnings go to the standard logger of package log, or to the function of WithWarn.
 //
@@ -25,7 +25,7 @@ import (
 const maxKeyBytes = 1024
 
 // A Topic is safe for concurrent use. Make one for each topic, and share it: its calls use at most 32 connections. Each
-// Follower and each Producer has one more.
+// Consumer, Follower and Producer has one more.
 type Topic struct {
 	gateway *gateway
 }
@@ -53,7 +53,7 @@ func NewTopic(url string, opts ...Option) (*Topic, error) {
 	return &Topic{newGateway(e, 0)}, nil
 }
 
-// Close frees the topic's connections. It interrupts no call, Follower or Producer. The error is always nil.
+// Close frees the topic's connections. It interrupts no call, Consumer, Follower or Producer. The error is always nil.
 func (t *Topic) Close() error {
 	t.gateway.close()
 	return nil
@@ -69,15 +69,32 @@ func (t *Topic) String() string {
 //
 // It takes the options WithKey or WithPartition, WithExpect and WithAck.
 func (t *Topic) Append(ctx context.Context, record []byte, opts ...Option) (Place, error) {
-	o, err := collectOptions("Append", opts, "WithKey", "WithPartition", "WithExpect", "WithAck")
+	return t.appendRecords(ctx, "Append", [][]byte{record}, opts)
+}
+
+// AppendBatch is like Append for one or more records, and takes the same options. It stores them in one partition, and returns
+// the place of the first. Up to the broker's max_frame_bytes, their offsets are consecutive. It is not atomic: after
+// ErrOutcomeUnknown, the first records may be stored without the rest.
+func (t *Topic) AppendBatch(ctx context.Context, records [][]byte, opts ...Option) (Place, error) {
+	return t.appendRecords(ctx, "AppendBatch", records, opts)
+}
+
+func (t *Topic) appendRecords(ctx context.Context, call string, records [][]byte, opts []Option) (Place, error) {
+	o, err := collectOptions(call, opts, "WithKey", "WithPartition", "WithExpect", "WithAck")
 	if err != nil {
 		return Place{}, err
 	}
-	if err := checkRecord(record, o.key); err != nil {
-		return Place{}, err
+	var body []byte
+	for _, record := range records {
+		if err := checkRecord(record, o.key); err != nil {
+			return Place{}, err
+		}
+		body = appendFrame(body, record)
 	}
 	target := appendTarget(false, o.ack)
 	switch {
+	case body == nil:
+		return Place{}, invalid("a batch must have at least 1 record")
 	case o.key != nil && o.partition != nil:
 		return Place{}, invalid("give WithKey or WithPartition, not both")
 	case o.expect != nil && o.partition == nil:
@@ -90,7 +107,7 @@ func (t *Topic) Append(ctx context.Context, record []byte, opts ...Option) (Plac
 	if o.expect != nil {
 		target += "&expect=" + strconv.FormatInt(*o.expect, 10)
 	}
-	a, err := t.gateway.call(ctx, request{target: target, body: appendFrame(nil, record)})
+	a, err := t.gateway.call(ctx, request{target: target, body: body})
 	if err != nil {
 		return Place{}, err
 	}

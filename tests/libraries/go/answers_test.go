@@ -55,3 +55,33 @@ func TestRefusedLongPollsGiveOneWarningBeforeRunReturns(t *testing.T) {
 		t.Errorf("there are %d warnings", warnings.Load())
 	}
 }
+
+// firstBatch returns what a follower makes of a page.
+func firstBatch(t *testing.T, body []byte) (records []logbroker.Record, err error) {
+	err = must(serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Stream-Next-Offset", "1")
+		w.Write(body)
+	}).Follow()).Run(patient(t), func(batch logbroker.Batch) error {
+		records = batch.Records
+		return io.EOF
+	})
+	return records, err
+}
+
+func TestAMalformedPageGivesNoRecord(t *testing.T) {
+	for _, at := range []int{0, 4, 16, 19} {
+		changed := frame(1)
+		changed[at] = 0xff
+		for _, rest := range [][]byte{changed, frame(1)[:at+1]} {
+			_, err := firstBatch(t, append(frame(0), rest...))
+			mention(t, err, "not from a topic")
+		}
+	}
+}
+
+func TestAppendingToARecordChangesNoOther(t *testing.T) {
+	records, _ := firstBatch(t, []byte(strings.Repeat(string(frame(0)), 200)))
+	if records[0].Data = append(records[0].Data, 'x'); string(records[1].Data) != "a" {
+		t.Errorf("the second record is %q", records[1].Data)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"math"
@@ -55,6 +56,15 @@ type command struct {
 	Expect                                 *int64
 	SinceTime                              *float64 `json:"since_time"`
 	Partitions                             []int
+	Consumer, Directory, Ledger            string
+	At, Until, Label                       *string
+	AtTime                                 *float64 `json:"at_time"`
+	UntilTime                              *float64 `json:"until_time"`
+	Offsets                                map[int]int64
+	Share                                  *[2]int
+	FailOn                                 latin1 `json:"fail_on"`
+	HoldOn                                 latin1 `json:"hold_on"`
+	Pause                                  float64
 	Timeout                                json.RawMessage
 }
 
@@ -93,6 +103,14 @@ func toRows(records []logbroker.Record) [][]any {
 	return rows
 }
 
+func toTime(seconds *float64) *time.Time {
+	if seconds == nil {
+		return nil
+	}
+	when := time.UnixMicro(int64(*seconds * 1e6))
+	return &when
+}
+
 func optional[T any](value *T, with func(T) logbroker.Option) logbroker.Option {
 	if value == nil {
 		return logbroker.Option{}
@@ -110,9 +128,18 @@ func (c *command) options() []logbroker.Option {
 		optional(c.Position, logbroker.WithPosition),
 		optional(c.Limit, logbroker.WithLimit),
 		optional(c.BufferBytes, logbroker.WithBufferBytes),
+		optional(c.At, logbroker.WithSince),
+		optional(c.Until, logbroker.WithUntil),
+		optional(c.Label, logbroker.WithName),
+		optional(toTime(c.SinceTime), logbroker.WithSinceTime),
+		optional(toTime(c.AtTime), logbroker.WithSinceTime),
+		optional(toTime(c.UntilTime), logbroker.WithUntilTime),
 	}
-	if c.SinceTime != nil {
-		options = append(options, logbroker.WithSinceTime(time.UnixMicro(int64(*c.SinceTime*1e6))))
+	if c.Offsets != nil {
+		options = append(options, logbroker.WithOffsets(c.Offsets))
+	}
+	if c.Share != nil {
+		options = append(options, logbroker.WithShare(c.Share[0], c.Share[1]))
 	}
 	if c.Key != nil {
 		options = append(options, logbroker.WithKey(c.Key))
@@ -228,6 +255,35 @@ func (f *following) leave() error {
 	return nil
 }
 
+var errFunction = errors.New("bad record")
+
+// A consuming is a Consumer with the context that stops it.
+type consuming struct {
+	*logbroker.Consumer
+	ctx  context.Context
+	stop context.CancelFunc
+}
+
+// handle is the function of a Consumer.
+func (c *command) handle(_ context.Context, record logbroker.Record) error {
+	if string(record.Data) == string(c.FailOn) {
+		return errFunction
+	}
+	ledger, err := os.OpenFile(c.Ledger, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666)
+	if err != nil {
+		return err
+	}
+	defer ledger.Close()
+	_, err = fmt.Fprintf(ledger, "%d %d %s\n", record.Partition, record.Offset, record.Data)
+	for ; string(record.Data) == string(c.HoldOn); time.Sleep(10 * time.Millisecond) {
+		if _, err := os.Stat("release"); err == nil {
+			break
+		}
+	}
+	time.Sleep(time.Duration(c.Pause * float64(time.Second)))
+	return err
+}
+
 // send returns how many records it has queued.
 func (c *command) send(producer *logbroker.Producer) (int, error) {
 	for i, record := range c.Records {
@@ -252,6 +308,7 @@ func (c *command) run(ctx context.Context, reply object) (any, error) {
 	topic := func() *logbroker.Topic { return find[*logbroker.Topic]("topic", c.Topic) }
 	follower := func() *following { return find[*following]("follower", c.Follower) }
 	producer := func() *logbroker.Producer { return find[*logbroker.Producer]("producer", c.Producer) }
+	consumer := func() consuming { return find[consuming]("consumer", c.Consumer) }
 	switch c.Op {
 	case "topic":
 		made, err := c.newTopic()
@@ -261,6 +318,18 @@ func (c *command) run(ctx context.Context, reply object) (any, error) {
 	case "append":
 		place, err := topic().Append(ctx, c.Record, c.options()...)
 		return object{"partition": place.Partition, "offset": place.Offset}, err
+	case "append_batch":
+		place, err := topic().AppendBatch(ctx, toBytes(c.Records), c.options()...)
+		return object{"partition": place.Partition, "offset": place.Offset}, err
+	case "offsets":
+		return topic().Offsets(ctx, c.options()...)
+	case "consumer":
+		made, err := topic().NewConsumer(c.Directory, c.options()...)
+		ctx, stop := context.WithCancel(context.Background())
+		return keep("consumer", c.Name, consuming{made, ctx, stop}, err)
+	case "run":
+		cancels.Store(c.ID, consumer().stop)
+		return nil, consumer().Run(consumer().ctx, c.handle)
 	case "append_many":
 		return nil, topic().AppendMany(ctx, toBytes(c.Records), c.options()...)
 	case "read":
@@ -278,7 +347,11 @@ func (c *command) run(ctx context.Context, reply object) (any, error) {
 	case "leave":
 		return nil, follower().leave()
 	case "stop":
-		follower().Stop()
+		if c.Consumer != "" {
+			consumer().stop()
+		} else {
+			follower().Stop()
+		}
 	case "producer":
 		made, err := topic().NewProducer(c.options()...)
 		return keep("producer", c.Name, made, err)
@@ -305,6 +378,7 @@ func (c *command) run(ctx context.Context, reply object) (any, error) {
 func describe(err error, reply object) {
 	reply["error"], reply["status"], reply["message"] = "Error", nil, err.Error()
 	for name, kind := range map[string]error{
+		"Function":       errFunction,
 		"Refused":        logbroker.ErrRefused,
 		"Unavailable":    logbroker.ErrUnavailable,
 		"OutcomeUnknown": logbroker.ErrOutcomeUnknown,

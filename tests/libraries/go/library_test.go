@@ -110,7 +110,12 @@ func count(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Stream-Next-Offset", strconv.Itoa(offset+1))
-	fmt.Fprintf(w, `{"partition":0,"offset":%d,"payload":"a"}`+"\n", offset)
+	w.Write(frame(offset))
+}
+
+// frame returns a record of partition 0 in the binary framing.
+func frame(offset int) []byte {
+	return append(binary.BigEndian.AppendUint64(make([]byte, 4), uint64(offset)), 0, 0, 0, 7, 0, 0, 0, 1, 'a')
 }
 
 // A store keeps the frames of each POST.

@@ -41,7 +41,7 @@ func TestAnEndedContextStopsAReaderWithinItsPage(t *testing.T) {
 	topic := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Stream-Next-Offset", "2")
 		if strings.HasSuffix(r.URL.Path, "/records") {
-			fmt.Fprintln(w, `{"offset":0,"payload":"a"}`+"\n"+`{"offset":1,"payload":"b"}`)
+			w.Write(append(frame(0), frame(1)...))
 		} else {
 			fmt.Fprintln(w, `{"partitions":[{"partition":0,"watermark":2}]}`)
 		}

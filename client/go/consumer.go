@@ -1,0 +1,311 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
+package logbroker
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	shortPoll    = "&live=long-poll&timeout=1"
+	tendPause    = time.Second
+	surveyPause  = 10 * time.Second
+	lackPause    = time.Minute
+	progressWait = 30 * time.Second
+)
+
+// A Consumer calls a function for each record, and then saves its place. It suits work that should seldom be repeated, such as
+// sending mail. After a crash of the program, only the current record comes again; after a power cut, about a second of work.
+//
+// Any number of consumers on one machine may use the same directory. Each reads those partitions of its share whose files it has
+// locked, so a second one with the same share is a standby. A consumer that hangs keeps its partitions.
+type Consumer struct {
+	gateway   *gateway
+	options   *options
+	pager     pager
+	directory directory
+	started   atomic.Bool
+
+	held      map[int]*partitionFile
+	ends      places // with WithUntil, those that are not reached yet; nil before they are known
+	turn      int    // the partition to read first
+	unsettled bool   // whether the places need settle before the next read
+	polls     bool   // false at the start and after a failure, when the answer should come at once
+	failure   *Error // of the last step
+
+	nextTend, nextSurvey time.Time
+	nextWarning          time.Time // zero while no partition is lacking
+	progressed           time.Time
+}
+
+// A detached context has the values of another, but never ends.
+type detached struct {
+	context.Context
+	values context.Context
+}
+
+func (d detached) Value(key any) any { return d.values.Value(key) }
+
+// NewConsumer returns a Consumer that keeps its places in the directory dir, in one file for each partition. It does no I/O.
+//
+// It takes the options WithShare, WithUntil or WithUntilTime, and WithName. WithSince, WithSinceTime and WithPosition apply only
+// to a new directory. WithPosition continues the work of one Follower, so it cannot be combined with WithShare.
+func (t *Topic) NewConsumer(dir string, opts ...Option) (*Consumer, error) {
+	o, err := collectOptions("NewConsumer", opts, "WithShare", "WithSince", "WithPosition", "WithUntil", "WithName")
+	switch {
+	case err != nil:
+		return nil, err
+	case dir == "":
+		return nil, invalid("NewConsumer needs the path of a directory")
+	case o.shares == 0:
+		o.shares = 1
+	case o.position != "":
+		return nil, invalid("give WithPosition or WithShare, not both")
+	}
+	tag := make([]byte, 4)
+	if dir, err = filepath.Abs(dir); err == nil {
+		_, err = rand.Read(tag)
+	}
+	if err != nil {
+		return nil, wrap(err)
+	}
+	g := newGateway(t.gateway.endpoint, silenceTimeout)
+	topic, _ := url.PathUnescape(path.Base(g.path))
+	return &Consumer{gateway: g, options: o, pager: pager{gateway: g, name: o.readerName(dir), needsBinary: true},
+		directory: directory{path: dir, topic: topic, tag: hex.EncodeToString(tag)}, held: map[int]*partitionFile{}}, nil
+}
+
+// Run calls handle for each record, one at a time and on the caller's goroutine. When handle returns nil, Run saves the place.
+// An error or a panic of handle ends Run unchanged, and the next Consumer gets that record again.
+//
+// When ctx ends, Run returns nil after the current record. So handle gets a context that has the values of ctx, but never ends.
+//
+// Run waits through outages and goes on after retention, with warnings. With WithUntil, it returns nil when its share has reached
+// that time. It then returns ErrUnavailable for a closed partition, or after 30 seconds without an answer or a lock.
+//
+// A Consumer runs only once.
+func (c *Consumer) Run(ctx context.Context, handle func(context.Context, Record) error) (err error) {
+	if c.started.Swap(true) {
+		return newError(nil, "a consumer can run only once")
+	}
+	defer func() {
+		for _, file := range c.held {
+			if closeErr := file.close(); closeErr != nil && err == nil {
+				err = wrap(closeErr)
+			}
+		}
+		c.gateway.close()
+		c.gateway.warnings.flush()
+	}()
+	c.progressed = time.Now()
+	c.nextTend = c.progressed.Add(tendPause)
+	for err == nil && ctx.Err() == nil && !c.isFinished() {
+		var p page
+		if p, c.failure = c.step(ctx); c.failure == nil {
+			err = c.handlePage(ctx, p, handle)
+		} else if fatal := c.endure(ctx, c.failure); fatal != nil {
+			err = fatal
+		}
+	}
+	return err
+}
+
+func (c *Consumer) isFinished() bool {
+	return c.ends != nil && len(c.ends) == 0
+}
+
+// step does what is due, and then fetches a page, which may be empty.
+func (c *Consumer) step(ctx context.Context) (page, *Error) {
+	if err := c.survey(ctx); err != nil && !errors.Is(err, ErrFileInUse) {
+		return page{}, err
+	}
+	if err := c.tend(); err != nil {
+		return page{}, err
+	}
+	if err := c.settle(ctx); err != nil || c.unsettled {
+		return page{}, err
+	}
+	if err := c.releaseFinished(); err != nil {
+		return page{}, err
+	}
+	if len(c.held) == 0 {
+		if c.gateway.noteAnswer(true); !c.isFinished() {
+			sleep(ctx, tendPause/10)
+		}
+		return page{}, nil
+	}
+	r := request{target: "&limit=100" + partitionsQuery(sortedKeys(c.held)) + c.position(), wait: c.choosePoll()}
+	p, err := c.pager.fetch(ctx, c.ask, r, nil)
+	if err == nil {
+		c.gateway.noteAnswer(c.polls)
+		c.gateway.warnOfClosed(p.answer)
+		c.polls = true
+	}
+	return p, err
+}
+
+// endure prepares the retry of a failed step, or returns the error that ends Run.
+func (c *Consumer) endure(ctx context.Context, err *Error) *Error {
+	switch {
+	case err.Status == http.StatusGone && !c.unsettled && len(c.held) > 0:
+		c.unsettled = true
+		return nil
+	case err.kind == ErrUnavailable && ctx.Err() != nil:
+		return nil
+	case err.kind != ErrUnavailable, errors.Is(err, errPartitionClosed), errors.Is(err, errNoProgress):
+		return err
+	}
+	c.polls = false
+	if err := c.flush(); err != nil || !c.gateway.backOff(ctx, c.failure) {
+		return err
+	}
+	return c.tend()
+}
+
+func (c *Consumer) handlePage(ctx context.Context, p page, handle func(context.Context, Record) error) error {
+	var work context.Context = detached{context.Background(), ctx}
+	var checked *partitionFile // The check of a save also serves a record that follows at once.
+	at := 0
+	for _, record := range p.records {
+		file, crc := c.held[record.Partition], p.body[at+crcAt:at+sizeAt]
+		at += headerBytes + len(record.Data)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case file == nil || record.Offset < file.place.offset:
+			return c.gateway.foreign(nil)
+		case c.ends != nil && record.Offset >= c.ends[record.Partition].offset:
+			continue
+		case file != checked:
+			if err := file.check(); err != nil {
+				return wrap(err)
+			}
+		}
+		if err := handle(work, record); err != nil {
+			return err
+		}
+		next := record.Offset + 1
+		text := strconv.FormatInt(next, 10) + ":" + strconv.Itoa(len(record.Data)) + ":" + hex.EncodeToString(crc)
+		if err := file.save(place{next, text}); err != nil {
+			return wrap(err)
+		}
+		checked, c.turn, c.progressed = file, record.Partition+1, time.Now()
+		if c.progressed.After(c.nextTend) && ctx.Err() == nil {
+			if err := c.tend(); err != nil {
+				return err
+			}
+			checked = nil
+		}
+	}
+	return nil
+}
+
+func (c *Consumer) position() string {
+	held := places{}
+	for partition, file := range c.held {
+		held[partition] = file.place
+	}
+	return held.query(c.turn)
+}
+
+// choosePoll returns a short poll if a long one would delay a new lock or the next survey.
+func (c *Consumer) choosePoll() string {
+	switch {
+	case !c.polls:
+		return ""
+	case !c.nextWarning.IsZero(), time.Until(c.nextSurvey) < surveyPause-tendPause:
+		return shortPoll
+	}
+	return longPoll
+}
+
+// settle has the gateway check the places, move them past removed records, and turn times into offsets. It saves the result.
+func (c *Consumer) settle(ctx context.Context) *Error {
+	closed := strings.Split(c.gateway.closedPartitions, ",")
+	for partition, file := range c.held {
+		c.unsettled = c.unsettled || file.place.offset < 0 && !contains(closed, strconv.Itoa(partition))
+	}
+	if !c.unsettled {
+		return nil
+	}
+	found, err := c.gateway.locate(ctx, c.ask, sortedKeys(c.held), "&on_gap=earliest"+c.position())
+	if err != nil {
+		return err
+	}
+	for partition, p := range found {
+		if file := c.held[partition]; p != file.place {
+			if err := file.save(p); err != nil {
+				return wrap(err)
+			}
+		}
+	}
+	c.unsettled = len(found) < len(c.held) // A lock may have come during the request.
+	return nil
+}
+
+// ask sends a request once, and tends the files while it waits.
+func (c *Consumer) ask(ctx context.Context, r request) (*answer, *Error) {
+	attempt := c.gateway.attempt
+	if c.ends != nil && !strings.HasPrefix(r.target, "/offsets") {
+		attempt = c.gateway.attemptOpen
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	tended := make(chan *Error)
+	tender := time.AfterFunc(time.Until(c.nextTend), func() { // Only this function uses c until it has sent its result.
+		err := c.tend()
+		for err == nil && sleep(ctx, time.Until(c.nextTend)) {
+			err = c.tend()
+		}
+		cancel()
+		tended <- err
+	})
+	a, err := attempt(ctx, r)
+	if cancel(); !tender.Stop() {
+		if err := <-tended; err != nil {
+			return nil, err
+		}
+	}
+	if err != nil && a != nil {
+		err = c.explain(a, err)
+	}
+	return a, err
+}
+
+// explain replaces the gateway's advice, which does not know the files.
+func (c *Consumer) explain(a *answer, err *Error) *Error {
+	if c.options.until != "" && a.status == http.StatusServiceUnavailable {
+		c.nextSurvey = time.Time{} // The survey finds out whether a partition is closed.
+	}
+	partition, headerErr := strconv.Atoi(a.header.Get("Logbroker-Partition"))
+	if headerErr != nil || c.held[partition] == nil {
+		return err
+	}
+	if a.status == http.StatusConflict {
+		return c.otherLog(partition)
+	}
+	var offset int64
+	if _, scanErr := fmt.Sscanf(string(a.body), "the record at offset %d is damaged", &offset); scanErr != nil {
+		return err
+	}
+	return refusal(a.status, "%s: %d the record at offset %d is damaged in partition %d; to step over it, write %d into %s",
+		c.gateway.name, a.status, offset, partition, offset+1, c.directory.join(partition))
+}
+
+func (c *Consumer) otherLog(file any) *Error {
+	return refusal(http.StatusConflict, `%s: 409 %s belongs to another log, or is beyond its end; see "Rewind consumers" in `+
+		"logbroker-operations(7)", c.gateway.name, c.directory.join(file))
+}

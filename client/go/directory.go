@@ -1,0 +1,218 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
+package logbroker
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+const (
+	saveBytes    = 64      // Each save has this size, so that it needs no new space and lies within one sector.
+	lockedByte   = 1 << 30 // On Windows, others cannot read a locked byte. Python locks the same one.
+	repairAdvice = "restore it, or write the next offset into it"
+)
+
+var topicText = regexp.MustCompile(`^\s*(\S+)\s+(\d{1,6})\s*$`)
+
+// A directory has the files that the consumers of one job share: "topic", "lock", and one for each partition.
+type directory struct {
+	path  string // absolute
+	topic string
+	tag   string // It marks the saves of this run.
+	count int    // how many partitions had a file at the last load
+}
+
+// A partitionFile is locked, and holds a place.
+type partitionFile struct {
+	file      *os.File
+	lock      io.Closer
+	identity  os.FileInfo
+	tag       string
+	place     place
+	content   string // of the last save
+	unflushed bool
+}
+
+func (d *directory) join(name any) string {
+	return filepath.Join(d.path, fmt.Sprint(name))
+}
+
+// open loads the directory, and creates it at the first start. It returns ErrFileInUse while another consumer does that.
+func (d *directory) open() error {
+	if err := d.load(); !os.IsNotExist(err) {
+		return err
+	}
+	if err := createDirectory(d.path); err != nil && !os.IsExist(err) {
+		return err
+	}
+	lock, err := createAndLock(d.join("lock"))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := d.load(); !os.IsNotExist(err) {
+		return err
+	}
+	entries, err := os.ReadDir(d.path)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if strings.Trim(entry.Name(), "0123456789") == "" {
+			return d.damaged()
+		}
+	}
+	if err := flushDirectory(filepath.Dir(d.path)); err != nil {
+		return err
+	}
+	return d.saveCount(0)
+}
+
+// load reads the file "topic". That may be missing only until a load has found partitions.
+func (d *directory) load() error {
+	content, err := os.ReadFile(d.join("topic"))
+	if err != nil && (d.count == 0 || !os.IsNotExist(err)) {
+		return err
+	}
+	words := topicText.FindStringSubmatch(decodeText(content))
+	if words == nil {
+		return d.damaged()
+	}
+	if words[1] != d.topic {
+		return fmt.Errorf("%s belongs to the topic %s; give each topic its own directory", d.join("topic"), words[1])
+	}
+	d.count, err = strconv.Atoi(words[2])
+	return err
+}
+
+func (d *directory) damaged() error {
+	return fmt.Errorf("%s is missing or damaged; write the topic's name and the number of partition files into it",
+		d.join("topic"))
+}
+
+func (d *directory) saveCount(count int) error {
+	d.count = count
+	return replaceFile(d.join("topic"), fmt.Sprintln(d.topic, count))
+}
+
+// extend adds the files of the next partitions. It returns ErrFileInUse if another consumer has come first.
+func (d *directory) extend(starts places) error {
+	lock, err := createAndLock(d.join("lock"))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	before := d.count
+	if err := d.load(); err != nil {
+		return err
+	} else if d.count != before {
+		return ErrFileInUse
+	}
+	for _, partition := range sortedKeys(starts) {
+		if err := writeFile(d.join(partition), nil, formatSave(starts[partition], d.tag)); err != nil {
+			return err
+		}
+	}
+	if err := flushDirectory(d.path); err != nil {
+		return err
+	}
+	return d.saveCount(before + len(starts))
+}
+
+// take locks a partition's file, or returns ErrFileInUse.
+func (d *directory) take(partition int) (*partitionFile, error) {
+	file, err := os.OpenFile(d.join(partition), os.O_RDWR, 0)
+	if os.IsNotExist(err) {
+		return nil, fmt.Errorf("%s is missing; %s", d.join(partition), repairAdvice)
+	} else if err != nil {
+		return nil, err
+	}
+	f := &partitionFile{file: file, tag: d.tag}
+	if f.lock, err = lockOpenFile(file, lockedByte); err != nil {
+		return nil, err
+	}
+	if err := f.adopt(); err != nil {
+		f.lock.Close()
+		return nil, err
+	}
+	return f, nil
+}
+
+// adopt reads the place and saves it again, so that a full disk fails before the first record.
+func (f *partitionFile) adopt() (err error) {
+	if f.identity, err = f.file.Stat(); err != nil {
+		return err
+	}
+	content, err := io.ReadAll(f.file)
+	if err != nil {
+		return err
+	}
+	p, ok := parsePlace(append(strings.Fields(decodeText(content)), "")[0])
+	if !ok {
+		return fmt.Errorf("%s has no offset; %s", f.file.Name(), repairAdvice)
+	}
+	if err := f.write(p); err != nil {
+		return err
+	}
+	if err := f.file.Truncate(saveBytes); err != nil {
+		return err
+	}
+	return f.flush()
+}
+
+// check fails unless the name still leads to this file, and the file holds the last save.
+func (f *partitionFile) check() error {
+	var content [saveBytes]byte
+	named, err := os.Stat(f.file.Name())
+	if err == nil {
+		_, err = f.file.ReadAt(content[:], 0)
+	}
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return fmt.Errorf("%s is missing; %s", f.file.Name(), repairAdvice)
+	case err != nil && err != io.EOF:
+		return err
+	case !os.SameFile(named, f.identity), named.Size() != saveBytes, string(content[:]) != f.content:
+		return fmt.Errorf("%s was changed while this consumer held it; the next start continues from its new content",
+			f.file.Name())
+	}
+	return nil
+}
+
+func (f *partitionFile) save(p place) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	return f.write(p)
+}
+
+func (f *partitionFile) write(p place) error {
+	f.place, f.content, f.unflushed = p, formatSave(p, f.tag), true
+	_, err := f.file.WriteAt([]byte(f.content), 0)
+	return err
+}
+
+func (f *partitionFile) flush() error {
+	if !f.unflushed {
+		return nil
+	}
+	f.unflushed = false
+	return f.file.Sync()
+}
+
+func (f *partitionFile) close() error {
+	defer f.lock.Close()
+	return f.flush()
+}
+
+func formatSave(p place, tag string) string {
+	return p.text + " " + tag + strings.Repeat(" ", saveBytes-len(p.text)-len(tag)-2) + "\n"
+}

@@ -1,0 +1,144 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
+package logbroker
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"strconv"
+)
+
+// In the binary framing, a record follows its partition (4 bytes), offset (8), CRC-32C (4) and size (4).
+const (
+	offsetAt    = 4
+	crcAt       = 12
+	sizeAt      = 16
+	headerBytes = 20
+)
+
+// Small records share an allocation of about this size. If they shared the page, each kept record would hold a megabyte.
+const blockBytes = 2048
+
+// A pager fetches and decodes the pages of one Reader, Follower or Consumer.
+type pager struct {
+	gateway     *gateway
+	name        string // may be empty
+	needsBinary bool
+	jsonl       bool   // whether the gateway has refused the binary framing
+	buffer      []byte // the body of the last answer
+}
+
+// A page is valid until the next fetch.
+type page struct {
+	*answer
+	records  []Record
+	position string
+}
+
+// fetch asks for records; the request's target has only parameters. The page may reuse the memory of spare.
+func (p *pager) fetch(ctx context.Context, ask asker, r request, spare []Record) (page, *Error) {
+	framing, decode := "binary", decodeBinary
+	if p.jsonl {
+		framing, decode = "jsonl", decodeJSONL
+	} else if p.name != "" {
+		framing += "&reader=" + p.name
+	}
+	a, err := ask(ctx, request{target: "/records?framing=" + framing + r.target, wait: r.wait, buffer: p.buffer})
+	if err != nil && errors.Is(err, errTooOld) && !p.jsonl && !p.needsBinary {
+		p.jsonl = true
+		return p.fetch(ctx, ask, r, spare)
+	} else if err != nil {
+		return page{}, err
+	}
+	p.buffer = a.body
+	records, ok := decode(spare[:0], a.body)
+	position := a.header.Get("Stream-Next-Offset")
+	if !ok || position == "" {
+		return page{}, p.gateway.foreign(nil)
+	}
+	return page{a, records, position}, nil
+}
+
+// countBinary also checks the headers.
+func countBinary(body []byte) (count int, ok bool) {
+	for ; len(body) > headerBytes; count++ {
+		size := int(int32(binary.BigEndian.Uint32(body[sizeAt:])))
+		if size <= 0 || size > len(body)-headerBytes || int8(body[0]) < 0 || int8(body[offsetAt]) < 0 {
+			break
+		}
+		body = body[headerBytes+size:]
+	}
+	return count, len(body) == 0
+}
+
+func decodeBinary(records []Record, body []byte) ([]Record, bool) {
+	count, ok := countBinary(body)
+	if !ok {
+		return nil, false
+	}
+	if count > cap(records) {
+		records = make([]Record, 0, count)
+	}
+	for block := []byte(nil); len(body) > 0; {
+		size := int(binary.BigEndian.Uint32(body[sizeAt:]))
+		if size > len(block) && size < blockBytes/8 && len(body) > blockBytes {
+			block = make([]byte, blockBytes)
+		} else if size > len(block) {
+			block = make([]byte, size)
+		}
+		data := block[:size:size]
+		copy(data, body[headerBytes:])
+		partition, offset := binary.BigEndian.Uint32(body), binary.BigEndian.Uint64(body[offsetAt:])
+		records = append(records, Record{int(partition), int64(offset), data})
+		block, body = block[size:], body[headerBytes+size:]
+	}
+	return records, true
+}
+
+func decodeJSONL(records []Record, body []byte) ([]Record, bool) {
+	for lines := json.NewDecoder(bytes.NewReader(body)); lines.More(); {
+		var line struct {
+			Partition int    `json:"partition"`
+			Offset    int64  `json:"offset"`
+			Text      string `json:"payload"`
+			Data      []byte `json:"payload_base64"`
+		}
+		if lines.Decode(&line) != nil || line.Text == "" && line.Data == nil {
+			return nil, false
+		}
+		records = append(records, Record{line.Partition, line.Offset, append(line.Data, line.Text...)})
+	}
+	return records, true
+}
+
+// attemptOpen is attempt for a call that needs all of its partitions.
+func (g *gateway) attemptOpen(ctx context.Context, r request) (*answer, *Error) {
+	a, err := g.attempt(ctx, r)
+	if err == nil && a.closedPartitions() != "" {
+		err = newError(ErrUnavailable, "%s: %w partitions: %s", g.name, errPartitionClosed, a.closedPartitions())
+	}
+	return a, err
+}
+
+func (a *answer) closedPartitions() string {
+	return a.header.Get("Logbroker-Closed-Partitions")
+}
+
+func (g *gateway) warnOfClosed(a *answer) {
+	if closed := a.closedPartitions(); closed != g.closedPartitions {
+		if g.closedPartitions = closed; closed != "" {
+			g.warnings.write("%s: these partitions are closed, so their records come later: %s", g.name, closed)
+		}
+	}
+}
+
+func (g *gateway) warnOfSkip(a *answer) (skipped int64) {
+	if skipped, _ = strconv.ParseInt(a.header.Get("Logbroker-Skipped"), 10, 64); skipped > 0 {
+		g.warnings.write("%s: skipped %d records that retention has removed", g.name, skipped)
+	}
+	return skipped
+}

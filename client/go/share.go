@@ -1,0 +1,163 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
+package logbroker
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// This file decides which partitions a Consumer holds.
+
+// survey looks for new partitions, if that is due. After ErrFileInUse it stays due.
+func (c *Consumer) survey(ctx context.Context) *Error {
+	if time.Now().Before(c.nextSurvey) {
+		return nil
+	}
+	// The directory comes first, or it could have more partitions only because it is newer than the answer.
+	if err := c.directory.open(); err != nil {
+		return wrap(err)
+	}
+	states, err := c.gateway.describe(ctx, c.ask)
+	if err != nil {
+		return err
+	}
+	share := c.share(len(states))
+	switch {
+	case len(states) < c.directory.count:
+		return c.otherLog("topic")
+	case len(share) > maxPositionPartitions:
+		return refusal(http.StatusBadRequest, "%s: a consumer reads at most %d partitions, not %d; give it a smaller share",
+			c.gateway.name, maxPositionPartitions, len(share))
+	case c.ends != nil:
+		_, err = c.gateway.findEnds(ctx, c.ask, states, share, "")
+	case c.options.until != "":
+		c.ends, err = c.gateway.findEnds(ctx, c.ask, states, share, c.options.until)
+	}
+	if err == nil && len(states) > c.directory.count {
+		err = c.addPartitions(ctx, len(states))
+	}
+	if err == nil {
+		c.nextSurvey, c.nextTend = time.Now().Add(surveyPause), time.Now()
+	}
+	return err
+}
+
+func (c *Consumer) addPartitions(ctx context.Context, count int) *Error {
+	query := ""
+	if c.directory.count == 0 && c.options.position != "" {
+		query = "&on_gap=earliest&offset=" + url.QueryEscape(c.options.position)
+		// Only a request without partitions= refuses the position of a wider topic.
+		if _, err := c.ask(ctx, request{target: "/offsets?" + query[1:]}); err != nil {
+			return err
+		}
+	} else if c.directory.count == 0 {
+		query = c.options.startQuery(nil)
+	}
+	starts, err := c.gateway.locate(ctx, c.ask, sequence(c.directory.count, count), query)
+	if err != nil {
+		return err
+	}
+	return wrap(c.directory.extend(starts))
+}
+
+// share returns those of the first count partitions that the Consumer has to read.
+func (c *Consumer) share(count int) (partitions []int) {
+	for partition := 0; partition < count; partition++ {
+		_, unfinished := c.ends[partition]
+		if unfinished || c.ends == nil && partition%c.options.shares == c.options.share {
+			partitions = append(partitions, partition)
+		}
+	}
+	return partitions
+}
+
+// tend flushes the files and tries the lacking locks, if that is due.
+func (c *Consumer) tend() *Error {
+	if time.Now().Before(c.nextTend) {
+		return nil
+	}
+	if err := c.flush(); err != nil {
+		return err
+	}
+	var lacking []int
+	for _, partition := range c.share(c.directory.count) {
+		if c.held[partition] != nil {
+			continue
+		}
+		switch file, err := c.directory.take(partition); err {
+		case nil:
+			c.held[partition], c.progressed = file, time.Now()
+			c.unsettled = c.unsettled || c.options.until != "" // A place beyond the end must not count as finished.
+		case ErrFileInUse:
+			lacking = append(lacking, partition)
+		default:
+			return wrap(err)
+		}
+	}
+	c.warnOfLack(lacking)
+	c.nextTend = time.Now().Add(tendPause)
+	return c.checkProgress(lacking)
+}
+
+func (c *Consumer) flush() *Error {
+	for _, file := range c.held {
+		if err := file.flush(); err != nil {
+			return wrap(err)
+		}
+	}
+	return nil
+}
+
+func (c *Consumer) warnOfLack(lacking []int) {
+	o, count, now := c.options, c.directory.count, time.Now()
+	isEmpty := count > 0 && o.share >= count
+	switch {
+	case !isEmpty && lacking == nil:
+		c.nextWarning = time.Time{}
+	case now.Before(c.nextWarning):
+	case isEmpty:
+		c.gateway.warnings.post("%s: the share (%d, %d) has none of the %d partitions",
+			c.gateway.name, o.share, o.shares, count)
+		c.nextWarning = now.Add(lackPause)
+	case c.nextWarning.IsZero(): // In a restart, the other consumer is about to end.
+		c.nextWarning = now.Add(tendPause)
+	default:
+		c.gateway.warnings.post("%s", c.describeLack(lacking))
+		c.nextWarning = now.Add(lackPause)
+	}
+}
+
+func (c *Consumer) describeLack(lacking []int) string {
+	return c.gateway.name + ": another consumer of " + c.directory.path + " holds these partitions: " + joinNumbers(lacking)
+}
+
+func (c *Consumer) checkProgress(lacking []int) *Error {
+	cause := c.gateway.name + ": the gateway does not answer, or another consumer holds " + c.directory.join("lock")
+	switch {
+	case c.options.until == "" || time.Since(c.progressed) < progressWait:
+		return nil
+	case c.failure != nil:
+		cause = c.failure.cause.Error()
+	case lacking != nil:
+		cause = c.describeLack(lacking)
+	}
+	return newError(ErrUnavailable, "%s; %w", cause, errNoProgress)
+}
+
+// releaseFinished unlocks the partitions that have reached their ends. Otherwise two consumers could wait for each other.
+func (c *Consumer) releaseFinished() *Error {
+	for partition, file := range c.held {
+		if c.ends != nil && file.place.offset >= c.ends[partition].offset {
+			delete(c.ends, partition)
+			delete(c.held, partition)
+			if err := file.close(); err != nil {
+				return wrap(err)
+			}
+		}
+	}
+	return nil
+}
