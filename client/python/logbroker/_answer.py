@@ -50,7 +50,7 @@ def _take_through(buffer: bytearray, mark: bytes) -> Generator[None, None, str]:
 def _take(buffer: bytearray, size: int) -> Generator[None, None, bytes]:
     while len(buffer) < size:
         yield
-    data = bytes(buffer[:size])
+    data = bytes(buffer if len(buffer) == size else buffer[:size])  # A slice would copy a page twice.
     del buffer[:size]
     return data
 
