@@ -117,6 +117,7 @@ the_first_program_of_the_readme_appends_and_reads() {
 	start_broker_of_the_readme
 	sed -n "/^\`\`\`python/,\${ /^\`\`\`$/q; /^\`/d; s/127.0.0.1/$host/; p }" "$top/README.md" >program.py
 	[ "$(PYTHONPATH=$top/client/python python3 -B program.py)" = "0 b'order 7'" ]
+	[ "$(PYTHONPATH=$top/client/python python3 -B program.py)" = "1 b'order 7'" ]
 	stop_broker
 }
 

@@ -70,7 +70,7 @@ choose_own_address() {
 }
 
 # Starts a broker with a topic of each kind, each in $partitions (default: one). A later start keeps the gateway's port.
-# $log_keys go into [log], and the pages of $origin are allowed.
+# $more_topics go into [topics], $log_keys into [log], and the pages of $origin are allowed.
 start_gateway() {
 	cat >broker.ini <<-END
 	[broker]
@@ -83,6 +83,7 @@ start_gateway() {
 	events = ${partitions:-1}
 	json = ${partitions:-1}
 	binary = ${partitions:-1}
+	${more_topics:-}
 	[log]
 	${log_keys:-flush_interval = 1s}
 	[topic json]

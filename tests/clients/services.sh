@@ -1,5 +1,5 @@
 #!/bin/bash
-# The web views, consumer services and producers of README, logbroker-tutorial(7) and logbroker-libraries(3), as printed apart
+# The web views, consumer services and producers of logbroker-tutorial(7) and logbroker-libraries(3), as printed apart
 # from addresses and topics.
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -31,7 +31,9 @@ prepare() {
 		;;
 	node)
 		echo '{}' >package.json
-		npm_config_offline=true install_library 'npm install'
+		export npm_config_offline=true npm_config_loglevel=error
+		install_library 'npm install'
+		npm ci >installed
 		print_display "$2" "$3" >program.mjs
 		program=(node program.mjs)
 		;;
@@ -52,10 +54,9 @@ expect_answer() {
 	[ "$($command -sS -m 60 -o answer -w '%{http_code}')" = "$1" ]
 }
 
-# the_view_says_whether_the_order_is_stored PAGE
 the_view_says_whether_the_order_is_stored() {
 	local site frozen
-	prepare python "$1" Flask
+	prepare python $tutorial Flask
 	mv program.py shop.py
 	FLASK_RUN_HOST=$host python3 -m flask --app shop run >flask.out 2>flask.err &
 	site=$!
@@ -75,8 +76,8 @@ the_view_says_whether_the_order_is_stored() {
 	stop_broker
 }
 
-# The pipe holds less than one batch, so the first signal comes in the middle of a batch. The second finds the service idle.
-the_service_stops_after_its_batch_and_repeats_nothing() {
+# The pipe holds only some of the records, so the first signal finds the service busy. The second finds it idle.
+the_service_stops_after_its_record_and_repeats_nothing() {
 	local service line
 	prepare "$@"
 	seq -f 'record-%01000g' 1200 | logbroker produce events
@@ -114,28 +115,13 @@ the_producer_delivers_its_queue_after_sigterm() {
 	stop_broker
 }
 
-the_manual_shows_the_lag_of_a_stopped_follower() {
-	prepare python $libraries 'async for'
-	"${program[@]}" &
-	await test -s events.pos
-	kill $!
-	wait $!
-	seq 37 | logbroker produce events
-	print_display $libraries --checkpoint | sed 's/^\$ //' | sh -e >lag
-	[ "$(awk 'NR == 1 { for (i = 1; i <= NF; i++) if ($i == "LAG") column = i } NR == 2 { print $column }' lag)" = 37 ]
-	stop_broker
-}
-
 install_once python "$here/requirements.txt"
-check the_view_says_whether_the_order_is_stored README.md
-check the_view_says_whether_the_order_is_stored $tutorial
-check the_service_stops_after_its_batch_and_repeats_nothing python README.md events.follow
-check the_service_stops_after_its_batch_and_repeats_nothing python $tutorial orders.follow
-check the_service_stops_after_its_batch_and_repeats_nothing python $libraries 'async for'
-check the_service_stops_after_its_batch_and_repeats_nothing node $libraries 'for await'
-check the_service_stops_after_its_batch_and_repeats_nothing go $libraries follower.Run
+check the_view_says_whether_the_order_is_stored
+check the_service_stops_after_its_record_and_repeats_nothing python $tutorial send_mail
+check the_service_stops_after_its_record_and_repeats_nothing python $libraries asyncio
+check the_service_stops_after_its_record_and_repeats_nothing node $libraries console.log
+check the_service_stops_after_its_record_and_repeats_nothing go $libraries NewConsumer
 check the_producer_delivers_its_queue_after_sigterm python $libraries 'as producer'
 check the_producer_delivers_its_queue_after_sigterm node $libraries stopping
 check the_producer_delivers_its_queue_after_sigterm go $libraries NewProducer
-check the_manual_shows_the_lag_of_a_stopped_follower
 finish

@@ -1,6 +1,6 @@
 #!/bin/bash
 # FIRST STEPS and PROGRAMS of logbroker-tutorial(7) as printed, apart from addresses and topics. tests/examples runs the same
-# programs through mishaps, and services.sh runs the web view and the consumer service.
+# programs through mishaps, services.sh runs the web view and the consumer, and recipes.sh the other consumers.
 # shellcheck disable=SC2317 # check calls the functions
 set -u
 # shellcheck source=tests/clients/common.sh
@@ -9,7 +9,7 @@ page=logbroker-tutorial.7
 
 # print_program TEXT: prints the page's example that contains TEXT, with the gateway and the topic of start_gateway.
 print_program() {
-	print_example "$1" $page | sed "s,/orders,/json,; s/: orders/: json/; s/127.0.0.1:9194/$gateway/; s/\\\\(aq/'/g"
+	print_example "$1" $page | sed "s,/orders,/json,; s/127.0.0.1:9194/$gateway/; s/\\\\(aq/'/g"
 }
 
 # Prints the displays of FIRST STEPS, for $host. Each command is one line.
@@ -38,15 +38,15 @@ a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas() {
 	await grep -qs '^Ctrl-C' broker.out
 	sh -ec "$(tail -n +3 commands)" | hide_times | diff <(grep -v '^\$ ' steps | hide_times) -
 	eval "$(print_example PYTHONPATH $page | sed 's/^\$ //')"
-	for example in 'key=str(key)' os.popen read_json; do
+	for example in 'key=str(key)' read_json; do
 		print_example "$example" $page | sed "s/127.0.0.1/$host/" |
 		    PYTHONPATH=$PYTHONPATH:$tools/pandas timeout 120 "$python" -B - >printed
 	done
-	grep -qxF '[2002 rows x 2 columns]' printed
+	grep -qxF '[1002 rows x 2 columns]' printed
 	stop_broker
 }
 
-# The page's two programs send the same records and keys.
+# The tool must put the same keys into the same partitions.
 topic_has_the_orders_by_key() {
 	logbroker consume -o jsonl json | sort >stored
 	[ "$(wc -l <stored)" = 1000 ]
@@ -60,25 +60,6 @@ append_stores_all() {
 	print_program 'key=str(key)' | PYTHONPATH=$top/client/python timeout 120 python3 -B -
 	topic_has_the_orders_by_key
 	stop_broker
-}
-
-the_pipe_stores_all() {
-	partitions=2 start_gateway
-	print_program os.popen >pipe.py
-	timeout 120 python3 pipe.py
-	topic_has_the_orders_by_key
-	stop_broker
-}
-
-# The fake tool reads all of its input first, so only its status shows the failure.
-the_pipe_fails_when_the_tool_fails() {
-	local status=0
-	printf '#!/bin/sh\ncat >/dev/null\nexit 4\n' >logbroker
-	chmod +x logbroker
-	LOGBROKER_ADDR=unused gateway=unused print_program os.popen >pipe.py
-	PATH=$PWD:$PATH python3 pipe.py 2>python.err || status=$?
-	[ $status = 1 ]
-	grep -q 'may be missing' python.err
 }
 
 pandas_loads_more_than_one_plain_answer_holds() {
@@ -126,10 +107,6 @@ the_fixture_shows_why_the_broker_did_not_start() {
 	grep -q 'set TMPDIR' python.err
 }
 
-the_page_names_the_tested_version_of_booblik() {
-	grep -qF "Python client $(sed -n 's/^booblik==//p' "$here/requirements.txt");" "$top/man/$page"
-}
-
 booblik_appends_and_follows() {
 	start_gateway
 	echo old | logbroker produce events
@@ -156,13 +133,10 @@ install_once python "$here/requirements.txt"
 install_once pandas "$here/pandas.txt"
 check a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas
 check append_stores_all
-check the_pipe_stores_all
-check the_pipe_fails_when_the_tool_fails
 check pandas_loads_more_than_one_plain_answer_holds
 check the_fixture_yields_a_json_topic
 check the_fixture_stops_the_broker_after 'assert False' 1
 check the_fixture_stops_the_broker_after 'os.kill(os.getpid(), 9)' 137
 check the_fixture_shows_why_the_broker_did_not_start
-check the_page_names_the_tested_version_of_booblik
 check booblik_appends_and_follows
 finish

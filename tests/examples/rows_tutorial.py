@@ -1,8 +1,8 @@
-"""The programs of logbroker-tutorial(7), logbroker-libraries(3) and README."""
+"""The programs of logbroker-tutorial(7), logbroker-libraries(3) and README, and the consumer of logbroker-operations(7)."""
 
 from manual import Display
 from roles import Follower, OneShot, Writer
-from table import ENDS, REPEATS, REPORTS, SURVIVES, Row, expect
+from table import ENDS, REPORTS, SURVIVES, Row, expect
 
 PAGE = "logbroker-tutorial.7"
 GATEWAY = {"127.0.0.1:9194": "localhost:9094"}
@@ -19,11 +19,8 @@ CUT = ENDS.saying("IncompleteRead|ConnectionResetError")
 ROWS = [
     Row("tutorial-append", Display(PAGE, "key=str(key)"), Writer(line="{key} {record}\n", records=400, backlog=200), APPENDS,
         edits=GATEWAY | FROM_INPUT, command=WITH_LIBRARY, topic="orders", timeout=5),
-    Row("tutorial-follower", Display(PAGE, "orders.follow"), Follower(), FOLLOWS, edits=GATEWAY, command=WITH_LIBRARY,
+    Row("tutorial-consumer", Display(PAGE, "send_mail"), Follower(), FOLLOWS, edits=GATEWAY, command=WITH_LIBRARY,
         topic="orders", timeout=40),
-    Row("tutorial-pipe", Display(PAGE, "os.popen"), Writer(line="{key} {record}\n"),
-        expect(restart=SURVIVES, kill=REPEATS, frozen=ENDS, slow=SURVIVES, lost=REPEATS, full=ENDS),
-        edits=FROM_INPUT, command="python3 example", topic="orders"),
     # pandas has no timeout, so it waits for a frozen broker. The backlog exceeds what the sockets hold.
     Row("tutorial-pandas", Display(PAGE, "read_json"), OneShot(record='{{"text":"{record}"}}', backlog=15000),
         expect(restart=CUT, kill=CUT, frozen=SURVIVES, slow=SURVIVES, retention=CUT, restore=CUT),
@@ -34,12 +31,18 @@ ROWS = [
 
 LIBRARIES = "logbroker-libraries.3"
 SERVICES = [
-    Display(PAGE, "Flask"), Display("README.md", "Flask"), Display("README.md", "events.follow"),
-    *(Display(LIBRARIES, text) for text in ("async for", "for await", "follower.Run", "as producer", "stopping", "NewProducer")),
+    Display(PAGE, "Flask"),
+    *(Display(LIBRARIES, text) for text in ("asyncio", "console.log", "NewConsumer", "as producer", "stopping", "NewProducer")),
+]
+RECIPES = [
+    *(Display(PAGE, text) for text in ("failed.append", "def report", "report.txt", "sqlite3")),
+    *(Display("logbroker-operations.7", text) for text in ("send_mail", "User=mailer")),
+    Display(LIBRARIES, "expect=end"),
 ]
 EXEMPT = {
     Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",
-    Display("README.md", "events.read"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
+    Display("README.md", "events.consumer"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
     Display(LIBRARIES, "tls=None"): "a list of calls",
+    **dict.fromkeys(RECIPES, "tests/clients/recipes.sh runs it, and tests/libraries has the mishaps"),
     **dict.fromkeys(SERVICES, "tests/clients/services.sh runs it, and tests/libraries has the mishaps"),
 }

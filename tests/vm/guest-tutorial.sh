@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Runs THE SERVICE of logbroker-tutorial(7) as printed. tests/clients/tutorial.sh runs the steps that need no root.
+# Runs THE SERVICE of logbroker-tutorial(7) and the mailer of logbroker-operations(7) as printed.
+# tests/clients/tutorial.sh runs the steps that need no root.
 
 # Prints the commands, each with its prompt, and the output that the page shows for them.
 print_service_steps() {
@@ -26,4 +27,39 @@ the_tutorial_works_as_printed() {
 	logbroker restore /backup/logbroker /tmp/reader/restored
 	grep -qF '{"customer":7,"order":1}' /tmp/reader/restored/orders-*/*.log
 	rm -r /tmp/reader /backup
+}
+
+# print_operation TEXT: prints the display of logbroker-operations(7) that contains TEXT, without prompts.
+print_operation() {
+	awk -v text="$1" '
+		/^\.Ed/ && index(display, text) { printf "%s", display; found = 1; exit }
+		{ display = /^\.Bd/ ? "" : display $0 "\n" }
+		END { exit !found }' logbroker-operations.7 | sed "s/^# //; s/\\\\(aq/'/g"
+}
+
+each_order_has_one_mail() {
+	[ "$(journalctl -o cat -u 'mailer@*' | sed -n 's/^mail for //p' | sort)" = "$(logbroker consume orders | sort)" ]
+}
+
+# order_in_each_partition TEXT
+order_in_each_partition() {
+	local partition
+	for partition in 0 1 2 3 4 5; do
+		echo "$1 $partition" | logbroker produce -a forced orders/$partition
+	done
+}
+
+# Uses the topic that the tutorial has added.
+the_mailer_goes_from_three_processes_to_two() {
+	print_operation send_mail >/opt/mailer.py
+	print_operation User=mailer >/etc/systemd/system/mailer@.service
+	print_operation 'enable --now mailer' | sh -e
+	order_in_each_partition three
+	await each_order_has_one_mail
+	print_operation 'disable --now mailer' | sh -e
+	expect '^inactive$' property ActiveState mailer@2
+	order_in_each_partition two
+	await each_order_has_one_mail
+	systemctl disable --now mailer@0 mailer@1
+	rm -r /opt/mailer.py /etc/systemd/system/mailer@.service /var/lib/mailer
 }

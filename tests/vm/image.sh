@@ -4,7 +4,7 @@ set -euo pipefail
 
 image=$1
 # The guest has no network, so this list includes the dependencies in debian/control.
-packages=systemd-sysv,dbus,curl,libevent-dev,libhttp-parser2.9,libinih1,librdkafka1
+packages=systemd-sysv,dbus,curl,python3,libevent-dev,libhttp-parser2.9,libinih1,librdkafka1
 # shellcheck disable=SC2016 # apt expands the field
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
 : "${mirror:?apt knows no Debian mirror; run apt-get update}"

@@ -68,7 +68,8 @@ for package in "${@:2}"; do
 	add_package "$package"
 done
 cd "$work"
-machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here/../../man/logbroker-tutorial.7" ./*.deb "${kafka_programs[@]}"
+machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here"/../../man/logbroker-{tutorial,operations}.7 ./*.deb \
+    "${kafka_programs[@]}"
 trap machine_kill EXIT
 
 check machine_start
@@ -87,6 +88,7 @@ for release in "${releases[@]}"; do
 	check guest a_producer_continues_across_the_upgrade_from "$release"
 	if [ "$release" = "${releases[-1]}" ]; then
 		check guest the_tutorial_works_as_printed
+		check guest the_mailer_goes_from_three_processes_to_two
 		check guest going_back_starts_the_service_of "$release"
 	fi
 	check guest remove_the_installation

@@ -1,0 +1,228 @@
+#!/bin/bash
+# The manual's recipes for consumers and offsets, as printed apart from addresses and paths.
+# tests/vm runs the template under systemd.
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+# shellcheck source=tests/clients/common.sh
+. "$(dirname "$0")/common.sh"
+tutorial=logbroker-tutorial.7
+operations=logbroker-operations.7
+more_topics=$'orders = 6\nfailed = 1'
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$top/client/python
+
+# print_recipe PAGE TEXT: prints the display that contains TEXT, for $gateway and this directory.
+print_recipe() {
+	PYTHONPATH=$top/tests/examples python3 -c 'import sys, manual; print(manual.Display(*sys.argv[1:]).text(), end="")' "$@" |
+	    sed -E "s,//[a-z0-9.]+:9[01]94/,//$gateway/,; s,/(opt|var/lib|etc/systemd/system)/,./,g" |
+	    sed "s,/usr/share/logbroker,$top/client,"
+}
+
+# type_commands TEXT: runs that display of logbroker-operations(7) in this shell.
+type_commands() {
+	print_recipe $operations "$1" | sed 's/^[$#] //' >commands
+	LOGBROKER_CONTROL=$PWD/control.sock eval "$(<commands)"
+}
+
+useradd() {
+	grep -qx "User=$2" mailer@.service
+}
+
+# Stands in for systemd. It runs the template's ExecStart, and restarts nothing by itself.
+systemctl() {
+	local unit command
+	for unit in "${@:2}"; do
+		[ "$unit" != --now ] || continue
+		if [[ $1 =~ disable|restart|stop ]]; then
+			kill "$(<"$unit.pid")"
+			wait "$(<"$unit.pid")"
+		fi
+		if [[ $1 =~ enable|start ]]; then
+			read -ra command < <(sed -n "s/%i/${unit#*@}/; s/^ExecStart=//p" mailer@.service)
+			env "$(sed -n 's/^Environment=//p' mailer@.service)" "${command[@]}" >>"$unit.out" 2>"$unit.err" &
+			echo $! >"$unit.pid"
+		fi
+	done
+}
+
+install_mailer() {
+	choose_own_address
+	start_gateway
+	print_recipe $operations send_mail >mailer.py
+	print_recipe $operations User=mailer >mailer@.service
+	mkdir "$(sed -n 's/^StateDirectory=//p' mailer@.service)"
+}
+
+# add_orders FIRST LAST: spreads these numbers over the partitions.
+add_orders() {
+	seq "$1" "$2" | sed 's/.*/&:&/' | logbroker produce --key-delim : orders
+}
+
+# mails_are LAST: each number up to LAST has one mail.
+mails_are() {
+	cat mailer@*.out 2>/dev/null | sed -n 's/^mail for //p' | sort -n | cmp -s - <(seq "$1")
+}
+
+# fails_with TEXT COMMAND...
+fails_with() {
+	if "${@:2}" 2>command.err; then
+		return 1
+	fi
+	grep -qF "$1" ./*.err
+}
+
+three_processes_and_then_two_send_each_mail_once() {
+	install_mailer
+	type_commands 'enable --now mailer'
+	add_orders 1 60
+	await mails_are 60
+	[ "$(grep -l 'mail for' mailer@*.out | wc -l)" = 3 ]
+	type_commands 'disable --now mailer'
+	add_orders 61 120
+	await mails_are 120
+	systemctl stop mailer@0 mailer@1
+	mails_are 120
+	stop_broker
+}
+
+the_lag_shows_the_shares_that_no_process_reads() {
+	install_mailer
+	seq 5 | logbroker produce orders/0
+	seq 37 | logbroker produce orders/1
+	systemctl start mailer@0
+	await mails_are 5
+	systemctl stop mailer@0
+	type_commands '--times --checkpoint' | tail -n 7 >lag
+	awk 'NR == 1 { for (i = 1; i <= NF; i++) if ($i == "LAG") column = i } { print $column }' lag >lags
+	[ "$(xargs <lags)" = 'LAG 0 37 0 0 0 0' ]
+	stop_broker
+}
+
+an_operator_steps_over_a_record() {
+	install_mailer
+	{ seq 268; printf '\377\n269\n'; } | logbroker produce orders/0
+	systemctl start mailer@0
+	fails_with UnicodeDecodeError wait $!
+	[ "$(tail -n 1 mailer@0.out)" = 'orders/0 offset 268' ]
+	type_commands 'echo 269'
+	printf '\377\n' | cmp - bad-record
+	systemctl start mailer@0
+	await mails_are 269
+	systemctl stop mailer@0
+	stop_broker
+}
+
+an_operator_rewinds_after_a_restore() {
+	install_mailer
+	seq 4711 | logbroker produce -a forced orders/0
+	LOGBROKER_CONTROL=$PWD/control.sock logbroker backup backup >backup.err 2>&1
+	seq 4712 4720 | logbroker produce orders/0
+	systemctl start mailer@0
+	await slowly mails_are 4720
+	systemctl stop mailer@0
+	stop_broker
+	rm -r data
+	logbroker restore backup data >backup.err 2>&1
+	start_gateway
+	systemctl start mailer@0
+	fails_with 'Rewind consumers' wait $!
+	type_commands 'head /var' >compared
+	grep -qw 4711 compared
+	grep -q '^4720:' compared
+	type_commands 'echo 4711'
+	seq 4721 4740 | logbroker produce orders/0
+	systemctl start mailer@0
+	await mails_are 4740
+	systemctl stop mailer@0
+	stop_broker
+}
+
+bad_records_go_to_the_dead_letter_topic() {
+	start_gateway
+	printf '{"order":3}\nno JSON\n[]\n\377\n' >bad
+	{ echo '{"customer":1}'; cat bad; echo '{"customer":2}'; } | logbroker produce orders/0
+	print_recipe $tutorial failed.append >billing.py
+	python3 billing.py >bills 2>python.err &
+	await grep -qsx 'bill for 2' bills
+	kill $!
+	seq -f 'bill for %g' 2 | cmp - bills
+	logbroker consume failed | cmp - bad
+	stop_broker
+}
+
+each_cron_run_handles_the_new_records_and_exits() {
+	start_gateway
+	print_recipe $tutorial 'def report' >report.py
+	print_recipe $tutorial report.txt | sed -E 's/^([0-9*]+ ){5}//; s/=(.*)/="\1"/' >job
+	add_orders 1 20
+	PYTHONPATH='' timeout 120 sh -e job
+	add_orders 21 40
+	PYTHONPATH='' timeout 120 sh -e job
+	sort -n report.txt | cmp - <(seq 40)
+	stop_broker
+}
+
+totals_are() {
+	[ "$(python3 -c 'import sqlite3; print(*sqlite3.connect("shop.db").execute("SELECT * FROM totals"))' 2>&1)" = "$1" ]
+}
+
+# The second run dies inside its transaction, after it has changed the totals.
+the_projection_counts_each_order_once_across_crashes() {
+	start_gateway
+	print_recipe $tutorial sqlite3 >totals.py
+	printf '{"customer":%d}\n' 7 7 8 | logbroker produce orders/0
+	python3 totals.py 2>python.err &
+	await slowly totals_are '(7, 2) (8, 1)'
+	kill $!
+	wait $! || :
+	printf '{"customer":%d}\n' 7 9 | logbroker produce orders/0
+	sed 's/db.execute("UPDATE state.*/import os; os.write(2, b"crash"); os._exit(1)/' totals.py >dying.py
+	fails_with crash python3 dying.py
+	python3 totals.py 2>python.err &
+	await slowly totals_are '(7, 3) (8, 1) (9, 1)'
+	kill $!
+	stop_broker
+}
+
+three_events_are_appended_only_to_an_unchanged_partition() {
+	start_gateway
+	print_recipe logbroker-libraries.3 expect=end >append.py
+	python3 append.py
+	sed -i 's/^# Read and decide.*/events.append("rival")/' append.py
+	fails_with ' 409 ' python3 append.py
+	[ "$(logbroker consume events | xargs)" = 'ordered paid sent rival' ]
+	stop_broker
+}
+
+# The second run moves the printed hour to the present.
+a_replay_has_only_the_records_of_its_hour() {
+	start_gateway
+	add_orders 1 20
+	type_commands hour.txt
+	cmp /dev/null hour.txt
+	export TZ=EAST-5
+	sed "s/[0-9-]* 14:00/$(date -d -30min '+%F %R')/; t; s/[0-9-]* 15:00/$(date -d +30min '+%F %R')/" commands | sh -e
+	sort -n hour.txt | cmp - <(seq 20)
+	stop_broker
+}
+
+# Each row of README's table of tasks names a page and one of its headings.
+the_readme_names_existing_sections() {
+	local page section
+	sed -nE 's/^\|.*\| ([a-z-]+)\(([0-9])\) +\| (.*) \|$/\1.\2 \3/p' "$top/README.md" >sections
+	has_lines 6 sections
+	while read -r page section; do
+		grep -qx "\.S[sh] $section" "$top/man/$page"
+	done <sections
+}
+
+check three_processes_and_then_two_send_each_mail_once
+check the_lag_shows_the_shares_that_no_process_reads
+check an_operator_steps_over_a_record
+check an_operator_rewinds_after_a_restore
+check bad_records_go_to_the_dead_letter_topic
+check each_cron_run_handles_the_new_records_and_exits
+check the_projection_counts_each_order_once_across_crashes
+check three_events_are_appended_only_to_an_unchanged_partition
+check a_replay_has_only_the_records_of_its_hour
+check the_readme_names_existing_sections
+finish
