@@ -28,7 +28,7 @@ liboffline_a_SOURCES =
 
 # These objects contain PACKAGE_VERSION. It comes from the command line, so the compiler reports no dependency on it.
 version_objects = client/gateway/main.o client/kafka/options.o client/lib/liblogbroker_la-error.lo client/tool/logbroker.o \
-	supervisor/options.o supervisor/status/status.o worker/main.o
+	client/gateway/answer.o supervisor/options.o supervisor/status/status.o worker/main.o
 $(version_objects): $(top_srcdir)/configure.ac
 
 EXTRA_DIST = COPYING HACKING NEWS README README.md quickstart runtests .ci/run .clang-tidy .editorconfig
