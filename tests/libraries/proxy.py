@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import BinaryIO
+from urllib.parse import parse_qsl, urlsplit
 
 from case import HTTP_PORT
 
@@ -20,6 +21,7 @@ class Request:
     def __init__(self, client: socket.socket, stream: BinaryIO, line: bytes) -> None:
         self.client, self._stream = client, stream
         self.method, self.target, _ = line.decode().split()
+        self.query = dict(parse_qsl(urlsplit(self.target).query))
         self.headers = http.client.parse_headers(stream)
         self.size = int(self.headers.get("Content-Length", 0))
         self.end = ""  # "reset" or "close", once `hang` has seen it

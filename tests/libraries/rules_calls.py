@@ -158,7 +158,7 @@ def a_dripping_answer_does_not_extend_the_deadline(scene: Scene) -> None:
     scene.fill(make_records(100))
     scene.proxy.otherwise = drip
     scene.proxied.start("append", record="a", timeout=3).times_out(3, "OutcomeUnknown")
-    scene.proxied.read(timeout=3).start("take").times_out(3, "Unavailable")
+    scene.proxied.read(timeout=3).start("take").times_out(3, "Unavailable", saying="timeout")
 
 
 @rule(3, seconds=7)

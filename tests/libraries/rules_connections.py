@@ -114,6 +114,14 @@ def silent_addresses_are_passed_soon_and_only_once(scene: Scene) -> None:
 
 
 @rule(26)
+def a_call_with_a_short_timeout_passes_a_silent_address(scene: Scene) -> None:
+    NameServer(FIRST, LAST)
+    topic, working = scene.open(ORIGIN), Proxy(LAST, PORT)
+    with dropping_packets(FIRST):
+        until(lambda: topic.start("append", record="a", timeout=0.2).ended.wait() and working.requests, "a request")
+
+
+@rule(26)
 def a_slow_address_is_not_given_up_for_the_next(scene: Scene) -> None:
     NameServer(FIRST, LAST)
     with dropping_packets(FIRST, LAST):

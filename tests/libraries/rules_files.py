@@ -5,7 +5,7 @@ import stat
 from pathlib import Path
 
 from drivers import PATIENCE, Handle
-from scene import Scene, check, make_records, rule, same
+from scene import Scene, check, full_disk, make_records, mount_small_disk, rule, same
 
 FILE = Path("state/position")
 USER, GROUP = 1234, 2345
@@ -86,8 +86,31 @@ def root_changes_no_file_through_a_link_beside_the_position(scene: Scene) -> Non
 def a_byte_order_mark_is_ignored(scene: Scene) -> None:
     prepare(scene)
     handle_record(scene.topic)
-    FILE.write_text(FILE.read_text(), "utf-8-sig")
-    same(handle_record(scene.topic), 1, "the offset")
+    for offset, encoding in enumerate(["utf-8", "utf-16-le", "utf-16-be"], 1):
+        FILE.write_text(f"\ufeff{FILE.read_text()}", encoding)
+        same(handle_record(scene.topic), offset, f"the offset with {encoding}")
+
+
+@rule(28)
+def the_error_for_a_full_disk_names_the_file(scene: Scene) -> None:
+    prepare(scene)
+    mount_small_disk(FILE.parent)
+    follower = scene.topic.follow(file=str(FILE), limit=1)
+    follower.do("next")
+    with full_disk(FILE.parent):
+        follower.start("next").fails("Error", saying=str(FILE))
+    same(handle_record(scene.topic), 0, "the offset")
+
+
+@rule(28, needs_root=True)
+def root_keeps_the_mode_without_the_right_to_change_files_of_others(scene: Scene) -> None:
+    prepare(scene)
+    topic = scene.open(driver=scene.start_driver("setpriv", "--bounding-set=-fowner"))
+    handle_record(topic)
+    os.chown(FILE, USER, GROUP)
+    FILE.chmod(0o664)
+    handle_record(topic)
+    same((oct(stat.S_IMODE(FILE.stat().st_mode)), read_owner(FILE)), ("0o664", (USER, GROUP)), "mode and owner")
 
 
 @rule(28)

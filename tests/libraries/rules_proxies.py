@@ -2,7 +2,6 @@
 
 import json
 from pathlib import Path
-from urllib.parse import parse_qs, urlsplit
 
 from drivers import PATIENCE
 from proxy import FROM_GATEWAY, NOT_STORED, answer, forward, store_and
@@ -25,8 +24,8 @@ def requests_name_the_library_refuse_compression_and_wait_ten_seconds(scene: Sce
     agent = f"logbroker-{scene.language.replace('asyncio', 'python')}/{json.loads(PACKAGE.read_text())['version']}"
     for request in scene.proxy.requests:
         same([request.headers.get_all(name) for name in ("User-Agent", "Accept-Encoding")], [[agent], ["identity"]], "headers")
-    queries = [parse_qs(urlsplit(request.target).query) for request in scene.proxy.requests]
-    same({query.get("timeout", [""])[0] for query in queries if "live" in query}, {"10"}, "the timeouts of long polls")
+    queries = [request.query for request in scene.proxy.requests]
+    same({query.get("timeout") for query in queries if "live" in query}, {"10"}, "the timeouts of long polls")
 
 
 @rule(27)
@@ -51,6 +50,15 @@ def the_404_of_the_gateway_is_always_refused(scene: Scene) -> None:
         scene.proxy.script = [answer(404, headers)]
         scene.proxied.start("append", record="b", timeout=PATIENCE).fails("Refused", status=404)
     scene.proxied.follow(partitions=[4]).start("next").fails("Refused", status=404)
+
+
+@rule(27)
+def the_404_of_a_gateway_without_its_header_is_known_by_its_text(scene: Scene) -> None:
+    scene.proxied.do("append", record="a")
+    for text in "unknown topic 'events'; GET /topics lists the topics", "topic 'events' has no partition 7; its last is 3":
+        scene.proxy.otherwise = answer(404, text=text)
+        for call in scene.proxied.read(timeout=PATIENCE).start("take"), scene.proxied.follow().start("next"):
+            call.fails("Refused", status=404, saying=text)
 
 
 @rule(27)

@@ -179,9 +179,7 @@ def follow_raises_for_other_statuses(scene: Scene) -> None:
 @rule(13, ways=BOTH)
 def a_damaged_record_is_refused(scene: Scene) -> None:
     scene.fill(["healthy", "damaged"])
-    with next(scene.broker.data.glob("events-0/*.log")).open("r+b") as segment:
-        segment.seek(segment.read().index(b"damaged"))
-        segment.write(b"X")
+    scene.damage("damaged")
     follower = scene.topic.follow(limit=1)
     same(list_texts(follower.do("next")), ["healthy"], "the batch")
     follower.start("next").fails("Refused", status=500, saying="damaged")

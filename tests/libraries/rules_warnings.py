@@ -1,9 +1,11 @@
 """Rule 25, for warnings. The rows compare whole texts, so that the languages agree."""
 
 import re
+import time
 
 from case import run
 from drivers import PATIENCE, Handle
+from jobs import Job
 from proxy import NOT_STORED, Request, answer, forward, hang
 from scene import WITH_PRODUCER, Scene, check, make_records, rule, same, until
 
@@ -45,6 +47,18 @@ def an_idle_follower_reports_an_outage_and_its_end(scene: Scene) -> None:
     scene.proxy.script, scene.proxy.otherwise = [OUTAGE, OUTAGE], hold_long_polls
     follower.start("next")
     expect_warnings(scene, RETRYING, AGAIN)
+
+
+@rule(25, seconds=4)
+def a_gateway_that_refuses_only_long_polls_is_not_flooded(scene: Scene) -> None:
+    scene.proxy.otherwise = lambda request: (OUTAGE if request.query.get("timeout", "0") != "0" else forward)(request)
+    topic = open_topic(scene)
+    waiting = topic.follow().start("next")
+    Job(topic)
+    until(lambda: "retrying" in scene.stderr(), "a warning")
+    waiting.goes_on(4)
+    requests, lines, seconds = len(scene.proxy.requests), len(list_lines(scene)), time.monotonic() - waiting.began
+    check(requests < 40 + 5 * seconds and lines < 4 + seconds, f"{requests} requests and {lines} warnings in {seconds:.0f} s")
 
 
 @rule(25)

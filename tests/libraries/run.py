@@ -16,6 +16,7 @@ The drivers use python3, go and node from PATH. --keep keeps the directory of ea
     programs.py     the rows for the mishaps
     scene.py        the fields of a row, and the broker, relay and nginx that it gets
     drivers.py      how a row calls a library
+    jobs.py         how a row runs a consumer
     proxy.py        a proxy that gives scripted answers
     name_server.py  a name server that a row controls
 
@@ -47,12 +48,12 @@ import run as examples  # noqa: E402
 from case import Failure, wait_for  # noqa: E402
 from roles import Role  # noqa: E402
 from rows_gateway import behind_nginx  # noqa: E402
-from scene import NGINX, PASSWORD, PREFIX, TABLE, Entry, Scene  # noqa: E402
+from scene import NGINX, PASSWORD, PREFIX, SCALE, TABLE, Entry, Scene  # noqa: E402
 from table import VARIANTS, Row  # noqa: E402
 
 PROGRAMS = {"python": "python3", "asyncio": "python3", "go": "go", "node": "node"}
 OWN = Entry("own", lambda _: None, languages=("python", "go", "node"), seconds=20)
-CASE_SECONDS = 400
+CASE_SECONDS = 400 * SCALE
 CASES_PER_PROCESSOR = 12  # the cases mostly wait
 
 
@@ -137,7 +138,7 @@ def run_cell(cell: Cell, scratch: Path) -> str:
         done = subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               text=True, errors="replace", timeout=CASE_SECONDS)
         reason = "\nFAIL ".join(done.stdout.splitlines()[-30:] or [f"status {done.returncode}"]) if done.returncode else ""
-        print("".join(re.findall(r"(?m)^SKIPPED .*\n", done.stdout)), end="")
+        print("".join(re.findall(r"(?m)^(?:SKIPPED |LOGBROKER_TEST_SEED=).*\n", done.stdout)), end="")
     except (OSError, subprocess.TimeoutExpired) as error:
         reason = str(error)
     print(f"{cell} {'failed after' if reason else 'took'} {time.monotonic() - began:.0f} s\n", end="", flush=True)
@@ -149,7 +150,8 @@ def count_runnable() -> int:
 
 
 def run_cells(cells: list[Cell], scratch: Path, with_race: bool) -> dict[Cell, str]:
-    drivers = {language: build_driver(language, with_race) for language in {cell.language for cell in cells}}
+    languages = PROGRAMS if any(cell.entry.all_drivers for cell in cells) else {cell.language for cell in cells}
+    drivers = {language: build_driver(language, with_race) for language in languages}
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     os.environ.update(DRIVERS=json.dumps(drivers), GORACE="atexit_sleep_ms=0",
                       PYTHONPYCACHEPREFIX=f"{os.environ['LOGBROKER_BUILD']}/tests/libraries/pycache")

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from case import Case, Failure, wait_for
+from case import Case, Failure, run, wait_for
 from drivers import PATIENCE, Driver, Handle
 from mishaps import start_again
 from proxy import Proxy
@@ -22,6 +22,7 @@ from table import Row
 
 LANGUAGES = ("python", "asyncio", "go", "node")
 WITH_PRODUCER = ("python", "go", "node")
+SCALE = int(os.environ.get("LOGBROKER_TEST_SCALE") or 1)
 PASSWORD = "hush@hush:/"
 PREFIX = "/logs"
 DIRECT, NGINX, BOTH = ("",), ("nginx-",), ("", "nginx-")  # the ways to the gateway, as they begin the name of a case
@@ -38,6 +39,7 @@ class Entry:
     ini: str = ""
     needs: tuple[str, ...] = ()  # without these programs, the row is skipped
     needs_root: bool = False  # it uses a second user, which a user namespace lacks
+    all_drivers: bool = False  # it also starts the drivers of the other languages
     seconds: float = 0  # roughly how long it waits; long rows start first
     sample: bool = False  # the everyday tests run it
     mishap: str = ""
@@ -69,6 +71,20 @@ def make_records(count: int, size: int = 0, first: int = 0) -> list[str]:
     return [f"r{number:06}".ljust(size, "x") for number in range(first, first + count)]
 
 
+def mount_small_disk(directory: Path) -> None:
+    """The mount ends with the namespace of the case."""
+    directory.mkdir(exist_ok=True)
+    run("mount", "-t", "tmpfs", "-o", "size=1m", "none", str(directory))
+
+
+@contextmanager
+def full_disk(directory: Path, free_pages: int = 0) -> Iterator[None]:
+    disk = os.statvfs(directory)
+    (directory / "ballast").write_bytes(bytes((disk.f_bavail - free_pages) * disk.f_frsize))
+    yield
+    (directory / "ballast").unlink()
+
+
 class Scene(Case):
     def __init__(self, entry: Entry, language: str, way: str) -> None:
         super().__init__(Row(entry.name, "", Role(), {}, partitions=entry.partitions, ini=entry.ini), entry.mishap)
@@ -81,8 +97,8 @@ class Scene(Case):
             start_nginx(self)
             self.origin = f"https://ann:{quote(PASSWORD, safe='')}@localhost{PREFIX}"
 
-    def start_driver(self, *wrapper: str, **environment: str) -> Driver:
-        self.drivers.append(Driver([*wrapper, *json.loads(os.environ["DRIVERS"])[self.language]], environment))
+    def start_driver(self, *wrapper: str, language: str = "", **environment: str) -> Driver:
+        self.drivers.append(Driver([*wrapper, *json.loads(os.environ["DRIVERS"])[language or self.language]], environment))
         return self.drivers[-1]
 
     @cached_property
@@ -137,6 +153,11 @@ class Scene(Case):
         with self.outage():
             for path in Path("disk/away").iterdir():
                 path.rename(self.broker.data / f"events-{partition}" / path.name)
+
+    def damage(self, text: str, partition: int = 0) -> None:
+        with next(self.broker.data.glob(f"events-{partition}/*.log")).open("r+b") as segment:
+            segment.seek(segment.read().index(text.encode()))
+            segment.write(b"X")
 
     def check_output(self) -> None:
         """Makes the checks of messages and standard error that apply to every case."""
