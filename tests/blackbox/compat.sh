@@ -267,16 +267,17 @@ the_socket_for_records_is_no_control_socket() {
 	local address=unix:$PWD/records.sock status=0
 	start_broker
 	LOGBROKER_CONTROL=records.sock logbroker status 2>status.err || status=$?
-	[ $status -eq 4 ]
+	[ "$status" -eq 4 ]
 	grep -q 'control socket' status.err
 	stop_broker
 }
 
-# released_library_works LANGUAGE
-released_library_works() {
+# library_works_with_gateway LANGUAGE released|current GATEWAY_DIRECTORY
+library_works_with_gateway() {
 	topics=$'t = 4\nsmall = 1\n[topic small]\nsegment_bytes = 64KiB' start_broker
-	gateway_address=${address%:*}:0 start_gateway "$build"
-	python3 -B "$top/tests/blackbox/compat_libraries.py" "$release" "$1" "$(grep -oP '^ready:.*?=\K\S+' gateway.err)" "$gateway"
+	gateway_address=${address%:*}:0 start_gateway "$3"
+	python3 -B "$top/tests/blackbox/compat_libraries.py" "$release" "$1" "$2" \
+	    "$(grep -oP '^ready:.*?=\K\S+' gateway.err)" "$gateway"
 	wait "$gateway"
 	stop_broker
 }
@@ -285,9 +286,10 @@ check_libraries() {
 	local row
 	for row in python:python3 asyncio:python3 go:go node:node; do
 		if hash python3 "${row#*:}"; then
-			check released_library_works "${row%:*}"
+			check library_works_with_gateway "${row%:*}" released "$build"
+			check library_works_with_gateway "${row%:*}" current "$release"
 		else
-			skip "needs python3 and ${row#*:}" "released_library_works ${row%:*}"
+			skip "needs python3 and ${row#*:}" "library_works_with_gateway ${row%:*}"
 		fi
 	done
 }

@@ -1,7 +1,8 @@
-"""Runs a released library against today's gateway. compat.sh starts the broker and the gateway; the last check stops the gateway.
+"""Runs a released library against today's gateway, or today's library against a released one.
 
-    compat_libraries.py RELEASE_DIRECTORY LANGUAGE GATEWAY_ADDRESS GATEWAY_PID
+    compat_libraries.py RELEASE_DIRECTORY LANGUAGE released|current GATEWAY_ADDRESS GATEWAY_PID
 
+compat.sh starts the broker and the gateway; the last check stops the gateway.
 Each library runs in the driver of its own source tree; see tests/libraries/drivers.py.
 """
 
@@ -19,7 +20,8 @@ sys.path[:0] = [str(TOP / "tests/examples"), str(TOP / "tests/libraries")]
 from drivers import PATIENCE, Driver, Handle  # noqa: E402
 from scene import WITH_PRODUCER, make_records, same, until  # noqa: E402
 
-RELEASE, LANGUAGE, GATEWAY, GATEWAY_PID = sys.argv[1:]
+RELEASE, LANGUAGE, LIBRARY, GATEWAY, GATEWAY_PID = sys.argv[1:]
+TOO_OLD = "/topics/t: the gateway is too old; this call needs 1.4.0 or later ("
 KEYS = ["a", "b", "c", "d", "a b&c=%", "\xff"]
 
 
@@ -92,6 +94,30 @@ def refusals_keep_their_status(driver: Driver) -> None:
     absent.follow().start("next").fails("Refused", status=404)
 
 
+def append_batch_and_a_named_follower_work(topic: Handle) -> None:
+    end = sum(partition == 1 for partition, _, _ in read_log())
+    follower = topic.follow(file="named", since="now", label="audit")
+    waiting = follower.start("next")
+    until(Path("named").exists, "the follower's start")
+    same(topic.do("append_batch", records=["a", "b"], partition=1), {"partition": 1, "offset": end}, "the place")
+    same(waiting.result()["records"], [[1, end, "a"], [1, end + 1, "b"]], "the batch")
+    follower.do("leave")
+    same(topic.read_all(since="now"), [], "the records since now")
+    topic.read(partitions=[7], timeout=PATIENCE).start("take").fails("Refused", status=404, saying="has no partition")
+
+
+def calls_with_offsets_say_that_the_gateway_is_too_old(topic: Handle) -> None:
+    for call in (topic.start("offsets", timeout=PATIENCE), topic.read(offsets={0: 0}, timeout=PATIENCE).start("take"),
+                 topic.read(until="now", timeout=PATIENCE).start("take"), topic.follow(offsets={0: 0}).start("next")):
+        call.fails("Refused", saying=TOO_OLD)
+    Path("used").mkdir()
+    for name, content in (dict.fromkeys("0123", "0\n") | {"topic": "t 4\n"}).items():
+        Path("used", name).write_text(content)
+    for directory in "new", "used":
+        topic.consumer(directory=directory).start("run", ledger="ledger").fails("Refused", saying=TOO_OLD)
+    same(Path("stderr").read_text(), "", "standard error")
+
+
 def the_brokers_own_port_names_the_gateway(driver: Driver) -> None:
     topic = open_topic(driver, address=os.environ["LOGBROKER_ADDR"])
     for size in 1, 8_000_000:
@@ -108,14 +134,18 @@ def an_outage_is_known_to_store_nothing(topic: Handle) -> None:
 def main() -> None:
     os.symlink("stderr", "drivers.err")  # compat.sh shows *.err after a failure
     released, current = start_driver(Path(RELEASE), "released"), start_driver(TOP, "current")
+    tested, other = (released, current) if LIBRARY == "released" else (current, released)
     try:
-        topic = open_topic(released)
+        topic = open_topic(tested)
         every_write_is_stored_by_its_key(topic)
         read_gives_every_page(topic)
-        followers_continue_each_other(topic, open_topic(current), topic)
-        refusals_keep_their_status(released)
-        the_brokers_own_port_names_the_gateway(released)
-        the_brokers_own_port_names_the_gateway(current)
+        followers_continue_each_other(topic, open_topic(other), topic)
+        refusals_keep_their_status(tested)
+        the_brokers_own_port_names_the_gateway(tested)
+        if tested is current:
+            append_batch_and_a_named_follower_work(topic)
+            if b"1.3.0" in subprocess.check_output([f"{RELEASE}/loggateway", "--version"]).split():
+                calls_with_offsets_say_that_the_gateway_is_too_old(topic)
         an_outage_is_known_to_store_nothing(topic)
     finally:
         released.kill()
