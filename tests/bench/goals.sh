@@ -12,6 +12,8 @@
 . "$(dirname "$0")/clients_node.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
+# shellcheck source=tests/bench/libraries.sh
+. "$(dirname "$0")/libraries.sh"
 # shellcheck source=tests/bench/sizing.sh
 . "$(dirname "$0")/sizing.sh"
 # shellcheck source=tests/bench/stored.sh

@@ -1,0 +1,131 @@
+# shellcheck shell=bash
+# The libraries beside Kafka's clients, which it downloads. goals.sh sources this file.
+#
+# libraries/ has a program for each language, with the arguments WORK RECORDS ADDRESS TOPIC. It prints the time for each record,
+# and fails if it read or stored another number of records.
+#
+# shellcheck disable=SC2154,SC2317 # method.sh and broker.sh set the variables, and run_rows calls the functions
+
+libraries_source=$(realpath "$(dirname "$0")/libraries")
+libraries_cache=${XDG_CACHE_HOME:-~/.cache}/logbroker
+declare -A language_name=([python]=Python [go]=Go [node]=Node.js)
+declare -A kafka_client=([python]=confluent-kafka [go]=franz-go [node]=kafkajs)
+declare -A kafka_client_version=([python]=2.16.1 [go]=1.22.3 [node]=2.2.4)
+declare -A library_records=([python]=${BENCH_RECORDS:-1000000} [go]=${BENCH_RECORDS:-3000000} [node]=${BENCH_RECORDS:-1000000})
+declare -A follow_goal=([python]=1.3 [go]=0.9 [node]=0.4)
+declare -A read_goal=([python]=1.3 [go]=0.5 [node]=0.4)
+declare -A producer_goal=([python]=1.3 [go]=0.8 [node]=0.18)
+
+# prepare_LANGUAGE DIRECTORY VERSION: installs Kafka's client in the directory, unless it is there.
+prepare_python() {
+	need python3
+	[ -d "$1" ] || python3 -m pip install -q --disable-pip-version-check --target "$1" "confluent-kafka==$2"
+	export PYTHONPATH=$1
+}
+
+# franz-go needs a newer Go than the rest of the tree, so only a copy of go.mod requires it.
+prepare_go() {
+	local go=(env -C "$libraries_source" "GOMODCACHE=$1/modules" go) flags=(-modcacherw -modfile "$1/go.mod" -tags kafka)
+	need go
+	if [ ! -e "$1/go.sum" ]; then
+		install -Dm 644 "$libraries_source/go.mod" "$1/go.mod"
+		"${go[@]}" get "${flags[@]}" "github.com/twmb/franz-go/pkg/kgo@v$2"
+	fi
+	"${go[@]}" build "${flags[@]}" -buildvcs=false -o "$PWD/side" .
+}
+
+prepare_node() {
+	need node npm
+	[ -d "$1/node_modules" ] || npm install --prefix "$1" --ignore-scripts --no-audit --no-fund --silent "kafkajs@$2"
+	export NODE_PATH=$1/node_modules
+}
+
+# run_side WORK RECORDS ADDRESS TOPIC: runs the program for $language. A reader that misses a record would wait without end.
+run_side() {
+	local program=(./side)
+	case $language in
+	python) program=(python3 "$libraries_source/side.py") ;;
+	node) program=(node "$libraries_source/side.mjs") ;;
+	esac
+	timeout --foreground 300 "${program[@]}" "$@" || fail "$1 in ${language_name[$language]} failed, or took more than 300 s"
+}
+
+# run_kafka_client WORK TOPIC: the flush keeps write-back out of the next side.
+run_kafka_client() {
+	run_side "$1" "${library_records[$language]}" "$kafka_servers" "$2"
+	sync kafka/0/data/"$2"-*/*.log
+}
+
+# run_library WORK [RECORDS]
+run_library() {
+	run_side "$1" "${2:-${library_records[$language]}}" "127.0.0.1:$port" t
+	rm -rf positions
+	sync data/t-*/*.log
+}
+
+# start_warm_kafka LANGUAGE...: each language gets a topic to read. All producers write to the topic "written".
+start_warm_kafka() {
+	local language deadline
+	kafka_start "$PWD/kafka" 1 socket.send.buffer.bytes=-1 socket.receive.buffer.bytes=-1
+	kafka_topic written 8
+	for language; do
+		kafka_topic "$language" 8
+		run_kafka_client kafka_producer "$language"
+	done
+	deadline=$((SECONDS + ${BENCH_WARMUP:-30}))
+	while [ $SECONDS -lt $deadline ]; do
+		for language; do
+			run_kafka_client kafka_producer written
+			run_kafka_client kafka_read "$language"
+		done
+	done
+}
+
+compare_library() {
+	local records=${library_records[$language]} peer="${kafka_client[$language]} ${kafka_client_version[$language]}"
+	figure record_ns ns
+	run_library producer >/dev/null
+	alternate "kafka: run_kafka_client kafka_read $language" 'follow: run_library follow' 'read: run_library read' \
+	    "consumer: run_library consumer $(((records + 19) / 20))"
+	title "${language_name[$language]} reads $records cached records of 100 B from 8 partitions; Kafka $kafka_version"
+	show kafka "$peer"
+	show follow follow kafka "<=${follow_goal[$language]}x"
+	show read read kafka "<=${read_goal[$language]}x"
+	show consumer 'consumer, beside follow' follow '<=20x'
+	alternate 'kafka: run_kafka_client kafka_producer written' 'producer: run_library producer'
+	title "${language_name[$language]} writes them with 1,000 keys; written, acks=1"
+	show kafka "$peer"
+	show producer producer kafka "<=${producer_goal[$language]}x"
+}
+
+# compare_libraries LANGUAGE...
+compare_libraries() {
+	local language version
+	need java "$build/loggateway"
+	kafka_fetch || fail "cannot download Kafka; this needs mvn and access to Maven Central"
+	for language; do
+		version=${kafka_client_version[$language]}
+		"prepare_$language" "$libraries_cache/${kafka_client[$language]}-$version" "$version"
+	done
+	start_warm_kafka "$@" >/dev/null
+	for language; do
+		with_gateway 8 compare_library
+	done
+	kafka_stop
+}
+
+row_libraries() {
+	compare_libraries python go node
+}
+
+row_library_python() {
+	compare_libraries python
+}
+
+row_library_go() {
+	compare_libraries go
+}
+
+row_library_node() {
+	compare_libraries node
+}

@@ -1,0 +1,50 @@
+//go:build kafka
+
+// The sides with franz-go. libraries.sh adds that module to a copy of go.mod.
+
+package main
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func init() {
+	sides["kafka_read"], sides["kafka_producer"] = readKafka, produceToKafka
+}
+
+func connectKafka(ctx context.Context, options ...kgo.Opt) *kgo.Client {
+	client := must(kgo.NewClient(append(options, kgo.SeedBrokers(address))...))
+	check(client.Ping(ctx))
+	return client
+}
+
+func readKafka(ctx context.Context) int {
+	client, size := connectKafka(ctx, kgo.ConsumeTopics(name)), 0
+	defer reportTime(time.Now())
+	for size < records*recordBytes {
+		fetches := client.PollFetches(ctx)
+		check(fetches.Err())
+		fetches.EachRecord(func(record *kgo.Record) { size += len(record.Value) })
+	}
+	return size / recordBytes
+}
+
+func produceToKafka(ctx context.Context) int {
+	client := connectKafka(ctx, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	var acknowledged atomic.Int64
+	countRecord := func(_ *kgo.Record, err error) {
+		check(err)
+		acknowledged.Add(1)
+	}
+	defer reportTime(time.Now())
+	for n := 0; n < records; n++ {
+		client.Produce(ctx, &kgo.Record{Topic: name, Key: keys[n%keyCount], Value: values[n%keyCount]}, countRecord)
+	}
+	check(client.Flush(ctx))
+	return int(acknowledged.Load())
+}

@@ -1,0 +1,111 @@
+// This program is one side of a row of libraries.sh.
+//
+//	side WORK RECORDS ADDRESS TOPIC
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"logbroker"
+)
+
+const recordBytes, keyCount = 100, 1000
+
+var (
+	work, records, address, name = os.Args[1], must(strconv.Atoi(os.Args[2])), os.Args[3], os.Args[4]
+
+	topic        = must(logbroker.NewTopic("http://" + address + "/topics/" + name))
+	keys, values [keyCount][]byte
+
+	// Each side returns the number of records that it read or stored.
+	sides = map[string]func(context.Context) int{"follow": follow, "read": read, "consumer": consume, "producer": produce}
+)
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+func reportTime(began time.Time) {
+	fmt.Printf("record_ns %f\n", float64(time.Since(began))/float64(records))
+}
+
+func follow(ctx context.Context) int {
+	follower, size := must(topic.Follow()), 0
+	defer reportTime(time.Now())
+	check(follower.Run(ctx, func(batch logbroker.Batch) error {
+		for _, record := range batch.Records {
+			size += len(record.Data)
+		}
+		if size >= records*recordBytes {
+			follower.Stop()
+		}
+		return nil
+	}))
+	return size / recordBytes
+}
+
+func read(ctx context.Context) int {
+	reader, size := must(topic.Read()), 0
+	defer reportTime(time.Now())
+	for reader.Next(ctx) {
+		size += len(reader.Record().Data)
+	}
+	check(reader.Err())
+	return size / recordBytes
+}
+
+func consume(ctx context.Context) int {
+	consumer, count := must(topic.NewConsumer("positions")), 0
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	defer reportTime(time.Now())
+	check(consumer.Run(ctx, func(context.Context, logbroker.Record) error {
+		if count++; count == records {
+			stop()
+		}
+		return nil
+	}))
+	return count
+}
+
+func countStored(ctx context.Context) int {
+	count := 0
+	for _, end := range must(topic.Offsets(ctx, logbroker.WithSince("now"))) {
+		count += int(end)
+	}
+	return count
+}
+
+func produce(ctx context.Context) int {
+	producer, before := must(topic.NewProducer()), countStored(ctx)
+	began := time.Now()
+	for n := 0; n < records; n++ {
+		check(producer.Send(ctx, values[n%keyCount], logbroker.WithKey(keys[n%keyCount])))
+	}
+	check(producer.Flush(ctx))
+	reportTime(began)
+	return countStored(ctx) - before
+}
+
+func main() {
+	for n := range keys {
+		keys[n] = fmt.Appendf(nil, "user%03d", n)
+		values[n] = fmt.Appendf(nil, `{"user":"%s","text":"%s"}`, keys[n], strings.Repeat("x", 72))
+	}
+	if counted := sides[work](context.Background()); counted != records {
+		log.Fatalf("%s counted %d records instead of %d", work, counted, records)
+	}
+}
