@@ -57,7 +57,6 @@ catalog_ask(const char *topic, lb_metadata_cb *done, void *context, struct lb_er
 	    lb_connection_submit_describe(link->connection, &topic, topic[0] != '\0', done, context, error) != LB_OK)
 		return error->code;
 	link->probes++;
-	link->asking = true;
 	return LB_OK;
 }
 
@@ -67,7 +66,6 @@ catalog_note_answer(const struct lb_error *error)
 	struct uplink *link = uplink_find(UPLINK_DESCRIBE, "", 0);
 
 	link->probes--;
-	link->asking = link->probes > 0;
 	if (error == NULL)
 		uplink_note_answer(link);
 	return error != NULL && error->code == LB_CLOSED;

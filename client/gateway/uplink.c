@@ -81,9 +81,15 @@ writes(const struct uplink *link)
 }
 
 static bool
+has_calls(const struct uplink *link)
+{
+	return link->unanswered_bytes > 0 || link->probes > 0 || link->asking;
+}
+
+static bool
 has_work(const struct uplink *link)
 {
-	return link->unanswered_bytes > 0 || link->asking || !TAILQ_EMPTY(&link->waiting);
+	return has_calls(link) || !TAILQ_EMPTY(&link->waiting);
 }
 
 /* The memory that the connection needs with one more request. A group's first lane is outside the budget. */
@@ -208,7 +214,7 @@ is_worker_stalled(const struct uplink *link)
 	if (link->confirmed || link->progress_ns >= link->watched_ns)
 		return false;
 	if (read_tcp_info(link, &info))
-		return link->use == UPLINK_DESCRIBE && link->asking && info.tcpi_bytes_acked > 1 && info.tcpi_unacked == 0;
+		return link->use == UPLINK_DESCRIBE && has_calls(link) && info.tcpi_bytes_acked > 1 && info.tcpi_unacked == 0;
 	return ioctl(get_socket(link), SIOCOUTQ, &unread) == 0 && unread > 0;
 }
 
@@ -225,7 +231,7 @@ check_worker(evutil_socket_t fd, short events, void *context)
 		return;
 	}
 	link->patience_ms = MAX(link->patience_ms / 2, PATIENCE_MIN_MS);
-	if (link->use == UPLINK_DESCRIBE && link->asking)
+	if (link->use == UPLINK_DESCRIBE && has_calls(link))
 		watch_worker(link);
 }
 
@@ -245,11 +251,11 @@ uplink_connect(struct uplink *link, struct lb_error *error)
 	const struct lb_connection_options options = { .timeout_ms = has_silence_timeout(link) ? DAY_MS : find_timeout_ms(),
 		.memory_bytes = 2 * UPLINK_WINDOW_BYTES + LB_FRAME_MAX_BYTES };
 
-	if (link->unanswered_bytes == 0 && !link->asking)
+	if (!has_calls(link))
 		link->busy_ns = clock_now_ns();
 	if (has_ended(link))
 		close_connection(link);
-	if (link->connection == NULL || (link->use == UPLINK_DESCRIBE && !link->asking)) {
+	if (link->connection == NULL || (link->use == UPLINK_DESCRIBE && !has_calls(link))) {
 		link->asked_ns = clock_now_ns();
 		link->timed_trips = link->connection == NULL ? OPENING_TRIPS : 1;
 		watch_worker(link);

@@ -46,9 +46,9 @@ struct uplink {
 	TAILQ_HEAD(, exchange) waiting;
 	TAILQ_HEAD(, cursor) followers;
 	size_t unanswered_bytes;
-	int probes;		/* the number of unanswered probes */
+	int probes;		/* the number of unanswered probes, or of METADATA requests */
 	bool confirmed;		/* the worker has answered on this connection; see append.c */
-	bool asking;
+	bool asking;		/* the confirmation or the shared FETCH is in flight */
 	bool admitting;		/* the reads in `waiting` are getting their turn */
 	bool knows_end;		/* `end` is valid; see follow.h */
 	struct place end;
