@@ -41,7 +41,6 @@ struct consume {
 	struct waiting waiting;
 	struct timestamps timestamps;
 	struct printer printer;
-	size_t troubles;		/* changes when a partition's reading is interrupted or resumes */
 	bool starting;			/* the next position from the subscription is a partition's start */
 	int result;			/* enum tool_exit of a failure on our side */
 	int64_t waited_ns;		/* for the broker, since the last batch or part of an answer */
@@ -412,25 +411,11 @@ note_arrivals(struct consume *consume)
 	consume->arrivals = arrivals;
 }
 
-/* After an outage, other records may have the offsets whose times were fetched ahead. */
-static void
-drop_stale_times(struct consume *consume)
-{
-	size_t troubles = consume->waiting.unreadable;
-
-	if (lb_subscription_waiting(consume->subscription, troubles, NULL) != LB_OK)
-		troubles++;
-	if (troubles != consume->troubles)
-		timestamps_reset(&consume->timestamps);
-	consume->troubles = troubles;
-}
-
 /* Returns TOOL_DONE at any good end. */
 static int
 turn(struct consume *consume)
 {
 	while (!is_over(consume) && wait_for_event(consume)) {
-		consume->timestamps.waited_ns = 0;
 		lb_source_process(lb_subscription_source(consume->subscription));
 		verb_end_lookup();
 		if (is_over(consume))
@@ -441,7 +426,7 @@ turn(struct consume *consume)
 		waiting_report(&consume->waiting, consume->subscription, consume->options, consume->waited_ns);
 		say_quiet_wait(consume);
 		if (consume->options->times)
-			drop_stale_times(consume);
+			timestamps_end_turn(&consume->timestamps, consume->waiting.unreadable);
 		if (progress_update(&consume->progress, false) != 0)
 			return TOOL_INTERNAL;
 	}

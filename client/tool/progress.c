@@ -99,13 +99,16 @@ save_positions(struct progress *progress)
 {
 	struct output *output = progress->output;
 
-	if (output->fd >= 0 && output->written_bytes > 0 && fdatasync(output->fd) != 0 && errno != EINVAL) {
+	if (output->fd < 0 || output->written_bytes == 0)
+		return checkpoint_save(&progress->checkpoint);
+	if (fdatasync(output->fd) != 0 && errno != EINVAL) {
 		tool_say("cannot flush standard output: %s; %s keeps its positions", strerror(errno), progress->checkpoint.path);
 		progress->flush_failed = true;
 	}
-	if (output->fd >= 0 && output->written_bytes > 0 && output_check_name(output) != 0)
+	/* The file may have been removed since the last write checked it. */
+	if (output_check_name(output) != 0 || progress->flush_failed)
 		return -1;
-	return progress->flush_failed ? -1 : checkpoint_save(&progress->checkpoint);
+	return checkpoint_save(&progress->checkpoint);
 }
 
 int

@@ -314,3 +314,17 @@ timestamps_get(struct timestamps *timestamps, const struct lb_batch *batch, int6
 	stamp->known = moment_format_mark(stamp->text, window->passed > 0 ? window->marks[window->passed - 1].time_ms : -1);
 	return true;
 }
+
+/* After an outage, other records may have the offsets whose times were fetched ahead. */
+void
+timestamps_end_turn(struct timestamps *timestamps, size_t unreadable)
+{
+	size_t troubles = unreadable;
+
+	if (lb_subscription_waiting(timestamps->subscription, unreadable, NULL) != LB_OK)
+		troubles++;
+	if (troubles != timestamps->troubles)
+		timestamps_reset(timestamps);
+	timestamps->troubles = troubles;
+	timestamps->waited_ns = 0;
+}

@@ -24,7 +24,8 @@ struct timestamps {
 	bool describing;
 	struct lb_error error;		/* of the current attempt */
 	int64_t outage_ms;		/* time waited since the first failed attempt; -1: none has failed */
-	int64_t waited_ns;		/* time waited for single partitions; the caller zeroes it in each loop turn */
+	int64_t waited_ns;		/* time waited for single partitions in this loop turn */
+	size_t troubles;		/* changes when a partition's reading is interrupted or resumes */
 };
 
 struct timestamp {
@@ -40,6 +41,9 @@ struct timestamp {
 bool timestamps_check_broker(struct timestamps *timestamps, int32_t partition);
 /* Sets *stamp to the time of a record. Within a partition, the offsets must rise from call to call. */
 bool timestamps_get(struct timestamps *timestamps, const struct lb_batch *batch, int64_t offset, struct timestamp *stamp);
+
+/* Call it after each turn of the reader's loop, with the number of partitions that it has reported as unreadable. */
+void timestamps_end_turn(struct timestamps *timestamps, size_t unreadable);
 
 /* Frees the connections and all marks. The next call starts again. */
 void timestamps_reset(struct timestamps *timestamps);
