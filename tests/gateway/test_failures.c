@@ -74,6 +74,7 @@ START_TEST(idle_followers_get_a_comment_or_204_and_a_stalled_body_408)
 	clockhold_resume();
 	web_expect_answer("POST /topics/t/0", NULL, "new", 204, "Logbroker-First-Offset: 0\r\n");
 	expect_last(&patient, 200, "new\n");
+	web_expect_event(&stream, "data", 1, "new\n");	/* after the second comment */
 	web_close(&stream);
 	session_end();
 }

@@ -90,7 +90,7 @@ read_events(struct follower *follower, struct web *web, int partition, bool slow
 	snprintf(last_id, sizeof(last_id), "Last-Event-ID: %ld\r\n", follower->offset);
 	if (web_ask(web, line, last_id, NULL) != 200)
 		result = web->status;
-	while (web->status == 200 && following && (result = web_next_event(web, &event)) == 1) {
+	while (web->status == 200 && following && (result = web_next_any_event(web, &event)) == 1) {
 		if (strcmp(event.name, "data") == 0)
 			wire_put(&follower->lines, event.data.data, event.data.length);
 		if (event.id >= 0)

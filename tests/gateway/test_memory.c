@@ -308,9 +308,7 @@ START_TEST(followed_partitions_stay_within_the_budget_and_return_their_memory)
 	}
 	for (int i = 0; i < PARTITIONS; i++) {
 		ck_assert_int_eq(wire_produce_one(fd, "t", i, WIRE_WRITTEN, filler, 900 * KIB, NULL), WIRE_OK);
-		do	/* a stream that has waited long gets comments first */
-			ck_assert_int_eq(web_next_event(&streams[i], &event), 1);
-		while (strcmp(event.name, ":") == 0);
+		ck_assert_int_eq(web_next_event(&streams[i], &event), 1);
 		ck_assert_uint_eq(event.data.length, 900 * KIB + 1);
 	}
 	broker_expect_rss_below(gateway, 32 * KIB);

@@ -208,7 +208,7 @@ take_field(struct web_event *event, const char *line, size_t size)
 }
 
 int
-web_next_event(struct web *web, struct web_event *event)
+web_next_any_event(struct web *web, struct web_event *event)
 {
 	const char *line, *last;
 	int result;
@@ -226,6 +226,27 @@ web_next_event(struct web *web, struct web_event *event)
 	event->data.data[--event->data.length] = '\0';
 	drop_first(&web->body, (size_t)(last + 2 - (char *)web->body.data));
 	return 1;
+}
+
+/* A stream that has not begun says why it waits. */
+static bool
+is_keep_alive(const struct web_event *event)
+{
+	const char *text = (char *)event->data.data;
+
+	return strcmp(event->name, ":") == 0 &&
+	    (*text == '\0' || strstr(text, "does not answer") != NULL || strstr(text, "memory is in use") != NULL);
+}
+
+int
+web_next_event(struct web *web, struct web_event *event)
+{
+	int result;
+
+	do
+		result = web_next_any_event(web, event);
+	while (result == 1 && is_keep_alive(event));
+	return result;
 }
 
 static void
@@ -261,8 +282,10 @@ web_expect_event(struct web *web, const char *name, int64_t id, const char *data
 	struct web_event event = { 0 };
 	const char *got;
 
-	ck_assert_int_eq(web_next_event(web, &event), 1);
-	got = (char *)event.data.data;
+	do {
+		ck_assert_int_eq(web_next_any_event(web, &event), 1);
+		got = (char *)event.data.data;
+	} while (is_keep_alive(&event) && (strcmp(name, ":") != 0 || strstr(got, data) == NULL));
 	ck_assert_msg(strcmp(event.name, name) == 0 && event.id == id &&
 	    (strcmp(name, "data") == 0 ? strcmp(got, data) == 0 : strstr(got, data) != NULL),
 	    "expected %s %lld '%.300s', got %s %lld '%.300s'", name, (long long)id, data, event.name, (long long)event.id, got);

@@ -52,6 +52,8 @@ int web_ask(struct web *web, const char *line, const char *headers, const char *
 int64_t web_number(const struct web *web, const char *name);
 
 /* Parses the next event as a browser does. Returns 1, 0 after the last chunk, or a WIRE_ value. */
+int web_next_any_event(struct web *web, struct web_event *event);
+/* The same, but it skips the keep-alive comments, which any stream can get on a busy machine. */
 int web_next_event(struct web *web, struct web_event *event);
 
 /* Checks the status, and that the head or the body contains `text`, unless that is NULL. */
