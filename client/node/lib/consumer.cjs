@@ -143,13 +143,13 @@ class Consumer {
 		const start = known === 0 ? this.#start : "";
 		const answer = await this.#ask((wait) => fetchPlaces(this.#gateway, partitions, () => start, wait));
 		this.#pages.report(answer);
-		while (!await this.#directory.addFiles(known, answer.places)) {
+		for (const began = now(); !await this.#directory.addFiles(known, answer.places);) {
 			await this.#lifetime.sleep(JITTER_MS * Math.random());
 			if (this.#lifetime.isAborted) throw new Stopped();
 			if (await this.#directory.readCount() !== known) return false;
 			const text = `${this.#gateway.name}: another consumer of ${this.#directory.path} is still adding files`;
 			if (now() >= this.#due.failure) throw new Unavailable(text);
-			this.#remind(text, COUNT_MS);
+			if (now() - began > COUNT_MS) this.#remind(text, 0);
 		}
 		this.#noteProgress();
 		return true;
