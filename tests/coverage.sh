@@ -1,7 +1,7 @@
 #!/bin/sh
 # coverage.sh BUILD FILE...: what programs built with gcc --coverage below BUILD have gone through of these source files, lines
-# and branches, all objects of a file together: a table, and every branch that was never taken. Needs gcov alone. A file is named
-# by its path in the tree (worker/storage/roll.c). Fails if one of them has no counts.
+# and branches, all objects of a file together: a table, the functions that never ran, and the branches never taken.
+# Needs gcov alone. A file is named by its path in the tree (worker/storage/roll.c). Fails if one of them has no counts.
 set -u
 cd "$1" || exit 1	# gcov finds the sources from there
 shift
@@ -25,6 +25,11 @@ BEGIN {
 	next
 }
 !(file in wanted) { next }
+/^function / {
+	starting = $2
+	calls[file, $2] += $4
+	next
+}
 /^branch / {
 	key = file SUBSEP line SUBSEP branches_here++
 	if (!(key in branch))
@@ -36,6 +41,9 @@ BEGIN {
 	split($0, part, ":")
 	line = part[2] + 0
 	branches_here = 0
+	if (starting != "")
+		function_at[file, line] = starting
+	starting = ""
 	count = part[1]
 	gsub(/[ *]/, "", count)
 	if (line > last[file])
@@ -55,6 +63,8 @@ END {
 		for (l = 1; l <= last[f]; l++) {
 			if (!((f, l) in executed))
 				continue
+			if ((f, l) in function_at && calls[f, function_at[f, l]] == 0)
+				unused = unused sprintf("%s:%d: %s\n", f, l, function_at[f, l])
 			lines++
 			done += executed[f, l] > 0
 			for (b = 0; b < branch_count[f, l]; b++) {
@@ -69,6 +79,7 @@ END {
 		missing += lines == 0
 		sums[1] += done; sums[2] += lines; sums[3] += taken; sums[4] += all
 	}
-	printf "%-30s %s %s\n\nbranches not taken:\n%s", "all", add(sums[1], sums[2]), add(sums[3], sums[4]), list
+	printf "%-30s %s %s\n", "all", add(sums[1], sums[2]), add(sums[3], sums[4])
+	printf "\nfunctions never run:\n%s\nbranches not taken:\n%s", unused, list
 	exit missing > 0
 }'
