@@ -41,6 +41,11 @@ list() {
 	make -s -C "build/$1" "list-$2"
 }
 
+# derive LIST: sets $files to one of the lists of list.sh.
+derive() {
+	run "list-$1" tests/run/list.sh "$1" && mapfile -t files <"$logs/list-$1.log"
+}
+
 # Tests are optimized less than the product, or they would take longer to build than to run.
 build_tests() {
 	build "$1" CFLAGS="$2" AM_MAKEFLAGS= LIBTOOL=../../tests/run/libtool.sh "${@:3}"
@@ -90,15 +95,16 @@ part_tsan() {
 	run_each run_with_tsan $(list tsan threaded)
 }
 
+# With nouserintercepts, valgrind leaves the malloc of tests/kit/allocations.c in place.
 run_with_valgrind() {
-	LOGBROKER_TEST_SAMPLE=101 CK_FORK=no timeout 600 \
-	    valgrind -q --error-exitcode=99 --leak-check=full --errors-for-leak-kinds=definite,possible "build/gcc/$1"
+	LOGBROKER_TEST_SAMPLE=101 CK_FORK=no timeout 600 valgrind -q --soname-synonyms=somalloc=nouserintercepts \
+	    --error-exitcode=99 --leak-check=full --errors-for-leak-kinds=definite,possible "build/gcc/$1"
 }
 
 part_valgrind() {
-	build_gcc && build_gcc_tests $(list gcc unit) || return
+	derive valgrind && build_gcc_tests "${files[@]}" || return
 	work_in_memory
-	run_each run_with_valgrind $(list gcc unit)
+	run_each run_with_valgrind "${files[@]}"
 }
 
 part_powercut() {
@@ -276,16 +282,22 @@ run_with_coverage() {
 	"build/coverage/$1"
 }
 
-# Not optimized, so that each branch is one of the source's. A worker that is killed leaves no counts.
+# Only the worker's code counts. It is not optimized, so that each branch is one of the source's.
+build_coverage() {
+	configure coverage gcc '-g1 -O2' LDFLAGS=--coverage && build coverage CFLAGS='-O0 --coverage' libstorage.a libworker.a &&
+	    build coverage logsupervisor logworker logbroker && build_tests coverage '-g1 -Og' $(list coverage preloads) "$@"
+}
+
+# A worker that is killed leaves no counts.
 part_coverage() {
 	export LOGBROKER_TEST_SAMPLE=${LOGBROKER_TEST_SAMPLE:-1}
-	configure coverage gcc '-g -O0 --coverage' &&
-	    build coverage logsupervisor logworker logbroker $(list coverage preloads) $(list coverage covering) || return
+	derive covering && build_coverage "${files[@]}" || return
 	find build/coverage -name '*.gcda' -delete
 	run test_failed-on-disk build/coverage/tests/unit/test_failed	# O_DIRECT needs a disk
 	work_in_memory
-	run_each run_with_coverage $(list coverage covering)
-	run report tests/coverage.sh build/coverage $(list coverage covered)
+	run_each run_with_coverage "${files[@]}"
+	derive covered || return
+	run report tests/coverage.sh build/coverage "${files[@]}"
 	tee build/coverage.txt <"$logs/report.log"
 }
 

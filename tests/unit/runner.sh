@@ -1,0 +1,68 @@
+#!/bin/bash
+# Checks the lists of ./runtests, and the number of jobs that make starts. Runs in the build directory.
+#
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+# shellcheck source=tests/kit/shell.sh
+. "$(dirname "$0")/../kit/shell.sh"
+top=$(cd "$(dirname "$0")/../.." && pwd)
+
+# make_tree EXCEPTION FILE...
+make_tree() {
+	mkdir -p tests/{run,unit,faults} worker/{storage,recovery,requests}
+	echo "$1" >tests/run/exceptions
+	touch "${@:2}"
+}
+
+# a_new_file_joins LIST NAME
+a_new_file_joins() {
+	make_tree '' "${2%.c}.c"
+	"$top/tests/run/list.sh" "$1" >list
+	grep -qx "$2" list
+}
+
+an_exception_removes_one_file_from_one_list() {
+	make_tree 'valgrind tests/unit/test_a.c is slow' tests/unit/test_{a,ab}.c
+	[ "$("$top/tests/run/list.sh" valgrind | grep unit/)" = tests/unit/test_ab ]
+	[ "$("$top/tests/run/list.sh" covering | grep -c unit/)" = 2 ]
+}
+
+# a_wrong_exception_fails EXCEPTION MESSAGE
+a_wrong_exception_fails() {
+	make_tree "$1" tests/unit/test_a.c
+	if "$top/tests/run/list.sh" valgrind 2>list.err; then return 1; fi
+	grep -q "$2" list.err
+}
+
+each_long_part_says_when_to_run_it() {
+	"$top/runtests" --help >usage
+	sed -n "s/^long+\?='\(.*\)'/\1/p" "$top/runtests" | xargs -n 1 | sort >parts
+	awk '$1 == "after:" { print part } { part = $1 }' usage | sort | diff parts -
+}
+
+# a_nested_make_gets OPTION [OPTION OF THE FIRST MAKE...]: automake nests make in this way for check, install and dist.
+a_nested_make_gets() {
+	grep '^AM_MAKEFLAGS' "$build/Makefile" >Makefile
+	# shellcheck disable=SC2016 # make expands them
+	printf '%s\n' 'outer: ; @$(MAKE) $(AM_MAKEFLAGS) inner' 'inner: ; @echo " $$MAKEFLAGS" >flags' >>Makefile
+	MAKEFLAGS='' "${MAKE:-make}" -s "${@:2}"
+	grep -qw -e "$1" flags
+}
+
+check a_new_file_joins valgrind tests/unit/test_new
+check a_new_file_joins covering tests/unit/test_new
+check a_new_file_joins covering tests/faults/test_new
+for folder in storage recovery requests; do
+	check a_new_file_joins covered worker/$folder/new.c
+done
+check an_exception_removes_one_file_from_one_list
+check a_wrong_exception_fails 'valgrind tests/unit/test_gone.c is slow' 'has no tests/unit/test_gone.c'
+check a_wrong_exception_fails 'covered worker/storage/gone.c is empty' 'has no worker/storage/gone.c'
+check a_wrong_exception_fails 'typo tests/unit/test_a.c is slow' 'the list typo'
+check a_wrong_exception_fails 'valgrind tests/unit/test_a.c' 'add the reason'
+check each_long_part_says_when_to_run_it
+check a_nested_make_gets -j1 -j1
+check a_nested_make_gets -j3 -k --jobs=3
+check a_nested_make_gets -j6
+check a_nested_make_gets -j6 'NAME=a -j1'
+finish
