@@ -57,6 +57,7 @@ list_records() {
 # check_program COMMAND...: a README's program appends one record, prints its place, and prints each record. It warns of nothing.
 check_program() {
 	local before after output
+	rm -rf printer
 	before=$(list_records | wc -l)
 	output=$("$@" 2>&1) || { echo "$output"; return 1; }
 	echo "$output"
