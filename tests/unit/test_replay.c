@@ -5,9 +5,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/bytes.h"
+#include "common/crc32c.h"
+#include "tests/kit/allocations.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/recovery/replay.h"
+#include "worker/storage/syscalls.h"
 #include "worker/storage/tail.h"
 
 enum { SIZE = 100, RECORD = 8 + SIZE, FLUSHED = 2, END = 5, BLOCK = JOURNAL_BLOCK_BYTES, NONE = -1 };
@@ -261,6 +265,324 @@ START_TEST(a_worker_skips_only_the_journals_of_peers_with_its_broker_id)
 }
 END_TEST
 
+/* Fails the n-th system call, or the n-th allocation. */
+static void
+begin_fault(bool memory, int n)
+{
+	if (memory && !allocations_are_counted())
+		unit_skip("a sanitizer replaces malloc");
+	logkit_set_fault((struct logkit_fault){ .call = LOGKIT_ANY, .at = memory ? 0 : n, .error = EIO, .aim = LOGKIT_AT_ALL });
+	allocations_fail_at((unsigned long)n);
+	allocations_watch(memory);
+}
+
+/* Returns false if there was no n-th. */
+static bool
+end_fault(int n)
+{
+	allocations_watch(false);
+	logkit_clear_fault();
+	return logkit_fault_hit() || allocations_count() >= (unsigned long)n;
+}
+
+START_TEST(a_failed_creation_leaves_no_file_and_no_descriptor)
+{
+	int descriptors;
+	bool hit = true;
+
+	journal_close(&journal);
+	journal_remove(kit.data_fd, journal.name);
+	descriptors = logkit_open_descriptors();
+	for (int n = 1; hit; n++) {
+		int done;
+
+		begin_fault(_i, n);
+		done = journal_create(&journal, kit.data_fd, &owner, JOURNAL_MIN_BYTES);
+		hit = end_fault(n);
+		ck_assert_int_eq(done, hit ? -1 : 0);
+		ck_assert_int_eq(journal_set_read(&set, kit.data_fd, NULL), 0);
+		ck_assert_uint_eq(set.file_count, hit ? 0 : 1);
+		ck_assert_int_eq(logkit_open_descriptors() - descriptors, hit ? 0 : 1);
+		journal_set_free(&set);
+	}
+}
+END_TEST
+
+START_TEST(a_failed_read_gives_an_error_and_no_part_of_the_records)
+{
+	bool hit = true;
+
+	for (int n = 1; hit; n++) {
+		int done;
+
+		begin_fault(_i, n);
+		done = journal_set_read(&set, kit.data_fd, NULL);
+		hit = end_fault(n);
+		if (done == 0)
+			ck_assert(set.run_count == 1 && set.runs[0].entry.end_offset == END);
+		else
+			ck_assert(hit && set.run_count == 0 && set.file_count == 0 && set.error == (_i ? ENOMEM : EIO));
+		journal_set_free(&set);
+	}
+}
+END_TEST
+
+START_TEST(no_fault_makes_needed_records_look_obsolete)
+{
+	const struct replay_options options = { .from_disk = true, .failed = true, .published_end = END };
+	bool hit = true;
+
+	for (int n = 1; hit; n++) {
+		enum replay_verdict verdict;
+
+		cut_power(FLUSHED * RECORD + 9);
+		begin_fault(_i, n);
+		replay_sweep(kit.data_fd, &set, false);
+		end_fault(n);
+		ck_assert_int_eq(access(file, F_OK), 0);
+		begin_fault(_i, n);
+		verdict = replay_apply(kit.data_fd, &set.runs[0].entry, &options);
+		hit = end_fault(n);
+		if (hit && verdict == REPLAY_ERROR)
+			continue;
+		ck_assert_int_eq(verdict, REPLAY_NEEDED);
+		ck_assert_int_eq(replay_judge(kit.data_fd, &set.runs[0].entry), REPLAY_PRESENT);
+	}
+	expect_log(END);
+}
+END_TEST
+
+static int
+lose_run(int fd)
+{
+	return ftruncate(fd, (off_t)FLUSHED * RECORD);
+}
+
+START_TEST(a_replay_fails_if_the_disk_does_not_keep_it)
+{
+	const struct replay_options options = { .from_disk = true, .published_end = NONE };
+	int (*flush)(int) = syscalls.fdatasync;
+	bool failed;
+
+	cut_power(FLUSHED * RECORD);
+	syscalls.fdatasync = lose_run;
+	failed = replay_apply(kit.data_fd, &set.runs[0].entry, &options) == REPLAY_ERROR && errno == EIO;
+	syscalls.fdatasync = flush;
+	ck_assert(failed && survives_sweep());
+}
+END_TEST
+
+START_TEST(a_replay_after_a_failed_flush_cuts_only_unpublished_records)
+{
+	const struct replay_options options = { .from_disk = true, .failed = true, .published_end = END + _i };
+
+	logkit_append(&kit, 1, SIZE);
+	logkit_flip(segment, FLUSHED * RECORD + 20);
+	cut_power((END + 1) * RECORD);
+	ck_assert_int_eq(replay_apply(kit.data_fd, &set.runs[0].entry, &options), REPLAY_NEEDED);
+	expect_log(END + _i);
+}
+END_TEST
+
+START_TEST(a_run_of_another_format_segment_or_directory_is_foreign)
+{
+	struct journal_entry run;
+
+	cut_power(FLUSHED * RECORD);
+	run = set.runs[0].entry;
+	if (_i == 0)
+		run.format = RECORD_PLAIN;
+	else if (_i == 1)
+		run.base = 1;
+	else
+		run.name = "t-1";
+	ck_assert_int_eq(replay_judge(kit.data_fd, &run), REPLAY_FOREIGN);
+}
+END_TEST
+
+static void
+expect_line(const char *text)
+{
+	char *lines = logkit_caught_lines();
+
+	logkit_catch_lines();
+	ck_assert_msg(strstr(lines, text) != NULL, "no '%s' in: %s", text, lines);
+	free(lines);
+}
+
+START_TEST(the_journal_of_a_missing_segment_stays_and_is_reported)
+{
+	cut_power(FLUSHED * RECORD);
+	ck_assert_int_eq(unlink(segment), 0);
+	ck_assert_int_eq(replay_judge(kit.data_fd, &set.runs[0].entry), REPLAY_NO_SEGMENT);
+	replay_sweep(kit.data_fd, &set, true);
+	ck_assert_int_eq(access(file, F_OK), 0);
+	expect_line("holds acknowledged records of partition t-0");
+}
+END_TEST
+
+START_TEST(a_failed_removal_is_reported)
+{
+	logkit_set_fault((struct logkit_fault){ .call = _i == 0 ? CALL_UNLINK : CALL_FSYNC, .at = 1, .error = EIO });
+	journal_remove(kit.data_fd, journal.name);
+	expect_line("cannot remove this obsolete journal");
+}
+END_TEST
+
+START_TEST(a_full_frame_refuses_an_entry_that_the_next_frame_takes)
+{
+	static const uint8_t records[JOURNAL_RECORDS_MAX_BYTES];
+	struct journal_entry entry = { "u-0", .continues = true, .end_offset = 1, .bytes = sizeof(records), .records = records };
+
+	journal_close(&journal);
+	ck_assert_int_eq(journal_create(&journal, kit.data_fd, &owner, (int64_t)8 * JOURNAL_MIN_BYTES), 0);
+	while (journal_add(&journal, &entry)) {
+		entry.offset = entry.end_offset++;
+		entry.position += JOURNAL_RECORDS_MAX_BYTES;
+	}
+	ck_assert(journal_commit(&journal) == 0 && journal_add(&journal, &entry) && journal_commit(&journal) == 0);
+	ck_assert_int_eq(journal_set_read_file(&set, kit.data_fd, journal.name), 0);
+	ck_assert(set.run_count == 1 && set.files[0].damage_position == NONE);
+	ck_assert_uint_eq(set.runs[0].entry.bytes, (size_t)entry.position + entry.bytes);
+}
+END_TEST
+
+static const struct journal_entry impossible[] = {
+	{ "../t-0", .end_offset = 1, .bytes = 1 },
+	{ "t-0", .end_offset = 1, .bytes = 1, .base = -1 },
+	{ "t-0", .end_offset = 1, .bytes = 1, .base = 1 },
+	{ "t-0", .end_offset = 0, .bytes = 1 },
+	{ "t-0", .end_offset = 1, .bytes = 0 },
+	{ "t-0", .end_offset = 1, .bytes = 1, .position = -1 },
+	{ "t-0", .end_offset = 1, .bytes = 1, .position = INT64_MAX },
+};
+
+START_TEST(an_impossible_entry_is_damage_and_spares_the_others)
+{
+	struct journal_entry entry = impossible[_i];
+	int64_t position = journal.position;
+
+	entry.records = (const uint8_t *)"x";
+	ck_assert(journal_add(&journal, &entry) && journal_commit(&journal) == 0);
+	cut_power(FLUSHED * RECORD);
+	ck_assert_int_eq(set.files[0].damage_position, position);
+	expect_log(END);
+}
+END_TEST
+
+/* Row n keeps the header and n frames. */
+START_TEST(a_shortened_journal_is_damage_and_gives_its_whole_frames)
+{
+	int64_t bytes = (int64_t)(_i + 1) * BLOCK;
+
+	logkit_truncate(file, bytes);
+	cut_power(FLUSHED * RECORD);
+	ck_assert_int_eq(set.files[0].damage_position, bytes);
+	expect_log(FLUSHED + _i);
+}
+END_TEST
+
+START_TEST(a_journal_of_a_later_version_keeps_the_log_closed)
+{
+	size_t bytes;
+	uint8_t *image = logkit_read_file(file, &bytes);
+
+	bytes_put_i32(image + 4 + strlen(JOURNAL_MAGIC), JOURNAL_VERSION + 1);
+	bytes_put_u32(image, crc32c(image + 4, JOURNAL_HEADER_BYTES - 4));
+	logkit_change(file, 0, image, JOURNAL_HEADER_BYTES);
+	free(image);
+	cut_power(FLUSHED * RECORD);
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "from a later version"));
+	ck_assert(survives_sweep());
+}
+END_TEST
+
+START_TEST(only_the_journal_of_the_active_segment_is_needed)
+{
+	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
+	journal_close(&journal);
+	ck_assert_int_eq(journal_create(&journal, kit.data_fd, &owner, JOURNAL_MIN_BYTES), 0);
+	ck_assert(journal_record());
+	logkit_remove_index(&kit, 0);
+	logkit_segment_path(&kit, END, segment);
+	cut_power(0);
+	ck_assert_int_eq(replay_judge(kit.data_fd, &set.runs[0].entry), REPLAY_OBSOLETE);
+	ck_assert(!survives_sweep() && faccessat(kit.data_fd, journal.name, F_OK, 0) == 0);
+	expect_log(END + 1);
+}
+END_TEST
+
+START_TEST(a_replay_does_not_guess_the_recovery_point_in_a_shortage)
+{
+	cut_power(FLUSHED * RECORD);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = EMFILE, .aim = LOGKIT_AT_CACHES });
+	ck_assert(replay_judge(kit.data_fd, &set.runs[0].entry) == REPLAY_ERROR && errno == EMFILE);
+}
+END_TEST
+
+static int
+fail_flush(int fd)
+{
+	(void)fd;
+	errno = EIO;
+	return -1;
+}
+
+START_TEST(a_log_on_a_full_disk_is_not_served_if_its_flush_fails)
+{
+	int (*flush)(int) = syscalls.fdatasync;
+
+	cut_power(FLUSHED * RECORD);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
+	syscalls.fdatasync = fail_flush;
+	logkit_refused(&kit);
+	syscalls.fdatasync = flush;
+	ck_assert(kit.opened.failed && kit.opened.short_of == 0 && survives_sweep());
+}
+END_TEST
+
+START_TEST(a_log_on_a_full_disk_is_not_served_with_a_gap_in_its_journal)
+{
+	logkit_flip(file, 2 * BLOCK + 99);
+	cut_power(FLUSHED * RECORD);
+	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
+	logkit_refused(&kit);
+	ck_assert(logkit_fault_hit() && survives_sweep());
+}
+END_TEST
+
+START_TEST(a_journal_that_was_cut_from_outside_is_not_reused)
+{
+	logkit_truncate(file, BLOCK);
+	ck_assert_int_eq(journal_reset(&journal), -1);
+}
+END_TEST
+
+static void
+add_fault_tests(TCase *tests)
+{
+	tcase_add_checked_fixture(tests, logkit_file_mode, NULL);
+	tcase_add_checked_fixture(tests, set_up, tear_down);
+	tcase_add_loop_test(tests, a_failed_creation_leaves_no_file_and_no_descriptor, 0, 2);
+	tcase_add_loop_test(tests, a_failed_read_gives_an_error_and_no_part_of_the_records, 0, 2);
+	tcase_add_loop_test(tests, no_fault_makes_needed_records_look_obsolete, 0, 2);
+	tcase_add_test(tests, a_replay_fails_if_the_disk_does_not_keep_it);
+	tcase_add_loop_test(tests, a_replay_after_a_failed_flush_cuts_only_unpublished_records, 0, 2);
+	tcase_add_loop_test(tests, a_run_of_another_format_segment_or_directory_is_foreign, 0, 3);
+	tcase_add_test(tests, the_journal_of_a_missing_segment_stays_and_is_reported);
+	tcase_add_loop_test(tests, a_failed_removal_is_reported, 0, 2);
+	tcase_add_test(tests, a_full_frame_refuses_an_entry_that_the_next_frame_takes);
+	tcase_add_loop_test(tests, an_impossible_entry_is_damage_and_spares_the_others, 0,
+	    sizeof(impossible) / sizeof(impossible[0]));
+	tcase_add_loop_test(tests, a_shortened_journal_is_damage_and_gives_its_whole_frames, 0, 2);
+	tcase_add_test(tests, a_journal_of_a_later_version_keeps_the_log_closed);
+	tcase_add_test(tests, only_the_journal_of_the_active_segment_is_needed);
+	tcase_add_test(tests, a_replay_does_not_guess_the_recovery_point_in_a_shortage);
+	tcase_add_test(tests, a_log_on_a_full_disk_is_not_served_if_its_flush_fails);
+	tcase_add_test(tests, a_log_on_a_full_disk_is_not_served_with_a_gap_in_its_journal);
+	tcase_add_test(tests, a_journal_that_was_cut_from_outside_is_not_reused);
+}
+
 int
 main(void)
 {
@@ -286,5 +608,6 @@ main(void)
 		tcase_add_test(tests, the_journal_waits_for_a_directory_that_was_moved_away);
 		tcase_add_loop_test(tests, a_worker_skips_only_the_journals_of_peers_with_its_broker_id, 0, 3);
 	}
+	add_fault_tests(unit_add_case(suite, "faults", UNIT_TIMEOUT_S));
 	return unit_run(suite);
 }
