@@ -35,6 +35,13 @@ set_up(void)
 	ticket = (struct roster_ticket){ .socket = ends[0] };
 }
 
+/* With CK_FORK=no, the closed HTTP readers would otherwise point into the next test's table. */
+static void
+tear_down(void)
+{
+	roster_expire_http(INT64_MAX);
+}
+
 static int
 count_rows(int64_t now_ns)
 {
@@ -245,7 +252,7 @@ main(void)
 	Suite *suite = suite_create("roster");
 	TCase *roster = unit_add_case(suite, "roster", 60);
 
-	tcase_add_checked_fixture(roster, set_up, NULL);
+	tcase_add_checked_fixture(roster, set_up, tear_down);
 	tcase_add_test(roster, the_rate_covers_the_last_seconds);
 	tcase_add_loop_test(roster, a_slow_client_keeps_its_rate_until_it_is_stuck, 0, 2);
 	tcase_add_loop_test(roster, an_http_reader_has_one_row_over_many_connections, 0, 2);
