@@ -1,5 +1,6 @@
 /* Directories of format 1 and of bare segments get a manifest; one that an older version outdated is built again. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -8,6 +9,7 @@
 #include "common/crc32c.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
+#include "worker/recovery/sealed_list.h"
 #include "worker/storage/manifest.h"
 
 static struct logkit kit;
@@ -209,6 +211,37 @@ START_TEST(a_restart_finishes_a_conversion_that_had_no_room)
 }
 END_TEST
 
+/* An entry after those of the segments 0, 9 and 18: a replacement, two log starts, and three impossible ones. */
+static const struct {
+	int base, end, bytes;
+	int count, active_base;
+} later_entries[] = {
+	{ 9,  12, 324, 2, 12 },
+	{ 9,  9,  0,   3, 27 },
+	{ 36, 36, 0,   3, 36 },
+	{ -1, 9,  972, 3, 27 },
+	{ 36, 30, 972, 3, 27 },
+	{ 27, 36, 9,   3, 27 },
+};
+
+START_TEST(a_later_entry_of_the_list_counts_if_it_is_possible)
+{
+	struct manifest list = { .active_base = -1 };
+	uint8_t entry[36] = { 0 };
+	int dir_fd = open(kit.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	put_list(27, 972);
+	bytes_put_i64(bytes_put_i64(bytes_put_i64(entry, later_entries[_i].base), later_entries[_i].end), later_entries[_i].bytes);
+	bytes_put_u32(entry + 32, crc32c(entry, 32));
+	logkit_change(path, logkit_file_bytes(path), entry, sizeof(entry));
+	ck_assert_int_eq(sealed_list_read(dir_fd, &list), 0);
+	ck_assert_int_eq(list.count, later_entries[_i].count);
+	ck_assert_int_eq(list.active_base, later_entries[_i].active_base);
+	manifest_free(&list);
+	close(dir_fd);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -227,5 +260,7 @@ main(void)
 	tcase_add_test(tests, an_empty_log_may_change_its_format);
 	tcase_add_test(tests, the_list_shows_that_a_sealed_segment_was_cut);
 	tcase_add_test(tests, a_restart_finishes_a_conversion_that_had_no_room);
+	tcase_add_loop_test(tests, a_later_entry_of_the_list_counts_if_it_is_possible, 0,
+	    sizeof(later_entries) / sizeof(later_entries[0]));
 	return unit_run(suite);
 }

@@ -71,7 +71,7 @@ tear_down(void)
 	logkit_end(&kit);
 }
 
-/* A hole replaces the records, because no test reads them. */
+/* A hole replaces the records, because no test reads them. The roll then warns that it cannot index them. */
 static void
 roll_half_full_segment(const struct row *chosen)
 {
