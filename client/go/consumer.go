@@ -27,6 +27,8 @@ const (
 	progressWait = 30 * time.Second
 )
 
+var errRemoved = errors.New("retention has removed the next record")
+
 // A Consumer calls a function for each record, and then saves its place. It suits work that should seldom be repeated, such as
 // sending mail. After a crash of the program, only the current record comes again; after a power cut, about a second of work.
 //
@@ -48,6 +50,7 @@ type Consumer struct {
 
 	nextTend, nextSurvey time.Time
 	nextWarning          time.Time // zero while no partition is lacking
+	nextSurveyWarning    time.Time // zero unless the survey is postponed
 	progressed           time.Time
 }
 
@@ -129,7 +132,9 @@ func (c *Consumer) isFinished() bool {
 
 // step does what is due, and then fetches a page, which may be empty.
 func (c *Consumer) step(ctx context.Context) (page, *Error) {
-	if err := c.survey(ctx); err != nil && !errors.Is(err, ErrFileInUse) {
+	if err := c.survey(ctx); err != nil && errors.Is(err, ErrFileInUse) {
+		c.postponeSurvey()
+	} else if err != nil {
 		return page{}, err
 	}
 	if err := c.tend(); err != nil {
@@ -160,7 +165,7 @@ func (c *Consumer) step(ctx context.Context) (page, *Error) {
 // endure prepares the retry of a failed step, or returns the error that ends Run.
 func (c *Consumer) endure(ctx context.Context, err *Error) *Error {
 	switch {
-	case err.Status == http.StatusGone && !c.unsettled && len(c.held) > 0:
+	case errors.Is(err, errRemoved):
 		c.unsettled = true
 		return nil
 	case err.kind == ErrUnavailable && ctx.Err() != nil:
@@ -178,17 +183,17 @@ func (c *Consumer) endure(ctx context.Context, err *Error) *Error {
 func (c *Consumer) handlePage(ctx context.Context, p page, handle func(context.Context, Record) error) error {
 	var work context.Context = detached{context.Background(), ctx}
 	var checked *partitionFile // The check of a save also serves a record that follows at once.
-	at := 0
+	at, heldCount := 0, len(c.held)
 	for _, record := range p.records {
 		file, crc := c.held[record.Partition], p.body[at+crcAt:at+sizeAt]
 		at += headerBytes + len(record.Data)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case file == nil || record.Offset < file.place.offset:
-			return c.gateway.foreign(nil)
-		case c.ends != nil && record.Offset >= c.ends[record.Partition].offset:
+		case file != nil && c.ends != nil && record.Offset >= c.ends[record.Partition].offset:
 			continue
+		case file == nil, file.place.offset >= 0 && record.Offset != file.place.offset:
+			return c.gateway.foreign(nil)
 		case file != checked:
 			if err := file.check(); err != nil {
 				return wrap(err)
@@ -206,6 +211,9 @@ func (c *Consumer) handlePage(ctx context.Context, p page, handle func(context.C
 		if c.progressed.After(c.nextTend) && ctx.Err() == nil {
 			if err := c.tend(); err != nil {
 				return err
+			}
+			if len(c.held) > heldCount || c.progressed.After(c.nextSurvey) {
+				return nil // New partitions must not wait for a slow page.
 			}
 			checked = nil
 		}
@@ -290,11 +298,22 @@ func (c *Consumer) explain(a *answer, err *Error) *Error {
 	if c.options.until != "" && a.status == http.StatusServiceUnavailable {
 		c.nextSurvey = time.Time{} // The survey finds out whether a partition is closed.
 	}
+	if a.status == http.StatusNotFound && strings.Contains(string(a.body), "has no partition") {
+		return c.otherLog("topic")
+	}
+	var index, partition int
+	n, _ := fmt.Sscanf(string(a.body), "place %d of the position, '%d:", &index, &partition)
+	if n == 2 && c.held[partition] != nil {
+		return wrap(c.held[partition].noOffset())
+	}
 	partition, headerErr := strconv.Atoi(a.header.Get("Logbroker-Partition"))
 	if headerErr != nil || c.held[partition] == nil {
 		return err
 	}
-	if a.status == http.StatusConflict {
+	switch a.status {
+	case http.StatusGone:
+		return wrap(errRemoved)
+	case http.StatusConflict:
 		return c.otherLog(partition)
 	}
 	var offset int64

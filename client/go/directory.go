@@ -157,7 +157,7 @@ func (f *partitionFile) adopt() (err error) {
 	}
 	p, ok := parsePlace(append(strings.Fields(decodeText(content)), "")[0])
 	if !ok {
-		return fmt.Errorf("%s has no offset; %s", f.file.Name(), repairAdvice)
+		return f.noOffset()
 	}
 	if err := f.write(p); err != nil {
 		return err
@@ -168,6 +168,10 @@ func (f *partitionFile) adopt() (err error) {
 	return f.flush()
 }
 
+func (f *partitionFile) noOffset() error {
+	return fmt.Errorf("%s has no offset; %s", f.file.Name(), repairAdvice)
+}
+
 // check fails unless the name still leads to this file, and the file holds the last save.
 func (f *partitionFile) check() error {
 	var content [saveBytes]byte
@@ -176,11 +180,9 @@ func (f *partitionFile) check() error {
 		_, err = f.file.ReadAt(content[:], 0)
 	}
 	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("%s is missing; %s", f.file.Name(), repairAdvice)
-	case err != nil && err != io.EOF:
+	case err != nil && err != io.EOF && !errors.Is(err, os.ErrNotExist):
 		return err
-	case !os.SameFile(named, f.identity), named.Size() != saveBytes, string(content[:]) != f.content:
+	case err != nil, !os.SameFile(named, f.identity), named.Size() != saveBytes, string(content[:]) != f.content:
 		return fmt.Errorf("%s was changed while this consumer held it; the next start continues from its new content",
 			f.file.Name())
 	}

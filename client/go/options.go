@@ -137,9 +137,9 @@ func WithShare(index, count int) Option {
 }
 
 // WithName names a Consumer or Follower in the list of "logbroker clients". The default is the name of its directory or file.
+// The name is cut to 32 characters, and "_" replaces all but ASCII letters, digits, dots and hyphens.
 func WithName(name string) Option {
-	return option("WithName", name != "" && len(name) <= maxNameBytes && !notInName.MatchString(name),
-		"1 to 32 letters, digits, dots, hyphens or underscores", func(o *options) { o.name = name })
+	return option("WithName", true, "", func(o *options) { o.name = name })
 }
 
 // WithPartitions reads only these partitions. A Follower needs it if the topic has more than 128.
@@ -213,10 +213,11 @@ func formatTime(when time.Time) string {
 
 // readerName returns the name of WithName, or else one that is made from path.
 func (o *options) readerName(path string) string {
-	if o.name != "" || path == "" {
-		return o.name
+	name := o.name
+	if name == "" && path != "" {
+		name = filepath.Base(path)
 	}
-	return fmt.Sprintf("%.*s", maxNameBytes, notInName.ReplaceAllString(filepath.Base(path), "_"))
+	return fmt.Sprintf("%.*s", maxNameBytes, notInName.ReplaceAllString(name, "_"))
 }
 
 // startQuery returns the parameters for a read that has no position yet. No partitions means all.

@@ -5,14 +5,13 @@ package logbroker
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 	"time"
 )
 
 // This file decides which partitions a Consumer holds.
 
-// survey looks for new partitions, if that is due. After ErrFileInUse it stays due.
+// survey looks for new partitions, if that is due. It returns ErrFileInUse if another consumer is adding files.
 func (c *Consumer) survey(ctx context.Context) *Error {
 	if time.Now().Before(c.nextSurvey) {
 		return nil
@@ -30,7 +29,7 @@ func (c *Consumer) survey(ctx context.Context) *Error {
 	case len(states) < c.directory.count:
 		return c.otherLog("topic")
 	case len(share) > maxPositionPartitions:
-		return refusal(http.StatusBadRequest, "%s: a consumer reads at most %d partitions, not %d; give it a smaller share",
+		return newError(nil, "%s: a consumer reads at most %d partitions, not %d; run more consumers, each with its share",
 			c.gateway.name, maxPositionPartitions, len(share))
 	case c.ends != nil:
 		_, err = c.gateway.findEnds(ctx, c.ask, states, share, "")
@@ -41,9 +40,20 @@ func (c *Consumer) survey(ctx context.Context) *Error {
 		err = c.addPartitions(ctx, len(states))
 	}
 	if err == nil {
-		c.nextSurvey, c.nextTend = time.Now().Add(surveyPause), time.Now()
+		c.nextSurvey, c.nextTend, c.nextSurveyWarning = time.Now().Add(surveyPause), time.Now(), time.Time{}
 	}
 	return err
+}
+
+func (c *Consumer) postponeSurvey() {
+	now := time.Now()
+	c.nextSurvey = now.Add(tendPause / 2)
+	if c.nextSurveyWarning.IsZero() {
+		c.nextSurveyWarning = now.Add(surveyPause)
+	} else if now.After(c.nextSurveyWarning) {
+		c.gateway.warnings.post("%s: another consumer of %s is still adding files", c.gateway.name, c.directory.path)
+		c.nextSurveyWarning = now.Add(lackPause)
+	}
 }
 
 func (c *Consumer) addPartitions(ctx context.Context, count int) *Error {

@@ -1,5 +1,6 @@
 """Rules 43 and 46 to 48: how a consumer runs, shares and ends."""
 
+import threading
 import time
 
 from drivers import SLACK
@@ -17,7 +18,7 @@ from jobs import (
     spread,
     trim,
 )
-from proxy import answer, hang, hang_up
+from proxy import Request, answer, forward, forward_after, hang, hang_up
 from scene import BOTH, Scene, check, make_records, rule, same, until
 
 HELD = f"events: another consumer of {DIRECTORY} holds these partitions: "
@@ -80,6 +81,23 @@ def a_page_has_100_records_and_no_partition_starves(scene: Scene) -> None:
     same({partition for partition, _, _ in read_ledger()[:200]}, {0, 1}, "the partitions of two pages")
 
 
+@rule(43, partitions=1)
+def a_page_must_continue_the_saved_place(scene: Scene) -> None:
+    def shift(request: Request) -> None:
+        if "/records" in request.target:
+            request.target = f"/topics/events/records?framing=binary&offset=0:{starts[0]}"
+        forward(request)
+
+    scene.fill(["a"])
+    catch_up(scene.topic)
+    scene.fill(["b", "c"])
+    scene.proxy.otherwise, starts = shift, [2, 0]
+    while starts:
+        Job(scene.proxied, until="now").run.fails("Error", saying="check the URL")
+        starts.pop(0)
+    same((list_handled(), read_save(0)), (["a"], 1), "the ledger and the save")
+
+
 @rule(46, seconds=4)
 def a_standby_warns_once_and_takes_over(scene: Scene) -> None:
     first = Job(scene.open(driver=scene.start_driver()), share=[0, 2])
@@ -98,15 +116,14 @@ def a_standby_warns_once_and_takes_over(scene: Scene) -> None:
 @rule(46, partitions=2, seconds=4)
 def a_busy_consumer_takes_a_free_lock_between_two_records(scene: Scene) -> None:
     scene.fill(make_records(100), 0)
-    scene.fill(["a"], 1)
-    other = Job(scene.topic, share=[1, 2])
-    other.await_save(1, 1)
-    before = (DIRECTORY / "1").read_text()
-    busy = Job(scene.topic, pause=0.5)
+    scene.fill(["a", "b"], 1)
+    other = Job(scene.open(driver=scene.start_driver()), share=[1, 2], hold_on="a")
+    other.await_record("a")
+    busy = Job(scene.topic, pause=0.2)
     busy.await_record("r000000")
-    other.stop()
-    until(lambda: (DIRECTORY / "1").read_text() != before, "the tag of the busy consumer")
-    check(len(read_ledger()) < 100, "it took the lock only after its page")
+    other.consumer.driver.kill()
+    busy.await_record("b")
+    check(len(read_ledger()) < 100, "it read the new partition only after its page")
 
 
 @rule(46, partitions=6, seconds=4)
@@ -215,6 +232,32 @@ def until_ends_when_retention_has_removed_the_rest(scene: Scene) -> None:
     RELEASE.touch()
     job.run.result()
     same((len(read_ledger()) + sum(list_skips(scene)), read_save(0)), (150, 150), "handled and skipped records, and the save")
+
+
+@rule(48, partitions=2)
+def until_unlocks_a_finished_partition(scene: Scene) -> None:
+    scene.fill(["a"])
+    Job(scene.topic, share=[1, 2]).await_save(1, 0)
+    waiting = Job(scene.topic, until="now")
+    waiting.await_save(0, 1)
+    catch_up(scene.topic, share=[0, 2])
+    waiting.stop()
+
+
+@rule(48, partitions=2, seconds=3)
+def until_survives_a_skip_and_a_new_lock_during_one_request(scene: Scene) -> None:
+    scene.fill(["a"])
+    other, trimmed = Job(scene.topic, share=[1, 2]), threading.Event()
+    other.await_save(1, 0)
+    scene.proxy.otherwise = lambda request: (forward_after(trimmed) if "/records" in request.target else forward)(request)
+    job = Job(scene.proxied, until="now")
+    until(lambda: any("/records" in request.target for request in scene.proxy.requests), "the request for a page")
+    other.stop()
+    trim(0)
+    job.run.goes_on(1.5)
+    trimmed.set()
+    job.run.result()
+    same(list_skips(scene), [1], "the skips")
 
 
 @rule(48, seconds=35)

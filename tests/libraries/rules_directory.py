@@ -1,5 +1,6 @@
 """Rules 41, 42, 44, 45 and 49 to 51, for a consumer's directory."""
 
+import fcntl
 import itertools
 import os
 import re
@@ -23,6 +24,7 @@ from jobs import (
     set_partitions,
     spread,
 )
+from proxy import Request, forward
 from rules_files import AS_SERVICE, GROUP, USER, read_owner
 from scene import LANGUAGES, Scene, check, full_disk, make_records, mount_small_disk, rule, same, until
 
@@ -161,6 +163,33 @@ def new_partitions_get_files_for_all_shares_and_begin_at_their_log_start(scene: 
     same(catch_up(scene.topic, share=[1, 2], since="now"), ["b", "d"], "the second share")
 
 
+@rule(44, languages=("python", "go"), seconds=11)  # Node.js has other locks
+def a_consumer_warns_while_another_process_hangs_in_the_first_start(scene: Scene) -> None:
+    scene.fill(["a"])
+    DIRECTORY.mkdir(parents=True)
+    with (DIRECTORY / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        job = Job(scene.topic)
+        until(lambda: f"another consumer of {DIRECTORY}" in scene.stderr(), "the warning")
+    job.await_record("a")
+
+
+@rule(45, partitions=2)
+def the_position_of_a_wider_topic_is_refused(scene: Scene) -> None:
+    Job(scene.topic, until="now", position="0:0,1:0,2:5").run.fails("Refused", status=409)
+
+
+@rule(45, partitions=1, seconds=11)
+def removed_files_cause_no_second_first_start(scene: Scene) -> None:
+    job = Job(scene.topic, since="now", share=[1, 2])
+    until(lambda: "has none of" in scene.stderr(), "the end of the first start")
+    FILE.unlink()
+    TOPIC.unlink()
+    until(lambda: job.run.ended.is_set() or FILE.exists(), "the next look for partitions")
+    check(not FILE.exists(), "since has applied again")
+    job.run.fails("Error", saying=f"{TOPIC} is missing")
+
+
 @rule(45)
 def since_and_position_apply_only_to_the_first_start(scene: Scene) -> None:
     scene.fill(["a", "b"])
@@ -215,7 +244,7 @@ def an_edit_during_a_record_ends_the_run_and_is_kept(scene: Scene) -> None:
         edit()
         edited = read_files()
         RELEASE.touch()
-        job.run.fails("Error", saying=CHANGED if FILE.exists() else str(FILE))
+        job.run.fails("Error", saying=CHANGED)
         same((read_files(), list_handled()[-1]), (edited, f"held{number}"), "the directory and the last record")
 
 
@@ -245,6 +274,9 @@ def a_wrong_file_is_named_and_kept(scene: Scene) -> None:
         FILE.write_bytes(content)
         Job(scene.topic, until="now").run.fails("Error", saying=f"{FILE} has no offset; {advice}")
         same(FILE.read_bytes(), content, "the file")
+    for impossible in "0:9:e3069283", "1:0:00000000":
+        FILE.write_text(impossible)
+        Job(scene.topic, until="now").run.fails("Error", saying=f"{FILE} has no offset; {advice}")
     FILE.write_text("9" * 30)
     Job(scene.topic, until="now").run.fails("Error", "Refused", saying=str(FILE))
     FILE.unlink()
@@ -267,6 +299,16 @@ def another_log_is_refused_also_by_a_run_that_has_nothing_to_read(scene: Scene) 
         (DIRECTORY / name).write_text(content)
     Job(scene.topic, until="now").run.fails("Refused", status=409, saying=OTHER_LOG)
     check_handled_once(scene)
+
+
+@rule(50, ini="[topics]\nnarrow = 1")
+def a_topic_that_shrinks_during_a_run_is_another_log(scene: Scene) -> None:
+    def shrink(request: Request) -> None:
+        request.target = request.target.replace("/events/records", "/narrow/records")
+        forward(request)
+
+    scene.proxy.otherwise = shrink
+    Job(scene.proxied).run.fails("Refused", status=409, saying=f"{TOPIC} {OTHER_LOG}")
 
 
 @rule(50)

@@ -53,6 +53,10 @@ def offsets_raises_for_a_closed_partition_and_at_its_deadline(scene: Scene) -> N
     scene.close_partition(1)
     for call in [scene.topic.start("offsets", timeout=2, **at) for at in ({}, {"at": "now"}, {"at": "1h"})]:
         call.fails("Unavailable")
+    waiting = scene.topic.start("offsets", at="now", timeout=PATIENCE)
+    waiting.goes_on(0.5)
+    scene.reopen_partition(1)
+    same(waiting.result()["1"], 1, "the end of the reopened partition")
     scene.open("http://127.0.0.1:8001").start("offsets", timeout=1).times_out(1, "Unavailable")
 
 
@@ -67,7 +71,7 @@ def offsets_and_shares_work_above_128_partitions(scene: Scene) -> None:
     records = reader.do("take", count=1)
     scene.fill(["later"], 129)
     same(sorted(records + reader.do("take")), [[0, 1, "a"], [129, 1, "b"]], "read")
-    Job(scene.topic).run.fails("Refused", "Error", "BadArgument", saying="128")
+    Job(scene.topic).run.fails("Error", saying="reads at most 128 partitions, not 130; run more consumers, each with its share")
     same(catch_up(scene.topic, share=[1, 2]), sorted(text for partition, _, text in scene.log() if partition % 2), "the share")
 
 
@@ -94,7 +98,7 @@ def wrong_offsets_are_refused(scene: Scene) -> None:
         for start in {"offsets": {0: -1}}, {"offsets": {-1: 0}}, {"offsets": {0: 0}, "since": "now"}:
             scene.topic.start(operation, name="wrong", **start).fails("BadArgument")
     for offsets in {0: 3}, {1: 1}, {4: 0}:
-        scene.topic.read(offsets=offsets, timeout=PATIENCE).start("take").fails("Refused")
+        scene.topic.read(offsets=offsets, timeout=PATIENCE).start("take").fails("Refused", status=404 if 4 in offsets else 409)
         scene.topic.follow(offsets=offsets).start("next").fails("Refused")
     trim(0)
     scene.topic.read(offsets={0: 1}, timeout=PATIENCE).start("take").fails("Refused", status=410)
@@ -118,6 +122,13 @@ def until_ends_at_a_time_and_never_waits(scene: Scene) -> None:
     scene.topic.read(until="soon", timeout=PATIENCE).start("take").fails("Refused", "BadArgument")
 
 
+@rule(33)
+def an_empty_period_needs_no_page(scene: Scene) -> None:
+    scene.fill(["a"])
+    same(scene.proxied.read_all(since="now", until="now"), [], "the records")
+    same([request.target for request in scene.proxy.requests if "/records" in request.target], [], "the requests for pages")
+
+
 @rule(34)
 def a_reader_is_named_after_its_path_or_by_the_program(scene: Scene) -> None:
     scene.fill(["a"])
@@ -129,9 +140,9 @@ def a_reader_is_named_after_its_path_or_by_the_program(scene: Scene) -> None:
         scene.proxy.requests.clear()
         catch_up(scene.proxied, **options)
         same({request.query.get("reader") for request in scene.proxy.requests if "/records" in request.target}, {name}, "names")
-    for label in "two words", "x" * 33, "a\n":
-        scene.topic.start("follow", name="wrong", label=label).fails("BadArgument")
-        scene.topic.start("consumer", name="wrong", directory="wrong", label=label).fails("BadArgument")
+    for label, name in (odd, cut), ("a/b\n", "a_b_"), ("", "default"):
+        scene.proxied.follow(label=label, **{} if label else {"file": "default"}).do("next")
+        same(scene.proxy.requests[-1].query.get("reader"), name, f"the name for {label!r}")
     Job(scene.topic)
     until(lambda: b"mailer" in run("logbroker", "clients"), "the name in logbroker clients")
 

@@ -104,7 +104,7 @@ class Consumer {
 			if (!this.#until && now() >= this.#due.count) await this.#findShare();
 			await this.#takeLocks();
 			await this.#settle(this.#held.filter((partition) => this.#isUnsettled(partition)));
-			this.#wanted = this.#wanted.filter((partition) => !this.#isDone(partition));
+			await this.#releaseFinished();
 			if (this.#until && this.#wanted.length === 0) return;
 			if (now() >= this.#due.failure) throw new Unavailable(this.#describeWait());
 			if (this.#held.length > 0) await this.#handlePage(await this.#fetchPage(), handle);
@@ -126,8 +126,8 @@ class Consumer {
 			const share = all.filter((partition) => partition % count === index);
 			if (known > all.length) throw this.#makeOtherLogError(this.#directory.topicFile);
 			if (share.length > POSITION_PARTITIONS_MAX) {
-				throw new LogbrokerError(`${name}: a consumer can read at most ${POSITION_PARTITIONS_MAX} `
-					+ `partitions, not ${share.length}; divide them into more shares`);
+				throw new LogbrokerError(`${name}: a consumer reads at most ${POSITION_PARTITIONS_MAX} `
+					+ `partitions, not ${share.length}; run more consumers, each with its share`);
 			}
 			if (known < all.length && !await this.#addFiles(known, all.slice(known))) continue;
 			const text = `${name}: the share (${index}, ${count}) has none of the ${all.length} partitions`;
@@ -140,8 +140,8 @@ class Consumer {
 
 	/** Returns false if another process was faster. @param {number} known @param {number[]} partitions */
 	async #addFiles(known, partitions) {
-		const start = known === 0 ? this.#start : "";
-		const answer = await this.#ask((wait) => fetchPlaces(this.#gateway, partitions, () => start, wait));
+		const start = known === 0 ? this.#start : "", isPosition = start.startsWith("&on_gap=");
+		const answer = await this.#ask((wait) => fetchPlaces(this.#gateway, partitions, () => start, wait, isPosition));
 		this.#pages.report(answer);
 		for (const began = now(); !await this.#directory.addFiles(known, answer.places);) {
 			await this.#lifetime.sleep(JITTER_MS * Math.random());
@@ -200,9 +200,11 @@ class Consumer {
 		return offset >= (this.#ends.get(partition) ?? Infinity);
 	}
 
-	/** @param {number} partition */
-	#isDone(partition) {
-		return this.#checked.has(partition) && this.#isAtEnd(partition);
+	/** Two consumers with `until` would wait for each other if they kept these locks. */
+	async #releaseFinished() {
+		const finished = this.#held.filter((partition) => this.#checked.has(partition) && this.#isAtEnd(partition));
+		this.#wanted = this.#wanted.filter((partition) => !finished.includes(partition));
+		for (const partition of finished) await this.#directory.release(partition);
 	}
 
 	/** A time must become an offset. A place that needs no page may still belong to another log. @param {number} partition */
@@ -251,11 +253,13 @@ class Consumer {
 
 	/** @param {import("./page.cjs").Records} page @param {Handler} handle */
 	async #handlePage({ records, checksums }, handle) {
+		const { files } = this.#directory, heldCount = files.size;
 		let justSaved, busySince = now();
 		for (const [i, record] of records.entries()) {
 			const { partition, offset, data: { length } } = record, file = this.#getFile(partition);
 			if (this.#lifetime.isAborted) return;
 			if (this.#isAtEnd(partition, offset)) continue;
+			if (![offset, -1].includes(toOffset(file.place))) throw makeForeignAnswerError(this.#gateway);
 			if (file !== justSaved) file.check(); // A save includes the check.
 			await handle(record);
 			file.save(`${offset + 1}:${length}:${(checksums[i] >>> 0).toString(16).padStart(8, "0")}`);
@@ -265,6 +269,8 @@ class Consumer {
 			if (now() - busySince < BUSY_MS) continue;
 			await poll();
 			await this.#takeLocks();
+			// New partitions must not wait for a slow page.
+			if (files.size > heldCount || (!this.#until && now() >= this.#due.count)) break;
 			[justSaved, busySince] = [undefined, now()];
 		}
 		if (records.length > 0) this.#noteProgress();
@@ -300,6 +306,9 @@ class Consumer {
 		if (file && damage)
 			return new Refused(`${damage}; to step over it, write ${Number(offset) + 1} into ${file.path}`, 500);
 		if (file && error.status === 409) return this.#makeOtherLogError(file.path);
+		const [, partition] = /: 400 place \d+ of the position, '(\d+):/.exec(error.message) ?? [];
+		const impossible = this.#directory.files.get(Number(partition));
+		if (impossible) return impossible.makeNoOffsetError();
 		const hasShrunk = error.status === 404 && error.message.includes("has no partition");
 		return hasShrunk ? this.#makeOtherLogError(this.#directory.topicFile) : error;
 	}

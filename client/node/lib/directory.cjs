@@ -69,6 +69,13 @@ class Directory {
 		return Boolean(lock);
 	}
 
+	/** @param {number} partition */
+	async release(partition) {
+		const file = this.files.get(partition);
+		this.files.delete(partition);
+		await file?.close();
+	}
+
 	/** Waits for all files, also if one fails. @param {"flush" | "close"} method */
 	async callAll(method) {
 		const calls = [...this.files.values()].map((file) => file[method]());

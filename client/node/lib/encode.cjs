@@ -97,9 +97,7 @@ function encodeOffsets(offsets, partitions) {
 
 /** @param {string | undefined} name @param {string} file Its last part is the default name. */
 function encodeReader(name, file = "") {
-	if (name !== undefined && (typeof name !== "string" || !/^[\w.-]{1,32}$/.test(name)))
-		throw new TypeError("name must have 1 to 32 letters, digits, dots, hyphens or underscores");
-	name ??= path.basename(file).replace(/[^\w.-]/gu, "_").slice(0, 32);
+	name = (typeof name === "string" && name !== "" ? name : path.basename(file)).replace(/[^\w.-]/gu, "_").slice(0, 32);
 	return name && `&reader=${name}`;
 }
 

@@ -44,10 +44,12 @@ async function fetchPartitions(gateway, deadline) {
 /**
  * Makes one attempt. A time such as "5m" moves, so it asks for all sets at once.
  * @param {Gateway} gateway @param {number[]} partitions @param {Query} query @param {Deadline} deadline
+ * @param {boolean} isWholeTopic It omits partitions=, so that the gateway refuses the position of a wider topic.
  */
-async function fetchPlaces(gateway, partitions, query, deadline) {
+async function fetchPlaces(gateway, partitions, query, deadline, isWholeTopic = false) {
 	const answers = await Promise.all(divide(partitions).map((set) =>
-		gateway.attempt(`/offsets?partitions=${set}${query(set)}`, undefined, deadline)));
+		gateway.attempt(`/offsets?${isWholeTopic ? query(set).slice(1) : `partitions=${set}${query(set)}`}`,
+			undefined, deadline)));
 	const words = answers.flatMap(({ body }) => body.toString().trim().split(","));
 	const found = new Map(words.map((word) => [parseInt(word, 10), /^\d+:(.*)$/.exec(word)?.[1]]));
 	const places = new Map(partitions.map((partition) => [partition, found.get(partition) ?? ""]));

@@ -36,7 +36,7 @@ class PlaceFile {
 			if (!handle) throw new LogbrokerError(`${name} is missing; ${ADVICE}`);
 			const file = new PlaceFile(name, handle, lock, tag);
 			const [place] = decode(fsSync.readFileSync(handle.fd)).split(/\s/, 1);
-			if (!isPlace(place)) throw new LogbrokerError(`${name} has no offset; ${ADVICE}`);
+			if (!isPlace(place)) throw file.makeNoOffsetError();
 			file.#write(place);
 			fsSync.ftruncateSync(handle.fd, FILE_BYTES);
 			await file.flush();
@@ -56,6 +56,10 @@ class PlaceFile {
 		// BigInt is slower, but some file systems need it.
 		const { ino } = fsSync.fstatSync(handle.fd, { bigint: true });
 		this.#inode = ino > Number.MAX_SAFE_INTEGER ? ino : Number(ino);
+	}
+
+	makeNoOffsetError() {
+		return new LogbrokerError(`${this.path} has no offset; ${ADVICE}`);
 	}
 
 	/** Throws unless the name still leads to this file, and the file has our last save. */

@@ -89,6 +89,7 @@ class Directory:
 
     def __init__(self, path: Path, topic: str) -> None:
         self.path, self._topic, self._tag = path, topic, os.urandom(4).hex()
+        self._was_seen = False
         self.held: dict[int, PlaceFile] = {}
 
     def count_files(self) -> int:
@@ -98,13 +99,14 @@ class Directory:
         try:
             found = re.fullmatch(r"(\S+)\s+([0-9]{1,9})", _files.decode_text(path.read_bytes()))
         except FileNotFoundError:
-            if not has_files:
+            if not has_files and not self._was_seen:
                 return 0
             found = None
         if not found:
             raise Error(f"{path} is missing or damaged; write the topic's name and the number of partition files into it")
         if found[1] != self._topic:
             raise Error(f"{path} belongs to the topic {found[1]}; give each topic its own directory")
+        self._was_seen = True
         return int(found[2])
 
     def add_files(self, count: int, places: dict[int, str]) -> int:
