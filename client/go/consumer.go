@@ -46,6 +46,7 @@ type Consumer struct {
 	turn      int    // the partition to read first
 	unsettled bool   // whether the places need settle before the next read
 	polls     bool   // false at the start and after a failure, when the answer should come at once
+	input     pulse  // of the running request
 	failure   *Error // of the last step
 
 	nextTend, nextSurvey time.Time
@@ -272,6 +273,8 @@ func (c *Consumer) ask(ctx context.Context, r request) (*answer, *Error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	r.pulse = &c.input
+	defer c.input.Store(nil)
 	tended := make(chan *Error)
 	tender := time.AfterFunc(time.Until(c.nextTend), func() { // Only this function uses c until it has sent its result.
 		err := c.tend()

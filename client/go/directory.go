@@ -45,42 +45,32 @@ func (d *directory) join(name any) string {
 	return filepath.Join(d.path, fmt.Sprint(name))
 }
 
-// open loads the directory, and creates it at the first start. It returns ErrFileInUse while another consumer does that.
+// open loads the directory, and creates it at the first start.
 func (d *directory) open() error {
 	if err := d.load(); !os.IsNotExist(err) {
 		return err
 	}
-	if err := createDirectory(d.path); err != nil && !os.IsExist(err) {
+	if err := createDirectory(d.path); !os.IsExist(err) {
 		return err
 	}
-	lock, err := createAndLock(d.join("lock"))
-	if err != nil {
-		return err
-	}
-	defer lock.Close()
-	if err := d.load(); !os.IsNotExist(err) {
-		return err
-	}
-	entries, err := os.ReadDir(d.path)
-	if err != nil {
+	return nil
+}
+
+// load reads the file "topic". That may be missing only before the first start.
+func (d *directory) load() error {
+	entries, err := os.ReadDir(d.path) // The names come first, because another process may be adding the files.
+	isNew := d.count == 0
+	if err != nil && isNew {
 		return err
 	}
 	for _, entry := range entries {
-		if strings.Trim(entry.Name(), "0123456789") == "" {
-			return d.damaged()
-		}
+		isNew = isNew && strings.Trim(entry.Name(), "0123456789") != ""
 	}
-	if err := flushDirectory(filepath.Dir(d.path)); err != nil {
-		return err
-	}
-	return d.saveCount(0)
-}
-
-// load reads the file "topic". That may be missing only until a load has found partitions.
-func (d *directory) load() error {
 	content, err := os.ReadFile(d.join("topic"))
-	if err != nil && (d.count == 0 || !os.IsNotExist(err)) {
+	if err != nil && !os.IsNotExist(err) {
 		return err
+	} else if err != nil && isNew {
+		return nil
 	}
 	words := topicText.FindStringSubmatch(decodeText(content))
 	if words == nil {
@@ -115,6 +105,14 @@ func (d *directory) extend(starts places) error {
 		return err
 	} else if d.count != before {
 		return ErrFileInUse
+	}
+	if before == 0 {
+		if err := flushDirectory(filepath.Dir(d.path)); err != nil {
+			return err
+		}
+		if err := d.saveCount(0); err != nil {
+			return err
+		}
 	}
 	for _, partition := range sortedKeys(starts) {
 		if err := writeFile(d.join(partition), nil, formatSave(starts[partition], d.tag)); err != nil {

@@ -147,8 +147,8 @@ func (c *Consumer) describeLack(lacking []int) string {
 
 func (c *Consumer) checkProgress(lacking []int) *Error {
 	cause := c.gateway.name + ": the gateway does not answer, or another consumer holds " + c.directory.join("lock")
-	switch {
-	case c.options.until == "" || time.Since(c.progressed) < progressWait:
+	switch input := c.input.Load(); {
+	case c.options.until == "", time.Since(c.progressed) < progressWait, input != nil && time.Since(*input) < progressWait:
 		return nil
 	case c.failure != nil:
 		cause = c.failure.cause.Error()

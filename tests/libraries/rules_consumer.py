@@ -260,6 +260,20 @@ def until_survives_a_skip_and_a_new_lock_during_one_request(scene: Scene) -> Non
     same(list_skips(scene), [1], "the skips")
 
 
+@rule(48, partitions=1, seconds=35)
+def until_waits_for_a_page_while_its_bytes_arrive(scene: Scene) -> None:
+    def trickle(request: Request) -> None:
+        whole = request.ask_gateway()
+        request.client.sendall(whole[:-11])
+        for byte in whole[-11:]:
+            time.sleep(3 if "/records" in request.target else 0)
+            request.client.sendall(bytes([byte]))
+
+    scene.fill(["a"])
+    scene.proxy.otherwise = trickle
+    same(catch_up(scene.proxied), ["a"], "the records")
+
+
 @rule(48, seconds=35)
 def until_gives_up_after_30_seconds_but_not_for_a_slow_function(scene: Scene) -> None:
     scene.fill(make_records(101), 0)

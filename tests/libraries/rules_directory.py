@@ -5,6 +5,7 @@ import itertools
 import os
 import re
 import shutil
+import threading
 import time
 from pathlib import Path
 
@@ -24,7 +25,7 @@ from jobs import (
     set_partitions,
     spread,
 )
-from proxy import Request, forward
+from proxy import Request, forward, forward_after
 from rules_files import AS_SERVICE, GROUP, USER, read_owner
 from scene import LANGUAGES, Scene, check, full_disk, make_records, mount_small_disk, rule, same, until
 
@@ -172,6 +173,27 @@ def a_consumer_warns_while_another_process_hangs_in_the_first_start(scene: Scene
         job = Job(scene.topic)
         until(lambda: f"another consumer of {DIRECTORY}" in scene.stderr(), "the warning")
     job.await_record("a")
+
+
+@rule(44, partitions=1)
+def the_slower_of_two_first_starts_keeps_the_files_of_the_faster(scene: Scene) -> None:
+    scene.fill(["a"])
+    overtaken = threading.Event()
+    scene.proxy.script = [forward, forward_after(overtaken)]
+    slower = Job(scene.proxied, since="1h")
+    until(lambda: any("/offsets" in request.target for request in scene.proxy.requests), "the request for the starts")
+    Job(scene.topic).await_save(0, 1)
+    before = read_files()
+    overtaken.set()
+    slower.run.goes_on(2)
+    same(read_files(), before, "the directory")
+    check_handled_once(scene)
+
+
+@rule(45)
+def a_mistyped_topic_leaves_a_new_directory_usable(scene: Scene) -> None:
+    Job(scene.open(name="evnts")).run.fails("Refused", status=404)
+    catch_up(scene.topic)
 
 
 @rule(45, partitions=2)

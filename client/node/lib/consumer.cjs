@@ -288,7 +288,7 @@ class Consumer {
 			if (isRetry) await this.#takeLocks();
 			// The last attempt still gets some time, so that the error has the real cause.
 			const timeout = Math.max(this.#due.failure - now(), 2 * LOCK_MS);
-			return attempt(new Deadline({ timeout, signal }), live);
+			return attempt(Object.assign(new Deadline({ timeout, signal }), { limitsPauses: true }), live);
 		}, (error) => {
 			if (error instanceof Refused) throw this.#explain(error);
 			if (!(error instanceof Unavailable) || now() >= this.#due.failure) throw error;

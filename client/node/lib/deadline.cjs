@@ -41,6 +41,8 @@ const makeTimeoutError = () => new DOMException("timed out", "TimeoutError");
 class Deadline {
 	#end;
 	#signal;
+	/** If true, an answer may take any time, and the time left limits only each of its pauses. */
+	limitsPauses = false;
 
 	/**
 	 * @param {import("../index.cjs").WaitOptions} options

@@ -86,6 +86,7 @@ async function lockDirectory(name) {
 	const own = crypto.randomUUID();
 	let server, isHeld = false;
 	try {
+		if (await hasOtherFollower(base)) return undefined; // This look only saves work for a standby.
 		server = await listen(`${base}/${own}`);
 		await giveAway(`${base}/${own}`);
 		// Another follower may have removed our socket just before we began to listen.

@@ -128,7 +128,7 @@ class Connection:
             if not piece:
                 raise Failed("the connection ended before the whole answer")
             self._input += piece
-            self.is_answering = True
+            self.is_answering, waiter.last_input = True, clock()
             answer, writing = next(parser), False
         self._idle_since = clock() if answer.keeps_connection and not self._input else -math.inf
         return answer

@@ -61,6 +61,7 @@ class Waiter(ABC):
     """Waits for one call, until its timeout or until `is_stopped` returns true. Raises TimedOut or Stopped."""
 
     chore: Callable[[], Awaitable[None]] | None = None  # It runs every CHECK_SECONDS of a wait, and its error ends the wait.
+    last_input = -math.inf  # The time of the last bytes of an answer.
 
     def __init__(self, timeout: float | None = None, is_stopped: Callable[[], bool] | None = None) -> None:
         now = clock()
