@@ -473,6 +473,22 @@ START_TEST(a_replaced_log_leaves_the_list_before_a_job_closes_it)
 }
 END_TEST
 
+START_TEST(a_removed_index_is_written_anew_despite_a_damaged_record)
+{
+	char path[LOGKIT_PATH_BYTES];
+
+	append_chunks(RECORDS, RECORDS);
+	logkit_segment_path(&kit, 0, path);
+	logkit_change(path, INT64_C(100) * RECORD_BYTES, "\xff\xff\xff\xff", 4);
+	logkit_remove_index(&kit, 0);
+	append_chunks(40, 40);
+	logkit_reopen(&kit);
+	expect_found(99);
+	expect_found(PER_PAGE);
+	expect_found(RECORDS + 39);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -499,5 +515,6 @@ main(void)
 	tcase_add_test(tests, idle_segments_do_not_take_the_descriptors_of_readers);
 	tcase_add_test(tests, a_crowd_of_readers_does_not_load_for_each_fetch);
 	tcase_add_test(tests, a_replaced_log_leaves_the_list_before_a_job_closes_it);
+	tcase_add_test(tests, a_removed_index_is_written_anew_despite_a_damaged_record);
 	return unit_run(suite);
 }

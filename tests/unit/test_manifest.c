@@ -545,6 +545,29 @@ START_TEST(an_accepted_gap_is_reported_once_and_blames_no_file)
 }
 END_TEST
 
+/* The log start in the header, or a field of the second entry. */
+static const struct {
+	bool in_header;
+	int position, value;
+} impossible[] = { { true, 32, -2 }, { true, 32, 4 }, { false, 0, 10 }, { false, 8, 9 }, { false, 8, 19 }, { false, 16, -1 } };
+
+START_TEST(impossible_numbers_with_a_valid_checksum_are_damage)
+{
+	size_t bytes, summed = (impossible[_i].in_header ? MANIFEST_HEADER_BYTES : MANIFEST_ENTRY_BYTES) - 4;
+	uint8_t *whole = logkit_read_file(path, &bytes), *part = impossible[_i].in_header ? whole : whole + manifest_bytes(1);
+	struct manifest manifest;
+	enum manifest_state state;
+
+	bytes_put_i64(part + impossible[_i].position, impossible[_i].value);
+	bytes_put_u32(part + summed, crc32c(part, summed));
+	logkit_write_file(path, whole, bytes);
+	free(whole);
+	ck_assert_int_eq(manifest_read(dir_fd, &manifest, &state), 0);
+	ck_assert_int_eq(state, MANIFEST_DAMAGED);
+	manifest_free(&manifest);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -577,5 +600,7 @@ main(void)
 	tcase_add_test(tests, damage_in_a_copy_is_not_taken_for_a_torn_append);
 	tcase_add_loop_test(tests, a_failed_compaction_keeps_the_manifest, 0, 2);
 	tcase_add_test(tests, an_accepted_gap_is_reported_once_and_blames_no_file);
+	tcase_add_loop_test(tests, impossible_numbers_with_a_valid_checksum_are_damage, 0,
+	    sizeof(impossible) / sizeof(impossible[0]));
 	return unit_run(suite);
 }

@@ -558,6 +558,20 @@ START_TEST(a_journal_that_was_cut_from_outside_is_not_reused)
 }
 END_TEST
 
+START_TEST(a_frame_makes_nothing_durable_in_a_log_that_failed_meanwhile)
+{
+	struct journal_entry entry;
+
+	partition_keep_tail(kit.p, true);
+	logkit_append(&kit, 1, SIZE);
+	ck_assert(partition_journal_begin(kit.p, &entry));
+	logkit_set_fault((struct logkit_fault){ .call = CALL_FDATASYNC, .at = 1, .error = EIO });
+	ck_assert_int_eq(logkit_barrier(&kit), -1);
+	partition_journal_finish(kit.p, &entry);
+	ck_assert_int_eq(partition_durable_end(kit.p), END);
+}
+END_TEST
+
 static void
 add_fault_tests(TCase *tests)
 {
@@ -581,6 +595,7 @@ add_fault_tests(TCase *tests)
 	tcase_add_test(tests, a_log_on_a_full_disk_is_not_served_if_its_flush_fails);
 	tcase_add_test(tests, a_log_on_a_full_disk_is_not_served_with_a_gap_in_its_journal);
 	tcase_add_test(tests, a_journal_that_was_cut_from_outside_is_not_reused);
+	tcase_add_test(tests, a_frame_makes_nothing_durable_in_a_log_that_failed_meanwhile);
 }
 
 int
