@@ -11,6 +11,8 @@ declare -A sources_of=(
 	[covering]='tests/faults/test_*.c tests/unit/test_*.c'
 	[covered]='worker/storage/*.c worker/recovery/*.c worker/requests/*.c'
 )
+# Only these reach some functions of worker/requests.
+sources_of[covering]+=$(printf ' tests/blackbox/test_%s.c' access journal_life protocol read_dated retention_broker shortage trim)
 
 fail() {
 	echo "error: $*" >&2

@@ -279,13 +279,14 @@ part_drill() {
 }
 
 run_with_coverage() {
-	"build/coverage/$1"
+	srcdir=$PWD "build/coverage/$1"
 }
 
 # Only the worker's code counts. It is not optimized, so that each branch is one of the source's.
 build_coverage() {
 	configure coverage gcc '-g1 -O2' LDFLAGS=--coverage && build coverage CFLAGS='-O0 --coverage' libstorage.a libworker.a &&
-	    build coverage logsupervisor logworker logbroker && build_tests coverage '-g1 -Og' $(list coverage preloads) "$@"
+	    build coverage logsupervisor logworker logbroker loggateway &&
+	    build_tests coverage '-g1 -Og' $(list coverage preloads) "$@"
 }
 
 # A worker that is killed leaves no counts.

@@ -20,7 +20,7 @@ suites += \
 %C%_test_lib_event_SOURCES = %D%/test_lib_event.c tests/kit/resolver.h tests/kit/resolver.c
 %C%_test_lib_allocations_SOURCES = %D%/test_lib_allocations.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_replay_SOURCES = %D%/test_replay.c tests/kit/allocations.h tests/kit/allocations.c
-suites += %D%/test_space
+suites += %D%/test_client %D%/test_space
 %C%_test_space_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns,--wrap=fopen,--wrap=fopen64
 suites += %D%/test_history
 %C%_test_checkpoint_SOURCES = \
