@@ -93,7 +93,7 @@ func (d *directory) saveCount(count int) error {
 	return replaceFile(d.join("topic"), fmt.Sprintln(d.topic, count))
 }
 
-// extend adds the files of the next partitions. It returns ErrFileInUse if another consumer has come first.
+// extend adds the files of the next partitions. It returns ErrFileInUse if another consumer was faster.
 func (d *directory) extend(starts places) error {
 	lock, err := createAndLock(d.join("lock"))
 	if err != nil {

@@ -27,7 +27,7 @@ useradd() {
 	grep -qx "User=$2" mailer@.service
 }
 
-# Stands in for systemd. It runs the template's ExecStart, and restarts nothing by itself.
+# Replaces systemd. It runs the template's ExecStart, and restarts nothing by itself.
 systemctl() {
 	local unit command
 	for unit in "${@:2}"; do
