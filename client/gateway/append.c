@@ -356,6 +356,7 @@ check_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
 		return false;
 	status = body_check(&exchange->append.body, is_conditional(exchange) ? MIN(max_bytes, find_room(exchange, 1)) : max_bytes,
 	    problem);
+	exchange_note_progress(exchange);	/* A slow processor can need seconds for a large body. */
 	if (status == 0 && exchange->append.body.record_count == 0 && is_conditional(exchange)) {
 		exchange_fail(exchange, 400, "expect needs at least one record; HEAD gives the end without an append");
 		return false;

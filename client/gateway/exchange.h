@@ -115,7 +115,7 @@ void exchange_fail(struct exchange *exchange, int status, const char *format, ..
 
 /* Sets the deadline, so that the client gets its 503 within 4 s from now. A range that has begun waits for request_timeout. */
 void exchange_renew(struct exchange *exchange);
-/* Extends the deadline after an answer, because the next step may need a new connection. After a retry, the deadline stays. */
+/* Extends the deadline after a step, because the next one may need a new connection. After a retry, the deadline stays. */
 void exchange_note_progress(struct exchange *exchange);
 
 /* Replaces the timer, so that `then` is called at `until_ns`. INT64_MAX cancels the timer. */

@@ -228,6 +228,7 @@ sort_body(struct exchange *exchange, const struct lb_topic_metadata *topic)
 		return false;
 	if (buffer_reserve(&exchange->spread.shares, bytes))
 		status = keys_sort(&exchange->append.body, &rules, get_share(exchange, 0), problem);
+	exchange_note_progress(exchange);	/* A slow processor can need seconds for a large body. */
 	if (status == 0)
 		exchange->spread.shares.size = bytes;
 	else if (status == 503)
