@@ -34,7 +34,7 @@ static const struct script scripts[] = {
 	    "for run in 1 2; do $plain logbroker consume -n 1 --checkpoint dir/cp t; echo exit $?; done; chmod 700 dir",
 	    "1\nexit 0\n2\nexit 0\n", NULL },
 	{ "a failure names its remedy",
-	    "for command in 'consume --checkpoint no/cp t' 'topics --checkpoint .' 'produce t no' 'verify no'; do\n"
+	    "for command in 'consume --checkpoint no/cp t' 'consume --checkpoint . t' 'produce t no' 'verify no'; do\n"
 	    "  logbroker $command 2>&1 | sed 's/.*; //'\n"
 	    "done",
 	    "create its directory\nname a file\ncheck the path\ncheck the path\n", NULL },
