@@ -372,15 +372,24 @@ START_TEST(a_replay_fails_if_the_disk_does_not_keep_it)
 }
 END_TEST
 
+/* The segment has one more record than the journal. */
+static const struct {
+	struct replay_options options;
+	int end;
+} cuts[] = {
+	{ { .from_disk = true, .failed = true,  .published_end = END },     END },
+	{ { .from_disk = true, .failed = true,  .published_end = END + 1 }, END + 1 },
+	{ { .from_disk = true, .failed = true,  .published_end = NONE },    END + 1 },
+	{ { .from_disk = true, .failed = false, .published_end = END },     END + 1 },
+};
+
 START_TEST(a_replay_after_a_failed_flush_cuts_only_unpublished_records)
 {
-	const struct replay_options options = { .from_disk = true, .failed = true, .published_end = END + _i };
-
 	logkit_append(&kit, 1, SIZE);
 	logkit_flip(segment, FLUSHED * RECORD + 20);
 	cut_power((END + 1) * RECORD);
-	ck_assert_int_eq(replay_apply(kit.data_fd, &set.runs[0].entry, &options), REPLAY_NEEDED);
-	expect_log(END + _i);
+	ck_assert_int_eq(replay_apply(kit.data_fd, &set.runs[0].entry, &cuts[_i].options), REPLAY_NEEDED);
+	expect_log(cuts[_i].end);
 }
 END_TEST
 
@@ -581,7 +590,7 @@ add_fault_tests(TCase *tests)
 	tcase_add_loop_test(tests, a_failed_read_gives_an_error_and_no_part_of_the_records, 0, 2);
 	tcase_add_loop_test(tests, no_fault_makes_needed_records_look_obsolete, 0, 2);
 	tcase_add_test(tests, a_replay_fails_if_the_disk_does_not_keep_it);
-	tcase_add_loop_test(tests, a_replay_after_a_failed_flush_cuts_only_unpublished_records, 0, 2);
+	tcase_add_loop_test(tests, a_replay_after_a_failed_flush_cuts_only_unpublished_records, 0, sizeof(cuts) / sizeof(cuts[0]));
 	tcase_add_loop_test(tests, a_run_of_another_format_segment_or_directory_is_foreign, 0, 3);
 	tcase_add_test(tests, the_journal_of_a_missing_segment_stays_and_is_reported);
 	tcase_add_loop_test(tests, a_failed_removal_is_reported, 0, 2);
