@@ -617,19 +617,24 @@ END_TEST
 
 START_TEST(a_segment_that_cannot_be_opened_is_tried_again)
 {
-	int errors[] = { EMFILE, EACCES };
+	static const struct logkit_fault faults[] = {
+		{ .call = CALL_OPEN, .at = 1, .error = EMFILE },
+		{ .call = CALL_OPEN, .at = 1, .error = EACCES },
+		{ .call = CALL_FSTAT, .at = 1, .error = EIO },
+		{ .call = CALL_FSTAT, .at = 2, .error = EIO },
+	};
 	struct partition_place place;
 	struct partition_load *load;
 	int64_t rounds = 0;
 
 	four_segments(RECORD_CRC32C);
 	logkit_open(&kit);
-	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = errors[_i] });
+	logkit_set_fault(faults[_i]);
 	ck_assert_int_eq(partition_find(kit.p, 10, &place), PARTITION_COLD);
 	load = partition_load_begin(kit.p, 10);
 	partition_load_run(load);
 	ck_assert_int_eq(partition_load_finish(kit.p, load), -1);
-	ck_assert_int_eq(errno, errors[_i]);
+	ck_assert_int_eq(errno, faults[_i].error);
 	ck_assert_int_eq(partition_find(kit.p, 10, &place), PARTITION_BROKEN);
 	ck_assert_int_eq(errno, EBADMSG);
 	logkit_expect(&kit, 0, 9, 100);
@@ -1013,7 +1018,7 @@ add_tests(TCase *tests, bool mapped)
 	tcase_add_loop_test(tests, a_missing_segment_is_a_hole_and_told_at_start, 0, FORMATS);
 	tcase_add_loop_test(tests, a_missing_segment_behind_a_good_one, 0, FORMATS);
 	tcase_add_loop_test(tests, overlapping_segments_are_left_alone_and_both_readable, 0, FORMATS);
-	tcase_add_loop_test(tests, a_segment_that_cannot_be_opened_is_tried_again, 0, 2);
+	tcase_add_loop_test(tests, a_segment_that_cannot_be_opened_is_tried_again, 0, 4);
 	tcase_add_test(tests, many_segments_are_not_all_kept_open);
 	tcase_add_test(tests, two_loads_of_one_segment);
 	tcase_add_loop_test(tests, a_place_that_is_not_in_memory_is_loaded, 0, 2);
