@@ -4,10 +4,11 @@ test_scripts += %D%/lag.sh tests/libraries/sample.sh
 suites += %D%/test_calls %D%/test_offsets %D%/test_refusals
 suites += %D%/test_container %D%/test_failures %D%/test_load %D%/test_memory %D%/test_requests %D%/test_round_trip %D%/test_rules
 suites += %D%/test_condition %D%/test_crowds %D%/test_gaps %D%/test_limit %D%/test_random_reads %D%/test_range %D%/test_topic
-suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored %D%/test_stalls %D%/test_polls
+suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored %D%/test_stalls %D%/test_polls %D%/test_ends
 endif
 %C%_test_crowds_SOURCES = %D%/test_crowds.c %D%/topic_kit.c
 %C%_test_drain_SOURCES = %D%/test_drain.c %D%/topic_kit.c
+%C%_test_ends_LDADD = $(gateway_libraries) $(LDADD)
 %C%_test_failures_SOURCES = %D%/test_failures.c %D%/tunnel.c %D%/tunnel.h
 %C%_test_restarts_SOURCES = %D%/test_restarts.c %D%/manager.c %D%/manager.h
 %C%_test_gaps_SOURCES = %D%/test_gaps.c %D%/topic_kit.c %D%/topic_kit.h
