@@ -11,6 +11,7 @@ PATH=$build:$PATH
 
 # check FUNCTION [ARGUMENT...]: one test. Its first failing command fails it.
 check() {
+	[[ ${LOGBROKER_TEST_OMIT:-} != *" $1 "* ]] || return 0
 	local directory=$scratch/$((checks += 1)) status
 	mkdir "$directory"
 	(

@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -62,6 +63,23 @@ unit_sample(void)
 	int every = text != NULL ? atoi(text) : 1;
 
 	return every >= 1 ? every : 1;
+}
+
+int
+unit_sample_start(int every)
+{
+	const char *text = getenv("LOGBROKER_TEST_START");
+
+	return text != NULL ? (int)(strtoul(text, NULL, 10) % (unsigned long)every) : 0;
+}
+
+void
+unit_work_in_memory(void)
+{
+	struct statvfs room;
+
+	if (access("/dev/shm", W_OK) == 0 && statvfs("/dev/shm", &room) == 0 && (uint64_t)room.f_bavail * room.f_frsize >= 1 << 30)
+		setenv("TMPDIR", "/dev/shm", 1);
 }
 
 pid_t
@@ -134,8 +152,12 @@ void
 unit_add_test(TCase *tcase, const TTest *test, int first, int end)
 {
 	static int matches;
-	const char *only = getenv("LOGBROKER_TEST_ONLY");
+	const char *only = getenv("LOGBROKER_TEST_ONLY"), *omitted = getenv("LOGBROKER_TEST_OMIT");
+	char word[256];
 
+	snprintf(word, sizeof(word), " %s ", test->name);
+	if (omitted != NULL && strstr(omitted, word) != NULL)
+		return;
 	if (only == NULL || (strcmp(only, test->name) == 0 && ++matches == 1))
 		_tcase_add_test(tcase, test, 0, 0, first, end);
 }

@@ -23,6 +23,11 @@ uint32_t unit_random(uint32_t *state);
 /* Of exhaustive tables every n-th entry is tried, of random rounds as many fewer: LOGBROKER_TEST_SAMPLE, or 1. Only where
  * another run tries all. */
 int unit_sample(void);
+/* Returns the first row to try, from 0 to `every` - 1. ./runtests derives LOGBROKER_TEST_START from the commit. */
+int unit_sample_start(int every);
+
+/* Points TMPDIR at /dev/shm if that has room. A container's 64 MB are too few for tests that run side by side. */
+void unit_work_in_memory(void);
 
 /*
  * fork(), which fails the test on an error. The child must not assert the result itself: even a true assertion allocates, and
@@ -39,7 +44,10 @@ void unit_skip(const char *reason);
 /* Adds a test case to the suite. The timeout applies to each of its tests. */
 TCase *unit_add_case(Suite *suite, const char *name, double timeout_s);
 
-/* Check can only select whole cases. With LOGBROKER_TEST_ONLY=NAME, these macros add that test alone, to its first case. */
+/*
+ * Check can only select whole cases. With LOGBROKER_TEST_ONLY=NAME, these macros add that test alone, to its first case.
+ * They leave out the tests in LOGBROKER_TEST_OMIT, which has a space before and after each name.
+ */
 void unit_add_test(TCase *tcase, const TTest *test, int first, int end);
 #undef tcase_add_test
 #undef tcase_add_loop_test
