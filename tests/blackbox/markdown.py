@@ -12,11 +12,13 @@ from html.parser import HTMLParser
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-TOP = Path(__file__).resolve().parents[2]
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "examples"))
+
+from manual import PAGES, TOP, list_displays, unescape  # noqa: E402
+
 COPY = TOP / "man/markdown"
-PAGES = sorted(TOP.glob("man/[!.]*.[1-9]"))
 READMES = [TOP / folder / "README.md" for folder in (".", "client/python", "client/go", "client/node")]
-ESCAPES = {"e": "\\", "&": "", "-": "-", "(aq": "'", "(dq": '"', "(ga": "`", "(ha": "^", "(ti": "~"}
 
 # Lines that the converter must refuse, and a part of its message.
 REFUSED = {
@@ -76,10 +78,6 @@ def render_copy(page: Path) -> Rendered:
     return render(COPY / f"{page.name}.md")
 
 
-def unescape(text: str) -> str:
-    return re.sub(r"\\(\(..|.)", lambda match: ESCAPES.get(match[1], match[0]), text)
-
-
 def compare(expected: list[str], found: list[str]) -> Iterator[str]:
     return difflib.unified_diff(expected, found, "mdoc", "Markdown", n=2, lineterm="")
 
@@ -121,8 +119,7 @@ def unknown_markup_is_refused() -> Iterator[str]:
 
 def code_blocks_equal_their_source(page: Path) -> Iterator[str]:
     """Prototypes have no layout in mdoc; the_text_is_complete compares them."""
-    displays = re.findall(r"^\.Bd -literal.*\n((?s:.*?))^\.Ed$|^\.Dl (.*\n)", page.read_text("utf-8"), re.MULTILINE)
-    expected = [unescape(block or line) for block, line in displays]
+    expected = list_displays(page.name)
     found = [block for block in render_copy(page).blocks if block in expected or not re.fullmatch(r"([\w *]+\([^;]*\);\n)+", block)]
     return compare(list(map(repr, expected)), list(map(repr, found)))
 

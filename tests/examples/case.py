@@ -162,10 +162,11 @@ class Broker:
 
 
 class Case:
+    end_start: Callable[[], object]  # lets the launcher start another case; idempotent
+
     def __init__(self, row: Row, mishap: str) -> None:
         self.row, self.mishap = row, VARIANTS.get(mishap, mishap)
         self.processes: list[subprocess.Popen[bytes]] = []
-        self._isolate()
         self.broker = self.make_broker(mishap)
         self.relay = Relay({9092: NATIVE_PORT, 9094: HTTP_PORT})
         self.broker.start()
@@ -175,16 +176,6 @@ class Case:
 
     def make_broker(self, mishap: str) -> Broker:
         return Broker(self.row, "32m" if mishap == "full" else "1g")
-
-    @staticmethod
-    def _isolate() -> None:
-        run("ip", "link", "set", "lo", "up", "mtu", "9000")
-        run("mount", "-t", "tmpfs", "none", "/run")
-        Path("/run/logbroker").mkdir()
-        for name in "tcp_rmem", "tcp_wmem":  # large buffers would hide a slow or held link
-            Path("/proc/sys/net/ipv4", name).write_text("4096 65536 131072")
-        for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
-            del os.environ[name]
 
     def serve(self, command: str, port: int) -> None:
         """Starts a server that the example needs, such as a proxy, and waits until it listens on 127.0.0.1."""

@@ -7,7 +7,7 @@ rows_*.py. Output, tables, settings and single commands need neither.
 import re
 from collections.abc import Iterator
 
-from manual import TOP, Display, File, Source, list_displays, split_commands
+from manual import PAGES, TOP, Display, File, Source, list_displays, split_commands
 
 # Matches any sign that an example uses the broker.
 CLIENT = r"""\blogbroker\ (?:\S+\ )*?(?:produce|consume|replay|follow|tail|dump)\b | \blogbroker-(?:journal|kafka\ mirror)\b
@@ -52,7 +52,7 @@ def find_strays(sources: list[Source]) -> Iterator[str]:
         except LookupError as error:
             yield str(error)
     advice = "give it a row in tests/examples/rows_*.py, or a reason in EXEMPT there"
-    for page in ["README.md", *sorted(path.name for path in TOP.glob("man/[!.]*.[1-9]"))]:
+    for page in ["README.md", *(path.name for path in PAGES)]:
         for program in (program for display in list_displays(page) for program in find_programs(page, display)):
             if not is_covered(page, program, present):
                 yield f"{page} has the example '{program.splitlines()[0]}'; {advice}"
@@ -64,7 +64,7 @@ def find_strays(sources: list[Source]) -> Iterator[str]:
 
 def find_unsafe_units() -> Iterator[str]:
     """By default, systemd also sends SIGTERM to a consumer's child. tests/vm shows the record that this loses."""
-    for page in sorted(path.name for path in TOP.glob("man/[!.]*.[1-9]")):
+    for page in (path.name for path in PAGES):
         for display in list_displays(page):
             if (start := re.search(r"(?m)^ExecStart=.+", display)) and "KillMode=mixed" not in display.splitlines():
                 yield f"{page} has a unit with '{start[0]}'; add KillMode=mixed"

@@ -5,11 +5,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
+PAGES = sorted(TOP.glob("man/[!.]*.[1-9]"))
 ESCAPES = {r"\e": "\\", r"\&": "", r"\-": "-", r"\(aq": "'", r"\(dq": '"', r"\(ha": "^", r"\(ti": "~", r"\(ga": "`"}
 
 
 def read_page(page: str) -> str:
-    return (TOP / page if page == "README.md" else TOP / "man" / page).read_text()
+    return (TOP / page if page == "README.md" else TOP / "man" / page).read_text("utf-8")
 
 
 def unescape(text: str) -> str:

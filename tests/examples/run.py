@@ -18,6 +18,7 @@ waiting for ever fail, whatever the row expects. The rows are the lists ROWS in 
     mishaps.py   the columns
     verdict.py   the result, from what the log holds and what the example printed
     guard.py     which examples need a row
+    launcher.py  how a case gets its process and namespaces
 
 Each case has its own directory and its own network, mount and process namespaces. So an example uses the addresses that it
 prints, localhost:9092 and localhost:9094, any other port is free, and no process outlives the case. A relay on those two ports
@@ -25,6 +26,7 @@ holds the traffic in the middle of the example's work, and the mishap begins the
 """
 
 import argparse
+import atexit
 import importlib
 import os
 import re
@@ -33,29 +35,28 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from fnmatch import fnmatch
+from functools import partial
 from pathlib import Path
 from types import ModuleType
+from typing import TypeVar
 
-sys.dont_write_bytecode = not sys.pycache_prefix
+sys.dont_write_bytecode = True
 
 from case import Case, Failure  # noqa: E402
 from guard import check_rules, find_strays, find_unsafe_units  # noqa: E402
+from launcher import PROCESSORS, Launcher  # noqa: E402
 from manual import TOP  # noqa: E402
 from mishaps import MISHAPS  # noqa: E402
 from table import Row  # noqa: E402
 from verdict import judge  # noqa: E402
 
+T = TypeVar("T")
 HERE = Path(__file__).resolve().parent
-ISOLATE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
-ISOLATE += ["--map-root-user"] if os.geteuid() != 0 else []
 CASE_SECONDS = 600
 CASES_PER_PROCESSOR = 14  # the cases mostly wait
-
-
-def load_families() -> list[ModuleType]:
-    return [importlib.import_module(path.stem) for path in sorted(HERE.glob("rows_*.py"))]
 
 
 def run_guard(families: list[ModuleType]) -> list[tuple[str, str]]:
@@ -66,15 +67,12 @@ def run_guard(families: list[ModuleType]) -> list[tuple[str, str]]:
     return [("guard", "\nFAIL ".join(["see below", *messages]))] if messages else []
 
 
-def run_inside(name: str) -> int:
-    """Runs the case ROW:MISHAP as the first process of its namespaces, and prints its result."""
-    os.setsid()  # Linux shares the processors between sessions; in one session, all relays would starve together
-    row_name, mishap = name.split(":")
-    module = importlib.import_module(os.environ["ROWS_MODULE"])
-    row = next(row for row in module.ROWS if row.name == row_name)
+def run_inside(row: Row, mishap: str) -> int:
+    """Runs a case as the first process of its namespaces, and prints its result."""
     expected = row.expected(mishap)
     try:
         case = Case(row, mishap)
+        case.end_start()
         MISHAPS[mishap](case, row.role)
         print(judge(expected, row.role.finish(case)))
     except Failure as failure:
@@ -103,38 +101,15 @@ def read_end(path: Path) -> str:
     return "".join(f"\nFAIL {path.name}: {line[:200]}" for line in lines)
 
 
-def run_case(row: Row, mishap: str, scratch: Path, prepared: Future[str]) -> tuple[bool, str]:
+def run_case(launcher: Launcher, row: Row, mishap: str, scratch: Path, prepared: Future[str]) -> tuple[bool, str]:
     """Returns whether the case passed, and its result or the reason."""
     if error := prepared.result():
         return False, error
     directory = shutil.copytree(scratch / row.name, scratch / f"{row.name}.{mishap}", symlinks=True)
-    module = next(name for name, module in list(sys.modules.items()) if name.startswith("rows_") and row in module.ROWS)
-    command = [*ISOLATE, sys.executable, str(HERE / "run.py"), "--inside", f"{row.name}:{mishap}"]
-    began = time.monotonic()
-    try:
-        done = subprocess.run(command, cwd=directory, env=os.environ | {"ROWS_MODULE": module}, stdin=subprocess.DEVNULL,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=CASE_SECONDS)
-        passed, text = done.returncode == 0, done.stdout.strip()
-    except subprocess.TimeoutExpired:
-        passed, text = False, f"no end after {CASE_SECONDS} s"
-    print(f"{row.name}:{mishap} took {time.monotonic() - began:.0f} s", flush=True)
+    passed, text = launcher.run(f"{row.name}:{mishap}", directory)
     if not passed:
         text += "".join(read_end(directory / name) for name in ("stderr", "browser.err", "broker.err"))
     return passed, text
-
-
-def run_cases(cases: list[tuple[Row, str]], scratch: Path) -> dict[tuple[str, str], tuple[bool, str]]:
-    processors = len(os.sched_getaffinity(0))
-    rows = {row.name: row for row, _ in cases}
-    futures = {}
-    with (ThreadPoolExecutor(processors) as builders, ThreadPoolExecutor(processors) as costly,
-          ThreadPoolExecutor(CASES_PER_PROCESSOR * processors) as cheap):
-        prepared = {name: builders.submit(prepare, row, scratch / name) for name, row in rows.items()}
-        for row, mishap in sorted(cases, key=lambda case: -case[0].estimate_seconds(case[1])):
-            runners = costly if row.costly else cheap
-            futures[row.name, mishap] = runners.submit(run_case, row, mishap, scratch, prepared[row.name])
-            time.sleep(0.15)  # staggers the starts of the cases
-    return {(row.name, mishap): futures[row.name, mishap].result() for row, mishap in cases}
 
 
 def print_table(cells: dict[tuple[str, str], str]) -> None:
@@ -146,23 +121,23 @@ def print_table(cells: dict[tuple[str, str], str]) -> None:
         print("|", "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
 
 
-def choose_cases(rows: list[Row], patterns: list[str], variants: bool) -> list[tuple[Row, str]]:
-    cases = [(row, mishap) for row in rows for mishap in (row.variants() if variants else row.mishaps())]
-    chosen: set[tuple[str, str]] = set()
-    for pattern in patterns or ["*"]:
-        rows_wanted, _, wanted = pattern.partition(":")
-        columns = {wanted} if wanted else MISHAPS.keys() - {"calm"}
-        found = {(row.name, mishap) for row, mishap in cases if fnmatch(row.name, rows_wanted or "*") and mishap in columns}
+def choose(cases: dict[str, T], patterns: list[str]) -> list[T]:
+    """Returns the cases whose names match. Either side of a pattern's colon may be empty, but the mishap calm must be named."""
+    chosen: set[str] = set()
+    for pattern in patterns or [":"]:
+        left, _, right = pattern.partition(":")
+        found = {name for name in cases if fnmatch(name, f"{left or '*'}:{right or '*'}") and (right or not name.endswith(":calm"))}
         if not found:
-            sys.exit(f"run.py: no case matches '{pattern}'; --list shows the table")
+            sys.exit(f"run.py: no case matches '{pattern}'; --list shows them")
         chosen |= found
-    return [(row, mishap) for row, mishap in cases if (row.name, mishap) in chosen]
+    return [case for name, case in cases.items() if name in chosen]
 
 
-def find_obstacle(row: Row, isolated: bool) -> str:
-    if not isolated:
-        return "needs root or user namespaces"
-    return ", ".join(f"no {program}" for program in row.needs if not shutil.which(program))
+def can_run(name: str, obstacle: str, needs: Iterable[str]) -> bool:
+    """Reports the case as skipped if there is an obstacle, or if a program that it needs is missing."""
+    if reason := obstacle or ", ".join(f"no {program}" for program in needs if not shutil.which(program)):
+        print(f"SKIPPED {name}: {reason}")
+    return not reason
 
 
 def set_environment() -> None:
@@ -174,21 +149,34 @@ def set_environment() -> None:
     os.environ.update(TOP=str(TOP), LOGBROKER_BUILD=str(build), PATH=f"{build}:{os.environ['PATH']}:/usr/sbin:/sbin")
 
 
+def make_scratch(prefix: str, keep: bool) -> Path:
+    scratch = Path(tempfile.mkdtemp(prefix=prefix)).resolve()
+    atexit.register(lambda: print(f"the cases are in {scratch}") if keep else shutil.rmtree(scratch))
+    return scratch
+
+
+def report(suite: str, checks: int, failures: list[tuple[str, str]]) -> int:
+    for name, reason in failures:
+        print(f"tests/{suite}/run.py:1:F:{suite}:{name}:0: {reason}")
+    print(f"{100 * (checks - len(failures)) // checks}%: Checks: {checks}, Failures: {len(failures)}, Errors: 0")
+    return 1 if failures else 0
+
+
 def run_table(cases: list[tuple[Row, str]], keep: bool) -> list[tuple[str, str]]:
     """Prints the table and the skipped cases. Returns the name and reason of each failure."""
     set_environment()
-    isolated = subprocess.run([*ISOLATE, "true"], stderr=subprocess.DEVNULL).returncode == 0
-    for row, mishap in cases:
-        if obstacle := find_obstacle(row, isolated):
-            print(f"SKIPPED {row.name}:{mishap}: {obstacle}")
-    scratch = Path(tempfile.mkdtemp(prefix="examples."))
-    try:
-        results = run_cases([case for case in cases if not find_obstacle(case[0], isolated)], scratch)
-    finally:
-        if keep:
-            print(f"the cases are in {scratch}")
-        else:
-            shutil.rmtree(scratch)
+    launcher = Launcher({f"{row.name}:{mishap}": partial(run_inside, row, mishap) for row, mishap in cases}, CASE_SECONDS)
+    cases = [(row, mishap) for row, mishap in cases if can_run(f"{row.name}:{mishap}", launcher.obstacle, row.needs)]
+    rows = {row.name: row for row, _ in cases}
+    scratch, futures = make_scratch("examples.", keep), {}
+    with (ThreadPoolExecutor(PROCESSORS) as builders, ThreadPoolExecutor(PROCESSORS) as costly,
+          ThreadPoolExecutor(CASES_PER_PROCESSOR * PROCESSORS) as cheap):
+        prepared = {name: builders.submit(prepare, row, scratch / name) for name, row in rows.items()}
+        for row, mishap in sorted(cases, key=lambda case: -case[0].estimate_seconds(case[1])):
+            runners = costly if row.costly else cheap
+            futures[row.name, mishap] = runners.submit(run_case, launcher, row, mishap, scratch, prepared[row.name])
+            time.sleep(0.15)  # staggers the starts of the examples' programs
+    results = {(row.name, mishap): futures[row.name, mishap].result() for row, mishap in cases}
     print_table({cell: text.splitlines()[-1] if passed else "FAILED" for cell, (passed, text) in results.items()})
     return [(":".join(cell), text) for cell, (passed, text) in results.items() if not passed]
 
@@ -198,24 +186,18 @@ def main() -> int:
     parser.add_argument("--keep", action="store_true", help="keep the directories of the cases")
     parser.add_argument("--list", action="store_true", help="print the expected results, and run nothing")
     parser.add_argument("--variants", action="store_true", help="run the further mishaps of table.py instead")
-    parser.add_argument("--inside", help=argparse.SUPPRESS)
     parser.add_argument("cases", nargs="*", metavar="ROW:MISHAP")
     options = parser.parse_args()
-    if options.inside:
-        return run_inside(options.inside)
-    families = load_families()
+    families = [importlib.import_module(path.stem) for path in sorted(HERE.glob("rows_*.py"))]
     guards = options.cases in ([], ["guard"])
-    rows = [row for family in families for row in family.ROWS]
-    cases = [] if options.cases == ["guard"] else choose_cases(rows, options.cases, options.variants)
+    table = {f"{row.name}:{mishap}": (row, mishap) for family in families for row in family.ROWS
+             for mishap in (row.variants() if options.variants else row.mishaps())}
+    cases = [] if options.cases == ["guard"] else choose(table, options.cases)
     if options.list:
         print_table({(row.name, mishap): str(row.expected(mishap)) for row, mishap in cases})
         return 0
     failures = (run_guard(families) if guards else []) + (run_table(cases, options.keep) if cases else [])
-    checks = len(cases) + 1 if guards else len(cases)
-    for name, reason in failures:
-        print(f"tests/examples/run.py:1:F:examples:{name}:0: {reason}")
-    print(f"{100 - 100 * len(failures) // checks}%: Checks: {checks}, Failures: {len(failures)}, Errors: 0")
-    return 1 if failures else 0
+    return report("examples", len(cases) + 1 if guards else len(cases), failures)
 
 
 if __name__ == "__main__":

@@ -67,17 +67,3 @@ def read_files() -> dict[str, bytes]:
 
 def list_skips(scene: Scene) -> list[int]:
     return [int(count) for count in re.findall(r"skipped (\d+) records? that retention has removed", scene.stderr())]
-
-
-def spread(scene: Scene, records: list[str]) -> None:
-    """Appends the records to the partitions in turn."""
-    scene.broker.tool("produce", "events", stdin="\n".join(records).encode() + b"\n")
-
-
-def trim(partition: int) -> None:
-    Scene.current.broker.trim("events", partition)
-
-
-def set_partitions(scene: Scene, count: int) -> None:
-    with scene.outage():
-        scene.broker.set_partitions("events", count)

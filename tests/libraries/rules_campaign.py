@@ -11,7 +11,7 @@ import time
 from functools import partial
 
 from drivers import Handle
-from jobs import Job, catch_up, list_handled, list_skips, read_ledger, set_partitions, trim
+from jobs import Job, catch_up, list_handled, list_skips, read_ledger
 from mishaps import end_broker, start_again
 from scene import SCALE, Scene, check, rule, same, until
 
@@ -77,7 +77,7 @@ class Campaign:
     def add_partition(self) -> None:
         if len(self.ends) < MOST_PARTITIONS:
             self.ends.append(0)
-            set_partitions(self.scene, len(self.ends))
+            self.scene.set_partitions(len(self.ends))
             self.append(len(self.ends) - 1, 10)
 
     def overtake(self) -> None:
@@ -87,7 +87,7 @@ class Campaign:
         self.signal_all(signal.SIGSTOP)
         last = max((offset for number, offset, _ in read_ledger() if number == partition), default=-1)
         self.append(partition, 110)
-        trim(partition)
+        self.scene.trim(partition)
         self.removed |= {(partition, offset) for offset in range(last + 1, self.ends[partition])}
         self.signal_all(signal.SIGCONT)
 

@@ -5,20 +5,7 @@ import time
 from collections.abc import Callable
 
 from drivers import SLACK, Handle
-from jobs import (
-    DIRECTORY,
-    RELEASE,
-    Job,
-    catch_up,
-    check_handled_once,
-    list_handled,
-    list_skips,
-    read_ledger,
-    read_save,
-    set_partitions,
-    spread,
-    trim,
-)
+from jobs import DIRECTORY, RELEASE, Job, catch_up, check_handled_once, list_handled, list_skips, read_ledger, read_save
 from proxy import Proxy, Request, answer, forward, forward_after, hang, hang_up
 from scene import BOTH, Scene, check, make_records, rule, same, until
 
@@ -131,15 +118,15 @@ def a_busy_consumer_takes_a_free_lock_between_two_records(scene: Scene) -> None:
 @rule(46, partitions=6, seconds=4)
 def a_forgotten_process_of_the_old_number_causes_no_copy(scene: Scene) -> None:
     forgotten = Job(scene.open(driver=scene.start_driver()), share=[2, 3])
-    spread(scene, make_records(30))
+    scene.spread(make_records(30))
     until(lambda: len(read_ledger()) >= 10, "the records of the old share")
     jobs = [Job(scene.topic, share=[number, 2]) for number in range(2)]
-    spread(scene, make_records(30, first=30))
+    scene.spread(make_records(30, first=30))
     until(lambda: len(read_ledger()) >= 60, "all records")
     for partition in 2, 5:
         await_warning(scene, f"{HELD}{partition}\n")
     forgotten.stop()
-    spread(scene, make_records(30, first=60))
+    scene.spread(make_records(30, first=60))
     until(lambda: len(read_ledger()) >= 90, "the records after the old process")
     for job in jobs:
         job.stop()
@@ -148,13 +135,13 @@ def a_forgotten_process_of_the_old_number_causes_no_copy(scene: Scene) -> None:
 
 @rule(46, partitions=2, seconds=12)
 def a_surplus_process_warns_and_new_partitions_find_their_shares(scene: Scene) -> None:
-    spread(scene, make_records(20))
+    scene.spread(make_records(20))
     topics = [scene.open(driver=scene.start_driver()) for _ in range(3)]
     jobs = [Job(topic, share=[number, 3]) for number, topic in enumerate(topics)]
     await_warning(scene, "events: the share (2, 3) has none of the 2 partitions\n")
     until(lambda: len(read_ledger()) >= 20, "all records")
-    set_partitions(scene, 5)
-    spread(scene, make_records(20, first=20))
+    scene.set_partitions(5)
+    scene.spread(make_records(20, first=20))
     until(lambda: len(read_ledger()) >= 40, "the records of the new partitions")
     for job in jobs:
         job.stop()
@@ -185,7 +172,7 @@ def a_skip_is_reported_once_and_saved_without_a_further_record(scene: Scene) -> 
     catch_up(scene.topic)
     for partition, count in (0, 30), (1, 7):
         scene.fill(make_records(count), partition)
-        trim(partition)
+        scene.trim(partition)
     scene.fill(["b"])
     job = Job(scene.topic)
     job.await_save(1, 7)
@@ -219,7 +206,7 @@ def until_takes_the_ends_at_the_start(scene: Scene) -> None:
     scene.fill(make_records(150))
     job = Job(scene.topic, until="now", hold_on="r000000")
     job.await_record("r000000")
-    spread(scene, ["later"] * 4)
+    scene.spread(["later"] * 4)
     RELEASE.touch()
     job.run.result()
     same(list_handled(), make_records(150), "the ledger")
@@ -231,7 +218,7 @@ def until_ends_when_retention_has_removed_the_rest(scene: Scene) -> None:
     scene.fill(make_records(150))
     job = Job(scene.topic, until="now", hold_on="r000000")
     job.await_record("r000000")
-    trim(0)
+    scene.trim(0)
     RELEASE.touch()
     job.run.result()
     same((len(read_ledger()) + sum(list_skips(scene)), read_save(0)), (150, 150), "handled and skipped records, and the save")
@@ -256,7 +243,7 @@ def until_survives_a_skip_and_a_new_lock_during_one_request(scene: Scene) -> Non
     job = Job(scene.proxied, until="now")
     until(lambda: any("/records" in request.target for request in scene.proxy.requests), "the request for a page")
     other.stop()
-    trim(0)
+    scene.trim(0)
     job.run.goes_on(1.5)
     trimmed.set()
     job.run.result()

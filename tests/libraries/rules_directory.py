@@ -11,20 +11,7 @@ from pathlib import Path
 
 from case import run
 from drivers import Handle
-from jobs import (
-    DIRECTORY,
-    LEDGER,
-    RELEASE,
-    SAVE_BYTES,
-    Job,
-    catch_up,
-    check_handled_once,
-    list_handled,
-    read_files,
-    read_save,
-    set_partitions,
-    spread,
-)
+from jobs import DIRECTORY, LEDGER, RELEASE, SAVE_BYTES, Job, catch_up, check_handled_once, list_handled, read_files, read_save
 from proxy import FROM_GATEWAY, Request, answer, forward, forward_after
 from rules_files import AS_SERVICE, GROUP, USER, read_owner
 from scene import LANGUAGES, Scene, check, full_disk, make_records, mount_small_disk, rule, same, until
@@ -98,7 +85,7 @@ def the_order_of_system_calls_leaves_each_file_whole(scene: Scene) -> None:
 @rule(41, partitions=2)
 def a_full_disk_fails_before_the_first_record_or_changes_nothing(scene: Scene) -> None:
     mount_small_disk(DISK)
-    spread(scene, ["a", "b"])
+    scene.spread(["a", "b"])
     for free_pages in range(4):  # the start writes topic, two files, and topic again
         shutil.rmtree(DIRECTORY, ignore_errors=True)
         with full_disk(DISK, free_pages):
@@ -106,7 +93,7 @@ def a_full_disk_fails_before_the_first_record_or_changes_nothing(scene: Scene) -
         check("no space" in error.message.lower(), f"the error hides its cause: {error}")
         same(len(list_handled()), 2 * free_pages, "the length of the ledger")
         same(catch_up(scene.topic), ["a", "b"], "the run with free space")
-    spread(scene, ["c", "d"])
+    scene.spread(["c", "d"])
     with full_disk(DISK):
         same([catch_up(scene.topic), catch_up(scene.topic)], [["c", "d"], []], "two runs that need no new block")
 
@@ -152,10 +139,10 @@ def changed_files_are_flushed_when_idle_in_an_outage_at_work_and_after_an_error(
 
 @rule(44, partitions=2)
 def new_partitions_get_files_for_all_shares_and_begin_at_their_log_start(scene: Scene) -> None:
-    spread(scene, ["old", "old"])
+    scene.spread(["old", "old"])
     same(catch_up(scene.topic, share=[0, 2], since="now"), [], "the first run")
     same(TOPIC.read_text(), "events 2\n", "the file topic")
-    set_partitions(scene, 4)
+    scene.set_partitions(4)
     for partition, text in enumerate("abcd"):
         scene.fill([text], partition)
     for name, remains in {"2": "", "3": "1" * 100, "topic.new": "x" * 100}.items():
@@ -272,10 +259,10 @@ def an_unclear_edit_is_refused_with_advice(scene: Scene) -> None:
 
 @rule(49, partitions=2, seconds=5)
 def a_time_in_each_file_repeats_the_records_since_then(scene: Scene) -> None:
-    spread(scene, ["old", "old"])
+    scene.spread(["old", "old"])
     moment = int(time.time()) + 2
     until(lambda: time.time() > moment + 1, "a later second")
-    spread(scene, ["a", "b"])
+    scene.spread(["a", "b"])
     catch_up(scene.topic)
     for name in "0", "1":
         (DIRECTORY / name).write_text(f"@{moment}\n")
@@ -403,7 +390,7 @@ def a_consumer_waits_at_a_lost_segment_until_its_file_is_moved_on(scene: Scene) 
 
 @rule(51, all_drivers=True, languages=("python",), needs=("go", "node"), seconds=5)
 def a_directory_passes_from_each_language_to_each_other(scene: Scene) -> None:
-    spread(scene, make_records(20))
+    scene.spread(make_records(20))
     topics = {language: scene.open(driver=scene.start_driver(language=language)) for language in LANGUAGES}
     for first, second in itertools.permutations(LANGUAGES, 2):
         Job(topics[first], fail_on="r000010").run.fails("Function")
@@ -442,7 +429,7 @@ def a_run_as_root_does_not_lock_the_service_out(scene: Scene) -> None:
     scene.driver.kill()
     for path in DIRECTORY, *DIRECTORY.iterdir():
         same(read_owner(path), (USER, GROUP), f"the owner of {path}")
-    set_partitions(scene, 5)
+    scene.set_partitions(5)
     scene.fill(["b"], 0)
     scene.fill(["c"], 4)
     same(catch_up(scene.open(driver=scene.start_driver(*AS_SERVICE))), ["b", "c"], "the records of the service")

@@ -5,7 +5,6 @@ import stat
 from pathlib import Path
 
 from drivers import PATIENCE, Handle
-from jobs import trim
 from scene import Scene, check, full_disk, make_records, mount_small_disk, rule, same
 
 FILE = Path("state/position")
@@ -183,6 +182,6 @@ def the_error_for_another_log_points_to_the_manual_and_a_plain_position_mends_it
             check("start again" not in error.message, f"the advice repeats all records: {error}")
     FILE.write_text("0:5\n")
     same(handle_record(scene.topic), 5, "the offset")
-    trim(0)
+    scene.trim(0)
     error = scene.topic.read(offsets={"0": 5}, timeout=PATIENCE).start("take").fails("Refused", status=410)
     check("on_gap" not in error.message, f"the library lacks this option: {error}")

@@ -4,7 +4,7 @@ import time
 
 from case import run
 from drivers import PATIENCE
-from jobs import Job, catch_up, list_handled, spread, trim
+from jobs import Job, catch_up, list_handled
 from proxy import NOT_STORED, RECORD_HEAD, Request, answer, format_answer, forward, hang_up, store_and
 from rules_reading import collect, list_texts
 from scene import BOTH, Scene, check, make_records, rule, same, until
@@ -38,7 +38,7 @@ def append_batch_keeps_the_rules_of_append(scene: Scene) -> None:
 @rule(31, ways=BOTH, partitions=3)
 def offsets_gives_the_starts_the_ends_or_a_time(scene: Scene) -> None:
     scene.fill(["a", "b"])
-    trim(0)
+    scene.trim(0)
     scene.fill(["c"])
     scene.fill(["d"], 1)
     same(scene.topic.do("offsets"), {"0": 2, "1": 0, "2": 0}, "the starts")
@@ -62,7 +62,7 @@ def offsets_raises_for_a_closed_partition_and_at_its_deadline(scene: Scene) -> N
 
 @rule(31, partitions=130)
 def offsets_and_shares_work_above_128_partitions(scene: Scene) -> None:
-    spread(scene, make_records(130))
+    scene.spread(make_records(130))
     ends = scene.topic.do("offsets", at="now")
     same(ends, {str(partition): 1 for partition in range(130)}, "the ends")
     scene.fill(["a"], 0)
@@ -100,7 +100,7 @@ def wrong_offsets_are_refused(scene: Scene) -> None:
     for offsets in {0: 3}, {1: 1}, {4: 0}:
         scene.topic.read(offsets=offsets, timeout=PATIENCE).start("take").fails("Refused", status=404 if 4 in offsets else 409)
         scene.topic.follow(offsets=offsets).start("next").fails("Refused")
-    trim(0)
+    scene.trim(0)
     scene.topic.read(offsets={0: 1}, timeout=PATIENCE).start("take").fails("Refused", status=410)
     scene.fill(["c"])
     batch = scene.topic.follow(offsets={0: 1}).do("next")

@@ -3,7 +3,7 @@
 import re
 
 from case import run
-from jobs import Job, catch_up, trim
+from jobs import Job, catch_up
 from scene import BOTH, Scene, make_records, rule, same
 
 CONTROL = "/run/logbroker/control.sock"  # The case has its own /run.
@@ -17,7 +17,7 @@ def list_counts() -> list[int]:
 def remove_unread(scene: Scene) -> None:
     for partition in 0, 1:
         scene.fill(make_records(5), partition)
-        trim(partition)
+        scene.trim(partition)
 
 
 @rule(13, ways=BOTH, partitions=3)

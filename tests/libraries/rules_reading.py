@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 from drivers import PATIENCE, SLACK, Call, Handle
-from jobs import trim
 from proxy import FROM_GATEWAY, RECORD_HEAD, Request, answer, forward, hang, hang_up
 from scene import BOTH, Scene, check, make_records, rule, same, until
 
@@ -204,7 +203,7 @@ def the_next_batch_counts_what_retention_took(scene: Scene) -> None:
     scene.fill(make_records(38))
     follower = scene.topic.follow(limit=1)
     same(follower.do("next")["skipped"], 0, "skipped")
-    trim(0)
+    scene.trim(0)
     waiting = follower.start("next")
     until(lambda: "37" in scene.stderr(), "a warning with the count")
     scene.fill(["a", "b"])

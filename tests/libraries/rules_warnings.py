@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 from drivers import PATIENCE, Handle
-from jobs import DIRECTORY, Job, catch_up, set_partitions, trim
+from jobs import DIRECTORY, Job, catch_up
 from proxy import NOT_STORED, Request, answer, forward, hang
 from scene import WITH_PRODUCER, Scene, check, make_records, rule, same, until
 
@@ -35,7 +35,7 @@ def describe_first_start(path: Path, following: int, left_out: int) -> str:
 def fill_after_retention(scene: Scene) -> None:
     """Leaves the offsets 5 to 7 in partition 0, and 0 to 3 in partition 1."""
     scene.fill(make_records(5))
-    trim(0)
+    scene.trim(0)
     scene.fill(make_records(3))
     scene.fill(make_records(4), 1)
 
@@ -81,7 +81,7 @@ def a_follower_reports_retention_and_closed_partitions(scene: Scene) -> None:
     scene.fill(make_records(38))
     follower = open_topic(scene).follow(limit=1)
     follower.do("next")
-    trim(0)
+    scene.trim(0)
     scene.fill(["a", "b", "c"])
     follower.do("next")
     scene.proxy.otherwise = close_partitions
@@ -107,7 +107,7 @@ def a_consumer_reports_its_first_start_once_if_the_topic_has_records(scene: Scen
 @rule(25, partitions=1)
 def a_new_partition_is_no_first_start(scene: Scene) -> None:
     catch_up(scene.topic)
-    set_partitions(scene, 2)
+    scene.set_partitions(2)
     scene.fill(["a"], 1)
     same(catch_up(scene.open(warn=True)), ["a"], "the records")
     check("first start" not in scene.stderr(), "the consumer reports a first start")
@@ -141,7 +141,7 @@ def a_consumer_names_the_offsets_that_it_skips(scene: Scene) -> None:
     catch_up(topic)
     for partition, count in (0, 30), (2, 7):
         scene.fill(make_records(count), partition)
-        trim(partition)
+        scene.trim(partition)
     catch_up(topic)
     catch_up(topic, directory="moved", position="0:28,2:7")
     skipped = "NAME: skipped {} records that retention has removed: offsets {} to 29 in partition 0"

@@ -9,10 +9,10 @@ LANGUAGE is python, asyncio, go or node. CASE may be a pattern:
     follow-kill     append, append_many, producer, read or follow in a mishap of tests/examples/mishaps.py
     nginx-*         the same rows through the recipe of loggateway(8), with TLS, a password and a path prefix
     kafka-*         with --kafka: each row in one language, against logbroker-kafka serve --gateway on a mock cluster
-    shared-*        the same with --shared
+    shared-*        with --kafka --variants: the same with --shared; kafka-nginx-* also needs both options
     own             LANGUAGE/run.sh: what only one language has, such as fork (rule 1), logging (2), signals (16) and exit (23)
 
-The drivers use python3, go and node from PATH. --keep keeps the directory of each case, with the files stderr and broker.err.
+The drivers use this Python, and go and node from PATH. --keep keeps the directory of each case, with stderr and broker.err.
 
     rules_*.py      the rows for the rules
     programs.py     the rows for the mishaps
@@ -29,32 +29,30 @@ As in tests/examples, each case has its own network, mount and process namespace
 
 import argparse
 import importlib
-import json
 import os
 import re
 import shutil
 import subprocess
 import sys
-import tempfile
-import threading
-import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from fnmatch import fnmatch
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 HERE = Path(__file__).resolve().parent
-sys.dont_write_bytecode = not sys.pycache_prefix
+sys.dont_write_bytecode = True
 sys.path.insert(0, str(HERE.parent / "examples"))
 
 import kafka  # noqa: E402
 import run as examples  # noqa: E402
-from case import Failure, wait_for  # noqa: E402
+from case import Failure, run  # noqa: E402
+from launcher import PROCESSORS, Launcher  # noqa: E402
 from roles import Role  # noqa: E402
 from rows_gateway import behind_nginx  # noqa: E402
-from scene import NGINX, PASSWORD, PREFIX, SCALE, TABLE, Entry, Scene  # noqa: E402
+from scene import DRIVERS, NGINX, PASSWORD, PREFIX, SCALE, TABLE, Entry, Scene  # noqa: E402
 from table import VARIANTS, Row  # noqa: E402
 
 PROGRAMS = {"python": "python3", "asyncio": "python3", "go": "go", "node": "node"}
@@ -62,8 +60,6 @@ OWN = Entry("own", lambda _: None, languages=("python", "go", "node"), seconds=2
 ON_KAFKA = "go", "node", "python", "asyncio"  # a row runs there in the first of these that it has
 CASE_SECONDS = 400 * SCALE
 CASES_PER_PROCESSOR = 20  # the cases mostly wait
-PROCESSORS = len(os.sched_getaffinity(0))
-STARTING = threading.Lock()
 
 
 class Cell(NamedTuple):
@@ -75,10 +71,16 @@ class Cell(NamedTuple):
     def __str__(self) -> str:
         return f"{self.language}:{self.server}{self.way}{self.entry.name}"
 
+    def is_variant(self) -> bool:
+        return self.entry.mishap in VARIANTS or self.server == "shared-" or (self.server, self.way) == ("kafka-", "nginx-")
+
 
 def list_cells() -> list[Cell]:
     for path in [*sorted(HERE.glob("rules_*.py")), HERE / "programs.py"]:
         importlib.import_module(path.stem)
+    for where, pattern in kafka.read_list():
+        if where not in ("both", "shared") or not any(fnmatch(entry.name, pattern) for entry in TABLE):
+            sys.exit(f"run.py: error: '{where} {pattern}' in {kafka.LIST} matches no row; correct or remove that line")
     entries = sorted([*TABLE, OWN], key=lambda entry: entry.name)
     cells = [Cell(language, way, entry) for entry in entries for way in entry.ways for language in entry.languages]
     return cells + [cell._replace(server=server) for server in kafka.SERVERS for cell in cells
@@ -86,25 +88,16 @@ def list_cells() -> list[Cell]:
 
 
 def choose_cells(options: argparse.Namespace) -> list[Cell]:
-    cells = [cell for cell in list_cells() if (cell.entry.mishap in VARIANTS) == options.variants]
-    if not options.kafka:
-        cells = [cell for cell in cells if not cell.server]
+    cells = [cell for cell in list_cells() if cell.is_variant() == options.variants and (options.kafka or not cell.server)]
     if options.sample:
         cells = [cell for cell in cells if cell.entry.sample and cell.way not in NGINX]
-    chosen: set[Cell] = set()
-    for pattern in options.cases or [":"]:
-        language, _, name = pattern.partition(":")
-        found = {cell for cell in cells if fnmatch(str(cell), f"{language or '*'}:{name or '*'}")}
-        if not found:
-            sys.exit(f"run.py: no case matches '{pattern}'; --list shows them")
-        chosen |= found
-    return [cell for cell in cells if cell in chosen]
+    return examples.choose({str(cell): cell for cell in cells}, options.cases)
 
 
-def run_inside(name: str) -> int:
+def run_inside(cell: Cell, scratch: Path) -> int:
     """Runs one case as the first process of its namespaces."""
-    os.setsid()  # Linux shares the processors between sessions
-    cell = next(cell for cell in list_cells() if str(cell) == name)
+    run("mount", "--bind", ".", str(scratch))  # the rows have resolved their paths there, at their import
+    os.chdir(scratch)
     try:
         scene = (kafka.KafkaScene if cell.server else Scene)(cell.entry, cell.language, cell.way, cell.server)
         cell.entry.play(scene)
@@ -116,20 +109,6 @@ def run_inside(name: str) -> int:
     return 0
 
 
-def build_driver(language: str, with_race: bool) -> list[str]:
-    """Returns the driver's command."""
-    if language == "node":
-        return ["node", str(HERE / "node/driver.mjs")]
-    if language == "go":
-        program = f"{os.environ['LOGBROKER_BUILD']}/tests/libraries/go-driver{'-race' * with_race}"
-        if subprocess.run(["go", "build", "-buildvcs=false", f"-race={with_race}", "-o", program], cwd=HERE / "go").returncode:
-            sys.exit("run.py: error: the driver for Go does not build")
-        return [program]
-    # python3 may be a wrapper that starts slowly.
-    python = subprocess.check_output(["python3", "-c", "import sys; print(sys.executable)"], text=True).strip()
-    return [python, str(HERE / "python/driver.py"), *["--async"] * (language == "asyncio")]
-
-
 def prepare_nginx(directory: Path) -> None:
     """Follows the recipe. Only the paths of files, the host's name and the prefix differ from the printed text."""
     row = behind_nginx(Row("recipe", "", Role(), {}))
@@ -138,85 +117,52 @@ def prepare_nginx(directory: Path) -> None:
         sys.exit(f"run.py: error: nginx: {error}")
 
 
-def count_runnable() -> int:
-    return int(Path("/proc/loadavg").read_text().split()[3].split("/")[0])
+def run_own(launcher: Launcher, language: str, directory: Path) -> tuple[bool, str]:
+    try:
+        with launcher.starting:  # these tests keep starting programs
+            done = subprocess.run([HERE / language / "run.sh", os.environ["LOGBROKER_BUILD"]], cwd=directory, timeout=CASE_SECONDS,
+                                  stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return False, str(error)
+    return done.returncode == 0, done.stdout.strip() or f"status {done.returncode}"
 
 
-def await_turn() -> None:
-    """The start of a case is most of its work. Many starts at once would starve the cases that check a deadline."""
-    with STARTING:
-        time.sleep(0.06 / PROCESSORS)
-        wait_for(lambda: count_runnable() <= 3 * PROCESSORS, 1.2 / PROCESSORS)
-
-
-def run_cell(cell: Cell, scratch: Path) -> str:
+def run_cell(launcher: Launcher, cell: Cell, scratch: Path) -> str:
     """Returns why the case failed, or nothing."""
-    await_turn()
     directory = scratch / str(cell).replace(":", ".")
     if cell.way in NGINX:
         shutil.copytree(scratch / "nginx", directory)
     directory.mkdir(exist_ok=True)
-    command = [*examples.ISOLATE, sys.executable, "-S", str(HERE / "run.py"), "--inside", str(cell)]  # -S starts faster
-    if cell.entry is OWN:
-        command = [str(HERE / cell.language / "run.sh"), os.environ["LOGBROKER_BUILD"]]
-    began = time.monotonic()
-    try:
-        done = subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              text=True, errors="replace", timeout=CASE_SECONDS)
-        reason = "\nFAIL ".join(done.stdout.splitlines()[-30:] or [f"status {done.returncode}"]) if done.returncode else ""
-        print("".join(re.findall(r"(?m)^(?:SKIPPED |LOGBROKER_TEST_SEED=).*\n", done.stdout)), end="")
-    except (OSError, subprocess.TimeoutExpired) as error:
-        reason = str(error)
+    passed, text = run_own(launcher, cell.language, directory) if cell.entry is OWN else launcher.run(str(cell), directory)
+    print("".join(re.findall(r"(?m)^(?:SKIPPED |LOGBROKER_TEST_SEED=).*\n", f"{text}\n")), end="")
+    reason = "" if passed else "\nFAIL ".join(text.splitlines()[-30:])
     if cell.server and kafka.is_excluded(cell.server, cell.entry.name):
         reason = "" if reason else "it passes; remove it from tests/libraries/kafka.list"
-    print(f"{cell} {'failed after' if reason else 'took'} {time.monotonic() - began:.0f} s\n", end="", flush=True)
     return reason and reason + "".join(examples.read_end(directory / name) for name in ("stderr", "broker.err"))
 
 
-def run_cells(cells: list[Cell], scratch: Path, with_race: bool) -> dict[Cell, str]:
-    languages = PROGRAMS if any(cell.entry.all_drivers for cell in cells) else {cell.language for cell in cells}
-    drivers = {language: build_driver(language, with_race) for language in languages}
-    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-    os.environ.update(DRIVERS=json.dumps(drivers), GORACE="atexit_sleep_ms=0",
-                      PYTHONPYCACHEPREFIX=f"{os.environ['LOGBROKER_BUILD']}/tests/libraries/pycache")
+def can_run(cell: Cell, obstacle: str) -> bool:
+    needs = PROGRAMS[cell.language], *cell.entry.needs, *["openssl"] * (cell.way in NGINX)
+    return examples.can_run(str(cell), "needs root" if cell.entry.needs_root and os.geteuid() != 0 else obstacle, needs)
+
+
+def run_table(cells: list[Cell], scratch: Path, with_race: bool) -> list[tuple[str, str]]:
+    """Prints the skipped cases. Returns the name and reason of each failure."""
+    built = f"{os.environ['LOGBROKER_BUILD']}/tests/libraries"
+    python, go = [sys.executable, "-S", f"{HERE}/python/driver.py"], f"{built}/go-driver{'-race' * with_race}"  # -S starts faster
+    DRIVERS.update(python=python, asyncio=[*python, "--async"], go=[go], node=["node", f"{HERE}/node/driver.mjs"])
+    os.environ.update(GORACE="atexit_sleep_ms=0", DRIVER_CACHE=f"{built}/pycache")
+    launcher = Launcher({str(cell): partial(run_inside, cell, scratch) for cell in cells}, CASE_SECONDS)
+    cells = sorted((cell for cell in cells if can_run(cell, launcher.obstacle)), key=lambda cell: -cell.entry.seconds)
+    if any(cell.language == "go" or cell.entry.all_drivers for cell in cells):
+        on_disk = os.environ | {"TMPDIR": os.environ["LOGBROKER_BUILD"]}  # the compiler's files would fill a small /dev/shm
+        if subprocess.call(["go", "build", "-buildvcs=false", f"-race={with_race}", "-o", go], cwd=HERE / "go", env=on_disk):
+            sys.exit("run.py: error: the driver for Go does not build")
     if any(cell.way in NGINX for cell in cells):
         prepare_nginx(scratch / "nginx")
     with ThreadPoolExecutor(CASES_PER_PROCESSOR * PROCESSORS) as runners:
-        futures = {cell: runners.submit(run_cell, cell, scratch) for cell in sorted(cells, key=lambda cell: -cell.entry.seconds)}
-    return {cell: futures[cell].result() for cell in cells}
-
-
-def find_obstacle(cell: Cell, isolated: bool) -> str:
-    if not isolated:
-        return "needs root or user namespaces"
-    if cell.entry.needs_root and os.geteuid() != 0:
-        return "needs root"
-    needs = PROGRAMS[cell.language], "ip", *cell.entry.needs, *["openssl"] * (cell.way in NGINX)
-    return ", ".join(f"no {program}" for program in needs if not shutil.which(program))
-
-
-def run_table(cells: list[Cell], options: argparse.Namespace) -> dict[Cell, str]:
-    """Prints the skipped cases. Returns the reason of each failure."""
-    examples.set_environment()
-    isolated = subprocess.run([*examples.ISOLATE, "true"], stderr=subprocess.DEVNULL).returncode == 0
-    obstacles = {cell: find_obstacle(cell, isolated) for cell in cells}
-    for cell in filter(obstacles.get, cells):
-        print(f"SKIPPED {cell}: {obstacles[cell]}")
-    scratch = Path(tempfile.mkdtemp(prefix="libraries."))
-    try:
-        reasons = run_cells([cell for cell in cells if not obstacles[cell]], scratch, with_race=not options.sample)
-    finally:
-        if options.keep:
-            print(f"the cases are in {scratch}")
-        else:
-            shutil.rmtree(scratch)
-    return {cell: reason for cell, reason in reasons.items() if reason}
-
-
-def check_kafka_list() -> None:
-    for where, pattern in kafka.read_list():
-        if where not in ("both", "shared") or not any(fnmatch(entry.name, pattern) for entry in TABLE):
-            sys.exit(f"run.py: error: '{where} {pattern}' in {kafka.LIST} matches no row; correct or remove that line")
+        reasons = runners.map(lambda cell: run_cell(launcher, cell, scratch), cells)
+        return [(str(cell), reason) for cell, reason in zip(cells, reasons, strict=True) if reason]
 
 
 def main() -> int:
@@ -225,22 +171,17 @@ def main() -> int:
     parser.add_argument("--list", action="store_true", help="print the names of the cases, and run nothing")
     parser.add_argument("--kafka", action="store_true", help="add the cases on Kafka; ./runtests libraries builds their programs")
     parser.add_argument("--sample", action="store_true", help="run only a few quick rows, without Go's race detector")
-    parser.add_argument("--variants", action="store_true", help="run the further mishaps of tests/examples instead")
-    parser.add_argument("--inside", help=argparse.SUPPRESS)
+    parser.add_argument("--variants", action="store_true", help="run the further mishaps, shared-* and kafka-nginx-* instead")
     parser.add_argument("cases", nargs="*", metavar="LANGUAGE:CASE")
     options = parser.parse_args()
-    if options.inside:
-        return run_inside(options.inside)
+    if not options.list:
+        examples.set_environment()
+    os.chdir(examples.make_scratch("libraries.", options.keep))
     cells = choose_cells(options)
-    check_kafka_list()
     if options.list:
         print(*cells, sep="\n")
         return 0
-    failures = run_table(cells, options)
-    for cell, reason in failures.items():
-        print(f"tests/libraries/run.py:1:F:libraries:{cell}:0: {reason}")
-    print(f"{100 * (len(cells) - len(failures)) // len(cells)}%: Checks: {len(cells)}, Failures: {len(failures)}, Errors: 0")
-    return 1 if failures else 0
+    return examples.report("libraries", len(cells), run_table(cells, Path.cwd(), with_race=not options.sample))
 
 
 if __name__ == "__main__":

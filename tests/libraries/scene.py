@@ -46,6 +46,7 @@ class Entry:
 
 
 TABLE: list[Entry] = []
+DRIVERS: dict[str, list[str]] = {}  # the command for each language
 
 
 def rule(number: int, **fields: Any) -> Callable[[Callable[["Scene"], None]], None]:  # noqa: ANN401
@@ -86,10 +87,8 @@ def full_disk(directory: Path, free_pages: int = 0) -> Iterator[None]:
 
 
 class Scene(Case):
-    current: "Scene"  # a process plays one scene
-
     def __init__(self, entry: Entry, language: str, way: str, server: str = "") -> None:
-        Scene.current, self.server = self, server
+        self.server = server
         super().__init__(Row(entry.name, "", Role(), {}, partitions=entry.partitions, ini=entry.ini), entry.mishap)
         self.language, self.has_nginx = language, way in NGINX
         self.drivers: list[Driver] = []
@@ -101,7 +100,7 @@ class Scene(Case):
             self.origin = f"https://ann:{quote(PASSWORD, safe='')}@localhost{PREFIX}"
 
     def start_driver(self, *wrapper: str, language: str = "", **environment: str) -> Driver:
-        self.drivers.append(Driver([*wrapper, *json.loads(os.environ["DRIVERS"])[language or self.language]], environment))
+        self.drivers.append(Driver([*wrapper, *DRIVERS[language or self.language]], environment))
         return self.drivers[-1]
 
     @cached_property
@@ -114,7 +113,9 @@ class Scene(Case):
 
     def open(self, origin: str = "", name: str = "events", driver: Driver | None = None, **fields: object) -> Handle:
         trust = {"ca_file": "logbroker.crt"} if self.has_nginx else {}
-        return (driver or self.driver).create("topic", "topic", url=f"{origin or self.origin}/topics/{name}", **trust, **fields)
+        topic = (driver or self.driver).create("topic", "topic", url=f"{origin or self.origin}/topics/{name}", **trust, **fields)
+        self.end_start()
+        return topic
 
     @cached_property
     def topic(self) -> Handle:
@@ -127,6 +128,17 @@ class Scene(Case):
 
     def fill(self, records: list[str], partition: int = 0) -> None:
         self.broker.append("events", partition, [record.encode("latin-1") for record in records])
+
+    def spread(self, records: list[str]) -> None:
+        """Appends the records to the partitions in turn."""
+        self.broker.tool("produce", "events", stdin="\n".join(records).encode() + b"\n")
+
+    def trim(self, partition: int) -> None:
+        self.broker.trim("events", partition)
+
+    def set_partitions(self, count: int) -> None:
+        with self.outage():
+            self.broker.set_partitions("events", count)
 
     def log(self) -> list[list[Any]]:
         """Partition, offset and text of each record, as the tool reads them."""

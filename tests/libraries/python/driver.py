@@ -21,6 +21,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
 
+sys.pycache_prefix = os.environ.get("DRIVER_CACHE")  # set late, so that the modules above use their installed bytecode
 sys.dont_write_bytecode = not sys.pycache_prefix
 sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "client/python"))
 
