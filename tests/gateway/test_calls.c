@@ -62,6 +62,7 @@ START_TEST(posts_that_arrive_together_share_a_write)
 	struct procs_tracer tracer;
 	pid_t gateway;
 
+	clockhold_stop();
 	if (!start_session())
 		return;
 	gateway = broker_gateway(&broker);
@@ -81,6 +82,7 @@ START_TEST(posts_that_arrive_together_share_a_write)
 	procs_untrace(&tracer);
 	ck_assert_int_ge(procs_count_lines(tracer.path, "together", NULL), 1);
 	ck_assert_int_le(procs_count_lines(tracer.path, "together", NULL), CLIENTS / 4);
+	clockhold_resume();
 	session_end();
 }
 END_TEST

@@ -23,6 +23,7 @@ read_heap_bytes(pid_t pid)
 static void
 expect_record(struct web *reader, bool is_stream)
 {
+	web_require_input(reader);
 	web_expect(reader, 200, NULL);
 	if (is_stream) {
 		await_event(reader, "data", "new");
@@ -60,9 +61,10 @@ resume_at_once(int count, int kind)
 
 START_TEST(ten_times_the_readers_add_only_their_positions)
 {
-	int fd = session_open(&(struct broker_config){ .gateway = "", .topics = "t = 128\n", .in_memory = true });
 	long few, many;
 
+	clockhold_stop();
+	start_empty(&(struct broker_config){ .gateway = "", .topics = "t = 128\n", .in_memory = true });
 	few = resume_at_once(FEW, _i);
 	many = resume_at_once(MANY, _i);
 	printf("'%s': %ld bytes for each reader and partition\n", kinds[_i], (many - few) / (MANY - FEW) / PARTITIONS);
@@ -70,7 +72,7 @@ START_TEST(ten_times_the_readers_add_only_their_positions)
 		unit_skip("AddressSanitizer keeps freed memory");
 	else
 		ck_assert_int_le(many - few, (long)(MANY - FEW) * PARTITIONS * PARTITION_BYTES);
-	session_close(fd);
+	end_test();
 }
 END_TEST
 

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "tests/gateway/topic_kit.h"
-#include "tests/kit/clockhold.h"
 
 enum { STEP_MS = 100, DRAIN_MS = 5000 };
 

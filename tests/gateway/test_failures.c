@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "tests/gateway/tunnel.h"
-#include "tests/kit/clockhold.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/web.h"
@@ -56,10 +55,8 @@ START_TEST(idle_followers_get_a_comment_or_204_and_a_stalled_body_408)
 	struct web stream, poll, patient, stalled;
 
 	clockhold_stop();
-	clockhold_resume();
 	broker_start(&broker, &supervised);
 	stream = follow_end(0);
-	clockhold_stop();
 	poll = send_request("GET /topics/t/0?live=long-poll", NULL);
 	patient = send_request("GET /topics/t/0?live=long-poll&timeout=60", NULL);
 	stalled = web_open();
@@ -138,6 +135,7 @@ START_TEST(a_stop_answers_what_was_sent_to_the_broker)
 	struct web sent, unsent, stream, poll;
 	struct web_event event = { 0 };
 
+	clockhold_stop();
 	procs_start_with_badsync(&broker,
 	    &(struct broker_config){ .gateway = "", .log = "visibility = durable\n", .in_memory = true });
 	stream = follow_end(0);
@@ -149,6 +147,7 @@ START_TEST(a_stop_answers_what_was_sent_to_the_broker)
 	sent = send_request("POST /topics/t/0?ack=forced", "a");
 	procs_wait_held(&broker);
 	kill(broker.pid, SIGTERM);
+	web_require_input(&unsent);
 	web_expect_event(&stream, ":", -1, "stopping");
 	ck_assert_int_eq(web_next_event(&stream, &event), 0);
 	web_close(&stream);
@@ -157,6 +156,7 @@ START_TEST(a_stop_answers_what_was_sent_to_the_broker)
 	ck_assert(wire_silent(sent.fd, 0));
 	procs_let_barriers(&broker, "work");
 	expect_last(&sent, 204, "Connection: close");
+	clockhold_resume();
 	ck_assert_int_eq(broker_wait_exit(&broker, BROKER_STOP_MS), 0);
 	broker_end(&broker);
 }
@@ -270,20 +270,10 @@ END_TEST
 
 /* ---- one partition's trouble ---- */
 
-/* Moves the held clock until an answer arrives. The clock moves only while the broker sleeps, so a stall causes no timeout. */
-static void
-await_answer(const struct web *web)
-{
-	for (int step = 0; wire_silent(web->fd, 10); step++) {
-		ck_assert_int_lt(step, 100);
-		clockhold_advance(50);
-		web_expect_answer("GET /nothing", NULL, NULL, 404, NULL);
-	}
-}
-
 /* Each row freezes another worker, so one row freezes the worker that answers METADATA. New connections reach it in both. */
 START_TEST(a_frozen_worker_stops_only_its_own_partitions)
 {
+	enum { LIMIT_MS = 5000 };	/* before the supervisor kills the frozen worker */
 	const char *other = _i == 0 ? "u" : "t";
 	char line[WEB_TEXT_BYTES];
 	struct web post, stream;
@@ -299,18 +289,18 @@ START_TEST(a_frozen_worker_stops_only_its_own_partitions)
 	broker_freeze(frozen);
 	snprintf(line, sizeof(line), "POST /topics/%s/0", other);
 	post = send_request(line, "a");
-	await_answer(&post);
+	ck_assert_int_le(web_require_input(&post), LIMIT_MS);
 	expect_last(&post, 204, NULL);
 	snprintf(line, sizeof(line), "GET /topics/%s/0?offset=now&live=sse", other);
 	stream = send_request(line, NULL);
-	await_answer(&stream);
+	ck_assert_int_le(web_require_input(&stream), LIMIT_MS);
 	web_expect(&stream, 200, "Content-Type: text/event-stream");
 	web_expect_event(&stream, "control", 1, "upToDate");
 	snprintf(line, sizeof(line), "POST /topics/%s/0?ack=forced", other);
 	post = send_request(line, "b");
-	await_answer(&post);
+	ck_assert_int_le(web_require_input(&post), LIMIT_MS);
 	expect_last(&post, 204, NULL);
-	await_answer(&stream);
+	ck_assert_int_le(web_require_input(&stream), LIMIT_MS);
 	web_expect_event(&stream, "data", 2, "b\n");
 	kill(frozen, SIGCONT);
 	clockhold_resume();
@@ -334,9 +324,7 @@ START_TEST(a_followers_connection_that_has_answered_is_kept)
 	int fd;
 
 	clockhold_stop();
-	clockhold_resume();
 	fd = session_open(&(struct broker_config){ .gateway = "", .workers = 1, .in_memory = true });
-	clockhold_stop();
 	stream = follow_end(0);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "a", 1, NULL), WIRE_OK);
 	web_expect_event(&stream, "data", 1, "a\n");
@@ -417,11 +405,9 @@ START_TEST(idle_connections_to_the_broker_are_closed_without_a_warning)
 	struct web web;
 
 	clockhold_stop();
-	clockhold_resume();
 	broker_start(&broker, &supervised);
 	web = web_open();
 	ck_assert_int_eq(web_ask(&web, "POST /topics/t/0", NULL, "a"), 204);
-	clockhold_stop();
 	for (int second = 0; second < 33; second++) {
 		clockhold_advance(1000);
 		ck_assert_int_eq(web_ask(&web, "GET /topics", NULL, NULL), 200);
@@ -499,29 +485,33 @@ stop_alone(void)
 	run_free(&alone);
 }
 
-/* In row 0 the broker has stopped; in row 1 it is frozen. The promise is 4 s, and the rest is a margin. */
+/* In row 0 the broker has stopped; in row 1 it is frozen. */
 START_TEST(without_the_broker_streams_wait_and_others_get_503)
 {
 	static const char *const lines[] = { "POST /topics/t/0", "POST /topics/t?ack=forced", "GET /topics",
 		"GET /topics/t/0?offset=0", "GET /topics/t/0?live=long-poll" };
 	enum { COUNT = sizeof(lines) / sizeof(lines[0]) };
 	struct web requests[COUNT], old, new;
-	int64_t began_ms;
+	int waited_ms = 0;
 
+	clockhold_stop();
 	broker_start(&broker, &(struct broker_config){ .in_memory = true });
+	clockhold_preload();
 	start_alone("t = 1\n");
 	old = follow_end(0);
 	if (_i == 0)
 		broker_stop(&broker);
 	else
 		broker_freeze_worker(&broker, broker.workers[0]);
-	began_ms = wire_now_ms();
 	new = send_request("GET /topics/t/0?live=sse", NULL);
 	for (int i = 0; i < COUNT; i++)
 		requests[i] = send_request(lines[i], *lines[i] == 'P' ? "refused" : NULL);
-	for (int i = 0; i < COUNT; i++)
+	for (int i = 0; i < COUNT; i++) {
+		waited_ms += web_require_input(&requests[i]);
 		expect_last(&requests[i], 503, "Retry-After: ");
-	ck_assert_int_lt(wire_now_ms() - began_ms, 4000 + 2000);
+	}
+	ck_assert_int_lt(waited_ms, 4000);
+	clockhold_resume();
 	if (_i == 0) {
 		web_expect(&new, 200, "text/event-stream");
 		web_expect_event(&new, ":", -1, "the broker does not answer");

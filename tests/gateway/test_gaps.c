@@ -80,8 +80,7 @@ START_TEST(a_paused_stream_does_not_skip_in_silence)
 	struct web_event event = { 0 };
 	struct web stream;
 
-	broker_start(&broker, &three);
-	web = web_open();
+	start_empty(&three);
 	stream = web_require_stream(format_text("GET /topics/t/records?live=sse&on_gap=%s", _i == 0 ? "fail" : "earliest"), NULL);
 	await_event(&stream, "control", "upToDate");
 	for (int i = 0; i < RECORDS; i++)

@@ -8,7 +8,6 @@
 
 #include "tests/gateway/topic_kit.h"
 #include "tests/kit/admin.h"
-#include "tests/kit/clockhold.h"
 
 #define BYTES(text) text, sizeof(text) - 1
 
@@ -58,8 +57,7 @@ static const struct { const char *framing, *delimiter, *encoded, *body; size_t s
 
 START_TEST(key_delim_stores_what_the_tool_stores)
 {
-	broker_start(&broker, &four);
-	web = web_open();
+	start_empty(&four);
 	procs_write_file(format_text("%s/input", broker.directory), tool_inputs[_i].body, tool_inputs[_i].size);
 	post_bytes(format_text("t?framing=%s&key_delim=%s", tool_inputs[_i].framing, tool_inputs[_i].encoded), NULL,
 	    tool_inputs[_i].body, tool_inputs[_i].size);
@@ -79,8 +77,7 @@ START_TEST(pairs_take_any_bytes_and_may_be_packed)
 	static const char pairs[] = "\0\0\0\1b\0\0\0\2\n1" "\0\0\0\0\0\0\0\1" "2" "\0\0\0\1d\0\0\0\1" "3" "\0\0\0\1b\0\0\0\1" "4";
 	struct wire_bytes packed = { 0 };
 
-	broker_start(&broker, &four);
-	web = web_open();
+	start_empty(&four);
 	web_put_gzip(&packed, BYTES(pairs));
 	post_bytes("t/records?framing=pairs&ack=forced", "Content-Encoding: gzip\r\n", packed.data, packed.length);
 	web_expect(&web, 204, NULL);
@@ -96,8 +93,7 @@ END_TEST
 
 START_TEST(a_json_topic_takes_a_key_and_a_value_on_each_line)
 {
-	broker_start(&broker, &four);
-	web = web_open();
+	start_empty(&four);
 	post_bytes("j?key_delim=%09", _i == 0 ? NULL : "Content-Type: application/x-ndjson\r\n",
 	    BYTES("\xef\xbb\xbf" "a\t{\"n\":1}\na\t[2]\n"));
 	web_expect(&web, 204, NULL);
@@ -140,8 +136,7 @@ START_TEST(a_bad_body_stores_nothing_and_the_answer_names_the_place)
 {
 	const char *body;
 
-	broker_start(&broker, &four);
-	web = web_open();
+	start_empty(&four);
 	for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
 		post_bytes(refusals[i].target, NULL, refusals[i].body, refusals[i].size);
 		expect_nothing_stored(refusals[i].status, refusals[i].text);
@@ -164,9 +159,8 @@ START_TEST(a_share_is_split_into_batches_and_a_large_record_is_refused)
 {
 	const char *record = make_record('x', 700), *body = format_text("a:%s\nb:1\na:%s2\n", record, record);
 
-	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 4\n", .broker = "max_frame_bytes = 1KiB\n",
+	start_empty(&(struct broker_config){ .gateway = "", .topics = "t = 4\n", .broker = "max_frame_bytes = 1KiB\n",
 	    .in_memory = true });
-	web = web_open();
 	web_expect_answer("POST /topics/t?key_delim=:", NULL, body, 204, NULL);
 	ck_assert_str_eq(expect_request("GET /topics/t/0", 200), format_text("%s\n%s2\n", record, record));
 	body = format_text("b:1\na:%s%s\n", record, record);
@@ -182,9 +176,8 @@ START_TEST(a_record_of_exactly_the_limit_is_stored)
 	static const char before_limit[] = "takes at most ";
 	size_t limit;
 
-	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 4\n", .broker = "max_frame_bytes = 1KiB\n",
+	start_empty(&(struct broker_config){ .gateway = "", .topics = "t = 4\n", .broker = "max_frame_bytes = 1KiB\n",
 	    .in_memory = true });
-	web = web_open();
 	post_bytes("t/0", NULL, make_record('x', KIB), KIB);
 	expect_nothing_stored(413, before_limit);
 	limit = strtoul(strstr((char *)web.body.data, before_limit) + strlen(before_limit), NULL, 10);
@@ -197,8 +190,7 @@ END_TEST
 
 START_TEST(key_delim_in_ignore_parameters_stays_ignored)
 {
-	broker_start(&broker, &(struct broker_config){ .gateway = "ignore_parameters = key_delim\n", .in_memory = true });
-	web = web_open();
+	start_empty(&(struct broker_config){ .gateway = "ignore_parameters = key_delim\n", .in_memory = true });
 	web_expect_answer("POST /topics/t?key_delim=:", NULL, "a:1", 204, "Logbroker-First-Offset");
 	ck_assert_str_eq(expect_request("GET /topics/t/0", 200), "a:1\n");
 	end_test();
@@ -207,6 +199,8 @@ END_TEST
 
 /* ---- memory ---- */
 
+static const struct broker_config thousand = { .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 1000\n", .in_memory = true };
+
 /* Each line and each pair has 16 bytes. The budget is the smallest that broker.ini allows. */
 START_TEST(a_million_records_for_1000_partitions_stay_within_the_budget)
 {
@@ -214,10 +208,11 @@ START_TEST(a_million_records_for_1000_partitions_stay_within_the_budget)
 	struct wire_bytes body = { 0 };
 	struct wire_topics topics;
 	int64_t stored = 0;
-	int fd = session_open(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 1000\n",
-	    .in_memory = true });
+	int fd;
 
-	web = web_open();
+	clockhold_stop();
+	start_empty(&thousand);
+	fd = session_connect();
 	for (int i = 0; i < RECORDS; i++)
 		if (_i == 0)
 			wire_put(&body, format_text("%03x:%011d\n", i % 4096, i), 16);
@@ -225,7 +220,9 @@ START_TEST(a_million_records_for_1000_partitions_stay_within_the_budget)
 			wire_put(&body,
 			    (char[]){ 0, 0, 0, 2, (char)(i >> 8), (char)i, 0, 0, 0, 6, 'r', 'e', 'c', 'o', 'r', 'd' }, 16);
 	post_bytes(_i == 0 ? "t?key_delim=:" : "t?framing=pairs", NULL, body.data, body.length);
+	web_require_input(&web);
 	web_expect(&web, 204, NULL);
+	clockhold_resume();
 	ck_assert_int_eq(wire_metadata(fd, 2, "t", &topics), WIRE_OK);
 	for (size_t i = 0; i < topics.count; i++)
 		stored += topics.list[i].high_watermark;
@@ -240,17 +237,6 @@ START_TEST(a_million_records_for_1000_partitions_stay_within_the_budget)
 }
 END_TEST
 
-/* A very busy machine may make a request time out. A refusal for lack of memory fails the test. */
-static void
-expect_no_lack_of_memory(struct web *client)
-{
-	int status = web_receive(client);
-
-	ck_assert_msg(status == 204 || (status >= 502 && strstr((char *)client->body.data, "does not answer") != NULL), "%s%s",
-	    client->head, client->body.data);
-	web_close(client);
-}
-
 /* The gateway is frozen so that it finds all requests at once. In the second row, two large bodies come first. */
 START_TEST(a_crowd_of_posts_for_many_partitions_stays_within_the_budget)
 {
@@ -260,9 +246,8 @@ START_TEST(a_crowd_of_posts_for_many_partitions_stays_within_the_budget)
 	pid_t gateway;
 	long grown_kib;
 
-	broker_start(&broker, &(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 1000\n",
-	    .in_memory = true });
-	web = web_open();
+	clockhold_stop();
+	start_empty(&thousand);
 	ck_assert_int_eq(web_ask(&web, "GET /topics/t", NULL, NULL), 200);
 	gateway = broker_gateway(&broker);
 	grown_kib = -broker_rss_kib(gateway);
@@ -270,6 +255,7 @@ START_TEST(a_crowd_of_posts_for_many_partitions_stays_within_the_budget)
 		wire_put(&body, format_text("%03x:%011d\n", i % KEYS, i), 16);
 	for (int i = 0; i < 2 * _i; i++) {
 		post_bytes("t?key_delim=:", NULL, body.data, body.length);
+		web_require_input(&web);
 		web_expect(&web, 204, NULL);
 	}
 	for (int i = 0; i < CLIENTS; i++)
@@ -278,8 +264,11 @@ START_TEST(a_crowd_of_posts_for_many_partitions_stays_within_the_budget)
 	for (int i = 0; i < CLIENTS; i++)
 		ck_assert_int_eq(web_send(&clients[i], "POST /topics/t?key_delim=:", NULL, body.data, KEYS * 16), 0);
 	ck_assert_int_eq(kill(gateway, SIGCONT), 0);
-	for (int i = 0; i < CLIENTS; i++)
-		expect_no_lack_of_memory(&clients[i]);
+	for (int i = 0; i < CLIENTS; i++) {
+		web_require_input(&clients[i]);
+		web_expect(&clients[i], 204, NULL);
+		web_close(&clients[i]);
+	}
 	grown_kib += session_read_peak_kib(gateway);
 	printf("a crowd of posts: grown by %ld MiB\n", grown_kib / KIB);
 	ck_assert(broker_is_asan() || grown_kib < BUDGET_KIB + BUDGET_KIB / 10);
@@ -322,16 +311,14 @@ start_with_clock(const struct broker_config *config)
 {
 	clockhold_stop();
 	clockhold_resume();
-	broker_start(&broker, config);
-	web = web_open();
+	start_empty(config);
 }
 
 START_TEST(retries_store_nothing_while_a_partition_is_closed)
 {
 	struct web retries[RETRIES];
 
-	broker_start(&broker, &two_groups);
-	web = web_open();
+	start_empty(&two_groups);
 	append_text(BAD, "old");
 	restart_after("mkdir away && mv data/t-1/*.log away");
 	/* Each answer takes three seconds, so the retries overlap. */
@@ -560,10 +547,12 @@ START_TEST(a_paused_partition_delays_other_keys_for_a_second_at_most)
 		wire_send(writers[i].fd, record, strlen(record));
 	}
 	pass_time(1200);
-	clockhold_resume();
 	web = web_open();
-	ck_assert_int_eq(web_ask(&web, "POST /topics/t?key_delim=:", NULL, "b:small"), 204);
+	post_bytes("t?key_delim=:", NULL, BYTES("b:small"));
+	web_require_input(&web);
+	web_expect(&web, 204, NULL);
 	ck_assert(wire_silent(writers[WRITERS - 1].fd, 0));
+	clockhold_resume();
 	procs_let_barriers(&broker, "work");
 	for (int i = 0; i < WRITERS; i++) {
 		ck_assert(web_receive(&writers[i]) == 204 || writers[i].status == 503);

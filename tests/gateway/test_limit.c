@@ -46,10 +46,7 @@ START_TEST(each_request_gets_its_answer)
 {
 	start_filled(&three);
 	for (const struct request_row *row = requests; row < requests + sizeof(requests) / sizeof(*row); row++) {
-		const char *body = expect_request(format_text("GET /topics/t/%s", row->target), row->status);
-
-		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL,
-		    "%s: %s", row->target, body);
+		expect_body(row->target, row->status, row->text);
 		ck_assert_msg(is_up_to_date() == row->up_to_date, "%s: %s", row->target, web.head);
 	}
 	expect_request("GET /topics/t/0?limit=0&last=1", 200);
@@ -112,8 +109,8 @@ END_TEST
 /* The first read asks every partition, because all are empty. Each later read asks one. */
 START_TEST(a_read_asks_only_the_partitions_that_it_needs)
 {
-	broker_start(&broker, &many);
-	web = web_open();
+	clockhold_stop();
+	start_empty(&many);
 	read_topic("limit=1", 200);
 	for (int i = 0; i < MANY; i++)
 		append_text(i, format_text("%d\n%d\n", i, i));
@@ -127,8 +124,7 @@ END_TEST
 
 START_TEST(a_record_after_many_empty_partitions_is_found)
 {
-	broker_start(&broker, &many);
-	web = web_open();
+	start_empty(&many);
 	read_topic("limit=0", 200);
 	for (int i = MANY - 1; i >= 0; i -= 9) {
 		append_text(i, "x\ny\n");

@@ -5,7 +5,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/kit/clockhold.h"
 #include "tests/kit/web.h"
 
 enum { KIB = 1024, MIB = 1024 * KIB, CAP_BYTES = 256 * MIB, CLIENTS = 1000 };
@@ -150,13 +149,21 @@ START_TEST(others_are_served_beside_half_sent_bodies_and_stalled_readers)
 }
 END_TEST
 
+/* Holds the clock, because stalled clients get only two seconds while memory is short. */
+static int
+open_with_small_budget(void)
+{
+	clockhold_stop();
+	return session_open(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .broker = "request_timeout = 1h\n",
+	    .in_memory = true });
+}
+
 /* The bodies fill the share of large buffers. Meanwhile the reader must not fetch its record again and again. */
 START_TEST(a_large_record_waits_until_stalled_clients_are_disconnected)
 {
 	enum { BODIES = 63 };
 	static struct web stalled[BODIES];
-	int fd = session_open(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .broker = "request_timeout = 1h\n",
-	    .in_memory = true });
+	int fd = open_with_small_budget();
 	struct web stream;
 
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, filler, 900 * KIB, NULL), WIRE_OK);
@@ -165,7 +172,10 @@ START_TEST(a_large_record_waits_until_stalled_clients_are_disconnected)
 		web_send(&stalled[i], "POST /topics/t/0", "Content-Length: 600000\r\n", filler, 257 * KIB);
 	}
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_gateway_buffer_bytes", NULL, BODIES * MIB / 2.0, WIRE_DEADLINE_MS));
-	stream = web_require_stream("GET /topics/t/0?live=sse", NULL);
+	stream = web_open();
+	web_send(&stream, "GET /topics/t/0?live=sse", NULL, NULL, 0);
+	web_require_input(&stream);
+	web_expect(&stream, 200, "Content-Type: text/event-stream");
 	web_close(&stream);
 	ck_assert_double_le(broker_metric(&broker, "logbroker_requests_total", "api=\"fetch\""), 4);
 	ck_assert_int_gt(broker_count_log(&broker, "memory is short; requests wait or get 503"), 0);
@@ -173,6 +183,7 @@ START_TEST(a_large_record_waits_until_stalled_clients_are_disconnected)
 	    broker_count_log(&broker, "raise buffer_bytes in [gateway], "));
 	for (int i = 0; i < BODIES; i++)
 		web_close(&stalled[i]);
+	clockhold_resume();
 	session_close(fd);
 }
 END_TEST
@@ -190,8 +201,7 @@ START_TEST(a_large_body_after_many_small_ones_stays_within_the_budget)
 	enum { BODIES = 900, STAYING_STEP = 20, BUDGET_KIB = 64 * KIB };
 	static struct web stalled[BODIES];
 	struct wire_bytes body = { 0 };
-	int fd = session_open(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .broker = "request_timeout = 1h\n",
-	    .in_memory = true });
+	int fd = open_with_small_budget();
 	struct web web;
 	long before_kib;
 
@@ -213,6 +223,7 @@ START_TEST(a_large_body_after_many_small_ones_stays_within_the_budget)
 	ck_assert(broker_wait(has_dropped_bodies, NULL, WIRE_DEADLINE_MS));
 	web = web_open();
 	web_send(&web, "POST /topics/t/0?framing=lines", NULL, body.data, body.length);
+	web_require_input(&web);
 	web_expect(&web, 204, NULL);
 	if (!broker_is_asan())
 		ck_assert_int_lt(session_read_peak_kib(gateway) - before_kib, BUDGET_KIB + BUDGET_KIB / 10);
@@ -220,6 +231,7 @@ START_TEST(a_large_body_after_many_small_ones_stays_within_the_budget)
 		web_close(&stalled[i]);
 	web_close(&web);
 	wire_bytes_free(&body);
+	clockhold_resume();
 	session_close(fd);
 }
 END_TEST
@@ -253,9 +265,11 @@ START_TEST(followers_at_the_end_share_one_fetch)
 {
 	enum { FOLLOWERS = 100, RECORDS = 5 };
 	static struct web streams[FOLLOWERS];
-	int fd = open_capped();
 	double before;
+	int fd;
 
+	clockhold_stop();
+	fd = open_capped();
 	for (int i = 0; i < FOLLOWERS; i++) {
 		streams[i] = web_require_stream("GET /topics/t/0?live=sse", NULL);
 		web_expect_event(&streams[i], "control", 0, "upToDate");
@@ -272,6 +286,7 @@ START_TEST(followers_at_the_end_share_one_fetch)
 	ck_assert_double_le(broker_metric(&broker, "logbroker_connections", NULL), 4);
 	for (int i = 0; i < FOLLOWERS; i++)
 		web_close(&streams[i]);
+	clockhold_resume();
 	close_capped(fd);
 }
 END_TEST

@@ -18,8 +18,7 @@ struct row {
 static void
 start_with_nines(const struct broker_config *config)
 {
-	broker_start(&broker, config);
-	web = web_open();
+	start_empty(config);
 	append_text(0, "a0\n" NINE "\n" NINE "\n");
 	append_text(2, NINE);
 }
@@ -29,10 +28,7 @@ static void
 expect_rows(const struct row *row)
 {
 	for (; row->target != NULL; row++) {
-		const char *body = expect_request(format_text("GET /topics/t/%s", row->target), row->status);
-
-		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL, "%s gave %s",
-		    row->target, body);
+		expect_body(row->target, row->status, row->text);
 		ck_assert_int_eq(web_number(&web, "Logbroker-Partition"),
 		    row->status == 409 || row->status == 410 ? row->partition : -1);
 	}
@@ -166,7 +162,8 @@ END_TEST
 
 START_TEST(a_readers_name_is_checked_unless_it_is_ignored)
 {
-	start_filled(&(struct broker_config){ .gateway = _i ? "ignore_parameters = reader\n" : "", .topics = "t = 3\n" });
+	start_filled(&(struct broker_config){ .gateway = _i ? "ignore_parameters = reader\n" : "", .topics = "t = 3\n",
+	    .in_memory = true });
 	read_topic(format_text("reader=%s", make_record('a', 32)), 200);
 	read_topic(format_text("reader=%s", make_record('a', 33)), _i ? 200 : 400);
 	read_topic("reader=a%20b", _i ? 200 : 400);

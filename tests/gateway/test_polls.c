@@ -73,8 +73,8 @@ START_TEST(a_record_costs_few_fetches_on_many_partitions)
 {
 	int before;
 
-	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 32\n", .in_memory = true });
-	web = web_open();
+	clockhold_stop();
+	start_empty(&(struct broker_config){ .gateway = "", .topics = "t = 32\n", .in_memory = true });
 	for (int i = 0; i < WIDE; i += 2)
 		append_text(i, "old");
 	read_topic("offset=now", 200);
@@ -197,6 +197,7 @@ START_TEST(a_follower_goes_on_beside_a_stopped_worker)
 	int healthy = 1 - _i, producer, round = 0;
 	pid_t worker;
 
+	clockhold_stop();
 	start_filled(&three);
 	append_text(1, "b0");
 	producer = session_connect();
@@ -204,21 +205,23 @@ START_TEST(a_follower_goes_on_beside_a_stopped_worker)
 	worker = broker_worker_of(&broker, "t", _i);
 	catch_up(3);
 	broker_freeze(worker);
-	for (int64_t end_ms = wire_now_ms() + STALL_MS; wire_now_ms() < end_ms; round++) {
-		int64_t acknowledged_ms;
+	for (int passed_ms = 0; passed_ms < STALL_MS; round++) {
+		int pause_ms = round == 0 ? 1100 : 100, waited_ms;
 
 		if (round % 2 == 1)
 			send_poll(POLL);
-		usleep(round == 0 ? 1100000 : 100000);
+		clockhold_advance(pause_ms);
 		ck_assert_int_eq(wire_produce_one(producer, "t", healthy, WIRE_WRITTEN, "news", 4, NULL), WIRE_OK);
-		acknowledged_ms = wire_now_ms();
 		if (round % 2 == 0)
 			send_poll(POLL);
+		waited_ms = web_require_input(&web);
 		web_expect(&web, 200, "news\n");
-		ck_assert_int_lt(wire_now_ms() - acknowledged_ms, PROMISED_MS);
+		ck_assert_int_lt(waited_ms, PROMISED_MS);
+		passed_ms += pause_ms + waited_ms;
 		keep_position(&web);
 	}
 	kill(worker, SIGCONT);
+	clockhold_resume();
 	deliver_record(_i, POLL, true);
 	close(producer);
 	end_test();

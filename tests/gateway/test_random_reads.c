@@ -259,10 +259,9 @@ START_TEST(any_sequence_of_reads_returns_each_record_once)
 {
 	trims = _i >= 2;
 	state = (uint32_t)broker_seed(tcase_name()) | 1;
-	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 5\n", .in_memory = true,
+	start_empty(&(struct broker_config){ .gateway = "", .topics = "t = 5\n", .in_memory = true,
 	    .log = _i % 2 == 0 ? "content_type = application/json\nsegment_bytes = 2MiB\n" :
 	    "content_type = application/json\nrecord_format = plain\n" });
-	web = web_open();
 	if (trims)
 		read_topic(_i % 2 == 0 ? "" : "limit=0", 200);
 	for (int step = 0; step < 150 * broker_scale(); step++) {

@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "tests/gateway/topic_kit.h"
 #include "tests/kit/admin.h"
-#include "tests/kit/clockhold.h"
+#include "tests/kit/rest.h"
 
 /* A backlog is larger than the buffers of a socket, so the answer pauses until the test reads. */
 enum { BACKLOG_RECORDS = 32, BACKLOG_RECORD_BYTES = 600 * KIB };
@@ -47,10 +47,7 @@ START_TEST(each_request_gets_its_answer)
 {
 	start_filled(&three);
 	for (const struct request_row *row = requests; row < requests + sizeof(requests) / sizeof(*row); row++) {
-		const char *body = expect_request(format_text("GET /topics/t/%s", row->target), row->status);
-
-		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL,
-		    "%s: %s", row->target, body);
+		expect_body(row->target, row->status, row->text);
 		ck_assert_int_eq(web.chunked, row->status == 200);
 	}
 	expect_request("HEAD /topics/t/0?until=now", 200);
@@ -61,8 +58,7 @@ END_TEST
 
 START_TEST(an_array_spans_the_partitions_and_the_connection_stays)
 {
-	broker_start(&broker, &arrays);
-	web = web_open();
+	start_empty(&arrays);
 	ck_assert_str_eq(read_topic("until=now", 200), "[]");
 	append_text(0, "[1,2]");
 	append_text(2, "3");
@@ -96,9 +92,9 @@ START_TEST(a_broker_ini_that_ignores_the_names_still_does)
 END_TEST
 
 static bool
-has_passed(void *moment)
+has_passed_ms(void *moment_ms)
 {
-	return time(NULL) >= *(time_t *)moment;
+	return clock_wall_ms() > *(int64_t *)moment_ms;
 }
 
 /* Record times are accurate to a second, so the test keeps the records that far from the ?until time. */
@@ -109,7 +105,7 @@ START_TEST(a_time_ends_the_range_and_the_position_never_goes_back)
 
 	start_filled(&three);
 	between = time(NULL) + 2;
-	ck_assert(broker_wait(has_passed, &(time_t){ between + 1 }, WIRE_DEADLINE_MS));
+	ck_assert(broker_wait(has_passed_ms, &(int64_t){ (between + 1) * INT64_C(1000) }, WIRE_DEADLINE_MS));
 	append_text(0, "a3");
 	append_text(1, "b0");
 	ck_assert_str_eq(read_topic(format_text("until=@%lld", (long long)between), 200), "a0\na1\na2\nc0\nc1\n");
@@ -121,12 +117,6 @@ START_TEST(a_time_ends_the_range_and_the_position_never_goes_back)
 	end_test();
 }
 END_TEST
-
-static bool
-has_passed_ms(void *moment_ms)
-{
-	return clock_wall_ms() > *(int64_t *)moment_ms;
-}
 
 /* The broker knows the time of a record only roughly. The range includes a record that may be in it. */
 START_TEST(a_record_from_just_before_the_time_is_included)
@@ -181,12 +171,11 @@ append_backlog(int count)
 static void
 start_backlog(void)
 {
-	broker_start(&broker, &arrays);
-	web = web_open();
+	start_empty(&arrays);
 	append_backlog(BACKLOG_RECORDS);
 }
 
-/* Receives only the head. */
+/* Receives only the head, and waits until the answer pauses. */
 static struct web
 begin_range(void)
 {
@@ -194,6 +183,7 @@ begin_range(void)
 
 	ck_assert_int_eq(web_ask(&range, "GET /topics/t/records?until=now&on_gap=earliest", NULL, NULL), 200);
 	keep_position(&range);
+	rest_await_programs();
 	return range;
 }
 
@@ -337,18 +327,17 @@ END_TEST
 /* ./runtests long sets 5 GB. The reader pauses after each tenth, and the gateway must wait for it. */
 START_TEST(a_long_answer_to_a_slow_reader_stays_within_the_budget)
 {
-	enum { LINE_BYTES = 1000, LINES = 1000, BUDGET_MIB = 8 };
+	enum { LINE_BYTES = 1000, LINES = 1000, BUDGET_MIB = 8, STEP_MB = 10 };
 	const char *size = getenv("LOGBROKER_TEST_FILE_MB");
 	long megabytes = size != NULL ? strtol(size, NULL, 10) : 100;
 	int64_t bytes = 0;
 	struct web range;
 	int result;
 
-	broker_start(&broker, &(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 8\n" });
-	web = web_open();
-	for (long left = megabytes; left > 0; left -= 100)
+	start_empty(&(struct broker_config){ .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 8\n", .in_memory = size == NULL });
+	for (long left = megabytes; left > 0; left -= STEP_MB)
 		admin_run(&broker, format_text("yes %0*d | head -n %ld | logbroker -b unix:%s produce t", LINE_BYTES - 1, 0,
-		    MIN(left, 100) * LINES, broker.unix_path));
+		    MIN(left, STEP_MB) * LINES, broker.unix_path));
 	range = begin_range();
 	for (int64_t tenth = 0; (result = web_receive_chunk(&range)) == 1; range.body.length = 0) {
 		bytes += (int64_t)range.body.length;

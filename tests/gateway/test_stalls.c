@@ -3,7 +3,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/kit/clockhold.h"
 #include "tests/kit/web.h"
 
 #define SILENT "does not answer for partition 1 (worker 1)"
@@ -17,11 +16,13 @@ START_TEST(errors_name_the_worker_and_the_partition)
 	struct web requests[COUNT];
 	pid_t worker;
 
+	clockhold_stop();
 	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 3\n", .workers = 2, .in_memory = true });
 	web_expect_answer("POST /topics/t/1", NULL, "a", 204, NULL);
 	if (_i)
 		web_expect_answer("GET /topics/t/records", NULL, NULL, 200, "a\n");
 	worker = broker_worker_of(&broker, "t", 1);
+	clockhold_advance(1);	/* The earlier answers must be older than the next requests. */
 	broker_freeze(worker);
 	for (int i = 0; i < COUNT; i++) {
 		const char *body = *lines[i] == 'P' ? "b" : "";
@@ -30,10 +31,12 @@ START_TEST(errors_name_the_worker_and_the_partition)
 		ck_assert_int_eq(web_send(&requests[i], lines[i], NULL, body, strlen(body)), 0);
 	}
 	for (int i = 0; i < COUNT; i++) {
+		web_require_input(&requests[i]);
 		web_expect(&requests[i], 503, SILENT);
 		web_close(&requests[i]);
 	}
 	kill(worker, SIGCONT);
+	clockhold_resume();
 	ck_assert(broker_wait_log(&broker, SILENT, BROKER_STOP_MS));
 	ck_assert_int_eq(broker_count_log(&broker, "was freed"), 0);
 	session_end();
@@ -46,10 +49,8 @@ START_TEST(new_clients_avoid_a_worker_that_takes_no_connection)
 	pid_t worker;
 
 	clockhold_stop();
-	clockhold_resume();
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .in_memory = true });
 	worker = broker_worker_of(&broker, "t", 1);
-	clockhold_stop();
 	broker_freeze(worker);
 	for (int i = 0; i < 2; i++)
 		close(session_connect());

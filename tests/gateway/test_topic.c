@@ -42,10 +42,7 @@ START_TEST(each_request_gets_its_answer)
 {
 	start_filled(&three);
 	for (const struct request_row *row = requests; row < requests + sizeof(requests) / sizeof(*row); row++) {
-		const char *body = expect_request(format_text("GET /topics/t/%s", row->target), row->status);
-
-		ck_assert_msg(row->status == 200 ? strcmp(body, row->text) == 0 : strstr(body, row->text) != NULL,
-		    "%s: %s", row->target, body);
+		expect_body(row->target, row->status, row->text);
 		ck_assert_int_eq(strstr(web.head, "Stream-Up-To-Date: true") != NULL, row->status < 300);
 	}
 	web_expect_answer("GET /topics/t/records?live=sse", "Last-Event-ID: now\r\n", NULL, 400, "not a position");
@@ -101,8 +98,7 @@ START_TEST(partitions_with_a_backlog_take_turns)
 	size_t bytes = _i == 0 ? 600 * KIB : MIB + KIB;
 	struct web stream;
 
-	broker_start(&broker, &three);
-	web = web_open();
+	start_empty(&three);
 	for (int i = 0; i < 6; i++)
 		append_text(i % 3, make_record((char)('a' + i), bytes));
 	stream = web_require_stream("GET /topics/t/records?live=sse", NULL);
@@ -145,6 +141,10 @@ END_TEST
 
 enum change { RESTORE, LOSE_END, CRASH, CHANGE_COUNT };
 
+/* A log that loses flushed records stays closed, so no timer may flush before the kill. */
+static const struct broker_config unflushed = { .gateway = "", .topics = "t = 3\n", .log = "flush_interval = off\n",
+	.in_memory = true };
+
 /* Kills the broker, and takes partition 2 back to c0 and c1 unless `change` is only a crash. */
 static void
 change_log(enum change change, int end_bytes)
@@ -186,7 +186,7 @@ START_TEST(only_a_different_log_is_refused)
 	enum change change = _i % CHANGE_COUNT;
 	size_t bytes = _i < CHANGE_COUNT ? 2 : 200 * KIB;
 
-	start_filled(&three);
+	start_filled(&unflushed);
 	admin_run(&broker, "logbroker backup backup >/dev/null");
 	append_text(2, make_record('o', bytes));
 	for (int i = 0; i < ENDINGS; i++) {
@@ -295,9 +295,8 @@ START_TEST(an_unreadable_record_is_not_compared)
 	char path[BROKER_PATH_BYTES], before[WEB_HEAD_BYTES];
 	struct web stream;
 
-	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .log = "segment_bytes = 2MiB\n",
+	start_empty(&(struct broker_config){ .gateway = "", .topics = "t = 2\n", .log = "segment_bytes = 2MiB\n",
 	    .in_memory = true });
-	web = web_open();
 	for (int letter = 'a'; letter <= 'c'; letter++)
 		append_text(0, make_record((char)letter, MIB + KIB));
 	read_topic("", 200);
@@ -350,7 +349,7 @@ START_TEST(an_open_stream_compares_after_it_has_lost_the_broker)
 	struct run alone = { 0 };
 	struct web streams[3];
 
-	start_filled(&three);
+	start_filled(&unflushed);
 	append_text(2, "c2");
 	start_alone(&alone, polls ? "max_connections = 3\n" : "");
 	for (int i = 0; i < 3; i++) {

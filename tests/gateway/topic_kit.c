@@ -77,6 +77,14 @@ read_further(const char *parameters, int status)
 }
 
 void
+expect_body(const char *target, int status, const char *text)
+{
+	const char *body = expect_request(format_text("GET /topics/t/%s", target), status);
+
+	ck_assert_msg(status == 200 ? strcmp(body, text) == 0 : strstr(body, text) != NULL, "%s: %s", target, body);
+}
+
+void
 expect_text(const char *text, const char *part)
 {
 	ck_assert_msg(strstr(text, part) != NULL, "'%s' is not in: %.600s", part, text);
@@ -99,10 +107,16 @@ await_event(struct web *stream, const char *name, const char *part)
 }
 
 void
-start_filled(const struct broker_config *config)
+start_empty(const struct broker_config *config)
 {
 	broker_start(&broker, config);
 	web = web_open();
+}
+
+void
+start_filled(const struct broker_config *config)
+{
+	start_empty(config);
 	append_text(0, "a0\na1\na2\n");
 	append_text(2, "c0\nc1\n");
 }
@@ -111,6 +125,7 @@ void
 end_test(void)
 {
 	web_close(&web);
+	clockhold_resume();
 	session_end();
 }
 

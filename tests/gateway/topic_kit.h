@@ -11,9 +11,11 @@ extern const struct broker_config three;	/* a topic with three partitions */
 extern struct web web;				/* holds the last answer */
 extern char position[WEB_HEAD_BYTES];		/* from the last answer or event */
 
+void start_empty(const struct broker_config *config);
 /* Partition 0 gets a0, a1 and a2; partition 2 gets c0 and c1. */
 void start_filled(const struct broker_config *config);
 void restart_after(const char *command);
+/* Resumes a held clock, and stops the broker. */
 void end_test(void);
 
 /* Later requests go to a gateway that outlives the broker. `keys` are lines that follow its [broker]. */
@@ -30,6 +32,8 @@ const char *expect_request(const char *line, int status);
 const char *read_topic(const char *parameters, int status);
 const char *read_further(const char *parameters, int status);
 
+/* Gets /topics/t/TARGET. `text` is the whole body after 200, else a part. */
+void expect_body(const char *target, int status, const char *text);
 void expect_text(const char *text, const char *part);
 
 /* Skips other events until one has that name and contains `part`. No records may be skipped. */

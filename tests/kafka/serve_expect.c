@@ -23,13 +23,6 @@ produce_when_certain(int fd, int64_t offset)
 	return code;
 }
 
-static void
-send_requests(int fd, struct wire_bytes *requests)
-{
-	ck_assert_int_eq(wire_send(fd, requests->data, requests->length), 0);
-	wire_bytes_free(requests);
-}
-
 /* Sends conditional batches of one record for `first` and the next four offsets. */
 static void
 send_five_from(int fd, int first)
@@ -38,7 +31,7 @@ send_five_from(int fd, int first)
 
 	for (int offset = first; offset < first + 5; offset++)
 		wire_put_produce_at(&requests, offset, "t", 0, offset, WIRE_WRITTEN, letters, 1);
-	send_requests(fd, &requests);
+	session_send(fd, &requests);
 }
 
 START_TEST(the_comparison_counts_batches_in_flight)
@@ -53,7 +46,7 @@ START_TEST(the_comparison_counts_batches_in_flight)
 	wire_put_produce_at(&requests, 2, "t", 0, 4, WIRE_WRITTEN, letters, 2);
 	wire_put_produce_at(&requests, 3, "t", 0, 4, WIRE_WRITTEN, letters, 1);
 	wire_put_produce_at(&requests, 4, "t", 0, 6, WIRE_WRITTEN, letters, 1);
-	send_requests(fd, &requests);
+	session_send(fd, &requests);
 	ck_assert_int_eq(produce_at(other, 0), WIRE_OFFSET_MISMATCH);
 	ck_assert_int_eq(produce_at(other, 1), WIRE_OFFSET_MISMATCH);
 	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 1);

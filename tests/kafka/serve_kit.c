@@ -166,8 +166,7 @@ serve_send_fetch(int fd, int64_t offset)
 	struct wire_bytes request = { 0 };
 
 	wire_put_fetch(&request, 1, "t", 0, offset, WIRE_PAYLOAD_MAX, 2 * WIRE_DEADLINE_MS, 1);
-	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
-	wire_bytes_free(&request);
+	session_send(fd, &request);
 }
 
 void

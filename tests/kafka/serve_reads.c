@@ -120,8 +120,7 @@ START_TEST(an_end_that_may_be_stale_is_not_reported_while_kafka_is_away)
 	serve_write_foreign("a");
 	rd_kafka_mock_broker_set_down(cluster, 1);
 	wire_put_fetch(&request, 1, "t", 0, 0, WIRE_PAYLOAD_MAX, 0, 1);
-	ck_assert_int_eq(wire_send(reader, request.data, request.length), 0);
-	wire_bytes_free(&request);
+	session_send(reader, &request);
 	wire_put_metadata(&request, 1, 2, "t");
 	ck_assert_int_eq(wire_ask(fd, &request, NULL), WIRE_STORAGE_FAILURE);
 	rd_kafka_mock_broker_set_up(cluster, 1);

@@ -17,19 +17,12 @@ put_batch(struct wire_bytes *to, int id, int partition, size_t count, size_t byt
 }
 
 static void
-send_requests(int fd, struct wire_bytes *requests)
-{
-	ck_assert_int_eq(wire_send(fd, requests->data, requests->length), 0);
-	wire_bytes_free(requests);
-}
-
-static void
 send_batch(int fd, int partition, size_t count, size_t bytes)
 {
 	struct wire_bytes request = { 0 };
 
 	put_batch(&request, 1, partition, count, bytes);
-	send_requests(fd, &request);
+	session_send(fd, &request);
 }
 
 static void
@@ -99,7 +92,7 @@ START_TEST(a_round_holds_only_whole_writes)
 	accept_batches(3);
 	for (int id = 0; id < 10; id++)
 		put_batch(&requests, id, 0, 400, 1 + (size_t)id % 2);
-	send_requests(fd, &requests);
+	session_send(fd, &requests);
 	while (wire_expect(fd, stored) == WIRE_OK)
 		stored++;
 	ck_assert_int_ge(stored, 3);
@@ -115,7 +108,7 @@ START_TEST(waiting_writes_share_the_next_round)
 	accept_batches(2);
 	for (int id = 0; id < 100; id++)
 		put_batch(&requests, id, 0, 3, 10);
-	send_requests(fd, &requests);
+	session_send(fd, &requests);
 	for (int64_t id = 0; id < 100; id++)
 		expect_base(fd, 3 * id);
 }
@@ -132,7 +125,7 @@ START_TEST(no_round_overtakes_a_refused_one)
 	rd_kafka_mock_broker_push_request_error_rtts(cluster, 1, KAFKA_PRODUCE, 1, RD_KAFKA_RESP_ERR_INVALID_RECORD, 1200);
 	for (int id = 0; id < 3; id++)
 		put_batch(&requests, id, 0, 400, 1);
-	send_requests(fd, &requests);
+	session_send(fd, &requests);
 	ck_assert_int_eq(wire_expect(fd, 0), WIRE_STORAGE_FAILURE);
 	serve_expect_stored(serve_connect(), "a", 0);
 }
@@ -148,7 +141,7 @@ START_TEST(an_oversized_write_is_stored_in_order)
 	put_batch(&requests, 1, 0, 2, 1);
 	put_batch(&requests, 2, 0, count, _i == 0 ? 3000 : 1);
 	put_batch(&requests, 3, 0, 2, 1);
-	send_requests(fd, &requests);
+	session_send(fd, &requests);
 	expect_base(fd, 0);
 	expect_base(fd, 2);
 	expect_base(fd, 2 + (int64_t)count);
@@ -194,7 +187,7 @@ START_TEST(a_write_that_lacks_room_waits_only_for_older_ones)
 	observer = serve_connect();
 	for (int partition = 0; partition < PARTITIONS; partition++)
 		put_batch(&requests, partition, partition, (size_t)counts[partition], 1);
-	send_requests(fd, &requests);
+	session_send(fd, &requests);
 	AWAIT(has_records(observer, 3));
 	ck_assert(!has_records(observer, 1) && !has_records(observer, 2));
 	rd_kafka_mock_partition_set_leader(cluster, "t", 0, 1);

@@ -249,6 +249,19 @@ web_next_event(struct web *web, struct web_event *event)
 	return result;
 }
 
+int
+web_require_input(const struct web *web)
+{
+	enum { STEP_MS = 50 };
+	int waited_ms = 0;
+
+	for (; web->input.length == 0 && wire_silent(web->fd, STEP_MS); waited_ms += STEP_MS) {
+		ck_assert_int_lt(waited_ms, WIRE_DEADLINE_MS);
+		clockhold_advance(STEP_MS);
+	}
+	return waited_ms;
+}
+
 static void
 expect_received(const struct web *web, const char *request, int status, const char *text)
 {

@@ -5,6 +5,7 @@
 #ifndef TESTS_WEB_H
 #define TESTS_WEB_H
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 
 enum { WEB_HEAD_BYTES = 4096, WEB_TEXT_BYTES = 512 };
@@ -56,6 +57,11 @@ int web_next_any_event(struct web *web, struct web_event *event);
 /* The same, but it skips the keep-alive comments, which any stream can get on a busy machine. */
 int web_next_event(struct web *web, struct web_event *event);
 
+/*
+ * Moves the held clock until input arrives, and returns by how many ms. The clock moves only while the programs sleep, so neither
+ * a stall nor long work causes a timeout.
+ */
+int web_require_input(const struct web *web);
 /* Checks the status, and that the head or the body contains `text`, unless that is NULL. */
 void web_expect(struct web *web, int status, const char *text);
 /* Sends a request on a new connection, and checks the answer like web_expect. */

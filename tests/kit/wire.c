@@ -383,7 +383,6 @@ int
 wire_send(int fd, const void *data, size_t length)
 {
 	const uint8_t *at = data;
-	int64_t until = wire_now_ms() + WIRE_DEADLINE_MS;
 
 	while (length > 0) {
 		ssize_t sent = send(fd, at, length, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -392,7 +391,7 @@ wire_send(int fd, const void *data, size_t length)
 			at += sent;
 			length -= (size_t)sent;
 		} else if (errno == EAGAIN) {
-			if (wait_for(fd, POLLOUT, until) == 0)
+			if (wait_for(fd, POLLOUT, wire_now_ms() + WIRE_DEADLINE_MS) == 0)
 				return WIRE_LATE;
 		} else if (errno != EINTR) {
 			return WIRE_LOST;
