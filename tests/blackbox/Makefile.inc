@@ -21,6 +21,7 @@ supervised_sources = %D%/supervised.h %D%/supervised.c
 %C%_test_lib_producer_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_subscription_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_misfortune_LDFLAGS = $(libclock_ldflags)
+%C%_test_lib_threaded_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_riding_LDFLAGS = $(libclock_ldflags)
 %C%_test_lib_follow_SOURCES = %D%/test_lib_follow.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_producer_broker_SOURCES = %D%/test_lib_producer_broker.c tests/kit/allocations.h tests/kit/allocations.c

@@ -1,5 +1,11 @@
 /* What a backup copies, and what it refuses to replace. */
 #include "tests/blackbox/backup_script.h"
+#include "tests/kit/unit.h"
+
+/* `sample LAST` prints some call numbers up to LAST. It always has LAST and the first syncfs, whose outcomes are known. */
+#define SAMPLE \
+	"find_syncfs() { grep -n -m1 ^syncfs calls | cut -d: -f1; }; step=${LOGBROKER_TEST_SAMPLE:-1}\n" \
+	"sample() { { seq $((1 + ${LOGBROKER_TEST_START:-0} % step)) $step $1; find_syncfs; echo $1; } | sort -nu; }\n"
 
 static const struct script scripts[] = {
 	{ "later runs copy only new records, also after a restore", SMALL_SEGMENTS
@@ -118,10 +124,10 @@ static const struct script scripts[] = {
 	    "at 'syncfs *' 'logbroker backup b; echo $? >codes; logbroker restore b r; echo $? >>codes' backup b\n"
 	    "echo $?; cat codes",
 	    "0\n9\n9\n", "b is in use by another backup or restore" },
-	{ "a failure or a kill at any call leaves a valid backup", SMALL_SEGMENTS
+	{ "a failure or a kill at any call leaves a valid backup", SMALL_SEGMENTS SAMPLE
 	    "put 1 15; lb backup old; configure 'retention_bytes = 2000'; put 16 25; await test ! -e data/t-0/$first\n"
 	    "cp -a old b; rm calls; lb backup b; cut -d' ' -f1 calls | uniq | xargs\n"
-	    "for n in $(seq 1 ${LOGBROKER_TEST_SAMPLE:-1} $(wc -l <calls)) $(wc -l <calls); do for how in false \"$die\"; do\n"
+	    "for n in $(sample $(wc -l <calls)); do for how in false \"$die\"; do\n"
 	    "  rm -rf b r; cp -a old b; at $n \"$how\" backup b && echo unnoticed; try lb restore b r\n"
 	    "done; done | sort -u",
 	    "write syncfs fsync rename fsync unlink\nexit 0\nt/0: start 0, end 15, 1500 bytes copied\n"
@@ -142,10 +148,10 @@ static const struct script scripts[] = {
 	    "put 1 3; lb backup b; cp -al b older; put 4 9; lb backup b; mv b newer\n"
 	    "switch older; put 104 105; cp -al older b; try lb backup b; switch newer; holds 1 9; switch older; holds 1 3",
 	    "t/0: start 0, end 5, 200 bytes copied\nexit 0\nok\nok\n", NULL },
-	{ "a failure or a kill at any call changes no file that has another link", SETUP
+	{ "a failure or a kill at any call changes no file that has another link", SETUP SAMPLE
 	    "put 1 3; lb backup old; put 4 5; show() { find old -type f -printf '%p %s %T@ %m\\n' -exec cksum {} +; }\n"
 	    "show >before; cp -al old b; rm calls; lb backup b; grep -A1 'fsync segment.tmp' calls | cut -d' ' -f1 | xargs\n"
-	    "for n in $(seq 1 ${LOGBROKER_TEST_SAMPLE:-1} $(grep -n -m1 ^syncfs calls | cut -d: -f1)); do\n"
+	    "for n in $(sample $(find_syncfs)); do\n"
 	    "  for how in false \"$die\"; do rm -rf b r; cp -al old b; at $n \"$how\" backup b && echo unnoticed\n"
 	    "    try lb restore b r; done; done | sort -u\n"
 	    "touch b/t-0/segment.tmp; lb backup b; find b -name '*.tmp'; show | diff before -",
@@ -158,5 +164,6 @@ static const struct script scripts[] = {
 int
 main(void)
 {
+	unit_work_in_memory();	/* each syncfs would wait for all other writers of the disk */
 	return script_main("backup", scripts, sizeof(scripts) / sizeof(scripts[0]));
 }

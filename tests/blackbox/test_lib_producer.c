@@ -247,6 +247,14 @@ options_with(int batch_records, int linger_ms)
 	return options;
 }
 
+static void
+start_with(int partitions, int batch_records, int linger_ms)
+{
+	struct lb_producer_options options = options_with(batch_records, linger_ms);
+
+	start(partitions, &options);
+}
+
 /* ---- options, arguments ---- */
 
 static void
@@ -314,10 +322,9 @@ END_TEST
 
 START_TEST(C08_full_batch_is_sent_at_once)
 {
-	struct lb_producer_options options = options_with(10, 29000);
 	int64_t begun = wire_now_ms();
 
-	start(1, &options);
+	start_with(1, 10, 29000);
 	for (int i = 0; i < 25; i++)
 		send_one(0, i, 10);
 	wait_told(20);
@@ -335,10 +342,9 @@ END_TEST
 
 START_TEST(C08_lone_record_is_sent_after_linger_and_not_before)
 {
-	struct lb_producer_options options = options_with(1000, 200);
 	int64_t begun;
 
-	start(1, &options);
+	start_with(1, 1000, 200);
 	begun = wire_now_ms();
 	send_one(0, 0, 10);
 	wait_told(1);
@@ -351,9 +357,7 @@ END_TEST
 /* Records at, before and behind the moment of the timer, in loops of every length. */
 START_TEST(C08_record_with_the_timer_is_not_lost)
 {
-	struct lb_producer_options options = options_with(1000, 1);
-
-	start(1, &options);
+	start_with(1, 1000, 1);
 	libclock_hold();
 	for (int i = 0; i < 2000; i++) {
 		send_one(0, i, 10);
@@ -414,10 +418,9 @@ END_TEST
 
 START_TEST(C07_batch_goes_behind_what_is_accumulated)
 {
-	struct lb_producer_options options = options_with(1000, 29000);
 	struct lb_payload three[3] = { { "2.", 2 }, { "3.", 2 }, { "4.", 2 } };
 
-	start(1, &options);
+	start_with(1, 1000, 29000);
 	send_one(0, 0, 10);
 	send_one(0, 1, 10);
 	ck_assert_int_eq(lb_topic_send_batch(topic, 0, three, 3, on_receipt, (void *)2, &error), LB_OK);
@@ -565,9 +568,7 @@ produces(void)
 /* Partition 2 moves from group 0 to group 2 while a bundle of it is not answered: what follows waits for that answer. */
 START_TEST(producer_moves_partitions_with_nothing_in_flight_only)
 {
-	struct lb_producer_options options = options_with(1, 0);
-
-	start(4, &options);
+	start_with(4, 1, 0);
 	send_to_each(4);
 	fake_change(&fake, &(struct fake_faults){ .groups = 4, .hold_produces = 7 });
 	send_one(2, 4, 10);
@@ -601,9 +602,7 @@ END_TEST
 /* The answer is cut at every place, its end included. */
 START_TEST(C09_answer_cut_at_every_byte)
 {
-	struct lb_producer_options options = options_with(1, 0);
-
-	start(1, &options);
+	start_with(1, 1, 0);
 	fake_change(&fake, &(struct fake_faults){ .cut_produces = 1, .cut_bytes = (size_t)_i });
 	send_one(0, 0, 10);
 	wait_told(1);
@@ -621,9 +620,7 @@ END_TEST
 
 START_TEST(C09_request_that_was_not_executed_is_unknown)
 {
-	struct lb_producer_options options = options_with(1, 0);
-
-	start(1, &options);
+	start_with(1, 1, 0);
 	fake_change(&fake, &(struct fake_faults){ .close_at_produce = 3 });
 	for (int i = 0; i < 6; i++)
 		send_one(0, i, 10);
@@ -639,9 +636,7 @@ END_TEST
 /* Executed, not answered, connection gone: never sent again. */
 START_TEST(C09_unknown_outcome_is_not_repeated)
 {
-	struct lb_producer_options options = options_with(1, 0);
-
-	start(1, &options);
+	start_with(1, 1, 0);
 	fake_change(&fake, &(struct fake_faults){ .silent = true });
 	for (int i = 0; i < 5; i++)
 		send_one(0, i, 10);
@@ -709,10 +704,9 @@ END_TEST
 
 START_TEST(C09_refused_connections_until_the_broker_is_back)
 {
-	struct lb_producer_options options = options_with(10, 1);
 	int port;
 
-	start(2, &options);
+	start_with(2, 10, 1);
 	port = fake_port(&fake);
 	fake_stop_and_keep_port(&fake);
 	for (int i = 0; i < 100; i++)
@@ -730,9 +724,7 @@ END_TEST
 
 START_TEST(C09_refused_connections_for_too_long)
 {
-	struct lb_producer_options options = options_with(10, 1);
-
-	start(1, &options);
+	start_with(1, 10, 1);
 	fake_stop_and_keep_port(&fake);
 	libclock_hold();
 	for (int i = 0; i < 15; i++)
@@ -752,11 +744,10 @@ START_TEST(C09_bad_answer_is_unknown)
 {
 	static const uint8_t short_body[] = { 0, 0, 0, 10, 0, 0, 0, 1, 0, 0, 1, 2, 3, 4 };
 	static const uint8_t noise[] = "HTTP/1.1 400 Bad Request\r\n\r\n";
-	struct lb_producer_options options = options_with(1, 0);
 	struct fake_faults faults[3] = { { .raw = short_body, .raw_bytes = sizeof short_body },
 		{ .raw = noise, .raw_bytes = sizeof noise }, { .id_shift = 1 } };
 
-	start(1, &options);
+	start_with(1, 1, 0);
 	faults[_i].greets = true;
 	fake_change(&fake, &faults[_i]);
 	send_one(0, 0, 10);
@@ -809,10 +800,9 @@ END_TEST
  */
 START_TEST(producer_takes_late_answers)
 {
-	struct lb_producer_options options = options_with(1, 0);
 	int connections;
 
-	start(1, &options);
+	start_with(1, 1, 0);
 	fake_change(&fake, &(struct fake_faults){ .stall_at = 2 });
 	send_one(0, 0, 10);
 	wait_told(1);
@@ -842,11 +832,10 @@ END_TEST
 /* The first records' time passes while nothing can be sent; those behind keep their order. */
 START_TEST(producer_timeouts_reorder_nothing)
 {
-	struct lb_producer_options options = options_with(1, 0);
 	int last[2] = { -1, -1 };
 	int port;
 
-	start(2, &options);
+	start_with(2, 1, 0);
 	port = fake_port(&fake);
 	fake_stop_and_keep_port(&fake);
 	for (int i = 0; i < 40; i++) {
@@ -909,9 +898,7 @@ END_TEST
 
 START_TEST(producer_passes_on_codes_of_the_future)
 {
-	struct lb_producer_options options = options_with(1, 0);
-
-	start(1, &options);
+	start_with(1, 1, 0);
 	fake_change(&fake, &(struct fake_faults){ .produce_error = 77, .produce_error_at = 2 });
 	for (int i = 0; i < 3; i++)
 		send_one(0, i, 10);
@@ -1032,11 +1019,10 @@ on_changed(void *context, bool gone)
 /* A loop that asks what is wanted only when it is told to: lone records, full batches, and a connection that is lost. */
 START_TEST(producer_tells_what_event_loops_need)
 {
-	struct lb_producer_options options = options_with(3, 2);
 	struct lb_wants wants = { .fd = -1 };
 	int sent = 0;
 
-	start(2, &options);
+	start_with(2, 3, 2);
 	lb_source_watch(lb_producer_source(producer), on_changed, NULL);
 	changed = true;
 	for (int round = 0; round < 300; round++) {
@@ -1080,10 +1066,8 @@ send_again(void *context, const struct lb_receipt *receipt, const struct lb_erro
 
 START_TEST(producer_callbacks_send_again)
 {
-	struct lb_producer_options options = options_with(_i == 0 ? 1 : 3, _i);
-
 	left_to_send = 500;
-	start(2, &options);
+	start_with(2, _i == 0 ? 1 : 3, _i);
 	for (int i = 0; i < 4; i++)
 		ck_assert_int_eq(lb_topic_send(topic, NULL, 0, "first", 5, send_again, NULL, &error), LB_OK);
 	wait_told(504);
@@ -1203,9 +1187,7 @@ END_TEST
 
 START_TEST(producer_flush_that_only_begins)
 {
-	struct lb_producer_options options = options_with(1000, 29000);
-
-	start(1, &options);
+	start_with(1, 1000, 29000);
 	producer->spare_until_ns = 0;	/* the fake would still read one request there */
 	fake_change(&fake, &(struct fake_faults){ .stalled = true, .greets = true });
 	for (int i = 0; i < 10; i++)
@@ -1315,12 +1297,11 @@ END_TEST
 /* A child of the program's has the lost connection's socket yet: nobody waits for that. */
 START_TEST(producer_is_quiet_while_a_fork_has_its_sockets)
 {
-	struct lb_producer_options options = options_with(1, 0);
 	int64_t until = wire_now_ms() + PATIENCE_MS;
 	struct pollfd news = { .events = POLLIN };
 	pid_t holder;
 
-	start(1, &options);
+	start_with(1, 1, 0);
 	send_one(0, 0, 1);
 	wait_told(1);
 	holder = broker_fork_holder();
@@ -1483,9 +1464,7 @@ END_TEST
 
 START_TEST(lingering_records_are_ahead_only_with_a_short_linger)
 {
-	struct lb_producer_options options = options_with(1000, _i == 0 ? 5 : 10000);
-
-	start(8, &options);
+	start_with(8, 1000, _i == 0 ? 5 : 10000);
 	libclock_hold();
 	for (int i = 0; i < 8; i++)
 		send_one(i, i, 100000);

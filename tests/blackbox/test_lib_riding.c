@@ -307,10 +307,10 @@ START_TEST(produce_that_starts_during_a_restart_waits)
 
 	broker_prepare(&broker, &(struct broker_config){ 0 });
 	snprintf(address, sizeof(address), "unix:%s", broker.unix_path);
-	run_start(&run, address, "produce t", run_file("a\n", 2));
+	run_start_held(&run, address, "produce t", run_file("a\n", 2));
 	while (pread(run.errors, &first, 1, 0) < 1)
 		usleep(1000);
-	kill(run.pid, SIGSTOP);		/* so that a slow restart cannot use up the program's timeout */
+	kill(run.pid, SIGSTOP);		/* against serve, the clock is not held */
 	broker_restart(&broker, NULL);
 	kill(run.pid, SIGCONT);
 	run_end(&run);

@@ -395,16 +395,11 @@ START_TEST(storage_failures_for_a_while)
 	subscribing_for(&by, 150);
 	ck_assert_int_eq(by.stops, 0);
 	ck_assert_int_le(count(&fake.metadatas), 4);
-	lock();
-	fake.faults.metadata_error = 0;
-	fake.faults.fetch_error = WIRE_STORAGE_FAILURE;
-	unlock();
+	fake_change(&fake, &(struct fake_faults){ .fetch_error = WIRE_STORAGE_FAILURE });
 	while (count(&fake.fetches) < 2)
 		subscribing_for(&by, 20);
 	ck_assert_int_eq(by.stops, 0);
-	lock();
-	fake.faults.fetch_error = 0;
-	unlock();
+	fake_change(&fake, &(struct fake_faults){ 0 });
 	subscribing_until(&by, 5);
 	ck_assert_int_eq(count(&fake.connections), 1);
 	end();
@@ -464,9 +459,7 @@ START_TEST(C09_lost_again_and_again)
 	libclock_resume();
 	subscribing_for(&by, 250);
 	ck_assert_int_le(count(&fake.connections), 4);
-	lock();
-	fake.faults.cut_fetches = 0;
-	unlock();
+	fake_change(&fake, &(struct fake_faults){ 0 });
 	subscribing_until(&by, 5);
 	end();
 }
@@ -509,13 +502,14 @@ START_TEST(silence_is_given_up)
 	while (count(&fake.connections) < 2)
 		subscribing_for(&by, 20);
 	ck_assert_int_eq(by.stops, 0);
-	lock();
-	fake.faults.mute = false;
-	unlock();
-	subscribing_until(&by, 5);
-	lock();
-	fake.faults.mute = true;
-	unlock();
+	fake_change(&fake, &(struct fake_faults){ 0 });
+	for (libclock_hold(); by.records < 5; libclock_advance(5)) {
+		ck_assert_int_eq(by.stops, 0);
+		subscribing_for(&by, 0);
+		fake_wait_idle(&fake);
+	}
+	libclock_resume();
+	fake_change(&fake, &(struct fake_faults){ .mute = true });
 	subscribing_close(&by);
 	subscribing_init(&by, _i);
 	by.options.timeout_ms = 50;

@@ -11,6 +11,7 @@
 #include "tests/kit/broker.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/libclock.h"
 #include "tests/kit/unit.h"
 
 enum { LONG_MS = 20000, NEVER_MS = 600000, SENDERS = 4, RECORDS_EACH = 500, LARGE_BYTES = 6000 };
@@ -260,7 +261,8 @@ answer_slowly(void *context, const struct lb_receipt *receipt, const struct lb_e
 {
 	count_outcome(context, receipt, failure);
 	fake_change(&fake, &(struct fake_faults){ .stall_at = completed + 1 });
-	usleep(failure == NULL ? SLOW_RECORD_MS * 1000 : 0);
+	libclock_advance(failure == NULL ? SLOW_RECORD_MS : 0);
+	usleep(1000);	/* lets the close begin early in the backlog */
 }
 
 /* Bit 0 of _i: limit silence. Bit 1: the inner producer is full before the queue is, so records also wait in the queue. */
@@ -273,11 +275,14 @@ START_TEST(a_backlog_outlasts_the_timeouts_only_if_they_measure_silence)
 	if ((_i & 2) != 0)
 		options.memory_bytes = BACKLOG_RECORDS * 100;
 	fake_change(&fake, &(struct fake_faults){ .stall_at = 1 });
+	libclock_hold();
+	pthread_mutex_lock(&fake.mutex);	/* no answer moves the clock before the backlog is complete */
 	open_threaded(fake.address, "t");
 	if (limits)
 		lb_threaded_limit_silence(threaded);
 	for (int i = 0; i < BACKLOG_RECORDS; i++)
 		send_small(answer_slowly);
+	pthread_mutex_unlock(&fake.mutex);
 	ck_assert_int_eq(lb_threaded_close(threaded, SILENCE_MS, &totals, NULL) == LB_OK, limits);
 	ck_assert_int_eq(totals.acknowledged == BACKLOG_RECORDS, limits);
 }
@@ -288,11 +293,14 @@ START_TEST(a_silent_broker_ends_a_timeout_that_measures_silence)
 {
 	if (_i == 0)
 		options.delivery_timeout_ms = SILENCE_MS;
+	options.linger_ms = 0;
+	libclock_hold();
 	fake_change(&fake, &(struct fake_faults){ .silent = true });
 	open_threaded(fake.address, "t");
 	lb_threaded_limit_silence(threaded);
 	send_small(NULL);
 	ck_assert(fake_wait_produces(&fake, 1));
+	libclock_resume();
 	close_threaded(_i == 0 ? NEVER_MS : 20, LB_OUTCOME_UNKNOWN);
 }
 END_TEST

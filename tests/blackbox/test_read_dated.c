@@ -1,6 +1,4 @@
 /* --times of the consuming verbs. The broker's clock is faked. */
-#include <sys/stat.h>
-
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -233,25 +231,28 @@ has_begun_to_wait(void *unused)
 static void
 follow_into_an_outage(const char *timeout)
 {
+	static const char script[] = "unset LD_PRELOAD; cat; while ! test -e go; do sleep 0.01; done\n";
 	char command[128];
 
+	clockhold_stop();	/* so that the second FETCH cannot end empty */
 	start_broker(NULL);
 	append_records(0, 1);
-	procs_write_file("hold", "cat; while ! test -e go; do sleep 0.01; done\n", 45);
-	ck_assert_int_eq(chmod("hold", 0700), 0);
-	snprintf(command, sizeof(command), "follow t/0 --from earliest -n 2 --times --exec ./hold --timeout %s", timeout);
-	run_start(&run, address, command, -1);
+	procs_write_file("hold", script, strlen(script));
+	snprintf(command, sizeof(command), "follow t/0 --from earliest -n 2 --times --exec sh\thold --timeout %s", timeout);
+	run_start_held(&run, address, command, -1);
 	ck_assert(run_wait_output(&run, PAYLOAD_BYTES));
 	append_records(0, 1);
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_requests_total", "api=\"fetch\"", 2, ADMIN_WAIT_MS));
+	clockhold_resume();	/* the stop waits a moment for the client to close */
 	broker_stop(&broker);
+	clockhold_stop();
 	procs_write_file("go", "", 0);
+	ck_assert(broker_wait(has_begun_to_wait, NULL, ADMIN_WAIT_MS));
 }
 
 START_TEST(a_follower_waits_for_the_times_during_an_outage)
 {
 	follow_into_an_outage("off");
-	ck_assert(broker_wait(has_begun_to_wait, NULL, ADMIN_WAIT_MS));
 	broker_restart(&broker, NULL);
 	run_end(&run);
 	ck_assert_int_eq(run.code, 0);
@@ -263,7 +264,6 @@ END_TEST
 START_TEST(a_signal_or_the_timeout_ends_the_wait_for_times)
 {
 	follow_into_an_outage(_i == 0 ? "off" : "3s");
-	ck_assert(broker_wait(has_begun_to_wait, NULL, ADMIN_WAIT_MS));
 	if (_i == 0)
 		kill(run.pid, SIGTERM);
 	run_end(&run);

@@ -49,10 +49,8 @@ START_TEST(an_arriving_answer_does_not_time_out)
 	struct peer_request request;
 	struct run run = { 0 };
 
-	clockhold_stop();
-	clockhold_preload();
 	peer_listen(&peer);
-	run_start(&run, peer.address, readers[_i].command, -1);
+	run_start_held(&run, peer.address, readers[_i].command, -1);
 	peer_accept(&peer, NULL);
 	do {
 		struct wire_bytes answer = { 0 };
@@ -73,10 +71,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("read_slow");
-	TCase *tcase = tcase_create("read_slow");
+	TCase *tcase = unit_add_case(suite, "read_slow", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tcase, UNIT_TIMEOUT_S);
 	tcase_add_loop_test(tcase, an_arriving_answer_does_not_time_out, 0, 2);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -6,7 +6,7 @@
 static const struct script scripts[] = {
 	{ "a slow pipe or command causes no timeout",
 	    "seq -f %0999g 100 | logbroker produce -p 0 t2; seq -f %0999g 5900 | logbroker produce -p 1 t2\n"
-	    "set -- logbroker consume --max-bytes 7MiB --timeout 2 t2\n"
+	    "set -- paced logbroker consume --max-bytes 7MiB --timeout 2 t2\n"
 	    "$@ --exec '[ -e slept ] || sleep 2.6; touch slept; cat' | wc -l &\n"
 	    "$@ | { read -r line; sleep 2.6; { echo; cat; } | wc -l; }; wait",
 	    "6000\n6000\n", NULL },
@@ -24,7 +24,7 @@ static const struct script scripts[] = {
 	    "echo a | logbroker produce -p 0 t2; echo b | logbroker produce -p 1 t2\n"
 	    "broker stop; mv data/t2-0 away; touch data/t2-0; broker start\n"
 	    "logbroker tail t2/1; echo exit $?\n"
-	    "logbroker consume --timeout 2 --checkpoint cp t2; echo exit $?; grep partition cp",
+	    "paced logbroker consume --timeout 2 --checkpoint cp t2; echo exit $?; grep partition cp",
 	    "b\nexit 0\nb\nexit 5\npartition 1 1\n", "last error: t2/0 is closed" },
 	{ "a follower that missed a partition does not exit with 0",
 	    "echo a | logbroker produce -p 0 t2; echo b | logbroker produce -p 1 t2\n"

@@ -1,5 +1,6 @@
 /* What a restore keeps, and what it refuses. */
 #include "tests/blackbox/backup_script.h"
+#include "tests/kit/unit.h"
 
 static const struct script scripts[] = {
 	{ "files keep their bytes and times", SMALL_SEGMENTS
@@ -58,5 +59,6 @@ static const struct script scripts[] = {
 int
 main(void)
 {
+	unit_work_in_memory();	/* each syncfs would wait for all other writers of the disk */
 	return script_main("restore", scripts, sizeof(scripts) / sizeof(scripts[0]));
 }

@@ -2,12 +2,12 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
 
+#include "tests/kit/rest.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
@@ -64,6 +64,7 @@ relay_round(void)
 	bool requested = false;
 
 	usleep(ROUND_US);
+	rest_await_programs();
 	while (link_count < LINKS_MAX && (links[link_count].client = accept4(listener, NULL, NULL, SOCK_CLOEXEC)) >= 0)
 		links[link_count++].broker = session_connect();
 	for (int i = 0; i < link_count; i++)
@@ -73,20 +74,12 @@ relay_round(void)
 	return requested;
 }
 
-static bool
-is_running(void)
-{
-	siginfo_t ended = { 0 };
-
-	return waitid(P_PID, (id_t)run.pid, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 && ended.si_pid == 0;
-}
-
 static void
 relay_until_lines(int count)
 {
 	struct stat output;
 
-	while (fstat(run.output, &output) == 0 && output.st_size < (off_t)count * DATED_LINE_BYTES && is_running())
+	while (fstat(run.output, &output) == 0 && output.st_size < (off_t)count * DATED_LINE_BYTES && !run_has_ended(&run))
 		relay_round();
 }
 
@@ -95,7 +88,7 @@ expect_few_round_trips(void)
 {
 	int round_trips = 0;
 
-	while (is_running())
+	while (!run_has_ended(&run))
 		if (relay_round())
 			round_trips++;
 	run_end(&run);

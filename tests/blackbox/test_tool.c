@@ -34,6 +34,13 @@ expect_code(int code)
 }
 
 static void
+expect_end(int code)
+{
+	run_end(&run);
+	expect_code(code);
+}
+
+static void
 expect_said(const char *text)
 {
 	ck_assert_msg(strstr(run.err, text) != NULL, "'%s' is not in: %s", text, run.err);
@@ -54,12 +61,9 @@ expect_out(const char *text)
 static bool
 has_ended_or_skip_pause(void *unused)
 {
-	siginfo_t ended = { 0 };
-
 	(void)unused;
 	clockhold_advance(5000);
-	ck_assert_int_eq(waitid(P_PID, (id_t)run.pid, &ended, WEXITED | WNOHANG | WNOWAIT), 0);
-	return ended.si_pid != 0;
+	return run_has_ended(&run);
 }
 
 /*
@@ -69,18 +73,30 @@ has_ended_or_skip_pause(void *unused)
 static void
 run_through_retries(const char *command)
 {
-	clockhold_stop();
-	clockhold_preload();
-	run_start(&run, fake.address, command, -1);
+	run_start_held(&run, fake.address, command, -1);
 	ck_assert(broker_wait(has_ended_or_skip_pause, NULL, WIRE_DEADLINE_MS));
 	run_end(&run);
+}
+
+/* For a short --timeout, which must not expire during a stall. */
+static void
+expect_paced(int code, const char *address, const char *command)
+{
+	run_start_held(&run, address, command, run_file("x\n", 2));
+	expect_end(code);
+}
+
+static void
+expect_run(int code, const char *command, const char *input)
+{
+	run_tool(&run, fake.address, command, input, strlen(input));
+	expect_code(code);
 }
 
 static void
 good_run(const char *command, const char *input)
 {
-	run_tool(&run, fake.address, command, input, strlen(input));
-	expect_code(0);
+	expect_run(0, command, input);
 }
 
 static void
@@ -327,12 +343,10 @@ START_TEST(exit_4_cannot_connect)
 	expect_code(4);
 	expect_said(address);
 	expect_said("Connection refused");
-	run_tool(&run, address, "consume --timeout 300ms t", "", 0);
-	expect_code(4);
+	expect_paced(4, address, "consume --timeout 300ms t");
 	expect_said("Connection refused");
 	close(fd);
-	run_tool(&run, "unix:/no/such/socket", "consume --timeout 300ms t", "", 0);
-	expect_code(4);
+	expect_paced(4, "unix:/no/such/socket", "consume --timeout 300ms t");
 	run_tool(&run, "no-such-host.invalid:9092", "produce t", "", 0);
 	expect_code(4);
 }
@@ -345,8 +359,7 @@ START_TEST(exit_5_no_answer_in_time)
 
 	fake_start(&fake, 1, true);
 	fake.faults.mute = true;
-	run_tool(&run, fake.address, commands[_i], "x\n", 2);
-	expect_code(5);
+	expect_paced(5, fake.address, commands[_i]);
 	expect_said("did not answer within 150 ms");
 	fake_stop(&fake);
 }
@@ -414,8 +427,7 @@ END_TEST
 START_TEST(exit_3_topics_lists_what_it_can)
 {
 	fake_start(&fake, 1, true);
-	run_tool(&run, fake.address, "topics u t v t", "", 0);
-	expect_code(3);
+	expect_run(3, "topics u t v t", "");
 	expect_said("unknown topic 'u'");
 	expect_said("unknown topic 'v'");
 	expect_said("UNKNOWN_TOPIC_OR_PARTITION");
@@ -460,8 +472,7 @@ START_TEST(exit_3_unknown_topic_and_partition_are_named)
 	static const char *const said[] = { "topic 'u'", "topic 'u'", "topic 'u'", "topic 'u'", "t/2: ", "t has no partition 2" };
 
 	fake_start(&fake, 2, true);
-	run_tool(&run, fake.address, commands[_i], "x\n", 2);
-	expect_code(3);
+	expect_run(3, commands[_i], "x\n");
 	expect_said("UNKNOWN_TOPIC_OR_PARTITION");
 	expect_said(said[_i]);
 	fake_stop(&fake);
@@ -546,8 +557,7 @@ START_TEST(produce_len32_of_random_bytes_comes_back)
 	run_tool(&run, fake.address, "produce --framing len32 -p 0 t", input.data, input.length);
 	expect_code(0);
 	ck_assert_int_gt(fake.produces, 5);
-	run_tool(&run, fake.address, "consume --framing len32 t/0", "", 0);
-	expect_code(0);
+	good_run("consume --framing len32 t/0", "");
 	ck_assert_uint_eq(run.out_bytes, input.length);
 	ck_assert(memcmp(run.out, input.data, input.length) == 0);
 	wire_bytes_free(&input);
@@ -593,8 +603,7 @@ START_TEST(produce_lone_record_leaves_while_the_input_stays_open)
 		ck_assert(fake_wait_end(&fake, 0, i + 1));
 		ck_assert(run_wait_output(&run, 4 * (size_t)(i + 1)));
 	}
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("0\t0\n0\t1\n0\t2\n");
 	fake_stop(&fake);
 }
@@ -644,15 +653,12 @@ END_TEST
 START_TEST(produce_record_without_key_is_told_with_its_place)
 {
 	fake_start(&fake, 2, true);
-	run_tool(&run, fake.address, "produce --key-delim : t", "k:v\nnone\nk:w\n", 13);
-	expect_code(7);
+	expect_run(7, "produce --key-delim : t", "k:v\nnone\nk:w\n");
 	expect_said("record 2 at byte 4 has no key");
 	expect_said("--key-delim ':' is not in it\n");
 	expect_said("1 records acknowledged");
-	run_tool(&run, fake.address, "produce --key-delim : t", "none\n", 5);
-	expect_code(2);
-	run_tool(&run, fake.address, "produce --key-delim \\t t", "a\tb\n", 4);
-	expect_code(2);
+	expect_run(2, "produce --key-delim : t", "none\n");
+	expect_run(2, "produce --key-delim \\t t", "a\tb\n");
 	expect_said("--key-delim '\\t' is not in it (backslash");
 	fake_stop(&fake);
 }
@@ -706,8 +712,7 @@ START_TEST(exit_3_produce_refusal_names_error_topic_partition_and_records)
 	fake_start(&fake, 2, true);
 	fake.faults.produce_error = WIRE_STORAGE_FAILURE;
 	fake.faults.produce_error_at = 2;
-	run_tool(&run, fake.address, "produce -p 1 --batch-records 2 t", "a\nb\ncc\nd\n", 9);
-	expect_code(3);
+	expect_run(3, "produce -p 1 --batch-records 2 t", "a\nb\ncc\nd\n");
 	expect_said("STORAGE_FAILURE: topic t partition 1: 2 records refused, input records 3 to 4");
 	expect_said(" to 4; the disk may be full or failing; the broker's log says why\n");
 	expect_said("2 records acknowledged, 2 refused");
@@ -721,8 +726,7 @@ START_TEST(exit_7_connection_lost_tells_what_was_acknowledged)
 {
 	fake_start(&fake, 1, true);
 	fake.faults.close_at_produce = 3;
-	run_tool(&run, fake.address, "produce --batch-records 2 t", "1\n2\n3\n4\n5\n6\n7\n8\n", 16);
-	expect_code(7);
+	expect_run(7, "produce --batch-records 2 t", "1\n2\n3\n4\n5\n6\n7\n8\n");
 	expect_said("4 records acknowledged");
 	expect_said("the first without an answer is input record 5");
 	expect_not_said("another connection");		/* that is the program's work */
@@ -760,8 +764,7 @@ START_TEST(exit_7_connection_lost_while_the_input_pauses)
 	ck_assert(fake_wait_end(&fake, 0, 1));
 	ck_assert_int_eq(write(run.input, "b\n", 2), 2);
 	waitid(P_PID, (id_t)run.pid, &(siginfo_t){ 0 }, WEXITED | WNOWAIT);	/* by itself: its input is still open */
-	run_end(&run);
-	expect_code(7);
+	expect_end(7);
 	expect_said("1 records acknowledged");
 	expect_said("input record 2");
 	fake_stop(&fake);
@@ -827,8 +830,7 @@ START_TEST(consume_to_an_offset_that_is_not_there_yet_waits_for_it)
 	run_start(&run, fake.address, "consume --to 4 t", -1);
 	ck_assert(run_wait_output(&run, 4));
 	append_numbers(0, 2, 6);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("0\n1\n2\n3\n");
 	ck_assert_str_eq(run.err, "logbroker: t/0 ends at offset 2, --to is 4: waiting for more records\n");
 	fake_stop(&fake);
@@ -849,8 +851,7 @@ START_TEST(exit_7_a_signal_comes_before_the_end_that_was_asked_for)
 	run_start(&run, fake.address, stopped[_i].command, -1);
 	ck_assert(run_wait_output(&run, 4));
 	kill(run.pid, SIGTERM);
-	run_end(&run);
-	expect_code(stopped[_i].code);
+	expect_end(stopped[_i].code);
 	ck_assert_int_eq(strstr(run.err, "interrupted before") != NULL, stopped[_i].code == 7);
 	expect_out("0\n1\n");
 	fake_stop(&fake);
@@ -880,8 +881,7 @@ START_TEST(bug_J1_exit_6_damaged_record_is_reported_after_the_good_ones)
 	fake_start(&fake, 2, true);
 	fake.faults.flip_offset = 4;
 	append_numbers(1, 0, 10);
-	run_tool(&run, fake.address, "consume t/1", "", 0);
-	expect_code(6);
+	expect_run(6, "consume t/1", "");
 	expect_out("0\n1\n2\n");
 	expect_said("t/1 at offset 3: ");
 	expect_said("CORRUPT_RECORD");
@@ -890,8 +890,7 @@ START_TEST(bug_J1_exit_6_damaged_record_is_reported_after_the_good_ones)
 	run_tool(&run, fake.address, with_kept("consume --checkpoint %s t"), "", 0);
 	expect_said("to skip this record, write 'partition 1 4' into ");
 	remove_kept();
-	run_tool(&run, fake.address, "consume --from 4 t/1", "", 0);
-	expect_code(0);
+	good_run("consume --from 4 t/1", "");
 	expect_out("4\n5\n6\n7\n8\n9\n");
 	fake_stop(&fake);
 }
@@ -902,13 +901,11 @@ START_TEST(bug_J3_exit_8_gap_is_reported_and_nothing_is_skipped)
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 10);
 	fake.partitions[0].start = 4;
-	run_tool(&run, fake.address, "consume --from 1 t/0", "", 0);
-	expect_code(8);
+	expect_run(8, "consume --from 1 t/0", "");
 	expect_out("");
 	expect_said("t/0 at offset 1: 3 records are gone, the log starts at 4");
 	expect_said("read with --on-gap earliest");
-	run_tool(&run, fake.address, "consume --from 11 t/0", "", 0);
-	expect_code(8);
+	expect_run(8, "consume --from 11 t/0", "");
 	expect_said("t/0 at offset 11: ");
 	expect_said("OFFSET_OUT_OF_RANGE");
 	fake_stop(&fake);
@@ -930,8 +927,7 @@ START_TEST(bug_J3_gap_policy_earliest_goes_on_there_and_counts)
 	run_start(&run, fake.address, "follow --from 1 --on-gap latest -n 1 t/0", -1);
 	ck_assert(fake_wait_fetches(&fake, 1));
 	fake_append(&fake, 0, "x", 1);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("x\n");
 	expect_said("t/0: skipped 5 records; going on at offset 6");
 	fake_stop(&fake);
@@ -944,8 +940,7 @@ START_TEST(bug_J3_gap_on_the_way_follows_the_policy)
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 6);
 	fake.faults.raise_start = 4;
-	run_tool(&run, fake.address, "consume --from 1 t/0", "", 0);
-	expect_code(8);
+	expect_run(8, "consume --from 1 t/0", "");
 	expect_said("t/0 at offset 1: 3 records are gone");
 	fake_stop(&fake);
 	fake_start(&fake, 1, true);
@@ -1002,13 +997,7 @@ START_TEST(exit_5_log_that_shrank_is_reported)
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 9);
 	fake.faults.keep_end = 1 + 4;
-	clockhold_stop();
-	clockhold_preload();
-	run_start(&run, fake.address, "consume --timeout 400ms t/0", -1);
-	ck_assert(run_wait_output(&run, 8));
-	clockhold_resume();
-	run_end(&run);
-	expect_code(5);
+	expect_paced(5, fake.address, "consume --timeout 400ms t/0");
 	expect_out("0\n1\n2\n3\n");
 	expect_said("no progress in 400 ms");
 	expect_said("use --timeout 15s");
@@ -1113,8 +1102,7 @@ START_TEST(exit_5_connections_that_break_for_ever_end_it)
 	append_numbers(0, 0, 4);
 	fake.faults.cut_fetches = 1000000;
 	fake.faults.cut_bytes = 20;
-	run_tool(&run, fake.address, "consume --timeout 500ms t", "", 0);
-	expect_code(5);
+	expect_paced(5, fake.address, "consume --timeout 500ms t");
 	ck_assert_int_lt(fake.connections, 10);	/* with pauses that grow */
 	fake_stop(&fake);
 }
@@ -1124,14 +1112,10 @@ START_TEST(exit_4_broker_that_stays_away_ends_it)
 {
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 4);
-	clockhold_stop();
-	clockhold_preload();
-	run_start(&run, fake.address, "follow --from earliest --timeout 500ms t", -1);
+	run_start_held(&run, fake.address, "follow --from earliest --timeout 500ms t", -1);
 	ck_assert(run_wait_output(&run, 8));
 	fake_stop(&fake);
-	clockhold_resume();
-	run_end(&run);
-	expect_code(4);
+	expect_end(4);
 	expect_said("Connection refused");
 }
 END_TEST
@@ -1153,8 +1137,7 @@ START_TEST(exit_1_wrong_correlation_id_is_never_believed)
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 4);
 	fake.faults.id_shift = 1;
-	run_tool(&run, fake.address, _i == 0 ? "topics" : "consume t", "", 0);
-	expect_code(1);
+	expect_run(1, _i == 0 ? "topics" : "consume t", "");
 	expect_said("received the answer to request 1 instead of 0");
 	expect_out("");
 	fake_stop(&fake);
@@ -1168,8 +1151,7 @@ START_TEST(exit_1_payload_length_that_disagrees_with_the_frame)
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 4);
 	fake.faults.payload_lie = lies[_i];
-	run_tool(&run, fake.address, "consume t", "", 0);
-	expect_code(1);
+	expect_run(1, "consume t", "");
 	expect_out("");
 	fake_stop(&fake);
 }
@@ -1214,8 +1196,7 @@ START_TEST(exit_1_bytes_that_are_no_answer_do_no_harm)
 	fake.faults.only_v2 = true;
 	fake.faults.raw = raw_answers[_i].bytes;
 	fake.faults.raw_bytes = raw_answers[_i].size;
-	run_tool(&run, fake.address, "topics t", "", 0);
-	expect_code(1);
+	expect_run(1, "topics t", "");
 	expect_out("");
 	fake_stop(&fake);
 }
@@ -1244,8 +1225,7 @@ START_TEST(exit_4_connection_that_ends_before_the_answer)
 	fake_start(&fake, 1, true);
 	fake.faults.raw = "\0\0\0";
 	fake.faults.raw_bytes = 3;
-	run_tool(&run, fake.address, "ping", "", 0);
-	expect_code(4);
+	expect_run(4, "ping", "");
 	expect_said("closed the connection");
 	expect_not_said("another connection");
 	fake_stop(&fake);
@@ -1267,8 +1247,7 @@ START_TEST(follow_writes_what_comes_to_any_partition_and_ends_on_a_signal)
 	/* From 2 on as timeout(1) does it: two of them, at once. */
 	for (int i = 0; i <= _i / 2; i++)
 		kill(run.pid, _i % 2 == 0 ? SIGINT : SIGTERM);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("new\nnew\nnew\n");
 	ck_assert_str_eq(run.err, "");
 	fake_stop(&fake);
@@ -1282,8 +1261,7 @@ START_TEST(follow_asks_again_when_a_hold_runs_out_empty)
 	run_start(&run, fake.address, "follow -n 1 t", -1);
 	ck_assert(fake_wait_fetches(&fake, 2));
 	fake_append(&fake, 0, "late", 4);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("late\n");
 	fake_stop(&fake);
 }
@@ -1300,8 +1278,7 @@ START_TEST(follow_goes_on_where_it_was_after_a_lost_connection)
 	ck_assert(run_wait_output(&run, 20));
 	fake_append(&fake, 0, "x", 1);
 	fake_append(&fake, 1, "y", 1);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	ck_assert_uint_eq(run.out_bytes, 24);
 	fake_stop(&fake);
 }
@@ -1318,8 +1295,7 @@ START_TEST(broken_pipe_is_a_quiet_end)
 	close(ends[1]);
 	ck_assert_int_eq(read(ends[0], &(char){ 0 }, 1), 1);
 	close(ends[0]);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	ck_assert_str_eq(run.err, "");
 	fake_stop(&fake);
 }
@@ -1352,8 +1328,7 @@ START_TEST(a_signal_ends_a_wait_for_a_reader)
 	run_start_into(&run, fake.address, "follow --from earliest --framing none t", -1, ends[1]);
 	ck_assert(pipe_becomes_full(ends[0]));
 	kill(run.pid, SIGINT);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	close(ends[0]);
 	close(ends[1]);
 	fake_stop(&fake);
@@ -1370,8 +1345,7 @@ START_TEST(broken_pipe_ends_an_idle_follower)
 	close(ends[1]);
 	ck_assert(fake_wait_fetches(&fake, 1));
 	close(ends[0]);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	fake_stop(&fake);
 }
 END_TEST
@@ -1383,8 +1357,7 @@ START_TEST(exit_1_full_disk_on_standard_output_is_told)
 	fake_start(&fake, 1, true);
 	append_numbers(0, 0, 10);
 	run_start_into(&run, fake.address, "consume t", -1, full);
-	run_end(&run);
-	expect_code(1);
+	expect_end(1);
 	expect_said("No space left");
 	fake_stop(&fake);
 }
@@ -1449,8 +1422,7 @@ START_TEST(any_bytes_go_through_jsonl_and_come_back)
 	run_tool(&run, fake.address, "produce --framing jsonl -p 1 t", json, strlen(json));
 	expect_code(0);
 	ck_assert_str_eq(run.err, "");
-	run_tool(&run, fake.address, "consume --framing len32 t/1", "", 0);
-	expect_code(0);
+	good_run("consume --framing len32 t/1", "");
 	ck_assert_uint_eq(run.out_bytes, input.length);
 	ck_assert(memcmp(run.out, input.data, input.length) == 0);
 	free(json);
@@ -1542,8 +1514,7 @@ START_TEST(tail_f_goes_on_until_a_signal)
 	fake_append(&fake, 0, "new", 3);
 	ck_assert(run_wait_output(&run, 6));
 	kill(run.pid, SIGTERM);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("4\nnew\n");
 	fake_stop(&fake);
 }
@@ -1656,14 +1627,12 @@ START_TEST(C04_checkpoint_of_a_follower_that_began_at_the_end)
 	fake_append(&fake, 0, "new", 3);
 	ck_assert(run_wait_output(&run, 4));
 	kill(run.pid, SIGINT);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("new\n");
 	expect_kept("partition 0 6\npartition 1 3\n");
 	fake_append(&fake, 1, "missed", 6);
 	run_start(&run, fake.address, with_kept("follow --checkpoint %s -n 1 t"), -1);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("missed\n");
 	/* A partition that has been added to the topic is read from its begin. */
 	write_kept("logbroker checkpoint 1\ntopic t\npartition 0 6\nend\n");
@@ -1705,8 +1674,7 @@ START_TEST(C04_checkpoint_of_a_follower_is_kept_from_its_start)
 	run_end(&run);
 	fake_append(&fake, 1, "missed", 6);
 	run_start(&run, fake.address, with_kept("follow --checkpoint %s -n 1 t"), -1);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("missed\n");
 	fake_stop(&fake);
 }
@@ -1725,11 +1693,9 @@ START_TEST(C04_checkpoint_stays_when_the_output_fails)
 	close(ends[0]);
 	run_start_into(&run, fake.address, with_kept("consume --max-bytes 1000 --framing none --checkpoint %s t"), -1, ends[1]);
 	close(ends[1]);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	run_start_into(&run, fake.address, with_kept("consume --checkpoint %s t"), -1, full);
-	run_end(&run);
-	expect_code(1);
+	expect_end(1);
 	expect_kept("partition 0 0\n");
 	good_run(with_kept("consume --checkpoint %s t"), "");
 	ck_assert_uint_eq(run.out_bytes, 4 * (sizeof record + 1));
@@ -1768,8 +1734,7 @@ START_TEST(exit_9_checkpoint_that_another_one_reads_with)
 	ck_assert_ptr_nonnull(strstr(second.err, "another logbroker is using this checkpoint; stop it or use another file"));
 	run_free(&second);
 	kill(run.pid, SIGTERM);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	fake_stop(&fake);
 }
 END_TEST
@@ -1780,8 +1745,7 @@ START_TEST(exit_8_checkpoint_of_records_that_are_gone)
 	append_numbers(0, 0, 10);
 	fake.partitions[0].start = 4;
 	write_kept("logbroker checkpoint 1\ntopic t\npartition 0 1\nend\n");
-	run_tool(&run, fake.address, with_kept("consume --checkpoint %s t"), "", 0);
-	expect_code(8);
+	expect_run(8, with_kept("consume --checkpoint %s t"), "");
 	expect_said("3 records are gone");
 	expect_kept("partition 0 1\n");
 	good_run(with_kept("consume --on-gap earliest --checkpoint %s t"), "");
@@ -1809,8 +1773,7 @@ START_TEST(topics_lists_the_lag_of_a_checkpoint)
 	    "\"position\":0,\"lag\":0}\n"));
 	expect_kept("partition 0 7\npartition 1 4\n");
 	write_kept("logbroker checkpoint 1\ntopic u\npartition 0 7\nend\n");
-	run_tool(&run, fake.address, with_kept("topics --checkpoint %s"), "", 0);
-	expect_code(3);
+	expect_run(3, with_kept("topics --checkpoint %s"), "");
 	fake_stop(&fake);
 }
 END_TEST
@@ -1928,8 +1891,7 @@ START_TEST(C08_produce_linger_lets_records_wait_for_others)
 		ck_assert_int_eq(write(run.input, "x\n", 2), 2);
 		usleep(20000);
 	}
-	run_end(&run);		/* the end of the input ends the wait */
-	expect_code(0);
+	expect_end(0);		/* the end of the input ends the wait */
 	ck_assert_int_eq(fake.produces, 1);
 	ck_assert_int_eq(fake.partitions[0].end, 5);
 	fake_stop(&fake);
@@ -1942,8 +1904,7 @@ START_TEST(C08_produce_sends_a_full_batch_at_once_whatever_the_linger)
 	run_start(&run, fake.address, "produce --linger 20s --batch-records 2 t", -1);
 	ck_assert_int_eq(write(run.input, "1\n2\n3\n", 6), 6);
 	ck_assert(fake_wait_end(&fake, 0, 2));
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	ck_assert_int_eq(fake.partitions[0].end, 3);
 	fake_stop(&fake);
 }
@@ -1954,16 +1915,13 @@ START_TEST(a_later_signal_kills)
 {
 	fake_start(&fake, 1, true);
 	fake.faults.hold_produces = 2;
-	clockhold_stop();
-	clockhold_preload();
-	run_start(&run, fake.address, "produce --timeout 60 --linger 0 t", -1);
+	run_start_held(&run, fake.address, "produce --timeout 60 --linger 0 t", -1);
 	ck_assert_int_eq(write(run.input, "1\n", 2), 2);
 	ck_assert(fake_wait_produces(&fake, 1));
 	kill(run.pid, SIGTERM);
 	clockhold_advance(1100);	/* the second that the manual promises */
 	kill(run.pid, SIGTERM);
-	run_end(&run);
-	expect_code(128 + SIGTERM);
+	expect_end(128 + SIGTERM);
 	fake_stop(&fake);
 }
 END_TEST
@@ -1977,8 +1935,7 @@ START_TEST(exit_7_a_signal_ends_produce_with_what_was_read)
 	rest_await_programs();
 	kill(run.pid, SIGTERM);
 	waitid(P_PID, (id_t)run.pid, &(siginfo_t){ 0 }, WEXITED | WNOWAIT);
-	run_end(&run);
-	expect_code(7);
+	expect_end(7);
 	expect_said("interrupted before the end of the input");
 	expect_said("2 records acknowledged, 0 refused, 0 sent without an answer, 0 read and not sent");
 	ck_assert_int_eq(fake.partitions[0].end, 2);
@@ -1995,8 +1952,7 @@ START_TEST(C09_produce_goes_on_when_an_idle_connection_ended)
 	ck_assert(run_wait_output(&run, 4));
 	fake_cut(&fake);
 	ck_assert_int_eq(write(run.input, "2\n", 2), 2);
-	run_end(&run);
-	expect_code(0);
+	expect_end(0);
 	expect_out("0\t0\n0\t1\n");
 	fake_stop(&fake);
 }

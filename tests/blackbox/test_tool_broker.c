@@ -388,7 +388,7 @@ START_TEST(exit_7_real_broker_goes_away_under_produce)
 		_exit(0);
 	}
 	close(ends[1]);
-	run_start(&producer, address, "produce --timeout 3s t", ends[0]);
+	run_start_held(&producer, address, "produce --timeout 3s t", ends[0]);
 	close(ends[0]);
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_produced_records_total", NULL, 1000, 30000));
 	broker_kill(&broker);

@@ -78,9 +78,7 @@ START_TEST(a_signal_ends_an_endless_wait_with_an_unknown_outcome)
 	struct run run = { 0 };
 
 	start_fake((struct fake_faults){ .silent = true });
-	clockhold_stop();
-	clockhold_preload();
-	run_start(&run, fake.address, "produce --expect 0 --timeout off t/0", run_file("a\n", 2));
+	run_start_held(&run, fake.address, "produce --expect 0 --timeout off t/0", run_file("a\n", 2));
 	ck_assert(fake_wait_produces(&fake, 1));
 	ck_assert_int_eq(kill(run.pid, SIGTERM), 0);
 	ck_assert(broker_wait(ends_after_a_second, &run, WIRE_DEADLINE_MS));
@@ -91,27 +89,13 @@ START_TEST(a_signal_ends_an_endless_wait_with_an_unknown_outcome)
 }
 END_TEST
 
-static bool
-has_connection(void *unused)
-{
-	int connections;
-
-	(void)unused;
-	pthread_mutex_lock(&fake.mutex);
-	connections = fake.connections;
-	pthread_mutex_unlock(&fake.mutex);
-	return connections > 0;
-}
-
 START_TEST(a_signal_ends_an_endless_wait_for_the_first_answer)
 {
 	struct run run = { 0 };
 
 	start_fake((struct fake_faults){ .mute = true });
-	clockhold_stop();
-	clockhold_preload();
-	run_start(&run, fake.address, "produce --expect 0 --timeout off t/0", run_file("a\n", 2));
-	ck_assert(broker_wait(has_connection, NULL, WIRE_DEADLINE_MS));
+	run_start_held(&run, fake.address, "produce --expect 0 --timeout off t/0", run_file("a\n", 2));
+	ck_assert(fake_wait_count(&fake, &fake.connections, 1));
 	ck_assert_int_eq(kill(run.pid, SIGTERM), 0);
 	ck_assert(broker_wait(ends_after_a_second, &run, WIRE_DEADLINE_MS));
 	run_end(&run);

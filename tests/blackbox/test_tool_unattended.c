@@ -86,7 +86,7 @@ static const struct script scripts[] = {
 	    "done; wait",
 	    "exit 5\nexit 5\nexit 5\n", "check the name service" },
 	{ "the timeout holds when the broker falls silent",
-	    "echo a | logbroker produce t; timeout -s KILL 25 logbroker follow --from 0 --timeout 2 t >out 2>err & "
+	    "echo a | logbroker produce t; paced timeout -s KILL 25 logbroker follow --from 0 --timeout 2 t >out 2>err & "
 	    "await test -s out\n"
 	    "pids=$(logbroker --control control.sock status -o json | grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n')\n"
 	    "kill -STOP $pids; wait $!; echo exit $?; kill -CONT $pids; grep -c 'waiting up to' err",

@@ -170,10 +170,25 @@ a_refusal_omits_only_its_times() {
 	stop_broker
 }
 
+# paced COMMAND...: runs it on a held clock (kit/clockhold.h) that moves by 134 ms at a time, and only while the broker sleeps.
+paced() {
+	local step bytes library=$build/tests/faults/wallclock.so
+	printf '\1\0\0\0\0\0\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0\0\0\0' >hold
+	CLOCKHOLD_FILE=hold LD_PRELOAD=$library ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 "$@" &
+	for ((step = 8; ; step += 8)); do
+		sleep 0.13
+		[ -e /proc/$! ] || break
+		await eval "is_asleep $! && is_asleep $broker"
+		printf -v bytes '\\x%02x' 1 0 0 0 0 0 0 0 0 0 0 $((step % 256)) $((step / 256))
+		printf %b "$bytes" 1<>hold
+	done
+	wait $!
+}
+
 a_reader_says_why_it_gets_no_times() {
 	local status=0
 	broker_keys='max_connections = 1' topics=$'t = 1\nu = 1\n[topic t]\nallow_read = none' start_broker
-	logbroker consume --times --timeout 1s u 2>report.err || status=$?
+	paced logbroker consume --times --timeout 1s u 2>report.err || status=$?
 	[ $status -eq 5 ]
 	grep -q max_connections report.err
 	sed -i '/max_connections/d' broker.ini

@@ -95,31 +95,29 @@ fake_wait_end(struct fake *fake, int partition, int64_t end)
 }
 
 bool
-fake_wait_fetches(struct fake *fake, int count)
+fake_wait_count(struct fake *fake, const int *counter, int count)
 {
 	struct timespec until = soon(30000);
 	bool there;
 
 	pthread_mutex_lock(&fake->mutex);
-	while (fake->fetches < count && pthread_cond_timedwait(&fake->news, &fake->mutex, &until) != ETIMEDOUT)
+	while (*counter < count && pthread_cond_timedwait(&fake->news, &fake->mutex, &until) != ETIMEDOUT)
 		continue;
-	there = fake->fetches >= count;
+	there = *counter >= count;
 	pthread_mutex_unlock(&fake->mutex);
 	return there;
 }
 
 bool
+fake_wait_fetches(struct fake *fake, int count)
+{
+	return fake_wait_count(fake, &fake->fetches, count);
+}
+
+bool
 fake_wait_produces(struct fake *fake, int count)
 {
-	struct timespec until = soon(30000);
-	bool there;
-
-	pthread_mutex_lock(&fake->mutex);
-	while (fake->produces < count && pthread_cond_timedwait(&fake->news, &fake->mutex, &until) != ETIMEDOUT)
-		continue;
-	there = fake->produces >= count;
-	pthread_mutex_unlock(&fake->mutex);
-	return there;
+	return fake_wait_count(fake, &fake->produces, count);
 }
 
 static bool
@@ -544,6 +542,7 @@ add_peer(struct fake *fake, int fd)
 	*peer = (struct peer){ fake, fake->connections++ };
 	fake->peers[peer->index].fd = fd;
 	pthread_create(&fake->peers[peer->index].thread, NULL, serve_peer, peer);
+	pthread_cond_broadcast(&fake->news);
 }
 
 static void *

@@ -100,6 +100,8 @@ void fake_append(struct fake *fake, int partition, const void *payload, size_t s
 bool fake_wait_end(struct fake *fake, int partition, int64_t end);
 /* Waits until so many FETCHes have come. */
 bool fake_wait_fetches(struct fake *fake, int count);
+/* The same for fake->connections, fake->produces or fake->fetches. */
+bool fake_wait_count(struct fake *fake, const int *counter, int count);
 /* The payload of a record. */
 const uint8_t *fake_record(const struct fake *fake, int partition, int64_t offset, size_t *size);
 

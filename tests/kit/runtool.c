@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/clockhold.h"
 
 enum { RUN_WORDS_MAX = 64, RUN_VARIABLES_MAX = 4096 };
 
@@ -112,6 +113,18 @@ run_start(struct run *run, const char *address, const char *command, int input_f
 }
 
 void
+run_start_held(struct run *run, const char *address, const char *command, int input_fd)
+{
+	clockhold_stop();
+	clockhold_preload();
+	/* With $ORIGIN, the shell of --exec does not find the library. It could not load one that was built with a sanitizer. */
+	if (!broker_is_serve())
+		setenv("LD_PRELOAD", "$ORIGIN/tests/faults/wallclock.so", 1);
+	run_start(run, address, command, input_fd);
+	run->held = true;
+}
+
+void
 run_start_program(struct run *run, const char *program, const char *command, int input_fd, int output_fd)
 {
 	start_program(run, program, NULL, command, input_fd, output_fd);
@@ -138,6 +151,15 @@ read_back(int fd, size_t *bytes)
 	return text;
 }
 
+bool
+run_has_ended(const struct run *run)
+{
+	siginfo_t ended = { 0 };
+
+	ck_assert_int_eq(waitid(P_PID, (id_t)run->pid, &ended, WEXITED | WNOHANG | WNOWAIT), 0);
+	return ended.si_pid != 0;
+}
+
 void
 run_end(struct run *run)
 {
@@ -146,6 +168,11 @@ run_end(struct run *run)
 	if (run->input >= 0)
 		close(run->input);
 	run->input = -1;
+	if (run->held) {
+		for (; !run_has_ended(run); usleep(RUN_PACE_MS * 1000))
+			clockhold_advance(RUN_PACE_MS);
+		clockhold_resume();
+	}
 	ck_assert_int_eq(waitpid(run->pid, &status, 0), run->pid);
 	run->code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 	run->out = read_back(run->output, &run->out_bytes);

@@ -5,14 +5,18 @@
 #ifndef TESTS_RUNTOOL_H
 #define TESTS_RUNTOOL_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
+
+enum { RUN_PACE_MS = 50 };
 
 struct run {
 	pid_t pid;
 	int input;		/* our end of its standard input, when it was started with a pipe; else -1 */
 	int output, errors;	/* files that it writes to */
+	bool held;		/* by run_start_held */
 	/* After run_end: */
 	int code;		/* its exit code, or 128 + signal */
 	char *out, *err;	/* terminated */
@@ -27,8 +31,11 @@ struct run {
 void run_start(struct run *run, const char *address, const char *command, int input_fd);
 /* The same with standard output going to `output_fd`; run->out stays empty. */
 void run_start_into(struct run *run, const char *address, const char *command, int input_fd, int output_fd);
+/* Like run_start, but holds the clock (clockhold.h). run_end moves it only while all programs sleep, so a stall causes no timeout. */
+void run_start_held(struct run *run, const char *address, const char *command, int input_fd);
 /* Another program, by its path; output_fd -1: run->out. */
 void run_start_program(struct run *run, const char *program, const char *command, int input_fd, int output_fd);
+bool run_has_ended(const struct run *run);
 /* Closes our end of its input, waits for its end, collects. */
 void run_end(struct run *run);
 void run_free(struct run *run);

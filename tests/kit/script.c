@@ -7,10 +7,12 @@
 
 #include <libgen.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
@@ -18,6 +20,8 @@
 static const char functions[] =
     "await() { n=0; until \"$@\" 2>/dev/null; do\n"
     "  [ $((n += 1)) -lt 1500 ] || { echo \"timed out: $*\"; return 1; }; sleep 0.02; done; }\n"
+    "paced() { LD_PRELOAD='$ORIGIN/tests/faults/wallclock.so' "	/* see run_start_held */
+    "ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 \"$@\"; }\n"
     "positions() { sed -n 's/^partition [0-9]* //p' cp; }\n"
     "broker() { printf %s \"$1\" >&0; read -r answer; }\n";
 
@@ -37,13 +41,21 @@ write_script(const char *path, const char *text)
 	ck_assert_int_eq(fclose(file), 0);
 }
 
+static ssize_t
+read_order(int fd, bool paced, char *order, size_t size)
+{
+	while (paced && poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, RUN_PACE_MS) == 0)
+		clockhold_advance(RUN_PACE_MS);
+	return read(fd, order, size);
+}
+
 static void
-serve_orders(int fd)
+serve_orders(int fd, bool paced)
 {
 	char order[8];
 	ssize_t n;
 
-	while ((n = read(fd, order, sizeof(order) - 1)) > 0) {
+	while ((n = read_order(fd, paced, order, sizeof(order) - 1)) > 0) {
 		order[n] = '\0';
 		if (strcmp(order, "stop") == 0)
 			broker_stop(&broker);
@@ -58,6 +70,7 @@ serve_orders(int fd)
 START_TEST(script_prints_what_is_expected)
 {
 	const struct script *script = &all_scripts[_i];
+	bool paced = strstr(script->text, "paced ") != NULL;
 	char path[BROKER_PATH_BYTES + 16];
 	struct run run = { 0 };
 	int ends[2];
@@ -66,9 +79,12 @@ START_TEST(script_prints_what_is_expected)
 	snprintf(path, sizeof(path), "%s/script", broker.directory);
 	write_script(path, script->text);
 	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+	if (paced)
+		clockhold_stop();
 	run_start_program(&run, "/bin/sh", path, ends[1], -1);
 	close(ends[1]);
-	serve_orders(ends[0]);
+	unsetenv("CLOCKHOLD_FILE");	/* a restarted broker keeps the real clock */
+	serve_orders(ends[0], paced);
 	close(ends[0]);
 	run_end(&run);
 	ck_assert_msg(strcmp(run.out, script->output) == 0 && (script->message == NULL || strstr(run.err, script->message) != NULL),

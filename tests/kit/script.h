@@ -3,6 +3,7 @@
  * partition) and t2 (two). Scripts find the built logbroker in PATH and have these functions:
  *
  *   await COMMAND...   repeats the command until it succeeds
+ *   paced COMMAND...   runs it on a clock that moves only while all programs sleep, so that a stall causes no timeout
  *   positions          prints the offsets in the checkpoint file "cp", one per line
  *   broker stop|start  stops or starts the broker, whose logs are in "data"
  *   broker reloads     announces that the script will replace the worker

@@ -4,6 +4,7 @@
 #include "tests/kit/subscribing.h"
 
 #include <check.h>
+#include <limits.h>
 
 #include "tests/kit/wire.h"
 
@@ -116,13 +117,25 @@ subscribing_for(struct subscribing *by, int ms)
 	while (by->error.code == LB_OK && (left_ms = until_ms - wire_now_ms()) > 0);
 }
 
+/* Each record restarts the deadline. */
+static void
+turn_while_progressing(struct subscribing *by, long records)
+{
+	int64_t progress_ms = wire_now_ms();
+
+	while (by->records < records && by->error.code == LB_OK && wire_now_ms() < progress_ms + SUBSCRIBING_DEADLINE_MS) {
+		long before = by->records;
+
+		turn(by, 100);
+		if (by->records > before)
+			progress_ms = wire_now_ms();
+	}
+}
+
 void
 subscribing_until(struct subscribing *by, long records)
 {
-	int64_t until_ms = wire_now_ms() + SUBSCRIBING_DEADLINE_MS;
-
-	while (by->records < records && by->error.code == LB_OK && wire_now_ms() < until_ms)
-		turn(by, 100);
+	turn_while_progressing(by, records);
 	ck_assert_msg(by->records >= records, "%ld of %ld records came; %s", by->records, records,
 	    by->error.code != LB_OK ? by->error.text : "late");
 }
@@ -130,10 +143,7 @@ subscribing_until(struct subscribing *by, long records)
 int
 subscribing_until_stop(struct subscribing *by)
 {
-	int64_t until_ms = wire_now_ms() + SUBSCRIBING_DEADLINE_MS;
-
-	while (by->error.code == LB_OK && wire_now_ms() < until_ms)
-		turn(by, 100);
+	turn_while_progressing(by, LONG_MAX);
 	ck_assert_msg(by->error.code != LB_OK, "it does not stop; %ld records came", by->records);
 	return by->error.code;
 }
