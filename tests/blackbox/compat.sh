@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs the programs of each release in tests/releases with those of this build, in both directions.
-# Needs the git history, from which it builds the releases in ../releases, once.
+# Needs the git history, from which it builds each release once, in ${XDG_CACHE_HOME:-~/.cache}/logbroker/releases.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -12,9 +12,11 @@ set -u
 top=$(cd "$(dirname "$0")/../.." && pwd)
 newest=$(awk '/^[^#]/ { commit = $2 } END { print commit }' "$top/tests/releases")
 
-# The checks read the release's sources and run its programs, both in $release.
+# The checks read the release's sources and run its programs, both in $release. All checkouts share it, so no check may write there.
 build_release() (
-	mkdir -p "$release" && cd "$release" && git -C "$top" archive "$1" | tar -x && autoreconf -i &&
+	mkdir -p "${release%/*}" && exec 9>"$release.lock" && flock 9 || exit
+	[ ! -e "$release/built" ] || exit 0
+	rm -rf "$release" && mkdir "$release" && cd "$release" && git -C "$top" archive "$1" | tar -x && autoreconf -i &&
 	    CONFIG_SHELL=/bin/sh ./configure -q --disable-dependency-tracking CFLAGS=-O0 &&
 	    make -s -j2 logsupervisor logworker logbroker liblogbroker-event.la &&
 	    { [ ! -d client/gateway ] || make -s -j2 loggateway; } && touch built
@@ -276,7 +278,7 @@ the_socket_for_records_is_no_control_socket() {
 library_works_with_gateway() {
 	topics=$'t = 4\nsmall = 1\n[topic small]\nsegment_bytes = 64KiB' start_broker
 	gateway_address=${address%:*}:0 start_gateway "$3"
-	python3 -B "$top/tests/blackbox/compat_libraries.py" "$release" "$1" "$2" \
+	PYTHONDONTWRITEBYTECODE=1 python3 "$top/tests/blackbox/compat_libraries.py" "$release" "$1" "$2" \
 	    "$(grep -oP '^ready:.*?=\K\S+' gateway.err)" "$gateway"
 	wait "$gateway"
 	stop_broker
@@ -372,14 +374,14 @@ still_has() {
 
 # check_release COMMIT DATA_FORMAT
 check_release() {
-	local release=$build/../releases/$1 scratch=$scratch/$1
+	local release=${XDG_CACHE_HOME:-~/.cache}/logbroker/releases/$1 scratch=$scratch/$1
 	if ! git -C "$top" cat-file -e "$1"; then
 		skip "no git history" "compat with $1"
 		finish
 		return
 	fi
 	mkdir "$scratch"
-	if [ ! -e "$release/built" ] && ! build_release "$1" >"$scratch/build.log" 2>&1; then
+	if ! build_release "$1" >"$scratch/build.log" 2>&1; then
 		tail -n 20 "$scratch/build.log"
 		return 1
 	fi
