@@ -229,7 +229,8 @@ cut_power_and_fill_disk(void)
 	fd = session_connect();
 	produce_until_journaled();
 	cut_power();
-	admin_run(&broker, "! cat /dev/zero >data/ballast");
+	/* A start removes the unused second journal. Without another link, that would free enough space for the replay. */
+	admin_run(&broker, "mkdir data/links; ln data/*.journal* data/links; ! cat /dev/zero >data/ballast");
 	return true;
 }
 
@@ -265,6 +266,7 @@ START_TEST(a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space)
 	ck_assert_int_eq(wire_high_watermark(fd, "a", 0), end);
 	check_records();
 	ck_assert(broker_wait_metric(&broker, "logbroker_writes_refused", "resource=\"space\"", TOPICS, ADMIN_WAIT_MS));
+	ck_assert_int_eq(wire_produce_one(fd, "a", 0, WIRE_FORCED, "x", 1, NULL), WIRE_STORAGE_FAILURE);
 	admin_run(&broker, "rm data/ballast");
 	write_again_and_stop();
 }
