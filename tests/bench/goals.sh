@@ -202,6 +202,23 @@ row_P9() {
 	show 2 'with restart-worker' 1 '<=2x'
 }
 
+time_killed_worker() {
+	local worker began
+	logbroker produce t <<<before
+	worker=$(pgrep -P "$broker")
+	began=${EPOCHREALTIME/./}
+	kill -KILL "$worker"
+	logbroker produce --retry t <<<after
+	echo "elapsed_us $((${EPOCHREALTIME/./} - began))"
+}
+
+row_crash() {
+	workers=1 alternate 'fresh 1 time_killed_worker'
+	title 'from SIGKILL of a worker to the next acknowledgement'
+	figure elapsed_us ms 1e3
+	show 1 'logbroker produce' '' '<=1000'
+}
+
 # repeating COMMAND CLIENT...: runs the client while the command is repeated.
 repeating() {
 	start_load ready sh -c "echo ready; while $1 >/dev/null; do sleep 0.1; done"
@@ -365,7 +382,7 @@ fi
 http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls'
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers replay sequence random start \
-    backup clients times P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
+    backup clients crash times P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"

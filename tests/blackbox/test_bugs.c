@@ -104,6 +104,9 @@ enum { MODES = 2 };
 
 /* ---- A: torn and damaged logs ------------------------------------------------------------------------------------ */
 
+/* Recovery cuts only after the recovery point, and a flush would move that point. */
+#define UNFLUSHED "[topic t]\nflush_interval = off\n"
+
 enum { TORN_PAYLOAD = 12 };
 
 /* Partition p loses all but p bytes of its last record. */
@@ -116,7 +119,7 @@ tear_at_every_byte(const char *log, bool crc)
 	int fd;
 
 	snprintf(topics, sizeof topics, "t = %d\n", (int)partitions);
-	fd = session_open(&(struct broker_config){ .topics = topics, .log = log });
+	fd = session_open(&(struct broker_config){ .topics = topics, .log = log, .sections = UNFLUSHED });
 	for (int32_t p = 0; p < partitions; p++)
 		for (int i = 0; i < 3; i++)
 			ck_assert_int_eq(produce_seeded(fd, "t", p, WIRE_WRITTEN, i, TORN_PAYLOAD), 0);
@@ -181,7 +184,7 @@ length_is_bad(const char *log, bool crc)
 	long rss;
 	int fd;
 
-	fd = session_open(&(struct broker_config){ .topics = "t = 6\n", .log = log });
+	fd = session_open(&(struct broker_config){ .topics = "t = 6\n", .log = log, .sections = UNFLUSHED });
 	for (int32_t p = 0; p < BAD_LENGTHS; p++)
 		for (int i = 0; i < 4; i++)
 			ck_assert_int_eq(produce_seeded(fd, "t", p, WIRE_WRITTEN, i, 100), 0);
@@ -404,7 +407,7 @@ START_TEST(bug_A21_last_record_torn_at_a_page_boundary)
 	char path[PATH_BYTES];
 	int fd;
 
-	fd = session_open(&(struct broker_config){ .topics = "t = 12\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 12\n", .sections = UNFLUSHED });
 	for (int32_t p = 0; p < PARTITIONS; p++) {
 		ck_assert_int_eq(produce_seeded(fd, "t", p, WIRE_WRITTEN, 0, (size_t)(PAGE - 8 - before_page[p])), 0);
 		ck_assert_int_eq(produce_seeded(fd, "t", p, WIRE_WRITTEN, 1, SIZE), 0);
@@ -553,10 +556,8 @@ START_TEST(bug_F1_length_that_is_believed)
 		ck_assert_int_eq(produce_seeded(healthy, "t", i % 2, WIRE_WRITTEN, i, 10), 0);
 	}
 	check_growth(&before, GROWTH_KIB);
-	for (int i = 0; i < CROWD; i++)
-		close(fds[i]);
-	close(healthy);
-	session_end();
+	session_disconnect(fds, CROWD);
+	session_close(healthy);
 }
 END_TEST
 
@@ -683,8 +684,7 @@ START_TEST(bug_F3_kafka_clients)
 		wire_bytes_free(&request);
 	}
 	check_lines("Kafka", "Kafka");
-	for (int i = 0; i < 20; i++)
-		close(fds[i]);
+	session_disconnect(fds, 20);
 	session_end();
 }
 END_TEST
@@ -760,8 +760,7 @@ START_TEST(bug_G4_pipelines_that_are_never_read)
 		wire_bytes_free(&in);
 	}
 	/* The others vanish with everything unread. */
-	for (int i = 0; i < PIPELINES; i++)
-		close(fds[i]);
+	session_disconnect(fds, PIPELINES);
 	session_settle("logbroker_connections", NULL, 1);
 	close(healthy);
 	wire_bytes_free(&pipelines[0]);
@@ -803,8 +802,7 @@ START_TEST(bug_G6_reset_in_the_middle_of_a_body)
 	for (int i = 0; i < 3; i++)
 		ck_assert(descriptors_await(pids[i], &descriptors[i], 0));
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections", NULL, 1, 30000));
-	close(healthy);
-	session_end();	/* which asserts that the workers are the same */
+	session_close(healthy);	/* which asserts that the workers are the same */
 }
 END_TEST
 
@@ -926,8 +924,7 @@ START_TEST(bug_K2_nobody_waits_for_a_slow_barrier)
 	/* They share: the first one's, and those of the few groups that gathered behind it. */
 	barriers = broker_metric(&broker, "logbroker_fsync_duration_seconds_count", NULL) - barriers;
 	ck_assert_msg(barriers >= 1 && barriers <= CALLERS / 4, "%.0f barriers", barriers);
-	for (int i = 0; i < CALLERS; i++)
-		close(callers[i]);
+	session_disconnect(callers, CALLERS);
 	close(fd);
 	wire_bytes_free(&request);
 	session_end();
@@ -968,8 +965,7 @@ START_TEST(bug_K4_group_commit)
 	for (int i = 0; i < ALONE; i++)
 		ck_assert_int_eq(produce_seeded(fds[0], "t", 0, WIRE_FORCED, i, 10), 0);
 	ck_assert(broker_wait_metric(&broker, count_name, NULL, after + ALONE, 30000));
-	for (int i = 0; i < PRODUCERS; i++)
-		close(fds[i]);
+	session_disconnect(fds, PRODUCERS);
 	wire_bytes_free(&request);
 	session_end();
 }
@@ -1114,8 +1110,7 @@ START_TEST(bug_B3_failed_barrier)
 	expect_stored(fd, &stored);
 	ck_assert(broker_wait_metric(&broker, "logbroker_partition_failed", NULL, 0, 30000));
 	expect_health(200, "ok");
-	for (int i = 0; i < CALLERS; i++)
-		close(callers[i]);
+	session_disconnect(callers, CALLERS);
 	close(held);
 	close(fd);
 	session_restart();

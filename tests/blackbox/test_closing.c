@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 
 static struct wire_bytes out;
@@ -162,9 +163,11 @@ static const struct {
 
 START_TEST(timeouts_and_bad_lengths_end_with_the_frame)
 {
+	clockhold_stop();
 	start(other_ends[_i].settings, 3);
 	if (wire_put_hex(&out, other_ends[_i].sent) > 0)
 		send_out();
+	clockhold_resume();
 	expect_bytes(other_ends[_i].frame);
 	expect_end();
 }

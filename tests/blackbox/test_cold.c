@@ -465,8 +465,10 @@ START_TEST(bug_E2_a_client_that_waits_for_the_disk_is_not_stalled)
 		ck_assert(wire_ended(half, SOON_MS));
 		close(half);
 	}
+	clockhold_stop();
 	let_reads("work");
 	expect_fetched(fd, 1, 0);
+	clockhold_resume();
 	close(fd);
 	expect_no_wait_in_the_loop();
 	finish();

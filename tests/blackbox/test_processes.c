@@ -303,17 +303,10 @@ check_load(const struct load *load)
 	close(fd);
 }
 
-static int
-compare_times(const void *a, const void *b)
-{
-	return *(const int64_t *)a < *(const int64_t *)b ? -1 : *(const int64_t *)a > *(const int64_t *)b;
-}
-
 START_TEST(D04_worker_killed_under_load)
 {
 	struct load loads[2] = { 0 };
 	enum { KILLS = 7 };
-	int64_t down_ms[KILLS];
 	int fd;
 
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .in_memory = true });
@@ -341,7 +334,6 @@ START_TEST(D04_worker_killed_under_load)
 			close(fd);
 			fd = session_connect();
 		}
-		down_ms[i] = wire_now_ms() - began;
 	}
 	for (int i = 0; i < 2; i++) {
 		loads[i].stop = true;
@@ -351,10 +343,6 @@ START_TEST(D04_worker_killed_under_load)
 		free(loads[i].offsets);
 	}
 	ck_assert_int_eq(loads[0].cuts, 0);
-	qsort(down_ms, KILLS, sizeof *down_ms, compare_times);
-	printf("D04_worker_killed_under_load: down for %lld ms (median), %lld ms (worst), %d cuts\n",
-	    (long long)down_ms[KILLS / 2], (long long)down_ms[KILLS - 1], loads[1].cuts);
-	ck_assert_int_lt(down_ms[KILLS / 2], 1000);
 	ck_assert(broker_metric(&broker, "logbroker_worker_restarts_total", "reason=\"killed\"") >= KILLS);
 	session_close(fd);
 }
@@ -440,13 +428,11 @@ START_TEST(parked_connections_are_served_when_the_worker_is_back)
 	for (int i = 0; i < PARKED; i++)
 		ck_assert_int_eq(wire_expect(fds[i], 7), 0);
 	ck_assert(wire_ended_orderly(mover, 30000));
-	for (int i = 0; i < PARKED; i++)
-		close(fds[i]);
+	session_disconnect(fds, PARKED);
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_parked", NULL, 0, 30000));
 	mover = session_connect();
 	ck_assert_int_eq(wire_high_watermark(mover, "t", there), 1 + PARKED);
-	close(mover);
-	session_end();
+	session_close(mover);
 }
 END_TEST
 
@@ -477,17 +463,20 @@ START_TEST(parked_connections_time_out)
 {
 	int32_t here, there;
 	int fds[PARKED], resident;
-	int64_t began;
 
+	clockhold_stop();
 	start_with_absent_worker("request_timeout = 1s\n", &here, &there);
 	resident = session_connect();
 	produce(resident, "t", here, WIRE_WRITTEN, "x");
-	began = wire_now_ms();
 	for (int i = 0; i < PARKED; i++)
 		fds[i] = park(there, i % 2 == 1);
+	session_settle("logbroker_connections_parked", NULL, PARKED);
+	clockhold_advance(999);
+	for (int turn = 0; turn < 2; turn++)
+		ck_assert_double_eq(broker_metric(&broker, "logbroker_connections_parked", NULL), PARKED);
+	clockhold_advance(2);
 	for (int i = 0; i < PARKED; i++) {
 		ck_assert(wire_ended(fds[i], 30000));
-		ck_assert_int_ge(wire_now_ms() - began, 1000);
 		close(fds[i]);
 	}
 	ck_assert(broker_wait_metric(&broker, "logbroker_connections_parked", NULL, 0, 30000));
@@ -497,8 +486,8 @@ START_TEST(parked_connections_time_out)
 	/* Nothing of them was executed. */
 	produce(resident, "t", there, WIRE_WRITTEN, "x");
 	ck_assert_int_eq(wire_high_watermark(resident, "t", there), 2);
-	close(resident);
-	session_end();
+	clockhold_resume();
+	session_close(resident);
 }
 END_TEST
 
@@ -674,8 +663,7 @@ START_TEST(bug_H6_signals_reach_only_whom_they_are_for)
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "worker=\"1\",reason=\"requested\"", 1, 30000));
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "worker=\"0\"", 0, 30000));
 	close(fd);
-	close(resident);
-	session_end();
+	session_close(resident);
 }
 END_TEST
 
@@ -741,57 +729,16 @@ END_TEST
 
 /* ---- D03: planned restarts --------------------------------------------------------------------------------------- */
 
-static bool
-has_just_beaten(void *unused)
-{
-	static const char name[] = "\"heartbeat_age_seconds\":";
-	char *json = broker_http_poll(&broker, "/status.json", NULL), *age = json != NULL ? strstr(json, name) : NULL;
-	bool now = age != NULL && age[strlen(name)] != 'n' && strtod(age + strlen(name), NULL) < 0.1;
-
-	(void)unused;
-	free(json);
-	return now;
-}
-
-/* Sends it to the only worker; how long it takes until a line of the log tells the `count`th time that another serves. */
-static int64_t
-ms_until_next(pid_t pid, int signal, const char *line, int count)
-{
-	int64_t begin_ms = wire_now_ms(), took_ms;
-
-	kill(pid, signal);
-	while (broker_count_log(&broker, line) < count) {
-		ck_assert_int_lt(wire_now_ms() - begin_ms, LATE_MS);
-		usleep(1000);
-	}
-	took_ms = wire_now_ms() - begin_ms;
-	ck_assert(broker_wait_gone(pid, LATE_MS));
-	return took_ms;
-}
-
-/*
- * With nothing to force, little but its heartbeat would turn its loop, and that comes a second behind the last one: one of
- * five would be lucky all the same.
- */
+/* The held clock brings no heartbeat, and with nothing to flush, no other event turns the worker's loop. */
 START_TEST(D03_an_idle_worker_does_not_wait_for_its_heartbeat)
 {
-	enum { TRIES = 8, ENOUGH = 6, FAST_MS = 600, BEAT_MS = 10000, STARTS = 7, SLOW_START_MS = 100 };
-	int fast = 0, slow = 0;
-	long lines;
-
+	clockhold_stop();
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .in_memory = true });
 	broker.workers_may_die = true;
-	for (int i = 1; i <= TRIES; i++) {
-		pid_t pid = wait_back("t", 0, 0);
-
-		ck_assert(broker_wait(has_just_beaten, NULL, BEAT_MS));
-		fast += ms_until_next(pid, SIGTERM, "worker 0: replaced, pid ", i) < FAST_MS;
-	}
-	/* Too few were: it may be the machine, on which any process takes its time to come up. */
-	lines = broker_count_log(&broker, "worker 0: serving ");
-	for (int i = 1; i <= STARTS && fast < ENOUGH; i++)
-		slow += ms_until_next(wait_back("t", 0, 0), SIGKILL, "worker 0: serving ", (int)lines + i) >= SLOW_START_MS;
-	ck_assert_msg(fast >= ENOUGH || slow > STARTS / 2, "%d of %d were fast, and %d of %d starts slow", fast, TRIES, slow, STARTS);
+	kill(broker.workers[0], SIGTERM);
+	ck_assert(broker_wait_log(&broker, "worker 0: replaced, pid ", LATE_MS));
+	clockhold_resume();
+	ck_assert(broker_wait_gone(broker.workers[0], LATE_MS));
 	session_end();
 }
 END_TEST
@@ -1178,16 +1125,13 @@ START_TEST(D07_stop_answers_what_is_executed_and_held)
 	ck_assert(wire_ended_orderly(idle, 30000));
 	ck_assert_int_eq(broker_wait_exit(&broker, 30000), 0);
 	ck_assert_int_eq(wire_connect_tcp(port), -1);
-	for (int i = 0; i < FORCED; i++)
-		close(forced[i]);
-	for (int i = 0; i < HELD; i++)
-		close(held[i]);
+	session_disconnect(forced, FORCED);
+	session_disconnect(held, HELD);
 	close(idle);
 	wire_bytes_free(&request);
 	idle = session_reopen(NULL);
 	ck_assert_int_eq(wire_high_watermark(idle, "t", 0), FORCED);
-	close(idle);
-	session_end();
+	session_close(idle);
 }
 END_TEST
 
@@ -1365,10 +1309,11 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 			ck_assert(wire_silent(newcomers[i / 16 % NEWCOMERS], 0));
 	}
 	if (traced) {
-		int64_t elapsed = wire_now_ms() - began;
+		int64_t elapsed;
 		long refused;
 
 		procs_untrace(&tracer);
+		elapsed = wire_now_ms() - began;
 		refused = procs_count_lines(tracer.path, "accept4", "EMFILE");
 		ck_assert_msg(refused <= elapsed / 100 + 2, "%ld tries in %lld ms", refused, (long long)elapsed);
 	} else {
@@ -1383,8 +1328,7 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 	}
 	ck_assert(broker_metric(&broker, "logbroker_accept_pauses_total", NULL) >= 1);
 	ck_assert(descriptors_await(broker.pid, &descriptors, 0));
-	for (int i = 0; i < 4; i++)
-		close(residents[i]);
+	session_disconnect(residents, 4);
 	wire_bytes_free(&request);
 	session_end();
 }
@@ -1412,8 +1356,7 @@ START_TEST(max_connections_one_more_is_closed_and_counted)
 	session_settle("logbroker_connections", NULL, 9);
 	fds[3] = session_connect();
 	produce(fds[3], "t", 0, WIRE_WRITTEN, "x");
-	for (int i = 0; i < 10; i++)
-		close(fds[i]);
+	session_disconnect(fds, 10);
 	session_end();
 }
 END_TEST
@@ -1634,8 +1577,7 @@ START_TEST(address_that_is_taken)
 	close(fd);
 	broker_restart(&broker, NULL);
 	ck_assert_int_eq(broker.http_port, ntohs(address.sin_port));
-	close(keeper);
-	session_end();
+	session_close(keeper);
 }
 END_TEST
 

@@ -484,11 +484,14 @@ START_TEST(D03_reader_that_does_not_read_is_cut_at_drain_timeout)
 	pid_t pid;
 	int fd, other;
 
+	clockhold_stop();
 	start("drain_timeout = 1s\n", NULL);
 	other = session_connect();
 	fd = begin_large_answer(NULL);
 	pid = owner();
 	replace(pid);
+	ck_assert_int_eq(wire_log_start(other, "t", 0), 0);	/* it reaches the new worker before the timeout */
+	clockhold_resume();
 	ck_assert(broker_wait_gone(pid, CHANGE_MS));
 	ck_assert(broker_wait_log(&broker, "cut: 127.0.0.1:", CHANGE_MS));
 	produce(other, "goes on", ANSWER_BYTES / RECORD_BYTES);
@@ -547,17 +550,18 @@ START_TEST(D03_what_the_supervisor_does_not_take_is_cut_at_drain_timeout)
 }
 END_TEST
 
-/* Takes what comes, slowly, until the change has come and for so long at least. */
+/* Reads slowly, and moves the held clock at the same pace. */
 static void
-read_slowly(int fd, struct wire_bytes *in, struct change *change, int for_ms)
+read_slowly(int fd, struct wire_bytes *in, int for_ms)
 {
 	uint8_t some[8 * 1024];
 
-	for (int64_t until = wire_now_ms() + for_ms; wire_now_ms() < until || !has_served(change); usleep(10000)) {
+	for (int ms = 0; ms < for_ms; ms += 10, usleep(10000)) {
 		long n = wire_receive(fd, some, sizeof some, WIRE_DEADLINE_MS);
 
 		ck_assert_msg(n > 0, "the connection has ended: %ld", n);
 		wire_put(in, some, (size_t)n);
+		clockhold_advance(10);
 	}
 }
 
@@ -565,21 +569,21 @@ read_slowly(int fd, struct wire_bytes *in, struct change *change, int for_ms)
 START_TEST(D03_half_a_frame_behind_a_slow_answer_is_not_overdue)
 {
 	struct wire_bytes request = { 0 }, in = { 0 };
-	struct change change;
 	pid_t pid;
 	int fd;
 
+	clockhold_stop();
 	start("request_timeout = 2s\ndrain_timeout = 60s\n", NULL);
 	wire_put_produce_one(&request, 10, "t", 0, WIRE_WRITTEN, "behind", 6);
 	request.length -= 2;
 	pid = owner();
-	change.before = broker_count_log(&broker, ": serving ");
 	fd = begin_large_answer(&request);
-	ck_assert_int_eq(kill(pid, SIGTERM), 0);
-	read_slowly(fd, &in, &change, 3000);
+	replace(pid);
+	read_slowly(fd, &in, 3000);
 	ck_assert_int_eq(kill(pid, 0), 0);
 	ck_assert_int_eq(wire_send(fd, request.data + request.length, 2), 0);
 	read_answers(fd, &in, 2, 9);
+	clockhold_resume();
 	ck_assert(broker_wait_gone(pid, CHANGE_MS));
 	wire_bytes_free(&request);
 	wire_bytes_free(&in);

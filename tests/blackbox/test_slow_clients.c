@@ -1,6 +1,6 @@
 /* The servers' timeouts measure silence, not size, and a full buffer slows producers instead of closing them. */
 #include <arpa/inet.h>
-#include <linux/filter.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -156,10 +156,7 @@ END_TEST
 static void
 vanish(int fd)
 {
-	struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
-	struct sock_fprog filter = { .len = 1, .filter = &drop };
-
-	ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter)), 0);
+	ck_assert_int_eq(setsockopt(fd, IPPROTO_IP, IP_MINTTL, &(int){ 255 }, sizeof(int)), 0);
 }
 
 static bool
@@ -371,10 +368,9 @@ START_TEST(producers_of_large_batches_are_slowed_and_not_closed)
 	ck_assert_int_eq(wire_fetch(near, "t", 0, 0, MIB, 0, 0, &fetched), 0);
 	wire_fetched_free(&fetched);
 	procs_let_barriers(&broker, "work");
-	clockhold_resume();
 	for (int i = 0; i < PRODUCERS; i++) {
 		while (wire_silent(fds[i], 1))
-			push(fds, sent, &request);
+			pass_ms(push(fds, sent, &request) ? 0 : 2);
 		ck_assert_int_eq(wire_expect(fds[i], 1), 0);
 	}
 	wire_bytes_free(&request);

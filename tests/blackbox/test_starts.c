@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 
 enum { PATH_BYTES = BROKER_PATH_BYTES * 2, SOON_MS = 20000, PAYLOAD = 100, FILES_MAX = 256 };
@@ -389,8 +390,10 @@ START_TEST(bug_A18_killed_with_an_empty_active_segment)
 
 	snprintf(keys, sizeof keys, "write_mode = %s\nsegment_age = 1s\n%s", modes[_i % MODES],
 	    retention ? "retention_age = 1s\nretention_check_interval = 1s\n" : "");
+	clockhold_stop();
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = keys });
 	produce(0, 0, 20);
+	clockhold_resume();
 	ck_assert(broker_wait(is_empty_and_rolled, NULL, SOON_MS));
 	start = retention ? 20 : 0;
 	fd = session_connect();

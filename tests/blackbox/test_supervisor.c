@@ -20,6 +20,7 @@
 
 #include "tests/blackbox/supervised.h"
 #include "tests/kit/broker.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/descriptors.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
@@ -149,6 +150,7 @@ START_TEST(D09_out_of_descriptors)
 	int64_t cpu_ms;
 	int fds[30], waiting[30];
 
+	clockhold_stop();	/* the log would repeat its line during slow moves */
 	start(&broker, &two_workers, "serve");
 	for (int i = 0; i < 30; i++) {
 		fds[i] = connect_to(&broker);
@@ -163,6 +165,7 @@ START_TEST(D09_out_of_descriptors)
 	for (int round = 0; round < 20; round++)
 		for (int i = 0; i < 30; i++)
 			ck_assert_int_eq(who_serves(fds[i], round % 2 == 0 ? "g1i" : "m0i", NULL), round % 2 == 0 ? 1 : 0);
+	clockhold_resume();
 	cpu_ms = broker_cpu_ms(broker.pid);
 	ck_assert(wire_silent(waiting[0], 1000));
 	ck_assert_int_lt(broker_cpu_ms(broker.pid) - cpu_ms, 100);
@@ -261,8 +264,9 @@ START_TEST(D07_stops_in_any_state)
 	} states[] = { { "serve", 0 }, { "silent", 0 }, { "opening", 0 }, { "exit", 1 } };
 	struct broker broker;
 	pid_t pids[BROKER_WORKERS_MAX];
-	int64_t start_ms;
 
+	clockhold_stop();
+	clockhold_resume();
 	launch(&broker, &one_worker, states[_i].script);
 	if (strcmp(states[_i].script, "serve") == 0 || strcmp(states[_i].script, "exit") == 0)
 		broker_wait_ready(&broker);
@@ -270,10 +274,9 @@ START_TEST(D07_stops_in_any_state)
 	if (strcmp(states[_i].script, "exit") != 0)
 		while (broker_workers(&broker, pids, BROKER_WORKERS_MAX) == 0)
 			usleep(1000);
-	start_ms = wire_now_ms();
+	clockhold_stop();	/* the stop must wait for no timeout */
 	kill(broker.pid, SIGTERM);
 	ck_assert_int_eq(broker_wait_exit(&broker, SOON_MS), 0);
-	ck_assert_int_lt(wire_now_ms() - start_ms, 9000);	/* nothing was waited for: that takes 10 s at least */
 	ck_assert_int_ne(access(broker.unix_path, F_OK), 0);
 	ck_assert_int_ne(access(broker.control_path, F_OK), 0);
 	broker_end(&broker);
@@ -1102,10 +1105,10 @@ START_TEST(http_is_not_taken_hostage)
 {
 	enum { HOSTILE = 40, MOVES = 1000, MOVES_MS = 1000 };
 	struct broker broker;
-	int fds[HOSTILE], client, status;
+	int fds[HOSTILE], client, late;
 	int64_t start_ms, cpu_ms;
-	char *body;
 
+	clockhold_stop();
 	start(&broker, &two_workers, "serve");
 	for (int i = 0; i < HOSTILE; i++) {
 		fds[i] = wire_connect_tcp(broker.http_port);
@@ -1121,12 +1124,14 @@ START_TEST(http_is_not_taken_hostage)
 	for (int i = 0; i < MOVES && wire_now_ms() - start_ms < MOVES_MS; i++)
 		who_serves(client, i % 2 == 0 ? "g0i" : "g1i", NULL);
 	/* Behind them in the queue, and served before the first of them has had its whole time. */
-	do
-		body = broker_http_get(&broker, "/readyz", &status);
-	while (body == NULL && wire_now_ms() - start_ms < 2 * SOON_MS);
-	ck_assert_ptr_nonnull(body);
-	ck_assert_int_lt(wire_now_ms() - start_ms, 9000);	/* they did not time out by themselves: that is 10 s */
-	free(body);
+	late = wire_connect_tcp(broker.http_port);
+	send_text(late, "GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n");
+	for (int ms = 0; wire_silent(late, 20); ms += 50) {
+		ck_assert_int_lt(ms, 9000);	/* they did not time out by themselves: that is 10 s */
+		clockhold_advance(50);
+	}
+	ck_assert_int_gt(wire_receive(late, (char[64]){ 0 }, 64, SOON_MS), 0);
+	close(late);
 	ck_assert_int_lt(broker_socket_count(broker.pid), 40);
 	ck_assert_int_lt(broker_cpu_ms(broker.pid) - cpu_ms, 3000);
 	for (int i = 0; i < HOSTILE; i++)

@@ -39,6 +39,7 @@ START_TEST(fresh_connections_go_round)
 	int counts[2] = { 0, 0 };
 	int fds[20];
 
+	clockhold_stop();	/* a slow worker would be passed over */
 	start(&broker, &two_workers, "serve");
 	for (int i = 0; i < 20; i++) {
 		fds[i] = i % 2 == 0 ? connect_to(&broker) : wire_connect_unix(broker.unix_path);
@@ -142,24 +143,31 @@ START_TEST(fresh_connections_avoid_a_worker_that_takes_none)
 {
 	struct broker broker;
 	pid_t pid;
-	int holder, fd;
+	int holder, neighbour, fd;
 
+	clockhold_stop();
 	start(&broker, &two_workers, "serve");
 	holder = connect_to(&broker);
+	neighbour = connect_to(&broker);
+	who_serves(neighbour, "g0i", NULL);
 	ck_assert_int_eq(who_serves(holder, unhelpful[_i].commands, &pid), 1);
 	if (unhelpful[_i].seen_ms > 0) {
 		broker_freeze(pid);
-		usleep((useconds_t)unhelpful[_i].seen_ms * 1000);	/* the test needs the worker to be silent for this long */
+		clockhold_advance(unhelpful[_i].seen_ms);
+		for (int turn = 0; turn < 2; turn++)	/* worker 0 renews its heartbeat */
+			who_serves(neighbour, "i", NULL);
 	}
 	for (int i = 0; i < 20; i++) {
 		fd = connect_to(&broker);
 		ck_assert_int_eq(who_serves(fd, "i", NULL), 0);
 		close(fd);
 	}
+	clockhold_resume();
 	kill(pid, SIGKILL);
 	ck_assert(metric_becomes(&broker, "logbroker_worker_restarts_total", NULL, 1));
 	ck_assert(metric_becomes(&broker, "logbroker_worker_up", NULL, 2));
 	close(holder);
+	close(neighbour);
 	stop(&broker);
 }
 END_TEST

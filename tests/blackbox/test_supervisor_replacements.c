@@ -409,6 +409,7 @@ START_TEST(D07_stops_during_a_replacement)
 	int fd;
 
 	config.broker = "drain_timeout = 100ms\n";
+	clockhold_stop();
 	start(&broker, &config, stages[_i].script);
 	fd = connect_to(&broker);
 	who_serves(fd, "i", NULL);
@@ -416,6 +417,7 @@ START_TEST(D07_stops_during_a_replacement)
 	ck_assert(metric_becomes(&broker, "logbroker_worker_restarts_total", "reason=\"requested\"", stages[_i].requested));
 	ck_assert(children_become(&broker, stages[_i].children));
 	close(fd);
+	clockhold_resume();
 	stop(&broker);
 }
 END_TEST

@@ -10,6 +10,7 @@
 
 #include "tests/blackbox/supervised.h"
 #include "tests/kit/broker.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
@@ -160,22 +161,18 @@ END_TEST
 START_TEST(at_once_twenty_times)
 {
 	struct broker broker;
-	int64_t start_ms;
-	int rounds = 0;
 
+	clockhold_stop();
 	start(&broker, &one_worker, "serve");
-	start_ms = wire_now_ms();
-	while (broker_count_log(&broker, "too often") == 0) {
-		int fd = wire_connect_tcp(broker.port);
+	for (int round = 0; round <= 20; round++) {
+		int fd = connect_to(&broker);
 
-		ck_assert_int_ge(fd, 0);
-		wire_send(fd, "k", 1);
+		send_text(fd, "k");
 		ck_assert(wire_ended(fd, SOON_MS));
 		close(fd);
-		ck_assert_int_lt(++rounds, 100);
 	}
-	if (wire_now_ms() - start_ms < 9000)
-		ck_assert_int_eq(broker_count_log(&broker, ", restarting"), 20);
+	ck_assert(broker_wait_log(&broker, "too often", SOON_MS));
+	ck_assert_int_eq(broker_count_log(&broker, ", restarting"), 20);
 	ck_assert(metric_becomes(&broker, "logbroker_connections", NULL, 0));
 	stop(&broker);
 }

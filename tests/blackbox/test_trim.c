@@ -128,9 +128,11 @@ START_TEST(all_records_go_beside_running_appends)
 {
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 1, .in_memory = true });
 	run_script("logbroker bench produce t --record-size 1000 --batch-records 500 --rate 100000 "
-	    "--duration 1min >/dev/null 2>&1 &\n"
-	    "load=$!; trap 'kill $load; wait' EXIT; await 'logbroker trim t --all | grep -q \"would remove\"'\n"
-	    "for i in $(seq 30); do says 0 'starts at' t --all --apply; [ $(grep -c 'starts at' said) = 2 ]; done");
+	    "--duration 1h >/dev/null 2>&1 &\n"
+	    "echo $! >load; await 'logbroker trim t --all | grep -q \"would remove\"'");
+	for (int i = 0; i < 30; i++)
+		run_script("says 0 'starts at' t --all --apply; [ $(grep -c 'starts at' said) = 2 ]");
+	run_script("kill -9 $(cat load)");
 	session_end();
 }
 END_TEST

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/kit/admin.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
@@ -152,7 +153,7 @@ END_TEST
 /* A listing can take seconds on a slow disk, and the supervisor serves nothing meanwhile. Each listing sets the access time. */
 START_TEST(a_reload_lists_no_partition)
 {
-	run_on_small_disk("mount -o remount,strictatime .; mkdir -p data/t-0", "t = 8\n" LIMIT "32MiB\n",
+	run_on_small_disk("mount -o remount,bind,strictatime .; mkdir -p data/t-0", "t = 8\n" LIMIT "32MiB\n",
 	    ": >log; logsupervisor -f broker.ini 2>>log & trap 'kill $!; wait $!' EXIT\n"
 	    "until grep -q ready: log; do kill -0 $!; sleep 0.05; done; touch -a -d @1000 disk/data/t-0\n"
 	    "logbroker reload --control sock | grep 'can take'; test $(stat -c %X disk/data/t-0) = 1000");
@@ -241,11 +242,15 @@ START_TEST(a_leak_of_connections_gets_a_notice_and_its_address_is_logged)
 
 	if (_i == 1 && !session_need_gateway())
 		return;
+	clockhold_stop();
+	clockhold_resume();
 	broker_start(&broker, &(struct broker_config){ .broker = "max_connections = 8\n", .gateway = _i == 1 ? "" : NULL });
 	admin_run(&broker, "test $(logbroker status | grep -c max_connections) = 0");
+	clockhold_stop();	/* the search for the address has a time limit */
 	for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++)
 		fds[i] = connect_from(hosts[i], _i == 0 ? broker.port : broker.gateway_port);
 	ck_assert(broker_wait_log(&broker, "connections: 127.0.0.3 has 5;", ADMIN_WAIT_MS));
+	clockhold_resume();
 	admin_wait_page(&broker, "/status", _i == 0 ? "the broker refuses new connections" : "the gateway refuses new connections");
 	admin_run(&broker, "logbroker status --check");
 	session_disconnect(fds, sizeof(fds) / sizeof(fds[0]));

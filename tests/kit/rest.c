@@ -14,7 +14,8 @@ enum { AWAIT_MS = 5000, AWAIT_SLEEPS = 200 };
 /* The state of several threads. */
 struct census {
 	long sleeps;	/* how often they have gone to sleep */
-	bool busy;
+	uint64_t busy;	/* a bit for each busy thread, by its position */
+	int threads;
 };
 
 /* Adds the thread with this status file. It is busy while it runs or waits for the disk, and when it has just ended. */
@@ -24,14 +25,15 @@ count_thread(struct census *census, const char *path)
 	static const char state[] = "State:\t", switches[] = "voluntary_ctxt_switches:";
 	FILE *file = fopen(path, "re");
 	char line[256];
+	uint64_t bit = UINT64_C(1) << census->threads++ % 64;
 
 	if (file == NULL) {
-		census->busy = true;
+		census->busy |= bit;
 		return;
 	}
 	while (fgets(line, sizeof(line), file) != NULL) {
 		if (strncmp(line, state, strlen(state)) == 0 && strchr("RD", line[strlen(state)]) != NULL)
-			census->busy = true;
+			census->busy |= bit;
 		if (strncmp(line, switches, strlen(switches)) == 0)
 			census->sleeps += strtol(line + strlen(switches), NULL, 10);
 	}
@@ -106,6 +108,7 @@ rest_await_programs(void)
 {
 	int64_t until_ms = wire_now_ms() + AWAIT_MS;
 	struct census first = { 0 }, last;
+	uint64_t ever_busy = 0;
 
 	count_programs(&first);
 	for (last = first; last.sleeps - first.sleeps < AWAIT_SLEEPS && wire_now_ms() < until_ms;) {
@@ -116,6 +119,11 @@ rest_await_programs(void)
 		count_programs(&now);
 		if (!last.busy && !now.busy && now.sleeps == last.sleeps)
 			return;
+		ever_busy &= now.busy;
+		if (ever_busy == 0) {
+			ever_busy = now.busy;
+			until_ms = wire_now_ms() + AWAIT_MS;
+		}
 		last = now;
 	}
 }

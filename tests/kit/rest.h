@@ -13,7 +13,7 @@ int rest_measure(pid_t pid, int (*measure)(pid_t));
 /*
  * Waits until the caller's other threads and the main threads of all its descendants sleep at the same time. A write or a signal
  * wakes its receiver before the call returns, so each program has then taken all the input that it wants. A frozen or held program
- * counts as asleep. The wait also ends if the programs keep waking up, or after a few seconds.
+ * counts as asleep. The wait also ends if the programs keep waking up, or if one thread stays busy for a few seconds.
  */
 void rest_await_programs(void);
 
