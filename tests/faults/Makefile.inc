@@ -7,6 +7,8 @@ slow_suites += %D%/test_device %D%/test_storage_faults %D%/test_life %D%/test_or
 suites += %D%/test_powercut_model %D%/test_disks %D%/test_journal_files %D%/test_hung_mount
 %C%_test_storage_faults_SOURCES = %D%/test_storage_faults.c %D%/format1.h %D%/format1.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_life_SOURCES = %D%/test_life.c tests/kit/allocations.h tests/kit/allocations.c
+%C%_test_storage_faults_LDFLAGS = $(logkit_ldflags)
+%C%_test_life_LDFLAGS = $(logkit_ldflags)
 %C%_test_powercut_SOURCES = \
 	%D%/test_powercut.c $(powercut_sources) %D%/powercut_campaign.h %D%/powercut_campaign.c %D%/powercut_check.h \
 	%D%/powercut_check.c %D%/powercut_found.h %D%/powercut_found.c %D%/powercut_workloads.h %D%/powercut_workloads.c \

@@ -13,6 +13,7 @@
 
 #include "tests/kit/admin.h"
 #include "tests/kit/procs.h"
+#include "tests/kit/rest.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
 
@@ -398,6 +399,7 @@ static void
 kill_broker(struct recording *recording)
 {
 	static const struct timespec moment = { .tv_nsec = 5000000 };
+	pid_t worker = broker_worker_of(&recording->broker, "t", 0);
 	int64_t before = -1;
 
 	leave_unforced(recording);
@@ -408,6 +410,7 @@ kill_broker(struct recording *recording)
 			still = 0;
 		before = now;
 		nanosleep(&moment, NULL);
+		rest_measure(worker, getpgid);	/* only waits: a stalled worker also records nothing, but it is not at rest */
 	}
 	broker_kill(&recording->broker);
 }

@@ -267,7 +267,7 @@ live(struct faults fault, bool may_be_lost, int32_t may_refuse)
 
 START_TEST(K_a_worker_killed_at_any_call)
 {
-	int n = 1;
+	int n = 1 + unit_sample_start(stride(2));
 
 	prepare();
 	while (live((struct faults){ .kind = FAULTS_KILL, .at = n, .program = "logworker", .path = "/data" }, true, -1))
@@ -285,7 +285,7 @@ START_TEST(K_any_call_of_one_partition_fails)
 	struct faults fault = { .kind = FAULTS_CALL, .program = "logworker", .path = "/t-0" };
 
 	prepare();
-	fault.at = 1;
+	fault.at = 1 + unit_sample_start(stride(4));
 	for (size_t i = 0;; i++, fault.at += stride(4)) {
 		fault.error = what[i % (sizeof(what) / sizeof(what[0]))].error;
 		fault.sticky = what[i % (sizeof(what) / sizeof(what[0]))].sticky;
@@ -300,13 +300,13 @@ END_TEST
 /* The worker is killed, or the call fails. A failing journal refuses no request. */
 START_TEST(any_call_on_the_journal_may_fail)
 {
-	struct faults fault = { .kind = _i == 0 ? FAULTS_KILL : FAULTS_CALL, .at = 1, .error = EIO, .program = "logworker",
-		.path = ".journal" };
+	struct faults fault = { .kind = _i == 0 ? FAULTS_KILL : FAULTS_CALL, .at = 1 + unit_sample_start(stride(5)),
+		.error = EIO, .program = "logworker", .path = ".journal" };
 
 	prepare();
 	while (live(fault, fault.kind == FAULTS_KILL, -1))
 		fault.at += stride(5);
-	ck_assert_int_gt(fault.at, 1);
+	ck_assert_int_gt(atomic_load(&faults->seen), 0);
 	finish();
 }
 END_TEST
@@ -344,7 +344,7 @@ is_skipped(void)
 
 START_TEST(K_any_allocation_of_a_worker_fails)
 {
-	int n = 1;
+	int n = 1 + unit_sample_start(stride(4));
 
 	if (is_skipped())
 		return;
@@ -409,7 +409,7 @@ live_without(int allocation)
 
 START_TEST(K_any_allocation_of_the_supervisor_fails)
 {
-	int n = 1;
+	int n = 1 + unit_sample_start(stride(8));
 
 	if (is_skipped())
 		return;
@@ -451,7 +451,6 @@ int
 main(void)
 {
 	/* Nothing here needs a disk. */
-	if (access("/dev/shm", W_OK) == 0)
-		setenv("TMPDIR", "/dev/shm", 1);
+	unit_work_in_memory();
 	return broker_main(faults_suite());
 }

@@ -58,8 +58,9 @@ start_and_hang(int layout)
 	}
 	if (!session_need_gateway())
 		return false;
+	/* In memory, because other programs' requests to the device of data_dir make a hung disk look merely slow. */
 	broker_prepare(&broker, &(struct broker_config){ .topics = "hung = 2\nwell = 1\n", .log = "retention_bytes = 1MiB\n",
-	    .sections = "[topic hung]\ngroup = 0\n[topic well]\ngroup = 1\n", .gateway = "" });
+	    .sections = "[topic hung]\ngroup = 0\n[topic well]\ngroup = 1\n", .gateway = "", .in_memory = true });
 	admin_run(&broker, layouts[layout].prepare);
 	mount_disk(layouts[layout].mount_point);
 	session_launch();

@@ -522,7 +522,7 @@ expect_sound(bool looks, int descriptors)
 	start();
 	expect_all();
 	logkit_close(&kit);
-	must(logkit_open_descriptors() == descriptors, "descriptors are left open");
+	must(unit_open_descriptors() == descriptors, "descriptors are left open");
 }
 
 /* ---- faults ---- */
@@ -535,7 +535,7 @@ try_fault(struct logkit_fault fault, bool mended_before_stop)
 	bool hit;
 
 	begin(format_of((unsigned long)fault.at));
-	descriptors = logkit_open_descriptors();
+	descriptors = unit_open_descriptors();
 	snprintf(fate, sizeof(fate), "call %d, error %d%s%s", fault.at, fault.error, fault.sticky ? " from then on" : "",
 	    mended_before_stop ? ", over before the stop" : "");
 	sticky_calls = fault.sticky;
@@ -555,7 +555,7 @@ START_TEST(A21_K_any_call_of_a_life_fails)
 	static const struct { int error; bool sticky, mended; } what[] = { { EIO, false, false }, { ENOSPC, false, false },
 		{ EINTR, false, false }, { LOGKIT_SHORT, false, false }, { EIO, true, false }, { EIO, true, true },
 		{ ENOSPC, true, false }, { ENOSPC, true, true }, { LOGKIT_SHORT, true, false } };
-	int at = 1 + _i % every;
+	int at = 1 + (_i + unit_sample_start(every)) % every;
 
 	while (try_fault((struct logkit_fault){ .call = LOGKIT_ANY, .at = at, .error = what[_i].error, .sticky = what[_i].sticky,
 	    .aim = LOGKIT_AT_ALL }, what[_i].mended))
@@ -569,7 +569,7 @@ enum { WHAT_FAILS = 9 };
 START_TEST(A21_K_any_allocation_of_a_life_fails)
 {
 	bool sticky = _i > 0, mended = _i > 1, hit = true;
-	unsigned long n = 1 + (unsigned long)(_i % every);
+	unsigned long n = 1 + (unsigned long)((_i + unit_sample_start(every)) % every);
 
 	if (!allocations_are_counted()) {
 		unit_skip("a sanitizer replaces malloc");
@@ -579,7 +579,7 @@ START_TEST(A21_K_any_allocation_of_a_life_fails)
 		int descriptors;
 
 		begin(format_of(n));
-		descriptors = logkit_open_descriptors();
+		descriptors = unit_open_descriptors();
 		snprintf(fate, sizeof(fate), "allocation %lu%s%s", n, sticky ? " and all behind it" : "",
 		    mended ? ", over before the stop" : "");
 		failing_allocation = n;
@@ -618,13 +618,13 @@ end_at(int at)
 /* Another worker opens the log, while the board is what it was; then the broker is started anew. */
 START_TEST(A21_K_a_process_ends_at_any_call_of_a_life)
 {
-	int status = CRASHED, at = 1 + _i % every;
+	int status = CRASHED, at = 1 + (_i + unit_sample_start(every)) % every;
 
 	for (; status == CRASHED; at += every) {
 		int descriptors;
 
 		begin(format_of((unsigned long)at));
-		descriptors = logkit_open_descriptors();
+		descriptors = unit_open_descriptors();
 		snprintf(fate, sizeof(fate), "ended at call %d", at);
 		status = end_at(at);
 		ck_assert(status == CRASHED || status == 0);
@@ -670,8 +670,7 @@ main(void)
 	Suite *suite = suite_create("life");
 
 	/* Thousands of logs: one in memory will do. */
-	if (access("/dev/shm", W_OK) == 0)
-		setenv("TMPDIR", "/dev/shm", 0);
+	unit_work_in_memory();
 	every = unit_sample();
 	add_tests(suite, "file", logkit_file_mode);
 	add_tests(suite, "mapped", logkit_mapped_mode);

@@ -73,8 +73,11 @@ add_modes(TCase *tests, int workload)
 	const char *only = getenv("LOGBROKER_POWERCUT_MODE");
 	/* A failed flush waits for seconds. */
 	int sampled = workload == WORKLOAD_FAILING ? MODES / 4 : MODES / 2;
+	int count = unit_sample() > 1 ? sampled : MODES;
+	/* The other modes of a workload may all be unwanted. */
+	int first = is_wanted(workload, modes[MODES / 2]) ? count * unit_sample_start(MODES / count) : 0;
 
-	for (int i = 0; i < (unit_sample() > 1 ? sampled : MODES); i++)
+	for (int i = first; i < first + count; i++)
 		if (only == NULL ? is_wanted(workload, modes[i]) : atoi(only) == modes[i])
 			tcase_add_loop_test(tests, K_power_cut, workload * MODES + i, workload * MODES + i + 1);
 }

@@ -880,7 +880,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("power cut model");
-	TCase *files = tcase_create("model"), *rest = tcase_create("ledger and recorder");
+	TCase *files = unit_add_case(suite, "model", UNIT_TIMEOUT_S);
+	TCase *rest = unit_add_case(suite, "ledger and recorder", UNIT_TIMEOUT_S);
 
 	tcase_add_checked_fixture(files, begin, end);
 	tcase_add_test(files, K_model_the_force_of_a_file_does_not_make_its_name_durable);
@@ -903,7 +904,6 @@ main(void)
 	tcase_add_test(files, K_model_all_subsets_of_a_few_units);
 	tcase_add_test(files, K_model_what_cannot_be_is_told);
 	tcase_add_test(files, K_model_an_image_stands_on_the_disk_as_it_is);
-	suite_add_tcase(suite, files);
 	tcase_add_test(rest, K_ledger_an_answer_promises_as_soon_as_it_may_leave);
 	tcase_add_test(rest, K_ledger_what_is_answered_must_have_been_written);
 	tcase_add_test(rest, K_ledger_with_durable_written_and_published_are_promises);
@@ -914,6 +914,5 @@ main(void)
 	tcase_add_test(rest, K_ledger_only_a_wrong_offset_is_a_mismatch);
 	tcase_add_test(rest, K_recorder_tells_of_what_lies_below_its_root_alone);
 	tcase_add_test(rest, K_recorder_does_not_pass_over_what_it_cannot_tell);
-	suite_add_tcase(suite, rest);
 	return unit_run(suite);
 }

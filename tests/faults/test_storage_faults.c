@@ -26,7 +26,7 @@ static int every;	/* by unit_sample; of samples a fourth, this table is the larg
 static int
 first_call(int number)
 {
-	return 1 + number % every;
+	return 1 + (number + unit_sample_start(every)) % every;
 }
 
 /* ---- directories to recover ---- */
@@ -248,7 +248,7 @@ START_TEST(opening_with_any_call_failing)
 			int fds;
 
 			end = begin_case(_i);
-			fds = logkit_open_descriptors();
+			fds = unit_open_descriptors();
 			logkit_set_fault((struct logkit_fault){ .call = LOGKIT_ANY, .at = at, .error = errors[e],
 			    .aim = e == 0 ? LOGKIT_AT_ALL : LOGKIT_AT_LOGS });
 			partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
@@ -261,7 +261,7 @@ START_TEST(opening_with_any_call_failing)
 			logkit_reopen(&kit);
 			expect_recovered(end);
 			logkit_close(&kit);
-			ck_assert_int_eq(logkit_open_descriptors(), fds);
+			ck_assert_int_eq(unit_open_descriptors(), fds);
 			logkit_end(&kit);
 			if (!hit)
 				break;
@@ -279,7 +279,7 @@ START_TEST(opening_with_any_allocation_failing)
 	}
 	for (unsigned long n = (unsigned long)first_call(_i); hit; n += (unsigned long)every) {
 		int64_t end = begin_case(_i);
-		int fds = logkit_open_descriptors();
+		int fds = unit_open_descriptors();
 
 		allocations_fail_at(n);
 		allocations_watch(true);
@@ -292,7 +292,7 @@ START_TEST(opening_with_any_allocation_failing)
 		logkit_reopen(&kit);
 		expect_recovered(end);
 		logkit_close(&kit);
-		ck_assert_int_eq(logkit_open_descriptors(), fds);
+		ck_assert_int_eq(unit_open_descriptors(), fds);
 		logkit_end(&kit);
 	}
 }
@@ -310,7 +310,7 @@ START_TEST(opening_with_all_calls_failing_from_one_on)
 		int fds;
 
 		end = begin_case(_i);
-		fds = logkit_open_descriptors();
+		fds = unit_open_descriptors();
 		logkit_set_fault((struct logkit_fault){ .call = LOGKIT_ANY, .at = at, .error = EIO, .sticky = true,
 		    .aim = LOGKIT_AT_ALL });
 		partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
@@ -323,7 +323,7 @@ START_TEST(opening_with_all_calls_failing_from_one_on)
 		/* From one call on it is opened. */
 		ck_assert(kit.opened.partition != NULL || opened == 0);
 		partition_close(kit.opened.partition);
-		ck_assert_int_eq(logkit_open_descriptors(), fds);
+		ck_assert_int_eq(unit_open_descriptors(), fds);
 		logkit_open(&kit);
 		expect_recovered(end);
 		logkit_end(&kit);
@@ -456,8 +456,7 @@ main(void)
 	TCase *mapped = unit_add_case(suite, "mapped", 120);
 
 	/* Thousands of logs, with reads that go to the disk: one in memory will do. */
-	if (access("/dev/shm", W_OK) == 0)
-		setenv("TMPDIR", "/dev/shm", 0);
+	unit_work_in_memory();
 	every = 1 + 4 * (unit_sample() - 1);
 	tcase_add_checked_fixture(file, logkit_file_mode, NULL);
 	tcase_add_checked_fixture(mapped, logkit_mapped_mode, NULL);

@@ -13,6 +13,7 @@
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -23,6 +24,28 @@
 #include "worker/storage/segment.h"
 #include "worker/storage/store.h"
 #include "worker/storage/syscalls.h"
+
+/* ---- clocks ---- */
+
+int64_t logkit_now_ns = INT64_C(100000) * CLOCK_NS_PER_S, logkit_wall_ms;
+
+int64_t logkit_read_clock(void) __asm__("__wrap_clock_now_ns");
+int64_t logkit_read_wall_clock(void) __asm__("__wrap_clock_wall_ms");
+
+int64_t
+logkit_read_clock(void)
+{
+	return logkit_now_ns;
+}
+
+int64_t
+logkit_read_wall_clock(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	return logkit_wall_ms != 0 ? logkit_wall_ms : (int64_t)now.tv_sec * 1000 + now.tv_nsec / CLOCK_NS_PER_MS;
+}
 
 /* ---- faults ---- */
 
@@ -849,19 +872,6 @@ logkit_count_files(const struct logkit *kit, const char *ending)
 		if (entry->d_name[0] != '.' && ends_in(entry->d_name, ending) && (*ending != '\0' || !is_cache(entry->d_name)))
 			count++;
 	}
-	closedir(dir);
-	return count;
-}
-
-int
-logkit_open_descriptors(void)
-{
-	DIR *dir = opendir("/proc/self/fd");
-	int count = 0;
-
-	ck_assert_ptr_nonnull(dir);
-	while (readdir(dir) != NULL)
-		count++;
 	closedir(dir);
 	return count;
 }

@@ -24,6 +24,12 @@ struct logkit {
 	size_t (*size_of)(int64_t offset);	/* a record's payload; NULL: the size given */
 };
 
+/*
+ * The clocks of a program that is linked with $(logkit_ldflags). Only the test moves them, so no deadline of the storage passes
+ * while the machine stalls. While logkit_wall_ms is 0, the wall clock is the real one, which also dates the files.
+ */
+extern int64_t logkit_now_ns, logkit_wall_ms;
+
 /* Logs that begin behind this are written so: in file mode when nothing is said. For a test case's fixture. */
 void logkit_file_mode(void);
 void logkit_mapped_mode(void);
@@ -83,7 +89,6 @@ void logkit_flip(const char *path, int64_t position);
 void logkit_truncate(const char *path, int64_t bytes);
 /* With an empty ending: all but caches and the manifest. */
 int logkit_count_files(const struct logkit *kit, const char *ending);
-int logkit_open_descriptors(void);
 
 /* Log lines: from here on stderr goes to a file; returns what was written since, which the caller frees. */
 void logkit_catch_lines(void);

@@ -21,7 +21,7 @@ suites += \
 %C%_test_lib_allocations_SOURCES = %D%/test_lib_allocations.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_replay_SOURCES = %D%/test_replay.c tests/kit/allocations.h tests/kit/allocations.c
 suites += %D%/test_client %D%/test_space
-%C%_test_space_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns,--wrap=fopen,--wrap=fopen64
+%C%_test_space_LDFLAGS = $(logkit_ldflags) -Wl,--wrap=fopen,--wrap=fopen64
 suites += %D%/test_history
 %C%_test_checkpoint_SOURCES = \
 	%D%/test_checkpoint.c client/tool/checkpoint.h client/tool/checkpoint.c client/shared/tool.h client/shared/tool.c \
@@ -31,8 +31,8 @@ suites += %D%/test_history
 	%D%/test_framing.c client/shared/framing.h client/shared/framing.c client/shared/json.h client/shared/json.c \
 	client/shared/output.h client/shared/output.c client/shared/text.h client/shared/text.c client/shared/tool.h \
 	client/shared/tool.c
-%C%_test_roll_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=calloc
-%C%_test_failed_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=statx
+%C%_test_roll_LDFLAGS = $(logkit_ldflags) -Wl,--wrap=calloc
+%C%_test_failed_LDFLAGS = $(logkit_ldflags) -Wl,--wrap=statx
 suites += %D%/test_append
 %C%_test_append_SOURCES = %D%/test_append.c tests/kit/lanekit.h tests/kit/lanekit.c
 suites += %D%/test_journaling
@@ -41,16 +41,13 @@ suites += %D%/test_gather
 suites += %D%/test_backlog %D%/test_pace
 %C%_test_pace_SOURCES = %D%/test_pace.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_produce_SOURCES = %D%/test_produce.c tests/kit/lanekit.h tests/kit/lanekit.c
-%C%_test_produce_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=partition_roll_begin,--wrap=malloc,--wrap=calloc,--wrap=realloc
+%C%_test_produce_LDFLAGS = $(logkit_ldflags) -Wl,--wrap=partition_roll_begin,--wrap=malloc,--wrap=calloc,--wrap=realloc
 %C%_test_input_forms_SOURCES = \
 	%D%/test_input_forms.c client/shared/framing.c client/shared/json.c client/shared/output.c client/shared/text.c \
 	client/shared/tool.c
-%C%_test_steps_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns -Wl,--wrap=clock_wall_ms
 
 suites += %D%/test_alarm %D%/test_allow
 suites += %D%/test_search %D%/test_index_pages
-%C%_test_index_pages_LDFLAGS = $(%C%_test_steps_LDFLAGS)
-%C%_test_search_LDFLAGS = $(%C%_test_steps_LDFLAGS)
 suites += %D%/test_bench_math
 %C%_test_bench_math_SOURCES = %D%/test_bench_math.c client/tool/bench/plan.c client/tool/bench/tally.c
 %C%_test_bench_math_LDADD = libverb.a libclient.a $(LDADD)
@@ -70,6 +67,35 @@ if HAVE_GATEWAY
 suites += %D%/test_position
 %C%_test_position_LDADD = libclient.a $(LDADD)
 endif
+
+# These programs open logs, so they run on the held clock of kit/logkit.h.
+logkit_ldflags = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns,--wrap=clock_wall_ms
+%C%_test_append_LDFLAGS = $(logkit_ldflags)
+%C%_test_caches_LDFLAGS = $(logkit_ldflags)
+%C%_test_conversion_LDFLAGS = $(logkit_ldflags)
+%C%_test_damage_LDFLAGS = $(logkit_ldflags)
+%C%_test_fetch_LDFLAGS = $(logkit_ldflags)
+%C%_test_index_pages_LDFLAGS = $(logkit_ldflags)
+%C%_test_journaling_LDFLAGS = $(logkit_ldflags)
+%C%_test_look_LDFLAGS = $(logkit_ldflags)
+%C%_test_loss_LDFLAGS = $(logkit_ldflags)
+%C%_test_manifest_LDFLAGS = $(logkit_ldflags)
+%C%_test_mapped_LDFLAGS = $(logkit_ldflags)
+%C%_test_opening_LDFLAGS = $(logkit_ldflags)
+%C%_test_pace_LDFLAGS = $(logkit_ldflags)
+%C%_test_partition_LDFLAGS = $(logkit_ldflags)
+%C%_test_recovery_LDFLAGS = $(logkit_ldflags)
+%C%_test_replay_LDFLAGS = $(logkit_ldflags)
+%C%_test_retention_LDFLAGS = $(logkit_ldflags)
+%C%_test_search_LDFLAGS = $(logkit_ldflags)
+%C%_test_shadow_LDFLAGS = $(logkit_ldflags)
+%C%_test_slice_LDFLAGS = $(logkit_ldflags)
+%C%_test_steps_LDFLAGS = $(logkit_ldflags)
+%C%_test_stop_marker_LDFLAGS = $(logkit_ldflags)
+%C%_test_survey_LDFLAGS = $(logkit_ldflags)
+%C%_test_unwritten_LDFLAGS = $(logkit_ldflags)
+%C%_test_upkeep_LDFLAGS = $(logkit_ldflags)
+%C%_test_walk_LDFLAGS = $(logkit_ldflags)
 
 EXTRA_DIST += %D%/portable.sh %D%/byte_order.c %D%/checksums.c %D%/escapes.c %D%/read_only_board.c %D%/i386_libraries.sh
 EXTRA_DIST += %D%/old_tools.sh

@@ -276,9 +276,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("append");
-	TCase *file = tcase_create("append");
+	TCase *file = unit_add_case(suite, "append", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(file, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(file, lanekit_begin, lanekit_end);
 	tcase_add_test(file, batches_gather_during_an_append_and_readers_wait_for_its_end);
 	tcase_add_test(file, a_failed_append_refuses_only_its_own_batches);
@@ -295,6 +294,5 @@ main(void)
 	tcase_add_loop_test(file, the_index_is_exact_for_batches_that_gather_during_an_append, 0, 2);
 	tcase_add_test(file, an_append_does_not_read_the_encoded_lengths_again);
 	tcase_add_loop_test(file, the_index_is_exact_when_a_roll_divides_the_stage, 0, 2);
-	suite_add_tcase(suite, file);
 	return unit_run(suite);
 }

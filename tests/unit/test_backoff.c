@@ -84,12 +84,11 @@ int
 main(void)
 {
 	Suite *suite = suite_create("backoff");
-	TCase *tests = tcase_create("backoff");
+	TCase *tests = unit_add_case(suite, "backoff", UNIT_TIMEOUT_S);
 
 	tcase_add_test(tests, nothing_is_due_where_nothing_has_failed);
 	tcase_add_test(tests, twice_as_long_each_time_up_to_half_a_minute);
 	tcase_add_test(tests, a_failure_that_is_told_twice_is_one);
 	tcase_add_test(tests, what_fails_again_soon_has_not_worked);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -291,9 +291,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("board");
-	TCase *tests = tcase_create("board");
+	TCase *tests = unit_add_case(suite, "board", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, begin, end);
 	tcase_add_test(tests, new_and_zero);
 	tcase_add_test(tests, slots_have_cache_lines_of_their_own);
@@ -307,6 +306,5 @@ main(void)
 	tcase_add_test(tests, durations_are_summed);
 	tcase_add_test(tests, gauges_of_a_dead_worker_are_cleared_and_nothing_else);
 	tcase_add_test(tests, D03_a_board_that_is_let_go_of);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

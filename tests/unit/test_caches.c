@@ -310,7 +310,7 @@ START_TEST(bug_A2_a_file_shorter_than_its_recovery_point)
 {
 	make_log(formats[_i], 100, 0);
 	logkit_trace_caches();
-	for (int64_t lost = 1; lost < 300; lost += unit_sample()) {
+	for (int64_t lost = 1 + unit_sample_start(unit_sample()); lost < 300; lost += unit_sample()) {
 		logkit_truncate(first_path, 100 * (100 + header()) - lost);
 		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "but had been flushed up to offset 100"));
 	}
@@ -480,7 +480,7 @@ START_TEST(an_index_cut_or_zeroed_at_any_byte)
 	logkit_segment_path(&kit, 0, log_path);
 	whole = logkit_read_file(path, &bytes);
 	log = logkit_read_file(log_path, &log_bytes);
-	for (size_t i = 0; i <= bytes; i += (size_t)unit_sample()) {
+	for (size_t i = (size_t)unit_sample_start(unit_sample()); i <= bytes; i += (size_t)unit_sample()) {
 		for (int zeros = 0; zeros < 2; zeros++) {
 			logkit_write_file(path, whole, i);
 			if (zeros == 1)
@@ -1237,7 +1237,7 @@ START_TEST(any_call_on_a_cache_may_fail)
 {
 	int errors[] = { ENOSPC, EIO, LOGKIT_SHORT, EINTR };
 
-	for (int at = 1, count = 0;; at += unit_sample(), count++) {
+	for (int at = 1 + unit_sample_start(unit_sample()), count = 0;; at += unit_sample(), count++) {
 		bool hit;
 
 		logkit_begin(&kit, formats[count % FORMATS], 1000);
@@ -1352,10 +1352,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("caches");
-	TCase *tests = tcase_create("caches");
+	TCase *tests = unit_add_case(suite, "caches", 120);
 
-	tcase_set_timeout(tests, 120);
-	suite_add_tcase(suite, tests);
 	add_tests(tests);
 	return unit_run(suite);
 }

@@ -607,9 +607,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("channel");
-	TCase *tests = tcase_create("channel");
+	TCase *tests = unit_add_case(suite, "channel", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, begin, end);
 	tcase_add_test(tests, both_ends_are_non_blocking_and_close_on_exec);
 	tcase_add_test(tests, every_size_arrives_as_it_was);
@@ -631,6 +630,5 @@ main(void)
 	tcase_add_test(tests, a_broken_channel_can_still_be_read);
 	tcase_add_test(tests, unqueued_in_order_with_their_descriptors);
 	tcase_add_test(tests, freeing_closes_what_waits);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

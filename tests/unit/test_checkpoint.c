@@ -304,9 +304,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("checkpoint");
-	TCase *tcase = tcase_create("checkpoint");
+	TCase *tcase = unit_add_case(suite, "checkpoint", 120);
 
-	tcase_set_timeout(tcase, 120);
 	tcase_add_checked_fixture(tcase, set_up, tear_down);
 	tcase_add_test(tcase, checkpoint_comes_back_as_it_was_saved);
 	tcase_add_loop_test(tcase, checkpoint_that_is_none_is_told_with_its_line_and_left_alone, 0,
@@ -318,6 +317,5 @@ main(void)
 	tcase_add_test(tcase, exit_9_checkpoint_that_another_reader_has_made_meanwhile);
 	tcase_add_test(tcase, checkpoint_that_cannot_be_kept_is_told_at_the_start);
 	tcase_add_test(tcase, checkpoint_survives_kill_at_any_moment);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

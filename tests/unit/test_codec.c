@@ -767,9 +767,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("codec");
-	TCase *tests = tcase_create("codec");
+	TCase *tests = unit_add_case(suite, "codec", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, integers_are_big_endian_and_signed);
 	tcase_add_test(tests, a_reader_never_leaves_its_bytes);
 	tcase_add_test(tests, topic_names);
@@ -795,6 +794,5 @@ main(void)
 	tcase_add_test(tests, the_largest_fetch_answer_is_what_clients_accept);
 	tcase_add_test(tests, error_names);
 	tcase_add_test(tests, golden_frames);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -214,7 +214,7 @@ int
 main(void)
 {
 	Suite *suite = suite_create("commit");
-	TCase *tests = tcase_create("commit");
+	TCase *tests = unit_add_case(suite, "commit", UNIT_TIMEOUT_S);
 
 	tcase_add_test(tests, nothing_written_nothing_due);
 	tcase_add_test(tests, written_without_keys_is_never_due);
@@ -231,6 +231,5 @@ main(void)
 	tcase_add_test(tests, a_roll_that_failed_before_it_forced_keeps_the_interval);
 	tcase_add_test(tests, a_roll_that_failed_keeps_what_is_wanted);
 	tcase_add_test(tests, a_roll_with_a_batch_ends_behind_what_it_began_with);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -127,14 +127,12 @@ int
 main(void)
 {
 	Suite *suite = suite_create("crc32c");
-	TCase *tests = tcase_create("crc32c");
+	TCase *tests = unit_add_case(suite, "crc32c", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, golden_vectors);
 	tcase_add_test(tests, check_value);
 	tcase_add_test(tests, three_pieces_pass_only_if_each_has_its_sum);
 	tcase_add_test(tests, all_alignments_and_sizes);
 	tcase_add_test(tests, large_areas);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

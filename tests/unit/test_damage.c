@@ -527,14 +527,11 @@ int
 main(void)
 {
 	Suite *suite = suite_create("damage");
-	TCase *file = tcase_create("file"), *mapped = tcase_create("mapped");
+	TCase *file = unit_add_case(suite, "file", UNIT_TIMEOUT_S);
+	TCase *mapped = unit_add_case(suite, "mapped", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(file, 60);
-	tcase_set_timeout(mapped, 60);
 	tcase_add_checked_fixture(file, logkit_file_mode, NULL);
 	tcase_add_checked_fixture(mapped, logkit_mapped_mode, NULL);
-	suite_add_tcase(suite, file);
-	suite_add_tcase(suite, mapped);
 	add_tests(file);
 	add_tests(mapped);
 	return unit_run(suite);

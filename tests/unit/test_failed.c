@@ -859,10 +859,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("failed");
-	TCase *tests = tcase_create("failed");
+	TCase *tests = unit_add_case(suite, "failed", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
-	suite_add_tcase(suite, tests);
 	tcase_add_loop_test(tests, direct_reads_need_no_alignment, 0, 3);
 	tcase_add_test(tests, bug_B3_direct_reads_go_to_memory_that_is_there);
 	tcase_add_test(tests, a_short_direct_read_is_no_end);

@@ -707,9 +707,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("fetch");
-	TCase *tests = tcase_create("fetch"), *recent = tcase_create("recent");
+	TCase *tests = unit_add_case(suite, "fetch", UNIT_TIMEOUT_S);
+	TCase *recent = unit_add_case(suite, "recent", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, begin, end);
 	tcase_add_test(tests, what_is_there);
 	tcase_add_test(tests, outside_the_range);
@@ -732,12 +732,9 @@ main(void)
 	tcase_add_test(tests, bug_C11_held_below_the_new_log_start);
 	tcase_add_test(tests, bug_C1_a_reader_whose_segment_goes_while_it_is_opened);
 	tcase_add_loop_test(tests, ten_times_the_waiting_clients_cost_ten_times_the_wakeups, 0, 2);
-	suite_add_tcase(suite, tests);
-	tcase_set_timeout(recent, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(recent, begin_with_large_segments, end);
 	tcase_add_test(recent, followers_are_served_without_the_file);
 	tcase_add_loop_test(recent, the_copy_for_followers_is_bounded, 0, sizeof(recent_rows) / sizeof(recent_rows[0]));
 	tcase_add_test(recent, an_answer_outlives_the_copy);
-	suite_add_tcase(suite, recent);
 	return unit_run(suite);
 }

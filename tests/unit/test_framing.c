@@ -505,9 +505,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("framing");
-	TCase *tcase = tcase_create("framing");
+	TCase *tcase = unit_add_case(suite, "framing", 120);
 
-	tcase_set_timeout(tcase, 120);
 	tcase_add_test(tcase, framing_lines_blank_line_is_a_record_of_one_newline);
 	tcase_add_test(tcase, framing_lines_last_line_without_newline_is_marked);
 	tcase_add_test(tcase, framing_nul_keeps_newlines_and_blank_records);
@@ -528,6 +527,5 @@ main(void)
 	tcase_add_test(tcase, framing_jsonl_survives_any_line);
 	tcase_add_test(tcase, framing_put_writes_a_record_that_holds_the_delimiter_as_it_is);
 	tcase_add_test(tcase, framing_parse_knows_five_names);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -91,10 +91,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("gather");
-	TCase *tests = tcase_create("gather");
+	TCase *tests = unit_add_case(suite, "gather", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, 60);
 	tcase_add_loop_test(tests, prompt_producers_share_a_flush_and_paced_ones_do_not_wait, 0, sizeof(loads) / sizeof(loads[0]));
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -211,7 +211,7 @@ int
 main(void)
 {
 	Suite *suite = suite_create("hold");
-	TCase *tests = tcase_create("hold");
+	TCase *tests = unit_add_case(suite, "hold", UNIT_TIMEOUT_S);
 
 	tcase_add_checked_fixture(tests, begin, NULL);
 	tcase_add_test(tests, an_empty_list);
@@ -225,6 +225,5 @@ main(void)
 	tcase_add_test(tests, all_of_them_whatever_they_wait_for);
 	tcase_add_test(tests, those_below_an_offset_whatever_they_wait_for);
 	tcase_add_test(tests, held_again_while_the_chain_is_walked);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

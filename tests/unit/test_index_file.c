@@ -831,10 +831,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("index file");
-	TCase *tests = tcase_create("index file");
+	TCase *tests = unit_add_case(suite, "index file", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, 60);
-	suite_add_tcase(suite, tests);
 	add_tests(tests);
 	return unit_run(suite);
 }

@@ -23,27 +23,18 @@ enum {
 
 static const char index_name[] = "00000000000000000000.index";
 static struct logkit kit;
-static int64_t now_ms;
 
-int64_t fake_now_ns(void) __asm__("__wrap_clock_now_ns");
-int64_t fake_wall_ms(void) __asm__("__wrap_clock_wall_ms");
-
-int64_t
-fake_now_ns(void)
+static void
+pass_time(int64_t ms)
 {
-	return now_ms * CLOCK_NS_PER_MS;
-}
-
-int64_t
-fake_wall_ms(void)
-{
-	return INT64_C(1700000000000) + now_ms;
+	logkit_now_ns += ms * CLOCK_NS_PER_MS;
+	logkit_wall_ms = INT64_C(1700000000000) + logkit_now_ns / CLOCK_NS_PER_MS;
 }
 
 static void
 open_log(struct logkit *log, int64_t segment_bytes)
 {
-	now_ms += 1000;
+	pass_time(1000);
 	logkit_begin(log, RECORD_CRC32C, segment_bytes);
 	log->settings.index_interval_bytes = (int64_t)PER_MARK * RECORD_BYTES;
 	logkit_open(log);
@@ -66,9 +57,9 @@ tear_down(void)
 static void
 store_point(void)
 {
-	now_ms += 6000;
+	pass_time(6000);
 	ck_assert_int_eq(logkit_barrier(&kit), 0);
-	ck_assert_int_eq(logkit_upkeep_at(&kit, 0, fake_now_ns()), 0);
+	ck_assert_int_eq(logkit_upkeep_at(&kit, 0, logkit_now_ns), 0);
 }
 
 static void
@@ -147,7 +138,7 @@ START_TEST(only_a_load_reads_an_uncached_page)
 	expect_found(0);
 	ck_assert_int_eq(partition_find(kit.p, PER_PAGE, &place), PARTITION_FOUND);
 	logkit_set_memory(LOGKIT_FROZEN);
-	now_ms += 1000;
+	pass_time(1000);
 	ck_assert(segment_find_missing_page(kit.p->active, 7) != NULL);
 	ck_assert_int_eq(partition_find(kit.p, 7, &place), PARTITION_COLD);
 	ck_assert(segment_find_missing_page(kit.p->active, 7) != NULL);
@@ -299,7 +290,7 @@ START_TEST(unstored_time_marks_call_for_a_flush)
 {
 	int appends = 0;
 
-	for (; appends < 1000 && !partition_wants_point(kit.p); appends++, now_ms += 1000)
+	for (; appends < 1000 && !partition_wants_point(kit.p); appends++, pass_time(1000))
 		logkit_append(&kit, 1, PAYLOAD_BYTES);
 	ck_assert_int_eq(appends, 256);
 	store_point();
@@ -342,13 +333,13 @@ limit_descriptors(rlim_t count)
 
 START_TEST(a_closed_segment_closes_its_index)
 {
-	int before = logkit_open_descriptors();
+	int before = unit_open_descriptors();
 
 	append_chunks(RECORDS, RECORDS);
 	expect_found(0);
 	ck_assert(kit.p->active->source.is_open);
 	logkit_reopen(&kit);
-	ck_assert_int_eq(logkit_open_descriptors(), before);
+	ck_assert_int_eq(unit_open_descriptors(), before);
 }
 END_TEST
 
@@ -357,11 +348,11 @@ START_TEST(an_index_takes_no_scarce_descriptor)
 	int before;
 
 	append_chunks(RECORDS, RECORDS);
-	before = logkit_open_descriptors();
+	before = unit_open_descriptors();
 	limit_descriptors(16);
 	expect_all_found();
 	limit_descriptors(1024);
-	ck_assert_int_eq(logkit_open_descriptors(), before);
+	ck_assert_int_eq(unit_open_descriptors(), before);
 }
 END_TEST
 
@@ -379,7 +370,7 @@ count_loads(struct logkit *log, int count)
 	struct partition_place place;
 	int loads = 0;
 
-	for (int i = 0; i < count; i++, now_ms++) {
+	for (int i = 0; i < count; i++, pass_time(1)) {
 		loads += log->p->sealed[i].segment == NULL;
 		ck_assert_int_eq(logkit_find(log, i, &place), PARTITION_FOUND);
 	}
@@ -452,7 +443,7 @@ START_TEST(a_crowd_of_readers_does_not_load_for_each_fetch)
 	count_loads(&log, 400);
 	count_loads(&log, 400);
 	ck_assert_int_eq(count_loads(&log, 400), 0);
-	now_ms += 60000;
+	pass_time(60000);
 	count_loads(&other, 1);
 	ck_assert_uint_eq(log.p->loaded_count, 1 + LOADED_EXTRA_MAX);
 	logkit_end(&log);

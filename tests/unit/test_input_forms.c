@@ -134,11 +134,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("input_forms");
-	TCase *tests = tcase_create("input_forms");
+	TCase *tests = unit_add_case(suite, "input_forms", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, json_is_read_in_any_layout_as_it_arrives);
 	tcase_add_test(tests, compression_and_wide_encodings_are_named_once);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

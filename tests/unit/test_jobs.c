@@ -399,9 +399,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("jobs");
-	TCase *tests = tcase_create("jobs");
+	TCase *tests = unit_add_case(suite, "jobs", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, begin, end);
 	tcase_add_test(tests, many_jobs_each_once_on_another_thread);
 	tcase_add_test(tests, nothing_is_done_before_collect);
@@ -416,6 +415,5 @@ main(void)
 	tcase_add_test(tests, a_job_may_be_freed_in_its_done);
 	tcase_add_test(tests, signals_belong_to_the_loop);
 	tcase_add_test(tests, a_set_leaves_nothing_behind);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -173,9 +173,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_accumulator");
-	TCase *tcase = tcase_create("policy");
+	TCase *tcase = unit_add_case(suite, "policy", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tcase, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tcase, set_up, tear_down);
 	tcase_add_test(tcase, accumulator_full_by_records);
 	tcase_add_test(tcase, accumulator_full_by_bytes_with_lengths);
@@ -184,6 +183,5 @@ main(void)
 	tcase_add_test(tcase, accumulator_without_linger_is_due_at_once);
 	tcase_add_test(tcase, backoff_doubles_up_to_five_seconds_and_begins_anew);
 	tcase_add_test(tcase, backoff_differs_between_clients);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

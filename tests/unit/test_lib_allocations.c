@@ -241,12 +241,10 @@ static Suite *
 allocations_suite(void)
 {
 	Suite *suite = suite_create("lib_allocations");
-	TCase *core = tcase_create("allocations");
+	TCase *core = unit_add_case(suite, "allocations", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(core, UNIT_TIMEOUT_S);
 	tcase_add_test(core, a_running_connection_allocates_nothing);
 	tcase_add_test(core, an_allocation_that_fails_is_told);
-	suite_add_tcase(suite, core);
 	return suite;
 }
 

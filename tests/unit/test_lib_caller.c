@@ -221,9 +221,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_caller");
-	TCase *tcase = tcase_create("lib_caller");
+	TCase *tcase = unit_add_case(suite, "lib_caller", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tcase, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tcase, set_up, tear_down);
 	tcase_add_loop_test(tcase, a_stale_record_starts_at_the_first_record, 2, 4);
 	tcase_add_test(tcase, a_batch_delivered_again_from_the_same_buffer_starts_over);
@@ -233,6 +232,5 @@ main(void)
 	tcase_add_loop_test(tcase, a_timeout_carries_the_last_error, 0, 2);
 	tcase_add_loop_test(tcase, time_in_the_caller_does_not_count_toward_giving_up, 0, 2);
 	tcase_add_loop_test(tcase, a_kept_record_starts_over_with_two_subscriptions_and_in_another_thread, 0, 2);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -1360,11 +1360,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_codec");
-	TCase *tests = tcase_create("lib_codec");
+	TCase *tests = unit_add_case(suite, "lib_codec", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	add_requests_and_answers(tests);
 	add_metadata_and_walk(tests);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -433,9 +433,8 @@ static Suite *
 connecting_suite(void)
 {
 	Suite *suite = suite_create("lib_connecting");
-	TCase *core = tcase_create("connecting");
+	TCase *core = unit_add_case(suite, "connecting", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(core, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(core, setup, teardown);
 	tcase_add_test(core, a_socket_has_what_it_needs);
 	tcase_add_test(core, a_unix_socket_is_an_address);
@@ -452,7 +451,6 @@ connecting_suite(void)
 	tcase_add_test(core, names_that_do_not_resolve_are_told);
 	tcase_add_test(core, texts_that_are_no_address_are_told);
 	tcase_add_test(core, bug_G7_descriptors_come_back);
-	suite_add_tcase(suite, core);
 	return suite;
 }
 

@@ -701,7 +701,7 @@ static Suite *
 suite(void)
 {
 	Suite *s = suite_create("lib_cursor");
-	TCase *tc = tcase_create("cursor");
+	TCase *tc = unit_add_case(s, "cursor", UNIT_TIMEOUT_S);
 
 	tcase_add_checked_fixture(tc, set_up, NULL);
 	tcase_add_test(tc, starts_where_it_was_told);
@@ -734,7 +734,6 @@ suite(void)
 	tcase_add_loop_test(tc, a_last_record_that_cannot_be_compared_stops_nothing, 0, 3);
 	tcase_add_test(tc, backoff_doubles_up_to_five_seconds);
 	tcase_add_test(tc, backoff_differs_between_clients);
-	suite_add_tcase(s, tc);
 	return s;
 }
 

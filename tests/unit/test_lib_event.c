@@ -389,9 +389,8 @@ static Suite *
 event_suite(void)
 {
 	Suite *suite = suite_create("lib_event");
-	TCase *core = tcase_create("event");
+	TCase *core = unit_add_case(suite, "event", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(core, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(core, setup, teardown);
 	tcase_add_test(core, the_loop_finds_everything);
 	tcase_add_test(core, the_loop_keeps_deadlines);
@@ -404,7 +403,6 @@ event_suite(void)
 	tcase_add_test(core, attached_twice_is_attached_once);
 	tcase_add_test(core, the_loop_sleeps_while_nothing_happens);
 	tcase_add_test(core, the_loop_sleeps_while_it_connects);
-	suite_add_tcase(suite, core);
 	return suite;
 }
 

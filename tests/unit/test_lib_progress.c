@@ -356,9 +356,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lib_progress");
-	TCase *tcase = tcase_create("lib_progress");
+	TCase *tcase = unit_add_case(suite, "lib_progress", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tcase, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tcase, set_up, tear_down);
 	tcase_add_loop_test(tcase, an_arriving_answer_times_out_only_after_silence, 0, 2);
 	tcase_add_test(tcase, acknowledged_bytes_are_progress_and_acknowledged_probes_are_not);
@@ -368,6 +367,5 @@ main(void)
 	tcase_add_loop_test(tcase, a_fetch_grows_only_on_request_and_for_a_distant_broker, 0, 3);
 	tcase_add_loop_test(tcase, a_mute_connection_is_replaced_unless_that_risks_a_record, 0, 5);
 	tcase_add_test(tcase, a_new_link_waits_while_records_fill_the_network);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -382,10 +382,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("lock");
-	TCase *tcase = tcase_create("lock");
+	TCase *tcase = unit_add_case(suite, "lock", 20);
 
 	tcase_add_checked_fixture(tcase, set_up, tear_down);
-	tcase_set_timeout(tcase, 20);
 	tcase_add_test(tcase, makes_the_directory_and_the_file);
 	tcase_add_test(tcase, old_lines_are_gone);
 	tcase_add_test(tcase, a_missing_parent_is_named);
@@ -397,6 +396,5 @@ main(void)
 	tcase_add_test(tcase, bug_H10_reused_pids);
 	tcase_add_test(tcase, only_a_regular_file_will_do);
 	tcase_add_test(tcase, garbage_in_the_file_is_no_obstacle);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -59,7 +59,7 @@ START_TEST(A19_every_flipped_bit_of_a_sealed_segment_is_found)
 	static uint8_t bytes[FLIP_BYTES];
 	int64_t ends[1000], count = 0, position = 0, record = 0;
 	uint8_t payload[2048];
-	int fd, every = unit_sample();
+	int fd, every = unit_sample(), start = unit_sample_start(every);
 
 	while (position < FLIP_BYTES) {
 		size_t size = (size_t)(count * 131 % 700 + 1);
@@ -76,7 +76,7 @@ START_TEST(A19_every_flipped_bit_of_a_sealed_segment_is_found)
 	fd = file_of(bytes, FLIP_BYTES);
 	for (int64_t at = 0; at < FLIP_BYTES; at++) {
 		record += at == ends[record];
-		for (int bit = (int)(at % every); bit < 8 && at * FLIP_PARTS / FLIP_BYTES == _i; bit += every) {
+		for (int bit = (int)((at + start) % every); bit < 8 && at * FLIP_PARTS / FLIP_BYTES == _i; bit += every) {
 			uint8_t flipped = bytes[at] ^ (uint8_t)(1 << bit);
 			struct look found;
 
@@ -1118,12 +1118,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("look");
-	TCase *tests = tcase_create("look"), *flips = tcase_create("flips");
+	TCase *tests = unit_add_case(suite, "look", UNIT_TIMEOUT_S);
+	TCase *flips = unit_add_case(suite, "flips", 4 * UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
-	suite_add_tcase(suite, tests);
-	suite_add_tcase(suite, flips);
-	tcase_set_timeout(flips, 4 * UNIT_TIMEOUT_S);
 	tcase_add_loop_test(flips, A19_every_flipped_bit_of_a_sealed_segment_is_found, 0, FLIP_PARTS);
 	tcase_add_test(tests, a_whole_segment_has_nothing_to_tell);
 	tcase_add_test(tests, counts_that_do_not_fit_the_next_segment_are_told);

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/bytes.h"
@@ -52,7 +53,7 @@ read_current(void)
 
 START_TEST(a_flipped_bit_loses_nothing)
 {
-	for (int64_t at = 0; at < manifest_bytes(4); at += unit_sample()) {
+	for (int64_t at = unit_sample_start(unit_sample()); at < manifest_bytes(4); at += unit_sample()) {
 		logkit_flip(path, at);
 		logkit_expect_start(&kit, at < manifest_bytes(3) ? "manifest: it is damaged" : "out of date", 0, 40);
 	}
@@ -65,6 +66,7 @@ START_TEST(a_torn_append_is_no_damage_and_keeps_the_identity)
 {
 	static const uint8_t none[MANIFEST_IDENTITY_BYTES];
 	struct manifest before = read_current(), after;
+	int every = MIN(unit_sample(), (int)(manifest_bytes(7) - manifest_bytes(4)) / 4);
 	uint8_t *whole;
 	size_t bytes;
 
@@ -72,7 +74,8 @@ START_TEST(a_torn_append_is_no_damage_and_keeps_the_identity)
 	ck_assert_int_eq(logkit_try_append(&kit, 20, 100), 0);
 	whole = logkit_read_file(path, &bytes);
 	ck_assert_int_eq(bytes, manifest_bytes(7));
-	for (int64_t at = manifest_bytes(4); at < (int64_t)bytes; at += INT64_C(4) * unit_sample()) {
+	for (int64_t at = manifest_bytes(4) + INT64_C(4) * unit_sample_start(every); at < (int64_t)bytes;
+	    at += INT64_C(4) * every) {
 		logkit_write_file(path, whole, (size_t)at);
 		logkit_expect_start(&kit, "out of date", 0, 60);
 		logkit_write_file(path, whole, bytes);

@@ -961,11 +961,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("mapped");
-	TCase *tests = tcase_create("mapped");
+	TCase *tests = unit_add_case(suite, "mapped", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, 60);
 	tcase_add_checked_fixture(tests, logkit_mapped_mode, NULL);
-	suite_add_tcase(suite, tests);
 	add_tests(tests);
 	return unit_run(suite);
 }

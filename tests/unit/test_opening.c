@@ -345,12 +345,12 @@ START_TEST(a_failed_log_is_opened_again_until_it_works)
 	begin();
 	fail_open_log();
 	failed = lane.log;
-	fds = logkit_open_descriptors();
+	fds = unit_open_descriptors();
 	for (int i = 0; i < 4; i++) {
 		expect_try(1 << i);
 		ck_assert_ptr_eq(lane.log, failed);
 		expect_board(BOARD_FAILED, RECORDS + 2, RECORDS);
-		ck_assert_int_eq(logkit_open_descriptors(), fds);
+		ck_assert_int_eq(unit_open_descriptors(), fds);
 	}
 	/* A line a minute. */
 	ck_assert_int_eq(count_lines("has failed, and its log cannot be opened again yet"), 1);
@@ -358,7 +358,7 @@ START_TEST(a_failed_log_is_opened_again_until_it_works)
 	logkit_clear_fault();
 	expect_try(16);
 	ck_assert_ptr_ne(lane.log, failed);
-	ck_assert_int_eq(logkit_open_descriptors(), fds);
+	ck_assert_int_eq(unit_open_descriptors(), fds);
 	expect_board(BOARD_OPEN, RECORDS + 2, RECORDS + 2);
 	ck_assert_int_eq(lane.visible_bytes, (RECORDS + 2) * RECORD_BYTES);
 	ck_assert_int_eq(lane.commit.durable_end, RECORDS + 2);
@@ -491,9 +491,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("opening");
-	TCase *tests = tcase_create("opening");
+	TCase *tests = unit_add_case(suite, "opening", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, a_first_start_reads_from_the_disk);
 	tcase_add_test(tests, a_process_that_died_leaves_a_cache_to_believe);
 	tcase_add_loop_test(tests, D03_a_released_log_is_forced_as_far_as_the_board_says, 0, 3);
@@ -507,6 +506,5 @@ main(void)
 	tcase_add_test(tests, a_start_on_a_disk_that_fails_is_tried_again);
 	tcase_add_loop_test(tests, a_start_without_memory_or_descriptors_is_tried_again, 0, 6);
 	tcase_add_loop_test(tests, a_worker_that_stops_tries_nothing, 0, 2);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -150,9 +150,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("orders");
-	TCase *tcase = tcase_create("orders");
+	TCase *tcase = unit_add_case(suite, "orders", UNIT_TIMEOUT_S);
 
 	tcase_add_loop_test(tcase, replacements_run_one_at_a_time, 0, sizeof(rows) / sizeof(rows[0]));
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -748,9 +748,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("output");
-	TCase *tests = tcase_create("output"), *cold = tcase_create("cold");
+	TCase *tests = unit_add_case(suite, "output", UNIT_TIMEOUT_S);
+	TCase *cold = unit_add_case(suite, "cold", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, begin, end);
 	tcase_add_test(tests, an_empty_queue);
 	tcase_add_test(tests, bytes_and_slices_in_their_order);
@@ -766,8 +766,6 @@ main(void)
 	tcase_add_test(tests, a_drained_queue_keeps_little);
 	tcase_add_test(tests, a_busy_queue_does_not_grow);
 	tcase_add_test(tests, cleared_in_the_middle);
-	suite_add_tcase(suite, tests);
-	tcase_set_timeout(cold, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(cold, begin_cold, end_cold);
 	tcase_add_test(cold, what_is_not_in_memory_waits_for_a_read);
 	tcase_add_test(cold, what_is_in_memory_in_front_of_it_goes);
@@ -778,6 +776,5 @@ main(void)
 	tcase_add_test(cold, a_read_that_comes_too_late);
 	tcase_add_test(cold, a_reader_in_order_is_read_ahead_of);
 	tcase_add_test(cold, nothing_is_read_ahead_in_vain);
-	suite_add_tcase(suite, cold);
 	return unit_run(suite);
 }

@@ -2,8 +2,6 @@
 #include <linux/magic.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
-#include <sys/syscall.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "tests/kit/lanekit.h"
@@ -16,16 +14,6 @@
 #define MS ((int64_t)CLOCK_NS_PER_MS)
 
 enum { BATCH_BYTES = 128 * 1024, LOG_MIB = 64, TICK_NS = 125 * 1000 };
-
-/* The storage's clock is held, so that a stall does not make a busy log look idle. */
-int
-clock_gettime(clockid_t id, struct timespec *now)
-{
-	if (id != CLOCK_MONOTONIC)
-		return (int)syscall(SYS_clock_gettime, id, now);
-	*now = (struct timespec){ .tv_sec = 100000 };
-	return 0;
-}
 
 static void
 open_large(void)

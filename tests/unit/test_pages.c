@@ -687,11 +687,11 @@ int
 main(void)
 {
 	Suite *suite = suite_create("pages");
-	TCase *small = tcase_create("small"), *large = tcase_create("large");
+	TCase *small = unit_add_case(suite, "small", UNIT_TIMEOUT_S);
+	TCase *large = unit_add_case(suite, "large", 30);
 
 	tcase_add_checked_fixture(small, set_up, tear_down);
 	tcase_add_checked_fixture(large, NULL, tear_down);
-	tcase_set_timeout(large, 30);
 	tcase_add_test(small, everything_is_there_and_zero_at_first);
 	tcase_add_test(small, numbers_of_workers_are_added_up);
 	tcase_add_test(small, partitions_have_their_own_numbers);
@@ -710,7 +710,5 @@ main(void)
 	tcase_add_test(small, rates_of_many_looks);
 	tcase_add_test(small, json_strings_are_escaped);
 	tcase_add_test(large, a_hundred_thousand_partitions);
-	suite_add_tcase(suite, small);
-	suite_add_tcase(suite, large);
 	return unit_run(suite);
 }

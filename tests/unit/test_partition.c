@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/storage/segment.h"
@@ -248,7 +249,7 @@ START_TEST(bug_E7_headers_across_every_edge)
 		logkit_expect(&kit, 0, 500, 0);
 		logkit_reopen(&kit);
 		logkit_expect(&kit, 0, 500, 0);
-		for (int64_t offset = 0; offset < 500; offset += unit_sample())
+		for (int64_t offset = unit_sample_start(unit_sample()); offset < 500; offset += unit_sample())
 			for (int64_t max = 1; max <= 16; max++) {
 				ck_assert_int_eq(logkit_find(&kit, offset, &place), PARTITION_FOUND);
 				partition_slice(&place, max, &slice);
@@ -625,7 +626,6 @@ START_TEST(a_segment_that_cannot_be_opened_is_tried_again)
 	};
 	struct partition_place place;
 	struct partition_load *load;
-	int64_t rounds = 0;
 
 	four_segments(RECORD_CRC32C);
 	logkit_open(&kit);
@@ -638,8 +638,7 @@ START_TEST(a_segment_that_cannot_be_opened_is_tried_again)
 	ck_assert_int_eq(partition_find(kit.p, 10, &place), PARTITION_BROKEN);
 	ck_assert_int_eq(errno, EBADMSG);
 	logkit_expect(&kit, 0, 9, 100);
-	while (partition_find(kit.p, 10, &place) == PARTITION_BROKEN)
-		ck_assert_int_lt(rounds++, INT64_C(1) << 40);
+	logkit_now_ns += CLOCK_NS_PER_S;
 	logkit_expect(&kit, 0, 36, 100);
 	logkit_end(&kit);
 }
@@ -767,7 +766,6 @@ START_TEST(a_place_that_cannot_be_read_is_an_error_for_a_while)
 {
 	struct partition_place place;
 	struct partition_load *load;
-	int64_t rounds = 0;
 
 	four_segments(RECORD_CRC32C);
 	logkit_open(&kit);
@@ -780,8 +778,8 @@ START_TEST(a_place_that_cannot_be_read_is_an_error_for_a_while)
 	ck_assert_int_eq(partition_find(kit.p, 30, &place), PARTITION_BROKEN);
 	ck_assert_int_eq(errno, EIO);
 	ck_assert_int_eq(partition_find(kit.p, 31, &place), PARTITION_COLD);
-	while (partition_find(kit.p, 30, &place) == PARTITION_BROKEN)
-		ck_assert_int_lt(rounds++, INT64_C(1) << 40);
+	logkit_now_ns += CLOCK_NS_PER_S;
+	ck_assert_int_eq(partition_find(kit.p, 30, &place), PARTITION_COLD);
 	load = begin_load(30);
 	partition_load_run(load);
 	ck_assert_int_eq(partition_load_finish(kit.p, load), 0);
@@ -1035,14 +1033,11 @@ int
 main(void)
 {
 	Suite *suite = suite_create("partition");
-	TCase *file = tcase_create("file"), *mapped = tcase_create("mapped");
+	TCase *file = unit_add_case(suite, "file", UNIT_TIMEOUT_S);
+	TCase *mapped = unit_add_case(suite, "mapped", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(file, 60);
-	tcase_set_timeout(mapped, 60);
 	tcase_add_checked_fixture(file, logkit_file_mode, NULL);
 	tcase_add_checked_fixture(mapped, logkit_mapped_mode, NULL);
-	suite_add_tcase(suite, file);
-	suite_add_tcase(suite, mapped);
 	add_tests(file, false);
 	add_tests(mapped, true);
 	return unit_run(suite);

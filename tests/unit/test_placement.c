@@ -125,13 +125,12 @@ int
 main(void)
 {
 	Suite *suite = suite_create("placement");
-	TCase *tcase = tcase_create("placement");
+	TCase *tcase = unit_add_case(suite, "placement", UNIT_TIMEOUT_S);
 
 	tcase_add_test(tcase, one_partition_topics_are_spread);
 	tcase_add_test(tcase, a_topic_goes_on_where_the_one_before_has_ended);
 	tcase_add_test(tcase, slots_are_numbered_without_gaps);
 	tcase_add_test(tcase, many_partitions);
 	tcase_add_test(tcase, refuses_what_cannot_be);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -839,11 +839,12 @@ int
 main(void)
 {
 	Suite *suite = suite_create("produce");
-	TCase *file = tcase_create("produce"), *mapped = tcase_create("produce, mapped");
+	TCase *file = unit_add_case(suite, "produce", UNIT_TIMEOUT_S);
+	TCase *mapped = unit_add_case(suite, "produce, mapped", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(file, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(file, begin, lanekit_end);
-	tcase_add_loop_test(file, B03_in_any_order, 0, (8 + unit_sample() - 1) / unit_sample());
+	for (int row = unit_sample_start(unit_sample()) % 8; row < 8; row += unit_sample())
+		tcase_add_loop_test(file, B03_in_any_order, row, row + 1);
 	tcase_add_test(file, a_woken_reader_finds_the_last_append_without_reading_the_file);
 	tcase_add_test(file, a_barrier_that_fails_beside_an_upkeep_is_told_once);
 	tcase_add_test(file, an_upkeep_that_fails_beside_a_barrier_is_told_once);
@@ -873,12 +874,10 @@ main(void)
 	tcase_add_loop_test(file, a_stop_that_can_leave_no_word_says_so, 0, 2);
 	tcase_add_test(file, without_memory_there_are_no_lanes);
 	tcase_add_test(file, D03_a_worker_that_leaves_removes_nothing);
-	suite_add_tcase(suite, file);
-	tcase_set_timeout(mapped, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(mapped, begin_mapped, lanekit_end);
-	tcase_add_loop_test(mapped, B03_in_any_order, 0, (8 + unit_sample() - 1) / unit_sample());
+	for (int row = unit_sample_start(unit_sample()) % 8; row < 8; row += unit_sample())
+		tcase_add_loop_test(mapped, B03_in_any_order, row, row + 1);
 	tcase_add_test(mapped, bug_A9_a_batch_waits_until_what_was_refused_is_cut_off_durably);
 	tcase_add_test(mapped, bug_A9_a_batch_is_refused_when_what_was_refused_cannot_be_cut_off);
-	suite_add_tcase(suite, mapped);
 	return unit_run(suite);
 }

@@ -148,9 +148,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("record");
-	TCase *tests = tcase_create("record");
+	TCase *tests = unit_add_case(suite, "record", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, numbers_of_the_format);
 	tcase_add_test(tests, bytes_as_drawn);
 	tcase_add_loop_test(tests, a_valid_record_with_and_without_more_behind_it, 0, FORMATS);
@@ -159,6 +158,5 @@ main(void)
 	tcase_add_loop_test(tests, lengths_at_the_bounds, 0, FORMATS);
 	tcase_add_loop_test(tests, the_largest_record, 0, FORMATS);
 	tcase_add_test(tests, every_changed_bit_behind_the_length_is_a_wrong_sum);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

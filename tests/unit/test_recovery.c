@@ -259,7 +259,7 @@ START_TEST(bug_A2_every_length_of_the_last_segment)
 	logkit_segment_path(&kit, 10, path);
 	logkit_truncate(path, 5 * record);
 	whole = logkit_read_file(path, &bytes);
-	for (size_t kept = 0; kept <= bytes; kept += (size_t)unit_sample()) {
+	for (size_t kept = (size_t)unit_sample_start(unit_sample()); kept <= bytes; kept += (size_t)unit_sample()) {
 		int64_t end = 10 + (int64_t)kept / record;
 
 		logkit_write_file(path, whole, kept);
@@ -1157,14 +1157,11 @@ int
 main(void)
 {
 	Suite *suite = suite_create("recovery");
-	TCase *file = tcase_create("file"), *mapped = tcase_create("mapped");
+	TCase *file = unit_add_case(suite, "file", UNIT_TIMEOUT_S);
+	TCase *mapped = unit_add_case(suite, "mapped", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(file, 60);
-	tcase_set_timeout(mapped, 60);
 	tcase_add_checked_fixture(file, logkit_file_mode, NULL);
 	tcase_add_checked_fixture(mapped, logkit_mapped_mode, NULL);
-	suite_add_tcase(suite, file);
-	suite_add_tcase(suite, mapped);
 	add_tests(file);
 	add_tests(mapped);
 	return unit_run(suite);

@@ -321,7 +321,7 @@ int
 main(void)
 {
 	Suite *suite = suite_create("reload");
-	TCase *tcase = tcase_create("reload");
+	TCase *tcase = unit_add_case(suite, "reload", UNIT_TIMEOUT_S);
 	int status;
 
 	if (mkdtemp(directory) == NULL || chdir(directory) != 0)
@@ -342,7 +342,6 @@ main(void)
 	tcase_add_test(tcase, a_file_in_memory_is_read_again);
 	tcase_add_test(tcase, verbose_stays_in_force);
 	tcase_add_test(tcase, max_connections_is_lowered_as_at_the_start);
-	suite_add_tcase(suite, tcase);
 	cgroup_process = "/nonexistent";	/* the limits of this machine must not change the defaults */
 	cgroup_faked_machine_bytes = INT64_MAX;
 	status = unit_run(suite);

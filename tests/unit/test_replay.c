@@ -292,7 +292,7 @@ START_TEST(a_failed_creation_leaves_no_file_and_no_descriptor)
 
 	journal_close(&journal);
 	journal_remove(kit.data_fd, journal.name);
-	descriptors = logkit_open_descriptors();
+	descriptors = unit_open_descriptors();
 	for (int n = 1; hit; n++) {
 		int done;
 
@@ -302,7 +302,7 @@ START_TEST(a_failed_creation_leaves_no_file_and_no_descriptor)
 		ck_assert_int_eq(done, hit ? -1 : 0);
 		ck_assert_int_eq(journal_set_read(&set, kit.data_fd, NULL), 0);
 		ck_assert_uint_eq(set.file_count, hit ? 0 : 1);
-		ck_assert_int_eq(logkit_open_descriptors() - descriptors, hit ? 0 : 1);
+		ck_assert_int_eq(unit_open_descriptors() - descriptors, hit ? 0 : 1);
 		journal_set_free(&set);
 	}
 }

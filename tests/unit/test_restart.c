@@ -312,7 +312,7 @@ int
 main(void)
 {
 	Suite *suite = suite_create("restart");
-	TCase *tcase = tcase_create("restart");
+	TCase *tcase = unit_add_case(suite, "restart", UNIT_TIMEOUT_S);
 
 	tcase_add_loop_test(tcase, every_cell, 0, RESTART_STATE_COUNT * RESTART_EVENT_COUNT);
 	tcase_add_loop_test(tcase, every_death_of_one_that_had_served, 0, 2);
@@ -325,6 +325,5 @@ main(void)
 	tcase_add_test(tcase, a_replacement_has_its_time_limits);
 	tcase_add_test(tcase, a_successor_that_dies);
 	tcase_add_test(tcase, a_successor_begins_anew);
-	suite_add_tcase(suite, tcase);
 	return unit_run(suite);
 }

@@ -102,7 +102,7 @@ expect_out_of_range(int64_t from, int64_t to)
 static void
 set_age(int64_t base, int64_t seconds)
 {
-	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, { .tv_sec = time(NULL) - seconds } };
+	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, { .tv_sec = clock_wall_ms() / 1000 - seconds } };
 	char path[LOGKIT_PATH_BYTES];
 
 	logkit_segment_path(&kit, base, path);
@@ -174,7 +174,7 @@ START_TEST(bug_C5_age_counts_from_the_last_append)
 	logkit_append(&kit, 35, PAYLOAD);
 	ck_assert_int_eq(retire_at(clock_now_ns()), 0);
 	ck_assert_int_eq(retire_at(clock_now_ns() + 30 * second_ns), 0);
-	ck_assert_int_eq(retire_at(clock_now_ns() + 60 * second_ns), 3);
+	ck_assert_int_eq(retire_at(clock_now_ns() + 60 * second_ns + 1), 3);
 	ck_assert_int_eq(partition_log_start(kit.p), 30);
 	/* Never the active one. */
 	ck_assert_int_eq(retire_at(clock_now_ns() + DEEP * second_ns), 0);
@@ -282,9 +282,10 @@ START_TEST(the_younger_of_two_ages_seals)
 		ck_assert_int_ge(due_ns, before_ns + rows[i].due_s * second_ns);
 		ck_assert_int_le(due_ns, clock_now_ns() + rows[i].due_s * second_ns);
 		/* Opened again it is as old as its file. */
-		before_ns = clock_now_ns();
+		logkit_wall_ms = clock_wall_ms();
 		set_age(0, 30);
 		logkit_reopen(&kit);
+		logkit_wall_ms = 0;
 		due_ns = partition_roll_due_ns(kit.p) - (rows[i].due_s - 30) * second_ns;
 		ck_assert_int_ge(due_ns, before_ns - 2 * second_ns);
 		ck_assert_int_le(due_ns, clock_now_ns() + 2 * second_ns);
@@ -915,6 +916,7 @@ START_TEST(ten_thousand_segments_go_in_bounded_jobs)
 	size_t bytes;
 	uint8_t *batch;
 
+	unit_work_in_memory();
 	logkit_begin(&kit, RECORD_PLAIN, 64);
 	kit.settings.retention_bytes = 1;
 	logkit_open(&kit);
@@ -945,11 +947,8 @@ END_TEST
 static int
 slow_fsync(int fd)
 {
-	struct timespec left = { .tv_nsec = (RETENTION_JOB_MS / 2 + 10) * CLOCK_NS_PER_MS };
-
 	(void)fd;
-	while (nanosleep(&left, &left) == -1)
-		;
+	logkit_now_ns += (RETENTION_JOB_MS / 2 + 10) * CLOCK_NS_PER_MS;
 	return 0;
 }
 
@@ -974,10 +973,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("retention");
-	TCase *tests = tcase_create("retention");
+	TCase *tests = unit_add_case(suite, "retention", 120);
 
-	tcase_set_timeout(tests, 120);
-	suite_add_tcase(suite, tests);
 	tcase_add_loop_test(tests, A12_retention_to_one_byte_leaves_the_active_segment, 0, FORMATS);
 	tcase_add_test(tests, as_many_go_as_are_too_many);
 	tcase_add_test(tests, bug_C5_age_counts_from_the_last_append);

@@ -22,23 +22,8 @@ enum { EVENTS = 400, RECORDS_MAX = EVENTS * 50, PAYLOAD_BYTES = 192, SEGMENT_BYT
 static const int64_t DAY_MS = 24 * HOUR_MS;
 static struct logkit kit;
 static struct timeline_cache cache;
-static int64_t now_ns, wall_ms, appended_ms[RECORDS_MAX];
+static int64_t appended_ms[RECORDS_MAX];
 static uint32_t seed;
-
-int64_t fake_now_ns(void) __asm__("__wrap_clock_now_ns");
-int64_t fake_wall_ms(void) __asm__("__wrap_clock_wall_ms");
-
-int64_t
-fake_now_ns(void)
-{
-	return now_ns;
-}
-
-int64_t
-fake_wall_ms(void)
-{
-	return wall_ms;
-}
 
 static int64_t
 pick_below(int64_t limit)
@@ -49,18 +34,18 @@ pick_below(int64_t limit)
 static void
 pass_time(int64_t ms)
 {
-	wall_ms += ms;
-	now_ns += ms * CLOCK_NS_PER_MS;
+	logkit_wall_ms += ms;
+	logkit_now_ns += ms * CLOCK_NS_PER_MS;
 }
 
 static void
 open_log(int64_t segment_bytes)
 {
-	wall_ms = INT64_C(1700000000000);
+	logkit_wall_ms = INT64_C(1700000000000);
 	logkit_begin(&kit, RECORD_CRC32C, segment_bytes);
 	kit.settings.retention_bytes = 8 * segment_bytes;
 	logkit_catch_lines();
-	steps_load(kit.data_fd, ++now_ns, wall_ms);
+	steps_load(kit.data_fd, ++logkit_now_ns, logkit_wall_ms);
 	logkit_open(&kit);
 }
 
@@ -76,7 +61,7 @@ static void
 append_records(int count)
 {
 	for (int i = 0; i < count; i++)
-		appended_ms[partition_log_end(kit.p) + i] = wall_ms;
+		appended_ms[partition_log_end(kit.p) + i] = logkit_wall_ms;
 	ck_assert_int_eq(logkit_try_append(&kit, count, PAYLOAD_BYTES), 0);
 }
 
@@ -119,7 +104,7 @@ run_retention(void)
 	struct partition_retire *retire;
 	bool failed;
 
-	ck_assert_int_ge(partition_retire(kit.p, now_ns), 0);
+	ck_assert_int_ge(partition_retire(kit.p, logkit_now_ns), 0);
 	if ((retire = partition_retire_begin(kit.p)) == NULL)
 		return;
 	partition_retire_run(retire);
@@ -153,11 +138,11 @@ play_event(char event)
 	else if (event == 't' || event == 'T')
 		pass_time(pick_below(event == 't' ? 1500 : HOUR_MS));
 	else if (event == 'c')
-		wall_ms += (pick_below(2) ? 1 : -1) * pick_below(pick_below(2) ? 5000 : 24 * HOUR_MS);
+		logkit_wall_ms += (pick_below(2) ? 1 : -1) * pick_below(pick_below(2) ? 5000 : 24 * HOUR_MS);
 	else if (event == 'f')
 		ck_assert_int_eq(logkit_barrier(&kit), 0);
 	else if (event == 'u')
-		ck_assert_int_eq(logkit_upkeep_at(&kit, 0, now_ns), 0);
+		ck_assert_int_eq(logkit_upkeep_at(&kit, 0, logkit_now_ns), 0);
 	else if (event == 'r')
 		run_retention();
 	else if (event == 'x')
@@ -320,7 +305,7 @@ START_TEST(an_index_without_time_marks_is_continued)
 
 	open_log(SEGMENT_BYTES);
 	append_records(2);
-	point.first_append_ms = point.last_append_ms = wall_ms;
+	point.first_append_ms = point.last_append_ms = logkit_wall_ms;
 	ck_assert_int_eq(index_writer_store(kit.p->dir_fd, kit.p->active, &kit.p->active->index, &kit.p->stored, &point, NULL), 0);
 	pass_time(HOUR_MS);
 	restart_log('k');
@@ -396,6 +381,16 @@ START_TEST(ten_times_the_marks_cost_readers_ten_times_the_bytes)
 }
 END_TEST
 
+/* A listing resumes at a place in the index that an earlier one has noted. One such place is near mark 16,000. */
+START_TEST(a_resumed_listing_loses_no_mark)
+{
+	open_quiet_log(20000);
+	for (int offset = 14000; offset <= 17000; offset++)
+		check_quiet_marks(offset, 1);
+	close_log();
+}
+END_TEST
+
 /* Returns the opens and reads of a search for the time of the record at `offset`. */
 static int
 count_search(int64_t offset, int64_t excess_ms)
@@ -425,7 +420,7 @@ open_long_log(int row, int count)
 		if (i == count / 3 && long_logs[row].event == 'k')
 			play_event('k');
 		if (i == count / 3 && long_logs[row].event == 'B')
-			wall_ms -= 60000;
+			logkit_wall_ms -= 60000;
 	}
 	play_event(long_logs[row].last_event);
 }
@@ -510,7 +505,7 @@ START_TEST(a_search_without_descriptors_fails)
 	append_records(45);
 	logkit_set_fault((struct logkit_fault){ .call = CALL_OPEN, .at = 1, .error = EMFILE, .sticky = true,
 	    .aim = LOGKIT_AT_ALL });
-	search = search_begin(kit.p, wall_ms);
+	search = search_begin(kit.p, logkit_wall_ms);
 	ck_assert(!logkit_fault_hit());
 	search_run(search);
 	ck_assert_int_eq(search_finish(search, &(struct search_bounds){ 0 }), EMFILE);
@@ -524,13 +519,13 @@ static void
 play_clock_event(char event)
 {
 	if (event == 'A' || event == 'B') {
-		wall_ms += (event == 'A' ? 30 : -30) * DAY_MS;
+		logkit_wall_ms += (event == 'A' ? 30 : -30) * DAY_MS;
 	} else if (event == 'd') {
 		pass_time(DAY_MS);
 	} else if (event == 'o') {
 		ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 	} else if (event == 'S' || event == 'K') {
-		steps_load(kit.data_fd, ++now_ns, wall_ms);
+		steps_load(kit.data_fd, ++logkit_now_ns, logkit_wall_ms);
 		restart_log(event == 'S' ? 's' : 'k');
 	} else {
 		play_event(event);
@@ -559,7 +554,7 @@ START_TEST(a_wrong_clock_makes_no_segment_older)
 	open_log(SEGMENT_BYTES);
 	for (const char *event = boots[_i].events; *event != '\0'; event++)
 		play_clock_event(*event);
-	ck_assert_int_eq((now_ns - kit.p->sealed[kit.p->sealed_count - 1].last_append_ns) / CLOCK_NS_PER_MS / DAY_MS,
+	ck_assert_int_eq((logkit_now_ns - kit.p->sealed[kit.p->sealed_count - 1].last_append_ns) / CLOCK_NS_PER_MS / DAY_MS,
 	    boots[_i].age_days);
 	close_log();
 }
@@ -577,6 +572,7 @@ main(void)
 	tcase_add_test(tests, ten_times_the_marks_cost_readers_ten_times_the_bytes);
 	tcase_add_loop_test(tests, a_search_reads_no_more_in_ten_times_the_segments, 0, sizeof(long_logs) / sizeof(long_logs[0]));
 	tcase_add_test(tests, only_the_first_search_reads_every_index_of_an_older_log);
+	tcase_add_test(tests, a_resumed_listing_loses_no_mark);
 	tcase_add_test(tests, a_damaged_index_gives_no_time_even_after_it_was_listed);
 	tcase_add_test(tests, a_slow_log_keeps_its_marks_on_disk_and_not_in_memory);
 	tcase_add_test(tests, an_index_without_time_marks_is_continued);

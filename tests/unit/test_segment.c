@@ -474,10 +474,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("segment");
-	TCase *tests = tcase_create("segment");
+	TCase *tests = unit_add_case(suite, "segment", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, 60);
-	suite_add_tcase(suite, tests);
 	tcase_add_test(tests, index_marks_are_an_interval_apart);
 	tcase_add_loop_test(tests, whole_reads_and_writes, 0, 2);
 	tcase_add_test(tests, a_write_of_nothing_is_an_error);

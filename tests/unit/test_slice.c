@@ -351,10 +351,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("slice");
-	TCase *tests = tcase_create("slice");
+	TCase *tests = unit_add_case(suite, "slice", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, 60);
-	suite_add_tcase(suite, tests);
 	tcase_add_loop_test(tests, A06_one_record_on_the_wire_is_as_on_disk, 0, FORMATS);
 	tcase_add_test(tests, a_large_slice_goes_in_pieces);
 	tcase_add_test(tests, a_full_socket_is_told);

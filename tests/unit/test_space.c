@@ -28,18 +28,10 @@ static const struct row {
 }, *row = rows;
 
 static struct logkit kit;
-static int64_t now_ns = CLOCK_NS_PER_S;
 
-int64_t fake_now_ns(void) __asm__("__wrap_clock_now_ns");
 FILE *real_fopen(const char *path, const char *mode) __asm__("__real_fopen");
 FILE *fake_fopen(const char *path, const char *mode) __asm__("__wrap_fopen");
 FILE *fake_fopen64(const char *path, const char *mode) __asm__("__wrap_fopen64");
-
-int64_t
-fake_now_ns(void)
-{
-	return now_ns;
-}
 
 FILE *
 fake_fopen(const char *path, const char *mode)
@@ -81,7 +73,7 @@ roll_half_full_segment(const struct row *chosen)
 	logkit_append(&kit, 1, SIZE);
 	kit.p->active->bytes = SEGMENT_BYTES / 2;
 	ck_assert_int_eq(ftruncate(kit.p->active->fd, kit.p->active->bytes), 0);
-	now_ns += (int64_t)row->filled_in_s * CLOCK_NS_PER_S;
+	logkit_now_ns += (int64_t)row->filled_in_s * CLOCK_NS_PER_S;
 	logkit_set_fault((struct logkit_fault){ 0 });
 	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 }
@@ -101,8 +93,8 @@ START_TEST(a_roll_frees_unused_blocks_within_seconds)
 	logkit_append(&kit, _i & 1, SIZE);
 	if ((_i & 2) != 0)
 		logkit_reopen(&kit);
-	now_ns += INT64_C(10) * CLOCK_NS_PER_S;
-	ck_assert_int_le(partition_roll_due_ns(kit.p), now_ns);
+	logkit_now_ns += INT64_C(10) * CLOCK_NS_PER_S;
+	ck_assert_int_le(partition_roll_due_ns(kit.p), logkit_now_ns);
 	logkit_set_fault((struct logkit_fault){ 0 });
 	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 	ck_assert((_i & 1) == 0 || logkit_calls(CALL_FTRUNCATE) > 0);
@@ -145,7 +137,7 @@ START_TEST(lowered_limits_roll_a_segment_and_spare_it_until_it_is_replaced)
 	logkit_append(&kit, 20, SIZE);
 	kit.settings.segment_bytes = kit.settings.retention_bytes = INT64_C(10) * RECORD;
 	logkit_reopen(&kit);
-	ck_assert_int_le(partition_roll_due_ns(kit.p), now_ns);
+	ck_assert_int_le(partition_roll_due_ns(kit.p), logkit_now_ns);
 	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 	logkit_append(&kit, 9, SIZE);
 	ck_assert_int_eq(partition_excess(kit.p), PARTITION_SPARED);

@@ -10,22 +10,7 @@
 enum { DAY_MS = 86400000 };
 
 static struct logkit kit;
-static int64_t now_ns, wall_ms, started_ns, started_wall_ms, stored_ms, stored_ns;
-
-int64_t fake_now_ns(void) __asm__("__wrap_clock_now_ns");
-int64_t fake_wall_ms(void) __asm__("__wrap_clock_wall_ms");
-
-int64_t
-fake_now_ns(void)
-{
-	return now_ns;
-}
-
-int64_t
-fake_wall_ms(void)
-{
-	return wall_ms;
-}
+static int64_t started_ns, started_wall_ms, stored_ms, stored_ns;
 
 /*
  * a: append    t: days pass      s: the clock steps by days    h: heartbeat
@@ -37,11 +22,11 @@ play_event(char event, int64_t days)
 	char path[LOGKIT_PATH_BYTES];
 
 	if (event == 'a') {
-		stored_ms = wall_ms;
-		stored_ns = now_ns;
+		stored_ms = logkit_wall_ms;
+		stored_ns = logkit_now_ns;
 	} else if (event == 't' || event == 's') {
-		wall_ms += days * DAY_MS;
-		now_ns += event == 't' ? days * DAY_MS * CLOCK_NS_PER_MS : 0;
+		logkit_wall_ms += days * DAY_MS;
+		logkit_now_ns += event == 't' ? days * DAY_MS * CLOCK_NS_PER_MS : 0;
 	} else if (event == 'h' && steps_check()) {
 		steps_save(kit.data_fd, 0);
 	} else if (event == 'f') {
@@ -50,8 +35,8 @@ play_event(char event, int64_t days)
 		snprintf(path, sizeof(path), "%.400s/clock.steps", kit.data_path);
 		logkit_flip(path, 30);
 	} else if (event == 'b') {
-		started_ns = ++now_ns;
-		started_wall_ms = wall_ms;
+		started_ns = ++logkit_now_ns;
+		started_wall_ms = logkit_wall_ms;
 	}
 	if (event == 'b' || event == 'w')
 		steps_load(kit.data_fd, started_ns, started_wall_ms);
@@ -69,8 +54,8 @@ set_up(void)
 {
 	logkit_begin(&kit, RECORD_CRC32C, 4096);
 	logkit_catch_lines();
-	now_ns = 0;
-	wall_ms = INT64_C(20000) * DAY_MS;
+	logkit_now_ns = 0;
+	logkit_wall_ms = INT64_C(20000) * DAY_MS;
 	play("b");
 }
 
@@ -120,8 +105,9 @@ START_TEST(no_sequence_of_steps_makes_a_record_older)
 		play_event('t', unit_random(&random) % 10);
 		play_event('s', (int64_t)(unit_random(&random) % 61) - 30);
 		play(i % 2 == 0 ? "w h" : "h b");
-		ck_assert_int_le(steps_age_ms(stored_ms), (now_ns - stored_ns) / CLOCK_NS_PER_MS);
-		ck_assert_int_le(steps_find_lowest_reading(wall_ms - (now_ns - stored_ns) / CLOCK_NS_PER_MS - 1), stored_ms);
+		ck_assert_int_le(steps_age_ms(stored_ms), (logkit_now_ns - stored_ns) / CLOCK_NS_PER_MS);
+		ck_assert_int_le(steps_find_lowest_reading(logkit_wall_ms - (logkit_now_ns - stored_ns) / CLOCK_NS_PER_MS - 1),
+		    stored_ms);
 	}
 }
 END_TEST
@@ -142,7 +128,7 @@ static const struct {
 START_TEST(a_trim_selects_a_record_by_its_age)
 {
 	play(trims[_i].events);
-	ck_assert_int_eq(stored_ms < steps_find_lowest_reading(wall_ms - 7 * DAY_MS), trims[_i].older);
+	ck_assert_int_eq(stored_ms < steps_find_lowest_reading(logkit_wall_ms - 7 * DAY_MS), trims[_i].older);
 }
 END_TEST
 
@@ -150,7 +136,7 @@ START_TEST(many_small_steps_do_not_displace_a_large_one)
 {
 	play("a s30 h");
 	for (int i = 0; i < 100; i++) {
-		wall_ms += 2000;
+		logkit_wall_ms += 2000;
 		play("h");
 	}
 	play("b");
@@ -162,14 +148,12 @@ int
 main(void)
 {
 	Suite *suite = suite_create("steps");
-	TCase *tests = tcase_create("steps");
+	TCase *tests = unit_add_case(suite, "steps", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_loop_test(tests, time_ages_a_record_and_steps_do_not, 0, sizeof(histories) / sizeof(histories[0]));
 	tcase_add_test(tests, no_sequence_of_steps_makes_a_record_older);
 	tcase_add_loop_test(tests, a_trim_selects_a_record_by_its_age, 0, sizeof(trims) / sizeof(trims[0]));
 	tcase_add_test(tests, many_small_steps_do_not_displace_a_large_one);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -364,10 +364,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("stop marker");
-	TCase *tests = tcase_create("stop marker");
+	TCase *tests = unit_add_case(suite, "stop marker", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, 60);
-	suite_add_tcase(suite, tests);
 	tcase_add_test(tests, what_is_left_is_taken_once);
 	tcase_add_test(tests, it_is_gone_durably_when_it_has_been_taken);
 	tcase_add_test(tests, workers_that_do_not_exist_leave_nothing);

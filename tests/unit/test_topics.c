@@ -211,9 +211,8 @@ int
 main(void)
 {
 	Suite *suite = suite_create("topics");
-	TCase *tests = tcase_create("topics");
+	TCase *tests = unit_add_case(suite, "topics", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, spread_goes_round_from_the_first_group);
 	tcase_add_test(tests, a_topic_in_one_group);
 	tcase_add_test(tests, fewer_partitions_than_groups);
@@ -223,6 +222,5 @@ main(void)
 	tcase_add_test(tests, numbers_that_break_a_rule);
 	tcase_add_test(tests, found_by_name);
 	tcase_add_test(tests, directories);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -75,12 +75,10 @@ int
 main(void)
 {
 	Suite *suite = suite_create("units");
-	TCase *tests = tcase_create("units");
+	TCase *tests = unit_add_case(suite, "units", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_test(tests, a_size_is_read_as_bytes_or_refused);
 	tcase_add_test(tests, a_time_is_read_as_microseconds_or_refused);
 	tcase_add_test(tests, only_a_single_number_takes_the_default_unit);
-	suite_add_tcase(suite, tests);
 	return unit_run(suite);
 }

@@ -234,15 +234,13 @@ END_TEST
 static void
 add_case(Suite *suite, const char *name, void (*set_mode)(void))
 {
-	TCase *tests = tcase_create(name);
+	TCase *tests = unit_add_case(suite, name, UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, set_mode, NULL);
 	tcase_add_loop_test(tests, the_log_ends_before_an_unwritten_block, 0, 2 * (sizeof(losses) / sizeof(losses[0])));
 	tcase_add_loop_test(tests, a_lasting_read_error_without_proof_cuts_nothing, 0, sizeof(unproven) / sizeof(unproven[0]));
 	tcase_add_loop_test(tests, a_passing_read_error_does_not_discard_the_recovery_point, 1, 6);
 	tcase_add_loop_test(tests, a_passing_read_error_does_not_let_repair_cut, 0, 2);
-	suite_add_tcase(suite, tests);
 }
 
 int

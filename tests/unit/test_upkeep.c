@@ -168,11 +168,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("upkeep");
-	TCase *tests = tcase_create("upkeep");
+	TCase *tests = unit_add_case(suite, "upkeep", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, 60);
 	tcase_add_test(tests, the_recovery_point_never_moves_back);
-	suite_add_tcase(suite, tests);
 	tcase_add_test(tests, write_back_begins_every_8_mib);
 	tcase_add_test(tests, what_a_barrier_has_forced_needs_no_write_back);
 	tcase_add_test(tests, write_back_waits_for_the_end_of_a_flush);

@@ -480,11 +480,9 @@ int
 main(void)
 {
 	Suite *suite = suite_create("walk");
-	TCase *tests = tcase_create("walk");
+	TCase *tests = unit_add_case(suite, "walk", UNIT_TIMEOUT_S);
 
-	tcase_set_timeout(tests, UNIT_TIMEOUT_S);
 	tcase_add_checked_fixture(tests, set_up, tear_down);
-	suite_add_tcase(suite, tests);
 	tcase_add_loop_test(tests, a_whole_file_is_its_records, 0, 2);
 	tcase_add_loop_test(tests, A19_everything_around_a_damaged_record_is_found, 0, FLIPS * RECORDS);
 	tcase_add_loop_test(tests, damaged_neighbours_are_told_apart, 1, RECORDS);
