@@ -32,13 +32,13 @@ start_for_peer(const struct peer_row *peer)
 		.gateway = listen, .in_memory = true };
 	char own[32];
 
+	broker_prepare(&broker, &config);	/* It may enter a user namespace, which changes the uid. */
 	snprintf(own, sizeof(own), "%s", peer->own);
 	if (peer->on_unix)
 		snprintf(own, sizeof(own), "%s%u", peer->own, *peer->own == 'u' ? geteuid() : getegid());
 	snprintf(sections, sizeof(sections), "[log]\nallow_read = %s\nallow_write = %s\n[topic both]\nallow_write = ::9, %s\n"
 	    "[topic write]\nallow_read = %s\nallow_write = all\n[topic neither]\nallow_read = %s\n", own, peer->others, own,
 	    peer->others, peer->others);
-	broker_prepare(&broker, &config);
 	snprintf(unix_path, sizeof(unix_path), "%s/web", broker.directory);
 	snprintf(listen, sizeof(listen), "listen = 127.0.0.1:0, unix:%s\n", unix_path);
 	broker_restart(&broker, &config);

@@ -1,5 +1,5 @@
 /* The memory of serve stays bounded, and other clients are still served. */
-#include <linux/filter.h>
+#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -199,15 +199,14 @@ START_TEST(a_vanished_reader_is_closed)
 {
 	static const char ini[] =
 	    "[topics]\nt = 4\n[broker]\nlisten = 127.0.0.1:0, unix:/proc/self/cwd/socket\nrequest_timeout = 300ms\n";
-	struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
-	struct sock_fprog filter = { .len = 1, .filter = &drop };
 	int fd, reader;
 
 	procs_write_file("broker.ini", ini, strlen(ini));
 	fd = serve_start(NULL);
 	reader = connect_tcp();
 	serve_expect_stored(fd, "a", 0);
-	ck_assert_int_eq(setsockopt(reader, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter)), 0);
+	/* The socket now drops all incoming packets. */
+	ck_assert_int_eq(setsockopt(reader, IPPROTO_IP, IP_MINTTL, &(int){ 255 }, sizeof(int)), 0);
 	serve_send_fetch(reader, 0);
 	ck_assert(broker_wait(has_logged, (char[]){ "its answer stays unacknowledged" }, WIRE_DEADLINE_MS));
 }

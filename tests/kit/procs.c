@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/capability.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -15,6 +16,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mount.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -113,6 +115,10 @@ procs_start_unprivileged(struct broker *broker, const struct broker_config *conf
 	if (geteuid() != 0) {
 		broker_start(broker, config);
 		return true;
+	}
+	if (prctl(PR_CAPBSET_READ, CAP_SYS_PTRACE) != 1) {
+		*why = "cannot read another user's descriptors";
+		return false;
 	}
 	snprintf(user, sizeof user, "--reuid=%d", id);
 	snprintf(group, sizeof group, "--regid=%d", id);
