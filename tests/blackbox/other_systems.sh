@@ -55,6 +55,13 @@ another_kernel_gets_the_container() {
 	[ "$(wc -l <out.err)" -eq 2 ]
 }
 
+a_path_with_a_space_is_refused_at_once() {
+	mkdir 'My Projects' && cd 'My Projects'
+	make_tree
+	fails_with "My Projects': libtool fails if the path has a space" "./$1"
+	[ ! -e build ]
+}
+
 each_missing_tool_is_named() {
 	local tool
 	make_tree
@@ -104,6 +111,7 @@ ln -s "$srcdir"/{configure,build-aux,common} "$scratch/source"
 echo "Running suite(s): other systems"
 for script in quickstart runtests; do
 	check another_kernel_gets_the_container $script
+	check a_path_with_a_space_is_refused_at_once $script
 	check each_missing_tool_is_named $script
 done
 check quickstart_names_a_missing_parser

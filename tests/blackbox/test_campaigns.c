@@ -580,20 +580,17 @@ main(void)
 	TCase *kills = unit_add_case(s, "kills", 120 + 60 * broker_scale());
 	TCase *supervisor = unit_add_case(s, "supervisor", 120 + 60 * broker_scale());
 	TCase *all = unit_add_case(s, "all", 120 + 60 * broker_scale());
-	TCase *variants = unit_add_case(s, "variants", 120 + 60 * broker_scale());
 
-	/* The everyday run leaves out this tag. It keeps each campaign, one mapped variant and one durable variant. */
-	tcase_set_tags(variants, "variant");
 	tcase_add_test(restarts, D03_workers_replaced_under_a_crowd);
-	tcase_add_test(variants, D03_workers_replaced_under_a_crowd_mapped);
-	tcase_add_test(variants, D03_workers_replaced_under_a_crowd_durable);
+	tcase_add_test(restarts, D03_workers_replaced_under_a_crowd_mapped);
+	tcase_add_test(restarts, D03_workers_replaced_under_a_crowd_durable);
 	tcase_add_test(restarts, bug_H13_maintenance_without_losing_a_client);
 	tcase_add_test(kills, D04_workers_killed_under_a_crowd);
 	tcase_add_test(kills, D04_workers_killed_under_a_crowd_mapped);
-	tcase_add_test(variants, D04_workers_killed_under_a_crowd_durable);
+	tcase_add_test(kills, D04_workers_killed_under_a_crowd_durable);
 	tcase_add_test(supervisor, D06_supervisor_killed_under_a_crowd);
 	tcase_add_test(all, D06_all_killed_under_a_crowd);
-	tcase_add_test(variants, D06_all_killed_under_a_crowd_mapped);
+	tcase_add_test(all, D06_all_killed_under_a_crowd_mapped);
 	tcase_add_test(all, D06_all_killed_under_a_crowd_durable);
 	return broker_main(s);
 }

@@ -33,10 +33,10 @@ quiet_start=1600000000	# as in generate.h
 address=127.0.0.1:0
 cgroup=
 
-# build_release COMMIT: builds only the broker, unless blackbox/compat.sh has built the whole release.
+# build_release COMMIT: builds only the broker, once.
 build_release() (
 	mkdir -p "$top/build/releases/$1" && cd "$top/build/releases/$1" || exit
-	[[ -e built || -e built-broker ]] || {
+	[ -e built-broker ] || {
 		git -C "$top" archive "$1" | tar -x && autoreconf -i &&
 		    CONFIG_SHELL=/bin/sh ./configure -q --disable-dependency-tracking CFLAGS=-O0 &&
 		    make -s -j2 logsupervisor logworker && touch built-broker

@@ -12,8 +12,7 @@ logs=$PWD/build/log/$part
 . tests/run/results.sh
 jobs=$(nproc)
 huge_pages=GLIBC_TUNABLES=glibc.malloc.hugetlb=1	# clang and clang-tidy run faster with them
-# Check's time limits only end a test that hangs. A test can take fifty times as long as it does alone, because up to seven
-# programs share each processor, and all of them force the same disk.
+# Check's time limits only end a test that hangs. Up to seven programs share each processor.
 export CK_TIMEOUT_MULTIPLIER=${CK_TIMEOUT_MULTIPLIER:-5}
 
 # For parts that look for faults that need no disk: files in memory if there is room, and a seventh of the tables.
@@ -65,9 +64,13 @@ build_gcc_tests() {
 	build_gcc && build_tests gcc '-g1 -Og' "$@"
 }
 
-# Tests mostly wait, so it takes several to keep a processor busy. asan and tables also run the cases with the tag "variant".
+# Tests mostly wait, so it takes several to keep a processor busy.
 part_gcc() {
-	build_gcc_tests && CK_EXCLUDE_TAGS=variant run_check gcc $((7 * jobs)) everyday
+	build_gcc_tests && run_check gcc $((7 * jobs)) everyday
+}
+
+part_everyday() {
+	LOGBROKER_TEST_OMIT=" $(grep -v '^#' tests/run/costly | xargs) " part_gcc
 }
 
 part_tables() {

@@ -23,11 +23,11 @@ count() {
 	skips=$(grep -a '^SKIPPED ' "$3" | sed "s|^SKIPPED|skipped: $part $1:|" | tee -a "$logs/skipped" | wc -l)
 	passed=$((passed + (ok > skips ? ok - skips : 0)))
 	failed=$((failed + bad))
-	[ $bad -eq 0 ] || show_failure "$1" "$3"
+	[ $bad -eq 0 ] || note_failure "$1" "$3"
 }
 
-# show_failure NAME LOG: the lines that report a failure, or else the end of the log. ./runtests repeats them at its end.
-show_failure() {
+# note_failure NAME LOG: the lines that report a failure, or else the end of the log. finish_part prints them after the skips.
+note_failure() {
 	local signs=':[FE]:|ERROR: [^0]|SUMMARY: |WARNING: ThreadSanitizer|error:|\*\*\* |^FAIL |^run again with '
 	signs+='|undefined reference|multiple definition'
 	{
@@ -36,7 +36,7 @@ show_failure() {
 		# A sanitizer's first stack frames in this tree, and a fuzzer's input.
 		grep -aE -m 4 '^ +#[0-9]+ 0x[0-9a-f]+ in .*\b(client|common|supervisor|tests|worker)/[^ ]*\.[ch]:' "$2"
 		grep -a '^Base64: ' "$2"
-	} | tee -a "$logs/failures"
+	} >>"$logs/failures"
 }
 
 # run NAME COMMAND...: a test program, or a build, which counts only if it fails. Returns the command's status.
@@ -94,14 +94,14 @@ run_check() {
 	[ "$status" -eq 0 ] || [ $failed -gt "$before" ] || count check "$status" "$logs/check.log"
 }
 
-# Sanitizers and files in memory rule out some tests, which the plain build covers. In CI, no other test may be skipped.
+# Counts the skips by reason. In CI, only those parts may skip whose tests the part gcc runs too, as root and without sanitizers.
 report_skips() {
 	case $part in
 	asan | tsan | valgrind | coverage) return ;;
 	esac
-	cat "$logs/skipped"
-	if [ -n "${CI:-}" ] && [ "$1" -gt 0 ]; then
-		echo "FAILED $part: in CI, this part must skip no test"
+	sed -E 's/^([^ ]+ ){3}([^:]|:[^ ])*: //' "$logs/skipped" | sort | uniq -c | sort -rn | sed -E 's/[0-9]+/& skipped:/'
+	if [[ -n ${CI:-} && $part != everyday && $1 -gt 0 ]]; then
+		echo "FAILED $part: in CI, this part must skip no test" | cat - "$logs/skipped" >>"$logs/failures"
 		failed=$((failed + $1))
 	fi
 }
@@ -111,6 +111,7 @@ finish_part() {
 	local skipped note=
 	skipped=$(wc -l <"$logs/skipped")
 	report_skips "$skipped"
+	[ ! -e "$logs/failures" ] || cat "$logs/failures"
 	if [ $((passed + failed + skipped)) -eq 0 ]; then
 		echo "FAILED $part: no test ran"
 		failed=1

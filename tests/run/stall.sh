@@ -9,6 +9,7 @@ group=$(mktemp -d "/sys/fs/cgroup/freezer$(sed -n 's/^[0-9]*:freezer://p' /proc/
 
 stall_process() {
 	local frozen=$group/$1 pid
+	! grep -q '^State:.T' "/proc/$1/status" || return	# A stopped worker would seem to wait for its disk.
 	mkdir "$frozen" && echo FROZEN >"$frozen/freezer.state" || return
 	echo "$1" >"$frozen/cgroup.procs" && sleep "$((RANDOM % 1000))e-3"
 	until rmdir "$frozen"; do

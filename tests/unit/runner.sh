@@ -34,10 +34,26 @@ a_wrong_exception_fails() {
 	grep -q "$2" list.err
 }
 
+each_costly_test_exists() {
+	grep -v '^#' "$top/tests/run/costly" | xargs -n 1 | sort >listed
+	grep -howFf listed "$top"/tests/*/*.{c,sh} | sort -u | diff listed -
+}
+
+# finish_with_skips PART: prints the end of a part in CI, after a failure and three skips.
+finish_with_skips() {
+	printf '%s\n' 'SKIPPED a: no root' 'SKIPPED go:b c: no root' 'SKIPPED d: no zsh' '1:F:e' >test.log
+	CI=true part=$1 logs=$PWD bash -c ". '$top/tests/run/results.sh'; count test 1 test.log; finish_part"
+}
+
+skips_are_counted_by_reason_before_the_failures() {
+	[[ $(finish_with_skips everyday | xargs) == '2 skipped: no root 1 skipped: no zsh FAILED '*' 1 failed, 3 skipped'* ]]
+	[[ $(finish_with_skips gcc) == *'must skip no test'* ]]
+}
+
 each_long_part_says_when_to_run_it() {
 	"$top/runtests" --help >usage
 	sed -n "s/^long+\?='\(.*\)'/\1/p" "$top/runtests" | xargs -n 1 | sort >parts
-	awk '$1 == "after:" { print part } { part = $1 }' usage | sort | diff parts -
+	awk '$1 == "after:" { print part } /^  [a-z]/ { part = $1 }' usage | sort | diff parts -
 }
 
 # a_nested_make_gets OPTION [OPTION OF THE FIRST MAKE...]: automake nests make in this way for check, install and dist.
@@ -60,6 +76,8 @@ check a_wrong_exception_fails 'valgrind tests/unit/test_gone.c is slow' 'has no 
 check a_wrong_exception_fails 'covered worker/storage/gone.c is empty' 'has no worker/storage/gone.c'
 check a_wrong_exception_fails 'typo tests/unit/test_a.c is slow' 'the list typo'
 check a_wrong_exception_fails 'valgrind tests/unit/test_a.c' 'add the reason'
+check each_costly_test_exists
+check skips_are_counted_by_reason_before_the_failures
 check each_long_part_says_when_to_run_it
 check a_nested_make_gets -j1 -j1
 check a_nested_make_gets -j3 -k --jobs=3
