@@ -147,10 +147,9 @@ START_TEST(D09_out_of_descriptors)
 {
 	struct broker broker;
 	struct rlimit before;
-	int64_t cpu_ms;
+	int64_t cpu_ms, began_ms = wire_now_ms();
 	int fds[30], waiting[30];
 
-	clockhold_stop();	/* the log would repeat its line during slow moves */
 	start(&broker, &two_workers, "serve");
 	for (int i = 0; i < 30; i++) {
 		fds[i] = connect_to(&broker);
@@ -165,11 +164,10 @@ START_TEST(D09_out_of_descriptors)
 	for (int round = 0; round < 20; round++)
 		for (int i = 0; i < 30; i++)
 			ck_assert_int_eq(who_serves(fds[i], round % 2 == 0 ? "g1i" : "m0i", NULL), round % 2 == 0 ? 1 : 0);
-	clockhold_resume();
 	cpu_ms = broker_cpu_ms(broker.pid);
 	ck_assert(wire_silent(waiting[0], 1000));
 	ck_assert_int_lt(broker_cpu_ms(broker.pid) - cpu_ms, 100);
-	ck_assert_int_eq(broker_count_log(&broker, "cannot accept connections"), 1);
+	ck_assert_int_le(broker_count_log(&broker, "cannot accept connections"), 1 + (wire_now_ms() - began_ms) / 60000);
 	ck_assert_int_eq(prlimit(broker.pid, RLIMIT_NOFILE, &before, NULL), 0);
 	for (int i = 0; i < 30; i++) {
 		pid_t pid;

@@ -153,8 +153,11 @@ START_TEST(the_first_record_of_an_oversized_write_goes_alone)
 	int fd = serve_start("--shared");
 
 	accept_batches(1);
+	for (int i = 0; i < 1000; i++)
+		accept_batches(0);	/* Unlike Kafka, the mock would store the batches that follow a refused one. */
 	send_batch(fd, 0, 1000, 3000);
 	ck_assert_int_eq(wire_expect(fd, 1), WIRE_LOST);
+	rd_kafka_mock_clear_request_errors(cluster, KAFKA_PRODUCE);
 	serve_expect_stored(serve_connect(), "a", 1);
 }
 END_TEST

@@ -155,8 +155,9 @@ def run_table(cells: list[Cell], scratch: Path, with_race: bool) -> list[tuple[s
     launcher = Launcher({str(cell): partial(run_inside, cell, scratch) for cell in cells}, CASE_SECONDS)
     cells = sorted((cell for cell in cells if can_run(cell, launcher.obstacle)), key=lambda cell: -cell.entry.seconds)
     if any(cell.language == "go" or cell.entry.all_drivers for cell in cells):
-        on_disk = os.environ | {"TMPDIR": os.environ["LOGBROKER_BUILD"]}  # the compiler's files would fill a small /dev/shm
-        if subprocess.call(["go", "build", "-buildvcs=false", f"-race={with_race}", "-o", go], cwd=HERE / "go", env=on_disk):
+        on_disk = os.environ | {"TMPDIR": os.environ["LOGBROKER_BUILD"], "GOGC": "400"}  # its files would fill a small /dev/shm
+        flags = ["-race"] if with_race else ["-tags=netgo", "-gcflags=all=-N -l -dwarf=false"]  # quick with an empty cache
+        if subprocess.call(["go", "build", "-buildvcs=false", *flags, "-o", go], cwd=HERE / "go", env=on_disk):
             sys.exit("run.py: error: the driver for Go does not build")
     if any(cell.way in NGINX for cell in cells):
         prepare_nginx(scratch / "nginx")
