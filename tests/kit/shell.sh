@@ -70,8 +70,8 @@ start_broker() {
 
 # signal_broker SIGNAL: to the supervisor and its workers at once, as systemd sends it.
 signal_broker() {
-	local workers
-	mapfile -t workers < <(pgrep -P "$broker")
+	local workers=()
+	read -ra workers 2>/dev/null <"/proc/$broker/task/$broker/children" || :
 	kill "-$1" "$broker" "${workers[@]}" 2>/dev/null || :
 }
 

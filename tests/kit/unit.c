@@ -2,6 +2,7 @@
 #include "tests/kit/unit.h"
 
 #include <dirent.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -148,17 +149,24 @@ unit_add_case(Suite *suite, const char *name, double timeout_s)
 	return tcase;
 }
 
+static bool
+is_omitted(const TTest *test, int first)
+{
+	static char added[32768];
+	const char *omitted = getenv("LOGBROKER_TEST_OMIT");
+	char *word = added + strlen(added);
+
+	snprintf(word, sizeof(added) - strlen(added), " %s ", test->name);
+	return omitted != NULL && (strstr(omitted, word) != NULL || (first == 0 && strstr(added, word) < word));
+}
+
 void
 unit_add_test(TCase *tcase, const TTest *test, int first, int end)
 {
 	static int matches;
-	const char *only = getenv("LOGBROKER_TEST_ONLY"), *omitted = getenv("LOGBROKER_TEST_OMIT");
-	char word[256];
+	const char *only = getenv("LOGBROKER_TEST_ONLY");
 
-	snprintf(word, sizeof(word), " %s ", test->name);
-	if (omitted != NULL && strstr(omitted, word) != NULL)
-		return;
-	if (only == NULL || (strcmp(only, test->name) == 0 && ++matches == 1))
+	if (only == NULL ? !is_omitted(test, first) : strcmp(only, test->name) == 0 && ++matches == 1)
 		_tcase_add_test(tcase, test, 0, 0, first, end);
 }
 

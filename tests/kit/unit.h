@@ -46,7 +46,7 @@ TCase *unit_add_case(Suite *suite, const char *name, double timeout_s);
 
 /*
  * Check can only select whole cases. With LOGBROKER_TEST_ONLY=NAME, these macros add that test alone, to its first case.
- * They leave out the tests in LOGBROKER_TEST_OMIT, which has a space before and after each name.
+ * With LOGBROKER_TEST_OMIT=" NAME NAME ", they leave those tests out, and add the others only to their first case.
  */
 void unit_add_test(TCase *tcase, const TTest *test, int first, int end);
 #undef tcase_add_test

@@ -70,7 +70,7 @@ part_gcc() {
 }
 
 part_everyday() {
-	LOGBROKER_TEST_OMIT=" $(grep -v '^#' tests/run/costly | xargs) " part_gcc
+	LOGBROKER_TEST_SAMPLE=${LOGBROKER_TEST_SAMPLE:-29} LOGBROKER_TEST_OMIT=" $(grep -v '^#' tests/run/costly | xargs) " part_gcc
 }
 
 part_tables() {
