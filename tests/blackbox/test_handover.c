@@ -1178,13 +1178,10 @@ all_are_answered(int *fds, int count, int resident)
 START_TEST(D09_too_many_descriptors_in_flight)
 {
 	struct baseline baseline;
-	const char *why;
 	int *fds, count, resident;
 
-	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
-		unit_skip(why);
+	if (!procs_start_unprivileged(&broker, &three_workers))
 		return;
-	}
 	baseline = take_baseline();
 	learn_groups();
 	count = pile_up(&fds, &resident, &baseline, 20, 12);
@@ -1201,13 +1198,10 @@ END_TEST
 START_TEST(D09_too_many_descriptors_in_flight_and_a_full_table)
 {
 	struct baseline baseline;
-	const char *why;
 	int *fds, count, resident;
 
-	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
-		unit_skip(why);
+	if (!procs_start_unprivileged(&broker, &three_workers))
 		return;
-	}
 	baseline = take_baseline();
 	learn_groups();
 	count = pile_up(&fds, &resident, &baseline, 4, 80);
@@ -1223,14 +1217,11 @@ END_TEST
 START_TEST(D09_table_of_a_worker_is_full)
 {
 	struct baseline baseline;
-	const char *why;
 	int fds[MANY], residents[4];
 	pid_t pid;
 
-	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
-		unit_skip(why);
+	if (!procs_start_unprivileged(&broker, &three_workers))
 		return;
-	}
 	baseline = take_baseline();
 	learn_groups();
 	pid = worker_of_group(1);
@@ -1261,13 +1252,10 @@ START_TEST(D09_moves_go_on_with_a_full_table)
 	struct client clients[CLIENTS] = { 0 };
 	uint64_t seed = broker_seed("D09_moves_go_on_with_a_full_table");
 	struct baseline baseline;
-	const char *why;
 	int newcomer;
 
-	if (!procs_start_unprivileged(&broker, &three_workers, &why)) {
-		unit_skip(why);
+	if (!procs_start_unprivileged(&broker, &three_workers))
 		return;
-	}
 	baseline = take_baseline();
 	learn_groups();
 	for (uint32_t c = 0; c < CLIENTS; c++) {

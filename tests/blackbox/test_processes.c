@@ -1278,12 +1278,9 @@ START_TEST(D09_out_of_descriptors_after_the_start)
 	bool traced = procs_may_trace();
 	struct wire_bytes request = { 0 };
 	int64_t began, cpu_ms;
-	const char *why;
 
-	if (!procs_start_unprivileged(&broker, &config, &why)) {
-		unit_skip(why);
+	if (!procs_start_unprivileged(&broker, &config))
 		return;
-	}
 	for (int i = 0; i < 4; i++) {
 		residents[i] = session_connect();
 		produce(residents[i], "t", 0, WIRE_WRITTEN, "x");

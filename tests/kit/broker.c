@@ -184,18 +184,15 @@ make_root(void)
 int
 broker_main(Suite *suite)
 {
-	SRunner *runner = srunner_create(suite);
-	int failed;
+	int status;
 
 	make_root();
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
+	status = unit_run(suite);
 	if (getenv("LOGBROKER_TEST_KEEP") != NULL)
 		printf("kept: %s\n", root);
 	else
 		nftw(root, remove_entry, 32, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
-	return failed == 0 ? 0 : 1;
+	return status;
 }
 
 /* ---- broker.ini --------------------------------------------------------------------------------------------- */
@@ -949,34 +946,6 @@ broker_wait_gone(pid_t pid, int deadline_ms)
 	return true;
 }
 
-static bool
-all_threads_stopped(pid_t pid)
-{
-	char path[64];
-	char thread_path[BROKER_PATH_BYTES];
-	char text[1024];
-	DIR *directory;
-	struct dirent *entry;
-	bool stopped = true;
-
-	snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
-	directory = opendir(path);
-	if (directory == NULL)
-		return true;
-	while ((entry = readdir(directory)) != NULL) {
-		const char *stat;
-
-		if (entry->d_name[0] == '.')
-			continue;
-		snprintf(thread_path, sizeof thread_path, "%s/%s/stat", path, entry->d_name);
-		stat = read_stat(thread_path, text, sizeof text);
-		if (stat != NULL && strchr("TtZX", *stat) == NULL)
-			stopped = false;
-	}
-	closedir(directory);
-	return stopped;
-}
-
 enum { FREEZE_MS = 60000 };	/* a thread that waits for a busy disk stops behind that */
 
 void
@@ -988,7 +957,7 @@ broker_freeze(pid_t pid)
 	/* Several looks: under strace a thread also stands still for a moment at each system call. */
 	for (int seen = 0; seen < 4; seen++) {
 		ck_assert_msg(wire_now_ms() < until, "SIGSTOP did not stop %d", (int)pid);
-		if (!all_threads_stopped(pid))
+		if (!procs_all_threads(pid, "State", "TtZX"))
 			seen = -1;
 		usleep(500);
 	}

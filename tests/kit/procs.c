@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <limits.h>
 #include <linux/capability.h>
 #include <linux/sockios.h>
@@ -104,7 +105,7 @@ procs_self(void)
 /* ---- brokers in special circumstances ------------------------------------------------------------------------ */
 
 bool
-procs_start_unprivileged(struct broker *broker, const struct broker_config *config, const char **why)
+procs_start_unprivileged(struct broker *broker, const struct broker_config *config)
 {
 	static char wrapper[128], user[32], group[32];
 	struct broker_config own = config != NULL ? *config : (struct broker_config){ 0 };
@@ -117,14 +118,14 @@ procs_start_unprivileged(struct broker *broker, const struct broker_config *conf
 		return true;
 	}
 	if (prctl(PR_CAPBSET_READ, CAP_SYS_PTRACE) != 1) {
-		*why = "cannot read another user's descriptors";
+		unit_skip("cannot read another user's descriptors");
 		return false;
 	}
 	snprintf(user, sizeof user, "--reuid=%d", id);
 	snprintf(group, sizeof group, "--regid=%d", id);
 	broker_build_path("logworker", program, sizeof program);
 	if (procs_run(reach, NULL, 10000) != 0) {
-		*why = "no setpriv here, or another user cannot reach the build";
+		unit_skip("no setpriv here, or another user cannot reach the build");
 		return false;
 	}
 	snprintf(wrapper, sizeof wrapper, "setpriv %s %s --clear-groups", user, group);
@@ -278,30 +279,22 @@ status_line(const char *path, const char *name, char *text, size_t size)
 	return found;
 }
 
-static bool
-all_traced(pid_t pid)
+bool
+procs_all_threads(pid_t pid, const char *field, const char *initials)
 {
-	char path[64], thread_path[BROKER_PATH_BYTES], text[256];
-	DIR *directory;
-	struct dirent *entry;
-	bool traced = true;
+	char text[256];
+	glob_t threads = { 0 };
+	bool all = true;
 
-	snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
-	directory = opendir(path);
-	if (directory == NULL)
-		return false;
-	while ((entry = readdir(directory)) != NULL) {
-		const char *value;
+	snprintf(text, sizeof text, "/proc/%d/task/*/status", (int)pid);
+	glob(text, GLOB_NOSORT, NULL, &threads);
+	for (size_t i = 0; i < threads.gl_pathc && all; i++) {
+		const char *value = status_line(threads.gl_pathv[i], field, text, sizeof text);
 
-		if (entry->d_name[0] == '.')
-			continue;
-		snprintf(thread_path, sizeof thread_path, "%s/%s/status", path, entry->d_name);
-		value = status_line(thread_path, "TracerPid", text, sizeof text);
-		if (value == NULL || atoi(value) == 0)
-			traced = false;
+		all = value == NULL || strchr(initials, value[1]) != NULL;
 	}
-	closedir(directory);
-	return traced;
+	globfree(&threads);
+	return all;
 }
 
 void
@@ -326,7 +319,7 @@ procs_trace(struct procs_tracer *tracer, const struct broker *broker, pid_t pid,
 		execvp(argv[0], (char *const *)argv);
 		_exit(127);
 	}
-	while (!all_traced(pid)) {
+	while (!procs_all_threads(pid, "TracerPid", "123456789")) {
 		ck_assert_msg(wire_now_ms() < until, "strace does not attach to %d", (int)pid);
 		usleep(1000);
 	}

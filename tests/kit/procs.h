@@ -23,9 +23,9 @@ const char *procs_self(void);
 
 /*
  * Starts the broker as a user without privileges: as this user when it has none, else as one with a number of its own.
- * False, with the reason in *why, when that cannot be done here; then nothing has been started.
+ * Skips the test and returns false when that cannot be done here; then nothing has been started.
  */
-bool procs_start_unprivileged(struct broker *broker, const struct broker_config *config, const char **why);
+bool procs_start_unprivileged(struct broker *broker, const struct broker_config *config);
 
 /*
  * A broker whose workers pass a gate before they run: broker_prepare, procs_gate, broker_launch. The gate is open at
@@ -67,6 +67,7 @@ long procs_count_lines(const char *path, const char *text, const char *and_text)
 
 /* A mask of /proc/PID/status ("SigIgn", "SigBlk", "SigCgt"). */
 uint64_t procs_signal_mask(pid_t pid, const char *name);
+bool procs_all_threads(pid_t pid, const char *field, const char *initials);	/* its value begins with one of these */
 int procs_lowest_free_fd(pid_t pid);		/* with a limit of that nothing more can be opened */
 int procs_zombies(pid_t parent);		/* children that have not been waited for */
 /* All threads are gone, and with them the process's descriptors (broker_wait_gone returns as soon as the first one is). */
