@@ -10,9 +10,8 @@ need_linux() {
 # Automake and libtool fail on such a path, libtool only at the end of the build.
 need_plain_path() {
 	case $PWD in
-	*[[:space:]\\\"\#\$\&\'\`\(\)\;\<\>\|]*)
-		echo "cannot build in '$PWD': libtool fails if the path has a space or one of \\\"#\$&'\`();<>|" >&2
-		echo "Move or clone this folder to a path without them." >&2
+	*[[:space:]\\\"\#\$\&\'\`\(\)\;\<\>\|,:]*)
+		echo "cannot build in '$PWD': libtool fails if the path has a space or one of [\\\"#\$&'\`();<>|,:]; move this folder" >&2
 		return 1 ;;
 	esac
 }

@@ -149,6 +149,7 @@ unit_add_case(Suite *suite, const char *name, double timeout_s)
 	return tcase;
 }
 
+/* A table that does not begin at row 0 is no repetition, but the rest of one. */
 static bool
 is_omitted(const TTest *test, int first)
 {

@@ -70,7 +70,9 @@ part_gcc() {
 }
 
 part_everyday() {
-	LOGBROKER_TEST_SAMPLE=${LOGBROKER_TEST_SAMPLE:-29} LOGBROKER_TEST_OMIT=" $(grep -v '^#' tests/run/costly | xargs) " part_gcc
+	export LOGBROKER_BUILD=$PWD/build/everyday
+	configure everyday gcc '-g1 -Og' --disable-shared && build_tests everyday '-g1 -Og' check TESTS= &&
+	    LOGBROKER_TEST_OMIT=" $(grep -v '^#' tests/run/costly | xargs) " run_check everyday $((7 * jobs)) everyday
 }
 
 part_tables() {

@@ -19,6 +19,7 @@ stall_process() {
 
 (echo $BASHPID >"$group/cgroup.procs" && exec env --default-signal=INT,QUIT "${@:2}") &
 command=$! stops=0
+trap 'wait; rmdir "$group"; echo "stall.sh: $stops stops" >&2' EXIT
 while sleep 0.1 && kill -0 $command 2>/dev/null; do
 	for pid in $(<"$group/cgroup.procs"); do
 		[ $((RANDOM % (10 * $1))) -eq 0 ] || continue
@@ -27,8 +28,3 @@ while sleep 0.1 && kill -0 $command 2>/dev/null; do
 	done
 done
 wait $command
-status=$?
-wait
-rmdir "$group"
-echo "stall.sh: $stops stops" >&2
-exit $status
