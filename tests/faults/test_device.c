@@ -315,6 +315,7 @@ START_TEST(journaled_records_stay_readable_and_outlive_such_a_disk)
 		kill(victim, SIGKILL);
 		ck_assert_int_gt(broker_wait_worker_of(&broker, "t", 0, victim, SOON_MS), 0);
 		fd = session_connect();
+		expect_forced(fd);	/* An eviction during the opening would make the active segment unreadable. */
 	}
 	evict_segments();
 	expect_forced(fd);

@@ -1,6 +1,5 @@
 #!/bin/bash
 # Runs a command, and stops its processes at random for up to a second. It finds tests that depend on the machine's speed.
-#
 #   tests/run/stall.sh SECONDS COMMAND...    SECONDS is the mean time between two stops of one process
 #
 # It needs root and the freezer of cgroup v1. SIGSTOP would not do, because tests stop and continue processes themselves.
