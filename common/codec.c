@@ -14,9 +14,9 @@ version_supported(int16_t api_key, int16_t api_version)
 	case CODEC_FIND:
 	case CODEC_TIMES:
 		return api_version == 1;
-	case CODEC_PRODUCE:
 	case CODEC_FETCH:
 		return api_version == 1 || api_version == 2;
+	case CODEC_PRODUCE:
 	case CODEC_METADATA:
 		return api_version >= 1 && api_version <= 3;
 	default:
@@ -69,11 +69,12 @@ static void
 parse_produce(struct bytes_reader *r, struct codec_request *request)
 {
 	take_topic_and_partition(r, request);
-	request->conditional = request->api_version >= 2;
+	request->conditional = request->api_version == 2;
+	request->unordered = request->api_version == 3;
 	request->expected_offset = request->conditional ? bytes_take_i64(r) : 0;
 	request->ack = bytes_take_i8(r);
 	request->record_count = bytes_take_i32(r);
-	if (request->conditional && (request->expected_offset < 0 || request->ack == CODEC_ACK_NONE))
+	if (request->expected_offset < 0 || (request->api_version > 1 && request->ack == CODEC_ACK_NONE))
 		r->bad = true;
 	if (request->ack < CODEC_ACK_NONE || request->ack > CODEC_ACK_FORCED ||
 	    request->record_count < 1 || (size_t)request->record_count > r->left / 5)

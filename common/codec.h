@@ -8,6 +8,7 @@
  *   PRODUCE v1   u16 nameLength | name | int32 partition | int8 ack | int32 recordCount
  *                recordCount x ( int32 payloadSize | payload )
  *   PRODUCE v2   v1 with int64 expectedOffset after the partition
+ *   PRODUCE v3   the fields of v1
  *   answer       int64 baseOffset | int64 logEndOffset
  *
  *   FETCH v1     u16 nameLength | name | int32 partition | int64 fetchOffset | int32 maxBytes
@@ -34,6 +35,7 @@
  *  - After an error the connection goes on. Only a length below 1 or above max_frame_bytes closes it.
  *  - PRODUCE is appended as a whole, with consecutive offsets, or refused as a whole. Empty payloads are CORRUPT_REQUEST.
  *  - PRODUCE v2 is appended at expectedOffset or refused. A negative offset and ack NONE are CORRUPT_REQUEST, with an answer.
+ *  - PRODUCE v3 is answered in any order, and is DECLINED where v1 would pause the connection. Ack NONE is refused as in v2.
  *  - FETCH: fetchOffset >= 0, maxBytes >= 1, maxWaitMillis >= 0, 0 <= minBytes <= maxBytes, else CORRUPT_REQUEST. A wait
  *    is cut to max_fetch_wait, maxBytes to CODEC_FETCH_PAYLOAD_MAX. At fetchOffset = highWatermark the answer is empty (or
  *    held); above it, or below the log's start, it is OFFSET_OUT_OF_RANGE.
@@ -72,7 +74,8 @@ enum codec_error {
 	CODEC_STORAGE_FAILURE = 6,
 	CODEC_ACCESS_DENIED = 7,
 	CODEC_OFFSET_MISMATCH = 8,
-	CODEC_ERROR_COUNT
+	CODEC_ERROR_COUNT,	/* sizes arrays of the board, which processes of two releases share */
+	CODEC_DECLINED = 9,	/* no failure, so it is not counted */
 };
 
 enum codec_status {
@@ -92,6 +95,9 @@ enum codec_ack {
 	CODEC_ACK_WRITTEN = 1,
 	CODEC_ACK_FORCED = 2,
 };
+
+/* The gateway adds this to the ack of lb_connection_submit_produce, which then sends PRODUCE v3. It is not part of logbroker.h. */
+enum { CODEC_UNORDERED = 0x10000 };
 
 enum {
 	CODEC_LENGTH_BYTES = 4,
@@ -131,6 +137,7 @@ struct codec_request {
 
 	bool conditional;		/* PRODUCE v2 */
 	int64_t expected_offset;	/* PRODUCE v2: the offset that the first record must get */
+	bool unordered;			/* PRODUCE v3 */
 	int8_t ack;			/* PRODUCE: enum codec_ack */
 	int32_t record_count;		/* PRODUCE */
 	int32_t largest_payload;	/* PRODUCE: set by codec_check_records */

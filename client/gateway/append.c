@@ -54,16 +54,46 @@ acknowledge_nothing(struct exchange *exchange, const struct lb_metadata *metadat
 	acknowledge(exchange, metadata->topics->partitions[exchange->query.partition].high_watermark);
 }
 
+static struct uplink *
+choose_link(const struct exchange *exchange)
+{
+	enum uplink_use use = exchange->query.ack == LB_ACK_FORCED ? UPLINK_FORCED : UPLINK_WRITTEN;
+	int32_t partition = exchange_number_partition(exchange);
+	size_t bytes = exchange->append.body.buffer.size;
+	struct uplink *shared = NULL;
+
+	if (exchange->parent != NULL && exchange->append.shared_lane < 0)
+		return uplink_choose(use, exchange->group, exchange->append.shared_lane, exchange->parent->append.body.buffer.size);
+	if (exchange->parent == NULL && !is_conditional(exchange) && !exchange->append.left_shared)
+		shared = uplink_share(use, exchange->group, partition, bytes);
+	return shared != NULL ? shared : uplink_choose(use, exchange->group, partition, bytes);
+}
+
+/* The append then waits on its partition's own link, where it delays no other. */
+static void
+leave_shared_link(struct exchange *exchange)
+{
+	exchange->append.left_shared = true;
+	exchange_dequeue(exchange);
+	exchange_note_progress(exchange);
+	append_attempt(exchange);
+}
+
 static void
 queue_batch(struct exchange *exchange)
 {
-	bool shares = exchange->append.shared_lane < 0;
-	struct uplink *link = uplink_choose(exchange->query.ack == LB_ACK_FORCED ? UPLINK_FORCED : UPLINK_WRITTEN, exchange->group,
-	    shares ? exchange->append.shared_lane : exchange_number_partition(exchange),
-	    (shares ? exchange->parent : exchange)->append.body.buffer.size);
+	struct uplink *link = choose_link(exchange);
 
 	exchange_enqueue(exchange, link);
-	exchange_watch_deadline(exchange);
+	if (link->use == UPLINK_SHARED && uplink_is_ready(link)) {
+		send_waiting(-1, 0, link);
+		return;
+	}
+	/* The confirmation of a shared link may wait for another partition's disk. */
+	if (link->use == UPLINK_SHARED)
+		exchange_wait(exchange, clock_now_ns() + SITE_MS(UPLINK_FLOWING_MS), leave_shared_link);
+	else
+		exchange_watch_deadline(exchange);
 	uplink_wake(link, 0, send_waiting);
 }
 
@@ -212,7 +242,11 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 {
 	struct exchange *exchange = context;
 	struct uplink *link = exchange->link;
+	bool is_too_old = error != NULL && error->code == LB_UNSUPPORTED_VERSION && link->use == UPLINK_SHARED;
 
+	if (is_too_old)
+		uplink_pause_sharing();
+	link->unanswered_appends--;
 	link->unanswered_bytes -= exchange->append.batch.bytes;
 	link->confirmed &= error == NULL || error->code > 0;
 	if (link->confirmed)
@@ -223,6 +257,8 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 		return;
 	if (error == NULL)
 		take_acknowledgement(exchange, produced->base_offset);
+	else if (is_too_old || ((int)error->code == CODEC_DECLINED && link->use == UPLINK_SHARED))
+		leave_shared_link(exchange);
 	else if (error->code == LB_OFFSET_MISMATCH && is_conditional(exchange))
 		examine_mismatch(exchange);
 	else if (error->code == LB_UNSUPPORTED_VERSION && is_conditional(exchange))
@@ -250,12 +286,28 @@ static enum lb_code
 submit_batch(struct exchange *exchange, struct lb_connection *connection, const struct body_batch *batch, struct lb_error *error)
 {
 	const struct query *query = &exchange->query;
+	enum lb_ack ack = exchange->link->use == UPLINK_SHARED ? query->ack + CODEC_UNORDERED : query->ack;
 
 	if (is_conditional(exchange))
-		return lb_connection_submit_produce_at(connection, query->topic, query->partition, query->expect, query->ack,
+		return lb_connection_submit_produce_at(connection, query->topic, query->partition, query->expect, ack,
 		    batch->records, batch->count, on_produced, exchange, error);
-	return lb_connection_submit_produce(connection, query->topic, query->partition, query->ack, batch->records, batch->count,
+	return lb_connection_submit_produce(connection, query->topic, query->partition, ack, batch->records, batch->count,
 	    on_produced, exchange, error);
+}
+
+/* A link's own timeout applies, except on a shared link, which other answers keep alive. */
+static void
+await_answer(struct exchange *exchange)
+{
+	struct uplink *link = exchange->link;
+
+	exchange->calling++;
+	link->unanswered_appends++;
+	link->unanswered_bytes += exchange->append.batch.bytes;
+	if (link->use == UPLINK_SHARED)
+		exchange_wait(exchange, exchange->append.sent_ns + SITE_MS(uplink_find_timeout_ms()), report_unknown);
+	else
+		exchange_wait(exchange, INT64_MAX, NULL);
 }
 
 static void
@@ -278,10 +330,10 @@ send_batch(struct exchange *exchange, struct lb_connection *connection)
 	exchange->append.batch = batch;
 	exchange->append.sent_ns = clock_now_ns();
 	exchange_dequeue(exchange);
-	if (!exchange_called(exchange, code, &error))
-		return;
-	exchange->link->unanswered_bytes += batch.bytes;
-	exchange_wait(exchange, INT64_MAX, NULL);	/* the link's own timeout applies */
+	if (code == LB_OK)
+		await_answer(exchange);
+	else
+		exchange_take_error(exchange, &error);
 }
 
 /* An error code from the broker confirms the connection as well. */
@@ -329,7 +381,9 @@ send_waiting(int fd, short events, void *context)
 
 	(void)fd, (void)events;
 	while ((first = TAILQ_FIRST(&link->waiting)) != NULL && !link->asking && link->unanswered_bytes < UPLINK_WINDOW_BYTES) {
-		if (uplink_connect(link, &error) == NULL)
+		if (link->use == UPLINK_SHARED && !uplink_has_room(link))
+			leave_shared_link(first);
+		else if (uplink_connect(link, &error) == NULL)
 			exchange_take_error(first, &error);
 		else if (link->confirmed)
 			send_batch(first, link->connection);

@@ -21,6 +21,9 @@ enum {
 	OPENING_TRIPS = 3,		/* round trips before the first answer through a tunnel: TCP, TLS and the request */
 	DISTANT_PATIENCE_MS = 2500,	/* A request gets 503 after 3 s, so this leaves time to try another worker. */
 	LANES = 32, LARGE_LANES = 24,	/* the remaining lanes are reserved for small requests */
+	SHARED_BODY_BYTES = 16 * 1024,	/* larger appends gain nothing on the shared link */
+	SHARED_APPENDS = 1024,		/* well below the number of owed answers at which a worker stops reading */
+	SHARING_PAUSE_MS = 600000,
 	SMALL_FETCH_BYTES = 15 * 1024, LARGE_FETCH_BYTES = 1024 * 1024,
 };
 
@@ -28,6 +31,7 @@ static void *tree;
 static LIST_HEAD(, uplink) links;
 static int64_t following;	/* the number of UPLINK_FOLLOW connections */
 static int64_t further_lanes;	/* the number of lanes after each group's first */
+static int64_t sharing_resumes_ns;
 static int64_t round_trip_ms = DISTANT_PATIENCE_MS;	/* of the last METADATA; long until it is known */
 
 static int
@@ -77,7 +81,7 @@ uplink_find_next(struct uplink *link, int32_t number)
 static bool
 writes(const struct uplink *link)
 {
-	return link->use == UPLINK_WRITTEN || link->use == UPLINK_FORCED;
+	return link->use == UPLINK_WRITTEN || link->use == UPLINK_FORCED || link->use == UPLINK_SHARED;
 }
 
 static bool
@@ -119,18 +123,54 @@ find_free_lane(struct uplink *first, size_t bytes)
 	return is_small || buffer_may_hold(link->held_bytes, estimate_memory(link, bytes), writes(link)) ? link : first;
 }
 
+/* Returns the link from `link` on that has requests of the partition, or NULL. */
+static struct uplink *
+find_busy_lane(struct uplink *link, int32_t partition)
+{
+	while (link != NULL && (link->partition != partition || !has_work(link)))
+		link = link->next_lane;
+	return link;
+}
+
 struct uplink *
 uplink_choose(enum uplink_use use, int32_t group, int32_t partition, size_t bytes)
 {
-	struct uplink *first = uplink_find(use, "", group), *link = first;
+	struct uplink *first = uplink_find(use, "", group), *link = find_busy_lane(first, partition);
 
-	while (link->next_lane != NULL && (link->partition != partition || !has_work(link)))
-		link = link->next_lane;
-	if (link->partition != partition || !has_work(link))
+	if (link == NULL)
 		link = find_free_lane(first, bytes);
 	link->partition = partition;
 	buffer_hold(&link->held_bytes, MAX(link->held_bytes, estimate_memory(link, bytes)));
 	return link;
+}
+
+bool
+uplink_has_room(const struct uplink *link)
+{
+	return link->unanswered_appends < SHARED_APPENDS && link->unanswered_bytes < UPLINK_WINDOW_BYTES / 2;
+}
+
+struct uplink *
+uplink_share(enum uplink_use use, int32_t group, int32_t partition, size_t bytes)
+{
+	int64_t now_ns = clock_now_ns();
+	struct uplink *link;
+
+	if (bytes > SHARED_BODY_BYTES || site.board->has_one_server || now_ns < sharing_resumes_ns)
+		return NULL;
+	/* The worker would decline each append of a paced partition. */
+	if (find_busy_lane(uplink_find(use, "", group), partition) != NULL)
+		return NULL;
+	link = uplink_find(UPLINK_SHARED, "", group);
+	if (has_calls(link) && MAX(link->progress_ns, link->busy_ns) <= now_ns - SITE_MS(UPLINK_FLOWING_MS))
+		return NULL;
+	return uplink_has_room(link) ? link : NULL;
+}
+
+void
+uplink_pause_sharing(void)
+{
+	sharing_resumes_ns = clock_now_ns() + SITE_MS(SHARING_PAUSE_MS);
 }
 
 static void
@@ -161,6 +201,12 @@ has_ended(const struct uplink *link)
 	    lb_source_wants(lb_connection_source(link->connection)).timeout_ms == -1;
 }
 
+bool
+uplink_is_ready(const struct uplink *link)
+{
+	return link->confirmed && !has_ended(link);
+}
+
 static bool
 read_tcp_info(const struct uplink *link, struct tcp_info *info)
 {
@@ -168,8 +214,8 @@ read_tcp_info(const struct uplink *link, struct tcp_info *info)
 	return getsockopt(get_socket(link), IPPROTO_TCP, TCP_INFO, info, &(socklen_t){ sizeof(*info) }) == 0;
 }
 
-static int
-find_timeout_ms(void)
+int
+uplink_find_timeout_ms(void)
 {
 	return (int)MAX(site.rules->request_timeout_ms, TIMEOUT_MIN_MS);
 }
@@ -248,7 +294,8 @@ watch_worker(struct uplink *link)
 struct lb_connection *
 uplink_connect(struct uplink *link, struct lb_error *error)
 {
-	const struct lb_connection_options options = { .timeout_ms = has_silence_timeout(link) ? DAY_MS : find_timeout_ms(),
+	const struct lb_connection_options options = {
+		.timeout_ms = has_silence_timeout(link) ? DAY_MS : uplink_find_timeout_ms(),
 		.memory_bytes = 2 * UPLINK_WINDOW_BYTES + LB_FRAME_MAX_BYTES };
 
 	if (!has_calls(link))
@@ -336,7 +383,7 @@ uplink_find_progress(struct uplink *link)
 static bool
 should_close(struct uplink *link)
 {
-	int64_t limit_ns = clock_now_ns() - SITE_MS(has_work(link) ? find_timeout_ms() : IDLE_MS);
+	int64_t limit_ns = clock_now_ns() - SITE_MS(has_work(link) ? uplink_find_timeout_ms() : IDLE_MS);
 
 	if (link->use == UPLINK_FOLLOW)
 		return TAILQ_EMPTY(&link->followers) && link->wanted_ns < clock_now_ns() - SITE_MS(IDLE_MS);
@@ -344,9 +391,9 @@ should_close(struct uplink *link)
 		return link->connection == NULL && !has_work(link);
 	if (has_work(link) && has_silence_timeout(link))
 		LOG_LIMITED(LOG_WARNING, "closing a connection to worker %d: no progress for %d ms", link->number,
-		    find_timeout_ms());
+		    uplink_find_timeout_ms());
 	else if (has_work(link))
-		LOG_LIMITED(LOG_WARNING, "closing a connection to the broker: no progress for %d ms", find_timeout_ms());
+		LOG_LIMITED(LOG_WARNING, "closing a connection to the broker: no progress for %d ms", uplink_find_timeout_ms());
 	return true;
 }
 

@@ -1,6 +1,6 @@
 /*
- * Connections to the broker. The broker answers each in order, so requests that may wait long have their own. A connection is
- * opened when it is needed, and closed when it is idle.
+ * Connections to the broker. The broker answers each in order, so requests that may wait long have their own. Only small appends
+ * share one, with PRODUCE v3. A connection is opened when it is needed, and closed when it is idle.
  */
 #ifndef GATEWAY_UPLINK_H
 #define GATEWAY_UPLINK_H
@@ -15,9 +15,13 @@
 /* New batches are sent while less than this is unanswered. */
 enum { UPLINK_WINDOW_BYTES = 4 * 1024 * 1024 };
 
+/* After this time without an answer, a shared link takes no more appends. So a stopped worker gets only the first ones. */
+enum { UPLINK_FLOWING_MS = 100 };
+
 enum uplink_use {
 	UPLINK_DESCRIBE,						/* all requests share one link */
 	UPLINK_READ, UPLINK_LARGE, UPLINK_WRITTEN, UPLINK_FORCED,	/* each group has its own links; see uplink_choose */
+	UPLINK_SHARED,							/* each group has one link; see uplink_share */
 	UPLINK_FOLLOW,							/* each partition has its own link */
 };
 
@@ -46,6 +50,7 @@ struct uplink {
 	TAILQ_HEAD(, exchange) waiting;
 	TAILQ_HEAD(, cursor) followers;
 	size_t unanswered_bytes;
+	int unanswered_appends;
 	int probes;		/* the number of unanswered probes, or of METADATA requests */
 	enum lb_code gap_answer;	/* to the last FETCH that asked for a gap; see read.c */
 	bool confirmed;		/* the worker has answered on this connection; see append.c */
@@ -69,8 +74,23 @@ struct uplink *uplink_find_next(struct uplink *link, int32_t number);
  */
 struct uplink *uplink_choose(enum uplink_use use, int32_t group, int32_t partition, size_t bytes);
 
+/* Returns the group's shared link, or NULL if an append of `bytes` needs uplink_choose with the same arguments. */
+struct uplink *uplink_share(enum uplink_use use, int32_t group, int32_t partition, size_t bytes);
+
+/* Returns false if one slow partition could soon stop this shared link. */
+bool uplink_has_room(const struct uplink *link);
+
+/* The broker has refused PRODUCE v3. uplink_share tries it again in ten minutes, because the broker may be upgraded. */
+void uplink_pause_sharing(void);
+
+/* Returns how long a link may stay without progress. */
+int uplink_find_timeout_ms(void);
+
 /* Returns the connection, a new one if the last has ended, or NULL. */
 struct lb_connection *uplink_connect(struct uplink *link, struct lb_error *error);
+
+/* Returns true if the connection is confirmed and has not ended. */
+bool uplink_is_ready(const struct uplink *link);
 
 /* Call it for each answer on the link of UPLINK_DESCRIBE. It notes the progress, and measures the round trip. */
 void uplink_note_answer(struct uplink *link);

@@ -75,7 +75,7 @@ grow(size_t *frame_bytes, size_t bytes)
 static uint8_t *
 put_append_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const struct lb_append *append)
 {
-	to = put_header(to, frame_bytes, CODEC_PRODUCE, append->offset != NULL ? 2 : 1, correlation_id);
+	to = put_header(to, frame_bytes, CODEC_PRODUCE, append->offset != NULL ? 2 : append->unordered ? 3 : 1, correlation_id);
 	to = put_name(to, append->topic);
 	to = bytes_put_i32(to, append->partition);
 	if (append->offset != NULL)
@@ -88,7 +88,8 @@ void
 lb_put_produce_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const char *topic, int32_t partition,
     enum lb_ack ack, int32_t record_count)
 {
-	put_append_head(to, frame_bytes, correlation_id, &(struct lb_append){ topic, partition, NULL, ack, NULL, (size_t)record_count });
+	put_append_head(to, frame_bytes, correlation_id,
+	    &(struct lb_append){ topic, partition, NULL, ack, NULL, (size_t)record_count, false });
 }
 
 /* 0: not allowed. */
@@ -136,7 +137,7 @@ lb_encode_produce(void *to, size_t capacity_bytes, int32_t correlation_id, const
     enum lb_ack ack, const struct lb_payload *records, size_t record_count)
 {
 	return lb_encode_append(to, capacity_bytes, correlation_id,
-	    &(struct lb_append){ topic, partition, NULL, ack, records, record_count });
+	    &(struct lb_append){ topic, partition, NULL, ack, records, record_count, false });
 }
 
 size_t
@@ -144,7 +145,7 @@ lb_encode_produce_at(void *to, size_t capacity_bytes, int32_t correlation_id, co
     int64_t offset, enum lb_ack ack, const struct lb_payload *records, size_t record_count)
 {
 	return lb_encode_append(to, capacity_bytes, correlation_id,
-	    &(struct lb_append){ topic, partition, &offset, ack, records, record_count });
+	    &(struct lb_append){ topic, partition, &offset, ack, records, record_count, false });
 }
 
 static bool
@@ -624,7 +625,7 @@ enum lb_code
 lb_read_produced(struct lb_produced *produced, const struct lb_answer *answer, const void *frame)
 {
 	struct bytes_reader r = read_request_body(frame);
-	bool conditional = bytes_get_i16((const uint8_t *)frame + VERSION_AT) >= 2;
+	bool conditional = bytes_get_i16((const uint8_t *)frame + VERSION_AT) == 2;
 	int64_t offset = conditional ? bytes_take_i64(&r) : 0;
 	int32_t record_count;
 

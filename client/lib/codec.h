@@ -14,7 +14,7 @@ enum { LB_LENGTH_BYTES = 4 };	/* ahead of each frame, and of each record of a PR
 void lb_put_produce_head(uint8_t *to, size_t frame_bytes, int32_t correlation_id, const char *topic, int32_t partition,
     enum lb_ack ack, int32_t record_count);
 
-/* The arguments of a PRODUCE of either version. */
+/* The arguments of a PRODUCE of any version. */
 struct lb_append {
 	const char *topic;
 	int32_t partition;
@@ -22,6 +22,7 @@ struct lb_append {
 	enum lb_ack ack;
 	const struct lb_payload *records;
 	size_t record_count;
+	bool unordered;		/* version 3 */
 };
 
 /* As lb_encode_produce. */

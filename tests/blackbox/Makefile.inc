@@ -33,7 +33,7 @@ test_scripts += %D%/dev.sh %D%/completion.sh %D%/version.sh %D%/quiet.sh %D%/def
 
 suites += %D%/test_bench_verb %D%/test_tool_unattended %D%/test_tool_expect
 test_scripts += %D%/expect.sh %D%/rotation.sh %D%/typos.sh
-suites += %D%/test_round_trips
+suites += %D%/test_round_trips %D%/test_unordered
 test_scripts += %D%/writers.sh %D%/salvage.sh %D%/topic_times.sh
 suites += %D%/test_access %D%/test_access_clients %D%/test_gateway_life %D%/test_clients
 suites += %D%/test_backup %D%/test_backup_repair %D%/test_backup_system %D%/test_restore

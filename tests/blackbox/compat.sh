@@ -244,6 +244,37 @@ gateway_answers_as_released() {
 	keeps_released_lines '/topics/t/0?offset=-1 one'
 }
 
+# Sends 32 small appends at once, to all partitions and with both acks. The framings only multiply the URLs.
+append_side_by_side() {
+	ask_gateway '/topics/t/[0-3]?ack={written,forced}&framing={lines,lines,none,none}' --parallel --parallel-immediate \
+	    --no-progress-meter --data-binary "$1" -w '%{http_code}\n' >statuses
+	[ "$(grep -cx 204 statuses)" -eq 32 ]
+	[ "$(logbroker consume t | grep -cx "$1")" -eq 32 ]
+}
+
+# A broker without PRODUCE version 3 refuses the first appends, and the gateway repeats them in version 1.
+small_appends_reach_a_distant_broker() {
+	supervisor=$release/logsupervisor start_broker
+	start_gateway "$build"
+	append_side_by_side first
+	append_side_by_side second
+	stop_gateway
+	stop_broker
+}
+
+# small_appends_work_under_a_supervisor GATEWAY_DIRECTORY SUPERVISOR_DIRECTORY WORKER_DIRECTORY
+# A process that restarts during an upgrade comes from the new files.
+small_appends_work_under_a_supervisor() {
+	cp "$2/logsupervisor" .
+	ln -s "$1/loggateway" "$3/logworker" .
+	topics=$'t = 4\n'$(print_gateway_section) supervisor=$PWD/logsupervisor start_broker
+	append_side_by_side first
+	append_side_by_side second
+	logbroker status --check
+	[ "$(grep -c 'Kafka client' broker.err || :)" -le 2 ] # one for each worker
+	stop_broker
+}
+
 # gateway_stores BODY RECORDS [CURL_OPTION...]: the gateway appends the body, in printf's notation, as that many records.
 gateway_stores() {
 	printf %b "$1" >sent
@@ -416,6 +447,11 @@ check_release() {
 		check gateway_answers_as_released "$release" "$build"
 		check log_lines_with_binary_bytes_are_stored
 		check an_ndjson_line_with_two_arrays_stays_a_record
+	fi
+	check small_appends_reach_a_distant_broker
+	if [ "$1" = "$newest" ]; then
+		check small_appends_work_under_a_supervisor "$build" "$release" "$release"
+		check small_appends_work_under_a_supervisor "$release" "$release" "$build"
 	fi
 	[ ! -d "$release/tests/libraries" ] || check_libraries
 	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append

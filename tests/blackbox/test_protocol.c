@@ -288,7 +288,7 @@ struct field {
 static const struct field fields[] = {
 	{ "PRODUCE apiKey", build_produce, AT_KEY, 2, { UNSUPPORTED(0), CORRUPT(4), CORRUPT(5), UNSUPPORTED(6), UNSUPPORTED(18),
 		UNSUPPORTED(32767), UNSUPPORTED(-1), UNSUPPORTED(-32768), UNSUPPORTED(257), END } },
-	{ "PRODUCE apiVersion", build_produce, AT_VERSION, 2, { UNSUPPORTED(0), CORRUPT(2), UNSUPPORTED(3),
+	{ "PRODUCE apiVersion", build_produce, AT_VERSION, 2, { UNSUPPORTED(0), CORRUPT(2), UNSUPPORTED(4),
 		UNSUPPORTED(257), UNSUPPORTED(32767), UNSUPPORTED(-1), UNSUPPORTED(-32768), END } },
 	/* Smaller ones than 22 make a zero stand at the ack byte's place: bug_F9 has them. */
 	{ "PRODUCE nameLength", build_produce, AT_NAME_LENGTH, 2, { CORRUPT(22), CORRUPT(248), CORRUPT(249), CORRUPT(250),
@@ -559,7 +559,7 @@ START_TEST(order_of_checks)
 	wire_set_i16(frame.data + AT_KEY, 9);
 	expect(&frame, WIRE_UNSUPPORTED_VERSION, "key before body", 0);
 	build_produce(&frame, -1);
-	wire_set_i16(frame.data + AT_VERSION, 3);
+	wire_set_i16(frame.data + AT_VERSION, 4);
 	expect(&frame, WIRE_UNSUPPORTED_VERSION, "version before body", 0);
 	wire_put_produce_one(&frame, 4, "nosuch", 7, WIRE_NONE, "x", 1);
 	wire_set_i16(frame.data + AT_VERSION, 0);

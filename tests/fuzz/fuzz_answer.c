@@ -106,6 +106,22 @@ check_condition(const struct lb_answer *answer)
 	require((lb_read_produced(&produced, answer, frame) == LB_OK) == fits);
 }
 
+/* As the answer to PRODUCE v3, it means the same as for v1. */
+static void
+check_unordered(const struct lb_answer *answer)
+{
+	const struct lb_payload records[] = { { "x", 1 }, { "y", 1 } };
+	struct lb_produced plain, produced;
+	uint8_t v1[64], v3[64];
+	enum lb_code code;
+
+	require(lb_encode_produce(v1, sizeof(v1), 1, "t", 0, LB_ACK_FORCED, records, 2) > 0);
+	require(lb_encode_append(v3, sizeof(v3), 1, &(struct lb_append){ "t", 0, NULL, LB_ACK_FORCED, records, 2, true }) > 0);
+	code = lb_read_produced(&plain, answer, v1);
+	require(lb_read_produced(&produced, answer, v3) == code);
+	require(code != LB_OK || (produced.base_offset == plain.base_offset && produced.log_end_offset == plain.log_end_offset));
+}
+
 /* As the answer to a request, it is accepted only if it also begins at or after the offset that the request names. */
 static void
 check_times(const struct lb_answer *answer)
@@ -173,6 +189,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	require(lb_decode_answer(&less, data + 1, (size_t)bytes - 1) == 0);
 	check_bodies(format, version, &answer);
 	check_condition(&answer);
+	check_unordered(&answer);
 	check_times(&answer);
 	return 0;
 }

@@ -51,32 +51,34 @@ compare_routes(const uint8_t *data, size_t size, const struct codec_request *req
 	free(framed);
 }
 
-/* PRODUCE v2 is valid if it is a valid v1 without its offset, the offset is not negative, and it asks for an answer. */
+/* PRODUCE v2 and v3 are valid if they are a valid v1 that asks for an answer. v2 adds an offset, which must not be negative. */
 static void
 compare_versions(const uint8_t *data, size_t size, enum codec_error error, const struct codec_request *request)
 {
 	size_t name_at = CODEC_REQUEST_HEADER_BYTES + 2;
 	size_t offset_at = name_at + (size < name_at ? 0 : bytes_get_u16(data + name_at - 2)) + 4;
+	size_t offset_bytes = request->api_version == 2 ? CODEC_CONDITION_BYTES : 0;
 	struct codec_request plain;
 	int64_t offset;
 	uint8_t *v1;
 	bool valid;
 
 	require(!request->silent);
-	if (size < offset_at + CODEC_CONDITION_BYTES) {
+	if (size < offset_at + offset_bytes) {
 		require(error == CODEC_CORRUPT_REQUEST);
 		return;
 	}
-	offset = bytes_get_i64(data + offset_at);
-	size -= CODEC_CONDITION_BYTES;
+	offset = offset_bytes > 0 ? bytes_get_i64(data + offset_at) : 0;
+	size -= offset_bytes;
 	v1 = malloc(size);
 	require(v1 != NULL);
 	memcpy(v1, data, offset_at);
-	memcpy(v1 + offset_at, data + offset_at + CODEC_CONDITION_BYTES, size - offset_at);
+	memcpy(v1 + offset_at, data + offset_at + offset_bytes, size - offset_at);
 	bytes_put_i16(v1 + 2, 1);
 	valid = codec_parse_request(v1, size, &plain) == CODEC_NONE && offset >= 0 && plain.ack != CODEC_ACK_NONE;
 	require(error == (valid ? CODEC_NONE : CODEC_CORRUPT_REQUEST));
-	require(!valid || (request->conditional && request->expected_offset == offset && request->ack == plain.ack &&
+	require(request->conditional == (request->api_version == 2) && request->unordered == (request->api_version == 3));
+	require(!valid || (request->expected_offset == offset && request->ack == plain.ack &&
 	    request->record_count == plain.record_count && request->records_bytes == plain.records_bytes));
 	free(v1);
 }
@@ -90,10 +92,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size == 0)
 		return 0;
 	error = codec_parse_request(data, size, &request);
-	if (request.api_key == CODEC_PRODUCE && request.api_version == 2)
+	if (request.api_key == CODEC_PRODUCE && (request.api_version == 2 || request.api_version == 3))
 		compare_versions(data, size, error, &request);
 	else
-		require(!request.conditional);
+		require(!request.conditional && !request.unordered);
 	if (error != CODEC_NONE)
 		return 0;
 	if (size < 4096)

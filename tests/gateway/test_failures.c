@@ -110,16 +110,16 @@ START_TEST(a_full_disk_gives_503_and_stores_nothing)
 }
 END_TEST
 
-/* Row 0 fails the flush, row 1 kills the worker during it. */
+/* Even rows fail the flush, odd rows kill the worker during it. From row 2 on, a key keeps the append off the shared link. */
 START_TEST(an_unknown_outcome_gives_502)
 {
 	struct web web;
 
 	procs_start_with_badsync(&broker, &supervised);
 	broker.workers_may_die = true;
-	procs_let_barriers(&broker, _i == 0 ? "fail" : "hold");
-	web = send_request("POST /topics/t/0?ack=forced", "a");
-	if (_i == 1) {
+	procs_let_barriers(&broker, _i % 2 == 0 ? "fail" : "hold");
+	web = send_request(_i < 2 ? "POST /topics/t/0?ack=forced" : "POST /topics/t?ack=forced&key_delim=:", "k:a");
+	if (_i % 2 == 1) {
 		procs_wait_held(&broker);
 		kill(broker.workers[0], SIGKILL);
 	}
@@ -364,6 +364,7 @@ START_TEST(a_paused_partition_delays_no_other_append)
 		shippers[i] = send_request("POST /topics/t/0", memset(body, 'x', BODY_BYTES));
 	procs_wait_held(&broker);
 	web_expect_answer("POST /topics/t/1", NULL, "a", 204, NULL);
+	web_expect_answer("POST /topics/t/1?expect=1", NULL, "not on the shared link", 204, NULL);
 	for (int i = 0; i < SHIPPERS; i++)
 		waiting += wire_silent(shippers[i].fd, 0);
 	ck_assert_int_gt(waiting, 0);
@@ -590,7 +591,10 @@ START_TEST(a_batch_above_the_brokers_frame_limit_is_split_unless_it_has_a_condit
 }
 END_TEST
 
-/* The answer to the fourth request of a connection: after METADATA, FIND and a plain PRODUCE. */
+/*
+ * The answer to the fourth request of a connection: after METADATA, FIND and a plain PRODUCE. The fake broker refuses PRODUCE v3,
+ * so the plain append takes the same link as the conditional one.
+ */
 #define REFUSAL(code) .raw = "\0\0\0\6\0\0\0\3\0" code, .raw_bytes = 10
 
 /* An old broker; a lost answer; an unknown error; OFFSET_MISMATCH, after which METADATA fails or is never answered. */
@@ -737,7 +741,7 @@ main(void)
 
 	tcase_add_test(failures, idle_followers_get_a_comment_or_204_and_a_stalled_body_408);
 	tcase_add_test(failures, a_full_disk_gives_503_and_stores_nothing);
-	tcase_add_loop_test(failures, an_unknown_outcome_gives_502, 0, 2);
+	tcase_add_loop_test(failures, an_unknown_outcome_gives_502, 0, 4);
 	tcase_add_test(failures, a_stop_answers_what_was_sent_to_the_broker);
 	tcase_add_test(failures, a_damaged_record_ends_the_answer_before_it);
 	tcase_add_loop_test(failures, without_the_broker_streams_wait_and_others_get_503, 0, 2);

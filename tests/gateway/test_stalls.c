@@ -18,7 +18,8 @@ START_TEST(errors_name_the_worker_and_the_partition)
 
 	clockhold_stop();
 	broker_start(&broker, &(struct broker_config){ .gateway = "", .topics = "t = 3\n", .workers = 2, .in_memory = true });
-	web_expect_answer("POST /topics/t/1", NULL, "a", 204, NULL);
+	/* With expect, it does not open the shared link, on which the next append would reach the stopped worker. */
+	web_expect_answer("POST /topics/t/1?expect=0", NULL, "a", 204, NULL);
 	if (_i)
 		web_expect_answer("GET /topics/t/records", NULL, NULL, 200, "a\n");
 	worker = broker_worker_of(&broker, "t", 1);

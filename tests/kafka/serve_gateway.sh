@@ -105,6 +105,24 @@ http_and_native_clients_share_the_records() {
 	fails grep -E ' (error|warning) gateway|not served' serve.err
 }
 
+# This gateway cannot know that it talks to serve, so it tries PRODUCE version 3 first.
+a_standalone_gateway_appends_each_record_once() {
+	local gateway
+	prepare
+	start_serve
+	loggateway -f broker.ini -b "$LOGBROKER_ADDR" 2>gateway.err &
+	gateway=$!
+	await grep -qs ^ready: gateway.err
+	url=http://$(grep -oP '^ready: listen=\K\S+' gateway.err)
+	answers 204 /topics/t/0 -d one
+	answers 204 '/topics/t/0?ack=forced' -d two
+	[ "$(logbroker consume t/0)" = $'one\ntwo' ]
+	fails grep 'Kafka client' serve.err
+	kill "$gateway"
+	wait "$gateway"
+	stop_serve
+}
+
 # serve leaves a pipelined request unread while it waits for Kafka. The gateway must keep that connection.
 a_slow_kafka_does_not_count_as_a_stalled_worker() {
 	prepare
@@ -360,6 +378,7 @@ the_option_needs_a_file() {
 }
 
 check http_and_native_clients_share_the_records
+check a_standalone_gateway_appends_each_record_once
 check a_slow_kafka_does_not_count_as_a_stalled_worker
 check a_refused_append_points_to_the_log
 check the_ready_line_waits_for_the_gateway

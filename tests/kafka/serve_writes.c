@@ -195,6 +195,22 @@ START_TEST(read_only_refuses_writes)
 }
 END_TEST
 
+START_TEST(version_3_is_refused_with_any_ack)
+{
+	int fd = serve_start(NULL);
+	struct wire_bytes request = { 0 };
+
+	for (int ack = WIRE_NONE; ack <= WIRE_FORCED; ack++) {
+		wire_put_produce_one(&request, ack, "t", 0, ack, "x", 1);
+		wire_set_i16(request.data + 6, 3);
+		session_send(fd, &request);
+		ck_assert_int_eq(wire_expect(fd, ack), WIRE_UNSUPPORTED_VERSION);
+	}
+	serve_expect_stored(fd, "a", 0);
+	ck_assert(!serve_has_logged("Kafka client"));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -212,5 +228,6 @@ main(void)
 	tcase_add_test(tests, a_write_that_timed_out_is_stored_in_order_when_kafka_returns);
 	tcase_add_test(tests, forced_and_the_record_limit_follow_the_settings_in_kafka);
 	tcase_add_test(tests, read_only_refuses_writes);
+	tcase_add_test(tests, version_3_is_refused_with_any_ack);
 	return unit_run(suite);
 }

@@ -205,7 +205,7 @@ START_TEST(produce_is_read)
 	ck_assert_int_eq(request.api_key, CODEC_PRODUCE);
 	ck_assert_int_eq(request.api_version, 1);
 	ck_assert_int_eq(request.correlation_id, 77);
-	ck_assert(!request.silent);
+	ck_assert(!request.silent && !request.unordered);
 	ck_assert_uint_eq(request.topic.length, 6);
 	ck_assert_mem_eq(request.topic.bytes, "orders", 6);
 	ck_assert_int_eq(request.partition, 7);
@@ -236,6 +236,23 @@ START_TEST(every_truncation_of_a_produce)
 	expect(CODEC_NONE);
 	put_i8(0);
 	expect(CODEC_CORRUPT_REQUEST);
+}
+END_TEST
+
+START_TEST(version_3_has_the_fields_of_version_1_and_always_an_answer)
+{
+	struct codec_request request;
+
+	begin_produce("orders", 7, _i, 1);
+	bytes_put_i16(b.frame + 2, 3);
+	put_record("abc");
+	for (size_t bytes = 0; bytes < frame_bytes(); bytes++) {
+		ck_assert_int_eq(parse_first(bytes, &request), CODEC_CORRUPT_REQUEST);
+		ck_assert(!request.silent);
+	}
+	ck_assert_int_eq(parse(&request), _i == CODEC_ACK_NONE ? CODEC_CORRUPT_REQUEST : CODEC_NONE);
+	ck_assert(request.unordered && !request.conditional && !request.silent);
+	ck_assert(request.partition == 7 && request.ack == _i && request.record_count == 1);
 }
 END_TEST
 
@@ -332,7 +349,7 @@ START_TEST(silence_whatever_is_wrong_behind_the_version)
 	ck_assert(!request.silent);
 	/* An unknown version comes first: nobody knows where its ack byte stands. */
 	begin_produce("t", 0, CODEC_ACK_NONE, 1);
-	bytes_put_i16(b.frame + 2, 3);
+	bytes_put_i16(b.frame + 2, 4);
 	put_record("a");
 	ck_assert_int_eq(parse(&request), CODEC_UNSUPPORTED_VERSION);
 	ck_assert(!request.silent);
@@ -496,7 +513,8 @@ START_TEST(keys_and_versions)
 {
 	for (int key = -1; key <= 20; key++)
 		for (int version = -1; version <= 4; version++) {
-			bool known = key >= 1 && key <= 5 && version >= 1 && version <= (key >= CODEC_FIND ? 1 : key == CODEC_METADATA ? 3 : 2);
+			bool known = key >= 1 && key <= 5 && version >= 1 &&
+			    version <= (key >= CODEC_FIND ? 1 : key == CODEC_FETCH ? 2 : 3);
 			struct codec_request request;
 
 			/* A body that is corrupt for all of them: the version is looked at first. */
@@ -534,7 +552,7 @@ START_TEST(random_bodies)
 		struct codec_request request;
 		size_t bytes = unit_random(&state) % 80;
 
-		begin((int16_t)(1 + unit_random(&state) % 3), (int16_t)(1 + unit_random(&state) % 2), round);
+		begin((int16_t)(1 + unit_random(&state) % 3), (int16_t)(1 + unit_random(&state) % 3), round);
 		for (size_t i = 0; i < bytes; i++)
 			put_i8((int)(unit_random(&state) % 4 == 0 ? unit_random(&state) % 256 : unit_random(&state) % 3));
 		if (parse(&request) == CODEC_NONE && request.api_key == CODEC_METADATA)
@@ -774,6 +792,7 @@ main(void)
 	tcase_add_test(tests, topic_names);
 	tcase_add_test(tests, produce_is_read);
 	tcase_add_loop_test(tests, every_truncation_of_a_produce, CODEC_ACK_NONE, CODEC_ACK_FORCED + 1);
+	tcase_add_loop_test(tests, version_3_has_the_fields_of_version_1_and_always_an_answer, 0, CODEC_ACK_FORCED + 1);
 	tcase_add_test(tests, bounds_of_a_produce);
 	tcase_add_test(tests, an_empty_record_among_others);
 	tcase_add_test(tests, names_of_a_produce);

@@ -129,6 +129,9 @@ encode_again(uint8_t *to, size_t capacity, const uint8_t *frame, size_t bytes)
 		records[i] = (struct lb_payload){ request.records + 4, (size_t)bytes_get_i32(request.records) };
 		request.records += 4 + records[i].bytes;
 	}
+	if (request.unordered)
+		return lb_encode_append(to, capacity, request.correlation_id, &(struct lb_append){ topic, request.partition, NULL,
+		    (enum lb_ack)request.ack, records, (size_t)request.record_count, true });
 	return lb_encode_produce(to, capacity, request.correlation_id, topic, request.partition, (enum lb_ack)request.ack,
 	    records, (size_t)request.record_count);
 }
@@ -206,9 +209,14 @@ next_golden(FILE *file, struct golden *golden)
 	return true;
 }
 
+static const struct {
+	const char *name;
+	int asked, answered;
+} golden_files[] = { { "frames.tsv", 8, 10 }, { "unordered.tsv", 3, 4 } };
+
 START_TEST(golden_frames_both_ways)
 {
-	FILE *file = unit_open_vectors("frames.tsv");
+	FILE *file = unit_open_vectors(golden_files[_i].name);
 	struct golden golden;
 	int asked = 0, answered = 0;
 
@@ -228,8 +236,8 @@ START_TEST(golden_frames_both_ways)
 		answered++;
 	}
 	fclose(file);
-	ck_assert_int_eq(asked, 8);
-	ck_assert_int_eq(answered, 10);
+	ck_assert_int_eq(asked, golden_files[_i].asked);
+	ck_assert_int_eq(answered, golden_files[_i].answered);
 }
 END_TEST
 
@@ -1314,7 +1322,7 @@ add_requests_and_answers(TCase *tests)
 	tcase_add_test(tests, topic_names);
 	tcase_add_test(tests, partitions_of_the_golden_keys);
 	tcase_add_test(tests, codes_have_names);
-	tcase_add_test(tests, golden_frames_both_ways);
+	tcase_add_loop_test(tests, golden_frames_both_ways, 0, 2);
 	tcase_add_test(tests, golden_records);
 	tcase_add_loop_test(tests, too_little_capacity_writes_nothing, 0, KINDS_OF_REQUEST);
 	tcase_add_loop_test(tests, a_frame_is_its_bytes_and_no_more, 0, KINDS_OF_REQUEST);

@@ -11,6 +11,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/codec.h"
 #include "tests/kit/completions.h"
 #include "tests/kit/libclock.h"
 #include "tests/kit/peer.h"
@@ -607,6 +608,134 @@ START_TEST(an_early_answer_may_not_be_wrong)
 }
 END_TEST
 
+/* ---- PRODUCE version 3 ---- */
+
+/* Returns the request's id. */
+static int32_t
+send_unordered(struct completion *completion)
+{
+	struct peer_request request;
+
+	completion_init(completion);
+	submit_produce(connection, (enum lb_ack)(CODEC_UNORDERED + LB_ACK_WRITTEN), 1, completion);
+	request = peer_take(&peer);
+	ck_assert_int_eq(request.version, 3);
+	return request.id;
+}
+
+/* After a success, the offset is the id. */
+static void
+send_answer(int32_t id, int code)
+{
+	struct wire_bytes answer = { 0 };
+
+	if (code == LB_OK)
+		peer_put_produced(&answer, id, id, (int64_t)id + 1);
+	else
+		peer_put_error(&answer, id, code);
+	peer_send(&peer, answer.data, answer.length);
+	wire_bytes_free(&answer);
+}
+
+/* More requests are pending than the connection has buckets. Each answer makes room for a new one. */
+START_TEST(unordered_answers_find_their_requests)
+{
+	enum { PENDING = 300 };
+	static struct completion pending[PENDING];
+	uint32_t random = unit_seed();
+	int32_t ids[PENDING];
+
+	open_for(300000);
+	for (int i = 0; i < PENDING; i++)
+		ids[i] = send_unordered(&pending[i]);
+	for (int round = 0; round < PENDING; round++) {
+		uint32_t i = round < 2 ? 0 : unit_random(&random) % PENDING;	/* the oldest, the newest, then any */
+
+		send_answer(ids[i], LB_OK);
+		await_completion(connection, &pending[i]);
+		expect_code(&pending[i], LB_OK);
+		ck_assert_int_eq(pending[i].base_offset, ids[i]);
+		ids[i] = send_unordered(&pending[i]);
+	}
+	close_both();
+	for (int i = 0; i < PENDING; i++)
+		expect_code(&pending[i], LB_OUTCOME_UNKNOWN);
+}
+END_TEST
+
+START_TEST(a_decline_overtakes_an_ordered_request_and_keeps_the_connection)
+{
+	int32_t first;
+
+	open_for(30000);
+	submit_produce(connection, LB_ACK_FORCED, 1, &seen[0]);
+	first = peer_take(&peer).id;
+	send_answer(send_unordered(&seen[1]), CODEC_DECLINED);
+	send_answer(first, LB_OK);
+	await_completion(connection, &seen[0]);
+	expect_code(&seen[0], LB_OK);
+	expect_code(&seen[1], CODEC_DECLINED);
+	ck_assert_int_eq(seen[1].error.offset, -1);
+	ck_assert_ptr_nonnull(strstr(seen[1].error.text, "PRODUCE to t/0"));
+	close_both();
+}
+END_TEST
+
+/* From the first id: a repeated one, an ordered one too early, the next one, one in the first one's bucket, a negative one. */
+static const int32_t wrong_ids[] = { 1, 2, 3, 1 << 20, -1001 };
+
+START_TEST(a_wrong_id_among_unordered_answers_ends_the_connection)
+{
+	int32_t first, second;
+
+	open_for(30000);
+	first = send_unordered(&seen[0]);
+	second = send_unordered(&seen[1]);
+	submit_produce(connection, LB_ACK_WRITTEN, 1, &seen[2]);
+	ck_assert_int_eq(peer_take(&peer).id, first + 2);
+	send_answer(second, LB_OK);
+	send_answer(first + wrong_ids[_i], CODEC_DECLINED);
+	await_completion(connection, &seen[2]);
+	for (int i = 0; i < 3; i++)
+		expect_code(&seen[i], i == 1 ? LB_OK : LB_OUTCOME_UNKNOWN);
+	ck_assert_int_eq(lb_connection_failure(connection)->code, LB_BAD_ANSWER);
+	close_both();
+}
+END_TEST
+
+START_TEST(an_early_answer_to_a_half_sent_unordered_request_counts_at_the_end)
+{
+	open_for(30000);
+	submit_produce(connection, (enum lb_ack)(CODEC_UNORDERED + LB_ACK_WRITTEN), LARGE_BYTES, &seen[0]);
+	peer_wait_bytes(&peer, 12);
+	send_answer(wire_get_i32(peer.in.data + 8), LB_RECORD_TOO_LARGE);
+	shutdown(peer.fd, SHUT_WR);
+	await_completion(connection, &seen[0]);
+	expect_code(&seen[0], LB_RECORD_TOO_LARGE);
+	close_both();
+}
+END_TEST
+
+/* The frame names a request that has its answer. An earlier one without an answer was executed too. */
+START_TEST(a_closing_frame_divides_unordered_requests_by_their_ids)
+{
+	int32_t ids[3];
+
+	open_for(30000);
+	ck_assert_int_eq(lb_connection_submit_describe(connection, NULL, 0, completion_metadata, &seen[3], NULL), LB_OK);
+	send_answer(peer_take(&peer).id, LB_ACCESS_DENIED);
+	for (int i = 0; i < 3; i++)
+		ids[i] = send_unordered(&seen[i]);
+	send_answer(ids[1], LB_OK);
+	send_answer(ids[1], -1);
+	await_completion(connection, &seen[2]);
+	expect_code(&seen[0], LB_OUTCOME_UNKNOWN);
+	expect_code(&seen[1], LB_OK);
+	expect_code(&seen[2], LB_LOST);
+	close_both();
+}
+END_TEST
+
 /* ---- time ---- */
 
 START_TEST(silence_ends_with_the_deadline_and_late_answers_are_dropped)
@@ -912,6 +1041,7 @@ START_TEST(arguments_that_the_protocol_does_not_allow_are_named)
 		many[i] = "ten-letter";
 	expect_no_produce("a b", 0, 1, &one, 1, "a b");
 	expect_no_produce("t", 0, 3, &one, 1, "ack is 3");
+	expect_no_produce("t", 0, CODEC_UNORDERED + LB_ACK_NONE, &one, 1, "ack is");
 	expect_no_produce("t", -1, 1, &one, 1, "partition -1");
 	expect_no_produce("t", 0, 1, &none, 1, "record 0");
 	expect_no_produce("t", 0, 1, &one, 0, "at least one");
@@ -1035,6 +1165,12 @@ connection_suite(void)
 	tcase_add_loop_test(answers, an_answer_that_may_not_be_ends_the_connection, 0,
 	    (int)(sizeof(broken_answers) / sizeof(broken_answers[0])));
 	tcase_add_test(answers, an_answer_that_nobody_asked_for_ends_the_connection);
+	tcase_add_test(answers, unordered_answers_find_their_requests);
+	tcase_add_test(answers, a_decline_overtakes_an_ordered_request_and_keeps_the_connection);
+	tcase_add_loop_test(answers, a_wrong_id_among_unordered_answers_ends_the_connection, 0,
+	    (int)(sizeof(wrong_ids) / sizeof(wrong_ids[0])));
+	tcase_add_test(ends, an_early_answer_to_a_half_sent_unordered_request_counts_at_the_end);
+	tcase_add_test(ends, a_closing_frame_divides_unordered_requests_by_their_ids);
 	tcase_add_test(ends, answers_are_cut_at_every_byte);
 	tcase_add_test(ends, the_peer_closes_after_every_byte_of_a_request);
 	tcase_add_test(ends, the_peer_closes_while_a_request_is_being_sent);

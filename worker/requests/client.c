@@ -61,11 +61,13 @@ client_add_reply(struct client *client, const struct codec_request *request, enu
 	if (reply == NULL)
 		return NULL;
 	*reply = (struct reply){
+		.previous_of_client = client->last_reply,
 		.client = client,
 		.correlation_id = request->correlation_id,
 		.ack = request->ack,
 		.api = api,
 		.silent = request->silent,
+		.unordered = request->unordered,
 		.record_count = request->record_count,
 		.started_ns = client->worker->now_ns,
 	};
@@ -96,20 +98,6 @@ client_deny(const struct client *client, const struct topic *topic, const char *
 		log_info("access denied: %s is not in %s of topic '%s'%s", access_describe(&client->peer.self, peer), key,
 		    topic->name, more);
 	return CODEC_ACCESS_DENIED;
-}
-
-void
-client_answer(struct worker *worker, struct reply *reply, enum codec_error error)
-{
-	client_count(worker, reply->api, error);
-	if (reply->api == BOARD_PRODUCE)
-		board_observe(&worker->counters->request_duration[BOARD_PRODUCE], worker->now_ns - reply->started_ns);
-	reply->error = error;
-	reply->answered = true;
-	if (reply->client == NULL)
-		free_reply(worker, reply);
-	else if (reply->client->first_reply == reply)
-		client_schedule(reply->client);
 }
 
 void
@@ -146,27 +134,55 @@ put_reply(struct client *client, const struct reply *reply)
 	output_put(&client->output, CODEC_PRODUCE_ANSWER_BYTES);
 }
 
-static struct reply *
-pop_reply(struct client *client)
+static void
+remove_reply(struct client *client, const struct reply *reply)
 {
-	struct reply *reply = client->first_reply;
-
-	client->first_reply = reply->next_of_client;
-	if (client->first_reply == NULL)
-		client->last_reply = NULL;
+	if (reply == client->first_reply)
+		client->first_reply = reply->next_of_client;
+	else
+		reply->previous_of_client->next_of_client = reply->next_of_client;
+	if (reply->next_of_client == NULL)
+		client->last_reply = reply->previous_of_client;
+	else
+		reply->next_of_client->previous_of_client = reply->previous_of_client;
 	client->reply_count--;
-	return reply;
+}
+
+static void
+deliver_reply(struct client *client, struct reply *reply)
+{
+	put_reply(client, reply);
+	remove_reply(client, reply);
+	free_reply(client->worker, reply);
+}
+
+void
+client_answer(struct worker *worker, struct reply *reply, enum codec_error error)
+{
+	struct client *client = reply->client;
+
+	if (error != CODEC_DECLINED) {
+		client_count(worker, reply->api, error);
+		if (reply->api == BOARD_PRODUCE)
+			board_observe(&worker->counters->request_duration[BOARD_PRODUCE], worker->now_ns - reply->started_ns);
+	}
+	reply->error = error;
+	reply->answered = true;
+	if (client == NULL) {
+		free_reply(worker, reply);
+	} else if (reply->unordered) {
+		deliver_reply(client, reply);
+		client_schedule(client);
+	} else if (client->first_reply == reply) {
+		client_schedule(client);
+	}
 }
 
 void
 client_put_answers(struct client *client)
 {
-	while (client->first_reply != NULL && client->first_reply->answered) {
-		struct reply *reply = pop_reply(client);
-
-		put_reply(client, reply);
-		free_reply(client->worker, reply);
-	}
+	while (client->first_reply != NULL && client->first_reply->answered)
+		deliver_reply(client, client->first_reply);
 }
 
 void
@@ -179,8 +195,9 @@ client_clear(struct client *client)
 		board_add(&worker->counters->fetch_held, -1);
 	}
 	while (client->first_reply != NULL) {
-		struct reply *reply = pop_reply(client);
+		struct reply *reply = client->first_reply;
 
+		remove_reply(client, reply);
 		reply->client = NULL;
 		if (!reply->queued)
 			free_reply(worker, reply);

@@ -16,7 +16,7 @@
  * reply. If the connection ends before the answer, the lane that has queued the reply owns it.
  */
 struct reply {
-	struct reply *next_of_client;
+	struct reply *next_of_client, *previous_of_client;
 	struct reply *next;		/* in the lane's queue, or in the free list */
 	struct client *client;		/* NULL: the connection has ended, and no answer is sent */
 	int32_t correlation_id;
@@ -24,6 +24,7 @@ struct reply {
 	enum board_api api;
 	bool silent;
 	bool conditional;		/* a batch that names its offset */
+	bool unordered;			/* its answer does not wait for earlier ones */
 	bool queued;			/* in a lane's queue */
 	bool answered;
 	enum codec_error error;
@@ -103,7 +104,7 @@ void client_resume_all(struct worker *worker);
 /* Adds a reply for this request after the pending ones. Returns NULL without memory. */
 struct reply *client_add_reply(struct client *client, const struct codec_request *request, enum board_api api);
 
-/* Completes the reply, which is sent after all earlier ones. Frees it if its connection has ended. */
+/* Completes the reply, which is sent after all earlier ones unless it is unordered. It may free the reply. */
 void client_answer(struct worker *worker, struct reply *reply, enum codec_error error);
 
 /*

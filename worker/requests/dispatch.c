@@ -80,7 +80,9 @@ tell_unsupported(struct worker *worker, const struct codec_request *request)
 static enum dispatch_result
 execute_produce(struct client *client, struct lane *lane, const struct codec_request *request)
 {
-	return produce_execute(client, lane, request) ? DISPATCH_EXECUTED : DISPATCH_LATER;
+	if (produce_execute(client, lane, request))
+		return DISPATCH_EXECUTED;
+	return request->unordered ? refuse(client->worker, client, request, CODEC_DECLINED) : DISPATCH_LATER;
 }
 
 /* A FETCH sees what was acknowledged before it on its connection: it waits until nothing is owed. */

@@ -70,6 +70,8 @@ requests_parse(struct call *call, size_t bytes)
 	if (call->error == CODEC_UNSUPPORTED_VERSION)
 		LOG_LIMITED(LOG_INFO, "a client asked for the unknown api %d version %d: is it a Kafka client?",
 		    call->request.api_key, call->request.api_version);
+	if (call->request.unordered)
+		call->error = CODEC_UNSUPPORTED_VERSION;
 }
 
 bool

@@ -76,14 +76,16 @@ enum lb_code
 lb_connection_produce(struct lb_connection *connection, const char *topic, int32_t partition, enum lb_ack ack,
     const struct lb_payload *records, size_t record_count, struct lb_produced *produced, struct lb_error *error)
 {
-	return call_produce(connection, &(struct lb_append){ topic, partition, NULL, ack, records, record_count }, produced, error);
+	return call_produce(connection, &(struct lb_append){ topic, partition, NULL, ack, records, record_count, false },
+	    produced, error);
 }
 
 enum lb_code
 lb_connection_produce_at(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset, enum lb_ack ack,
     const struct lb_payload *records, size_t record_count, struct lb_produced *produced, struct lb_error *error)
 {
-	return call_produce(connection, &(struct lb_append){ topic, partition, &offset, ack, records, record_count }, produced, error);
+	return call_produce(connection, &(struct lb_append){ topic, partition, &offset, ack, records, record_count, false },
+	    produced, error);
 }
 
 /* The payload must outlive this callback: its memory is kept, and the connection receives into what was kept before. */

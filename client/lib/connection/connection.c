@@ -203,11 +203,8 @@ expire_one(struct operation_queue *queue, struct operation **link)
 	bool unknown = begun && operation->kind != LB_FRAME_QUESTION;
 	char reason[LB_ERROR_TEXT_BYTES];
 
-	if (!begun) {
-		*link = operation->next;
-		if (*link == NULL)
-			queue->end = link;
-	}
+	if (!begun)
+		lb_operation_remove(queue, operation);
 	snprintf(reason, sizeof(reason), "%.200s did not %s within %d ms%s", connection->address, begun ? "answer" : "accept the request",
 	    operation->timeout_ms, unknown ? "; the records may or may not reach the log" : "");
 	lb_operation_fail(operation, unknown ? LB_OUTCOME_UNKNOWN : LB_TIMED_OUT, reason);

@@ -7,6 +7,8 @@
 #ifndef CLIENT_LIB_CONNECTION_STATE_H
 #define CLIENT_LIB_CONNECTION_STATE_H
 
+#include <sys/queue.h>
+
 #include "client/lib/codec.h"
 #include "client/lib/connection/address.h"
 #include "client/lib/connection/connection.h"
@@ -14,17 +16,20 @@
 #include "client/lib/pool.h"
 #include "client/lib/source.h"
 
-enum { CONNECTION_PARKED_MAX = 8 };
+enum { CONNECTION_PARKED_MAX = 8, CONNECTION_BUCKETS = 128 };
 
 enum connection_state { CONNECTION_CONNECTING, CONNECTION_OPEN, CONNECTION_ENDED };
 
 struct operation {
 	struct operation *next;
+	struct operation **link;	/* the pointer to it in its queue */
+	LIST_ENTRY(operation) in_bucket;
 	struct lb_connection *connection;
 	enum lb_frame_kind kind;
 	uint8_t *frame;
 	size_t frame_bytes;
 	bool whole;		/* has left whole, so the broker may have executed it */
+	bool unordered;		/* its answer may overtake earlier ones */
 	bool too_large;		/* the closing frame has refused it */
 	bool again;		/* set by done: not over, the frame is to be sent once more */
 	int32_t id;
@@ -99,6 +104,7 @@ struct lb_connection {
 	size_t sent_bytes;
 	struct operation_queue left;	/* LB_FRAME_UNANSWERED, sent, not completed yet */
 	struct operation_queue unanswered;
+	LIST_HEAD(, operation) buckets[CONNECTION_BUCKETS];	/* the unordered ones of those, by id; valid while it is open */
 	struct operation *unused;
 	struct lb_pool pool;
 	size_t public_bytes;		/* of public requests in the queues */
@@ -145,6 +151,7 @@ enum lb_code lb_transfer_dispatch(struct lb_connection *connection, struct lb_er
 
 void lb_operation_init_queue(struct operation_queue *queue);
 void lb_operation_append(struct operation_queue *queue, struct operation *operation);
+void lb_operation_remove(struct operation_queue *queue, const struct operation *operation);
 struct operation *lb_operation_take_first(struct operation_queue *queue);
 /* All zero but its connection; NULL: no memory. */
 struct operation *lb_operation_new(struct lb_connection *connection);

@@ -22,8 +22,19 @@ void
 lb_operation_append(struct operation_queue *queue, struct operation *operation)
 {
 	operation->next = NULL;
+	operation->link = queue->end;
 	*queue->end = operation;
 	queue->end = &operation->next;
+}
+
+void
+lb_operation_remove(struct operation_queue *queue, const struct operation *operation)
+{
+	*operation->link = operation->next;
+	if (operation->next == NULL)
+		queue->end = operation->link;
+	else
+		operation->next->link = operation->link;
 }
 
 struct operation *
@@ -31,9 +42,7 @@ lb_operation_take_first(struct operation_queue *queue)
 {
 	struct operation *operation = queue->first;
 
-	queue->first = operation->next;
-	if (queue->first == NULL)
-		queue->end = &queue->first;
+	lb_operation_remove(queue, operation);
 	return operation;
 }
 
@@ -119,7 +128,7 @@ describe_records(const uint8_t *body, int16_t key, int16_t version, struct lb_er
 	const uint8_t *partition = copy_topic(error, body);
 
 	error->partition = bytes_get_i32(partition);
-	if (key != CODEC_FETCH && version == 1) {
+	if (key != CODEC_FETCH && version != 2) {
 		snprintf(error->text, sizeof(error->text), "%s %s/%d",
 		    key == CODEC_FIND ? "FIND in" : key == CODEC_TIMES ? "TIMES of" : "PRODUCE to", error->topic, error->partition);
 		return;

@@ -11,6 +11,7 @@
 #include "client/lib/connection/connection_state.h"
 #include "client/lib/error.h"
 #include "common/bytes.h"
+#include "common/codec.h"
 
 enum { REQUEST_VERSION_AT = 6 };	/* where the version stands in a request */
 
@@ -195,6 +196,7 @@ lb_request_produce(struct lb_connection *connection, const struct lb_append *app
 		return code;
 	lb_encode_append(operation->frame, bytes, 0, append);
 	operation->user.produced = done;
+	operation->unordered = append->unordered;
 	return submit(operation, append->ack == LB_ACK_NONE ? LB_FRAME_UNANSWERED : LB_FRAME_PRODUCE, finish_produce, context, error);
 }
 
@@ -202,7 +204,9 @@ enum lb_code
 lb_connection_submit_produce(struct lb_connection *connection, const char *topic, int32_t partition, enum lb_ack ack,
     const struct lb_payload *records, size_t record_count, lb_produced_cb *done, void *context, struct lb_error *error)
 {
-	struct lb_append append = { topic, partition, NULL, ack, records, record_count };
+	bool unordered = (int)ack == CODEC_UNORDERED + LB_ACK_WRITTEN || (int)ack == CODEC_UNORDERED + LB_ACK_FORCED;
+	struct lb_append append = { topic, partition, NULL, unordered ? ack - CODEC_UNORDERED : ack, records, record_count,
+		unordered };
 
 	return lb_request_produce(connection, &append, false, done, context, error);
 }
@@ -212,7 +216,7 @@ lb_connection_submit_produce_at(struct lb_connection *connection, const char *to
     enum lb_ack ack, const struct lb_payload *records, size_t record_count, lb_produced_cb *done, void *context,
     struct lb_error *error)
 {
-	struct lb_append append = { topic, partition, &offset, ack, records, record_count };
+	struct lb_append append = { topic, partition, &offset, ack, records, record_count, false };
 
 	return lb_request_produce(connection, &append, false, done, context, error);
 }

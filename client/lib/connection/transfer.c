@@ -46,6 +46,8 @@ advance(struct lb_connection *connection, size_t bytes)
 
 		connection->sent_bytes -= operation->frame_bytes;
 		operation->whole = true;
+		if (operation->unordered)
+			LIST_INSERT_HEAD(&connection->buckets[operation->id % CONNECTION_BUCKETS], operation, in_bucket);
 		lb_operation_append(operation->kind == LB_FRAME_UNANSWERED ? &connection->left : &connection->unanswered,
 		    operation);
 	}
@@ -92,16 +94,28 @@ check_order(struct lb_connection *connection, const struct lb_answer *answer, in
 	    (early && (size_t)bytes < connection->input.end - connection->input.start))
 		return refuse_answer(cause, "received an answer without a request");
 	if (due->id != answer->correlation_id)
-		return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1, "received the answer to request %" PRId32 " instead of %" PRId32
-		    "; is this a logbroker port?", answer->correlation_id, due->id);
+		return lb_error_set(cause, LB_BAD_ANSWER, NULL, -1, -1, "received the answer to request %" PRId32
+		    " instead of %" PRId32 "; is this a logbroker port?", answer->correlation_id, due->id);
 	return LB_OK;
 }
 
-static void
-give_out(struct lb_connection *connection, const struct lb_answer *answer)
+static struct operation *
+find_unordered(const struct lb_connection *connection, int32_t id)
 {
-	struct operation *operation = lb_operation_take_first(&connection->unanswered);
+	struct operation *operation = LIST_FIRST(&connection->buckets[(uint32_t)id % CONNECTION_BUCKETS]);
 
+	while (operation != NULL && operation->id != id)
+		operation = LIST_NEXT(operation, in_bucket);
+	return operation;
+}
+
+static void
+give_out(struct lb_connection *connection, struct operation *operation, const struct lb_answer *answer)
+{
+	lb_operation_remove(&connection->unanswered, operation);
+	/* lose_connection also queues a half-sent request, which is in no bucket. */
+	if (operation->unordered && operation->whole)
+		LIST_REMOVE(operation, in_bucket);
 	lb_operation_complete(operation, answer, NULL);
 	if (operation->again) {
 		operation->again = operation->whole = false;
@@ -165,18 +179,20 @@ lb_transfer_dispatch(struct lb_connection *connection, struct lb_error *cause)
 	struct connection_input *input = &connection->input;
 
 	while (connection->state == CONNECTION_OPEN && input->end > input->start) {
+		struct operation *unordered;
 		struct lb_answer answer;
 		int64_t bytes = lb_decode_answer(&answer, input->bytes + input->start, input->end - input->start);
 
 		if (bytes <= 0)
 			return bytes < 0 ? take_last_frame(connection, cause) : LB_OK;
 		confirm_through(connection, answer.correlation_id);
-		if (check_order(connection, &answer, bytes, cause) != LB_OK)
+		unordered = find_unordered(connection, answer.correlation_id);
+		if (unordered == NULL && check_order(connection, &answer, bytes, cause) != LB_OK)
 			return LB_BAD_ANSWER;
 		if (is_early(connection))
 			break;
 		input->answer_bytes = (size_t)bytes;
-		give_out(connection, &answer);
+		give_out(connection, unordered != NULL ? unordered : connection->unanswered.first, &answer);
 		input->start += input->answer_bytes;
 		input->answer_bytes = 0;
 		if (connection->rejection != NULL && connection->state == CONNECTION_OPEN)
