@@ -246,6 +246,7 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 
 	if (is_too_old)
 		uplink_pause_sharing();
+	link->reached_ns = MAX(link->reached_ns, exchange->append.sent_ns);
 	link->unanswered_appends--;
 	link->unanswered_bytes -= exchange->append.batch.bytes;
 	link->confirmed &= error == NULL || error->code > 0;
@@ -295,6 +296,16 @@ submit_batch(struct exchange *exchange, struct lb_connection *connection, const 
 	    on_produced, exchange, error);
 }
 
+/* Until a later append is answered, this one may still be on its way over a slow link. The link's timeout covers that. */
+static void
+watch_shared_append(struct exchange *exchange)
+{
+	if (exchange->link->reached_ns > exchange->append.sent_ns)
+		report_unknown(exchange);
+	else
+		exchange_wait(exchange, clock_now_ns() + SITE_MS(uplink_find_timeout_ms()), watch_shared_append);
+}
+
 /* A link's own timeout applies, except on a shared link, which other answers keep alive. */
 static void
 await_answer(struct exchange *exchange)
@@ -305,7 +316,7 @@ await_answer(struct exchange *exchange)
 	link->unanswered_appends++;
 	link->unanswered_bytes += exchange->append.batch.bytes;
 	if (link->use == UPLINK_SHARED)
-		exchange_wait(exchange, exchange->append.sent_ns + SITE_MS(uplink_find_timeout_ms()), report_unknown);
+		exchange_wait(exchange, exchange->append.sent_ns + SITE_MS(uplink_find_timeout_ms()), watch_shared_append);
 	else
 		exchange_wait(exchange, INT64_MAX, NULL);
 }

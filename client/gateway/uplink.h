@@ -51,6 +51,7 @@ struct uplink {
 	TAILQ_HEAD(, cursor) followers;
 	size_t unanswered_bytes;
 	int unanswered_appends;
+	int64_t reached_ns;	/* when the newest answered append was sent */
 	int probes;		/* the number of unanswered probes, or of METADATA requests */
 	enum lb_code gap_answer;	/* to the last FETCH that asked for a gap; see read.c */
 	bool confirmed;		/* the worker has answered on this connection; see append.c */
