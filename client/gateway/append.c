@@ -64,7 +64,7 @@ choose_link(const struct exchange *exchange)
 
 	if (exchange->parent != NULL && exchange->append.shared_lane < 0)
 		return uplink_choose(use, exchange->group, exchange->append.shared_lane, exchange->parent->append.body.buffer.size);
-	if (exchange->parent == NULL && !is_conditional(exchange) && !exchange->append.left_shared)
+	if (exchange->parent == NULL && !is_conditional(exchange) && !exchange->append.needs_own_link)
 		shared = uplink_share(use, exchange->group, partition, bytes);
 	return shared != NULL ? shared : uplink_choose(use, exchange->group, partition, bytes);
 }
@@ -73,7 +73,7 @@ choose_link(const struct exchange *exchange)
 static void
 leave_shared_link(struct exchange *exchange)
 {
-	exchange->append.left_shared = true;
+	exchange->append.needs_own_link = true;
 	exchange_dequeue(exchange);
 	exchange_note_progress(exchange);
 	append_attempt(exchange);

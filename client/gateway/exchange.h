@@ -61,7 +61,7 @@ struct exchange {
 		size_t refused_bytes;		/* size of a batch that was too large for the broker; 0: none */
 		int64_t stored, first_offset, sent_ns;
 		int32_t shared_lane;		/* if negative, it replaces the partition in uplink_choose */
-		bool left_shared;		/* it does not try the shared link again */
+		bool needs_own_link;		/* it does not try the shared link again */
 	} append;
 	struct {
 		struct buffer shares;		/* a struct keys_share for each partition; empty until the body is sorted */

@@ -158,6 +158,9 @@ uplink_share(enum uplink_use use, int32_t group, int32_t partition, size_t bytes
 
 	if (bytes > SHARED_BODY_BYTES || site.board->has_one_server || now_ns < sharing_resumes_ns)
 		return NULL;
+	/* A distant worker would often seem stopped, and the append would then wait for a new link. */
+	if (site.runs_alone && round_trip_ms > UPLINK_FLOWING_MS / 4)
+		return NULL;
 	/* The worker would decline each append of a paced partition. */
 	if (find_busy_lane(uplink_find(use, "", group), partition) != NULL)
 		return NULL;
