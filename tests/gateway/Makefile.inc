@@ -1,10 +1,11 @@
 # What loggateway does over HTTP. blackbox/test_gateway_life.c tests its supervision, and reports a build without it as a skip.
 if HAVE_GATEWAY
 test_scripts += %D%/lag.sh tests/libraries/sample.sh
-suites += %D%/test_calls %D%/test_offsets %D%/test_refusals
+suites += %D%/test_calls %D%/test_offsets %D%/test_refusals %D%/test_shared
 suites += %D%/test_container %D%/test_failures %D%/test_load %D%/test_memory %D%/test_requests %D%/test_round_trip %D%/test_rules
 suites += %D%/test_condition %D%/test_crowds %D%/test_gaps %D%/test_limit %D%/test_random_reads %D%/test_range %D%/test_topic
 suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored %D%/test_stalls %D%/test_polls %D%/test_ends
+test_helpers += %D%/slowlog.so
 endif
 %C%_test_crowds_SOURCES = %D%/test_crowds.c %D%/topic_kit.c
 %C%_test_drain_SOURCES = %D%/test_drain.c %D%/topic_kit.c
@@ -19,4 +20,9 @@ endif
 %C%_test_range_SOURCES = %D%/test_range.c %D%/topic_kit.c
 %C%_test_polls_SOURCES = %D%/test_polls.c %D%/topic_kit.c
 %C%_test_refusals_SOURCES = %D%/test_refusals.c %D%/topic_kit.c
+%C%_test_shared_SOURCES = %D%/test_shared.c %D%/topic_kit.c
 %C%_test_topic_SOURCES = %D%/test_topic.c %D%/topic_kit.c
+%C%_slowlog_so_SOURCES = %D%/slowlog_preload.c
+%C%_slowlog_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_slowlog_so_LDFLAGS = -XCClinker -shared
+%C%_slowlog_so_LDADD =
