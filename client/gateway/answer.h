@@ -43,6 +43,9 @@ void answer_log_error(const struct client *client, int status, const char *verb,
  */
 void answer_send_error(struct client *client, int status, const char *text, int64_t next_offset, int32_t partition);
 
+/* Adds a header with a number that is not negative, padded with zeros to 1 to 20 digits. */
+void answer_put_number(struct output *to, const char *name, int64_t number, int digits);
+
 /* Frees the shared buffers, which a large answer may have enlarged. */
 void answer_free_buffers(void);
 

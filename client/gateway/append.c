@@ -40,8 +40,9 @@ acknowledge(struct exchange *exchange, int64_t next_offset)
 	struct output *head = answer_begin(exchange->client, 204);
 
 	answer_put_offset(head, next_offset);
-	output_print(head, "Logbroker-Partition: %d\r\nLogbroker-First-Offset: %" PRId64 "\r\n", exchange->query.partition,
-	    exchange->append.stored > 0 ? exchange->append.first_offset : next_offset);
+	answer_put_number(head, "Logbroker-Partition", exchange->query.partition, 1);
+	answer_put_number(head, "Logbroker-First-Offset",
+	    exchange->append.stored > 0 ? exchange->append.first_offset : next_offset, 1);
 	if (exchange->append.stored == 0)
 		output_print(head, ANSWER_NOT_STORED);
 	answer_send(exchange->client, NULL);
@@ -51,7 +52,12 @@ acknowledge(struct exchange *exchange, int64_t next_offset)
 static void
 acknowledge_nothing(struct exchange *exchange, const struct lb_metadata *metadata)
 {
-	acknowledge(exchange, metadata->topics->partitions[exchange->query.partition].high_watermark);
+	int64_t end = metadata->topics->partitions[exchange->query.partition].high_watermark;
+
+	if (end >= 0)
+		acknowledge(exchange, end);
+	else
+		exchange_take_error(exchange, &(struct lb_error){ .code = LB_STORAGE_FAILURE });
 }
 
 static struct uplink *

@@ -140,7 +140,7 @@ is_indented_json(const struct body *body)
 static void
 find_charset(const char *type, const char *otherwise, char *to)
 {
-	const char *next = type != NULL ? strcasestr(type, "charset=") : NULL;
+	const char *next = strcasestr(type, "charset=");
 	size_t size = 0;
 
 	next = next != NULL ? next + strlen("charset=") : otherwise;
@@ -160,6 +160,8 @@ has_other_charset(const struct buffer *text, const char *type, const char *topic
 	char own[CHARSET_BYTES], given[CHARSET_BYTES];
 	size_t ascii = 0;
 
+	if (type == NULL || strchr(type, '=') == NULL)
+		return false;
 	find_charset(topic_type, "utf8", own);
 	find_charset(type, own, given);
 	if (strcmp(own, given) == 0 || given[0] == '\0' || guard_is_listed("ascii usascii binary unknown8bit", given))
@@ -176,7 +178,7 @@ is_json_stream(const char *type, const char *topic_type)
 {
 	char name[TYPE_BYTES];
 
-	if (type == NULL || query_form_of_type(topic_type) == FRAMING_NONE || strcasestr(topic_type, "json") == NULL)
+	if (strcasestr(topic_type, "json") == NULL)
 		return false;
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(type, ";, \t"), type);
 	return guard_is_listed("application/stream+json application/x-json-stream application/jsonlines application/x-jsonlines "
@@ -192,7 +194,7 @@ body_examine(struct body *body, const char *type, const char *topic_type)
 	if (type != NULL && strncasecmp(type, "multipart/form-data", 19) == 0 &&
 	    (topic_form == FRAMING_LINES || topic_form == QUERY_JSON))
 		return "a multipart form would be stored with its envelope; send the file itself, as with curl --data-binary @FILE";
-	if (is_json_stream(type, topic_type))
+	if (body->form == FRAMING_NONE && topic_form != FRAMING_NONE && type != NULL && is_json_stream(type, topic_type))
 		body->form = FRAMING_LINES;
 	if (body->form == FRAMING_NONE || text->size == 0)
 		return NULL;

@@ -107,7 +107,9 @@ buffer_force(struct buffer *buffer, const void *bytes, size_t size)
 bool
 buffer_append(struct buffer *buffer, const void *bytes, size_t size)
 {
-	return buffer_reserve(buffer, buffer->size + size) && buffer_force(buffer, bytes, size);
+	if (buffer->size + size > buffer->capacity && !buffer_reserve(buffer, buffer->size + size))
+		return false;
+	return buffer_force(buffer, bytes, size);
 }
 
 void

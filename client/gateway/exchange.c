@@ -26,10 +26,9 @@ on_timer(evutil_socket_t fd, short what, void *context)
 static struct exchange *
 allocate_exchange(struct client *client)
 {
-	struct exchange *exchange = site_check(calloc(1, sizeof(*exchange)));
+	struct exchange *exchange = site_check(malloc(sizeof(*exchange)));
 
-	exchange->timer = site_check(evtimer_new(site.base, on_timer, exchange));
-	exchange->client = client;
+	*exchange = (struct exchange){ .client = client, .timer = site_check(evtimer_new(site.base, on_timer, exchange)) };
 	return exchange;
 }
 

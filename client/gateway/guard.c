@@ -2,7 +2,6 @@
 #include "client/gateway/guard.h"
 
 #include <arpa/inet.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/config/values.h"
@@ -35,7 +34,8 @@ guard_allows_host(const char *allow_host, const char *host)
 
 	if (size >= sizeof(name))
 		return false;
-	snprintf(name, sizeof(name), "%.*s", (int)size, host);
+	memcpy(name, host, size);
+	name[size] = '\0';
 	if (inet_pton(AF_INET, name, &address) == 1 && ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET)
 		return true;
 	return guard_is_listed("localhost localhost. [::1]", name) || guard_is_listed(allow_host, name);

@@ -17,7 +17,7 @@ typedef llhttp_settings_t http_parser_settings;
 #include <http_parser.h>
 #endif
 
-enum { TLS_HANDSHAKE = 0x16 };
+enum { TLS_HANDSHAKE = 0x16, INITIALS = 32 /* modulo this, a letter is the same in both cases */ };
 
 struct http {
 	http_parser parser;	/* must be the first member: callbacks cast its address to struct http */
@@ -25,6 +25,7 @@ struct http {
 	const char *problem;
 	struct http_head head;
 	struct buffer strings;
+	uint32_t name_sizes[INITIALS];	/* for each first letter of the headers' names, a bit for each size */
 	bool in_name, no_memory;
 	bool has_line;		/* for llhttp: the request line has ended */
 	char last;		/* for llhttp: the last byte outside the data of a body */
@@ -215,6 +216,20 @@ find_host(struct http *http)
 	http->head.host = strchr(url, '@') != NULL ? strrchr(url, '@') + 1 : url;
 }
 
+/* Most look-ups are for headers that are absent, and this lets http_header skip their search. */
+static void
+note_names(struct http *http)
+{
+	const char *at = http->head.target, *end = at + http->strings.size;
+	size_t size;
+
+	for (bool is_name = false; at != end; at += size + 1, is_name = !is_name) {
+		size = strlen(at);
+		if (is_name)
+			http->name_sizes[(uint8_t)*at % INITIALS] |= 1U << size % 32;
+	}
+}
+
 static int
 on_head(http_parser *parser)
 {
@@ -225,7 +240,9 @@ on_head(http_parser *parser)
 		return -1;
 	http->head = (struct http_head){ http_method_str(parser->method), (char *)http->strings.bytes, NULL,
 		(parser->flags & F_CHUNKED) != 0 ? -1 : (parser->flags & F_CONTENTLENGTH) != 0 ? length : 0,
-		parser->http_major == 0 || (parser->http_major == 1 && parser->http_minor == 0), http_should_keep_alive(parser) };
+		parser->http_major == 0 || (parser->http_major == 1 && parser->http_minor == 0), http_should_keep_alive(parser),
+		parser->method == HTTP_POST };
+	note_names(http);
 	find_host(http);
 	return pause_with(parser, HTTP_GOT_HEAD);
 }
@@ -285,10 +302,17 @@ http_reset(struct http *http)
 static bool
 check_line_ends(struct http *http, const char *text, const char *end, bool in_chunks)
 {
-	for (; text < end; text++) {
-		if (http->expected != 0 ? *text != http->expected : *text == '\0' || (*text == '\n' && in_chunks))
+	while (text < end) {
+		const char *found = memchr(text, '\r', (size_t)(end - text)), *next = found != NULL ? found + 1 : end;
+
+		if (http->expected != 0 && *text++ != http->expected)
 			return false;
-		http->expected = *text == '\r' ? '\n' : 0;
+		if (memchr(text, '\0', (size_t)(next - text)) != NULL)
+			return false;
+		if (in_chunks && memchr(text, '\n', (size_t)(next - text)) != NULL)
+			return false;
+		http->expected = found != NULL ? '\n' : 0;
+		text = next;
 	}
 	return true;
 }
@@ -343,12 +367,16 @@ http_head(const struct http *http)
 const char *
 http_header(const struct http *http, const char *name)
 {
-	const char *at = http->head.target, *end = at == NULL ? NULL : (char *)http->strings.bytes + http->strings.size;
+	uint32_t sizes = http->name_sizes[(uint8_t)*name % INITIALS];
+	const char *at = http->head.target, *end;
 
+	if (sizes == 0 || (sizes & 1U << strlen(name) % 32) == 0)
+		return NULL;
+	end = (char *)http->strings.bytes + http->strings.size;
 	for (bool is_name = false, found = false; at != end; at += strlen(at) + 1, is_name = !is_name) {
 		if (found)
 			return at;
-		found = is_name && strcasecmp(at, name) == 0;
+		found = is_name && (*at - *name) % INITIALS == 0 && strcasecmp(at, name) == 0;
 	}
 	return NULL;
 }

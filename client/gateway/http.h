@@ -13,7 +13,7 @@ struct http_head {
 	const char *method, *target;	/* the target has no scheme and no host */
 	const char *host;	/* from the target, else from the header; may be NULL */
 	int64_t length;		/* of the body; -1: chunked */
-	bool is_1_0, keep_alive;
+	bool is_1_0, keep_alive, is_post;
 };
 
 enum http_event { HTTP_GOT_NOTHING, HTTP_GOT_HEAD, HTTP_GOT_BODY, HTTP_GOT_END, HTTP_GOT_ERROR };

@@ -37,6 +37,12 @@ is_method(const struct exchange *exchange, const char *method)
 }
 
 static bool
+is_post(const struct exchange *exchange)
+{
+	return http_head(exchange->client->http)->is_post;
+}
+
+static bool
 check_browser(struct exchange *exchange)
 {
 	const char *origin = find_header(exchange, "Origin"), *host = http_head(exchange->client->http)->host;
@@ -80,12 +86,13 @@ check_append_headers(struct exchange *exchange)
 static bool
 check_method(struct exchange *exchange)
 {
+	if (is_post(exchange))
+		return check_append_headers(exchange);
 	if (is_method(exchange, "PUT"))
 		return REFUSE(405, "topics are created in broker.ini; to append, use POST");
-	if (!is_method(exchange, "GET") && !is_method(exchange, "POST") && !is_method(exchange, "HEAD") &&
-	    !is_method(exchange, "OPTIONS"))
+	if (!is_method(exchange, "GET") && !is_method(exchange, "HEAD") && !is_method(exchange, "OPTIONS"))
 		return REFUSE(405, "records can only be appended, with POST, and read, with GET");
-	return !is_method(exchange, "POST") || check_append_headers(exchange);
+	return true;
 }
 
 /* wget resumes a cut download in this way. */
@@ -103,12 +110,12 @@ check_query(struct exchange *exchange)
 	struct query *query = &exchange->query;
 	const char *last_id = find_header(exchange, "Last-Event-ID");
 	char problem[QUERY_PROBLEM_BYTES];
-	int status = query_parse(query, http_head(exchange->client->http)->target, is_method(exchange, "POST"),
+	int status = query_parse(query, http_head(exchange->client->http)->target, is_post(exchange),
 	    site.rules->ignore_parameters, problem);
 
 	if (status != 0)
 		return REFUSE(status, "%s", problem);
-	if (is_method(exchange, "POST") && query->topic[0] == '\0')
+	if (is_post(exchange) && query->topic[0] == '\0')
 		return REFUSE(405, "name a topic to append to: POST /topics/TOPIC");
 	if (query->wants_offsets)
 		return true;
@@ -138,7 +145,7 @@ check_access(struct exchange *exchange)
 	const struct query *query = &exchange->query;
 	const struct gateway_topic *topic = site_find_topic(query->topic);
 	const struct access_peer *peer = &exchange->client->peer;
-	bool writes = is_method(exchange, "POST"), lists = !writes && query->partition < 0 && !query->whole;
+	bool writes = is_post(exchange), lists = !writes && query->partition < 0 && !query->whole;
 	const char *rule = writes ? "allow_write" : "allow_read";
 	char who[ACCESS_TEXT_BYTES];
 
@@ -213,14 +220,14 @@ on_head(struct client *client)
 		exchange_fail(exchange, 503, "the gateway has max_connections clients");
 	else if (is_method(exchange, "OPTIONS"))
 		answer_preflight(exchange);
-	else if (check_query(exchange) && check_access(exchange) && is_method(exchange, "POST"))
+	else if (check_query(exchange) && check_access(exchange) && is_post(exchange))
 		begin_body(exchange);
 }
 
 static void
 on_body(struct client *client, const char *bytes, size_t size)
 {
-	int status = is_method(client->exchange, "POST") ? body_add(&client->exchange->append.body, bytes, size) : 0;
+	int status = is_post(client->exchange) ? body_add(&client->exchange->append.body, bytes, size) : 0;
 
 	if (status != 0)
 		refuse_body(client->exchange, status);
@@ -228,12 +235,12 @@ on_body(struct client *client, const char *bytes, size_t size)
 
 /* The form comes from ?framing if it is given, else from the body's content type, else from the topic's. */
 static void
-choose_form(struct exchange *exchange)
+choose_form(struct exchange *exchange, const char *body_type)
 {
 	int *form = &exchange->query.form;
 
-	if (*form == QUERY_NO_FORM && is_method(exchange, "POST"))
-		*form = query_form_of_type(find_header(exchange, "Content-Type"));
+	if (*form == QUERY_NO_FORM)
+		*form = query_form_of_type(body_type);
 	if (*form == QUERY_NO_FORM)
 		*form = query_form_of_type(site_find_topic(exchange->query.topic)->content_type);
 	if (*form == QUERY_NO_FORM)
@@ -242,10 +249,9 @@ choose_form(struct exchange *exchange)
 }
 
 static bool
-check_type(struct exchange *exchange)
+check_type(struct exchange *exchange, const char *type)
 {
-	const char *wrong = body_examine(&exchange->append.body, find_header(exchange, "Content-Type"),
-	    site_find_topic(exchange->query.topic)->content_type);
+	const char *wrong = body_examine(&exchange->append.body, type, site_find_topic(exchange->query.topic)->content_type);
 
 	if (wrong == NULL && exchange->query.has_delimiter && exchange->append.body.form == FRAMING_NONE)
 		wrong = "with this type the whole body is one record, so key_delim would find one key; add framing=lines";
@@ -255,14 +261,15 @@ check_type(struct exchange *exchange)
 static void
 begin_append(struct exchange *exchange)
 {
+	const char *type = find_header(exchange, "Content-Type");
 	bool is_explicit = exchange->query.form != QUERY_NO_FORM;
 	int status = is_packed(exchange) ? body_unpack(&exchange->append.body) : 0;
 
-	choose_form(exchange);
+	choose_form(exchange, type);
 	exchange->attempt = query_has_keys(&exchange->query) ? spread_attempt : append_attempt;
 	if (status != 0)
 		refuse_body(exchange, status);
-	else if (is_explicit || check_type(exchange))
+	else if (is_explicit || check_type(exchange, type))
 		exchange->attempt(exchange);
 }
 
@@ -288,10 +295,10 @@ on_end(struct client *client)
 	_Static_assert(sizeof(exchange->query.reader) == sizeof(client->ticket.name), "the roster holds a whole name");
 	roster_set_name(&client->ticket, exchange->query.reader, clock_now_ns());
 	exchange_renew(exchange);
-	if (is_method(exchange, "POST")) {
+	if (is_post(exchange)) {
 		begin_append(exchange);
 	} else if (exchange->query.partition >= 0 || exchange->query.whole) {
-		choose_form(exchange);
+		choose_form(exchange, NULL);
 		if (check_followers(exchange))
 			read_begin(exchange);
 	} else {

@@ -5,7 +5,6 @@
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <search.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -51,7 +50,7 @@ find_lane(enum uplink_use use, const char *topic, int32_t number, int lane)
 {
 	struct uplink key = { .use = use, .number = number, .lane = lane, .patience_ms = PATIENCE_MIN_MS }, **found, *link;
 
-	snprintf(key.topic, sizeof(key.topic), "%s", topic);
+	memcpy(key.topic, topic, strnlen(topic, LB_TOPIC_NAME_MAX));
 	found = tfind(&key, &tree, compare_links);
 	if (found != NULL)
 		return *found;
@@ -207,7 +206,7 @@ has_ended(const struct uplink *link)
 bool
 uplink_is_ready(const struct uplink *link)
 {
-	return link->confirmed && !has_ended(link);
+	return link->confirmed && get_socket(link) != -1;
 }
 
 static bool

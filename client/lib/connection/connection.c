@@ -442,7 +442,8 @@ lb_connection_submit(struct lb_connection *connection, struct operation *operati
 	if (operation->deadline_ns < connection->earliest_ns)
 		connection->earliest_ns = operation->deadline_ns;
 	lb_operation_append(&connection->unsent, operation);
-	lb_source_changed(&connection->source);
+	if (connection->unsent.first == operation || connection->earliest_ns == operation->deadline_ns)
+		lb_source_changed(&connection->source);
 	return LB_OK;
 }
 
