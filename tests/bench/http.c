@@ -126,7 +126,7 @@ put_forced_line(struct wire_bytes *to, long partition)
 void
 http_post_random(const long *arguments)
 {
-	load_run_at_random(&(struct load){ 1, arguments[3] ? put_forced_line : put_written_line, receive_ack }, arguments);
+	load_run_at_random(&(struct load){ 1, arguments[4] ? put_forced_line : put_written_line, receive_ack }, arguments);
 }
 
 static void

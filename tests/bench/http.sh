@@ -39,11 +39,11 @@ row_post1() {
 	show_http krec/s 1e3 PRODUCE POST '>=0.4x'
 }
 
-# count_cpu METER COMMAND [NUMBER NUMBER]: adds the servers' processor time for each answer to the figures of the probe.
+# count_cpu METER COMMAND...: adds the servers' processor time for each answer to the command's figures.
 count_cpu() {
 	local before
 	before=$($1)
-	raw "$2" "${3:-1}" "${4:-1}" >load.out
+	"${@:2}" >load.out
 	awk -v ns=$(($($1) - before)) '{ print } $1 == "answers" { print "request_ns", ns / $2 }' load.out
 }
 
@@ -52,14 +52,14 @@ redis_cpu_ns() {
 }
 
 count_bare_cpu() {
-	with_bare bare-relay '' count_cpu broker_cpu_ns http-singles
+	with_bare bare-relay '' count_cpu broker_cpu_ns raw http-singles 1 1
 }
 
 row_post_cpu() {
-	local sides=('bare: count_bare_cpu' 'broker: with_gateway 1 count_cpu broker_cpu_ns http-singles') baseline=
+	local sides=('bare: count_bare_cpu' 'broker: with_gateway 1 count_cpu broker_cpu_ns raw http-singles 1 1') baseline=
 	if type -P redis-server >/dev/null; then
 		baseline=redis
-		sides+=('redis: fresh_redis no count_cpu redis_cpu_ns redis-singles')
+		sides+=('redis: fresh_redis no count_cpu redis_cpu_ns raw redis-singles 1 1')
 	fi
 	alternate_builds "${sides[@]}"
 	title "100 B x 1, written, 1 in flight: the servers' processor time for each"
@@ -73,8 +73,8 @@ row_polls() {
 	local partitions sides baseline=
 	! type -P redis-server >/dev/null || baseline=redis
 	for partitions in 1 16 128; do
-		sides=("broker: with_gateway $partitions count_cpu broker_cpu_ns http-poll 100 $partitions")
-		[ -z "$baseline" ] || sides+=("redis: fresh_redis no count_cpu redis_cpu_ns redis-poll 100 $partitions")
+		sides=("broker: with_gateway $partitions count_cpu broker_cpu_ns raw http-poll 100 $partitions")
+		[ -z "$baseline" ] || sides+=("redis: fresh_redis no count_cpu redis_cpu_ns raw redis-poll 100 $partitions")
 		alternate_builds "${sides[@]}"
 		title "100 followers of $partitions partitions, 100 B x 1: the servers' processor time for each delivered record"
 		figure request_ns us 1e3

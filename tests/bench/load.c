@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <sys/epoll.h>
 
-enum { CONNECTIONS_MAX = 64, WARM_UP_MAX_US = 500000 };
+enum { CONNECTIONS_MAX = 1000, WARM_UP_MAX_US = 500000 };
 
 static struct connection {
 	int fd;
@@ -64,10 +64,11 @@ load_run(const struct load *load, const long *arguments)
 	int epoll_fd = epoll_create1(0);
 	int64_t start_us;
 
-	if (count > CONNECTIONS_MAX || partitions == 0)
-		errx(1, "use at most %d connections and at least one partition", CONNECTIONS_MAX);
-	for (int i = 0; i < count; i++) {
+	if (MAX(count, random_partitions) > CONNECTIONS_MAX || partitions == 0)
+		errx(1, "use 1 to %d connections and partitions", CONNECTIONS_MAX);
+	for (int i = 0; i < MAX(count, random_partitions); i++)
 		load->put_request(&connections[i].request, i % partitions);
+	for (int i = 0; i < count; i++) {
 		connections[i].fd = io_connect(arguments[1]);
 		io_watch(epoll_fd, connections[i].fd, i);
 	}
@@ -80,8 +81,6 @@ load_run(const struct load *load, const long *arguments)
 void
 load_run_at_random(const struct load *load, const long *arguments)
 {
-	if (arguments[2] > CONNECTIONS_MAX)
-		errx(1, "use at most %d partitions", CONNECTIONS_MAX);
-	random_partitions = arguments[2];
-	load_run(load, (long[]){ arguments[0], arguments[1], CONNECTIONS_MAX, arguments[2] });
+	random_partitions = arguments[3];
+	load_run(load, arguments);
 }

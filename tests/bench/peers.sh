@@ -129,35 +129,47 @@ streams_cpu_ns() {
 	awk '{ printf "%.0f\n", ($14 + $15) * 1e7 }' "/proc/$load/stat"
 }
 
-# compare_posts ACK DURABILITY
+# post_with_CLIENT CONNECTIONS PARTITIONS ACK
+post_with_probe() {
+	local forced=1
+	[ "$3" = forced ] || forced=0
+	raw http-random "$1" "$2" $forced
+}
+
+post_with_wrk() {
+	wrk -t 1 -c "$1" -d $(((ms + 999) / 1000)) -s "$wrk_script" "http://127.0.0.1:$port" -- "$2" "$3" | tail -n 2
+}
+
+# compare_posts ACK DURABILITY CONNECTIONS:PARTITIONS:RATE_GOAL:CPU_GOAL...
 compare_posts() {
-	local count forced=1
-	[ "$1" = forced ] || forced=0
+	local client=${BENCH_CLIENT:-probe} shape connections count rate cpu post
 	if ! type -P durable-streams-server >/dev/null; then
 		title 'skipped; run "cargo install --locked durable-streams --version 0.1.5", and add its program to PATH'
 		return
 	fi
-	need curl
+	need curl "$client"
 	need_disk
-	for count in 1 8 64; do
-		alternate "peer: fresh_streams $2 $count count_cpu streams_cpu_ns http-random $count $forced" \
-		    "broker: with_gateway $count count_cpu broker_cpu_ns http-random $count $forced"
-		title "256 B x 1, $1, 64 connections, to a random partition of $count; ratios to Durable Streams ($2)"
+	for shape in "${@:3}"; do
+		IFS=: read -r connections count rate cpu <<<"$shape"
+		post="post_with_$client $connections $count $1"
+		alternate_builds "peer: fresh_streams $2 $count count_cpu streams_cpu_ns $post" \
+		    "broker: with_gateway $count count_cpu broker_cpu_ns $post"
+		title "256 B x 1, $1, $connections connections of $client, to a random partition of $count; the peer has $2"
 		figure records_per_s krec/s 1e3
 		show peer 'rate, Durable Streams'
-		show broker 'rate, gateway' peer
+		show_builds broker 'rate, gateway' peer "${rate:+>=${rate}x}"
 		figure request_ns us 1e3
 		show peer 'CPU, Durable Streams'
-		show broker 'CPU, gateway and broker' peer '<=1.3x'
+		show_builds broker 'CPU, gateway and broker' peer "${cpu:+<=${cpu}x}"
 	done
 }
 
 row_http_written() {
-	compare_posts written memory
+	compare_posts written memory 64:1:1.1:1.0 64:8:0.95:1.3 64:64:0.9:1.3 1000:64:0.9:1.2 8:8 1:8
 }
 
 row_http_forced() {
-	compare_posts forced wal
+	compare_posts forced wal 64:1:1.2:0.85 64:8:1.0:1.1 64:64:0.9:1.3
 }
 
 start_kafka() {
@@ -169,6 +181,7 @@ start_kafka() {
 	echo "Kafka $kafka_version, Redis $(redis-server --version | sed 's/.* v=\([^ ]*\).*/\1/')"
 }
 
+wrk_script=$(realpath "$(dirname "$0")/posts.lua")
 http_rows='http_written http_forced'
 [ -x "$build/loggateway" ] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-produce read forced $http_rows}"

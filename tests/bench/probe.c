@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sysexits.h>
 
-enum { ARGUMENTS_MAX = 4 };
+enum { ARGUMENTS_MAX = 5 };
 
 static const struct command {
 	const char *name;
@@ -37,7 +37,7 @@ static const struct command {
 	{ "replay", raw_replay, 1, "PORT" },
 	{ "http-batches", http_post_batches, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "http-singles", http_post_singles, 4, "MS PORT CONNECTIONS PARTITIONS" },
-	{ "http-random", http_post_random, 4, "MS PORT PARTITIONS FORCED" },
+	{ "http-random", http_post_random, 5, "MS PORT CONNECTIONS PARTITIONS FORCED" },
 	{ "http-lines", http_post_lines, 3, "MS PORT CONNECTIONS" },
 	{ "http-keyed-lines", http_post_keyed_lines, 3, "MS PORT CONNECTIONS" },
 	{ "http-shares", http_post_shares, 4, "MS PORT PARTITIONS FORCED" },

@@ -46,7 +46,7 @@ struct load {
 
 /* The arguments are MS PORT CONNECTIONS PARTITIONS. A warm-up of a quarter of MS, at most half a second, comes first. */
 void load_run(const struct load *load, const long *arguments);
-/* The arguments are MS PORT PARTITIONS. Each request of the 64 connections goes to a random partition. */
+/* The same, but each request goes to a random partition. */
 void load_run_at_random(const struct load *load, const long *arguments);
 
 /* polls.c: all followers are at the same place, so they send the same request. */

@@ -41,7 +41,7 @@ post_at_random() {
 	local status=0
 	topics=$'t = 2\n[gateway]\nlisten = 127.0.0.1:0' start_broker
 	await grep -q '^gateway: address=' broker.err
-	"$build/tests/bench/probe" http-random 1 "$(sed -n 's/^gateway: address=127.0.0.1://p' broker.err)" "$1" 1 \
+	"$build/tests/bench/probe" http-random 1 "$(sed -n 's/^gateway: address=127.0.0.1://p' broker.err)" 64 "$1" 1 \
 	    >figures 2>probe.err || status=$?
 	logbroker consume t/0 >first
 	logbroker consume t/1 >second
