@@ -433,6 +433,39 @@ START_TEST(an_old_broker_is_asked_again_after_ten_minutes)
 }
 END_TEST
 
+/* The first METADATA counts as three round trips. */
+START_TEST(a_distant_broker_gets_no_shared_link)
+{
+	start_tapped(NULL);
+	broker_freeze_worker(&broker, broker.workers[0]);
+	send_posts(1, 0, "", SMALL);
+	await_count(&tap.links, 1);
+	pass_time(3 * (25 + _i));
+	broker_thaw_worker(&broker, broker.workers[0]);
+	expect_status(posts, 1, 204);
+	ck_assert_int_eq(tap.sent[_i == 0 ? SHARED : OWN], 1);
+	end_tapped();
+}
+END_TEST
+
+/* To the gateway, this looks like a slow link: an answer after 20 s, and the next after 31 s. */
+START_TEST(an_append_that_nothing_has_overtaken_waits_while_the_link_makes_progress)
+{
+	start_tapped(NULL);
+	hold_partition(FLUSH);
+	expect_way(1, SHARED);
+	tap.delays = true;
+	send_posts(1, 1, "", SMALL);
+	send_posts(1, 0, "ack=forced", SMALL);
+	await_count(&tap.sent[SHARED], 3);
+	pass_time(20000);
+	tap.delays = false;
+	expect_status(&posts[1], 1, 204);
+	pass_time(11000);
+	end_tapped();
+}
+END_TEST
+
 /* ---- one slow partition ---- */
 
 /* A written append does not wait for a mere flush, unless visibility is durable. */
@@ -654,6 +687,8 @@ main(void)
 	tcase_add_test(shared, a_busy_link_needs_an_answer_in_the_last_100_ms);
 	tcase_add_test(shared, an_append_waits_100_ms_for_the_links_confirmation);
 	tcase_add_loop_test(shared, an_old_broker_is_asked_again_after_ten_minutes, 0, 2);
+	tcase_add_loop_test(shared, a_distant_broker_gets_no_shared_link, 0, 2);
+	tcase_add_test(shared, an_append_that_nothing_has_overtaken_waits_while_the_link_makes_progress);
 	tcase_add_loop_test(shared, a_slow_partition_delays_no_other, 0, 2 * (PACING + 1));
 	tcase_add_loop_test(shared, thousands_of_clients_of_a_slow_partition_delay_no_other, 0, PACING + 1);
 	tcase_add_test(shared, an_endless_flush_gives_502_while_the_link_serves_others);
