@@ -71,7 +71,7 @@ part_gcc() {
 
 part_everyday() {
 	export LOGBROKER_BUILD=$PWD/build/everyday
-	configure everyday gcc '-g1 -Og' --disable-shared && build_tests everyday '-g1 -Og' check TESTS= &&
+	configure everyday gcc '-g1 -Og' && build_tests everyday '-g1 -Og' check TESTS= &&
 	    LOGBROKER_TEST_OMIT=" $(grep -v '^#' tests/run/costly | xargs) " run_check everyday $((7 * jobs)) everyday
 }
 
