@@ -28,7 +28,9 @@ test_helpers += \
 %C%_interrupt_so_LDFLAGS = -XCClinker -shared
 %C%_interrupt_so_LDADD =
 %C%_wallclock_so_SOURCES = %D%/wallclock.c
-%C%_wallclock_so_CFLAGS = $(AM_CFLAGS) -fPIC
+# Shells load it too, and they have no sanitizer's runtime.
+%D%/wallclock.o: %D%/wallclock.c tests/kit/clockhold.h
+	$(AM_V_CC)$(COMPILE) -fPIC -fno-sanitize=all -c -o $@ $(srcdir)/%D%/wallclock.c
 %C%_wallclock_so_LDFLAGS = -XCClinker -shared
 %C%_wallclock_so_LDADD =
 %C%_coldread_so_SOURCES = %D%/coldread.c
