@@ -68,7 +68,7 @@ class Launcher:
     def __init__(self, cases: dict[str, Callable[[], int]], seconds: int) -> None:
         """Call it before any thread starts. A case gets the present environment, and returns its status within `seconds`."""
         self._cases, self._seconds = cases | {"namespaces": lambda: 0}, seconds
-        self.starting = threading.Semaphore(2 * PROCESSORS)  # more starts at once would starve the cases that check a deadline
+        self.starting = threading.Semaphore(PROCESSORS)  # more starts at once would starve the cases that check a deadline
         self._requests, server = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with server:
             fork(partial(self._serve, server))

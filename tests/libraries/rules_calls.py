@@ -150,7 +150,7 @@ def the_deadline_covers_connecting(scene: Scene) -> None:
 @rule(3, seconds=2)
 def the_deadline_covers_sending(scene: Scene) -> None:
     scene.proxy.otherwise = lambda _: threading.Event().wait()
-    scene.proxied.start("append", record="x" * 1_000_000, timeout=2).times_out(2, "Unavailable")
+    scene.proxied.start("append", record="x" * 400_000, timeout=2).times_out(2, "Unavailable")  # the sockets take 256 KiB
 
 
 @rule(3, seconds=6)
