@@ -221,11 +221,11 @@ struct lines_seen {
 	uint8_t first;		/* the first byte of the first line that is not blank, or 0 */
 };
 
-/* Warns once of each: a consumer that parses JSON would stop at a byte order mark or a blank line, at every start. */
+/* Warns once of each: a consumer that parses JSON would stop at a byte order mark, a blank line or a lone [, at every start. */
 static void
 check_line(const char *input, const struct framing_record *line, struct lines_seen *seen)
 {
-	size_t at = line->size >= 3 && memcmp(line->payload, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	size_t at = line->size >= 3 && memcmp(line->payload, "\xef\xbb\xbf", 3) == 0 ? 3 : 0, end = line->size;
 	bool had_blank_json = seen->blank && seen->first == '{';
 
 	if (at > 0 && !seen->mark)
@@ -234,6 +234,11 @@ check_line(const char *input, const struct framing_record *line, struct lines_se
 	seen->mark |= at > 0;
 	while (at < line->size && isspace(line->payload[at]))
 		at++;
+	while (end > at && isspace(line->payload[end - 1]))
+		end--;
+	if (line->position == 0 && end == at + 1 && line->payload[at] == '[')
+		tool_say("%s: each line of this JSON array becomes a record (split it with jq -c '.[]'); sending it unchanged",
+		    input);
 	if (at == line->size)
 		seen->blank = true;
 	else if (seen->first == 0)
