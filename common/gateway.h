@@ -71,7 +71,7 @@ struct gateway_board {
 	_Atomic int64_t answers[GATEWAY_STATUS_LIMIT];		/* by HTTP status */
 	_Atomic int64_t refused, timed_out, accept_pauses, memory_short_s;
 	_Atomic int start_error;	/* the errno of a failed exec, or 0 */
-	_Atomic int has_one_server;	/* set by the parent: all connections reach the same process */
+	_Atomic int parent_is_serve;	/* the records are in Kafka, and all connections reach the same process */
 };
 
 #endif

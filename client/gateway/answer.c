@@ -47,8 +47,8 @@ put_date(void)
 	put_text(line);
 }
 
-struct output *
-answer_begin(const struct client *client, int status)
+static struct output *
+begin_head(const struct client *client, int status, const char *cache_header)
 {
 	const char *origin = http_header(client->http, "Origin");
 
@@ -60,7 +60,8 @@ answer_begin(const struct client *client, int status)
 	put_text(http_reason(status));
 	put_text("\r\n");
 	put_date();
-	put_text("Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
+	put_text(cache_header);
+	put_text("X-Content-Type-Options: nosniff\r\n"
 	    "Content-Security-Policy: sandbox; default-src 'none'\r\nCross-Origin-Resource-Policy: same-origin\r\n");
 	if (origin != NULL && guard_allows_origin(site.rules->allow_origin, origin)) {
 		put_text("Access-Control-Allow-Origin: ");
@@ -73,6 +74,19 @@ answer_begin(const struct client *client, int status)
 		    "Logbroker-Version\r\n");
 	}
 	return &head;
+}
+
+struct output *
+answer_begin(const struct client *client, int status)
+{
+	return begin_head(client, status, "Cache-Control: no-store\r\n");
+}
+
+/* A proxy that compresses would hold the events back. It may still compress other answers. */
+struct output *
+answer_begin_events(const struct client *client)
+{
+	return begin_head(client, 200, "Cache-Control: no-store, no-transform\r\n");
 }
 
 struct output *

@@ -10,6 +10,7 @@
 
 /* Begins an answer. Both buffers are shared by all clients, so it must be sent before another one begins. */
 struct output *answer_begin(const struct client *client, int status);
+struct output *answer_begin_events(const struct client *client);
 struct output *answer_begin_body(void);
 
 void answer_put_offset(struct output *head, int64_t next_offset);

@@ -137,8 +137,9 @@ classify_failure(void *context, struct lb_metadata *metadata, const struct lb_er
 			examine_failure(exchange);
 		else if (error == NULL && lb_metadata_status(metadata->topics, exchange->query.partition) == LB_PARTITION_OPEN &&
 		    clock_now_ns() < exchange->append.sent_ns + SITE_MS(FAILED_MS))
-			exchange_fail(exchange, 503, "the broker cannot write to this partition; its disk may be full; "
-			    "the server's log says why");
+			exchange_fail(exchange, 503, site.board->parent_is_serve ?
+			    "Kafka refuses the append; logbroker-kafka serve may lack the ACL Write; its log says why" :
+			    "the broker cannot write to this partition; its disk may be full; the server's log says why");
 		else
 			report_unknown(exchange);
 	}
@@ -269,7 +270,9 @@ on_produced(void *context, const struct lb_produced *produced, const struct lb_e
 	else if (error->code == LB_OFFSET_MISMATCH && is_conditional(exchange))
 		examine_mismatch(exchange);
 	else if (error->code == LB_UNSUPPORTED_VERSION && is_conditional(exchange))
-		exchange_fail(exchange, 501, "the broker is too old for expect, or is logbroker-kafka serve --shared; "
+		exchange_fail(exchange, 501, site.board->parent_is_serve ?
+		    "logbroker-kafka serve --shared refuses expect; nothing was stored, give this topic a serve without --shared" :
+		    "the broker is too old for expect, or is logbroker-kafka serve --shared; "
 		    "nothing was stored, upgrade the broker or give this topic a serve without --shared");
 	else if (error->code == LB_OUTCOME_UNKNOWN || error->code > LB_ACCESS_DENIED)
 		report_unknown(exchange);
@@ -338,7 +341,7 @@ send_batch(struct exchange *exchange, struct lb_connection *connection)
 	if (is_conditional(exchange) && ((int64_t)batch.count < exchange->append.body.record_count || batch.bytes > limit)) {
 		free(batch.records);
 		exchange_fail(exchange, 413, "with expect, the records must fit one batch of %zu bytes, counting 4 more for each; "
-		    "nothing was stored, send fewer or raise max_frame_bytes", limit);
+		    "nothing was stored, send fewer; max_frame_bytes sets that limit, up to 8 MiB", limit);
 		return;
 	}
 	code = submit_batch(exchange, connection, &batch, &error);
@@ -371,11 +374,11 @@ static void
 on_described(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	lb_metadata_free(metadata);
-	if (site.board->has_one_server)
+	if (site.board->parent_is_serve)
 		on_confirmed(context, NULL, error);
 }
 
-/* Any worker answers METADATA, but only the partition's answers FIND. With a single server, METADATA is enough. */
+/* Any worker answers METADATA, but only the partition's answers FIND. serve is one process, so METADATA is enough there. */
 static void
 confirm_connection(struct uplink *link, const struct query *query)
 {
@@ -384,7 +387,7 @@ confirm_connection(struct uplink *link, const struct query *query)
 
 	link->asking = true;
 	if (lb_connection_submit_describe(link->connection, &topic, 1, on_described, link, &error) != LB_OK ||
-	    (!site.board->has_one_server &&
+	    (!site.board->parent_is_serve &&
 	    lb_connection_submit_find(link->connection, topic, query->partition, 0, on_confirmed, link, &error) != LB_OK))
 		on_confirmed(link, NULL, &error);
 }

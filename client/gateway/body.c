@@ -15,6 +15,9 @@
 #include "client/shared/text.h"
 #include "common/signature.h"
 
+#define SIZE_ADVICE "; send smaller records; no setting allows more than 8 MiB, and below that see "
+#define SIZE_KEYS "max_frame_bytes and segment_bytes in broker.ini"
+
 enum { UNPACK_BYTES = 64 * 1024, GZIP_WINDOW = 16 + MAX_WBITS, FIRST_RECORDS = 16, CHARSET_BYTES = 32, TYPE_BYTES = 64 };
 
 int
@@ -308,7 +311,9 @@ body_advise(const struct body *body, int status)
 {
 	if (status == 400 && body->form == QUERY_JSON)
 		return "; if each line is a record, add ?framing=lines to store the lines unchecked";
-	return status == 413 ? "; send smaller records, or check max_frame_bytes and segment_bytes in broker.ini" : "";
+	if (status != 413)
+		return "";
+	return site.board->parent_is_serve ? SIZE_ADVICE "max.message.bytes in Kafka, and " SIZE_KEYS : SIZE_ADVICE SIZE_KEYS;
 }
 
 struct body_batch

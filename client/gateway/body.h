@@ -40,7 +40,7 @@ int body_visit(struct body *body, body_visitor *visit, void *context, char *prob
 
 int body_check(struct body *body, size_t max_record_bytes, char *problem);
 
-/* Returns what to add to an error with this status from body_visit or body_check, or "". */
+/* Returns what to add to an error with this status about the records, or "". */
 const char *body_advise(const struct body *body, int status);
 
 /* Takes the records from the cursor on, at least one and otherwise at most `max_bytes`. Does not move the cursor. */

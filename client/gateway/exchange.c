@@ -279,11 +279,12 @@ exchange_take_error(struct exchange *exchange, const struct lb_error *error)
 		exchange_fail(exchange, 404, "the broker has no such topic or partition; GET /topics lists them");
 		break;
 	case LB_ACCESS_DENIED:
-		exchange_fail(exchange, 403, "the broker refuses the gateway; add it to the topic's rules in broker.ini, "
-		    "or use a server without --read-only");
+		exchange_fail(exchange, 403, site.board->parent_is_serve ?
+		    "logbroker-kafka serve runs with --read-only; use a server without it" :
+		    "the broker refuses the gateway; add it to the topic's rules in broker.ini, or use a server without --read-only");
 		break;
 	case LB_RECORD_TOO_LARGE:
-		exchange_fail(exchange, 413, "the broker refuses the size; check max_frame_bytes and segment_bytes in broker.ini");
+		exchange_fail(exchange, 413, "the broker refuses the size%s", body_advise(&exchange->append.body, 413));
 		break;
 	case LB_STORAGE_FAILURE:
 		exchange_retry(exchange, "the broker cannot use this partition; see its log");

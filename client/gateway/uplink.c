@@ -155,7 +155,7 @@ uplink_share(enum uplink_use use, int32_t group, int32_t partition, size_t bytes
 	int64_t now_ns = clock_now_ns();
 	struct uplink *link;
 
-	if (bytes > SHARED_BODY_BYTES || site.board->has_one_server || now_ns < sharing_resumes_ns)
+	if (bytes > SHARED_BODY_BYTES || site.board->parent_is_serve || now_ns < sharing_resumes_ns)
 		return NULL;
 	/* A distant worker would often seem stopped, and the append would then wait for a new link. */
 	if (site.runs_alone && round_trip_ms > UPLINK_FLOWING_MS / 4)
@@ -259,7 +259,7 @@ is_worker_stalled(const struct uplink *link)
 	struct tcp_info info;
 	int unread = 0;
 
-	if (site.board->has_one_server || link->confirmed || link->progress_ns >= link->watched_ns)
+	if (site.board->parent_is_serve || link->confirmed || link->progress_ns >= link->watched_ns)
 		return false;
 	if (read_tcp_info(link, &info))
 		return link->use == UPLINK_DESCRIBE && has_calls(link) && info.tcpi_bytes_acked > 1 && info.tcpi_unacked == 0;

@@ -240,7 +240,7 @@ gateway_new(const struct gateway_site *site)
 void
 gateway_set_one_server(struct gateway *gateway)
 {
-	gateway->board->has_one_server = true;
+	gateway->board->parent_is_serve = true;
 }
 
 void

@@ -108,7 +108,7 @@ the_largest_request_is_sent_whole() {
 a_request_above_max_frame_bytes_is_refused() {
 	broker_keys='max_frame_bytes = 64KiB' start_broker
 	head -c $((65536 - 28 - 4)) /dev/zero >fits
-	fails 3 "nothing was written; with --expect, the whole input must fit the broker's max_frame_bytes" \
+	fails 3 "nothing was written; with --expect, the whole input must fit 8 MiB and the broker's max_frame_bytes" \
 	    --expect 0 --framing none t/0 < <(cat fits; printf a)
 	logbroker produce --expect 0 --framing none t/0 fits
 	stop_broker

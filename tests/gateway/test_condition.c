@@ -36,7 +36,8 @@ END_TEST
 /* A PRODUCE to "t" with a condition has 28 bytes, and 4 for each record. So 992 bytes fit as one record, and 988 as two. */
 START_TEST(a_body_is_never_split)
 {
-	static const char record[] = "takes at most 992;", batch[] = "one batch of 996 bytes";
+	static const char record[] = "takes at most 992;", batch[] = "one batch of 996 bytes, counting 4 more for each; "
+	    "nothing was stored, send fewer; max_frame_bytes sets that limit, up to 8 MiB";
 	static const struct { const char *parameter; int first, second, status; const char *text; } rows[] = {
 		{ "expect=0", 1001, 0, 413, record }, { "expect=0", 993, 0, 413, record },
 		{ "", 1001, 0, 413, "takes at most 1000; nothing was stored; send smaller records" },

@@ -48,10 +48,12 @@ static void
 check_answer(const struct web *web, const char *line, int status, const char *text)
 {
 	const char *body = (char *)web->body.data;
+	const char *caching = strstr(web->head, "text/event-stream") != NULL ? "Cache-Control: no-store, no-transform\r\n" :
+	    "Cache-Control: no-store\r\n";
 
 	ck_assert_msg(web->status == status && (strstr(web->head, text) != NULL || strstr(body, text) != NULL),
 	    "%s: expected %d with '%s', got\n%s%s", line, status, text, web->head, body);
-	ck_assert(strstr(web->head, "Cache-Control: no-store\r\n") != NULL && strstr(web->head, ": nosniff\r\n") != NULL &&
+	ck_assert(strstr(web->head, caching) != NULL && strstr(web->head, ": nosniff\r\n") != NULL &&
 	    strstr(web->head, "Content-Security-Policy: sandbox") != NULL && strstr(web->head, "\r\nDate: ") != NULL);
 	ck_assert_int_eq(strstr(web->head, "\r\nLogbroker-Version: " PACKAGE_VERSION "\r\n") != NULL, status >= 400);
 	if (status >= 400 && strncmp(line, "HEAD", 4) != 0)
@@ -557,7 +559,8 @@ START_TEST(a_body_above_max_frame_bytes_goes_in_order)
 	expect_lines(&web, lines);
 	/* The last record is too large, so the others are not stored either. */
 	memset(lines + size / 4, 'x', size - size / 4);
-	web_expect_answer("POST /topics/t/0", NULL, lines, 413, "nothing was stored");
+	web_expect_answer("POST /topics/t/0", NULL, lines, 413, "nothing was stored; send smaller records; no setting allows more "
+	    "than 8 MiB, and below that see max_frame_bytes and segment_bytes in broker.ini\n");
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), web_number(&web, "Stream-Next-Offset"));
 	free(lines);
 	web_close(&web);

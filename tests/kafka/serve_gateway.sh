@@ -133,12 +133,16 @@ a_slow_kafka_does_not_count_as_a_stalled_worker() {
 	stop_serve
 }
 
-a_refused_append_points_to_the_log() {
+a_refused_append_names_its_cause_in_kafka() {
 	prepare
-	start_serve --gateway
+	start_serve --gateway --shared
+	answers 501 '/topics/t/0?expect=0' -d one
+	grep -q '^logbroker-kafka serve --shared refuses expect' body
+	printf %09000000d 0 | answers 413 /topics/t/0 --data-binary @-
+	grep -q 'max.message.bytes in Kafka' body
 	mock fail 0 87
 	answers 503 /topics/t/0 -d one
-	grep -q "its disk may be full; the server's log says why" body
+	grep -q "^Kafka refuses .* ACL Write.* its log says why" body
 	stop_serve
 }
 
@@ -307,6 +311,7 @@ read_only_refuses_http_appends() {
 	mock produce t 0 one
 	start_serve --gateway --read-only --listen 127.0.0.1:0
 	answers 403 /topics/t/0 -d two
+	grep -q '^logbroker-kafka serve runs with --read-only' body
 	answers 200 /topics/t/0
 	[ "$(<body)" = one ]
 	stop_serve
@@ -380,7 +385,7 @@ the_option_needs_a_file() {
 check http_and_native_clients_share_the_records
 check a_standalone_gateway_appends_each_record_once
 check a_slow_kafka_does_not_count_as_a_stalled_worker
-check a_refused_append_points_to_the_log
+check a_refused_append_names_its_cause_in_kafka
 check the_ready_line_waits_for_the_gateway
 check the_rules_see_the_http_client
 check the_private_socket_refuses_other_processes
