@@ -68,8 +68,8 @@ choose_link(const struct exchange *exchange)
 	size_t bytes = exchange->append.body.buffer.size;
 	struct uplink *shared = NULL;
 
-	if (exchange->parent != NULL && exchange->append.shared_lane < 0)
-		return uplink_choose(use, exchange->group, exchange->append.shared_lane, exchange->parent->append.body.buffer.size);
+	if (exchange->parent != NULL && exchange->append.link_tag < 0)
+		return uplink_choose(use, exchange->group, exchange->append.link_tag, exchange->parent->append.body.buffer.size);
 	if (exchange->parent == NULL && !is_conditional(exchange) && !exchange->append.needs_own_link)
 		shared = uplink_share(use, exchange->group, partition, bytes);
 	return shared != NULL ? shared : uplink_choose(use, exchange->group, partition, bytes);

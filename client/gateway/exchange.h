@@ -60,7 +60,7 @@ struct exchange {
 		struct body_batch batch;	/* the batch in flight, without its records */
 		size_t refused_bytes;		/* size of a batch that was too large for the broker; 0: none */
 		int64_t stored, first_offset, sent_ns;
-		int32_t shared_lane;		/* if negative, it replaces the partition in uplink_choose */
+		int32_t link_tag;		/* if negative, it replaces the partition in uplink_choose */
 		bool needs_own_link;		/* it does not try the shared link again */
 	} append;
 	struct {

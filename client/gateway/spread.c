@@ -26,7 +26,7 @@ enum {
 	PART_BYTES = sizeof(struct exchange) + 512,	/* A part also has a timer and a call to the broker. */
 	LATE_MS = 1000,
 	MARK_MS = 60000,	/* A success clears only marks older than this, because a full disk still accepts small records. */
-	LANE_ROUNDS = 64,
+	TAG_ROUNDS = 64,
 };
 
 /* Each partition has a mark, at its number in the roster. A reload keeps the marks. */
@@ -36,7 +36,7 @@ static struct mark {
 } *marks;
 static size_t mark_count;
 
-static int32_t lane_round;	/* see number_shared_lane */
+static int32_t tag_round;	/* see choose_link_tag */
 static int64_t running_parts;	/* of all requests */
 
 static void send_shares(struct exchange *exchange);
@@ -86,7 +86,7 @@ mark_late_parts(struct exchange *exchange)
 	LIST_FOREACH(part, &exchange->spread.parts, sibling)
 		mark_partition(part, exchange->spread.began_ns);
 	if (exchange->spread.next > 0)
-		lane_round = (lane_round + 1) % LANE_ROUNDS;
+		tag_round = (tag_round + 1) % TAG_ROUNDS;
 }
 
 /*
@@ -94,9 +94,9 @@ mark_late_parts(struct exchange *exchange)
  * late, so that further requests do not wait on the same link.
  */
 static int32_t
-number_shared_lane(const struct exchange *exchange)
+choose_link_tag(const struct exchange *exchange)
 {
-	return -1 - (exchange_number_topic(exchange) * LANE_ROUNDS + lane_round);
+	return -1 - (exchange_number_topic(exchange) * TAG_ROUNDS + tag_round);
 }
 
 static struct keys_share *
@@ -139,16 +139,16 @@ end_all_parts(struct exchange *exchange)
 		exchange_end(LIST_FIRST(&exchange->spread.parts));
 }
 
-/* With a `shared_lane` of 0, the part uses its partition's own link. */
+/* With a `link_tag` of 0, the part uses its partition's own link. */
 static void
-begin_part(struct exchange *exchange, int32_t partition, int32_t shared_lane)
+begin_part(struct exchange *exchange, int32_t partition, int32_t link_tag)
 {
 	struct keys_share *share = get_share(exchange, partition);
 	struct exchange *part = exchange_new_part(exchange);
 
 	part->query.partition = partition;
 	part->append.body = keys_view_share(&exchange->append.body, share);
-	part->append.shared_lane = shared_lane;
+	part->append.link_tag = link_tag;
 	part->attempt = append_attempt;
 	part->on_end = end_part;
 	share->record_count = 0;
@@ -207,7 +207,7 @@ send_shares(struct exchange *exchange)
 	exchange_wait(exchange, clock_now_ns() + SITE_MS(LATE_MS), mark_late_parts);
 	for (; exchange->spread.next < count_shares(exchange) && may_begin_part(exchange); exchange->spread.next++)
 		if (get_share(exchange, exchange->spread.next)->record_count > 0)
-			begin_part(exchange, exchange->spread.next, number_shared_lane(exchange));
+			begin_part(exchange, exchange->spread.next, choose_link_tag(exchange));
 	if (exchange->spread.part_count == 0)
 		answer_request(exchange);
 }

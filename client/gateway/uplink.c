@@ -19,7 +19,7 @@ enum {
 	TIMEOUT_MIN_MS = 30000, DAY_MS = 86400000, IDLE_MS = 5000, PATIENCE_MIN_MS = 200,
 	OPENING_TRIPS = 3,		/* round trips before the first answer through a tunnel: TCP, TLS and the request */
 	DISTANT_PATIENCE_MS = 2500,	/* A request gets 503 after 3 s, so this leaves time to try another worker. */
-	LANES = 32, LARGE_LANES = 24,	/* the remaining lanes are reserved for small requests */
+	GROUP_LINKS = 32, LARGE_LINKS = 24,	/* the remaining links are reserved for small requests */
 	SHARED_BODY_BYTES = 16 * 1024,	/* larger appends gain nothing on the shared link */
 	SHARED_APPENDS = 1024,		/* well below the number of owed answers at which a worker stops reading */
 	SHARING_PAUSE_MS = 600000,
@@ -29,7 +29,7 @@ enum {
 static void *tree;
 static LIST_HEAD(, uplink) links;
 static int64_t following;	/* the number of UPLINK_FOLLOW connections */
-static int64_t further_lanes;	/* the number of lanes after each group's first */
+static int64_t further_links;	/* the number of links after each group's first */
 static int64_t sharing_resumes_ns;
 static int64_t round_trip_ms = DISTANT_PATIENCE_MS;	/* of the last METADATA; long until it is known */
 
@@ -42,13 +42,13 @@ compare_links(const void *one, const void *other)
 		return a->use < b->use ? -1 : 1;
 	if (a->number != b->number)
 		return a->number < b->number ? -1 : 1;
-	return a->lane != b->lane ? a->lane - b->lane : strcmp(a->topic, b->topic);
+	return a->rank != b->rank ? a->rank - b->rank : strcmp(a->topic, b->topic);
 }
 
 static struct uplink *
-find_lane(enum uplink_use use, const char *topic, int32_t number, int lane)
+find_link(enum uplink_use use, const char *topic, int32_t number, int rank)
 {
-	struct uplink key = { .use = use, .number = number, .lane = lane, .patience_ms = PATIENCE_MIN_MS }, **found, *link;
+	struct uplink key = { .use = use, .number = number, .rank = rank, .patience_ms = PATIENCE_MIN_MS }, **found, *link;
 
 	memcpy(key.topic, topic, strnlen(topic, LB_TOPIC_NAME_MAX));
 	found = tfind(&key, &tree, compare_links);
@@ -66,7 +66,7 @@ find_lane(enum uplink_use use, const char *topic, int32_t number, int lane)
 struct uplink *
 uplink_find(enum uplink_use use, const char *topic, int32_t number)
 {
-	return find_lane(use, topic, number, 0);
+	return find_link(use, topic, number, 0);
 }
 
 struct uplink *
@@ -95,49 +95,49 @@ has_work(const struct uplink *link)
 	return has_calls(link) || !TAILQ_EMPTY(&link->waiting);
 }
 
-/* The memory that the connection needs with one more request. A group's first lane is outside the budget. */
+/* The memory that the connection needs with one more request. A group's first link is outside the budget. */
 static size_t
 estimate_memory(const struct uplink *link, size_t bytes)
 {
-	if (link->lane == 0)
+	if (link->rank == 0)
 		return 0;
 	return writes(link) ?
 	    MIN(link->unanswered_bytes + bytes, UPLINK_WINDOW_BYTES + (size_t)site.rules->max_frame_bytes) : bytes;
 }
 
 static struct uplink *
-find_free_lane(struct uplink *first, size_t bytes)
+find_free_link(struct uplink *first, size_t bytes)
 {
 	bool is_small = bytes <= BUFFER_SMALL_BYTES;
 	struct uplink *link = first;
 
-	while (has_work(link) && link->lane + 1 < (is_small ? LANES : LARGE_LANES)) {
-		if (link->next_lane == NULL && further_lanes >= site.rules->max_connections / 4)
+	while (has_work(link) && link->rank + 1 < (is_small ? GROUP_LINKS : LARGE_LINKS)) {
+		if (link->next_in_group == NULL && further_links >= site.rules->max_connections / 4)
 			break;
-		further_lanes += link->next_lane == NULL;
-		if (link->next_lane == NULL)
-			link->next_lane = find_lane(link->use, "", link->number, link->lane + 1);
-		link = link->next_lane;
+		further_links += link->next_in_group == NULL;
+		if (link->next_in_group == NULL)
+			link->next_in_group = find_link(link->use, "", link->number, link->rank + 1);
+		link = link->next_in_group;
 	}
 	return is_small || buffer_may_hold(link->held_bytes, estimate_memory(link, bytes), writes(link)) ? link : first;
 }
 
 /* Returns the link from `link` on that has requests of the partition, or NULL. */
 static struct uplink *
-find_busy_lane(struct uplink *link, int32_t partition)
+find_busy_link(struct uplink *link, int32_t partition)
 {
 	while (link != NULL && (link->partition != partition || !has_work(link)))
-		link = link->next_lane;
+		link = link->next_in_group;
 	return link;
 }
 
 struct uplink *
 uplink_choose(enum uplink_use use, int32_t group, int32_t partition, size_t bytes)
 {
-	struct uplink *first = uplink_find(use, "", group), *link = find_busy_lane(first, partition);
+	struct uplink *first = uplink_find(use, "", group), *link = find_busy_link(first, partition);
 
 	if (link == NULL)
-		link = find_free_lane(first, bytes);
+		link = find_free_link(first, bytes);
 	link->partition = partition;
 	buffer_hold(&link->held_bytes, MAX(link->held_bytes, estimate_memory(link, bytes)));
 	return link;
@@ -161,7 +161,7 @@ uplink_share(enum uplink_use use, int32_t group, int32_t partition, size_t bytes
 	if (site.runs_alone && round_trip_ms > UPLINK_FLOWING_MS / 4)
 		return NULL;
 	/* The worker would decline each append of a paced partition. */
-	if (find_busy_lane(uplink_find(use, "", group), partition) != NULL)
+	if (find_busy_link(uplink_find(use, "", group), partition) != NULL)
 		return NULL;
 	link = uplink_find(UPLINK_SHARED, "", group);
 	if (has_calls(link) && MAX(link->progress_ns, link->busy_ns) <= now_ns - SITE_MS(UPLINK_FLOWING_MS))
@@ -376,7 +376,7 @@ uplink_find_progress(struct uplink *link)
 {
 	int64_t progress_ns = 0;
 
-	for (link = uplink_find(link->use, link->topic, link->number); link != NULL; link = link->next_lane)
+	for (link = uplink_find(link->use, link->topic, link->number); link != NULL; link = link->next_in_group)
 		if (find_own_progress(link) > progress_ns)
 			progress_ns = link->progress_ns;
 	return progress_ns;

@@ -30,9 +30,9 @@ struct uplink {
 	int32_t number;		/* of the group or partition */
 	char topic[LB_TOPIC_NAME_MAX + 1];
 	LIST_ENTRY(uplink) entry;
-	struct uplink *next_lane;
+	struct uplink *next_in_group;
 	struct uplink *neighbor;	/* the last result of uplink_find_next */
-	int lane;		/* among the links of this use and group */
+	int rank;		/* counts the links of this use and group from 0 */
 	int32_t partition;	/* as given to uplink_choose */
 	struct lb_connection *connection;
 	struct event *turn, *watch;
@@ -112,7 +112,7 @@ bool uplink_enlarge(struct uplink *link, size_t answer_bytes);
  */
 void uplink_wake(struct uplink *link, int delay_ms, void (*run)(int unused_fd, short unused_events, void *link));
 
-/* Returns the time of the last answer, or of the last progress of a large request or answer, on any lane. */
+/* Returns the time of the last answer, or of the last progress of a large request or answer, on any link of the group. */
 int64_t uplink_find_progress(struct uplink *link);
 
 /* Closes idle and silent connections. Call it every second. */
