@@ -135,6 +135,7 @@ exchange_fail(struct exchange *exchange, int status, const char *format, ...)
 		    exchange->append.body.record_count);
 		answer_send_error(exchange->client, 502, text, -1, -1);
 	} else {
+		/* Released libraries match this text; see HACKING. */
 		snprintf(text, sizeof(text), "%s%s", why, status != 503 ? "" :
 		    exchange->append.body.buffer.size > 0 ? "; nothing was stored, try again" : "; try again");
 		answer_send_error(exchange->client, status, text, -1, exchange->read.refused != NULL ?
@@ -276,6 +277,7 @@ exchange_take_error(struct exchange *exchange, const struct lb_error *error)
 {
 	switch (error->code) {
 	case LB_UNKNOWN_TOPIC_OR_PARTITION:
+		/* Released libraries match this text; see HACKING. */
 		exchange_fail(exchange, 404, "the broker has no such topic or partition; GET /topics lists them");
 		break;
 	case LB_ACCESS_DENIED:
@@ -287,6 +289,7 @@ exchange_take_error(struct exchange *exchange, const struct lb_error *error)
 		exchange_fail(exchange, 413, "the broker refuses the size%s", body_advise(&exchange->append.body, 413));
 		break;
 	case LB_STORAGE_FAILURE:
+		/* Released libraries match this text; see HACKING. */
 		exchange_retry(exchange, "the broker cannot use this partition; see its log");
 		break;
 	case LB_CLOSED:
