@@ -75,7 +75,7 @@ pack_tree() {
 	case $* in
 	*-latomic*) copy_license libatomic libatomic1 ;;
 	esac
-	cp "$srcdir/NEWS" "$srcdir/COPYING" "$tree"
+	cp "$srcdir/NEWS" "$srcdir/UPGRADING" "$srcdir/COPYING" "$tree"
 	cp "$srcdir/README" "$tree/README.md"
 	# README.md links to man/markdown, and the libraries' READMEs to ../../man/markdown.
 	mkdir "$tree/share/man/markdown"

@@ -78,6 +78,7 @@ the_manual_upgrades_it_and_keeps_records_partitions_and_ports() {
 	run_manual_command --reinstall
 	[ "$(logbroker --version)" = "logbroker $version" ]
 	dpkg -L logbroker | grep -x /usr/share/doc/logbroker/NEWS.gz
+	dpkg -L logbroker | grep -x /usr/share/doc/logbroker/UPGRADING.gz
 	the_configuration_is_kept
 	start_service
 	[ "$(list_ports)" = "$ports" ]
