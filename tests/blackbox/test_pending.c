@@ -43,13 +43,14 @@ wait_invalid(void)
 {
 	admin_wait_page(&broker, "/metrics", "\nlogbroker_config_invalid 1\n");
 	admin_wait_page(&broker, "/status.json", "\"config_invalid\":true");
-	admin_run(&broker, "logbroker status | grep '^NOTICE .*broker.ini has an error'; logbroker status --check");
+	admin_run(&broker, "until logbroker status | grep '^NOTICE .*broker.ini has an error'; do sleep 0.05; done");
+	admin_run(&broker, "logbroker status --check");
 }
 
 static void
 reload_valid(void)
 {
-	admin_run(&broker, "logbroker reload; test -z \"$(logbroker status | grep 'has an error')\"");
+	admin_run(&broker, "logbroker reload; while logbroker status | grep 'has an error'; do sleep 0.05; done");
 	admin_wait_page(&broker, "/metrics", "\nlogbroker_config_invalid 0\n");
 	admin_wait_page(&broker, "/status.json", "\"config_invalid\":false");
 }
