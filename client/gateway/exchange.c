@@ -283,7 +283,8 @@ exchange_take_error(struct exchange *exchange, const struct lb_error *error)
 	case LB_ACCESS_DENIED:
 		exchange_fail(exchange, 403, site.board->parent_is_serve ?
 		    "logbroker-kafka serve runs with --read-only; use a server without it" :
-		    "the broker refuses the gateway; add it to the topic's rules in broker.ini, or use a server without --read-only");
+		    "the broker refuses the gateway; add it to the topic's rules in broker.ini, "
+		    "or use a server without --read-only");
 		break;
 	case LB_RECORD_TOO_LARGE:
 		exchange_fail(exchange, 413, "the broker refuses the size%s", body_advise(&exchange->append.body, 413));

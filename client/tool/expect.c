@@ -167,7 +167,8 @@ report_outcome(struct expect *expect)
 	else
 		tool_say("nothing was written%s", code == LB_UNSUPPORTED_VERSION ?
 		    "; --expect needs a newer broker, or logbroker-kafka serve without --shared" :
-		    code == LB_RECORD_TOO_LARGE ? "; with --expect, the whole input must fit 8 MiB and the broker's max_frame_bytes" : "");
+		    code == LB_RECORD_TOO_LARGE ?
+		    "; with --expect, the whole input must fit 8 MiB and the broker's max_frame_bytes" : "");
 	return result;
 }
 
