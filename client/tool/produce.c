@@ -19,6 +19,7 @@
 #include "client/tool/verb.h"
 #include "common/clock.h"
 #include "common/codec.h"
+#include "common/signature.h"
 
 enum {
 	PRODUCE_TURN_BYTES = 64 * 1024,			/* of input between two looks at the connection */
@@ -221,22 +222,33 @@ struct lines_seen {
 	uint8_t first;		/* the first byte of the first line that is not blank, or 0 */
 };
 
+static size_t
+skip_blanks(const struct framing_record *line, size_t at)
+{
+	while (at < line->size && isspace(line->payload[at]))
+		at++;
+	return at;
+}
+
+static bool
+is_lone_bracket(const struct framing_record *line, size_t at)
+{
+	return at < line->size && line->payload[at] == '[' && skip_blanks(line, at + 1) == line->size;
+}
+
 /* Warns once of each: a consumer that parses JSON would stop at a byte order mark, a blank line or a lone [, at every start. */
 static void
 check_line(const char *input, const struct framing_record *line, struct lines_seen *seen)
 {
-	size_t at = line->size >= 3 && memcmp(line->payload, "\xef\xbb\xbf", 3) == 0 ? 3 : 0, end = line->size;
+	size_t at = signature_bom_bytes(line->payload, line->size);
 	bool had_blank_json = seen->blank && seen->first == '{';
 
 	if (at > 0 && !seen->mark)
 		tool_say("%s: a line begins with a byte order mark (remove it with sed 's/^\\xef\\xbb\\xbf//'); "
 		    "sending it unchanged", input);
 	seen->mark |= at > 0;
-	while (at < line->size && isspace(line->payload[at]))
-		at++;
-	while (end > at && isspace(line->payload[end - 1]))
-		end--;
-	if (line->position == 0 && end == at + 1 && line->payload[at] == '[')
+	at = skip_blanks(line, at);
+	if (line->position == 0 && is_lone_bracket(line, at))
 		tool_say("%s: each line of this JSON array becomes a record (split it with jq -c '.[]'); sending it unchanged",
 		    input);
 	if (at == line->size)
