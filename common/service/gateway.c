@@ -238,7 +238,7 @@ gateway_new(const struct gateway_site *site)
 }
 
 void
-gateway_set_one_server(struct gateway *gateway)
+gateway_set_parent_is_serve(struct gateway *gateway)
 {
 	gateway->board->parent_is_serve = true;
 }

@@ -43,8 +43,8 @@ int gateway_find_program(char *path, size_t size);
 /* Starts no process. Returns NULL with errno. */
 struct gateway *gateway_new(const struct gateway_site *site);
 
-/* Reports to the gateway that all its connections reach the same process. Call it before gateway_start. */
-void gateway_set_one_server(struct gateway *gateway);
+/* Reports to the gateway that its parent is logbroker-kafka serve. Call it before gateway_start. */
+void gateway_set_parent_is_serve(struct gateway *gateway);
 
 /* The other functions accept NULL for a gateway that is off. */
 void gateway_free(struct gateway *gateway);

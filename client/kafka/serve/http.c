@@ -65,7 +65,7 @@ start_gateway(void)
 	event_add(loop_check(evsignal_new(loop_base, SIGCHLD, on_child_exit, NULL)), NULL);
 	if (gateway == NULL)
 		return -1;
-	gateway_set_one_server(gateway);
+	gateway_set_parent_is_serve(gateway);
 	return gateway_start(gateway);
 }
 
