@@ -99,6 +99,7 @@ START_TEST(a_full_disk_gives_503_and_stores_nothing)
 	while (web_ask(&web, "POST /topics/t/0", NULL, record) == 204)
 		stored++;
 	ck_assert_msg(web.status == 503 && web_number(&web, "Retry-After") > 0, "%s%s", web.head, web.body.data);
+	ck_assert_ptr_nonnull(strstr((char *)web.body.data, "its disk may be full; the server's log says why"));
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), stored);
 	web_expect_answer("GET /topics/t/0", NULL, NULL, 200, "xxx");
 	ck_assert_int_eq(mount("none", path, "tmpfs", MS_REMOUNT, "size=64m"), 0);
