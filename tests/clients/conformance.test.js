@@ -45,11 +45,14 @@ function findRule(task) {
 
 let previous = Promise.resolve();
 
-// Tests run one by one, because some compute for longer than others wait. Only the two that wait 20 seconds run beside them.
+// Tests run one by one, because some compute for longer than others wait. The two that wait 20 seconds start at once.
+// Later tests wait for them, because on a busy machine those can block this process for a minute.
 aroundEach((runTest, { task }) => {
 	const run = () =>
 		baseUrl.run(`${proxyUrl}/${findRule(task).action === "binary" ? "binary" : "events"}/${task.id}`, runTest);
-	return /support offset=now with long-poll/.test(task.name) ? run() : previous = previous.then(run, run);
+	const result = /support offset=now with long-poll/.test(task.name) ? run() : previous.then(run);
+	previous = Promise.allSettled([previous, result]);
+	return result;
 });
 
 beforeEach(({ task, skip }) => {
