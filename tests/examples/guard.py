@@ -70,6 +70,14 @@ def find_unsafe_units() -> Iterator[str]:
                 yield f"{page} has a unit with '{start[0]}'; add KillMode=mixed"
 
 
+def find_times_without_date() -> Iterator[str]:
+    """Typed in the morning, 14:00 is in the future, and a consumer that starts there skips its unread records."""
+    for page in ["README.md", *(path.name for path in PAGES)]:
+        for display in list_displays(page):
+            for found in re.findall(r"""(?:date -d|since|until|before)[ =]['"]?\d\d?:\d\d""", display):
+                yield f"{page} has an example with '{found}'; add a date"
+
+
 # Texts that the rules must notice, and texts that they must let pass.
 PROGRAMS = [
     'from urllib.request import urlopen\nprint(urlopen(url).read())\n',

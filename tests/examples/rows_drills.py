@@ -3,6 +3,7 @@
 import fcntl
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -11,7 +12,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from case import Case, Failure, require, run
+from case import NATIVE_PORT, Case, Failure, require, run, wait_for
 from manual import TOP, Commands, Display, Session
 from roles import Role, find_numbers, make_record
 from table import SURVIVES, Row, expect
@@ -28,7 +29,7 @@ CONSUMERS = {
     "forward/events.pos": ["logbroker follow --since @0 --checkpoint /var/lib/forward/events.pos --exec cat orders"],
 }
 # The pause lets the consumers pass the end of the backup, which shows a recipe that copies their positions too late.
-STAND_INS = 'systemctl() { :; }; runuser() { "${@:4}" && sleep 0.3; }'
+STAND_INS = 'systemctl() { :; }; runuser() { "${@:4}" && sleep "${PAUSE-0.3}"; }'
 
 
 def type_commands(file: str) -> None:
@@ -36,7 +37,7 @@ def type_commands(file: str) -> None:
 
 
 class Drill(Role):
-    """Runs consumers of the topic "orders". Its steps raise Failure."""
+    """Runs consumers of the row's topic. Its steps raise Failure."""
 
     consumers = CONSUMERS
 
@@ -54,7 +55,7 @@ class Drill(Role):
         first = self.appended
         for partition in range(self.case.row.partitions):
             records = [make_record(self.appended + n, 20).encode() for n in range(count)]
-            self.case.broker.append("orders", partition, records)
+            self.case.broker.append(self.case.row.topic, partition, records)
             self.appended += count
         return set(range(first, self.appended))
 
@@ -91,6 +92,28 @@ class Drill(Role):
 
     def finish(self, case: Case) -> Observed:
         return Observed(0, case.stderr())
+
+
+class StoppedForwarder(Drill):
+    """Stops the forwarder as systemd would, while a batch waits for the central broker. The relay is the way to that broker."""
+
+    def begin(self, case: Case) -> None:
+        super().begin(case)
+        unit = dict(re.findall(r"(?m)^(\w+)=(.*)", Path("unit").read_text()))
+        seconds = int(unit.get("TimeoutStopSec", "90s").removesuffix("s"))
+        owed = self.append(5)
+        case.relay.close()
+        forwarder = case.start()
+        require(lambda: case.count_requests() > 0, "the first batch")
+        (os.kill if unit.get("KillMode") == "mixed" else os.killpg)(forwarder.pid, signal.SIGTERM)
+        if not wait_for(case.has_ended, min(seconds, 10)) and seconds > 10:
+            raise Failure("the unit needs more than 10 s to stop")
+        with suppress(ProcessLookupError):
+            os.killpg(forwarder.pid, signal.SIGKILL)
+        forwarder.wait()
+        case.relay.open()
+        case.start()
+        require(lambda: {find_numbers(record)[0] for _, record in case.broker.read("copy")} == owed, "the copy")
 
 
 class Replay(Drill):
@@ -187,7 +210,7 @@ class LostMachine(Drill):
 
 
 class Generations(Drill):
-    """Later runs append, drop records, replace a damaged copy, are killed and meet a full disk."""
+    """Later runs append, drop records, replace a damaged copy and are killed."""
 
     def begin(self, case: Case) -> None:
         super().begin(case)
@@ -195,6 +218,11 @@ class Generations(Drill):
         run("mount", "-t", "tmpfs", "-o", "size=16m", "none", "/run/backup")
         Path("stderr").touch()
         self.saved: dict[Path, tuple[list[tuple[int, bytes]], str]] = {}
+        self.pass_nights(case)
+        for generation in self.saved:
+            self.check_restore(generation)
+
+    def pass_nights(self, case: Case) -> None:
         expired = [Path(f"/run/backup/saved.2001-01-{day:02}") for day in range(1, 31)]
         for path in expired:
             path.mkdir()
@@ -206,12 +234,8 @@ class Generations(Drill):
         self.save()
         self.kill_run()
         self.save()
-        self.fill_disk()
-        self.save()
         if sorted(Path("/run/backup").glob("saved.*")) != expired[len(self.saved):] + list(self.saved):
             raise Failure("the recipe has not kept exactly the newest 30 generations")
-        for generation in self.saved:
-            self.check_restore(generation)
 
     def back_up(self) -> None:
         self.append(50)
@@ -247,7 +271,8 @@ class Generations(Drill):
         size = path.stat().st_size
         reader, writer = os.pipe()
         os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
-        script = subprocess.Popen(["bash", "-c", f"{STAND_INS}; . ./example"], stderr=writer, start_new_session=True)
+        stand_in = f'runuser() {{ "${{@:4}}" 2>&{writer}; }}'
+        script = subprocess.Popen(["bash", "-c", f"{stand_in}; . ./example"], pass_fds=[writer], start_new_session=True)
         require(lambda: path.stat().st_size > size, "the run's append")
         os.killpg(script.pid, signal.SIGKILL)
         if script.wait() != -signal.SIGKILL:
@@ -255,13 +280,6 @@ class Generations(Drill):
         os.close(reader)
         os.close(writer)
         run("flock", "/run/backup/logbroker", "true")
-
-    def fill_disk(self) -> None:
-        """The positions fit, and the records do not."""
-        self.append(2000)
-        Path("/run/backup/filler").write_bytes(bytes(shutil.disk_usage("/run/backup").free - 48 * 1024))
-        self.expect_failure("still holds the previous one")
-        os.remove("/run/backup/filler")
 
     def check_restore(self, generation: Path) -> None:
         broker = self.case.broker
@@ -274,15 +292,58 @@ class Generations(Drill):
             raise Failure(f"{generation} has not restored its own records and positions")
 
 
+class FullDestination(Generations):
+    """Only a lack of space in the destination removes generations early, and the newest three stay."""
+
+    def pass_nights(self, case: Case) -> None:
+        os.environ["PAUSE"] = "0"
+        self.append(2000)
+        for _ in range(8):
+            self.save()
+        os.environ["LOGBROKER_CONTROL"] = "/run/no-broker"
+        self.expect_failure("no-broker")
+        del os.environ["LOGBROKER_CONTROL"]
+        self.expect_generations(8, 8)
+        for free_kib in 48, 4, 0:  # the records do not fit, tar writes a part, and tar writes nothing
+            self.fill_disk(free_kib)
+            self.save()
+            self.expect_generations(5, len(self.saved) - 1)
+        self.append(20000)
+        self.expect_failure("still holds the previous one")
+        self.expect_generations(3, 3)
+        os.remove("/run/backup/filler")
+        self.save()
+        self.expect_generations(4, 4)
+
+    @staticmethod
+    def fill_disk(free_kib: int) -> None:
+        Path("/run/backup/filler").write_bytes(b"")
+        Path("/run/backup/filler").write_bytes(bytes(shutil.disk_usage("/run/backup").free - free_kib * 1024))
+
+    def expect_generations(self, least: int, most: int) -> None:
+        found = sorted(Path("/run/backup").glob("saved.*"))
+        if not least <= len(found) <= most or found != list(self.saved)[-len(found):]:
+            raise Failure(f"the recipe has kept {len(found)} generations, expected the newest {least} to {most}")
+        self.saved = {path: self.saved[path] for path in found}
+
+
 BACKUP, RESTORE = Display(OPERATIONS, "cp -al"), Commands(OPERATIONS, "logbroker restore")
 BACKUP_EDITS = {"/backup": "/run/backup", "/var/lib/logbroker": "disk/data", "/etc/logbroker/": "",
                 " -o logbroker -g logbroker": ""}
+GENERATION_EDITS = BACKUP_EDITS | {"tail -n 1": 'grep -F "$GENERATION"'}
 ROWS = [
+    Row("forward-stop", Display(OPERATIONS, "exec logbroker follow"), StoppedForwarder(), expect(drill=SURVIVES),
+        files={"unit": Display(OPERATIONS, "ExecStart=/usr/local/bin/forward-events")}, command="exec sh example",
+        edits={"logbroker follow": f"logbroker -b 127.0.0.1:{NATIVE_PORT} follow", "central:": "127.0.0.1:",
+               '_PARTITION" events': '_PARTITION" copy', "/var/lib/forward/": ""},
+        partitions=1, ini="[topics]\ncopy = 1"),
     Row("replay", Session(OPERATIONS, "+@%s"), Replay(), expect(drill=SURVIVES), files=dict(PROGRAMS),
-        edits=PROGRAM_EDITS | {"14:00": '"$TIME"'}, topic="orders", partitions=6, needs=("node",)),
+        edits=PROGRAM_EDITS | {"'2026-01-31 14:00'": '"$TIME"'}, topic="orders", partitions=6, needs=("node",)),
     Row("lost-machine", BACKUP, LostMachine(), expect(drill=SURVIVES), files=PROGRAMS | {"restore": RESTORE},
         edits=PROGRAM_EDITS | BACKUP_EDITS | {"mailer forward": "mailer forward audit"},
         topic="orders", partitions=6, needs=("node",)),
     Row("generations", BACKUP, Generations(), expect(drill=SURVIVES), files={"restore": RESTORE},
-        edits=BACKUP_EDITS | {"tail -n 1": 'grep -F "$GENERATION"'}, topic="orders", partitions=2),
+        edits=GENERATION_EDITS, topic="orders", partitions=2),
+    Row("full-destination", BACKUP, FullDestination(), expect(drill=SURVIVES), files={"restore": RESTORE},
+        edits=GENERATION_EDITS, topic="orders", partitions=2),
 ]
