@@ -5,7 +5,6 @@ package logbroker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -52,8 +51,7 @@ func (b *addressBook) lookUp(resolver *net.Resolver) {
 	found, err := resolver.LookupHost(context.Background(), b.host)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var failure *net.DNSError
-	if len(found) > 0 || errors.As(err, &failure) && failure.IsNotFound {
+	if len(found) > 0 { // Some resolvers say "no such name" in an outage too.
 		b.addresses = found
 	}
 	close(b.running)
@@ -125,7 +123,7 @@ type dialResult struct {
 	err     error
 }
 
-// connect returns the first connection that succeeds, and its address.
+// connect returns the first connection that succeeds, and its address. It needs an earlier success of await.
 // Earlier tries go on beside later ones, so a slow link still connects.
 func (b *addressBook) connect(ctx context.Context) (net.Conn, string, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -138,8 +136,6 @@ func (b *addressBook) connect(ctx context.Context) (net.Conn, string, error) {
 		if address := b.choose(tried); address != "" {
 			tried = append(tried, address)
 			go b.tryAddress(ctx, address, results)
-		} else if tried == nil {
-			return nil, "", fmt.Errorf("cannot look up %s: the name no longer exists", b.host)
 		} else if b.refresh(urgentLookupPause); len(failures) == len(tried) {
 			return nil, "", blameContext(ctx, failures[0])
 		}

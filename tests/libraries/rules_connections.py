@@ -61,27 +61,28 @@ def all_calls_keep_the_addresses_while_the_name_server_is_silent(scene: Scene) -
     same((names.lookups, scene.stderr()), (2, ""), "lookups and standard error")
 
 
-@rule(26, ini=ALLOW_HOST, seconds=4)
+@rule(26, ini=ALLOW_HOST, seconds=6)
 def a_failed_lookup_keeps_the_addresses(scene: Scene) -> None:
     names, topic = NameServer(FIRST), scene.open(f"http://{HOST}:9094")
     topic.do("append", record="a")
-    names.is_failing = True
-    scene.relay.close()
-    time.sleep(IDLE_SECONDS)
-    call = topic.start("append", record="b", timeout=None)
-    until(lambda: names.lookups > 2, "further lookups")
-    scene.relay.open()
-    call.result()
+    names.addresses = []
+    for is_failing in True, False:  # Some resolvers say "no such name" in an outage too.
+        names.is_failing, names.lookups = is_failing, 0
+        scene.relay.close()
+        time.sleep(IDLE_SECONDS)
+        call = topic.start("append", record="b", timeout=None)
+        until(lambda: names.lookups > 1, "further lookups")
+        scene.relay.open()
+        call.result()
 
 
 @rule(26, seconds=12)
-def an_idle_program_leaves_a_running_host_when_its_name_moves_or_ends(scene: Scene) -> None:
+def an_idle_program_leaves_a_running_host_when_its_name_moves(scene: Scene) -> None:
     names, old, new = NameServer(FIRST), Proxy(FIRST, PORT), Proxy(LAST, PORT)
     scene.fill(["a", "b"])
-    writer, reader, orphan = (scene.open(ORIGIN) for _ in range(3))
+    writer, reader = scene.open(ORIGIN), scene.open(ORIGIN)
     follower = scene.open(ORIGIN).follow(limit=1)
     writer.do("append", record="c")
-    orphan.do("append", record="d")
     reader.do("offsets")  # The reader and the follower keep their connections.
     follower.do("next")
     names.addresses = [LAST]
@@ -92,8 +93,6 @@ def an_idle_program_leaves_a_running_host_when_its_name_moves_or_ends(scene: Sce
     follower.do("next")
     same([request.target for request in old.requests], [], "requests at the old address")
     check(new.requests, "the new address got no request")
-    names.addresses = []
-    orphan.start("append", record="f", timeout=2).fails("Unavailable", saying=f"cannot look up {HOST}: ")
 
 
 @rule(26, seconds=12)

@@ -127,10 +127,8 @@ class Server {
 			.then((found) => { this.#addresses = found.map(({ address }) => address); })
 			.finally(() => { this.#lookup = undefined; });
 		this.#hasLookupFailed = false;
-		this.#lookup.catch((error) => {
-			this.#hasLookupFailed = true;
-			if (error.code === "ENOTFOUND") this.#addresses = []; // After other failures, the old addresses stay.
-		});
+		// The old addresses stay, because some resolvers say "no such name" in an outage too.
+		this.#lookup.catch(() => { this.#hasLookupFailed = true; });
 	}
 }
 

@@ -21,8 +21,6 @@ SLOW_LOOKUP_SECONDS = 0.25  # The old addresses serve when a lookup has run for 
 ADDRESS_SECONDS = 0.25  # The next address is tried after this time, while the earlier tries go on.
 POLL_SECONDS = 0.02  # A call checks this often on a lookup, and on its earlier tries.
 
-_NO_SUCH_NAME = (socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME))
-
 
 class _Cache(Generic[T]):
     """The last result of a slow function. It uses no lock, and a thread of its own, because the program's pool may be busy."""
@@ -36,10 +34,8 @@ class _Cache(Generic[T]):
     def _run(self) -> None:
         try:
             self.value, self._is_current = self._function(), True
-        except Exception as error:
+        except Exception as error:  # The old value stays, because some resolvers say "no such name" in an outage too.
             self._error = error
-            if isinstance(error, socket.gaierror) and error.errno in _NO_SUCH_NAME:
-                self.value = None
         finally:
             self._threads.pop(os.getpid(), None)
 
@@ -145,7 +141,7 @@ class Host:
             waiter.check(end)
             left = [address for address in self._addresses.value or () if address not in tried]
             if not left and not tries:
-                raise errors.pop(0) if errors else Failed(f"cannot look up {self._name}: the name no longer exists")
+                raise errors.pop(0)
             try:
                 if left and clock() >= next_try:
                     tried.append(self._last_good if self._last_good in left else left[0])
