@@ -57,21 +57,26 @@ func (c *Consumer) postponeSurvey() {
 }
 
 func (c *Consumer) addPartitions(ctx context.Context, states []partitionState) *Error {
-	query, ask, isFirst := "", c.ask, c.directory.count == 0
-	if isFirst && c.options.position != "" {
+	if c.directory.count > 0 {
+		starts := places{}
+		for _, partition := range sequence(c.directory.count, len(states)) {
+			starts[partition] = place{0, "0"} // The log start would hide what retention has removed.
+		}
+		return wrap(c.directory.extend(starts))
+	}
+	query, ask := c.options.startQuery(nil), c.ask
+	if c.options.position != "" {
 		query = "&on_gap=earliest&offset=" + url.QueryEscape(c.options.position)
 		// Only a request without partitions= refuses the position of a wider topic.
 		ask = func(ctx context.Context, _ request) (*answer, *Error) {
 			return c.ask(ctx, request{target: "/offsets?" + query[1:]})
 		}
-	} else if isFirst {
-		query = c.options.startQuery(nil)
 	}
-	starts, err := c.gateway.locate(ctx, ask, sequence(c.directory.count, len(states)), query)
+	starts, err := c.gateway.locate(ctx, ask, sequence(0, len(states)), query)
 	if err != nil {
 		return err
 	}
-	if err = wrap(c.directory.extend(starts)); err == nil && isFirst {
+	if err = wrap(c.directory.extend(starts)); err == nil {
 		c.gateway.warnOfFirstStart(c.directory.path, states, starts)
 	}
 	return err

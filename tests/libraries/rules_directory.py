@@ -11,7 +11,19 @@ from pathlib import Path
 
 from case import run
 from drivers import Handle
-from jobs import DIRECTORY, LEDGER, RELEASE, SAVE_BYTES, Job, catch_up, check_handled_once, list_handled, read_files, read_save
+from jobs import (
+    DIRECTORY,
+    LEDGER,
+    RELEASE,
+    SAVE_BYTES,
+    Job,
+    catch_up,
+    check_handled_once,
+    list_handled,
+    list_skips,
+    read_files,
+    read_save,
+)
 from proxy import FROM_GATEWAY, Request, answer, forward, forward_after
 from rules_files import AS_SERVICE, GROUP, USER, read_owner
 from scene import LANGUAGES, Scene, check, full_disk, make_records, mount_small_disk, rule, same, until
@@ -138,7 +150,7 @@ def changed_files_are_flushed_when_idle_in_an_outage_at_work_and_after_an_error(
 
 
 @rule(44, partitions=2)
-def new_partitions_get_files_for_all_shares_and_begin_at_their_log_start(scene: Scene) -> None:
+def new_partitions_get_files_for_all_shares_and_begin_at_offset_0(scene: Scene) -> None:
     scene.spread(["old", "old"])
     same(catch_up(scene.topic, share=[0, 2], since="now"), [], "the first run")
     same(TOPIC.read_text(), "events 2\n", "the file topic")
@@ -150,6 +162,39 @@ def new_partitions_get_files_for_all_shares_and_begin_at_their_log_start(scene: 
     same(catch_up(scene.topic, share=[0, 2], since="now"), ["a", "c"], "the first share")
     same((TOPIC.read_text(), (DIRECTORY / "3").read_text().split()[0]), ("events 4\n", "0"), "the files topic and 3")
     same(catch_up(scene.topic, share=[1, 2], since="now"), ["b", "d"], "the second share")
+
+
+@rule(44, partitions=1)
+def only_an_added_partition_reports_what_retention_removed_before_it_had_a_file(scene: Scene) -> None:
+    scene.fill(make_records(7))
+    scene.trim(0)
+    catch_up(scene.topic, share=[0, 2])
+    scene.set_partitions(3)
+    scene.fill(make_records(50), 1)
+    scene.trim(1)
+    scene.fill(["a"], 1)
+    catch_up(scene.topic, share=[0, 2])
+    catch_up(scene.topic, directory="first")
+    catch_up(scene.topic, directory="late", since="now")
+    same(list_skips(scene), [], "the skips of first starts and of another share")
+    same([catch_up(scene.topic, share=[1, 2]), catch_up(scene.topic)], [["a"], []], "the records of its share and a successor")
+    same(list_skips(scene), [50], "the skips")
+
+
+@rule(44, needs=("strace",))
+def a_parent_that_cannot_be_flushed_is_accepted_unless_its_disk_fails(scene: Scene) -> None:
+    def open_failing(error: str) -> Handle:
+        fault = "-P", str(DISK), "-e", "trace=fsync", "-e", f"inject=fsync:error={error}"
+        return scene.open(driver=scene.start_driver("strace", "-f", "--seccomp-bpf", "-o", error, *fault))
+
+    scene.fill(["a"])
+    DISK.mkdir()
+    topic = open_failing("EIO")
+    Job(topic, until="now").run.fails("Error", saying=str(DISK))
+    topic.follow(file=str(DISK / "lost")).start("next").fails("Error", saying=str(DISK))
+    topic = open_failing("EINVAL")  # as in squashfs
+    same(catch_up(topic), ["a"], "the records")
+    topic.follow(file=str(DISK / "position")).do("next")
 
 
 @rule(44, languages=("python", "go"), seconds=11)  # Node.js has other locks

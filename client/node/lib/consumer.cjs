@@ -1,6 +1,6 @@
 // Runs a function for each record of a share of the partitions, and saves the place after each.
 "use strict";
-const { now, poll } = require("./clock.cjs");
+const { BUSY_MS, now, poll } = require("./clock.cjs");
 const { Deadline, checkSignal, watch } = require("./deadline.cjs");
 const { Directory } = require("./directory.cjs");
 const { checkShare, encodePosition, encodeReader, encodeTime } = require("./encode.cjs");
@@ -14,7 +14,6 @@ const { LONG_POLL_SECONDS, Pages, makeForeignAnswerError } = require("./page.cjs
 const { checkParent, checkPosition } = require("./position.cjs");
 
 const PAGE_RECORDS = 100;
-const BUSY_MS = 1; // After this much work, the event loop gets a turn, so that a signal handler can call stop.
 const FLUSH_MS = 1000;
 const LOCK_MS = 1000;
 const JITTER_MS = 100; // Two consumers that try a lock together may both fail, so their pauses must differ.
@@ -146,8 +145,10 @@ class Consumer {
 	/** Returns false if another process was faster. @param {number} known @param {import("./offsets.cjs").Logs} logs */
 	async #addFiles(known, logs) {
 		const partitions = [...logs.keys()].slice(known);
-		const start = known === 0 ? this.#start : "", isPosition = start.startsWith("&on_gap=");
-		const places = await this.#ask((wait) => fetchPlaces(this.#gateway, partitions, () => start, wait, isPosition));
+		const start = this.#start, isPosition = start.startsWith("&on_gap=");
+		// The log start of an added partition would hide what retention has removed.
+		const places = known > 0 ? new Map(partitions.map((partition) => [partition, "0"]))
+			: await this.#ask((wait) => fetchPlaces(this.#gateway, partitions, () => start, wait, isPosition));
 		for (const began = now(); !await this.#directory.addFiles(known, places);) {
 			await this.#lifetime.sleep(JITTER_MS * Math.random());
 			if (this.#lifetime.isAborted) throw new Stopped();

@@ -67,7 +67,8 @@ async function replaceFile(name, line) {
 async function flushDirectory(name) {
 	if (process.platform === "win32") return;
 	const directory = await fs.open(name);
-	await directory.sync().catch((error) => { throw nameFile(error, name); }).finally(() => directory.close());
+	await directory.sync().catch(tolerate("EINVAL")) // Some file systems, such as squashfs, cannot flush a directory.
+		.catch((error) => { throw nameFile(error, name); }).finally(() => directory.close());
 }
 
 /** @param {string} name */

@@ -104,6 +104,9 @@ def flush_directory(path: Path) -> None:
         try:
             with name_errors(path):
                 os.fsync(descriptor)
+        except OSError as error:
+            if error.errno != errno.EINVAL:  # Some file systems, such as squashfs, cannot flush a directory.
+                raise
         finally:
             os.close(descriptor)
 

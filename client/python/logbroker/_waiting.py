@@ -28,6 +28,8 @@ SILENCE_SECONDS = 40
 CHECK_SECONDS = 0.1
 # A request that began with less time would probably turn Unavailable into OutcomeUnknown.
 ATTEMPT_SECONDS = 0.25
+# After this much work on records, the event loop gets a turn.
+BUSY_SECONDS = 0.001
 
 # Deadlines must pass while a program's test has replaced time.monotonic, as freezegun does.
 if sys.platform == "linux":
@@ -117,6 +119,13 @@ class BlockingWaiter(Waiter):
 def settle(future: asyncio.Future[bool], value: bool) -> None:
     if not future.done():
         future.set_result(value)
+
+
+async def yield_to_loop() -> float:
+    """Let other tasks and signal handlers run. Return the time when that is due again."""
+    for _ in range(3):  # asyncio reads a signal in one turn, and calls its handler in the next, both after this task.
+        await asyncio.sleep(0)
+    return clock() + BUSY_SECONDS
 
 
 class AsyncWaiter(Waiter):

@@ -33,6 +33,21 @@ test("the handler of SIGTERM runs between two slow synchronous records", async (
 	assert.equal(readPlace(directory), "1:1:c1d04330");
 });
 
+test("the handler of SIGTERM can abort a read between two slow synchronous records", async (t) => {
+	const { ended } = start(t, await serveLog(t), `const stopping = new AbortController();
+		process.on("SIGTERM", () => stopping.abort());
+		try {
+			for await (const { offset } of topic.read({ signal: stopping.signal, timeout: 60_000 })) {
+				process.kill(process.pid, "SIGTERM");
+				Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+				console.log(offset);
+			}
+		} catch ({ name }) {
+			console.log(name);
+		}`);
+	assert.deepEqual(await ended, { status: 0, stdout: "0\nUnavailable\n", stderr: "" });
+});
+
 test("the workers of a cluster handle each record once, also with fake timers", async (t) => {
 	const { ended } = start(t, await serveLog(t), `const cluster = require("node:cluster");
 		if (cluster.isPrimary) return [1, 2].forEach(() => cluster.fork());

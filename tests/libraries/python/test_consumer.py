@@ -71,6 +71,29 @@ def test_a_signal_handler_stops_a_consumer_that_works_or_waits() -> None:
     """)
 
 
+def test_the_event_loop_sees_a_signal_between_records_whose_work_never_waits() -> None:
+    run("""
+        async def work(record):
+            seen.append(record.data)
+            signal.raise_signal(signal.SIGTERM)
+            time.sleep(0.002)
+        async def consume():
+            consumer = later.consumer("job", until="now")
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, consumer.stop)
+            await consumer.run(work)
+        async def read():
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, asyncio.current_task().cancel)
+            async for record in reader:
+                await work(record)
+        seen, reader = [], later.read(timeout=60)
+        asyncio.run(consume())
+        assert seen == [b"a"] and take_rest() == "bc", seen
+        seen.clear()
+        fail(asyncio.CancelledError, asyncio.run, read())
+        assert seen == [b"a"] and asyncio.run(reader.__anext__()).data == b"b", seen
+    """)
+
+
 def test_any_error_of_the_function_passes_unchanged_and_frees_the_files() -> None:
     run("""
         def work(record):
