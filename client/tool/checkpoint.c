@@ -192,7 +192,8 @@ take_line(struct checkpoint *checkpoint, const struct line *line, const char *to
 	if (*ended)
 		return say_wrong(checkpoint, line, "unexpected text after 'end'");
 	if (line->filled == 1)
-		return strcmp(line->text, first_line) == 0 ? TOOL_DONE : say_wrong(checkpoint, line, "not 'logbroker checkpoint 1'");
+		return strcmp(line->text, first_line) == 0 ? TOOL_DONE :
+		    say_wrong(checkpoint, line, "not 'logbroker checkpoint 1'");
 	if (line->filled == 2)
 		return take_topic(checkpoint, line, topic);
 	*ended = strcmp(line->text, "end") == 0;
@@ -353,6 +354,14 @@ name_beside(char name[PATH_MAX], const struct checkpoint *checkpoint, const char
 		return true;
 	errno = ENAMETOOLONG;
 	return false;
+}
+
+bool
+checkpoint_has_read_all(const struct checkpoint *checkpoint)
+{
+	char name[PATH_MAX];
+
+	return !checkpoint_is_empty(checkpoint) && name_beside(name, checkpoint, ".partitions") && access(name, F_OK) != 0;
 }
 
 /* Returns an enum tool_exit. */

@@ -54,6 +54,8 @@ int checkpoint_set(struct checkpoint *checkpoint, int32_t partition, int64_t nex
 int checkpoint_set_after(struct checkpoint *checkpoint, int32_t partition, const struct lb_fingerprint *last);
 /* Does it keep any position? */
 bool checkpoint_is_empty(const struct checkpoint *checkpoint);
+/* Has a run saved positions without a selection? A partition that the file lacks was then probably added later. */
+bool checkpoint_has_read_all(const struct checkpoint *checkpoint);
 /* Returns 0, or -1, having said why. */
 int checkpoint_save(struct checkpoint *checkpoint);
 

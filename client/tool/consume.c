@@ -42,6 +42,7 @@ struct consume {
 	struct timestamps timestamps;
 	struct printer printer;
 	bool starting;			/* the next position from the subscription is a partition's start */
+	bool reports_added;		/* a partition without a position is new, so its records before the log start are lost */
 	int result;			/* enum tool_exit of a failure on our side */
 	int64_t waited_ns;		/* for the broker, since the last batch or part of an answer */
 	uint64_t arrivals;		/* the last result of lb_subscription_progress */
@@ -133,7 +134,8 @@ static void
 say_quiet_wait(struct consume *consume)
 {
 	if (consume->options->to != OPTIONS_TO_OFFSET || consume->wait_said || !consume->waiting.answered ||
-	    consume->waited_ns / CLOCK_NS_PER_MS < CONSUME_QUIET_MS || lb_subscription_waiting(consume->subscription, 0, NULL) != LB_OK)
+	    consume->waited_ns / CLOCK_NS_PER_MS < CONSUME_QUIET_MS ||
+	    lb_subscription_waiting(consume->subscription, 0, NULL) != LB_OK)
 		return;
 	consume->wait_said = true;
 	tool_say("%s: --to is %" PRId64 ": waiting for more records", consume->topic, consume->options->to_offset);
@@ -183,7 +185,8 @@ say_spread(struct consume *consume)
 	const struct options *options = consume->options;
 
 	if (options->from == OPTIONS_FROM_OFFSET && options->from_number > 0 && !consume->spread_said)
-		tool_say("--from %" PRId64 " applies to each partition; for only one, write %s/N", options->from_number, consume->topic);
+		tool_say("--from %" PRId64 " applies to each partition; for only one, write %s/N", options->from_number,
+		    consume->topic);
 	consume->spread_said = true;
 }
 
@@ -258,6 +261,8 @@ load_position(void *context, const char *topic, int32_t partition)
 	}
 	if (!consume->selection_valid) {
 		say_first_run(consume);
+		consume->reports_added = consume->options->from == OPTIONS_FROM_CHECKPOINT && consume->options->since_ms < 0 &&
+		    checkpoint_has_read_all(checkpoint);
 		consume->result = note_selection(consume);
 	} else {
 		say_spread(consume);
@@ -281,6 +286,10 @@ keep_start(void *context, const char *topic, int32_t partition, int64_t next_off
 	if (!consume->starting)
 		return 0;
 	say_move(consume, partition, next_offset);
+	/* This is no error, because a person may have removed the partition's line. */
+	if (consume->reports_added && next_offset > 0 && checkpoint_get(&consume->progress.checkpoint, partition) < 0)
+		tool_say("%s/%d has no position in %s; skipped %" PRId64 " record%s that retention has removed", consume->topic,
+		    partition, consume->options->checkpoint, next_offset, tool_plural(next_offset));
 	if (progress_start(&consume->progress, partition, next_offset) == 0)
 		return 0;
 	consume->result = TOOL_INTERNAL;
@@ -383,13 +392,14 @@ is_broker_silent(const struct consume *consume)
 }
 
 /*
- * A replay stalls when no records arrive, not even in part. The other readers wait for new records, so they stall only when a request has timed out
- * and a new connection stays silent too. The library would wait for the whole timeout again.
+ * A replay stalls when no records arrive, not even in part. The other readers wait for new records, so they stall only when
+ * a request has timed out and a new connection stays silent too. The library would wait for the whole timeout again.
  */
 static bool
 has_stalled(const struct consume *consume)
 {
-	if (consume->silent_ns / CLOCK_NS_PER_MS >= choose_hold_ms(consume->options) + CONSUME_RECONNECT_MS && is_broker_silent(consume))
+	if (consume->silent_ns / CLOCK_NS_PER_MS >= choose_hold_ms(consume->options) + CONSUME_RECONNECT_MS &&
+	    is_broker_silent(consume))
 		return true;
 	return consume->options->to == OPTIONS_TO_END &&
 	    consume->waited_ns / CLOCK_NS_PER_MS >= consume->options->timeout_ms + CONSUME_GRACE_MS;

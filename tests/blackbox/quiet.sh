@@ -107,6 +107,27 @@ an_added_partition_counts_as_the_job_reads_it() {
 	stop_broker
 }
 
+only_an_added_partition_reports_what_was_removed_before_its_first_read() {
+	topics='t = 1' start_broker
+	logbroker consume --checkpoint pos t
+	logbroker consume --checkpoint share t/0
+	logbroker consume --checkpoint timed t
+	stop_broker
+	topics='t = 3' start_broker
+	seq 50 | logbroker produce -a forced t/1
+	logbroker trim --all --apply t/1 >out
+	echo new | logbroker produce t/1
+	status_is 0 logbroker consume --checkpoint pos t
+	[ "$(<out)" = new ]
+	[[ $(<job.err) = 'logbroker: t/1 has no position in pos; skipped 50 records that retention has removed' ]]
+	for options in pos first 'late --from latest' 'share -p 0,1' 'timed --since 1h'; do
+		# shellcheck disable=SC2086 # the file has options
+		status_is 0 logbroker consume --checkpoint $options t
+		[[ $(<job.err) != *skipped* ]]
+	done
+	stop_broker
+}
+
 a_list_selects_partitions() {
 	start_broker
 	fill
@@ -206,6 +227,7 @@ check a_follower_saves_a_skip_without_a_record
 check the_wait_for_an_offset_is_reported_without_a_record
 check short_producers_spread
 check an_added_partition_counts_as_the_job_reads_it
+check only_an_added_partition_reports_what_was_removed_before_its_first_read
 check a_list_selects_partitions
 check the_lag_counts_only_the_selection
 check every_position_is_reported
