@@ -50,21 +50,31 @@ find_hint(const char *message)
 	return "";
 }
 
+static bool
+is_harmless(const char *facility, const char *message)
+{
+	/* One list of settings serves producers and consumers, so each ignores a part of it. */
+	if (strcmp(facility, "CONFWARN") == 0)
+		return strstr(message, "will be ignored") != NULL || strstr(message, "is experimental") != NULL ||
+		    strstr(message, "is deprecated") != NULL;
+	/* These also appear when Kafka closes idle connections. In an outage, the next attempt to connect fails and warns. */
+	if (strcmp(facility, "ERROR") == 0)
+		return strstr(message, "brokers are down") != NULL ||
+		    (strstr(message, "Disconnected (after") != NULL && strstr(message, "in state UP") != NULL);
+	return false;
+}
+
 static void
 forward_log(const rd_kafka_t *handle, int level, const char *facility, const char *message)
 {
 	char text[1536], more[LOG_MORE_BYTES];
-	/* One list of settings serves producers and consumers, so each ignores a part of it. */
-	bool expected = strcmp(facility, "CONFWARN") == 0 &&
-	    (strstr(message, "will be ignored") != NULL || strstr(message, "is experimental") != NULL ||
-	    strstr(message, "is deprecated") != NULL);
 
 	(void)handle;
 	snprintf(text, sizeof(text), "%s", message);
 	kafka_secrets_hide(text);
 	if (level == SYSLOG_DEBUG)	/* only with the setting "debug" */
 		log_info("librdkafka: %s: %s", facility, text);
-	else if (level > SYSLOG_WARNING || expected)
+	else if (level > SYSLOG_WARNING || is_harmless(facility, message))
 		log_debug("librdkafka: %s", text);
 	else if (pass_limit(text, more))
 		log_warning("librdkafka: %s%s%s", text, find_hint(message), more);

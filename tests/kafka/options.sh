@@ -60,7 +60,7 @@ a_signal_ends_the_first_process_of_a_container() {
 	mock_topic t 1
 	mock down 1
 	unshare -rpf --kill-child logbroker-kafka serve -F kafka.conf --timeout 60s --listen 127.0.0.1:0 t 2>run.err &
-	await grep -qs 'brokers are down' run.err
+	await grep -qs 'Connection refused' run.err
 	terminate_first_process $!
 }
 

@@ -48,9 +48,9 @@ the_same_failure_of_several_nodes_is_logged_once() {
 	for node in 1 2 3; do
 		mock down $node
 	done
-	"${serve[@]}" 2>run.err &
+	"${serve[@]}" -v 2>run.err &
 	await grep -qs '3/3 brokers are down' run.err
-	[ "$(grep -c 'librdkafka: .*refused.*CONNECT)$' run.err)" -eq 1 ]
+	[ "$(grep -c ' warning .*librdkafka: .*refused.*CONNECT)$' run.err)" -eq 1 ]
 }
 
 check debug_output_and_ps_show_no_secret

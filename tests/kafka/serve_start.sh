@@ -145,6 +145,27 @@ a_check_fails_while_kafka_is_away() {
 	stop_serve
 }
 
+# The frozen serve cannot see that the node is down for a moment. librdkafka suspects the settings if a connection lasts under 2 s.
+only_an_outage_warns_and_not_a_closed_connection() {
+	prepare 't = 2'
+	start_serve -f broker.ini -v
+	logbroker produce -b "$address" t <<<before
+	sleep 2.5
+	kill -STOP "$serve"
+	await grep -q "^State:.T" "/proc/$serve/status"
+	mock down 1
+	mock up 1
+	kill -CONT "$serve"
+	await grep -q 'brokers are down' serve.err
+	logbroker produce -b "$address" t <<<after
+	grep ' warning .*librdkafka' serve.err | grep -v allow.auto.create.topics >warnings.err || :
+	[ ! -s warnings.err ]
+	mock down 1
+	await grep -q ' warning .*librdkafka: .*refused' serve.err
+	mock up 1
+	stop_serve
+}
+
 a_new_topic_is_created_and_unnamed_ones_are_left_out() {
 	prepare 'new = 3\nold = 1'
 	start_serve -f broker.ini new
@@ -212,6 +233,7 @@ check the_rehearsal_needs_no_data_dir_and_warns_of_ack_forced
 check old_logs_that_cannot_be_checked_are_refused
 check on_gap_gets_a_reader_past_empty_values
 check a_check_fails_while_kafka_is_away
+check only_an_outage_warns_and_not_a_closed_connection
 check a_new_topic_is_created_and_unnamed_ones_are_left_out
 check without_a_file_kafka_gives_the_partition_count
 check an_unknown_user_matches_no_one_and_does_not_stop_the_start
