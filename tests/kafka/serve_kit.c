@@ -90,15 +90,24 @@ serve_add_case(Suite *suite, const char *name)
 	return tests;
 }
 
+int
+serve_count_logged(const char *text)
+{
+	static char log[1 << 20];
+	int fd = open("log", O_RDONLY), count = 0;
+	ssize_t bytes = read(fd, log, sizeof(log) - 1);
+
+	close(fd);
+	log[bytes > 0 ? bytes : 0] = '\0';
+	for (const char *at = log; (at = strstr(at, text)) != NULL; at++)
+		count++;
+	return count;
+}
+
 bool
 serve_has_logged(const char *text)
 {
-	static char log[65536];
-	int fd = open("log", O_RDONLY);
-	ssize_t bytes = read(fd, log, sizeof(log));
-
-	close(fd);
-	return bytes > 0 && memmem(log, (size_t)bytes, text, strlen(text)) != NULL;
+	return serve_count_logged(text) > 0;
 }
 
 int

@@ -28,6 +28,7 @@ void serve_rewind_ends(bool rewound);
 /* `option` may be NULL. Both functions return a new connection, which the kit closes. */
 int serve_start(const char *option);
 int serve_connect(void);
+int serve_count_logged(const char *text);
 bool serve_has_logged(const char *text);
 
 /* These use partition 0. A foreign `value` may be NULL. A `time_ms` of 0 means now, and -1 means no timestamp. */

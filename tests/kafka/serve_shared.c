@@ -1,8 +1,13 @@
-/* serve --shared: each write lies within one of Kafka's batches. */
+/* serve --shared: each write lies within one of Kafka's batches, at any age of the producer. */
+#include <stdlib.h>
+
 #include "client/kafka/admin.h"
 #include "tests/kafka/serve_kit.h"
 
 enum { MAX_RECORDS = 120000 };	/* as in delivery.c */
+enum { OLD_CYCLES = 500000000, MAX_CYCLES = 1000000000 };	/* as in uplink.h */
+
+#define RENEWED "renewed the Kafka producer"
 
 static const char payload[3000];
 
@@ -148,17 +153,35 @@ START_TEST(an_oversized_write_is_stored_in_order)
 }
 END_TEST
 
+/* From OLD_CYCLES on, each new handle is old, so one renewal follows another. */
+static void
+set_age(int cycles)
+{
+	char text[16];
+
+	snprintf(text, sizeof(text), "%d", cycles);
+	setenv("MOCK_CYCLES", text, 1);
+}
+
+/* In the second row, only the previous producer has written to the partition. */
 START_TEST(the_first_record_of_an_oversized_write_goes_alone)
 {
-	int fd = serve_start("--shared");
+	int fd;
 
+	set_age(OLD_CYCLES - 2);
+	fd = serve_start("--shared");
+	if (_i == 1) {
+		serve_expect_stored(fd, "a", 0);
+		serve_expect_stored(fd, "b", 1);
+		AWAIT(serve_has_logged(RENEWED));
+	}
 	accept_batches(1);
 	for (int i = 0; i < 1000; i++)
 		accept_batches(0);	/* Unlike Kafka, the mock would store the batches that follow a refused one. */
 	send_batch(fd, 0, 1000, 3000);
 	ck_assert_int_eq(wire_expect(fd, 1), WIRE_LOST);
 	rd_kafka_mock_clear_request_errors(cluster, KAFKA_PRODUCE);
-	serve_expect_stored(serve_connect(), "a", 1);
+	serve_expect_stored(serve_connect(), "c", 2 * _i + 1);
 }
 END_TEST
 
@@ -221,6 +244,126 @@ START_TEST(a_conditional_append_is_refused)
 }
 END_TEST
 
+START_TEST(rounds_age_the_producer)
+{
+	int fd;
+
+	set_age(OLD_CYCLES - 3);
+	fd = start_shared();
+	serve_expect_stored(fd, "a", 0);
+	ck_assert(!serve_has_logged(RENEWED));
+	serve_expect_stored(fd, "b", 1);
+	serve_expect_stored(fd, "c", 2);
+	AWAIT(serve_has_logged(RENEWED));
+	serve_expect_stored(fd, "d", 3);
+}
+END_TEST
+
+START_TEST(renewed_producers_take_more_rounds_than_one_could)
+{
+	int fd;
+
+	set_age(MAX_CYCLES - 5);
+	fd = start_shared();
+	for (int64_t offset = 0; offset < 6; offset++) {
+		int renewals = serve_count_logged(RENEWED);
+
+		serve_expect_stored(fd, "a", offset);
+		AWAIT(serve_count_logged(RENEWED) > renewals);
+	}
+}
+END_TEST
+
+/* The write's node is slow. A round of another partition starts the renewal while the producer holds a hundred batches. */
+START_TEST(an_oversized_write_keeps_its_order_through_a_renewal)
+{
+	static struct wire_record records[MAX_RECORDS + 30000];
+	static int32_t numbers[sizeof(records) / sizeof(records[0])];
+	struct wire_bytes request = { 0 };
+	int32_t count = sizeof(numbers) / sizeof(numbers[0]);
+	int fd, other;
+
+	set_age(OLD_CYCLES - 1);
+	serve_configure("max.message.bytes=10000", "");
+	rd_kafka_mock_partition_set_leader(cluster, "t", 1, 2);
+	fd = serve_start("--shared");
+	other = serve_connect();
+	rd_kafka_mock_broker_set_rtt(cluster, 1, 20);
+	for (int32_t i = 0; i < count; i++) {
+		numbers[i] = i;
+		records[i] = (struct wire_record){ &numbers[i], sizeof(numbers[i]) };
+	}
+	wire_put_produce(&request, 1, "t", 0, WIRE_WRITTEN, records, (size_t)count);
+	session_send(fd, &request);
+	AWAIT(has_records(other, 0));
+	send_batch(other, 1, 1, 1);
+	expect_base(fd, 0);
+	rd_kafka_mock_broker_set_rtt(cluster, 1, 0);
+	for (int32_t next = 0; next < count;) {
+		struct wire_fetched fetched;
+		struct wire_record record;
+
+		ck_assert_int_eq(wire_fetch(fd, "t", 0, next, WIRE_PAYLOAD_MAX, 0, 1, &fetched), WIRE_OK);
+		for (size_t position = 0; wire_next_record(fetched.payload, fetched.length, &position, true, &record, NULL); next++)
+			if (memcmp(record.payload, &next, sizeof(next)) != 0)
+				ck_abort_msg("another record is at offset %d", next);
+		wire_fetched_free(&fetched);
+	}
+}
+END_TEST
+
+/* Starts serve at this age, and leaves a write of partition 1 in a producer. Returns its connection. */
+static int
+start_with_stuck_write(int cycles)
+{
+	int fd;
+
+	set_age(cycles);
+	rd_kafka_mock_partition_set_leader(cluster, "t", 1, -1);
+	fd = start_shared();
+	send_batch(fd, 1, 2, 1);
+	return fd;
+}
+
+START_TEST(a_partition_without_a_leader_delays_no_other_in_a_renewal)
+{
+	int stuck = start_with_stuck_write(OLD_CYCLES - 20), fd = serve_connect();
+	int64_t offset = 0;
+
+	while (!serve_has_logged(RENEWED))
+		serve_expect_stored(fd, "a", offset++);
+	serve_expect_stored(fd, "a", offset);
+	rd_kafka_mock_partition_set_leader(cluster, "t", 1, 1);
+	expect_base(stuck, 0);
+}
+END_TEST
+
+START_TEST(a_write_that_prevents_the_next_renewal_fails_before_the_overflow)
+{
+	int stuck = start_with_stuck_write(MAX_CYCLES - 20), fd = serve_connect();
+	int64_t offset = 0;
+
+	while (wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "a", 1, NULL) == WIRE_OK)
+		offset++;
+	ck_assert_int_eq(wire_expect(stuck, 1), WIRE_STORAGE_FAILURE);
+	ck_assert(serve_has_logged("cannot write t/1 to Kafka: Local: Message timed out"));
+	serve_expect_stored(serve_connect(), "b", offset);
+}
+END_TEST
+
+START_TEST(a_follower_waits_through_a_renewal_of_the_consumers)
+{
+	int fd;
+
+	set_age(OLD_CYCLES - 1);
+	fd = start_shared();
+	serve_send_fetch(fd, 0);
+	AWAIT(serve_has_logged("renewed the Kafka consumers"));
+	serve_write_foreign("x");
+	serve_expect_fetched(fd, WIRE_OK, "x");
+}
+END_TEST
+
 int
 main(void)
 {
@@ -232,10 +375,17 @@ main(void)
 	tcase_add_test(tests, waiting_writes_share_the_next_round);
 	tcase_add_test(tests, no_round_overtakes_a_refused_one);
 	tcase_add_loop_test(tests, an_oversized_write_is_stored_in_order, 0, 2);
-	tcase_add_test(tests, the_first_record_of_an_oversized_write_goes_alone);
+	tcase_add_loop_test(tests, the_first_record_of_an_oversized_write_goes_alone, 0, 2);
 	tcase_add_test(tests, the_partitions_of_a_dead_node_leave_room_for_the_others);
 	tcase_add_test(tests, a_write_that_lacks_room_waits_only_for_older_ones);
 	tcase_add_test(tests, another_writer_causes_no_warning);
 	tcase_add_test(tests, a_conditional_append_is_refused);
+	tests = serve_add_case(suite, "renewal");
+	tcase_add_test(tests, rounds_age_the_producer);
+	tcase_add_test(tests, renewed_producers_take_more_rounds_than_one_could);
+	tcase_add_test(tests, an_oversized_write_keeps_its_order_through_a_renewal);
+	tcase_add_test(tests, a_partition_without_a_leader_delays_no_other_in_a_renewal);
+	tcase_add_test(tests, a_write_that_prevents_the_next_renewal_fails_before_the_overflow);
+	tcase_add_test(tests, a_follower_waits_through_a_renewal_of_the_consumers);
 	return unit_run(suite);
 }

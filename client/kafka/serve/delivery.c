@@ -34,7 +34,8 @@ static struct lane {
 } *lanes;
 
 static struct uplink uplink;
-static struct loop_job replacement;
+static struct uplink spare;	/* belongs to the running renewal; otherwise it is the previous producer, or closed */
+static struct loop_job replacement, renewal;
 static TAILQ_HEAD(, write) writes = TAILQ_HEAD_INITIALIZER(writes);
 static struct waiters waiters = TAILQ_HEAD_INITIALIZER(waiters);
 static int32_t record_count, write_count;
@@ -116,7 +117,7 @@ take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
 	struct write *write = message->_private;
 	struct lane *lane = &lanes[write->partition->index];
 
-	(void)handle, (void)unused;
+	(void)unused;
 	lane->records--;
 	record_count--;
 	/* librdkafka counts up from a missing base offset, so the following offsets look valid but are wrong. */
@@ -128,7 +129,7 @@ take_report(rd_kafka_t *handle, const rd_kafka_message_t *message, void *unused)
 		return;
 	}
 	check_offset(write, lane, message->offset);
-	lane->delivered_ns = polled_ns;
+	lane->delivered_ns = handle == uplink.handle ? polled_ns : 0;
 	lane->undelivered--;
 	write->partition->confirmed_ns = MAX(write->partition->confirmed_ns, write->started_ns);
 	if (++write->delivered < write->request.record_count)
@@ -284,6 +285,9 @@ begin_rounds(void)
 
 	plan_rounds(partitions);
 	if (partitions->cnt > 0) {
+		/* The previous producer has prevented a renewal for days, because it still holds the oldest write. */
+		if (++uplink.cycles >= UPLINK_MAX_CYCLES)
+			fail_producer(TAILQ_FIRST(&writes)->partition, RD_KAFKA_RESP_ERR__MSG_TIMED_OUT);
 		rd_kafka_pause_partitions(uplink.handle, partitions);
 		/* A new producer cannot pause a partition before Kafka has described it. That round waits. */
 		for (int i = 0; i < partitions->cnt; i++)
@@ -312,7 +316,7 @@ choose_batch_size(void)
 }
 
 static void
-open_producer(void)
+open_producer(struct uplink *producer)
 {
 	static const struct kafka_setting defaults[] = { { "linger.ms", "1" }, { NULL, NULL } };
 	rd_kafka_conf_t *conf = kafka_settings_build(RD_KAFKA_PRODUCER, defaults, NULL);
@@ -327,9 +331,52 @@ open_producer(void)
 
 	snprintf(size, sizeof(size), "%" PRId64, batch_bytes);
 	rd_kafka_conf_set_dr_msg_cb(conf, take_report);
-	if (uplink.handle != NULL)
-		uplink_close(&uplink);
-	uplink_open(&uplink, RD_KAFKA_PRODUCER, conf, fixed, wake_fd);
+	uplink_open(producer, RD_KAFKA_PRODUCER, conf, fixed, wake_fd);
+}
+
+/* A renewal runs twice: it opens the next producer, and later closes the previous one. */
+static void
+run_renewal(void)
+{
+	if (spare.handle == NULL)
+		open_producer(&spare);
+	else
+		uplink_close(&spare);
+}
+
+/* Kafka does not know the next producer, so find_room gives it nothing while the previous one has records of that partition. */
+static void
+finish_renewal(void)
+{
+	struct uplink previous = uplink;
+
+	if (spare.handle != NULL) {
+		uplink = spare;
+		spare = previous;
+		for (int32_t i = 0; i < served.partition_count; i++)
+			lanes[i].delivered_ns = 0;
+		log_info("renewed the Kafka producer");
+	}
+	eventfd_write(wake_fd, 1);
+}
+
+static void
+advance_renewal(void)
+{
+	if (renewal.running)
+		return;
+	if (spare.handle != NULL)
+		rd_kafka_poll(spare.handle, 0);
+	if (failed_ns == 0 && (spare.handle != NULL ? rd_kafka_outq_len(spare.handle) == 0 : uplink.cycles >= UPLINK_OLD_CYCLES))
+		loop_start_job(&renewal);
+}
+
+static void
+replace_producer(void)
+{
+	uplink_close(&spare);
+	uplink_close(&uplink);
+	open_producer(&uplink);
 }
 
 static void
@@ -346,11 +393,15 @@ resume_writing(void)
 static void
 recover_producer(void)
 {
-	if (failed_ns == 0 || replacement.running)
+	if (failed_ns == 0 || renewal.running)
 		return;
 	if (record_count > 0) {
-		rd_kafka_purge(uplink.handle, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_NON_BLOCKING |
-		    (clock_now_ns() - failed_ns > MS(PURGE_MS) ? RD_KAFKA_PURGE_F_INFLIGHT : 0));
+		int flags = RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_NON_BLOCKING |
+		    (clock_now_ns() - failed_ns > MS(PURGE_MS) ? RD_KAFKA_PURGE_F_INFLIGHT : 0);
+
+		rd_kafka_purge(uplink.handle, flags);
+		if (spare.handle != NULL)
+			rd_kafka_purge(spare.handle, flags);
 		return;
 	}
 	for (struct write *write = TAILQ_FIRST(&writes), *next; write != NULL; write = next) {
@@ -371,6 +422,7 @@ take_reports(void *unused)
 		return;
 	polled_ns = clock_now_ns();
 	rd_kafka_poll(uplink.handle, 0);
+	advance_renewal();
 	if (!served.options->shared)
 		TAILQ_FOREACH(write, &writes, entry)
 			enqueue_write(write);
@@ -456,9 +508,10 @@ delivery_open(void)
 {
 	lanes = loop_check(calloc((size_t)served.partition_count, sizeof(*lanes)));
 	wake_fd = loop_add_wakeup(take_reports, NULL);
-	loop_init_job(&replacement, open_producer, resume_writing);
+	loop_init_job(&replacement, replace_producer, resume_writing);
+	loop_init_job(&renewal, run_renewal, finish_renewal);
 	loop_repeat(retry_writes, PURGE_MS / 2);
 	choose_batch_size();
-	open_producer();
+	open_producer(&uplink);
 	resume_writing();
 }

@@ -36,7 +36,10 @@ static struct consumer {
 	LIST_HEAD(, stream) running;
 	struct stream *last;	/* the stream of the previous message */
 	size_t taken_bytes;
+	int wake_fd;
 } consumers[CONSUMERS];
+
+static struct loop_job renewal;	/* while it runs, it owns the uplinks, and no stream runs */
 
 static void
 fail_stream(struct stream *stream, rd_kafka_resp_err_t error)
@@ -57,6 +60,7 @@ start_stream(struct consumer *consumer, struct stream *stream, int64_t offset)
 	stream->first = stream->next = offset;
 	stream->running = true;
 	stream->contended = false;
+	consumer->uplink.cycles++;
 	LIST_INSERT_HEAD(&consumer->running, stream, entry);
 	rd_kafka_consume_start_queue(uplink_topic(&consumer->uplink, stream->partition), stream->partition->number, offset,
 	    consumer->uplink.queue);
@@ -157,14 +161,18 @@ take_messages(void *argument)
 	struct stream *stream;
 	int count;
 
+	if (renewal.running)
+		return;
 	consumer->taken_bytes = 0;
 	count = rd_kafka_consume_callback_queue(consumer->uplink.queue, 0, take_message, consumer);
 	stop_spent_streams(consumer);
 	/* librdkafka sleeps for up to a second after it has found its queue full. A seek wakes it. */
-	if (count >= QUEUE_RECORDS || consumer->taken_bytes >= QUEUE_KBYTES * 1000)
+	if (count >= QUEUE_RECORDS || consumer->taken_bytes >= QUEUE_KBYTES * 1000) {
+		consumer->uplink.cycles++;
 		LIST_FOREACH(stream, &consumer->running, entry)
 			rd_kafka_seek(uplink_topic(&consumer->uplink, stream->partition), stream->partition->number,
 			    stream->next, 0);
+	}
 }
 
 void
@@ -175,6 +183,8 @@ streams_load(struct served_partition *partition, int64_t offset, size_t bytes)
 	    TAIL : HISTORY];
 	struct stream *stream = &consumer->streams[partition->index];
 
+	if (renewal.running)
+		return;
 	if (!stream->running)
 		start_stream(consumer, stream, offset);
 	stream->used = true;
@@ -219,16 +229,22 @@ static void
 stop_unused_streams(void)
 {
 	struct stream *stream;
+	bool old;
 
+	if (renewal.running)
+		return;
+	old = MAX(consumers[TAIL].uplink.cycles, consumers[HISTORY].uplink.cycles) >= UPLINK_OLD_CYCLES;
 	for (int i = 0; i < CONSUMERS; i++) {
 		LIST_FOREACH(stream, &consumers[i].running, entry) {
-			if (!stream->used && TAILQ_EMPTY(&stream->partition->readers))
+			if (old || (!stream->used && TAILQ_EMPTY(&stream->partition->readers)))
 				stream->credit = 0;
 			stream->used = false;
 		}
 		stop_spent_streams(&consumers[i]);
 		rd_kafka_poll(consumers[i].uplink.handle, 0);	/* Discard the handle's error events. */
 	}
+	if (old)
+		loop_start_job(&renewal);
 }
 
 /*
@@ -249,18 +265,36 @@ open_consumer(struct consumer *consumer)
 	};
 
 	snprintf(size, sizeof(size), "%d", MIN(served.partition_count + 3, 32) * 32 * KIB);
-	consumer->last = consumer->streams = loop_check(calloc((size_t)served.partition_count, sizeof(*consumer->streams)));
+	uplink_close(&consumer->uplink);
+	uplink_open(&consumer->uplink, RD_KAFKA_CONSUMER, setup_build_consumer(defaults), fixed, consumer->wake_fd);
+}
+
+static void
+open_consumers(void)
+{
+	for (int i = 0; i < CONSUMERS; i++)
+		open_consumer(&consumers[i]);
+}
+
+static void
+finish_renewal(void)
+{
+	log_info("renewed the Kafka consumers");
 	for (int32_t i = 0; i < served.partition_count; i++)
-		consumer->streams[i].partition = &served.partitions[i];
-	uplink_open(&consumer->uplink, RD_KAFKA_CONSUMER, setup_build_consumer(defaults), fixed,
-	    loop_add_wakeup(take_messages, consumer));
+		loop_wake_all(&served.partitions[i].readers);
 }
 
 void
 streams_open(void)
 {
 	cache_open();
-	for (int i = 0; i < CONSUMERS; i++)
-		open_consumer(&consumers[i]);
+	for (struct consumer *consumer = consumers; consumer < consumers + CONSUMERS; consumer++) {
+		consumer->last = consumer->streams = loop_check(calloc((size_t)served.partition_count, sizeof(*consumer->streams)));
+		for (int32_t i = 0; i < served.partition_count; i++)
+			consumer->streams[i].partition = &served.partitions[i];
+		consumer->wake_fd = loop_add_wakeup(take_messages, consumer);
+	}
+	open_consumers();
+	loop_init_job(&renewal, open_consumers, finish_renewal);
 	loop_repeat(stop_unused_streams, UNUSED_MS);
 }

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+int32_t uplink_first_cycle;
+
 void
 uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct kafka_setting *fixed, int wake_fd)
 {
@@ -14,6 +16,7 @@ uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, 
 	if (uplink->handle == NULL)
 		/* If the handle was open before, the settings are valid, so the failure is not a usage error. */
 		_Exit(uplink->topics == NULL ? KAFKA_EXIT_USAGE : KAFKA_EXIT_INTERNAL);
+	uplink->cycles = uplink_first_cycle;
 	uplink->queue = type == RD_KAFKA_PRODUCER ? rd_kafka_queue_get_main(uplink->handle) : rd_kafka_queue_new(uplink->handle);
 	rd_kafka_queue_io_event_enable(uplink->queue, wake_fd, &one, sizeof(one));
 	uplink->topics = loop_check(reallocarray(uplink->topics, (size_t)served.topics.count, sizeof(rd_kafka_topic_t *)));
@@ -27,10 +30,13 @@ uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, 
 void
 uplink_close(struct uplink *uplink)
 {
+	if (uplink->handle == NULL)
+		return;
 	for (int32_t i = 0; i < served.topics.count; i++)
 		rd_kafka_topic_destroy(uplink->topics[i]);
 	rd_kafka_queue_destroy(uplink->queue);
 	kafka_handle_close(uplink->handle);
+	uplink->handle = NULL;
 }
 
 rd_kafka_topic_t *

@@ -78,6 +78,28 @@ batches_of_3_mb_stay_whole_beside_a_busy_writer() {
 	[ "$(grep -c 'large\|rested' stored)" -eq 15 ]
 }
 
+# Each producer begins 100 rounds before its renewal; see UPLINK_OLD_CYCLES.
+renewals_under_load_fail_double_and_split_no_batch() {
+	local writer name
+	PATH=$build/tests/kafka/real:$PATH MOCK_CYCLES=499999900 start_two_serves 2
+	for writer in 0 1 2 3; do
+		start_writer $((writer % 2)) w$writer 100000000 20 100 8
+	done
+	for name in first second; do
+		await_while "${writers[0]}" has_renewed $name.err 20
+	done
+	touch stop
+	expect_answers_to_match_kafka "$(cat first.err second.err | grep -c 'renewed the Kafka producer') renewals"
+	if grep ' error ' first.err second.err; then
+		return 1
+	fi
+}
+
+# has_renewed LOG N: at least N times.
+has_renewed() {
+	[ "$(grep -c 'renewed the Kafka producer' "$1")" -ge "$2" ]
+}
+
 kafka_prefer_fast_start
 kafka_servers=${LOGBROKER_TEST_KAFKA:-}
 [ -n "$kafka_servers" ] || kafka_start "$scratch/kafka" 3 min.insync.replicas=2 broker.session.timeout.ms=60000 || exit
@@ -85,4 +107,5 @@ check four_writers_get_every_answer 2 20000 100 8
 # Each serve gets more records at once than it gives to librdkafka.
 check four_writers_get_every_answer 64 1536 2000 64
 check batches_of_3_mb_stay_whole_beside_a_busy_writer
+check renewals_under_load_fail_double_and_split_no_batch
 finish
