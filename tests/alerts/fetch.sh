@@ -1,16 +1,30 @@
 #!/bin/bash
-# usage: fetch.sh promtool|prometheus
-# Puts the program into ~/.cache/logbroker, unless it is there or on PATH. Installing Debian's package would start a server, so
-# this only unpacks it. Private package lists replace missing or old ones.
+# usage: fetch.sh promtool|prometheus|prometheus-packages
+# Puts the program into ~/.cache/logbroker, unless it is there or on PATH. The folder prometheus-packages there has all files of
+# Debian's Prometheus, Alertmanager and node_exporter. Installing these packages would start servers, so this only unpacks them.
+# Private package lists replace missing or old ones.
 set -u
 name=$1 cache=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker
-PATH=$PATH:$cache command -v "$name" >/dev/null && exit
-scratch=$(mktemp -d) || exit
+packages=(prometheus prometheus-alertmanager prometheus-node-exporter)
+root=$cache/prometheus-packages
+
+unpack_packages() {
+	local apt=(apt-get -qq -o "Dir::State::Lists=$scratch/lists" -o "Dir::Cache=$scratch") package
+	mkdir -p "$scratch/lists/partial" && cd "$scratch" || return
+	apt-get -qq download "${packages[@]}" || { "${apt[@]}" update && "${apt[@]}" download "${packages[@]}"; }
+	for package in "${packages[@]}"; do
+		dpkg-deb -x "$package"_*.deb root || return
+	done
+	mv -T root "$root" || [ -d "$root" ]	# another run may have been faster
+}
+
+if [ -e "$cache/$name" ] || command -v "$name" >/dev/null; then
+	exit 0
+fi
+mkdir -p "$cache" && scratch=$(mktemp -d -p "$cache") || exit
 trap 'rm -rf "$scratch"' EXIT
-apt=(apt-get -qq -o "Dir::State::Lists=$scratch/lists" -o "Dir::Cache=$scratch")
-mkdir -p "$cache" "$scratch/lists/partial" && cd "$scratch" || exit
-apt-get -qq download prometheus || { "${apt[@]}" update && "${apt[@]}" download prometheus; }
-dpkg-deb --fsys-tarfile prometheus_*.deb | tar x "./usr/bin/$name" &&
-    mv "usr/bin/$name" "$cache/$name.$$" && mv "$cache/$name.$$" "$cache/$name" && exit
-echo "error: cannot unpack $name from Debian's package prometheus into $cache; put $name on PATH" >&2
-exit 1
+if [ ! -d "$root" ] && ! unpack_packages; then
+	echo "error: cannot unpack Debian's packages ${packages[*]} into $root" >&2
+	exit 1
+fi
+[ -e "$cache/$name" ] || ln -sf "prometheus-packages/usr/bin/$name" "$cache"

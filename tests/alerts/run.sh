@@ -110,8 +110,7 @@ broker_and_tool_write_valid_metrics() {
 }
 
 print_manual_rules() {
-	printf 'groups:\n- name: manual\n  rules:\n'
-	sed -n '/^- alert: /,/^\.Ed/ { /^\.Ed/d; s/^/  /p }' "$top/man/logbroker-operations.7"
+	sed -n '/^- name: jobs/,/^\.Ed/ { s/^- name/groups:\n&/; /^\.Ed/!p }' "$top/man/logbroker-operations.7"
 }
 
 # The cron job publishes nothing for twenty minutes, as if the consumer had never run.

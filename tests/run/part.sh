@@ -198,7 +198,9 @@ part_compat() {
 }
 
 part_alerts() {
-	build_gcc_tests tests/faults/wallclock.so && work_in_memory && run alerts tests/alerts/run.sh
+	build_gcc_tests tests/faults/wallclock.so && work_in_memory || return
+	run alerts tests/alerts/run.sh
+	run delivery tests/alerts/delivery.sh
 }
 
 part_clients() {
