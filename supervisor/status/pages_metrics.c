@@ -155,7 +155,7 @@ put_service(struct page *page, const struct pages_view *view)
 	if (view->data_free_bytes >= 0)
 		put_single(page, "data_free_bytes", "Free space of the data directory's file system.", view->data_free_bytes);
 	put_single(page, "ready", "1 while the broker accepts connections.", view->ready && !view->stopping);
-	put_single(page, "config_invalid", "1 from an error in broker.ini until a reload succeeds.", view->config_invalid);
+	put_single(page, "config_invalid", "1 from a refused reload until a reload succeeds.", view->config_invalid);
 	put_single(page, "restart_pending", "1 while changes in broker.ini need a restart of the service.",
 	    view->pending.count > 0);
 	put_head(page, "restart_pending_key", "1 for each changed key of broker.ini that needs a restart of the service.");
