@@ -14,7 +14,8 @@ c_flags=(-x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' 
 list_files() {
 	local file
 	find common client etc man supervisor worker tests -name node_modules -prune -o \
-	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' -o -name '*.[cm]js' -o -name '*.go' -o -name '*.py' \) -print
+	    \( -name '*.[ch]' -o -name '*.sh' -o -name '*.js' -o -name '*.[cm]js' -o -name '*.go' -o -name '*.py' \) -print -o \
+	    -path 'client/*.java' -print
 	# Deeper folders of debian/ hold the output of a package build.
 	{ find etc -type f ! -name '*.sh'; printf '%s\n' runtests .ci/run debian/* debian/tests/*; } | while read -r file; do
 		[ -f "$file" ] || continue
@@ -98,6 +99,7 @@ run_linter() {
 	case $1 in
 	JavaScript) lint_javascript ;;
 	*.go) lint_go "$1" ;;
+	*.java) ;;	# tests/examples compiles it with all warnings, so that lint needs no JDK
 	*.py) lint_python "$1" ;;
 	*.[ch]) lint_c "$1" ;;
 	*) shellcheck -x "$1" ;;

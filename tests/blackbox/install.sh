@@ -54,6 +54,7 @@ wanted() {
 644 $EXAMPLESDIR/records.py
 644 $EXAMPLESDIR/records.go
 644 $EXAMPLESDIR/records.mjs
+644 $EXAMPLESDIR/Worker.java
 644 $SYSCONFDIR/logbroker/broker.ini
 644 $SYSUSERSDIR/logbroker.conf
 644 $DATADIR/logbroker/prometheus-alerts.yml
