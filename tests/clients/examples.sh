@@ -34,6 +34,27 @@ curl_finds_offsets_and_reads_from_them() {
 	stop_broker
 }
 
+# The page folds the JSON, and the cursor depends on the time.
+unfold() {
+	sed 's/"streamCursor":"[0-9]*"/CURSOR/' | tr -d ' \n'
+}
+
+has_printed_as_shown() {
+	[ "$(unfold <"$2")" = "$(print_example "$1" | sed 1d | unfold)" ]
+}
+
+the_description_and_the_events_are_as_shown() {
+	partitions=2 start_gateway
+	echo hello | logbroker produce events/0
+	print_example '"watermark"' | sed -n 's/^\$ //p' | sh >description 2>curl.err
+	has_printed_as_shown '"watermark"' description
+	print_example streamCursor | sed -n 's/^\$ /exec /p' | sh >events 2>curl.err &
+	await grep -qs upToDate events
+	stop_broker
+	wait $!
+	has_printed_as_shown streamCursor <(sed '/upToDate/ { n; q; }' events)
+}
+
 # Prints how buy.py ended. Its first append waits until the file "go" exists.
 buy_after_go() {
 	python3 - "$1" <<-'END' 2>&1 && echo bought
@@ -131,6 +152,7 @@ a_page_stores_json_by_fetch_and_by_beacon() {
 
 check curl_appends_reads_and_follows
 check curl_finds_offsets_and_reads_from_them
+check the_description_and_the_events_are_as_shown
 check python_sells_each_item_once
 need_browser
 check the_page_stops_at chromium s,/events/,/evnets/, '' evnets

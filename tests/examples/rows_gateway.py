@@ -126,6 +126,9 @@ ROWS = [
 EXEMPT = {
     Display(PAGE, "logs_endpoint"): "settings, which tests/shippers/run.sh gives to the real programs",
     Display(PAGE, "omhttp"): "the same",
+    Display(PAGE, "newline_delimited"): "settings for Vector, which Debian does not package; the page calls them untested",
+    Display(PAGE, "json_lines"): "settings for Fluent Bit, which Debian does not package",
+    Display(PAGE, "streamCursor"): "output, which tests/clients/examples.sh compares",
     Display(PAGE, "fetch(url, {method"): "a single call that shows a header",
     Display(PAGE, "systemctl reload nginx"): "commands that a person types once; tests/clients/nginx.sh runs the trial",
 }

@@ -18,10 +18,8 @@ install_rsyslog() {
 	"$here/rsyslog.sh"
 }
 
-# print_row NAME: prints the settings in the row that begins with NAME.
-print_row() {
-	print_example omhttp | sed -n "/^$1/,/^\$/p" | cut -c 17- |
-	    sed "s/\"9094\"/\"${gateway##*:}\"/; s/localhost/$host/"
+print_rsyslog_block() {
+	print_example omhttp | sed "s/\"9094\"/\"${gateway##*:}\"/; s/localhost/$host/"
 }
 
 begin() {
@@ -85,10 +83,9 @@ start_rsyslog() {
 	cat >rsyslog.conf <<-END
 	global(workDirectory="$PWD")
 	module(load="imfile")
-	module(load="omhttp")
-	template(name="event" type="string" string="{\"m\":\"%msg:::json%\"}")
-	input(type="imfile" file="$PWD/app.log" tag="app" ruleset="ship")
-	ruleset(name="ship") { action(type="omhttp" template="event" $(print_row rsyslog | sed "${1:-}")) }
+	input(type="imfile" file="$PWD/app.log" tag="app")
+	if \$inputname != "imfile" then stop
+	$(print_rsyslog_block | sed "${1:-}")
 	END
 	env -u NOTIFY_SOCKET LD_LIBRARY_PATH="${libraries[0]}" "$tools/rsyslog/usr/sbin/rsyslogd" -n -M "${libraries[0]}/rsyslog" \
 	    -f "$PWD/rsyslog.conf" -i "$PWD/pid" 2>rsyslog.err &
