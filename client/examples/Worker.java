@@ -64,7 +64,7 @@ public class Worker {
 		Path fresh = Files.writeString(Path.of(file + ".new"), position + "\n");
 		try (var content = FileChannel.open(fresh, StandardOpenOption.WRITE)) { content.force(true); }
 		Files.move(fresh, file, StandardCopyOption.ATOMIC_MOVE);
-		try (var directory = FileChannel.open(file.toAbsolutePath().getParent())) { directory.force(true); }
+		try (var directory = FileChannel.open(file.toAbsolutePath().getParent())) { directory.force(true); } // omit on Windows
 	}
 
 	// Sends one POST. HttpClient does not repeat it, unless you set jdk.httpclient.enableAllMethodRetry.
