@@ -5,6 +5,7 @@ test_helpers += tests/kafka/real/counter
 endif
 endif
 EXTRA_DIST += \
+	tests/kafka/real/balancer.sh \
 	tests/kafka/real/counter.sh \
 	tests/kafka/real/failover.sh \
 	tests/kafka/real/frozen.sh \
@@ -17,10 +18,12 @@ EXTRA_DIST += \
 	tests/kafka/real/mirror.sh \
 	tests/kafka/real/move.sh \
 	tests/kafka/real/protocol.sh \
+	tests/kafka/real/recipe.sh \
 	tests/kafka/real/run.sh \
 	tests/kafka/real/security.sh \
 	tests/kafka/real/serve.sh \
 	tests/kafka/real/shared.sh \
 	tests/kafka/real/shared_speed.sh \
+	tests/kafka/real/silent.sh \
 	tests/kafka/real/speed.sh \
 	tests/kafka/real/times.sh

@@ -15,17 +15,11 @@ if [ "${1:-}" != --in-namespace ]; then
 fi
 # shellcheck source=tests/kafka/real/kit.sh
 . "$here/kit.sh"
+# shellcheck source=tests/kafka/real/recipe.sh
+. "$here/recipe.sh"
 
 names=({python,go,node}-{events,orders})
-proxy=https://ann:secret@localhost
 poll_seconds=0.2
-export PYTHONPATH=$top/client/python:$top/tests/examples PYTHONDONTWRITEBYTECODE=1 no_proxy='*'
-
-# print_manual Session|Display TEXT [PAGE]: the commands, or the whole display, with this text.
-print_manual() {
-	python3 -c 'import manual, sys; print(getattr(manual, sys.argv[1])(*sys.argv[2:]).text(), end="")' \
-	    "$1" "${3:-logbroker-kafka.8}" "$2"
-}
 
 # type_command TEXT
 type_command() {
@@ -159,7 +153,7 @@ start_machine() {
 	cp kafka.conf "machine$1"
 	sed "s/127.0.0.1/10.0.0.$1/" broker.ini >"machine$1/broker.ini"
 	cd "machine$1"
-	type_serve "../machine$1" 'broker.ini --gateway' "$(print_manual Display SERVE_ARGS | sed -n 's/.*SERVE_ARGS=\(.*\)"/\1/p')"
+	type_serve "../machine$1" 'broker.ini --gateway' "$(print_serve_args)"
 	cd ..
 	machines[$1]=$serve
 }
@@ -171,24 +165,6 @@ refuses_connections() {
 kill_machine() {
 	kill_process "${machines[$1]}"
 	await refuses_connections "$1"
-}
-
-start_nginx() {
-	print_manual Session 'openssl req' loggateway.8 | sed "s/\$(hostname)/localhost/" | sh 2>openssl.err
-	print_manual Session 'openssl passwd' loggateway.8 | sed 's/passwd -6/& secret/' | sh
-	export {CURL_CA_BUNDLE,SSL_CERT_FILE,NODE_EXTRA_CA_CERTS}="$PWD/logbroker.crt"
-	cat >nginx.conf <<-END
-	daemon off; master_process off; user root; pid nginx.pid; error_log stderr;
-	events {}
-	http {
-		access_log off;
-		$(printf '%s_temp_path temp; ' client_body proxy fastcgi uwsgi scgi)
-		$(print_manual Display proxy_pass | sed "s|/etc/nginx|$PWD|")
-	}
-	END
-	"$top/build/clients/debian/usr/sbin/nginx" -p "$PWD" -c nginx.conf -e stderr 2>nginx.err &
-	nginx=$!
-	await_while $nginx test -s nginx.pid
 }
 
 # post RECORD: prints the status and the header Logbroker-Stored.
@@ -314,6 +290,8 @@ applications_survive_the_move_and_each_kill() {
 	for topic in events orders; do
 		set_in_kafka message.timestamp.type=LogAppendTime
 	done
+	print_manual Display socket.timeout.ms >>kafka.conf
+	prepare_nginx >nginx.conf
 	start_nginx
 	a_sent_post_is_not_passed_on
 	start_consumers $proxy
