@@ -59,12 +59,12 @@ public class Worker {
 		}
 	}
 
-	// After a crash or a power cut, the file holds the old position or the new one.
+	// After a crash or a power cut, the file holds the old position or the new one. On Windows, omit the last line.
 	static void save(Path file, String position) throws Exception {
 		Path fresh = Files.writeString(Path.of(file + ".new"), position + "\n");
 		try (var content = FileChannel.open(fresh, StandardOpenOption.WRITE)) { content.force(true); }
 		Files.move(fresh, file, StandardCopyOption.ATOMIC_MOVE);
-		try (var directory = FileChannel.open(file.toAbsolutePath().getParent())) { directory.force(true); } // omit on Windows
+		try (var directory = FileChannel.open(file.toAbsolutePath().getParent())) { directory.force(true); }
 	}
 
 	// Sends one POST. HttpClient does not repeat it, unless you set jdk.httpclient.enableAllMethodRetry.
