@@ -122,8 +122,15 @@ serve_connect(void)
 int
 serve_start(const char *option)
 {
+	return serve_start_with(option, NULL);
+}
+
+int
+serve_start_with(const char *option, const char *second)
+{
 	char self[PATH_MAX], program[PATH_MAX];
-	const char *arguments[] = { program, "serve", "-F", "kafka.conf", "-f", "broker.ini", "--no-old-data", option, NULL };
+	const char *arguments[] = { program, "serve", "-F", "kafka.conf", "-f", "broker.ini", "--no-old-data",
+		option, second, NULL };
 	posix_spawn_file_actions_t actions;
 
 	ck_assert_ptr_nonnull(realpath("/proc/self/exe", self));

@@ -25,8 +25,9 @@ TCase *serve_add_case(Suite *suite, const char *name);
 void serve_configure(const char *kafka, const char *ini);
 /* Makes Kafka report each end as 0, or correctly again. */
 void serve_rewind_ends(bool rewound);
-/* `option` may be NULL. Both functions return a new connection, which the kit closes. */
+/* `option` may be NULL. These functions return a new connection, which the kit closes. */
 int serve_start(const char *option);
+int serve_start_with(const char *option, const char *second);
 int serve_connect(void);
 int serve_count_logged(const char *text);
 bool serve_has_logged(const char *text);

@@ -5,7 +5,7 @@
 #include "tests/kafka/serve_kit.h"
 
 enum { MAX_RECORDS = 120000 };	/* as in delivery.c */
-enum { OLD_CYCLES = 500000000, MAX_CYCLES = 1000000000 };	/* as in uplink.h */
+enum { OLD_CYCLES = 500000000, MAX_CYCLES = 1000000000 };	/* as in renewal.h */
 
 #define RENEWED "renewed the Kafka producer"
 
@@ -351,6 +351,29 @@ START_TEST(a_write_that_prevents_the_next_renewal_fails_before_the_overflow)
 }
 END_TEST
 
+/* The old producer knows all nodes, but a new one knows only bootstrap.servers. */
+START_TEST(the_old_producer_goes_on_if_the_next_cannot_reach_kafka)
+{
+	const char *nodes = rd_kafka_mock_cluster_bootstraps(cluster);
+	char option[64];
+	int fd;
+
+	snprintf(option, sizeof(option), "-Xbootstrap.servers=%.*s", (int)strcspn(nodes, ","), nodes);
+	set_age(OLD_CYCLES - 2);
+	for (int partition = 0; partition < PARTITIONS; partition++)
+		rd_kafka_mock_partition_set_leader(cluster, "t", partition, 2);
+	fd = serve_start_with("--shared", option);
+	serve_expect_stored(fd, "a", 0);
+	rd_kafka_mock_broker_set_down(cluster, 1);
+	serve_expect_stored(fd, "b", 1);
+	AWAIT(serve_has_logged("cannot renew the Kafka producer") || serve_has_logged(RENEWED));
+	serve_expect_stored(fd, "c", 2);
+	rd_kafka_mock_broker_set_up(cluster, 1);
+	AWAIT(serve_has_logged(RENEWED));
+	serve_expect_stored(fd, "d", 3);
+}
+END_TEST
+
 START_TEST(a_follower_waits_through_a_renewal_of_the_consumers)
 {
 	int fd;
@@ -358,7 +381,7 @@ START_TEST(a_follower_waits_through_a_renewal_of_the_consumers)
 	set_age(OLD_CYCLES - 1);
 	fd = start_shared();
 	serve_send_fetch(fd, 0);
-	AWAIT(serve_has_logged("renewed the Kafka consumers"));
+	AWAIT(serve_has_logged("renewed the Kafka consumer"));
 	serve_write_foreign("x");
 	serve_expect_fetched(fd, WIRE_OK, "x");
 }
@@ -386,6 +409,7 @@ main(void)
 	tcase_add_test(tests, an_oversized_write_keeps_its_order_through_a_renewal);
 	tcase_add_test(tests, a_partition_without_a_leader_delays_no_other_in_a_renewal);
 	tcase_add_test(tests, a_write_that_prevents_the_next_renewal_fails_before_the_overflow);
+	tcase_add_test(tests, the_old_producer_goes_on_if_the_next_cannot_reach_kafka);
 	tcase_add_test(tests, a_follower_waits_through_a_renewal_of_the_consumers);
 	return unit_run(suite);
 }

@@ -5,7 +5,7 @@
 #include <sys/eventfd.h>
 #include <sys/param.h>
 
-#include "client/kafka/serve/uplink.h"
+#include "client/kafka/serve/renewal.h"
 
 enum {
 	MAX_RECORDS = 120000,	/* librdkafka needs about 200 bytes for each record */
@@ -34,8 +34,7 @@ static struct lane {
 } *lanes;
 
 static struct uplink uplink;
-static struct uplink spare;	/* belongs to the running renewal; otherwise it is the previous producer, or closed */
-static struct loop_job replacement, renewal;
+static struct loop_job replacement;
 static TAILQ_HEAD(, write) writes = TAILQ_HEAD_INITIALIZER(writes);
 static struct waiters waiters = TAILQ_HEAD_INITIALIZER(waiters);
 static int32_t record_count, write_count;
@@ -285,8 +284,8 @@ begin_rounds(void)
 
 	plan_rounds(partitions);
 	if (partitions->cnt > 0) {
-		/* The previous producer has prevented a renewal for days, because it still holds the oldest write. */
-		if (++uplink.cycles >= UPLINK_MAX_CYCLES)
+		/* No renewal has succeeded for days. Usually the previous producer still holds the oldest write. */
+		if (++uplink.cycles >= RENEWAL_MAX_CYCLES)
 			fail_producer(TAILQ_FIRST(&writes)->partition, RD_KAFKA_RESP_ERR__MSG_TIMED_OUT);
 		rd_kafka_pause_partitions(uplink.handle, partitions);
 		/* A new producer cannot pause a partition before Kafka has described it. That round waits. */
@@ -316,7 +315,7 @@ choose_batch_size(void)
 }
 
 static void
-open_producer(struct uplink *producer)
+open_producer(struct renewal *unused, struct uplink *producer)
 {
 	static const struct kafka_setting defaults[] = { { "linger.ms", "1" }, { NULL, NULL } };
 	rd_kafka_conf_t *conf = kafka_settings_build(RD_KAFKA_PRODUCER, defaults, NULL);
@@ -329,54 +328,30 @@ open_producer(struct uplink *producer)
 		{ "enable.sparse.connections", "false" }, { NULL, NULL },
 	};
 
+	(void)unused;
 	snprintf(size, sizeof(size), "%" PRId64, batch_bytes);
 	rd_kafka_conf_set_dr_msg_cb(conf, take_report);
 	uplink_open(producer, RD_KAFKA_PRODUCER, conf, fixed, wake_fd);
 }
 
-/* A renewal runs twice: it opens the next producer, and later closes the previous one. */
-static void
-run_renewal(void)
-{
-	if (spare.handle == NULL)
-		open_producer(&spare);
-	else
-		uplink_close(&spare);
-}
-
 /* Kafka does not know the next producer, so find_room gives it nothing while the previous one has records of that partition. */
 static void
-finish_renewal(void)
+retire_producer(struct renewal *unused)
 {
-	struct uplink previous = uplink;
-
-	if (spare.handle != NULL) {
-		uplink = spare;
-		spare = previous;
-		for (int32_t i = 0; i < served.partition_count; i++)
-			lanes[i].delivered_ns = 0;
-		log_info("renewed the Kafka producer");
-	}
+	(void)unused;
+	for (int32_t i = 0; i < served.partition_count; i++)
+		lanes[i].delivered_ns = 0;
 	eventfd_write(wake_fd, 1);
 }
 
-static void
-advance_renewal(void)
-{
-	if (renewal.running)
-		return;
-	if (spare.handle != NULL)
-		rd_kafka_poll(spare.handle, 0);
-	if (failed_ns == 0 && (spare.handle != NULL ? rd_kafka_outq_len(spare.handle) == 0 : uplink.cycles >= UPLINK_OLD_CYCLES))
-		loop_start_job(&renewal);
-}
+static struct renewal renewal = { "producer", &uplink, open_producer, .retire = retire_producer };
 
 static void
 replace_producer(void)
 {
-	uplink_close(&spare);
+	uplink_close(&renewal.spare);
 	uplink_close(&uplink);
-	open_producer(&uplink);
+	open_producer(NULL, &uplink);
 }
 
 static void
@@ -393,15 +368,15 @@ resume_writing(void)
 static void
 recover_producer(void)
 {
-	if (failed_ns == 0 || renewal.running)
+	if (failed_ns == 0 || renewal_is_running(&renewal))
 		return;
 	if (record_count > 0) {
 		int flags = RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_NON_BLOCKING |
 		    (clock_now_ns() - failed_ns > MS(PURGE_MS) ? RD_KAFKA_PURGE_F_INFLIGHT : 0);
 
 		rd_kafka_purge(uplink.handle, flags);
-		if (spare.handle != NULL)
-			rd_kafka_purge(spare.handle, flags);
+		if (renewal.spare.handle != NULL)
+			rd_kafka_purge(renewal.spare.handle, flags);
 		return;
 	}
 	for (struct write *write = TAILQ_FIRST(&writes), *next; write != NULL; write = next) {
@@ -422,7 +397,9 @@ take_reports(void *unused)
 		return;
 	polled_ns = clock_now_ns();
 	rd_kafka_poll(uplink.handle, 0);
-	advance_renewal();
+	renewal_poll(&renewal);
+	if (failed_ns == 0)
+		renewal_advance(&renewal);
 	if (!served.options->shared)
 		TAILQ_FOREACH(write, &writes, entry)
 			enqueue_write(write);
@@ -432,12 +409,11 @@ take_reports(void *unused)
 	loop_wake_all(&waiters);
 }
 
-/* A purge, and a round that could not begin, wait for no report. */
+/* A purge, a renewal, and a round that could not begin wait for no report. */
 static void
 retry_writes(void)
 {
-	if (write_count > 0 || failed_ns != 0)
-		take_reports(NULL);
+	take_reports(NULL);
 }
 
 bool
@@ -509,9 +485,8 @@ delivery_open(void)
 	lanes = loop_check(calloc((size_t)served.partition_count, sizeof(*lanes)));
 	wake_fd = loop_add_wakeup(take_reports, NULL);
 	loop_init_job(&replacement, replace_producer, resume_writing);
-	loop_init_job(&renewal, run_renewal, finish_renewal);
 	loop_repeat(retry_writes, PURGE_MS / 2);
 	choose_batch_size();
-	open_producer(&uplink);
+	open_producer(NULL, &uplink);
 	resume_writing();
 }

@@ -5,8 +5,8 @@
  * Kafka stores each of its batches at consecutive offsets, but another writer can come between two batches. So with --shared, a
  * partition's writes go in rounds. A round has whole writes and becomes one batch; the next begins when it is acknowledged.
  *
- * Each round ages the producer (uplink.h). Its successor opens beside it, and takes over each partition that has no record in
- * flight. So a renewal fails no write, and a partition without a leader delays no other.
+ * Each round ages the producer (renewal.h). Its successor takes over each partition that has no record in flight.
+ * So a renewal fails no write, and a partition without a leader delays no other.
  */
 #ifndef CLIENT_KAFKA_SERVE_DELIVERY_H
 #define CLIENT_KAFKA_SERVE_DELIVERY_H

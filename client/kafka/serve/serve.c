@@ -18,6 +18,7 @@
 #include "client/kafka/serve/http.h"
 #include "client/kafka/serve/offsets.h"
 #include "client/kafka/serve/quota.h"
+#include "client/kafka/serve/renewal.h"
 #include "client/kafka/serve/requests.h"
 #include "client/kafka/serve/streams.h"
 #include "common/service/acceptor.h"
@@ -146,6 +147,7 @@ run_server(const struct kafka_options *options)
 	watch_signal(SIGHUP);
 	if ((status = served_open(options)) != KAFKA_EXIT_DONE)
 		return status;
+	renewal_open();
 	if (!options->read_only)
 		delivery_open();
 	offsets_open();

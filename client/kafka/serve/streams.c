@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #include "client/kafka/serve/cache.h"
-#include "client/kafka/serve/uplink.h"
+#include "client/kafka/serve/renewal.h"
 
 enum { TAIL, HISTORY, CONSUMERS };
 enum {
@@ -31,6 +31,7 @@ struct stream {
 };
 
 static struct consumer {
+	struct renewal renewal;	/* first, so that its callbacks find the consumer */
 	struct uplink uplink;
 	struct stream *streams;
 	LIST_HEAD(, stream) running;
@@ -38,8 +39,6 @@ static struct consumer {
 	size_t taken_bytes;
 	int wake_fd;
 } consumers[CONSUMERS];
-
-static struct loop_job renewal;	/* while it runs, it owns the uplinks, and no stream runs */
 
 static void
 fail_stream(struct stream *stream, rd_kafka_resp_err_t error)
@@ -161,8 +160,6 @@ take_messages(void *argument)
 	struct stream *stream;
 	int count;
 
-	if (renewal.running)
-		return;
 	consumer->taken_bytes = 0;
 	count = rd_kafka_consume_callback_queue(consumer->uplink.queue, 0, take_message, consumer);
 	stop_spent_streams(consumer);
@@ -183,8 +180,6 @@ streams_load(struct served_partition *partition, int64_t offset, size_t bytes)
 	    TAIL : HISTORY];
 	struct stream *stream = &consumer->streams[partition->index];
 
-	if (renewal.running)
-		return;
 	if (!stream->running)
 		start_stream(consumer, stream, offset);
 	stream->used = true;
@@ -229,22 +224,30 @@ static void
 stop_unused_streams(void)
 {
 	struct stream *stream;
-	bool old;
 
-	if (renewal.running)
-		return;
-	old = MAX(consumers[TAIL].uplink.cycles, consumers[HISTORY].uplink.cycles) >= UPLINK_OLD_CYCLES;
 	for (int i = 0; i < CONSUMERS; i++) {
 		LIST_FOREACH(stream, &consumers[i].running, entry) {
-			if (old || (!stream->used && TAILQ_EMPTY(&stream->partition->readers)))
+			if (!stream->used && TAILQ_EMPTY(&stream->partition->readers))
 				stream->credit = 0;
 			stream->used = false;
 		}
 		stop_spent_streams(&consumers[i]);
 		rd_kafka_poll(consumers[i].uplink.handle, 0);	/* Discard the handle's error events. */
+		renewal_poll(&consumers[i].renewal);
+		renewal_advance(&consumers[i].renewal);
 	}
-	if (old)
-		loop_start_job(&renewal);
+}
+
+/* The woken readers start their streams again, on the next handle. */
+static void
+retire_handle(struct renewal *renewal)
+{
+	struct consumer *consumer = (struct consumer *)renewal;
+	struct stream *stream;
+
+	LIST_FOREACH(stream, &consumer->running, entry)
+		stream->credit = 0;
+	stop_spent_streams(consumer);
 }
 
 /*
@@ -252,8 +255,9 @@ stop_unused_streams(void)
  * They grow with the partition count, as does their cost in Kafka.
  */
 static void
-open_consumer(struct consumer *consumer)
+open_handle(struct renewal *renewal, struct uplink *uplink)
 {
+	const struct consumer *consumer = (struct consumer *)renewal;
 	char size[16];
 	const struct kafka_setting defaults[] = {
 		{ "fetch.max.bytes", size }, { "fetch.wait.max.ms", "100" }, { "fetch.error.backoff.ms", "20" }, { NULL, NULL },
@@ -265,36 +269,25 @@ open_consumer(struct consumer *consumer)
 	};
 
 	snprintf(size, sizeof(size), "%d", MIN(served.partition_count + 3, 32) * 32 * KIB);
-	uplink_close(&consumer->uplink);
-	uplink_open(&consumer->uplink, RD_KAFKA_CONSUMER, setup_build_consumer(defaults), fixed, consumer->wake_fd);
+	uplink_open(uplink, RD_KAFKA_CONSUMER, setup_build_consumer(defaults), fixed, consumer->wake_fd);
 }
 
 static void
-open_consumers(void)
+open_consumer(struct consumer *consumer)
 {
-	for (int i = 0; i < CONSUMERS; i++)
-		open_consumer(&consumers[i]);
-}
-
-static void
-finish_renewal(void)
-{
-	log_info("renewed the Kafka consumers");
+	consumer->renewal = (struct renewal){ "consumer", &consumer->uplink, open_handle, .retire = retire_handle };
+	consumer->last = consumer->streams = loop_check(calloc((size_t)served.partition_count, sizeof(*consumer->streams)));
 	for (int32_t i = 0; i < served.partition_count; i++)
-		loop_wake_all(&served.partitions[i].readers);
+		consumer->streams[i].partition = &served.partitions[i];
+	consumer->wake_fd = loop_add_wakeup(take_messages, consumer);
+	open_handle(&consumer->renewal, &consumer->uplink);
 }
 
 void
 streams_open(void)
 {
 	cache_open();
-	for (struct consumer *consumer = consumers; consumer < consumers + CONSUMERS; consumer++) {
-		consumer->last = consumer->streams = loop_check(calloc((size_t)served.partition_count, sizeof(*consumer->streams)));
-		for (int32_t i = 0; i < served.partition_count; i++)
-			consumer->streams[i].partition = &served.partitions[i];
-		consumer->wake_fd = loop_add_wakeup(take_messages, consumer);
-	}
-	open_consumers();
-	loop_init_job(&renewal, open_consumers, finish_renewal);
+	for (int i = 0; i < CONSUMERS; i++)
+		open_consumer(&consumers[i]);
 	loop_repeat(stop_unused_streams, UNUSED_MS);
 }

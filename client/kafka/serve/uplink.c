@@ -13,6 +13,8 @@ uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, 
 	for (; fixed != NULL && fixed->key != NULL; fixed++)
 		rd_kafka_conf_set(conf, fixed->key, fixed->value, NULL, 0);
 	uplink->handle = kafka_handle_open(type, conf);
+	if (uplink->handle == NULL && uplink->optional)
+		return;
 	if (uplink->handle == NULL)
 		/* If the handle was open before, the settings are valid, so the failure is not a usage error. */
 		_Exit(uplink->topics == NULL ? KAFKA_EXIT_USAGE : KAFKA_EXIT_INTERNAL);
@@ -25,6 +27,8 @@ uplink_open(struct uplink *uplink, rd_kafka_type_t type, rd_kafka_conf_t *conf, 
 	/* Otherwise the first request waits up to a second for librdkafka to look up the leaders. */
 	if (rd_kafka_metadata(uplink->handle, 0, NULL, &metadata, UPLINK_TIMEOUT_MS) == 0)
 		rd_kafka_metadata_destroy(metadata);
+	else if (uplink->optional)
+		uplink_close(uplink);
 }
 
 void

@@ -6,18 +6,14 @@
 #include "client/kafka/settings.h"
 
 enum { UPLINK_TIMEOUT_MS = 2000 };
-/*
- * librdkafka counts a partition's commands in 31 bits, and ignores them after the overflow. A cycle has at most two commands for
- * a partition: pause and resume, start and stop, or a seek. The owner renews an old handle, and never uses one past the maximum.
- */
-enum { UPLINK_OLD_CYCLES = 500000000, UPLINK_MAX_CYCLES = 1000000000 };
 extern int32_t uplink_first_cycle;	/* 0; tests raise it */
 
 struct uplink {
 	rd_kafka_t *handle;		/* NULL while it is closed */
 	rd_kafka_queue_t *queue;	/* delivery reports, or fetched records */
 	rd_kafka_topic_t **topics;
-	int32_t cycles;			/* the owner counts them */
+	int32_t cycles;			/* the owner counts them; see renewal.h */
+	bool optional;			/* if it cannot open or Kafka does not answer it, it stays closed */
 };
 
 /*

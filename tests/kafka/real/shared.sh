@@ -78,7 +78,7 @@ batches_of_3_mb_stay_whole_beside_a_busy_writer() {
 	[ "$(grep -c 'large\|rested' stored)" -eq 15 ]
 }
 
-# Each producer begins 100 rounds before its renewal; see UPLINK_OLD_CYCLES.
+# Each producer begins 100 rounds before its renewal; see RENEWAL_OLD_CYCLES.
 renewals_under_load_fail_double_and_split_no_batch() {
 	local writer name
 	PATH=$build/tests/kafka/real:$PATH MOCK_CYCLES=499999900 start_two_serves 2
