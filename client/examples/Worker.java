@@ -12,14 +12,14 @@ public class Worker {
 
 	// Put your work here. It must be durable when this returns, and harmless if it is repeated. Throw if it fails.
 	static void handle(int partition, long offset, byte[] record) throws Exception {
-		System.out.println(partition + "\t" + offset + "\t" + new String(record, "UTF-8"));
+		System.out.write((partition + "\t" + offset + "\t" + new String(record, "UTF-8") + "\n").getBytes("UTF-8"));
 		if (System.out.checkError()) throw new Exception("cannot write to standard output");
 	}
 
 	static void follow(String topic, Path file) throws Exception {
-		String url = topic + "/records?framing=binary&on_gap=earliest&reader=worker";
+		String url = topic.replaceFirst("/$", "") + "/records?framing=binary&on_gap=earliest&reader=worker";
 		if (Files.notExists(file)) save(file, header(read(url + "&limit=0"), "Stream-Next-Offset"));
-		String position = Files.readString(file).strip();
+		String position = Files.readString(file).replace("\uFEFF", "").strip(); // an editor may add a byte order mark
 		if (position.isEmpty()) throw new Exception(file + " is empty; restore it, or remove it to read from the start");
 		while (true) {
 			var answer = read(url + "&live=long-poll&offset=" + URLEncoder.encode(position, "UTF-8"));
@@ -54,7 +54,7 @@ public class Worker {
 				if (status != 408 && status != 429 && status < 502) throw new Exception(explain(answer));
 				System.err.println("retrying: " + explain(answer));
 			} catch (ExecutionException | TimeoutException error) {
-				System.err.println("retrying: " + error);
+				System.err.println("retrying " + url + ": " + error);
 			}
 		}
 	}

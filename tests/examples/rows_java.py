@@ -2,10 +2,12 @@
 
 import re
 import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 from case import Case, Failure, require, run
-from manual import File
+from manual import File, Session
 from roles import Fixed, Follower, Role, after_marks
 from table import ENDS, REPORTS, SURVIVES, Expected, Row, expect
 from verdict import Observed
@@ -14,8 +16,7 @@ URL = "http://localhost:9094/topics/events"
 OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]  # cheaper starts
 JAVA = f"java {' '.join(OPTIONS)}"
 FOLLOW = f"exec {JAVA} Worker follow {URL} position"
-STEP_OVER = f"""curl -f "{URL}/offsets?offset=$(cat position)" >plain &&
-    sed -E 's/(^|,)3:[^,]*/\\13:18/' plain >position"""
+STEP_OVER = Session("loggateway.8", ">plain")
 UNKNOWN, NOT_STORED = ENDS.saying("outcome unknown"), ENDS.saying("NotStored")
 
 
@@ -64,14 +65,15 @@ class FailingRecord(Role):
         return sum(map(int, lags))
 
     def begin(self, case: Case) -> None:
-        case.broker.append("events", 3, [b"good"] * 17 + [b"bad", b"two\nlines"])
+        case.broker.append("events", 3, [b"good"] * 17 + [b"bad", "two\nlinés".encode()])
         failed = subprocess.run(["java", *OPTIONS, "Worker.java", "follow", URL, "position"], capture_output=True, text=True)
         if failed.returncode != 1 or "partition 3, offset 17" not in failed.stderr or self.read_lag() != 19:
             raise Failure(f"it must name the record, and keep its position:\n{failed.stderr}")
-        run("bash", "-c", STEP_OVER)
+        run("bash", "-c", f"url={URL} p=3 next=18; {STEP_OVER.text()}")
+        Path("position").write_text(f"\ufeff{Path('position').read_text().strip()}\r\n")  # as an editor on Windows saves it
         case.start()
         require(lambda: case.has_ended() or self.read_lag() == 0, "the saved position")
-        if case.stdout() != b"3\t18\ttwo\nlines\n":
+        if case.stdout() != "3\t18\ttwo\nlinés\n".encode():
             raise Failure(f"after the step over the record, it printed {case.stdout()!r}")
         requests = case.relay.requests
         require(lambda: case.has_ended() or case.relay.requests > requests + 1, "a long poll that ends with 204")
@@ -83,6 +85,34 @@ class FailingRecord(Role):
             raise Failure(f"a refused connection must give NotStored:\n{refused.stderr}")
         if len(Path("Worker.java").read_text().splitlines()) > 100:
             raise Failure("the example has more than 100 lines")
+        return Observed(case.status(), case.stderr(), endless=True)
+
+
+class Statuses(Role):
+    """A proxy gives each status that waiting can cure, and then one that it cannot."""
+
+    mishaps = ("drill",)
+
+    def begin(self, case: Case) -> None:
+        statuses = [408, 429, 502, 503, 504, 500]
+
+        class Proxy(BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                self.send_error(statuses.pop(0) if statuses else 404)
+
+            def log_message(self, *_: object) -> None:
+                pass
+
+        with HTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+            threading.Thread(target=proxy.serve_forever, daemon=True).start()
+            url = f"http://127.0.0.1:{proxy.server_port}/topics/events"
+            ended = subprocess.run(["java", *OPTIONS, "Worker", "follow", url, "position"], capture_output=True, text=True)
+            proxy.shutdown()
+        if "Exception: 500" not in ended.stderr:
+            raise Failure(f"it must retry up to the 500, and stop there:\n{ended.stderr}")
+        case.start()
+
+    def finish(self, case: Case) -> Observed:
         return Observed(case.status(), case.stderr(), endless=True)
 
 
@@ -104,7 +134,8 @@ ROWS = [
              f"seq $RECORDS | {JAVA} Worker append {URL}",
              {"var request =": 'read(topic + "/records"); var request ='}),
     make_row("bodies", BrokenBodies(), expect(drill=SURVIVES), FOLLOW, {}, timeout=5),
-    make_row("failure", FailingRecord(), expect(drill=SURVIVES), FOLLOW,
-             {"System.out.println(": 'if (record.length == 3) throw new Exception("bad"); System.out.println(',
+    make_row("statuses", Statuses(), expect(drill=SURVIVES), FOLLOW, {"sleep(1000)": "sleep(1)"}),
+    make_row("failure", FailingRecord(), expect(drill=SURVIVES), f"LC_ALL=C {FOLLOW}".replace(URL, f"{URL}/"),
+             {"System.out.write(": 'if (record.length == 3) throw new Exception("bad"); System.out.write(',
               "live=long-poll": "live=long-poll&timeout=1"}),
 ]
