@@ -27,7 +27,7 @@ install_packages() {
 	move_paths <"$top/etc/broker.ini" | sed '/^\[broker\]/a control = off' >"$root/broker.ini"
 }
 
-# Stands in for systemd. Debian's units pass the ARGS of /etc/default. The other options repeat Debian's built-in paths.
+# Replaces systemd. Debian's units pass the ARGS of /etc/default. The other options repeat Debian's built-in paths.
 # No option moves Alertmanager's templates, so each service sees the packages' /usr/share.
 systemctl() {
 	local unit
