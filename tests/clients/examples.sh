@@ -30,7 +30,7 @@ curl_finds_offsets_and_reads_from_them() {
 	seq 0 17 | logbroker produce events/0
 	seq 0 251 | logbroker produce events/1
 	[ "$(print_example offset=0:17 | sed 's/^\$ //' | sh 2>curl.err | xargs)" = '17 250 251' ]
-	[ "$(print_example /offsets | sed -n 's/^\$ //p' | sh 2>curl.err)" = 0:0,1:0 ]
+	[ "$(print_example since=1h | sed -n 's/^\$ //p' | sh 2>curl.err)" = 0:0,1:0 ]
 	stop_broker
 }
 
