@@ -54,6 +54,11 @@ old_records_are_stored_once() {
 		interrupt_copy $round
 	done
 	await_mirror
+	# Kafka forgets the deletion of the fillers if it is killed just after it. status then advises to restart the mirror.
+	if ! run_verb status >status.err 2>&1 && grep -q 'Kafka has fillers' status.err; then
+		stop_process "$mirror"
+		start_mirror
+	fi
 	await_while "$mirror" run_verb status >status.err 2>&1
 	stop_process "$mirror"
 	compare_with_kcat
