@@ -4,7 +4,7 @@
 set -euo pipefail
 PATH=$PATH:/usr/sbin
 base=$2/base-$(sha256sum <tests/container/base.sh | cut -c-12).tar
-[ -e "$base" ] || timeout 30m tests/container/base.sh "$base" --include=python3
+[ -e "$base" ] || timeout 30m tests/container/base.sh "$base" bookworm --include=python3
 
 root=$(mktemp -d "$2/root.XXXXXX")
 trap 'rm -rf --one-file-system "$root"' EXIT

@@ -1,5 +1,5 @@
 #!/bin/bash
-# base.sh ARCHIVE [OPTION...]: packs a minimal Debian 12 from this machine's apt source, in place of debian:12-slim.
+# base.sh ARCHIVE SUITE [OPTION...]: packs a minimal Debian from this machine's apt source, in place of debian:SUITE-slim.
 # The options go to debootstrap. Needs root.
 set -euo pipefail
 
@@ -14,7 +14,7 @@ trap 'rm -rf --one-file-system "$work"' EXIT
 root=$work/root
 
 # The namespace keeps debootstrap's mounts off the host, even after an interrupt.
-unshare --mount debootstrap --variant=minbase "${@:2}" bookworm "$root" "$mirror"
+unshare --mount debootstrap --variant=minbase "${@:3}" "$2" "$root" "$mirror"
 rm -rf "$root"/var/cache/apt/{archives/*.deb,*.bin} "$root"/var/lib/apt/lists/* "$root"/usr/share/{doc,info,locale,man}/*
 tar -C "$root" --numeric-owner -cf "$work/base.tar" .
 mv "$work/base.tar" "$archive"

@@ -10,7 +10,7 @@ PATH=$PATH:/usr/sbin
 base=base-$(sha256sum <"$here/base.sh" | cut -c-12)
 
 if ! buildah inspect --type image "localhost/$base" >/dev/null 2>&1; then
-	[ -e "$directory/$base.tar" ] || timeout 30m "$here/base.sh" "$directory/$base.tar"
+	[ -e "$directory/$base.tar" ] || timeout 30m "$here/base.sh" "$directory/$base.tar" bookworm
 	container=$(buildah from scratch)
 	buildah add -q "$container" "$directory/$base.tar" /
 	buildah commit -q --rm --format docker "$container" "localhost/$base"
