@@ -131,7 +131,7 @@ make_log(bool crc)
 	ck_assert_int_eq(mkdir(path_of("t-0"), 0750), 0);
 	for (int base = 0; base < 9; base += 3) {
 		struct wire_bytes bytes = { 0 };
-		char name[64], payload[16];
+		char name[64], payload[32];
 
 		for (int i = base; i < base + 3; i++) {
 			snprintf(payload, sizeof payload, "record %d", i);

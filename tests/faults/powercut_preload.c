@@ -271,7 +271,7 @@ int
 link(const char *from, const char *to)
 {
 	recorder_refuse_path(AT_FDCWD, to, "link");
-	return (int)syscall(SYS_link, from, to);
+	return (int)syscall(SYS_linkat, AT_FDCWD, from, AT_FDCWD, to, 0);
 }
 
 int
@@ -292,7 +292,7 @@ int
 rmdir(const char *path)
 {
 	recorder_refuse_path(AT_FDCWD, path, "rmdir");
-	return (int)syscall(SYS_rmdir, path);
+	return (int)syscall(SYS_unlinkat, AT_FDCWD, path, AT_REMOVEDIR);
 }
 
 int
