@@ -29,7 +29,7 @@ static const struct script scripts[] = {
 	{ "after a signal the JSON array is closed",
 	    "seq -f %0998g 900 | logbroker produce t; mkfifo pipe\n"
 	    "logbroker consume -o json t >pipe &\n"
-	    "{ dd bs=1 count=1; kill $!; wait $!; echo exit $?; tail -c 3; } <pipe",
+	    "{ dd bs=1 count=1; kill $!; wait $!; echo exit $?; cat | tail -c 3; } <pipe",	/* uutils' tail reopens a FIFO */
 	    "[exit 7\n}]\n", NULL },
 };
 
