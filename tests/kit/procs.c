@@ -628,8 +628,8 @@ write_text(const char *path, const char *text)
 	return done;
 }
 
-bool
-procs_may_mount(void)
+static bool
+enter_namespaces(void)
 {
 	char map[64];
 	uid_t uid = geteuid();
@@ -646,4 +646,17 @@ procs_may_mount(void)
 			return false;
 	}
 	return mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
+}
+
+/* A child tries first: Ubuntu grants a user namespace but refuses its uid_map, and a process cannot leave that namespace. */
+bool
+procs_may_mount(void)
+{
+	pid_t pid = unit_fork();
+	int status;
+
+	if (pid == 0)
+		_exit(enter_namespaces() ? 0 : 1);
+	ck_assert_int_eq(waitpid(pid, &status, 0), pid);
+	return status == 0 && enter_namespaces();
 }
