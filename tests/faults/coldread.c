@@ -116,20 +116,6 @@ pread64(int fd, void *to, size_t size, off_t position)
 	return pread(fd, to, size, position);
 }
 
-ssize_t
-preadv2(int fd, const struct iovec *pieces, int count, off_t position, int flags)
-{
-	if ((flags & RWF_NOWAIT) == 0)
-		before_read(fd);
-	return syscall(SYS_preadv2, fd, pieces, count, position, 0L, flags);
-}
-
-ssize_t
-preadv64v2(int fd, const struct iovec *pieces, int count, off_t position, int flags)
-{
-	return preadv2(fd, pieces, count, position, flags);
-}
-
 /* Is this stretch of the file in memory, as far as the file has it? */
 static bool
 in_memory(int fd, off_t position, size_t size)
@@ -156,6 +142,28 @@ in_memory(int fd, off_t position, size_t size)
 	for (size_t i = 0; i < (bytes + page - 1) / page; i++)
 		all = all && (pages[i] & 1) != 0;
 	return all;
+}
+
+/* overlayfs refuses RWF_NOWAIT. The read is then repeated without it, and counts as a wait unless its bytes are in memory. */
+ssize_t
+preadv2(int fd, const struct iovec *pieces, int count, off_t position, int flags)
+{
+	ssize_t n;
+
+	if ((flags & RWF_NOWAIT) == 0)
+		before_read(fd);
+	n = syscall(SYS_preadv2, fd, pieces, count, position, 0L, flags);
+	if (n != -1 || errno != EOPNOTSUPP || count != 1)
+		return n;
+	if (!in_memory(fd, position, pieces->iov_len))
+		before_read(fd);
+	return syscall(SYS_preadv2, fd, pieces, count, position, 0L, flags & ~RWF_NOWAIT);
+}
+
+ssize_t
+preadv64v2(int fd, const struct iovec *pieces, int count, off_t position, int flags)
+{
+	return preadv2(fd, pieces, count, position, flags);
 }
 
 ssize_t
