@@ -5,6 +5,7 @@
 #include <check.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -12,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -374,16 +376,11 @@ START_TEST(exit_1_what_cannot_be_read_is_told)
 {
 	make_log(true);
 	ck_assert_int_eq(chmod(path_of(FIRST), 0), 0);
+	flip(LAST, 2);
+	/* The tool stays root, because another user may not reach the build. */
 	if (geteuid() == 0) {
-		ck_assert_int_eq(chmod(broker.directory, 0755), 0);
-		ck_assert_int_eq(chmod(broker.data_dir, 0755), 0);
-		ck_assert_int_eq(chmod(path_of("t-0"), 0755), 0);
-		ck_assert_int_eq(chmod(path_of(SECOND), 0644), 0);
-		ck_assert_int_eq(chmod(path_of(LAST), 0644), 0);
-		flip(LAST, 2);
-		ck_assert_int_eq(setuid(65534), 0);
-	} else {
-		flip(LAST, 2);
+		ck_assert_int_eq(prctl(PR_CAPBSET_DROP, CAP_DAC_OVERRIDE), 0);
+		ck_assert_int_eq(prctl(PR_CAPBSET_DROP, CAP_DAC_READ_SEARCH), 0);
 	}
 	tool("verify $/t-0");
 	expect_code(6);
