@@ -84,7 +84,7 @@ mincore(void *address, size_t size, unsigned char *pages)
 {
 	if (!says("cold"))
 		return (int)syscall(SYS_mincore, address, size, pages);
-	memset(pages, 0, (size + 4095) / 4096);
+	memset(pages, 0, (size - 1) / (size_t)sysconf(_SC_PAGESIZE) + 1);
 	return 0;
 }
 

@@ -373,7 +373,7 @@ test_mincore(void *address, size_t size, unsigned char *pages)
 {
 	if (memory == LOGKIT_WARM)
 		return kernel.mincore(address, size, pages);
-	memset(pages, 0, (size + 4095) / 4096);
+	memset(pages, 0, (size - 1) / (size_t)sysconf(_SC_PAGESIZE) + 1);
 	return 0;
 }
 

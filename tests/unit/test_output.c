@@ -372,7 +372,9 @@ END_TEST
 
 /* ---- What is not in memory ---- */
 
-enum { PAGE = 4096, PAGES = FILE_BYTES / PAGE + 1 };
+#define PAGE sysconf(_SC_PAGESIZE)
+
+enum { PAGES = FILE_BYTES / 4096 + 1 };	/* at most */
 
 static bool in_memory[PAGES];
 static bool keeps_nothing;	/* what is read does not show in memory */
@@ -510,13 +512,13 @@ START_TEST(what_is_in_memory_in_front_of_it_goes)
 {
 	struct slice_read read;
 
-	put_slice(100, 100000);
+	put_slice(100, 3 * PAGE + 90000);
 	bring(0, 3 * PAGE);
-	bring(5 * PAGE, PAGE);
+	bring(4 * PAGE, PAGE);
 	ck_assert_int_eq(flush_and_read(), OUTPUT_COLD);
 	ck_assert_uint_eq(model_read, 3 * PAGE - 100);
 	/* A short slice: a little more is read. */
-	read = expect_read(true, 3 * PAGE, 128 * 1024, 100100 - 3 * PAGE);
+	read = expect_read(true, 3 * PAGE, 128 * 1024, 90100);
 	run(&read);
 	ck_assert_int_eq(flush_and_read(), OUTPUT_DRAINED);
 	ck_assert_uint_eq(model_read, model_put);
