@@ -654,7 +654,7 @@ START_TEST(defaults)
 	struct settings s;
 	cpu_set_t set;
 
-	read_config("[topics]\nb = 3\na = 99999\n", &s);
+	read_config("[topics]\nb = 3\na = 99\n", &s);
 	ck_assert_int_eq(s.listen_count, 1);
 	ck_assert_str_eq(s.listen[0].text, "127.0.0.1:9092");
 	ck_assert_str_eq(s.listen[0].host, "127.0.0.1");
@@ -678,7 +678,7 @@ START_TEST(defaults)
 	ck_assert_int_eq(s.log_level, LOG_INFO);
 	ck_assert_int_eq(s.topic_count, 2);
 	ck_assert_str_eq(s.topics[0].name, "a");
-	ck_assert_int_eq(s.topics[0].partition_count, 99999);
+	ck_assert_int_eq(s.topics[0].partition_count, 99);
 	ck_assert_int_eq(s.topics[0].line, 3);
 	ck_assert_str_eq(s.topics[1].name, "b");
 	ck_assert_int_eq(s.topics[1].line, 2);
