@@ -219,7 +219,7 @@ prove_order(int mode, bool converting)
 	    "retention_bytes = 24KiB\nretention_check_interval = 20ms\n", modes[mode]);
 	config = (struct broker_config){ .topics = "t = 3\nd = 2\np = 1\n", .workers = 2, .log = log,
 		.sections = "[topic d]\nvisibility = durable\n[topic p]\nrecord_format = plain\n", .environment = environment,
-		.strace = "-y -xx -ttt -s 100000 --seccomp-bpf -e trace=clone,clone3,openat,mkdir,mkdirat,renameat,renameat2,unlinkat,"
+		.strace = "-y -xx -ttt -s 100000 --seccomp-bpf -e trace=clone,clone3,openat,/^mkdir,/^renameat,unlinkat,"
 		    "pwrite64,ftruncate,mmap,fdatasync,fsync,recvfrom,sendto,sendfile -e inject=fdatasync:delay_exit=1000" };
 	broker_prepare(&broker, &config);
 	snprintf(copy, sizeof(copy), "%s/earlier", broker.directory);
