@@ -257,8 +257,12 @@ else
 	if command -v systemd-analyze >/dev/null; then
 		expect unit_is_valid unit_is_valid
 		expect unit_is_hardened unit_is_hardened
-		[ "$WITH_KAFKA" = no ] || for verb in mirror serve; do
-			expect "${verb}_unit_is_valid_and_hardened" kafka_unit_is_valid_and_hardened $verb
+		for verb in mirror serve; do
+			if [ "$WITH_KAFKA" = no ]; then
+				skip "$without_kafka" "${verb}_unit_is_valid_and_hardened"
+			else
+				expect "${verb}_unit_is_valid_and_hardened" kafka_unit_is_valid_and_hardened $verb
+			fi
 		done
 		# A sanitizer has calls of its own, and is no friend of strace.
 		if strace -qq -o /dev/null true 2>/dev/null && ! $NM logsupervisor | grep -q __asan_init; then

@@ -5,6 +5,8 @@ set -u
 srcdir=$(realpath "${srcdir:-.}")
 # shellcheck source=tests/kit/shell.sh
 . "$srcdir/tests/kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$srcdir/tests/kit/skip.sh"
 
 program_prints_the_version() {
 	[[ "$("$1" --version) " == *" $VERSION "* ]]
@@ -41,7 +43,11 @@ for program in logbroker logsupervisor logworker; do
 	check program_prints_the_version $program
 done
 [ "$WITH_GATEWAY" = no ] || check program_prints_the_version loggateway
-[ "$WITH_KAFKA" = no ] || check program_prints_the_version logbroker-kafka
+if [ "$WITH_KAFKA" = no ]; then
+	skip "$without_kafka" program_prints_the_version
+else
+	check program_prints_the_version logbroker-kafka
+fi
 check file_starts_with debian/changelog "logbroker ($VERSION) "
 check file_starts_with NEWS "logbroker $VERSION"
 check file_installs_this_version README.md

@@ -1,5 +1,7 @@
 if HAVE_KAFKA
 test_helpers += %D%/mock %D%/logbroker-kafka %D%/offsets.so
+else
+test_scripts += %D%/not_built.sh
 endif
 %C%_mock_LDADD = $(RDKAFKA_LIBS)
 %C%_logbroker_kafka_SOURCES = $(kafka_sources) %D%/mock_admin.c
@@ -14,7 +16,7 @@ CLEANFILES += %D%/loggateway
 %C%_offsets_so_CFLAGS = $(AM_CFLAGS) -fPIC
 %C%_offsets_so_LDFLAGS = -XCClinker -shared
 %C%_offsets_so_LDADD = $(RDKAFKA_LIBS)
-EXTRA_DIST += %D%/mock.sh
+EXTRA_DIST += %D%/mock.sh %D%/not_built.sh
 test_scripts += %D%/options.sh %D%/secrets.sh %D%/serve_gateway.sh
 
 include tests/kafka/mirror.inc

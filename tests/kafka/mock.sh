@@ -8,7 +8,7 @@
 . "$(dirname "${BASH_SOURCE[0]}")/../kit/skip.sh"
 
 if [ "${WITH_KAFKA:-yes}" = no ]; then
-	skip 'built without librdkafka' "${0##*/}"
+	skip "$without_kafka" "${0##*/}"
 	finish
 	exit
 fi
