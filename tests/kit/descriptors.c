@@ -2,8 +2,10 @@
 
 #include <dirent.h>
 #include <limits.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
@@ -49,6 +51,38 @@ count_kept_indexes(const char *list)
 	return count;
 }
 
+/* Renames each outgoing TCP connection in the list from "socket" to "uplink". The kernel's table starts with the listeners. */
+static void
+mark_uplinks(char *list)
+{
+	unsigned char listening[65536 / NBBY] = { 0 };
+	char line[256], target[32], *found;
+	FILE *table = fopen("/proc/net/tcp", "re");
+	unsigned port, state, inode;
+
+	ck_assert_ptr_nonnull(table);
+	while (fgets(line, sizeof(line), table) != NULL) {
+		if (sscanf(line, "%*s %*x:%4x %*s %x %*s %*s %*s %*s %*s %u", &port, &state, &inode) != 3)
+			continue;
+		if (state == TCP_LISTEN)
+			setbit(listening, port);
+		snprintf(target, sizeof(target), "socket:[%u]", inode);
+		if (isclr(listening, port) && (found = strstr(list, target)) != NULL)
+			memcpy(found, "uplink", sizeof("uplink") - 1);
+	}
+	fclose(table);
+}
+
+static int
+count_text(const char *list, const char *text)
+{
+	int count = 0;
+
+	for (; (list = strstr(list, text)) != NULL; list++)
+		count++;
+	return count;
+}
+
 struct descriptors
 descriptors_take(pid_t pid)
 {
@@ -56,6 +90,11 @@ descriptors_take(pid_t pid)
 
 	list_targets(pid, taken.list, sizeof(taken.list));
 	taken.count -= count_kept_indexes(taken.list);
+	/* Newer versions of librdkafka open some connections to Kafka only after serve is ready. */
+	if (broker_is_serve() && pid != getpid()) {
+		mark_uplinks(taken.list);
+		taken.count = count_text(taken.list, "\n") - count_text(taken.list, " uplink:");
+	}
 	return taken;
 }
 

@@ -6,7 +6,7 @@
 #include <sys/types.h>
 
 struct descriptors {
-	int count;		/* as broker_fd_count() */
+	int count;		/* as broker_fd_count(), without serve's connections to Kafka */
 	char list[8192];	/* a line for each, with its target */
 };
 
