@@ -221,7 +221,7 @@ only_first_page(void *address, size_t size, unsigned char *pages)
 	static bool asked;
 
 	(void)address;
-	memset(pages, 0, (size + 4095) / 4096);
+	memset(pages, 0, (size - 1) / (size_t)sysconf(_SC_PAGESIZE) + 1);
 	pages[0] = !asked;
 	asked = true;
 	return 0;
@@ -231,14 +231,14 @@ only_first_page(void *address, size_t size, unsigned char *pages)
 START_TEST(bug_A13_what_is_not_in_memory_is_not_passed_over)
 {
 	size_t bytes;
-	uint8_t *batch = logkit_batch(RECORD_CRC32C, 0, 1000, 100, &bytes);
+	uint8_t *batch = logkit_batch(RECORD_CRC32C, 0, 2000, 100, &bytes);
 	const struct index_mark *end;
 	struct segment *segment;
 	struct index_mark at;
 	int fd = new_file();
 
 	ck_assert_int_eq(segment_write(fd, batch, bytes, 0), 0);
-	segment = segment_new(fd, 0, RECORD_CRC32C, 8192);
+	segment = segment_new(fd, 0, RECORD_CRC32C, 2 * (int)sysconf(_SC_PAGESIZE));
 	ck_assert_int_eq(segment_walk(segment, (int64_t)bytes, INT64_MAX), 0);
 	syscalls.mincore = only_first_page;
 	ck_assert_int_eq(segment_locate(segment, 1, &at), -1);
