@@ -34,6 +34,12 @@ struct http {
 	enum http_event event;
 };
 
+static bool
+is_blank(int byte)
+{
+	return byte == ' ' || byte == '\t';
+}
+
 /*
  * Adapters for the two parser libraries. run_parser returns the number of bytes taken, and sets http->problem after an error.
  * http-parser pauses before the last byte of a head or a body, llhttp after it. So only llhttp can have an event left when the
@@ -47,7 +53,7 @@ static void
 start_parser(http_parser *parser, const http_parser_settings *callbacks)
 {
 	llhttp_init(parser, HTTP_REQUEST, callbacks);
-	parser->lenient_flags = LENIENT_VERSION;
+	parser->lenient_flags = LENIENT_VERSION | LENIENT_TRANSFER_ENCODING;	/* see has_clear_length */
 }
 
 static int
@@ -75,6 +81,21 @@ is_raw(char byte)
 	return (unsigned char)byte >= 0x80 || byte == '\t' || byte == '\f';
 }
 
+/* Returns the size of the header lines up to the next bare LF, a folded line or the end of the head. */
+static size_t
+measure_plain_lines(const char *text, size_t left)
+{
+	const char *end = text + left, *lf;
+
+	for (const char *line = text; (lf = memchr(line, '\n', (size_t)(end - line))) != NULL; line = lf + 1) {
+		if (lf > text && lf[-1] != '\r')
+			return (size_t)(lf - text);
+		if (lf == line + 1 || lf + 1 == end || is_blank(lf[1]))
+			return (size_t)(lf + 1 - text);
+	}
+	return left;
+}
+
 /*
  * Passes a piece of the head to llhttp, and works around its strict syntax. A bare LF is passed as CR LF. A raw byte in the
  * target is passed as a letter, and restored afterwards. Folded header lines are allowed.
@@ -85,19 +106,22 @@ feed_head(struct http *http, const char *text, size_t left)
 	size_t size = 1, kept = http->strings.size;
 
 	if (*text == '\n') {
-		feed_parser(http, http->last == '\r' ? "\n" : "\r\n", http->last == '\r' ? 1 : 2);
-		http->has_line = http->strings.size > 0;
-	} else if (http->last == '\n' && isblank((unsigned char)*text) && kept > 0 &&
-	    memchr(http->strings.bytes, '\0', kept) != NULL) {
+		if (http->last != '\r')
+			feed_parser(http, "\r", 1);
+		http->has_line = kept > 0;
+	}
+	if (http->last == '\n' && is_blank(*text) && kept > 0 && memchr(http->strings.bytes, '\0', kept) != NULL) {
 		llhttp_set_lenient_headers(&http->parser, 1);
 		feed_parser(http, text, 1);
 		llhttp_set_lenient_headers(&http->parser, 0);
-	} else if (is_raw(*text) && !http->has_line && kept > 0) {
+	} else if (http->has_line) {
+		size = feed_parser(http, text, measure_plain_lines(text, left));
+	} else if (is_raw(*text) && kept > 0) {
 		feed_parser(http, "x", 1);
 		if (http->strings.size > kept)
 			http->strings.bytes[kept] = (uint8_t)*text;
 	} else {
-		while (size < left && text[size] != '\n' && (http->has_line || !is_raw(text[size])))
+		while (size < left && text[size] != '\n' && !is_raw(text[size]))
 			size++;
 		feed_parser(http, text, size);
 	}
@@ -109,6 +133,8 @@ feed_head(struct http *http, const char *text, size_t left)
 static size_t
 run_parser(struct http *http, const char *text, size_t size)
 {
+	size_t plain = 1;
+
 	if (size > 0 && http->head.method == NULL)
 		return feed_head(http, text, size);
 	if (size == 0 || http->head.length >= 0 || (http->parser.content_length > 0 && http->last == '\n'))
@@ -117,8 +143,10 @@ run_parser(struct http *http, const char *text, size_t size)
 		http->last = ';';
 		return 1;
 	}
-	size = feed_parser(http, text, 1);
-	http->last = size > 0 ? *text : http->last;
+	while (plain < size && text[plain - 1] != '\n' && text[plain] != ';' && text[plain] != ' ')
+		plain++;
+	size = feed_parser(http, text, plain);
+	http->last = size > 0 ? text[size - 1] : http->last;
 	return size;
 }
 #else
@@ -163,8 +191,7 @@ keep_text(struct http *http, const char *text, size_t size)
 static int
 end_string(struct http *http)
 {
-	while (http->strings.size > 0 && http->head.method == NULL &&
-	    (http->strings.bytes[http->strings.size - 1] == ' ' || http->strings.bytes[http->strings.size - 1] == '\t'))
+	while (http->strings.size > 0 && http->head.method == NULL && is_blank(http->strings.bytes[http->strings.size - 1]))
 		http->strings.size--;
 	return keep_text(http, "", 1);
 }
@@ -230,6 +257,19 @@ note_names(struct http *http)
 	}
 }
 
+/*
+ * With Transfer-Encoding, the last coding must be "chunked", and Content-Length must be absent. llhttp's own check is off, because
+ * it also refuses a repeated "Transfer-Encoding: chunked", as when a program and its HTTP library both add that header.
+ */
+static bool
+has_clear_length(const struct http *http)
+{
+	const char *codings = http_header(http, "Transfer-Encoding");
+
+	return codings == NULL ||
+	    ((http->parser.flags & (F_CHUNKED | F_CONTENTLENGTH)) == F_CHUNKED && strncasecmp(codings, "chunked,", 8) != 0);
+}
+
 static int
 on_head(http_parser *parser)
 {
@@ -244,7 +284,11 @@ on_head(http_parser *parser)
 		parser->method == HTTP_POST };
 	note_names(http);
 	find_host(http);
-	return pause_with(parser, HTTP_GOT_HEAD);
+	if (!has_clear_length(http))
+		http->problem = "an invalid Transfer-Encoding";
+	else if (strcmp(http->head.method, "QUERY") == 0)	/* only llhttp knows this method */
+		http->problem = "invalid HTTP method";
+	return http->problem != NULL ? -1 : pause_with(parser, HTTP_GOT_HEAD);
 }
 
 static int
