@@ -99,14 +99,16 @@ AC_ARG_WITH([http-parser],
 AS_CASE([$with_http_parser], [auto], [],
   [llhttp | http-parser], [test "x$with_gateway" != xauto || with_gateway=yes],
   [AC_MSG_ERROR([--with-http-parser takes llhttp or http-parser])])
-gateway_needs='zlib, and llhttp 9.1.3 or http-parser 2.9 (Debian: zlib1g-dev libhttp-parser-dev; Fedora, RHEL: zlib-devel llhttp-devel)'
+gateway_needs='zlib, and llhttp 9.1.3 or http-parser 2.9 (Debian 13: zlib1g-dev libllhttp-dev;'
+gateway_needs="$gateway_needs Debian 12: zlib1g-dev libhttp-parser-dev; Fedora, RHEL: zlib-devel llhttp-devel)"
 AS_IF([test "x$with_gateway" != xno],
   [have_gateway=yes
    have_llhttp=no
    AS_IF([test $with_http_parser != http-parser],
      [PKG_CHECK_MODULES([LLHTTP], [libllhttp >= 9.1.3], [have_llhttp=yes], [:])])
    AS_IF([test $have_llhttp = yes], [HTTP_PARSER_CFLAGS="-DHAVE_LLHTTP $LLHTTP_CFLAGS" HTTP_PARSER_LIBS=$LLHTTP_LIBS],
-     [test $with_http_parser = llhttp], [AC_MSG_ERROR([--with-http-parser=llhttp needs llhttp 9.1.3 or later (Fedora, RHEL: llhttp-devel)])],
+     [test $with_http_parser = llhttp],
+     [AC_MSG_ERROR([--with-http-parser=llhttp needs llhttp 9.1.3 or later (Debian 13: libllhttp-dev; Fedora, RHEL: llhttp-devel)])],
      [AC_CHECK_LIB([http_parser], [http_parser_set_max_header_size], [HTTP_PARSER_LIBS=-lhttp_parser], [have_gateway=no])])
    AC_CHECK_LIB([z], [inflateReset], [:], [have_gateway=no])
    AS_IF([test $have_gateway = yes], [],

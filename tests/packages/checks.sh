@@ -35,7 +35,7 @@ run_commands() {
 	local line
 	while read -r line; do
 		case $way:$line in
-		*:'sudo apt install '[a-z]* | *:'sudo systemctl '* | archive:*'only in a git clone') ;;
+		*:'sudo apt install '[a-z]* | *:'sudo apt satisfy '* | *:'sudo systemctl '* | archive:*'only in a git clone') ;;
 		*:'sudo '*) bash -c "${line//sudo /}" ;;
 		*) as_user bash -o pipefail -c "$line" ;;
 		esac </dev/null
