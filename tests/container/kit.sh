@@ -2,7 +2,6 @@
 # Gives buildah a store of its own in $directory, so that the machine's images and containers stay as they are.
 # Where the kernel has no overlay file system, set STORAGE_DRIVER=vfs.
 : "${directory:?}"
-export image=localhost/logbroker
 # This isolation needs no runtime and no cgroups. It gives a container no namespace for processes or for the network.
 export BUILDAH_ISOLATION=chroot
 
