@@ -7,7 +7,8 @@
  *   cc produce.c $(pkg-config --cflags --libs liblogbroker) -o produce
  *   ./produce 127.0.0.1:9092 orders <orders.txt
  *
- * It stops reading when a record fails. Exit code 1: not all of it was acknowledged.
+ * It stops when a record fails, and drops the lines that it has read ahead. Exit code 1: not all of it was acknowledged.
+ * Give it long lines from a file or a pipe, because a terminal cuts them at 4095 bytes.
  * Blank lines are passed over: there are no empty records.
  */
 #include <errno.h>

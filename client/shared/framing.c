@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include "client/shared/json.h"
@@ -23,6 +24,7 @@ enum {
 	FRAMING_LENGTH_BYTES = 4,
 	FRAMING_ESCAPE_BYTES = 6,		/* \uXXXX for one byte */
 	FRAMING_REST_BYTES = 64 * 1024,		/* what else than the payload stands in a line of JSON */
+	FRAMING_TERMINAL_BYTES = 4095,		/* Linux drops the rest of a typed line */
 };
 
 /* How to get past a bad record. */
@@ -32,6 +34,7 @@ struct framing_reader {
 	enum framing framing;
 	int fd;
 	bool ended;
+	bool stopped;
 	bool any_record;
 	bool skips_allowed;
 	enum skip skip;
@@ -43,7 +46,8 @@ struct framing_reader {
 	int64_t position;	/* of `start` in the input */
 	struct json_splitter splitter;
 	int64_t line;		/* jsonl: the line at `start`, from 1; 0 for other framings */
-	char advice[128];	/* from the input's signature; empty if it has none */
+	const char *advice;	/* goes out once: with the next record, or in place of the error that prevents one */
+	char signature[128];	/* holds the advice about the input's first bytes */
 	char problem[256];
 };
 
@@ -100,17 +104,10 @@ framing_close(struct framing_reader *reader)
 	free(reader);
 }
 
-/* The advice goes out once: with the first record, or in place of the error that prevents one. */
-static const char *
-pending_advice(const struct framing_reader *reader)
-{
-	return reader->any_record || reader->advice[0] == '\0' ? NULL : reader->advice;
-}
-
 const char *
 framing_problem(const struct framing_reader *reader)
 {
-	return pending_advice(reader) != NULL ? reader->advice : reader->problem;
+	return reader->advice != NULL ? reader->advice : reader->problem;
 }
 
 static enum framing_result bad(struct framing_reader *reader, const char *format, ...)
@@ -171,10 +168,24 @@ check_signature(struct framing_reader *reader)
 	const char *encoding = signature_wide_encoding(reader->buffer, reader->end);
 
 	if (command != NULL && reader->framing != FRAMING_NONE)
-		snprintf(reader->advice, sizeof(reader->advice), "the input looks compressed (pipe it through %s)", command);
+		snprintf(reader->signature, sizeof(reader->signature), "the input looks compressed (pipe it through %s)", command);
 	else if (encoding != NULL && (reader->framing == FRAMING_LINES || reader->framing == FRAMING_JSONL))
-		snprintf(reader->advice, sizeof(reader->advice),
+		snprintf(reader->signature, sizeof(reader->signature),
 		    "the input looks like %s (pipe it through 'iconv -f %s -t UTF-8')", encoding, encoding);
+	else
+		return;
+	reader->advice = reader->signature;
+}
+
+/* A terminal that edits lines returns one line for each read. The last read has returned `bytes`, at least 1. */
+static void
+check_terminal(struct framing_reader *reader, size_t bytes)
+{
+	size_t line_bytes = reader->buffer[reader->end - 1] == newline ? bytes - 1 : bytes;
+	struct termios modes;
+
+	if (line_bytes == FRAMING_TERMINAL_BYTES && tcgetattr(reader->fd, &modes) == 0 && (modes.c_lflag & ICANON) != 0)
+		reader->advice = "the terminal has probably cut a line at 4095 bytes (use a file or a pipe for longer lines)";
 }
 
 /* One read; FRAMING_RECORD stands for "more bytes are there". */
@@ -186,7 +197,7 @@ fill(struct framing_reader *reader)
 
 	if (reader->ended)
 		return FRAMING_END;
-	if (poll(&input, 1, 0) == 0)
+	if (reader->stopped || poll(&input, 1, 0) == 0)
 		return FRAMING_PAUSE;
 	if (!make_room(reader))
 		return bad(reader, "out of memory");
@@ -202,6 +213,8 @@ fill(struct framing_reader *reader)
 	reader->end += (size_t)n;
 	if (reader->position == 0)
 		check_signature(reader);
+	if (n > 0)
+		check_terminal(reader, (size_t)n);
 	return n == 0 ? FRAMING_END : FRAMING_RECORD;
 }
 
@@ -221,7 +234,8 @@ hand_out(struct framing_reader *reader, struct framing_record *record, size_t ah
 	record->size = size;
 	record->position = reader->position;
 	record->unterminated = false;
-	record->warning = pending_advice(reader);
+	record->warning = reader->advice;
+	reader->advice = NULL;
 	reader->any_record = true;
 	advance(reader, whole);
 	return FRAMING_RECORD;
@@ -441,6 +455,7 @@ framing_skip(struct framing_reader *reader)
 	if (!reader->skips_allowed || reader->skip == SKIP_IMPOSSIBLE)
 		return false;
 	reader->problem[0] = '\0';
+	reader->advice = NULL;
 	reader->any_record = true;
 	return true;
 }
@@ -496,6 +511,23 @@ framing_next(struct framing_reader *reader, struct framing_record *record)
 		break;
 	}
 	return next_whole(reader, record);
+}
+
+int64_t
+framing_drop_rest(struct framing_reader *reader)
+{
+	struct framing_record record;
+	int64_t count = 0;
+
+	reader->stopped = true;
+	for (;;) {
+		enum framing_result result = framing_next(reader, &record);
+		bool found = result == FRAMING_BAD ? framing_skip(reader) : result == FRAMING_RECORD;
+
+		if (!found)
+			return count;
+		count++;
+	}
 }
 
 /* A text file may begin with a byte order mark, and after cat(1) so may any line. The other framings carry exact bytes. */

@@ -42,7 +42,7 @@ struct framing_record {
 	size_t size;
 	int64_t position;	/* of its first byte, the framing included, in the input */
 	bool unterminated;	/* lines, nul: the input's last piece, without its delimiter */
-	const char *warning;	/* with the first record, if the input looks compressed or like UTF-16; else NULL */
+	const char *warning;	/* NULL, unless the input begins like compressed data or UTF-16, or a terminal has cut a line */
 };
 
 struct framing_reader;
@@ -68,6 +68,9 @@ void framing_allow_skips(struct framing_reader *reader);
  * found: after a read error, and with len32.
  */
 bool framing_skip(struct framing_reader *reader);
+
+/* Stops reading, and returns the number of whole records left in the buffer, up to a bad one that cannot be skipped. */
+int64_t framing_drop_rest(struct framing_reader *reader);
 
 /*
  * Removes the key and the first delimiter from the front of `record`. Returns false if the record has no delimiter.

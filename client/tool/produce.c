@@ -287,6 +287,7 @@ send_records(struct produce *produce, const char *input, int fd, struct framing_
 			take_bad_input(produce, input, reader);
 		}
 	}
+	produce->record_number += framing_drop_rest(reader);
 }
 
 static void
