@@ -105,7 +105,9 @@ read_and_check(const struct options *options, struct settings *settings, FILE *e
 	if (options->verbose)
 		settings->log_level = LOG_DEBUG;
 	log_open("supervisor", (enum log_level)settings->log_level);
-	if (!options->check)
+	if (options->check)
+		settings_check_parents(settings, options->config);
+	else
 		log_limits(settings);
 	capacity_check(settings, options->config, true);
 	settings_warn(settings, options->config, warnings);

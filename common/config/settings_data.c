@@ -7,6 +7,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -264,6 +265,50 @@ int
 settings_check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings)
 {
 	return settings_recheck_data(settings, NULL, path, errors, warnings);
+}
+
+static void
+check_parent(struct settings *settings, const char *path, const char *key, const char *file)
+{
+	char copy[PATH_MAX], *warnings;
+	const char *parent;
+
+	snprintf(copy, sizeof(copy), "%s", file);
+	parent = dirname(copy);
+	if (access(parent, F_OK) == 0 || errno != ENOENT)
+		return;
+	if (asprintf(&warnings, "%s%s: %s: the directory '%s' does not exist (create it before the next start)\n",
+	    settings->warnings != NULL ? settings->warnings : "", path, key, parent) < 0)
+		return;
+	free(settings->warnings);
+	settings->warnings = warnings;
+}
+
+static bool
+is_directly_in(const char *file, const char *directory)
+{
+	size_t length = strlen(directory);
+
+	return strncmp(file, directory, length) == 0 && strchr(file + length + strspn(file + length, "/"), '/') == NULL;
+}
+
+/* The start creates data_dir, and the unit creates /run/logbroker. */
+static void
+check_socket(struct settings *settings, const char *path, const char *key, const char *file)
+{
+	if (file != NULL && !is_directly_in(file, settings->data_dir) && !is_directly_in(file, "/run/logbroker"))
+		check_parent(settings, path, key, file);
+}
+
+void
+settings_check_parents(struct settings *settings, const char *path)
+{
+	check_parent(settings, path, "data_dir", settings->data_dir);
+	check_socket(settings, path, "control", settings->control);
+	for (int i = 0; i < settings->listen_count; i++)
+		check_socket(settings, path, "listen", settings->listen[i].path);
+	for (int i = 0; i < settings->gateway_listen_count; i++)
+		check_socket(settings, path, "listen in [gateway]", settings->gateway_listen[i].path);
 }
 
 /* Returns the format that the partition's manifest names, or -1. Beside sealed.list, the manifest may be outdated. */
