@@ -183,6 +183,17 @@ the_recipe_of_the_manual_loses_no_record() {
 	stop_broker
 }
 
+# Some versions of dd truncate their standard output, or open it again without O_APPEND. Both lose the lines of another writer.
+the_recipe_of_the_manual_keeps_the_lines_of_two_writers() {
+	print_display conv=fsync | cut -zd "'" -f 2 | tr -d '\0' >append.sh
+	echo 0 >events.log
+	for writer in 1 2; do
+		for n in $(seq $writer 2 40); do echo "$n" | PATH=$1:$PATH sh append.sh; done &
+	done
+	wait
+	sort -n events.log | cmp - <(seq 0 40)
+}
+
 check a_removed_output_ends_a_follower rm --checkpoint pos
 check a_removed_output_ends_a_follower replace --checkpoint pos
 check a_removed_output_ends_a_follower rm --checkpoint pos --exec cat
@@ -204,5 +215,11 @@ if command -v logrotate >/dev/null; then
 	check the_recipe_of_the_manual_loses_no_record
 else
 	skip 'logrotate is not installed' the_recipe_of_the_manual_loses_no_record
+fi
+check the_recipe_of_the_manual_keeps_the_lines_of_two_writers /bin
+if [ -x /usr/lib/cargo/bin/coreutils/dd ]; then
+	check the_recipe_of_the_manual_keeps_the_lines_of_two_writers /usr/lib/cargo/bin/coreutils
+else
+	skip 'rust-coreutils is not installed' the_recipe_of_the_manual_keeps_the_lines_of_two_writers
 fi
 finish

@@ -54,6 +54,10 @@ class ProxiedPage(Page):
     mishaps = ("calm", "kill")
 
 
+class ListeningPage(Page):
+    mishaps = ("calm", "restart")
+
+
 class FetchingBuyer(Counter):
     mishaps = ("calm", "lost")
 
@@ -75,6 +79,9 @@ def list_browser_rows(name: str, program: str) -> list[Row]:
         replace(page, name=f"page-{name}-502", role=ProxiedPage(), results=expect(kill=SURVIVES),
                 edits=page.edits | {":9094": ":8080"}, files={"nginx.conf": NGINX_CONF, "site.conf": PLAIN_PROXY},
                 build=UNPACK, setup=lambda case: start_nginx(case, 8080)),
+        replace(page, name=f"eventsource-{name}", source=Display(PAGE, "new EventSource"), role=ListeningPage(),
+                results=expect(restart=SURVIVES), edits={},
+                build="sed -i -e '1i <pre id=log></pre><script>' -e '$a </script>' example"),
         replace(page, name=f"stock-fetch-{name}", source=File("tests/examples/buy.html"), role=FetchingBuyer(buyers=1),
                 results=expect(lost=SURVIVES), topic="stock", edits={}, timeout=10),
     ]
