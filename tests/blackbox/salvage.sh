@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs "Drop a damaged record" of logbroker-operations(7) as printed, with the numbers that verify reports.
+# Runs "Drop a damaged record" and "Undo an accepted loss" of logbroker-operations(7) as printed.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -11,10 +11,10 @@ systemctl() {
 	touch "$top/$1"
 }
 
-# print_recipe NUMBERS: prints the manual's commands with these numbers in place of the example's.
+# print_recipe SECTION [NUMBERS]: prints the manual's commands with these numbers in place of the example's.
 print_recipe() {
-	sed -n '/^\.Ss Drop a damaged record/,/^\.Ed/p' "$manual" | sed -e '1,/^\.Bd/d; $d; s/^# //; s/\\e$/\\/' \
-	    -e "s|/var/lib/logbroker|$PWD/data|; s|/var/tmp|$PWD|; s/logbroker:/$(id -u)/; s/^file=.*/$1/"
+	sed -n "/^\.Ss $1/,/^\.Ed/p" "$manual" | sed -e '1,/^\.Bd/d; $d; s/^# //; s/\\e$/\\/' \
+	    -e "s|/var/lib/logbroker|$PWD/data|; s|/var/tmp|$PWD|; s/logbroker:/$(id -u)/; s/^file=.*/${2:-}/"
 }
 
 read_numbers() {
@@ -36,7 +36,7 @@ other_records_keep_their_offsets() {
 	seq -f %092g 0 34 | logbroker produce -a forced --batch-records 5 --linger 20s events
 	stop_broker
 	flip_bit "$1" "$2"
-	print_recipe "$(read_numbers)" >recipe
+	print_recipe 'Drop a damaged record' "$(read_numbers)" >recipe
 	grep -q 'records=' recipe || sed -i '/^rest=/d; /^dd /,/rm manifest/d' recipe # verify could not count the records
 	(trap - ERR; set +e; eval "$(<recipe)") >recipe.err 2>&1
 	[ -e start ]
@@ -54,6 +54,65 @@ other_records_keep_their_offsets() {
 	stop_broker
 }
 
+name_segment() {
+	printf data/events-0/%020d.log "$1"
+}
+
+shorten() {
+	truncate -s 350 "$1"
+}
+
+# accept_loss SPOILER BASE...: of the offsets 0 to 54. The directory good keeps the segments. The log then grows to offset 59.
+accept_loss() {
+	topics=$'events = 1\n[log]\nsegment_bytes = 1KiB'
+	start_broker
+	seq -f %092g 0 54 | logbroker produce -a forced --batch-records 5 --linger 20s events
+	stop_broker
+	mkdir good
+	cp -a data good
+	for base in "${@:2}"; do
+		"$1" "$(name_segment "$base")"
+	done
+	logbroker repair --apply data >repair.err 2>&1 || [ $? -eq 6 ]
+	start_broker
+	seq -f %092g 55 59 | logbroker produce -a forced events
+	stop_broker
+}
+
+# an_accepted_loss_is_undone SPOILER BASE [BASE_THAT_STAYS_LOST]
+an_accepted_loss_is_undone() {
+	local top=$PWD
+	accept_loss "$@"
+	cp -a "good/$(name_segment "$2")" data/events-0
+	logbroker verify data >verify.err || [ $? -eq 6 ]
+	grep -q "$(name_segment "$2").*Undo an accepted loss" verify.err
+	(trap - ERR; set +e; eval "$(print_recipe 'Undo an accepted loss')") >recipe.err 2>&1
+	[ -e start ]
+	start_broker
+	for base in 0 10 20 30 40 50; do
+		[ $base = "${3:-}" ] || logbroker consume --from $base -n 10 events/0 | cmp - <(seq -f %092g $base $((base + 9)))
+	done
+	stop_broker
+}
+
+# verify_says_how_to_salvage_a_stray_copy NAME
+verify_says_how_to_salvage_a_stray_copy() {
+	accept_loss rm 0
+	cp "good/$(name_segment 0)" "$1"
+	logbroker verify data >verify.err || [ $? -eq 6 ]
+	grep -q "$1.*logbroker dump" verify.err
+	mv "$1" .
+	logbroker dump --framing lines "${1##*/}" 2>dump.err | cmp - <(seq -f %092g 0 9)
+}
+
+check an_accepted_loss_is_undone rm 0
+check an_accepted_loss_is_undone rm 0 10
+check an_accepted_loss_is_undone rm 0 30
+check an_accepted_loss_is_undone shorten 20 40
+check an_accepted_loss_is_undone shorten 50
+check verify_says_how_to_salvage_a_stray_copy "$(name_segment 0).bak"
+check verify_says_how_to_salvage_a_stray_copy "$(name_segment 25)"
+check verify_says_how_to_salvage_a_stray_copy "$(name_segment 99)"
 for offset in 0 10 13 19 30 32 34; do
 	check other_records_keep_their_offsets $offset 50
 done

@@ -198,6 +198,9 @@ static const char store_anew[] = "the broker rebuilds it";
 static const char restore_or_accept[] =
     "stop the broker, then restore the file from a backup or accept the loss with logbroker repair --apply";
 static const char move_away[] = "the broker ignores it; move it elsewhere";
+static const char keep_aside[] = "the broker ignores it; move it elsewhere, where logbroker dump can salvage its records";
+
+#define SEE_UNDO "see \"Undo an accepted loss\" in logbroker-operations(7)"
 
 static const struct {
 	const char *name;
@@ -210,12 +213,13 @@ static const struct {
 	[FINDING_UNREADABLE] = { "unreadable", FINDING_CORRUPTION, say_unreadable, restore, NULL },
 	[FINDING_MISSING] = { "missing_records", FINDING_CORRUPTION, say_missing, restore_or_accept, NULL },
 	[FINDING_GONE] = { "missing_records", FINDING_CORRUPTION, say_gone, restore_or_accept, NULL },
-	[FINDING_BEYOND] = { "missing_records", FINDING_CORRUPTION, NULL, "move it elsewhere, or restore the segments before it",
+	[FINDING_BEYOND] = { "missing_records", FINDING_CORRUPTION, NULL,
+	    "restore the segments before it; or move it elsewhere, where logbroker dump can salvage its records",
 	    "not in the manifest and beyond the log end, so the partition stays closed" },
-	[FINDING_INSIDE] = { "overlap", FINDING_CORRUPTION, NULL, move_away,
+	[FINDING_INSIDE] = { "overlap", FINDING_CORRUPTION, NULL, keep_aside,
 	    "not in the manifest, and its offset belongs to another segment" },
 	[FINDING_OVERLAP] = { "overlap", FINDING_CORRUPTION, say_overlap,
-	    "compare it and the next segment with a copy", NULL },
+	    "compare it and the next segment with a copy; if you restored it after a repair, " SEE_UNDO, NULL },
 	[FINDING_MISNAMED] = { "misnamed", FINDING_CORRUPTION, say_misnamed,
 	    "stop the broker, rename it, verify again", NULL },
 	[FINDING_DOUBLED] = { "doubled", FINDING_CORRUPTION, say_doubled,
@@ -238,6 +242,8 @@ static const struct {
 	    "the record format is unknown: crc32c is assumed" },
 	[FINDING_EMPTY] = { "empty_segment", FINDING_NOTE, NULL, move_away, "empty, and not in the manifest" },
 	[FINDING_FOREIGN] = { "foreign", FINDING_NOTE, say_foreign, move_away, NULL },
+	[FINDING_EARLY] = { "foreign", FINDING_NOTE, NULL, "the broker ignores it; to get its records back, " SEE_UNDO,
+	    "not in the manifest, and it begins before the log start" },
 	[FINDING_LEFTOVER] = { "leftover", FINDING_NOTE, NULL, "leave it to the broker",
 	    "left over from interrupted work or from a missing segment" },
 	[FINDING_CUT_COPY] = { "cut_copy", FINDING_NOTE, say_cut_copy,
@@ -314,6 +320,8 @@ finding_remedy(const struct finding *finding)
 		return "";
 	if (finding->in_backup && finding->kind != FINDING_CANNOT_OPEN)
 		return "this is a backup; to test it, run logbroker restore and verify the result";
+	if (finding->kind == FINDING_FOREIGN && strstr(finding->name, ".log") != NULL)	/* may be a renamed segment */
+		return keep_aside;
 	if (finding->shortened || kinds[finding->kind].remedy == restore_or_accept)
 		return finding->repairing ? "only a backup can bring these records back" : restore_or_accept;
 	if (finding->last && kinds[finding->kind].remedy == restore)

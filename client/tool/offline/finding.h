@@ -34,6 +34,7 @@ enum finding_kind {
 	FINDING_FORMAT_ASSUMED,
 	FINDING_EMPTY,
 	FINDING_FOREIGN,
+	FINDING_EARLY,		/* an unlisted segment before the log start */
 	FINDING_LEFTOVER,
 	FINDING_CUT_COPY,
 	FINDING_WRONG_INDEX,

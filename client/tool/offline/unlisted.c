@@ -58,7 +58,7 @@ unlisted_explain(const struct survey *survey, int dir_fd, const struct listing_s
 	} else if (file->bytes == 0) {
 		finding->kind = FINDING_EMPTY;
 	} else if (file->base < manifest->log_start) {
-		finding->why = "it begins before the log start";
+		finding->kind = FINDING_EARLY;
 	} else if ((finding->offset = find_missing(survey, file->bytes)) != -1) {
 		finding->kind = FINDING_MISNAMED;
 	} else {
