@@ -9,7 +9,7 @@ EXTRA_DIST += %D%/clients_python.py %D%/clients_python.sh
 EXTRA_DIST += %D%/clients_go.sh %D%/go/go.mod %D%/go/go.sum %D%/go/main.go
 EXTRA_DIST += %D%/clients_node.mjs %D%/clients_node.sh
 EXTRA_DIST += %D%/libraries.sh %D%/libraries/go.mod %D%/libraries/kafka.go %D%/libraries/side.go %D%/libraries/side.mjs \
-	%D%/libraries/side.py
+	%D%/libraries/side.py %D%/libraries/loop.mjs %D%/libraries/loop.py %D%/libraries/loop_load.py
 test_scripts += %D%/selftest.sh
 
 .PHONY: bench bench-peers

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The libraries beside Kafka's clients, which it downloads. goals.sh sources this file.
+# The libraries beside Kafka's clients, which it downloads, and beside a web server. goals.sh sources this file.
 #
 # libraries/ has a program for each language, with the arguments WORK RECORDS ADDRESS TOPIC. It prints the time for each record,
 # and fails if it read or stored another number of records.
@@ -128,4 +128,46 @@ row_library_go() {
 
 row_library_node() {
 	compare_libraries node
+}
+
+# share_loop INTERPRETER PROGRAM WORK TREE
+share_loop() {
+	python3 "$libraries_source/loop_load.py" "$seconds" "$1" "$libraries_source/$2" "$4" "$3" "http://127.0.0.1:$port/topics/t"
+	rm -rf positions
+}
+
+# show_share SIDE reader|server GOAL
+show_share() {
+	figure "$2_alone" /s
+	show "$1" "$2 alone"
+	figure "$2_shared" /s
+	show "$1" '  shared'
+	figure "$2_share" % 0.01
+	show "$1" '  shared, of alone' '' "$3"
+}
+
+# compare_trees INTERPRETER PROGRAM WORK
+compare_trees() {
+	local trees side
+	read -ra trees <<<"${BENCH_TREES:-} ${libraries_source%/tests/*}"
+	alternate "${trees[@]/#/share_loop $* }"
+	for ((side = 1; side <= ${#trees[@]}; side++)); do
+		title "$1, $3, ${trees[side - 1]}"
+		show_share $side reader '>=16.7'
+		show_share $side server '>=33.3'
+		figure p99 ms 0.001
+		show $side 'p99 at light load'
+	done
+}
+
+compare_loops() {
+	fill $((10 * ms + 10000))
+	compare_trees python3 loop.py consumer
+	compare_trees python3 loop.py read
+	compare_trees node loop.mjs read
+}
+
+row_event_loop() {
+	need python3 node
+	with_gateway 1 compare_loops
 }
