@@ -140,7 +140,8 @@ func (g *gateway) send(ctx context.Context, r request) (a *answer, sentWhole boo
 // attempt sends a request once. An error status gives both the answer and an error.
 func (g *gateway) attempt(ctx context.Context, r request) (*answer, *Error) {
 	if err := g.awaitTurn(ctx); err != nil {
-		return nil, newError(ErrUnavailable, "%s: all %d connections are busy: %w", g.name, maxConnections, err)
+		return nil, newError(ErrUnavailable, "%s: waiting for a connection; all %d are busy: %w",
+			g.name, maxConnections, err)
 	}
 	defer func() { <-g.turns }()
 	a, sentWhole, err := g.send(ctx, r)

@@ -67,6 +67,8 @@ func (t *Topic) String() string {
 // Append stores one record, and returns when the broker has acknowledged it. It retries only what was certainly not stored,
 // so it never stores a record twice. Without a key or a partition, records go round robin.
 //
+// Appends that overlap have no order, even with one key. Wait for each, or use AppendMany or a Producer.
+//
 // It takes the options WithKey or WithPartition, WithExpect and WithAck.
 func (t *Topic) Append(ctx context.Context, record []byte, opts ...Option) (Place, error) {
 	return t.appendRecords(ctx, "Append", [][]byte{record}, opts)

@@ -136,7 +136,10 @@ export class Topic {
 	/** Does no I/O. The URL is like http://localhost:9094/topics/events, and may have https, a password and a path prefix. */
 	constructor(url: string | URL, options?: TopicOptions);
 
-	/** Resolves when the record is stored. It never stores the record twice. */
+	/**
+	 * Resolves when the record is stored. It never stores the record twice.
+	 * Appends that overlap, as in Promise.all, have no order, even with one key. Await each, or use appendMany or a producer.
+	 */
 	append(record: Data, options?: AppendOptions): Promise<Place>;
 
 	/** Stores the records in one partition, and gives the first one's place. After OutcomeUnknown, a part may be stored. */
@@ -167,7 +170,7 @@ export class Topic {
 /** Handles one record at a time, and waits through outages. After a crash of the program, only the current record repeats. */
 export interface Consumer {
 	/**
-	 * Awaits the function for each record, and then saves the place. It can be called once.
+	 * Awaits the function for each record, and then saves the position. It can be called once.
 	 * If the function fails, `run` rejects with that error, and the next start begins with the same record.
 	 */
 	run(handle: (record: StoredRecord) => unknown): Promise<void>;

@@ -148,7 +148,7 @@ def thousands_of_appends_share_32_connections_and_followers_have_their_own(scene
     released, records = threading.Event(), make_records(2000)
     scene.proxy.otherwise = lambda request: (forward_after(released) if request.method == "POST" else forward)(request)
     calls = [scene.proxied.start("append", record=record, timeout=None) for record in records]
-    scene.proxied.start("append", record="late", timeout=1).fails("Unavailable")
+    scene.proxied.start("append", record="late", timeout=1).fails("Unavailable", saying="waiting for a connection")
     connections = len(scene.proxy.clients)
     check(connections <= CONNECTIONS, f"{connections} connections are open")
     scene.fill(["for the follower"])

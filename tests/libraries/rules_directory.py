@@ -278,7 +278,7 @@ def a_person_may_write_a_number_into_a_file(scene: Scene) -> None:
     scene.fill(["a", "bad", "c"])
     Job(scene.topic, fail_on="bad").run.fails("Function")
     marked = ["\ufeff2\r\n".encode(encoding) for encoding in ("utf-8", "utf-16-le", "utf-16-be")]
-    for content in b"2\n", b"2", b"\n \t2 " + b"a remark " * 20, *marked:
+    for content in b"2\n", b"2", b"%020d\n" % 2, b"\n \t2 " + b"a remark " * 20, *marked:
         FILE.write_bytes(content)
         same((catch_up(scene.topic), read_save(0)), (["c"], 3), f"the records and the save after {content[:12]!r}")
 
@@ -360,7 +360,7 @@ def a_wrong_file_is_named_and_kept(scene: Scene) -> None:
         FILE.write_bytes(content)
         Job(scene.topic, until="now").run.fails("Error", saying=f"{FILE} has no offset; {advice}")
         same(FILE.read_bytes(), content, "the file")
-    for impossible in "0:9:e3069283", "1:0:00000000":
+    for impossible in "0:9:e3069283", "1:0:00000000", "9" * 20:
         FILE.write_text(impossible)
         Job(scene.topic, until="now").run.fails("Error", saying=f"{FILE} has no offset; {advice}")
     FILE.write_text("9" * 30)

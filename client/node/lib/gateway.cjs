@@ -106,9 +106,10 @@ class Gateway {
 	 * @returns {Promise<Answer>}
 	 */
 	async attempt(suffix, body, deadline) {
-		let connection, answer;
+		let connection, answer, hasBegun = false;
 		try {
 			connection = await this.#pool.acquire(deadline, Boolean(body));
+			hasBegun = deadline.left > 0;
 			answer = await connection.exchange(this.#endpoint.path + suffix, this.#endpoint.headers, body, deadline);
 		} catch (cause) {
 			if (!body && connection?.isStale) {
@@ -117,7 +118,9 @@ class Gateway {
 			}
 			const text = `${this.name}: ${describe(cause)}`;
 			if (body && connection?.isSent) throw new OutcomeUnknown(`${text}; the append may be stored`, { cause });
-			throw new Unavailable(text, { cause });
+			// A program that starts very many appends uses up the time of the first ones too.
+			const hasWaited = !hasBegun && deadline.left < deadline.reserve && describe(cause) === "timed out";
+			throw new Unavailable(body && hasWaited ? `${text} while waiting for a connection` : text, { cause });
 		} finally {
 			if (connection) this.#pool.release(connection);
 		}

@@ -13,7 +13,7 @@ const CLOCK_SLACK_SECONDS = 5;
  * @typedef {(set: number[]) => string} Query Returns the parameters for one set of partitions.
  */
 
-const isPlace = (/** @type {string} */ text) => /^(\d{1,19}(:\d{1,10}:[\da-f]{8})?|@\d{1,19})$/i.test(text);
+const isPlace = (/** @type {string} */ text) => /^(\d{1,20}(:\d{1,10}:[\da-f]{8})?|@\d{1,19})$/i.test(text);
 /** Returns -1 for a time. */
 const toOffset = (/** @type {string} */ place) => place.startsWith("@") ? -1 : parseInt(place, 10);
 /** The first 10 digits of a time are its seconds, also in milliseconds. */

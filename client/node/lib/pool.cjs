@@ -2,6 +2,7 @@
 "use strict";
 const { now, poll } = require("./clock.cjs");
 const { Connection } = require("./connection.cjs");
+const { makeTimeoutError } = require("./deadline.cjs");
 
 const CONNECTIONS_MAX = 32;
 
@@ -58,10 +59,11 @@ class Pool {
 		const turn = new Promise((resolve) => this.#waiting.add(wake = () => resolve(null)));
 		try {
 			await deadline.race(turn, deadline.left - deadline.reserve);
+			if (deadline.left < deadline.reserve) throw makeTimeoutError(); // A busy program may wake late.
 		} catch (error) {
 			if (!this.#waiting.delete(wake)) this.#passTurn();
 			if (deadline.isAborted) throw error;
-			throw new Error(`timed out while all ${CONNECTIONS_MAX} connections were busy`);
+			throw new Error(`timed out while waiting for a connection; all ${CONNECTIONS_MAX} are busy`);
 		}
 	}
 

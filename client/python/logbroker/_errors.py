@@ -1,6 +1,8 @@
 """The errors and the logger."""
 
+import contextlib
 import logging
+import os
 
 # The logger does not propagate, so that a handler of the root logger can send records. A warning about an outage would
 # otherwise wait for that handler's lock, or become one more record. Without a handler, warnings go to standard error.
@@ -9,6 +11,20 @@ log.propagate = False
 
 REWIND_ADVICE = 'see "Rewind consumers" in logbroker-operations(7)'
 EDIT_ADVICE = "after an edit, leave only the number"
+
+
+def print_loss(text: str) -> None:
+    """Write to standard error, because logging may be turned off, or may send its records to the producer that lost them."""
+    with contextlib.suppress(OSError):
+        os.write(2, f"logbroker: {text}\n".encode(errors="backslashreplace"))
+
+
+def log_loss(text: str) -> None:
+    """logging.config disables all existing loggers by default, so only a level shows that the program wants silence."""
+    if not log.disabled:
+        log.warning(text)
+    elif log.getEffectiveLevel() <= logging.WARNING and log.manager.disable < logging.WARNING:
+        print_loss(text)
 
 
 class Error(Exception):

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple, Union
 
+from ._errors import log_loss
 from ._gateway import Gateway, Get
 from ._records import Since, format_partitions, join_numbers
 
@@ -17,7 +18,7 @@ Offsets = Union[Mapping[int, int], Mapping[str, int], None]  # JSON turns the ke
 
 POSITION_PARTITIONS = 128  # A position holds this many, so a wider topic is read in sets.
 CLOCK_SLACK_SECONDS = 5
-PLACE = re.compile(r"[0-9]{1,19}(:[0-9]{1,10}:[0-9a-f]{8})?|@[0-9]{1,19}")
+PLACE = re.compile(r"[0-9]{1,20}(:[0-9]{1,10}:[0-9a-f]{8})?|@[0-9]{1,19}")
 
 
 class Partition(NamedTuple):
@@ -83,7 +84,7 @@ class Survey:
                 following, left_out = following + log.end - offset, left_out + offset - log.start
         if following or left_out:
             self._gateway.warn(f"{self._gateway.name}: first start, because {path} had no position; "
-                               f"records that follow: {following}, left out: {left_out}")
+                               f"records that follow: {following}, left out: {left_out}", log_loss if left_out else None)
 
     async def fetch_set(self, numbers: Iterable[int], parameters: str) -> dict[int, str]:
         """Send one request, whose answer must have the places of these partitions. Warn of a skip."""

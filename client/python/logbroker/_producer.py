@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 import os
 import threading
 from collections import deque
 from collections.abc import Callable
 
-from ._errors import Error, OutcomeUnknown, Refused, Unavailable
+from ._errors import Error, OutcomeUnknown, Refused, Unavailable, print_loss
 from ._fork import watch_forks
 from ._gateway import Gateway
 from ._records import PAIRS, PLAIN, Ack, Data, format_ack, frame_pair, frame_record
@@ -38,12 +37,6 @@ def _is_exiting() -> bool:
     """True after the program's own threads have ended."""
     return not threading.main_thread().is_alive() and not any(
         thread.is_alive() and not thread.daemon and not isinstance(thread, _Sender) for thread in threading.enumerate())
-
-
-def _report_loss(text: str) -> None:
-    """Write to standard error, because logging may be turned off, or may send its records to this producer."""
-    with contextlib.suppress(OSError):
-        os.write(2, f"logbroker: {text}\n".encode())
 
 
 class Producer:
@@ -125,7 +118,7 @@ class Producer:
             self._gateway.close()
             if lost:
                 cause = self._describe_trouble().removeprefix(f"{self._gateway.name}: ")
-                self._gateway.warn(f"{self._gateway.name}: {lost} records may not be stored: {cause}", _report_loss)
+                self._gateway.warn(f"{self._gateway.name}: {lost} records may not be stored: {cause}", print_loss)
 
     def __enter__(self) -> Producer:
         return self
@@ -199,7 +192,7 @@ class Producer:
             if not self._end_reason:
                 cause = "the program ends" if isinstance(error, Stopped) else repr(error)
                 self._end(f"{cause}: {self._explain_backlog(self._queued)}")
-                self._gateway.warn(self._end_reason, _report_loss)
+                self._gateway.warn(self._end_reason, print_loss)
 
     def _take_batch(self) -> _Batch | None:
         with self._lock:
@@ -232,6 +225,6 @@ class Producer:
                 self._deliver(framing, records[half:])
                 return
             if _DROPPED.encode() not in records[0]:  # Warnings that go to this producer would never end.
-                self._gateway.warn(f"{refusal}{_DROPPED}", _report_loss)
+                self._gateway.warn(f"{refusal}{_DROPPED}", print_loss)
             with self._lock:
                 self._refusal, self._dropped = refusal.with_traceback(None), self._dropped + 1

@@ -33,7 +33,8 @@ class ThreadTurns:
         ticket.acquire()
         try:
             line.append(ticket)
-            yield ticket in line[:CONNECTIONS] or ticket.acquire(timeout=-1 if timeout is None else timeout)
+            yield ticket in line[:CONNECTIONS] or (ticket.acquire(timeout=-1 if timeout is None else timeout)
+                                                   and not waiter.is_late())
         finally:
             line.remove(ticket)
             for other in line[:CONNECTIONS]:
@@ -58,7 +59,10 @@ class TaskTurns:
         self._waiting.append(turn)
         timer = None if timeout is None else loop.call_later(timeout, settle, turn, False)
         try:
-            return await turn
+            if await turn and waiter.is_late():  # A busy program may wake late.
+                self.give_back()
+                return False
+            return turn.result()
         except asyncio.CancelledError:
             if not turn.cancelled() and turn.result():
                 self.give_back()

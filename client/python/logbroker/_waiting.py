@@ -12,6 +12,7 @@ import math
 import select
 import socket
 import sys
+import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine
@@ -28,8 +29,10 @@ SILENCE_SECONDS = 40
 CHECK_SECONDS = 0.1
 # A request that began with less time would probably turn Unavailable into OutcomeUnknown.
 ATTEMPT_SECONDS = 0.25
-# After this much work on records, the event loop gets a turn.
-BUSY_SECONDS = 0.001
+# After a slice of work on records, the event loop gets a turn.
+MIN_SLICE_SECONDS = 0.001
+MAX_SLICE_SECONDS = 0.05
+SLICE_SMOOTHING = 8  # A slice follows the mean of about this many yields, so one stall changes it little.
 
 # Deadlines must pass while a program's test has replaced time.monotonic, as freezegun does.
 if sys.platform == "linux":
@@ -70,6 +73,9 @@ class Waiter(ABC):
         self.deadline = math.inf if timeout is None else now + timeout
         self.last_attempt = math.inf if timeout is None else self.deadline - min(ATTEMPT_SECONDS, timeout / 4)
         self._is_stopped = is_stopped
+
+    def is_late(self) -> bool:
+        return clock() > self.last_attempt
 
     def check(self, end: float = math.inf) -> float:
         """Return how long the next wait may take."""
@@ -121,11 +127,47 @@ def settle(future: asyncio.Future[bool], value: bool) -> None:
         future.set_result(value)
 
 
-async def yield_to_loop() -> float:
-    """Let other tasks and signal handlers run. Return the time when that is due again."""
-    for _ in range(3):  # asyncio reads a signal in one turn, and calls its handler in the next, both after this task.
-        await asyncio.sleep(0)
-    return clock() + BUSY_SECONDS
+class _Slices(threading.local):
+    """The totals of all readers in an event loop. Readers that took each other for load would lengthen each other's slices."""
+
+    count = 0
+    seconds = 0.0
+
+
+_slices = _Slices()
+
+
+class Pace:
+    """Shares the event loop: its readers together work for as long as the other tasks did while they yielded."""
+
+    def __init__(self) -> None:
+        self.due = 0.0  # The end of the slice.
+        self._share = 0.0  # The mean time of the other tasks in a yield, for each reader.
+        self._has_waited = False  # The loop has run during this slice.
+
+    async def end_slice(self) -> None:
+        """A reader that has waited owes a busy loop nothing. In an idle loop, a yield is cheap and lets a signal act at once."""
+        has_waited = self._has_waited
+        share = 0.0 if has_waited and self._share > MIN_SLICE_SECONDS else await self._yield_to_loop()
+        self._share += (share - self._share) / SLICE_SMOOTHING
+        seconds = max(self._share, MIN_SLICE_SECONDS)
+        if not has_waited:  # A reader that waits does not use up its slices.
+            _slices.count += 1
+            _slices.seconds += seconds
+        self.due = clock() + seconds
+        self._has_waited = False
+        asyncio.get_running_loop().call_soon(self._note_wait)
+
+    def _note_wait(self) -> None:
+        self._has_waited = True
+
+    async def _yield_to_loop(self) -> float:
+        """Return the time that the other tasks took, divided among the readers."""
+        began, count, seconds = clock(), _slices.count, _slices.seconds
+        for _ in range(3):  # asyncio reads a signal in one turn, and calls its handler in the next, both after this task.
+            await asyncio.sleep(0)
+        others = clock() - began - (_slices.seconds - seconds)
+        return min(others, MAX_SLICE_SECONDS) / (1 + _slices.count - count)
 
 
 class AsyncWaiter(Waiter):

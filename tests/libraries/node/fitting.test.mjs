@@ -200,3 +200,23 @@ test("a late removal of a socket that did not listen yet frees no lock", async (
 	await assert.rejects(follow().next(), { code: "FILE_IN_USE" });
 	await first.return();
 });
+
+test("an append that gets its connection too late says that it waited", async (t) => {
+	const topic = new Topic((await serveGateway(t)).url), controller = new AbortController();
+	const append = (options) => topic.append("a", options).catch(String);
+	for (let i = 0; i < 32; i++) append({ ...patient, signal: controller.signal });
+	const late = Array.from({ length: 40 }, () => append({ timeout: 1000 }));
+	controller.abort();
+	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+	for (const text of await Promise.all(late)) assert.match(text, /^Unavailable: .*waiting for a connection/);
+});
+
+test("the first append of a burst that outlasts its timeout says that it waited, on a new or a kept connection", async (t) => {
+	const topic = new Topic((await serveGateway(t)).url);
+	for (let round = 0; round < 2; round++) {
+		const first = topic.append("a", { timeout: 20 });
+		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
+		await assert.rejects(first, /^Unavailable: .*waiting for a connection/);
+		await topic.append("b", patient);
+	}
+});

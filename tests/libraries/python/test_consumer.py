@@ -76,7 +76,7 @@ def test_the_event_loop_sees_a_signal_between_records_whose_work_never_waits() -
         async def work(record):
             seen.append(record.data)
             signal.raise_signal(signal.SIGTERM)
-            time.sleep(0.002)
+            time.sleep(0.02)
         async def consume():
             consumer = later.consumer("job", until="now")
             asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, consumer.stop)
@@ -188,3 +188,28 @@ def test_a_place_that_only_the_gateway_refuses_names_its_file() -> None:
                 file.write(place)
             assert "job/0 has no offset" in str(fail(logbroker.Error, take_rest))
     """)
+
+
+def test_a_disabled_logger_hides_no_lost_records() -> None:
+    warnings = run("""
+        import logging.config
+        def lose(directory, topic=topic):
+            topic._gateway.warn_of_skip(logbroker._answer.Answer("HTTP/1.1 200 OK\\r\\nLogbroker-Skipped: 777\\r\\n"))
+            topic.consumer(directory, since="now", until="now").run(print)
+            with open(f"{directory}/0", "w") as file:
+                file.write(f"@{int(time.time()) + 9999}")
+            topic.consumer(directory, until="now").run(print)
+        logging.config.dictConfig({"version": 1})
+        logger, seen = logging.getLogger("logbroker"), []
+        take_rest()  # This first start loses nothing.
+        lose("shown")
+        lose("function", logbroker.Topic(url, warn=seen.append))
+        logger.setLevel(logging.ERROR)
+        lose("level")
+        logger.setLevel(logging.NOTSET)
+        logging.disable(logging.WARNING)
+        lose("disable")
+        assert logger.disabled and len(seen) == 3
+    """).splitlines()
+    assert len(warnings) == 3, warnings
+    assert "skipped 777" in warnings[0] and "left out: 3" in warnings[1] and "shown/0 is in the future" in warnings[2], warnings

@@ -234,3 +234,18 @@ def test_a_generator_may_reuse_its_buffer() -> None:
             yield buffer
 
     assert frame_many(refill(b"ab"), refill(b"kl")) == frame_many([b"a", b"b"], [b"k", b"l"])
+
+
+def test_an_append_that_gets_its_connection_too_late_says_that_it_waited() -> None:
+    run("""
+        async def work():
+            hung = logbroker.AsyncTopic(silent_url)
+            calls = [asyncio.ensure_future(hung.append("a", timeout=None if n < 32 else 0.2)) for n in range(40)]
+            await asyncio.sleep(0)
+            for call in calls[:32]:
+                call.cancel()
+            time.sleep(0.3)
+            return await asyncio.gather(*calls[32:], return_exceptions=True)
+        for error in asyncio.run(work()):
+            assert isinstance(error, logbroker.Unavailable) and "waiting for a connection" in str(error), error
+    """)
