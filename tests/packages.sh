@@ -40,24 +40,32 @@ uses_dpkg() {
 	dpkg-query -W dpkg >/dev/null 2>&1
 }
 
+# list_missing PACKAGE...: prints those to install. Either of A|B will do; if both are missing, it prints A if apt knows it.
+list_missing() {
+	for package in "$@"; do
+		first=${package%|*} second=${package#*|}
+		dpkg-query -W -f '${db:Status-Status}\n' "$first" "$second" 2>/dev/null | grep -qx installed && continue
+		[ "$first" = "$second" ] || apt-cache show "$first" 2>/dev/null | grep -q '^Filename:' || first=$second
+		printf ' %s' "$first"
+	done
+}
+
 # need_packages PACKAGE...: as root it installs the missing Debian packages; otherwise it prints the command and fails.
 # On a system without dpkg it does nothing, and configure names the missing libraries.
 need_packages() {
 	uses_dpkg || return 0
-	missing=
-	for package in "$@"; do
-		dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed || missing="$missing $package"
-	done
+	missing=$(list_missing "$@")
 	[ -z "$missing" ] && return 0
 	if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
 		echo "missing Debian packages; install them as root with: apt-get install$missing" >&2
 		return 1
 	fi
-	echo "installing$missing" >&2
 	log=$(mktemp)
-	if ! { DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing ||
-	    { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing; }; } \
-	    >"$log" 2>&1 </dev/null; then
+	# The choice between two packages needs apt's lists, and a container has none. If the update fails, old lists may do.
+	apt-get update >"$log" 2>&1 </dev/null || :
+	missing=$(list_missing "$@")
+	echo "installing$missing" >&2
+	if ! DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing >>"$log" 2>&1 </dev/null; then
 		tail -n 20 "$log" >&2
 		rm -f "$log"
 		echo "apt-get could not install$missing" >&2

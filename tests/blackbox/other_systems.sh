@@ -94,6 +94,33 @@ runtests_fails_without_check() {
 	[ "$(tail -n 1 out.err)" = '0 passed, 1 failed, 0 skipped' ]
 }
 
+# a_user_is_asked_for PARSER INSTALLED KNOWN SCRIPT: dpkg has one package besides its own, and apt knows one.
+a_user_is_asked_for() {
+	make_tree
+	fake id 'echo 1000'
+	fake dpkg-query "for name; do case \$name in dpkg | $2) echo installed ;; esac; done"
+	fake apt-cache "[ \$2 = $3 ] && echo Filename:"
+	fails_with 'install them as root' "./$4"
+	[ "$(grep -o '[^ ]*http[^ ]*' out.err || echo neither)" = "$1" ]
+}
+
+# configure_gets OPTIONS COMMAND...
+configure_gets() {
+	make_tree
+	printf '#!/bin/sh\necho "error: $*"\nexit 1\n' >configure
+	fails_with "error: -q --with-check --with-gateway $1" "${@:2}"
+}
+
+other_systems_skip_the_parts_of_debian_12() {
+	make_tree
+	sed -i 's|/etc/os-release|/dev/null|' runtests
+	fails_with 'need Debian 12: clients lint' CI=true ./runtests clients gcc lint
+	[ ! -e build ]
+	echo 'exit 1' >configure
+	fails_with '0 passed, 1 failed, 2 skipped' ./runtests clients gcc lint
+	[ "$(head -n 1 out.err)" = 'skipped, because they need the packages of Debian 12: clients lint' ]
+}
+
 configure_refuses_another_kernel() {
 	fails_with 'only on Linux, not on darwin' "$scratch/source/configure" --build=x86_64-apple-darwin
 	grep -q etc/Containerfile out.err
@@ -113,7 +140,15 @@ for script in quickstart runtests; do
 	check another_kernel_gets_the_container $script
 	check a_path_with_a_space_is_refused_at_once $script
 	check each_missing_tool_is_named $script
+	check a_user_is_asked_for libllhttp-dev none libllhttp-dev $script
+	check a_user_is_asked_for libhttp-parser-dev none libhttp-parser-dev $script
+	check a_user_is_asked_for neither libhttp-parser-dev libllhttp-dev $script
+	check a_user_is_asked_for neither libllhttp-dev libllhttp-dev $script
 done
+check configure_gets CC= ./runtests
+check configure_gets '--enable-werror CC=' ./runtests gcc
+check configure_gets '--enable-werror --with-kafka CC=' CI=true ./runtests
+check other_systems_skip_the_parts_of_debian_12
 check quickstart_names_a_missing_parser
 check quickstart_refuses_a_build_without_the_gateway
 check runtests_fails_without_check

@@ -14,6 +14,10 @@ jobs=$(nproc)
 huge_pages=GLIBC_TUNABLES=glibc.malloc.hugetlb=1	# clang and clang-tidy run faster with them
 # Check's time limits only end a test that hangs. Up to seven programs share each processor.
 export CK_TIMEOUT_MULTIPLIER=${CK_TIMEOUT_MULTIPLIER:-5}
+# Each new compiler adds warnings, and some systems have an old librdkafka. Neither may stop a newcomer's run.
+demands=(--with-check --with-gateway)
+[[ -z ${CI:-} && $part == everyday ]] || demands+=(--enable-werror)
+[ -z "${CI:-}" ] || demands+=(--with-kafka)
 
 # For parts that look for faults that need no disk: files in memory if there is room, and a seventh of the tables.
 work_in_memory() {
@@ -30,7 +34,7 @@ configure() {
 	# shellcheck disable=SC2016 # the inner shell expands them
 	run configure flock "build/$1" env -C "build/$1" CONFIG_SHELL=/bin/sh \
 	    sh -c 'if [ Makefile -nt "$0" ]; then make Makefile; else "$0" "$@"; fi' \
-	    ../../configure -q --enable-werror --with-check --with-gateway --with-kafka CC="$2" CFLAGS="$3" "${@:4}"
+	    ../../configure -q "${demands[@]}" CC="$2" CFLAGS="$3" "${@:4}"
 }
 
 # build BUILD TARGET...: waits while another part builds there.
@@ -149,7 +153,7 @@ part_fuzz() {
 # The programs use the cross compiler's C library. This build also limits the size of a stack frame.
 build_i386() {
 	local usr=$PWD/build/i386/libraries/usr libc=/usr/i686-linux-gnu/lib
-	[ -e build/i386/libraries/unpacked ] || run libraries tests/unit/i386_libraries.sh build/i386/libraries || return
+	[ -e build/i386/libraries/unpacked ] || run libraries tests/unit/cross_libraries.sh build/i386/libraries i386 || return
 	configure i386 i686-linux-gnu-gcc '-O0 -Wstack-usage=81920' --host=i686-linux-gnu --without-kafka --without-check \
 	    --disable-shared CPPFLAGS="-I$usr/include" PKG_CONFIG=pkg-config PKG_CONFIG_LIBDIR="$usr/lib/i386-linux-gnu/pkgconfig" \
 	    LDFLAGS="-L$usr/lib/i386-linux-gnu -Wl,--dynamic-linker=$libc/ld-linux.so.2,-rpath,$libc" &&
@@ -164,9 +168,25 @@ run_i386() {
 	fi
 }
 
+# Builds the product and every test. The libraries that librdkafka needs are missing, so its programs cannot run.
+build_arm64() {
+	local usr=$PWD/build/arm64/libraries/usr
+	local lib=$usr/lib/aarch64-linux-gnu
+	[ -e build/arm64/libraries/unpacked ] || run libraries tests/unit/cross_libraries.sh build/arm64/libraries arm64 \
+	    check libsubunit-dev librdkafka-dev librdkafka1 || return
+	configure arm64 aarch64-linux-gnu-gcc -O0 --host=aarch64-linux-gnu --disable-shared CPPFLAGS="-I$usr/include" \
+	    PKG_CONFIG=pkg-config PKG_CONFIG_LIBDIR="$lib/pkgconfig" LDFLAGS="-L$lib -Wl,--allow-shlib-undefined" \
+	    RDKAFKA_CFLAGS=' ' RDKAFKA_LIBS="$lib/librdkafka.so.1" && build_tests arm64 -O0 check TESTS=
+}
+
+run_arm64() {
+	qemu-aarch64 -L /usr/aarch64-linux-gnu "build/arm64/$1"
+}
+
 part_portable() {
 	run portable tests/unit/portable.sh
-	build_gcc && build_i386 && run i386 run_i386
+	build_gcc && build_i386 && run i386 run_i386 &&
+	    build_arm64 && run arm64 run_arm64 tests/unit/test_codec
 }
 
 check_archive() {
@@ -365,6 +385,14 @@ part_vm() {
 part_container() {
 	run image tests/container/build.sh build/container && run container tests/container/run.sh build/container &&
 	    grep '^size: ' "$logs/image.log"
+}
+
+part_systems() {
+	local system
+	for system in container unstable; do
+		run $system tests/systems/run.sh $system build/systems
+		grep '^| ' "$logs/$system.log"
+	done
 }
 
 part_binary() {
