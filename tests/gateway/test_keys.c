@@ -14,7 +14,7 @@
 enum { RETRIES = 20, PARTITIONS = 4, BAD = 1 };
 
 /* With four partitions, these keys choose 0, 1, 2 and 3. */
-static const char keys[PARTITIONS] = "abcd";
+static const char keys[] = "abcd";
 
 static const struct broker_config four = { .gateway = "", .topics = "t = 4\nu = 4\nj = 4\n", .in_memory = true,
 	.sections = "[topic j]\ncontent_type = application/json\n" };

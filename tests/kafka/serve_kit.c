@@ -56,6 +56,9 @@ start_cluster(void)
 	rd_kafka_conf_set(conf, "test.mock.num.brokers", "2", NULL, 0);
 	host = rd_kafka_new(RD_KAFKA_PRODUCER, conf, NULL, 0);
 	cluster = rd_kafka_handle_mock_cluster(host);
+	/* Later versions of these answers name the leader, and the mock of librdkafka 2.8 crashes if there is none. */
+	rd_kafka_mock_set_apiversion(cluster, KAFKA_PRODUCE, 0, 7);
+	rd_kafka_mock_set_apiversion(cluster, KAFKA_FETCH, 0, 11);
 	rd_kafka_mock_topic_create(cluster, "t", PARTITIONS, 2);
 	for (int partition = 0; partition < PARTITIONS; partition++)
 		rd_kafka_mock_partition_set_leader(cluster, "t", partition, 1);
