@@ -261,8 +261,8 @@ static void
 report_foreign(void *name, enum listing_kind kind, const char *entry, const char *why)
 {
 	if (kind == LISTING_FOREIGN)
-		log_warning("%s/%s does not belong to this log (%s): it is ignored; move it elsewhere", (const char *)name, entry,
-		    why);
+		log_warning("%s/%s does not belong to this log (%s): it is ignored; logbroker verify says what to do",
+		    (const char *)name, entry, why);
 }
 
 /* Opens the directory and surveys it. Returns its descriptor, or -1 with the reason in `opened`. */
