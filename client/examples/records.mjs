@@ -25,15 +25,24 @@ const EVERY_ADDRESS = { autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 
 /** @param {string} text */
 const warn = (text) => console.error(`records: ${text}`);
 
+/** @param {string} text */
+function parseUrl(text) {
+	try {
+		if (/^https?:\/\/[^/\\?#\s]+(\/[^?#@\s]+)?\/topics\/[^/?#@\s]+\/?$/.test(text))
+			return new URL(text.replace(/\/$/, ""));
+	} catch {
+		// This error would show the password.
+	}
+	throw new Error("the URL must be like http://localhost:9094/topics/events; in a password, write / as %2F");
+}
+
 /** One connection to the gateway. */
 class Topic {
 	answered = false;
 
 	/** @param {string} url */
 	constructor(url) {
-		if (!/^https?:\/\/[^/?#\s]+(\/[^?#\s]+)?\/topics\/[^/?#\s]+\/?$/.test(url))
-			throw new Error("the URL must be like http://localhost:9094/topics/events");
-		this.url = new URL(url.replace(/\/$/, ""));
+		this.url = parseUrl(url);
 		this.name = this.url.host + this.url.pathname;
 		this.client = this.url.protocol === "https:" ? https : http;
 		this.agent = new this.client.Agent({ keepAlive: true, timeout: 2000 }); // an idle connection may be dead

@@ -52,14 +52,18 @@ class Topic:
     """One connection to the gateway."""
 
     def __init__(self, url: str) -> None:
-        if not re.fullmatch(r"https?://[^/?#\s]+(/[^?#\s]+)?/topics/[^/?#\s]+/?", url):
-            raise Error("the URL must be like http://localhost:9094/topics/events")
-        parts = urlsplit(url)
+        try:
+            parts = urlsplit(url)
+            port = parts.port
+            if not re.fullmatch(r"https?://[^/?#\s]+(/[^?#@\s]+)?/topics/[^/?#@\s]+/?", url):
+                raise ValueError
+        except ValueError:  # its text could show the password
+            raise Error("the URL must be like http://localhost:9094/topics/events; in a password, write / as %2F") from None
         login, _, self.host = parts.netloc.rpartition("@")
         self.path = parts.path.rstrip("/")
         self.headers = {"Authorization": "Basic " + base64.b64encode(unquote_to_bytes(login)).decode()} if login else {}
         kind = http.client.HTTPSConnection if parts.scheme == "https" else http.client.HTTPConnection
-        self.connection = kind(parts.hostname or "", parts.port or kind.default_port, timeout=SILENCE_SECONDS)
+        self.connection = kind(parts.hostname or "", port or kind.default_port, timeout=SILENCE_SECONDS)
         self.answered = 0.0
         try:
             self.partitions = len(json.loads(self.request("GET", "")[1])["partitions"])

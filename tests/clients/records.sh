@@ -285,6 +285,15 @@ a_wrong_url_is_an_error() {
 	start_gateway
 }
 
+# A slash in a password ends the host, so the first login begins with the gateway's address.
+a_malformed_url_does_not_show_its_password() {
+	local wrong
+	for wrong in "$gateway/secret@$gateway" "ann:[secret]@127.0.0.1:x" "ann:secret@127.0.0.1:x"; do
+		expect_failure 'URL must be like' "${impatient[@]}" produce "http://$wrong/topics/events" </dev/null
+		[[ $(<failure.err) != *secret* ]]
+	done
+}
+
 a_producer_outlasts_the_faults_of_a_proxy() {
 	start_proxy 502 504 429 late head
 	make_lines 1 20000 | tee input | "${impatient[@]}" produce "$proxy" 2>records.err
@@ -411,7 +420,7 @@ for language in python go node; do
 	for test in keys_keep_their_order_through_a_restart_and_a_kill odd_lines_are_stored_as_the_tool_stores_them \
 	    a_program_copies_exact_bytes_with_their_keys memory_is_bounded_while_the_broker_is_away a_signal_ends_an_idle_producer \
 	    a_signal_to_a_pipeline_stores_no_half_line a_byte_order_mark_is_no_part_of_the_first_key \
-	    a_refusal_counts_the_stored_records \
+	    a_refusal_counts_the_stored_records a_malformed_url_does_not_show_its_password \
 	    a_refusal_ends_the_producer_while_its_input_is_open bad_input_ends_the_producer_after_the_lines_before_it \
 	    a_wrong_url_is_an_error a_producer_outlasts_the_faults_of_a_proxy a_follower_outlasts_cut_answers_and_resumes \
 	    the_position_is_not_saved_if_the_output_fails a_bad_position_is_an_error a_closed_partition_is_reported; do
