@@ -1,100 +1,355 @@
-// A worker over plain HTTP, for JDK 17. See "Write a worker in another language" in loggateway(8).
-import java.net.*;
-import java.net.http.*;
+// Follows a topic, or appends lines to it, over plain HTTP. It needs only JDK 17.
+// Copy this file, and put your work into handle(). To port it, see "Write a follower in another language" in loggateway(8).
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.net.ConnectException;
+import java.net.URI;
+import java.net.URLDecoder;
+import java.net.URLEncoder;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.net.http.HttpTimeoutException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
-import java.nio.file.*;
-import java.util.concurrent.*;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
+import java.util.Base64;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 public class Worker {
-	static final int DEADLINE_SECONDS = 60; // must exceed a long poll (20 s), and the download of the largest record
-	static final HttpClient CLIENT = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
+    private static final String USAGE = """
+            usage: java Worker.java follow URL POSITION_FILE
+                   java Worker.java append URL[?key=KEY] <LINES
+            URL is like http://localhost:9094/topics/events
+            """;
 
-	// Put your work here. It must be durable when this returns, and harmless if it is repeated. Throw if it fails.
-	static void handle(int partition, long offset, byte[] record) throws Exception {
-		System.out.write((partition + "\t" + offset + "\t" + new String(record, "UTF-8") + "\n").getBytes("UTF-8"));
-		if (System.out.checkError()) throw new Exception("cannot write to standard output");
-	}
+    /** A page has at most this many records. After a crash, one page is repeated. */
+    private static final int LIMIT = 1000;
 
-	static void follow(String topic, Path file) throws Exception {
-		String url = topic.replaceFirst("/$", "") + "/records?framing=binary&on_gap=earliest&reader=worker";
-		if (Files.notExists(file)) save(file, header(read(url + "&limit=0"), "Stream-Next-Offset"));
-		String position = Files.readString(file).replace("\uFEFF", "").strip(); // an editor may add a byte order mark
-		if (position.isEmpty()) throw new Exception(file + " is empty; restore it, or remove it to read from the start");
-		while (true) {
-			var answer = read(url + "&live=long-poll&offset=" + URLEncoder.encode(position, "UTF-8"));
-			String next = header(answer, "Stream-Next-Offset"), skipped = header(answer, "Logbroker-Skipped");
-			if (!skipped.isEmpty()) System.err.println("retention removed " + skipped + " unread records");
-			for (var body = ByteBuffer.wrap(answer.body()); body.hasRemaining();) {
-				int partition = body.getInt();
-				long offset = body.getLong();
-				body.getInt(); // the CRC-32C
-				byte[] record = new byte[body.getInt()];
-				body.get(record);
-				try {
-					handle(partition, offset, record);
-				} catch (Exception | Error error) {
-					throw new Exception("failed at partition " + partition + ", offset " + offset, error);
-				}
-			}
-			if (!next.equals(position)) save(file, next);
-			position = next;
-		}
-	}
+    /** The deadline of a request must exceed a long poll (20 s), and the download of the largest record. */
+    private static final int DEADLINE_SECONDS = 60;
 
-	// Repeats a GET until a whole answer with a position arrives. Throws at an error that waiting cannot fix.
-	static HttpResponse<byte[]> read(String url) throws Exception {
-		for (;; Thread.sleep(1000)) {
-			try {
-				var answer = send(HttpRequest.newBuilder(URI.create(url)).build());
-				int status = answer.statusCode();
-				if (status < 300 && !header(answer, "Stream-Next-Offset").isEmpty()) return answer;
-				if (status == 409) throw new Exception("409 in partition " + header(answer, "Logbroker-Partition")
-				    + ": the log has changed; see \"Rewind consumers\" in logbroker-operations(7)");
-				if (status != 408 && status != 429 && status < 502) throw new Exception(explain(answer));
-				System.err.println("retrying: " + explain(answer));
-			} catch (ExecutionException | TimeoutException error) {
-				System.err.println("retrying " + url + ": " + error);
-			}
-		}
-	}
+    /** A stop waits this long for the current page. If your work is slow, lower LIMIT. */
+    private static final int STOP_SECONDS = 60;
 
-	// After a crash or a power cut, the file holds the old position or the new one. On Windows, omit the last line.
-	static void save(Path file, String position) throws Exception {
-		Path fresh = Files.writeString(Path.of(file + ".new"), position + "\n");
-		try (var content = FileChannel.open(fresh, StandardOpenOption.WRITE)) { content.force(true); }
-		Files.move(fresh, file, StandardCopyOption.ATOMIC_MOVE);
-		try (var directory = FileChannel.open(file.toAbsolutePath().getParent())) { directory.force(true); }
-	}
+    private static final HttpClient CLIENT = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 
-	// Sends one POST. HttpClient does not repeat it, unless you set jdk.httpclient.enableAllMethodRetry.
-	// After NotStored, a retry is safe. After any other exception, a retry can store the records twice.
-	static void append(String topic, byte[] lines) throws Exception {
-		var request = HttpRequest.newBuilder(URI.create(topic + "?framing=lines&ack=forced"));
-		try {
-			var answer = send(request.POST(HttpRequest.BodyPublishers.ofByteArray(lines)).build());
-			if (header(answer, "Logbroker-Stored").equals("no")) throw new NotStored(explain(answer));
-			if (answer.statusCode() != 204) throw new Exception("outcome unknown: " + explain(answer));
-		} catch (ExecutionException | TimeoutException error) {
-			if (error.getCause() instanceof ConnectException) throw new NotStored("cannot connect");
-			throw new Exception("outcome unknown: " + error);
-		}
-	}
+    /** The follower holds this lock while it has unsaved work. The lock is fair, so a stop precedes the next page. */
+    private static final Lock PAGE_LOCK = new ReentrantLock(true);
 
-	@SuppressWarnings("serial") static class NotStored extends Exception { NotStored(String why) { super(why); } }
+    public static void main(String[] args) throws IOException, InterruptedException {
+        try {
+            if (args.length == 3 && args[0].equals("follow")) {
+                Runtime.getRuntime().addShutdownHook(new Thread(Worker::awaitPage));
+                follow(Topic.parse(args[1]), Path.of(args[2]));
+            } else if (args.length == 2 && args[0].equals("append")) {
+                append(Topic.parse(args[1]), System.in.readAllBytes());
+            } else {
+                System.err.print(USAGE);
+                System.exit(1);
+            }
+        } catch (Failure failure) {
+            System.err.println("Worker: " + failure.getMessage());
+            if (failure.getCause() != null) {
+                failure.getCause().printStackTrace();
+            }
+            System.exit(1);
+        }
+    }
 
-	// HttpRequest's own timeout ends with the headers. This deadline also covers a body that stalls.
-	static HttpResponse<byte[]> send(HttpRequest request) throws Exception {
-		var pending = CLIENT.sendAsync(request, HttpResponse.BodyHandlers.ofByteArray());
-		try { return pending.get(DEADLINE_SECONDS, TimeUnit.SECONDS); } finally { pending.cancel(true); }
-	}
+    /** Put your work here. It must be durable when this returns, and harmless if it is repeated. Throw if it fails. */
+    static void handle(int partition, long offset, byte[] record) throws Exception {
+        String line = partition + "\t" + offset + "\t" + new String(record, UTF_8) + "\n";
+        System.out.write(line.getBytes(UTF_8));
+        if (System.out.checkError()) {
+            throw new IOException("cannot write to standard output");
+        }
+    }
 
-	static String header(HttpResponse<?> answer, String name) { return answer.headers().firstValue(name).orElse(""); }
-	static String explain(HttpResponse<byte[]> answer) { return answer.statusCode() + " " + new String(answer.body()).trim(); }
+    /**
+     * Passes each record to handle(), at least once. Waits during an outage, and never returns.
+     *
+     * @param topic the topic to read; its URL must have no query
+     * @param file keeps the position; if the file does not exist, the follower begins at the log start
+     * @throws Failure if handle() fails, or at an error that waiting cannot fix
+     * @throws IOException if the file cannot be read or written
+     */
+    static void follow(Topic topic, Path file) throws Failure, IOException, InterruptedException {
+        if (topic.query != null) {
+            throw new Failure("follow takes a URL without a query");
+        }
+        if (Files.notExists(file)) {
+            savePosition(file, header(readPage(topic, "limit=0"), "Stream-Next-Offset"));
+        }
+        String position = loadPosition(file);
+        String closed = "";
+        String live = ""; // The first request does not wait, so that closed partitions are reported at once.
+        while (true) {
+            var page = readPage(topic, "limit=" + LIMIT + "&offset=" + URLEncoder.encode(position, UTF_8) + live);
+            reportSkipped(page);
+            closed = reportClosed(page, closed);
+            String next = header(page, "Stream-Next-Offset");
+            PAGE_LOCK.lock();
+            try {
+                handleRecords(ByteBuffer.wrap(page.body()));
+                if (!next.equals(position)) {
+                    savePosition(file, next);
+                }
+            } finally {
+                PAGE_LOCK.unlock();
+            }
+            position = next;
+            live = "&live=long-poll";
+        }
+    }
 
-	public static void main(String[] args) throws Exception {
-		if (args.length == 3 && args[0].equals("follow")) follow(args[1], Path.of(args[2]));
-		else if (args.length == 2 && args[0].equals("append")) append(args[1], System.in.readAllBytes());
-		else throw new Exception("usage: java Worker.java follow TOPIC_URL POSITION_FILE | append TOPIC_URL <LINES");
-	}
+    /** Runs at SIGTERM and SIGINT. It keeps the lock, so that no further page begins before the JVM exits. */
+    private static void awaitPage() {
+        try {
+            if (!PAGE_LOCK.tryLock(STOP_SECONDS, TimeUnit.SECONDS)) {
+                System.err.println("stopped in the middle of a page; the next run repeats its records");
+            }
+        } catch (InterruptedException error) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private static void handleRecords(ByteBuffer body) throws Failure {
+        while (body.hasRemaining()) {
+            int partition = body.getInt();
+            long offset = body.getLong();
+            body.getInt(); // Skip the CRC-32C.
+            byte[] record = new byte[body.getInt()];
+            body.get(record);
+            try {
+                handle(partition, offset, record);
+            } catch (Exception | Error error) {
+                throw new Failure("failed at partition " + partition + ", offset " + offset, error);
+            }
+        }
+    }
+
+    private static void reportSkipped(HttpResponse<?> page) {
+        String skipped = header(page, "Logbroker-Skipped");
+        if (!skipped.isEmpty()) {
+            System.err.println("retention removed " + skipped + " unread records");
+        }
+    }
+
+    /** Returns the list of closed partitions, and reports it if it differs from the previous list. */
+    private static String reportClosed(HttpResponse<?> page, String previous) {
+        String closed = header(page, "Logbroker-Closed-Partitions");
+        if (!closed.isEmpty() && !closed.equals(previous)) {
+            System.err.println("these partitions are closed, so their records come later: " + closed + "; see the broker's log");
+        }
+        return closed;
+    }
+
+    /** Repeats a GET until a whole page with a position arrives. */
+    private static HttpResponse<byte[]> readPage(Topic topic, String query) throws Failure, InterruptedException {
+        HttpRequest request = topic.newRequest("/records?framing=binary&on_gap=earliest&reader=worker&" + query).build();
+        while (true) {
+            try {
+                var answer = send(request);
+                checkStatus(answer);
+                checkSize(answer);
+                return answer;
+            } catch (IOException error) {
+                System.err.println("retrying " + topic.url + ": " + error);
+            }
+            Thread.sleep(1000);
+        }
+    }
+
+    /** Throws IOException if waiting can fix the error, and Failure if it cannot. */
+    private static void checkStatus(HttpResponse<byte[]> answer) throws Failure, IOException {
+        int status = answer.statusCode();
+        if (status == 408 || status == 429 || status > 501) {
+            throw new IOException(explain(answer));
+        }
+        if (status == 409) {
+            throw new Failure("409 in partition " + header(answer, "Logbroker-Partition")
+                    + ": the log has changed; see \"Rewind consumers\" in logbroker-operations(7)");
+        }
+        if (status >= 300 || header(answer, "Stream-Next-Offset").isEmpty()) {
+            throw new Failure(explain(answer));
+        }
+    }
+
+    /**
+     * Refuses a body that was cut, because its position lies after the missing records.
+     * Java's HttpClient also checks this. Keep it in a port: Ruby's Net::HTTP and PHP's file_get_contents do not.
+     */
+    private static void checkSize(HttpResponse<byte[]> answer) throws IOException {
+        long length = answer.headers().firstValueAsLong("Content-Length").orElse(0);
+        if (header(answer, "Content-Encoding").isEmpty() && answer.body().length < length) {
+            throw new IOException("the body has only " + answer.body().length + " of " + length + " bytes");
+        }
+    }
+
+    private static String loadPosition(Path file) throws Failure, IOException {
+        String position = Files.readString(file).replace("\uFEFF", "").strip(); // An editor may add a byte order mark.
+        if (position.isEmpty()) {
+            throw new Failure(file + " is empty; restore it, or remove it to read from the start");
+        }
+        return position;
+    }
+
+    /** After a crash or a power cut, the file holds the old position or the new one. */
+    private static void savePosition(Path file, String position) throws IOException {
+        Path fresh = Path.of(file + ".new");
+        Files.writeString(fresh, position + "\n");
+        try (var content = FileChannel.open(fresh, StandardOpenOption.WRITE)) {
+            content.force(true);
+        }
+        Files.move(fresh, file, StandardCopyOption.ATOMIC_MOVE);
+        // On Windows, omit this flush.
+        try (var directory = FileChannel.open(file.toAbsolutePath().getParent())) {
+            directory.force(true);
+        }
+    }
+
+    /**
+     * Sends one POST, and returns when its records are on disk.
+     * HttpClient does not repeat a POST, unless you set jdk.httpclient.enableAllMethodRetry.
+     *
+     * @param topic the topic to append to; the query of its URL, such as key=alice, goes to the gateway
+     * @param lines one record on each line
+     * @throws NotStored if a retry is safe
+     * @throws OutcomeUnknown if a retry can store the records twice
+     */
+    static void append(Topic topic, byte[] lines) throws NotStored, OutcomeUnknown {
+        String query = "?framing=lines&ack=forced";
+        if (topic.query != null) {
+            query += "&" + topic.query;
+        }
+        HttpResponse<byte[]> answer;
+        try {
+            answer = send(topic.newRequest(query).POST(HttpRequest.BodyPublishers.ofByteArray(lines)).build());
+        } catch (ConnectException error) {
+            throw new NotStored("cannot connect to " + topic.url);
+        } catch (IOException error) {
+            throw new OutcomeUnknown(error.toString());
+        } catch (InterruptedException error) {
+            Thread.currentThread().interrupt();
+            throw new OutcomeUnknown("interrupted");
+        }
+        if (header(answer, "Logbroker-Stored").equals("no")) {
+            throw new NotStored(explain(answer));
+        }
+        if (answer.statusCode() != 204) {
+            throw new OutcomeUnknown(explain(answer));
+        }
+    }
+
+    /** Sends a request with a deadline that also covers the body. HttpRequest's own timeout ends with the headers. */
+    private static HttpResponse<byte[]> send(HttpRequest request) throws IOException, InterruptedException {
+        var pending = CLIENT.sendAsync(request, HttpResponse.BodyHandlers.ofByteArray());
+        try {
+            return pending.get(DEADLINE_SECONDS, TimeUnit.SECONDS);
+        } catch (TimeoutException error) {
+            throw new HttpTimeoutException("no whole answer in " + DEADLINE_SECONDS + " s");
+        } catch (ExecutionException error) {
+            if (error.getCause() instanceof IOException cause) {
+                throw cause;
+            }
+            throw new IOException(error.getCause());
+        } finally {
+            pending.cancel(true);
+        }
+    }
+
+    private static String header(HttpResponse<?> answer, String name) {
+        return answer.headers().firstValue(name).orElse("");
+    }
+
+    private static String explain(HttpResponse<byte[]> answer) {
+        return answer.statusCode() + " " + new String(answer.body(), UTF_8).strip();
+    }
+
+    /** The address of a topic. A user and password in its URL are sent as Basic authentication, for a proxy. */
+    static final class Topic {
+        // The path must have no @, which would mean that it begins at a slash inside the password.
+        private static final Pattern FORM = Pattern.compile(
+                "(?<scheme>https?://)((?<login>[^/?#]*)@)?(?<address>[^?#@]+/topics/[^?#@]+?)/?(\\?(?<query>[^#]+))?");
+        private static final String ADVICE = "the URL must be like http://localhost:9094/topics/events, with no _ in the host; "
+                + "percent-encode a password or key, as in %2F for /";
+
+        /** This URL has no login and no query, so messages may show it. */
+        final String url;
+
+        /** The query is null if the URL has none. */
+        final String query;
+
+        private final HttpRequest.Builder template;
+
+        private Topic(String url, String query, String login) {
+            this.url = url;
+            this.query = query;
+            this.template = HttpRequest.newBuilder(URI.create(query == null ? url : url + "?" + query));
+            if (login != null) {
+                String decoded = URLDecoder.decode(login.replace("+", "%2B"), UTF_8); // In a login, + is not a space.
+                template.header("Authorization", "Basic " + Base64.getEncoder().encodeToString(decoded.getBytes(UTF_8)));
+            }
+        }
+
+        /** Takes a URL like http://localhost:9094/topics/events or https://user:password@host/topics/events?key=alice. */
+        static Topic parse(String text) throws Failure {
+            Matcher parts = FORM.matcher(text);
+            if (!parts.matches()) {
+                throw new Failure(ADVICE);
+            }
+            try {
+                return new Topic(parts.group("scheme") + parts.group("address"), parts.group("query"), parts.group("login"));
+            } catch (IllegalArgumentException error) {
+                throw new Failure(ADVICE); // The error's own text could show the password.
+            }
+        }
+
+        HttpRequest.Builder newRequest(String suffix) {
+            return template.copy().uri(URI.create(url + suffix));
+        }
+    }
+
+    /** An error that this program does not retry. */
+    static class Failure extends Exception {
+        private static final long serialVersionUID = 1;
+
+        Failure(String message) {
+            super(message);
+        }
+
+        Failure(String message, Throwable cause) {
+            super(message, cause);
+        }
+    }
+
+    /** The append stored no record, so a retry is safe. */
+    static final class NotStored extends Failure {
+        private static final long serialVersionUID = 1;
+
+        NotStored(String reason) {
+            super("NotStored: " + reason);
+        }
+    }
+
+    /** The append may have stored its records, so a retry can store them twice. */
+    static final class OutcomeUnknown extends Failure {
+        private static final long serialVersionUID = 1;
+
+        OutcomeUnknown(String reason) {
+            super("outcome unknown: " + reason);
+        }
+    }
 }

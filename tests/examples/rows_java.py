@@ -1,8 +1,12 @@
 """client/examples/Worker.java. Each row compiles it once, because compiling at each start costs seconds."""
 
+import base64
 import re
 import subprocess
 import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
@@ -18,6 +22,21 @@ JAVA = f"java {' '.join(OPTIONS)}"
 FOLLOW = f"exec {JAVA} Worker follow {URL} position"
 STEP_OVER = Session("loggateway.8", ">plain")
 UNKNOWN, NOT_STORED = ENDS.saying("outcome unknown"), ENDS.saying("NotStored")
+# The HTTP client loses the first body that has records, and reports no error.
+CARELESS_CLIENT = {"HttpResponse.BodyHandlers.ofByteArray()": """info -> HttpResponse.BodySubscribers.mapping(
+    HttpResponse.BodySubscribers.ofByteArray(),
+    body -> body.length > 0 && System.setProperty("cut", "") == null ? new byte[0] : body)"""}
+
+
+def add_login(url: str, login: str) -> str:
+    return url.replace("//", f"//{login}@")
+
+
+def expect_failure(pattern: str, *arguments: str) -> None:
+    """The program must exit with 1 and a matching message, which shows neither a password nor a stack trace."""
+    ended = subprocess.run(["java", *OPTIONS, "Worker", *arguments], input="a\n", capture_output=True, text=True)
+    if ended.returncode != 1 or not re.search(pattern, ended.stderr) or re.search("secret|\tat ", ended.stderr):
+        raise Failure(f"{arguments} must fail with a plain '{pattern}'; status {ended.returncode}:\n{ended.stderr}")
 
 
 class Append(Fixed):
@@ -80,46 +99,156 @@ class FailingRecord(Role):
 
     def finish(self, case: Case) -> Observed:
         case.relay.close()
-        refused = subprocess.run(["java", *OPTIONS, "Worker", "append", URL], input="a\n", capture_output=True, text=True)
-        if refused.returncode != 1 or "NotStored" not in refused.stderr:
-            raise Failure(f"a refused connection must give NotStored:\n{refused.stderr}")
-        if len(Path("Worker.java").read_text().splitlines()) > 100:
-            raise Failure("the example has more than 100 lines")
+        expect_failure("NotStored", "append", add_login(URL, "ann:secret"))
         return Observed(case.status(), case.stderr(), endless=True)
 
 
-class Statuses(Role):
-    """A proxy gives each status that waiting can cure, and then one that it cannot."""
+@dataclass
+class Drill(Role):
+    """Runs functions that raise Failure."""
 
+    checks: tuple[Callable[[Case], None], ...]
     mishaps = ("drill",)
 
     def begin(self, case: Case) -> None:
-        statuses = [408, 429, 502, 503, 504, 500]
-
-        class Proxy(BaseHTTPRequestHandler):
-            def do_GET(self) -> None:
-                self.send_error(statuses.pop(0) if statuses else 404)
-
-            def log_message(self, *_: object) -> None:
-                pass
-
-        with HTTPServer(("127.0.0.1", 0), Proxy) as proxy:
-            threading.Thread(target=proxy.serve_forever, daemon=True).start()
-            url = f"http://127.0.0.1:{proxy.server_port}/topics/events"
-            ended = subprocess.run(["java", *OPTIONS, "Worker", "follow", url, "position"], capture_output=True, text=True)
-            proxy.shutdown()
-        if "Exception: 500" not in ended.stderr:
-            raise Failure(f"it must retry up to the 500, and stop there:\n{ended.stderr}")
-        case.start()
+        for check in self.checks:
+            check(case)
 
     def finish(self, case: Case) -> Observed:
-        return Observed(case.status(), case.stderr(), endless=True)
+        return Observed(0, "")
+
+
+@contextmanager
+def serve_statuses(statuses: list[int], login: str = "") -> Iterator[str]:
+    """Yields the URL of a proxy that gives these statuses in turn, or 401 if a request has another login."""
+    authorization = f"Basic {base64.b64encode(login.encode()).decode()}" if login else None
+
+    class Proxy(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            if self.headers["Authorization"] != authorization:
+                self.send_error(401)
+            else:
+                self.send_error(statuses.pop(0) if statuses else 404)
+
+        def do_POST(self) -> None:
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.do_GET()
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    with HTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{proxy.server_port}/topics/events"
+        proxy.shutdown()
+
+
+def await_lines(case: Case, count: int) -> None:
+    require(lambda: case.has_ended() or case.stdout().count(b"\n") >= count, f"{count} lines")
+
+
+def only_temporary_statuses_are_retried(case: Case) -> None:
+    with serve_statuses([408, 429, 502, 503, 504, 500]) as url:
+        expect_failure("Worker: 500", "follow", url, "position")
+
+
+def a_login_is_sent_as_basic_authentication(case: Case) -> None:
+    with serve_statuses([503, 500, 502], "ann:secret/+@é") as url:
+        expect_failure("Worker: 500", "follow", add_login(url, "ann:secret%2F+@%C3%A9"), "position")
+        expect_failure("outcome unknown: 502", "append", add_login(url, "ann:secret%2F+@%C3%A9"))
+        expect_failure("Worker: 401", "follow", add_login(url, "bob:secret"), "position")
+
+
+def a_retry_shows_no_password(case: Case) -> None:
+    case.relay.close()
+    case.start()
+    require(lambda: case.has_ended() or "\n" in case.stderr(), "a retry")
+    if f"retrying {URL}" not in case.stderr() or "secret" in case.stderr():
+        raise Failure("a retry must name the URL without its password")
+
+
+def wrong_arguments_get_a_plain_message(case: Case) -> None:
+    expect_failure("^usage: ")
+    expect_failure("without a query", "follow", f"{URL}?key=alice", "position")
+    expect_failure("NotStored: 400", "append", f"{URL}?framing=none")
+    expect_failure("URL must be like", "append", add_login(f"{URL}?key=a b", "ann:secret"))
+    for login in "localhost:9094/secret", "localhost:9094?secret", "ann:secret%":
+        expect_failure("URL must be like", "append", add_login(URL, login))
+
+
+def a_key_in_the_url_chooses_the_partition(case: Case) -> None:
+    for suffix, key in ("?key=alice", "alice"), ("/?key=b%26b@example.org", "b&b@example.org"):
+        lines = f"{key} 1\n{key} 2\n".encode()
+        run("java", *OPTIONS, "Worker", "append", URL + suffix, stdin=lines)
+        case.broker.tool("produce", "-k", key, "events", stdin=lines)
+    stored = case.broker.read("events")
+    if any(stored.count(record) != 2 for record in stored):
+        raise Failure(f"it must store the lines as the tool does: {stored}")
+
+
+def a_stop_finishes_and_saves_one_page(case: Case) -> None:
+    case.broker.append("events", 0, [b"a"] * 1500)
+    follower = case.start()
+    await_lines(case, 5)
+    follower.terminate()
+    require(case.has_ended, "the stop")
+    if (count := case.stdout().count(b"\n")) != 1000 or case.status() != 143:
+        raise Failure(f"it must stop after a page of 1000 records, not after {count} with status {case.status()}")
+    follower = case.start()
+    await_lines(case, 1500)
+    follower.terminate()
+    require(case.has_ended, "the second stop")
+    if case.stdout() != b"".join(b"0\t%d\ta\n" % offset for offset in range(1500)) or case.stderr():
+        raise Failure("two runs must print each record once, and no message")
+
+
+def a_stop_gives_up_on_work_that_hangs(case: Case) -> None:
+    case.broker.append("events", 0, [b"a"] * 10)
+    follower = case.start()
+    await_lines(case, 5)
+    follower.terminate()
+    require(case.has_ended, "the stop")
+    if "the next run repeats" not in case.stderr() or FailingRecord.read_lag() != 10:
+        raise Failure("it must report the unfinished page, and keep its position")
+
+
+def a_short_body_is_read_again(case: Case) -> None:
+    case.broker.append("events", 0, [b"a"])
+    case.start()
+    require(lambda: case.has_ended() or Path("position").exists() and FailingRecord.read_lag() == 0, "the saved position")
+    if case.stdout() != b"0\t0\ta\n" or "0 of 21 bytes" not in case.stderr():
+        raise Failure(f"after a short body, it printed {case.stdout()!r}")
+
+
+def a_closed_partition_is_reported_once(case: Case) -> None:
+    case.broker.append("events", 3, [b"closed"])
+    case.broker.process.terminate()
+    case.broker.await_end()
+    next(case.broker.data.glob("events-3/*.log")).unlink()
+    case.broker.start()
+    for partition in 0, 2, 5:
+        case.broker.append("events", partition, [b"backlog"] * 3000)
+    case.start()
+    for count in 9001, 9002, 9003:
+        case.broker.append("events", 0, [b"open"])
+        await_lines(case, count)
+    if case.has_ended() or len(re.findall("partitions are closed.*: 3;", case.stderr())) != 1:
+        raise Failure("it must report partition 3 once, and read the others")
 
 
 def make_row(name: str, role: Role, results: dict[str, Expected], command: str, edits: dict[str, str], timeout: int = 25) -> Row:
     return Row(f"java-{name}", File("client/examples/Worker.java"), role, results, file="Worker.java", command=command,
                edits={"DEADLINE_SECONDS = 60": f"DEADLINE_SECONDS = {timeout}"} | edits, timeout=timeout, needs=("javac", "curl"),
                build=f"javac {' '.join(f'-J{option}' for option in OPTIONS)} -Xlint:all -Werror Worker.java")
+
+
+def hold_work(condition: str) -> dict[str, str]:
+    """Returns an edit that lets the work on offset 5 last while the condition holds."""
+    return {"System.out.write(": f"while (offset == 5 && {condition}) Thread.sleep(20); System.out.write("}
+
+
+def make_drill(name: str, edits: dict[str, str], *checks: Callable[[Case], None]) -> Row:
+    return make_row(name, Drill(checks), expect(drill=SURVIVES), add_login(FOLLOW, "ann:secret"), edits)
 
 
 ROWS = [
@@ -132,9 +261,16 @@ ROWS = [
              expect(restart=SURVIVES | ENDS.saying("NotStored|outcome unknown"), kill=UNKNOWN, frozen=UNKNOWN,
                     slow=SURVIVES, lost=UNKNOWN, full=NOT_STORED),
              f"seq $RECORDS | {JAVA} Worker append {URL}",
-             {"var request =": 'read(topic + "/records"); var request ='}),
+             {"append(Topic.parse(": 'readPage(Topic.parse(args[1]), "limit=0"); append(Topic.parse('}),
     make_row("bodies", BrokenBodies(), expect(drill=SURVIVES), FOLLOW, {}, timeout=5),
-    make_row("statuses", Statuses(), expect(drill=SURVIVES), FOLLOW, {"sleep(1000)": "sleep(1)"}),
+    make_drill("statuses", {"sleep(1000)": "sleep(1)"},
+               only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication),
+    make_drill("arguments", {}, a_key_in_the_url_chooses_the_partition, wrong_arguments_get_a_plain_message),
+    make_drill("password", {}, a_retry_shows_no_password),
+    make_drill("stop", hold_work("!((ReentrantLock) PAGE_LOCK).hasQueuedThreads()"), a_stop_finishes_and_saves_one_page),
+    make_drill("hang", hold_work("true") | {"STOP_SECONDS = 60": "STOP_SECONDS = 1"}, a_stop_gives_up_on_work_that_hangs),
+    make_drill("size", CARELESS_CLIENT, a_short_body_is_read_again),
+    make_drill("closed", {}, a_closed_partition_is_reported_once),
     make_row("failure", FailingRecord(), expect(drill=SURVIVES), f"LC_ALL=C {FOLLOW}".replace(URL, f"{URL}/"),
              {"System.out.write(": 'if (record.length == 3) throw new Exception("bad"); System.out.write(',
               "live=long-poll": "live=long-poll&timeout=1"}),
