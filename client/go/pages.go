@@ -122,10 +122,17 @@ func decodeJSONL(records []Record, body []byte) ([]Record, bool) {
 // attemptOpen is attempt for a call that needs all of its partitions.
 func (g *gateway) attemptOpen(ctx context.Context, r request) (*answer, *Error) {
 	a, err := g.attempt(ctx, r)
-	if err == nil && a.closedPartitions() != "" {
-		err = newError(ErrUnavailable, "%s: %w partitions: %s", g.name, errPartitionClosed, a.closedPartitions())
+	if err == nil {
+		err = g.checkOpen(a)
 	}
 	return a, err
+}
+
+func (g *gateway) checkOpen(a *answer) *Error {
+	if closed := a.closedPartitions(); closed != "" {
+		return newError(ErrUnavailable, "%s: %w partitions: %s", g.name, errPartitionClosed, closed)
+	}
+	return nil
 }
 
 func (a *answer) closedPartitions() string {

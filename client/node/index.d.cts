@@ -94,6 +94,8 @@ export interface FollowOptions extends RangeOptions {
 	position?: string | null | undefined;
 	/** `logbroker clients` shows this name. The default is the last part of `file`. */
 	name?: string | undefined;
+	/** The loop ends at the offsets of this time. It throws for a closed partition, or after 30 s without progress. */
+	until?: string | Date | undefined;
 	/** The maximum number of records in a batch. The default is 500. */
 	limit?: number | undefined;
 	/** Has the effect of `stop()`. Do not give the same signal to the work on a batch, because that work must finish. */

@@ -19,6 +19,7 @@ sys.path[:0] = [str(TOP / "tests/examples"), str(TOP / "tests/libraries")]
 
 from drivers import PATIENCE, Driver, Handle  # noqa: E402
 from jobs import Job, catch_up, read_ledger  # noqa: E402
+from rules_until import follow_to_end, join, take_rest  # noqa: E402
 from scene import WITH_PRODUCER, make_records, same, until  # noqa: E402
 
 RELEASE, LANGUAGE, LIBRARY, GATEWAY, GATEWAY_PID = sys.argv[1:]
@@ -111,6 +112,22 @@ def offsets_begin_and_end_a_read(topic: Handle) -> None:
     same(topic.read_all(offsets=ends, until="now"), [[2, place["offset"], "a"], [2, place["offset"] + 1, "b"]], "the new records")
 
 
+def followers_with_until_get_each_record_once(topic: Handle, released: Handle) -> None:
+    log = read_log()
+    follower = topic.follow(until="now", limit=7)
+    batches = [follower.do("next")]
+    topic.do("append_many", records=make_records(len(KEYS)), keys=KEYS)
+    batches += take_rest(follower)
+    same(join(batches), log, "the first run")
+    batches += follow_to_end(topic, position=batches[-1]["position"])
+    same(join(batches), read_log(), "both runs")
+    position = batches[-1]["position"]
+    same(follow_to_end(topic, position=position), [], "a run with nothing new")
+    place = topic.do("append", record="last", partition=0)
+    same(released.follow(position=position).do("next")["records"], [[0, place["offset"], "last"]], "the released follower's batch")
+    topic.follow(position="0:0,1:1:1:00000000", until="now").start("next").fails("Refused", status=409)
+
+
 def refusals_keep_their_status(driver: Driver) -> None:
     small, absent, every_byte = open_topic(driver, "small"), open_topic(driver, "absent"), bytes(range(256)).decode("latin-1")
     same(small.do("append", record=every_byte, partition=0, expect=0), {"partition": 0, "offset": 0}, "the place")
@@ -136,7 +153,8 @@ def append_batch_and_a_named_follower_work(topic: Handle) -> None:
 
 def calls_with_offsets_say_that_the_gateway_is_too_old(topic: Handle) -> None:
     for call in (topic.start("offsets", timeout=PATIENCE), topic.read(offsets={0: 0}, timeout=PATIENCE).start("take"),
-                 topic.read(until="now", timeout=PATIENCE).start("take"), topic.follow(offsets={0: 0}).start("next")):
+                 topic.read(until="now", timeout=PATIENCE).start("take"), topic.follow(offsets={0: 0}).start("next"),
+                 topic.follow(until="now").start("next")):
         call.fails("Refused", saying=TOO_OLD)
     Path("used").mkdir()
     for name, content in (dict.fromkeys("0123", "0\n") | {"topic": "t 4\n"}).items():
@@ -176,6 +194,8 @@ def main() -> None:
         if has_consumer:
             offsets_begin_and_end_a_read(topic)
             consumers_continue_each_other(topic, open_topic(other))
+            if tested is current:
+                followers_with_until_get_each_record_once(topic, open_topic(released))
         elif tested is current:
             calls_with_offsets_say_that_the_gateway_is_too_old(topic)
         an_outage_is_known_to_store_nothing(topic)

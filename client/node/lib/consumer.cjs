@@ -1,5 +1,6 @@
 // Runs a function for each record of a share of the partitions, and saves the place after each.
 "use strict";
+const { CLOSED, PATIENCE_MS } = require("./backlog.cjs");
 const { BUSY_MS, now, poll } = require("./clock.cjs");
 const { Deadline, checkSignal, watch } = require("./deadline.cjs");
 const { Directory } = require("./directory.cjs");
@@ -18,9 +19,7 @@ const FLUSH_MS = 1000;
 const LOCK_MS = 1000;
 const JITTER_MS = 100; // Two consumers that try a lock together may both fail, so their pauses must differ.
 const COUNT_MS = 10_000;
-const PATIENCE_MS = 30_000;
 const WARNING_MS = 60_000;
-const CLOSED = /: closed partitions: |: 503 .*(is closed|cannot use this partition)/;
 const GAP = /^(.* 500 offset \d+ has no record in partition \d+); go on at offset (\d+)/;
 
 /**

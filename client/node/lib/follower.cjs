@@ -1,5 +1,6 @@
-// Follows a topic without end, and saves the position after each batch.
+// Follows a topic, and saves the position after each batch.
 "use strict";
+const { Backlog } = require("./backlog.cjs");
 const { Deadline, watch } = require("./deadline.cjs");
 const symbols = require("./dispose.cjs");
 const {
@@ -22,17 +23,20 @@ class Follower {
 	#hasOffsets;
 	#partitions;
 	#limit;
+	#until;
+	/** @type {Backlog | undefined} */
+	#backlog;
 	#signal;
 	#stopping = new AbortController();
 	#deadline = new Deadline({ timeout: Infinity, signal: this.#stopping.signal });
 	/** @type {AsyncGenerator<import("../index.cjs").Batch, void> | undefined} */
 	#loop;
-	/** The first request does not wait for records, so it reports closed partitions at once. */
-	#pollSeconds = 0;
+	#hasFetched = false;
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {import("../index.cjs").FollowOptions} options */
 	constructor(gateway, options) {
-		const { file, position, since, offsets, partitions, limit = 500, name, signal } = checkOptions("follow", options);
+		const { file, position, since, offsets, until, partitions, limit = 500, name, signal } =
+			checkOptions("follow", options);
 		if (file !== undefined && position !== undefined) throw new TypeError("give a file or a position, not both");
 		if (file === "" || options?.file === null) throw new TypeError("file must not be empty or null");
 		const selected = checkPartitions(partitions);
@@ -44,6 +48,7 @@ class Follower {
 		this.#hasOffsets = offsets !== undefined;
 		this.#partitions = selected;
 		this.#limit = checkInteger("limit", limit, 1);
+		this.#until = encodeTime("until", until);
 		this.#signal = signal;
 	}
 
@@ -74,7 +79,7 @@ class Follower {
 	async *#iterate(onStart) {
 		if (this.#loop) throw new LogbrokerError("a follower can be iterated only once; call follow again");
 		onStart();
-		const unwatch = this.#signal && watch(this.#signal, () => this.stop());
+		const unwatch = this.#signal && watch(this.#signal, (reason) => this.#stopping.abort(reason));
 		if (this.#signal?.aborted) this.stop();
 		try {
 			this.#position = await this.#file?.open() ?? this.#position;
@@ -87,64 +92,96 @@ class Follower {
 	}
 
 	async *#readBatches() {
+		if (this.#until) {
+			const range = { partitions: this.#partitions, until: this.#until, limit: this.#limit };
+			this.#backlog = new Backlog(this.#gateway, range, this.#stopping.signal);
+		}
 		let skipped = 0;
 		for (let page; (page = await this.#nextPage());) {
 			if (this.#file && this.#position === NO_POSITION)
 				await this.#warnOfFirstStart(this.#file.path, page.position);
 			this.#pages.report(page);
 			skipped += page.skipped;
-			if (page.records.length > 0) {
+			const hasRecords = page.records.length > 0; // The program may empty the array.
+			if (hasRecords) {
 				yield Object.assign(page.records, { position: page.position, skipped });
 				skipped = 0;
 			}
 			if (page.position !== this.#position) await this.#file?.save(page.position);
 			this.#position = page.position;
+			if (hasRecords) this.#backlog?.noteBatch();
 		}
 	}
 
 	/** Ignores errors, because a gateway of 1.3.0 has no /offsets. @param {string} path @param {string} position */
 	async #warnOfFirstStart(path, position) {
-		const gateway = this.#gateway, deadline = this.#deadline;
-		await gateway.insist(deadline, async () => {
+		const gateway = this.#gateway;
+		await this.#ask(async (deadline) => {
 			const logs = await fetchPartitions(gateway, deadline), partitions = this.#partitions ?? [...logs.keys()];
 			const starts = await fetchPlaces(gateway, partitions, () => encodePosition(position), deadline);
 			warnOfFirstStart(gateway, path, logs, starts);
-		}, (error) => this.#noteFailure(error)).catch(() => {});
+		}).catch(() => {});
 	}
 
-	/** Returns nothing after `stop`. */
+	/**
+	 * Repeats an attempt through an outage.
+	 * @template T
+	 * @param {(deadline: Deadline, live: string) => Promise<T>} attempt
+	 */
+	#ask(attempt, pollSeconds = 0) {
+		if (this.#backlog) return this.#backlog.ask((deadline) => attempt(deadline, ""));
+		return this.#gateway.insist(this.#deadline, (live) => attempt(this.#deadline, live), (error) => {
+			if (!(error instanceof Unavailable)) throw error;
+		}, pollSeconds);
+	}
+
+	/** Returns nothing after `stop`, and at `until`. */
 	async #nextPage() {
 		try {
-			const page = await this.#gateway.insist(this.#deadline,
-				(live) => this.#fetchPage(live), (error) => this.#noteFailure(error), this.#pollSeconds);
-			this.#pollSeconds = LONG_POLL_SECONDS;
+			const page = await (this.#backlog ? this.#fetchBacklog(this.#backlog) : this.#fetchFromAll(this.#limit));
+			this.#hasFetched = true;
 			return page;
 		} catch (error) {
-			if (this.#deadline.isAborted) return undefined;
-			throw error;
+			if (!this.#deadline.isAborted) throw this.#explain(error);
+			this.#backlog?.throwIfTimedOut();
+			return undefined;
 		}
+	}
+
+	/** @param {Backlog} backlog */
+	async #fetchBacklog(backlog) {
+		try {
+			if (this.#hasFetched) return await backlog.fetch(this.#pages, this.#position);
+		} catch (error) {
+			if (!(error instanceof Refused) || error.status !== 410) throw error;
+		}
+		backlog.forgetOffsets();
+		// This checks the whole position, and skips removed records. A page that skipped could pass its end.
+		return this.#fetchFromAll(0);
 	}
 
 	/**
 	 * Without a position, this fetches only the start position. It is saved first, so that a restart cannot move it.
-	 * @param {string} live
+	 * The first request does not wait for records, so it reports closed partitions at once.
+	 * @param {number} limit
 	 */
-	#fetchPage(live) {
+	#fetchFromAll(limit) {
 		const range = this.#position === NO_POSITION
 			? `${this.#start}&limit=0`
-			: `${encodePosition(this.#position)}&limit=${this.#limit}${live}`;
+			: `${encodePosition(this.#position)}&limit=${limit}`;
 		const mayBeOld = !this.#hasOffsets || this.#position !== NO_POSITION;
 		const selection = this.#partitions ? `&partitions=${this.#partitions}` : "";
-		return this.#pages.fetch(`&on_gap=earliest${selection}${range}`, this.#deadline, mayBeOld);
+		const query = `&on_gap=earliest${selection}${range}`;
+		const pollSeconds = this.#hasFetched ? LONG_POLL_SECONDS : 0;
+		return this.#ask((deadline, live) => this.#pages.fetch(query + live, deadline, mayBeOld), pollSeconds);
 	}
 
-	/** @param {LogbrokerError} error */
-	#noteFailure(error) {
-		if (error instanceof Refused && error.status === 400 && this.#file && /^@?\d+$/.test(this.#position))
-			throw new Refused(`${this.#gateway.name}: 400 ${this.#file.path} ${MISTYPED}`, 400);
-		if (error instanceof Refused && this.#file && this.#position !== NO_POSITION)
-			throw new Refused(`${error.message} (the position is in ${this.#file.path})`, error.status);
-		if (!(error instanceof Unavailable)) throw error;
+	/** Adds the name of the file to a refusal. @param {unknown} error */
+	#explain(error) {
+		if (!(error instanceof Refused) || !this.#file || this.#position === NO_POSITION) return error;
+		if (error.status === 400 && /^@?\d+$/.test(this.#position))
+			return new Refused(`${this.#gateway.name}: 400 ${this.#file.path} ${MISTYPED}`, 400);
+		return new Refused(`${error.message} (the position is in ${this.#file.path})`, error.status);
 	}
 }
 

@@ -9,7 +9,7 @@ const FOREIGN = {
 	appendMany: ["key", "partition", "partitions", "expect"],
 	read: ["key", "keys", "partition", "file", "position", "limit", "at", "share"],
 	offsets: ["key", "keys", "partition", "partitions", "since", "until", "file", "position", "offsets", "share"],
-	follow: ["key", "keys", "partition", "until", "at", "share"],
+	follow: ["key", "keys", "partition", "at", "share"],
 	consumer: ["key", "keys", "partition", "partitions", "file", "offsets", "limit", "at"],
 	producer: ["keys", "partition", "partitions", "expect"],
 	send: ["keys", "partition", "partitions", "expect"],

@@ -211,6 +211,7 @@ var errLeave = errors.New("the loop was left")
 // A following turns the calls of a Follower's handler into answers to "next".
 type following struct {
 	*logbroker.Follower
+	made    *command
 	mu      sync.Mutex
 	running bool // whether the handler waits for a verdict
 	batches chan logbroker.Batch
@@ -225,7 +226,9 @@ func (f *following) next() (any, error) {
 		f.verdict <- nil
 	} else {
 		go func() {
-			f.ended <- f.Run(context.Background(), func(batch logbroker.Batch) error {
+			ctx, cancel := f.made.limit(context.Background())
+			defer cancel()
+			f.ended <- f.Run(ctx, func(batch logbroker.Batch) error {
 				f.batches <- batch
 				return <-f.verdict
 			})
@@ -342,7 +345,7 @@ func (c *command) run(ctx context.Context, reply object) (any, error) {
 		return find[reading]("reader", c.Reader).take(c.Count)
 	case "follow":
 		made, err := topic().Follow(c.options()...)
-		f := &following{Follower: made, batches: make(chan logbroker.Batch),
+		f := &following{Follower: made, made: c, batches: make(chan logbroker.Batch),
 			verdict: make(chan error), ended: make(chan error)}
 		return keep("follower", c.Name, f, err)
 	case "next":

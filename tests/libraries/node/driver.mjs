@@ -56,7 +56,8 @@ const operations = {
 		return rows;
 	},
 	follow({ topic, name }, options) {
-		followers.set(name, { follower: topics.get(topic).follow(options) });
+		const { timeout, ...rest } = options, signal = timeout ? AbortSignal.timeout(timeout) : options.signal;
+		followers.set(name, { follower: topics.get(topic).follow({ ...rest, signal }) });
 	},
 	async next({ follower }) {
 		const state = followers.get(follower);

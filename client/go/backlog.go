@@ -1,0 +1,160 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
+package logbroker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"time"
+)
+
+var (
+	errFinished = errors.New("the follower has reached its ends")
+	closedText  = regexp.MustCompile(`: 503 .*(partition \d+ is closed|cannot use this partition)`)
+)
+
+// A backlog has the records that a Follower with WithUntil has yet to read, and limits the wait for them.
+//
+// A page cannot be cut at an end, because its position lies after all its records. So each page is of one partition, and its
+// limit is at most the rest of that partition. The gateway keeps the other partitions in the position.
+type backlog struct {
+	gateway *gateway
+	options *options
+	ends    places  // nil before they are known
+	unread  []Place // the next record of each unfinished partition, in the order of their turns; nil while unknown
+	outage  *Error  // why the gateway does not answer; nil while it does
+
+	progressed time.Time
+	hasHandled bool
+}
+
+// fetch returns the next page. It returns errFinished at the ends, and status 410 if retention has overtaken the position.
+func (b *backlog) fetch(ctx context.Context, pages *pager, position string) (page, *Error) {
+	start := "&offset=" + url.QueryEscape(position)
+	if b.unread == nil {
+		if err := b.findUnread(ctx, start); err != nil {
+			return page{}, err
+		}
+	}
+	if len(b.unread) == 0 {
+		return page{}, wrap(errFinished)
+	}
+	next := b.unread[0]
+	end := b.ends[next.Partition].offset
+	limit := int64(b.options.limit)
+	if limit > end-next.Offset {
+		limit = end - next.Offset
+	}
+	target := fmt.Sprintf("&partitions=%d%s&limit=%d", next.Partition, start, limit)
+	p, err := pages.fetch(ctx, b.ask, request{target: target}, nil)
+	if err != nil {
+		return page{}, err
+	}
+	if len(p.records) > 0 {
+		next.Offset = p.records[len(p.records)-1].Offset + 1
+	} else if err := b.gateway.checkOpen(p.answer); err != nil {
+		return page{}, err
+	} else { // The log has lost its end.
+		sleep(ctx, time.Second)
+	}
+	b.unread = b.unread[1:]
+	if next.Offset < end {
+		b.unread = append(b.unread, next)
+	}
+	return p, nil
+}
+
+func (b *backlog) findUnread(ctx context.Context, start string) (err *Error) {
+	if b.ends == nil {
+		if b.ends, err = b.findEnds(ctx); err != nil {
+			return err
+		}
+	}
+	found, err := b.gateway.locate(ctx, b.ask, sortedKeys(b.ends), start)
+	for _, partition := range sortedKeys(found) {
+		if offset := found[partition].offset; offset < 0 {
+			return newError(ErrUnavailable, "%s: partition %d is %w", b.gateway.name, partition, errPartitionClosed)
+		} else if offset < b.ends[partition].offset {
+			b.unread = append(b.unread, Place{partition, offset})
+		}
+	}
+	return err
+}
+
+func (b *backlog) findEnds(ctx context.Context) (places, *Error) {
+	partitions := b.options.partitions
+	if partitions == nil {
+		states, err := b.gateway.describe(ctx, b.ask)
+		if err != nil {
+			return nil, err
+		}
+		partitions = sequence(0, len(states))
+	}
+	return b.gateway.locate(ctx, b.ask, partitions, "&until="+url.QueryEscape(b.options.until))
+}
+
+// ask repeats a request through an outage, for up to progressWait after the last batch.
+func (b *backlog) ask(ctx context.Context, r request) (*answer, *Error) {
+	for time.Since(b.progressed) < progressWait {
+		a, err := b.attempt(ctx, r)
+		if err == nil {
+			b.outage = nil
+			b.gateway.noteAnswer(true)
+			return a, nil
+		}
+		if err.kind != ErrUnavailable || ctx.Err() != nil || closedText.MatchString(err.Error()) {
+			return a, err
+		}
+		if errors.Is(err, context.Canceled) { // attempt has given up.
+			break
+		}
+		b.outage = err
+		if !b.gateway.backOff(ctx, err) {
+			return a, err
+		}
+	}
+	return nil, newError(ErrUnavailable, "%s; %w", b.describeWait(), errNoProgress)
+}
+
+func (b *backlog) noteBatch() {
+	b.progressed = time.Now()
+	b.hasHandled = true
+}
+
+// attempt sends a request once. After progressWait it cancels the request, unless bytes of the answer keep arriving.
+func (b *backlog) attempt(ctx context.Context, r request) (*answer, *Error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.pulse = &pulse{}
+	began := b.progressed
+	r.pulse.Store(&began)
+	go func() {
+		for sleep(ctx, time.Second) {
+			if time.Since(*r.pulse.Load()) >= progressWait {
+				cancel()
+			}
+		}
+	}()
+	return b.gateway.attempt(ctx, r)
+}
+
+func (b *backlog) describeWait() string {
+	if b.outage != nil {
+		return b.outage.cause.Error()
+	}
+	return b.gateway.name + ": timed out"
+}
+
+// explainEnd returns the result of Run when ctx has ended a request. A deadline may also cut a healthy request, so that does not
+// count just after a batch.
+func (b *backlog) explainEnd(ctx context.Context) error {
+	isHealthy := b.outage == nil && b.hasHandled && time.Since(b.progressed) < time.Second
+	if isHealthy || ctx.Err() != context.DeadlineExceeded {
+		return nil
+	}
+	return newError(ErrUnavailable, "%s; no answer before the deadline (%w)", b.describeWait(), ctx.Err())
+}
