@@ -26,7 +26,8 @@ class Answer:
         found = _STATUS_LINE.match(head)
         if not found:
             raise Malformed
-        self._head, self._lower = head, head.lower()
+        self._head = head
+        self._lower = head.lower()
         self.status = int(found[1])
         self.body = b""
         self.keeps_connection = head.startswith("HTTP/1.1") and "close" not in self.header("connection").lower()
@@ -92,5 +93,6 @@ def parse_answer(buffer: bytearray) -> Iterator[Answer | None]:
     elif answer.status < 300:
         raise Malformed("has no length, so it may be cut")
     else:
-        answer.body, answer.keeps_connection = bytes(buffer), False
+        answer.body = bytes(buffer)
+        answer.keeps_connection = False
     yield answer

@@ -18,7 +18,8 @@ from ._waiting import Waiter, clock, is_ready
 
 # A stopping gateway closes a connection 250 ms after its last answer, and a POST that meets this close has an unknown
 # outcome. With TLS, the peer is a proxy that outlasts the gateway, and a new connection costs more.
-IDLE_SECONDS, TLS_IDLE_SECONDS = 0.2, 2
+IDLE_SECONDS = 0.2
+TLS_IDLE_SECONDS = 2
 GET_IDLE_SECONDS = 30  # A GET can be repeated.
 RECEIVE_BYTES = 64 << 10
 
@@ -38,8 +39,11 @@ def _raise_failure(error: OSError) -> NoReturn:
 class Connection:
     def __init__(self, address: Address) -> None:
         """Begin to connect."""
-        self.address, self._input, self._idle_since = address, bytearray(), -math.inf
-        self._is_secure = self.is_answering = False
+        self.address = address
+        self._input = bytearray()
+        self._idle_since = -math.inf
+        self._is_secure = False
+        self.is_answering = False
         try:
             self._socket = socket.socket(address[0])
             watch_forks(self)
@@ -58,7 +62,8 @@ class Connection:
             self._socket.close()
 
     # While a forked child holds a copy of the socket, the parent's close sends no reset.
-    __del__ = _after_fork = close
+    __del__ = close
+    _after_fork = close
 
     def is_open(self) -> bool:
         return self._socket.fileno() >= 0
@@ -77,7 +82,8 @@ class Connection:
 
     async def secure(self, tls: ssl.SSLContext, host: str, waiter: Waiter) -> None:
         try:
-            self._socket = secure = tls.wrap_socket(self._socket, server_hostname=host, do_handshake_on_connect=False)
+            secure = tls.wrap_socket(self._socket, server_hostname=host, do_handshake_on_connect=False)
+            self._socket = secure
         except OSError as error:
             _raise_failure(error)
         self._is_secure = True
@@ -97,7 +103,8 @@ class Connection:
 
     async def send(self, request: bytes, waiter: Waiter) -> bool:
         """Return False if the peer closed first. A proxy may have refused the request before its end."""
-        rest, self.is_answering = memoryview(request), False
+        rest = memoryview(request)
+        self.is_answering = False
         while rest:
             waiter.check()
             try:
@@ -115,7 +122,9 @@ class Connection:
         return True
 
     async def receive(self, waiter: Waiter) -> Answer:
-        parser, answer, writing = parse_answer(self._input), None, False
+        parser = parse_answer(self._input)
+        answer = None
+        writing = False
         while answer is None:
             await waiter.wait(self._socket, writing)
             try:
@@ -128,7 +137,9 @@ class Connection:
             if not piece:
                 raise Failed("the connection ended before the whole answer")
             self._input += piece
-            self.is_answering, waiter.last_input = True, clock()
-            answer, writing = next(parser), False
+            self.is_answering = True
+            waiter.last_input = clock()
+            answer = next(parser)
+            writing = False
         self._idle_since = clock() if answer.keeps_connection and not self._input else -math.inf
         return answer

@@ -28,7 +28,10 @@ class PlaceFile(_files.LockedFile):
 
     def __init__(self, name: str, tag: str) -> None:
         super().__init__(name)
-        self._tag, self._content, self.place, self.is_flushed = tag, b"", "", True
+        self._tag = tag
+        self._content = b""
+        self.place = ""
+        self.is_flushed = True
 
     def take(self) -> bool:
         """Return False if another consumer has the lock. It saves at once, so that a full disk fails before the first record."""
@@ -73,7 +76,8 @@ class PlaceFile(_files.LockedFile):
         self._write(place)
 
     def _write(self, place: str) -> None:
-        content, self.is_flushed = _format_save(place, self._tag), False
+        content = _format_save(place, self._tag)
+        self.is_flushed = False
         try:
             written = _files.write_at(self._descriptor, content, 0)
         except OSError:
@@ -81,7 +85,8 @@ class PlaceFile(_files.LockedFile):
                 raise
         if written < FILE_BYTES:
             raise Error(f"{self.name}: only {written} of {FILE_BYTES} bytes were written; check the disk and the file")
-        self._content, self.place = content, place
+        self._content = content
+        self.place = place
 
     def flush(self) -> None:
         if not self.is_flushed:
@@ -94,7 +99,9 @@ class Directory:
     """Its calls may wait for the disk, but never for a lock."""
 
     def __init__(self, path: Path, topic: str) -> None:
-        self.path, self._topic, self._tag = path, topic, os.urandom(4).hex()
+        self.path = path
+        self._topic = topic
+        self._tag = os.urandom(4).hex()
         self._was_seen = False
         self.held: dict[int, PlaceFile] = {}
 
@@ -133,7 +140,8 @@ class Directory:
 
     def take(self, numbers: list[int]) -> None:
         for number in numbers:
-            file = self.held[number] = PlaceFile(str(self.path / str(number)), self._tag)
+            file = PlaceFile(str(self.path / str(number)), self._tag)
+            self.held[number] = file
             if not file.take():
                 self.release([number])
 

@@ -28,7 +28,9 @@ if sys.platform == "win32":
 else:
     import fcntl
 
-    READ_WRITE, read_at, write_at = os.O_RDWR, os.pread, os.pwrite
+    READ_WRITE = os.O_RDWR
+    read_at = os.pread
+    write_at = os.pwrite
 
 
 @contextlib.contextmanager
@@ -134,7 +136,9 @@ class LockedFile:
     """Owns a descriptor and its lock."""
 
     def __init__(self, name: str) -> None:
-        self.name, self._descriptor, self._pid = name, -1, os.getpid()
+        self.name = name
+        self._descriptor = -1
+        self._pid = os.getpid()
         watch_forks(self)
 
     def try_lock(self, descriptor: int, byte: int = 0) -> bool:
@@ -156,7 +160,8 @@ class LockedFile:
         self._close_descriptor()
 
     def _close_descriptor(self) -> None:
-        descriptor, self._descriptor = self._descriptor, -1
+        descriptor = self._descriptor
+        self._descriptor = -1
         if descriptor >= 0:
             os.close(descriptor)
 

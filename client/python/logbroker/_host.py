@@ -16,7 +16,8 @@ from ._connection import Address, Connection
 from ._errors import Failed, TimedOut
 from ._waiting import SILENCE_SECONDS, T, Waiter, clock
 
-LOOKUP_SECONDS, FAILED_LOOKUP_SECONDS = 10, 1  # The least time between lookups; the second applies after any failure.
+LOOKUP_SECONDS = 10  # The least time between lookups.
+FAILED_LOOKUP_SECONDS = 1  # This time applies instead after any failure.
 SLOW_LOOKUP_SECONDS = 0.25  # The old addresses serve when a lookup has run for this time.
 ADDRESS_SECONDS = 0.25  # The next address is tried after this time, while the earlier tries go on.
 POLL_SECONDS = 0.02  # A call checks this often on a lookup, and on its earlier tries.
@@ -26,14 +27,18 @@ class _Cache(Generic[T]):
     """The last result of a slow function. It uses no lock, and a thread of its own, because the program's pool may be busy."""
 
     def __init__(self, function: Callable[[], T], failure: str, value: T | None) -> None:
-        self._function, self._failure, self.value = function, failure, value
-        self._began, self._is_current = -math.inf, False
+        self._function = function
+        self._failure = failure
+        self.value = value
+        self._began = -math.inf
+        self._is_current = False
         self._error: Exception | None = None
         self._threads: dict[int, threading.Thread] = {}  # The key is the process, because no thread survives a fork.
 
     def _run(self) -> None:
         try:
-            self.value, self._is_current = self._function(), True
+            self.value = self._function()
+            self._is_current = True
         except Exception as error:  # The old value stays, because some resolvers say "no such name" in an outage too.
             self._error = error
         finally:
@@ -46,7 +51,8 @@ class _Cache(Generic[T]):
         thread = threading.Thread(target=self._run, name="logbroker", daemon=True)
         try:
             if self._threads.setdefault(os.getpid(), thread) is thread:
-                self._began, self._is_current = clock(), False
+                self._began = clock()
+                self._is_current = False
                 thread.start()
         except BaseException as error:
             self._threads.pop(os.getpid(), None)
@@ -56,7 +62,8 @@ class _Cache(Generic[T]):
                 self._run()
 
     async def _wait(self, waiter: Waiter, end: float) -> None:
-        pause, thread = 0.001, self._threads.get(os.getpid())
+        pause = 0.001
+        thread = self._threads.get(os.getpid())
         while thread and self._threads.get(os.getpid()) is thread:
             await waiter.sleep(min(pause, waiter.check(end)))
             pause = min(2 * pause, POLL_SECONDS)
@@ -96,7 +103,8 @@ class Host:
             return [(found[0], found[4]) for found in socket.getaddrinfo(name, port, type=socket.SOCK_STREAM)]
 
         self._addresses = _Cache(look_up, f"cannot look up {name}", _parse_addresses(name, port))
-        self._name, self._needs_lookups = name, not self._addresses.value
+        self._name = name
+        self._needs_lookups = not self._addresses.value
         self._tls = _Cache(lambda: ssl.create_default_context(), "cannot load the certificates", tls) if is_secure else None
         self._last_good: Address | None = None
         self.has_answered = False  # True after the first good answer, which proves the URL.
@@ -155,4 +163,5 @@ class Host:
                     return winner
             except Failed as error:
                 errors.append(error)
-                tries[:], next_try = filter(Connection.is_open, tries), 0
+                tries[:] = filter(Connection.is_open, tries)
+                next_try = 0

@@ -65,7 +65,8 @@ def split_into_sets(partitions: Iterable[int]) -> list[list[int]]:
 
 class Survey:
     def __init__(self, gateway: Gateway, get: Get) -> None:
-        self._gateway, self._get = gateway, get
+        self._gateway = gateway
+        self._get = get
 
     async def list_partitions(self) -> dict[int, Partition | None]:
         """A closed partition has None."""
@@ -77,11 +78,13 @@ class Survey:
             raise self._gateway.explain_foreign_answer() from None
 
     def warn_of_first_start(self, path: Path, logs: Mapping[int, Partition | None], starts: Mapping[int, str]) -> None:
-        following = left_out = 0
+        following = 0
+        left_out = 0
         for number, place in starts.items():
             if log := logs.get(number):
                 offset = min(max(find_offset(place), log.start), log.end)
-                following, left_out = following + log.end - offset, left_out + offset - log.start
+                following = following + log.end - offset
+                left_out = left_out + offset - log.start
         if following or left_out:
             self._gateway.warn(f"{self._gateway.name}: first start, because {path} had no position; "
                                f"records that follow: {following}, left out: {left_out}", log_loss if left_out else None)

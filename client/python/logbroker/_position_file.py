@@ -13,7 +13,8 @@ MISTYPED = "has no valid position; write each partition with its next offset, wi
 
 class PositionFile:
     def __init__(self, path: Path) -> None:
-        self._path, self._lock = path, LockedFile(f"{path}.lock")
+        self._path = path
+        self._lock = LockedFile(f"{path}.lock")
 
     def open(self) -> str | None:
         """Take the lock. Return the position, or None if the file does not exist."""

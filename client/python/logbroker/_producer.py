@@ -45,8 +45,11 @@ class Producer:
     def __init__(self, gateway: Gateway, ack: Ack, buffer_bytes: int) -> None:
         if buffer_bytes < 1:
             raise ValueError("buffer_bytes must be at least 1")
-        self._gateway, self._ack, self._buffer_bytes = gateway.copy(), format_ack(ack), buffer_bytes
-        self._end_reason, self._is_closing = "", False
+        self._gateway = gateway.copy()
+        self._ack = format_ack(ack)
+        self._buffer_bytes = buffer_bytes
+        self._end_reason = ""
+        self._is_closing = False
         self._after_fork()
         watch_forks(self)
 
@@ -58,12 +61,16 @@ class Producer:
         self._bytes = 0
         self._line: dict[int, int] = {}  # The threads that wait for room, in order of arrival, and the bytes that each needs.
         # These count records from the start: all that `send` has queued, all that are done, and all that must not linger.
-        self._queued = self._settled = self._urgent = 0
+        self._queued = 0
+        self._settled = 0
+        self._urgent = 0
         self._sender: threading.Thread | None = None
         self._last_error: Error | None = None
         self._refusal: Refused | None = None
         self._dropped = 0
-        self._give_up_at, self._pid, self._get_ident = math.inf, os.getpid(), threading.get_ident
+        self._give_up_at = math.inf
+        self._pid = os.getpid()
+        self._get_ident = threading.get_ident
 
     def send(self, record: Data, *, key: Data | None = None, timeout: float | None = 5) -> None:
         """Queue a record. If the buffer stays full for `timeout` seconds, raise Unavailable; this record is then not queued."""
@@ -90,7 +97,9 @@ class Producer:
                 self._batches.append(batch)
             if self._sender or self._start_sender():
                 return
-            self._sender, self._urgent, self._give_up_at = threading.current_thread(), self._queued, clock() + EXIT_SECONDS
+            self._give_up_at = clock() + EXIT_SECONDS
+            self._sender = threading.current_thread()
+            self._urgent = self._queued
         self._deliver_all()  # In an atexit function, Python would not wait for a new thread.
 
     def flush(self, timeout: float | None = 5) -> None:
@@ -102,7 +111,10 @@ class Producer:
             self._wait(lambda: self._settled >= goal, timeout)
             if self._settled < goal:
                 raise self._explain_backlog(goal)
-            refusal, dropped, self._refusal, self._dropped = self._refusal, self._dropped, None, 0
+            refusal = self._refusal
+            dropped = self._dropped
+            self._refusal = None
+            self._dropped = 0
         if refusal:
             raise Refused(f"{refusal}; records dropped: {dropped}", refusal.status)
 
@@ -133,7 +145,8 @@ class Producer:
         return str(self._last_error or f"{self._gateway.name}: timed out")
 
     def _wait_for_room(self, size: int, timeout: float | None) -> None:
-        line, me = self._line, threading.get_ident()
+        line = self._line
+        me = threading.get_ident()
         is_new = me not in line  # A signal handler shares the place of the send that it interrupts.
         try:
             line.setdefault(me, size)
@@ -168,7 +181,8 @@ class Producer:
     def _end(self, reason: str) -> int:
         """Return the number of records that this call gives up."""
         with self._lock:
-            lost, self._end_reason = 0 if self._end_reason else self._queued - self._settled, reason
+            lost = 0 if self._end_reason else self._queued - self._settled
+            self._end_reason = reason
             self._changed.notify_all()
             return lost
 
@@ -202,7 +216,8 @@ class Producer:
             if len(self._batches) == 1:
                 self._changed.wait_for(lambda: self._urgent > self._settled, LINGER_SECONDS)
             if not self._batches:
-                self._sender, self._give_up_at = None, math.inf
+                self._sender = None
+                self._give_up_at = math.inf
                 return None
             self._batches[0].is_taken = True
             return self._batches[0]
@@ -227,4 +242,5 @@ class Producer:
             if _DROPPED.encode() not in records[0]:  # Warnings that go to this producer would never end.
                 self._gateway.warn(f"{refusal}{_DROPPED}", print_loss)
             with self._lock:
-                self._refusal, self._dropped = refusal.with_traceback(None), self._dropped + 1
+                self._refusal = refusal.with_traceback(None)
+                self._dropped = self._dropped + 1

@@ -29,7 +29,9 @@ class ThreadTurns:
 
     @contextlib.contextmanager
     def take(self, waiter: Waiter) -> Iterator[bool]:
-        line, ticket, timeout = self._lines.setdefault(os.getpid(), []), threading.Lock(), _find_timeout(waiter)
+        line = self._lines.setdefault(os.getpid(), [])
+        ticket = threading.Lock()
+        timeout = _find_timeout(waiter)
         ticket.acquire()
         try:
             line.append(ticket)
@@ -54,7 +56,8 @@ class TaskTurns:
         if self._free > 0:
             self._free -= 1
             return True
-        loop, timeout = asyncio.get_running_loop(), _find_timeout(waiter)
+        loop = asyncio.get_running_loop()
+        timeout = _find_timeout(waiter)
         turn: asyncio.Future[bool] = loop.create_future()
         self._waiting.append(turn)
         timer = None if timeout is None else loop.call_later(timeout, settle, turn, False)

@@ -163,7 +163,9 @@ class Pace:
 
     async def _yield_to_loop(self) -> float:
         """Return the time that the other tasks took, divided among the readers."""
-        began, count, seconds = clock(), _slices.count, _slices.seconds
+        began = clock()
+        count = _slices.count
+        seconds = _slices.seconds
         for _ in range(3):  # asyncio reads a signal in one turn, and calls its handler in the next, both after this task.
             await asyncio.sleep(0)
         others = clock() - began - (_slices.seconds - seconds)
@@ -187,7 +189,8 @@ class AsyncWaiter(Waiter):
         return result.result()
 
     async def _poll(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
-        loop, descriptor = asyncio.get_running_loop(), sock.fileno()
+        loop = asyncio.get_running_loop()
+        descriptor = sock.fileno()
         ready: asyncio.Future[bool] = loop.create_future()
         try:
             (loop.add_writer if writing else loop.add_reader)(descriptor, settle, ready, True)
