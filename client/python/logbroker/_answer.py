@@ -35,7 +35,7 @@ class Answer:
     def header(self, name: str) -> str:
         """Return the value, or "". `name` is in lower case."""
         start = self._lower.find(f"\r\n{name}:")
-        return "" if start < 0 else self._head[start + len(name) + 3:self._head.index("\r\n", start + 2)].strip()
+        return "" if start < 0 else self._head[start + len(name) + 3 : self._head.index("\r\n", start + 2)].strip()
 
 
 def _take_through(buffer: bytearray, mark: bytes) -> Generator[None, None, str]:
@@ -43,8 +43,8 @@ def _take_through(buffer: bytearray, mark: bytes) -> Generator[None, None, str]:
         if len(buffer) >= HEAD_BYTES:
             raise Malformed
         yield
-    text = buffer[:end + len(mark)].decode("latin-1")
-    del buffer[:len(text)]
+    text = buffer[: end + len(mark)].decode("latin-1")
+    del buffer[: len(text)]
     return text
 
 

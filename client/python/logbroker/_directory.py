@@ -59,8 +59,10 @@ class PlaceFile(_files.LockedFile):
     def check(self) -> None:
         """Raise Error unless the name leads to this file, and the file holds the last save."""
         try:
-            if (os.path.samestat(os.stat(self.name), self._identity)
-                    and _files.read_at(self._descriptor, FILE_BYTES + 1, 0) == self._content):
+            if (
+                os.path.samestat(os.stat(self.name), self._identity)
+                and _files.read_at(self._descriptor, FILE_BYTES + 1, 0) == self._content
+            ):
                 return
         except FileNotFoundError:
             pass

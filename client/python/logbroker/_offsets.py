@@ -33,8 +33,11 @@ def check_offsets(offsets: Offsets, since: Since, partitions: list[int] | None) 
     if since is not None:
         raise ValueError("give since or offsets, not both")
     try:
-        numbers = {int(key) if isinstance(key, str) and key.isdecimal() else operator.index(key):  # type: ignore[arg-type]
-                   operator.index(offset) for key, offset in offsets.items()}
+        numbers = {
+            int(key) if isinstance(key, str) and key.isdecimal() else operator.index(key):  # type: ignore[arg-type]
+            operator.index(offset)
+            for key, offset in offsets.items()
+        }
     except (AttributeError, TypeError):
         raise TypeError("offsets must map partitions to whole numbers, as in {0: 17, 1: 250}") from None
     if any(number < 0 or offset < 0 for number, offset in numbers.items()):
@@ -60,7 +63,7 @@ def is_in_future(place: str) -> bool:
 
 def split_into_sets(partitions: Iterable[int]) -> list[list[int]]:
     numbers = list(partitions)
-    return [numbers[first:first + POSITION_PARTITIONS] for first in range(0, len(numbers), POSITION_PARTITIONS)]
+    return [numbers[first : first + POSITION_PARTITIONS] for first in range(0, len(numbers), POSITION_PARTITIONS)]
 
 
 class Survey:
@@ -72,8 +75,10 @@ class Survey:
         """A closed partition has None."""
         answer = await self._get("")
         try:
-            return {item["partition"]: None if item["status"] == "closed" else Partition(int(item["start"]), int(item["watermark"]))
-                    for item in json.loads(answer.body)["partitions"]}
+            return {
+                item["partition"]: None if item["status"] == "closed" else Partition(int(item["start"]), int(item["watermark"]))
+                for item in json.loads(answer.body)["partitions"]
+            }
         except (ValueError, LookupError, TypeError):
             raise self._gateway.explain_foreign_answer() from None
 
@@ -86,8 +91,11 @@ class Survey:
                 following = following + log.end - offset
                 left_out = left_out + offset - log.start
         if following or left_out:
-            self._gateway.warn(f"{self._gateway.name}: first start, because {path} had no position; "
-                               f"records that follow: {following}, left out: {left_out}", log_loss if left_out else None)
+            self._gateway.warn(
+                f"{self._gateway.name}: first start, because {path} had no position; "
+                f"records that follow: {following}, left out: {left_out}",
+                log_loss if left_out else None,
+            )
 
     async def fetch_set(self, numbers: Iterable[int], parameters: str) -> dict[int, str]:
         """Send one request, whose answer must have the places of these partitions. Warn of a skip."""

@@ -32,8 +32,9 @@ class PositionFile:
         except FileNotFoundError:
             return None
         if re.match(r"logbroker\s+checkpoint\s", position):
-            raise Error(f"{self._path} is a checkpoint of the logbroker tool, not a follower's position; "
-                        "give the follower its own file")
+            raise Error(
+                f"{self._path} is a checkpoint of the logbroker tool, not a follower's position; give the follower its own file"
+            )
         if not re.fullmatch(r"[!-~]+", position):
             if re.match(r"@?[0-9]", position):
                 raise Error(f"{self._path} {MISTYPED}")

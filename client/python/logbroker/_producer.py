@@ -36,7 +36,8 @@ class _Sender(threading.Thread):
 def _is_exiting() -> bool:
     """True after the program's own threads have ended."""
     return not threading.main_thread().is_alive() and not any(
-        thread.is_alive() and not thread.daemon and not isinstance(thread, _Sender) for thread in threading.enumerate())
+        thread.is_alive() and not thread.daemon and not isinstance(thread, _Sender) for thread in threading.enumerate()
+    )
 
 
 class Producer:
@@ -231,8 +232,11 @@ class Producer:
     def _deliver(self, framing: str, records: list[bytes]) -> None:
         """A refused request has stored nothing, so halving it finds the record that is too large."""
         try:
-            finish(self._gateway.insist(framing + self._ack, b"".join(records), BlockingWaiter(None, self._is_stopped),
-                                        self._note_error))
+            finish(
+                self._gateway.insist(
+                    framing + self._ack, b"".join(records), BlockingWaiter(None, self._is_stopped), self._note_error
+                )
+            )
             self._last_error = None
         except Refused as refusal:
             if half := len(records) // 2:

@@ -35,8 +35,9 @@ class ThreadTurns:
         ticket.acquire()
         try:
             line.append(ticket)
-            yield ticket in line[:CONNECTIONS] or (ticket.acquire(timeout=-1 if timeout is None else timeout)
-                                                   and not waiter.is_late())
+            yield ticket in line[:CONNECTIONS] or (
+                ticket.acquire(timeout=-1 if timeout is None else timeout) and not waiter.is_late()
+            )
         finally:
             line.remove(ticket)
             for other in line[:CONNECTIONS]:
