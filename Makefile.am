@@ -31,7 +31,7 @@ version_objects = client/gateway/main.o client/kafka/options.o client/lib/liblog
 	client/gateway/answer.o supervisor/options.o supervisor/status/status.o worker/main.o
 $(version_objects): $(top_srcdir)/configure.ac
 
-EXTRA_DIST = COPYING HACKING NEWS README README.md UPGRADING quickstart runtests .ci/run .clang-tidy .editorconfig
+EXTRA_DIST = COPYING HACKING NEWS README README.md UPGRADING quickstart runtests .ci/run .clang-tidy .editorconfig ruff.toml
 
 include common/Makefile.inc
 include common/config/Makefile.inc

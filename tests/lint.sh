@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff and mypy on Python, gofmt and go vet on Go,
-# and shellcheck on shell files. Tests are not type-checked. No line may be wider than 132 columns.
+# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff (ruff.toml) and mypy on Python,
+# gofmt and go vet on Go, and shellcheck on shell files. Tests are not type-checked. No line may be wider than 132 columns.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
 #
@@ -52,10 +52,9 @@ run_python_tool() {
 
 # The library must work with Python 3.9, for which mypy cannot check. mypy checks the whole library with its __init__.py.
 lint_python() {
-	local version=py311
-	[[ $1 != client/python/* && $1 != tests/libraries/python/* ]] || version=py39
-	run_python_tool ruff 0.17.8 check --isolated --no-cache --line-length 132 --target-version $version \
-	    --select ANN,B,E,F,I,UP,W "$1" || return
+	local ruff=(run_python_tool ruff 0.17.8 --config ruff.toml)
+	"${ruff[@]}" check --no-cache "$1" || return
+	[[ $1 != client/python/* ]] || "${ruff[@]}" format --no-cache --diff "$1" || return
 	[[ /$1 == */tests/* || $1 == client/python/logbroker/_[a-z]* ]] ||
 	    run_python_tool mypy 2.5.0 --strict --python-version 3.11 --cache-dir /dev/null "$1"
 }

@@ -6,9 +6,10 @@ import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
+from test_processes import run as run_program
+
 import logbroker
 from logbroker._records import frame_many
-from test_processes import run as run_program
 
 HELPERS = """
 def fail(kind, function, *arguments, **options):
