@@ -6,7 +6,8 @@ dist_library_python_modules_DATA = %D%/python/logbroker/__init__.py %D%/python/l
 	%D%/python/logbroker/_connection.py %D%/python/logbroker/_errors.py %D%/python/logbroker/_follower.py \
 	%D%/python/logbroker/_fork.py %D%/python/logbroker/_gateway.py %D%/python/logbroker/_host.py \
 	%D%/python/logbroker/_consumer.py %D%/python/logbroker/_directory.py %D%/python/logbroker/_offsets.py \
-	%D%/python/logbroker/_backlog.py %D%/python/logbroker/_files.py %D%/python/logbroker/_pages.py \
+	%D%/python/logbroker/_backlog.py %D%/python/logbroker/_files.py %D%/python/logbroker/_help.py \
+	%D%/python/logbroker/_pages.py \
 	%D%/python/logbroker/_position_file.py %D%/python/logbroker/_producer.py %D%/python/logbroker/_records.py \
 	%D%/python/logbroker/_topic.py %D%/python/logbroker/_turns.py %D%/python/logbroker/_waiting.py %D%/python/logbroker/py.typed
 

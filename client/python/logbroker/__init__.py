@@ -5,26 +5,38 @@ events.append("order 7", key="alice")
 events.consumer("mailer").run(send_mail)
 """
 
-from ._consumer import AsyncConsumer, Consumer
+from ._consumer import AsyncConsumer, Consumer, Handler
 from ._errors import Error, OutcomeUnknown, Refused, Unavailable
 from ._follower import AsyncFollower, Follower
+from ._gateway import VERSION as _VERSION
+from ._gateway import Warn
+from ._offsets import Offsets
 from ._producer import Producer
-from ._records import Batch, Place, Record
+from ._records import Ack, Batch, Data, Place, Record, Since
 from ._topic import AsyncTopic, Topic
 
+__version__ = _VERSION
+
 __all__ = [
+    "Ack",
     "AsyncConsumer",
     "AsyncFollower",
     "AsyncTopic",
     "Batch",
     "Consumer",
+    "Data",
     "Error",
     "Follower",
+    "Handler",
+    "Offsets",
     "OutcomeUnknown",
     "Place",
     "Producer",
     "Record",
     "Refused",
+    "Since",
     "Topic",
     "Unavailable",
+    "Warn",
+    "__version__",
 ]

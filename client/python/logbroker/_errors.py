@@ -37,6 +37,12 @@ class Refused(Error):
     _partition = ""  # The gateway names the partition whose place it refuses.
 
     def __init__(self, message: str, status: int = 0) -> None:  # pickle needs the default
+        """Make the error, as for a mock in a program's tests.
+
+        Args:
+            message: The text of the error.
+            status: The HTTP status; see loggateway(8).
+        """
         super().__init__(message)
         self.status = status
 

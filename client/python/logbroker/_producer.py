@@ -74,7 +74,13 @@ class Producer:
         self._get_ident = threading.get_ident
 
     def send(self, record: Data, *, key: Data | None = None, timeout: float | None = 5) -> None:
-        """Queue a record. If the buffer stays full for `timeout` seconds, raise Unavailable; this record is then not queued."""
+        """Queue a record. If the buffer stays full, raise Unavailable; this record is then not queued.
+
+        Args:
+            record: Bytes, or text that is sent as UTF-8; at least 1 byte and less than 8 MiB.
+            key: Records with the same key go to the same partition. It has at most 1024 bytes, and is not stored.
+            timeout: Seconds to wait for room in the buffer. None waits without end.
+        """
         framed = frame_record(record) if key is None else frame_pair(key, record)
         size = len(framed)
         if self._pid != os.getpid():  # A server in C may fork without Python's hooks.
@@ -104,7 +110,11 @@ class Producer:
         self._deliver_all()  # In an atexit function, Python would not wait for a new thread.
 
     def flush(self, timeout: float | None = 5) -> None:
-        """Wait until all earlier records are stored. After OutcomeUnknown they stay queued. Refused reports dropped ones, once."""
+        """Wait until all earlier records are stored. Refused reports records that were dropped as too large, once.
+
+        Args:
+            timeout: Seconds until it raises OutcomeUnknown; the records then stay queued. None waits without end.
+        """
         if self._pid != os.getpid():
             self._after_fork()
         with self._lock:
@@ -120,7 +130,11 @@ class Producer:
             raise Refused(f"{refusal}; records dropped: {dropped}", refusal.status)
 
     def close(self, timeout: float | None = 5) -> None:
-        """Flush, and give up the records that are left."""
+        """Flush, and give up the records that are left.
+
+        Args:
+            timeout: Seconds until it gives up and raises OutcomeUnknown. None waits without end.
+        """
         if self._end_reason == _CLOSED:
             return
         self._is_closing = True

@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import test_answers
 import test_consumer
 import test_fitting
+import test_help
 import test_pace
 import test_processes
 
@@ -23,7 +24,7 @@ def passes(test: Callable[[], None]) -> bool:
     return True
 
 
-tests = [test for module in (test_answers, test_consumer, test_fitting, test_pace, test_processes)
+tests = [test for module in (test_answers, test_consumer, test_fitting, test_help, test_pace, test_processes)
          for name, test in vars(module).items() if name.startswith("test_") and (name in sys.argv or len(sys.argv) == 1)]
 with ThreadPoolExecutor(8) as pool:
     failures = list(pool.map(passes, tests)).count(False)

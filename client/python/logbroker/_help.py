@@ -1,0 +1,16 @@
+"""Lets help() explain a call for asyncio with the text of its blocking form."""
+
+from collections.abc import Callable
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+def copy_help(source: object) -> Callable[[T], T]:
+    """Replace the docstring at run time. Editors read the source, so keep a short one there."""
+
+    def decorate(function: T) -> T:
+        function.__doc__ = source.__doc__
+        return function
+
+    return decorate
