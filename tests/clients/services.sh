@@ -115,7 +115,15 @@ the_producer_delivers_its_queue_after_sigterm() {
 	stop_broker
 }
 
+# The Markdown pages are made from the manual, so they have its programs.
+the_go_programs_are_as_gofmt_prints_them() {
+	awk '/^```/ { file = $0 == "```go" ? ++count ".go" : ""; next } file { print >file }' \
+	    "$top"/README.md "$top"/client/*/README.md "$top"/man/markdown/*.md
+	gofmt -d ./*.go 2>&1 | diff /dev/null -
+}
+
 install_once python "$here/requirements.txt"
+check the_go_programs_are_as_gofmt_prints_them
 check the_view_says_whether_the_order_is_stored
 check the_service_stops_after_its_record_and_repeats_nothing python $tutorial send_mail
 check the_service_stops_after_its_record_and_repeats_nothing python $libraries asyncio
