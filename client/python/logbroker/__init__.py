@@ -1,8 +1,9 @@
 """A client for the HTTP gateway of logbroker. See logbroker-libraries(3).
 
-events = logbroker.Topic("http://localhost:9094/topics/events")
-events.append("order 7", key="alice")
-events.consumer("mailer").run(send_mail)
+Example:
+    events = logbroker.Topic("http://localhost:9094/topics/events")
+    events.append("order 7", key="alice")
+    events.consumer("mailer").run(send_mail)
 """
 
 from ._consumer import AsyncConsumer, Consumer, Handler
