@@ -280,9 +280,8 @@ public class Worker {
 
     /** The address of a topic. A user and password in its URL are sent as Basic authentication, for a proxy. */
     static final class Topic {
-        // The path must have no @, which would mean that it begins at a slash inside the password.
         private static final Pattern FORM = Pattern.compile(
-                "(?<scheme>https?://)((?<login>[^/?#]*)@)?(?<address>[^?#@]+/topics/[^?#@]+?)/?(\\?(?<query>[^#]+))?");
+                "(?<scheme>https?://)((?<login>[^/?#]*)@)?(?<address>[^/?#]+/[^?#]+?)/?(\\?(?<query>[^#]+))?");
         private static final String ADVICE = "the URL must be like http://localhost:9094/topics/events, with no _ in the host; "
                 + "percent-encode a password or key, as in %2F for /";
 

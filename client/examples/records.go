@@ -79,7 +79,7 @@ type topic struct {
 
 func openTopic(ctx context.Context, address string) (*topic, error) {
 	parts, err := url.Parse(address)
-	if err != nil || !regexp.MustCompile(`^https?://[^/?#\s]+(/[^?#@\s]+)?/topics/[^/?#@\s]+/?$`).MatchString(address) {
+	if err != nil || !regexp.MustCompile(`^https?://[^/?#\s]+(/[^?#\s]+)?/topics/[^/?#\s]+/?$`).MatchString(address) {
 		return nil, errors.New("the URL must be like http://localhost:9094/topics/events; in a password, write / as %2F")
 	}
 	t := &topic{url: strings.TrimSuffix(address, "/"), name: parts.Host + parts.Path}

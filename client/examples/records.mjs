@@ -28,7 +28,7 @@ const warn = (text) => console.error(`records: ${text}`);
 /** @param {string} text */
 function parseUrl(text) {
 	try {
-		if (/^https?:\/\/[^/\\?#\s]+(\/[^?#@\s]+)?\/topics\/[^/?#@\s]+\/?$/.test(text))
+		if (/^https?:\/\/[^/\\?#\s]+(\/[^?#\s]+)?\/topics\/[^/?#\s]+\/?$/.test(text))
 			return new URL(text.replace(/\/$/, ""));
 	} catch {
 		// This error would show the password.

@@ -55,7 +55,7 @@ class Topic:
         try:
             parts = urlsplit(url)
             port = parts.port
-            if not re.fullmatch(r"https?://[^/?#\s]+(/[^?#@\s]+)?/topics/[^/?#@\s]+/?", url):
+            if not re.fullmatch(r"https?://[^/?#\s]+(/[^?#\s]+)?/topics/[^/?#\s]+/?", url):
                 raise ValueError
         except ValueError:  # its text could show the password
             raise Error("the URL must be like http://localhost:9094/topics/events; in a password, write / as %2F") from None

@@ -285,13 +285,13 @@ a_wrong_url_is_an_error() {
 	start_gateway
 }
 
-# A slash in a password ends the host, so the first login begins with the gateway's address.
 a_malformed_url_does_not_show_its_password() {
 	local wrong
-	for wrong in "$gateway/secret@$gateway" "ann:[secret]@127.0.0.1:x" "ann:secret@127.0.0.1:x"; do
+	for wrong in "localhost:secret/secret@$gateway" "ann:[secret]@127.0.0.1:x" "ann:secret@127.0.0.1:x"; do
 		expect_failure 'URL must be like' "${impatient[@]}" produce "http://$wrong/topics/events" </dev/null
 		[[ $(<failure.err) != *secret* ]]
 	done
+	expect_failure 404 "${impatient[@]}" produce "http://$gateway/@prefix/topics/events" </dev/null
 }
 
 a_producer_outlasts_the_faults_of_a_proxy() {

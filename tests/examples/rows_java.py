@@ -170,9 +170,10 @@ def a_retry_shows_no_password(case: Case) -> None:
 def wrong_arguments_get_a_plain_message(case: Case) -> None:
     expect_failure("^usage: ")
     expect_failure("without a query", "follow", f"{URL}?key=alice", "position")
+    expect_failure("404", "append", "http://localhost:9094/@alias")  # a proxy may give a topic any path
     expect_failure("NotStored: 400", "append", f"{URL}?framing=none")
     expect_failure("URL must be like", "append", add_login(f"{URL}?key=a b", "ann:secret"))
-    for login in "localhost:9094/secret", "localhost:9094?secret", "ann:secret%":
+    for login in "localhost:secret/secret", "localhost:9094?secret", "ann:secret%":
         expect_failure("URL must be like", "append", add_login(URL, login))
 
 
