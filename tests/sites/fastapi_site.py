@@ -1,8 +1,9 @@
 """A site for uvicorn; see run.py."""
 
-import logbroker
 from fastapi import FastAPI, Request
 from fastapi.responses import PlainTextResponse
+
+import logbroker
 
 app = FastAPI()
 events = logbroker.AsyncTopic("http://localhost:9094/topics/events")

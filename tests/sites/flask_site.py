@@ -1,7 +1,8 @@
 """A site for gunicorn; see run.py. With --preload, the workers inherit the Topic and its open connection."""
 
-import logbroker
 from flask import Flask, request
+
+import logbroker
 
 app = Flask(__name__)
 events = logbroker.Topic("http://localhost:9094/topics/events")
