@@ -40,23 +40,26 @@ lint_javascript() {
 	    check_types '[cm]js' --module node16 --lib es2022 --typeRoots tests/page/node_modules/@types --types node
 }
 
-# run_python_tool NAME VERSION ARGUMENT...: installs it into build/ at its first use.
+# run_python_tool NAME REQUIREMENTS ARGUMENT...: installs them into build/ at the first use.
 run_python_tool() {
-	local directory=build/$1-$2
+	local directory=build/${2//[ =]/-} requirements
+	read -ra requirements <<<"$2"
 	mkdir -p build
 	(
 		flock 9
-		[ -x "$directory/bin/$1" ] || python3 -m pip install -q --disable-pip-version-check --target "$directory" "$1==$2"
+		[ -x "$directory/bin/$1" ] ||
+		    python3 -m pip install -q --disable-pip-version-check --target "$directory" "${requirements[@]}"
 	) 9<build && PYTHONPATH=$directory "$directory/bin/$1" "${@:3}"
 }
 
 # The library must work with Python 3.9, for which mypy cannot check. mypy checks the whole library with its __init__.py.
 lint_python() {
-	local ruff=(run_python_tool ruff 0.17.8 --config ruff.toml)
+	local ruff=(run_python_tool ruff ruff==0.17.8 --config ruff.toml)
 	"${ruff[@]}" check --no-cache "$1" || return
 	[[ $1 != client/python/* ]] || "${ruff[@]}" format --no-cache --diff "$1" || return
 	[[ /$1 == */tests/* || $1 == client/python/logbroker/_[a-z]* ]] ||
-	    run_python_tool mypy 2.5.0 --strict --python-version 3.11 --cache-dir /dev/null "$1"
+	    MYPYPATH=client/python run_python_tool mypy 'mypy==2.5.0 psycopg==3.3.11' \
+	    --strict --python-version 3.11 --cache-dir /dev/null "$1"
 }
 
 # A file beside a go.mod is vetted with its package. The library also has code for Windows.

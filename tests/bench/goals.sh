@@ -14,6 +14,8 @@
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/libraries.sh
 . "$(dirname "$0")/libraries.sh"
+# shellcheck source=tests/bench/loader.sh
+. "$(dirname "$0")/loader.sh"
 # shellcheck source=tests/bench/sizing.sh
 . "$(dirname "$0")/sizing.sh"
 # shellcheck source=tests/bench/stored.sh

@@ -183,11 +183,25 @@ the_projection_counts_each_order_once_across_crashes() {
 	kill $!
 	wait $! || :
 	printf '{"customer":%d}\n' 7 9 | logbroker produce orders/0
-	sed 's/db.execute("UPDATE state.*/import os; os.write(2, b"crash"); os._exit(1)/' totals.py >dying.py
+	sed 's/db.execute(COUNT.*/&; import os; os.write(2, b"crash"); os._exit(1)/' totals.py >dying.py
 	fails_with crash python3 dying.py
 	python3 totals.py 2>python.err &
 	await slowly totals_are '(7, 3) (8, 1) (9, 1)'
 	kill $!
+	stop_broker
+}
+
+# The second copy runs as a cron job while the first holds a batch. The first round starts from NULL.
+two_projections_count_each_order_once() {
+	local total
+	start_gateway
+	print_recipe $tutorial sqlite3 | sed 's/position=saved/&, until="now"/' >second.py
+	sed 's/^\( *\)with db:/\1import subprocess; subprocess.run(["python3", "second.py"], check=True)\n&/' second.py >first.py
+	for total in 100 200; do
+		seq 100 | sed 's/.*/{"customer":7}/' | logbroker produce orders
+		python3 first.py
+		totals_are "(7, $total)"
+	done
 	stop_broker
 }
 
@@ -221,6 +235,7 @@ check bad_records_go_to_the_dead_letter_topic
 check each_cron_run_handles_the_new_records_and_exits
 check the_export_has_each_record
 check the_projection_counts_each_order_once_across_crashes
+check two_projections_count_each_order_once
 check three_events_are_appended_only_to_an_unchanged_partition
 check a_replay_has_only_the_records_of_its_hour
 finish

@@ -1,6 +1,6 @@
 """The programs of logbroker-tutorial(7), logbroker-libraries(3) and README, and the consumer of logbroker-operations(7)."""
 
-from manual import Display
+from manual import Display, File
 from roles import Follower, OneShot, Writer
 from table import ENDS, REPORTS, SURVIVES, Row, expect
 
@@ -42,6 +42,8 @@ RECIPES = [
 EXEMPT = {
     Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",
     Display("README.md", "events.consumer"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
+    File("client/examples/load_postgres.py"): "tests/postgres runs it, and tests/libraries has the mishaps",
+    Display("logbroker-operations.7", "/dev/stdin"): "tests/postgres runs it",
     Display(LIBRARIES, "tls=None"): "a list of calls",
     **dict.fromkeys(RECIPES, "tests/clients/recipes.sh runs it, and tests/libraries has the mishaps"),
     **dict.fromkeys(SERVICES, "tests/clients/services.sh runs it, and tests/libraries has the mishaps"),

@@ -229,6 +229,16 @@ part_clients() {
 	grep '^conformance: [0-9]* pass' "$logs/clients.log"
 }
 
+part_postgres() {
+	build_gcc && run postgres tests/postgres/run.sh
+}
+
+part_loader() {
+	build_gcc || return
+	run loader tests/postgres/run.sh $((50 * ${LOGBROKER_TEST_SCALE:-1}))
+	grep '^| ' "$logs/loader.log"
+}
+
 part_shippers() {
 	build_gcc && LOGBROKER_BUILD=$PWD/build/gcc run shippers tests/shippers/run.sh
 }

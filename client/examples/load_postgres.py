@@ -1,0 +1,210 @@
+"""Loads a topic of JSON records into PostgreSQL, each record exactly once.
+
+Copy this program and adapt it. It needs psycopg 3 and the library logbroker.
+See "Load a topic into PostgreSQL" in logbroker-tutorial(7).
+"""
+
+from __future__ import annotations
+
+import argparse
+import signal
+import sys
+import time
+
+import psycopg
+from psycopg import errors, sql
+
+import logbroker
+
+BATCH_RECORDS = 10_000  # The gateway also ends a batch at about 1 MiB.
+SMALL_BATCH_BYTES = 100_000
+GATHER_SECONDS = 0.2  # The pause after a small batch, so that the next commit has more records.
+YIELD_SECONDS = 2  # The pause after another copy has moved the position.
+
+# Partition and offset are no key: a broker that was restored from a backup uses offsets again.
+SCHEMA = """
+CREATE TABLE IF NOT EXISTS {records} (
+    log_partition integer NOT NULL,
+    log_offset bigint NOT NULL,
+    data jsonb NOT NULL
+);
+CREATE TABLE IF NOT EXISTS {refused} (
+    log_partition integer NOT NULL,
+    log_offset bigint NOT NULL,
+    data bytea NOT NULL,
+    reason text NOT NULL
+);
+CREATE TABLE {position} (
+    topic text PRIMARY KEY,
+    position text
+);
+
+-- Returns why a record is no jsonb, or NULL. It uses no table, so a wrong schema cannot refuse a record.
+CREATE OR REPLACE FUNCTION {check}(data bytea) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+    converted jsonb;
+    detail text;
+BEGIN
+    converted := convert_from(data, 'UTF8')::jsonb;
+    RETURN NULL;
+EXCEPTION WHEN data_exception OR program_limit_exceeded THEN
+    GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
+    RETURN left(concat_ws(': ', SQLERRM, nullif(detail, '')), 200);
+END $$;
+"""
+
+# COPY fails with one of these at a bad record, but also at a column of the wrong type.
+CONVERSION_ERRORS = (errors.DataError, errors.ProgramLimitExceeded, errors.StatementTooComplex)
+
+
+def format_rows(records: list[logbroker.Record]) -> bytes:
+    """Return the records in the text format of COPY. This is faster than psycopg's write_row."""
+    rows = []
+    for partition, offset, data in records:
+        text = data.replace(b"\\", b"\\\\").replace(b"\n", b"\\n").replace(b"\r", b"\\r").replace(b"\t", b"\\t")
+        rows.append(b"%d\t%d\t%b\n" % (partition, offset, text))
+    return b"".join(rows)
+
+
+class Tables:
+    """The records, the refused records and the position of one topic."""
+
+    def __init__(self, db: psycopg.Connection[psycopg.rows.TupleRow], table: str, topic: str) -> None:
+        self.db = db
+        self.topic = topic
+        *schema, name = table.split(".")
+        self.names = {
+            "records": sql.Identifier(*schema, name),
+            "refused": sql.Identifier(*schema, name + "_refused"),
+            "position": sql.Identifier(*schema, name + "_position"),
+            "check": sql.Identifier(*schema, name + "_check"),
+        }
+
+    def compose(self, statement: str) -> sql.Composed:
+        return sql.SQL(statement).format(**self.names)
+
+    def execute(self, statement: str, *values: object) -> psycopg.Cursor[psycopg.rows.TupleRow]:
+        return self.db.execute(self.compose(statement), values or None)
+
+    def prepare(self) -> None:
+        """Create the tables at the first start. Later starts need no right to create anything."""
+        name = self.names["position"].as_string(self.db)
+        # Two copies may start together. A transaction sees the other's tables only if it begins after the lock.
+        self.execute("SELECT pg_advisory_lock(hashtext(%s))", name)
+        with self.db.transaction():
+            if self.execute("SELECT to_regclass(%s)", name).fetchone() == (None,):
+                self.execute(SCHEMA)
+            self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
+        self.execute("SELECT pg_advisory_unlock(hashtext(%s))", name)
+
+    def read_position(self) -> str | None:
+        row = self.execute("SELECT position FROM {position} WHERE topic = %s", self.topic).fetchone()
+        if row is None:
+            sys.exit(f"the position of {self.topic} was deleted; the next start loads the whole topic again")
+        position: str | None = row[0]
+        return position
+
+    def store(self, batch: logbroker.Batch, previous: str | None) -> bool:
+        """Commit the batch with its position. If the stored position is not `previous`, store nothing and return False."""
+        with self.db.transaction():
+            # This comes first. It locks the row, so a second copy waits here, and then matches no row.
+            guard = "UPDATE {position} SET position = %s WHERE topic = %s AND position IS NOT DISTINCT FROM %s"
+            if self.execute(guard, batch.position, self.topic, previous).rowcount == 0:
+                raise psycopg.Rollback
+            try:
+                with self.db.transaction():  # a savepoint
+                    self.copy(batch)
+            except CONVERSION_ERRORS:
+                good = self.set_aside_refused(batch)
+                self.copy(good)
+            return True
+        return False
+
+    def copy(self, records: list[logbroker.Record]) -> None:
+        statement = self.compose("COPY {records} (log_partition, log_offset, data) FROM STDIN")
+        with self.db.cursor().copy(statement) as copy:
+            copy.write(format_rows(records))
+
+    def set_aside_refused(self, records: list[logbroker.Record]) -> list[logbroker.Record]:
+        """Store the records that are no jsonb in their own table, and return the others."""
+        check = """
+            SELECT number - 1, {check}(data) FROM unnest(%b::bytea[]) WITH ORDINALITY AS batch (data, number)
+            WHERE {check}(data) IS NOT NULL"""
+        reasons = dict(self.execute(check, [record.data for record in records]).fetchall())
+        statement = self.compose("COPY {refused} (log_partition, log_offset, data, reason) FROM STDIN")
+        with self.db.cursor().copy(statement) as copy:
+            for index, reason in reasons.items():
+                copy.write_row((*records[index], reason))
+        return [record for index, record in enumerate(records) if index not in reasons]
+
+
+def is_small(batch: logbroker.Batch) -> bool:
+    return len(batch) < BATCH_RECORDS / 10 and sum(len(record.data) for record in batch) < SMALL_BATCH_BYTES
+
+
+class Loader:
+    """Follows the topic. It waits for records only between transactions."""
+
+    def __init__(self, topic: logbroker.Topic, tables: Tables, until: str | None) -> None:
+        self.topic = topic
+        self.tables = tables
+        self.until = until
+        self.follower: logbroker.Follower | None = None
+        self.is_stopped = False
+
+    def stop(self, *_signal: object) -> None:
+        """End `run` after the current batch."""
+        self.is_stopped = True
+        if self.follower:
+            self.follower.stop()
+
+    def run(self) -> None:
+        while not self.follow():
+            print("another copy has moved the position; continuing from there", file=sys.stderr)
+            time.sleep(YIELD_SECONDS)
+
+    def follow(self) -> bool:
+        """Load from the stored position. Return False if another copy moves it."""
+        position = self.tables.read_position()
+        self.follower = self.topic.follow(position=position, limit=BATCH_RECORDS, until=self.until, name="load_postgres")
+        if self.is_stopped:
+            return True
+        for batch in self.follower:
+            if not self.tables.store(batch, position):
+                return False
+            position = batch.position
+            if self.until is None and is_small(batch):
+                time.sleep(GATHER_SECONDS)
+        return True
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("url", help="the topic, such as http://localhost:9094/topics/orders")
+    parser.add_argument("database", help="such as dbname=shop or postgresql://user@host/shop; put a password into ~/.pgpass")
+    parser.add_argument("table", help="the first start creates TABLE, TABLE_refused and TABLE_position")
+    parser.add_argument("--until", metavar="TIME", help='exit after the records up to this time, such as "now"')
+    return parser.parse_args()
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    topic = logbroker.Topic(arguments.url)
+    # Without autocommit, a SELECT would open a transaction, and db.transaction() would then commit nothing.
+    with psycopg.connect(arguments.database, autocommit=True, client_encoding="UTF8") as db:
+        db.isolation_level = psycopg.IsolationLevel.READ_COMMITTED  # At a higher level, the second copy would fail.
+        if db.info.parameter_status("server_encoding") != "UTF8":
+            sys.exit("the database would refuse good JSON; create one in UTF-8, with createdb -E UTF8 -T template0")
+        tables = Tables(db, arguments.table, topic=arguments.url.rstrip("/").rpartition("/")[2])
+        tables.prepare()
+        loader = Loader(topic, tables, arguments.until)
+        signal.signal(signal.SIGTERM, loader.stop)
+        signal.signal(signal.SIGINT, loader.stop)
+        loader.run()
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except (logbroker.Error, psycopg.Error, ValueError) as error:
+        sys.exit(f"load_postgres: {error}")

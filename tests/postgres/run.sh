@@ -1,0 +1,326 @@
+#!/bin/bash
+# Tests client/examples/load_postgres.py with a real PostgreSQL and Debian's psycopg. Start it in the build directory.
+#
+#   run.sh          all tests, with one round of kills
+#   run.sh ROUNDS   only the kills
+#
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+# shellcheck source=tests/clients/common.sh
+. "$(dirname "$0")/../clients/common.sh"
+# shellcheck source=tests/postgres/server.sh
+. "$here/server.sh"
+export PYTHONPATH=$top/client/python PYTHONDONTWRITEBYTECODE=1
+program=$top/client/examples/load_postgres.py
+partitions=4
+more_topics='orders = 4'
+
+# Starts a broker, and PostgreSQL with an empty database. A failed test has left a killed server.
+start_servers() {
+	choose_own_address
+	address=$host:0
+	start_gateway
+	address=$LOGBROKER_ADDR
+	await slowly start_postgres
+	createdb "test$checks"
+	export PGDATABASE=test$checks
+}
+
+with_servers() {
+	start_servers
+	"$@"
+	stop_broker
+	stop_postgres
+}
+
+start_loader() {
+	/usr/bin/python3 "$program" "http://$gateway/topics/orders" '' "${table:-orders}" "$@" 2>>loader.err &
+	loader=$!
+}
+
+stop_loader() {
+	kill "$loader"
+	wait "$loader"
+}
+
+load_all() {
+	start_loader --until now
+	wait "$loader"
+}
+
+loader_fails_with() {
+	local status=0
+	wait "$loader" || status=$?
+	[ $status -eq 1 ]
+	grep -qE "$1" loader.err
+	if grep Traceback loader.err; then return 1; fi
+}
+
+# produce FIRST LAST: each hundredth record is no JSON. The others have the form in which PostgreSQL prints them.
+produce() {
+	seq "$1" "$2" | sed 's/.*/{"n": &}/; /00}/s/}//' | logbroker produce --retry orders
+}
+
+# gives RESULT QUERY
+gives() {
+	[ "$(sql "$2" 2>/dev/null)" = "$1" ]
+}
+
+has_caught_up() {
+	gives "$(logbroker consume orders | wc -l)" 'SELECT count(*) FROM (SELECT log_partition, log_offset FROM orders
+	    UNION SELECT log_partition, log_offset FROM orders_refused) AS loaded'
+}
+
+list_rows() {
+	sql "SELECT log_partition, log_offset, data::text, 'good' FROM orders UNION ALL
+	    SELECT log_partition, log_offset, encode(data, 'escape'), 'refused' FROM orders_refused ORDER BY 1, 2"
+}
+
+tables_equal_the_log() {
+	local partition
+	for partition in 0 1 2 3; do
+		logbroker consume orders/$partition |
+		    awk -v OFS='|' "{ print $partition, NR - 1, \$0, /}/ ? \"good\" : \"refused\" }"
+	done >log
+	list_rows >rows
+	[ -s log ] && cmp log rows
+}
+
+a_stop_and_a_start_load_each_record_once() {
+	produce 1 25000
+	start_loader
+	await slowly has_caught_up
+	gives 0 "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction'"
+	stop_loader
+	produce 25001 26000
+	load_all
+	load_all
+	tables_equal_the_log
+	[ ! -s loader.err ]
+}
+
+post() {
+	curl -fsS --data-binary "@$1" "$gateway/topics/orders/2?framing=none"
+}
+
+# Each bad record is the first of its kind in a batch, because COPY stops at the first.
+bad_records_keep_their_bytes_and_get_a_reason() {
+	local record reason offset=1
+	printf '{\r\n\t"a": "\\\\N \\n \\" \303\251"\n}' >good
+	while IFS='|' read -r record reason; do
+		printf '%b' "$record" >bad
+		post good
+		post bad
+		load_all
+		gives "2|$(md5sum <bad | cut -c-32)|t" \
+		    "SELECT log_partition, md5(data), reason ~ '$reason' FROM orders_refused WHERE log_offset = $offset"
+		offset=$((offset + 2))
+	done < <(printf '%s\n' '"\\u0000"|Unicode' '"\xff"|byte sequence' '1\x00|byte sequence' 'hello|Token' '\\N|Token' \
+	    '1\n\\.\n|Token' '1e999999|numeric' "$(printf %0200000d 0 | tr 0 '[')|stack depth")
+	gives '8|8' "SELECT count(*), count(*) FILTER (WHERE data = '$(<good)') FROM orders"
+}
+
+# a_wrong_schema_refuses_no_record CHANGE MESSAGE REPAIR
+a_wrong_schema_refuses_no_record() {
+	load_all
+	sql "ALTER TABLE $1"
+	produce 100 300
+	start_loader
+	loader_fails_with "$2"
+	sql "ALTER TABLE $3"
+	[ -z "$(list_rows)" ]
+	load_all
+	tables_equal_the_log
+}
+
+a_database_in_another_encoding_is_refused() {
+	createdb -E LATIN1 -T template0 latin
+	PGDATABASE=latin start_loader --until now
+	loader_fails_with UTF-8
+}
+
+a_name_stays_text() {
+	produce 1 5
+	sql 'CREATE SCHEMA shop'
+	table='shop.My "orders"; --' load_all
+	gives 5 'SELECT count(*) FROM shop."My ""orders""; --"'
+}
+
+an_outage_of_the_database_ends_the_loader() {
+	produce 1 10
+	start_loader
+	await slowly has_caught_up
+	stop_postgres
+	produce 11 20
+	loader_fails_with connection
+	start_postgres
+	load_all
+	tables_equal_the_log
+}
+
+# The loader pauses for 0.2 s, so a slow machine only lowers the count.
+a_trickle_shares_commits() {
+	local began n
+	produce 1 1
+	start_loader
+	await slowly has_caught_up
+	began=$SECONDS
+	for n in {1..99}; do
+		echo "{\"n\": $n}"
+		sleep 0.02
+	done | logbroker produce --linger 0 orders
+	await slowly has_caught_up
+	[ "$(sql 'SELECT count(DISTINCT xmin::text) FROM orders')" -le $((5 * (SECONDS - began + 1) + 2)) ]
+}
+
+# type_commands TEXT PAGE
+type_commands() {
+	print_example "$@" | sed "s/^\$ //; s/\\\\(aq/'/g; s/127.0.0.1:9194/$gateway/; s,python3 ,/usr/bin/python3 $top/," | bash -e
+}
+
+the_manual_loads_a_topic_and_shows_the_lag() {
+	produce 1 70
+	type_commands load_postgres.py logbroker-tutorial.7 | grep -x ' *70'
+	produce 71 75
+	type_commands /dev/stdin logbroker-operations.7 >report
+	[ "$(awk 'NR == 1 { while ($++i != "LAG" && i < NF); } { sum += $i } END { print sum }' report)" = 5 ]
+}
+
+the_database_outlives_a_restore_of_the_broker() {
+	seq 10 | logbroker produce -a forced orders/0
+	logbroker backup backup >copied
+	seq 11 20 | logbroker produce orders/0
+	load_all
+	stop_broker
+	rm -r data
+	logbroker restore backup data >copied
+	start_gateway
+	seq 21 30 | logbroker produce orders/0
+	start_loader --until now
+	loader_fails_with ' 409 '
+	sql "UPDATE orders_position SET position = '0:10,1:0,2:0,3:0'"
+	load_all
+	gives '30|30|20' 'SELECT count(*), count(DISTINCT data), count(DISTINCT log_offset) FROM orders'
+}
+
+# Makes two loaders hold the same batch: a lock stops both at their UPDATE.
+race_two_loaders() {
+	local first
+	sql "ALTER DATABASE $PGDATABASE SET default_transaction_isolation = serializable"
+	PGAPPNAME=holder sql 'BEGIN; SELECT FROM orders_position FOR UPDATE; SELECT pg_sleep(600)' >/dev/null 2>&1 &
+	await slowly gives 1 "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+	start_loader --until now
+	first=$loader
+	start_loader --until now
+	await slowly gives 2 "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^UPDATE'"
+	gives t "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'holder'"
+	wait "$first"
+	wait "$loader"
+}
+
+# two_loaders_double_nothing RECORDS_BEFORE: with none, the position is NULL.
+two_loaders_double_nothing() {
+	produce 1 "$1"
+	load_all
+	produce 1000 2000
+	race_two_loaders
+	grep -q 'another copy' loader.err
+	tables_equal_the_log
+}
+
+kill_postgres() {
+	kill -STOP "$postgres"
+	# shellcheck disable=SC2046 # one word for each child
+	kill -KILL $(pgrep -P "$postgres") "$postgres" || :
+	wait "$postgres" || :
+} 2>/dev/null
+
+# As a service manager would.
+restart_ended_loaders() {
+	local copy
+	for copy in 0 1; do
+		[[ -z ${loaders[copy]:-} || ! -e /proc/${loaders[copy]} ]] || continue
+		start_loader
+		loaders[copy]=$loader
+	done
+}
+
+has_moved_from() {
+	local now
+	restart_ended_loaders
+	now=$(sql 'SELECT position FROM orders_position' 2>/dev/null) && [ "$now" != "$1" ]
+}
+
+produce_until_told() {
+	local first=1
+	until [ -e enough ]; do
+		produce $first $((first + 999))
+		first=$((first + 1000))
+		sleep 0.1
+	done
+}
+
+# run_kills ROUNDS: two loaders run beside a producer. A slow trigger lets most kills hit an open transaction.
+run_kills() {
+	local loaders=() producer victim
+	produce_until_told 2>producer.err &
+	producer=$!
+	await slowly has_moved_from ''
+	sql "CREATE FUNCTION linger() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.1); RETURN NULL; END';
+	    CREATE TRIGGER linger AFTER INSERT ON orders EXECUTE FUNCTION linger()"
+	for _ in $(seq "$1"); do
+		for victim in 0 1 broker postgres; do
+			sleep "0.$((RANDOM % 4))$RANDOM"
+			case $victim in
+			broker) kill_broker && start_gateway ;;
+			postgres) kill_postgres && await slowly start_postgres ;;
+			*) { kill -KILL "${loaders[victim]}" && wait "${loaders[victim]}"; } 2>/dev/null || : ;;
+			esac
+			await slowly has_moved_from "$(sql 'SELECT position FROM orders_position')"
+		done
+	done
+	touch enough
+	wait $producer
+	load_all
+}
+
+kills_lose_and_double_nothing() {
+	run_kills "$1"
+	tables_equal_the_log
+	echo "| $(($1 * 4)) kills, $(wc -l <rows) records, $(grep -c 'another copy' loader.err) lost races"
+}
+
+# without_the_guard_records_are_doubled COMMAND...
+without_the_guard_records_are_doubled() {
+	sed 's/position IS NOT DISTINCT FROM %s/(true OR position = %s)/' "$program" >unguarded.py
+	program=unguarded.py
+	load_all
+	produce 1 1000
+	"$@"
+	if tables_equal_the_log; then return 1; fi
+	[ -n "$(uniq -d rows)" ]
+}
+
+make_postgres "$scratch/postgres" || exit
+if [ $# -eq 1 ]; then
+	check with_servers kills_lose_and_double_nothing "$1"
+	check with_servers without_the_guard_records_are_doubled run_kills 3
+	finish
+	exit
+fi
+check with_servers a_stop_and_a_start_load_each_record_once
+check with_servers bad_records_keep_their_bytes_and_get_a_reason
+check with_servers a_wrong_schema_refuses_no_record 'orders ALTER data TYPE integer USING 0' 'for type integer' \
+    'orders ALTER data TYPE jsonb USING NULL'
+check with_servers a_wrong_schema_refuses_no_record 'orders RENAME TO gone' '"orders" does not exist' 'gone RENAME TO orders'
+check with_servers a_database_in_another_encoding_is_refused
+check with_servers a_name_stays_text
+check with_servers an_outage_of_the_database_ends_the_loader
+check with_servers the_manual_loads_a_topic_and_shows_the_lag
+check with_servers the_database_outlives_a_restore_of_the_broker
+check with_servers a_trickle_shares_commits
+check with_servers two_loaders_double_nothing 0
+check with_servers two_loaders_double_nothing 500
+check with_servers without_the_guard_records_are_doubled race_two_loaders
+check with_servers kills_lose_and_double_nothing 1
+finish
