@@ -130,7 +130,7 @@ class Tables:
         check = """
             SELECT number - 1, {check}(data) FROM unnest(%b::bytea[]) WITH ORDINALITY AS batch (data, number)
             WHERE {check}(data) IS NOT NULL"""
-        reasons = dict(self.execute(check, [record.data for record in records]).fetchall())
+        reasons: dict[int, str] = dict(self.execute(check, [record.data for record in records]).fetchall())
         statement = self.compose("COPY {refused} (log_partition, log_offset, data, reason) FROM STDIN")
         with self.db.cursor().copy(statement) as copy:
             for index, reason in reasons.items():
