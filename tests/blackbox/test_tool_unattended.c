@@ -3,9 +3,13 @@
  */
 #include "tests/kit/script.h"
 
-/* Starts a command as process 1 and sets $first to its pid outside. Without namespaces, it starts an ordinary process. */
+/*
+ * Starts a command as process 1 and sets $first to its pid outside. Without namespaces, it starts an ordinary process.
+ * The tool works in process 2, and LeakSanitizer looks for that number in the outer /proc. A container may not have it.
+ */
 #define START_FIRST \
 	"start() {\n" \
+	"  [ -d /proc/2 ] || export LSAN_OPTIONS=detect_leaks=0\n" \
 	"  if unshare -rpf true; then unshare -rpf \"$@\" & await grep -q . /proc/$!/task/$!/children\n" \
 	"    read -r first </proc/$!/task/$!/children\n" \
 	"  else \"$@\" & first=$!; fi; }\n"
