@@ -143,7 +143,7 @@ class Pace:
     def __init__(self) -> None:
         self.due = 0.0  # The end of the slice.
         self._share = 0.0  # The mean time of the other tasks in a yield, for each reader.
-        self._has_waited = False  # The loop has run during this slice.
+        self._has_waited = True  # The loop has run during this slice. A new reader waits for its first page.
 
     async def end_slice(self) -> None:
         """A reader that has waited owes a busy loop nothing. In an idle loop, a yield is cheap and lets a signal act at once."""

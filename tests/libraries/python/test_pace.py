@@ -87,3 +87,19 @@ def test_a_stall_or_a_huge_load_does_not_make_a_reader_block_the_loop() -> None:
             for text in trace_each(load):
                 assert "r" * limit not in text, limit
     """)
+
+
+def test_short_reads_of_other_tasks_count_as_load() -> None:
+    """A web server may read a few records for each request."""
+    run("""
+        import contextlib
+        async def serve():
+            with contextlib.suppress(logbroker.Unavailable):  # The first step is enough.
+                await later.read(timeout=0).__anext__()
+        def start_requests(_):
+            for _ in range(5):
+                asyncio.ensure_future(serve())
+            return 10
+        for text in trace_each(start_requests):
+            assert 0.5 < text.count("r") / text.count("s") < 2, text.count("s")
+    """)
