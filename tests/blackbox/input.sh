@@ -14,14 +14,14 @@ print_bytes_read() {
 	sed -n 's/^pos:\t//p' /proc/self/fdinfo/4
 }
 
-# the_totals_count_each_whole_record_read FORMAT FRAMING: no write succeeds, so the producer never reaches the end of its input.
+# the_totals_count_each_whole_record_read FORMAT FRAMING [OPTION]: no write succeeds, so the producer never reads all input.
 the_totals_count_each_whole_record_read() {
 	local status=0 total
 	start_broker
 	prlimit --pid "$(pgrep -P "$broker" logworker)" --fsize=1:
 	seq -f "$1" 40000 >in
 	exec 4<in
-	logbroker produce --retry --wait-for-space --framing "$2" t <&4 2>produce.err &
+	logbroker produce --retry --wait-for-space --framing "${@:2}" t <&4 2>produce.err &
 	await grep -q 'waiting for space' produce.err
 	kill $!
 	wait $! || status=$?
@@ -76,6 +76,7 @@ cut_json_is_blamed_on_the_terminal() {
 
 check the_totals_count_each_whole_record_read '{%0999g}' lines
 check the_totals_count_each_whole_record_read '{"payload":"%0999g"}' jsonl
+check the_totals_count_each_whole_record_read $'{"payload":"%0999g"}\n{bad}' jsonl --on-bad-record=skip
 check the_totals_count_the_records_after_a_bad_one
 check only_a_cut_line_gets_a_warning command lines 4095 4095 0
 if command -v python3 >/dev/null; then

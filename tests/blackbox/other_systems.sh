@@ -104,6 +104,17 @@ a_user_is_asked_for() {
 	[ "$(grep -o '[^ ]*http[^ ]*' out.err || echo neither)" = "$1" ]
 }
 
+# A container has no package lists before the first update.
+root_chooses_the_parser_after_an_update() {
+	make_tree
+	fake id 'echo 0'
+	fake dpkg-query "[ \$2 = dpkg ]"
+	fake apt-cache '[ -e updated ] && echo Filename:'
+	fake apt-get "[ \$1 = update ] && touch updated"
+	fails_with 'apt-get could not install' ./quickstart
+	grep -q 'could not install.* libllhttp-dev' out.err
+}
+
 # configure_gets OPTIONS COMMAND...
 configure_gets() {
 	make_tree
@@ -145,6 +156,7 @@ for script in quickstart runtests; do
 	check a_user_is_asked_for neither libhttp-parser-dev libllhttp-dev $script
 	check a_user_is_asked_for neither libllhttp-dev libllhttp-dev $script
 done
+check root_chooses_the_parser_after_an_update
 check configure_gets CC= ./runtests
 check configure_gets '--enable-werror CC=' ./runtests gcc
 check configure_gets '--enable-werror --with-kafka CC=' CI=true ./runtests

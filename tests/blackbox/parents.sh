@@ -6,16 +6,16 @@ set -u
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
 
-# a_missing_parent_gets_one_warning KEY SED_COMMAND
+# a_missing_parent_gets_one_warning KEY SED_COMMAND [DIRECTORY]
 a_missing_parent_gets_one_warning() {
-	local warning="$1: the directory 'absent' does not exist"
+	local warning="$1: the directory '${3:-absent}' does not exist"
 	start_broker
 	sed -i "$2" broker.ini
 	logsupervisor -t -f broker.ini >check.err 2>&1
 	logbroker reload >reload.err
 	[ "$(cat check.err reload.err | grep -cF "$warning")" -eq 2 ]
 	grep -F "$warning" broker.err | grep -q warning
-	mkdir absent
+	mkdir "${3:-absent}"
 	[[ $(logsupervisor -t -f broker.ini 2>&1; logbroker reload) != *'does not exist'* ]]
 	stop_broker
 }
@@ -29,6 +29,7 @@ directories_that_the_start_creates_get_no_warning() {
 
 check a_missing_parent_gets_one_warning data_dir '/^data_dir/s|=.*|= absent/data/|'
 check a_missing_parent_gets_one_warning control '/^control/s|=.*|= absent/socket|'
+check a_missing_parent_gets_one_warning control '/^data_dir/s|=.*|= data|; /^control/s|=.*|= data/absent/socket|' data/absent
 check a_missing_parent_gets_one_warning listen '/^listen/s|=.*|= unix:absent/socket|'
 check a_missing_parent_gets_one_warning 'listen in [gateway]' '1i [gateway]\nlisten = unix:absent/socket'
 check directories_that_the_start_creates_get_no_warning

@@ -131,9 +131,9 @@ class Broker:
     def count(self, topic: str) -> int:
         return sum(int(line.split()[3]) for line in self.tool("topics", topic).splitlines()[1:])
 
-    def trim(self, topic: str, partition: int) -> None:
-        """Removes all records of the partition, as retention would."""
-        run("logbroker", "trim", "--all", "--apply", f"{topic}/{partition}")
+    def trim(self, topic: str, partition: int, before: int = 0) -> None:
+        """Removes all records of the partition, or the segments before an offset, as retention would."""
+        run("logbroker", "trim", f"--before={before}" if before else "--all", "--apply", f"{topic}/{partition}")
 
     @contextmanager
     def full_disk(self) -> Iterator[None]:

@@ -79,8 +79,8 @@ class Serve(Broker):
         check = subprocess.run(["logbroker", "-b", f"127.0.0.1:{NATIVE_PORT}", "ping", "--check"], capture_output=True)
         return b"closed" in check.stdout + check.stderr
 
-    def trim(self, topic: str, partition: int) -> None:
-        end = self.describe()[topic, partition]["watermark"]
+    def trim(self, topic: str, partition: int, before: int = 0) -> None:
+        end = before or self.describe()[topic, partition]["watermark"]
         self._set_start(topic, partition, end)
         require(lambda: self.describe()[topic, partition]["start"] == end, "serve to report the new log start")
 

@@ -116,6 +116,19 @@ def a_gap_during_the_run_is_counted_once_and_moves_no_end(scene: Scene) -> None:
     same(list_skips(scene), [3], "the warnings")
 
 
+@rule(36, ini="[log]\nsegment_bytes = 4KiB")
+def the_records_between_a_gap_and_the_end_are_read(scene: Scene) -> None:
+    for record in make_records(5, 4000):
+        scene.fill([record])
+    follower = scene.topic.follow(until="now", limit=2)
+    follower.do("next")
+    scene.fill(["later"])
+    scene.trim(0, before=4)
+    batches = take_rest(follower)
+    same([record[:2] for record in join(batches)], [[0, 4]], "the rest")
+    same(batches[0]["skipped"], 2, "skipped")
+
+
 @rule(36)
 def a_gap_at_the_end_is_saved_in_the_file_or_counted_by_a_later_batch(scene: Scene) -> None:
     scene.fill(["a"])

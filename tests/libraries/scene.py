@@ -133,8 +133,8 @@ class Scene(Case):
         """Appends the records to the partitions in turn."""
         self.broker.tool("produce", "events", stdin="\n".join(records).encode() + b"\n")
 
-    def trim(self, partition: int) -> None:
-        self.broker.trim("events", partition)
+    def trim(self, partition: int, before: int = 0) -> None:
+        self.broker.trim("events", partition, before)
 
     def set_partitions(self, count: int) -> None:
         with self.outage():

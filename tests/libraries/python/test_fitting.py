@@ -246,7 +246,9 @@ def test_an_append_that_gets_its_connection_too_late_says_that_it_waited() -> No
             for call in calls[:32]:
                 call.cancel()
             time.sleep(0.3)
-            return await asyncio.gather(*calls[32:], return_exceptions=True)
+            errors = await asyncio.gather(*calls[32:], return_exceptions=True)
+            assert [turns._free for turns in hung._turns.values()] == [32], "a late append has kept its turn"
+            return errors
         for error in asyncio.run(work()):
             assert isinstance(error, logbroker.Unavailable) and "waiting for a connection" in str(error), error
     """)
