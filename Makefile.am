@@ -32,6 +32,7 @@ version_objects = client/gateway/main.o client/kafka/options.o client/lib/liblog
 $(version_objects): $(top_srcdir)/configure.ac
 
 EXTRA_DIST = COPYING HACKING NEWS README README.md UPGRADING quickstart runtests .ci/run .clang-tidy .editorconfig ruff.toml
+EXTRA_DIST += .clang-format compile_flags.txt
 
 include common/Makefile.inc
 include common/config/Makefile.inc

@@ -4,12 +4,12 @@
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
 #
-# clang-tidy needs ten minutes for all files, so it does not repeat a run that has passed with the same input.
+# clang-tidy is slow, so it does not repeat a run that has passed with the same input.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 passed=${XDG_CACHE_HOME:-~/.cache}/logbroker/lint
 tidy=(clang-tidy --quiet)
-c_flags=(-x c -std=c11 -D_GNU_SOURCE -DPACKAGE_VERSION='"0"' -DLIBEXECDIR='"/"' -DSBINDIR='"/"' -I. -Iclient/lib)
+mapfile -t c_flags <compile_flags.txt
 
 list_files() {
 	local file
