@@ -90,9 +90,8 @@ python_git() {
 	git -C repository init -q
 	git -C repository add .
 	git -C repository -c user.name=test -c user.email=test@localhost commit -qm test
-	git -C repository tag TAG
 	grep -o 'logbroker @ git+[^ `]*' "$shared/python/README.md" |
-	    sed "s|https://[^@]*|file://localhost$PWD/repository|" >requirements.txt
+	    sed "s|https://[^@]*|file://localhost$PWD/repository|; s/COMMIT/$(git -C repository rev-parse HEAD)/" >requirements.txt
 	install_with_pip -r requirements.txt
 	check_program .venv/bin/python -W error program.py
 }
