@@ -31,7 +31,8 @@ version_objects = client/gateway/main.o client/kafka/options.o client/lib/liblog
 	client/gateway/answer.o supervisor/options.o supervisor/status/status.o worker/main.o
 $(version_objects): $(top_srcdir)/configure.ac
 
-EXTRA_DIST = COPYING HACKING NEWS README README.md UPGRADING quickstart runtests .ci/run .clang-tidy .editorconfig ruff.toml
+dist_doc_DATA = NEWS UPGRADING
+EXTRA_DIST = COPYING HACKING README README.md quickstart runtests .ci/run .clang-tidy .editorconfig ruff.toml
 EXTRA_DIST += .clang-format compile_flags.txt
 
 include common/Makefile.inc

@@ -48,6 +48,8 @@ wanted() {
 644 $DATADIR/bash-completion/completions/logbroker
 644 $DATADIR/bash-completion/completions/logsupervisor
 644 $DATADIR/zsh/site-functions/_logbroker
+644 ${EXAMPLESDIR%/*}/NEWS
+644 ${EXAMPLESDIR%/*}/UPGRADING
 644 $EXAMPLESDIR/produce.c
 644 $EXAMPLESDIR/follow.c
 644 $EXAMPLESDIR/relay.c
