@@ -17,7 +17,8 @@ as_postgres=()
 
 # make_postgres DIRECTORY: unpacks the programs and creates a cluster there. Sets PATH and the variables of libpq.
 make_postgres() {
-	local cache=${XDG_CACHE_HOME:-~/.cache}/logbroker/postgresql package
+	local cache package
+	cache=${XDG_CACHE_HOME:-~/.cache}/logbroker/postgresql-$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 	mkdir -p "$cache" "$1/cluster" || return
 	[ -e "$cache/complete" ] || (cd "$cache" && download_postgres) || return
 	for package in "$cache"/*.deb; do

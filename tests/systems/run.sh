@@ -43,7 +43,9 @@ run_both_commands() {
 	echo "| $system: $(tail -n 1 "$directory/output")"
 }
 
+# A package that has lost its name is our fault, not the archive's.
 skip_broken_archive() {
+	! grep -qsE 'Unable to locate package|no installation candidate' "$directory/output" || exit 1
 	echo "SKIPPED $system: the archive of Debian unstable is broken; the log has the error"
 	exit 0
 }
@@ -62,8 +64,8 @@ try_unstable() {
 	make_root /home/user/logbroker
 	# The index of unstable expires after a week, and a mirror may be older. apt still checks its signature.
 	echo 'Acquire::Check-Valid-Until "false";' >"$root/etc/apt/apt.conf.d/old-mirror"
-	enter sh -c "$clone/runtests --packages && apt-get install -y --no-install-recommends passwd rust-coreutils" ||
-	    skip_broken_archive
+	enter sh -c "$clone/runtests --packages && apt-get install -y --no-install-recommends passwd rust-coreutils" 2>&1 |
+	    tee "$directory/output" || skip_broken_archive
 	enter test -x $coreutils/tail
 	enter sh -c 'useradd --user-group user && chown -R user: /home/user && chmod 750 /home/user'
 	# Tests set LD_PRELOAD themselves.
