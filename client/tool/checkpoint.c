@@ -310,6 +310,10 @@ take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
 		return cannot_read(checkpoint);
 	if (result != TOOL_DONE || ended)
 		return result;
+	if (line.filled == 0 && ftell(file) < 0) {
+		tool_say("%s: the pipe has no position", checkpoint->path);
+		return TOOL_USAGE;
+	}
 	if (line.filled == 0) {
 		tool_say("%s: the file is empty; remove it to start without saved positions", checkpoint->path);
 		return TOOL_USAGE;
