@@ -12,7 +12,7 @@ import sys
 import time
 
 import psycopg
-from psycopg import errors, sql
+from psycopg import conninfo, errors, sql
 
 import logbroker
 
@@ -21,7 +21,7 @@ SMALL_BATCH_BYTES = 100_000
 GATHER_SECONDS = 0.2  # The pause after a small batch, so that the next commit has more records.
 YIELD_SECONDS = 2  # The pause after another copy has moved the position.
 
-# Partition and offset are no key: a broker that was restored from a backup uses offsets again.
+# Partition and offset are not unique: a broker that was restored from a backup uses offsets again.
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS {records} (
     log_partition integer NOT NULL,
@@ -38,9 +38,12 @@ CREATE TABLE {position} (
     topic text PRIMARY KEY,
     position text
 );
+"""
 
--- Returns why a record is no jsonb, or NULL. It uses no table, so a wrong schema cannot refuse a record.
-CREATE OR REPLACE FUNCTION {check}(data bytea) RETURNS text LANGUAGE plpgsql AS $$
+# Returns why a record is refused, or NULL. It uses no table, so a wrong schema cannot refuse a record.
+# If your columns need more than valid JSON, test that here, as in: PERFORM (converted->>'customer')::integer;
+CHECK = """
+CREATE FUNCTION pg_temp.refusal(data bytea) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
     converted jsonb;
     detail text;
@@ -54,7 +57,7 @@ END $$;
 """
 
 # COPY fails with one of these at a bad record, but also at a column of the wrong type.
-CONVERSION_ERRORS = (errors.DataError, errors.ProgramLimitExceeded, errors.StatementTooComplex)
+CONVERSION_ERRORS = (errors.DataError, errors.IntegrityError, errors.ProgramLimitExceeded, errors.StatementTooComplex)
 
 
 def format_rows(records: list[logbroker.Record]) -> bytes:
@@ -77,7 +80,6 @@ class Tables:
             "records": sql.Identifier(*schema, name),
             "refused": sql.Identifier(*schema, name + "_refused"),
             "position": sql.Identifier(*schema, name + "_position"),
-            "check": sql.Identifier(*schema, name + "_check"),
         }
 
     def compose(self, statement: str) -> sql.Composed:
@@ -87,13 +89,16 @@ class Tables:
         return self.db.execute(self.compose(statement), values or None)
 
     def prepare(self) -> None:
-        """Create the tables at the first start. Later starts need no right to create anything."""
+        """Create the tables at the first start. Later starts need no right to create tables."""
+        self.db.execute(CHECK)
         name = self.names["position"].as_string(self.db)
         # Two copies may start together. A transaction sees the other's tables only if it begins after the lock.
         self.execute("SELECT pg_advisory_lock(hashtext(%s))", name)
         with self.db.transaction():
             if self.execute("SELECT to_regclass(%s)", name).fetchone() == (None,):
                 self.execute(SCHEMA)
+                if self.execute("SELECT 1 FROM {records} LIMIT 1").fetchone():
+                    sys.exit(f"the table has rows, but {name} is missing; restore that position, or empty the table")
             self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
         self.execute("SELECT pg_advisory_unlock(hashtext(%s))", name)
 
@@ -126,10 +131,10 @@ class Tables:
             copy.write(format_rows(records))
 
     def set_aside_refused(self, records: list[logbroker.Record]) -> list[logbroker.Record]:
-        """Store the records that are no jsonb in their own table, and return the others."""
+        """Store the records that CHECK refuses in their own table, and return the others."""
         check = """
-            SELECT number - 1, {check}(data) FROM unnest(%b::bytea[]) WITH ORDINALITY AS batch (data, number)
-            WHERE {check}(data) IS NOT NULL"""
+            SELECT number - 1, pg_temp.refusal(data) FROM unnest(%b::bytea[]) WITH ORDINALITY AS batch (data, number)
+            WHERE pg_temp.refusal(data) IS NOT NULL"""
         reasons: dict[int, str] = dict(self.execute(check, [record.data for record in records]).fetchall())
         statement = self.compose("COPY {refused} (log_partition, log_offset, data, reason) FROM STDIN")
         with self.db.cursor().copy(statement) as copy:
@@ -152,8 +157,9 @@ class Loader:
         self.follower: logbroker.Follower | None = None
         self.is_stopped = False
 
-    def stop(self, *_signal: object) -> None:
-        """End `run` after the current batch."""
+    def stop(self, number: int, _frame: object) -> None:
+        """End `run` after the current batch. A second signal ends the process at once, which loses nothing."""
+        signal.signal(number, signal.SIG_DFL)
         self.is_stopped = True
         if self.follower:
             self.follower.stop()
@@ -184,7 +190,12 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("database", help="such as dbname=shop or postgresql://user@host/shop; put a password into ~/.pgpass")
     parser.add_argument("table", help="the first start creates TABLE, TABLE_refused and TABLE_position")
     parser.add_argument("--until", metavar="TIME", help='exit after the records up to this time, such as "now"')
-    return parser.parse_args()
+    arguments = parser.parse_args()
+    try:
+        conninfo.conninfo_to_dict(arguments.database)
+    except psycopg.Error:  # Its text could show a password.
+        sys.exit("the database must be like dbname=shop or postgresql://user@host/shop")
+    return arguments
 
 
 def main() -> None:

@@ -44,6 +44,7 @@ EXEMPT = {
     Display("README.md", "events.consumer"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
     File("client/examples/load_postgres.py"): "tests/postgres runs it, and tests/libraries has the mishaps",
     Display("logbroker-operations.7", "/dev/stdin"): "tests/postgres runs it",
+    Display(PAGE, "GENERATED"): "tests/postgres runs it",
     Display(LIBRARIES, "tls=None"): "a list of calls",
     **dict.fromkeys(RECIPES, "tests/clients/recipes.sh runs it, and tests/libraries has the mishaps"),
     **dict.fromkeys(SERVICES, "tests/clients/services.sh runs it, and tests/libraries has the mishaps"),

@@ -34,7 +34,7 @@ with_servers() {
 }
 
 start_loader() {
-	/usr/bin/python3 "$program" "http://$gateway/topics/orders" '' "${table:-orders}" "$@" 2>>loader.err &
+	/usr/bin/python3 "$program" "http://$gateway/topics/orders" "${database:-}" "${table:-orders}" "$@" 2>>loader.err &
 	loader=$!
 }
 
@@ -139,6 +139,32 @@ a_database_in_another_encoding_is_refused() {
 	loader_fails_with UTF-8
 }
 
+a_table_without_its_position_is_not_loaded_again() {
+	produce 1 5
+	load_all
+	sql 'DROP TABLE orders_position'
+	for _ in 1 2; do
+		start_loader --until now
+		loader_fails_with 'is missing'
+	done
+	tables_equal_the_log
+}
+
+a_malformed_database_does_not_show_its_password() {
+	database=postgresql+psycopg://test:secret@/shop start_loader
+	loader_fails_with 'must be like'
+	[[ $(<loader.err) != *secret* ]]
+}
+
+an_adapted_check_sets_aside_what_a_column_refuses() {
+	load_all
+	print_example GENERATED logbroker-tutorial.7 | sed "s/\\\\(aq/'/g" | psql -q -v ON_ERROR_STOP=1
+	printf '{"customer":%s}\n' 7 '"bob"' | logbroker produce orders
+	sed "s/RETURN NULL;/$(grep -o 'PERFORM.*' "$program") &/" "$program" >adapted.py
+	program=adapted.py load_all
+	gives '7|t' "SELECT customer, reason ~ 'bob' FROM orders, orders_refused"
+}
+
 a_name_stays_text() {
 	produce 1 5
 	sql 'CREATE SCHEMA shop'
@@ -184,6 +210,9 @@ the_manual_loads_a_topic_and_shows_the_lag() {
 	produce 71 75
 	type_commands /dev/stdin logbroker-operations.7 >report
 	[ "$(awk 'NR == 1 { while ($++i != "LAG" && i < NF); } { sum += $i } END { print sum }' report)" = 5 ]
+	PGDATABASE=shop sql 'UPDATE orders_position SET position = NULL'
+	if type_commands /dev/stdin logbroker-operations.7 2>report.err; then return 1; fi
+	grep -q 'has no position' report.err
 }
 
 the_database_outlives_a_restore_of_the_broker() {
@@ -203,16 +232,37 @@ the_database_outlives_a_restore_of_the_broker() {
 	gives '30|30|20' 'SELECT count(*), count(DISTINCT data), count(DISTINCT log_offset) FROM orders'
 }
 
+lock_position() {
+	PGAPPNAME=holder sql 'BEGIN; SELECT FROM orders_position FOR UPDATE; SELECT pg_sleep(600)' >/dev/null 2>&1 &
+	await slowly gives 1 "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+}
+
+await_blocked() {
+	await slowly gives "$1" "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^UPDATE'"
+}
+
+has_ended_after_signal() {
+	! kill "$loader" 2>/dev/null
+}
+
+a_second_signal_ends_a_blocked_loader() {
+	load_all
+	produce 1 5
+	lock_position
+	start_loader
+	await_blocked 1
+	await slowly has_ended_after_signal
+}
+
 # Makes two loaders hold the same batch: a lock stops both at their UPDATE.
 race_two_loaders() {
 	local first
 	sql "ALTER DATABASE $PGDATABASE SET default_transaction_isolation = serializable"
-	PGAPPNAME=holder sql 'BEGIN; SELECT FROM orders_position FOR UPDATE; SELECT pg_sleep(600)' >/dev/null 2>&1 &
-	await slowly gives 1 "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+	lock_position
 	start_loader --until now
 	first=$loader
 	start_loader --until now
-	await slowly gives 2 "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^UPDATE'"
+	await_blocked 2
 	gives t "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'holder'"
 	wait "$first"
 	wait "$loader"
@@ -226,6 +276,34 @@ two_loaders_double_nothing() {
 	race_two_loaders
 	grep -q 'another copy' loader.err
 	tables_equal_the_log
+}
+
+# A lock on the catalog stops both before either has created a table.
+two_first_starts_may_overlap() {
+	local first
+	produce 1 10
+	PGAPPNAME=holder sql 'BEGIN; LOCK pg_type IN SHARE MODE; SELECT pg_sleep(600)' >/dev/null 2>&1 &
+	await slowly gives 1 "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+	start_loader --until now
+	first=$loader
+	start_loader --until now
+	await slowly gives 2 "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND usename = 'test'"
+	gives t "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'holder'"
+	wait "$first"
+	wait "$loader"
+	tables_equal_the_log
+}
+
+a_loader_that_has_lost_a_race_stops_at_a_signal() {
+	produce 1 10
+	start_loader
+	await slowly has_caught_up
+	sql 'UPDATE orders_position SET position = NULL'
+	produce 11 20
+	await grep -q 'another copy' loader.err
+	kill "$loader"
+	await slowly test ! -e "/proc/$loader"
+	wait "$loader"
 }
 
 kill_postgres() {
@@ -314,11 +392,17 @@ check with_servers a_wrong_schema_refuses_no_record 'orders ALTER data TYPE inte
     'orders ALTER data TYPE jsonb USING NULL'
 check with_servers a_wrong_schema_refuses_no_record 'orders RENAME TO gone' '"orders" does not exist' 'gone RENAME TO orders'
 check with_servers a_database_in_another_encoding_is_refused
+check with_servers a_table_without_its_position_is_not_loaded_again
+check with_servers a_malformed_database_does_not_show_its_password
+check with_servers an_adapted_check_sets_aside_what_a_column_refuses
+check with_servers a_second_signal_ends_a_blocked_loader
 check with_servers a_name_stays_text
 check with_servers an_outage_of_the_database_ends_the_loader
 check with_servers the_manual_loads_a_topic_and_shows_the_lag
 check with_servers the_database_outlives_a_restore_of_the_broker
 check with_servers a_trickle_shares_commits
+check with_servers two_first_starts_may_overlap
+check with_servers a_loader_that_has_lost_a_race_stops_at_a_signal
 check with_servers two_loaders_double_nothing 0
 check with_servers two_loaders_double_nothing 500
 check with_servers without_the_guard_records_are_doubled race_two_loaders
