@@ -169,13 +169,15 @@ run_i386() {
 }
 
 # Builds the product and every test. The libraries that librdkafka needs are missing, so its programs cannot run.
+# Some tests replace functions of libevent, which is static here.
 build_arm64() {
 	local usr=$PWD/build/arm64/libraries/usr
 	local lib=$usr/lib/aarch64-linux-gnu
 	[ -e build/arm64/libraries/unpacked ] || run libraries tests/unit/cross_libraries.sh build/arm64/libraries arm64 \
 	    check libsubunit-dev librdkafka-dev librdkafka1 || return
 	configure arm64 aarch64-linux-gnu-gcc -O0 --host=aarch64-linux-gnu --disable-shared CPPFLAGS="-I$usr/include" \
-	    PKG_CONFIG=pkg-config PKG_CONFIG_LIBDIR="$lib/pkgconfig" LDFLAGS="-L$lib -Wl,--allow-shlib-undefined" \
+	    PKG_CONFIG=pkg-config PKG_CONFIG_LIBDIR="$lib/pkgconfig" \
+	    LDFLAGS="-L$lib -Wl,--allow-shlib-undefined,--allow-multiple-definition" \
 	    RDKAFKA_CFLAGS=' ' RDKAFKA_LIBS="$lib/librdkafka.so.1" && build_tests arm64 -O0 check TESTS=
 }
 
