@@ -19,62 +19,62 @@ suites += %D%/test_powercut_model %D%/test_disks %D%/test_journal_files %D%/test
 %C%_test_order_SOURCES = %D%/test_order.c %D%/order_check.h %D%/order_check.c %D%/order_trace.h %D%/order_trace.c \
 	%D%/format1.h %D%/format1.c
 
-# Libraries for LD_PRELOAD, built as programs. -XCClinker passes -shared by libtool to the compiler.
+# Libraries for LD_PRELOAD, built as programs. -Wc hides -shared from libtool, which refuses it after --disable-shared.
 test_helpers += \
 	%D%/wallclock.so %D%/coldread.so %D%/powercut.so %D%/faults.so %D%/order.so %D%/badsync.so \
 	%D%/nfs_preload.so %D%/stall.so %D%/interrupt.so
 %C%_interrupt_so_SOURCES = %D%/interrupt_preload.c
 %C%_interrupt_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_interrupt_so_LDFLAGS = -XCClinker -shared
+%C%_interrupt_so_LDFLAGS = -Wc,-shared
 %C%_interrupt_so_LDADD =
 %C%_wallclock_so_SOURCES = %D%/wallclock.c
 # Shells load it too, and they have no sanitizer's runtime.
 %D%/wallclock.o: %D%/wallclock.c tests/kit/clockhold.h
 	$(AM_V_CC)$(COMPILE) -fPIC -fno-sanitize=all -c -o $@ $(srcdir)/%D%/wallclock.c
-%C%_wallclock_so_LDFLAGS = -XCClinker -shared
+%C%_wallclock_so_LDFLAGS = -Wc,-shared
 %C%_wallclock_so_LDADD =
 %C%_coldread_so_SOURCES = %D%/coldread.c
 %C%_coldread_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_coldread_so_LDFLAGS = -XCClinker -shared
+%C%_coldread_so_LDFLAGS = -Wc,-shared
 %C%_coldread_so_LDADD =
 %C%_powercut_so_SOURCES = %D%/powercut_preload.c %D%/powercut_events.h %D%/powercut_recorder.h %D%/powercut_recorder.c
 %C%_powercut_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_powercut_so_LDFLAGS = -XCClinker -shared
+%C%_powercut_so_LDFLAGS = -Wc,-shared
 %C%_powercut_so_LDADD =
 %C%_faults_so_SOURCES = %D%/faults_preload.c %D%/faults.h
 %C%_faults_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_faults_so_LDFLAGS = -XCClinker -shared
+%C%_faults_so_LDFLAGS = -Wc,-shared
 %C%_faults_so_LDADD =
 %C%_order_so_SOURCES = %D%/order_preload.c
 %C%_order_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_order_so_LDFLAGS = -XCClinker -shared
+%C%_order_so_LDFLAGS = -Wc,-shared
 %C%_order_so_LDADD =
 %C%_badsync_so_SOURCES = %D%/badsync.c
 %C%_badsync_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_badsync_so_LDFLAGS = -XCClinker -shared
+%C%_badsync_so_LDFLAGS = -Wc,-shared
 %C%_badsync_so_LDADD =
 test_helpers += %D%/resolver.so
 %C%_resolver_so_SOURCES = %D%/resolver_preload.c
 %C%_resolver_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_resolver_so_LDFLAGS = -XCClinker -shared
+%C%_resolver_so_LDFLAGS = -Wc,-shared
 %C%_resolver_so_LDADD =
 %C%_nfs_preload_so_SOURCES = %D%/nfs_preload.c
 %C%_nfs_preload_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_nfs_preload_so_LDFLAGS = -XCClinker -shared
+%C%_nfs_preload_so_LDFLAGS = -Wc,-shared
 %C%_nfs_preload_so_LDADD =
 test_helpers += %D%/nocase.so
 %C%_nocase_so_SOURCES = %D%/nocase_preload.c
 %C%_nocase_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_nocase_so_LDFLAGS = -XCClinker -shared
+%C%_nocase_so_LDFLAGS = -Wc,-shared
 %C%_nocase_so_LDADD =
 test_helpers += %D%/names.so
 %C%_names_so_SOURCES = %D%/names_preload.c
 %C%_names_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_names_so_LDFLAGS = -XCClinker -shared
+%C%_names_so_LDFLAGS = -Wc,-shared
 %C%_names_so_LDADD =
 %C%_stall_so_SOURCES = %D%/stall_preload.c
 %C%_stall_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_stall_so_LDFLAGS = -XCClinker -shared
+%C%_stall_so_LDFLAGS = -Wc,-shared
 %C%_stall_so_LDADD =
 
 # Checks that the power-cut tester notices planted mistakes. Too slow for make check.

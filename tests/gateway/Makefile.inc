@@ -24,5 +24,5 @@ endif
 %C%_test_topic_SOURCES = %D%/test_topic.c %D%/topic_kit.c
 %C%_slowlog_so_SOURCES = %D%/slowlog_preload.c
 %C%_slowlog_so_CFLAGS = $(AM_CFLAGS) -fPIC
-%C%_slowlog_so_LDFLAGS = -XCClinker -shared
+%C%_slowlog_so_LDFLAGS = -Wc,-shared
 %C%_slowlog_so_LDADD =
