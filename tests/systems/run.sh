@@ -45,7 +45,10 @@ run_both_commands() {
 
 # A package that has lost its name is our fault, not the archive's.
 skip_broken_archive() {
-	! grep -qsE 'Unable to locate package|no installation candidate' "$directory/output" || exit 1
+	local output=$directory/output
+	if grep -qsE 'Unable to locate package|no installation candidate' "$output" && ! grep -q 'Failed to fetch' "$output"; then
+		exit 1
+	fi
 	echo "SKIPPED $system: the archive of Debian unstable is broken; the log has the error"
 	exit 0
 }
