@@ -41,7 +41,8 @@ CREATE TABLE {position} (
 """
 
 # Returns why a record is refused, or NULL. It uses no table, so a wrong schema cannot refuse a record.
-# If your columns need more than valid JSON, test that here, as in: PERFORM (converted->>'customer')::integer;
+# It runs only after COPY has failed, so it must refuse exactly what the table does. For a NOT NULL column of your own, add:
+#   IF (converted->>'customer')::integer IS NULL THEN RETURN 'no customer'; END IF;
 CHECK = """
 CREATE FUNCTION pg_temp.refusal(data bytea) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
@@ -89,7 +90,7 @@ class Tables:
         return self.db.execute(self.compose(statement), values or None)
 
     def prepare(self) -> None:
-        """Create the tables at the first start. Later starts need no right to create tables."""
+        """Create the tables at the first start. Later starts create only the temporary function."""
         self.db.execute(CHECK)
         name = self.names["position"].as_string(self.db)
         # Two copies may start together. A transaction sees the other's tables only if it begins after the lock.
@@ -97,15 +98,18 @@ class Tables:
         with self.db.transaction():
             if self.execute("SELECT to_regclass(%s)", name).fetchone() == (None,):
                 self.execute(SCHEMA)
-                if self.execute("SELECT 1 FROM {records} LIMIT 1").fetchone():
-                    sys.exit(f"the table has rows, but {name} is missing; restore that position, or empty the table")
-            self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
+            added = self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
+            if added.rowcount == 1 and self.has_rows():
+                sys.exit(f"the tables have rows, but {name} lacks {self.topic}; restore that position, or empty all three tables")
         self.execute("SELECT pg_advisory_unlock(hashtext(%s))", name)
+
+    def has_rows(self) -> bool:
+        return self.execute("SELECT 1 FROM {records} UNION ALL SELECT 1 FROM {refused} LIMIT 1").fetchone() is not None
 
     def read_position(self) -> str | None:
         row = self.execute("SELECT position FROM {position} WHERE topic = %s", self.topic).fetchone()
         if row is None:
-            sys.exit(f"the position of {self.topic} was deleted; the next start loads the whole topic again")
+            sys.exit(f"the position of {self.topic} was deleted; restore it")
         position: str | None = row[0]
         return position
 
@@ -157,9 +161,10 @@ class Loader:
         self.follower: logbroker.Follower | None = None
         self.is_stopped = False
 
-    def stop(self, number: int, _frame: object) -> None:
+    def stop(self, *_signal: object) -> None:
         """End `run` after the current batch. A second signal ends the process at once, which loses nothing."""
-        signal.signal(number, signal.SIG_DFL)
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
         self.is_stopped = True
         if self.follower:
             self.follower.stop()

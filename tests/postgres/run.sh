@@ -139,13 +139,14 @@ a_database_in_another_encoding_is_refused() {
 	loader_fails_with UTF-8
 }
 
+# a_table_without_its_position_is_not_loaded_again RECORD STATEMENT
 a_table_without_its_position_is_not_loaded_again() {
-	produce 1 5
+	produce "$1" "$1"
 	load_all
-	sql 'DROP TABLE orders_position'
+	sql "$2 orders_position"
 	for _ in 1 2; do
 		start_loader --until now
-		loader_fails_with 'is missing'
+		loader_fails_with 'have rows'
 	done
 	tables_equal_the_log
 }
@@ -159,10 +160,11 @@ a_malformed_database_does_not_show_its_password() {
 an_adapted_check_sets_aside_what_a_column_refuses() {
 	load_all
 	print_example GENERATED logbroker-tutorial.7 | sed "s/\\\\(aq/'/g" | psql -q -v ON_ERROR_STOP=1
-	printf '{"customer":%s}\n' 7 '"bob"' | logbroker produce orders
-	sed "s/RETURN NULL;/$(grep -o 'PERFORM.*' "$program") &/" "$program" >adapted.py
+	sql 'ALTER TABLE orders ALTER customer SET NOT NULL'
+	printf '{"customer":%s}\n' 7 null '"bob"' | logbroker produce orders/0
+	sed "s/RETURN NULL;/$(grep -o 'IF (converted.*' "$program") &/" "$program" >adapted.py
 	program=adapted.py load_all
-	gives '7|t' "SELECT customer, reason ~ 'bob' FROM orders, orders_refused"
+	gives '7|2' 'SELECT customer, count(*) FROM orders, orders_refused GROUP BY customer'
 }
 
 a_name_stays_text() {
@@ -392,7 +394,8 @@ check with_servers a_wrong_schema_refuses_no_record 'orders ALTER data TYPE inte
     'orders ALTER data TYPE jsonb USING NULL'
 check with_servers a_wrong_schema_refuses_no_record 'orders RENAME TO gone' '"orders" does not exist' 'gone RENAME TO orders'
 check with_servers a_database_in_another_encoding_is_refused
-check with_servers a_table_without_its_position_is_not_loaded_again
+check with_servers a_table_without_its_position_is_not_loaded_again 1 'DROP TABLE'
+check with_servers a_table_without_its_position_is_not_loaded_again 100 'DELETE FROM'
 check with_servers a_malformed_database_does_not_show_its_password
 check with_servers an_adapted_check_sets_aside_what_a_column_refuses
 check with_servers a_second_signal_ends_a_blocked_loader
