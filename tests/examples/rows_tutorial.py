@@ -39,12 +39,15 @@ RECIPES = [
     *(Display("logbroker-operations.7", text) for text in ("send_mail", "User=mailer")),
     Display(LIBRARIES, "expect=end"),
 ]
+POSTGRES = [
+    *(Display(PAGE, text) for text in ("load_postgres.py", "GENERATED")),
+    *(Display("logbroker-operations.7", text) for text in ("/dev/stdin", "UPDATE")),
+]
 EXEMPT = {
     Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",
     Display("README.md", "events.consumer"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
     File("client/examples/load_postgres.py"): "tests/postgres runs it, and tests/libraries has the mishaps",
-    Display("logbroker-operations.7", "/dev/stdin"): "tests/postgres runs it",
-    Display(PAGE, "GENERATED"): "tests/postgres runs it",
+    **dict.fromkeys(POSTGRES, "tests/postgres runs it"),
     Display(LIBRARIES, "tls=None"): "a list of calls",
     **dict.fromkeys(RECIPES, "tests/clients/recipes.sh runs it, and tests/libraries has the mishaps"),
     **dict.fromkeys(SERVICES, "tests/clients/services.sh runs it, and tests/libraries has the mishaps"),
