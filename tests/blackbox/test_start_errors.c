@@ -80,7 +80,8 @@ static const char *const first_processes[] = {
 	"kill $first; exec 3>&-; wait $! || status=$?; test $status = 143",
 
 	/* LeakSanitizer looks for its process in /proc. A container may refuse the mount. */
-	"mkfifo pipe; unshare -mpf --kill-child sh -c 'mount -t proc proc /proc; (cat pipe &); exec logsupervisor -f broker.ini' &\n"
+	"mkfifo pipe; unshare -mpf --kill-child sh -c 'mount -t proc proc /proc; "
+	"(cat pipe &); exec logsupervisor -f broker.ini' &\n"
 	"until logbroker status --check; do kill -0 $!; sleep 0.05; done; first=$(tr -d ' ' </proc/$!/task/$!/children)\n"
 	"count() { wc -w </proc/$first/task/$first/children; }; before=$(count); : >pipe\n"
 	"until test $(count) -lt $before; do sleep 0.05; done; logbroker restart-worker 0; kill $first; wait $!",
