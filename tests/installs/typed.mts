@@ -37,7 +37,8 @@ export async function consume(events: Topic): Promise<void> {
 	const { partition, offset } = await events.appendBatch(["one", "two"], { key: "alice" });
 	events.read({ partitions: [partition], offsets: { [partition]: offset }, until: new Date() });
 	events.follow({ offsets: await events.offsets({ at: "now" }), name: "sink" });
-	events.follow({ until: "now" }); // wrong
+	events.follow({ until: "now" });
+	events.follow({ at: "now" }); // wrong
 	events.consumer("mailer", { share: 1 }); // wrong
 	const consumer = events.consumer("mailer", { share: [1, 3], until: "now" });
 	await consumer.run(async (record) => console.log(record.data.toString()));

@@ -187,8 +187,8 @@ run_arm64() {
 
 part_portable() {
 	run portable tests/unit/portable.sh
-	build_gcc && build_i386 && run i386 run_i386 &&
-	    build_arm64 && run arm64 run_arm64 tests/unit/test_codec
+	build_gcc && build_i386 && run i386 run_i386
+	build_arm64 && run arm64 run_arm64 tests/unit/test_codec
 }
 
 check_archive() {
@@ -297,7 +297,7 @@ configure_oldlibc() (
 	local top=$PWD tools=$PWD/build/oldlibc/tools
 	local libc=$tools/compiler/x86_64-conda-linux-gnu/sysroot/lib64
 	mkdir -p build/oldlibc/source && cd build/oldlibc/source &&
-	    ln -sf "$top"/{client,common,debian,etc,man,supervisor,tests,worker,Makefile.am,configure.ac} . &&
+	    ln -sf "$top"/{client,common,debian,etc,man,supervisor,tests,worker,Makefile.am,configure.ac,NEWS,UPGRADING} . &&
 	    PATH=$tools/others/bin:$PATH ACLOCAL_PATH=/usr/share/aclocal autoreconf -i && cd .. || return
 	CONFIG_SHELL=/bin/sh source/configure -q --enable-werror --with-gateway --with-kafka --with-http-parser=http-parser \
 	    CC="$tools/compiler/bin/x86_64-conda-linux-gnu-gcc -B$tools/bin" CFLAGS=-O0 CPPFLAGS="-I$tools/include" \
