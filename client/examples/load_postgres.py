@@ -41,7 +41,8 @@ CREATE TABLE {position} (
 """
 
 # Returns why a record is refused, or NULL. It uses no table, so a wrong schema cannot refuse a record.
-# It runs only after COPY has failed, so it must refuse exactly what the table does. For a NOT NULL column of your own, add:
+# It runs only after COPY has failed, so it must refuse exactly what the table does.
+# For a NOT NULL column of your own, add a line like this before RETURN NULL:
 #   IF (converted->>'customer')::integer IS NULL THEN RETURN 'no customer'; END IF;
 CHECK = """
 CREATE FUNCTION pg_temp.refusal(data bytea) RETURNS text LANGUAGE plpgsql AS $$
@@ -100,7 +101,8 @@ class Tables:
                 self.execute(SCHEMA)
             added = self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
             if added.rowcount == 1 and self.has_rows():
-                sys.exit(f"the tables have rows, but {name} lacks {self.topic}; restore that position, or empty all three tables")
+                problem = f"the tables have rows, but {name} lacks the topic {self.topic}"
+                sys.exit(f"{problem}; check the URL, use another table, or restore that position")
         self.execute("SELECT pg_advisory_unlock(hashtext(%s))", name)
 
     def has_rows(self) -> bool:

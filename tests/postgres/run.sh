@@ -34,7 +34,8 @@ with_servers() {
 }
 
 start_loader() {
-	/usr/bin/python3 "$program" "http://$gateway/topics/orders" "${database:-}" "${table:-orders}" "$@" 2>>loader.err &
+	/usr/bin/python3 "$program" "http://$gateway/topics/${topic:-orders}" "${database:-}" "${table:-orders}" "$@" \
+	    2>>loader.err &
 	loader=$!
 }
 
@@ -151,6 +152,15 @@ a_table_without_its_position_is_not_loaded_again() {
 	tables_equal_the_log
 }
 
+a_mistyped_topic_is_named_and_changes_nothing() {
+	produce 1 5
+	load_all
+	topic=order start_loader --until now
+	loader_fails_with 'topic order; check the URL'
+	gives orders 'SELECT topic FROM orders_position'
+	tables_equal_the_log
+}
+
 a_malformed_database_does_not_show_its_password() {
 	database=postgresql+psycopg://test:secret@/shop start_loader
 	loader_fails_with 'must be like'
@@ -160,7 +170,6 @@ a_malformed_database_does_not_show_its_password() {
 an_adapted_check_sets_aside_what_a_column_refuses() {
 	load_all
 	print_example GENERATED logbroker-tutorial.7 | sed "s/\\\\(aq/'/g" | psql -q -v ON_ERROR_STOP=1
-	sql 'ALTER TABLE orders ALTER customer SET NOT NULL'
 	printf '{"customer":%s}\n' 7 null '"bob"' | logbroker produce orders/0
 	sed "s/RETURN NULL;/$(grep -o 'IF (converted.*' "$program") &/" "$program" >adapted.py
 	program=adapted.py load_all
@@ -396,6 +405,7 @@ check with_servers a_wrong_schema_refuses_no_record 'orders RENAME TO gone' '"or
 check with_servers a_database_in_another_encoding_is_refused
 check with_servers a_table_without_its_position_is_not_loaded_again 1 'DROP TABLE'
 check with_servers a_table_without_its_position_is_not_loaded_again 100 'DELETE FROM'
+check with_servers a_mistyped_topic_is_named_and_changes_nothing
 check with_servers a_malformed_database_does_not_show_its_password
 check with_servers an_adapted_check_sets_aside_what_a_column_refuses
 check with_servers a_second_signal_ends_a_blocked_loader
