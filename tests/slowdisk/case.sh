@@ -79,6 +79,7 @@ measure_disk() {
 start_topics() {
 	topics="busy = $1"$'\nwritten = 1\nforced = 1\n[topic written]\ngroup = 0\n[topic forced]\ngroup = 0'
 	[ "$1" -gt 1 ] || topics+=$'\n[topic busy]\ngroup = 0'
+	[ -z "${WRITE_MODE:-}" ] || topics+=$'\n[log]\nwrite_mode = '$WRITE_MODE
 	start_broker
 }
 

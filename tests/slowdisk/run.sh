@@ -12,6 +12,7 @@
 #   reserved-dd     reserved blocks do not refuse the file of another program
 #
 # case.sh has the cases and their limits, and figures.jq explains the columns. LOGBROKER_TEST_KEEP=1 keeps the logs and samples.
+# WRITE_MODE sets write_mode for a backlog.
 set -u
 here=$(dirname "$(realpath "$0")")
 LOGBROKER_BUILD=$(realpath "${LOGBROKER_BUILD:-.}")

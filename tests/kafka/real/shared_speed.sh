@@ -57,9 +57,11 @@ shared_keeps_80_percent_of_the_rate() {
 		done
 		sides=("${sides[1]}" "${sides[0]}")
 	done
-	percent=$(paste shared.rates plain.rates | awk '{ print int(100 * $1 / $2) }' | print_median)
+	paste shared.rates plain.rates | awk '{ print int(100 * $1 / $2) }' | sort -n >percents
+	percent=$(print_median <percents)
 	echo "kafka: $1 on $2 partitions, median records/s: shared $(print_median <shared.rates)," \
-	    "plain $(print_median <plain.rates): $percent %; peak $(peak_mib "${serve_of[shared]}") MiB"
+	    "plain $(print_median <plain.rates): $percent % ($(head -n 1 percents)-$(tail -n 1 percents));" \
+	    "peak $(peak_mib "${serve_of[shared]}") MiB"
 	for side in "${sides[@]}"; do
 		[ "$(logbroker topics -b "${address_of[$side]}" -o jsonl | jq -s 'map(.watermark) | add')" -eq \
 		    $(((warmup + round) * records)) ]

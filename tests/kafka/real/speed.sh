@@ -1,9 +1,10 @@
 #!/bin/bash
-# Throughput and memory of mirror and serve, in turns with kcat on the same Kafka: one partition, records of 100 bytes,
-# acks=all with idempotence, no compression. The append times of the first and last record time each writer, so that
-# no start-up counts. Readers are timed as whole commands.
+# Throughput and memory of mirror and serve, in turns with kcat on the same Kafka: one partition, acks=all with idempotence,
+# no compression. The append times of the first and last record time each writer, so that no start-up counts.
+# Readers are timed as whole commands.
 #
 #   BENCH_RECORDS    records in a run (2000000)
+#   BENCH_SIZE       bytes in a record, a multiple of 4 up to 8 MiB (100); serve misses the goal of 80 % with 8 MB
 #   BENCH_ROUNDS     measured runs of each side (31); with fewer, chance alone can move a ratio by a fifth
 #   BENCH_WARMUP     seconds of the same load before them (30)
 #   BENCH_SIDES      some of "kcat_write mirror_write serve_write kcat_read serve_read"; a reader needs kcat_write
@@ -13,6 +14,8 @@
 . "$(dirname "$0")/kit.sh"
 
 records=${BENCH_RECORDS:-2000000}
+size=${BENCH_SIZE:-100}
+message_limit=$((size + 1000000))
 sides=${BENCH_SIDES:-kcat_write mirror_write serve_write kcat_read serve_read}
 poll_seconds=0.5
 # kcat writes about twice as fast with full batches (linger.ms) and a heap that does not shrink.
@@ -38,7 +41,8 @@ print_read_rate() {
 
 kcat_write() {
 	local topic=$topic-kcat
-	GLIBC_TUNABLES=$kcat_heap run_kcat -P -t "$topic" -p 0 -X enable.idempotence=true -X acks=all -X linger.ms=50 -l input
+	GLIBC_TUNABLES=$kcat_heap run_kcat -P -t "$topic" -p 0 -X enable.idempotence=true -X acks=all -X linger.ms=50 \
+	    -X message.max.bytes=$message_limit -l input
 	print_append_rate
 }
 
@@ -87,9 +91,10 @@ all_sides_move_their_records() {
 	local name run=0 round warm
 	new_topic 1
 	for name in "$topic" "$topic-kcat" "$topic-serve"; do
-		(kafka_prefer_fast_start && kafka_topic "$name" 1 message.timestamp.type=LogAppendTime)
+		(kafka_prefer_fast_start && kafka_topic "$name" 1 message.timestamp.type=LogAppendTime \
+		    max.message.bytes=$((size + 1048576)))
 	done
-	head -c $((records * 75)) /dev/urandom | base64 -w 100 >input
+	head -c $((records * size * 3 / 4)) /dev/urandom | base64 -w "$size" >input
 	start_broker
 	warm=$((SECONDS + ${BENCH_WARMUP:-30}))
 	while [ $SECONDS -lt $warm ]; do
