@@ -271,7 +271,7 @@ for language in python node go bun deno; do
 			echo "$name took $((SECONDS - began)) s"
 			[ $status -ne 0 ] || continue
 			failures=$((failures + 1))
-			tail -n 30 case.log | sed 's/Checks:/checks:/'
+			{ grep -a '^FAIL' case.log; tail -n 30 case.log; } | sed 's/Checks:/checks:/'
 			echo "tests/installs/cases.sh:1:F:installs:$name:0: see above"
 		done
 	done
