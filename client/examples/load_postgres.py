@@ -99,9 +99,10 @@ class Tables:
         with self.db.transaction():
             if self.execute("SELECT to_regclass(%s)", name).fetchone() == (None,):
                 self.execute(SCHEMA)
-            added = self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
-            if added.rowcount == 1 and self.has_rows():
-                problem = f"the tables have rows, but {name} lacks the topic {self.topic}"
+            self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
+            # In this order, because another copy may commit its first batch between the two reads.
+            if self.has_rows() and self.read_position() is None:
+                problem = f"the tables have rows, but {name} has no position for the topic {self.topic}"
                 sys.exit(f"{problem}; check the URL, use another table, or restore that position")
         self.execute("SELECT pg_advisory_unlock(hashtext(%s))", name)
 
@@ -219,6 +220,8 @@ def main() -> None:
         signal.signal(signal.SIGTERM, loader.stop)
         signal.signal(signal.SIGINT, loader.stop)
         loader.run()
+    if arguments.until is not None and loader.is_stopped:
+        sys.exit("stopped by a signal; the next start loads any remaining records")
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ set -u
 export PYTHONPATH=$top/client/python PYTHONDONTWRITEBYTECODE=1
 program=$top/client/examples/load_postgres.py
 partitions=4
-more_topics='orders = 4'
+more_topics=$'orders = 4\nother = 1'
 
 # Starts a broker, and PostgreSQL with an empty database. A failed test has left a killed server.
 start_servers() {
@@ -161,6 +161,16 @@ a_mistyped_topic_is_named_and_changes_nothing() {
 	tables_equal_the_log
 }
 
+a_first_start_with_another_topic_does_not_admit_it_later() {
+	topic=other load_all
+	produce 1 5
+	load_all
+	echo 6 | logbroker produce other
+	topic=other start_loader --until now
+	loader_fails_with 'have rows'
+	tables_equal_the_log
+}
+
 a_malformed_database_does_not_show_its_password() {
 	database=postgresql+psycopg://test:secret@/shop start_loader
 	loader_fails_with 'must be like'
@@ -248,6 +258,10 @@ lock_position() {
 	await slowly gives 1 "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
 }
 
+release_lock() {
+	gives t "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'holder'"
+}
+
 await_blocked() {
 	await slowly gives "$1" "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^UPDATE'"
 }
@@ -265,6 +279,19 @@ a_second_signal_ends_a_blocked_loader() {
 	await slowly has_ended_after_signal
 }
 
+a_job_that_is_stopped_early_fails() {
+	load_all
+	produce 1 5
+	lock_position
+	start_loader --until now
+	await_blocked 1
+	kill "$loader"
+	release_lock
+	loader_fails_with 'stopped by a signal'
+	load_all
+	tables_equal_the_log
+}
+
 # Makes two loaders hold the same batch: a lock stops both at their UPDATE.
 race_two_loaders() {
 	local first
@@ -274,7 +301,7 @@ race_two_loaders() {
 	first=$loader
 	start_loader --until now
 	await_blocked 2
-	gives t "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'holder'"
+	release_lock
 	wait "$first"
 	wait "$loader"
 }
@@ -299,7 +326,7 @@ two_first_starts_may_overlap() {
 	first=$loader
 	start_loader --until now
 	await slowly gives 2 "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND usename = 'test'"
-	gives t "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'holder'"
+	release_lock
 	wait "$first"
 	wait "$loader"
 	tables_equal_the_log
@@ -406,9 +433,11 @@ check with_servers a_database_in_another_encoding_is_refused
 check with_servers a_table_without_its_position_is_not_loaded_again 1 'DROP TABLE'
 check with_servers a_table_without_its_position_is_not_loaded_again 100 'DELETE FROM'
 check with_servers a_mistyped_topic_is_named_and_changes_nothing
+check with_servers a_first_start_with_another_topic_does_not_admit_it_later
 check with_servers a_malformed_database_does_not_show_its_password
 check with_servers an_adapted_check_sets_aside_what_a_column_refuses
 check with_servers a_second_signal_ends_a_blocked_loader
+check with_servers a_job_that_is_stopped_early_fails
 check with_servers a_name_stays_text
 check with_servers an_outage_of_the_database_ends_the_loader
 check with_servers the_manual_loads_a_topic_and_shows_the_lag
