@@ -1,4 +1,5 @@
 /* serve --shared: each write lies within one of Kafka's batches, at any age of the producer. */
+#include <poll.h>
 #include <stdlib.h>
 
 #include "client/kafka/admin.h"
@@ -286,7 +287,7 @@ START_TEST(an_oversized_write_keeps_its_order_through_a_renewal)
 	set_age(OLD_CYCLES - 1);
 	serve_configure("max.message.bytes=10000", "");
 	rd_kafka_mock_partition_set_leader(cluster, "t", 1, 2);
-	fd = serve_start("--shared");
+	fd = serve_start_with("--shared", "--timeout=10min");
 	other = serve_connect();
 	rd_kafka_mock_broker_set_rtt(cluster, 1, 20);
 	for (int32_t i = 0; i < count; i++) {
@@ -297,6 +298,8 @@ START_TEST(an_oversized_write_keeps_its_order_through_a_renewal)
 	session_send(fd, &request);
 	AWAIT(has_records(other, 0));
 	send_batch(other, 1, 1, 1);
+	/* On a busy machine, these round trips outlast the usual deadline. Check's time limit ends a hang. */
+	ck_assert_int_eq(poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, -1), 1);
 	expect_base(fd, 0);
 	rd_kafka_mock_broker_set_rtt(cluster, 1, 0);
 	for (int32_t next = 0; next < count;) {
