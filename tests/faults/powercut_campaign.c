@@ -218,7 +218,7 @@ static void
 begin_pass(struct campaign *campaign, uint64_t seed)
 {
 	const struct recording *recording = campaign->recording;
-	struct ledger_settings settings = { .format = recording->settings.record_format,
+	struct ledger_settings settings = { .format = recording->settings.record_format, .mapped = recording->settings.mapped,
 		.durable = recording->settings.durable_only, .directory = "data/t-0", .requests = recording->requests,
 		.request_count = recording->request_count };
 

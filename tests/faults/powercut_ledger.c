@@ -11,6 +11,7 @@
 #include "worker/storage/manifest.h"
 
 enum { BASE_DIGITS = 20, ANSWER_HEAD_BYTES = 10, WHY_BYTES = 256, USUAL_PAYLOAD = 120, LOG_START_POSITION = 32 };
+enum { LENGTH_BYTES = 4 };
 enum { ID_POSITION = 1, NUMBER_POSITION = 5 };	/* in a payload of at least the usual size */
 
 /* A record in the tree. */
@@ -23,7 +24,7 @@ struct node {
 struct view {
 	int file;
 	int64_t base;
-	int64_t stored_from, stored_to;	/* the last store, which its length word follows */
+	int64_t stored_from, stored_to;	/* the last store or write; in a mapped log, its length word follows */
 	struct { int64_t end; int node; } *known;
 	size_t count, capacity;
 };
@@ -267,22 +268,35 @@ look_again(struct ledger *ledger, struct view *view, int64_t changed, const uint
 	}
 }
 
-/* Where ends what an event has appended? A store's first word follows the rest of it. */
+/* Returns true if the event puts a length at the end of a mapped log, and its body was not written just before. */
+static bool
+is_early_length(const struct view *view, const struct powercut_event *event)
+{
+	int64_t log_end = view->count == 0 ? 0 : view->known[view->count - 1].end;
+	bool has_body = event->bytes == LENGTH_BYTES && view->stored_from == log_end + LENGTH_BYTES;
+
+	/* A roll and a replay write whole records with one call. */
+	if (event->kind != POWERCUT_STORE && (event->kind != POWERCUT_WRITE || event->bytes != LENGTH_BYTES))
+		return false;
+	return event->position == log_end && !has_body;
+}
+
+/* Where ends what an event has appended? In a mapped log, the first word follows the rest. */
 static int64_t
 end_of_change(struct view *view, const struct powercut_event *event)
 {
 	int64_t end = event->position + (int64_t)event->bytes;
 
-	if (event->kind != POWERCUT_STORE)
-		return event->kind == POWERCUT_WRITE ? end : event->position;
-	if (end == view->stored_from)
+	if (event->kind != POWERCUT_STORE && event->kind != POWERCUT_WRITE)
+		return event->position;
+	if (event->bytes == LENGTH_BYTES && end == view->stored_from)
 		return view->stored_to;
 	view->stored_from = event->position;
 	view->stored_to = end;
 	return end;
 }
 
-static void
+static int
 note_bytes(struct ledger *ledger, const struct model *model, const struct powercut_event *event)
 {
 	int file = model_file_of(model, event);
@@ -293,10 +307,13 @@ note_bytes(struct ledger *ledger, const struct model *model, const struct powerc
 
 	snprintf(path, sizeof(path), "%s/%s", ledger->settings.directory, model_file_name(model, file));
 	if (base == -1 || model_find(model, path) != file)
-		return;
+		return 0;
 	view = view_of(ledger, file, base);
+	if (ledger->settings.mapped && is_early_length(view, event))
+		return wrong(ledger, "a length is written before its body, at position", event->position);
 	end = end_of_change(view, event);
 	look_again(ledger, view, event->position, bytes, end < size ? end : size);
+	return 0;
 }
 
 /* ---- retention ---- */
@@ -463,7 +480,8 @@ ledger_note(struct ledger *ledger, const struct model *model, const struct power
 	case POWERCUT_STORE:
 	case POWERCUT_RESIZE:
 	case POWERCUT_ZERO:
-		note_bytes(ledger, model, event);
+		if (note_bytes(ledger, model, event) == -1)
+			return -1;
 		note_header(ledger, model, event);
 		done = judge_conditions(ledger, known);
 		break;

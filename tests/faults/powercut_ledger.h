@@ -38,6 +38,7 @@ enum { LEDGER_LONG_FROM = 3072 };	/* from this request on, that size is LEDGER_P
 struct ledger_settings {
 	enum record_format format;
 	bool durable;		/* visibility = durable */
+	bool mapped;		/* write_mode = mapped */
 	const char *directory;	/* the log's, below the root */
 	const struct ledger_request *requests;	/* by id */
 	int32_t request_count;

@@ -61,7 +61,7 @@ static size_t trace_used;
 static bool traced, trace_caches;
 
 static const char *const call_names[] = { "open", "fstat", "mkdir", "fchmod", "pread", "pwrite", "ftruncate", "fallocate",
-	"mmap", "madvise", "store", "store_length", "fdatasync", "fsync",
+	"mmap", "store", "store_length", "fdatasync", "fsync",
 	"sync_file_range", "rename", "unlink", "sendfile", "any" };
 
 static const char *
@@ -272,14 +272,6 @@ test_mmap(void *at, size_t size, int protection, int flags, int fd, off_t positi
 	return mmap(at, size, protection, flags, fd, position);
 }
 
-static int
-test_madvise(void *at, size_t size, int advice)
-{
-	int error = meet(CALL_MADVISE, MAPPED, -1);
-
-	return error > 0 ? fail_with(error) : madvise(at, size, advice);
-}
-
 /* One that fails, or that a process dies in, has stored half before. */
 static int
 test_store(void *to, const void *from, size_t size)
@@ -403,7 +395,6 @@ use_table(void)
 	syscalls.ftruncate = test_ftruncate;
 	syscalls.fallocate = test_fallocate;
 	syscalls.mmap = test_mmap;
-	syscalls.madvise = test_madvise;
 	syscalls.store = test_store;
 	syscalls.store_length = test_store_length;
 	syscalls.fdatasync = test_fdatasync;

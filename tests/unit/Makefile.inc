@@ -1,5 +1,5 @@
 # Tests of single modules. A program replaces a module by defining its functions.
-slow_suites += %D%/test_look %D%/test_mapped %D%/test_retention %D%/test_recovery
+slow_suites += %D%/test_look %D%/test_mapped %D%/test_mapping %D%/test_retention %D%/test_recovery
 suites += \
 	%D%/test_loss %D%/test_partition %D%/test_lib_codec %D%/test_lib_connection %D%/test_lib_promises \
 	%D%/test_lib_connecting %D%/test_lib_event %D%/test_lib_allocations %D%/test_lib_cursor %D%/test_lib_accumulator \
@@ -81,6 +81,7 @@ logkit_ldflags = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns,--wrap=clock_wall_ms
 %C%_test_loss_LDFLAGS = $(logkit_ldflags)
 %C%_test_manifest_LDFLAGS = $(logkit_ldflags)
 %C%_test_mapped_LDFLAGS = $(logkit_ldflags)
+%C%_test_mapping_LDFLAGS = $(logkit_ldflags)
 %C%_test_opening_LDFLAGS = $(logkit_ldflags)
 %C%_test_pace_LDFLAGS = $(logkit_ldflags)
 %C%_test_partition_LDFLAGS = $(logkit_ldflags)

@@ -47,18 +47,15 @@ armv6_reads_a_read_only_board() {
 	    tests/unit/read_only_board.c common/board.c -latomic && qemu-arm -cpu arm1176 "$work/board"
 }
 
-# Hides what Linux 5.14 and glibc 2.34 lack, and compiles each file that mentions it.
+# Hides what the headers before Linux 6.1 lack, and compiles each file that mentions it.
 the_sources_compile_with_older_headers() {
 	cat >"$work/older.h" <<-EOF
-		#include <sys/mman.h>
 		#include <sys/stat.h>
-		#undef MADV_POPULATE_READ
-		#undef MADV_POPULATE_WRITE
 		#undef STATX_DIOALIGN
 		#pragma GCC poison stx_dio_mem_align stx_dio_offset_align
 	EOF
 	# shellcheck disable=SC2086 # CC and HEADER_FLAGS may be several words.
-	grep -rlE --include='*.c' 'MADV_POPULATE|STATX_|stx_' client common supervisor tests worker |
+	grep -rlE --include='*.c' 'STATX_|stx_' client common supervisor tests worker |
 	    xargs ${CC:-cc} -std=c11 -D_GNU_SOURCE -I. -Iclient/lib ${HEADER_FLAGS:-} -include "$work/older.h" -fsyntax-only
 }
 

@@ -6,7 +6,6 @@
 #include <check.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -116,8 +115,7 @@ START_TEST(stretches_grow_with_the_segment)
 		ck_assert_int_le(allocated_bytes(path), bytes + 3 * stretch + 4 * KIB);
 	}
 	ck_assert_int_lt(logkit_calls(CALL_FALLOCATE), 20);
-	/* The mapping that is written through, and one that the next upkeep unmaps. */
-	ck_assert_int_le(mappings_of(kit.path), 2);
+	ck_assert_int_eq(mappings_of(kit.path), 1);
 	logkit_expect(&kit, 0, partition_log_end(kit.p), RECORD);
 	logkit_close(&kit);
 	ck_assert_int_eq(mappings_of(kit.path), 0);
@@ -169,28 +167,6 @@ START_TEST(appends_go_on_while_the_next_stretch_is_made)
 }
 END_TEST
 
-/* Where in its file the first mapping begins that is still there. */
-static int64_t
-mapped_from(void)
-{
-	FILE *maps = fopen("/proc/self/maps", "re");
-	char line[2 * LOGKIT_PATH_BYTES];
-	int64_t from = INT64_MAX;
-
-	ck_assert_ptr_nonnull(maps);
-	while (fgets(line, sizeof(line), maps) != NULL) {
-		uint64_t position;
-
-		if (strstr(line, kit.path) == NULL)
-			continue;
-		ck_assert_int_eq(sscanf(line, "%*s %*s %" SCNx64, &position), 1);
-		if ((int64_t)position < from)
-			from = (int64_t)position;
-	}
-	fclose(maps);
-	return from;
-}
-
 static int64_t written_back_end;
 
 static int
@@ -201,21 +177,19 @@ watch_write_back(int fd, off_t position, off_t size, unsigned flags)
 	ck_assert_int_eq(position, written_back_end);
 	ck_assert_int_ge(size, 8 * MIB);
 	written_back_end = position + size;
-	ck_assert_int_le(written_back_end, mapped_from());
 	return 0;
 }
 
-START_TEST(what_is_mapped_is_not_written_back_early)
+START_TEST(write_back_follows_the_appends)
 {
-	begin(RECORD_CRC32C, 256 * MIB);
+	begin(RECORD_CRC32C, 64 * MIB);
 	written_back_end = 0;
 	syscalls.sync_file_range = watch_write_back;
-	while (partition_size_bytes(kit.p) < 128 * MIB) {
+	while (partition_size_bytes(kit.p) < 32 * MIB) {
 		logkit_append(&kit, 1, 256 * KIB);
 		ck_assert_int_eq(logkit_upkeep(&kit, 0), 0);
-		ck_assert_int_lt(partition_size_bytes(kit.p) - written_back_end, 48 * MIB);
+		ck_assert_int_lt(partition_size_bytes(kit.p) - written_back_end, 9 * MIB);
 	}
-	ck_assert_int_ge(written_back_end, 80 * MIB);
 	logkit_end(&kit);
 }
 END_TEST
@@ -236,30 +210,6 @@ START_TEST(bug_C3_sealed_and_replaced_segments_are_not_mapped)
 	ck_assert_int_eq(mappings_of(kit.path), 1);
 	ck_assert_int_eq(mappings_of("(deleted)"), 0);
 	logkit_expect(&kit, 0, 141, KIB);
-	logkit_end(&kit);
-}
-END_TEST
-
-/* Taking megabytes out of the address space waits for other threads that put some in: that is for the job. */
-START_TEST(a_roll_unmaps_in_its_job)
-{
-	struct partition_roll *roll;
-	int mappings;
-
-	begin(RECORD_CRC32C, MIB);
-	/* The second stretch has been mapped, and no upkeep has come since to unmap the first. */
-	logkit_append(&kit, 50, KIB);
-	ck_assert_int_eq(logkit_upkeep(&kit, 0), 0);
-	mappings = mappings_of(kit.path);
-	ck_assert_int_eq(mappings, 2);
-	roll = partition_roll_begin(kit.p, NULL, 0, 0);
-	ck_assert_ptr_nonnull(roll);
-	ck_assert_int_eq(mappings_of(kit.path), mappings);
-	partition_roll_run(roll);
-	ck_assert_int_eq(mappings_of(kit.path), 0);
-	ck_assert_int_eq(partition_roll_finish(kit.p, roll), 0);
-	logkit_append(&kit, 1, KIB);
-	logkit_expect(&kit, 0, 51, KIB);
 	logkit_end(&kit);
 }
 END_TEST
@@ -326,7 +276,7 @@ START_TEST(bug_B2_a_full_disk_in_the_middle_of_a_segment)
 		expect_refused(ENOSPC);
 		logkit_expect(&kit, 0, end, 4 * KIB);
 	}
-	ck_assert_int_eq(logkit_calls(CALL_STORE), 0);
+	ck_assert_int_eq(logkit_calls(CALL_STORE) + logkit_calls(CALL_PWRITE), 0);
 	/* Punching fails here as well: what the disk had left belongs to us. */
 	logkit_clear_fault();
 	logkit_append(&kit, 1, 4 * KIB);
@@ -408,8 +358,7 @@ END_TEST
 START_TEST(an_interrupted_allocation_is_tried_again)
 {
 	begin(RECORD_CRC32C, MIB);
-	logkit_set_fault((struct logkit_fault){ .call = _i == 0 ? CALL_FALLOCATE : CALL_MADVISE, .at = 1,
-		.error = EINTR });
+	logkit_set_fault((struct logkit_fault){ .call = CALL_FALLOCATE, .at = 1, .error = EINTR });
 	logkit_append(&kit, 1, KIB);
 	ck_assert(logkit_fault_hit());
 	logkit_expect(&kit, 0, 1, KIB);
@@ -419,32 +368,20 @@ END_TEST
 
 START_TEST(a_mapping_that_cannot_be_had)
 {
-	const struct { int call, error, says; } refusals[] = { { CALL_MMAP, ENOMEM, ENOMEM }, { CALL_MMAP, ENODEV, ENODEV },
-		{ CALL_MADVISE, ENOMEM, ENOMEM }, { CALL_MADVISE, EFAULT, EIO } };
+	int error = _i == 0 ? ENOMEM : ENODEV;
 	int64_t end;
 
 	begin(RECORD_CRC32C, MIB);
 	for (int first = 1; first >= 0; first--) {
 		end = first ? 0 : fill_stretch();
-		logkit_set_fault((struct logkit_fault){ .call = refusals[_i].call, .at = 1, .error = refusals[_i].error,
-			.sticky = true });
+		logkit_set_fault((struct logkit_fault){ .call = CALL_MMAP, .at = 1, .error = error, .sticky = true });
 		for (int i = 0; i < 3; i++)
-			expect_refused(refusals[_i].says);
+			expect_refused(error);
 		ck_assert_int_eq(mappings_of(kit.path), first ? 0 : 1);
 		logkit_clear_fault();
 		logkit_append(&kit, 1, 4 * KIB);
 		logkit_expect(&kit, 0, end + 1, 4 * KIB);
 	}
-	logkit_end(&kit);
-}
-END_TEST
-
-START_TEST(a_kernel_that_cannot_populate_ahead)
-{
-	begin(RECORD_CRC32C, MIB);
-	logkit_set_fault((struct logkit_fault){ .call = CALL_MADVISE, .at = 1, .error = EINVAL, .sticky = true });
-	logkit_append(&kit, 60, 4 * KIB);
-	logkit_expect(&kit, 0, 60, 4 * KIB);
 	logkit_end(&kit);
 }
 END_TEST
@@ -545,7 +482,8 @@ START_TEST(a_store_to_nothing_is_an_error)
 	begin(RECORD_CRC32C, MIB);
 	logkit_append(&kit, 1, 4 * KIB);
 	syscalls.store = cutting_store;
-	expect_not_taken(EIO);
+	ck_assert_int_eq(logkit_try_append(&kit, 1, KIB), -1);
+	ck_assert_int_eq(errno, EIO);
 	syscalls.store = store_bytes;
 	expect_not_taken(EIO);
 	ck_assert(partition_failed(kit.p));
@@ -600,8 +538,8 @@ START_TEST(an_append_that_fails_while_the_next_stretch_is_made)
 		ck_assert(partition_upkeep_begin(kit.p, 0, 0, &upkeep));
 		if (moments[i] == 1)
 			partition_upkeep_run(&upkeep);
-		logkit_set_fault((struct logkit_fault){ .call = CALL_STORE, .at = 1, .error = EIO });
-		ck_assert_int_eq(logkit_try_append(&kit, 3, KIB), -1);
+		logkit_set_fault((struct logkit_fault){ .call = i == 0 ? CALL_STORE : CALL_PWRITE, .at = 1, .error = EIO });
+		ck_assert_int_eq(logkit_try_append(&kit, i == 0 ? 1 : 3, KIB), -1);
 		logkit_clear_fault();
 		if (moments[i] == 0)
 			partition_upkeep_run(&upkeep);
@@ -928,16 +866,14 @@ add_tests(TCase *tests)
 	tcase_add_test(tests, stretches_grow_with_the_segment);
 	tcase_add_loop_test(tests, a_large_batch_gets_all_the_room_it_needs, 0, FORMATS);
 	tcase_add_test(tests, appends_go_on_while_the_next_stretch_is_made);
-	tcase_add_test(tests, a_roll_unmaps_in_its_job);
-	tcase_add_test(tests, what_is_mapped_is_not_written_back_early);
+	tcase_add_test(tests, write_back_follows_the_appends);
 	tcase_add_test(tests, bug_C3_sealed_and_replaced_segments_are_not_mapped);
 	tcase_add_test(tests, A21_parts_of_a_large_batch_are_exact_and_the_last_has_full_size);
 	tcase_add_loop_test(tests, bug_B2_a_full_disk_in_the_middle_of_a_segment, 0, FORMATS);
 	tcase_add_loop_test(tests, a_nearly_full_disk, 0, FORMATS);
 	tcase_add_loop_test(tests, a_file_system_that_cannot_allocate_gets_zeros, 0, 2);
-	tcase_add_loop_test(tests, an_interrupted_allocation_is_tried_again, 0, 2);
-	tcase_add_loop_test(tests, a_mapping_that_cannot_be_had, 0, 4);
-	tcase_add_test(tests, a_kernel_that_cannot_populate_ahead);
+	tcase_add_test(tests, an_interrupted_allocation_is_tried_again);
+	tcase_add_loop_test(tests, a_mapping_that_cannot_be_had, 0, 2);
 	tcase_add_test(tests, a_file_cut_behind_the_end_is_mended);
 	tcase_add_test(tests, what_is_allocated_behind_the_end_goes_with_the_seal);
 	tcase_add_loop_test(tests, a_file_cut_before_the_end_takes_no_more, 0, 2);

@@ -6,12 +6,7 @@
 #define WORKER_COMPAT_H
 
 #include <stdint.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
-
-#ifndef MADV_POPULATE_WRITE	/* glibc 2.35 */
-#define MADV_POPULATE_WRITE 23
-#endif
 
 #ifdef STATX_DIOALIGN		/* Linux 6.1 */
 #define COMPAT_DIO_OFFSET_ALIGN(stx) ((stx)->stx_dio_offset_align)

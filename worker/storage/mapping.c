@@ -3,19 +3,19 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "worker/storage/compat.h"
 #include "worker/storage/file.h"
 #include "worker/storage/store.h"
 #include "worker/storage/syscalls.h"
 
-enum { LENGTH_BYTES = 4, ZERO_BYTES = 64 * 1024 };
+enum { LENGTH_BYTES = 4, ZERO_BYTES = 64 * 1024, SMALLEST_PAGE_BYTES = 4096 };
 
 /*
  * In pieces: Linux 6.18 makes of a larger one a folio of up to 2 MiB, and then every page of it that is mapped for writing
- * walks over all blocks of that folio (ext4: 8 s for a GiB; for one that was allocated but not written as well).
+ * walks over all blocks of that folio (ext4: 8 s for a GiB).
  */
 static int
 write_zeros(int fd, int64_t from, int64_t to)
@@ -48,27 +48,15 @@ mapping_allocate(int fd, int64_t from, int64_t to)
 {
 	int error;
 
-	if (fallocate_again(fd, FALLOC_FL_KEEP_SIZE, from, to) == 0 || errno == EOPNOTSUPP || errno == ENOSYS) {
-		if (write_zeros(fd, from, to) == 0)
-			return 0;
-	}
+	if (fallocate_again(fd, FALLOC_FL_KEEP_SIZE, from, to) == 0)
+		return 0;
+	if ((errno == EOPNOTSUPP || errno == ENOSYS) && write_zeros(fd, from, to) == 0)
+		return 0;
 	/* A disk that filled up midway has given a part, which others need more than we do. */
 	error = errno;
 	fallocate_again(fd, FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE, from, to);
 	errno = error;
 	return -1;
-}
-
-/* Kernels that cannot do this ahead (EINVAL, before 5.14) do it with each page's first store. */
-static int
-populate(struct mapping *mapping)
-{
-	int done;
-
-	do
-		done = syscalls.madvise(mapping->bytes, (size_t)(mapping->end - mapping->position), MADV_POPULATE_WRITE);
-	while (done == -1 && errno == EINTR);
-	return done == -1 && errno != EINVAL ? -1 : 0;
 }
 
 int
@@ -82,13 +70,8 @@ mapping_open(struct mapping *mapping, int fd, int64_t from, int64_t to)
 		return -1;
 	*mapping = (struct mapping){ .bytes = bytes, .position = position, .end = to };
 	store_prepare();
-	if (populate(mapping) == -1) {
-		int error = errno == EFAULT ? EIO : errno;
-
-		mapping_close(mapping);
-		errno = error;
-		return -1;
-	}
+	/* Read-ahead makes large folios, and one store sends a whole folio to the disk. A failure costs only speed. */
+	madvise(bytes, (size_t)(to - position), MADV_RANDOM);
 	return 0;
 }
 
@@ -100,6 +83,23 @@ mapping_close(struct mapping *mapping)
 	*mapping = (struct mapping){ 0 };
 }
 
+/*
+ * Writes the length last, so that a kill leaves all of it or none. A kill can end a pwrite between two pages of the file or of its
+ * source, so a length that crosses a page needs a store. Any other length avoids that page fault.
+ */
+static int
+write_large(uint8_t *to, int fd, const uint8_t *from, size_t bytes, int64_t position)
+{
+	uint32_t aligned_length;
+
+	if (segment_write(fd, from + LENGTH_BYTES, bytes - LENGTH_BYTES, position + LENGTH_BYTES) == -1)
+		return -1;
+	if (position % SMALLEST_PAGE_BYTES > SMALLEST_PAGE_BYTES - LENGTH_BYTES)
+		return syscalls.store_length(to, from);
+	memcpy(&aligned_length, from, LENGTH_BYTES);
+	return segment_write(fd, &aligned_length, LENGTH_BYTES, position);
+}
+
 int
 mapping_write(const struct mapping *mapping, int fd, const uint8_t *from, size_t bytes, int64_t position)
 {
@@ -107,6 +107,8 @@ mapping_write(const struct mapping *mapping, int fd, const uint8_t *from, size_t
 
 	if (segment_whole_bytes(fd, position + (int64_t)bytes) == -1)
 		return -1;
+	if (bytes > MAPPING_STORE_MAX_BYTES)
+		return write_large(to, fd, from, bytes, position);
 	if (syscalls.store(to + LENGTH_BYTES, from + LENGTH_BYTES, bytes - LENGTH_BYTES) == -1)
 		return -1;
 	return syscalls.store_length(to, from);

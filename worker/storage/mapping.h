@@ -9,12 +9,17 @@
  *
  * A write stores everything but the length of its first record, then that length: a process that dies in between leaves a
  * length of zero, which is the end of a log, ahead of whatever it had stored.
+ *
+ * Only an append dirties a page, so the disk gets no more bytes than with write_mode = file.
  */
 #ifndef WORKER_MAPPING_H
 #define WORKER_MAPPING_H
 
 #include <stddef.h>
 #include <stdint.h>
+
+/* A larger append uses pwrite, because its page faults would cost more than two system calls. */
+enum { MAPPING_STORE_MAX_BYTES = 2048 };
 
 struct mapping {
 	uint8_t *bytes;		/* NULL: nothing is mapped */
@@ -24,14 +29,14 @@ struct mapping {
 
 /*
  * Gives the file blocks from `from` to before `to`, all zeros; its size, which is not below `to`, stays. Nothing may be
- * stored there meanwhile. They are written, too: a barrier on blocks that were written before has no metadata to commit
- * and takes half the time. Returns 0; or -1 with errno (ENOSPC), then with no more blocks than before.
+ * stored there meanwhile. The zeros are written only if the file system has no fallocate. Returns 0; or -1 with errno
+ * (ENOSPC), then with no more blocks than before.
  */
 int mapping_allocate(int fd, int64_t from, int64_t to);
 
 /*
- * Maps the file from the page in which `from` stands to before `to`, where it has blocks, and its pages with it, so that
- * a store meets them all. Returns 0, or -1 with errno and nothing mapped.
+ * Maps the file from the page in which `from` stands to before `to`, where it has blocks. Returns 0, or -1 with
+ * errno and nothing mapped.
  */
 int mapping_open(struct mapping *mapping, int fd, int64_t from, int64_t to);
 
@@ -40,8 +45,8 @@ void mapping_close(struct mapping *mapping);
 
 /*
  * Writes `bytes` bytes, more than a length word and within the mapping, at `position`, where there are zeros. Returns 0,
- * or -1 with errno: the file is shorter than that, or cannot be stored to. Then there is still a length of zero, with an
- * unknown part of the rest behind it.
+ * or -1 with errno: the file is shorter than that, or cannot be written. Then the file has an unknown part of the bytes,
+ * and the caller must cut them off.
  */
 int mapping_write(const struct mapping *mapping, int fd, const uint8_t *from, size_t bytes, int64_t position);
 

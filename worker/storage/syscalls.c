@@ -75,7 +75,6 @@ struct syscalls syscalls = {
 	.ftruncate = ftruncate,
 	.fallocate = fallocate,
 	.mmap = mmap,
-	.madvise = madvise,
 	.store = store_bytes,
 	.store_length = store_length,
 	.publish = store_end,

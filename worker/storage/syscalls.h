@@ -23,7 +23,6 @@ struct syscalls {
 	int (*ftruncate)(int fd, off_t size);
 	int (*fallocate)(int fd, int mode, off_t position, off_t size);
 	void *(*mmap)(void *at, size_t size, int protection, int flags, int fd, off_t position);
-	int (*madvise)(void *at, size_t size, int advice);
 	int (*store)(void *to, const void *from, size_t size);			/* store_bytes */
 	int (*store_length)(void *to, const uint8_t *word);
 	void (*publish)(_Atomic int64_t *word, int64_t end);			/* store_end: of what readers see */
