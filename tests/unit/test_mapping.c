@@ -1,12 +1,14 @@
 /* The two paths of an append in write_mode = mapped: which one it takes, and what a kill or a full disk leaves on each. */
 #include <check.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/storage/syscalls.h"
@@ -162,6 +164,33 @@ START_TEST(making_room_dirties_no_page)
 }
 END_TEST
 
+static off_t evicted_from;
+
+static int
+note_eviction(int fd, off_t position, off_t size, int advice)
+{
+	(void)fd;
+	if (advice == POSIX_FADV_DONTNEED && size == 0)
+		evicted_from = position;
+	return 0;
+}
+
+/* `_i` is 1 for a mapped log. The page with the end stays, because the next append needs it. */
+START_TEST(a_recovery_point_evicts_the_zeros_after_a_mapped_log)
+{
+	logkit_begin(&kit, RECORD_CRC32C, SEGMENT_BYTES);
+	kit.settings.mapped = _i == 1;
+	logkit_open(&kit);
+	logkit_append(&kit, 1, PAGE_BYTES);
+	ck_assert_int_eq(logkit_barrier(&kit), 0);
+	evicted_from = -1;
+	syscalls.fadvise = note_eviction;
+	ck_assert_int_eq(logkit_upkeep_at(&kit, 0, logkit_now_ns + INT64_C(6) * CLOCK_NS_PER_S), 0);
+	ck_assert_int_eq(evicted_from, _i == 1 ? 2 * PAGE_BYTES : -1);
+	logkit_end(&kit);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -173,5 +202,6 @@ main(void)
 	tcase_add_loop_test(tests, a_kill_in_an_append_leaves_nothing_of_it, 0, 2 * CASES);
 	tcase_add_loop_test(tests, a_full_disk_in_an_append_refuses_it, 0, 2 * CASES);
 	tcase_add_test(tests, making_room_dirties_no_page);
+	tcase_add_loop_test(tests, a_recovery_point_evicts_the_zeros_after_a_mapped_log, 0, 2);
 	return unit_run(suite);
 }

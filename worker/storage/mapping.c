@@ -76,6 +76,12 @@ mapping_open(struct mapping *mapping, int fd, int64_t from, int64_t to)
 }
 
 void
+mapping_evict(int fd, int64_t from)
+{
+	syscalls.fadvise(fd, from, 0, POSIX_FADV_DONTNEED);
+}
+
+void
 mapping_close(struct mapping *mapping)
 {
 	if (mapping->bytes != NULL)

@@ -40,6 +40,12 @@ int mapping_allocate(int fd, int64_t from, int64_t to);
  */
 int mapping_open(struct mapping *mapping, int fd, int64_t from, int64_t to);
 
+/*
+ * Removes the file's clean pages after `from` from the page cache. A backup or another reader leaves large folios of zeros there,
+ * and each flush after a store would write a whole folio. Appends may run meanwhile.
+ */
+void mapping_evict(int fd, int64_t from);
+
 /* Unmaps. What was stored stays in the file. None is allowed. */
 void mapping_close(struct mapping *mapping);
 
