@@ -4,8 +4,12 @@
 set -eEu
 here=$(dirname "$0")
 name=$1
+mode='file'
+[[ $name != mapped-* ]] || mode=mapped
 # shellcheck source=tests/kit/shell.sh
 . "$here/../kit/shell.sh"
+# shellcheck source=tests/slowdisk/bytes.sh
+. "$here/bytes.sh"
 trap 'echo "FAIL line $LINENO: $BASH_COMMAND"; tail -n 5 ./*.err' ERR
 
 # The disk's limits other than its byte rate.
@@ -75,12 +79,21 @@ measure_disk() {
 	sync -f data
 }
 
+# Prints the bytes that the disk has written so far.
+count_disk_bytes() {
+	awk '{ printf "%.0f", $7 * 512 }' "/sys/block/$(basename "$(<loop)")/stat"
+}
+
+# Starts the broker with $topics and the write mode $mode.
+start_in_mode() {
+	topics=$topics$'\n[log]\nwrite_mode = '$mode start_broker
+}
+
 # start_topics PARTITIONS: the quiet topics share worker 0 with the busy one.
 start_topics() {
 	topics="busy = $1"$'\nwritten = 1\nforced = 1\n[topic written]\ngroup = 0\n[topic forced]\ngroup = 0'
 	[ "$1" -gt 1 ] || topics+=$'\n[topic busy]\ngroup = 0'
-	[ -z "${WRITE_MODE:-}" ] || topics+=$'\n[log]\nwrite_mode = '$WRITE_MODE
-	start_broker
+	start_in_mode
 }
 
 print_backlog() {
@@ -104,7 +117,7 @@ is_healthy() {
 take_sample() {
 	local status
 	status=$(logbroker status -o json)
-	echo "{\"time\":$EPOCHREALTIME,${status#\{}"
+	echo "{\"time\":$EPOCHREALTIME,\"disk_bytes\":$(count_disk_bytes),${status#\{}"
 }
 
 # repeat PAUSE COMMAND...: repeats the command until the file "cut" exists.
@@ -165,7 +178,7 @@ recover_copy() (
 	mkdir -p recovered/data
 	cd recovered
 	mount -o loop ../memory/copy data
-	address='' start_broker
+	address='' start_in_mode
 	logbroker status -o json >../recovered.json
 	stop_broker
 )
@@ -184,7 +197,7 @@ drop_speed() {
 
 # case_backlog MB_PER_S PARTITIONS [drop]
 case_backlog() {
-	local from note='' oldest lost unflushed rate wait broken \
+	local from note='' oldest lost unflushed rate bytes wait broken \
 	    written_median written_max forced_median forced_max unhealthy watchers
 	start_disk "$1" 16G
 	measure_disk "$1"
@@ -213,14 +226,15 @@ case_backlog() {
 	read -r written_median written_max < <(print_waits written)
 	read -r forced_median forced_max < <(print_waits forced)
 	unhealthy=$(grep -cvx ok health.log || :)
-	printf '| %-15s %6.1f %5.1f %10.1f %5.1f %5.2f %5.1f %7.3f %5.2f %8.3f %5.2f %9.1f %7s%s\n' "$name" "$oldest" "$lost" \
-	    "$unflushed" "$(calculate "$dd / 1e6")" "$rate" "$stop" "$written_median" "$written_max" \
+	printf '| %-15s %6.1f %5.1f %10.1f %5.1f %5.2f %6.2f %5.1f %7.3f %5.2f %8.3f %5.2f %9.1f %7s%s\n' "$name" "$oldest" "$lost" \
+	    "$unflushed" "$(calculate "$dd / 1e6")" "$rate" "$bytes" "$stop" "$written_median" "$written_max" \
 	    "$forced_median" "$forced_max" "$wait" "$unhealthy/$(wc -l <health.log)" "$note"
 	expect 'the age of the oldest lost record' "$oldest" '<=' $loss_limit
 	expect 'the loss in seconds of the disk' "$lost" '<=' $loss_limit
 	expect 'the most unflushed in seconds of the disk' "$unflushed" '<=' $loss_limit
 	expect 'the number of partitions that the cut broke' "$broken" == 0
 	expect "the part of the disk's rate" "$rate" '>=' 0.9
+	expect "the disk's bytes for each flushed byte" "$bytes" '<=' 1.2
 	expect 'the time of the stop' "$stop" '<=' 6
 	expect 'the median wait with ack written' "$written_median" '<=' 0.05
 	expect 'the longest wait with ack written' "$written_max" '<=' 1.5
@@ -307,7 +321,7 @@ case_http() {
 	local url shipper shippers=() median longest
 	start_disk 10 16G
 	topics=$'busy = 4\nquiet = 1\n[topic busy]\ngroup = 0\n[topic quiet]\ngroup = 0\n[gateway]\nlisten = 127.0.0.1:0'
-	start_broker
+	start_in_mode
 	url=http://$(sed -n 's/^gateway: address=//p' broker.err)/topics
 	print_backlog | head -n 15000 >memory/records
 	slow_down
@@ -326,9 +340,11 @@ case_http() {
 	expect 'the median wait of a quiet POST' "$median" '<=' 0.05
 }
 
-case $name in
+load=${name#mapped-}
+case $load in
 http) case_http ;;
-*x*) case_backlog "${name%x*}" "${name#*x}" ;;
+bytes-*) case_bytes "${name#*-}" ;;
+*x*) case_backlog "${load%x*}" "${load#*x}" ;;
 drop) case_backlog 10 4 drop ;;
 reserved-*) case_reserved "${name#*-}" ;;
 stall) case_stall ;;

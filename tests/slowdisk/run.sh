@@ -10,9 +10,11 @@
 #   http            large POSTs get no 503 for being slow, and delay no other topic; needs curl
 #   reserved-topic  reserved blocks do not refuse the records of another topic
 #   reserved-dd     reserved blocks do not refuse the file of another program
+#   mapped-CASE     one of the first five with write_mode = mapped, and the same limits
+#   bytes-FS        the disk's bytes for each stored byte in both write modes, on a fast disk with ext4, xfs or btrfs
 #
-# case.sh has the cases and their limits, and figures.jq explains the columns. LOGBROKER_TEST_KEEP=1 keeps the logs and samples.
-# WRITE_MODE sets write_mode for a backlog.
+# case.sh and bytes.sh have the cases and their limits, and figures.jq explains the columns.
+# LOGBROKER_TEST_KEEP=1 keeps the logs and samples.
 set -u
 here=$(dirname "$(realpath "$0")")
 LOGBROKER_BUILD=$(realpath "${LOGBROKER_BUILD:-.}")
@@ -57,9 +59,9 @@ run_case() {
 	end_case
 }
 
-[ $# -gt 0 ] || set -- {10,50}x{1,4,64} drop stall retry http reserved-topic reserved-dd
+[ $# -gt 0 ] || set -- {,mapped-}{{10,50}x{1,4,64},drop,stall,retry,http} reserved-{topic,dd} bytes-{ext4,xfs,btrfs}
 for name; do
-	[[ $name =~ ^([1-9][0-9]*x[1-9][0-9]*|drop|stall|retry|http|reserved-(topic|dd))$ ]] ||
+	[[ $name =~ ^((mapped-)?([1-9][0-9]*x[1-9][0-9]*|drop|stall|retry|http)|reserved-(topic|dd)|bytes-(ext4|xfs|btrfs))$ ]] ||
 	    { echo "$0: unknown case '$name'; the top of this file lists the cases" >&2; exit 64; }
 done
 [ -x "$build/logsupervisor" ] || { echo "$0: $build has no logsupervisor; set LOGBROKER_BUILD" >&2; exit 64; }
@@ -74,8 +76,8 @@ trap clean_up EXIT
 trap 'exit 130' INT TERM HUP
 # Built here, so that the script also runs against the build of an earlier release.
 "${CC:-gcc}" -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o disk "$here/disk.c" || exit
-echo '|                 power cut, s  unflushed   dd   rate  stop  quiet written  quiet forced  producer  failed'
-echo '| case            oldest  lost     max, s  MB/s   /dd     s  median   max   median   max   wait, s  checks'
+echo '|                 power cut, s  unflushed   dd   rate  disk   stop  quiet written  quiet forced  producer  failed'
+echo '| case            oldest  lost     max, s  MB/s   /dd  bytes     s  median   max   median   max   wait, s  checks'
 for name; do
 	run_case "$name"
 done
