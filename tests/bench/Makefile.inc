@@ -4,7 +4,7 @@ noinst_PROGRAMS = %D%/probe
 	%D%/polls.c %D%/raw.c %D%/redis.c %D%/relay.c %D%/steady.c client/tool/bench/tally.c tests/kit/wire.c
 %C%_probe_LDADD = libcommon.a -lpthread
 EXTRA_DIST += %D%/KafkaLoad.java %D%/README %D%/broker.sh %D%/goals.sh %D%/http.sh %D%/method.sh %D%/peers.sh %D%/sizing.sh \
-	%D%/posts.lua %D%/stored.sh %D%/sustained.sh
+	%D%/modes.sh %D%/posts.lua %D%/stored.sh %D%/sustained.sh
 EXTRA_DIST += %D%/clients_python.py %D%/clients_python.sh
 EXTRA_DIST += %D%/clients_go.sh %D%/go/go.mod %D%/go/go.sum %D%/go/main.go
 EXTRA_DIST += %D%/clients_node.mjs %D%/clients_node.sh

@@ -16,6 +16,8 @@
 . "$(dirname "$0")/libraries.sh"
 # shellcheck source=tests/bench/loader.sh
 . "$(dirname "$0")/loader.sh"
+# shellcheck source=tests/bench/modes.sh
+. "$(dirname "$0")/modes.sh"
 # shellcheck source=tests/bench/sizing.sh
 . "$(dirname "$0")/sizing.sh"
 # shellcheck source=tests/bench/stored.sh
@@ -384,7 +386,7 @@ fi
 http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls'
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers replay sequence random start \
-    backup clients crash times P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
+    backup clients crash times modes P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"

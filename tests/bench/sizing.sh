@@ -29,17 +29,6 @@ row_batches() {
 	done
 }
 
-row_modes() {
-	need_disk
-	alternate 'fresh 1,write_mode='{file,mapped}' '{'produce written 1 64 100 100','forced 1'}
-	title 'write_mode with the load of P1, and with one forced producer'
-	figure records_per_s krec/s 1e3
-	show 1 'written, file'
-	show 3 'written, mapped' 1
-	show 2 'forced, file'
-	show 4 'forced, mapped' 2
-}
-
 # with_workers COUNT
 with_workers() {
 	workers=$1 fresh 4 produce written 4 8 100 100
