@@ -96,6 +96,21 @@ upgrade_keeps_what_the_release_did() {
 	done
 }
 
+# a_killed_mapped_log_opens_whole FORMAT: blocks that are allocated, but not written, follow small and large appends.
+a_killed_mapped_log_opens_whole() {
+	local programs size topics=$'t = 1\n[log]\nwrite_mode = mapped\nsegment_bytes = 16MiB\nrecord_format = '$1
+	: >sent
+	for programs in "$release" "$build" "$release" "$build"; do
+		supervisor=$programs/logsupervisor start_broker
+		logbroker consume t | cmp - sent
+		for size in 10 30000 100; do
+			seq -f "%0${size}g" 10 | tee -a sent | logbroker produce -a written t
+		done
+		kill_broker
+	done
+	logbroker verify data
+}
+
 # backups_and_times_work_across TOOL_DIRECTORY BROKER_DIRECTORY: the two tools take turns with one backup.
 backups_and_times_work_across() {
 	local programs round=0
@@ -424,6 +439,8 @@ check_release() {
 	check upgrade_keeps_what_the_release_did mapped 8 5 kill_broker # both
 	check upgrade_keeps_what_the_release_did file 32 3 kill_broker # no segment of the manifest is left
 	check upgrade_keeps_what_the_release_did mapped 32 3 stop_broker
+	check a_killed_mapped_log_opens_whole crc32c
+	check a_killed_mapped_log_opens_whole plain
 	check released_examples_run "$release" "$release" # binary compatibility
 	check released_examples_run "$top" "$build" # source compatibility
 	check still_has list_symbols 'T lb_'
