@@ -226,8 +226,8 @@ case_backlog() {
 	read -r written_median written_max < <(print_waits written)
 	read -r forced_median forced_max < <(print_waits forced)
 	unhealthy=$(grep -cvx ok health.log || :)
-	printf '| %-15s %6.1f %5.1f %10.1f %5.1f %5.2f %6.2f %5.1f %7.3f %5.2f %8.3f %5.2f %9.1f %7s%s\n' "$name" "$oldest" "$lost" \
-	    "$unflushed" "$(calculate "$dd / 1e6")" "$rate" "$bytes" "$stop" "$written_median" "$written_max" \
+	printf '| %-15s %6.1f %5.1f %10.1f %5.1f %5.2f %6.2f %5.1f %7.3f %5.2f %8.3f %5.2f %9.1f %7s%s\n' "$name" \
+	    "$oldest" "$lost" "$unflushed" "$(calculate "$dd / 1e6")" "$rate" "$bytes" "$stop" "$written_median" "$written_max" \
 	    "$forced_median" "$forced_max" "$wait" "$unhealthy/$(wc -l <health.log)" "$note"
 	expect 'the age of the oldest lost record' "$oldest" '<=' $loss_limit
 	expect 'the loss in seconds of the disk' "$lost" '<=' $loss_limit

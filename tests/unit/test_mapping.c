@@ -18,7 +18,7 @@ enum { FORMATS = 2, SEGMENT_BYTES = 1024 * 1024, PAGE_BYTES = 4096, LIMIT = MAPP
 /* An append of `bytes` at `position`, and the calls that write it. */
 static const struct append {
 	size_t position, bytes;
-	enum logkit_call body, length;
+	int body, length;
 } appends[] = {
 	{ 100, 100, CALL_STORE, CALL_STORE_LENGTH },
 	{ PAGE_BYTES - 2, LIMIT, CALL_STORE, CALL_STORE_LENGTH },
@@ -76,7 +76,7 @@ end_without_append(void)
 
 START_TEST(size_and_position_choose_the_path)
 {
-	static const enum logkit_call writes[] = { CALL_STORE, CALL_STORE_LENGTH, CALL_PWRITE };
+	static const int writes[] = { CALL_STORE, CALL_STORE_LENGTH, CALL_PWRITE };
 
 	begin_case(_i);
 	logkit_set_fault((struct logkit_fault){ 0 });
