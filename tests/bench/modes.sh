@@ -19,6 +19,6 @@ row_modes() {
 	compare_modes '>=0.9x' 64 written 1 64 100
 	compare_modes '' 64 written 1 64 40
 	compare_modes '>=1.1x' 64 written 1 64 1
-	compare_modes '' 1 forced 1 1 1
-	compare_modes '' 64 forced 64 1 1
+	compare_modes '>=0.9x' 1 forced 1 1 1
+	compare_modes '>=0.9x' 64 forced 64 1 1
 }

@@ -154,10 +154,7 @@ begin(const char *log, int records)
 	return true;
 }
 
-/*
- * What is WRITTEN is acknowledged and lost; what is FORCED is not acknowledged. Blocks that the log has and that were written
- * before are used up first: through a mapping there are some, with zeros.
- */
+/* What is WRITTEN is acknowledged and lost; what is FORCED is not acknowledged. Blocks that were written before are used up first. */
 static void
 produce_until_red(int fd)
 {
@@ -192,7 +189,7 @@ expect_red(int fd, int64_t high_watermark)
 
 /* The log is open again in the same life of the broker: what the watermark has fallen by was told. */
 static void
-expect_back(int fd, int64_t high_watermark, bool mapped)
+expect_back(int fd, int64_t high_watermark)
 {
 	int64_t end = 0, lost = 0, now;
 
@@ -202,8 +199,7 @@ expect_back(int fd, int64_t high_watermark, bool mapped)
 	ck_assert(broker_wait_metric(&broker, "logbroker_partition_failed", "partition=\"0\"", 0, SOON_MS));
 	now = wire_high_watermark(fd, "t", 0);
 	ck_assert_int_ge(now, forced_end);
-	/* Through a mapping the last record may have been written, and no more than zeros behind it be lost. */
-	ck_assert(mapped || now < high_watermark);
+	ck_assert_int_lt(now, high_watermark);
 	ck_assert(told_loss(&end, &lost) == (now < high_watermark));
 	if (now < high_watermark) {
 		ck_assert_int_eq(end, now);
@@ -240,7 +236,7 @@ static const char *const logs[] = {
 	"flush_interval = 1h\nwrite_mode = mapped\nsegment_bytes = 16MiB\n",
 	"flush_interval = 1h\nwrite_mode = mapped\nsegment_bytes = 64KiB\n",
 };
-enum { LOGS = 4, MAPPED = 2, BEFORE = 46, BEFORE_JOURNALED = 100 };
+enum { LOGS = 4, BEFORE = 46, BEFORE_JOURNALED = 100 };
 
 START_TEST(bug_B3_a_disk_that_loses_what_it_took)
 {
@@ -255,7 +251,7 @@ START_TEST(bug_B3_a_disk_that_loses_what_it_took)
 	/* Tried, and no better. */
 	ck_assert(broker_wait_log(&broker, "its log cannot be opened again yet", SOON_MS));
 	expect_red(fd, high_watermark);
-	expect_back(fd, high_watermark, _i >= MAPPED);
+	expect_back(fd, high_watermark);
 	expect_healthy(fd);
 }
 END_TEST
@@ -280,7 +276,7 @@ START_TEST(bug_B3_a_worker_killed_with_such_a_disk)
 		fd = session_connect();
 		expect_red(fd, high_watermark);
 	}
-	expect_back(fd, high_watermark, _i >= MAPPED);
+	expect_back(fd, high_watermark);
 	expect_healthy(fd);
 }
 END_TEST
@@ -360,7 +356,7 @@ START_TEST(bug_B3_a_broker_started_anew_with_such_a_disk)
 	produce_until_red(fd);
 	high_watermark = wire_high_watermark(fd, "t", 0);
 	expect_red(fd, high_watermark);
-	expect_back(fd, high_watermark, _i >= MAPPED);
+	expect_back(fd, high_watermark);
 	expect_healthy(fd);
 }
 END_TEST
@@ -403,7 +399,7 @@ START_TEST(bug_B3_a_worker_killed_while_its_barrier_fails)
 	close(fd);
 	fd = session_connect();
 	expect_forced(fd);
-	expect_back(fd, high_watermark, false);
+	expect_back(fd, high_watermark);
 	expect_healthy(fd);
 	wire_bytes_free(&request);
 }

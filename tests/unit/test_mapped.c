@@ -177,6 +177,7 @@ watch_write_back(int fd, off_t position, off_t size, unsigned flags)
 	ck_assert_int_eq(position, written_back_end);
 	ck_assert_int_ge(size, 8 * MIB);
 	written_back_end = position + size;
+	ck_assert_int_eq(written_back_end & (4 * KIB - 1), 0);
 	return 0;
 }
 
@@ -336,8 +337,9 @@ START_TEST(a_file_system_that_cannot_allocate_gets_zeros)
 	begin(RECORD_CRC32C, MIB);
 	no_fallocate_error = _i == 0 ? EOPNOTSUPP : ENOSYS;
 	syscalls.fallocate = no_fallocate;
-	logkit_append(&kit, 10, 4 * KIB);
+	ck_assert_int_eq(logkit_upkeep(&kit, 4 * KIB), 0);
 	ck_assert_int_gt(logkit_calls(CALL_PWRITE), 0);
+	logkit_append(&kit, 10, 4 * KIB);
 	ck_assert_int_ge(allocated_bytes(path), 64 * KIB);
 	/* Behind the end of a log that is opened anew, too. */
 	logkit_reopen(&kit);
@@ -348,6 +350,7 @@ START_TEST(a_file_system_that_cannot_allocate_gets_zeros)
 	/* And when it is full it says so. */
 	fill_stretch();
 	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC, .sticky = true });
+	ck_assert_int_eq(logkit_upkeep(&kit, 4 * KIB), -1);
 	expect_refused(ENOSPC);
 	logkit_clear_fault();
 	logkit_append(&kit, 1, 4 * KIB);
@@ -396,7 +399,9 @@ START_TEST(a_file_cut_behind_the_end_is_mended)
 	logkit_append(&kit, 3, 4 * KIB);
 	end = partition_size_bytes(kit.p);
 	logkit_truncate(path, end);
-	expect_refused(EIO);
+	ck_assert_int_eq(logkit_try_append(&kit, 1, _i == 0 ? 100 : 4 * KIB), -1);
+	ck_assert_int_eq(errno, EIO);
+	ck_assert(!partition_failed(kit.p));
 	logkit_append(&kit, 20, 4 * KIB);
 	ck_assert_int_eq(logkit_file_bytes(path), MIB);
 	logkit_expect(&kit, 0, 23, 4 * KIB);
@@ -874,7 +879,7 @@ add_tests(TCase *tests)
 	tcase_add_loop_test(tests, a_file_system_that_cannot_allocate_gets_zeros, 0, 2);
 	tcase_add_test(tests, an_interrupted_allocation_is_tried_again);
 	tcase_add_loop_test(tests, a_mapping_that_cannot_be_had, 0, 2);
-	tcase_add_test(tests, a_file_cut_behind_the_end_is_mended);
+	tcase_add_loop_test(tests, a_file_cut_behind_the_end_is_mended, 0, 2);
 	tcase_add_test(tests, what_is_allocated_behind_the_end_goes_with_the_seal);
 	tcase_add_loop_test(tests, a_file_cut_before_the_end_takes_no_more, 0, 2);
 	tcase_add_test(tests, a_stretch_that_cannot_be_had_beside_a_failing_barrier);

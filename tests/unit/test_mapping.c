@@ -117,13 +117,18 @@ START_TEST(a_kill_in_an_append_leaves_nothing_of_it)
 }
 END_TEST
 
-/* On btrfs and ZFS, even an allocated block can fail. */
+/* On btrfs and ZFS, even an allocated block can fail. A store can report only EIO. */
 START_TEST(a_full_disk_in_an_append_refuses_it)
 {
+	struct logkit_fault fault;
+
 	begin_case(_i / 2);
-	logkit_set_fault(aim_fault(_i % 2 == 1, ENOSPC));
+	fault = aim_fault(_i % 2 == 1, ENOSPC);
+	if (fault.call != CALL_PWRITE)
+		fault.error = EIO;
+	logkit_set_fault(fault);
 	ck_assert_int_eq(logkit_try_append(&kit, 1, size_payload(1)), -1);
-	ck_assert_int_eq(errno, ENOSPC);
+	ck_assert_int_eq(errno, fault.error);
 	ck_assert(!partition_failed(kit.p));
 	logkit_clear_fault();
 	end_without_append();
@@ -183,10 +188,11 @@ START_TEST(a_recovery_point_evicts_the_zeros_after_a_mapped_log)
 	logkit_open(&kit);
 	logkit_append(&kit, 1, PAGE_BYTES);
 	ck_assert_int_eq(logkit_barrier(&kit), 0);
+	logkit_append(&kit, 1, PAGE_BYTES);
 	evicted_from = -1;
 	syscalls.fadvise = note_eviction;
 	ck_assert_int_eq(logkit_upkeep_at(&kit, 0, logkit_now_ns + INT64_C(6) * CLOCK_NS_PER_S), 0);
-	ck_assert_int_eq(evicted_from, _i == 1 ? 2 * PAGE_BYTES : -1);
+	ck_assert_int_eq(evicted_from, _i == 1 ? 3 * PAGE_BYTES : -1);
 	logkit_end(&kit);
 }
 END_TEST

@@ -136,9 +136,9 @@ may_take_long(const struct lane *lane)
 }
 
 /*
- * Returns true if the append may run on a thread. It may not if it uses a mapping, which an upkeep job could replace meanwhile. It
- * must not wait for a thread, or take the last one, which the journal needs. It also stays in the loop when a roll by age is due,
- * because that roll cannot start while an append runs.
+ * Returns true if the append may run on a thread. In a mapped log it may not, because even a large append may need the mapping,
+ * which an upkeep job could replace meanwhile. It must not wait for a thread, or take the last one, which the journal needs. It
+ * also stays in the loop when a roll by age is due, because that roll cannot start while an append runs.
  */
 static bool
 may_use_thread(const struct lane *lane)

@@ -90,8 +90,8 @@ mapping_close(struct mapping *mapping)
 }
 
 /*
- * Writes the length last, so that a kill leaves all of it or none. A kill can end a pwrite between two pages of the file or of its
- * source, so a length that crosses a page needs a store. Any other length avoids that page fault.
+ * Writes the length last, so that a kill leaves all of it or none. A store would cost a page fault, so the length also uses pwrite.
+ * But a kill can end a pwrite between two pages of the file or of its source, so a length that crosses a page needs the store.
  */
 static int
 write_large(uint8_t *to, int fd, const uint8_t *from, size_t bytes, int64_t position)

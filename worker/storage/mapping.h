@@ -10,7 +10,7 @@
  * A write stores everything but the length of its first record, then that length: a process that dies in between leaves a
  * length of zero, which is the end of a log, ahead of whatever it had stored.
  *
- * Only an append dirties a page, so the disk gets no more bytes than with write_mode = file.
+ * Only an append dirties a page, so the disk gets about as many bytes as with write_mode = file.
  */
 #ifndef WORKER_MAPPING_H
 #define WORKER_MAPPING_H
@@ -28,9 +28,9 @@ struct mapping {
 };
 
 /*
- * Gives the file blocks from `from` to before `to`, all zeros; its size, which is not below `to`, stays. Nothing may be
- * stored there meanwhile. The zeros are written only if the file system has no fallocate. Returns 0; or -1 with errno
- * (ENOSPC), then with no more blocks than before.
+ * Gives the file blocks from `from` to before `to`; its size, which is not below `to`, stays. The range must already read as
+ * zeros, and nothing may be stored there meanwhile. Without fallocate, it writes zeros. Returns 0; or -1 with errno (ENOSPC),
+ * then with no more blocks than before.
  */
 int mapping_allocate(int fd, int64_t from, int64_t to);
 
