@@ -35,7 +35,7 @@ EXTRA_DIST += %D%/sites %D%/installs
 # The gateway's real clients; ./runtests clients shippers runs them.
 EXTRA_DIST += %D%/clients %D%/shippers
 
-# The loader for PostgreSQL; ./runtests postgres loader runs them.
+# The loader and the relay for PostgreSQL; ./runtests postgres loader runs them.
 EXTRA_DIST += %D%/postgres
 
 # The browser tests of the live page; ./runtests page runs them.

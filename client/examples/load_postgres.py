@@ -22,7 +22,9 @@ GATHER_SECONDS = 0.2  # The pause after a small batch, so that the next commit h
 YIELD_SECONDS = 2  # The pause after another copy has moved the position.
 
 # Partition and offset are not unique: a broker that was restored from a backup uses offsets again.
+# These statements are one transaction. Its lock lets two copies start together.
 SCHEMA = """
+SELECT pg_advisory_xact_lock(hashtext('logbroker: create tables'));
 CREATE TABLE IF NOT EXISTS {records} (
     log_partition integer NOT NULL,
     log_offset bigint NOT NULL,
@@ -34,7 +36,7 @@ CREATE TABLE IF NOT EXISTS {refused} (
     data bytea NOT NULL,
     reason text NOT NULL
 );
-CREATE TABLE {position} (
+CREATE TABLE IF NOT EXISTS {position} (
     topic text PRIMARY KEY,
     position text
 );
@@ -45,7 +47,7 @@ CREATE TABLE {position} (
 # For a NOT NULL column of your own, add a line like this before RETURN NULL:
 #   IF (converted->>'customer')::integer IS NULL THEN RETURN 'no customer'; END IF;
 CHECK = """
-CREATE FUNCTION pg_temp.refusal(data bytea) RETURNS text LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION pg_temp.refusal(data bytea) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
     converted jsonb;
     detail text;
@@ -58,8 +60,21 @@ EXCEPTION WHEN data_exception OR program_limit_exceeded THEN
 END $$;
 """
 
+# It runs only after COPY has failed at a unique index, because it is slower.
+INSERT_NEW = """
+INSERT INTO {records} (log_partition, log_offset, data)
+SELECT log_partition, log_offset, convert_from(data, 'UTF8')::jsonb
+FROM unnest(%b::integer[], %b::bigint[], %b::bytea[]) WITH ORDINALITY AS batch (log_partition, log_offset, data, number)
+ORDER BY number
+ON CONFLICT DO NOTHING
+RETURNING log_partition, log_offset
+"""
+REPEAT = "repeat: a unique index already has this value"
+
 # COPY fails with one of these at a bad record, but also at a column of the wrong type.
 CONVERSION_ERRORS = (errors.DataError, errors.IntegrityError, errors.ProgramLimitExceeded, errors.StatementTooComplex)
+
+Reasons = dict[logbroker.Record, str]  # Why each of these records is refused.
 
 
 def format_rows(records: list[logbroker.Record]) -> bytes:
@@ -91,20 +106,17 @@ class Tables:
         return self.db.execute(self.compose(statement), values or None)
 
     def prepare(self) -> None:
-        """Create the tables at the first start. Later starts create only the temporary function."""
-        self.db.execute(CHECK)
+        """Create the tables at the first start. Ask first, because even IF NOT EXISTS needs the right to create tables."""
         name = self.names["position"].as_string(self.db)
-        # Two copies may start together. A transaction sees the other's tables only if it begins after the lock.
-        self.execute("SELECT pg_advisory_lock(hashtext(%s))", name)
+        if self.execute("SELECT to_regclass(%s)", name).fetchone() == (None,):
+            self.execute(SCHEMA)
         with self.db.transaction():
-            if self.execute("SELECT to_regclass(%s)", name).fetchone() == (None,):
-                self.execute(SCHEMA)
+            self.check([])  # A missing privilege or a mistake in CHECK shows now, and not at the first bad record.
             self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
             # In this order, because another copy may commit its first batch between the two reads.
             if self.has_rows() and self.read_position() is None:
                 problem = f"the tables have rows, but {name} has no position for the topic {self.topic}"
                 sys.exit(f"{problem}; check the URL, use another table, or restore that position")
-        self.execute("SELECT pg_advisory_unlock(hashtext(%s))", name)
 
     def has_rows(self) -> bool:
         return self.execute("SELECT 1 FROM {records} UNION ALL SELECT 1 FROM {refused} LIMIT 1").fetchone() is not None
@@ -122,32 +134,48 @@ class Tables:
             # This comes first. It locks the row, so a second copy waits here, and then matches no row.
             guard = "UPDATE {position} SET position = %s WHERE topic = %s AND position IS NOT DISTINCT FROM %s"
             if self.execute(guard, batch.position, self.topic, previous).rowcount == 0:
-                raise psycopg.Rollback
+                return False
             try:
-                with self.db.transaction():  # a savepoint
-                    self.copy(batch)
+                reasons = self.load(batch)
             except CONVERSION_ERRORS:
-                good = self.set_aside_refused(batch)
-                self.copy(good)
-            return True
-        return False
+                reasons = self.check(batch)
+                reasons |= self.load([record for record in batch if record not in reasons])
+            if reasons:
+                self.set_aside(reasons)
+        if reasons:
+            table = self.names["refused"].as_string(self.db)
+            print(f"refused {len(reasons)} of {len(batch)} records; see the table {table}", file=sys.stderr)
+        return True
 
-    def copy(self, records: list[logbroker.Record]) -> None:
+    def load(self, records: list[logbroker.Record]) -> Reasons:
+        """Store the records, except repeats, which it returns. The inner transactions are savepoints."""
         statement = self.compose("COPY {records} (log_partition, log_offset, data) FROM STDIN")
-        with self.db.cursor().copy(statement) as copy:
-            copy.write(format_rows(records))
+        try:
+            with self.db.transaction(), self.db.cursor().copy(statement) as copy:
+                copy.write(format_rows(records))
+            return {}
+        except errors.UniqueViolation:
+            columns = [list(column) for column in zip(*records, strict=True)]
+            with self.db.transaction():
+                stored = set(self.execute(INSERT_NEW, *columns).fetchall())
+            return {record: REPEAT for record in records if (record.partition, record.offset) not in stored}
 
-    def set_aside_refused(self, records: list[logbroker.Record]) -> list[logbroker.Record]:
-        """Store the records that CHECK refuses in their own table, and return the others."""
-        check = """
+    def check(self, records: list[logbroker.Record]) -> Reasons:
+        """Return the records that CHECK refuses."""
+        query = """
             SELECT number - 1, pg_temp.refusal(data) FROM unnest(%b::bytea[]) WITH ORDINALITY AS batch (data, number)
             WHERE pg_temp.refusal(data) IS NOT NULL"""
-        reasons: dict[int, str] = dict(self.execute(check, [record.data for record in records]).fetchall())
+        # The rollback removes the function, because a pooler can give the next transaction another session.
+        with self.db.transaction(force_rollback=True):
+            self.db.execute(CHECK)
+            rows = self.execute(query, [record.data for record in records]).fetchall()
+        return {records[index]: reason for index, reason in rows}
+
+    def set_aside(self, reasons: Reasons) -> None:
         statement = self.compose("COPY {refused} (log_partition, log_offset, data, reason) FROM STDIN")
         with self.db.cursor().copy(statement) as copy:
-            for index, reason in reasons.items():
-                copy.write_row((*records[index], reason))
-        return [record for index, record in enumerate(records) if index not in reasons]
+            for record, reason in reasons.items():
+                copy.write_row((*record, reason))
 
 
 def is_small(batch: logbroker.Batch) -> bool:
@@ -210,7 +238,8 @@ def main() -> None:
     arguments = parse_arguments()
     topic = logbroker.Topic(arguments.url)
     # Without autocommit, a SELECT would open a transaction, and db.transaction() would then commit nothing.
-    with psycopg.connect(arguments.database, autocommit=True, client_encoding="UTF8") as db:
+    # A pooler can give each transaction another session, so prepare no statement.
+    with psycopg.connect(arguments.database, autocommit=True, prepare_threshold=None, client_encoding="UTF8") as db:
         db.isolation_level = psycopg.IsolationLevel.READ_COMMITTED  # At a higher level, the second copy would fail.
         if db.info.parameter_status("server_encoding") != "UTF8":
             sys.exit("the database would refuse good JSON; create one in UTF-8, with createdb -E UTF8 -T template0")

@@ -10,7 +10,7 @@ EXTRA_DIST += %D%/clients_go.sh %D%/go/go.mod %D%/go/go.sum %D%/go/main.go
 EXTRA_DIST += %D%/clients_node.mjs %D%/clients_node.sh
 EXTRA_DIST += %D%/libraries.sh %D%/libraries/go.mod %D%/libraries/kafka.go %D%/libraries/side.go %D%/libraries/side.mjs \
 	%D%/libraries/side.py %D%/libraries/loop.mjs %D%/libraries/loop.py %D%/libraries/loop_load.py
-EXTRA_DIST += %D%/loader.py %D%/loader.sh
+EXTRA_DIST += %D%/loader.py %D%/loader.sh %D%/relay.py
 test_scripts += %D%/selftest.sh
 
 .PHONY: bench bench-peers

@@ -6,9 +6,10 @@
 # shellcheck disable=SC2154,SC2034,SC2317 # variables shared with broker.sh; run_rows and alternate call the functions
 
 # with_gateway PARTITIONS COMMAND...: like `fresh`, but the clients of the probe connect to the gateway.
+# $log_keys goes into [log].
 with_gateway() {
 	need "$broker_build/loggateway"
-	configure "$1"
+	configure "$1" ${log_keys:+"$log_keys"}
 	printf '%s\n' '[gateway]' listen=127.0.0.1:0 >>broker.ini
 	: >broker.log
 	start_broker

@@ -1,6 +1,7 @@
-"""usage: loader.py copy|loader FILE PORT
+"""usage: loader.py copy|loader FILE PORT [indexed]
 
 One side of the row "loader". The baseline has its rows formatted before the clock starts, and commits each 10,000.
+With "indexed", the table has a unique index on the order.
 """
 
 import resource
@@ -30,10 +31,12 @@ def time_loader(tables: Tables, port: str) -> float:
     return time.perf_counter() - began
 
 
-def main(side: str, file: str, port: str) -> None:
-    with psycopg.connect(autocommit=True) as db, open(file, "rb") as lines:
+def main(side: str, file: str, port: str, indexed: str = "") -> None:
+    with psycopg.connect(autocommit=True, prepare_threshold=None) as db, open(file, "rb") as lines:
         tables = Tables(db, "t", "t")
         tables.prepare()
+        if indexed:
+            db.execute("CREATE UNIQUE INDEX ON t ((data->>'order'))")
         seconds = time_copy(db, Path(file)) if side == "copy" else time_loader(tables, port)
         (count,) = db.execute("SELECT (SELECT count(*) FROM t) + count(*) FROM t_refused").fetchone()
         assert count == sum(1 for _ in lines), f"the tables have {count} rows"

@@ -58,6 +58,7 @@ wanted() {
 644 $EXAMPLESDIR/records.mjs
 644 $EXAMPLESDIR/Worker.java
 644 $EXAMPLESDIR/load_postgres.py
+644 $EXAMPLESDIR/relay_postgres.py
 644 $SYSCONFDIR/logbroker/broker.ini
 644 $SYSUSERSDIR/logbroker.conf
 644 $DATADIR/logbroker/prometheus-alerts.yml

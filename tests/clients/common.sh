@@ -70,7 +70,7 @@ choose_own_address() {
 }
 
 # Starts a broker with a topic of each kind, each in $partitions (default: one). A later start keeps the gateway's port.
-# $more_topics go into [topics], $log_keys into [log], and the pages of $origin are allowed.
+# $broker_keys go into [broker], $more_topics into [topics], $log_keys into [log], and the pages of $origin are allowed.
 start_gateway() {
 	cat >broker.ini <<-END
 	[broker]
@@ -79,6 +79,7 @@ start_gateway() {
 	control = $PWD/control.sock
 	data_dir = $PWD/data
 	workers = ${worker_count:-1}
+	${broker_keys:-}
 	[topics]
 	events = ${partitions:-1}
 	json = ${partitions:-1}

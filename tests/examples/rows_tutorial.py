@@ -40,13 +40,14 @@ RECIPES = [
     Display(LIBRARIES, "expect=end"),
 ]
 POSTGRES = [
-    *(Display(PAGE, text) for text in ("load_postgres.py", "GENERATED")),
-    *(Display("logbroker-operations.7", text) for text in ("/dev/stdin", "UPDATE")),
+    *(Display(PAGE, text) for text in ("dbname=shop", "GENERATED", "dbname=store", "dbname=reports")),
+    *(Display("logbroker-operations.7", text) for text in ("/dev/stdin", "UPDATE orders_position", "User=relay")),
 ]
 EXEMPT = {
     Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",
     Display("README.md", "events.consumer"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
     File("client/examples/load_postgres.py"): "tests/postgres runs it, and tests/libraries has the mishaps",
+    File("client/examples/relay_postgres.py"): "tests/postgres runs it through its mishaps",
     **dict.fromkeys(POSTGRES, "tests/postgres runs it"),
     Display(LIBRARIES, "tls=None"): "a list of calls",
     **dict.fromkeys(RECIPES, "tests/clients/recipes.sh runs it, and tests/libraries has the mishaps"),

@@ -1,70 +1,16 @@
 #!/bin/bash
-# Tests client/examples/load_postgres.py with a real PostgreSQL and Debian's psycopg. Start it in the build directory.
+# Tests client/examples/load_postgres.py with a real PostgreSQL. Start it in the build directory.
 #
 #   run.sh          all tests, with one round of kills
 #   run.sh ROUNDS   only the kills
 #
 # shellcheck disable=SC2317 # check calls the functions
-set -u
-# shellcheck source=tests/clients/common.sh
-. "$(dirname "$0")/../clients/common.sh"
-# shellcheck source=tests/postgres/server.sh
-. "$here/server.sh"
-export PYTHONPATH=$top/client/python PYTHONDONTWRITEBYTECODE=1
-program=$top/client/examples/load_postgres.py
-partitions=4
-more_topics=$'orders = 4\nother = 1'
-
-# Starts a broker, and PostgreSQL with an empty database. A failed test has left a killed server.
-start_servers() {
-	choose_own_address
-	address=$host:0
-	start_gateway
-	address=$LOGBROKER_ADDR
-	await slowly start_postgres
-	createdb "test$checks"
-	export PGDATABASE=test$checks
-}
-
-with_servers() {
-	start_servers
-	"$@"
-	stop_broker
-	stop_postgres
-}
-
-start_loader() {
-	/usr/bin/python3 "$program" "http://$gateway/topics/${topic:-orders}" "${database:-}" "${table:-orders}" "$@" \
-	    2>>loader.err &
-	loader=$!
-}
-
-stop_loader() {
-	kill "$loader"
-	wait "$loader"
-}
-
-load_all() {
-	start_loader --until now
-	wait "$loader"
-}
-
-loader_fails_with() {
-	local status=0
-	wait "$loader" || status=$?
-	[ $status -eq 1 ]
-	grep -qE "$1" loader.err
-	if grep Traceback loader.err; then return 1; fi
-}
+# shellcheck source=tests/postgres/kit.sh
+. "$(dirname "$0")/kit.sh"
 
 # produce FIRST LAST: each hundredth record is no JSON. The others have the form in which PostgreSQL prints them.
 produce() {
 	seq "$1" "$2" | sed 's/.*/{"n": &}/; /00}/s/}//' | logbroker produce --retry orders
-}
-
-# gives RESULT QUERY
-gives() {
-	[ "$(sql "$2" 2>/dev/null)" = "$1" ]
 }
 
 has_caught_up() {
@@ -97,7 +43,10 @@ a_stop_and_a_start_load_each_record_once() {
 	load_all
 	load_all
 	tables_equal_the_log
-	[ ! -s loader.err ]
+	# Each line of standard error reports one batch.
+	[ "$(sed 's/^refused \([0-9]*\) of [0-9]* records; see the table "orders_refused"$/\1/' loader.err | paste -sd+)" = \
+	    "$(sql "SELECT string_agg(n::text, '+' ORDER BY first) FROM
+	    (SELECT count(*) AS n, min(ctid) AS first FROM orders_refused GROUP BY xmin::text) AS batches")" ]
 }
 
 post() {
@@ -179,7 +128,7 @@ a_malformed_database_does_not_show_its_password() {
 
 an_adapted_check_sets_aside_what_a_column_refuses() {
 	load_all
-	print_example GENERATED logbroker-tutorial.7 | sed "s/\\\\(aq/'/g" | psql -q -v ON_ERROR_STOP=1
+	type_sql GENERATED logbroker-tutorial.7
 	printf '{"customer":%s}\n' 7 null '"bob"' | logbroker produce orders/0
 	sed "s/RETURN NULL;/$(grep -o 'IF (converted.*' "$program") &/" "$program" >adapted.py
 	program=adapted.py load_all
@@ -220,14 +169,9 @@ a_trickle_shares_commits() {
 	[ "$(sql 'SELECT count(DISTINCT xmin::text) FROM orders')" -le $((5 * (SECONDS - began + 1) + 2)) ]
 }
 
-# type_commands TEXT PAGE
-type_commands() {
-	print_example "$@" | sed "s/^\$ //; s/\\\\(aq/'/g; s/127.0.0.1:9194/$gateway/; s,python3 ,/usr/bin/python3 $top/," | bash -e
-}
-
 the_manual_loads_a_topic_and_shows_the_lag() {
 	produce 1 70
-	type_commands load_postgres.py logbroker-tutorial.7 | grep -x ' *70'
+	type_commands dbname=shop logbroker-tutorial.7 | grep -x ' *70'
 	produce 71 75
 	type_commands /dev/stdin logbroker-operations.7 >report
 	[ "$(awk 'NR == 1 { while ($++i != "LAG" && i < NF); } { sum += $i } END { print sum }' report)" = 5 ]
@@ -248,22 +192,13 @@ the_database_outlives_a_restore_of_the_broker() {
 	seq 21 30 | logbroker produce orders/0
 	start_loader --until now
 	loader_fails_with ' 409 '
-	sql "$(print_example UPDATE logbroker-operations.7 | sed "s/\\\\(aq/'/g; s/0:4711,1:250/0:10,1:0,2:0,3:0/")"
+	sql "$(print_example 'UPDATE orders_position' logbroker-operations.7 | sed "s/\\\\(aq/'/g; s/0:4711,1:250/0:10,1:0,2:0,3:0/")"
 	load_all
 	gives '30|30|20' 'SELECT count(*), count(DISTINCT data), count(DISTINCT log_offset) FROM orders'
 }
 
 lock_position() {
-	PGAPPNAME=holder sql 'BEGIN; SELECT FROM orders_position FOR UPDATE; SELECT pg_sleep(600)' >/dev/null 2>&1 &
-	await slowly gives 1 "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
-}
-
-release_lock() {
-	gives t "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'holder'"
-}
-
-await_blocked() {
-	await slowly gives "$1" "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^UPDATE'"
+	hold_lock 'SELECT FROM orders_position FOR UPDATE'
 }
 
 has_ended_after_signal() {
@@ -316,20 +251,80 @@ two_loaders_double_nothing() {
 	tables_equal_the_log
 }
 
-# A lock on the catalog stops both before either has created a table.
+start_job() {
+	start_loader --until now
+	jobs+=("$loader")
+}
+
+# two_first_starts_may_overlap [start_pooler]
 two_first_starts_may_overlap() {
-	local first
+	local jobs=()
+	"${@:-:}"
 	produce 1 10
-	PGAPPNAME=holder sql 'BEGIN; LOCK pg_type IN SHARE MODE; SELECT pg_sleep(600)' >/dev/null 2>&1 &
-	await slowly gives 1 "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
-	start_loader --until now
-	first=$loader
-	start_loader --until now
-	await slowly gives 2 "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND usename = 'test'"
-	release_lock
-	wait "$first"
-	wait "$loader"
+	database=${pooled:-} overlap_first_starts start_job
+	wait "${jobs[0]}"
+	wait "${jobs[1]}"
 	tables_equal_the_log
+}
+
+# psycopg would prepare a statement at its sixth use.
+a_pooler_keeps_nothing_of_the_loader() {
+	local first
+	start_pooler
+	database=$pooled start_loader
+	for first in {1..8}00; do
+		produce "$first" $((first + 1))
+		await slowly has_caught_up
+	done
+	stop_loader
+	pool_has_no_state
+	produce 1000 1001
+	database=$pooled load_all
+	load_all
+	tables_equal_the_log
+}
+
+the_rights_of_the_manual_are_enough() {
+	load_all
+	sql 'CREATE ROLE loader LOGIN; CREATE UNIQUE INDEX ON orders (data)'
+	print_example GRANT logbroker-operations.7 | grep loader | psql -q -v ON_ERROR_STOP=1
+	printf '%s\n' 1 1 x | logbroker produce orders/0
+	database=user=loader load_all
+	gives '1|2' 'SELECT count(DISTINCT orders.data), count(*) FROM orders, orders_refused'
+	sql "REVOKE TEMPORARY ON DATABASE $PGDATABASE FROM PUBLIC"
+	database=user=loader start_loader --until now
+	loader_fails_with 'permission denied to create temporary'
+}
+
+# send_orders ORDER...: each record also has its place in this call.
+send_orders() {
+	printf '%s\n' "$@" | awk '{ print /[0-9]/ ? "{\"order\": " $0 ", \"copy\": " NR "}" : $0 }' | logbroker produce orders/0
+}
+
+the_first_record_with_an_id_is_loaded() {
+	load_all
+	type_sql 'UNIQUE INDEX' logbroker-tutorial.7
+	send_orders 1 2 1 3 2
+	load_all
+	send_orders 3 4 bad 4
+	load_all
+	send_orders bad 4 5
+	load_all
+	gives '0 1 3 6 11' "SELECT string_agg(log_offset::text, ' ' ORDER BY log_offset) FROM orders"
+	gives '2 4 5 8 10' "SELECT string_agg(log_offset::text, ' ' ORDER BY log_offset) FROM orders_refused
+	    WHERE reason ~ '^repeat'"
+	gives '{"order": 1, "copy": 3}' "SELECT encode(data, 'escape') FROM orders_refused WHERE log_offset = 2"
+	printf 'refused %s records; see the table "orders_refused"\n' '2 of 5' '3 of 4' '2 of 3' | diff - loader.err
+}
+
+# another_violation_stops_the_loader STATEMENTS MESSAGE
+another_violation_stops_the_loader() {
+	load_all
+	sql "$1"
+	printf '%s\n' 1 1 | logbroker produce orders/0
+	start_loader --until now
+	loader_fails_with "$2"
+	[ -z "$(list_rows)" ]
 }
 
 a_loader_that_has_lost_a_race_stops_at_a_signal() {
@@ -343,13 +338,6 @@ a_loader_that_has_lost_a_race_stops_at_a_signal() {
 	await slowly test ! -e "/proc/$loader"
 	wait "$loader"
 }
-
-kill_postgres() {
-	kill -STOP "$postgres"
-	# shellcheck disable=SC2046 # one word for each child
-	kill -KILL $(pgrep -P "$postgres") "$postgres" || :
-	wait "$postgres" || :
-} 2>/dev/null
 
 # As a service manager would.
 restart_ended_loaders() {
@@ -444,6 +432,14 @@ check with_servers the_manual_loads_a_topic_and_shows_the_lag
 check with_servers the_database_outlives_a_restore_of_the_broker
 check with_servers a_trickle_shares_commits
 check with_servers two_first_starts_may_overlap
+check with_servers two_first_starts_may_overlap start_pooler
+check with_servers a_pooler_keeps_nothing_of_the_loader
+check with_servers the_rights_of_the_manual_are_enough
+check with_servers the_first_record_with_an_id_is_loaded
+check with_servers another_violation_stops_the_loader 'ALTER TABLE orders ADD UNIQUE (data) DEFERRABLE' deferrable
+check with_servers another_violation_stops_the_loader "CREATE TABLE seen (data jsonb UNIQUE);
+    CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO seen VALUES (NEW.data); RETURN NEW; END';
+    CREATE TRIGGER note AFTER INSERT ON orders FOR EACH ROW EXECUTE FUNCTION note()" seen_data_key
 check with_servers a_loader_that_has_lost_a_race_stops_at_a_signal
 check with_servers two_loaders_double_nothing 0
 check with_servers two_loaders_double_nothing 500

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Runs Debian's PostgreSQL in a scratch directory, on a Unix socket only. Installing its packages would start a service.
+# Runs Debian's PostgreSQL and PgBouncer in a scratch directory, on Unix sockets only. Installing them would start services.
 
 # Fetches the packages into the current directory. Private package lists replace missing or old ones.
 download_postgres() {
@@ -7,7 +7,8 @@ download_postgres() {
 	mkdir -p lists/partial
 	apt-get -qq "${lists[@]}" update	# it also fails if an unrelated source does
 	version=$(apt-cache "${lists[@]}" depends postgresql | sed -n 's/.*Depends: postgresql-\([0-9]*\)$/\1/p')
-	apt-get -qq "${lists[@]}" download "postgresql-$version" "postgresql-client-$version" && rm -r lists && touch complete
+	apt-get -qq "${lists[@]}" download "postgresql-$version" "postgresql-client-$version" pgbouncer &&
+	    rm -r lists && touch complete
 }
 
 # PostgreSQL refuses to run as root. The capability lets its user reach a directory in root's home.
@@ -20,11 +21,12 @@ make_postgres() {
 	local cache package
 	cache=${XDG_CACHE_HOME:-~/.cache}/logbroker/postgresql-$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 	mkdir -p "$cache" "$1/cluster" || return
-	[ -e "$cache/complete" ] || (cd "$cache" && download_postgres) || return
+	[[ -e $cache/complete && -n $(compgen -G "$cache/pgbouncer_*") ]] ||
+	    (cd "$cache" && rm -f ./*.deb complete && download_postgres) || return
 	for package in "$cache"/*.deb; do
 		dpkg-deb -x "$package" "$1" || return
 	done
-	PATH=$(echo "$1"/usr/lib/postgresql/*/bin):$PATH
+	PATH=$(echo "$1"/usr/lib/postgresql/*/bin):$1/usr/sbin:$PATH
 	unset "${!PG@}"
 	export PGDATA=$1/cluster PGHOST=$1/cluster PGUSER=test PGDATABASE=postgres PSQLRC=/dev/null
 	[ $EUID -ne 0 ] || chown 65534 "$PGDATA"
@@ -45,6 +47,36 @@ start_postgres() {
 stop_postgres() {
 	kill -QUIT "$postgres"
 	wait "$postgres" || :
+}
+
+# configure_pooler DATABASE: the pool "pooled" gives its sessions to the transactions in turn.
+configure_pooler() {
+	printf '%s\n' '[databases]' "pooled = host=$PGHOST dbname=$1 user=test" '[pgbouncer]' "unix_socket_dir = $PGHOST" \
+	    'auth_type = any' 'admin_users = test' 'pool_mode = transaction' 'server_round_robin = 1' \
+	    'server_login_retry = 0' >"$PGDATA.ini"
+}
+
+# Starts PgBouncer with several sessions for $PGDATABASE. Sets $pooler to its process, and $pooled to the connection string.
+start_pooler() {
+	local clients=()
+	configure_pooler "$PGDATABASE"
+	pooled='port=6432 dbname=pooled'
+	"${as_postgres[@]}" pgbouncer "$PGDATA.ini" >>"$PGDATA.log" 2>&1 &
+	pooler=$!
+	until pg_isready -q -d "$pooled"; do
+		kill -0 $pooler || { tail -n 5 "$PGDATA.log" >&2; return 1; }
+		sleep 0.05
+	done
+	for _ in 1 2 3; do
+		psql "$pooled" -c 'SELECT pg_sleep(0.2)' >/dev/null &
+		clients+=($!)
+	done
+	wait "${clients[@]}"
+}
+
+stop_pooler() {
+	kill "$pooler"
+	wait "$pooler" || :
 }
 
 sql() {

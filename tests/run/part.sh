@@ -232,13 +232,18 @@ part_clients() {
 }
 
 part_postgres() {
-	build_gcc && run postgres tests/postgres/run.sh
+	build_gcc || return
+	run postgres tests/postgres/run.sh
+	run relay tests/postgres/relay.sh
+	run campaign tests/postgres/campaign.sh 1
 }
 
 part_loader() {
 	build_gcc || return
 	run loader tests/postgres/run.sh $((50 * ${LOGBROKER_TEST_SCALE:-1}))
-	grep '^| ' "$logs/loader.log"
+	run campaign tests/postgres/campaign.sh $((15 * ${LOGBROKER_TEST_SCALE:-1}))
+	run vanish tests/postgres/vanish.sh
+	grep -h '^| ' "$logs"/{loader,campaign,vanish}.log
 }
 
 part_shippers() {

@@ -17,6 +17,7 @@ EXTRA_DIST += \
 	tests/kafka/real/machines.sh \
 	tests/kafka/real/mirror.sh \
 	tests/kafka/real/move.sh \
+	tests/kafka/real/outbox.sh \
 	tests/kafka/real/protocol.sh \
 	tests/kafka/real/recipe.sh \
 	tests/kafka/real/run.sh \

@@ -1,6 +1,6 @@
 #!/bin/bash
 # run.sh [PART...]: tests logbroker-kafka against Apache Kafka on this machine.
-# Needs Java 17, Maven, kcat, jq, curl, openssl and nftables; some parts also need Python, Go and Node.js.
+# Needs Java 17, Maven, kcat, jq, curl, openssl and nftables; some parts also need Python, psycopg, Go and Node.js.
 # Each part is a script in this folder. Lines that begin with "kafka: " hold figures.
 #
 #   LOGBROKER_BUILD         the build directory (default: the current one)
@@ -8,7 +8,7 @@
 #   LOGBROKER_TEST_NGINX    the nginx for balancer and machines (default: Debian's); try one of 1.29.7 or later too
 set -u
 
-parts=(mirror move serve times security protocol counter kills interruptions loss failover
+parts=(mirror move serve times security protocol counter outbox kills interruptions loss failover
     shared frozen silent balancer machines speed shared_speed)
 [ $# -gt 0 ] || set -- "${parts[@]}"
 for part; do

@@ -1,0 +1,271 @@
+"""Moves the rows of an outbox table in PostgreSQL into a topic. Each committed row becomes exactly one record.
+
+Copy this program and adapt it. It needs psycopg 3, the library logbroker, and a topic with visibility = durable.
+See "Send events from PostgreSQL" in logbroker-tutorial(7).
+
+For each partition, the database keeps the offset at which the relay expects the log to end. An append succeeds only
+at that offset, and one statement then moves the offset and deletes the rows. So a row that was sent and not deleted is
+always after the expected end, where the next try finds it.
+"""
+
+from __future__ import annotations
+
+import argparse
+import itertools
+import re
+import signal
+import sys
+import time
+from collections import defaultdict
+from typing import Any
+
+import psycopg
+from psycopg import conninfo, errors, sql
+
+import logbroker
+
+BATCH_ROWS = 5_000
+BATCH_BYTES = 1_000_000  # of keys and data
+IDLE_SECONDS = 0.05  # The pause after a round that has moved nothing. LISTEN would not work through a pooler.
+OUTAGE_SECONDS = 1
+TIMEOUT_SECONDS = 5  # for one request to the broker; a slow link needs more
+
+# These statements are one transaction. Its lock lets two copies start together.
+SCHEMA = """
+SELECT pg_advisory_xact_lock(hashtext('logbroker: create tables'));
+CREATE TABLE IF NOT EXISTS {outbox} (
+    number bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    id uuid NOT NULL UNIQUE DEFAULT gen_random_uuid(),
+    time timestamptz NOT NULL DEFAULT clock_timestamp(),
+    key text NOT NULL,
+    data jsonb NOT NULL,
+    bytes integer GENERATED ALWAYS AS (octet_length(data::text)) STORED
+);
+CREATE TABLE IF NOT EXISTS {ends} (
+    topic text NOT NULL,
+    partition integer PRIMARY KEY,
+    expected_end bigint NOT NULL
+);
+"""
+
+REGISTER = """
+INSERT INTO {ends} (topic, partition, expected_end)
+SELECT %(topic)s, * FROM unnest(%(partitions)s::integer[], %(ends)s::bigint[])
+WHERE NOT EXISTS (SELECT FROM {ends})
+ON CONFLICT DO NOTHING
+"""
+
+# Ends and rows must be of one moment, and a pooler can change the server between two statements.
+# It always starts at the oldest row, because a row with a lower number can commit later.
+# PostgreSQL writes the record, so no number in data changes.
+READ = """
+WITH oldest AS (
+    SELECT * FROM {outbox} ORDER BY number LIMIT %(rows)s
+), measured AS (
+    SELECT *, sum(bytes + octet_length(key)) OVER (ORDER BY number) AS total, min(number) OVER () AS first FROM oldest
+), batch AS (
+    SELECT number, key, concat(
+        '{{"id":"', id,
+        '","time":"', to_char(time AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
+        '","key":', to_json(key),
+        ',"data":', data, '}}'
+    ) AS record
+    FROM measured WHERE total <= %(bytes)s OR number = first
+)
+SELECT
+    (SELECT array_agg(expected_end ORDER BY partition) FROM {ends}
+        HAVING bool_and(topic = %(topic)s) AND count(*) = max(partition) + 1),
+    array_agg(convert_to(key, 'UTF8') ORDER BY number),
+    array_agg(convert_to(record, 'UTF8') ORDER BY number)
+FROM batch
+"""
+
+# It deletes by ID, because a restored database gives out the same numbers again.
+ADVANCE = """
+WITH moved AS (
+    UPDATE {ends} SET expected_end = %(new_end)s WHERE partition = %(partition)s AND expected_end = %(end)s RETURNING 1
+)
+DELETE FROM {outbox} WHERE id = ANY (%(ids)s::uuid[]) AND EXISTS (SELECT FROM moved)
+"""
+
+# Python's json cannot parse every jsonb, and another program may have appended any bytes.
+RECORD_START = re.compile(rb'\{"id":"([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})"')
+
+
+def report(text: str) -> None:
+    print(f"relay_postgres: {text}", file=sys.stderr)
+
+
+def find_id(record: bytes) -> str | None:
+    match = RECORD_START.match(record)
+    return match[1].decode() if match else None
+
+
+def hash_key(key: bytes) -> int:
+    """Return the FNV-1a of 32 bits, by which every producer chooses a key's partition."""
+    value = 2166136261
+    for byte in key:
+        value = (value ^ byte) * 16777619 & 0xFFFFFFFF
+    return value
+
+
+class Outbox:
+    """The rows and the expected ends. Each statement is its own transaction, so a frozen relay holds no lock."""
+
+    def __init__(self, db: psycopg.Connection[Any], table: str, topic: str) -> None:
+        self.db = db
+        self.table = table
+        self.topic = topic
+        *schema, name = table.split(".")
+        self.names = {
+            "outbox": sql.Identifier(*schema, name),
+            "ends": sql.Identifier(*schema, name + "_ends"),
+        }
+
+    def compose(self, statement: str) -> sql.Composed:
+        return sql.SQL(statement).format(**self.names)
+
+    def create_tables(self) -> None:
+        """Ask first, because even IF NOT EXISTS needs the right to create tables."""
+        name = self.names["ends"].as_string(self.db)
+        if self.db.execute("SELECT to_regclass(%s)", [name]).fetchone() == (None,):
+            self.db.execute(self.compose(SCHEMA))
+
+    def register(self, ends: dict[int, int]) -> None:
+        """Store the topic's name and ends, if this is the first start."""
+        values = {"topic": self.topic, "partitions": list(ends), "ends": list(ends.values())}
+        self.db.execute(self.compose(REGISTER), values)
+
+    def read(self, limit: int) -> tuple[list[int], list[tuple[bytes, bytes]]]:
+        """Return the expected end of each partition, and the keys and records of at most `limit` rows."""
+        values = {"topic": self.topic, "rows": limit, "bytes": BATCH_BYTES}
+        [(ends, keys, records)] = self.db.execute(self.compose(READ), values, binary=True)
+        if ends is None:
+            raise ValueError(f"{self.table}_ends does not list the partitions of the topic {self.topic}; check the URL")
+        return ends, list(zip(keys or [], records or [], strict=True))
+
+    def advance(self, partition: int, end: int, ids: list[str | None]) -> None:
+        """Move the expected end past these records, and delete their rows. Do nothing if it is no longer `end`."""
+        if not ids:
+            return
+        array = "{" + ",".join(filter(None, ids)) + "}"  # This is faster than a list.
+        values = {"partition": partition, "end": end, "new_end": end + len(ids), "ids": array}
+        try:
+            self.db.execute(self.compose(ADVANCE), values)
+        except errors.SerializationFailure:
+            pass  # Another copy was first. PostgreSQL reports it like this above the level READ COMMITTED.
+
+
+class Relay:
+    """Moves rows in rounds. It remembers nothing from one round to the next."""
+
+    def __init__(self, topic: logbroker.Topic, outbox: Outbox) -> None:
+        self.topic = topic
+        self.outbox = outbox
+        self.is_stopped = False
+
+    def stop(self, *_signal: object) -> None:
+        """End `run` after the current round. A second signal ends the process at once, which loses nothing."""
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
+        self.is_stopped = True
+
+    def run(self) -> None:
+        while not self.is_stopped:
+            try:
+                self.check_log()
+                while not self.is_stopped:
+                    if not self.run_round():
+                        time.sleep(IDLE_SECONDS)
+            except (logbroker.Unavailable, logbroker.OutcomeUnknown) as error:
+                report(f"{error}; the rows stay, retrying")
+                time.sleep(OUTAGE_SECONDS)
+
+    def check_log(self) -> None:
+        """Compare every partition with its expected end, so that a start reports a restored broker at once."""
+        log_ends = self.topic.offsets("now", timeout=TIMEOUT_SECONDS)
+        self.outbox.register(log_ends)
+        ends, _ = self.outbox.read(limit=0)
+        if len(log_ends) > len(ends):
+            problem = f"the topic has {len(log_ends)} partitions, but the relay keeps using {len(ends)}"
+            report(f'{problem}; see "Operate a relay" in logbroker-operations(7)')
+        for partition, end in enumerate(ends):
+            if log_ends.get(partition) != end:
+                self.outbox.advance(partition, end, self.read_ids(partition, end))
+
+    def run_round(self) -> bool:
+        """Send the oldest rows. Return False if nothing has moved."""
+        ends, rows = self.outbox.read(limit=BATCH_ROWS)
+        batches: dict[int, list[bytes]] = defaultdict(list)
+        for key, record in rows:
+            batches[hash_key(key) % len(ends)].append(record)
+        has_moved = False
+        for partition, records in batches.items():
+            ids = self.append(partition, ends[partition], records)
+            self.outbox.advance(partition, ends[partition], ids)
+            has_moved = has_moved or bool(ids)
+        return has_moved
+
+    def append(self, partition: int, end: int, records: list[bytes]) -> list[str | None]:
+        """Try to append at `end`. Return the IDs of the records from there on, which may be others."""
+        try:
+            self.topic.append_batch(records, partition=partition, expect=end, ack="forced", timeout=TIMEOUT_SECONDS)
+        except logbroker.Refused as error:
+            if error.status == 409:  # An earlier try, another copy or another program has appended.
+                return self.read_ids(partition, end)
+            if error.status != 413:
+                raise
+            if len(records) > 1:
+                return self.append(partition, end, records[: len(records) // 2])
+            row = f"the row of {self.outbox.table} with the id {find_id(records[0])}"
+            raise ValueError(f"{row} is too large for the broker; shorten or delete it ({error})") from None
+        return [find_id(record) for record in records]
+
+    def read_ids(self, partition: int, end: int) -> list[str | None]:
+        """Return the ID of each record from `end` on, up to a limit. A record of another program has None."""
+        try:
+            records = self.topic.read(partitions=[partition], offsets={partition: end}, timeout=TIMEOUT_SECONDS)
+            return [find_id(record.data) for record in itertools.islice(records, BATCH_ROWS)]
+        except logbroker.Refused as error:
+            if error.status == 409:
+                log_end = self.topic.offsets("now", timeout=TIMEOUT_SECONDS)[partition]
+                problem = f"ends at offset {log_end}, before the expected end {end}, as after a restore of the broker"
+            elif error.status == 410:
+                log_start = self.topic.offsets(timeout=TIMEOUT_SECONDS)[partition]
+                problem = f"starts at offset {log_start}, after the expected end {end}, so it is unknown which rows were sent"
+            else:
+                raise
+            raise ValueError(f'partition {partition} {problem}; see "Repair a relay" in logbroker-operations(7)') from None
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description="Moves each row of an outbox table into a topic, exactly once.")
+    parser.add_argument("url", help="the topic, such as http://localhost:9094/topics/orders")
+    parser.add_argument("database", help="such as dbname=shop or postgresql://user@host/shop; put a password into ~/.pgpass")
+    parser.add_argument("table", help="the outbox; the first start creates TABLE and TABLE_ends")
+    arguments = parser.parse_args()
+    try:
+        conninfo.conninfo_to_dict(arguments.database)
+    except psycopg.Error:  # Its text could show a password.
+        sys.exit("the database must be like dbname=shop or postgresql://user@host/shop")
+    return arguments
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    topic = logbroker.Topic(arguments.url)
+    # A pooler can give each transaction another session, so prepare no statement.
+    with psycopg.connect(arguments.database, autocommit=True, prepare_threshold=None, client_encoding="UTF8") as db:
+        outbox = Outbox(db, arguments.table, topic=arguments.url.rstrip("/").rpartition("/")[2])
+        outbox.create_tables()
+        relay = Relay(topic, outbox)
+        signal.signal(signal.SIGTERM, relay.stop)
+        signal.signal(signal.SIGINT, relay.stop)
+        relay.run()
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except (logbroker.Error, psycopg.Error, ValueError) as error:
+        sys.exit(f"relay_postgres: {error}")

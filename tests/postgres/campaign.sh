@@ -1,0 +1,114 @@
+#!/bin/bash
+# Four writers, two relays and two loaders under kills and freezes. Start it in the build directory.
+#
+#   campaign.sh ROUNDS   a round kills and freezes a writer, each relay, each loader, the broker and PostgreSQL
+#
+# shellcheck disable=SC2317 # check calls the functions
+# shellcheck source=tests/postgres/kit.sh
+. "$(dirname "$0")/kit.sh"
+log_keys='visibility = durable'
+declare -A pids=()
+
+# keep_running NAME...: as a service manager would. The second relay and the second loader use the pooler.
+keep_running() {
+	local name database
+	for name; do
+		[[ -z ${pids[$name]:-} || ! -e /proc/${pids[$name]} ]] || continue
+		database=
+		[[ $name != *1 ]] || database=$pooled
+		case $name in
+		writer*) /usr/bin/python3 "$here/writer.py" 2>>writers.log & ;;
+		relay*) start_relay ;;
+		loader*) start_loader ;;
+		esac
+		pids[$name]=$!
+	done
+}
+
+has_tables() {
+	keep_running relay{0,1} loader{0,1}
+	sql 'SELECT FROM outbox, orders_position' >/dev/null 2>&1
+}
+
+has_moved_from() {
+	local now
+	keep_running writer{0..3} relay{0,1} loader{0,1}
+	now=$(sql 'SELECT position FROM orders_position' 2>/dev/null) && [ "$now" != "$1" ]
+}
+
+# freeze ROUND PID: with its children. Each fifth round outlasts the relay's timeout.
+freeze() {
+	local processes
+	mapfile -t processes < <(echo "$2"; pgrep -P "$2")
+	kill -STOP "${processes[@]}" || :
+	sleep $(($1 % 5 == 0 ? 6 : 0)).$((RANDOM % 10))
+	kill -CONT "${processes[@]}" || :
+} 2>/dev/null
+
+# disturb ROUND kill|freeze VICTIM
+disturb() {
+	case $2:$3 in
+	kill:broker) kill_broker && start_gateway ;;
+	kill:postgres) kill_postgres && await slowly start_postgres ;;
+	kill:*) { kill -KILL "${pids[$3]}" && wait "${pids[$3]}"; } 2>/dev/null || : ;;
+	freeze:broker) freeze "$1" "$broker" ;;
+	freeze:postgres) freeze "$1" "$postgres" ;;
+	freeze:*) freeze "$1" "${pids[$3]}" ;;
+	esac
+}
+
+# The writers' sessions must have ended, because one may still commit.
+has_drained() {
+	keep_running relay{0,1}
+	gives 0 "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'writer'" && gives 0 'SELECT count(*) FROM outbox'
+}
+
+run_campaign() {
+	local round how victim
+	start_pooler
+	sql 'CREATE TABLE counters AS SELECT key::text, 0 AS n FROM generate_series(1, 40) AS key'
+	await slowly has_tables
+	await slowly has_moved_from ''
+	for ((round = 1; round <= $1; round++)); do
+		for how in kill freeze; do
+			for victim in writer$((round % 4)) relay{0,1} loader{0,1} broker postgres; do
+				sleep "0.$((RANDOM % 3))$RANDOM"
+				disturb $round $how "$victim"
+				await slowly has_moved_from "$(sql 'SELECT position FROM orders_position')"
+			done
+		done
+	done
+	for victim in writer{0..3}; do
+		disturb 0 kill "$victim"
+	done
+	await slowly has_drained
+	for victim in relay{0,1} loader{0,1}; do
+		disturb 0 kill $victim
+	done
+	load_all
+	sql 'SELECT key, generate_series(1, n) FROM counters' | sort -s -t'|' -k1,1 >committed
+	logbroker consume orders >records
+	sed 's/.*"key":"\([0-9]*\)","data":\([0-9]*\)}$/\1|\2/' records | sort -s -t'|' -k1,1 >logged
+	sql "SELECT data->>'key', data->'data' FROM orders ORDER BY log_offset" | sort -s -t'|' -k1,1 >loaded
+}
+
+each_event_is_logged_and_loaded_once_and_in_order() {
+	run_campaign "$1"
+	[ -s committed ]
+	cmp committed logged
+	cmp committed loaded
+	if grep Traceback relay.err loader.err; then return 1; fi
+	echo "| $(($1 * 14)) kills and freezes, $(wc -l <committed) events, $(grep -c 'may be stored' relay.err) unknown outcomes"
+}
+
+without_expect_events_are_doubled() {
+	sed 's/ expect=end,//' "$relay_program" >unconditional.py
+	relay_program=unconditional.py
+	run_campaign 1
+	[ -n "$(sort logged | uniq -d)" ]
+}
+
+make_postgres "$scratch/postgres" || exit
+check with_servers each_event_is_logged_and_loaded_once_and_in_order "${1:?usage: $0 ROUNDS}"
+[ "$1" -eq 1 ] || check with_servers without_expect_events_are_doubled
+finish

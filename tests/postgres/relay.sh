@@ -1,0 +1,456 @@
+#!/bin/bash
+# Tests client/examples/relay_postgres.py with a real PostgreSQL. Start it in the build directory.
+#
+# shellcheck disable=SC2317 # check calls the functions
+# shellcheck source=tests/postgres/kit.sh
+. "$(dirname "$0")/kit.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$top/tests/kit/skip.sh"
+log_keys='visibility = durable'
+operations=logbroker-operations.7
+
+# insert FIRST LAST [KEY]: the data is the number. Without KEY, the rows take turns among seven keys. The key 1 has partition 0.
+insert() {
+	sql "INSERT INTO outbox (key, data) SELECT ${3:-n % 7}, to_jsonb(n) FROM generate_series($1, $2) AS n"
+}
+
+await_empty_outbox() {
+	await slowly gives '0|t' 'SELECT count(*), EXISTS (SELECT FROM outbox_ends) FROM outbox'
+}
+
+stop_relay() {
+	kill "$relay"
+	wait "$relay"
+}
+
+kill_relay() {
+	kill -KILL "$relay"
+	wait "$relay" || :
+} 2>/dev/null
+
+relay_all() {
+	start_relay
+	await_empty_outbox
+	stop_relay
+}
+
+relay_fails_with() {
+	fails_with "$relay" relay.err "$1"
+}
+
+# Returns when a relay has appended its first batch, and has stopped itself before it deletes the rows.
+start_paused_relay() {
+	relay_program=$here/paused_relay.py start_relay
+	await grep -q '^State:.T' "/proc/$relay/status"
+}
+
+# Prints the key and the data of each record of the relay.
+list_events() {
+	logbroker consume orders | sed -n 's/^{"id":"[-0-9a-f]*","time":"[^"]*","key":"\([0-9]*\)","data":\([0-9]*\)}$/\1 \2/p'
+}
+
+# log_has NUMBER...: each once, and in the order of its key.
+log_has() {
+	list_events >events
+	awk '$2 <= last[$1] { exit 1 } { last[$1] = $2 }' events
+	cut -d' ' -f2 events | sort -n | diff - <(printf '%s\n' "$@")
+}
+
+a_backlog_and_later_rows_become_one_record_each() {
+	relay_all
+	insert 1 12000
+	start_relay
+	await_empty_outbox
+	insert 12001 12005
+	await_empty_outbox
+	stop_relay
+	log_has {1..12005}
+	[ ! -s relay.err ]
+}
+
+a_record_keeps_its_data_and_goes_to_the_partition_of_its_key() {
+	local key=$'z\303\274rich "1"' data='{"a": 0.10, "b": 12345678901234567890123, "c": "x\ny"}' id deep
+	deep=$(printf %02000d 0 | tr 0 '[')$(printf %02000d 0 | tr 0 ']')
+	relay_all
+	id=$(sql "INSERT INTO outbox (key, data, time) VALUES ('$key', '$data', '2026-06-01 14:00:00.5+02') RETURNING id")
+	sql "INSERT INTO outbox (key, data) VALUES ('$key', '$deep')"
+	PGTZ=Asia/Tokyo start_paused_relay
+	kill_relay
+	relay_all
+	[ "$(logbroker consume orders | wc -l)" -eq 2 ]
+	[ "$(logbroker consume -n 1 orders)" = \
+	    "{\"id\":\"$id\",\"time\":\"2026-06-01T12:00:00.500000Z\",\"key\":\"${key//\"/\\\"}\",\"data\":$data}" ]
+	echo mine | logbroker produce -a forced --key "$key" orders
+	[ "$(logbroker consume -o jsonl orders | grep -o '"partition":[0-9]*' | sort -u | wc -l)" -eq 1 ]
+}
+
+the_hash_matches_the_vectors() {
+	/usr/bin/python3 - "$top/tests/vectors/partitioner-fnv1a.tsv" <<-'END'
+	import sys, relay_postgres
+	rows = [line.split("\t") for line in open(sys.argv[1], encoding="utf-8") if line[0] != "#"]
+	assert rows and all(relay_postgres.hash_key(bytes.fromhex(row[0])) == int(row[1]) for row in rows)
+	END
+}
+
+a_row_that_commits_late_is_sent() {
+	local input
+	relay_all
+	exec {input}> >(psql -q)
+	echo "BEGIN; INSERT INTO outbox (key, data) VALUES ('1', '1');" >&$input
+	await slowly gives 1 "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND query ~ '^INSERT'"
+	insert 2 2
+	start_relay
+	await_empty_outbox
+	log_has 2
+	echo 'COMMIT; \q' >&$input
+	await slowly log_has_count 2
+	stop_relay
+	log_has 1 2
+}
+
+log_has_count() {
+	[ "$(list_events | wc -l)" -eq "$1" ]
+}
+
+# the_rows_wait_through BEGIN END MESSAGE: the two functions begin and end an outage.
+the_rows_wait_through() {
+	start_relay
+	await_empty_outbox
+	insert 1 1
+	await_empty_outbox
+	"$1"
+	insert 2 2000
+	await slowly grep -q "$3.*the rows stay" relay.err
+	gives t 'SELECT count(*) > 0 FROM outbox'
+	"$2"
+	await_empty_outbox
+	stop_relay
+	log_has {1..2000}
+}
+
+freeze_worker() {
+	worker=$(pgrep -P "$broker" -x logworker)
+	kill -STOP "$worker"
+}
+
+thaw_worker() {
+	kill -CONT "$worker" || :	# on a slow machine, the supervisor has replaced it
+}
+
+fill_disk() {
+	cat /dev/zero >"/proc/$broker/cwd/data/ballast" 2>/dev/null || :
+}
+
+free_disk() {
+	rm "/proc/$broker/cwd/data/ballast"
+}
+
+the_rows_wait_for_a_full_disk() {
+	logsupervisor() {
+		mkdir data
+		exec unshare -rm sh -c 'mount -t tmpfs -o size=8m,mode=700 none data && exec logsupervisor "$@"' - "$@"
+	}
+	with_servers the_rows_wait_through fill_disk free_disk 503
+}
+
+the_stored_start_of_a_batch_is_found() {
+	relay_all
+	insert 1 10 1
+	sql "SELECT format('{\"id\":\"%s\",\"time\":\"\",\"key\":\"1\",\"data\":%s}', id, data) FROM outbox
+	    ORDER BY number LIMIT 4" | logbroker produce -a forced orders/0
+	relay_all
+	log_has {1..10}
+}
+
+records_of_others_are_passed_over() {
+	seq 3 | logbroker produce -a forced orders/0
+	start_relay
+	await_empty_outbox
+	seq 6000 | logbroker produce -a forced orders/0
+	printf '\377\0\n{"id":"\n{"id":"%036d"}\n' 0 | logbroker produce -a forced orders/0
+	insert 1 10 1
+	await_empty_outbox
+	stop_relay
+	log_has {1..10}
+	gives 6016 'SELECT expected_end FROM outbox_ends WHERE partition = 0'
+}
+
+an_outage_of_the_database_ends_the_relay() {
+	start_relay
+	await_empty_outbox
+	insert 1 100
+	stop_postgres
+	relay_fails_with connection
+	start_postgres
+	relay_all
+	log_has {1..100}
+}
+
+a_signal_ends_the_relay_after_its_round() {
+	relay_all
+	insert 1 100
+	start_paused_relay
+	kill "$relay"
+	kill -CONT "$relay"
+	wait "$relay"
+	gives 0 'SELECT count(*) FROM outbox'
+	log_has {1..100}
+}
+
+# Its late statement must not move the expected end back.
+a_frozen_relay_blocks_no_other() {
+	local frozen
+	relay_all
+	insert 1 10 1
+	start_paused_relay
+	frozen=$relay
+	insert 11 20 1
+	relay_all
+	kill "$frozen"
+	kill -CONT "$frozen"
+	wait "$frozen"
+	gives 20 'SELECT expected_end FROM outbox_ends WHERE partition = 0'
+	log_has {1..20}
+}
+
+two_relays_may_race_at_any_isolation_level() {
+	local first
+	relay_all
+	sql "ALTER DATABASE $PGDATABASE SET default_transaction_isolation = serializable"
+	insert 1 10 1
+	hold_lock 'SELECT FROM outbox_ends FOR UPDATE'
+	start_relay
+	first=$relay
+	start_relay
+	await_blocked 2
+	release_lock
+	await_empty_outbox
+	stop_relay
+	relay=$first stop_relay
+	log_has {1..10}
+}
+
+# only_a_single_row_is_too_large BYTES
+only_a_single_row_is_too_large() {
+	local id
+	relay_all
+	insert 1 3000 1
+	id=$(sql "INSERT INTO outbox (key, data) VALUES ('1', to_jsonb(repeat('x', $1))) RETURNING id")
+	insert 3001 3002 1
+	start_relay
+	relay_fails_with "the id $id is too large for the broker; shorten or delete it"
+	log_has {1..3000}
+	sql "DELETE FROM outbox WHERE id = '$id'"
+	relay_all
+	log_has {1..3002}
+}
+
+a_round_is_limited_in_bytes() {
+	relay_all
+	sql "INSERT INTO outbox (key, data) SELECT '1', to_jsonb(repeat('x', 400000)) FROM generate_series(1, 5)"
+	start_paused_relay
+	kill_relay
+	[ "$(logbroker consume orders | wc -l)" -eq 2 ]
+}
+
+# The restored database gives out the numbers 11 to 15 again.
+a_restored_database_repeats_nothing() {
+	relay_all
+	insert 1 10
+	pg_dump --clean >dump.sql
+	insert 11 15
+	relay_all
+	psql -q -v ON_ERROR_STOP=1 -f dump.sql >/dev/null
+	insert 16 20
+	relay_all
+	log_has {1..20}
+}
+
+# a_failover_within_a_round_loses_nothing COMMAND: the standby lacks what COMMAND commits, and the rows 6 to 10.
+a_failover_within_a_round_loses_nothing() {
+	relay_all
+	insert 1 5 1
+	createdb -T "$PGDATABASE" "standby$checks"
+	"$1"
+	insert 6 10 1
+	start_pooler
+	database=$pooled start_paused_relay
+	PGDATABASE=standby$checks
+	insert 11 20 1
+	configure_pooler "$PGDATABASE"
+	psql -q 'port=6432 dbname=pgbouncer' -c RELOAD -c WAIT_CLOSE
+	kill -CONT "$relay"
+	await_empty_outbox
+	stop_relay
+	log_has {1..20}
+}
+
+# set_expected_end OFFSET: by the manual, for partition 0.
+set_expected_end() {
+	sql "$(print_example 'UPDATE outbox_ends' $operations | sed "s/4711/$1/")"
+}
+
+a_restored_broker_stops_the_relay_until_the_manuals_step() {
+	relay_all
+	insert 1 5 1
+	relay_all
+	logbroker backup backup >copied
+	insert 6 8 1
+	relay_all
+	stop_broker
+	rm -r data
+	logbroker restore backup data >copied
+	start_gateway
+	start_relay
+	relay_fails_with 'partition 0 ends at offset 5, before the expected end 8'
+	set_expected_end 5
+	insert 9 10 1
+	relay_all
+	log_has {1..5} 9 10
+}
+
+retention_past_the_expected_end_stops_the_relay_until_the_manuals_step() {
+	relay_all
+	insert 1 5 1
+	start_paused_relay
+	kill_relay
+	logbroker trim orders/0 --before 5 --apply >trimmed
+	start_relay
+	relay_fails_with 'partition 0 starts at offset 5, after the expected end 0'
+	set_expected_end 5
+	relay_all
+	log_has {1..5}
+}
+
+more_partitions_are_used_only_after_the_manuals_step() {
+	relay_all
+	stop_broker
+	more_topics='orders = 4' start_gateway
+	insert 1 20
+	type_sql 'LOCK outbox' $operations
+	relay_all
+	grep -q 'the topic has 4 partitions, but the relay keeps using 2' relay.err
+	[[ -z $(logbroker consume orders/2) && -z $(logbroker consume orders/3) ]]
+	type_sql 'LOCK outbox' $operations
+	: >relay.err
+	insert 21 40
+	relay_all
+	[[ ! -s relay.err && -n $(logbroker consume orders/2) && -n $(logbroker consume orders/3) ]]
+	log_has_count 40
+}
+
+another_topic_is_refused() {
+	topic=order start_relay
+	relay_fails_with "unknown topic 'order'"
+	relay_all
+	insert 1 5
+	topic=other start_relay
+	relay_fails_with 'of the topic other; check the URL'
+	[ -z "$(logbroker consume other)" ]
+	sql 'DELETE FROM outbox_ends WHERE partition = 1'
+	start_relay
+	relay_fails_with 'does not list the partitions of the topic orders'
+	gives 5 'SELECT count(*) FROM outbox'
+}
+
+a_name_stays_text_and_a_password_secret() {
+	sql 'CREATE SCHEMA shop'
+	table='shop.My "out"; --' start_relay
+	await slowly sql "INSERT INTO shop.\"My \"\"out\"\"; --\" (key, data) VALUES ('1', '1')" 2>/dev/null
+	await slowly log_has_count 1
+	stop_relay
+	database=postgresql+psycopg://test:secret@/shop start_relay
+	relay_fails_with 'must be like'
+	[[ $(<relay.err) != *secret* ]]
+}
+
+start_copy() {
+	database=$pooled start_relay
+	copies+=("$relay")
+}
+
+two_first_starts_may_overlap_behind_a_pooler() {
+	local copies=()
+	start_pooler
+	overlap_first_starts start_copy
+	await_empty_outbox
+	insert 1 100
+	await_empty_outbox
+	sleep 1	# psycopg would prepare a statement at its sixth use
+	for relay in "${copies[@]}"; do
+		stop_relay
+	done
+	pool_has_no_state
+	log_has {1..100}
+}
+
+dump_schema() {
+	pg_dump --schema-only | grep -v '^.\(un\)\?restrict'
+}
+
+the_tables_rights_service_and_alert_of_the_manual_work() {
+	local command
+	relay_all
+	dump_schema >created
+	sql 'DROP TABLE outbox, outbox_ends; CREATE ROLE app LOGIN; CREATE ROLE relay LOGIN'
+	type_sql 'CREATE TABLE outbox' $operations
+	dump_schema | diff created -
+	print_example GRANT $operations | grep -v loader | psql -q -v ON_ERROR_STOP=1
+	PGUSER=app insert 1 10
+	sql "UPDATE outbox SET time = time - interval '100 s' WHERE number = 1"
+	type_sql 'min(time)' $operations | grep -qx '[1-9][0-9][0-9]\.[0-9]*'
+	command=$(print_example User=relay $operations | sed -n '/^ExecStart=/{N;s///;p}' |
+	    sed "s,/opt,$top/client/examples,; s/localhost:[0-9]*/$gateway/; s/=store/=$PGDATABASE/")
+	PGUSER=relay bash -c "exec /usr/bin/$command" 2>relay.err &
+	relay=$!
+	await_empty_outbox
+	stop_relay
+	[ "$(type_sql 'min(time)' $operations)" = 0 ]
+	log_has {1..10}
+}
+
+the_tutorial_takes_an_order_to_another_database() {
+	local page=logbroker-tutorial.7 mask='s/[0-9a-f]/0/g'
+	eval "$(print_commands dbname=store $page)" 2>relay.err
+	relay=$!
+	PGDATABASE=store await_empty_outbox
+	PGDATABASE=store type_sql 'VALUES (1001' $page
+	PGDATABASE=store await_empty_outbox
+	[ "$(logbroker consume orders | sed "$mask")" = "$(print_example '"time":' $page | tr -d '\n' | sed "$mask")" ]
+	type_commands dbname=reports $page | grep -x ' *1001'
+	stop_relay
+}
+
+make_postgres "$scratch/postgres" || exit
+check with_servers a_backlog_and_later_rows_become_one_record_each
+check with_servers a_record_keeps_its_data_and_goes_to_the_partition_of_its_key
+check the_hash_matches_the_vectors
+check with_servers a_row_that_commits_late_is_sent
+check with_servers the_rows_wait_through stop_broker start_gateway ''
+check with_servers the_rows_wait_through freeze_worker thaw_worker 'may be stored'
+if unshare -rm true; then
+	check the_rows_wait_for_a_full_disk
+else
+	skip 'needs root or user namespaces' the_rows_wait_for_a_full_disk
+fi
+check with_servers the_stored_start_of_a_batch_is_found
+check with_servers records_of_others_are_passed_over
+check with_servers an_outage_of_the_database_ends_the_relay
+check with_servers a_signal_ends_the_relay_after_its_round
+check with_servers a_frozen_relay_blocks_no_other
+check with_servers two_relays_may_race_at_any_isolation_level
+broker_keys='max_frame_bytes = 64KiB' check with_servers only_a_single_row_is_too_large 70000
+check with_servers only_a_single_row_is_too_large 20000000
+check with_servers a_round_is_limited_in_bytes
+check with_servers a_restored_database_repeats_nothing
+check with_servers a_failover_within_a_round_loses_nothing true
+check with_servers a_failover_within_a_round_loses_nothing relay_all
+check with_servers a_restored_broker_stops_the_relay_until_the_manuals_step
+check with_servers retention_past_the_expected_end_stops_the_relay_until_the_manuals_step
+more_topics='orders = 2' check with_servers more_partitions_are_used_only_after_the_manuals_step
+check with_servers another_topic_is_refused
+check with_servers a_name_stays_text_and_a_password_secret
+check with_servers two_first_starts_may_overlap_behind_a_pooler
+check with_servers the_tables_rights_service_and_alert_of_the_manual_work
+check with_servers the_tutorial_takes_an_order_to_another_database
+finish
