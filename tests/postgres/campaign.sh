@@ -83,7 +83,7 @@ run_campaign() {
 	done
 	await slowly has_drained
 	for victim in relay{0,1} loader{0,1}; do
-		disturb 0 kill $victim
+		disturb 0 kill "$victim"
 	done
 	load_all
 	sql 'SELECT key, generate_series(1, n) FROM counters' | sort -s -t'|' -k1,1 >committed

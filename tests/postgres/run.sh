@@ -192,7 +192,8 @@ the_database_outlives_a_restore_of_the_broker() {
 	seq 21 30 | logbroker produce orders/0
 	start_loader --until now
 	loader_fails_with ' 409 '
-	sql "$(print_example 'UPDATE orders_position' logbroker-operations.7 | sed "s/\\\\(aq/'/g; s/0:4711,1:250/0:10,1:0,2:0,3:0/")"
+	sql "$(print_example 'UPDATE orders_position' logbroker-operations.7 |
+	    sed "s/\\\\(aq/'/g; s/0:4711,1:250/0:10,1:0,2:0,3:0/")"
 	load_all
 	gives '30|30|20' 'SELECT count(*), count(DISTINCT data), count(DISTINCT log_offset) FROM orders'
 }
