@@ -155,7 +155,7 @@ class Tables:
                 copy.write(format_rows(records))
             return {}
         except errors.UniqueViolation:
-            columns = [list(column) for column in zip(*records, strict=True)]
+            columns = [list(column) for column in zip(*records)]
             with self.db.transaction():
                 stored = set(self.execute(INSERT_NEW, *columns).fetchall())
             return {record: REPEAT for record in records if (record.partition, record.offset) not in stored}

@@ -80,12 +80,21 @@ SELECT
 FROM batch
 """
 
+# It does nothing unless the expected end is still the same.
 # It deletes by ID, because a restored database gives out the same numbers again.
+# If a policy or a trigger keeps a row, the end stays too. Otherwise each round would send that row again.
 ADVANCE = """
-WITH moved AS (
-    UPDATE {ends} SET expected_end = %(new_end)s WHERE partition = %(partition)s AND expected_end = %(end)s RETURNING 1
+WITH locked AS (
+    SELECT FROM {ends} WHERE partition = %(partition)s AND expected_end = %(end)s FOR UPDATE
+), deleted AS (
+    DELETE FROM {outbox} WHERE id = ANY (%(ids)s::uuid[]) AND EXISTS (SELECT FROM locked) RETURNING id
+), outcome AS (
+    SELECT count(*) < %(count)s AND count(*) < (SELECT count(*) FROM {outbox} WHERE id = ANY (%(ids)s::uuid[])) AS has_kept
+    FROM deleted
 )
-DELETE FROM {outbox} WHERE id = ANY (%(ids)s::uuid[]) AND EXISTS (SELECT FROM moved)
+UPDATE {ends} SET expected_end = expected_end + CASE WHEN has_kept THEN 0 ELSE %(count)s END
+FROM outcome WHERE partition = %(partition)s AND EXISTS (SELECT FROM locked)
+RETURNING has_kept
 """
 
 # Python's json cannot parse every jsonb, and another program may have appended any bytes.
@@ -130,6 +139,7 @@ class Outbox:
         name = self.names["ends"].as_string(self.db)
         if self.db.execute("SELECT to_regclass(%s)", [name]).fetchone() == (None,):
             self.db.execute(self.compose(SCHEMA))
+            report(f"first start with the tables {self.table} and {self.table}_ends")
 
     def register(self, ends: dict[int, int]) -> None:
         """Store the topic's name and ends, if this is the first start."""
@@ -142,18 +152,20 @@ class Outbox:
         [(ends, keys, records)] = self.db.execute(self.compose(READ), values, binary=True)
         if ends is None:
             raise ValueError(f"{self.table}_ends does not list the partitions of the topic {self.topic}; check the URL")
-        return ends, list(zip(keys or [], records or [], strict=True))
+        return ends, list(zip(keys or [], records or []))
 
     def advance(self, partition: int, end: int, ids: list[str | None]) -> None:
         """Move the expected end past these records, and delete their rows. Do nothing if it is no longer `end`."""
         if not ids:
             return
         array = "{" + ",".join(filter(None, ids)) + "}"  # This is faster than a list.
-        values = {"partition": partition, "end": end, "new_end": end + len(ids), "ids": array}
+        values = {"partition": partition, "end": end, "count": len(ids), "ids": array}
         try:
-            self.db.execute(self.compose(ADVANCE), values)
+            has_kept = self.db.execute(self.compose(ADVANCE), values).fetchone() == (True,)
         except errors.SerializationFailure:
-            pass  # Another copy was first. PostgreSQL reports it like this above the level READ COMMITTED.
+            return  # Another copy was first. PostgreSQL reports it like this above the level READ COMMITTED.
+        if has_kept:
+            raise ValueError(f"DELETE has left rows in {self.table} that were sent; check its row security and triggers")
 
 
 class Relay:
@@ -242,7 +254,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description="Moves each row of an outbox table into a topic, exactly once.")
     parser.add_argument("url", help="the topic, such as http://localhost:9094/topics/orders")
     parser.add_argument("database", help="such as dbname=shop or postgresql://user@host/shop; put a password into ~/.pgpass")
-    parser.add_argument("table", help="the outbox; the first start creates TABLE and TABLE_ends")
+    parser.add_argument("table", help="the outbox, as TABLE or SCHEMA.TABLE; the first start creates TABLE and TABLE_ends")
     arguments = parser.parse_args()
     try:
         conninfo.conninfo_to_dict(arguments.database)
@@ -267,5 +279,7 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
+    except (errors.UndefinedTable, errors.UndefinedColumn) as error:
+        sys.exit(f'relay_postgres: {error.diag.message_primary}; "Operate a relay" in logbroker-operations(7) has the tables')
     except (logbroker.Error, psycopg.Error, ValueError) as error:
         sys.exit(f"relay_postgres: {error}")

@@ -40,9 +40,10 @@ RECIPES = [
     Display(LIBRARIES, "expect=end"),
 ]
 POSTGRES = [
-    *(Display(PAGE, text) for text in ("dbname=shop", "GENERATED", "dbname=store", "dbname=reports", "UNIQUE INDEX", "BEGIN")),
-    *(Display("logbroker-operations.7", text) for text in ("/dev/stdin", "UPDATE orders_position", "User=relay")),
-    *(Display("logbroker-operations.7", text) for text in ("min(time)", "CREATE TABLE", "LOCK", "UPDATE outbox_ends", "GRANT")),
+    *(Display(PAGE, text) for text in ("dbname=shop", "GENERATED", "dbname=store", "dbname=reports", "BEGIN")),
+    *(Display(PAGE, text) for text in ("INDEX ON orders", "INDEX ON events")),
+    *(Display("logbroker-operations.7", text) for text in ("/dev/stdin", "UPDATE orders_position", "User=relay", "TO relay", "TO loader")),
+    *(Display("logbroker-operations.7", text) for text in ("min(time)", "CREATE TABLE", "LOCK", "UPDATE outbox_ends")),
 ]
 EXEMPT = {
     Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",

@@ -18,7 +18,12 @@ await_empty_outbox() {
 	await slowly gives '0|t' 'SELECT count(*), EXISTS (SELECT FROM outbox_ends) FROM outbox'
 }
 
+handles_sigterm() {
+	grep -q '^SigCgt:.*[4-7c-f]...$' "/proc/$relay/status" && [[ $(<"/proc/$relay/comm") == python* ]]
+}
+
 stop_relay() {
+	await handles_sigterm
 	kill "$relay"
 	wait "$relay"
 }
@@ -65,7 +70,7 @@ a_backlog_and_later_rows_become_one_record_each() {
 	await_empty_outbox
 	stop_relay
 	log_has {1..12005}
-	[ ! -s relay.err ]
+	[ "$(<relay.err)" = 'relay_postgres: first start with the tables outbox and outbox_ends' ]
 }
 
 a_record_keeps_its_data_and_goes_to_the_partition_of_its_key() {
@@ -90,6 +95,15 @@ the_hash_matches_the_vectors() {
 	rows = [line.split("\t") for line in open(sys.argv[1], encoding="utf-8") if line[0] != "#"]
 	assert rows and all(relay_postgres.hash_key(bytes.fromhex(row[0])) == int(row[1]) for row in rows)
 	END
+}
+
+# The UPDATE moves the first row to the end of the table's file.
+the_oldest_rows_go_first_wherever_they_are_stored() {
+	relay_all
+	insert 1 6000 1
+	sql 'UPDATE outbox SET key = key WHERE number = 1'
+	relay_all
+	log_has {1..6000}
 }
 
 a_row_that_commits_late_is_sent() {
@@ -178,10 +192,11 @@ records_of_others_are_passed_over() {
 an_outage_of_the_database_ends_the_relay() {
 	start_relay
 	await_empty_outbox
-	insert 1 100
+	insert 1 50
 	stop_postgres
 	relay_fails_with connection
 	start_postgres
+	insert 51 100
 	relay_all
 	log_has {1..100}
 }
@@ -243,6 +258,27 @@ only_a_single_row_is_too_large() {
 	sql "DELETE FROM outbox WHERE id = '$id'"
 	relay_all
 	log_has {1..3002}
+}
+
+a_row_that_cannot_be_deleted_is_not_sent_again() {
+	relay_all
+	insert 1 3 1
+	sql "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+	    CREATE TRIGGER keep BEFORE DELETE ON outbox FOR EACH ROW WHEN (OLD.number = 2) EXECUTE FUNCTION keep()"
+	for _ in 1 2; do
+		start_relay
+		await slowly test ! -e "/proc/$relay"
+		relay_fails_with 'DELETE has left rows in outbox'
+	done
+	sql 'DROP TRIGGER keep ON outbox'
+	relay_all
+	log_has 1 2 3
+}
+
+an_outbox_with_other_columns_is_named() {
+	sql 'CREATE TABLE outbox (id serial, key text, data jsonb)'
+	start_relay
+	relay_fails_with '"number" does not exist; "Operate a relay"'
 }
 
 a_round_is_limited_in_bytes() {
@@ -370,18 +406,19 @@ start_copy() {
 }
 
 two_first_starts_may_overlap_behind_a_pooler() {
-	local copies=()
+	local copies=() n
 	start_pooler
 	overlap_first_starts start_copy
 	await_empty_outbox
-	insert 1 100
-	await_empty_outbox
-	sleep 1	# psycopg would prepare a statement at its sixth use
+	for n in {1..12}; do	# psycopg would prepare a statement at its sixth use
+		insert "$n" "$n"
+		await log_has_count "$n"
+	done
 	for relay in "${copies[@]}"; do
 		stop_relay
 	done
 	pool_has_no_state
-	log_has {1..100}
+	log_has {1..12}
 }
 
 dump_schema() {
@@ -392,13 +429,13 @@ the_tables_rights_service_and_alert_of_the_manual_work() {
 	local command
 	relay_all
 	dump_schema >created
-	sql 'DROP TABLE outbox, outbox_ends; CREATE ROLE app LOGIN; CREATE ROLE relay LOGIN'
+	sql 'DROP TABLE outbox, outbox_ends; CREATE ROLE app LOGIN; CREATE ROLE relay LOGIN; CREATE ROLE job LOGIN'
 	type_sql 'CREATE TABLE outbox' $operations
 	dump_schema | diff created -
-	print_example GRANT $operations | grep -v loader | psql -q -v ON_ERROR_STOP=1
+	type_sql 'TO relay' $operations
 	PGUSER=app insert 1 10
 	sql "UPDATE outbox SET time = time - interval '100 s' WHERE number = 1"
-	type_sql 'min(time)' $operations | grep -qx '[1-9][0-9][0-9]\.[0-9]*'
+	PGUSER=job type_sql 'min(time)' $operations | grep -qx '[1-9][0-9][0-9]\.[0-9]*'
 	command=$(print_example User=relay $operations | sed -n '/^ExecStart=/{N;s///;p}' |
 	    sed "s,/opt,$top/client/examples,; s/localhost:[0-9]*/$gateway/; s/=store/=$PGDATABASE/")
 	PGUSER=relay bash -c "exec /usr/bin/$command" 2>relay.err &
@@ -418,6 +455,11 @@ the_tutorial_takes_an_order_to_another_database() {
 	PGDATABASE=store await_empty_outbox
 	[ "$(logbroker consume orders | sed "$mask")" = "$(print_example '"time":' $page | tr -d '\n' | sed "$mask")" ]
 	type_commands dbname=reports $page | grep -x ' *1001'
+	PGDATABASE=reports type_sql 'INDEX ON events' $page
+	logbroker consume orders >repeat
+	logbroker produce -a forced orders repeat
+	PGDATABASE=reports table=events load_all
+	grep -q 'refused 1 of 1' loader.err
 	stop_relay
 }
 
@@ -425,6 +467,7 @@ make_postgres "$scratch/postgres" || exit
 check with_servers a_backlog_and_later_rows_become_one_record_each
 check with_servers a_record_keeps_its_data_and_goes_to_the_partition_of_its_key
 check the_hash_matches_the_vectors
+check with_servers the_oldest_rows_go_first_wherever_they_are_stored
 check with_servers a_row_that_commits_late_is_sent
 check with_servers the_rows_wait_through stop_broker start_gateway ''
 check with_servers the_rows_wait_through freeze_worker thaw_worker 'may be stored'
@@ -441,6 +484,8 @@ check with_servers a_frozen_relay_blocks_no_other
 check with_servers two_relays_may_race_at_any_isolation_level
 broker_keys='max_frame_bytes = 64KiB' check with_servers only_a_single_row_is_too_large 70000
 check with_servers only_a_single_row_is_too_large 20000000
+check with_servers a_row_that_cannot_be_deleted_is_not_sent_again
+check with_servers an_outbox_with_other_columns_is_named
 check with_servers a_round_is_limited_in_bytes
 check with_servers a_restored_database_repeats_nothing
 check with_servers a_failover_within_a_round_loses_nothing true

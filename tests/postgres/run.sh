@@ -287,8 +287,8 @@ a_pooler_keeps_nothing_of_the_loader() {
 
 the_rights_of_the_manual_are_enough() {
 	load_all
-	sql 'CREATE ROLE loader LOGIN; CREATE UNIQUE INDEX ON orders (data)'
-	print_example GRANT logbroker-operations.7 | grep loader | psql -q -v ON_ERROR_STOP=1
+	sql 'CREATE ROLE loader LOGIN; CREATE ROLE job; CREATE UNIQUE INDEX ON orders (data)'
+	type_sql 'TO loader' logbroker-operations.7
 	printf '%s\n' 1 1 x | logbroker produce orders/0
 	database=user=loader load_all
 	gives '1|2' 'SELECT count(DISTINCT orders.data), count(*) FROM orders, orders_refused'
@@ -304,7 +304,7 @@ send_orders() {
 
 the_first_record_with_an_id_is_loaded() {
 	load_all
-	type_sql 'UNIQUE INDEX' logbroker-tutorial.7
+	type_sql 'INDEX ON orders' logbroker-tutorial.7
 	send_orders 1 2 1 3 2
 	load_all
 	send_orders 3 4 bad 4
@@ -316,6 +316,15 @@ the_first_record_with_an_id_is_loaded() {
 	    WHERE reason ~ '^repeat'"
 	gives '{"order": 1, "copy": 3}' "SELECT encode(data, 'escape') FROM orders_refused WHERE log_offset = 2"
 	printf 'refused %s records; see the table "orders_refused"\n' '2 of 5' '3 of 4' '2 of 3' | diff - loader.err
+}
+
+# COPY buffers 1,000 rows, so it meets the repeat before the bad record.
+a_bad_record_long_after_a_repeat_is_set_aside() {
+	load_all
+	type_sql 'INDEX ON orders' logbroker-tutorial.7
+	send_orders 1 {1..1500} bad
+	load_all
+	gives '1500|2' 'SELECT (SELECT count(*) FROM orders), count(*) FROM orders_refused'
 }
 
 # another_violation_stops_the_loader STATEMENTS MESSAGE
@@ -437,6 +446,7 @@ check with_servers two_first_starts_may_overlap start_pooler
 check with_servers a_pooler_keeps_nothing_of_the_loader
 check with_servers the_rights_of_the_manual_are_enough
 check with_servers the_first_record_with_an_id_is_loaded
+check with_servers a_bad_record_long_after_a_repeat_is_set_aside
 check with_servers another_violation_stops_the_loader 'ALTER TABLE orders ADD UNIQUE (data) DEFERRABLE' deferrable
 check with_servers another_violation_stops_the_loader "CREATE TABLE seen (data jsonb UNIQUE);
     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO seen VALUES (NEW.data); RETURN NEW; END';
