@@ -139,6 +139,8 @@ run_parser(struct http *http, const char *text, size_t size)
 		return feed_head(http, text, size);
 	if (size == 0 || http->head.length >= 0 || (http->parser.content_length > 0 && http->last == '\n'))
 		return feed_parser(http, text, size);
+	if ((http->parser.flags & F_TRAILING) != 0)	/* a trailer has no chunk extensions */
+		return feed_parser(http, text, size);
 	if (*text != '\r' && (http->last == ';' || ((*text == ';' || *text == ' ') && isxdigit((unsigned char)http->last)))) {
 		http->last = ';';
 		return 1;

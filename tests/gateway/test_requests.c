@@ -159,6 +159,8 @@ static const struct append_row {
 	/* Encodings: */
 	{ "t/0", CHUNKED, BYTES("1\r\na\r\n4;x=y\r\nb\r\nc\r\n0\r\nOrigin: trailer\r\n\r\n"), 204, "ab\r|c|" },
 	{ "t/0", CHUNKED, BYTES("0\r\n\r\n"), 204, "" },
+	{ "t/0", CHUNKED, BYTES("1\r\na\r\n0\r\nA: b;c d\r\n\r\n"), 204, "a|" },
+	{ "t/0", CHUNKED, BYTES("1\r\na\r\n0\r\nA: b;\2\r\n\r\n"), 400, "not a valid HTTP request" },
 	{ "t/0", CHUNKED, BYTES("2\r\na\n\r\nz\r\n"), 400, "not a valid HTTP request" },
 	{ "t/0", CHUNKED, BYTES("1\r\nabc0\r\n\r\n"), 400, "not a valid HTTP request" },
 	{ "t/0", CHUNKED, BYTES("1;\nx\r\na\r\n0\r\n\r\n"), 400, "not a valid HTTP request" },
