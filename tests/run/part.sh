@@ -12,6 +12,7 @@ logs=$PWD/build/log/$part
 . tests/run/results.sh
 jobs=$(nproc)
 huge_pages=GLIBC_TUNABLES=glibc.malloc.hugetlb=1	# clang and clang-tidy run faster with them
+fuzz_flags='-g1 -O1 -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-recover=all'
 # Check's time limits only end a test that hangs. Up to seven programs share each processor.
 export CK_TIMEOUT_MULTIPLIER=${CK_TIMEOUT_MULTIPLIER:-5}
 # Each new compiler adds warnings, and some systems have an old librdkafka. Neither may stop a newcomer's run.
@@ -130,11 +131,12 @@ part_mutants() {
 
 # libFuzzer prints a failing input only up to 256 bytes, so this function replaces that line.
 run_fuzzer() {
-	local name=${1##*/} output status input
-	mkdir -p "build/fuzz/corpus-$name"
-	output=$(ASAN_OPTIONS=allow_addr2line=1 UBSAN_OPTIONS=print_stacktrace=1 as_one_test "build/fuzz/$1" \
-	    -max_total_time="$fuzz_seconds" -verbosity=0 -print_final_stats=1 -artifact_prefix="build/fuzz/$name-" \
-	    "build/fuzz/corpus-$name" "tests/fuzz/corpus/$name" 2>&1)
+	local name=${1##*/} build=${fuzz_build:-build/fuzz} output status input words=()
+	mkdir -p "$build/corpus-$name"
+	[ ! -e "$1.dict" ] || words=(-dict="$1.dict")
+	output=$(ASAN_OPTIONS=allow_addr2line=1 UBSAN_OPTIONS=print_stacktrace=1 as_one_test "$build/$1" "${words[@]}" \
+	    -max_total_time="$fuzz_seconds" -verbosity=0 -print_final_stats=1 -artifact_prefix="$build/$name-" \
+	    "$build/corpus-$name" "tests/fuzz/corpus/$name" 2>&1)
 	status=$?
 	grep -av '^Base64: ' <<<"$output"
 	input=$(sed -n 's/.*Test unit written to //p' <<<"$output" | head -n 1)
@@ -143,8 +145,7 @@ run_fuzzer() {
 }
 
 part_fuzz() {
-	configure fuzz clang '-g1 -O1 -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-recover=all' --disable-shared &&
-	    build fuzz $(list fuzz fuzz) || return
+	configure fuzz clang "$fuzz_flags" --disable-shared && build fuzz $(list fuzz fuzz) || return
 	work_in_memory
 	export fuzz_seconds=$((60 / $(list fuzz fuzz | wc -w) + 1))
 	run_each run_fuzzer $(list fuzz fuzz)
@@ -277,24 +278,34 @@ part_variants() {
 	run libraries tests/libraries/run.py --variants --kafka
 }
 
-# Installing node-llhttp would bring Node.js with it, so only unpack it.
-build_llhttp() (
-	mkdir -p build/llhttp/library && cd build/llhttp/library && rm -f ./*.deb &&
-	    { apt-get -qq download node-llhttp || { apt-get -qq update && apt-get -qq download node-llhttp; }; } &&
-	    dpkg-deb -x ./*.deb . && gcc -c -Iusr/share/include/llhttp usr/share/llhttp/*.c && ar rc libllhttp.a ./*.o
+# The container and the packages of Debian 13 use this llhttp. It is only unpacked, from private package lists.
+fetch_llhttp() (
+	local apt=(apt-get -qq -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=- -o Dir::State::Lists="$1/lists"
+	    -o Dir::Cache="$1/lists" -o Dir::State::status=/dev/null -o Acquire::Languages=none)
+	mkdir -p "$1/lists/partial" && cd "$1" || return
+	# shellcheck disable=SC2016 # apt expands it
+	apt-get indextargets --no-release-info --format 'deb $(REPO_URI) trixie main' 'Release: bookworm' | sed -n 1p >sources.list
+	"${apt[@]}" update && "${apt[@]}" download libllhttp-dev && dpkg-deb -x ./*.deb . && cp usr/lib/*/libllhttp.a . &&
+	    rm -r lists ./*.deb
 )
 
 run_with_llhttp() {
-	"build/llhttp/$1"
+	ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 "build/llhttp/$1"
 }
 
+# One build serves the tests and the fuzzer. The broker's programs are those of gcc, because they parse no HTTP with llhttp.
 part_llhttp() {
-	local library=$PWD/build/llhttp/library
-	local programs=(tests/gateway/test_{requests,rules,round_trip,failures,memory} tests/fuzz/replay_gateway)
-	[ -e "$library/libllhttp.a" ] || run library build_llhttp || return
-	configure llhttp gcc -O0 --without-kafka --with-http-parser=llhttp LLHTTP_CFLAGS="-I$library/usr/share/include/llhttp" \
-	    LLHTTP_LIBS="$library/libllhttp.a" && build llhttp logsupervisor logworker logbroker loggateway || return
-	build_tests llhttp -O0 $(list llhttp preloads) "${programs[@]}" && run_each run_with_llhttp "${programs[@]}"
+	local library=$PWD/build/llhttp/library programs=(tests/gateway/test_{requests,rules,round_trip})
+	[ -e "$library/libllhttp.a" ] || run library fetch_llhttp "$library" || return
+	build_gcc && configure llhttp clang "$fuzz_flags" --disable-shared --with-http-parser=llhttp \
+	    LLHTTP_CFLAGS="-I$library/usr/include" LLHTTP_LIBS="$library/libllhttp.a" || return
+	build llhttp loggateway tests/fuzz/fuzz_gateway || return
+	build_tests llhttp "${fuzz_flags/O1/O0}" $(list llhttp preloads) "${programs[@]}" || return
+	cp build/gcc/log{supervisor,worker,broker} build/llhttp
+	export LOGBROKER_BUILD=$PWD/build/llhttp
+	work_in_memory
+	run_each run_with_llhttp "${programs[@]}"
+	fuzz_build=build/llhttp fuzz_seconds=$((15 * ${LOGBROKER_TEST_SCALE:-1})) run fuzz run_fuzzer tests/fuzz/fuzz_gateway
 }
 
 # The old autotools write into a directory of links to the sources. The programs use the old C library and its loader.
