@@ -103,8 +103,8 @@ broker_and_tool_write_valid_metrics() {
 	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
 	printf 'logbroker checkpoint 1\ntopic t\npartition 0 0\npartition 1 0\nend\n' | tee plain >"$name"
 	sed 's/^partition 1 0/partition 1 9/' plain >beyond
-	logbroker -b "$address" topics -o prometheus --checkpoint plain --checkpoint "$name" --checkpoint beyond \
-	    >>"$metrics" 2>report.err || [ $? -eq 3 ]
+	has_status 3 logbroker -b "$address" topics -o prometheus --checkpoint plain --checkpoint "$name" --checkpoint beyond \
+	    >>"$metrics" 2>report.err
 	stop_broker
 	promtool check metrics <"$metrics"
 }

@@ -34,7 +34,7 @@ the_totals_count_each_whole_record_read() {
 the_totals_count_the_records_after_a_bad_one() {
 	start_broker
 	printf 'k:a\nno key\nk:b\nk:c\nk:unfinished' >in
-	logbroker produce --key-delim : t in 2>produce.err || [ $? -eq 7 ]
+	has_status 7 logbroker produce --key-delim : t in 2>produce.err
 	grep -q ' 1 records acknowledged, .* 3 read and not sent' produce.err
 	stop_broker
 }
@@ -69,7 +69,7 @@ each_cut_line_gets_a_warning() {
 
 cut_json_is_blamed_on_the_terminal() {
 	start_broker
-	printf '{"payload":"%05000d"}\n' 0 | type_into logbroker produce --framing jsonl t 2>produce.err || [ $? -eq 2 ]
+	printf '{"payload":"%05000d"}\n' 0 | has_status 2 type_into logbroker produce --framing jsonl t 2>produce.err
 	grep -q terminal produce.err
 	stop_broker
 }

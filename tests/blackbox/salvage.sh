@@ -73,7 +73,7 @@ accept_loss() {
 	for base in "${@:2}"; do
 		"$1" "$(name_segment "$base")"
 	done
-	logbroker repair --apply data >repair.err 2>&1 || [ $? -eq 6 ]
+	has_status 6 logbroker repair --apply data >repair.err 2>&1
 	start_broker
 	seq -f %092g 55 59 | logbroker produce -a forced events
 	stop_broker
@@ -84,7 +84,7 @@ an_accepted_loss_is_undone() {
 	local top=$PWD
 	accept_loss "$@"
 	cp -a "good/$(name_segment "$2")" data/events-0
-	logbroker verify data >verify.err || [ $? -eq 6 ]
+	has_status 6 logbroker verify data >verify.err
 	grep -q "$(name_segment "$2").*Undo an accepted loss" verify.err
 	(trap - ERR; set +e; eval "$(print_recipe 'Undo an accepted loss')") >recipe.err 2>&1
 	[ -e start ]
@@ -99,7 +99,7 @@ an_accepted_loss_is_undone() {
 verify_says_how_to_salvage_a_stray_copy() {
 	accept_loss rm 0
 	cp "good/$(name_segment 0)" "$1"
-	logbroker verify data >verify.err || [ $? -eq 6 ]
+	has_status 6 logbroker verify data >verify.err
 	grep -q "$1.*logbroker dump" verify.err
 	mv "$1" .
 	logbroker dump --framing lines "${1##*/}" 2>dump.err | cmp - <(seq -f %092g 0 9)

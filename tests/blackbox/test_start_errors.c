@@ -62,8 +62,8 @@ START_TEST(a_failing_name_service_is_no_mistake_in_the_configuration)
 END_TEST
 
 static const char *const huge_files[] = {
-	"truncate -s 600M big; logsupervisor -f big 2>err || test $? = 78; grep 'larger than 16MiB' err",
-	"head -c 17M /dev/zero | logsupervisor -t -f /dev/stdin 2>err || test $? = 78; grep 'larger than 16MiB' err",
+	"truncate -s 600M big; logsupervisor -f big 2>err && exit 1; test $? = 78; grep 'larger than 16MiB' err",
+	"head -c 17M /dev/zero | logsupervisor -t -f /dev/stdin 2>err && exit 1; test $? = 78; grep 'larger than 16MiB' err",
 };
 
 START_TEST(a_huge_file_is_refused)
@@ -100,10 +100,10 @@ START_TEST(the_supervisor_works_as_the_first_process_of_a_container)
 END_TEST
 
 static const char *const bare_places[] = {
-	"unshare -m sh -c 'mount -t tmpfs none /dev; exec logsupervisor -f broker.ini' 2>err || test $? = 1\n"
+	"unshare -m sh -c 'mount -t tmpfs none /dev; exec logsupervisor -f broker.ini' 2>err && exit 1; test $? = 1\n"
 	"grep 'cannot open /dev/null.*chroot' err",
 
-	"unshare -m sh -c 'mount -t tmpfs none /proc; exec logsupervisor -f broker.ini' 2>err || test $? = 1\n"
+	"unshare -m sh -c 'mount -t tmpfs none /proc; exec logsupervisor -f broker.ini' 2>err && exit 1; test $? = 1\n"
 	"grep 'mount /proc' err",
 
 	"mkdir v2; echo 134217728 >v2/memory.max; echo 5 10 >v2/cpu.max; echo 0::/ >cgroup\n"

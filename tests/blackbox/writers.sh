@@ -21,9 +21,7 @@ preload() {
 
 # exits_with STATUS COMMAND...
 exits_with() {
-	local status=0
-	"${@:2}" >command.err 2>&1 || status=$?
-	[ "$status" -eq "$1" ]
+	has_status "$@" >command.err 2>&1
 }
 
 # put TOPIC RECORD
@@ -50,7 +48,7 @@ the_spelling_of_the_directory_wins() {
 	only_one_is_open "$@"
 	grep -q "$2-0: has the same directory as partition $1-0; the disk ignores case" broker.err
 	exits_with 7 logbroker backup backup
-	logbroker restore backup restored >/dev/null 2>&1 || [ $? -eq 7 ]
+	has_status 7 logbroker restore backup restored >/dev/null 2>&1
 	[ "$(logbroker dump --framing lines "restored/$1-0")" = $'old\n'"$1" ]
 	stop_broker
 	topics="$2 = 1" start_broker

@@ -199,7 +199,7 @@ the_cron_line_publishes_the_partitions_that_have_opened() {
 	touch data/t-1
 	start_with 't = 3'
 	reports_only '0 2' 'partition 1 is closed' events t
-	logbroker topics -o prometheus --checkpoint even >out 2>report.err || [ $? -eq 3 ]
+	has_status 3 logbroker topics -o prometheus --checkpoint even >out 2>report.err
 	[ "$(grep -c '^logbroker.*\(lag_records\|incomplete\)' out)" -eq 2 ]
 	run_cron_line
 	[ "$(grep -c '^logbroker.*lag_records' lag.prom)" -eq 2 ]

@@ -45,6 +45,13 @@ await() {
 	done
 }
 
+# has_status STATUS COMMAND...: fails at any other status, also at 0.
+has_status() {
+	local status=0
+	"${@:2}" || status=$?
+	[ "$status" -eq "$1" ]
+}
+
 # terminate_first_process PID: sends SIGTERM to the child of this "unshare -pf", and expects the status of that signal.
 terminate_first_process() {
 	local status=0
