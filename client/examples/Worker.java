@@ -68,7 +68,10 @@ public class Worker {
         }
     }
 
-    /** Put your work here. It must be durable when this returns, and harmless if it is repeated. Throw if it fails. */
+    /**
+     * Put your work here. It must be durable when this returns, and harmless if it is repeated.
+     * Throw if it fails. Do not call System.exit, which would wait a minute for this call to end.
+     */
     static void handle(int partition, long offset, byte[] record) throws Exception {
         String line = partition + "\t" + offset + "\t" + new String(record, UTF_8) + "\n";
         System.out.write(line.getBytes(UTF_8));

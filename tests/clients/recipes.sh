@@ -169,6 +169,14 @@ the_export_has_each_record() {
 	stop_broker
 }
 
+the_export_has_one_line_for_indented_json() {
+	start_gateway
+	printf '{\r\n "a": "x\\ny"\n}' | curl -fsS --data-binary @- "$gateway/topics/orders?framing=none"
+	print_recipe $tutorial orders.jsonl | python3
+	[ "$(<orders.jsonl)" = '{   "a": "x\ny" }' ]
+	stop_broker
+}
+
 totals_are() {
 	[ "$(python3 -c 'import sqlite3; print(*sqlite3.connect("shop.db").execute("SELECT * FROM totals"))' 2>&1)" = "$1" ]
 }
@@ -234,6 +242,7 @@ check an_operator_rewinds_after_a_restore
 check bad_records_go_to_the_dead_letter_topic
 check each_cron_run_handles_the_new_records_and_exits
 check the_export_has_each_record
+check the_export_has_one_line_for_indented_json
 check the_projection_counts_each_order_once_across_crashes
 check two_projections_count_each_order_once
 check three_events_are_appended_only_to_an_unchanged_partition

@@ -70,6 +70,14 @@ pandas_loads_more_than_one_plain_answer_holds() {
 	stop_broker
 }
 
+pandas_changes_no_value() {
+	start_gateway
+	echo '{"zip": "01067", "price": 0.3, "sent_at": 1700000000}' | logbroker produce json
+	{ print_program read_json; echo 'assert table.values.tolist() == [["01067", 0.3, 1700000000]]'; } >load.py
+	PYTHONPATH=$tools/pandas timeout 120 python3 load.py >printed
+	stop_broker
+}
+
 # write_test BODY: writes a program that uses the fixture.
 write_test() {
 	mkdir tmp
@@ -134,6 +142,7 @@ install_once pandas "$here/pandas.txt"
 check a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas
 check append_stores_all
 check pandas_loads_more_than_one_plain_answer_holds
+check pandas_changes_no_value
 check the_fixture_yields_a_json_topic
 check the_fixture_stops_the_broker_after 'assert False' 1
 check the_fixture_stops_the_broker_after 'os.kill(os.getpid(), 9)' 137

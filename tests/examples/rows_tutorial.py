@@ -42,8 +42,9 @@ RECIPES = [
 POSTGRES = [
     *(Display(PAGE, text) for text in ("dbname=shop", "GENERATED", "dbname=store", "dbname=reports", "BEGIN")),
     *(Display(PAGE, text) for text in ("INDEX ON orders", "INDEX ON events")),
-    *(Display("logbroker-operations.7", text) for text in ("/dev/stdin", "UPDATE orders_position", "User=relay", "TO relay", "TO loader")),
-    *(Display("logbroker-operations.7", text) for text in ("min(time)", "CREATE TABLE", "LOCK", "UPDATE outbox_ends")),
+    *(Display("logbroker-operations.7", text) for text in ("$ query=", "loader.prom", "UPDATE orders_position", "TO loader")),
+    *(Display("logbroker-operations.7", text) for text in ("User=relay", "TO relay", "min(time)", "CREATE TABLE", "LOCK")),
+    Display("logbroker-operations.7", "UPDATE outbox_ends"),
 ]
 EXEMPT = {
     Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",

@@ -175,6 +175,8 @@ the_manual_loads_a_topic_and_shows_the_lag() {
 	produce 71 75
 	type_commands /dev/stdin logbroker-operations.7 >report
 	[ "$(awk 'NR == 1 { while ($++i != "LAG" && i < NF); } { sum += $i } END { print sum }' report)" = 5 ]
+	print_commands loader.prom logbroker-operations.7 | sed 's,/var/lib/prometheus/node-exporter,.,; s/^[* ]*job //' | sh
+	[ "$(awk '/^logbroker_checkpoint_lag_records/ { sum += $NF } END { print sum }' loader.prom)" = 5 ]
 	PGDATABASE=shop sql 'UPDATE orders_position SET position = NULL'
 	if type_commands /dev/stdin logbroker-operations.7 2>report.err; then return 1; fi
 	grep -q 'has no position' report.err
