@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff (ruff.toml) and mypy on Python,
+# Runs clang-tidy (checks: .clang-tidy) on C files, eslint and tsc on JavaScript, ruff (ruff.toml), mypy and pyright on Python,
 # gofmt and go vet on Go, and shellcheck on shell files. Tests are not type-checked. No line may be wider than 132 columns.
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
@@ -49,7 +49,7 @@ run_python_tool() {
 		flock 9
 		[ -x "$directory/bin/$1" ] ||
 		    python3 -m pip install -q --disable-pip-version-check --target "$directory" "${requirements[@]}"
-	) 9<build && PYTHONPATH=$directory "$directory/bin/$1" "${@:3}"
+	) 9<build && PYTHONPATH=$directory${PYTHONPATH:+:$PYTHONPATH} "$directory/bin/$1" "${@:3}"
 }
 
 # The library must work with Python 3.9, for which mypy cannot check. mypy checks the whole library with its __init__.py.
@@ -57,6 +57,9 @@ lint_python() {
 	local ruff=(run_python_tool ruff ruff==0.17.8 --config ruff.toml)
 	"${ruff[@]}" check --no-cache "$1" || return
 	[[ $1 != client/python/* ]] || "${ruff[@]}" format --no-cache --diff "$1" || return
+	# Users copy these programs into editors that run pyright.
+	[[ $1 != client/examples/*_postgres.py ]] ||
+	    PYTHONPATH=client/python run_python_tool pyright 'pyright==1.1.414 psycopg==3.3.11' "$1" || return
 	[[ /$1 == */tests/* || $1 == client/python/logbroker/_[a-z]* ]] ||
 	    MYPYPATH=client/python run_python_tool mypy 'mypy==2.5.0 psycopg==3.3.11' \
 	    --strict --python-version 3.11 --cache-dir /dev/null "$1"

@@ -10,11 +10,16 @@ import argparse
 import signal
 import sys
 import time
+from typing import TYPE_CHECKING
 
 import psycopg
 from psycopg import conninfo, errors, sql
+from psycopg.rows import TupleRow
 
 import logbroker
+
+if TYPE_CHECKING:
+    from typing import LiteralString  # Python 3.11 or later
 
 BATCH_RECORDS = 10_000  # The gateway also ends a batch at about 1 MiB.
 SMALL_BATCH_BYTES = 100_000
@@ -89,7 +94,7 @@ def format_rows(records: list[logbroker.Record]) -> bytes:
 class Tables:
     """The records, the refused records and the position of one topic."""
 
-    def __init__(self, db: psycopg.Connection[psycopg.rows.TupleRow], table: str, topic: str) -> None:
+    def __init__(self, db: psycopg.Connection[TupleRow], table: str, topic: str) -> None:
         self.db = db
         self.topic = topic
         *schema, name = table.split(".")
@@ -99,10 +104,10 @@ class Tables:
             "position": sql.Identifier(*schema, name + "_position"),
         }
 
-    def compose(self, statement: str) -> sql.Composed:
+    def compose(self, statement: LiteralString) -> sql.Composed:
         return sql.SQL(statement).format(**self.names)
 
-    def execute(self, statement: str, *values: object) -> psycopg.Cursor[psycopg.rows.TupleRow]:
+    def execute(self, statement: LiteralString, *values: object) -> psycopg.Cursor[TupleRow]:
         return self.db.execute(self.compose(statement), values or None)
 
     def prepare(self) -> None:

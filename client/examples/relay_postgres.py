@@ -17,12 +17,15 @@ import signal
 import sys
 import time
 from collections import defaultdict
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import psycopg
 from psycopg import conninfo, errors, sql
 
 import logbroker
+
+if TYPE_CHECKING:
+    from typing import LiteralString  # Python 3.11 or later
 
 BATCH_ROWS = 5_000
 BATCH_BYTES = 1_000_000  # of keys and data
@@ -131,7 +134,7 @@ class Outbox:
             "ends": sql.Identifier(*schema, name + "_ends"),
         }
 
-    def compose(self, statement: str) -> sql.Composed:
+    def compose(self, statement: LiteralString) -> sql.Composed:
         return sql.SQL(statement).format(**self.names)
 
     def create_tables(self) -> None:
