@@ -79,12 +79,13 @@ accept_loss() {
 	stop_broker
 }
 
-# an_accepted_loss_is_undone SPOILER BASE [BASE_THAT_STAYS_LOST]
+# an_accepted_loss_is_undone STATUS SPOILER BASE [BASE_THAT_STAYS_LOST]: verify gives STATUS; a file before the log is no damage.
 an_accepted_loss_is_undone() {
-	local top=$PWD
+	local top=$PWD verdict=$1
+	shift
 	accept_loss "$@"
 	cp -a "good/$(name_segment "$2")" data/events-0
-	has_status 6 logbroker verify data >verify.err
+	has_status "$verdict" logbroker verify data >verify.err
 	grep -q "$(name_segment "$2").*Undo an accepted loss" verify.err
 	(trap - ERR; set +e; eval "$(print_recipe 'Undo an accepted loss')") >recipe.err 2>&1
 	[ -e start ]
@@ -95,24 +96,24 @@ an_accepted_loss_is_undone() {
 	stop_broker
 }
 
-# verify_says_how_to_salvage_a_stray_copy NAME
+# verify_says_how_to_salvage_a_stray_copy NAME STATUS
 verify_says_how_to_salvage_a_stray_copy() {
 	accept_loss rm 0
 	cp "good/$(name_segment 0)" "$1"
-	has_status 6 logbroker verify data >verify.err
+	has_status "$2" logbroker verify data >verify.err
 	grep -q "$1.*logbroker dump" verify.err
 	mv "$1" .
 	logbroker dump --framing lines "${1##*/}" 2>dump.err | cmp - <(seq -f %092g 0 9)
 }
 
-check an_accepted_loss_is_undone rm 0
-check an_accepted_loss_is_undone rm 0 10
-check an_accepted_loss_is_undone rm 0 30
-check an_accepted_loss_is_undone shorten 20 40
-check an_accepted_loss_is_undone shorten 50
-check verify_says_how_to_salvage_a_stray_copy "$(name_segment 0).bak"
-check verify_says_how_to_salvage_a_stray_copy "$(name_segment 25)"
-check verify_says_how_to_salvage_a_stray_copy "$(name_segment 99)"
+check an_accepted_loss_is_undone 0 rm 0
+check an_accepted_loss_is_undone 0 rm 0 10
+check an_accepted_loss_is_undone 0 rm 0 30
+check an_accepted_loss_is_undone 6 shorten 20 40
+check an_accepted_loss_is_undone 6 shorten 50
+check verify_says_how_to_salvage_a_stray_copy "$(name_segment 0).bak" 0
+check verify_says_how_to_salvage_a_stray_copy "$(name_segment 25)" 6
+check verify_says_how_to_salvage_a_stray_copy "$(name_segment 99)" 6
 for offset in 0 10 13 19 30 32 34; do
 	check other_records_keep_their_offsets $offset 50
 done

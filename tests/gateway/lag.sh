@@ -185,7 +185,7 @@ a_place_without_an_offset_is_where_the_gateway_starts() {
 
 # Runs the manual's cron line in this directory.
 run_cron_line() {
-	sed -n '/^LAG=/,/^\.Ed/p' "$manual" | sed '$d; s/^\*.* job //; s|/srv/job/pos events|events t|' |
+	sed -n '/^LAG=.*events/,/^\.Ed/p' "$manual" | sed '$d; s/^\*.* job //; s|/srv/job/pos events|events t|' |
 	    OUT=lag.prom sh 2>report.err
 }
 
