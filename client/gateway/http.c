@@ -123,7 +123,7 @@ feed_head(struct http *http, const char *text, size_t left)
 	} else {
 		while (size < left && text[size] != '\n' && !is_raw(text[size]))
 			size++;
-		feed_parser(http, text, size);
+		size = feed_parser(http, text, size);
 	}
 	http->last = text[size - 1];
 	return size;
