@@ -6,7 +6,7 @@ replay_programs = \
 	%D%/replay_request %D%/replay_settings %D%/replay_recovery %D%/replay_look %D%/replay_answer \
 	%D%/replay_directory %D%/replay_report %D%/replay_inbox %D%/replay_journal
 EXTRA_PROGRAMS = $(fuzz_programs)
-EXTRA_DIST += %D%/corpus %D%/fuzz_gateway.dict
+EXTRA_DIST += %D%/corpus %D%/gateway.dict
 
 %C%_fuzz_request_SOURCES = %D%/fuzz_target.h %D%/fuzz_request.c
 %C%_fuzz_request_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer

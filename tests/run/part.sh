@@ -133,7 +133,7 @@ part_mutants() {
 run_fuzzer() {
 	local name=${1##*/} build=${fuzz_build:-build/fuzz} output status input words=()
 	mkdir -p "$build/corpus-$name"
-	[ ! -e "$1.dict" ] || words=(-dict="$1.dict")
+	[ ! -e "${1/fuzz_/}.dict" ] || words=(-dict="${1/fuzz_/}.dict")
 	output=$(ASAN_OPTIONS=allow_addr2line=1 UBSAN_OPTIONS=print_stacktrace=1 as_one_test "$build/$1" "${words[@]}" \
 	    -max_total_time="$fuzz_seconds" -verbosity=0 -print_final_stats=1 -artifact_prefix="$build/$name-" \
 	    "$build/corpus-$name" "tests/fuzz/corpus/$name" 2>&1)
