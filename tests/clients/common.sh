@@ -52,9 +52,10 @@ install_debian() {
 }
 
 # need_npm FILE...: Node.js looks for packages beside the file that imports them, so these files run as copies.
+# Several pieces need the same file at once, so they take turns, and none overwrites a copy that may be in use.
 need_npm() {
 	install_once npm "$here/package-lock.json"
-	(cd "$here" && cp "$@" "$tools/npm") || exit
+	env -C "$here" flock "$tools/npm.lock" cp -u "$@" "$tools/npm" || exit
 }
 
 need_browser() {
