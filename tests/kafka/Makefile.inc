@@ -6,7 +6,7 @@ endif
 %C%_mock_LDADD = $(RDKAFKA_LIBS)
 %C%_logbroker_kafka_SOURCES = $(kafka_sources) %D%/mock_admin.c
 %C%_logbroker_kafka_LDADD = $(kafka_libraries)
-%C%_logbroker_kafka_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=kafka_handle_query_watermarks,--wrap=rd_kafka_destroy
+%C%_logbroker_kafka_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=kafka_handle_query_watermarks,--wrap=rd_kafka_destroy,--wrap=rd_kafka_seek
 # serve --gateway looks for loggateway beside itself.
 EXTRA_%C%_logbroker_kafka_DEPENDENCIES = %D%/loggateway
 %D%/loggateway: | %D%/$(am__dirstamp)

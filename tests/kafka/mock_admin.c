@@ -3,7 +3,7 @@
  *
  * A topic exists if the file $MOCK_TOPICS/NAME does. Its KEY=VALUE lines are its settings; the last one wins, and
  * start.PARTITION records a DeleteRecords. Without MOCK_TOPICS every topic exists. flush.messages is 1 by default.
- * With MOCK_OLD_BROKER, the broker seems to lack TIMES.
+ * With MOCK_OLD_BROKER, the broker seems to lack TIMES. With MOCK_LOG_SEEKS, each seek is logged.
  */
 #include <sys/file.h>
 
@@ -25,6 +25,8 @@ __typeof__(kafka_handle_query_watermarks) real_offsets __asm__("__real_kafka_han
 __typeof__(kafka_handle_query_watermarks) wrap_offsets __asm__("__wrap_kafka_handle_query_watermarks");
 __typeof__(rd_kafka_destroy) real_destroy __asm__("__real_rd_kafka_destroy");
 __typeof__(rd_kafka_destroy) wrap_destroy __asm__("__wrap_rd_kafka_destroy");
+__typeof__(rd_kafka_seek) real_seek __asm__("__real_rd_kafka_seek");
+__typeof__(rd_kafka_seek) wrap_seek __asm__("__wrap_rd_kafka_seek");
 __typeof__(lb_connection_times) real_times __asm__("__real_lb_connection_times");
 __typeof__(lb_connection_times) wrap_times __asm__("__wrap_lb_connection_times");
 
@@ -147,6 +149,14 @@ wrap_destroy(rd_kafka_t *handle)
 	real_destroy(handle);
 	while (getenv("MOCK_DESTROY_HANGS") != NULL)
 		pause();
+}
+
+rd_kafka_resp_err_t
+wrap_seek(rd_kafka_topic_t *topic, int32_t partition, int64_t offset, int timeout_ms)
+{
+	if (getenv("MOCK_LOG_SEEKS") != NULL)
+		warnx("seek to %" PRId64, offset);
+	return real_seek(topic, partition, offset, timeout_ms);
 }
 
 enum lb_code

@@ -1,5 +1,6 @@
 /* Reading records that others have written to Kafka, or that Kafka cannot deliver. */
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "tests/kafka/serve_kit.h"
@@ -256,6 +257,22 @@ START_TEST(sighup_applies_new_access_rules_to_a_held_fetch)
 }
 END_TEST
 
+/* A full queue costs a seek, and often a second in which librdkafka sleeps. */
+START_TEST(a_record_of_8_mb_does_not_fill_the_queue)
+{
+	static char value[8000000 + 1];
+	int fd;
+
+	memset(value, 'x', sizeof(value) - 1);
+	setenv("MOCK_LOG_SEEKS", "1", 1);
+	serve_configure("max.message.bytes=9437184", "max_frame_bytes = 9MiB");
+	serve_expect_stored(fd = serve_start(NULL), value, 0);
+	expect_at(fd, 0, WIRE_OK, value);
+	serve_expect_stored(fd, "a", 1);	/* a seek would be logged by now */
+	ck_assert(!serve_has_logged("seek to"));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -271,6 +288,7 @@ main(void)
 	tcase_add_loop_test(tests, an_end_that_may_be_stale_is_not_reported_while_kafka_is_away, 0, 2);
 	tcase_add_test(tests, a_follower_gets_the_cached_records_while_kafka_is_away);
 	tcase_add_test(tests, readers_at_different_offsets_get_their_own_records);
+	tcase_add_test(tests, a_record_of_8_mb_does_not_fill_the_queue);
 	tcase_add_loop_test(tests, an_empty_or_null_value_is_a_gap_and_shifts_no_offset, 0, 2);
 	tcase_add_loop_test(tests, a_refused_fetch_inside_the_log_can_be_retried, 0, 2);
 	tcase_add_test(tests, an_end_that_goes_back_briefly_is_hidden_from_clients);

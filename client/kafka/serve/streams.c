@@ -15,7 +15,7 @@ enum {
 };
 
 #define QUEUE_RECORDS 50000
-#define QUEUE_KBYTES 8000
+#define QUEUE_KBYTES 26000	/* three of the largest records do not fill it */
 #define QUOTE(number) #number
 #define TEXT(number) QUOTE(number)
 
