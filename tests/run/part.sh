@@ -293,15 +293,16 @@ run_with_llhttp() {
 	ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 "build/llhttp/$1"
 }
 
-# One build serves the tests and the fuzzer. The broker's programs are those of gcc, because they parse no HTTP with llhttp.
+# One build serves the tests and the fuzzer. The broker and the preloads are those of gcc, because they parse no HTTP with llhttp.
 part_llhttp() {
-	local library=$PWD/build/llhttp/library programs=(tests/gateway/test_{requests,rules,round_trip})
+	local library=$PWD/build/llhttp/library programs=(tests/gateway/test_{requests,rules,round_trip,failures})
 	[ -e "$library/libllhttp.a" ] || run library fetch_llhttp "$library" || return
-	build_gcc && configure llhttp clang "$fuzz_flags" --disable-shared --with-http-parser=llhttp \
+	build_gcc && build_gcc_tests $(list gcc preloads) || return
+	configure llhttp clang "$fuzz_flags" --disable-shared --with-http-parser=llhttp \
 	    LLHTTP_CFLAGS="-I$library/usr/include" LLHTTP_LIBS="$library/libllhttp.a" || return
 	build llhttp loggateway tests/fuzz/fuzz_gateway || return
-	build_tests llhttp "${fuzz_flags/O1/O0}" $(list llhttp preloads) "${programs[@]}" || return
-	cp build/gcc/log{supervisor,worker,broker} build/llhttp
+	build_tests llhttp "${fuzz_flags/O1/O0}" "${programs[@]}" || return
+	env -C build/gcc cp --parents log{supervisor,worker,broker} $(list gcc preloads) ../llhttp
 	export LOGBROKER_BUILD=$PWD/build/llhttp
 	work_in_memory
 	run_each run_with_llhttp "${programs[@]}"
