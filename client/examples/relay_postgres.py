@@ -168,7 +168,8 @@ class Outbox:
         except errors.SerializationFailure:
             return  # Another copy was first. PostgreSQL reports it like this above the level READ COMMITTED.
         if has_kept:
-            raise ValueError(f"DELETE has left rows in {self.table} that were sent; check its row security and triggers")
+            advice = "unless another session has just deleted them, check its row security and triggers"
+            raise ValueError(f"DELETE has left rows in {self.table} that were sent; {advice}")
 
 
 class Relay:
