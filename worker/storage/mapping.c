@@ -14,6 +14,7 @@
 enum { LENGTH_BYTES = 4, ZERO_BYTES = 64 * 1024, SMALLEST_PAGE_BYTES = 4096 };
 
 /*
+ * For file systems without fallocate.
  * In pieces: Linux 6.18 makes of a larger one a folio of up to 2 MiB, and then every page of it that is mapped for writing
  * walks over all blocks of that folio (ext4: 8 s for a GiB).
  */

@@ -10,7 +10,7 @@
  * A write stores everything but the length of its first record, then that length: a process that dies in between leaves a
  * length of zero, which is the end of a log, ahead of whatever it had stored.
  *
- * Only an append dirties a page, so the disk gets about as many bytes as with write_mode = file.
+ * With fallocate, only an append dirties a page, so the disk gets about as many bytes as with write_mode = file.
  */
 #ifndef WORKER_MAPPING_H
 #define WORKER_MAPPING_H
