@@ -13,15 +13,15 @@ print_orders() {
 		    every && n % every == 0 ? "" : "}" }'
 }
 
-# run_side PROGRAM ARGUMENT...
-run_side() {
+# run_postgres_side PROGRAM ARGUMENT...
+run_postgres_side() {
 	PYTHONPATH=$loader_top/client/python:$loader_top/client/examples /usr/bin/python3 -B "$loader_top/tests/bench/$1" "${@:2}"
 }
 
 # time_loading SIDE FILE [indexed]
 time_loading() {
 	sql 'DROP TABLE IF EXISTS t, t_refused, t_position; CHECKPOINT' 2>/dev/null
-	run_side loader.py "$1" "$2" "${port:-0}" "${3:-}" 2>side.log || fail "$(tail -n 5 side.log)"
+	run_postgres_side loader.py "$1" "$2" "${port:-0}" "${3:-}" 2>side.log || fail "$(tail -n 5 side.log)"
 }
 
 time_loader() {
@@ -56,7 +56,7 @@ row_loader() {
 # time_relay SIDE ROWS
 time_relay() {
 	sql 'DROP TABLE IF EXISTS outbox, outbox_ends' 2>/dev/null
-	run_side relay.py "$1" "$2" "${port:-0}"
+	run_postgres_side relay.py "$1" "$2" "${port:-0}"
 }
 
 row_relay() {

@@ -24,6 +24,13 @@ a_run_is_refused() {
 	grep -q "$1" bench.err
 }
 
+# goals.sh sources these files, so a second function of the same name would replace the first.
+the_rows_define_each_function_once() {
+	local files
+	mapfile -t files < <(sed -n 's|^# shellcheck source=tests/||p' "$here"/{goals,broker,loader}.sh | sort -u)
+	env -C "$here/.." grep -ho '^[a-z_0-9]*()' bench/goals.sh "${files[@]}" | sort | uniq -d | diff /dev/null -
+}
+
 # The rows also need no Kafka, so they download nothing to the cache.
 the_http_rows_are_skipped_without_their_peer() {
 	local peer
@@ -67,6 +74,7 @@ check a_line_has_median_range_ratio_and_verdict '<=6' missed
 check a_run_is_refused 'needs a disk' BENCH_ROWS=forced1 BENCH_DIR=/dev/shm
 check a_run_is_refused 'unknown row' BENCH_ROWS=none
 check a_run_is_refused 'must be a number' BENCH_ROUNDS=0
+check the_rows_define_each_function_once
 check the_http_rows_are_skipped_without_their_peer
 if [ -x "$build/loggateway" ]; then
 	check random_posts_reach_each_partition_and_are_counted
