@@ -3,7 +3,7 @@
 # The load "produce" sends a file in large batches. The load "bench" keeps 8 batches of 100 records in flight on 4 connections.
 #
 #   BENCH_RECORDS      records in a run (500000)
-#   BENCH_ROUNDS       measured runs of each side (15)
+#   BENCH_ROUNDS       measured runs of each side (31); with fewer, chance alone can move a ratio by a fifth
 #   BENCH_WARMUP       runs of each side before them (3)
 #   BENCH_LOADS        some of "produce bench"
 #   BENCH_PARTITIONS   the partition counts (1 64)
@@ -50,7 +50,7 @@ shared_keeps_80_percent_of_the_rate() {
 	head -c $((records * 75)) /dev/urandom | base64 -w 100 >input
 	start_side plain
 	start_side shared --shared
-	for ((round = -warmup; round < ${BENCH_ROUNDS:-15}; round++)); do
+	for ((round = -warmup; round < ${BENCH_ROUNDS:-31}; round++)); do
 		[ $round -ne 0 ] || rm -f ./*.rates
 		for side in "${sides[@]}"; do
 			print_rate "$1" "$side" >>"$side.rates"
