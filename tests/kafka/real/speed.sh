@@ -4,7 +4,7 @@
 # Readers are timed as whole commands.
 #
 #   BENCH_RECORDS    records in a run (2000000)
-#   BENCH_SIZE       bytes in a record, a multiple of 4 up to 8 MiB (100); serve misses the goal of 80 % with 8 MB
+#   BENCH_SIZE       bytes in a record, a multiple of 4 up to 8 MiB (100); serve can miss the goal of 80 % with 8 MB
 #   BENCH_ROUNDS     measured runs of each side (31); with fewer, chance alone can move a ratio by a fifth
 #   BENCH_WARMUP     seconds of the same load before them (30)
 #   BENCH_SIDES      some of "kcat_write mirror_write serve_write kcat_read serve_read"; a reader needs kcat_write
