@@ -117,11 +117,15 @@ kafka_tool() {
 	"${kafka_java[@]}" "org.apache.kafka.tools.$1" "${@:2}"
 }
 
+# The controller answers before the nodes know the topic. A busy node can lag by seconds.
 kafka_topic() {
-	local configs=("${@:3}")
-	kafka_tool TopicCommand --bootstrap-server "$kafka_servers" --create --topic "$1" --partitions "$2" \
-	    "${configs[@]/#/--config=}" | sed '/^Created topic/d' >&2
-	return "${PIPESTATUS[0]}"
+	local configs=("${@:3}") deadline=$((SECONDS + 300))
+	local tool=(kafka_tool TopicCommand --bootstrap-server "$kafka_servers" --topic "$1")
+	"${tool[@]}" --create --partitions "$2" "${configs[@]/#/--config=}" | sed '/^Created topic/d' >&2
+	[ "${PIPESTATUS[0]}" -eq 0 ] || return
+	until "${tool[@]}" --describe >/dev/null; do
+		[ $SECONDS -lt $deadline ] || return
+	done
 }
 
 kafka_stop() {
