@@ -54,6 +54,9 @@ start_cluster(void)
 	setenv("MOCK_REWIND", "rewind", 1);
 	rd_kafka_conf_set_log_cb(conf, NULL);
 	rd_kafka_conf_set(conf, "test.mock.num.brokers", "2", NULL, 0);
+	/* Only a flush ends a batch. */
+	rd_kafka_conf_set(conf, "linger.ms", "200000", NULL, 0);
+	rd_kafka_conf_set(conf, "batch.num.messages", "1000000", NULL, 0);
 	host = rd_kafka_new(RD_KAFKA_PRODUCER, conf, NULL, 0);
 	cluster = rd_kafka_handle_mock_cluster(host);
 	/* Later versions of these answers name the leader, and the mock of librdkafka 2.8 crashes if there is none. */
@@ -150,7 +153,7 @@ serve_start_with(const char *option, const char *second)
 }
 
 void
-serve_write_dated(const char *value, int64_t time_ms)
+serve_write_batch(const char *value, int64_t time_ms, int copies)
 {
 	rd_kafka_topic_t *topic = rd_kafka_topic_new(host, "t", NULL);
 	const struct rd_kafka_metadata *metadata;
@@ -158,10 +161,18 @@ serve_write_dated(const char *value, int64_t time_ms)
 
 	ck_assert_int_eq(rd_kafka_metadata(host, 0, topic, &metadata, WIRE_DEADLINE_MS), 0);
 	rd_kafka_metadata_destroy(metadata);
-	ck_assert_int_eq(rd_kafka_producev(host, RD_KAFKA_V_RKT(topic), RD_KAFKA_V_PARTITION(0), RD_KAFKA_V_TIMESTAMP(time_ms),
-	    RD_KAFKA_V_VALUE((void *)value, bytes), RD_KAFKA_V_END), 0);
+	for (int i = 0; i < copies; i++)
+		if (rd_kafka_producev(host, RD_KAFKA_V_RKT(topic), RD_KAFKA_V_PARTITION(0), RD_KAFKA_V_TIMESTAMP(time_ms),
+		    RD_KAFKA_V_VALUE((void *)value, bytes), RD_KAFKA_V_END) != 0)
+			ck_abort_msg("librdkafka refused record %d", i);
 	ck_assert_int_eq(rd_kafka_flush(host, WIRE_DEADLINE_MS), 0);
 	rd_kafka_topic_destroy(topic);
+}
+
+void
+serve_write_dated(const char *value, int64_t time_ms)
+{
+	serve_write_batch(value, time_ms, 1);
 }
 
 void

@@ -35,6 +35,7 @@ bool serve_has_logged(const char *text);
 /* These use partition 0. A foreign `value` may be NULL. A `time_ms` of 0 means now, and -1 means no timestamp. */
 void serve_write_foreign(const char *value);
 void serve_write_dated(const char *value, int64_t time_ms);
+void serve_write_batch(const char *value, int64_t time_ms, int copies);
 void serve_expect_stored(int fd, const char *value, int64_t offset);
 /* Sends a FETCH with a long wait. Its answer must have this error, or these payloads joined together. */
 void serve_send_fetch(int fd, int64_t offset);

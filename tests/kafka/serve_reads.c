@@ -257,6 +257,21 @@ START_TEST(sighup_applies_new_access_rules_to_a_held_fetch)
 }
 END_TEST
 
+START_TEST(a_full_queue_causes_a_seek_to_the_next_record)
+{
+	int fd;
+
+	setenv("MOCK_LOG_SEEKS", "1", 1);
+	fd = serve_start("--read-only");
+	serve_send_fetch(serve_connect(), 0);
+	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 0);
+	serve_write_batch("a", 0, 50000);
+	AWAIT(serve_has_logged("seek to 50000"));
+	serve_write_foreign("b");
+	expect_at(fd, 50000, WIRE_OK, "b");
+}
+END_TEST
+
 /* A full queue costs a seek, and often a second in which librdkafka sleeps. */
 START_TEST(a_record_of_8_mb_does_not_fill_the_queue)
 {
@@ -288,6 +303,7 @@ main(void)
 	tcase_add_loop_test(tests, an_end_that_may_be_stale_is_not_reported_while_kafka_is_away, 0, 2);
 	tcase_add_test(tests, a_follower_gets_the_cached_records_while_kafka_is_away);
 	tcase_add_test(tests, readers_at_different_offsets_get_their_own_records);
+	tcase_add_test(tests, a_full_queue_causes_a_seek_to_the_next_record);
 	tcase_add_test(tests, a_record_of_8_mb_does_not_fill_the_queue);
 	tcase_add_loop_test(tests, an_empty_or_null_value_is_a_gap_and_shifts_no_offset, 0, 2);
 	tcase_add_loop_test(tests, a_refused_fetch_inside_the_log_can_be_retried, 0, 2);
