@@ -257,6 +257,7 @@ START_TEST(sighup_applies_new_access_rules_to_a_held_fetch)
 }
 END_TEST
 
+/* 50,000 records fill the queue. Only a running stream seeks, so a held FETCH starts one before they arrive. */
 START_TEST(a_full_queue_causes_a_seek_to_the_next_record)
 {
 	int fd;

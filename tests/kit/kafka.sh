@@ -117,7 +117,7 @@ kafka_tool() {
 	"${kafka_java[@]}" "org.apache.kafka.tools.$1" "${@:2}"
 }
 
-# The controller answers before the nodes know the topic. A busy node can lag by seconds.
+# The controller answers before the nodes know the topic. So this waits until one node lists it.
 kafka_topic() {
 	local configs=("${@:3}") deadline=$((SECONDS + 300))
 	local tool=(kafka_tool TopicCommand --bootstrap-server "$kafka_servers" --topic "$1")
