@@ -136,7 +136,7 @@ struct message_end {
 
 /* supervisor -> worker: open the logs. Nothing follows, no descriptor. */
 struct message_start {
-	uint32_t reserved;		/* 0 */
+	uint32_t threads;		/* for the disk; the worker applies its own bounds, also to the 0 of an older supervisor */
 };
 
 /* worker -> supervisor: connections may come. Nothing follows, no descriptor. */

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/descriptors.h"
 #include "common/config/placement.h"
 #include "common/config/reload.h"
 #include "common/config/settings.h"
@@ -119,7 +120,7 @@ check_descriptors(struct broker *broker)
 	struct settings *settings = &broker->settings;
 	int32_t largest = placement_largest_group(&broker->topics);
 	int64_t limit = process_raise_descriptor_limit();
-	int64_t allowed = process_connections_allowed(limit, settings->workers, largest);
+	int64_t allowed = descriptors_count_connections(limit, settings->workers, largest);
 
 	broker->reload.connections_allowed = allowed;
 	if (settings->max_connections <= allowed)
@@ -128,7 +129,7 @@ check_descriptors(struct broker *broker)
 		log_error("cannot start: the descriptor limit is %lld; %d worker%s with up to %d "
 		    "partition%s each would need %lld, plus two per connection (raise LimitNOFILE or ulimit -n)",
 		    (long long)limit, (int)settings->workers, settings->workers == 1 ? "" : "s", (int)largest,
-		    largest == 1 ? "" : "s", (long long)process_descriptors_kept(settings->workers, largest));
+		    largest == 1 ? "" : "s", (long long)descriptors_count_kept(settings->workers, largest));
 		return EXIT_FAILURE;
 	}
 	log_warning("max_connections is lowered from %lld to %lld: the descriptor limit is %lld, and a connection may need "
@@ -143,7 +144,13 @@ announce(const struct broker *broker)
 {
 	const struct settings *settings = &broker->settings;
 
-	if (settings->workers < settings->workers_asked)
+	if (settings->lacks_descriptors)
+		log_info("topics are spread over %d workers, because the descriptor limit would otherwise lower max_connections; "
+		    "forced writes then share fewer flushes (raise LimitNOFILE or ulimit -n)", (int)settings->workers);
+	if (settings->workers < settings->workers_allowed)
+		log_info("%d worker%s instead of %d: each topic lives in one worker; a number for workers would spread them",
+		    (int)settings->workers, settings->workers == 1 ? "" : "s", (int)settings->workers_allowed);
+	else if (settings->workers < settings->workers_asked)
 		log_info("%d worker%s instead of %d: each worker needs a partition", (int)settings->workers,
 		    settings->workers == 1 ? "" : "s", (int)settings->workers_asked);
 	if (geteuid() == 0)
@@ -179,7 +186,7 @@ take_lock(struct broker *broker)
 static int64_t
 count_spare_descriptors(const struct settings *settings)
 {
-	return process_raise_descriptor_limit() - process_descriptors_kept(settings->workers, 0) - 2 * settings->max_connections;
+	return process_raise_descriptor_limit() - descriptors_count_kept(settings->workers, 0) - 2 * settings->max_connections;
 }
 
 static int

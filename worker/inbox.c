@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -226,6 +227,7 @@ void
 inbox_await_start(struct channel *channel, struct worker *worker)
 {
 	struct message_prepared prepared = { 0 };
+	struct message_start start;
 	struct channel_message message;
 
 	say(channel, MESSAGE_PREPARED, &prepared, sizeof(prepared));
@@ -233,14 +235,16 @@ inbox_await_start(struct channel *channel, struct worker *worker)
 		await(channel, MESSAGE_START, &message);
 		if (message.descriptor_count != 0)
 			broken(message.type);
-		if (message.type == MESSAGE_START && message.size == sizeof(struct message_start))
-			return;
+		if (message.type == MESSAGE_START && message.size == sizeof(start))
+			break;
 		if (message.type != MESSAGE_ENDS)
 			broken(message.type);
 		if (worker->handed == NULL)
 			make_room_for_ends(worker);
 		take_ends(worker, &message);
 	}
+	memcpy(&start, message.payload, sizeof(start));
+	worker->threads = (int32_t)MAX(JOBS_THREADS_MIN, MIN(start.threads, JOBS_THREADS_MAX));
 }
 
 static void

@@ -290,8 +290,8 @@ arm(struct deadline *deadline, int64_t at_ns)
 }
 
 /*
- * The same for a timerfd: libevent's timers count milliseconds, and its precise mode costs a system call in every turn. `at_ns`
- * never moves back, so an armed timer stays. It only causes a turn, which arms it again if it was early.
+ * The same for a timerfd: libevent's timers count milliseconds, and its precise mode costs a system call in every turn. An
+ * earlier timer stays armed. It only causes a turn, which arms it again.
  */
 static void
 arm_precisely(struct deadline *deadline, int64_t at_ns)
@@ -299,7 +299,7 @@ arm_precisely(struct deadline *deadline, int64_t at_ns)
 	struct itimerspec timer = { 0 };
 	struct timeval wait;
 
-	if (at_ns == 0 || deadline->armed_ns != 0)
+	if (at_ns == 0 || (deadline->armed_ns != 0 && deadline->armed_ns <= at_ns))
 		return;
 	wait = clock_until(at_ns);
 	TIMEVAL_TO_TIMESPEC(&wait, &timer.it_value);
@@ -400,6 +400,8 @@ logs_opened(void *context, int32_t opened, int32_t failed)
 {
 	struct process *p = context;
 
+	/* Not earlier: each recovery needs large buffers, and its thread would stay for an idle broker too. */
+	jobs_allow_threads(p->worker.jobs, (size_t)p->worker.threads);
 	if (failed == 0)
 		log_info("serving %d partition%s", opened, opened == 1 ? "" : "s");
 	else

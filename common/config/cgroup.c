@@ -51,6 +51,7 @@ read_group(const char *directory, struct cgroup_limits *limits)
 
 	if (quota > 0 && period > 0)
 		lower_limit(&limits->processors, (quota - 1) / period + 1);
+	lower_limit(&limits->processes, read_number(directory, "pids.max", ""));
 	lower_limit(&limits->memory_bytes, read_number(directory, "memory.max", ""));
 	lower_limit(&limits->memory_bytes, read_number(directory, "memory.high", ""));
 	lower_limit(&limits->memory_bytes, read_number(directory, "memory.limit_in_bytes", ""));

@@ -9,6 +9,7 @@ struct cgroup_limits {
 	int64_t machine_bytes;	/* the machine's own memory, which limits every group */
 	int64_t memory_bytes;
 	int64_t processors;	/* the CPU quota, rounded up */
+	int64_t processes;	/* threads count too */
 };
 
 /* The default is "/proc/self". Tests set another directory with the files cgroup and mountinfo. */

@@ -3,6 +3,107 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
+
+#include "common/config/defaults.h"
+#include "common/config/descriptors.h"
+
+void
+placement_spread(struct settings *settings)
+{
+	settings->workers = settings->workers_allowed;
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		settings->topics[i].worker = settings->topics[i].group;
+}
+
+/* The workers while topics are placed. Spread topics are left out of `partitions`, because all workers share them evenly. */
+struct loads {
+	int64_t partitions[TOPICS_GROUPS_MAX];
+	bool is_named[TOPICS_GROUPS_MAX];	/* by a `group` */
+	int64_t spread_partitions;
+};
+
+static void
+count_loads(const struct settings *settings, struct loads *loads)
+{
+	memset(loads, 0, sizeof(*loads));
+	for (const struct settings_topic *topic = settings->topics; topic < settings->topics + settings->topic_count; topic++) {
+		if (topic->worker < 0)
+			loads->spread_partitions += topic->partition_count;
+		else
+			loads->partitions[topic->worker] += topic->partition_count;
+		if (topic->group >= 0)
+			loads->is_named[topic->group] = true;
+	}
+}
+
+/* Returns the worker with the fewest partitions. It has no `group`, unless all have one. */
+static int32_t
+choose_worker(const struct loads *loads, int32_t workers)
+{
+	int32_t best = 0;
+
+	for (int32_t worker = 1; worker < workers; worker++) {
+		bool is_alike = loads->is_named[worker] == loads->is_named[best];
+
+		if (is_alike ? loads->partitions[worker] < loads->partitions[best] : loads->is_named[best])
+			best = worker;
+	}
+	return best;
+}
+
+/* Places the largest topic first. Topics of one size follow in the order of their names. */
+static void
+place_small_topics(struct settings *settings)
+{
+	struct loads loads;
+
+	count_loads(settings, &loads);
+	for (int32_t size = PLACEMENT_WHOLE_MAX; size > 0; size--)
+		for (struct settings_topic *topic = settings->topics; topic < settings->topics + settings->topic_count; topic++)
+			if (topic->group < 0 && topic->partition_count == size) {
+				topic->worker = choose_worker(&loads, settings->workers_allowed);
+				loads.partitions[topic->worker] += size;
+			}
+}
+
+static int32_t
+count_used_workers(const struct settings *settings)
+{
+	int32_t used = 1;
+
+	for (const struct settings_topic *topic = settings->topics; topic < settings->topics + settings->topic_count; topic++)
+		used = MAX(used, topic->worker < 0 ? MIN(topic->partition_count, settings->workers_allowed) : topic->worker + 1);
+	return used;
+}
+
+/* Returns max_connections as the descriptor limit lowers it under the present placement. */
+static int64_t
+count_connections(const struct settings *settings, int64_t descriptor_limit)
+{
+	int32_t workers = settings->workers;
+	int64_t largest = 0;
+	struct loads loads;
+
+	count_loads(settings, &loads);
+	for (int32_t worker = 0; worker < workers; worker++)
+		largest = MAX(largest, loads.partitions[worker] + howmany(loads.spread_partitions - worker, workers));
+	return MIN(settings->max_connections, descriptors_count_connections(descriptor_limit, workers, largest));
+}
+
+void
+placement_keep_whole(struct settings *settings, int64_t descriptor_limit)
+{
+	int64_t spread = count_connections(settings, descriptor_limit), least = spread - spread / 10;
+
+	if (settings->sources[KEY_MAX_CONNECTIONS].line != 0 && settings->max_connections == spread)
+		least = spread;
+	place_small_topics(settings);
+	settings->workers = count_used_workers(settings);
+	settings->lacks_descriptors = count_connections(settings, descriptor_limit) < MIN(least, spread);
+	if (settings->lacks_descriptors)
+		placement_spread(settings);
+}
 
 static int
 add_topic(struct topics *topics, const struct settings_topic *from, int32_t *next_group)
@@ -10,8 +111,8 @@ add_topic(struct topics *topics, const struct settings_topic *from, int32_t *nex
 	struct topic topic = { .partition_count = from->partition_count, .log = from->log };
 
 	memcpy(topic.name, from->name, sizeof(topic.name));
-	topic.spread = from->group < 0;
-	topic.first_group = topic.spread ? *next_group : from->group;
+	topic.spread = from->worker < 0;
+	topic.first_group = topic.spread ? *next_group : from->worker;
 	if (topics_add(topics, &topic) != 0)
 		return -1;
 	if (topic.spread)

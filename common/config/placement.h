@@ -8,8 +8,23 @@
 #include "common/config/settings.h"
 #include "common/topics.h"
 
+/* A larger topic is spread, even with `workers = auto`. */
+enum { PLACEMENT_WHOLE_MAX = 64 };
+
+/* Spreads each topic without a `group` over all allowed workers. Sets settings->workers, and the worker of each topic. */
+void placement_spread(struct settings *settings);
+
 /*
- * Topics without a `group` are dealt out one partition after the other, each topic going on where the one before it
+ * For `workers = auto`, after placement_spread: puts each small topic into one worker, so that its producers share flushes and
+ * its connections never move. Lowers settings->workers to those that are needed. The settings must be valid.
+ *
+ * A worker with more partitions has fewer descriptors for connections. The topics stay spread, and lacks_descriptors is set,
+ * if that would lower max_connections by over a tenth, or below a number in the file that spread topics allow.
+ */
+void placement_keep_whole(struct settings *settings, int64_t descriptor_limit);
+
+/*
+ * Spread topics are dealt out one partition after the other, each topic going on where the one before it
  * (by name) has ended, so that no group gets more than one partition more than another, however small the topics
  * are. Returns 0 and fills *topics (topics_free), or -1 with errno ENOMEM or EINVAL.
  */

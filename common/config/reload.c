@@ -88,7 +88,7 @@ print_value(const struct settings *settings, int name, char *to)
 		snprintf(to, TEXT_BYTES, "%s", settings->http.text != NULL ? settings->http.text : "off");
 		break;
 	case KEY_WORKERS:
-		snprintf(to, TEXT_BYTES, "%" PRId32, settings->workers_asked);
+		value_print(&key->rule, settings->workers_reason != NULL ? 0 : settings->workers_asked, to, TEXT_BYTES);
 		break;
 	default:
 		value_print(&key->rule, get_number(settings, key), to, TEXT_BYTES);
@@ -119,8 +119,6 @@ count_change(struct reload_changes *changes, enum key_change change, const char 
 static bool
 is_left_to_machine(const struct settings *used, const struct settings *fresh, int key)
 {
-	if (key == KEY_WORKERS)
-		return used->workers_reason != NULL && fresh->workers_reason != NULL;
 	return key == KEY_CONTROL && used->sources[key].line == 0 && fresh->sources[key].line == 0 &&
 	    strcmp(used->data_dir, fresh->data_dir) == 0;
 }
@@ -168,17 +166,24 @@ tell_log(const struct comparison *c, const char *section, const struct key *key,
 }
 
 static void
+print_group(const struct settings_topic *topic, char *to)
+{
+	if (topic->group >= 0)
+		snprintf(to, TEXT_BYTES, "%" PRId32, topic->group);
+	else
+		snprintf(to, TEXT_BYTES, "%s", topic->worker < 0 ? "spread over the workers" : "none");
+}
+
+static void
 compare_group(const struct comparison *c, const char *section, const struct settings_topic *before,
     const struct settings_topic *after)
 {
-	char texts[2][TEXT_BYTES] = { "spread over the workers", "spread over the workers" };
+	char texts[2][TEXT_BYTES];
 
 	if (before->group == after->group)
 		return;
-	if (before->group >= 0)
-		snprintf(texts[0], TEXT_BYTES, "%" PRId32, before->group);
-	if (after->group >= 0)
-		snprintf(texts[1], TEXT_BYTES, "%" PRId32, after->group);
+	print_group(before, texts[0]);
+	print_group(after, texts[1]);
 	fprintf(c->report, "%s group: %s -> %s (%s)\n", section, texts[0], texts[1],
 	    count_change(c->changes, defaults_key(KEY_GROUP)->change, section, "group"));
 }
@@ -317,9 +322,6 @@ adapt(const struct reload *reload, struct settings *fresh, FILE *report)
 {
 	if (reload->verbose)
 		fresh->log_level = LOG_DEBUG;
-	/* A reload does not change the number of workers, but the file may now say auto for the same number, or the reverse. */
-	if (fresh->workers_asked == reload->settings->workers_asked)
-		reload->settings->workers_reason = fresh->workers_reason;
 	settings_fit_buffers(fresh, reload->settings->workers);
 	reload->settings->host = fresh->host;
 	reload->settings->memory_limit = fresh->memory_limit;
@@ -329,6 +331,9 @@ adapt(const struct reload *reload, struct settings *fresh, FILE *report)
 		fprintf(report, "max_connections is lowered from %lld to %lld: the limit of descriptors allows no more, and a "
 		    "connection may need two (raise LimitNOFILE or ulimit -n)\n", (long long)fresh->max_connections,
 		    (long long)reload->connections_allowed);
+	if (fresh->lacks_descriptors && !reload->settings->lacks_descriptors)
+		fprintf(report, "a restart of the service would spread the topics over %d workers, to allow more connections\n",
+		    (int)fresh->workers);
 	fresh->max_connections = reload->connections_allowed;
 }
 

@@ -10,12 +10,15 @@
 #include "common/config/address.h"
 #include "common/config/defaults.h"
 #include "common/config/parser.h"
+#include "common/config/placement.h"
 
 enum {
 	MIB = 1024 * 1024,
 	BUFFER_MAX_BYTES = 256 * MIB,	/* both defaults in defaults.c */
 	WORKER_BYTES = 96 * MIB,	/* a worker with the largest default frames, and its share of the gateway */
 	AUTO_WORKERS_MAX = 8,		/* more workers share fewer flushes, and each has a journal and connections */
+	THREADS_MAX = 128,		/* of all workers; each of AUTO_WORKERS_MAX can still keep a distant disk busy */
+	THREAD_BYTES = WORKER_BYTES / 8,
 	HARMLESS_INTERVAL_MS = 60000,	/* a retention_check_interval up to this gets no warning */
 };
 
@@ -60,7 +63,7 @@ check_buffer(const struct settings *settings, struct problems *problems)
 
 /* No more workers than partitions, but a group that a topic asks for has its worker. */
 static int32_t
-effective_workers(const struct settings *settings)
+count_allowed_workers(const struct settings *settings)
 {
 	int64_t partitions = 0;
 	int32_t least_workers = 1;
@@ -90,16 +93,24 @@ limit_workers(struct settings *settings, int64_t allowed, const char *reason)
 	}
 }
 
+/* The hard limit, to which the supervisor raises its soft one. */
+static int64_t
+find_descriptor_limit(void)
+{
+	struct rlimit limit;
+
+	return getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_max > 0 ? (int64_t)MIN(limit.rlim_max, INT32_MAX) : INT32_MAX;
+}
+
 /* Fewer workers could lack descriptors: a partition takes two, and a third is left for connections. */
 static int64_t
 count_needed_workers(const struct settings *settings)
 {
-	struct rlimit limit;
-	rlim_t descriptors = 0;
+	int64_t descriptors = 0;
 
 	for (int32_t i = 0; i < settings->topic_count; i++)
-		descriptors += 3 * (rlim_t)settings->topics[i].partition_count;
-	return getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_max > 0 ? (int64_t)(descriptors / limit.rlim_max) + 1 : 1;
+		descriptors += 3 * (int64_t)settings->topics[i].partition_count;
+	return descriptors / find_descriptor_limit() + 1;
 }
 
 static void
@@ -128,7 +139,8 @@ derive_workers(struct settings *settings, struct problems *problems)
 	settings->workers_reason = automatic ? "one for each processor" : NULL;
 	if (automatic)
 		limit_auto_workers(settings);
-	settings->workers = effective_workers(settings);
+	settings->workers_allowed = count_allowed_workers(settings);
+	placement_spread(settings);
 	for (int32_t i = 0; i < settings->topic_count && settings->sources[KEY_WORKERS].text != NULL; i++) {
 		const struct settings_topic *topic = &settings->topics[i];
 
@@ -137,6 +149,24 @@ derive_workers(struct settings *settings, struct problems *problems)
 			    "group: '%d' is not below workers, which is %d%s (allowed: 0 to %d, or raise workers to %d)",
 			    topic->group, asked, automatic ? ", the number of processors" : "", asked - 1, topic->group + 1);
 	}
+	if (automatic && problems->count == 0)
+		placement_keep_whole(settings, find_descriptor_limit());
+}
+
+/* Half of a limit on processes stays free for the supervisor, the gateway, a replacement and other programs. */
+uint32_t
+settings_count_threads(const struct settings *settings)
+{
+	int64_t threads = THREADS_MAX, memory_bytes = find_memory(&settings->host);
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_NPROC, &limit) == 0 && limit.rlim_cur / 2 < THREADS_MAX)
+		threads = (int64_t)limit.rlim_cur / 2;
+	if (settings->host.processes > 0)
+		threads = MIN(threads, settings->host.processes / 2);
+	if (memory_bytes > 0)
+		threads = MIN(threads, memory_bytes / THREAD_BYTES);
+	return (uint32_t)(threads / settings->workers);
 }
 
 static void

@@ -33,7 +33,8 @@ struct settings_source {
 struct settings_topic {
 	char name[CODEC_TOPIC_NAME_MAX + 1];
 	int32_t partition_count;
-	int32_t group;			/* -1 = spread over the workers */
+	int32_t group;			/* as written; -1 = none */
+	int32_t worker;			/* of all its partitions; -1 = spread over the workers */
 	int line;			/* of [topics], where it is named */
 	struct log_settings log;	/* effective: [topic NAME], else [log], else the default */
 	char content_type[GATEWAY_TEXT_BYTES];	/* effective; not in `log`, because workers do not need it */
@@ -47,9 +48,11 @@ struct settings {
 	struct settings_address http;	/* text NULL = off */
 	char *control;			/* path; NULL = off */
 	char *data_dir;			/* as written */
-	int32_t workers;		/* effective: no more than partitions, or than the highest group needs */
+	int32_t workers;		/* that start; see placement.h */
+	int32_t workers_allowed;	/* that spread topics use: no more than partitions, or than the highest group needs */
 	int32_t workers_asked;		/* as written, or what the host allows for auto */
 	const char *workers_reason;	/* what decided auto, for -T; NULL for a number */
+	bool lacks_descriptors;		/* so auto spreads topics that would otherwise live in one worker */
 	struct cgroup_limits host;
 	int64_t memory_limit;		/* the cgroup's, or the memory of a machine too small for the defaults, in bytes; 0 = none */
 	int64_t max_connections;
@@ -88,6 +91,9 @@ int settings_read_at_start(const char *path, struct settings *settings, FILE *er
 
 /* Sets memory_limit, and each buffer_bytes that the file leaves out, so that this many workers and the gateway share it. */
 void settings_fit_buffers(struct settings *settings, int32_t workers);
+
+/* Returns how many threads for the disk the host's limits leave to each worker. The worker keeps it within its own bounds. */
+uint32_t settings_count_threads(const struct settings *settings);
 
 /* True if memory_limit is the machine's memory, not a cgroup's limit. */
 bool settings_is_machine_small(const struct settings *settings);

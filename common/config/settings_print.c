@@ -4,14 +4,39 @@
 #include "common/config/defaults.h"
 #include "common/config/inifile.h"
 
+static void
+explain_workers(const struct settings *settings, FILE *to)
+{
+	fprintf(to, ", %d started", settings->workers);
+	if (settings->workers < settings->workers_allowed)
+		fputs(": each topic lives in one worker", to);
+	else if (settings->workers < settings->workers_asked)
+		fputs(": there are no more partitions", to);
+	else if (settings->workers_reason != NULL)
+		fprintf(to, ": %s", settings->workers_reason);
+	if (settings->lacks_descriptors)
+		fputs("; the descriptor limit spreads the topics", to);
+}
+
+/* Only `workers = auto` with several workers leaves open where a topic lives. */
+static void
+print_topic(const struct settings *settings, const struct settings_topic *topic, const char *path, FILE *to)
+{
+	fprintf(to, "%s = %d ; %s:%d", topic->name, topic->partition_count, path, topic->line);
+	if (settings->workers_reason == NULL || settings->workers == 1)
+		fputs("\n", to);
+	else if (topic->worker < 0)
+		fputs(", spread\n", to);
+	else
+		fprintf(to, ", in worker %d\n", topic->worker);
+}
+
 /* Prints the keys of `place`. The values of `topic`, which may be NULL, take precedence over those of the whole broker. */
 static void
 print_keys(const struct settings *settings, const struct settings_topic *topic, enum key_place place, const char *path, FILE *to)
 {
 	const struct settings_source *own = topic != NULL ? topic->sources : settings->sources;
 	const struct log_settings *log = topic != NULL ? &topic->log : &settings->log;
-	const char *reason = settings->workers < settings->workers_asked ? "there are no more partitions" :
-	    settings->workers_reason;
 
 	for (int k = 0; k < KEY_COUNT; k++) {
 		const struct settings_source *source = own[k].line != 0 ? &own[k] : &settings->sources[k];
@@ -34,8 +59,7 @@ print_keys(const struct settings *settings, const struct settings_topic *topic, 
 		if (source->line != 0)
 			fprintf(to, ":%d", source->line);
 		if (k == KEY_WORKERS)
-			fprintf(to, ", %d started%s%s", settings->workers, reason != NULL ? ": " : "",
-			    reason != NULL ? reason : "");
+			explain_workers(settings, to);
 		if (is_fitted)
 			fprintf(to, ", for a %s of %lldMiB", settings_is_machine_small(settings) ? "machine" : "memory limit",
 			    (long long)(settings->memory_limit >> 20));
@@ -66,7 +90,7 @@ settings_print(const char *path, FILE *to, FILE *errors)
 	print_keys(&settings, NULL, IN_BROKER, path, to);
 	fprintf(to, "\n[topics]\n");
 	for (topic = settings.topics; topic < settings.topics + settings.topic_count; topic++)
-		fprintf(to, "%s = %d ; %s:%d\n", topic->name, topic->partition_count, path, topic->line);
+		print_topic(&settings, topic, path, to);
 	fprintf(to, "\n[log]\n");
 	print_keys(&settings, NULL, IN_LOG, path, to);
 	for (topic = settings.topics; topic < settings.topics + settings.topic_count; topic++) {

@@ -20,16 +20,4 @@ bool process_has_proc(void);
 /* Raises the soft limit of descriptors to the hard one; returns the limit that counts now. */
 int64_t process_raise_descriptor_limit(void);
 
-/*
- * What the supervisor and a worker keep open besides connections: nothing works with less. `largest_group`: the most
- * partitions that one worker has. Pure.
- */
-int64_t process_descriptors_kept(int32_t workers, int32_t largest_group);
-
-/*
- * How many connections the limit of descriptors allows, two for each, once that is taken off and, up to half of the
- * rest, the sealed segments that a worker has open while they are read; 0 or less when it does not suffice. Pure.
- */
-int64_t process_connections_allowed(int64_t descriptor_limit, int32_t workers, int32_t largest_group);
-
 #endif

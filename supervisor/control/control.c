@@ -127,12 +127,18 @@ refuse_restart(const struct control *control, struct http_request *request, int3
 	answer_refusal(request, status_of(error), why);
 }
 
+/* A script may restart every worker that spread topics would have. */
 static void
 restart_one(void *context, struct http_request *request, int64_t number)
 {
 	const struct control *control = context;
+	const struct settings *settings = control->status->settings;
+	const struct orders_step unneeded = { (int32_t)number, ORDERS_SKIPPED,
+		"it is not needed and does not run, because each topic lives in one worker; logbroker status lists the workers", 0 };
 
-	if (orders_start(control->orders, ORDERS_ONE, (int32_t)number, on_progress, request) != 0)
+	if (number >= settings->workers && number < settings->workers_allowed)
+		on_progress(request, &(struct orders_progress){ &unneeded, 1, true }, NULL);
+	else if (orders_start(control->orders, ORDERS_ONE, (int32_t)number, on_progress, request) != 0)
 		refuse_restart(control, request, (int32_t)number);
 }
 

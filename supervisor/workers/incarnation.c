@@ -181,7 +181,7 @@ incarnation_tell_settings(struct incarnation *incarnation)
 void
 incarnation_tell_start(struct incarnation *incarnation, const struct ends *ends)
 {
-	struct message_start start = { 0 };
+	struct message_start start = { settings_count_threads(incarnation->site->setup->settings) };
 
 	if (ends_queue(ends, incarnation->channel) != 0 ||
 	    tell(incarnation, MESSAGE_START, &start, sizeof(start)) != 0) {

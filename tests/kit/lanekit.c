@@ -139,7 +139,7 @@ open_lane(enum log_visibility visibility, int64_t retention_bytes, int64_t segme
 	topic = (struct topic){ .log = { .record_format = RECORD_CRC32C, .segment_bytes = kit.settings.segment_bytes,
 		.visibility = visibility, .retention_bytes = retention_bytes, .retention_check_interval_ms = 1000 } };
 	worker = (struct worker){ .counters = &counters, .lanes = &lane, .lane_count = 1, .buffer_bytes = INT64_C(1) << 30,
-		.max_fetch_wait_ns = 60 * S, .now_ns = clock_now_ns() };
+		.max_fetch_wait_ns = 60 * S, .now_ns = clock_now_ns(), .threads = JOBS_THREADS_MIN };
 	lane = (struct lane){ .worker = &worker, .topic = &topic, .log = kit.p, .slot = &slot, .name = "t-0" };
 	lane.visible_bytes = partition_visible_bytes(lane.log);
 	commit_init(&lane.commit, 0, 0, partition_log_end(lane.log));

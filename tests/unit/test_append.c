@@ -177,7 +177,7 @@ START_TEST(an_append_does_not_take_the_last_thread)
 {
 	kit.settings.segment_bytes = MIB;
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
-	busy_threads = JOBS_THREADS_MAX - 1 - (size_t)_i;
+	busy_threads = (size_t)worker.threads - 1 - (size_t)_i;
 	produce(LARGE_COUNT / 3, CODEC_ACK_WRITTEN);
 	turn();
 	ck_assert_uint_eq(waiting_count, (size_t)_i);

@@ -16,12 +16,13 @@
 #define MIB INT64_C(1048576)
 #define V2(root) "20 1 8:1 / / rw - ext4 /dev/sda1 rw\n30 20 0:26 " root " v2 rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
 #define V1(root) "31 20 0:27 " root " mem rw - cgroup cgroup rw,memory\n32 20 0:28 " root " cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
-#define TOPICS "[topics]\nt = 64\n"
+#define TOPICS "[topics]\nt = 65\n"	/* too large for one worker */
 #define GATEWAY "[gateway]\nlisten = 127.0.0.1:0\n"
 
 static char directory[] = "/tmp/test_cgroup.XXXXXX";
 
 static int machine_processors = 2;
+static rlim_t descriptor_limit = 1024, process_limit = RLIM_INFINITY;
 
 /* Replaces the C library's function. The sanitizers call it before they are ready, so it must not use them or memset. */
 __attribute__((no_sanitize("address", "undefined"))) int
@@ -61,6 +62,8 @@ enter_directory(void)
 	cgroup_process = ".";
 	cgroup_faked_machine_bytes = 65536 * MIB;
 	machine_processors = 2;
+	descriptor_limit = 1024;
+	process_limit = RLIM_INFINITY;
 }
 
 static const struct {
@@ -218,9 +221,135 @@ END_TEST
 __attribute__((no_sanitize("address", "undefined"))) int
 getrlimit(__rlimit_resource_t resource, struct rlimit *limit)
 {
-	*limit = (struct rlimit){ 1024, 1024 };
-	return resource == RLIMIT_NOFILE ? 0 : prlimit(0, resource, NULL, limit);
+	limit->rlim_cur = limit->rlim_max = resource == RLIMIT_NOFILE ? descriptor_limit : process_limit;
+	return resource == RLIMIT_NOFILE || resource == RLIMIT_NPROC ? 0 : prlimit(0, resource, NULL, limit);
 }
+
+#define FOUR_TOPICS "[topics]\nclicks = 32\nclicks-dlq = 1\norders = 16\norders-dlq = 1\n"
+#define CONNECTIONS(number) "[broker]\nmax_connections = " #number "\n"
+
+/* `homes` has the worker of each topic, or "-" if it is spread. */
+static const struct {
+	int processors, descriptors;
+	const char *config;
+	int workers, allowed;
+	const char *homes, *printed;
+} placements[] = {
+	{ 8, 65536, "[topics]\nt = 64\n", 1, 8, "0", "1 started: each topic lives in one worker\n" },
+	{ 8, 65536, "[topics]\nt = 1\n", 1, 1, "0", "1 started: there are no more partitions\n" },
+	{ 8, 65536, "[broker]\nworkers = 8\n[topics]\nt = 64\n", 8, 8, "-", "t = 64 ; broker.ini:4\n" },
+	{ 8, 65536, FOUR_TOPICS, 4, 8, "0213", "orders = 16 ; broker.ini:4, in worker 1\n" },
+	{ 2, 65536, FOUR_TOPICS, 2, 2, "0111", "2 started: one for each processor\n" },
+	{ 2, 65536, "[topics]\na = 8\nb = 1\nc = 8\nd = 1\n", 2, 2, "0011", "" },
+	/* Whole topics get different workers, however the spread one is divided. */
+	{ 3, 65536, "[topics]\na = 1\nb = 1\nc = 1\nt = 65\n", 3, 3, "012-", "t = 65 ; broker.ini:5, spread\n" },
+	/* A group keeps its worker to itself while there are others. */
+	{ 2, 65536, FOUR_TOPICS "[topic orders-dlq]\ngroup = 0\n", 2, 2, "1110", "" },
+	{ 8, 65536, "[topics]\na = 8\nb = 1\n[topic b]\ngroup = 5\n", 6, 8, "05", "" },
+	{ 2, 65536, FOUR_TOPICS "[topic clicks]\ngroup = 0\n[topic clicks-dlq]\ngroup = 1\n", 2, 2, "0111", "" },
+	/* One worker would have no descriptors left for connections, or a quarter fewer. */
+	{ 2, 170, "[topics]\nt = 64\n", 2, 2, "-", "2 started: one for each processor; the descriptor limit spreads the topics\n" },
+	{ 8, 4096, "[topics]\nt = 64\n", 8, 8, "-", "t = 64 ; broker.ini:2, spread\n" },
+	{ 8, 4096, "[topics]\na = 64\nb = 1\n[topic b]\ngroup = 3\n", 8, 8, "-3", "" },
+	/* With 8 partitions, one worker allows 1,958 connections, and eight allow 2,011. */
+	{ 8, 4096, "[topics]\nt = 8\n", 1, 8, "0", "" },
+	{ 8, 4096, CONNECTIONS(1958) "[topics]\nt = 8\n", 1, 8, "0", "" },
+	{ 8, 4096, CONNECTIONS(1959) "[topics]\nt = 8\n", 8, 8, "-", "" },
+	{ 8, 4096, CONNECTIONS(2011) "[topics]\nt = 8\n", 8, 8, "-", "" },
+	{ 8, 4096, CONNECTIONS(2012) "[topics]\nt = 8\n", 1, 8, "0", "" },
+	{ 8, 4096, CONNECTIONS(1000) "[topics]\nt = 64\n", 1, 8, "0", "" },
+	/* 27 partitions lower it from 1,984 to 1,787, which is just below a tenth. 28 leave 1,778. */
+	{ 8, 4096, "[topics]\nt = 27\n", 1, 8, "0", "" },
+	{ 8, 4096, "[topics]\nt = 28\n", 8, 8, "-", "" },
+};
+
+START_TEST(auto_keeps_a_topic_in_one_worker_if_it_can)
+{
+	char homes[8] = "", printed[8192] = "";
+	struct settings settings;
+	struct topics topics;
+	FILE *to = fmemopen(printed, sizeof(printed), "w");
+
+	machine_processors = placements[_i].processors;
+	descriptor_limit = (rlim_t)placements[_i].descriptors;
+	write_file("broker.ini", placements[_i].config);
+	ck_assert(settings_read("broker.ini", &settings, stderr) == 0 && placement_build(&settings, &topics) == 0);
+	for (int32_t i = 0; i < topics.count; i++)
+		homes[i] = (char)(topics.list[i].spread ? '-' : '0' + topics.list[i].first_group);
+	ck_assert_str_eq(homes, placements[_i].homes);
+	ck_assert_int_eq(topics.group_count, placements[_i].workers);
+	ck_assert_int_eq(settings.workers_allowed, placements[_i].allowed);
+	ck_assert_int_eq(settings_print("broker.ini", to, stderr), 0);
+	fclose(to);
+	ck_assert_msg(strstr(printed, placements[_i].printed) != NULL, "%s", printed);
+	topics_free(&topics);
+	settings_free(&settings);
+}
+END_TEST
+
+static const struct {
+	const char *before, *after, *report;
+} reloads[] = {
+	{ "", "[broker]\nworkers = auto\n", "nothing has changed\n" },
+	{ "", "[broker]\nworkers = 2\n", "workers: auto -> 2 (needs a restart of the service)\n" },
+	{ "[broker]\nworkers = 2\n", "", "workers: 2 -> auto (needs a restart of the service)\n" },
+	{ "", "[topic t]\ngroup = 1\n", "[topic t] group: none -> 1 (needs a restart of the service)\n" },
+	{ "", CONNECTIONS(1980), "a restart of the service would spread the topics over 2 workers, to allow more connections\n" },
+};
+
+START_TEST(a_reload_reports_what_would_move_a_topic)
+{
+	char text[256], report[1024] = "";
+	struct settings settings;
+	struct topics topics;
+	struct reload_changes changes;
+	int64_t generation = 0;
+	const struct reload reload = { "broker.ini", false, 1958, &settings, &topics, &generation, NULL, NULL };
+	FILE *to = fmemopen(report, sizeof(report), "w");
+
+	descriptor_limit = 4096;
+	snprintf(text, sizeof(text), "[topics]\nt = 8\n%s", reloads[_i].before);
+	write_file("broker.ini", text);
+	ck_assert(settings_read("broker.ini", &settings, stderr) == 0 && placement_build(&settings, &topics) == 0);
+	settings.max_connections = reload.connections_allowed;
+	snprintf(text, sizeof(text), "[topics]\nt = 8\n%s", reloads[_i].after);
+	write_file("broker.ini", text);
+	ck_assert_int_eq(reload_apply(&reload, to, &changes), 0);
+	fclose(to);
+	ck_assert_msg(strstr(report, reloads[_i].report) == report, "%s", report);
+	topics_free(&topics);
+	settings_free(&settings);
+}
+END_TEST
+
+static const struct {
+	int workers, memory_mib;
+	const char *pids_max;
+	rlim_t nproc;
+	uint32_t threads;
+} threads[] = {
+	{ 1, 0, "max\n", RLIM_INFINITY, 128 },
+	{ 8, 0, "4915\n", 4096, 16 },
+	{ 1, 0, "32\n", RLIM_INFINITY, 16 },
+	{ 2, 0, "64\n", 32, 8 },
+	{ 1, 128, "max\n", RLIM_INFINITY, 10 },
+};
+
+START_TEST(the_workers_share_the_threads_that_the_limits_allow)
+{
+	struct settings settings;
+	char text[64];
+
+	set_limits(threads[_i].memory_mib, 0);
+	write_file("v2/pids.max", threads[_i].pids_max);
+	process_limit = threads[_i].nproc;
+	snprintf(text, sizeof(text), "[broker]\nworkers = %d\n" TOPICS, threads[_i].workers);
+	write_file("broker.ini", text);
+	ck_assert_int_eq(settings_read("broker.ini", &settings, stderr), 0);
+	ck_assert_uint_eq(settings_count_threads(&settings), threads[_i].threads);
+	settings_free(&settings);
+}
+END_TEST
 
 START_TEST(the_memory_of_this_machine_is_read)
 {
@@ -304,6 +433,9 @@ main(void)
 	tcase_add_loop_test(tcase, limits_are_read_from_the_tree, 0, sizeof(trees) / sizeof(trees[0]));
 	tcase_add_loop_test(tcase, defaults_follow_the_limits, 0, sizeof(hosts) / sizeof(hosts[0]));
 	tcase_add_loop_test(tcase, defaults_follow_the_machine, 0, sizeof(machines) / sizeof(machines[0]));
+	tcase_add_loop_test(tcase, auto_keeps_a_topic_in_one_worker_if_it_can, 0, sizeof(placements) / sizeof(placements[0]));
+	tcase_add_loop_test(tcase, a_reload_reports_what_would_move_a_topic, 0, sizeof(reloads) / sizeof(reloads[0]));
+	tcase_add_loop_test(tcase, the_workers_share_the_threads_that_the_limits_allow, 0, sizeof(threads) / sizeof(threads[0]));
 	tcase_add_test(tcase, the_memory_of_this_machine_is_read);
 	tcase_add_test(tcase, advice_to_raise_a_buffer_names_the_memory_limit);
 	tcase_add_test(tcase, a_reload_shares_the_new_limit_among_the_running_workers);

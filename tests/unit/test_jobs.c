@@ -28,6 +28,8 @@ static pthread_t loop_thread;
 static struct test_job list[MANY];
 static int done_count;
 
+enum { READS_MAX = JOBS_THREADS_MAX / 2 };
+
 /* A gate that jobs wait at, and how many stand there. */
 static pthread_mutex_t gate_mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t gate_changed = PTHREAD_COND_INITIALIZER;
@@ -42,6 +44,7 @@ begin(void)
 {
 	jobs = jobs_new();
 	ck_assert_ptr_nonnull(jobs);
+	jobs_allow_threads(jobs, JOBS_THREADS_MAX);
 	loop_thread = pthread_self();
 	done_count = 0;
 	gate_open = false;
@@ -212,17 +215,24 @@ START_TEST(idle_threads_are_counted_once)
 }
 END_TEST
 
+/* Row 0 has the limit of a worker that opens its logs. */
 START_TEST(never_more_than_may_be)
 {
+	int limit = _i == 0 ? JOBS_THREADS_MIN : 20;
+
+	jobs_free(jobs);
+	jobs = jobs_new();
+	if (_i == 1)
+		jobs_allow_threads(jobs, (size_t)limit);
 	for (int i = 0; i < 50; i++) {
 		list[i] = (struct test_job){ .number = i };
 		submit(&list[i], run_gate, count_done);
 	}
-	wait_for_waiting(JOBS_THREADS_MAX);
+	wait_for_waiting(limit);
 	ck_assert_uint_eq(jobs_outstanding(jobs), 50);
 	open_gate();
 	collect_until(50);
-	ck_assert_int_le(gate_waiting_most, JOBS_THREADS_MAX);
+	ck_assert_int_le(gate_waiting_most, limit);
 }
 END_TEST
 
@@ -251,20 +261,20 @@ END_TEST
 /* Reads that hang leave the other threads to the other jobs, all of them. */
 START_TEST(reads_never_take_all_threads)
 {
-	enum { READS = 30, OTHERS = JOBS_THREADS_MAX - JOBS_READS_MAX };
+	enum { READS = 30, OTHERS = JOBS_THREADS_MAX - READS_MAX };
 	struct test_job others[OTHERS];
 
 	for (int i = 0; i < READS; i++) {
 		list[i] = (struct test_job){ .number = i };
 		submit_read(&list[i], run_gate, count_done);
 	}
-	wait_for_waiting(JOBS_READS_MAX);
+	wait_for_waiting(READS_MAX);
 	for (int i = 0; i < MANY - READS; i++) {
 		list[READS + i] = (struct test_job){ .number = i };
 		submit(&list[READS + i], run_square, count_done);
 	}
 	collect_until(MANY - READS);
-	ck_assert_int_eq(gate_waiting_most, JOBS_READS_MAX);
+	ck_assert_int_eq(gate_waiting_most, READS_MAX);
 	for (int i = 0; i < OTHERS; i++) {
 		others[i] = (struct test_job){ .number = i };
 		submit(&others[i], run_gate, count_done);
@@ -286,13 +296,13 @@ START_TEST(as_many_reads_at_once_as_there_may_be)
 		submit(&list[0], run_square, count_done);
 		if (round % 2 == 0)
 			collect_until(1);
-		for (int i = 1; i <= JOBS_READS_MAX; i++) {
+		for (int i = 1; i <= READS_MAX; i++) {
 			list[i] = (struct test_job){ .number = i };
 			submit_read(&list[i], run_gate, count_done);
 		}
-		wait_for_waiting(JOBS_READS_MAX);
+		wait_for_waiting(READS_MAX);
 		open_gate();
-		collect_until(1 + JOBS_READS_MAX);
+		collect_until(1 + READS_MAX);
 	}
 }
 END_TEST
@@ -300,13 +310,13 @@ END_TEST
 /* All reads but one stand at the gate: the one that is left shows the order. */
 START_TEST(reads_too_come_in_order)
 {
-	struct test_job gates[JOBS_READS_MAX - 1];
+	struct test_job gates[READS_MAX - 1];
 
-	for (int i = 0; i < JOBS_READS_MAX - 1; i++) {
+	for (int i = 0; i < READS_MAX - 1; i++) {
 		gates[i] = (struct test_job){ .number = i };
 		submit_read(&gates[i], run_gate, count_done);
 	}
-	wait_for_waiting(JOBS_READS_MAX - 1);
+	wait_for_waiting(READS_MAX - 1);
 	for (int i = 0; i < MANY; i++) {
 		list[i] = (struct test_job){ .number = i };
 		submit_read(&list[i], run_note_order, count_done);
@@ -315,7 +325,7 @@ START_TEST(reads_too_come_in_order)
 	for (int i = 0; i < MANY; i++)
 		ck_assert_int_eq(order[i], i);
 	open_gate();
-	collect_until(MANY + JOBS_READS_MAX - 1);
+	collect_until(MANY + READS_MAX - 1);
 }
 END_TEST
 
@@ -406,7 +416,7 @@ main(void)
 	tcase_add_test(tests, nothing_is_done_before_collect);
 	tcase_add_test(tests, as_many_at_once_as_there_may_be_threads);
 	tcase_add_test(tests, idle_threads_are_counted_once);
-	tcase_add_test(tests, never_more_than_may_be);
+	tcase_add_loop_test(tests, never_more_than_may_be, 0, 2);
 	tcase_add_test(tests, first_come_first_run);
 	tcase_add_test(tests, reads_never_take_all_threads);
 	tcase_add_test(tests, as_many_reads_at_once_as_there_may_be);

@@ -1,4 +1,5 @@
 /* Three logs with one producer each share a worker's journals. The test moves the clock and decides when each job runs. */
+#include <ctype.h>
 #include <string.h>
 
 #include "tests/kit/lanekit.h"
@@ -21,25 +22,33 @@ end_turn(void)
 }
 
 static void
-send_record(int i)
+send_on_connection(struct client *client, int i, bool unordered)
 {
 	static const uint8_t record[] = { 0, 0, 0, 1, 'x' };
 	const struct codec_request request = { .ack = CODEC_ACK_FORCED, .record_count = 1, .largest_payload = 1, .records = record,
 		.records_bytes = sizeof(record) };
 
-	ck_assert(produce_execute(&producers[i], &lanes[i], &request));
-	producers[i].last_reply = lanes[i].to_write.last;
+	ck_assert(produce_execute(client, &lanes[i], &request));
+	client->last_reply = lanes[i].to_write.last;
+	client->last_reply->unordered = unordered;
 	end_turn();
 }
 
-/* Runs and finishes the waiting jobs, except `held`. They take longer than the silence that ends a round. */
+static void
+send_record(int i)
+{
+	send_on_connection(&producers[i], i, false);
+}
+
+/* Runs and finishes the waiting jobs, except `held`. They take as long as two pauses. */
 static void
 finish_jobs(const struct job *held)
 {
-	worker.now_ns += GATHER_SILENCE_NS * INT64_C(2);
+	worker.now_ns += GATHER_PAUSE_NS * INT64_C(2);
 	for (size_t i = waiting_count; i-- > 0;)
 		if (waiting[i] != held)
 			run_job(i);
+	files[0].duration_ns = files[1].duration_ns = GATHER_PAUSE_NS * INT64_C(2);
 	collect();
 	end_turn();
 }
@@ -49,12 +58,12 @@ static void
 send_round(void)
 {
 	for (int i = 0; i < LANES; i++) {
-		worker.now_ns += GATHER_SILENCE_NS;
+		worker.now_ns += GATHER_PAUSE_NS;
 		send_record(i);
 		run_all();
 		end_turn();
 	}
-	worker.now_ns += GATHER_SILENCE_NS;
+	worker.now_ns += GATHER_PAUSE_NS;
 }
 
 static void
@@ -90,20 +99,21 @@ tear_down(void)
 }
 
 /*
- * a, b, c: that producer sends. F: the running frame ends. A dot: half of GATHER_SILENCE_NS passes.
- * The lanes of the frame that an event starts follow it in brackets.
+ * a, b, c: that lane's producer sends. x, y: one producer sends to lane a or b. X, Y: the gateway does so for one of its clients.
+ * F: the running frame ends. A dot: half of GATHER_PAUSE_NS passes. The lanes of the frame that an event starts follow in brackets.
  */
-#define GATHERED "a[a] b F[b] a F[a] b F a[ab] F "
+#define GATHERED "a[a] b F a . .[ab] F "
 
 static const char *const stories[] = {
 	"a[a] F a[a] F a[a] F a[a]",			/* a lone producer never waits */
 	"a[a] F a[a] a F[a] a F[a] F a[a]",		/* also with several requests in flight */
-	"a[a] b F[b] F . . b[b] a F[a] F . . a[a]",	/* producers at their own pace do not wait */
+	"x[a] y F[b] x F[a] F y[b]",			/* and on several partitions */
+	"a[a] b F . .[b] a F[a] b F[b] a F[a]",		/* a trial that does not pay is not repeated soon */
 	GATHERED "b a[ab] F a . b[ab]",			/* half groups join and stay together */
-	GATHERED "a . .[a] F a[a]",			/* silence ends the wait, and the silent producer is forgotten */
-	GATHERED ". a . b[ab]",				/* the silence counts from the last request */
-	GATHERED "a c[ac] F a[a]",			/* a newcomer does not wait and is not awaited */
-	GATHERED ". . a[a] b F[b] F a[a]",		/* producers that have slowed down are not awaited */
+	"X[a] Y F X . .[ab] F Y X[ab] F X . Y[ab]",	/* also on the gateway's link */
+	GATHERED "a . .[a] F a[a]",			/* a pause ends the wait, and the silent producer is forgotten */
+	GATHERED ". a . b[ab]",				/* the pause counts from the last request */
+	GATHERED "a c[ac]",				/* any request counts */
 };
 
 /* The worker gets a turn only if its timer is due. */
@@ -112,9 +122,11 @@ play(char event)
 {
 	if (event == 'F')
 		finish_jobs(NULL);
+	else if (strchr("xyXY", event) != NULL)
+		send_on_connection(&producers[0], tolower(event) - 'x', isupper(event));
 	else if (event != '.')
 		send_record(event - 'a');
-	else if ((worker.now_ns += GATHER_SILENCE_NS / 2) >= timer_ns && timer_ns != 0)
+	else if ((worker.now_ns += GATHER_PAUSE_NS / 2) >= timer_ns && timer_ns != 0)
 		end_turn();
 }
 
@@ -177,7 +189,7 @@ START_TEST(frames_go_on_while_the_segments_are_flushed_one_by_one)
 
 			if (&lanes[i] == slow)
 				continue;
-			worker.now_ns += GATHER_SILENCE_NS;
+			worker.now_ns += GATHER_PAUSE_NS;
 			send_record(i);
 			finish_jobs(&slow->job);
 			ck_assert_int_eq(outstanding, 0);

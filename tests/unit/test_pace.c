@@ -162,7 +162,7 @@ START_TEST(a_flush_gets_its_turn_each_time_that_it_waits)
 	open_large();
 	neighbour = (struct lane){ .worker = &worker, .topic = &topic, .log = its_kit.p, .slot = &its_slot, .name = "t-1" };
 	commit_init(&neighbour.commit, 0, 0, 0);
-	worker.idle_flushes = JOBS_THREADS_MAX - 3;	/* leaves one turn */
+	worker.idle_flushes = JOBS_THREADS_MIN - 3;	/* leaves one turn */
 	for (int round = 1; round <= 3; round++) {
 		produce(1, CODEC_ACK_WRITTEN);
 		run_all();

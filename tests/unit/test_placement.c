@@ -25,7 +25,7 @@ add(struct settings *settings, const char *name, int32_t partitions, int32_t gro
 
 	snprintf(topic->name, sizeof(topic->name), "%s", name);
 	topic->partition_count = partitions;
-	topic->group = group;
+	topic->group = topic->worker = group;
 	topic->log.segment_bytes = 4096 + partitions;
 	topic->log.record_format = RECORD_PLAIN;
 }

@@ -46,8 +46,7 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 		if (waits_for_force(lane, reply) && end_offset > durable_end) {
 			reply_queue_append(&lane->to_force, reply);
 			wanted = true;
-			if (reply->client != NULL)
-				gather_note_request(&lane->worker->journaling.gather, &reply->client->gather, lane->worker->now_ns);
+			gather_note_request(&lane->worker->journaling.gather);
 		} else {
 			lane_answer(lane, reply, CODEC_NONE);
 		}
@@ -143,7 +142,7 @@ may_take_long(const struct lane *lane)
 static bool
 may_use_thread(const struct lane *lane)
 {
-	return lane->append.mapping == NULL && jobs_outstanding(lane->worker->jobs) < JOBS_THREADS_MAX - 1 &&
+	return lane->append.mapping == NULL && jobs_outstanding(lane->worker->jobs) < (size_t)lane->worker->threads - 1 &&
 	    partition_roll_due_ns(lane->log) > lane->worker->now_ns;
 }
 

@@ -51,7 +51,6 @@ struct client {
 	int32_t reply_count;
 	struct output output;		/* write here directly only while client_owes is false */
 	struct hold hold;
-	struct gather_producer gather;
 	int64_t held_until_ns;		/* its next frame is a FETCH that another worker held, with this deadline; or 0 */
 	uint64_t search_number;		/* its next frame is a FIND or TIMES that has started this search of its lane; or 0 */
 	int64_t search_since_ns;	/* when that request arrived; or 0 */

@@ -1,10 +1,13 @@
 /*
  * Decides whether the journal's next frame waits for the producers that the last one has answered. Without that wait, producers
- * that send again after each answer form two half groups, which doubles the flushes. Pure policy: no I/O, no clock of its own.
+ * that send again after each answer form several small groups, each with its own flush. Pure policy: no I/O, no clock of its own.
  *
- * A round begins with the answers of a frame. It ends when none of their producers has sent for GATHER_SILENCE_NS. A producer
- * is prompt if it sent its last request within the round of its previous answer, and within GATHER_PROMPT_NS of that answer.
- * Only prompt producers wait or are awaited.
+ * After a frame has answered N producers, the next one waits for N new requests, or until the requests pause. Any request counts,
+ * because the gateway's clients share one connection.
+ *
+ * Producers that do not wait for answers gain nothing from that. They send as fast during the flush as during the wait. So these
+ * two rates judge each wait, and frames wait only while it pays. The first wait is a trial: the size of the group is unknown,
+ * so it lasts until the pause. It begins when another producer has sent during a flush, so a lone producer never waits.
  */
 #ifndef WORKER_GATHER_H
 #define WORKER_GATHER_H
@@ -13,36 +16,41 @@
 #include <stdint.h>
 
 enum {
-	GATHER_SILENCE_NS = 150 * 1000,	/* covers two wake-ups, and a client that also serves another worker */
-	/* Without this limit, many paced producers would keep a round open for the whole time between their requests. */
-	GATHER_PROMPT_NS = 1000 * 1000,
+	GATHER_PAUSE_NS = 150 * 1000,		/* covers two wake-ups; on a slow disk, a pause lasts half of a flush */
+	GATHER_WAIT_MAX_NS = 2 * 1000 * 1000,	/* counted from the answers */
+	GATHER_CREDIT_MAX = 16,
+	GATHER_REST_FACTOR = 200,		/* no trial begins for this many times the last wait that did not pay */
 };
 
-/* Zero-initialise this struct and the next. */
+/* Zero-initialise it. */
 struct gather {
-	uint64_t round;
-	int64_t round_ends_ns;	/* INT64_MAX until gather_end_turn */
-	int32_t awaited;	/* prompt producers that have not sent in this round */
-	bool urgent;		/* a producer that is not prompt waits for the next frame */
+	int32_t credit;		/* frames wait while it is above 0; a wait that pays adds 1, any other halves it */
+	int64_t trial_ns;	/* no trial begins before this time */
+	int64_t awaited;	/* answered producers, less the requests since */
+	int64_t requests;	/* since the frame began to wait, or to flush */
+	int64_t answered_ns, flush_ns;	/* of the last frame */
+	int64_t quiet_ns;	/* when the loop's turn with the last request or answer ended; 0 during that turn */
+	int64_t held_ns;	/* when the next frame began to wait, or 0 */
+	struct {
+		int64_t requests, ns;
+		int64_t busy_ns;	/* until the last of these requests */
+	} wait;			/* of the running frame; zeros if it has not waited */
 };
 
-struct gather_producer {
-	uint64_t round;		/* the round of the producer's last answer; 0 = it has sent a request since */
-	int64_t answered_ns;
-	bool prompt;
-};
-
-/* A frame has answered the producer's last request. */
-void gather_note_answer(struct gather *gather, struct gather_producer *producer, int64_t now_ns);
-
-/* A request of the producer begins to wait for a flush. */
-void gather_note_request(struct gather *gather, struct gather_producer *producer, int64_t now_ns);
+/* A request begins to wait for a flush. */
+void gather_note_request(struct gather *gather);
 
 /* A frame begins. */
-void gather_note_frame(struct gather *gather);
+void gather_note_frame(struct gather *gather, int64_t now_ns);
 
-/* The loop has sent its answers. The silence counts from here, so that the worker's own work is not part of it. */
-void gather_end_turn(struct gather *gather, int64_t now_ns);
+/* A frame has answered the last request of so many producers. */
+void gather_note_answers(struct gather *gather, int64_t producers, int64_t flush_ns, int64_t now_ns);
+
+/*
+ * The loop has sent its answers. A pause counts from here, so that the worker's own work is not part of it. `has_frame` is true
+ * if only this module keeps a frame from beginning.
+ */
+void gather_end_turn(struct gather *gather, bool has_frame, int64_t now_ns);
 
 /* Returns the time before which no frame begins; 0 if none must wait. */
 int64_t gather_until_ns(const struct gather *gather);

@@ -32,7 +32,7 @@ struct jobs {
 	bool ending;
 	int event_fd;
 	size_t outstanding;		/* the loop's own count */
-	size_t thread_count;
+	size_t thread_count, thread_limit;
 	pthread_t threads[JOBS_THREADS_MAX];
 };
 
@@ -99,7 +99,7 @@ tell_loop(struct jobs *jobs)
 static size_t
 runnable(const struct jobs *jobs)
 {
-	size_t reads_free = JOBS_READS_MAX - jobs->reads_running;
+	size_t reads_free = jobs->thread_limit / 2 - jobs->reads_running;
 
 	return jobs->waiting.count + (jobs->reads.count < reads_free ? jobs->reads.count : reads_free);
 }
@@ -174,6 +174,7 @@ jobs_new(void)
 		free(jobs);
 		return NULL;
 	}
+	jobs->thread_limit = JOBS_THREADS_MIN;
 	pthread_mutex_init(&jobs->mutex, NULL);
 	pthread_cond_init(&jobs->work, NULL);
 	error = start_thread(jobs);
@@ -182,6 +183,14 @@ jobs_new(void)
 	jobs_free(jobs);
 	errno = error;
 	return NULL;
+}
+
+void
+jobs_allow_threads(struct jobs *jobs, size_t count)
+{
+	pthread_mutex_lock(&jobs->mutex);
+	jobs->thread_limit = count;
+	pthread_mutex_unlock(&jobs->mutex);
 }
 
 /* A thread that has been woken for a job and does not have it yet still counts as idle, and the job as waiting. */
@@ -197,7 +206,7 @@ submit(struct jobs *jobs, struct list *list, struct job *job)
 	pthread_cond_signal(&jobs->work);
 	jobs->outstanding++;
 	/* One that cannot be started is missed, not needed: there is always the first. */
-	if (needs_thread && jobs->thread_count < JOBS_THREADS_MAX)
+	if (needs_thread && jobs->thread_count < jobs->thread_limit)
 		start_thread(jobs);
 }
 

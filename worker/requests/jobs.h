@@ -17,15 +17,18 @@ struct job {
 struct jobs;
 
 enum {
-	JOBS_THREADS_MAX = 8,
-	JOBS_READS_MAX = 4,	/* of them at once for what only reads: no barrier may stand behind a client that replays a log */
+	JOBS_THREADS_MIN = 8,	/* the bounds of the limit on threads */
+	JOBS_THREADS_MAX = 32,
 };
 
 /*
- * One thread is started at once, so that whoever has jobs can do them; others as jobs need them, at most JOBS_THREADS_MAX.
+ * One thread is started at once, so that whoever has jobs can do them; others as jobs need them, at most JOBS_THREADS_MIN.
  * Returns NULL with errno.
  */
 struct jobs *jobs_new(void);
+
+/* Raises the limit on threads to `count`, which is at most JOBS_THREADS_MAX. Loop thread only. */
+void jobs_allow_threads(struct jobs *jobs, size_t count);
 
 /* Readable when jobs_collect has something to do. */
 int jobs_fd(const struct jobs *jobs);
@@ -33,7 +36,7 @@ int jobs_fd(const struct jobs *jobs);
 /* Queues a job; first come, first run. The job must stay where it is until its `done` is called. Loop thread only. */
 void jobs_submit(struct jobs *jobs, struct job *job);
 
-/* The same for a job that reads on a client's behalf: in a queue of its own, at most JOBS_READS_MAX of them run at once. */
+/* The same for a job that reads for a client. Reads get at most half of the threads, so that no flush waits for a replay. */
 void jobs_submit_read(struct jobs *jobs, struct job *job);
 
 /* Calls `done` of every job that has run. Loop thread only. */

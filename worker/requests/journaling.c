@@ -12,7 +12,6 @@ enum {
 	ENTRY_AGE_S = 2,
 	CLOSING_SHARE = 4,		/* the last quarter of a file is reserved for frames written while it is CLOSING */
 	CLOSING_FLUSHES = 1,		/* concurrent flushes; each delays the frames */
-	EMPTYING_FLUSHES = JOBS_THREADS_MAX / 2,	/* concurrent flushes; producers need the other threads */
 };
 
 static struct journaling_file *
@@ -147,6 +146,13 @@ leave_file(struct lane *lane)
 	lane->journal.file = NULL;
 }
 
+/* Returns how many flushes may empty a file at once. Producers need the other threads. */
+static int
+count_emptying_flushes(const struct worker *worker)
+{
+	return worker->threads / 2;
+}
+
 /* Starts the flushes of the first `limit` members. Returns how many it waits for; failed logs do not count. */
 static int
 flush_members(struct journaling_file *file, int limit)
@@ -178,15 +184,18 @@ run_commit(struct job *job)
 }
 
 /*
- * Notes the answered producers, so that the next frame can wait for them. Skips a producer that has more requests pending, because
- * one of those may itself be waiting for the next frame.
+ * Counts the producers that the frame answers in this lane. Skips one that has more requests pending, because one of those may
+ * itself be waiting for the next frame. Each unordered request counts: the gateway sends those of many clients on one connection.
  */
-static void
-note_answers(struct lane *lane)
+static int64_t
+count_answered(const struct lane *lane)
 {
+	int64_t count = 0;
+
 	for (struct reply *r = lane->to_force.first; r != NULL && r->end_offset <= lane->journal.entry.end_offset; r = r->next)
-		if (r->client != NULL && r->client->last_reply == r)
-			gather_note_answer(&lane->worker->journaling.gather, &r->client->gather, lane->worker->now_ns);
+		if (r->client != NULL && (r->unordered || r->client->last_reply == r))
+			count++;
+	return count;
 }
 
 /* After an error the producers keep waiting, for a flush of their segments. Those files have not failed. */
@@ -195,6 +204,7 @@ finish_commit(struct job *job)
 {
 	struct journaling_file *file = find_file(job);
 	struct board_worker *counters = file->worker->counters;
+	int64_t producers = 0;
 	struct lane *lane;
 
 	end_job(file);
@@ -206,10 +216,11 @@ finish_commit(struct job *job)
 		SLIST_REMOVE_HEAD(&file->writing, journal.writing);
 		if (file->error == 0) {
 			partition_journal_finish(lane->log, &lane->journal.entry);
-			note_answers(lane);
+			producers += count_answered(lane);
 		}
 		flush_ended(lane);
 	}
+	gather_note_answers(&file->worker->journaling.gather, producers, file->duration_ns, file->worker->now_ns);
 }
 
 static bool
@@ -302,7 +313,7 @@ advance_closing(const struct worker *worker, struct journaling_file *file)
 {
 	bool late = worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
 
-	return flush_members(file, late ? EMPTYING_FLUSHES : CLOSING_FLUSHES) > 0;
+	return flush_members(file, late ? count_emptying_flushes(worker) : CLOSING_FLUSHES) > 0;
 }
 
 /* Takes the current file out of service when it is due, and makes the other one current if that is ready. */
@@ -339,9 +350,10 @@ step_file(struct worker *worker, struct journaling_file *file, bool gathers)
 	if (!gathers || file->state == JOURNALING_EMPTYING)
 		fill_frame(file);
 	if (!SLIST_EMPTY(&file->writing)) {
-		gather_note_frame(&worker->journaling.gather);
+		gather_note_frame(&worker->journaling.gather, worker->now_ns);
 		submit_job(worker, file, run_commit, finish_commit);
-	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, EMPTYING_FLUSHES) == 0 && LIST_EMPTY(&file->members)) {
+	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, count_emptying_flushes(worker)) == 0 &&
+	    LIST_EMPTY(&file->members)) {
 		submit_job(worker, file, serving && file->error == 0 ? run_reset : run_remove, finish_file_job);
 	} else if (file->state == JOURNALING_ABSENT && serving && is_creation_due(worker, file)) {
 		submit_job(worker, file, run_create, finish_file_job);
@@ -364,12 +376,13 @@ int64_t
 journaling_end_turn(struct worker *worker, int64_t now_ns)
 {
 	struct journaling *j = &worker->journaling;
+	bool has_frame = false;
 
-	gather_end_turn(&j->gather, now_ns);
 	for (const struct journaling_file *file = j->files; file < j->files + JOURNALING_FILES; file++)
 		if (!file->busy && !STAILQ_EMPTY(&file->waiting))
-			return gather_until_ns(&j->gather);
-	return 0;
+			has_frame = true;
+	gather_end_turn(&j->gather, has_frame, now_ns);
+	return has_frame ? gather_until_ns(&j->gather) : 0;
 }
 
 bool
@@ -379,7 +392,7 @@ journaling_finish(struct worker *worker)
 
 	journaling_step(worker);
 	for (struct journaling_file *file = j->files; file < j->files + JOURNALING_FILES; file++)
-		if (file->busy || flush_members(file, EMPTYING_FLUSHES) > 0)
+		if (file->busy || flush_members(file, count_emptying_flushes(worker)) > 0)
 			return false;
 	return true;
 }

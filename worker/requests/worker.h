@@ -68,6 +68,7 @@ struct worker {
 	int data_fd;
 
 	struct jobs *jobs;
+	int32_t threads;		/* the most that run jobs, once the logs are open */
 	struct connections *connections;
 	struct stop_marker left;	/* by the predecessor that stopped cleanly; until the logs have been opened */
 	struct handed_log *handed;	/* by slot, as the predecessor that lives has released them; NULL = it has not. As long */

@@ -225,6 +225,7 @@ served_open(const struct kafka_options *options)
 	for (int32_t i = 0; i < setup.topic_count; i++)
 		if ((status = open_topic(&setup.topics[i], &states[i])) != KAFKA_EXIT_DONE)
 			return status;
+	placement_spread(&setup);	/* serve has no journals; its groups only give clients more connections */
 	loop_check(placement_build(&setup, &served.topics) == 0 ? served.topics.list : NULL);
 	served.partitions = loop_check(calloc((size_t)served.partition_count, sizeof(*served.partitions)));
 	for (int32_t i = 0; i < served.topics.count; i++)
