@@ -111,6 +111,72 @@ a_killed_mapped_log_opens_whole() {
 	logbroker verify data
 }
 
+# start_on_two_processors PROGRAMS
+start_on_two_processors() {
+	LD_PRELOAD=$build/tests/faults/host.so LOGBROKER_TEST_WORKERS=auto supervisor=$1/logsupervisor start_broker
+}
+
+count_workers() {
+	sed -n 's/^ready:.* workers=\([0-9]*\).*/\1/p' broker.err
+}
+
+# force_records TEXT: appends it to each partition of the topics in $names.
+force_records() {
+	local name
+	for name in $names; do
+		seq -f "$1-$name-%g" 4 | logbroker produce -a forced "$name"
+	done
+}
+
+# A worker creates its two journals after many small flushes.
+has_journals() {
+	force_records early
+	[ "$(find data -name '*.journal' | wc -l)" -eq $((2 * $(count_workers))) ]
+}
+
+# serves_all_records PROGRAMS: succeeds if a broker serves the file expected from a copy of the directory cut.
+serves_all_records() {
+	local name
+	rm -r data
+	cp -a cut data
+	start_on_two_processors "$1"
+	for name in $names; do
+		logbroker consume "$name"
+	done | sort >served
+	stop_broker && cmp served expected
+}
+
+# cut_power PROGRAMS: leaves a data directory in cut, in which only the journals have the last record of each partition. A worker
+# empties a journal after two seconds, which can spoil the attempt. Then these programs lack records too, and it fails.
+cut_power() {
+	local name
+	rm -rf data cut flushed
+	mkdir flushed
+	start_on_two_processors "$1"
+	await has_journals
+	cp --parents data/*/*.log flushed
+	force_records last
+	for name in $names; do
+		logbroker consume "$name"
+	done | sort >expected
+	signal_broker STOP
+	kill_broker
+	cp -r flushed/data .
+	cp -a data cut
+	serves_all_records "$1"
+}
+
+# journals_survive_another_placement WRITER_DIRECTORY READER_DIRECTORY TOPIC...
+# This build keeps each topic in one worker. Releases up to 1.8.0 spread it over both.
+journals_survive_another_placement() {
+	local names=${*:3} topics
+	topics=$(printf '%s = 4\n' "${@:3}")$'\n[log]\nsegment_bytes = 128KiB\nflush_interval = off'
+	await cut_power "$1"
+	[ "$(grep -c ^last expected)" -eq $((4 * ($# - 2))) ]
+	serves_all_records "$2"
+	logbroker verify data
+}
+
 # backups_and_times_work_across TOOL_DIRECTORY BROKER_DIRECTORY: the two tools take turns with one backup.
 backups_and_times_work_across() {
 	local programs round=0
@@ -469,6 +535,10 @@ check_release() {
 	if [ "$1" = "$newest" ]; then
 		check small_appends_work_under_a_supervisor "$build" "$release" "$release"
 		check small_appends_work_under_a_supervisor "$release" "$release" "$build"
+		check journals_survive_another_placement "$release" "$build" t
+		check journals_survive_another_placement "$build" "$release" t
+		check journals_survive_another_placement "$release" "$build" a b # two workers on both sides
+		check journals_survive_another_placement "$build" "$release" a b
 	fi
 	[ ! -d "$release/tests/libraries" ] || check_libraries
 	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append

@@ -27,6 +27,7 @@ enum {
 	BATCH = 100,
 	SEGMENTS_MAX = 16,
 	READERS = 6,
+	READS_MAX = JOBS_THREADS_MIN / 2,	/* at once, under the limit on processes that `start` fakes */
 	STALE_US = 20000,		/* what the broker has just seen in memory it believes in for some milliseconds */
 };
 
@@ -180,14 +181,17 @@ evict_pieces(uint64_t *random)
 static void
 start(const char *settings, const char *log)
 {
-	static char preload[PATH_BYTES] = "LD_PRELOAD=", control[PATH_BYTES * 2], report[PATH_BYTES * 2];
-	static const char *const environment[] = { preload, control, report, "COLDREAD_HELD=/old-0/", NULL };
+	static char preload[PATH_BYTES * 3], control[PATH_BYTES * 2], report[PATH_BYTES * 2];
+	static const char *const environment[] = { preload, control, report, "COLDREAD_HELD=/old-0/", "HOST_PROCESSES=16", NULL };
 	static char lines[200];
+	char coldread[PATH_BYTES], host[PATH_BYTES];
 	struct broker_config config = { .broker = settings, .topics = "hot = 1\nold = 1\n", .workers = 1, .log = lines,
 		.environment = environment };
 
 	snprintf(lines, sizeof lines, "segment_bytes = 4MiB\nflush_interval = off\n%s", log == NULL ? "" : log);
-	broker_build_path("tests/faults/coldread.so", preload + 11, sizeof preload - 11);
+	broker_build_path("tests/faults/coldread.so", coldread, sizeof coldread);
+	broker_build_path("tests/faults/host.so", host, sizeof host);
+	snprintf(preload, sizeof preload, "LD_PRELOAD=%s %s", coldread, host);
 	broker_prepare(&broker, &config);
 	snprintf(control_path, sizeof control_path, "%s/coldread", broker.directory);
 	snprintf(report_path, sizeof report_path, "%s/coldread.report", broker.directory);
@@ -325,9 +329,9 @@ START_TEST(bug_E2_a_cold_read_stops_nobody_else)
 		send_fetch(readers[i], i, offsets[i], WIRE_PAYLOAD_MAX);
 	}
 	/* One place at a time is looked for; of answers more are wanted than are read at once. */
-	wait_held(_i == ANSWERS ? JOBS_READS_MAX : 1);
+	wait_held(_i == ANSWERS ? READS_MAX : 1);
 	hot_goes_on();
-	ck_assert_int_eq(reports("held"), _i == ANSWERS ? JOBS_READS_MAX : 1);
+	ck_assert_int_eq(reports("held"), _i == ANSWERS ? READS_MAX : 1);
 	let_reads("work");
 	for (int i = 0; i < READERS; i++) {
 		expect_fetched(readers[i], i, offsets[i]);

@@ -198,9 +198,7 @@ a_backup_spares_a_partition_in_its_destination() {
 
 too_few_descriptors_for_the_locks_do_not_stop_the_start() {
 	ulimit -n 128
-	printf '#!/bin/sh\nsed -i "s/workers = 2/workers = 8/" broker.ini\nexec logsupervisor "$@"\n' >eight
-	chmod +x eight
-	topics='t = 80' supervisor=./eight start_broker
+	topics='t = 80' LOGBROKER_TEST_WORKERS=8 start_broker
 	locked=$(find "/proc/$broker/fd" -lname '*/data/t-*' | wc -l)
 	grep -qw "$((80 - locked)) partitions are not locked against a second broker" broker.err
 	put t/79 last

@@ -72,6 +72,13 @@ test_helpers += %D%/names.so
 %C%_names_so_CFLAGS = $(AM_CFLAGS) -fPIC
 %C%_names_so_LDFLAGS = -Wc,-shared
 %C%_names_so_LDADD =
+test_helpers += %D%/host.so
+%C%_host_so_SOURCES = %D%/host_preload.c
+# A sanitizer calls getrlimit before it has set itself up.
+%D%/host_preload.o: %D%/host_preload.c
+	$(AM_V_CC)$(COMPILE) -fPIC -fno-sanitize=all -c -o $@ $(srcdir)/%D%/host_preload.c
+%C%_host_so_LDFLAGS = -Wc,-shared
+%C%_host_so_LDADD = -ldl
 %C%_stall_so_SOURCES = %D%/stall_preload.c
 %C%_stall_so_CFLAGS = $(AM_CFLAGS) -fPIC
 %C%_stall_so_LDFLAGS = -Wc,-shared

@@ -2,7 +2,8 @@
  * Preloaded into a broker under test: what fdatasync and fsync do is in the file that BADSYNC_FILE names. "hold": they wait
  * as long as it says so; "fail": EIO, and nothing is forced; anything else, or no file: they do what they always do. With
  * "cold" nothing of a file is ever in memory, and each read takes 100 ms. With "hold removals" a thread waits after it
- * has unlinked a segment. A waiting call creates the directory BADSYNC_FILE.held.
+ * has unlinked a segment. "hold reads" is like "cold", but the reads wait. A waiting call creates the directories
+ * BADSYNC_FILE.held and BADSYNC_FILE.thread.ID.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -41,6 +42,8 @@ wait_while(const char *word)
 
 	while (says(word)) {
 		snprintf(held, sizeof held, "%s.held", getenv("BADSYNC_FILE"));
+		mkdir(held, 0700);
+		snprintf(held, sizeof held, "%s.thread.%ld", getenv("BADSYNC_FILE"), syscall(SYS_gettid));
 		mkdir(held, 0700);
 		nanosleep(&moment, NULL);
 	}
@@ -82,7 +85,7 @@ unlinkat(int directory, const char *name, int flags)
 int
 mincore(void *address, size_t size, unsigned char *pages)
 {
-	if (!says("cold"))
+	if (!says("cold") && !says("hold reads"))
 		return (int)syscall(SYS_mincore, address, size, pages);
 	memset(pages, 0, (size - 1) / (size_t)sysconf(_SC_PAGESIZE) + 1);
 	return 0;
@@ -93,6 +96,7 @@ pread(int fd, void *to, size_t size, off_t position)
 {
 	static const struct timespec while_it_reads = { .tv_nsec = 100000000 };
 
+	wait_while("hold reads");
 	if (says("cold"))
 		nanosleep(&while_it_reads, NULL);
 	return syscall(SYS_pread64, fd, to, size, position);

@@ -229,6 +229,7 @@ write_ini(struct broker *broker)
 	const char *lines = config->broker != NULL ? config->broker : "";
 	const char *log = config->log != NULL ? config->log : "";
 	const char *write_mode = has_key(log, "write_mode") ? "" : default_write_mode;
+	const char *workers = getenv("LOGBROKER_TEST_WORKERS");
 	char path[BROKER_PATH_BYTES + 16];
 	FILE *file;
 
@@ -245,8 +246,10 @@ write_ini(struct broker *broker)
 		fprintf(file, "control = %s\n", broker->control_path);
 	if (!has_key(lines, "data_dir"))
 		fprintf(file, "data_dir = %s\n", broker->data_dir);
-	if (!has_key(lines, "workers"))
-		fprintf(file, "workers = %d\n", config->workers ? config->workers : 2);
+	if (!has_key(lines, "workers") && config->workers != 0)
+		fprintf(file, "workers = %d\n", config->workers);
+	else if (!has_key(lines, "workers"))
+		fprintf(file, "workers = %s\n", workers != NULL ? workers : "2");
 	fprintf(file, "%s", lines);
 	fprintf(file, "[topics]\n%s", config->topics != NULL ? config->topics : "t = 1\n");
 	if (*log != '\0' || *write_mode != '\0')

@@ -9,7 +9,8 @@
  *
  * Environment: LOGBROKER_BUILD (where the programs are; otherwise the test program's directory and the ones above it),
  * LOGBROKER_TEST_SCALE (loops are that much longer; 1), LOGBROKER_TEST_KEEP (leave the directories), LOGBROKER_TEST_SEED,
- * TMPDIR, LOGBROKER_TEST_SERVE (a program that starts `logbroker-kafka serve` in place of logsupervisor).
+ * TMPDIR, LOGBROKER_TEST_SERVE (a program that starts `logbroker-kafka serve` in place of logsupervisor),
+ * LOGBROKER_TEST_WORKERS (the value of `workers` in tests that set none, such as auto; 2).
  */
 #ifndef TESTS_BROKER_H
 #define TESTS_BROKER_H

@@ -62,11 +62,13 @@ terminate_first_process() {
 }
 
 # Starts $supervisor (default: this build's) with $topics (default: t in four partitions) and $broker_keys.
+# $LOGBROKER_TEST_WORKERS is the value of `workers` (default: 2).
 # The first start takes a free port. Later starts keep it, which is safe on a loopback address that no other test uses.
 start_broker() {
 	address=${address:-127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256)):0}
-	printf '[broker]\nlisten = %s\nhttp = off\ncontrol = %s\ndata_dir = %s\nworkers = 2\n%s\n[topics]\n%s\n' \
-	    "$address" "$PWD/control.sock" "$PWD/data" "${broker_keys:-}" "${topics:-t = 4}" >broker.ini
+	printf '[broker]\nlisten = %s\nhttp = off\ncontrol = %s\ndata_dir = %s\nworkers = %s\n%s\n[topics]\n%s\n' \
+	    "$address" "$PWD/control.sock" "$PWD/data" "${LOGBROKER_TEST_WORKERS:-2}" "${broker_keys:-}" \
+	    "${topics:-t = 4}" >broker.ini
 	: >broker.err
 	"${supervisor:-logsupervisor}" -f broker.ini 2>>broker.err 3>&- &
 	broker=$!

@@ -217,7 +217,7 @@ part_dist() {
 }
 
 part_compat() {
-	build_gcc && run compat tests/blackbox/compat.sh
+	build_gcc_tests tests/faults/host.so && run compat tests/blackbox/compat.sh
 }
 
 part_alerts() {
