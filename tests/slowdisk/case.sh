@@ -10,11 +10,10 @@ mode='file'
 . "$here/../kit/shell.sh"
 # shellcheck source=tests/slowdisk/bytes.sh
 . "$here/bytes.sh"
+# shellcheck source=tests/slowdisk/disk.sh
+. "$here/disk.sh"
 trap 'echo "FAIL line $LINENO: $BASH_COMMAND"; tail -n 5 ./*.err' ERR
 
-# The disk's limits other than its byte rate.
-requests_per_s=3000
-seconds_per_flush=0.001
 # Seconds of load before the measurement, of the measurement, and between the power cut and the stop.
 warm_up=2
 measured=12
@@ -35,38 +34,6 @@ calculate() {
 
 seconds_since() {
 	calculate "$EPOCHREALTIME - $1"
-}
-
-# start_disk MB_PER_S SIZE: mounts the disk on data, still fast. The image is in memory, so the machine's disk does not matter.
-start_disk() {
-	local loop setting
-	mkdir data memory queue
-	mount -t tmpfs -o size=100% none memory
-	truncate -s "$2" memory/image
-	mkfs.ext4 -q -b 4096 -m 0 -N 8192 -J size=32 -E lazy_itable_init=0,lazy_journal_init=0 memory/image
-	touch device disk.err
-	../disk memory/image device "${1}e6" $requests_per_s $seconds_per_flush >disk.err 2>&1 &
-	disk=$!
-	await test -s disk.err
-	grep -qx ready disk.err
-	renice -n -20 $disk >/dev/null || :	# a real disk does not wait for a processor
-	losetup -f --show device >loop
-	loop=$(<loop)
-	# The default queue would hold many seconds of this disk's work.
-	for setting in max_sectors_kb=256 nr_requests=16; do
-		cat "/sys/block/${loop#/dev/}/queue/${setting%=*}" >"queue/${setting%=*}"
-		echo "${setting#*=}" >"/sys/block/${loop#/dev/}/queue/${setting%=*}"
-	done
-	mount "$loop" data
-	rmdir data/lost+found
-}
-
-slow_down() {
-	kill -USR1 "$disk"
-}
-
-speed_up() {
-	kill -USR2 "$disk"
 }
 
 # measure_disk MB_PER_S: sets $dd to the bytes per second of the slow disk.

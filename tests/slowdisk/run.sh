@@ -23,19 +23,12 @@ export LOGBROKER_BUILD
 . "$here/../kit/shell.sh"
 # shellcheck source=tests/kit/skip.sh
 . "$here/../kit/skip.sh"
-PATH+=:/usr/sbin:/sbin
+# shellcheck source=tests/slowdisk/disk.sh
+. "$here/disk.sh"
 
-# A case has its own namespaces, so its processes and mounts end with it. Only its loop device remains. That keeps the settings
-# of its queue even when it is detached.
 end_case() {
-	local file
 	{ jobs -pr | xargs -r kill -KILL; wait; } 2>/dev/null
-	[ -s loop ] || return 0
-	for file in queue/*; do
-		[ ! -s "$file" ] || cat "$file" >"/sys/block/$(basename "$(<loop)")/$file"
-	done
-	losetup -d "$(<loop)"
-	rm loop
+	release_disk .
 }
 
 clean_up() {
@@ -65,7 +58,7 @@ for name; do
 	    { echo "$0: unknown case '$name'; the top of this file lists the cases" >&2; exit 64; }
 done
 [ -x "$build/logsupervisor" ] || { echo "$0: $build has no logsupervisor; set LOGBROKER_BUILD" >&2; exit 64; }
-if [ ! -w /dev/fuse ] || [ ! -w /dev/loop-control ] || ! unshare --mount --pid --fork true; then
+if ! can_make_disks; then
 	skip 'needs root, /dev/fuse and loop devices' "$@"
 	finish
 	exit
@@ -74,8 +67,7 @@ fi
 cd "$scratch" || exit
 trap clean_up EXIT
 trap 'exit 130' INT TERM HUP
-# Built here, so that the script also runs against the build of an earlier release.
-"${CC:-gcc}" -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o disk "$here/disk.c" || exit
+compile_disk || exit
 echo '|                 power cut, s  unflushed   dd   rate  disk   stop  quiet written  quiet forced  producer  failed'
 echo '| case            oldest  lost     max, s  MB/s   /dd  bytes     s  median   max   median   max   wait, s  checks'
 for name; do
