@@ -2,9 +2,14 @@
 noinst_PROGRAMS = %D%/probe
 %C%_probe_SOURCES = %D%/bare.c %D%/commit.c %D%/followers.c %D%/http.c %D%/io.c %D%/kafka.c %D%/load.c %D%/probe.c %D%/probe.h \
 	%D%/polls.c %D%/raw.c %D%/redis.c %D%/relay.c %D%/steady.c client/tool/bench/tally.c tests/kit/wire.c
-%C%_probe_LDADD = libcommon.a -lpthread
+%C%_probe_LDADD = libcommon.a -lm -lpthread
+test_helpers += %D%/far_disk.so
+%C%_far_disk_so_SOURCES = %D%/far_disk.c
+%C%_far_disk_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_far_disk_so_LDFLAGS = -Wc,-shared
+%C%_far_disk_so_LDADD =
 EXTRA_DIST += %D%/KafkaLoad.java %D%/README %D%/broker.sh %D%/goals.sh %D%/http.sh %D%/method.sh %D%/peers.sh %D%/sizing.sh \
-	%D%/modes.sh %D%/posts.lua %D%/stored.sh %D%/sustained.sh
+	%D%/cloud.sh %D%/modes.sh %D%/placement.sh %D%/posts.lua %D%/stored.sh %D%/sustained.sh
 EXTRA_DIST += %D%/clients_python.py %D%/clients_python.sh
 EXTRA_DIST += %D%/clients_go.sh %D%/go/go.mod %D%/go/go.sum %D%/go/main.go
 EXTRA_DIST += %D%/clients_node.mjs %D%/clients_node.sh
@@ -18,7 +23,7 @@ bench_programs = logsupervisor$(EXEEXT) logworker$(EXEEXT) logbroker$(EXEEXT) %D
 if HAVE_GATEWAY
 bench_programs += loggateway$(EXEEXT)
 endif
-bench: $(bench_programs) tests/faults/wallclock.so
+bench: $(bench_programs) tests/faults/wallclock.so %D%/far_disk.so
 	@$(srcdir)/%D%/goals.sh
 bench-peers: $(bench_programs)
 	@$(srcdir)/%D%/peers.sh

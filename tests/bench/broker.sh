@@ -8,16 +8,21 @@
 export LOGBROKER_CONTROL=control.sock
 broker_build=$build
 
-# configure PARTITIONS [KEY=VALUE...]: two workers, the topic t and settings for [log]. The topic "near" shares the worker
-# of t/0, and "far" has the other one. Retention bounds the disk space.
+# configure PARTITIONS [KEY=VALUE...]: the topic t and settings for [log]. Retention bounds the disk space. $workers and $http
+# set those keys. With $neighbours there are two workers: the topic "near" shares that of t, and "far" has the other one.
 configure() {
-	printf '%s\n' '[broker]' listen=127.0.0.1:0 http=off control=control.sock data_dir=data "workers=${workers:-2}" \
-	    max_connections=11000 max_fetch_wait=1h '[topics]' "t=$1" near=1 far=1 '[topic near]' group=0 \
-	    '[topic far]' "group=$((${workers:-2} - 1))" '[log]' "${@:2}" >broker.ini
+	local count=${neighbours:+2}
+	printf '%s\n' '[broker]' listen=127.0.0.1:0 "http=${http:-off}" control=control.sock data_dir=data \
+	    "workers=${workers:-${count:-auto}}" max_connections=11000 max_fetch_wait=1h \
+	    '[topics]' "t=$1" ${neighbours:+near=1 far=1} '[log]' "${@:2}" >broker.ini
 	grep -q ^retention_bytes broker.ini || echo "retention_bytes=$((4096 * 1024 / $1))KiB" >>broker.ini
 	# With retention_bytes, many partitions would get small segments.
 	grep -q ^segment_bytes broker.ini || echo segment_bytes=512MiB >>broker.ini
-	[ "$1" -gt 1 ] || printf '%s\n' '[topic t]' group=0 >>broker.ini
+	[ -z "${neighbours:-}" ] || printf '[topic %s]\ngroup=%d\n' t 0 near 0 far 1 >>broker.ini
+}
+
+with_neighbours() {
+	neighbours=1 "$@"
 }
 
 # Sets $broker to the supervisor's pid, $port to its port, and $start_us to the time that the start took.
@@ -152,7 +157,7 @@ subscribe() {
 
 # fill RECORDS: appends records of 100 bytes to t, and flushes them.
 fill() {
-	bench produce t -n "$1" --batch-records 1000 >/dev/null
+	bench produce t -n "$1" --batch-records 1000 --connections 2 >/dev/null
 	sync data/t-*/*.log
 }
 
@@ -169,7 +174,7 @@ stop_load() {
 	kill_tree "$load"
 }
 
-# holding FETCHES COMMAND...: runs the command while so many fetches wait. $holder selects another client of the probe.
+# holding FETCHES COMMAND...: runs the command while so many fetches wait on "near". $holder selects another client of the probe.
 holding() {
 	start_load ready probe "${holder:-hold}" "$port" "$1"
 	"${@:2}"

@@ -22,13 +22,14 @@
 #endif
 
 enum { GROUP_MAX = 256, REQUEST_MAX_BYTES = 512, BLOCK_BYTES = 4096, FILE_BYTES = 64 * 1024 * 1024, SILENCE_NS = 60000 };
-enum { WORKERS = 2, DESCRIPTORS_MAX = 1024 };
+enum { DESCRIPTORS_MAX = 1024 };
 
 enum mode {
 	MODE_FDATASYNC,	/* the loop writes and flushes */
 	MODE_DSYNC,	/* the loop writes with RWF_DSYNC */
 	MODE_AIO,	/* the same write, but asynchronous */
 	MODE_GATHER,	/* a thread writes and flushes, once the last group's producers have sent again or timed out */
+	MODE_FILES,	/* MODE_GATHER, and the loop also appends each request to a file of its connection */
 };
 
 static struct group {
@@ -39,6 +40,7 @@ static struct group {
 } groups[2], *open_group = groups, *flushing_group;
 
 static enum mode mode;
+static bool with_files;
 static int file, start_fd, done_fd;
 static int expected_count;	/* the size of a whole group */
 static aio_context_t aio;
@@ -172,6 +174,8 @@ run_turn(int epoll_fd, int listener)
 		if (fd == listener) {
 			fd = io_accept(listener);
 			io_watch(epoll_fd, fd, fd);
+			if (with_files)
+				segments[fd % DESCRIPTORS_MAX] = io_open_scratch(0);
 		} else if (fd != done_fd) {
 			read_request(fd);
 		} else if (flushing_group != NULL) {
@@ -204,36 +208,14 @@ commit_serve(const long *arguments)
 {
 	int port, listener = io_listen(&port), epoll_fd;
 
-	if (arguments[0] > MODE_GATHER)
-		errx(1, "the modes are 0 to %d", MODE_GATHER);
-	mode = (enum mode)arguments[0];
+	if (arguments[0] > MODE_FILES)
+		errx(1, "the modes are 0 to %d", MODE_FILES);
+	with_files = arguments[0] == MODE_FILES;
+	mode = with_files ? MODE_GATHER : (enum mode)arguments[0];
 	file = prewrite_file();
 	epoll_fd = prepare_loop();
 	io_watch(epoll_fd, listener, listener);
 	printf("ready %d\n", port);
-	for (;;)
-		run_turn(epoll_fd, listener);
-}
-
-/* Two processes in the mode gather share the connections. Each request is also appended to a file of its connection. */
-void
-commit_serve_partitions(const long *arguments)
-{
-	int port, listener = io_listen(&port), files[WORKERS] = { prewrite_file(), prewrite_file() },
-	    fds[GROUP_MAX], epoll_fd, worker;
-	long count = MIN(arguments[0], GROUP_MAX);
-
-	printf("ready %d\n", port);
-	for (long i = 0; i < count; i++) {
-		fds[i] = io_accept(listener);
-		segments[fds[i] % DESCRIPTORS_MAX] = io_open_scratch(0);
-	}
-	worker = io_fork() == 0;
-	mode = MODE_GATHER;
-	file = files[worker];
-	epoll_fd = prepare_loop();
-	for (long i = worker; i < count; i += WORKERS)
-		io_watch(epoll_fd, fds[i], fds[i]);
 	for (;;)
 		run_turn(epoll_fd, listener);
 }

@@ -18,6 +18,8 @@
 . "$(dirname "$0")/loader.sh"
 # shellcheck source=tests/bench/modes.sh
 . "$(dirname "$0")/modes.sh"
+# shellcheck source=tests/bench/placement.sh
+. "$(dirname "$0")/placement.sh"
 # shellcheck source=tests/bench/sizing.sh
 . "$(dirname "$0")/sizing.sh"
 # shellcheck source=tests/bench/stored.sh
@@ -29,7 +31,7 @@
 
 row_P1() {
 	alternate_builds "bare: probe bare-write $ms 100 100 0" 'broker: fresh 1 raw produce' \
-	    'held: fresh 1 holding 1000 raw produce'
+	    'held: with_neighbours fresh 1 holding 1000 raw produce'
 	title 'PRODUCE, 100 B x 100, written, 64 in flight'
 	figure records_per_s Mrec/s 1e6
 	show bare 'bare pwrite'
@@ -125,7 +127,7 @@ watch_held() {
 }
 
 row_P6() {
-	alternate 'fresh 1 watch_idle' "fresh 1 watch_held $(largest_count)"
+	with_neighbours alternate 'fresh 1 watch_idle' "fresh 1 watch_held $(largest_count)"
 	title "$(largest_count) connections with a held FETCH"
 	figure broker_kib MiB 1024
 	show 1 'memory without them'
@@ -146,7 +148,7 @@ follow_beside_replay() {
 
 row_P7() {
 	need_disk
-	start_filled 1 5000000 segment_bytes=128MiB
+	with_neighbours start_filled 1 5000000 segment_bytes=128MiB
 	alternate 'follow_beside_replay far' 'follow_beside_replay near'
 	title 'producer to follower, 10,000 records/s, beside a replay of 540 MB from the disk'
 	show_latencies 'other worker' 'same worker' '' '<=2x'
@@ -217,7 +219,7 @@ time_killed_worker() {
 }
 
 row_crash() {
-	workers=1 alternate 'fresh 1 time_killed_worker'
+	alternate 'fresh 1 time_killed_worker'
 	title 'from SIGKILL of a worker to the next acknowledgement'
 	figure elapsed_us ms 1e3
 	show 1 'logbroker produce' '' '<=1000'
@@ -240,7 +242,7 @@ connect_beside() {
 }
 
 row_clients() {
-	configure 1
+	with_neighbours configure 1
 	start_broker
 	start_load ready probe hold "$port" "$(largest_count)"
 	[ "$(logbroker clients | wc -l)" -gt "$(largest_count)" ] || fail 'logbroker clients does not list all connections'
@@ -262,7 +264,7 @@ weigh_sleepers() {
 }
 
 row_P10() {
-	alternate weigh_sleepers 'fresh 1 watch_idle'
+	alternate weigh_sleepers 'with_neighbours fresh 1 watch_idle'
 	title 'memory of an idle broker'
 	figure broker_kib MiB 1024
 	show 1 '3 sleeping processes'
@@ -278,7 +280,7 @@ follow_beside_bulk() {
 
 row_P11() {
 	need_disk
-	alternate 'fresh 1 follow_beside_bulk '{far,near}
+	with_neighbours alternate 'fresh 1 follow_beside_bulk '{far,near}
 	title 'producer to follower, 10,000 records/s, beside the load of P1 on another topic'
 	show_latencies 'other worker' 'same worker' '<=3x' '<=3x'
 }
@@ -331,7 +333,7 @@ fill_quiet() {
 }
 
 row_times() {
-	start_filled 1 1000000
+	with_neighbours start_filled 1 1000000
 	fill_quiet 1000000
 	alternate 'timed logbroker consume '{t,near}{,' --times'}
 	title 'logbroker consume, 1 M records of 100 B, to /dev/null'
@@ -383,10 +385,16 @@ if [ -z "${BENCH_ROWS:-}" ] && ! can_make_links; then
 	echo 'bench: the row link is left out; it needs access to /dev/net/tun, and root or user namespaces' >&2
 	link_row=
 fi
-http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls'
+placement_rows='local_forced local_bulk local_roaming far_forced far_batches far_plain far_cold far_independent far_interval'
+http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls local_posts far_posts'
+if can_make_disks; then
+	placement_rows+=' cloud_forced' http_rows+=' cloud_posts'
+elif [ -z "${BENCH_ROWS:-}" ]; then
+	echo 'bench: the rows cloud_forced and cloud_posts are left out; they need root, /dev/fuse and a loop device' >&2
+fi
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers replay sequence random start \
-    backup clients crash times modes P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $http_rows}"
+    backup clients crash times modes P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $placement_rows $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"

@@ -221,14 +221,14 @@ http_post_pairs(const long *arguments)
 
 /* `offset` ends at a CR, so that it can point into an answer. It may include further parameters. */
 static void
-send_get(int fd, const char *topic, long partition, const char *offset)
+send_get(int fd, long partition, const char *offset)
 {
 	char head[2 * HEAD_BYTES], route[24] = "records";
 
 	if (partition != WHOLE_TOPIC)
 		snprintf(route, sizeof(route), "%ld", partition);
-	io_send(fd, head, (size_t)snprintf(head, sizeof(head), "GET /topics/%s/%s?offset=%.*s HTTP/1.1\r\nHost: localhost\r\n\r\n",
-	    topic, route, (int)strcspn(offset, "\r"), offset));
+	io_send(fd, head, (size_t)snprintf(head, sizeof(head), "GET /topics/t/%s?offset=%.*s HTTP/1.1\r\nHost: localhost\r\n\r\n",
+	    route, (int)strcspn(offset, "\r"), offset));
 }
 
 static const char *
@@ -247,7 +247,7 @@ read_backlog(int fd, long partition)
 {
 	long lines = 0;
 
-	send_get(fd, "t", partition, "-1");
+	send_get(fd, partition, "-1");
 	for (bool more = true; more;) {
 		size_t received = receive_until(fd, "\r\n\r\n");
 		size_t first = (size_t)(find_value("\r\n\r\n") - answer),
@@ -258,7 +258,7 @@ read_backlog(int fd, long partition)
 		more = strstr(answer, "Stream-Up-To-Date:") == NULL;
 		io_receive(fd, answer + received, end - received);
 		if (more)
-			send_get(fd, "t", partition, find_value("Stream-Next-Offset: "));
+			send_get(fd, partition, find_value("Stream-Next-Offset: "));
 		for (const char *at = answer + first; (at = memchr(at, '\n', (size_t)(answer + end - at))) != NULL; at++)
 			lines++;
 	}
@@ -303,7 +303,7 @@ http_read_singles(const long *arguments)
 		const char *next;
 		size_t received;
 
-		send_get(fd, "t", WHOLE_TOPIC, offset);
+		send_get(fd, WHOLE_TOPIC, offset);
 		received = receive_until(fd, "\r\n\r\n");
 		if (strtol(find_value("Content-Length: "), NULL, 10) != LINE_BYTES)
 			errx(1, "the answer does not have one record: %s", answer);
@@ -338,7 +338,7 @@ keep_position(void)
 static void
 find_end(int fd)
 {
-	send_get(fd, "t", WHOLE_TOPIC, "now");
+	send_get(fd, WHOLE_TOPIC, "now");
 	receive_ack(fd);
 	keep_position();
 }
@@ -369,14 +369,14 @@ http_poll(const long *arguments)
 
 /* Follows the end with SSE on each connection. Prints "ready", then waits for a signal. */
 static void
-hold_streams(const long *arguments, const char *topic, long partition)
+hold_streams(const long *arguments, long partition)
 {
 	for (long i = 0; i < arguments[1]; i++) {
 		int fd = io_connect(arguments[0]);
 		struct linger reset = { .l_onoff = 1 };	/* leave no ports in TIME_WAIT for the next round */
 
 		setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
-		send_get(fd, topic, partition, "now&live=sse");
+		send_get(fd, partition, "now&live=sse");
 		receive_until(fd, "\"upToDate\":true");
 	}
 	puts("ready");
@@ -386,11 +386,11 @@ hold_streams(const long *arguments, const char *topic, long partition)
 void
 http_hold(const long *arguments)
 {
-	hold_streams(arguments, "near", 0);
+	hold_streams(arguments, 0);
 }
 
 void
 http_hold_topic(const long *arguments)
 {
-	hold_streams(arguments, "t", WHOLE_TOPIC);
+	hold_streams(arguments, WHOLE_TOPIC);
 }

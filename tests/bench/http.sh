@@ -1,9 +1,11 @@
 # shellcheck shell=bash
-# The rows for loggateway, each beside the native protocol. goals.sh and peers.sh source this file.
+# The rows for loggateway, each beside the native protocol. goals.sh, peers.sh and cloud.sh source this file.
 #
 # HTTP has one request in flight on a connection, so it gets as many connections as the native side has requests in flight.
 #
 # shellcheck disable=SC2154,SC2034,SC2317 # variables shared with broker.sh; run_rows and alternate call the functions
+
+wrk_script=$(realpath "$(dirname "$0")/posts.lua")
 
 # with_gateway PARTITIONS COMMAND...: like `fresh`, but the clients of the probe connect to the gateway.
 # $log_keys goes into [log].
@@ -19,6 +21,29 @@ with_gateway() {
 	holder=http-hold holding 1 true
 	"${@:2}"
 	discard_broker
+}
+
+# fresh_streams memory|wal STREAMS COMMAND...: runs the command against a new Durable Streams server. Its streams have the
+# paths of the gateway's partitions.
+fresh_streams() {
+	port=$(free_ports 1)
+	start_load listening durable-streams-server --host 127.0.0.1 --port "$port" --data-dir streams --durability "$1"
+	curl -fsS --fail-early --noproxy '*' -X PUT -H 'Content-Type: text/plain' "127.0.0.1:$port/topics/t/[0-$(($2 - 1))]"
+	"${@:3}"
+	stop_load
+	rm -r streams
+	sync .
+}
+
+# post_with_CLIENT CONNECTIONS PARTITIONS ACK
+post_with_probe() {
+	local forced=1
+	[ "$3" = forced ] || forced=0
+	raw http-random "$1" "$2" $forced
+}
+
+post_with_wrk() {
+	wrk -t 1 -c "$1" -d $(((ms + 999) / 1000)) -s "$wrk_script" "http://127.0.0.1:$port" -- "$2" "$3" | tail -n 2
 }
 
 # show_http UNIT DIVISOR NATIVE_LABEL LABEL GOAL
@@ -129,7 +154,7 @@ count_followers() {
 row_sse() {
 	local count
 	count=$(count_followers)
-	alternate_builds "native: fresh 1 watch_held $count" "broker: with_gateway 1 watch_streams $count"
+	alternate_builds "native: with_neighbours fresh 1 watch_held $count" "broker: with_gateway 1 watch_streams $count"
 	title "memory for each of $count idle followers, 1 connection and 1 request each"
 	figure each_kib KiB
 	show native 'held FETCH'

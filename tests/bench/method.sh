@@ -7,6 +7,8 @@ set -u
 export LC_ALL=C
 # shellcheck source=tests/kit/cgroup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../kit/cgroup.sh"
+# shellcheck source=tests/slowdisk/disk.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../slowdisk/disk.sh"
 
 rounds=${BENCH_ROUNDS:-5}
 seconds=${BENCH_SECONDS:-3}
@@ -162,7 +164,7 @@ check_settings() {
 make_scratch() {
 	scratch=$(mktemp -d "$(realpath "${BENCH_DIR:-.}")/bench-XXXXXX") || exit 1
 	memory_scratch=/dev/shm/${scratch##*/}
-	trap 'kill_jobs; remove_cgroup; rm -rf "$scratch" "$memory_scratch"' EXIT
+	trap 'kill_jobs; remove_cgroup; release_disk "$scratch/${row:-}"; rm -rf "$scratch" "$memory_scratch"' EXIT
 	trap 'exit 1' INT TERM HUP
 }
 
@@ -182,6 +184,7 @@ run_rows() {
 		) &
 		wait $! || { title "not measured"; status=1; }
 		remove_cgroup
+		release_disk "$scratch/$row"
 		rm -rf "${scratch:?}/$row"
 	done
 	return $status

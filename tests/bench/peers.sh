@@ -112,32 +112,9 @@ row_forced() {
 	compare_forced 64 64 '>=1.3x'
 }
 
-# fresh_streams memory|wal STREAMS COMMAND...: runs the command against a new Durable Streams server. Its streams have the
-# paths of the gateway's partitions.
-fresh_streams() {
-	port=$(free_ports 1)
-	start_load listening durable-streams-server --host 127.0.0.1 --port "$port" --data-dir streams --durability "$1"
-	curl -fsS --fail-early --noproxy '*' -X PUT -H 'Content-Type: text/plain' "127.0.0.1:$port/topics/t/[0-$(($2 - 1))]"
-	"${@:3}"
-	stop_load
-	rm -r streams
-	sync .
-}
-
 # Unlike schedstat, this includes the threads that have ended. A tick is 10 ms.
 streams_cpu_ns() {
 	awk '{ printf "%.0f\n", ($14 + $15) * 1e7 }' "/proc/$load/stat"
-}
-
-# post_with_CLIENT CONNECTIONS PARTITIONS ACK
-post_with_probe() {
-	local forced=1
-	[ "$3" = forced ] || forced=0
-	raw http-random "$1" "$2" $forced
-}
-
-post_with_wrk() {
-	wrk -t 1 -c "$1" -d $(((ms + 999) / 1000)) -s "$wrk_script" "http://127.0.0.1:$port" -- "$2" "$3" | tail -n 2
 }
 
 # compare_posts ACK DURABILITY CONNECTIONS:PARTITIONS:RATE_GOAL:CPU_GOAL...
@@ -181,7 +158,6 @@ start_kafka() {
 	echo "Kafka $kafka_version, Redis $(redis-server --version | sed 's/.* v=\([^ ]*\).*/\1/')"
 }
 
-wrk_script=$(realpath "$(dirname "$0")/posts.lua")
 http_rows='http_written http_forced'
 [ -x "$build/loggateway" ] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-produce read forced $http_rows}"

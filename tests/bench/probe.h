@@ -48,6 +48,11 @@ struct load {
 void load_run(const struct load *load, const long *arguments);
 /* The same, but each request goes to a random partition. */
 void load_run_at_random(const struct load *load, const long *arguments);
+/*
+ * An open loop without a warm-up. A fifth argument gives the requests a second. They are due at random times (Poisson), and use
+ * the connections in turn. Latency counts from the due time, so it includes any wait for the connection.
+ */
+void load_run_independently(const struct load *load, const long *arguments);
 
 /* polls.c: all followers are at the same place, so they send the same request. */
 enum { POLLS_PARTITIONS_MAX = 128 };
@@ -68,7 +73,6 @@ void bare_full(const long *arguments);
 void bare_sendfile(const long *arguments);
 void bare_subscribe(const long *arguments);
 void commit_serve(const long *arguments);
-void commit_serve_partitions(const long *arguments);
 void followers_serve(const long *arguments);
 void relay_serve(const long *arguments);
 void steady_write(const long *arguments);
@@ -77,6 +81,8 @@ void steady_write(const long *arguments);
 const uint8_t *raw_check_answer(const uint8_t *frame);
 void raw_produce(const long *arguments);
 void raw_forced(const long *arguments);
+void raw_independent(const long *arguments);
+void raw_roaming(const long *arguments);
 void raw_singles(const long *arguments);
 void raw_fetch(const long *arguments);
 void raw_fetches(const long *arguments);

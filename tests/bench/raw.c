@@ -116,6 +116,12 @@ raw_forced(const long *arguments)
 	load_run(&(struct load){ 1, put_forced, receive_ack }, arguments);
 }
 
+void
+raw_independent(const long *arguments)
+{
+	load_run_independently(&(struct load){ 1, put_forced, receive_ack }, arguments);
+}
+
 static void
 put_single(struct wire_bytes *to, long partition)
 {
@@ -129,6 +135,12 @@ void
 raw_singles(const long *arguments)
 {
 	load_run(&(struct load){ 1, put_single, receive_ack }, arguments);
+}
+
+void
+raw_roaming(const long *arguments)
+{
+	load_run_at_random(&(struct load){ 1, put_single, receive_ack }, arguments);
 }
 
 static void

@@ -27,7 +27,7 @@ a_run_is_refused() {
 # goals.sh sources these files, so a second function of the same name would replace the first.
 the_rows_define_each_function_once() {
 	local files
-	mapfile -t files < <(sed -n 's|^# shellcheck source=tests/||p' "$here"/{goals,broker,loader}.sh | sort -u)
+	mapfile -t files < <(sed -n 's|^# shellcheck source=tests/||p' "$here"/{goals,broker,loader,method}.sh | sort -u)
 	env -C "$here/.." grep -ho '^[a-z_0-9]*()' bench/goals.sh "${files[@]}" | sort | uniq -d | diff /dev/null -
 }
 
@@ -67,15 +67,28 @@ a_refused_post_fails_the_probe() {
 	grep -q 'answered HTTP/1.1 404' probe.err
 }
 
+# About 100 requests are due in 2 ms, far more than two connections can carry. Each connection also sends a first one.
+independent_writes_follow_their_schedule() {
+	local answers
+	address=127.0.0.1:0 topics='t = 2' start_broker
+	"$build/tests/bench/probe" independent 2 "${LOGBROKER_ADDR##*:}" 2 2 50000 >figures 2>probe.err
+	answers=$(sed -n 's/^answers //p' figures)
+	[[ $answers -gt 70 && $answers -lt 130 ]]
+	[ "$(logbroker consume t | wc -l)" -eq $((answers + 2)) ]
+	stop_broker
+}
+
 check a_line_has_median_range_ratio_and_verdict '>=5x' met
 check a_line_has_median_range_ratio_and_verdict '>=6x' missed
 check a_line_has_median_range_ratio_and_verdict '<=6x' met
 check a_line_has_median_range_ratio_and_verdict '<=6' missed
 check a_run_is_refused 'needs a disk' BENCH_ROWS=forced1 BENCH_DIR=/dev/shm
+check a_run_is_refused 'needs a disk' BENCH_ROWS=local_forced BENCH_DIR=/dev/shm
 check a_run_is_refused 'unknown row' BENCH_ROWS=none
 check a_run_is_refused 'must be a number' BENCH_ROUNDS=0
 check the_rows_define_each_function_once
 check the_http_rows_are_skipped_without_their_peer
+check independent_writes_follow_their_schedule
 if [ -x "$build/loggateway" ]; then
 	check random_posts_reach_each_partition_and_are_counted
 	check a_refused_post_fails_the_probe

@@ -92,7 +92,7 @@ row_full() {
 	show_builds broker 'longest wait' '' '<=100'
 }
 
-bare_modes=(fdatasync dsync aio gather)	# in the order of commit.c
+bare_modes=(fdatasync dsync aio gather)	# in the order of commit.c, whose next mode adds the files
 
 # with_bare SERVER ARGUMENT COMMAND...: runs the command against a server of the probe, which takes the broker's place.
 with_bare() {
@@ -101,9 +101,9 @@ with_bare() {
 	stop_load
 }
 
-# force_bare SERVER ARGUMENT PRODUCERS: a third of a round is enough, because these servers have no periodic work.
+# force_bare MODE PRODUCERS: a third of a round is enough, because these servers have no periodic work.
 force_bare() {
-	ms=$(((ms + 2) / 3)) with_bare "$1" "$2" raw forced "$3" 1
+	ms=$(((ms + 2) / 3)) with_bare bare-commit "$1" raw forced "$2" 1
 }
 
 # show_forced PRODUCERS PARTITIONS BARE_SIDE RATE_GOAL [P99_GOAL]
@@ -115,7 +115,7 @@ show_forced() {
 	if [ "$2" -eq 1 ]; then
 		show gather 'bare, flush thread' "$3"
 	else
-		show partitions 'bare, 2 workers, files' "$3"
+		show partitions 'bare, thread, files' "$3"
 	fi
 	show_builds "broker$2" broker "$3" "$4"
 	if [ "$redis_side" ]; then
@@ -139,9 +139,9 @@ compare_forced() {
 	need_disk
 	with_redis=$(type -P redis-server || :)
 	for mode in "${!bare_modes[@]}"; do
-		sides+=("${bare_modes[mode]}: force_bare bare-commit $mode $1")
+		sides+=("${bare_modes[mode]}: force_bare $mode $1")
 	done
-	[ "$1" -eq 1 ] || sides+=("partitions: force_bare bare-partitions $1 $1")
+	[ "$1" -eq 1 ] || sides+=("partitions: force_bare ${#bare_modes[@]} $1")
 	for partitions in $(printf '%s\n' 1 "$1" | uniq); do
 		sides+=("broker$partitions: fresh $partitions raw forced $1 $partitions")
 		[ -z "$with_redis" ] || sides+=("redis$partitions: fresh_redis always raw redis-forced $1 $partitions")
