@@ -9,8 +9,8 @@ explain_workers(const struct settings *settings, FILE *to)
 {
 	fprintf(to, ", %d started", settings->workers);
 	if (settings->workers < settings->workers_allowed)
-		fputs(": each topic lives in one worker", to);
-	else if (settings->workers < settings->workers_asked)
+		fprintf(to, ": each topic lives in one worker; %d allowed", settings->workers_allowed);
+	if (settings->workers_allowed < settings->workers_asked)
 		fputs(": there are no more partitions", to);
 	else if (settings->workers_reason != NULL)
 		fprintf(to, ": %s", settings->workers_reason);
