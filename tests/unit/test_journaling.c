@@ -175,12 +175,11 @@ find_flushing(void)
 	return found;
 }
 
-/* `_i` is 0 for a file that is old, and 1 for one that is nearly full. */
-START_TEST(frames_go_on_while_the_segments_are_flushed_one_by_one)
+START_TEST(frames_go_on_while_the_segments_of_an_old_file_are_flushed_one_by_one)
 {
 	int flushes = 0;
 
-	worker.now_ns += _i == 0 ? 2 * S : 0;
+	worker.now_ns += 2 * S;
 	for (end_turn(); files[0].state == JOURNALING_OPEN; finish_jobs(NULL))
 		send_record(0);
 	for (const struct lane *slow; (slow = find_flushing()) != NULL; flushes++) {
@@ -204,6 +203,19 @@ START_TEST(frames_go_on_while_the_segments_are_flushed_one_by_one)
 }
 END_TEST
 
+START_TEST(the_segments_of_a_nearly_full_file_are_flushed_at_once)
+{
+	for (end_turn(); files[0].state == JOURNALING_OPEN; finish_jobs(NULL))
+		send_record(0);
+	ck_assert_int_eq(files[0].state, JOURNALING_CLOSING);
+	for (int i = 0; i < LANES; i++)
+		ck_assert_ptr_nonnull(lanes[i].barrier.segment);
+	run_all();
+	ck_assert_int_eq(files[0].state, JOURNALING_OPEN);
+	ck_assert_int_eq(files[0].journal.position, JOURNAL_BLOCK_BYTES);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -212,6 +224,7 @@ main(void)
 
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_loop_test(tests, a_frame_waits_only_for_producers_that_send_again_at_once, 0, sizeof(stories) / sizeof(*stories));
-	tcase_add_loop_test(tests, frames_go_on_while_the_segments_are_flushed_one_by_one, 0, 2);
+	tcase_add_test(tests, frames_go_on_while_the_segments_of_an_old_file_are_flushed_one_by_one);
+	tcase_add_test(tests, the_segments_of_a_nearly_full_file_are_flushed_at_once);
 	return unit_run(suite);
 }

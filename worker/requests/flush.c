@@ -98,13 +98,6 @@ flush_start(struct lane *lane)
 		submit_barrier(lane, barrier_done);
 }
 
-/* A quarter of the threads stays free for the flushes that producers wait for. */
-static bool
-may_start_idle_flush(const struct worker *worker)
-{
-	return worker->idle_flushes < worker->threads - worker->threads / 4;
-}
-
 /* Starts the flush of the next queued lane before this lane can request another. */
 static void
 idle_barrier_done(struct job *job)
@@ -113,7 +106,8 @@ idle_barrier_done(struct job *job)
 	struct lane *lane;
 
 	worker->idle_flushes--;
-	while (may_start_idle_flush(worker) && (lane = STAILQ_FIRST(&worker->flush_queue)) != NULL) {
+	while (worker->idle_flushes < worker_count_background_flushes(worker) &&
+	    (lane = STAILQ_FIRST(&worker->flush_queue)) != NULL) {
 		STAILQ_REMOVE_HEAD(&worker->flush_queue, flush_turn);
 		lane->flush_queued = false;
 		flush_start_due(lane);
@@ -130,7 +124,7 @@ start_idle_flush(struct lane *lane)
 {
 	struct worker *worker = lane->worker;
 
-	if (may_start_idle_flush(worker)) {
+	if (worker->idle_flushes < worker_count_background_flushes(worker)) {
 		worker->idle_flushes++;
 		submit_barrier(lane, idle_barrier_done);
 	} else if (!lane->flush_queued) {

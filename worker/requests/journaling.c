@@ -146,13 +146,6 @@ leave_file(struct lane *lane)
 	lane->journal.file = NULL;
 }
 
-/* Returns how many flushes may empty a file at once. Producers need the other threads. */
-static int
-count_emptying_flushes(const struct worker *worker)
-{
-	return worker->threads / 2;
-}
-
 /* Starts the flushes of the first `limit` members. Returns how many it waits for; failed logs do not count. */
 static int
 flush_members(struct journaling_file *file, int limit)
@@ -305,15 +298,17 @@ is_nearly_full(const struct journal *journal)
 }
 
 /*
- * Flushes the segments of the file's members. After a second it runs more flushes at once, so that thousands of partitions on a
- * slow disk do not take too long. Returns false if no member is left to flush.
+ * Flushes the segments of the file's members. Returns false if no member is left to flush.
+ *
+ * Meanwhile each group of producers needs a frame in both files. A busy file is often nearly full, so it runs many flushes at once.
+ * So does any file after a second, or thousands of partitions on a slow disk would take too long.
  */
 static bool
 advance_closing(const struct worker *worker, struct journaling_file *file)
 {
-	bool late = worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
+	bool hurries = is_nearly_full(&file->journal) || worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
 
-	return flush_members(file, late ? count_emptying_flushes(worker) : CLOSING_FLUSHES) > 0;
+	return flush_members(file, hurries ? worker_count_background_flushes(worker) : CLOSING_FLUSHES) > 0;
 }
 
 /* Takes the current file out of service when it is due, and makes the other one current if that is ready. */
@@ -352,7 +347,7 @@ step_file(struct worker *worker, struct journaling_file *file, bool gathers)
 	if (!SLIST_EMPTY(&file->writing)) {
 		gather_note_frame(&worker->journaling.gather, worker->now_ns);
 		submit_job(worker, file, run_commit, finish_commit);
-	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, count_emptying_flushes(worker)) == 0 &&
+	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, worker_count_background_flushes(worker)) == 0 &&
 	    LIST_EMPTY(&file->members)) {
 		submit_job(worker, file, serving && file->error == 0 ? run_reset : run_remove, finish_file_job);
 	} else if (file->state == JOURNALING_ABSENT && serving && is_creation_due(worker, file)) {
@@ -392,7 +387,7 @@ journaling_finish(struct worker *worker)
 
 	journaling_step(worker);
 	for (struct journaling_file *file = j->files; file < j->files + JOURNALING_FILES; file++)
-		if (file->busy || flush_members(file, count_emptying_flushes(worker)) > 0)
+		if (file->busy || flush_members(file, worker_count_background_flushes(worker)) > 0)
 			return false;
 	return true;
 }

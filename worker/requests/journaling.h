@@ -6,7 +6,7 @@
  *                                               +----(nearly full or old, and the other file is OPEN)--> CLOSING --> EMPTYING
  *
  * A lane writes to the current file, but stays with the file that has its unflushed records until its segment is flushed. So a
- * log depends on one file at most. CLOSING flushes these segments one by one, while both files take frames.
+ * log depends on one file at most. CLOSING flushes these segments, while both files take frames.
  *
  * EMPTYING takes no frames. It flushes the remaining segments, then resets the file (OPEN) or removes it (ABSENT). It waits for
  * a failed log until that is reopened. A lane whose file takes no frames flushes its own segment (flush.h).

@@ -112,6 +112,13 @@ worker_stopping(const struct worker *worker)
 	return worker->state >= WORKER_STOPPING;
 }
 
+/* Returns how many periodic flushes, or flushes that empty a journal, may run at once. Producers need the other threads. */
+static inline int32_t
+worker_count_background_flushes(const struct worker *worker)
+{
+	return worker->threads - worker->threads / 4;
+}
+
 /* The loop calls these two around work that can wait for the disk, so that the wait is not taken for a hang. */
 static inline void
 worker_begin_disk_call(struct worker *worker)
