@@ -14,7 +14,11 @@
 #include "worker/storage/file.h"
 #include "worker/storage/syscalls.h"
 
-enum { FRAME_MAX_BYTES = 256 * 1024, ENTRY_FIXED_BYTES = 56, SUM_BYTES = 4 };
+enum {
+	FRAME_MAX_BYTES = 1024 * 1024,	/* on a distant disk, it limits the rate of forced batches */
+	ENTRY_FIXED_BYTES = 56,
+	SUM_BYTES = 4,
+};
 
 static int
 draw_random(int64_t *number)
