@@ -1,4 +1,4 @@
-// Follows a topic, or appends lines to it, over plain HTTP. It needs only JDK 17.
+// Follows a topic, or appends records to it, over plain HTTP. It needs only JDK 17.
 // Copy this file, and put your work into handle(). To port it, see "Write a follower in another language" in loggateway(8).
 
 import static java.nio.charset.StandardCharsets.UTF_8;
@@ -19,6 +19,7 @@ import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
 import java.util.Base64;
+import java.util.HexFormat;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
@@ -31,6 +32,7 @@ public class Worker {
     private static final String USAGE = """
             usage: java Worker.java follow URL POSITION_FILE
                    java Worker.java append URL[?key=KEY] <LINES
+                   java Worker.java append-record URL[?key=KEY] <BYTES
             URL is like http://localhost:9094/topics/events
             """;
 
@@ -55,6 +57,8 @@ public class Worker {
                 follow(Topic.parse(args[1]), Path.of(args[2]));
             } else if (args.length == 2 && args[0].equals("append")) {
                 append(Topic.parse(args[1]), System.in.readAllBytes());
+            } else if (args.length == 2 && args[0].equals("append-record")) {
+                appendRecord(Topic.parse(args[1]), null, System.in.readAllBytes());
             } else {
                 System.err.print(USAGE);
                 System.exit(1);
@@ -224,8 +228,25 @@ public class Worker {
     }
 
     /**
-     * Sends one POST, and returns when its records are on disk.
-     * HttpClient does not repeat a POST, unless you set jdk.httpclient.enableAllMethodRetry.
+     * Appends one record of any bytes, and returns when it is on disk.
+     *
+     * @param topic the topic to append to
+     * @param key records with the same key go to the same partition; it has at most 1,024 bytes, and is not stored.
+     *     With null, the key is that of the topic's URL, or the partitions take turns
+     * @param record at least 1 byte, and less than 8 MiB
+     * @throws NotStored if a retry is safe
+     * @throws OutcomeUnknown if a retry can store the record twice
+     */
+    static void appendRecord(Topic topic, byte[] key, byte[] record) throws NotStored, OutcomeUnknown {
+        String query = "framing=len32";
+        if (key != null) {
+            query += "&key=" + HexFormat.of().withPrefix("%").formatHex(key);
+        }
+        post(topic, query, ByteBuffer.allocate(Integer.BYTES + record.length).putInt(record.length).put(record).array());
+    }
+
+    /**
+     * Appends each line as a record, and returns when they are on disk. For a value that may contain a newline, use appendRecord().
      *
      * @param topic the topic to append to; the query of its URL, such as key=alice, goes to the gateway
      * @param lines one record on each line
@@ -233,13 +254,18 @@ public class Worker {
      * @throws OutcomeUnknown if a retry can store the records twice
      */
     static void append(Topic topic, byte[] lines) throws NotStored, OutcomeUnknown {
-        String query = "?framing=lines&ack=forced";
+        post(topic, "framing=lines", lines);
+    }
+
+    /** Sends one POST. HttpClient does not repeat it, unless you set jdk.httpclient.enableAllMethodRetry. */
+    private static void post(Topic topic, String parameters, byte[] body) throws NotStored, OutcomeUnknown {
+        String query = "?" + parameters + "&ack=forced";
         if (topic.query != null) {
             query += "&" + topic.query;
         }
         HttpResponse<byte[]> answer;
         try {
-            answer = send(topic.newRequest(query).POST(HttpRequest.BodyPublishers.ofByteArray(lines)).build());
+            answer = send(topic.newRequest(query).POST(HttpRequest.BodyPublishers.ofByteArray(body)).build());
         } catch (ConnectException error) {
             throw new NotStored("cannot connect to " + topic.url);
         } catch (IOException error) {

@@ -26,15 +26,17 @@ UNKNOWN, NOT_STORED = ENDS.saying("outcome unknown"), ENDS.saying("NotStored")
 CARELESS_CLIENT = {"HttpResponse.BodyHandlers.ofByteArray()": """info -> HttpResponse.BodySubscribers.mapping(
     HttpResponse.BodySubscribers.ofByteArray(),
     body -> body.length > 0 && System.setProperty("cut", "") == null ? new byte[0] : body)"""}
+KEY_FROM_RECORD = {"appendRecord(Topic.parse(args[1]), null, System.in.readAllBytes());": """byte[] all = System.in.readAllBytes();
+    appendRecord(Topic.parse(args[1]), args[1].contains("?") ? null : java.util.Arrays.copyOf(all, 2), all);"""}
 
 
 def add_login(url: str, login: str) -> str:
     return url.replace("//", f"//{login}@")
 
 
-def expect_failure(pattern: str, *arguments: str) -> None:
+def expect_failure(pattern: str, *arguments: str, stdin: str = "a\n") -> None:
     """The program must exit with 1 and a matching message, which shows neither a password nor a stack trace."""
-    ended = subprocess.run(["java", *OPTIONS, "Worker", *arguments], input="a\n", capture_output=True, text=True)
+    ended = subprocess.run(["java", *OPTIONS, "Worker", *arguments], input=stdin, capture_output=True, text=True)
     if ended.returncode != 1 or not re.search(pattern, ended.stderr) or re.search("secret|\tat ", ended.stderr):
         raise Failure(f"{arguments} must fail with a plain '{pattern}'; status {ended.returncode}:\n{ended.stderr}")
 
@@ -187,6 +189,18 @@ def a_key_in_the_url_chooses_the_partition(case: Case) -> None:
         raise Failure(f"it must store the lines as the tool does: {stored}")
 
 
+def a_record_keeps_its_bytes(case: Case) -> None:
+    """The drill gives the record's first two bytes as its key, unless the URL has one."""
+    for suffix, key in ("?key=alice", "alice"), ("", "&+"), ("", "é"):
+        record = key.encode() + b"\n\0\r\n\xff\n"
+        run("java", *OPTIONS, "Worker", "append-record", URL + suffix, stdin=record)
+        case.broker.tool("produce", "--framing", "none", "-k", key, "events", stdin=record)
+    stored = case.broker.read("events")
+    if len(stored) != 6 or any(stored.count(record) != 2 for record in stored):
+        raise Failure(f"it must store each record as the tool does: {stored}")
+    expect_failure("NotStored: 400", "append-record", f"{URL}?key=alice", stdin="")
+
+
 def a_stop_finishes_and_saves_one_page(case: Case) -> None:
     case.broker.append("events", 0, [b"a"] * 1500)
     follower = case.start()
@@ -267,6 +281,7 @@ ROWS = [
     make_drill("statuses", {"sleep(1000)": "sleep(1)"},
                only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication),
     make_drill("arguments", {}, a_key_in_the_url_chooses_the_partition, wrong_arguments_get_a_plain_message),
+    make_drill("record", KEY_FROM_RECORD, a_record_keeps_its_bytes),
     make_drill("password", {}, a_retry_shows_no_password),
     make_drill("stop", hold_work("!((ReentrantLock) PAGE_LOCK).hasQueuedThreads()"), a_stop_finishes_and_saves_one_page),
     make_drill("hang", hold_work("true") | {"STOP_SECONDS = 60": "STOP_SECONDS = 1"}, a_stop_gives_up_on_work_that_hangs),
