@@ -38,6 +38,9 @@ EXTRA_DIST += %D%/clients %D%/shippers
 # The loader and the relay for PostgreSQL; ./runtests postgres loader runs them.
 EXTRA_DIST += %D%/postgres
 
+# The move from Kafka; ./runtests from_kafka runs it.
+EXTRA_DIST += %D%/from_kafka
+
 # The browser tests of the live page; ./runtests page runs them.
 EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %D%/page/eslint.config.js \
 	%D%/page/tools.sh %D%/page/run.sh %D%/page/broker.js %D%/page/browser.js %D%/page/forecast.test.js %D%/page/page.test.js \

@@ -54,14 +54,14 @@ run_python_tool() {
 
 # The library must work with Python 3.9, for which mypy cannot check. mypy checks the whole library with its __init__.py.
 lint_python() {
-	local ruff=(run_python_tool ruff ruff==0.17.8 --config ruff.toml)
+	local ruff=(run_python_tool ruff ruff==0.17.8 --config ruff.toml) clients='psycopg==3.3.11 confluent-kafka==2.16.2'
 	"${ruff[@]}" check --no-cache "$1" || return
 	[[ $1 != client/python/* ]] || "${ruff[@]}" format --no-cache --diff "$1" || return
 	# Users copy these programs into editors that run pyright.
-	[[ $1 != client/examples/*_postgres.py ]] ||
-	    PYTHONPATH=client/python run_python_tool pyright 'pyright==1.1.414 psycopg==3.3.11' "$1" || return
+	[[ $1 != client/examples/*_postgres.py && $1 != client/examples/from_kafka.py ]] ||
+	    PYTHONPATH=client/python run_python_tool pyright "pyright==1.1.414 $clients" "$1" || return
 	[[ /$1 == */tests/* || $1 == client/python/logbroker/_[a-z]* ]] ||
-	    MYPYPATH=client/python run_python_tool mypy 'mypy==2.5.0 psycopg==3.3.11' \
+	    MYPYPATH=client/python run_python_tool mypy "mypy==2.5.0 $clients" \
 	    --strict --python-version 3.11 --cache-dir /dev/null "$1"
 }
 

@@ -57,6 +57,7 @@ wanted() {
 644 $EXAMPLESDIR/records.go
 644 $EXAMPLESDIR/records.mjs
 644 $EXAMPLESDIR/Worker.java
+644 $EXAMPLESDIR/from_kafka.py
 644 $EXAMPLESDIR/load_postgres.py
 644 $EXAMPLESDIR/relay_postgres.py
 644 $SYSCONFDIR/logbroker/broker.ini

@@ -46,11 +46,14 @@ POSTGRES = [
     *(Display("logbroker-operations.7", text) for text in ("User=relay", "TO relay", "min(time)", "CREATE TABLE", "LOCK")),
     Display("logbroker-operations.7", "UPDATE outbox_ends"),
 ]
+FROM_KAFKA = [Display("logbroker-from-kafka.7", text) for text in ("import logbroker", "def to_record", "get_value", "-m venv")]
 EXEMPT = {
     Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",
     Display("README.md", "events.consumer"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
     File("client/examples/load_postgres.py"): "tests/postgres runs it, and tests/libraries has the mishaps",
     File("client/examples/relay_postgres.py"): "tests/postgres runs it through its mishaps",
+    File("client/examples/from_kafka.py"): "tests/from_kafka runs it through its mishaps",
+    **dict.fromkeys(FROM_KAFKA, "tests/from_kafka runs it"),
     **dict.fromkeys(POSTGRES, "tests/postgres runs it"),
     Display(LIBRARIES, "tls=None"): "a list of calls",
     **dict.fromkeys(RECIPES, "tests/clients/recipes.sh runs it, and tests/libraries has the mishaps"),

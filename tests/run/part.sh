@@ -261,6 +261,10 @@ build_mock_cluster() {
 	build_gcc_tests tests/kafka/{mock,logbroker-kafka,offsets.so}
 }
 
+part_from_kafka() {
+	build_mock_cluster && work_in_memory && run from_kafka tests/from_kafka/run.sh
+}
+
 part_libraries() {
 	build_mock_cluster && work_in_memory && run libraries tests/libraries/run.py --kafka
 }

@@ -1,6 +1,7 @@
 #!/bin/bash
-# run.sh [PART...]: tests logbroker-kafka against Apache Kafka on this machine.
-# Needs Java 17, Maven, kcat, jq, curl, openssl and nftables; some parts also need Python, psycopg, Go and Node.js.
+# run.sh [PART...]: tests logbroker-kafka and from_kafka.py against Apache Kafka on this machine.
+# Needs Java 17, Maven, kcat, jq, curl, openssl and nftables.
+# Some parts also need Python, pip, psycopg, confluent-kafka, Go and Node.js.
 # Each part is a script in this folder. Lines that begin with "kafka: " hold figures.
 #
 #   LOGBROKER_BUILD         the build directory (default: the current one)
@@ -9,7 +10,7 @@
 set -u
 
 parts=(mirror move serve times security protocol counter outbox kills interruptions loss failover
-    shared frozen silent balancer machines speed shared_speed)
+    shared frozen silent balancer machines speed shared_speed from_kafka from_kafka_speed)
 [ $# -gt 0 ] || set -- "${parts[@]}"
 for part; do
 	if [[ " ${parts[*]} " != *" $part "* ]]; then

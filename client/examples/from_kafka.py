@@ -1,0 +1,474 @@
+"""Copies a topic from Apache Kafka while it is in use, and prints the position at which the ported consumers start.
+
+Copy this program, and adapt to_record(). It needs confluent-kafka and the library logbroker. It only reads from Kafka.
+See logbroker-from-kafka(7) for the steps of the move.
+
+The copy goes in steps, each with a range of offsets in every Kafka partition. The state file gets these ranges before the
+step's appends, and an append succeeds only at the expected offset. So after a kill, the next run builds the same records,
+compares those that are stored, and appends the rest.
+"""
+
+from __future__ import annotations
+
+import argparse
+import ctypes
+import dataclasses
+import fcntl
+import heapq
+import itertools
+import json
+import os
+import sys
+import time
+from collections import deque
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition, libversion
+
+import logbroker
+
+STEP_BYTES = 4_000_000
+BUFFER_BYTES = 32_000_000  # for the messages that wait for older ones of other partitions
+MESSAGE_BYTES = 300  # the memory of a message without its value
+CONNECT_SECONDS = 10
+TIMEOUT_SECONDS = 60  # for Kafka's next message, and for one request to the broker
+START_AGAIN = "empty the topic here, and use a new state file"
+
+
+def to_record(message: Message) -> bytes | None:
+    """Return the record for a message, or None to leave it out. The same message must always give the same result."""
+    value = message.value()
+    if not value:
+        raise Stop(
+            f"{describe(message)} has an empty or null value, but a record needs at least 1 byte. "
+            "To leave such messages out, let to_record() return None for them, and run this again. "
+            f"To keep them, use the envelope of logbroker-from-kafka(7); then {START_AGAIN}"
+        )
+    return value
+
+
+class Stop(Exception):
+    """The program cannot continue. The text says why."""
+
+
+def report(text: str) -> None:
+    print(f"from_kafka: {text}", file=sys.stderr)
+
+
+def describe(message: Message) -> str:
+    return f"the message at offset {message.offset()} of Kafka's partition {message.partition()}"
+
+
+def locate(message: Message) -> tuple[int, int]:
+    """Return the partition and the offset, which each received message has."""
+    return message.partition() or 0, message.offset() or 0
+
+
+def has_headers(message: Message) -> bool:
+    headers = list(message.headers() or [])
+    for header in headers:
+        if header[1] is None:  # confluent-kafka 1.7 loses a reference to None for such a header, and would soon crash.
+            ctypes.pythonapi.Py_IncRef(ctypes.py_object(None))
+    return len(headers) > 0
+
+
+def choose_partition(message: Message, count: int) -> int:
+    """Every producer chooses a key's partition by its FNV-1a of 32 bits. Kafka uses another hash."""
+    key = message.key()
+    if key is None:
+        return locate(message)[0] % count
+    value = 2166136261
+    for byte in key:
+        value = (value ^ byte) * 16777619 & 0xFFFFFFFF
+    return value % count
+
+
+def read_settings(path: Path) -> dict[str, Any]:
+    """Read lines of KEY=VALUE. No error shows a line, because it may hold a password."""
+    try:
+        lines = path.read_text(encoding="utf-8-sig").split("\n")
+    except UnicodeDecodeError:
+        raise Stop(f"{path}: save the file as UTF-8 text") from None
+    settings = {}
+    for number, line in enumerate(map(str.strip, lines), start=1):
+        if not line or line.startswith("#"):
+            continue
+        key, equals, value = line.partition("=")
+        if not equals:
+            raise Stop(f"{path}:{number}: expected KEY=VALUE")
+        settings[key.strip()] = value.strip()
+    if not settings.get("bootstrap.servers"):
+        raise Stop(f"{path} needs a line such as bootstrap.servers=kafka1:9092")
+    return settings
+
+
+class Merge:
+    """Reads a range of each partition, and merges them by time. A key can lie in two partitions after their number was raised."""
+
+    def __init__(self, consumer: Consumer, topic: str, starts: list[int], ends: list[int]) -> None:
+        self.consumer = consumer
+        self.topic = topic
+        self.next_offsets = list(starts)
+        self.ends = ends
+        self.queues: list[deque[tuple[int, int, Message]]] = [deque() for _ in ends]
+        self.sizes = [0] * len(ends)
+        self.limit = BUFFER_BYTES // len(ends)
+        self.assigned: set[int] = set()
+
+    def __iter__(self) -> Iterator[Message]:
+        partitions = range(len(self.ends))
+        for partition in partitions:
+            self.resume(partition)
+        return (message for _, _, message in heapq.merge(*map(self.read_partition, partitions)))
+
+    def read_partition(self, partition: int) -> Iterator[tuple[int, int, Message]]:
+        queue = self.queues[partition]
+        while queue or self.next_offsets[partition] < self.ends[partition]:
+            if partition not in self.assigned and self.sizes[partition] <= self.limit // 2:
+                self.resume(partition)
+            if queue:
+                self.sizes[partition] -= len(queue[0][2]) + MESSAGE_BYTES
+                yield queue.popleft()
+            else:
+                self.receive()
+
+    def resume(self, partition: int) -> None:
+        if self.next_offsets[partition] < self.ends[partition]:
+            self.consumer.incremental_assign([TopicPartition(self.topic, partition, self.next_offsets[partition])])
+            self.assigned.add(partition)
+
+    def receive(self) -> None:
+        """Take one message of any partition. Stop fetching that partition at its end, or if its queue is full."""
+        message = self.consumer.poll(TIMEOUT_SECONDS)
+        if message is None:
+            raise Stop(f"Kafka has sent nothing for {TIMEOUT_SECONDS} seconds; run this again when it is back")
+        error = message.error()
+        if error is not None and error.code() != KafkaError._PARTITION_EOF:
+            raise KafkaException(error)
+        partition, offset = locate(message)
+        if partition not in self.assigned or offset < self.next_offsets[partition]:
+            return
+        # Offsets have gaps, and a partition can end with a transaction's marker. Then only this event shows the end.
+        self.next_offsets[partition] = offset if error is not None else offset + 1
+        if error is None and offset < self.ends[partition]:
+            self.queues[partition].append((message.timestamp()[1], partition, message))
+            self.sizes[partition] += len(message) + MESSAGE_BYTES
+        if self.next_offsets[partition] >= self.ends[partition] or self.sizes[partition] > self.limit:
+            self.consumer.incremental_unassign([TopicPartition(self.topic, partition)])
+            self.assigned.remove(partition)
+
+
+class Kafka:
+    """One topic in Kafka, with the log starts and the ends that it had when the program began."""
+
+    def __init__(self, settings: dict[str, Any], topic: str) -> None:
+        self.settings = settings
+        self.topic = topic
+        self.cluster, self.starts, self.ends = self.survey("read_committed")
+
+    def connect(self, changes: dict[str, Any]) -> closing[Consumer]:
+        """The client demands the name of a group, but this program joins none and commits nothing."""
+        defaults = {"group.id": "from_kafka", "queued.max.messages.kbytes": 16_000, "fetch.wait.max.ms": 10}
+        if libversion()[1] >= 0x02020000:  # An older client pauses for a second when its queue is full.
+            defaults["fetch.queue.backoff.ms"] = 10
+        required = {
+            "allow.auto.create.topics": False,
+            "auto.offset.reset": "error",
+            "check.crcs": True,
+            "enable.auto.commit": False,
+            "enable.partition.eof": True,
+            "isolation.level": "read_committed",
+        }
+        return closing(Consumer({**defaults, **self.settings, **required, **changes}))
+
+    def survey(self, isolation: str) -> tuple[str, list[int], list[int]]:
+        """Return the cluster's ID, and the log start and the end of each partition."""
+        with self.connect({"isolation.level": isolation}) as consumer:
+            cluster = consumer.list_topics(self.topic, timeout=CONNECT_SECONDS)
+            topic = cluster.topics[self.topic]
+            if topic.error is not None:
+                raise Stop(f"cannot read Kafka's topic {self.topic}: {topic.error.str()}")
+            places = [TopicPartition(self.topic, partition) for partition in sorted(topic.partitions)]
+            marks = [consumer.get_watermark_offsets(place, timeout=CONNECT_SECONDS) for place in places]
+        return str(cluster.cluster_id), [start for start, _ in marks], [end for _, end in marks]
+
+    def read(self, starts: list[int], ends: list[int]) -> Iterator[Message]:
+        """Yield the committed messages of these ranges, always in the same order."""
+        fetch_bytes = max(BUFFER_BYTES // len(ends) // 8, 16_000)
+        with self.connect({"max.partition.fetch.bytes": min(fetch_bytes, 1_000_000)}) as consumer:
+            yield from Merge(consumer, self.topic, starts, ends)
+
+    def check_quiet(self) -> None:
+        """An open transaction shows only in the ends under read_uncommitted."""
+        if self.survey("read_uncommitted")[2] != self.ends:
+            raise Stop("a producer still writes to Kafka, or has an open transaction; stop it, and run this again")
+
+    def check_group(self, group: str) -> None:
+        """A finished group can have a lag, because markers and aborted messages count. So try to read from its offsets."""
+        with self.connect({"group.id": group}) as consumer:
+            places = [TopicPartition(self.topic, partition) for partition in range(len(self.ends))]
+            committed = consumer.committed(places, timeout=CONNECT_SECONDS)
+        if all(place.offset < 0 for place in committed) and self.starts != self.ends:
+            raise Stop(f"the group {group} has no offsets in Kafka's topic {self.topic}; check its name")
+        starts = [max(place.offset, start) for place, start in zip(committed, self.starts)]
+        for message in self.read(starts, self.ends):
+            raise Stop(f"the group {group} has not finished: it has not committed {describe(message)}; let it run")
+
+
+@dataclasses.dataclass
+class State:
+    """The content of the state file. The lists have one number for each partition."""
+
+    source: str  # Kafka's topic and the cluster's ID
+    target: str  # the name of the topic here
+    offsets: list[int]  # in Kafka; all before them is copied
+    ends: list[int]  # here, after that
+    step: list[int] | None = None  # in Kafka: where a step ends that may be partly stored
+    copied: int = 0
+    left_out: int = 0
+    with_headers: int = 0
+    is_closed: bool = False  # by --last
+
+    def save(self, path: Path) -> None:
+        """After a crash or a power cut, the file holds the old state or the new one."""
+        with open(f"{path}.new", "w") as file:
+            print(json.dumps(dataclasses.asdict(self)), file=file, flush=True)
+            os.fsync(file.fileno())
+        os.replace(file.name, path)
+        directory = os.open(path.parent, os.O_RDONLY)
+        os.fsync(directory)
+        os.close(directory)
+
+    def format_position(self) -> str:
+        return ",".join(f"{partition}:{end}" for partition, end in enumerate(self.ends))
+
+
+class Entry(NamedTuple):
+    message: Message
+    record: bytes
+
+
+class Copy:
+    """The copy of one topic, and its state file."""
+
+    def __init__(self, kafka: Kafka, url: str, path: Path) -> None:
+        self.kafka = kafka
+        self.topic = logbroker.Topic(url)
+        self.path = path
+        self.lock = open(f"{path}.lock", "a")  # It stays open, and so locked, until the program ends.
+        try:
+            fcntl.flock(self.lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Stop(f"another copy is running with {path}") from None
+        source = f"{kafka.topic} of the cluster {kafka.cluster}"
+        target = url.rstrip("/").rpartition("/")[2]
+        self.state = self.load_state(source, target) if path.exists() else self.make_state(source, target)
+        self.check_kafka()
+        self.check_ends(may_be_longer=self.state.step is not None or self.state.is_closed)
+
+    def fetch_ends(self) -> list[int]:
+        return list(self.topic.offsets("now").values())
+
+    def make_state(self, source: str, target: str) -> State:
+        ends = self.fetch_ends()
+        if list(self.topic.offsets().values()) != ends:
+            raise Stop(f"the topic {target} has records already, but there is no {self.path}; check its path, or empty the topic")
+        return State(source, target, list(self.kafka.starts), ends)
+
+    def load_state(self, source: str, target: str) -> State:
+        try:
+            state = State(**json.loads(self.path.read_bytes()))
+        except (TypeError, ValueError):
+            raise Stop(f"{self.path} is not a state file of this program; check its path") from None
+        if (state.source, state.target) != (source, target):
+            raise Stop(f"{self.path} belongs to a copy of {state.source} into {state.target}, not of {source} into {target}")
+        added = [0] * (len(self.kafka.ends) - len(state.offsets))  # Kafka may have more partitions now.
+        state.offsets += added
+        if state.step is not None:
+            state.step += added
+        return state
+
+    def check_kafka(self) -> None:
+        reached = self.state.step or self.state.offsets
+        if len(reached) > len(self.kafka.ends) or any(offset > end for offset, end in zip(reached, self.kafka.ends)):
+            raise Stop(f"Kafka's topic is shorter than the copy, as if it was created again; {START_AGAIN}")
+        for partition, (offset, start) in enumerate(zip(self.state.offsets, self.kafka.starts)):
+            if offset < start:
+                problem = f"Kafka has removed the offsets {offset} to {start - 1} of partition {partition}, which are not copied"
+                raise Stop(f"{problem}; turn off its retention, {START_AGAIN}")
+
+    def check_ends(self, may_be_longer: bool) -> None:
+        ends = self.fetch_ends()
+        if len(ends) != len(self.state.ends):
+            raise Stop(f"the topic here had {len(self.state.ends)} partitions, and now has {len(ends)}; {START_AGAIN}")
+        for partition, (end, expected) in enumerate(zip(ends, self.state.ends)):
+            if end < expected:
+                raise Stop(f"partition {partition} here ends at {end}, not at {expected}, as after a restore; {START_AGAIN}")
+            if end > expected and not may_be_longer:
+                raise self.explain_foreign_record(partition, expected)
+
+    def explain_foreign_record(self, partition: int, offset: int) -> Stop:
+        problem = f"the record at offset {offset} of partition {partition} here is not of this copy"
+        return Stop(f"{problem}: another program has appended, or to_record() has changed; {START_AGAIN}")
+
+    def run(self) -> None:
+        """Copy the messages that Kafka had when the program began."""
+        state = self.state
+        if state.step is not None:
+            self.copy_step(self.kafka.read(state.offsets, state.step))
+        total = sum(self.kafka.ends) - sum(state.offsets)
+        for messages in split_into_steps(self.kafka.read(state.offsets, self.kafka.ends)):
+            self.copy_step(messages)
+            if sys.stderr.isatty():
+                left = sum(self.kafka.ends) - sum(state.offsets)
+                print(f"{1 - left / total:.0%}, {state.copied} records", end="\r", file=sys.stderr)
+        state.offsets = list(self.kafka.ends)
+        state.save(self.path)
+        self.check_ends(may_be_longer=False)
+        report(f"{state.copied} records are copied, and {state.left_out} left out; {state.with_headers} had headers")
+
+    def copy_step(self, messages: Iterable[Message]) -> None:
+        state = self.state
+        step = list(state.offsets)
+        batches: list[list[Entry]] = [[] for _ in state.ends]
+        left_out = 0
+        with_headers = 0
+        for message in messages:
+            partition, offset = locate(message)
+            step[partition] = offset + 1
+            if has_headers(message):
+                with_headers += 1
+            record = to_record(message)
+            if record is None:
+                left_out += 1
+            else:
+                batches[choose_partition(message, len(batches))].append(Entry(message, record))
+        state.step = step
+        state.save(self.path)
+        for partition, batch in enumerate(batches):
+            self.append(partition, state.ends[partition], batch)
+        # The next save makes this durable.
+        state.offsets = step
+        state.step = None
+        state.ends = [end + len(batch) for end, batch in zip(state.ends, batches)]
+        state.copied += sum(map(len, batches))
+        state.with_headers += with_headers
+        state.left_out += left_out
+
+    def append(self, partition: int, end: int, batch: list[Entry]) -> None:
+        """Store the batch at the offset `end`, except for the records that are there already."""
+        count = len(batch)
+        while batch:
+            records = [entry.record for entry in batch[:count]]
+            try:
+                self.topic.append_batch(records, partition=partition, expect=end, ack="forced", timeout=TIMEOUT_SECONDS)
+                stored = len(records)
+            except logbroker.Refused as error:
+                if error.status == 413 and len(records) > 1:
+                    count = len(records) // 2
+                    continue
+                if error.status == 413:
+                    advice = "raise max_frame_bytes or segment_bytes in broker.ini, or let to_record() leave it out"
+                    raise Stop(f"{describe(batch[0].message)} is too large for the broker ({error}); {advice}") from None
+                if error.status != 409:
+                    raise
+                stored = self.compare(partition, end, batch)
+            end += stored
+            batch = batch[stored:]
+
+    def compare(self, partition: int, end: int, batch: list[Entry]) -> int:
+        """Return how many records of the batch an earlier run has stored at the offset `end`."""
+        records = self.topic.read(partitions=[partition], offsets={partition: end}, timeout=TIMEOUT_SECONDS)
+        stored = 0
+        for record, entry in itertools.zip_longest(records, batch):
+            if record is None:
+                break
+            if entry is None or record.data != entry.record:
+                raise self.explain_foreign_record(partition, record.offset)
+            stored += 1
+        if stored == 0:
+            time.sleep(0.1)  # With visibility = durable, they appear after their flush.
+        return stored
+
+    def close(self) -> None:
+        self.kafka.check_quiet()
+        self.state.is_closed = True
+        self.state.save(self.path)
+
+    def check_no_newer_messages(self) -> None:
+        newer = sum(1 for _ in self.kafka.read(self.state.offsets, self.kafka.ends))
+        if newer > 0:
+            raise Stop(
+                f"Kafka has got {newer} records since --last, and they are not copied; stop their producer. "
+                f"If no ported producer has started, set is_closed to false in {self.path}, and repeat --last. "
+                f"Otherwise send these records again with a ported producer; the copy ends at {self.state.format_position()}"
+            )
+        self.kafka.check_quiet()
+
+
+def split_into_steps(messages: Iterable[Message]) -> Iterator[list[Message]]:
+    step = []
+    size = 0
+    for message in messages:
+        step.append(message)
+        size += len(message) + MESSAGE_BYTES
+        if size >= STEP_BYTES:
+            yield step
+            step = []
+            size = 0
+    if step:
+        yield step
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description="Copies a topic from Kafka; logbroker-from-kafka(7) has the steps.")
+    parser.add_argument("-F", dest="settings", type=Path, required=True, help="a file of Kafka's settings, as KEY=VALUE lines")
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument("--last", action="store_true", help="copy the rest, close the state file, and print the position")
+    action.add_argument("--group", help="copy nothing; print the position if this consumer group has finished on Kafka")
+    parser.add_argument("topic", help="the topic in Kafka")
+    parser.add_argument("url", nargs="?", help="the topic here, such as http://localhost:9094/topics/orders")
+    parser.add_argument("state", nargs="?", type=Path, help="a file that keeps the progress; the first run creates it")
+    arguments = parser.parse_args()
+    if arguments.state is None and (arguments.url is not None or arguments.group is None):
+        parser.error("give the URL and the state file; only --group works without them, for a move without history")
+    return arguments
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    kafka = Kafka(read_settings(arguments.settings), arguments.topic)
+    if arguments.state is None:
+        kafka.check_quiet()
+        kafka.check_group(arguments.group)
+        report(f"the group {arguments.group} has finished on Kafka")
+        return
+    copy = Copy(kafka, arguments.url, arguments.state)
+    if copy.state.is_closed:
+        copy.check_no_newer_messages()
+    elif arguments.group is not None:
+        raise Stop(f"there is no position yet, because no run with --last has closed {arguments.state}")
+    else:
+        copy.run()
+        if not arguments.last:
+            return
+        copy.close()
+    if arguments.group is not None:
+        kafka.check_group(arguments.group)
+    print(copy.state.format_position(), flush=True)
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except (logbroker.Unavailable, logbroker.OutcomeUnknown) as error:
+        sys.exit(f"from_kafka: {error}; the next run continues, and stores each record once")
+    except KafkaException as error:
+        sys.exit(f"from_kafka: Kafka: {error.args[0].str()}")
+    except (Stop, logbroker.Error, OSError) as error:
+        sys.exit(f"from_kafka: {error}")
+    except KeyboardInterrupt:
+        sys.exit("from_kafka: interrupted; the next run continues")
