@@ -295,6 +295,7 @@ static const struct {
 	{ "[broker]\nworkers = 2\n", "", "workers: 2 -> auto (needs a restart of the service)\n" },
 	{ "", "[topic t]\ngroup = 1\n", "[topic t] group: none -> 1 (needs a restart of the service)\n" },
 	{ "", CONNECTIONS(1980), "a restart of the service would spread the topics over 2 workers, to allow more connections\n" },
+	{ CONNECTIONS(1980), CONNECTIONS(1980), "nothing has changed\n" },
 };
 
 START_TEST(a_reload_reports_what_would_move_a_topic)

@@ -213,6 +213,36 @@ START_TEST(a_wait_ends_after_a_pause_or_at_its_limit)
 }
 END_TEST
 
+/* The whole machine stalls for a second during each of these waits. */
+START_TEST(a_group_survives_some_vain_waits_and_is_tried_again_soon)
+{
+	struct gather gather = { .credit = GATHER_CREDIT_MAX };
+	int64_t now_ns = 1;
+	int waits;
+
+	for (waits = 0; gather.credit > 0; waits++) {
+		gather_end_turn(&gather, true, now_ns);
+		now_ns += 1000000000;
+		gather_note_frame(&gather, now_ns);
+		gather_note_answers(&gather, 8, 100000, now_ns);
+	}
+	ck_assert_int_eq(waits, 5);
+	ck_assert_int_eq(gather.trial_ns - now_ns, 400000000);
+}
+END_TEST
+
+START_TEST(a_wait_that_no_frame_ends_is_not_judged)
+{
+	struct gather gather = { .credit = 1 };
+
+	gather_end_turn(&gather, true, 1000);
+	gather_end_turn(&gather, false, 2000);
+	gather_note_frame(&gather, 1000000);
+	gather_note_answers(&gather, 1, 100000, 1100000);
+	ck_assert_int_eq(gather.credit, 1);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -224,5 +254,7 @@ main(void)
 	tcase_add_test(tests, a_producer_that_is_left_alone_never_waits);
 	tcase_add_test(tests, no_frame_waits_unless_a_request_has_come_during_a_flush);
 	tcase_add_test(tests, a_wait_ends_after_a_pause_or_at_its_limit);
+	tcase_add_test(tests, a_group_survives_some_vain_waits_and_is_tried_again_soon);
+	tcase_add_test(tests, a_wait_that_no_frame_ends_is_not_judged);
 	return unit_run(suite);
 }

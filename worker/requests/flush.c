@@ -1,9 +1,13 @@
 #include "worker/requests/flush.h"
 
 #include <stdatomic.h>
+#include <sys/param.h>
 
 #include "worker/requests/fetch.h"
 #include "worker/requests/stage.h"
+
+/* On a slow disk, a flush that a producer waits for also waits for all of these. */
+enum { IDLE_FLUSHES_MAX = 16 };
 
 static void
 answer_forced(struct lane *lane)
@@ -98,6 +102,12 @@ flush_start(struct lane *lane)
 		submit_barrier(lane, barrier_done);
 }
 
+static bool
+may_start_idle_flush(const struct worker *worker)
+{
+	return worker->idle_flushes < MIN(worker_count_background_flushes(worker), IDLE_FLUSHES_MAX);
+}
+
 /* Starts the flush of the next queued lane before this lane can request another. */
 static void
 idle_barrier_done(struct job *job)
@@ -106,8 +116,7 @@ idle_barrier_done(struct job *job)
 	struct lane *lane;
 
 	worker->idle_flushes--;
-	while (worker->idle_flushes < worker_count_background_flushes(worker) &&
-	    (lane = STAILQ_FIRST(&worker->flush_queue)) != NULL) {
+	while (may_start_idle_flush(worker) && (lane = STAILQ_FIRST(&worker->flush_queue)) != NULL) {
 		STAILQ_REMOVE_HEAD(&worker->flush_queue, flush_turn);
 		lane->flush_queued = false;
 		flush_start_due(lane);
@@ -124,7 +133,7 @@ start_idle_flush(struct lane *lane)
 {
 	struct worker *worker = lane->worker;
 
-	if (worker->idle_flushes < worker_count_background_flushes(worker)) {
+	if (may_start_idle_flush(worker)) {
 		worker->idle_flushes++;
 		submit_barrier(lane, idle_barrier_done);
 	} else if (!lane->flush_queued) {

@@ -67,7 +67,9 @@ gather_end_turn(struct gather *gather, bool has_frame, int64_t now_ns)
 {
 	if (gather->quiet_ns == 0)
 		gather->quiet_ns = now_ns;
-	if (has_frame && gather->held_ns == 0) {
+	if (!has_frame) {
+		gather->held_ns = 0;
+	} else if (gather->held_ns == 0) {
 		gather->held_ns = now_ns;
 		gather->requests = 0;
 	}

@@ -36,7 +36,7 @@ int jobs_fd(const struct jobs *jobs);
 /* Queues a job; first come, first run. The job must stay where it is until its `done` is called. Loop thread only. */
 void jobs_submit(struct jobs *jobs, struct job *job);
 
-/* The same for a job that reads for a client. Reads get at most half of the threads, so that no flush waits for a replay. */
+/* The same for a job that reads for a client. Reads get at most half of the threads, so that replays leave some to flushes. */
 void jobs_submit_read(struct jobs *jobs, struct job *job);
 
 /* Calls `done` of every job that has run. Loop thread only. */

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "worker/requests/flush.h"
 
@@ -144,6 +145,13 @@ leave_file(struct lane *lane)
 	if (lane->journal.file != NULL)
 		LIST_REMOVE(lane, journal.members);
 	lane->journal.file = NULL;
+}
+
+/* Returns how many flushes may empty a file at once. */
+static int
+count_emptying_flushes(const struct worker *worker)
+{
+	return MAX(worker_count_background_flushes(worker) - worker->idle_flushes, CLOSING_FLUSHES);
 }
 
 /* Starts the flushes of the first `limit` members. Returns how many it waits for; failed logs do not count. */
@@ -308,7 +316,7 @@ advance_closing(const struct worker *worker, struct journaling_file *file)
 {
 	bool hurries = is_nearly_full(&file->journal) || worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
 
-	return flush_members(file, hurries ? worker_count_background_flushes(worker) : CLOSING_FLUSHES) > 0;
+	return flush_members(file, hurries ? count_emptying_flushes(worker) : CLOSING_FLUSHES) > 0;
 }
 
 /* Takes the current file out of service when it is due, and makes the other one current if that is ready. */
@@ -347,7 +355,7 @@ step_file(struct worker *worker, struct journaling_file *file, bool gathers)
 	if (!SLIST_EMPTY(&file->writing)) {
 		gather_note_frame(&worker->journaling.gather, worker->now_ns);
 		submit_job(worker, file, run_commit, finish_commit);
-	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, worker_count_background_flushes(worker)) == 0 &&
+	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, count_emptying_flushes(worker)) == 0 &&
 	    LIST_EMPTY(&file->members)) {
 		submit_job(worker, file, serving && file->error == 0 ? run_reset : run_remove, finish_file_job);
 	} else if (file->state == JOURNALING_ABSENT && serving && is_creation_due(worker, file)) {
@@ -387,7 +395,7 @@ journaling_finish(struct worker *worker)
 
 	journaling_step(worker);
 	for (struct journaling_file *file = j->files; file < j->files + JOURNALING_FILES; file++)
-		if (file->busy || flush_members(file, worker_count_background_flushes(worker)) > 0)
+		if (file->busy || flush_members(file, count_emptying_flushes(worker)) > 0)
 			return false;
 	return true;
 }
