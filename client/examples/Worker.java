@@ -232,7 +232,7 @@ public class Worker {
      *
      * @param topic the topic to append to
      * @param key records with the same key go to the same partition; it has at most 1,024 bytes, and is not stored.
-     *     With null, the key is that of the topic's URL, or the partitions take turns
+     *     Give null if the topic's URL has the key. Without any key, the partitions take turns
      * @param record at least 1 byte, and less than 8 MiB
      * @throws NotStored if a retry is safe
      * @throws OutcomeUnknown if a retry can store the record twice

@@ -14,6 +14,8 @@ import argparse
 import ctypes
 import dataclasses
 import fcntl
+import functools
+import gc
 import heapq
 import itertools
 import json
@@ -23,19 +25,22 @@ import time
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import closing
+from operator import itemgetter
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition, libversion
 
 import logbroker
 
-STEP_BYTES = 4_000_000
-BUFFER_BYTES = 32_000_000  # for the messages that wait for older ones of other partitions
+STEP_BYTES = 8_000_000
+BUFFER_BYTES = 16_000_000  # for the messages that wait for older ones of other partitions
 MESSAGE_BYTES = 300  # the memory of a message without its value
 CONNECT_SECONDS = 10
 TIMEOUT_SECONDS = 60  # for Kafka's next message, and for one request to the broker
-START_AGAIN = "empty the topic here, and use a new state file"
+START_AGAIN = "A new copy needs a new state file and an empty topic. Do not empty a topic that ported producers have written to"
+
+Entry = tuple[Message, bytes]  # a message and its record
 
 
 def to_record(message: Message) -> bytes | None:
@@ -45,7 +50,7 @@ def to_record(message: Message) -> bytes | None:
         raise Stop(
             f"{describe(message)} has an empty or null value, but a record needs at least 1 byte. "
             "To leave such messages out, let to_record() return None for them, and run this again. "
-            f"To keep them, use the envelope of logbroker-from-kafka(7); then {START_AGAIN}"
+            f"To keep them, use the envelope of logbroker-from-kafka(7) in a new copy. {START_AGAIN}"
         )
     return value
 
@@ -68,22 +73,26 @@ def locate(message: Message) -> tuple[int, int]:
 
 
 def has_headers(message: Message) -> bool:
-    headers = list(message.headers() or [])
+    headers = message.headers()
+    if not headers:
+        return False
     for header in headers:
         if header[1] is None:  # confluent-kafka 1.7 loses a reference to None for such a header, and would soon crash.
             ctypes.pythonapi.Py_IncRef(ctypes.py_object(None))
-    return len(headers) > 0
+    return True
 
 
-def choose_partition(message: Message, count: int) -> int:
-    """Every producer chooses a key's partition by its FNV-1a of 32 bits. Kafka uses another hash."""
-    key = message.key()
-    if key is None:
-        return locate(message)[0] % count
+def format_position(offsets: list[int]) -> str:
+    return ",".join(f"{partition}:{offset}" for partition, offset in enumerate(offsets))
+
+
+@functools.lru_cache(maxsize=10_000)
+def hash_key(key: bytes) -> int:
+    """Return the FNV-1a of 32 bits, by which every producer chooses a key's partition. Kafka uses another hash."""
     value = 2166136261
     for byte in key:
         value = (value ^ byte) * 16777619 & 0xFFFFFFFF
-    return value % count
+    return value
 
 
 def read_settings(path: Path) -> dict[str, Any]:
@@ -122,7 +131,7 @@ class Merge:
         partitions = range(len(self.ends))
         for partition in partitions:
             self.resume(partition)
-        return (message for _, _, message in heapq.merge(*map(self.read_partition, partitions)))
+        return map(itemgetter(2), heapq.merge(*map(self.read_partition, partitions)))
 
     def read_partition(self, partition: int) -> Iterator[tuple[int, int, Message]]:
         queue = self.queues[partition]
@@ -167,11 +176,17 @@ class Kafka:
     def __init__(self, settings: dict[str, Any], topic: str) -> None:
         self.settings = settings
         self.topic = topic
+        self.last_error = "none"
         self.cluster, self.starts, self.ends = self.survey("read_committed")
+
+    def note_error(self, error: KafkaError) -> None:
+        """The client retries after these errors. The last one explains a timeout."""
+        if error.code() != KafkaError._ALL_BROKERS_DOWN:
+            self.last_error = error.str()
 
     def connect(self, changes: dict[str, Any]) -> closing[Consumer]:
         """The client demands the name of a group, but this program joins none and commits nothing."""
-        defaults = {"group.id": "from_kafka", "queued.max.messages.kbytes": 16_000, "fetch.wait.max.ms": 10}
+        defaults = {"group.id": "from_kafka", "queued.max.messages.kbytes": 16_000, "fetch.wait.max.ms": 10, "log_level": 0}
         if libversion()[1] >= 0x02020000:  # An older client pauses for a second when its queue is full.
             defaults["fetch.queue.backoff.ms"] = 10
         required = {
@@ -180,14 +195,22 @@ class Kafka:
             "check.crcs": True,
             "enable.auto.commit": False,
             "enable.partition.eof": True,
+            "error_cb": self.note_error,
             "isolation.level": "read_committed",
         }
-        return closing(Consumer({**defaults, **self.settings, **required, **changes}))
+        try:
+            return closing(Consumer({**defaults, **self.settings, **required, **changes}))
+        except KafkaException as error:
+            raise Stop(f"{error.args[0].str()}; the settings file needs the keys of librdkafka, not those of Java") from None
 
     def survey(self, isolation: str) -> tuple[str, list[int], list[int]]:
         """Return the cluster's ID, and the log start and the end of each partition."""
         with self.connect({"isolation.level": isolation}) as consumer:
-            cluster = consumer.list_topics(self.topic, timeout=CONNECT_SECONDS)
+            try:
+                cluster = consumer.list_topics(self.topic, timeout=CONNECT_SECONDS)
+            except KafkaException:
+                consumer.poll(0)  # This calls note_error.
+                raise Stop(f"cannot reach Kafka; check it and the settings file. The last error: {self.last_error}") from None
             topic = cluster.topics[self.topic]
             if topic.error is not None:
                 raise Stop(f"cannot read Kafka's topic {self.topic}: {topic.error.str()}")
@@ -225,7 +248,8 @@ class State:
     source: str  # Kafka's topic and the cluster's ID
     target: str  # the name of the topic here
     offsets: list[int]  # in Kafka; all before them is copied
-    ends: list[int]  # here, after that
+    starts: list[int]  # here: where the copy begins
+    ends: list[int]  # here: where it ends
     step: list[int] | None = None  # in Kafka: where a step ends that may be partly stored
     copied: int = 0
     left_out: int = 0
@@ -234,21 +258,24 @@ class State:
 
     def save(self, path: Path) -> None:
         """After a crash or a power cut, the file holds the old state or the new one."""
-        with open(f"{path}.new", "w") as file:
-            print(json.dumps(dataclasses.asdict(self)), file=file, flush=True)
-            os.fsync(file.fileno())
+        try:
+            with open(f"{path}.new", "w") as file:
+                print(json.dumps(dataclasses.asdict(self)), file=file, flush=True)
+                os.fsync(file.fileno())
+        except OSError as error:
+            raise Stop(f"cannot write {path}.new: {error.strerror}") from None
         os.replace(file.name, path)
         directory = os.open(path.parent, os.O_RDONLY)
         os.fsync(directory)
         os.close(directory)
 
-    def format_position(self) -> str:
-        return ",".join(f"{partition}:{end}" for partition, end in enumerate(self.ends))
 
-
-class Entry(NamedTuple):
-    message: Message
-    record: bytes
+def lock_state(path: Path) -> None:
+    """The lock lasts until the program ends."""
+    try:
+        fcntl.flock(os.open(f"{path}.lock", os.O_WRONLY | os.O_CREAT, 0o666), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        raise Stop(f"another copy is running with {path}") from None
 
 
 class Copy:
@@ -256,13 +283,11 @@ class Copy:
 
     def __init__(self, kafka: Kafka, url: str, path: Path) -> None:
         self.kafka = kafka
-        self.topic = logbroker.Topic(url)
-        self.path = path
-        self.lock = open(f"{path}.lock", "a")  # It stays open, and so locked, until the program ends.
         try:
-            fcntl.flock(self.lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise Stop(f"another copy is running with {path}") from None
+            self.topic = logbroker.Topic(url)
+        except ValueError as error:
+            raise Stop(str(error)) from None
+        self.path = path
         source = f"{kafka.topic} of the cluster {kafka.cluster}"
         target = url.rstrip("/").rpartition("/")[2]
         self.state = self.load_state(source, target) if path.exists() else self.make_state(source, target)
@@ -275,8 +300,8 @@ class Copy:
     def make_state(self, source: str, target: str) -> State:
         ends = self.fetch_ends()
         if list(self.topic.offsets().values()) != ends:
-            raise Stop(f"the topic {target} has records already, but there is no {self.path}; check its path, or empty the topic")
-        return State(source, target, list(self.kafka.starts), ends)
+            raise Stop(f"the topic {target} has records already, but there is no {self.path}; check its path. {START_AGAIN}")
+        return State(source, target, offsets=list(self.kafka.starts), starts=ends, ends=ends)
 
     def load_state(self, source: str, target: str) -> State:
         try:
@@ -294,29 +319,34 @@ class Copy:
     def check_kafka(self) -> None:
         reached = self.state.step or self.state.offsets
         if len(reached) > len(self.kafka.ends) or any(offset > end for offset, end in zip(reached, self.kafka.ends)):
-            raise Stop(f"Kafka's topic is shorter than the copy, as if it was created again; {START_AGAIN}")
+            raise Stop(f"Kafka's topic is shorter than the copy, as if it was created again. {START_AGAIN}")
         for partition, (offset, start) in enumerate(zip(self.state.offsets, self.kafka.starts)):
             if offset < start:
                 problem = f"Kafka has removed the offsets {offset} to {start - 1} of partition {partition}, which are not copied"
-                raise Stop(f"{problem}; turn off its retention, {START_AGAIN}")
+                raise Stop(f"{problem}; turn off its retention. {START_AGAIN}")
 
     def check_ends(self, may_be_longer: bool) -> None:
         ends = self.fetch_ends()
-        if len(ends) != len(self.state.ends):
-            raise Stop(f"the topic here had {len(self.state.ends)} partitions, and now has {len(ends)}; {START_AGAIN}")
+        if len(ends) < len(self.state.ends) or (len(ends) > len(self.state.ends) and not self.state.is_closed):
+            raise Stop(f"the topic here had {len(self.state.ends)} partitions, and now has {len(ends)}. {START_AGAIN}")
         for partition, (end, expected) in enumerate(zip(ends, self.state.ends)):
             if end < expected:
-                raise Stop(f"partition {partition} here ends at {end}, not at {expected}, as after a restore; {START_AGAIN}")
+                raise Stop(f"partition {partition} here ends at {end}, not at {expected}, as after a restore. {START_AGAIN}")
             if end > expected and not may_be_longer:
                 raise self.explain_foreign_record(partition, expected)
 
+    def check_starts(self) -> None:
+        if list(self.topic.offsets().values()) != self.state.starts:
+            raise Stop(f"retention or trim has removed copied records from the topic here; check its limits. {START_AGAIN}")
+
     def explain_foreign_record(self, partition: int, offset: int) -> Stop:
         problem = f"the record at offset {offset} of partition {partition} here is not of this copy"
-        return Stop(f"{problem}: another program has appended, or to_record() has changed; {START_AGAIN}")
+        return Stop(f"{problem}: another program has appended, or to_record() has changed. {START_AGAIN}")
 
     def run(self) -> None:
         """Copy the messages that Kafka had when the program began."""
         state = self.state
+        self.check_starts()
         if state.step is not None:
             self.copy_step(self.kafka.read(state.offsets, state.step))
         total = sum(self.kafka.ends) - sum(state.offsets)
@@ -327,8 +357,11 @@ class Copy:
                 print(f"{1 - left / total:.0%}, {state.copied} records", end="\r", file=sys.stderr)
         state.offsets = list(self.kafka.ends)
         state.save(self.path)
+        self.check_starts()
         self.check_ends(may_be_longer=False)
         report(f"{state.copied} records are copied, and {state.left_out} left out; {state.with_headers} had headers")
+        if state.with_headers > 0:
+            report("a record has its headers only if to_record() puts them into it")
 
     def copy_step(self, messages: Iterable[Message]) -> None:
         state = self.state
@@ -344,8 +377,11 @@ class Copy:
             record = to_record(message)
             if record is None:
                 left_out += 1
+            elif isinstance(record, bytes) and record:
+                key = message.key()
+                batches[(partition if key is None else hash_key(key)) % len(batches)].append((message, record))
             else:
-                batches[choose_partition(message, len(batches))].append(Entry(message, record))
+                raise Stop(f"to_record() must return None, or bytes that are not empty; it did not for {describe(message)}")
         state.step = step
         state.save(self.path)
         for partition, batch in enumerate(batches):
@@ -362,7 +398,7 @@ class Copy:
         """Store the batch at the offset `end`, except for the records that are there already."""
         count = len(batch)
         while batch:
-            records = [entry.record for entry in batch[:count]]
+            records = [record for _, record in batch[:count]]
             try:
                 self.topic.append_batch(records, partition=partition, expect=end, ack="forced", timeout=TIMEOUT_SECONDS)
                 stored = len(records)
@@ -372,7 +408,7 @@ class Copy:
                     continue
                 if error.status == 413:
                     advice = "raise max_frame_bytes or segment_bytes in broker.ini, or let to_record() leave it out"
-                    raise Stop(f"{describe(batch[0].message)} is too large for the broker ({error}); {advice}") from None
+                    raise Stop(f"{describe(batch[0][0])} is too large for the broker ({error}); {advice}") from None
                 if error.status != 409:
                     raise
                 stored = self.compare(partition, end, batch)
@@ -386,7 +422,7 @@ class Copy:
         for record, entry in itertools.zip_longest(records, batch):
             if record is None:
                 break
-            if entry is None or record.data != entry.record:
+            if entry is None or record.data != entry[1]:
                 raise self.explain_foreign_record(partition, record.offset)
             stored += 1
         if stored == 0:
@@ -402,9 +438,12 @@ class Copy:
         newer = sum(1 for _ in self.kafka.read(self.state.offsets, self.kafka.ends))
         if newer > 0:
             raise Stop(
-                f"Kafka has got {newer} records since --last, and they are not copied; stop their producer. "
+                f"Kafka has new records since --last: {newer}, from {format_position(self.state.offsets)} on. "
+                "They are not copied. Stop their producer. "
                 f"If no ported producer has started, set is_closed to false in {self.path}, and repeat --last. "
-                f"Otherwise send these records again with a ported producer; the copy ends at {self.state.format_position()}"
+                "Otherwise send them again with a ported producer; a group that is still on Kafka then gets them twice. "
+                "Check such a group with --group, but without the URL and the state file. "
+                f"Its ported consumer starts at {format_position(self.state.ends)}"
             )
         self.kafka.check_quiet()
 
@@ -440,6 +479,11 @@ def parse_arguments() -> argparse.Namespace:
 
 def main() -> None:
     arguments = parse_arguments()
+    gc.set_threshold(100_000)  # Otherwise Python would search the messages of each step for cycles many times.
+    if arguments.state is not None:
+        if arguments.group is not None and not arguments.state.exists():
+            raise Stop(f"{arguments.state} does not exist; give the state file of the run with --last")
+        lock_state(arguments.state)
     kafka = Kafka(read_settings(arguments.settings), arguments.topic)
     if arguments.state is None:
         kafka.check_quiet()
@@ -458,14 +502,14 @@ def main() -> None:
         copy.close()
     if arguments.group is not None:
         kafka.check_group(arguments.group)
-    print(copy.state.format_position(), flush=True)
+    print(format_position(copy.state.ends), flush=True)
 
 
 if __name__ == "__main__":
     try:
         main()
     except (logbroker.Unavailable, logbroker.OutcomeUnknown) as error:
-        sys.exit(f"from_kafka: {error}; the next run continues, and stores each record once")
+        sys.exit(f"from_kafka: {error}; check the broker and its gateway. The next run continues, and stores each record once")
     except KafkaException as error:
         sys.exit(f"from_kafka: Kafka: {error.args[0].str()}")
     except (Stop, logbroker.Error, OSError) as error:

@@ -7,7 +7,6 @@ kit=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 top=${kit%/tests/*}
 PATH=$build:/usr/bin:$PATH	# Debian's Python has its confluent-kafka
 export PYTHONPATH=$top/client/python:$top/tests/examples PYTHONDONTWRITEBYTECODE=1
-export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:-UsePerfData'
 
 # use_client debian|recent: the recent confluent-kafka is installed once, in the build directory.
 use_client() {
@@ -54,6 +53,29 @@ adapt() {
 	mv adapted.py from_kafka.py
 }
 
+# after_append NUMBER CODE: the program runs this Python code after that append.
+after_append() {
+	adapt "
+def append_batch(*arguments, original=logbroker.Topic.append_batch, numbers=itertools.count(1), **options):
+    original(*arguments, **options)
+    if next(numbers) == $1:
+        $2
+logbroker.Topic.append_batch = append_batch"
+}
+
+# before_reading CODE: the program runs this Python code after it has noted Kafka's ends.
+before_reading() {
+	adapt "
+def run(copy, original=Copy.run):
+    $1
+    original(copy)
+Copy.run = run"
+}
+
+# A line of Python that creates the file "paused", and waits until the test has removed it.
+# shellcheck disable=SC2034 # for the tests
+pause="os.system('touch paused; while [ -e paused ]; do sleep 0.01; done')"
+
 leave_out_empty_values() {
 	adapt 'def to_record(message): return message.value() or None'
 }
@@ -91,18 +113,22 @@ replay_has_the_ledger() {
 for record in logbroker.Topic(sys.argv[1]).read(): print(record.data)' "$url" | client judge "$1"
 }
 
-# kill_copies COUNT: each run is killed in the middle of its work, every third with its broker.
+# kill_copies COUNT: each run is killed in the middle of its work, every third after its broker.
+# On a busy machine, a run could finish first. So it pauses after some appends, each time at another place in a step.
 kill_copies() {
 	local round before
+	cp from_kafka.py whole.py
 	for ((round = 1; round <= $1; round++)); do
+		after_append $((12 + round % 5)) 'time.sleep(600)'
 		before=$(count_records)
 		start_copy
 		await has_records $((before + 1))
 		[ $((round % 3)) -ne 0 ] || kill_broker
-		kill -KILL $copier
-		has_status 137 wait $copier 2>/dev/null
+		{ kill -KILL $copier || :; wait $copier || :; } 2>/dev/null
 		[ $((round % 3)) -ne 0 ] || start_broker
+		cp whole.py from_kafka.py
 	done
+	[ "$(count_records)" -lt $(($(wc -l <ledger) * 9 / 10)) ]
 }
 
 has_lines() {
@@ -128,7 +154,7 @@ move() {
 		leave_out_empty_values
 	fi
 	sed -i 's/partition + "\\t" + offset + "\\t" + new String(record, UTF_8)/HexFormat.of().formatHex(record)/' Worker.java
-	javac -d classes Worker.java "$kit/Ported.java" 2>javac.err
+	javac -J-XX:TieredStopAtLevel=1 -d classes Worker.java "$kit/Ported.java" 2>javac.err
 	client consume billing 700 >billing.kafka
 	client consume audit $(($(wc -l <ledger) - 300)) >audit.kafka
 	adapt 'STEP_BYTES = 30_000'

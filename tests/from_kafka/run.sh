@@ -72,14 +72,11 @@ partitions_are_merged_by_time() {
 	logbroker consume orders | cmp - <(seq 2800)
 }
 
-# after_append NUMBER CODE: the program runs this Python code after that append.
-after_append() {
-	adapt "
-def append_batch(*arguments, original=logbroker.Topic.append_batch, numbers=itertools.count(1), **options):
-    original(*arguments, **options)
-    if next(numbers) == $1:
-        $2
-logbroker.Topic.append_batch = append_batch"
+the_position_is_printed_only_when_the_records_are_on_the_disk() {
+	begin 30 'flush_interval = off'
+	leave_out_empty_values
+	copy --last >position 2>copy.err
+	logbroker status -o json | jq -e '[.partitions[].unsynced_bytes] | add == 0' >/dev/null
 }
 
 # die_after_append NUMBER: leaves a step partly stored.
@@ -140,6 +137,10 @@ a_changed_topic_here_is_refused() {
 	rm -r data
 	start_broker
 	stops_with 'partition 0 here ends at 0' copy
+	rm orders.state
+	copy 2>copy.err
+	logbroker trim --all --apply orders >trim.err 2>&1
+	stops_with 'has removed copied records' copy --last
 	stop_broker
 	topics=${topics/orders = 4/orders = 5} start_broker
 	stops_with 'had 4 partitions, and now has 5' copy
@@ -149,6 +150,11 @@ the_state_file_of_another_copy_is_refused() {
 	begin 0
 	mock topic clicks 3
 	copy 2>copy.err
+	cp orders.state saved
+	jq '.offsets[0] = 1' saved >orders.state
+	stops_with 'shorter than the copy' copy
+	mv saved orders.state
+	url=${url#http://} stops_with 'http://' copy
 	KAFKA_TOPIC=clicks stops_with 'belongs to a copy of orders .* not of clicks' copy
 	url=${url%orders}other stops_with 'into orders, not of .* into other' copy
 	mkdir second
@@ -165,12 +171,12 @@ a_killed_broker_stops_the_run() {
 	begin 300
 	leave_out_empty_values
 	cp from_kafka.py whole.py
-	after_append 1 "os.system('touch appended; until [ -e killed ]; do sleep 0.01; done')"
+	after_append 1 "$pause"
 	adapt 'TIMEOUT_SECONDS = 3'
-	stops_with 'the next run continues' copy &
-	await test -e appended
+	stops_with 'The next run continues' copy &
+	await test -e paused
 	kill_broker
-	touch killed
+	rm paused
 	wait $!
 	start_broker
 	mv whole.py from_kafka.py
@@ -183,20 +189,15 @@ a_lost_kafka_stops_the_run() {
 	begin 300
 	leave_out_empty_values
 	cp from_kafka.py whole.py
-	adapt "
-def make_state(*arguments, original=Copy.make_state):
-    global TIMEOUT_SECONDS
-    os.system('touch surveyed; until [ -e killed ]; do sleep 0.01; done')
-    TIMEOUT_SECONDS = 1
-    return original(*arguments)
-Copy.make_state = make_state"
+	before_reading "$pause; globals().update(TIMEOUT_SECONDS=1)"
 	stops_with 'Kafka has sent nothing' copy &
-	await test -e surveyed
+	await test -e paused
 	mock down 1
-	touch killed
+	rm paused
 	wait $!
 	adapt 'CONNECT_SECONDS = 1'
-	stops_with 'Kafka: ' copy
+	stops_with 'cannot reach Kafka.*last error: ' copy
+	[ "$(wc -l <stop.err)" -eq 1 ]
 	mock up 1
 	mv whole.py from_kafka.py
 	copy 2>copy.err
@@ -208,6 +209,7 @@ a_producer_during_the_last_run_prevents_a_position() {
 	client send <<<'{"partition": 0, "value": "a"}'
 	cp from_kafka.py whole.py
 	after_append 1 "os.system('echo b | kcat -P -b $kafka_servers -t orders -p 1')"
+	stops_with 'does not exist' copy --group billing
 	stops_with 'a producer still writes' copy --last
 	mv whole.py from_kafka.py
 	stops_with 'no position yet' copy --group billing
@@ -220,11 +222,13 @@ a_forgotten_producer_is_noticed() {
 	client send <<<'{"partition": 0, "value": "a"}'
 	copy --last >position 2>copy.err
 	echo ported | logbroker produce orders
+	stop_broker
+	topics=${topics/orders = 4/orders = 5} start_broker
 	copy | cmp - position
 	write_to_kafka 7 >/dev/null
 	client consume billing 100 >/dev/null
 	for option in '' --last --group=billing; do
-		stops_with "Kafka has got 7 records since --last.* ends at $(<position)" copy $option
+		stops_with "new records since --last: 7, from 0:1,1:0,2:0 on.* starts at $(<position)" copy $option
 	done
 	[ "$(count_records)" -eq 2 ]
 }
@@ -240,8 +244,17 @@ a_log_start_after_the_copy_stops_it() {
 	begin 0
 	fill_partition_0
 	copy 2>copy.err
-	[ "$(count_records)" -gt 0 ] && [ "$(count_records)" -lt 8 ]
+	[ "$(count_records)" -gt 0 ]
+	[ "$(count_records)" -lt 8 ]
+	client send <<<'{"partition": 0, "value": "a"}'
+	cp from_kafka.py whole.py
+	before_reading "$pause"
+	stops_with 'Kafka: .*out of range' copy &
+	await test -e paused
 	fill_partition_0
+	rm paused
+	wait $!
+	mv whole.py from_kafka.py
 	stops_with 'Kafka has removed the offsets 8 to .* of partition 0.*retention' copy
 }
 
@@ -250,6 +263,8 @@ an_empty_value_stops_the_copy() {
 	client send <<<"{\"partition\": 1, \"value\": \"a\"}
 		{\"partition\": 1, \"value\": $1}"
 	stops_with "offset 1 of Kafka's partition 1 has an empty or null value.*return None.*envelope" copy
+	adapt 'def to_record(message): return "text"'
+	stops_with 'must return None, or bytes' copy
 	leave_out_empty_values
 	copy 2>copy.err
 	grep -q '1 records are copied, and 1 left out' copy.err
@@ -268,11 +283,11 @@ a_large_record_names_the_setting() {
 a_second_copy_is_refused() {
 	begin 30
 	leave_out_empty_values
-	after_append 1 "os.system('touch appended; until [ -e refused ]; do sleep 0.01; done')"
+	after_append 1 "$pause"
 	start_copy
-	await test -e appended
+	await test -e paused
 	stops_with 'another copy is running' copy
-	touch refused
+	rm paused
 	wait $copier
 	replay_has_the_ledger plain
 }
@@ -297,7 +312,7 @@ a_settings_file_is_read_as_editors_save_it() {
 	printf 'bootstrap.servers=%s\nsasl.password: secret\n' "$kafka_servers" >kafka.conf
 	stops_with 'kafka.conf:2: expected KEY=VALUE$' copy
 	printf 'bootstrap.servers=%s\nsasl.pasword=secret\n' "$kafka_servers" >kafka.conf
-	stops_with '"sasl.pasword"$' copy
+	stops_with '"sasl.pasword"; ' copy
 	iconv -t UTF-16 <<<"bootstrap.servers=$kafka_servers" >kafka.conf
 	stops_with 'UTF-8' copy
 	: >kafka.conf
@@ -316,6 +331,7 @@ check the_printed_steps_move_two_groups envelope 3
 check the_envelope_keeps_headers_times_and_tombstones
 check keys_go_where_the_tool_sends_them_and_others_keep_their_partition
 check partitions_are_merged_by_time
+check the_position_is_printed_only_when_the_records_are_on_the_disk
 check a_killed_run_is_continued written
 check a_killed_run_is_continued durable
 check a_foreign_record_in_an_open_step_is_found 0

@@ -43,6 +43,18 @@ two_groups_move() {
 	echo "kafka: from_kafka: $1 client, $2: $(wc -l <ledger) records, each once and in order, through $3 kills"
 }
 
+# The ranges end with markers, so the first message after them is a new record.
+copy_while_kafka_gets_records() {
+	cp from_kafka.py whole.py
+	before_reading "$pause"
+	start_copy
+	await test -e paused
+	write_to_kafka 500 >>ledger
+	rm paused
+	wait "$copier"
+	mv whole.py from_kafka.py
+}
+
 an_open_transaction_prevents_a_position() {
 	begin "$1"
 	leave_out_empty_values
@@ -50,12 +62,14 @@ an_open_transaction_prevents_a_position() {
 	send_history open 100 >committed &
 	await test -e open
 	stops_with 'has an open transaction' copy --last
+	stops_with 'has an open transaction' python3 from_kafka.py -F kafka.conf --group billing orders
 	replay_has_the_ledger plain
 	rm open
 	wait $!
 	cat committed >>ledger
 	double_partitions
 	write_to_kafka 1000 >>ledger
+	copy_while_kafka_gets_records
 	await copy --last >position 2>copy.err	# Kafka writes the last markers a moment after its answer
 	replay_has_the_ledger plain
 	send_history open 100 >/dev/null &
