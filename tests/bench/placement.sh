@@ -145,6 +145,13 @@ row_local_bulk() {
 	done
 }
 
+# Two workers are faster with these loads.
+row_local_batches() {
+	compare_rates '100 B x 100, forced, 64 producers on 64 partitions, 1 in flight each' '' \
+	    'fresh 64 warmed produce forced 64 1 100 100'
+	compare_rates 'POST of 100 B x 500 with keys, written, 64 partitions, 1 connection' '' 'with_gateway 64 raw http-pairs 0'
+}
+
 # A new connection may move once, to the worker of its first request.
 row_local_roaming() {
 	compare_rates '100 B x 1, written, 32 connections, each request to a random partition of 64' '>=0.8x' \
