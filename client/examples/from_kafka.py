@@ -480,16 +480,17 @@ def parse_arguments() -> argparse.Namespace:
 def main() -> None:
     arguments = parse_arguments()
     gc.set_threshold(100_000)  # Otherwise Python would search the messages of each step for cycles many times.
-    if arguments.state is not None:
-        if arguments.group is not None and not arguments.state.exists():
-            raise Stop(f"{arguments.state} does not exist; give the state file of the run with --last")
-        lock_state(arguments.state)
-    kafka = Kafka(read_settings(arguments.settings), arguments.topic)
+    settings = read_settings(arguments.settings)
     if arguments.state is None:
+        kafka = Kafka(settings, arguments.topic)
         kafka.check_quiet()
         kafka.check_group(arguments.group)
         report(f"the group {arguments.group} has finished on Kafka")
         return
+    if arguments.group is not None and not arguments.state.exists():
+        raise Stop(f"{arguments.state} does not exist; give the state file of the run with --last")
+    lock_state(arguments.state)
+    kafka = Kafka(settings, arguments.topic)
     copy = Copy(kafka, arguments.url, arguments.state)
     if copy.state.is_closed:
         copy.check_no_newer_messages()

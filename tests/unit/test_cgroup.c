@@ -235,7 +235,8 @@ static const struct {
 	int workers, allowed;
 	const char *homes, *printed;
 } placements[] = {
-	{ 8, 65536, "[topics]\nt = 64\n", 1, 8, "0", "1 started: each topic lives in one worker; 8 allowed: one for each processor\n" },
+	{ 8, 65536, "[topics]\nt = 64\n", 1, 8, "0",
+	    "1 started: each topic lives in one worker; 8 allowed: one for each processor\n" },
 	{ 8, 65536, "[topics]\nt = 1\n", 1, 1, "0", "1 started: there are no more partitions\n" },
 	{ 8, 65536, "[broker]\nworkers = 8\n[topics]\nt = 64\n", 8, 8, "-", "t = 64 ; broker.ini:4\n" },
 	{ 8, 65536, FOUR_TOPICS, 4, 8, "0213", "orders = 16 ; broker.ini:4, in worker 1\n" },

@@ -158,15 +158,16 @@ START_TEST(independent_requests_wait_hardly_longer)
 		const struct load load = { .flush_us = flushes_us[_i], .period_us = periods_us[i / 2], .is_random = i % 2 == 1 };
 		int64_t least_us = simulate(&load, false).median_wait_us, wait_us = simulate(&load, true).median_wait_us;
 
-		ck_assert_msg(wait_us <= least_us + least_us / 25 + STEP_US, "load %zu: %lld us instead of %lld", i, (long long)wait_us,
-		    (long long)least_us);
+		ck_assert_msg(wait_us <= least_us + least_us / 25 + STEP_US, "load %zu: %lld us instead of %lld", i,
+		    (long long)wait_us, (long long)least_us);
 	}
 }
 END_TEST
 
 START_TEST(a_producer_that_is_left_alone_never_waits)
 {
-	const struct load load = { .flush_us = 1000, .producers = 8, .trip_us = 100, .gap_us = 30, .leaves_us = COUNTED_FROM_US / 2 };
+	const struct load load = { .flush_us = 1000, .producers = 8, .trip_us = 100, .gap_us = 30,
+		.leaves_us = COUNTED_FROM_US / 2 };
 	struct outcome outcome = simulate(&load, true);
 
 	ck_assert_int_gt(outcome.frames, 1000);
@@ -196,7 +197,8 @@ START_TEST(a_wait_ends_after_a_pause_or_at_its_limit)
 {
 	static const int64_t ms = 1000000;
 	static const struct { int64_t flush_ns, request_ns, until_ns; } waits[] = {
-		{ ms / 10, ms, ms + GATHER_PAUSE_NS }, { ms, ms, ms + ms / 2 }, { ms, 19 * ms / 10, 2 * ms }, { 100 * ms, 0, 2 * ms },
+		{ ms / 10, ms, ms + GATHER_PAUSE_NS }, { ms, ms, ms + ms / 2 },
+		{ ms, 19 * ms / 10, 2 * ms }, { 100 * ms, 0, 2 * ms },
 	};
 
 	for (size_t i = 0; i < sizeof(waits) / sizeof(waits[0]); i++) {

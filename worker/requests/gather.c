@@ -29,8 +29,10 @@ gather_note_frame(struct gather *gather, int64_t now_ns)
 static bool
 has_wait_paid(const struct gather *gather)
 {
+	double gain = (double)gather->wait.requests * (double)gather->flush_ns;
+
 	return gather->wait.requests > 0 &&
-	    (double)gather->wait.requests * (double)gather->flush_ns > (double)(4 * gather->requests + 1) * (double)gather->wait.busy_ns;
+	    gain > (double)(4 * gather->requests + 1) * (double)gather->wait.busy_ns;
 }
 
 static void

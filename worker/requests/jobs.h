@@ -22,7 +22,7 @@ enum {
 };
 
 /*
- * One thread is started at once, so that whoever has jobs can do them; others as jobs need them, at most JOBS_THREADS_MIN.
+ * Starts one thread at once, so that a job can always run. Others start as jobs need them, up to JOBS_THREADS_MIN.
  * Returns NULL with errno.
  */
 struct jobs *jobs_new(void);
