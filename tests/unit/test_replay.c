@@ -444,7 +444,7 @@ START_TEST(a_full_frame_refuses_an_entry_that_the_next_frame_takes)
 	struct journal_entry entry = { "u-0", .continues = true, .end_offset = 1, .bytes = sizeof(records), .records = records };
 
 	journal_close(&journal);
-	ck_assert_int_eq(journal_create(&journal, kit.data_fd, &owner, (int64_t)8 * JOURNAL_MIN_BYTES), 0);
+	ck_assert_int_eq(journal_create(&journal, kit.data_fd, &owner, JOURNAL_MAX_BYTES / 4), 0);
 	while (journal_add(&journal, &entry)) {
 		entry.offset = entry.end_offset++;
 		entry.position += JOURNAL_RECORDS_MAX_BYTES;
