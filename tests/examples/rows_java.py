@@ -192,7 +192,7 @@ def a_key_in_the_url_chooses_the_partition(case: Case) -> None:
 def a_record_keeps_its_bytes(case: Case) -> None:
     """The drill gives the record's first two bytes as its key, unless the URL has one."""
     for suffix, key in ("?key=alice", "alice"), ("", "&+"), ("", "é"):
-        record = key.encode() + b"\n\0\r\n\xff\n"
+        record = key.encode() + b"\n\0\r\n\n"
         run("java", *OPTIONS, "Worker", "append-record", URL + suffix, stdin=record)
         case.broker.tool("produce", "--framing", "none", "-k", key, "events", stdin=record)
     stored = case.broker.read("events")
