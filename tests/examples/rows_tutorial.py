@@ -39,12 +39,12 @@ RECIPES = [
     *(Display("logbroker-operations.7", text) for text in ("send_mail", "User=mailer")),
     Display(LIBRARIES, "expect=end"),
 ]
+RELAY = ("CREATE TABLE", "User=relay", "LOCK", "min(time)", "UPDATE outbox_ends", "TO relay")
+LOADER = ("template0 shop", "INDEX ON orders", "INDEX ON events", "ADD customer", "User=loader", "$ query=", "loader.prom",
+          "UPDATE orders_position", "TO loader")
 POSTGRES = [
-    *(Display(PAGE, text) for text in ("dbname=shop", "GENERATED", "dbname=store", "dbname=reports", "BEGIN")),
-    *(Display(PAGE, text) for text in ("INDEX ON orders", "INDEX ON events")),
-    *(Display("logbroker-operations.7", text) for text in ("$ query=", "loader.prom", "UPDATE orders_position", "TO loader")),
-    *(Display("logbroker-operations.7", text) for text in ("User=relay", "TO relay", "min(time)", "CREATE TABLE", "LOCK")),
-    Display("logbroker-operations.7", "UPDATE outbox_ends"),
+    *(Display(PAGE, text) for text in ("dbname=store", "dbname=reports", "BEGIN")),
+    *(Display("logbroker-postgres.7", text) for text in RELAY + LOADER),
 ]
 FROM_KAFKA = [Display("logbroker-from-kafka.7", text) for text in ("import logbroker", "def to_record", "get_value", "-m venv")]
 EXEMPT = {
