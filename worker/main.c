@@ -539,6 +539,7 @@ shut_down(struct process *p)
 	if (worker_stopping(worker))
 		retain_save_clock(worker);
 	lane_free_all(worker);
+	stage_free_spares(worker);
 	worker_end_disk_call(worker);
 	event_base_free(p->base);
 	close(event_get_fd(&p->gathering.timer));

@@ -173,6 +173,7 @@ lanekit_end(void)
 	ck_assert_uint_eq(waiting_count + ran_count, 0);
 	ck_assert_int_eq(outstanding, 0);
 	free(lane.staged);
+	stage_free_spares(&worker);
 	logkit_end(&kit);
 }
 

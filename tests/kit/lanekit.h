@@ -6,7 +6,7 @@
 #define TESTS_LANEKIT_H
 
 #include "tests/kit/logkit.h"
-#include "worker/requests/lane.h"
+#include "worker/requests/stage.h"
 
 enum { PAYLOAD_BYTES = 100, RECORD_BYTES = 8 + PAYLOAD_BYTES, SEGMENT_BYTES = 20 * RECORD_BYTES };
 enum { JOBS_MAX = 16, CONNS = 6, MIB = 1024 * 1024 };

@@ -34,7 +34,8 @@ suites += %D%/test_history
 %C%_test_roll_LDFLAGS = $(logkit_ldflags) -Wl,--wrap=calloc
 %C%_test_failed_LDFLAGS = $(logkit_ldflags) -Wl,--wrap=statx
 suites += %D%/test_append
-%C%_test_append_SOURCES = %D%/test_append.c tests/kit/lanekit.h tests/kit/lanekit.c
+%C%_test_append_SOURCES = %D%/test_append.c tests/kit/lanekit.h tests/kit/lanekit.c \
+	tests/kit/allocations.h tests/kit/allocations.c
 suites += %D%/test_journaling
 %C%_test_journaling_SOURCES = %D%/test_journaling.c tests/kit/lanekit.h tests/kit/lanekit.c
 suites += %D%/test_gather

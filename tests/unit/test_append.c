@@ -3,11 +3,13 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "tests/kit/allocations.h"
 #include "tests/kit/lanekit.h"
 #include "tests/kit/unit.h"
 #include "worker/requests/drain.h"
 #include "worker/requests/flush.h"
 #include "worker/requests/produce.h"
+#include "worker/requests/step.h"
 #include "worker/storage/partition_state.h"
 
 enum { LARGE_COUNT = 10000 };
@@ -272,6 +274,51 @@ START_TEST(the_index_is_exact_when_a_roll_divides_the_stage)
 }
 END_TEST
 
+/* The appends cross several index marks. The kit allocates each reply, which a worker takes from a pool. */
+START_TEST(steady_small_appends_allocate_nothing)
+{
+	static const int batch_records[] = { 1, 100 };
+	const int records = batch_records[_i], appends = 400 / records;
+
+	if (!allocations_are_counted()) {
+		unit_skip("a sanitizer has its own allocator");
+		return;
+	}
+	kit.settings.segment_bytes = MIB;
+	kit.settings.index_interval_bytes = 4096;
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	produce(records, CODEC_ACK_WRITTEN);
+	run_all();
+	allocations_fail_at(0);
+	allocations_watch(true);
+	for (int i = 0; i < appends; i++) {
+		offer(records, PAYLOAD_BYTES, CODEC_ACK_WRITTEN);
+		step_woken(&worker);
+	}
+	allocations_watch(false);
+	ck_assert_uint_eq(allocations_count(), appends);
+	ck_assert_ptr_null(lane.staged);
+	run_all();
+	expect_records_in_file(records + 400);
+}
+END_TEST
+
+START_TEST(a_worker_keeps_a_limited_number_of_small_buffers)
+{
+	static struct lane lanes[WORKER_SPARES_MAX + 1];
+	const bool is_small = _i == 0;
+
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	for (int i = 0; i <= WORKER_SPARES_MAX; i++) {
+		lanes[i].worker = &worker;
+		ck_assert_ptr_nonnull(stage_reserve(&lanes[i], is_small ? 16384 : 16385));
+	}
+	for (int i = 0; i <= WORKER_SPARES_MAX; i++)
+		stage_release(&lanes[i]);
+	ck_assert_uint_eq(worker.spare_count, is_small ? WORKER_SPARES_MAX : 0);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -294,5 +341,7 @@ main(void)
 	tcase_add_loop_test(file, the_index_is_exact_for_batches_that_gather_during_an_append, 0, 2);
 	tcase_add_test(file, an_append_does_not_read_the_encoded_lengths_again);
 	tcase_add_loop_test(file, the_index_is_exact_when_a_roll_divides_the_stage, 0, 2);
+	tcase_add_loop_test(file, steady_small_appends_allocate_nothing, 0, 2);
+	tcase_add_loop_test(file, a_worker_keeps_a_limited_number_of_small_buffers, 0, 2);
 	return unit_run(suite);
 }

@@ -9,6 +9,8 @@
 enum {
 	/* The first buffer is small, because thousands of partitions may each stage one record in a turn. */
 	STAGED_FIRST_BYTES = 1024,
+	/* Larger buffers are freed, so an idle worker keeps at most 1 MiB. */
+	STAGED_SPARE_BYTES = 16 * 1024,
 	/* Below this size a buffer grows in larger steps, because each step may copy it. */
 	STAGED_LARGE_BYTES = 1024 * 1024,
 };
@@ -57,9 +59,27 @@ replace_buffer(struct lane *lane, size_t size)
 	return 0;
 }
 
+static void
+take_spare(struct lane *lane)
+{
+	struct spare_buffer spare = lane->worker->spares[--lane->worker->spare_count];
+
+	lane->staged = spare.bytes;
+	lane->staged_capacity = spare.capacity;
+}
+
+static bool
+may_become_spare(const struct lane *lane)
+{
+	return lane->staged != lane->lent && lane->staged_capacity <= STAGED_SPARE_BYTES &&
+	    lane->worker->spare_count < WORKER_SPARES_MAX;
+}
+
 uint8_t *
 stage_reserve(struct lane *lane, size_t size)
 {
+	if (lane->staged == NULL && lane->worker->spare_count > 0)
+		take_spare(lane);
 	if ((lane->staged == lane->lent || lane->staged_capacity - lane->staged_tail < size) && replace_buffer(lane, size) == -1)
 		return NULL;
 	return lane->staged + lane->staged_tail;
@@ -68,11 +88,23 @@ stage_reserve(struct lane *lane, size_t size)
 void
 stage_release(struct lane *lane)
 {
-	if (lane->to_write.first != NULL)
+	struct worker *worker = lane->worker;
+
+	if (lane->staged == NULL || lane->to_write.first != NULL)
 		return;
-	free_unless_lent(lane);
+	if (may_become_spare(lane))
+		worker->spares[worker->spare_count++] = (struct spare_buffer){ lane->staged, lane->staged_capacity };
+	else
+		free_unless_lent(lane);
 	lane->staged = NULL;
 	lane->staged_head = lane->staged_tail = lane->staged_capacity = 0;
+}
+
+void
+stage_free_spares(struct worker *worker)
+{
+	while (worker->spare_count > 0)
+		free(worker->spares[--worker->spare_count].bytes);
 }
 
 const uint8_t *

@@ -25,8 +25,9 @@ uint8_t *stage_reserve(struct lane *lane, size_t size);
 
 /* Adds to the staged bytes of the worker and of the disk, for a batch that pace_admit has let in. */
 void stage_count(struct lane *lane, int64_t bytes);
-/* Frees the buffer if no batch is staged. */
+/* Gives up the buffer if no batch is staged. The worker keeps some small ones as spares for all its partitions. */
 void stage_release(struct lane *lane);
+void stage_free_spares(struct worker *worker);
 
 /*
  * Returns the first `bytes` staged bytes for an append. They stay in place until stage_take_back; batches that arrive

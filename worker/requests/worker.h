@@ -50,6 +50,13 @@ enum worker_state {
 };
 
 enum { WORKER_RECENT_MAX = 256 };	/* bounds the memory of recent appends: at most 32 KiB for each lane */
+enum { WORKER_SPARES_MAX = 64 };	/* one for each partition of a large topic */
+
+/* A small buffer that a stage has released, and that the next stage takes; see stage_release. */
+struct spare_buffer {
+	uint8_t *bytes;
+	size_t capacity;
+};
 
 struct worker {
 	int32_t number;			/* and that of its group */
@@ -94,6 +101,8 @@ struct worker {
 	struct client_list later;	/* producers that wait; see client_resume_all */
 	struct reply *free_replies;
 	size_t free_reply_count;
+	struct spare_buffer spares[WORKER_SPARES_MAX];
+	size_t spare_count;
 	struct lane *woken;		/* see lane_wake */
 	struct lane *recent[WORKER_RECENT_MAX];	/* see fetch_keep_recent */
 	int recent_count;

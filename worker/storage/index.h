@@ -104,12 +104,16 @@ size_t index_count_below(const struct index *index, int64_t offset);
 /* The last mark at or before `offset`, which is not before the first one. The index is not empty. */
 struct index_mark index_nearest(const struct index *index, int64_t offset);
 
+enum { INDEX_DRAFT_FIRST_MARKS = 4 };
+
 /*
  * The marks of the next append, noted while its records are encoded, so that the append need not read them again. Offsets and
  * positions count from the start of that append. A zeroed draft keeps no marks and fits no index.
  */
 struct index_draft {
-	struct index index;
+	struct index_mark first[INDEX_DRAFT_FIRST_MARKS];	/* a small append has no others, so it allocates nothing */
+	size_t first_count;
+	struct index index;	/* the later marks, and the due position */
 	int64_t first_due_position;
 	struct index_mark end;	/* after the noted records; the encoder advances it */
 };
