@@ -632,6 +632,40 @@ START_TEST(A11_a_write_through_the_mapping_torn_at_every_byte)
 }
 END_TEST
 
+static const struct {
+	bool mapped, from_disk;
+	uint8_t length_byte;
+	bool may_be_harmless;
+} cuts[] = {
+	{ true, false, 0, true },
+	{ true, false, 0xff, false },
+	{ true, true, 0, false },
+	{ false, false, 0, false },
+};
+
+START_TEST(a_cut_is_called_harmless_only_where_a_kill_can_cause_it)
+{
+	size_t bytes;
+	uint8_t *content = logkit_batch(RECORD_CRC32C, 0, 5, 64, &bytes);
+	char *lines;
+
+	begin(RECORD_CRC32C, 64 * KIB);
+	logkit_close(&kit);
+	memset(content + 2 * record_bytes(64), cuts[_i].length_byte, 4);
+	put(content, bytes);
+	kit.settings.mapped = cuts[_i].mapped;
+	kit.known.from_disk = cuts[_i].from_disk;
+	logkit_catch_lines();
+	logkit_open(&kit);
+	lines = logkit_caught_lines();
+	ck_assert_ptr_nonnull(strstr(lines, "Records may be lost"));
+	ck_assert_int_eq(strstr(lines, "harmless") != NULL, cuts[_i].may_be_harmless);
+	free(lines);
+	free(content);
+	logkit_end(&kit);
+}
+END_TEST
+
 /* What a power cut makes of pages: the length is there, the rest only up to a byte. Without sums nobody can tell. */
 START_TEST(A11_a_power_cut_at_every_byte)
 {
@@ -888,6 +922,7 @@ add_tests(TCase *tests)
 	tcase_add_test_raise_signal(tests, any_other_bus_error_ends_the_process, SIGBUS);
 	tcase_add_loop_test(tests, an_append_that_fails_while_the_next_stretch_is_made, 0, FORMATS);
 	tcase_add_loop_test(tests, A11_a_write_through_the_mapping_torn_at_every_byte, 0, 4 * FORMATS);
+	tcase_add_loop_test(tests, a_cut_is_called_harmless_only_where_a_kill_can_cause_it, 0, sizeof(cuts) / sizeof(cuts[0]));
 	tcase_add_test(tests, A11_a_power_cut_at_every_byte);
 	tcase_add_test(tests, A11_nothing_comes_back_from_the_dead);
 	tcase_add_loop_test(tests, an_empty_log_whose_first_write_was_interrupted, 0, FORMATS);
