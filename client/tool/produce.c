@@ -218,7 +218,7 @@ take_bad_input(struct produce *produce, const char *input, struct framing_reader
 
 /* What an input of lines has shown so far. */
 struct lines_seen {
-	bool mark, blank;
+	bool mark, blank, skipped;
 	uint8_t first;		/* the first byte of the first line that is not blank, or 0 */
 };
 
@@ -230,13 +230,22 @@ skip_blanks(const struct framing_record *line, size_t at)
 	return at;
 }
 
-static bool
-is_lone_bracket(const struct framing_record *line, size_t at)
+/* Warns if the line has only opening brackets from `at` on, where it is not blank. Indented JSON begins like that. */
+static void
+check_first_line(const char *input, const struct framing_record *line, size_t at)
 {
-	return at < line->size && line->payload[at] == '[' && skip_blanks(line, at + 1) == line->size;
+	for (size_t i = at; i < line->size; i = skip_blanks(line, i + 1))
+		if (line->payload[i] != '[' && line->payload[i] != '{')
+			return;
+	if (line->payload[at] == '[')
+		tool_say("%s: each line of this JSON array becomes a record (split it with jq -c '.[]'); sending it unchanged",
+		    input);
+	else
+		tool_say("%s: each line of this JSON object becomes a record (join the lines with jq -c ., or use --framing none); "
+		    "sending it unchanged", input);
 }
 
-/* Warns once of each: a consumer that parses JSON would stop at a byte order mark, a blank line or a lone [, at every start. */
+/* Warns once of each: a consumer that parses JSON would stop at a byte order mark, a blank line or a bracket, at every start. */
 static void
 check_line(const char *input, const struct framing_record *line, struct lines_seen *seen)
 {
@@ -248,15 +257,36 @@ check_line(const char *input, const struct framing_record *line, struct lines_se
 		    "sending it unchanged", input);
 	seen->mark |= at > 0;
 	at = skip_blanks(line, at);
-	if (line->position == 0 && is_lone_bracket(line, at))
-		tool_say("%s: each line of this JSON array becomes a record (split it with jq -c '.[]'); sending it unchanged",
-		    input);
-	if (at == line->size)
+	if (at == line->size) {
 		seen->blank = true;
-	else if (seen->first == 0)
+	} else if (seen->first == 0) {
 		seen->first = line->payload[at];
+		check_first_line(input, line, at);
+	}
 	if (seen->blank && seen->first == '{' && !had_blank_json)
 		tool_say("%s: a blank line is not JSON (remove such lines with grep '[^[:space:]]'); sending it unchanged", input);
+}
+
+/* A blank line that contains the delimiter, such as a tab, has an empty key. */
+static bool
+is_empty_without_key(const struct options *options, const struct framing_record *line)
+{
+	const char *delimiter = options->key_delimiter;
+
+	if (delimiter == NULL || options->framing != FRAMING_LINES)
+		return false;
+	return skip_blanks(line, signature_bom_bytes(line->payload, line->size)) == line->size &&
+	    memmem(line->payload, line->size, delimiter, strlen(delimiter)) == NULL;
+}
+
+/* The line keeps its number, so that later messages count lines as an editor does. */
+static void
+skip_empty_line(struct produce *produce, const char *input, struct lines_seen *seen)
+{
+	if (!seen->skipped)
+		tool_say("%s: skipping empty lines, because they have no key", input);
+	seen->skipped = true;
+	produce->record_number++;
 }
 
 static void
@@ -269,6 +299,10 @@ send_records(struct produce *produce, const char *input, int fd, struct framing_
 
 		switch (framing_next(reader, &record)) {
 		case FRAMING_RECORD:
+			if (is_empty_without_key(produce->options, &record)) {
+				skip_empty_line(produce, input, &seen);
+				break;
+			}
 			if (record.warning != NULL)
 				tool_say("%s: %s; sending it unchanged", input, record.warning);
 			if (produce->options->framing == FRAMING_LINES)

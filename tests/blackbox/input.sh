@@ -39,6 +39,22 @@ the_totals_count_the_records_after_a_bad_one() {
 	stop_broker
 }
 
+# empty_lines_need_no_key INPUT STORED
+empty_lines_need_no_key() {
+	start_broker
+	printf '%b' "$1" | logbroker produce --key-delim ' ' t 2>produce.err
+	[ "$(<produce.err)" = 'logbroker: standard input: skipping empty lines, because they have no key' ]
+	logbroker consume t | cmp - <(printf '%b' "$2")
+	stop_broker
+}
+
+a_skipped_line_keeps_its_number() {
+	start_broker
+	printf 'k:a\n\nno key\n' | has_status 7 logbroker produce --key-delim : t 2>produce.err
+	grep -q 'record 3 at byte 5 has no key' produce.err
+	stop_broker
+}
+
 # type_into COMMAND...: passes standard input through a terminal.
 type_into() {
 	python3 -c 'import os, subprocess, sys, termios
@@ -78,6 +94,10 @@ check the_totals_count_each_whole_record_read '{%0999g}' lines
 check the_totals_count_each_whole_record_read '{"payload":"%0999g"}' jsonl
 check the_totals_count_each_whole_record_read $'{"payload":"%0999g"}\n{bad}' jsonl --on-bad-record=skip
 check the_totals_count_the_records_after_a_bad_one
+check empty_lines_need_no_key '\nk a\n\nk b\n\n' 'a\nb\n'
+check empty_lines_need_no_key '{"k":1} a\r\n\r\n\t' 'a\r\n'
+check empty_lines_need_no_key 'k \n\n \n' '\n\n'
+check a_skipped_line_keeps_its_number
 check only_a_cut_line_gets_a_warning command lines 4095 4095 0
 if command -v python3 >/dev/null; then
 	check only_a_cut_line_gets_a_warning type_into lines 4094 4094 0

@@ -26,7 +26,7 @@ the_help_has_daily_verbs_before_repairs() {
 	[ "$(xargs <order)" = 'Write produce Watch status Back repair' ]
 }
 
-# warns MARKS BLANKS INPUT [ARRAYS]: the input gives these numbers of warnings, and is stored as it is.
+# warns MARKS BLANKS INPUT [ARRAYS [OBJECTS]]: the input gives these numbers of warnings, and is stored as it is.
 warns() {
 	topics='t = 1' start_broker
 	printf '%b' "$3" >input
@@ -34,6 +34,7 @@ warns() {
 	[ "$(grep -c '^logbroker: input: .* byte order mark' run.err || :)" -eq "$1" ]
 	[ "$(grep -c '^logbroker: input: a blank line' run.err || :)" -eq "$2" ]
 	[ "$(grep -c '^logbroker: input: .* JSON array' run.err || :)" -eq "${4:-0}" ]
+	[ "$(grep -c '^logbroker: input: .* JSON object .*jq -c.*--framing none' run.err || :)" -eq "${5:-0}" ]
 	logbroker consume t | cmp - input
 }
 
@@ -59,4 +60,7 @@ check warns 0 0 '{"a":1}\n {"a":2}\n'
 check warns 0 0 '[\n  [\n    1\n  ]\n]\n[\n]\n' 1
 check warns 1 0 '\xef\xbb\xbf[ \r\n  {"a":1}\r\n]\r\n' 1
 check warns 0 0 '[ info ] text\n[\n'
+check warns 0 0 '\n[ {\n  "a" : 1\n} ]\n' 1
+check warns 0 0 '{\n "order": 7\n}\n{\n "order": 8\n}\n' 0 1
+check warns 1 0 '\xef\xbb\xbf{\r\n "order": 7\r\n}\r\n' 0 1
 finish
