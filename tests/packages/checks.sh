@@ -142,7 +142,8 @@ only_the_broker_is_enabled() {
 # README's commands build this package only where librdkafka-dev is installed.
 # The Markdown manual is whole, because its pages link to each other.
 the_kafka_package_is_optional_and_enables_nothing() {
-	[[ $(dpkg-deb -f logbroker_*.deb Depends Recommends && dpkg -L logbroker | grep -v '/logbroker-kafka\.8\.md$') != *kafka* ]]
+	local documents='/logbroker-kafka\.8\.md$|/logbroker-from-kafka\.7\.|/from_kafka\.py$'
+	[[ $(dpkg-deb -f logbroker_*.deb Depends Recommends && dpkg -L logbroker | grep -vE "$documents") != *kafka* ]]
 	if pkg-config --exists rdkafka; then
 		logbroker-kafka --version
 		getent group logbroker-kafka
