@@ -35,7 +35,7 @@ import logbroker
 
 STEP_BYTES = 8_000_000
 BUFFER_BYTES = 16_000_000  # for the messages that wait for older ones of other partitions
-MESSAGE_BYTES = 300  # the memory of a message without its value
+MESSAGE_BYTES = 300  # the memory of a message without its value; raise it for large keys or headers
 CONNECT_SECONDS = 10
 TIMEOUT_SECONDS = 60  # for Kafka's next message, and for one request to the broker
 START_AGAIN = "A new copy needs a new state file and an empty topic. Do not empty a topic that ported producers have written to"

@@ -100,6 +100,7 @@ placement_keep_whole(struct settings *settings, int64_t descriptor_limit)
 		least = spread;
 	place_small_topics(settings);
 	settings->workers = count_used_workers(settings);
+	/* If the limit is too low even for spread topics, `spread` is negative and below `least`. */
 	settings->lacks_descriptors = count_connections(settings, descriptor_limit) < MIN(least, spread);
 	if (settings->lacks_descriptors)
 		placement_spread(settings);
