@@ -95,6 +95,9 @@ compare_producers() {
 	figure p99_ms ms
 	[ -z "$peer" ] || show redis 'p99, Redis'
 	show_placements p99 "${peer:+redis}" "${peer:+${3:-}}"
+	figure max_ms ms
+	[ -z "$peer" ] || show redis 'longest, Redis'
+	show_placements longest "${peer:+redis}"
 	[[ -z ${2:-} || $peer ]] || echo '  (install redis-server for the comparison with Redis)'
 }
 
