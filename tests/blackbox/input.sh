@@ -55,6 +55,13 @@ a_skipped_line_keeps_its_number() {
 	stop_broker
 }
 
+a_blank_record_of_another_framing_needs_a_key() {
+	start_broker
+	printf '{"payload":"k:a"}\n{"payload":" "}\n' | has_status 7 logbroker produce --framing jsonl --key-delim : t 2>produce.err
+	grep -q 'record 2 .*has no key' produce.err
+	stop_broker
+}
+
 # type_into COMMAND...: passes standard input through a terminal.
 type_into() {
 	python3 -c 'import os, subprocess, sys, termios
@@ -98,6 +105,7 @@ check empty_lines_need_no_key '\nk a\n\nk b\n\n' 'a\nb\n'
 check empty_lines_need_no_key '{"k":1} a\r\n\r\n\t' 'a\r\n'
 check empty_lines_need_no_key 'k \n\n \n' '\n\n'
 check a_skipped_line_keeps_its_number
+check a_blank_record_of_another_framing_needs_a_key
 check only_a_cut_line_gets_a_warning command lines 4095 4095 0
 if command -v python3 >/dev/null; then
 	check only_a_cut_line_gets_a_warning type_into lines 4094 4094 0

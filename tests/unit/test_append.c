@@ -319,6 +319,17 @@ START_TEST(a_worker_keeps_a_limited_number_of_small_buffers)
 }
 END_TEST
 
+START_TEST(a_lent_buffer_does_not_become_a_spare)
+{
+	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
+	ck_assert_ptr_nonnull(stage_reserve(&lane, 1));
+	stage_lend(&lane, 0);
+	stage_release(&lane);
+	ck_assert_uint_eq(worker.spare_count, 0);
+	stage_take_back(&lane);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -343,5 +354,6 @@ main(void)
 	tcase_add_loop_test(file, the_index_is_exact_when_a_roll_divides_the_stage, 0, 2);
 	tcase_add_loop_test(file, steady_small_appends_allocate_nothing, 0, 2);
 	tcase_add_loop_test(file, a_worker_keeps_a_limited_number_of_small_buffers, 0, 2);
+	tcase_add_test(file, a_lent_buffer_does_not_become_a_spare);
 	return unit_run(suite);
 }

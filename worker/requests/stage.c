@@ -68,6 +68,7 @@ take_spare(struct lane *lane)
 	lane->staged_capacity = spare.capacity;
 }
 
+/* The buffer is still lent if a failed append releases the stage. */
 static bool
 may_become_spare(const struct lane *lane)
 {
