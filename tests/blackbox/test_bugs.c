@@ -1238,6 +1238,31 @@ START_TEST(bug_B2_B7_bug_B9_full_disk)
 }
 END_TEST
 
+/* A kill during a mapped append leaves its records without their first length. */
+START_TEST(a_start_after_a_kill_calls_the_cut_of_a_mapped_append_harmless)
+{
+	enum { SIZE = 100 };
+	struct wire_bytes append = { 0 };
+	char path[PATH_BYTES];
+	int fd;
+
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = "write_mode = mapped\nsegment_bytes = 1MiB\n" });
+	fd = session_connect();
+	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 0, SIZE), 0);
+	close(fd);
+	broker_kill(&broker);
+	for (int i = 1; i <= 3; i++)
+		put_stored(&append, true, i, SIZE);
+	memset(append.data, 0, 4);
+	segment_path("t", 0, 0, path);
+	procs_patch_file(path, SIZE + 8, append.data, append.length);
+	close(session_reopen(NULL));
+	ck_assert_int_eq(broker_count_log(&broker, "offset 1 on: found a length of zero. This is harmless if"), 1);
+	wire_bytes_free(&append);
+	session_end();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -1252,6 +1277,7 @@ main(void)
 	tcase_add_test(tc, bug_A8_foreign_entries);
 	tcase_add_loop_test(tc, bug_A13_flipped_byte_in_a_sealed_segment, 0, MODES);
 	tcase_add_loop_test(tc, bug_A19_flipped_bit_that_no_recovery_point_covers, 0, MODES);
+	tcase_add_test(tc, a_start_after_a_kill_calls_the_cut_of_a_mapped_append_harmless);
 	tcase_add_test(tc, bug_A21_last_record_torn_at_a_page_boundary);
 	tcase_add_loop_test(tc, bug_B2_B7_bug_B9_full_disk, 0, MODES);
 	tcase_add_test(tc, bug_B3_failed_barrier);

@@ -633,7 +633,7 @@ START_TEST(A11_a_write_through_the_mapping_torn_at_every_byte)
 END_TEST
 
 static const struct {
-	bool mapped, from_disk;
+	bool mapped, failed;
 	uint8_t length_byte;
 	bool may_be_harmless;
 } cuts[] = {
@@ -654,7 +654,8 @@ START_TEST(a_cut_is_called_harmless_only_where_a_kill_can_cause_it)
 	memset(content + 2 * record_bytes(64), cuts[_i].length_byte, 4);
 	put(content, bytes);
 	kit.settings.mapped = cuts[_i].mapped;
-	kit.known.from_disk = cuts[_i].from_disk;
+	kit.known.from_disk = true;
+	kit.known.failed = cuts[_i].failed;
 	logkit_catch_lines();
 	logkit_open(&kit);
 	lines = logkit_caught_lines();
