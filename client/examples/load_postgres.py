@@ -1,7 +1,7 @@
 """Loads a topic of JSON records into PostgreSQL, each record exactly once.
 
 Copy this program and adapt it. It needs psycopg 3 and the library logbroker.
-See "Load a topic into PostgreSQL" in logbroker-tutorial(7).
+See logbroker-postgres(7).
 """
 
 from __future__ import annotations
@@ -127,7 +127,8 @@ class Tables:
         return self.execute("SELECT 1 FROM {records} UNION ALL SELECT 1 FROM {refused} LIMIT 1").fetchone() is not None
 
     def read_position(self) -> str | None:
-        row = self.execute("SELECT position FROM {position} WHERE topic = %s", self.topic).fetchone()
+        with self.db.transaction():  # Above READ COMMITTED, a table looks empty if a migration rewrites it meanwhile.
+            row = self.execute("SELECT position FROM {position} WHERE topic = %s", self.topic).fetchone()
         if row is None:
             sys.exit(f"the position of {self.topic} was deleted; restore it")
         position: str | None = row[0]
@@ -229,7 +230,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("url", help="the topic, such as http://localhost:9094/topics/orders")
     parser.add_argument("database", help="such as dbname=shop or postgresql://user@host/shop; put a password into ~/.pgpass")
-    parser.add_argument("table", help="the first start creates TABLE, TABLE_refused and TABLE_position")
+    parser.add_argument("table", help="TABLE or SCHEMA.TABLE; the first start creates TABLE, TABLE_refused and TABLE_position")
     parser.add_argument("--until", metavar="TIME", help='exit after the records up to this time, such as "now"')
     arguments = parser.parse_args()
     try:

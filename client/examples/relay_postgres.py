@@ -1,7 +1,7 @@
 """Moves the rows of an outbox table in PostgreSQL into a topic. Each committed row becomes exactly one record.
 
-Copy this program and adapt it. It needs psycopg 3, the library logbroker, and a topic with visibility = durable.
-See "Send events from PostgreSQL" in logbroker-tutorial(7).
+Copy this program and adapt it. It needs psycopg 3.1 or later, the library logbroker, and a topic with visibility = durable.
+See logbroker-postgres(7).
 
 For each partition, the database keeps the offset at which the relay expects the log to end. An append succeeds only
 at that offset, and one statement then moves the offset and deletes the rows. So a row that was sent and not deleted is
@@ -51,6 +51,16 @@ CREATE TABLE IF NOT EXISTS {ends} (
 );
 """
 
+INSPECT = """
+SELECT
+    relnamespace::regnamespace::text,
+    (SELECT min(relnamespace::regnamespace::text) FROM pg_class
+        WHERE relname = used.relname AND oid <> used.oid AND relkind IN ('r', 'p') AND relpersistence <> 't'),
+    relpersistence = 'u',
+    EXISTS (SELECT FROM pg_attribute WHERE attrelid = used.oid AND attname = 'time' AND atttypid = 'timestamp'::regtype)
+FROM pg_class AS used WHERE oid = %(name)s::regclass
+"""
+
 REGISTER = """
 INSERT INTO {ends} (topic, partition, expected_end)
 SELECT %(topic)s, * FROM unnest(%(partitions)s::integer[], %(ends)s::bigint[])
@@ -61,23 +71,26 @@ ON CONFLICT DO NOTHING
 # Ends and rows must be of one moment, and a pooler can change the server between two statements.
 # It always starts at the oldest row, because a row with a lower number can commit later.
 # PostgreSQL writes the record, so no number in data changes.
+# A table that an ORM has created may allow NULL, or have an ID of another type.
 READ = """
 WITH oldest AS (
-    SELECT * FROM {outbox} ORDER BY number LIMIT %(rows)s
+    SELECT number, id::uuid, time, key, data, coalesce(bytes, octet_length(data::text), 0) AS bytes
+    FROM {outbox} ORDER BY number LIMIT %(rows)s
 ), measured AS (
     SELECT *, sum(bytes + octet_length(key)) OVER (ORDER BY number) AS total, min(number) OVER () AS first FROM oldest
 ), batch AS (
-    SELECT number, key, concat(
+    SELECT number, id, key, concat(
         '{{"id":"', id,
         '","time":"', to_char(time AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
         '","key":', to_json(key),
-        ',"data":', data, '}}'
+        ',"data":', coalesce(data::text, 'null'), '}}'
     ) AS record
     FROM measured WHERE total <= %(bytes)s OR number = first
 )
 SELECT
     (SELECT array_agg(expected_end ORDER BY partition) FROM {ends}
         HAVING bool_and(topic = %(topic)s) AND count(*) = max(partition) + 1),
+    min(number) FILTER (WHERE id IS NULL OR key IS NULL),
     array_agg(convert_to(key, 'UTF8') ORDER BY number),
     array_agg(convert_to(record, 'UTF8') ORDER BY number)
 FROM batch
@@ -113,6 +126,11 @@ def find_id(record: bytes) -> str | None:
     return match[1].decode() if match else None
 
 
+def format_ids(ids: list[str | None]) -> str:
+    """Return the text of an array, which psycopg sends faster than a list."""
+    return "{" + ",".join(filter(None, ids)) + "}"
+
+
 def hash_key(key: bytes) -> int:
     """Return the FNV-1a of 32 bits, by which every producer chooses a key's partition."""
     value = 2166136261
@@ -137,6 +155,13 @@ class Outbox:
     def compose(self, statement: LiteralString) -> sql.Composed:
         return sql.SQL(statement).format(**self.names)
 
+    def execute(self, statement: LiteralString, **values: object) -> psycopg.Cursor[Any]:
+        """Run a statement at READ COMMITTED. At a higher level, a table looks empty if a migration rewrites it meanwhile."""
+        cursor = psycopg.ClientCursor(self.db)  # It sends both statements in one message, which is one transaction.
+        cursor.execute(self.compose("SET TRANSACTION ISOLATION LEVEL READ COMMITTED; " + statement), values)
+        cursor.nextset()
+        return cursor
+
     def create_tables(self) -> None:
         """Ask first, because even IF NOT EXISTS needs the right to create tables."""
         name = self.names["ends"].as_string(self.db)
@@ -144,29 +169,49 @@ class Outbox:
             self.db.execute(self.compose(SCHEMA))
             report(f"first start with the tables {self.table} and {self.table}_ends")
 
+    def warn_about_table(self) -> None:
+        """Report likely mistakes. Each can also be intended, such as an outbox in the schema of each tenant."""
+        [(schema, other_schema, is_unlogged, lacks_zone)] = self.execute(INSPECT, name=self.names["outbox"].as_string(self.db))
+        if other_schema and "." not in self.table:
+            report(f"warning: using {schema}.{self.table}, but {other_schema}.{self.table} also exists; name one as SCHEMA.TABLE")
+        if is_unlogged:
+            report(f"warning: {self.table} is unlogged, so a crash of PostgreSQL loses its rows; use ALTER TABLE with SET LOGGED")
+        if lacks_zone:
+            report(f"warning: {self.table}.time has no time zone, so the records' times can be hours off; use timestamptz")
+
+    def has_ends(self) -> bool:
+        return self.execute("SELECT FROM {ends} LIMIT 1").rowcount > 0
+
+    def has_rows(self) -> bool:
+        return self.execute("SELECT FROM {outbox} LIMIT 1").rowcount > 0
+
+    def delete(self, ids: list[str | None]) -> None:
+        """Delete the rows of these records, without moving an expected end."""
+        self.execute("DELETE FROM {outbox} WHERE id = ANY (%(ids)s::uuid[])", ids=format_ids(ids))
+        if self.execute("SELECT FROM {outbox} WHERE id = ANY (%(ids)s::uuid[])", ids=format_ids(ids)).rowcount > 0:
+            raise ValueError(f"DELETE has left rows in {self.table} that were sent; check its row security and triggers")
+
     def register(self, ends: dict[int, int]) -> None:
-        """Store the topic's name and ends, if this is the first start."""
-        values = {"topic": self.topic, "partitions": list(ends), "ends": list(ends.values())}
-        self.db.execute(self.compose(REGISTER), values)
+        """Store the topic's name and ends, unless another copy was first."""
+        self.execute(REGISTER, topic=self.topic, partitions=list(ends), ends=list(ends.values()))
 
     def read(self, limit: int) -> tuple[list[int], list[tuple[bytes, bytes]]]:
         """Return the expected end of each partition, and the keys and records of at most `limit` rows."""
         values = {"topic": self.topic, "rows": limit, "bytes": BATCH_BYTES}
-        [(ends, keys, records)] = self.db.execute(self.compose(READ), values, binary=True)
+        # Any isolation level is safe here, because nothing is sent if a table looks empty. The binary format is faster.
+        [(ends, bad_number, keys, records)] = self.db.execute(self.compose(READ), values, binary=True)
         if ends is None:
-            raise ValueError(f"{self.table}_ends does not list the partitions of the topic {self.topic}; check the URL")
+            advice = "check the URL, or start again if a migration has just changed that table"
+            raise ValueError(f"{self.table}_ends does not list the partitions of the topic {self.topic}; {advice}")
+        if bad_number is not None:
+            raise ValueError(f"the row of {self.table} with the number {bad_number} has no id or no key; set both, or delete it")
         return ends, list(zip(keys or [], records or []))
 
     def advance(self, partition: int, end: int, ids: list[str | None]) -> None:
         """Move the expected end past these records, and delete their rows. Do nothing if it is no longer `end`."""
         if not ids:
             return
-        array = "{" + ",".join(filter(None, ids)) + "}"  # This is faster than a list.
-        values = {"partition": partition, "end": end, "count": len(ids), "ids": array}
-        try:
-            has_kept = self.db.execute(self.compose(ADVANCE), values).fetchone() == (True,)
-        except errors.SerializationFailure:
-            return  # Another copy was first. PostgreSQL reports it like this above the level READ COMMITTED.
+        has_kept = self.execute(ADVANCE, partition=partition, end=end, count=len(ids), ids=format_ids(ids)).fetchone() == (True,)
         if has_kept:
             advice = "unless another session has just deleted them, check its row security and triggers"
             raise ValueError(f"DELETE has left rows in {self.table} that were sent; {advice}")
@@ -200,14 +245,25 @@ class Relay:
     def check_log(self) -> None:
         """Compare every partition with its expected end, so that a start reports a restored broker at once."""
         log_ends = self.topic.offsets("now", timeout=TIMEOUT_SECONDS)
-        self.outbox.register(log_ends)
+        if not self.outbox.has_ends():
+            self.delete_sent_rows(log_ends)
+            self.outbox.register(log_ends)
         ends, _ = self.outbox.read(limit=0)
         if len(log_ends) > len(ends):
             problem = f"the topic has {len(log_ends)} partitions, but the relay keeps using {len(ends)}"
-            report(f'{problem}; see "Operate a relay" in logbroker-operations(7)')
+            report(f'{problem}; see "Operate a relay" in logbroker-postgres(7)')
         for partition, end in enumerate(ends):
             if log_ends.get(partition) != end:
                 self.outbox.advance(partition, end, self.read_ids(partition, end))
+
+    def delete_sent_rows(self, log_ends: dict[int, int]) -> None:
+        """Recover from a migration that has dropped the expected ends. Only a partition's last batch can still have rows."""
+        if not self.outbox.has_rows():
+            return
+        log_starts = self.topic.offsets(timeout=TIMEOUT_SECONDS)
+        for partition, end in log_ends.items():
+            first = max(log_starts[partition], end - BATCH_ROWS)
+            self.outbox.delete(self.read_ids(partition, first)[: end - first])
 
     def run_round(self) -> bool:
         """Send the oldest rows. Return False if nothing has moved."""
@@ -251,7 +307,7 @@ class Relay:
                 problem = f"starts at offset {log_start}, after the expected end {end}, so it is unknown which rows were sent"
             else:
                 raise
-            raise ValueError(f'partition {partition} {problem}; see "Repair a relay" in logbroker-operations(7)') from None
+            raise ValueError(f'partition {partition} {problem}; see "Repair a relay" in logbroker-postgres(7)') from None
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -274,6 +330,7 @@ def main() -> None:
     with psycopg.connect(arguments.database, autocommit=True, prepare_threshold=None, client_encoding="UTF8") as db:
         outbox = Outbox(db, arguments.table, topic=arguments.url.rstrip("/").rpartition("/")[2])
         outbox.create_tables()
+        outbox.warn_about_table()
         relay = Relay(topic, outbox)
         signal.signal(signal.SIGTERM, relay.stop)
         signal.signal(signal.SIGINT, relay.stop)
@@ -284,6 +341,6 @@ if __name__ == "__main__":
     try:
         main()
     except (errors.UndefinedTable, errors.UndefinedColumn) as error:
-        sys.exit(f'relay_postgres: {error.diag.message_primary}; "Operate a relay" in logbroker-operations(7) has the tables')
+        sys.exit(f'relay_postgres: {error.diag.message_primary}; "Operate a relay" in logbroker-postgres(7) has the tables')
     except (logbroker.Error, psycopg.Error, ValueError) as error:
         sys.exit(f"relay_postgres: {error}")

@@ -1,7 +1,8 @@
 #!/bin/bash
-# Four writers, two relays and two loaders under kills and freezes. Start it in the build directory.
+# Four writers, two relays and two loaders under kills, freezes and migrations. Start it in the build directory.
 #
-#   campaign.sh ROUNDS   a round kills and freezes a writer, each relay, each loader, the broker and PostgreSQL
+#   campaign.sh ROUNDS   a round kills and freezes a writer, each relay, each loader, the broker and PostgreSQL;
+#                        under each relay, it also rewrites the outbox and drops outbox_ends
 #
 # shellcheck disable=SC2317 # check calls the functions
 # shellcheck source=tests/postgres/kit.sh
@@ -9,12 +10,13 @@
 log_keys='visibility = durable'
 declare -A pids=()
 
-# keep_running NAME...: as a service manager would. The second relay and the second loader use the pooler.
+# keep_running NAME...: as a service manager would. The first relay and the first loader default to REPEATABLE READ.
+# The second ones default to READ COMMITTED, and use the pooler.
 keep_running() {
 	local name database
 	for name; do
 		[[ -z ${pids[$name]:-} || ! -e /proc/${pids[$name]} ]] || continue
-		database=
+		database='postgresql://?options=-cdefault_transaction_isolation%3Drepeatable%5C%20read'
 		[[ $name != *1 ]] || database=$pooled
 		case $name in
 		writer*) /usr/bin/python3 "$here/writer.py" 2>>writers.log & ;;
@@ -57,6 +59,29 @@ disturb() {
 	esac
 }
 
+deleters="pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'DELETE'"
+
+is_blocked_or_idle() {
+	keep_running "$1"
+	gives t "SELECT EXISTS (SELECT FROM $deleters) OR NOT EXISTS (SELECT FROM outbox)"
+}
+
+# A blocked relay has a lock on that table. Ending its session leaves the sent rows in the outbox.
+drop_ends() {
+	sql "SELECT pg_terminate_backend(pid) FROM $deleters; SET lock_timeout = '1s'; DROP TABLE IF EXISTS outbox_ends" >/dev/null
+}
+
+# migrate rewrite|drop COPY: while this relay is between its append and its DELETE. The other one could hide a mistake.
+migrate() {
+	disturb 0 kill relay$((1 - $2))
+	begin_migration 'LOCK outbox IN SHARE MODE'
+	await is_blocked_or_idle "relay$2"
+	case $1 in
+	rewrite) commit_migration "ALTER TABLE outbox ALTER key TYPE text USING key || ''" ;;
+	drop) await drop_ends && commit_migration '' ;;
+	esac
+}
+
 # The writers' sessions must have ended, because one may still commit.
 has_drained() {
 	keep_running relay{0,1}
@@ -64,7 +89,7 @@ has_drained() {
 }
 
 run_campaign() {
-	local round how victim
+	local round how victim copy
 	start_pooler
 	sql 'CREATE TABLE counters AS SELECT key::text, 0 AS n FROM generate_series(1, 40) AS key'
 	await slowly has_tables
@@ -74,6 +99,12 @@ run_campaign() {
 			for victim in writer$((round % 4)) relay{0,1} loader{0,1} broker postgres; do
 				sleep "0.$((RANDOM % 3))$RANDOM"
 				disturb $round $how "$victim"
+				await slowly has_moved_from "$(sql 'SELECT position FROM orders_position')"
+			done
+		done
+		for how in rewrite drop; do
+			for copy in 0 1; do
+				migrate $how $copy
 				await slowly has_moved_from "$(sql 'SELECT position FROM orders_position')"
 			done
 		done
@@ -98,7 +129,8 @@ each_event_is_logged_and_loaded_once_and_in_order() {
 	cmp committed logged
 	cmp committed loaded
 	if grep Traceback relay.err loader.err; then return 1; fi
-	echo "| $(($1 * 14)) kills and freezes, $(wc -l <committed) events, $(grep -c 'may be stored' relay.err) unknown outcomes"
+	echo "| $(($1 * 14)) kills and freezes, $(($1 * 4)) migrations, $(wc -l <committed) events," \
+	    "$(grep -c 'may be stored' relay.err) unknown outcomes"
 }
 
 without_expect_events_are_doubled() {

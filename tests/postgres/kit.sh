@@ -8,6 +8,7 @@ set -u
 export PYTHONPATH=$top/client/python:$top/client/examples PYTHONDONTWRITEBYTECODE=1
 program=$top/client/examples/load_postgres.py
 relay_program=$top/client/examples/relay_postgres.py
+manual=logbroker-postgres.7
 partitions=4
 more_topics=$'orders = 4\nother = 1'
 
@@ -64,13 +65,42 @@ gives() {
 	[ "$(sql "$2" 2>/dev/null)" = "$1" ]
 }
 
-# print_commands TEXT PAGE
+# print_commands TEXT [PAGE]
 print_commands() {
-	print_example "$@" | sed "s/^\$ //; s/\\\\(aq/'/g; s/127.0.0.1:9194/$gateway/; s,python3 ,/usr/bin/python3 $top/,"
+	print_example "$1" "${2:-$manual}" |
+	    sed "s/^\$ //; s/\\\\(aq/'/g; s/127.0.0.1:9194/$gateway/; s,python3 ,/usr/bin/python3 $top/,"
 }
 
 type_commands() {
 	print_commands "$@" | bash -e
+}
+
+# start_service USER: runs the command of the manual's unit as that role.
+start_service() {
+	local command
+	command=$(print_example "User=$1" $manual | sed -n '/^ExecStart=/{N;s///;p}' |
+	    sed "s,/opt,$top/client/examples,; s/localhost:[0-9]*/$gateway/; s/dbname=[a-z]*/dbname=$PGDATABASE/")
+	PGUSER=$1 bash -c "exec /usr/bin/$command" 2>"$1.err" &
+}
+
+set_isolation() {
+	sql "ALTER DATABASE $PGDATABASE SET default_transaction_isolation = '$1'"
+}
+
+# begin_migration STATEMENT: returns when the statement has run, or waits for a lock. Its transaction stays open.
+begin_migration() {
+	exec {migration_input}> >(PGAPPNAME=migration psql -q -v ON_ERROR_STOP=1)
+	migration=$!
+	echo "BEGIN \; $1;" >&"$migration_input"
+	await gives 1 "SELECT count(*) FROM pg_stat_activity
+	    WHERE application_name = 'migration' AND (state = 'idle in transaction' OR wait_event_type = 'Lock')"
+}
+
+# commit_migration LAST_STATEMENT
+commit_migration() {
+	echo "$1; COMMIT; \q" >&"$migration_input"
+	exec {migration_input}>&-
+	wait "$migration"
 }
 
 # hold_lock STATEMENT
@@ -83,8 +113,9 @@ release_lock() {
 	gives t "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'holder'"
 }
 
+# await_blocked SESSIONS [PATTERN]
 await_blocked() {
-	await slowly gives "$1" "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'UPDATE'"
+	await slowly gives "$1" "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '${2:-UPDATE}'"
 }
 
 kill_postgres() {
@@ -101,9 +132,9 @@ start_relay() {
 	relay=$!
 }
 
-# type_sql TEXT PAGE: runs the manual's statements that contain TEXT.
+# type_sql TEXT [PAGE]: runs the manual's statements that contain TEXT.
 type_sql() {
-	print_example "$@" | sed "s/\\\\(aq/'/g" | psql -qAt -v ON_ERROR_STOP=1
+	print_example "$1" "${2:-$manual}" | sed "s/\\\\(aq/'/g" | psql -qAt -v ON_ERROR_STOP=1
 }
 
 # overlap_first_starts START: calls START twice. A lock on the catalog stops both before either has created a table.

@@ -7,7 +7,6 @@
 # shellcheck source=tests/kit/skip.sh
 . "$top/tests/kit/skip.sh"
 log_keys='visibility = durable'
-operations=logbroker-operations.7
 
 # insert FIRST LAST [KEY]: the data is the number. Without KEY, the rows take turns among seven keys. The key 1 has partition 0.
 insert() {
@@ -40,10 +39,11 @@ relay_all() {
 }
 
 relay_fails_with() {
+	await test ! -e "/proc/$relay"
 	fails_with "$relay" relay.err "$1"
 }
 
-# Returns when a relay has appended its first batch, and has stopped itself before it deletes the rows.
+# Returns when a relay has appended its first batch, and has stopped itself before it deletes the rows. See also $PAUSE_BEFORE.
 start_paused_relay() {
 	relay_program=$here/paused_relay.py start_relay
 	await grep -q '^State:.T' "/proc/$relay/status"
@@ -228,21 +228,176 @@ a_frozen_relay_blocks_no_other() {
 	log_has {1..20}
 }
 
-two_relays_may_race_at_any_isolation_level() {
+# two_relays_may_race_at LEVEL
+two_relays_may_race_at() {
 	local first
 	relay_all
-	sql "ALTER DATABASE $PGDATABASE SET default_transaction_isolation = serializable"
+	set_isolation "$1"
 	insert 1 10 1
 	hold_lock 'SELECT FROM outbox_ends FOR UPDATE'
 	start_relay
 	first=$relay
 	start_relay
-	await_blocked 2
+	await_blocked 2 DELETE
 	release_lock
 	await_empty_outbox
 	stop_relay
 	relay=$first stop_relay
+	gives 10 'SELECT expected_end FROM outbox_ends WHERE partition = 0'
 	log_has {1..10}
+}
+
+# Leaves the rows of one batch both in the log and in the outbox.
+send_without_deleting() {
+	start_paused_relay
+	kill_relay
+}
+
+# a_rewrite_of_the_outbox_repeats_nothing EARLIER_STATEMENT
+a_rewrite_of_the_outbox_repeats_nothing() {
+	relay_all
+	set_isolation 'repeatable read'
+	insert 1 3 1
+	send_without_deleting
+	sql "$1"
+	start_pooler
+	begin_migration 'CREATE INDEX ON outbox (time)'
+	database=$pooled start_relay
+	await_blocked 1 DELETE
+	commit_migration 'ALTER TABLE outbox ALTER key TYPE varchar(200)'
+	await_empty_outbox
+	stop_relay
+	log_has 1 2 3
+}
+
+a_start_outlasts_a_rewrite_of_the_ends() {
+	relay_all
+	set_isolation 'repeatable read'
+	insert 1 3
+	begin_migration 'LOCK outbox_ends'
+	start_relay
+	await_blocked 1 outbox_ends
+	commit_migration 'ALTER TABLE outbox_ends ALTER topic TYPE varchar(200)'
+	await_empty_outbox
+	stop_relay
+	log_has 1 2 3
+}
+
+# Partition 0 is trimmed, and gets a short last batch. The partition of the key 2 then gets a full one.
+dropped_ends_repeat_nothing() {
+	local rows
+	seq 3 | logbroker produce -a forced orders/0
+	seq 3 | logbroker produce -a forced --key 2 orders
+	relay_all
+	logbroker trim orders/0 --before 3 --apply >trimmed
+	for rows in '1 5 1' '6 5010 2'; do
+		# shellcheck disable=SC2086 # three arguments
+		insert $rows
+		send_without_deleting
+		sql 'DROP TABLE outbox_ends'
+		relay_all
+	done
+	log_has {1..5010}
+}
+
+# The late append comes after another relay has searched the log, and before it registers the ends.
+a_late_append_after_dropped_ends_is_found() {
+	local frozen
+	echo 0 | logbroker produce -a forced orders/0
+	relay_all
+	insert 1 5 1
+	PAUSE_BEFORE=Relay.append start_paused_relay
+	frozen=$relay
+	sql 'DROP TABLE outbox_ends'
+	PAUSE_BEFORE=Outbox.delete start_paused_relay
+	kill "$frozen"
+	kill -CONT "$frozen"
+	wait "$frozen"
+	kill -CONT "$relay"
+	await_empty_outbox
+	stop_relay
+	log_has {1..5}
+}
+
+two_relays_may_fill_emptied_ends_together() {
+	local first
+	relay_all
+	set_isolation 'repeatable read'
+	insert 1 20
+	start_paused_relay
+	sql 'TRUNCATE outbox_ends'
+	kill -CONT "$relay"
+	has_status 1 wait "$relay"
+	grep -q 'does not list the partitions' relay.err
+	hold_lock 'LOCK outbox_ends IN SHARE MODE'
+	start_relay
+	first=$relay
+	start_relay
+	await_blocked 2 INSERT
+	release_lock
+	await_empty_outbox
+	stop_relay
+	relay=$first stop_relay
+	log_has {1..20}
+}
+
+# create_lax_outbox ID_TYPE: as an ORM may.
+create_lax_outbox() {
+	sql "CREATE TABLE outbox (number serial PRIMARY KEY, id $1 DEFAULT gen_random_uuid(), time timestamptz,
+	    key text, data json, bytes integer)"
+}
+
+# a_null_stops_the_relay_before_the_append COLUMN REPAIRED_VALUE
+a_null_stops_the_relay_before_the_append() {
+	create_lax_outbox uuid
+	insert 1 3 1
+	sql "UPDATE outbox SET $1 = NULL WHERE number = 2"
+	start_relay
+	relay_fails_with 'the row of outbox with the number 2 has no id or no key'
+	sql "UPDATE outbox SET $1 = $2 WHERE number = 2"
+	relay_all
+	log_has 1 2 3
+}
+
+rows_without_bytes_keep_their_order() {
+	create_lax_outbox uuid
+	insert 1 3 1
+	sql 'UPDATE outbox SET bytes = 1 WHERE number = 3'
+	relay_all
+	log_has 1 2 3
+}
+
+json_keeps_its_text_and_null_becomes_json() {
+	local data=$'{"b":1e2,\n "a":7}'
+	create_lax_outbox uuid
+	sql "INSERT INTO outbox (key, data) VALUES ('1', '$data'), ('1', NULL)"
+	relay_all
+	logbroker consume orders | sed 's/^{"id":"[^"]*",//' | diff - <(printf '"time":"","key":"1","data":%s}\n' "$data" null)
+	[ "$(logbroker consume -o jsonl orders | wc -l)" -eq 2 ]
+}
+
+an_id_of_type_text_repeats_nothing() {
+	create_lax_outbox text
+	start_relay
+	await_empty_outbox
+	sql "INSERT INTO outbox (id, key, data) VALUES (md5('1'), '1', '1')"
+	relay_fails_with 'text = uuid'
+	sql 'ALTER TABLE outbox ALTER id TYPE uuid USING id::uuid'
+	relay_all
+	log_has 1
+}
+
+a_start_warns_about_likely_mistakes_and_sends() {
+	create_lax_outbox uuid
+	sql 'ALTER TABLE outbox SET UNLOGGED; CREATE SCHEMA app; CREATE TABLE app.outbox ()'
+	insert 1 3
+	relay_all
+	sql 'ALTER TABLE outbox SET LOGGED, ALTER time TYPE timestamp'
+	insert 4 6
+	table=public.outbox relay_all
+	sed -n 's/, so .*//; s/; .*//; s/^relay_postgres: warning: //p' relay.err | diff - <(printf '%s\n' \
+	    'using public.outbox, but app.outbox also exists' 'outbox is unlogged' 'public.outbox.time has no time zone')
+	log_has {1..6}
 }
 
 # only_a_single_row_is_too_large BYTES
@@ -261,13 +416,15 @@ only_a_single_row_is_too_large() {
 }
 
 a_row_that_cannot_be_deleted_is_not_sent_again() {
+	local statement
 	relay_all
 	insert 1 3 1
 	sql "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
 	    CREATE TRIGGER keep BEFORE DELETE ON outbox FOR EACH ROW WHEN (OLD.number = 2) EXECUTE FUNCTION keep()"
-	for _ in 1 2; do
+	for statement in '' '' 'DROP TABLE outbox_ends'; do
+		sql "$statement"
+		: >relay.err
 		start_relay
-		await slowly test ! -e "/proc/$relay"
 		relay_fails_with 'DELETE has left rows in outbox'
 	done
 	sql 'DROP TRIGGER keep ON outbox'
@@ -323,7 +480,7 @@ a_failover_within_a_round_loses_nothing() {
 
 # set_expected_end OFFSET: by the manual, for partition 0.
 set_expected_end() {
-	sql "$(print_example 'UPDATE outbox_ends' $operations | sed "s/4711/$1/")"
+	sql "$(print_example 'UPDATE outbox_ends' $manual | sed "s/4711/$1/")"
 }
 
 a_restored_broker_stops_the_relay_until_the_manuals_step() {
@@ -363,11 +520,11 @@ more_partitions_are_used_only_after_the_manuals_step() {
 	stop_broker
 	more_topics='orders = 4' start_gateway
 	insert 1 20
-	type_sql 'LOCK outbox' $operations
+	type_sql 'LOCK outbox'
 	relay_all
 	grep -q 'the topic has 4 partitions, but the relay keeps using 2' relay.err
 	[[ -z $(logbroker consume orders/2) && -z $(logbroker consume orders/3) ]]
-	type_sql 'LOCK outbox' $operations
+	type_sql 'LOCK outbox'
 	: >relay.err
 	insert 21 40
 	relay_all
@@ -426,23 +583,20 @@ dump_schema() {
 }
 
 the_tables_rights_service_and_alert_of_the_manual_work() {
-	local command
 	relay_all
 	dump_schema >created
 	sql 'DROP TABLE outbox, outbox_ends; CREATE ROLE app LOGIN; CREATE ROLE relay LOGIN; CREATE ROLE job LOGIN'
-	type_sql 'CREATE TABLE outbox' $operations
+	type_sql 'CREATE TABLE outbox'
 	dump_schema | diff created -
-	type_sql 'TO relay' $operations
+	type_sql 'TO relay'
 	PGUSER=app insert 1 10
 	sql "UPDATE outbox SET time = time - interval '100 s' WHERE number = 1"
-	PGUSER=job type_sql 'min(time)' $operations | grep -qx '[1-9][0-9][0-9]\.[0-9]*'
-	command=$(print_example User=relay $operations | sed -n '/^ExecStart=/{N;s///;p}' |
-	    sed "s,/opt,$top/client/examples,; s/localhost:[0-9]*/$gateway/; s/=store/=$PGDATABASE/")
-	PGUSER=relay bash -c "exec /usr/bin/$command" 2>relay.err &
+	PGUSER=job type_sql 'min(time)' | grep -qx '[1-9][0-9][0-9]\.[0-9]*'
+	start_service relay
 	relay=$!
 	await_empty_outbox
 	stop_relay
-	[ "$(type_sql 'min(time)' $operations)" = 0 ]
+	[ "$(type_sql 'min(time)')" = 0 ]
 	log_has {1..10}
 }
 
@@ -455,7 +609,7 @@ the_tutorial_takes_an_order_to_another_database() {
 	PGDATABASE=store await_empty_outbox
 	[ "$(logbroker consume orders | sed "$mask")" = "$(print_example '"time":' $page | tr -d '\n' | sed "$mask")" ]
 	type_commands dbname=reports $page | grep -x ' *1001'
-	PGDATABASE=reports type_sql 'INDEX ON events' $page
+	PGDATABASE=reports type_sql 'INDEX ON events'
 	logbroker consume orders >repeat
 	logbroker produce -a forced orders repeat
 	PGDATABASE=reports table=events load_all
@@ -470,7 +624,7 @@ check the_hash_matches_the_vectors
 check with_servers the_oldest_rows_go_first_wherever_they_are_stored
 check with_servers a_row_that_commits_late_is_sent
 check with_servers the_rows_wait_through stop_broker start_gateway ''
-check with_servers the_rows_wait_through freeze_worker thaw_worker 'may be stored'
+check with_servers the_rows_wait_through freeze_worker thaw_worker '\(may be\|nothing was\) stored'
 if unshare -rm true; then
 	check the_rows_wait_for_a_full_disk
 else
@@ -481,7 +635,20 @@ check with_servers records_of_others_are_passed_over
 check with_servers an_outage_of_the_database_ends_the_relay
 check with_servers a_signal_ends_the_relay_after_its_round
 check with_servers a_frozen_relay_blocks_no_other
-check with_servers two_relays_may_race_at_any_isolation_level
+check with_servers two_relays_may_race_at 'read committed'
+check with_servers two_relays_may_race_at serializable
+check with_servers a_rewrite_of_the_outbox_repeats_nothing ''
+check with_servers a_rewrite_of_the_outbox_repeats_nothing 'DROP TABLE outbox_ends'
+check with_servers a_start_outlasts_a_rewrite_of_the_ends
+check with_servers dropped_ends_repeat_nothing
+check with_servers a_late_append_after_dropped_ends_is_found
+check with_servers two_relays_may_fill_emptied_ends_together
+check with_servers a_null_stops_the_relay_before_the_append id DEFAULT
+check with_servers a_null_stops_the_relay_before_the_append key 1
+check with_servers rows_without_bytes_keep_their_order
+check with_servers json_keeps_its_text_and_null_becomes_json
+check with_servers an_id_of_type_text_repeats_nothing
+check with_servers a_start_warns_about_likely_mistakes_and_sends
 broker_keys='max_frame_bytes = 64KiB' check with_servers only_a_single_row_is_too_large 70000
 check with_servers only_a_single_row_is_too_large 20000000
 check with_servers a_row_that_cannot_be_deleted_is_not_sent_again

@@ -128,7 +128,7 @@ a_malformed_database_does_not_show_its_password() {
 
 an_adapted_check_sets_aside_what_a_column_refuses() {
 	load_all
-	type_sql GENERATED logbroker-tutorial.7
+	type_sql 'ADD customer'
 	printf '{"customer":%s}\n' 7 null '"bob"' | logbroker produce orders/0
 	sed "s/RETURN NULL;/$(grep -o 'IF (converted.*' "$program") &/" "$program" >adapted.py
 	program=adapted.py load_all
@@ -171,14 +171,14 @@ a_trickle_shares_commits() {
 
 the_manual_loads_a_topic_and_shows_the_lag() {
 	produce 1 70
-	type_commands dbname=shop logbroker-tutorial.7 | grep -x ' *70'
+	type_commands dbname=shop | grep -x ' *70'
 	produce 71 75
-	type_commands /dev/stdin logbroker-operations.7 >report
+	type_commands /dev/stdin >report
 	[ "$(awk 'NR == 1 { while ($++i != "LAG" && i < NF); } { sum += $i } END { print sum }' report)" = 5 ]
-	print_commands loader.prom logbroker-operations.7 | sed 's,/var/lib/prometheus/node-exporter,.,; s/^[* ]*job //' | sh
+	print_commands loader.prom | sed 's,/var/lib/prometheus/node-exporter,.,; s/^[* ]*job //' | sh
 	[ "$(awk '/^logbroker_checkpoint_lag_records/ { sum += $NF } END { print sum }' loader.prom)" = 5 ]
 	PGDATABASE=shop sql 'UPDATE orders_position SET position = NULL'
-	if type_commands /dev/stdin logbroker-operations.7 2>report.err; then return 1; fi
+	if type_commands /dev/stdin 2>report.err; then return 1; fi
 	grep -q 'has no position' report.err
 }
 
@@ -194,7 +194,7 @@ the_database_outlives_a_restore_of_the_broker() {
 	seq 21 30 | logbroker produce orders/0
 	start_loader --until now
 	loader_fails_with ' 409 '
-	sql "$(print_example 'UPDATE orders_position' logbroker-operations.7 |
+	sql "$(print_example 'UPDATE orders_position' $manual |
 	    sed "s/\\\\(aq/'/g; s/0:4711,1:250/0:10,1:0,2:0,3:0/")"
 	load_all
 	gives '30|30|20' 'SELECT count(*), count(DISTINCT data), count(DISTINCT log_offset) FROM orders'
@@ -233,7 +233,7 @@ a_job_that_is_stopped_early_fails() {
 # Makes two loaders hold the same batch: a lock stops both at their UPDATE.
 race_two_loaders() {
 	local first
-	sql "ALTER DATABASE $PGDATABASE SET default_transaction_isolation = serializable"
+	set_isolation serializable
 	lock_position
 	start_loader --until now
 	first=$loader
@@ -290,13 +290,41 @@ a_pooler_keeps_nothing_of_the_loader() {
 the_rights_of_the_manual_are_enough() {
 	load_all
 	sql 'CREATE ROLE loader LOGIN; CREATE ROLE job; CREATE UNIQUE INDEX ON orders (data)'
-	type_sql 'TO loader' logbroker-operations.7
+	type_sql 'TO loader'
 	printf '%s\n' 1 1 x | logbroker produce orders/0
 	database=user=loader load_all
 	gives '1|2' 'SELECT count(DISTINCT orders.data), count(*) FROM orders, orders_refused'
 	sql "REVOKE TEMPORARY ON DATABASE $PGDATABASE FROM PUBLIC"
 	database=user=loader start_loader --until now
 	loader_fails_with 'permission denied to create temporary'
+}
+
+the_service_of_the_manual_follows_the_topic() {
+	load_all
+	sql 'CREATE ROLE loader LOGIN; CREATE ROLE job' 2>/dev/null || :	# roles outlive a test
+	type_sql 'TO loader'
+	start_service loader
+	loader=$!
+	produce 1 150
+	await slowly has_caught_up
+	stop_loader
+	tables_equal_the_log
+}
+
+# The migration gets its lock between the loader's first transaction and its read of the position.
+a_start_outlasts_a_rewrite_of_the_position() {
+	load_all
+	set_isolation 'repeatable read'
+	produce 1 5
+	hold_lock 'LOCK orders'
+	start_loader --until now
+	await_blocked 1 UNION
+	begin_migration 'LOCK orders_position'
+	release_lock
+	await_blocked 1 'SELECT position'
+	commit_migration 'ALTER TABLE orders_position ALTER topic TYPE varchar(200)'
+	wait "$loader"
+	tables_equal_the_log
 }
 
 # send_orders ORDER...: each record also has its place in this call.
@@ -306,7 +334,7 @@ send_orders() {
 
 the_first_record_with_an_id_is_loaded() {
 	load_all
-	type_sql 'INDEX ON orders' logbroker-tutorial.7
+	type_sql 'INDEX ON orders'
 	send_orders 1 2 1 3 2
 	load_all
 	send_orders 3 4 bad 4
@@ -320,10 +348,23 @@ the_first_record_with_an_id_is_loaded() {
 	printf 'refused %s records; see the table "orders_refused"\n' '2 of 5' '3 of 4' '2 of 3' | diff - loader.err
 }
 
+# Each repeat has the offset of a new record in the other partition. With --until, a batch would have only one partition.
+repeats_in_two_partitions_of_a_batch_are_set_aside() {
+	load_all
+	sql 'CREATE UNIQUE INDEX ON orders (data)'
+	printf '%s\n' 1 1 2 | logbroker produce orders/0
+	printf '%s\n' 3 4 4 | logbroker produce orders/1
+	start_loader
+	await slowly gives 4 'SELECT count(*) FROM orders'
+	stop_loader
+	gives $'0|1\n1|2' 'SELECT log_partition, log_offset FROM orders_refused ORDER BY 1'
+	grep -q 'refused 2 of 6' loader.err
+}
+
 # COPY buffers 1,000 rows, so it meets the repeat before the bad record.
 a_bad_record_long_after_a_repeat_is_set_aside() {
 	load_all
-	type_sql 'INDEX ON orders' logbroker-tutorial.7
+	type_sql 'INDEX ON orders'
 	send_orders 1 {1..1500} bad
 	load_all
 	gives '1500|2' 'SELECT (SELECT count(*) FROM orders), count(*) FROM orders_refused'
@@ -447,6 +488,9 @@ check with_servers two_first_starts_may_overlap
 check with_servers two_first_starts_may_overlap start_pooler
 check with_servers a_pooler_keeps_nothing_of_the_loader
 check with_servers the_rights_of_the_manual_are_enough
+check with_servers the_service_of_the_manual_follows_the_topic
+check with_servers a_start_outlasts_a_rewrite_of_the_position
+check with_servers repeats_in_two_partitions_of_a_batch_are_set_aside
 check with_servers the_first_record_with_an_id_is_loaded
 check with_servers a_bad_record_long_after_a_repeat_is_set_aside
 check with_servers another_violation_stops_the_loader 'ALTER TABLE orders ADD UNIQUE (data) DEFERRABLE' deferrable

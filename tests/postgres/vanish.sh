@@ -22,7 +22,7 @@ start_remote_database() {
 	ip link set near up
 	ip neighbour add 192.0.2.2 lladdr 02:00:00:00:00:02 dev near	# so that no failed ARP reports the loss
 	nsenter -t $far -n sh -c 'ip address add 192.0.2.2/24 dev far && ip link set far up'
-	database="$(print_example tcp_user_timeout logbroker-operations.7 | tr -d '"') host=192.0.2.2 dbname=$PGDATABASE user=test"
+	database="$(print_example tcp_user_timeout $manual | tr -d '"') host=192.0.2.2 dbname=$PGDATABASE user=test"
 	await slowly pg_isready -q -d "$database"
 }
 
