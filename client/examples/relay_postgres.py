@@ -251,19 +251,21 @@ class Relay:
         ends, _ = self.outbox.read(limit=0)
         if len(log_ends) > len(ends):
             problem = f"the topic has {len(log_ends)} partitions, but the relay keeps using {len(ends)}"
-            report(f'{problem}; see "Operate a relay" in logbroker-postgres(7)')
+            report(f'{problem}; see "Change the topic or add partitions" in logbroker-postgres(7)')
         for partition, end in enumerate(ends):
             if log_ends.get(partition) != end:
                 self.outbox.advance(partition, end, self.read_ids(partition, end))
 
     def delete_sent_rows(self, log_ends: dict[int, int]) -> None:
         """Recover from a migration that has dropped the expected ends. Only a partition's last batch can still have rows."""
-        if not self.outbox.has_rows():
+        if not any(log_ends.values()) or not self.outbox.has_rows():
             return
+        advice = 'if this fails, see "Migrate the outbox" in logbroker-postgres(7)'
+        report(f"{self.outbox.table}_ends is empty, so searching the end of the log for rows that were sent; {advice}")
         log_starts = self.topic.offsets(timeout=TIMEOUT_SECONDS)
         for partition, end in log_ends.items():
             first = max(log_starts[partition], end - BATCH_ROWS)
-            self.outbox.delete(self.read_ids(partition, first)[: end - first])
+            self.outbox.delete(self.read_ids(partition, first))
 
     def run_round(self) -> bool:
         """Send the oldest rows. Return False if nothing has moved."""

@@ -39,7 +39,7 @@ RECIPES = [
     *(Display("logbroker-operations.7", text) for text in ("send_mail", "User=mailer")),
     Display(LIBRARIES, "expect=end"),
 ]
-RELAY = ("CREATE TABLE", "User=relay", "LOCK", "min(time)", "UPDATE outbox_ends", "TO relay")
+RELAY = ("CREATE TABLE", "User=relay", "LOCK", "min(time)", "UPDATE outbox_ends", "outbox_ends VALUES", "TO relay")
 LOADER = ("template0 shop", "INDEX ON orders", "INDEX ON events", "ADD customer", "User=loader", "$ query=", "loader.prom",
           "UPDATE orders_position", "TO loader")
 POSTGRES = [

@@ -300,6 +300,21 @@ dropped_ends_repeat_nothing() {
 	log_has {1..5010}
 }
 
+damage_stops_the_search_for_sent_rows_until_the_manuals_step() {
+	relay_all
+	insert 1 20 1
+	relay_all
+	echo damage | dd of=data/orders-0/00000000000000000000.log bs=1 seek=20 conv=notrunc status=none
+	sql 'DROP TABLE outbox_ends'
+	insert 21 21 1
+	start_relay
+	relay_fails_with 'is damaged'
+	grep -q 'searching the end of the log.*Migrate the outbox' relay.err
+	sql "$(print_commands 'outbox_ends VALUES' | sed 's/4711/20/; s/250/0/')"
+	relay_all
+	logbroker consume --from 20 orders/0 | sed 's/.*"data"://' | diff - <(echo '21}')
+}
+
 # The late append comes after another relay has searched the log, and before it registers the ends.
 a_late_append_after_dropped_ends_is_found() {
 	local frozen
@@ -365,6 +380,13 @@ rows_without_bytes_keep_their_order() {
 	sql 'UPDATE outbox SET bytes = 1 WHERE number = 3'
 	relay_all
 	log_has 1 2 3
+}
+
+rows_without_bytes_are_measured() {
+	create_lax_outbox uuid
+	sql "INSERT INTO outbox (key, data) SELECT 1, to_json(repeat('x', 400000)) FROM generate_series(1, 3)"
+	send_without_deleting
+	[ "$(logbroker consume orders | wc -l)" -eq 2 ]
 }
 
 json_keeps_its_text_and_null_becomes_json() {
@@ -641,11 +663,13 @@ check with_servers a_rewrite_of_the_outbox_repeats_nothing ''
 check with_servers a_rewrite_of_the_outbox_repeats_nothing 'DROP TABLE outbox_ends'
 check with_servers a_start_outlasts_a_rewrite_of_the_ends
 check with_servers dropped_ends_repeat_nothing
+more_topics='orders = 2' check with_servers damage_stops_the_search_for_sent_rows_until_the_manuals_step
 check with_servers a_late_append_after_dropped_ends_is_found
 check with_servers two_relays_may_fill_emptied_ends_together
 check with_servers a_null_stops_the_relay_before_the_append id DEFAULT
 check with_servers a_null_stops_the_relay_before_the_append key 1
 check with_servers rows_without_bytes_keep_their_order
+check with_servers rows_without_bytes_are_measured
 check with_servers json_keeps_its_text_and_null_becomes_json
 check with_servers an_id_of_type_text_repeats_nothing
 check with_servers a_start_warns_about_likely_mistakes_and_sends
