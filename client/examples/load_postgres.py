@@ -127,7 +127,8 @@ class Tables:
         return self.execute("SELECT 1 FROM {records} UNION ALL SELECT 1 FROM {refused} LIMIT 1").fetchone() is not None
 
     def read_position(self) -> str | None:
-        with self.db.transaction():  # Above READ COMMITTED, a table looks empty if a migration rewrites it meanwhile.
+        # main() gives transactions READ COMMITTED. At a higher level, a table looks empty if a migration rewrites it meanwhile.
+        with self.db.transaction():
             row = self.execute("SELECT position FROM {position} WHERE topic = %s", self.topic).fetchone()
         if row is None:
             sys.exit(f"the position of {self.topic} was deleted; restore it")

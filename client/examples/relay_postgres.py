@@ -261,11 +261,11 @@ class Relay:
         if not any(log_ends.values()) or not self.outbox.has_rows():
             return
         advice = 'if this fails, see "Migrate the outbox" in logbroker-postgres(7)'
-        report(f"{self.outbox.table}_ends is empty, so searching the end of the log for rows that were sent; {advice}")
+        report(f"{self.outbox.table}_ends is empty; searching the end of the log for rows that were sent; {advice}")
         log_starts = self.topic.offsets(timeout=TIMEOUT_SECONDS)
         for partition, end in log_ends.items():
             first = max(log_starts[partition], end - BATCH_ROWS)
-            self.outbox.delete(self.read_ids(partition, first))
+            self.outbox.delete(self.read_ids(partition, first)[: end - first])  # Later records belong to a running copy.
 
     def run_round(self) -> bool:
         """Send the oldest rows. Return False if nothing has moved."""

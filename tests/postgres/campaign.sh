@@ -71,7 +71,7 @@ drop_ends() {
 	sql "SELECT pg_terminate_backend(pid) FROM $deleters; SET lock_timeout = '1s'; DROP TABLE IF EXISTS outbox_ends" >/dev/null
 }
 
-# migrate rewrite|drop COPY: while this relay is between its append and its DELETE. The other one could hide a mistake.
+# migrate rewrite|drop COPY: while this relay is idle, or between its append and its DELETE. The other one could hide a mistake.
 migrate() {
 	disturb 0 kill relay$((1 - $2))
 	begin_migration 'LOCK outbox IN SHARE MODE'
