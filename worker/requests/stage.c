@@ -79,7 +79,7 @@ may_become_spare(const struct lane *lane)
 uint8_t *
 stage_reserve(struct lane *lane, size_t size)
 {
-	if (lane->staged == NULL && lane->worker->spare_count > 0)
+	if (lane->staged_capacity == 0 && lane->worker->spare_count > 0)
 		take_spare(lane);
 	if ((lane->staged == lane->lent || lane->staged_capacity - lane->staged_tail < size) && replace_buffer(lane, size) == -1)
 		return NULL;
