@@ -1258,6 +1258,7 @@ START_TEST(a_start_after_a_kill_calls_the_cut_of_a_mapped_append_harmless)
 	procs_patch_file(path, SIZE + 8, append.data, append.length);
 	close(session_reopen(NULL));
 	ck_assert_int_eq(broker_count_log(&broker, "offset 1 on: found a length of zero. This is harmless if"), 1);
+	ck_assert_int_eq(broker_count_log(&broker, "and no flush failed. Otherwise: Records may be lost"), 1);
 	wire_bytes_free(&append);
 	session_end();
 }
