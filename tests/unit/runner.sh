@@ -56,6 +56,14 @@ each_long_part_says_when_to_run_it() {
 	awk '$1 == "after:" { print part } /^  [a-z]/ { part = $1 }' usage | sort | diff parts -
 }
 
+# The arguments are checked in order, so --help ends the run after the last part.
+each_part_can_be_named() {
+	local parts
+	mapfile -t parts < <("$top/runtests" --help | awk '/^  [a-z]/ { print $1 }')
+	[ ${#parts[@]} -gt 0 ]
+	"$top/runtests" "${parts[@]}" --help >/dev/null
+}
+
 # a_nested_make_gets OPTION [OPTION OF THE FIRST MAKE...]: automake nests make in this way for check, install and dist.
 a_nested_make_gets() {
 	grep '^AM_MAKEFLAGS' "$build/Makefile" >Makefile
@@ -79,6 +87,7 @@ check a_wrong_exception_fails 'valgrind tests/unit/test_a.c' 'add the reason'
 check each_costly_test_exists
 check skips_are_counted_by_reason_before_the_failures
 check each_long_part_says_when_to_run_it
+check each_part_can_be_named
 check a_nested_make_gets -j1 -j1
 check a_nested_make_gets -j3 -k --jobs=3
 check a_nested_make_gets -j6
