@@ -130,7 +130,7 @@ each_event_is_logged_and_loaded_once_and_in_order() {
 	cmp committed loaded
 	if grep Traceback relay.err loader.err; then return 1; fi
 	echo "| $(($1 * 14)) kills and freezes, $(($1 * 4)) migrations, $(wc -l <committed) events," \
-	    "$(grep -c 'may be stored' relay.err) unknown outcomes"
+	    "$(grep -c 'may be stored' relay.err || true) unknown outcomes"
 }
 
 without_expect_events_are_doubled() {
