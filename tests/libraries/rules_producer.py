@@ -122,6 +122,7 @@ def a_program_that_ends_without_close_delivers_first(scene: Scene) -> None:
     scene.topic.producer().do("send", records=make_records(100))
     scene.driver.process.stdin.close()
     time.sleep(0.5)
+    until(lambda: scene.relay.held, "the first request")
     scene.relay.release()
     same(scene.driver.await_end(), 0, "the driver's status")
     scene.holds(*make_records(100))
