@@ -17,7 +17,8 @@ INSTALL_PANDAS = """bash -c '. "$0"; install_once pandas "$here/pandas.txt"' "$T
 CUT = ENDS.saying("IncompleteRead|ConnectionResetError")
 
 ROWS = [
-    Row("tutorial-append", Display(PAGE, "key=str(key)"), Writer(line="{key} {record}\n", records=400, backlog=200), APPENDS,
+    # Each record is a request. Half of them may come during a mishap, and must not count as spinning.
+    Row("tutorial-append", Display(PAGE, "key=str(key)"), Writer(line="{key} {record}\n", records=320, backlog=200), APPENDS,
         edits=GATEWAY | FROM_INPUT, command=WITH_LIBRARY, topic="orders", timeout=5),
     Row("tutorial-consumer", Display(PAGE, "send_mail"), Follower(), FOLLOWS, edits=GATEWAY | {"Path.home()": "Path()"},
         command=WITH_LIBRARY, topic="orders", timeout=40),
