@@ -80,13 +80,14 @@ batches_of_3_mb_stay_whole_beside_a_busy_writer() {
 
 # Each producer begins 100 rounds before its renewal; see RENEWAL_OLD_CYCLES.
 renewals_under_load_fail_double_and_split_no_batch() {
-	local writer name
+	local writer count
 	PATH=$build/tests/kafka/real:$PATH MOCK_CYCLES=499999900 start_two_serves 2
 	for writer in 0 1 2 3; do
 		start_writer $((writer % 2)) w$writer 100000000 20 100 8
 	done
-	for name in first second; do
-		await_while "${writers[0]}" has_renewed $name.err 20
+	for count in {1..20}; do
+		await_while "${writers[0]}" has_renewed first.err "$count"
+		await_while "${writers[0]}" has_renewed second.err "$count"
 	done
 	touch stop
 	expect_answers_to_match_kafka "$(cat first.err second.err | grep -c 'renewed the Kafka producer') renewals"
