@@ -484,7 +484,7 @@ still_has() {
 	keeps_released_lines "$2"
 }
 
-# check_release COMMIT DATA_FORMAT
+# check_release COMMIT DATA_FORMAT VERSION
 check_release() {
 	local release=${XDG_CACHE_HOME:-~/.cache}/logbroker/releases/$1 scratch=$scratch/$1
 	if ! git -C "$top" cat-file -e "$1"; then
@@ -532,9 +532,11 @@ check_release() {
 		check an_ndjson_line_with_two_arrays_stays_a_record
 	fi
 	check small_appends_reach_a_distant_broker
-	if [ "$1" = "$newest" ]; then
+	if [ "$1" = "$newest" ] || [ "$3" = 1.5.0 ]; then # 1.5.0 is the last release without PRODUCE version 3
 		check small_appends_work_under_a_supervisor "$build" "$release" "$release"
 		check small_appends_work_under_a_supervisor "$release" "$release" "$build"
+	fi
+	if [ "$3" = 1.8.0 ]; then # the last release that spreads each topic by default
 		check journals_survive_another_placement "$release" "$build" t
 		check journals_survive_another_placement "$build" "$release" t
 		check journals_survive_another_placement "$release" "$build" a b # two workers on both sides
@@ -552,8 +554,8 @@ check_release() {
 # The checks mostly wait for heartbeats, so the releases run side by side.
 declare -A pids
 commits=()
-while read -r _ commit format; do
-	check_release "$commit" "$format" </dev/null >"$scratch/$commit.log" 2>&1 &
+while read -r version commit format; do
+	check_release "$commit" "$format" "$version" </dev/null >"$scratch/$commit.log" 2>&1 &
 	pids[$commit]=$!
 	commits+=("$commit")
 done <<<"$(grep '^[^#]' "$top/tests/releases")" # with <(...), bash 5.2 hangs when a later command reuses that process ID
