@@ -39,6 +39,9 @@ public class Worker {
     /** A page has at most this many records. After a crash, one page is repeated. */
     private static final int LIMIT = 1000;
 
+    /** At the end of the log, records gather for this long. With 0, each record can cost a save, which wears out the disk. */
+    private static final int GATHER_MILLISECONDS = 250;
+
     /** The deadline of a request must exceed a long poll (20 s), and the download of the largest record. */
     private static final int DEADLINE_SECONDS = 60;
 
@@ -104,12 +107,14 @@ public class Worker {
         String live = ""; // The first request does not wait, so that closed partitions are reported at once.
         while (true) {
             var page = readPage(topic, "limit=" + LIMIT + "&offset=" + URLEncoder.encode(position, UTF_8) + live);
+            long gatherUntil = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(GATHER_MILLISECONDS);
             reportSkipped(page);
             closed = reportClosed(page, closed);
             String next = header(page, "Stream-Next-Offset");
+            int count;
             PAGE_LOCK.lock();
             try {
-                handleRecords(ByteBuffer.wrap(page.body()));
+                count = handleRecords(ByteBuffer.wrap(page.body()));
                 if (!next.equals(position)) {
                     savePosition(file, next);
                 }
@@ -118,6 +123,9 @@ public class Worker {
             }
             position = next;
             live = "&live=long-poll";
+            if (count > 0 && count < LIMIT && !header(page, "Stream-Up-To-Date").isEmpty()) {
+                TimeUnit.NANOSECONDS.sleep(gatherUntil - System.nanoTime()); // This returns at once if the work took longer.
+            }
         }
     }
 
@@ -132,7 +140,9 @@ public class Worker {
         }
     }
 
-    private static void handleRecords(ByteBuffer body) throws Failure {
+    /** Returns the number of records. */
+    private static int handleRecords(ByteBuffer body) throws Failure {
+        int count = 0;
         while (body.hasRemaining()) {
             int partition = body.getInt();
             long offset = body.getLong();
@@ -144,7 +154,9 @@ public class Worker {
             } catch (Exception | Error error) {
                 throw new Failure("failed at partition " + partition + ", offset " + offset, error);
             }
+            count++;
         }
+        return count;
     }
 
     private static void reportSkipped(HttpResponse<?> page) {

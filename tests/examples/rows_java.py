@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
-from case import Case, Failure, require, run
+from case import Case, Failure, require, run, wait_for
 from manual import File, Session
 from roles import Fixed, Follower, Role, after_marks
 from table import ENDS, REPORTS, SURVIVES, Expected, Row, expect
@@ -227,6 +227,22 @@ def a_stop_gives_up_on_work_that_hangs(case: Case) -> None:
         raise Failure("it must report the unfinished page, and keep its position")
 
 
+def records_gather_only_at_the_end_of_the_log(case: Case) -> None:
+    """The drill gathers for an hour. Neither a large page, nor a full page, nor a stop may wait for that."""
+    case.broker.append("events", 0, [b"a" * 100_000] * 11 + [b"a"] * 999)
+    follower = case.start()
+    await_lines(case, 1010)
+    case.broker.append("events", 0, [b"last"])
+    require(lambda: case.has_ended() or FailingRecord.read_lag() == 0, "the saved position")
+    case.broker.append("events", 0, [b"gathers"])
+    if wait_for(lambda: case.has_ended() or b"gathers" in case.stdout(), 1):
+        raise Failure("it must wait after a small page at the end of the log")
+    follower.terminate()
+    require(case.has_ended, "the stop")
+    if case.stderr():
+        raise Failure("a stop must not wait while records gather")
+
+
 def a_short_body_is_read_again(case: Case) -> None:
     case.broker.append("events", 0, [b"a"])
     case.start()
@@ -285,6 +301,7 @@ ROWS = [
     make_drill("password", {}, a_retry_shows_no_password),
     make_drill("stop", hold_work("!((ReentrantLock) PAGE_LOCK).hasQueuedThreads()"), a_stop_finishes_and_saves_one_page),
     make_drill("hang", hold_work("true") | {"STOP_SECONDS = 60": "STOP_SECONDS = 1"}, a_stop_gives_up_on_work_that_hangs),
+    make_drill("gather", {"MILLISECONDS = 250": "MILLISECONDS = 3_600_000"}, records_gather_only_at_the_end_of_the_log),
     make_drill("size", CARELESS_CLIENT, a_short_body_is_read_again),
     make_drill("closed", {}, a_closed_partition_is_reported_once),
     make_row("failure", FailingRecord(), expect(drill=SURVIVES), f"LC_ALL=C {FOLLOW}".replace(URL, f"{URL}/"),
