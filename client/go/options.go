@@ -53,6 +53,7 @@ type options struct {
 	file          string
 	position      string
 	limit         int
+	linger        *time.Duration
 	bufferBytes   int
 }
 
@@ -169,6 +170,13 @@ func WithPosition(position string) Option {
 // WithLimit sets the maximum number of records in a Batch. The default is 500.
 func WithLimit(records int) Option {
 	return option("WithLimit", records > 0, "a number from 1", func(o *options) { o.limit = records })
+}
+
+// WithLinger lets records gather for this time after a Batch below the limit has reached the end of the log. With time.Second, a
+// slow stream costs one save a second. By default a Follower asks again at once, and warns if it saves its file very often; 0
+// silences that.
+func WithLinger(linger time.Duration) Option {
+	return option("WithLinger", linger >= 0, "a duration from 0, such as time.Second", func(o *options) { o.linger = &linger })
 }
 
 // WithBufferBytes sets how much a Producer may queue. The default is 8 MiB.

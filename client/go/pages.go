@@ -135,6 +135,10 @@ func (g *gateway) checkOpen(a *answer) *Error {
 	return nil
 }
 
+func (a *answer) isUpToDate() bool {
+	return a.header.Get("Stream-Up-To-Date") != ""
+}
+
 func (a *answer) closedPartitions() string {
 	return a.header.Get("Logbroker-Closed-Partitions")
 }

@@ -111,4 +111,4 @@ class Deadline {
 	}
 }
 
-module.exports = { Deadline, checkSignal, makeTimeoutError, watch };
+module.exports = { Deadline, TIMER_MAX_MS, checkSignal, makeTimeoutError, watch };

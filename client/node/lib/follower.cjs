@@ -1,12 +1,14 @@
 // Follows a topic, and saves the position after each batch.
 "use strict";
 const { Backlog } = require("./backlog.cjs");
+const { now } = require("./clock.cjs");
 const { Deadline, watch } = require("./deadline.cjs");
 const symbols = require("./dispose.cjs");
 const {
 	checkInteger, checkOffsets, checkPartitions, encodeOffsets, encodePosition, encodeReader, encodeTime,
 } = require("./encode.cjs");
 const { LogbrokerError, Refused, Unavailable } = require("./errors.cjs");
+const { Linger } = require("./linger.cjs");
 const { fetchPartitions, fetchPlaces, warnOfFirstStart } = require("./offsets.cjs");
 const { checkOptions } = require("./options.cjs");
 const { LONG_POLL_SECONDS, Pages } = require("./page.cjs");
@@ -23,6 +25,7 @@ class Follower {
 	#hasOffsets;
 	#partitions;
 	#limit;
+	#linger;
 	#until;
 	/** @type {Backlog | undefined} */
 	#backlog;
@@ -35,7 +38,7 @@ class Follower {
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {import("../index.cjs").FollowOptions} options */
 	constructor(gateway, options) {
-		const { file, position, since, offsets, until, partitions, limit = 500, name, signal } =
+		const { file, position, since, offsets, until, partitions, limit = 500, linger, name, signal } =
 			checkOptions("follow", options);
 		if (file !== undefined && position !== undefined) throw new TypeError("give a file or a position, not both");
 		if (file === "" || options?.file === null) throw new TypeError("file must not be empty or null");
@@ -48,6 +51,7 @@ class Follower {
 		this.#hasOffsets = offsets !== undefined;
 		this.#partitions = selected;
 		this.#limit = checkInteger("limit", limit, 1);
+		this.#linger = new Linger(gateway, linger, this.#file?.path);
 		this.#until = encodeTime("until", until);
 		this.#signal = signal;
 	}
@@ -103,6 +107,8 @@ class Follower {
 			this.#pages.report(page);
 			skipped += page.skipped;
 			const hasRecords = page.records.length > 0; // The program may empty the array.
+			const hasCaughtUp = hasRecords && page.records.length < this.#limit && page.isUpToDate;
+			const arrival = now();
 			if (hasRecords) {
 				yield Object.assign(page.records, { position: page.position, skipped });
 				skipped = 0;
@@ -110,6 +116,7 @@ class Follower {
 			if (page.position !== this.#position) await this.#file?.save(page.position);
 			this.#position = page.position;
 			if (hasRecords) this.#backlog?.noteBatch();
+			if (hasCaughtUp && !this.#backlog) await this.#linger.wait(this.#deadline, arrival);
 		}
 	}
 
