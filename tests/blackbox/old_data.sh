@@ -167,7 +167,20 @@ check_release() {
 	check old_checkpoint_notices_a_different_log "$folder"
 }
 
-while read -r _ commit format; do
+# check_whole_topics FOLDER: the data of `workers = auto` opens with that placement, and with spread topics.
+check_whole_topics() {
+	local workers
+	for workers in auto 2; do
+		LOGBROKER_TEST_WORKERS=$workers check old_data_opens_whole "$1/stopped" unchanged "workers=$workers"
+		LOGBROKER_TEST_WORKERS=$workers check old_data_opens_whole "$1/killed" unchanged "workers=$workers"
+	done
+	LOGBROKER_TEST_WORKERS=auto check last_records_are_only_in_the_journal "$1/killed"
+}
+
+while read -r version commit format; do
 	check_release "$commit" "$format" </dev/null
+	if printf '%s\n' 1.9.0 "$version" | sort -CV; then
+		check_whole_topics "format$format/$commit/auto" </dev/null
+	fi
 done <<<"$(grep '^[^#]' "$vectors/../releases")"
 finish

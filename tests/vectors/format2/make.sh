@@ -1,7 +1,10 @@
 #!/bin/bash
 # Makes the archives of data format 2, which tests/blackbox/old_data.sh opens. Needs the package faketime.
+# Run it on two processors, if necessary with taskset.
 #
 #   LOGBROKER_BUILD=/path/to/a/build/of/COMMIT tests/vectors/format2/make.sh COMMIT
+#
+# Their broker has two workers. The folder auto/ has stopped.tar.gz and killed.tar.gz from a broker with `workers = auto`.
 #
 # stopped.tar.gz and killed.tar.gz hold what those of format 1 hold, and:
 #
@@ -63,14 +66,17 @@ produce_for_three_hours() {
 }
 
 # A worker creates its journal after many small flushes. The segment size of warm_up gives it room for all later records.
+# With `workers = auto`, warm_up lives in one worker, and warm_up_too in the other.
 has_journals() {
 	seq 2 | logbroker produce -a forced warm_up
-	[ "$(find data -name '*.journal' | wc -l)" -eq 2 ]
+	seq 2 | logbroker produce -a forced warm_up_too
+	compgen -G 'data/worker-0.*.journal' >/dev/null && compgen -G 'data/worker-1.*.journal' >/dev/null
 }
 
 # Leaves the logs as a power cut can: a kill alone keeps the unflushed records in the page cache, and so in the segments.
 journal_and_kill() {
-	printf 'warm_up = 2\n%s\n[topic warm_up]\nsegment_bytes = 128KiB\n' "$(<topics.ini)" >topics.ini
+	printf 'warm_up = 2\nwarm_up_too = 2\n%s\n' "$(<topics.ini)" >topics.ini
+	printf '[topic %s]\nsegment_bytes = 128KiB\n' warm_up warm_up_too >>topics.ini
 	start_at_hour 12 "$(<topics.ini)"
 	await has_journals
 	produce 85 85 forced # the first flush of a log bypasses the journal
@@ -121,4 +127,8 @@ make_killed() {
 
 check make_stopped_backup_and_checkpoint
 check make_killed
+archives+=/auto
+LOGBROKER_TEST_WORKERS=auto check make_stopped_backup_and_checkpoint
+LOGBROKER_TEST_WORKERS=auto check make_killed
+rm "$archives"/{backup,checkpoint}.tar.gz # they do not depend on the placement
 finish
