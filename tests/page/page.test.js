@@ -45,7 +45,7 @@ function fillHistory(body, hasSlowDisk = true) {
 		const load = (slow ? 2 : 10 + 2 * Math.sin(i / 14) + Math.sin(i * i) / 2) * 5 * 2 ** 20;
 		return {
 			age_ms: (179 - i) * 5000, duration_ms: 5000, produced_records: load / 256, produced_bytes: load,
-			fetched_bytes: 3 * load, fsync_mean_us: (slow ? 9000 : 1500) + 200 * Math.sin(i * i),
+			fetched_bytes: 3 * load, fsyncs: 40, fsync_mean_us: (slow ? 9000 : 1500) + 200 * Math.sin(i * i),
 			fsync_p99_us: slow ? 20000 : 5000, reader_lag: slow ? 48000 : 200 + i % 50,
 			size_bytes: 0, data_free_bytes: null,
 		};
@@ -230,7 +230,7 @@ describe("the live page", { concurrency: true }, () => {
 			await page.press(".plot", "Home");
 			await see(page, ".reading", "10 MiB/s 40,960 records/s");
 			await page.hover(".plot", { position: { x: 320, y: 50 } });
-			await see(page, ".reading", "99% within 20 ms");
+			await see(page, ".reading", "99% within 20 ms · 8 fsyncs/s");
 			await page.emulateMedia({ colorScheme: "dark" });
 			await takeScreenshot(page, "dark");
 			await broker.stop();

@@ -13,7 +13,8 @@
  *     connections: {open: number}, restart_pending: string[], workers: Worker[], partitions: Partition[],
  *     gateway: ?Gateway, max_connections: number, config_invalid: boolean}} Status
  * @typedef {{age_ms: number, duration_ms: number, produced_records: number, produced_bytes: number, fetched_bytes: number,
- *     fsync_mean_us: ?number, fsync_p99_us: ?number, reader_lag: ?number, size_bytes: number, data_free_bytes: ?number}} Sample
+ *     fsyncs: number, fsync_mean_us: ?number, fsync_p99_us: ?number, reader_lag: ?number, size_bytes: number,
+ *     data_free_bytes: ?number}} Sample
  * @typedef {{topic: string, segment_bytes: number, retention_bytes: number, retention_age_ms: number,
  *     retention_check_interval_ms: number, written_bytes: number[]}} Topic
  * @typedef {{unix_ms: number, data_total_bytes: ?number, written_ms: number, samples: Sample[], topics: Topic[]}} History

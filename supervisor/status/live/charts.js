@@ -40,7 +40,8 @@ const CHARTS = [
 		title: "Mean fsync latency", print: format.latency, base: 1000,
 		value: (sample) => sample.fsync_mean_us,
 		second: (sample) => sample.fsync_p99_us,
-		extra: (sample) => sample.fsync_p99_us === null ? "no fsync" : `99% within ${format.latency(sample.fsync_p99_us)}`,
+		extra: (sample) => sample.fsync_p99_us === null ? "no fsync" :
+			`99% within ${format.latency(sample.fsync_p99_us)} · ${format.count(perSecond(sample.fsyncs, sample), "fsync")}/s`,
 	},
 	{
 		title: "Largest lag", print: format.number, base: 1000, isGauge: true,
