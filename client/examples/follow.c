@@ -23,6 +23,9 @@
 
 #include <logbroker.h>
 
+/* At the end of a log, records gather for up to this time. With 0, each record of a trickle costs a save, which wears out the disk. */
+enum { LINGER_MS = 2000 };
+
 struct follower {
 	struct lb_subscription *subscription;
 	struct lb_fingerprint last;	/* of the batch whose position is saved next; bytes 0: none */
@@ -160,8 +163,10 @@ follow(struct follower *follower, const char *address, const char *topic, enum l
 	options.handler = on_batch;
 	options.stopped = on_stopped;
 	options.context = follower;
-	if (lb_subscription_open(&follower->subscription, address, topic, &options, &error) != LB_OK) {
+	if (lb_subscription_open(&follower->subscription, address, topic, &options, &error) != LB_OK ||
+	    lb_subscription_set_linger(follower->subscription, LINGER_MS, &error) != LB_OK) {
 		fprintf(stderr, "%s\n", error.text);
+		lb_subscription_free(follower->subscription);
 		return 1;
 	}
 	while (!follower->stopped) {

@@ -724,6 +724,12 @@ enum { LB_SUBSCRIPTION_MEMORY_DEFAULT_BYTES = 64 * 1024 * 1024, LB_SUBSCRIPTION_
  * larger than half the budget still arrives, and exceeds the budget by the difference.
  */
 enum lb_code lb_subscription_set_memory(struct lb_subscription *subscription, size_t memory_bytes, struct lb_error *error);
+/*
+ * After a batch that reaches the end of its log, that partition's records gather for up to linger_ms, or until they fill a request.
+ * So a trickle causes few batches and few saves. A backlog never waits. The default is 0: off. It needs options.max_wait_ms above 0,
+ * and the broker's max_fetch_wait caps it.
+ */
+enum lb_code lb_subscription_set_linger(struct lb_subscription *subscription, int linger_ms, struct lb_error *error);
 /* Lets the requests for a backlog grow up to options.max_bytes_limit where a long round trip would leave the link idle. */
 void lb_subscription_grow_fetches(struct lb_subscription *subscription);
 /* Delivers a skip (options.on_gap) that no record follows as a batch of 0 records, so that it is reported and saved at once. */

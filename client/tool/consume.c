@@ -19,6 +19,7 @@
 #include "client/tool/timestamps.h"
 #include "client/tool/verb.h"
 #include "client/tool/waiting.h"
+#include "client/tool/wear.h"
 #include "common/clock.h"
 
 enum {
@@ -39,6 +40,7 @@ struct consume {
 	struct lb_subscription *subscription;
 	struct progress progress;
 	struct waiting waiting;
+	struct wear wear;
 	struct timestamps timestamps;
 	struct printer printer;
 	bool starting;			/* the next position from the subscription is a partition's start */
@@ -141,6 +143,19 @@ say_quiet_wait(struct consume *consume)
 	tool_say("%s: --to is %" PRId64 ": waiting for more records", consume->topic, consume->options->to_offset);
 }
 
+/* Only --exec saves after each batch. */
+static void
+say_wear(struct consume *consume, const struct lb_batch *batch)
+{
+	const struct options *options = consume->options;
+
+	if (options->exec == NULL || options->checkpoint == NULL || options->read_linger_ms >= 0)
+		return;
+	if (batch->lag == 0 && wear_count_save(&consume->wear, clock_now_ns()))
+		tool_say("%s was saved %d times within a minute, which wears out the disk; add --linger 5s to gather records, "
+		    "or --linger 0 to silence this warning", options->checkpoint, WEAR_SAVES);
+}
+
 /* The subscription's handler. */
 static int
 deliver(void *context, const struct lb_batch *batch)
@@ -163,6 +178,7 @@ deliver(void *context, const struct lb_batch *batch)
 	if (consume->printer.left == 0)
 		lb_subscription_pause(consume->subscription, true);
 	say_wait(consume, batch);
+	say_wear(consume, batch);
 	return 0;
 }
 
@@ -268,6 +284,7 @@ load_position(void *context, const char *topic, int32_t partition)
 		say_spread(consume);
 	}
 	consume->selection_valid = consume->starting = consume->waiting.answered = true;
+	consume->wear.backlogs++;
 	if (next >= 0)
 		lb_subscription_expect(consume->subscription, partition, &checkpoint->positions[partition].last, NULL);
 	return next;
@@ -559,6 +576,8 @@ run(struct consume *consume)
 	lb_subscription_deliver_skips(consume->subscription);
 	if (consume->options->memory_bytes > 0)
 		lb_subscription_set_memory(consume->subscription, consume->options->memory_bytes, NULL);
+	if (consume->options->read_linger_ms > 0)
+		lb_subscription_set_linger(consume->subscription, consume->options->read_linger_ms, NULL);
 	if (!consume->options->max_bytes_given && consume->options->exec == NULL)
 		lb_subscription_grow_fetches(consume->subscription);
 	printer_begin(&consume->printer);

@@ -110,6 +110,14 @@ set_linger(struct options *options, const char *value)
 }
 
 static const char *
+set_read_linger(struct options *options, const char *value)
+{
+	if (read_time(value, UNITS_MILLISECONDS, &options->read_linger_ms) != 0)
+		return "must be a time from 0 to 6 days, such as 5s or 500ms";
+	return NULL;
+}
+
+static const char *
 set_output(struct options *options, const char *value)
 {
 	int form = strcmp(value, "prometheus") == 0 ? OPTIONS_OUTPUT_PROMETHEUS : find_word(outputs, value);
@@ -529,6 +537,7 @@ static const struct option option_table[] = {
 	{ "--times", NULL, VERB_READERS, set_times, NULL, "show when each record was written, in UTC and to the second" },
 	{ "--times", NULL, VERB_TOPICS, set_times, NULL, "show the times of the oldest and newest records, and the lag in seconds" },
 	{ "--exec", "COMMAND", VERB_READERS, set_exec, NULL, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
+	{ "--linger", "TIME", VERB_READERS, set_read_linger, NULL, "at the end of a log, gather records for up to TIME, such as 5s [0]" },
 	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, NULL, "bytes to ask for at a time [1MiB]" },
 	{ "--memory", "SIZE", VERB_READERS, set_memory, NULL, "for fetched records of all partitions [64MiB]" },
 	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap, gaps,
@@ -758,6 +767,7 @@ set_defaults(struct options *options)
 		.ack = LB_ACK_WRITTEN,
 		.expected_offset = -1,
 		.linger_ms = -1,
+		.read_linger_ms = -1,
 		.framing = FRAMING_LINES,
 		.from = OPTIONS_FROM_EARLIEST,
 		.from_unkept = OPTIONS_FROM_EARLIEST,

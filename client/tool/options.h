@@ -72,6 +72,7 @@ struct options {
 	int32_t max_bytes;
 	bool max_bytes_given;
 	size_t memory_bytes;	/* 0: the library's default */
+	int read_linger_ms;		/* -1: not given */
 	enum lb_gap on_gap;
 
 	/* bench, which also has partition, ack, batch_records, count and max_bytes; 0: not given */

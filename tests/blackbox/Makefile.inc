@@ -49,6 +49,10 @@ test_scripts += %D%/old_kernel.sh
 test_helpers += %D%/linux_4_18
 %C%_linux_4_18_LDADD =
 
+suites += %D%/test_lib_linger
+%C%_test_lib_linger_LDFLAGS = $(libclock_ldflags)
+test_scripts += %D%/linger.sh
+
 test_scripts += %D%/pipeline.sh
 EXTRA_DIST += %D%/compat.sh %D%/compat_libraries.py %D%/narrow.sh
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# What the gateway and the tool report about serve: offsets without a record, and an absent Kafka.
+# What the gateway and the tool report about serve: offsets without a record, and an absent Kafka. Also a follower's linger.
 
 # shellcheck source=tests/kafka/mirror_kit.sh
 . "$(dirname "$0")/mirror_kit.sh"
@@ -107,7 +107,29 @@ a_report_without_kafka_is_incomplete() {
 	grep -q 'job: the report is incomplete' report.err
 }
 
+# Three of these records fill a request.
+a_follower_gathers_records() {
+	start_serve a
+	logbroker follow --from earliest -n 4 --linger 1h --max-bytes 27 --exec xargs t/0 >batches.err &
+	await grep -q a batches.err
+	for record in b c d; do
+		echo $record | logbroker produce t/0
+	done
+	wait $!
+	[ "$(<batches.err)" = $'a\nb c d' ]
+}
+
+a_record_waits_only_for_the_linger() {
+	start_serve a
+	timeout 50 logbroker follow --from earliest -n 2 --linger 1s t/0 >records.err &
+	await grep -q a records.err
+	echo b | logbroker produce t/0
+	wait $!
+}
+
 source=$(realpath "$(dirname "$0")/../..")
+check_together a_follower_gathers_records
+check_together a_record_waits_only_for_the_linger
 check_together a_report_without_kafka_is_incomplete
 if [ "${WITH_GATEWAY:-}" != no ] && hash curl python3; then
 	check_together a_reader_gets_the_records_before_a_gap_and_then_its_end

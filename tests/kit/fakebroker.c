@@ -348,8 +348,11 @@ answer_fetch(struct fake *fake, const struct request *request, struct wire_bytes
 	prepare_fetch(fake, p);
 	if (max_bytes > fake->largest_max_bytes)
 		fake->largest_max_bytes = max_bytes;
-	if (request->version == 2)
-		hold(fake, p, offset, wire_get_i32(request->rest + 12));
+	if (request->version == 2) {
+		fake->last_max_wait_ms = wire_get_i32(request->rest + 12);
+		fake->last_min_bytes = wire_get_i32(request->rest + 16);
+		hold(fake, p, offset, fake->last_max_wait_ms);
+	}
 	end = fake->faults.keep_end > 0 && fake->faults.keep_end - 1 < p->end ? fake->faults.keep_end - 1 : p->end;
 	if (fake->faults.fetch_error != 0 || offset < p->start || offset > p->end) {
 		put_error(out, fake, request->id, fake->faults.fetch_error != 0 ? fake->faults.fetch_error :

@@ -64,6 +64,7 @@ struct fake {
 	int largest_count;		/* records in a PRODUCE */
 	int last_ack;
 	int32_t largest_max_bytes, largest_request;
+	int32_t last_max_wait_ms, last_min_bytes;	/* of a FETCH */
 	/* its own */
 	pthread_mutex_t mutex;
 	pthread_cond_t news;

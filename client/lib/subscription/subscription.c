@@ -389,6 +389,18 @@ lb_subscription_set_memory(struct lb_subscription *subscription, size_t memory_b
 	return LB_OK;
 }
 
+enum lb_code
+lb_subscription_set_linger(struct lb_subscription *subscription, int linger_ms, struct lb_error *error)
+{
+	if (subscription == NULL)
+		return refuse_null(__func__, error);
+	if (linger_ms < 0 || linger_ms > INT32_MAX - subscription->options.timeout_ms)
+		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, -1, -1,
+		    "%s: linger_ms must be at least 0, and with timeout_ms below 2^31", __func__);
+	subscription->setting.linger_ns = (int64_t)linger_ms * CLOCK_NS_PER_MS;
+	return LB_OK;
+}
+
 void
 lb_subscription_grow_fetches(struct lb_subscription *subscription)
 {
