@@ -27,7 +27,7 @@ export async function dispose(url: string, key: string | null): Promise<void> {
 }
 
 export async function load(events: Topic): Promise<void> {
-	for await (const batch of events.follow({ file: "sink.pos", since: new Date() })) {
+	for await (const batch of events.follow({ file: "sink.pos", since: new Date(), linger: 1000 })) {
 		console.log(batch.position.trim(), batch.skipped + 1, batch[0].data.toString("hex"));
 		console.log(batch[0].payload); // wrong
 	}

@@ -17,7 +17,7 @@ def store(events: logbroker.Topic) -> int:
 
 
 def load(events: logbroker.Topic) -> list[bytes]:
-    for batch in events.follow("sink.pos"):
+    for batch in events.follow("sink.pos", linger=1):
         print(batch.position.strip(), batch.skipped + 1, batch[0].data.decode())
         print(batch[0].payload)  # wrong
     return [record.data for record in events.read(since="5m")]

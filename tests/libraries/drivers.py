@@ -9,7 +9,7 @@ are the library's arguments, and an absent one gets its default. Each character 
       follow                      next (null at the end), leave (as with break), stop
       consumer                    run (ledger, fail_on, hold_on, pause), stop
       producer                    send (records, keys; its error has "sent"), flush, close
-    cancel (target)               cancels the append with that id
+    cancel (target)               cancels the append, run or next with that id
 
 The library's option `name` is the field "label". A consumer's function raises "bad record" (kind Function) for the text
 fail_on. Otherwise it adds "PARTITION OFFSET TEXT" to the file `ledger`, waits for the file "release" if the text is hold_on,

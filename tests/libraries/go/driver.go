@@ -64,6 +64,7 @@ type command struct {
 	Share                                  *[2]int
 	FailOn                                 latin1 `json:"fail_on"`
 	HoldOn                                 latin1 `json:"hold_on"`
+	Linger                                 *float64
 	Pause                                  float64
 	Timeout                                json.RawMessage
 }
@@ -134,6 +135,9 @@ func (c *command) options() []logbroker.Option {
 		optional(toTime(c.SinceTime), logbroker.WithSinceTime),
 		optional(toTime(c.AtTime), logbroker.WithSinceTime),
 		optional(toTime(c.UntilTime), logbroker.WithUntilTime),
+	}
+	if c.Linger != nil {
+		options = append(options, logbroker.WithLinger(time.Duration(*c.Linger*float64(time.Second))))
 	}
 	if c.Offsets != nil {
 		options = append(options, logbroker.WithOffsets(c.Offsets))
@@ -212,6 +216,8 @@ var errLeave = errors.New("the loop was left")
 type following struct {
 	*logbroker.Follower
 	made    *command
+	ctx     context.Context
+	cancel  context.CancelFunc
 	mu      sync.Mutex
 	running bool // whether the handler waits for a verdict
 	batches chan logbroker.Batch
@@ -226,7 +232,7 @@ func (f *following) next() (any, error) {
 		f.verdict <- nil
 	} else {
 		go func() {
-			ctx, cancel := f.made.limit(context.Background())
+			ctx, cancel := f.made.limit(f.ctx)
 			defer cancel()
 			f.ended <- f.Run(ctx, func(batch logbroker.Batch) error {
 				f.batches <- batch
@@ -347,8 +353,10 @@ func (c *command) run(ctx context.Context, reply object) (any, error) {
 		made, err := topic().Follow(c.options()...)
 		f := &following{Follower: made, made: c, batches: make(chan logbroker.Batch),
 			verdict: make(chan error), ended: make(chan error)}
+		f.ctx, f.cancel = context.WithCancel(context.Background())
 		return keep("follower", c.Name, f, err)
 	case "next":
+		cancels.Store(c.ID, follower().cancel)
 		return follower().next()
 	case "leave":
 		return nil, follower().leave()

@@ -26,6 +26,7 @@ function makeOptions(call) {
 		until: getTime("until"),
 		at: getTime("at"),
 		bufferBytes: given.buffer_bytes,
+		linger: typeof given.linger === "number" ? toMs(given.linger) : given.linger,
 		timeout: toMs(call.timeout),
 		signal: controllers.get(call.id).signal,
 	};
@@ -55,12 +56,13 @@ const operations = {
 		}
 		return rows;
 	},
-	follow({ topic, name }, options) {
+	follow({ topic, name, id }, options) {
 		const { timeout, ...rest } = options, signal = timeout ? AbortSignal.timeout(timeout) : options.signal;
-		followers.set(name, { follower: topics.get(topic).follow({ ...rest, signal }) });
+		followers.set(name, { follower: topics.get(topic).follow({ ...rest, signal }), controller: controllers.get(id) });
 	},
-	async next({ follower }) {
+	async next({ follower, id }) {
 		const state = followers.get(follower);
+		controllers.set(id, state.controller);
 		state.loop ??= state.follower[Symbol.asyncIterator]();
 		const { done, value: batch } = await state.loop.next();
 		return done ? null : { records: batch.map(toRow), position: batch.position, skipped: batch.skipped };

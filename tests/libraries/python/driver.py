@@ -130,7 +130,7 @@ class Operations:
 
     @staticmethod
     async def follow(c: Command) -> None:
-        options = pick(c, "file", "position", "limit", "offsets", "until", "label")
+        options = pick(c, "file", "position", "limit", "linger", "offsets", "until", "label")
         objects[c["name"]] = objects[c["topic"]].follow(**pick_start(c), **options)
 
     @staticmethod
