@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 BATCH_ROWS = 5_000
 BATCH_BYTES = 1_000_000  # of keys and data
 IDLE_SECONDS = 0.05  # The pause after a round that has moved nothing. LISTEN would not work through a pooler.
+GATHER_SECONDS = 0.2  # The pause after a round of a few rows, so that the next commits and flushes have more rows.
 OUTAGE_SECONDS = 1
 TIMEOUT_SECONDS = 5  # for one request to the broker; a slow link needs more
 
@@ -217,6 +218,11 @@ class Outbox:
             raise ValueError(f"DELETE has left rows in {self.table} that were sent; {advice}")
 
 
+def is_trickle(rows: list[tuple[bytes, bytes]]) -> bool:
+    """A single row suggests a quiet system, and a large round a backlog. Neither gains from a pause."""
+    return 1 < len(rows) < BATCH_ROWS / 10 and sum(len(record) for _, record in rows) < BATCH_BYTES / 10
+
+
 class Relay:
     """Moves rows in rounds. It remembers nothing from one round to the next."""
 
@@ -268,7 +274,7 @@ class Relay:
             self.outbox.delete(self.read_ids(partition, first)[: end - first])  # Later records belong to a running copy.
 
     def run_round(self) -> bool:
-        """Send the oldest rows. Return False if nothing has moved."""
+        """Send the oldest rows, and pause after a trickle. Return False if nothing has moved."""
         ends, rows = self.outbox.read(limit=BATCH_ROWS)
         batches: dict[int, list[bytes]] = defaultdict(list)
         for key, record in rows:
@@ -278,7 +284,14 @@ class Relay:
             ids = self.append(partition, ends[partition], records)
             self.outbox.advance(partition, ends[partition], ids)
             has_moved = has_moved or bool(ids)
+        if is_trickle(rows):
+            self.gather()
         return has_moved
+
+    def gather(self) -> None:
+        end = time.monotonic() + GATHER_SECONDS
+        while not self.is_stopped and time.monotonic() < end:
+            time.sleep(0.02)  # A signal does not end a sleep.
 
     def append(self, partition: int, end: int, records: list[bytes]) -> list[str | None]:
         """Try to append at `end`. Return the IDs of the records from there on, which may be others."""

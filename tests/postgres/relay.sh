@@ -212,6 +212,21 @@ a_signal_ends_the_relay_after_its_round() {
 	log_has {1..100}
 }
 
+# The copy gathers for an hour. Neither a full round, nor large rows, nor a single row, nor a stop may wait for that.
+rows_gather_only_after_a_round_of_a_few() {
+	sed 's/^GATHER_SECONDS = 0.2/GATHER_SECONDS = 3600/' "$relay_program" >gathering.py
+	relay_program=gathering.py start_relay
+	await_empty_outbox
+	sql "INSERT INTO outbox (key, data) SELECT '1', to_jsonb(repeat('x', 400000)) FROM generate_series(1, 3)"
+	await_empty_outbox
+	insert 1 5002
+	await_empty_outbox
+	insert 5003 5003
+	sleep 0.3
+	stop_relay
+	gives 1 'SELECT count(*) FROM outbox'
+}
+
 # Its late statement must not move the expected end back.
 a_frozen_relay_blocks_no_other() {
 	local frozen
@@ -656,6 +671,7 @@ check with_servers the_stored_start_of_a_batch_is_found
 check with_servers records_of_others_are_passed_over
 check with_servers an_outage_of_the_database_ends_the_relay
 check with_servers a_signal_ends_the_relay_after_its_round
+check with_servers rows_gather_only_after_a_round_of_a_few
 check with_servers a_frozen_relay_blocks_no_other
 check with_servers two_relays_may_race_at 'read committed'
 check with_servers two_relays_may_race_at serializable
