@@ -161,7 +161,7 @@ print_display() {
 
 the_recipe_of_the_manual_loses_no_record() {
 	topics='events = 1' start_broker
-	print_display conv=fsync >recipe
+	print_display conv=fsync | sed 's/--linger 5s/--linger 10ms/' >recipe
 	print_display delaycompress >rotate.conf
 	chmod 600 rotate.conf
 	sh recipe 2>job.err &

@@ -70,6 +70,14 @@ def find_unsafe_units() -> Iterator[str]:
                 yield f"{page} has a unit with '{start[0]}'; add KillMode=mixed"
 
 
+def find_wasteful_followers() -> Iterator[str]:
+    """Without a linger, these followers save their position after almost every record."""
+    for page in ["README.md", *(path.name for path in PAGES)]:
+        for command in (command for display in list_displays(page) for command in split_commands(display)):
+            if re.search(r"(?s)\b(?:follow|tail -f) .*--exec|\.follow\((?:file|position)=", command) and "linger" not in command:
+                yield f"{page} has the follower '{command.splitlines()[0]}'; add a linger"
+
+
 def find_times_without_date() -> Iterator[str]:
     """Typed in the morning, 14:00 is in the future, and a consumer that starts there skips its unread records."""
     for page in ["README.md", *(path.name for path in PAGES)]:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from case import Case, Failure
 from manual import Display, File, Session
 from roles import Counter, Follower, OneShot, Writer
-from table import ENDS, REPEATS, REPORTS, SURVIVES, Row, expect
+from table import ENDS, REPEATS, REPORTS, SHORT_LINGER, SURVIVES, Row, expect
 from verdict import Observed
 
 PAGE = "loggateway.8"
@@ -126,7 +126,7 @@ ROWS = [
     Row("log-service", Session(PAGE, "--framing none"), Follower(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=ENDS.saying("records are gone"),
                restore=ENDS.saying("not the log that the position was taken from")),
-        edits={"$HOME/": "", "@0 otlp": "@0 events"}, needs=("curl",),
+        edits=SHORT_LINGER | {"$HOME/": "", "@0 otlp": "@0 events"}, needs=("curl",),
         setup=lambda case: case.serve('exec "$TOP/tests/examples/log_service.py" 4318 >>stdout', 4318)),
 ]
 

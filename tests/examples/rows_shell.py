@@ -6,7 +6,7 @@ from pathlib import Path
 from case import Case, run
 from manual import Display, Session
 from roles import Counter, Fixed, Follower, OneShot, Writer, after_marks, make_record
-from table import ENDS, REPEATS, SURVIVES, Expected, Row, expect
+from table import ENDS, REPEATS, SHORT_LINGER, SURVIVES, Expected, Row, expect
 
 TOOL, OPERATIONS, JOURNAL = "logbroker.1", "logbroker-operations.7", "logbroker-journal.8"
 JOURNAL_REMOTE = "/lib/systemd/systemd-journal-remote"
@@ -68,7 +68,7 @@ ROWS = [
         edits=JOB_HERE, command="sh example; status=$?; zcat all.gz; exit $status"),
     Row("rotation", Session(TOOL, "conv=fsync"), Follower(from_now=True),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
-        edits=JOB_HERE | {"/var/log/events.log": "/dev/stdout"}),
+        edits=JOB_HERE | SHORT_LINGER | {"/var/log/events.log": "/dev/stdout"}),
     Row("copy", Session(TOOL, "copy/0"), OneShot(copy_to="copy"),
         expect(restart=SURVIVES, kill=REPEATS, frozen=ENDS | REPEATS, slow=SURVIVES, lost=REPEATS, full=ENDS, retention=GAP,
                restore=OTHER_LOG),
@@ -79,11 +79,12 @@ ROWS = [
         expect(restart=SURVIVES, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES, retention=GAP,
                restore=OTHER_LOG),
         files={"unit": Display(OPERATIONS, "ExecStart=/usr/local/bin/forward-events")}, command=as_service("sh example"),
-        edits={"central:": "localhost:", '_PARTITION" events': '_PARTITION" copy', "/var/lib/forward/": ""},
+        edits=SHORT_LINGER | {"central:": "localhost:", '_PARTITION" events': '_PARTITION" copy', "/var/lib/forward/": ""},
         ini="[topics]\ncopy = 8"),
     Row("share", Session(OPERATIONS, "--exec ./job"), Follower(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
-        edits=JOB_HERE, files={"job": "flock job cat"}, build="chmod +x job", command=". ./example; wait -n", partitions=4),
+        edits=JOB_HERE | SHORT_LINGER, files={"job": "flock job cat"}, build="chmod +x job",
+        command=". ./example; wait -n", partitions=4),
     Row("salvage", Session("logbroker-repair.1", "dump --framing len32"), Salvager(makes=make_salvage),
         expect(restart=SURVIVES, kill=ENDS | SURVIVES, frozen=ENDS, slow=SURVIVES, lost=ENDS, full=ENDS),
         topic="orders", ini="[topics]\nold = 1"),

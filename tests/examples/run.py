@@ -46,7 +46,7 @@ from typing import TypeVar
 sys.dont_write_bytecode = True
 
 from case import Case, Failure  # noqa: E402
-from guard import check_rules, find_strays, find_times_without_date, find_unsafe_units  # noqa: E402
+from guard import check_rules, find_strays, find_times_without_date, find_unsafe_units, find_wasteful_followers  # noqa: E402
 from launcher import PROCESSORS, Launcher  # noqa: E402
 from manual import TOP  # noqa: E402
 from mishaps import MISHAPS  # noqa: E402
@@ -63,7 +63,7 @@ def run_guard(families: list[ModuleType]) -> list[tuple[str, str]]:
     """Returns one failure if an example has no row."""
     sources = [source for family in families for row in family.ROWS for source in row.sources()]
     sources += [source for family in families for source in getattr(family, "EXEMPT", {})]
-    messages = [*check_rules(), *find_strays(sources), *find_unsafe_units(), *find_times_without_date()]
+    messages = [*check_rules(), *find_strays(sources), *find_unsafe_units(), *find_times_without_date(), *find_wasteful_followers()]
     return [("guard", "\nFAIL ".join(["see below", *messages]))] if messages else []
 
 

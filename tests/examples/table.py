@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 # Further mishaps, each with the column that it resembles. The work is that of the column, and the example may also end.
 VARIANTS = {"worker": "kill", "stalled": "kill", "cut": "kill", "late": "lost", "shorter": "restore"}
+SHORT_LINGER = {"--linger 5s": "--linger 50ms"}  # an edit that keeps the cases of a recipe short
 
 
 @dataclass(frozen=True)
