@@ -642,7 +642,7 @@ roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry)
 			continue;
 		*entry = (struct roster_entry){ copy.connection, copy.peer, (int32_t)(copy.key / 2), copy.key % 2, copy.position,
 			.idle_ns = copy.state == ROSTER_WAITING ? 0 : MAX(now_ns - copy.active_ns, 0),
-			.records_per_s = compute_rate(&copy, now_ns),
+			.records_per_s = compute_rate(&copy, now_ns), .closed = copy.closed_ns != 0,
 			.needs = can_be_overtaken(&copy) ? MAX(copy.position, copy.sent_end) : INT64_MAX };
 		for (int i = 0; i < ROSTER_NAME_BYTES && name[i] > ' ' && name[i] <= '~'; i++)
 			entry->name[i] = name[i];

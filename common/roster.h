@@ -55,7 +55,8 @@ struct roster_entry {
 	int64_t idle_ns;
 	double records_per_s;
 	int64_t needs;		/* a log start above this offset has overtaken the reader */
-	char name[ROSTER_NAME_BYTES + 1];	/* printable ASCII without spaces; "": none */
+	bool closed;		/* a copy from roster_close_http */
+	char name[ROSTER_NAME_BYTES + 1];	/* printable ASCII without spaces, padded with zeros; "": none */
 };
 
 /* ---- The supervisor ---- */

@@ -152,7 +152,7 @@ write_config(const struct dev *dev, const struct options *options, bool with_gat
 	if (file == NULL)
 		return -1;
 	fprintf(file, "[broker]\nlisten = %s\nhttp = %s\n", choose_address(options->listen), choose_address(options->http));
-	fputs("data_dir = data\nlog_level = warning\n", file);
+	fputs("data_dir = data\nlog_level = warning\nshow_readers = yes\n", file);
 	put_control(file, dev->directory);
 	if (with_gateway)
 		fprintf(file, "\n[gateway]\nlisten = %s\n", choose_address(options->gateway));

@@ -1,6 +1,7 @@
 /*
  * `logbroker clients`: who reads and writes which partition. The supervisor sends plain rows in small parts, so that it stays free
  * for other work. Sorting, names and formatting are done here. The broker's sandbox could not read other users' command names.
+ * With --summary, the supervisor sends sums that are already sorted.
  */
 #include <fcntl.h>
 #include <inttypes.h>
@@ -21,6 +22,7 @@ enum { HTTP_OK = 200, LINE_BYTES = 512, NAME_BYTES = 64 };
 struct row {
 	char role[8], topic[LB_TOPIC_NAME_MAX + 1], protocol[8], peer[NAME_BYTES], reader[NAME_BYTES];
 	int partition, pid;
+	int partitions, topic_partitions;		/* only in a summary */
 	int64_t connection, position, lag, idle_ms;	/* a writer has -1 as position and lag */
 	double records_per_s;
 	bool overtaken;
@@ -30,7 +32,7 @@ struct listing {
 	struct row *rows;
 	size_t count, capacity;
 	int64_t next;		/* where the next part begins; -1: there is none */
-	bool incomplete;
+	bool is_summary, incomplete;
 	bool shares_pids;	/* the broker's process IDs are valid here */
 };
 
@@ -60,6 +62,25 @@ add_row(struct listing *listing, const struct row *row)
 	return TOOL_DONE;
 }
 
+/* Returns false if the line is no row. */
+static bool
+parse_row(const char *line, bool is_summary, struct row *row)
+{
+	char mark[16] = "";
+	bool is_row;
+
+	_Static_assert(LB_TOPIC_NAME_MAX == 249 && NAME_BYTES == 64, "the widths in the format");
+	if (is_summary)
+		is_row = sscanf(line, "consumer %249s %d %d %" SCNd64 " %lf %" SCNd64 " %15s", row->topic, &row->partitions,
+		    &row->topic_partitions, &row->lag, &row->records_per_s, &row->idle_ms, mark) >= 6;
+	else
+		is_row = sscanf(line, "%7s %249s %d %" SCNd64 " %7s %63s %d %" SCNd64 " %" SCNd64 " %lf %" SCNd64 " %15s",
+		    row->role, row->topic, &row->partition, &row->connection, row->protocol, row->peer, &row->pid,
+		    &row->position, &row->lag, &row->records_per_s, &row->idle_ms, mark) >= 11;
+	row->overtaken = strcmp(mark, "overtaken") == 0;
+	return is_row;
+}
+
 /* Ignores lines and fields that a later broker may add. */
 static int
 parse_line(struct listing *listing, const char *line)
@@ -67,16 +88,8 @@ parse_line(struct listing *listing, const char *line)
 	struct stat namespace;
 	struct row row = { 0 };
 	uintmax_t inode;
-	char mark[16] = "";
-	int fields;
 
-	_Static_assert(LB_TOPIC_NAME_MAX == 249 && NAME_BYTES == 64, "the widths in the format");
-	fields = sscanf(line, "%7s %249s %d %" SCNd64 " %7s %63s %d %" SCNd64 " %" SCNd64 " %lf %" SCNd64 " %15s", row.role,
-	    row.topic,
-	    &row.partition, &row.connection, row.protocol, row.peer, &row.pid, &row.position, &row.lag, &row.records_per_s,
-	    &row.idle_ms, mark);
-	row.overtaken = strcmp(mark, "overtaken") == 0;
-	if (fields >= 11)
+	if (parse_row(line, listing->is_summary, &row))
 		return add_row(listing, &row);
 	if (listing->count > 0 && sscanf(line, "name%*[ ]%63s", listing->rows[listing->count - 1].reader) == 1)
 		return TOOL_DONE;
@@ -88,10 +101,11 @@ parse_line(struct listing *listing, const char *line)
 }
 
 static int
-explain_refusal(const struct control_answer *answer, const char *topic)
+explain_refusal(const struct control_answer *answer, const char *topic, bool is_summary)
 {
 	if (control_is_too_old(answer))
-		tool_say("the running broker is too old to list its clients; restart the service after the upgrade");
+		tool_say("the running broker is too old %s; restart the service after the upgrade",
+		    is_summary ? "for --summary" : "to list its clients");
 	else if (topic != NULL && strcmp(answer->body, "unknown topic\n") == 0)
 		tool_say("unknown topic '%s'; logbroker status lists the topics", topic);
 	else
@@ -106,14 +120,14 @@ fetch_part(const struct options *options, const char *topic, struct listing *lis
 	char path[LINE_BYTES], *rest;
 	int result;
 
-	snprintf(path, sizeof(path), "/clients?from=%" PRId64 "%s%s", listing->next,
+	snprintf(path, sizeof(path), "/%s?from=%" PRId64 "%s%s", listing->is_summary ? "consumers" : "clients", listing->next,
 	    topic != NULL ? "&topic=" : "", topic != NULL ? topic : "");
 	listing->next = -1;
 	result = control_ask(options, "GET", path, false, &answer);
 	if (result != TOOL_DONE)
 		return result;
 	if (answer.status != HTTP_OK)
-		result = explain_refusal(&answer, topic);
+		result = explain_refusal(&answer, topic, listing->is_summary);
 	for (rest = answer.bytes + (answer.body - answer.bytes); rest != NULL && result == TOOL_DONE;)
 		result = parse_line(listing, strsep(&rest, "\n"));
 	control_free(&answer);
@@ -187,6 +201,13 @@ put_json_number(struct output *output, const char *name, int64_t number)
 }
 
 static void
+put_json_activity(struct output *output, const struct row *row)
+{
+	output_print(output, ",\"records_per_second\":%.1f,\"idle_seconds\":%.3f,\"overtaken\":%s", row->records_per_s,
+	    (double)row->idle_ms / 1000, row->overtaken ? "true" : "false");
+}
+
+static void
 put_json_row(struct output *output, const struct row *row, const struct names *names)
 {
 	output_print(output, "{\"connection\":%" PRId64, row->connection);
@@ -201,8 +222,7 @@ put_json_row(struct output *output, const struct row *row, const struct names *n
 	put_json_number(output, "partition", row->partition);
 	put_json_number(output, "position", row->position);
 	put_json_number(output, "lag", row->lag);
-	output_print(output, ",\"records_per_second\":%.1f,\"idle_seconds\":%.3f,\"overtaken\":%s", row->records_per_s,
-	    (double)row->idle_ms / 1000, row->overtaken ? "true" : "false");
+	put_json_activity(output, row);
 	put_json_text(output, "reader", row->reader);
 	output_print(output, "}");
 }
@@ -229,6 +249,30 @@ put_text_row(struct output *output, const struct row *row, const struct names *n
 }
 
 static void
+put_json_sum(struct output *output, const struct row *row)
+{
+	output_print(output, "{\"topic\":");
+	text_put_json(output, row->topic, strlen(row->topic));
+	put_json_text(output, "reader", row->reader);
+	put_json_number(output, "lag", row->lag);
+	put_json_number(output, "partitions", row->partitions);
+	put_json_number(output, "topic_partitions", row->topic_partitions);
+	put_json_activity(output, row);
+	output_print(output, "}");
+}
+
+static void
+put_text_sum(struct output *output, const struct row *row, int topic_width)
+{
+	char share[32];
+
+	snprintf(share, sizeof(share), "%d of %d", row->partitions, row->topic_partitions);
+	output_print(output, "%-*s %10" PRId64 " %12s %10.1f %6" PRId64 "s %s%s", topic_width, row->topic, row->lag, share,
+	    row->records_per_s, row->idle_ms / 1000, row->reader[0] != '\0' ? row->reader : "(unnamed)",
+	    row->overtaken ? " (overtaken)" : "");
+}
+
+static void
 put_listing(struct output *output, const struct listing *listing, enum options_output form)
 {
 	int topic_width = (int)strlen("TOPIC");
@@ -237,15 +281,20 @@ put_listing(struct output *output, const struct listing *listing, enum options_o
 	for (size_t i = 0; i < listing->count; i++)
 		topic_width = MAX(topic_width, (int)strlen(listing->rows[i].topic));
 	if (form == OPTIONS_OUTPUT_TEXT)
-		output_print(output, "%-*s PARTITION ROLE      POSITION        LAG  RECORDS/S    IDLE PROTOCOL CLIENT\n",
-		    topic_width, "TOPIC");
+		output_print(output, "%-*s %s\n", topic_width, "TOPIC", listing->is_summary ?
+		    "       LAG   PARTITIONS  RECORDS/S    IDLE READER" :
+		    "PARTITION ROLE      POSITION        LAG  RECORDS/S    IDLE PROTOCOL CLIENT");
 	output_print(output, "%s", form == OPTIONS_OUTPUT_JSON ? "[" : "");
 	for (size_t i = 0; i < listing->count; i++) {
 		const struct row *row = &listing->rows[i];
 
 		if (i == 0 || compare_clients(row - 1, row) != 0)
 			names = find_names(listing, row);
-		if (form == OPTIONS_OUTPUT_TEXT)
+		if (listing->is_summary && form == OPTIONS_OUTPUT_TEXT)
+			put_text_sum(output, row, topic_width);
+		else if (listing->is_summary)
+			put_json_sum(output, row);
+		else if (form == OPTIONS_OUTPUT_TEXT)
 			put_text_row(output, row, &names, topic_width);
 		else
 			put_json_row(output, row, &names);
@@ -262,7 +311,7 @@ print_listing(struct listing *listing, enum options_output form)
 
 	if (output_open(&output, STDOUT_FILENO) != 0)
 		return TOOL_INTERNAL;
-	if (listing->count > 0)
+	if (listing->count > 0 && !listing->is_summary)
 		qsort(listing->rows, listing->count, sizeof(*listing->rows), compare_rows);
 	put_listing(&output, listing, form);
 	output_flush(&output);
@@ -277,7 +326,7 @@ int
 verb_clients(const struct options *options)
 {
 	const char *topic = options->operand_count > 0 ? options->operands[0] : NULL;
-	struct listing listing = { 0 };
+	struct listing listing = { .is_summary = options->summary };
 	int result = TOOL_DONE;
 
 	if (topic != NULL && !tool_topic_valid(topic, "the list shows all partitions of a topic"))

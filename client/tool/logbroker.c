@@ -71,6 +71,7 @@ static const struct verb verbs[] = {
 	    "  logbroker status --check --timeout 10s\n",
 	    VERB_STATUS, 0, 0, verb_status },
 	{ "clients", "[TOPIC]", "list connected readers and writers, with position and lag",
+	    "  logbroker clients --summary\n"
 	    "  logbroker clients events\n"
 	    "  logbroker clients -o json | jq '.[] | select(.lag > 1000)'\n",
 	    VERB_CLIENTS, 0, 1, verb_clients },

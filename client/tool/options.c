@@ -492,6 +492,14 @@ set_check(struct options *options, const char *value)
 }
 
 static const char *
+set_summary(struct options *options, const char *value)
+{
+	(void)value;
+	options->summary = true;
+	return NULL;
+}
+
+static const char *
 set_all(struct options *options, const char *value)
 {
 	(void)value;
@@ -553,6 +561,7 @@ static const struct option option_table[] = {
 	{ "--apply", NULL, VERB_TRIM, set_apply, NULL, "remove the records; without it, only show what would go" },
 	{ "--quick", NULL, VERB_BACKUP, set_quick, NULL, "do not verify what earlier runs have copied" },
 	{ "--keep-damaged", NULL, VERB_BACKUP, set_keep_damaged, NULL, "also copy a log with damaged records; the exit status stays 6" },
+	{ "--summary", NULL, VERB_CLIENTS, set_summary, NULL, "one line for each topic and reader's name, the largest lag first" },
 	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
 	{ "--check", NULL, VERB_STATUS, set_check, NULL, "for monitoring: print ok, or print the problem and exit with 3" },
 	{ "--check", NULL, VERB_PING, set_check, NULL, "for monitoring: exit with 3 unless every partition is open" },

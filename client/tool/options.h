@@ -88,7 +88,8 @@ struct options {
 	bool apply;
 	bool quick, keep_damaged;	/* backup */
 
-	/* status, ping, restart-worker */
+	/* clients, status, ping, restart-worker */
+	bool summary;
 	bool watch;
 	bool check;
 	bool all;

@@ -299,9 +299,8 @@ report_paths(void *context, struct http_request *request, int64_t number)
 }
 
 static void
-report_clients(void *context, struct http_request *request, int64_t number)
+report_roster(struct status *status, struct http_request *request, bool sums)
 {
-	struct status *status = ((const struct control *)context)->status;
 	char name[CODEC_TOPIC_NAME_MAX + 2];
 	bool is_named = http_text(request, "topic", name, sizeof(name));
 	const struct topic *only = is_named ? topics_find(status->topics, (struct codec_name){ name, strlen(name) }) : NULL;
@@ -309,15 +308,31 @@ report_clients(void *context, struct http_request *request, int64_t number)
 	struct page page = { 0 };
 	struct pages_view view;
 
-	(void)number;
 	if (is_named && only == NULL) {
 		http_answer_text(request, ANSWER_NOT_FOUND, "unknown topic");
 		return;
 	}
 	status_collect(status, &view);
 	page.to = evbuffer_new();
-	readers_put_rows(&page, &view, only, (uint32_t)MIN(MAX(from, 0), ROSTER_ROWS));
+	if (sums)
+		consumers_put_rows(&page, &view, only);
+	else
+		readers_put_rows(&page, &view, only, (uint32_t)MIN(MAX(from, 0), ROSTER_ROWS));
 	answer_listing(request, &page);
+}
+
+static void
+report_clients(void *context, struct http_request *request, int64_t number)
+{
+	(void)number;
+	report_roster(((const struct control *)context)->status, request, false);
+}
+
+static void
+report_consumers(void *context, struct http_request *request, int64_t number)
+{
+	(void)number;
+	report_roster(((const struct control *)context)->status, request, true);
 }
 
 static void
@@ -384,6 +399,7 @@ control_calls(void)
 		{ "/check", false, begin_check },
 		{ "/paths", false, report_paths },
 		{ "/clients", false, report_clients },
+		{ "/consumers", false, report_consumers },
 		{ "/flush", true, request_flush },
 		{ "/trim", true, begin_trim },
 		{ NULL, false, NULL },

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "supervisor/status/consumers.h"
 #include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
 
@@ -12,6 +13,7 @@ struct sample {
 	int64_t end_ns, duration_ms;
 	int64_t produced_records, produced_bytes, fetched_bytes, fsyncs, fsync_mean_us, fsync_p99_us;
 	int64_t fetch_held, reader_lag, size_bytes, data_free_bytes;
+	struct consumer consumer;	/* with the largest lag; its topic is NULL if there is none */
 };
 
 /*
@@ -115,6 +117,8 @@ history_add_sample(struct history *history, const struct pages_view *view)
 		.size_bytes = counters_sum_partitions(view, OF_PARTITION(size_bytes)),
 		.data_free_bytes = view->data_free_bytes,
 	};
+	if (view->consumers != NULL && view->consumers->count > 0)
+		sample->consumer = view->consumers->rows[0];
 	measure_fsyncs(sample, &now, before);
 	history->sampled_ns = view->now_ns;
 	history->totals = now;
@@ -154,9 +158,9 @@ put_value(struct page *page, const char *prefix, int64_t value)
 }
 
 static void
-put_sample(struct page *page, const struct sample *sample, int64_t now_ns)
+put_sample(struct page *page, const struct sample *sample, const struct pages_view *view)
 {
-	put_value(page, "{\"age_ms\":", (now_ns - sample->end_ns) / CLOCK_NS_PER_MS);
+	put_value(page, "{\"age_ms\":", (view->now_ns - sample->end_ns) / CLOCK_NS_PER_MS);
 	put_value(page, ",\"duration_ms\":", sample->duration_ms);
 	put_value(page, ",\"produced_records\":", sample->produced_records);
 	put_value(page, ",\"produced_bytes\":", sample->produced_bytes);
@@ -168,6 +172,11 @@ put_sample(struct page *page, const struct sample *sample, int64_t now_ns)
 	put_value(page, ",\"size_bytes\":", sample->size_bytes);
 	put_value(page, ",\"data_free_bytes\":", sample->data_free_bytes);
 	put_value(page, ",\"reader_lag\":", sample->reader_lag);
+	/* A reload that turns the names off also hides the earlier ones. */
+	if (sample->consumer.topic != NULL && view->settings->show_readers) {
+		page_put_text(page, ",\"consumer\":");
+		consumers_put_json(page, &sample->consumer);
+	}
 	page_put_text(page, "}");
 }
 
@@ -199,7 +208,7 @@ history_render(const struct history *history, const struct pages_view *view, str
 	page_put_text(&page, ",\"samples\":[");
 	for (int64_t i = first; i < history->count; i++) {
 		page_put_text(&page, i > first ? "," : "");
-		put_sample(&page, &history->ring[i % HISTORY_SAMPLES], view->now_ns);
+		put_sample(&page, &history->ring[i % HISTORY_SAMPLES], view);
 	}
 	page_put_text(&page, "],\"topics\":[");
 	for (int32_t i = 0; i < view->topics->count; i++) {

@@ -16,6 +16,7 @@
 #include "supervisor/workers/replace.h"
 #include "supervisor/workers/restart.h"
 
+struct consumers;
 struct evbuffer;
 struct rates;
 
@@ -74,6 +75,7 @@ struct pages_view {
 	const struct topics *topics;
 	const struct pages_worker *workers;	/* topics->group_count of them */
 	const struct pages_readers *readers;	/* by a partition's number (topic->first_number); NULL: not collected */
+	const struct consumers *consumers;	/* NULL: not collected, or show_readers is off */
 };
 
 enum {

@@ -5,6 +5,7 @@
 
 #include "common/clock.h"
 #include "common/codec.h"
+#include "supervisor/status/consumers.h"
 #include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
 
@@ -216,6 +217,22 @@ put_gateway(struct page *page, const struct gateway_report *gateway)
 	page_put(page, "}", 1);
 }
 
+static void
+put_consumers(struct page *page, const struct consumers *consumers)
+{
+	put_name(page, "consumers");
+	page_put_text(page, consumers != NULL ? "[" : "null");
+	if (consumers == NULL)
+		return;
+	for (size_t i = 0; i < consumers->count; i++) {
+		page_put_text(page, i > 0 ? "," : "");
+		consumers_put_json(page, &consumers->rows[i]);
+	}
+	page_put(page, "]", 1);
+	put_number(page, "consumers_omitted", (int64_t)consumers->omitted);
+	put_truth(page, "consumers_incomplete", consumers->incomplete);
+}
+
 int
 pages_status_json(const struct pages_view *view, struct evbuffer *to)
 {
@@ -237,6 +254,7 @@ pages_status_json(const struct pages_view *view, struct evbuffer *to)
 	put_gateway(&page, &view->gateway);
 	put_number(&page, "max_connections", view->max_connections);
 	put_truth(&page, "config_invalid", view->config_invalid);
+	put_consumers(&page, view->consumers);
 	put_pending(&page, &view->pending);
 	put_partitions(&page, view);
 	page_put(&page, "}\n", 2);

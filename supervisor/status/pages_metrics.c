@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "supervisor/status/consumers.h"
 #include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
 
@@ -204,6 +205,39 @@ put_cpu(struct page *page, const struct pages_view *view)
 	page_print(page, "logbroker_gateway_cpu_seconds_total %.3f\n", (double)view->gateway_cpu_ns / CLOCK_NS_PER_S);
 }
 
+/* Begins the line of a consumer. */
+static void
+put_labels(struct page *page, const char *name, const struct consumer *consumer)
+{
+	page_print(page, "logbroker_%s{topic=\"%s\",reader=", name, consumer->topic->name);
+	page_put_json(page, consumer->name);
+	page_put_text(page, "} ");
+}
+
+static void
+put_consumers(struct page *page, const struct consumers *consumers)
+{
+	const struct consumer *row, *end = consumers->rows + consumers->count;
+
+	put_head(page, "reader_lag_records", "Records that the readers of this name have left to read in their partitions.");
+	for (row = consumers->rows; row < end; row++) {
+		put_labels(page, "reader_lag_records", row);
+		page_print(page, "%" PRId64 "\n", row->lag);
+	}
+	put_head(page, "reader_partitions", "Partitions of the topic that the readers of this name read.");
+	for (row = consumers->rows; row < end; row++) {
+		put_labels(page, "reader_partitions", row);
+		page_print(page, "%d\n", (int)row->partitions);
+	}
+	put_head(page, "reader_idle_seconds", "Longest time since a reader of this name asked or waited for records.");
+	for (row = consumers->rows; row < end; row++) {
+		put_labels(page, "reader_idle_seconds", row);
+		page_print(page, "%.3f\n", (double)row->idle_ns / CLOCK_NS_PER_S);
+	}
+	put_single(page, "readers_omitted", "Pairs of topic and reader that are left out, because others have a larger lag.",
+	    (int64_t)consumers->omitted);
+}
+
 int
 pages_metrics(const struct pages_view *view, struct evbuffer *to)
 {
@@ -218,5 +252,7 @@ pages_metrics(const struct pages_view *view, struct evbuffer *to)
 	put_totals(&page, view, counters_work);
 	put_requests(&page, view);
 	put_partitions(&page, view);
+	if (view->consumers != NULL)
+		put_consumers(&page, view->consumers);
 	return page_end(&page);
 }

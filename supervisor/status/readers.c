@@ -42,8 +42,8 @@ compare_number(const void *key, const void *element)
 	return partition < 0 ? -1 : partition >= topic->partition_count;
 }
 
-static const struct topic *
-find_topic(const struct topics *topics, const struct roster_entry *entry)
+const struct topic *
+readers_find_topic(const struct topics *topics, const struct roster_entry *entry)
 {
 	return bsearch(&entry->partition, topics->list, (size_t)topics->count, sizeof(*topics->list), compare_number);
 }
@@ -55,7 +55,7 @@ readers_check(const struct pages_view *view)
 	int64_t count = 0, fresh = 0;
 
 	for (uint32_t cursor = 0; roster_next(&cursor, view->now_ns, &entry);) {
-		const struct topic *topic = find_topic(view->topics, &entry);
+		const struct topic *topic = readers_find_topic(view->topics, &entry);
 		char peer[ACCESS_TEXT_BYTES], pid[PAGE_NUMBER_BYTES] = "";
 		struct counters_slot slot;
 
@@ -104,7 +104,7 @@ readers_put_rows(struct page *page, const struct pages_view *view, const struct 
 	if (roster_is_incomplete(view->now_ns))
 		page_put_text(page, "incomplete\n");
 	while (count < ANSWER_ROWS && roster_next(&cursor, view->now_ns, &entry)) {
-		const struct topic *topic = find_topic(view->topics, &entry);
+		const struct topic *topic = readers_find_topic(view->topics, &entry);
 
 		if (only == NULL || topic == only) {
 			put_row(page, view, topic, &entry);

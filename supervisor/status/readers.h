@@ -6,6 +6,8 @@
 #include "supervisor/status/page.h"
 #include "supervisor/status/pages.h"
 
+const struct topic *readers_find_topic(const struct topics *topics, const struct roster_entry *entry);
+
 /* Fills `sums`, which has an element for each of `count` partitions. */
 void readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns);
 

@@ -17,13 +17,18 @@
 
 enum { DATA_INTERVAL_S = 1 };
 
-/* The sums take a pass over the whole roster, so only the pages that show them get them. */
-static void
+/* The sums take a pass over the whole roster, so only the pages that show them get them. Returns 0, or -1 with ENOMEM. */
+static int
 collect_with_readers(struct status *status, struct pages_view *view)
 {
 	status_collect(status, view);
 	readers_sum(status->readers, counters_count_partitions(status->topics), view->now_ns);
 	view->readers = status->readers;
+	if (!status->settings->show_readers)
+		return 0;
+	free(status->consumers.rows);
+	view->consumers = &status->consumers;
+	return consumers_sum(&status->consumers, view, CONSUMERS_HTTP_ROWS);
 }
 
 static void
@@ -34,7 +39,7 @@ on_sampler(evutil_socket_t fd, short what, void *context)
 
 	(void)fd;
 	(void)what;
-	collect_with_readers(status, &view);
+	collect_with_readers(status, &view);	/* without memory, the sample has no consumer */
 	history_add_sample(status->history, &view);
 	readers_check(&view);
 }
@@ -61,6 +66,8 @@ status_free(struct status *status)
 	status->workers = NULL;
 	free(status->readers);
 	status->readers = NULL;
+	free(status->consumers.rows);
+	status->consumers.rows = NULL;
 	rates_free(&status->rates);
 	history_free(status->history);
 	status->history = NULL;
@@ -196,7 +203,8 @@ render_metrics(void *context, struct evbuffer *to)
 {
 	struct pages_view view;
 
-	collect_with_readers(context, &view);
+	if (collect_with_readers(context, &view) != 0)
+		return -1;
 	return pages_metrics(&view, to) == 0 ? 200 : -1;
 }
 
@@ -223,7 +231,8 @@ render_json(void *context, struct evbuffer *to)
 {
 	struct pages_view view;
 
-	collect_with_readers(context, &view);
+	if (collect_with_readers(context, &view) != 0)
+		return -1;
 	return pages_status_json(&view, to) == 0 ? 200 : -1;
 }
 

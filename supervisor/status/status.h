@@ -5,6 +5,7 @@
 #include "common/service/listener.h"
 #include "supervisor/clients/handover.h"
 #include "supervisor/clients/parking.h"
+#include "supervisor/status/consumers.h"
 #include "supervisor/status/http.h"
 #include "supervisor/status/pages.h"
 #include "supervisor/status/rates.h"
@@ -28,6 +29,7 @@ struct status {
 	/* the module's own */
 	struct pages_worker *workers;
 	struct pages_readers *readers;
+	struct consumers consumers;
 	struct rates rates;
 	struct history *history;
 	struct event *sampler;

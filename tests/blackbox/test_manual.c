@@ -15,6 +15,7 @@
 #include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
+#include "tests/kit/web.h"
 #include "tests/kit/wire.h"
 
 
@@ -306,6 +307,15 @@ expect_values(const char *text, const char *section)
 		}
 }
 
+/* Some metrics and members exist only for a reader. */
+static void
+start_with_reader(void)
+{
+	broker_start(&broker,
+	    &(struct broker_config){ .topics = "t = 1\n", .workers = 1, .broker = "show_readers = yes\n", .gateway = "" });
+	web_expect_answer("GET /topics/t/0?offset=0", "", NULL, 200, "");
+}
+
 START_TEST(manual_has_the_metrics_of_the_broker)
 {
 	struct metrics told = { .count = 0 }, shown = { .count = 0 };
@@ -314,7 +324,7 @@ START_TEST(manual_has_the_metrics_of_the_broker)
 	if (!session_need_gateway())
 		return;
 	section = read_section("METRICS");
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .gateway = "" });
+	start_with_reader();
 	text = broker_http_get(&broker, "/metrics", NULL);
 	ck_assert_ptr_nonnull(text);
 	metrics_of_page(section, &told);
@@ -443,7 +453,7 @@ START_TEST(manual_has_the_members_of_the_status)
 		return;
 	section = read_status_section();
 	metrics = read_section("METRICS");
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1, .gateway = "" });
+	start_with_reader();
 	broker.workers_may_die = true;
 	ck_assert_int_eq(kill(broker.workers[0], SIGTERM), 0);	/* so that there is a last restart */
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_restarts_total", "reason=\"requested\"", 1, WIRE_DEADLINE_MS));

@@ -77,6 +77,20 @@ export class Broker {
 		await run;
 	}
 
+	/**
+	 * Lets a named reader ask for one record of each partition. The broker lists it for at least a minute.
+	 * @param {string} reader
+	 * @param {string} topic
+	 * @param {number[]} offsets By partition.
+	 */
+	async read(reader, topic, offsets) {
+		const { gateway } = await (await fetch(`${this.url}status.json`)).json();
+		for (const [partition, offset] of offsets.entries()) {
+			const url = `http://${gateway.listen[0]}/topics/${topic}/${partition}`;
+			await (await fetch(`${url}?offset=${offset}&limit=1&reader=${reader}`)).text();
+		}
+	}
+
 	/** @param {string} topic */
 	async trim(topic) {
 		await promisify(execFile)(`${build}/logbroker`,

@@ -9,6 +9,7 @@ import { PHONE, browser, readRow, see, takeScreenshot, withPage } from "./browse
 
 const FIRST_ROW = "#partitions tbody tr:first-child";
 const FIRST_TOPIC = "#topics tbody tr:first-child";
+const FIRST_CONSUMER = "#consumers tbody tr:first-child";
 const TOPICS = "clicks = 2\norders = 2\nviews = 1\n[topic orders]\nretention_age = 36h\nretention_bytes = 1GiB";
 
 /**
@@ -138,6 +139,39 @@ describe("the live page", { concurrency: true }, () => {
 		});
 	});
 
+	it("lists the consumers and names the slowest, also on a phone", async (test) => {
+		const broker = await Broker.create(test, "orders = 2\n[gateway]\nlisten = 127.0.0.1:0", "show_readers = yes");
+		const edits = {};
+		await broker.produce("orders", 0, 5000);
+		await broker.produce("orders", 1, 15000);
+		await withPage(await startProxy(test, broker, edits), {}, async (page) => {
+			await see(page, "#consumers .count", "No consumers.");
+			assert.ok(await page.isHidden("#consumers-off"));
+			broker.follow(test, "orders");
+			await broker.read("audit", "orders", [4990]);
+			await broker.read("billing", "orders", [0, 0]);
+			await see(page, "#consumers tr", /^auditpartitions missingorders1001 of 2 partitions/);
+			await see(page, "#consumers tr", /^unnamed readersactive/);
+			await see(page, FIRST_CONSUMER, /^billingactiveorders20,00002 of 2 partitions/);
+			await see(page, ".reading", "20,000 records: billing on orders");
+			await see(page, FIRST_TOPIC, "20,000 (billing)");
+			await takeScreenshot(page, "consumers");
+			await page.setViewportSize(PHONE.viewport);
+			const name = `<b>${"W".repeat(29)}`;
+			edits["history.json"] = (body) => body.replaceAll("billing", name);
+			edits["status.json"] = (body) => body.replace("billing", name).replace('_omitted":0', '_omitted":1234')
+				.replace('"overtaken":false', '"overtaken":true')
+				.replace(/("audit".*?"idle_seconds"):[\d.]+/, "$1:300");
+			await broker.read("audit", "orders", [4990]);
+			await broker.read("billing", "orders", [0, 0]);
+			await see(page, FIRST_CONSUMER, `${name}overtaken`);
+			await see(page, "#consumers tr", /^auditidle.*5 minutes$/);
+			await see(page, ".reading", name);
+			await see(page, "#omitted", "Left out: 1,234");
+			await takeScreenshot(page, "consumers-phone");
+		});
+	});
+
 	it("reports a frozen broker and recovers", async (test) => {
 		const broker = await Broker.create(test, "events = 1");
 		await withPage(broker.url, {}, async (page) => {
@@ -170,6 +204,8 @@ describe("the live page", { concurrency: true }, () => {
 			await see(page, "#topics + #partitions", "orders/1");
 			await see(page, "#about", /[1-9]\sconnections/);
 			await see(page, "#workers th", "Connections");
+			await see(page, "#consumers-off", "show_readers = yes");
+			assert.ok(await page.isHidden("#consumers"));
 			assert.doesNotMatch(await page.content(), /secret|client/i);
 
 			await broker.install("logworker", "/bin/false");
@@ -240,15 +276,20 @@ describe("the live page", { concurrency: true }, () => {
 
 	it("shows a busy broker as healthy, in the picture for README", async (test) => {
 		const broker = await Broker.create(test, "clicks = 4\norders = 4");
+		const consumers = [
+			["billing", "orders", 229, 12400], ["analytics", "clicks", 85, 30600], ["audit", "orders", 0, 12400],
+		].map(([reader, topic, lag, rate]) =>
+			({ reader, topic, lag, records_per_second: rate, partitions: 4, topic_partitions: 4, idle_seconds: 0 }));
 		const edits = {
-			"history.json": (body) => fillHistory(body, false),
+			"history.json": (body) => fillHistory(body, false).replace(/"reader_lag":(\d+)/g,
+				'$&,"consumer":{"reader":"billing","topic":"orders","lag":$1}'),
 			"status.json": (body) => {
 				const status = JSON.parse(body);
-				return JSON.stringify({ ...status, uptime_seconds: 3 * 86400,
+				return JSON.stringify({ ...status, consumers, uptime_seconds: 3 * 86400,
 					connections: { ...status.connections, open: 24 } });
 			},
 		};
-		await withPage(await startProxy(test, broker, edits), { viewport: { width: 1000, height: 900 } }, async (page) => {
+		await withPage(await startProxy(test, broker, edits), { viewport: { width: 1000, height: 990 } }, async (page) => {
 			await see(page, "#health.good", "2 workers serve 8 partitions");
 			await see(page, "#charts", "10.5 MiB/s");
 			const { y: height } = await page.locator("#disk").boundingBox();

@@ -208,6 +208,7 @@ static const struct key_row rows[] = {
 	{ "broker", "drain_timeout", "10s", "a time from 1ms to 1d in us ms s min h d w", "1ms", "1d", "0d", "86400001ms",
 	    TIME, "", "" },
 	{ "broker", "log_level", "info", "error|warning|info|debug", "error", "debug", "", "", WORD, "", "" },
+	{ "broker", "show_readers", "no", "no|yes", "no", "yes", "", "", WORD, "", "" },
 	{ "log", "write_mode", "file", "file|mapped", "mapped", "mapped", "", "", WORD, "", "" },
 	{ "log", "record_format", "crc32c", "plain|crc32c", "plain", "crc32c", "", "", WORD, "", "" },
 	{ "log", "segment_bytes", "512MiB", "auto, or a size from 1KiB to 1TiB in B KiB MiB GiB TiB kB MB GB TB",

@@ -9,12 +9,15 @@
  *     reader_lag: ?number, reader_overtaken: boolean}} Partition
  * @typedef {{listen: string[], state: string, pid: ?number, restarts: number, connections: number, followers: number,
  *     buffer_bytes: number, records_appended: number, records_read: number}} Gateway
+ * @typedef {{topic: string, reader: ?string, lag: number, partitions: number, topic_partitions: number,
+ *     records_per_second: number, idle_seconds: number, overtaken: boolean}} Consumer
  * @typedef {{version: string, uptime_seconds: number, ready: boolean, stopping: boolean, data_free_bytes: ?number,
  *     connections: {open: number}, restart_pending: string[], workers: Worker[], partitions: Partition[],
- *     gateway: ?Gateway, max_connections: number, config_invalid: boolean}} Status
+ *     gateway: ?Gateway, max_connections: number, config_invalid: boolean, consumers: ?Consumer[], consumers_omitted?: number,
+ *     consumers_incomplete?: boolean}} Status
  * @typedef {{age_ms: number, duration_ms: number, produced_records: number, produced_bytes: number, fetched_bytes: number,
  *     fsyncs: number, fsync_mean_us: ?number, fsync_p99_us: ?number, reader_lag: ?number, size_bytes: number,
- *     data_free_bytes: ?number}} Sample
+ *     data_free_bytes: ?number, consumer?: Consumer}} Sample
  * @typedef {{topic: string, segment_bytes: number, retention_bytes: number, retention_age_ms: number,
  *     retention_check_interval_ms: number, written_bytes: number[]}} Topic
  * @typedef {{unix_ms: number, data_total_bytes: ?number, written_ms: number, samples: Sample[], topics: Topic[]}} History

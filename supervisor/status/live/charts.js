@@ -45,10 +45,19 @@ const CHARTS = [
 	},
 	{
 		title: "Largest lag", print: format.number, base: 1000, isGauge: true,
-		value: (sample) => sample.reader_lag,
-		extra: (sample) => sample.reader_lag === null ? "no connected reader" : "records; connected readers only",
+		value: (sample) => sample.consumer?.lag ?? sample.reader_lag,
+		extra: describeLag,
 	},
 ];
+
+/** @param {Sample} sample */
+function describeLag({ consumer, reader_lag: lag }) {
+	if (consumer?.lag)
+		return `records: ${format.reader(consumer)} on ${consumer.topic}`;
+	if (lag === null)
+		return "no connected reader";
+	return `records${consumer ? "" : " in one partition"}; connected readers only`;
+}
 
 /** @type {Sample[]} */
 let samples = [];

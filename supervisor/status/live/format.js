@@ -42,6 +42,11 @@ export function rate(value) {
 	return value === null ? UNKNOWN : `${bytes(value)}/s`;
 }
 
+/** @param {import("./api.js").Consumer} consumer */
+export function reader(consumer) {
+	return consumer.reader ?? "unnamed readers";
+}
+
 /** @param {?number} microseconds */
 export function latency(microseconds) {
 	return scale(microseconds, 1000, ["µs", "ms", "s"]);

@@ -1,11 +1,14 @@
-// The state of each worker, partition and topic, for the tables and the alarm.
+// The state of each worker, partition, topic and consumer, for the tables and the alarm.
 import { isDiskFull } from "./disk.js";
+import * as format from "./format.js";
 
 /**
- * @import {Log, Snapshot, Topic, Worker} from "./api.js"
+ * @import {Consumer, Log, Snapshot, Topic, Worker} from "./api.js"
  * @typedef {{text: string, tone: "good" | "warning" | "bad"}} State
  * @typedef {{rate: ?number, readers: ?number, lag: ?number}} Activity Unknown while the worker is down.
- * @typedef {Activity & {index: number, name: string, aliases: string, shown: State}} Row The filter also searches `aliases`.
+ * @typedef {{name: string, aliases: string, shown: State}} Named The filter also searches `aliases`.
+ * @typedef {Named & Activity & {index: number, slowest?: string}} Row `slowest` names the consumer that has the lag.
+ * @typedef {Named & Consumer} ConsumerRow
  * @typedef {Row & {log: Log}} PartitionRow
  * @typedef {Row & {partitions: number, unread: number, records: ?bigint, size: number, settings: Topic | undefined}} TopicRow
  * `unread` counts the partitions that are known to have no reader.
@@ -13,6 +16,7 @@ import { isDiskFull } from "./disk.js";
  */
 
 const SILENT_S = 5;
+const IDLE_S = 60;
 const NAMED_USERS = 3;
 const USER_SHARE = 10;
 
@@ -139,4 +143,39 @@ export function listSpaceUsers({ status: { data_free_bytes: free }, history, log
 export function markSpaceUser(topic, users) {
 	const text = topic.shown.tone === "good" ? "fills the disk" : `fills the disk, ${topic.shown.text}`;
 	return users.includes(topic) ? { ...topic, shown: { text, tone: "bad" } } : topic;
+}
+
+/**
+ * Readers without a name are often single commands, so a pause or an unread partition is no problem for them.
+ * @param {Consumer} consumer
+ * @returns {State}
+ */
+function describeConsumer(consumer) {
+	if (consumer.overtaken)
+		return { text: "overtaken", tone: "bad" };
+	if (consumer.idle_seconds >= IDLE_S)
+		return { text: "idle", tone: consumer.reader ? "warning" : "good" };
+	if (consumer.reader && consumer.partitions < consumer.topic_partitions)
+		return { text: "partitions missing", tone: "warning" };
+	return { text: "active", tone: "good" };
+}
+
+/**
+ * @param {Consumer[]} consumers
+ * @returns {ConsumerRow[]}
+ */
+export function listConsumers(consumers) {
+	return consumers.map((consumer) =>
+		({ ...consumer, name: format.reader(consumer), aliases: consumer.topic, shown: describeConsumer(consumer) }));
+}
+
+/**
+ * Gives the topic the total lag of its slowest consumer.
+ * @param {TopicRow} topic
+ * @param {ConsumerRow[]} consumers The largest lag first.
+ * @returns {TopicRow}
+ */
+export function markSlowest(topic, consumers) {
+	const slowest = topic.lag ? consumers.find((consumer) => consumer.topic === topic.name) : undefined;
+	return slowest ? { ...topic, lag: slowest.lag, slowest: slowest.name } : topic;
 }

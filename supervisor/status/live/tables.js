@@ -1,11 +1,11 @@
-// The tables. Only one page of topics and one of partitions is in the document, however many there are.
+// The tables. Only one page each of consumers, topics and partitions is in the document, however many there are.
 import { find, setChildren, setText } from "./dom.js";
 import * as format from "./format.js";
-import { describeWorker } from "./rows.js";
+import { describeWorker, listConsumers, markSlowest } from "./rows.js";
 
 /**
- * @import {Gateway, Snapshot, Worker} from "./api.js"
- * @import {PartitionRow, Row, State, TopicRow} from "./rows.js"
+ * @import {Gateway, Snapshot, Status, Worker} from "./api.js"
+ * @import {ConsumerRow, Named, PartitionRow, Row, State, TopicRow} from "./rows.js"
  */
 /**
  * @template T
@@ -42,23 +42,41 @@ const GATEWAY_COLUMNS = [
 	{ title: "Records read", cell: (row) => format.number(row.records_read) },
 ];
 
+/** @type {SortedColumn<Named>} */
+const STATE_COLUMN = { title: "State", isText: true, cell: (row) => row.shown,
+	key: (row) => `${["bad", "warning", "good"].indexOf(row.shown.tone)} ${row.shown.text}` };
+
+/** @type {SortedColumn<ConsumerRow>[]} */
+const CONSUMER_COLUMNS = [
+	{ title: "Reader", isText: true, key: (row) => row.name, cell: (row) => row.name },
+	STATE_COLUMN,
+	{ title: "Topic", isText: true, key: (row) => row.topic, cell: (row) => row.topic },
+	{ title: "Lag", hint: "Records left to read, in all partitions that it reads",
+		key: (row) => row.lag, cell: (row) => format.number(row.lag) },
+	{ title: "Records/s", key: (row) => row.records_per_second, cell: (row) => format.number(row.records_per_second) },
+	{ title: "Reads", hint: "The partitions of a stopped process go after a minute",
+		key: (row) => row.partitions / row.topic_partitions,
+		cell: (row) => describeShare(row.partitions, row.topic_partitions) },
+	{ title: "Idle", hint: "Longest time since one of its processes asked or waited for records",
+		key: (row) => row.idle_seconds, cell: (row) => format.duration(row.idle_seconds) },
+];
+
 /** @type {Record<string, SortedColumn<Row>>} */
 const SHARED = {
 	name: { title: "", isText: true, key: (row) => row.index, cell: (row) => row.name },
-	state: { title: "State", isText: true, cell: (row) => row.shown,
-		key: (row) => `${["bad", "warning", "good"].indexOf(row.shown.tone)} ${row.shown.text}` },
 	rate: { title: "Write rate", hint: "Mean over up to 5 minutes",
 		key: (row) => row.rate ?? -1, cell: (row) => format.rate(row.rate) },
 	readers: { title: "Readers", hint: "Connected readers",
 		key: (row) => row.readers ?? -1, cell: (row) => format.number(row.readers) },
 	lag: { title: "Largest lag", hint: "Records that the slowest connected reader has left to read",
-		key: (row) => row.lag ?? -1, cell: (row) => format.number(row.lag) },
+		key: (row) => row.lag ?? -1,
+		cell: (row) => format.number(row.lag) + (row.lag && row.slowest ? ` (${row.slowest})` : "") },
 };
 
 /** @type {SortedColumn<TopicRow>[]} */
 const TOPIC_COLUMNS = [
 	{ ...SHARED.name, title: "Topic" },
-	SHARED.state,
+	STATE_COLUMN,
 	{ title: "Partitions", key: (row) => row.partitions, cell: (row) => format.number(row.partitions) },
 	{ title: "Records", key: (row) => row.records ?? -1, cell: (row) => format.number(row.records) },
 	{ title: "Size", key: (row) => row.size, cell: (row) => format.bytes(row.size) },
@@ -73,7 +91,7 @@ const TOPIC_COLUMNS = [
 /** @type {SortedColumn<PartitionRow>[]} */
 const PARTITION_COLUMNS = [
 	{ ...SHARED.name, title: "Partition" },
-	SHARED.state,
+	STATE_COLUMN,
 	{ title: "Worker", key: ({ log }) => log.group, cell: ({ log }) => String(log.group) },
 	SHARED.rate,
 	{ title: "Start", hint: "Offset of the first readable record",
@@ -88,11 +106,25 @@ const PARTITION_COLUMNS = [
 ];
 
 /**
+ * @param {number} read
+ * @param {number} partitions
+ */
+function describeShare(read, partitions) {
+	return `${format.number(read)} of ${format.count(partitions, "partition")}`;
+}
+
+/** @param {Status} status */
+function describeOmitted({ consumers_omitted: omitted, consumers_incomplete: incomplete }) {
+	return [omitted && `Left out: ${format.number(omitted)} with the least lag; "logbroker clients --summary" lists all.`,
+		incomplete && "Some readers may be missing, because the broker's table of them is full."].filter(Boolean).join(" ");
+}
+
+/**
  * The lag covers only the partitions that are read, so the row says if some are not.
  * @param {TopicRow} row
  */
 function describeReaders({ readers, partitions, unread }) {
-	const share = `${format.number(partitions - unread)} of ${format.count(partitions, "partition")}`;
+	const share = describeShare(partitions - unread, partitions);
 	return readers && unread ? `${format.number(readers)} (${share})` : format.number(readers);
 }
 
@@ -139,21 +171,21 @@ function showHeadings(section, columns) {
 
 /**
  * A table with a filter, sorting and pages.
- * @template {Row} T
+ * @template {Named} T
  */
 class PagedTable {
 	/**
 	 * @param {string} noun The section's ID is its plural.
 	 * @param {SortedColumn<T>[]} columns
 	 * @param {number} pageRows
+	 * @param {SortedColumn<T>} column The first order. Sorting by state puts problems first.
 	 */
-	constructor(noun, columns, pageRows) {
+	constructor(noun, columns, pageRows, column = STATE_COLUMN) {
 		this.noun = noun;
 		this.columns = columns;
 		this.pageRows = pageRows;
 		this.section = find(`#${noun}s`);
-		// Sorting by state puts problems first.
-		this.view = { rows: /** @type {T[]} */ ([]), column: columns[1], descending: false, page: 0 };
+		this.view = { rows: /** @type {T[]} */ ([]), column, descending: !column.isText, page: 0 };
 	}
 
 	setUp() {
@@ -198,8 +230,8 @@ class PagedTable {
 				head.removeAttribute("aria-sort");
 		});
 		const range = rows.length > pageRows ? `${format.number(first + 1)}–${format.number(end)} of ` : "";
-		setText(find(".count", section),
-			rows.length > 0 ? range + format.count(rows.length, noun) : `No ${noun} matches the filter.`);
+		const none = view.rows.length > 0 ? `No ${noun} matches the filter.` : `No ${noun}s.`;
+		setText(find(".count", section), rows.length > 0 ? range + format.count(rows.length, noun) : none);
 		find("nav", section).hidden = rows.length <= pageRows;
 		// A disabled button would lose the focus.
 		find(".previous", section).setAttribute("aria-disabled", String(first === 0));
@@ -207,12 +239,14 @@ class PagedTable {
 	}
 }
 
+const consumerTable = new PagedTable("consumer", CONSUMER_COLUMNS, 10, CONSUMER_COLUMNS[3]);
 const topicTable = new PagedTable("topic", TOPIC_COLUMNS, 10);
 const partitionTable = new PagedTable("partition", PARTITION_COLUMNS, 25);
 
 export function setUpTables() {
 	showHeadings("#workers", WORKER_COLUMNS);
 	showHeadings("#gateway", GATEWAY_COLUMNS);
+	consumerTable.setUp();
 	topicTable.setUp();
 	partitionTable.setUp();
 }
@@ -222,12 +256,18 @@ export function setUpTables() {
  * @param {TopicRow[]} topics
  * @param {PartitionRow[]} partitions
  */
-export function showTables({ status: { workers, gateway }, history }, topics, partitions) {
+export function showTables({ status, history }, topics, partitions) {
+	const { workers, gateway } = status;
+	const consumers = listConsumers(status.consumers ?? []);
+	find("#consumers").hidden = !status.consumers;
+	find("#consumers-off").hidden = Boolean(status.consumers);
+	setText(find("#omitted"), describeOmitted(status));
+	consumerTable.show({ rows: consumers });
 	find("#gateway").hidden = !gateway;
 	showRows(find("#gateway tbody"), GATEWAY_COLUMNS, gateway ? [gateway] : []);
 	showRows(find("#workers tbody"), WORKER_COLUMNS, workers.map((worker) => ({ ...worker, now: history.unix_ms / 1000 })));
 	for (const note of document.querySelectorAll(".period"))
 		setText(note, `Write rate: mean of the last ${format.duration(history.written_ms / 1000)}`);
-	topicTable.show({ rows: topics });
+	topicTable.show({ rows: topics.map((topic) => markSlowest(topic, consumers)) });
 	partitionTable.show({ rows: partitions });
 }

@@ -1,0 +1,154 @@
+/* The sums by topic and name, from a roster and a board that the test fills. */
+#include "supervisor/status/consumers.h"
+
+#include <event2/buffer.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "tests/kit/unit.h"
+
+/* Topic a has the partitions 0 to 3, and b has number 4. */
+enum { PARTITIONS = 5, START = 100, END = 10000, NOW_S = 1000, READERS_MAX = 4 };
+
+#define AGO(seconds) ((NOW_S - (seconds)) * (int64_t)CLOCK_NS_PER_S)
+
+struct reader {
+	const char *name;
+	int partition, lag, idle_s;
+	bool closed;
+};
+
+static struct topics topics;
+static struct board_partition slots[PARTITIONS];
+static const struct board board = { .slots = slots };
+static const struct pages_worker worker = { .board = &board };
+static const struct pages_view view = { .now_ns = AGO(0), .topics = &topics, .workers = &worker };
+static int sockets[2];
+
+static void
+set_up(void)
+{
+	ck_assert_int_eq(topics_init(&topics, 1), 0);
+	ck_assert_int_eq(topics_add(&topics, &(struct topic){ .name = "a", .partition_count = 4 }), 0);
+	ck_assert_int_eq(topics_add(&topics, &(struct topic){ .name = "b", .partition_count = 1 }), 0);
+	for (int i = 0; i < PARTITIONS; i++)
+		slots[i] = (struct board_partition){ .log_start = START, .high_watermark = END };
+	ck_assert_int_eq(roster_create(PARTITIONS), 0);
+	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, sockets), 0);
+}
+
+static void
+tear_down(void)
+{
+	roster_expire_http(INT64_MAX);
+	topics_free(&topics);
+	close(sockets[0]);
+	close(sockets[1]);
+}
+
+static struct roster_ticket
+add_reader(struct reader reader)
+{
+	struct roster_ticket ticket = { .socket = sockets[0], .is_http = true };
+
+	roster_set_name(&ticket, reader.name, AGO(reader.idle_s));
+	roster_note_read(&ticket, reader.partition, END - reader.lag, ROSTER_ACTIVE, AGO(reader.idle_s));
+	if (reader.closed)
+		roster_close_http(&ticket, AGO(reader.idle_s));
+	return ticket;
+}
+
+static void
+expect_rows(const char *text)
+{
+	struct page page = { .to = evbuffer_new() };
+
+	consumers_put_rows(&page, &view, NULL);
+	page_put(&page, "", 1);
+	ck_assert_int_eq(page_end(&page), 0);
+	ck_assert_str_eq((const char *)evbuffer_pullup(page.to, -1), text);
+	evbuffer_free(page.to);
+}
+
+static const struct {
+	struct reader readers[READERS_MAX];
+	const char *rows;
+} cases[] = {
+	{ { { 0 } }, "" },
+	/* Shares add up, and the longest idle time counts. */
+	{ { { "x", 0, 5, 1, false }, { "x", 1, 7, 90, false }, { "x", 2, 1, 2, false } }, "consumer a 3 4 13 0.0 90000\nname x\n" },
+	/* In one partition, the largest lag counts. */
+	{ { { "x", 0, 5, 0, false }, { "x", 0, 9, 0, false }, { "x", 0, 7, 0, false } }, "consumer a 1 4 9 0.0 0\nname x\n" },
+	/* An open connection replaces a closed one, but only for its own name and partition. */
+	{ { { "x", 0, 5, 0, false }, { "x", 0, 900, 30, true }, { "x", 1, 20, 3, true }, { "y", 0, 2, 0, true } },
+	    "consumer a 2 4 25 0.0 3000\nname x\nconsumer a 1 4 2 0.0 0\nname y\n" },
+	/* A dead share goes after a minute. */
+	{ { { "x", 0, 5, 0, false }, { "x", 1, 7, 61, true } }, "consumer a 1 4 5 0.0 0\nname x\n" },
+	/* Readers without a name share a row in each topic. */
+	{ { { "", 0, 1, 0, false }, { "", 3, 2, 0, false }, { "", 4, 8, 0, false } },
+	    "consumer b 1 1 8 0.0 0\nconsumer a 2 4 3 0.0 0\n" },
+	{ { { "", 0, 0, 0, false }, { "", 1, END - START + 1, 0, false }, { "", 4, END - START, 0, false } },
+	    "consumer a 2 4 9901 0.0 0 overtaken\nconsumer b 1 1 9900 0.0 0\n" },
+	/* Equal lags are sorted by topic and name. A position can be newer than the watermark that the supervisor sees. */
+	{ { { "x", 4, 0, 0, false }, { "z", 0, -3, 0, false }, { "y", 0, 0, 0, false } },
+	    "consumer a 1 4 0 0.0 0\nname y\nconsumer a 1 4 0 0.0 0\nname z\nconsumer b 1 1 0 0.0 0\nname x\n" },
+};
+
+START_TEST(readers_are_summed_by_topic_and_name)
+{
+	for (int i = 0; i < READERS_MAX && cases[_i].readers[i].name != NULL; i++)
+		add_reader(cases[_i].readers[i]);
+	expect_rows(cases[_i].rows);
+}
+END_TEST
+
+START_TEST(the_rates_of_readers_add_up_without_those_of_writers)
+{
+	for (int partition = 0; partition < 2; partition++) {
+		struct roster_ticket ticket = add_reader((struct reader){ "", partition, 500, 5, false });
+
+		roster_note_read(&ticket, partition, END, ROSTER_ACTIVE, AGO(0));
+		roster_note_write(&ticket, 3, 1000, AGO(0));
+	}
+	expect_rows("consumer a 2 4 0 200.0 0\n");
+}
+END_TEST
+
+/* The lags are 0 to 2002, in a mixed order. So many names also collide in the hash table. */
+START_TEST(the_limit_keeps_the_largest_lags)
+{
+	struct consumers consumers;
+	char name[ROSTER_NAME_BYTES + 1];
+
+	for (int i = 0; i < 2003; i++) {
+		snprintf(name, sizeof(name), "%032d", i * 777 % 2003);
+		add_reader((struct reader){ name, 0, i * 777 % 2003, 0, false });
+	}
+	ck_assert_int_eq(consumers_sum(&consumers, &view, CONSUMERS_HTTP_ROWS), 0);
+	ck_assert_uint_eq(consumers.count, 500);
+	ck_assert_uint_eq(consumers.omitted, 1503);
+	for (int i = 0; i < 500; i++) {
+		snprintf(name, sizeof(name), "%032d", 2002 - i);
+		ck_assert_str_eq(consumers.rows[i].name, name);
+		ck_assert_int_eq(consumers.rows[i].lag, 2002 - i);
+	}
+	free(consumers.rows);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("consumers");
+	TCase *tests = unit_add_case(suite, "consumers", UNIT_TIMEOUT_S);
+
+	tcase_add_checked_fixture(tests, set_up, tear_down);
+	tcase_add_loop_test(tests, readers_are_summed_by_topic_and_name, 0, sizeof(cases) / sizeof(cases[0]));
+	tcase_add_test(tests, the_rates_of_readers_add_up_without_those_of_writers);
+	tcase_add_test(tests, the_limit_keeps_the_largest_lags);
+	return unit_run(suite);
+}
