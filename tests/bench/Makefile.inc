@@ -27,3 +27,4 @@ bench: $(bench_programs) tests/faults/wallclock.so %D%/far_disk.so
 	@$(srcdir)/%D%/goals.sh
 bench-peers: $(bench_programs)
 	@$(srcdir)/%D%/peers.sh
+EXTRA_DIST += %D%/scrape.sh

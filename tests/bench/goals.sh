@@ -18,6 +18,8 @@
 . "$(dirname "$0")/loader.sh"
 # shellcheck source=tests/bench/modes.sh
 . "$(dirname "$0")/modes.sh"
+# shellcheck source=tests/bench/scrape.sh
+. "$(dirname "$0")/scrape.sh"
 # shellcheck source=tests/bench/placement.sh
 . "$(dirname "$0")/placement.sh"
 # shellcheck source=tests/bench/sizing.sh
