@@ -91,7 +91,8 @@ public class Worker {
      * Passes each record to handle(), at least once. Waits during an outage, and never returns.
      *
      * @param topic the topic to read; its URL must have no query
-     * @param file keeps the position; if the file does not exist, the follower begins at the log start
+     * @param file keeps the position; if the file does not exist, the follower begins at the log start.
+     *     The broker shows the follower's lag under the file's name, so choose one that no other consumer of the topic has
      * @throws Failure if handle() fails, or at an error that waiting cannot fix
      * @throws IOException if the file cannot be read or written
      */
@@ -99,14 +100,15 @@ public class Worker {
         if (topic.query != null) {
             throw new Failure("follow takes a URL without a query");
         }
+        String reader = "&reader=" + readerName(file);
         if (Files.notExists(file)) {
-            savePosition(file, header(readPage(topic, "limit=0"), "Stream-Next-Offset"));
+            savePosition(file, header(readPage(topic, "limit=0" + reader), "Stream-Next-Offset"));
         }
         String position = loadPosition(file);
         String closed = "";
         String live = ""; // The first request does not wait, so that closed partitions are reported at once.
         while (true) {
-            var page = readPage(topic, "limit=" + LIMIT + "&offset=" + URLEncoder.encode(position, UTF_8) + live);
+            var page = readPage(topic, "limit=" + LIMIT + "&offset=" + URLEncoder.encode(position, UTF_8) + reader + live);
             long gatherUntil = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(GATHER_MILLISECONDS);
             reportSkipped(page);
             closed = reportClosed(page, closed);
@@ -127,6 +129,12 @@ public class Worker {
                 TimeUnit.NANOSECONDS.sleep(gatherUntil - System.nanoTime()); // This returns at once if the work took longer.
             }
         }
+    }
+
+    /** The gateway takes a name of up to 32 letters, digits, dots, underscores and hyphens. */
+    private static String readerName(Path file) {
+        String name = file.toFile().getName().replaceAll("[^A-Za-z0-9._-]", "_");
+        return name.substring(0, Math.min(name.length(), 32));
     }
 
     /** Runs at SIGTERM and SIGINT. It keeps the lock, so that no further page begins before the JVM exits. */
@@ -177,7 +185,7 @@ public class Worker {
 
     /** Repeats a GET until a whole page with a position arrives. */
     private static HttpResponse<byte[]> readPage(Topic topic, String query) throws Failure, InterruptedException {
-        HttpRequest request = topic.newRequest("/records?framing=binary&on_gap=earliest&reader=worker&" + query).build();
+        HttpRequest request = topic.newRequest("/records?framing=binary&on_gap=earliest&" + query).build();
         while (true) {
             try {
                 var answer = send(request);

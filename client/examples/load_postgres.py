@@ -10,6 +10,7 @@ import argparse
 import signal
 import sys
 import time
+import zlib
 from typing import TYPE_CHECKING
 
 import psycopg
@@ -192,10 +193,11 @@ def is_small(batch: logbroker.Batch) -> bool:
 class Loader:
     """Follows the topic. It waits for records only between transactions."""
 
-    def __init__(self, topic: logbroker.Topic, tables: Tables, until: str | None) -> None:
+    def __init__(self, topic: logbroker.Topic, tables: Tables, until: str | None, name: str) -> None:
         self.topic = topic
         self.tables = tables
         self.until = until
+        self.name = name
         self.follower: logbroker.Follower | None = None
         self.is_stopped = False
 
@@ -215,7 +217,7 @@ class Loader:
     def follow(self) -> bool:
         """Load from the stored position. Return False if another copy moves it."""
         position = self.tables.read_position()
-        self.follower = self.topic.follow(position=position, limit=BATCH_RECORDS, until=self.until, name="load_postgres")
+        self.follower = self.topic.follow(position=position, limit=BATCH_RECORDS, until=self.until, name=self.name)
         if self.is_stopped:
             return True
         for batch in self.follower:
@@ -227,12 +229,21 @@ class Loader:
         return True
 
 
+def make_name(database: str, table: str) -> str:
+    """The broker shows the lag under a name of up to 32 characters. A checksum keeps two long names apart."""
+    name = f"{database}.{table}"
+    if len(name) <= 32:
+        return name
+    return f"{name[:23]}-{zlib.crc32(name.encode()):08x}"
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("url", help="the topic, such as http://localhost:9094/topics/orders")
     parser.add_argument("database", help="such as dbname=shop or postgresql://user@host/shop; put a password into ~/.pgpass")
     parser.add_argument("table", help="TABLE or SCHEMA.TABLE; the first start creates TABLE, TABLE_refused and TABLE_position")
     parser.add_argument("--until", metavar="TIME", help='exit after the records up to this time, such as "now"')
+    parser.add_argument("--name", help="the name under which the broker shows the lag; by default DATABASE.TABLE")
     arguments = parser.parse_args()
     try:
         conninfo.conninfo_to_dict(arguments.database)
@@ -252,7 +263,7 @@ def main() -> None:
             sys.exit("the database would refuse good JSON; create one in UTF-8, with createdb -E UTF8 -T template0")
         tables = Tables(db, arguments.table, topic=arguments.url.rstrip("/").rpartition("/")[2])
         tables.prepare()
-        loader = Loader(topic, tables, arguments.until)
+        loader = Loader(topic, tables, arguments.until, arguments.name or make_name(db.info.dbname, arguments.table))
         signal.signal(signal.SIGTERM, loader.stop)
         signal.signal(signal.SIGINT, loader.stop)
         loader.run()

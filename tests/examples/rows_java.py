@@ -90,7 +90,7 @@ class FailingRecord(Role):
         failed = subprocess.run(["java", *OPTIONS, "Worker.java", "follow", URL, "position"], capture_output=True, text=True)
         if failed.returncode != 1 or "partition 3, offset 17" not in failed.stderr or self.read_lag() != 19:
             raise Failure(f"it must name the record, and keep its position:\n{failed.stderr}")
-        run("bash", "-c", f"url={URL} p=3 next=18; {STEP_OVER.text()}")
+        run("bash", "-c", f"url={URL} file=position p=3 next=18; {STEP_OVER.text()}")
         Path("position").write_text(f"\ufeff{Path('position').read_text().strip()}\r\n")  # as an editor on Windows saves it
         case.start()
         require(lambda: case.has_ended() or self.read_lag() == 0, "the saved position")
@@ -267,6 +267,12 @@ def a_closed_partition_is_reported_once(case: Case) -> None:
         raise Failure("it must report partition 3 once, and read the others")
 
 
+def the_position_file_names_the_reader(case: Case) -> None:
+    case.start()
+    name = b" billing___mail.of-all-our-custom\n"
+    require(lambda: name in run("logbroker", "clients", "--summary"), "the name of the position file")
+
+
 def make_row(name: str, role: Role, results: dict[str, Expected], command: str, edits: dict[str, str], timeout: int = 25) -> Row:
     return Row(f"java-{name}", File("client/examples/Worker.java"), role, results, file="Worker.java", command=command,
                edits={"DEADLINE_SECONDS = 60": f"DEADLINE_SECONDS = {timeout}"} | edits, timeout=timeout, needs=("javac", "curl"),
@@ -297,6 +303,8 @@ ROWS = [
     make_drill("statuses", {"sleep(1000)": "sleep(1)"},
                only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication),
     make_drill("arguments", {}, a_key_in_the_url_chooses_the_partition, wrong_arguments_get_a_plain_message),
+    make_row("name", Drill((the_position_file_names_the_reader,)), expect(drill=SURVIVES),
+             FOLLOW.replace("position", "'./billing & mail.of-all-our-customers'"), {}),
     make_drill("record", KEY_FROM_RECORD, a_record_keeps_its_bytes),
     make_drill("password", {}, a_retry_shows_no_password),
     make_drill("stop", hold_work("!((ReentrantLock) PAGE_LOCK).hasQueuedThreads()"), a_stop_finishes_and_saves_one_page),

@@ -33,6 +33,21 @@ tables_equal_the_log() {
 	[ -s log ] && cmp log rows
 }
 
+each_loader_has_its_own_name() {
+	local long=orders_of_all_our_customers_in_the_year_ database_name
+	database_name=$(sql 'SELECT current_database()')
+	produce 1 10
+	for name in orders "$long"{1,2}; do
+		table=$name load_all
+	done
+	table=other start_loader --until now --name chosen
+	wait "$loader"
+	logbroker clients --summary | awk 'NR > 1 && $NF != "(unnamed)" { print $NF }' >names.err
+	grep -qx "$database_name.orders" names.err
+	grep -qx chosen names.err
+	[ "$(wc -l <names.err)" -eq 4 ]
+}
+
 a_stop_and_a_start_load_each_record_once() {
 	produce 1 25000
 	start_loader
@@ -479,6 +494,7 @@ check with_servers a_malformed_database_does_not_show_its_password
 check with_servers an_adapted_check_sets_aside_what_a_column_refuses
 check with_servers a_second_signal_ends_a_blocked_loader
 check with_servers a_job_that_is_stopped_early_fails
+check with_servers each_loader_has_its_own_name
 check with_servers a_name_stays_text
 check with_servers an_outage_of_the_database_ends_the_loader
 check with_servers the_manual_loads_a_topic_and_shows_the_lag
