@@ -12,7 +12,7 @@
 #include "supervisor/status/counters.h"
 #include "supervisor/status/readers.h"
 
-enum { BUCKET_BITS = 15 };
+enum { BUCKET_BITS = 18 };	/* twice ROSTER_ROWS, because each row can be a consumer */
 
 /* One row of the roster. Here and below, a link is an index plus one, and 0 ends a list. */
 struct reading {
@@ -43,16 +43,19 @@ struct tally {
 	struct mark marks[];	/* by a partition's number */
 };
 
-/* The seed changes with each sum, so that no choice of names always collides. */
+/*
+ * The seed changes with each sum, so that no choice of names always collides. The topics of one name get nearby buckets, which
+ * saves cache misses.
+ */
 static size_t
 hash_key(const struct topic *topic, const char *name, int64_t seed)
 {
-	uint64_t hash = (uint64_t)seed + ((uint64_t)topic->first_number << 8);
+	uint64_t hash = (uint64_t)seed;
 
 	do
 		hash = (hash ^ (unsigned char)*name) * UINT64_C(0x9e3779b97f4a7c15);
 	while (*name++ != '\0');
-	return (size_t)(hash >> (64 - BUCKET_BITS));
+	return ((size_t)(hash >> (64 - BUCKET_BITS)) + (size_t)topic->first_number) % (1 << BUCKET_BITS);
 }
 
 /* `name` is padded with zeros. Returns NULL if memory is out. */

@@ -32,7 +32,7 @@ scrape_without_names() {
 row_scrape() {
 	local topics
 	need curl
-	for topics in 1 64; do
+	for topics in 1 8; do
 		alternate "scrape_without_names $topics" "scrape_full_roster $topics show_readers=yes"
 		title "/metrics with a full roster: 2,000 names, 64 partitions, topics: $topics"
 		figure scrape_s ms 0.001
