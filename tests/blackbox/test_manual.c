@@ -792,7 +792,7 @@ run_tool_examples(const char *name, const char *restored)
 	const struct stand_in stand_ins[] = { { "/var/lib/logbroker", broker.data_dir }, { "/backup/logbroker", "backup" },
 		{ "/run/logbroker/broker.sock", broker.unix_path }, { "/srv/restored", restored },
 		{ "/var/log/events.log", "events.log" }, { "follow --checkpoint /srv/job/pos", "follow -n 5 --checkpoint rotated" },
-		{ "/srv/job/", "" }, { NULL, NULL } };
+		{ "/srv/job/", "" }, { "--linger 5s", "--linger 10ms" }, { NULL, NULL } };
 	char *page = read_page(name);
 	const char *at = strstr(page, "\n.Sh DESCRIPTION");
 	struct wire_bytes block = { 0 };
