@@ -106,7 +106,7 @@ read_and_check(const struct options *options, struct settings *settings, FILE *e
 		settings->log_level = LOG_DEBUG;
 	log_open("supervisor", (enum log_level)settings->log_level);
 	if (options->check)
-		settings_check_parents(settings, options->config);
+		settings_check_start(settings, options->config);
 	else
 		log_limits(settings);
 	capacity_check(settings, options->config, true);

@@ -57,7 +57,6 @@ enum {
 	EXIT_HELD = 75,		/* the data directory, by another broker */
 	DIRECTORY_UMASK = 0027,	/* files 0640, directories 0750, whatever was inherited */
 	SIGNALS = 4,
-	CONNECTIONS_MIN = 8,	/* when descriptors allow fewer (and fewer than asked for), it is not worth starting */
 	STOP_MARGIN_S = 5,	/* what the supervisor itself may need when it stops, on top of what its workers get */
 	SERVERS_MAX = 8,	/* of pages: `http` (a name can have several addresses) and `control` */
 };
@@ -125,7 +124,7 @@ check_descriptors(struct broker *broker)
 	broker->reload.connections_allowed = allowed;
 	if (settings->max_connections <= allowed)
 		return 0;
-	if (allowed < CONNECTIONS_MIN && allowed < settings->max_connections) {
+	if (!placement_can_start(settings, limit)) {
 		log_error("cannot start: the descriptor limit is %lld; %d worker%s with up to %d "
 		    "partition%s each would need %lld, plus two per connection (raise LimitNOFILE or ulimit -n)",
 		    (long long)limit, (int)settings->workers, settings->workers == 1 ? "" : "s", (int)largest,

@@ -5,6 +5,8 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/config/settings.h"
@@ -154,4 +156,12 @@ defaults_find_control(const char *data_dir)
 	char *path;
 
 	return asprintf(&path, "%s/control.sock", has_run_dir ? "/run/logbroker" : data_dir) < 0 ? NULL : path;
+}
+
+int64_t
+defaults_find_descriptor_limit(void)
+{
+	struct rlimit limit;
+
+	return getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_max > 0 ? (int64_t)MIN(limit.rlim_max, INT32_MAX) : INT32_MAX;
 }

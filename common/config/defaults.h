@@ -45,4 +45,7 @@ const char *defaults_find_warning(int index, const char *text, int64_t number);
 int32_t defaults_count_workers(void);
 char *defaults_find_control(const char *data_dir);
 
+/* The hard limit, to which the supervisor raises its soft one. */
+int64_t defaults_find_descriptor_limit(void);
+
 #endif

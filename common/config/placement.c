@@ -8,6 +8,8 @@
 #include "common/config/defaults.h"
 #include "common/config/descriptors.h"
 
+enum { CONNECTIONS_MIN = 8 };
+
 void
 placement_spread(struct settings *settings)
 {
@@ -89,6 +91,12 @@ count_connections(const struct settings *settings, int64_t descriptor_limit)
 	for (int32_t worker = 0; worker < workers; worker++)
 		largest = MAX(largest, loads.partitions[worker] + howmany(loads.spread_partitions - worker, workers));
 	return MIN(settings->max_connections, descriptors_count_connections(descriptor_limit, workers, largest));
+}
+
+bool
+placement_can_start(const struct settings *settings, int64_t descriptor_limit)
+{
+	return count_connections(settings, descriptor_limit) >= MIN(settings->max_connections, CONNECTIONS_MIN);
 }
 
 void

@@ -23,6 +23,9 @@ void placement_spread(struct settings *settings);
  */
 void placement_keep_whole(struct settings *settings, int64_t descriptor_limit);
 
+/* Returns false if the partitions leave so few descriptors for connections that a start is useless. */
+bool placement_can_start(const struct settings *settings, int64_t descriptor_limit);
+
 /*
  * Spread topics are dealt out one partition after the other, each topic going on where the one before it
  * (by name) has ended, so that no group gets more than one partition more than another, however small the topics

@@ -93,15 +93,6 @@ limit_workers(struct settings *settings, int64_t allowed, const char *reason)
 	}
 }
 
-/* The hard limit, to which the supervisor raises its soft one. */
-static int64_t
-find_descriptor_limit(void)
-{
-	struct rlimit limit;
-
-	return getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_max > 0 ? (int64_t)MIN(limit.rlim_max, INT32_MAX) : INT32_MAX;
-}
-
 /* Fewer workers could lack descriptors: a partition takes two, and a third is left for connections. */
 static int64_t
 count_needed_workers(const struct settings *settings)
@@ -110,7 +101,7 @@ count_needed_workers(const struct settings *settings)
 
 	for (int32_t i = 0; i < settings->topic_count; i++)
 		descriptors += 3 * (int64_t)settings->topics[i].partition_count;
-	return descriptors / find_descriptor_limit() + 1;
+	return descriptors / defaults_find_descriptor_limit() + 1;
 }
 
 static void
@@ -119,6 +110,8 @@ limit_auto_workers(struct settings *settings)
 	const struct cgroup_limits *host = &settings->host;
 	int64_t needed = count_needed_workers(settings);
 
+	settings->workers_asked = INT32_MAX;
+	limit_workers(settings, defaults_count_workers(), "one for each processor");
 	limit_workers(settings, MAX(AUTO_WORKERS_MAX, needed),
 	    needed > AUTO_WORKERS_MAX ? "the descriptor limit needs them" : "auto starts no more");
 	if (host->processors > 0)
@@ -133,10 +126,7 @@ static void
 derive_workers(struct settings *settings, struct problems *problems)
 {
 	bool automatic = settings->workers_asked == 0;
-	int32_t asked = automatic ? defaults_count_workers() : settings->workers_asked;
 
-	settings->workers_asked = asked;
-	settings->workers_reason = automatic ? "one for each processor" : NULL;
 	if (automatic)
 		limit_auto_workers(settings);
 	settings->workers_allowed = count_allowed_workers(settings);
@@ -144,13 +134,13 @@ derive_workers(struct settings *settings, struct problems *problems)
 	for (int32_t i = 0; i < settings->topic_count && settings->sources[KEY_WORKERS].text != NULL; i++) {
 		const struct settings_topic *topic = &settings->topics[i];
 
-		if (topic->group >= asked)
+		if (topic->group >= settings->workers_asked)
 			problems_add(problems, topic->sources[KEY_GROUP].line,
-			    "group: '%d' is not below workers, which is %d%s (allowed: 0 to %d, or raise workers to %d)",
-			    topic->group, asked, automatic ? ", the number of processors" : "", asked - 1, topic->group + 1);
+			    "group: '%d' is not below workers, which is %d (allowed: 0 to %d, or raise workers to %d)",
+			    topic->group, settings->workers_asked, settings->workers_asked - 1, topic->group + 1);
 	}
 	if (automatic && problems->count == 0)
-		placement_keep_whole(settings, find_descriptor_limit());
+		placement_keep_whole(settings, defaults_find_descriptor_limit());
 }
 
 /* Half of a limit on processes stays free for the supervisor, the gateway, a replacement and other programs. */

@@ -123,8 +123,8 @@ int settings_recheck_data(const struct settings *settings, const struct settings
  */
 int settings_check_formats(const struct settings *settings, const struct settings *running, const char *path, FILE *errors);
 
-/* Adds a line to settings->warnings for data_dir and for each Unix socket, if a start would fail for lack of its parent. */
-void settings_check_parents(struct settings *settings, const char *path);
+/* Adds a line to settings->warnings if a start would lack descriptors, or the parent of data_dir or of a Unix socket. */
+void settings_check_start(struct settings *settings, const char *path);
 
 /* True if the entry `name` of data_dir is a symbolic link or on another file system. Does not wait for that file system. */
 bool settings_is_link_or_mount(const struct settings *settings, const char *name);

@@ -15,6 +15,8 @@
 #include <unistd.h>
 
 #include "common/bytes.h"
+#include "common/config/defaults.h"
+#include "common/config/placement.h"
 #include "common/crc32c.h"
 #include "common/record.h"
 
@@ -268,20 +270,41 @@ settings_check_data(const struct settings *settings, const char *path, FILE *err
 }
 
 static void
+add_warning(struct settings *settings, const char *path, const char *text)
+{
+	char *warnings;
+
+	if (asprintf(&warnings, "%s%s: %s\n", settings->warnings != NULL ? settings->warnings : "", path, text) < 0)
+		return;
+	free(settings->warnings);
+	settings->warnings = warnings;
+}
+
+static void
 check_parent(struct settings *settings, const char *path, const char *key, const char *file)
 {
-	char copy[PATH_MAX], *warnings;
+	char copy[PATH_MAX], text[PATH_MAX + 128];
 	const char *parent;
 
 	snprintf(copy, sizeof(copy), "%s", file);
 	parent = dirname(copy);
 	if (access(parent, F_OK) == 0 || errno != ENOENT)
 		return;
-	if (asprintf(&warnings, "%s%s: %s: the directory '%s' does not exist (create it before the next start)\n",
-	    settings->warnings != NULL ? settings->warnings : "", path, key, parent) < 0)
+	snprintf(text, sizeof(text), "%s: the directory '%s' does not exist (create it before the next start)", key, parent);
+	add_warning(settings, path, text);
+}
+
+static void
+check_descriptors(struct settings *settings, const char *path)
+{
+	int64_t limit = defaults_find_descriptor_limit();
+	char text[256];
+
+	if (placement_can_start(settings, limit))
 		return;
-	free(settings->warnings);
-	settings->warnings = warnings;
+	snprintf(text, sizeof(text), "the descriptor limit of %lld is too low for these partitions and workers, so the next start "
+	    "would fail (first raise LimitNOFILE or ulimit -n)", (long long)limit);
+	add_warning(settings, path, text);
 }
 
 static bool
@@ -301,8 +324,9 @@ check_socket(struct settings *settings, const char *path, const char *key, const
 }
 
 void
-settings_check_parents(struct settings *settings, const char *path)
+settings_check_start(struct settings *settings, const char *path)
 {
+	check_descriptors(settings, path);
 	check_parent(settings, path, "data_dir", settings->data_dir);
 	check_socket(settings, path, "control", settings->control);
 	for (int i = 0; i < settings->listen_count; i++)

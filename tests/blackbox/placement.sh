@@ -87,6 +87,25 @@ a_low_descriptor_limit_spreads_the_topics() {
 	stop_broker
 }
 
+a_group_gets_its_worker_on_one_processor() {
+	HOST_PROCESSORS=1 topics=$'a = 2\nb = 2\n[topic b]\ngroup = 1' start_broker
+	has_placement 2 'a:0 b:1'
+	stop_broker
+}
+
+a_reload_warns_if_a_restart_would_lack_descriptors() {
+	ulimit -n 1024
+	start_broker
+	echo 'fits = 600' >>broker.ini
+	logbroker reload >reload.err 2>&1
+	has_status 1 grep 'would fail' reload.err
+	echo 'too_many = 600' >>broker.ini
+	logbroker reload >reload.err 2>&1
+	grep -q 'the descriptor limit of 1024 is too low.* the next start would fail' reload.err
+	grep -q 'warning.* the next start would fail' broker.err
+	stop_broker
+}
+
 # let_disk WORD: see badsync.c.
 let_disk() {
 	echo -n "$1" >badsync.next
@@ -166,6 +185,8 @@ check a_change_of_workers_needs_a_restart auto 2
 check a_change_of_workers_needs_a_restart 2 auto
 check a_connection_to_one_topic_moves_at_most_once
 check a_low_descriptor_limit_spreads_the_topics
+check a_group_gets_its_worker_on_one_processor
+check a_reload_warns_if_a_restart_would_lack_descriptors
 check one_worker_runs_eight_cold_reads_at_once
 check one_worker_runs_twelve_periodic_flushes_at_once
 check threads_leave_room_in_a_limit_of_32_processes

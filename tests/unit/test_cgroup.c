@@ -182,6 +182,7 @@ static const struct {
 	{ 65536, 64, 0, TOPICS, 8, 256, 256, 0, "8 started: auto starts no more\n" },
 	{ 65536, 8, 0, TOPICS, 8, 256, 256, 0, "8 started: one for each processor\n" },
 	{ 65536, 64, 0, TOPICS "[topic t]\ngroup = 40\n", 41, 256, 256, 0, "41 started: a group needs them\n" },
+	{ 65536, 1, 0, TOPICS "[topic t]\ngroup = 1\n", 2, 256, 256, 0, "2 started: a group needs them\n" },
 	{ 65536, 64, 0, "[broker]\nworkers = 64\n" TOPICS, 64, 256, 256, 0, "64 started\n" },
 	{ 65536, 64, 0, "[topics]\nt = 5000\n", 15, 256, 256, 0, "15 started: the descriptor limit needs them\n" },
 	{ 378, 2, 0, TOPICS GATEWAY, 2, 94, 94, 378, "; default, for a machine of 378MiB\n" },

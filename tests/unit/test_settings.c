@@ -830,7 +830,6 @@ START_TEST(workers_and_groups)
 	}
 	expect_errors("[broker]\nworkers = 2\n[topics]\na = 5\n[topic a]\ngroup = 2\n",
 	    FILE_NAME ":6: group: '2' is not below workers, which is 2 (allowed: 0 to 1, or raise workers to 3)\n");
-	expect_error_with("[topics]\na = 5\n[topic a]\ngroup = 1023\n", 4, ", the number of processors");
 }
 END_TEST
 
