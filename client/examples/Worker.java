@@ -27,6 +27,7 @@ import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import javax.net.ssl.SSLHandshakeException;
 
 public class Worker {
     private static final String USAGE = """
@@ -44,6 +45,9 @@ public class Worker {
 
     /** The deadline of a request must exceed a long poll (20 s), and the download of the largest record. */
     private static final int DEADLINE_SECONDS = 60;
+
+    /** An append that surely stored nothing is retried for this long, so it outlasts a restart of the broker. */
+    private static final int RETRY_SECONDS = 5;
 
     /** A stop waits this long for the current page. If your work is slow, lower LIMIT. */
     private static final int STOP_SECONDS = 60;
@@ -199,10 +203,14 @@ public class Worker {
         }
     }
 
+    private static boolean isTemporary(int status) {
+        return status == 408 || status == 429 || status > 501;
+    }
+
     /** Throws IOException if waiting can fix the error, and Failure if it cannot. */
     private static void checkStatus(HttpResponse<byte[]> answer) throws Failure, IOException {
         int status = answer.statusCode();
-        if (status == 408 || status == 429 || status > 501) {
+        if (isTemporary(status)) {
             throw new IOException(explain(answer));
         }
         if (status == 409) {
@@ -277,27 +285,52 @@ public class Worker {
         post(topic, "framing=lines", lines);
     }
 
-    /** Sends one POST. HttpClient does not repeat it, unless you set jdk.httpclient.enableAllMethodRetry. */
+    /** Repeats a POST only if it surely stored nothing, and waiting can fix the error. */
     private static void post(Topic topic, String parameters, byte[] body) throws NotStored, OutcomeUnknown {
         String query = "?" + parameters + "&ack=forced";
         if (topic.query != null) {
             query += "&" + topic.query;
         }
+        HttpRequest request = topic.newRequest(query).POST(HttpRequest.BodyPublishers.ofByteArray(body)).build();
+        long began = System.nanoTime();
+        while (true) {
+            try {
+                postOnce(topic, request);
+                return;
+            } catch (NotStored failure) {
+                if (!failure.isTemporary || System.nanoTime() - began >= TimeUnit.SECONDS.toNanos(RETRY_SECONDS)) {
+                    throw failure;
+                }
+            }
+            try {
+                Thread.sleep(200);
+            } catch (InterruptedException error) {
+                Thread.currentThread().interrupt();
+                throw new NotStored("interrupted", false);
+            }
+        }
+    }
+
+    /** Sends one POST. HttpClient does not repeat it, unless you set jdk.httpclient.enableAllMethodRetry. */
+    private static void postOnce(Topic topic, HttpRequest request) throws NotStored, OutcomeUnknown {
         HttpResponse<byte[]> answer;
         try {
-            answer = send(topic.newRequest(query).POST(HttpRequest.BodyPublishers.ofByteArray(body)).build());
+            answer = send(request);
         } catch (ConnectException error) {
-            throw new NotStored("cannot connect to " + topic.url);
+            throw new NotStored("cannot connect to " + topic.url, true);
+        } catch (SSLHandshakeException error) {
+            throw new NotStored("no TLS connection to " + topic.url + ": " + error.getMessage(), false);
         } catch (IOException error) {
             throw new OutcomeUnknown(error.toString());
         } catch (InterruptedException error) {
             Thread.currentThread().interrupt();
             throw new OutcomeUnknown("interrupted");
         }
-        if (header(answer, "Logbroker-Stored").equals("no")) {
-            throw new NotStored(explain(answer));
+        int status = answer.statusCode();
+        if (header(answer, "Logbroker-Stored").equals("no") || (status >= 300 && status < 500)) {
+            throw new NotStored(explain(answer), isTemporary(status));
         }
-        if (answer.statusCode() != 204) {
+        if (status != 204) {
             throw new OutcomeUnknown(explain(answer));
         }
     }
@@ -387,8 +420,12 @@ public class Worker {
     static final class NotStored extends Failure {
         private static final long serialVersionUID = 1;
 
-        NotStored(String reason) {
+        /** True if waiting can fix the error. */
+        final boolean isTemporary;
+
+        NotStored(String reason, boolean isTemporary) {
             super("NotStored: " + reason);
+            this.isTemporary = isTemporary;
         }
     }
 

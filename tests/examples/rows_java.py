@@ -2,6 +2,7 @@
 
 import base64
 import re
+import ssl
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
@@ -26,6 +27,7 @@ UNKNOWN, NOT_STORED = ENDS.saying("outcome unknown"), ENDS.saying("NotStored")
 CARELESS_CLIENT = {"HttpResponse.BodyHandlers.ofByteArray()": """info -> HttpResponse.BodySubscribers.mapping(
     HttpResponse.BodySubscribers.ofByteArray(),
     body -> body.length > 0 && System.setProperty("cut", "") == null ? new byte[0] : body)"""}
+SAY_PAUSE = 'System.err.println("pause")'
 KEY_FROM_RECORD = {"appendRecord(Topic.parse(args[1]), null, System.in.readAllBytes());": """byte[] all = System.in.readAllBytes();
     appendRecord(Topic.parse(args[1]), args[1].contains("?") ? null : java.util.Arrays.copyOf(all, 2), all);"""}
 
@@ -121,7 +123,7 @@ class Drill(Role):
 
 
 @contextmanager
-def serve_statuses(statuses: list[int], login: str = "") -> Iterator[str]:
+def serve_statuses(statuses: list[int], login: str = "", tls: ssl.SSLContext | None = None) -> Iterator[str]:
     """Yields the URL of a proxy that gives these statuses in turn, or 401 if a request has another login."""
     authorization = f"Basic {base64.b64encode(login.encode()).decode()}" if login else None
 
@@ -136,10 +138,17 @@ def serve_statuses(statuses: list[int], login: str = "") -> Iterator[str]:
             self.rfile.read(int(self.headers["Content-Length"]))
             self.do_GET()
 
+        def end_headers(self) -> None:
+            if "stored=no" in self.path:
+                self.send_header("Logbroker-Stored", "no")
+            super().end_headers()
+
         def log_message(self, *_: object) -> None:
             pass
 
     with HTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+        if tls:
+            proxy.socket = tls.wrap_socket(proxy.socket, server_side=True)
         threading.Thread(target=proxy.serve_forever, daemon=True).start()
         yield f"http://127.0.0.1:{proxy.server_port}/topics/events"
         proxy.shutdown()
@@ -152,6 +161,31 @@ def await_lines(case: Case, count: int) -> None:
 def only_temporary_statuses_are_retried(case: Case) -> None:
     with serve_statuses([408, 429, 502, 503, 504, 500]) as url:
         expect_failure("Worker: 500", "follow", url, "position")
+
+
+def an_append_is_retried_only_if_nothing_is_stored(case: Case) -> None:
+    with serve_statuses([503, 429, 413, 408, 503]) as url:
+        expect_failure("NotStored: 413", "append", f"{url}?stored=no")
+        expect_failure("outcome unknown: 503", "append", url)
+
+
+def an_append_waits_for_the_gateway(case: Case) -> None:
+    """The drill reports each pause."""
+    case.relay.close()
+    with subprocess.Popen(["java", *OPTIONS, "Worker", "append", URL], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as worker:
+        first = worker.stderr.readline()
+        worker.kill()
+    if first != b"pause\n":
+        raise Failure(f"it must retry a refused connection: {first!r}")
+
+
+def an_untrusted_certificate_stores_nothing(case: Case) -> None:
+    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=proxy",
+        "-keyout", "key.pem", "-out", "cert.pem")
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain("cert.pem", "key.pem")
+    with serve_statuses([], tls=tls) as url:
+        expect_failure("NotStored: .*certification path", "append", url.replace("http", "https"))
 
 
 def a_login_is_sent_as_basic_authentication(case: Case) -> None:
@@ -296,12 +330,15 @@ ROWS = [
     # The GET leaves an open connection. If a client repeats a POST by itself, it does so on a reused connection.
     make_row("append", Append(makes=lambda count: [b"%d" % (n + 1) for n in range(count)]),
              expect(restart=SURVIVES | ENDS.saying("NotStored|outcome unknown"), kill=UNKNOWN, frozen=UNKNOWN,
-                    slow=SURVIVES, lost=UNKNOWN, full=NOT_STORED),
+                    slow=SURVIVES, lost=UNKNOWN, full=SURVIVES | NOT_STORED),
              f"seq $RECORDS | {JAVA} Worker append {URL}",
              {"append(Topic.parse(": 'readPage(Topic.parse(args[1]), "limit=0"); append(Topic.parse('}),
     make_row("bodies", BrokenBodies(), expect(drill=SURVIVES), FOLLOW, {}, timeout=5),
     make_drill("statuses", {"sleep(1000)": "sleep(1)"},
                only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication),
+    make_drill("retries", {"RETRY_SECONDS = 5": "RETRY_SECONDS = 100", "Thread.sleep(200)": "Thread.sleep(200); " + SAY_PAUSE},
+               an_append_is_retried_only_if_nothing_is_stored, an_untrusted_certificate_stores_nothing,
+               an_append_waits_for_the_gateway),
     make_drill("arguments", {}, a_key_in_the_url_chooses_the_partition, wrong_arguments_get_a_plain_message),
     make_row("name", Drill((the_position_file_names_the_reader,)), expect(drill=SURVIVES),
              FOLLOW.replace("position", "'./billing & mail.of-all-our-customers'"), {}),
