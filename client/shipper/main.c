@@ -3,6 +3,7 @@
 
 #include <err.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
@@ -14,6 +15,16 @@
 #include "common/container.h"
 
 enum { SWEEP_INTERVAL_S = 2, WAIT_MS = 1000 };
+
+static const char usage[] =
+    "usage: logbroker-journal ADDRESS TOPIC[/PARTITION] [JOURNALCTL_ARGUMENT...]\n"
+    "\n"
+    "Stores each entry of the systemd journal as one record, and resumes after the\n"
+    "entries that the partition has. See logbroker-journal(8).\n"
+    "\n"
+    "  ADDRESS              the broker: host:port or unix:/path\n"
+    "  TOPIC[/PARTITION]    holds only journal entries; the default partition is 0\n"
+    "  JOURNALCTL_ARGUMENT  selects entries, such as --unit=nginx";
 
 /* Splits TOPIC[/PARTITION] in place. */
 static bool
@@ -89,8 +100,10 @@ main(int argc, char **argv)
 	static struct boots boots = { .target = &target };
 	static struct entries follower;
 
+	if (argc == 2 && (strcmp(argv[1], "-h") == 0 || strcmp(argv[1], "--help") == 0))
+		return puts(usage) >= 0 && fflush(stdout) == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 	if (argc < 3 || !parse_target(&target, argv[2]))
-		errx(EX_USAGE, "usage: logbroker-journal ADDRESS TOPIC[/PARTITION] [JOURNALCTL_ARGUMENT...]");
+		errx(EX_USAGE, "%s", usage);
 	signal(SIGCHLD, SIG_DFL);	/* an inherited SIG_IGN would discard exit statuses */
 	container_allow_termination();
 	target_open(&target, argv[1]);

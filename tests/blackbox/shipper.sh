@@ -351,6 +351,13 @@ unusable_targets_are_refused() {
 	stop_broker
 }
 
+the_help_explains_the_arguments() {
+	logbroker-journal --help >help
+	grep -q '^  ADDRESS ' help
+	logbroker-journal -h | cmp - help
+}
+
+check the_help_explains_the_arguments
 check a_missing_write_right_stops_it_before_the_first_entry
 check a_warning_of_journalctl_is_printed_once
 check unusable_targets_are_refused
