@@ -1,4 +1,4 @@
-# Prometheus alert rules for logbroker. See MONITORING and "Alert on a stopped or late consumer" in logbroker-operations(7).
+# Prometheus alert rules for logbroker. See MONITORING and CONSUMERS in logbroker-operations(7).
 # Name the scrape job "logbroker" and scrape at least once a minute (the dashboard needs every 15 s). Page for "critical" only.
 groups:
   - name: logbroker

@@ -7,6 +7,8 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 . "$top/tests/kit/shell.sh"
 # shellcheck source=tests/kit/wallclock.sh
 . "$top/tests/kit/wallclock.sh"
+# shellcheck source=tests/alerts/manual.sh
+. "$top/tests/alerts/manual.sh"
 rules=$top/etc/prometheus-alerts.yml
 dashboard=$top/etc/grafana-dashboard.json
 cases=$top/tests/alerts/cases.sh
@@ -92,12 +94,13 @@ dashboard_queries_parse() {
 
 # Leaves the file $metrics for the later checks.
 broker_and_tool_write_valid_metrics() {
-	printf '[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ncontrol = %s\ndata_dir = %s\nworkers = 2\n[topics]\nt = 2\n' \
+	printf '[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ncontrol = %s\ndata_dir = %s\nworkers = 2\n' \
 	    "$PWD/control.sock" "$PWD/data" >broker.ini
-	printf '[gateway]\nlisten = 127.0.0.1:0\n' >>broker.ini
+	printf 'show_readers = yes\n[topics]\nt = 2\n[gateway]\nlisten = 127.0.0.1:0\n' >>broker.ini
 	logsupervisor -f broker.ini 2>broker.err &
 	broker=$!
-	await grep -qs '^ready:' broker.err
+	await grep -qs '^gateway:' broker.err
+	await curl -fs --noproxy '*' "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records?reader=a"
 	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
 	local address name=$'a "b"\n\\\xff'
 	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
@@ -109,13 +112,65 @@ broker_and_tool_write_valid_metrics() {
 	promtool check metrics <"$metrics"
 }
 
-print_manual_rules() {
-	sed -n '/^- name: jobs/,/^\.Ed/ { s/^- name/groups:\n&/; /^\.Ed/!p }' "$top/man/logbroker-operations.7"
+# expect_mailer PARTITIONS IDLE LAG [ALERT START END]...: the first three have a value for each minute, as in cases.sh.
+# In 20 minutes, only these alerts fire, each as one series and at every evaluation from minute START until minute END.
+expect_mailer() {
+	local topic='instance="a",topic="orders"' counts='' starts='' labels
+	print_manual_rules mailer >manual.yml
+	cat >mailer.yml <<-END
+	rule_files: [manual.yml]
+	evaluation_interval: 15s
+	tests:
+	- interval: 1m
+	  input_series:
+	  - {series: 'logbroker_partition_failed{$topic,partition="0"}', values: 0x20}
+	  - {series: 'logbroker_partition_failed{$topic,partition="1"}', values: 0x20}
+	  - {series: 'logbroker_partition_failed{instance="b",topic="orders",partition="0"}', values: 0x20}
+	  - {series: 'logbroker_reader_partitions{$topic,reader="other"}', values: 2x20}
+	  - {series: 'logbroker_reader_idle_seconds{$topic,reader="other"}', values: 0x20}
+	  - {series: 'logbroker_reader_partitions{$topic,reader="mailer"}', values: $1}
+	  - {series: 'logbroker_reader_idle_seconds{$topic,reader="mailer"}', values: $2}
+	  - {series: 'logbroker_reader_lag_records{$topic,reader="mailer"}', values: $3}
+	END
+	while shift 3 && [ $# -gt 0 ]; do
+		labels="labels: '{alertname=\"Mailer$1\"}'"
+		starts+="{$labels, value: $(($2 * 60))},"
+		counts+="{$labels, value: $((($3 - $2) * 4))},"
+	done
+	cat >>mailer.yml <<-END
+	  promql_expr_test:
+	  - expr: max by (alertname) (min_over_time(timestamp(ALERTS{alertstate="firing"})[1h:15s]))
+	    eval_time: 19m45s
+	    exp_samples: [$starts]
+	  - expr: max by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+	    eval_time: 19m45s
+	    exp_samples: [$counts]
+	END
+	promtool test rules mailer.yml
+}
+
+# The share's row goes after six minutes. In the second case, the broker also restarts, and the share works again at minute 18.
+the_alert_for_a_hung_share_has_no_gap() {
+	expect_mailer '2x5 1x14' '0+60x5 0x14' '0+10x5 0x14' HungOrAbsent 5 20
+	expect_mailer '2x5 1x3 stale 1x6 2x2' '0+60x5 0x3 stale 0x9' '0+10x5 0x3 stale 0x9' HungOrAbsent 5 18
+}
+
+a_late_consumer_that_dies_always_has_an_alert() {
+	expect_mailer '2x7 stale' '0x7 stale' '9000x7 stale' Late 5 13 HungOrAbsent 11 20
+}
+
+a_consumer_that_never_ran_is_absent() {
+	expect_mailer _x20 _x20 _x20 HungOrAbsent 3 20
+}
+
+a_restart_or_a_long_linger_raises_no_alert() {
+	expect_mailer '2x5 stale _ 2x12' '0x5 stale _ 0x12' '0x5 stale _ 9000 0x11'
+	expect_mailer 2x20 '0+60x4 0+60x4 0+60x4 0+60x4' 100x20
 }
 
 # The cron job publishes nothing for twenty minutes, as if the consumer had never run.
 the_manuals_rules_notice_a_missing_report() {
-	print_manual_rules >manual.yml
+	print_manual_rules jobs >manual.yml
 	cat >missing.yml <<-END
 	rule_files: [manual.yml]
 	tests:
@@ -133,7 +188,7 @@ the_manuals_rules_notice_a_missing_report() {
 start_prometheus() {
 	local host=${address%:*}
 	python3 -m http.server -b "$host" -d www 9100 >exporter.err 2>&1 &
-	print_manual_rules >manual.yml
+	print_manual_rules jobs >manual.yml
 	cat >prometheus.yml <<-END
 	global: {scrape_interval: 1s, evaluation_interval: 200ms}
 	rule_files: [$rules, manual.yml]
@@ -227,6 +282,10 @@ check each_alert_has_both_cases_and_a_manual_entry
 check storage_errors_advise_verify_only_where_data_may_be_damaged
 check dashboard_queries_parse
 check broker_and_tool_write_valid_metrics
+check the_alert_for_a_hung_share_has_no_gap
+check a_late_consumer_that_dies_always_has_an_alert
+check a_consumer_that_never_ran_is_absent
+check a_restart_or_a_long_linger_raises_no_alert
 check the_manuals_rules_notice_a_missing_report
 check prometheus_alerts_for_a_stopped_job_and_not_for_a_quiet_topic
 check rules_use_only_real_names
