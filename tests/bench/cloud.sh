@@ -1,9 +1,11 @@
 #!/bin/bash
-# cloud.sh DIRECTORY COMMAND...: runs a function of placement.sh on the cloud disk, which it mounts in the row's directory.
-# on_cloud_disk starts it in the build directory, as the first process of new namespaces.
+# cloud.sh DIRECTORY COMMAND...: runs a function of placement.sh or day.sh on the cloud disk, which it mounts in the directory.
+# cloud_command starts it in the build directory, as the first process of new namespaces.
 #
 # shellcheck source=tests/bench/broker.sh
 . "$(dirname "$0")/broker.sh"
+# shellcheck source=tests/bench/day.sh
+. "$(dirname "$0")/day.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/placement.sh
@@ -12,6 +14,6 @@
 set -eo pipefail
 scratch=${1%/*} row=${1##*/}
 cd "$1"
-start_disk 125 4G 0.0005
+start_disk 125 4G 0.0005 "${CLOUD_REQUESTS:-3000}"
 cd data
 "${@:2}"

@@ -10,10 +10,14 @@
 . "$(dirname "$0")/clients_go.sh"
 # shellcheck source=tests/bench/clients_node.sh
 . "$(dirname "$0")/clients_node.sh"
+# shellcheck source=tests/bench/day.sh
+. "$(dirname "$0")/day.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/libraries.sh
 . "$(dirname "$0")/libraries.sh"
+# shellcheck source=tests/bench/linger.sh
+. "$(dirname "$0")/linger.sh"
 # shellcheck source=tests/bench/loader.sh
 . "$(dirname "$0")/loader.sh"
 # shellcheck source=tests/bench/modes.sh
@@ -389,10 +393,11 @@ if [ -z "${BENCH_ROWS:-}" ] && ! can_make_links; then
 fi
 placement_rows='local_forced local_bulk local_roaming far_forced far_batches far_plain far_cold far_independent far_interval'
 http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls local_posts far_posts'
+http_rows+=' linger_backlog linger_stream linger_wait'
 if can_make_disks; then
-	placement_rows+=' cloud_forced' http_rows+=' cloud_posts'
+	placement_rows+=' cloud_forced' http_rows+=' cloud_posts day_broker day_readers'
 elif [ -z "${BENCH_ROWS:-}" ]; then
-	echo 'bench: the rows cloud_forced and cloud_posts are left out; they need root, /dev/fuse and a loop device' >&2
+	echo 'bench: the rows cloud_* and day_* are left out; they need root, /dev/fuse and a loop device' >&2
 fi
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers replay sequence random start \

@@ -130,6 +130,21 @@ http_post_random(const long *arguments)
 }
 
 static void
+put_event(struct wire_bytes *to, long partition)
+{
+	char event[EVENT_BYTES];
+
+	put_head(to, partition, "", EVENT_BYTES);
+	wire_put(to, memset(event, 'x', sizeof(event)), sizeof(event));
+}
+
+void
+http_post_events(const long *arguments)
+{
+	load_run_events(&(struct load){ 1, put_event, receive_ack }, arguments);
+}
+
+static void
 put_plain_lines(struct wire_bytes *to, long unused)
 {
 	(void)unused;

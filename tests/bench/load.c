@@ -162,3 +162,10 @@ load_run_independently(const struct load *load, const long *arguments)
 		load->receive_answer(connections[i].fd);
 	follow_schedule(load, epoll_fd, count, arguments[0] * 1000, rate);
 }
+
+void
+load_run_events(const struct load *load, const long *arguments)
+{
+	random_partitions = arguments[3];
+	load_run_independently(load, arguments);
+}

@@ -51,6 +51,14 @@ remove_cgroup() {
 	rm "$scratch/cgroup"
 }
 
+# A row has one disk, or one for each side.
+release_disks() {
+	local directory
+	for directory in "$scratch/${row:-}"{,/side-*}; do
+		release_disk "$directory"
+	done
+}
+
 # await_line PID FILE PATTERN: waits until the process has written a matching line to the file.
 await_line() {
 	local deadline=$((SECONDS + 300))
@@ -164,7 +172,7 @@ check_settings() {
 make_scratch() {
 	scratch=$(mktemp -d "$(realpath "${BENCH_DIR:-.}")/bench-XXXXXX") || exit 1
 	memory_scratch=/dev/shm/${scratch##*/}
-	trap 'kill_jobs; remove_cgroup; release_disk "$scratch/${row:-}"; rm -rf "$scratch" "$memory_scratch"' EXIT
+	trap 'kill_jobs; remove_cgroup; release_disks; rm -rf "$scratch" "$memory_scratch"' EXIT
 	trap 'exit 1' INT TERM HUP
 }
 
@@ -184,7 +192,7 @@ run_rows() {
 		) &
 		wait $! || { title "not measured"; status=1; }
 		remove_cgroup
-		release_disk "$scratch/$row"
+		release_disks
 		rm -rf "${scratch:?}/$row"
 	done
 	return $status

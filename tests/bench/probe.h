@@ -15,6 +15,7 @@
 enum {
 	RECORD_BYTES = 100,
 	FORCED_RECORD_BYTES = 128,
+	EVENT_BYTES = 200,
 	RECORD_HEADER_BYTES = 8,
 	ACK_BYTES = 26,
 	FETCH_BYTES = 1024 * 1024,
@@ -53,6 +54,13 @@ void load_run_at_random(const struct load *load, const long *arguments);
  * the connections in turn. Latency counts from the due time, so it includes any wait for the connection.
  */
 void load_run_independently(const struct load *load, const long *arguments);
+/* The same, but each request goes to a random partition. */
+void load_run_events(const struct load *load, const long *arguments);
+
+/* day.c */
+void day_commit(const long *arguments);
+void day_stamp(const long *arguments);
+void day_measure_waits(const long *arguments);
 
 /* polls.c: all followers are at the same place, so they send the same request. */
 enum { POLLS_PARTITIONS_MAX = 128 };
@@ -97,6 +105,7 @@ void followers_run(const long *arguments);
 void http_post_batches(const long *arguments);
 void http_post_singles(const long *arguments);
 void http_post_random(const long *arguments);
+void http_post_events(const long *arguments);
 void http_post_lines(const long *arguments);
 void http_post_keyed_lines(const long *arguments);
 void http_post_shares(const long *arguments);
@@ -113,6 +122,7 @@ void kafka_forced(const long *arguments);
 void kafka_produce(const long *arguments);
 void redis_forced(const long *arguments);
 void redis_singles(const long *arguments);
+void redis_events(const long *arguments);
 void redis_produce(const long *arguments);
 void redis_poll(const long *arguments);
 void redis_read(const long *arguments);

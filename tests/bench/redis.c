@@ -29,7 +29,7 @@ put_command(struct wire_bytes *to, const char *const *words)
 static void
 put_append(struct wire_bytes *to, long partition, size_t bytes)
 {
-	char key[32], value[FORCED_RECORD_BYTES + 1] = { 0 };
+	char key[32], value[EVENT_BYTES + 1] = { 0 };
 
 	snprintf(key, sizeof(key), "t%ld", partition);
 	memset(value, 'x', bytes);
@@ -90,6 +90,18 @@ void
 redis_singles(const long *arguments)
 {
 	load_run(&(struct load){ 1, put_single, receive_id }, arguments);
+}
+
+static void
+put_event(struct wire_bytes *to, long partition)
+{
+	put_append(to, partition, EVENT_BYTES);
+}
+
+void
+redis_events(const long *arguments)
+{
+	load_run_events(&(struct load){ 1, put_event, receive_id }, arguments);
 }
 
 static void

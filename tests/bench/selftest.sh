@@ -78,6 +78,18 @@ independent_writes_follow_their_schedule() {
 	stop_broker
 }
 
+# The last record has the earliest possible time.
+one_late_record_raises_the_longest_wait_but_not_the_lag() {
+	address=127.0.0.1:0 topics='t = 2' start_broker
+	"$build/tests/bench/probe" stamp "${LOGBROKER_ADDR##*:}" 250 2 100000 100 >figures
+	{ logbroker consume t && printf '%-200d\n' 0; } >records
+	stop_broker
+	"$build/tests/bench/probe" waits 250 <records >figures
+	awk '{ ms[$1] = $2 } END { exit !(ms["max_ms"] > ms["lag_ms"] + 1000) }' figures
+	"$build/tests/bench/probe" waits 251 <records >figures 2>probe.err && return 1
+	grep -q 'ended early' probe.err
+}
+
 check a_line_has_median_range_ratio_and_verdict '>=5x' met
 check a_line_has_median_range_ratio_and_verdict '>=6x' missed
 check a_line_has_median_range_ratio_and_verdict '<=6x' met
@@ -89,6 +101,7 @@ check a_run_is_refused 'must be a number' BENCH_ROUNDS=0
 check the_rows_define_each_function_once
 check the_http_rows_are_skipped_without_their_peer
 check independent_writes_follow_their_schedule
+check one_late_record_raises_the_longest_wait_but_not_the_lag
 if [ -x "$build/loggateway" ]; then
 	check random_posts_reach_each_partition_and_are_counted
 	check a_refused_post_fails_the_probe

@@ -13,7 +13,7 @@ compile_disk() {
 	"${CC:-gcc}" -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o disk "$disk_source"
 }
 
-# start_disk MB_PER_S SIZE [SECONDS_PER_FLUSH]: mounts the disk on data, still fast. It serves 3,000 requests a second.
+# start_disk MB_PER_S SIZE [SECONDS_PER_FLUSH [REQUESTS_PER_S]]: mounts the disk on data, still fast.
 # The image is in memory, so the machine's disk does not matter. The caller has its own mount and PID namespaces, and
 # compile_disk has run in the parent directory.
 start_disk() {
@@ -23,7 +23,7 @@ start_disk() {
 	truncate -s "$2" memory/image
 	mkfs.ext4 -q -b 4096 -m 0 -N 8192 -J size=32 -E lazy_itable_init=0,lazy_journal_init=0 memory/image
 	touch device disk.err
-	../disk memory/image device "${1}e6" 3000 "${3:-0.001}" >disk.err 2>&1 &
+	../disk memory/image device "${1}e6" "${4:-3000}" "${3:-0.001}" >disk.err 2>&1 &
 	disk=$!
 	until [ -s disk.err ]; do
 		sleep 0.01
