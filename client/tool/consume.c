@@ -531,7 +531,8 @@ judge_failure(const struct consume *consume)
 		    "after a restore, see \"Rewind consumers\" in logbroker-operations(7)",
 		    consume->options->checkpoint, consume->topic, failure->partition);
 	if (failure->code == LB_GAP)
-		tool_say("to continue after the missing records, read with --on-gap earliest");
+		tool_say("to continue after the missing records, read with --on-gap earliest%s",
+		    consume->options->read_linger_ms > 0 ? "; retention must keep records for longer than --linger" : "");
 	if (failure->code == LB_LOST && lb_subscription_position(consume->subscription, failure->partition) >= 0)
 		return TOOL_TIMEOUT;
 	return result;

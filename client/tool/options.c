@@ -22,6 +22,7 @@ enum {
 	LINGER_MAX_MS = 60000,
 	ORDER_TIMEOUT_MS = 120000,
 	LINGER_MS = 5,
+	LINGER_DOUBTFUL_MS = 60,	/* for a reader, a bare number up to this was probably meant as seconds */
 	TAIL_RECORDS = 10,
 	BATCH_RECORDS_MAX = 1000000,
 };
@@ -114,6 +115,8 @@ set_read_linger(struct options *options, const char *value)
 {
 	if (read_time(value, UNITS_MILLISECONDS, &options->read_linger_ms) != 0)
 		return "must be a time from 0 to 6 days, such as 5s or 500ms";
+	if (number_parse(value, LINGER_DOUBTFUL_MS) > 0)
+		tool_say("--linger %s means %s milliseconds, which gathers little; for seconds, write %ss", value, value, value);
 	return NULL;
 }
 

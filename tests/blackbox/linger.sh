@@ -92,6 +92,11 @@ a_stop_of_the_broker_does_not_wait() {
 	await grep -q b batches.err
 }
 
+a_small_bare_number_gets_a_hint() {
+	start_reader tail -f --linger 5
+	grep -q 'for seconds, write 5s' reader.err
+}
+
 a_wrong_time_is_named() {
 	has_status 2 logbroker follow -b unix:"$PWD"/none --linger "$1" t 2>reader.err
 	grep -qF -e "--linger '$1': must be a time" reader.err
@@ -126,6 +131,7 @@ check a_frozen_broker_is_noticed
 check a_signal_does_not_wait_and_loses_nothing
 check until_does_not_wait
 check a_stop_of_the_broker_does_not_wait
+check a_small_bare_number_gets_a_hint
 for time in -1s 5x '' 7d; do
 	check a_wrong_time_is_named "$time"
 done

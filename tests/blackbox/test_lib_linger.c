@@ -56,14 +56,29 @@ stop_all(void)
 	libclock_resume();
 }
 
-START_TEST(the_time_of_a_slow_caller_counts_toward_the_linger)
+/* Notes how many FETCHes were sent before this handler. The record ends the hold of any that is out. */
+static int
+count_fetches(struct subscribing *one, const struct lb_batch *batch)
 {
-	libclock_advance(LINGER_MS + 3000);
-	fake_append(&fake, 0, "b", 1);
-	await_fetch(LINGER_MS - 3000, MAX_BYTES);
-	libclock_advance(2 * LINGER_MS);
+	(void)batch;
 	fake_append(&fake, 0, "c", 1);
-	await_fetch(WAIT_MS, MIN_BYTES);
+	fake_wait_idle(&fake);
+	*(int *)one->context = fake.fetches;
+	one->handle = NULL;
+	return 0;
+}
+
+/* A batch that is fetched ahead would grow old while the handler works on other partitions. */
+START_TEST(the_linger_begins_when_the_batch_is_handled)
+{
+	int fetches = 0;
+
+	by.handle = count_fetches;
+	by.context = &fetches;
+	fake_append(&fake, 0, "b", 1);
+	subscribing_until(&by, 3);
+	by.context = NULL;
+	ck_assert_int_eq(fetches, 2);
 }
 END_TEST
 
@@ -102,7 +117,7 @@ main(void)
 	TCase *tests = unit_add_case(suite, "linger", UNIT_TIMEOUT_S);
 
 	tcase_add_checked_fixture(tests, start_lingering, stop_all);
-	tcase_add_test(tests, the_time_of_a_slow_caller_counts_toward_the_linger);
+	tcase_add_test(tests, the_linger_begins_when_the_batch_is_handled);
 	tcase_add_test(tests, a_new_connection_does_not_linger);
 	tcase_add_test(tests, a_seek_does_not_linger);
 	tcase_add_test(tests, a_wrong_linger_is_refused);

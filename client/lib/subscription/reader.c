@@ -12,7 +12,6 @@
 
 #include "client/lib/codec.h"
 #include "client/lib/error.h"
-#include "client/lib/source.h"
 #include "common/clock.h"
 
 /* A connection that lasted so long without an answer (to a FETCH that was held) was one. */
@@ -115,7 +114,7 @@ lb_reader_close(struct lb_reader *reader)
 
 	reader->connection = NULL;
 	reader->asked = LB_ASK_NOTHING;
-	reader->linger_end_ns = 0;
+	reader->lingers = false;
 	reader->refusal.code = LB_OK;
 	lb_reader_set_queued(reader, LB_QUEUE_LISTENING, false);
 	lb_watch_end(&reader->watch);
@@ -311,20 +310,6 @@ grow_fetch(struct lb_reader *reader, size_t answer_bytes)
 	reader->cursor.max_bytes = (int32_t)MAX(reader->cursor.max_bytes, MIN(bytes, options->max_bytes_limit));
 }
 
-/* An answer may wait in its socket while the caller handles other batches. That time counts toward the next linger. */
-static void
-plan_linger(struct lb_reader *reader, const struct lb_batch *batch)
-{
-	int64_t latest_ns = reader->asked_ns < reader->linger_end_ns ? reader->linger_end_ns : INT64_MAX;
-
-	reader->linger_end_ns = 0;
-	if (reader->setting->linger_ns > 0 && batch->record_count > 0 && batch->lag == 0) {
-		int64_t now_ns = clock_now_ns();
-
-		reader->linger_end_ns = MIN(now_ns, latest_ns) + reader->setting->linger_ns;
-	}
-}
-
 static void
 on_fetched(void *context, const struct lb_answer *answer, const struct lb_error *error)
 {
@@ -351,7 +336,7 @@ on_fetched(void *context, const struct lb_answer *answer, const struct lb_error 
 	if (!compared || fetched.high_watermark == reader->cursor.next_offset)
 		note_service(reader);
 	lb_cursor_fetched(&reader->cursor, &fetched, reader->asked_ns, &batch);
-	plan_linger(reader, &batch);
+	reader->lingers = reader->setting->linger_ms > 0 && batch.record_count > 0 && batch.lag == 0;
 	if (batch.record_count > 0)
 		keep_batch(reader, &batch);
 	if (reader->setting->grows && batch.record_count > 0 && batch.lag > 0)
@@ -456,10 +441,13 @@ on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *
 
 /* ---- questions ---- */
 
+/* A reader that lingers does not fetch ahead, because that batch would grow old while other partitions are handled. */
 static bool
 may_ask_now(const struct lb_reader *reader, int64_t now_ns)
 {
-	return reader->asked == LB_ASK_NOTHING && reader->metadata == NULL && reader->batch_count < LB_READER_BATCHES &&
+	unsigned most = reader->lingers ? 1 : LB_READER_BATCHES;
+
+	return reader->asked == LB_ASK_NOTHING && reader->metadata == NULL && reader->batch_count < most &&
 	    now_ns >= reader->cursor.not_before_ns;
 }
 
@@ -522,10 +510,8 @@ submit_fetch(struct lb_reader *reader, struct lb_error *error)
 	lb_cursor_fetch(&reader->cursor, &fetch);
 	if (reader->buffer.large_bytes > 0)
 		fetch.max_wait_ms = fetch.min_bytes = 0;
-	if (fetch.max_wait_ms > 0 && reader->asked_ns < reader->linger_end_ns) {
-		int linger_ms = lb_wait_ms(reader->linger_end_ns, reader->asked_ns);
-
-		fetch.max_wait_ms = (int32_t)MIN(linger_ms, reader->cursor.left_ms);
+	if (fetch.max_wait_ms > 0 && reader->lingers) {
+		fetch.max_wait_ms = (int32_t)MIN(reader->setting->linger_ms, reader->cursor.left_ms);
 		fetch.min_bytes = MIN(fetch.max_bytes, reader->setting->options->max_bytes);
 	}
 	bytes = lb_encode_fetch(reader->frame, sizeof(reader->frame), reader->cursor.fetch_version, 0, fetch.topic,
@@ -723,7 +709,7 @@ lb_reader_seek(struct lb_reader *reader, int64_t offset, bool batch_out)
 	while (reader->batch_count > stay)
 		give_back(reader, &reader->batches[--reader->batch_count]);
 	reader->replaced = batch_out;
-	reader->linger_end_ns = 0;
+	reader->lingers = false;
 	if (reader->asked != LB_ASK_NOTHING)
 		lb_reader_close(reader);
 	/* What was given up is tried anew, for as long. */

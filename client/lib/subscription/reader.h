@@ -51,7 +51,7 @@ struct lb_reader_setting {
 	uint64_t arrivals;	/* see lb_subscription_progress */
 	int64_t crowded_ns;	/* when a part of a slow answer last arrived: then the other readers may be starved */
 	bool grows;		/* see lb_subscription_grow_fetches */
-	int64_t linger_ns;	/* see lb_subscription_set_linger */
+	int linger_ms;		/* see lb_subscription_set_linger */
 };
 
 /* A batch, and the block of memory that its records stand in. */
@@ -90,7 +90,7 @@ struct lb_reader {
 	/* the question that is out */
 	enum lb_question asked;
 	int64_t asked_ns;
-	int64_t linger_end_ns;		/* a FETCH that is sent before this time gathers records until then */
+	bool lingers;			/* the last answer had records up to the watermark, and a linger is set */
 	struct lb_buffer buffer;	/* for its answer */
 	size_t arrived_bytes;		/* of that answer */
 	int64_t arriving_ns;		/* when its first part arrived, less setting->away_ns */

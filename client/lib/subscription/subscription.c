@@ -397,7 +397,7 @@ lb_subscription_set_linger(struct lb_subscription *subscription, int linger_ms, 
 	if (linger_ms < 0 || linger_ms > INT32_MAX - subscription->options.timeout_ms)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, -1, -1,
 		    "%s: linger_ms must be at least 0, and with timeout_ms below 2^31", __func__);
-	subscription->setting.linger_ns = (int64_t)linger_ms * CLOCK_NS_PER_MS;
+	subscription->setting.linger_ms = linger_ms;
 	return LB_OK;
 }
 
