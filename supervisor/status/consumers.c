@@ -5,14 +5,15 @@
 #include "supervisor/status/consumers.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
-#include "common/array.h"
 #include "common/clock.h"
 #include "supervisor/status/counters.h"
 #include "supervisor/status/readers.h"
 
-enum { BUCKET_BITS = 18 };	/* twice ROSTER_ROWS, because each row can be a consumer */
+enum { BUCKET_BITS = 17 };	/* a bucket for each row of the roster, because each can be a consumer */
 
 /* One row of the roster. Here and below, a link is an index plus one, and 0 ends a list. */
 struct reading {
@@ -35,10 +36,11 @@ struct mark {
 	int64_t lag;
 };
 
+/* Only the used parts of `readings` and `keys` are touched, so only they take memory. */
 struct tally {
-	struct reading *readings;
-	struct key *keys;
-	size_t reading_count, reading_capacity, key_count, key_capacity;
+	struct reading readings[ROSTER_ROWS];
+	struct key keys[ROSTER_ROWS];
+	uint32_t reading_count, key_count;
 	uint32_t buckets[1 << BUCKET_BITS];
 	struct mark marks[];	/* by a partition's number */
 };
@@ -58,37 +60,32 @@ hash_key(const struct topic *topic, const char *name, int64_t seed)
 	return ((size_t)(hash >> (64 - BUCKET_BITS)) + (size_t)topic->first_number) % (1 << BUCKET_BITS);
 }
 
-/* `name` is padded with zeros. Returns NULL if memory is out. */
+/* `name` is padded with zeros. */
 static struct key *
 ensure_key(struct tally *tally, const struct topic *topic, const char *name, int64_t seed)
 {
 	uint32_t *bucket = &tally->buckets[hash_key(topic, name, seed)];
 	struct key *key;
 
-	for (uint32_t link = *bucket; link != 0; link = key->next) {
+	for (uint32_t link = *bucket; link != 0 && link <= tally->key_count; link = key->next) {
 		key = &tally->keys[link - 1];
 		if (key->topic == topic && memcmp(key->name, name, sizeof(key->name)) == 0)
 			return key;
 	}
-	if (array_reserve(&tally->keys, &tally->key_capacity, tally->key_count + 1, sizeof(*key)) != 0)
-		return NULL;
 	key = &tally->keys[tally->key_count++];
 	*key = (struct key){ .topic = topic, .next = *bucket };
 	memcpy(key->name, name, sizeof(key->name));
-	*bucket = (uint32_t)tally->key_count;
+	*bucket = tally->key_count;
 	return key;
 }
 
-static int
+static void
 add_reading(struct tally *tally, const struct pages_view *view, const struct roster_entry *entry)
 {
 	const struct topic *topic = readers_find_topic(view->topics, entry);
 	struct key *key = ensure_key(tally, topic, entry->name, view->now_ns);
 	struct counters_slot slot;
 
-	if (key == NULL ||
-	    array_reserve(&tally->readings, &tally->reading_capacity, tally->reading_count + 1, sizeof(*tally->readings)) != 0)
-		return -1;
 	counters_read_slot(view, topic, entry->partition - topic->first_number, &slot);
 	tally->readings[tally->reading_count++] = (struct reading){
 		.lag = MAX(slot.high_watermark, entry->position) - entry->position,
@@ -99,8 +96,7 @@ add_reading(struct tally *tally, const struct pages_view *view, const struct ros
 		.closed = entry->closed,
 		.overtaken = entry->needs < slot.log_start,
 	};
-	key->readings = (uint32_t)tally->reading_count;
-	return 0;
+	key->readings = tally->reading_count;
 }
 
 static void
@@ -185,20 +181,21 @@ select_rows(struct consumers *consumers, struct tally *tally, size_t limit)
 int
 consumers_sum(struct consumers *consumers, const struct pages_view *view, size_t limit)
 {
-	struct tally *tally = calloc(1, sizeof(*tally) + counters_count_partitions(view->topics) * sizeof(tally->marks[0]));
+	size_t mark_bytes = counters_count_partitions(view->topics) * sizeof(struct mark);
+	struct tally *tally = malloc(sizeof(*tally) + mark_bytes);
 	struct roster_entry entry;
-	int result = 0;
+	int result;
 
 	*consumers = (struct consumers){ .incomplete = roster_is_incomplete(view->now_ns) };
 	if (tally == NULL)
 		return -1;
-	for (uint32_t cursor = 0; result == 0 && roster_next(&cursor, view->now_ns, &entry);)
+	tally->reading_count = tally->key_count = 0;
+	memset(tally->buckets, 0, sizeof(tally->buckets));
+	memset(tally->marks, 0, mark_bytes);
+	for (uint32_t cursor = 0; roster_next(&cursor, view->now_ns, &entry);)
 		if (entry.role == ROSTER_READER)
-			result = add_reading(tally, view, &entry);
-	if (result == 0)
-		result = select_rows(consumers, tally, limit);
-	free(tally->readings);
-	free(tally->keys);
+			add_reading(tally, view, &entry);
+	result = select_rows(consumers, tally, limit);
 	free(tally);
 	return result;
 }

@@ -19,8 +19,8 @@ scrape_full_roster() {
 		curl -fsS --noproxy '*' -o metrics -w 'scrape_s %{time_total}\n' "$(scrape_url)"
 		sleep 1 # the supervisor caches a page for up to this time
 	done | sort -gk 2 | sed -n 2p
-	logbroker clients 2>/dev/null >clients || status=$?
-	[[ $status -eq 7 && $(wc -l <clients) -gt 128000 ]] || fail 'the roster was not full; its rows last only a minute'
+	logbroker clients 2>/dev/null >rows || status=$?
+	[[ $status -eq 7 && $(wc -l <rows) -gt 128000 ]] || fail 'the roster was not full; its rows last only a minute'
 	[[ $# -eq 1 || $(grep -c ^logbroker_reader_lag metrics) -eq 500 ]] || fail 'the metrics do not have 500 readers'
 	discard_broker
 }

@@ -27,8 +27,8 @@ start_reader() {
 }
 
 reader_ends_with() {
-	await test ! -e /proc/$reader
-	has_status "$1" wait $reader
+	await test ! -e "/proc/$reader"
+	has_status "$1" wait "$reader"
 }
 
 # Each record takes 9 bytes.
@@ -74,7 +74,7 @@ a_frozen_broker_is_noticed() {
 a_signal_does_not_wait_and_loses_nothing() {
 	start_reader follow --since 1h --checkpoint position --linger 1h
 	produce_singly b
-	kill $reader
+	kill "$reader"
 	reader_ends_with 0
 	[ "$(logbroker consume --checkpoint position t)" = b ]
 }

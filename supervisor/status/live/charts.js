@@ -41,7 +41,8 @@ const CHARTS = [
 		value: (sample) => sample.fsync_mean_us,
 		second: (sample) => sample.fsync_p99_us,
 		extra: (sample) => sample.fsync_p99_us === null ? "no fsync" :
-			`99% within ${format.latency(sample.fsync_p99_us)} · ${format.count(perSecond(sample.fsyncs, sample), "fsync")}/s`,
+			`99% within ${format.latency(sample.fsync_p99_us)} · ` +
+			`${format.count(perSecond(sample.fsyncs, sample), "fsync")}/s`,
 	},
 	{
 		title: "Largest lag", print: format.number, base: 1000, isGauge: true,
