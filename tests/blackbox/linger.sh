@@ -107,9 +107,10 @@ frequent_saves_warn_once() {
 	local began=$SECONDS warnings
 	start_broker
 	produce_singly a
-	logbroker follow --since 1h --checkpoint position -n 1210 --exec 'echo a' "${@:2}" t 2>reader.err |
+	logbroker follow --since 1h -n 1210 --exec 'echo a' "${@:2}" t 2>reader.err |
 	    logbroker produce --linger 0 t
-	warnings=$(grep -c 'position was saved 1200 times .* --linger 5s' reader.err || :)
+	warnings=$(grep -c linger reader.err || :)
+	((warnings == 0)) || grep -q 'position was saved 1200 times .* --linger 5s' reader.err
 	((warnings == $1 || (warnings == 0 && SECONDS - began >= 60)))
 }
 
@@ -135,7 +136,8 @@ check a_small_bare_number_gets_a_hint
 for time in -1s 5x '' 7d; do
 	check a_wrong_time_is_named "$time"
 done
-check frequent_saves_warn_once 1
-check frequent_saves_warn_once 0 --linger 0
+check frequent_saves_warn_once 1 --checkpoint position
+check frequent_saves_warn_once 0 --checkpoint position --linger 0
+check frequent_saves_warn_once 0
 check a_backlog_never_warns
 finish

@@ -106,6 +106,16 @@ START_TEST(readers_are_summed_by_topic_and_name)
 }
 END_TEST
 
+START_TEST(each_partition_has_its_own_watermark)
+{
+	slots[2].high_watermark += 30;
+	slots[4].high_watermark += 7;
+	for (int partition = 0; partition < PARTITIONS; partition++)
+		add_reader((struct reader){ "", partition, 0, 0, false });
+	expect_rows("consumer a 4 4 30 0.0 0\nconsumer b 1 1 7 0.0 0\n");
+}
+END_TEST
+
 START_TEST(the_rates_of_readers_add_up_without_those_of_writers)
 {
 	for (int partition = 0; partition < 2; partition++) {
@@ -148,6 +158,7 @@ main(void)
 
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_loop_test(tests, readers_are_summed_by_topic_and_name, 0, sizeof(cases) / sizeof(cases[0]));
+	tcase_add_test(tests, each_partition_has_its_own_watermark);
 	tcase_add_test(tests, the_rates_of_readers_add_up_without_those_of_writers);
 	tcase_add_test(tests, the_limit_keeps_the_largest_lags);
 	return unit_run(suite);
