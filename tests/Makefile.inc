@@ -28,6 +28,8 @@ EXTRA_DIST += $(tree_scripts) %D%/blackbox/markdown.py %D%/blackbox/old_data.sh
 EXTRA_DIST += %D%/run %D%/vm %D%/container %D%/binary %D%/slowdisk %D%/btrfs %D%/links %D%/examples %D%/libraries %D%/systems
 EXTRA_DIST += $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/packages.sh %D%/releases %D%/vectors
 EXTRA_DIST += %D%/alerts/run.sh %D%/alerts/cases.sh %D%/alerts/delivery.sh %D%/alerts/fetch.sh %D%/alerts/manual.sh
+EXTRA_DIST += %D%/alerts/consumers.sh %D%/alerts/programs/go.mod %D%/alerts/programs/consumer.go
+EXTRA_DIST += %D%/alerts/programs/consumer.mjs %D%/alerts/programs/consumer.py
 
 # The libraries in web servers and outside the checkout; ./runtests sites installs runs them.
 EXTRA_DIST += %D%/sites %D%/installs

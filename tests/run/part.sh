@@ -222,8 +222,14 @@ part_compat() {
 
 part_alerts() {
 	build_gcc_tests tests/faults/wallclock.so && work_in_memory || return
+	# This one mostly waits, so the others run beside it.
+	tests/alerts/consumers.sh >"$logs/consumers.log" 2>&1 </dev/null &
+	local consumers=$!
 	run alerts tests/alerts/run.sh
 	run delivery tests/alerts/delivery.sh
+	announce consumers
+	wait $consumers
+	count consumers $? "$logs/consumers.log"
 }
 
 part_clients() {
