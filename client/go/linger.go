@@ -35,7 +35,7 @@ func (l *lingerer) countSave(arrival time.Time) {
 	}
 	l.saves++
 	if l.saves == manySaves {
-		l.gateway.warnings.write("%s: saved %s %d times within a minute, which wears the disk; "+
+		l.gateway.warnings.write("%s: saved %s %d times within a minute, which wears out the disk; "+
 			"pass WithLinger(time.Second) to gather records for a second, or 0 to silence this warning",
 			l.gateway.name, l.file.path, manySaves)
 	}

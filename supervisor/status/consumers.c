@@ -67,6 +67,7 @@ ensure_key(struct tally *tally, const struct topic *topic, const char *name, int
 	uint32_t *bucket = &tally->buckets[hash_key(topic, name, seed)];
 	struct key *key;
 
+	/* The upper bound always holds, but clang-tidy cannot derive it. */
 	for (uint32_t link = *bucket; link != 0 && link <= tally->key_count; link = key->next) {
 		key = &tally->keys[link - 1];
 		if (key->topic == topic && memcmp(key->name, name, sizeof(key->name)) == 0)

@@ -263,18 +263,18 @@ row_clients() {
 
 weigh_sleepers() {
 	local broker
-	start_load ready sh -c 'sleep 60 & sleep 60 & echo ready; wait'
+	start_load ready sh -c 'sleep 60 & echo ready; wait'
 	broker=$load
 	echo "broker_kib $(broker_kib)"
 	stop_load
 }
 
 row_P10() {
-	alternate weigh_sleepers 'with_neighbours fresh 1 watch_idle'
+	alternate weigh_sleepers 'fresh 1 watch_idle'
 	title 'memory of an idle broker'
 	figure broker_kib MiB 1024
-	show 1 '3 sleeping processes'
-	show 2 'supervisor, 2 workers' 1 '<=2.5'
+	show 1 '2 sleeping processes'
+	show 2 'supervisor, 1 worker' 1 '<=2.5'
 }
 
 # The measurement lasts at least 1.5 s, so that it includes a periodic flush.

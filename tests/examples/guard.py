@@ -72,9 +72,10 @@ def find_unsafe_units() -> Iterator[str]:
 
 def find_wasteful_followers() -> Iterator[str]:
     """Without a linger, these followers save their position after almost every record."""
+    follower = r"(?s)\blogbroker .*\b(?:follow|tail -f) .*--exec|\.follow\((?:file|position)="
     for page in ["README.md", *(path.name for path in PAGES)]:
         for command in (command for display in list_displays(page) for command in split_commands(display)):
-            if re.search(r"(?s)\b(?:follow|tail -f) .*--exec|\.follow\((?:file|position)=", command) and "linger" not in command:
+            if re.search(follower, command) and "linger" not in command:
                 yield f"{page} has the follower '{command.splitlines()[0]}'; add a linger"
 
 

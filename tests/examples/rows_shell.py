@@ -99,6 +99,7 @@ ROWS = [
 ]
 
 EXEMPT = {
+    Display("logbroker-performance.7", "GB a day"): "a table of figures",
     Session(TOOL, "| cmp - access.log"): "a comparison, which fails if a record is missing",
     Session(TOOL, "tail -n 100"): "shows an option to a person at a terminal",
     Display(TOOL, "delaycompress"): "settings, which tests/blackbox/rotation.sh gives to logrotate",

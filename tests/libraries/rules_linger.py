@@ -168,7 +168,7 @@ def frequent_saves_warn_once_but_not_in_a_backlog(scene: Scene) -> None:
     began = time.monotonic()
     take(follower, 10 + MANY_SAVES)
     same(list_lines(scene), [], "the warnings before the last save")
-    warning = (f"WARN NAME: saved {file} 1200 times within a minute, which wears the disk; "
+    warning = (f"WARN NAME: saved {file} 1200 times within a minute, which wears out the disk; "
                f"pass {ADVICE[scene.language]} to gather records for a second, or 0 to silence this warning")
     for count in 1, 10:
         take(follower, count)

@@ -44,7 +44,7 @@ class Linger {
 		this.#saves++;
 		if (this.#saves < MANY_SAVES) return;
 		const { name, warn } = this.#gateway;
-		warn(`${name}: saved ${this.#path} ${MANY_SAVES} times within a minute, which wears the disk; `
+		warn(`${name}: saved ${this.#path} ${MANY_SAVES} times within a minute, which wears out the disk; `
 			+ "pass { linger: 1000 } to gather records for a second, or 0 to silence this warning");
 	}
 }

@@ -38,6 +38,7 @@ class Linger:
         self._saves += 1
         if self._saves == MANY_SAVES:
             self._gateway.warn(
-                f"{self._gateway.name}: saved {self._path} {MANY_SAVES} times within a minute, which wears the disk; "
+                f"{self._gateway.name}: saved {self._path} {MANY_SAVES} times within a minute, "
+                "which wears out the disk; "
                 "pass linger=1 to gather records for a second, or 0 to silence this warning"
             )
