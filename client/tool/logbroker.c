@@ -35,7 +35,7 @@ static const struct verb verbs[] = {
 	{ "follow", "TOPIC[/PARTITION]", "write records to standard output as they arrive",
 	    "  logbroker follow events | grep ERROR\n"
 	    "  logbroker follow --from earliest -n 1 events\n"
-	    "  logbroker follow --checkpoint /var/lib/job/events --exec ./job events\n",
+	    "  logbroker follow --checkpoint /srv/job/pos --linger 5s --exec ./job events\n",
 	    VERB_FOLLOW, 1, 1, verb_consume },
 	{ "tail", "TOPIC[/PARTITION]", "write the last records to standard output",
 	    "  logbroker tail events\n"
