@@ -34,11 +34,13 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 import logbroker
 
 STEP_BYTES = 8_000_000
-BUFFER_BYTES = 16_000_000  # for the messages that wait for older ones of other partitions
+BUFFER_BYTES = 16_000_000  # for the messages that wait for older ones of other partitions; raise it for a distant Kafka
 MESSAGE_BYTES = 300  # the memory of a message without its value; raise it for large keys or headers
 CONNECT_SECONDS = 10
 TIMEOUT_SECONDS = 60  # for Kafka's next message, and for one request to the broker
 START_AGAIN = "A new copy needs a new state file and an empty topic. Do not empty a topic that ported producers have written to"
+LEAVE_OUT_DANGER = "a consumer that replays the topic then keeps the key's earlier value"
+LOGIN_ERRORS = (KafkaError._AUTHENTICATION, KafkaError._SSL)
 
 Entry = tuple[Message, bytes]  # a message and its record
 
@@ -49,8 +51,9 @@ def to_record(message: Message) -> bytes | None:
     if not value:
         raise Stop(
             f"{describe(message)} has an empty or null value, but a record needs at least 1 byte. "
-            "To leave such messages out, let to_record() return None for them, and run this again. "
-            f"To keep them, use the envelope of logbroker-from-kafka(7) in a new copy. {START_AGAIN}"
+            f"To keep such messages, use the envelope of logbroker-from-kafka(7) in a new copy. {START_AGAIN}. "
+            "To leave them out, let to_record() return None for them, and run this again. "
+            f"But that brings deleted keys back: {LEAVE_OUT_DANGER}"
         )
     return value
 
@@ -114,6 +117,39 @@ def read_settings(path: Path) -> dict[str, Any]:
     return settings
 
 
+def explain_settings(problem: str, settings: dict[str, Any]) -> Stop:
+    """The client has refused the settings. For a file, it gives only OpenSSL's code."""
+    for key, value in settings.items():
+        if key.endswith(".location") and f"{key} failed" in problem:
+            try:
+                Path(value).open("rb").close()
+            except OSError as error:
+                return Stop(f"cannot read the file of {key}: {error.strerror}; check its path in the settings file")
+            return Stop(f"{problem}; check that file's format, and its password if it has one")
+    if "No such configuration property" in problem or "Java" in problem:
+        return Stop(f"{problem}; the settings file needs the keys of librdkafka, not those of Java")
+    return Stop(f"{problem}; check the settings file")
+
+
+def explain_error(error: KafkaError) -> str:
+    if error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+        return f"{error.str()}; check the topic's name, and give the login the right Read on it"
+    return error.str()
+
+
+def is_group_denied(event: Message) -> bool:
+    error = event.error()
+    return error is not None and error.code() == KafkaError.GROUP_AUTHORIZATION_FAILED
+
+
+def poll_events(consumer: Consumer) -> list[Message]:
+    """Return the waiting events of a consumer without partitions. This also calls its error_cb."""
+    events = []
+    while (event := consumer.poll(0)) is not None:
+        events.append(event)
+    return events
+
+
 class Merge:
     """Reads a range of each partition, and merges them by time. A key can lie in two partitions after their number was raised."""
 
@@ -153,9 +189,11 @@ class Merge:
         """Take one message of any partition. Stop fetching that partition at its end, or if its queue is full."""
         message = self.consumer.poll(TIMEOUT_SECONDS)
         if message is None:
-            raise Stop(f"Kafka has sent nothing for {TIMEOUT_SECONDS} seconds; run this again when it is back")
+            raise TimeoutError
         error = message.error()
         if error is not None and error.code() != KafkaError._PARTITION_EOF:
+            if is_group_denied(message):  # The client looks up its group, although reading needs none.
+                return
             raise KafkaException(error)
         partition, offset = locate(message)
         if partition not in self.assigned or offset < self.next_offsets[partition]:
@@ -176,17 +214,32 @@ class Kafka:
     def __init__(self, settings: dict[str, Any], topic: str) -> None:
         self.settings = settings
         self.topic = topic
-        self.last_error = "none"
+        self.last_error: KafkaError | None = None
         self.cluster, self.starts, self.ends = self.survey("read_committed")
 
     def note_error(self, error: KafkaError) -> None:
-        """The client retries after these errors. The last one explains a timeout."""
-        if error.code() != KafkaError._ALL_BROKERS_DOWN:
-            self.last_error = error.str()
+        """The client retries after these errors. A node that is down must not hide a failed login at another."""
+        has_login_error = self.last_error is not None and self.last_error.code() in LOGIN_ERRORS
+        if error.code() in LOGIN_ERRORS or not (has_login_error or error.code() == KafkaError._ALL_BROKERS_DOWN):
+            self.last_error = error
 
-    def connect(self, changes: dict[str, Any]) -> closing[Consumer]:
+    def explain_timeout(self, problem: str) -> Stop:
+        if self.last_error is None:
+            return Stop(f"{problem}. The client reports no error, as with a firewall or a wrong security.protocol")
+        cause = self.last_error.str()
+        if "credentials with SASL mechanism SCRAM" in cause and libversion()[1] < 0x02060100:
+            cause += f"; with Kafka 4, SCRAM needs librdkafka 2.6.1 or later, and this is {libversion()[0]}"
+        return Stop(f"{problem}. The last error: {cause}")
+
+    def connect(self, changes: dict[str, Any], fetch_bytes: int = 1_000_000) -> closing[Consumer]:
         """The client demands the name of a group, but this program joins none and commits nothing."""
-        defaults = {"group.id": "from_kafka", "queued.max.messages.kbytes": 16_000, "fetch.wait.max.ms": 10, "log_level": 0}
+        defaults = {
+            "fetch.wait.max.ms": 10,
+            "group.id": "from_kafka",
+            "log_level": 0,
+            "max.partition.fetch.bytes": fetch_bytes,
+            "queued.max.messages.kbytes": 16_000,
+        }
         if libversion()[1] >= 0x02020000:  # An older client pauses for a second when its queue is full.
             defaults["fetch.queue.backoff.ms"] = 10
         required = {
@@ -201,44 +254,68 @@ class Kafka:
         try:
             return closing(Consumer({**defaults, **self.settings, **required, **changes}))
         except KafkaException as error:
-            raise Stop(f"{error.args[0].str()}; the settings file needs the keys of librdkafka, not those of Java") from None
+            raise explain_settings(error.args[0].str(), self.settings) from None
 
     def survey(self, isolation: str) -> tuple[str, list[int], list[int]]:
         """Return the cluster's ID, and the log start and the end of each partition."""
         with self.connect({"isolation.level": isolation}) as consumer:
             try:
                 cluster = consumer.list_topics(self.topic, timeout=CONNECT_SECONDS)
-            except KafkaException:
-                consumer.poll(0)  # This calls note_error.
-                raise Stop(f"cannot reach Kafka; check it and the settings file. The last error: {self.last_error}") from None
-            topic = cluster.topics[self.topic]
-            if topic.error is not None:
-                raise Stop(f"cannot read Kafka's topic {self.topic}: {topic.error.str()}")
-            places = [TopicPartition(self.topic, partition) for partition in sorted(topic.partitions)]
-            marks = [consumer.get_watermark_offsets(place, timeout=CONNECT_SECONDS) for place in places]
+                topic = cluster.topics[self.topic]
+                if topic.error is not None:
+                    raise Stop(f"cannot read Kafka's topic {self.topic}: {explain_error(topic.error)}")
+                places = [TopicPartition(self.topic, partition) for partition in sorted(topic.partitions)]
+                marks = [consumer.get_watermark_offsets(place, timeout=CONNECT_SECONDS) for place in places]
+            except KafkaException as error:
+                poll_events(consumer)
+                problem = f"cannot reach Kafka ({explain_error(error.args[0])}); check it and the settings file"
+                raise self.explain_timeout(problem) from None
         return str(cluster.cluster_id), [start for start, _ in marks], [end for _, end in marks]
 
     def read(self, starts: list[int], ends: list[int]) -> Iterator[Message]:
         """Yield the committed messages of these ranges, always in the same order."""
         fetch_bytes = max(BUFFER_BYTES // len(ends) // 8, 16_000)
-        with self.connect({"max.partition.fetch.bytes": min(fetch_bytes, 1_000_000)}) as consumer:
-            yield from Merge(consumer, self.topic, starts, ends)
+        with self.connect({}, min(fetch_bytes, 1_000_000)) as consumer:
+            try:
+                yield from Merge(consumer, self.topic, starts, ends)
+            except TimeoutError:
+                problem = f"Kafka has sent nothing for {TIMEOUT_SECONDS} seconds; run this again when it is back"
+                raise self.explain_timeout(problem) from None
 
     def check_quiet(self) -> None:
         """An open transaction shows only in the ends under read_uncommitted."""
         if self.survey("read_uncommitted")[2] != self.ends:
             raise Stop("a producer still writes to Kafka, or has an open transaction; stop it, and run this again")
 
-    def check_group(self, group: str) -> None:
-        """A finished group can have a lag, because markers and aborted messages count. So try to read from its offsets."""
+    def fetch_commits(self, group: str) -> list[int]:
+        """Return the group's offset in each partition. It is negative if there is no commit."""
         with self.connect({"group.id": group}) as consumer:
             places = [TopicPartition(self.topic, partition) for partition in range(len(self.ends))]
-            committed = consumer.committed(places, timeout=CONNECT_SECONDS)
-        if all(place.offset < 0 for place in committed) and self.starts != self.ends:
-            raise Stop(f"the group {group} has no offsets in Kafka's topic {self.topic}; check its name")
-        starts = [max(place.offset, start) for place, start in zip(committed, self.starts)]
+            try:
+                return [place.offset for place in consumer.committed(places, timeout=CONNECT_SECONDS)]
+            except KafkaException as error:
+                problem = f"cannot read the offsets of the group {group}"
+                if any(map(is_group_denied, poll_events(consumer))):
+                    raise Stop(f"{problem}; check its name, and give the login the right Describe on it") from None
+                raise self.explain_timeout(f"{problem} ({error.args[0].str()})") from None
+
+    def check_group(self, group: str) -> None:
+        """A finished group can have a lag, because markers and aborted messages count. So try to read from its offsets."""
+        commits = self.fetch_commits(group)
+        advice = (
+            "If the group must still handle the messages there, let it run. "
+            "If it began after them, as with auto.offset.reset=latest, it may never commit there. "
+            "Then stop it, and start its ported consumer; after a copy, use the position that --last printed"
+        )
+        if max(commits) < 0 and self.starts != self.ends:
+            raise Stop(f"the group {group} has no offsets in Kafka's topic {self.topic}; check its name. {advice}")
+        starts = [end if commit < 0 else max(commit, start) for commit, start, end in zip(commits, self.starts, self.ends)]
         for message in self.read(starts, self.ends):
             raise Stop(f"the group {group} has not finished: it has not committed {describe(message)}; let it run")
+        starts = [start if commit < 0 else end for commit, start, end in zip(commits, self.starts, self.ends)]
+        numbers = ", ".join(str(partition) for partition, end in enumerate(self.ends) if starts[partition] < end)
+        for _ in self.read(starts, self.ends):
+            raise Stop(f"the group {group} has no commit in these partitions: {numbers}. It has finished the others. {advice}")
 
 
 @dataclasses.dataclass
@@ -361,7 +438,10 @@ class Copy:
         self.check_ends(may_be_longer=False)
         report(f"{state.copied} records are copied, and {state.left_out} left out; {state.with_headers} had headers")
         if state.with_headers > 0:
-            report("a record has its headers only if to_record() puts them into it")
+            report(
+                "a record has its headers only if to_record() puts them into it. "
+                f"If you add that now, the copy must begin again, or the topic gets records of two forms. {START_AGAIN}"
+            )
 
     def copy_step(self, messages: Iterable[Message]) -> None:
         state = self.state
@@ -408,7 +488,8 @@ class Copy:
                     continue
                 if error.status == 413:
                     advice = "raise max_frame_bytes or segment_bytes in broker.ini, or let to_record() leave it out"
-                    raise Stop(f"{describe(batch[0][0])} is too large for the broker ({error}); {advice}") from None
+                    problem = f"{describe(batch[0][0])} is too large for the broker ({error})"
+                    raise Stop(f"{problem}; {advice}, but {LEAVE_OUT_DANGER}") from None
                 if error.status != 409:
                     raise
                 stored = self.compare(partition, end, batch)
@@ -512,7 +593,7 @@ if __name__ == "__main__":
     except (logbroker.Unavailable, logbroker.OutcomeUnknown) as error:
         sys.exit(f"from_kafka: {error}; check the broker and its gateway. The next run continues, and stores each record once")
     except KafkaException as error:
-        sys.exit(f"from_kafka: Kafka: {error.args[0].str()}")
+        sys.exit(f"from_kafka: Kafka: {explain_error(error.args[0])}")
     except (Stop, logbroker.Error, OSError) as error:
         sys.exit(f"from_kafka: {error}")
     except KeyboardInterrupt:

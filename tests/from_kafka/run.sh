@@ -37,6 +37,9 @@ the_envelope_keeps_headers_times_and_tombstones() {
 	adapt "$(print_page Display 'def to_record')"
 	copy 2>copy.err
 	grep -q '2 records are copied, and 0 left out; 1 had headers' copy.err
+	grep -q 'headers only if.*the copy must begin again.*new state file' copy.err
+	logbroker consume orders | eval "$(print_page Session @base64d | sed s/alice/k/)" | cmp - <(printf '\nx\n\n')
+	logbroker consume orders | type_page @base64d | cmp - /dev/null
 	logbroker consume orders | sed -n 1p | grep -qxF '{"key": "aw==", "headers": [["a", "Yg=="]], "time": 1234, "value": null}'
 	python3 -c "$(print_page Display get_value)
 import logbroker
@@ -190,13 +193,13 @@ a_lost_kafka_stops_the_run() {
 	leave_out_empty_values
 	cp from_kafka.py whole.py
 	before_reading "$pause; globals().update(TIMEOUT_SECONDS=1)"
-	stops_with 'Kafka has sent nothing' copy &
+	stops_with 'Kafka has sent nothing.*(last error: |no error)' copy &
 	await test -e paused
 	mock down 1
 	rm paused
 	wait $!
 	adapt 'CONNECT_SECONDS = 1'
-	stops_with 'cannot reach Kafka.*last error: ' copy
+	stops_with 'cannot reach Kafka.*(last error: |no error)' copy
 	[ "$(wc -l <stop.err)" -eq 1 ]
 	mock up 1
 	mv whole.py from_kafka.py
@@ -262,7 +265,7 @@ an_empty_value_stops_the_copy() {
 	begin 0
 	client send <<<"{\"partition\": 1, \"value\": \"a\"}
 		{\"partition\": 1, \"value\": $1}"
-	stops_with "offset 1 of Kafka's partition 1 has an empty or null value.*return None.*envelope" copy
+	stops_with "offset 1 of Kafka's partition 1 has an empty or null value.*envelope.*return None.*deleted keys back" copy
 	adapt 'def to_record(message): return "text"'
 	stops_with 'must return None, or bytes' copy
 	leave_out_empty_values
@@ -273,7 +276,7 @@ an_empty_value_stops_the_copy() {
 a_large_record_names_the_setting() {
 	broker_keys='max_frame_bytes = 4KiB' begin 0
 	printf '{"partition": 2, "value": "%0*d"}\n' 1 0 5000 0 1 0 | client send
-	stops_with "offset 1 of Kafka's partition 2 is too large.*max_frame_bytes" copy
+	stops_with "offset 1 of Kafka's partition 2 is too large.*max_frame_bytes.*earlier value" copy
 	stop_broker
 	start_broker
 	copy 2>copy.err
@@ -295,7 +298,7 @@ a_second_copy_is_refused() {
 a_group_is_checked_without_history() {
 	local command=(python3 from_kafka.py -F kafka.conf --group billing orders)
 	begin 30
-	stops_with 'billing has no offsets' "${command[@]}"
+	stops_with 'billing has no offsets.*check its name.*never commit' "${command[@]}"
 	client consume billing 29 >/dev/null
 	stops_with 'billing has not finished' "${command[@]}"
 	client consume billing 1 >/dev/null
@@ -303,6 +306,63 @@ a_group_is_checked_without_history() {
 	[ ! -s position ]
 	[ "$(count_records)" -eq 0 ]
 	has_status 2 "${command[@]}" "$url" 2>usage.err
+}
+
+a_partition_without_a_commit_is_named_after_the_others_have_finished() {
+	local command=(python3 from_kafka.py -F kafka.conf --group billing orders)
+	begin 0
+	printf '{"partition": %d, "value": "a", "timestamp": %d}\n' 2 1 0 2 0 3 | client send
+	client consume billing 1 >/dev/null
+	stops_with "offset 1 of Kafka's partition 0; let it run" "${command[@]}"
+	client consume billing 1 >/dev/null
+	stops_with 'no commit in these partitions: 2\. .*position that --last printed' "${command[@]}"
+}
+
+# Request 10 is FindCoordinator, and 1 is Fetch. Error 30 denies a group, and 29 a topic.
+only_step_5_needs_a_right_on_a_group() {
+	begin 30
+	leave_out_empty_values
+	mock fail 10 30 1000
+	mock fail 1 29
+	stops_with 'the right Read' copy
+	copy --last >position 2>copy.err
+	replay_has_the_ledger plain
+	adapt '
+class Consumer(Consumer):
+    def committed(self, places, timeout): return super().committed(places, timeout=1)'
+	await step_5_asks_for_the_right_describe
+}
+
+# On a busy machine, the shortened timeout can pass before Kafka has answered.
+step_5_asks_for_the_right_describe() {
+	has_status 1 copy --group billing 2>stop.err && grep -q 'group billing.*the right Describe' stop.err
+}
+
+the_fetch_size_of_the_settings_file_counts() {
+	begin 1
+	printf '%s\n' max.partition.fetch.bytes=7654321 debug=conf log_level=7 >>kafka.conf
+	copy 2>copy.err
+	[ "$(sed -n 's/.* fetch.message.max.bytes = //p' copy.err | sort -u)" = 7654321 ]
+}
+
+two_processes_continue_from_the_position() {
+	local position=0:1,1:1,2:0,3:0 share
+	begin 0
+	echo old | logbroker produce -p 0 orders
+	echo old | logbroker produce -p 1 orders
+	print_page Display 'import logbroker' | sed 's/position=/until="now", &/' >audit.py
+	python3 audit.py 2>audit.err | cmp - /dev/null
+	for share in 0 1; do
+		echo new | logbroker produce -p $share orders
+		[ "$(sed "s/position=\"[^\"]*\"/share=($share, 2)/" audit.py | python3)" = "b'new'" ]
+	done
+}
+
+# a_refused_setting_is_explained KEY=VALUE PATTERN
+a_refused_setting_is_explained() {
+	start_mock 1
+	printf '%s\n' security.protocol=ssl "$1" >>kafka.conf
+	stops_with "$2" python3 "$top/client/examples/from_kafka.py" -F kafka.conf --group billing orders
 }
 
 a_settings_file_is_read_as_editors_save_it() {
@@ -350,5 +410,13 @@ check an_empty_value_stops_the_copy '""'
 check a_large_record_names_the_setting
 check a_second_copy_is_refused
 check a_group_is_checked_without_history
+check a_partition_without_a_commit_is_named_after_the_others_have_finished
+check only_step_5_needs_a_right_on_a_group
+check the_fetch_size_of_the_settings_file_counts
+check two_processes_continue_from_the_position
+check a_refused_setting_is_explained ssl.ca.location=missing.pem 'ssl.ca.location: No such file'
+check a_refused_setting_is_explained ssl.key.location=kafka.conf "ssl.key.location failed.*file's format"
+check a_refused_setting_is_explained security.protocol=tls '"tls".*check the settings file$'
+check a_refused_setting_is_explained ssl.truststore.location=a.jks 'not those of Java'
 check a_settings_file_is_read_as_editors_save_it
 finish

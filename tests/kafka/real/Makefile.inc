@@ -8,6 +8,7 @@ EXTRA_DIST += \
 	tests/kafka/real/balancer.sh \
 	tests/kafka/real/counter.sh \
 	tests/kafka/real/failover.sh \
+	tests/kafka/real/from_hosted.sh \
 	tests/kafka/real/from_kafka.sh \
 	tests/kafka/real/from_kafka_speed.sh \
 	tests/kafka/real/frozen.sh \

@@ -22,6 +22,37 @@ start_shared_node() {
 	[ -n "$kafka_servers" ] || kafka_start "$scratch/kafka" 1 "$@" || exit
 }
 
+# start_secure_node DIRECTORY [KEY=VALUE...]: a node with access rules. Clients of $kafka_servers have all rights.
+# $secure_servers has SASL over TLS, and the PLAIN login "test" with the password $secret and no rights.
+# That listener has its own loopback address, so its port cannot collide with the node's other ports.
+start_secure_node() {
+	local module=org.apache.kafka.common.security.plain.PlainLoginModule
+	secure_servers=127.0.0.2:$(free_ports 1)
+	secret=secret-$RANDOM$RANDOM
+	certificate=$1/certificate.pem
+	openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=127.0.0.2 -addext subjectAltName=IP:127.0.0.2 \
+	    -keyout "$1/key.pem" -out "$certificate" 2>/dev/null || return
+	cat "$certificate" >>"$1/key.pem"
+	kafka_prefer_fast_start
+	kafka_listener=SASL_SSL://$secure_servers kafka_start "$1/kafka" 1 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512 \
+	    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL \
+	    ssl.keystore.type=PEM "ssl.keystore.location=$1/key.pem" \
+	    authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS \
+	    "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=${module/plain.Plain/scram.Scram} required;" \
+	    "listener.name.sasl_ssl.plain.sasl.jaas.config=$module required user_test=\"$secret\";" "${@:2}"
+}
+
+# write_settings PASSWORD [MECHANISM]: the login to the secure node.
+write_settings() {
+	printf '%s\n' "bootstrap.servers=$secure_servers" security.protocol=SASL_SSL "ssl.ca.location=$certificate" \
+	    "sasl.mechanism=${2:-PLAIN}" sasl.username=test "sasl.password=$1" >kafka.conf
+}
+
+# allow OPTION...: gives that login rights, with the options of kafka-acls.sh.
+allow() {
+	kafka_tool AclCommand --bootstrap-server "$kafka_servers" --add --allow-principal User:test "$@" >/dev/null
+}
+
 # new_topic PARTITIONS [KEY=VALUE...]: chooses an unused name, and the [log] settings for start_broker.
 new_topic() {
 	topic=t$BASHPID-$RANDOM

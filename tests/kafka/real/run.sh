@@ -10,7 +10,7 @@
 set -u
 
 parts=(mirror move serve times security protocol counter outbox kills interruptions loss failover
-    shared frozen silent balancer machines speed shared_speed from_kafka from_kafka_speed)
+    shared frozen silent balancer machines speed shared_speed from_kafka from_hosted from_kafka_speed)
 [ $# -gt 0 ] || set -- "${parts[@]}"
 for part; do
 	if [[ " ${parts[*]} " != *" $part "* ]]; then

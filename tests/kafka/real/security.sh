@@ -1,33 +1,10 @@
 #!/bin/bash
 # SASL over TLS, with the settings from a file. No password may appear in a log, even with debugging on.
+# The login has only the rights that logbroker-kafka(8) lists.
 #
 # shellcheck disable=SC2317,SC2119 # check and await call the functions; options are optional
 # shellcheck source=tests/kafka/real/kit.sh
 . "$(dirname "$0")/kit.sh"
-
-secret=secret-$RANDOM$RANDOM
-
-# The listener has its own loopback address, so its port cannot collide with the node's other ports.
-start_secure_node() {
-	local secure module=org.apache.kafka.common.security.plain.PlainLoginModule
-	secure=127.0.0.2:$(free_ports 1)
-	openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=127.0.0.2 -addext subjectAltName=IP:127.0.0.2 \
-	    -keyout "$scratch/key.pem" -out "$scratch/certificate.pem" 2>/dev/null || return
-	cat "$scratch/certificate.pem" >>"$scratch/key.pem"
-	kafka_listener=SASL_SSL://$secure kafka_start "$scratch/kafka" 1 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512 \
-	    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL \
-	    ssl.keystore.type=PEM "ssl.keystore.location=$scratch/key.pem" \
-	    "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=${module/plain.Plain/scram.Scram} required;" \
-	    "listener.name.sasl_ssl.plain.sasl.jaas.config=$module required user_test=\"$secret\";" || return
-	plain_servers=$kafka_servers
-	kafka_servers=$secure
-}
-
-# write_settings PASSWORD
-write_settings() {
-	printf '%s\n' security.protocol=SASL_SSL "ssl.ca.location=$scratch/certificate.pem" sasl.mechanism=PLAIN \
-	    sasl.username=test "sasl.password=$1" >kafka.conf
-}
 
 logs_hold_no_secret() {
 	! grep -F "$secret" ./*.err
@@ -37,6 +14,7 @@ all_verbs_work_and_log_no_password() {
 	local options=(-F kafka.conf -X debug=all)
 	write_settings "$secret"
 	new_topic 1
+	kafka_servers=$plain_servers allow --topic "$topic" --operation={Describe,DescribeConfigs,Read,Write,Create}
 	start_broker
 	seq 1000 | logbroker produce "$topic"
 	start_mirror "${options[@]}"
@@ -72,8 +50,9 @@ an_old_librdkafka_is_named_when_scram_fails() {
 	printf '%s\n' 2.6.1 "$version" | sort -CV || grep -q 'invalid credentials.*before 2.6.1' failure.err
 }
 
-kafka_prefer_fast_start
-start_secure_node || exit
+start_secure_node "$scratch" || exit
+plain_servers=$kafka_servers
+kafka_servers=$secure_servers
 check all_verbs_work_and_log_no_password
 check a_wrong_password_is_reported_but_not_logged mirror -X debug=all
 check a_wrong_password_is_reported_but_not_logged serve --listen 127.0.0.1:0
