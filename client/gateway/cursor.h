@@ -119,4 +119,14 @@ void cursor_list_all(struct exchange *exchange);
 /* Removes all cursors from their uplinks, and marks them as finished in the roster. */
 void cursor_end_all(struct exchange *exchange);
 
+/*
+ * Returns the `partition` for uplink_choose_read. Probes get negative numbers, which no partition has. Those of eight partitions
+ * share a link: one link for all would make their disk reads wait for each other, and one for each would cost more system calls.
+ * Followers have their own links for probes, because their records are usually cached.
+ */
+int32_t cursor_choose_tag(const struct cursor *cursor, bool probing);
+
+/* Estimates how many links to one worker the read's probes take. */
+int cursor_count_probe_links(const struct exchange *exchange);
+
 #endif

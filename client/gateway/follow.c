@@ -45,7 +45,7 @@ on_followed(void *context, const struct lb_fetched *fetched, const struct lb_err
 static struct uplink *
 prepare_poll(struct uplink *link)
 {
-	struct uplink *carrier = uplink_find(UPLINK_READ, "", TAILQ_FIRST(&link->followers)->group);
+	struct uplink *carrier = uplink_find(UPLINK_POLL, "", TAILQ_FIRST(&link->followers)->group);
 	struct cursor *cursor;
 
 	TAILQ_FOREACH(cursor, &link->followers, entry) {

@@ -33,7 +33,7 @@
 #include "common/service/acceptor.h"
 #include "common/service/process.h"
 
-enum { UPLINK_DESCRIPTORS = 512, REUSED_BYTES = 4 * 1024 * 1024 };
+enum { REUSED_BYTES = 4 * 1024 * 1024 };
 
 static const char usage[] =
     "usage: loggateway -f broker.ini [-b ADDRESS]\n"

@@ -19,7 +19,10 @@ enum {
 	TIMEOUT_MIN_MS = 30000, DAY_MS = 86400000, IDLE_MS = 5000, PATIENCE_MIN_MS = 200,
 	OPENING_TRIPS = 3,		/* round trips before the first answer through a tunnel: TCP, TLS and the request */
 	DISTANT_PATIENCE_MS = 2500,	/* A request gets 503 after 3 s, so this leaves time to try another worker. */
-	GROUP_LINKS = 32, LARGE_LINKS = 24,	/* the remaining links are reserved for small requests */
+	GROUP_LINKS = 32, READ_LINKS = 80,	/* of one use and group; the second is for UPLINK_READ */
+	RESERVED_LINKS = 8,		/* the last ones take only small requests */
+	FULL_ANSWER_LINKS = 16,		/* later links get medium answers, so that all fit into the default budget */
+	MEDIUM_FETCH_BYTES = 256 * 1024,
 	SHARED_BODY_BYTES = 16 * 1024,	/* larger appends gain nothing on the shared link */
 	SHARED_APPENDS = 1024,		/* well below the number of owed answers at which a worker stops reading */
 	SHARING_PAUSE_MS = 600000,
@@ -29,7 +32,8 @@ enum {
 static void *tree;
 static LIST_HEAD(, uplink) links;
 static int64_t following;	/* the number of UPLINK_FOLLOW connections */
-static int64_t further_links;	/* the number of links after each group's first */
+static int64_t further_links;	/* the number of links after each group's first, without the extra ones */
+static int64_t extra_connections;	/* see is_extra */
 static int64_t sharing_resumes_ns;
 static int64_t round_trip_ms = DISTANT_PATIENCE_MS;	/* of the last METADATA; long until it is known */
 
@@ -105,21 +109,46 @@ estimate_memory(const struct uplink *link, size_t bytes)
 	    MIN(link->unanswered_bytes + bytes, UPLINK_WINDOW_BYTES + (size_t)site.rules->max_frame_bytes) : bytes;
 }
 
-static struct uplink *
-find_free_link(struct uplink *first, size_t bytes)
+static bool
+may_hold(const struct uplink *link, size_t bytes)
 {
-	bool is_small = bytes <= BUFFER_SMALL_BYTES;
-	struct uplink *link = first;
+	return bytes <= BUFFER_SMALL_BYTES || buffer_may_hold(link->held_bytes, estimate_memory(link, bytes), writes(link));
+}
 
-	while (has_work(link) && link->rank + 1 < (is_small ? GROUP_LINKS : LARGE_LINKS)) {
-		if (link->next_in_group == NULL && further_links >= site.rules->max_connections / 4)
-			break;
-		further_links += link->next_in_group == NULL;
-		if (link->next_in_group == NULL)
+/* Extra links serve a crowd of readers. They have their own limit, so that appends still get links. */
+static bool
+is_extra(enum uplink_use use, int rank)
+{
+	return rank >= (use == UPLINK_LARGE ? 1 : GROUP_LINKS);
+}
+
+static bool
+may_use_next(const struct uplink *link)
+{
+	const struct uplink *next = link->next_in_group;
+	int64_t descriptors = MIN(UPLINK_DESCRIPTORS, site.max_clients);
+
+	if (!is_extra(link->use, link->rank + 1))
+		return next != NULL || further_links < site.rules->max_connections / 4;
+	return (next != NULL && next->connection != NULL) ||
+	    extra_connections < MIN(site.rules->max_connections / 8, descriptors / 4);
+}
+
+/* Returns the first link from `link` on that has no work, or else the last one that the limits allow. */
+static struct uplink *
+find_free_link(struct uplink *link, size_t bytes)
+{
+	int count = (link->use == UPLINK_READ ? READ_LINKS : GROUP_LINKS) - (bytes > BUFFER_SMALL_BYTES ? RESERVED_LINKS : 0);
+
+	while (has_work(link) && link->rank + 1 < count && may_use_next(link)) {
+		if (link->next_in_group == NULL) {
 			link->next_in_group = find_link(link->use, "", link->number, link->rank + 1);
+			if (!is_extra(link->use, link->rank + 1))
+				further_links++;
+		}
 		link = link->next_in_group;
 	}
-	return is_small || buffer_may_hold(link->held_bytes, estimate_memory(link, bytes), writes(link)) ? link : first;
+	return link;
 }
 
 /* Returns the link from `link` on that has requests of the partition, or NULL. */
@@ -131,16 +160,41 @@ find_busy_link(struct uplink *link, int32_t partition)
 	return link;
 }
 
+static struct uplink *
+assign_link(struct uplink *link, int32_t partition, size_t bytes)
+{
+	link->partition = partition;
+	buffer_hold(&link->held_bytes, MAX(link->held_bytes, estimate_memory(link, bytes)));
+	return link;
+}
+
 struct uplink *
 uplink_choose(enum uplink_use use, int32_t group, int32_t partition, size_t bytes)
 {
 	struct uplink *first = uplink_find(use, "", group), *link = find_busy_link(first, partition);
 
+	if (link != NULL)
+		return assign_link(link, partition, bytes);
+	link = find_free_link(first, bytes);
+	return assign_link(may_hold(link, bytes) ? link : first, partition, bytes);
+}
+
+struct uplink *
+uplink_choose_read(int32_t group, int32_t partition, size_t record_bytes, size_t *bytes)
+{
+	struct uplink *first = uplink_find(record_bytes > BUFFER_SMALL_BYTES ? UPLINK_LARGE : UPLINK_READ, "", group);
+	struct uplink *link = find_busy_link(first, partition);
+
 	if (link == NULL)
-		link = find_free_link(first, bytes);
-	link->partition = partition;
-	buffer_hold(&link->held_bytes, MAX(link->held_bytes, estimate_memory(link, bytes)));
-	return link;
+		link = find_free_link(first, MAX(*bytes, record_bytes));
+	if (!may_hold(link, record_bytes))
+		link = first;
+	if (link->rank >= FULL_ANSWER_LINKS)
+		*bytes = MIN(*bytes, MEDIUM_FETCH_BYTES);
+	if (!may_hold(link, *bytes))
+		*bytes = MAX(link->held_bytes, BUFFER_SMALL_BYTES);
+	*bytes = MAX(*bytes, record_bytes);
+	return assign_link(link, partition, *bytes);
 }
 
 bool
@@ -181,6 +235,8 @@ close_connection(struct uplink *link)
 	struct lb_connection *connection = link->connection;
 
 	following -= connection != NULL && link->use == UPLINK_FOLLOW;
+	if (connection != NULL && is_extra(link->use, link->rank))
+		extra_connections--;
 	link->connection = NULL;
 	link->confirmed = link->had_backlog = false;
 	link->moved_bytes = 0;
@@ -312,6 +368,8 @@ uplink_connect(struct uplink *link, struct lb_error *error)
 	if (link->connection != NULL || lb_connection_open(&link->connection, site.broker, &options, error) != LB_OK)
 		return link->connection;
 	following += link->use == UPLINK_FOLLOW;
+	if (is_extra(link->use, link->rank))
+		extra_connections++;
 	if (lb_event_attach(lb_connection_source(link->connection), site.base) != 0)
 		site_check(NULL);
 	return link->connection;

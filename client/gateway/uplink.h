@@ -18,10 +18,14 @@ enum { UPLINK_WINDOW_BYTES = 4 * 1024 * 1024 };
 /* After this time without an answer, a shared link takes no more appends. So a stopped worker gets only the first ones. */
 enum { UPLINK_FLOWING_MS = 100 };
 
+/* Clients must leave this many descriptors to the links, or half of a low limit. */
+enum { UPLINK_DESCRIPTORS = 512 };
+
 enum uplink_use {
 	UPLINK_DESCRIBE,						/* all requests share one link */
 	UPLINK_READ, UPLINK_LARGE, UPLINK_WRITTEN, UPLINK_FORCED,	/* each group has its own links; see uplink_choose */
 	UPLINK_SHARED,							/* each group has one link; see uplink_share */
+	UPLINK_POLL,							/* each group has one link; see follow.c */
 	UPLINK_FOLLOW,							/* each partition has its own link */
 };
 
@@ -53,6 +57,7 @@ struct uplink {
 	int unanswered_appends;
 	int64_t reached_ns;	/* when the newest answered append was sent */
 	int probes;		/* the number of unanswered probes, or of METADATA requests */
+	int max_probes;		/* reads with further probes are in `waiting` */
 	enum lb_code gap_answer;	/* to the last FETCH that asked for a gap; see read.c */
 	bool confirmed;		/* the worker has answered on this connection; see append.c */
 	bool asking;		/* the confirmation or the shared FETCH is in flight */
@@ -71,9 +76,15 @@ struct uplink *uplink_find_next(struct uplink *link, int32_t number);
 
 /*
  * Returns a link of the group on which no other partition's requests wait, as far as connections and memory allow. `partition` is
- * its number in the roster. `bytes` is the size of the body or answer. The caller maintains the link's unanswered_bytes.
+ * its number in the roster. `bytes` is the size of the body. The caller maintains the link's unanswered_bytes.
  */
 struct uplink *uplink_choose(enum uplink_use use, int32_t group, int32_t partition, size_t bytes);
+
+/*
+ * Like uplink_choose, for an answer of *bytes that must hold a record of `record_bytes`. It lowers *bytes if the link may not have
+ * that much memory, but not below the record. Large records have their own links.
+ */
+struct uplink *uplink_choose_read(int32_t group, int32_t partition, size_t record_bytes, size_t *bytes);
 
 /* Returns the group's shared link, or NULL if an append of `bytes` needs uplink_choose with the same arguments. */
 struct uplink *uplink_share(enum uplink_use use, int32_t group, int32_t partition, size_t bytes);

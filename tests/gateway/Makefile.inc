@@ -1,7 +1,7 @@
 # What loggateway does over HTTP. blackbox/test_gateway_life.c tests its supervision, and reports a build without it as a skip.
 if HAVE_GATEWAY
 test_scripts += %D%/lag.sh %D%/summary.sh tests/libraries/sample.sh
-suites += %D%/test_calls %D%/test_offsets %D%/test_refusals %D%/test_shared
+suites += %D%/test_calls %D%/test_offsets %D%/test_refusals %D%/test_shared %D%/test_uncached
 suites += %D%/test_container %D%/test_failures %D%/test_load %D%/test_memory %D%/test_requests %D%/test_round_trip %D%/test_rules
 suites += %D%/test_condition %D%/test_crowds %D%/test_gaps %D%/test_limit %D%/test_random_reads %D%/test_range %D%/test_topic
 suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored %D%/test_stalls %D%/test_polls %D%/test_ends
@@ -22,6 +22,7 @@ endif
 %C%_test_refusals_SOURCES = %D%/test_refusals.c %D%/topic_kit.c
 %C%_test_shared_SOURCES = %D%/test_shared.c %D%/topic_kit.c
 %C%_test_topic_SOURCES = %D%/test_topic.c %D%/topic_kit.c
+%C%_test_uncached_SOURCES = %D%/test_uncached.c %D%/topic_kit.c
 %C%_slowlog_so_SOURCES = %D%/slowlog_preload.c
 %C%_slowlog_so_CFLAGS = $(AM_CFLAGS) -fPIC
 %C%_slowlog_so_LDFLAGS = -Wc,-shared

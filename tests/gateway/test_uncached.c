@@ -1,0 +1,229 @@
+/* Readers that wait for the disk do not delay the others of their worker. coldread.so holds each read of an evicted log. */
+#include <fcntl.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "tests/gateway/topic_kit.h"
+#include "worker/requests/jobs.h"
+
+enum { PARTITIONS = 64, LAST = PARTITIONS - 1, PATH_BYTES = 2 * BROKER_PATH_BYTES, LARGE_BYTES = 100 * KIB };
+
+static char hold_path[PATH_BYTES], report_path[PATH_BYTES];
+static struct web readers[PARTITIONS];
+static int reader_count;
+
+/* The arguments are lines of [broker] and of [gateway]. */
+static void
+start_broker(const char *broker_keys, const char *gateway_keys)
+{
+	static char preload[2 * PATH_BYTES], hold[2 * PATH_BYTES], report[2 * PATH_BYTES];
+	static const char *const environment[] = { preload, hold, report, "COLDREAD_HELD=/t-", NULL };
+	char module[PATH_BYTES];
+
+	clockhold_stop();
+	broker_build_path("tests/faults/coldread.so", module, sizeof(module));
+	snprintf(preload, sizeof(preload), "LD_PRELOAD=%s", module);
+	broker_prepare(&broker, &(struct broker_config){ .broker = broker_keys, .gateway = gateway_keys, .topics = "t = 64\n",
+	    .log = "flush_interval = off\n", .workers = 1, .environment = environment });
+	snprintf(hold_path, sizeof(hold_path), "%s/hold", broker.directory);
+	snprintf(report_path, sizeof(report_path), "%s/report", broker.directory);
+	snprintf(hold, sizeof(hold), "COLDREAD_FILE=%s", hold_path);
+	snprintf(report, sizeof(report), "COLDREAD_REPORT=%s", report_path);
+	procs_write_file(report_path, "", 0);
+	session_launch();
+	web = web_open();
+}
+
+static bool
+evict_log(int partition)
+{
+	char path[PATH_BYTES];
+	unsigned char cached = 1;
+	void *page;
+	int fd;
+
+	broker_partition_path(&broker, "t", partition, 0, path, sizeof(path));
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	ck_assert_int_eq(fdatasync(fd), 0);
+	page = mmap(NULL, 1, PROT_READ, MAP_SHARED, fd, 0);
+	for (int i = 0; i < 1000 && (cached & 1); i++) {
+		ck_assert_int_eq(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
+		ck_assert_int_eq(mincore(page, 1, &cached), 0);
+	}
+	munmap(page, 1);
+	close(fd);
+	return !(cached & 1);
+}
+
+/* Gives each of these partitions an uncached record, and holds the disk. Returns false after a skip. */
+static bool
+hold_partitions(int first, int last, const char *record)
+{
+	for (int partition = first; partition <= last; partition++) {
+		append_text(partition, record);
+		if (!evict_log(partition)) {
+			unit_skip("this file system keeps every file in memory");
+			end_test();
+			return false;
+		}
+	}
+	clockhold_advance(50);	/* The worker remembers for some milliseconds that a page was cached. */
+	procs_write_file(hold_path, "hold", strlen("hold"));
+	return true;
+}
+
+static void
+add_reader(const char *target)
+{
+	readers[reader_count] = web_open();
+	ck_assert_int_eq(web_send(&readers[reader_count++], format_text("GET /topics/t/%s", target), NULL, NULL, 0), 0);
+}
+
+static bool
+has_held_reads(void *count)
+{
+	return procs_count_lines(report_path, "held", NULL) >= *(int *)count;
+}
+
+/* Also waits until the programs have taken all requests. */
+static void
+await_held_reads(int count)
+{
+	ck_assert_msg(broker_wait(has_held_reads, &count, BROKER_STOP_MS), "fewer than %d reads have reached the disk", count);
+	clockhold_advance(1);
+}
+
+static void
+expect_cached(const char *target, const char *text)
+{
+	ck_assert_int_eq(web_send(&web, format_text("GET /topics/t/%s", target), NULL, NULL, 0), 0);
+	web_require_input(&web);
+	web_expect(&web, 200, text);
+}
+
+/* Releases the disk, checks that each reader gets `text`, and ends the test. */
+static void
+finish_readers(const char *text)
+{
+	ck_assert_int_eq(unlink(hold_path), 0);
+	for (int i = 0; i < reader_count; i++) {
+		web_expect(&readers[i], 200, text);
+		web_close(&readers[i]);
+	}
+	end_test();
+}
+
+START_TEST(a_read_of_the_topic_checks_several_partitions_at_once)
+{
+	start_broker(NULL, "");
+	if (!hold_partitions(0, LAST, "old"))
+		return;
+	add_reader("records");
+	await_held_reads(JOBS_THREADS_MIN / 2);
+	finish_readers("old\n");
+}
+END_TEST
+
+static const char *const live_targets[] = { "records?partitions=0,7&live=long-poll", "0?live=long-poll", "0" };
+
+START_TEST(a_read_of_the_topic_delays_no_reader_of_new_records)
+{
+	start_broker(NULL, "");
+	if (!hold_partitions(1, 6, "old"))
+		return;
+	add_reader("records");
+	await_held_reads(1);
+	append_text(0, "new");
+	expect_cached(live_targets[_i], "new\n");
+	finish_readers("old\n");
+}
+END_TEST
+
+/* With _i, the gateway has the memory of a small container. */
+START_TEST(readers_of_63_partitions_delay_no_read_of_a_cached_record)
+{
+	start_broker(NULL, _i ? "buffer_bytes = 64MiB\n" : "");
+	if (!hold_partitions(0, LAST - 1, "old"))
+		return;
+	for (int partition = 0; partition < LAST; partition++)
+		add_reader(format_text("%d?offset=0", partition));
+	await_held_reads(1);
+	append_text(LAST, "new");
+	expect_cached("63?offset=0", "new\n");
+	ck_assert_double_le(broker_metric(&broker, "logbroker_gateway_buffer_bytes", NULL), (_i ? 16 : 32) * MIB);
+	finish_readers("old\n");
+}
+END_TEST
+
+START_TEST(readers_of_63_partitions_leave_connections_for_others)
+{
+	enum { CONNECTIONS = 128, FIRST_LINKS = 3 };	/* for METADATA, appends and reads */
+
+	start_broker("max_connections = 128\n", "");
+	if (!hold_partitions(0, LAST - 1, "old"))
+		return;
+	for (int partition = 0; partition < LAST; partition++)
+		add_reader(format_text("%d?offset=0", partition));
+	await_held_reads(1);
+	ck_assert_int_le((int)broker_metric(&broker, "logbroker_connections", NULL), FIRST_LINKS + CONNECTIONS * 3 / 8);
+	finish_readers("old\n");
+}
+END_TEST
+
+/* The positions have the fingerprint of a large record, so the gateway fetches that record first. */
+START_TEST(a_large_record_delays_none_of_another_partition)
+{
+	const char *record = make_record('x', LARGE_BYTES);
+	uint32_t crc = wire_crc32c(record, LARGE_BYTES);
+
+	start_broker(NULL, "");
+	if (!hold_partitions(0, 0, record))
+		return;
+	add_reader(format_text("records?partitions=0&offset=0:1:%d:%08x", LARGE_BYTES, crc));
+	await_held_reads(1);
+	append_text(1, record);
+	append_text(1, "new");
+	expect_cached(format_text("records?partitions=1&offset=1:1:%d:%08x", LARGE_BYTES, crc), "new\n");
+	finish_readers(NULL);
+}
+END_TEST
+
+/* The first stream takes all the connections that followers may have. */
+START_TEST(a_reader_delays_no_follower_of_a_polled_partition)
+{
+	struct web first, polled;
+
+	start_broker("max_connections = 16\n", "");
+	if (!hold_partitions(0, 0, "old"))
+		return;
+	first = web_require_stream("GET /topics/t/records?partitions=1,2,3,4&live=sse", NULL);
+	await_event(&first, "control", "upToDate");
+	polled = web_require_stream("GET /topics/t/5?live=sse", NULL);
+	await_event(&polled, "control", "upToDate");
+	add_reader("0");
+	await_held_reads(1);
+	append_text(5, "new");
+	web_require_input(&polled);
+	await_event(&polled, "data", "new");
+	web_close(&first);
+	web_close(&polled);
+	finish_readers("old\n");
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("gateway_uncached");
+	TCase *tests = unit_add_case(suite, "uncached", 120);
+
+	tcase_add_test(tests, a_read_of_the_topic_checks_several_partitions_at_once);
+	tcase_add_loop_test(tests, a_read_of_the_topic_delays_no_reader_of_new_records, 0,
+	    sizeof(live_targets) / sizeof(live_targets[0]));
+	tcase_add_loop_test(tests, readers_of_63_partitions_delay_no_read_of_a_cached_record, 0, 2);
+	tcase_add_test(tests, readers_of_63_partitions_leave_connections_for_others);
+	tcase_add_test(tests, a_large_record_delays_none_of_another_partition);
+	tcase_add_test(tests, a_reader_delays_no_follower_of_a_polled_partition);
+	return broker_main(suite);
+}
