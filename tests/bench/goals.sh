@@ -392,7 +392,7 @@ if [ -z "${BENCH_ROWS:-}" ] && ! can_make_links; then
 	link_row=
 fi
 placement_rows='local_forced local_bulk local_roaming far_forced far_batches far_plain far_cold far_independent far_interval'
-http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls local_posts far_posts'
+http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls catch_up local_posts far_posts'
 http_rows+=' linger_backlog linger_stream linger_wait'
 if can_make_disks; then
 	placement_rows+=' cloud_forced' http_rows+=' cloud_posts day_broker day_readers'

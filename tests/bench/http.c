@@ -2,6 +2,7 @@
 #include "tests/bench/probe.h"
 
 #include <err.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -256,6 +257,17 @@ find_value(const char *header)
 	return found + strlen(header);
 }
 
+/* Returns the size of the head and the body. `received` bytes of them have arrived. */
+static size_t
+find_answer_end(size_t received)
+{
+	size_t end = (size_t)(find_value("\r\n\r\n") - answer) + strtoul(find_value("Content-Length: "), NULL, 10);
+
+	if (end > sizeof(answer) || end < received)
+		errx(1, "an answer of %zu bytes does not match its request", end);
+	return end;
+}
+
 /* Like a subscription, this asks for the next records before it visits those that it has. Returns the number of records. */
 static long
 read_backlog(int fd, long partition)
@@ -265,11 +277,8 @@ read_backlog(int fd, long partition)
 	send_get(fd, partition, "-1");
 	for (bool more = true; more;) {
 		size_t received = receive_until(fd, "\r\n\r\n");
-		size_t first = (size_t)(find_value("\r\n\r\n") - answer),
-		    end = first + strtoul(find_value("Content-Length: "), NULL, 10);
+		size_t first = (size_t)(find_value("\r\n\r\n") - answer), end = find_answer_end(received);
 
-		if (end > sizeof(answer) || end < received)
-			errx(1, "an answer of %zu bytes does not match its request", end);
 		more = strstr(answer, "Stream-Up-To-Date:") == NULL;
 		io_receive(fd, answer + received, end - received);
 		if (more)
@@ -304,6 +313,65 @@ void
 http_read_topic(const long *arguments)
 {
 	read_backlogs(arguments, WHOLE_TOPIC, WHOLE_TOPIC);
+}
+
+/* Receives an answer, and asks for the next. After the last, it clears reader->events. Returns the number of records. */
+static long
+continue_reader(struct pollfd *reader, long partition)
+{
+	size_t received = receive_until(reader->fd, "\r\n\r\n"), end = find_answer_end(received);
+	bool more = strstr(answer, "Stream-Up-To-Date:") == NULL;
+
+	io_receive(reader->fd, answer + received, end - received);
+	if (more)
+		send_get(reader->fd, partition, find_value("Stream-Next-Offset: "));
+	else
+		reader->events = 0;
+	return strtol(find_value("Content-Length: "), NULL, 10) / LINE_BYTES;
+}
+
+/* Returns the number of records after the last reader has reached the end of its partition. */
+static long
+read_at_once(struct pollfd *readers, long count)
+{
+	long records = 0, behind = count;
+
+	for (long i = 0; i < count; i++) {
+		readers[i].events = POLLIN;
+		send_get(readers[i].fd, i, "-1");
+	}
+	while (behind > 0) {
+		if (poll(readers, (nfds_t)count, -1) < 0)
+			err(1, "poll");
+		for (long i = 0; i < count; i++) {
+			if (readers[i].revents == 0)
+				continue;
+			records += continue_reader(&readers[i], i);
+			if (readers[i].events == 0)
+				behind--;
+		}
+	}
+	return records;
+}
+
+/* Each reader has its own connection and partition. */
+void
+http_catch_up(const long *arguments)
+{
+	long count = arguments[2];
+	struct pollfd *readers = calloc((size_t)count, sizeof(*readers));
+	int64_t start_us, records = 0;
+
+	if (readers == NULL)
+		err(1, "calloc");
+	for (long i = 0; i < count; i++)
+		readers[i].fd = io_connect(arguments[1]);
+	start_us = wire_now_us();
+	while (wire_now_us() - start_us < arguments[0] * 1000)
+		records += read_at_once(readers, count);
+	io_print_rate("records_per_s", records, start_us);
+	printf("answers %lld\n", (long long)records);	/* count_cpu divides by this */
+	free(readers);
 }
 
 /* Reads the topic with limit=1, each time from the last position. */

@@ -176,6 +176,25 @@ row_topic_get() {
 	done
 }
 
+catch_up() {
+	fill 1200000
+	count_cpu broker_cpu_ns raw http-catch-up 63
+}
+
+catch_up_uncached() {
+	FAR_READ_US=2000 on_far_disk with_gateway 64 catch_up
+}
+
+row_catch_up() {
+	alternate_builds 'broker: with_gateway 64 catch_up' 'broker_far: catch_up_uncached'
+	title '63 readers at once, each of its own partition, records of 100 B'
+	figure records_per_s Mrec/s 1e6
+	show_change broker cached '>=0.9x'
+	show_change broker_far '2 ms for each read' '>=0.9x'
+	figure request_ns ns
+	show_change broker 'cached, processor time'
+}
+
 row_limit() {
 	alternate 'one: with_gateway 1 get_cached_log http-read-singles' 'many: with_gateway 64 get_cached_log http-read-singles'
 	title 'GET with limit=1 from a cached topic, 1 connection'

@@ -50,6 +50,7 @@ static const struct command {
 	{ "http-read-singles", http_read_singles, 2, "MS PORT" },
 	{ "http-read", http_read, 3, "MS PORT PARTITIONS" },
 	{ "http-read-topic", http_read_topic, 2, "MS PORT" },
+	{ "http-catch-up", http_catch_up, 3, "MS PORT READERS" },
 	{ "http-poll", http_poll, 4, "MS PORT FOLLOWERS PARTITIONS" },
 	{ "http-hold", http_hold, 2, "PORT CONNECTIONS" },
 	{ "http-hold-topic", http_hold_topic, 2, "PORT CONNECTIONS" },

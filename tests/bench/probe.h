@@ -113,6 +113,7 @@ void http_post_pairs(const long *arguments);
 void http_read_singles(const long *arguments);
 void http_read(const long *arguments);
 void http_read_topic(const long *arguments);
+void http_catch_up(const long *arguments);
 void http_poll(const long *arguments);
 void http_hold(const long *arguments);
 void http_hold_topic(const long *arguments);
