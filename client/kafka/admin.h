@@ -10,6 +10,9 @@
 
 #include "client/kafka/handle.h"
 
+/* In the other order, Kafka would delete the old records. */
+#define KAFKA_COMPACTED_ADVICE "first set retention.ms and retention.bytes to -1, and then cleanup.policy=delete"
+
 /* max.message.bytes of new topics: 9 MiB, which has room for the broker's largest record. */
 #define KAFKA_MESSAGE_BYTES "9437184"
 /* The value that lifts a limit of a topic. */

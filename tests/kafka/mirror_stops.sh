@@ -127,7 +127,7 @@ a_silent_leader_ends_the_verb() {
 	await ends_at_the_silent_leader "$1"
 }
 
-check_together an_unsuitable_topic_is_refused compacted 1 cleanup.policy=compact
+check_together an_unsuitable_topic_is_refused 'compacted; first set retention.ms' 1 cleanup.policy=compact
 check_together an_unsuitable_topic_is_refused '2 partitions in Kafka and 1' 2
 check_together kafkas_records_are_compared 8 'offset 1 differ .*at 3, Kafka at 2' mirror 1 x
 check_together kafkas_records_are_compared 8 'offset 4, after .* end 3' mirror 1 2 3 4

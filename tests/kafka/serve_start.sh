@@ -222,7 +222,7 @@ a_killed_serve_leaves_no_socket_to_kafka() {
 }
 
 check the_start_is_refused '2 partitions in Kafka but 3' 't = 3'
-check the_start_is_refused cleanup.policy=delete 't = 2' cleanup.policy=compact
+check the_start_is_refused 'to -1, and then cleanup.policy=delete' 't = 2' cleanup.policy=compact
 check the_start_is_refused 'copy it first' 'old = 1'
 check the_start_is_refused 'visibility = durable' 't = 2\n[log]\nvisibility = durable' flush.messages=2 min.insync.replicas=2
 check writing_needs_a_stopped_broker_and_a_complete_copy

@@ -60,8 +60,8 @@ target_check_topics(struct mirror *mirror, bool create_missing)
 		if (pair->partition == 0 && describe_topic(mirror, pair, create_missing, &topic, &error) != 0)
 			return pairs_fail_kafka(mirror, &error);
 		if (topic.compacted)
-			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "Kafka topic '%s' is compacted; set its "
-			    "cleanup.policy to delete", pair->topic);
+			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "Kafka topic '%s' is compacted; "
+			    KAFKA_COMPACTED_ADVICE, pair->topic);
 		if (topic.partitions != pair->partition_count)
 			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "topic '%s' has %d partitions in Kafka and %d in the "
 			    "broker; make the counts equal", pair->topic, topic.partitions, pair->partition_count);

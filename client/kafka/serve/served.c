@@ -90,7 +90,7 @@ check_topic(const struct settings_topic *topic, const struct kafka_topic *kafka)
 		log_error("topic '%s' has %d partitions in Kafka but %d in %s; raise the lower count", topic->name,
 		    kafka->partitions, topic->partition_count, served.options->config);
 	else if (kafka->compacted)
-		log_error("Kafka topic '%s' is compacted, which leaves gaps; set cleanup.policy=delete", topic->name);
+		log_error("Kafka topic '%s' is compacted, which leaves gaps; " KAFKA_COMPACTED_ADVICE, topic->name);
 	else if (topic->log.visibility == LOG_VISIBLE_DURABLE && !is_durable(kafka))
 		log_error("topic '%s' has visibility = durable; " SERVED_DURABLE_ADVICE, topic->name);
 	else
