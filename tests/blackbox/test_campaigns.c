@@ -25,6 +25,7 @@ enum {
 	SLOW_RECORD_BYTES = 99000,
 };
 
+static bool is_whole;				/* workers = auto, which keeps the topic in one worker */
 static struct ledger *ledger;
 static struct crowd *crowd;
 static uint64_t seed;
@@ -41,6 +42,12 @@ partition_in(int32_t group)
 			return partition;
 	ck_abort_msg("no partition in group %d", (int)group);
 	return -1;
+}
+
+static int32_t
+choose_group(void)
+{
+	return (int32_t)(wire_random(&seed) % (uint64_t)broker.worker_count);
 }
 
 /* ---- what stands in the log ------------------------------------------------------------------------------------- */
@@ -107,7 +114,7 @@ learn_groups(void)
 	for (int32_t partition = 0; partition < PARTITIONS; partition++) {
 		group_of[partition] = wire_group(fd, "c", partition);
 		ck_assert_int_ge(group_of[partition], 0);
-		ck_assert_int_lt(group_of[partition], WORKERS);
+		ck_assert_int_lt(group_of[partition], broker.worker_count);
 	}
 	close(fd);
 }
@@ -158,18 +165,20 @@ choose_counts(int *counts, int clients, bool slow_ones)
 static void
 begin(const char *test, const char *log, int clients, bool slow_ones, bool may_end_holds)
 {
-	struct crowd_config config = { .topic = "c", .partitions = PARTITIONS, .group_of = group_of, .groups = WORKERS,
-		.quiet = QUIET, .may_end_holds = may_end_holds, .slow = slow };
+	struct crowd_config config = { .topic = "c", .partitions = PARTITIONS, .group_of = group_of, .quiet = QUIET,
+		.may_end_holds = may_end_holds, .slow = slow };
 
 	seed = broker_seed(test);
 	broker_start(&broker, &(struct broker_config){ .workers = WORKERS, .topics = "c = 12\n", .log = log,
-	    .broker = "drain_timeout = 30s\n" });
+	    .broker = is_whole ? "drain_timeout = 30s\nworkers = auto\n" : "drain_timeout = 30s\n" });
+	ck_assert_int_eq(broker.worker_count, is_whole ? 1 : WORKERS);
 	broker.workers_may_die = true;
 	take_descriptors();
 	learn_groups();
 	ledger = ledger_new();
-	for (int32_t group = 0; group < WORKERS && slow_ones; group++)
+	for (int32_t group = 0; group < broker.worker_count && slow_ones; group++)
 		fill_slow(group);
+	config.groups = broker.worker_count;
 	config.seed = seed;
 	config.port = broker.port;
 	config.unix_path = broker.unix_path;
@@ -211,7 +220,7 @@ end(const char *test, bool all)
 	ck_assert_msg(!all || unknown == 0, "%lld records of %lld are gone", (long long)unknown, (long long)count);
 	close(wire_connect_tcp(broker.port));
 	ck_assert(descriptors_await(broker.pid, &descriptors, 0));
-	ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), WORKERS);
+	ck_assert_int_eq(broker_workers(&broker, pids, BROKER_WORKERS_MAX), broker.worker_count);
 	ck_assert_int_eq(procs_zombies(broker.pid), 0);
 	session_end();
 	ledger_free(ledger);
@@ -309,7 +318,7 @@ compare_doubles(const void *a, const void *b)
 static void
 restart_worker(int round, double *pauses, int *count, struct crowd_figures *sum)
 {
-	int32_t group = (int32_t)(wire_random(&seed) % WORKERS);
+	int32_t group = choose_group();
 	struct crowd_figures figures;
 
 	any_moment();
@@ -380,13 +389,13 @@ START_TEST(bug_H13_maintenance_without_losing_a_client)
 		char *answer;
 
 		let_work(200);
-		ck_assert_int_eq(broker_workers(&broker, before, BROKER_WORKERS_MAX), WORKERS);
+		ck_assert_int_eq(broker_workers(&broker, before, BROKER_WORKERS_MAX), broker.worker_count);
 		answer = post("/workers/restart");
 		ck_assert_msg(strstr(answer, " 200 ") != NULL && strstr(answer, "not replaced") == NULL, "%s", answer);
 		free(answer);
-		for (int w = 0; w < WORKERS; w++)
+		for (int w = 0; w < broker.worker_count; w++)
 			ck_assert(broker_wait_gone(before[w], 2 * WIRE_DEADLINE_MS));
-		ck_assert_int_eq(broker_workers(&broker, after, BROKER_WORKERS_MAX), WORKERS);
+		ck_assert_int_eq(broker_workers(&broker, after, BROKER_WORKERS_MAX), broker.worker_count);
 		check_log(false, "behind the restart of all");
 	}
 	crowd_take_figures(crowd, &figures);
@@ -427,7 +436,7 @@ kill_workers(const char *test, const char *log, int kills)
 		int64_t ms;
 
 		any_moment();
-		ms = kill_worker((int32_t)(wire_random(&seed) % WORKERS));
+		ms = kill_worker(choose_group());
 		longest_ms = ms > longest_ms ? ms : longest_ms;
 		let_work(50);
 	}
@@ -453,6 +462,13 @@ START_TEST(D04_workers_killed_under_a_crowd_durable)
 {
 	kill_workers("D04_workers_killed_under_a_crowd_durable", "segment_bytes = 4MiB\nvisibility = durable\n",
 	    sized(2, 200));
+}
+END_TEST
+
+START_TEST(a_whole_topic_survives_kills_of_its_worker)
+{
+	is_whole = true;
+	kill_workers("a_whole_topic_survives_kills_of_its_worker", "segment_bytes = 4MiB\n", sized(3, 200));
 }
 END_TEST
 
@@ -500,7 +516,7 @@ kill_supervisor(int round)
 	pid_t straggler = 0, pid = broker.pid;
 
 	if (round % 2 == 0) {
-		straggler = broker_worker_of(&broker, "c", partition_in((int32_t)(wire_random(&seed) % WORKERS)));
+		straggler = broker_worker_of(&broker, "c", partition_in(choose_group()));
 		ck_assert_int_gt(straggler, 0);
 	}
 	nobody_listens();
@@ -572,6 +588,13 @@ START_TEST(D06_all_killed_under_a_crowd_durable)
 }
 END_TEST
 
+START_TEST(a_whole_topic_survives_kills_of_all_processes)
+{
+	is_whole = true;
+	kill_all("a_whole_topic_survives_kills_of_all_processes", "segment_bytes = 4MiB\n", sized(2, 100));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -588,9 +611,11 @@ main(void)
 	tcase_add_test(kills, D04_workers_killed_under_a_crowd);
 	tcase_add_test(kills, D04_workers_killed_under_a_crowd_mapped);
 	tcase_add_test(kills, D04_workers_killed_under_a_crowd_durable);
+	tcase_add_test(kills, a_whole_topic_survives_kills_of_its_worker);
 	tcase_add_test(supervisor, D06_supervisor_killed_under_a_crowd);
 	tcase_add_test(all, D06_all_killed_under_a_crowd);
 	tcase_add_test(all, D06_all_killed_under_a_crowd_mapped);
 	tcase_add_test(all, D06_all_killed_under_a_crowd_durable);
+	tcase_add_test(all, a_whole_topic_survives_kills_of_all_processes);
 	return broker_main(s);
 }
