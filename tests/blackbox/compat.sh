@@ -166,9 +166,9 @@ cut_power() {
 	serves_all_records "$1"
 }
 
-# journals_survive_another_placement WRITER_DIRECTORY READER_DIRECTORY TOPIC...
+# journals_survive_another_version WRITER_DIRECTORY READER_DIRECTORY TOPIC...
 # This build keeps each topic in one worker. Releases up to 1.8.0 spread it over both.
-journals_survive_another_placement() {
+journals_survive_another_version() {
 	local names=${*:3} topics
 	topics=$(printf '%s = 4\n' "${@:3}")$'\n[log]\nsegment_bytes = 128KiB\nflush_interval = off'
 	await cut_power "$1"
@@ -536,11 +536,11 @@ check_release() {
 		check small_appends_work_under_a_supervisor "$build" "$release" "$release"
 		check small_appends_work_under_a_supervisor "$release" "$release" "$build"
 	fi
-	if [ "$3" = 1.8.0 ]; then # the last release that spreads each topic by default
-		check journals_survive_another_placement "$release" "$build" t
-		check journals_survive_another_placement "$build" "$release" t
-		check journals_survive_another_placement "$release" "$build" a b # two workers on both sides
-		check journals_survive_another_placement "$build" "$release" a b
+	if [ "$1" = "$newest" ] || [ "$3" = 1.8.0 ]; then # 1.8.0 is the last release that spreads each topic by default
+		check journals_survive_another_version "$release" "$build" t
+		check journals_survive_another_version "$build" "$release" t
+		check journals_survive_another_version "$release" "$build" a b # two workers on both sides
+		check journals_survive_another_version "$build" "$release" a b
 	fi
 	[ ! -d "$release/tests/libraries" ] || check_libraries
 	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append
