@@ -216,6 +216,22 @@ START_TEST(the_segments_of_a_nearly_full_file_are_flushed_at_once)
 }
 END_TEST
 
+/* The running idle flushes leave room for _i more. One flush starts even without room. */
+START_TEST(idle_flushes_count_against_the_flushes_that_empty_a_file)
+{
+	int flushes = 0;
+
+	worker.idle_flushes = worker_count_background_flushes(&worker) - _i;
+	for (end_turn(); files[0].state == JOURNALING_OPEN; finish_jobs(NULL))
+		send_record(0);
+	for (int i = 0; i < LANES; i++)
+		if (lanes[i].barrier.segment != NULL)
+			flushes++;
+	ck_assert_int_eq(flushes, _i == 0 ? 1 : _i);
+	worker.idle_flushes = 0;
+}
+END_TEST
+
 int
 main(void)
 {
@@ -226,5 +242,6 @@ main(void)
 	tcase_add_loop_test(tests, a_frame_waits_only_for_producers_that_send_again_at_once, 0, sizeof(stories) / sizeof(*stories));
 	tcase_add_test(tests, frames_go_on_while_the_segments_of_an_old_file_are_flushed_one_by_one);
 	tcase_add_test(tests, the_segments_of_a_nearly_full_file_are_flushed_at_once);
+	tcase_add_loop_test(tests, idle_flushes_count_against_the_flushes_that_empty_a_file, 0, LANES);
 	return unit_run(suite);
 }
