@@ -2,6 +2,7 @@
 #include "tests/faults/powercut_journal.h"
 
 #include <check.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "worker/recovery/replay.h"
@@ -23,8 +24,13 @@ start_other_worker(int data_fd, const struct partition_settings *settings)
 	struct partition_opened opened;
 
 	ck_assert_int_eq(journal_set_read(&set, data_fd, &(struct journal_owner){ .worker = 0 }), 0);
-	if (journal_set_next(&set, "u-0", NULL) != NULL) {
-		partition_open(data_fd, "u-0", settings, &known, &opened);
+	for (int i = 0; i < POWERCUT_NEIGHBOURS_MAX; i++) {
+		char name[16];
+
+		snprintf(name, sizeof(name), "u-%d", i);
+		if (journal_set_next(&set, name, NULL) == NULL)
+			continue;
+		partition_open(data_fd, name, settings, &known, &opened);
 		partition_close(opened.partition);
 	}
 	replay_sweep(data_fd, &set, false);

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -309,4 +310,14 @@ msync(void *at, size_t size, int flags)
 	(void)size;
 	(void)flags;
 	recorder_fail("msync, which no event can tell");
+}
+
+/* A low limit on processes gives each worker its fewest threads on any host. It then runs at most six background flushes. */
+int
+getrlimit(__rlimit_resource_t resource, struct rlimit *limit)
+{
+	if (resource != RLIMIT_NPROC)
+		return prlimit(0, resource, NULL, limit);
+	limit->rlim_cur = limit->rlim_max = 16;
+	return 0;
 }

@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/faults/powercut_journal.h"
 #include "tests/kit/admin.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/rest.h"
@@ -151,17 +152,21 @@ produce_rounds(struct producers *producers, int rounds, int depth, int ack, int 
 	ck_assert_int_eq(producers->refused, 0);
 }
 
+/* Appends one record to each of the first `count` partitions of u. */
 static void
-produce_to_neighbour(struct recording *recording, int fd, int ack)
+produce_to_neighbours(struct recording *recording, int fd, int ack, int count)
 {
 	struct wire_bytes request = { 0 };
 	struct wire_answer answer;
 
-	wire_put_produce_one(&request, recording->request_count++, "u", 0, ack, "neighbour", 9);
+	for (int i = 0; i < count; i++)
+		wire_put_produce_one(&request, recording->request_count++, "u", i, ack, "neighbour", 9);
 	ck_assert_int_eq(wire_send(fd, request.data, request.length), 0);
 	wire_bytes_free(&request);
-	ck_assert_int_eq(wire_read_answer(fd, &answer, WIRE_DEADLINE_MS), 0);
-	wire_answer_free(&answer);
+	for (int i = 0; i < count; i++) {
+		ck_assert_int_eq(wire_read_answer(fd, &answer, WIRE_DEADLINE_MS), 0);
+		wire_answer_free(&answer);
+	}
 }
 
 /* ---- workloads ---- */
@@ -505,7 +510,7 @@ run_thread(struct recording *recording)
 		produce(&producers, 2, WIRE_WRITTEN, 1);
 		await_answers_of(&producers, 2);
 	}
-	produce_to_neighbour(recording, producers.fds[2], WIRE_WRITTEN);
+	produce_to_neighbours(recording, producers.fds[2], WIRE_WRITTEN, 1);
 	produce(&producers, 2, WIRE_FORCED, LARGEST_BATCH);
 	produce(&producers, 2, WIRE_FORCED, BATCH_MAX / 4);
 	await_answers(&producers);
@@ -614,7 +619,7 @@ produce_with_neighbour(struct producers *producers, int rounds)
 
 	for (int round = 0; round < rounds; round++) {
 		produce(producers, 0, WIRE_FORCED, 1 + chance(producers->recording, round % 8 == 7 ? BATCH_MAX : 3));
-		produce_to_neighbour(producers->recording, fd, WIRE_FORCED);
+		produce_to_neighbours(producers->recording, fd, WIRE_FORCED, 1);
 		produce(producers, 0, round % 2 == 0 ? WIRE_WRITTEN : WIRE_FORCED, 1);
 		await_answers(producers);
 	}
@@ -639,6 +644,26 @@ static void
 run_journal_aging(struct recording *recording)
 {
 	run_journal(recording);
+}
+
+/*
+ * The journals fill with the entries of more logs than the worker may flush at once. t-0 mostly joins a file first, so it is
+ * flushed last, and writes to the closing file until then.
+ */
+static void
+run_journal_crowded(struct recording *recording)
+{
+	struct producers producers;
+	int fd = wire_connect_tcp(recording->broker.port);
+
+	connect_producers(recording, &producers, 1);
+	produce_until_journal(&producers);
+	for (int round = 0; round < 10; round++) {
+		produce_rounds(&producers, 8, 1, WIRE_FORCED, 1);
+		produce_to_neighbours(recording, fd, WIRE_FORCED, POWERCUT_NEIGHBOURS_MAX);
+	}
+	close(fd);
+	disconnect_producers(&producers);
 }
 
 /* A killed broker leaves its journal to two workers. Then a worker with a journal is replaced. */
@@ -865,6 +890,7 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "failing", run_failing, 64 * KIB, false, "off", "" },
 	{ "journal", run_journal, 24 * KIB, false, "off", "" },
 	{ "journal aging", run_journal_aging, 16 * KIB, true, "off", "visibility = durable\n" },
+	{ "journal crowded", run_journal_crowded, 32 * KIB, false, "off", "[topic u]\nsegment_bytes = 4KiB\n" },
 	{ "journal restart", run_journal_restart, 32 * KIB, false, "off", "" },
 	{ "journal failing", run_journal_failing, 32 * KIB, false, "off", "" },
 	{ "journal trim", run_journal_trim, 32 * KIB, true, "off", "visibility = durable\n" },
@@ -914,7 +940,7 @@ prepare(struct recording *recording, const struct workload *workload, const stru
 	set_environment(2, "POWERCUT_LOG", recording->log_path);
 	set_environment(3, "POWERCUT_ROOM", recording->room_path);
 	set_environment(4, "POWERCUT_FAIL", recording->fail_path);
-	set_environment(5, "POWERCUT_FORCE_US", recording->journaled ? "200" : "1000");
+	set_environment(5, "POWERCUT_FORCE_US", recording->journaled && workload->run != run_journal_crowded ? "200" : "1000");
 	if (workload->run == run_thread)
 		set_environment(5, "POWERCUT_FORCE_US", "5000");
 	/* By which each process has a time of its own: not where connections go from one to another. */
@@ -927,14 +953,15 @@ void
 workload_record(int number, bool mapped, enum record_format format, uint64_t seed, struct recording *recording)
 {
 	const struct workload *workload = &workloads[number];
-	char log[512];
+	char log[512], topics[32];
 	struct broker_config config = { .topics = "t = 1\n", .workers = 1, .log = log, .environment = environment_list };
 
 	memset(recording, 0, sizeof(*recording));
 	recording->seed = seed;
 	recording->journaled = number > WORKLOAD_FAILING;
+	snprintf(topics, sizeof(topics), "t = 1\nu = %d\n", workload->run == run_journal_crowded ? POWERCUT_NEIGHBOURS_MAX : 1);
 	if (recording->journaled || number == WORKLOAD_THREAD)
-		config.topics = "t = 1\nu = 1\n";
+		config.topics = topics;
 	recording->settings = (struct partition_settings){ .record_format = format, .segment_bytes = workload->segment_bytes,
 		.index_interval_bytes = 1024, .mapped = mapped, .durable_only = workload->durable };
 	snprintf(log, sizeof(log),

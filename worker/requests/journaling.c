@@ -13,7 +13,6 @@ enum {
 	ENTRY_AGE_S = 2,
 	CLOSING_SHARE = 4,		/* the last quarter of a file is reserved for frames written while it is CLOSING */
 	CLOSING_FLUSHES = 1,		/* concurrent flushes; each delays the frames */
-	CLOSING_FEW_LANES = 2,		/* so few are soon flushed one by one, even under load */
 };
 
 static struct journaling_file *
@@ -315,8 +314,7 @@ is_nearly_full(const struct journal *journal)
 static bool
 advance_closing(const struct worker *worker, struct journaling_file *file)
 {
-	bool is_busy = worker->lane_count > CLOSING_FEW_LANES && is_nearly_full(&file->journal);
-	bool hurries = is_busy || worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
+	bool hurries = is_nearly_full(&file->journal) || worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
 
 	return flush_members(file, hurries ? count_emptying_flushes(worker) : CLOSING_FLUSHES) > 0;
 }
