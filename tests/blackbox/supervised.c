@@ -169,5 +169,5 @@ status_tells(const struct broker *broker, const char *text)
 	return broker_wait(is_told, &told, SOON_MS);
 }
 
-const struct broker_config two_workers = { .topics = "t = 4\n" };
+const struct broker_config two_workers = { .topics = "t = 4\n", .workers = 2 };
 const struct broker_config one_worker = { .workers = 1 };

@@ -69,7 +69,7 @@ open_as_peer(int family, const char *entry, const char *others)
 	snprintf(sections, sizeof(sections), "[log]\nallow_read = %s\nallow_write = %s\n[topic both]\nallow_write = ::9, %s\n"
 	    "[topic write]\nallow_read = %s\nallow_write = all\n[topic neither]\nallow_read = %s\n",
 	    own, others, own, others, others);
-	broker_start(&broker, &(struct broker_config){ .topics = "both = 2\nread = 2\nwrite = 2\nneither = 2\n",
+	broker_start(&broker, &(struct broker_config){ .topics = "both = 2\nread = 2\nwrite = 2\nneither = 2\n", .workers = 2,
 	    .sections = sections, .broker = family == AF_INET6 ? "listen = 127.0.0.1:0, [::1]:0\n" : NULL });
 	return family == AF_UNIX ? wire_connect_unix(broker.unix_path) : family == AF_INET ? session_connect() : connect_ipv6();
 }

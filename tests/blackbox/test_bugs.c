@@ -776,7 +776,7 @@ START_TEST(bug_G6_reset_in_the_middle_of_a_body)
 	int healthy;
 	pid_t pids[3];
 
-	healthy = session_open(&(struct broker_config){ .topics = "t = 2\n" });
+	healthy = session_open(&(struct broker_config){ .topics = "t = 2\n", .workers = 2 });
 	for (int i = 0; i < 4; i++)
 		ck_assert_int_eq(produce_seeded(healthy, "t", i % 2, WIRE_WRITTEN, i, 1024 * 1024), 0);
 	ck_assert_int_gt(procs_owner_of(&broker, healthy, 30000), 0);
@@ -1028,7 +1028,7 @@ START_TEST(bug_B3_failed_barrier)
 		unit_skip("cannot attach strace");
 		return;
 	}
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 4\n", .workers = 2, .log = "flush_interval = 1h\n" });
 	broker.workers_may_die = true;
 	fd = session_connect();
 	neighbour = partition_with_group(fd, wire_group(fd, "t", 0), 0);
@@ -1173,7 +1173,7 @@ START_TEST(bug_B2_B7_bug_B9_full_disk)
 		free(zeros);
 		return;
 	}
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 4\n", .log = modes[_i].larger_segments });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 4\n", .workers = 2, .log = modes[_i].larger_segments });
 	broker_partition_path(&broker, "t", 0, -1, path, sizeof path);
 	ck_assert_int_eq(mkdir(broker.data_dir, 0750), 0);
 	ck_assert_int_eq(mkdir(path, 0750), 0);

@@ -24,13 +24,14 @@ enum { RECORD_BYTES = 100, STORED_BYTES = RECORD_BYTES + 8, HOLD_MS = 600000, TE
 #define T0 "topic=\"t\",partition=\"0\""
 
 static struct run run;
+static int workers;	/* 0: the default */
 
-/* The partitions of t have different workers. Topic a comes first, so their broker-wide numbers are not 0 and 1. */
+/* Topic a comes first, so the broker-wide numbers of the partitions of t are not 0 and 1. */
 static void
 start_broker(const char *gateway, const char *log)
 {
 	broker_start(&broker, &(struct broker_config){ .topics = "a = 3\nt = 2\n", .broker = "max_fetch_wait = 1h\n", .log = log,
-		.gateway = gateway, .in_memory = true });
+		.workers = workers, .gateway = gateway, .in_memory = true });
 	broker.workers_may_die = true;
 }
 
@@ -129,6 +130,7 @@ START_TEST(positions_follow_a_connection_through_moves_and_replacements)
 {
 	int fd;
 
+	workers = 2;
 	start_broker(NULL, NULL);
 	append_records(0, 10);
 	append_records(1, 20);
@@ -289,7 +291,7 @@ START_TEST(a_reader_is_gone_when_it_ends_anywhere)
 	/* The gate is a shell script, which cannot load the clock's library of a sanitized build. */
 	if (!broker_is_asan())
 		clockhold_stop();
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .in_memory = true });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .in_memory = true });
 	procs_gate_set_up(&gate, &broker);
 	session_launch();
 	setenv("LOGBROKER_BUILD", dirname(tool), 1);	/* the gate's directory has no tool */

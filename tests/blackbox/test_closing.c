@@ -66,7 +66,8 @@ START_TEST(version_3_reports_status_and_durable_end)
 	broker_stop(&broker);
 	broker_partition_path(&broker, "t", 1, -1, path, sizeof(path));
 	ck_assert_int_eq(symlink("/dev/null", path), 0);
-	fd = session_reopen(&(struct broker_config){ .topics = "t = 2\n", .log = "segment_bytes = 1MiB\nflush_interval = 1h\n" });
+	fd = session_reopen(&(struct broker_config){ .topics = "t = 2\n", .workers = 2,
+	    .log = "segment_bytes = 1MiB\nflush_interval = 1h\n" });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "a", 1, NULL), WIRE_OK);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "b", 1, NULL), WIRE_OK);
 	wire_put_metadata(&out, 6, 2, "t");
@@ -101,7 +102,7 @@ has_two_records(void *unused)
 
 START_TEST(the_frame_names_the_last_request_after_moves_and_with_ack_none)
 {
-	start(NULL, 3);
+	start("workers = 2\n", 3);
 	for (int i = 0; i < 3; i++)
 		wire_put_produce_one(&out, 0x10 + i, "t", i % 2, WIRE_NONE, "a", 1);
 	wire_put_produce_one(&out, 0x13, "t", 0, WIRE_NONE, "half", 4);
@@ -134,7 +135,7 @@ START_TEST(the_supervisor_sends_the_frame_for_a_connection_without_a_worker)
 {
 	pid_t worker;
 
-	start(NULL, 3);
+	start("workers = 2\n", 3);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "a", 1, NULL), WIRE_OK);
 	worker = broker_worker_of(&broker, "t", 1);
 	broker_freeze(worker);

@@ -116,6 +116,10 @@ START_TEST(a_hanging_worker_does_not_stop_the_other_partitions)
 {
 	pid_t worker;
 
+	close(producer);
+	broker_stop(&broker);
+	broker.config.workers = 2;
+	producer = session_reopen(NULL);
 	fill_partitions(0, 1, 500);
 	subscribe(true, 1);
 	subscribing_until(&by, PARTITIONS);

@@ -37,6 +37,14 @@ start(void)
 	broker.workers_may_die = true;	/* they are replaced */
 }
 
+static void
+start_two_workers(void)
+{
+	broker.config.workers = 2;
+	broker_restart(&broker, NULL);
+	broker.workers_may_die = true;
+}
+
 /* `logbroker` of the build: the gate's directory has none. */
 static void
 begin_tool_into(struct run *of, const char *command, int output_fd)
@@ -142,7 +150,7 @@ START_TEST(status_shows_workers_and_partitions)
 {
 	int fd;
 
-	start();
+	start_two_workers();
 	fd = wire_connect_tcp(broker.port);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 1, WIRE_FORCED, "12345", 5, NULL), 0);
 	tool("status", 0);
@@ -227,7 +235,7 @@ START_TEST(status_check)
 {
 	pid_t worker;
 
-	start();
+	start_two_workers();
 	tool("status --check", 0);
 	ck_assert_str_eq(run.out, "ok\n");
 	tool("status --check -o json", 0);
@@ -255,7 +263,7 @@ START_TEST(status_check_is_short)
 {
 	pid_t workers[2];
 
-	start();
+	start_two_workers();
 	procs_gate_close(&gate);
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	for (int i = 0; i < 2; i++)
@@ -277,7 +285,7 @@ START_TEST(D05_a_worker_that_dies_at_every_start_is_named)
 	char path[BROKER_PATH_BYTES + 32], *good;
 	size_t length;
 
-	start();
+	start_two_workers();
 	snprintf(path, sizeof path, "%s/build/logworker", broker.directory);
 	good = procs_read_file(path, &length);
 	procs_write_file(path, bad, strlen(bad));
@@ -304,7 +312,7 @@ START_TEST(bug_L1_a_worker_that_hangs_is_named)
 {
 	pid_t worker;
 
-	start();
+	start_two_workers();
 	worker = broker_worker_of(&broker, "t", 1);
 	broker_freeze(worker);
 	begin_tool(&run, "status --check --timeout 4s");
@@ -450,7 +458,7 @@ START_TEST(restart_one_and_all)
 {
 	pid_t before, other;
 
-	start();
+	start_two_workers();
 	before = broker_worker_of(&broker, "t", 0);
 	other = broker_worker_of(&broker, "t", 1);
 	tool("restart-worker 0", 0);
@@ -488,7 +496,7 @@ START_TEST(exit_3_a_replacement_that_dies)
 {
 	pid_t workers[2], after[2], replacement;
 
-	start();
+	start_two_workers();
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	procs_gate_close(&gate);
 	begin_tool(&run, "restart-worker --all");
@@ -534,7 +542,7 @@ START_TEST(exit_9_busy)
 	struct run first = { 0 };
 	pid_t workers[2];
 
-	start();
+	start_two_workers();
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	procs_gate_close(&gate);
 	begin_tool(&first, "restart-worker 1");
@@ -562,7 +570,7 @@ START_TEST(a_client_that_goes_away_meanwhile)
 {
 	pid_t workers[2];
 
-	start();
+	start_two_workers();
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	procs_gate_close(&gate);
 	begin_tool(&run, "restart-worker --all");
@@ -581,7 +589,7 @@ START_TEST(a_client_that_gives_up_waiting)
 {
 	pid_t workers[2];
 
-	start();
+	start_two_workers();
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	procs_gate_close(&gate);
 	clockhold_stop();
@@ -603,7 +611,7 @@ START_TEST(a_stop_meanwhile)
 {
 	pid_t workers[2];
 
-	start();
+	start_two_workers();
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	procs_gate_close(&gate);
 	begin_tool(&run, "restart-worker --all");
@@ -622,7 +630,7 @@ START_TEST(reload_applies_or_refuses)
 	char path[BROKER_PATH_BYTES * 2], *text, *changed;
 	size_t length;
 
-	start();
+	start_two_workers();
 	tool("reload", 0);
 	ck_assert_str_eq(run.out, "nothing has changed\n");
 	snprintf(path, sizeof path, "%s/broker.ini", broker.directory);
@@ -781,7 +789,7 @@ START_TEST(an_order_keeps_its_place)
 	int fds[HTTP_CLIENTS_MAX];
 	pid_t workers[2];
 
-	start();
+	start_two_workers();
 	ck_assert_int_eq(broker_workers(&broker, workers, 2), 2);
 	procs_gate_close(&gate);
 	begin_tool(&first, "restart-worker 0");

@@ -309,7 +309,7 @@ START_TEST(D04_worker_killed_under_load)
 	enum { KILLS = 7 };
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .in_memory = true });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .in_memory = true });
 	broker.workers_may_die = true;
 	for (int i = 0; i < 2; i++) {
 		loads[i].partition = partition_in("t", i);
@@ -359,7 +359,7 @@ start_with_absent_worker(const char *broker_lines, int32_t *here, int32_t *there
 	pid_t victim;
 	int fd;
 
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .broker = broker_lines });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .broker = broker_lines });
 	procs_gate_set_up(&gate, &broker);
 	session_launch();
 	broker.workers_may_die = true;
@@ -533,7 +533,7 @@ START_TEST(bug_H2_one_worker_killed_many_times)
 	long rss;
 	pid_t other, pids[BROKER_WORKERS_MAX];
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2 });
 	broker.workers_may_die = true;
 	here = partition_in("t", 0);
 	there = partition_in("t", 1);
@@ -629,7 +629,7 @@ START_TEST(bug_H6_signals_reach_only_whom_they_are_for)
 	int32_t here, there;
 	int fd, resident;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = 1h\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = "flush_interval = 1h\n" });
 	broker.workers_may_die = true;
 	here = partition_in("t", 0);
 	there = partition_in("t", 1);
@@ -783,7 +783,7 @@ START_TEST(D05_a_worker_that_gets_no_memory)
 		unit_skip("with AddressSanitizer memory cannot be limited");
 		return;
 	}
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2 });
 	broker.workers_may_die = true;
 	here = partition_in("t", 0);
 	there = partition_in("t", 1);
@@ -813,7 +813,7 @@ END_TEST
 START_TEST(D06_supervisor_killed_second_refused_until_workers_are_gone)
 {
 	struct broker second;
-	struct broker_config config = { .topics = "t = 2\n" };
+	struct broker_config config = { .topics = "t = 2\n", .workers = 2 };
 	char pid_text[32];
 	pid_t frozen, other;
 	int fd;
@@ -1021,7 +1021,7 @@ START_TEST(D06_supervisor_killed_workers_answer_and_force)
 	bool traced = procs_may_trace();
 
 	procs_traced_to_the_end();
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = 1h\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = "flush_interval = 1h\n" });
 	for (int i = 0; i < 2; i++) {
 		writers[i] = session_connect();
 		produce(writers[i], "t", i, WIRE_WRITTEN, "x");
@@ -1148,17 +1148,17 @@ START_TEST(D07_stop_forces_the_logs)
 	fd = session_open(&(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n", .in_memory = true });
 	for (int32_t partition = 0; partition < 4; partition++)
 		produce(fd, "t", partition, WIRE_WRITTEN, "x");
-	for (int i = 0; i < 2; i++)
+	for (int i = 0; i < broker.worker_count; i++)
 		procs_trace(&tracers[i], &broker, broker.workers[i], "-y -e trace=fdatasync,fsync,sync_file_range");
 	ck_assert_int_lt(broker_stop(&broker), 15000);
-	for (int i = 0; i < 2; i++)
+	for (int i = 0; i < broker.worker_count; i++)
 		ck_assert_int_eq(waitpid(tracers[i].pid, NULL, 0), tracers[i].pid);
 	for (int32_t partition = 0; partition < 4; partition++) {
 		char text[64];
 		long seen = 0;
 
 		snprintf(text, sizeof text, "/t-%d/", (int)partition);
-		for (int i = 0; i < 2; i++)
+		for (int i = 0; i < broker.worker_count; i++)
 			seen += procs_count_lines(tracers[i].path, "sync(", text);
 		ck_assert_msg(seen > 0, "partition %d was not forced", (int)partition);
 	}
@@ -1212,7 +1212,7 @@ START_TEST(D08_silent_half_frames_and_never_reading)
 	int64_t began;
 
 	clockhold_stop();
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 2s\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .workers = 2, .broker = "request_timeout = 2s\n" });
 	for (int i = 0; i < 8; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", i % 2, WIRE_WRITTEN, payload, BIG, NULL), 0);
 	pids[0] = broker.pid;
@@ -1677,7 +1677,7 @@ START_TEST(ready_line)
 	regex_t pattern;
 	char format[BROKER_PATH_BYTES * 4];
 
-	broker_start(&broker, &(struct broker_config){ .topics = "a = 4\nb = 2\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "a = 4\nb = 2\n", .workers = 2 });
 	snprintf(format, sizeof format, "^ready: listen=127\\.0\\.0\\.1:%d,unix:%s http=127\\.0\\.0\\.1:%d control=%s workers=2 "
 	    "partitions=6 pid=%d$", broker.port, broker.unix_path, broker.http_port, broker.control_path, (int)broker.pid);
 	ck_assert_int_eq(regcomp(&pattern, format, REG_EXTENDED | REG_NEWLINE | REG_NOSUB), 0);
@@ -1768,7 +1768,7 @@ START_TEST(pages_fixed_names_are_there_and_start_at_0)
 	int status;
 	char *page;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "a = 2\nb = 1\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "a = 2\nb = 1\n", .workers = 2 });
 	for (size_t i = 0; i < sizeof zero_at_start / sizeof *zero_at_start; i++) {
 		double value = broker_metric(&broker, zero_at_start[i], NULL);
 
@@ -1808,7 +1808,7 @@ START_TEST(pages_count_what_happens)
 	int32_t here, there;
 	int fd;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "a = 2\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "a = 2\n", .workers = 2 });
 	here = partition_in("a", 0);
 	there = partition_in("a", 1);
 	fd = session_connect();

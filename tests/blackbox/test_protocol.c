@@ -910,8 +910,10 @@ START_TEST(metadata_is_sorted_and_complete)
 	static const struct { const char *name; int partitions; } sorted[] = { { "A.b", 2 }, { "B", 1 }, { "_x", 1 },
 		{ "a", 3 }, { "a-", 1 }, { "a.", 1 }, { "a0", 1 }, { "aa", 12 }, { "zz", 2 } };
 	enum { TOPICS = sizeof sorted / sizeof *sorted };
+	struct broker_config config = many_config;
 
-	fd = session_open(&many_config);
+	config.workers = 2;
+	fd = session_open(&config);
 	ck_assert_int_eq(broker.partition_count, 24);
 	for (int version = 1; version <= 2; version++) {
 		struct wire_topics topics;

@@ -317,7 +317,7 @@ START_TEST(reset_right_behind_data)
 	struct descriptors descriptors[2];
 	pid_t workers[2];
 
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 10min\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .workers = 2, .broker = "request_timeout = 10min\n" });
 	produce_zeros(fd, "t", 0, BIG_BYTES);
 	close(fd);
 	workers[0] = worker_of_t0();
@@ -775,7 +775,7 @@ START_TEST(failed_force_in_recovery_is_no_force)
 {
 	pid_t worker, other;
 
-	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n" });
+	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = "flush_interval = off\n" });
 	broker.workers_may_die = true;
 	ck_assert_int_eq(produce_word("t", 0, WIRE_FORCED), 0);
 	ck_assert_int_eq(produce_word("t", 0, WIRE_WRITTEN), 0);
@@ -965,7 +965,7 @@ START_TEST(moves_when_there_is_a_descriptor)
 	struct wire_bytes frame = { 0 };
 	pid_t worker;
 
-	fd = session_open(&(struct broker_config){ .topics = "t = 2\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 2\n", .workers = 2 });
 	settle(fd, "t", 0);
 	worker = worker_of_t0();
 	put_written(&frame, 5, "t", 1, BYTES);

@@ -172,7 +172,7 @@ START_TEST(bug_H7_ready_is_told_once_by_the_supervisor)
 	static const char *const kinds[] = { "path", "@" };
 	int ready, stopping;
 
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 5\n" });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 5\n", .workers = 2 });
 	manager_open(kinds[_i]);
 	launch((const char *const[]){ manager.variable, "WATCHDOG_USEC=60000000", NULL });
 	ready = manager_wait("READY=1", 0);

@@ -157,7 +157,7 @@ START_TEST(bug_A6_random_bytes_in_every_file_but_segments)
 	else
 		broker_stop(&broker);
 	caches = count_files(".index") + count_files("manifest") + count_files(".stopped");
-	ck_assert_int_eq(count_files(".stopped"), killed ? 0 : 2);
+	ck_assert_int_eq(count_files(".stopped"), killed ? 0 : broker.worker_count);
 	ck_assert_int_eq(count_files("manifest"), 3);
 	ck_assert_int_ge(caches, 15);
 	for (int i = 0; i < file_count; i++) {
@@ -269,7 +269,7 @@ put_back(struct kept *kept)
 
 START_TEST(a_marker_is_gone_when_the_broker_runs)
 {
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = log_keys(modes[_i]) });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = log_keys(modes[_i]) });
 	produce(0, 0, 100);
 	ck_assert_int_eq(count_files(".stopped"), 0);
 	broker_stop(&broker);

@@ -224,7 +224,7 @@ reports_only_the_odd_partitions() {
 # The supervisor would replace the worker after ten seconds, long before a timeout for each partition has passed.
 a_silent_worker_costs_one_timeout() {
 	local worker attempts=0
-	topics='t = 600' start_broker
+	topics='t = 600' LOGBROKER_TEST_WORKERS=2 start_broker
 	# shellcheck disable=SC2046 # a word for each partition
 	save job t $(printf '0 %.0s' {1..600})
 	worker=$(logbroker status -o json | grep -oP '"workers":.*?"pid":\K\d+')

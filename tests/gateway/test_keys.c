@@ -279,7 +279,7 @@ END_TEST
 
 /* ---- retries while one partition is bad ---- */
 
-static const struct broker_config two_groups = { .gateway = "", .topics = "t = 4\n", .in_memory = true };
+static const struct broker_config two_groups = { .gateway = "", .topics = "t = 4\n", .workers = 2, .in_memory = true };
 
 /* Sends one record of `bytes` for each partition. */
 static void

@@ -255,7 +255,7 @@ static void
 start_crowd(void)
 {
 	static char listen[3 * BROKER_PATH_BYTES];
-	const struct broker_config config = { .gateway = listen, .topics = "t = 2\n", .in_memory = true };
+	const struct broker_config config = { .gateway = listen, .topics = "t = 2\n", .workers = 2, .in_memory = true };
 
 	broker_prepare(&broker, &config);
 	snprintf(address, sizeof(address), "%s/web", broker.directory);

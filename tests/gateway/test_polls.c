@@ -198,7 +198,7 @@ START_TEST(a_follower_goes_on_beside_a_stopped_worker)
 	pid_t worker;
 
 	clockhold_stop();
-	start_filled(&three);
+	start_filled(&(struct broker_config){ .gateway = "", .topics = "t = 3\n", .workers = 2, .in_memory = true });
 	append_text(1, "b0");
 	producer = session_connect();
 	ck_assert_int_eq(wire_produce_one(producer, "t", healthy, WIRE_WRITTEN, "old", 3, NULL), WIRE_OK);

@@ -956,6 +956,7 @@ broker_freeze(pid_t pid)
 {
 	int64_t until = wire_now_ms() + FREEZE_MS;
 
+	ck_assert_msg(pid > 0, "no process to freeze; a test that needs two workers must set .workers = 2");
 	kill(pid, SIGSTOP);
 	/* Several looks: under strace a thread also stands still for a moment at each system call. */
 	for (int seen = 0; seen < 4; seen++) {
