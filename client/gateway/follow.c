@@ -25,7 +25,7 @@ on_followed(void *context, const struct lb_fetched *fetched, const struct lb_err
 	if (fetched == NULL || fetched->high_watermark > link->end.offset)
 		link->knows_end = false;
 	if (fetched != NULL)
-		link->progress_ns = clock_now_ns();
+		link->progress_ns = link->carrier->progress_ns = clock_now_ns();
 	if (fetched != NULL && !TAILQ_EMPTY(&link->followers) && uplink_enlarge(link, fetched->payload_bytes)) {
 		uplink_wake(link, 0, fetch_for_followers);
 		return;
@@ -80,6 +80,7 @@ fetch_for_followers(int fd, short events, void *context)
 	TAILQ_FOREACH(cursor, &link->followers, entry)
 		fetch.offset = MIN(fetch.offset, cursor->place->offset);
 	link->offset = fetch.offset;
+	link->carrier = carrier;
 	link->asking = true;
 	if (uplink_connect(carrier, NULL) == NULL || was_lost ||
 	    lb_connection_submit_fetch(carrier->connection, &fetch, on_followed, link, NULL) != LB_OK)

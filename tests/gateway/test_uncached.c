@@ -1,5 +1,6 @@
 /* Readers that wait for the disk do not delay the others of their worker. coldread.so holds each read of an evicted log. */
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -217,7 +218,11 @@ main(void)
 {
 	Suite *suite = suite_create("gateway_uncached");
 	TCase *tests = unit_add_case(suite, "uncached", 120);
+	const char *directory = getenv("TMPDIR");
 
+	/* The part asan works in memory, where no file can be evicted. */
+	if (directory != NULL && strcmp(directory, "/dev/shm") == 0)
+		unsetenv("TMPDIR");
 	tcase_add_test(tests, a_read_of_the_topic_checks_several_partitions_at_once);
 	tcase_add_loop_test(tests, a_read_of_the_topic_delays_no_reader_of_new_records, 0,
 	    sizeof(live_targets) / sizeof(live_targets[0]));
