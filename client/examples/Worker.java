@@ -18,6 +18,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
+import java.security.cert.CertificateException;
 import java.util.Base64;
 import java.util.HexFormat;
 import java.util.concurrent.ExecutionException;
@@ -319,7 +320,8 @@ public class Worker {
         } catch (ConnectException error) {
             throw new NotStored("cannot connect to " + topic.url, true);
         } catch (SSLHandshakeException error) {
-            throw new NotStored("no TLS connection to " + topic.url + ": " + error.getMessage(), false);
+            boolean isUntrusted = error.getCause() instanceof CertificateException;
+            throw new NotStored("no TLS connection to " + topic.url + ": " + error.getMessage(), !isUntrusted);
         } catch (IOException error) {
             throw new OutcomeUnknown(error.toString());
         } catch (InterruptedException error) {

@@ -305,7 +305,7 @@ class Kafka:
         advice = (
             "If the group must still handle the messages there, let it run. "
             "If it began after them, as with auto.offset.reset=latest, it may never commit there. "
-            "Then stop it, and start its ported consumer; after a copy, use the position that --last printed"
+            "Then stop it, and start its ported consumer; after a copy, run this without --group to print the position"
         )
         if max(commits) < 0 and self.starts != self.ends:
             raise Stop(f"the group {group} has no offsets in Kafka's topic {self.topic}; check its name. {advice}")

@@ -230,9 +230,9 @@ class Loader:
 
 
 def make_name(database: str, table: str) -> str:
-    """The broker shows the lag under a name of up to 32 characters. A checksum keeps two long names apart."""
+    """The broker shows the lag under a name of up to 32 ASCII characters. A checksum keeps other names apart."""
     name = f"{database}.{table}"
-    if len(name) <= 32:
+    if len(name) <= 32 and name.isascii():
         return name
     return f"{name[:23]}-{zlib.crc32(name.encode()):08x}"
 

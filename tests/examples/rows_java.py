@@ -185,7 +185,7 @@ def an_untrusted_certificate_stores_nothing(case: Case) -> None:
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain("cert.pem", "key.pem")
     with serve_statuses([], tls=tls) as url:
-        expect_failure("NotStored: .*certification path", "append", url.replace("http", "https"))
+        expect_failure("^Worker: NotStored: .*certification path", "append", url.replace("http", "https"))
 
 
 def a_login_is_sent_as_basic_authentication(case: Case) -> None:

@@ -315,7 +315,7 @@ a_partition_without_a_commit_is_named_after_the_others_have_finished() {
 	client consume billing 1 >/dev/null
 	stops_with "offset 1 of Kafka's partition 0; let it run" "${command[@]}"
 	client consume billing 1 >/dev/null
-	stops_with 'no commit in these partitions: 2\. .*position that --last printed' "${command[@]}"
+	stops_with 'no commit in these partitions: 2\. .*without --group to print' "${command[@]}"
 }
 
 # Request 10 is FindCoordinator, and 1 is Fetch. Error 30 denies a group, and 29 a topic.

@@ -37,7 +37,7 @@ each_loader_has_its_own_name() {
 	local long=orders_of_all_our_customers_in_the_year_ database_name
 	database_name=$(sql 'SELECT current_database()')
 	produce 1 10
-	for name in orders "$long"{1,2}; do
+	for name in orders "$long"{1,2} b{ä,ö}; do
 		table=$name load_all
 	done
 	table=other start_loader --until now --name chosen
@@ -45,7 +45,7 @@ each_loader_has_its_own_name() {
 	logbroker clients --summary | awk 'NR > 1 && $NF != "(unnamed)" { print $NF }' >names.err
 	grep -qx "$database_name.orders" names.err
 	grep -qx chosen names.err
-	[ "$(wc -l <names.err)" -eq 4 ]
+	[ "$(wc -l <names.err)" -eq 6 ]
 }
 
 a_stop_and_a_start_load_each_record_once() {
