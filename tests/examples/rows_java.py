@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from socketserver import TCPServer
 
 from case import Case, Failure, require, run, wait_for
 from manual import File, Session
@@ -169,14 +170,25 @@ def an_append_is_retried_only_if_nothing_is_stored(case: Case) -> None:
         expect_failure("outcome unknown: 503", "append", url)
 
 
-def an_append_waits_for_the_gateway(case: Case) -> None:
+def expect_retry(url: str) -> None:
     """The drill reports each pause."""
-    case.relay.close()
-    with subprocess.Popen(["java", *OPTIONS, "Worker", "append", URL], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as worker:
+    with subprocess.Popen(["java", *OPTIONS, "Worker", "append", url], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as worker:
         first = worker.stderr.readline()
         worker.kill()
     if first != b"pause\n":
-        raise Failure(f"it must retry a refused connection: {first!r}")
+        raise Failure(f"it must retry the connection to {url}: {first!r}")
+
+
+def an_append_waits_for_the_gateway(case: Case) -> None:
+    case.relay.close()
+    expect_retry(URL)
+
+
+def a_cut_handshake_is_retried(case: Case) -> None:
+    with TCPServer(("127.0.0.1", 0), lambda connection, *_: connection.recv(65536)) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        expect_retry(f"https://127.0.0.1:{proxy.server_address[1]}/topics/events")
+        proxy.shutdown()
 
 
 def an_untrusted_certificate_stores_nothing(case: Case) -> None:
@@ -338,7 +350,7 @@ ROWS = [
                only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication),
     make_drill("retries", {"RETRY_SECONDS = 5": "RETRY_SECONDS = 100", "Thread.sleep(200)": "Thread.sleep(200); " + SAY_PAUSE},
                an_append_is_retried_only_if_nothing_is_stored, an_untrusted_certificate_stores_nothing,
-               an_append_waits_for_the_gateway),
+               a_cut_handshake_is_retried, an_append_waits_for_the_gateway),
     make_drill("arguments", {}, a_key_in_the_url_chooses_the_partition, wrong_arguments_get_a_plain_message),
     make_row("name", Drill((the_position_file_names_the_reader,)), expect(drill=SURVIVES),
              FOLLOW.replace("position", "'./billing & mail.of-all-our-customers'"), {}),
