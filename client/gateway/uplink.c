@@ -21,7 +21,7 @@ enum {
 	DISTANT_PATIENCE_MS = 2500,	/* A request gets 503 after 3 s, so this leaves time to try another worker. */
 	GROUP_LINKS = 32, READ_LINKS = 80,	/* of one use and group; the second is for UPLINK_READ */
 	RESERVED_LINKS = 8,		/* the last ones take only small requests */
-	FULL_ANSWER_LINKS = 16,		/* later links get medium answers, so that those of one worker fit into the default budget */
+	FULL_ANSWER_LINKS = 16,		/* later links get medium answers, so one worker's links fit into the default budget */
 	MEDIUM_FETCH_BYTES = 256 * 1024,
 	SHARED_BODY_BYTES = 16 * 1024,	/* larger appends gain nothing on the shared link */
 	SHARED_APPENDS = 1024,		/* well below the number of owed answers at which a worker stops reading */
