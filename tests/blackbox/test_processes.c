@@ -1905,6 +1905,13 @@ wrap(int argc, char **argv)
 	return 127;
 }
 
+/* A missing worker has the ID 0, with which kill() would stop the test itself. A failed assertion exits with 1. */
+START_TEST(the_kit_refuses_to_freeze_a_missing_worker)
+{
+	broker_freeze(0);
+}
+END_TEST
+
 static Suite *
 suite(void)
 {
@@ -1955,6 +1962,7 @@ suite(void)
 	tcase_add_test(tc, pages_fixed_names_are_there_and_start_at_0);
 	tcase_add_test(tc, pages_count_what_happens);
 	tcase_add_test(tc, pages_over_the_control_socket);
+	tcase_add_exit_test(tc, the_kit_refuses_to_freeze_a_missing_worker, 1);
 	return s;
 }
 

@@ -904,7 +904,9 @@ START_TEST(bug_J3_exit_8_gap_is_reported_and_nothing_is_skipped)
 	expect_run(8, "consume --from 1 t/0", "");
 	expect_out("");
 	expect_said("t/0 at offset 1: 3 records are gone, the log starts at 4");
-	expect_said("read with --on-gap earliest");
+	expect_said("read with --on-gap earliest\n");
+	expect_run(8, "follow --from 1 --linger 1s t/0", "");
+	expect_said("retention must keep records for longer than --linger");
 	expect_run(8, "consume --from 11 t/0", "");
 	expect_said("t/0 at offset 11: ");
 	expect_said("OFFSET_OUT_OF_RANGE");
