@@ -141,6 +141,13 @@ the_broker_runs_as_process_1_of_a_read_only_image() {
 	start_broker as_process_1 && grep 'ready: .* pid=1$' "$work/log"
 }
 
+# The command is the tutorial's.
+a_container_for_tests_has_the_given_topics() {
+	local mounts=() command=(logsupervisor --dev --gateway 0.0.0.0:9094 orders=4 clicks)
+	start_broker inside && curl -fsS -d five $address:9094/topics/orders/3 &&
+	    expect five curl -fsS -H 'Host: localhost:9194' "$address:9094/topics/orders/3?offset=-1"
+}
+
 the_gateway_uses_the_parser_of_its_base() {
 	inside ldd /usr/sbin/loggateway | grep "$parser.* => /"
 }
@@ -185,6 +192,9 @@ check_image() {
 	check a_second_container_makes_a_backup
 	check sigterm_stops_the_broker_with_exit_0
 	check the_backup_restores_into_a_new_volume
+	check sigterm_stops_the_broker_with_exit_0
+
+	check a_container_for_tests_has_the_given_topics
 	check sigterm_stops_the_broker_with_exit_0
 }
 
