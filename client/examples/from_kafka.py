@@ -305,7 +305,7 @@ class Kafka:
         advice = (
             "If the group must still handle the messages there, let it run. "
             "If it began after them, as with auto.offset.reset=latest, it may never commit there. "
-            "Then stop it, and start its ported consumer; after a copy, run this without --group to print the position"
+            "Only in that case, stop it and start its ported consumer; after a copy, run this without --group to print the position"
         )
         if max(commits) < 0 and self.starts != self.ends:
             raise Stop(f"the group {group} has no offsets in Kafka's topic {self.topic}; check its name. {advice}")
@@ -439,7 +439,7 @@ class Copy:
         report(f"{state.copied} records are copied, and {state.left_out} left out; {state.with_headers} had headers")
         if state.with_headers > 0:
             report(
-                "a record has its headers only if to_record() puts them into it. "
+                "a record has its headers only if to_record() puts them into it. If it has from the start, all is well. "
                 f"If you add that now, the copy must begin again, or the topic gets records of two forms. {START_AGAIN}"
             )
 
