@@ -1,8 +1,10 @@
-/* What clients and the log learn while one of two workers stands still. */
+/* What clients and the log learn while a worker stands still. */
 #include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "tests/kit/descriptors.h"
+#include "tests/kit/rest.h"
 #include "tests/kit/web.h"
 
 #define SILENT "does not answer for partition 1 (worker 1)"
@@ -68,6 +70,57 @@ START_TEST(new_clients_avoid_a_worker_that_takes_no_connection)
 }
 END_TEST
 
+/* The frozen worker answers its waiting requests. It is frozen again before the gateway can send the next ones. */
+static void
+answer_once(pid_t worker, pid_t gateway)
+{
+	rest_await_programs();
+	broker_freeze(gateway);
+	kill(worker, SIGCONT);
+	rest_await_programs();
+	broker_freeze(worker);
+	kill(gateway, SIGCONT);
+	rest_await_programs();
+}
+
+/* The gateway checks a new link after PATIENCE_MS. By then the worker has answered one poll, and has not read another. */
+START_TEST(a_new_link_stays_open_after_an_answered_poll)
+{
+	enum { PATIENCE_MS = 200, TRIPS_MAX = 10 };
+	struct web first, second, waker;
+	struct descriptors before, after;
+	pid_t worker, gateway;
+
+	clockhold_stop();
+	broker_start(&broker, &(struct broker_config){ .broker = "max_connections = 16\n", .gateway = "", .topics = "t = 6\n",
+	    .workers = 1, .in_memory = true });
+	worker = broker_worker_of(&broker, "t", 0);
+	gateway = broker_gateway(&broker);
+	waker = web_open();
+	/* Followers may have four connections, so the gateway polls for the fifth partition and the sixth. */
+	first = web_require_stream("GET /topics/t/records?partitions=0,1,2,3,4&live=sse", NULL);
+	rest_await_programs();
+	broker_freeze(worker);
+	second = web_open();
+	ck_assert_int_eq(web_send(&second, "GET /topics/t/5?live=sse", NULL, NULL, 0), 0);
+	for (int trips = 0; wire_silent(second.fd, 1); trips++) {
+		ck_assert_int_lt(trips, TRIPS_MAX);
+		answer_once(worker, gateway);
+	}
+	before = descriptors_take(gateway);
+	clockhold_advance(PATIENCE_MS + 10);
+	ck_assert_int_eq(web_ask(&waker, "GET /unknown", NULL, NULL), 404);
+	after = descriptors_take(gateway);
+	ck_assert_str_eq(after.list, before.list);
+	kill(worker, SIGCONT);
+	web_close(&first);
+	web_close(&second);
+	web_close(&waker);
+	clockhold_resume();
+	session_end();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -76,5 +129,6 @@ main(void)
 
 	tcase_add_test(stalls, new_clients_avoid_a_worker_that_takes_no_connection);
 	tcase_add_loop_test(stalls, errors_name_the_worker_and_the_partition, 0, 2);
+	tcase_add_test(stalls, a_new_link_stays_open_after_an_answered_poll);
 	return broker_main(suite);
 }
