@@ -93,9 +93,10 @@ a_group_gets_its_worker_on_one_processor() {
 	stop_broker
 }
 
+# a_reload_warns_if_a_restart_would_lack_descriptors [BROKER_KEYS]
 a_reload_warns_if_a_restart_would_lack_descriptors() {
 	ulimit -n 1024
-	start_broker
+	broker_keys=${1:-} start_broker
 	echo 'fits = 600' >>broker.ini
 	logbroker reload >reload.err 2>&1
 	has_status 1 grep 'would fail' reload.err
@@ -187,6 +188,7 @@ check a_connection_to_one_topic_moves_at_most_once
 check a_low_descriptor_limit_spreads_the_topics
 check a_group_gets_its_worker_on_one_processor
 check a_reload_warns_if_a_restart_would_lack_descriptors
+check a_reload_warns_if_a_restart_would_lack_descriptors 'max_connections = 4'
 check one_worker_runs_eight_cold_reads_at_once
 check one_worker_runs_twelve_periodic_flushes_at_once
 check threads_leave_room_in_a_limit_of_32_processes

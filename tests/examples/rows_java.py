@@ -170,6 +170,12 @@ def an_append_is_retried_only_if_nothing_is_stored(case: Case) -> None:
         expect_failure("outcome unknown: 503", "append", url)
 
 
+def the_retries_of_an_append_end(case: Case) -> None:
+    """The drill retries for a second, which allows six attempts at most."""
+    with serve_statuses([503] * 10 + [413]) as url:
+        expect_failure("NotStored: 503", "append", f"{url}?stored=no")
+
+
 def expect_retry(url: str) -> None:
     """The drill reports each pause."""
     with subprocess.Popen(["java", *OPTIONS, "Worker", "append", url], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as worker:
@@ -346,8 +352,8 @@ ROWS = [
              f"seq $RECORDS | {JAVA} Worker append {URL}",
              {"append(Topic.parse(": 'readPage(Topic.parse(args[1]), "limit=0"); append(Topic.parse('}),
     make_row("bodies", BrokenBodies(), expect(drill=SURVIVES), FOLLOW, {}, timeout=5),
-    make_drill("statuses", {"sleep(1000)": "sleep(1)"},
-               only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication),
+    make_drill("statuses", {"sleep(1000)": "sleep(1)", "RETRY_SECONDS = 5": "RETRY_SECONDS = 1"},
+               only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication, the_retries_of_an_append_end),
     make_drill("retries", {"RETRY_SECONDS = 5": "RETRY_SECONDS = 100", "Thread.sleep(200)": "Thread.sleep(200); " + SAY_PAUSE},
                an_append_is_retried_only_if_nothing_is_stored, an_untrusted_certificate_stores_nothing,
                a_cut_handshake_is_retried, an_append_waits_for_the_gateway),

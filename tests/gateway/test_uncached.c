@@ -103,15 +103,22 @@ expect_cached(const char *target, const char *text)
 	web_expect(&web, 200, text);
 }
 
-/* Releases the disk, checks that each reader gets `text`, and ends the test. */
+/* Releases the disk, and checks that each reader gets `text`. */
 static void
-finish_readers(const char *text)
+release_readers(const char *text)
 {
 	ck_assert_int_eq(unlink(hold_path), 0);
 	for (int i = 0; i < reader_count; i++) {
 		web_expect(&readers[i], 200, text);
 		web_close(&readers[i]);
 	}
+	reader_count = 0;
+}
+
+static void
+finish_readers(const char *text)
+{
+	release_readers(text);
 	end_test();
 }
 
@@ -172,21 +179,40 @@ START_TEST(readers_of_63_partitions_leave_connections_for_others)
 }
 END_TEST
 
-/* The positions have the fingerprint of a large record, so the gateway fetches that record first. */
+/* Lets a second pass, and wakes the gateway, which closes its idle links. */
+static bool
+has_closed_links(void *unused)
+{
+	(void)unused;
+	clockhold_advance(1000);
+	expect_request("GET /unknown", 404);
+	return (int)broker_metric(&broker, "logbroker_connections", NULL) == 0;
+}
+
+/*
+ * The positions have the fingerprint of a large record, so the gateway fetches that record first. Only one extra link is allowed,
+ * so the second round also checks that a closed link no longer counts.
+ */
 START_TEST(a_large_record_delays_none_of_another_partition)
 {
 	const char *record = make_record('x', LARGE_BYTES);
 	uint32_t crc = wire_crc32c(record, LARGE_BYTES);
 
-	start_broker(NULL, "");
-	if (!hold_partitions(0, 0, record))
-		return;
-	add_reader(format_text("records?partitions=0&offset=0:1:%d:%08x", LARGE_BYTES, crc));
-	await_held_reads(1);
-	append_text(1, record);
-	append_text(1, "new");
-	expect_cached(format_text("records?partitions=1&offset=1:1:%d:%08x", LARGE_BYTES, crc), "new\n");
-	finish_readers(NULL);
+	start_broker("max_connections = 15\n", "");
+	for (int round = 0; round < 2; round++) {
+		int cold = 2 * round, cached = cold + 1;
+
+		ck_assert(broker_wait(has_closed_links, NULL, BROKER_STOP_MS));
+		if (!hold_partitions(cold, cold, record))
+			return;
+		add_reader(format_text("records?partitions=%d&offset=%d:1:%d:%08x", cold, cold, LARGE_BYTES, crc));
+		await_held_reads(round + 1);
+		append_text(cached, record);
+		append_text(cached, "new");
+		expect_cached(format_text("records?partitions=%d&offset=%d:1:%d:%08x", cached, cached, LARGE_BYTES, crc), "new\n");
+		release_readers(NULL);
+	}
+	end_test();
 }
 END_TEST
 
