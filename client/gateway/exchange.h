@@ -143,6 +143,9 @@ bool exchange_resume(struct exchange *exchange);
 /* Makes another attempt soon, or answers with 503 and `why` if there is no time left. */
 void exchange_retry(struct exchange *exchange, const char *why);
 
+/* The same for a call without an answer. There is time left while its worker answers other calls. */
+void exchange_retry_silence(struct exchange *exchange);
+
 /* Answers or retries, as the error requires. The request must not have stored anything. */
 void exchange_take_error(struct exchange *exchange, const struct lb_error *error);
 

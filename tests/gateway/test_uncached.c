@@ -179,6 +179,38 @@ START_TEST(readers_of_63_partitions_leave_connections_for_others)
 }
 END_TEST
 
+/* The worker leaves the second reader's probes unread, so the gateway closes their new links. With _i, one link is not new. */
+START_TEST(a_read_of_the_topic_waits_while_its_worker_answers_others)
+{
+	enum { STEP_MS = 100, WAIT_MS = 5000 };
+
+	start_broker(NULL, "");
+	append_text(LAST, "new");
+	if (_i)
+		expect_cached("63?offset=0", "new\n");
+	if (!hold_partitions(0, LAST - 1, "old"))
+		return;
+	for (int i = 0; i < 2; i++) {
+		add_reader("records");
+		await_held_reads(1);
+	}
+	for (int ms = 0; ms < WAIT_MS; ms += STEP_MS) {
+		expect_cached("63?offset=0", "new\n");
+		clockhold_advance(STEP_MS);
+	}
+	ck_assert_int_eq(unlink(hold_path), 0);
+	for (int i = 0; i < reader_count; i++) {
+		while (wire_silent(readers[i].fd, 1)) {
+			clockhold_advance(STEP_MS);
+			expect_cached("63?offset=0", "new\n");
+		}
+		web_expect(&readers[i], 200, "old\n");
+		web_close(&readers[i]);
+	}
+	end_test();
+}
+END_TEST
+
 /* Lets a second pass, and wakes the gateway, which closes its idle links. */
 static bool
 has_closed_links(void *unused)
@@ -254,6 +286,7 @@ main(void)
 	    sizeof(live_targets) / sizeof(live_targets[0]));
 	tcase_add_loop_test(tests, readers_of_63_partitions_delay_no_read_of_a_cached_record, 0, 2);
 	tcase_add_test(tests, readers_of_63_partitions_leave_connections_for_others);
+	tcase_add_loop_test(tests, a_read_of_the_topic_waits_while_its_worker_answers_others, 0, 2);
 	tcase_add_test(tests, a_large_record_delays_none_of_another_partition);
 	tcase_add_test(tests, a_reader_delays_no_follower_of_a_polled_partition);
 	return broker_main(suite);
