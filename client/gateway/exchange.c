@@ -284,7 +284,8 @@ exchange_retry_silence(struct exchange *exchange)
 {
 	int64_t until_ns = find_extension_ns(exchange);
 
-	exchange->deadline_ns = MAX(exchange->deadline_ns, until_ns);
+	if (exchange->read.count > 0 && clock_now_ns() < exchange->read.began_ns + SITE_MS(uplink_find_timeout_ms()))
+		exchange->deadline_ns = MAX(exchange->deadline_ns, until_ns);
 	exchange_retry(exchange, exchange_name_silence(exchange));
 }
 

@@ -143,7 +143,7 @@ bool exchange_resume(struct exchange *exchange);
 /* Makes another attempt soon, or answers with 503 and `why` if there is no time left. */
 void exchange_retry(struct exchange *exchange, const char *why);
 
-/* The same for a call without an answer. There is time left while its worker answers other calls. */
+/* The same for a call without an answer. A read gets more time while its worker answers others, up to the links' timeout. */
 void exchange_retry_silence(struct exchange *exchange);
 
 /* Answers or retries, as the error requires. The request must not have stored anything. */

@@ -182,7 +182,7 @@ END_TEST
 /* The worker leaves the second reader's probes unread, so the gateway closes their new links. With _i, one link is not new. */
 START_TEST(a_read_of_the_topic_waits_while_its_worker_answers_others)
 {
-	enum { STEP_MS = 100, WAIT_MS = 5000 };
+	enum { STEP_MS = 100, STEPS = 50, LEAP_MS = 2450 };	/* After the leap, the first 3 seconds leave no time for a retry. */
 
 	start_broker(NULL, "");
 	append_text(LAST, "new");
@@ -194,13 +194,13 @@ START_TEST(a_read_of_the_topic_waits_while_its_worker_answers_others)
 		add_reader("records");
 		await_held_reads(1);
 	}
-	for (int ms = 0; ms < WAIT_MS; ms += STEP_MS) {
+	for (int step = 0; step < STEPS; step++) {
 		expect_cached("63?offset=0", "new\n");
-		clockhold_advance(STEP_MS);
+		clockhold_advance(step == 1 ? LEAP_MS : STEP_MS);
 	}
 	ck_assert_int_eq(unlink(hold_path), 0);
 	for (int i = 0; i < reader_count; i++) {
-		while (wire_silent(readers[i].fd, 1)) {
+		while (wire_silent(readers[i].fd, STEP_MS)) {
 			clockhold_advance(STEP_MS);
 			expect_cached("63?offset=0", "new\n");
 		}
@@ -208,6 +208,25 @@ START_TEST(a_read_of_the_topic_waits_while_its_worker_answers_others)
 		web_close(&readers[i]);
 	}
 	end_test();
+}
+END_TEST
+
+START_TEST(a_read_that_hangs_ends_although_its_worker_answers_others)
+{
+	start_broker(NULL, "");
+	append_text(LAST, "new");
+	if (!hold_partitions(0, 0, "old"))
+		return;
+	add_reader(_i ? "records" : "0?offset=0");
+	await_held_reads(1);
+	for (int seconds = 0; wire_silent(readers[0].fd, 1); seconds++) {
+		ck_assert_int_lt(seconds, 300);
+		expect_cached("63?offset=0", "new\n");
+		clockhold_advance(1000);
+	}
+	web_expect(&readers[0], 503, "does not answer");
+	web_close(&readers[--reader_count]);
+	finish_readers(NULL);
 }
 END_TEST
 
@@ -287,6 +306,7 @@ main(void)
 	tcase_add_loop_test(tests, readers_of_63_partitions_delay_no_read_of_a_cached_record, 0, 2);
 	tcase_add_test(tests, readers_of_63_partitions_leave_connections_for_others);
 	tcase_add_loop_test(tests, a_read_of_the_topic_waits_while_its_worker_answers_others, 0, 2);
+	tcase_add_loop_test(tests, a_read_that_hangs_ends_although_its_worker_answers_others, 0, 2);
 	tcase_add_test(tests, a_large_record_delays_none_of_another_partition);
 	tcase_add_test(tests, a_reader_delays_no_follower_of_a_polled_partition);
 	return broker_main(suite);
