@@ -219,7 +219,9 @@ START_TEST(a_partition_that_has_lost_records_stays_closed)
 	serve_expect_stored(fd, "b", 1);
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), 2);
 	serve_rewind_ends(true);
-	rd_kafka_mock_push_request_errors(cluster, KAFKA_FETCH, 1, RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE);
+	/* A real Kafka refuses every attempt. The mock still has the records, and librdkafka may repeat a fetch. */
+	for (int i = 0; i < 10; i++)
+		rd_kafka_mock_push_request_errors(cluster, KAFKA_FETCH, 1, RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE);
 	expect_at(fd, 1, WIRE_STORAGE_FAILURE, "");
 	AWAIT(serve_has_logged("t/0 is closed: Kafka has lost records, its end went back from 2 to 0"));
 	serve_rewind_ends(false);
