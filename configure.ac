@@ -92,6 +92,17 @@ AS_IF([test "x$with_kafka" != xno],
 AC_SUBST([with_kafka])
 AM_CONDITIONAL([HAVE_KAFKA], [test "x$with_kafka" = xyes])
 
+AC_ARG_WITH([zstd],
+  [AS_HELP_STRING([--with-zstd], [build the continuous backup @<:@if libzstd is found@:>@])], [], [with_zstd=auto])
+zstd_needs='libzstd 1.4 or later (Debian: libzstd-dev; Fedora, RHEL: libzstd-devel)'
+AS_IF([test "x$with_zstd" != xno],
+  [PKG_CHECK_MODULES([ZSTD], [libzstd >= 1.4.0], [with_zstd=yes],
+    [AS_IF([test "x$with_zstd" != xauto], [AC_MSG_ERROR([the continuous backup needs $zstd_needs])])
+     AC_MSG_NOTICE([the continuous backup is left out: it needs $zstd_needs])
+     with_zstd=no])])
+AC_SUBST([with_zstd])
+AM_CONDITIONAL([HAVE_ZSTD], [test "x$with_zstd" = xyes])
+
 AC_ARG_WITH([gateway],
   [AS_HELP_STRING([--with-gateway], [build loggateway @<:@if zlib and an HTTP parser are found@:>@])], [], [with_gateway=auto])
 AC_ARG_WITH([http-parser],
