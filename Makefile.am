@@ -72,6 +72,7 @@ include tests/Makefile.inc
 include client/examples/Makefile.inc
 include tests/kit/Makefile.inc
 include tests/blackbox/Makefile.inc
+include tests/continuous/Makefile.inc
 include tests/gateway/Makefile.inc
 include tests/memory/Makefile.inc
 include tests/faults/Makefile.inc
