@@ -56,7 +56,7 @@ dist-binary: logsupervisor$(EXEEXT) logworker$(EXEEXT) loggateway$(EXEEXT) logbr
 	  $(install_libraries) >/dev/null
 	$(AM_V_at)$(MAKE) $(binary_places) install-data-hook >/dev/null
 	$(AM_V_at)rm -f $(binary_tree)/share/man/man8/logbroker-kafka.8
-	$(AM_V_at)$(binary_step) pack $(HTTP_PARSER_LIBS) $(LIBS)
+	$(AM_V_at)$(binary_step) pack $(HTTP_PARSER_LIBS) $(ZSTD_LIBS) $(LIBS)
 else
 dist-binary:
 	@echo 'dist-binary: this build has no loggateway; run configure --with-gateway, which names what is missing' >&2; exit 1

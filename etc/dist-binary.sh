@@ -73,6 +73,10 @@ pack_tree() {
 	*) copy_license http-parser libhttp-parser-dev ;;
 	esac
 	case $* in
+	*zstd*) copy_license zstd libzstd-dev ;;
+	*) echo "dist-binary: this build has no continuous backup; configure --with-zstd names what is missing" >&2 ;;
+	esac
+	case $* in
 	*-latomic*) copy_license libatomic libatomic1 ;;
 	esac
 	cp "$srcdir/NEWS" "$srcdir/UPGRADING" "$srcdir/COPYING" "$tree"

@@ -56,7 +56,8 @@ AM_TESTS_ENVIRONMENT = LOGBROKER_TEST_SAMPLE="$${LOGBROKER_TEST_SAMPLE:-8}"; exp
 # lock, make would start the second after all other tests.
 AM_TESTS_ENVIRONMENT += case $@ in */install.log | */library.log) exec 8<libtool && flock 8 ;; esac;
 TEST_EXTENSIONS = .sh
-SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' HEADER_FLAGS='$(CPPFLAGS) $(EVENT_CFLAGS) $(INIH_CFLAGS) $(RDKAFKA_CFLAGS)' \
+SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' \
+	HEADER_FLAGS='$(CPPFLAGS) $(EVENT_CFLAGS) $(INIH_CFLAGS) $(RDKAFKA_CFLAGS) $(ZSTD_CFLAGS)' \
 	MAKE='$(MAKE)' WITH_KAFKA='$(with_kafka)' WITH_GATEWAY='$(with_gateway)' WITH_ZSTD='$(with_zstd)' \
 	NM='$(NM)' READELF='$(READELF)' PKG_CONFIG='$(PKG_CONFIG)' LIBDIR='$(libdir)' \
 	EXAMPLESDIR='$(examplesdir)' MANDIR='$(mandir)' VERSION='$(VERSION)' \

@@ -119,7 +119,7 @@ root_chooses_the_parser_after_an_update() {
 configure_gets() {
 	make_tree
 	printf '#!/bin/sh\necho "error: $*"\nexit 1\n' >configure
-	fails_with "error: -q --with-check --with-gateway $1" "${@:2}"
+	fails_with "error: -q --with-check --with-gateway --with-zstd $1" "${@:2}"
 }
 
 other_systems_skip_the_parts_of_debian_12() {

@@ -16,7 +16,7 @@ fuzz_flags='-g1 -O1 -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-re
 # Check's time limits only end a test that hangs. Up to seven programs share each processor.
 export CK_TIMEOUT_MULTIPLIER=${CK_TIMEOUT_MULTIPLIER:-5}
 # Each new compiler adds warnings, and some systems have an old librdkafka. Neither may stop a newcomer's run.
-demands=(--with-check --with-gateway)
+demands=(--with-check --with-gateway --with-zstd)
 [[ -z ${CI:-} && $part == everyday ]] || demands+=(--enable-werror)
 [ -z "${CI:-}" ] || demands+=(--with-kafka)
 
@@ -154,7 +154,8 @@ part_fuzz() {
 # The programs use the cross compiler's C library. This build also limits the size of a stack frame.
 build_i386() {
 	local usr=$PWD/build/i386/libraries/usr libc=/usr/i686-linux-gnu/lib
-	[ -e build/i386/libraries/unpacked ] || run libraries tests/unit/cross_libraries.sh build/i386/libraries i386 || return
+	[ build/i386/libraries/unpacked -nt tests/unit/cross_libraries.sh ] ||
+	    run libraries tests/unit/cross_libraries.sh build/i386/libraries i386 || return
 	configure i386 i686-linux-gnu-gcc '-O0 -Wstack-usage=81920' --host=i686-linux-gnu --without-kafka --without-check \
 	    --disable-shared CPPFLAGS="-I$usr/include" PKG_CONFIG=pkg-config PKG_CONFIG_LIBDIR="$usr/lib/i386-linux-gnu/pkgconfig" \
 	    LDFLAGS="-L$usr/lib/i386-linux-gnu -Wl,--dynamic-linker=$libc/ld-linux.so.2,-rpath,$libc" &&
@@ -174,7 +175,8 @@ run_i386() {
 build_arm64() {
 	local usr=$PWD/build/arm64/libraries/usr
 	local lib=$usr/lib/aarch64-linux-gnu
-	[ -e build/arm64/libraries/unpacked ] || run libraries tests/unit/cross_libraries.sh build/arm64/libraries arm64 \
+	[ build/arm64/libraries/unpacked -nt tests/unit/cross_libraries.sh ] ||
+	    run libraries tests/unit/cross_libraries.sh build/arm64/libraries arm64 \
 	    check libsubunit-dev librdkafka-dev librdkafka1 || return
 	configure arm64 aarch64-linux-gnu-gcc -O0 --host=aarch64-linux-gnu --disable-shared CPPFLAGS="-I$usr/include" \
 	    PKG_CONFIG=pkg-config PKG_CONFIG_LIBDIR="$lib/pkgconfig" \
