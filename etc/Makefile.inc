@@ -21,6 +21,15 @@ dist_pkgdata_DATA = etc/prometheus-alerts.yml etc/grafana-dashboard.json
 if INSTALL_UNIT
 systemdsystemunit_DATA = etc/logbroker.service
 endif
+EXTRA_DIST += etc/logbroker-backup.service.in
+CLEANFILES += etc/logbroker-backup.service
+etc/logbroker-backup.service: etc/logbroker-backup.service.in Makefile
+	$(AM_V_GEN)$(MKDIR_P) etc && $(SED) -e 's|[@]bindir[@]|$(bindir)|' -e 's|[@]sysconfdir[@]|$(sysconfdir)|' \
+	  $(srcdir)/etc/logbroker-backup.service.in >$@.tmp && mv $@.tmp $@
+# Also without libzstd: the unit then fails with the tool's explanation.
+if INSTALL_UNIT
+systemdsystemunit_DATA += etc/logbroker-backup.service
+endif
 # Without loggateway, a broker would refuse to start with the gateway's address.
 if !HAVE_GATEWAY
 if_no_gateway = s/^listen = 127.0.0.1:9094$$/listen = off/

@@ -68,6 +68,7 @@ LIST
 	(cd "$srcdir/client" && find python go node -name __pycache__ -prune -o -type f -printf "644 $DATADIR/logbroker/%p\n")
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker.service"
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker-journal.service"
+	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker-backup.service"
 	[ "$WITH_GATEWAY" = no ] || echo "755 $SBINDIR/loggateway"
 	if [ "$WITH_KAFKA" = yes ]; then
 		echo "755 $BINDIR/logbroker-kafka"
@@ -154,8 +155,8 @@ unit_is_hardened() {
 	systemd-analyze security --offline=true --threshold=15 --no-pager "$unit"
 }
 
-kafka_unit_is_valid_and_hardened() (
-	unit=$tree/logbroker-kafka-$1.service
+other_unit_is_valid_and_hardened() (
+	unit=$tree/logbroker-$1.service
 	sed "s|^ExecStart=|&$tree/dest|" "$tree/dest$UNITDIR/${unit##*/}" >"$unit" && unit_is_valid && unit_is_hardened
 )
 
@@ -262,11 +263,12 @@ else
 	if command -v systemd-analyze >/dev/null; then
 		expect unit_is_valid unit_is_valid
 		expect unit_is_hardened unit_is_hardened
+		expect backup_unit_is_valid_and_hardened other_unit_is_valid_and_hardened backup
 		for verb in mirror serve; do
 			if [ "$WITH_KAFKA" = no ]; then
 				skip "$without_kafka" "${verb}_unit_is_valid_and_hardened"
 			else
-				expect "${verb}_unit_is_valid_and_hardened" kafka_unit_is_valid_and_hardened $verb
+				expect "${verb}_unit_is_valid_and_hardened" other_unit_is_valid_and_hardened kafka-$verb
 			fi
 		done
 		# A sanitizer has calls of its own, and is no friend of strace.

@@ -136,7 +136,7 @@ man_finds_every_function() {
 }
 
 only_the_broker_is_enabled() {
-	[ "$(systemctl --root=/ is-enabled logbroker logbroker-journal | xargs)" = 'enabled disabled' ]
+	[ "$(systemctl --root=/ is-enabled logbroker logbroker-{backup,journal} | xargs)" = 'enabled disabled disabled' ]
 }
 
 # README's commands build this package only where librdkafka-dev is installed.
