@@ -1,4 +1,4 @@
-"""The operator's recipes for consumers in logbroker-operations(7). The consumers keep their printed paths, in an empty /var/lib."""
+"""The operator's recipes for consumers and backups. The consumers keep their printed paths, in an empty /var/lib."""
 
 import fcntl
 import json
@@ -18,7 +18,7 @@ from roles import Role, find_numbers, make_record
 from table import SURVIVES, Row, expect
 from verdict import Observed
 
-OPERATIONS = "logbroker-operations.7"
+OPERATIONS, BACKUPS = "logbroker-operations.7", "logbroker-backup.7"
 PROGRAMS = {"mailer.py": Display(OPERATIONS, "send_mail"), "audit.mjs": Display("logbroker-libraries.3", "console.log")}
 PROGRAM_EDITS = {"topics/events": "topics/orders", 'from "logbroker"': f'from "{TOP}/client/node/index.cjs"'}
 MAILER = 'env PYTHONPATH="$TOP/client/python" python3 -Bu mailer.py'
@@ -327,7 +327,7 @@ class FullDestination(Generations):
         self.saved = {path: self.saved[path] for path in found}
 
 
-BACKUP, RESTORE = Display(OPERATIONS, "cp -al"), Commands(OPERATIONS, "logbroker restore")
+BACKUP, RESTORE = Display(BACKUPS, "cp -al"), Commands(BACKUPS, "logbroker restore $from")
 BACKUP_EDITS = {"/backup": "/run/backup", "/var/lib/logbroker": "disk/data", "/etc/logbroker/": "",
                 " -o logbroker -g logbroker": ""}
 GENERATION_EDITS = BACKUP_EDITS | {"tail -n 1": 'grep -F "$GENERATION"'}
