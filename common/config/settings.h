@@ -64,6 +64,7 @@ struct settings {
 	int64_t drain_timeout_ms;
 	int32_t log_level;		/* enum log_level */
 	int32_t show_readers;		/* 1: the HTTP pages show the names of readers */
+	int64_t max_backup_age_ms;	/* 0 = off */
 	struct log_settings log;	/* [log], else the defaults: what topics get that say nothing else */
 	char content_type[GATEWAY_TEXT_BYTES];	/* of [log] */
 	struct settings_address *gateway_listen;

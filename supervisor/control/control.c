@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/number.h"
 #include "supervisor/control/answer.h"
 #include "supervisor/control/paths.h"
 #include "supervisor/control/trimming.h"
@@ -356,6 +357,56 @@ begin_trim(void *context, struct http_request *request, int64_t number)
 	trimming_begin(((struct control *)context)->trimming, request);
 }
 
+/* ---- reports of the continuous backup ---- */
+
+/* Sets *number to -1 if the parameter is absent. Returns false if it is invalid. http_number takes too few digits for a size. */
+static bool
+read_parameter(const struct http_request *request, const char *name, int64_t max, int64_t *number)
+{
+	char text[PAGE_NUMBER_BYTES];
+
+	*number = -1;
+	if (!http_text(request, name, text, sizeof(text)))
+		return true;
+	if (strlen(text) < sizeof(text) - 1)
+		*number = number_parse(text, max);
+	return *number >= 0;
+}
+
+/* Returns NULL, or what is wrong. */
+static const char *
+read_backup_report(const struct http_request *request, struct backup_report *report)
+{
+	if (!read_parameter(request, "age_ms", BACKUP_AGE_MAX_MS, &report->age_ms))
+		return "age_ms must be a whole number of milliseconds, up to 100 years";
+	if (!read_parameter(request, "copied_bytes", INT64_MAX, &report->copied_bytes))
+		return "copied_bytes must be a whole number";
+	if (!read_parameter(request, "total_bytes", INT64_MAX, &report->total_bytes))
+		return "total_bytes must be a whole number";
+	if (report->copied_bytes > report->total_bytes)
+		return "copied_bytes needs a total_bytes that is at least as large";
+	return NULL;
+}
+
+static void
+take_backup_report(void *context, struct http_request *request, int64_t number)
+{
+	const struct control *control = context;
+	struct backup_report report;
+	const char *problem = read_backup_report(request, &report);
+	struct page page = { 0 };
+
+	(void)number;
+	if (problem != NULL) {
+		answer_refusal(request, ANSWER_WRONG, problem);
+		return;
+	}
+	backup_take_report(&control->status->backup, &report, clock_now_ns());
+	page.to = evbuffer_new();
+	page_put_text(&page, http_wants_json(request) ? "{\"done\":true}\n" : "ok\n");
+	answer_page(request, ANSWER_DONE, &page);
+}
+
 /* ---- the whole ---- */
 
 struct control *
@@ -402,6 +453,7 @@ control_calls(void)
 		{ "/consumers", false, report_consumers },
 		{ "/flush", true, request_flush },
 		{ "/trim", true, begin_trim },
+		{ "/backup", true, take_backup_report },
 		{ NULL, false, NULL },
 	};
 

@@ -40,6 +40,8 @@ void control_free(struct control *control);
  *   POST /flush                                    asks each worker for a flush, and answers at once like /paths
  *
  *   POST /trim                                     see trimming.h
+ *
+ *   POST /backup                                   takes a report of the continuous backup; see status/backup.h
  */
 const struct http_call *control_calls(void);
 

@@ -13,6 +13,7 @@
 #include "common/config/settings.h"
 #include "common/service/gateway.h"
 #include "common/topics.h"
+#include "supervisor/status/backup.h"
 #include "supervisor/workers/replace.h"
 #include "supervisor/workers/restart.h"
 
@@ -71,6 +72,7 @@ struct pages_view {
 	int64_t supervisor_cpu_ns, gateway_cpu_ns;
 	struct pending pending;
 	bool config_invalid;
+	struct backup_view backup;
 	const struct settings *settings;	/* may be NULL */
 	const struct topics *topics;
 	const struct pages_worker *workers;	/* topics->group_count of them */

@@ -218,6 +218,23 @@ put_gateway(struct page *page, const struct gateway_report *gateway)
 }
 
 static void
+put_backup(struct page *page, const struct backup_view *backup)
+{
+	put_name(page, "backup");
+	page_put_text(page, backup->is_shown ? "{" : "null");
+	if (!backup->is_shown)
+		return;
+	put_seconds(page, "age_seconds", backup->age_ns, true);
+	put_truth(page, "age_known", backup->is_age_known);
+	put_seconds(page, "max_age_seconds", backup->max_age_ns, backup->max_age_ns > 0);
+	put_truth(page, "overdue", backup->is_overdue);
+	put_seconds(page, "report_age_seconds", backup->report_age_ns, backup->report_age_ns >= 0);
+	put_number_or_null(page, "copied_bytes", backup->copied_bytes, backup->is_copying);
+	put_number_or_null(page, "total_bytes", backup->total_bytes, backup->is_copying);
+	page_put(page, "}", 1);
+}
+
+static void
 put_consumers(struct page *page, const struct consumers *consumers)
 {
 	put_name(page, "consumers");
@@ -254,6 +271,7 @@ pages_status_json(const struct pages_view *view, struct evbuffer *to)
 	put_gateway(&page, &view->gateway);
 	put_number(&page, "max_connections", view->max_connections);
 	put_truth(&page, "config_invalid", view->config_invalid);
+	put_backup(&page, &view->backup);
 	put_consumers(&page, view->consumers);
 	put_pending(&page, &view->pending);
 	put_partitions(&page, view);

@@ -191,6 +191,24 @@ put_gateway(struct page *page, const struct gateway_report *gateway)
 }
 
 static void
+put_backup(struct page *page, const struct backup_view *backup)
+{
+	if (!backup->is_shown)
+		return;
+	put_head(page, "backup_age_seconds", "Age of the continuous backup; while it is unknown, time since the broker's start.");
+	page_print(page, "logbroker_backup_age_seconds %.3f\n", (double)backup->age_ns / CLOCK_NS_PER_S);
+	put_single(page, "backup_age_known", "1 once the continuous backup has reported a complete round.", backup->is_age_known);
+	if (backup->max_age_ns > 0) {
+		put_head(page, "backup_max_age_seconds", "The value of max_backup_age.");
+		page_print(page, "logbroker_backup_max_age_seconds %.3f\n", (double)backup->max_age_ns / CLOCK_NS_PER_S);
+	}
+	if (backup->is_copying) {
+		put_single(page, "backup_copied_bytes", "Bytes that the backup's first copy has sent.", backup->copied_bytes);
+		put_single(page, "backup_copy_size_bytes", "Size of the backup's whole first copy.", backup->total_bytes);
+	}
+}
+
+static void
 put_cpu(struct page *page, const struct pages_view *view)
 {
 	put_head(page, "supervisor_cpu_seconds_total", "Processor time of the supervisor.");
@@ -247,6 +265,7 @@ pages_metrics(const struct pages_view *view, struct evbuffer *to)
 	put_workers(&page, view);
 	put_service(&page, view);
 	put_gateway(&page, &view->gateway);
+	put_backup(&page, &view->backup);
 	put_cpu(&page, view);
 	put_totals(&page, view, counters_load);
 	put_totals(&page, view, counters_work);

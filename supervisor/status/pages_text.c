@@ -158,6 +158,30 @@ put_disk(struct tables *tables)
 		    (double)(tables->rates->now->at_ns - tables->rates->before->at_ns) / CLOCK_NS_PER_S);
 }
 
+/* The time of the last report shows whether the backup has stopped, or runs and fails. */
+static void
+put_backup(struct tables *tables)
+{
+	const struct backup_view *backup = &tables->view->backup;
+	char age[CELL_BYTES], copied[CELL_BYTES], total[CELL_BYTES];
+
+	if (!backup->is_shown)
+		return;
+	duration(age, backup->age_ns / CLOCK_NS_PER_S);
+	if (backup->report_age_ns < 0) {
+		page_print(&tables->page, "backup       no report since the broker started %s ago\n", age);
+		return;
+	}
+	if (backup->is_age_known)
+		page_print(&tables->page, "backup       %s old", age);
+	else
+		page_put_text(&tables->page, "backup       not complete yet");
+	if (backup->is_copying)
+		page_print(&tables->page, "; copied %s of %s", size(copied, (double)backup->copied_bytes),
+		    size(total, (double)backup->total_bytes));
+	page_print(&tables->page, "; last report %s ago\n", duration(age, backup->report_age_ns / CLOCK_NS_PER_S));
+}
+
 static const char *const shortage_texts[BOARD_SHORTAGE_COUNT] = {
 	[BOARD_SPACE] = "no space left in data_dir; free some, or delete old records with logbroker trim",
 	[BOARD_INODES] = "no inodes left in data_dir; see df -i",
@@ -275,6 +299,9 @@ put_notices(struct tables *tables)
 	if (followers > 0 && followers >= gateway_max_followers(view->max_connections))
 		page_print(&tables->page, "NOTICE       the gateway refuses new followers: they have nine tenths of "
 		    "max_connections = %lld\n", (long long)view->max_connections);
+	if (view->backup.is_overdue)
+		page_put_text(&tables->page, "NOTICE       no complete backup within max_backup_age; "
+		    "check that logbroker backup --continuous runs, and read its log\n");
 	if (view->config_invalid)
 		page_put_text(&tables->page, "NOTICE       broker.ini has an error, so the next start may fail or refuse clients; "
 		    "logbroker reload names it\n");
@@ -487,6 +514,7 @@ pages_status_text(const struct pages_view *view, const struct rates *rates, stru
 		put_traffic(&tables);
 	put_gateway(&tables);
 	put_disk(&tables);
+	put_backup(&tables);
 	put_notices(&tables);
 	put_health(&tables);
 	put_workers(&tables);

@@ -188,6 +188,7 @@ status_collect(struct status *status, struct pages_view *view)
 		.gateway = gateway_report(status->gateway, now_ns),
 		.pending = *status->pending,
 		.config_invalid = *status->config_invalid,
+		.backup = backup_make_view(&status->backup, status->settings->max_backup_age_ms, status->started_ns, now_ns),
 		.settings = status->settings,
 		.topics = status->topics,
 		.workers = status->workers,

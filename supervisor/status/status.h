@@ -37,6 +37,7 @@ struct status {
 	int64_t data_free_bytes, data_total_bytes;
 	int64_t data_asked_ns;
 	struct pages_cpu gateway_cpu;
+	struct backup backup;
 };
 
 /* The pages; their context is a struct status. */

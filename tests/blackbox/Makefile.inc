@@ -26,7 +26,7 @@ supervised_sources = %D%/supervised.h %D%/supervised.c
 %C%_test_lib_follow_SOURCES = %D%/test_lib_follow.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_producer_broker_SOURCES = %D%/test_lib_producer_broker.c tests/kit/allocations.h tests/kit/allocations.c
 %C%_test_lib_misfortune_SOURCES = %D%/test_lib_misfortune.c tests/kit/allocations.h tests/kit/allocations.c
-suites += %D%/test_lib_memory %D%/test_read_batches %D%/test_live %D%/test_lib_wide
+suites += %D%/test_lib_memory %D%/test_read_batches %D%/test_live %D%/test_backup_age %D%/test_lib_wide
 %C%_test_lib_wide_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=lb_reader_trouble
 
 test_scripts += %D%/dev.sh %D%/completion.sh %D%/version.sh %D%/quiet.sh %D%/default_control.sh

@@ -307,12 +307,17 @@ expect_values(const char *text, const char *section)
 		}
 }
 
-/* Some metrics and members exist only for a reader. */
+/* Some metrics and members exist only for a reader or a backup. */
 static void
 start_with_reader(void)
 {
-	broker_start(&broker,
-	    &(struct broker_config){ .topics = "t = 1\n", .workers = 1, .broker = "show_readers = yes\n", .gateway = "" });
+	struct web control = { 0 };
+
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1,
+	    .broker = "show_readers = yes\nmax_backup_age = 1h\n", .gateway = "" });
+	control.fd = wire_connect_unix(broker.control_path);
+	ck_assert_int_eq(web_ask(&control, "POST /backup?copied_bytes=1&total_bytes=2", NULL, NULL), 200);
+	web_close(&control);
 	web_expect_answer("GET /topics/t/0?offset=0", "", NULL, 200, "");
 }
 

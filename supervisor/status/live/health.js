@@ -26,6 +26,7 @@ const NEXT_STEPS = [
 	[/refuses new connections/, 'run "journalctl -u logbroker -g max_connections" for the address with the most connections'],
 	[/refuses new followers/, 'run "logbroker clients" to look for a leak, or raise max_connections'],
 	[/^unread records/, 'run "logbroker clients" to find the reader; make it faster, or keep records for longer'],
+	[/^the backup/, 'check that "logbroker backup --continuous" runs, and read its log; see logbroker-backup(7)'],
 	[/^/, 'run "logbroker status", and see "Health and status" in logbroker-operations(7)'],
 ];
 
@@ -58,6 +59,11 @@ function* listWarnings({ status, history, logs }, forecast) {
 	if (overtaken.length > 0) {
 		const place = overtaken.length === 1 ? overtaken[0] : format.count(overtaken.length, "partition");
 		yield `unread records of ${place} were removed: a reader was overtaken`;
+	}
+	if (status.backup?.overdue) {
+		const age = format.duration(status.backup.age_seconds);
+		yield status.backup.age_known ? `the backup is ${age} old` :
+			`the backup has not succeeded since the broker started ${age} ago`;
 	}
 	for (const { worker, state, last_restart: last, old_settings: outdated } of status.workers) {
 		if (state === "serving" && last && last.reason !== "requested" &&
@@ -101,7 +107,7 @@ export function judgeHealth(snapshot, forecast, topics, users) {
 	const [first, ...details] = [...problems, ...listWarnings(snapshot, forecast)];
 	if (!ready)
 		return { tone: "warning", sentence: `The broker is ${stopping ? "stopping" : "starting"}.`, details: problems };
-	const hasAdvice = problems.length > 0 || users.length > 0 || first?.startsWith("unread records");
+	const hasAdvice = problems.length > 0 || users.length > 0 || /^(unread records|the backup)/.test(first ?? "");
 	const advice = hasAdvice ? [...listAdvice(first, topics, users)] : [];
 	if (problems.length > 0)
 		return { tone: "bad", sentence: `Needs attention: ${first}.`, details, advice };

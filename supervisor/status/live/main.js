@@ -1,5 +1,6 @@
 // Polls the broker while the page is visible, and passes each snapshot to the parts of the page.
 import { fetchSnapshot } from "./api.js";
+import { showBackup } from "./backup.js";
 import { setUpCharts, showCharts } from "./charts.js";
 import { forecastDisk, showDisk } from "./disk.js";
 import { find, setText } from "./dom.js";
@@ -28,6 +29,7 @@ function showSnapshot(snapshot) {
 	setText(find("#updated"), `Updated ${format.clock(history.unix_ms)}`);
 	showHealth(judgeHealth(snapshot, forecast, topics, users));
 	showDisk(snapshot, forecast);
+	showBackup(status.backup);
 	showTables(snapshot, topics.map((topic) => markSpaceUser(topic, users)), partitions);
 	showCharts(history);
 }

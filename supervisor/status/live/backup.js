@@ -1,0 +1,41 @@
+// The card of the continuous backup. It is hidden unless a backup has reported or max_backup_age expects one.
+import { find, setText } from "./dom.js";
+import * as format from "./format.js";
+
+/** @import {Backup} from "./api.js" */
+
+/**
+ * An unknown age counts from the broker's start, so it is not shown as an age.
+ * @param {Backup} backup
+ */
+function describeAge(backup) {
+	if (backup.age_known)
+		return `${format.duration(backup.age_seconds)} old`;
+	return backup.report_age_seconds === null ? "No report" : "Not complete yet";
+}
+
+/** @param {Backup} backup */
+function* listNotes(backup) {
+	if (backup.copied_bytes !== null)
+		yield `Copied ${format.bytes(backup.copied_bytes)} of ${format.bytes(backup.total_bytes)}.`;
+	if (backup.report_age_seconds === null)
+		yield `The broker started ${format.duration(backup.age_seconds)} ago.`;
+	else
+		yield `The last report came ${format.duration(backup.report_age_seconds)} ago.`;
+	if (backup.max_age_seconds === null)
+		yield "For a warning when it is late, set max_backup_age in broker.ini.";
+	else
+		yield `max_backup_age is ${format.exactDuration(backup.max_age_seconds)}.`;
+}
+
+/** @param {?Backup} backup */
+export function showBackup(backup) {
+	find("#backup").hidden = !backup;
+	if (!backup)
+		return;
+	setText(find("#backup-age"), describeAge(backup));
+	find("#backup-age").classList.toggle("warning", backup.overdue);
+	find("#backup .bar").hidden = backup.copied_bytes === null;
+	find("#bar-copied").style.width = `${100 * (backup.copied_bytes ?? 0) / (backup.total_bytes || 1)}%`;
+	setText(find("#backup-notes"), [...listNotes(backup)].join(" "));
+}
