@@ -16,10 +16,11 @@ logworker_LDFLAGS = $(AM_LDFLAGS) -Wl,--dynamic-list=$(srcdir)/worker/exports
 
 bin_PROGRAMS = logbroker
 logbroker_SOURCES =
-logbroker_LDADD = libverb.a libclient.a liboffline.a libstorage.a liblogbroker.la libcommon.a
+logbroker_LDADD = libbackup.a libverb.a libclient.a liboffline.a libstorage.a liblogbroker.la libcommon.a
 
 # Archives, so that tests can link single modules.
 noinst_LIBRARIES = libcommon.a libconfig.a libservice.a libstorage.a libworker.a libsupervisor.a liboffline.a libverb.a libclient.a
+noinst_LIBRARIES += libbackup.a
 libcommon_a_SOURCES =
 libstorage_a_SOURCES =
 libworker_a_SOURCES =

@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -49,20 +48,6 @@ list_logs(struct backup *backup)
 	return valid ? TOOL_DONE : TOOL_INTERNAL;
 }
 
-/* The last component of `path` need not exist. */
-static bool
-is_inside(const char *path, const char *directory)
-{
-	char copy[PATH_MAX], inner[PATH_MAX], outer[PATH_MAX];
-	size_t length;
-
-	snprintf(copy, sizeof(copy), "%s", path);
-	if (realpath(directory, outer) == NULL || (realpath(path, inner) == NULL && realpath(dirname(copy), inner) == NULL))
-		return false;
-	length = strlen(outer);
-	return strncmp(inner, outer, length) == 0 && (inner[length] == '/' || inner[length] == '\0');
-}
-
 /*
  * Refuses a destination inside the data directory. It sends its own request, so that the check runs before the destination is
  * created.
@@ -73,26 +58,13 @@ check_destination(const struct options *options)
 	struct source probe = { 0 };
 	int result = source_ask(&probe, options);
 
-	if (result == TOOL_DONE && is_inside(options->operands[0], probe.data_dir)) {
+	if (result == TOOL_DONE && folder_is_inside(options->operands[0], probe.data_dir)) {
 		tool_say("%s is inside the data directory %s; choose a destination outside it", options->operands[0],
 		    probe.data_dir);
 		result = TOOL_USAGE;
 	}
 	source_free(&probe);
 	return result;
-}
-
-static int
-open_data(struct backup *backup)
-{
-	struct stat lock;
-
-	if (folder_open(&backup->data, NULL, backup->source.data_dir, 0) == TOOL_DONE &&
-	    fstatat(backup->data.fd, "lock", &lock, 0) == 0 && source_has_lock(&backup->source, &lock))
-		return TOOL_DONE;
-	tool_say("cannot reach the broker's files at %s; run the backup as its user and in its container, "
-	    "and check logbroker status", backup->source.data_dir);
-	return TOOL_INTERNAL;
 }
 
 /* Returns the log's previous copy, or NULL. The user can discard a copy by removing its directory. */
@@ -313,7 +285,7 @@ verb_backup(const struct options *options)
 	if (result == TOOL_DONE)
 		result = list_logs(&backup);
 	if (result == TOOL_DONE)
-		result = open_data(&backup);
+		result = source_open_data(&backup.source, &backup.data);
 	if (result == TOOL_DONE)
 		result = check_origin(&backup);
 	if (result == TOOL_DONE)

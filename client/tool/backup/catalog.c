@@ -24,8 +24,8 @@ catalog_free(struct catalog *catalog)
 	free(catalog->dirs);
 }
 
-static bool
-is_log_name(const char *name)
+bool
+catalog_is_log_name(const char *name)
 {
 	const char *dash = strrchr(name, '-');
 
@@ -45,7 +45,7 @@ catalog_add_dir(struct catalog *catalog, const char *name, int64_t start, int64_
 	struct catalog_dir dir = { .identity = "-", .start = start, .end = end };
 
 	snprintf(dir.name, sizeof(dir.name), "%s", name);
-	if ((catalog_is_log(&dir) && !is_log_name(name)) ||
+	if ((catalog_is_log(&dir) && !catalog_is_log_name(name)) ||
 	    array_reserve(&catalog->dirs, &catalog->capacity, catalog->count + 1, sizeof(dir)) == -1)
 		return NULL;
 	catalog->dirs[catalog->count] = dir;

@@ -55,6 +55,7 @@ struct catalog_dir *catalog_add_dir(struct catalog *catalog, const char *name, i
 int catalog_add_file(struct catalog_dir *dir, const struct catalog_file *file);
 /* Replaces the content of `to`. Without `from`, it becomes a log that has no copy. */
 int catalog_assign(struct catalog_dir *to, const struct catalog_dir *from);
+bool catalog_is_log_name(const char *name);
 bool catalog_is_log(const struct catalog_dir *dir);
 
 /* Look-ups need a sorted catalog. Reading and writing sort it. `dir` may be NULL. */

@@ -3,8 +3,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -169,4 +171,17 @@ folder_expect_empty(const struct folder *folder, const char *allowed, const char
 		result = errno == 0 ? TOOL_DONE : folder_fail(folder, "read", "");
 	closedir(dir);
 	return result;
+}
+
+bool
+folder_is_inside(const char *path, const char *directory)
+{
+	char copy[PATH_MAX], inner[PATH_MAX], outer[PATH_MAX];
+	size_t length;
+
+	snprintf(copy, sizeof(copy), "%s", path);
+	if (realpath(directory, outer) == NULL || (realpath(path, inner) == NULL && realpath(dirname(copy), inner) == NULL))
+		return false;
+	length = strlen(outer);
+	return strncmp(inner, outer, length) == 0 && (inner[length] == '/' || inner[length] == '\0');
 }

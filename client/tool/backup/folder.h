@@ -4,6 +4,7 @@
 
 #include <dirent.h>
 #include <limits.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 enum { FOLDER_MODE = 0750 };
@@ -38,5 +39,8 @@ DIR *folder_list(const struct folder *folder, const char *name);
 
 /* Fails with "PATH is not empty" and `advice` if there is any entry besides lost+found and `allowed`. */
 int folder_expect_empty(const struct folder *folder, const char *allowed, const char *advice);
+
+/* Returns true if `path` is `directory` or lies below it. The last component of `path` need not exist. */
+bool folder_is_inside(const char *path, const char *directory);
 
 #endif

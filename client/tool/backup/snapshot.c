@@ -10,6 +10,7 @@
 
 #include "client/shared/tool.h"
 #include "client/tool/backup/copy.h"
+#include "client/tool/backup/source.h"
 #include "client/tool/backup/stored.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/manifest.h"
@@ -17,25 +18,6 @@
 #include "worker/storage/segment.h"
 
 enum { OVERTAKEN = -1 };	/* a result: retention has removed the segment */
-enum { MANIFEST_TRIES = 3, MANIFEST_PAUSE_US = 10000 };
-
-/* Returns 0, or -1 with errno. A read that overlaps the broker's write can look like damage. */
-static int
-read_manifest(int dir_fd, struct manifest *manifest)
-{
-	enum manifest_state state;
-
-	for (int i = 0; i < MANIFEST_TRIES; i++) {
-		if (manifest_read(dir_fd, manifest, &state) == -1)
-			return -1;
-		if (state == MANIFEST_CURRENT || state == MANIFEST_STALE)
-			return 0;
-		manifest_free(manifest);
-		usleep(MANIFEST_PAUSE_US);
-	}
-	errno = state == MANIFEST_ABSENT ? ENOENT : EBADMSG;
-	return -1;
-}
 
 static void
 format_identity(const struct manifest *manifest, char *to)
@@ -53,7 +35,7 @@ snapshot_has_origin(const struct catalog_dir *dir, int data_fd)
 
 	if (fd == -1)
 		return false;
-	if (read_manifest(fd, &manifest) == 0 || manifest_read_outdated(fd, &manifest) == 0) {
+	if (source_read_manifest(fd, &manifest) == 0 || manifest_read_outdated(fd, &manifest) == 0) {
 		format_identity(&manifest, identity);
 		manifest_free(&manifest);
 	}
@@ -275,7 +257,7 @@ open_segment(const struct snapshot *s, int64_t base, struct copy *copy, struct c
 		return TOOL_DONE;
 	if (errno != ENOENT)
 		return report_unreadable(s, file->name);
-	if (read_manifest(s->from.fd, &now) == -1)
+	if (source_read_manifest(s->from.fd, &now) == -1)
 		return report_unreadable(s, MANIFEST_NAME);
 	overtaken = now.log_start > base;
 	manifest_free(&now);
@@ -412,7 +394,7 @@ snapshot_take_log(struct snapshot *s)
 	int result;
 
 	do {
-		if (read_manifest(s->from.fd, &manifest) == -1)
+		if (source_read_manifest(s->from.fd, &manifest) == -1)
 			return report_unreadable(s, MANIFEST_NAME);
 		s->dir->count = 0;
 		s->plain = manifest.format == RECORD_PLAIN;

@@ -1,6 +1,7 @@
 /* See source.h. The broker answers every request at once, so the tool does the waiting. */
 #include "client/tool/backup/source.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 
 enum { HTTP_OK = 200 };
 enum { FIRST_PAUSE_US = 1000, LONGEST_PAUSE_US = 32000 };
+enum { MANIFEST_TRIES = 3, MANIFEST_PAUSE_US = 10000 };
 enum { OWN_FLUSH_MS = 3000 };	/* how long to wait for a broker without /flush; its default flush_interval is 1 s */
 
 void
@@ -145,6 +147,7 @@ count_pending(struct source *now, const struct source *first)
 		struct source_log *log = &now->logs[i];
 		const struct source_log *before = find_log(first, log->name);
 
+		log->wanted_start = before == NULL ? -1 : before->start;
 		log->wanted_end = before == NULL ? -1 : before->watermark;
 		if (!first->cannot_flush && log->watermark < log->wanted_end)
 			log->failed = true;	/* it was reopened with fewer records */
@@ -206,11 +209,43 @@ source_report_lack(const struct source *source, const char *name, int64_t end)
 	return true;
 }
 
-bool
-source_has_lock(const struct source *source, const struct stat *lock)
+/* Also compares the time, because inode numbers repeat elsewhere. */
+static bool
+is_broker_lock(const struct source *source, const struct stat *lock)
 {
 	const struct timespec *modified = &source->lock_modified;
 
 	return lock->st_ino == source->lock_inode &&
 	    (modified->tv_sec == 0 || (lock->st_mtim.tv_sec == modified->tv_sec && lock->st_mtim.tv_nsec == modified->tv_nsec));
+}
+
+int
+source_open_data(const struct source *source, struct folder *data)
+{
+	struct stat lock;
+
+	if (folder_open(data, NULL, source->data_dir, 0) == TOOL_DONE &&
+	    fstatat(data->fd, "lock", &lock, 0) == 0 && is_broker_lock(source, &lock))
+		return TOOL_DONE;
+	tool_say("cannot reach the broker's files at %s; run the backup as its user and in its container, "
+	    "and check logbroker status", source->data_dir);
+	return TOOL_INTERNAL;
+}
+
+/* A read that overlaps the broker's write can look like damage. */
+int
+source_read_manifest(int dir_fd, struct manifest *manifest)
+{
+	enum manifest_state state;
+
+	for (int i = 0; i < MANIFEST_TRIES; i++) {
+		if (manifest_read(dir_fd, manifest, &state) == -1)
+			return -1;
+		if (state == MANIFEST_CURRENT || state == MANIFEST_STALE)
+			return 0;
+		manifest_free(manifest);
+		usleep(MANIFEST_PAUSE_US);
+	}
+	errno = state == MANIFEST_ABSENT ? ENOENT : EBADMSG;
+	return -1;
 }

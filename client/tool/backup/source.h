@@ -8,13 +8,15 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
+#include "client/tool/backup/folder.h"
 #include "client/tool/options.h"
+#include "worker/storage/manifest.h"
 
 struct source_log {
 	char name[NAME_MAX + 1];
 	int64_t start, durable_end, watermark;	/* -1: the log is not open */
 	bool failed;				/* its durable end will not reach the watermark */
-	int64_t wanted_end;			/* the watermark when the flush was requested */
+	int64_t wanted_start, wanted_end;	/* the start and the watermark when the flush was requested */
 };
 
 /* The caller zeroes a new source. */
@@ -37,8 +39,11 @@ int source_flush(struct source *source, const struct options *options);
 /* Returns true, after a message, if a copy of the log that ends at `end` lacks acknowledged records. */
 bool source_report_lack(const struct source *source, const char *name, int64_t end);
 
-/* Returns true if `lock` describes the broker's lock file. Also compares the time, because inode numbers repeat elsewhere. */
-bool source_has_lock(const struct source *source, const struct stat *lock);
+/* Opens the data directory, and checks that it is the one that the broker uses. */
+int source_open_data(const struct source *source, struct folder *data);
+
+/* Reads the manifest of a running log. Returns 0, or -1 with errno, and reports nothing. */
+int source_read_manifest(int dir_fd, struct manifest *manifest);
 
 void source_free(struct source *source);
 
