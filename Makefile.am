@@ -1,7 +1,7 @@
 # One non-recursive make. Each folder lists its files in its Makefile.inc. The programs land side by side in the build root,
 # where each finds the others.
 AM_CPPFLAGS = -D_GNU_SOURCE -I$(top_srcdir) -I$(top_srcdir)/client/lib $(EVENT_CFLAGS) $(INIH_CFLAGS) $(RDKAFKA_CFLAGS) $(CHECK_CFLAGS) \
-	$(HTTP_PARSER_CFLAGS)
+	$(HTTP_PARSER_CFLAGS) $(ZSTD_CFLAGS)
 AM_CFLAGS = -std=c11 -pthread $(WARNINGS)
 # To libtool, -static means: link our own libraries statically. Otherwise the programs in the build tree would be scripts.
 AM_LDFLAGS = -pthread -static
@@ -16,7 +16,7 @@ logworker_LDFLAGS = $(AM_LDFLAGS) -Wl,--dynamic-list=$(srcdir)/worker/exports
 
 bin_PROGRAMS = logbroker
 logbroker_SOURCES =
-logbroker_LDADD = libbackup.a libverb.a libclient.a liboffline.a libstorage.a liblogbroker.la libcommon.a
+logbroker_LDADD = libbackup.a libverb.a libclient.a liboffline.a libstorage.a liblogbroker.la libcommon.a $(ZSTD_LIBS)
 
 # Archives, so that tests can link single modules.
 noinst_LIBRARIES = libcommon.a libconfig.a libservice.a libstorage.a libworker.a libsupervisor.a liboffline.a libverb.a libclient.a
@@ -60,6 +60,7 @@ include client/shared/Makefile.inc
 include client/tool/Makefile.inc
 include client/tool/offline/Makefile.inc
 include client/tool/backup/Makefile.inc
+include client/tool/continuous/Makefile.inc
 include client/tool/bench/Makefile.inc
 include etc/Makefile.inc
 include debian/Makefile.inc

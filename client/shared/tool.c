@@ -16,7 +16,7 @@ const char *tool_name = "logbroker";
 static int stop_fd = -1;
 static volatile sig_atomic_t stop_wanted, child_pid;
 static _Atomic int64_t stop_since_ns;
-static bool progress_shown;
+static bool progress_shown, muted;
 
 void
 tool_show_progress(const char *format, ...)
@@ -55,6 +55,8 @@ tool_say(const char *format, ...)
 	va_list arguments;
 	int n;
 
+	if (muted)
+		return;
 	va_start(arguments, format);
 	n = vsnprintf(line + used, room, format, arguments);
 	va_end(arguments);
@@ -63,6 +65,12 @@ tool_say(const char *format, ...)
 	tool_clear_progress();
 	if (write(STDERR_FILENO, line, (size_t)used) < 0)
 		return;		/* nobody is left to be told */
+}
+
+void
+tool_mute(bool mute)
+{
+	muted = mute;
 }
 
 const char *

@@ -45,7 +45,7 @@ static bool
 is_path(const char *placeholder)
 {
 	return begins_with(placeholder, "FILE") || begins_with(placeholder, "PATH") || begins_with(placeholder, "DEST") ||
-	    begins_with(placeholder, "DATA_DIR") || begins_with(placeholder, "COMMAND");
+	    begins_with(placeholder, "DATA_DIR") || begins_with(placeholder, "DIR") || begins_with(placeholder, "COMMAND");
 }
 
 static void

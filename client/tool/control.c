@@ -105,17 +105,24 @@ send_request(const struct options *options, int fd, const char *method, const ch
 	return errno == EAGAIN ? late(options) : lost(options);
 }
 
+/* A continuous backup needs answers for its last round. */
+static bool
+is_cancelled(const struct options *options)
+{
+	return tool_stopped() && !options->continuous;
+}
+
 /* Returns a positive number when there is something to read, 0 when time is over, -1 when we were asked to end. */
 static int
-wait_for(int fd, int timeout_ms)
+wait_for(const struct options *options, int fd)
 {
 	struct pollfd polled[2] = { { fd, POLLIN, 0 }, { tool_stop_fd(), POLLIN, 0 } };
 	int n;
 
 	do
-		n = poll(polled, 2, timeout_ms);
-	while (n < 0 && errno == EINTR && !tool_stopped());
-	return tool_stopped() ? -1 : n;
+		n = poll(polled, options->continuous ? 1 : 2, options->timeout_ms);
+	while (n < 0 && errno == EINTR && !is_cancelled(options));
+	return is_cancelled(options) ? -1 : n;
 }
 
 /* Room for more bytes and the end. */
@@ -150,7 +157,7 @@ receive(const struct options *options, int fd, struct control_answer *answer, si
 			tool_say("out of memory");
 			return TOOL_INTERNAL;
 		}
-		ready = wait_for(fd, options->timeout_ms);
+		ready = wait_for(options, fd);
 		if (ready <= 0)
 			return ready < 0 ? TOOL_DONE : late(options);
 		n = recv(fd, answer->bytes + *used, capacity - *used - 1, 0);
@@ -196,10 +203,10 @@ exchange(const struct options *options, const char *method, const char *path, bo
 	if (result == TOOL_DONE)
 		result = receive(options, fd, answer, &used);
 	close(fd);
-	if (result == TOOL_DONE && !tool_stopped() && parse(answer, used) != 0) {
+	if (result == TOOL_DONE && !is_cancelled(options) && parse(answer, used) != 0) {
 		tool_say("%s: the answer is incomplete or not HTTP; is this a broker's control socket?", options->control);
 		result = TOOL_INTERNAL;
-	} else if (result == TOOL_DONE && !tool_stopped() && strstr(answer->bytes, "\r\nLogbroker-Stored:") != NULL) {
+	} else if (result == TOOL_DONE && !is_cancelled(options) && strstr(answer->bytes, "\r\nLogbroker-Stored:") != NULL) {
 		tool_say("%s: this socket is for records; the key control in broker.ini names the control socket",
 		    options->control);
 		result = TOOL_UNREACHABLE;

@@ -24,6 +24,9 @@ enum {
 	LINGER_MS = 5,
 	LINGER_DOUBTFUL_MS = 60,	/* for a reader, a bare number up to this was probably meant as seconds */
 	TAIL_RECORDS = 10,
+	EVERY_MIN_MS = 10,
+	EVERY_MS = 10000,
+	KEEP_MS = 7 * 86400 * 1000,
 	BATCH_RECORDS_MAX = 1000000,
 };
 
@@ -472,6 +475,79 @@ set_keep_damaged(struct options *options, const char *value)
 }
 
 static const char *
+set_continuous(struct options *options, const char *value)
+{
+	(void)value;
+	options->continuous = true;
+	return NULL;
+}
+
+static const char *
+set_state(struct options *options, const char *value)
+{
+	options->state = value;
+	return value[0] == '\0' ? "must be a directory" : NULL;
+}
+
+static const char *
+set_every(struct options *options, const char *value)
+{
+	if (read_time(value, UNITS_SECONDS, &options->every_ms) != 0 || options->every_ms < EVERY_MIN_MS)
+		return "must be a time from 10ms to 6 days, such as 10 (seconds) or 1min";
+	return NULL;
+}
+
+static const char *
+set_keep(struct options *options, const char *value)
+{
+	int64_t us;
+
+	if (units_parse_time(value, UNITS_REQUIRED, &us) != 0 || us < UNITS_SECONDS)
+		return "must be a time with a unit, from 1s on, such as 12h or 30d";
+	options->keep_ms = us / UNITS_MILLISECONDS;
+	return NULL;
+}
+
+static const char *
+add_excluded(struct options *options, const char *value)
+{
+	if (options->excluded_count == OPTIONS_EXCLUDED_MAX)
+		return "is one too many; a backup excludes at most 256 topics";
+	options->excluded[options->excluded_count++] = value;
+	return lb_topic_name_valid(value) ? NULL : "must be the name of one topic; repeat the option for more";
+}
+
+static const char *
+set_no_report(struct options *options, const char *value)
+{
+	(void)value;
+	options->no_report = true;
+	return NULL;
+}
+
+static const char *
+set_at(struct options *options, const char *value)
+{
+	options->at = value;
+	return value[0] == '\0' ? "must be a time or the name of a piece" : NULL;
+}
+
+static const char *
+set_positions(struct options *options, const char *value)
+{
+	options->positions = value;
+	return value[0] == '\0' ? "must be a directory" : NULL;
+}
+
+static const char *
+set_list(struct options *options, const char *value)
+{
+	(void)value;
+	options->list = true;
+	return NULL;
+}
+
+static const char *
 set_control(struct options *options, const char *value)
 {
 	options->control = value;
@@ -564,6 +640,16 @@ static const struct option option_table[] = {
 	{ "--apply", NULL, VERB_TRIM, set_apply, NULL, "remove the records; without it, only show what would go" },
 	{ "--quick", NULL, VERB_BACKUP, set_quick, NULL, "do not verify what earlier runs have copied" },
 	{ "--keep-damaged", NULL, VERB_BACKUP, set_keep_damaged, NULL, "also copy a log with damaged records; the exit status stays 6" },
+	{ "--continuous", NULL, VERB_BACKUP, set_continuous, NULL, "send new records until stopped; DEST may be rclone:REMOTE:PATH" },
+	{ "--state", "DIR", VERB_BACKUP, set_state, NULL, "with --continuous: keep the progress in DIR" },
+	{ "--every", "TIME", VERB_BACKUP, set_every, NULL, "with --continuous: the time between rounds [10s]" },
+	{ "--keep", "TIME", VERB_BACKUP, set_keep, NULL, "with --continuous: how far back a restore can go, at least [7d]" },
+	{ "--exclude", "TOPIC", VERB_BACKUP, add_excluded, NULL, "with --continuous: leave out TOPIC; may be repeated" },
+	{ "--checkpoint", "DIR", VERB_BACKUP, add_checkpoint, NULL, "with --continuous: copy a consumer's DIR too; may be repeated" },
+	{ "--no-report", NULL, VERB_BACKUP, set_no_report, NULL, "with --continuous: do not report the backup's age to the broker" },
+	{ "--list", NULL, VERB_RESTORE, set_list, NULL, "show the times that a continuous backup has; takes no DATA_DIR" },
+	{ "--at", "WHEN", VERB_RESTORE, set_at, NULL, "take the last point up to a time: 10m (ago), 14:05 or ISO 8601 [the newest]" },
+	{ "--positions", "DIR", VERB_RESTORE, set_positions, NULL, "put the consumers' directories below DIR, which is new or empty" },
 	{ "--summary", NULL, VERB_CLIENTS, set_summary, NULL, "one line for each topic and reader's name, the largest lag first" },
 	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
 	{ "--check", NULL, VERB_STATUS, set_check, NULL, "for monitoring: print ok, or print the problem and exit with 3" },
@@ -710,9 +796,10 @@ static bool
 check_repetition(const struct option *option, const char *value, const char **given)
 {
 	const char *unused, **slot = &given[options_find(option->name, NULL, &unused) - option_table], *earlier = *slot;
+	bool is_list = option->set == add_checkpoint || option->set == add_excluded;
 
 	*slot = value;
-	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || option->set == add_checkpoint)
+	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || is_list)
 		return true;
 	if (option->set == set_selection) {
 		tool_say("-p is given twice; list the partitions in one, such as -p 0,2,4");
@@ -843,6 +930,10 @@ complete(const struct verb *verb, struct options *options)
 		options->timeout_ms = (verb->bit & VERB_ORDERS) != 0 ? ORDER_TIMEOUT_MS : OPTIONS_TIMEOUT_MS;
 	if (options->batch_records == 0 && verb->bit == VERB_PRODUCE)
 		options->batch_records = BATCH_RECORDS_MAX;
+	if (options->every_ms == 0)
+		options->every_ms = EVERY_MS;
+	if (options->keep_ms == 0)
+		options->keep_ms = KEEP_MS;
 	if (options->linger_ms < 0)
 		options->linger_ms = options->timeout_ms > LINGER_MS ? LINGER_MS : options->timeout_ms - 1;
 	if (options->checkpoint != NULL && !options->from_given && (verb->bit & VERB_RANGED) != 0)
@@ -869,6 +960,22 @@ find_expect_contradiction(const struct options *options)
 	return NULL;
 }
 
+static const char *
+find_backup_contradiction(const struct options *options)
+{
+	bool has_times = options->every_ms != 0 || options->keep_ms != 0;
+	bool has_names = options->state != NULL || options->excluded_count > 0 || options->checkpoint_count > 0;
+
+	if (!options->continuous)
+		return has_times || has_names || options->no_report ?
+		    "--state, --every, --keep, --exclude, --checkpoint and --no-report need --continuous" : NULL;
+	if (options->state == NULL)
+		return "--continuous needs --state DIR, a directory on this machine for its progress";
+	if (options->quick || options->keep_damaged || options->output != OPTIONS_OUTPUT_TEXT)
+		return "--quick, --keep-damaged and -o do not apply to --continuous; leave them out";
+	return NULL;
+}
+
 /* What is said of two options, or of one and the verb; NULL: nothing is wrong. */
 static const char *
 find_contradiction(const struct verb *verb, const struct options *options)
@@ -881,6 +988,10 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return "-o prometheus is for topics --checkpoint FILE only; the broker serves its own metrics at /metrics";
 	if (options->expected_offset >= 0 && find_expect_contradiction(options) != NULL)
 		return find_expect_contradiction(options);
+	if (verb->bit == VERB_BACKUP && find_backup_contradiction(options) != NULL)
+		return find_backup_contradiction(options);
+	if (options->list && (options->operand_count != 1 || options->at != NULL || options->positions != NULL))
+		return "--list takes only DEST, and no DATA_DIR, --at or --positions";
 	if (placements > 1)
 		return "only one of -p, -k and --key-delim can choose the partition";
 	if (options->offsets && options->ack == LB_ACK_NONE)
@@ -926,10 +1037,11 @@ static enum options_wish
 check_together(const struct verb *verb, const struct options *options)
 {
 	const char *contradiction = find_contradiction(verb, options);
+	int32_t operands_min = options->list ? 1 : verb->operands_min;
 
 	if (contradiction != NULL)
 		tool_say("%s", contradiction);
-	else if (options->operand_count < verb->operands_min || options->operand_count > verb->operands_max)
+	else if (options->operand_count < operands_min || options->operand_count > verb->operands_max)
 		tool_say("usage: logbroker %s [options]%s%s (see logbroker %s -h)", verb->name,
 		    verb->operands[0] != '\0' ? " " : "", verb->operands, verb->name);
 	else

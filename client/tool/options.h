@@ -21,6 +21,7 @@ enum {
 	OPTIONS_TIMEOUT_MS = 30000,
 	OPTIONS_TIMEOUT_OFF_MS = 24 * 86400 * 1000,	/* --timeout off: nearly the most that the library takes */
 	OPTIONS_CHECKPOINTS_MAX = 256,
+	OPTIONS_EXCLUDED_MAX = 256,
 };
 
 struct options {
@@ -52,7 +53,7 @@ struct options {
 	/* topics and the readers */
 	bool times;
 
-	/* topics */
+	/* topics, backup */
 	const char *checkpoints[OPTIONS_CHECKPOINTS_MAX];
 	int checkpoint_count;
 
@@ -87,6 +88,19 @@ struct options {
 	bool payload;
 	bool apply;
 	bool quick, keep_damaged;	/* backup */
+
+	/* backup --continuous; NULL or 0: not given */
+	bool continuous, no_report;
+	const char *state;
+	int every_ms;
+	int64_t keep_ms;
+	const char *excluded[OPTIONS_EXCLUDED_MAX];
+	int excluded_count;
+
+	/* restore; NULL: not given */
+	const char *at;			/* a time or the name of a piece; the verb checks it */
+	const char *positions;
+	bool list;
 
 	/* clients, status, ping, restart-worker */
 	bool summary;

@@ -45,6 +45,16 @@ EXTRA_DIST += %D%/corpus %D%/gateway.dict
 %C%_replay_inbox_SOURCES = %D%/replay.c $(%C%_fuzz_inbox_SOURCES)
 %C%_replay_inbox_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=log_fatal
 
+if HAVE_ZSTD
+fuzz_programs += %D%/fuzz_piece
+replay_programs += %D%/replay_piece
+endif
+%C%_fuzz_piece_SOURCES = %D%/fuzz_target.h %D%/fuzz_piece.c %D%/fuzz_files.h %D%/fuzz_files.c
+%C%_fuzz_piece_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+%C%_fuzz_piece_LDADD = $(logbroker_LDADD)
+%C%_replay_piece_SOURCES = %D%/replay.c $(%C%_fuzz_piece_SOURCES)
+%C%_replay_piece_LDADD = $(logbroker_LDADD)
+
 if HAVE_GATEWAY
 fuzz_programs += %D%/fuzz_gateway
 replay_programs += %D%/replay_gateway

@@ -185,3 +185,43 @@ folder_is_inside(const char *path, const char *directory)
 	length = strlen(outer);
 	return strncmp(inner, outer, length) == 0 && (inner[length] == '/' || inner[length] == '\0');
 }
+
+int
+folder_visit(int fd, int (*visit)(int fd, const char *name, void *context), void *context)
+{
+	struct dirent **entries;
+	int count = scandirat(fd, ".", &entries, NULL, NULL), error = 0;
+
+	if (count == -1)
+		return -1;
+	for (int i = 0; i < count; i++) {
+		const char *name = entries[i]->d_name;
+
+		if (error == 0 && strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && visit(fd, name, context) == -1)
+			error = errno;
+		free(entries[i]);
+	}
+	free(entries);
+	errno = error;
+	return error == 0 ? 0 : -1;
+}
+
+static int
+remove_entry(int fd, const char *name, void *unused)
+{
+	(void)unused;
+	return folder_remove_tree(fd, name);
+}
+
+int
+folder_remove_tree(int at_fd, const char *name)
+{
+	int fd = openat(at_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW), done;
+
+	if (fd == -1 && (errno == ENOTDIR || errno == ELOOP))
+		return unlinkat(at_fd, name, 0);
+	if (fd == -1)
+		return errno == ENOENT ? 0 : -1;
+	done = folder_visit(fd, remove_entry, NULL);
+	return file_close(fd, done) == 0 ? unlinkat(at_fd, name, AT_REMOVEDIR) : -1;
+}

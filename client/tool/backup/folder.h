@@ -43,4 +43,11 @@ int folder_expect_empty(const struct folder *folder, const char *allowed, const 
 /* Returns true if `path` is `directory` or lies below it. The last component of `path` need not exist. */
 bool folder_is_inside(const char *path, const char *directory);
 
+/*
+ * These two return 0, or -1 with errno, and print nothing. folder_visit calls `visit` for each entry, until that
+ * fails in the same way. folder_remove_tree follows no link, and accepts a missing name.
+ */
+int folder_visit(int fd, int (*visit)(int fd, const char *name, void *context), void *context);
+int folder_remove_tree(int at_fd, const char *name);
+
 #endif

@@ -1,0 +1,22 @@
+/* Deletes the folders that --keep no longer covers. A child process does that, so that no round waits for it. */
+#ifndef CLIENT_EXPIRY_H
+#define CLIENT_EXPIRY_H
+
+#include <sys/types.h>
+
+#include "client/tool/continuous/remote.h"
+#include "client/tool/continuous/state.h"
+
+struct expiry {
+	pid_t child;	/* 0: none */
+	size_t index;	/* of its folder in state->retired */
+};
+
+/* Call this only after a round that left nothing late. Returns true if expiry_start has a folder to delete. */
+bool expiry_choose(struct expiry *expiry, struct state *state, int64_t keep_ms);
+void expiry_start(struct expiry *expiry, struct state *state, const struct remote *remote);
+
+/* Takes the result of a child that has ended. With `stop`, it first kills a running one. */
+void expiry_collect(struct expiry *expiry, struct state *state, bool stop);
+
+#endif

@@ -1,0 +1,29 @@
+/* Finds the points of a continuous backup, by the names of its pieces alone. Reports errors and returns an enum tool_exit. */
+#ifndef CLIENT_POINTS_H
+#define CLIENT_POINTS_H
+
+#include "client/tool/continuous/remote.h"
+#include "client/tool/options.h"
+
+struct points_wish {
+	int64_t at_ms;		/* the latest point up to this time; -1: the last one by number */
+	struct label piece;	/* this piece instead, unless its number is 0 */
+	int64_t limit_folder, limit_piece;	/* ignore this piece and all later ones; 0: none */
+};
+
+/* The owner zeroes a new plan, and frees pieces.items. */
+struct points_plan {
+	struct label folder;
+	struct labels pieces;	/* from the first to the chosen one; empty if nothing fits the wish */
+	int64_t missing;	/* the number of a missing piece, which spoils the plan; 0: none */
+	bool ends_folder;	/* no piece follows the chosen one */
+};
+
+/* If no folder has a point, a wish without a time gets the last piece. TOOL_RANGE: two writers leave the choice open. */
+int points_choose(const struct remote *remote, const struct labels *folders, const struct points_wish *wish,
+    struct points_plan *plan);
+
+/* Prints a line for each run of points that are alike. */
+int points_print(const struct remote *remote, const struct labels *folders, enum options_output form);
+
+#endif

@@ -1,0 +1,35 @@
+/* Builds logs in the stage of a restore from the entries of pieces, which it does not trust. Verifies each record. */
+#ifndef CLIENT_REBUILD_H
+#define CLIENT_REBUILD_H
+
+#include "client/tool/backup/staging.h"
+#include "client/tool/continuous/fileset.h"
+#include "worker/storage/manifest.h"
+
+struct rebuild_log {
+	char name[NAME_MAX + 1];
+	struct manifest manifest;	/* active_base -1: it has not begun */
+	int64_t end, bytes;		/* of the active segment */
+};
+
+/* The owner sets `staging`, sets directory.fd to -1, and zeroes the rest. */
+struct rebuild {
+	const struct staging *staging;
+	struct rebuild_log *logs;	/* sorted by name */
+	size_t count, capacity;
+	struct rebuild_log *log;	/* the one that the piece has named last */
+	struct folder directory;	/* of that log */
+	struct fileset files;
+	char *lacks, *notices;		/* the lines of the last piece, or NULL */
+	bool write_failed;		/* the error is not the piece's fault */
+};
+
+/* Applies the next piece. Returns 0, or -1 with errno as pack_read does; the stage is then useless. */
+int rebuild_apply(struct rebuild *rebuild, struct pack_reader *reader, int dir_fd, const char *name);
+
+/* Writes the manifests and the broker's own files, and lists all files. Reports errors and returns an enum tool_exit. */
+int rebuild_finish(struct rebuild *rebuild, struct catalog *catalog);
+
+void rebuild_free(struct rebuild *rebuild);
+
+#endif

@@ -1,0 +1,346 @@
+/* See remote.h. */
+#include "client/tool/continuous/remote.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "client/shared/tool.h"
+#include "client/tool/backup/catalog.h"
+#include "client/tool/continuous/rclone.h"
+#include "common/array.h"
+#include "common/number.h"
+#include "worker/storage/file.h"
+
+#define RCLONE_PREFIX "rclone:"
+
+enum { NAME_BYTES_MAX = PATH_MAX - 512, COPY_BYTES = 32 * 1024, DOWNLOAD_TRIES = 3 };
+
+struct path {
+	char text[PATH_MAX];
+};
+
+/* `directory` and `file` may be empty. */
+static struct path
+join_path(const struct remote *remote, const char *directory, const char *file)
+{
+	const char *top = remote->rclone != NULL ? remote->rclone : remote->name;
+	bool has_separator = *top == '\0' || strchr(remote->rclone != NULL ? ":/" : "/", top[strlen(top) - 1]) != NULL;
+	struct path path;
+
+	snprintf(path.text, sizeof(path.text), "%s%s%s%s%s", top, has_separator || *directory == '\0' ? "" : "/", directory,
+	    *file == '\0' ? "" : "/", file);
+	return path;
+}
+
+/* Without "./", rclone would take a relative path with a colon for a remote. */
+static struct path
+join_local_path(const struct folder *folder, const char *file)
+{
+	struct path path;
+
+	snprintf(path.text, sizeof(path.text), "%s%.*s/%s", folder->path[0] == '/' ? "" : "./", NAME_BYTES_MAX, folder->path, file);
+	return path;
+}
+
+static int
+report_failure(const struct remote *remote, const char *action, const char *path)
+{
+	tool_say("cannot %s %s: %s", action, path, remote->rclone != NULL ? rclone_explain() : tool_explain(errno));
+	return TOOL_UNREACHABLE;
+}
+
+bool
+remote_has_host(const char *name)
+{
+	return name[strcspn(name, ":/")] == ':';
+}
+
+bool
+remote_is_single_copy(const struct remote *remote)
+{
+	return remote->rclone == NULL && access(join_path(remote, CATALOG_NAME, "").text, F_OK) == 0;
+}
+
+int
+remote_init(struct remote *remote, const char *name)
+{
+	bool uses_rclone = strncmp(name, RCLONE_PREFIX, strlen(RCLONE_PREFIX)) == 0;
+	int status;
+
+	*remote = (struct remote){ name, uses_rclone ? name + strlen(RCLONE_PREFIX) : NULL };
+	if (*name == '\0' || strlen(name) > NAME_BYTES_MAX) {
+		tool_say("DEST is empty or too long; name a directory, or rclone:REMOTE:PATH");
+		return TOOL_USAGE;
+	}
+	if (uses_rclone ? !remote_has_host(remote->rclone) : remote_has_host(name)) {
+		tool_say("%s: for a bucket or another machine, define a remote with rclone config, and write rclone:REMOTE:PATH; "
+		    "see logbroker-backup(7). For a local directory of that name, begin with ./", name);
+		return TOOL_USAGE;
+	}
+	status = uses_rclone ? rclone_run((const char *[]){ "version", NULL }, NULL, NULL) : 0;
+	if (status != 0)
+		tool_say("%s needs rclone 1.60 or later in PATH; install the package rclone (%s)", name, rclone_explain());
+	return status == 0 ? TOOL_DONE : status == -1 ? TOOL_INTERNAL : TOOL_USAGE;
+}
+
+/* ---- listing ---- */
+
+struct scanning {
+	const struct label *folder;	/* NULL: the folders are wanted */
+	const char *group;		/* the subdirectory of the folder that is being read, or NULL */
+	struct labels *labels;
+};
+
+/* Returns 0, or -1 with errno, as the next functions do. */
+static int
+add_entry(const struct scanning *s, const char *name, int64_t bytes)
+{
+	struct labels *labels = s->labels;
+	struct label label;
+	bool is_wanted = label_parse(name, &label) && (label.kind == LABEL_FOLDER) == (s->folder == NULL);
+
+	if (is_wanted && s->folder != NULL)
+		is_wanted = s->group != NULL && number_parse(s->group, INT64_MAX) == label.number / LABEL_GROUP_PIECES;
+	if (!is_wanted) {
+		if (strcmp(name, "lost+found") != 0)
+			labels->other_count++;
+		return 0;
+	}
+	if (array_reserve(&labels->items, &labels->capacity, labels->count + 1, sizeof(label)) == -1)
+		return -1;
+	label.bytes = bytes;
+	labels->items[labels->count++] = label;
+	return 0;
+}
+
+static int list_directory(int at_fd, const char *path, struct scanning *s);
+
+static int
+add_file(int fd, const char *name, void *context)
+{
+	struct scanning s = *(struct scanning *)context;
+	struct stat st;
+
+	if (s.folder != NULL && s.group == NULL && number_parse(name, INT64_MAX) != -1) {
+		s.group = name;
+		return list_directory(fd, name, &s);
+	}
+	if (fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) == -1)
+		return errno == ENOENT ? 0 : -1;
+	return add_entry(&s, name, st.st_size);
+}
+
+static int
+list_directory(int at_fd, const char *path, struct scanning *s)
+{
+	int fd = openat(at_fd, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd == -1)
+		return errno == ENOENT ? 0 : -1;
+	return file_close(fd, folder_visit(fd, add_file, s));
+}
+
+/* A line is SIZE;NAME or SIZE;GROUP/NAME. A directory's name ends with a slash. */
+static int
+add_line(struct scanning s, char *line)
+{
+	char *rest;
+	int64_t bytes = strtoll(line, &rest, 10);
+	const char *first = strtok_r(rest, ";/\n", &rest), *second = first == NULL ? NULL : strtok_r(NULL, "\n", &rest);
+
+	s.group = second == NULL ? NULL : first;
+	return first == NULL ? 0 : add_entry(&s, second == NULL ? first : second, bytes);
+}
+
+static int
+list_with_rclone(const char *path, const struct scanning *s)
+{
+	const char *arguments[] = { "lsf", "--format=sp", s->folder == NULL ? "--max-depth=1" : "--recursive", "--", path, NULL };
+	FILE *output = rclone_open_buffer();
+	char line[PATH_MAX];
+	int status;
+
+	if (output == NULL)
+		return -1;
+	status = rclone_run(arguments, NULL, output);
+	while (status == 0 && fgets(line, sizeof(line), output) != NULL)
+		status = add_line(*s, line);
+	fclose(output);
+	return status == 0 || status == RCLONE_NO_DIRECTORY ? 0 : -1;
+}
+
+/* A store that allows two objects with one name, such as Google Drive, lists a repeated upload twice. */
+static void
+sort_labels(struct labels *labels)
+{
+	size_t kept = 1;
+
+	if (labels->count == 0)
+		return;
+	qsort(labels->items, labels->count, sizeof(*labels->items), label_compare);
+	for (size_t i = 1; i < labels->count; i++)
+		if (label_compare(&labels->items[i], &labels->items[kept - 1]) != 0)
+			labels->items[kept++] = labels->items[i];
+	labels->count = kept;
+}
+
+int
+remote_list(const struct remote *remote, const struct label *folder, struct labels *labels)
+{
+	const struct path path = folder == NULL ? join_path(remote, "", "") : join_path(remote, label_format(folder).text, "");
+	struct scanning s = { .folder = folder, .labels = labels };
+
+	labels->count = labels->other_count = 0;
+	if ((remote->rclone != NULL ? list_with_rclone(path.text, &s) : list_directory(AT_FDCWD, path.text, &s)) == -1)
+		return report_failure(remote, "list", path.text);
+	sort_labels(labels);
+	return TOOL_DONE;
+}
+
+/* ---- storing ---- */
+
+/* Replaces `folder` with its subdirectory, or opens a path if it is closed. */
+static int
+enter_directory(struct folder *folder, const char *name, bool create)
+{
+	struct folder parent = *folder;
+	int result = folder_open(folder, parent.fd == -1 ? NULL : &parent, name, create ? O_CREAT : 0);
+
+	folder_close(&parent);
+	return result == TOOL_DONE && create ? folder_flush(folder, "..") : result;
+}
+
+/* Returns 0, or -1 with errno. */
+static int
+copy_file(int from, const struct folder *to, const char *name)
+{
+	int fd = folder_create_file(to, name);
+	uint8_t buffer[COPY_BYTES];
+	ssize_t n;
+
+	if (fd == -1)
+		return -1;
+	for (int64_t position = 0; (n = segment_read(from, buffer, sizeof(buffer), position)) != 0; position += n)
+		if (n == -1 || segment_write(fd, buffer, (size_t)n, position) == -1)
+			return file_close(fd, -1);
+	return file_close(fd, fsync(fd));
+}
+
+static int
+store_file(const struct folder *from, const char *name, const struct folder *to)
+{
+	int fd = segment_open_regular(from->fd, name, O_RDONLY), result;
+	char temporary[NAME_MAX];
+
+	if (fd == -1)
+		return folder_fail(from, "read", name);
+	snprintf(temporary, sizeof(temporary), "%s.partial", name);
+	if (copy_file(fd, to, temporary) == 0 && renameat(to->fd, temporary, to->fd, name) == 0)
+		return file_close(fd, folder_flush(to, "."));
+	result = folder_fail(to, "write", name);
+	unlinkat(to->fd, temporary, 0);
+	return file_close(fd, result);
+}
+
+/* Only its first piece creates a directory. So nothing is written to the mount point of a missing disk. */
+static int
+put_in_directory(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *from)
+{
+	const struct label_text group = label_format_group(folder, piece);
+	struct folder to = { .fd = -1 };
+	bool is_first = piece->number == 1;
+	int result = enter_directory(&to, remote->name, is_first && folder->number == 1);
+
+	if (result == TOOL_DONE)
+		result = enter_directory(&to, label_format(folder).text, is_first);
+	if (result == TOOL_DONE)
+		result = enter_directory(&to, strchr(group.text, '/') + 1, is_first || piece->number % LABEL_GROUP_PIECES == 0);
+	if (result == TOOL_DONE)
+		result = store_file(from, label_format(piece).text, &to);
+	folder_close(&to);
+	return result == TOOL_DONE ? result : TOOL_UNREACHABLE;
+}
+
+int
+remote_put(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *from)
+{
+	const struct label_text name = label_format(piece);
+	const struct path file = join_local_path(from, name.text);
+	const struct path to = join_path(remote, label_format_group(folder, piece).text, name.text);
+
+	if (remote->rclone == NULL)
+		return put_in_directory(remote, folder, piece, from);
+	if (rclone_run((const char *[]){ "copyto", "--no-check-dest", "--", file.text, to.text, NULL }, NULL, NULL) != 0)
+		return report_failure(remote, "upload", to.text);
+	return TOOL_DONE;
+}
+
+/* ---- fetching ---- */
+
+/* Returns true if all pieces have arrived. rclone's status 0 does not prove that. */
+static bool
+download_pieces(const char *from, const struct label *pieces, size_t count, const struct folder *scratch)
+{
+	const struct path to = join_local_path(scratch, "");
+	FILE *names = rclone_open_buffer();
+	bool arrived;
+
+	if (names == NULL)
+		return false;
+	for (size_t i = 0; i < count; i++)
+		fprintf(names, "%s\n", label_format(&pieces[i]).text);
+	setenv("RCLONE_TRANSFERS", "32", 0);
+	arrived = rclone_run((const char *[]){ "copy", "--files-from-raw=-", "--", from, to.text, NULL }, names, NULL) == 0;
+	fclose(names);
+	for (size_t i = 0; arrived && i < count; i++)
+		arrived = faccessat(scratch->fd, label_format(&pieces[i]).text, F_OK, 0) == 0;
+	return arrived;
+}
+
+/* Returns true if rclone's last message is one of those for an encrypted file that is short or damaged. */
+static bool
+has_failed_decryption(void)
+{
+	static const char *const signs[] = { "authenticate decrypted block", "too short to be encrypted", "not an encrypted file",
+		"truncated block header", "unexpected EOF" };
+
+	for (size_t i = 0; i < sizeof(signs) / sizeof(signs[0]); i++)
+		if (strstr(rclone_explain(), signs[i]) != NULL)
+			return true;
+	return false;
+}
+
+int
+remote_fetch(const struct remote *remote, const struct label *folder, const struct label *pieces, size_t count,
+    const struct folder *scratch, struct folder *found)
+{
+	const struct path from = join_path(remote, label_format_group(folder, pieces).text, "");
+	bool arrived = false;
+
+	if (remote->rclone == NULL)
+		return folder_open(found, NULL, from.text, 0);
+	for (int i = 0; i < DOWNLOAD_TRIES && !arrived; i++)
+		arrived = download_pieces(from.text, pieces, count, scratch);
+	if (!arrived)
+		report_failure(remote, "download pieces from", from.text);
+	return arrived || has_failed_decryption() ? folder_open(found, scratch, ".", 0) : TOOL_UNREACHABLE;
+}
+
+/* ---- deleting ---- */
+
+/* rclone's purge would also destroy the old versions in a bucket. Only some stores have a directory left to remove. */
+int
+remote_delete(const struct remote *remote, const struct label *folder)
+{
+	const struct path path = join_path(remote, label_format(folder).text, "");
+	int status;
+
+	if (remote->rclone == NULL)
+		return folder_remove_tree(AT_FDCWD, path.text) == 0 ? TOOL_DONE : report_failure(remote, "delete", path.text);
+	status = rclone_run((const char *[]){ "delete", "--rmdirs", "--", path.text, NULL }, NULL, NULL);
+	if (status != 0 && status != RCLONE_NO_DIRECTORY)
+		return report_failure(remote, "delete", path.text);
+	rclone_run((const char *[]){ "rmdir", "--", path.text, NULL }, NULL, NULL);
+	return TOOL_DONE;
+}

@@ -1,0 +1,237 @@
+/* See round.h. */
+#include "client/tool/continuous/round.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/shared/tool.h"
+#include "client/tool/continuous/positions.h"
+#include "common/clock.h"
+
+static int
+report_no_memory(void)
+{
+	tool_say("out of memory");
+	return TOOL_INTERNAL;
+}
+
+/* Replaces *text with what is written to the stream. Returns NULL if memory is short. */
+static FILE *
+open_text(char **text)
+{
+	static size_t unused;
+
+	free(*text);
+	*text = NULL;
+	return open_memstream(text, &unused);
+}
+
+/* Returns true if the text is whole. */
+static bool
+close_text(FILE *stream, char *const *text)
+{
+	bool is_whole = stream != NULL && !ferror(stream);
+
+	if (stream != NULL)
+		fclose(stream);
+	return is_whole && *text != NULL;
+}
+
+/* ---- the start of a round ---- */
+
+static void
+exclude_topic(struct source *source, const char *topic, FILE *notices)
+{
+	size_t kept = 0, length = strlen(topic);
+
+	for (size_t i = 0; i < source->count; i++) {
+		const char *name = source->logs[i].name;
+
+		if (strncmp(name, topic, length) != 0 || strrchr(name, '-') != name + length)
+			source->logs[kept++] = source->logs[i];
+	}
+	fprintf(notices, "--exclude %s: %s\n", topic,
+	    kept < source->count ? "the backup leaves out this topic" : "the broker has no such topic");
+	source->count = kept;
+}
+
+static bool
+is_loaded_config(const struct source *source, const struct fileset_file *file)
+{
+	return file != NULL && (!source->has_config_sum || crc32c(file->content, file->size) == source->config_sum);
+}
+
+/* An edit counts when the broker has loaded it. Only a writer that starts in between must take the edited file. */
+static void
+read_config(struct round *round, const struct fileset_file *previous, FILE *notices)
+{
+	const struct source *source = &round->source;
+
+	if (is_loaded_config(source, previous) && fileset_put(&round->files, previous) == 0)
+		return;
+	if (source->config[0] == '\0')
+		fprintf(notices, "broker.ini is not copied, because the broker has no such file\n");
+	else if (positions_read_file(&round->files, AT_FDCWD, source->config, FILESET_CONFIG) == -1)
+		fprintf(notices, "broker.ini is not copied: cannot read %s: %s\n", source->config, tool_explain(errno));
+	else if (!is_loaded_config(source, fileset_find(&round->files, FILESET_CONFIG)))
+		fprintf(notices, "the copy of %s is not what the broker has loaded; after an edit, run logbroker reload\n",
+		    source->config);
+}
+
+static int
+read_sources(struct round *round, const struct fileset *previous, FILE *lacks, FILE *notices)
+{
+	const struct options *options = round->options;
+	int result;
+
+	for (int i = 0; i < options->checkpoint_count; i++)
+		positions_read_tree(&round->files, options->checkpoints[i], lacks, notices);
+	round->began_ns = clock_now_ns();
+	round->wall_ms = clock_wall_ms();
+	result = source_flush(&round->source, options);
+	if (result != TOOL_DONE || (result = source_open_data(&round->source, &round->data)) != TOOL_DONE)
+		return result;
+	for (int i = 0; i < options->excluded_count; i++)
+		exclude_topic(&round->source, options->excluded[i], notices);
+	read_config(round, fileset_find(previous, FILESET_CONFIG), notices);
+	if (positions_read_file(&round->files, round->data.fd, FILESET_STEPS, FILESET_STEPS) == -1 && errno != ENOENT)
+		fprintf(lacks, "cannot read %s/" FILESET_STEPS ": %s\n", round->data.path, tool_explain(errno));
+	return TOOL_DONE;
+}
+
+int
+round_begin(struct round *round)
+{
+	struct fileset previous = round->files;
+	FILE *lacks = open_text(&round->lacks), *notices = open_text(&round->notices);
+	int result = TOOL_INTERNAL;
+	bool is_whole;
+
+	round->files = (struct fileset){ 0 };
+	if (lacks != NULL && notices != NULL)
+		result = read_sources(round, &previous, lacks, notices);
+	fileset_clear(&previous);
+	is_whole = close_text(lacks, &round->lacks);
+	is_whole &= close_text(notices, &round->notices);
+	return is_whole ? result : report_no_memory();
+}
+
+void
+round_free(struct round *round)
+{
+	folder_close(&round->data);
+	source_free(&round->source);
+	fileset_clear(&round->files);
+	free(round->lacks);
+	free(round->notices);
+}
+
+struct round_census
+round_compare(const struct round *round, const struct series *series)
+{
+	static const struct track none = { .at.start = -1 };
+	struct round_census census = { 0 };
+
+	for (size_t i = 0; i < series->count; i++)
+		if (series->tracks[i].at.start != -1)
+			census.copied++;
+	for (size_t i = 0; i < round->source.count; i++) {
+		const struct source_log *log = &round->source.logs[i];
+		const struct track *found = state_find_track(series, log->name), *track = found != NULL ? found : &none;
+		enum track_result result = track_compare(track, log, &round->data, &census.log_bytes);
+
+		if (result == TRACK_OTHER_LOG)
+			census.other++;
+		else if (track->at.start != -1 && result == TRACK_GOOD)
+			census.continued++;
+		else if (track->at.start != -1)
+			census.unavailable++;
+	}
+	return census;
+}
+
+/* ---- pieces ---- */
+
+static void
+pack_logs(const struct round *round, struct series *series, const struct track_job *job, struct round_piece *piece)
+{
+	for (size_t i = 0; i < round->source.count; i++) {
+		const struct source_log *log = &round->source.logs[i];
+		struct track *track = state_find_track(series, log->name);
+		enum track_result result = piece->is_full ? TRACK_PIECE_FULL : track_pack(track, log, job);
+
+		if (result == TRACK_PIECE_FULL) {
+			fprintf(job->lacks, "%s: its copy is not complete\n", log->name);
+			piece->is_full = true;
+		}
+		piece->must_wait |= result == TRACK_UNAVAILABLE || (result == TRACK_GOOD && track->at.start > log->wanted_start);
+		piece->has_other_log |= result == TRACK_OTHER_LOG;
+	}
+}
+
+static enum label_kind
+choose_kind(const struct round_piece *piece)
+{
+	if (piece->is_full || (piece->must_wait && piece->is_patient))
+		return LABEL_PART;
+	if (piece->lacks[0] == '\0')
+		return LABEL_POINT;
+	return piece->may_be_late ? LABEL_LATE : LABEL_PART;
+}
+
+static void
+pack_text(struct pack *pack, enum pack_kind kind, const char *text)
+{
+	if (text != NULL && text[0] != '\0')
+		pack_put(pack, &(struct pack_entry){ kind, text, MIN(strlen(text), PACK_PAYLOAD_MAX_BYTES), { 0 } });
+}
+
+static int
+write_piece(const struct round *round, struct state *state, struct series *series, struct round_piece *piece)
+{
+	struct pack pack = { .folder = &state->directory, .temporary = STATE_PIECE_TEMPORARY_NAME };
+	const struct track_job job = { &round->data, &pack, piece->limit_bytes, open_text(&piece->lacks),
+		.reports_missed = series->first_point_ms != -1 };
+	bool is_new_point;
+
+	if (job.lacks == NULL)
+		return report_no_memory();
+	fputs(round->lacks, job.lacks);
+	pack_logs(round, series, &job, piece);
+	fileset_pack_changes(&series->sent, &round->files, &pack);
+	if (!close_text(job.lacks, &piece->lacks))
+		pack.error = ENOMEM;
+	piece->kind = pack.error == 0 ? choose_kind(piece) : LABEL_PART;
+	is_new_point = piece->kind != LABEL_PART && (piece->needs_point || piece->kind != series->last.kind);
+	if (pack.raw_bytes == 0 && pack.error == 0 && !is_new_point)
+		return TOOL_DONE;
+	pack_text(&pack, PACK_LACKS, piece->lacks);
+	pack_text(&pack, PACK_NOTICES, round->notices);
+	return state_add_piece(state, series, &pack, piece->kind, round->wall_ms);
+}
+
+int
+round_make_piece(const struct round *round, struct state *state, struct series *series, struct round_piece *piece)
+{
+	struct track *before;
+	int result;
+
+	for (size_t i = 0; i < round->source.count; i++)
+		if (state_add_track(series, round->source.logs[i].name) == NULL)
+			return report_no_memory();
+	before = calloc(series->count + 1, sizeof(*before));
+	if (before == NULL)
+		return report_no_memory();
+	for (size_t i = 0; i < series->count; i++)
+		before[i] = series->tracks[i];
+	result = write_piece(round, state, series, piece);
+	if (result != TOOL_DONE) {
+		for (size_t i = 0; i < series->count; i++)
+			series->tracks[i] = before[i];
+		fileset_clear(&series->sent);
+	}
+	free(before);
+	return result;
+}

@@ -1,0 +1,50 @@
+/*
+ * What one round must copy: first the consumers' positions, then the durable ends after a flush. So no position is beyond the
+ * records. This module turns that into pieces, and does not know the destination. Functions that return int report their
+ * errors and return an enum tool_exit.
+ */
+#ifndef CLIENT_ROUND_H
+#define CLIENT_ROUND_H
+
+#include "client/tool/continuous/state.h"
+
+/* The owner sets `options`, sets data.fd to -1, and zeroes the rest. One struct serves all rounds. */
+struct round {
+	const struct options *options;
+	int64_t began_ns, wall_ms;
+	struct source source;		/* without the excluded topics */
+	struct folder data;
+	struct fileset files;
+	char *lacks;			/* lines about unreadable positions */
+	char *notices;			/* lines about what is left out, but does not make the backup late */
+};
+
+int round_begin(struct round *round);
+void round_free(struct round *round);
+
+/* The logs of which a folder has a copy. */
+struct round_census {
+	size_t copied, continued, unavailable, other;
+	int64_t log_bytes;	/* of all logs */
+};
+
+struct round_census round_compare(const struct round *round, const struct series *series);
+
+/* The caller sets the first four members, zeroes the rest, and frees `lacks`. */
+struct round_piece {
+	int64_t limit_bytes;
+	bool is_patient;	/* make no point while it must wait */
+	bool may_be_late;	/* otherwise a point lacks nothing */
+	bool needs_point;	/* also without a change */
+
+	bool is_full;		/* the round needs another piece */
+	bool must_wait;		/* a log is unavailable, or has lost records to a trim since the round began */
+	bool has_other_log;
+	enum label_kind kind;
+	char *lacks;		/* lines about the late partitions and positions */
+};
+
+/* Makes the folder's next piece pending, unless there is nothing to send. A failure leaves the state as it was. */
+int round_make_piece(const struct round *round, struct state *state, struct series *series, struct round_piece *piece);
+
+#endif

@@ -1,0 +1,76 @@
+/* See trouble.h. */
+#include "client/tool/continuous/trouble.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/shared/tool.h"
+#include "common/clock.h"
+
+enum { REMINDER_S = 600, LINE_BYTES = 1024 };
+
+void
+trouble_begin_attempt(struct trouble *trouble)
+{
+	int64_t now_ns = clock_now_ns();
+
+	if (trouble->is_on && !tool_stopped() && (now_ns - trouble->reported_ns) / CLOCK_NS_PER_S < REMINDER_S)
+		tool_mute(true);
+	else
+		trouble->reported_ns = now_ns;
+}
+
+int
+trouble_end_attempt(struct trouble *trouble, int result)
+{
+	tool_mute(false);
+	if (result == TOOL_DONE && trouble->is_on)
+		tool_say("%s is available again, after %" PRId64 " s", trouble->subject,
+		    (clock_now_ns() - trouble->began_ns) / CLOCK_NS_PER_S);
+	if (result != TOOL_DONE && !trouble->is_on) {
+		tool_say("%s is unavailable; the backup retries in each round", trouble->subject);
+		trouble->began_ns = clock_now_ns();
+	}
+	trouble->is_on = result != TOOL_DONE;
+	return result;
+}
+
+static bool
+has_line(const char *text, size_t size, const char *line, size_t length)
+{
+	for (const char *p = text; (p = memmem(p, size - (size_t)(p - text), line, length)) != NULL; p++)
+		if (p == text || p[-1] == '\n')
+			return true;
+	return false;
+}
+
+void
+trouble_log_lines(const char *prefix, const char *lines, const char *known)
+{
+	if (lines == NULL || (known != NULL && strcmp(lines, known) == 0))
+		return;
+	for (const char *line = lines, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
+		size_t length = (size_t)(end - line) + 1;
+		char text[LINE_BYTES];
+
+		if (has_line(lines, (size_t)(line - lines), line, length) ||
+		    (known != NULL && has_line(known, strlen(known), line, length)))
+			continue;
+		snprintf(text, sizeof(text), "%.*s", (int)length - 1, line);
+		for (char *p = text; *p != '\0'; p++)
+			if (iscntrl((unsigned char)*p))
+				*p = '?';
+		tool_say("%s%s", prefix, text);
+	}
+}
+
+void
+trouble_log_changes(const char *prefix, const char *lines, char **known)
+{
+	trouble_log_lines(prefix, lines, *known);
+	free(*known);
+	*known = strdup(lines);
+}

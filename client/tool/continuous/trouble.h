@@ -1,0 +1,26 @@
+/* Logs a lasting problem when it begins and when it ends, instead of in each round. */
+#ifndef CLIENT_TROUBLE_H
+#define CLIENT_TROUBLE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct trouble {
+	const char *subject;	/* such as "the broker" */
+	bool is_on;
+	int64_t began_ns, reported_ns;
+};
+
+/*
+ * Put these around an attempt that reports its own errors. During an outage they mute it, except once in ten minutes and after
+ * a signal to stop. `result` is an enum tool_exit, and is returned.
+ */
+void trouble_begin_attempt(struct trouble *trouble);
+int trouble_end_attempt(struct trouble *trouble, int result);
+
+/* Logs each line that `known` does not have, once and without control characters. Either text may be NULL. */
+void trouble_log_lines(const char *prefix, const char *lines, const char *known);
+/* The same. Then *known becomes a copy of the lines, which the caller frees. */
+void trouble_log_changes(const char *prefix, const char *lines, char **known);
+
+#endif

@@ -1,0 +1,415 @@
+/*
+ * `logbroker backup --continuous`: schedules the rounds, and decides when a new folder begins.
+ *
+ * The functions return an enum tool_exit. TOOL_USAGE and TOOL_RANGE end the program; after any other error, the next round tries
+ * again. TOOL_PARTLY means that the backup is late.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/tool/continuous/expiry.h"
+#include "client/tool/continuous/round.h"
+#include "client/tool/continuous/upload.h"
+#include "client/tool/control.h"
+#include "client/tool/verb.h"
+#include "common/clock.h"
+
+enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60 };
+
+/* Times are those of state_now_ms. */
+struct writer {
+	const struct options *options;
+	struct state state;
+	struct upload upload;
+	struct round round;
+	struct expiry expiry;
+	struct trouble broker, disk;
+	int64_t log_bytes;
+	int64_t good_ms;		/* the same moment as state.good_wall_ms */
+	int64_t point_due_ms;		/* from then on, a round without a change sends a point */
+	int64_t patience_end_ms;	/* INT64_MAX: no log holds the points back */
+	int64_t next_pause_end_ms;
+	int64_t stop_ms;		/* the last round begins no piece after this; 0: it is not the last round */
+	int64_t announced_folder;	/* the number of the last one that was logged as up to date; 0: it was late since */
+	char *lacks, *next_lacks, *notices;	/* the lines that were logged last */
+	bool knows_old_broker;
+};
+
+static int64_t
+read_clock(const struct writer *w)
+{
+	return state_now_ms(&w->state);
+}
+
+/* Returns the folder that gets the points. */
+static struct series *
+find_leader(struct writer *w)
+{
+	return w->state.current.is_broken ? &w->state.next : &w->state.current;
+}
+
+/* A failure needs no message: the round has logged that the broker is unavailable, or the broker shows a growing age. */
+static void
+report_age(struct writer *w)
+{
+	const struct series *leader = find_leader(w);
+	struct control_answer answer = { 0 };
+	char age[32] = "", progress[96] = "", path[160];
+
+	if (w->options->no_report || w->broker.is_on)
+		return;
+	if (w->state.good_wall_ms != -1)
+		snprintf(age, sizeof(age), "?age_ms=%" PRId64, read_clock(w) - w->good_ms);
+	if (leader->first_point_ms == -1 && w->log_bytes > 0)
+		snprintf(progress, sizeof(progress), "%ccopied_bytes=%" PRId64 "&total_bytes=%" PRId64, age[0] == '\0' ? '?' : '&',
+		    MIN(leader->carried_bytes, w->log_bytes), w->log_bytes);
+	snprintf(path, sizeof(path), "/backup%s%s", age, progress);
+	tool_mute(true);
+	control_ask(w->options, "POST", path, false, &answer);
+	tool_mute(false);
+	if (control_is_too_old(&answer) && !w->knows_old_broker)
+		tool_say("the broker is too old to show the age of the backup; after an upgrade, restart it");
+	w->knows_old_broker |= control_is_too_old(&answer);
+	control_free(&answer);
+}
+
+/* Returns true if the points may still wait for an unavailable log. */
+static bool
+is_patient(const struct writer *w)
+{
+	return w->stop_ms == 0 && read_clock(w) < w->patience_end_ms;
+}
+
+static void
+note_waiting(struct writer *w, bool must_wait)
+{
+	w->patience_end_ms = must_wait ? MIN(w->patience_end_ms, read_clock(w) + PATIENCE_MS) : INT64_MAX;
+}
+
+static int
+send_piece(struct writer *w, struct series *series, struct round_piece *piece)
+{
+	int result;
+
+	piece->limit_bytes = w->upload.piece_bytes;
+	trouble_begin_attempt(&w->disk);
+	result = round_make_piece(&w->round, &w->state, series, piece);
+	tool_mute(false);
+	if (result == TOOL_DONE && !series->is_pending)
+		return result;
+	if (trouble_end_attempt(&w->disk, result) != TOOL_DONE)
+		return result;
+	if (piece->kind != LABEL_PART)
+		w->point_due_ms = read_clock(w) + STATE_HOUR_MS;
+	return upload_settle(&w->upload);
+}
+
+/* ---- the next folder ---- */
+
+static void
+begin_next(struct writer *w)
+{
+	state_begin_next(&w->state);
+	w->next_pause_end_ms = 0;
+	tool_say("beginning a full copy in the new folder %s", label_format(&w->state.next.folder).text);
+}
+
+static bool
+is_next_due(const struct writer *w)
+{
+	const struct series *current = &w->state.current;
+	int64_t age_ms = read_clock(w) - current->first_point_ms;
+
+	if (w->state.next.folder.number > 0)
+		return false;
+	return age_ms >= MIN(WEEK_MS, w->options->keep_ms) || (age_ms >= STATE_DAY_MS && current->carried_bytes > 2 * w->log_bytes);
+}
+
+/* Sends one piece of the next folder. Returns true if it has more to send in this round. */
+static bool
+advance_next(struct writer *w)
+{
+	struct round_piece piece = { .is_patient = is_patient(w) };
+	bool is_sent;
+
+	if (w->state.next.folder.number == 0 || w->upload.has_rival || read_clock(w) < w->next_pause_end_ms)
+		return false;
+	is_sent = send_piece(w, &w->state.next, &piece) == TOOL_DONE;
+	if (is_sent && piece.has_other_log && w->state.next.folder.number > 0) {
+		state_retire(&w->state, &w->state.next);
+	} else if (is_sent && !piece.is_full) {
+		trouble_log_changes("the new folder waits, and the current one stays: ", piece.lacks, &w->next_lacks);
+		if (piece.kind == LABEL_PART && !(piece.must_wait && piece.is_patient))
+			w->next_pause_end_ms = read_clock(w) + (int64_t)DAMAGE_PAUSE_ROUNDS * w->options->every_ms;
+	}
+	free(piece.lacks);
+	return is_sent && piece.is_full;
+}
+
+/* Begins a folder or deletes one, after a round that left nothing late. An audit must first find the current folder whole. */
+static int
+renew_folders(struct writer *w)
+{
+	bool must_delete = expiry_choose(&w->expiry, &w->state, w->options->keep_ms);
+	int result;
+
+	if (!must_delete && !is_next_due(w))
+		return TOOL_DONE;
+	w->upload.audit_ms = 0;
+	result = upload_settle(&w->upload);
+	if (result != TOOL_DONE || w->upload.has_rival || w->state.current.is_broken)
+		return result;
+	if (must_delete)
+		expiry_start(&w->expiry, &w->state, &w->upload.remote);
+	if (is_next_due(w))
+		begin_next(w);
+	return TOOL_DONE;
+}
+
+/* ---- a round ---- */
+
+/* Earlier folders that no complete one has replaced may have the only good copy, too. */
+static void
+keep_folders(struct writer *w)
+{
+	struct state *state = &w->state;
+
+	tool_say("some logs do not continue their copies, as after a repair. The folder %s in %s keeps the old records, and does "
+	    "not expire; delete it yourself when you no longer need them", label_format(&state->current.folder).text,
+	    w->upload.remote.name);
+	state->current.is_kept = true;
+	for (size_t i = 0; i < state->retired_count; i++) {
+		struct retired *old = &state->retired[i];
+
+		if (old->replaced_ms == -1 && !old->is_kept) {
+			tool_say("the same holds for the folder %s", label_format(&old->folder).text);
+			old->is_kept = true;
+		}
+	}
+}
+
+/* A broker has no identity of its own. It is the same one if one of its logs continues the copy. */
+static int
+check_logs(struct writer *w)
+{
+	const struct series *current = &w->state.current;
+	const struct round_census census = round_compare(&w->round, current);
+	bool is_unknown = census.copied > 0 && census.continued == 0;
+
+	w->log_bytes = census.log_bytes;
+	if (is_unknown && census.unavailable == 0) {
+		tool_say("no log in %s continues its copy in %s: the logs are new, restored or repaired; nothing was changed. "
+		    "If the records are lost, run logbroker restore first. Then name a new destination and a new --state",
+		    w->round.data.path, w->upload.remote.name);
+		return TOOL_RANGE;
+	}
+	if (is_unknown && read_clock(w) < w->patience_end_ms) {
+		note_waiting(w, true);
+		trouble_log_changes("late: ", "the partitions are closed or unreadable; see logbroker status\n", &w->lacks);
+		return TOOL_BUSY;
+	}
+	if (census.other > 0 && !current->is_kept)
+		keep_folders(w);
+	if ((current->is_kept || current->is_broken) && w->state.next.folder.number == 0)
+		begin_next(w);
+	return TOOL_DONE;
+}
+
+/* Refuses a state or a destination inside `directory`. */
+static int
+check_outside(const struct writer *w, const char *directory, const char *role)
+{
+	const char *paths[] = { w->options->state, w->upload.remote.rclone == NULL ? w->upload.remote.name : NULL };
+
+	for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+		if (paths[i] != NULL && paths[i] != directory && folder_is_inside(paths[i], directory)) {
+			tool_say("%s is inside %s %s; choose a place outside it", paths[i], role, directory);
+			return TOOL_USAGE;
+		}
+	}
+	return TOOL_DONE;
+}
+
+static int
+begin_round(struct writer *w)
+{
+	int result;
+
+	trouble_begin_attempt(&w->broker);
+	result = round_begin(&w->round);
+	if (result == TOOL_USAGE || trouble_end_attempt(&w->broker, result) != TOOL_DONE) {
+		note_waiting(w, false);
+		return result;
+	}
+	trouble_log_changes("", w->round.notices, &w->notices);
+	result = check_outside(w, w->round.data.path, "the data directory");
+	return result == TOOL_DONE ? check_logs(w) : result;
+}
+
+/* Sends one piece of the leading folder. Sets *has_more if the round needs another. */
+static int
+advance_leader(struct writer *w, bool *has_more)
+{
+	struct round_piece piece = { .is_patient = is_patient(w), .may_be_late = true,
+		.needs_point = read_clock(w) >= w->point_due_ms };
+	int result = send_piece(w, find_leader(w), &piece);
+
+	*has_more = result == TOOL_DONE && piece.is_full && find_leader(w)->folder.number > 0;
+	if (result == TOOL_DONE && !piece.is_full) {
+		note_waiting(w, piece.must_wait);
+		trouble_log_changes("late: ", piece.lacks, &w->lacks);
+	}
+	free(piece.lacks);
+	if (result == TOOL_DONE && (piece.kind != LABEL_POINT || w->state.current.is_broken || w->upload.has_rival))
+		return TOOL_PARTLY;
+	return result;
+}
+
+static void
+note_good_round(struct writer *w)
+{
+	const struct label *folder = &w->state.current.folder;
+
+	w->state.good_wall_ms = w->round.wall_ms;
+	w->good_ms = w->round.began_ns / CLOCK_NS_PER_MS - w->state.origin_ms;
+	if (w->announced_folder != folder->number)
+		tool_say("the backup in %s is up to date, in the folder %s", w->upload.remote.name, label_format(folder).text);
+	w->announced_folder = folder->number;
+}
+
+/* A signal ends a long round, so that the last one can take the newest records. */
+static int
+run_round(struct writer *w)
+{
+	int result = upload_settle(&w->upload);
+	bool has_more;
+
+	if (result == TOOL_DONE)
+		result = begin_round(w);
+	has_more = result == TOOL_DONE;
+	while (has_more) {
+		result = advance_leader(w, &has_more);
+		has_more = has_more && (!tool_stopped() || read_clock(w) < w->stop_ms);
+		if (has_more)
+			report_age(w);
+	}
+	if (result == TOOL_DONE)
+		note_good_round(w);
+	else
+		w->announced_folder = 0;
+	return result;
+}
+
+/* ---- the program ---- */
+
+/* The next folder gets at least one piece, so that slow rounds cannot starve it. */
+static void
+use_pause(struct writer *w, int round_result, int64_t end_ms)
+{
+	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
+	int result = round_result == TOOL_DONE && !tool_stopped() ? renew_folders(w) : round_result;
+	bool has_more = (result == TOOL_DONE || result == TOOL_PARTLY) && !w->state.current.is_broken;
+
+	while (has_more && !tool_stopped())
+		has_more = advance_next(w) && read_clock(w) < end_ms;
+	folder_close(&w->round.data);
+	for (int64_t left_ms; !tool_stopped() && (left_ms = end_ms - read_clock(w)) > 0;)
+		poll(&stop, 1, (int)left_ms);
+	expiry_collect(&w->expiry, &w->state, false);
+}
+
+static int
+run_rounds(struct writer *w)
+{
+	for (;;) {
+		int64_t began_ms = read_clock(w);
+		int result;
+
+		if (tool_stopped())
+			w->stop_ms = began_ms + w->options->timeout_ms;
+		result = run_round(w);
+		if (result == TOOL_USAGE || result == TOOL_RANGE)
+			return result;
+		report_age(w);
+		if (w->stop_ms != 0)
+			return result == TOOL_DONE ? result : TOOL_PARTLY;
+		use_pause(w, result, began_ms + w->options->every_ms);
+	}
+}
+
+static int
+run_writer(struct writer *w)
+{
+	int64_t age_ms = clock_wall_ms() - w->state.good_wall_ms;
+	int result;
+
+	if (age_ms < 0)
+		w->state.good_wall_ms = -1;	/* the clock went back, so the age is unknown */
+	w->good_ms = read_clock(w) - age_ms;
+	if (w->options->keep_ms < STATE_HOUR_MS)
+		tool_say("with this --keep, a full copy begins every %" PRId64 " s; for a month, write 30d",
+		    w->options->keep_ms / 1000);
+	result = run_rounds(w);
+	expiry_collect(&w->expiry, &w->state, true);
+	if (result != TOOL_DONE && result != TOOL_PARTLY)
+		return result;
+	if (w->state.current.last.number > 0)
+		state_save(&w->state);	/* for the running time and the age; a failure loses no progress */
+	if (result == TOOL_DONE)
+		tool_say("stopped; the backup has all records up to %s", label_format_time(w->round.wall_ms).text);
+	else
+		tool_say("stopped, but the last round is incomplete, so the backup may lack records; the next start continues it");
+	return result;
+}
+
+static int
+check_paths(const struct writer *w)
+{
+	const struct options *options = w->options;
+	int result = check_outside(w, options->state, "--state");
+
+	if (result == TOOL_DONE && w->upload.remote.rclone == NULL)
+		result = check_outside(w, w->upload.remote.name, "the destination");
+	for (int i = 0; result == TOOL_DONE && i < options->checkpoint_count; i++) {
+		struct stat st;
+
+		if (stat(options->checkpoints[i], &st) == 0 && !S_ISDIR(st.st_mode)) {
+			tool_say("--checkpoint %s is not a directory; keep the file in a directory of its own, and name that",
+			    options->checkpoints[i]);
+			return TOOL_USAGE;
+		}
+		result = check_outside(w, options->checkpoints[i], "--checkpoint");
+	}
+	return result;
+}
+
+int
+verb_backup_continuous(const struct options *options)
+{
+	struct writer w = { .options = options, .state.directory.fd = -1, .round = { .options = options, .data.fd = -1 },
+		.broker.subject = "the broker", .disk.subject = "the disk of --state", .patience_end_ms = INT64_MAX };
+	int result;
+
+	if (tool_catch_stop() == -1) {
+		tool_say("cannot catch signals: %s", tool_explain(errno));
+		return TOOL_INTERNAL;
+	}
+	result = upload_init(&w.upload, &w.state, options->operands[0]);
+	if (result == TOOL_DONE)
+		result = check_paths(&w);
+	if (result == TOOL_DONE)
+		result = state_open(&w.state, options->state);
+	if (result == TOOL_DONE)
+		result = check_outside(&w, options->state, "--state");	/* it may be new */
+	if (result == TOOL_DONE)
+		result = run_writer(&w);
+	round_free(&w.round);
+	state_close(&w.state);
+	free(w.lacks);
+	free(w.next_lacks);
+	free(w.notices);
+	return result;
+}
