@@ -2,6 +2,7 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs/promises";
+import { request } from "node:http";
 import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 
@@ -89,6 +90,16 @@ export class Broker {
 			const url = `http://${gateway.listen[0]}/topics/${topic}/${partition}`;
 			await (await fetch(`${url}?offset=${offset}&limit=1&reader=${reader}`)).text();
 		}
+	}
+
+	/**
+	 * Reports as the continuous backup does.
+	 * @param {string} query
+	 */
+	async reportBackup(query) {
+		const options = { socketPath: `${this.directory}/control`, method: "POST", path: `/backup?${query}`, agent: false };
+		const [answer] = await once(request(options).end(), "response");
+		answer.resume();
 	}
 
 	/** @param {string} topic */

@@ -66,7 +66,8 @@ function multiplyTopics(body) {
 	return JSON.stringify({ ...status, partitions });
 }
 
-describe("the live page", { concurrency: true }, () => {
+// With all pages open at once, a busy machine runs into the timeouts.
+describe("the live page", { concurrency: 6 }, () => {
 	after(() => browser.close());
 
 	it("shows writes to 1 partition from before it was opened, and follows a stop and a restart", async (test) => {
@@ -97,6 +98,40 @@ describe("the live page", { concurrency: true }, () => {
 			process.kill(gateway.pid, "SIGKILL");
 			await see(page, "#health.bad", "gateway is down");
 			await see(page, "#advice", /^Next step: read "journalctl -u logbroker -g gateway"/);
+		});
+	});
+
+	it("shows a backup only after its report, and does not warn without max_backup_age", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		await withPage(broker.url, {}, async (page) => {
+			assert.doesNotMatch(await page.innerText("body"), /backup/i);
+			await broker.reportBackup(`age_ms=${3 * 86400000}`);
+			await see(page, "#backup", /3 days old[^]*set max_backup_age/);
+			await see(page, "#health.good", "Healthy");
+		});
+	});
+
+	it("warns of a backup that never ran, and shows its first copy", async (test) => {
+		const broker = await Broker.create(test, "events = 1", "max_backup_age = 1s");
+		await withPage(broker.url, PHONE, async (page) => {
+			await see(page, "#health.warning", "the backup has not succeeded since the broker started");
+			await see(page, "#backup-age", "No report");
+			await broker.reportBackup(`copied_bytes=${3 * 2 ** 30}&total_bytes=${12 * 2 ** 30}`);
+			await see(page, "#backup", /Not complete yet\s*Copied 3 GiB of 12 GiB/);
+			assert.equal(await page.locator("#bar-copied:visible").evaluate((bar) => bar.style.width), "25%");
+			await takeScreenshot(page, "backup-first-copy");
+		});
+	});
+
+	it("warns of an old backup until it succeeds again", async (test) => {
+		const broker = await Broker.create(test, "events = 1", "max_backup_age = 1h");
+		await broker.reportBackup(`age_ms=${3 * 3600000}`);
+		await withPage(broker.url, {}, async (page) => {
+			await see(page, "#health.warning", "Serving, but the backup is 3 hours old.");
+			await see(page, "#advice", "logbroker-backup(7)");
+			await takeScreenshot(page, "backup-late");
+			await broker.reportBackup("age_ms=0");
+			await see(page, "#health.good", "Healthy");
 		});
 	});
 
