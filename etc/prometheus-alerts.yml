@@ -232,6 +232,16 @@ groups:
           summary: The lag of {{ $labels.checkpoint }} on {{ $labels.instance }} is unknown in a part of {{ $labels.topic }}
           description: Run the command of its cron line, "logbroker topics -o prometheus", and read the error.
 
+      # The limit exists only with max_backup_age in broker.ini. If the backup never ran, the age counts from the broker's start.
+      - alert: LogbrokerBackupLate
+        expr: logbroker_backup_age_seconds > logbroker_backup_max_age_seconds
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of {{ $labels.instance }} has not succeeded for at least {{ $value | humanizeDuration }}
+          description: Check that "logbroker backup --continuous" runs, and read its log. "logbroker status" shows its last report.
+
       - alert: LogbrokerRestartPending
         expr: logbroker_restart_pending == 1
         for: 1h

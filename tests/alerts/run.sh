@@ -96,11 +96,12 @@ dashboard_queries_parse() {
 broker_and_tool_write_valid_metrics() {
 	printf '[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ncontrol = %s\ndata_dir = %s\nworkers = 2\n' \
 	    "$PWD/control.sock" "$PWD/data" >broker.ini
-	printf 'show_readers = yes\n[topics]\nt = 2\n[gateway]\nlisten = 127.0.0.1:0\n' >>broker.ini
+	printf 'show_readers = yes\nmax_backup_age = 5min\n[topics]\nt = 2\n[gateway]\nlisten = 127.0.0.1:0\n' >>broker.ini
 	logsupervisor -f broker.ini 2>broker.err &
 	broker=$!
 	await grep -qs '^gateway:' broker.err
 	await curl -fs --noproxy '*' "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records?reader=a"
+	curl -fsS --noproxy '*' --unix-socket control.sock -X POST 'http://localhost/backup?copied_bytes=1&total_bytes=2'
 	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
 	local address name=$'a "b"\n\\\xff'
 	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
