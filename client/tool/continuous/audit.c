@@ -54,6 +54,15 @@ compare_pieces(struct audit *audit, const struct series *series, const struct la
 	return digest == series->digest;
 }
 
+/* Names and sizes do not show a changed password. No restore could read a folder that has pieces with two. */
+static bool
+has_other_password(const struct series *series, const struct remote *remote, const struct labels *pieces)
+{
+	bool is_first_confirmed = series->last.number > 1 || !series->is_pending;
+
+	return pieces->count > 0 && is_first_confirmed && remote_cannot_decrypt(remote, &series->folder, &pieces->items[0]);
+}
+
 /* Beside another writer's pieces, the digest proves nothing. */
 static int
 audit_series(struct audit *audit, const struct series *series, const struct remote *remote, bool *is_broken)
@@ -63,6 +72,8 @@ audit_series(struct audit *audit, const struct series *series, const struct remo
 
 	if (result == TOOL_DONE && !compare_pieces(audit, series, &pieces))
 		*is_broken = audit->foreign.number == 0;
+	else if (result == TOOL_DONE && has_other_password(series, remote, &pieces))
+		*is_broken = audit->has_other_password = true;
 	free(pieces.items);
 	return result;
 }

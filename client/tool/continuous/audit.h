@@ -10,7 +10,8 @@ struct audit {
 	bool has_others;	/* it has anything else */
 	struct label foreign;	/* a piece or folder of another writer; number 0: none */
 	bool is_ahead;		/* that writer has come further than this state */
-	bool current_is_broken, next_is_broken;	/* a piece is missing or has the wrong size */
+	bool current_is_broken, next_is_broken;	/* a piece is missing, has the wrong size, or has another password */
+	bool has_other_password;
 };
 
 /* Reports a failed listing, and returns an enum tool_exit. */

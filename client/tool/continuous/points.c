@@ -92,7 +92,7 @@ is_better(const struct label *piece, const struct label *best, const struct poin
 		return best->number == 0 || (label_is_point(piece) && !label_is_point(best));
 	if (!label_is_point(piece) || piece->time_ms > wish->at_ms)
 		return false;
-	return best->number == 0 || piece->time_ms > best->time_ms || (piece->time_ms == best->time_ms && piece->kind >= best->kind);
+	return piece->time_ms > best->time_ms || (piece->time_ms == best->time_ms && piece->kind >= best->kind);
 }
 
 /* If the folder has a better piece, the plan gets all its pieces. */
@@ -112,9 +112,13 @@ search_folder(const struct remote *remote, const struct label *folder, const str
 			found = true;
 		}
 	}
-	free(found ? plan->pieces.items : pieces.items);
-	if (found)
-		*plan = (struct points_plan){ .folder = *folder, .pieces = pieces };
+	if (found) {
+		free(plan->pieces.items);
+		plan->pieces = pieces;
+		plan->folder = *folder;
+	} else {
+		free(pieces.items);
+	}
 	return result;
 }
 

@@ -78,7 +78,7 @@ execute_command(const char *const *arguments, FILE *const streams[3])
 	_exit(TOOL_INTERNAL);
 }
 
-/* Takes rclone's last message, without its date. Indented lines only continue a message. */
+/* Takes the first error, which has the cause, or else the last message. Leaves out the date. Indented lines only continue one. */
 static void
 read_message(FILE *errors)
 {
@@ -87,7 +87,7 @@ read_message(FILE *errors)
 
 	snprintf(message, sizeof(message), "rclone ended without a message");
 	rewind(errors);
-	while (getline(&line, &capacity, errors) != -1) {
+	while (strncmp(message, "rclone: ERROR", strlen("rclone: ERROR")) != 0 && getline(&line, &capacity, errors) != -1) {
 		int date = 0;
 
 		sscanf(line, "%*4d/%*2d/%*2d %*2d:%*2d:%*2d %n", &date);

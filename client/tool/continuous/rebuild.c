@@ -113,10 +113,11 @@ seal_segment(struct rebuild *r, const struct pack_entry *entry)
 {
 	struct rebuild_log *log = r->log;
 	const int64_t *n = entry->numbers;
+	const struct manifest_entry sealed = { log->manifest.active_base, log->end, log->bytes, n[1], n[2] };
 
 	if (log->bytes == 0 || n[0] < log->end)
 		return pack_refuse();
-	if (manifest_add(&log->manifest, &(struct manifest_entry){ log->manifest.active_base, log->end, log->bytes, n[1], n[2] }) != 0)
+	if (manifest_add(&log->manifest, &sealed) == -1)
 		return -1;
 	return create_segment(r, n[0]);
 }

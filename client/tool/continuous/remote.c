@@ -298,7 +298,7 @@ download_pieces(const char *from, const struct label *pieces, size_t count, cons
 	return arrived;
 }
 
-/* Returns true if rclone's last message is one of those for an encrypted file that is short or damaged. */
+/* Returns true if rclone's message is one of those for an encrypted file that is short or damaged. */
 static bool
 has_failed_decryption(void)
 {
@@ -322,12 +322,39 @@ remote_fetch(const struct remote *remote, const struct label *folder, const stru
 		return folder_open(found, NULL, from.text, 0);
 	for (int i = 0; i < DOWNLOAD_TRIES && !arrived; i++)
 		arrived = download_pieces(from.text, pieces, count, scratch);
+	if (!arrived && !has_failed_decryption())
+		return report_failure(remote, "download pieces from", from.text);
 	if (!arrived)
-		report_failure(remote, "download pieces from", from.text);
-	return arrived || has_failed_decryption() ? folder_open(found, scratch, ".", 0) : TOOL_UNREACHABLE;
+		tool_say("cannot decrypt a piece: it is damaged, or the remote's password is wrong (%s)", rclone_explain());
+	return folder_open(found, scratch, ".", 0);
+}
+
+bool
+remote_cannot_decrypt(const struct remote *remote, const struct label *folder, const struct label *piece)
+{
+	const struct path path = join_path(remote, label_format_group(folder, piece).text, label_format(piece).text);
+	const char *arguments[] = { "cat", "--count=1", "--", path.text, NULL };
+	bool has_failed = remote->rclone != NULL;
+
+	for (int i = 0; i < DOWNLOAD_TRIES && has_failed; i++)
+		has_failed = rclone_run(arguments, NULL, NULL) != 0 && has_failed_decryption();
+	return has_failed;
 }
 
 /* ---- deleting ---- */
+
+/* The state forgets the folder, so a power cut must not bring it back. */
+static int
+delete_in_directory(const struct remote *remote, const char *name)
+{
+	struct folder top;
+	int result = folder_open(&top, NULL, remote->name, 0);
+
+	if (result == TOOL_DONE)
+		result = folder_remove_tree(top.fd, name) == 0 ? folder_flush(&top, ".") : folder_fail(&top, "delete", name);
+	folder_close(&top);
+	return result;
+}
 
 /* rclone's purge would also destroy the old versions in a bucket. Only some stores have a directory left to remove. */
 int
@@ -337,7 +364,7 @@ remote_delete(const struct remote *remote, const struct label *folder)
 	int status;
 
 	if (remote->rclone == NULL)
-		return folder_remove_tree(AT_FDCWD, path.text) == 0 ? TOOL_DONE : report_failure(remote, "delete", path.text);
+		return delete_in_directory(remote, label_format(folder).text);
 	status = rclone_run((const char *[]){ "delete", "--rmdirs", "--", path.text, NULL }, NULL, NULL);
 	if (status != 0 && status != RCLONE_NO_DIRECTORY)
 		return report_failure(remote, "delete", path.text);

@@ -35,6 +35,9 @@ int remote_put(const struct remote *remote, const struct label *folder, const st
 int remote_fetch(const struct remote *remote, const struct label *folder, const struct label *pieces, size_t count,
     const struct folder *scratch, struct folder *found);
 
+/* Reads the start of the piece. Returns false after any other error, so that a key need not allow reads. Reports nothing. */
+bool remote_cannot_decrypt(const struct remote *remote, const struct label *folder, const struct label *piece);
+
 /* Idempotent. */
 int remote_delete(const struct remote *remote, const struct label *folder);
 

@@ -105,10 +105,13 @@ choose_point(struct restorer *r)
 {
 	int result = points_choose(&r->remote, &r->folders, &r->wish, &r->plan);
 
+	if (result == TOOL_DONE && r->plan.pieces.count == 0 && r->options->at != NULL) {
+		tool_say("%s has no point that fits --at; logbroker restore --list shows its times", r->remote.name);
+		return TOOL_RANGE;
+	}
 	if (result == TOOL_DONE && r->plan.pieces.count == 0) {
-		tool_say("%s has no %s; logbroker restore --list shows its times", r->remote.name,
-		    r->options->at != NULL ? "point that fits --at" : "whole piece");
-		return r->options->at != NULL ? TOOL_RANGE : TOOL_CORRUPTION;
+		tool_say("%s has no whole piece, so nothing was restored", r->remote.name);
+		return TOOL_CORRUPTION;
 	}
 	if (result != TOOL_DONE || r->plan.missing == 0)
 		return result;
@@ -158,8 +161,10 @@ skip_torn_piece(struct restorer *r)
 	if (!r->plan.ends_folder || r->wish.piece.number > 0)
 		return TOOL_DONE;
 	result = fetch_batch(r, last, 1);
-	if (result != TOOL_DONE || pack_read(&r->reader, r->batch.fd, label_format(last).text, NULL, NULL) == 0 || !is_damage(errno))
+	if (result != TOOL_DONE)
 		return result;
+	if (pack_read(&r->reader, r->batch.fd, label_format(last).text, NULL, NULL) == 0 || !is_damage(errno))
+		return TOOL_DONE;
 	tool_say("the last piece, %s, is torn or damaged, and is left out", label_format(last).text);
 	r->wish.limit_folder = r->plan.folder.number;
 	r->wish.limit_piece = last->number;

@@ -166,7 +166,8 @@ pack_logs(const struct round *round, struct series *series, const struct track_j
 			fprintf(job->lacks, "%s: its copy is not complete\n", log->name);
 			piece->is_full = true;
 		}
-		piece->must_wait |= result == TRACK_UNAVAILABLE || (result == TRACK_GOOD && track->at.start > log->wanted_start);
+		piece->must_wait |= result == TRACK_UNAVAILABLE;
+		piece->must_wait |= piece->waits_for_trim && result == TRACK_GOOD && track->at.start > log->wanted_start;
 		piece->has_other_log |= result == TRACK_OTHER_LOG;
 	}
 }

@@ -34,11 +34,12 @@ struct round_census round_compare(const struct round *round, const struct series
 struct round_piece {
 	int64_t limit_bytes;
 	bool is_patient;	/* make no point while it must wait */
+	bool waits_for_trim;	/* it must also wait if a trim has overtaken the copy since the round began */
 	bool may_be_late;	/* otherwise a point lacks nothing */
 	bool needs_point;	/* also without a change */
 
 	bool is_full;		/* the round needs another piece */
-	bool must_wait;		/* a log is unavailable, or has lost records to a trim since the round began */
+	bool must_wait;		/* a log is unavailable or overtaken */
 	bool has_other_log;
 	enum label_kind kind;
 	char *lacks;		/* lines about the late partitions and positions */

@@ -24,7 +24,7 @@ struct series {
 	int64_t carried_bytes;		/* before compression */
 	int64_t first_point_ms;		/* -1: none yet */
 	bool is_broken;			/* the destination has lost a piece, so it gets no more */
-	bool is_kept;			/* it has records that a log has lost, so only the user deletes it */
+	bool is_kept;			/* a later folder may not have its records, so only the user deletes it */
 	struct track *tracks;		/* sorted by name */
 	size_t count, capacity;
 

@@ -270,18 +270,22 @@ pack_segments(struct visit *v)
 
 /* ---- indexes ---- */
 
-/* Moves the reader after the chunks that were sent, unless the broker has replaced the file. Returns their bytes. */
+/* Opens the index after the chunks that were sent, unless the broker has replaced it. Returns that byte number, or -1. */
 static int64_t
-skip_sent_chunks(struct index_reader *reader, const struct track_place *at)
+open_index(const struct visit *v, struct index_reader *reader)
 {
+	const struct track_place *at = &v->track->at;
+	const struct index_cursor sent = { .file = { .point = { .end = at->index_end, .position = at->index_position },
+		.bytes = at->index_bytes, .sum = (uint32_t)at->index_sum } };
 	uint8_t sum[sizeof(uint32_t)];
 
-	if (at->index_bytes == 0 || segment_read(reader->fd, sum, sizeof(sum), at->index_bytes - (int)sizeof(sum)) != sizeof(sum) ||
-	    bytes_get_u32(sum) != at->index_sum)
-		return 0;
-	reader->at = (struct index_cursor){ .file = { .point = { .end = at->index_end, .position = at->index_position },
-		.bytes = at->index_bytes, .sum = (uint32_t)at->index_sum } };
-	return at->index_bytes;
+	if (at->index_bytes > 0 && index_file_begin(reader, v->dir_fd, at->index_base, v->manifest.format, &sent) == 0) {
+		if (segment_read(reader->fd, sum, sizeof(sum), at->index_bytes - (int)sizeof(sum)) == sizeof(sum) &&
+		    bytes_get_u32(sum) == at->index_sum)
+			return at->index_bytes;
+		index_file_finish(reader, 0);
+	}
+	return index_file_begin(reader, v->dir_fd, at->index_base, v->manifest.format, NULL);
 }
 
 static bool
@@ -311,12 +315,11 @@ pack_index(struct visit *v)
 	struct index_file valid = { 0 };
 	struct index_reader reader;
 	struct index_run run;
-	int64_t sent_bytes;
+	int64_t sent_bytes = open_index(v, &reader);
 	int part;
 
-	if (index_file_begin(&reader, v->dir_fd, at->index_base, v->manifest.format, NULL) == -1)
+	if (sent_bytes == -1)
 		return;
-	sent_bytes = skip_sent_chunks(&reader, at);
 	while ((part = index_file_next(&reader, &run)) > INDEX_END && reader.at.chunk.point.end <= at->end)
 		if (part == INDEX_CHUNK)
 			valid = reader.at.file;

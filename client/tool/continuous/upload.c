@@ -39,12 +39,17 @@ find_refusal(const struct upload *u, const struct audit *audit)
 }
 
 static int
-give_up_series(struct upload *u, struct series *series)
+give_up_series(struct upload *u, struct series *series, const struct audit *audit)
 {
-	if (!series->is_broken)
+	if (!series->is_broken && audit->has_other_password)
+		tool_say("rclone cannot decrypt the folder %s in %s, so a new folder takes its place. If the password has changed, "
+		    "keep both off the machine. The old folder does not expire", label_format(&series->folder).text,
+		    u->remote.name);
+	else if (!series->is_broken)
 		tool_say("a piece of the folder %s in %s is missing or short; a new folder takes its place",
 		    label_format(&series->folder).text, u->remote.name);
 	series->is_broken = true;
+	series->is_kept |= audit->has_other_password;
 	state_drop_piece(u->state, series);
 	return series == &u->state->next ? state_retire(u->state, series) : TOOL_DONE;
 }
@@ -57,8 +62,8 @@ apply_audit(struct upload *u, const struct audit *audit)
 		tool_say("late: another writer uses %s, such as a clone of this machine (see %s); stop it, then name a new "
 		    "destination and a new --state", u->remote.name, label_format(&audit->foreign).text);
 	if (audit->current_is_broken)
-		give_up_series(u, &u->state->current);
-	if (audit->next_is_broken && give_up_series(u, &u->state->next) != TOOL_DONE)
+		give_up_series(u, &u->state->current, audit);
+	if (audit->next_is_broken && give_up_series(u, &u->state->next, audit) != TOOL_DONE)
 		return TOOL_INTERNAL;
 	u->state->destination_sum = sum_destination(u);
 	u->audit_ms = state_now_ms(u->state) + STATE_DAY_MS;

@@ -83,6 +83,12 @@ is_patient(const struct writer *w)
 	return w->stop_ms == 0 && read_clock(w) < w->patience_end_ms;
 }
 
+static bool
+is_waiting(const struct writer *w)
+{
+	return w->patience_end_ms != INT64_MAX;
+}
+
 static void
 note_waiting(struct writer *w, bool must_wait)
 {
@@ -132,7 +138,7 @@ is_next_due(const struct writer *w)
 static bool
 advance_next(struct writer *w)
 {
-	struct round_piece piece = { .is_patient = is_patient(w) };
+	struct round_piece piece = { .is_patient = is_patient(w), .waits_for_trim = is_waiting(w) };
 	bool is_sent;
 
 	if (w->state.next.folder.number == 0 || w->upload.has_rival || read_clock(w) < w->next_pause_end_ms)
@@ -249,11 +255,14 @@ begin_round(struct writer *w)
 	return result == TOOL_DONE ? check_logs(w) : result;
 }
 
-/* Sends one piece of the leading folder. Sets *has_more if the round needs another. */
+/*
+ * Sends one piece of the leading folder. Sets *has_more if the round needs another. A very short retention can overtake each
+ * round, so that never costs two points in a row.
+ */
 static int
 advance_leader(struct writer *w, bool *has_more)
 {
-	struct round_piece piece = { .is_patient = is_patient(w), .may_be_late = true,
+	struct round_piece piece = { .is_patient = is_patient(w), .waits_for_trim = !is_waiting(w), .may_be_late = true,
 		.needs_point = read_clock(w) >= w->point_due_ms };
 	int result = send_piece(w, find_leader(w), &piece);
 
