@@ -450,6 +450,18 @@ part_btrfs() {
 	build_gcc && run btrfs tests/btrfs/run.sh
 }
 
+# The system's rclone runs first, then the one from conda-forge. make check has the former over SFTP.
+part_s3() {
+	local tools=$PWD/build/s3/bin
+	[ -e "$tools/minio" ] ||
+	    run tools micromamba create -y -q -p "${tools%/bin}" -c conda-forge minio-server minio-client 'rclone>=1.73' || return
+	build_gcc_tests tests/faults/wallclock.so tests/continuous/reports.so || return
+	run system env MINIO_BIN="$tools" tests/continuous/s3.sh
+	run current env PATH="$tools:$PATH" MINIO_BIN="$tools" tests/continuous/s3.sh
+	run sftp env PATH="$tools:$PATH" tests/continuous/sftp.sh
+	grep -h '^| ' "$logs"/{system,current}.log
+}
+
 part_memory() {
 	build_gcc_tests tests/memory/helper || return
 	run memory tests/memory/run.sh
